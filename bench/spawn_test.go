@@ -99,13 +99,13 @@ func BenchmarkTrue(b *testing.B) {
 		tasks = 200
 	}
 	var dynamic float64
-	for _, child := range []string{"dynamic", "static"} {
-		if child == "static" && !bare.CanExit() {
+	for _, task := range []string{"dynamic", "static"} {
+		if task == "static" && !bare.CanExit() {
 			continue
 		}
-		b.Run(fmt.Sprintf("child=%s/tasks=%d/parallel=%d", child, tasks, runtime.NumCPU()), func(b *testing.B) {
+		b.Run(fmt.Sprintf("child=%s/tasks=%d/parallel=%d", task, tasks, runtime.NumCPU()), func(b *testing.B) {
 			program, err := exec.LookPath("true")
-			if child == "static" {
+			if task == "static" {
 				program = filepath.Join(b.TempDir(), "exit")
 				err = bare.WriteExit(program)
 			}
@@ -116,10 +116,10 @@ func BenchmarkTrue(b *testing.B) {
 			for b.Loop() {
 				// Who goes first changes: the second finds a warmer machine.
 				for i := range list {
-					s := list[(i+spawnTurns[child])%len(list)]
+					s := list[(i+spawnTurns[task])%len(list)]
 					s.took = append(s.took, s.run(b, b.TempDir()))
 				}
-				spawnTurns[child]++
+				spawnTurns[task]++
 			}
 			rates := make(map[string]float64)
 			for _, s := range list {
@@ -133,7 +133,7 @@ func BenchmarkTrue(b *testing.B) {
 				b.ReportMetric(rates["volley"]/rates["parallel"], "volley/parallel")
 			}
 			switch {
-			case child == "dynamic":
+			case task == "dynamic":
 				dynamic = rates["volley"]
 			case dynamic > 0: // the row of it was asked for, too
 				b.ReportMetric(rates["volley"]/dynamic, "static/dynamic")

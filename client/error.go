@@ -22,7 +22,7 @@ const (
 	Internal ErrorKind = iota
 	// Unreachable: no coordinator answers.
 	Unreachable
-	// NotFound: the job, child or file does not exist.
+	// NotFound: the job, task or file does not exist.
 	NotFound
 	// Refused: the request is well-formed and the state of things forbids it.
 	Refused

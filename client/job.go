@@ -29,7 +29,7 @@ func (c *Client) PlanSubmission(ctx context.Context, s Submission) (*volleyv1.Pl
 	return r, blameText("plan job", s.Spec, err)
 }
 
-// Describe answers with jobs and children by id, in the order of the ids.
+// Describe answers with jobs and tasks by id, in the order of the ids.
 // Unknown ones are left out.
 func (c *Client) Describe(ctx context.Context, withSpec bool, ids ...string) ([]*volleyv1.JobDetail, error) {
 	r, err := call(ctx, c, "describe job", c.jobs.DescribeJobs, &volleyv1.DescribeJobsRequest{JobIds: ids, WithSpec: withSpec})
@@ -45,7 +45,7 @@ func (c *Client) Describe(ctx context.Context, withSpec bool, ids ...string) ([]
 	return r.GetJobs(), err
 }
 
-// Job answers with one job, or NotFound. The child is set when ref names one,
+// Job answers with one job, or NotFound. The task is set when ref names one,
 // and for single jobs.
 func (c *Client) Job(ctx context.Context, ref Ref) (*volleyv1.JobDetail, error) {
 	jobs, err := c.Describe(ctx, true, ref.String())
@@ -66,7 +66,7 @@ func (c *Client) Job(ctx context.Context, ref Ref) (*volleyv1.JobDetail, error) 
 	return nil, &Error{Kind: NotFound, Msg: noChild(jobs[0].GetJob(), ref)}
 }
 
-// noChild says which children a job has that has not the one of ref.
+// noChild says which tasks a job has that has not the one of ref.
 func noChild(j *volleyv1.Job, ref Ref) string {
 	switch n := j.GetSize(); {
 	case j.GetMultiNode():
@@ -90,7 +90,7 @@ func (c *Client) List(ctx context.Context, req *volleyv1.ListJobsRequest) iter.S
 	})
 }
 
-// Children lists the children of a job by index, page after page. It changes
+// Children lists the tasks of a job by index, page after page. It changes
 // the request's page token.
 func (c *Client) Children(ctx context.Context, req *volleyv1.ListChildrenRequest) iter.Seq2[*volleyv1.Child, error] {
 	if req.PageSize == 0 {
@@ -143,14 +143,14 @@ func (c *Client) Delete(ctx context.Context, ids ...string) error {
 	return err
 }
 
-// Rerun makes the failed children of a terminal job runnable again, or all of
+// Rerun makes the failed tasks of a terminal job runnable again, or all of
 // them, and says how many. It is never retried.
 func (c *Client) Rerun(ctx context.Context, id string, failedOnly bool) (uint64, error) {
 	r, err := call(ctx, c, "rerun job "+id, c.jobs.RerunJob, &volleyv1.RerunJobRequest{JobId: id, FailedOnly: failedOnly})
 	return r.GetChildren(), err
 }
 
-// Explain says why a job or child waits or failed.
+// Explain says why a job or task waits or failed.
 func (c *Client) Explain(ctx context.Context, ref Ref) (*volleyv1.ExplainJobResponse, error) {
 	return call(ctx, c, fmt.Sprintf("explain job %s", ref), c.jobs.ExplainJob, &volleyv1.ExplainJobRequest{JobId: ref.String()})
 }

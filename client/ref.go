@@ -11,14 +11,14 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// Ref names a job, or one child of it.
+// Ref names a job, or one task of it.
 type Ref struct {
 	// ID of the job.
 	ID string
-	// Index of the child, when Child is set.
+	// Index of the task, when Child is set.
 	Index uint64
 	Child bool
-	// Rank: the child is a rank of a multi-node job.
+	// Rank: the task is a rank of a multi-node job.
 	Rank bool
 }
 
@@ -33,7 +33,7 @@ func (r Ref) String() string {
 	return r.ID + ":" + strconv.FormatUint(r.Index, 10)
 }
 
-// ChildRef names what has the index in a job: a child, a rank, or the one task
+// ChildRef names what has the index in a job: a task, a rank, or the one task
 // that a single job is.
 func ChildRef(j *volleyv1.Job, index uint64) Ref {
 	return Ref{ID: j.GetId(), Index: index, Child: j.GetArray() || j.GetMultiNode(), Rank: j.GetMultiNode()}

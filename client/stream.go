@@ -68,7 +68,7 @@ func (c *Client) watchOnce(ctx context.Context, req *volleyv1.WatchJobRequest, p
 	}
 }
 
-// Terminal says whether a job or child of this state has ended.
+// Terminal says whether a job or task of this state has ended.
 func Terminal(s volleyv1.JobState) bool {
 	return s == volleyv1.JobState_JOB_STATE_SUCCEEDED || s == volleyv1.JobState_JOB_STATE_FAILED
 }

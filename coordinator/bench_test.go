@@ -10,7 +10,7 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// TestHugeArray: 10^8 children cost neither memory nor time of their own.
+// TestHugeArray: 10^8 tasks cost neither memory nor time of their own.
 func TestHugeArray(t *testing.T) {
 	s := start(t, Config{})
 	jobs := volleyv1.NewJobServiceClient(s.Conn())

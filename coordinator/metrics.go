@@ -100,7 +100,7 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	batches, bytes := s.engine.Proposed()
 	counter(batchesDesc, float64(batches))
 	counter(bytesDesc, float64(bytes))
-	counter(gaveUpDesc, float64(s.engine.GangSearchesGivenUp()))
+	counter(gaveUpDesc, float64(s.engine.MultiNodeSearchesGivenUp()))
 	counter(syncsDesc, float64(st.Syncs))
 	gauge(logBytesDesc, float64(st.LogBytes))
 	gauge(replayDesc, float64(st.RecordsSinceSnapshot))

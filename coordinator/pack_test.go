@@ -57,8 +57,8 @@ func TestOldResultsLeaveTheState(t *testing.T) {
 // TestKilledWhileMoving: a process that moves old results into files is killed after each of
 // the files; the next one goes on, and all results are there.
 func TestKilledWhileMoving(t *testing.T) {
-	const child = "VOLLEY_TEST_MOVING"
-	if dir := os.Getenv(child); dir != "" {
+	const task = "VOLLEY_TEST_MOVING"
+	if dir := os.Getenv(task); dir != "" {
 		s, err := Open(limit(t), Config{DataDir: dir, Version: "v", Moving: func(moved, total uint64) {
 			if moved < total {
 				p, err := os.FindProcess(os.Getpid())
@@ -84,7 +84,7 @@ func TestKilledWhileMoving(t *testing.T) {
 	for {
 		// Without a deadline of its own: that kill would be counted.
 		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$")
-		cmd.Env = append(os.Environ(), child+"="+dir)
+		cmd.Env = append(os.Environ(), task+"="+dir)
 		out, err := cmd.CombinedOutput()
 		if err == nil {
 			break
@@ -134,7 +134,7 @@ func putOldResults(t *testing.T, dir string, tasks uint64, length int) {
 			for _, id := range s.Job(1).Leases() {
 				l := &volleyv1.LeaseReport{LeaseId: id}
 				for i := range tasks {
-					if s.Job(1).ChildState(s, i) == volleyv1.JobState_JOB_STATE_STARTING { // one worker has one lease
+					if s.Job(1).TaskState(s, i) == volleyv1.JobState_JOB_STATE_STARTING { // one worker has one lease
 						l.Finished = append(l.Finished, i, 1)
 						l.Output = append(l.Output, []byte(`{"text":"`+strings.Repeat("x", length)+`"}`))
 					}

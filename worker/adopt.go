@@ -49,7 +49,7 @@ func (a *Agent) adopt(list []*adoptedTask) error {
 	notAdopted := func(lease uint64) bool {
 		return !slices.ContainsFunc(list, func(x *adoptedTask) bool { return x.lease == lease })
 	}
-	if err := a.procs.gangs.RemoveLeases(notAdopted); err != nil {
+	if err := a.procs.multiNodeJobs.RemoveLeases(notAdopted); err != nil {
 		return fmt.Errorf("worker: %w", err)
 	}
 	running, ended := 0, 0
@@ -68,7 +68,7 @@ func (a *Agent) adopt(list []*adoptedTask) error {
 		s := &slot{id: len(a.slots), agent: a, wake: make(chan struct{}, 1), adopted: x}
 		l := a.core.Adopt(x.lease, &s.held, x.taskIndex, x.taskCount, x.attempt).Data
 		l.setJob(j)
-		a.adoptGang(l)
+		a.adoptMultiNode(l)
 		use := a.adoptDevices(l, x)
 		last := i+1 == len(list) || list[i+1].Slot != x.Slot
 		// Its last checkpoint may not be saved yet. That takes time, so it gets a slot, as if it
@@ -87,7 +87,7 @@ func (a *Agent) adopt(list []*adoptedTask) error {
 		running++
 	}
 	for l := range a.allLeases {
-		a.endGang(l)
+		a.endMultiNode(l)
 	}
 	if len(list) > 0 {
 		a.log.Info("took over the tasks of an earlier process", "running", running, "ended", ended)
@@ -100,7 +100,7 @@ func (a *Agent) resumeTask(s *slot, l *lease, j *job, x *adoptedTask, use device
 	t := &s.task
 	t.agent, t.job, t.Job, t.JobID, t.Spec, t.Size = a, j, j.number, j.id, j.spec, j.size
 	t.Index, t.Count, t.Attempt, t.Lease = x.taskIndex, x.taskCount, x.attempt, x.lease
-	t.gang, t.supervised = l.gang, true
+	t.multiNode, t.supervised = l.multiNode, true
 	t.MarkStarted()
 	a.procs.adoptShells(t)
 	s.reserved = l.needOf(x.taskIndex)

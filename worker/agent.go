@@ -78,13 +78,13 @@ type Agent struct {
 	startCheck          startCheck
 	closing             bool // the slots end when they are idle
 	// metricsAddr is where metrics are served; empty: nowhere.
-	metricsAddr     string
-	saidBye         bool // the coordinator was told that the worker leaves
-	gangs           int  // number of leases that are of multi-node jobs
-	gangsUnreported bool // a multi-node job has news for the coordinator
-	usesUnreported  bool // so has the use of a lease
-	changed         chan struct{}
-	waiting         int // number of goroutines in await
+	metricsAddr          string
+	saidBye              bool // the coordinator was told that the worker leaves
+	multiNodeJobs        int  // number of leases that are of multi-node jobs
+	multiNodesUnreported bool // a multi-node job has news for the coordinator
+	usesUnreported       bool // so has the use of a lease
+	changed              chan struct{}
+	waiting              int // number of goroutines in await
 
 	detach     chan struct{} // closed by Detach: end without stopping the tasks
 	detachOnce sync.Once

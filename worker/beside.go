@@ -43,7 +43,7 @@ func (a *Agent) awaitHost(ctx context.Context, x *volleyv1.ExecStart) (h host, e
 // under mu.
 func (a *Agent) findHost(x *volleyv1.ExecStart) (host, error) {
 	for l := range a.allLeases {
-		g := l.gang
+		g := l.multiNode
 		if g == nil || l.job == nil || l.job.number != x.GetJob() || g.Attempt != x.GetAttempt() || !g.HasNode(x.GetNode()) {
 			continue
 		}
@@ -92,7 +92,9 @@ func (t *Task) setHost(h host) {
 }
 
 // allowsBeside says that programs may be run beside the task: those of other ranks, or a hook.
-func (t *Task) allowsBeside() bool { return t.gang != nil || t.Spec.GetCheckpoint().GetHook() != "" }
+func (t *Task) allowsBeside() bool {
+	return t.multiNode != nil || t.Spec.GetCheckpoint().GetHook() != ""
+}
 
 func (t *Task) currentHost() host {
 	t.mu.Lock()

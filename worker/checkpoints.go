@@ -61,7 +61,7 @@ func (p *processes) openSavers() (*saver.Manager, error) {
 // newSaver returns nil if the task has no checkpoints.
 func (s *processSlot) newSaver(c *execution) *saver.Saver {
 	t, a := c.task, s.p.agent
-	if t.Spec.GetCheckpoint() == nil || !c.ownDir || t.Spec.GetMultiNode() != nil && t.gang == nil {
+	if t.Spec.GetCheckpoint() == nil || !c.ownDir || t.Spec.GetMultiNode() != nil && t.multiNode == nil {
 		return nil
 	}
 	task := saver.Task{
@@ -73,7 +73,7 @@ func (s *processSlot) newSaver(c *execution) *saver.Saver {
 	a.mu.Lock()
 	task.ClusterID = a.cluster
 	a.mu.Unlock()
-	if g := t.gang; g != nil {
+	if g := t.multiNode; g != nil {
 		task.MultiNode = &saver.MultiNode{Ranks: g.WorldSize(), Fence: multinode.Fence(g.start), AllHere: len(g.NodesHere) >= int(g.Nodes)}
 	}
 	sv := s.p.savers.NewSaver(task)
@@ -96,7 +96,7 @@ func (s *processSlot) restore(c *execution) error {
 	if sv == nil {
 		return nil
 	}
-	if c.task.gang != nil {
+	if c.task.multiNode != nil {
 		// The coordinator takes the nodes back from ranks that do not start soon after the others, so
 		// a rank counts as running while it is restored.
 		c.task.MarkStarted()

@@ -92,13 +92,13 @@ func (l *lease) needs(r *volleyv1.Resources) resources {
 // job, whose devices the lease lists rank by rank.
 func (l *lease) devicesOf(index uint64) devices.Assignment {
 	d := l.devices
-	if l.gang == nil {
+	if l.multiNode == nil {
 		return d
 	}
 	rest := d.Positions
 	d.Positions = nil
-	for place := range l.gang.RanksHere() {
-		rank := l.gang.RankAt(place)
+	for place := range l.multiNode.RanksHere() {
+		rank := l.multiNode.RankAt(place)
 		n := min(int(l.rankResources(rank).GetGpu()), len(rest))
 		if rank == index {
 			d.Positions = rest[:n]
@@ -117,7 +117,7 @@ func (a *Agent) deviceRoom(l *lease) bool {
 	if l.devices.IsEmpty() {
 		return a.devs.HasUnused(int(l.need.gpu / whole))
 	}
-	if l.gang != nil {
+	if l.multiNode != nil {
 		if first, _, ok := l.Next(); ok {
 			return a.devs.HasRoom(l.devicesOf(first)) // of one rank; the others have theirs
 		}
@@ -146,7 +146,7 @@ func deviceKey(t *Task, index uint64) gpu.Key { return gpu.Key{Lease: t.Lease, I
 func monitoredTask(t *Task, index uint64, pid int) gpu.Task {
 	name := t.JobID
 	switch {
-	case t.gang != nil:
+	case t.multiNode != nil:
 		name += "#" + strconv.FormatUint(index, 10)
 	case t.job != nil && t.job.array:
 		name += ":" + strconv.FormatUint(index, 10)

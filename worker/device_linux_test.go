@@ -208,29 +208,29 @@ func hidesNodes(t *testing.T) bool {
 	return res.ExitCode != 0
 }
 
-// TestGangDevices: each rank has the devices that were named for it, as many as its
+// TestMultiNodeDevices: each rank has the devices that were named for it, as many as its
 // group asks for.
-func TestGangDevices(t *testing.T) {
+func TestMultiNodeDevices(t *testing.T) {
 	t.Parallel()
 	x := &site{t: t, c: newCoordinator(t), dir: t.TempDir(), led: newLedger(t)}
 	x.r = x.c.start(Config{DataDir: x.dir, Capacity: cpus(8), Devices: newCards(8).open})
 	x.s = x.c.welcomed()
-	job := gangJob(2, 2, func(s *volleyv1.JobSpec) {
+	job := multiNodeJob(2, 2, func(s *volleyv1.JobSpec) {
 		s.Run = "echo $CUDA_VISIBLE_DEVICES"
 		s.Resources = &volleyv1.Resources{CpuMilli: 1000, Gpu: 1}
 		s.MultiNode.Groups = []*volleyv1.NodeGroup{{First: 1, Count: 1, Resources: &volleyv1.Resources{CpuMilli: 1000, Gpu: 2}}}
 	})
-	g := gangGrant(5, job, 0, 1)
+	g := multiNodeGrant(5, job, 0, 1)
 	g.Devices = []string{"GPU-7", "GPU-6", "GPU-0", "GPU-1", "GPU-5", "GPU-2"}
 	x.s.send(&volleyv1.ConnectResponse{Jobs: []*volleyv1.WorkerJob{job}, Grants: []*volleyv1.Grant{g}})
 	x.s.awaitReady(5)
 	// Two ranks of another one share a device.
-	shared := gangJob(1, 2, func(s *volleyv1.JobSpec) {
+	shared := multiNodeJob(1, 2, func(s *volleyv1.JobSpec) {
 		s.Run = "echo $CUDA_VISIBLE_DEVICES $VOLLEY_GPU_SHARE"
 		s.Resources = &volleyv1.Resources{CpuMilli: 1000, Gpu: 1, GpuRequest: &volleyv1.GpuRequest{ShareMilli: 500}}
 	})
 	shared.Job, shared.JobId = 2, "2"
-	h := gangGrant(6, shared, 0)
+	h := multiNodeGrant(6, shared, 0)
 	h.Devices, h.ShareMilli = []string{"GPU-3", "GPU-3"}, 500
 	x.s.send(&volleyv1.ConnectResponse{Jobs: []*volleyv1.WorkerJob{shared}, Grants: []*volleyv1.Grant{h}})
 	x.s.awaitReady(6)

@@ -428,7 +428,7 @@ func TestDeviceTaskNames(t *testing.T) {
 	for want, task := range map[string]*Task{
 		"17":   {JobID: "17", devices: use},
 		"18:3": {JobID: "18", devices: use, job: &job{array: true}},
-		"19#3": {JobID: "19", devices: use, job: &job{}, gang: &gang{}},
+		"19#3": {JobID: "19", devices: use, job: &job{}, multiNode: &multiNode{}},
 	} {
 		a.beginDevices(task, 3, 0)
 		if now := a.devs.Monitor().Current(nil); len(now) != 1 || now[0].Task.Name != want {

@@ -100,7 +100,7 @@
 //
 // # Ranks of multi-node jobs
 //
-// A lease of a gang starts all of its ranks at once: they take slots, prepare
+// A lease of a multi-node job starts all of its ranks at once: they take slots, prepare
 // themselves and wait there. The worker says when all are ready, and starts them at
 // the coordinator's word, once; both are said again in every session. A rank that is
 // taken back before the start is returned, not killed.

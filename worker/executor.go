@@ -38,7 +38,7 @@ type Task struct {
 	job        *job
 	supervised bool // it runs under the supervisor and outlives this process
 	prep       *preparedJob
-	gang       *gang // nil: it starts by itself
+	multiNode  *multiNode // nil: it starts by itself
 	devices    devices.Assignment
 	started    atomic.Bool
 	// permit is for tasks of jobs with limits, and stays while the task runs. Guarded by
@@ -66,7 +66,7 @@ type Task struct {
 	onStop func(reason string)
 	// onKill is called under mu, after onStop, when the task is to end at once.
 	onKill func(reason string)
-	// host runs others beside its process; nil: it is of no gang, or does not run.
+	// host runs others beside its process; nil: it is of no multi-node job, or does not run.
 	host host
 	// shells is how many programs it runs on other nodes; cut says why some of them
 	// were ended by workers.
@@ -233,7 +233,7 @@ func (c custom) prepare(*job) bool   { return true }
 type customSlot struct{ Executor }
 
 func (c customSlot) run(t *Task, r *Result) {
-	if t.gang != nil {
+	if t.multiNode != nil {
 		if err := t.awaitStart(); err != nil {
 			notStarted(r, err)
 			return

@@ -138,7 +138,7 @@ func (a *Agent) jobID(number uint64) string {
 func (a *Agent) awaitPrepared(ctx context.Context, t *Task) error {
 	return a.await(ctx, func() bool {
 		if t.job.ready {
-			t.prep = t.job.prep.of(t.gang, t.Index)
+			t.prep = t.job.prep.of(t.multiNode, t.Index)
 		}
 		return t.job.ready
 	})

@@ -49,7 +49,7 @@ type lease struct {
 	// knownCheckpoints has the number of the checkpoint, by index, with which a task has to
 	// begin; nil: there are none.
 	knownCheckpoints map[uint64]uint64
-	gang             *gang        // nil: its tasks start one by one
+	multiNode        *multiNode   // nil: its tasks start one by one
 	permitQueue      *permitQueue // nil: nobody waits for a permit
 	usage            leaseUse
 }
@@ -62,7 +62,7 @@ func (l *lease) setJob(j *job) {
 
 // needOf is what the task of an index takes.
 func (l *lease) needOf(index uint64) resources {
-	if l.gang == nil {
+	if l.multiNode == nil {
 		return l.need
 	}
 	return l.needs(l.rankResources(index))
@@ -70,12 +70,12 @@ func (l *lease) needOf(index uint64) resources {
 
 // rankResources are those of one rank.
 func (l *lease) rankResources(rank uint64) *volleyv1.Resources {
-	return sharding.RankResources(l.job.spec, l.gang.NodeOf(rank))
+	return sharding.RankResources(l.job.spec, l.multiNode.NodeOf(rank))
 }
 
 // nextNeed is what the next task of a lease takes.
 func (l *lease) nextNeed() resources {
-	if l.gang == nil {
+	if l.multiNode == nil {
 		return l.need
 	}
 	if first, _, ok := l.Next(); ok {
@@ -86,12 +86,12 @@ func (l *lease) nextNeed() resources {
 
 // atOnce is what the node must have for anything of the lease to start.
 func (l *lease) atOnce() resources {
-	if l.gang == nil {
+	if l.multiNode == nil {
 		return l.need
 	}
 	var sum resources
-	for position := range l.gang.RanksHere() {
-		sum.give(l.needOf(l.gang.RankAt(position)))
+	for position := range l.multiNode.RanksHere() {
+		sum.give(l.needOf(l.multiNode.RankAt(position)))
 	}
 	return sum
 }
@@ -128,7 +128,7 @@ func (a *Agent) grant(g *volleyv1.Grant) {
 			a.log.Error("granted tasks that cannot run here; handed back", "lease", l.ID(), "job", g.GetJob(), "error", err)
 		}
 		a.handBack(l, added)
-		a.endGang(l)
+		a.endMultiNode(l)
 		return
 	}
 	if !added.Empty() {
@@ -146,8 +146,8 @@ func (a *Agent) acceptGrant(l *lease, g *volleyv1.Grant) error {
 		}
 		l.setJob(j)
 	}
-	if g.GetGang() != nil && l.gang == nil {
-		a.setGang(l, newGang(l, g))
+	if g.GetGang() != nil && l.multiNode == nil {
+		a.setMultiNode(l, newMultiNode(l, g))
 	}
 	a.noteKnownCheckpoints(l, g)
 	if err := a.grantDevices(l, g); err != nil {
@@ -183,7 +183,7 @@ func (a *Agent) revoke(r *volleyv1.Revoke) {
 			a.stopSlot(s, core.Killed, "revoked by the coordinator")
 		}
 	}
-	a.endGang(l)
+	a.endMultiNode(l)
 }
 
 // handBack reports the unstarted indexes of l (those in set; nil: all) as returned.

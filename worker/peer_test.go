@@ -63,13 +63,13 @@ func peerSite(t *testing.T, ca *pki.CA, name string, more ...func(*Config)) *sit
 func pair(t *testing.T, first, second *site) (socket string, start *volleyv1.GangStart) {
 	t.Helper()
 	out := filepath.Join(t.TempDir(), "socket")
-	job := gangJob(2, 1, func(s *volleyv1.JobSpec) {
+	job := multiNodeJob(2, 1, func(s *volleyv1.JobSpec) {
 		s.Run = `echo "$VOLLEY_SOCKET" > ` + out + `.$RANK.new; mv ` + out + `.$RANK.new ` + out + `.$RANK
 			while [ ! -e "$VOLLEY_SOCKET.fail" ]; do sleep 0.05; done; exit 4`
 	})
 	start = &volleyv1.GangStart{MasterAddr: "127.0.0.1", MasterPort: 4711, Secret: []byte("of these two alone")}
 	for n, x := range []*site{first, second} {
-		x.s.send(&volleyv1.ConnectResponse{Jobs: []*volleyv1.WorkerJob{job}, Grants: []*volleyv1.Grant{gangGrant(uint64(7+n), job, uint32(n))}})
+		x.s.send(&volleyv1.ConnectResponse{Jobs: []*volleyv1.WorkerJob{job}, Grants: []*volleyv1.Grant{multiNodeGrant(uint64(7+n), job, uint32(n))}})
 		start.Nodes = append(start.Nodes, &volleyv1.GangNode{
 			Worker: x.s.hello.GetName(), Addr: "127.0.0.1", PeerAddr: x.s.hello.GetPeerAddr(), LeaseId: uint64(7 + n),
 		})
@@ -254,7 +254,7 @@ func TestRemoteShell(t *testing.T) {
 	}
 }
 
-// TestRemoteShellOfOthers: a task that is of no gang starts nothing elsewhere.
+// TestRemoteShellOfOthers: a task that is of no multi-node job starts nothing elsewhere.
 func TestRemoteShellOfOthers(t *testing.T) {
 	t.Parallel()
 	x := newSite(t, 2)

@@ -199,7 +199,7 @@ func (s *processSlot) runProcess(t *Task, index, count uint64, r *Result) {
 	if err == nil {
 		err = s.enterDir(c)
 	}
-	if err == nil && t.gang != nil {
+	if err == nil && t.multiNode != nil {
 		err = s.prepareRank(c)
 	}
 	if err == nil {
@@ -563,7 +563,7 @@ func (s *processSlot) buildCommand(c *execution) error {
 		}
 	}
 	s.p.devices.SetEnv(c.task.devices, s.env)
-	if c.task.gang != nil {
+	if c.task.multiNode != nil {
 		s.addRemoteShellToPath()
 	}
 	if err := s.openLimitURLs(c.task); err != nil {
@@ -730,14 +730,14 @@ func (s *processSlot) setTaskEnv(c *execution) {
 	if t.job.array {
 		s.env.Add("AWS_BATCH_JOB_ID=" + t.JobID + ":" + index)
 		s.env.Add("AWS_BATCH_JOB_ARRAY_INDEX=" + index)
-	} else if t.gang == nil {
+	} else if t.multiNode == nil {
 		s.env.Add("AWS_BATCH_JOB_ID=" + t.JobID)
 	}
 	if s.sock != nil {
 		s.env.Add(s.sock.variable)
 	}
 	s.limitEnvironment(t)
-	if t.gang != nil {
+	if t.multiNode != nil {
 		s.rankOf(c).AddVariables(func(name, value string) { s.env.Add(name + "=" + value) })
 	}
 	if c.recordsPath != "" {

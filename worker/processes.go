@@ -37,25 +37,25 @@ import (
 // processes runs tasks as processes of this machine. It holds what all slots share; a processSlot
 // runs the tasks of one.
 type processes struct {
-	agent    *Agent
-	cfg      *Config
-	home     *home
-	devices  *devices.Manager
-	log      *slog.Logger
-	runner   *runner.Runner // nil: the supervisor runs all processes
-	out      *output.Store
-	stage    *stage.Store
-	lookup   runner.Lookup
-	sockets  *socketDir
-	cleaner  *retention.Cleaner
-	savers   *saver.Manager
-	archiver *logs.Archiver // nil: output stays here
-	proxy    *limit.Proxy
-	work     string // root of the working directories
-	specs    specStore
-	gangs    multinode.Store
-	confine  *confinement // nil: there is no sandbox
-	disk     *diskSpace
+	agent         *Agent
+	cfg           *Config
+	home          *home
+	devices       *devices.Manager
+	log           *slog.Logger
+	runner        *runner.Runner // nil: the supervisor runs all processes
+	out           *output.Store
+	stage         *stage.Store
+	lookup        runner.Lookup
+	sockets       *socketDir
+	cleaner       *retention.Cleaner
+	savers        *saver.Manager
+	archiver      *logs.Archiver // nil: output stays here
+	proxy         *limit.Proxy
+	work          string // root of the working directories
+	specs         specStore
+	multiNodeJobs multinode.Store
+	confine       *confinement // nil: there is no sandbox
+	disk          *diskSpace
 	// shellDir has the program by which ranks start others on other nodes; empty: they
 	// cannot. It is put there for the first multi-node job.
 	shellDir   string
@@ -80,7 +80,7 @@ type processes struct {
 func newProcesses(a *Agent) (p *processes, err error) {
 	p = &processes{
 		agent: a, cfg: &a.cfg, home: a.home, devices: a.devs, log: a.log,
-		work: a.home.path(workName), specs: specStore{a.home.path(jobsDir), a.log}, gangs: multinode.Store{Dir: a.home.path(gangsDir)},
+		work: a.home.path(workName), specs: specStore{a.home.path(jobsDir), a.log}, multiNodeJobs: multinode.Store{Dir: a.home.path(multiNodesDir)},
 		disk: newDiskSpace(a.home, a.cfg.MinFreeBytes), proxy: limit.NewProxy(a.log, forbidden(a.cfg.Sandbox)),
 		heartbeatWake: make(chan struct{}, 1),
 	}

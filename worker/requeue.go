@@ -20,7 +20,7 @@ const (
 // asksAgain says whether a task of a job with checkpoints that has ended wants to go on in
 // another attempt. One that was stopped or ran out of its time is not asked.
 func asksAgain(t *Task, dir string, r *Result) bool {
-	if t.Spec.GetCheckpoint() == nil || t.gang != nil {
+	if t.Spec.GetCheckpoint() == nil || t.multiNode != nil {
 		return false
 	}
 	switch r.Outcome {

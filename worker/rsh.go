@@ -28,7 +28,7 @@ const maxRshConns = 512
 // remoteShells are the programs that the task of a socket runs on other nodes of
 // its job. Guarded by taskSocket.mu.
 type remoteShells struct {
-	task   *Task // nil: the task is of no gang
+	task   *Task // nil: the task is of no multi-node job
 	ctx    context.Context
 	cancel context.CancelFunc
 	conns  map[net.Conn]struct{}
@@ -36,12 +36,12 @@ type remoteShells struct {
 }
 
 // shells lets the task that begins take permits, and start programs on other nodes if
-// it is of a gang. Called after begin.
+// it is of a multi-node job. Called after begin.
 func (s *taskSocket) shells(t *Task) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.asker = t.asker()
-	if s.rsh.task = nil; t.gang != nil {
+	if s.rsh.task = nil; t.multiNode != nil {
 		s.rsh.task = t
 		s.rsh.ctx, s.rsh.cancel = context.WithCancel(context.Background())
 		s.rsh.conns = make(map[net.Conn]struct{})
@@ -118,7 +118,7 @@ func (t *Task) runElsewhere(ctx context.Context, conn net.Conn, line []byte) err
 	if err != nil {
 		return err
 	}
-	g := t.gang
+	g := t.multiNode
 	node, ok := multinode.NodeOfHost(t.Job, req.Host)
 	if !ok || node >= g.Nodes {
 		return fmt.Errorf("unknown host %q: the nodes of this job are %s to %s", req.Host, multinode.HostName(t.Job, 0), multinode.HostName(t.Job, int(g.Nodes)-1))

@@ -41,7 +41,7 @@ func (a *Agent) noteKnownCheckpoints(l *lease, g *volleyv1.Grant) {
 // knownCheckpoint is the number of the checkpoint with which an index of the lease has to begin;
 // 0: none.
 func (l *lease) knownCheckpoint(index uint64) uint64 {
-	if l.gang != nil {
+	if l.multiNode != nil {
 		index = 0
 	}
 	return l.knownCheckpoints[index]

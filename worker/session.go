@@ -140,7 +140,7 @@ func (a *Agent) runSession(ctx context.Context, patience time.Duration) (welcome
 		a.cluster = cmp.Or(first.GetWelcome().GetClusterId(), "-")
 		a.notify()
 	}
-	a.reportGangs()
+	a.reportMultiNodeJobs()
 	a.resetUses()
 	a.applyGrants(first) // with the welcome, or a slot starts what is void
 	s.ttl = a.core.TTL()
@@ -254,7 +254,7 @@ func (s *session) writeLoop(ctx context.Context) error {
 	for {
 		e, drain, ask := a.nextReport()
 		m := &volleyv1.ConnectRequest{Drain: drain && told != drains, Ready: !drain && told == drains, Heartbeat: ask, LeaseUses: a.takeUseReports(), OutputStore: store}
-		m.GangReady, m.LeavingGangs = a.takeGangReports()
+		m.GangReady, m.LeavingGangs = a.takeMultiNodeReports()
 		m.Machine, m.Disk = a.takeMachineReport(), a.diskNews(disk)
 		select {
 		case <-beat.C:
@@ -369,7 +369,7 @@ func (a *Agent) applyGrants(m *volleyv1.ConnectResponse) {
 		a.revoke(r)
 	}
 	for _, g := range m.GetGangStarts() {
-		a.gangStart(g)
+		a.multiNodeStart(g)
 	}
 	if p := m.GetPreemption(); p != nil {
 		a.notePreemption(time.Duration(p.GetInMs()) * time.Millisecond)

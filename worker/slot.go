@@ -22,8 +22,8 @@ func (a *Agent) preemptSlot(s *slot, reason string) {
 	if s.lease == nil || a.returnWaitingRanks(s, reason) {
 		return
 	}
-	if g := s.lease.gang; g != nil {
-		a.leaveGang(g)
+	if g := s.lease.multiNode; g != nil {
+		a.leaveMultiNode(g)
 	}
 	a.stopSlot(s, core.Moved, reason)
 }
@@ -183,7 +183,7 @@ func (a *Agent) assignTask(s *slot, l *lease) {
 	a.busy++
 	s.lease = l
 	t := &s.task
-	t.prep, t.gang, t.supervised = l.job.prep.of(l.gang, first), l.gang, l.job.supervised
+	t.prep, t.multiNode, t.supervised = l.job.prep.of(l.multiNode, first), l.multiNode, l.job.supervised
 	t.job, t.Job, t.JobID, t.Spec, t.Size = l.job, l.job.number, l.job.id, l.job.spec, l.job.size
 	t.Index, t.Count, t.Attempt, t.Lease = first, s.held.Count, s.held.Attempt, l.ID()
 	t.knownCheckpoint = l.knownCheckpoint(first)
@@ -192,7 +192,7 @@ func (a *Agent) assignTask(s *slot, l *lease) {
 
 // startTasks starts tasks, in idle slots and in new ones, until none may start.
 func (a *Agent) startTasks() {
-	a.startGangs()
+	a.startMultiNodeJobs()
 	for a.core.Unstarted() > 0 && a.free.cpu > 0 && !a.stopping && a.diskShortage == nil && !a.replacingSupervisor {
 		var s *slot
 		if n := len(a.idle); n > 0 {
@@ -234,7 +234,7 @@ func (a *Agent) finishTask(s *slot, r *Result) bool {
 	} else {
 		a.recordResult(l, s, r)
 	}
-	a.endGang(l)
+	a.endMultiNode(l)
 	s.done = max(s.done, r.seq)
 	more := a.pickTask(s)
 	if !more {

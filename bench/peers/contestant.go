@@ -22,24 +22,24 @@ import (
 type row string
 
 const (
-	rowNoop    row = "noop"    // tasks that do nothing, inside the worker
-	rowProcess row = "process" // /bin/true as a process
-	rowStart   row = "start"   // submit until the first process has started
-	rowGang    row = "gang"    // submit until the last of gangRanks processes has
+	rowNoop      row = "noop"    // tasks that do nothing, inside the worker
+	rowProcess   row = "process" // /bin/true as a process
+	rowStart     row = "start"   // submit until the first process has started
+	rowMultiNode row = "gang"    // submit until the last of jobRanks processes has
 )
 
-var rows = []row{rowNoop, rowProcess, rowStart, rowGang}
+var rows = []row{rowNoop, rowProcess, rowStart, rowMultiNode}
 
-// gangRanks is how many processes a parallel job has, and gangNodes on how many
+// jobRanks is how many processes a parallel job has, and jobNodes on how many
 // workers they are where there are several.
 const (
-	gangRanks = 32
-	gangNodes = 4
+	jobRanks = 32
+	jobNodes = 4
 )
 
 // latency says that a row measures how long something takes, and not how much is
 // done.
-func (r row) latency() bool { return r == rowStart || r == rowGang }
+func (r row) latency() bool { return r == rowStart || r == rowMultiNode }
 
 // contestant is one tool with one choice of settings.
 type contestant struct {

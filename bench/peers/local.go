@@ -33,7 +33,7 @@ func programs() []contestant {
 	return []contestant{
 		newProgram(contestant{
 			Name: "Open MPI mpirun -n 32", Settings: "`mpirun -n 32 --oversubscribe --bind-to none --mca odls_base_num_threads 0` on this machine alone: no daemon is started elsewhere", Durable: nothingDurable,
-			tasks: map[row]int{rowGang: 20},
+			tasks: map[row]int{rowMultiNode: 20},
 		}, "mpirun", mpirun),
 		newProgram(contestant{
 			Name: "xargs", Settings: "`xargs -P SLOTS -n 1`", Durable: nothingDurable,
@@ -130,7 +130,7 @@ func numbers(n int) string {
 func mpirun(_ *arena, script string, _ int) ([]string, string, error) {
 	// Version 4.1 starts 32 processes and more with several threads, which now and then
 	// wait for each other for ever.
-	return []string{"mpirun", "-n", strconv.Itoa(gangRanks), "--mca", "odls_base_num_threads", "0", "--mca", "oob_tcp_if_include", "lo", "--oversubscribe", "--bind-to", "none", "--allow-run-as-root", "/bin/sh", "-c", script}, "", nil
+	return []string{"mpirun", "-n", strconv.Itoa(jobRanks), "--mca", "odls_base_num_threads", "0", "--mca", "oob_tcp_if_include", "lo", "--oversubscribe", "--bind-to", "none", "--allow-run-as-root", "/bin/sh", "-c", script}, "", nil
 }
 
 func xargs(a *arena, script string, n int) ([]string, string, error) {

@@ -35,8 +35,8 @@ func slurm() []contestant {
 			Name: "Slurm srun", Settings: "`srun`, the direct launcher: no queue", Durable: slurmDurable, tasks: map[row]int{rowStart: 20},
 		}, func(a *arena) int { return a.slots }, true),
 		newSlurm(contestant{
-			Name: "Slurm srun -n 32", Settings: "`srun -n 32` on one node that is said to have as many CPUs", Durable: slurmDurable, tasks: map[row]int{rowGang: 20},
-		}, func(*arena) int { return gangRanks }, true),
+			Name: "Slurm srun -n 32", Settings: "`srun -n 32` on one node that is said to have as many CPUs", Durable: slurmDurable, tasks: map[row]int{rowMultiNode: 20},
+		}, func(*arena) int { return jobRanks }, true),
 	}
 }
 

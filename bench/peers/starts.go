@@ -24,8 +24,8 @@ type starts struct {
 
 func (a *arena) starts(r row) (*starts, error) {
 	s := &starts{path: filepath.Join(a.dir, "started"), of: 1}
-	if r == rowGang {
-		s.of = gangRanks
+	if r == rowMultiNode {
+		s.of = jobRanks
 	}
 	if err := syscall.Mkfifo(s.path, 0o600); err != nil && !errors.Is(err, os.ErrExist) {
 		return nil, fmt.Errorf("make a named pipe: %w", err)

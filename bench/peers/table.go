@@ -21,10 +21,10 @@ const (
 
 // titles are the headings of the rows.
 var titles = map[row]string{
-	rowNoop:    "No-op tasks inside the worker",
-	rowProcess: "Processes: /bin/true",
-	rowStart:   "From submit to the first process, idle system",
-	rowGang:    "From submit to the last of 32 processes of a parallel job, idle system",
+	rowNoop:      "No-op tasks inside the worker",
+	rowProcess:   "Processes: /bin/true",
+	rowStart:     "From submit to the first process, idle system",
+	rowMultiNode: "From submit to the last of 32 processes of a parallel job, idle system",
 }
 
 // publish writes the tables into the page and the plot beside it.

@@ -32,7 +32,7 @@ func volley() []contestant {
 	return []contestant{
 		{
 			Name: us, Settings: "`volley run -j SLOTS`, output captured; no-op: `volley bench dispatch`, 4 workers; start: through the API of `volley dev`; parallel job: through the API of `volley coordinator`, 4 × `volley worker`",
-			Durable: volleyDurable, tasks: map[row]int{rowNoop: 5_000_000, rowProcess: 10_000, rowStart: 40, rowGang: 40}, find: find,
+			Durable: volleyDurable, tasks: map[row]int{rowNoop: 5_000_000, rowProcess: 10_000, rowStart: 40, rowMultiNode: 40}, find: find,
 			open: func(_ context.Context, a *arena) (instance, error) { return &volleyRun{a: a}, nil },
 		},
 		{
@@ -60,7 +60,7 @@ func (v *volleyRun) run(ctx context.Context, r row, n int) (sample, error) {
 		return v.process(ctx, n)
 	}
 	open := openVolleyDev
-	if r == rowGang {
+	if r == rowMultiNode {
 		open = openVolleyCluster
 	}
 	dev, err := open(ctx, v.a)
@@ -170,16 +170,16 @@ func openVolleyCluster(ctx context.Context, a *arena) (*volleyDev, error) {
 	if _, err := v.await(ctx, 0); err != nil {
 		return nil, err
 	}
-	for n := range gangNodes {
+	for n := range jobNodes {
 		// Its tasks write to a pipe in a directory of this user.
 		w, err := a.start(ctx, a.volley, "worker", "--notices", "none", "--coordinator", v.addr, "--data", filepath.Join(a.dir, "w"+strconv.Itoa(n)), "--name", "w"+strconv.Itoa(n),
-			"--cpus", strconv.Itoa(gangRanks/gangNodes), "--task-user", "none")
+			"--cpus", strconv.Itoa(jobRanks/jobNodes), "--task-user", "none")
 		if err != nil {
 			return nil, errors.Join(err, v.close())
 		}
 		v.workers = append(v.workers, w)
 	}
-	return v.await(ctx, gangNodes)
+	return v.await(ctx, jobNodes)
 }
 
 // await waits until it takes work on so many workers.
@@ -258,8 +258,8 @@ func (v *volleyDev) api(ctx context.Context, r row, n int) (sample, error) {
 	}
 	defer s.close()
 	spec := &volleyv1.JobSpec{Name: "start", Run: s.script(), SubmitDir: v.a.dir}
-	if r == rowGang {
-		spec.MultiNode = &volleyv1.MultiNode{Nodes: gangNodes, RanksPerNode: gangRanks / gangNodes}
+	if r == rowMultiNode {
+		spec.MultiNode = &volleyv1.MultiNode{Nodes: jobNodes, RanksPerNode: jobRanks / jobNodes}
 	}
 	var id string
 	return s.measure(ctx, n, func(ctx context.Context) error {

@@ -279,9 +279,9 @@ func killTree(pid int) {
 	_ = syscall.Kill(pid, syscall.SIGSTOP)
 	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", pid)) // the pattern is a good one
 	for _, path := range threads {
-		children, _ := os.ReadFile(path) // or the thread has ended
-		for child := range strings.FieldsSeq(string(children)) {
-			if n, err := strconv.Atoi(child); err == nil {
+		tasks, _ := os.ReadFile(path) // or the thread has ended
+		for task := range strings.FieldsSeq(string(tasks)) {
+			if n, err := strconv.Atoi(task); err == nil {
 				killTree(n)
 			}
 		}

@@ -99,12 +99,12 @@ func (a *app) ls(ctx context.Context, args []string, o lsOptions) error {
 		if err != nil {
 			return err
 		}
-		children := s.Children(ctx, &volleyv1.ListChildrenRequest{JobId: ref.ID, States: req.States, PageSize: req.PageSize})
+		tasks := s.Children(ctx, &volleyv1.ListChildrenRequest{JobId: ref.ID, States: req.States, PageSize: req.PageSize})
 		what := "tasks"
 		if d.Job.MultiNode {
 			what = "ranks"
 		}
-		err = printList(a, format, what, taskListing(d.Job), firstN(children, o.limit))
+		err = printList(a, format, what, taskListing(d.Job), firstN(tasks, o.limit))
 		if forPeople {
 			a.warnNoWorker(s, d.Job)
 		}

@@ -185,18 +185,18 @@ func clip(s string) string { return text.Clip(s, 200) }
 
 func formatID(job uint64) string { return strconv.FormatUint(job, 10) }
 
-// viewJob runs f in a view with the job (and child) that an id names. When it
+// viewJob runs f in a view with the job (and task) that an id names. When it
 // returns an error, f may have run or not.
-func (s *Server) viewJob(ctx context.Context, id string, f func(st *state.State, j *state.Job, child *uint64)) error {
+func (s *Server) viewJob(ctx context.Context, id string, f func(st *state.State, j *state.Job, task *uint64)) error {
 	var err error
 	verr := s.engine.View(ctx, func(st *state.State) {
-		job, index, child, ok := lookup(st, id)
+		job, index, task, ok := lookup(st, id)
 		if !ok {
 			err = notFound(id)
 			return
 		}
 		j := st.Job(job)
-		if !child {
+		if !task {
 			f(st, j, nil)
 			return
 		}
@@ -219,8 +219,8 @@ func (s *Server) viewJob(ctx context.Context, id string, f func(st *state.State,
 // viewWholeJob is viewJob for calls that do not accept the id of a single task.
 func (s *Server) viewWholeJob(ctx context.Context, id string, f func(st *state.State, j *state.Job)) error {
 	var refused error
-	err := s.viewJob(ctx, id, func(st *state.State, j *state.Job, child *uint64) {
-		if child != nil {
+	err := s.viewJob(ctx, id, func(st *state.State, j *state.Job, task *uint64) {
+		if task != nil {
 			refused = status.Errorf(codes.InvalidArgument, "job_id %q names one %s: name the job, %s", clip(id), oneOf(j), j.IDString())
 			return
 		}
@@ -238,7 +238,7 @@ func (s *Server) byNumber(ctx context.Context, job uint64, f func(st *state.Stat
 	return s.viewWholeJob(ctx, formatID(job), f)
 }
 
-// taskNoun is what the number of a child is called.
+// taskNoun is what the number of a task is called.
 func taskNoun(j *state.Job) string {
 	if j.Spec.GetMultiNode() != nil {
 		return "rank"
@@ -246,7 +246,7 @@ func taskNoun(j *state.Job) string {
 	return "index"
 }
 
-// oneOf is what a child is called.
+// oneOf is what a task is called.
 func oneOf(j *state.Job) string {
 	if j.Spec.GetMultiNode() != nil {
 		return "rank"
@@ -254,7 +254,7 @@ func oneOf(j *state.Job) string {
 	return "task"
 }
 
-// tasksOf says which children the job has.
+// tasksOf says which tasks the job has.
 func tasksOf(j *state.Job) string {
 	switch {
 	case j.Spec.GetMultiNode() != nil && j.Size > 1:
@@ -265,7 +265,7 @@ func tasksOf(j *state.Job) string {
 	return fmt.Sprintf("%d tasks", j.Size)
 }
 
-// childID names a child: "17:3", of a multi-node job "17#3".
+// childID names a task: "17:3", of a multi-node job "17#3".
 func childID(j *state.Job, index uint64) string {
 	sep := ":"
 	if j.Spec.GetMultiNode() != nil {
@@ -276,23 +276,23 @@ func childID(j *state.Job, index uint64) string {
 
 // lookup finds a job by id, id:index, name or name:index (the newest of it);
 // ranks are written with '#'.
-func lookup(st *state.State, id string) (job, index uint64, child, ok bool) {
-	if job, index, child, ok := state.ParseID(id); ok && st.Job(job) != nil {
-		return job, index, child, true
+func lookup(st *state.State, id string) (job, index uint64, task, ok bool) {
+	if job, index, task, ok := state.ParseID(id); ok && st.Job(job) != nil {
+		return job, index, task, true
 	}
 	name, tail := id, ""
 	if at := strings.IndexAny(id, ":#"); at >= 0 {
-		name, tail, child = id[:at], id[at+1:], true
+		name, tail, task = id[:at], id[at+1:], true
 	}
 	ids := st.JobsNamed(name)
 	if len(ids) == 0 {
 		return 0, 0, false, false
 	}
 	job = ids[len(ids)-1]
-	if child {
+	if task {
 		if _, index, _, ok = state.ParseID(formatID(job) + ":" + tail); !ok {
 			return 0, 0, false, false
 		}
 	}
-	return job, index, child, true
+	return job, index, task, true
 }

@@ -14,8 +14,8 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// gang is a multi-node job.
-func gang(name string, nodes, ranks uint32) *volleyv1.JobSpec {
+// multiNode is a multi-node job.
+func multiNode(name string, nodes, ranks uint32) *volleyv1.JobSpec {
 	s := single(name)
 	s.MultiNode = &volleyv1.MultiNode{Nodes: nodes, RanksPerNode: ranks}
 	return s

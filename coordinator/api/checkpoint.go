@@ -94,7 +94,7 @@ func (s *Server) resolveCheckpoint(ctx context.Context, spec *volleyv1.JobSpec) 
 	}
 	var refused error
 	err = s.engine.View(ctx, func(st *state.State) {
-		job, index, child, ok := lookup(st, id)
+		job, index, task, ok := lookup(st, id)
 		if !ok {
 			refused = invalid("checkpoint.from: there is no job %q", clip(id))
 			return
@@ -105,15 +105,15 @@ func (s *Server) resolveCheckpoint(ctx context.Context, spec *volleyv1.JobSpec) 
 			refused = invalid("checkpoint.from: job %d has no checkpoints", job)
 		case (j.Spec.GetMultiNode() != nil) != (spec.GetMultiNode() != nil):
 			refused = invalid("checkpoint.from: checkpoints of multi-node jobs are of all ranks together, and of the two jobs, this one and %d, only one is such a job", job)
-		case child && spec.GetMultiNode() != nil:
+		case task && spec.GetMultiNode() != nil:
 			refused = invalid("checkpoint.from: ranks save together: name the job, %d", job)
-		case child && index >= j.Size:
+		case task && index >= j.Size:
 			refused = invalid("checkpoint.from: job %d has %d tasks, there is no index %d", job, j.Size, index)
-		case numbered && !child && j.Array:
+		case numbered && !task && j.Array:
 			refused = invalid("checkpoint.from: job %d is an array, and each of its tasks has its own numbers: name one, as in %d:0@%s", job, job, number)
 		}
-		o.job, o.index, o.shared, o.size = job, index, child || !j.Array || j.Spec.GetMultiNode() != nil, j.Size
-		if c.From = formatID(job); child {
+		o.job, o.index, o.shared, o.size = job, index, task || !j.Array || j.Spec.GetMultiNode() != nil, j.Size
+		if c.From = formatID(job); task {
 			c.From += fmt.Sprint(":", index)
 		}
 		if numbered {

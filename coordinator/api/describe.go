@@ -36,7 +36,7 @@ func (s *Server) DescribeJobs(ctx context.Context, req *volleyv1.DescribeJobsReq
 	var jobs []uint64
 	var specs []*volleyv1.JobSpec
 	saving := map[*volleyv1.Child]holder{}
-	var places []attemptPlace // of the attempts of a single child
+	var places []attemptPlace // of the attempts of a single task
 	var stored storedOutputs
 	err := s.engine.View(ctx, func(st *state.State) {
 		var pools state.SpotPools
@@ -44,17 +44,17 @@ func (s *Server) DescribeJobs(ctx context.Context, req *volleyv1.DescribeJobsReq
 			pools = st.SpotPools(time.Now().UnixMilli())
 		}
 		for _, id := range req.GetJobIds() {
-			job, index, child, ok := lookup(st, id)
+			job, index, task, ok := lookup(st, id)
 			if !ok {
 				continue
 			}
 			j := st.Job(job)
-			if child && (index >= j.Size || strings.Contains(id, "#") && j.Spec.GetMultiNode() == nil) {
+			if task && (index >= j.Size || strings.Contains(id, "#") && j.Spec.GetMultiNode() == nil) {
 				continue
 			}
 			d := &volleyv1.JobDetail{Job: j.Proto(), DependsOn: dependenciesOf(j), SpotAdvice: spotAdvice(st, j, pools)}
-			if child || !j.Array && j.Spec.GetMultiNode() == nil {
-				d.Child = st.Child(j, index)
+			if task || !j.Array && j.Spec.GetMultiNode() == nil {
+				d.Child = st.Task(j, index)
 				stored.note(j, d.Child)
 				if j.Spec.GetCheckpoint() != nil {
 					if l := st.Running(j, index); l != nil {
@@ -137,9 +137,9 @@ func (s *Server) stop(ctx context.Context, id, reason string, terminate bool) er
 	}
 	op := &journalv1.Cancel{Reason: reason, Terminate: terminate}
 	var refused error
-	if err := s.viewJob(ctx, id, func(_ *state.State, j *state.Job, child *uint64) {
-		op.Job, op.Index = j.ID, child
-		if child != nil && j.Spec.GetMultiNode() != nil {
+	if err := s.viewJob(ctx, id, func(_ *state.State, j *state.Job, task *uint64) {
+		op.Job, op.Index = j.ID, task
+		if task != nil && j.Spec.GetMultiNode() != nil {
 			refused = invalid("job_id %q names one rank, and the ranks of a multi-node job end together: name the job, %s", clip(id), j.IDString())
 		}
 	}); err != nil {
@@ -176,15 +176,15 @@ func (s *Server) ExplainJob(ctx context.Context, req *volleyv1.ExplainJobRequest
 	var places []place
 	whole := false
 	explain := func(wait, requests *scheduler.LimitWait) error {
-		return s.viewJob(ctx, req.GetJobId(), func(st *state.State, j *state.Job, child *uint64) {
+		return s.viewJob(ctx, req.GetJobId(), func(st *state.State, j *state.Job, task *uint64) {
 			h := s.explainHints(st, j)
 			h.Limit, h.Requests = wait, requests
-			out, held = scheduler.ExplainWith(st, j, child, h), holdersOf(st, j, child)
-			starting = startingOf(st, j, child)
-			if child == nil {
+			out, held = scheduler.ExplainWith(st, j, task, h), holdersOf(st, j, task)
+			starting = startingOf(st, j, task)
+			if task == nil {
 				out.Remarks = j.Remarks()
 			}
-			id, limits, places, whole = j.IDString(), nil, waitingNodes(st, j), child == nil
+			id, limits, places, whole = j.IDString(), nil, waitingNodes(st, j), task == nil
 			if j.Counts().GetStarting() > 0 {
 				limits = j.Spec.GetLimits()
 			}
@@ -220,11 +220,11 @@ func (s *Server) ExplainJob(ctx context.Context, req *volleyv1.ExplainJobRequest
 // explainHints gathers what `volley why` needs about a job and the state does not have.
 func (s *Server) explainHints(st *state.State, j *state.Job) (h scheduler.Hints) {
 	h.Now = time.Now().UnixMilli()
-	if j.Gang() == nil {
+	if j.MultiNode() == nil {
 		return h
 	}
 	if late := s.workers.NotReady(j.ID); len(late) > 0 {
-		h.GangReady = func(lease uint64) bool { return !slices.Contains(late, st.Lease(lease).Worker) }
+		h.MultiNodeReady = func(lease uint64) bool { return !slices.Contains(late, st.Lease(lease).Worker) }
 	}
 	return h
 }

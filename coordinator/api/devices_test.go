@@ -295,9 +295,9 @@ func TestDeviceFails(t *testing.T) {
 	if d.GetState() != volleyv1.DeviceState_DEVICE_STATE_FAILED || d.GetXid() != 79 || !strings.Contains(d.GetReason(), "fallen off the bus") || len(d.GetReason()) > 1100 {
 		t.Errorf("%v", d)
 	}
-	child := c.describe(job).GetChild()
-	if len(child.GetAttempts()) != 2 || !strings.Contains(child.GetAttempts()[0].GetStatusReason()+child.GetAttempts()[0].GetReason(), "79") {
-		t.Errorf("%v", child)
+	task := c.describe(job).GetChild()
+	if len(task.GetAttempts()) != 2 || !strings.Contains(task.GetAttempts()[0].GetStatusReason()+task.GetAttempts()[0].GetReason(), "79") {
+		t.Errorf("%v", task)
 	}
 }
 

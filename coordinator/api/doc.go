@@ -15,7 +15,7 @@
 //
 // Every call blocks until the engine has answered or its context ends. Views
 // are bounded: so many rows, blocks of records or jobs each, and between two of
-// them the engine does other things, so a listing of 10^8 children is no
+// them the engine does other things, so a listing of 10^8 tasks is no
 // snapshot. A job is looked up once in a call; a page token names the job that
 // the listing began with, because its name may mean another one by then.
 //

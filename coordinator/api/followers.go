@@ -20,21 +20,21 @@ type followers struct {
 }
 
 // followCall is one such call. Of a multi-node job and of a job that is watched
-// child is nil.
+// task is nil.
 type followCall struct {
-	job   uint64
-	child *uint64
+	job  uint64
+	task *uint64
 }
 
 func newFollowers() *followers {
 	return &followers{open: map[*followCall]struct{}{}, gone: make(chan struct{})}
 }
 
-func (f *followers) begin(job uint64, child *uint64) (end func()) {
+func (f *followers) begin(job uint64, task *uint64) (end func()) {
 	one := &followCall{job: job}
-	if child != nil {
-		index := *child // the caller's may change
-		one.child = &index
+	if task != nil {
+		index := *task // the caller's may change
+		one.task = &index
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -97,9 +97,9 @@ func (one *followCall) ended(st *state.State) bool {
 		return true
 	}
 	// A rank that has ended runs again when the others do.
-	return one.child != nil && j.Spec.GetMultiNode() == nil && childEnded(st.Child(j, *one.child).GetState())
+	return one.task != nil && j.Spec.GetMultiNode() == nil && taskEnded(st.Task(j, *one.task).GetState())
 }
 
-func childEnded(s volleyv1.JobState) bool {
+func taskEnded(s volleyv1.JobState) bool {
 	return s == succeeded || s == volleyv1.JobState_JOB_STATE_FAILED
 }

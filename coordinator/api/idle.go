@@ -30,9 +30,9 @@ type holder struct {
 // maxHolders bounds what is looked at for one job.
 const maxHolders = 10_000
 
-// holdersOf gathers those of a job, or of one child.
-func holdersOf(st *state.State, j *state.Job, child *uint64) (h holders) {
-	if j.Shape.GPU == 0 && j.Gang() == nil {
+// holdersOf gathers those of a job, or of one task.
+func holdersOf(st *state.State, j *state.Job, task *uint64) (h holders) {
+	if j.Shape.GPU == 0 && j.MultiNode() == nil {
 		return h
 	}
 	h.queue = j.Spec.GetQueue()
@@ -40,7 +40,7 @@ func holdersOf(st *state.State, j *state.Job, child *uint64) (h holders) {
 	for _, id := range j.Leases() {
 		l := st.Lease(id)
 		for t := range st.TasksOf(l) {
-			if len(t.Devices) == 0 || child != nil && t.Index != *child {
+			if len(t.Devices) == 0 || task != nil && t.Index != *task {
 				continue
 			}
 			if len(h.tasks) == maxHolders {

@@ -189,7 +189,7 @@ func TestPagesAreStable(t *testing.T) {
 	}
 }
 
-func TestChildren(t *testing.T) {
+func TestTasks(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, engine.Options{})
 	xs := make([]int64, 250)
@@ -291,7 +291,7 @@ func TestCancelTerminateRerun(t *testing.T) {
 	c.running("1", 4)
 	_, err := c.RerunJob(c.Ctx, &volleyv1.RerunJobRequest{JobId: "a"})
 	wantStatus(t, err, codes.FailedPrecondition, "job 1", "not ended")
-	// One child that waits, one that runs, then everything.
+	// One task that waits, one that runs, then everything.
 	if _, err := c.CancelJob(c.Ctx, &volleyv1.CancelJobRequest{JobId: "a:9", Reason: "no need"}); err != nil {
 		t.Fatal(err)
 	}

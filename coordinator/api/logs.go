@@ -17,9 +17,9 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// ReadLogs implements JobService. With follow it waits for a child that has
+// ReadLogs implements JobService. With follow it waits for a task that has
 // not started yet and, where no attempt is named, goes on with the next attempt
-// until the child has ended: an attempt that was stopped because its node went
+// until the task has ended: an attempt that was stopped because its node went
 // is not the end of the task.
 func (s *Server) ReadLogs(req *volleyv1.ReadLogsRequest, stream grpc.ServerStreamingServer[volleyv1.ReadLogsResponse]) error {
 	if err := checkLogs(req); err != nil {
@@ -28,9 +28,9 @@ func (s *Server) ReadLogs(req *volleyv1.ReadLogsRequest, stream grpc.ServerStrea
 	var ranks *rankLogs
 	end := func() {}
 	defer func() { end() }()
-	if err := s.viewJob(stream.Context(), req.GetJobId(), func(_ *state.State, j *state.Job, child *uint64) {
-		end = s.followers.begin(j.ID, child)
-		if child == nil && j.Spec.GetMultiNode() != nil && j.Size > 1 {
+	if err := s.viewJob(stream.Context(), req.GetJobId(), func(_ *state.State, j *state.Job, task *uint64) {
+		end = s.followers.begin(j.ID, task)
+		if task == nil && j.Spec.GetMultiNode() != nil && j.Size > 1 {
 			ranks = newRankLogs(s, j, req, stream)
 		}
 	}); err != nil {
@@ -151,8 +151,8 @@ func checkLogs(req *volleyv1.ReadLogsRequest) error {
 
 type attemptPlace struct {
 	job, index uint64
-	// child: the request named one.
-	child   bool
+	// task: the request named one.
+	task    bool
 	worker  uint32
 	attempt uint32
 	// node and name are the worker's.
@@ -161,9 +161,9 @@ type attemptPlace struct {
 	taken bool
 }
 
-// id names the job or child by number.
+// id names the job or task by number.
 func (at attemptPlace) id() string {
-	if at.child {
+	if at.task {
 		return formatID(at.job) + ":" + strconv.FormatUint(at.index, 10)
 	}
 	return formatID(at.job)
@@ -184,8 +184,8 @@ func (s *Server) findAttempt(ctx context.Context, id string, req *volleyv1.ReadL
 		var wait bool
 		var refused error
 		var published <-chan struct{}
-		err := s.viewJob(ctx, id, func(st *state.State, j *state.Job, child *uint64) {
-			at, wait, refused = locate(st, j, child, req, after)
+		err := s.viewJob(ctx, id, func(st *state.State, j *state.Job, task *uint64) {
+			at, wait, refused = locate(st, j, task, req, after)
 			if !wait {
 				return
 			}
@@ -213,20 +213,20 @@ func (s *Server) findAttempt(ctx context.Context, id string, req *volleyv1.ReadL
 
 // locate finds the attempt that a request names; wait says that it may still
 // come.
-func locate(st *state.State, j *state.Job, child *uint64, req *volleyv1.ReadLogsRequest, after uint32) (at attemptPlace, wait bool, err error) {
-	if child == nil && j.Array {
+func locate(st *state.State, j *state.Job, task *uint64, req *volleyv1.ReadLogsRequest, after uint32) (at attemptPlace, wait bool, err error) {
+	if task == nil && j.Array {
 		return at, false, invalid("job_id %q has %d tasks: name one, as in %s:0", clip(req.GetJobId()), j.Size, j.IDString())
 	}
 	at.job = j.ID
 	name := clip(req.GetJobId())
-	if child != nil {
-		at.index, at.child = *child, true
-		name = childID(j, *child)
+	if task != nil {
+		at.index, at.task = *task, true
+		name = childID(j, *task)
 	}
 	source, ok := j.RanBy(at.index)
 	at.taken = j.TakenOver(at.index)
 	if at.taken && !ok {
-		return at, false, status.Errorf(codes.NotFound, "%s was not run: its result was taken over from job %s", name, st.Child(j, at.index).GetReusedFrom())
+		return at, false, status.Errorf(codes.NotFound, "%s was not run: its result was taken over from job %s", name, st.Task(j, at.index).GetReusedFrom())
 	}
 	var found bool
 	if at.worker, at.attempt, found = st.AttemptNode(j, at.index, req.GetAttempt()); found && at.attempt > after {
@@ -238,9 +238,9 @@ func locate(st *state.State, j *state.Job, child *uint64, req *volleyv1.ReadLogs
 		return at, false, nil
 	}
 	at.attempt = 0
-	c := st.Child(j, at.index)
+	c := st.Task(j, at.index)
 	// A rank that has ended runs again when the others do.
-	ended := j.Terminal() || j.Spec.GetMultiNode() == nil && childEnded(c.GetState())
+	ended := j.Terminal() || j.Spec.GetMultiNode() == nil && taskEnded(c.GetState())
 	switch {
 	case req.GetFollow() && !ended:
 		return at, true, nil

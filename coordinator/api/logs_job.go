@@ -98,7 +98,7 @@ func (r *jobLogs) locate(ctx context.Context) (tasks []loggedTask, err error) {
 			if r.more = r.next < j.Size; !r.more {
 				return
 			}
-			if len(r.states) == 0 || slices.Contains(r.states, j.ChildState(st, r.next)) {
+			if len(r.states) == 0 || slices.Contains(r.states, j.TaskState(st, r.next)) {
 				t := loggedTask{index: r.next}
 				t.at, _, t.lost = locate(st, j, &t.index, r.each, 0)
 				if t.lost == nil && !nodes[t.at.worker] {

@@ -121,8 +121,8 @@ func (s *Server) pack(ctx context.Context, held []state.HeldOutput) error {
 type storedOutputs []storedRow
 
 type storedRow struct {
-	child *volleyv1.Child
-	at    state.StoredOutput
+	task *volleyv1.Child
+	at   state.StoredOutput
 }
 
 // note remembers a row if its output is to be read, and answers how long that is.
@@ -145,11 +145,11 @@ func (s *Server) readOutputs(ctx context.Context, rows storedOutputs) {
 	for _, r := range rows {
 		b, err := files.read(ctx, r.at)
 		if err == nil {
-			r.child.Output = text.Valid(string(b))
+			r.task.Output = text.Valid(string(b))
 			continue
 		}
-		if n := len(r.child.GetAttempts()); n > 0 {
-			a := r.child.GetAttempts()[n-1]
+		if n := len(r.task.GetAttempts()); n > 0 {
+			a := r.task.GetAttempts()[n-1]
 			if a.Reason != "" {
 				a.Reason += "; "
 			}

@@ -183,7 +183,7 @@ func (p *points) place(i uint64) sharding.Place {
 const cachedPoints = 8
 
 // pointCache keeps the points of the jobs that were last asked for: a space
-// with conditions takes up to seconds to list, and a listing of its children
+// with conditions takes up to seconds to list, and a listing of its tasks
 // asks for it with every page.
 type pointCache struct {
 	mu    sync.Mutex

@@ -17,7 +17,7 @@ import (
 func TestRanks(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, engine.Options{})
-	if id := c.submit(gang("g", 2, 4)); id != "1" {
+	if id := c.submit(multiNode("g", 2, 4)); id != "1" {
 		t.Fatalf("job %s", id)
 	}
 	d := c.describe("g")
@@ -66,7 +66,7 @@ func TestPlanRanks(t *testing.T) {
 		}
 		return p
 	}
-	spec := gang("g", 2, 4)
+	spec := multiNode("g", 2, 4)
 	if p := plan(spec); p.GetTotal() != 8 || p.GetNewPoints() != 8 {
 		t.Errorf("the first: %v", p)
 	}

@@ -24,22 +24,22 @@ const (
 	rowBytes = 1 << 20
 	// maxScan bounds how many indexes one view looks at for matching states.
 	maxScan = 20_000
-	// maxPageBytes ends a page of children early.
+	// maxPageBytes ends a page of tasks early.
 	maxPageBytes = 8 << 20
 )
 
-// rows reads the children of one job, page by page.
+// rows reads the tasks of one job, page by page.
 type rows struct {
 	s      *Server
 	job    uint64
 	points *points
 	states []volleyv1.JobState
-	// touched: only children that run or have ended are asked for. Then
+	// touched: only tasks that run or have ended are asked for. Then
 	// stretches that no task has come to are passed over at once.
 	touched bool
 	next    uint64
 	more    bool
-	// valued is how many children have a value of the metric, where they are sorted by it.
+	// valued is how many tasks have a value of the metric, where they are sorted by it.
 	valued uint64
 }
 
@@ -73,7 +73,7 @@ func (s *Server) rowsOf(ctx context.Context, id string, job uint64, states []vol
 	return r, toStatus(err)
 }
 
-// read returns some matching children, at most limit. There may be none of
+// read returns some matching tasks, at most limit. There may be none of
 // them although there are more.
 func (r *rows) read(ctx context.Context, limit int) ([]*volleyv1.Child, error) {
 	var out []*volleyv1.Child
@@ -86,8 +86,8 @@ func (r *rows) read(ctx context.Context, limit int) ([]*volleyv1.Child, error) {
 					break
 				}
 			}
-			if len(r.states) == 0 || slices.Contains(r.states, j.ChildState(st, r.next)) {
-				c := st.Child(j, r.next)
+			if len(r.states) == 0 || slices.Contains(r.states, j.TaskState(st, r.next)) {
+				c := st.Task(j, r.next)
 				size += len(c.GetOutput()) + stored.note(j, c)
 				out = append(out, c)
 			}
@@ -101,8 +101,8 @@ func (r *rows) read(ctx context.Context, limit int) ([]*volleyv1.Child, error) {
 }
 
 // renderParams renders the parameters, outside of the engine.
-func (r *rows) renderParams(children []*volleyv1.Child) {
-	for _, c := range children {
+func (r *rows) renderParams(tasks []*volleyv1.Child) {
+	for _, c := range tasks {
 		c.Params = r.points.params(c.GetIndex())
 	}
 }
@@ -127,14 +127,14 @@ func (s *Server) ListChildren(ctx context.Context, req *volleyv1.ListChildrenReq
 	r.next = from.id
 	out := &volleyv1.ListChildrenResponse{}
 	for bytes := 0; len(out.Children) < size && r.more && bytes < maxPageBytes; {
-		children, err := r.read(ctx, size-len(out.Children))
+		tasks, err := r.read(ctx, size-len(out.Children))
 		if err != nil {
 			return nil, err
 		}
-		for _, c := range children {
+		for _, c := range tasks {
 			bytes += proto.Size(c)
 		}
-		out.Children = append(out.Children, children...)
+		out.Children = append(out.Children, tasks...)
 	}
 	if r.more {
 		from.at, from.id = int64(r.job), r.next
@@ -165,12 +165,12 @@ func (s *Server) ListResults(req *volleyv1.ListResultsRequest, stream grpc.Serve
 		}
 	}
 	for r.more && left > 0 {
-		children, err := next(ctx, int(min(left, rowBatch)))
+		tasks, err := next(ctx, int(min(left, rowBatch)))
 		if err != nil {
 			return err
 		}
-		left -= uint64(len(children))
-		if err := sendRows(stream, children, r.valued); err != nil {
+		left -= uint64(len(tasks))
+		if err := sendRows(stream, tasks, r.valued); err != nil {
 			return err
 		}
 		r.valued = 0 // it is said once
@@ -180,18 +180,18 @@ func (s *Server) ListResults(req *volleyv1.ListResultsRequest, stream grpc.Serve
 
 // sendRows sends rows in messages of bounded size: what is rendered of a map's
 // records may be long.
-func sendRows(stream grpc.ServerStreamingServer[volleyv1.ListResultsResponse], children []*volleyv1.Child, ranked uint64) error {
-	for len(children) > 0 {
+func sendRows(stream grpc.ServerStreamingServer[volleyv1.ListResultsResponse], tasks []*volleyv1.Child, ranked uint64) error {
+	for len(tasks) > 0 {
 		n, size := 0, 0
-		for n < len(children) && size < maxPageBytes {
-			size += proto.Size(children[n])
+		for n < len(tasks) && size < maxPageBytes {
+			size += proto.Size(tasks[n])
 			n++
 		}
-		if err := stream.Send(&volleyv1.ListResultsResponse{Rows: children[:n], Ranked: ranked}); err != nil {
+		if err := stream.Send(&volleyv1.ListResultsResponse{Rows: tasks[:n], Ranked: ranked}); err != nil {
 			return err
 		}
 		ranked = 0
-		children = children[n:]
+		tasks = tasks[n:]
 	}
 	return nil
 }
@@ -209,7 +209,7 @@ func (r *rows) ranked(ctx context.Context, limit uint64) (func(context.Context, 
 		err := r.s.byNumber(ctx, r.job, func(st *state.State, j *state.Job) {
 			size := 0
 			for len(best) > 0 && len(out) < limit && size < rowBytes {
-				c := st.Child(j, best[0].Index)
+				c := st.Task(j, best[0].Index)
 				best = best[1:]
 				// A rerun may have come between: then it is not ranked any more.
 				if c.Metric != nil && c.GetState() == succeeded {
@@ -227,7 +227,7 @@ func (r *rows) ranked(ctx context.Context, limit uint64) (func(context.Context, 
 
 const succeeded = volleyv1.JobState_JOB_STATE_SUCCEEDED
 
-// rankByMetric sorts the children that have a value, and keeps the best of them. The
+// rankByMetric sorts the tasks that have a value, and keeps the best of them. The
 // values are read some blocks at a time, and sorted outside of the engine.
 func (r *rows) rankByMetric(ctx context.Context, limit uint64) ([]state.Best, error) {
 	if len(r.states) > 0 && !slices.Contains(r.states, succeeded) {

@@ -40,7 +40,7 @@ func spotAdvice(st *state.State, j *state.Job, pools state.SpotPools) *volleyv1.
 	}
 	a := &volleyv1.SpotAdvice{TakenPerHour: *rate, Taken: taken}
 	losses := *rate
-	if g := j.Gang(); g != nil {
+	if g := j.MultiNode(); g != nil {
 		losses *= float64(max(g.Nodes, g.LeastNodes())) // one machine that goes stops all
 	}
 	ended, length := j.Lengths()

@@ -15,15 +15,15 @@ const maxStarting = 16
 
 // startingOf gathers tasks of a job with checkpoints, or one of them, that workers are about to
 // start: the first of each lease.
-func startingOf(st *state.State, j *state.Job, child *uint64) (list []holder) {
+func startingOf(st *state.State, j *state.Job, task *uint64) (list []holder) {
 	if j.Spec.GetCheckpoint() == nil || j.Counts().GetStarting() == 0 {
 		return nil
 	}
 	for _, id := range j.Leases() {
 		l := st.Lease(id)
 		i, ok := l.First()
-		if child != nil {
-			i, ok = *child, l.Holds(*child)
+		if task != nil {
+			i, ok = *task, l.Holds(*task)
 		}
 		if ok && len(list) < maxStarting {
 			list = append(list, holder{name: taskID(j, i), node: st.Worker(l.Worker).Name(), worker: l.Worker, ref: dispatch.TaskRef{Lease: id, Index: i}})

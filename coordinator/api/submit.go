@@ -123,17 +123,17 @@ func (s *Server) resolveDependencies(ctx context.Context, spec *volleyv1.JobSpec
 			if d.GetJobId() == "" {
 				continue // SEQUENTIAL, see checkDepends
 			}
-			job, index, child, ok := lookup(st, d.GetJobId())
+			job, index, task, ok := lookup(st, d.GetJobId())
 			if !ok {
 				refused = invalid("dependsOn[%d]: there is no job %q", n, clip(d.GetJobId()))
 				return
 			}
 			dep.Job = job
-			if child && st.Job(job).Spec.GetMultiNode() != nil {
+			if task && st.Job(job).Spec.GetMultiNode() != nil {
 				refused = invalid("dependsOn[%d]: %q names one rank, and a multi-node job ends as a whole: name the job, %d", n, clip(d.GetJobId()), job)
 				return
 			}
-			if child {
+			if task {
 				dep.Index = &index
 			}
 			if dep.Type == volleyv1.DependencyType_DEPENDENCY_TYPE_N_TO_N && st.Job(job).Spec.GetMultiNode() != nil {

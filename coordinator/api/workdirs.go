@@ -21,7 +21,7 @@ const (
 	maxWorkdirs = 20
 )
 
-// placesOf is where the attempts of a child ran, in the order of them.
+// placesOf is where the attempts of a task ran, in the order of them.
 func placesOf(st *state.State, j *state.Job, c *volleyv1.Child) []attemptPlace {
 	source, ran := j.RanBy(c.GetIndex())
 	places := make([]attemptPlace, len(c.GetAttempts()))
@@ -39,7 +39,7 @@ func placesOf(st *state.State, j *state.Job, c *volleyv1.Child) []attemptPlace {
 	return places
 }
 
-// findWorkdirs asks the nodes where the files of a child's attempts are. Tasks of a job
+// findWorkdirs asks the nodes where the files of a task's attempts are. Tasks of a job
 // with a directory of its own all work there.
 func (s *Server) findWorkdirs(ctx context.Context, c *volleyv1.Child, shared string, places []attemptPlace) {
 	var wg sync.WaitGroup

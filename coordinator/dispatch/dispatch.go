@@ -30,7 +30,7 @@ type Engine interface {
 	Touch(ctx context.Context, node string, epoch uint64) error
 	Disconnected(ctx context.Context, node string, epoch, session uint64) error
 	Suspect(ctx context.Context, node string, epoch, session uint64) (probe bool, err error)
-	GangReady(ctx context.Context, lease uint64) error
+	MultiNodeReady(ctx context.Context, lease uint64) error
 	WorkerLease() time.Duration
 	EarliestLoss() time.Duration
 	Leading() bool
@@ -56,9 +56,9 @@ type Dispatcher struct {
 	// gossip is what workers are told to gossip; nil: nothing yet.
 	gossip *volleyv1.GossipSettings
 	// revoked is nil before the first worker is welcome.
-	revoked *volleyv1.Revocations
-	gangs   gangs
-	closed  bool
+	revoked       *volleyv1.Revocations
+	multiNodeJobs multiNodeJobs
+	closed        bool
 
 	permits *permits
 	secrets *secret.Keeper // nil: jobs with secrets find none
@@ -71,7 +71,7 @@ func New(log *slog.Logger) *Dispatcher {
 	return &Dispatcher{
 		log: log, bound: make(chan struct{}),
 		greeting: map[*volleyv1.Hello]*session{}, sessions: map[uint32]*session{}, lastSeen: map[uint32]time.Time{},
-		gangs: newGangs(), permits: newPermits(log),
+		multiNodeJobs: newMultiNodeJobs(), permits: newPermits(log),
 	}
 }
 
@@ -134,7 +134,7 @@ func (d *Dispatcher) Reset() {
 	clear(d.lastSeen)
 	clear(d.sessions)
 	clear(d.greeting)
-	d.gangs, d.revoked = newGangs(), nil
+	d.multiNodeJobs, d.revoked = newMultiNodeJobs(), nil
 }
 
 func (d *Dispatcher) closeSessions(err error) {
@@ -164,14 +164,14 @@ func (d *Dispatcher) Release(st *state.State, effects []state.Effect) {
 			d.attach(st, e, pace)
 		case state.GrantEffect:
 			if e.Grant.GetGang() != nil {
-				d.gangs.granted(st, e)
+				d.multiNodeJobs.granted(st, e)
 			}
 			if s := d.sessions[e.Worker]; s != nil {
 				s.grant(st, e.Grant)
 			}
 		case state.RevokeEffect:
-			if g := d.gangs.byLease[e.Revoke.GetLeaseId()]; g != nil {
-				d.gangs.drop(g.job) // as a unit
+			if g := d.multiNodeJobs.byLease[e.Revoke.GetLeaseId()]; g != nil {
+				d.multiNodeJobs.drop(g.job) // as a unit
 			}
 			if s := d.sessions[e.Worker]; s != nil {
 				s.queue(func(m *volleyv1.ConnectResponse) { m.Revokes = append(m.Revokes, e.Revoke) })
@@ -181,13 +181,13 @@ func (d *Dispatcher) Release(st *state.State, effects []state.Effect) {
 				s.queue(func(m *volleyv1.ConnectResponse) { m.AckedSeq, m.ReportEveryMs = max(m.AckedSeq, e.Seq), pace })
 			}
 		case state.LostEffect:
-			d.gangs.lost(e.Worker)
+			d.multiNodeJobs.lost(e.Worker)
 			if s := d.sessions[e.Worker]; s != nil {
 				s.close(errLost)
 			}
 		case state.JobEffect:
 			if e.Terminal {
-				d.gangs.drop(e.Job)
+				d.multiNodeJobs.drop(e.Job)
 			}
 		case state.RevokedEffect:
 			d.revoke(e)

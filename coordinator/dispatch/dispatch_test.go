@@ -171,7 +171,7 @@ func TestCoordinatorRestarts(t *testing.T) {
 	c.Connect(w)
 	for i := uint64(1); i < 6; i++ {
 		c.Until("it runs", func(s *state.State) bool {
-			return s.Job(job).ChildState(s, i) == volleyv1.JobState_JOB_STATE_RUNNING
+			return s.Job(job).TaskState(s, i) == volleyv1.JobState_JOB_STATE_RUNNING
 		})
 		w.Finish(job, i, workertest.Result{})
 	}
@@ -246,7 +246,7 @@ func TestMalformedReport(t *testing.T) {
 				t.Errorf("kept is %v, %v; want %v", again, err, sent)
 			}
 			if tc.failed > 0 {
-				if why := c.child(job, 0).GetAttempts()[0].GetReason(); !strings.Contains(why, tc.text) || !strings.Contains(why, kept[0]) {
+				if why := c.task(job, 0).GetAttempts()[0].GetReason(); !strings.Contains(why, tc.text) || !strings.Contains(why, kept[0]) {
 					t.Errorf("the task has failed for the reason %q", why)
 				}
 			}

@@ -24,8 +24,8 @@ func (d *Dispatcher) Preempt(worker uint32, in time.Duration) bool {
 	return true
 }
 
-// handleLeavingGangs has gangs stopped as a whole that the worker stops its part of.
-func (s *session) handleLeavingGangs(ctx context.Context, leases []uint64) error {
+// handleLeavingMultiNodeJobs has multi-node jobs stopped as a whole that the worker stops its part of.
+func (s *session) handleLeavingMultiNodeJobs(ctx context.Context, leases []uint64) error {
 	if len(leases) == 0 || !s.isCurrent() {
 		return nil
 	}

@@ -19,18 +19,18 @@ import (
 // the Preempt what follows. It is decided here and not in the state because what
 // the devices do is not in the journal.
 
-// gangRank is one task of a gang, on whatever worker.
-type gangRank struct {
+// rankOfJob is one task of a multi-node job, on whatever worker.
+type rankOfJob struct {
 	worker uint32
 	task   TaskRef
 }
 
-// idleCandidate is a task, or a gang, that may have been idle for long enough.
+// idleCandidate is a task, or a multi-node job, that may have been idle for long enough.
 type idleCandidate struct {
 	lease uint64
-	index *uint64 // nil: the gang of the lease
-	// others of the gang, which have to be idle as well.
-	others  []gangRank
+	index *uint64 // nil: the multi-node job of the lease
+	// others of the multi-node job, which have to be idle as well.
+	others  []rankOfJob
 	idle    time.Duration
 	limit   time.Duration
 	devices int
@@ -106,7 +106,7 @@ func (s *session) reclaim(ctx context.Context) error {
 
 // overdueIdleTasks finds the tasks whose queue does not let them idle for so long.
 func (s *session) overdueIdleTasks(st *state.State, idle map[TaskRef]time.Duration) (list []idleCandidate) {
-	gangs := map[uint64]bool{}
+	multiNodeJobs := map[uint64]bool{}
 	for t, since := range idle {
 		l := st.Lease(t.Lease)
 		if l == nil || l.Worker != s.worker || !l.Holds(t.Index) {
@@ -118,23 +118,23 @@ func (s *session) overdueIdleTasks(st *state.State, idle map[TaskRef]time.Durati
 			continue
 		}
 		d := idleCandidate{lease: l.ID, idle: since, limit: limit, devices: int(l.Need().GPU), queue: j.Spec.GetQueue()}
-		if j.Gang() == nil {
+		if j.MultiNode() == nil {
 			d.index = &t.Index
 			list = append(list, d)
 			continue
 		}
-		// A rank that waits for the others of its gang is not idle while they
+		// A rank that waits for the others of its multi-node job is not idle while they
 		// work: all are, or none.
-		if gangs[j.ID] {
+		if multiNodeJobs[j.ID] {
 			continue
 		}
-		gangs[j.ID] = true
+		multiNodeJobs[j.ID] = true
 		d.devices = 0
 		for _, id := range j.Leases() {
 			other := st.Lease(id)
 			for k := range st.TasksOf(other) {
 				if len(k.Devices) > 0 {
-					d.others = append(d.others, gangRank{other.Worker, TaskRef{id, k.Index}})
+					d.others = append(d.others, rankOfJob{other.Worker, TaskRef{id, k.Index}})
 					d.devices += len(k.Devices)
 				}
 			}
@@ -146,7 +146,7 @@ func (s *session) overdueIdleTasks(st *state.State, idle map[TaskRef]time.Durati
 
 // allIdle says that each of the ranks has been idle for so long, as far as their
 // workers say.
-func (d *Dispatcher) allIdle(ranks []gangRank, limit time.Duration) bool {
+func (d *Dispatcher) allIdle(ranks []rankOfJob, limit time.Duration) bool {
 	said := map[uint32]map[TaskRef]time.Duration{}
 	for _, r := range ranks {
 		idle, ok := said[r.worker]

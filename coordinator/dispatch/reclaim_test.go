@@ -48,9 +48,9 @@ func (c *cluster) leaseOf(job, index uint64) (id uint64) {
 	return id
 }
 
-func (c *cluster) child(job, index uint64) (p *volleyv1.Child) {
+func (c *cluster) task(job, index uint64) (p *volleyv1.Child) {
 	c.Helper()
-	c.View(func(s *state.State) { p = s.Child(s.Job(job), index) })
+	c.View(func(s *state.State) { p = s.Task(s.Job(job), index) })
 	return p
 }
 
@@ -103,7 +103,7 @@ func TestIdleDevicesAreTakenBack(t *testing.T) {
 		}
 		return false
 	}, w)
-	first := c.child(late, 0).GetAttempts()[0]
+	first := c.task(late, 0).GetAttempts()[0]
 	const want = "Preempted: it held 1 GPU for 11m"
 	if got := first.GetStatusReason(); !strings.HasPrefix(got, want) || !strings.Contains(got, "the queue strict gives 10m") {
 		t.Errorf("the first attempt: %q", got)
@@ -114,11 +114,11 @@ func TestIdleDevicesAreTakenBack(t *testing.T) {
 	say(second)
 	c.beating("it has ended", func(s *state.State) bool { return s.Job(late).Terminal() }, w)
 	j := c.job(late)
-	if got := c.child(late, 0); j.GetState() != volleyv1.JobState_JOB_STATE_FAILED || len(got.GetAttempts()) != 2 || !strings.HasSuffix(got.GetStatusReason(), "for the second time") {
+	if got := c.task(late, 0); j.GetState() != volleyv1.JobState_JOB_STATE_FAILED || len(got.GetAttempts()) != 2 || !strings.HasSuffix(got.GetStatusReason(), "for the second time") {
 		t.Errorf("%v\n%v", j, got)
 	}
 	for _, job := range []uint64{lax, early} {
-		if got := c.child(job, 0); got.GetState() != volleyv1.JobState_JOB_STATE_RUNNING || len(got.GetAttempts()) != 1 {
+		if got := c.task(job, 0); got.GetState() != volleyv1.JobState_JOB_STATE_RUNNING || len(got.GetAttempts()) != 1 {
 			t.Errorf("job %d: %v", job, got)
 		}
 	}
@@ -141,9 +141,9 @@ func TestIdleWithoutNews(t *testing.T) {
 	c.beating("the task has gone", func(s *state.State) bool { return s.Lease(lease) == nil }, w)
 }
 
-// TestIdleGang: a rank that waits is not idle while others work; when all are,
+// TestIdleMultiNode: a rank that waits is not idle while others work; when all are,
 // all go.
-func TestIdleGang(t *testing.T) {
+func TestIdleMultiNode(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, engine.Options{})
 	c.queue(&volleyv1.Queue{Name: "strict", GpuIdleReclaimMs: 600_000})
@@ -212,7 +212,7 @@ func TestIdleGang(t *testing.T) {
 		t.Errorf("it does not run again: %v", j)
 	}
 	for rank := range uint64(2) {
-		if got := c.child(job, rank).GetAttempts()[0].GetStatusReason(); !strings.Contains(got, "2 GPUs") {
+		if got := c.task(job, rank).GetAttempts()[0].GetStatusReason(); !strings.Contains(got, "2 GPUs") {
 			t.Errorf("the first attempt of rank %d ended with %q", rank, got)
 		}
 	}

@@ -306,7 +306,7 @@ func (s *session) handle(ctx context.Context, m *volleyv1.ConnectRequest) error 
 		return err
 	}
 	if r := m.GetGangReady(); len(r) > 0 {
-		if err := s.handleGangReady(ctx, r); err != nil {
+		if err := s.handleMultiNodeReady(ctx, r); err != nil {
 			return err
 		}
 	}
@@ -327,7 +327,7 @@ func (s *session) handle(ctx context.Context, m *volleyv1.ConnectRequest) error 
 		}
 	}
 	// After the drain, so that the next attempt does not come back to this machine.
-	if err := s.handleLeavingGangs(ctx, m.GetLeavingGangs()); err != nil {
+	if err := s.handleLeavingMultiNodeJobs(ctx, m.GetLeavingGangs()); err != nil {
 		return err
 	}
 	if m.GetBye() {

@@ -144,14 +144,14 @@ type Core struct {
 	snapshotBytes atomic.Uint64
 	// batches and bytes that were proposed.
 	batches, bytes atomic.Uint64
-	// gangSearchesGivenUp counts searches for room for multi-node jobs that were too long.
-	gangSearchesGivenUp atomic.Uint64
+	// multiNodeSearchesGivenUp counts searches for room for multi-node jobs that were too long.
+	multiNodeSearchesGivenUp atomic.Uint64
 
 	workers map[string]liveness
 	// drains by the number of the worker.
 	drains map[uint32]drainTimer
 	// holds by job, misses by the number of the worker.
-	holds  map[uint64]gangHold
+	holds  map[uint64]multiNodeHold
 	misses map[uint32]missedStarts
 	boot   func() time.Duration
 	// By the Boot clock.
@@ -174,7 +174,7 @@ func NewCore(j journal.Journal, clusterID string, o Options, release Release) *C
 	return &Core{
 		opts: o, journal: j, sched: scheduler.New(o.Scheduler), state: state.New(), release: release,
 		clusterID: clusterID, workers: map[string]liveness{}, drains: map[uint32]drainTimer{}, boot: o.Boot,
-		holds: map[uint64]gangHold{}, misses: map[uint32]missedStarts{},
+		holds: map[uint64]multiNodeHold{}, misses: map[uint32]missedStarts{},
 	}
 }
 
@@ -380,7 +380,7 @@ func (c *Core) Tick(now time.Time) {
 	}
 	c.declareLostWorkers(now)
 	c.stopDrained(now)
-	c.releaseGangs(now)
+	c.releaseMultiNodeJobs(now)
 	if at := c.boot(); at >= c.purgeAt {
 		c.purgeAt = at + time.Second
 		c.purge(now)
@@ -429,7 +429,7 @@ func (c *Core) Flush(now time.Time) error {
 			if planErr != nil {
 				return planErr
 			}
-			c.gangSearchesGivenUp.Store(c.sched.GangSearchesGivenUp())
+			c.multiNodeSearchesGivenUp.Store(c.sched.MultiNodeSearchesGivenUp())
 		}
 		if err := c.propose(); err != nil {
 			return err

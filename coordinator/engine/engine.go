@@ -125,10 +125,10 @@ func (e *Engine) Proposed() (batches, bytes uint64) {
 	return e.batches.Load() + c.batches.Load(), e.bytes.Load() + c.bytes.Load()
 }
 
-// GangSearchesGivenUp counts searches for room for multi-node jobs that this
+// MultiNodeSearchesGivenUp counts searches for room for multi-node jobs that this
 // coordinator has not taken to their end. It may be called from any goroutine.
-func (e *Engine) GangSearchesGivenUp() uint64 {
-	return e.gaveUp.Load() + e.core().gangSearchesGivenUp.Load()
+func (e *Engine) MultiNodeSearchesGivenUp() uint64 {
+	return e.gaveUp.Load() + e.core().multiNodeSearchesGivenUp.Load()
 }
 
 // Run blocks until ctx ends or the journal fails. Call it once. It does not
@@ -231,7 +231,7 @@ func (e *Engine) reopen(ctx context.Context) error {
 			}
 			e.batches.Add(old.core.batches.Load())
 			e.bytes.Add(old.core.bytes.Load())
-			e.gaveUp.Add(old.core.gangSearchesGivenUp.Load())
+			e.gaveUp.Add(old.core.multiNodeSearchesGivenUp.Load())
 			e.startCore(o.journal)
 			return nil
 		}

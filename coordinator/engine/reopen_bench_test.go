@@ -14,15 +14,15 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// reopenChildren have finished before.
-const reopenChildren = 1_000_000
+// reopenTasks have finished before.
+const reopenTasks = 1_000_000
 
 // BenchmarkReopen is what a lost leadership costs, and a start: the journal is opened
-// and read with a million finished children in it, until its node leads again.
+// and read with a million finished tasks in it, until its node leads again.
 //
 //	go test ./coordinator/engine -run '^$' -bench Reopen -benchtime 5x
 func BenchmarkReopen(b *testing.B) {
-	children := benchtest.Size[uint64](reopenChildren)
+	tasks := benchtest.Size[uint64](reopenTasks)
 	cfg := journal.RaftConfig{Dir: b.TempDir()}
 	open := func() (*journal.Raft, *engine.Core) {
 		b.Helper()
@@ -67,14 +67,14 @@ func BenchmarkReopen(b *testing.B) {
 		NodeId: "n1", Name: "n1", Epoch: 1, Capacity: &volleyv1.Resources{CpuMilli: step},
 	}}}})
 	do(&journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{
-		Size: children, Array: true, Spec: &volleyv1.JobSpec{Name: "a", Resources: &volleyv1.Resources{CpuMilli: 1}},
+		Size: tasks, Array: true, Spec: &volleyv1.JobSpec{Name: "a", Resources: &volleyv1.Resources{CpuMilli: 1}},
 	}}})
 	ones, starts, durations, cpu := make([]uint32, step), make([]int64, step), make([]uint64, step), make([]uint64, step)
 	clear(ones)
 	for i := range starts {
 		starts[i], durations[i], cpu[i] = int64(i), uint64(1000+i), uint64(i)
 	}
-	for seq := uint64(1); c.State().Job(1).Counts().GetSucceeded() < children; seq++ {
+	for seq := uint64(1); c.State().Job(1).Counts().GetSucceeded() < tasks; seq++ {
 		leases := c.State().WorkerByNode("n1").Leases()
 		if len(leases) == 0 {
 			b.Fatal("nothing is granted")
@@ -94,7 +94,7 @@ func BenchmarkReopen(b *testing.B) {
 			}}},
 		}}})
 	}
-	if got := c.State().Job(1).Counts().GetSucceeded(); got != children {
+	if got := c.State().Job(1).Counts().GetSucceeded(); got != tasks {
 		b.Fatalf("%d children have succeeded", got)
 	}
 	st := j.Stats()
@@ -104,7 +104,7 @@ func BenchmarkReopen(b *testing.B) {
 	for b.Loop() {
 		j, c := open()
 		pump(j, c, c.Leading)
-		if c.State().Job(1).Counts().GetSucceeded() != children {
+		if c.State().Job(1).Counts().GetSucceeded() != tasks {
 			b.Fatal("some are missing")
 		}
 		if err := j.Close(); err != nil {

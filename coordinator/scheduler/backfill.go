@@ -82,7 +82,7 @@ func (r *round) appendSlotReleases(list []slotRelease, l *state.Lease) []slotRel
 	if takes == 0 || takes > forever/4 || l.WaitingForPermits() > 0 { // who gives permits decides
 		return append(list, slotRelease{forever, l, l.Charged()})
 	}
-	if g := j.Gang(); g != nil {
+	if g := j.MultiNode(); g != nil {
 		return append(list, slotRelease{expectedEnd(g.Since+takes, now), l, l.Slots()})
 	}
 	starts := r.s.Starts(l, maxStarts)
@@ -132,16 +132,16 @@ type reservation struct {
 	promised, since int64
 }
 
-// reserveGang reserves workers for a multi-node job that finds no room. It returns false if
+// reserveMultiNode reserves workers for a multi-node job that finds no room. It returns false if
 // there will never be room: then the job does not hold up others.
-func (r *round) reserveGang(key state.ClassKey, j *state.Job) bool {
+func (r *round) reserveMultiNode(key state.ClassKey, j *state.Job) bool {
 	old := r.p.reservation
 	if old != nil && old.job == j.ID {
 		if r.isOverdue(old) && r.stillFits(old) {
 			old.keepForever()
 		}
 		if (!r.all || old.keptForever()) && r.isValid(old) {
-			r.behindGang = true
+			r.behindMultiNode = true
 			return true
 		}
 	}
@@ -174,7 +174,7 @@ func (r *round) reserveGang(key state.ClassKey, j *state.Job) bool {
 	if r.p.keptWorker != 0 {
 		r.releaseKeptWorker()
 	}
-	r.behindGang = true
+	r.behindMultiNode = true
 	return true
 }
 
@@ -247,7 +247,7 @@ type nodeOffer struct {
 // nil if there never will be room.
 func (r *round) earliestReservation(key state.ClassKey, j *state.Job) *reservation {
 	l := &reservation{key: key, job: j.ID, at: r.s.Now(), spareRoom: map[uint32]*state.Room{}, nodesByWorker: map[uint32][]nodeGroup{}}
-	parts := nodeGroupsOf(j, j.Gang().LeastNodes())
+	parts := nodeGroupsOf(j, j.MultiNode().LeastNodes())
 	r.sortScarceFirst(j, parts)
 	nodes := map[uint32]uint64{}
 	of := map[uint32]*nodeGroup{}
@@ -348,7 +348,7 @@ func (r *round) spareRoomAt(w *state.Worker, at int64, p *nodeGroup, n uint64) *
 // or nil if it may use all.
 func (r *round) backfillRoom(j *state.Job, w *state.Worker) (left *state.Room, open bool) {
 	l := r.p.reservation
-	if l == nil || !r.behindGang || l.job == j.ID {
+	if l == nil || !r.behindMultiNode || l.job == j.ID {
 		return nil, true
 	}
 	left, reserved := l.spareRoom[w.Num]
@@ -377,7 +377,7 @@ func (r *round) backfillTasks(j *state.Job, w *state.Worker) (most uint64, backl
 // isReserved reports whether the worker is reserved for a job ahead of the class being
 // planned.
 func (r *round) isReserved(w *state.Worker) bool {
-	if r.p.reservation == nil || !r.behindGang {
+	if r.p.reservation == nil || !r.behindMultiNode {
 		return false
 	}
 	_, ok := r.p.reservation.spareRoom[w.Num]
@@ -394,15 +394,15 @@ func (r *round) consumeSpareRoom(j *state.Job, w *state.Worker, n uint64) {
 	}
 }
 
-// consumeSpareRoomForGang is consumeSpareRoom for a multi-node job.
-func (r *round) consumeSpareRoomForGang(j *state.Job, op *journalv1.GangGrant) {
+// consumeSpareRoomForMultiNode is consumeSpareRoom for a multi-node job.
+func (r *round) consumeSpareRoomForMultiNode(j *state.Job, op *journalv1.GangGrant) {
 	for _, m := range op.GetMembers() {
 		left, open := r.backfillRoom(j, r.s.WorkerByNode(m.GetNodeId()))
 		if !open || left == nil {
 			continue
 		}
 		for _, n := range m.GetNumbers() {
-			p := nodeGroup{shape: j.NodeShape(n), ranksPerNode: j.Gang().RanksPerNode()}
+			p := nodeGroup{shape: j.NodeShape(n), ranksPerNode: j.MultiNode().RanksPerNode()}
 			p.allocateNode(left)
 		}
 	}

@@ -64,5 +64,5 @@
 // In 10,000 simulated pairs of such jobs on few nodes, with small jobs between them, none
 // that was first in line started later than it would have if nothing had passed it. The
 // nodes were used to 57.6 %, and to 54.7 % with strict FIFO
-// (go test ./coordinator/sim -run TestGangPairs -pairs 10000 -v).
+// (go test ./coordinator/sim -run TestMultiNodePairs -pairs 10000 -v).
 package scheduler

@@ -62,17 +62,17 @@ func TestBriefWorkerStays(t *testing.T) {
 	c.want(false, "a: job 1 attempt 1 lease 1 parallel 1 [0 1]")
 }
 
-// TestBriefWorkerAndGang: all ranks end on time, or the gang waits, and keeps no worker
+// TestBriefWorkerAndMultiNode: all ranks end on time, or the multi-node job waits, and keeps no worker
 // from others that it could not use.
-func TestBriefWorkerAndGang(t *testing.T) {
+func TestBriefWorkerAndMultiNode(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, Options{})
 	c.node("a", 2)
 	c.brief("b", 2, 12)
-	c.gang(2, 1, estimated(cpus2(2), 30*minute))
+	c.multiNode(2, 1, estimated(cpus2(2), 30*minute))
 	c.job(1, estimated(cpus2(2), 5*minute))
 	c.want(false, "a: job 2 attempt 1 lease 1 parallel 1 [0 1]")
-	c.gang(2, 1, estimated(cpus2(1), 5*minute))
+	c.multiNode(2, 1, estimated(cpus2(1), 5*minute))
 	c.finish("a", 1, 0, 1, 1)
 	c.want(true, "gang 3 attempt 1: a:[0], b:[1]")
 }

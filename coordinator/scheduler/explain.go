@@ -11,42 +11,42 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// Explain says why a job, or one child of it, is where it is: one reason, with
+// Explain says why a job, or one task of it, is where it is: one reason, with
 // numbers, and what would change it. It reads the same state as Plan and tests
 // in the same order, so that the two cannot disagree.
-func Explain(s *state.State, j *state.Job, child *uint64) *volleyv1.ExplainJobResponse {
-	return ExplainWith(s, j, child, Hints{})
+func Explain(s *state.State, j *state.Job, task *uint64) *volleyv1.ExplainJobResponse {
+	return ExplainWith(s, j, task, Hints{})
 }
 
 // ExplainWith is Explain with what is known beside the state.
-func ExplainWith(s *state.State, j *state.Job, child *uint64, h Hints) *volleyv1.ExplainJobResponse {
+func ExplainWith(s *state.State, j *state.Job, task *uint64, h Hints) *volleyv1.ExplainJobResponse {
 	r := &volleyv1.ExplainJobResponse{State: j.State(), Tier: volleyv1.WaitTier_WAIT_TIER_NONE}
 	what := "job " + j.IDString()
-	if child != nil {
-		r.State = j.ChildState(s, *child)
-		what = fmt.Sprintf("task %s:%d", j.IDString(), *child)
+	if task != nil {
+		r.State = j.TaskState(s, *task)
+		what = fmt.Sprintf("task %s:%d", j.IDString(), *task)
 	}
-	if child == nil && j.Counts().GetFailed() > 0 {
+	if task == nil && j.Counts().GetFailed() > 0 {
 		r.Failures = j.Failures() // of a job that goes on, too: it may be worth stopping
 	}
-	if j.Gang() != nil {
-		explainGang(s, j, child, h, r)
+	if j.MultiNode() != nil {
+		explainMultiNode(s, j, task, h, r)
 		return r
 	}
 	switch r.State {
 	case volleyv1.JobState_JOB_STATE_SUCCEEDED:
 		r.Reason = what + " has succeeded"
 	case volleyv1.JobState_JOB_STATE_FAILED:
-		explainFailure(s, j, child, what, r)
+		explainFailure(s, j, task, what, r)
 	case volleyv1.JobState_JOB_STATE_PENDING:
-		explainDependencies(s, j, child, what, r)
+		explainDependencies(s, j, task, what, r)
 	case volleyv1.JobState_JOB_STATE_STARTING:
 		r.Tier = volleyv1.WaitTier_WAIT_TIER_DISPATCHING
 		r.Reason = what + " is with a worker, which starts it when its present tasks leave room"
 		explainLimit(what, h, r)
 	case volleyv1.JobState_JOB_STATE_RUNNING:
 		r.Reason = what + " is running"
-		if child == nil && j.Array {
+		if task == nil && j.Array {
 			explainArray(s, j, what, h, r)
 		}
 		explainRequests(h, r)
@@ -56,9 +56,9 @@ func ExplainWith(s *state.State, j *state.Job, child *uint64, h Hints) *volleyv1
 			explainRunnable(s, j, what, "waits", h, r)
 		}
 	}
-	if i := uint64(0); child != nil || !j.Array {
-		if child != nil {
-			i = *child
+	if i := uint64(0); task != nil || !j.Array {
+		if task != nil {
+			i = *task
 		}
 		if j.Requeued(i) {
 			r.Reason += "; its last attempt was requeued after a checkpoint"
@@ -115,15 +115,15 @@ func explainArray(s *state.State, j *state.Job, what string, h Hints, r *volleyv
 	r.Reason += "; " + rest.Reason
 }
 
-func explainFailure(s *state.State, j *state.Job, child *uint64, what string, r *volleyv1.ExplainJobResponse) {
+func explainFailure(s *state.State, j *state.Job, task *uint64, what string, r *volleyv1.ExplainJobResponse) {
 	// rerun repeats the code that was snapshotted: a fix comes with the file.
 	again := fmt.Sprintf("fix the job file and run it again, or repeat this job unchanged with `volley rerun %s --failed`", j.IDString())
-	if p := j.Proto(); child == nil && p.GetCancelled() {
+	if p := j.Proto(); task == nil && p.GetCancelled() {
 		explainStop(p, what, r)
 		r.Remedy = fmt.Sprintf("run the rest after all with `volley rerun %s --failed`", j.IDString())
 		return
 	}
-	if child == nil {
+	if task == nil {
 		r.Reason = fmt.Sprintf("%s has failed: %d of %d tasks failed", what, j.Counts().GetFailed(), j.Size)
 		if !j.Array {
 			r.Reason = what + " has failed"
@@ -150,7 +150,7 @@ func explainFailure(s *state.State, j *state.Job, child *uint64, what string, r 
 		}
 		return
 	}
-	c := s.Child(j, *child)
+	c := s.Task(j, *task)
 	r.Reason, r.Remedy = what+" has failed: "+why.Plain(c.GetStatusReason()), again
 	if n := len(c.GetAttempts()); n > 0 {
 		a := c.GetAttempts()[n-1]
@@ -160,7 +160,7 @@ func explainFailure(s *state.State, j *state.Job, child *uint64, what string, r 
 		}
 		// What has no exit code may never have run: its logs are empty.
 		if a.ExitCode != nil {
-			r.Remedy = fmt.Sprintf("look at the output with `volley logs %s:%d`; then %s", j.IDString(), *child, again)
+			r.Remedy = fmt.Sprintf("look at the output with `volley logs %s:%d`; then %s", j.IDString(), *task, again)
 		}
 	}
 }
@@ -198,23 +198,23 @@ func firstExample(j *state.Job, g *volleyv1.FailureGroup) (string, bool) {
 	return fmt.Sprintf("%s:%d", j.IDString(), g.GetExamples()[0]), true
 }
 
-func explainDependencies(s *state.State, j *state.Job, child *uint64, what string, r *volleyv1.ExplainJobResponse) {
+func explainDependencies(s *state.State, j *state.Job, task *uint64, what string, r *volleyv1.ExplainJobResponse) {
 	r.Tier = volleyv1.WaitTier_WAIT_TIER_DEPENDENCY
 	var waits []string
 	for n, d := range j.Depends() {
 		dep := s.Job(d.GetJob())
 		switch {
 		case d.GetJob() == 0:
-			if child != nil && *child > 0 {
-				waits = append(waits, fmt.Sprintf("task %s:%d (SEQUENTIAL)", j.IDString(), *child-1))
+			if task != nil && *task > 0 {
+				waits = append(waits, fmt.Sprintf("task %s:%d (SEQUENTIAL)", j.IDString(), *task-1))
 			}
 		case dep == nil || j.Satisfied(n):
-		case d.GetType() == volleyv1.DependencyType_DEPENDENCY_TYPE_N_TO_N && child != nil:
-			if st := dep.ChildState(s, *child); st != volleyv1.JobState_JOB_STATE_SUCCEEDED {
-				waits = append(waits, fmt.Sprintf("task %s:%d, which is %s (N_TO_N)", dep.IDString(), *child, stateName(st)))
+		case d.GetType() == volleyv1.DependencyType_DEPENDENCY_TYPE_N_TO_N && task != nil:
+			if st := dep.TaskState(s, *task); st != volleyv1.JobState_JOB_STATE_SUCCEEDED {
+				waits = append(waits, fmt.Sprintf("task %s:%d, which is %s (N_TO_N)", dep.IDString(), *task, stateName(st)))
 			}
 		case d.Index != nil:
-			waits = append(waits, fmt.Sprintf("task %s:%d, which is %s", dep.IDString(), d.GetIndex(), stateName(dep.ChildState(s, d.GetIndex()))))
+			waits = append(waits, fmt.Sprintf("task %s:%d, which is %s", dep.IDString(), d.GetIndex(), stateName(dep.TaskState(s, d.GetIndex()))))
 		default:
 			c := dep.Counts()
 			waits = append(waits, fmt.Sprintf("job %s (%s), which is %s with %d of %d tasks ended",
@@ -338,7 +338,7 @@ func competesForWorker(s *state.State, c *state.Class, j *state.Job, looks *int)
 			return true
 		}
 		// The ranks of a multi-node job may want different things.
-		if (ours.fitsOn(w) || j.Gang() != nil && j.Place.Matches(w)) && theirs.fitsOn(w) {
+		if (ours.fitsOn(w) || j.MultiNode() != nil && j.Place.Matches(w)) && theirs.fitsOn(w) {
 			return true
 		}
 	}
@@ -347,9 +347,9 @@ func competesForWorker(s *state.State, c *state.Class, j *state.Job, looks *int)
 
 // Hints holds what an explanation needs and the state does not record.
 type Hints struct {
-	// GangReady says that the worker of a lease has all ranks of it ready to start.
+	// MultiNodeReady says that the worker of a lease has all ranks of it ready to start.
 	// Nil: nobody knows.
-	GangReady func(lease uint64) bool
+	MultiNodeReady func(lease uint64) bool
 	// Limit is what the job's tasks wait for that a worker has already. Nil: for none.
 	Limit *LimitWait
 	// Requests is the same for what running tasks ask for themselves.

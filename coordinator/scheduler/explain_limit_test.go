@@ -16,9 +16,9 @@ func TestExplainLimit(t *testing.T) {
 	c.node("a", 2)
 	id := c.job(5, nil)
 	h := Hints{Limit: &LimitWait{What: "limit hub: 5/1s", Remedy: "wait"}}
-	want := func(child *uint64, tier volleyv1.WaitTier, reason string) {
+	want := func(task *uint64, tier volleyv1.WaitTier, reason string) {
 		t.Helper()
-		if r := ExplainWith(c.st, c.st.Job(id), child, h); r.GetTier() != tier || r.GetReason() != reason {
+		if r := ExplainWith(c.st, c.st.Job(id), task, h); r.GetTier() != tier || r.GetReason() != reason {
 			t.Errorf("%s: %q, want %s: %q", r.GetTier(), r.GetReason(), tier, reason)
 		}
 	}

@@ -22,7 +22,7 @@ func TestExplain(t *testing.T) {
 	}
 	for _, tt := range []struct {
 		name  string
-		setUp func(c *cluster) (job uint64, child *uint64)
+		setUp func(c *cluster) (job uint64, task *uint64)
 		tier  string
 	}{
 		{"no worker", func(c *cluster) (uint64, *uint64) { return c.job(3, nil), nil }, "NO_WORKERS"},
@@ -241,24 +241,24 @@ func TestExplain(t *testing.T) {
 		{"gang too large", func(c *cluster) (uint64, *uint64) {
 			c.node("a", 4)
 			c.node("b", 8)
-			return c.gang(2, 4, cpus2(2)), nil
+			return c.multiNode(2, 4, cpus2(2)), nil
 		}, "MISCONFIGURED"},
 		{"gang of more nodes than there are", func(c *cluster) (uint64, *uint64) {
 			c.node("a", 8)
-			return c.gang(2, 2, cpus2(2)), nil
+			return c.multiNode(2, 2, cpus2(2)), nil
 		}, "MISCONFIGURED"},
 		{"gang and devices out of use", func(c *cluster) (uint64, *uint64) {
 			for _, n := range []string{"gpu-1", "gpu-2"} {
 				c.hello(n, 16, cards(n, 4)...)
 				c.must(cordon(n, n+"-0", "fan is loud"))
 			}
-			return c.gang(2, 1, gpus(4, nil)), nil
+			return c.multiNode(2, 1, gpus(4, nil)), nil
 		}, "CAPACITY"},
 		{"gang and a lost node", func(c *cluster) (uint64, *uint64) {
 			c.node("a", 8)
 			c.node("b", 8)
 			c.must(&journalv1.Entry{Op: &journalv1.Entry_WorkerLost{WorkerLost: &journalv1.WorkerLost{NodeId: "b", Epoch: 1}}})
-			return c.gang(2, 1, cpus2(2)), nil
+			return c.multiNode(2, 1, cpus2(2)), nil
 		}, "CAPACITY"},
 		{"gang first in line", func(c *cluster) (uint64, *uint64) {
 			c.node("a", 4)
@@ -266,7 +266,7 @@ func TestExplain(t *testing.T) {
 			c.node("c", 4)
 			c.job(1, estimated(cpus2(2), 40*60_000))
 			c.job(1, estimated(cpus2(4), 25*60_000))
-			id := c.gang(3, 2, estimated(cpus2(2), 60_000))
+			id := c.multiNode(3, 2, estimated(cpus2(2), 60_000))
 			c.plan(false)
 			return id, nil
 		}, "CAPACITY"},
@@ -274,21 +274,21 @@ func TestExplain(t *testing.T) {
 			c.node("a", 4)
 			c.node("b", 4)
 			c.job(1, cpus2(4))
-			id := c.gang(2, 1, cpus2(3))
+			id := c.multiNode(2, 1, cpus2(3))
 			c.plan(false)
 			return id, new(uint64(1))
 		}, "CAPACITY"},
 		{"gang behind others", func(c *cluster) (uint64, *uint64) {
 			c.node("a", 4)
 			c.job(9, nil)
-			id := c.gang(1, 2, cpus2(2))
+			id := c.multiNode(1, 2, cpus2(2))
 			c.plan(false)
 			return id, nil
 		}, "PRIORITY"},
 		{"gang held", func(c *cluster) (uint64, *uint64) {
 			c.node("a", 4)
 			c.node("b", 4)
-			id := c.gang(2, 2, nil)
+			id := c.multiNode(2, 2, nil)
 			c.plan(false)
 			c.report("b", &volleyv1.LeaseReport{LeaseId: 2, Started: []uint64{2, 2}})
 			return id, nil
@@ -296,7 +296,7 @@ func TestExplain(t *testing.T) {
 		{"gang being stopped", func(c *cluster) (uint64, *uint64) {
 			c.node("a", 4)
 			c.node("b", 4)
-			id := c.gang(2, 2, nil)
+			id := c.multiNode(2, 2, nil)
 			c.plan(false)
 			c.report("b", &volleyv1.LeaseReport{LeaseId: 2, Started: []uint64{2, 2}})
 			c.report("b", &volleyv1.LeaseReport{LeaseId: 2, Finished: []uint64{3, 1}, Outcome: []uint32{1}, ExitCode: []uint32{7}, Reason: []uint32{1}, Reasons: []string{"boom"}})
@@ -304,14 +304,14 @@ func TestExplain(t *testing.T) {
 		}, "DISPATCHING"},
 		{"gang failed", func(c *cluster) (uint64, *uint64) {
 			c.node("a", 4)
-			id := c.gang(1, 2, nil)
+			id := c.multiNode(1, 2, nil)
 			c.plan(false)
 			c.report("a", &volleyv1.LeaseReport{LeaseId: 1, Finished: []uint64{0, 2}, Outcome: []uint32{1, 1}, ExitCode: []uint32{9, 7}, DurationUs: []uint64{2e6, 1e6}})
 			return id, nil
 		}, "NONE"},
 		{"rank of a failed gang", func(c *cluster) (uint64, *uint64) {
 			c.node("a", 4)
-			id := c.gang(1, 2, nil)
+			id := c.multiNode(1, 2, nil)
 			c.plan(false)
 			c.report("a", &volleyv1.LeaseReport{LeaseId: 1, Finished: []uint64{1, 1}, Outcome: []uint32{1}, ExitCode: []uint32{7}})
 			c.report("a", &volleyv1.LeaseReport{LeaseId: 1, Finished: []uint64{0, 1}, Outcome: []uint32{5}, ExitCode: []uint32{143}})
@@ -338,7 +338,7 @@ func TestExplain(t *testing.T) {
 		{"gang and a node that ends too soon", func(c *cluster) (uint64, *uint64) {
 			c.node("a", 4)
 			c.brief("w1", 4, 12)
-			return c.gang(2, 1, estimated(cpus2(2), 30*minute)), nil
+			return c.multiNode(2, 1, estimated(cpus2(2), 30*minute)), nil
 		}, "CAPACITY"},
 		{"succeeded", func(c *cluster) (uint64, *uint64) {
 			c.node("a", 4)
@@ -360,8 +360,8 @@ func TestExplain(t *testing.T) {
 		}
 		seen++
 		c := newCluster(t, Options{})
-		id, child := tt.setUp(c)
-		r := Explain(c.st, c.st.Job(id), child)
+		id, task := tt.setUp(c)
+		r := Explain(c.st, c.st.Job(id), task)
 		if got := strings.TrimPrefix(r.GetTier().String(), "WAIT_TIER_"); got != tt.tier {
 			t.Errorf("%s: tier %s, want %s", d.Cmd, got, tt.tier)
 		}
@@ -373,7 +373,7 @@ func TestExplain(t *testing.T) {
 }
 
 type explainCase struct {
-	setUp func(c *cluster) (job uint64, child *uint64)
+	setUp func(c *cluster) (job uint64, task *uint64)
 	tier  string
 }
 

@@ -42,7 +42,7 @@ func TestPlanAfterHellos(t *testing.T) {
 				if rapid.Bool().Draw(t, "groups") {
 					m.Groups = []*volleyv1.NodeGroup{{Count: 1, Resources: need()}}
 				}
-				c.gang(nodes, rapid.Uint32Range(1, 2).Draw(t, "ranks"), &volleyv1.JobSpec{MultiNode: m, Resources: need(), Retry: &volleyv1.Retry{Attempts: 3}})
+				c.multiNode(nodes, rapid.Uint32Range(1, 2).Draw(t, "ranks"), &volleyv1.JobSpec{MultiNode: m, Resources: need(), Retry: &volleyv1.Retry{Attempts: 3}})
 			case 2:
 				c.endSome(n, func() bool { return rapid.IntRange(0, 2).Draw(t, "ends") == 0 })
 			case 3, 4, 5:

@@ -59,8 +59,8 @@ type Scheduler struct {
 	reservation *reservation
 	// avoid are workers that multi-node jobs get only as a last resort, see Avoid.
 	avoid map[uint32]bool
-	// gangSearchesGivenUp counts searches that came to no end, see maxGangSteps.
-	gangSearchesGivenUp uint64
+	// multiNodeSearchesGivenUp counts searches that came to no end, see maxMultiNodeSteps.
+	multiNodeSearchesGivenUp uint64
 	// unfinished are the workers that the last Plan had left when it reached maxDecisions.
 	unfinished []uint32
 	// avoidsDevices says which classes without GPUs may not use nodes with GPUs, as of
@@ -78,9 +78,9 @@ func New(o Options) *Scheduler {
 // others: they were not ready in time. It replaces what was named before.
 func (p *Scheduler) Avoid(workers map[uint32]bool) { p.avoid = workers }
 
-// GangSearchesGivenUp counts searches for room for a multi-node job that came to no end within
+// MultiNodeSearchesGivenUp counts searches for room for a multi-node job that came to no end within
 // their steps.
-func (p *Scheduler) GangSearchesGivenUp() uint64 { return p.gangSearchesGivenUp }
+func (p *Scheduler) MultiNodeSearchesGivenUp() uint64 { return p.multiNodeSearchesGivenUp }
 
 // Emit applies a decision to the state that Plan is looking at.
 type Emit func(*journalv1.Entry)
@@ -134,14 +134,14 @@ func (p *Scheduler) Plan(s *state.State, all bool, emit Emit) {
 			s.TakeDirtyWorkers()
 			return
 		}
-		if p.opts.Strict && (r.gangWaits || len(r.waitingClasses) > 0) {
+		if p.opts.Strict && (r.multiNodeWaits || len(r.waitingClasses) > 0) {
 			break
 		}
 	}
 	if len(r.waitingClasses) == 0 {
 		p.keptWorker = 0
 	}
-	if !r.gangWaits && p.reservation != nil {
+	if !r.multiNodeWaits && p.reservation != nil {
 		r.dropReservation()
 		p.unfinished = r.dirty
 	}
@@ -166,15 +166,15 @@ type round struct {
 	// waitingClasses found no room in this round. They are older than those that follow,
 	// or have a higher priority.
 	waitingClasses []classNeeds
-	// gangWaits: the first that found no room is a multi-node job. behindGang: it had its
+	// multiNodeWaits: the first that found no room is a multi-node job. behindMultiNode: it had its
 	// turn, and the classes that follow must respect its reservation.
-	gangWaits, behindGang bool
+	multiNodeWaits, behindMultiNode bool
 	// maxJobID is the last job that may be granted now. Later ones come after a multi-node job
 	// that waits.
 	maxJobID uint64
-	// workerVisits counts the workers examined for multi-node jobs, see maxGangVisits.
+	// workerVisits counts the workers examined for multi-node jobs, see maxMultiNodeVisits.
 	workerVisits int
-	// searchSteps counts the steps of backtracking, see maxGangSteps.
+	// searchSteps counts the steps of backtracking, see maxMultiNodeSteps.
 	searchSteps int
 	// estimates caches Estimate by job.
 	estimates map[uint64]int64
@@ -207,15 +207,15 @@ func compareClasses(a, b *state.Class) int {
 // of the class waits, only the older jobs are granted; another says that the class has to be
 // planned again after that job.
 func (r *round) planClass(c *state.Class, others []*state.Class) (another bool) {
-	if c.Key.Gang != "" {
-		return r.planGang(c)
+	if c.Key.MultiNode != "" {
+		return r.planMultiNode(c)
 	}
 	r.maxJobID = math.MaxUint64
 	for _, o := range others {
 		if o.Key.Priority != c.Key.Priority {
 			break
 		}
-		if o.Key.Gang != "" {
+		if o.Key.MultiNode != "" {
 			r.maxJobID = o.Jobs()[0]
 			break
 		}
@@ -266,7 +266,7 @@ func (r *round) planTasks(c *state.Class) {
 		return
 	}
 	r.p.blocked[key] = r.p.round
-	if len(r.waitingClasses) == 0 && !r.gangWaits && !r.keepWorker(r.needsOf(c)) {
+	if len(r.waitingClasses) == 0 && !r.multiNodeWaits && !r.keepWorker(r.needsOf(c)) {
 		return // it holds up nobody
 	}
 	r.waitingClasses = append(r.waitingClasses, r.needsOf(c))
@@ -413,7 +413,7 @@ func (r *round) grantJob(j *state.Job, w *state.Worker) bool {
 	return true
 }
 
-// emitGrant emits a grant of the job's next children, at most give of them, to a lease that
+// emitGrant emits a grant of the job's next tasks, at most give of them, to a lease that
 // holds have tasks already.
 func (r *round) emitGrant(j *state.Job, w *state.Worker, op *journalv1.Grant, have, give uint64) {
 	op.NodeId, op.Job = w.NodeID(), j.ID

@@ -75,7 +75,7 @@ func cpus2(n int64) *volleyv1.JobSpec {
 	return &volleyv1.JobSpec{Resources: &volleyv1.Resources{CpuMilli: n * 1000}}
 }
 
-// report tells of the end of n children from first on, each of the given
+// report tells of the end of n tasks from first on, each of the given
 // duration; start names those that run.
 func (c *cluster) report(node string, lr *volleyv1.LeaseReport) {
 	c.tb.Helper()

@@ -15,22 +15,22 @@ import (
 // in line; those behind it have what the first has.
 func TestImpossibleHoldsUpNobody(t *testing.T) {
 	t.Parallel()
-	for _, gang := range []bool{false, true} {
+	for _, multiNode := range []bool{false, true} {
 		for _, behind := range []string{"task", "gang"} {
-			t.Run(fmt.Sprintf("%v %s", gang, behind), func(t *testing.T) {
+			t.Run(fmt.Sprintf("%v %s", multiNode, behind), func(t *testing.T) {
 				t.Parallel()
 				c := newCluster(t, Options{})
 				c.node("a", 4)
 				c.node("b", 4)
-				if gang {
-					c.gang(3, 1, nil)
+				if multiNode {
+					c.multiNode(3, 1, nil)
 				} else {
 					c.job(1, cpus2(5))
 				}
 				c.job(8, nil)
 				c.plan(false)
 				if behind == "gang" {
-					c.gang(2, 1, cpus2(4))
+					c.multiNode(2, 1, cpus2(4))
 				} else {
 					c.job(1, cpus2(4))
 				}
@@ -95,7 +95,7 @@ func TestPlanEndsWhenRefused(t *testing.T) {
 	for name, submit := range map[string]func(c *cluster){
 		"tasks":   func(c *cluster) { c.job(8, nil) },
 		"devices": func(c *cluster) { c.job(8, gpus(1, nil)) },
-		"gang":    func(c *cluster) { c.gang(1, 1, nil) },
+		"gang":    func(c *cluster) { c.multiNode(1, 1, nil) },
 	} {
 		c := newCluster(t, Options{})
 		c.hello("a", 8, cards("a", 2)...)

@@ -187,8 +187,8 @@ func (c *client) look(l *coord) {
 
 func viewOf(j *state.Job) history.View {
 	n := j.Counts()
-	if j.Gang() != nil {
-		n.Succeeded, n.Failed = gangEnded(j)
+	if j.MultiNode() != nil {
+		n.Succeeded, n.Failed = multiNodeEnded(j)
 	}
 	return history.View{
 		Key: j.Key, Job: strconv.FormatUint(j.ID, 10), Size: j.Size, Succeeded: n.GetSucceeded(), Failed: n.GetFailed(),
@@ -262,7 +262,7 @@ func (c *client) submit(st *state.State, ids []uint64) {
 		op.Size, op.Array = uint64(pick(s, 1, 2, 5, 5, 12, 40)), true
 	}
 	if s.chance(0.15) {
-		op.Size, op.Array = c.gangSpec(spec), false
+		op.Size, op.Array = c.multiNodeSpec(spec), false
 	}
 	if s.chance(0.2) && op.Size < 1000 && spec.MultiNode == nil {
 		op.DependsOn = append(op.DependsOn, &journalv1.Depend{Type: volleyv1.DependencyType_DEPENDENCY_TYPE_SEQUENTIAL})
@@ -292,7 +292,7 @@ func (c *client) depend(op *journalv1.Submit, st *state.State, ids []uint64) {
 		dep := st.Job(pick(s, ids...))
 		d := &journalv1.Depend{Job: dep.ID, Type: volleyv1.DependencyType_DEPENDENCY_TYPE_WHOLE}
 		switch {
-		case dep.Gang() != nil, op.GetSpec().GetMultiNode() != nil:
+		case dep.MultiNode() != nil, op.GetSpec().GetMultiNode() != nil:
 		case s.chance(0.4) && dep.Array:
 			op.Size, op.Array = dep.Size, true
 			d.Type = volleyv1.DependencyType_DEPENDENCY_TYPE_N_TO_N

@@ -227,14 +227,14 @@ func plant(b Bug, st *state.State) {
 		state.Plant(st, state.FaultForgetFence)
 	case BugDeviceTwice:
 		state.Plant(st, state.FaultDeviceTwice)
-	case BugPartialGang:
-		state.Plant(st, state.FaultPartialGang)
+	case BugPartialMultiNode:
+		state.Plant(st, state.FaultPartialMultiNode)
 	case BugSingleRank:
 		state.Plant(st, state.FaultSingleRank)
 	case BugZombieSaves:
 		state.Plant(st, state.FaultZombieSaves)
-	case BugGangBeside:
-		state.Plant(st, state.FaultGangBeside)
+	case BugMultiNodeBeside:
+		state.Plant(st, state.FaultMultiNodeBeside)
 	default:
 	}
 }

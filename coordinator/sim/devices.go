@@ -24,9 +24,9 @@ type devices struct {
 	s   *sim
 	rng *rand.Rand
 	on  bool
-	// gangs is the source of what multi-node jobs want, so that all others want what
+	// multiNodeJobs is the source of what multi-node jobs want, so that all others want what
 	// they wanted before those did.
-	gangs *rand.Rand
+	multiNodeJobs *rand.Rand
 }
 
 const (
@@ -35,7 +35,7 @@ const (
 )
 
 func newDevices(s *sim) *devices {
-	d := &devices{s: s, rng: rand.New(rand.NewPCG(s.opts.Seed, 0x677075)), gangs: rand.New(rand.NewPCG(s.opts.Seed, 0x67616e67))}
+	d := &devices{s: s, rng: rand.New(rand.NewPCG(s.opts.Seed, 0x677075)), multiNodeJobs: rand.New(rand.NewPCG(s.opts.Seed, 0x67616e67))}
 	d.on = s.scenario == nil && d.rng.IntN(3) == 0 || s.opts.Bug == BugDeviceTwice
 	return d
 }
@@ -73,7 +73,7 @@ func (d *devices) appear(w *worker) {
 func (d *devices) ask(op *journalv1.Submit) {
 	r := op.GetSpec().GetResources()
 	if d.on && op.GetSpec().MultiNode != nil {
-		d.askGang(op.GetSpec())
+		d.askMultiNode(op.GetSpec())
 		return
 	}
 	if !d.on || r.GetCpuMilli() > 1000 || d.chance(0.4) {
@@ -95,11 +95,11 @@ func (d *devices) ask(op *journalv1.Submit) {
 	}
 }
 
-// askGang has a multi-node job want devices, and no more of them than n0 has: of all
+// askMultiNode has a multi-node job want devices, and no more of them than n0 has: of all
 // its nodes where it may begin with one or they may share a worker, else of the first.
-func (d *devices) askGang(spec *volleyv1.JobSpec) {
+func (d *devices) askMultiNode(spec *volleyv1.JobSpec) {
 	m := spec.GetMultiNode()
-	if d.gangs.IntN(2) == 0 {
+	if d.multiNodeJobs.IntN(2) == 0 {
 		return
 	}
 	ranks := uint32(sharding.RanksPerNode(m))
@@ -108,9 +108,9 @@ func (d *devices) askGang(spec *volleyv1.JobSpec) {
 		all = true
 		ranks *= m.GetNodes()
 	}
-	want := &volleyv1.Resources{CpuMilli: spec.GetResources().GetCpuMilli(), Gpu: int64(1 + d.gangs.IntN(surely))}
-	if each := ranks * uint32(want.GetGpu()); each > surely || d.gangs.IntN(2) == 0 {
-		share := uint32(100 * (1 + d.gangs.IntN(5)))
+	want := &volleyv1.Resources{CpuMilli: spec.GetResources().GetCpuMilli(), Gpu: int64(1 + d.multiNodeJobs.IntN(surely))}
+	if each := ranks * uint32(want.GetGpu()); each > surely || d.multiNodeJobs.IntN(2) == 0 {
+		share := uint32(100 * (1 + d.multiNodeJobs.IntN(5)))
 		for 1000/share*surely < each { // n0 has that many parts
 			share /= 2
 		}
@@ -220,19 +220,19 @@ func (o *oracle) devices(w *worker) {
 		}
 		j := o.s.truth.replica.Job(l.job)
 		want := j.Spec.GetResources().GetGpu()
-		if l.gang {
+		if l.multiNode {
 			want = 0
 			for _, n := range o.s.truth.replica.Lease(l.id).Numbers {
-				want += sharding.RankResources(j.Spec, n).GetGpu() * int64(j.Gang().RanksPerNode())
+				want += sharding.RankResources(j.Spec, n).GetGpu() * int64(j.MultiNode().RanksPerNode())
 			}
 		}
 		if int64(len(l.devices)) != want {
 			o.s.failf("lease %d has devices %v, its job needs %d", l.id, l.devices, want)
 		}
-		if len(l.devices) > 0 && running > 1 && !l.gang {
+		if len(l.devices) > 0 && running > 1 && !l.multiNode {
 			o.s.failf("%d tasks run under lease %d, which has devices", running, l.id)
 		}
-		// Those of a part of a gang are its own until its last rank has ended.
+		// Those of a part of a multi-node job are its own until its last rank has ended.
 		for _, id := range l.devices {
 			if used[id] += l.share; used[id] > 1000 {
 				o.s.failf("device %s of worker %s is used twice: %d thousandths", id, w.node, used[id])

@@ -20,14 +20,14 @@ import (
 type oracle struct {
 	s     *sim
 	execs []*exec // by id - 1
-	index map[child]*indexLog
+	index map[task]*indexLog
 	// grantee of each lease that was ever sent out.
 	grantee map[uint64]uint32
-	// prepared are leases of multi-node jobs that were ready once; gangs is what was
+	// prepared are leases of multi-node jobs that were ready once; multi-node jobs is what was
 	// granted of those.
-	prepared map[uint64]bool
-	gangs    map[uint64]*gangLog
-	holds    map[uint64]gangHold
+	prepared      map[uint64]bool
+	multiNodeJobs map[uint64]*multiNodeLog
+	holds         map[uint64]multiNodeHold
 	// jobs as last looked at.
 	jobs map[uint64]*jobLog
 	// lines are the checkpoints of indexes, by job.
@@ -41,7 +41,7 @@ type oracle struct {
 	frozeAs []byte
 }
 
-type child struct{ job, index uint64 }
+type task struct{ job, index uint64 }
 
 // exec is one process.
 type exec struct {
@@ -85,11 +85,11 @@ type jobLog struct {
 }
 
 func newOracle(s *sim) *oracle {
-	return &oracle{s: s, index: map[child]*indexLog{}, grantee: map[uint64]uint32{}, prepared: map[uint64]bool{}, gangs: map[uint64]*gangLog{}, holds: map[uint64]gangHold{}, jobs: map[uint64]*jobLog{}, lines: map[uint64]map[uint64]*line{}}
+	return &oracle{s: s, index: map[task]*indexLog{}, grantee: map[uint64]uint32{}, prepared: map[uint64]bool{}, multiNodeJobs: map[uint64]*multiNodeLog{}, holds: map[uint64]multiNodeHold{}, jobs: map[uint64]*jobLog{}, lines: map[uint64]map[uint64]*line{}}
 }
 
 func (o *oracle) log(job, index uint64) *indexLog {
-	k := child{job, index}
+	k := task{job, index}
 	if o.index[k] == nil {
 		o.index[k] = &indexLog{leases: map[uint64]uint32{}}
 	}
@@ -123,7 +123,7 @@ func (o *oracle) started(w *worker, l *lease, i uint64) *exec {
 	o.again(g, e)
 	o.apart(g, e)
 	g.execs = append(g.execs, e)
-	if l.gang {
+	if l.multiNode {
 		o.rankStarted(e)
 	}
 	o.capacity(w)
@@ -199,7 +199,7 @@ func (o *oracle) granted(e state.GrantEffect) {
 	}
 	o.grantee[id] = e.Worker
 	if e.Grant.Gang != nil {
-		o.gangGranted(e.Grant)
+		o.multiNodeGranted(e.Grant)
 	}
 }
 
@@ -305,7 +305,7 @@ func recorded(st *state.State, x *exec) bool {
 	if j == nil || j.Size == huge {
 		return false
 	}
-	for _, a := range st.Child(j, x.index).GetAttempts() {
+	for _, a := range st.Task(j, x.index).GetAttempts() {
 		if uint32(a.GetPeakMemoryBytes()>>10) == x.id {
 			return true
 		}
@@ -410,11 +410,11 @@ func (o *oracle) look() {
 func (o *oracle) lookAt(st *state.State, j *state.Job, l *jobLog) error {
 	ended := uint64(0)
 	seen := map[uint32]bool{}
-	if g := j.Gang(); g != nil && g.Attempt != l.attempt {
+	if g := j.MultiNode(); g != nil && g.Attempt != l.attempt {
 		l.attempt, l.ended = g.Attempt, map[uint64]bool{} // all ranks run again
 	}
 	for i := range j.Size {
-		c := st.Child(j, i)
+		c := st.Task(j, i)
 		done := c.GetState() == volleyv1.JobState_JOB_STATE_SUCCEEDED || c.GetState() == volleyv1.JobState_JOB_STATE_FAILED
 		if c.GetReusedFrom() != "" {
 			l.ended[i] = true
@@ -447,7 +447,7 @@ func (o *oracle) lookAt(st *state.State, j *state.Job, l *jobLog) error {
 				return err
 			}
 			// A failed one may have been cancelled after a rerun.
-			if last && j.Gang() == nil && c.GetState() == volleyv1.JobState_JOB_STATE_SUCCEEDED && !o.execs[id-1].succeeded {
+			if last && j.MultiNode() == nil && c.GetState() == volleyv1.JobState_JOB_STATE_SUCCEEDED && !o.execs[id-1].succeeded {
 				return fmt.Errorf("index %d is %s, its execution %d said otherwise", i, c.GetState(), id)
 			}
 		}
@@ -455,7 +455,7 @@ func (o *oracle) lookAt(st *state.State, j *state.Job, l *jobLog) error {
 			l.ended[i] = true
 		}
 	}
-	if err := o.gangSucceeded(st, j); err != nil {
+	if err := o.multiNodeSucceeded(st, j); err != nil {
 		return err
 	}
 	if ended != l.attempts {
@@ -480,7 +480,7 @@ func (s *sim) checkEnd() {
 	for _, id := range st.JobIDs() {
 		j := st.Job(id)
 		c := j.Counts()
-		if j.Gang() == nil && c.GetSucceeded()+c.GetFailed() != j.Size || !j.Terminal() || len(j.Leases()) > 0 {
+		if j.MultiNode() == nil && c.GetSucceeded()+c.GetFailed() != j.Size || !j.Terminal() || len(j.Leases()) > 0 {
 			s.failf("job %d has ended with %v of %d children, %d leases", id, c, j.Size, len(j.Leases()))
 		}
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
-// PairOptions are of one run with two gangs that want the same few nodes, and small
+// PairOptions are of one run with two multi-node jobs that want the same few nodes, and small
 // jobs between them, against one coordinator that does not fail. What is looked at
 // is who gets what when.
 type PairOptions struct {
@@ -44,14 +44,14 @@ type PairStats struct {
 	// Makespan in milliseconds, and the CPU time that was used of all that there was
 	// until then, in milli CPU times milliseconds.
 	Makespan, Used, Capacity int64
-	// Heads are gangs that had to wait as the first in line; Backfilled are jobs that
+	// Heads are multi-node jobs that had to wait as the first in line; Backfilled are jobs that
 	// were started while one did.
 	Heads, Backfilled int
 	// Held is the longest time, in milliseconds, that an attempt has held workers
 	// without running; Releases counts holds that ran out.
 	Held     int64
 	Releases int
-	// Restarts counts attempts of gangs beyond the first.
+	// Restarts counts attempts of multi-node jobs beyond the first.
 	Restarts int
 	// Starts are when jobs began, by number, in milliseconds.
 	Starts map[uint64]int64
@@ -103,12 +103,12 @@ type pairNode struct {
 }
 
 type pairJob struct {
-	id       uint64
-	takes    int64 // ms
-	estimate int64
-	fails    float64
-	gang     *volleyv1.MultiNode
-	cpu      int64
+	id        uint64
+	takes     int64 // ms
+	estimate  int64
+	fails     float64
+	multiNode *volleyv1.MultiNode
+	cpu       int64
 	// unready: so many attempts find a node that never gets ready.
 	unready int
 	started bool
@@ -123,16 +123,16 @@ type pairJob struct {
 }
 
 type pairLease struct {
-	id       uint64
-	job      *pairJob
-	node     *pairNode
-	epoch    uint64
-	attempt  uint32
-	gang     bool
-	waiting  *sharding.Set
-	running  map[uint64]int64 // index: when it is to end by what its job says
-	parallel uint64
-	over     bool
+	id        uint64
+	job       *pairJob
+	node      *pairNode
+	epoch     uint64
+	attempt   uint32
+	multiNode bool
+	waiting   *sharding.Set
+	running   map[uint64]int64 // index: when it is to end by what its job says
+	parallel  uint64
+	over      bool
 }
 
 const pairStart = 1_800_000_000_000
@@ -205,7 +205,7 @@ func (p *pair) setUp() {
 		p.after(0, func() { p.hello(node) })
 	}
 	for range 2 {
-		p.after(p.rng.Int64N(30_000), p.submitGang)
+		p.after(p.rng.Int64N(30_000), p.submitMultiNode)
 	}
 	for range 5 + p.rng.IntN(20) {
 		p.after(p.rng.Int64N(60_000), p.submitSmall)
@@ -256,8 +256,8 @@ func (p *pair) drain(n *pairNode) {
 	})
 }
 
-// submitGang wants more than half of the nodes, so that two do not fit.
-func (p *pair) submitGang() {
+// submitMultiNode wants more than half of the nodes, so that two do not fit.
+func (p *pair) submitMultiNode() {
 	nodes := uint32(1 + len(p.nodes)/2 + p.rng.IntN(len(p.nodes)-len(p.nodes)/2))
 	m := &volleyv1.MultiNode{Nodes: min(nodes, uint32(len(p.nodes))), RanksPerNode: uint32(1 + p.rng.IntN(2)), ShareWorkers: p.chance(0.2)}
 	if p.chance(0.2) && m.GetNodes() > 1 {
@@ -272,7 +272,7 @@ func (p *pair) submitGang() {
 		least = min(least, n.cap)
 	}
 	cpu := max(250, least/int64(m.GetRanksPerNode())/int64(1+p.rng.IntN(2)))
-	j := &pairJob{takes: 1000 + p.rng.Int64N(60_000), gang: m, cpu: cpu}
+	j := &pairJob{takes: 1000 + p.rng.Int64N(60_000), multiNode: m, cpu: cpu}
 	if p.o.Faults {
 		j.fails = 0.1
 		if p.chance(0.15) {
@@ -319,9 +319,9 @@ func (p *pair) submit(j *pairJob, size uint64, spec *volleyv1.JobSpec) {
 func (p *pair) post(j *pairJob, size uint64, spec *volleyv1.JobSpec) {
 	spec.EstimateMs = j.estimate
 	j.id = p.core.State().LastJob() + 1
-	p.trace("job %d of %d: %d milli CPU, %d ms, gang %v", j.id, size, j.cpu, j.takes, j.gang)
+	p.trace("job %d of %d: %d milli CPU, %d ms, gang %v", j.id, size, j.cpu, j.takes, j.multiNode)
 	p.jobs[j.id] = j
-	r := p.do(&journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{Spec: spec, Size: size, Array: size > 1 && j.gang == nil}}})
+	r := p.do(&journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{Spec: spec, Size: size, Array: size > 1 && j.multiNode == nil}}})
 	if r.Job != j.id {
 		p.failf("a submit is job %d, not %d", r.Job, j.id)
 	}
@@ -417,7 +417,7 @@ func (p *pair) tick() {
 	}
 	p.ticking = true
 	every := int64(60_000)
-	if p.o.Faults || len(p.core.State().HeldGangs()) > 0 {
+	if p.o.Faults || len(p.core.State().HeldMultiNodeJobs()) > 0 {
 		every = 250
 	}
 	p.push(every, func() { p.ticking = false })

@@ -8,7 +8,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 )
 
-// heads looks at the gang that is first in line: nothing that passes it may delay
+// heads looks at the multi-node job that is first in line: nothing that passes it may delay
 // it beyond the time at which it would begin if nothing passed it.
 func (p *pair) heads() {
 	st := p.core.State()
@@ -29,12 +29,12 @@ func (p *pair) heads() {
 		}
 		if started && !j.started {
 			j.started = true
-			if first != nil && first.Gang() != nil && j.id > first.ID {
+			if first != nil && first.MultiNode() != nil && j.id > first.ID {
 				p.stats.Backfilled++
 			}
 		}
 	}
-	if first == nil || first.Gang() == nil || p.jobs[first.ID].head {
+	if first == nil || first.MultiNode() == nil || p.jobs[first.ID].head {
 		return
 	}
 	if _, started := p.stats.Starts[first.ID]; started {
@@ -46,7 +46,7 @@ func (p *pair) heads() {
 	p.trace("job %d is first in line, promised %d", j.id, j.promised)
 }
 
-// soonest is when a gang would begin if nothing else did, by what is said of the
+// soonest is when a multi-node job would begin if nothing else did, by what is said of the
 // jobs that run.
 func (p *pair) soonest(j *pairJob) int64 {
 	times := []int64{p.now}
@@ -58,9 +58,9 @@ func (p *pair) soonest(j *pairJob) int64 {
 		}
 	}
 	slices.Sort(times)
-	least := j.gang.GetMinNodes()
+	least := j.multiNode.GetMinNodes()
 	if least == 0 {
-		least = j.gang.GetNodes()
+		least = j.multiNode.GetNodes()
 	}
 	for _, at := range times {
 		nodes := int64(0)
@@ -70,19 +70,19 @@ func (p *pair) soonest(j *pairJob) int64 {
 				if l.node != n {
 					continue
 				}
-				// All of a part of a gang is free at once.
+				// All of a part of a multi-node job is free at once.
 				last := at
 				for _, end := range l.running {
 					last = max(last, end)
 				}
 				for _, end := range l.running {
-					if end > at || l.job.estimate == 0 || l.gang && last > at {
+					if end > at || l.job.estimate == 0 || l.multiNode && last > at {
 						free -= l.job.cpu
 					}
 				}
 			}
-			fit := free / (j.cpu * int64(max(j.gang.GetRanksPerNode(), 1)))
-			if !j.gang.GetShareWorkers() {
+			fit := free / (j.cpu * int64(max(j.multiNode.GetRanksPerNode(), 1)))
+			if !j.multiNode.GetShareWorkers() {
 				fit = min(fit, 1)
 			}
 			nodes += max(fit, 0)

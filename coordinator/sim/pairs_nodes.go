@@ -58,20 +58,20 @@ func (p *pair) granted(st *state.State, e state.GrantEffect) {
 	set, _ := sharding.ParsePacked(g.GetRuns())
 	l := p.leases[g.GetLeaseId()]
 	if l == nil {
-		l = &pairLease{id: g.GetLeaseId(), job: j, node: node, epoch: w.Epoch, attempt: g.GetAttempt(), gang: g.Gang != nil, waiting: set, running: map[uint64]int64{}}
+		l = &pairLease{id: g.GetLeaseId(), job: j, node: node, epoch: w.Epoch, attempt: g.GetAttempt(), multiNode: g.Gang != nil, waiting: set, running: map[uint64]int64{}}
 		p.leases[l.id] = l
 	} else {
 		l.waiting.Union(set)
 	}
 	l.parallel = uint64(g.GetParallel())
-	if l.gang {
+	if l.multiNode {
 		p.prepare(l, g)
 		return
 	}
 	p.after(p.delay(), func() { p.fill(l) })
 }
 
-// prepare is a worker of a gang getting ready, and the barrier.
+// prepare is a worker of a multi-node job getting ready, and the barrier.
 func (p *pair) prepare(l *pairLease, g *volleyv1.Grant) {
 	j := l.job
 	if j.attempt != l.attempt {
@@ -103,7 +103,7 @@ func (p *pair) prepare(l *pairLease, g *volleyv1.Grant) {
 		if l.over || j.attempt != attempt {
 			return
 		}
-		p.core.GangReady(l.id)
+		p.core.MultiNodeReady(l.id)
 		j.ready += len(g.GetGang().GetNumbers())
 		if j.ready < int(g.GetGang().GetNodes()) {
 			return
@@ -136,7 +136,7 @@ func (p *pair) fill(l *pairLease) {
 		i, _ := l.waiting.Min()
 		l.waiting.Remove(i)
 		takes := l.job.takes
-		if p.chance(l.job.fails) && l.gang {
+		if p.chance(l.job.fails) && l.multiNode {
 			takes = p.rng.Int64N(takes)
 			p.after(takes, func() { p.ended(l, i, 1) })
 		} else {
@@ -161,7 +161,7 @@ func (p *pair) begun(l *pairLease) {
 			p.onStart(j)
 		}
 	}
-	if !l.gang || j.begun {
+	if !l.multiNode || j.begun {
 		return
 	}
 	j.begun = true
@@ -192,7 +192,7 @@ func (p *pair) ended(l *pairLease, i uint64, exit uint32) {
 		outcome = volleyv1.Outcome_OUTCOME_FAILED
 	}
 	p.finished(l, i, outcome, exit)
-	if !l.gang {
+	if !l.multiNode {
 		p.fill(l)
 	}
 }
@@ -222,7 +222,7 @@ func (p *pair) revoked(r *volleyv1.Revoke) {
 	if l == nil || l.over {
 		return
 	}
-	if l.gang && !l.job.begun && r.GetKill() {
+	if l.multiNode && !l.job.begun && r.GetKill() {
 		if p.hold(l.job); p.now-l.job.since >= 30_000 {
 			p.stats.Releases++
 		}

@@ -16,10 +16,10 @@ var flagPairs = flag.Uint64("pairs", 0, "how many pairs of gangs to run")
 // defaultPairs is how many a test run has.
 const defaultPairs uint64 = 100
 
-// TestGangPairs: two gangs on few nodes, with small jobs between them. Nothing
+// TestMultiNodePairs: two multi-node jobs on few nodes, with small jobs between them. Nothing
 // deadlocks, nothing is held in part or for too long, the first in line is not
 // delayed by what passes it, and the nodes have more to do than without backfill.
-func TestGangPairs(t *testing.T) {
+func TestMultiNodePairs(t *testing.T) {
 	t.Parallel()
 	n := defaultPairs
 	if *flagPairs > 0 {
@@ -92,8 +92,8 @@ func TestGangPairs(t *testing.T) {
 	}
 }
 
-// TestGangPairsFindPartialGrant plants a grant of which only a part arrives.
-func TestGangPairsFindPartialGrant(t *testing.T) {
+// TestMultiNodePairsFindPartialGrant plants a grant of which only a part arrives.
+func TestMultiNodePairsFindPartialGrant(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(20) {
 		_, err := sim.RunPair(sim.PairOptions{Seed: seed + 1, Partial: true})

@@ -37,7 +37,7 @@ func (o *oracle) line(job, index uint64) *line {
 // save has every third execution make a checkpoint. It draws no
 // random number, so that seeds stay what they are. Ranks save together, which is not simulated.
 func (w *worker) save(l *lease, e *exec) {
-	if e.id%3 != 0 || l.gang {
+	if e.id%3 != 0 || l.multiNode {
 		return
 	}
 	o := w.s.oracle.line(l.job, e.index)
@@ -89,7 +89,7 @@ func (o *oracle) told(st *state.State, e *journalv1.Entry, effects []state.Effec
 		for _, index := range indexesOf(lr.GetSaved()) {
 			job := o.jobOf(lr.GetLeaseId())
 			if j := st.Job(job); j != nil {
-				if got, want := st.Child(j, index).GetSaved(), o.line(job, index); got.GetNumber() != want.known || got.GetAttempt() != want.attempt {
+				if got, want := st.Task(j, index).GetSaved(), o.line(job, index); got.GetNumber() != want.known || got.GetAttempt() != want.attempt {
 					o.s.failf("checkpoint %d of attempt %d is recorded for %d:%d, its leases have told of %d of attempt %d", got.GetNumber(), got.GetAttempt(), job, index, want.known, want.attempt)
 				}
 			}

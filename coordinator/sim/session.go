@@ -110,7 +110,7 @@ func (x *session) arrive(m *volleyv1.ConnectRequest) {
 	}
 	for _, g := range m.GetGangReady() {
 		if c.sessions[x.num] == x {
-			c.gangReady(x, g.GetLeaseId())
+			c.multiNodeReady(x, g.GetLeaseId())
 		}
 	}
 	if m.GetHeartbeat() {

@@ -59,12 +59,12 @@ const (
 	BugReadEarly
 	// BugDeviceTwice: leases have their devices and are not charged with them.
 	BugDeviceTwice
-	// BugPartialGang: of an attempt of a multi-node job only a part is granted.
-	BugPartialGang
+	// BugPartialMultiNode: of an attempt of a multi-node job only a part is granted.
+	BugPartialMultiNode
 	// BugSingleRank: a rank that failed runs again alone.
 	BugSingleRank
-	// BugGangBeside: an attempt begins before the one before has ended.
-	BugGangBeside
+	// BugMultiNodeBeside: an attempt begins before the one before has ended.
+	BugMultiNodeBeside
 	// BugStartEarly: ranks start before all are ready.
 	BugStartEarly
 	// BugZombieSaves: checkpoints under a lease that was lost are recorded.

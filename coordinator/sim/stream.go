@@ -13,7 +13,7 @@ import (
 
 // StreamOptions are of one run in which small jobs always wait, more than there is
 // room for, and now and then a large one comes: a task that needs a whole node, or a
-// gang that needs most of them. What is looked at is how long these wait.
+// multi-node job that needs most of them. What is looked at is how long these wait.
 type StreamOptions struct {
 	Seed uint64
 	// Said is what users say of how long their jobs take.
@@ -53,9 +53,9 @@ func (s Said) String() string {
 // StreamStats of a run: how many large ones of each kind have started, after how long
 // at most, in milliseconds and in thousandths of what they could wait at most.
 type StreamStats struct {
-	Small, Tasks, Gangs    int
-	TaskWaited, GangWaited int64
-	Worst                  int64
+	Small, Tasks, MultiNodeJobs int
+	TaskWaited, MultiNodeWaited int64
+	Worst                       int64
 }
 
 // Times of a stream, in milliseconds.
@@ -91,7 +91,7 @@ func RunStream(o StreamOptions) (StreamStats, error) {
 		s.setUp()
 		p.run()
 	}
-	if p.err == nil && s.stats.Tasks+s.stats.Gangs == 0 {
+	if p.err == nil && s.stats.Tasks+s.stats.MultiNodeJobs == 0 {
 		p.failf("no large job has started")
 	}
 	if p.err != nil {
@@ -126,9 +126,9 @@ func (s *stream) impossible() {
 	if s.rng.IntN(2) == 0 {
 		j.cpu = 1000
 		spec.Resources.CpuMilli = j.cpu
-		j.gang = &volleyv1.MultiNode{Nodes: uint32(len(s.nodes) + 1), RanksPerNode: 1}
-		spec.MultiNode, spec.Command = j.gang, []string{"train"}
-		size = sharding.Ranks(j.gang)
+		j.multiNode = &volleyv1.MultiNode{Nodes: uint32(len(s.nodes) + 1), RanksPerNode: 1}
+		spec.MultiNode, spec.Command = j.multiNode, []string{"train"}
+		size = sharding.Ranks(j.multiNode)
 	}
 	s.post(j, size, spec)
 	s.push(streamEnd+1, func() {
@@ -175,7 +175,7 @@ func (s *stream) submitLarge() {
 	// before it are no more than what fills the cluster once.
 	ahead := int64(2)
 	for _, o := range s.jobs {
-		if _, waits := s.large[o.id]; waits || o.gang != nil || o.cpu == s.nodes[0].cap {
+		if _, waits := s.large[o.id]; waits || o.multiNode != nil || o.cpu == s.nodes[0].cap {
 			if n := s.core.State().Job(o.id); n != nil && !n.Terminal() {
 				ahead++
 			}
@@ -185,9 +185,9 @@ func (s *stream) submitLarge() {
 	spec := &volleyv1.JobSpec{}
 	size := uint64(1)
 	if s.rng.IntN(2) == 0 {
-		l.gang = &volleyv1.MultiNode{Nodes: uint32(1 + len(s.nodes)/2 + s.rng.IntN((len(s.nodes)+1)/2)), RanksPerNode: 1}
-		spec.MultiNode, spec.Command = l.gang, []string{"train"}
-		size = sharding.Ranks(l.gang)
+		l.multiNode = &volleyv1.MultiNode{Nodes: uint32(1 + len(s.nodes)/2 + s.rng.IntN((len(s.nodes)+1)/2)), RanksPerNode: 1}
+		spec.MultiNode, spec.Command = l.multiNode, []string{"train"}
+		size = sharding.Ranks(l.multiNode)
 	}
 	id := s.core.State().LastJob() + 1
 	s.large[id] = l
@@ -205,9 +205,9 @@ func (s *stream) started(j *pairJob) {
 	}
 	waited := s.now - l.came
 	s.waited(l, waited)
-	if delete(s.large, j.id); l.gang != nil {
-		s.stats.Gangs++
-		s.stats.GangWaited = max(s.stats.GangWaited, waited)
+	if delete(s.large, j.id); l.multiNode != nil {
+		s.stats.MultiNodeJobs++
+		s.stats.MultiNodeWaited = max(s.stats.MultiNodeWaited, waited)
 	} else {
 		s.stats.Tasks++
 		s.stats.TaskWaited = max(s.stats.TaskWaited, waited)
@@ -227,6 +227,6 @@ func (s *stream) look() {
 func (s *stream) waited(l *largeJob, ms int64) {
 	s.stats.Worst = max(s.stats.Worst, 1000*ms/l.most)
 	if ms > l.most {
-		s.failf("starved: job %d (gang %v) waits for %d ms behind jobs that came after it, and could have started after %d ms", l.id, l.gang, ms, l.most)
+		s.failf("starved: job %d (gang %v) waits for %d ms behind jobs that came after it, and could have started after %d ms", l.id, l.multiNode, ms, l.most)
 	}
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // TestNobodyStarves: while small jobs always wait, more than there is room for, tasks
-// that need a whole node and gangs that need most of them start in bounded time,
+// that need a whole node and multi-node jobs that need most of them start in bounded time,
 // whatever users say of how long their jobs take, and behind jobs that can never
 // start.
 func TestNobodyStarves(t *testing.T) {
@@ -34,9 +34,9 @@ func TestNobodyStarves(t *testing.T) {
 				defer mu.Unlock()
 				total.Small += s.Small
 				total.Tasks += s.Tasks
-				total.Gangs += s.Gangs
+				total.MultiNodeJobs += s.MultiNodeJobs
 				total.TaskWaited = max(total.TaskWaited, s.TaskWaited)
-				total.GangWaited = max(total.GangWaited, s.GangWaited)
+				total.MultiNodeWaited = max(total.MultiNodeWaited, s.MultiNodeWaited)
 				total.Worst = max(total.Worst, s.Worst)
 				return true
 			})

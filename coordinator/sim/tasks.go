@@ -21,7 +21,7 @@ func (w *worker) kick() {
 	}
 	for _, held := range slices.Clone(w.core.Ready()) {
 		l := held.Data
-		if l.gang && !l.start {
+		if l.multiNode && !l.start {
 			continue
 		}
 		for held.HasFreeSlot() && held.Unstarted() > 0 && !w.leaving {
@@ -54,7 +54,7 @@ func (w *worker) execute(l *lease) {
 	w.s.oracle.devices(w)
 	if len(l.devices) > 0 {
 		w.s.stats.OnDevices++
-		if l.gang {
+		if l.multiNode {
 			w.s.stats.RanksOnDevices++
 		}
 	}

@@ -78,8 +78,8 @@ type lease struct {
 	running  []*exec
 	// held is the lease in the agent's core.
 	held *core.Lease[*lease]
-	// gang: its ranks start together, at a start. ready: they could.
-	gang, ready, start bool
+	// multiNode: its ranks start together, at a start. ready: they could.
+	multiNode, ready, start bool
 	// changed: a task has started or ended since the last report.
 	changed bool
 }
@@ -255,7 +255,7 @@ func (w *worker) receive(x *session, m *volleyv1.ConnectResponse) {
 			w.grant(g)
 		}
 		for _, g := range m.GetGangStarts() {
-			w.startGang(g)
+			w.startMultiNode(g)
 		}
 		for _, r := range m.GetRevokes() {
 			w.revoke(r)
@@ -296,9 +296,9 @@ func (w *worker) grant(g *volleyv1.Grant) {
 	}
 	l := held.Data
 	if l.attempt == 0 {
-		l.job, l.attempt, l.devices, l.share, l.gang = g.GetJob(), g.GetAttempt(), g.GetDevices(), cmp.Or(g.GetShareMilli(), 1000), g.Gang != nil
-		if l.gang {
-			w.prepareGang(l)
+		l.job, l.attempt, l.devices, l.share, l.multiNode = g.GetJob(), g.GetAttempt(), g.GetDevices(), cmp.Or(g.GetShareMilli(), 1000), g.Gang != nil
+		if l.multiNode {
+			w.prepareMultiNode(l)
 		}
 	}
 	if !slices.Equal(l.devices, g.GetDevices()) {

@@ -15,12 +15,12 @@ type ClassKey struct {
 	Shape    Shape
 	// Place is that of their jobs, as text.
 	Place string
-	// Gang is set for multi-node jobs, which are granted as a whole: the same for
+	// MultiNode is set for multi-node jobs, which are granted as a whole: the same for
 	// those that are interchangeable but for their age.
-	Gang string
+	MultiNode string
 }
 
-// Class is the jobs of one key that have ready children and room under their
+// Class is the jobs of one key that have ready tasks and room under their
 // own concurrency, oldest first.
 type Class struct {
 	Key ClassKey
@@ -74,7 +74,7 @@ func (a ClassKey) compare(b ClassKey) int {
 		cmp.Compare(a.Queue, b.Queue),
 		a.Shape.compare(b.Shape),
 		cmp.Compare(a.Place, b.Place),
-		cmp.Compare(a.Gang, b.Gang),
+		cmp.Compare(a.MultiNode, b.MultiNode),
 	)
 }
 
@@ -84,8 +84,8 @@ func (s *State) Classes() []*Class { return s.classes }
 // Class is the key of the class that the job is in when it has work.
 func (j *Job) Class() ClassKey {
 	k := ClassKey{Priority: j.Spec.GetPriority(), Queue: j.Spec.GetQueue(), Shape: j.Shape, Place: j.Place.key}
-	if j.gang != nil {
-		k.Gang = j.gang.key
+	if j.multiNode != nil {
+		k.MultiNode = j.multiNode.key
 	}
 	return k
 }

@@ -31,28 +31,28 @@ func (s *State) checkJobDependencies(j *Job) {
 	}
 }
 
-// jobDependencyState says whether the job or child that d names has succeeded or
+// jobDependencyState says whether the job or task that d names has succeeded or
 // failed.
 func jobDependencyState(dep *Job, d *journalv1.Depend) (ok, failed bool) {
 	if d.Index != nil {
-		return dep.childDone(d.GetIndex()), dep.childFailed(d.GetIndex())
+		return dep.taskDone(d.GetIndex()), dep.taskFailed(d.GetIndex())
 	}
 	return dep.terminal && dep.allSucceeded(), dep.terminal && !dep.allSucceeded()
 }
 
-// releaseReady makes the children ready whose dependencies are satisfied: at submit,
+// releaseReady makes the tasks ready whose dependencies are satisfied: at submit,
 // when the last dependency on a whole job is satisfied, and after a rerun. Children that
 // are leased or have ended stay as they are.
 func (s *State) releaseReady(j *Job) {
-	if j.cancel || j.Waiting() > 0 || j.gang != nil && j.gang.Phase != GangWaiting {
+	if j.cancel || j.Waiting() > 0 || j.multiNode != nil && j.multiNode.Phase != MultiNodeWaiting {
 		return
 	}
 	free := s.unstarted(j)
-	if !j.hasChildDeps() {
+	if !j.hasTaskDeps() {
 		j.ready.Union(free)
 		return
 	}
-	// By sets, never child by child: two arrays of 10^8 that wait for each other
+	// By sets, never task by task: two arrays of 10^8 that wait for each other
 	// cost what their records cost.
 	ok, failed := free.Clone(), new(sharding.Set)
 	if j.sequential {
@@ -86,7 +86,7 @@ func successors(set *sharding.Set) *sharding.Set {
 	return next
 }
 
-// outcomes are the children that have succeeded and those that have failed.
+// outcomes are the tasks that have succeeded and those that have failed.
 func (s *State) outcomes(j *Job) (done, failed *sharding.Set) {
 	done, failed = new(sharding.Set), j.cancelled.Clone()
 	failed.Union(j.depFailed)
@@ -104,14 +104,14 @@ func (s *State) outcomes(j *Job) (done, failed *sharding.Set) {
 	return done, failed
 }
 
-// ended is every child that has ended, in whatever way.
+// ended is every task that has ended, in whatever way.
 func (s *State) ended(j *Job) *sharding.Set {
 	done, failed := s.outcomes(j)
 	done.Union(failed)
 	return done
 }
 
-// unstarted is every child that is neither leased nor ended.
+// unstarted is every task that is neither leased nor ended.
 func (s *State) unstarted(j *Job) *sharding.Set {
 	rest := sharding.NewSet(sharding.Run{First: 0, Count: j.Size})
 	rest.Subtract(s.ended(j))
@@ -121,15 +121,15 @@ func (s *State) unstarted(j *Job) *sharding.Set {
 	return rest
 }
 
-// childDependencyState says whether the child-level dependencies of child i are
+// taskDependencyState says whether the task-level dependencies of task i are
 // satisfied, or can never be.
-func (s *State) childDependencyState(j *Job, i uint64) (ok, failed bool) {
+func (s *State) taskDependencyState(j *Job, i uint64) (ok, failed bool) {
 	ok = true
 	if j.sequential && i > 0 {
-		if j.childFailed(i - 1) {
+		if j.taskFailed(i - 1) {
 			return false, true
 		}
-		ok = j.childDone(i - 1)
+		ok = j.taskDone(i - 1)
 	}
 	for _, d := range j.depends {
 		if d.GetType() != nToN {
@@ -138,19 +138,19 @@ func (s *State) childDependencyState(j *Job, i uint64) (ok, failed bool) {
 		dep := s.jobs[d.GetJob()]
 		switch {
 		case dep == nil: // purged: only jobs without waiting dependents are
-		case dep.childFailed(i):
+		case dep.taskFailed(i):
 			return false, true
-		case !dep.childDone(i):
+		case !dep.taskDone(i):
 			ok = false
 		}
 	}
 	return ok, false
 }
 
-// childEnded tells those that wait for child i, in this job and in others.
-func (s *State) childEnded(j *Job, i uint64) {
+// taskEnded tells those that wait for task i, in this job and in others.
+func (s *State) taskEnded(j *Job, i uint64) {
 	if j.sequential && i+1 < j.Size {
-		s.updateChildReady(j, i+1)
+		s.updateTaskReady(j, i+1)
 	}
 	for _, id := range j.dependents {
 		d := s.writableJob(id)
@@ -161,7 +161,7 @@ func (s *State) childEnded(j *Job, i uint64) {
 			switch {
 			case dep.GetJob() != j.ID:
 			case dep.GetType() == nToN:
-				s.updateChildReady(d, i)
+				s.updateTaskReady(d, i)
 			case dep.Index != nil && dep.GetIndex() == i:
 				s.jobDependencyChanged(d, j, n)
 			}
@@ -186,7 +186,7 @@ func (s *State) jobEnded(j *Job) {
 	}
 }
 
-// jobDependencyChanged checks the n-th dependency of d again, which is on job j or a child of it.
+// jobDependencyChanged checks the n-th dependency of d again, which is on job j or a task of it.
 func (s *State) jobDependencyChanged(d, j *Job, n int) {
 	ok, failed := jobDependencyState(j, d.depends[n])
 	switch {
@@ -199,13 +199,13 @@ func (s *State) jobDependencyChanged(d, j *Job, n int) {
 	}
 }
 
-// updateChildReady makes child i ready or failed if its dependencies say so now.
-func (s *State) updateChildReady(j *Job, i uint64) {
+// updateTaskReady makes task i ready or failed if its dependencies say so now.
+func (s *State) updateTaskReady(j *Job, i uint64) {
 	_, r := j.recordOf(i)
 	if r.phase().terminal() || j.cancelled.Contains(i) || j.depFailed.Contains(i) || s.isLeased(j, i) {
 		return
 	}
-	switch ok, failed := s.childDependencyState(j, i); {
+	switch ok, failed := s.taskDependencyState(j, i); {
 	case failed:
 		s.dependencyFailed(j, sharding.NewSet(sharding.Run{First: i, Count: 1}))
 	case ok && !j.cancel && j.Waiting() == 0:
@@ -213,9 +213,9 @@ func (s *State) updateChildReady(j *Job, i uint64) {
 	}
 }
 
-// dependencyFailed fails the given children, and in a sequential job all that
+// dependencyFailed fails the given tasks, and in a sequential job all that
 // follow one of them without a gap: as ranges, since a chain may be 10^8 long.
-// Behind a gap, a child has a predecessor that has started or succeeded.
+// Behind a gap, a task has a predecessor that has started or succeeded.
 func (s *State) dependencyFailed(j *Job, hit *sharding.Set) {
 	if hit.Empty() {
 		return
@@ -248,8 +248,8 @@ func (s *State) failDependents(j *Job, hit *sharding.Set) {
 	s.notifyFailed(j, hit)
 }
 
-// notifyFailed tells child-level dependents that all of hit have failed. Jobs
-// that have none pay nothing, so cancelling 10^8 children stays quick.
+// notifyFailed tells task-level dependents that all of hit have failed. Jobs
+// that have none pay nothing, so cancelling 10^8 tasks stays quick.
 func (s *State) notifyFailed(j *Job, hit *sharding.Set) {
 	for _, id := range j.dependents {
 		if d := s.writableJob(id); d != nil && !d.terminal {
@@ -259,14 +259,14 @@ func (s *State) notifyFailed(j *Job, hit *sharding.Set) {
 }
 
 // dependentFailed handles one dependent of failDependents. For a single index the
-// cheap test of updateChildReady serves; unstarted walks all records of d.
+// cheap test of updateTaskReady serves; unstarted walks all records of d.
 func (s *State) dependentFailed(d, j *Job, hit *sharding.Set) {
 	first, _ := hit.Min()
 	for _, dep := range d.depends {
 		switch {
 		case dep.GetJob() != j.ID:
 		case dep.GetType() == nToN && hit.Len() == 1:
-			s.updateChildReady(d, first)
+			s.updateTaskReady(d, first)
 		case dep.GetType() == nToN:
 			mine := s.unstarted(d)
 			mine.Intersect(hit)
@@ -278,7 +278,7 @@ func (s *State) dependentFailed(d, j *Job, hit *sharding.Set) {
 	s.jobChanged(d)
 }
 
-// isLeased says whether some lease of the job holds child i.
+// isLeased says whether some lease of the job holds task i.
 func (s *State) isLeased(j *Job, i uint64) bool {
 	for id := range j.leases.all() {
 		if s.leases[id].remaining.Contains(i) {

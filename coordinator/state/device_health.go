@@ -190,6 +190,6 @@ func (s *State) deviceCordon(op *journalv1.DeviceCordon) (Result, error) {
 			s.recallLease(w, l)
 		}
 	}
-	s.updateGangsOn(w)
+	s.updateMultiNodeJobsOn(w)
 	return Result{Worker: w.Num}, nil
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package state is what is true about the cluster: jobs, children, leases and
+// Package state is what is true about the cluster: jobs, tasks, leases and
 // workers, as a pure function of the journal.
 //
 // # Contract
@@ -29,9 +29,9 @@
 // from then on. A job for which another one waits is kept. In a rerun a dependency
 // that was forgotten counts as satisfied, since its outcome is not known any more.
 //
-// # How a child is stored
+// # How a task is stored
 //
-// A child that nobody has touched costs nothing: it is a member of a run in
+// A task that nobody has touched costs nothing: it is a member of a run in
 // one of the job's sets.
 //
 //	ready      may be leased now
@@ -39,8 +39,8 @@
 //	depFailed  failed because a dependency failed
 //	(none)     pending, if it has no record either
 //
-// A child that has started has a record of 28 bytes in a chunk of 1024
-// neighbours; chunks exist only where records do. Leased children are in the
+// A task that has started has a record of 28 bytes in a chunk of 1024
+// neighbours; chunks exist only where records do. Leased tasks are in the
 // `remaining` set of exactly one lease. The rare rest (earlier attempts,
 // outputs, metrics, use of devices, checkpoints) hangs off the chunk. Outputs are there
 // until a StoreOutputs says in which blob they are: see package api.
@@ -49,7 +49,7 @@
 //
 // Each worker has a table of devices. Places in it do not change, and leases,
 // entries and records name devices by place. A lease has its devices from the
-// grant until nothing of it remains; one that is no gang's runs one task at a
+// grant until nothing of it remains; one that is no multi-node job's runs one task at a
 // time. So a worker knows what runs next on a device before the device is free.
 // Room is what a worker has left, and the one account of it. A lease keeps what it
 // was charged with, because the need of a job may change (`gpu: auto`).
@@ -60,7 +60,7 @@
 //
 // # Multi-node jobs
 //
-// The children of a multi-node job are its ranks, and an attempt is one of all of
+// The tasks of a multi-node job are its ranks, and an attempt is one of all of
 // them: they are granted together, under a lease for each worker, and when one has
 // failed the others are stopped. Gang says in which phase it is. The next attempt
 // begins when the last lease of the one before has ended.

@@ -77,7 +77,7 @@ func (s *State) nodeDrain(op *journalv1.NodeDrain) (Result, error) {
 	for _, id := range w.leases {
 		s.recallLease(w, s.leases[id])
 	}
-	s.updateGangsOn(w)
+	s.updateMultiNodeJobsOn(w)
 	return Result{Worker: w.Num}, nil
 }
 
@@ -113,7 +113,7 @@ func (s *State) nodeStop(op *journalv1.NodeStop) (Result, error) {
 	for _, id := range w.leases {
 		s.recallLease(w, s.leases[id])
 	}
-	s.updateGangsOn(w)
+	s.updateMultiNodeJobsOn(w)
 	return Result{Worker: w.Num}, nil
 }
 
@@ -126,7 +126,7 @@ func (s *State) recallLease(w *Worker, l *Lease) {
 		return
 	}
 	if len(l.Numbers) > 0 {
-		s.recallGang(w, l)
+		s.recallMultiNode(w, l)
 		return
 	}
 	idle := l.Unstarted(math.MaxUint64)

@@ -44,7 +44,7 @@ type LostEffect struct{ Worker uint32 }
 // JobEffect says that a job has changed.
 type JobEffect struct {
 	Job uint64
-	// Terminal: with this change every child has ended.
+	// Terminal: with this change every task has ended.
 	Terminal bool
 }
 

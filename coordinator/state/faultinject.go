@@ -26,12 +26,12 @@ const (
 	FaultForgetFence
 	// FaultDeviceTwice: a lease has devices and is charged with no part of them.
 	FaultDeviceTwice
-	// FaultPartialGang: of a gang with several workers one gets no lease.
-	FaultPartialGang
-	// FaultSingleRank: a rank of a gang that failed runs again beside the others.
+	// FaultPartialMultiNode: of a multi-node job with several workers one gets no lease.
+	FaultPartialMultiNode
+	// FaultSingleRank: a rank of a multi-node job that failed runs again beside the others.
 	FaultSingleRank
-	// FaultGangBeside: an attempt of a gang is over when one lease of it is.
-	FaultGangBeside
+	// FaultMultiNodeBeside: an attempt of a multi-node job is over when one lease of it is.
+	FaultMultiNodeBeside
 	// FaultZombieSaves: a checkpoint under a lease that was lost counts.
 	FaultZombieSaves
 )
@@ -47,9 +47,9 @@ type faultinjector interface {
 	snapshot(m *journalv1.SnapshotJob)
 	staleReport(s *State, j *Job, w *Worker, lr *volleyv1.LeaseReport)
 	repeatedResult(s *State, j *Job, l *Lease, w *Worker, i uint64, e *attemptEnd)
-	gangGrant(leases []*Lease) []*Lease
+	multiNodeGrant(leases []*Lease) []*Lease
 	rankFailed(s *State, j *Job, l *Lease, r *record, i uint64) bool
-	gangSettled(s *State, j *Job)
+	multiNodeSettled(s *State, j *Job)
 }
 
 func (s *State) faultinjectHello(h *heldLease) {
@@ -83,9 +83,9 @@ func (s *State) faultinjectRepeatedResult(j *Job, l *Lease, w *Worker, i uint64,
 	}
 }
 
-func (s *State) faultinjectGangGrant(leases []*Lease) []*Lease {
+func (s *State) faultinjectMultiNodeGrant(leases []*Lease) []*Lease {
 	if s.faultinject != nil {
-		return s.faultinject.gangGrant(leases)
+		return s.faultinject.multiNodeGrant(leases)
 	}
 	return leases
 }
@@ -95,9 +95,9 @@ func (s *State) faultinjectRankFailed(j *Job, l *Lease, r *record, i uint64) boo
 	return s.faultinject != nil && s.faultinject.rankFailed(s, j, l, r, i)
 }
 
-func (s *State) faultinjectGangSettled(j *Job) {
+func (s *State) faultinjectMultiNodeSettled(j *Job) {
 	if s.faultinject != nil {
-		s.faultinject.gangSettled(s, j)
+		s.faultinject.multiNodeSettled(s, j)
 	}
 }
 
@@ -128,28 +128,28 @@ func (f faults) repeatedResult(s *State, j *Job, l *Lease, w *Worker, i uint64, 
 	}
 }
 
-func (f faults) gangGrant(leases []*Lease) []*Lease {
-	if Fault(f) == FaultPartialGang && len(leases) > 1 {
+func (f faults) multiNodeGrant(leases []*Lease) []*Lease {
+	if Fault(f) == FaultPartialMultiNode && len(leases) > 1 {
 		return leases[1:]
 	}
 	return leases
 }
 
 func (f faults) rankFailed(s *State, j *Job, l *Lease, r *record, i uint64) bool {
-	if Fault(f) != FaultSingleRank || !j.gang.Active() {
+	if Fault(f) != FaultSingleRank || !j.multiNode.Active() {
 		return false
 	}
 	r.setPhase(phaseWaiting)
 	l.remaining.Add(i)
 	j.leased++
 	s.emit(GrantEffect{Worker: l.Worker, Grant: &volleyv1.Grant{
-		LeaseId: l.ID, Job: j.ID, Attempt: l.Attempt, Parallel: uint32(l.Parallel), Runs: []uint64{i, 1}, Gang: &volleyv1.Gang{Nodes: j.gang.Nodes, Numbers: l.Numbers},
+		LeaseId: l.ID, Job: j.ID, Attempt: l.Attempt, Parallel: uint32(l.Parallel), Runs: []uint64{i, 1}, Gang: &volleyv1.Gang{Nodes: j.multiNode.Nodes, Numbers: l.Numbers},
 	}})
 	return true
 }
 
-func (f faults) gangSettled(s *State, j *Job) {
-	if Fault(f) != FaultGangBeside || j.gang.Phase != GangEnding {
+func (f faults) multiNodeSettled(s *State, j *Job) {
+	if Fault(f) != FaultMultiNodeBeside || j.multiNode.Phase != MultiNodeEnding {
 		return
 	}
 	for id := range j.leases.all() {

@@ -36,10 +36,10 @@ type attemptEnd struct {
 	use *deviceUse
 }
 
-// finishAttempt records the end of an attempt of child i under lease l, whose
-// remaining set has lost i already, and decides whether the child runs again.
+// finishAttempt records the end of an attempt of task i under lease l, whose
+// remaining set has lost i already, and decides whether the task runs again.
 func (s *State) finishAttempt(j *Job, l *Lease, w *Worker, i uint64, e *attemptEnd) {
-	if j.gang != nil {
+	if j.multiNode != nil {
 		s.finishRank(j, l, w, i, e)
 		return
 	}
@@ -63,7 +63,7 @@ func (s *State) finishAttempt(j *Job, l *Lease, w *Worker, i uint64, e *attemptE
 		j.succeeded++
 		j.updateBest(i, e.metric)
 		j.clearTaskMarks(i)
-		s.childEnded(j, i)
+		s.taskEnded(j, i)
 		return
 	}
 	if s.shouldRetry(j, c, k, r, i, status, e) {
@@ -72,7 +72,7 @@ func (s *State) finishAttempt(j *Job, l *Lease, w *Worker, i uint64, e *attemptE
 			j.interrupted(us, j.costOf(w, i, us))
 		}
 		r.setPhase(phaseWaiting)
-		// Retried children go to the front of the queue: ready is taken from
+		// Retried tasks go to the front of the queue: ready is taken from
 		// the lowest index, and those were granted first.
 		j.ready.Add(i)
 		return
@@ -80,10 +80,10 @@ func (s *State) finishAttempt(j *Job, l *Lease, w *Worker, i uint64, e *attemptE
 	r.setPhase(phaseFailed)
 	j.failed++
 	j.clearTaskMarks(i)
-	s.childEnded(j, i)
+	s.taskEnded(j, i)
 }
 
-// recordAttempt writes the attempt to the record of child i and adds it to the job's totals.
+// recordAttempt writes the attempt to the record of task i and adds it to the job's totals.
 func (s *State) recordAttempt(j *Job, l *Lease, w *Worker, i uint64, e *attemptEnd) (*chunk, uint16, *record) {
 	c, k, r := j.writableRecord(i)
 	r.keepHistory(c, k)
@@ -169,7 +169,7 @@ func (s *State) returnUnstarted(j *Job, l *Lease, runs *sharding.Set) {
 	l.running.Subtract(runs)
 	l.asked.Subtract(runs)
 	j.leased -= runs.Len()
-	if j.gang != nil {
+	if j.multiNode != nil {
 		s.returnRanks(j, l, runs)
 		return
 	}
@@ -202,7 +202,7 @@ func (s *State) cancelTasks(j *Job, set *sharding.Set) {
 	// Usually one run; several where reused results have split the sequence.
 	for r := range set.Ranges() {
 		if r.End() < j.Size {
-			s.updateChildReady(j, r.End())
+			s.updateTaskReady(j, r.End())
 		}
 	}
 }
@@ -218,9 +218,9 @@ func removeSorted(ids []uint64, id uint64) []uint64 {
 // the job's tasks, ends the job if they have all ended, and emits a JobEffect.
 func (s *State) jobChanged(j *Job) {
 	over := j.succeeded+j.failed == j.Size
-	if j.gang != nil {
-		s.gangChanged(j)
-		over = j.gang.Done()
+	if j.multiNode != nil {
+		s.multiNodeChanged(j)
+		over = j.multiNode.Done()
 	}
 	s.updateClass(j)
 	if !j.terminal && over {

@@ -54,7 +54,7 @@ func deviceEntries() []*journalv1.Entry {
 			GpuDramMilli: []uint32{401}, GpuTensorMilli: []uint32{1}, GpuFlags: []uint32{2},
 		})
 	}
-	gang := func(attempt uint32) *journalv1.Entry {
+	multiNode := func(attempt uint32) *journalv1.Entry {
 		return &journalv1.Entry{Op: &journalv1.Entry_GangGrant{GangGrant: &journalv1.GangGrant{Job: 4, Attempt: attempt, Nodes: 2, Members: []*journalv1.GangMember{
 			{NodeId: "g1", Numbers: []uint32{0}, Devices: []uint32{5}}, {NodeId: "g2", Numbers: []uint32{1}, Devices: []uint32{1}},
 		}}}}
@@ -87,7 +87,7 @@ func deviceEntries() []*journalv1.Entry {
 		report(&volleyv1.LeaseReport{LeaseId: 8, Started: []uint64{10, 1}, Finished: []uint64{10, 1}}),
 		{Op: &journalv1.Entry_Preempt{Preempt: &journalv1.Preempt{LeaseId: 8, Index: &index, Reason: "idle for 10m", Idle: true}}},
 		report(&volleyv1.LeaseReport{LeaseId: 8, Finished: []uint64{11, 1}, Outcome: []uint32{5}}),
-		gang(1), // 9, 10
+		multiNode(1), // 9, 10
 		{Op: &journalv1.Entry_GangRelease{GangRelease: &journalv1.GangRelease{Job: 4, Attempt: 1, PassedMs: 500}}},
 		{Op: &journalv1.Entry_GangRelease{GangRelease: &journalv1.GangRelease{Job: 4, Attempt: 1, Reason: "g2 was not ready"}}},
 		{Op: &journalv1.Entry_DeviceChange{DeviceChange: &journalv1.DeviceChange{NodeId: "g1", Epoch: 1, Events: []*volleyv1.DeviceEvent{
@@ -123,7 +123,7 @@ func TestGoldenDevices(t *testing.T) {
 	for _, id := range s.JobIDs()[:5] { // later ones have no devices
 		for _, i := range []uint64{0, 3, 11} {
 			if j := s.Job(id); i < j.Size {
-				c := s.Child(j, i)
+				c := s.Task(j, i)
 				text := c.GetState().String()
 				for _, a := range c.GetAttempts() {
 					text += fmt.Sprintf("; %d %s %q %s", a.GetAttempt(), a.GetNode(), a.GetStatusReason()+a.GetReason(), usage(a.GetGpu()))
@@ -132,7 +132,7 @@ func TestGoldenDevices(t *testing.T) {
 			}
 		}
 	}
-	got["hold"] = fmt.Sprint(s.Job(4).Gang().Passed, " ms have passed")
+	got["hold"] = fmt.Sprint(s.Job(4).MultiNode().Passed, " ms have passed")
 	p := s.Job(2).Packing()
 	got["packing"] = fmt.Sprintf("measured %d, share %d, %d MiB, %d out of memory", p.Measured, p.Share, p.Memory>>20, p.OutOfMemory)
 	for _, q := range s.Queues() {

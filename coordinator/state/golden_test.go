@@ -130,20 +130,20 @@ func TestGolden(t *testing.T) {
 	// What people see of it does not change either.
 	type view struct {
 		Counts map[uint64]string
-		Child  map[string]string
+		Task   map[string]string
 	}
-	got := view{Counts: map[uint64]string{}, Child: map[string]string{}}
+	got := view{Counts: map[uint64]string{}, Task: map[string]string{}}
 	for _, id := range old.JobIDs() {
 		got.Counts[id] = old.Job(id).State().String()
 	}
 	for name, i := range map[string]uint64{"best": 1023, "retried": 1, "failed": 1024, "preempted": 501, "lost": 500} {
-		c := old.Child(old.Job(1), i)
+		c := old.Task(old.Job(1), i)
 		last := c.GetAttempts()[len(c.GetAttempts())-1]
-		got.Child[name] = c.GetState().String() + " " + last.GetReason() + " on " + last.GetNode()
+		got.Task[name] = c.GetState().String() + " " + last.GetReason() + " on " + last.GetNode()
 	}
 	want := view{
 		Counts: map[uint64]string{1: "JOB_STATE_RUNNING", 2: "JOB_STATE_RUNNABLE", 3: "JOB_STATE_PENDING", 4: "JOB_STATE_FAILED"},
-		Child: map[string]string{
+		Task: map[string]string{
 			"best": "JOB_STATE_SUCCEEDED  on n1", "retried": "JOB_STATE_RUNNING  on n1", "failed": "JOB_STATE_FAILED boom on n1",
 			"preempted": "JOB_STATE_RUNNABLE  on n2", "lost": "JOB_STATE_RUNNABLE  on n2",
 		},

@@ -33,7 +33,7 @@ type halt struct {
 	set *sharding.Set
 }
 
-// halted is why child i of the lease was stopped; nil: it was not.
+// halted is why task i of the lease was stopped; nil: it was not.
 func (l *Lease) halted(i uint64) *halt {
 	if l.halt == nil || l.halt.set != nil && !l.halt.set.Contains(i) {
 		return nil
@@ -45,7 +45,7 @@ func (l *Lease) halted(i uint64) *halt {
 // told by sendHalt.
 func (s *State) stopLease(l *Lease, h halt) {
 	if len(l.Numbers) > 0 {
-		s.haltGang(l, h)
+		s.haltMultiNode(l, h)
 		return
 	}
 	if l.halt != nil && l.halt.set == nil {
@@ -78,7 +78,7 @@ func (s *State) sendHalt(l *Lease) {
 	s.emit(RevokeEffect{Worker: l.Worker, Revoke: r})
 }
 
-// applyHalt says of an attempt of child i that did not end well how it ended.
+// applyHalt says of an attempt of task i that did not end well how it ended.
 func (j *Job) applyHalt(l *Lease, i uint64, e *attemptEnd) {
 	h := l.halted(i)
 	if h == nil || e.outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED || j.cancel || j.killing.Contains(i) {

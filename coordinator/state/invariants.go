@@ -35,7 +35,7 @@ func (s *State) CheckInvariants() error {
 			return fmt.Errorf("lease %d: charged with %d of %d slots, %d to spare of %d", id, l.charged, l.slots, l.waitingForPermits, l.Parallel)
 		case !subset(l.running, l.remaining) || !subset(l.asked, l.remaining):
 			return fmt.Errorf("lease %d: running or asked is not within remaining", id)
-		case (len(l.Numbers) > 0) != (j.gang != nil):
+		case (len(l.Numbers) > 0) != (j.multiNode != nil):
 			return fmt.Errorf("lease %d has %d nodes of a gang", id, len(l.Numbers))
 		case !j.leases.contains(id) || !contains(w.leases, id):
 			return fmt.Errorf("lease %d is not listed with its job and worker", id)
@@ -206,12 +206,12 @@ func (s *State) checkJob(j *Job) error {
 	if j.ready.Len()+leased+succeeded+failed > j.Size {
 		return fmt.Errorf("more children than its size %d", j.Size)
 	}
-	if j.gang != nil {
-		if err := s.checkGang(j); err != nil {
+	if j.multiNode != nil {
+		if err := s.checkMultiNode(j); err != nil {
 			return err
 		}
-		if j.terminal != j.gang.Done() {
-			return fmt.Errorf("terminal is %v in phase %d", j.terminal, j.gang.Phase)
+		if j.terminal != j.multiNode.Done() {
+			return fmt.Errorf("terminal is %v in phase %d", j.terminal, j.multiNode.Phase)
 		}
 	} else if j.terminal != (succeeded+failed == j.Size) {
 		return fmt.Errorf("terminal is %v with %d of %d ended", j.terminal, succeeded+failed, j.Size)

@@ -29,7 +29,7 @@ type Job struct {
 	Place Place
 
 	Created, Started, Stopped int64
-	// terminal: every child has ended. Not derived from Stopped: a rerun clears it, and
+	// terminal: every task has ended. Not derived from Stopped: a rerun clears it, and
 	// Stopped keeps the time of the last end.
 	terminal bool
 
@@ -38,10 +38,10 @@ type Job struct {
 	ready     *sharding.Set
 	cancelled *sharding.Set
 	depFailed *sharding.Set
-	// killing has children that were cancelled by index while leased. Those of them in
+	// killing has tasks that were cancelled by index while leased. Those of them in
 	// stopping are stopped even if they run already (terminate).
 	killing, stopping *sharding.Set
-	// reclaimed has children that were stopped once because their GPUs were idle; nil:
+	// reclaimed has tasks that were stopped once because their GPUs were idle; nil:
 	// none.
 	reclaimed *sharding.Set
 	// packing is set for jobs that share GPUs automatically (`gpu: auto`).
@@ -55,7 +55,7 @@ type Job struct {
 	leases idList
 	// fence: no tasks are added to leases with a smaller number, see loseTasks.
 	fence uint64
-	// Counters of children, so that nothing has to iterate over them.
+	// Counters of tasks, so that nothing has to iterate over them.
 	leased, running, succeeded, failed, skipped uint64
 	// slots is the sum of min(parallel, remaining) over the leases.
 	slots uint64
@@ -74,8 +74,8 @@ type Job struct {
 
 	chunks map[uint64]*chunk
 
-	// gang is set for multi-node jobs, whose children are ranks.
-	gang *Gang
+	// multiNode is set for multi-node jobs, whose tasks are ranks.
+	multiNode *MultiNode
 
 	best     Best
 	taskUS   uint64 // sum of durations of ended attempts
@@ -100,7 +100,7 @@ type Job struct {
 
 type reason struct{ status, detail string }
 
-// Best is the best child by the job's metric.
+// Best is the best task by the job's metric.
 type Best struct {
 	OK    bool
 	Index uint64
@@ -113,14 +113,14 @@ func (j *Job) Name() string { return j.Spec.GetName() }
 // IDString is the public job id.
 func (j *Job) IDString() string { return strconv.FormatUint(j.ID, 10) }
 
-// Terminal says that every child has ended.
+// Terminal says that every task has ended.
 func (j *Job) Terminal() bool { return j.terminal }
 
-// Ready is the number of children that may be leased now.
+// Ready is the number of tasks that may be leased now.
 func (j *Job) Ready() uint64 { return j.ready.Len() }
 
-// FrontAttempt says which attempt the first ready children would run as, and
-// how many successive ready children (at most limit) would run as the same:
+// FrontAttempt says which attempt the first ready tasks would run as, and
+// how many successive ready tasks (at most limit) would run as the same:
 // a grant carries one attempt number.
 func (j *Job) FrontAttempt(limit uint64) (runs []sharding.Run, attempt uint32) {
 	runs = j.mayShare(j.ready).AppendFront(nil, limit)
@@ -148,8 +148,8 @@ func (j *Job) FrontAttempt(limit uint64) (runs []sharding.Run, attempt uint32) {
 	return runs, attempt
 }
 
-// allAtAttempt says whether the next attempt of every child of the set is the given
-// one. What it costs depends on the children that have records.
+// allAtAttempt says whether the next attempt of every task of the set is the given
+// one. What it costs depends on the tasks that have records.
 func (j *Job) allAtAttempt(set *sharding.Set, attempt uint32) bool {
 	if attempt != 1 && set.Len() > uint64(len(j.chunks))*chunkLen {
 		return false // more than ever ran
@@ -195,7 +195,7 @@ func cutRuns(runs []sharding.Run, n int, i uint64) []sharding.Run {
 	return runs
 }
 
-// attemptOf is the number of the child's last attempt, 0 if none was made.
+// attemptOf is the number of the task's last attempt, 0 if none was made.
 func (j *Job) attemptOf(i uint64) uint16 {
 	if c := j.chunks[i>>chunkBits]; c != nil {
 		return c.recs[i&(chunkLen-1)].attempt
@@ -244,14 +244,14 @@ func (j *Job) Waiting() int {
 	return n
 }
 
-// Best child by the job's metric.
+// Best task by the job's metric.
 func (j *Job) Best() Best { return j.best }
 
 // State of the job as a whole.
 func (j *Job) State() volleyv1.JobState {
 	switch {
-	case j.gang != nil:
-		return j.gangState()
+	case j.multiNode != nil:
+		return j.multiNodeState()
 	case j.terminal && j.failed > 0:
 		return volleyv1.JobState_JOB_STATE_FAILED
 	case j.terminal:
@@ -269,7 +269,7 @@ func (j *Job) State() volleyv1.JobState {
 
 func (j *Job) pending() uint64 {
 	size := j.Size
-	if j.gang != nil {
+	if j.multiNode != nil {
 		if j.terminal {
 			return 0 // ranks that no attempt had need of
 		}
@@ -289,9 +289,9 @@ func (j *Job) clone(epoch uint64) *Job {
 	}
 	n.packing = j.packing.clone()
 	n.leases = j.leases.clone()
-	if j.gang != nil {
-		g := *j.gang
-		n.gang = &g
+	if j.multiNode != nil {
+		g := *j.multiNode
+		n.multiNode = &g
 	}
 	n.dependents = slices.Clone(j.dependents)
 	n.reasons = slices.Clone(j.reasons)
@@ -300,7 +300,7 @@ func (j *Job) clone(epoch uint64) *Job {
 	return &n
 }
 
-// clearTaskMarks removes an ended child from the sets that say how to stop or place it.
+// clearTaskMarks removes an ended task from the sets that say how to stop or place it.
 func (j *Job) clearTaskMarks(i uint64) {
 	j.killing.Remove(i)
 	j.stopping.Remove(i)
@@ -312,7 +312,7 @@ func (j *Job) clearTaskMarks(i uint64) {
 	}
 }
 
-// writableRecord returns the child's record for writing.
+// writableRecord returns the task's record for writing.
 func (j *Job) writableRecord(i uint64) (*chunk, uint16, *record) {
 	k := uint16(i & (chunkLen - 1))
 	c := j.chunks[i>>chunkBits]
@@ -327,7 +327,7 @@ func (j *Job) writableRecord(i uint64) (*chunk, uint16, *record) {
 	return c, k, &c.recs[k]
 }
 
-// recordOf returns the child's record for reading; the zero record if it has none.
+// recordOf returns the task's record for reading; the zero record if it has none.
 func (j *Job) recordOf(i uint64) (*chunk, record) {
 	if c := j.chunks[i>>chunkBits]; c != nil {
 		return c, c.recs[i&(chunkLen-1)]
@@ -366,7 +366,7 @@ func (j *Job) internReason(status, detail string) uint16 {
 	return i
 }
 
-func (j *Job) hasChildDeps() bool {
+func (j *Job) hasTaskDeps() bool {
 	if j.sequential {
 		return true
 	}
@@ -378,14 +378,14 @@ func (j *Job) hasChildDeps() bool {
 	return false
 }
 
-// childDone says whether child i has succeeded.
-func (j *Job) childDone(i uint64) bool {
+// taskDone says whether task i has succeeded.
+func (j *Job) taskDone(i uint64) bool {
 	_, r := j.recordOf(i)
 	return r.phase() == phaseSucceeded || r.phase() == phaseSkipped
 }
 
-// childFailed says whether child i has failed for good.
-func (j *Job) childFailed(i uint64) bool {
+// taskFailed says whether task i has failed for good.
+func (j *Job) taskFailed(i uint64) bool {
 	_, r := j.recordOf(i)
 	return r.phase() == phaseFailed || j.cancelled.Contains(i) || j.depFailed.Contains(i)
 }
@@ -405,8 +405,8 @@ func (j *Job) FirstLease() uint64 {
 	return 0
 }
 
-// Blocks lists the blocks of neighbouring children of which one at least has a
-// record, in no order. A reader of 10^8 children goes through them a few at a
+// Blocks lists the blocks of neighbouring tasks of which one at least has a
+// record, in no order. A reader of 10^8 tasks goes through them a few at a
 // time: one walk would stop the engine for seconds.
 func (j *Job) Blocks() []uint64 {
 	list := make([]uint64, 0, len(j.chunks))
@@ -443,7 +443,7 @@ func (j *Job) AddFailed(set *sharding.Set, block uint64) {
 	}
 }
 
-// AddRepeated adds the children of a block that have succeeded while an input was not what was
+// AddRepeated adds the tasks of a block that have succeeded while an input was not what was
 // submitted: their results are not those of the job's inputs.
 func (j *Job) AddRepeated(set *sharding.Set, block uint64) {
 	c := j.chunks[block]
@@ -462,7 +462,7 @@ func (j *Job) Repeated() bool { return slices.ContainsFunc(j.reasons, reason.cha
 
 func (r reason) changedInput() bool { return strings.Contains(r.detail, sharding.ChangedInput) }
 
-// AddEnded adds the children of a block that have ended, after they ran or in
+// AddEnded adds the tasks of a block that have ended, after they ran or in
 // place of it, to the set.
 func (j *Job) AddEnded(set *sharding.Set, block uint64) {
 	c := j.chunks[block]
@@ -476,7 +476,7 @@ func (j *Job) AddEnded(set *sharding.Set, block uint64) {
 	}
 }
 
-// AddNeverRun adds the children that have ended and will not run: cancelled, or
+// AddNeverRun adds the tasks that have ended and will not run: cancelled, or
 // behind a dependency that failed.
 func (j *Job) AddNeverRun(set *sharding.Set) {
 	set.Union(j.cancelled)
@@ -486,9 +486,9 @@ func (j *Job) AddNeverRun(set *sharding.Set) {
 // Live says that the job has not ended, and was not told to.
 func (j *Job) Live() bool { return !j.terminal && !j.cancel }
 
-// NextTouched is the first child from i on that may be running or have ended;
+// NextTouched is the first task from i on that may be running or have ended;
 // the size of the job if there is none. It costs the number of blocks, not the
-// number of children.
+// number of tasks.
 func (j *Job) NextTouched(i uint64) uint64 {
 	if j.chunks[i>>chunkBits] != nil {
 		return min(i, j.Size)
@@ -510,7 +510,7 @@ func (j *Job) NextTouched(i uint64) uint64 {
 	return min(next, j.Size)
 }
 
-// AppendRanked appends the children of a block that have succeeded with a
+// AppendRanked appends the tasks of a block that have succeeded with a
 // value of the job's metric.
 func (j *Job) AppendRanked(list []Best, block uint64) []Best {
 	c := j.chunks[block]
@@ -525,7 +525,7 @@ func (j *Job) AppendRanked(list []Best, block uint64) []Best {
 	return list
 }
 
-// Reported is what a child has told that another job takes over.
+// Reported is what a task has told that another job takes over.
 type Reported struct {
 	Index  uint64
 	Output []byte
@@ -537,7 +537,7 @@ type Reported struct {
 	OfMetric bool
 }
 
-// AppendReported appends the children of a run that have told something, out of one
+// AppendReported appends the tasks of a run that have told something, out of one
 // block, and answers with the first index after it.
 func (j *Job) AppendReported(list []Reported, run sharding.Run, metric string) ([]Reported, uint64) {
 	end := min(run.End(), (run.First|(chunkLen-1))+1)

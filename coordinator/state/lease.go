@@ -127,7 +127,7 @@ func (l *Lease) hasBacklog() bool {
 func (s *State) grant(op *journalv1.Grant) (Result, error) {
 	w := s.WorkerByNode(op.GetNodeId())
 	j := s.jobs[op.GetJob()]
-	if w == nil || j == nil || j.terminal || j.gang != nil || w.Status != NodeReady {
+	if w == nil || j == nil || j.terminal || j.multiNode != nil || w.Status != NodeReady {
 		return Result{}, fmt.Errorf("grant of job %d to %q: %w", op.GetJob(), op.GetNodeId(), ErrConflict)
 	}
 	if !j.Place.Matches(w) {
@@ -401,10 +401,10 @@ func (s *State) TasksOf(l *Lease) iter.Seq[Task] {
 // lease of a multi-node job names the devices node by node, and those of a node rank by
 // rank.
 func (l *Lease) taskDevices(j *Job, rank uint64) ([]uint32, Shape) {
-	if j.gang == nil {
+	if j.multiNode == nil {
 		return l.devices, l.need
 	}
-	per := j.gang.RanksPerNode()
+	per := j.multiNode.RanksPerNode()
 	at := uint64(0)
 	for _, node := range l.Numbers {
 		t := j.NodeShape(node)

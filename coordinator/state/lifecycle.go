@@ -35,7 +35,7 @@ func (s *State) submit(op *journalv1.Submit) (Result, error) {
 		reasons: []reason{{}}, packing: newPacking(op.GetSpec()),
 	}
 	if m := op.GetSpec().GetMultiNode(); m != nil {
-		j.gang = &Gang{spec: m, key: gangKey(op.GetSpec())}
+		j.multiNode = &MultiNode{spec: m, key: multiNodeKey(op.GetSpec())}
 	}
 	s.nextJob++
 	s.countLive(j, 1)
@@ -86,7 +86,7 @@ func (s *State) checkSubmit(op *journalv1.Submit) error {
 			}
 		}
 	}
-	if err := s.checkGangSubmit(op); err != nil {
+	if err := s.checkMultiNodeSubmit(op); err != nil {
 		return err
 	}
 	if err := s.limits.checkUses(op.GetSpec().GetLimits()); err != nil {
@@ -115,11 +115,11 @@ func (s *State) checkSubmit(op *journalv1.Submit) error {
 // since the client planned this one, is left to run.
 func (s *State) reuseResults(j *Job, r *journalv1.Reuse, origins bool) {
 	from := s.jobs[r.GetFromJob()]
-	if !s.reuseGang(j, from, r) {
+	if !s.reuseMultiNode(j, from, r) {
 		return
 	}
 	done, _ := s.outcomes(from)
-	if j.gang != nil {
+	if j.multiNode != nil {
 		// All ranks: some were not part of the last attempt, or were stopped at its end.
 		done.AddRange(0, from.Size)
 	}
@@ -185,7 +185,7 @@ func (s *State) cancel(op *journalv1.Cancel) (Result, error) {
 	if op.Index != nil && op.GetIndex() >= j.Size {
 		return Result{}, fmt.Errorf("job %d has %d tasks, there is no index %d: %w", j.ID, j.Size, op.GetIndex(), ErrNotFound)
 	}
-	if op.Index != nil && j.gang != nil {
+	if op.Index != nil && j.multiNode != nil {
 		return Result{}, fmt.Errorf("%w: job %d is a multi-node job, whose ranks end together: cancel or terminate the whole job", ErrConflict, j.ID)
 	}
 	if j.terminal {
@@ -201,14 +201,14 @@ func (s *State) cancel(op *journalv1.Cancel) (Result, error) {
 	}
 	j.cancelReason = why
 	if op.Index != nil {
-		s.cancelChild(j, op.GetIndex(), op.GetTerminate())
+		s.cancelTask(j, op.GetIndex(), op.GetTerminate())
 		s.jobChanged(j)
 		return Result{}, nil
 	}
 	j.cancel = true
 	j.terminate = j.terminate || op.GetTerminate()
-	if j.gang != nil {
-		s.cancelGang(j)
+	if j.multiNode != nil {
+		s.cancelMultiNode(j)
 	} else {
 		s.cancelTasks(j, s.unstarted(j))
 		for id := range j.leases.all() {
@@ -219,7 +219,7 @@ func (s *State) cancel(op *journalv1.Cancel) (Result, error) {
 	return Result{}, nil
 }
 
-func (s *State) cancelChild(j *Job, i uint64, terminate bool) {
+func (s *State) cancelTask(j *Job, i uint64, terminate bool) {
 	if _, r := j.recordOf(i); r.phase().terminal() || j.cancelled.Contains(i) || j.depFailed.Contains(i) {
 		return
 	}
@@ -255,11 +255,11 @@ func (s *State) rerun(op *journalv1.Rerun) (Result, error) {
 	}
 	j = s.writableJob(j.ID)
 	var count uint64
-	if j.gang != nil {
+	if j.multiNode != nil {
 		count = j.Size
-		s.rerunGang(j)
+		s.rerunMultiNode(j)
 	} else {
-		count = s.rerunChildren(j, op.GetFailedOnly())
+		count = s.rerunTasks(j, op.GetFailedOnly())
 	}
 	j.terminal, j.cancel, j.terminate = false, false, false
 	j.Stopped = 0
@@ -273,8 +273,8 @@ func (s *State) rerun(op *journalv1.Rerun) (Result, error) {
 	return Result{Count: count}, nil
 }
 
-// rerunChildren makes tasks that have ended wait again, and counts them.
-func (s *State) rerunChildren(j *Job, failedOnly bool) uint64 {
+// rerunTasks makes tasks that have ended wait again, and counts them.
+func (s *State) rerunTasks(j *Job, failedOnly bool) uint64 {
 	count := j.cancelled.Len() + j.depFailed.Len()
 	// Some of those were cancelled between two attempts. They get all of their retries, too.
 	waited := j.cancelled.Clone()

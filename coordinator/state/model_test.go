@@ -15,7 +15,7 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
-// model is the state once more, as simply as can be: a struct for every child.
+// model is the state once more, as simply as can be: a struct for every task.
 // It knows arrays without dependencies.
 type model struct {
 	jobs   map[uint64]*modelJob
@@ -24,12 +24,12 @@ type model struct {
 }
 
 type modelJob struct {
-	kids   []modelChild
+	kids   []modelTask
 	budget int
 	cancel bool
 }
 
-type modelChild struct {
+type modelTask struct {
 	lease    uint64 // 0: none
 	running  bool
 	ended    bool
@@ -48,7 +48,7 @@ type modelLease struct {
 	worker string
 }
 
-func (m *model) each(lease uint64, f func(j *modelJob, c *modelChild, i uint64)) {
+func (m *model) each(lease uint64, f func(j *modelJob, c *modelTask, i uint64)) {
 	l := m.leases[lease]
 	for i := range m.jobs[l.job].kids {
 		if c := &m.jobs[l.job].kids[i]; c.lease == lease {
@@ -57,7 +57,7 @@ func (m *model) each(lease uint64, f func(j *modelJob, c *modelChild, i uint64))
 	}
 }
 
-func (m *model) finish(j *modelJob, c *modelChild, ok, charged bool) {
+func (m *model) finish(j *modelJob, c *modelTask, ok, charged bool) {
 	c.lease, c.running = 0, false
 	c.attempts++
 	retry := false
@@ -77,15 +77,15 @@ func (m *model) finish(j *modelJob, c *modelChild, ok, charged bool) {
 	}
 }
 
-func (m *model) back(j *modelJob, c *modelChild) {
+func (m *model) back(j *modelJob, c *modelTask) {
 	c.lease = 0
 	if j.cancel || c.killing {
 		c.ended, c.ok, c.killing = true, false, false
 	}
 }
 
-// lose is the worker not holding the child any more.
-func (m *model) lose(j *modelJob, c *modelChild) {
+// lose is the worker not holding the task any more.
+func (m *model) lose(j *modelJob, c *modelTask) {
 	if c.running {
 		m.finish(j, c, false, false)
 	} else {
@@ -139,7 +139,7 @@ func TestAgainstModel(t *testing.T) {
 				}
 				held := &volleyv1.HeldLease{LeaseId: id}
 				un, run := new(sharding.Set), new(sharding.Set)
-				m.each(id, func(j *modelJob, c *modelChild, i uint64) {
+				m.each(id, func(j *modelJob, c *modelTask, i uint64) {
 					if forget && rapid.Bool().Draw(t, "forget") {
 						m.lose(j, c)
 						return
@@ -187,7 +187,7 @@ func TestAgainstModel(t *testing.T) {
 				r, _ := must(&journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{
 					Size: uint64(size), Array: true, Spec: &volleyv1.JobSpec{Name: "j", Retry: &volleyv1.Retry{Attempts: int32(budget)}},
 				}}})
-				m.jobs[r.Job] = &modelJob{kids: make([]modelChild, size), budget: budget}
+				m.jobs[r.Job] = &modelJob{kids: make([]modelTask, size), budget: budget}
 				m.lastID = r.Job
 			},
 			"grant": func(t *rapid.T) {
@@ -241,7 +241,7 @@ func TestAgainstModel(t *testing.T) {
 					}
 				}
 				report(l, lr)
-				m.each(l, func(j *modelJob, c *modelChild, i uint64) {
+				m.each(l, func(j *modelJob, c *modelTask, i uint64) {
 					for k := 0; k < len(lr.Finished); k += 2 {
 						if lr.Finished[k] == i {
 							m.finish(j, c, ok, true)
@@ -253,9 +253,9 @@ func TestAgainstModel(t *testing.T) {
 			"start": func(t *rapid.T) {
 				l := lease(t)
 				report(l, &volleyv1.LeaseReport{Started: []uint64{0, 3}})
-				m.each(l, func(_ *modelJob, c *modelChild, i uint64) { c.running = c.running || i < 3 })
+				m.each(l, func(_ *modelJob, c *modelTask, i uint64) { c.running = c.running || i < 3 })
 			},
-			"use": func(t *rapid.T) { // changes no child
+			"use": func(t *rapid.T) { // changes no task
 				l := lease(t)
 				w := st.WorkerByNode(m.leases[l].worker)
 				_, _, _ = apply(&journalv1.Entry{Op: &journalv1.Entry_LeaseUses{LeaseUses: &journalv1.LeaseUses{
@@ -265,7 +265,7 @@ func TestAgainstModel(t *testing.T) {
 			"save": func(t *rapid.T) {
 				l, number := lease(t), rapid.Uint64Range(1, 9).Draw(t, "number")
 				report(l, &volleyv1.LeaseReport{Saved: []uint64{0, 1, 2, 2}, SavedNumber: []uint64{number, number, number}, SavedMs: []int64{1, 2, 3}})
-				m.each(l, func(_ *modelJob, c *modelChild, i uint64) {
+				m.each(l, func(_ *modelJob, c *modelTask, i uint64) {
 					if i < 4 && i != 1 && (c.attempts+1 > c.savedBy || number > c.saved) {
 						c.saved, c.savedBy = number, c.attempts+1
 					}
@@ -274,7 +274,7 @@ func TestAgainstModel(t *testing.T) {
 			"return": func(t *rapid.T) {
 				l := lease(t)
 				report(l, &volleyv1.LeaseReport{Returned: []uint64{1, 4}})
-				m.each(l, func(j *modelJob, c *modelChild, i uint64) {
+				m.each(l, func(j *modelJob, c *modelTask, i uint64) {
 					if i >= 1 && i < 5 && !c.running {
 						m.back(j, c)
 					}
@@ -283,7 +283,7 @@ func TestAgainstModel(t *testing.T) {
 			"preempt": func(t *rapid.T) {
 				l := lease(t)
 				report(l, &volleyv1.LeaseReport{Preempted: []uint64{0, 2}})
-				m.each(l, func(j *modelJob, c *modelChild, i uint64) {
+				m.each(l, func(j *modelJob, c *modelTask, i uint64) {
 					if i < 2 {
 						m.finish(j, c, false, false)
 					}
@@ -295,7 +295,7 @@ func TestAgainstModel(t *testing.T) {
 				must(&journalv1.Entry{Op: &journalv1.Entry_WorkerLost{WorkerLost: &journalv1.WorkerLost{NodeId: n, Epoch: 1}}})
 				for id, l := range m.leases {
 					if l.worker == n {
-						m.each(id, func(j *modelJob, c *modelChild, _ uint64) { m.lose(j, c) })
+						m.each(id, func(j *modelJob, c *modelTask, _ uint64) { m.lose(j, c) })
 					}
 				}
 			},
@@ -334,7 +334,7 @@ func TestAgainstModel(t *testing.T) {
 				}
 				for i := range j.kids {
 					if c := &j.kids[i]; !failed || !c.ok {
-						*c = modelChild{attempts: c.attempts, floor: c.floor, saved: c.saved, savedBy: c.savedBy}
+						*c = modelTask{attempts: c.attempts, floor: c.floor, saved: c.saved, savedBy: c.savedBy}
 						j.cancel = false
 					}
 				}
@@ -354,7 +354,7 @@ func TestAgainstModel(t *testing.T) {
 				must(&journalv1.Entry{Op: &journalv1.Entry_WorkerLost{WorkerLost: &journalv1.WorkerLost{NodeId: "n1", Epoch: 1}}})
 				for id, l := range m.leases {
 					if l.worker == "n1" {
-						m.each(id, func(j *modelJob, c *modelChild, _ uint64) { m.lose(j, c) })
+						m.each(id, func(j *modelJob, c *modelTask, _ uint64) { m.lose(j, c) })
 					}
 				}
 				if old != st || !bytes.Equal(a, write(t, frozen)) {
@@ -395,7 +395,7 @@ func compare(t *rapid.T, st *State, m *model) {
 	for id, mj := range m.jobs {
 		j := st.Job(id)
 		for i := range mj.kids {
-			c := st.Child(j, uint64(i))
+			c := st.Task(j, uint64(i))
 			k := &mj.kids[i]
 			want, attempts := volleyv1.JobState_JOB_STATE_RUNNABLE, k.attempts
 			switch {

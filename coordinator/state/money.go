@@ -17,7 +17,7 @@ type money struct {
 	us uint64
 }
 
-// costOf is what an attempt of child i has cost: of the price of the node the part that its
+// costOf is what an attempt of task i has cost: of the price of the node the part that its
 // resources are, the largest of them, because nobody else can use the node without it.
 //
 // Every product is converted on its own. Some processors would compute a product and a sum
@@ -28,8 +28,8 @@ func (j *Job) costOf(w *Worker, i, us uint64) float64 {
 		return 0
 	}
 	need := j.Shape
-	if j.gang != nil {
-		need = j.NodeShape(uint32(i / j.gang.RanksPerNode()))
+	if j.multiNode != nil {
+		need = j.NodeShape(uint32(i / j.multiNode.RanksPerNode()))
 	}
 	hours := float64(us) / (hourMS * 1000)
 	return float64(float64(price*hours) * w.fractionUsedBy(need))
@@ -49,7 +49,7 @@ func (w *Worker) fractionUsedBy(t Shape) float64 {
 	return min(max(of(t.CPUMilli, w.Capacity.CPUMilli), of(t.Memory, w.Capacity.Memory), of(t.GPU*int64(t.Share), w.Capacity.GPU*WholeDevice)), 1)
 }
 
-// addCost counts an attempt of child i that has ended.
+// addCost counts an attempt of task i that has ended.
 func (j *Job) addCost(w *Worker, i, us uint64) {
 	if c := j.costOf(w, i, us); c > 0 {
 		j.cost.all += c
@@ -75,7 +75,7 @@ func (c *money) proto() *volleyv1.Money {
 // Lengths says how long attempts take that no machine cut short, and how many have ended.
 func (j *Job) Lengths() (ended uint64, mean time.Duration) {
 	n, us := j.attempts, j.taskUS
-	if j.gang == nil { // of whose interruptions many attempts are one
+	if j.multiNode == nil { // of whose interruptions many attempts are one
 		n, us = n-min(n, j.interruptions), us-min(us, j.repeatedUS)
 	}
 	if n == 0 {

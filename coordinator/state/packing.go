@@ -31,7 +31,7 @@ type Packing struct {
 
 	peakMiB uint64
 	smMilli uint32
-	// alone has the children that run alone and have not ended.
+	// alone has the tasks that run alone and have not ended.
 	alone *sharding.Set
 }
 

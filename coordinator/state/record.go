@@ -9,15 +9,15 @@ import (
 	"slices"
 )
 
-// phase is what a record says about its child. Where the child waits is told
+// phase is what a record says about its task. Where the task waits is told
 // by the sets of the job, not here, so that returning a lease of a million
 // untouched indexes touches no record.
 type phase uint8
 
 const (
-	// phaseNone: no attempt yet, or the zero record of an untouched child.
+	// phaseNone: no attempt yet, or the zero record of an untouched task.
 	phaseNone phase = iota
-	// phaseWaiting: an earlier attempt is in the history; the child is in
+	// phaseWaiting: an earlier attempt is in the history; the task is in
 	// ready or in a lease again.
 	phaseWaiting
 	phaseRunning
@@ -32,7 +32,7 @@ func (p phase) terminal() bool { return p >= phaseSucceeded }
 // noExit marks a record whose process end was not seen.
 const noExit = math.MaxUint16
 
-// record is the last attempt of one child: 28 bytes, because there may be
+// record is the last attempt of one task: 28 bytes, because there may be
 // 10^8 of them. Times keep full precision where people look: the start in
 // milliseconds (40 bits: 34 years from the epoch of the job), durations as
 // packed by packDuration.
@@ -121,12 +121,12 @@ const (
 	chunkLen  = 1 << chunkBits
 )
 
-// chunk holds the records of up to 1024 neighbouring children.
+// chunk holds the records of up to 1024 neighbouring tasks.
 type chunk struct {
 	// epoch is that of the State which may write to it, see State.epoch.
 	epoch uint64
 	recs  []record
-	// history has the earlier attempts, oldest first, of children that had
+	// history has the earlier attempts, oldest first, of tasks that had
 	// more than one.
 	history map[uint16][]record
 	// base is the number of attempts that do not count against the budget:
@@ -137,10 +137,10 @@ type chunk struct {
 	metric []float64
 	// stored says where outputs are that are not here but in a blob.
 	stored map[uint16]StoredOutput
-	// use is what attempts made of their devices, oldest first, of children that
+	// use is what attempts made of their devices, oldest first, of tasks that
 	// had some.
 	use map[uint16][]deviceUse
-	// saved is the newest checkpoint of children that have made some.
+	// saved is the newest checkpoint of tasks that have made some.
 	saved map[uint16]saved
 }
 

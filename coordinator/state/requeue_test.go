@@ -30,7 +30,7 @@ func TestRequeuedTooOften(t *testing.T) {
 		attempt++
 		apply(&journalv1.Entry{Op: &journalv1.Entry_Grant{Grant: &journalv1.Grant{NodeId: "n1", Job: 1, Attempt: attempt, Parallel: 1, Runs: []uint64{0, 1}}}})
 		apply(requeuedReport(uint64(attempt), uint64(attempt)))
-		return s.Child(s.Job(1), 0)
+		return s.Task(s.Job(1), 0)
 	}
 	for range 2 {
 		for range maxRequeued {

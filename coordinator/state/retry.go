@@ -19,7 +19,7 @@ const (
 	reasonNotStarted = why.NotStarted
 	reasonTimedOut   = why.TimedOut
 	reasonDependency = why.Dependency
-	reasonChild      = why.Child
+	reasonTask       = why.Task
 	reasonCancelled  = "Cancelled by user"
 	reasonTerminated = "Terminated by user"
 	reasonHandedBack = "Handed back before all ranks had started"
@@ -35,7 +35,7 @@ const (
 
 func hostReason(node string) string { return why.Host(node) }
 
-// maxLost bounds how often one child is queued again, uncharged, because its
+// maxLost bounds how often one task is queued again, uncharged, because its
 // node was lost: a task that takes its node down must not go through the
 // whole cluster.
 const maxLost = 5
@@ -95,13 +95,13 @@ func matches(pattern string, texts ...string) bool {
 	})
 }
 
-// maxRequeued bounds how often in a row a child is queued again because it asks for it.
+// maxRequeued bounds how often in a row a task is queued again because it asks for it.
 // Each time it has stored something, which may be the same as before: a program that
 // means something else by its exit code must come to an end. Two months of slices of
 // two hours are fewer.
 const maxRequeued = 1000
 
-// applyRequeue says how an attempt of child i ended that asked to be queued again.
+// applyRequeue says how an attempt of task i ended that asked to be queued again.
 func (j *Job) applyRequeue(c *chunk, k uint16, i uint64, e *attemptEnd) {
 	if e.outcome != volleyv1.Outcome_OUTCOME_REQUEUED || e.status != "" {
 		return // it was stopped meanwhile, and that is why it runs again
@@ -142,7 +142,7 @@ func exitsFor(r *volleyv1.Retry, exit uint16) bool {
 	return false
 }
 
-// Requeued says that child i waits because its last attempt has asked for it.
+// Requeued says that task i waits because its last attempt has asked for it.
 func (j *Job) Requeued(i uint64) bool {
 	_, r := j.recordOf(i)
 	return r.phase() == phaseWaiting && j.reasons[r.reason].status == reasonRequeued

@@ -13,29 +13,29 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
-// saved is the newest checkpoint of a child that its workers have told of. Only children
+// saved is the newest checkpoint of a task that its workers have told of. Only tasks
 // with some have one: it is kept beside the records of a chunk, not in them. The ranks of
-// a gang save together, and have that of index 0.
+// a multi-node job save together, and have that of index 0.
 type saved struct {
-	// attempt that has made it, and its number among those of the child.
+	// attempt that has made it, and its number among those of the task.
 	attempt uint16
 	number  uint64
 	// at is up to when work is in it, in Unix milliseconds.
 	at int64
-	// free: the next attempt may begin with less. It lies on one node, or the child was run
+	// free: the next attempt may begin with less. It lies on one node, or the task was run
 	// again by hand, maybe after its checkpoints were deleted.
 	free bool
 }
 
-// savedPlace is whose checkpoints those of child i are.
+// savedPlace is whose checkpoints those of task i are.
 func (j *Job) savedPlace(i uint64) uint64 {
-	if j.gang != nil {
+	if j.multiNode != nil {
 		return 0
 	}
 	return i
 }
 
-// savedOf is the newest checkpoint of child i; the zero one: none is known.
+// savedOf is the newest checkpoint of task i; the zero one: none is known.
 func (j *Job) savedOf(i uint64) saved {
 	i = j.savedPlace(i)
 	if c := j.chunks[i>>chunkBits]; c != nil {
@@ -130,7 +130,7 @@ func (j *Job) dropRequiredCheckpoint(i uint64) {
 	}
 }
 
-// unsaved is how much of an attempt of child i comes after its last checkpoint, in
+// unsaved is how much of an attempt of task i comes after its last checkpoint, in
 // microseconds. What earlier attempts had saved is of no use to it: it had begun with that.
 // Nor is what lies on the node, if the next one may run on another.
 func (s *State) unsaved(j *Job, w *Worker, i uint64, attempt uint16, start int64, us uint64) uint64 {
@@ -162,15 +162,15 @@ func (j *Job) interrupted(us uint64, cost float64) {
 	}
 }
 
-// gangInterrupted is interrupted for the attempt of a gang that has just ended: all of its
+// multiNodeInterrupted is interrupted for the attempt of a multi-node job that has just ended: all of its
 // ranks go on from their last common checkpoint, also those that had ended well.
-func (j *Job) gangInterrupted() {
-	if !j.gang.end.host {
+func (j *Job) multiNodeInterrupted() {
+	if !j.multiNode.end.host {
 		return
 	}
 	sum, ran := uint64(0), false
 	for i := range j.presentRanks() {
-		if _, r := j.recordOf(i); r.phase().terminal() && uint32(r.attempt) == j.gang.Attempt {
+		if _, r := j.recordOf(i); r.phase().terminal() && uint32(r.attempt) == j.multiNode.Attempt {
 			sum, ran = sum+j.unsaved(i, r.attempt, j.Created+r.start(), unpackDuration(r.duration)), true
 		}
 	}

@@ -106,8 +106,8 @@ func (a args) runsOf(name string) []uint64 {
 	return nil
 }
 
-// child reads "3" or "3:7".
-func (a args) child(i int) (job uint64, index *uint64) {
+// task reads "3" or "3:7".
+func (a args) task(i int) (job uint64, index *uint64) {
 	if i >= len(a.pos) {
 		a.fail("argument %d is missing", i+1)
 	}
@@ -157,13 +157,13 @@ func (a args) entry(s *script, cmd string) *journalv1.Entry {
 	case "forget":
 		return &journalv1.Entry{Op: &journalv1.Entry_NodeForget{NodeForget: &journalv1.NodeForget{NodeIds: a.pos}}}
 	case "cancel", "terminate":
-		job, index := a.child(0)
+		job, index := a.task(0)
 		why, _ := a.get("reason")
 		return &journalv1.Entry{Op: &journalv1.Entry_Cancel{Cancel: &journalv1.Cancel{Job: job, Index: index, Terminate: cmd == "terminate", Reason: why}}}
 	case "rerun":
 		return &journalv1.Entry{Op: &journalv1.Entry_Rerun{Rerun: &journalv1.Rerun{Job: a.num(0), FailedOnly: a.flag("failed")}}}
 	case "gang": // gang n1:0,1 n2:2 job=1 attempt=1
-		return &journalv1.Entry{Op: &journalv1.Entry_GangGrant{GangGrant: a.gangGrant(s)}}
+		return &journalv1.Entry{Op: &journalv1.Entry_GangGrant{GangGrant: a.multiNodeGrant(s)}}
 	case "release":
 		why, _ := a.get("reason")
 		return &journalv1.Entry{Op: &journalv1.Entry_GangRelease{GangRelease: &journalv1.GangRelease{Job: a.num(0), Attempt: uint32(a.numOf("attempt", 1)), Reason: why}}}
@@ -211,7 +211,7 @@ func (a args) submit() *journalv1.Submit {
 			case strings.HasPrefix(p, "n"):
 				d.Type, d.Job = volleyv1.DependencyType_DEPENDENCY_TYPE_N_TO_N, a.parse(p[1:])
 			default:
-				d.Job, d.Index = args{t: a.t, d: a.d, line: a.line, pos: []string{p}}.child(0)
+				d.Job, d.Index = args{t: a.t, d: a.d, line: a.line, pos: []string{p}}.task(0)
 			}
 			op.DependsOn = append(op.DependsOn, d)
 		}
@@ -231,7 +231,7 @@ func (a args) submit() *journalv1.Submit {
 			op.Spec.Retry.Rules = append(op.Spec.Retry.Rules, rule)
 		}
 	}
-	for _, w := range a.pos { // reuse=0-2@1:5 takes over children 5.. of job 1
+	for _, w := range a.pos { // reuse=0-2@1:5 takes over tasks 5.. of job 1
 		v, ok := strings.CutPrefix(w, "reuse=")
 		if !ok {
 			continue

@@ -57,7 +57,7 @@ func (s *script) line(d *datadriven.TestData, line string) {
 	case "jobs":
 		s.jobs()
 	case "children":
-		s.children(a.num(0), a.some(1))
+		s.tasks(a.num(0), a.some(1))
 	case "leases":
 		s.leases()
 	case "devices":
@@ -69,7 +69,7 @@ func (s *script) line(d *datadriven.TestData, line string) {
 	case "packing":
 		s.packing(a.num(0))
 	case "gangs":
-		s.gangs()
+		s.multiNodeJobs()
 	case "workers":
 		for _, w := range s.st.Workers() {
 			fmt.Fprintf(&s.out, "worker %s: %s%s, epoch %d, session %d, used %d of %d milli CPU\n", w.Name(), strings.TrimPrefix(w.Proto(s.st).GetState().String(), "NODE_STATE_"), drainWords(w), w.Epoch, w.Session, w.Used.CPUMilli, w.Capacity.CPUMilli)
@@ -217,13 +217,13 @@ func (s *script) jobs() {
 	}
 }
 
-func (s *script) children(id uint64, some *sharding.Set) {
+func (s *script) tasks(id uint64, some *sharding.Set) {
 	j := s.st.Job(id)
 	for i := range j.Size {
 		if some != nil && !some.Contains(i) {
 			continue
 		}
-		c := s.st.Child(j, i)
+		c := s.st.Task(j, i)
 		fmt.Fprintf(&s.out, "child %d:%d %s", id, i, word(c.GetState()))
 		if c.GetStatusReason() != "" {
 			fmt.Fprintf(&s.out, " (%s)", c.GetStatusReason())

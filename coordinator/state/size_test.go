@@ -10,7 +10,7 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// recorded makes a state with n children of one array that have ended, each
+// recorded makes a state with n tasks of one array that have ended, each
 // with a start, duration, exit code, worker and attempt of its own.
 func recorded(tb testing.TB, n uint64) *State {
 	tb.Helper()
@@ -57,8 +57,8 @@ func heap() uint64 {
 	return m.HeapAlloc
 }
 
-// TestChildBytes is not parallel: it measures the heap of the process.
-func TestChildBytes(t *testing.T) {
+// TestTaskBytes is not parallel: it measures the heap of the process.
+func TestTaskBytes(t *testing.T) {
 	const n = 1_000_000
 	before := heap()
 	s := recorded(t, n)
@@ -70,7 +70,7 @@ func TestChildBytes(t *testing.T) {
 	}
 }
 
-func BenchmarkChildBytes(b *testing.B) {
+func BenchmarkTaskBytes(b *testing.B) {
 	const n = 1_000_000
 	per := 0.0
 	for b.Loop() {
@@ -79,11 +79,11 @@ func BenchmarkChildBytes(b *testing.B) {
 		per = float64(heap()-before) / n
 		runtime.KeepAlive(s)
 	}
-	b.ReportMetric(per, "B/child")
-	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/n, "ns/child")
+	b.ReportMetric(per, "B/task")
+	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/n, "ns/task")
 }
 
-// TestHugeArray: submit and cancel cost what a job costs, not what its children
+// TestHugeArray: submit and cancel cost what a job costs, not what its tasks
 // would. Not parallel: it counts allocated bytes.
 func TestHugeArray(t *testing.T) {
 	for _, tt := range []struct {

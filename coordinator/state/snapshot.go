@@ -21,7 +21,7 @@ import (
 
 // Frozen is a copy of the state at one moment. It shares jobs and chunks with
 // the state, which clones them before it writes to them again, so that Freeze
-// costs a pointer for each job and not a byte for each child.
+// costs a pointer for each job and not a byte for each task.
 type Frozen struct {
 	header  *journalv1.SnapshotHeader
 	workers []*journalv1.SnapshotWorker
@@ -140,7 +140,7 @@ func (j *Job) snapshot() *journalv1.SnapshotJob {
 		Depends: j.depends, Satisfied: j.satisfied, Dependents: j.dependents,
 		HasBest: j.best.OK, BestIndex: j.best.Index, BestValue: j.best.Value,
 		TaskUs: j.taskUS, Attempts: j.attempts, Stale: j.stale, LostRuns: j.lostRuns, Fence: j.fence, Stopping: j.stopping.AppendPacked(nil),
-		Gang: j.gangSnapshot(), Tally: j.countInterruptions, ShownReasons: j.shownReasons, KeptDone: j.KeptDone, Interrupted: j.interruptions, RepeatedUs: j.repeatedUS,
+		Gang: j.multiNodeSnapshot(), Tally: j.countInterruptions, ShownReasons: j.shownReasons, KeptDone: j.KeptDone, Interrupted: j.interruptions, RepeatedUs: j.repeatedUS,
 		Cost: j.cost.all, CostAgain: j.cost.again, PricedUs: j.cost.us, TimedSaves: j.timedSaves, SavingMs: j.savingMS, Taken: packOrigins(j.origins),
 	}
 	if j.reclaimed != nil && !j.reclaimed.Empty() {
@@ -289,7 +289,7 @@ func (s *State) readJob(m *journalv1.SnapshotJob) (*Job, error) {
 	if s.jobs[j.ID] != nil {
 		return nil, fmt.Errorf("job %d is there twice", j.ID)
 	}
-	if err := s.readGang(j, m.GetGang()); err != nil {
+	if err := s.readMultiNode(j, m.GetGang()); err != nil {
 		return nil, fmt.Errorf("job %d: %w", j.ID, err)
 	}
 	for _, d := range j.depends {
@@ -428,7 +428,7 @@ func (s *State) readLease(m *journalv1.SnapshotLease) error {
 			return fmt.Errorf("lease %d: device %d of %d", l.ID, d, len(w.devices))
 		}
 	}
-	if err := s.readGangLease(j, l, m); err != nil {
+	if err := s.readMultiNodeLease(j, l, m); err != nil {
 		return fmt.Errorf("lease %d: %w", l.ID, err)
 	}
 	s.leases[l.ID] = l

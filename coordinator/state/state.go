@@ -60,8 +60,8 @@ type State struct {
 	liveJobs  int
 
 	classes []*Class
-	// heldGangs are the jobs in phase GangHeld.
-	heldGangs map[uint64]struct{}
+	// heldMultiNodeJobs are the jobs in phase MultiNodeHeld.
+	heldMultiNodeJobs map[uint64]struct{}
 
 	// dirtyWorkers have changed or may have more room since TakeDirtyWorkers.
 	dirtyWorkers numbers
@@ -91,7 +91,7 @@ func New() *State {
 		format: BaseFormat, nextJob: 1, nextLease: 1, nextWorker: 1,
 		jobs: map[uint64]*Job{}, byName: map[string][]uint64{}, byKey: map[string]uint64{},
 		workers: []*Worker{nil}, byNode: map[string]uint32{}, leases: map[uint64]*Lease{},
-		heldGangs: map[uint64]struct{}{}, retired: map[uint64]uint64{},
+		heldMultiNodeJobs: map[uint64]struct{}{}, retired: map[uint64]uint64{},
 		backlog: map[uint64]map[uint64]struct{}{}, access: newAccess(), limits: newLimits(), queues: map[string]*volleyv1.Queue{},
 	}
 }
@@ -196,7 +196,7 @@ type Result struct {
 	Job uint64
 	// Existed: the entry changes nothing, because the same was asked for before.
 	Existed bool
-	// Count of children that a rerun made runnable.
+	// Count of tasks that a rerun made runnable.
 	Count uint64
 	// Lease that a grant opened or added to.
 	Lease uint64
@@ -265,9 +265,9 @@ func (s *State) apply(e *journalv1.Entry) (Result, error) {
 	case *journalv1.Entry_Grant:
 		return s.grant(op.Grant)
 	case *journalv1.Entry_GangGrant:
-		return s.gangGrant(op.GangGrant)
+		return s.multiNodeGrant(op.GangGrant)
 	case *journalv1.Entry_GangRelease:
-		return s.gangRelease(op.GangRelease)
+		return s.multiNodeRelease(op.GangRelease)
 	case *journalv1.Entry_TakeBack:
 		return s.takeBack(op.TakeBack)
 	case *journalv1.Entry_Purge:

@@ -67,7 +67,7 @@ func (c *chunk) setStored(k uint16, at StoredOutput) {
 // OutputsMoved is how many bytes of outputs have left the state since the last snapshot.
 func (s *State) OutputsMoved() uint64 { return s.outputsMoved }
 
-// StoredOutput says where the output of a child is; false: it is with the child, or
+// StoredOutput says where the output of a task is; false: it is with the task, or
 // there is none.
 func (j *Job) StoredOutput(i uint64) (StoredOutput, bool) {
 	if c := j.chunks[i>>chunkBits]; c != nil {
@@ -86,7 +86,7 @@ func (j *Job) StoredIn(named map[string]bool) {
 	}
 }
 
-// HeldOutput is an output that is with its child.
+// HeldOutput is an output that is with its task.
 type HeldOutput struct {
 	Job, Index uint64
 	Output     []byte // not to be written to

@@ -13,7 +13,7 @@ import (
 )
 
 // TestTasks: what runs is listed with its devices, those of ranks each with its
-// own, also where nodes of the gang differ.
+// own, also where nodes of the multi-node job differ.
 func TestTasks(t *testing.T) {
 	t.Parallel()
 	s := New()
@@ -33,13 +33,13 @@ func TestTasks(t *testing.T) {
 	apply(&journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{Size: 4, Array: true, Spec: &volleyv1.JobSpec{
 		Name: "share", Command: []string{"x"}, Resources: &volleyv1.Resources{CpuMilli: 500, Gpu: 1, GpuRequest: &volleyv1.GpuRequest{ShareMilli: 250}},
 	}}}})
-	gang := &volleyv1.JobSpec{
+	multiNode := &volleyv1.JobSpec{
 		Name: "gang", Command: []string{"x"}, Resources: &volleyv1.Resources{CpuMilli: 1000, Gpu: 2},
 		MultiNode: &volleyv1.MultiNode{Nodes: 2, RanksPerNode: 2, ShareWorkers: true, Groups: []*volleyv1.NodeGroup{
 			{First: 0, Count: 1, Resources: &volleyv1.Resources{CpuMilli: 2000, Gpu: 1}},
 		}},
 	}
-	apply(&journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{Size: sharding.Ranks(gang.MultiNode), Spec: gang}}})
+	apply(&journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{Size: sharding.Ranks(multiNode.MultiNode), Spec: multiNode}}})
 	apply(&journalv1.Entry{Op: &journalv1.Entry_Grant{Grant: &journalv1.Grant{Job: 1, NodeId: "n", Attempt: 1, Parallel: 1, Runs: []uint64{0, 2}, Devices: []uint32{7}}}})
 	apply(&journalv1.Entry{Op: &journalv1.Entry_GangGrant{GangGrant: &journalv1.GangGrant{Job: 2, Attempt: 1, Nodes: 2, Members: []*journalv1.GangMember{
 		{NodeId: "n", Numbers: []uint32{0, 1}, Devices: []uint32{3, 1, 0, 2, 4, 6}},

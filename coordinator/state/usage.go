@@ -42,7 +42,7 @@ func (c *chunk) noteUse(k uint16, u deviceUse) {
 	c.use[k] = append(slices.Clip(c.use[k]), u)
 }
 
-// useOf is what an attempt of the child at place k made of its devices; nil: it had
+// useOf is what an attempt of the task at place k made of its devices; nil: it had
 // none.
 func (c *chunk) useOf(k, attempt uint16) *deviceUse {
 	for i := range c.use[k] {

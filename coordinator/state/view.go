@@ -25,7 +25,7 @@ func (j *Job) Proto() *volleyv1.Job {
 		Labels: j.Spec.GetLabels(), Metric: j.Spec.GetMetric(), TaskMs: j.taskUS / 1000, Cancelled: j.cancel,
 		FinishedAttempts: j.attempts, KeptDone: j.KeptDone,
 	}
-	if g := j.gang; g != nil {
+	if g := j.multiNode; g != nil {
 		p.MultiNode, p.Nodes, p.GangAttempt, p.RanksPerNode = true, g.Nodes, g.Attempt, uint32(g.RanksPerNode())
 	}
 	if j.interruptions > 0 {
@@ -41,7 +41,7 @@ func (j *Job) Proto() *volleyv1.Job {
 	return p
 }
 
-// Counts of the children by state.
+// Counts of the tasks by state.
 func (j *Job) Counts() *volleyv1.Counts {
 	return &volleyv1.Counts{
 		Pending: j.pending(), Runnable: j.ready.Len(), Starting: j.leased - j.running, Running: j.running,
@@ -51,14 +51,14 @@ func (j *Job) Counts() *volleyv1.Counts {
 
 func (j *Job) statusReason() string {
 	switch {
-	case j.gang != nil:
-		return j.gangReason()
+	case j.multiNode != nil:
+		return j.multiNodeReason()
 	case j.cancel && j.failed > 0:
 		return j.cancelReason
 	case j.depFailed.Len() == j.Size:
 		return reasonDependency
 	case j.Array && j.failed > 0:
-		return reasonChild
+		return reasonTask
 	case j.Array:
 		return ""
 	case !j.cancelled.Empty():
@@ -69,8 +69,8 @@ func (j *Job) statusReason() string {
 	}
 }
 
-// ChildState of one index.
-func (j *Job) ChildState(s *State, i uint64) volleyv1.JobState {
+// TaskState of one index.
+func (j *Job) TaskState(s *State, i uint64) volleyv1.JobState {
 	_, r := j.recordOf(i)
 	switch {
 	case r.phase() == phaseSucceeded, r.phase() == phaseSkipped:
@@ -83,16 +83,16 @@ func (j *Job) ChildState(s *State, i uint64) volleyv1.JobState {
 		return volleyv1.JobState_JOB_STATE_RUNNABLE
 	case s.isLeased(j, i):
 		return volleyv1.JobState_JOB_STATE_STARTING
-	case j.gang != nil && j.terminal: // no attempt had need of it
-		return j.gangState()
+	case j.multiNode != nil && j.terminal: // no attempt had need of it
+		return j.multiNodeState()
 	default:
 		return volleyv1.JobState_JOB_STATE_PENDING
 	}
 }
 
-// Child renders one index for the public API, without its parameters.
-func (s *State) Child(j *Job, i uint64) *volleyv1.Child {
-	p := &volleyv1.Child{Index: i, State: j.ChildState(s, i), Saved: j.savedOf(i).proto()}
+// Task renders one index for the public API, without its parameters.
+func (s *State) Task(j *Job, i uint64) *volleyv1.Child {
+	p := &volleyv1.Child{Index: i, State: j.TaskState(s, i), Saved: j.savedOf(i).proto()}
 	c, r := j.recordOf(i)
 	switch {
 	case j.cancelled.Contains(i):
@@ -101,7 +101,7 @@ func (s *State) Child(j *Job, i uint64) *volleyv1.Child {
 		p.StatusReason = reasonDependency
 	case r.phase().terminal():
 		p.StatusReason = j.reasons[r.reason].status
-	case j.gang != nil && j.terminal:
+	case j.multiNode != nil && j.terminal:
 		p.StatusReason = reasonUnneeded
 	default:
 	}
@@ -136,7 +136,7 @@ func (s *State) Child(j *Job, i uint64) *volleyv1.Child {
 	return p
 }
 
-// devicesInUse are those of a child that runs on the worker; nil: it has none.
+// devicesInUse are those of a task that runs on the worker; nil: it has none.
 func (s *State) devicesInUse(j *Job, w *Worker, i uint64) *volleyv1.GpuUsage {
 	for _, id := range w.leases { // few, where a job may have one for each device of a cluster
 		if l := s.leases[id]; l.Job == j.ID && len(l.devices) > 0 && l.remaining.Contains(i) {
@@ -167,7 +167,7 @@ func (s *State) attempt(j *Job, c *chunk, k uint16, r *record) *volleyv1.Attempt
 	return a
 }
 
-// AttemptNode says which worker ran an attempt of a child (0: the last one)
+// AttemptNode says which worker ran an attempt of a task (0: the last one)
 // and the attempt's number; ok is false when there was none.
 func (s *State) AttemptNode(j *Job, i uint64, attempt uint32) (worker uint32, number uint32, ok bool) {
 	c, r := j.recordOf(i)
@@ -185,7 +185,7 @@ func (s *State) AttemptNode(j *Job, i uint64, attempt uint32) (worker uint32, nu
 	return 0, 0, false
 }
 
-// Succeeded iterates over the children that have succeeded, in order. It
+// Succeeded iterates over the tasks that have succeeded, in order. It
 // touches only chunks that have records.
 func (j *Job) Succeeded() iter.Seq[uint64] {
 	return func(yield func(uint64) bool) {
@@ -201,7 +201,7 @@ func (j *Job) Succeeded() iter.Seq[uint64] {
 	}
 }
 
-// Failures groups the failed children by reason and exit code, most first.
+// Failures groups the failed tasks by reason and exit code, most first.
 func (j *Job) Failures() []*volleyv1.FailureGroup {
 	list := j.groups(func(r *record) bool { return r.phase() == phaseFailed })
 	for _, u := range []struct {
@@ -230,7 +230,7 @@ func (j *Job) Failures() []*volleyv1.FailureGroup {
 func (j *Job) Remarks() []*volleyv1.FailureGroup {
 	remark := func(r reason) bool { return r.detail != "" }
 	if !slices.ContainsFunc(j.reasons, remark) {
-		return nil // most jobs: their children need not be walked
+		return nil // most jobs: their tasks need not be walked
 	}
 	list := j.groups(func(r *record) bool { return r.phase() == phaseSucceeded && remark(j.reasons[r.reason]) })
 	sortGroups(list)
@@ -240,7 +240,7 @@ func (j *Job) Remarks() []*volleyv1.FailureGroup {
 // groupExamples is how many indexes a group names.
 const groupExamples = 10
 
-// groups gathers the children whose records are wanted by reason and exit code.
+// groups gathers the tasks whose records are wanted by reason and exit code.
 func (j *Job) groups(want func(*record) bool) []*volleyv1.FailureGroup {
 	type key struct{ reason, exit uint16 }
 	groups := map[key]*volleyv1.FailureGroup{}
@@ -310,19 +310,19 @@ func (s Shape) proto() *volleyv1.Resources {
 }
 
 // ParseID splits "17", "17:3", or "17#3" as ranks of multi-node jobs are called.
-func ParseID(id string) (job uint64, index uint64, child bool, ok bool) {
-	head, tail, child := id, "", false
+func ParseID(id string) (job uint64, index uint64, task bool, ok bool) {
+	head, tail, task := id, "", false
 	if at := strings.IndexAny(id, ":#"); at >= 0 {
-		head, tail, child = id[:at], id[at+1:], true
+		head, tail, task = id[:at], id[at+1:], true
 	}
 	job, err := strconv.ParseUint(head, 10, 64)
 	if err != nil || job == 0 {
 		return 0, 0, false, false
 	}
-	if child {
+	if task {
 		if index, err = strconv.ParseUint(tail, 10, 64); err != nil {
 			return 0, 0, false, false
 		}
 	}
-	return job, index, child, true
+	return job, index, task, true
 }

@@ -291,9 +291,9 @@ func (s *State) reconcile(w *Worker, l *Lease, h *heldLease) {
 	}
 	switch {
 	case l.remaining.Empty():
-	case j.gang != nil:
-		if !j.gang.Active() {
-			s.revokeGang(l)
+	case j.multiNode != nil:
+		if !j.multiNode.Active() {
+			s.revokeMultiNode(l)
 		}
 	case j.cancel:
 		s.emit(RevokeEffect{Worker: w.Num, Revoke: &volleyv1.Revoke{LeaseId: l.ID, Kill: j.terminate}})
@@ -327,8 +327,8 @@ func (s *State) loseTasks(j *Job, l *Lease, w *Worker, gone *sharding.Set, ago i
 	started.Intersect(l.running)
 	idle := gone.Clone()
 	idle.Subtract(started)
-	if j.gang != nil {
-		j.gang.proposeEnd(gangEnd{status: hostReason(w.Name()), exit: noExit, rank: noRank, uncharged: true, lost: !started.Empty(), host: true, at: s.now})
+	if j.multiNode != nil {
+		j.multiNode.proposeEnd(multiNodeEnd{status: hostReason(w.Name()), exit: noExit, rank: noRank, uncharged: true, lost: !started.Empty(), host: true, at: s.now})
 	}
 	if !idle.Empty() {
 		// The worker may have started them before it could report that. Their next
@@ -360,7 +360,7 @@ func (s *State) endInterrupted(j *Job, l *Lease, w *Worker, started *sharding.Se
 	}
 }
 
-// markRunning records that the process of child i runs.
+// markRunning records that the process of task i runs.
 func (s *State) markRunning(j *Job, l *Lease, w *Worker, i uint64) {
 	if l.running.Contains(i) {
 		return

@@ -216,11 +216,11 @@ func (c *chaos) View(ctx context.Context, f func(*state.State)) error {
 	}
 }
 
-func (c *chaos) Touch(context.Context, string, uint64) error { return nil }
-func (c *chaos) WorkerLease() time.Duration                  { return time.Minute }
-func (c *chaos) EarliestLoss() time.Duration                 { return time.Minute }
-func (c *chaos) Leading() bool                               { return true }
-func (c *chaos) GangReady(context.Context, uint64) error     { return nil }
+func (c *chaos) Touch(context.Context, string, uint64) error  { return nil }
+func (c *chaos) WorkerLease() time.Duration                   { return time.Minute }
+func (c *chaos) EarliestLoss() time.Duration                  { return time.Minute }
+func (c *chaos) Leading() bool                                { return true }
+func (c *chaos) MultiNodeReady(context.Context, uint64) error { return nil }
 
 // Disconnected: it gives workers up when it pleases, anyway.
 func (c *chaos) Disconnected(context.Context, string, uint64, uint64) error { return nil }
@@ -286,7 +286,7 @@ func runChaos(t *testing.T, seed uint64, strict bool) {
 			j := s.Job(id)
 			var children []*volleyv1.Child
 			for i := range j.Size {
-				children = append(children, s.Child(j, i))
+				children = append(children, s.Task(j, i))
 			}
 			w.compare(spec, j.Proto(), children)
 		}

@@ -32,7 +32,7 @@ func TestMaxRuntime(t *testing.T) {
 	if out := f.volley("nodes"); !strings.Contains(out, "LEFT") {
 		t.Errorf("the worker has not said good-bye:\n%s", out)
 	}
-	c := f.child(id)
+	c := f.task(id)
 	if why := c.GetAttempts()[0].GetStatusReason(); why != "Host EC2 (instance w1) terminated." {
 		t.Errorf("the first attempt ended with %q", why)
 	}

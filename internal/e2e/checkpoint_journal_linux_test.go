@@ -39,20 +39,20 @@ run: |
 checkpoint: {every: 1h}
 `, volley, f.dir))
 	f.until("the first checkpoint", func() bool { return len(f.lines("saved")) == 1 })
-	f.until("the word of it", func() bool { return f.child(id).GetSaved().GetNumber() == 1 })
+	f.until("the word of it", func() bool { return f.task(id).GetSaved().GetNumber() == 1 })
 	f.worker("w2", "--cpus", "1", "--store", f.path("store"))
 	f.during(2 * time.Second) // which the machine costs
 	f.volley("node", "preempt", "w1", "--in", "100s")
 	f.until("the second attempt", func() bool { return len(f.lines("saved")) == 2 })
-	f.until("the word of its checkpoint", func() bool { return f.child(id).GetSaved().GetAttempt() == 2 })
+	f.until("the word of its checkpoint", func() bool { return f.task(id).GetSaved().GetAttempt() == 2 })
 	first := f.job(id).GetInterruptions()
 	if first.GetCount() != 1 || first.GetRepeatedMs() < 1900 || first.GetRepeatedMs() > f.job(id).GetTaskMs() {
 		t.Errorf("after the notice: %v of %d ms", first, f.job(id).GetTaskMs())
 	}
-	number := f.child(id).GetSaved().GetNumber()
+	number := f.task(id).GetSaved().GetNumber()
 	f.kill("c")
 	f.coordinator()
-	if got := f.child(id).GetSaved(); got.GetNumber() != number || got.GetAttempt() != 2 || number < 2 {
+	if got := f.task(id).GetSaved(); got.GetNumber() != number || got.GetAttempt() != 2 || number < 2 {
 		t.Errorf("checkpoint %d, after the death of the coordinator %v", number, got)
 	}
 	if out := f.volley("show", id+":0"); !strings.Contains(out, fmt.Sprintf("checkpoint %d, of 20", number)) {
@@ -79,17 +79,17 @@ func TestZombieSavesInVain(t *testing.T) {
 	f.isolate("w1")
 	cut := len(f.lines("count.steps"))
 	f.until("the end of its lease", func() bool { return f.job(id).GetLostAttempts() == 1 })
-	known := f.child(id).GetSaved().GetNumber()
+	known := f.task(id).GetSaved().GetNumber()
 	// Soon after that the task is held. It had the time of the lease to save something since
 	// the cut, which a busy machine needs.
 	f.until("a step of a zombie", func() bool { return len(f.lines("count.steps")) > cut })
-	if now := f.child(id).GetSaved().GetNumber(); now != known || known == 0 || known > uint64(cut)+1 {
+	if now := f.task(id).GetSaved().GetNumber(); now != known || known == 0 || known > uint64(cut)+1 {
 		t.Errorf("checkpoint %d is recorded, then %d; %d were saved before the cut", known, now, cut)
 	}
 	f.join("w1")
 	f.until("its reports to be refused", func() bool { return f.job(id).GetStaleResults() > 0 })
 	f.succeeded(id, 1, 1)
-	if got := f.child(id).GetSaved(); got.GetNumber() != n || got.GetAttempt() != 2 {
+	if got := f.task(id).GetSaved(); got.GetNumber() != n || got.GetAttempt() != 2 {
 		t.Errorf("in the end there is %v, want checkpoint %d of attempt 2", got, n)
 	}
 	// The step at which the first attempt was killed may be saved and not told.
@@ -120,7 +120,7 @@ run: |
 		f.write("fail", "")
 		id := f.submit(fmt.Sprintf(job, f.dir, "fail") + "retry: {attempts: 2}\ncheckpoint: {}\n")
 		f.runs("c", volley, "wait", id)
-		if got := f.child(id).GetSaved().GetNumber(); got != 2 {
+		if got := f.task(id).GetSaved().GetNumber(); got != 2 {
 			t.Errorf("checkpoint %d, want 2", got)
 		}
 		f.volley("checkpoint", "rm", id, "--store", f.path("store"))
@@ -137,7 +137,7 @@ run: |
 		f.coordinator()
 		f.worker("w1", "--cpus", "1")
 		id := f.submit(fmt.Sprintf(job, f.dir, "none") + "checkpoint: {}\n")
-		f.until("the word of its checkpoint", func() bool { return f.child(id).GetSaved().GetNumber() == 1 })
+		f.until("the word of its checkpoint", func() bool { return f.task(id).GetSaved().GetNumber() == 1 })
 		f.worker("w2", "--cpus", "1")
 		f.write("well", "")
 		f.volley("node", "preempt", "w1", "--in", "100s")

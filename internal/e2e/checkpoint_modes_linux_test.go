@@ -61,7 +61,7 @@ func TestCheckpointModes(t *testing.T) {
 			if _, at, _ := strings.Cut(starts[1], " "); at != saved[0] || at == "0" {
 				t.Errorf("the second attempt began at %s, the first had saved %s", at, saved[0])
 			}
-			if c := f.child(last); c.GetAttempts()[0].GetStatusReason() != "Host EC2 (instance w1) terminated." {
+			if c := f.task(last); c.GetAttempts()[0].GetStatusReason() != "Host EC2 (instance w1) terminated." {
 				t.Errorf("the first attempt: %v", c.GetAttempts()[0])
 			}
 		})

@@ -141,11 +141,11 @@ func TestXIDs(t *testing.T) {
 		if n := len(starts(code)); n != runs {
 			t.Errorf("XID %d: the task ran %d times, want %d", code, n, runs)
 		}
-		for child, err := range cl.Children(ctx, &volleyv1.ListChildrenRequest{JobId: jobs[code]}) {
+		for task, err := range cl.Children(ctx, &volleyv1.ListChildrenRequest{JobId: jobs[code]}) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if a := child.GetAttempts(); len(a) != runs || runs == 2 && !strings.Contains(a[0].GetReason()+a[0].GetStatusReason(), fmt.Sprintf("XID %d", code)) {
+			if a := task.GetAttempts(); len(a) != runs || runs == 2 && !strings.Contains(a[0].GetReason()+a[0].GetStatusReason(), fmt.Sprintf("XID %d", code)) {
 				t.Errorf("XID %d: attempts %v", code, a)
 			}
 		}

@@ -67,7 +67,7 @@ tasks:
 		t.Fatalf("queue set, %d: %s%s", code, out, stderr)
 	}
 	j := c.waitFor(ctx, idle, func(j *volleyv1.Job) bool { return j.GetStoppedAt() > 0 })
-	children := func(id string) []*volleyv1.Attempt {
+	tasks := func(id string) []*volleyv1.Attempt {
 		t.Helper()
 		d, err := cl.Describe(ctx, false, id+":0")
 		if err != nil || len(d) != 1 {
@@ -75,11 +75,11 @@ tasks:
 		}
 		return d[0].GetChild().GetAttempts()
 	}
-	if a := children(idle); j.GetState() != volleyv1.JobState_JOB_STATE_FAILED || len(a) != 2 ||
+	if a := tasks(idle); j.GetState() != volleyv1.JobState_JOB_STATE_FAILED || len(a) != 2 ||
 		!strings.Contains(a[0].GetStatusReason(), "it held 1 GPU for ") || !strings.HasSuffix(a[1].GetStatusReason(), "for the second time") {
 		t.Errorf("%v\n%v", j, a)
 	}
-	if a := children(busy); len(a) != 1 || a[0].GetStatusReason() != "" {
+	if a := tasks(busy); len(a) != 1 || a[0].GetStatusReason() != "" {
 		t.Errorf("the task that works: %v", a)
 	}
 	c.write("goal", "")

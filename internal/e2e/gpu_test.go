@@ -211,14 +211,14 @@ func (c *cluster) explainTime(ctx context.Context, cl *client.Client, jobs map[s
 	on := map[string][]span{}
 	for _, s := range gpuShapes {
 		had[s.name] = make([]time.Duration, s.tasks)
-		for child, err := range cl.Children(ctx, &volleyv1.ListChildrenRequest{JobId: jobs[s.name]}) {
+		for task, err := range cl.Children(ctx, &volleyv1.ListChildrenRequest{JobId: jobs[s.name]}) {
 			if err != nil {
 				c.t.Fatal(err)
 			}
-			a := child.GetAttempts()[len(child.GetAttempts())-1]
+			a := task.GetAttempts()[len(task.GetAttempts())-1]
 			d := time.Duration(a.GetDurationUs()) * time.Microsecond
-			had[s.name][child.GetIndex()] = d
-			over += d - s.sleep(int(child.GetIndex()))
+			had[s.name][task.GetIndex()] = d
+			over += d - s.sleep(int(task.GetIndex()))
 			tasks++
 			from := time.UnixMilli(a.GetStartedAt())
 			for _, uuid := range a.GetGpu().GetDevices() {

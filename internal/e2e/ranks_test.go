@@ -213,11 +213,11 @@ retry: {attempts: 2}
 	}
 	// The ranks of a node are on one worker, and each node on another.
 	nodes := make([]string, 4)
-	for child, err := range cl.Children(ctx, &volleyv1.ListChildrenRequest{JobId: id}) {
+	for task, err := range cl.Children(ctx, &volleyv1.ListChildrenRequest{JobId: id}) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		nodes[child.Index] = child.Attempts[len(child.Attempts)-1].Node
+		nodes[task.Index] = task.Attempts[len(task.Attempts)-1].Node
 	}
 	if nodes[0] != nodes[1] || nodes[2] != nodes[3] || nodes[0] == nodes[2] {
 		t.Errorf("the ranks ran on %q", nodes)

@@ -29,7 +29,7 @@ func TestRequeue(t *testing.T) {
 	plain := f.submit("name: plain\nrun: exit 85\n")
 	for id, exit := range map[string]int32{code: 85, file: 0} {
 		f.volley("wait", id) // which fails when the job has
-		c := f.child(id)
+		c := f.task(id)
 		if n := len(c.GetAttempts()); n != 4 {
 			t.Fatalf("job %s: %d attempts, want 4: %v", id, n, c)
 		}
@@ -44,7 +44,7 @@ func TestRequeue(t *testing.T) {
 	}
 	for id, attempts := range map[string]int{idle: 2, plain: 1} {
 		_, code := f.runs("c", volley, "wait", id)
-		c := f.child(id)
+		c := f.task(id)
 		if n := len(c.GetAttempts()); code != 1 || n != attempts {
 			t.Errorf("job %s: exit code %d of wait, want 1; %d attempts, want %d", id, code, n, attempts)
 		}
@@ -54,15 +54,15 @@ func TestRequeue(t *testing.T) {
 	}
 }
 
-// child is what the coordinator says of the first task of a job.
-func (f *field) child(id string) *volleyv1.Child {
+// task is what the coordinator says of the first task of a job.
+func (f *field) task(id string) *volleyv1.Child {
 	f.t.Helper()
 	text := f.volley("show", id+":0", "-o", "json")
-	var whole struct{ Child json.RawMessage }
+	var whole struct{ Task json.RawMessage }
 	c := &volleyv1.Child{}
 	err := json.Unmarshal([]byte(text), &whole)
 	if err == nil {
-		err = (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(whole.Child, c)
+		err = (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(whole.Task, c)
 	}
 	if err != nil {
 		f.t.Fatalf("%v: %s", err, text)

@@ -25,7 +25,7 @@ func TestShortOfTime(t *testing.T) {
 	saved := f.submit("name: saved\nrun: echo there\nestimate: 30m\ncheckpoint: {}\n")
 	for _, id := range []string{short, saved} {
 		f.volley("wait", id)
-		if on := f.child(id).GetAttempts()[0].GetNode(); on != "w1" {
+		if on := f.task(id).GetAttempts()[0].GetNode(); on != "w1" {
 			t.Errorf("job %s has run on %s", id, on)
 		}
 	}
@@ -37,7 +37,7 @@ func TestShortOfTime(t *testing.T) {
 	}
 	f.worker("w2", "--cpus", "1")
 	f.volley("wait", long)
-	if on := f.child(long).GetAttempts()[0].GetNode(); on != "w2" {
+	if on := f.task(long).GetAttempts()[0].GetNode(); on != "w2" {
 		t.Errorf("the long task has run on %s", on)
 	}
 }

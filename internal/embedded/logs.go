@@ -20,7 +20,7 @@ import (
 	"github.com/volley-batch/volley/worker/output"
 )
 
-// Logs yields the output of one attempt of a child, as client.Logs does.
+// Logs yields the output of one attempt of a task, as client.Logs does.
 //
 // Without a worker nobody answers the coordinator's question for output, and
 // starting one for it would also start the tasks that wait. The files lie in

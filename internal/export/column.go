@@ -224,7 +224,7 @@ func (s *schema) finish() []*column {
 	return append(all, after...)
 }
 
-// row fills the cells of a child, converted to the types of the columns; with
+// row fills the cells of a task, converted to the types of the columns; with
 // own set a column of text keeps what each value was.
 func (s *schema) row(cells []value, c *volleyv1.Child, own bool) {
 	clear(cells)

@@ -22,7 +22,7 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-func children() []*volleyv1.Child {
+func tasks() []*volleyv1.Child {
 	zero, code := int32(0), int32(137)
 	ok, failed := volleyv1.JobState_JOB_STATE_SUCCEEDED, volleyv1.JobState_JOB_STATE_FAILED
 	return []*volleyv1.Child{
@@ -70,7 +70,7 @@ func write(t *testing.T, f Format, list []*volleyv1.Child, o Options) []byte {
 func TestCSV(t *testing.T) {
 	t.Parallel()
 	for _, limit := range []int{0, 1} { // in memory, and through a file
-		got, err := csv.NewReader(bytes.NewReader(write(t, CSV, children(), Options{spool: limit}))).ReadAll()
+		got, err := csv.NewReader(bytes.NewReader(write(t, CSV, tasks(), Options{spool: limit}))).ReadAll()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -89,7 +89,7 @@ func TestCSV(t *testing.T) {
 
 func TestJSONL(t *testing.T) {
 	t.Parallel()
-	lines := strings.Split(strings.TrimSuffix(string(write(t, JSONL, children(), Options{})), "\n"), "\n")
+	lines := strings.Split(strings.TrimSuffix(string(write(t, JSONL, tasks(), Options{})), "\n"), "\n")
 	if len(lines) != 4 {
 		t.Fatalf("%d lines", len(lines))
 	}
@@ -153,7 +153,7 @@ func TestOwnTypes(t *testing.T) {
 // JSON and YAML are one array of what the lines are.
 func TestArrays(t *testing.T) {
 	t.Parallel()
-	for _, list := range [][]*volleyv1.Child{nil, children()[:1], children()} {
+	for _, list := range [][]*volleyv1.Child{nil, tasks()[:1], tasks()} {
 		want := []any{}
 		for l := range strings.Lines(string(write(t, JSONL, list, Options{}))) {
 			var v any
@@ -182,7 +182,7 @@ func TestArrays(t *testing.T) {
 
 func TestParquet(t *testing.T) {
 	t.Parallel()
-	b := write(t, Parquet, children(), Options{spool: 1})
+	b := write(t, Parquet, tasks(), Options{spool: 1})
 	f, err := parquet.OpenFile(bytes.NewReader(b), int64(len(b)))
 	if err != nil {
 		t.Fatal(err)
@@ -253,7 +253,7 @@ func TestParquetNames(t *testing.T) {
 
 func TestTable(t *testing.T) {
 	t.Parallel()
-	list := children()[:2]
+	list := tasks()[:2]
 	list[0].Attempts[0].StartedAt, list[1].Attempts[1].StartedAt = 0, 0 // local time zones differ
 	list[0].Output = `{"val_loss":0.5}`
 	want := "" +
@@ -292,13 +292,13 @@ func TestErrors(t *testing.T) {
 	t.Parallel()
 	gone := errors.New("gone")
 	_, err := Write(io.Discard, CSV, func(yield func(*volleyv1.Child, error) bool) {
-		_ = yield(children()[0], nil) && yield(nil, gone)
+		_ = yield(tasks()[0], nil) && yield(nil, gone)
 	}, Options{})
 	if !errors.Is(err, gone) {
 		t.Errorf("stream: %v", err)
 	}
 	for _, f := range []Format{Table, JSON, YAML, CSV, JSONL, Parquet} {
-		if _, err := Write(full{}, f, rows(children()), Options{}); !errors.Is(err, errFull) {
+		if _, err := Write(full{}, f, rows(tasks()), Options{}); !errors.Is(err, errFull) {
 			t.Errorf("%s on a full disk: %v", f, err)
 		}
 	}

@@ -33,7 +33,7 @@
 // and a list is one question for each key. In the model of a job,
 //
 //   - a submit makes it, and the second one with its key finds the same job,
-//   - counts of succeeded and failed children do not go back, unless a rerun says
+//   - counts of succeeded and failed tasks do not go back, unless a rerun says
 //     so, and stay as they are when the job has ended,
 //   - a job that is cancelled stays cancelled, shows it, or had ended before,
 //   - nobody is told of what nobody has asked for,

@@ -12,7 +12,7 @@ type View struct {
 	// Key is the one that the job was submitted with.
 	Key string
 	Job string
-	// Size is the number of children, of which so many have come to an end.
+	// Size is the number of tasks, of which so many have come to an end.
 	Size, Succeeded, Failed uint64
 	// Ended: the state of the job is SUCCEEDED or FAILED.
 	Ended     bool
@@ -78,7 +78,7 @@ func (c *Call) finish(f func()) {
 	f()
 }
 
-// Submit begins the submit of a job with a number of children.
+// Submit begins the submit of a job with a number of tasks.
 func (r *Recorder) Submit(client int, key string, size uint64) *Call {
 	return r.begin(&Call{client: client, kind: submit, key: key, size: size})
 }
@@ -93,7 +93,7 @@ func (r *Recorder) Cancel(client int, key string) *Call {
 	return r.begin(&Call{client: client, kind: cancel, key: key})
 }
 
-// Rerun begins a rerun of all children, or of those that have failed.
+// Rerun begins a rerun of all tasks, or of those that have failed.
 func (r *Recorder) Rerun(client int, key string, failedOnly bool) *Call {
 	k := rerun
 	if failedOnly {

@@ -25,7 +25,7 @@ func cancelled(v history.View) history.View {
 	return v
 }
 
-// TestCheck has histories of one job of four children, and says which of them a
+// TestCheck has histories of one job of four tasks, and says which of them a
 // cluster may show.
 func TestCheck(t *testing.T) {
 	t.Parallel()

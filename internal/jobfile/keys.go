@@ -409,9 +409,9 @@ func (d *decoder) oneProgram(n *node, path string) {
 }
 
 // noArray refuses what is for the tasks of an array.
-func (d *decoder) noArray(root *node, gang bool) {
+func (d *decoder) noArray(root *node, multiNode bool) {
 	what, hint := "a single job", "it needs `array:`, `sweep:` or `map:`"
-	if gang {
+	if multiNode {
 		what, hint = "a multi-node job", "remove it: its ranks start together"
 	}
 	for i, it := range listItems(root.get("dependsOn")) {
@@ -426,18 +426,18 @@ func (d *decoder) noArray(root *node, gang bool) {
 		}
 		d.err(n, "resources.gpu", "write a share such as `gpu: 0.25`; `auto` learns it from the first tasks of an array", "`gpu: auto` is for array jobs, and this is %s", what)
 	}
-	if c := root.entry("concurrency"); c != nil && gang {
+	if c := root.entry("concurrency"); c != nil && multiNode {
 		d.err(c.key, "concurrency", "remove it", "concurrency is for array jobs: the ranks of a multi-node job start together")
 	}
-	if e := root.get("checkpoint").entry("every"); e != nil && gang {
+	if e := root.get("checkpoint").entry("every"); e != nil && multiNode {
 		d.err(e.key, "checkpoint.every", "remove it, and have all ranks run `volley checkpoint commit --step N`", "checkpoint.every is for single tasks: when the files of all ranks belong together only they know")
 	}
 	for _, key := range []string{"mode", "signal", "hook"} {
-		if e := root.get("checkpoint").entry(key); e != nil && gang {
+		if e := root.get("checkpoint").entry(key); e != nil && multiNode {
 			d.err(e.key, "checkpoint."+key, "remove it, and call `volley checkpoint commit` in each rank", "checkpoint.%s is for single tasks: the ranks of a multi-node job say when they save", key)
 		}
 	}
-	if l := root.entry("limits"); l != nil && gang {
+	if l := root.entry("limits"); l != nil && multiNode {
 		d.err(l.key, "limits", "remove it, and take permits in the program", "limits is for single tasks: the ranks of a multi-node job start together")
 	}
 }

@@ -183,7 +183,7 @@ func (f *Follower) failures(ctx context.Context, job *volleyv1.Job) {
 	}
 }
 
-// tail reads the end of a child's stderr.
+// tail reads the end of a task's stderr.
 func (f *Follower) tail(ctx context.Context, ref client.Ref) []byte {
 	var b bytes.Buffer
 	req := &volleyv1.ReadLogsRequest{JobId: ref.String(), TailBytes: tailBytes, Streams: []volleyv1.LogStream{volleyv1.LogStream_LOG_STREAM_STDERR}}

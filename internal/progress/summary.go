@@ -34,7 +34,7 @@ type Report struct {
 	Files string
 	// Remarks on tasks that succeeded, most first.
 	Remarks []*volleyv1.FailureGroup
-	// Top are the best children by the job's metric, best first.
+	// Top are the best tasks by the job's metric, best first.
 	Top []*volleyv1.Child
 	// Ranked is how many have a value of the metric. 0: not known.
 	Ranked uint64
@@ -316,7 +316,7 @@ func follows(j *volleyv1.Job, g *volleyv1.FailureGroup) bool {
 	return j.GetCancelled() && g.GetStatusReason() == j.GetStatusReason() || j.GetMultiNode() && strings.HasPrefix(g.GetStatusReason(), "Stopped: ")
 }
 
-// Ranking writes the best children with their parameters.
+// Ranking writes the best tasks with their parameters.
 func Ranking(w io.Writer, r Report) error {
 	m := r.Job.GetMetric()
 	if m.GetName() == "" || len(r.Top) == 0 {

@@ -15,7 +15,7 @@ import (
 // State is what a view shows.
 type State struct {
 	Job *volleyv1.Job
-	// Best is the best child so far, with its parameters. It may be nil.
+	// Best is the best task so far, with its parameters. It may be nil.
 	Best *volleyv1.Child
 	// Stopping is set when the job is being terminated.
 	Stopping bool

@@ -17,7 +17,7 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-func children() []*volleyv1.Child {
+func tasks() []*volleyv1.Child {
 	m := 0.25
 	code := int32(137)
 	return []*volleyv1.Child{
@@ -67,7 +67,7 @@ func TestListing(t *testing.T) {
 		t.Run(string(tt.format), func(t *testing.T) {
 			t.Parallel()
 			var b bytes.Buffer
-			if err := listing.Write(&b, tt.format, tt.style, tt.width, Slice(children())); err != nil {
+			if err := listing.Write(&b, tt.format, tt.style, tt.width, Slice(tasks())); err != nil {
 				t.Fatal(err)
 			}
 			if diff := cmp.Diff(tt.want, b.String()); diff != "" {
@@ -80,7 +80,7 @@ func TestListing(t *testing.T) {
 func TestListingJSON(t *testing.T) {
 	t.Parallel()
 	var b bytes.Buffer
-	if err := listing.Write(&b, FormatJSON, Style{}, 0, Slice(children())); err != nil {
+	if err := listing.Write(&b, FormatJSON, Style{}, 0, Slice(tasks())); err != nil {
 		t.Fatal(err)
 	}
 	// Order, spelling of numbers, numbers beyond 2^53 and the document of
@@ -138,7 +138,7 @@ func TestListingJSON(t *testing.T) {
 func TestListingYAML(t *testing.T) {
 	t.Parallel()
 	var y, j bytes.Buffer
-	if err := errors.Join(listing.Write(&y, FormatYAML, Style{}, 0, Slice(children())), listing.Write(&j, FormatJSON, Style{}, 0, Slice(children()))); err != nil {
+	if err := errors.Join(listing.Write(&y, FormatYAML, Style{}, 0, Slice(tasks())), listing.Write(&j, FormatJSON, Style{}, 0, Slice(tasks()))); err != nil {
 		t.Fatal(err)
 	}
 	var fromYAML, fromJSON []map[string]any
@@ -172,7 +172,7 @@ func TestListingStopsAtError(t *testing.T) {
 	broken := errors.New("gone")
 	for _, f := range Formats {
 		err := listing.Write(&bytes.Buffer{}, f, Style{}, 0, func(yield func(*volleyv1.Child, error) bool) {
-			_ = yield(children()[0], nil) && yield(nil, broken)
+			_ = yield(tasks()[0], nil) && yield(nil, broken)
 		})
 		if !errors.Is(err, broken) {
 			t.Errorf("%s: %v, want the error", f, err)
@@ -325,7 +325,7 @@ func TestYAMLNumbers(t *testing.T) {
 func TestVariedColumn(t *testing.T) {
 	t.Parallel()
 	reason := Listing[*volleyv1.Child]{Columns: []Column[*volleyv1.Child]{{Name: "REASON", Varied: true, Cell: (*volleyv1.Child).GetStatusReason}}}
-	all := children()
+	all := tasks()
 	for _, tt := range []struct {
 		format Format
 		rows   []*volleyv1.Child

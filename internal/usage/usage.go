@@ -26,9 +26,9 @@ func Self() Usage {
 	return u
 }
 
-// Children is the CPU time of the children that have ended and were waited
+// Tasks is the CPU time of the tasks that have ended and were waited
 // for, and of theirs. One that still runs is not in it.
-func Children() Usage { return times(syscall.RUSAGE_CHILDREN) }
+func Tasks() Usage { return times(syscall.RUSAGE_CHILDREN) }
 
 func times(who int) Usage {
 	var r syscall.Rusage

@@ -14,7 +14,7 @@ const (
 	NotStarted = "Task failed to start"
 	TimedOut   = "Job attempt duration exceeded timeout"
 	Dependency = "Dependent Job failed"
-	Child      = "Array Child Job failed"
+	Task       = "Array Child Job failed"
 	// OutOfMemory is noted of an attempt, not its status reason.
 	OutOfMemory  = "OutOfMemoryError: Container killed due to memory usage"
 	deviceMemory = "OutOfMemoryError: GPU memory"
@@ -36,7 +36,7 @@ func Plain(status string) string {
 		return "ran longer than its timeout"
 	case Dependency:
 		return "a job that it depends on has failed"
-	case Child:
+	case Task:
 		return "some tasks failed"
 	case OutOfMemory:
 		return "out of memory"

@@ -24,7 +24,7 @@ import (
 	checkpointv1 "github.com/volley-batch/volley/proto/volley/checkpoint/v1"
 )
 
-// ErrApart: the ranks of a gang have not made a checkpoint together, and will not make this
+// ErrApart: the ranks of a multi-node job have not made a checkpoint together, and will not make this
 // one.
 var ErrApart = errors.New("no checkpoint: all ranks make one together, or none does")
 
@@ -48,7 +48,7 @@ const End = math.MaxUint64
 // lease.
 func (l *History) Rank(rank, ranks uint32) *Rank { return &Rank{History: l, rank: rank, ranks: ranks} }
 
-// Folder is where a rank has its files in the checkpoints of its gang.
+// Folder is where a rank has its files in the checkpoints of its multi-node job.
 func Folder(rank uint64) string { return strconv.FormatUint(rank, 10) }
 
 func (k *Rank) folder() string { return Folder(uint64(k.rank)) }

@@ -15,11 +15,11 @@ import (
 	checkpointv1 "github.com/volley-batch/volley/proto/volley/checkpoint/v1"
 )
 
-// gangOf opens all ranks of an attempt, each with a directory of its own.
-func gangOf(t *testing.T, store *memory, lease uint64, ranks int) (list []*Rank, dirs []string) {
+// multiNodeOf opens all ranks of an attempt, each with a directory of its own.
+func multiNodeOf(t *testing.T, store *memory, lease uint64, ranks int) (list []*Rank, dirs []string) {
 	t.Helper()
 	for rank := range ranks {
-		l, err := newRepo(store, time.Now).Open(t.Context(), gangLine, Attempt{Lease: lease, Node: "n"})
+		l, err := newRepo(store, time.Now).Open(t.Context(), multiNodeLine, Attempt{Lease: lease, Node: "n"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -64,7 +64,7 @@ func TestRanksMeet(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		store := &memory{time: time.Now(), objects: map[string]stored{}}
-		list, dirs := gangOf(t, store, 7, 3)
+		list, dirs := multiNodeOf(t, store, 7, 3)
 		for i, dir := range dirs {
 			if err := os.WriteFile(filepath.Join(dir, "x"), []byte(Folder(uint64(i))), 0o600); err != nil {
 				t.Fatal(err)
@@ -111,7 +111,7 @@ func TestRanksMeet(t *testing.T) {
 		}
 
 		// Two ranks go on, and find what all three had.
-		list, dirs = gangOf(t, store, 8, 2)
+		list, dirs = multiNodeOf(t, store, 8, 2)
 		for rank, want := range []string{"0", "", "2"} {
 			got, err := os.ReadFile(filepath.Join(filepath.Dir(dirs[1]), Folder(uint64(rank)), "x"))
 			if string(got) != want || (err != nil) != (want == "") {
@@ -119,7 +119,7 @@ func TestRanksMeet(t *testing.T) {
 			}
 		}
 		repo := list[1].repo
-		l, err := repo.Open(t.Context(), gangLine, Attempt{Lease: 8})
+		l, err := repo.Open(t.Context(), multiNodeLine, Attempt{Lease: 8})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -144,7 +144,7 @@ func TestRanksMeet(t *testing.T) {
 func TestRankTooLate(t *testing.T) {
 	t.Parallel()
 	store := &memory{time: time.Now(), objects: map[string]stored{}}
-	list, dirs := gangOf(t, store, 7, 2)
+	list, dirs := multiNodeOf(t, store, 7, 2)
 	for i, k := range list {
 		if err := k.Add(t.Context(), dirs[i], 1, nil); err != nil {
 			t.Fatal(err)
@@ -167,7 +167,7 @@ func TestRankTooLate(t *testing.T) {
 	if c, err := old.MergeShares(t.Context()); !errors.Is(err, ErrApart) {
 		t.Errorf("%v, %v", c, err)
 	}
-	if commits, err := list[1].repo.Commits(t.Context(), gangLine); err != nil || len(commits) != 1 || commits[0].GetOf() != 2 {
+	if commits, err := list[1].repo.Commits(t.Context(), multiNodeLine); err != nil || len(commits) != 1 || commits[0].GetOf() != 2 {
 		t.Errorf("%v, %v", commits, err)
 	}
 }

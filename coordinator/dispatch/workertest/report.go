@@ -35,7 +35,7 @@ func (w *Worker) unlockAndReport() {
 	for r := w.core.NextReport(now); r != nil; r = w.core.NextReport(now) {
 		messages = append(messages, &volleyv1.ConnectRequest{Report: r.Message()})
 	}
-	if ready := w.gangNews(); len(ready) > 0 {
+	if ready := w.multiNodeNews(); len(ready) > 0 {
 		messages = append(messages, &volleyv1.ConnectRequest{GangReady: ready})
 	}
 	s := w.session

@@ -72,9 +72,9 @@ type Options struct {
 
 // lease is what the worker keeps with a lease of its core.
 type lease struct {
-	job     uint64
-	running []*core.Task
-	gang    *gang // nil: it is none of a gang
+	job       uint64
+	running   []*core.Task
+	multiNode *multiNode // nil: it is none of a multi-node job
 }
 
 // Worker is a fake worker.
@@ -176,7 +176,7 @@ func (w *Worker) Connect(ctx context.Context, conn grpc.ClientConnInterface) err
 	w.mu.Lock()
 	h := w.hello()
 	for _, l := range w.core.Leases() {
-		if g := l.Data.gang; g != nil {
+		if g := l.Data.multiNode; g != nil {
 			g.said = false
 		}
 	}
@@ -241,7 +241,7 @@ func (w *Worker) handle(s *session, m *volleyv1.ConnectResponse) {
 		w.revoke(r)
 	}
 	for _, g := range m.GetGangStarts() {
-		if held := w.gangOf(g.GetLeaseId()); held != nil && held.start == nil && !w.deaf {
+		if held := w.multiNodeOf(g.GetLeaseId()); held != nil && held.start == nil && !w.deaf {
 			held.start = g
 		}
 	}
@@ -278,8 +278,8 @@ func (w *Worker) grant(g *volleyv1.Grant) {
 	if l == nil {
 		return
 	}
-	if l.Data.job = g.GetJob(); g.GetGang() != nil && l.Data.gang == nil {
-		l.Data.gang = &gang{}
+	if l.Data.job = g.GetJob(); g.GetGang() != nil && l.Data.multiNode == nil {
+		l.Data.multiNode = &multiNode{}
 	}
 }
 
@@ -302,7 +302,7 @@ func (w *Worker) revoke(r *volleyv1.Revoke) {
 // startTasks runs all that waits, however many the leases allow at once.
 func (w *Worker) startTasks() {
 	for _, l := range slices.Clone(w.core.Ready()) {
-		if g := l.Data.gang; g != nil && g.start == nil {
+		if g := l.Data.multiNode; g != nil && g.start == nil {
 			continue
 		}
 		for job := l.Data.job; l.Unstarted() > 0; {

@@ -860,7 +860,7 @@ func (x *DescribeJobsResponse) GetJobs() []*JobDetail {
 type JobDetail struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Job   *Job                   `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
-	// Set when the id named a child, or the job is a single one.
+	// Set when the id named a task, or the job is a single one.
 	Child *Child   `protobuf:"bytes,2,opt,name=child,proto3" json:"child,omitempty"`
 	Spec  *JobSpec `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
 	// Ids resolved at submit.
@@ -1623,7 +1623,7 @@ func (*TerminateJobResponse) Descriptor() ([]byte, []int) {
 type RerunJobRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	JobId string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
-	// Failed children only; else all. Children that were cancelled count as
+	// Failed tasks only; else all. Tasks that were cancelled count as
 	// failed.
 	FailedOnly    bool `protobuf:"varint,2,opt,name=failed_only,json=failedOnly,proto3" json:"failed_only,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -47,12 +47,12 @@ type JobServiceClient interface {
 	// for survives a power cut. It is the caller's: of who the client certificate
 	// names, or, where callers have a token, of who the metadata "user-bin" says.
 	SubmitJob(ctx context.Context, in *SubmitJobRequest, opts ...grpc.CallOption) (*SubmitJobResponse, error)
-	// Describes jobs and children ("17", "17:3"). Unknown ids are left out;
+	// Describes jobs and tasks ("17", "17:3"). Unknown ids are left out;
 	// order is that of the request.
 	DescribeJobs(ctx context.Context, in *DescribeJobsRequest, opts ...grpc.CallOption) (*DescribeJobsResponse, error)
 	// Lists jobs, newest first by default.
 	ListJobs(ctx context.Context, in *ListJobsRequest, opts ...grpc.CallOption) (*ListJobsResponse, error)
-	// Lists children of one job by index.
+	// Lists tasks of one job by index.
 	ListChildren(ctx context.Context, in *ListChildrenRequest, opts ...grpc.CallOption) (*ListChildrenResponse, error)
 	// Streams the job: once at once, then after changes (coalesced to
 	// min_interval_ms), and ends after the terminal state was sent.
@@ -61,20 +61,20 @@ type JobServiceClient interface {
 	CancelJob(ctx context.Context, in *CancelJobRequest, opts ...grpc.CallOption) (*CancelJobResponse, error)
 	// Cancels, and stops running tasks: SIGTERM, grace, SIGKILL.
 	TerminateJob(ctx context.Context, in *TerminateJobRequest, opts ...grpc.CallOption) (*TerminateJobResponse, error)
-	// Makes failed (or all) children of a terminal job runnable again, with a
+	// Makes failed (or all) tasks of a terminal job runnable again, with a
 	// fresh budget of attempts; attempt numbers go on.
 	RerunJob(ctx context.Context, in *RerunJobRequest, opts ...grpc.CallOption) (*RerunJobResponse, error)
 	// Deletes jobs that have ended, with all that they have left on connected nodes. What other
 	// jobs have taken over from them stays, with its output, for as long as those. All or none.
 	DeleteJobs(ctx context.Context, in *DeleteJobsRequest, opts ...grpc.CallOption) (*DeleteJobsResponse, error)
-	// Streams the output of one child's attempt.
+	// Streams the output of one task's attempt.
 	ReadLogs(ctx context.Context, in *ReadLogsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadLogsResponse], error)
 	// Streams the output of all tasks of a job that have run, task after task by index.
 	// What tasks write after they were read is not waited for.
 	ReadJobLogs(ctx context.Context, in *ReadJobLogsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadJobLogsResponse], error)
 	// Streams one row per index, in batches.
 	ListResults(ctx context.Context, in *ListResultsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ListResultsResponse], error)
-	// Says why a job or child waits, or why it failed.
+	// Says why a job or task waits, or why it failed.
 	ExplainJob(ctx context.Context, in *ExplainJobRequest, opts ...grpc.CallOption) (*ExplainJobResponse, error)
 	// Says which of the planned points an earlier job has done already.
 	PlanJob(ctx context.Context, in *PlanJobRequest, opts ...grpc.CallOption) (*PlanJobResponse, error)
@@ -276,12 +276,12 @@ type JobServiceServer interface {
 	// for survives a power cut. It is the caller's: of who the client certificate
 	// names, or, where callers have a token, of who the metadata "user-bin" says.
 	SubmitJob(context.Context, *SubmitJobRequest) (*SubmitJobResponse, error)
-	// Describes jobs and children ("17", "17:3"). Unknown ids are left out;
+	// Describes jobs and tasks ("17", "17:3"). Unknown ids are left out;
 	// order is that of the request.
 	DescribeJobs(context.Context, *DescribeJobsRequest) (*DescribeJobsResponse, error)
 	// Lists jobs, newest first by default.
 	ListJobs(context.Context, *ListJobsRequest) (*ListJobsResponse, error)
-	// Lists children of one job by index.
+	// Lists tasks of one job by index.
 	ListChildren(context.Context, *ListChildrenRequest) (*ListChildrenResponse, error)
 	// Streams the job: once at once, then after changes (coalesced to
 	// min_interval_ms), and ends after the terminal state was sent.
@@ -290,20 +290,20 @@ type JobServiceServer interface {
 	CancelJob(context.Context, *CancelJobRequest) (*CancelJobResponse, error)
 	// Cancels, and stops running tasks: SIGTERM, grace, SIGKILL.
 	TerminateJob(context.Context, *TerminateJobRequest) (*TerminateJobResponse, error)
-	// Makes failed (or all) children of a terminal job runnable again, with a
+	// Makes failed (or all) tasks of a terminal job runnable again, with a
 	// fresh budget of attempts; attempt numbers go on.
 	RerunJob(context.Context, *RerunJobRequest) (*RerunJobResponse, error)
 	// Deletes jobs that have ended, with all that they have left on connected nodes. What other
 	// jobs have taken over from them stays, with its output, for as long as those. All or none.
 	DeleteJobs(context.Context, *DeleteJobsRequest) (*DeleteJobsResponse, error)
-	// Streams the output of one child's attempt.
+	// Streams the output of one task's attempt.
 	ReadLogs(*ReadLogsRequest, grpc.ServerStreamingServer[ReadLogsResponse]) error
 	// Streams the output of all tasks of a job that have run, task after task by index.
 	// What tasks write after they were read is not waited for.
 	ReadJobLogs(*ReadJobLogsRequest, grpc.ServerStreamingServer[ReadJobLogsResponse]) error
 	// Streams one row per index, in batches.
 	ListResults(*ListResultsRequest, grpc.ServerStreamingServer[ListResultsResponse]) error
-	// Says why a job or child waits, or why it failed.
+	// Says why a job or task waits, or why it failed.
 	ExplainJob(context.Context, *ExplainJobRequest) (*ExplainJobResponse, error)
 	// Says which of the planned points an earlier job has done already.
 	PlanJob(context.Context, *PlanJobRequest) (*PlanJobResponse, error)

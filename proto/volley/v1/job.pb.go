@@ -436,11 +436,11 @@ type DependencyType int32
 
 const (
 	DependencyType_DEPENDENCY_TYPE_UNSPECIFIED DependencyType = 0
-	// The whole job (or the one child named) must succeed.
+	// The whole job (or the one task named) must succeed.
 	DependencyType_DEPENDENCY_TYPE_WHOLE DependencyType = 1
-	// Child i waits for child i of a job of the same size.
+	// Task i waits for task i of a job of the same size.
 	DependencyType_DEPENDENCY_TYPE_N_TO_N DependencyType = 2
-	// Child i waits for child i-1 of this job; no job_id.
+	// Task i waits for task i-1 of this job; no job_id.
 	DependencyType_DEPENDENCY_TYPE_SEQUENTIAL DependencyType = 3
 )
 
@@ -3095,7 +3095,7 @@ func (x *Input) GetModifiedMs() int64 {
 	return 0
 }
 
-// Counts says how many children are in which state.
+// Counts says how many tasks are in which state.
 type Counts struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Submitted uint64                 `protobuf:"varint,1,opt,name=submitted,proto3" json:"submitted,omitempty"`
@@ -3223,7 +3223,7 @@ type Job struct {
 	// Attempts that ended because a node was lost.
 	LostAttempts uint64   `protobuf:"varint,14,opt,name=lost_attempts,json=lostAttempts,proto3" json:"lost_attempts,omitempty"`
 	Labels       []*Label `protobuf:"bytes,15,rep,name=labels,proto3" json:"labels,omitempty"`
-	// The best child so far when the job has a metric.
+	// The best task so far when the job has a metric.
 	Best   *Best   `protobuf:"bytes,16,opt,name=best,proto3" json:"best,omitempty"`
 	Metric *Metric `protobuf:"bytes,17,opt,name=metric,proto3" json:"metric,omitempty"`
 	// Sum of the durations of recorded attempts, in milliseconds.
@@ -3649,7 +3649,7 @@ func (x *Best) GetValue() float64 {
 	return 0
 }
 
-// Attempt is one execution of a child.
+// Attempt is one execution of a task.
 type Attempt struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// From 1.
@@ -3669,7 +3669,7 @@ type Attempt struct {
 	// Set when the attempt had devices.
 	Gpu *GpuUsage `protobuf:"bytes,10,opt,name=gpu,proto3" json:"gpu,omitempty"`
 	// Absolute path on its node of the directory that it works in, or in which it has
-	// left files. Only in DescribeJobs of one child, as the next.
+	// left files. Only in DescribeJobs of one task, as the next.
 	Workdir string `protobuf:"bytes,11,opt,name=workdir,proto3" json:"workdir,omitempty"`
 	// Why `workdir` is not set: "it left no files", "node gpu-1 is not connected".
 	NoWorkdir     string `protobuf:"bytes,12,opt,name=no_workdir,json=noWorkdir,proto3" json:"no_workdir,omitempty"`
@@ -3932,7 +3932,7 @@ func (x *GpuUsage) GetUnmeasured() bool {
 	return false
 }
 
-// Child is one index of a job.
+// Child is a task: one index of a job. The name is that of AWS Batch.
 type Child struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Index uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
@@ -3948,9 +3948,9 @@ type Child struct {
 	// Succeeded without running (see Counts.skipped); the id of the job that ran it.
 	ReusedFrom   string `protobuf:"bytes,7,opt,name=reused_from,json=reusedFrom,proto3" json:"reused_from,omitempty"`
 	StatusReason string `protobuf:"bytes,8,opt,name=status_reason,json=statusReason,proto3" json:"status_reason,omitempty"`
-	// That of the last attempt. Only in DescribeJobs of one child.
+	// That of the last attempt. Only in DescribeJobs of one task.
 	Workdir string `protobuf:"bytes,9,opt,name=workdir,proto3" json:"workdir,omitempty"`
-	// Of one that runs and has checkpoints. Only in DescribeJobs of one child.
+	// Of one that runs and has checkpoints. Only in DescribeJobs of one task.
 	Saving *Saving `protobuf:"bytes,10,opt,name=saving,proto3" json:"saving,omitempty"`
 	// The newest checkpoint that the journal knows of; of a rank that of all ranks.
 	Saved *Saved `protobuf:"bytes,11,opt,name=saved,proto3" json:"saved,omitempty"`

@@ -175,7 +175,7 @@ type ConnectRequest struct {
 	// Health of devices that has changed; repeated with every Hello as part of
 	// Hello.devices.
 	DeviceEvents []*DeviceEvent `protobuf:"bytes,8,rep,name=device_events,json=deviceEvents,proto3" json:"device_events,omitempty"`
-	// Leases of gangs all of whose ranks could start now, or have. Repeated after
+	// Leases of multi-node jobs all of whose ranks could start now, or have. Repeated after
 	// every Hello.
 	GangReady []*GangReady `protobuf:"bytes,9,rep,name=gang_ready,json=gangReady,proto3" json:"gang_ready,omitempty"`
 	// What tasks do, about once a second. Not journaled, never repeated.
@@ -186,7 +186,7 @@ type ConnectRequest struct {
 	LeaseUses []*LeaseUse `protobuf:"bytes,12,rep,name=lease_uses,json=leaseUses,proto3" json:"lease_uses,omitempty"`
 	// Take new work again, after `drain`.
 	Ready bool `protobuf:"varint,13,opt,name=ready,proto3" json:"ready,omitempty"`
-	// Leases of gangs whose ranks here are being stopped, because the machine goes. The others
+	// Leases of multi-node jobs whose ranks here are being stopped, because the machine goes. The others
 	// are stopped at once, while all can still save what they have together, and the attempt
 	// is not charged.
 	LeavingGangs []uint64 `protobuf:"varint,14,rep,packed,name=leaving_gangs,json=leavingGangs,proto3" json:"leaving_gangs,omitempty"`
@@ -1117,14 +1117,14 @@ func (x *TaskSamples) GetStoreTrouble() []uint32 {
 	return nil
 }
 
-// GangReady says that all ranks of one lease of a gang could start now.
+// GangReady says that all ranks of one lease of a multi-node job could start now.
 type GangReady struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	LeaseId uint64                 `protobuf:"varint,1,opt,name=lease_id,json=leaseId,proto3" json:"lease_id,omitempty"`
 	// A TCP port of this node that was free a moment ago, for MASTER_PORT.
 	Port uint32 `protobuf:"varint,2,opt,name=port,proto3" json:"port,omitempty"`
 	// The start that they have had, without its nodes: its ranks run, or have run. A
-	// new leader starts the rest of the gang in the same way.
+	// new leader starts the rest of the multi-node job in the same way.
 	Started       *GangStart `protobuf:"bytes,3,opt,name=started,proto3" json:"started,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1540,7 +1540,7 @@ type LeaseReport struct {
 	Moved []uint64 `protobuf:"varint,24,rep,packed,name=moved,proto3" json:"moved,omitempty"`
 	// Runs, one element of the two columns below for each index: the newest checkpoint that
 	// the task has made under this lease, since the last report. It is told with the end of
-	// the attempt at the latest. Of a gang each worker tells the one that all ranks have.
+	// the attempt at the latest. Of a multi-node job each worker tells the one that all ranks have.
 	Saved []uint64 `protobuf:"varint,25,rep,packed,name=saved,proto3" json:"saved,omitempty"`
 	// Its number: from 1 for each task, growing from attempt to attempt.
 	SavedNumber []uint64 `protobuf:"varint,26,rep,packed,name=saved_number,json=savedNumber,proto3" json:"saved_number,omitempty"`
@@ -2148,7 +2148,7 @@ func (x *RevokedName) GetAtMs() int64 {
 }
 
 // GangStart tells a worker to start the ranks of one lease: all workers of the
-// gang are ready.
+// multi-node job are ready.
 type GangStart struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	LeaseId uint64                 `protobuf:"varint,1,opt,name=lease_id,json=leaseId,proto3" json:"lease_id,omitempty"`
@@ -2158,7 +2158,7 @@ type GangStart struct {
 	MasterAddr string `protobuf:"bytes,3,opt,name=master_addr,json=masterAddr,proto3" json:"master_addr,omitempty"`
 	MasterPort uint32 `protobuf:"varint,4,opt,name=master_port,json=masterPort,proto3" json:"master_port,omitempty"`
 	// Whoever knows it may run programs beside the ranks of this attempt, see
-	// PeerService. Known to the workers of the gang alone; a new one for each
+	// PeerService. Known to the workers of the multi-node job alone; a new one for each
 	// start.
 	Secret        []byte `protobuf:"bytes,5,opt,name=secret,proto3" json:"secret,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2230,7 +2230,7 @@ func (x *GangStart) GetSecret() []byte {
 	return nil
 }
 
-// GangNode is one node of a gang.
+// GangNode is one node of a multi-node job.
 type GangNode struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name and address of its worker; peer_addr is of its Hello.
@@ -2917,8 +2917,8 @@ type Grant struct {
 	// Higher first among the leases of a worker.
 	Priority int32 `protobuf:"varint,6,opt,name=priority,proto3" json:"priority,omitempty"`
 	// UUIDs of the devices: as many for each task as the job asks for, and for a
-	// gang those of its first rank here first. A lease with devices that is none of
-	// a gang runs one task at a time. They are the lease's until it ends, and do
+	// multi-node job those of its first rank here first. A lease with devices that is none of
+	// a multi-node job runs one task at a time. They are the lease's until it ends, and do
 	// not change.
 	Devices []string `protobuf:"bytes,7,rep,name=devices,proto3" json:"devices,omitempty"`
 	// What the lease has of each of them: thousandths, and bytes of memory (0: all
@@ -2928,7 +2928,7 @@ type Grant struct {
 	// Set: the ranks of the lease start together, at a GangStart.
 	Gang *Gang `protobuf:"bytes,10,opt,name=gang,proto3" json:"gang,omitempty"`
 	// Pairs (index, number): a checkpoint that the task is known to have, in a store that all
-	// workers have. It must not begin with an older one, or with none. Of a gang one pair,
+	// workers have. It must not begin with an older one, or with none. Of a multi-node job one pair,
 	// of index 0, for all ranks.
 	Saved         []uint64 `protobuf:"varint,11,rep,packed,name=saved,proto3" json:"saved,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -3047,7 +3047,7 @@ type Gang struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Of this attempt.
 	Nodes uint32 `protobuf:"varint,1,opt,name=nodes,proto3" json:"nodes,omitempty"`
-	// Nodes of the gang that this lease is, in order; each has ranks_per_node ranks.
+	// Nodes of the multi-node job that this lease is, in order; each has ranks_per_node ranks.
 	Numbers       []uint32 `protobuf:"varint,2,rep,packed,name=numbers,proto3" json:"numbers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

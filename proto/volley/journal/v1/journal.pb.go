@@ -860,7 +860,7 @@ func (x *Submit) GetKeptDone() bool {
 type Depend struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Job   uint64                 `protobuf:"varint,1,opt,name=job,proto3" json:"job,omitempty"`
-	// Set: this child only.
+	// Set: this task only.
 	Index         *uint64           `protobuf:"varint,2,opt,name=index,proto3,oneof" json:"index,omitempty"`
 	Type          v1.DependencyType `protobuf:"varint,3,opt,name=type,proto3,enum=volley.v1.DependencyType" json:"type,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -918,7 +918,7 @@ func (x *Depend) GetType() v1.DependencyType {
 	return v1.DependencyType(0)
 }
 
-// Reuse copies the results of a run of children of an earlier job.
+// Reuse copies the results of a run of tasks of an earlier job.
 type Reuse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	First     uint64                 `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"`
@@ -1000,7 +1000,7 @@ func (x *Reuse) GetMetric() []float64 {
 type Cancel struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Job   uint64                 `protobuf:"varint,1,opt,name=job,proto3" json:"job,omitempty"`
-	// Set: this child only.
+	// Set: this task only.
 	Index  *uint64 `protobuf:"varint,2,opt,name=index,proto3,oneof" json:"index,omitempty"`
 	Reason string  `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Stop running tasks too.
@@ -2012,7 +2012,7 @@ func (x *GangGrant) GetMembers() []*GangMember {
 type GangMember struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	NodeId string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	// Which nodes of the gang this worker is, ascending.
+	// Which nodes of the multi-node job this worker is, ascending.
 	Numbers []uint32 `protobuf:"varint,2,rep,packed,name=numbers,proto3" json:"numbers,omitempty"`
 	// Positions in the worker's table of devices, rank by rank.
 	Devices       []uint32 `protobuf:"varint,3,rep,packed,name=devices,proto3" json:"devices,omitempty"`
@@ -2071,7 +2071,7 @@ func (x *GangMember) GetDevices() []uint32 {
 	return nil
 }
 
-// GangRelease takes a gang's leases back that did not start within their hold. It
+// GangRelease takes a multi-node job's leases back that did not start within their hold. It
 // goes on waiting; the attempt is not charged.
 type GangRelease struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -2143,7 +2143,7 @@ func (x *GangRelease) GetPassedMs() int64 {
 	return 0
 }
 
-// Preempt stops a task and queues it again, uncharged: of a gang all ranks.
+// Preempt stops a task and queues it again, uncharged: of a multi-node job all ranks.
 type Preempt struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	LeaseId uint64                 `protobuf:"varint,1,opt,name=lease_id,json=leaseId,proto3" json:"lease_id,omitempty"`
@@ -3802,7 +3802,7 @@ type SnapshotJob struct {
 	Stopping []uint64         `protobuf:"varint,29,rep,packed,name=stopping,proto3" json:"stopping,omitempty"`
 	Gang     *SnapshotGang    `protobuf:"bytes,30,opt,name=gang,proto3" json:"gang,omitempty"`
 	Packing  *SnapshotPacking `protobuf:"bytes,31,opt,name=packing,proto3" json:"packing,omitempty"`
-	// Runs: children that were stopped once because they did nothing with their
+	// Runs: tasks that were stopped once because they did nothing with their
 	// devices.
 	Reclaimed []uint64 `protobuf:"varint,32,rep,packed,name=reclaimed,proto3" json:"reclaimed,omitempty"`
 	User      string   `protobuf:"bytes,33,opt,name=user,proto3" json:"user,omitempty"`
@@ -4332,7 +4332,7 @@ type SnapshotPacking struct {
 	SmMilli     uint32                 `protobuf:"varint,3,opt,name=sm_milli,json=smMilli,proto3" json:"sm_milli,omitempty"`
 	ShareMilli  uint32                 `protobuf:"varint,4,opt,name=share_milli,json=shareMilli,proto3" json:"share_milli,omitempty"`
 	MemoryBytes uint64                 `protobuf:"varint,5,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
-	// Runs: children that run alone, because their device had no memory left.
+	// Runs: tasks that run alone, because their device had no memory left.
 	Alone []uint64 `protobuf:"varint,6,rep,packed,name=alone,proto3" json:"alone,omitempty"`
 	Oom   uint32   `protobuf:"varint,7,opt,name=oom,proto3" json:"oom,omitempty"`
 	// Tasks that were over before anybody had looked at their devices.
@@ -4443,7 +4443,7 @@ type SnapshotChunk struct {
 	// coordinator/state.
 	GpuPositions []uint32 `protobuf:"varint,7,rep,packed,name=gpu_positions,json=gpuPositions,proto3" json:"gpu_positions,omitempty"`
 	GpuRecords   []byte   `protobuf:"bytes,8,opt,name=gpu_records,json=gpuRecords,proto3" json:"gpu_records,omitempty"`
-	// Of children with checkpoints, ascending by position: see coordinator/state.
+	// Of tasks with checkpoints, ascending by position: see coordinator/state.
 	Saved []uint64 `protobuf:"varint,9,rep,packed,name=saved,proto3" json:"saved,omitempty"`
 	// Outputs that are in blobs, ascending by position, four numbers for each: position,
 	// which of the digests, where it begins, and how many bytes it has.
@@ -4628,7 +4628,7 @@ type SnapshotLease struct {
 	Devices      []uint32 `protobuf:"varint,9,rep,packed,name=devices,proto3" json:"devices,omitempty"`
 	ShareMilli   uint32   `protobuf:"varint,10,opt,name=share_milli,json=shareMilli,proto3" json:"share_milli,omitempty"`
 	DeviceMemory int64    `protobuf:"varint,11,opt,name=device_memory,json=deviceMemory,proto3" json:"device_memory,omitempty"`
-	// Of a gang: its nodes here.
+	// Of a multi-node job: its nodes here.
 	GangNumbers []uint32      `protobuf:"varint,12,rep,packed,name=gang_numbers,json=gangNumbers,proto3" json:"gang_numbers,omitempty"`
 	Halt        *SnapshotHalt `protobuf:"bytes,13,opt,name=halt,proto3" json:"halt,omitempty"`
 	// Of parallel, what is not used.

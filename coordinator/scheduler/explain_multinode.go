@@ -11,43 +11,43 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// explainGang says why a multi-node job, or a rank of it, is where it is.
-func explainGang(s *state.State, j *state.Job, child *uint64, h Hints, r *volleyv1.ExplainJobResponse) {
-	g := j.Gang()
+// explainMultiNode says why a multi-node job, or a rank of it, is where it is.
+func explainMultiNode(s *state.State, j *state.Job, task *uint64, h Hints, r *volleyv1.ExplainJobResponse) {
+	g := j.MultiNode()
 	what := "job " + j.IDString()
-	if child != nil {
-		what = fmt.Sprintf("rank %s#%d", j.IDString(), *child)
+	if task != nil {
+		what = fmt.Sprintf("rank %s#%d", j.IDString(), *task)
 	}
 	switch g.Phase {
-	case state.GangHeld:
+	case state.MultiNodeHeld:
 		r.Tier = volleyv1.WaitTier_WAIT_TIER_DISPATCHING
 		explainHeld(s, j, what, h, r)
-	case state.GangRunning:
+	case state.MultiNodeRunning:
 		r.Reason = fmt.Sprintf("%s is running: attempt %d, %s on %s", what, g.Attempt, plural(uint64(g.Nodes)*g.RanksPerNode(), "rank"), plural(uint64(g.Nodes), "node"))
-		if child != nil && r.State != volleyv1.JobState_JOB_STATE_RUNNING {
+		if task != nil && r.State != volleyv1.JobState_JOB_STATE_RUNNING {
 			r.Reason = fmt.Sprintf("%s is %s; the others of attempt %d run", what, stateName(r.State), g.Attempt)
 		}
-	case state.GangEnding:
+	case state.MultiNodeEnding:
 		r.Tier = volleyv1.WaitTier_WAIT_TIER_DISPATCHING
 		r.Reason = fmt.Sprintf("attempt %d of %s is being stopped (%s); ranks on %s have not ended", g.Attempt, what, formatLastEnd(g), formatLeasedNodes(s, j))
 		r.Remedy = "they have the job's grace period to end by themselves"
-	case state.GangClosing:
+	case state.MultiNodeClosing:
 		r.Reason = fmt.Sprintf("%s has done its work; ranks on %s, which do not decide about it, are being stopped", what, formatLeasedNodes(s, j))
-	case state.GangSucceeded:
+	case state.MultiNodeSucceeded:
 		r.Reason = what + " has succeeded"
-	case state.GangFailed:
-		explainGangFailure(s, j, child, what, r)
+	case state.MultiNodeFailed:
+		explainMultiNodeFailure(s, j, task, what, r)
 	default:
 		if j.Ready() == 0 {
 			explainDependencies(s, j, nil, what, r)
 			return
 		}
-		explainGangWait(s, j, what, r)
+		explainMultiNodeWait(s, j, what, r)
 	}
 }
 
 // formatLastEnd says how the last attempt has ended.
-func formatLastEnd(g *state.Gang) string {
+func formatLastEnd(g *state.MultiNode) string {
 	status, detail, rank, exit := g.LastEnd()
 	text := why.Full(exit, detail, status)
 	if rank != nil {
@@ -66,11 +66,11 @@ func formatLeasedNodes(s *state.State, j *state.Job) string {
 }
 
 func explainHeld(s *state.State, j *state.Job, what string, h Hints, r *volleyv1.ExplainJobResponse) {
-	g := j.Gang()
+	g := j.MultiNode()
 	var late []string
 	for _, id := range j.Leases() {
 		l := s.Lease(id)
-		if l.Running() > 0 || h.GangReady != nil && h.GangReady(id) {
+		if l.Running() > 0 || h.MultiNodeReady != nil && h.MultiNodeReady(id) {
 			continue
 		}
 		late = append(late, s.Worker(l.Worker).Name())
@@ -80,18 +80,18 @@ func explainHeld(s *state.State, j *state.Job, what string, h Hints, r *volleyv1
 	switch {
 	case len(late) == 0:
 		r.Reason += "; all are"
-	case h.GangReady != nil || len(late) < len(j.Leases()):
+	case h.MultiNodeReady != nil || len(late) < len(j.Leases()):
 		r.Reason += "; not ready: " + joinNames(late)
 	}
 	hold := j.Spec.GetMultiNode().GetHoldMs()
 	if hold == 0 {
-		hold = state.DefaultGangHold.Milliseconds()
+		hold = state.DefaultMultiNodeHold.Milliseconds()
 	}
 	r.Remedy = fmt.Sprintf("after %s it gives them back and waits again; `multiNode.hold` makes that longer", time.Duration(hold)*time.Millisecond)
 }
 
-func explainGangFailure(s *state.State, j *state.Job, child *uint64, what string, r *volleyv1.ExplainJobResponse) {
-	g := j.Gang()
+func explainMultiNodeFailure(s *state.State, j *state.Job, task *uint64, what string, r *volleyv1.ExplainJobResponse) {
+	g := j.MultiNode()
 	again := fmt.Sprintf("fix the job file and run it again, or repeat this job unchanged with `volley rerun %s`", j.IDString())
 	r.Remedy = again
 	reason := j.Proto().GetStatusReason()
@@ -102,8 +102,8 @@ func explainGangFailure(s *state.State, j *state.Job, child *uint64, what string
 			r.Remedy = fmt.Sprintf("look at its output with `volley logs %s#%d`; then %s", j.IDString(), *rank, again)
 		}
 	}
-	if child != nil {
-		c := s.Child(j, *child)
+	if task != nil {
+		c := s.Task(j, *task)
 		reason = c.GetStatusReason()
 		if n := len(c.GetAttempts()); n > 0 && c.GetAttempts()[n-1].GetAttempt() == g.Attempt {
 			a := c.GetAttempts()[n-1]
@@ -112,14 +112,14 @@ func explainGangFailure(s *state.State, j *state.Job, child *uint64, what string
 	}
 	reason = why.Plain(reason)
 	r.Reason = what + " has failed: " + reason
-	if g.Attempt > 1 && child == nil {
+	if g.Attempt > 1 && task == nil {
 		r.Reason = fmt.Sprintf("%s has failed after %d attempts: %s", what, g.Attempt, reason)
 	}
 }
 
-// explainGangWait says what a gang that waits for room is missing.
-func explainGangWait(s *state.State, j *state.Job, what string, r *volleyv1.ExplainJobResponse) {
-	g := j.Gang()
+// explainMultiNodeWait says what a multi-node job that waits for room is missing.
+func explainMultiNodeWait(s *state.State, j *state.Job, what string, r *volleyv1.ExplainJobResponse) {
+	g := j.MultiNode()
 	ready := uint64(s.ReadyWorkers())
 	look := round{s: s, p: New(Options{})}
 	parts := nodeGroupsOf(j, g.LeastNodes())
@@ -267,10 +267,10 @@ func (r *round) findShortage(j *state.Job, parts []nodeGroup) *shortage {
 // fitsOnlySeparately reports whether empty workers could hold each node group by itself but
 // not all together.
 func (r *round) fitsOnlySeparately(j *state.Job, parts []nodeGroup) bool {
-	if len(parts) < 2 || r.searchPlacement(j, j.Gang().LeastNodes(), nil, emptyRoom) != nil {
+	if len(parts) < 2 || r.searchPlacement(j, j.MultiNode().LeastNodes(), nil, emptyRoom) != nil {
 		return false
 	}
-	return r.p.gangSearchesGivenUp == 0
+	return r.p.multiNodeSearchesGivenUp == 0
 }
 
 // countNodesWithRoom returns how many nodes of a multi-node job would find room now.

@@ -16,20 +16,20 @@ import (
 	checkpointv1 "github.com/volley-batch/volley/proto/volley/checkpoint/v1"
 )
 
-// TestGangFaults: gangs of changing sizes are attempted again and again while the store
+// TestMultiNodeFaults: multi-node jobs of changing sizes are attempted again and again while the store
 // fails, ranks do not come, come late or twice, attempts that were given up go on, and
 // garbage is collected. What any rank finds is what all ranks of one attempt had saved for
 // one step: the last that was acknowledged, or a later one whose answer was lost.
-func TestGangFaults(t *testing.T) {
+func TestMultiNodeFaults(t *testing.T) {
 	t.Parallel()
 	if *flagSeed != 0 {
-		newGangWorld(t, *flagSeed).run()
+		newMultiNodeWorld(t, *flagSeed).run()
 		return
 	}
 	total := map[string]int{}
 	seeds := *flagSeeds / 3 // each restores a dozen directories more than a single task
 	for seed := range seeds {
-		w := newGangWorld(t, seed+1)
+		w := newMultiNodeWorld(t, seed+1)
 		w.run()
 		for what, n := range w.counts {
 			total[what] += n
@@ -46,11 +46,11 @@ func TestGangFaults(t *testing.T) {
 	}
 }
 
-const gangLine = "c/2/0"
+const multiNodeLine = "c/2/0"
 
-type gangWorld struct {
+type multiNodeWorld struct {
 	*world
-	attempts []*gangAttempt
+	attempts []*multiNodeAttempt
 	// saved is what each rank had, by moment and rank.
 	saved map[moment]map[int]map[string]string
 	acked moment
@@ -65,17 +65,17 @@ func (m moment) before(o moment) bool {
 	return m.lease < o.lease || m.lease == o.lease && m.step < o.step
 }
 
-type gangAttempt struct {
+type multiNodeAttempt struct {
 	lease, step uint64
 	ranks       []*Rank
 	dirs        []string
 }
 
-func newGangWorld(t *testing.T, seed uint64) *gangWorld {
-	return &gangWorld{world: newWorld(t, seed), saved: map[moment]map[int]map[string]string{}}
+func newMultiNodeWorld(t *testing.T, seed uint64) *multiNodeWorld {
+	return &multiNodeWorld{world: newWorld(t, seed), saved: map[moment]map[int]map[string]string{}}
 }
 
-func (w *gangWorld) run() {
+func (w *multiNodeWorld) run() {
 	defer func() {
 		for _, a := range w.attempts {
 			for _, dir := range a.dirs {
@@ -104,20 +104,20 @@ func (w *gangWorld) run() {
 			}
 		}
 	}
-	w.auditGang()
+	w.auditMultiNode()
 }
 
 // attempt begins one on as many nodes as there are just now.
-func (w *gangWorld) attempt() {
+func (w *multiNodeWorld) attempt() {
 	w.lease += 10
-	a := &gangAttempt{lease: w.lease}
+	a := &multiNodeAttempt{lease: w.lease}
 	size := 1 + w.r.IntN(4)
 	if n := len(w.attempts); n > 0 && len(w.attempts[n-1].ranks) != size {
 		w.counts["resized"]++
 	}
 	var first *moment
 	for rank := range size {
-		l, err := newRepo(w.store, w.mem.now).Open(w.t.Context(), gangLine, Attempt{Lease: w.lease, Keep: Keep{Last: 1 + w.r.IntN(2)}})
+		l, err := newRepo(w.store, w.mem.now).Open(w.t.Context(), multiNodeLine, Attempt{Lease: w.lease, Keep: Keep{Last: 1 + w.r.IntN(2)}})
 		if err != nil {
 			w.counts["failed"]++
 			return
@@ -149,7 +149,7 @@ func (w *gangWorld) attempt() {
 
 // whole finds of which moment a tree is, and that it has all that was saved for it. Ranks
 // of the attempt may have empty folders beside.
-func (w *gangWorld) whole(tree string, ranks int) (at moment) {
+func (w *multiNodeWorld) whole(tree string, ranks int) (at moment) {
 	entries, err := os.ReadDir(tree)
 	if err != nil {
 		w.t.Fatal(err)
@@ -187,7 +187,7 @@ func (w *gangWorld) whole(tree string, ranks int) (at moment) {
 }
 
 // save has the ranks of an attempt come to the next step, in any order, mostly all of them.
-func (w *gangWorld) save(a *gangAttempt) {
+func (w *multiNodeWorld) save(a *multiNodeAttempt) {
 	if a.step == End {
 		return
 	}
@@ -220,7 +220,7 @@ func (w *gangWorld) save(a *gangAttempt) {
 	}
 }
 
-func (w *gangWorld) settle(a *gangAttempt, k *Rank) {
+func (w *multiNodeWorld) settle(a *multiNodeAttempt, k *Rank) {
 	c, err := k.MergeShares(w.t.Context())
 	switch at := (moment{a.lease, k.step}); {
 	case err == nil && c == nil:
@@ -244,17 +244,17 @@ func (w *gangWorld) settle(a *gangAttempt, k *Rank) {
 	}
 }
 
-// auditGang looks at the store as it is, without faults.
-func (w *gangWorld) auditGang() {
+// auditMultiNode looks at the store as it is, without faults.
+func (w *multiNodeWorld) auditMultiNode() {
 	repo := newRepo(w.mem, w.mem.now)
-	commits, err := repo.Commits(w.t.Context(), gangLine)
+	commits, err := repo.Commits(w.t.Context(), multiNodeLine)
 	if err != nil {
 		w.t.Fatal(err)
 	}
 	var last moment
 	for _, c := range commits {
 		dir := filepath.Join(w.t.TempDir(), "audit")
-		if _, err := repo.Get(w.t.Context(), gangLine, c.GetNumber(), dir); err != nil {
+		if _, err := repo.Get(w.t.Context(), multiNodeLine, c.GetNumber(), dir); err != nil {
 			w.t.Errorf("seed %d: %v", w.seed, err)
 			continue
 		}
@@ -274,8 +274,8 @@ func (w *gangWorld) auditGang() {
 		w.t.Fatal(err)
 	}
 	for key := range w.mem.objects {
-		if strings.HasPrefix(key, historiesPrefix) && key != headKey(gangLine) &&
-			!slices.ContainsFunc(commits, func(c *checkpointv1.Commit) bool { return manifestKey(gangLine, c.GetManifest()) == key }) {
+		if strings.HasPrefix(key, historiesPrefix) && key != headKey(multiNodeLine) &&
+			!slices.ContainsFunc(commits, func(c *checkpointv1.Commit) bool { return manifestKey(multiNodeLine, c.GetManifest()) == key }) {
 			w.t.Errorf("seed %d: %s is left", w.seed, key)
 		}
 	}

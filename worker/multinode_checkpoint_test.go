@@ -41,11 +41,11 @@ func TestRanksNeedStore(t *testing.T) {
 			c.start(cfg)
 			s := c.welcomed()
 			out := filepath.Join(t.TempDir(), "dirs")
-			job := gangJob(2, 1, func(s *volleyv1.JobSpec) {
+			job := multiNodeJob(2, 1, func(s *volleyv1.JobSpec) {
 				s.Command, s.Checkpoint = nil, &volleyv1.Checkpoint{Dir: "a/b"}
 				s.Run = `ls "$VOLLEY_CHECKPOINT_RANKS" && cd "$VOLLEY_CHECKPOINT_DIR" && pwd >> ` + out
 			})
-			s.send(&volleyv1.ConnectResponse{Jobs: []*volleyv1.WorkerJob{job}, Grants: []*volleyv1.Grant{gangGrant(7, job, tt.numbers...)}})
+			s.send(&volleyv1.ConnectResponse{Jobs: []*volleyv1.WorkerJob{job}, Grants: []*volleyv1.Grant{multiNodeGrant(7, job, tt.numbers...)}})
 			s.awaitReady(7)
 			s.send(&volleyv1.ConnectResponse{GangStarts: []*volleyv1.GangStart{startOf(7, 2)}})
 			l := newLedger(t)
@@ -65,15 +65,15 @@ func TestRanksNeedStore(t *testing.T) {
 	}
 }
 
-// TestGangLeaves: when the machine goes, the coordinator hears at once of the gangs that end
+// TestMultiNodeLeaves: when the machine goes, the coordinator hears at once of the multi-node jobs that end
 // with it, and not only when their ranks here have ended.
-func TestGangLeaves(t *testing.T) {
+func TestMultiNodeLeaves(t *testing.T) {
 	t.Parallel()
 	c, g := newCoordinator(t), newGate(t)
 	c.start(Config{Executor: g, Capacity: cpus(4)})
 	s := c.welcomed()
-	job := gangJob(3, 2, func(s *volleyv1.JobSpec) { s.Checkpoint = &volleyv1.Checkpoint{} })
-	s.send(&volleyv1.ConnectResponse{Jobs: []*volleyv1.WorkerJob{job}, Grants: []*volleyv1.Grant{gangGrant(7, job, 0)}})
+	job := multiNodeJob(3, 2, func(s *volleyv1.JobSpec) { s.Checkpoint = &volleyv1.Checkpoint{} })
+	s.send(&volleyv1.ConnectResponse{Jobs: []*volleyv1.WorkerJob{job}, Grants: []*volleyv1.Grant{multiNodeGrant(7, job, 0)}})
 	s.awaitReady(7)
 	s.send(&volleyv1.ConnectResponse{GangStarts: []*volleyv1.GangStart{startOf(7, 3)}})
 	ranks := []*gated{g.next(), g.next()}

@@ -16,10 +16,10 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// gang is an attempt of a multi-node job until it has started, and after that
+// multiNode is an attempt of a multi-node job until it has started, and after that
 // for workers that come back without having heard of it. It is in memory only: a
 // new leader hears from every worker what it holds and has started.
-type gang struct {
+type multiNode struct {
 	job     uint64
 	attempt uint32
 	nodes   uint32
@@ -29,7 +29,7 @@ type gang struct {
 	start *volleyv1.GangStart
 }
 
-// member is one lease of a gang.
+// member is one lease of a multi-node job.
 type member struct {
 	lease   uint64
 	worker  uint32
@@ -42,20 +42,20 @@ type member struct {
 	told *session
 }
 
-// secretBytes is how long the secret of a gang is.
+// secretBytes is how long the secret of a multi-node job is.
 const secretBytes = 32
 
-// gangs is the table of gangs. Guarded by Dispatcher.mu.
-type gangs struct {
-	byJob   map[uint64]*gang
-	byLease map[uint64]*gang
+// multiNodeJobs is the table of multi-node jobs. Guarded by Dispatcher.mu.
+type multiNodeJobs struct {
+	byJob   map[uint64]*multiNode
+	byLease map[uint64]*multiNode
 }
 
-func newGangs() gangs {
-	return gangs{byJob: map[uint64]*gang{}, byLease: map[uint64]*gang{}}
+func newMultiNodeJobs() multiNodeJobs {
+	return multiNodeJobs{byJob: map[uint64]*multiNode{}, byLease: map[uint64]*multiNode{}}
 }
 
-func (t *gangs) add(g *gang) {
+func (t *multiNodeJobs) add(g *multiNode) {
 	t.drop(g.job)
 	t.byJob[g.job] = g
 	for _, m := range g.members {
@@ -63,8 +63,8 @@ func (t *gangs) add(g *gang) {
 	}
 }
 
-// drop forgets the gang of a job: it starts no more.
-func (t *gangs) drop(job uint64) {
+// drop forgets the multi-node job of a job: it starts no more.
+func (t *multiNodeJobs) drop(job uint64) {
 	if g := t.byJob[job]; g != nil {
 		delete(t.byJob, job)
 		for _, m := range g.members {
@@ -73,9 +73,9 @@ func (t *gangs) drop(job uint64) {
 	}
 }
 
-// granted notes a lease of a gang. Those of an earlier attempt go with the first of
+// granted notes a lease of a multi-node job. Those of an earlier attempt go with the first of
 // another one. Called under mu.
-func (t *gangs) granted(st *state.State, e state.GrantEffect) {
+func (t *multiNodeJobs) granted(st *state.State, e state.GrantEffect) {
 	id, job, attempt := e.Grant.GetLeaseId(), e.Grant.GetJob(), e.Grant.GetAttempt()
 	if t.byLease[id] != nil {
 		return
@@ -83,7 +83,7 @@ func (t *gangs) granted(st *state.State, e state.GrantEffect) {
 	g := t.byJob[job]
 	if g == nil || g.attempt != attempt {
 		t.drop(job)
-		g = &gang{job: job, attempt: attempt, nodes: e.Grant.GetGang().GetNodes()}
+		g = &multiNode{job: job, attempt: attempt, nodes: e.Grant.GetGang().GetNodes()}
 		if j := st.Job(job); j != nil {
 			g.main = j.Spec.GetMultiNode().GetMainNode()
 		}
@@ -93,8 +93,8 @@ func (t *gangs) granted(st *state.State, e state.GrantEffect) {
 	t.byLease[id] = g
 }
 
-// lost forgets the gangs that a worker was of: they end. Called under mu.
-func (t *gangs) lost(worker uint32) {
+// lost forgets the multi-node jobs that a worker was of: they end. Called under mu.
+func (t *multiNodeJobs) lost(worker uint32) {
 	for job, g := range t.byJob {
 		if slices.ContainsFunc(g.members, func(m *member) bool { return m.worker == worker }) {
 			t.drop(job)
@@ -102,28 +102,28 @@ func (t *gangs) lost(worker uint32) {
 	}
 }
 
-// handleGangReady takes what a worker says of its leases of gangs.
-func (s *session) handleGangReady(ctx context.Context, list []*volleyv1.GangReady) error {
+// handleMultiNodeReady takes what a worker says of its leases of multi-node jobs.
+func (s *session) handleMultiNodeReady(ctx context.Context, list []*volleyv1.GangReady) error {
 	for _, r := range list {
-		// So that it is not blamed when the gang does not start in time.
-		if err := s.d.engine.GangReady(ctx, r.GetLeaseId()); err != nil {
+		// So that it is not blamed when the multi-node job does not start in time.
+		if err := s.d.engine.MultiNodeReady(ctx, r.GetLeaseId()); err != nil {
 			return s.d.unavailable(err)
 		}
 	}
 	var unknown []uint64
 	s.d.mu.Lock()
 	for _, r := range list {
-		if s.d.gangs.byLease[r.GetLeaseId()] == nil {
+		if s.d.multiNodeJobs.byLease[r.GetLeaseId()] == nil {
 			unknown = append(unknown, r.GetLeaseId())
 		}
 	}
 	s.d.mu.Unlock()
-	var found []*gang
+	var found []*multiNode
 	if len(unknown) > 0 {
 		// Granted by an earlier leader.
 		err := s.d.engine.View(ctx, func(st *state.State) {
 			for _, id := range unknown {
-				if g := gangOf(st, id); g != nil {
+				if g := multiNodeOf(st, id); g != nil {
 					found = append(found, g)
 				}
 			}
@@ -139,12 +139,12 @@ func (s *session) handleGangReady(ctx context.Context, list []*volleyv1.GangRead
 	}
 	for _, g := range found {
 		// Another session may have found it too, or its next attempt been granted.
-		if t := &s.d.gangs; t.byJob[g.job] == nil || t.byJob[g.job].attempt < g.attempt {
+		if t := &s.d.multiNodeJobs; t.byJob[g.job] == nil || t.byJob[g.job].attempt < g.attempt {
 			t.add(g)
 		}
 	}
 	for _, r := range list {
-		g := s.d.gangs.byLease[r.GetLeaseId()]
+		g := s.d.multiNodeJobs.byLease[r.GetLeaseId()]
 		if g == nil {
 			continue // over: it hears, or has heard, that its lease is
 		}
@@ -153,14 +153,14 @@ func (s *session) handleGangReady(ctx context.Context, list []*volleyv1.GangRead
 				m.session, m.port, m.started = s, r.GetPort(), r.GetStarted()
 			}
 		}
-		s.d.startGang(g)
+		s.d.startMultiNode(g)
 	}
 	return nil
 }
 
-// startGang starts a gang all of whose leases are ready, and those of it that are
+// startMultiNode starts a multi-node job all of whose leases are ready, and those of it that are
 // ready again and have not heard of it. Called under mu.
-func (d *Dispatcher) startGang(g *gang) {
+func (d *Dispatcher) startMultiNode(g *multiNode) {
 	for _, m := range g.members {
 		if m.session == nil || d.sessions[m.worker] != m.session {
 			return
@@ -183,9 +183,9 @@ func (d *Dispatcher) startGang(g *gang) {
 	}
 }
 
-// begin makes the start of a gang; nil: it cannot be, as one of its nodes has
+// begin makes the start of a multi-node job; nil: it cannot be, as one of its nodes has
 // ended before another one has started. Then its hold runs out.
-func (g *gang) begin() *volleyv1.GangStart {
+func (g *multiNode) begin() *volleyv1.GangStart {
 	start := &volleyv1.GangStart{Nodes: make([]*volleyv1.GangNode, g.nodes)}
 	for _, m := range g.members {
 		addr := m.session.addr()
@@ -216,12 +216,12 @@ func (g *gang) begin() *volleyv1.GangStart {
 	return start
 }
 
-// NotReady are the workers that a gang waits for at its start; none when it has
+// NotReady are the workers that a multi-node job waits for at its start; none when it has
 // started, or is not known here.
 func (d *Dispatcher) NotReady(job uint64) []uint32 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	g := d.gangs.byJob[job]
+	g := d.multiNodeJobs.byJob[job]
 	if g == nil || g.start != nil {
 		return nil
 	}
@@ -250,18 +250,18 @@ func (s *session) addr() string {
 	return "127.0.0.1" // a unix socket, or this process
 }
 
-// gangOf is the gang of a lease that an earlier leader has granted; nil: it is
+// multiNodeOf is the multi-node job of a lease that an earlier leader has granted; nil: it is
 // over.
-func gangOf(st *state.State, lease uint64) *gang {
+func multiNodeOf(st *state.State, lease uint64) *multiNode {
 	l := st.Lease(lease)
 	if l == nil {
 		return nil
 	}
 	j := st.Job(l.Job)
-	if j == nil || j.Gang() == nil || !j.Gang().Active() {
+	if j == nil || j.MultiNode() == nil || !j.MultiNode().Active() {
 		return nil
 	}
-	g := &gang{job: j.ID, attempt: j.Gang().Attempt, nodes: j.Gang().Nodes, main: j.Spec.GetMultiNode().GetMainNode()}
+	g := &multiNode{job: j.ID, attempt: j.MultiNode().Attempt, nodes: j.MultiNode().Nodes, main: j.Spec.GetMultiNode().GetMainNode()}
 	for _, id := range j.Leases() {
 		if l := st.Lease(id); l != nil {
 			g.members = append(g.members, &member{lease: id, worker: l.Worker, numbers: slices.Clone(l.Numbers)})

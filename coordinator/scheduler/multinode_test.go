@@ -13,8 +13,8 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
-// gang submits a multi-node job; spec may be nil.
-func (c *cluster) gang(nodes, ranks uint32, spec *volleyv1.JobSpec) uint64 {
+// multiNode submits a multi-node job; spec may be nil.
+func (c *cluster) multiNode(nodes, ranks uint32, spec *volleyv1.JobSpec) uint64 {
 	c.tb.Helper()
 	if spec == nil {
 		spec = &volleyv1.JobSpec{}
@@ -35,7 +35,7 @@ func (c *cluster) host(name string, cpu int64, zone string) {
 	}}}})
 }
 
-// members writes where the nodes of a gang are.
+// members writes where the nodes of a multi-node job are.
 func members(op *journalv1.GangGrant) string {
 	var parts []string
 	for _, m := range op.GetMembers() {
@@ -53,8 +53,8 @@ func shared(spec *volleyv1.JobSpec) *volleyv1.JobSpec {
 	return spec
 }
 
-// TestGangPlacement: which workers a gang gets.
-func TestGangPlacement(t *testing.T) {
+// TestMultiNodePlacement: which workers a multi-node job gets.
+func TestMultiNodePlacement(t *testing.T) {
 	t.Parallel()
 	t.Run("one zone, the tightest", func(t *testing.T) {
 		t.Parallel()
@@ -62,7 +62,7 @@ func TestGangPlacement(t *testing.T) {
 		for i, zone := range []string{"x", "y", "z", "y", "z", "z"} {
 			c.host(fmt.Sprintf("n%d", i), 2, zone)
 		}
-		c.gang(2, 1, cpus2(2))
+		c.multiNode(2, 1, cpus2(2))
 		c.want(false, "gang 1 attempt 1: n1:[0], n3:[1]")
 	})
 	t.Run("over zones only where it must", func(t *testing.T) {
@@ -71,7 +71,7 @@ func TestGangPlacement(t *testing.T) {
 		for i, zone := range []string{"x", "y", "z", "z"} {
 			c.host(fmt.Sprintf("n%d", i), 2, zone)
 		}
-		c.gang(3, 1, cpus2(2))
+		c.multiNode(3, 1, cpus2(2))
 		c.want(false, "gang 1 attempt 1: n0:[0], n2:[1], n3:[2]")
 	})
 	t.Run("the fullest, or the emptiest", func(t *testing.T) {
@@ -80,11 +80,11 @@ func TestGangPlacement(t *testing.T) {
 		c.node("a", 8)
 		c.node("b", 4)
 		c.node("c", 6)
-		c.gang(2, 1, cpus2(2))
+		c.multiNode(2, 1, cpus2(2))
 		c.want(false, "gang 1 attempt 1: b:[0], c:[1]")
 		spec := cpus2(2)
 		spec.Placement = &volleyv1.Placement{Strategy: volleyv1.PlacementStrategy_PLACEMENT_STRATEGY_SPREAD}
-		c.gang(2, 1, spec)
+		c.multiNode(2, 1, spec)
 		c.want(false, "gang 2 attempt 1: a:[0], c:[1]")
 	})
 	t.Run("the fewest", func(t *testing.T) {
@@ -93,7 +93,7 @@ func TestGangPlacement(t *testing.T) {
 		c.node("a", 2)
 		c.node("b", 6)
 		c.node("c", 4)
-		c.gang(4, 2, shared(cpus2(1)))
+		c.multiNode(4, 2, shared(cpus2(1)))
 		c.want(false, "gang 1 attempt 1: b:[0 1 2], c:[3]")
 	})
 	t.Run("the pool that it names", func(t *testing.T) {
@@ -103,7 +103,7 @@ func TestGangPlacement(t *testing.T) {
 		c.host("b", 2, "y")
 		spec := cpus2(1)
 		spec.Placement = &volleyv1.Placement{Zone: "y"}
-		c.gang(2, 1, spec)
+		c.multiNode(2, 1, spec)
 		c.want(false)
 		c.host("c", 2, "y")
 		c.want(false, "gang 1 attempt 1: b:[0], c:[1]")
@@ -115,13 +115,13 @@ func TestGangPlacement(t *testing.T) {
 		c.node("b", 2)
 		c.node("c", 2)
 		c.p.Avoid(map[uint32]bool{1: true})
-		c.gang(2, 1, cpus2(2))
+		c.multiNode(2, 1, cpus2(2))
 		c.want(false, "gang 1 attempt 1: b:[0], c:[1]")
 		c = newCluster(t, Options{})
 		c.node("a", 2)
 		c.node("b", 2)
 		c.p.Avoid(map[uint32]bool{1: true})
-		c.gang(2, 1, cpus2(2))
+		c.multiNode(2, 1, cpus2(2))
 		c.want(false, "gang 1 attempt 1: a:[0], b:[1]")
 	})
 	t.Run("devices, rank by rank", func(t *testing.T) {
@@ -129,7 +129,7 @@ func TestGangPlacement(t *testing.T) {
 		c := newCluster(t, Options{})
 		c.hello("a", 16, cards("a", 4)...)
 		c.hello("b", 16, cards("b", 4)...)
-		c.gang(2, 2, gpus(2, nil))
+		c.multiNode(2, 2, gpus(2, nil))
 		c.want(false, "gang 1 attempt 1: a:[0] on [0 1 2 3], b:[1] on [0 1 2 3]")
 	})
 	t.Run("groups that need different things", func(t *testing.T) {
@@ -140,7 +140,7 @@ func TestGangPlacement(t *testing.T) {
 		c.node("c", 2)
 		spec := cpus2(1)
 		spec.MultiNode = &volleyv1.MultiNode{Groups: []*volleyv1.NodeGroup{{First: 0, Count: 1, Resources: &volleyv1.Resources{CpuMilli: 8000}}}}
-		c.gang(3, 1, spec)
+		c.multiNode(3, 1, spec)
 		c.want(false, "gang 1 attempt 1: a:[0], b:[1], c:[2]")
 	})
 	t.Run("as many as there is room for", func(t *testing.T) {
@@ -151,13 +151,13 @@ func TestGangPlacement(t *testing.T) {
 		c.node("c", 2)
 		spec := cpus2(2)
 		spec.MultiNode = &volleyv1.MultiNode{MinNodes: 2}
-		c.gang(5, 1, spec)
+		c.multiNode(5, 1, spec)
 		c.want(false, "gang 1 attempt 1: a:[0], b:[1], c:[2]")
 	})
 }
 
-// TestGangsAndTheFirstInLine: what may pass a gang that waits.
-func TestGangsAndTheFirstInLine(t *testing.T) {
+// TestMultiNodeJobsAndTheFirstInLine: what may pass a multi-node job that waits.
+func TestMultiNodeJobsAndTheFirstInLine(t *testing.T) {
 	t.Parallel()
 	const minute = 60_000
 	c := newCluster(t, Options{})
@@ -167,12 +167,12 @@ func TestGangsAndTheFirstInLine(t *testing.T) {
 	c.job(1, estimated(cpus2(4), 10*minute))
 	c.want(false, "a: job 1 attempt 1 lease 1 parallel 1 [0 1]")
 	// It gets a at 10 min, and b or c now.
-	c.gang(3, 1, estimated(cpus2(3), minute))
+	c.multiNode(3, 1, estimated(cpus2(3), minute))
 	c.want(false)
 	if l := c.p.reservation; l == nil || l.job != 2 || l.at != c.st.Now()+10*minute {
 		t.Fatalf("reserved is %+v", l)
 	}
-	// Too long, and too large for what the gang leaves.
+	// Too long, and too large for what the multi-node job leaves.
 	c.job(1, estimated(cpus2(2), 11*minute))
 	c.want(false)
 	// Long, and small enough to run beside it; the second of them is not any more.
@@ -188,8 +188,8 @@ func TestGangsAndTheFirstInLine(t *testing.T) {
 	c.job(1, cpus2(3))
 	c.want(false)
 	c.must(&journalv1.Entry{Op: &journalv1.Entry_Cancel{Cancel: &journalv1.Cancel{Job: 6}}})
-	// A smaller gang that ends in time.
-	c.gang(1, 1, estimated(cpus2(3), 10*minute))
+	// A smaller multi-node job that ends in time.
+	c.multiNode(1, 1, estimated(cpus2(3), 10*minute))
 	c.want(false, "gang 7 attempt 1: c:[0]")
 	// Room for the one that waits, and beside it.
 	c.finish("a", 1, 0, 1, 10*time.Minute)
@@ -200,9 +200,9 @@ func TestGangsAndTheFirstInLine(t *testing.T) {
 	c.want(false, "gang 2 attempt 1: a:[0], b:[1], c:[2]")
 }
 
-// TestGangIsNotPassedWhenItsTimeHasCome: what ends this very moment, and has not been
+// TestMultiNodeIsNotPassedWhenItsTimeHasCome: what ends this very moment, and has not been
 // reported, is no reason to let others pass.
-func TestGangIsNotPassedWhenItsTimeHasCome(t *testing.T) {
+func TestMultiNodeIsNotPassedWhenItsTimeHasCome(t *testing.T) {
 	t.Parallel()
 	const minute = 60_000
 	c := newCluster(t, Options{})
@@ -211,7 +211,7 @@ func TestGangIsNotPassedWhenItsTimeHasCome(t *testing.T) {
 	c.job(1, estimated(cpus2(4), minute))
 	c.want(false, "a: job 1 attempt 1 lease 1 parallel 1 [0 1]")
 	c.report("a", &volleyv1.LeaseReport{LeaseId: 1, Started: []uint64{0, 1}})
-	c.gang(2, 1, estimated(cpus2(3), minute))
+	c.multiNode(2, 1, estimated(cpus2(3), minute))
 	c.want(false)
 	at := c.st.Now() + minute
 	next := estimated(cpus2(3), 10*minute)
@@ -225,41 +225,41 @@ func TestGangIsNotPassedWhenItsTimeHasCome(t *testing.T) {
 	c.want(false, "gang 2 attempt 1: a:[0], b:[1]")
 }
 
-// TestGangIsNotPassedByYounger: older jobs of a kind do not take younger ones of the
-// same kind with them past a gang.
-func TestGangIsNotPassedByYounger(t *testing.T) {
+// TestMultiNodeIsNotPassedByYounger: older jobs of a kind do not take younger ones of the
+// same kind with them past a multi-node job.
+func TestMultiNodeIsNotPassedByYounger(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, Options{})
 	c.node("a", 4)
 	c.node("b", 4)
 	c.job(2, nil)
-	c.gang(2, 1, cpus2(4))
+	c.multiNode(2, 1, cpus2(4))
 	c.job(6, nil)
 	c.want(false, "a: job 1 attempt 1 lease 1 parallel 2 [0 2]")
 	c.finish("a", 1, 0, 2, time.Second)
 	c.want(false, "gang 2 attempt 1: a:[0], b:[1]")
 }
 
-// TestGangOfNoClusterHoldsUpNobody: one that can never start keeps nothing from
+// TestMultiNodeOfNoClusterHoldsUpNobody: one that can never start keeps nothing from
 // others.
-func TestGangOfNoClusterHoldsUpNobody(t *testing.T) {
+func TestMultiNodeOfNoClusterHoldsUpNobody(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, Options{})
 	c.node("a", 4)
-	c.gang(2, 1, nil)
+	c.multiNode(2, 1, nil)
 	c.job(6, nil)
 	c.want(false, "a: job 2 attempt 1 lease 1 parallel 4 [0 4]")
 }
 
-// TestGangsKeepWorkersOnlyWhileTheyWait: what was reserved is free again when the
-// gang is cancelled, at once.
-func TestGangsKeepWorkersOnlyWhileTheyWait(t *testing.T) {
+// TestMultiNodeJobsKeepWorkersOnlyWhileTheyWait: what was reserved is free again when the
+// multi-node job is cancelled, at once.
+func TestMultiNodeJobsKeepWorkersOnlyWhileTheyWait(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, Options{})
 	c.node("a", 4)
 	c.node("b", 4)
 	c.job(1, cpus2(1))
-	c.gang(2, 1, cpus2(4))
+	c.multiNode(2, 1, cpus2(4))
 	c.job(3, cpus2(2))
 	c.want(false, "a: job 1 attempt 1 lease 1 parallel 1 [0 1]")
 	c.must(&journalv1.Entry{Op: &journalv1.Entry_Cancel{Cancel: &journalv1.Cancel{Job: 2}}})
@@ -269,9 +269,9 @@ func TestGangsKeepWorkersOnlyWhileTheyWait(t *testing.T) {
 	)
 }
 
-// BenchmarkPlanGang: a gang of 512 waits as the first in line of a full cluster of
+// BenchmarkPlanMultiNode: a multi-node job of 512 waits as the first in line of a full cluster of
 // 10,000 workers, on which a task ends.
-func BenchmarkPlanGang(b *testing.B) {
+func BenchmarkPlanMultiNode(b *testing.B) {
 	c := newCluster(b, Options{})
 	const workers = 10_000
 	for i := range workers {
@@ -281,9 +281,9 @@ func BenchmarkPlanGang(b *testing.B) {
 	for c.st.Job(1).Ready() > 0 {
 		c.p.Plan(c.st, false, func(e *journalv1.Entry) { c.must(e) })
 	}
-	c.gang(512, 1, estimated(cpus2(8), 1000_000))
+	c.multiNode(512, 1, estimated(cpus2(8), 1000_000))
 	for range 100 {
-		c.gang(512, 1, estimated(cpus2(8), int64(1000_000+c.st.LastJob())))
+		c.multiNode(512, 1, estimated(cpus2(8), int64(1000_000+c.st.LastJob())))
 	}
 	c.job(1_000_000, estimated(cpus2(8), 2000_000))
 	c.p.Plan(c.st, true, func(e *journalv1.Entry) { c.must(e) })
@@ -303,11 +303,11 @@ func TestExplainNamesWhoIsNotReady(t *testing.T) {
 	for _, n := range []string{"a", "b", "c"} {
 		c.node(n, 2)
 	}
-	job := c.st.Job(c.gang(3, 1, cpus2(2)))
+	job := c.st.Job(c.multiNode(3, 1, cpus2(2)))
 	c.plan(false)
 	job = c.st.Job(job.ID)
 	for ready, want := range map[int]string{0: "not ready: a, b, c", 2: "not ready: c", 3: "all are"} {
-		r := ExplainWith(c.st, job, nil, Hints{GangReady: func(lease uint64) bool { return lease <= uint64(ready) }})
+		r := ExplainWith(c.st, job, nil, Hints{MultiNodeReady: func(lease uint64) bool { return lease <= uint64(ready) }})
 		if !strings.HasSuffix(r.GetReason(), want) {
 			t.Errorf("%d are ready: %s, want %q", ready, r.GetReason(), want)
 		}

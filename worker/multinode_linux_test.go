@@ -12,21 +12,21 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// TestGangAdoption: ranks outlive their agent, and the next one knows the start
+// TestMultiNodeAdoption: ranks outlive their agent, and the next one knows the start
 // that they have had. Ranks that waited for it are handed back.
-func TestGangAdoption(t *testing.T) {
+func TestMultiNodeAdoption(t *testing.T) {
 	t.Parallel()
 	x := supervisedSite(t, 4)
-	job := gangJob(2, 2, func(s *volleyv1.JobSpec) {
+	job := multiNodeJob(2, 2, func(s *volleyv1.JobSpec) {
 		s.Run = `echo $RANK; while [ ! -e ` + x.dir + `/go ]; do sleep 0.01; done`
 	})
-	x.s.send(&volleyv1.ConnectResponse{Jobs: []*volleyv1.WorkerJob{job}, Grants: []*volleyv1.Grant{gangGrant(5, job, 0)}})
+	x.s.send(&volleyv1.ConnectResponse{Jobs: []*volleyv1.WorkerJob{job}, Grants: []*volleyv1.Grant{multiNodeGrant(5, job, 0)}})
 	x.s.awaitReady(5)
 	x.s.send(&volleyv1.ConnectResponse{GangStarts: []*volleyv1.GangStart{startOf(5, 2)}})
 	x.s.collect(x.led, true, "starts", func() bool { return size(x.led.started, 5) == 2 })
-	waiting := gangJob(2, 1)
+	waiting := multiNodeJob(2, 1)
 	waiting.Job, waiting.JobId = 2, "2"
-	x.s.send(&volleyv1.ConnectResponse{Jobs: []*volleyv1.WorkerJob{waiting}, Grants: []*volleyv1.Grant{gangGrant(6, waiting, 0)}})
+	x.s.send(&volleyv1.ConnectResponse{Jobs: []*volleyv1.WorkerJob{waiting}, Grants: []*volleyv1.Grant{multiNodeGrant(6, waiting, 0)}})
 	x.s.awaitReady(6)
 	x.replace(4)
 	held := x.s.hello.GetHeld()
@@ -44,7 +44,7 @@ func TestGangAdoption(t *testing.T) {
 	if r := x.s.awaitReady(5).GetStarted(); string(r.GetSecret()) != "secret" || r.GetMasterPort() != 4711 || r.GetMasterAddr() != "10.0.0.7" {
 		t.Errorf("started: %v", r)
 	}
-	kept := filepath.Join(x.dir, gangsDir, "5")
+	kept := filepath.Join(x.dir, multiNodesDir, "5")
 	if _, err := os.Stat(kept); err != nil {
 		t.Error(err)
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
-// GangPhase is where a multi-node job is. An attempt is one of all its ranks:
+// MultiNodePhase is where a multi-node job is. An attempt is one of all its ranks:
 //
 //	waiting ── GangGrant ──▶ held ── all ranks run ──▶ running
 //	   ▲                      │ │                        │ │
@@ -30,27 +30,27 @@ import (
 //
 // In ending and closing, its leases are revoked. It leaves them when the last lease has
 // ended: a new attempt never runs beside what is left of the one before.
-type GangPhase uint8
+type MultiNodePhase uint8
 
-// The values of GangPhase; they are written into snapshots.
+// The values of MultiNodePhase; they are written into snapshots.
 const (
-	// GangWaiting: for its dependencies or for room.
-	GangWaiting GangPhase = iota
-	// GangHeld: it has workers, and not all of its ranks have started.
-	GangHeld
-	GangRunning
-	// GangEnding: the attempt has failed, its ranks are stopped.
-	GangEnding
-	// GangClosing: the attempt has succeeded, its other ranks are stopped.
-	GangClosing
-	GangSucceeded
-	GangFailed
+	// MultiNodeWaiting: for its dependencies or for room.
+	MultiNodeWaiting MultiNodePhase = iota
+	// MultiNodeHeld: it has workers, and not all of its ranks have started.
+	MultiNodeHeld
+	MultiNodeRunning
+	// MultiNodeEnding: the attempt has failed, its ranks are stopped.
+	MultiNodeEnding
+	// MultiNodeClosing: the attempt has succeeded, its other ranks are stopped.
+	MultiNodeClosing
+	MultiNodeSucceeded
+	MultiNodeFailed
 )
 
-// Gang is what the state knows of a multi-node job beside what it knows of any job. The
+// MultiNode is what the state knows of a multi-node job beside what it knows of any job. The
 // tasks of such a job are its ranks.
-type Gang struct {
-	Phase GangPhase
+type MultiNode struct {
+	Phase MultiNodePhase
 	// Attempt is the number of the present or last attempt, Nodes how many nodes it has; 0:
 	// there was none.
 	Attempt, Nodes uint32
@@ -64,13 +64,13 @@ type Gang struct {
 	// is how many of them ended because a node or a device was lost.
 	uncounted, lost uint32
 	// end says why the attempt ends or has ended.
-	end gangEnd
-	// proposedEnd collects what ends the attempt while an entry is applied, see gangChanged.
-	proposedEnd *gangEnd
+	end multiNodeEnd
+	// proposedEnd collects what ends the attempt while an entry is applied, see multiNodeChanged.
+	proposedEnd *multiNodeEnd
 }
 
-// gangEnd is why an attempt ends.
-type gangEnd struct {
+// multiNodeEnd is why an attempt ends.
+type multiNodeEnd struct {
 	status, detail string
 	exit           uint16
 	// rank that failed first; noRank: the cause was no rank.
@@ -88,28 +88,28 @@ type gangEnd struct {
 
 const noRank = math.MaxUint64
 
-// Gang of a multi-node job; nil for others.
-func (j *Job) Gang() *Gang { return j.gang }
+// MultiNode of a multi-node job; nil for others.
+func (j *Job) MultiNode() *MultiNode { return j.multiNode }
 
-// RanksPerNode of the gang.
-func (g *Gang) RanksPerNode() uint64 { return sharding.RanksPerNode(g.spec) }
+// RanksPerNode of the multi-node job.
+func (g *MultiNode) RanksPerNode() uint64 { return sharding.RanksPerNode(g.spec) }
 
 // Active reports whether the attempt has workers and was not told to end.
-func (g *Gang) Active() bool { return g.Phase == GangHeld || g.Phase == GangRunning }
+func (g *MultiNode) Active() bool { return g.Phase == MultiNodeHeld || g.Phase == MultiNodeRunning }
 
 // Done reports whether the job has ended.
-func (g *Gang) Done() bool { return g.Phase == GangSucceeded || g.Phase == GangFailed }
+func (g *MultiNode) Done() bool { return g.Phase == MultiNodeSucceeded || g.Phase == MultiNodeFailed }
 
 // presentRanks is how many ranks the attempt has. Before the first one that is all.
 func (j *Job) presentRanks() uint64 {
-	if j.gang.Phase == GangWaiting || j.gang.Nodes == 0 {
+	if j.multiNode.Phase == MultiNodeWaiting || j.multiNode.Nodes == 0 {
 		return j.Size
 	}
-	return uint64(j.gang.Nodes) * j.gang.RanksPerNode()
+	return uint64(j.multiNode.Nodes) * j.multiNode.RanksPerNode()
 }
 
 // mustSucceed reports whether the attempt succeeds only when the ranks of the node have.
-func (g *Gang) mustSucceed(node uint32) bool {
+func (g *MultiNode) mustSucceed(node uint32) bool {
 	if g.spec.GetEnd() == volleyv1.GangEnd_GANG_END_MAIN {
 		return node == g.spec.GetMainNode()
 	}
@@ -117,13 +117,13 @@ func (g *Gang) mustSucceed(node uint32) bool {
 }
 
 // fails reports whether the attempt fails when this rank does.
-func (g *Gang) fails(rank uint64) bool {
+func (g *MultiNode) fails(rank uint64) bool {
 	return g.spec.GetEnd() != volleyv1.GangEnd_GANG_END_MAIN || g.mustSucceed(sharding.RankNode(g.spec, rank))
 }
 
 // proposeEnd records a reason to end the attempt. When an entry brings several, the earliest
 // counts, but the loss of a node is not forgotten.
-func (g *Gang) proposeEnd(e gangEnd) {
+func (g *MultiNode) proposeEnd(e multiNodeEnd) {
 	switch o := g.proposedEnd; {
 	case o == nil:
 		g.proposedEnd = &e
@@ -136,11 +136,11 @@ func (g *Gang) proposeEnd(e gangEnd) {
 }
 
 // stopped is the status reason of ranks that are stopped because the attempt ends.
-func (g *Gang) stopped() string {
+func (g *MultiNode) stopped() string {
 	switch e := &g.end; {
-	case g.Phase == GangClosing && g.spec.GetEnd() == volleyv1.GangEnd_GANG_END_MAIN:
+	case g.Phase == MultiNodeClosing && g.spec.GetEnd() == volleyv1.GangEnd_GANG_END_MAIN:
 		return "Stopped: the main node has ended"
-	case g.Phase == GangClosing:
+	case g.Phase == MultiNodeClosing:
 		return "Stopped: all other ranks have ended"
 	case e.rank == noRank:
 		return "Stopped: " + e.status
@@ -153,7 +153,7 @@ func (g *Gang) stopped() string {
 
 // LastEnd says how the present attempt ends, or how the last one ended: status and reason,
 // the rank that failed first, and its exit code. nil: there is none.
-func (g *Gang) LastEnd() (status, detail string, rank *uint64, exit *int32) {
+func (g *MultiNode) LastEnd() (status, detail string, rank *uint64, exit *int32) {
 	e := g.end
 	if e.rank != noRank && e.status != "" {
 		rank = &e.rank
@@ -165,10 +165,10 @@ func (g *Gang) LastEnd() (status, detail string, rank *uint64, exit *int32) {
 	return e.status, e.detail, rank, exit
 }
 
-// gangChanged moves the attempt to its next phase. jobChanged calls it, when all that the
+// multiNodeChanged moves the attempt to its next phase. jobChanged calls it, when all that the
 // entry does to leases and ranks is done.
-func (s *State) gangChanged(j *Job) {
-	g := j.gang
+func (s *State) multiNodeChanged(j *Job) {
+	g := j.multiNode
 	if e := g.proposedEnd; e != nil {
 		g.proposedEnd = nil
 		if g.Active() {
@@ -177,41 +177,41 @@ func (s *State) gangChanged(j *Job) {
 			if e.lost {
 				g.lost++
 			}
-			s.stopGang(j, GangEnding)
+			s.stopMultiNode(j, MultiNodeEnding)
 		}
 	}
 	switch {
-	case g.Phase == GangHeld && j.leased > 0 && j.running == j.leased:
-		s.setGang(j, GangRunning)
-	case g.Phase == GangWaiting && j.failed == j.Size: // cancelled, or a dependency failed
-		s.setGang(j, GangFailed)
-	case g.Phase == GangWaiting && j.skipped == j.Size: // done before by another job
-		s.setGang(j, GangSucceeded)
+	case g.Phase == MultiNodeHeld && j.leased > 0 && j.running == j.leased:
+		s.setMultiNode(j, MultiNodeRunning)
+	case g.Phase == MultiNodeWaiting && j.failed == j.Size: // cancelled, or a dependency failed
+		s.setMultiNode(j, MultiNodeFailed)
+	case g.Phase == MultiNodeWaiting && j.skipped == j.Size: // done before by another job
+		s.setMultiNode(j, MultiNodeSucceeded)
 	}
 	if g.Active() && j.leases.Len() > 0 && !s.awaitsDecidingRank(j) {
-		s.stopGang(j, GangClosing)
+		s.stopMultiNode(j, MultiNodeClosing)
 	}
-	s.faultinjectGangSettled(j)
-	if j.leases.Len() == 0 && g.Phase >= GangHeld && g.Phase <= GangClosing {
-		s.gangAttemptEnded(j)
+	s.faultinjectMultiNodeSettled(j)
+	if j.leases.Len() == 0 && g.Phase >= MultiNodeHeld && g.Phase <= MultiNodeClosing {
+		s.multiNodeAttemptEnded(j)
 	}
 }
 
-func (s *State) setGang(j *Job, to GangPhase) {
-	if j.gang.Phase = to; to == GangHeld {
-		s.heldGangs[j.ID] = struct{}{}
+func (s *State) setMultiNode(j *Job, to MultiNodePhase) {
+	if j.multiNode.Phase = to; to == MultiNodeHeld {
+		s.heldMultiNodeJobs[j.ID] = struct{}{}
 	} else {
-		delete(s.heldGangs, j.ID)
+		delete(s.heldMultiNodeJobs, j.ID)
 	}
 }
 
 // awaitsDecidingRank reports whether a rank that must succeed for the attempt has not ended.
 func (s *State) awaitsDecidingRank(j *Job) bool {
-	per := j.gang.RanksPerNode()
+	per := j.multiNode.RanksPerNode()
 	for id := range j.leases.all() {
 		l := s.leases[id]
 		for _, n := range l.Numbers {
-			if !j.gang.mustSucceed(n) {
+			if !j.multiNode.mustSucceed(n) {
 				continue
 			}
 			for i := uint64(n) * per; i < uint64(n+1)*per; i++ {
@@ -224,30 +224,30 @@ func (s *State) awaitsDecidingRank(j *Job) bool {
 	return false
 }
 
-// stopGang has the workers stop the ranks that are left: SIGTERM, then SIGKILL after the
+// stopMultiNode has the workers stop the ranks that are left: SIGTERM, then SIGKILL after the
 // job's grace period. Ranks that have not started are returned.
-func (s *State) stopGang(j *Job, to GangPhase) {
-	s.setGang(j, to)
+func (s *State) stopMultiNode(j *Job, to MultiNodePhase) {
+	s.setMultiNode(j, to)
 	for id := range j.leases.all() {
-		s.revokeGang(s.leases[id])
+		s.revokeMultiNode(s.leases[id])
 	}
 }
 
-func (s *State) revokeGang(l *Lease) {
+func (s *State) revokeMultiNode(l *Lease) {
 	s.emit(RevokeEffect{Worker: l.Worker, Revoke: &volleyv1.Revoke{LeaseId: l.ID, Kill: true}})
 }
 
 // finishRank records the end of a rank. Whether it runs again is decided when the whole
 // attempt has ended.
 func (s *State) finishRank(j *Job, l *Lease, w *Worker, i uint64, e *attemptEnd) {
-	g := j.gang
+	g := j.multiNode
 	_, _, r := s.recordAttempt(j, l, w, i, e)
 	s.applyDeviceFailure(j, l, w, i, e)
 	killed := e.outcome == volleyv1.Outcome_OUTCOME_KILLED
 	lost := e.uncharged && !e.drained || e.outcome == volleyv1.Outcome_OUTCOME_DEVICE_FAILED && len(l.devices) > 0
 	status, detail := s.endStatus(j, w, i, e), e.detail
 	switch {
-	case killed && g.Phase == GangClosing:
+	case killed && g.Phase == MultiNodeClosing:
 		// It has done its part: users would read a detail as a warning.
 		status, detail = g.stopped(), ""
 	case killed && g.Active() && !j.terminate:
@@ -258,7 +258,7 @@ func (s *State) finishRank(j *Job, l *Lease, w *Worker, i uint64, e *attemptEnd)
 		status = g.stopped()
 	}
 	r.reason = j.internReason(status, detail)
-	if e.outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED || killed && g.Phase == GangClosing {
+	if e.outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED || killed && g.Phase == MultiNodeClosing {
 		r.setPhase(phaseSucceeded)
 		j.succeeded++
 		return
@@ -269,7 +269,7 @@ func (s *State) finishRank(j *Job, l *Lease, w *Worker, i uint64, e *attemptEnd)
 	r.setPhase(phaseFailed)
 	j.failed++
 	if g.Active() && (g.fails(i) || lost || killed || e.uncharged) {
-		g.proposeEnd(gangEnd{status: status, detail: e.detail, exit: e.exit, rank: i, uncharged: lost || killed || e.uncharged, lost: lost, host: e.hostLost, at: e.start + int64(e.durationUS/1000)})
+		g.proposeEnd(multiNodeEnd{status: status, detail: e.detail, exit: e.exit, rank: i, uncharged: lost || killed || e.uncharged, lost: lost, host: e.hostLost, at: e.start + int64(e.durationUS/1000)})
 	}
 }
 
@@ -277,25 +277,25 @@ func (s *State) finishRank(j *Job, l *Lease, w *Worker, i uint64, e *attemptEnd)
 func (s *State) returnRanks(j *Job, l *Lease, runs *sharding.Set) {
 	if rank, ok := runs.Min(); ok {
 		w := s.workers[l.Worker]
-		j.gang.proposeEnd(gangEnd{status: reasonHandedBack, detail: "by node " + w.Name(), exit: noExit, rank: rank, uncharged: true, at: s.now})
+		j.multiNode.proposeEnd(multiNodeEnd{status: reasonHandedBack, detail: "by node " + w.Name(), exit: noExit, rank: rank, uncharged: true, at: s.now})
 	}
 }
 
-// recallGang is recallLease for a lease of a multi-node job. An attempt that has not started
+// recallMultiNode is recallLease for a lease of a multi-node job. An attempt that has not started
 // ends at once, one that runs at the deadline of the drain. Call jobChanged after it.
-func (s *State) recallGang(w *Worker, l *Lease) {
+func (s *State) recallMultiNode(w *Worker, l *Lease) {
 	j := s.writableJob(l.Job)
-	if j.gang.Phase != GangHeld && !w.stopping() {
+	if j.multiNode.Phase != MultiNodeHeld && !w.stopping() {
 		return
 	}
 	why := hostReason(w.Name())
 	if w.drain == nil {
 		why = "A device of node " + w.Name() + " was taken out of use"
 	}
-	j.gang.proposeEnd(gangEnd{status: why, exit: noExit, rank: noRank, uncharged: true, host: w.drain != nil, at: s.now})
+	j.multiNode.proposeEnd(multiNodeEnd{status: why, exit: noExit, rank: noRank, uncharged: true, host: w.drain != nil, at: s.now})
 }
 
-func (s *State) updateGangsOn(w *Worker) {
+func (s *State) updateMultiNodeJobsOn(w *Worker) {
 	for _, id := range w.leases {
 		if l := s.leases[id]; len(l.Numbers) > 0 {
 			s.jobChanged(s.writableJob(l.Job))
@@ -303,11 +303,11 @@ func (s *State) updateGangsOn(w *Worker) {
 	}
 }
 
-// haltGang is stopLease for a lease of a multi-node job. It ends the whole attempt.
-func (s *State) haltGang(l *Lease, h halt) {
+// haltMultiNode is stopLease for a lease of a multi-node job. It ends the whole attempt.
+func (s *State) haltMultiNode(l *Lease, h halt) {
 	j := s.writableJob(l.Job)
-	e := gangEnd{status: h.status, exit: noExit, rank: noRank, uncharged: true, lost: h.cause == haltDevice, host: h.cause == haltPreempt, at: s.now}
-	if h.cause == haltIdle && j.gang.Active() {
+	e := multiNodeEnd{status: h.status, exit: noExit, rank: noRank, uncharged: true, lost: h.cause == haltDevice, host: h.cause == haltPreempt, at: s.now}
+	if h.cause == haltIdle && j.multiNode.Active() {
 		if j.reclaimed == nil {
 			j.reclaimed = new(sharding.Set)
 		}
@@ -317,29 +317,29 @@ func (s *State) haltGang(l *Lease, h halt) {
 		}
 		j.reclaimed.Add(0)
 	}
-	j.gang.proposeEnd(e)
+	j.multiNode.proposeEnd(e)
 	s.jobChanged(j)
 }
 
-// cancelGang cancels the whole job: ranks cannot be cancelled one by one. As with arrays,
+// cancelMultiNode cancels the whole job: ranks cannot be cancelled one by one. As with arrays,
 // only terminate stops what runs.
-func (s *State) cancelGang(j *Job) {
-	g := j.gang
+func (s *State) cancelMultiNode(j *Job) {
+	g := j.multiNode
 	switch {
-	case g.Phase == GangWaiting:
+	case g.Phase == MultiNodeWaiting:
 		j.ready.Reset()
 		j.cancelled.AddRange(0, j.Size)
 		j.failed = j.Size
-	case g.Phase == GangHeld, g.Phase == GangRunning && j.terminate:
-		g.proposeEnd(gangEnd{status: j.cancelReason, exit: noExit, rank: noRank, at: s.now})
+	case g.Phase == MultiNodeHeld, g.Phase == MultiNodeRunning && j.terminate:
+		g.proposeEnd(multiNodeEnd{status: j.cancelReason, exit: noExit, rank: noRank, at: s.now})
 	}
 }
 
-// gangAttemptEnded decides what follows an attempt of which nothing runs any more.
-func (s *State) gangAttemptEnded(j *Job) {
-	g := j.gang
-	if g.Phase != GangEnding {
-		s.setGang(j, GangSucceeded)
+// multiNodeAttemptEnded decides what follows an attempt of which nothing runs any more.
+func (s *State) multiNodeAttemptEnded(j *Job) {
+	g := j.multiNode
+	if g.Phase != MultiNodeEnding {
+		s.setMultiNode(j, MultiNodeSucceeded)
 		for i := range j.presentRanks() {
 			if c, r := j.recordOf(i); c != nil && c.metric != nil && r.phase() == phaseSucceeded {
 				j.updateBest(i, c.metric[i&(chunkLen-1)])
@@ -350,9 +350,9 @@ func (s *State) gangAttemptEnded(j *Job) {
 	if g.end.uncharged {
 		g.uncounted++
 	}
-	if s.retryGang(j) {
-		j.gangInterrupted()
-		s.queueGang(j)
+	if s.retryMultiNode(j) {
+		j.multiNodeInterrupted()
+		s.queueMultiNode(j)
 		j.ready.AddRange(0, j.Size)
 		return
 	}
@@ -364,13 +364,13 @@ func (s *State) gangAttemptEnded(j *Job) {
 	}
 	j.cancelled.Union(rest)
 	j.failed += rest.Len()
-	s.setGang(j, GangFailed)
+	s.setMultiNode(j, MultiNodeFailed)
 }
 
-// retryGang reports whether another attempt follows. The rules are those of a single task,
+// retryMultiNode reports whether another attempt follows. The rules are those of a single task,
 // applied to the rank that failed first.
-func (s *State) retryGang(j *Job) bool {
-	g, retry := j.gang, j.retries()
+func (s *State) retryMultiNode(j *Job) bool {
+	g, retry := j.multiNode, j.retries()
 	e := &g.end
 	switch {
 	case j.cancel, e.final, e.status == reasonTimedOut, g.Attempt >= math.MaxUint16:
@@ -382,8 +382,8 @@ func (s *State) retryGang(j *Job) bool {
 	}
 }
 
-// queueGang makes all ranks wait again.
-func (s *State) queueGang(j *Job) {
+// queueMultiNode makes all ranks wait again.
+func (s *State) queueMultiNode(j *Job) {
 	for _, base := range slices.Sorted(maps.Keys(j.chunks)) {
 		for k := range j.chunks[base].recs {
 			if !j.chunks[base].recs[k].phase().terminal() {
@@ -399,36 +399,36 @@ func (s *State) queueGang(j *Job) {
 		}
 	}
 	j.succeeded, j.failed, j.skipped, j.best = 0, 0, 0, Best{}
-	s.setGang(j, GangWaiting)
+	s.setMultiNode(j, MultiNodeWaiting)
 }
 
-// rerunGang makes a job that has ended wait again, with a fresh budget.
-func (s *State) rerunGang(j *Job) {
+// rerunMultiNode makes a job that has ended wait again, with a fresh budget.
+func (s *State) rerunMultiNode(j *Job) {
 	j.cancelled.Reset()
 	j.depFailed.Reset()
-	s.queueGang(j)
-	j.gang.uncounted, j.gang.lost, j.reclaimed = j.gang.Attempt, 0, nil
+	s.queueMultiNode(j)
+	j.multiNode.uncounted, j.multiNode.lost, j.reclaimed = j.multiNode.Attempt, 0, nil
 	j.dropRequiredCheckpoint(0)
 }
 
 // allSucceeded reports whether the job as a whole has succeeded.
 func (j *Job) allSucceeded() bool {
-	if j.gang != nil {
-		return j.gang.Phase == GangSucceeded
+	if j.multiNode != nil {
+		return j.multiNode.Phase == MultiNodeSucceeded
 	}
 	return j.terminal && j.failed == 0
 }
 
-// gangState is the job's state in AWS Batch's words.
-func (j *Job) gangState() volleyv1.JobState {
-	switch j.gang.Phase {
-	case GangSucceeded:
+// multiNodeState is the job's state in AWS Batch's words.
+func (j *Job) multiNodeState() volleyv1.JobState {
+	switch j.multiNode.Phase {
+	case MultiNodeSucceeded:
 		return volleyv1.JobState_JOB_STATE_SUCCEEDED
-	case GangFailed:
+	case MultiNodeFailed:
 		return volleyv1.JobState_JOB_STATE_FAILED
-	case GangHeld:
+	case MultiNodeHeld:
 		return volleyv1.JobState_JOB_STATE_STARTING
-	case GangRunning, GangEnding, GangClosing:
+	case MultiNodeRunning, MultiNodeEnding, MultiNodeClosing:
 		return volleyv1.JobState_JOB_STATE_RUNNING
 	default:
 		if j.ready.Empty() {
@@ -438,19 +438,19 @@ func (j *Job) gangState() volleyv1.JobState {
 	}
 }
 
-// gangReason is the status reason of a job that has ended.
-func (j *Job) gangReason() string {
+// multiNodeReason is the status reason of a job that has ended.
+func (j *Job) multiNodeReason() string {
 	switch {
-	case j.gang.Phase == GangSucceeded && j.skipped > 0:
+	case j.multiNode.Phase == MultiNodeSucceeded && j.skipped > 0:
 		return j.reasons[j.firstReason()].status
-	case j.gang.Phase == GangSucceeded:
+	case j.multiNode.Phase == MultiNodeSucceeded:
 		return reasonExited
 	case j.cancel:
 		return j.cancelReason
 	case j.depFailed.Len() > 0:
 		return reasonDependency
 	default:
-		return j.gang.end.status
+		return j.multiNode.end.status
 	}
 }
 
@@ -459,28 +459,28 @@ func (j *Job) firstReason() uint16 {
 	return r.reason
 }
 
-// HeldGangs lists the jobs that have workers and whose ranks have not all started,
+// HeldMultiNodeJobs lists the jobs that have workers and whose ranks have not all started,
 // ascending.
-func (s *State) HeldGangs() []uint64 { return slices.Sorted(maps.Keys(s.heldGangs)) }
+func (s *State) HeldMultiNodeJobs() []uint64 { return slices.Sorted(maps.Keys(s.heldMultiNodeJobs)) }
 
-// NodeShape is what each rank of a node of the gang needs.
+// NodeShape is what each rank of a node of the multi-node job needs.
 func (j *Job) NodeShape(node uint32) Shape {
 	return ShapeOf(sharding.RankResources(j.Spec, node))
 }
 
 // LeastNodes is the smallest number of nodes that an attempt may have.
-func (g *Gang) LeastNodes() uint32 { return sharding.LeastNodes(g.spec) }
+func (g *MultiNode) LeastNodes() uint32 { return sharding.LeastNodes(g.spec) }
 
-// gangGrant gives all ranks of an attempt to workers, or none.
-func (s *State) gangGrant(op *journalv1.GangGrant) (Result, error) {
+// multiNodeGrant gives all ranks of an attempt to workers, or none.
+func (s *State) multiNodeGrant(op *journalv1.GangGrant) (Result, error) {
 	j := s.jobs[op.GetJob()]
-	if j == nil || j.gang == nil || j.gang.Phase != GangWaiting || j.ready.Len() != j.Size {
+	if j == nil || j.multiNode == nil || j.multiNode.Phase != MultiNodeWaiting || j.ready.Len() != j.Size {
 		return Result{}, fmt.Errorf("grant of multi-node job %d: %w: it does not wait for room", op.GetJob(), ErrConflict)
 	}
 	fail := func(why error, format string, v ...any) (Result, error) {
 		return Result{}, fmt.Errorf("grant of multi-node job %d: %w: %s", j.ID, why, fmt.Sprintf(format, v...))
 	}
-	g := j.gang
+	g := j.multiNode
 	if op.GetAttempt() != g.Attempt+1 {
 		return fail(ErrConflict, "attempt %d after %d", op.GetAttempt(), g.Attempt)
 	}
@@ -509,26 +509,26 @@ func (s *State) gangGrant(op *journalv1.GangGrant) (Result, error) {
 			given[n] = true
 			left--
 		}
-		need, err := j.gangNeed(m.GetNumbers())
+		need, err := j.multiNodeNeed(m.GetNumbers())
 		if err == nil {
-			err = s.gangFits(j, w, m, &need)
+			err = s.multiNodeFits(j, w, m, &need)
 		}
 		if err != nil {
 			return fail(ErrConflict, "node %q: %v", m.GetNodeId(), err)
 		}
-		leases[i] = s.gangLease(j, w, m, need)
+		leases[i] = s.multiNodeLease(j, w, m, need)
 	}
 	if left > 0 {
 		return fail(ErrInvalid, "%d of %d nodes are given to nobody", left, len(given))
 	}
 	// From here on nothing may fail.
 	j = s.writableJob(j.ID)
-	g = j.gang
+	g = j.multiNode
 	g.Attempt, g.Nodes, g.Since, g.Passed = op.GetAttempt(), op.GetNodes(), s.now, 0
-	s.setGang(j, GangHeld)
+	s.setMultiNode(j, MultiNodeHeld)
 	j.ready.Reset()
 	saved := j.requiredCheckpoints(sharding.NewSet(sharding.Run{First: 0, Count: 1}), g.Attempt)
-	for _, l := range s.faultinjectGangGrant(leases) {
+	for _, l := range s.faultinjectMultiNodeGrant(leases) {
 		w := s.workers[l.Worker]
 		l.ID, l.Attempt = s.nextLease, g.Attempt
 		s.nextLease++
@@ -549,11 +549,11 @@ func (s *State) gangGrant(op *journalv1.GangGrant) (Result, error) {
 	return Result{Lease: leases[0].ID}, nil
 }
 
-// gangNeed is what the ranks of some nodes need together.
+// multiNodeNeed is what the ranks of some nodes need together.
 //
 // The lease is charged with all of it until its last rank has ended: no other rank could use
 // the room that one leaves early, and the attempt may fail yet and need it again.
-func (j *Job) gangNeed(numbers []uint32) (need Shape, err error) {
+func (j *Job) multiNodeNeed(numbers []uint32) (need Shape, err error) {
 	for _, n := range numbers {
 		t := j.NodeShape(n)
 		if t.GPU > 0 {
@@ -562,7 +562,7 @@ func (j *Job) gangNeed(numbers []uint32) (need Shape, err error) {
 			}
 			need.Share, need.DeviceMemory, need.Model, need.Profile = t.Share, t.DeviceMemory, t.Model, t.Profile
 		}
-		ranks := int64(j.gang.RanksPerNode())
+		ranks := int64(j.multiNode.RanksPerNode())
 		need = need.add(t, ranks)
 		need.GPU += ranks * t.GPU
 		need.Exclusive = need.Exclusive || t.Exclusive
@@ -570,17 +570,17 @@ func (j *Job) gangNeed(numbers []uint32) (need Shape, err error) {
 	return need, nil
 }
 
-// gangFits returns an error unless the worker has room for all ranks of a member, and for
+// multiNodeFits returns an error unless the worker has room for all ranks of a member, and for
 // each rank on the devices that are named for it.
-func (s *State) gangFits(j *Job, w *Worker, m *journalv1.GangMember, need *Shape) error {
+func (s *State) multiNodeFits(j *Job, w *Worker, m *journalv1.GangMember, need *Shape) error {
 	room, devices := w.Room(), m.GetDevices()
 	if need.Exclusive && room.Fits(Shape{Exclusive: true}) == 0 {
 		return errors.New("it has tasks, and is to have none beside")
 	}
 	for _, n := range m.GetNumbers() {
 		t := j.NodeShape(n)
-		t.Exclusive = false // the node is the gang's own
-		for range j.gang.RanksPerNode() {
+		t.Exclusive = false // the node is the multi-node job's own
+		for range j.multiNode.RanksPerNode() {
 			if int64(len(devices)) < t.GPU || !room.takeAt(t, devices[:t.GPU]) {
 				return fmt.Errorf("there is no room for node %d of the job", n)
 			}
@@ -598,8 +598,8 @@ func sameDevices(a, b *Shape) bool {
 	return a.Share == b.Share && a.DeviceMemory == b.DeviceMemory && a.Model == b.Model && a.Profile == b.Profile
 }
 
-func (s *State) gangLease(j *Job, w *Worker, m *journalv1.GangMember, need Shape) *Lease {
-	per := j.gang.RanksPerNode()
+func (s *State) multiNodeLease(j *Job, w *Worker, m *journalv1.GangMember, need Shape) *Lease {
+	per := j.multiNode.RanksPerNode()
 	l := &Lease{
 		Job: j.ID, Worker: w.Num, Numbers: m.GetNumbers(), devices: m.GetDevices(), need: need,
 		Parallel: uint64(len(m.GetNumbers())) * per, remaining: new(sharding.Set), running: new(sharding.Set), asked: new(sharding.Set),
@@ -610,30 +610,30 @@ func (s *State) gangLease(j *Job, w *Worker, m *journalv1.GangMember, need Shape
 	return l
 }
 
-// DefaultGangHold is for how long an attempt may hold its workers without starting if its job
+// DefaultMultiNodeHold is for how long an attempt may hold its workers without starting if its job
 // does not say.
-const DefaultGangHold = 30 * time.Second
+const DefaultMultiNodeHold = 30 * time.Second
 
-// gangRelease ends an attempt that has not started in time, or records how much of that time
+// multiNodeRelease ends an attempt that has not started in time, or records how much of that time
 // has passed.
-func (s *State) gangRelease(op *journalv1.GangRelease) (Result, error) {
+func (s *State) multiNodeRelease(op *journalv1.GangRelease) (Result, error) {
 	j := s.jobs[op.GetJob()]
-	if j == nil || j.gang == nil || j.gang.Phase != GangHeld || j.gang.Attempt != op.GetAttempt() {
+	if j == nil || j.multiNode == nil || j.multiNode.Phase != MultiNodeHeld || j.multiNode.Attempt != op.GetAttempt() {
 		return Result{}, fmt.Errorf("release of multi-node job %d, attempt %d: %w: it is not held", op.GetJob(), op.GetAttempt(), ErrConflict)
 	}
 	j = s.writableJob(j.ID)
 	if ms := op.GetPassedMs(); ms > 0 {
-		j.gang.Passed = max(j.gang.Passed, ms)
+		j.multiNode.Passed = max(j.multiNode.Passed, ms)
 		return Result{}, nil
 	}
-	j.gang.proposeEnd(gangEnd{status: reasonReleased, detail: op.GetReason(), exit: noExit, rank: noRank, uncharged: true, at: s.now})
+	j.multiNode.proposeEnd(multiNodeEnd{status: reasonReleased, detail: op.GetReason(), exit: noExit, rank: noRank, uncharged: true, at: s.now})
 	s.jobChanged(j)
 	return Result{}, nil
 }
 
-// checkGangSubmit is the part of checkSubmit about multi-node jobs and jobs that depend on
+// checkMultiNodeSubmit is the part of checkSubmit about multi-node jobs and jobs that depend on
 // one.
-func (s *State) checkGangSubmit(op *journalv1.Submit) error {
+func (s *State) checkMultiNodeSubmit(op *journalv1.Submit) error {
 	m := op.GetSpec().GetMultiNode()
 	if m != nil {
 		if err := sharding.CheckRanks(op.GetSpec()); err != nil {
@@ -648,39 +648,39 @@ func (s *State) checkGangSubmit(op *journalv1.Submit) error {
 		switch {
 		case m != nil && (d.GetJob() == 0 || d.GetType() == nToN):
 			return fmt.Errorf("dependsOn[%d]: %w: the ranks of a multi-node job start together: it can wait for whole jobs only", i, ErrInvalid)
-		case dep != nil && dep.gang != nil && (d.GetType() == nToN || d.Index != nil):
+		case dep != nil && dep.multiNode != nil && (d.GetType() == nToN || d.Index != nil):
 			return fmt.Errorf("dependsOn[%d]: %w: job %d is a multi-node job: wait for it as a whole", i, ErrInvalid, dep.ID)
 		}
 	}
 	return nil
 }
 
-// reuseGang reports whether the job may take over results of an earlier one. A multi-node
+// reuseMultiNode reports whether the job may take over results of an earlier one. A multi-node
 // job takes over all ranks of another, or none.
-func (s *State) reuseGang(j *Job, from *Job, r *journalv1.Reuse) bool {
-	if j.gang == nil && from.gang == nil {
+func (s *State) reuseMultiNode(j *Job, from *Job, r *journalv1.Reuse) bool {
+	if j.multiNode == nil && from.multiNode == nil {
 		return true
 	}
-	return j.gang != nil && from.gang != nil && from.allSucceeded() && j.Size == from.Size &&
+	return j.multiNode != nil && from.multiNode != nil && from.allSucceeded() && j.Size == from.Size &&
 		r.GetFirst() == 0 && r.GetFromFirst() == 0 && r.GetCount() == j.Size
 }
 
-// checkGang is the part of CheckInvariants about one multi-node job.
-func (s *State) checkGang(j *Job) error {
-	g := j.gang
+// checkMultiNode is the part of CheckInvariants about one multi-node job.
+func (s *State) checkMultiNode(j *Job) error {
+	g := j.multiNode
 	if g.proposedEnd != nil {
 		return fmt.Errorf("attempt %d was to end and was not ended", g.Attempt)
 	}
-	if _, held := s.heldGangs[j.ID]; held != (g.Phase == GangHeld) {
+	if _, held := s.heldMultiNodeJobs[j.ID]; held != (g.Phase == MultiNodeHeld) {
 		return fmt.Errorf("listed as held is %v in phase %d", held, g.Phase)
 	}
-	if waiting := g.Phase == GangWaiting; waiting && j.leases.Len() > 0 || !waiting && !j.ready.Empty() || !j.ready.Empty() && j.ready.Len() != j.Size {
+	if waiting := g.Phase == MultiNodeWaiting; waiting && j.leases.Len() > 0 || !waiting && !j.ready.Empty() || !j.ready.Empty() && j.ready.Len() != j.Size {
 		return fmt.Errorf("phase %d with %d leases and %d ranks that wait for room", g.Phase, j.leases.Len(), j.ready.Len())
 	}
-	if live := g.Phase >= GangHeld && g.Phase <= GangClosing; live != (j.leases.Len() > 0) {
+	if live := g.Phase >= MultiNodeHeld && g.Phase <= MultiNodeClosing; live != (j.leases.Len() > 0) {
 		return fmt.Errorf("phase %d with %d leases", g.Phase, j.leases.Len())
 	}
-	if g.Phase == GangRunning && j.running > j.leased || g.Phase == GangHeld && j.running == j.leased {
+	if g.Phase == MultiNodeRunning && j.running > j.leased || g.Phase == MultiNodeHeld && j.running == j.leased {
 		return fmt.Errorf("phase %d with %d of %d ranks running", g.Phase, j.running, j.leased)
 	}
 	mine := map[uint32]uint64{}
@@ -717,9 +717,9 @@ func (s *State) checkGang(j *Job) error {
 	return nil
 }
 
-// gangSnapshot is the part of a job's snapshot about its gang; nil: it is no multi-node job.
-func (j *Job) gangSnapshot() *journalv1.SnapshotGang {
-	g := j.gang
+// multiNodeSnapshot is the part of a job's snapshot about its multi-node job; nil: it is no multi-node job.
+func (j *Job) multiNodeSnapshot() *journalv1.SnapshotGang {
+	g := j.multiNode
 	if g == nil {
 		return nil
 	}
@@ -730,8 +730,8 @@ func (j *Job) gangSnapshot() *journalv1.SnapshotGang {
 	}
 }
 
-// gangKey is equal for multi-node jobs that the scheduler may treat alike but for their age.
-func gangKey(spec *volleyv1.JobSpec) string {
+// multiNodeKey is equal for multi-node jobs that the scheduler may treat alike but for their age.
+func multiNodeKey(spec *volleyv1.JobSpec) string {
 	m := spec.GetMultiNode()
 	var b strings.Builder
 	fmt.Fprintf(&b, "%d-%d*%d %t", sharding.LeastNodes(m), m.GetNodes(), sharding.RanksPerNode(m), m.GetShareWorkers())
@@ -749,41 +749,41 @@ func gangKey(spec *volleyv1.JobSpec) string {
 	return b.String()
 }
 
-// readGang reads what gangSnapshot has written.
-func (s *State) readGang(j *Job, m *journalv1.SnapshotGang) error {
+// readMultiNode reads what multiNodeSnapshot has written.
+func (s *State) readMultiNode(j *Job, m *journalv1.SnapshotGang) error {
 	if j.Spec.GetMultiNode() == nil {
 		return nil
 	}
 	if err := sharding.CheckRanks(j.Spec); err != nil {
 		return err
 	}
-	if n := sharding.Ranks(j.Spec.GetMultiNode()); n != j.Size || m.GetNodes() > j.Spec.GetMultiNode().GetNodes() || m.GetPhase() > uint32(GangFailed) || m.GetExit() > noExit {
+	if n := sharding.Ranks(j.Spec.GetMultiNode()); n != j.Size || m.GetNodes() > j.Spec.GetMultiNode().GetNodes() || m.GetPhase() > uint32(MultiNodeFailed) || m.GetExit() > noExit {
 		return fmt.Errorf("a gang of %d ranks, phase %d, %d nodes in a job of size %d", n, m.GetPhase(), m.GetNodes(), j.Size)
 	}
-	j.gang = &Gang{
-		key:     gangKey(j.Spec),
+	j.multiNode = &MultiNode{
+		key:     multiNodeKey(j.Spec),
 		Attempt: m.GetAttempt(), Nodes: m.GetNodes(), Since: m.GetSince(), Passed: max(m.GetPassed(), 0), spec: j.Spec.GetMultiNode(), uncounted: m.GetBase(), lost: m.GetLost(),
-		end: gangEnd{status: m.GetStatus(), detail: m.GetReason(), exit: uint16(m.GetExit()), rank: m.GetRank(), uncharged: m.GetUncharged(), final: m.GetFinal(), host: m.GetHost()},
+		end: multiNodeEnd{status: m.GetStatus(), detail: m.GetReason(), exit: uint16(m.GetExit()), rank: m.GetRank(), uncharged: m.GetUncharged(), final: m.GetFinal(), host: m.GetHost()},
 	}
-	s.setGang(j, GangPhase(m.GetPhase()))
+	s.setMultiNode(j, MultiNodePhase(m.GetPhase()))
 	return nil
 }
 
-// readGangLease reads which nodes of a multi-node job a lease has.
-func (s *State) readGangLease(j *Job, l *Lease, m *journalv1.SnapshotLease) error {
-	if (len(m.GetGangNumbers()) > 0) != (j.gang != nil) {
+// readMultiNodeLease reads which nodes of a multi-node job a lease has.
+func (s *State) readMultiNodeLease(j *Job, l *Lease, m *journalv1.SnapshotLease) error {
+	if (len(m.GetGangNumbers()) > 0) != (j.multiNode != nil) {
 		return fmt.Errorf("%d nodes of a gang", len(m.GetGangNumbers()))
 	}
-	if j.gang == nil {
+	if j.multiNode == nil {
 		return nil
 	}
 	for _, n := range m.GetGangNumbers() {
-		if n >= j.gang.spec.GetNodes() {
-			return fmt.Errorf("node %d of a gang of %d", n, j.gang.spec.GetNodes())
+		if n >= j.multiNode.spec.GetNodes() {
+			return fmt.Errorf("node %d of a gang of %d", n, j.multiNode.spec.GetNodes())
 		}
 	}
 	var err error
 	l.Numbers = m.GetGangNumbers()
-	l.need, err = j.gangNeed(l.Numbers)
+	l.need, err = j.multiNodeNeed(l.Numbers)
 	return err
 }

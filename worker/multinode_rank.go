@@ -13,8 +13,8 @@ import (
 	"github.com/volley-batch/volley/worker/supervisor"
 )
 
-// gangsDir has the starts of gangs whose ranks may be adopted.
-const gangsDir = "gangs"
+// multiNodesDir has the starts of multi-node jobs whose ranks may be adopted.
+const multiNodesDir = "gangs"
 
 // prepareRank prepares a rank of a multi-node job, and blocks until all ranks start.
 func (s *processSlot) prepareRank(c *execution) error {
@@ -28,10 +28,10 @@ func (s *processSlot) prepareRank(c *execution) error {
 	if err := t.awaitStart(); err != nil {
 		return err
 	}
-	g := t.gang
+	g := t.multiNode
 	if t.supervised {
 		g.saveOnce.Do(func() {
-			if err := s.p.gangs.Save(t.Job, t.Lease, &g.Layout, g.start); err != nil {
+			if err := s.p.multiNodeJobs.Save(t.Job, t.Lease, &g.Layout, g.start); err != nil {
 				s.p.log.Warn("start of a multi-node job not kept; after a restart of the worker its ranks can start nothing on other nodes", "job", t.JobID, "error", err)
 			}
 		})
@@ -45,7 +45,7 @@ func (s *processSlot) prepareRank(c *execution) error {
 // rankOf describes the rank of an execution that has started.
 func (s *processSlot) rankOf(c *execution) *multinode.Rank {
 	t := c.task
-	r := &multinode.Rank{Layout: &t.gang.Layout, Start: t.gang.start, Index: c.index, Job: t.Job, JobID: t.JobID, Spec: t.Spec, HostsFile: hostsPath(c)}
+	r := &multinode.Rank{Layout: &t.multiNode.Layout, Start: t.multiNode.start, Index: c.index, Job: t.Job, JobID: t.JobID, Spec: t.Spec, HostsFile: hostsPath(c)}
 	if s.p.shellDir != "" {
 		r.RemoteShell = remoteShellAgent
 	}
@@ -77,40 +77,40 @@ func hostsPath(c *execution) string {
 
 // dropHosts removes the file of hosts, before it is looked what a rank has left.
 func (s *processSlot) dropHosts(c *execution) {
-	if c.task.gang != nil && c.dir != "" {
+	if c.task.multiNode != nil && c.dir != "" {
 		_ = os.Remove(hostsPath(c)) // the rank may have done it
 	}
 }
 
-// endGang removes what was kept of a gang. It does not block.
-func (p *processes) endGang(lease uint64) {
+// endMultiNode removes what was kept of a multi-node job. It does not block.
+func (p *processes) endMultiNode(lease uint64) {
 	if p.sup == nil {
 		return
 	}
 	p.wg.Go(func() {
-		if err := p.gangs.RemoveLeases(func(l uint64) bool { return l == lease }); err != nil {
+		if err := p.multiNodeJobs.RemoveLeases(func(l uint64) bool { return l == lease }); err != nil {
 			p.log.Warn("start of a multi-node job not removed", "lease", lease, "error", err)
 		}
 	})
 }
 
-// adoptGang makes l the lease of the gang that an earlier agent has started.
+// adoptMultiNode makes l the lease of the multi-node job that an earlier agent has started.
 // Without what that has kept it is one whose tasks run for themselves.
-func (a *Agent) adoptGang(l *lease) {
-	if l.gang != nil || l.job.spec.GetMultiNode() == nil {
+func (a *Agent) adoptMultiNode(l *lease) {
+	if l.multiNode != nil || l.job.spec.GetMultiNode() == nil {
 		return
 	}
-	grant, start, err := a.procs.gangs.Load(l.ID())
+	grant, start, err := a.procs.multiNodeJobs.Load(l.ID())
 	if err != nil {
 		a.log.Warn("start of a multi-node job cannot be read; its ranks can start nothing on other nodes", "job", l.job.id, "lease", l.ID(), "error", err)
 		return
 	}
-	g := newGang(l, grant)
+	g := newMultiNode(l, grant)
 	g.start, g.started = start, true
 	if g.HasNode(g.MainNode) {
 		g.port = g.start.GetMasterPort()
 	}
 	close(g.open)
 	g.saveOnce.Do(func() {}) // it is there
-	a.setGang(l, g)
+	a.setMultiNode(l, g)
 }

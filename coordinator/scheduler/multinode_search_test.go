@@ -15,9 +15,9 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// TestGangIsPlacedWhereverItCanBe: when a gang of groups that need different things is
+// TestMultiNodeIsPlacedWhereverItCanBe: when a multi-node job of groups that need different things is
 // not granted, the state refuses every way of giving its nodes to workers.
-func TestGangIsPlacedWhereverItCanBe(t *testing.T) {
+func TestMultiNodeIsPlacedWhereverItCanBe(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		c := newCluster(t, Options{})
@@ -39,13 +39,13 @@ func TestGangIsPlacedWhereverItCanBe(t *testing.T) {
 		for n := range nodes {
 			m.Groups = append(m.Groups, &volleyv1.NodeGroup{First: n, Count: 1, Resources: rapid.SampledFrom(needs).Draw(t, "group")})
 		}
-		id := c.gang(nodes, rapid.Uint32Range(1, 2).Draw(t, "ranks"), &volleyv1.JobSpec{MultiNode: m, Resources: needs[0]})
+		id := c.multiNode(nodes, rapid.Uint32Range(1, 2).Draw(t, "ranks"), &volleyv1.JobSpec{MultiNode: m, Resources: needs[0]})
 		c.plan(true)
-		if c.st.Job(id).Gang().Phase == state.GangHeld {
+		if c.st.Job(id).MultiNode().Phase == state.MultiNodeHeld {
 			return
 		}
-		if c.p.gangSearchesGivenUp > 0 {
-			t.Fatalf("the search came to its end after %d steps", maxGangSteps)
+		if c.p.multiNodeSearchesGivenUp > 0 {
+			t.Fatalf("the search came to its end after %d steps", maxMultiNodeSteps)
 		}
 		// Nothing that this tries is granted, so nothing changes.
 		at := make([]uint32, nodes)
@@ -81,7 +81,7 @@ func drawNodeNeed(t *rapid.T) *volleyv1.Resources {
 	return r
 }
 
-// placed is the grant of a gang with node n on worker at[n]; not ok: the planner keeps
+// placed is the grant of a multi-node job with node n on worker at[n]; not ok: the planner keeps
 // it off one of these.
 func (c *cluster) placed(id uint64, at []uint32) (op *journalv1.GangGrant, ok bool) {
 	j := c.st.Job(id)
@@ -101,7 +101,7 @@ func (c *cluster) placed(id uint64, at []uint32) (op *journalv1.GangGrant, ok bo
 				}
 			}
 			m.Numbers = append(m.Numbers, uint32(n))
-			p := nodeGroup{shape: j.NodeShape(uint32(n)), ranksPerNode: j.Gang().RanksPerNode()}
+			p := nodeGroup{shape: j.NodeShape(uint32(n)), ranksPerNode: j.MultiNode().RanksPerNode()}
 			devices, _ := p.allocateNode(&room)
 			m.Devices = append(m.Devices, devices...)
 		}
@@ -115,9 +115,9 @@ func (c *cluster) placed(id uint64, at []uint32) (op *journalv1.GangGrant, ok bo
 	return op, ok
 }
 
-// TestGangSearch: what choose does not find, because each part takes the worker that
+// TestMultiNodeSearch: what choose does not find, because each part takes the worker that
 // is best for it alone.
-func TestGangSearch(t *testing.T) {
+func TestMultiNodeSearch(t *testing.T) {
 	t.Parallel()
 	t.Run("a worker for each", func(t *testing.T) {
 		t.Parallel()
@@ -133,7 +133,7 @@ func TestGangSearch(t *testing.T) {
 				First: uint32(n), Count: 1, Resources: &volleyv1.Resources{CpuMilli: 1000, Gpu: 1, GpuRequest: &volleyv1.GpuRequest{Model: model}},
 			})
 		}
-		c.gang(3, 1, &volleyv1.JobSpec{MultiNode: m})
+		c.multiNode(3, 1, &volleyv1.JobSpec{MultiNode: m})
 		c.want(false, "gang 1 attempt 1: a:[2] on [1], b:[0] on [0], c:[1] on [0]")
 	})
 	t.Run("shared workers", func(t *testing.T) {
@@ -146,14 +146,14 @@ func TestGangSearch(t *testing.T) {
 		for n, cpu := range []int64{5, 3, 3, 4} {
 			m.Groups = append(m.Groups, &volleyv1.NodeGroup{First: uint32(n), Count: 1, Resources: &volleyv1.Resources{CpuMilli: cpu * 1000}})
 		}
-		c.gang(4, 1, &volleyv1.JobSpec{MultiNode: m})
+		c.multiNode(4, 1, &volleyv1.JobSpec{MultiNode: m})
 		c.want(false, "gang 1 attempt 1: a:[0 2], b:[1 3]")
 	})
 }
 
-// TestGangOfPartsThatNeedTheSameWorker: it is said that it can never start, and it
+// TestMultiNodeOfPartsThatNeedTheSameWorker: it is said that it can never start, and it
 // holds up nobody; one that only has to wait gets a reservation.
-func TestGangOfPartsThatNeedTheSameWorker(t *testing.T) {
+func TestMultiNodeOfPartsThatNeedTheSameWorker(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, Options{})
 	c.node("a", 8)
@@ -163,7 +163,7 @@ func TestGangOfPartsThatNeedTheSameWorker(t *testing.T) {
 		s.MultiNode = &volleyv1.MultiNode{Groups: []*volleyv1.NodeGroup{{First: 1, Count: 1, Resources: &volleyv1.Resources{CpuMilli: 5000}}}}
 		return s
 	}
-	never := c.st.Job(c.gang(2, 1, spec()))
+	never := c.st.Job(c.multiNode(2, 1, spec()))
 	c.job(1, estimated(cpus2(7), 60_000))
 	c.want(false, "a: job 2 attempt 1 lease 1 parallel 1 [0 1]")
 	r := Explain(c.st, never, nil)
@@ -179,9 +179,9 @@ func TestGangOfPartsThatNeedTheSameWorker(t *testing.T) {
 	c.want(false, "gang 1 attempt 1: a:[0], c:[1]")
 }
 
-// TestGangIsReservedWherePartsCollide: the reservation finds the time at which all
+// TestMultiNodeIsReservedWherePartsCollide: the reservation finds the time at which all
 // parts have room, where each for itself would take the worker of another.
-func TestGangIsReservedWherePartsCollide(t *testing.T) {
+func TestMultiNodeIsReservedWherePartsCollide(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, Options{})
 	c.hello("a", 2, device("a-0", "x"), device("a-1", "z"))
@@ -196,7 +196,7 @@ func TestGangIsReservedWherePartsCollide(t *testing.T) {
 	busy := estimated(gpus(2, nil), 60_000)
 	c.job(3, busy)
 	c.plan(false)
-	c.gang(3, 1, &volleyv1.JobSpec{MultiNode: m})
+	c.multiNode(3, 1, &volleyv1.JobSpec{MultiNode: m})
 	c.want(false)
 	if l := c.p.reservation; l == nil || l.job != 2 || l.at != c.st.Now()+60_000 || len(l.spareRoom) != 3 {
 		t.Fatalf("reserved is %+v", l)

@@ -13,10 +13,10 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// TestGangPlanProperties: gangs of all kinds beside small jobs on all kinds of nodes.
+// TestMultiNodePlanProperties: multi-node jobs of all kinds beside small jobs on all kinds of nodes.
 // Nothing is decided that the state refuses, which would be the end of the engine; a
 // plan ends; and everything ends when what runs does.
-func TestGangPlanProperties(t *testing.T) {
+func TestMultiNodePlanProperties(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		c := newCluster(t, Options{})
@@ -56,7 +56,7 @@ func TestGangPlanProperties(t *testing.T) {
 					first := rapid.Uint32Range(0, nodes-1).Draw(t, "first")
 					m.Groups = []*volleyv1.NodeGroup{{First: first, Count: rapid.Uint32Range(1, nodes-first).Draw(t, "count"), Resources: resources()}}
 				}
-				c.gang(nodes, rapid.Uint32Range(1, 3).Draw(t, "ranks"), &volleyv1.JobSpec{
+				c.multiNode(nodes, rapid.Uint32Range(1, 3).Draw(t, "ranks"), &volleyv1.JobSpec{
 					MultiNode: m, Resources: resources(), Priority: int32(rapid.IntRange(0, 1).Draw(t, "priority")),
 					EstimateMs: int64(rapid.SampledFrom([]int{0, 1000, 60_000}).Draw(t, "estimate")), Retry: &volleyv1.Retry{Attempts: 2},
 				})

@@ -15,20 +15,20 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
-// gangWorld is what workers hold of gangs, kept by itself: what was granted and
+// multiNodeWorld is what workers hold of multi-node jobs, kept by itself: what was granted and
 // taken back, and how every rank has ended.
-type gangWorld struct {
+type multiNodeWorld struct {
 	t    *rapid.T
 	st   *State
 	log  [][]byte
 	seqs map[string]uint64
 	// held leases by number.
-	held map[uint64]*gangPart
+	held map[uint64]*multiNodePart
 	// ends of ranks by job, attempt and rank.
 	ends map[string]volleyv1.Outcome
 }
 
-type gangPart struct {
+type multiNodePart struct {
 	job     uint64
 	attempt uint32
 	node    string
@@ -37,7 +37,7 @@ type gangPart struct {
 	revoked bool
 }
 
-func (g *gangWorld) apply(e *journalv1.Entry) (Result, error) {
+func (g *multiNodeWorld) apply(e *journalv1.Entry) (Result, error) {
 	e.TimeMs = int64(len(g.log)) * 10
 	data, err := proto.Marshal(e)
 	if err != nil {
@@ -60,7 +60,7 @@ func (g *gangWorld) apply(e *journalv1.Entry) (Result, error) {
 }
 
 // effects are taken in by the workers, and held against each other.
-func (g *gangWorld) effects(effects []Effect) {
+func (g *multiNodeWorld) effects(effects []Effect) {
 	granted := map[uint64]uint32{}
 	for _, e := range effects {
 		switch e := e.(type) {
@@ -73,7 +73,7 @@ func (g *gangWorld) effects(effects []Effect) {
 				}
 			}
 			granted[id] += uint32(len(e.Grant.GetGang().GetNumbers()))
-			g.held[e.Grant.GetLeaseId()] = &gangPart{
+			g.held[e.Grant.GetLeaseId()] = &multiNodePart{
 				job: id, attempt: e.Grant.GetAttempt(), node: g.st.Worker(e.Worker).NodeID(), waiting: set, running: new(sharding.Set),
 			}
 		case RevokeEffect:
@@ -91,7 +91,7 @@ func (g *gangWorld) effects(effects []Effect) {
 }
 
 // part draws a lease that somebody holds.
-func (g *gangWorld) part(t *rapid.T) (uint64, *gangPart) {
+func (g *multiNodeWorld) part(t *rapid.T) (uint64, *multiNodePart) {
 	var ids []uint64
 	for id := range g.st.nextLease {
 		if g.held[id] != nil {
@@ -105,7 +105,7 @@ func (g *gangWorld) part(t *rapid.T) (uint64, *gangPart) {
 	return id, g.held[id]
 }
 
-func (g *gangWorld) report(p *gangPart, lr *volleyv1.LeaseReport) {
+func (g *multiNodeWorld) report(p *multiNodePart, lr *volleyv1.LeaseReport) {
 	g.seqs[p.node]++
 	w := g.st.WorkerByNode(p.node)
 	if _, err := g.apply(&journalv1.Entry{Op: &journalv1.Entry_WorkerReport{WorkerReport: &journalv1.WorkerReport{
@@ -118,7 +118,7 @@ func (g *gangWorld) report(p *gangPart, lr *volleyv1.LeaseReport) {
 	}
 }
 
-func (g *gangWorld) end(id uint64, p *gangPart, i uint64, outcome volleyv1.Outcome) {
+func (g *multiNodeWorld) end(id uint64, p *multiNodePart, i uint64, outcome volleyv1.Outcome) {
 	p.running.Remove(i)
 	g.ends[fmt.Sprint(p.job, p.attempt, i)] = outcome
 	exit := uint32(0)
@@ -129,7 +129,7 @@ func (g *gangWorld) end(id uint64, p *gangPart, i uint64, outcome volleyv1.Outco
 }
 
 // rest has what is revoked come back.
-func (g *gangWorld) rest(id uint64, p *gangPart) {
+func (g *multiNodeWorld) rest(id uint64, p *multiNodePart) {
 	lr := &volleyv1.LeaseReport{LeaseId: id, Returned: p.waiting.AppendPacked(nil)}
 	p.waiting.Reset()
 	for i := range p.running.All() {
@@ -143,11 +143,11 @@ func (g *gangWorld) rest(id uint64, p *gangPart) {
 
 // judge: a job that has succeeded has done so with all ranks that decide, in one
 // attempt; one that waits or has ended holds nothing; and no budget is exceeded.
-func (g *gangWorld) judge() {
+func (g *multiNodeWorld) judge() {
 	for _, id := range g.st.JobIDs() {
 		j := g.st.Job(id)
-		a, m := j.Gang(), j.Spec.GetMultiNode()
-		if a.Phase == GangWaiting || a.Done() {
+		a, m := j.MultiNode(), j.Spec.GetMultiNode()
+		if a.Phase == MultiNodeWaiting || a.Done() {
 			for lease, p := range g.held {
 				if p.job == id {
 					g.t.Fatalf("job %d is in phase %d, and %s has lease %d", id, a.Phase, p.node, lease)
@@ -157,7 +157,7 @@ func (g *gangWorld) judge() {
 		if charged := int(a.Attempt) - int(a.uncounted); charged > int(max(j.Spec.GetRetry().GetAttempts(), 1)) {
 			g.t.Fatalf("job %d has used %d attempts of %d", id, charged, j.Spec.GetRetry().GetAttempts())
 		}
-		if a.Phase != GangSucceeded {
+		if a.Phase != MultiNodeSucceeded {
 			continue
 		}
 		for i := range uint64(a.Nodes) * a.RanksPerNode() {
@@ -172,13 +172,13 @@ func (g *gangWorld) judge() {
 	}
 }
 
-// TestGangs: random histories of gangs. Whatever happens, no two attempts of one are
+// TestMultiNodeJobs: random histories of multi-node jobs. Whatever happens, no two attempts of one are
 // held at once, what is granted is granted whole, success is that of all who decide,
 // a snapshot in between changes nothing, and everything ends.
-func TestGangs(t *testing.T) {
+func TestMultiNodeJobs(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
-		g := &gangWorld{t: t, st: New(), seqs: map[string]uint64{}, held: map[uint64]*gangPart{}, ends: map[string]volleyv1.Outcome{}}
+		g := &multiNodeWorld{t: t, st: New(), seqs: map[string]uint64{}, held: map[uint64]*multiNodePart{}, ends: map[string]volleyv1.Outcome{}}
 		names := []string{"a", "b", "c", "d"}
 		epochs := map[string]uint64{}
 		hello := func(n string, held ...*volleyv1.HeldLease) {
@@ -297,20 +297,20 @@ func TestGangs(t *testing.T) {
 			"release": func(t *rapid.T) {
 				id := job(t)
 				j := g.st.Job(id)
-				_, err := g.apply(&journalv1.Entry{Op: &journalv1.Entry_GangRelease{GangRelease: &journalv1.GangRelease{Job: id, Attempt: j.Gang().Attempt}}})
-				if held := err == nil; held && g.st.Job(id).Gang().Phase == GangHeld {
+				_, err := g.apply(&journalv1.Entry{Op: &journalv1.Entry_GangRelease{GangRelease: &journalv1.GangRelease{Job: id, Attempt: j.MultiNode().Attempt}}})
+				if held := err == nil; held && g.st.Job(id).MultiNode().Phase == MultiNodeHeld {
 					t.Fatal("released and still held")
 				}
 			},
 			"note": func(t *rapid.T) {
 				id, ms := job(t), rapid.Int64Range(1, 1000).Draw(t, "ms")
-				was := *g.st.Job(id).Gang()
+				was := *g.st.Job(id).MultiNode()
 				_, err := g.apply(&journalv1.Entry{Op: &journalv1.Entry_GangRelease{GangRelease: &journalv1.GangRelease{Job: id, Attempt: was.Attempt, PassedMs: ms}}})
-				now := *g.st.Job(id).Gang()
+				now := *g.st.Job(id).MultiNode()
 				if err == nil {
 					was.Passed = max(was.Passed, ms)
 				}
-				if held := was.Phase == GangHeld; held != (err == nil) || now != was {
+				if held := was.Phase == MultiNodeHeld; held != (err == nil) || now != was {
 					t.Fatalf("noted %d ms: %v, %+v, want %+v", ms, err, now, was)
 				}
 			},
@@ -359,7 +359,7 @@ func TestGangs(t *testing.T) {
 }
 
 // forget is what a node holds being lost with its process.
-func (g *gangWorld) forget(node string) {
+func (g *multiNodeWorld) forget(node string) {
 	for id, p := range g.held {
 		if p.node == node {
 			delete(g.held, id)
@@ -368,10 +368,10 @@ func (g *gangWorld) forget(node string) {
 }
 
 // grant gives the job to nodes in the order given, if it waits for room.
-func (g *gangWorld) grant(t *rapid.T, id uint64, order []string) {
+func (g *multiNodeWorld) grant(t *rapid.T, id uint64, order []string) {
 	j := g.st.Job(id)
-	a := j.Gang()
-	if a.Phase != GangWaiting || j.Ready() == 0 {
+	a := j.MultiNode()
+	if a.Phase != MultiNodeWaiting || j.Ready() == 0 {
 		t.Skip("it does not wait for room")
 	}
 	op := &journalv1.GangGrant{Job: id, Attempt: a.Attempt + 1, Nodes: rapid.Uint32Range(a.LeastNodes(), a.spec.GetNodes()).Draw(t, "nodes")}
@@ -400,7 +400,7 @@ func (g *gangWorld) grant(t *rapid.T, id uint64, order []string) {
 }
 
 // finish lets everything end: what is revoked comes back, the rest succeeds.
-func (g *gangWorld) finish(names []string) {
+func (g *multiNodeWorld) finish(names []string) {
 	for _, n := range names {
 		_, _ = g.apply(&journalv1.Entry{Op: &journalv1.Entry_NodeResume{NodeResume: &journalv1.NodeResume{NodeId: n}}})
 	}
@@ -428,7 +428,7 @@ func (g *gangWorld) finish(names []string) {
 		}
 		g.judge()
 		for _, id := range g.st.JobIDs() {
-			if j := g.st.Job(id); j.Gang().Phase == GangWaiting && len(g.held) == 0 {
+			if j := g.st.Job(id); j.MultiNode().Phase == MultiNodeWaiting && len(g.held) == 0 {
 				if _, err := g.apply(&journalv1.Entry{Op: &journalv1.Entry_Cancel{Cancel: &journalv1.Cancel{Job: id}}}); err != nil {
 					g.t.Fatal(err)
 				}

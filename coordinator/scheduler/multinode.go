@@ -12,41 +12,41 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// maxGangVisits is how many workers one Plan may look at for multi-node jobs. Those
+// maxMultiNodeVisits is how many workers one Plan may look at for multi-node jobs. Those
 // that had no turn have theirs in the next one.
-const maxGangVisits = 50_000
+const maxMultiNodeVisits = 50_000
 
-// planGang grants the oldest job of a class of multi-node jobs if there is room for all of
+// planMultiNode grants the oldest job of a class of multi-node jobs if there is room for all of
 // its nodes, and says whether it did. If not, the first such job gets a reservation.
-func (r *round) planGang(c *state.Class) bool {
+func (r *round) planMultiNode(c *state.Class) bool {
 	j := r.s.Job(c.Jobs()[0])
-	first := !r.gangWaits && len(r.waitingClasses) == 0
+	first := !r.multiNodeWaits && len(r.waitingClasses) == 0
 	if r.p.reservation != nil && r.p.reservation.key == c.Key {
-		r.behindGang = true // seen from all that have their turn after it
+		r.behindMultiNode = true // seen from all that have their turn after it
 	}
 	switch {
-	case r.workerVisits >= maxGangVisits && !first:
+	case r.workerVisits >= maxMultiNodeVisits && !first:
 		delete(r.p.blocked, c.Key)
 		return false
 	case r.p.blocked[c.Key] == r.p.round-1 && !slices.ContainsFunc(r.dirty, func(num uint32) bool { return r.hasRoomFor(j, num) }):
 	default:
-		if op := r.placeGang(j); op != nil {
-			r.emitGangGrant(j, op)
+		if op := r.placeMultiNode(j); op != nil {
+			r.emitMultiNodeGrant(j, op)
 			return true
 		}
 	}
 	r.p.blocked[c.Key] = r.p.round
 	if first {
-		r.gangWaits = r.reserveGang(c.Key, j)
+		r.multiNodeWaits = r.reserveMultiNode(c.Key, j)
 	}
 	return false
 }
 
-func (r *round) emitGangGrant(j *state.Job, op *journalv1.GangGrant) {
+func (r *round) emitMultiNodeGrant(j *state.Job, op *journalv1.GangGrant) {
 	if r.p.reservation != nil && r.p.reservation.job == j.ID {
 		r.dropReservation()
 	}
-	r.consumeSpareRoomForGang(j, op)
+	r.consumeSpareRoomForMultiNode(j, op)
 	r.emit(&journalv1.Entry{Op: &journalv1.Entry_GangGrant{GangGrant: op}})
 	r.decisions += len(op.GetMembers())
 }
@@ -54,7 +54,7 @@ func (r *round) emitGangGrant(j *state.Job, op *journalv1.GangGrant) {
 // hasRoomFor says that the worker has room for a node of the job now.
 func (r *round) hasRoomFor(j *state.Job, num uint32) bool {
 	w := r.s.Worker(num)
-	for _, p := range nodeGroupsOf(j, j.Gang().LeastNodes()) {
+	for _, p := range nodeGroupsOf(j, j.MultiNode().LeastNodes()) {
 		if n, _ := r.nodesFittingOn(j, w, &p, nil); n > 0 {
 			return true
 		}
@@ -75,7 +75,7 @@ type nodeGroup struct {
 // nodeGroupsOf groups the first n nodes of a multi-node job by shape.
 func nodeGroupsOf(j *state.Job, n uint32) []nodeGroup {
 	m := j.Spec.GetMultiNode()
-	all := nodeGroup{shape: j.Shape, ranksPerNode: j.Gang().RanksPerNode(), shareWorkers: m.GetShareWorkers()}
+	all := nodeGroup{shape: j.Shape, ranksPerNode: j.MultiNode().RanksPerNode(), shareWorkers: m.GetShareWorkers()}
 	var parts []nodeGroup
 	for i := range n {
 		p := all
@@ -107,7 +107,7 @@ func (p *nodeGroup) countFitting(room *state.Room) uint64 {
 		if room.Fits(state.Shape{Exclusive: true}) == 0 {
 			return 0
 		}
-		t.Exclusive = false // to the gang as a whole
+		t.Exclusive = false // to the multi-node job as a whole
 	}
 	n := room.Fits(t) / p.ranksPerNode
 	if !p.shareWorkers {
@@ -218,10 +218,10 @@ type nodeGroupKey struct {
 	nodes int
 }
 
-// placeGang finds workers for all ranks of the job: as many nodes as there is room for,
+// placeMultiNode finds workers for all ranks of the job: as many nodes as there is room for,
 // where it is elastic. nil: there is no room.
-func (r *round) placeGang(j *state.Job) *journalv1.GangGrant {
-	g := j.Gang()
+func (r *round) placeMultiNode(j *state.Job) *journalv1.GangGrant {
+	g := j.MultiNode()
 	most := j.Spec.GetMultiNode().GetNodes()
 	if op := r.placeNodes(j, most); op != nil || g.LeastNodes() == most {
 		return op
@@ -253,7 +253,7 @@ func (r *round) placeNodes(j *state.Job, n uint32) *journalv1.GangGrant {
 		if chosen == nil {
 			return nil
 		}
-		op, bad := r.buildGangGrant(j, n, chosen)
+		op, bad := r.buildMultiNodeGrant(j, n, chosen)
 		if op != nil {
 			return op
 		}
@@ -439,11 +439,11 @@ func maxDeviceDistance(w *state.Worker, devices []uint32) (far int64) {
 	return far
 }
 
-// buildGangGrant turns the chosen workers into a grant and assigns devices. If the nodes of
+// buildMultiNodeGrant turns the chosen workers into a grant and assigns devices. If the nodes of
 // a worker do not fit after all, it returns nil and that worker.
-func (r *round) buildGangGrant(j *state.Job, n uint32, chosen map[uint32][]uint32) (op *journalv1.GangGrant, bad uint32) {
-	op = &journalv1.GangGrant{Job: j.ID, Attempt: j.Gang().Attempt + 1, Nodes: n}
-	per := j.Gang().RanksPerNode()
+func (r *round) buildMultiNodeGrant(j *state.Job, n uint32, chosen map[uint32][]uint32) (op *journalv1.GangGrant, bad uint32) {
+	op = &journalv1.GangGrant{Job: j.ID, Attempt: j.MultiNode().Attempt + 1, Nodes: n}
+	per := j.MultiNode().RanksPerNode()
 	for _, num := range slices.Sorted(maps.Keys(chosen)) {
 		w := r.s.Worker(num)
 		m := &journalv1.GangMember{NodeId: w.NodeID(), Numbers: chosen[num]}

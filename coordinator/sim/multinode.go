@@ -16,8 +16,8 @@ import (
 // every Hello again; the coordinator sends the start when all parts are ready or
 // run already. Starts may come twice.
 
-// prepareGang gets the ranks of a lease ready.
-func (w *worker) prepareGang(l *lease) {
+// prepareMultiNode gets the ranks of a lease ready.
+func (w *worker) prepareMultiNode(l *lease) {
 	w.later(w.s.between(0, 300*millisecond), func() {
 		if w.lease(l.id) != l {
 			return
@@ -29,22 +29,22 @@ func (w *worker) prepareGang(l *lease) {
 }
 
 func (w *worker) sayReady(l *lease) {
-	if l.gang && l.ready && w.session != nil && w.welcome {
+	if l.multiNode && l.ready && w.session != nil && w.welcome {
 		w.session.up(&volleyv1.ConnectRequest{GangReady: []*volleyv1.GangReady{{LeaseId: l.id, Port: 1}}})
 	}
 }
 
-// startGang is the word that all are ready.
-func (w *worker) startGang(g *volleyv1.GangStart) {
-	if l := w.lease(g.GetLeaseId()); l != nil && l.gang && !l.start {
+// startMultiNode is the word that all are ready.
+func (w *worker) startMultiNode(g *volleyv1.GangStart) {
+	if l := w.lease(g.GetLeaseId()); l != nil && l.multiNode && !l.start {
 		w.s.note("worker %s may start lease %d", w.node, l.id)
 		l.start = true
 	}
 }
 
-// gangReady is the barrier.
-func (c *coord) gangReady(x *session, lease uint64) {
-	c.core.GangReady(lease)
+// multiNodeReady is the barrier.
+func (c *coord) multiNodeReady(x *session, lease uint64) {
+	c.core.MultiNodeReady(lease)
 	c.ready[lease] = x
 	st := c.core.State()
 	l := st.Lease(lease)
@@ -52,7 +52,7 @@ func (c *coord) gangReady(x *session, lease uint64) {
 		return // over: the worker hears it, or has heard it
 	}
 	j := st.Job(l.Job)
-	if !j.Gang().Active() {
+	if !j.MultiNode().Active() {
 		return
 	}
 	for _, id := range j.Leases() {
@@ -80,7 +80,7 @@ func (o *oracle) heldTooLong() {
 		return
 	}
 	st := o.s.truth.replica
-	held := st.HeldGangs()
+	held := st.HeldMultiNodeJobs()
 	for job := range o.holds {
 		if !slices.Contains(held, job) {
 			delete(o.holds, job)
@@ -89,11 +89,11 @@ func (o *oracle) heldTooLong() {
 	for _, job := range held {
 		j := st.Job(job)
 		h := o.holds[job]
-		if h.attempt != j.Gang().Attempt {
-			h = gangHold{attempt: j.Gang().Attempt, since: o.s.now}
+		if h.attempt != j.MultiNode().Attempt {
+			h = multiNodeHold{attempt: j.MultiNode().Attempt, since: o.s.now}
 			o.holds[job] = h
 		}
-		limit := engine.DefaultGangHold.Microseconds()
+		limit := engine.DefaultMultiNodeHold.Microseconds()
 		if ms := j.Spec.GetMultiNode().GetHoldMs(); ms > 0 {
 			limit = ms * millisecond
 		}
@@ -103,14 +103,14 @@ func (o *oracle) heldTooLong() {
 	}
 }
 
-// gangHold is an attempt that is held, since when as far as this counts.
-type gangHold struct {
+// multiNodeHold is an attempt that is held, since when as far as this counts.
+type multiNodeHold struct {
 	attempt uint32
 	since   int64
 }
 
-// gangLog is what has happened to a multi-node job.
-type gangLog struct {
+// multiNodeLog is what has happened to a multi-node job.
+type multiNodeLog struct {
 	attempt, nodes uint32
 	// given are the nodes of the attempt that were granted, leases under which.
 	given  map[uint32]bool
@@ -118,12 +118,12 @@ type gangLog struct {
 	execs  []*exec
 }
 
-// gangGranted is a part of an attempt on its way to a worker.
-func (o *oracle) gangGranted(g *volleyv1.Grant) {
-	l := o.gangs[g.GetJob()]
+// multiNodeGranted is a part of an attempt on its way to a worker.
+func (o *oracle) multiNodeGranted(g *volleyv1.Grant) {
+	l := o.multiNodeJobs[g.GetJob()]
 	if l == nil || l.attempt != g.GetAttempt() {
-		l = &gangLog{attempt: g.GetAttempt(), nodes: g.GetGang().GetNodes(), given: map[uint32]bool{}, execs: l.past()}
-		o.gangs[g.GetJob()] = l
+		l = &multiNodeLog{attempt: g.GetAttempt(), nodes: g.GetGang().GetNodes(), given: map[uint32]bool{}, execs: l.past()}
+		o.multiNodeJobs[g.GetJob()] = l
 	}
 	for _, n := range g.GetGang().GetNumbers() {
 		l.given[n] = true
@@ -131,7 +131,7 @@ func (o *oracle) gangGranted(g *volleyv1.Grant) {
 	l.leases = append(l.leases, g.GetLeaseId())
 }
 
-func (l *gangLog) past() []*exec {
+func (l *multiNodeLog) past() []*exec {
 	if l == nil {
 		return nil
 	}
@@ -141,7 +141,7 @@ func (l *gangLog) past() []*exec {
 // rankStarted: ranks start when all of their attempt was granted and was ready, and
 // when nothing of an attempt before runs any more that could still count.
 func (o *oracle) rankStarted(e *exec) {
-	s, l := o.s, o.gangs[e.job]
+	s, l := o.s, o.multiNodeJobs[e.job]
 	if l == nil {
 		s.failf("rank %d of job %d starts, and its attempt was never granted", e.index, e.job)
 		return
@@ -169,18 +169,18 @@ func (o *oracle) rankStarted(e *exec) {
 	l.execs = append(l.execs, e)
 }
 
-// gangSucceeded: a multi-node job that has succeeded has done so with all ranks that
+// multiNodeSucceeded: a multi-node job that has succeeded has done so with all ranks that
 // decide about it, in its last attempt.
-func (o *oracle) gangSucceeded(st *state.State, j *state.Job) error {
-	g, m := j.Gang(), j.Spec.GetMultiNode()
-	if g == nil || g.Phase != state.GangSucceeded || j.Counts().GetSkipped() > 0 {
+func (o *oracle) multiNodeSucceeded(st *state.State, j *state.Job) error {
+	g, m := j.MultiNode(), j.Spec.GetMultiNode()
+	if g == nil || g.Phase != state.MultiNodeSucceeded || j.Counts().GetSkipped() > 0 {
 		return nil
 	}
 	for i := range uint64(g.Nodes) * g.RanksPerNode() {
 		if holder(j.Spec, i) || m.GetEnd() == volleyv1.GangEnd_GANG_END_MAIN && sharding.RankNode(m, i) != m.GetMainNode() {
 			continue
 		}
-		attempts := st.Child(j, i).GetAttempts()
+		attempts := st.Task(j, i).GetAttempts()
 		if len(attempts) == 0 {
 			return fmt.Errorf("it has succeeded, and rank %d has not run", i)
 		}
@@ -192,8 +192,8 @@ func (o *oracle) gangSucceeded(st *state.State, j *state.Job) error {
 	return nil
 }
 
-// gangSpec makes a job one of many nodes, of which each fits on every worker.
-func (c *client) gangSpec(spec *volleyv1.JobSpec) uint64 {
+// multiNodeSpec makes a job one of many nodes, of which each fits on every worker.
+func (c *client) multiNodeSpec(spec *volleyv1.JobSpec) uint64 {
 	s := c.s
 	m := &volleyv1.MultiNode{
 		Nodes: uint32(1 + s.rng.IntN(len(s.workers))), RanksPerNode: uint32(1 + s.rng.IntN(2)),
@@ -220,12 +220,12 @@ func holder(spec *volleyv1.JobSpec, rank uint64) bool {
 	return m != nil && sharding.GroupOf(m, sharding.RankNode(m, rank)).GetHostOnly()
 }
 
-// gangEnded is what people may count on of a multi-node job that has ended.
-func gangEnded(j *state.Job) (succeeded, failed uint64) {
-	switch j.Gang().Phase {
-	case state.GangSucceeded:
+// multiNodeEnded is what people may count on of a multi-node job that has ended.
+func multiNodeEnded(j *state.Job) (succeeded, failed uint64) {
+	switch j.MultiNode().Phase {
+	case state.MultiNodeSucceeded:
 		return j.Size, 0
-	case state.GangFailed:
+	case state.MultiNodeFailed:
 		return 0, j.Size
 	default:
 		return 0, 0

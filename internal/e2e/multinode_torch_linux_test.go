@@ -37,7 +37,7 @@ func losses(t *testing.T, text string) map[int]float64 {
 func TestTorch(t *testing.T) {
 	t.Parallel()
 	needPython(t, "torch", "python3-torch")
-	g := newGangNodes(t, 4)
+	g := newRankNodes(t, 4)
 	program, err := os.ReadFile("../../examples/training/train.py")
 	must(t, err)
 	// What the example is told to read lies beside it.
@@ -50,7 +50,7 @@ func TestTorch(t *testing.T) {
 	}{
 		{"one", 1, ""},
 		{"two", 2, ""},
-		{"four", 4, fmt.Sprintf("--checkpoint %s/shared/four.pt --fail-at 25", gangShare)},
+		{"four", 4, fmt.Sprintf("--checkpoint %s/shared/four.pt --fail-at 25", multiNodeShare)},
 	} {
 		out := g.file(c.name+".losses", "")
 		must(t, os.Chmod(g.dir+"/shared/"+c.name+".losses", 0o666))

@@ -17,11 +17,11 @@ import (
 	"github.com/volley-batch/volley/internal/netns"
 )
 
-// TestGangMoves: of four machines, one has its agent replaced under the ranks of the heat
+// TestMultiNodeMoves: of four machines, one has its agent replaced under the ranks of the heat
 // example, and two go, one after the other. Each time all ranks are stopped, save the same step, and go on from there on the
 // machines that are left, at last with a rank less. The result is that of a run that nothing
 // has happened to, to the last bit.
-func TestGangMoves(t *testing.T) {
+func TestMultiNodeMoves(t *testing.T) {
 	t.Parallel()
 	f := newField(bounded(t), t)
 	for n, name := range []string{"w3", "w4"} {

@@ -6,21 +6,21 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// gang is what a lease of a multi-node job has beside others: its ranks wait until
+// multiNode is what a lease of a multi-node job has beside others: its ranks wait until
 // start has come.
-type gang struct {
+type multiNode struct {
 	start *volleyv1.GangStart
 	said  bool // in this session
 }
 
-// gangNews are the leases of gangs that the coordinator has to hear of. Called
+// multiNodeNews are the leases of multi-node jobs that the coordinator has to hear of. Called
 // under mu.
-func (w *Worker) gangNews() (list []*volleyv1.GangReady) {
+func (w *Worker) multiNodeNews() (list []*volleyv1.GangReady) {
 	if w.o.Unready {
 		return nil
 	}
 	for _, l := range w.core.Leases() {
-		g, id := l.Data.gang, l.ID()
+		g, id := l.Data.multiNode, l.ID()
 		if g == nil || g.said || l.Unstarted() == 0 && l.Running() == 0 {
 			continue
 		}
@@ -34,7 +34,7 @@ func (w *Worker) gangNews() (list []*volleyv1.GangReady) {
 	return list
 }
 
-// Ready has the worker say that its gangs are ready, which Options.Unready has kept
+// Ready has the worker say that its multi-node jobs are ready, which Options.Unready has kept
 // it from.
 func (w *Worker) Ready() {
 	w.mu.Lock()
@@ -42,7 +42,7 @@ func (w *Worker) Ready() {
 	w.unlockAndReport()
 }
 
-// Deaf makes the worker miss the starts of gangs, as when its session breaks just
+// Deaf makes the worker miss the starts of multi-node jobs, as when its session breaks just
 // before.
 func (w *Worker) Deaf(yes bool) {
 	w.mu.Lock()
@@ -50,20 +50,20 @@ func (w *Worker) Deaf(yes bool) {
 	w.deaf = yes
 }
 
-// GangStart is the start that a lease has had; nil: none.
-func (w *Worker) GangStart(lease uint64) *volleyv1.GangStart {
+// MultiNodeStart is the start that a lease has had; nil: none.
+func (w *Worker) MultiNodeStart(lease uint64) *volleyv1.GangStart {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if g := w.gangOf(lease); g != nil {
+	if g := w.multiNodeOf(lease); g != nil {
 		return g.start
 	}
 	return nil
 }
 
-// gangOf is nil if the lease is not held, or of no multi-node job. Called under mu.
-func (w *Worker) gangOf(lease uint64) *gang {
+// multiNodeOf is nil if the lease is not held, or of no multi-node job. Called under mu.
+func (w *Worker) multiNodeOf(lease uint64) *multiNode {
 	if l := w.core.Lease(lease); l != nil {
-		return l.Data.gang
+		return l.Data.multiNode
 	}
 	return nil
 }

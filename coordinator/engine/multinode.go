@@ -17,20 +17,20 @@ import (
 // ranks can start. A worker that never gets ready (its disk is full, its network
 // drops what is large, an input does not come) would hold all the others for as
 // long as it lives. So the hold is limited, and a worker that was the reason twice
-// gets gangs as the last for a while.
+// gets multi-node jobs as the last for a while.
 const (
-	// DefaultGangHold is the limit where a job does not say one.
-	DefaultGangHold = state.DefaultGangHold
+	// DefaultMultiNodeHold is the limit where a job does not say one.
+	DefaultMultiNodeHold = state.DefaultMultiNodeHold
 	// maxMisses is how often a worker may be late before it is avoided, and
 	// avoidFor is how long it then is, or a miss is remembered.
 	maxMisses = 2
 	avoidFor  = 10 * time.Minute
 )
 
-// gangHold is an attempt whose ranks have not all started: since when by the Boot
+// multiNodeHold is an attempt whose ranks have not all started: since when by the Boot
 // clock, had this leader counted all along, and when the journal was told last. A new
 // leader goes on counting from there; time in which nobody leads does not count.
-type gangHold struct {
+type multiNodeHold struct {
 	attempt      uint32
 	since, noted time.Duration
 	// ready are the leases that were said to be.
@@ -43,14 +43,14 @@ type missedStarts struct {
 	until time.Duration
 }
 
-// GangReady notes that all ranks of a lease could start now: it is not the one that
+// MultiNodeReady notes that all ranks of a lease could start now: it is not the one that
 // the others wait for. It changes what is said, and nothing else.
-func (c *Core) GangReady(lease uint64) {
+func (c *Core) MultiNodeReady(lease uint64) {
 	l := c.state.Lease(lease)
 	if l == nil || len(l.Numbers) == 0 || !c.leading {
 		return
 	}
-	h := c.gangHoldOf(l.Job)
+	h := c.multiNodeHoldOf(l.Job)
 	if h.ready == nil {
 		h.ready = map[uint64]bool{}
 		c.holds[l.Job] = h
@@ -58,31 +58,31 @@ func (c *Core) GangReady(lease uint64) {
 	h.ready[lease] = true
 }
 
-// gangHoldOf returns the hold of a job's current attempt, and starts one if there is none.
-func (c *Core) gangHoldOf(job uint64) gangHold {
-	g := c.state.Job(job).Gang()
+// multiNodeHoldOf returns the hold of a job's current attempt, and starts one if there is none.
+func (c *Core) multiNodeHoldOf(job uint64) multiNodeHold {
+	g := c.state.Job(job).MultiNode()
 	h, ok := c.holds[job]
 	if !ok || h.attempt != g.Attempt {
 		at := c.boot()
-		h = gangHold{attempt: g.Attempt, since: at - time.Duration(g.Passed)*time.Millisecond, noted: at}
+		h = multiNodeHold{attempt: g.Attempt, since: at - time.Duration(g.Passed)*time.Millisecond, noted: at}
 		c.holds[job] = h
 	}
 	return h
 }
 
-// releaseGangs takes workers back from gangs that did not start in time.
-func (c *Core) releaseGangs(now time.Time) {
+// releaseMultiNodeJobs takes workers back from multi-node jobs that did not start in time.
+func (c *Core) releaseMultiNodeJobs(now time.Time) {
 	at := c.boot()
 	c.forgetMisses(at)
-	held := c.state.HeldGangs()
+	held := c.state.HeldMultiNodeJobs()
 	for job := range c.holds {
 		if _, ok := slices.BinarySearch(held, job); !ok {
 			delete(c.holds, job)
 		}
 	}
 	for _, job := range held {
-		h, j := c.gangHoldOf(job), c.state.Job(job)
-		limit := DefaultGangHold
+		h, j := c.multiNodeHoldOf(job), c.state.Job(job)
+		limit := DefaultMultiNodeHold
 		if ms := j.Spec.GetMultiNode().GetHoldMs(); ms > 0 {
 			limit = time.Duration(ms) * time.Millisecond
 		}
@@ -101,14 +101,14 @@ func (c *Core) releaseGangs(now time.Time) {
 }
 
 // holdNotes is how often the journal is told in the time of a hold how much of it has
-// passed, and holdNote the shortest time between two. Nearly all gangs start before
+// passed, and holdNote the shortest time between two. Nearly all multi-node jobs start before
 // the first.
 const (
 	holdNotes = 6
 	holdNote  = time.Second
 )
 
-func (c *Core) noteHold(now time.Time, job uint64, h gangHold, limit time.Duration) {
+func (c *Core) noteHold(now time.Time, job uint64, h multiNodeHold, limit time.Duration) {
 	at := c.boot()
 	if at-h.noted < max(limit/holdNotes, holdNote) {
 		return
@@ -121,7 +121,7 @@ func (c *Core) noteHold(now time.Time, job uint64, h gangHold, limit time.Durati
 }
 
 // lateWorkers are the workers whose ranks have neither started nor said they are ready.
-func (c *Core) lateWorkers(j *state.Job, h gangHold) (late []uint32) {
+func (c *Core) lateWorkers(j *state.Job, h multiNodeHold) (late []uint32) {
 	for _, id := range j.Leases() {
 		if l := c.state.Lease(id); l.Running() == 0 && !h.ready[id] {
 			late = append(late, l.Worker)
@@ -178,8 +178,8 @@ func (c *Core) updateAvoided() {
 	c.sched.Avoid(avoid)
 }
 
-// GangReady says that all ranks of a lease of a multi-node job could start now, see
-// Core.GangReady.
-func (e *Engine) GangReady(ctx context.Context, lease uint64) error {
-	return e.send(ctx, e.streamed, signal(func(c *Core) { c.GangReady(lease) }))
+// MultiNodeReady says that all ranks of a lease of a multi-node job could start now, see
+// Core.MultiNodeReady.
+func (e *Engine) MultiNodeReady(ctx context.Context, lease uint64) error {
+	return e.send(ctx, e.streamed, signal(func(c *Core) { c.MultiNodeReady(lease) }))
 }

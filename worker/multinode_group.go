@@ -14,7 +14,7 @@ import (
 )
 
 // of is how the task of an index is run.
-func (p *preparedJob) of(g *gang, index uint64) *preparedJob {
+func (p *preparedJob) of(g *multiNode, index uint64) *preparedJob {
 	if p == nil || p.err != nil || g == nil || len(p.groups) == 0 {
 		return p
 	}

@@ -38,7 +38,7 @@ func (t *Task) keepShells(running bool) {
 	if p == nil || p.sup == nil || !t.supervised || p.sup.IsDetached() { // leaving: what runs is cut off by that
 		return
 	}
-	if err := p.gangs.SetRemoteShells(t.Lease, t.Index, running); err != nil {
+	if err := p.multiNodeJobs.SetRemoteShells(t.Lease, t.Index, running); err != nil {
 		p.log.Warn("not noted whether a rank runs programs on other nodes", "job", t.JobID, "rank", t.Index, "error", err)
 	}
 }
@@ -48,7 +48,7 @@ func (p *processes) adoptShells(t *Task) {
 	if t.Spec.GetMultiNode() == nil {
 		return
 	}
-	if p.gangs.HasRemoteShells(t.Lease, t.Index) {
+	if p.multiNodeJobs.HasRemoteShells(t.Lease, t.Index) {
 		t.cutShells(shellCut)
 	}
 }

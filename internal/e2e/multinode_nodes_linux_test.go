@@ -17,12 +17,12 @@ import (
 	"github.com/volley-batch/volley/internal/waittest"
 )
 
-// gangNodes are machines with a network each: a coordinator, which is the user's as
+// rankNodes are machines with a network each: a coordinator, which is the user's as
 // well, and workers. They share the directory that they see as /mnt, as machines
 // share a file server, and nothing else: there is no sshd, and no key.
-type gangNodes struct {
+type rankNodes struct {
 	t    *testing.T
-	dir  string // here, what is gangShare there
+	dir  string // here, what is multiNodeShare there
 	net  *netns.Switch
 	all  map[string]*netns.Node
 	pids map[string]int // of the servers
@@ -30,12 +30,12 @@ type gangNodes struct {
 }
 
 const (
-	gangShare = "/mnt"
-	gangPort  = "7480"
-	// gangPatience bounds every wait: beyond it something hangs. Four interpreters
+	multiNodeShare = "/mnt"
+	multiNodePort  = "7480"
+	// multiNodePatience bounds every wait: beyond it something hangs. Four interpreters
 	// that load PyTorch on a busy machine take their time.
-	gangPatience = 10 * time.Minute
-	systemPath   = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+	multiNodePatience = 10 * time.Minute
+	systemPath        = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 )
 
 // needPython skips a test whose Python module of Debian is not there.
@@ -48,8 +48,8 @@ func needPython(t *testing.T, module, pkg string) {
 	}
 }
 
-// newGangNodes boots a coordinator and so many workers.
-func newGangNodes(t *testing.T, workers int) *gangNodes {
+// newRankNodes boots a coordinator and so many workers.
+func newRankNodes(t *testing.T, workers int) *rankNodes {
 	t.Helper()
 	if err := netns.Available(); err != nil {
 		t.Skip(err)
@@ -63,7 +63,7 @@ func newGangNodes(t *testing.T, workers int) *gangNodes {
 		t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	}
 	must(t, os.Chmod(dir, 0o755))
-	g := &gangNodes{t: t, dir: dir, net: netns.NewSwitch(1), all: map[string]*netns.Node{}, pids: map[string]int{}}
+	g := &rankNodes{t: t, dir: dir, net: netns.NewSwitch(1), all: map[string]*netns.Node{}, pids: map[string]int{}}
 	t.Cleanup(func() {
 		if t.Failed() {
 			g.report()
@@ -87,14 +87,14 @@ func newGangNodes(t *testing.T, workers int) *gangNodes {
 	}
 	for i, name := range names {
 		n, err := netns.Start(g.net, netns.Config{
-			Name: name, Addr: netip.MustParseAddr(fmt.Sprintf("10.0.0.%d", i+1)), Binds: []netns.Bind{{From: dir, To: gangShare}},
+			Name: name, Addr: netip.MustParseAddr(fmt.Sprintf("10.0.0.%d", i+1)), Binds: []netns.Bind{{From: dir, To: multiNodeShare}},
 		})
 		must(t, err)
 		g.all[name] = n
 	}
-	addr := "10.0.0.1:" + gangPort
-	g.must("c", "coordinator", "init", "--data", gangShare+"/c", "--name", "c", "--advertise", addr, "--context", "gang")
-	g.serve("c", "coordinator", "--data", gangShare+"/c", "--listen", addr)
+	addr := "10.0.0.1:" + multiNodePort
+	g.must("c", "coordinator", "init", "--data", multiNodeShare+"/c", "--name", "c", "--advertise", addr, "--context", "gang")
+	g.serve("c", "coordinator", "--data", multiNodeShare+"/c", "--listen", addr)
 	for _, name := range names[1:] {
 		token := ""
 		waittest.Until(t, "token for "+name, func() bool {
@@ -112,9 +112,9 @@ func newGangNodes(t *testing.T, workers int) *gangNodes {
 }
 
 // worker starts one.
-func (g *gangNodes) worker(name string, more ...string) {
+func (g *rankNodes) worker(name string, more ...string) {
 	g.t.Helper()
-	args := append([]string{"worker", "--notices", "none", "--data", gangShare + "/" + name, "--name", name, "--cpus", "2", "--join", "10.0.0.1:" + gangPort}, more...)
+	args := append([]string{"worker", "--notices", "none", "--data", multiNodeShare + "/" + name, "--name", name, "--cpus", "2", "--join", "10.0.0.1:" + multiNodePort}, more...)
 	if os.Geteuid() != 0 {
 		args = append(args, "--task-user", "none") // a node of an ordinary user has one user id
 	}
@@ -128,28 +128,28 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func (g *gangNodes) env(node string) []string {
-	home := gangShare + "/config/" + node
+func (g *rankNodes) env(node string) []string {
+	home := multiNodeShare + "/config/" + node
 	return []string{systemPath, "HOME=" + home, "XDG_CONFIG_HOME=" + home}
 }
 
 // serve starts a server.
-func (g *gangNodes) serve(node string, args ...string) int {
+func (g *rankNodes) serve(node string, args ...string) int {
 	g.t.Helper()
-	pid, err := g.all[node].Start(netns.Proc{Args: append([]string{gangShare + "/bin/volley"}, args...), Env: g.env(node), Log: gangShare + "/log/" + node})
+	pid, err := g.all[node].Start(netns.Proc{Args: append([]string{multiNodeShare + "/bin/volley"}, args...), Env: g.env(node), Log: multiNodeShare + "/log/" + node})
 	must(g.t, err)
 	g.pids[node] = pid
 	return pid
 }
 
 // run runs a command to its end.
-func (g *gangNodes) run(node string, args ...string) (string, int) {
+func (g *rankNodes) run(node string, args ...string) (string, int) {
 	g.t.Helper()
 	g.runs++
 	log := fmt.Sprintf("/log/run-%d", g.runs)
-	pid, err := g.all[node].Start(netns.Proc{Args: append([]string{gangShare + "/bin/volley"}, args...), Env: g.env(node), Dir: gangShare + "/shared", Log: gangShare + log})
+	pid, err := g.all[node].Start(netns.Proc{Args: append([]string{multiNodeShare + "/bin/volley"}, args...), Env: g.env(node), Dir: multiNodeShare + "/shared", Log: multiNodeShare + log})
 	must(g.t, err)
-	hang := time.AfterFunc(gangPatience, func() { _ = g.all[node].Signal(pid, syscall.SIGKILL) })
+	hang := time.AfterFunc(multiNodePatience, func() { _ = g.all[node].Signal(pid, syscall.SIGKILL) })
 	defer hang.Stop()
 	code, err := g.all[node].Wait(pid)
 	must(g.t, err)
@@ -158,7 +158,7 @@ func (g *gangNodes) run(node string, args ...string) (string, int) {
 	return string(out), code
 }
 
-func (g *gangNodes) must(node string, args ...string) string {
+func (g *rankNodes) must(node string, args ...string) string {
 	g.t.Helper()
 	out, code := g.run(node, args...)
 	if code != 0 {
@@ -168,14 +168,14 @@ func (g *gangNodes) must(node string, args ...string) string {
 }
 
 // file puts a file into the directory that all see.
-func (g *gangNodes) file(name, text string) string {
+func (g *rankNodes) file(name, text string) string {
 	g.t.Helper()
 	must(g.t, os.WriteFile(filepath.Join(g.dir, "shared", name), []byte(text), 0o755))
-	return gangShare + "/shared/" + name
+	return multiNodeShare + "/shared/" + name
 }
 
 // report prints what the servers have said.
-func (g *gangNodes) report() {
+func (g *rankNodes) report() {
 	for name := range g.all {
 		b, err := os.ReadFile(filepath.Join(g.dir, "log", name))
 		if err != nil {

@@ -49,9 +49,9 @@ func (a args) multiNode(op *journalv1.Submit) {
 	}
 }
 
-// gangGrant reads NODE:0,1, job=, attempt=, nodes= and devices=, which are those of
+// multiNodeGrant reads NODE:0,1, job=, attempt=, nodes= and devices=, which are those of
 // the first member; else Room chooses them.
-func (a args) gangGrant(s *script) *journalv1.GangGrant {
+func (a args) multiNodeGrant(s *script) *journalv1.GangGrant {
 	op := &journalv1.GangGrant{Job: a.numOf("job", 1), Attempt: uint32(a.numOf("attempt", 1))}
 	for _, w := range a.pos {
 		node, numbers, ok := strings.Cut(w, ":")
@@ -67,7 +67,7 @@ func (a args) gangGrant(s *script) *journalv1.GangGrant {
 	}
 	op.Nodes = uint32(a.numOf("nodes", uint64(op.Nodes)))
 	j := s.st.Job(op.GetJob())
-	if j == nil || j.Gang() == nil {
+	if j == nil || j.MultiNode() == nil {
 		return op
 	}
 	for i, m := range op.Members {
@@ -81,7 +81,7 @@ func (a args) gangGrant(s *script) *journalv1.GangGrant {
 		}
 		room := w.Room()
 		for _, n := range m.GetNumbers() {
-			for range j.Gang().RanksPerNode() {
+			for range j.MultiNode().RanksPerNode() {
 				devices, _ := room.Take(j.NodeShape(n))
 				m.Devices = append(m.Devices, devices...)
 			}
@@ -92,11 +92,11 @@ func (a args) gangGrant(s *script) *journalv1.GangGrant {
 
 var phaseNames = [...]string{"waiting", "held", "running", "ending", "closing", "succeeded", "failed"}
 
-// gangs says where multi-node jobs are.
-func (s *script) gangs() {
+// multiNodeJobs says where multi-node jobs are.
+func (s *script) multiNodeJobs() {
 	for _, id := range s.st.JobIDs() {
 		j := s.st.Job(id)
-		g := j.Gang()
+		g := j.MultiNode()
 		if g == nil {
 			continue
 		}
@@ -105,7 +105,7 @@ func (s *script) gangs() {
 			l := s.st.Lease(l)
 			fmt.Fprintf(&s.out, "; lease %d of %s: nodes %v", l.ID, s.st.Worker(l.Worker).Name(), l.Numbers)
 		}
-		if held := slices.Contains(s.st.HeldGangs(), id); held {
+		if held := slices.Contains(s.st.HeldMultiNodeJobs(), id); held {
 			s.out.WriteString("; listed as held")
 		}
 		s.out.WriteString("\n")

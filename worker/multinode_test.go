@@ -17,8 +17,8 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// gangJob is a job of some nodes with some ranks each.
-func gangJob(nodes, per uint32, change ...func(*volleyv1.JobSpec)) *volleyv1.WorkerJob {
+// multiNodeJob is a job of some nodes with some ranks each.
+func multiNodeJob(nodes, per uint32, change ...func(*volleyv1.JobSpec)) *volleyv1.WorkerJob {
 	spec := &volleyv1.JobSpec{Command: []string{"true"}, MultiNode: &volleyv1.MultiNode{Nodes: nodes, RanksPerNode: per}}
 	for _, f := range change {
 		f(spec)
@@ -26,8 +26,8 @@ func gangJob(nodes, per uint32, change ...func(*volleyv1.JobSpec)) *volleyv1.Wor
 	return &volleyv1.WorkerJob{Job: 1, JobId: "1", Spec: spec, Size: uint64(nodes * per)}
 }
 
-// gangGrant gives the nodes of an attempt that has as many as the job.
-func gangGrant(lease uint64, job *volleyv1.WorkerJob, numbers ...uint32) *volleyv1.Grant {
+// multiNodeGrant gives the nodes of an attempt that has as many as the job.
+func multiNodeGrant(lease uint64, job *volleyv1.WorkerJob, numbers ...uint32) *volleyv1.Grant {
 	m := job.GetSpec().GetMultiNode()
 	per := uint64(max(1, m.GetRanksPerNode()))
 	g := &volleyv1.Grant{
@@ -40,7 +40,7 @@ func gangGrant(lease uint64, job *volleyv1.WorkerJob, numbers ...uint32) *volley
 	return g
 }
 
-// startOf is the start of one lease of a gang of some nodes.
+// startOf is the start of one lease of a multi-node job of some nodes.
 func startOf(lease uint64, nodes int) *volleyv1.GangStart {
 	m := &volleyv1.GangStart{LeaseId: lease, MasterAddr: "10.0.0.7", MasterPort: 4711, Secret: []byte("secret")}
 	for n := range nodes {
@@ -67,13 +67,13 @@ func (s *fakeSession) awaitReady(lease uint64) *volleyv1.GangReady {
 	return found
 }
 
-func TestGangStartsTogether(t *testing.T) {
+func TestMultiNodeStartsTogether(t *testing.T) {
 	t.Parallel()
 	c, g := newCoordinator(t), newGate(t)
 	c.start(Config{Executor: g, Capacity: cpus(4)})
 	s := c.welcomed()
-	job := gangJob(3, 2)
-	s.send(&volleyv1.ConnectResponse{Jobs: []*volleyv1.WorkerJob{job}, Grants: []*volleyv1.Grant{gangGrant(7, job, 0, 2)}})
+	job := multiNodeJob(3, 2)
+	s.send(&volleyv1.ConnectResponse{Jobs: []*volleyv1.WorkerJob{job}, Grants: []*volleyv1.Grant{multiNodeGrant(7, job, 0, 2)}})
 	r := s.awaitReady(7)
 	if r.GetPort() == 0 || r.GetStarted() != nil {
 		t.Errorf("ready: %v", r)
@@ -114,7 +114,7 @@ func TestGangStartsTogether(t *testing.T) {
 	}
 }
 
-func TestGangRevokedBeforeTheStart(t *testing.T) {
+func TestMultiNodeRevokedBeforeTheStart(t *testing.T) {
 	t.Parallel()
 	for _, kill := range []bool{false, true} {
 		t.Run(fmt.Sprint(kill), func(t *testing.T) {
@@ -122,8 +122,8 @@ func TestGangRevokedBeforeTheStart(t *testing.T) {
 			c, g := newCoordinator(t), newGate(t)
 			c.start(Config{Executor: g, Capacity: cpus(2)})
 			s := c.welcomed()
-			job := gangJob(2, 2)
-			s.send(&volleyv1.ConnectResponse{Jobs: []*volleyv1.WorkerJob{job}, Grants: []*volleyv1.Grant{gangGrant(3, job, 1)}})
+			job := multiNodeJob(2, 2)
+			s.send(&volleyv1.ConnectResponse{Jobs: []*volleyv1.WorkerJob{job}, Grants: []*volleyv1.Grant{multiNodeGrant(3, job, 1)}})
 			if r := s.awaitReady(3); r.GetPort() != 0 {
 				t.Errorf("it keeps the port %d, though the main node is elsewhere", r.GetPort())
 			}
@@ -147,17 +147,17 @@ func TestGangRevokedBeforeTheStart(t *testing.T) {
 	}
 }
 
-// TestGangWaitsForRoom: a gang that was granted while its room is not free yet is
+// TestMultiNodeWaitsForRoom: a multi-node job that was granted while its room is not free yet is
 // ready when it is.
-func TestGangWaitsForRoom(t *testing.T) {
+func TestMultiNodeWaitsForRoom(t *testing.T) {
 	t.Parallel()
 	c, g := newCoordinator(t), newGate(t)
 	c.start(Config{Executor: g, Capacity: cpus(2)})
 	s := c.welcomed()
 	s.send(&volleyv1.ConnectResponse{Jobs: []*volleyv1.WorkerJob{jobOf(2, 1, nil)}, Grants: []*volleyv1.Grant{{LeaseId: 1, Job: 2, Attempt: 1, Parallel: 1, Runs: []uint64{0, 1}}}})
 	other := g.next()
-	job := gangJob(1, 2)
-	s.send(&volleyv1.ConnectResponse{Jobs: []*volleyv1.WorkerJob{job}, Grants: []*volleyv1.Grant{gangGrant(2, job, 0)}, Heartbeat: true})
+	job := multiNodeJob(1, 2)
+	s.send(&volleyv1.ConnectResponse{Jobs: []*volleyv1.WorkerJob{job}, Grants: []*volleyv1.Grant{multiNodeGrant(2, job, 0)}, Heartbeat: true})
 	other.succeed()
 	s.awaitReady(2)
 	s.send(&volleyv1.ConnectResponse{GangStarts: []*volleyv1.GangStart{startOf(2, 1)}})
@@ -168,15 +168,15 @@ func TestGangWaitsForRoom(t *testing.T) {
 	s.collect(l, true, "results", func() bool { return l.finished(2) == 2 })
 }
 
-// TestGangOverSessions: what is ready, and what has started, is said again in
+// TestMultiNodeOverSessions: what is ready, and what has started, is said again in
 // every session.
-func TestGangOverSessions(t *testing.T) {
+func TestMultiNodeOverSessions(t *testing.T) {
 	t.Parallel()
 	c, g := newCoordinator(t), newGate(t)
 	c.start(Config{Executor: g, Capacity: cpus(2)})
 	s := c.welcomed()
-	job := gangJob(2, 2)
-	s.send(&volleyv1.ConnectResponse{Jobs: []*volleyv1.WorkerJob{job}, Grants: []*volleyv1.Grant{gangGrant(3, job, 0)}})
+	job := multiNodeJob(2, 2)
+	s.send(&volleyv1.ConnectResponse{Jobs: []*volleyv1.WorkerJob{job}, Grants: []*volleyv1.Grant{multiNodeGrant(3, job, 0)}})
 	before := s.awaitReady(3)
 	s.end <- status.Error(codes.Unavailable, "gone")
 
@@ -206,13 +206,13 @@ func TestGangOverSessions(t *testing.T) {
 	}
 }
 
-func TestGangLeavesWithTheWorker(t *testing.T) {
+func TestMultiNodeLeavesWithTheWorker(t *testing.T) {
 	t.Parallel()
 	c, g := newCoordinator(t), newGate(t)
 	r := c.start(Config{Executor: g, Capacity: cpus(2)})
 	s := c.welcomed()
-	job := gangJob(2, 1)
-	s.send(&volleyv1.ConnectResponse{Jobs: []*volleyv1.WorkerJob{job}, Grants: []*volleyv1.Grant{gangGrant(3, job, 0)}})
+	job := multiNodeJob(2, 1)
+	s.send(&volleyv1.ConnectResponse{Jobs: []*volleyv1.WorkerJob{job}, Grants: []*volleyv1.Grant{multiNodeGrant(3, job, 0)}})
 	s.awaitReady(3)
 	r.cancel()
 	l := newLedger(t)
@@ -223,15 +223,15 @@ func TestGangLeavesWithTheWorker(t *testing.T) {
 	}
 }
 
-// TestGangLeavesWithTheMachine: a rank that waits for the others comes back as not started
+// TestMultiNodeLeavesWithTheMachine: a rank that waits for the others comes back as not started
 // when its machine is about to go.
-func TestGangLeavesWithTheMachine(t *testing.T) {
+func TestMultiNodeLeavesWithTheMachine(t *testing.T) {
 	t.Parallel()
 	c, g := newCoordinator(t), newGate(t)
 	c.start(Config{Executor: g, Capacity: cpus(2)})
 	s := c.welcomed()
-	job := gangJob(2, 1)
-	s.send(&volleyv1.ConnectResponse{Jobs: []*volleyv1.WorkerJob{job}, Grants: []*volleyv1.Grant{gangGrant(3, job, 0)}})
+	job := multiNodeJob(2, 1)
+	s.send(&volleyv1.ConnectResponse{Jobs: []*volleyv1.WorkerJob{job}, Grants: []*volleyv1.Grant{multiNodeGrant(3, job, 0)}})
 	s.awaitReady(3)
 	s.send(&volleyv1.ConnectResponse{Preemption: &volleyv1.Preemption{InMs: 1000}})
 	l := newLedger(t)
@@ -257,11 +257,11 @@ func environment(t *testing.T, path string) map[string]string {
 	return env
 }
 
-func TestGangEnvironment(t *testing.T) {
+func TestMultiNodeEnvironment(t *testing.T) {
 	t.Parallel()
 	x := newSite(t, 8)
 	out := t.TempDir()
-	job := gangJob(3, 2, func(s *volleyv1.JobSpec) {
+	job := multiNodeJob(3, 2, func(s *volleyv1.JobSpec) {
 		s.Name, s.Run = "train", `env > `+out+`/$RANK; cat "$VOLLEY_HOSTFILE" > `+out+`/hosts$RANK`
 		s.Retry = &volleyv1.Retry{Attempts: 3}
 		s.MultiNode.SlurmEnv = true
@@ -270,7 +270,7 @@ func TestGangEnvironment(t *testing.T) {
 			{First: 2, Count: 1, Run: `env > ` + out + `/$RANK`, Env: []*volleyv1.EnvVar{{Name: "GROUP", Value: "last"}}, Resources: &volleyv1.Resources{CpuMilli: 2000}},
 		}
 	})
-	g := gangGrant(9, job, 0, 2)
+	g := multiNodeGrant(9, job, 0, 2)
 	g.Attempt = 2
 	x.s.send(&volleyv1.ConnectResponse{Jobs: []*volleyv1.WorkerJob{job}, Grants: []*volleyv1.Grant{g}})
 	x.s.awaitReady(9)
@@ -315,11 +315,11 @@ func TestGangEnvironment(t *testing.T) {
 func TestHostOnly(t *testing.T) {
 	t.Parallel()
 	x := newSite(t, 4)
-	job := gangJob(2, 1, func(s *volleyv1.JobSpec) {
+	job := multiNodeJob(2, 1, func(s *volleyv1.JobSpec) {
 		s.Run = "exit 3"
 		s.MultiNode.Groups = []*volleyv1.NodeGroup{{First: 1, Count: 1, HostOnly: true}}
 	})
-	x.s.send(&volleyv1.ConnectResponse{Jobs: []*volleyv1.WorkerJob{job}, Grants: []*volleyv1.Grant{gangGrant(2, job, 1)}})
+	x.s.send(&volleyv1.ConnectResponse{Jobs: []*volleyv1.WorkerJob{job}, Grants: []*volleyv1.Grant{multiNodeGrant(2, job, 1)}})
 	x.s.awaitReady(2)
 	x.s.send(&volleyv1.ConnectResponse{GangStarts: []*volleyv1.GangStart{startOf(2, 2)}})
 	x.s.collect(x.led, true, "start", func() bool { return size(x.led.started, 2) == 1 })

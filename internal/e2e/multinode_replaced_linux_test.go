@@ -17,8 +17,8 @@ import (
 // once, and not charged. The job may fail at no attempt.
 func TestRemoteShellReplaced(t *testing.T) {
 	t.Parallel()
-	g := newGangNodes(t, 2)
-	shared := gangShare + "/shared/"
+	g := newRankNodes(t, 2)
+	shared := multiNodeShare + "/shared/"
 	up := g.file("up.sh", "#!/bin/sh\nhostname > "+shared+"new; mv "+shared+"new "+shared+"up.$1\nexec sleep 1000\n")
 	job := g.file("replaced.yaml", `
 name: replaced

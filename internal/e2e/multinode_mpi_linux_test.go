@@ -29,7 +29,7 @@ if c.rank == 0:
 func TestMPI(t *testing.T) {
 	t.Parallel()
 	needPython(t, "mpi4py", "openmpi-bin, python3-mpi4py")
-	g := newGangNodes(t, 4)
+	g := newRankNodes(t, 4)
 	program := g.file("allreduce.py", allreduceProgram)
 	job := g.file("mpi.yaml", `
 name: mpi
@@ -66,10 +66,10 @@ run: |
   head -c 3000000 /dev/zero | $agent job$VOLLEY_JOB_ID-node1 'cat; echo err >&2' 2>err | wc -c | grep -qx 3000000 || exit 15
   grep -qx err err || exit 16
   # What runs there ends with what has started it.
-  $agent job$VOLLEY_JOB_ID-node1 'echo $$ > `+gangShare+`/shared/pid; exec sleep 1000' &
-  while [ ! -s `+gangShare+`/shared/pid ]; do sleep 0.05; done
+  $agent job$VOLLEY_JOB_ID-node1 'echo $$ > `+multiNodeShare+`/shared/pid; exec sleep 1000' &
+  while [ ! -s `+multiNodeShare+`/shared/pid ]; do sleep 0.05; done
   kill -9 $!
-  while $agent job$VOLLEY_JOB_ID-node1 "kill -0 $(cat `+gangShare+`/shared/pid)" 2>/dev/null; do sleep 0.05; done
+  while $agent job$VOLLEY_JOB_ID-node1 "kill -0 $(cat `+multiNodeShare+`/shared/pid)" 2>/dev/null; do sleep 0.05; done
   echo well
 `)
 	if out, code := g.run("c", "run", job); code != 0 {

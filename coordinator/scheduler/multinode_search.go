@@ -13,10 +13,10 @@ import (
 // chooseWorkers is greedy: an early node group can take the only workers that suit a later
 // one. This file has the fallback. With one node per worker it is an exact maximum flow from
 // groups to workers; where nodes may share workers it is backtracking, bounded by
-// maxGangSteps.
+// maxMultiNodeSteps.
 
-// maxGangSteps bounds the search of one Plan.
-const maxGangSteps = 10_000
+// maxMultiNodeSteps bounds the search of one Plan.
+const maxMultiNodeSteps = 10_000
 
 // maxFlowGroups is the number of bits in workerClass.mask.
 const maxFlowGroups = 64
@@ -46,7 +46,7 @@ func (r *round) roomAt(w *state.Worker, at int64) state.Room {
 }
 
 // searchPlacement looks for a placement that chooseWorkers has missed. It returns nil if
-// there is none, or none was found within maxGangSteps.
+// there is none, or none was found within maxMultiNodeSteps.
 func (r *round) searchPlacement(j *state.Job, n uint32, not []uint32, of roomFunc) map[uint32][]uint32 {
 	parts := nodeGroupsOf(j, n)
 	if len(parts) < 2 {
@@ -70,7 +70,7 @@ type workerClass struct {
 // placeByMaxFlow gives every node a worker of its own, or returns nil if that is impossible.
 func (r *round) placeByMaxFlow(j *state.Job, parts []nodeGroup, not []uint32, of roomFunc) map[uint32][]uint32 {
 	if len(parts) > maxFlowGroups {
-		r.p.gangSearchesGivenUp++
+		r.p.multiNodeSearchesGivenUp++
 		return nil
 	}
 	classes := r.classifyWorkers(j, parts, not, of)
@@ -189,7 +189,7 @@ func augment(classes []*workerClass, p, parts int) bool {
 	return false
 }
 
-// sharedWorker is a worker that several nodes of a gang may share.
+// sharedWorker is a worker that several nodes of a multi-node job may share.
 type sharedWorker struct {
 	w       *state.Worker
 	room    state.Room
@@ -232,7 +232,7 @@ func (r *round) placeByBacktracking(j *state.Job, parts []nodeGroup, n uint32, n
 	}
 	if !t.placeFrom(0) {
 		if t.outOfSteps {
-			r.p.gangSearchesGivenUp++
+			r.p.multiNodeSearchesGivenUp++
 		}
 		return nil
 	}
@@ -253,10 +253,10 @@ type backtracker struct {
 	workers      []sharedWorker
 	groupOfNode  []int // indexes into groups
 	workerOfNode []int // indexes into workers
-	outOfSteps   bool  // maxGangSteps was reached
+	outOfSteps   bool  // maxMultiNodeSteps was reached
 }
 
-// placeFrom places node i and all later ones. It goes in order of number, as buildGangGrant
+// placeFrom places node i and all later ones. It goes in order of number, as buildMultiNodeGrant
 // does.
 func (t *backtracker) placeFrom(i int) bool {
 	if i == len(t.groupOfNode) {
@@ -274,7 +274,7 @@ func (t *backtracker) placeFrom(i int) bool {
 		if p.shape.Exclusive && !s.whole || !t.r.mayHostGroup(t.j, s.w, p) || !canShareLease(t.j, p, s.numbers) {
 			continue
 		}
-		if t.r.searchSteps++; t.r.searchSteps > maxGangSteps {
+		if t.r.searchSteps++; t.r.searchSteps > maxMultiNodeSteps {
 			t.outOfSteps = true
 			break
 		}
@@ -328,7 +328,9 @@ func (r *round) earliestBySearch(l *reservation, j *state.Job, parts []nodeGroup
 	if len(parts) < 2 {
 		return nil
 	}
-	find := func(of roomFunc) map[uint32][]uint32 { return r.searchPlacement(j, j.Gang().LeastNodes(), nil, of) }
+	find := func(of roomFunc) map[uint32][]uint32 {
+		return r.searchPlacement(j, j.MultiNode().LeastNodes(), nil, of)
+	}
 	chosen := find(emptyRoom)
 	if chosen == nil {
 		return nil
@@ -359,7 +361,7 @@ func (r *round) earliestBySearch(l *reservation, j *state.Job, parts []nodeGroup
 	for num, numbers := range chosen {
 		l.spareRoom[num] = nil
 		for _, n := range numbers {
-			l.nodesByWorker[num] = append(l.nodesByWorker[num], nodeGroup{shape: j.NodeShape(n), ranksPerNode: j.Gang().RanksPerNode()})
+			l.nodesByWorker[num] = append(l.nodesByWorker[num], nodeGroup{shape: j.NodeShape(n), ranksPerNode: j.MultiNode().RanksPerNode()})
 		}
 		if l.at == forever {
 			continue

@@ -12,9 +12,9 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// gang submits a job of so many nodes, which are granted at once if there are as
+// multiNode submits a job of so many nodes, which are granted at once if there are as
 // many workers.
-func (r *rig) gang(nodes uint32, hold time.Duration) uint64 {
+func (r *rig) multiNode(nodes uint32, hold time.Duration) uint64 {
 	r.t.Helper()
 	a := r.do(&journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{Size: uint64(nodes), Spec: &volleyv1.JobSpec{
 		Name: "g", Command: []string{"train"}, MultiNode: &volleyv1.MultiNode{Nodes: nodes, HoldMs: hold.Milliseconds()},
@@ -26,7 +26,9 @@ func (r *rig) gang(nodes uint32, hold time.Duration) uint64 {
 	return a.result.Job
 }
 
-func (r *rig) phase(job uint64) state.GangPhase { return r.core.State().Job(job).Gang().Phase }
+func (r *rig) phase(job uint64) state.MultiNodePhase {
+	return r.core.State().Job(job).MultiNode().Phase
+}
 
 // tell reports about all that a worker has.
 func (r *rig) tell(node string, about func(*state.Lease) *volleyv1.LeaseReport) {
@@ -54,11 +56,11 @@ func returned(l *state.Lease) *volleyv1.LeaseReport {
 	return &volleyv1.LeaseReport{LeaseId: l.ID, Returned: l.Unstarted(1 << 20).AppendPacked(nil)}
 }
 
-// heldFor lets time pass until the gang is held no more.
+// heldFor lets time pass until the multi-node job is held no more.
 func (r *rig) heldFor(job uint64, limit time.Duration, nodes ...string) time.Duration {
 	r.t.Helper()
 	from := r.now
-	for r.phase(job) == state.GangHeld {
+	for r.phase(job) == state.MultiNodeHeld {
 		if r.run(fullPlan); r.now.Sub(from) > limit {
 			r.t.Fatalf("job %d is held after %s", job, limit)
 		}
@@ -67,21 +69,21 @@ func (r *rig) heldFor(job uint64, limit time.Duration, nodes ...string) time.Dur
 	return r.now.Sub(from)
 }
 
-// TestGangHold: workers that wait for one that never gets ready are given back, the
+// TestMultiNodeHold: workers that wait for one that never gets ready are given back, the
 // reason names it, and what it does twice makes it the last choice for a while.
-func TestGangHold(t *testing.T) {
+func TestMultiNodeHold(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{})
 	r.join(2)
-	job := r.gang(2, 0)
+	job := r.multiNode(2, 0)
 	for attempt := 1; attempt <= maxMisses; attempt++ {
-		if r.phase(job) != state.GangHeld {
+		if r.phase(job) != state.MultiNodeHeld {
 			t.Fatalf("attempt %d: phase %d", attempt, r.phase(job))
 		}
 		leases := r.core.State().Job(job).Leases()
-		r.core.GangReady(leases[0]) // n1
+		r.core.MultiNodeReady(leases[0]) // n1
 		between(t, "released", r.heldFor(job, time.Minute, "n1", "n2"), 30*time.Second, 31*time.Second)
-		status, why, _, _ := r.core.State().Job(job).Gang().LastEnd()
+		status, why, _, _ := r.core.State().Job(job).MultiNode().LastEnd()
 		if want := "not ready within 30s: n2"; !strings.HasPrefix(status, "Not all ranks were ready") || why != want {
 			t.Errorf("released because of %q, %q, want %q", status, why, want)
 		}
@@ -94,7 +96,7 @@ func TestGangHold(t *testing.T) {
 	r.tell("n2", returned)
 	on := func() string {
 		r.t.Helper()
-		j := r.gang(1, 0)
+		j := r.multiNode(1, 0)
 		l := r.core.State().Job(j).Leases()
 		if len(l) == 0 {
 			t.Fatalf("job %d is in phase %d", j, r.phase(j))
@@ -116,36 +118,36 @@ func TestGangHold(t *testing.T) {
 	}
 }
 
-// TestGangHoldIsTheJobs: a job says how long; what has started is not released; and
+// TestMultiNodeHoldIsTheJobs: a job says how long; what has started is not released; and
 // time in which the coordinator did not run does not count.
-func TestGangHoldIsTheJobs(t *testing.T) {
+func TestMultiNodeHoldIsTheJobs(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{})
 	r.join(2)
-	job := r.gang(2, 5*time.Second)
+	job := r.multiNode(2, 5*time.Second)
 	r.tell("n1", started)
 	between(t, "released", r.heldFor(job, time.Minute, "n1", "n2"), 5*time.Second, 6*time.Second)
-	if _, why, _, _ := r.core.State().Job(job).Gang().LastEnd(); why != "not ready within 5s: n2" {
+	if _, why, _, _ := r.core.State().Job(job).MultiNode().LastEnd(); why != "not ready within 5s: n2" {
 		t.Errorf("released because of %q", why)
 	}
 	r.tell("n1", func(l *state.Lease) *volleyv1.LeaseReport {
 		return &volleyv1.LeaseReport{LeaseId: l.ID, Finished: []uint64{0, 1}, Outcome: []uint32{uint32(volleyv1.Outcome_OUTCOME_KILLED)}}
 	})
 	r.tell("n2", returned)
-	if r.phase(job) != state.GangHeld {
+	if r.phase(job) != state.MultiNodeHeld {
 		t.Fatalf("phase %d, want a second attempt", r.phase(job))
 	}
 	// Stopped for a minute, as with the machine.
 	r.run(time.Second)
 	r.now = r.now.Add(time.Minute)
 	r.run(time.Second)
-	if r.phase(job) != state.GangHeld {
+	if r.phase(job) != state.MultiNodeHeld {
 		t.Fatalf("phase %d after the coordinator has stood still", r.phase(job))
 	}
 	r.tell("n1", started)
 	r.tell("n2", started)
 	r.run(time.Minute)
-	if r.phase(job) != state.GangRunning {
+	if r.phase(job) != state.MultiNodeRunning {
 		t.Fatalf("phase %d, want it to run", r.phase(job))
 	}
 	if len(r.core.holds) > 0 {
@@ -153,13 +155,13 @@ func TestGangHoldIsTheJobs(t *testing.T) {
 	}
 }
 
-// TestGangHoldAndLeaders: the next leader goes on counting, from the last that was
+// TestMultiNodeHoldAndLeaders: the next leader goes on counting, from the last that was
 // noted, and the next attempt has all of its time.
-func TestGangHoldAndLeaders(t *testing.T) {
+func TestMultiNodeHoldAndLeaders(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, Options{})
 	r.join(2)
-	job := r.gang(2, 0)
+	job := r.multiNode(2, 0)
 	for range 2 {
 		from := r.now
 		for range 3 {
@@ -171,7 +173,7 @@ func TestGangHoldAndLeaders(t *testing.T) {
 			r.open()
 			r.commit()
 		}
-		if r.phase(job) != state.GangHeld {
+		if r.phase(job) != state.MultiNodeHeld {
 			t.Fatalf("phase %d after %s", r.phase(job), r.now.Sub(from))
 		}
 		r.heldFor(job, 2*time.Minute, "n1", "n2")

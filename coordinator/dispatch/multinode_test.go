@@ -19,8 +19,8 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// gangJob submits a job of some nodes of one rank each, for workers of their own.
-func (c *cluster) gangJob(nodes uint32) uint64 {
+// multiNodeJob submits a job of some nodes of one rank each, for workers of their own.
+func (c *cluster) multiNodeJob(nodes uint32) uint64 {
 	c.Helper()
 	spec := &volleyv1.JobSpec{
 		Name: "gang", Queue: "default", Command: []string{"true"}, MultiNode: &volleyv1.MultiNode{Nodes: nodes, MainNode: 1, HoldMs: 600_000},
@@ -41,7 +41,7 @@ func (c *cluster) held(job uint64, nodes ...string) []uint64 {
 	}
 	var leases []uint64
 	c.Until("the gang is granted", func(s *state.State) bool {
-		g := s.Job(job).Gang()
+		g := s.Job(job).MultiNode()
 		if g == nil || !g.Active() {
 			return false
 		}
@@ -90,7 +90,7 @@ func holder(t *testing.T, lease uint64, workers ...*workertest.Worker) *workerte
 	return nil
 }
 
-func TestGangBarrier(t *testing.T) {
+func TestMultiNodeBarrier(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, engine.Options{})
 	var workers []*workertest.Worker
@@ -99,7 +99,7 @@ func TestGangBarrier(t *testing.T) {
 			NodeID: fmt.Sprintf("n%d", i), Run: dispatchtest.Hold, Unready: true, PeerAddr: fmt.Sprintf("10.0.0.%d:7482", i),
 		}))
 	}
-	job := c.gangJob(3)
+	job := c.multiNodeJob(3)
 	leases := c.held(job, "n0", "n1", "n2")
 	for _, w := range workers {
 		c.message(w, "grant", func(m *volleyv1.ConnectResponse) bool {
@@ -136,7 +136,7 @@ func TestGangBarrier(t *testing.T) {
 			t.Errorf("node %d is %v", n, node)
 		}
 	}
-	c.Until("all run", func(s *state.State) bool { return s.Job(job).Gang().Phase == state.GangRunning })
+	c.Until("all run", func(s *state.State) bool { return s.Job(job).MultiNode().Phase == state.MultiNodeRunning })
 	// A worker that comes back with running ranks is not started again.
 	first.Cut()
 	c.Connect(first)
@@ -165,13 +165,13 @@ func (c *cluster) connected(s *state.State, w *workertest.Worker) bool {
 	return ok
 }
 
-// TestGangLostStart: a start that did not arrive is said again, the same.
-func TestGangLostStart(t *testing.T) {
+// TestMultiNodeLostStart: a start that did not arrive is said again, the same.
+func TestMultiNodeLostStart(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, engine.Options{})
 	x := c.Worker(workertest.Options{NodeID: "x", Run: dispatchtest.Hold, Unready: true})
 	y := c.Worker(workertest.Options{NodeID: "y", Run: dispatchtest.Hold, Unready: true})
-	job := c.gangJob(2)
+	job := c.multiNodeJob(2)
 	leases := c.held(job, "x", "y")
 	for _, w := range []*workertest.Worker{x, y} {
 		c.message(w, "grant", func(m *volleyv1.ConnectResponse) bool { return len(m.GetGrants()) > 0 })
@@ -185,21 +185,21 @@ func TestGangLostStart(t *testing.T) {
 	second.Cut()
 	second.Deaf(false)
 	c.Connect(second)
-	c.Until("it has started", func(*state.State) bool { return second.GangStart(leases[1]) != nil })
-	got := second.GangStart(leases[1])
+	c.Until("it has started", func(*state.State) bool { return second.MultiNodeStart(leases[1]) != nil })
+	got := second.MultiNodeStart(leases[1])
 	if diff := cmp.Diff(want.GetSecret(), got.GetSecret()); diff != "" || want.GetMasterPort() != got.GetMasterPort() {
 		t.Errorf("another start: %v, before %v", got, want)
 	}
 }
 
-// TestGangNewLeader: a coordinator that finds a gang started in part starts the
+// TestMultiNodeNewLeader: a coordinator that finds a multi-node job started in part starts the
 // rest in the same way; one that finds it held begins anew.
-func TestGangNewLeader(t *testing.T) {
+func TestMultiNodeNewLeader(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, engine.Options{})
 	x := c.Worker(workertest.Options{NodeID: "x", Run: dispatchtest.Hold, Unready: true})
 	y := c.Worker(workertest.Options{NodeID: "y", Run: dispatchtest.Hold, Unready: true})
-	job := c.gangJob(2)
+	job := c.multiNodeJob(2)
 	leases := c.held(job, "x", "y")
 	for _, w := range []*workertest.Worker{x, y} {
 		c.message(w, "grant", func(m *volleyv1.ConnectResponse) bool { return len(m.GetGrants()) > 0 })
@@ -220,20 +220,20 @@ func TestGangNewLeader(t *testing.T) {
 		t.Fatalf("%d starts before the other is here", n-before)
 	}
 	c.Connect(first)
-	c.Until("it has started", func(*state.State) bool { return second.GangStart(leases[1]) != nil })
-	got := second.GangStart(leases[1])
+	c.Until("it has started", func(*state.State) bool { return second.MultiNodeStart(leases[1]) != nil })
+	got := second.MultiNodeStart(leases[1])
 	if !bytes.Equal(want.GetSecret(), got.GetSecret()) || want.GetMasterPort() != got.GetMasterPort() || want.GetMasterAddr() != got.GetMasterAddr() {
 		t.Errorf("another start: %v, before %v", got, want)
 	}
 	if len(got.GetNodes()) != 2 || got.GetNodes()[0].GetLeaseId() != leases[0] {
 		t.Errorf("nodes: %v", got.GetNodes())
 	}
-	c.Until("all run", func(s *state.State) bool { return s.Job(job).Gang().Phase == state.GangRunning })
+	c.Until("all run", func(s *state.State) bool { return s.Job(job).MultiNode().Phase == state.MultiNodeRunning })
 }
 
-// TestGangNewAttempt: a coordinator that has found the rest of an attempt starts the
+// TestMultiNodeNewAttempt: a coordinator that has found the rest of an attempt starts the
 // next one anew, and not as the one before.
-func TestGangNewAttempt(t *testing.T) {
+func TestMultiNodeNewAttempt(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, engine.Options{})
 	x := c.Worker(workertest.Options{NodeID: "x", Run: dispatchtest.Hold})
@@ -243,9 +243,9 @@ func TestGangNewAttempt(t *testing.T) {
 		MultiNode: &volleyv1.MultiNode{Nodes: 2, MainNode: 1, HoldMs: 600_000},
 	}}}}).Job
 	leases := c.held(job, "x", "y")
-	c.Until("all run", func(s *state.State) bool { return s.Job(job).Gang().Phase == state.GangRunning })
+	c.Until("all run", func(s *state.State) bool { return s.Job(job).MultiNode().Phase == state.MultiNodeRunning })
 	first, second := holder(t, leases[0], x, y), holder(t, leases[1], x, y)
-	old := second.GangStart(leases[1])
+	old := second.MultiNodeStart(leases[1])
 	// Node 0 has done its work, and a new leader hears of node 1 only.
 	first.Finish(job, 0, workertest.Result{})
 	c.Until("node 0 has ended", func(s *state.State) bool { return s.Lease(leases[0]) == nil })
@@ -256,12 +256,12 @@ func TestGangNewAttempt(t *testing.T) {
 	c.Connect(first)
 	second.Finish(job, 1, workertest.Result{Outcome: volleyv1.Outcome_OUTCOME_FAILED, Exit: 1})
 	c.Until("the next attempt runs", func(s *state.State) bool {
-		g := s.Job(job).Gang()
-		return g.Attempt == 2 && g.Phase == state.GangRunning
+		g := s.Job(job).MultiNode()
+		return g.Attempt == 2 && g.Phase == state.MultiNodeRunning
 	})
 	again := c.held(job, "x", "y")
 	for _, lease := range again {
-		start := holder(t, lease, x, y).GangStart(lease)
+		start := holder(t, lease, x, y).MultiNodeStart(lease)
 		if start == nil || bytes.Equal(start.GetSecret(), old.GetSecret()) || start.GetMasterPort() != uint32(20000+again[1]) {
 			t.Errorf("lease %d starts with %v, the attempt before with %v", lease, start, old)
 		}

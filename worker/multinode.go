@@ -12,11 +12,11 @@ import (
 	"github.com/volley-batch/volley/worker/multinode"
 )
 
-// gang is what a lease of a multi-node job has beside others. Its ranks take
+// multiNode is what a lease of a multi-node job has beside others. Its ranks take
 // slots as other tasks do, prepare themselves as far as can be, and wait there
 // for the start, which comes when all ranks of the job are so far. Guarded by
 // Agent.mu but for what is set before open is closed.
-type gang struct {
+type multiNode struct {
 	multinode.Layout
 	lease *lease
 
@@ -45,21 +45,21 @@ type gang struct {
 	saveOnce sync.Once
 }
 
-func newGang(l *lease, grant *volleyv1.Grant) *gang {
-	return &gang{Layout: multinode.NewLayout(l.job.spec, grant), lease: l, open: make(chan struct{})}
+func newMultiNode(l *lease, grant *volleyv1.Grant) *multiNode {
+	return &multiNode{Layout: multinode.NewLayout(l.job.spec, grant), lease: l, open: make(chan struct{})}
 }
 
 // ready says whether all ranks could start now. Called under mu.
-func (g *gang) ready() bool {
+func (g *multiNode) ready() bool {
 	return !g.returned && !g.over && g.lease.Unstarted() == 0 && g.waiting == g.RanksHere() && g.waiting == g.lease.Running()
 }
 
 var errStoppedBefore = errors.New("stopped before it was started")
 
-// awaitStart blocks until the ranks of the gang start. An error: this one does
+// awaitStart blocks until the ranks of the multi-node job start. An error: this one does
 // not.
 func (t *Task) awaitStart() error {
-	a, g := t.agent, t.gang
+	a, g := t.agent, t.multiNode
 	a.mu.Lock()
 	if g.started {
 		a.mu.Unlock()
@@ -74,8 +74,8 @@ func (t *Task) awaitStart() error {
 	}
 	g.waiting++
 	if g.ready() {
-		a.reportGang(g)
-		a.startGang(g) // it may have come before a rank was stopped and granted again
+		a.reportMultiNode(g)
+		a.startMultiNode(g) // it may have come before a rank was stopped and granted again
 	}
 	a.mu.Unlock()
 	select {
@@ -95,51 +95,51 @@ func (t *Task) awaitStart() error {
 // isPortTaken says whether the ranks of another multi-node job meet at a port here. Called under mu.
 func (a *Agent) isPortTaken(port uint32) bool {
 	for l := range a.allLeases {
-		if l.gang != nil && l.gang.port == port {
+		if l.multiNode != nil && l.multiNode.port == port {
 			return true
 		}
 	}
 	return false
 }
 
-// reportGang has the next message tell the coordinator about the gang. Called under mu.
-func (a *Agent) reportGang(g *gang) {
+// reportMultiNode has the next message tell the coordinator about the multi-node job. Called under mu.
+func (a *Agent) reportMultiNode(g *multiNode) {
 	g.reported = false
-	a.gangsUnreported = true
+	a.multiNodesUnreported = true
 	if s := a.session; s != nil {
 		s.nudge()
 	}
 }
 
-// reportGangs is reportGang for all gangs, at the beginning of a session. Called under mu.
-func (a *Agent) reportGangs() {
+// reportMultiNodeJobs is reportMultiNode for all multi-node jobs, at the beginning of a session. Called under mu.
+func (a *Agent) reportMultiNodeJobs() {
 	for l := range a.allLeases {
-		if l.gang != nil && (l.gang.started || l.gang.ready()) {
-			a.reportGang(l.gang)
+		if l.multiNode != nil && (l.multiNode.started || l.multiNode.ready()) {
+			a.reportMultiNode(l.multiNode)
 		}
 	}
 }
 
-// leaveGang has the coordinator stop the ranks on other nodes as well. They could not go on
+// leaveMultiNode has the coordinator stop the ranks on other nodes as well. They could not go on
 // alone, and now all ranks can still make a last checkpoint together.
-func (a *Agent) leaveGang(g *gang) {
+func (a *Agent) leaveMultiNode(g *multiNode) {
 	if !g.leaving {
 		g.leaving = true
-		a.reportGang(g)
+		a.reportMultiNode(g)
 	}
 }
 
-// takeGangReports returns what the coordinator has not been told: which gangs are ready or have
+// takeMultiNodeReports returns what the coordinator has not been told: which multi-node jobs are ready or have
 // started, and which have to stop.
-func (a *Agent) takeGangReports() (list []*volleyv1.GangReady, leaving []uint64) {
+func (a *Agent) takeMultiNodeReports() (list []*volleyv1.GangReady, leaving []uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if !a.gangsUnreported {
+	if !a.multiNodesUnreported {
 		return nil, nil
 	}
-	a.gangsUnreported = false
+	a.multiNodesUnreported = false
 	for l := range a.allLeases {
-		g, id := l.gang, l.ID()
+		g, id := l.multiNode, l.ID()
 		if g == nil || g.reported || !g.started && !g.ready() {
 			continue
 		}
@@ -156,23 +156,23 @@ func (a *Agent) takeGangReports() (list []*volleyv1.GangReady, leaving []uint64)
 	return list, leaving
 }
 
-// gangStart handles the coordinator's message that a gang starts. Called under mu.
-func (a *Agent) gangStart(m *volleyv1.GangStart) {
+// multiNodeStart handles the coordinator's message that a multi-node job starts. Called under mu.
+func (a *Agent) multiNodeStart(m *volleyv1.GangStart) {
 	l := a.findLease(m.GetLeaseId())
-	if l == nil || l.gang == nil || l.gang.started {
+	if l == nil || l.multiNode == nil || l.multiNode.started {
 		return // it has gone, or this is a repetition
 	}
-	if n := len(m.GetNodes()); n != int(l.gang.Nodes) || m.GetMasterPort() == 0 || m.GetMasterAddr() == "" {
-		a.log.Error("ignored a malformed start of a multi-node job", "lease", l.ID(), "nodes", n, "want", l.gang.Nodes)
+	if n := len(m.GetNodes()); n != int(l.multiNode.Nodes) || m.GetMasterPort() == 0 || m.GetMasterAddr() == "" {
+		a.log.Error("ignored a malformed start of a multi-node job", "lease", l.ID(), "nodes", n, "want", l.multiNode.Nodes)
 		return
 	}
-	l.gang.start = m
-	a.startGang(l.gang)
+	l.multiNode.start = m
+	a.startMultiNode(l.multiNode)
 }
 
-// startGang starts the ranks of a gang if the coordinator has said so, all ranks are prepared and
+// startMultiNode starts the ranks of a multi-node job if the coordinator has said so, all ranks are prepared and
 // the worker may start tasks. Called under mu.
-func (a *Agent) startGang(g *gang) {
+func (a *Agent) startMultiNode(g *multiNode) {
 	if g.start == nil || g.started || a.stopping || !g.ready() || !a.mayStart() {
 		return
 	}
@@ -185,51 +185,51 @@ func (a *Agent) startGang(g *gang) {
 	a.notify() // programs of other nodes may wait for it
 }
 
-// startGangs tries again to start the gangs that had to wait. Called under mu.
-func (a *Agent) startGangs() {
-	if a.gangs == 0 {
+// startMultiNodeJobs tries again to start the multi-node jobs that had to wait. Called under mu.
+func (a *Agent) startMultiNodeJobs() {
+	if a.multiNodeJobs == 0 {
 		return
 	}
 	for l := range a.allLeases {
-		if l.gang != nil && l.gang.start != nil {
-			a.startGang(l.gang)
+		if l.multiNode != nil && l.multiNode.start != nil {
+			a.startMultiNode(l.multiNode)
 		}
 	}
 }
 
-// returnWaitingRanks hands the ranks of the slot's gang back as not started, if they still wait
+// returnWaitingRanks hands the ranks of the slot's multi-node job back as not started, if they still wait
 // for the start; otherwise it returns false. Called under mu.
 func (a *Agent) returnWaitingRanks(s *slot, reason string) bool {
 	l := s.lease
-	if l == nil || l.gang == nil || l.gang.started || s.task.started.Load() {
+	if l == nil || l.multiNode == nil || l.multiNode.started || s.task.started.Load() {
 		return false
 	}
-	l.gang.returned = true
+	l.multiNode.returned = true
 	a.stopSlot(s, core.Returned, reason)
 	return true
 }
 
-// setGang makes l a lease of a gang. Called under mu.
-func (a *Agent) setGang(l *lease, g *gang) {
-	l.gang = g
-	a.gangs++
+// setMultiNode makes l a lease of a multi-node job. Called under mu.
+func (a *Agent) setMultiNode(l *lease, g *multiNode) {
+	l.multiNode = g
+	a.multiNodeJobs++
 }
 
-// endGang frees what the gang of a lease holds, once no rank of it runs here or will. Called
+// endMultiNode frees what the multi-node job of a lease holds, once no rank of it runs here or will. Called
 // under mu.
-func (a *Agent) endGang(l *lease) {
-	g := l.gang
+func (a *Agent) endMultiNode(l *lease) {
+	g := l.multiNode
 	if g == nil || g.over || l.Running() > 0 || l.Unstarted() > 0 {
 		return
 	}
 	g.over = true
-	a.gangs--
+	a.multiNodeJobs--
 	a.notify()
 	if g.portListener != nil {
 		_ = g.portListener.Close()
 		g.portListener = nil
 	}
 	if g.started && a.procs != nil {
-		a.procs.endGang(l.ID())
+		a.procs.endMultiNode(l.ID())
 	}
 }

@@ -10,26 +10,26 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// TestGangEnds: of what ends an attempt the first to happen decides, and a lost node
+// TestMultiNodeEnds: of what ends an attempt the first to happen decides, and a lost node
 // is remembered beside what costs no attempt.
-func TestGangEnds(t *testing.T) {
+func TestMultiNodeEnds(t *testing.T) {
 	t.Parallel()
-	end := func(status string, at int64, lost, uncharged bool) gangEnd {
-		return gangEnd{status: status, at: at, lost: lost, uncharged: uncharged}
+	end := func(status string, at int64, lost, uncharged bool) multiNodeEnd {
+		return multiNodeEnd{status: status, at: at, lost: lost, uncharged: uncharged}
 	}
 	for name, tt := range map[string]struct {
-		ends   []gangEnd
+		ends   []multiNodeEnd
 		status string
 		lost   bool
 	}{
-		"a loss comes later":                     {[]gangEnd{end("drain", 1, false, true), end("lost", 2, true, true)}, "drain", true},
-		"a loss is said first":                   {[]gangEnd{end("lost", 2, true, true), end("drain", 1, false, true)}, "drain", true},
-		"a loss after a failure":                 {[]gangEnd{end("failed", 1, false, false), end("lost", 2, true, true)}, "failed", false},
-		"a loss is said before an older failure": {[]gangEnd{end("lost", 2, true, true), end("failed", 1, false, false)}, "failed", false},
-		"no loss":                                {[]gangEnd{end("drain", 2, false, true), end("idle", 1, false, true)}, "idle", false},
-		"at once":                                {[]gangEnd{end("drain", 1, false, true), end("idle", 1, false, true)}, "drain", false},
+		"a loss comes later":                     {[]multiNodeEnd{end("drain", 1, false, true), end("lost", 2, true, true)}, "drain", true},
+		"a loss is said first":                   {[]multiNodeEnd{end("lost", 2, true, true), end("drain", 1, false, true)}, "drain", true},
+		"a loss after a failure":                 {[]multiNodeEnd{end("failed", 1, false, false), end("lost", 2, true, true)}, "failed", false},
+		"a loss is said before an older failure": {[]multiNodeEnd{end("lost", 2, true, true), end("failed", 1, false, false)}, "failed", false},
+		"no loss":                                {[]multiNodeEnd{end("drain", 2, false, true), end("idle", 1, false, true)}, "idle", false},
+		"at once":                                {[]multiNodeEnd{end("drain", 1, false, true), end("idle", 1, false, true)}, "drain", false},
 	} {
-		g := &Gang{}
+		g := &MultiNode{}
 		for _, e := range tt.ends {
 			g.proposeEnd(e)
 		}
@@ -39,9 +39,9 @@ func TestGangEnds(t *testing.T) {
 	}
 }
 
-// TestGangGrantOfDifferentDevices: one lease has one kind of devices, so nodes that
+// TestMultiNodeGrantOfDifferentDevices: one lease has one kind of devices, so nodes that
 // need different ones are not granted on one worker.
-func TestGangGrantOfDifferentDevices(t *testing.T) {
+func TestMultiNodeGrantOfDifferentDevices(t *testing.T) {
 	t.Parallel()
 	for _, same := range []bool{true, false} {
 		s := New()
