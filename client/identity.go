@@ -42,9 +42,9 @@ func connectTLS(o Options, extra []grpc.DialOption) (*grpc.ClientConn, error) {
 
 // handshake is why TLS was not agreed on; empty: that was not it.
 func handshake(msg string) string {
-	if strings.Contains(msg, pki.ErrNotOurs.Error()) {
+	if strings.Contains(msg, pki.ErrWrongCluster.Error()) {
 		// From there on: what is before is the transport's.
-		return strings.TrimRight(msg[strings.Index(msg, pki.ErrNotOurs.Error()):], `"`)
+		return strings.TrimRight(msg[strings.Index(msg, pki.ErrWrongCluster.Error()):], `"`)
 	}
 	if _, alert, ok := strings.Cut(msg, "remote error: tls: "); ok {
 		return fmt.Sprintf("it does not take the certificate (%s): it is of another cluster, or has ended; compare the clocks, or join again", strings.TrimRight(alert, `"`))
@@ -194,7 +194,7 @@ func Renew(ctx context.Context, o Options) error {
 	if err != nil {
 		return err
 	}
-	return r.Now(ctx)
+	return r.RenewNow(ctx)
 }
 
 // RenewIfDue is Renew once two thirds of the certificate's time are over.
@@ -207,7 +207,7 @@ func RenewIfDue(ctx context.Context, o Options) error {
 	if err != nil || time.Now().Before(pki.RenewAt(c.Identity, 0)) {
 		return err
 	}
-	return r.Now(ctx)
+	return r.RenewNow(ctx)
 }
 
 // KeepRenewed blocks until ctx ends, and renews the certificate meanwhile, at
@@ -229,7 +229,7 @@ func renewer(o Options, log *slog.Logger) (*pki.Renewer, error) {
 		}
 		return nil, &Error{Kind: kind, Msg: err.Error(), Err: err}
 	}
-	return &pki.Renewer{Dir: dir, Log: log, Ask: func(ctx context.Context, csr []byte) (chain, roots []*x509.Certificate, err error) {
+	return &pki.Renewer{Dir: dir, Log: log, Sign: func(ctx context.Context, csr []byte) (chain, roots []*x509.Certificate, err error) {
 		o := o
 		if o.Also != nil {
 			o.Addr = strings.Join(append(Addrs(o.Addr), o.Also()...), ",")

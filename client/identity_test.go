@@ -229,7 +229,7 @@ func TestIdentityErrors(t *testing.T) {
 	s, other := newCellServer(t), newCellServer(t)
 	dir := t.TempDir()
 	for name, id := range map[string]pki.Identity{
-		"good": {Role: pki.Admin, Name: "ann"}, "ended": {Role: pki.Admin, Name: "ann", Issued: time.Now().Add(-pki.PersonTTL - time.Hour)},
+		"good": {Role: pki.Admin, Name: "ann"}, "ended": {Role: pki.Admin, Name: "ann", Issued: time.Now().Add(-pki.UserTTL - time.Hour)},
 	} {
 		if _, err := s.ca.Issue(filepath.Join(dir, name), id, 0); err != nil {
 			t.Fatal(err)

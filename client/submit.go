@@ -68,7 +68,7 @@ func blameText(op string, spec *volleyv1.JobSpec, err error) error {
 	if err == nil || Kind(err) != Internal {
 		return err
 	}
-	if fields := wire.Invalid(spec); len(fields) > 0 {
+	if fields := wire.InvalidFields(spec); len(fields) > 0 {
 		return invalid(op, "%s: not valid UTF-8: rename the file, or save the text as UTF-8", strings.Join(fields, ", "))
 	}
 	return err

@@ -89,7 +89,7 @@ func TestLimitKept(t *testing.T) {
 		every(t, "permits are given by the next", func() bool { return s.Len() >= n+150 })
 		c.start(was)
 	}
-	if n := s.Most(time.Second); n > 100 {
+	if n := s.MaxInWindow(time.Second); n > 100 {
 		t.Errorf("%d uses within a second, 100 may be", n)
 	}
 	t.Logf("%d uses in %s", s.Len(), s.Age().Round(time.Millisecond))

@@ -80,7 +80,7 @@ func (s *Server) registerMissing(ctx context.Context, dir *pki.Dir) error {
 		return nil // the founders are the leader's affair, and there is none at first
 	}
 	// From the leader, which lists what it signs.
-	return (&pki.Renewer{Dir: dir, Ask: s.askLeader}).Now(ctx)
+	return (&pki.Renewer{Dir: dir, Sign: s.askLeader}).RenewNow(ctx)
 }
 
 // founders are listed by the coordinator that was made with them.

@@ -199,7 +199,7 @@ func (a *Agent) endDevices(t *Task, index uint64, r *Result) {
 	if e, ok := usage.Failure(); ok && failed {
 		r.Outcome = volleyv1.Outcome_OUTCOME_DEVICE_FAILED
 		addReason(r, devices.EventReason(e))
-	} else if e, ok := usage.Blame(); ok && (failed || t.devices.ShareMilli == whole) {
+	} else if e, ok := usage.ApplicationFault(); ok && (failed || t.devices.ShareMilli == whole) {
 		addReason(r, devices.EventReason(e))
 	}
 }

@@ -114,7 +114,7 @@ tasks: [{utilization: 0.5, sm: 0.25, dram: 0.125, memory: %s}]
 	x.s.collect(x.led, true, "starts", func() bool { return size(x.led.started, 1)+size(x.led.started, 2) == 2 })
 	path := filepath.Join(x.dir, accountsName)
 	poll(t, "the account of both on disk", func() bool {
-		var saved []gpu.Saved
+		var saved []gpu.SavedAccount
 		if b, err := os.ReadFile(path); err != nil || json.Unmarshal(b, &saved) != nil || len(saved) != 2 {
 			return false
 		}

@@ -122,7 +122,7 @@ func (a *Agent) machineMessage() *volleyv1.Machine {
 // and whether the machine is a Spot one is for the coordinator to look at.
 func (n *notices) takenAway() bool {
 	for _, m := range n.hold {
-		if m.Wanted || m.Source == operator || m.Source == spot.Limit {
+		if m.ByOwner || m.Source == operator || m.Source == spot.LimitSource {
 			continue
 		}
 		if m.Kind == spot.Preempt || m.Kind == spot.Deadline {

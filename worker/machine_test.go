@@ -48,7 +48,7 @@ func TestMachineIsTold(t *testing.T) {
 		return m.GetSpot() && m.GetInstanceType() == "g5.xlarge" && m.GetPricePerHour() == 0.41 && left(m, time.Hour) && !m.GetGoing()
 	})
 	in := func(d time.Duration, wanted bool) []spot.Notice {
-		return []spot.Notice{{ID: "a", Kind: spot.Preempt, Wanted: wanted, At: time.Now().Add(d)}}
+		return []spot.Notice{{ID: "a", Kind: spot.Preempt, ByOwner: wanted, At: time.Now().Add(d)}}
 	}
 	notice <- in(30*time.Minute, false)
 	said("that it is taken away", func(m *volleyv1.Machine) bool { return m.GetGoing() && left(m, 30*time.Minute) })

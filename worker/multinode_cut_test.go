@@ -44,7 +44,7 @@ func TestRemoteShellCut(t *testing.T) {
 			// Its worker has to have heard that it runs: what is on its way when the other
 			// one closes the connection may be lost.
 			buf := make([]byte, rsh.MaxFrame)
-			for k := rsh.Go; k != rsh.Stdout; {
+			for k := rsh.Ready; k != rsh.Stdout; {
 				if k, _, err = rsh.Read(conn, buf); err != nil {
 					t.Fatal(err)
 				}

@@ -46,7 +46,7 @@ type outlook struct {
 // short: then the last sixth of it at most is spent without new work.
 func (n *notices) of(id string, m spot.Notice) outlook {
 	o := outlook{time.Until(m.Deadline), noMore, saveEarly, m.Deadline}
-	if m.Source == spot.Limit {
+	if m.Source == spot.LimitSource {
 		all := m.Deadline.Sub(n.since[id])
 		o.noMore = min(o.noMore, max(all/6, time.Minute))
 		o.save = min(o.save, max(all/12, 20*time.Second))
@@ -66,7 +66,7 @@ const longestTrial = time.Hour
 func (a *Agent) notePreemption(in time.Duration) {
 	at := time.Now().Add(in)
 	select {
-	case a.noticed <- spot.Notice{ID: operator, Kind: spot.Preempt, Source: operator, Reason: "volley node preempt", At: at, Deadline: at, Over: in > longestTrial}:
+	case a.noticed <- spot.Notice{ID: operator, Kind: spot.Preempt, Source: operator, Reason: "volley node preempt", At: at, Deadline: at, Withdrawn: in > longestTrial}:
 	default:
 	}
 }
@@ -93,11 +93,11 @@ func (a *Agent) noticeLoop(ctx context.Context) {
 	for {
 		select {
 		case m := <-a.noticed:
-			if _, known := n.hold[m.ID]; m.Over && !known {
+			if _, known := n.hold[m.ID]; m.Withdrawn && !known {
 				continue
 			}
 			n.take(m)
-			if m.Over {
+			if m.Withdrawn {
 				a.log.Info("the machine stays after all", "kind", m.Kind, "source", m.Source)
 			} else {
 				a.log.Warn("the machine may go", "kind", m.Kind, "at", m.At, "source", m.Source, "reason", m.Reason)
@@ -111,7 +111,7 @@ func (a *Agent) noticeLoop(ctx context.Context) {
 }
 
 func (n *notices) take(m spot.Notice) {
-	if m.Over {
+	if m.Withdrawn {
 		delete(n.hold, m.ID)
 		return
 	}
@@ -203,7 +203,7 @@ func (a *Agent) handleNotices(n *notices) time.Duration {
 // are taken away may come back, or stay after all, and their workers wait for that.
 func (n *notices) limited() bool {
 	for _, m := range n.hold {
-		if m.Source == spot.Limit {
+		if m.Source == spot.LimitSource {
 			return true
 		}
 	}

@@ -33,7 +33,7 @@ func TestNoticesLeft(t *testing.T) {
 		want("maintenance in two weeks", 14*24*time.Hour, true)
 		in("b", spot.Preempt, 2*time.Minute)
 		want("it goes in two minutes", 2*time.Minute, false)
-		n.take(spot.Notice{ID: "b", Over: true})
+		n.take(spot.Notice{ID: "b", Withdrawn: true})
 		want("it stays", 14*24*time.Hour, true)
 		n.take(spot.Notice{ID: "c", Kind: spot.Rebalance})
 		want("advice", 14*24*time.Hour, false)
@@ -121,7 +121,7 @@ func TestNoticesLimit(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			n := notices{map[string]spot.Notice{}, map[string]time.Time{}}
-			n.take(spot.Notice{ID: "limit/end", Kind: spot.Deadline, Source: spot.Limit, Deadline: time.Now().Add(tt.all)})
+			n.take(spot.Notice{ID: "limit/end", Kind: spot.Deadline, Source: spot.LimitSource, Deadline: time.Now().Add(tt.all)})
 			time.Sleep(tt.all - tt.noMore - time.Second)
 			if o, more := n.left(); !more || o.save != tt.save {
 				t.Errorf("%v: %+v, more work: %v; want checkpoints %v before the end", tt.all, o, more, tt.save)

@@ -115,7 +115,7 @@ func shell(t *testing.T, socket, host, line, stdin string) (out string, last rsh
 			t.Fatalf("after %q: %v", out, err)
 		}
 		switch k {
-		case rsh.Go:
+		case rsh.Ready:
 			// A program that reads nothing may have ended already. If it has not, its output tells.
 			_ = rsh.Write(conn, rsh.Stdin, []byte(stdin))
 			_ = rsh.Write(conn, rsh.StdinEnd, nil)
@@ -123,7 +123,7 @@ func shell(t *testing.T, socket, host, line, stdin string) (out string, last rsh
 			out += string(data)
 		case rsh.Stderr:
 			problems += string(data)
-		case rsh.Taken:
+		case rsh.StdinAck:
 		default:
 			return out + problems, k, string(data)
 		}

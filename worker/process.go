@@ -628,7 +628,7 @@ func (s *processSlot) hiddenFiles(c *execution) (list []string) {
 		return nil
 	}
 	for path := range s.externalFiles(c) {
-		if path = sandbox.Hidden(path, s.p.home.dir); path != "" {
+		if path = sandbox.PathToShow(path, s.p.home.dir); path != "" {
 			list = append(list, path)
 		}
 	}

@@ -120,7 +120,7 @@ func TestRevokedPeers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if k == rsh.Go {
+		if k == rsh.Ready {
 			continue
 		}
 		if k != rsh.Error || !strings.Contains(string(data), "worker/b was revoked") {

@@ -51,7 +51,7 @@ func TestRemoteShellFullStdin(t *testing.T) {
 					t.Fatal(err)
 				}
 				buf := make([]byte, rsh.MaxFrame)
-				if k, data, err := rsh.Read(conn, buf); err != nil || k != rsh.Go {
+				if k, data, err := rsh.Read(conn, buf); err != nil || k != rsh.Ready {
 					t.Fatalf("%v %q %v", k, data, err)
 				}
 				awaitFile(t, at+".up")

@@ -57,7 +57,7 @@ that, store the printed anchor on another machine and pass it to --anchor next t
 				want = append(want, anchor)
 			}
 			r, err := audit.Verify(filepath.Join(data, auditDir), want...)
-			if _, ok := errors.AsType[*audit.BadError](err); ok || errors.Is(err, audit.ErrAnchor) {
+			if _, ok := errors.AsType[*audit.ChainError](err); ok || errors.Is(err, audit.ErrAnchor) {
 				fmt.Fprintf(a.err, "%s %v\n", a.errStyle().Red("volley: the audit log was altered:"), err)
 				return errTaskFailed
 			}

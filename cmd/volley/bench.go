@@ -85,7 +85,7 @@ func (a *app) benchSubcommand(kind load.Kind, short string, flags ...string) *co
 		case "queued":
 			f.Uint64Var(&o.Queued, name, 0, "number of tasks that wait in another queue during the run")
 		case "queued-on":
-			f.StringVar(&o.QueuedOn, name, load.Missing, "what the --queued tasks wait for: missing (GPUs that no node has) or busy (a worker that is full)")
+			f.StringVar(&o.QueuedOn, name, load.QueuedOnMissing, "what the --queued tasks wait for: missing (GPUs that no node has) or busy (a worker that is full)")
 			completeWords(c, name, "missing or busy")
 		case "command":
 			f.StringVar(&o.command, name, "", "`command` line to run, split at blanks, without a shell (default: true)")

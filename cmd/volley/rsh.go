@@ -155,7 +155,7 @@ func dialAgent(path string, req *rsh.Request) (net.Conn, error) {
 				var k rsh.Kind
 				var data []byte
 				switch k, data, err = rsh.Read(conn, buf); {
-				case err == nil && k == rsh.Go:
+				case err == nil && k == rsh.Ready:
 					return conn, nil
 				case err == nil && k == rsh.Error:
 					_ = conn.Close()
@@ -231,9 +231,9 @@ func relayRsh(conn net.Conn, stdin bool, in io.Reader, out, errs io.Writer) (int
 			_, err = out.Write(data)
 		case rsh.Stderr:
 			_, err = errs.Write(data)
-		case rsh.Taken:
+		case rsh.StdinAck:
 			var more uint32
-			if more, err = rsh.TakenBytes(data); err == nil {
+			if more, err = rsh.ParseStdinAck(data); err == nil {
 				select { // whoever receives it takes all there is
 				case free <- int(more):
 				case room := <-free:

@@ -48,18 +48,18 @@ func spotAdvice(st *state.State, j *state.Job, pools state.SpotPools) *volleyv1.
 	if c := j.Spec.GetCheckpoint(); c != nil {
 		timed, takes := j.Saves()
 		every := cmp.Or(time.Duration(c.GetEveryMs())*time.Millisecond, defaultEvery)
-		best := spacing.Best(takes, losses)
+		best := spacing.OptimalInterval(takes, losses)
 		near := every <= farOff*best && best <= farOff*every
-		if timed < enoughTimed || near || spacing.Cost(takes, every, losses)-spacing.Cost(takes, best, losses) < worthwhile {
+		if timed < enoughTimed || near || spacing.Overhead(takes, every, losses)-spacing.Overhead(takes, best, losses) < worthwhile {
 			return nil
 		}
 		a.CheckpointMs, a.EveryMs = max(takes.Milliseconds(), 1), best.Milliseconds()
 		return a
 	}
-	a.Repeated = min(spacing.Repeated(length, losses), neverEnds)
+	a.Repeated = min(spacing.Rework(length, losses), neverEnds)
 	if ended < min(enoughTimed, j.Size) || a.GetRepeated() < mostRepeated {
 		return nil
 	}
-	a.LengthMs = spacing.Length(mostRepeated, losses).Milliseconds()
+	a.LengthMs = spacing.LengthForRework(mostRepeated, losses).Milliseconds()
 	return a
 }

@@ -86,7 +86,7 @@ func (a *Authority) Join(ctx context.Context, req *volleyv1.JoinRequest) (*volle
 		Certificates: [][]byte{cert.Raw}, Authorities: [][]byte{ca.Certificate().Raw},
 		Identity: identityProto(id), ClusterId: ca.Cluster(),
 	}
-	if !id.Role.Person() && a.gossipKeys != nil {
+	if !id.Role.IsUser() && a.gossipKeys != nil {
 		r.GossipKeys = a.gossipKeys()
 	}
 	if id.Role == pki.Coordinator {

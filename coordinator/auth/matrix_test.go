@@ -179,7 +179,7 @@ func TestTableHasNoTypos(t *testing.T) {
 		if service, _, _ := strings.Cut(strings.TrimPrefix(method, "/"), "/"); names[service] && !known[method] {
 			t.Errorf("%s does not exist", method)
 		}
-		if r.minRole != "" && !r.minRole.Person() {
+		if r.minRole != "" && !r.minRole.IsUser() {
 			t.Errorf("%s: the least role of people is %s", method, r.minRole)
 		}
 		if r.anyone != (method == tokens+"Join") {

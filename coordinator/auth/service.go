@@ -25,7 +25,7 @@ const (
 
 // keepRevoked is how long a revocation is kept: no certificate that it
 // concerns lives longer.
-const keepRevoked = pki.PersonTTL + pki.Backdate
+const keepRevoked = pki.UserTTL + pki.Backdate
 
 func invalidArgument(format string, args ...any) error {
 	return status.Errorf(codes.InvalidArgument, format, args...)

@@ -170,7 +170,7 @@ func (c *client) look(l *coord) {
 			for _, id := range st.JobIDs() {
 				all = append(all, viewOf(st.Job(id)))
 			}
-			return func() { call.Lists(all, true) }
+			return func() { call.Listed(all, true) }
 		})
 		return
 	}
@@ -181,7 +181,7 @@ func (c *client) look(l *coord) {
 			return call.NotFound
 		}
 		v := viewOf(j)
-		return func() { call.Shows(v) }
+		return func() { call.Found(v) }
 	})
 }
 

@@ -75,8 +75,8 @@ func (l *Log) All() []time.Duration {
 	return slices.Sorted(slices.Values(l.uses))
 }
 
-// Most is the largest number of uses in any interval of the length.
-func (l *Log) Most(window time.Duration) int {
+// MaxInWindow is the largest number of uses in any interval of the length.
+func (l *Log) MaxInWindow(window time.Duration) int {
 	uses := l.All()
 	most, first := 0, 0
 	for i, t := range uses {

@@ -14,7 +14,7 @@ func TestMost(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := New()
-		if n := l.Most(time.Second); n != 0 {
+		if n := l.MaxInWindow(time.Second); n != 0 {
 			t.Errorf("%d uses of none", n)
 		}
 		// The fullest second is neither the first nor one that begins with a whole one.
@@ -23,7 +23,7 @@ func TestMost(t *testing.T) {
 			l.Add()
 		}
 		for window, want := range map[time.Duration]int{time.Millisecond: 1, 500 * time.Millisecond: 2, time.Second: 3, 1301 * time.Millisecond: 5, time.Minute: 7} {
-			if n := l.Most(window); n != want {
+			if n := l.MaxInWindow(window); n != want {
 				t.Errorf("%d in %s, want %d", n, window, want)
 			}
 		}
@@ -59,7 +59,7 @@ func TestHold(t *testing.T) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		l.Hold(from)
+		l.ServeConns(from)
 	}()
 	dial := func() net.Conn {
 		c, err := net.Dial("tcp", from.Addr().String())

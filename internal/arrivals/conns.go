@@ -10,12 +10,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Hold notes the TCP connections that come, each as a use that lasts until the other side
+// ServeConns notes the TCP connections that come, each as a use that lasts until the other side
 // closes it, and blocks until the listener is closed and all of them have ended.
 //
 // One that has ended before another begins is never counted with it, however late this
 // process gets to know: on a busy machine it is told of both at once, in any order.
-func (l *Log) Hold(from net.Listener) {
+func (l *Log) ServeConns(from net.Listener) {
 	var (
 		mu   sync.Mutex
 		held = map[*net.TCPConn]bool{}

@@ -158,7 +158,7 @@ func TestBadLinesAreNamed(t *testing.T) {
 				t.Fatal(err)
 			}
 			_, err := Verify(dir)
-			bad, ok := errors.AsType[*BadError](err)
+			bad, ok := errors.AsType[*ChainError](err)
 			if !ok || bad.Line != tt.line || !strings.Contains(bad.Why, tt.want) || bad.File != path {
 				t.Errorf("error %v, want line %d and %q", err, tt.line, tt.want)
 			}
@@ -263,7 +263,7 @@ func TestWrongLineStays(t *testing.T) {
 	l = open(t, dir, Options{})
 	add(t, l, 1)
 	_, err := Verify(dir)
-	if bad, ok := errors.AsType[*BadError](err); !ok || bad.Line != 4 {
+	if bad, ok := errors.AsType[*ChainError](err); !ok || bad.Line != 4 {
 		t.Errorf("error %v, want line 4", err)
 	}
 }

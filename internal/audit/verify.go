@@ -52,15 +52,15 @@ type Report struct {
 	Torn bool
 }
 
-// BadError is the first line that does not belong.
-type BadError struct {
+// ChainError is the first line that does not belong.
+type ChainError struct {
 	File string
 	// Line in the file, from 1.
 	Line uint64
 	Why  string
 }
 
-func (e *BadError) Error() string { return fmt.Sprintf("%s:%d: %s", e.File, e.Line, e.Why) }
+func (e *ChainError) Error() string { return fmt.Sprintf("%s:%d: %s", e.File, e.Line, e.Why) }
 
 // ErrAnchor: a line that was there is not there any more, or is another.
 var ErrAnchor = errors.New("the anchor is not in the chain: lines were removed or written anew")
@@ -152,7 +152,7 @@ func scan(path string) (end, error) {
 }
 
 // Verify reads the log of a directory, which may be in use, and returns the
-// first line that does not belong as a *BadError. Anchors are lines that must
+// first line that does not belong as a *ChainError. Anchors are lines that must
 // be in the chain.
 func Verify(dir string, anchors ...Anchor) (Report, error) {
 	var r Report
@@ -167,7 +167,7 @@ func Verify(dir string, anchors ...Anchor) (Report, error) {
 		var line uint64
 		var bad error
 		fail := func(format string, args ...any) bool {
-			bad = &BadError{File: filepath.Join(dir, f.name), Line: line, Why: fmt.Sprintf(format, args...)}
+			bad = &ChainError{File: filepath.Join(dir, f.name), Line: line, Why: fmt.Sprintf(format, args...)}
 			return false
 		}
 		if n > 0 && f.first != r.Head.Seq+1 {
@@ -205,7 +205,7 @@ func Verify(dir string, anchors ...Anchor) (Report, error) {
 			return true
 		})
 		if err = errors.Join(bad, err); err != nil {
-			if b, ok := errors.AsType[*BadError](err); ok {
+			if b, ok := errors.AsType[*ChainError](err); ok {
 				return r, b
 			}
 			return r, fmt.Errorf("verify the audit log: %w", err)

@@ -118,11 +118,11 @@ func TestLimitUnderFaults(t *testing.T) {
 	if j := c.waitJob(id); j.GetState() != volleyv1.JobState_JOB_STATE_SUCCEEDED {
 		t.Errorf("%v", j)
 	}
-	if n := p.Most(window); n > amount {
+	if n := p.MaxInWindow(window); n > amount {
 		t.Errorf("%d requests within %s, %d may be", n, window, amount)
 	}
 	t.Logf("%d requests in %s, %.2f of the limit; %d at most in a window of %d", used, took.Round(time.Second),
-		float64(used)/(float64(amount)*took.Seconds()/window.Seconds()), p.Most(window), amount)
+		float64(used)/(float64(amount)*took.Seconds()/window.Seconds()), p.MaxInWindow(window), amount)
 }
 
 // TestSlotsUnderFaults is the same for a limit of three at once, which tasks hold from
@@ -139,7 +139,7 @@ func TestSlotsUnderFaults(t *testing.T) {
 	}
 	// A connection is a task that runs: it is closed by its death at the latest.
 	var conns sync.WaitGroup
-	conns.Go(func() { p.Hold(l) })
+	conns.Go(func() { p.ServeConns(l) })
 	defer conns.Wait()
 	defer func() { _ = l.Close() }()
 	c.limit(&volleyv1.Limit{Name: "licence", Concurrency: 3})

@@ -116,7 +116,7 @@ func TestLogin(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	old := time.Now().Add(-pki.PersonTTL*2/3 - time.Minute)
+	old := time.Now().Add(-pki.UserTTL*2/3 - time.Minute)
 	if _, err := ca.Issue(dir, pki.Identity{Role: pki.Submitter, Name: "submitter-1", Issued: old}, 0); err != nil {
 		t.Fatal(err)
 	}
@@ -126,7 +126,7 @@ func TestLogin(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if x.Identity.Serial == second || time.Until(x.Identity.NotAfter) < pki.PersonTTL-time.Hour {
+	if x.Identity.Serial == second || time.Until(x.Identity.NotAfter) < pki.UserTTL-time.Hour {
 		t.Errorf("it was not renewed: it ends %v", x.Identity.NotAfter)
 	}
 	if out := must("root", "", "identity", "ls", "-o", "json"); !strings.Contains(out, x.Identity.Serial) {
@@ -134,7 +134,7 @@ func TestLogin(t *testing.T) {
 	}
 	// One that has ended is past renewing, and says what to do.
 	over := filepath.Join(c.dir, "viewer", "volley", "contexts", "lab")
-	if _, err := ca.Issue(over, pki.Identity{Role: pki.Viewer, Name: "viewer-1", Issued: time.Now().Add(-2 * pki.PersonTTL)}, 0); err != nil {
+	if _, err := ca.Issue(over, pki.Identity{Role: pki.Viewer, Name: "viewer-1", Issued: time.Now().Add(-2 * pki.UserTTL)}, 0); err != nil {
 		t.Fatal(err)
 	}
 	if _, errs, code := c.runAs(nil, "viewer", "--context", "lab", "ls"); code != 5 || !strings.Contains(errs, "has ended on") || !strings.Contains(errs, "ask an admin for a token") {

@@ -115,16 +115,16 @@ func (c *Call) Submitted(job string) {
 // Done: the cancellation or the rerun is acknowledged.
 func (c *Call) Done() { c.finish(func() {}) }
 
-// Shows answers a Get.
-func (c *Call) Shows(v View) { c.finish(func() { c.found, c.view = true, v }) }
+// Found answers a Get.
+func (c *Call) Found(v View) { c.finish(func() { c.found, c.view = true, v }) }
 
 // NotFound answers a Get, a Cancel or a Rerun: there is no such job.
 func (c *Call) NotFound() {
 	c.finish(func() { c.refused = c.kind != get })
 }
 
-// Lists answers a List. All: there are no other jobs than these.
-func (c *Call) Lists(views []View, all bool) {
+// Listed answers a List. All: there are no other jobs than these.
+func (c *Call) Listed(views []View, all bool) {
 	c.finish(func() { c.views, c.all = views, all })
 }
 

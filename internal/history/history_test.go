@@ -37,10 +37,10 @@ func TestCheck(t *testing.T) {
 	}{
 		{"submit and look", false, func(h *history.Recorder) {
 			h.Submit(0, "a", 4).Submitted("1")
-			h.Get(1, "a").Shows(view("a", "1", 0, 0))
-			h.Get(1, "a").Shows(view("a", "1", 2, 1))
-			h.Get(0, "a").Shows(view("a", "1", 3, 1))
-			h.List(0).Lists([]history.View{view("a", "1", 3, 1)}, true)
+			h.Get(1, "a").Found(view("a", "1", 0, 0))
+			h.Get(1, "a").Found(view("a", "1", 2, 1))
+			h.Get(0, "a").Found(view("a", "1", 3, 1))
+			h.List(0).Listed([]history.View{view("a", "1", 3, 1)}, true)
 		}, false},
 		{"an acknowledged submit is lost", false, func(h *history.Recorder) {
 			h.Submit(0, "a", 4).Submitted("1")
@@ -48,21 +48,21 @@ func TestCheck(t *testing.T) {
 		}, true},
 		{"an acknowledged submit is not in a list", false, func(h *history.Recorder) {
 			h.Submit(0, "a", 4).Submitted("1")
-			h.List(1).Lists(nil, true)
+			h.List(1).Listed(nil, true)
 		}, true},
 		{"a page of a list has not all", false, func(h *history.Recorder) {
 			h.Submit(0, "a", 4).Submitted("1")
-			h.List(1).Lists(nil, false)
+			h.List(1).Listed(nil, false)
 		}, false},
 		{"a read beside the submit", false, func(h *history.Recorder) {
 			s := h.Submit(0, "a", 4)
 			h.Get(1, "a").NotFound()
-			h.Get(1, "a").Shows(view("a", "1", 0, 0))
+			h.Get(1, "a").Found(view("a", "1", 0, 0))
 			s.Submitted("1")
 		}, false},
 		{"seen, and then not yet there", false, func(h *history.Recorder) {
 			s := h.Submit(0, "a", 4)
-			h.Get(1, "a").Shows(view("a", "1", 0, 0))
+			h.Get(1, "a").Found(view("a", "1", 0, 0))
 			h.Get(1, "a").NotFound()
 			s.Submitted("1")
 		}, true},
@@ -83,95 +83,95 @@ func TestCheck(t *testing.T) {
 		{"a submit of unknown fate comes late", false, func(h *history.Recorder) {
 			h.Submit(0, "a", 4)
 			h.Get(1, "a").NotFound()
-			h.Get(1, "a").Shows(view("a", "1", 0, 0))
+			h.Get(1, "a").Found(view("a", "1", 0, 0))
 		}, false},
 		{"a submit of unknown fate comes and goes", false, func(h *history.Recorder) {
 			h.Submit(0, "a", 4)
-			h.Get(1, "a").Shows(view("a", "1", 0, 0))
-			h.List(1).Lists(nil, true)
+			h.Get(1, "a").Found(view("a", "1", 0, 0))
+			h.List(1).Listed(nil, true)
 		}, true},
 		{"a refused submit makes a job", false, func(h *history.Recorder) {
 			h.Submit(0, "a", 4).Refused()
-			h.Get(1, "a").Shows(view("a", "1", 0, 0))
+			h.Get(1, "a").Found(view("a", "1", 0, 0))
 		}, true},
 		{"a job of another size", false, func(h *history.Recorder) {
 			h.Submit(0, "a", 5).Submitted("1")
-			h.Get(1, "a").Shows(view("a", "1", 0, 0))
+			h.Get(1, "a").Found(view("a", "1", 0, 0))
 		}, true},
 		{"nobody has asked for it", false, func(h *history.Recorder) {
-			h.List(1).Lists([]history.View{view("a", "1", 0, 0)}, false)
+			h.List(1).Listed([]history.View{view("a", "1", 0, 0)}, false)
 		}, true},
 		{"counts go back", false, func(h *history.Recorder) {
 			h.Submit(0, "a", 4).Submitted("1")
-			h.Get(1, "a").Shows(view("a", "1", 2, 0))
-			h.Get(0, "a").Shows(view("a", "1", 1, 0))
+			h.Get(1, "a").Found(view("a", "1", 2, 0))
+			h.Get(0, "a").Found(view("a", "1", 1, 0))
 		}, true},
 		{"counts of reads side by side", false, func(h *history.Recorder) {
 			h.Submit(0, "a", 4).Submitted("1")
 			x := h.Get(1, "a")
-			h.Get(0, "a").Shows(view("a", "1", 2, 0))
-			x.Shows(view("a", "1", 1, 0))
+			h.Get(0, "a").Found(view("a", "1", 2, 0))
+			x.Found(view("a", "1", 1, 0))
 		}, false},
 		{"a child too many", false, func(h *history.Recorder) {
 			h.Submit(0, "a", 4).Submitted("1")
-			h.Get(0, "a").Shows(view("a", "1", 4, 1))
+			h.Get(0, "a").Found(view("a", "1", 4, 1))
 		}, true},
 		{"the end is taken back", false, func(h *history.Recorder) {
 			h.Submit(0, "a", 4).Submitted("1")
-			h.Get(0, "a").Shows(view("a", "1", 3, 1))
-			h.Get(0, "a").Shows(view("a", "1", 2, 1))
+			h.Get(0, "a").Found(view("a", "1", 3, 1))
+			h.Get(0, "a").Found(view("a", "1", 2, 1))
 		}, true},
 		{"an ended job changes", false, func(h *history.Recorder) {
 			h.Submit(0, "a", 4).Submitted("1")
-			h.Get(0, "a").Shows(view("a", "1", 3, 1))
-			h.Get(0, "a").Shows(view("a", "1", 4, 0))
+			h.Get(0, "a").Found(view("a", "1", 3, 1))
+			h.Get(0, "a").Found(view("a", "1", 4, 0))
 		}, true},
 		{"rerun of failed ones", false, func(h *history.Recorder) {
 			h.Submit(0, "a", 4).Submitted("1")
-			h.Get(0, "a").Shows(view("a", "1", 3, 1))
+			h.Get(0, "a").Found(view("a", "1", 3, 1))
 			h.Rerun(0, "a", true).Done()
-			h.Get(0, "a").Shows(view("a", "1", 3, 0))
-			h.Get(0, "a").Shows(view("a", "1", 4, 0))
+			h.Get(0, "a").Found(view("a", "1", 3, 0))
+			h.Get(0, "a").Found(view("a", "1", 4, 0))
 		}, false},
 		{"rerun of failed ones forgets results", false, func(h *history.Recorder) {
 			h.Submit(0, "a", 4).Submitted("1")
-			h.Get(0, "a").Shows(view("a", "1", 3, 1))
+			h.Get(0, "a").Found(view("a", "1", 3, 1))
 			h.Rerun(0, "a", true).Done()
-			h.Get(0, "a").Shows(view("a", "1", 2, 0))
+			h.Get(0, "a").Found(view("a", "1", 2, 0))
 		}, true},
 		{"rerun of all, of unknown fate", false, func(h *history.Recorder) {
 			h.Submit(0, "a", 4).Submitted("1")
-			h.Get(0, "a").Shows(view("a", "1", 4, 0))
+			h.Get(0, "a").Found(view("a", "1", 4, 0))
 			h.Rerun(0, "a", false)
-			h.Get(0, "a").Shows(view("a", "1", 4, 0))
-			h.Get(0, "a").Shows(view("a", "1", 1, 0))
+			h.Get(0, "a").Found(view("a", "1", 4, 0))
+			h.Get(0, "a").Found(view("a", "1", 1, 0))
 		}, false},
 		{"cancelled, and shows it", false, func(h *history.Recorder) {
 			h.Submit(0, "a", 4).Submitted("1")
 			h.Cancel(0, "a").Done()
-			h.Get(0, "a").Shows(cancelled(view("a", "1", 0, 2)))
-			h.Get(0, "a").Shows(cancelled(view("a", "1", 2, 2)))
+			h.Get(0, "a").Found(cancelled(view("a", "1", 0, 2)))
+			h.Get(0, "a").Found(cancelled(view("a", "1", 2, 2)))
 		}, false},
 		{"cancelled when it had ended", false, func(h *history.Recorder) {
 			h.Submit(0, "a", 4).Submitted("1")
 			h.Cancel(0, "a").Done()
-			h.Get(0, "a").Shows(view("a", "1", 4, 0))
+			h.Get(0, "a").Found(view("a", "1", 4, 0))
 		}, false},
 		{"an acknowledged cancellation is lost", false, func(h *history.Recorder) {
 			h.Submit(0, "a", 4).Submitted("1")
 			h.Cancel(0, "a").Done()
-			h.Get(0, "a").Shows(view("a", "1", 1, 0))
+			h.Get(0, "a").Found(view("a", "1", 1, 0))
 		}, true},
 		{"a cancellation is taken back", false, func(h *history.Recorder) {
 			h.Submit(0, "a", 4).Submitted("1")
 			h.Cancel(0, "a")
-			h.Get(0, "a").Shows(cancelled(view("a", "1", 0, 1)))
-			h.Get(0, "a").Shows(view("a", "1", 3, 1))
+			h.Get(0, "a").Found(cancelled(view("a", "1", 0, 1)))
+			h.Get(0, "a").Found(view("a", "1", 3, 1))
 		}, true},
 		{"nobody has cancelled it", false, func(h *history.Recorder) {
 			h.Submit(0, "a", 4).Submitted("1")
 			h.Cancel(0, "a").Refused()
-			h.Get(0, "a").Shows(cancelled(view("a", "1", 0, 1)))
+			h.Get(0, "a").Found(cancelled(view("a", "1", 0, 1)))
 		}, true},
 		{"cancelled before it was made", false, func(h *history.Recorder) {
 			h.Cancel(0, "a").Done()
@@ -180,24 +180,24 @@ func TestCheck(t *testing.T) {
 		{"forgotten", true, func(h *history.Recorder) {
 			h.Submit(0, "a", 4).Submitted("1")
 			h.Get(0, "a").NotFound()
-			h.List(0).Lists(nil, true)
+			h.List(0).Listed(nil, true)
 		}, false},
 		{"made again after it was forgotten", true, func(h *history.Recorder) {
 			h.Submit(0, "a", 4).Submitted("1")
 			h.Submit(0, "a", 4)
 			h.Submit(0, "a", 4).Submitted("7")
-			h.Get(0, "a").Shows(view("a", "7", 1, 0))
-			h.Get(0, "a").Shows(view("a", "9", 1, 0))
+			h.Get(0, "a").Found(view("a", "7", 1, 0))
+			h.Get(0, "a").Found(view("a", "9", 1, 0))
 		}, false},
 		{"the forgotten one comes back", true, func(h *history.Recorder) {
 			h.Submit(0, "a", 4).Submitted("1")
 			h.Submit(0, "a", 4).Submitted("7")
-			h.Get(0, "a").Shows(view("a", "1", 1, 0))
+			h.Get(0, "a").Found(view("a", "1", 1, 0))
 		}, true},
 		{"forgotten, and there again", true, func(h *history.Recorder) {
 			h.Submit(0, "a", 4).Submitted("1")
 			h.Get(0, "a").NotFound()
-			h.Get(0, "a").Shows(view("a", "1", 4, 0))
+			h.Get(0, "a").Found(view("a", "1", 4, 0))
 		}, true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -252,7 +252,7 @@ func TestManyClients(t *testing.T) {
 					if stale && i == 17 {
 						seen = seen[:10]
 					}
-					list.Lists(seen, true)
+					list.Listed(seen, true)
 				}
 			})
 		}

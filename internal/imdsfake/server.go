@@ -61,8 +61,8 @@ func (s *Server) Silence(on bool) {
 	s.silent = on
 }
 
-// Forget makes all tokens invalid, as a restart of the service does.
-func (s *Server) Forget() {
+// ExpireTokens makes all tokens invalid, as a restart of the service does.
+func (s *Server) ExpireTokens() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	clear(s.tokens)

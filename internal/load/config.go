@@ -24,10 +24,10 @@ const (
 
 // What the tasks of Config.Queued wait for.
 const (
-	// Missing: GPUs that no node has.
-	Missing = "missing"
-	// Busy: room on the worker, which one of them fills but for one CPU.
-	Busy = "busy"
+	// QueuedOnMissing: GPUs that no node has.
+	QueuedOnMissing = "missing"
+	// QueuedOnBusy: room on the worker, which one of them fills but for one CPU.
+	QueuedOnBusy = "busy"
 )
 
 // Limits of a Config.
@@ -104,7 +104,7 @@ func (c *Config) defaults(cpus int) {
 		c.Connections = (c.Workers + 99) / 100
 	}
 	if c.QueuedOn == "" {
-		c.QueuedOn = Missing
+		c.QueuedOn = QueuedOnMissing
 	}
 	if c.Seed == 0 {
 		c.Seed = 1
@@ -145,11 +145,11 @@ func (c *Config) check() error {
 	if c.TaskTime < 0 || c.TaskTime > time.Hour {
 		return invalid("--task-time %v: want a duration from 0 to 1h", c.TaskTime)
 	}
-	if c.QueuedOn != Missing && c.QueuedOn != Busy {
-		return invalid("--queued-on %q: want %s or %s", c.QueuedOn, Missing, Busy)
+	if c.QueuedOn != QueuedOnMissing && c.QueuedOn != QueuedOnBusy {
+		return invalid("--queued-on %q: want %s or %s", c.QueuedOn, QueuedOnMissing, QueuedOnBusy)
 	}
-	if c.QueuedOn == Busy && c.Coordinator != "" {
-		return invalid("--queued-on %s: needs a worker of known size, so it goes without --coordinator only", Busy)
+	if c.QueuedOn == QueuedOnBusy && c.Coordinator != "" {
+		return invalid("--queued-on %s: needs a worker of known size, so it goes without --coordinator only", QueuedOnBusy)
 	}
 	if c.Separate && c.Coordinator != "" {
 		return invalid("--separate: the coordinator at %s has a process of its own already", c.Coordinator)

@@ -92,7 +92,7 @@ func (r *run) latency(ctx context.Context) (err error) {
 	s := &r.report.Setup
 	s.Samples = r.c.Samples
 	cpus := r.c.Slots
-	if r.c.Queued > 0 && r.c.QueuedOn == Busy {
+	if r.c.Queued > 0 && r.c.QueuedOn == QueuedOnBusy {
 		cpus = max(cpus, 3) // with 2, two of the queued ones would fit beside each other
 	}
 	stop, err := r.processes(ctx, cpus)
@@ -184,7 +184,7 @@ func (r *run) queue(ctx context.Context, cpus int) (string, error) {
 	spec.Space = &volleyv1.Space{Kind: &volleyv1.Space_Array{Array: r.c.Queued}}
 	spec.Resources = &volleyv1.Resources{CpuMilli: 1000, Gpu: 4096}
 	s.QueuedOn = "GPUs that no node has"
-	busy := r.c.QueuedOn == Busy
+	busy := r.c.QueuedOn == QueuedOnBusy
 	if busy {
 		spec.Resources = &volleyv1.Resources{CpuMilli: int64(cpus-1) * 1000}
 		s.QueuedOn = fmt.Sprintf("a worker that one of them fills but for 1 of %d CPUs; what is measured has priority", cpus)

@@ -159,11 +159,11 @@ func Record(events []Event) *history.Recorder {
 		case e.What == "submit":
 			c.Submitted(e.Job)
 		case e.What == "get":
-			c.Shows(e.Views[0])
+			c.Found(e.Views[0])
 		case e.What == "cancel":
 			c.Done()
 		case e.What == "list":
-			c.Lists(e.Views, e.All)
+			c.Listed(e.Views, e.All)
 		}
 	}
 	return h

@@ -66,7 +66,7 @@ func (s *sinkService) Arrived(a ArrivedArgs, r *Arrived) error {
 	l := map[int]*arrivals.Log{doorPort: s.door, gatePort: s.gate, heldPort: s.held, askPort: s.asked}[a.Port]
 	*r = Arrived{Uses: l.Len(), Held: l.Held(), Peak: l.Peak()}
 	if a.Window > 0 {
-		r.Most = l.Most(a.Window)
+		r.Most = l.MaxInWindow(a.Window)
 	}
 	if a.Port == askPort {
 		s.mu.Lock()
@@ -109,7 +109,7 @@ func serveSink(socket string) error {
 		}
 	}()
 	go s.serveAsked(asked)
-	go s.held.Hold(held)
+	go s.held.ServeConns(held)
 	return serveRPC(socket, "Sink", s)
 }
 

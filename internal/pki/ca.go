@@ -28,15 +28,15 @@ const (
 	AuthorityTTL = 10 * 365 * 24 * time.Hour
 	// MachineTTL is that of workers and coordinators, which renew by themselves.
 	MachineTTL = 24 * time.Hour
-	// PersonTTL is that of people, whose commands renew it when they are used:
+	// UserTTL is that of people, whose commands renew it when they are used:
 	// it has to outlive a holiday. Revocation does not wait for it.
-	PersonTTL = 30 * 24 * time.Hour
+	UserTTL = 30 * 24 * time.Hour
 )
 
 // TTL is how long a certificate for the role lives.
 func (r Role) TTL() time.Duration {
-	if r.Person() {
-		return PersonTTL
+	if r.IsUser() {
+		return UserTTL
 	}
 	return MachineTTL
 }

@@ -25,7 +25,7 @@
 //
 // A join token carries the fingerprint of the CA, so the first connection is
 // already one to the right cluster: PinnedTLS refuses every other with
-// ErrNotOurs. The secret of the token is never sent to somebody else.
+// ErrWrongCluster. The secret of the token is never sent to somebody else.
 //
 // # On disk
 //

@@ -48,8 +48,8 @@ func (r Role) Rank() int {
 	return slices.Index(people, r) + 1
 }
 
-// Person says that it is a role of people and programs, not of machines.
-func (r Role) Person() bool { return r.Rank() > 0 }
+// IsUser says that it is a role of people and programs, not of machines.
+func (r Role) IsUser() bool { return r.Rank() > 0 }
 
 // Backdate is how long before it is issued a certificate becomes valid, so that a machine
 // whose clock is an hour late, as with a wrong time zone, can still connect. That is safe

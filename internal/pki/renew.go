@@ -14,10 +14,10 @@ import (
 // Renewer replaces the certificate in a directory before it ends.
 type Renewer struct {
 	Dir *Dir
-	// Ask sends a CSR (DER) to whoever signs and gives back the certificate,
+	// Sign sends a CSR (DER) to whoever signs and gives back the certificate,
 	// with what stands between it and the authority, and the authorities to be
 	// trusted from now on. It should end with its context.
-	Ask func(ctx context.Context, csr []byte) (chain, roots []*x509.Certificate, err error)
+	Sign func(ctx context.Context, csr []byte) (chain, roots []*x509.Certificate, err error)
 	// Log may be nil.
 	Log *slog.Logger
 	// Clock is for tests. Default: that of the machine.
@@ -73,7 +73,7 @@ func (r *Renewer) Run(ctx context.Context) error {
 		case clock.Now().Before(RenewAt(c.Identity, spread)):
 			wait = min(RenewAt(c.Identity, spread).Sub(clock.Now()), maxSleep)
 		default:
-			if err = r.Now(ctx); err == nil {
+			if err = r.RenewNow(ctx); err == nil {
 				// Wait first: with a clock far from the signer's, the new certificate
 				// could be due at once, and renewals would never stop.
 				spread, retry, wait = rand.Float64(), minRetryDelay, minRetryDelay
@@ -97,8 +97,8 @@ func (r *Renewer) Run(ctx context.Context) error {
 	}
 }
 
-// Now renews at once, with a new key.
-func (r *Renewer) Now(ctx context.Context) error {
+// RenewNow renews at once, with a new key.
+func (r *Renewer) RenewNow(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, renewTimeout)
 	defer cancel()
 	key, err := NewKey()
@@ -109,7 +109,7 @@ func (r *Renewer) Now(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	chain, roots, err := r.Ask(ctx, csr)
+	chain, roots, err := r.Sign(ctx, csr)
 	if err != nil {
 		return err
 	}

@@ -11,10 +11,10 @@ import (
 	"time"
 )
 
-// ErrNotOurs: what answers is not a coordinator of the cluster that was
+// ErrWrongCluster: what answers is not a coordinator of the cluster that was
 // expected. Either the address is that of another cluster, or somebody is in
 // between. Nothing secret was sent.
-var ErrNotOurs = errors.New("what answers there is not a coordinator of this cluster: the address is another's, or somebody is in between")
+var ErrWrongCluster = errors.New("what answers there is not a coordinator of this cluster: the address is another's, or somebody is in between")
 
 // ServerTLS is the configuration of a coordinator. It takes connections without
 // a certificate, because whoever joins has none: who may call what without one
@@ -90,7 +90,7 @@ func PinnedTLS(pin Fingerprint, protos ...string) *tls.Config {
 		VerifyConnection: func(cs tls.ConnectionState) error {
 			at := slices.IndexFunc(cs.PeerCertificates, func(c *x509.Certificate) bool { return FingerprintOf(c) == pin })
 			if at < 0 {
-				return fmt.Errorf("%w (the authority's fingerprint is not the one in the token)", ErrNotOurs)
+				return fmt.Errorf("%w (the authority's fingerprint is not the one in the token)", ErrWrongCluster)
 			}
 			roots := x509.NewCertPool()
 			roots.AddCert(cs.PeerCertificates[at])
@@ -102,12 +102,12 @@ func PinnedTLS(pin Fingerprint, protos ...string) *tls.Config {
 // verifyServer wants a coordinator's certificate signed by one of the roots.
 func verifyServer(cs tls.ConnectionState, roots *x509.CertPool) error {
 	if len(cs.PeerCertificates) == 0 {
-		return fmt.Errorf("%w (it shows no certificate)", ErrNotOurs)
+		return fmt.Errorf("%w (it shows no certificate)", ErrWrongCluster)
 	}
 	leaf := cs.PeerCertificates[0]
 	id, err := verifyChain(cs.PeerCertificates, roots, x509.ExtKeyUsageServerAuth)
 	if bad, ok := errors.AsType[x509.CertificateInvalidError](err); ok && bad.Reason == x509.Expired {
-		// Not ErrNotOurs: this needs a different remedy.
+		// Not ErrWrongCluster: this needs a different remedy.
 		return fmt.Errorf("the coordinator's certificate is not valid now (%s to %s): compare the clocks of both machines",
 			leaf.NotBefore.Format(time.RFC3339), leaf.NotAfter.Format(time.RFC3339))
 	}
@@ -115,7 +115,7 @@ func verifyServer(cs tls.ConnectionState, roots *x509.CertPool) error {
 		err = fmt.Errorf("it shows the certificate of %s", id)
 	}
 	if err != nil {
-		return fmt.Errorf("%w (%w)", ErrNotOurs, err)
+		return fmt.Errorf("%w (%w)", ErrWrongCluster, err)
 	}
 	return nil
 }

@@ -101,7 +101,7 @@ func TestWrongServers(t *testing.T) {
 			t.Run(tt.name+"/"+name, func(t *testing.T) {
 				t.Parallel()
 				_, _, err := handshake(t, ServerTLS(tt.server), config)
-				if err == nil || errors.Is(err, ErrNotOurs) == tt.ours {
+				if err == nil || errors.Is(err, ErrWrongCluster) == tt.ours {
 					t.Errorf("the client says: %v", err)
 				}
 				if tt.ours && !strings.Contains(err.Error(), "clocks") {
@@ -124,7 +124,7 @@ func TestPinWantsASignature(t *testing.T) {
 	forged := c.Certificate
 	forged.Certificate = [][]byte{forged.Certificate[0], ca.cert.Raw}
 	_, _, err = handshake(t, &tls.Config{Certificates: []tls.Certificate{forged}}, PinnedTLS(ca.Fingerprint()))
-	if !errors.Is(err, ErrNotOurs) {
+	if !errors.Is(err, ErrWrongCluster) {
 		t.Errorf("the client says: %v", err)
 	}
 }
@@ -230,7 +230,7 @@ func TestRenewer(t *testing.T) {
 	d.now = clock.Now
 	var asked []time.Duration
 	failures := 3
-	r := &Renewer{Dir: d, Clock: clock, Ask: func(_ context.Context, csr []byte) (chain, roots []*x509.Certificate, err error) {
+	r := &Renewer{Dir: d, Clock: clock, Sign: func(_ context.Context, csr []byte) (chain, roots []*x509.Certificate, err error) {
 		asked = append(asked, clock.now.Sub(start))
 		if len(asked) <= failures {
 			return nil, nil, errors.New("nobody answers")

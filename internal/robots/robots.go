@@ -134,9 +134,9 @@ type Verdict struct {
 	Delay time.Duration
 }
 
-// Ask says whether the crawler may fetch a page. Agent is its name as in robots.txt,
+// Check says whether the crawler may fetch a page. Agent is its name as in robots.txt,
 // what follows a '/' does not count; path is that of the URL, escaped, with its query.
-func (r *Rules) Ask(agent, path string) Verdict {
+func (r *Rules) Check(agent, path string) Verdict {
 	name := token(agent)
 	if !slices.ContainsFunc(r.groups, func(g group) bool { return slices.Contains(g.agents, name) }) {
 		name = "*"

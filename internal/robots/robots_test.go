@@ -43,7 +43,7 @@ func TestAsk(t *testing.T) {
 		{"delay", "User-agent: *\nCrawl-delay: 9\nUser-agent: x\nCrawl-delay: 1.5\n", "x", "/", "", 1500 * time.Millisecond},
 		{"a day at most", "User-agent: *\nCrawl-delay: 1e99\n", "x", "/", "", 24 * time.Hour},
 	} {
-		got := Parse(tt.text).Ask(tt.agent, tt.path)
+		got := Parse(tt.text).Check(tt.agent, tt.path)
 		want := Verdict{Allowed: !strings.HasPrefix(tt.rule, "Disallow"), Rule: tt.rule, Delay: tt.delay}
 		if got != want {
 			t.Errorf("%s: %+v, want %+v", tt.name, got, want)
@@ -56,12 +56,12 @@ func FuzzParse(f *testing.F) {
 	f.Add("\ufeffuser-agent\n:\r%", "")
 	f.Fuzz(func(t *testing.T, text, path string) {
 		r := Parse(text)
-		r.Ask("x", path)
+		r.Check("x", path)
 		if once := normal(path); normal(once) != once {
 			t.Errorf("%q becomes %q, and then %q", path, once, normal(once))
 		}
 		// What a rule says of everything holds for every path.
-		if v := Parse("User-agent: *\nDisallow: *\n"+strings.ReplaceAll(path, "\n", "")).Ask("x", "/"+path); v.Allowed && v.Rule == "" {
+		if v := Parse("User-agent: *\nDisallow: *\n"+strings.ReplaceAll(path, "\n", "")).Check("x", "/"+path); v.Allowed && v.Rule == "" {
 			t.Errorf("%q is under no rule", path)
 		}
 	})
@@ -88,7 +88,7 @@ func TestRead(t *testing.T) {
 		"without a mark": wide(binary.LittleEndian, false), "big endian without a mark": wide(binary.BigEndian, false),
 	} {
 		got, err := Read(strings.NewReader(raw))
-		if v := Parse(got).Ask("x", "/%C3%A4"); err != nil || v.Rule != "Disallow: /%C3%A4" {
+		if v := Parse(got).Check("x", "/%C3%A4"); err != nil || v.Rule != "Disallow: /%C3%A4" {
 			t.Errorf("%s: %q, %v", name, got, err)
 		}
 	}
@@ -98,7 +98,7 @@ func TestRead(t *testing.T) {
 	if err != nil || len(got) > MaxSize {
 		t.Fatalf("%d bytes, %v", len(got), err)
 	}
-	if r := Parse(got); !r.Ask("x", "/a").Allowed || r.Ask("x", "/b").Allowed {
+	if r := Parse(got); !r.Check("x", "/a").Allowed || r.Check("x", "/b").Allowed {
 		t.Error("a part of a rule counts as a whole one")
 	}
 	if got, err := Read(strings.NewReader(strings.Repeat("a", 2*MaxSize))); err != nil || got != "" {

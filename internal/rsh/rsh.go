@@ -34,7 +34,7 @@ type Kind byte
 
 // The kinds of frames.
 const (
-	Go Kind = iota + 1
+	Ready Kind = iota + 1
 	Stdin
 	StdinEnd
 	Signal // one byte, its number
@@ -42,7 +42,7 @@ const (
 	Stderr
 	Exit // one byte, the exit code
 	Error
-	Taken // four bytes, little endian: so much more of stdin was taken
+	StdinAck // four bytes, little endian: so much more of stdin was taken
 )
 
 // Append puts the request behind b, as a line.
@@ -72,13 +72,13 @@ func Parse(line []byte) (*Request, error) {
 	return r, nil
 }
 
-// WriteTaken says that the program has taken n bytes more.
-func WriteTaken(w io.Writer, n uint32) error {
-	return Write(w, Taken, binary.LittleEndian.AppendUint32(nil, n))
+// WriteStdinAck says that the program has taken n bytes more.
+func WriteStdinAck(w io.Writer, n uint32) error {
+	return Write(w, StdinAck, binary.LittleEndian.AppendUint32(nil, n))
 }
 
-// TakenBytes is what a frame of that kind says.
-func TakenBytes(data []byte) (uint32, error) {
+// ParseStdinAck is what a frame of that kind says.
+func ParseStdinAck(data []byte) (uint32, error) {
 	if len(data) != 4 {
 		return 0, errors.New("malformed frame")
 	}
@@ -111,7 +111,7 @@ func Read(r io.Reader, buf []byte) (Kind, []byte, error) {
 		return 0, nil, err
 	}
 	n := binary.LittleEndian.Uint32(h[1:])
-	if k := Kind(h[0]); k < Go || k > Taken || n > MaxFrame || int(n) > len(buf) {
+	if k := Kind(h[0]); k < Ready || k > StdinAck || n > MaxFrame || int(n) > len(buf) {
 		return 0, nil, errors.New("malformed frame")
 	}
 	if _, err := io.ReadFull(r, buf[:n]); err != nil {

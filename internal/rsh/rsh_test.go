@@ -19,7 +19,7 @@ func TestFrames(t *testing.T) {
 	for _, f := range []struct {
 		k    Kind
 		data []byte
-	}{{Go, nil}, {Stdout, long}, {Exit, []byte{3}}} {
+	}{{Ready, nil}, {Stdout, long}, {Exit, []byte{3}}} {
 		if err := Write(&b, f.k, f.data); err != nil {
 			t.Fatal(err)
 		}
@@ -28,7 +28,7 @@ func TestFrames(t *testing.T) {
 	for n, want := range []struct {
 		k    Kind
 		size int
-	}{{Go, 0}, {Stdout, MaxFrame}, {Stdout, 7}, {Exit, 1}} {
+	}{{Ready, 0}, {Stdout, MaxFrame}, {Stdout, 7}, {Exit, 1}} {
 		if k, data, err := Read(&b, buf); err != nil || k != want.k || len(data) != want.size {
 			t.Errorf("frame %d: %v of %d bytes, %v", n, k, len(data), err)
 		}
@@ -44,17 +44,17 @@ func TestFrames(t *testing.T) {
 func TestTaken(t *testing.T) {
 	t.Parallel()
 	var b bytes.Buffer
-	if err := WriteTaken(&b, Window); err != nil {
+	if err := WriteStdinAck(&b, Window); err != nil {
 		t.Fatal(err)
 	}
 	k, data, err := Read(&b, make([]byte, MaxFrame))
-	if err != nil || k != Taken {
+	if err != nil || k != StdinAck {
 		t.Fatal(k, err)
 	}
-	if n, err := TakenBytes(data); err != nil || n != Window {
+	if n, err := ParseStdinAck(data); err != nil || n != Window {
 		t.Errorf("%d, %v", n, err)
 	}
-	if _, err := TakenBytes(data[1:]); err == nil {
+	if _, err := ParseStdinAck(data[1:]); err == nil {
 		t.Error("three bytes")
 	}
 }
@@ -85,7 +85,7 @@ func FuzzRead(f *testing.F) {
 	buf := make([]byte, MaxFrame)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		k, data, err := Read(bytes.NewReader(b), buf)
-		if err == nil && (k < Go || k > Taken || len(data) > len(b)) {
+		if err == nil && (k < Ready || k > StdinAck || len(data) > len(b)) {
 			t.Errorf("%v %d", k, len(data))
 		}
 		if r, err := Parse(b); err == nil && (r.Host == "" || r.Line == "") {

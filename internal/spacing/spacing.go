@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// Best is how much work should lie between two checkpoints that hold it up for so long
+// OptimalInterval is how much work should lie between two checkpoints that hold it up for so long
 // each: the root of twice that and the mean time between two losses (Young 1974). It is
 // less than that time itself: where a checkpoint takes half of it or more, the formula
 // would have more at stake than there is time for (Daly 2006). 0: there is no loss.
-func Best(hold time.Duration, perHour float64) time.Duration {
+func OptimalInterval(hold time.Duration, perHour float64) time.Duration {
 	if perHour <= 0 || hold <= 0 {
 		return 0
 	}
@@ -19,21 +19,21 @@ func Best(hold time.Duration, perHour float64) time.Duration {
 	return hours(min(math.Sqrt(2*hold.Hours()*between), between))
 }
 
-// Cost is the part of a machine's time, from 0 on, that goes into checkpoints and into work
+// Overhead is the part of a machine's time, from 0 on, that goes into checkpoints and into work
 // done again if there is one after each interval: one of them is held up by each, and half
 // an interval is lost on average.
-func Cost(hold, interval time.Duration, perHour float64) float64 {
+func Overhead(hold, interval time.Duration, perHour float64) float64 {
 	if interval <= 0 {
 		return math.Inf(1)
 	}
 	return hold.Hours()/interval.Hours() + perHour*interval.Hours()/2
 }
 
-// Repeated is how much work is done again of a task that has to run in one piece for so
+// Rework is how much work is done again of a task that has to run in one piece for so
 // long, as a part of what is of use: 0.23 for an hour with 0.4 losses in an hour. A task
 // that is begun anew after each loss takes (e^rt - 1) / r on average (Daly 2006, with one
 // interval and no checkpoint).
-func Repeated(length time.Duration, perHour float64) float64 {
+func Rework(length time.Duration, perHour float64) float64 {
 	x := length.Hours() * perHour
 	if x <= 0 {
 		return 0
@@ -41,8 +41,8 @@ func Repeated(length time.Duration, perHour float64) float64 {
 	return math.Expm1(x)/x - 1
 }
 
-// Length is how long a task may be for Repeated to come to so much. 0: there is no loss.
-func Length(repeated, perHour float64) time.Duration {
+// LengthForRework is how long a task may be for Repeated to come to so much. 0: there is no loss.
+func LengthForRework(repeated, perHour float64) time.Duration {
 	if perHour <= 0 || repeated <= 0 {
 		return 0
 	}

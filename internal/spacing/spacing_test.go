@@ -25,7 +25,7 @@ func TestBest(t *testing.T) {
 		{0, 1, 0},
 		{time.Minute, 1e-30, math.MaxInt64},
 	} {
-		got := Best(tt.hold, tt.perHour)
+		got := OptimalInterval(tt.hold, tt.perHour)
 		if !near(float64(got), float64(tt.want)) {
 			t.Errorf("%v and %v an hour: %v, want %v", tt.hold, tt.perHour, got, tt.want)
 		}
@@ -33,7 +33,7 @@ func TestBest(t *testing.T) {
 			continue
 		}
 		for _, other := range []time.Duration{got / 2, got * 2} {
-			if Cost(tt.hold, other, tt.perHour) <= Cost(tt.hold, got, tt.perHour) {
+			if Overhead(tt.hold, other, tt.perHour) <= Overhead(tt.hold, got, tt.perHour) {
 				t.Errorf("%v and %v an hour: %v costs less than %v", tt.hold, tt.perHour, other, got)
 			}
 		}
@@ -47,21 +47,21 @@ func TestRepeated(t *testing.T) {
 		length time.Duration
 		want   float64
 	}{{10 * time.Minute, 0.034}, {time.Hour, 0.23}, {4 * time.Hour, 1.47}, {0, 0}} {
-		got := Repeated(tt.length, 0.4)
+		got := Rework(tt.length, 0.4)
 		if math.Abs(got-tt.want) > 0.005 {
 			t.Errorf("%v: %.3f, want %.3f", tt.length, got, tt.want)
 		}
-		if back := Length(got, 0.4); !near(float64(back), float64(tt.length)) {
+		if back := LengthForRework(got, 0.4); !near(float64(back), float64(tt.length)) {
 			t.Errorf("%.3f is that of %v, want %v", got, back, tt.length)
 		}
 	}
-	if d := Length(0.05, 0.4); d < 14*time.Minute || d > 15*time.Minute {
+	if d := LengthForRework(0.05, 0.4); d < 14*time.Minute || d > 15*time.Minute {
 		t.Errorf("a twentieth is done again of tasks of %v, want 14.5m", d)
 	}
-	if Length(0.05, 0) != 0 || Repeated(time.Hour, 0) != 0 {
+	if LengthForRework(0.05, 0) != 0 || Rework(time.Hour, 0) != 0 {
 		t.Error("without losses something is lost")
 	}
-	if r := Repeated(1e6*time.Hour, 1); !math.IsInf(r, 1) {
+	if r := Rework(1e6*time.Hour, 1); !math.IsInf(r, 1) {
 		t.Errorf("a century: %v", r)
 	}
 }

@@ -17,9 +17,9 @@ import (
 	"github.com/volley-batch/volley/internal/text"
 )
 
-// Invalid names the fields of a message, at any depth, whose text is no valid UTF-8:
+// InvalidFields names the fields of a message, at any depth, whose text is no valid UTF-8:
 // "spec.inputs.path". Each is named once.
-func Invalid(m proto.Message) []string {
+func InvalidFields(m proto.Message) []string {
 	var fields []string
 	walk(m.ProtoReflect(), "", func(name, s string) string {
 		if !slices.Contains(fields, name) {
@@ -33,7 +33,7 @@ func Invalid(m proto.Message) []string {
 // mended is a copy of the message in which all text is valid, and the fields that were
 // not. It has none if nothing was wrong with the texts.
 func mended(m proto.Message) (proto.Message, []string) {
-	fields := Invalid(m)
+	fields := InvalidFields(m)
 	if len(fields) == 0 {
 		return m, nil
 	}

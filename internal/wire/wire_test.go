@@ -32,7 +32,7 @@ func TestGuard(t *testing.T) {
 	g := wire.NewGuard(slog.New(slog.NewTextHandler(&log, nil)))
 	want := []string{"command", "inputs.path", "labels.key", "workdir"}
 	spec := broken()
-	got := wire.Invalid(spec)
+	got := wire.InvalidFields(spec)
 	slices.Sort(got)
 	if d := cmp.Diff(want, got); d != "" {
 		t.Errorf("fields (-want +got):\n%s", d)

@@ -28,11 +28,11 @@ type accountFile struct {
 	log     *slog.Logger
 	wake    chan struct{}
 
-	mu        sync.Mutex  // held while the file is written
-	inherited []gpu.Saved // from the process before, until the first write
-	hasTasks  bool        // the file is not empty
-	detached  bool        // the file belongs to the next process
-	failed    bool        // the last write has failed, and the log says so
+	mu        sync.Mutex         // held while the file is written
+	inherited []gpu.SavedAccount // from the process before, until the first write
+	hasTasks  bool               // the file is not empty
+	detached  bool               // the file belongs to the next process
+	failed    bool               // the last write has failed, and the log says so
 }
 
 func openAccountFile(path string, monitor *gpu.Monitor, log *slog.Logger) *accountFile {
@@ -56,12 +56,12 @@ func openAccountFile(path string, monitor *gpu.Monitor, log *slog.Logger) *accou
 	return f
 }
 
-func (f *accountFile) findInherited(key gpu.Key, attempt uint32) (gpu.Saved, bool) {
+func (f *accountFile) findInherited(key gpu.Key, attempt uint32) (gpu.SavedAccount, bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	i := slices.IndexFunc(f.inherited, func(s gpu.Saved) bool { return s.Key == key && s.Attempt == attempt })
+	i := slices.IndexFunc(f.inherited, func(s gpu.SavedAccount) bool { return s.Key == key && s.Attempt == attempt })
 	if i < 0 {
-		return gpu.Saved{}, false
+		return gpu.SavedAccount{}, false
 	}
 	return f.inherited[i], true
 }
@@ -94,7 +94,7 @@ func (f *accountFile) write(last bool) {
 		return
 	}
 	f.detached = last
-	accounts := f.monitor.Save([]gpu.Saved{})
+	accounts := f.monitor.Save([]gpu.SavedAccount{})
 	if len(accounts) == 0 && !f.hasTasks {
 		return
 	}

@@ -274,9 +274,9 @@ func (m *Manager) KeepAccounts(path string) {
 }
 
 // InheritedAccount returns what an earlier process has recorded of an attempt. It is called before Run.
-func (m *Manager) InheritedAccount(key gpu.Key, attempt uint32) (gpu.Saved, bool) {
+func (m *Manager) InheritedAccount(key gpu.Key, attempt uint32) (gpu.SavedAccount, bool) {
 	if m.accounts == nil {
-		return gpu.Saved{}, false
+		return gpu.SavedAccount{}, false
 	}
 	return m.accounts.findInherited(key, attempt)
 }

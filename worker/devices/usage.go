@@ -38,7 +38,7 @@ func ReportedUse(u *gpu.Usage) core.GPUUse {
 }
 
 // plusOne encodes thousandths so that 0 means not measured.
-func plusOne(p gpu.Part) uint32 {
+func plusOne(p gpu.Mean) uint32 {
 	if !p.Known {
 		return 0
 	}

@@ -4,8 +4,8 @@ package gpu
 
 import "time"
 
-// Part is a mean in thousandths, if it was measured.
-type Part struct {
+// Mean is a mean in thousandths, if it was measured.
+type Mean struct {
 	Milli uint32
 	Known bool
 }
@@ -18,11 +18,11 @@ type timeAverage struct {
 
 func (m *timeAverage) add(v, seconds float64) { m.Sum, m.Time = m.Sum+v*seconds, m.Time+seconds }
 
-func (m *timeAverage) part() Part {
+func (m *timeAverage) part() Mean {
 	if m.Time <= 0 {
-		return Part{}
+		return Mean{}
 	}
-	return Part{uint32(m.Sum/m.Time + 0.5), true}
+	return Mean{uint32(m.Sum/m.Time + 0.5), true}
 }
 
 // account sums up a task's use of its devices. It is stored as JSON, see Saved.
@@ -46,9 +46,9 @@ func (a *account) usage() Usage {
 	}
 }
 
-// Saved is the account of a task at some moment, for the tracker of a process that
+// SavedAccount is the account of a task at some moment, for the tracker of a process that
 // goes on with it.
-type Saved struct {
+type SavedAccount struct {
 	Key     Key       `json:"key"`
 	Attempt uint32    `json:"attempt,omitempty"`
 	Began   time.Time `json:"began"`
@@ -56,21 +56,21 @@ type Saved struct {
 }
 
 // Usage is the usage at the time of saving, without GPUTime.
-func (s *Saved) Usage() Usage { return s.Of.usage() }
+func (s *SavedAccount) Usage() Usage { return s.Of.usage() }
 
 // Save appends the accounts of all tasks.
-func (t *Tracker) Save(into []Saved) []Saved {
+func (t *Tracker) Save(into []SavedAccount) []SavedAccount {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, k := range t.tasks {
-		into = append(into, Saved{Key: k.task.Key, Attempt: k.task.Attempt, Began: k.began, Of: k.account})
+		into = append(into, SavedAccount{Key: k.task.Key, Attempt: k.task.Attempt, Began: k.began, Of: k.account})
 	}
 	return into
 }
 
 // Resume is Start for a task of an earlier process, whose account continues from s. The time in
 // between counts, but has no measurements.
-func (t *Tracker) Resume(task Task, s Saved) {
+func (t *Tracker) Resume(task Task, s SavedAccount) {
 	t.Start(task)
 	t.mu.Lock()
 	defer t.mu.Unlock()

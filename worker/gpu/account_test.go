@@ -28,12 +28,12 @@ func TestTrackerMemoryAndTensor(t *testing.T) {
 	tt.figures(map[Field]uint64{Utilization: 1000, SMActive: 400, DRAM: 800, Tensor: 0, MemoryUtilization: 500}, at(0, 100, gib, 1000))
 	tt.figures(map[Field]uint64{Utilization: 1000, SMActive: 400, DRAM: 600, Tensor: 0, MemoryUtilization: 700}, at(0, 100, gib, 1000))
 	u := tt.end(a)
-	if want := (Part{700, true}); u.DRAM != want || u.Tensor != (Part{0, true}) || u.MemoryBusy != (Part{600, true}) {
+	if want := (Mean{700, true}); u.DRAM != want || u.Tensor != (Mean{0, true}) || u.MemoryBusy != (Mean{600, true}) {
 		t.Errorf("DRAM %v, tensor %v, memory %v", u.DRAM, u.Tensor, u.MemoryBusy)
 	}
 	tt.Start(Task{Key: b, Devices: []int{0}, PID: 200})
 	tt.figures(map[Field]uint64{Utilization: 1000, MemoryUtilization: 300}, at(0, 200, gib, 1000))
-	if u := tt.end(b); u.DRAM.Known || u.Tensor.Known || u.MemoryBusy != (Part{300, true}) {
+	if u := tt.end(b); u.DRAM.Known || u.Tensor.Known || u.MemoryBusy != (Mean{300, true}) {
 		t.Errorf("without GPM: DRAM %v, tensor %v, memory %v", u.DRAM, u.Tensor, u.MemoryBusy)
 	}
 	// Two share by the time of their multiprocessors.
@@ -104,7 +104,7 @@ func TestTrackerResume(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var saved []Saved
+	var saved []SavedAccount
 	if err := json.Unmarshal(b, &saved); err != nil {
 		t.Fatal(err)
 	}
@@ -121,7 +121,7 @@ func TestTrackerResume(t *testing.T) {
 	u := second.end(a)
 	want := Usage{
 		PeakMemory: 8 * gib, Samples: 4, GPUTime: 6 * time.Second, EnergyMilliJoules: 200_000,
-		UtilizationMilli: 700, SMActiveMilli: 500, DRAM: Part{300, true},
+		UtilizationMilli: 700, SMActiveMilli: 500, DRAM: Mean{300, true},
 	}
 	if d := cmp.Diff(want, u); d != "" {
 		t.Errorf("(-want +got)\n%s", d)

@@ -112,7 +112,7 @@ func (m *Monitor) emitEvent(e Event) {
 	if e.At.IsZero() {
 		e.At = time.Now()
 	}
-	m.Tracker.Note(e)
+	m.Tracker.RecordEvent(e)
 	log := m.opt.Log.Info
 	if e.Health != Healthy {
 		log = m.opt.Log.Warn

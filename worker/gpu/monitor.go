@@ -88,7 +88,7 @@ func (m *Monitor) Start(t Task) {
 }
 
 // Resume goes on with the account of a task, see Tracker.
-func (m *Monitor) Resume(t Task, s Saved) {
+func (m *Monitor) Resume(t Task, s SavedAccount) {
 	m.Tracker.Resume(t, s)
 	m.noteTaskStarted(t)
 }

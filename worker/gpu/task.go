@@ -43,9 +43,9 @@ type Usage struct {
 	// Of the bandwidth of memory, of the time in which memory was used at all, and
 	// of the cycles of tensor cores. Of a device with others, its part by the time of
 	// the multiprocessors.
-	DRAM       Part
-	MemoryBusy Part
-	Tensor     Part
+	DRAM       Mean
+	MemoryBusy Mean
+	Tensor     Mean
 	// The driver does not say what each process did: the means are an equal part
 	// of what the tasks on a device did together.
 	Split bool
@@ -71,8 +71,8 @@ func (u *Usage) Failure() (Event, bool) {
 	return Event{}, false
 }
 
-// Blame is the last event that a program, probably this one, has caused.
-func (u *Usage) Blame() (Event, bool) {
+// ApplicationFault is the last event that a program, probably this one, has caused.
+func (u *Usage) ApplicationFault() (Event, bool) {
 	for _, e := range slices.Backward(u.Events) {
 		if e.XID != 0 && e.Class == Application {
 			return e, true

@@ -325,8 +325,8 @@ func (c *trackedDevice) energySince(r *Reading, gap time.Duration, first bool) f
 	return mj * float64(c.power) / 1000
 }
 
-// Note adds an event to the tasks of its device.
-func (t *Tracker) Note(e Event) {
+// RecordEvent adds an event to the tasks of its device.
+func (t *Tracker) RecordEvent(e Event) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if e.Device < 0 || e.Device >= len(t.cards) {

@@ -309,14 +309,14 @@ func TestTrackerEvents(t *testing.T) {
 	tt := newTrackerTest(t)
 	tt.Start(Task{Key: a, Devices: []int{0}})
 	tt.Start(Task{Key: b, Devices: []int{1}})
-	tt.Note(Event{Device: 0, XID: 31, Class: Application, Reason: "page fault"})
-	tt.Note(Event{Device: 0, XID: 79, Class: Hardware, Health: Failed, Reason: "gone"})
-	tt.Note(Event{Device: 7})
+	tt.RecordEvent(Event{Device: 0, XID: 31, Class: Application, Reason: "page fault"})
+	tt.RecordEvent(Event{Device: 0, XID: 79, Class: Hardware, Health: Failed, Reason: "gone"})
+	tt.RecordEvent(Event{Device: 7})
 	ua, ub := tt.end(a), tt.end(b)
 	if e, ok := ua.Failure(); !ok || e.XID != 79 {
 		t.Errorf("failure: %+v, %v", e, ok)
 	}
-	if e, ok := ua.Blame(); !ok || e.XID != 31 {
+	if e, ok := ua.ApplicationFault(); !ok || e.XID != 31 {
 		t.Errorf("blame: %+v, %v", e, ok)
 	}
 	if _, ok := ub.Failure(); ok || len(ub.Events) != 0 {
@@ -324,7 +324,7 @@ func TestTrackerEvents(t *testing.T) {
 	}
 	tt.Start(Task{Key: a, Devices: []int{0}})
 	for range 100 {
-		tt.Note(Event{Device: 0, XID: 31})
+		tt.RecordEvent(Event{Device: 0, XID: 31})
 	}
 	if n := len(tt.end(a).Events); n != maxEvents {
 		t.Errorf("%d events are kept", n)

@@ -80,7 +80,7 @@ func consequence(t *testing.T, code uint32, class Class) {
 		ua, _ := m.End(a)
 		ub, _ := m.End(b)
 		_, failed := ua.Failure()
-		_, blamed := ua.Blame()
+		_, blamed := ua.ApplicationFault()
 		d := m.Devices()
 		if (d[0].Health == Failed) != (class == Hardware) || failed != (class == Hardware) || blamed != (class == Application) {
 			t.Errorf("the device is %v, failed %v, blamed %v; want by class %v", d[0].Health, failed, blamed, class)

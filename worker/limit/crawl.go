@@ -78,7 +78,7 @@ func (c *crawler) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 			r.serveError(w, req, err)
 			return
 		}
-		v := rules.Ask(name, page.RequestURI())
+		v := rules.Check(name, page.RequestURI())
 		if !v.Allowed {
 			writeError(w, http.StatusForbidden, fmt.Sprintf("%s does not want %s to fetch %s: %s", robotsOf(page), name, page.RequestURI(), v.Rule))
 			return

@@ -64,7 +64,7 @@ func (c *Call) Close() {
 // Relay connects the program to `volley rsh` at the other end of conn, until one of the two has ended.
 // An error is for the user of `volley rsh`, who has not been told yet.
 func (c *Call) Relay(conn net.Conn) error {
-	if err := rsh.Write(conn, rsh.Go, nil); err != nil {
+	if err := rsh.Write(conn, rsh.Ready, nil); err != nil {
 		return err
 	}
 	defer context.AfterFunc(c.ctx, func() { _ = conn.Close() })()
@@ -81,7 +81,7 @@ func (c *Call) Relay(conn net.Conn) error {
 			err = rsh.Write(conn, rsh.Stderr, m.GetStderr())
 		}
 		if n := m.GetStdinTaken(); err == nil && n > 0 {
-			err = rsh.WriteTaken(conn, n)
+			err = rsh.WriteStdinAck(conn, n)
 		}
 		if end := m.GetEnd(); err == nil && end != nil {
 			if end.GetError() != "" {

@@ -162,7 +162,7 @@ func (s *Slot) openPipes(spec *Spec) (*pipes, error) {
 		}
 		st := &p.streams[i]
 		var err error
-		if st.lent = spec.Lent; !st.lent {
+		if st.lent = spec.BorrowOutput; !st.lent {
 			if fd, err = unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 3); err != nil {
 				p.close()
 				return nil, os.NewSyscallError("fcntl", err)

@@ -56,9 +56,9 @@ type Spec struct {
 	// with a file it could harm what others have written there. 0: /dev/null. The
 	// caller keeps its own copies of all three.
 	Stdout, Stderr int
-	// Lent: Stdout and Stderr stay open until Wait has returned, which spares the slot
+	// BorrowOutput: Stdout and Stderr stay open until Wait has returned, which spares the slot
 	// copies of its own.
-	Lent bool
+	BorrowOutput bool
 	// MaxOutput is how much is kept of each of the two: the beginning, and 256 KiB
 	// of the end, or a quarter of it. The task runs on. 0: all.
 	MaxOutput int64

@@ -131,7 +131,7 @@ func (s *Sandbox) openUser(st states) error {
 		u.First, u.Last = first, last
 	}
 	switch {
-	case reason != "" && s.opts.User.First == s.own.uid && !s.opts.User.Many() && s.own.uid != 0:
+	case reason != "" && s.opts.User.First == s.own.uid && !s.opts.User.PerSlot() && s.own.uid != 0:
 		st.off(LayerUser, "tasks run as the worker itself")
 		return nil
 	case reason != "" && s.opts.User.First != 0:
@@ -140,7 +140,7 @@ func (s *Sandbox) openUser(st states) error {
 		st.off(LayerUser, "%s", reason)
 		return nil
 	}
-	if u.Many() {
+	if u.PerSlot() {
 		block, err := lockUIDBlock(s.opts.uidLocks, u.First, u.Last)
 		if err != nil {
 			return err
@@ -156,7 +156,7 @@ func (s *Sandbox) openUser(st states) error {
 
 // identity is as whom the tasks of a slot run.
 func (s *Sandbox) identity(n int) (identity, error) {
-	if !s.opts.User.Many() {
+	if !s.opts.User.PerSlot() {
 		return identity{s.opts.User.First, s.opts.User.GID, s.opts.User.Groups}, nil
 	}
 	uid, err := s.block.uidOfSlot(n)
@@ -165,7 +165,7 @@ func (s *Sandbox) identity(n int) (identity, error) {
 
 // uids are those that tasks of this worker may have.
 func (s *Sandbox) uids() (first, last uint32) {
-	if s.opts.User.Many() {
+	if s.opts.User.PerSlot() {
 		return s.block.first, s.block.last
 	}
 	return s.opts.User.First, s.opts.User.First
@@ -173,7 +173,7 @@ func (s *Sandbox) uids() (first, last uint32) {
 
 // killTasks ends every process of a slot's own user.
 func (s *Sandbox) killTasks(uid uint32) error {
-	if !s.opts.User.Many() {
+	if !s.opts.User.PerSlot() {
 		return nil // an account may have processes that are no tasks
 	}
 	return killAll(uid, s.block.unusedUID())
@@ -263,7 +263,7 @@ func (s *Sandbox) openForks(st states) {
 		return
 	}
 	most := uint64(s.opts.MaxProcesses)
-	if !s.opts.User.Many() {
+	if !s.opts.User.PerSlot() {
 		// One account for all slots.
 		most = min(most*uint64(max(1, runtime.NumCPU())), math.MaxInt32)
 	}

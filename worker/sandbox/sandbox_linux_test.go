@@ -293,7 +293,7 @@ func TestShown(t *testing.T) {
 		{path: w.path("key.pem"), see: w.path("key.pem"), why: "key.pem is closed to the task's user"},
 	} {
 		task := testTask{attempt: "read", args: []string{tt.see}, dir: "1/0.1", job: "1"}
-		if at := Hidden(tt.path, w.home); at != "" {
+		if at := PathToShow(tt.path, w.home); at != "" {
 			task.shown = []string{at}
 		}
 		if code, out := s.try(t, task); (code == escaped) != tt.ok {

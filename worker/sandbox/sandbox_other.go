@@ -69,8 +69,8 @@ func (b *Beside) Enter(*syscall.ProcAttr, []string) error { return nil }
 // Leave implements runner.Confinement.
 func (b *Beside) Leave(*syscall.ProcAttr) {}
 
-// Hidden is empty: tasks see the files of the machine.
-func Hidden(_, _ string) string { return "" }
+// PathToShow is empty: tasks see the files of the machine.
+func PathToShow(_, _ string) string { return "" }
 
 // Unreadable is empty: tasks have the worker's user.
 func (o *Options) Unreadable(string, os.FileInfo) string { return "" }

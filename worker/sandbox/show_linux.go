@@ -8,10 +8,10 @@ import (
 	"syscall"
 )
 
-// Hidden is what a task has to be shown to see a file of the machine: the directory that it is
+// PathToShow is what a task has to be shown to see a file of the machine: the directory that it is
 // in, or the file alone where that is /tmp itself, or has the worker's home in it. Empty: tasks see
 // it anyway.
-func Hidden(path, home string) string {
+func PathToShow(path, home string) string {
 	place, dir := privateDirOf(path), filepath.Dir(path)
 	switch {
 	case place == "" || path == place:

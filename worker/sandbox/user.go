@@ -31,8 +31,8 @@ type User struct {
 // maxUID leaves out -1, which stands for "no change".
 const maxUID = 1<<32 - 2
 
-// Many says that every slot has a user id of its own.
-func (u User) Many() bool { return u.Last > u.First }
+// PerSlot says that every slot has a user id of its own.
+func (u User) PerSlot() bool { return u.Last > u.First }
 
 // ParseUser reads "auto" (or nothing), "none", the name of an account, a user
 // id, or a range FIRST-LAST of user ids that belong to nobody.

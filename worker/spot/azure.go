@@ -96,7 +96,7 @@ func (s *azure) parseEvents(text []byte, name string, now time.Time) ([]Notice, 
 		if name != "" && !slices.ContainsFunc(e.Resources, func(r string) bool { return strings.EqualFold(r, name) }) {
 			continue
 		}
-		n := Notice{ID: e.EventID, Kind: azureKind(e.EventType), Reason: strings.TrimSuffix(e.EventType+": "+e.Description, ": "), Wanted: e.EventType == "Terminate"}
+		n := Notice{ID: e.EventID, Kind: azureKind(e.EventType), Reason: strings.TrimSuffix(e.EventType+": "+e.Description, ": "), ByOwner: e.EventType == "Terminate"}
 		if e.NotBefore == "" {
 			if s.begun[e.EventID].IsZero() {
 				s.begun[e.EventID] = now

@@ -86,7 +86,7 @@ func TestAzure(t *testing.T) {
 				fake.set("<html>Log in</html>")
 				w.none(time.Minute)
 				fake.set(nothing)
-				if over := w.next(soon); !over.Over || over.ID != n.ID {
+				if over := w.next(soon); !over.Withdrawn || over.ID != n.ID {
 					t.Errorf("taken back: told %+v", over)
 				}
 				w.end()

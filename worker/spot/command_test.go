@@ -47,7 +47,7 @@ func TestCommandLines(t *testing.T) {
 	if _, err := io.WriteString(lines, "what?\nwhat?\n"); err != nil {
 		t.Fatal(err)
 	}
-	if n := say("none"); !n.Over {
+	if n := say("none"); !n.Withdrawn {
 		t.Errorf("told %+v, want it taken back", n)
 	}
 	if n := say(""); time.Until(n.Deadline) < 50*time.Minute {

@@ -9,7 +9,7 @@
 // # Notices
 //
 // [Watch] calls its function for each new [Notice], again when its kind or its time
-// has changed, and once more with [Notice.Over] when it holds no longer: a cancelled
+// has changed, and once more with [Notice.Withdrawn] when it holds no longer: a cancelled
 // maintenance, a removed file. What stays the same is not repeated. Calls come one
 // at a time, in order for each source, and a slow one holds up all sources: hand the
 // work to somebody else. Two sources that speak of the same end are two notices, and

@@ -36,7 +36,7 @@ func TestEC2Interruption(t *testing.T) {
 			t.Errorf("another time made %q of %q", second.ID, first.ID)
 		}
 		fake.Set("spot/instance-action", "")
-		if n := w.next(soon); !n.Over || n.ID != first.ID || !n.At.Equal(second.At) {
+		if n := w.next(soon); !n.Withdrawn || n.ID != first.ID || !n.At.Equal(second.At) {
 			t.Errorf("taken back: told %+v", n)
 		}
 		end = time.Now().Add(-time.Minute)
@@ -75,7 +75,7 @@ func TestEC2TakenBack(t *testing.T) {
 				wantEnd(t, n, tt.kind, time.Now().Add(tt.left))
 				w.none(time.Minute) // a time that we made up does not move
 				fake.Set(tt.path, tt.after)
-				if over := w.next(soon); !over.Over || over.ID != n.ID {
+				if over := w.next(soon); !over.Withdrawn || over.ID != n.ID {
 					t.Errorf("taken back: told %+v", over)
 				}
 				w.end()
@@ -150,7 +150,7 @@ func TestEC2Restart(t *testing.T) {
 		fake := imdsfake.New()
 		w := watch(t, Config{Cloud: "ec2", transport: inProcess{fake}})
 		w.none(10500 * time.Millisecond)
-		fake.Forget()
+		fake.ExpireTokens()
 		end := time.Now().Add(2 * time.Minute)
 		fake.Interrupt(end)
 		wantEnd(t, w.next(soon), Preempt, end)

@@ -86,7 +86,7 @@ func parseLifecycle(text []byte) ([]Notice, error) {
 	state := strings.TrimSpace(string(text))
 	switch state[strings.LastIndexByte(state, ':')+1:] {
 	case "Terminated", "Stopped", "Hibernated":
-		return []Notice{{ID: "lifecycle", Kind: Preempt, Reason: "Auto Scaling group wants it " + state, Wanted: true}}, nil
+		return []Notice{{ID: "lifecycle", Kind: Preempt, Reason: "Auto Scaling group wants it " + state, ByOwner: true}}, nil
 	case "InService", "Standby", "Detached", "Running", "Pending":
 		return nil, nil
 	}

@@ -73,7 +73,7 @@ func TestFile(t *testing.T) {
 		if err := os.Remove(path); err != nil {
 			t.Fatal(err)
 		}
-		if n := w.next(soon); !n.Over || n.ID != first.ID {
+		if n := w.next(soon); !n.Withdrawn || n.ID != first.ID {
 			t.Errorf("removed: told %+v", n)
 		}
 		write("soon")

@@ -101,7 +101,7 @@ func TestGCP(t *testing.T) {
 				wantEnd(t, n, tt.kind, time.Now().Add(tt.left))
 				w.none(time.Minute)
 				fake.set(tt.key, tt.after)
-				if over := w.next(soon); !over.Over || over.ID != n.ID {
+				if over := w.next(soon); !over.Withdrawn || over.ID != n.ID {
 					t.Errorf("taken back: told %+v", over)
 				}
 				w.end()

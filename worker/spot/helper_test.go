@@ -115,7 +115,7 @@ func (w *watched) none(within time.Duration) {
 // wantEnd compares what matters of a notice that came just now.
 func wantEnd(t *testing.T, n Notice, kind Kind, end time.Time) {
 	t.Helper()
-	if n.Kind != kind || n.Over || n.ID == "" || n.Source == "" || n.Reason == "" {
+	if n.Kind != kind || n.Withdrawn || n.ID == "" || n.Source == "" || n.Reason == "" {
 		t.Errorf("told %+v, want a %v with all fields", n, kind)
 	}
 	// Some ends count from when they are noticed, and some are told in seconds.

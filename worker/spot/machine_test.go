@@ -102,11 +102,11 @@ func TestDescribeNobody(t *testing.T) {
 func TestWanted(t *testing.T) {
 	t.Parallel()
 	action, err := parseAction([]byte(`{"action":"terminate","time":"2026-01-02T15:04:05Z"}`))
-	if err != nil || action[0].Wanted {
+	if err != nil || action[0].ByOwner {
 		t.Errorf("interruption: %+v, %v", action, err)
 	}
 	lifecycle, err := parseLifecycle([]byte("Terminated"))
-	if err != nil || !lifecycle[0].Wanted {
+	if err != nil || !lifecycle[0].ByOwner {
 		t.Errorf("scaling in: %+v, %v", lifecycle, err)
 	}
 }

@@ -59,8 +59,8 @@ type Notice struct {
 	Deadline time.Time
 	// Who runs the machine wants it, and not the cloud: a group is made smaller, a machine
 	// deleted.
-	Wanted bool
+	ByOwner bool
 	// The notice holds no longer: it was taken back, or is over and the machine is
 	// still here. The other fields are those told last.
-	Over bool
+	Withdrawn bool
 }

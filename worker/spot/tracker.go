@@ -34,7 +34,7 @@ func (t *noticeTracker) update(all []Notice, now time.Time) []Notice {
 			continue
 		}
 		given := told
-		given.ID, given.Source, given.Over = id, t.source, false
+		given.ID, given.Source, given.Withdrawn = id, t.source, false
 		given.At, given.Deadline = t.endTime(told, now)
 		t.held[id] = heldNotice{told, given}
 		news = append(news, given)
@@ -42,7 +42,7 @@ func (t *noticeTracker) update(all []Notice, now time.Time) []Notice {
 	for _, id := range slices.Sorted(maps.Keys(t.held)) {
 		if !holds[id] {
 			over := t.held[id].given
-			over.Over = true
+			over.Withdrawn = true
 			delete(t.held, id)
 			news = append(news, over)
 		}

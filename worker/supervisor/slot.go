@@ -155,7 +155,7 @@ func (sl *slot) execute(run *runner.Slot, spawn *Spawn, c *slotConn) runner.Resu
 		return runner.NotStarted(err)
 	}
 	defer closeOutput(p.Stderr)
-	p.Lent = true
+	p.BorrowOutput = true
 	t, err := run.Start(p)
 	if err != nil {
 		return runner.NotStarted(err)
