@@ -75,7 +75,7 @@ func (a *Agent) adopt(list []*adoptedTask) error {
 		// had ended just now.
 		unsaved := j.spec.GetCheckpoint() != nil && x.ownDir && x.Result == nil && last
 		if x.Exit != nil && !unsaved {
-			var next *output.Place
+			var next *output.Position
 			if i+1 < len(list) && list[i+1].place.Segment == x.place.Segment {
 				next = &list[i+1].place
 			}
@@ -117,7 +117,7 @@ func (a *Agent) resumeTask(s *slot, l *lease, j *job, x *adoptedTask, use device
 
 // reportEnded reports a task that ended while no agent was there, or was not
 // reported before the last one died.
-func (a *Agent) reportEnded(s *slot, l *lease, x *adoptedTask, use devices.Assignment, next *output.Place) {
+func (a *Agent) reportEnded(s *slot, l *lease, x *adoptedTask, use devices.Assignment, next *output.Position) {
 	if x.ownDir {
 		defer stage.StripAbandoned(x.dir)
 	}
@@ -127,7 +127,7 @@ func (a *Agent) reportEnded(s *slot, l *lease, x *adoptedTask, use devices.Assig
 	t.Index, t.Count, t.Attempt, t.Lease = x.taskIndex, x.taskCount, x.attempt, x.lease
 	t.devices, t.supervised = use, true
 	p.adoptShells(t)
-	a.supervisorAcks = append(a.supervisorAcks, supervisor.Mark{Slot: x.Slot, Seq: x.Seq})
+	a.supervisorAcks = append(a.supervisorAcks, supervisor.ExitAck{Slot: x.Slot, Seq: x.Seq})
 	p.fused.add(t)
 	var start *[2]int64
 	if next != nil {

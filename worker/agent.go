@@ -70,7 +70,7 @@ type Agent struct {
 	slotsWG             sync.WaitGroup
 	busy                int                    // number of slots that run a task
 	session             *session               // nil while there is no connection
-	supervisorAcks      []supervisor.Mark      // ends of tasks that the supervisor may forget after the next report
+	supervisorAcks      []supervisor.ExitAck   // ends of tasks that the supervisor may forget after the next report
 	diskShortage        *volleyv1.DiskShortage // nothing starts while the disk is full; nil: it is not
 	drain               bool                   // Drain was called: the worker takes no more work
 	stopping            bool                   // the worker ends: no task starts

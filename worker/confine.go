@@ -123,7 +123,7 @@ func Supervise(args []string, program string) error {
 		beside = besideSlot
 		args = args[2:]
 	}
-	return supervisor.Main(args, func(c *supervisor.Config) { c.Program, c.Confine, c.Beside = program, confine, beside })
+	return supervisor.Main(args, func(c *supervisor.Config) { c.Program, c.Confine, c.ConfineBeside = program, confine, beside })
 }
 
 // besideSlot is the sandbox of what runs beside the task of a slot.

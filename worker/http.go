@@ -93,7 +93,7 @@ func (c *agentCollector) collectBlocks(to chan<- prometheus.Metric) {
 	if c.a.procs == nil {
 		return
 	}
-	o, ok := c.a.procs.savers.Restored()
+	o, ok := c.a.procs.savers.RestoredBytes()
 	if !ok {
 		return
 	}

@@ -30,7 +30,7 @@ func fetchInputs(ctx context.Context, store *stage.Store, source stage.Source, i
 	files := make([]string, 0, len(inputs))
 	for i, in := range inputs {
 		var target string
-		err := stage.Check(in)
+		err := stage.ValidateInput(in)
 		pause := fetchBackoff
 		for try := 1; err == nil; try++ {
 			target, err = store.Fetch(ctx, in, source)

@@ -201,7 +201,7 @@ func (l *supervisedLauncher) start() (process, error) {
 		if err == nil {
 			return l.current(), nil
 		}
-		if !errors.Is(err, supervisor.ErrGone) && !errors.Is(err, supervisor.ErrNone) {
+		if !errors.Is(err, supervisor.ErrGone) && !errors.Is(err, supervisor.ErrNotRunning) {
 			return nil, err
 		}
 		// The supervisor has ended since the last task. Nothing was started, so try the next one.
@@ -295,5 +295,5 @@ func (p *supervisedProcess) wait(onPID func(int)) (processExit, error) {
 }
 
 func (p *supervisedProcess) RunBeside(ctx context.Context, b *runner.Beside, files [3]*os.File) (peer.Program, error) {
-	return p.client.Beside(ctx, p.launcher.slot, p.seq, b, files)
+	return p.client.RunBeside(ctx, p.launcher.slot, p.seq, b, files)
 }

@@ -58,7 +58,7 @@ func TestRanksNeedStore(t *testing.T) {
 				return
 			}
 			dirs, err := os.ReadFile(out)
-			if err != nil || r.outcome != volleyv1.Outcome_OUTCOME_UNSPECIFIED || strings.Count(string(dirs), "/a/b/") != len(tt.numbers) || !strings.Contains(string(dirs), "/a/b/"+checkpoint.Folder(0)+"\n") {
+			if err != nil || r.outcome != volleyv1.Outcome_OUTCOME_UNSPECIFIED || strings.Count(string(dirs), "/a/b/") != len(tt.numbers) || !strings.Contains(string(dirs), "/a/b/"+checkpoint.RankFolder(0)+"\n") {
 				t.Errorf("%+v, directories %q, %v", r, dirs, err)
 			}
 		})

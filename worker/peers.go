@@ -84,7 +84,7 @@ func (a *Agent) callExec(ctx context.Context, to *volleyv1.GangNode, start *voll
 	l := a.findLease(to.GetLeaseId())
 	a.mu.Unlock()
 	if l != nil && l.multiNode != nil {
-		return peer.ExecHere(ctx, to, start, a.awaitHost), nil
+		return peer.ExecLocal(ctx, to, start, a.awaitHost), nil
 	}
 	return a.peers.Exec(ctx, to, start)
 }

@@ -70,7 +70,7 @@ func (a *Agent) handlePermits(m *volleyv1.PermitResponse) {
 	if a.procs == nil || a.procs.sup == nil || a.procs.sup.Client() == nil {
 		return
 	}
-	if at := a.limits.Renewed(); at > a.permits.renewed {
+	if at := a.limits.OldestRenewal(); at > a.permits.renewed {
 		a.permits.renewed = at
 		_ = a.procs.sup.Client().RenewPermits(at) // an error: it has died, and the tasks with it
 	}
@@ -82,7 +82,7 @@ func (a *Agent) adoptPermit(s *slot, x *adoptedTask) {
 	if len(x.tokens) == 0 {
 		return
 	}
-	a.holdPermit(s, a.limits.Adopt(limit.Held{
+	a.holdPermit(s, a.limits.Adopt(limit.HeldSlot{
 		Limits: s.task.Spec.GetLimits(), Job: x.job, Tokens: x.tokens, TTL: x.ttl, Renewed: max(x.renewed, x.PermitsRenewed),
 	}))
 }

@@ -24,7 +24,7 @@ func TestSlotOfAdopted(t *testing.T) {
 	x.s.permit(x.s.permits(x.led, "held slot", holds), &volleyv1.PermitResponse{})
 	x.replace(1)
 	m = x.s.permits(x.led, "held slot", holds)
-	if at := x.r.agent.limits.Renewed(); int64(at) < b.GetAt()-int64(time.Minute) {
+	if at := x.r.agent.limits.OldestRenewal(); int64(at) < b.GetAt()-int64(time.Minute) {
 		t.Errorf("renewed at %d, not since the start", at)
 	}
 	x.s.permit(m, &volleyv1.PermitResponse{Lost: []uint64{42}})

@@ -177,7 +177,7 @@ func (p *processes) startRunner() (stop func() error, err error) {
 			p.sup.Detach() // the next process may have more luck
 			return p.closeRunner()
 		}
-		return errors.Join(p.closeRunner(), p.sup.End(), p.home.markStopped())
+		return errors.Join(p.closeRunner(), p.sup.Shutdown(), p.home.markStopped())
 	}, nil
 }
 
@@ -228,7 +228,7 @@ func (p *processes) close() error {
 	case p.sup.IsDetached():
 		return errors.Join(p.out.Close(), p.closeRunner(), p.home.markDetached())
 	default:
-		return errors.Join(p.out.Close(), p.closeRunner(), p.sup.End(), p.sockets.close(), p.home.markStopped())
+		return errors.Join(p.out.Close(), p.closeRunner(), p.sup.Shutdown(), p.sockets.close(), p.home.markStopped())
 	}
 }
 
@@ -436,7 +436,7 @@ func (p *processes) parseAdopted(tasks []supervisor.Task) []*adoptedTask {
 // discardAdopted stops a task that is not going to be reported, or acknowledges its exit.
 func (p *processes) discardAdopted(x *adoptedTask) {
 	if x.Exit != nil {
-		p.agent.supervisorAcks = append(p.agent.supervisorAcks, supervisor.Mark{Slot: x.Slot, Seq: x.Seq})
+		p.agent.supervisorAcks = append(p.agent.supervisorAcks, supervisor.ExitAck{Slot: x.Slot, Seq: x.Seq})
 		return
 	}
 	if err := p.sup.Client().Stop(x.Slot, x.Seq, true, "not known to the worker"); err != nil {

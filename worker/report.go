@@ -117,7 +117,7 @@ const maxReportsInMemory = 2 * core.MaxInFlight
 
 // takeMarks returns the ends of tasks that the supervisor may forget, once their results
 // are in the spool.
-func (a *Agent) takeMarks() []supervisor.Mark {
+func (a *Agent) takeMarks() []supervisor.ExitAck {
 	if a.procs == nil || a.procs.sup == nil {
 		return nil
 	}
@@ -126,7 +126,7 @@ func (a *Agent) takeMarks() []supervisor.Mark {
 	for _, s := range a.slots {
 		if s.done > s.acked {
 			s.acked = s.done
-			marks = append(marks, supervisor.Mark{Slot: s.number, Seq: s.done})
+			marks = append(marks, supervisor.ExitAck{Slot: s.number, Seq: s.done})
 		}
 	}
 	return marks

@@ -273,7 +273,7 @@ func (s *session) writeLoop(ctx context.Context) error {
 		}
 		m.TaskSamples = s.agent.sampler.TakeNews(&s.tasks)
 		deviceNews := s.agent.devs.TakeNews(&s.samples, m)
-		m.Permits = a.limits.Next() // last: the time until it is sent counts as one of the way
+		m.Permits = a.limits.NextRequest() // last: the time until it is sent counts as one of the way
 		if !deviceNews && m.GetTaskSamples() == nil && m.GetPermits() == nil && e == nil && store == "" && m.GetMachine() == nil && m.GetDisk() == nil && m.GetLeftJobs() == nil && !m.GetDrain() && !m.GetReady() && !m.GetHeartbeat() && len(m.GetGangReady())+len(m.GetLeaseUses()) == 0 {
 			select {
 			case <-s.wakeup:

@@ -96,10 +96,10 @@ type taskSocket struct {
 	rsh remoteShells
 
 	mu     sync.Mutex
-	asker  limit.Asker  // the task that runs, or ran last
-	saver  *saver.Saver // of the task that runs; nil: it has no checkpoints
-	kept   int          // bytes in lines; below 0: not known
-	open   bool         // a task runs
+	asker  limit.Requester // the task that runs, or ran last
+	saver  *saver.Saver    // of the task that runs; nil: it has no checkpoints
+	kept   int             // bytes in lines; below 0: not known
+	open   bool            // a task runs
 	report selfreport.Report
 	conns  map[net.Conn]struct{}
 	idle   *sync.Cond // a connection has ended
@@ -190,7 +190,7 @@ func (s *taskSocket) take(fd int) {
 // its answers has said what it has said: all of it counts.
 func (s *taskSocket) serve(conn net.Conn) {
 	in := lineReader{r: bufio.NewReaderSize(conn, 1024)}
-	var permits *limit.Lines
+	var permits *limit.LineServer
 	mute := false
 	tell := func(err error) { mute = mute || !answer(conn, err) }
 	for {
@@ -211,7 +211,7 @@ func (s *taskSocket) serve(conn net.Conn) {
 		if s.remoteShell(conn, line) {
 			return
 		}
-		if limit.Asks(line) {
+		if limit.IsPermitLine(line) {
 			if permits == nil {
 				permits = s.permits(conn)
 				defer permits.Close() //nolint:revive // once for a connection

@@ -19,7 +19,7 @@ const supervisorDir = "supervisor"
 // openSupervisor returns the keeper of the worker's supervisor, not started yet. It takes over the
 // supervisor of an earlier agent, and with it the identity of its tasks.
 func openSupervisor(cfg *Config, h *home, box *confinement, log *slog.Logger) (*supervisor.Keeper, error) {
-	config := supervisor.Config{Dir: h.path(supervisorDir), Node: h.nodeID, Orphan: cfg.Orphan, Program: cfg.Version}
+	config := supervisor.Config{Dir: h.path(supervisorDir), Node: h.nodeID, OrphanTimeout: cfg.Orphan, Program: cfg.Version}
 	if h.mixed = cfg.Apart != nil; h.mixed {
 		config.Node += "-apart" // names its cgroups; this process has its own
 	}
@@ -47,9 +47,9 @@ func attachSupervisor(config supervisor.Config, onDemand bool, box *confinement,
 	defer cancel()
 	c, err := supervisor.Attach(ctx, config.Dir)
 	switch {
-	case errors.Is(err, supervisor.ErrNone) && onDemand:
+	case errors.Is(err, supervisor.ErrNotRunning) && onDemand:
 		return nil, nil //nolint:nilnil // there is none
-	case errors.Is(err, supervisor.ErrNone):
+	case errors.Is(err, supervisor.ErrNotRunning):
 		return nil, box.saveOptions(config.Dir)
 	case err != nil:
 		return nil, fmt.Errorf("worker: %w", err)
@@ -57,7 +57,7 @@ func attachSupervisor(config supervisor.Config, onDemand bool, box *confinement,
 	otherSandbox := box.optionsDiffer(config.Dir)
 	if len(c.Tasks()) == 0 && (otherSandbox || c.IsOutdated(config.Program)) {
 		log.Info("ending the idle supervisor of an earlier process: its sandbox or program differs", "version", c.Program())
-		if err := c.End(ctx); err != nil {
+		if err := c.Shutdown(ctx); err != nil {
 			return nil, fmt.Errorf("worker: %w", err)
 		}
 		return nil, box.saveOptions(config.Dir)
@@ -79,14 +79,14 @@ func endSupervisor(h *home, log *slog.Logger) error {
 	ctx, cancel := context.WithTimeout(context.Background(), supervisor.LaunchTimeout)
 	defer cancel()
 	c, err := supervisor.Attach(ctx, dir)
-	if errors.Is(err, supervisor.ErrNone) {
+	if errors.Is(err, supervisor.ErrNotRunning) {
 		return nil
 	}
 	if err != nil {
 		return fmt.Errorf("worker: %w", err)
 	}
 	log.Warn("ending the supervisor of an earlier process and its tasks: this one runs them itself", "tasks", len(c.Tasks()))
-	return c.End(ctx)
+	return c.Shutdown(ctx)
 }
 
 // supervisorHeartbeatLoop tells the supervisor until ctx ends that this process is in touch with

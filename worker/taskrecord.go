@@ -26,21 +26,21 @@ type taskRecord struct {
 	ownDir               bool
 	records              string
 	socket               string
-	place                output.Place
+	place                output.Position
 	staleResults         selfreport.Stamp
 	// UUIDs of its devices, "" where nothing is known of one, and what it has of
 	// each.
 	devices []string
 	share   uint32
 	memory  int64
-	// Its permits, see limit.Held.
+	// Its permits, see limit.HeldSlot.
 	tokens  []uint64
 	ttl     time.Duration
 	renewed clock.Moment
 }
 
 // fillTaskRecord overwrites m with the record of an execution whose output begins at place.
-func fillTaskRecord(m *supervisorv1.TaskRecord, c *execution, place output.Place) {
+func fillTaskRecord(m *supervisorv1.TaskRecord, c *execution, place output.Position) {
 	t := c.task
 	*m = supervisorv1.TaskRecord{
 		Job: t.Job, Lease: t.Lease, Attempt: t.Attempt, Index: c.index, Count: c.count, TaskIndex: t.Index, TaskCount: t.Count,
@@ -50,7 +50,7 @@ func fillTaskRecord(m *supervisorv1.TaskRecord, c *execution, place output.Place
 		Devices: t.agent.devs.UUIDs(t.devices), DeviceShareMilli: t.devices.ShareMilli, DeviceMemoryBytes: t.devices.MemoryBytes,
 	}
 	if t.permit != nil {
-		h := t.permit.Held()
+		h := t.permit.HeldSlot()
 		m.PermitTokens, m.PermitTtlNs, m.PermitsRenewed = h.Tokens, int64(h.TTL), int64(h.Renewed)
 	}
 }
@@ -59,7 +59,7 @@ func parseTaskRecord(m *supervisorv1.TaskRecord) (taskRecord, error) {
 	k := taskRecord{
 		job: m.GetJob(), lease: m.GetLease(), attempt: m.GetAttempt(),
 		index: m.GetIndex(), count: m.GetCount(), taskIndex: m.GetTaskIndex(), taskCount: m.GetTaskCount(),
-		place: output.Place{Segment: m.GetOutputSegment(), Start: [2]int64{m.GetStdoutOffset(), m.GetStderrOffset()}},
+		place: output.Position{Segment: m.GetOutputSegment(), Start: [2]int64{m.GetStdoutOffset(), m.GetStderrOffset()}},
 		dir:   m.GetDir(), ownDir: m.GetOwnDir(), records: m.GetRecordsPath(), socket: m.GetSocketPath(),
 		staleResults: selfreport.Stamp{Inode: m.GetStaleResultsInode(), Size: m.GetStaleResultsSize(), Modified: m.GetStaleResultsModifiedUnixNs()},
 		devices:      m.GetDevices(), share: min(m.GetDeviceShareMilli(), whole), memory: max(m.GetDeviceMemoryBytes(), 0),

@@ -21,7 +21,7 @@ func TestTaskRecordRoundTrip(t *testing.T) {
 		task:  &Task{Job: 1, Lease: 2, Attempt: 3, Index: 4, Count: 8, agent: &Agent{}},
 		index: 6, count: 2, dir: "d", ownDir: true, recordsPath: "r", socket: "s", staleResults: selfreport.Stamp{Inode: 9, Size: 10, Modified: 11},
 	}
-	place := output.Place{Segment: 12, Start: [2]int64{13, 14}}
+	place := output.Position{Segment: 12, Start: [2]int64{13, 14}}
 	var m supervisorv1.TaskRecord
 	fillTaskRecord(&m, c, place)
 	got, err := parseTaskRecord(&m)

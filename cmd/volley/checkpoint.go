@@ -98,7 +98,7 @@ func (a *app) withCheckpoints(ctx context.Context, store, name string, do func(*
 		}
 		l := &checkpointSet{repo: saved.Repo, names: map[uint64]string{}, job: d.Job, recorded: d.GetChild().GetSaved().GetNumber()}
 		if ref.Rank {
-			ref.Index, l.folder = 0, checkpoint.Folder(ref.Index)
+			ref.Index, l.folder = 0, checkpoint.RankFolder(ref.Index)
 		}
 		if ref.Child {
 			l.names[ref.Index] = saver.HistoryName(saved.cluster, d.Job.GetId(), ref.Index)
@@ -353,7 +353,7 @@ func (l *checkpointSet) bestByMetric(ctx context.Context, line, metric string, h
 
 // notFoundError rewords a missing checkpoint in terms of the user's arguments.
 func (l *checkpointSet) notFoundError(err error, number uint64) error {
-	if !errors.Is(err, checkpoint.ErrNone) {
+	if !errors.Is(err, checkpoint.ErrNoCheckpoint) {
 		return err
 	}
 	for index := range l.names {

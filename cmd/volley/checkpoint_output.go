@@ -98,7 +98,7 @@ func (a *app) collectOutput(ctx context.Context, s *session, objects objstore.St
 	var gone []output.Pack
 	live, dead := int64(0), int64(0)
 	for _, p := range packs {
-		if p.Within(known) {
+		if p.MayContainAny(known) {
 			live += p.Bytes
 			continue
 		}

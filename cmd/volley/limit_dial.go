@@ -28,7 +28,7 @@ func (a *app) permitDialer(ctx context.Context) (func() (net.Conn, error), func(
 	var doors sync.WaitGroup
 	dial := func() (net.Conn, error) {
 		ours, theirs := net.Pipe()
-		lines := limit.NewLines(limit.Asker{Taker: taker}, func(line []byte) bool {
+		lines := limit.NewLineServer(limit.Requester{Taker: taker}, func(line []byte) bool {
 			_, err := theirs.Write(line)
 			return err == nil
 		})

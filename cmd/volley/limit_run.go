@@ -131,7 +131,7 @@ renew it or was restarted, the command and its descendants are killed (exit stat
 type heldPermit struct {
 	conn   net.Conn
 	in     *bufio.Reader
-	answer limit.Answer
+	answer limit.LineResponse
 	end    func() // nil: it has none
 }
 
@@ -211,7 +211,7 @@ func (p *heldPermit) read() error {
 	if err != nil {
 		return err
 	}
-	p.answer = limit.Answer{}
+	p.answer = limit.LineResponse{}
 	return json.Unmarshal(line, &p.answer)
 }
 

@@ -99,7 +99,7 @@ func newOneLimit(t *testing.T) (l *oneLimit, path string) {
 			}
 			l.conns.Go(func() {
 				defer conn.Close()
-				lines := limit.NewLines(limit.Asker{Taker: l}, func(b []byte) bool {
+				lines := limit.NewLineServer(limit.Requester{Taker: l}, func(b []byte) bool {
 					_, err := conn.Write(b)
 					return err == nil
 				})

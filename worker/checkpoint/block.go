@@ -27,13 +27,13 @@ const (
 	smallFileBytes = 1 << 20
 )
 
-// Guard is how long a name is condemned before its block is deleted. A writer has to need much less
+// DeleteDelay is how long a name is condemned before its block is deleted. A writer has to need much less
 // than that from finding a block, or reading what is condemned, to writing its manifest.
-const Guard = 24 * time.Hour
+const DeleteDelay = 24 * time.Hour
 
 // lookupValidFor is how long a writer relies on having found a block, or on the list of condemned
 // names.
-const lookupValidFor = Guard / 4
+const lookupValidFor = DeleteDelay / 4
 
 // sum is the SHA-256 of a block's content.
 type sum [sha256.Size]byte

@@ -38,7 +38,7 @@ type Cache struct {
 	// fetching has the blocks that a restore is downloading.
 	fetching map[string]*pendingFetch
 	// giveSlots has a token for each block that may be sent to another machine now. giveRequests counts
-	// the calls of Give, running and waiting.
+	// the calls of ServeBlock, running and waiting.
 	giveSlots    chan struct{}
 	giveRequests atomic.Int64
 	// announced are the checkpoints that other machines are told about, the newest first.
@@ -228,10 +228,10 @@ const (
 	giveQueueTimeout = time.Second
 )
 
-// Give writes a block for another machine, in pieces of 256 KiB at most. It is one that is
-// here, or that is just coming from the store; else ErrAway, or ErrSoon. ErrBusy: others get
+// ServeBlock writes a block for another machine, in pieces of 256 KiB at most. It is one that is
+// here, or that is just coming from the store; else ErrNotCached, or ErrNotCachedYet. ErrBusy: others get
 // as many as they may. ErrCorrupt comes after the last piece.
-func (c *Cache) Give(ctx context.Context, name [sha256.Size]byte, to io.Writer) error {
+func (c *Cache) ServeBlock(ctx context.Context, name [sha256.Size]byte, to io.Writer) error {
 	if c.giveRequests.Add(1) > maxGiving+maxGiveQueue {
 		c.giveRequests.Add(-1)
 		return ErrBusy
@@ -246,9 +246,9 @@ func (c *Cache) Give(ctx context.Context, name [sha256.Size]byte, to io.Writer) 
 	switch {
 	case there:
 	case !stored && expected:
-		return ErrSoon
+		return ErrNotCachedYet
 	case !stored:
-		return ErrAway
+		return ErrNotCached
 	default:
 		if err := receiveWithin(ctx, a.done, arrivalTimeout); err != nil {
 			return err
@@ -266,11 +266,11 @@ func (c *Cache) Give(ctx context.Context, name [sha256.Size]byte, to io.Writer) 
 	}
 	c.mu.Unlock()
 	if e == nil {
-		return ErrAway
+		return ErrNotCached
 	}
 	f, err := os.Open(c.path(want.name()))
 	if err != nil {
-		return ErrAway // it was removed this moment, or by somebody else
+		return ErrNotCached // it was removed this moment, or by somebody else
 	}
 	out := &sequentialWriter{to: to}
 	err = errors.Join(want.copyAndVerify(out, f, hashChunkBytes), f.Close())
@@ -347,7 +347,7 @@ func (c *Cache) announce(least []sum, all map[sum]bool) (done func()) {
 	}
 }
 
-// Marks are what others should hear, see [Peers.With]: 4 bytes for each mark, of the
+// Marks are what others should hear, see [Peers.WithMarks]: 4 bytes for each mark, of the
 // checkpoints that were restored last.
 func (c *Cache) Marks() string {
 	c.mu.Lock()

@@ -185,7 +185,7 @@ func TestRoundTrip(t *testing.T) {
 		t.Fatal(err)
 	}
 	same(t, shown(t, once), want)
-	if _, err := NewRepo(store).Get(t.Context(), "c/1/0", 1, filepath.Join(t.TempDir(), "x")); !errors.Is(err, ErrNone) {
+	if _, err := NewRepo(store).Get(t.Context(), "c/1/0", 1, filepath.Join(t.TempDir(), "x")); !errors.Is(err, ErrNoCheckpoint) {
 		t.Errorf("one that was not kept: %v", err)
 	}
 	if _, err := other.Restore(t.Context(), back); err == nil {
@@ -265,7 +265,7 @@ func TestInheritCondemned(t *testing.T) {
 	if _, _, err := writer.blocks.put(t.Context(), []byte(noise(1, 100))); err != nil { // and nothing names it
 		t.Fatal(err)
 	}
-	mem.pass(Guard + time.Hour)
+	mem.pass(DeleteDelay + time.Hour)
 	if err := writer.blocks.refreshCondemned(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -274,7 +274,7 @@ func TestInheritCondemned(t *testing.T) {
 	}
 	// The writer has read what is condemned before that, and finds the block.
 	commit(t, open(t, writer, 1), dir, nil)
-	l, err := newRepo(mem, mem.now).Open(t.Context(), "c/2/0", Attempt{Lease: 2, From: []Source{{History: "c/1/0", Must: true}}})
+	l, err := newRepo(mem, mem.now).Open(t.Context(), "c/2/0", Attempt{Lease: 2, From: []Source{{History: "c/1/0", Required: true}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -285,7 +285,7 @@ func TestInheritCondemned(t *testing.T) {
 	if _, err := writer.Drop(t.Context(), "c/1/0"); err != nil {
 		t.Fatal(err)
 	}
-	mem.pass(Guard + time.Hour)
+	mem.pass(DeleteDelay + time.Hour)
 	if c, err := newRepo(mem, mem.now).Collect(t.Context(), false); err != nil || c.Deleted.Blocks != 1 {
 		t.Errorf("collected %+v, %v", c, err)
 	}
@@ -321,10 +321,10 @@ func TestCommitQuiet(t *testing.T) {
 		want              error
 	}{
 		{"at rest", nil, nil, nil},
-		{"written", nil, func(dir string) error { return os.WriteFile(filepath.Join(dir, "a"), []byte("new"), 0o600) }, ErrRestless},
-		{"removed", nil, func(dir string) error { return os.Remove(filepath.Join(dir, "a")) }, ErrRestless},
-		{"added", nil, func(dir string) error { return os.WriteFile(filepath.Join(dir, "c"), nil, 0o600) }, ErrRestless},
-		{"removed before", func(dir string) error { return os.Remove(filepath.Join(dir, "a")) }, nil, ErrRestless},
+		{"written", nil, func(dir string) error { return os.WriteFile(filepath.Join(dir, "a"), []byte("new"), 0o600) }, ErrNeverQuiet},
+		{"removed", nil, func(dir string) error { return os.Remove(filepath.Join(dir, "a")) }, ErrNeverQuiet},
+		{"added", nil, func(dir string) error { return os.WriteFile(filepath.Join(dir, "c"), nil, 0o600) }, ErrNeverQuiet},
+		{"removed before", func(dir string) error { return os.Remove(filepath.Join(dir, "a")) }, nil, ErrNeverQuiet},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()

@@ -28,13 +28,13 @@ func readCondemned(ctx context.Context, s objstore.Store) (*checkpointv1.Condemn
 	return m, tag, err
 }
 
-// Collected is what a collection has found and done.
-type Collected struct {
-	Lines, Checkpoints int
+// CollectStats is what a collection has found and done.
+type CollectStats struct {
+	Histories, Checkpoints int
 	// Live are the blocks that checkpoints name, Condemned those that will be deleted by a
-	// collection that begins later than Guard from now, Deleted those that were.
+	// collection that begins later than DeleteDelay from now, Deleted those that were.
 	Live, Condemned, Deleted Amount
-	// Waiting were condemned before, and are deleted when Guard has passed since. Young are of no
+	// Waiting were condemned before, and are deleted when DeleteDelay has passed since. Young are of no
 	// checkpoint either, and too new to say that there will be none.
 	Waiting, Young Amount
 	// Manifests that no head names were deleted.
@@ -55,7 +55,7 @@ func (a Amount) Plus(b Amount) Amount { return Amount{a.Blocks + b.Blocks, a.Byt
 // Collect deletes what no checkpoint names, in two steps: see the package. With dry it
 // only says what it would do. When two run at once, one of them returns an error that wraps
 // objstore.ErrCondition.
-func (r *Repo) Collect(ctx context.Context, dry bool) (c Collected, err error) {
+func (r *Repo) Collect(ctx context.Context, dry bool) (c CollectStats, err error) {
 	now, err := r.storeTime(ctx)
 	if err != nil {
 		return c, err
@@ -69,7 +69,7 @@ func (r *Repo) Collect(ctx context.Context, dry bool) (c Collected, err error) {
 		b, ok := parseBlock(o)
 		switch {
 		case !ok:
-		case now.Sub(o.Changed) > Guard:
+		case now.Sub(o.Changed) > DeleteDelay:
 			candidates[b] = o.Size
 		default:
 			young[b] = o.Size
@@ -137,7 +137,7 @@ func (r *Repo) storeTime(ctx context.Context) (time.Time, error) {
 }
 
 // markLiveBlocks finds the blocks that checkpoints name, and old manifests that no head names.
-func (r *Repo) markLiveBlocks(ctx context.Context, now time.Time, c *Collected) (live map[block]bool, stray []string, err error) {
+func (r *Repo) markLiveBlocks(ctx context.Context, now time.Time, c *CollectStats) (live map[block]bool, stray []string, err error) {
 	live = map[block]bool{}
 	written := map[string]time.Time{}
 	var lines []string
@@ -202,10 +202,10 @@ func (r *Repo) markLiveBlocks(ctx context.Context, now time.Time, c *Collected) 
 		if err != nil {
 			return nil, nil, err
 		}
-		c.Lines, c.Checkpoints = c.Lines+1, c.Checkpoints+n
+		c.Histories, c.Checkpoints = c.Histories+1, c.Checkpoints+n
 	}
 	for key, at := range written {
-		if now.Sub(at) > Guard {
+		if now.Sub(at) > DeleteDelay {
 			stray = append(stray, key)
 			continue
 		}
@@ -228,16 +228,16 @@ func (r *Repo) markLiveBlocks(ctx context.Context, now time.Time, c *Collected) 
 
 // reviewSentences returns the lists of condemned blocks that stay, and the keys to delete now. A block
 // that a manifest names after all is taken off its list. A deleted name stays condemned for another
-// Guard, because the request to delete it may still be on its way.
-func reviewSentences(sentences []*checkpointv1.Sentence, live map[block]bool, now time.Time, c *Collected) (stay []*checkpointv1.Sentence, gone []string) {
+// DeleteDelay, because the request to delete it may still be on its way.
+func reviewSentences(sentences []*checkpointv1.Sentence, live map[block]bool, now time.Time, c *CollectStats) (stay []*checkpointv1.Sentence, gone []string) {
 	for _, s := range sentences {
 		if s.GetDeletedMs() > 0 {
-			if now.Sub(time.UnixMilli(s.GetDeletedMs())) <= Guard {
+			if now.Sub(time.UnixMilli(s.GetDeletedMs())) <= DeleteDelay {
 				stay = append(stay, s)
 			}
 			continue
 		}
-		due := now.Sub(time.UnixMilli(s.GetTimeMs())) > Guard
+		due := now.Sub(time.UnixMilli(s.GetTimeMs())) > DeleteDelay
 		left := &checkpointv1.Sentence{TimeMs: s.GetTimeMs()}
 		for _, p := range s.GetBlocks() {
 			b, err := blockOf(p)

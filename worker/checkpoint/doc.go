@@ -42,7 +42,7 @@
 //
 // Regular files, folders and symbolic links, with permissions and times of change. A file
 // that changes while it is read is read again; one that never rests is an error
-// (ErrRestless).
+// (ErrNeverQuiet).
 //
 // # What is whole
 //
@@ -57,7 +57,7 @@
 //
 // # Collecting garbage
 //
-// A block is deleted by [Repo.Collect] in two steps, with at least Guard between them. First
+// A block is deleted by [Repo.Collect] in two steps, with at least DeleteDelay between them. First
 // its name is condemned: from then on nobody uses it for something new, and the same bytes
 // would get the name of another generation. It is deleted when still no manifest names it. So
 // no clock but the store's has to be right, and a writer that had found the block before
@@ -73,7 +73,7 @@
 //
 // # On other machines
 //
-// With [Repo.UsePeers] blocks are got from the caches of others first, which [Cache.Give]
+// With [Repo.UsePeers] blocks are got from the caches of others first, which [Cache.ServeBlock]
 // writes for them. Whatever these do, a restore has the right bytes, and waits for them for a
 // bounded time. Machines that begin with the same files at once share the work among them:
 // a hundred get 1.4 copies from the store (TestHundredBegin). There is no tracker as in

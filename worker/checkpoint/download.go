@@ -20,8 +20,8 @@ import (
 	"github.com/volley-batch/volley/internal/clock"
 )
 
-// Origin says where the bytes of a restore came from.
-type Origin struct{ Cache, Peers, Store int64 }
+// RestoredBytes says where the bytes of a restore came from.
+type RestoredBytes struct{ Cache, Peers, Store int64 }
 
 type blockSource int
 
@@ -35,8 +35,8 @@ const (
 // originCounter counts restored bytes by their source.
 type originCounter [numBlockSources]atomic.Int64
 
-func (o *originCounter) load() Origin {
-	return Origin{Cache: o[inCache].Load(), Peers: o[atPeers].Load(), Store: o[inStore].Load()}
+func (o *originCounter) load() RestoredBytes {
+	return RestoredBytes{Cache: o[inCache].Load(), Peers: o[atPeers].Load(), Store: o[inStore].Load()}
 }
 
 // download gets the blocks of one restore from the cache, from other machines or from the store.
@@ -110,7 +110,7 @@ func (d *download) announceBlocks(all map[sum]bool) (leave func()) {
 	}
 	d.seed = seedOf(self)
 	leave = d.cache.announce(least, all)
-	d.pool.Tell()
+	d.pool.Announce()
 	return leave
 }
 
@@ -120,7 +120,7 @@ func (d *download) findPeers() {
 		return
 	}
 	var now []seededPeer
-	for _, p := range d.pool.With(d.marks) {
+	for _, p := range d.pool.WithMarks(d.marks) {
 		now = append(now, seededPeer{p, seedOf(p.ID())})
 	}
 	slices.SortFunc(now, func(a, b seededPeer) int { return cmp.Compare(a.ID(), b.ID()) })
@@ -291,8 +291,8 @@ func (d *download) tryPeers(ctx context.Context, want block, to io.WriterAt) (th
 		switch {
 		case ctx.Err() != nil:
 			return false, false
-		case errors.Is(err, ErrAway):
-		case errors.Is(err, ErrSoon), errors.Is(err, ErrBusy):
+		case errors.Is(err, ErrNotCached):
+		case errors.Is(err, ErrNotCachedYet), errors.Is(err, ErrBusy):
 			soon = true
 		case errors.Is(err, errWrongBytes):
 			d.pool.skip(p.ID(), wrongBytesPause)

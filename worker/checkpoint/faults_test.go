@@ -113,7 +113,7 @@ func (m *meddler) meddle(ctx context.Context, key string) {
 	if m.w.seed%3 == 0 || m.n.Add(1)%7 != 0 {
 		return
 	}
-	m.pass(Guard / 10)
+	m.pass(DeleteDelay / 10)
 	_, _ = newRepo(m.memory, m.now).Collect(ctx, false)
 }
 
@@ -151,7 +151,7 @@ func (w *world) run() {
 			w.change(a.dir)
 			w.commit(k, a)
 		default:
-			w.mem.pass(time.Duration(w.r.Int64N(int64(Guard))))
+			w.mem.pass(time.Duration(w.r.Int64N(int64(DeleteDelay))))
 			c, err := newRepo(w.store, w.mem.now).Collect(w.t.Context(), w.r.IntN(4) == 0)
 			if err == nil {
 				w.counts["deleted"] += c.Deleted.Blocks

@@ -26,15 +26,15 @@ type Attempt struct {
 	// From are checkpoints of other tasks. The first attempt of a task begins with the first of
 	// them that exists.
 	From []Source
-	// Within is a parent directory that the task cannot replace; empty: the checkpoint directory
+	// WorkDir is a parent directory that the task cannot replace; empty: the checkpoint directory
 	// itself. Nothing outside of it is read, whatever links the task makes.
-	Within string
-	// Given: the restored files are given to another user before the task starts, which changes
+	WorkDir string
+	// Chowned: the restored files are given to another user before the task starts, which changes
 	// their inode's time of change once more.
-	Given bool
-	// Known is the number of the newest checkpoint of the task, as the coordinator knows it; 0:
+	Chowned bool
+	// KnownNumber is the number of the newest checkpoint of the task, as the coordinator knows it; 0:
 	// unknown.
-	Known uint64
+	KnownNumber uint64
 	// LastQuietFile is where the last quiet state of the directory is kept for the next process
 	// that goes on with this attempt; empty: nowhere.
 	LastQuietFile string
@@ -66,15 +66,15 @@ type History struct {
 	headUncertain bool
 	// listTime is how long it took to list the directory.
 	listTime time.Duration
-	origin   Origin
+	origin   RestoredBytes
 }
 
-// Origin is where the files of the last Restore came from.
-func (l *History) Origin() Origin { return l.origin }
+// RestoredBytes is where the files of the last Restore came from.
+func (l *History) RestoredBytes() RestoredBytes { return l.origin }
 
 // Open takes over the history of a task: from now on no earlier attempt can add to it. It returns
 // ErrFenced if a later attempt has it, and ErrBehind, without a change, if the store has less
-// than as.Known.
+// than as.KnownNumber.
 func (r *Repo) Open(ctx context.Context, name string, as Attempt) (*History, error) {
 	l := &History{repo: r, name: name, attempt: as, files: map[string]*file{}, openFiles: map[string]*openedFile{}, committedBlocks: map[block]bool{}}
 	var first *checkpointv1.Commit
@@ -141,16 +141,16 @@ func (l *History) Last() *checkpointv1.Commit {
 	return nil
 }
 
-// openRoot opens the checkpoint directory without following a link out of Attempt.Within.
+// openRoot opens the checkpoint directory without following a link out of Attempt.WorkDir.
 func (l *History) openRoot(dir string) (*os.Root, error) {
-	if l.attempt.Within == "" {
+	if l.attempt.WorkDir == "" {
 		return os.OpenRoot(dir)
 	}
-	name, err := filepath.Rel(l.attempt.Within, dir)
+	name, err := filepath.Rel(l.attempt.WorkDir, dir)
 	if err != nil {
 		return nil, err
 	}
-	within, err := os.OpenRoot(l.attempt.Within)
+	within, err := os.OpenRoot(l.attempt.WorkDir)
 	if err != nil {
 		return nil, err
 	}
@@ -262,7 +262,7 @@ func (l *History) countUnsent(files []*file) {
 const manifestVersion = 1
 
 // Commit makes a checkpoint of the directory as it is, and returns it. A file that changes
-// meanwhile is read again, up to three times; then the error is ErrRestless. If nothing has
+// meanwhile is read again, up to three times; then the error is ErrNeverQuiet. If nothing has
 // changed since the last checkpoint and there is no note, it returns that one; nil: there is
 // none, and the directory is empty.
 func (l *History) Commit(ctx context.Context, dir string, note *checkpointv1.Note) (*checkpointv1.Commit, error) {
@@ -270,7 +270,7 @@ func (l *History) Commit(ctx context.Context, dir string, note *checkpointv1.Not
 }
 
 // CommitQuiet is Commit for a task that runs on and has not asked for a checkpoint. If anything
-// changes before all is read, it makes none and returns ErrRestless: reading changed files again
+// changes before all is read, it makes none and returns ErrNeverQuiet: reading changed files again
 // could mix files of two saves.
 func (l *History) CommitQuiet(ctx context.Context, dir string) (*checkpointv1.Commit, error) {
 	return l.commit(ctx, dir, nil, &quietPeriod{})
@@ -357,7 +357,7 @@ func (l *History) upload(ctx context.Context, dir string, quiet *quietPeriod) (f
 			return nil, 0, err
 		}
 		if n == maxReadTries || quiet != nil {
-			return nil, 0, fmt.Errorf("%w: %w", ErrRestless, err)
+			return nil, 0, fmt.Errorf("%w: %w", ErrNeverQuiet, err)
 		}
 		if err := clock.Sleep(ctx, rereadPause<<n); err != nil {
 			return nil, 0, err

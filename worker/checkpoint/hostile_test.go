@@ -27,7 +27,7 @@ func TestHostileLinks(t *testing.T) {
 	if err := syscall.Mkfifo(filepath.Join(dir, "pipe"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	l, err := NewRepo(store).Open(t.Context(), "c/1/0", Attempt{Lease: 1, Within: work})
+	l, err := NewRepo(store).Open(t.Context(), "c/1/0", Attempt{Lease: 1, WorkDir: work})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,8 +17,8 @@ type Source struct {
 	History string
 	// Number of the checkpoint. 0: the newest, if there is one.
 	Number uint64
-	// Must: without this checkpoint the task does not start.
-	Must bool
+	// Required: without this checkpoint the task does not start.
+	Required bool
 }
 
 // inherit copies the first of the sources that exists, and returns it as the first checkpoint of
@@ -47,8 +47,8 @@ func (l *History) inherit(ctx context.Context) (*checkpointv1.Commit, error) {
 				return c, nil
 			}
 		}
-		if s.Must {
-			return nil, fmt.Errorf("%w: %s, with which the task is to begin", ErrNone, s)
+		if s.Required {
+			return nil, fmt.Errorf("%w: %s, with which the task is to begin", ErrNoCheckpoint, s)
 		}
 	}
 	return nil, nil //nolint:nilnil // as with Last

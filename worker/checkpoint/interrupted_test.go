@@ -258,7 +258,7 @@ func (k *interruptedTask) saved(aSecondLater bool) map[string]string {
 func (k *interruptedTask) newest() map[string]string {
 	k.t.Helper()
 	got := filepath.Join(k.t.TempDir(), "got")
-	if _, err := k.repo.Get(k.t.Context(), k.line.name, 0, got); errors.Is(err, ErrNone) {
+	if _, err := k.repo.Get(k.t.Context(), k.line.name, 0, got); errors.Is(err, ErrNoCheckpoint) {
 		return map[string]string{}
 	} else if err != nil {
 		k.t.Fatal(err)
@@ -360,7 +360,7 @@ func TestLinksMoveWithTheDirectory(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	history, err := repo.Open(t.Context(), "c/1/0", Attempt{Lease: 1, Within: work})
+	history, err := repo.Open(t.Context(), "c/1/0", Attempt{Lease: 1, WorkDir: work})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -128,7 +128,7 @@ func (l *History) CommitLastQuiet(ctx context.Context, dir string) (*checkpointv
 		return nil, nil //nolint:nilnil // as with Commit
 	}
 	c, err := l.commit(ctx, dir, nil, &quietPeriod{lastQuiet: l.lastQuiet})
-	if errors.Is(err, ErrRestless) || errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, ErrNeverQuiet) || errors.Is(err, fs.ErrNotExist) {
 		l.lastQuiet = nil
 		return nil, nil //nolint:nilnil // the same
 	}

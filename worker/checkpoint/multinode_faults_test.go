@@ -98,7 +98,7 @@ func (w *multiNodeWorld) run() {
 				w.settle(a, k)
 			}
 		default:
-			w.mem.pass(time.Duration(w.r.Int64N(int64(Guard))))
+			w.mem.pass(time.Duration(w.r.Int64N(int64(DeleteDelay))))
 			if c, err := newRepo(w.store, w.mem.now).Collect(w.t.Context(), false); err == nil {
 				w.counts["deleted"] += c.Deleted.Blocks + c.Manifests
 			}
@@ -142,7 +142,7 @@ func (w *multiNodeWorld) attempt() {
 		} else if at != *first {
 			w.t.Errorf("seed %d: rank %d begins at %v, and rank 0 at %v", w.seed, rank, at, *first)
 		}
-		a.ranks, a.dirs = append(a.ranks, k), append(a.dirs, filepath.Join(tree, Folder(uint64(rank))))
+		a.ranks, a.dirs = append(a.ranks, k), append(a.dirs, filepath.Join(tree, RankFolder(uint64(rank))))
 	}
 	w.attempts = append(w.attempts, a)
 }
@@ -188,11 +188,11 @@ func (w *multiNodeWorld) whole(tree string, ranks int) (at moment) {
 
 // save has the ranks of an attempt come to the next step, in any order, mostly all of them.
 func (w *multiNodeWorld) save(a *multiNodeAttempt) {
-	if a.step == End {
+	if a.step == FinalStep {
 		return
 	}
 	if a.step += 1 + w.r.Uint64N(2); w.r.IntN(20) == 0 {
-		a.step = End
+		a.step = FinalStep
 	}
 	at := moment{a.lease, a.step}
 	w.saved[at] = map[int]map[string]string{}
@@ -212,7 +212,7 @@ func (w *multiNodeWorld) save(a *multiNodeAttempt) {
 		}
 		step := a.step
 		k := a.ranks[rank]
-		if err := k.Add(w.t.Context(), a.dirs[rank], step, &checkpointv1.Note{Step: &step}); err != nil {
+		if err := k.AddShare(w.t.Context(), a.dirs[rank], step, &checkpointv1.Note{Step: &step}); err != nil {
 			w.counts["failed"]++
 			continue
 		}
@@ -237,7 +237,7 @@ func (w *multiNodeWorld) settle(a *multiNodeAttempt, k *Rank) {
 		}
 	case errors.Is(err, ErrFenced):
 		w.counts["fenced"]++
-	case errors.Is(err, ErrApart):
+	case errors.Is(err, ErrRanksOutOfStep):
 		w.counts["apart"]++
 	default:
 		w.counts["failed"]++
@@ -269,7 +269,7 @@ func (w *multiNodeWorld) auditMultiNode() {
 		w.t.Errorf("seed %d: the last is of %v, and %v was acknowledged", w.seed, last, w.acked)
 	}
 	// What was saved for steps that not all have come to is garbage.
-	w.mem.pass(Guard + time.Second)
+	w.mem.pass(DeleteDelay + time.Second)
 	if _, err := repo.Collect(w.t.Context(), false); err != nil {
 		w.t.Fatal(err)
 	}

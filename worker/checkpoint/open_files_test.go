@@ -24,9 +24,9 @@ func TestStaysOpen(t *testing.T) {
 	}{
 		"events, written once":     {time.Minute, func(*os.File, int) error { return nil }, nil},
 		"a log":                    {time.Minute, func(f *os.File, n int) error { _, err := fmt.Fprintln(f, "step", n); return err }, nil},
-		"a model that is saved":    {10 * time.Second, func(f *os.File, n int) error { _, err := f.WriteString(noise(uint64(n), 4<<20)); return err }, ErrRestless},
-		"a model, for a minute":    {time.Minute, func(f *os.File, n int) error { _, err := f.WriteString(noise(uint64(n), 64<<20)); return err }, ErrRestless},
-		"a database, just written": {time.Minute, func(f *os.File, n int) error { _, err := f.WriteAt([]byte{byte(n)}, 24); return err }, ErrRestless},
+		"a model that is saved":    {10 * time.Second, func(f *os.File, n int) error { _, err := f.WriteString(noise(uint64(n), 4<<20)); return err }, ErrNeverQuiet},
+		"a model, for a minute":    {time.Minute, func(f *os.File, n int) error { _, err := f.WriteString(noise(uint64(n), 64<<20)); return err }, ErrNeverQuiet},
+		"a database, just written": {time.Minute, func(f *os.File, n int) error { _, err := f.WriteAt([]byte{byte(n)}, 24); return err }, ErrNeverQuiet},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -32,7 +32,7 @@ const (
 // the directory changes, waits for a pause that is long compared with others, and copies the
 // changed files before it sends them: so the pause need not last as long as the upload. Files
 // that are written in one burst are together in the checkpoint, unless the task pauses within a
-// burst for as long as between two. Without such a pause it returns ErrRestless after some
+// burst for as long as between two. Without such a pause it returns ErrNeverQuiet after some
 // seconds.
 func (l *History) CommitAtPause(ctx context.Context, dir string) (*checkpointv1.Commit, error) {
 	m, err := l.awaitPause(ctx, dir)
@@ -97,7 +97,7 @@ func (l *History) awaitPause(ctx context.Context, dir string) (*quietPeriod, err
 			return nil, err
 		}
 	}
-	return nil, fmt.Errorf("%w, without a pause", ErrRestless)
+	return nil, fmt.Errorf("%w, without a pause", ErrNeverQuiet)
 }
 
 // AwaitPause blocks until nothing is being saved in the directory: it rests, or pauses between two
@@ -146,8 +146,8 @@ type quietPeriod struct {
 // the task's working directory, because directories for temporary files may be in memory.
 func (l *History) openCopies() (*os.File, error) {
 	dir := ""
-	if l.attempt.Within != "" {
-		dir = filepath.Dir(l.attempt.Within)
+	if l.attempt.WorkDir != "" {
+		dir = filepath.Dir(l.attempt.WorkDir)
 	}
 	f, err := os.CreateTemp(dir, ".moment-")
 	if err != nil {

@@ -47,7 +47,7 @@ func TestCommitAtPause(t *testing.T) {
 	l := open(t, repo, 1)
 	for made, tries := 0, 0; made < 3; tries++ {
 		c, err := l.CommitAtPause(t.Context(), dir)
-		if errors.Is(err, ErrRestless) && tries < 100 {
+		if errors.Is(err, ErrNeverQuiet) && tries < 100 {
 			continue
 		}
 		if err != nil {
@@ -107,7 +107,7 @@ func TestMomentOfMany(t *testing.T) {
 	l := open(t, repo, 1)
 	for tries := 1; ; tries++ {
 		c, err := l.CommitAtPause(t.Context(), dir)
-		if errors.Is(err, ErrRestless) && tries < 100 {
+		if errors.Is(err, ErrNeverQuiet) && tries < 100 {
 			continue // its files are as new as the test
 		}
 		if err != nil || c.GetFiles() < 20*501+2 {
@@ -142,7 +142,7 @@ func TestNoMoment(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer f.Close()
-		if c, err := open(t, NewRepo(openDir(t)), 1).CommitAtPause(t.Context(), dir); !errors.Is(err, ErrRestless) {
+		if c, err := open(t, NewRepo(openDir(t)), 1).CommitAtPause(t.Context(), dir); !errors.Is(err, ErrNeverQuiet) {
 			t.Errorf("%v, %v", c, err)
 		}
 	})
@@ -162,7 +162,7 @@ func TestNoMoment(t *testing.T) {
 			}
 		})
 		// When the machine is busy with others the task may pause after all; then it is whole.
-		if c, err := open(t, NewRepo(openDir(t)), 1).CommitAtPause(t.Context(), dir); c != nil && c.GetBytes() == 0 || err != nil && !errors.Is(err, ErrRestless) {
+		if c, err := open(t, NewRepo(openDir(t)), 1).CommitAtPause(t.Context(), dir); c != nil && c.GetBytes() == 0 || err != nil && !errors.Is(err, ErrNeverQuiet) {
 			t.Errorf("%v, %v", c, err)
 		}
 	})

@@ -22,10 +22,10 @@ import (
 type Peers interface {
 	// Self is the ID that the others know this machine by; empty: it gives them nothing.
 	Self() string
-	// Tell is called when [Cache.Marks] has something new, which others should hear soon.
-	Tell()
-	// With returns the machines that announce one of the marks.
-	With(marks []string) []Peer
+	// Announce is called when [Cache.Marks] has something new, which others should hear soon.
+	Announce()
+	// WithMarks returns the machines that announce one of the marks.
+	WithMarks(marks []string) []Peer
 }
 
 // Peer is one of them.
@@ -33,17 +33,17 @@ type Peer interface {
 	ID() string
 	// String is for people.
 	String() string
-	// Block is what [Cache.Give] writes there. The error of that comes when it is opened or at
+	// Block is what [Cache.ServeBlock] writes there. The error of that comes when it is opened or at
 	// its end. Bytes that are read are compared with the name.
 	Block(ctx context.Context, name [sha256.Size]byte) (io.ReadCloser, error)
 }
 
 // What a machine answers that does not give a block, and is well.
 var (
-	// ErrAway: it does not have it.
-	ErrAway = errors.New("the block is not in the cache")
-	// ErrSoon: it will have it.
-	ErrSoon = errors.New("the block is not in the cache yet")
+	// ErrNotCached: it does not have it.
+	ErrNotCached = errors.New("the block is not in the cache")
+	// ErrNotCachedYet: it will have it.
+	ErrNotCachedYet = errors.New("the block is not in the cache yet")
 	// ErrBusy: it gives as many as it may.
 	ErrBusy = errors.New("enough blocks are being given to others")
 )

@@ -68,13 +68,13 @@ func (m *machine) Self() string   { return m.id }
 func (m *machine) ID() string     { return m.id }
 func (m *machine) String() string { return m.id }
 
-func (m *machine) Tell() {
+func (m *machine) Announce() {
 	m.lan.mu.Lock()
 	defer m.lan.mu.Unlock()
 	m.told = append(m.told, news{m.cache.Marks(), time.Now()})
 }
 
-func (m *machine) With(marks []string) (has []Peer) {
+func (m *machine) WithMarks(marks []string) (has []Peer) {
 	m.lan.mu.Lock()
 	defer m.lan.mu.Unlock()
 	for _, o := range m.lan.all {
@@ -93,7 +93,7 @@ func (m *machine) Block(ctx context.Context, name [sha256.Size]byte) (io.ReadClo
 		return m.instead(ctx)
 	}
 	r, w := io.Pipe()
-	go func() { _ = w.CloseWithError(m.cache.Give(ctx, name, w)) }()
+	go func() { _ = w.CloseWithError(m.cache.ServeBlock(ctx, name, w)) }()
 	return r, nil
 }
 
@@ -146,7 +146,7 @@ func TestPeers(t *testing.T) {
 	if n := store.total(); n != 0 {
 		t.Errorf("%d blocks have left the store for one that came late", n)
 	}
-	if o := late.repo.Restored(); o != (Origin{Peers: blocks * smallFileBytes}) {
+	if o := late.repo.RestoredBytes(); o != (RestoredBytes{Peers: blocks * smallFileBytes}) {
 		t.Errorf("it has them from %+v", o)
 	}
 }
@@ -181,7 +181,7 @@ func TestMoves(t *testing.T) {
 	dir = filepath.Join(t.TempDir(), "task")
 	line = attempt(second, 3)
 	same(t, shown(t, dir), want)
-	if o := line.Origin(); o != (Origin{Peers: (blocks - changed) * smallFileBytes, Store: changed * smallFileBytes}) {
+	if o := line.RestoredBytes(); o != (RestoredBytes{Peers: (blocks - changed) * smallFileBytes, Store: changed * smallFileBytes}) {
 		t.Errorf("the next attempt has begun with %+v", o)
 	}
 }
@@ -214,7 +214,7 @@ func TestBadPeers(t *testing.T) {
 			time.Second, 0, "unexpected EOF",
 		},
 		"busy": {func(context.Context) (io.ReadCloser, error) { return nil, ErrBusy }, time.Second, 5 * blocks, ""},
-		"away": {func(context.Context) (io.ReadCloser, error) { return nil, ErrAway }, time.Second, 2 * blocks, ""},
+		"away": {func(context.Context) (io.ReadCloser, error) { return nil, ErrNotCached }, time.Second, 2 * blocks, ""},
 		"lying": {
 			func(context.Context) (io.ReadCloser, error) {
 				return io.NopCloser(strings.NewReader(noise(99, smallFileBytes))), nil

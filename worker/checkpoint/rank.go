@@ -24,9 +24,9 @@ import (
 	checkpointv1 "github.com/volley-batch/volley/proto/volley/checkpoint/v1"
 )
 
-// ErrApart: the ranks of a multi-node job have not made a checkpoint together, and will not make this
+// ErrRanksOutOfStep: the ranks of a multi-node job have not made a checkpoint together, and will not make this
 // one.
-var ErrApart = errors.New("no checkpoint: all ranks make one together, or none does")
+var ErrRanksOutOfStep = errors.New("no checkpoint: all ranks make one together, or none does")
 
 // Rank is the checkpoints of a multi-node job as one of its ranks uses them. All ranks share one
 // history: each checkpoint has a folder for each rank, named by its number.
@@ -41,23 +41,23 @@ type Rank struct {
 	next uint32
 }
 
-// End is the step of ranks that have ended. It comes after all others.
-const End = math.MaxUint64
+// FinalStep is the step of ranks that have ended. It comes after all others.
+const FinalStep = math.MaxUint64
 
 // Rank returns the history for one of so many ranks. All of them have opened it for the same
 // lease.
 func (l *History) Rank(rank, ranks uint32) *Rank { return &Rank{History: l, rank: rank, ranks: ranks} }
 
-// Folder is where a rank has its files in the checkpoints of its multi-node job.
-func Folder(rank uint64) string { return strconv.FormatUint(rank, 10) }
+// RankFolder is where a rank has its files in the checkpoints of its multi-node job.
+func RankFolder(rank uint64) string { return strconv.FormatUint(rank, 10) }
 
-func (k *Rank) folder() string { return Folder(uint64(k.rank)) }
+func (k *Rank) folder() string { return RankFolder(uint64(k.rank)) }
 
 // RestoreOwn is Restore for the files of this rank only.
 func (k *Rank) RestoreOwn(ctx context.Context, tree string) (*checkpointv1.Commit, error) {
 	dir := filepath.Join(tree, k.folder())
 	c, err := k.History.restore(ctx, k.folder(), dir)
-	if errors.Is(err, ErrNone) {
+	if errors.Is(err, ErrNoCheckpoint) {
 		err = nil // there were fewer ranks
 	}
 	if err == nil {
@@ -87,14 +87,14 @@ func (k *Rank) Restore(ctx context.Context, tree string) (*checkpointv1.Commit, 
 }
 
 // Commit does not return before all ranks have called it for the same step, and answers all
-// of them with the same checkpoint; ErrApart: there is none. Steps grow, and a rank has one
+// of them with the same checkpoint; ErrRanksOutOfStep: there is none. Steps grow, and a rank has one
 // try for each.
 //
 // Ranks could be matched by counting their calls as well, as collectives are. But a call that
 // does not come through, since a worker is just replaced, would leave that rank one behind,
 // and all later checkpoints would be of two moments.
 func (k *Rank) Commit(ctx context.Context, dir string, step uint64, note *checkpointv1.Note, patience time.Duration) (*checkpointv1.Commit, error) {
-	if err := k.Add(ctx, dir, step, note); err != nil {
+	if err := k.AddShare(ctx, dir, step, note); err != nil {
 		return nil, err
 	}
 	c, err := k.awaitCommit(ctx, patience)
@@ -104,9 +104,9 @@ func (k *Rank) Commit(ctx context.Context, dir string, step uint64, note *checkp
 	return c, err
 }
 
-// Add stores the directory of this rank as its share of a step. If that fails the other ranks are
+// AddShare stores the directory of this rank as its share of a step. If that fails the other ranks are
 // told, so that they need not wait.
-func (k *Rank) Add(ctx context.Context, dir string, step uint64, note *checkpointv1.Note) error {
+func (k *Rank) AddShare(ctx context.Context, dir string, step uint64, note *checkpointv1.Note) error {
 	k.step, k.added, k.shares, k.next = step, k.repo.now(), map[uint32]*share{}, (k.rank+1)%k.ranks
 	files, sent, err := k.upload(ctx, dir, nil)
 	if err != nil {
@@ -170,7 +170,7 @@ func (k *Rank) awaitCommit(ctx context.Context, patience time.Duration) (*checkp
 			}
 			look, every = now.Add(every), min(2*every, maxShareCheck)
 		}
-		if c != nil || errors.Is(err, ErrFenced) || errors.Is(err, ErrApart) || errors.Is(err, ErrCorrupt) {
+		if c != nil || errors.Is(err, ErrFenced) || errors.Is(err, ErrRanksOutOfStep) || errors.Is(err, ErrCorrupt) {
 			return c, err
 		}
 		if inner.Err() == nil {
@@ -186,12 +186,12 @@ func (k *Rank) awaitCommit(ctx context.Context, patience time.Duration) (*checkp
 		case last != nil:
 			return nil, fmt.Errorf("the store has not answered within %s: %w", waited, last)
 		default:
-			return nil, fmt.Errorf("%w: rank %d has not come to step %d within %s", ErrApart, k.next, k.step, waited)
+			return nil, fmt.Errorf("%w: rank %d has not come to step %d within %s", ErrRanksOutOfStep, k.next, k.step, waited)
 		}
 	}
 }
 
-// findCommit returns the checkpoint of the step, if it exists; ErrApart: there will be none.
+// findCommit returns the checkpoint of the step, if it exists; ErrRanksOutOfStep: there will be none.
 func (k *Rank) findCommit(ctx context.Context) (*checkpointv1.Commit, error) {
 	h, _, err := k.repo.readHead(ctx, k.name)
 	if err != nil {
@@ -211,7 +211,7 @@ func (k *Rank) findCommit(ctx context.Context) (*checkpointv1.Commit, error) {
 }
 
 func (k *Rank) errLate() error {
-	return fmt.Errorf("%w: there is one of a later step than %d already", ErrApart, k.step)
+	return fmt.Errorf("%w: there is one of a later step than %d already", ErrRanksOutOfStep, k.step)
 }
 
 // stepOf finds the checkpoint of a step. over: it is there, or one of a later step is. The
@@ -325,7 +325,7 @@ func (k *Rank) MergeShares(ctx context.Context) (*checkpointv1.Commit, error) {
 	if err != nil {
 		return nil, err
 	}
-	if k.step == End {
+	if k.step == FinalStep {
 		// An unchanged final state must not displace a checkpoint with a step and metrics.
 		if same, err := k.sameAsLast(ctx, m); same || err != nil {
 			return nil, err
@@ -371,7 +371,7 @@ func (k *Rank) MergeShares(ctx context.Context) (*checkpointv1.Commit, error) {
 	return done, nil
 }
 
-// checkPassed returns ErrApart if the rank that is waited for has passed this step, or has ended:
+// checkPassed returns ErrRanksOutOfStep if the rank that is waited for has passed this step, or has ended:
 // it will not add a share any more.
 func (k *Rank) checkPassed(ctx context.Context) (*checkpointv1.Commit, error) {
 	for o, err := range k.repo.store.List(ctx, k.sharePrefix()) {
@@ -390,10 +390,10 @@ func (k *Rank) checkPassed(ctx context.Context) (*checkpointv1.Commit, error) {
 		if c, err := k.findCommit(ctx); c != nil || err != nil {
 			return c, err
 		}
-		if step == End {
-			return nil, fmt.Errorf("%w: rank %d has ended without step %d", ErrApart, rank, k.step)
+		if step == FinalStep {
+			return nil, fmt.Errorf("%w: rank %d has ended without step %d", ErrRanksOutOfStep, rank, k.step)
 		}
-		return nil, fmt.Errorf("%w: rank %d is at step %d, and this one at %d", ErrApart, rank, step, k.step)
+		return nil, fmt.Errorf("%w: rank %d is at step %d, and this one at %d", ErrRanksOutOfStep, rank, step, k.step)
 	}
 	return nil, nil //nolint:nilnil // it may still come
 }
@@ -406,7 +406,7 @@ func (k *Rank) buildMergedManifest() (*checkpointv1.Manifest, *checkpointv1.Comm
 	for rank := range k.ranks {
 		s := k.shares[rank]
 		if why := s.GetShare().GetFailed(); why != "" {
-			return nil, nil, fmt.Errorf("%w: rank %d: %s", ErrApart, rank, why)
+			return nil, nil, fmt.Errorf("%w: rank %d: %s", ErrRanksOutOfStep, rank, why)
 		}
 		if s.at.Before(first) {
 			first = s.at
@@ -416,7 +416,7 @@ func (k *Rank) buildMergedManifest() (*checkpointv1.Manifest, *checkpointv1.Comm
 		}
 		c := s.GetShare().GetCommit()
 		sum.Sent += c.GetSent()
-		if at := Until(c).UnixMilli(); rank == 0 || at < sum.GetUntilMs() {
+		if at := WorkUntil(c).UnixMilli(); rank == 0 || at < sum.GetUntilMs() {
 			sum.UntilMs = at // all go on from there
 		}
 		mergeNote(sum, c.GetNote())
@@ -424,7 +424,7 @@ func (k *Rank) buildMergedManifest() (*checkpointv1.Manifest, *checkpointv1.Comm
 		if err != nil {
 			return nil, nil, fmt.Errorf("rank %d: %w", rank, err)
 		}
-		folder := Folder(uint64(rank))
+		folder := RankFolder(uint64(rank))
 		files = append(files, &file{path: folder, mode: fs.ModeDir | 0o755, stamp: stamp{modified: c.GetTimeMs() * int64(time.Millisecond)}})
 		for _, f := range own {
 			f.path = folder + "/" + f.path
@@ -432,7 +432,7 @@ func (k *Rank) buildMergedManifest() (*checkpointv1.Manifest, *checkpointv1.Comm
 		files = append(files, own...)
 	}
 	if last.Sub(first)+k.repo.now().Sub(k.added) > lookupValidFor {
-		return nil, nil, fmt.Errorf("%w: some ranks came %s later than others, and what those have sent may be gone", ErrApart, last.Sub(first).Round(time.Second))
+		return nil, nil, fmt.Errorf("%w: some ranks came %s later than others, and what those have sent may be gone", ErrRanksOutOfStep, last.Sub(first).Round(time.Second))
 	}
 	m, c := manifestOf(files)
 	sum.Files, sum.Bytes = c.GetFiles()-uint64(k.ranks), c.GetBytes()

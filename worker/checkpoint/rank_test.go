@@ -28,7 +28,7 @@ func multiNodeOf(t *testing.T, store *memory, lease uint64, ranks int) (list []*
 		if _, err := k.Restore(t.Context(), tree); err != nil {
 			t.Fatal(err)
 		}
-		list, dirs = append(list, k), append(dirs, filepath.Join(tree, Folder(uint64(rank))))
+		list, dirs = append(list, k), append(dirs, filepath.Join(tree, RankFolder(uint64(rank))))
 	}
 	return list, dirs
 }
@@ -66,7 +66,7 @@ func TestRanksMeet(t *testing.T) {
 		store := &memory{time: time.Now(), objects: map[string]stored{}}
 		list, dirs := multiNodeOf(t, store, 7, 3)
 		for i, dir := range dirs {
-			if err := os.WriteFile(filepath.Join(dir, "x"), []byte(Folder(uint64(i))), 0o600); err != nil {
+			if err := os.WriteFile(filepath.Join(dir, "x"), []byte(RankFolder(uint64(i))), 0o600); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -87,7 +87,7 @@ func TestRanksMeet(t *testing.T) {
 			{"one is far behind", []uint64{4, 0, 0}, "there is one of a later step than 4 already", true},
 		} {
 			a := come(t, list, dirs, tt.steps...)[0]
-			if tt.want == "" && a.err != nil || tt.want != "" && (!errors.Is(a.err, ErrApart) || !strings.Contains(a.err.Error(), tt.want)) {
+			if tt.want == "" && a.err != nil || tt.want != "" && (!errors.Is(a.err, ErrRanksOutOfStep) || !strings.Contains(a.err.Error(), tt.want)) {
 				t.Errorf("%s: %v, want %q", tt.what, a.err, tt.want)
 			}
 			if soon := a.took < 10*time.Second; soon != tt.soon {
@@ -113,7 +113,7 @@ func TestRanksMeet(t *testing.T) {
 		// Two ranks go on, and find what all three had.
 		list, dirs = multiNodeOf(t, store, 8, 2)
 		for rank, want := range []string{"0", "", "2"} {
-			got, err := os.ReadFile(filepath.Join(filepath.Dir(dirs[1]), Folder(uint64(rank)), "x"))
+			got, err := os.ReadFile(filepath.Join(filepath.Dir(dirs[1]), RankFolder(uint64(rank)), "x"))
 			if string(got) != want || (err != nil) != (want == "") {
 				t.Errorf("of rank %d the next attempt finds %q, %v", rank, got, err)
 			}
@@ -128,7 +128,7 @@ func TestRanksMeet(t *testing.T) {
 			if _, err := l.Rank(uint32(rank), 4).RestoreOwn(t.Context(), tree); err != nil {
 				t.Fatal(err)
 			}
-			got, err := os.ReadFile(filepath.Join(tree, Folder(uint64(rank)), "x"))
+			got, err := os.ReadFile(filepath.Join(tree, RankFolder(uint64(rank)), "x"))
 			if string(got) != want || (err != nil) != (want == "") {
 				t.Errorf("rank %d alone finds %q, %v", rank, got, err)
 			}
@@ -146,7 +146,7 @@ func TestRankTooLate(t *testing.T) {
 	store := &memory{time: time.Now(), objects: map[string]stored{}}
 	list, dirs := multiNodeOf(t, store, 7, 2)
 	for i, k := range list {
-		if err := k.Add(t.Context(), dirs[i], 1, nil); err != nil {
+		if err := k.AddShare(t.Context(), dirs[i], 1, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -156,7 +156,7 @@ func TestRankTooLate(t *testing.T) {
 	}
 	for _, step := range []uint64{1, 2} {
 		for i, k := range list {
-			if err := k.Add(t.Context(), dirs[i], step, nil); err != nil {
+			if err := k.AddShare(t.Context(), dirs[i], step, nil); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -164,7 +164,7 @@ func TestRankTooLate(t *testing.T) {
 			t.Fatalf("%v, %v", c, err)
 		}
 	}
-	if c, err := old.MergeShares(t.Context()); !errors.Is(err, ErrApart) {
+	if c, err := old.MergeShares(t.Context()); !errors.Is(err, ErrRanksOutOfStep) {
 		t.Errorf("%v, %v", c, err)
 	}
 	if commits, err := list[1].repo.Commits(t.Context(), multiNodeLine); err != nil || len(commits) != 1 || commits[0].GetOf() != 2 {

@@ -25,14 +25,14 @@ import (
 var (
 	// ErrFenced: a later attempt of the task writes its checkpoints now.
 	ErrFenced = errors.New("a later attempt of the task has taken over its checkpoints")
-	// ErrRestless: files changed whenever they were read.
-	ErrRestless = errors.New("files change all the time")
+	// ErrNeverQuiet: files changed whenever they were read.
+	ErrNeverQuiet = errors.New("files change all the time")
 	// ErrCorrupt: what is in the store is not what was written.
 	ErrCorrupt = errors.New("damaged checkpoint")
 	// ErrBehind: the store answers with older checkpoints than there are, or with none.
 	ErrBehind = errors.New("the store is behind")
-	// ErrNone: there is no such checkpoint.
-	ErrNone = errors.New("no such checkpoint")
+	// ErrNoCheckpoint: there is no such checkpoint.
+	ErrNoCheckpoint = errors.New("no such checkpoint")
 )
 
 // Repo is the checkpoints in a store. It may be used from several goroutines.
@@ -105,7 +105,7 @@ func (r *Repo) Pin(ctx context.Context, history string, number uint64, pinned bo
 	_, err := r.updateHead(ctx, history, func(h *checkpointv1.Head) error {
 		i := slices.IndexFunc(h.GetCommits(), func(c *checkpointv1.Commit) bool { return c.GetNumber() == number })
 		if i < 0 {
-			return fmt.Errorf("%w: %d of %s", ErrNone, number, history)
+			return fmt.Errorf("%w: %d of %s", ErrNoCheckpoint, number, history)
 		}
 		h.Commits[i].Pinned = pinned
 		return nil
@@ -151,7 +151,7 @@ func (r *Repo) Remove(ctx context.Context, history string, number uint64, pinned
 			return true
 		})
 		if number > 0 && len(gone)+stayed == 0 {
-			return fmt.Errorf("%w: %d of %s", ErrNone, number, history)
+			return fmt.Errorf("%w: %d of %s", ErrNoCheckpoint, number, history)
 		}
 		return nil
 	})
@@ -233,8 +233,8 @@ type byteCounter struct{ n atomic.Int64 }
 
 func (c *byteCounter) add(n int) { c.n.Add(int64(n)) }
 
-// Restored sums up the origins of all restores of this repository.
-func (r *Repo) Restored() Origin { return r.blocks.total.load() }
+// RestoredBytes sums up the origins of all restores of this repository.
+func (r *Repo) RestoredBytes() RestoredBytes { return r.blocks.total.load() }
 
 // UsePeers has later restores get blocks from the caches of other machines first.
 func (r *Repo) UsePeers(p Peers, log *slog.Logger) {

@@ -39,7 +39,7 @@ func (l *History) restore(ctx context.Context, folder, dir string) (*checkpointv
 		return nil, err
 	}
 	l.origin = t.from.load()
-	if l.attempt.Given {
+	if l.attempt.Chowned {
 		for _, f := range files {
 			f.stamp.changed = 0
 		}
@@ -65,7 +65,7 @@ func (r *Repo) GetFolder(ctx context.Context, history string, number uint64, fol
 		i = slices.IndexFunc(commits, func(c *checkpointv1.Commit) bool { return c.GetNumber() == number })
 	}
 	if i < 0 {
-		return nil, fmt.Errorf("%w: %d of %s", ErrNone, number, history)
+		return nil, fmt.Errorf("%w: %d of %s", ErrNoCheckpoint, number, history)
 	}
 	files, err := r.restore(ctx, &download{blockStore: r.blocks}, history, commits[i], folder, dir)
 	c := proto.CloneOf(commits[i])
@@ -91,7 +91,7 @@ func (r *Repo) restore(ctx context.Context, t *download, history string, c *chec
 	}
 	if folder != "" {
 		if files = inFolder(files, folder); files == nil {
-			return nil, fmt.Errorf("%w: %d of %s has no folder %s", ErrNone, c.GetNumber(), history, folder)
+			return nil, fmt.Errorf("%w: %d of %s has no folder %s", ErrNoCheckpoint, c.GetNumber(), history, folder)
 		}
 	}
 	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {

@@ -23,8 +23,8 @@ func workUntilMs(files []*file, note *checkpointv1.Note, began time.Time) int64 
 	return began.UnixMilli()
 }
 
-// Until is up to when the work of a task is in a checkpoint.
-func Until(c *checkpointv1.Commit) time.Time {
+// WorkUntil is up to when the work of a task is in a checkpoint.
+func WorkUntil(c *checkpointv1.Commit) time.Time {
 	if c.GetUntilMs() == 0 { // an older version has made it
 		return time.UnixMilli(c.GetTimeMs())
 	}
@@ -38,10 +38,10 @@ func (a *Attempt) checkBehind(h *checkpointv1.Head) error {
 		has = h.GetCommits()[n-1].GetNumber()
 	}
 	switch {
-	case has >= a.Known:
+	case has >= a.KnownNumber:
 		return nil
 	case has == 0:
-		return fmt.Errorf("%w: it has none, and the task has made checkpoint %d", ErrBehind, a.Known)
+		return fmt.Errorf("%w: it has none, and the task has made checkpoint %d", ErrBehind, a.KnownNumber)
 	}
-	return fmt.Errorf("%w: its newest is checkpoint %d, and the task has made %d", ErrBehind, has, a.Known)
+	return fmt.Errorf("%w: its newest is checkpoint %d, and the task has made %d", ErrBehind, has, a.KnownNumber)
 }

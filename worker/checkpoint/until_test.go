@@ -33,14 +33,14 @@ func TestUntil(t *testing.T) {
 		t.Fatal(err)
 	}
 	c, err := line.Commit(t.Context(), dir, nil)
-	if err != nil || Until(c).After(written.Add(time.Second)) || Until(c).Before(written.Add(-time.Minute)) {
-		t.Errorf("written at %v, in the checkpoint up to %v, %v", written, Until(c), err)
+	if err != nil || WorkUntil(c).After(written.Add(time.Second)) || WorkUntil(c).Before(written.Add(-time.Minute)) {
+		t.Errorf("written at %v, in the checkpoint up to %v, %v", written, WorkUntil(c), err)
 	}
-	if c, err = line.Commit(t.Context(), dir, &checkpointv1.Note{}); err != nil || !Until(c).Equal(later.Truncate(time.Millisecond)) {
-		t.Errorf("said at %v, in the checkpoint up to %v, %v", later, Until(c), err)
+	if c, err = line.Commit(t.Context(), dir, &checkpointv1.Note{}); err != nil || !WorkUntil(c).Equal(later.Truncate(time.Millisecond)) {
+		t.Errorf("said at %v, in the checkpoint up to %v, %v", later, WorkUntil(c), err)
 	}
-	if c.UntilMs = 0; !Until(c).Equal(time.UnixMilli(c.GetTimeMs())) {
-		t.Errorf("of an older version: %v", Until(c))
+	if c.UntilMs = 0; !WorkUntil(c).Equal(time.UnixMilli(c.GetTimeMs())) {
+		t.Errorf("of an older version: %v", WorkUntil(c))
 	}
 }
 
@@ -54,7 +54,7 @@ func TestBehind(t *testing.T) {
 	}
 	r, dir := NewRepo(store), t.TempDir()
 	open := func(lease, known uint64, from ...Source) (*History, error) {
-		return r.Open(t.Context(), "c/1/0", Attempt{Lease: lease, Known: known, From: from})
+		return r.Open(t.Context(), "c/1/0", Attempt{Lease: lease, KnownNumber: known, From: from})
 	}
 	if _, err := open(2, 1, Source{History: "c/0/0"}); !errors.Is(err, ErrBehind) || !strings.Contains(err.Error(), "has none, and the task has made checkpoint 1") {
 		t.Errorf("without any: %v", err)

@@ -10,8 +10,8 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// Asker is a task, or who else takes permits.
-type Asker struct {
+// Requester is a task, or who else takes permits.
+type Requester struct {
 	// Nil: there are no limits here, and everything under one is refused.
 	Taker    Taker
 	Job      uint64
@@ -21,7 +21,7 @@ type Asker struct {
 var errNoLimits = &RefusedError{Reason: "this worker has no limits"}
 
 // takePermit blocks until there is a permit.
-func (a Asker) takePermit(ctx context.Context, r Request) (Permit, error) {
+func (a Requester) takePermit(ctx context.Context, r Request) (Permit, error) {
 	if a.Taker == nil {
 		return nil, errNoLimits
 	}
@@ -31,14 +31,14 @@ func (a Asker) takePermit(ctx context.Context, r Request) (Permit, error) {
 
 // takeAndUse blocks until there is a permit, and marks it as used for a program that is told of it. It
 // skips a permit that is about to expire, which would be over before the program has read the answer.
-func (a Asker) takeAndUse(ctx context.Context, uses []*volleyv1.LimitUse) (Permit, error) {
+func (a Requester) takeAndUse(ctx context.Context, uses []*volleyv1.LimitUse) (Permit, error) {
 	for {
 		p, err := a.takePermit(ctx, Request{Limits: uses, Named: true})
 		if err != nil {
 			return nil, err
 		}
 		if err = p.Use(); err == nil {
-			if t, ok := p.(expiringPermit); !ok || !t.Ending() {
+			if t, ok := p.(expiringPermit); !ok || !t.IsExpiring() {
 				return p, nil
 			}
 			err = ErrLate
@@ -50,7 +50,7 @@ func (a Asker) takeAndUse(ctx context.Context, uses []*volleyv1.LimitUse) (Permi
 	}
 }
 
-func (a Asker) sendSignal(limit string, s Signal) {
+func (a Requester) sendSignal(limit string, s Signal) {
 	if a.Taker != nil {
 		if len(s.More)+len(s.Less) > 0 {
 			s.Job = a.Job
@@ -61,9 +61,9 @@ func (a Asker) sendSignal(limit string, s Signal) {
 
 // expiringPermit knows how much of its time is left.
 type expiringPermit interface {
-	Good() time.Duration
-	Ending() bool
+	Remaining() time.Duration
+	IsExpiring() bool
 }
 
 // latencyPermit says whether its limit wants to know how long the answer took.
-type latencyPermit interface{ Timed() bool }
+type latencyPermit interface{ WantsLatency() bool }

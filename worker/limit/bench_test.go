@@ -32,7 +32,7 @@ func generous(tb testing.TB) *Client {
 			case <-done:
 				return
 			}
-			m := c.Next()
+			m := c.NextRequest()
 			if m == nil {
 				continue
 			}
@@ -126,7 +126,7 @@ func BenchmarkWake(b *testing.B) {
 		var m *volleyv1.PermitRequest
 		for m == nil || len(m.GetWants()) == 0 {
 			<-nudged
-			m = c.Next()
+			m = c.NextRequest()
 		}
 		now := int64(clock.Now())
 		c.Handle(&volleyv1.PermitResponse{Sent: m.GetSent(), Now: now, Epoch: 1, Blocks: []*volleyv1.PermitBlock{
@@ -143,7 +143,7 @@ func TestNextCostsNothing(t *testing.T) {
 	c := New(func() {})
 	defer c.Close()
 	if n := testing.AllocsPerRun(100, func() {
-		if m := c.Next(); m != nil {
+		if m := c.NextRequest(); m != nil {
 			t.Errorf("%v of an idle client", m)
 		}
 	}); n > 0 {

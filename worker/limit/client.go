@@ -38,7 +38,7 @@ var ErrClosed = errors.New("limit: the worker ends")
 type Client struct {
 	nudge func()
 	now   func() clock.Moment
-	// pending: Next may have something to say.
+	// pending: NextRequest may have something to say.
 	pending atomic.Bool
 
 	mu            sync.Mutex
@@ -70,7 +70,7 @@ type Client struct {
 }
 
 // New makes a client. It calls nudge, from any goroutine and with nothing locked, when
-// Next has something to say; nudge must not block.
+// NextRequest has something to say; nudge must not block.
 func New(nudge func()) *Client { return newClient(nudge, clock.Now) }
 
 func newClient(nudge func(), now func() clock.Moment) *Client {
@@ -83,7 +83,7 @@ func newClient(nudge func(), now func() clock.Moment) *Client {
 	return c
 }
 
-// wakeSender has Next called soon.
+// wakeSender has NextRequest called soon.
 func (c *Client) wakeSender() {
 	if !c.pending.Load() {
 		c.pending.Store(true)
@@ -142,10 +142,10 @@ func (c *Client) tick() {
 	c.scheduleTick(now, next)
 }
 
-// Next is what is to be sent now; nil: nothing. The caller sends it at once, on the
+// NextRequest is what is to be sent now; nil: nothing. The caller sends it at once, on the
 // stream that the answers come from, or calls Reset. It does not block, and costs next
 // to nothing while no permit is wanted or held.
-func (c *Client) Next() *volleyv1.PermitRequest {
+func (c *Client) NextRequest() *volleyv1.PermitRequest {
 	if !c.pending.Load() {
 		return nil
 	}
@@ -321,14 +321,14 @@ func (c *Client) refuseWaiters(w *want, r *volleyv1.PermitRefusal) {
 	n := min(w.left, len(k.queue))
 	c.removeWant(w)
 	for _, x := range k.queue[:n] {
-		x.err = &RefusedError{Reason: r.GetReason(), Mistake: r.GetMistake(), Most: r.GetMost()}
+		x.err = &RefusedError{Reason: r.GetReason(), BadRequest: r.GetMistake(), MaxGuess: r.GetMost()}
 		x.wake()
 	}
 	k.queue = slices.Delete(k.queue, 0, n)
 	k.rate = 0 // nothing is asked for ahead of time
 }
 
-// Reset is called when a stream has ended: the next Next says everything again.
+// Reset is called when a stream has ended: the next NextRequest says everything again.
 // Permits in hand stay good as long as the clock is known well enough, slots as long as
 // they would without a renewal.
 func (c *Client) Reset() {

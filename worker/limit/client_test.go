@@ -302,7 +302,7 @@ func TestSignal(t *testing.T) {
 		}
 		s.answer(m, &volleyv1.PermitResponse{})
 		s.client.Reset()
-		if m := s.client.Next(); m != nil {
+		if m := s.client.NextRequest(); m != nil {
 			t.Errorf("%v after the answer", m)
 		}
 	})
@@ -325,7 +325,7 @@ func TestCreditOnce(t *testing.T) {
 			return x.permit
 		}
 		less := func(p Permit) {
-			s.client.Signal("llm", Signal{Less: []*volleyv1.Cost{{Dimension: "tokens", Amount: 5}}, Of: p})
+			s.client.Signal("llm", Signal{Less: []*volleyv1.Cost{{Dimension: "tokens", Amount: 5}}, Permit: p})
 		}
 		p := permit()
 		less(p)

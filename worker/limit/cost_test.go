@@ -118,11 +118,11 @@ func TestProxyRefusedCost(t *testing.T) {
 		for _, c := range r.Limits[0].GetCosts() {
 			switch {
 			case r.Named && c.GetDimension() != "tokens":
-				return &RefusedError{Reason: "limit llm counts requests, tokens", Mistake: true}
+				return &RefusedError{Reason: "limit llm counts requests, tokens", BadRequest: true}
 			case c.GetAmount() > 100:
 				e := &RefusedError{Reason: "it would never start"}
 				if r.Guessed {
-					e.Most = 100
+					e.MaxGuess = 100
 				}
 				return e
 			}

@@ -46,7 +46,7 @@ var (
 // crawler fetches pages for a task, from every site at a pace of its own.
 type crawler struct {
 	proxy *Proxy
-	who   Asker
+	who   Requester
 	limit string
 	agent string // of requests that name none
 	base  string

@@ -53,7 +53,7 @@ func newWeb(t *testing.T, f Taker, sites http.HandlerFunc) *web {
 	w.client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	p.origins.now = func() time.Time { return time.Now().Add(time.Duration(w.passed.Load())) }
 	way := &ProxyRoute{Limit: "web", Agent: "volley-crawler/1 (+a@b)"}
-	if _, _, err := p.Open(Asker{Taker: f, Job: 3}, []*ProxyRoute{way}); err != nil {
+	if _, _, err := p.Open(Requester{Taker: f, Job: 3}, []*ProxyRoute{way}); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
@@ -337,7 +337,7 @@ func TestCrawlForbidden(t *testing.T) {
 	up := serve(t, false, func(http.ResponseWriter, *http.Request) { t.Error("it was reached") })
 	p := NewProxy(slog.New(slog.DiscardHandler), func(netip.AddrPort) bool { return true })
 	w := &ProxyRoute{Limit: "web", Agent: "x"}
-	if _, _, err := p.Open(Asker{Taker: &fakeTaker{}}, []*ProxyRoute{w}); err != nil {
+	if _, _, err := p.Open(Requester{Taker: &fakeTaker{}}, []*ProxyRoute{w}); err != nil {
 		t.Fatal(err)
 	}
 	for _, path := range []string{"/", "/robots.txt", "/"} {

@@ -3,7 +3,7 @@
 // Package limit is the worker's side of the limits of a cluster: it asks the
 // coordinator for permits, holds those that it was given, and lets tasks have them.
 //
-//	c := limit.New(nudge)          // nudge: send what c.Next answers
+//	c := limit.New(nudge)          // nudge: send what c.NextRequest answers
 //	p, err := c.Take(ctx, request) // blocks until a permit can be used now
 //	if err = p.Use(); err == nil { // right before the call
 //		call()
@@ -29,7 +29,7 @@
 //
 // # Messages
 //
-// Next has something to say at once when permits are wanted or a slot was given back,
+// NextRequest has something to say at once when permits are wanted or a slot was given back,
 // but not more often than every 2 ms; every 0.8 s while permits are wanted or slots
 // held; and otherwise nothing. Of equal requests more than 20 a second are foreseen:
 // permits for 100 ms of them are asked for ahead of time, and dropped when nobody

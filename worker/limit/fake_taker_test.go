@@ -97,9 +97,9 @@ func (f *fakeTaker) Signal(limit string, s Signal) {
 	if f.signals == nil {
 		f.signals = make(map[string][]Signal)
 	}
-	if s.Of != nil {
-		f.about = append(f.about, s.Of)
-		s.Of = nil
+	if s.Permit != nil {
+		f.about = append(f.about, s.Permit)
+		s.Permit = nil
 	}
 	f.signals[limit] = append(f.signals[limit], s)
 	if f.told != nil {
@@ -141,12 +141,12 @@ func (p *fakePermit) Use() error {
 	return nil
 }
 
-func (p *fakePermit) Tokens() []uint64      { return p.tokens }
-func (p *fakePermit) Lost() <-chan struct{} { return p.lost }
-func (p *fakePermit) Timed() bool           { return p.f.timed }
-func (p *fakePermit) Good() time.Duration   { return 250 * time.Millisecond }
+func (p *fakePermit) Tokens() []uint64         { return p.tokens }
+func (p *fakePermit) Lost() <-chan struct{}    { return p.lost }
+func (p *fakePermit) WantsLatency() bool       { return p.f.timed }
+func (p *fakePermit) Remaining() time.Duration { return 250 * time.Millisecond }
 
-func (p *fakePermit) Ending() bool {
+func (p *fakePermit) IsExpiring() bool {
 	p.f.mu.Lock()
 	defer p.f.mu.Unlock()
 	if p.f.ending == 0 {

@@ -63,7 +63,7 @@ func (s *site) there() int64 {
 func (s *site) message() *volleyv1.PermitRequest {
 	for {
 		<-s.nudges
-		if m := s.client.Next(); m != nil {
+		if m := s.client.NextRequest(); m != nil {
 			return m
 		}
 	}
@@ -110,7 +110,7 @@ func (s *site) serve(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		m := s.client.Next()
+		m := s.client.NextRequest()
 		if m == nil {
 			continue
 		}

@@ -22,7 +22,7 @@ func TestForward(t *testing.T) {
 	var log bytes.Buffer
 	p := NewProxy(slog.New(slog.NewTextHandler(&log, nil)), nil)
 	f := &fakeTaker{late: 1}
-	forward, end, err := p.Open(Asker{Taker: f}, []*ProxyRoute{{Limit: "a", Upstream: plain.URL}, {Limit: "b", Upstream: secret.URL + "/v1"}})
+	forward, end, err := p.Open(Requester{Taker: f}, []*ProxyRoute{{Limit: "a", Upstream: plain.URL}, {Limit: "b", Upstream: secret.URL + "/v1"}})
 	if err != nil {
 		t.Fatal(err)
 	}

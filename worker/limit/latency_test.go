@@ -55,7 +55,7 @@ func TestTimesTogether(t *testing.T) {
 			s.client.Signal("web", Signal{Took: d, Key: "a"})
 		}
 		s.client.Signal("web", Signal{Took: 5 * time.Millisecond, Failed: true, Key: "a"})
-		if len(s.nudges) > 0 || s.client.Next() != nil {
+		if len(s.nudges) > 0 || s.client.NextRequest() != nil {
 			t.Error("a message about nothing else")
 		}
 		s.take(t.Context(), of("api"))

@@ -42,9 +42,9 @@ const (
 
 var requestKeys = [][]byte{[]byte(`"acquire"`), []byte(`"release"`), []byte(`"report"`)}
 
-// Asks reports whether a line from a task's socket is for Lines.Serve. A line without one of its keys
+// IsPermitLine reports whether a line from a task's socket is for LineServer.Serve. A line without one of its keys
 // is not parsed.
-func Asks(text []byte) bool {
+func IsPermitLine(text []byte) bool {
 	if !slices.ContainsFunc(requestKeys, func(w []byte) bool { return bytes.Contains(text, w) }) {
 		return false
 	}

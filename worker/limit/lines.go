@@ -19,10 +19,10 @@ const (
 	maxPast = 1024
 )
 
-// Lines serves one connection by which a task takes permits. Everything taken by it
+// LineServer serves one connection by which a task takes permits. Everything taken by it
 // ends with it.
-type Lines struct {
-	who   Asker
+type LineServer struct {
+	who   Requester
 	write func([]byte) bool
 	ctx   context.Context
 	stop  context.CancelFunc
@@ -46,16 +46,16 @@ type heldPermit struct {
 	settled bool // what it has really cost was said
 }
 
-// NewLines writes answers, each one line, by write, which several goroutines call and
+// NewLineServer writes answers, each one line, by write, which several goroutines call and
 // which answers with false when there is nobody to read them.
-func NewLines(who Asker, write func(line []byte) bool) *Lines {
-	l := &Lines{who: who, write: write, given: make(map[uint64]*heldPermit)}
+func NewLineServer(who Requester, write func(line []byte) bool) *LineServer {
+	l := &LineServer{who: who, write: write, given: make(map[uint64]*heldPermit)}
 	l.ctx, l.stop = context.WithCancel(context.Background())
 	return l
 }
 
-// Answer to a line. Only acquire has one when all is well.
-type Answer struct {
+// LineResponse to a line. Only acquire has one when all is well.
+type LineResponse struct {
 	ID     json.RawMessage `json:"id,omitempty"`
 	Permit uint64          `json:"permit,omitempty"`
 	// For how long it can be used, in milliseconds; 0: not known.
@@ -67,14 +67,14 @@ type Answer struct {
 	Error string `json:"error,omitempty"`
 }
 
-func (l *Lines) writeAnswer(a *Answer) bool {
+func (l *LineServer) writeAnswer(a *LineResponse) bool {
 	b, err := json.Marshal(a)
 	return err == nil && l.write(append(b, '\n'))
 }
 
 // Serve does what a line says, and reports whether to read on. It does not wait for
 // permits: their answers come in the order in which they are there.
-func (l *Lines) Serve(text []byte) bool {
+func (l *LineServer) Serve(text []byte) bool {
 	req, err := parseLine(text, time.Now())
 	switch {
 	case err != nil:
@@ -85,10 +85,10 @@ func (l *Lines) Serve(text []byte) bool {
 	default:
 		err = l.release(req.release)
 	}
-	return err == nil || l.writeAnswer(&Answer{ID: req.id, Error: err.Error()})
+	return err == nil || l.writeAnswer(&LineResponse{ID: req.id, Error: err.Error()})
 }
 
-func (l *Lines) acquire(req lineRequest) error {
+func (l *LineServer) acquire(req lineRequest) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.waiting == maxWaiting {
@@ -104,17 +104,17 @@ func (l *Lines) acquire(req lineRequest) error {
 		case err == nil:
 			l.sendPermit(p, req)
 		case l.ctx.Err() == nil:
-			l.writeAnswer(&Answer{ID: req.id, Error: err.Error()})
+			l.writeAnswer(&LineResponse{ID: req.id, Error: err.Error()})
 		}
 	})
 	return nil
 }
 
 // sendPermit tells of a permit, and when its slots are lost.
-func (l *Lines) sendPermit(p Permit, req lineRequest) {
-	a := &Answer{ID: req.id}
+func (l *LineServer) sendPermit(p Permit, req lineRequest) {
+	a := &LineResponse{ID: req.id}
 	if t, ok := p.(expiringPermit); ok {
-		a.GoodMs = float64(t.Good().Microseconds()) / 1000
+		a.GoodMs = float64(t.Remaining().Microseconds()) / 1000
 	}
 	for i, token := range p.Tokens() {
 		if token == 0 {
@@ -144,13 +144,13 @@ func (l *Lines) sendPermit(p Permit, req lineRequest) {
 	}
 	select {
 	case <-p.Lost():
-		l.writeAnswer(&Answer{ID: req.id, Lost: a.Permit})
+		l.writeAnswer(&LineResponse{ID: req.id, Lost: a.Permit})
 	case <-g.over:
 	}
 }
 
 // endPermit releases a permit, and remembers it among the last maxPast.
-func (l *Lines) endPermit(n uint64) {
+func (l *LineServer) endPermit(n uint64) {
 	l.mu.Lock()
 	g := l.given[n]
 	if g == nil || g.permit == nil {
@@ -171,7 +171,7 @@ func (l *Lines) endPermit(n uint64) {
 	p.Release()
 }
 
-func (l *Lines) release(n uint64) error {
+func (l *LineServer) release(n uint64) error {
 	l.mu.Lock()
 	known := n <= l.last
 	l.mu.Unlock()
@@ -182,7 +182,7 @@ func (l *Lines) release(n uint64) error {
 	return nil
 }
 
-func (l *Lines) report(r *permitReport) error {
+func (l *LineServer) report(r *permitReport) error {
 	if l.who.Taker == nil {
 		return errNoLimits
 	}
@@ -208,7 +208,7 @@ func (l *Lines) report(r *permitReport) error {
 		s := r.signal
 		s.Key = u.GetKey()
 		if s.addActualCost(u, g.was, r.used); refund && len(u.GetCosts()) > 0 {
-			s.Less, s.Of = u.GetCosts(), g.was
+			s.Less, s.Permit = u.GetCosts(), g.was
 		}
 		if s.Refused || s.Hold > 0 || len(s.More)+len(s.Less) > 0 {
 			l.who.sendSignal(u.GetName(), s)
@@ -219,7 +219,7 @@ func (l *Lines) report(r *permitReport) error {
 
 // Close ends what waits and releases what is held. It is called once, by whoever calls
 // Serve.
-func (l *Lines) Close() {
+func (l *LineServer) Close() {
 	l.stop()
 	l.mu.Lock()
 	l.closed = true

@@ -25,7 +25,7 @@ type talk struct {
 	done chan struct{} // everything is released
 }
 
-func newTalk(t *testing.T, who Asker) *talk {
+func newTalk(t *testing.T, who Requester) *talk {
 	t.Helper()
 	l, err := net.Listen("unix", filepath.Join(t.TempDir(), "s"))
 	if err != nil {
@@ -40,7 +40,7 @@ func newTalk(t *testing.T, who Asker) *talk {
 			return
 		}
 		defer conn.Close()
-		lines := NewLines(who, func(b []byte) bool {
+		lines := NewLineServer(who, func(b []byte) bool {
 			_, err := conn.Write(b)
 			return err == nil
 		})
@@ -91,7 +91,7 @@ func (x *talk) want(line string) {
 func TestLines(t *testing.T) {
 	t.Parallel()
 	f := &fakeTaker{slots: true, late: 2, ending: 1, asked: make(chan Request, 9), refuse: map[string]string{"gone": "no limit gone"}}
-	x := newTalk(t, Asker{Taker: f, Job: 3, Priority: -2})
+	x := newTalk(t, Requester{Taker: f, Job: 3, Priority: -2})
 	x.say(`{"acquire": {"limit": "hub-api", "tokens": 1800, "bytes": 5}}`)
 	x.want(`{"permit":1,"good_ms":250,"tokens":{"hub-api":4}}`) // two were late, and one nearly
 	want := Request{Named: true, Job: 3, Priority: -2, Limits: []*volleyv1.LimitUse{{Name: "hub-api", Costs: []*volleyv1.Cost{
@@ -126,7 +126,7 @@ func TestLines(t *testing.T) {
 func TestLinesOrder(t *testing.T) {
 	t.Parallel()
 	f := &fakeTaker{gate: make(chan struct{}), asked: make(chan Request), refuse: map[string]string{"gone": "gone"}}
-	x := newTalk(t, Asker{Taker: f})
+	x := newTalk(t, Requester{Taker: f})
 	x.say(`{"id": 1, "acquire": {"limit": "a"}}`)
 	<-f.asked
 	x.say(`{"id": 2, "acquire": {"limit": "gone"}}`)
@@ -148,7 +148,7 @@ func TestLinesOrder(t *testing.T) {
 func TestLinesReport(t *testing.T) {
 	t.Parallel()
 	f := &fakeTaker{told: make(chan struct{}, 9)}
-	x := newTalk(t, Asker{Taker: f})
+	x := newTalk(t, Requester{Taker: f})
 	x.say(`{"acquire": {"limits": ["a", "b"]}}`)
 	x.want(`{"permit":1,"good_ms":250}`)
 	x.say(`{"release": 1}`)
@@ -174,7 +174,7 @@ func TestLinesReport(t *testing.T) {
 func TestLinesKey(t *testing.T) {
 	t.Parallel()
 	f := &fakeTaker{asked: make(chan Request, 9), told: make(chan struct{}, 9)}
-	x := newTalk(t, Asker{Taker: f})
+	x := newTalk(t, Requester{Taker: f})
 	x.say(`{"acquire": {"limits": [{"limit": "web", "key": "a.example", "tokens": 2}, "all"]}}`)
 	x.want(`{"permit":1,"good_ms":250}`)
 	want := Request{Named: true, Limits: []*volleyv1.LimitUse{{Name: "web", Key: "a.example", Costs: []*volleyv1.Cost{{Dimension: "tokens", Amount: 2}}}, {Name: "all"}}}
@@ -196,7 +196,7 @@ func TestLinesKey(t *testing.T) {
 func TestLinesUsed(t *testing.T) {
 	t.Parallel()
 	f := &fakeTaker{told: make(chan struct{}, 9)}
-	x := newTalk(t, Asker{Taker: f})
+	x := newTalk(t, Requester{Taker: f})
 	x.say(`{"acquire": {"limit": "llm", "tokens": 1800, "bytes": 10}}`)
 	x.want(`{"permit":1,"good_ms":250}`)
 	x.say(`{"report": {"permit": 1, "used": {"tokens": 350, "bytes": 12}}}`)
@@ -215,7 +215,7 @@ func TestLinesUsed(t *testing.T) {
 
 func TestLinesWithoutLimits(t *testing.T) {
 	t.Parallel()
-	x := newTalk(t, Asker{})
+	x := newTalk(t, Requester{})
 	x.say(`{"id": 1, "acquire": {"limit": "a"}}`)
 	x.want(`{"id":1,"error":"this worker has no limits"}`)
 	x.say(`{"report": {"limit": "a", "status": 429}}`)
@@ -251,7 +251,7 @@ func TestBadLines(t *testing.T) {
 		`{"report": {"limit": "a", "retry_after": "x"}}`:    "neither seconds nor an HTTP date",
 		`{"report": {"limit": "a", "status": "too many"}}`:  "status",
 	} {
-		if !Asks([]byte(text)) {
+		if !IsPermitLine([]byte(text)) {
 			t.Errorf("%s is not taken for a line about permits", text)
 		}
 		if _, err := parseLine([]byte(text), time.Now()); err == nil || !strings.Contains(err.Error(), want) {
@@ -259,7 +259,7 @@ func TestBadLines(t *testing.T) {
 		}
 	}
 	for _, text := range []string{`{"metrics": {"acquire": 3}}`, `{"result": {"x": "\"release\""}}`, `nonsense`, `{}`} {
-		if Asks([]byte(text)) {
+		if IsPermitLine([]byte(text)) {
 			t.Errorf("%s is taken for a line about permits", text)
 		}
 	}
@@ -279,7 +279,7 @@ func FuzzParseLine(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if !Asks(text) {
+		if !IsPermitLine(text) {
 			t.Errorf("%q is read, and not asked for", text)
 		}
 		said := 0

@@ -99,7 +99,7 @@ func (s *slotModel) run(ctx context.Context) {
 		select {
 		case <-plan.C:
 		case <-s.nudges:
-			m := s.client.Next()
+			m := s.client.NextRequest()
 			if m == nil {
 				continue
 			}

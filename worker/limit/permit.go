@@ -58,9 +58,9 @@ type Signal struct {
 	// A permit cost so much more than it was taken for.
 	More []*volleyv1.Cost
 	// Of has cost so much less than it was taken for, which was a Guess.
-	Less  []*volleyv1.Cost
-	Of    Permit
-	Guess bool
+	Less   []*volleyv1.Cost
+	Permit Permit
+	Guess  bool
 	// Job that More and Less are of; 0: none.
 	Job uint64
 	// Took is how long an answer took to begin, and Failed says that it was an error.
@@ -84,7 +84,7 @@ func (s *Signal) addActualCost(u *volleyv1.LimitUse, p Permit, used []*volleyv1.
 		case n > taken:
 			s.More = append(s.More, &volleyv1.Cost{Dimension: c.GetDimension(), Amount: n - taken})
 		case n < taken:
-			s.Less, s.Of = append(s.Less, &volleyv1.Cost{Dimension: c.GetDimension(), Amount: taken - n}), p
+			s.Less, s.Permit = append(s.Less, &volleyv1.Cost{Dimension: c.GetDimension(), Amount: taken - n}), p
 		}
 	}
 }
@@ -95,10 +95,10 @@ var ErrLate = errors.New("limit: the time of the permit has passed")
 // RefusedError says why a permit will never be given.
 type RefusedError struct {
 	Reason string
-	// Mistake of who has asked, see Request.Named.
-	Mistake bool
-	// Most is what a guess may be; 0: it is not about that.
-	Most uint64
+	// BadRequest of who has asked, see Request.Named.
+	BadRequest bool
+	// MaxGuess is what a guess may be; 0: it is not about that.
+	MaxGuess uint64
 }
 
 func (e *RefusedError) Error() string { return e.Reason }

@@ -106,7 +106,7 @@ func NewProxy(log *slog.Logger, forbidden func(netip.AddrPort) bool) *Proxy {
 
 // Open lets a task use its ways, and answers with the URL of a proxy for programs that
 // know no base URL: see serveForward. The end is that of all that is under way.
-func (p *Proxy) Open(who Asker, ways []*ProxyRoute) (forward string, end func(), err error) {
+func (p *Proxy) Open(who Requester, ways []*ProxyRoute) (forward string, end func(), err error) {
 	t := &proxiedTask{}
 	var host, key string
 	for _, w := range ways {

@@ -33,7 +33,7 @@ func newProxy(t testing.TB, f Taker, upstream *httptest.Server, path string) (ba
 		p.transport.TLSClientConfig = tr.TLSClientConfig
 	}
 	w := &ProxyRoute{Limit: "llm", Upstream: upstream.URL + path}
-	_, end, err := p.Open(Asker{Taker: f, Job: 3}, []*ProxyRoute{w})
+	_, end, err := p.Open(Requester{Taker: f, Job: 3}, []*ProxyRoute{w})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -407,7 +407,7 @@ func TestOpenRefuses(t *testing.T) {
 	t.Parallel()
 	p := NewProxy(slog.New(slog.DiscardHandler), nil)
 	for _, bad := range []string{"", "api.example.com", "ftp://x", "http://", "http://a b"} {
-		if _, _, err := p.Open(Asker{}, []*ProxyRoute{{Limit: "a", Upstream: bad}}); err == nil {
+		if _, _, err := p.Open(Requester{}, []*ProxyRoute{{Limit: "a", Upstream: bad}}); err == nil {
 			t.Errorf("%q is taken for the URL of an API", bad)
 		}
 	}
@@ -431,7 +431,7 @@ func TestWayOpensAgain(t *testing.T) {
 		for _, w := range []*ProxyRoute{&fresh, &old} {
 			w.Upstream = up.URL
 			was := w.URL
-			if _, _, err := p.Open(Asker{Taker: &fakeTaker{}}, []*ProxyRoute{w}); err != nil || was != "" && was != w.URL {
+			if _, _, err := p.Open(Requester{Taker: &fakeTaker{}}, []*ProxyRoute{w}); err != nil || was != "" && was != w.URL {
 				t.Fatalf("process %d: %q became %q: %v", process, was, w.URL, err)
 			}
 			if _, text := fetch(t, client(t), "GET", w.URL, ""); text != "served" {
@@ -451,7 +451,7 @@ func TestProxyForbidden(t *testing.T) {
 	at := netip.MustParseAddrPort(up.Listener.Addr().String())
 	p := NewProxy(slog.New(slog.DiscardHandler), func(a netip.AddrPort) bool { return a == at })
 	w := &ProxyRoute{Limit: "a", Upstream: up.URL}
-	if _, _, err := p.Open(Asker{Taker: &fakeTaker{}}, []*ProxyRoute{w}); err != nil {
+	if _, _, err := p.Open(Requester{Taker: &fakeTaker{}}, []*ProxyRoute{w}); err != nil {
 		t.Fatal(err)
 	}
 	if resp, text := fetch(t, client(t), "GET", w.URL, ""); resp.StatusCode != 400 || !strings.Contains(text, "tasks may not connect to "+at.String()) {

@@ -31,7 +31,7 @@ type permitBlock struct {
 	epoch uint64
 	count int
 	slot  *slot // nil: none. With one, count is 1
-	timed bool  // see Reservation.Timed
+	timed bool  // see Reservation.WantsLatency
 }
 
 // permitForm is whether permits come with slots.

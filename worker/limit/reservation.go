@@ -67,14 +67,14 @@ func (p *Reservation) Use() error {
 	return ErrLate
 }
 
-// Good is for how long the permit can be used still.
-func (p *Reservation) Good() time.Duration { return max(0, p.end.Sub(p.client.now())) }
+// Remaining is for how long the permit can be used still.
+func (p *Reservation) Remaining() time.Duration { return max(0, p.end.Sub(p.client.now())) }
 
-// Ending reports whether less than a tenth of its time is left.
-func (p *Reservation) Ending() bool { return p.Good() < p.block.good/10 }
+// IsExpiring reports whether less than a tenth of its time is left.
+func (p *Reservation) IsExpiring() bool { return p.Remaining() < p.block.good/10 }
 
-// Timed reports whether the limit goes by how long answers take: Signal is to say it.
-func (p *Reservation) Timed() bool { return p.block.timed }
+// WantsLatency reports whether the limit goes by how long answers take: Signal is to say it.
+func (p *Reservation) WantsLatency() bool { return p.block.timed }
 
 // Tokens are those of its slots, in the order of Request.Limits; nil: it has none.
 func (p *Reservation) Tokens() []uint64 {
@@ -103,13 +103,13 @@ func (p *Reservation) Release() {
 	p.client.dropSlot(p.block.slot)
 }
 
-// Held is the slot that comes with the permit; without Tokens there is none.
-func (p *Reservation) Held() Held {
+// HeldSlot is the slot that comes with the permit; without Tokens there is none.
+func (p *Reservation) HeldSlot() HeldSlot {
 	s := p.block.slot
 	if s == nil {
-		return Held{}
+		return HeldSlot{}
 	}
 	p.client.mu.Lock()
 	defer p.client.mu.Unlock()
-	return Held{Limits: s.limits, Job: s.job, Tokens: s.tokens, TTL: s.ttl, Renewed: s.renewed}
+	return HeldSlot{Limits: s.limits, Job: s.job, Tokens: s.tokens, TTL: s.ttl, Renewed: s.renewed}
 }

@@ -25,7 +25,7 @@ import (
 // route is the way of one task to the other side of one limit.
 type route struct {
 	proxy  *Proxy
-	who    Asker
+	who    Requester
 	limit  string
 	target *url.URL
 	base   string
@@ -88,7 +88,7 @@ func (r *route) serveError(w http.ResponseWriter, req *http.Request, err error) 
 	status := http.StatusBadGateway
 	if e, ok := errors.AsType[*RefusedError](err); ok {
 		status = http.StatusForbidden // clients try others again
-		if e.Mistake {
+		if e.BadRequest {
 			status = http.StatusBadRequest
 		}
 	} else if _, ok := errors.AsType[*requestError](err); ok {
@@ -200,7 +200,7 @@ func (r *route) sendOnce(req *http.Request, b *requestBody, cost *requestCost) (
 		c.end()
 		return nil, cmp.Or(c.err, err)
 	}
-	if p, ok := c.permit.(latencyPermit); ok && p.Timed() {
+	if p, ok := c.permit.(latencyPermit); ok && p.WantsLatency() {
 		r.who.sendSignal(r.limit, Signal{Took: time.Since(c.begun), Failed: resp.StatusCode/100 != 2, Key: r.key})
 	}
 	c.wrapResponseBody(resp)

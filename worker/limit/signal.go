@@ -116,7 +116,7 @@ func (c *Client) Signal(limit string, s Signal) {
 		x.answers = a
 	}
 	// Of a permit by another clock it cannot be said: it counts as used.
-	if p, ok := s.Of.(*Reservation); ok && p.block.epoch == c.clock.epoch {
+	if p, ok := s.Permit.(*Reservation); ok && p.block.epoch == c.clock.epoch {
 		for _, l := range s.Less {
 			x.less = append(x.less, &volleyv1.Credit{Dimension: l.GetDimension(), Amount: l.GetAmount(), At: p.block.at, Guessed: s.Guess})
 		}

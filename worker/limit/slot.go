@@ -95,8 +95,8 @@ func (c *Client) listHeldSlots(now clock.Moment) (list []*volleyv1.HeldSlot) {
 	return list
 }
 
-// Held is what the next process of a worker has to know of a slot to go on with it.
-type Held struct {
+// HeldSlot is what the next process of a worker has to know of a slot to go on with it.
+type HeldSlot struct {
 	Limits []*volleyv1.LimitUse
 	Job    uint64
 	Tokens []uint64 // as in Permit
@@ -105,8 +105,8 @@ type Held struct {
 	Renewed clock.Moment
 }
 
-// Renewed is when all slots that are held had been renewed; 0: none is held.
-func (c *Client) Renewed() clock.Moment {
+// OldestRenewal is when all slots that are held had been renewed; 0: none is held.
+func (c *Client) OldestRenewal() clock.Moment {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var at clock.Moment
@@ -120,7 +120,7 @@ func (c *Client) Renewed() clock.Moment {
 
 // Adopt goes on with a slot of an earlier process of the worker, on the same boot of the
 // machine. The permit is used already. It is lost at once when its time has passed.
-func (c *Client) Adopt(h Held) *Reservation {
+func (c *Client) Adopt(h HeldSlot) *Reservation {
 	s := &slot{limits: h.Limits, tokens: h.Tokens, job: h.Job, ttl: h.TTL, renewed: h.Renewed, lost: make(chan struct{})}
 	p := &Reservation{client: c, block: permitBlock{slot: s}}
 	p.used.Store(true)

@@ -62,7 +62,7 @@ func TestSlotIsRenewed(t *testing.T) {
 		}
 		synctest.Wait()
 		time.Sleep(time.Hour)
-		if m := s.client.Next(); m != nil || isLost(p) {
+		if m := s.client.NextRequest(); m != nil || isLost(p) {
 			t.Errorf("%v while nothing is held", m)
 		}
 	})
@@ -124,7 +124,7 @@ func TestAdoptedSlot(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t)
-		h := s.hold(7).(*Reservation).Held()
+		h := s.hold(7).(*Reservation).HeldSlot()
 		next := newSite(t)
 		next.slept.Store(int64(5 * time.Second))
 		p := next.client.Adopt(h)
@@ -136,7 +136,7 @@ func TestAdoptedSlot(t *testing.T) {
 			t.Errorf("holds %v, want token 7", x)
 		}
 		next.answer(m, &volleyv1.PermitResponse{})
-		if at := next.client.Renewed(); int64(at) != m.GetSent() {
+		if at := next.client.OldestRenewal(); int64(at) != m.GetSent() {
 			t.Errorf("renewed at %d, want %d", at, m.GetSent())
 		}
 		h.Renewed = next.now().Add(-9 * time.Second)

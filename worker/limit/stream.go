@@ -78,7 +78,7 @@ func (c *Client) runStream(ctx context.Context, open func(context.Context) (Stre
 		}
 	}()
 	for {
-		if m := c.Next(); m != nil && s.Send(m) != nil {
+		if m := c.NextRequest(); m != nil && s.Send(m) != nil {
 			return <-ended // it says why
 		}
 		select {

@@ -34,9 +34,9 @@ func (c *upstreamCall) takePermit() (Permit, error) {
 		return noPermit{}, nil
 	}
 	p, err := c.route.who.takePermit(c.ctx, c.wants)
-	if e, ok := errors.AsType[*RefusedError](err); ok && e.Most > 0 && c.wants.Guessed {
+	if e, ok := errors.AsType[*RefusedError](err); ok && e.MaxGuess > 0 && c.wants.Guessed {
 		// The limit allows less than was guessed: as much as it does is guess enough.
-		c.cost.capTokens(e.Most)
+		c.cost.capTokens(e.MaxGuess)
 		c.wants.Limits[0].Costs = c.cost.costs
 		return c.route.who.takePermit(c.ctx, c.wants)
 	}
@@ -195,5 +195,5 @@ func (c *upstreamCall) reportUnused(guess bool) {
 	if c.cost == nil || len(c.cost.costs) == 0 {
 		return
 	}
-	c.route.who.sendSignal(c.route.limit, Signal{Key: c.route.key, Less: c.cost.costs, Of: c.permit, Guess: guess})
+	c.route.who.sendSignal(c.route.limit, Signal{Key: c.route.key, Less: c.cost.costs, Permit: c.permit, Guess: guess})
 }

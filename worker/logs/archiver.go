@@ -158,7 +158,7 @@ func (a *Archiver) RemoveJobs(ctx context.Context, jobs []uint64) {
 	slices.Sort(jobs)
 	archive, kept := a.archive.Load(), a.cfg.Output.Jobs()
 	packs, err := archive.Packs(ctx, a.cfg.NodeID)
-	packs = slices.DeleteFunc(packs, func(p output.Pack) bool { return !p.Within(jobs) || p.Within(kept) })
+	packs = slices.DeleteFunc(packs, func(p output.Pack) bool { return !p.MayContainAny(jobs) || p.MayContainAny(kept) })
 	if err == nil && len(packs) > 0 {
 		err = archive.Delete(ctx, packs)
 	}

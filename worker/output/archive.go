@@ -54,8 +54,8 @@ type Pack struct {
 	Bytes       int64
 }
 
-// Within says whether one of the jobs, which are ascending, can be in the pack.
-func (p *Pack) Within(jobs []uint64) bool {
+// MayContainAny says whether one of the jobs, which are ascending, can be in the pack.
+func (p *Pack) MayContainAny(jobs []uint64) bool {
 	at, _ := slices.BinarySearch(jobs, p.First)
 	return at < len(jobs) && jobs[at] <= p.Last
 }

@@ -9,9 +9,9 @@ import (
 	"syscall"
 )
 
-// Place is where the output of a running attempt lies: what another process
+// Position is where the output of a running attempt lies: what another process
 // needs to go on with it.
-type Place struct {
+type Position struct {
 	Segment uint32
 	// Start are the sizes of the two files when it began.
 	Start [2]int64
@@ -19,7 +19,7 @@ type Place struct {
 
 // BeginFiles is Begin for a process that opens the files itself, for appending. It returns their
 // paths.
-func (s *Slot) BeginFiles(ref Ref) (paths [2]string, at Place, err error) {
+func (s *Slot) BeginFiles(ref Ref) (paths [2]string, at Position, err error) {
 	if s.cur != nil {
 		return paths, at, fmt.Errorf("output: begin %s: %s has not ended in this slot", ref, s.cur.ref)
 	}
@@ -36,7 +36,7 @@ func (s *Slot) BeginFiles(ref Ref) (paths [2]string, at Place, err error) {
 	if err := s.markRunning(ref); err != nil {
 		return paths, at, err
 	}
-	return s.paths, Place{s.seg, s.size}, nil
+	return s.paths, Position{s.seg, s.size}, nil
 }
 
 // isSegmentDeleted says whether someone has deleted the segment.
@@ -53,7 +53,7 @@ func (s *Slot) isSegmentDeleted() bool {
 // Resume makes the slot, which is new, that of an attempt which began with an
 // earlier process and runs: it is as after Begin. The segment was
 // among Options.Keep.
-func (s *Slot) Resume(ref Ref, at Place) error {
+func (s *Slot) Resume(ref Ref, at Position) error {
 	if s.cur != nil || s.seg != 0 {
 		return fmt.Errorf("output: resume %s: the slot is in use", ref)
 	}
@@ -81,7 +81,7 @@ func (s *Slot) Resume(ref Ref, at Place) error {
 // and has ended. next is where the one after it in the segment began; nil: there
 // is none, and all that follows is this one's. The segment was among
 // Options.Keep.
-func (s *Store) Recover(ref Ref, at Place, next *[2]int64) (Info, error) {
+func (s *Store) Recover(ref Ref, at Position, next *[2]int64) (Info, error) {
 	var info Info
 	e := entry{index: ref.Index, attempt: ref.Attempt, segment: at.Segment}
 	for i := range e.off {

@@ -196,7 +196,7 @@ func (s *Store) recoverUnfinished() error {
 	for _, a := range left {
 		if !slices.Contains(s.opts.Keep, a.Segment) {
 			// An error: its segment is gone or cut off, as after a power cut.
-			_, _ = s.Recover(Ref{Job: a.Job, Index: a.Index, Attempt: a.Attempt}, Place{Segment: a.Segment, Start: a.Start}, nil)
+			_, _ = s.Recover(Ref{Job: a.Job, Index: a.Index, Attempt: a.Attempt}, Position{Segment: a.Segment, Start: a.Start}, nil)
 		}
 	}
 	return errors.Join(s.index.flush(), s.unfinished.clear())

@@ -14,8 +14,8 @@ import (
 // ErrIndex: the index is damaged, or names output that is not there.
 var ErrIndex = errors.New("damaged output")
 
-// Verified is what Verify has read.
-type Verified struct {
+// VerifyResult is what Verify has read.
+type VerifyResult struct {
 	// Attempts whose output is kept, those that wrote nothing included.
 	Attempts uint64
 	// Torn bytes at the end of the index: the next Open cuts them off, and what
@@ -29,7 +29,7 @@ type Verified struct {
 // the segments have what it says. It writes nothing. While a worker has the
 // store open, the newest records may not be in it yet. A store that does not
 // exist is empty.
-func Verify(dir string) (v Verified, err error) {
+func Verify(dir string) (v VerifyResult, err error) {
 	b, err := os.ReadFile(filepath.Join(dir, indexName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return v, nil

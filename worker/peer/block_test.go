@@ -135,10 +135,10 @@ func TestGiveBlocks(t *testing.T) {
 	if n := b.BlockBytesSent(); n != int64(len(data)) {
 		t.Errorf("%d bytes were given, want %d", n, len(data))
 	}
-	if _, err := ask(b, outside[:]); !errors.Is(err, checkpoint.ErrAway) {
+	if _, err := ask(b, outside[:]); !errors.Is(err, checkpoint.ErrNotCached) {
 		t.Errorf("a file beside the cache: %v", err)
 	}
-	if _, err := ask(off, name); !errors.Is(err, checkpoint.ErrAway) {
+	if _, err := ask(off, name); !errors.Is(err, checkpoint.ErrNotCached) {
 		t.Errorf("from a worker that gives nothing: %v", err)
 	}
 	if err := os.WriteFile(path, bytes.Repeat([]byte("damaged "), 400_000), 0o600); err != nil {
@@ -147,7 +147,7 @@ func TestGiveBlocks(t *testing.T) {
 	if _, err := ask(b, name); !errors.Is(err, checkpoint.ErrCorrupt) {
 		t.Errorf("a damaged block: %v", err)
 	}
-	if _, err := ask(b, name); !errors.Is(err, checkpoint.ErrAway) {
+	if _, err := ask(b, name); !errors.Is(err, checkpoint.ErrNotCached) {
 		t.Errorf("it is still there: %v", err)
 	}
 	b.SetRevoked(&volleyv1.Revocations{Names: []*volleyv1.RevokedName{{Name: "a", AtMs: time.Now().Add(time.Hour).UnixMilli()}}}, false)

@@ -24,10 +24,10 @@ const _ = uint(gossip.MaxMarks - checkpoint.MaxMarks)
 
 // blockPeers are the other workers, as a restore sees them.
 type blockPeers struct {
-	server   *Server
-	nodeID   string
-	members  func() []gossip.Member
-	announce func()
+	server     *Server
+	nodeID     string
+	members    func() []gossip.Member
+	onAnnounce func()
 
 	mu    sync.Mutex
 	conns map[string]*blockConn // by address
@@ -54,11 +54,11 @@ func (b *blockPeers) Self() string {
 	return b.nodeID
 }
 
-// Tell implements checkpoint.Peers.
-func (b *blockPeers) Tell() { b.announce() }
+// Announce implements checkpoint.Peers.
+func (b *blockPeers) Announce() { b.onAnnounce() }
 
-// With implements checkpoint.Peers.
-func (b *blockPeers) With(marks []string) (has []checkpoint.Peer) {
+// WithMarks implements checkpoint.Peers.
+func (b *blockPeers) WithMarks(marks []string) (has []checkpoint.Peer) {
 	for _, m := range b.members() {
 		if !m.Self && m.State == gossip.Alive && m.Meta.Role == gossip.Worker && m.Meta.GRPC != "" && slices.ContainsFunc(marks, m.Hint.Marked) {
 			has = append(has, &blockPeer{peers: b, id: m.ID, name: m.Meta.Name, addr: m.Meta.GRPC})

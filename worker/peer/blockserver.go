@@ -18,8 +18,8 @@ import (
 
 // blockErrors are the reasons for which a worker does not give a block, by their codes.
 var blockErrors = map[codes.Code]error{
-	codes.NotFound:          checkpoint.ErrAway,
-	codes.Aborted:           checkpoint.ErrSoon,
+	codes.NotFound:          checkpoint.ErrNotCached,
+	codes.Aborted:           checkpoint.ErrNotCachedYet,
 	codes.ResourceExhausted: checkpoint.ErrBusy,
 	codes.DataLoss:          checkpoint.ErrCorrupt,
 }

@@ -40,8 +40,8 @@ func newCall(ctx context.Context, to *volleyv1.GangNode) *Call {
 	return c
 }
 
-// ExecHere is Server.Exec for a node on this worker, and needs no Server.
-func ExecHere(ctx context.Context, to *volleyv1.GangNode, start *volleyv1.ExecStart, find FindRank) *Call {
+// ExecLocal is Server.Exec for a node on this worker, and needs no Server.
+func ExecLocal(ctx context.Context, to *volleyv1.GangNode, start *volleyv1.ExecStart, find FindRank) *Call {
 	call := newCall(ctx, to)
 	ctx, cancel := context.WithCancel(call.ctx)
 	s := &localStream{ctx: ctx, requests: make(chan *volleyv1.ExecRequest), responses: make(chan *volleyv1.ExecResponse), closed: make(chan struct{})}

@@ -6,7 +6,7 @@
 //
 //	s, err := peer.Listen(peer.Config{Identity: id, Bind: addr, FindRank: find, Cache: cache, Logger: log})
 //	s.SetRevoked(revoked, true)             // from the coordinator's Welcome
-//	call, err := s.Exec(ctx, node, start)   // or ExecHere, for a node on this worker
+//	call, err := s.Exec(ctx, node, start)   // or ExecLocal, for a node on this worker
 //	err = call.Relay(conn)                  // for `volley rsh` at the other end of conn
 //
 // # Who may call

@@ -197,7 +197,7 @@ func (s *Server) BlockPeers(nodeID string, members func() []gossip.Member, annou
 	if !s.HasCertificate() {
 		return nil
 	}
-	return &blockPeers{server: s, nodeID: nodeID, members: members, announce: announce, conns: map[string]*blockConn{}}
+	return &blockPeers{server: s, nodeID: nodeID, members: members, onAnnounce: announce, conns: map[string]*blockConn{}}
 }
 
 // Exec starts a program on a node of another worker. The call ends with ctx, and must be closed.
@@ -385,7 +385,7 @@ func (s *service) GetBlock(r *volleyv1.GetBlockRequest, stream grpc.ServerStream
 	if cache == nil {
 		return status.Error(codes.NotFound, "this worker gives no blocks of checkpoints")
 	}
-	err := cache.Give(stream.Context(), [sha256.Size]byte(r.GetSha256()), &blockWriter{stream, s.server.blockRate})
+	err := cache.ServeBlock(stream.Context(), [sha256.Size]byte(r.GetSha256()), &blockWriter{stream, s.server.blockRate})
 	for code, reason := range blockErrors {
 		if errors.Is(err, reason) {
 			return status.Error(code, err.Error())

@@ -174,14 +174,14 @@ func (m *Manager) Cache() *checkpoint.Cache {
 	return m.cache
 }
 
-// Restored says how many bytes were restored from where; false: no job has had checkpoints yet.
-func (m *Manager) Restored() (checkpoint.Origin, bool) {
+// RestoredBytes says how many bytes were restored from where; false: no job has had checkpoints yet.
+func (m *Manager) RestoredBytes() (checkpoint.RestoredBytes, bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.repo == nil {
-		return checkpoint.Origin{}, false
+		return checkpoint.RestoredBytes{}, false
 	}
-	return m.repo.Restored(), true
+	return m.repo.RestoredBytes(), true
 }
 
 // StartRescues begins to save what killed processes have left, and returns the rescues of the tasks

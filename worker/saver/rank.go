@@ -37,7 +37,7 @@ type rankSaver struct {
 // beginStep notes the step that the rank asks to commit. A commit that still waits for others at an
 // earlier step is cancelled, since the rank has gone on: a signal came, or whoever asked was killed.
 func (r *rankSaver) beginStep(note *checkpointv1.Note) error {
-	if note.Step == nil || note.GetStep() == checkpoint.End {
+	if note.Step == nil || note.GetStep() == checkpoint.FinalStep {
 		return errors.New(`a rank has to say its step, as in "volley checkpoint commit --step 1200": what all ranks have saved for one step becomes a checkpoint`)
 	}
 	r.mu.Lock()
@@ -77,7 +77,7 @@ func (r *rankSaver) commit(ctx context.Context, dir string, note *checkpointv1.N
 // commitAtEnd stores the share of a rank that has ended. It does not wait for the others: the last
 // of them makes the checkpoint.
 func (r *rankSaver) commitAtEnd(ctx context.Context, dir string) (*checkpointv1.Commit, error) {
-	if err := r.history.Add(ctx, dir, checkpoint.End, nil); err != nil {
+	if err := r.history.AddShare(ctx, dir, checkpoint.FinalStep, nil); err != nil {
 		return nil, err
 	}
 	return r.history.MergeShares(ctx)

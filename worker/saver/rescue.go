@@ -159,7 +159,7 @@ func (r *Rescue) commit(ctx context.Context) error {
 // files.
 func isPermanent(err error) bool {
 	_, local := errors.AsType[*fs.PathError](err)
-	return local && !errors.Is(err, syscall.ENOSPC) || errors.Is(err, checkpoint.ErrRestless) || objstore.Permanent(err)
+	return local && !errors.Is(err, syscall.ENOSPC) || errors.Is(err, checkpoint.ErrNeverQuiet) || objstore.Permanent(err)
 }
 
 // removeRestoredFiles removes the checkpoint, whole or partial, of a task that was never started.

@@ -84,7 +84,7 @@ func (k *killedWorker) path(elem ...string) string {
 func (k *killedWorker) has() string {
 	k.t.Helper()
 	out := filepath.Join(k.t.TempDir(), "out")
-	if _, err := k.repo.Get(context.Background(), killedHistory, 0, out); errors.Is(err, checkpoint.ErrNone) {
+	if _, err := k.repo.Get(context.Background(), killedHistory, 0, out); errors.Is(err, checkpoint.ErrNoCheckpoint) {
 		return ""
 	} else if err != nil {
 		k.t.Fatal(err)

@@ -67,7 +67,7 @@ type Saver struct {
 	// Neither: it was not told to stop, or nobody looked.
 	stoppedInPause, stoppedInSave bool
 	behindSince                   time.Time // since when the store has lacked Task.KnownCheckpoint
-	restlessAt                    time.Time // when a commit last failed with checkpoint.ErrRestless
+	restlessAt                    time.Time // when a commit last failed with checkpoint.ErrNeverQuiet
 	nextScan                      time.Time // the directory is not scanned before this
 	storeFailedAt                 time.Time
 	failureLogged                 bool // a failure was logged, and no commit has succeeded since
@@ -120,7 +120,7 @@ func newSaver(m *Manager, t Task) *Saver {
 	s.trigger = newTrigger(&s.task)
 	if t.MultiNode != nil {
 		s.rank = &rankSaver{ranksDir: s.dir, ownOnly: spec.GetOwnRanks()}
-		s.dir, s.fence = filepath.Join(s.dir, checkpoint.Folder(t.Index)), t.MultiNode.Fence
+		s.dir, s.fence = filepath.Join(s.dir, checkpoint.RankFolder(t.Index)), t.MultiNode.Fence
 	}
 	return s
 }
@@ -187,7 +187,7 @@ func (s *Saver) restoreWithRetries(ctx context.Context) error {
 			s.logFailureOnce("restore", err)
 			return fmt.Errorf("the store for checkpoints refuses: %w; the log of the worker has its answer", objstore.Refusal(err))
 		case errors.Is(err, ErrNoSharedStore), objstore.Permanent(err), errors.Is(err, checkpoint.ErrFenced),
-			errors.Is(err, checkpoint.ErrCorrupt), errors.Is(err, checkpoint.ErrNone), errors.Is(err, fs.ErrExist):
+			errors.Is(err, checkpoint.ErrCorrupt), errors.Is(err, checkpoint.ErrNoCheckpoint), errors.Is(err, fs.ErrExist):
 			return fmt.Errorf("checkpoint: %w", err)
 		}
 		if err := s.checkStoreLag(err); err != nil {
@@ -215,7 +215,7 @@ func (s *Saver) restoreOnce(ctx context.Context) error {
 		c, err = s.history.Restore(ctx, s.dir)
 	}
 	if c != nil {
-		from := s.history.Origin()
+		from := s.history.RestoredBytes()
 		s.log.Info("restored a checkpoint", "number", c.GetNumber(), "bytes", c.GetBytes(), "of", c.GetNode(),
 			"from_cache", from.Cache, "from_workers", from.Peers, "from_store", from.Store)
 	}
@@ -261,7 +261,7 @@ func (s *Saver) openHistory(ctx context.Context) error {
 		return err
 	}
 	history, err := repo.Open(ctx, HistoryName(cluster, t.JobID, index), checkpoint.Attempt{
-		Lease: s.fence, Known: t.KnownCheckpoint, Node: m.cfg.Node, Within: t.WorkDir, Given: m.cfg.OtherUser,
+		Lease: s.fence, KnownNumber: t.KnownCheckpoint, Node: m.cfg.Node, WorkDir: t.WorkDir, Chowned: m.cfg.OtherUser,
 		From: sourcesOf(spec, cluster, index), LastQuietFile: lastQuietFile,
 		Keep: checkpoint.Keep{
 			Last: int(spec.GetKeepLast()), Best: int(spec.GetKeepBest()), Every: spec.GetKeepEvery(),
@@ -419,7 +419,7 @@ func (s *Saver) commitUnasked(ctx context.Context, began time.Time) error {
 		commit = s.history.CommitAtPause
 	}
 	c, err := commit(ctx, s.dir)
-	if errors.Is(err, checkpoint.ErrRestless) {
+	if errors.Is(err, checkpoint.ErrNeverQuiet) {
 		s.restlessAt = time.Now()
 		return nil
 	}
@@ -494,7 +494,7 @@ func (s *Saver) commitWith(ctx context.Context, note *checkpointv1.Note, commit 
 	}
 	s.committedAt, s.failureLogged = time.Now(), false
 	if s.rank == nil && !s.taskEnded {
-		s.commitTook = time.Since(began) + s.trigger.writeTime(checkpoint.Until(c))
+		s.commitTook = time.Since(began) + s.trigger.writeTime(checkpoint.WorkUntil(c))
 	}
 	s.reportCheckpoint(c) // now, so that the last checkpoint is reported before the end of the task
 	// Not measured: a checkpoint that existed before, and one that all ranks have made.
@@ -530,7 +530,7 @@ func (s *Saver) reportCheckpoint(c *checkpointv1.Commit) {
 		return
 	}
 	s.reportedNumber = c.GetNumber()
-	s.manager.cfg.Report(Committed{Lease: s.task.Lease, Index: s.task.Index, Number: c.GetNumber(), At: checkpoint.Until(c), Took: s.commitTook})
+	s.manager.cfg.Report(Committed{Lease: s.task.Lease, Index: s.task.Index, Number: c.GetNumber(), At: checkpoint.WorkUntil(c), Took: s.commitTook})
 }
 
 // isOwn says whether this attempt has made c, and not copied it from another task.
@@ -573,7 +573,7 @@ func (s *Saver) noteStoreResult(err error) {
 	switch {
 	case err == nil:
 		s.storeError.Store(nil)
-	case !local && !errors.Is(err, checkpoint.ErrRestless) && !errors.Is(err, checkpoint.ErrFenced):
+	case !local && !errors.Is(err, checkpoint.ErrNeverQuiet) && !errors.Is(err, checkpoint.ErrFenced):
 		s.logFailureOnce("sync", err)
 		s.storeFailedAt = time.Now()
 		s.storeError.Store(&err)
@@ -829,7 +829,7 @@ func (s *Saver) finishRank(end End) (warning string) {
 			if err == nil || errors.Is(err, fs.ErrNotExist) || errors.Is(err, checkpoint.ErrFenced) {
 				break
 			}
-			if errors.Is(err, checkpoint.ErrApart) {
+			if errors.Is(err, checkpoint.ErrRanksOutOfStep) {
 				s.log.Warn("no checkpoint of what the ranks had at their end", "error", err)
 				break
 			}

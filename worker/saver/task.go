@@ -86,7 +86,7 @@ func sourcesOf(spec *volleyv1.Checkpoint, cluster string, index uint64) (list []
 		if !s.GetShared() {
 			from += index - s.GetFirst()
 		}
-		list = append(list, checkpoint.Source{History: HistoryName(cluster, s.GetJobId(), from), Number: s.GetNumber(), Must: s.GetRequired()})
+		list = append(list, checkpoint.Source{History: HistoryName(cluster, s.GetJobId(), from), Number: s.GetNumber(), Required: s.GetRequired()})
 	}
 	return list
 }

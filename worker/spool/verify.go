@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 )
 
-// Verified is what Verify has read.
-type Verified struct {
+// VerifyResult is what Verify has read.
+type VerifyResult struct {
 	// Pending records are not acknowledged.
 	Pending uint64
 	// Torn bytes at the end of the last file: the next Open cuts them off.
@@ -22,7 +22,7 @@ type Verified struct {
 // Verify reads a spool, every checksum of it, and writes nothing. While another
 // process appends to it, what is on its way counts as torn. A spool that does
 // not exist is empty.
-func Verify(dir string) (v Verified, err error) {
+func Verify(dir string) (v VerifyResult, err error) {
 	if _, err := os.Stat(dir); errors.Is(err, os.ErrNotExist) {
 		return v, nil
 	}

@@ -68,8 +68,8 @@ func Open(dir string) (*Store, error) {
 // partialMarker is in the names of files and directories that are not complete; also in atomicfile.Prefix.
 const partialMarker = ".part"
 
-// Check says what is wrong with an input by itself.
-func Check(in *volleyv1.Input) error {
+// ValidateInput says what is wrong with an input by itself.
+func ValidateInput(in *volleyv1.Input) error {
 	p := filepath.FromSlash(in.GetPath())
 	if !filepath.IsLocal(p) || filepath.Clean(p) == "." {
 		return fmt.Errorf("input %q: the path leads out of the working directory", in.GetPath())
@@ -118,7 +118,7 @@ func hasStoredContent(in *volleyv1.Input) bool {
 // where its content is; of a symbolic link, where that leads. It blocks for the
 // transfer.
 func (s *Store) Fetch(ctx context.Context, in *volleyv1.Input, source Source) (string, error) {
-	if err := Check(in); err != nil {
+	if err := ValidateInput(in); err != nil {
 		return "", err
 	}
 	if ext := in.GetExternal(); ext != "" {
@@ -217,7 +217,7 @@ func (s *Store) Release(inputs []*volleyv1.Input) error {
 	defer s.mu.Unlock()
 	var errs []error
 	for _, in := range inputs {
-		if !hasStoredContent(in) || Check(in) != nil {
+		if !hasStoredContent(in) || ValidateInput(in) != nil {
 			continue
 		}
 		file, _ := s.contentName(in)

@@ -148,7 +148,7 @@ func TestCheck(t *testing.T) {
 		{&volleyv1.Input{Path: "a", External: "relative"}, "not absolute"},
 		{&volleyv1.Input{Path: "a", External: "/abs"}, ""},
 	} {
-		err := Check(tc.in)
+		err := ValidateInput(tc.in)
 		if tc.want == "" && err != nil || tc.want != "" && (err == nil || !strings.Contains(err.Error(), tc.want)) {
 			t.Errorf("%v: %v, want %q", tc.in, err, tc.want)
 		}

@@ -104,8 +104,8 @@ func (t *Tree) lstat(path string) (fs.FileInfo, error) {
 	return root.Lstat(name)
 }
 
-// Of reports whether it is a tree of the project.
-func (t *Tree) Of(p *Project) bool { return t != nil && t.p == p }
+// IsOf reports whether it is a tree of the project.
+func (t *Tree) IsOf(p *Project) bool { return t != nil && t.p == p }
 
 // Close forgets the tree, whose files stay.
 func (t *Tree) Close() {
@@ -138,8 +138,8 @@ func (t *Tree) Unchanged() bool {
 	return err == nil && len(c.left) == 0 && len(c.repair) == 0
 }
 
-// Left lists what the task has made or changed.
-func (t *Tree) Left() ([]string, error) {
+// ChangedPaths lists what the task has made or changed.
+func (t *Tree) ChangedPaths() ([]string, error) {
 	t.mayHaveChanged()
 	c, err := t.findChanges()
 	return c.left, err

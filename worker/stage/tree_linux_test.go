@@ -134,7 +134,7 @@ func TestTreeGoesFromTaskToTask(t *testing.T) {
 				if same := tr.Unchanged(); same && (changed || tt.anew) {
 					t.Fatal("the change is not seen")
 				}
-				if _, err := tr.Left(); (err != nil) != tt.anew {
+				if _, err := tr.ChangedPaths(); (err != nil) != tt.anew {
 					t.Fatalf("%v, want an error: %v", err, tt.anew)
 				}
 				if tt.anew {
@@ -233,7 +233,7 @@ func TestEventsAreMissed(t *testing.T) {
 	if tr.Unchanged() {
 		t.Error("the tree counts as unchanged")
 	}
-	if _, err := tr.Left(); err == nil {
+	if _, err := tr.ChangedPaths(); err == nil {
 		t.Error("what has changed cannot be known, and is")
 	}
 }

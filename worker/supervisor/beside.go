@@ -17,15 +17,15 @@ import (
 	"github.com/volley-batch/volley/worker/runner"
 )
 
-// Beside is the agent's handle of a program that runs beside a task: see Client.Beside.
-type Beside struct {
+// BesideProgram is the agent's handle of a program that runs beside a task: see Client.RunBeside.
+type BesideProgram struct {
 	conn    *net.UnixConn
 	in      *bufio.Reader
 	version uint64     // of the protocol
 	mu      sync.Mutex // guards writes to conn
 }
 
-func (x *Beside) start(request *supervisorv1.RunBeside, files [3]*os.File) error {
+func (x *BesideProgram) start(request *supervisorv1.RunBeside, files [3]*os.File) error {
 	if err := x.conn.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
 		return err
 	}
@@ -47,17 +47,17 @@ func (x *Beside) start(request *supervisorv1.RunBeside, files [3]*os.File) error
 }
 
 // Signal sends a signal to the program and its group.
-func (x *Beside) Signal(sig syscall.Signal) {
+func (x *BesideProgram) Signal(sig syscall.Signal) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	_ = writeFrame(x.conn, x.version, kindSignal, &supervisorv1.Signal{Number: uint32(sig)}) // Wait sees an error too
 }
 
 // Stop ends the program: SIGTERM, SIGKILL two seconds later.
-func (x *Beside) Stop() { _ = x.conn.CloseWrite() }
+func (x *BesideProgram) Stop() { _ = x.conn.CloseWrite() }
 
 // Wait blocks until the program has ended, and closes the connection.
-func (x *Beside) Wait() (runner.Result, error) {
+func (x *BesideProgram) Wait() (runner.Result, error) {
 	defer func() { _ = x.conn.Close() }()
 	exit := &supervisorv1.Exit{}
 	f, err := readFrame(x.in, new([]byte))

@@ -14,7 +14,7 @@ import (
 )
 
 // beside starts a program beside a task; in and out are the ends of its pipes.
-func (h *harness) beside(slot int, seq uint64, b *runner.Beside) (x *Beside, in *os.File, out *bufio.Reader) {
+func (h *harness) beside(slot int, seq uint64, b *runner.Beside) (x *BesideProgram, in *os.File, out *bufio.Reader) {
 	h.t.Helper()
 	ir, iw, err := os.Pipe()
 	if err != nil {
@@ -28,7 +28,7 @@ func (h *harness) beside(slot int, seq uint64, b *runner.Beside) (x *Beside, in 
 		_ = iw.Close()
 		_ = or.Close()
 	})
-	x, err = h.c.Beside(h.t.Context(), slot, seq, b, [3]*os.File{ir, ow, ow})
+	x, err = h.c.RunBeside(h.t.Context(), slot, seq, b, [3]*os.File{ir, ow, ow})
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -37,7 +37,7 @@ func (h *harness) beside(slot int, seq uint64, b *runner.Beside) (x *Beside, in 
 	return x, iw, bufio.NewReader(or)
 }
 
-func (h *harness) read(x *Beside, r *bufio.Reader) string {
+func (h *harness) read(x *BesideProgram, r *bufio.Reader) string {
 	h.t.Helper()
 	s, err := r.ReadString('\n')
 	if err != nil {
@@ -47,7 +47,7 @@ func (h *harness) read(x *Beside, r *bufio.Reader) string {
 	return strings.TrimSpace(s)
 }
 
-func (h *harness) ended(x *Beside) runner.Result {
+func (h *harness) ended(x *BesideProgram) runner.Result {
 	h.t.Helper()
 	res, err := x.Wait()
 	if err != nil {

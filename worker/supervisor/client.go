@@ -25,8 +25,8 @@ import (
 )
 
 var (
-	// ErrNone is the error of Attach where no supervisor runs.
-	ErrNone = errors.New("no supervisor runs")
+	// ErrNotRunning is the error of Attach where no supervisor runs.
+	ErrNotRunning = errors.New("no supervisor runs")
 	// ErrGone is the error of a client whose supervisor has ended, or that was
 	// closed.
 	ErrGone = errors.New("the supervisor has gone")
@@ -88,7 +88,7 @@ func handshake(ctx context.Context, dir string, h *hello) (*net.UnixConn, *bufio
 	conn, err := dial(dir)
 	if err != nil {
 		if errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, os.ErrPermission) && hasEnded(dir) {
-			err = ErrNone
+			err = ErrNotRunning
 		}
 		return nil, nil, nil, fmt.Errorf("supervisor in %s: %w", dir, err)
 	}
@@ -112,7 +112,7 @@ func handshake(ctx context.Context, dir string, h *hello) (*net.UnixConn, *bufio
 		_ = conn.Close()
 		switch {
 		case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
-			err = ErrNone // it has just ended
+			err = ErrNotRunning // it has just ended
 		case errors.Is(err, os.ErrDeadlineExceeded):
 			err = fmt.Errorf("no answer; send it SIGCONT if it is stopped, otherwise kill it: %w", err)
 		}
@@ -258,15 +258,15 @@ func (c *Client) RenewPermits(at clock.Moment) error {
 	return c.send(kindRenewPermits, &supervisorv1.RenewPermits{At: int64(at)})
 }
 
-// Mark names the tasks of a slot up to the one with the number Seq.
-type Mark struct {
+// ExitAck names the tasks of a slot up to the one with the number Seq.
+type ExitAck struct {
 	Slot int
 	Seq  uint64
 }
 
 // Ack makes the supervisor forget the ends of tasks up to the marks. What is
 // acknowledged has to be on disk.
-func (c *Client) Ack(marks []Mark) error {
+func (c *Client) Ack(marks []ExitAck) error {
 	if len(marks) == 0 {
 		return nil
 	}
@@ -287,9 +287,9 @@ func (c *Client) Close() error {
 	return errors.Join(err, c.conn.Close())
 }
 
-// End ends the supervisor, which kills what runs, and blocks until it has gone
+// Shutdown ends the supervisor, which kills what runs, and blocks until it has gone
 // or ctx ends.
-func (c *Client) End(ctx context.Context) error {
+func (c *Client) Shutdown(ctx context.Context) error {
 	// An error says that it has gone already.
 	_ = c.send(kindShutdown, &supervisorv1.Shutdown{})
 	select {
@@ -351,17 +351,17 @@ func (c *Client) OpenSlot(n int, wait uint64) (*SlotClient, error) {
 	return x, nil
 }
 
-// Beside starts a program beside task seq of a slot, which has to have been started
+// RunBeside starts a program beside task seq of a slot, which has to have been started
 // with Spec.Host. The files are its standard input, output and error; they stay the
 // caller's. Wait must follow.
-func (c *Client) Beside(ctx context.Context, slot int, seq uint64, b *runner.Beside, files [3]*os.File) (*Beside, error) {
+func (c *Client) RunBeside(ctx context.Context, slot int, seq uint64, b *runner.Beside, files [3]*os.File) (*BesideProgram, error) {
 	conn, err := dial(c.dir)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrGone, err)
 	}
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) })
 	defer stop()
-	x := &Beside{conn: conn, in: bufio.NewReader(conn), version: c.welcome.GetVersion()}
+	x := &BesideProgram{conn: conn, in: bufio.NewReader(conn), version: c.welcome.GetVersion()}
 	request := &supervisorv1.RunBeside{Generation: c.welcome.GetGeneration(), Slot: uint32(slot), Seq: seq, Line: b.Line, Args: b.Args, Env: b.Env}
 	if err := x.start(request, files); err != nil {
 		return nil, errors.Join(fmt.Errorf("supervisor in %s: %w", c.dir, err), conn.Close())

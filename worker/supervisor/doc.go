@@ -62,7 +62,7 @@
 // task (Linux, the parent-death signal); the agent sees the end of the
 // connections at once, kills the rest by the mark in their environment and
 // starts another. Without an agent the supervisor goes on: for
-// [Config.Orphan] (two minutes) while tasks run, which are stopped then, since a machine must
+// [Config.OrphanTimeout] (two minutes) while tasks run, which are stopped then, since a machine must
 // not work for ever for nobody; a minute when nothing runs. It is counted by
 // package clock, so that a suspended machine does not stretch it. SIGTERM, SIGINT
 // and SIGHUP are not for it while an agent is attached; without one they stop

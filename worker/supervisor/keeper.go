@@ -225,7 +225,7 @@ func (k *Keeper) Replace(ctx context.Context) error {
 	k.replacing.Store(true)
 	ctx, cancel := context.WithTimeout(ctx, LaunchTimeout)
 	defer cancel()
-	err := c.End(ctx)
+	err := c.Shutdown(ctx)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for k.Client() == c && !k.leaving {
@@ -235,7 +235,7 @@ func (k *Keeper) Replace(ctx context.Context) error {
 }
 
 // Ack is Client.Ack that logs its error.
-func (k *Keeper) Ack(marks []Mark) {
+func (k *Keeper) Ack(marks []ExitAck) {
 	if err := k.Client().Ack(marks); err != nil && !errors.Is(err, ErrGone) {
 		k.cfg.Logger.Warn("exits of tasks not acknowledged; the supervisor will tell the next agent of them again", "error", err)
 	}
@@ -263,14 +263,14 @@ func (k *Keeper) IsDetached() bool {
 	return k.detached
 }
 
-// End ends the supervisor, and blocks until it has gone.
-func (k *Keeper) End() error {
+// Shutdown ends the supervisor, and blocks until it has gone.
+func (k *Keeper) Shutdown() error {
 	if !k.stop() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), LaunchTimeout)
 	defer cancel()
-	return k.Client().End(ctx)
+	return k.Client().Shutdown(ctx)
 }
 
 // stop makes sure that no supervisor is launched any more, and says whether Start had succeeded.

@@ -55,7 +55,7 @@ func Launch(ctx context.Context, command []string, c Config) (*Client, error) {
 	}
 	defer logs.Close() // the supervisor has it
 	cmd := exec.Command(command[0], append(command[1:len(command):len(command)],
-		"--dir", c.Dir, "--node", c.Node, "--identity", c.Identity, "--orphan", c.Orphan.String())...)
+		"--dir", c.Dir, "--node", c.Node, "--identity", c.Identity, "--orphan", c.OrphanTimeout.String())...)
 	cmd.Dir = "/" // it must not hold a directory that somebody wants to unmount
 	cmd.Stdout, cmd.Stderr = logs, logs
 	cmd.ExtraFiles = []*os.File{socket}
@@ -83,9 +83,9 @@ func Launch(ctx context.Context, command []string, c Config) (*Client, error) {
 // acknowledged.
 func SpoolDir(dir string) string { return filepath.Join(dir, "spool") }
 
-// Inherited is the listener of a process that Launch has started. It also notes
+// inheritedListener is the listener of a process that Launch has started. It also notes
 // which process that is.
-func Inherited(dir string) (*net.UnixListener, error) {
+func inheritedListener(dir string) (*net.UnixListener, error) {
 	f := os.NewFile(listenFD, socketName)
 	l, err := net.FileListener(f)
 	_ = f.Close() // the listener has its own
@@ -159,7 +159,7 @@ func Main(args []string, change func(*Config)) error {
 	f.StringVar(&c.Dir, "dir", "", "directory of the supervisor")
 	f.StringVar(&c.Node, "node", "", "name of its cgroups")
 	f.StringVar(&c.Identity, "identity", "", "mark of its tasks")
-	f.DurationVar(&c.Orphan, "orphan", 0, "how long tasks run on without an agent")
+	f.DurationVar(&c.OrphanTimeout, "orphan", 0, "how long tasks run on without an agent")
 	if err := f.Parse(args); err != nil {
 		return fmt.Errorf("supervisor: %w", err)
 	}
@@ -172,7 +172,7 @@ func Main(args []string, change func(*Config)) error {
 	if os.Getenv("GOMAXPROCS") == "" {
 		runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + 1)
 	}
-	l, err := Inherited(c.Dir)
+	l, err := inheritedListener(c.Dir)
 	if err != nil {
 		return err
 	}

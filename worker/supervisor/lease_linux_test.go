@@ -168,7 +168,7 @@ func TestHeldIsStopped(t *testing.T) {
 	}
 	waittest.Until(t, "word of it", func() bool {
 		// With nothing to run it ends soon, and the next one finds what it has kept.
-		if c, err := Attach(t.Context(), h.dir); errors.Is(err, ErrNone) {
+		if c, err := Attach(t.Context(), h.dir); errors.Is(err, ErrNotRunning) {
 			h.launch(time.Minute)
 		} else if err != nil {
 			t.Fatal(err)

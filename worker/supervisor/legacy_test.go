@@ -140,7 +140,7 @@ func TestGoldenHandshake(t *testing.T) {
 func TestLegacySpool(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, 0)
-	if err := h.c.End(t.Context()); err != nil {
+	if err := h.c.Shutdown(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	s, _, err := spool.Open(SpoolDir(h.dir))
@@ -227,7 +227,7 @@ func TestLegacyClient(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer null.Close()
-	beside, err := c.Beside(t.Context(), 0, s.Seq, &runner.Beside{Line: "exit 4"}, [3]*os.File{null, null, null})
+	beside, err := c.RunBeside(t.Context(), 0, s.Seq, &runner.Beside{Line: "exit 4"}, [3]*os.File{null, null, null})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -53,7 +53,7 @@ func TestSocketOfRoot(t *testing.T) {
 	if err := errors.Join(socket.Close(), lock.Close()); err != nil {
 		t.Fatal(err)
 	}
-	if err := attach(); !errors.Is(err, ErrNone) {
+	if err := attach(); !errors.Is(err, ErrNotRunning) {
 		t.Errorf("after its end: %v", err)
 	}
 }

@@ -33,8 +33,8 @@ type Config struct {
 	// Identity is told to agents. It is in the environment of all tasks, by
 	// which they are found when the supervisor was killed. Required.
 	Identity string
-	// Orphan is how long tasks run on without an agent. Default: two minutes.
-	Orphan time.Duration
+	// OrphanTimeout is how long tasks run on without an agent. Default: two minutes.
+	OrphanTimeout time.Duration
 	// Program is the version of the program, for people.
 	Program string
 	// Logger gets what the operator should know. Default: discarded.
@@ -42,9 +42,9 @@ type Config struct {
 	// Confine makes what confines the tasks of a slot, on its thread. Default:
 	// nothing does.
 	Confine func(slot int) (runner.Confinement, error)
-	// Beside makes what confines a program beside the task of a slot, on the thread
+	// ConfineBeside makes what confines a program beside the task of a slot, on the thread
 	// that starts it, of what Confine has made. Default: nothing does.
-	Beside func(of runner.Confinement) (runner.Confinement, error)
+	ConfineBeside func(of runner.Confinement) (runner.Confinement, error)
 
 	// checkEvery is how often the times without an agent are checked; tests make it short.
 	checkEvery time.Duration
@@ -71,8 +71,8 @@ func (c *Config) Validate() error {
 		return errors.New("supervisor: node is empty; name one")
 	case c.Identity == "":
 		return errors.New("supervisor: identity is empty; name one")
-	case c.Orphan < 0:
-		return fmt.Errorf("supervisor: orphan time %s is negative; use 0 for the default", c.Orphan)
+	case c.OrphanTimeout < 0:
+		return fmt.Errorf("supervisor: orphan time %s is negative; use 0 for the default", c.OrphanTimeout)
 	}
 	return nil
 }
@@ -120,8 +120,8 @@ func Serve(ctx context.Context, l *net.UnixListener, c Config) error {
 	if err := c.Validate(); err != nil {
 		return err
 	}
-	if c.Orphan == 0 {
-		c.Orphan = defaultOrphan
+	if c.OrphanTimeout == 0 {
+		c.OrphanTimeout = defaultOrphan
 	}
 	if c.checkEvery == 0 {
 		c.checkEvery = defaultCheckEvery
@@ -476,8 +476,8 @@ func (s *server) endWhenUnused(ctx context.Context) {
 				s.log.Info("exiting: no agent and no task")
 				s.end()
 				return
-			case running > 0 && clock.Since(gone) > s.cfg.Orphan:
-				s.stopOrphans(fmt.Sprintf("the worker's agent has been gone for %s", s.cfg.Orphan))
+			case running > 0 && clock.Since(gone) > s.cfg.OrphanTimeout:
+				s.stopOrphans(fmt.Sprintf("the worker's agent has been gone for %s", s.cfg.OrphanTimeout))
 			}
 		}
 	}
@@ -633,8 +633,8 @@ func (s *server) runBeside(m *supervisorv1.RunBeside, fds [3]int, started func(*
 		return runner.NotStarted(runner.ErrEnded)
 	}
 	b := &runner.Beside{Line: m.GetLine(), Args: m.GetArgs(), Env: m.GetEnv(), Stdin: fds[0], Stdout: fds[1], Stderr: fds[2]}
-	if confine != nil && s.cfg.Beside != nil {
-		b.Confine = func() (runner.Confinement, error) { return s.cfg.Beside(confine) }
+	if confine != nil && s.cfg.ConfineBeside != nil {
+		b.Confine = func() (runner.Confinement, error) { return s.cfg.ConfineBeside(confine) }
 	}
 	res, err := s.runner.RunBeside(host, b, func(t *runner.Task) {
 		unprotectFromOOM(t.PID())

@@ -36,7 +36,7 @@ const asSupervisor = "as-supervisor"
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == asSupervisor {
 		if err := Main(os.Args[2:], func(c *Config) {
-			if c.checkEvery = 10 * time.Millisecond; c.Orphan == brief {
+			if c.checkEvery = 10 * time.Millisecond; c.OrphanTimeout == brief {
 				c.linger = 300 * time.Millisecond
 			}
 		}); err != nil {
@@ -73,10 +73,10 @@ func newHarness(t *testing.T, orphan time.Duration) *harness {
 func (h *harness) launch(orphan time.Duration) {
 	h.t.Helper()
 	launch := func() (*Client, error) {
-		return Launch(h.t.Context(), []string{os.Args[0], asSupervisor}, Config{Dir: h.dir, Node: h.node, Identity: "n/1", Orphan: orphan})
+		return Launch(h.t.Context(), []string{os.Args[0], asSupervisor}, Config{Dir: h.dir, Node: h.node, Identity: "n/1", OrphanTimeout: orphan})
 	}
 	c, err := launch()
-	for orphan == brief && errors.Is(err, ErrNone) {
+	for orphan == brief && errors.Is(err, ErrNotRunning) {
 		c, err = launch()
 	}
 	if err != nil {
@@ -103,7 +103,7 @@ func (h *harness) use(c *Client) {
 		case <-c.Done():
 			_ = c.conn.Close()
 		default:
-			if err := c.End(ctx); err != nil {
+			if err := c.Shutdown(ctx); err != nil {
 				h.t.Error(err)
 			}
 		}
@@ -266,7 +266,7 @@ func TestOutlives(t *testing.T) {
 	noted := h.spawn("exit 2")
 	h.start(l0, noted)
 	h.wait(l0)
-	if err := errors.Join(h.c.Ack([]Mark{{0, known.Seq}}), h.c.SaveResult(0, noted.Seq, &supervisorv1.TaskResult{Reason: "note"})); err != nil {
+	if err := errors.Join(h.c.Ack([]ExitAck{{0, known.Seq}}), h.c.SaveResult(0, noted.Seq, &supervisorv1.TaskResult{Reason: "note"})); err != nil {
 		t.Fatal(err)
 	}
 	ends := h.spawn(": > begun1; while [ ! -e go1 ]; do sleep 0.01; done; exit 4")
@@ -318,7 +318,7 @@ func TestOutlives(t *testing.T) {
 		t.Errorf("%+v", e)
 	}
 	// Acknowledged, nothing is left.
-	if err := h.c.Ack([]Mark{{0, noted.Seq}, {1, ends.Seq}, {2, s.Seq}}); err != nil {
+	if err := h.c.Ack([]ExitAck{{0, noted.Seq}, {1, ends.Seq}, {2, s.Seq}}); err != nil {
 		t.Fatal(err)
 	}
 	h.close()
@@ -356,7 +356,7 @@ func TestSpool(t *testing.T) {
 	if tasks := h.c.Tasks(); len(tasks) != 1 || tasks[0].Seq != s.Seq || tasks[0].Exit == nil || tasks[0].Exit.ExitCode != 8 {
 		t.Fatalf("%+v", tasks)
 	}
-	if err := h.c.Ack([]Mark{{3, s.Seq}}); err != nil {
+	if err := h.c.Ack([]ExitAck{{3, s.Seq}}); err != nil {
 		t.Fatal(err)
 	}
 	h.close()
@@ -415,7 +415,7 @@ func TestKilled(t *testing.T) {
 			t.Errorf("%v", err)
 		}
 	}
-	if _, err := Attach(t.Context(), h.dir); !errors.Is(err, ErrNone) {
+	if _, err := Attach(t.Context(), h.dir); !errors.Is(err, ErrNotRunning) {
 		t.Errorf("attach: %v", err)
 	}
 	waittest.Until(t, "the death of the task", func() bool { return syscall.Kill(pid, 0) != nil })

@@ -86,7 +86,7 @@ func (s *Slot) Close() {
 // SwitchJob is called before a task of another job than the last, whose files are project.
 func (s *Slot) SwitchJob(project *stage.Project) {
 	s.leaveParent()
-	if s.spare.tree != nil && !s.spare.tree.Of(project) {
+	if s.spare.tree != nil && !s.spare.tree.IsOf(project) {
 		s.spare.remove()
 	}
 }
@@ -158,7 +158,7 @@ func (s *Slot) leaveParent() {
 // PutProject puts the files of a job into dir, unless they are there from the last task.
 func (s *Slot) PutProject(dir string, project *stage.Project) error {
 	d := &s.spare
-	if project.Empty() || d.tree.Of(project) && d.at == dir {
+	if project.Empty() || d.tree.IsOf(project) && d.at == dir {
 		return nil
 	}
 	tree, err := project.PutTree(dir, s.watcher)
@@ -180,7 +180,7 @@ func (s *Slot) Changes(dir string) (paths []string, ok bool) {
 	if s.spare.tree == nil || s.spare.at != dir {
 		return nil, false
 	}
-	paths, err := s.spare.tree.Left()
+	paths, err := s.spare.tree.ChangedPaths()
 	return paths, err == nil
 }
 

@@ -152,7 +152,7 @@ func (d *spareDir) destroy() {
 // leaveChanges takes the project away from where a task had it, and leaves there what the task
 // has made or changed.
 func (d *spareDir) leaveChanges() error {
-	if _, err := d.tree.Left(); err != nil {
+	if _, err := d.tree.ChangedPaths(); err != nil {
 		return err
 	}
 	place := d.at
