@@ -17,22 +17,22 @@ import (
 	"github.com/volley-batch/volley/internal/render"
 )
 
-func (a *app) auditCommand() *cobra.Command {
-	verify := a.auditVerifyCommand()
-	c := a.commandGroup(&cobra.Command{
+func newAuditCommand(a *app) *cobra.Command {
+	verify := newAuditVerifyCommand(a)
+	c := newCommandGroup(&cobra.Command{
 		Use:   "audit COMMAND",
 		Short: "Show or verify a coordinator's audit log",
 		Long: `Each coordinator records the changes that it executed and the calls that it refused
 in audit/ of its data directory, as hash-chained JSON lines. These commands read the
 files directly; the coordinator need not be running.`,
 		Example: "  volley audit verify --data /var/lib/volley\n  volley audit show --data /var/lib/volley --refused",
-	}, verify, a.auditShowCommand())
+	}, verify, newAuditShowCommand(a))
 	// This command runs no task, so statuses 0 and 1 need other texts.
 	verify.Long = strings.NewReplacer("all succeeded", "the chain is intact", "some task failed", "the log was altered").Replace(verify.Long)
 	return c
 }
 
-func (a *app) auditVerifyCommand() *cobra.Command {
+func newAuditVerifyCommand(a *app) *cobra.Command {
 	var data string
 	var anchors []string
 	c := &cobra.Command{
@@ -96,7 +96,7 @@ func (f auditFilter) matches(e audit.Entry) bool {
 	return strings.Contains(e.Who, f.who) && strings.Contains(strings.ToLower(e.Method), strings.ToLower(f.method)) && (!f.refused || e.Refused())
 }
 
-func (a *app) auditShowCommand() *cobra.Command {
+func newAuditShowCommand(a *app) *cobra.Command {
 	var f auditFilter
 	c := &cobra.Command{
 		Use:     "show --data DIR",
@@ -104,7 +104,7 @@ func (a *app) auditShowCommand() *cobra.Command {
 		Long:    "Print the audit log, oldest first. -o json prints the lines as they are.",
 		Example: "  volley audit show --data /var/lib/volley --who admin/ann --last 20\n  volley audit show --data /var/lib/volley --method token",
 		Args:    cobra.NoArgs,
-		RunE:    func(*cobra.Command, []string) error { return a.showAudit(f) },
+		RunE:    func(*cobra.Command, []string) error { return showAudit(a, f) },
 	}
 	c.Flags().StringVar(&f.data, "data", "", "state `directory` of the coordinator (required)")
 	c.Flags().StringVar(&f.who, "who", "", "only calls by identities whose `role/name` contains this text")
@@ -115,7 +115,7 @@ func (a *app) auditShowCommand() *cobra.Command {
 	return c
 }
 
-func (a *app) showAudit(f auditFilter) error {
+func showAudit(a *app, f auditFilter) error {
 	switch {
 	case f.data == "":
 		return usagef("--data is missing: name the directory of the coordinator's state")
@@ -133,7 +133,7 @@ func (a *app) showAudit(f auditFilter) error {
 			continue
 		}
 		if f.last == 0 {
-			if err := a.printAudit(e); err != nil {
+			if err := printAudit(a, e); err != nil {
 				return err
 			}
 			continue
@@ -143,14 +143,14 @@ func (a *app) showAudit(f auditFilter) error {
 		}
 	}
 	for _, e := range kept {
-		if err := a.printAudit(e); err != nil {
+		if err := printAudit(a, e); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (a *app) printAudit(e audit.Entry) error {
+func printAudit(a *app, e audit.Entry) error {
 	if a.output == "json" {
 		b, err := json.Marshal(e)
 		if err == nil {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -35,15 +36,15 @@ const (
 
 // continueInBackground starts the background process; the directory must be unlocked. alone are
 // the jobs that no command follows.
-func (a *app) continueInBackground(dir string, n sessionOptions, alone []string) {
+func continueInBackground(stderr io.Writer, dir string, n sessionOptions, alone []string) {
 	log := filepath.Join(dir, backgroundLog)
 	err := startBackground(dir, log, n)
 	for _, id := range alone {
 		if err != nil {
-			fmt.Fprintf(a.err, "job %s has stopped, since no background process could be started (%v): `volley wait %s` continues it\n", id, err, id)
+			fmt.Fprintf(stderr, "job %s has stopped, since no background process could be started (%v): `volley wait %s` continues it\n", id, err, id)
 			continue
 		}
-		fmt.Fprintf(a.err, "job %s continues in the background: `volley cancel %s --terminate` ends it, its log is %s\n", id, id, log)
+		fmt.Fprintf(stderr, "job %s continues in the background: `volley cancel %s --terminate` ends it, its log is %s\n", id, id, log)
 	}
 }
 
@@ -81,7 +82,8 @@ func startBackground(dir, log string, n sessionOptions) error {
 // backgroundMain is the background process. startBackground builds its arguments.
 func backgroundMain(args []string) int {
 	var cpus int64
-	a := &app{in: os.Stdin, out: os.Stdout, err: os.Stderr, getenv: os.Getenv, verbose: true}
+	a := newApp()
+	a.verbose = true
 	f := flag.NewFlagSet(backgroundName, flag.ContinueOnError)
 	f.StringVar(&a.dir, "dir", "", "state directory")
 	f.Int64Var(&cpus, "cpus", 0, "thousandths of CPUs of the worker; 0: all")
@@ -90,13 +92,13 @@ func backgroundMain(args []string) int {
 	if err := f.Parse(args); err != nil {
 		return exitUsage
 	}
-	ctx, stop := a.interruptible(context.Background())
+	ctx, stop := a.signals.interruptible(context.Background())
 	defer stop()
 	n := sessionOptions{worker: true, fakeGPUs: *fake, maxOutput: *kept}
 	if cpus > 0 {
 		n.capacity = &volleyv1.Resources{CpuMilli: cpus}
 	}
-	err := a.runUntilIdle(ctx, n)
+	err := runUntilIdle(ctx, a, n)
 	status := exitStatus(ctx, err)
 	if err != nil {
 		a.printError(a.err, status, err)
@@ -105,7 +107,7 @@ func backgroundMain(args []string) int {
 }
 
 // runUntilIdle runs the directory's tasks, unless another process does, until none are left.
-func (a *app) runUntilIdle(ctx context.Context, n sessionOptions) (err error) {
+func runUntilIdle(ctx context.Context, a *app, n sessionOptions) (err error) {
 	select {
 	case <-time.After(handoverDelay):
 	case <-ctx.Done():
@@ -123,7 +125,7 @@ func (a *app) runUntilIdle(ctx context.Context, n sessionOptions) (err error) {
 	}
 	defer s.closeWithError(&err)
 	log := a.logger().With("pid", os.Getpid())
-	if !s.in.RunsTasks() {
+	if !s.embedded.RunsTasks() {
 		log.Info("not needed: another command runs the tasks", "dir", a.dir)
 		return nil
 	}
@@ -132,23 +134,23 @@ func (a *app) runUntilIdle(ctx context.Context, n sessionOptions) (err error) {
 	tick := time.NewTicker(idleFor / 4)
 	defer tick.Stop()
 	var quiet, still time.Time
-	for s.in.RunsTasks() {
+	for s.embedded.RunsTasks() {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
 			return nil // what runs is stopped with the session, and handed back
-		case err := <-s.in.Err():
+		case err := <-s.embedded.Err():
 			return err
 		}
-		if !s.in.Owner() { // which may have gone
-			if err := a.retryOnRejoin(ctx, s, n, func() error {
+		if !s.embedded.Owner() { // which may have gone
+			if err := s.retryOnRejoin(ctx, n, func() error {
 				_, err := s.ServerInfo(ctx)
 				return err
 			}); err != nil {
 				return err
 			}
 		}
-		runs, waits := s.in.Busy()
+		runs, waits := s.embedded.Busy()
 		now := time.Now()
 		if runs || still.IsZero() {
 			still = now
@@ -162,7 +164,7 @@ func (a *app) runUntilIdle(ctx context.Context, n sessionOptions) (err error) {
 		// From here on nothing starts, unless something has begun this moment.
 		over, cancel := context.WithCancelCause(ctx)
 		cancel(errors.New("it goes on"))
-		if _, err := s.in.Leave(over, now.Sub(still) < stuckFor, func() {}); err == nil {
+		if _, err := s.embedded.Leave(over, now.Sub(still) < stuckFor, func() {}); err == nil {
 			return nil
 		}
 		quiet = now

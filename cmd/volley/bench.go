@@ -36,7 +36,7 @@ With -o json the report is one JSON object. The exit status is 1 if a check fail
 for example if a task was lost.
 `
 
-func (a *app) benchCommand() *cobra.Command {
+func newBenchCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:     "bench BENCHMARK",
 		Short:   "Measure dispatch, spawn, latency and scale",
@@ -51,21 +51,21 @@ func (a *app) benchCommand() *cobra.Command {
 		},
 	}
 	c.AddCommand(
-		a.benchSubcommand(load.Dispatch, "No-op tasks through real workers: tasks per second", "tasks", "workers", "slots"),
-		a.benchSubcommand(load.Spawn, "Processes with captured output: tasks per second", "tasks", "workers", "slots", "command"),
-		a.benchSubcommand(load.Latency, "From submit to the first process", "workers", "slots", "samples", "queued", "queued-on"),
-		a.benchSubcommand(load.Scale, "Thousands of simulated workers, while more join", "tasks", "task-time", "workers", "slots", "connections", "samples"),
-		a.benchServe(),
+		newBenchKindCommand(a, load.Dispatch, "No-op tasks through real workers: tasks per second", "tasks", "workers", "slots"),
+		newBenchKindCommand(a, load.Spawn, "Processes with captured output: tasks per second", "tasks", "workers", "slots", "command"),
+		newBenchKindCommand(a, load.Latency, "From submit to the first process", "workers", "slots", "samples", "queued", "queued-on"),
+		newBenchKindCommand(a, load.Scale, "Thousands of simulated workers, while more join", "tasks", "task-time", "workers", "slots", "connections", "samples"),
+		newBenchServeCommand(a),
 	)
 	return c
 }
 
-// benchSubcommand is the command of one benchmark, with only the flags that it uses.
-func (a *app) benchSubcommand(kind load.Kind, short string, flags ...string) *cobra.Command {
+// newBenchKindCommand is the command of one benchmark, with only the flags that it uses.
+func newBenchKindCommand(a *app, kind load.Kind, short string, flags ...string) *cobra.Command {
 	o := benchFlags{Config: load.Config{Kind: kind}}
 	c := &cobra.Command{
 		Use: string(kind), Short: short, Long: short + ".\n\n" + benchHelp, Args: noBenchArgs, DisableFlagsInUseLine: true,
-		RunE: func(cmd *cobra.Command, _ []string) error { return a.bench(cmd, o) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return runBench(a, cmd, o) },
 	}
 	f := c.Flags()
 	for _, name := range flags {
@@ -105,7 +105,7 @@ func noBenchArgs(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-func (a *app) bench(cmd *cobra.Command, o benchFlags) error {
+func runBench(a *app, cmd *cobra.Command, o benchFlags) error {
 	if a.output != "table" && a.output != "json" {
 		return usagef("-o %q: want one of table, json", a.output)
 	}
@@ -139,7 +139,7 @@ func (a *app) bench(cmd *cobra.Command, o benchFlags) error {
 	if report == nil {
 		return err
 	}
-	if perr := a.printBench(report); err == nil {
+	if perr := printBench(a, report); err == nil {
 		err = perr
 	}
 	switch {
@@ -153,7 +153,7 @@ func (a *app) bench(cmd *cobra.Command, o benchFlags) error {
 	return nil
 }
 
-func (a *app) printBench(r *load.Report) error {
+func printBench(a *app, r *load.Report) error {
 	r.StartedAt = r.StartedAt.UTC().Truncate(time.Millisecond)
 	if a.output == "json" {
 		e := json.NewEncoder(a.out)
@@ -163,8 +163,8 @@ func (a *app) printBench(r *load.Report) error {
 	return r.Table(a.out, render.Style{Color: a.outStyle().Color})
 }
 
-// benchServe is the coordinator's process of --separate.
-func (a *app) benchServe() *cobra.Command {
+// newBenchServeCommand is the coordinator's process of --separate.
+func newBenchServeCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "serve", Hidden: true, Short: "The coordinator of a benchmark", Args: noBenchArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -5,6 +5,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 
 	"github.com/spf13/cobra"
 
@@ -12,7 +13,7 @@ import (
 	"github.com/volley-batch/volley/internal/render"
 )
 
-func (a *app) cancelCommand() *cobra.Command {
+func newCancelCommand(a *app) *cobra.Command {
 	var terminate bool
 	var reason string
 	c := &cobra.Command{
@@ -22,9 +23,9 @@ func (a *app) cancelCommand() *cobra.Command {
 --terminate stops them: SIGTERM, then SIGKILL after the job's grace period.`,
 		Example:           "  volley cancel 3 --terminate --reason 'wrong data set'",
 		Args:              cobra.MinimumNArgs(1),
-		ValidArgsFunction: a.completeJob(0),
+		ValidArgsFunction: completeJob(a, 0),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.cancel(cmd.Context(), args, terminate, reason)
+			return runCancel(cmd.Context(), a, args, terminate, reason)
 		},
 	}
 	c.Flags().BoolVar(&terminate, "terminate", false, "stop running tasks too")
@@ -32,16 +33,16 @@ func (a *app) cancelCommand() *cobra.Command {
 	return c
 }
 
-func (a *app) cancel(ctx context.Context, names []string, terminate bool, reason string) error {
+func runCancel(ctx context.Context, a *app, names []string, terminate bool, reason string) error {
 	return a.withSession(ctx, func(s *session) error {
-		ids, err := a.jobIDs(ctx, s, "cancel", names)
+		ids, err := resolveJobIDs(ctx, s, "cancel", names)
 		if err != nil {
 			return err
 		}
 		// The first error does not keep the others from being cancelled.
 		var errs error
 		for _, id := range ids {
-			err := a.cancelOne(ctx, s, id, reason, terminate)
+			err := cancelOne(ctx, a.out, s, id, reason, terminate)
 			if err == nil {
 				continue
 			}
@@ -55,14 +56,14 @@ func (a *app) cancel(ctx context.Context, names []string, terminate bool, reason
 	})
 }
 
-func (a *app) cancelOne(ctx context.Context, s *session, id, reason string, terminate bool) error {
+func cancelOne(ctx context.Context, stdout io.Writer, s *session, id, reason string, terminate bool) error {
 	d, err := s.Job(ctx, client.Ref{ID: id})
 	if err != nil {
 		return err
 	}
 	// Not an error: the job has ended, which is what was asked for.
 	if client.Terminal(d.Job.State) {
-		fmt.Fprintf(a.out, "job %s has ended already: %s\n", id, render.Enum(d.Job.State))
+		fmt.Fprintf(stdout, "job %s has ended already: %s\n", id, render.Enum(d.Job.State))
 		return nil
 	}
 	do, done := s.Cancel, "cancelled"
@@ -72,12 +73,12 @@ func (a *app) cancelOne(ctx context.Context, s *session, id, reason string, term
 	if err := do(ctx, id, reason); err != nil {
 		return err
 	}
-	fmt.Fprintf(a.out, "job %s %s%s\n", id, done, a.stillRunningHint(ctx, s, id, terminate))
+	fmt.Fprintf(stdout, "job %s %s%s\n", id, done, stillRunningHint(ctx, s, id, terminate))
 	return nil
 }
 
 // stillRunningHint points to --terminate if a cancel has left tasks running.
-func (a *app) stillRunningHint(ctx context.Context, s *session, id string, terminate bool) string {
+func stillRunningHint(ctx context.Context, s *session, id string, terminate bool) string {
 	d, err := s.Job(ctx, client.Ref{ID: id})
 	if err != nil || terminate {
 		return ""

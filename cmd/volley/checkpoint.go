@@ -26,24 +26,24 @@ import (
 	"github.com/volley-batch/volley/worker/saver"
 )
 
-func (a *app) checkpointCommand() *cobra.Command {
+func newCheckpointCommand(a *app) *cobra.Command {
 	var store string
-	c := a.commandGroup(&cobra.Command{
+	c := newCommandGroup(&cobra.Command{
 		Use:   "checkpoint COMMAND",
 		Short: "List, fetch, pin and delete checkpoints",
 		Long: `With checkpoint: in the job file, each attempt of a task resumes from the last
 checkpoint. These commands manage the checkpoints in the store.`,
 		Example: "  volley checkpoint ls 3\n  volley checkpoint get 3:17 model",
-	}, a.checkpointLsCommand(&store), a.checkpointGetCommand(&store), a.checkpointForkCommand(), a.checkpointPinCommand(&store), a.checkpointRmCommand(&store), a.checkpointGCCommand(&store), a.checkpointCommitCommand())
+	}, newCheckpointLsCommand(a, &store), newCheckpointGetCommand(a, &store), newCheckpointForkCommand(a), newCheckpointPinCommand(a, &store), newCheckpointRmCommand(a, &store), newCheckpointGCCommand(a, &store), newCheckpointCommitCommand(a))
 	c.PersistentFlags().StringVar(&store, "store", "", "the workers' store: a `directory` or s3://BUCKET/PREFIX (default: $VOLLEY_STORE, or the store in .volley)")
 	return c
 }
 
 // checkpointSet is the checkpoints of a job's tasks in the store, by index.
 type checkpointSet struct {
-	repo  *checkpoint.Repo
-	names map[uint64]string
-	job   *volleyv1.Job
+	repo      *checkpoint.Repo
+	histories map[uint64]string
+	job       *volleyv1.Job
 	// folder is that of the selected rank: all ranks of a multi-node job share one history.
 	folder string
 	// recorded is the newest checkpoint number that the coordinator knows for the selected (or
@@ -58,31 +58,31 @@ func (l *checkpointSet) taskRef(index uint64) string {
 	return l.job.GetId()
 }
 
-// savedCheckpoints are the checkpoints of a cluster.
-type savedCheckpoints struct {
+// clusterCheckpoints are the checkpoints of a cluster.
+type clusterCheckpoints struct {
 	*checkpoint.Repo
 	cluster string
 }
 
-func (a *app) openCheckpoints(ctx context.Context, s *session, store string) (*savedCheckpoints, error) {
+func openCheckpoints(ctx context.Context, a *app, s *session, store string) (*clusterCheckpoints, error) {
 	info, err := s.ServerInfo(ctx)
 	if err != nil {
 		return nil, err
 	}
-	objects, err := a.sessionStore(ctx, s, store)
+	objects, err := openSessionStore(ctx, a, s, store)
 	if err != nil {
 		return nil, err
 	}
-	return &savedCheckpoints{checkpoint.NewRepo(objects), info.GetClusterId()}, nil
+	return &clusterCheckpoints{checkpoint.NewRepo(objects), info.GetClusterId()}, nil
 }
 
-// ofJob yields the names under which the tasks of a job have checkpoints.
-func (c *savedCheckpoints) ofJob(ctx context.Context, job string) iter.Seq2[string, error] {
+// jobHistories yields the names under which the tasks of a job have checkpoints.
+func (c *clusterCheckpoints) jobHistories(ctx context.Context, job string) iter.Seq2[string, error] {
 	return c.Histories(ctx, strings.TrimSuffix(saver.HistoryName(c.cluster, job, 0), "0"))
 }
 
 // withCheckpoints finds the checkpoints of a job, or of one of its tasks.
-func (a *app) withCheckpoints(ctx context.Context, store, name string, do func(*checkpointSet) error) error {
+func withCheckpoints(ctx context.Context, a *app, store, name string, do func(*checkpointSet) error) error {
 	return a.withSession(ctx, func(s *session) error {
 		ref, err := s.Resolve(ctx, name)
 		if err != nil {
@@ -92,24 +92,24 @@ func (a *app) withCheckpoints(ctx context.Context, store, name string, do func(*
 		if err != nil {
 			return err
 		}
-		saved, err := a.openCheckpoints(ctx, s, store)
+		saved, err := openCheckpoints(ctx, a, s, store)
 		if err != nil {
 			return err
 		}
-		l := &checkpointSet{repo: saved.Repo, names: map[uint64]string{}, job: d.Job, recorded: d.GetChild().GetSaved().GetNumber()}
+		l := &checkpointSet{repo: saved.Repo, histories: map[uint64]string{}, job: d.Job, recorded: d.GetChild().GetSaved().GetNumber()}
 		if ref.Rank {
 			ref.Index, l.folder = 0, checkpoint.RankFolder(ref.Index)
 		}
 		if ref.Child {
-			l.names[ref.Index] = saver.HistoryName(saved.cluster, d.Job.GetId(), ref.Index)
+			l.histories[ref.Index] = saver.HistoryName(saved.cluster, d.Job.GetId(), ref.Index)
 			return do(l)
 		}
-		for line, err := range saved.ofJob(ctx, d.Job.GetId()) {
+		for line, err := range saved.jobHistories(ctx, d.Job.GetId()) {
 			if err != nil {
 				return err
 			}
 			if index, err := strconv.ParseUint(path.Base(line), 10, 64); err == nil {
-				l.names[index] = line
+				l.histories[index] = line
 			}
 		}
 		return do(l)
@@ -118,10 +118,10 @@ func (a *app) withCheckpoints(ctx context.Context, store, name string, do func(*
 
 // singleTask is the only task that was named.
 func (l *checkpointSet) singleTask(command string) (string, error) {
-	if l.job.GetArray() && len(l.names) != 1 {
+	if l.job.GetArray() && len(l.histories) != 1 {
 		return "", usagef("job %s is an array: name a task, as in `volley checkpoint %s %s:0`", l.job.GetId(), command, l.job.GetId())
 	}
-	for _, name := range l.names {
+	for _, name := range l.histories {
 		return name, nil
 	}
 	return "", &client.Error{Kind: client.NotFound, Msg: fmt.Sprintf("job %s has no checkpoints", l.job.GetId()) + l.wrongStoreHint(0)}
@@ -136,23 +136,23 @@ func (l *checkpointSet) wrongStoreHint(newest uint64) string {
 	return fmt.Sprintf(" in this store, but the coordinator has recorded number %d: check that --store, or %s, names the store of its workers; if it does, they were deleted", l.recorded, storeVariable)
 }
 
-func (a *app) checkpointLsCommand(store *string) *cobra.Command {
+func newCheckpointLsCommand(a *app, store *string) *cobra.Command {
 	c := &cobra.Command{
 		Use:               "ls [JOB[:INDEX]]",
 		Short:             "List the checkpoints of a job, or of all jobs",
 		Long:              "List the checkpoints in the store of a job's tasks, or of all jobs, oldest first for each task.",
 		Example:           "  volley checkpoint ls 3:17\n  volley checkpoint ls",
 		Args:              cobra.MaximumNArgs(1),
-		ValidArgsFunction: a.completeTask(1),
+		ValidArgsFunction: completeTask(a, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			format, err := a.format()
 			if err != nil {
 				return err
 			}
 			if len(args) == 0 {
-				return a.allCheckpoints(cmd.Context(), *store, format)
+				return listAllCheckpoints(cmd.Context(), a, *store, format)
 			}
-			return a.withCheckpoints(cmd.Context(), *store, args[0], func(l *checkpointSet) error {
+			return withCheckpoints(cmd.Context(), a, *store, args[0], func(l *checkpointSet) error {
 				rows, err := l.listAll(cmd.Context())
 				if err != nil {
 					return err
@@ -161,7 +161,7 @@ func (a *app) checkpointLsCommand(store *string) *cobra.Command {
 				for _, c := range rows {
 					newest = max(newest, c.GetNumber())
 				}
-				err = a.printCheckpoints(format, rows)
+				err = printCheckpoints(a, format, rows)
 				if text := l.wrongStoreHint(newest); err == nil && text != "" {
 					fmt.Fprintf(a.err, "there is no newer checkpoint%s\n", text)
 				}
@@ -173,10 +173,10 @@ func (a *app) checkpointLsCommand(store *string) *cobra.Command {
 	return c
 }
 
-// allCheckpoints lists those of all jobs of the cluster, also of forgotten ones.
-func (a *app) allCheckpoints(ctx context.Context, store string, format render.Format) error {
+// listAllCheckpoints lists those of all jobs of the cluster, also of forgotten ones.
+func listAllCheckpoints(ctx context.Context, a *app, store string, format render.Format) error {
 	return a.withSession(ctx, func(s *session) error {
-		saved, err := a.openCheckpoints(ctx, s, store)
+		saved, err := openCheckpoints(ctx, a, s, store)
 		if err != nil {
 			return err
 		}
@@ -200,10 +200,10 @@ func (a *app) allCheckpoints(ctx context.Context, store string, format render.Fo
 				continue // not made by a worker
 			}
 			if jobs[job] == nil {
-				jobs[job] = &checkpointSet{repo: saved.Repo, names: map[uint64]string{}, job: &volleyv1.Job{Id: id, Array: arrays[id]}}
+				jobs[job] = &checkpointSet{repo: saved.Repo, histories: map[uint64]string{}, job: &volleyv1.Job{Id: id, Array: arrays[id]}}
 			}
 			l := jobs[job]
-			l.names[index], l.job.Array = line, l.job.GetArray() || index > 0
+			l.histories[index], l.job.Array = line, l.job.GetArray() || index > 0
 		}
 		var rows []*volleyv1.CheckpointInfo
 		for _, job := range slices.Sorted(maps.Keys(jobs)) {
@@ -213,19 +213,19 @@ func (a *app) allCheckpoints(ctx context.Context, store string, format render.Fo
 			}
 			rows = append(rows, more...)
 		}
-		return a.printCheckpoints(format, rows)
+		return printCheckpoints(a, format, rows)
 	})
 }
 
-func (a *app) printCheckpoints(format render.Format, rows []*volleyv1.CheckpointInfo) error {
+func printCheckpoints(a *app, format render.Format, rows []*volleyv1.CheckpointInfo) error {
 	pinned := slices.ContainsFunc(rows, (*volleyv1.CheckpointInfo).GetPinned)
 	return printList(a, format, "checkpoints", checkpointListing(time.Now(), pinned), render.Slice(rows))
 }
 
 // listAll has the checkpoints of each task, oldest first.
 func (l *checkpointSet) listAll(ctx context.Context) (rows []*volleyv1.CheckpointInfo, err error) {
-	for _, index := range slices.Sorted(maps.Keys(l.names)) {
-		commits, err := l.repo.Commits(ctx, l.names[index])
+	for _, index := range slices.Sorted(maps.Keys(l.histories)) {
+		commits, err := l.repo.Commits(ctx, l.histories[index])
 		if err != nil {
 			return nil, err
 		}
@@ -288,7 +288,7 @@ func metricsText(c *volleyv1.CheckpointInfo) string {
 	return strings.Join(out, " ")
 }
 
-func (a *app) checkpointGetCommand(store *string) *cobra.Command {
+func newCheckpointGetCommand(a *app, store *string) *cobra.Command {
 	var number uint64
 	var lowest, highest string
 	c := &cobra.Command{
@@ -299,9 +299,9 @@ directory. A checkpoint of a multi-node job has one folder per rank; JOB#RANK fe
 the files of one rank.`,
 		Example:           "  volley checkpoint get 3:17 model\n  volley checkpoint get 3:17 before --number 4\n  volley checkpoint get 3:17 best --lowest loss",
 		Args:              cobra.ExactArgs(2),
-		ValidArgsFunction: a.completeTask(1),
+		ValidArgsFunction: completeTask(a, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withCheckpoints(cmd.Context(), *store, args[0], func(l *checkpointSet) error {
+			return withCheckpoints(cmd.Context(), a, *store, args[0], func(l *checkpointSet) error {
 				line, err := l.singleTask("get")
 				if err != nil {
 					return err
@@ -356,13 +356,13 @@ func (l *checkpointSet) notFoundError(err error, number uint64) error {
 	if !errors.Is(err, checkpoint.ErrNoCheckpoint) {
 		return err
 	}
-	for index := range l.names {
+	for index := range l.histories {
 		return &client.Error{Kind: client.NotFound, Err: err, Msg: fmt.Sprintf("task %s has no checkpoint %d: `volley checkpoint ls %s` lists them", l.taskRef(index), number, l.taskRef(index))}
 	}
 	return err
 }
 
-func (a *app) checkpointPinCommand(store *string) *cobra.Command {
+func newCheckpointPinCommand(a *app, store *string) *cobra.Command {
 	var off bool
 	c := &cobra.Command{
 		Use:               "pin JOB[:INDEX] NUMBER",
@@ -370,13 +370,13 @@ func (a *app) checkpointPinCommand(store *string) *cobra.Command {
 		Long:              "Keep a checkpoint until it is unpinned, regardless of keep: in the job file.",
 		Example:           "  volley checkpoint pin 3:17 4\n  volley checkpoint pin 3:17 4 --off",
 		Args:              cobra.ExactArgs(2),
-		ValidArgsFunction: a.completeTask(1),
+		ValidArgsFunction: completeTask(a, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			number, err := strconv.ParseUint(args[1], 10, 64)
 			if err != nil || number == 0 {
 				return usagef("%q: want the number of a checkpoint, as `volley checkpoint ls` shows it", args[1])
 			}
-			return a.withCheckpoints(cmd.Context(), *store, args[0], func(l *checkpointSet) error {
+			return withCheckpoints(cmd.Context(), a, *store, args[0], func(l *checkpointSet) error {
 				line, err := l.singleTask("pin")
 				if err != nil {
 					return err
@@ -393,7 +393,7 @@ func (a *app) checkpointPinCommand(store *string) *cobra.Command {
 	return c
 }
 
-func (a *app) checkpointRmCommand(store *string) *cobra.Command {
+func newCheckpointRmCommand(a *app, store *string) *cobra.Command {
 	var number uint64
 	var pinned bool
 	c := &cobra.Command{
@@ -404,9 +404,9 @@ only one. Pinned checkpoints are kept unless --pinned is given. To free the
 disk space, run volley checkpoint gc twice, more than a day apart.`,
 		Example:           "  volley checkpoint rm 3\n  volley checkpoint rm 3:17 --number 4",
 		Args:              cobra.ExactArgs(1),
-		ValidArgsFunction: a.completeTask(1),
+		ValidArgsFunction: completeTask(a, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withCheckpoints(cmd.Context(), *store, args[0], func(l *checkpointSet) error {
+			return withCheckpoints(cmd.Context(), a, *store, args[0], func(l *checkpointSet) error {
 				if !client.Terminal(l.job.GetState()) {
 					return &client.Error{Kind: client.Refused, Msg: fmt.Sprintf("job %s has not ended: its tasks would start over; `volley cancel --terminate %s` ends it", l.job.GetId(), l.job.GetId())}
 				}
@@ -419,7 +419,7 @@ disk space, run volley checkpoint gc twice, more than a day apart.`,
 					}
 				}
 				gone, stayed := 0, 0
-				for _, line := range l.names {
+				for _, line := range l.histories {
 					n, left, err := l.repo.Remove(cmd.Context(), line, number, pinned)
 					if err != nil {
 						return l.notFoundError(err, number)
@@ -436,51 +436,5 @@ disk space, run volley checkpoint gc twice, more than a day apart.`,
 	}
 	c.Flags().Uint64Var(&number, "number", 0, "delete only the checkpoint with this `number` (default: all)")
 	c.Flags().BoolVar(&pinned, "pinned", false, "delete pinned checkpoints too")
-	return c
-}
-
-func (a *app) checkpointGCCommand(store *string) *cobra.Command {
-	var dry bool
-	c := &cobra.Command{
-		Use:   "gc",
-		Short: "Free the space of unused blocks in the store",
-		Long: `Delete blocks that no checkpoint uses, across all jobs and clusters that share the
-store. Run it daily: an unused block is deleted only by a second run more than a day
-later, because a running save may rely on it.
-
-Checkpoints and output of jobs that this cluster has deleted are removed at once,
-except for pinned checkpoints.`,
-		Example: "  volley checkpoint gc --dry-run",
-		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.withSession(cmd.Context(), func(s *session) error {
-				objects, err := a.sessionStore(cmd.Context(), s, *store)
-				if err != nil {
-					return err
-				}
-				repo := checkpoint.NewRepo(objects)
-				forgotten, err := s.deleteOrphanedCheckpoints(cmd.Context(), repo, dry)
-				if err != nil {
-					return err
-				}
-				c, err := repo.Collect(cmd.Context(), dry)
-				if err != nil {
-					return err
-				}
-				if forgotten > 0 {
-					a.printf("%s of forgotten jobs %s\n", render.Plural(forgotten, "checkpoint"), map[bool]string{false: "deleted", true: "to be deleted"}[dry])
-				}
-				amount := func(x checkpoint.Amount) string {
-					return fmt.Sprintf("%s, %s", render.Plural(x.Blocks, "block"), render.Bytes(x.Bytes))
-				}
-				a.printf("in use: %s, of %s\n", amount(c.Live), render.Plural(c.Checkpoints, "checkpoint"))
-				a.printf("%s: %s\n", map[bool]string{false: "deleted", true: "to be deleted now"}[dry], amount(c.Deleted))
-				a.printf("unused, deleted in a day: %s\n", amount(c.Condemned.Plus(c.Waiting)))
-				a.printf("in no checkpoint yet, kept for now: %s\n", amount(c.Young))
-				return a.collectOutput(cmd.Context(), s, objects, dry)
-			})
-		},
-	}
-	c.Flags().BoolVar(&dry, "dry-run", false, "report what would be deleted, and delete nothing")
 	return c
 }

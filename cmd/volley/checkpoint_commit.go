@@ -3,11 +3,8 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"encoding/json"
-	"fmt"
-	"net"
 	"strconv"
 	"strings"
 	"time"
@@ -15,9 +12,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/taskclient"
 )
 
-func (a *app) checkpointCommitCommand() *cobra.Command {
+func newCheckpointCommitCommand(a *app) *cobra.Command {
 	var step uint64
 	var metrics []string
 	c := &cobra.Command{
@@ -48,7 +46,7 @@ all have.`,
 			if len(values) > 0 {
 				note["metrics"] = values
 			}
-			n, err := a.commitCheckpoint(cmd.Context(), note)
+			n, err := commitCheckpoint(cmd.Context(), a, note)
 			if err != nil {
 				return err
 			}
@@ -62,7 +60,7 @@ all have.`,
 }
 
 // commitCheckpoint asks the worker of this task.
-func (a *app) commitCheckpoint(ctx context.Context, note map[string]any) (uint64, error) {
+func commitCheckpoint(ctx context.Context, a *app, note map[string]any) (uint64, error) {
 	path := a.getenv("VOLLEY_SOCKET")
 	if path == "" {
 		return 0, usagef("checkpoint commit works in tasks only: VOLLEY_SOCKET is not set")
@@ -72,7 +70,7 @@ func (a *app) commitCheckpoint(ctx context.Context, note map[string]any) (uint64
 		return 0, err
 	}
 	for {
-		n, err := askWorker(ctx, path, append(line, '\n'))
+		n, err := taskclient.Commit(ctx, path, append(line, '\n'))
 		// The other ranks wait for this one, and committing a step twice is harmless, so retry
 		// while the worker restarts.
 		if client.Kind(err) != client.Unreachable || a.getenv("VOLLEY_CHECKPOINT_RANKS") == "" {
@@ -85,33 +83,4 @@ func (a *app) commitCheckpoint(ctx context.Context, note map[string]any) (uint64
 			return 0, err
 		}
 	}
-}
-
-// askWorker sends a line to the worker of this task, and waits for its answer.
-func askWorker(ctx context.Context, path string, line []byte) (uint64, error) {
-	conn, err := (&net.Dialer{}).DialContext(ctx, "unix", path)
-	if err != nil {
-		return 0, &client.Error{Kind: client.Unreachable, Err: err, Msg: "the worker of this task does not answer: " + err.Error()}
-	}
-	defer conn.Close() //nolint:errcheck // its answer counts
-	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	var answer struct {
-		Checkpoint uint64 `json:"checkpoint"`
-		Error      string `json:"error"`
-	}
-	if _, err = conn.Write(line); err == nil {
-		var text []byte
-		if text, err = bufio.NewReader(conn).ReadBytes('\n'); err == nil {
-			err = json.Unmarshal(text, &answer)
-		}
-	}
-	switch {
-	case ctx.Err() != nil:
-		return 0, context.Cause(ctx)
-	case err != nil:
-		return 0, &client.Error{Kind: client.Unreachable, Err: err, Msg: fmt.Sprintf("the worker of this task went away before the checkpoint was stored (%v); it is stored later", err)}
-	case answer.Error != "":
-		return 0, &client.Error{Kind: client.Refused, Msg: answer.Error}
-	}
-	return answer.Checkpoint, nil
 }

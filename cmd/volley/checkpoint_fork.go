@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func (a *app) checkpointForkCommand() *cobra.Command {
+func newCheckpointForkCommand(a *app) *cobra.Command {
 	var o submitOptions
 	var number uint64
 	c := &cobra.Command{
@@ -22,18 +22,18 @@ with its own index.
 This is volley submit --set checkpoint.from=JOB:INDEX; volley run takes that too.`,
 		Example:           "  volley checkpoint fork 3:17 tune.yaml\n  volley checkpoint fork base tune.yaml --number 4",
 		Args:              cobra.ExactArgs(2),
-		ValidArgsFunction: a.completeTask(1),
+		ValidArgsFunction: completeTask(a, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			from := args[0]
 			if cmd.Flags().Changed("number") {
 				from += fmt.Sprint("@", number)
 			}
 			o.from.file, o.from.set = args[1], append(o.from.set, fmt.Sprintf("checkpoint.from=%q", from))
-			return a.submit(cmd.Context(), o)
+			return runSubmit(cmd.Context(), a, o)
 		},
 	}
 	a.outputFlag(c, "table", "table, json, yaml or name")
-	o.from.flags(c)
+	o.from.register(c)
 	c.Flags().Uint64Var(&number, "number", 0, "`number` of the checkpoint (default: the newest)")
 	return c
 }

@@ -90,7 +90,7 @@ func TestExitStatus(t *testing.T) {
 // one line of description without a full stop.
 func TestHelpIsComplete(t *testing.T) {
 	t.Parallel()
-	root := (&app{out: io.Discard, err: io.Discard, getenv: func(string) string { return "" }}).root()
+	root := newRootCommand(&app{out: io.Discard, err: io.Discard, getenv: func(string) string { return "" }})
 	n := 0
 	for _, c := range root.Commands() {
 		if c.Name() == "jobfile" {

@@ -33,7 +33,7 @@ type completer = func(*cobra.Command, []string, string) ([]cobra.Completion, cob
 // remoteCompleter returns a completer that asks the coordinator, for up to most arguments (0: any
 // number). On errors and timeouts it offers nothing, because an error text would end up in the
 // command line.
-func (a *app) remoteCompleter(most int, list func(ctx context.Context, s *session, args []string, prefix string) ([]cobra.Completion, error)) completer {
+func remoteCompleter(a *app, most int, list func(ctx context.Context, s *session, args []string, prefix string) ([]cobra.Completion, error)) completer {
 	return func(cmd *cobra.Command, args []string, prefix string) (words []cobra.Completion, how cobra.ShellCompDirective) {
 		how = cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveKeepOrder
 		if most > 0 && len(args) >= most {
@@ -54,8 +54,8 @@ func (a *app) remoteCompleter(most int, list func(ctx context.Context, s *sessio
 }
 
 // registerFlagCompleter is remoteCompleter for the value of a flag.
-func (a *app) registerFlagCompleter(cmd *cobra.Command, flag string, list func(ctx context.Context, s *session, args []string, prefix string) ([]cobra.Completion, error)) {
-	one := a.remoteCompleter(0, list)
+func registerFlagCompleter(a *app, cmd *cobra.Command, flag string, list func(ctx context.Context, s *session, args []string, prefix string) ([]cobra.Completion, error)) {
+	one := remoteCompleter(a, 0, list)
 	if err := cmd.RegisterFlagCompletionFunc(flag, func(cmd *cobra.Command, _ []string, prefix string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		return one(cmd, nil, prefix)
 	}); err != nil {
@@ -64,11 +64,11 @@ func (a *app) registerFlagCompleter(cmd *cobra.Command, flag string, list func(c
 }
 
 // completeJob offers ids and names of the newest jobs.
-func (a *app) completeJob(most int) completer { return a.remoteCompleter(most, offerJobs) }
+func completeJob(a *app, most int) completer { return remoteCompleter(a, most, offerJobs) }
 
 // completeTask offers jobs, and after `17:` or `17#` the tasks of one.
-func (a *app) completeTask(most int) completer {
-	return a.remoteCompleter(most, func(ctx context.Context, s *session, args []string, prefix string) ([]cobra.Completion, error) {
+func completeTask(a *app, most int) completer {
+	return remoteCompleter(a, most, func(ctx context.Context, s *session, args []string, prefix string) ([]cobra.Completion, error) {
 		if at := strings.IndexAny(prefix, ":#"); at > 0 {
 			return offerTasks(ctx, s, args, prefix[:at], prefix[at:])
 		}
@@ -139,23 +139,23 @@ func indexesWithPrefix(typed string, size uint64) (list []string) {
 }
 
 // completeNode offers the names of nodes, and ids where a name is not enough.
-func (a *app) completeNode(most int, command string) completer {
-	return a.remoteCompleter(most, func(ctx context.Context, s *session, args []string, prefix string) ([]cobra.Completion, error) {
+func completeNode(a *app, most int, command string) completer {
+	return remoteCompleter(a, most, func(ctx context.Context, s *session, args []string, prefix string) ([]cobra.Completion, error) {
 		nodes, err := s.Nodes(ctx)
 		return nodeCompletions(nodes, command, args, prefix), err
 	})
 }
 
 // completeGPU offers the UUIDs to which a command can be applied.
-func (a *app) completeGPU(command string) completer {
-	return a.remoteCompleter(0, func(ctx context.Context, s *session, args []string, prefix string) ([]cobra.Completion, error) {
+func completeGPU(a *app, command string) completer {
+	return remoteCompleter(a, 0, func(ctx context.Context, s *session, args []string, prefix string) ([]cobra.Completion, error) {
 		devices, err := s.Devices(ctx, "")
 		return gpuCompletions(devices, command, args, prefix), err
 	})
 }
 
 // completeQueue offers the names of queues.
-func (a *app) completeQueue(most int) completer { return a.remoteCompleter(most, offerQueues) }
+func completeQueue(a *app, most int) completer { return remoteCompleter(a, most, offerQueues) }
 
 func offerQueues(ctx context.Context, s *session, args []string, prefix string) (list []cobra.Completion, err error) {
 	queues, err := s.Queues(ctx)

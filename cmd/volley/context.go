@@ -3,12 +3,9 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
-	"path/filepath"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -21,44 +18,18 @@ import (
 	"github.com/volley-batch/volley/internal/render"
 )
 
-// commandGroup makes a command that only holds subcommands.
-func (a *app) commandGroup(c *cobra.Command, subs ...*cobra.Command) *cobra.Command {
-	var words []string
-	c.Args = cobra.ArbitraryArgs
-	for _, s := range subs {
-		words = append(words, s.Name())
-		s.Long = strings.TrimRight(s.Long, "\n") + "\n" + exitHelp(c.Name()+" "+s.Name())
-		s.DisableFlagsInUseLine = true
-		check := s.Args
-		s.Args = func(cmd *cobra.Command, args []string) error {
-			if err := check(cmd, args); err != nil {
-				return &usageError{err: wrongArgs(cmd, args), command: cmd.CommandPath()}
-			}
-			return nil
-		}
-		c.AddCommand(s)
-	}
-	c.RunE = func(cmd *cobra.Command, args []string) error {
-		if len(args) == 0 {
-			return cmd.Help()
-		}
-		return usagef("%s %q: want one of %s%s", c.Name(), args[0], strings.Join(words, ", "), suggestCommand(cmd, args[0]))
-	}
-	return c
-}
-
-func (a *app) contextCommand() *cobra.Command {
-	return a.commandGroup(&cobra.Command{
+func newContextCommand(a *app) *cobra.Command {
+	return newCommandGroup(&cobra.Command{
 		Use:   "context COMMAND",
 		Short: "List and switch between the clusters you are logged in to",
 		Long: `A context is a cluster that you have logged in to: its addresses, and your key and
 certificate. Commands use the current context unless --coordinator, --context, --dir,
 VOLLEY_ADDR or VOLLEY_CONTEXT is given.`,
 		Example: "  volley context ls\n  volley context use lab",
-	}, a.contextLsCommand(), a.contextUseCommand(), a.contextRmCommand())
+	}, newContextLsCommand(a), newContextUseCommand(), newContextRmCommand())
 }
 
-func (a *app) contextLsCommand() *cobra.Command {
+func newContextLsCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "ls",
 		Short: "List the contexts",
@@ -95,7 +66,7 @@ func (a *app) contextLsCommand() *cobra.Command {
 	}
 }
 
-func (a *app) contextUseCommand() *cobra.Command {
+func newContextUseCommand() *cobra.Command {
 	none := false
 	c := &cobra.Command{
 		Use:               "use NAME",
@@ -120,7 +91,7 @@ func (a *app) contextUseCommand() *cobra.Command {
 	return c
 }
 
-func (a *app) contextRmCommand() *cobra.Command {
+func newContextRmCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "rm NAME",
 		Short: "Delete a context and its key",
@@ -155,81 +126,4 @@ func contextError(name string, err error) error {
 		return &client.Error{Kind: client.NotFound, Err: err, Msg: fmt.Sprintf("there is no context %q: volley context ls lists them, volley login makes one", name)}
 	}
 	return err
-}
-
-// resolveTarget picks the coordinator from flags, then the environment, then the current context.
-// No address means the embedded coordinator.
-func (a *app) resolveTarget() (client.Options, error) {
-	contexts := credential.Contexts{}
-	name, addr := a.context, a.coordinator
-	if name != "" && a.dir != "" {
-		return client.Options{}, usagef("--context %s, --dir %s: give one of them", name, a.dir)
-	}
-	if name == "" && addr == "" && a.dir == "" {
-		if addr = a.getenv("VOLLEY_ADDR"); addr == "" {
-			name = a.getenv("VOLLEY_CONTEXT")
-		}
-		if name == "" && addr == "" {
-			// A missing configuration directory is fine for users who never logged in.
-			name, _ = contexts.Current()
-		}
-	}
-	if name != "" {
-		x, err := contexts.Get(name)
-		if err != nil {
-			return client.Options{}, contextError(name, err)
-		}
-		if addr == "" {
-			addr = x.Addrs()
-		}
-		return client.Options{Addr: addr, Identity: x.Dir}, nil
-	}
-	o := client.Options{Addr: addr}
-	if addr == "" || strings.HasPrefix(addr, "unix:") || hasToken(addr) {
-		return o, nil
-	}
-	x, err := contexts.ForAddr(addr)
-	if x != nil {
-		o.Identity = x.Dir
-	}
-	return o, err
-}
-
-// hasToken reports whether the user has a loopback coordinator at the address. It takes precedence
-// over a context with the same address.
-func hasToken(addr string) bool {
-	host, _, err := net.SplitHostPort(addr)
-	if ip := net.ParseIP(host); err != nil || host != "localhost" && (ip == nil || !ip.IsLoopback()) {
-		return false
-	}
-	_, err = credential.Load(addr)
-	return err == nil
-}
-
-// renewCertificate renews the user's certificate when it is due, so that one login is enough. A
-// failure is only logged: a third of the lifetime is left.
-func (a *app) renewCertificate(ctx context.Context, to client.Options) {
-	if to.Identity == "" {
-		return
-	}
-	if err := client.RenewIfDue(ctx, to); err != nil {
-		a.logger().Warn("cannot renew the certificate", "error", err)
-	}
-}
-
-// dial connects to a coordinator by address. It saves the addresses of the other coordinators in
-// the context, for when this one is down.
-func (a *app) dial(ctx context.Context, to client.Options) (*client.Client, error) {
-	a.renewCertificate(ctx, to)
-	if err := a.configureRetry(&to); err != nil {
-		return nil, err
-	}
-	c, err := client.Dial(ctx, to)
-	if err != nil || to.Identity == "" {
-		return c, err
-	}
-	if err := (credential.Contexts{}).Learn(filepath.Base(to.Identity), c.Known()); err != nil {
-		a.logger().Warn("cannot save the coordinators' addresses", "error", err)
-	}
-	return c, nil
 }

@@ -5,9 +5,7 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
-	"log/slog"
 	"net"
 	"path/filepath"
 	"strconv"
@@ -41,7 +39,7 @@ type coordinatorOptions struct {
 	keepJobs        int
 }
 
-func (a *app) coordinatorCommand() *cobra.Command {
+func newCoordinatorCommand(a *app) *cobra.Command {
 	var o coordinatorOptions
 	c := &cobra.Command{
 		Use:   "coordinator --data DIR",
@@ -56,7 +54,7 @@ If the data directory was made by "volley coordinator init" or "join", it is a m
 of a cluster: it may listen on any address, uses TLS, and requires client certificates.`,
 		Example: "  volley coordinator --data /var/lib/volley\n  volley worker --coordinator 127.0.0.1:7480",
 		Args:    cobra.NoArgs,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return a.runCoordinator(cmd.Context(), o) },
+		RunE:    func(cmd *cobra.Command, _ []string) error { return runCoordinator(cmd.Context(), a, o) },
 	}
 	f := c.Flags()
 	f.StringVar(&o.data, "data", "", "state `directory` (required)")
@@ -70,12 +68,12 @@ of a cluster: it may listen on any address, uses TLS, and requires client certif
 	durationFlag(f, &o.keepAge, "keep-age", 30*24*time.Hour, "delete jobs and their output this long after they have ended, as in 12h or 90d")
 	o.gossip.register(f, "on the host of --listen")
 	f.IntVar(&o.keepJobs, "keep-jobs", 10_000, "keep at most this many ended jobs")
-	c.AddCommand(a.coordinatorInitCommand(), a.coordinatorJoinCommand(), a.coordinatorStatusCommand(), a.coordinatorLeaveCommand(), a.coordinatorTransferCommand(),
-		a.coordinatorSnapshotCommand(), a.coordinatorRestoreCommand(), a.keysCommand(), a.coordinatorRepairCommand())
+	c.AddCommand(newCoordinatorInitCommand(a), newCoordinatorJoinCommand(a), newCoordinatorStatusCommand(a), newCoordinatorLeaveCommand(a), newCoordinatorTransferCommand(a),
+		newCoordinatorSnapshotCommand(a), newCoordinatorRestoreCommand(a), newKeysCommand(a), newCoordinatorRepairCommand(a))
 	return c
 }
 
-func (a *app) runCoordinator(ctx context.Context, o coordinatorOptions) (err error) {
+func runCoordinator(ctx context.Context, a *app, o coordinatorOptions) (err error) {
 	switch {
 	case o.data == "":
 		return usagef("--data is missing: name the directory of the coordinator's state")
@@ -108,7 +106,7 @@ func (a *app) runCoordinator(ctx context.Context, o coordinatorOptions) (err err
 			err = o.addGossip(ctx, &c)
 		}
 		if err == nil {
-			err = a.serveCluster(ctx, c)
+			err = serveCluster(ctx, c)
 		}
 		return err
 	}
@@ -143,7 +141,7 @@ func (a *app) runCoordinator(ctx context.Context, o coordinatorOptions) (err err
 }
 
 // serveCluster runs one of several coordinators.
-func (a *app) serveCluster(ctx context.Context, c coordinator.Config) (err error) {
+func serveCluster(ctx context.Context, c coordinator.Config) (err error) {
 	if c.Audit, err = openAudit(c.DataDir); err != nil {
 		return err
 	}
@@ -222,22 +220,16 @@ func tokenFor(addr string) (token string, fresh bool, err error) {
 	return token, true, credential.Save(addr, token)
 }
 
-// serverLogger logs text to stderr.
-func (a *app) serverLogger() *slog.Logger {
-	level := slog.LevelInfo
-	if a.verbose {
-		level = slog.LevelDebug
+// addGossip configures gossip for a coordinator of a cluster.
+func (o coordinatorOptions) addGossip(ctx context.Context, c *coordinator.Config) error {
+	host, _, err := net.SplitHostPort(o.listen)
+	if err != nil {
+		return usagef("--listen %q: want host:port, as in %s", o.listen, defaultListen)
 	}
-	return slog.New(slog.NewTextHandler(a.err, &slog.HandlerOptions{Level: level}))
-}
-
-// logger is that of embedded instances: silent unless asked for.
-func (a *app) logger() *slog.Logger {
-	if !a.verbose {
-		return slog.New(slog.DiscardHandler)
+	outside, _, _ := net.SplitHostPort(o.advertise) // empty where it is not given
+	at, err := o.gossip.resolve(ctx, host, outside)
+	if err == nil && !at.off {
+		c.Gossip = &coordinator.Gossip{Bind: at.bind, Advertise: at.advertise, AnyPort: at.anyPort}
 	}
-	return slog.New(slog.NewTextHandler(a.err, nil))
+	return err
 }
-
-// printf writes to stdout.
-func (a *app) printf(format string, args ...any) { fmt.Fprintf(a.out, format, args...) }

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -19,17 +20,17 @@ import (
 	"github.com/volley-batch/volley/internal/pki"
 )
 
-func (a *app) coordinatorSnapshotCommand() *cobra.Command {
+func newCoordinatorSnapshotCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "snapshot FILE",
 		Short: "Back up the state of the cluster",
 		Long:  "Write all committed state to a new file. The input files of jobs are not included.",
 		Args:  cobra.ExactArgs(1),
-		RunE:  func(cmd *cobra.Command, args []string) error { return a.backup(cmd.Context(), args[0]) },
+		RunE:  func(cmd *cobra.Command, args []string) error { return runSnapshot(cmd.Context(), a, args[0]) },
 	}
 }
 
-func (a *app) backup(ctx context.Context, path string) (err error) {
+func runSnapshot(ctx context.Context, a *app, path string) (err error) {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if errors.Is(err, fs.ErrExist) {
 		return usagef("%s exists, and a backup replaces nothing: name another file, or remove it", path)
@@ -49,7 +50,7 @@ func (a *app) backup(ctx context.Context, path string) (err error) {
 	return err
 }
 
-func (a *app) coordinatorRestoreCommand() *cobra.Command {
+func newCoordinatorRestoreCommand(a *app) *cobra.Command {
 	var data, advertise string
 	c := &cobra.Command{
 		Use:   "restore FILE --data DIR",
@@ -58,14 +59,14 @@ func (a *app) coordinatorRestoreCommand() *cobra.Command {
 an old coordinator whose journal was moved away. The result is a cluster of one
 coordinator. Others join it with new directories; never start the old ones again.`,
 		Args: cobra.ExactArgs(1),
-		RunE: func(_ *cobra.Command, args []string) error { return a.restore(args[0], data, advertise) },
+		RunE: func(_ *cobra.Command, args []string) error { return runRestore(a.out, args[0], data, advertise) },
 	}
 	c.Flags().StringVar(&data, "data", "", "state `directory` (required)")
 	c.Flags().StringVar(&advertise, "advertise", defaultListen, "`address` by which others will reach this coordinator")
 	return c
 }
 
-func (a *app) restore(path, data, advertise string) error {
+func runRestore(stdout io.Writer, path, data, advertise string) error {
 	if data == "" {
 		return usagef("--data is missing: name the directory of the coordinator's state")
 	}
@@ -96,6 +97,6 @@ func (a *app) restore(path, data, advertise string) error {
 	if err := writeMember(data, member{}); err != nil {
 		return err
 	}
-	fmt.Fprintf(a.out, "restored up to record %d; start it with `volley coordinator --data %s --listen HOST:PORT`\n", info.LastIndex, data)
+	fmt.Fprintf(stdout, "restored up to record %d; start it with `volley coordinator --data %s --listen HOST:PORT`\n", info.LastIndex, data)
 	return nil
 }

@@ -55,7 +55,7 @@ type enrolOptions struct {
 	data, name, advertise, context, join, token string
 }
 
-func (a *app) coordinatorInitCommand() *cobra.Command {
+func newCoordinatorInitCommand(a *app) *cobra.Command {
 	var o enrolOptions
 	c := &cobra.Command{
 		Use:   "init --data DIR --advertise ADDR",
@@ -65,7 +65,7 @@ authority, the gossip key and this coordinator's certificate, and an admin conte
 for you. It does not start the coordinator.`,
 		Example: "  volley coordinator init --data /var/lib/volley --advertise 10.0.0.1:7480\n  volley coordinator --data /var/lib/volley --listen 10.0.0.1:7480",
 		Args:    cobra.NoArgs,
-		RunE:    func(*cobra.Command, []string) error { return a.initCluster(o) },
+		RunE:    func(*cobra.Command, []string) error { return initCluster(a, o) },
 	}
 	f := c.Flags()
 	f.StringVar(&o.data, "data", "", "state `directory` (required)")
@@ -101,7 +101,7 @@ func (o *enrolOptions) check() error {
 	return nil
 }
 
-func (a *app) initCluster(o enrolOptions) error {
+func initCluster(a *app, o enrolOptions) error {
 	if err := o.check(); err != nil {
 		return err
 	}
@@ -143,7 +143,7 @@ func (a *app) initCluster(o enrolOptions) error {
 	return nil
 }
 
-func (a *app) coordinatorJoinCommand() *cobra.Command {
+func newCoordinatorJoinCommand(a *app) *cobra.Command {
 	var o enrolOptions
 	c := &cobra.Command{
 		Use:   "join --data DIR --join ADDR --token TOKEN",
@@ -153,7 +153,7 @@ func (a *app) coordinatorJoinCommand() *cobra.Command {
 leader adds it to the cluster at its first start.`,
 		Example: "  volley coordinator join --data /var/lib/volley --join 10.0.0.1:7480 --token volley1.…\n  volley coordinator --data /var/lib/volley --listen 10.0.0.2:7480",
 		Args:    cobra.NoArgs,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return a.joinCluster(cmd.Context(), o) },
+		RunE:    func(cmd *cobra.Command, _ []string) error { return joinCluster(cmd.Context(), a, o) },
 	}
 	f := c.Flags()
 	f.StringVar(&o.data, "data", "", "state `directory` (required)")
@@ -163,7 +163,7 @@ leader adds it to the cluster at its first start.`,
 	return c
 }
 
-func (a *app) joinCluster(ctx context.Context, o enrolOptions) error {
+func joinCluster(ctx context.Context, a *app, o enrolOptions) error {
 	switch {
 	case o.join == "":
 		return usagef("--join is missing: give the address of a coordinator of the cluster")
@@ -236,7 +236,7 @@ func loadClusterConfig(o coordinatorOptions, c *coordinator.Config) (bool, error
 	if c.CA, err = pki.LoadCA(dir); err != nil {
 		return false, err
 	}
-	id, err := ownIdentity(c.CA, dir)
+	id, err := renewOwnIdentity(c.CA, dir)
 	if err != nil {
 		return false, err
 	}
@@ -261,9 +261,9 @@ func loadClusterConfig(o coordinatorOptions, c *coordinator.Config) (bool, error
 	return true, nil
 }
 
-// ownIdentity returns this coordinator's certificate, renewed if it is due. It signs with its own
+// renewOwnIdentity returns this coordinator's certificate, renewed if it is due. It signs with its own
 // copy of the authority, because the other coordinators may be down.
-func ownIdentity(ca *pki.CA, dir string) (pki.Identity, error) {
+func renewOwnIdentity(ca *pki.CA, dir string) (pki.Identity, error) {
 	old, err := pki.Read(dir)
 	if err != nil {
 		return pki.Identity{}, err
@@ -284,7 +284,7 @@ func renewCertificateLoop(ctx context.Context, ca *pki.CA, dir string, log *slog
 		case <-ctx.Done():
 			return
 		}
-		if _, err := ownIdentity(ca, dir); err != nil {
+		if _, err := renewOwnIdentity(ca, dir); err != nil {
 			log.Error("cannot renew the coordinator's certificate", "error", err)
 		}
 	}

@@ -14,39 +14,19 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-func (a *app) coordinatorStatusCommand() *cobra.Command {
+func newCoordinatorStatusCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "status",
 		Short: "List the coordinators of the cluster",
 		Long:  "List the coordinators with their role and replication lag.",
 		Args:  cobra.NoArgs,
-		RunE:  func(cmd *cobra.Command, _ []string) error { return a.coordinatorStatus(cmd.Context()) },
+		RunE:  func(cmd *cobra.Command, _ []string) error { return runCoordinatorStatus(cmd.Context(), a) },
 	}
 	a.outputFlag(c, "table", listFormats)
 	return c
 }
 
-// withCluster calls f with a client of the cluster.
-func (a *app) withCluster(ctx context.Context, f func(*client.Client) error) error {
-	to, err := a.resolveTarget()
-	if err != nil {
-		return err
-	}
-	if to.Addr == "" {
-		if a.dir != "" {
-			return usagef("--dir %s: it is the state of `volley run`, which has one coordinator; --coordinator and --context name others", a.dir)
-		}
-		to.Addr = defaultListen
-	}
-	c, err := a.dial(ctx, to)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = c.Close() }()
-	return f(c)
-}
-
-func (a *app) coordinatorStatus(ctx context.Context) error {
+func runCoordinatorStatus(ctx context.Context, a *app) error {
 	format, err := a.format()
 	if err != nil {
 		return err
@@ -122,7 +102,7 @@ func coordinatorRole(c *volleyv1.Coordinator) string {
 	}
 }
 
-func (a *app) coordinatorLeaveCommand() *cobra.Command {
+func newCoordinatorLeaveCommand(a *app) *cobra.Command {
 	force := false
 	c := &cobra.Command{
 		Use:   "leave NAME",
@@ -150,7 +130,7 @@ join with a new directory.`,
 	return c
 }
 
-func (a *app) coordinatorTransferCommand() *cobra.Command {
+func newCoordinatorTransferCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "transfer",
 		Short: "Transfer the leadership to another coordinator",

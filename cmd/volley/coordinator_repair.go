@@ -19,7 +19,7 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-func (a *app) coordinatorRepairCommand() *cobra.Command {
+func newCoordinatorRepairCommand(a *app) *cobra.Command {
 	var data, join string
 	c := &cobra.Command{
 		Use:   "repair --data DIR",
@@ -33,14 +33,14 @@ The other coordinators must have a leader. If there are none, use volley coordin
 restore with a backup.`,
 		Example: "  volley coordinator repair --data /var/lib/volley/coordinator",
 		Args:    cobra.NoArgs,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return a.repair(cmd.Context(), data, join) },
+		RunE:    func(cmd *cobra.Command, _ []string) error { return runRepair(cmd.Context(), a, data, join) },
 	}
 	c.Flags().StringVar(&data, "data", "", "state `directory` (required)")
 	c.Flags().StringVar(&join, "join", "", "`addresses` of other coordinators, separated by commas (default: those given to join)")
 	return c
 }
 
-func (a *app) repair(ctx context.Context, data, join string) error {
+func runRepair(ctx context.Context, a *app, data, join string) error {
 	if data == "" {
 		return usagef("--data is missing: name the directory of the coordinator's state")
 	}
@@ -63,11 +63,11 @@ func (a *app) repair(ctx context.Context, data, join string) error {
 		return usagef("--join is missing: this coordinator began the cluster and knows no address of another; name one")
 	}
 	// The certificate may have expired while the coordinator was down.
-	id, err := ownIdentity(ca, dir)
+	id, err := renewOwnIdentity(ca, dir)
 	if err != nil {
 		return err
 	}
-	if err := a.checkRepairAllowed(ctx, client.Options{Addr: strings.Join(m.Seeds, ","), Identity: dir, RetryFor: -1}, id.Name); err != nil {
+	if err := checkRepairAllowed(ctx, client.Options{Addr: strings.Join(m.Seeds, ","), Identity: dir, RetryFor: -1}, id.Name); err != nil {
 		return err
 	}
 	// Write this first: with an empty journal, the coordinator needs addresses to ask.
@@ -84,7 +84,7 @@ func (a *app) repair(ctx context.Context, data, join string) error {
 
 // checkRepairAllowed asks the other coordinators first, so that repairing all of them cannot
 // discard the last good journal.
-func (a *app) checkRepairAllowed(ctx context.Context, o client.Options, name string) error {
+func checkRepairAllowed(ctx context.Context, o client.Options, name string) error {
 	c, err := client.Dial(ctx, o)
 	if err != nil {
 		return err

@@ -15,7 +15,7 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-func (a *app) devCommand() *cobra.Command {
+func newDevCommand(a *app) *cobra.Command {
 	var listen, fake, keep string
 	var jobs int
 	var ended keepOptions
@@ -27,7 +27,7 @@ the state in .volley. Commands in this directory and below find it automatically
 others need its address.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.dev(cmd.Context(), listen, jobs, fake, keep, ended)
+			return runDev(cmd.Context(), a, listen, jobs, fake, keep, ended)
 		},
 	}
 	c.Flags().StringVar(&listen, "listen", defaultListen, "loopback `address` of the API; port 0 picks a free one")
@@ -38,7 +38,7 @@ others need its address.`,
 	return c
 }
 
-func (a *app) dev(ctx context.Context, listen string, jobs int, fake, keep string, ended keepOptions) (err error) {
+func runDev(ctx context.Context, a *app, listen string, jobs int, fake, keep string, ended keepOptions) (err error) {
 	if err := ended.check(); err != nil {
 		return err
 	}
@@ -70,7 +70,7 @@ func (a *app) dev(ctx context.Context, listen string, jobs int, fake, keep strin
 			_ = credential.Remove(listen) // best effort: a stale credential grants nothing
 		}
 	}()
-	store, err := a.workerStore(ctx, "")
+	store, err := openWorkerStore(ctx, a, "")
 	if err != nil {
 		return err
 	}
@@ -81,7 +81,7 @@ func (a *app) dev(ctx context.Context, listen string, jobs int, fake, keep strin
 	in, err := embedded.Open(ctx, embedded.Config{
 		Store: store, Supervisor: supervisor, KeepAge: ended.age, KeepJobs: ended.jobs,
 		Dir: dir, Worker: true, Listen: listen, Token: token, Version: version(), Logger: a.logger(),
-		Capacity: &volleyv1.Resources{CpuMilli: int64(jobs) * 1000}, Devices: devices, MaxOutput: kept, RemoteShell: ownProgram(),
+		Capacity: &volleyv1.Resources{CpuMilli: int64(jobs) * 1000}, Devices: devices, MaxOutput: kept, RemoteShell: executablePath(),
 	})
 	if err != nil {
 		return inUseError(listen, err)
@@ -90,7 +90,7 @@ func (a *app) dev(ctx context.Context, listen string, jobs int, fake, keep strin
 	if !in.Owner() {
 		return &client.Error{Kind: client.Refused, Msg: "another process works in " + dir + " already; stop it first"}
 	}
-	a.working.Store(&localWorker{in, sessionOptions{capacity: &volleyv1.Resources{CpuMilli: int64(jobs) * 1000}, fakeGPUs: fake, maxOutput: kept}})
+	a.signals.working.Store(&localWorker{in, sessionOptions{capacity: &volleyv1.Resources{CpuMilli: int64(jobs) * 1000}, fakeGPUs: fake, maxOutput: kept}})
 	serves = true
 	if err := credential.Save(in.Listen(), token); err != nil {
 		return err

@@ -15,7 +15,7 @@ import (
 	"github.com/volley-batch/volley/internal/render"
 )
 
-func (a *app) doctorCommand() *cobra.Command {
+func newDoctorCommand(a *app) *cobra.Command {
 	var data []string
 	c := &cobra.Command{
 		Use:   "doctor",
@@ -35,7 +35,7 @@ Without any of these it checks .volley here or above.
 Each line is OK, WARN or FAIL; warnings and failures say what to do.`,
 		Example: "  volley doctor --data /var/lib/volley\n  volley doctor --coordinator 127.0.0.1:7480 -o json",
 		Args:    cobra.NoArgs,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return a.doctor(cmd.Context(), data) },
+		RunE:    func(cmd *cobra.Command, _ []string) error { return runDoctor(cmd.Context(), a, data) },
 	}
 	c.Flags().StringArrayVar(&data, "data", nil, "state `directory` of a coordinator or a worker (repeatable)")
 	if err := c.MarkFlagDirname("data"); err != nil {
@@ -48,7 +48,7 @@ Each line is OK, WARN or FAIL; warnings and failures say what to do.`,
 // errCheckFailed sets the exit status; the findings are already printed.
 var errCheckFailed = fmt.Errorf("a check has failed: %w", errTaskFailed)
 
-func (a *app) doctor(ctx context.Context, data []string) error {
+func runDoctor(ctx context.Context, a *app, data []string) error {
 	format, err := a.format()
 	if err == nil && (format == render.FormatWide || format == render.FormatName) {
 		err = usagef("output format %q: want one of table, json, yaml", format)
@@ -78,9 +78,9 @@ func (a *app) doctor(ctx context.Context, data []string) error {
 	}
 	if o.Addr != "" {
 		o.RetryFor = -1
-		report = append(report, a.doctorCluster(ctx, o)...)
+		report = append(report, checkCluster(ctx, o)...)
 	}
-	if err := a.writeReport(report, format); err != nil {
+	if err := printDoctorReport(a, report, format); err != nil {
 		return err
 	}
 	if ctx.Err() != nil {
@@ -92,7 +92,7 @@ func (a *app) doctor(ctx context.Context, data []string) error {
 	return nil
 }
 
-func (a *app) doctorCluster(ctx context.Context, o client.Options) doctor.Report {
+func checkCluster(ctx context.Context, o client.Options) doctor.Report {
 	c, err := client.Dial(ctx, o)
 	if err != nil {
 		return doctor.Unreachable(o.Addr, err)
@@ -109,7 +109,7 @@ func (a *app) doctorCluster(ctx context.Context, o client.Options) doctor.Report
 	return report
 }
 
-func (a *app) writeReport(report doctor.Report, format render.Format) error {
+func printDoctorReport(a *app, report doctor.Report, format render.Format) error {
 	if format != render.FormatTable {
 		array := render.NewArray(a.out, format)
 		for _, f := range report {

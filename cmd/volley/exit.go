@@ -6,14 +6,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/coordinator/journal"
 	"github.com/volley-batch/volley/internal/embedded"
-	"github.com/volley-batch/volley/internal/jobfile"
 )
 
 // The exit statuses of every command.
@@ -134,21 +132,16 @@ func exitStatus(ctx context.Context, err error) int {
 	return exitUsage
 }
 
-// printError prints an error for people.
-func (a *app) printError(w io.Writer, status int, err error) {
-	if errors.Is(err, errTaskFailed) || status == exitInterrupted {
-		return // the user knows
-	}
-	s := a.errStyle()
-	if e, ok := errors.AsType[*jobfile.Error](err); ok {
-		fmt.Fprintln(w, e.Format(s.Color))
-		return
-	}
-	fmt.Fprintf(w, "%s %s\n", s.Red("volley:"), strings.TrimRight(err.Error(), "\n"))
-	if e, ok := errors.AsType[*usageError](err); ok && e.command != "" {
-		fmt.Fprintf(w, "`%s --help` says more\n", e.command)
-	}
-	if status == exitUnreachable && a.addr() != "" && client.Kind(err) == client.Unreachable {
-		fmt.Fprintln(w, "start one with `volley dev` or `volley coordinator`, or leave out --coordinator and VOLLEY_ADDR to use ./.volley")
-	}
+// reportedError wraps an error that has already been printed.
+type reportedError struct{ error }
+
+func (e *reportedError) Unwrap() error { return e.error }
+
+// commandExit is the exit status of a command that was run for the user.
+type commandExit struct{ status int }
+
+func (e *commandExit) Error() string { return fmt.Sprintf("exit status %d", e.status) }
+
+func refusedf(format string, args ...any) error {
+	return &client.Error{Kind: client.Refused, Msg: fmt.Sprintf(format, args...)}
 }

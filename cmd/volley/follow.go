@@ -19,6 +19,7 @@ import (
 	"github.com/volley-batch/volley/internal/progress"
 	"github.com/volley-batch/volley/internal/render"
 	"github.com/volley-batch/volley/internal/results"
+	"github.com/volley-batch/volley/internal/tasklog"
 	"github.com/volley-batch/volley/internal/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker"
@@ -26,7 +27,7 @@ import (
 
 // followOptions configure how a command follows jobs.
 type followOptions struct {
-	need sessionOptions
+	session sessionOptions
 	// view is made for every job; nil: nothing is shown.
 	view func() progress.View
 	// style is that of the stream on which the view is.
@@ -36,7 +37,7 @@ type followOptions struct {
 	// stop ends the follow when it returns true.
 	stop func(*volleyv1.Job) bool
 	// output prints what the tasks write; nil: nothing does.
-	output *taskOutput
+	output *tasklog.Follower
 }
 
 // silentView shows nothing.
@@ -47,7 +48,7 @@ func (silentView) Note(string)                      {}
 func (silentView) Close()                           {}
 
 // liveView draws on w, which is a terminal, or prints lines.
-func (a *app) liveView(w io.Writer) func() progress.View {
+func liveView(a *app, w io.Writer) func() progress.View {
 	if !a.terminal(w) {
 		return func() progress.View { return &progress.Plain{W: w} }
 	}
@@ -57,22 +58,12 @@ func (a *app) liveView(w io.Writer) func() progress.View {
 	}
 }
 
-// ascii reports whether the terminal may be limited to ASCII.
-func (a *app) ascii() bool {
-	for _, name := range []string{"LC_ALL", "LC_CTYPE", "LANG"} {
-		if v := strings.ToUpper(a.getenv(name)); v != "" {
-			return !strings.Contains(v, "UTF-8") && !strings.Contains(v, "UTF8")
-		}
-	}
-	return true
-}
-
-// follow watches a job to its end. If the process that owns the embedded directory exits, this one
+// followJob watches a job to its end. If the process that owns the embedded directory exits, this one
 // takes it over. A job that no node can run is terminated if no other node can join.
-func (a *app) follow(ctx context.Context, s *session, id string, f followOptions) (*volleyv1.Job, error) {
+func followJob(ctx context.Context, stderr io.Writer, s *session, id string, f followOptions) (*volleyv1.Job, error) {
 	var job *volleyv1.Job
 	for {
-		j, err := a.followOnce(ctx, s, id, f)
+		j, err := followUntilDisconnect(ctx, s, id, f)
 		if j != nil {
 			job = j
 		}
@@ -83,23 +74,23 @@ func (a *app) follow(ctx context.Context, s *session, id string, f followOptions
 			}
 			f.view = nil // the summary says why
 			if never.Remedy != "" {
-				fmt.Fprintf(a.err, "job %s: %s\n", id, render.Clean(never.Remedy))
+				fmt.Fprintf(stderr, "job %s: %s\n", id, render.Clean(never.Remedy))
 			}
 			continue
 		}
-		if again, err := a.rejoin(ctx, s, f.need, err); !again {
+		if again, err := s.rejoin(ctx, f.session, err); !again {
 			return job, err
 		}
 	}
 }
 
-func (a *app) followOnce(ctx context.Context, s *session, id string, f followOptions) (*volleyv1.Job, error) {
+func followUntilDisconnect(ctx context.Context, s *session, id string, f followOptions) (*volleyv1.Job, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	if s.in != nil {
+	if s.embedded != nil {
 		go func() {
 			select {
-			case err := <-s.in.Err():
+			case err := <-s.embedded.Err():
 				cancel(err)
 			case <-ctx.Done():
 			}
@@ -109,13 +100,13 @@ func (a *app) followOnce(ctx context.Context, s *session, id string, f followOpt
 	if f.view != nil {
 		view = f.view()
 	}
-	p := progress.Follower{Client: s.Client, View: view, Style: f.style, Stopping: f.stopping, StopWhen: f.stop, OnlyNode: s.in != nil && s.in.OnlyNode()}
-	if s.in != nil {
-		p.WorkRoot = s.in.WorkRoot()
+	p := progress.Follower{Client: s.Client, View: view, Style: f.style, Stopping: f.stopping, StopWhen: f.stop, OnlyNode: s.embedded != nil && s.embedded.OnlyNode()}
+	if s.embedded != nil {
+		p.WorkRoot = s.embedded.WorkRoot()
 	}
 	printed := func(bool) {}
 	if f.output != nil {
-		printed = f.output.start(ctx, s.Client, id)
+		printed = f.output.Start(ctx, s.Client, id)
 	}
 	job, err := p.Follow(ctx, id)
 	printed(err == nil)
@@ -158,7 +149,7 @@ func commandExitError(ctx context.Context, s *session, j *volleyv1.Job) error {
 
 // buildReport gathers what the summary shows beyond the job itself. It ignores errors, because the
 // job has ended either way.
-func (a *app) buildReport(ctx context.Context, s *session, job *volleyv1.Job, spec *volleyv1.JobSpec) progress.Report {
+func buildReport(ctx context.Context, a *app, s *session, job *volleyv1.Job, spec *volleyv1.JobSpec) progress.Report {
 	r := progress.Report{
 		Job: job, Noun: progress.Noun(spec), Shared: spec.GetWorkdir() != "" && job.GetSize() > 1,
 		Style: a.outStyle(), Width: a.width(a.out),
@@ -168,7 +159,7 @@ func (a *app) buildReport(ctx context.Context, s *session, job *volleyv1.Job, sp
 	}
 	if e, err := s.Explain(ctx, client.Ref{ID: job.Id}); err == nil {
 		r.Failures, r.Remarks = e.Failures, e.Remarks
-		r.Hint = a.failureHint(ctx, s, job, spec, e.Failures)
+		r.Hint = failureHint(ctx, a.getenv, s, job, spec, e.Failures)
 	}
 	if job.GetMetric().GetName() != "" && job.GetBest() != nil {
 		const most = 10
@@ -182,7 +173,7 @@ func (a *app) buildReport(ctx context.Context, s *session, job *volleyv1.Job, sp
 
 // taskFiles says where the files are that the tasks of a job have left; empty: there are none.
 func taskFiles(ctx context.Context, s *session, job *volleyv1.Job) string {
-	if s.in != nil {
+	if s.embedded != nil {
 		return localFiles(ctx, s, job)
 	}
 	d, err := s.Job(ctx, client.ChildRef(job, 0))
@@ -202,7 +193,7 @@ func localFiles(ctx context.Context, s *session, job *volleyv1.Job) string {
 	ids := append([]string{job.Id}, reusedJobs(ctx, s, job)...)
 	var dir string
 	ids = slices.DeleteFunc(ids, func(id string) bool {
-		at := s.in.TaskFiles(id)
+		at := s.embedded.TaskFiles(id)
 		dir = cmp.Or(at, dir)
 		return at == ""
 	})
@@ -233,7 +224,7 @@ func reusedJobs(ctx context.Context, s *session, job *volleyv1.Job) (ids []strin
 }
 
 // failureHint says what to change in the job, by the first tasks that have failed.
-func (a *app) failureHint(ctx context.Context, s *session, job *volleyv1.Job, spec *volleyv1.JobSpec, failures []*volleyv1.FailureGroup) string {
+func failureHint(ctx context.Context, getenv func(string) string, s *session, job *volleyv1.Job, spec *volleyv1.JobSpec, failures []*volleyv1.FailureGroup) string {
 	const groups, tail = 3, 4 << 10
 	ctx, cancel := context.WithTimeout(ctx, time.Second) // it is a hint
 	defer cancel()
@@ -248,19 +239,19 @@ func (a *app) failureHint(ctx context.Context, s *session, job *volleyv1.Job, sp
 		if err := writeLogs(s.logs(ctx, client.ChildRef(job, g.Examples[0]), &volleyv1.ReadLogsRequest{TailBytes: tail}), &said, &said); err != nil {
 			continue
 		}
-		if hint := jobfile.FailureHint(spec, said.String(), a.unpassed); hint != "" {
+		if hint := jobfile.FailureHint(spec, said.String(), func(name string) bool { return isWithheldFromTasks(getenv, name) }); hint != "" {
 			return hint
 		}
 	}
 	return ""
 }
 
-// unpassed reports whether this shell has a variable that tasks get only if their job names it.
-func (a *app) unpassed(name string) bool {
+// isWithheldFromTasks reports whether this shell has a variable that tasks get only if their job names it.
+func isWithheldFromTasks(getenv func(string) string, name string) bool {
 	if name == "PWD" || strings.HasPrefix(name, "VOLLEY_") { // tasks have their own
 		return false
 	}
-	return a.getenv(name) != "" && !slices.ContainsFunc(worker.BaseEnv(), func(v string) bool { return strings.HasPrefix(v, name+"=") })
+	return getenv(name) != "" && !slices.ContainsFunc(worker.BaseEnv(), func(v string) bool { return strings.HasPrefix(v, name+"=") })
 }
 
 // reportedMetrics lists the metric names that the job's first tasks reported.

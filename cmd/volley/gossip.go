@@ -15,7 +15,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/volley-batch/volley/client"
-	"github.com/volley-batch/volley/coordinator"
 	"github.com/volley-batch/volley/internal/gossip"
 )
 
@@ -32,8 +31,8 @@ func (o *gossipOptions) register(f *pflag.FlagSet, beside string) {
 	f.StringVar(&o.advertise, "gossip-advertise", "", "gossip `address` at which the cluster reaches this process (default: that of --gossip)")
 }
 
-// gossipAt is where to gossip.
-type gossipAt struct {
+// gossipAddrs is where to gossip.
+type gossipAddrs struct {
 	off             bool
 	bind, advertise netip.AddrPort
 	anyPort         bool
@@ -41,12 +40,12 @@ type gossipAt struct {
 
 // resolve turns the flags into addresses. host is the default to listen on; outside is the host to
 // advertise when listening on all interfaces.
-func (o gossipOptions) resolve(ctx context.Context, host, outside string) (at gossipAt, err error) {
+func (o gossipOptions) resolve(ctx context.Context, host, outside string) (at gossipAddrs, err error) {
 	if o.listen == gossipOff {
 		if o.advertise != "" {
 			return at, usagef("--gossip-advertise %q: gossip is off", o.advertise)
 		}
-		return gossipAt{off: true}, nil
+		return gossipAddrs{off: true}, nil
 	}
 	port := strconv.Itoa(gossip.DefaultPort)
 	// Fall back to a free port if a second process has the default one: gossip announces the port
@@ -130,20 +129,6 @@ func gossipError(err error) error {
 			why = syscall.EADDRINUSE
 		}
 		return &client.Error{Kind: client.Refused, Err: why, Msg: err.Error() + ": choose another address with --gossip, or turn it off with --gossip " + gossipOff}
-	}
-	return err
-}
-
-// addGossip configures gossip for a coordinator of a cluster.
-func (o coordinatorOptions) addGossip(ctx context.Context, c *coordinator.Config) error {
-	host, _, err := net.SplitHostPort(o.listen)
-	if err != nil {
-		return usagef("--listen %q: want host:port, as in %s", o.listen, defaultListen)
-	}
-	outside, _, _ := net.SplitHostPort(o.advertise) // empty where it is not given
-	at, err := o.gossip.resolve(ctx, host, outside)
-	if err == nil && !at.off {
-		c.Gossip = &coordinator.Gossip{Bind: at.bind, Advertise: at.advertise, AnyPort: at.anyPort}
 	}
 	return err
 }

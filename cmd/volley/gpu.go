@@ -17,8 +17,8 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-func (a *app) gpuCommand() *cobra.Command {
-	return a.commandGroup(&cobra.Command{
+func newGPUCommand(a *app) *cobra.Command {
+	return newCommandGroup(&cobra.Command{
 		Use:   "gpu COMMAND",
 		Short: "List, cordon and uncordon GPUs",
 		Long: `List the GPUs of the cluster, and take them out of use (cordon) or back.
@@ -27,10 +27,10 @@ A GPU that fails is cordoned automatically, and its tasks run elsewhere without 
 up an attempt. At most 20 % of a pool is cordoned that way; further failing GPUs are
 marked SUSPECT and used last.`,
 		Example: "  volley gpu ls\n  volley gpu cordon GPU-5d0c --reason 'a loose cable'",
-	}, a.gpuLsCommand(), a.gpuCordonCommand(), a.gpuUncordonCommand())
+	}, newGPULsCommand(a), newGPUCordonCommand(a), newGPUUncordonCommand(a))
 }
 
-func (a *app) gpuLsCommand() *cobra.Command {
+func newGPULsCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "ls [NODE]",
 		Short: "List the GPUs of the cluster or of a node",
@@ -49,7 +49,7 @@ state, and the tasks. volley top shows the same every second.`,
 		Example: "  volley gpu ls\n  volley gpu ls gpu-3 -o wide",
 		Args:    cobra.MaximumNArgs(1),
 	}
-	c.ValidArgsFunction = a.completeNode(1, "gpu")
+	c.ValidArgsFunction = completeNode(a, 1, "gpu")
 	away := map[string]bool{}
 	return listCommand(a, c, "GPUs", func(now time.Time) render.Listing[*volleyv1.DeviceInfo] { return gpuListing(now, away) },
 		func(ctx context.Context, s *session, args []string) ([]*volleyv1.DeviceInfo, error) {
@@ -173,7 +173,7 @@ func deviceIdle(d *volleyv1.DeviceInfo) string {
 	return render.Duration((time.Duration(least) * time.Millisecond).Truncate(time.Second))
 }
 
-func (a *app) gpuCordonCommand() *cobra.Command {
+func newGPUCordonCommand(a *app) *cobra.Command {
 	var reason string
 	c := &cobra.Command{
 		Use:   "cordon UUID...",
@@ -185,17 +185,17 @@ A UUID may be shortened to a unique prefix.`,
 		Example: "  volley gpu cordon GPU-5d0c --reason 'a loose cable'",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.eachGPU(cmd.Context(), args, func(ctx context.Context, s *session, uuid string) (*volleyv1.DeviceInfo, error) {
+			return forEachGPU(cmd.Context(), a, args, func(ctx context.Context, s *session, uuid string) (*volleyv1.DeviceInfo, error) {
 				return s.CordonDevice(ctx, uuid, reason)
 			})
 		},
 	}
 	c.Flags().StringVar(&reason, "reason", "", "`text` to show as the reason in volley gpu ls")
-	c.ValidArgsFunction = a.completeGPU("cordon")
+	c.ValidArgsFunction = completeGPU(a, "cordon")
 	return c
 }
 
-func (a *app) gpuUncordonCommand() *cobra.Command {
+func newGPUUncordonCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "uncordon UUID...",
 		Short: "Take a GPU back into use",
@@ -204,17 +204,17 @@ that fails again is cordoned again.`,
 		Example: "  volley gpu uncordon GPU-5d0c",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.eachGPU(cmd.Context(), args, func(ctx context.Context, s *session, uuid string) (*volleyv1.DeviceInfo, error) {
+			return forEachGPU(cmd.Context(), a, args, func(ctx context.Context, s *session, uuid string) (*volleyv1.DeviceInfo, error) {
 				return s.UncordonDevice(ctx, uuid)
 			})
 		},
 	}
-	c.ValidArgsFunction = a.completeGPU("uncordon")
+	c.ValidArgsFunction = completeGPU(a, "uncordon")
 	return c
 }
 
-// eachGPU applies an action to every GPU, and continues after errors.
-func (a *app) eachGPU(ctx context.Context, uuids []string, do func(context.Context, *session, string) (*volleyv1.DeviceInfo, error)) error {
+// forEachGPU applies an action to every GPU, and continues after errors.
+func forEachGPU(ctx context.Context, a *app, uuids []string, do func(context.Context, *session, string) (*volleyv1.DeviceInfo, error)) error {
 	return a.withSession(ctx, func(s *session) (errs error) {
 		for _, uuid := range uuids {
 			d, err := do(ctx, s, uuid)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/volley-batch/volley/internal/jobfile"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -94,4 +95,12 @@ func suggestCommand(of *cobra.Command, name string) string {
 		return ""
 	}
 	return fmt.Sprintf("; did you mean %s?", best)
+}
+
+// jobfileTopic is `volley help jobfile`. The text is made when it is asked
+// for: every command would pay for it otherwise.
+func jobfileTopic() *cobra.Command {
+	c := &cobra.Command{Use: "jobfile", Short: "Reference of the job file"}
+	c.SetHelpFunc(func(cmd *cobra.Command, _ []string) { fmt.Fprint(cmd.OutOrStdout(), jobfile.Reference()) })
+	return c
 }

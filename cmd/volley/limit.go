@@ -4,7 +4,9 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"strconv"
 	"strings"
 	"time"
@@ -12,12 +14,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/ratespec"
 	"github.com/volley-batch/volley/internal/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-func (a *app) limitCommand() *cobra.Command {
-	return a.commandGroup(&cobra.Command{
+func newLimitCommand(a *app) *cobra.Command {
+	return newCommandGroup(&cobra.Command{
 		Use:   "limit COMMAND",
 		Short: "Manage cluster-wide rate and concurrency limits",
 		Long: `A limit protects an external service, such as an API, a licence server or a database.
@@ -25,14 +28,14 @@ It sets how often, and how many at once, all tasks of the cluster together may u
 A job names it in its file: limits: [hub-api]. Running tasks can also get permits
 with volley limit run and acquire, or as described in docs/limits.md.`,
 		Example: "  volley limit create hub-api --rate 600/1m\n  volley limit show hub-api",
-	}, a.limitCreateCommand(), a.limitLsCommand(), a.limitShowCommand(), a.limitSetCommand(),
-		a.limitPauseCommand(true), a.limitPauseCommand(false), a.limitDeleteCommand(),
-		a.newLimitAcquireCmd(), a.newLimitRunCmd())
+	}, newLimitCreateCommand(a), newLimitLsCommand(a), newLimitShowCommand(a), newLimitSetCommand(a),
+		newLimitPauseCommand(a, true), newLimitPauseCommand(a, false), newLimitDeleteCommand(a),
+		newLimitAcquireCommand(a), newLimitRunCommand(a))
 }
 
 // limitFlags are the settings of a limit.
 type limitFlags struct {
-	rates       rates
+	rates       ratespec.Changes
 	burst       uint64
 	concurrency uint32
 	shadow      bool
@@ -64,7 +67,7 @@ const perKeyHelp = `--per-key      apply the rates to each key separately, such 
                A job names the key: limits: [{name: web, key: example.com}].
 `
 
-func (o *limitFlags) add(c *cobra.Command) {
+func (o *limitFlags) register(c *cobra.Command) {
 	f := c.Flags()
 	f.Var(rateFlag{&o.rates, false}, "rate", "permits per interval, `AMOUNT/WINDOW`, as in 600/1m (repeatable)")
 	f.Var(rateFlag{&o.rates, true}, "dimension", "rate of another cost, `NAME=AMOUNT/WINDOW`, as in tokens=90000/1m (repeatable)")
@@ -78,7 +81,7 @@ func (o *limitFlags) add(c *cobra.Command) {
 
 // apply changes what was given on the command line, and nothing else.
 func (o *limitFlags) apply(c *cobra.Command, l *volleyv1.Limit) error {
-	o.rates.replace(l)
+	o.rates.Apply(l)
 	if c.Flags().Changed("shadow") {
 		l.Shadow = o.shadow
 	}
@@ -98,7 +101,7 @@ func (o *limitFlags) apply(c *cobra.Command, l *volleyv1.Limit) error {
 		l.Concurrency = o.concurrency
 	}
 	if c.Flags().Changed("burst") {
-		if got := setBurst(l, o.burst); got < o.burst {
+		if got := ratespec.SetBurst(l, o.burst); got < o.burst {
 			return usagef("--burst %d: no rate of the limit permits so many: %s", o.burst, limitSettingsText(l))
 		}
 	}
@@ -114,7 +117,7 @@ func limitSettingsText(l *volleyv1.Limit) string {
 	for _, r := range l.GetRates() {
 		words = append(words, render.Rate(r))
 	}
-	if n := burstOf(l); n > 1 {
+	if n := ratespec.Burst(l); n > 1 {
 		words = append(words, fmt.Sprintf("burst %d", n))
 	}
 	if n := l.GetConcurrency(); n > 0 {
@@ -133,7 +136,7 @@ func limitSettingsText(l *volleyv1.Limit) string {
 	return strings.Join(words, ", ")
 }
 
-func (a *app) limitCreateCommand() *cobra.Command {
+func newLimitCreateCommand(a *app) *cobra.Command {
 	var o limitFlags
 	c := &cobra.Command{
 		Use:     "create NAME",
@@ -156,21 +159,21 @@ func (a *app) limitCreateCommand() *cobra.Command {
 			if l, err = s.CreateLimit(cmd.Context(), l); err != nil {
 				return err
 			}
-			return a.printSettings(l)
+			return printLimitSettings(a.out, l)
 		},
 	}
-	o.add(c)
+	o.register(c)
 	c.Flags().BoolVar(&o.keyed, "per-key", false, "apply the rates to each key separately")
 	c.ValidArgsFunction = cobra.NoFileCompletions
 	return c
 }
 
-func (a *app) printSettings(l *volleyv1.Limit) error {
-	_, err := fmt.Fprintf(a.out, "limit %s: %s\n", l.GetName(), limitSettingsText(l))
+func printLimitSettings(stdout io.Writer, l *volleyv1.Limit) error {
+	_, err := fmt.Fprintf(stdout, "limit %s: %s\n", l.GetName(), limitSettingsText(l))
 	return err
 }
 
-func (a *app) limitSetCommand() *cobra.Command {
+func newLimitSetCommand(a *app) *cobra.Command {
 	var o limitFlags
 	c := &cobra.Command{
 		Use:   "set NAME",
@@ -187,19 +190,19 @@ and --credit=false switch those modes off. --per-key cannot be changed.
 			if cmd.Flags().NFlag() == cmd.InheritedFlags().NFlag() {
 				return usagef("limit set %s: nothing to set: give --rate, --burst, --concurrency, --dimension, --shadow, --adaptive, --target or --credit", args[0])
 			}
-			return a.changeLimit(cmd.Context(), args[0], func(l *volleyv1.Limit) error { return o.apply(cmd, l) })
+			return changeLimit(cmd.Context(), a, args[0], func(l *volleyv1.Limit) error { return o.apply(cmd, l) })
 		},
 	}
-	o.add(c)
-	c.ValidArgsFunction = a.completeLimit(1)
+	o.register(c)
+	c.ValidArgsFunction = completeLimit(a, 1)
 	return c
 }
 
-func (a *app) changeLimit(ctx context.Context, name string, change func(*volleyv1.Limit) error) error {
-	return a.putLimit(ctx, name, (*client.Client).ChangeLimit, change)
+func changeLimit(ctx context.Context, a *app, name string, change func(*volleyv1.Limit) error) error {
+	return putLimit(ctx, a, name, (*client.Client).ChangeLimit, change)
 }
 
-func (a *app) putLimit(ctx context.Context, name string, put func(*client.Client, context.Context, *volleyv1.Limit) (*volleyv1.Limit, error), change func(*volleyv1.Limit) error) error {
+func putLimit(ctx context.Context, a *app, name string, put func(*client.Client, context.Context, *volleyv1.Limit) (*volleyv1.Limit, error), change func(*volleyv1.Limit) error) error {
 	return a.withSession(ctx, func(s *session) error {
 		info, err := findLimit(ctx, s, name)
 		if err != nil {
@@ -212,7 +215,7 @@ func (a *app) putLimit(ctx context.Context, name string, put func(*client.Client
 		if l, err = put(s.Client, ctx, l); err != nil {
 			return err
 		}
-		return a.printSettings(l)
+		return printLimitSettings(a.out, l)
 	})
 }
 
@@ -227,7 +230,7 @@ func findLimit(ctx context.Context, s *session, name string) (*volleyv1.LimitInf
 	return limits[0], nil
 }
 
-func (a *app) limitPauseCommand(pause bool) *cobra.Command {
+func newLimitPauseCommand(a *app, pause bool) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "pause NAME",
 		Short: "Pause a limit",
@@ -236,7 +239,7 @@ that hold a permit keep it.`,
 		Example: "  volley limit pause hub-api",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.changeLimit(cmd.Context(), args[0], func(l *volleyv1.Limit) error { l.Paused = true; return nil })
+			return changeLimit(cmd.Context(), a, args[0], func(l *volleyv1.Limit) error { l.Paused = true; return nil })
 		},
 	}
 	if !pause {
@@ -246,14 +249,14 @@ for, with Retry-After for example. A limit that has slowed down because requests
 refused returns to its full rates.`
 		c.Example = "  volley limit resume hub-api"
 		c.RunE = func(cmd *cobra.Command, args []string) error {
-			return a.putLimit(cmd.Context(), args[0], (*client.Client).ResumeLimit, func(l *volleyv1.Limit) error { l.Paused = false; return nil })
+			return putLimit(cmd.Context(), a, args[0], (*client.Client).ResumeLimit, func(l *volleyv1.Limit) error { l.Paused = false; return nil })
 		}
 	}
-	c.ValidArgsFunction = a.completeLimit(1)
+	c.ValidArgsFunction = completeLimit(a, 1)
 	return c
 }
 
-func (a *app) limitDeleteCommand() *cobra.Command {
+func newLimitDeleteCommand(a *app) *cobra.Command {
 	var force bool
 	c := &cobra.Command{
 		Use:   "delete NAME",
@@ -273,11 +276,11 @@ unless --force is given.`,
 		},
 	}
 	c.Flags().BoolVar(&force, "force", false, "delete the limit even if jobs name it; their waiting tasks fail")
-	c.ValidArgsFunction = a.completeLimit(1)
+	c.ValidArgsFunction = completeLimit(a, 1)
 	return c
 }
 
-func (a *app) limitLsCommand() *cobra.Command {
+func newLimitLsCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "ls",
 		Short: "List the limits",
@@ -388,8 +391,8 @@ func heldText(l *volleyv1.LimitInfo) string {
 }
 
 // completeLimit offers the names of limits.
-func (a *app) completeLimit(most int) completer {
-	return a.remoteCompleter(most, func(ctx context.Context, s *session, _ []string, prefix string) (list []cobra.Completion, err error) {
+func completeLimit(a *app, most int) completer {
+	return remoteCompleter(a, most, func(ctx context.Context, s *session, _ []string, prefix string) (list []cobra.Completion, err error) {
 		limits, err := s.Limits(ctx)
 		for _, l := range limits {
 			if name := l.GetLimit().GetName(); strings.HasPrefix(name, prefix) {
@@ -399,3 +402,24 @@ func (a *app) completeLimit(most int) completer {
 		return list, err
 	})
 }
+
+// rateFlag takes 600/1m, or where the value names what is counted, tokens=90000/1m.
+type rateFlag struct {
+	rates *ratespec.Changes
+	named bool
+}
+
+func (f rateFlag) Set(s string) error {
+	if !f.named {
+		return f.rates.Add(ratespec.Requests, s)
+	}
+	dimension, rate, ok := strings.Cut(s, "=")
+	if !ok || dimension == "" {
+		return errors.New("want NAME=AMOUNT/WINDOW, such as tokens=90000/1m")
+	}
+	return f.rates.Add(dimension, rate)
+}
+
+func (rateFlag) String() string { return "" }
+
+func (rateFlag) Type() string { return "rate" }

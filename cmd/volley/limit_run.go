@@ -7,7 +7,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"math/rand/v2"
 	"net"
 	"os"
 	"os/exec"
@@ -16,17 +15,14 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
-	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/taskclient"
 	"github.com/volley-batch/volley/worker/limit"
 )
-
-// workerDialTimeout bounds how long a task looks for its worker, which may be restarting.
-const workerDialTimeout = 20 * time.Second
 
 // permitFlags are the key of a permit and its costs beyond one request.
 type permitFlags struct {
@@ -35,7 +31,7 @@ type permitFlags struct {
 	costs  []string
 }
 
-func (o *permitFlags) flags(c *cobra.Command) {
+func (o *permitFlags) register(c *cobra.Command) {
 	c.Flags().StringVar(&o.key, "key", "", "`key` of a --per-key limit, such as example.com")
 	c.Flags().Uint64Var(&o.tokens, "tokens", 0, "`number` of tokens that the permit costs, for limits that count them")
 	c.Flags().StringArrayVar(&o.costs, "cost", nil, "cost of the permit in a dimension, as `dimension=number` (repeatable)")
@@ -63,7 +59,7 @@ func (o *permitFlags) requestLine(name string) ([]byte, error) {
 	return append(b, '\n'), err
 }
 
-func (a *app) newLimitAcquireCmd() *cobra.Command {
+func newLimitAcquireCommand(a *app) *cobra.Command {
 	var o permitFlags
 	c := &cobra.Command{
 		Use:   "acquire NAME",
@@ -81,23 +77,23 @@ With -o json it prints the worker's reply.`,
 			if asked && a.output != "json" {
 				return usagef("-o %s: want json", a.output)
 			}
-			p, err := a.acquirePermit(cmd.Context(), args[0], &o)
+			p, release, err := acquirePermit(cmd.Context(), a, args[0], &o)
 			if err != nil {
 				return err
 			}
-			p.close()
+			release()
 			if asked {
-				return json.NewEncoder(a.out).Encode(p.answer)
+				return json.NewEncoder(a.out).Encode(p.Answer)
 			}
 			return nil
 		},
 	}
-	o.flags(c)
+	o.register(c)
 	a.outputFlag(c, "", "json")
 	return c
 }
 
-func (a *app) newLimitRunCmd() *cobra.Command {
+func newLimitRunCommand(a *app) *cobra.Command {
 	var o permitFlags
 	c := &cobra.Command{
 		Use:   "run NAME -- COMMAND...",
@@ -115,116 +111,41 @@ renew it or was restarted, the command and its descendants are killed (exit stat
 			if cmd.ArgsLenAtDash() != 1 || len(args) < 2 {
 				return usagef("limit run wants NAME -- COMMAND...")
 			}
-			p, err := a.acquirePermit(cmd.Context(), args[0], &o)
+			p, release, err := acquirePermit(cmd.Context(), a, args[0], &o)
 			if err != nil {
 				return err
 			}
-			defer p.close()
-			return a.runPermitted(args[0], args[1:], p)
+			defer release()
+			return runPermitted(a, args[0], args[1:], p)
 		},
 	}
-	o.flags(c)
+	o.register(c)
 	return c
 }
 
-// heldPermit is held for as long as its connection.
-type heldPermit struct {
-	conn   net.Conn
-	in     *bufio.Reader
-	answer limit.LineResponse
-	end    func() // nil: it has none
-}
-
-func (p *heldPermit) close() {
-	_ = p.conn.Close() // all was said
-	if p.end != nil {
-		p.end()
-	}
-}
-
 // acquirePermit asks the worker of this task for a permit, and waits for it.
-func (a *app) acquirePermit(ctx context.Context, name string, o *permitFlags) (*heldPermit, error) {
+func acquirePermit(ctx context.Context, a *app, name string, o *permitFlags) (_ *taskclient.Permit, release func(), err error) {
 	line, err := o.requestLine(name)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	dial, end, err := a.permitDialer(ctx)
+	dial, end, err := permitDialer(ctx, a)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	p, err := a.askPermitWithRetry(ctx, dial, line)
+	p, err := taskclient.AcquirePermit(ctx, dial, line)
 	if err != nil {
 		end()
-		return nil, err
+		return nil, nil, err
 	}
-	p.end = end
-	return p, nil
+	return p, func() { p.Close(); end() }, nil
 }
-
-// askPermitWithRetry retries until the worker replies.
-func (a *app) askPermitWithRetry(ctx context.Context, dial func() (net.Conn, error), line []byte) (*heldPermit, error) {
-	last := time.Now()
-	for pause := 10 * time.Millisecond; ; pause = min(2*pause, time.Second) {
-		start := time.Now()
-		p, err := askPermit(ctx, dial, line)
-		switch {
-		case ctx.Err() != nil:
-			return nil, context.Cause(ctx)
-		case err == nil && p.answer.Error != "":
-			return nil, &client.Error{Kind: client.Refused, Msg: p.answer.Error}
-		case err == nil:
-			return p, nil
-		}
-		// The worker is restarting, or is at its connection limit.
-		if time.Since(start) > time.Second {
-			last, pause = time.Now(), 10*time.Millisecond // it had been let in
-		}
-		if time.Since(last) > workerDialTimeout {
-			return nil, fmt.Errorf("the worker of this task: %w", err)
-		}
-		select {
-		case <-time.After(pause + rand.N(pause)):
-		case <-ctx.Done():
-		}
-	}
-}
-
-func askPermit(ctx context.Context, dial func() (net.Conn, error), line []byte) (*heldPermit, error) {
-	conn, err := dial()
-	if err != nil {
-		return nil, err
-	}
-	defer context.AfterFunc(ctx, func() { _ = conn.Close() })() // wakes the reader
-	p := &heldPermit{conn: conn, in: bufio.NewReader(conn)}
-	if _, err = conn.Write(line); err == nil {
-		err = p.read()
-	}
-	if err != nil || p.answer.Error != "" {
-		p.close()
-	}
-	return p, err
-}
-
-// read waits for the worker's next line.
-func (p *heldPermit) read() error {
-	line, err := p.in.ReadBytes('\n')
-	if err != nil {
-		return err
-	}
-	p.answer = limit.LineResponse{}
-	return json.Unmarshal(line, &p.answer)
-}
-
-// commandExit is the exit status of a command that was run for the user.
-type commandExit struct{ status int }
-
-func (e *commandExit) Error() string { return fmt.Sprintf("exit status %d", e.status) }
 
 // runPermitted runs a command for as long as the permit is held.
-func (a *app) runPermitted(name string, args []string, p *heldPermit) error {
+func runPermitted(a *app, name string, args []string, p *taskclient.Permit) error {
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = a.in, a.out, a.err
-	token, slot := p.answer.Tokens[name]
+	token, slot := p.Answer.Tokens[name]
 	if slot {
 		cmd.Env = append(os.Environ(), "VOLLEY_LIMIT_TOKEN="+strconv.FormatUint(token, 10))
 	}
@@ -237,10 +158,10 @@ func (a *app) runPermitted(name string, args []string, p *heldPermit) error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	var lost chan error // nil: there is no slot to lose
+	var lost chan struct{} // nil: there is no slot to lose
 	if slot {
-		lost = make(chan error, 1)
-		go func() { lost <- p.read() }()
+		lost = make(chan struct{}, 1)
+		go func() { p.WaitLost(); lost <- struct{}{} }()
 	}
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Wait() }()
@@ -251,7 +172,7 @@ func (a *app) runPermitted(name string, args []string, p *heldPermit) error {
 			if !a.terminal(os.Stdin) || s != syscall.SIGINT && s != syscall.SIGQUIT {
 				_ = cmd.Process.Signal(s) // or it has ended
 			}
-		case <-lost: //nolint:errcheck // why does not matter
+		case <-lost:
 			lost = nil
 			fmt.Fprintf(a.err, "volley: the slot of limit %s is lost: the command is killed\n", name)
 			if cmd.Process.Signal(syscall.SIGSTOP) == nil { // else it has ended
@@ -287,4 +208,43 @@ func killTree(pid int) {
 		}
 	}
 	_ = syscall.Kill(pid, syscall.SIGKILL)
+}
+
+// permitDialer connects to the source of permits: the task's worker or, outside tasks, the
+// coordinator, through an in-process client with the same line protocol. Those permits are charged
+// to the user and to no job.
+func permitDialer(ctx context.Context, a *app) (func() (net.Conn, error), func(), error) {
+	if path := a.getenv("VOLLEY_SOCKET"); path != "" {
+		return func() (net.Conn, error) { return net.Dial("unix", path) }, func() {}, nil
+	}
+	s, err := a.openSession(ctx, sessionOptions{})
+	if err != nil {
+		return nil, nil, err
+	}
+	taker, close := limit.Connect(func(ctx context.Context) (limit.Stream, error) { return s.Permits(ctx) }, func(err error) {
+		a.logger().Error("no permits are given", "error", err)
+	})
+	var doors sync.WaitGroup
+	dial := func() (net.Conn, error) {
+		ours, theirs := net.Pipe()
+		lines := limit.NewLineServer(limit.Requester{Taker: taker}, func(line []byte) bool {
+			_, err := theirs.Write(line)
+			return err == nil
+		})
+		doors.Go(func() {
+			defer lines.Close()
+			for in, more := bufio.NewScanner(theirs), true; more; {
+				more = in.Scan() && lines.Serve(in.Bytes())
+			}
+		})
+		return ours, nil
+	}
+	end := func() {
+		doors.Wait() // the permit is given back
+		close()
+		if err := s.close(); err != nil {
+			a.logger().Debug("cannot close the session", "error", err)
+		}
+	}
+	return dial, end, nil
 }

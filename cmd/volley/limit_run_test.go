@@ -29,11 +29,11 @@ func TestHelperLimit(t *testing.T) {
 	if words == "" {
 		return // an ordinary run of the tests: nothing to help
 	}
-	a := &app{in: os.Stdin, out: os.Stdout, err: os.Stderr, getenv: os.Getenv}
-	ctx, stop := a.interruptible(t.Context())
+	a := newApp()
+	ctx, stop := a.signals.interruptible(t.Context())
 	defer stop()
 	c := &cobra.Command{Use: "limit", SilenceErrors: true, SilenceUsage: true}
-	c.AddCommand(a.newLimitAcquireCmd(), a.newLimitRunCmd())
+	c.AddCommand(newLimitAcquireCommand(a), newLimitRunCommand(a))
 	c.SetArgs(strings.Split(words, "\n"))
 	err := c.ExecuteContext(ctx)
 	status := exitStatus(ctx, err)

@@ -13,11 +13,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/volley-batch/volley/internal/ratespec"
 	"github.com/volley-batch/volley/internal/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-func (a *app) limitShowCommand() *cobra.Command {
+func newLimitShowCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "show NAME",
 		Short: "Show a limit, and who uses it",
@@ -53,7 +54,7 @@ next permit, who waits for or holds permits, and today's usage per user and job.
 			})
 		},
 	}
-	c.ValidArgsFunction = a.completeLimit(1)
+	c.ValidArgsFunction = completeLimit(a, 1)
 	a.outputFlag(c, "table", "table, json, yaml or name")
 	return c
 }
@@ -74,7 +75,7 @@ func (p limitPage) write(w io.Writer, l *volleyv1.LimitInfo, now time.Time) erro
 			t.Paint(1, p.style.Yellow)
 		}
 	}
-	if n := burstOf(l.GetLimit()); n > 1 {
+	if n := ratespec.Burst(l.GetLimit()); n > 1 {
 		t.Add("burst", fmt.Sprintf("%s at once after a pause", render.Count(n)))
 	}
 	if l.GetLimit().GetConcurrency() > 0 {
@@ -132,7 +133,7 @@ func (p limitPage) write(w io.Writer, l *volleyv1.LimitInfo, now time.Time) erro
 // rateBar is a bar, and the numbers behind it.
 func (p limitPage) rateBar(l *volleyv1.LimitInfo, i int) string {
 	r := l.GetLimit().GetRates()[i]
-	of := fmt.Sprintf("%s in %s", render.Count(r.GetAmount()), spanText(r))
+	of := fmt.Sprintf("%s in %s", render.Count(r.GetAmount()), windowText(r))
 	if l.GetLimit().GetKeyed() {
 		of += " for each key"
 	}
@@ -159,8 +160,8 @@ func (p limitPage) rateBar(l *volleyv1.LimitInfo, i int) string {
 	return text
 }
 
-// spanText is a window for people.
-func spanText(r *volleyv1.Rate) string {
+// windowText is a window for people.
+func windowText(r *volleyv1.Rate) string {
 	switch r.GetCalendar() {
 	case volleyv1.Calendar_CALENDAR_DAY:
 		return "this day (UTC)"
@@ -201,7 +202,7 @@ func (p limitPage) writeUsageToday(w io.Writer, l *volleyv1.LimitInfo) error {
 	const most = 30
 	var counts []string
 	for _, r := range l.GetLimit().GetRates() {
-		if d := r.GetDimension(); d != requests && !slices.Contains(counts, d) {
+		if d := r.GetDimension(); d != ratespec.Requests && !slices.Contains(counts, d) {
 			counts = append(counts, d)
 		}
 	}
@@ -232,4 +233,35 @@ func (p limitPage) writeUsageToday(w io.Writer, l *volleyv1.LimitInfo) error {
 	}
 	_, err := fmt.Fprintf(w, "%d more: -o json lists all\n", len(list)-most)
 	return err
+}
+
+// limitModes lists the modes that are switched on.
+func limitModes(l *volleyv1.Limit) (words []string) {
+	for _, m := range []struct {
+		on   bool
+		name string
+	}{{l.GetShadow(), "shadow"}, {l.GetAdaptive(), "adaptive"}, {l.GetKeyed(), "per key"}, {l.GetCredit(), "credit"}} {
+		if m.on {
+			words = append(words, m.name)
+		}
+	}
+	return words
+}
+
+// nearlyUsed reports whether little is left of a rate with a long window. Short windows refill
+// before anyone could react.
+func nearlyUsed(l *volleyv1.LimitInfo, rate int) bool {
+	const near = 0.8
+	r := l.GetLimit().GetRates()[rate]
+	share, ok := usedFraction(l, rate)
+	return ok && share >= near && render.LongWindow(r)
+}
+
+// paceText is how much of the rates is given, if that is not all.
+func paceText(l *volleyv1.LimitInfo) string {
+	const full = 1000
+	if p := l.GetPaceMilli(); p > 0 && p < full {
+		return render.Percent(float64(p) / full)
+	}
+	return ""
 }

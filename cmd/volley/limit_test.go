@@ -9,6 +9,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/volley-batch/volley/internal/ratespec"
+	"github.com/volley-batch/volley/internal/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -18,7 +20,7 @@ func TestLimitPage(t *testing.T) {
 	now := time.UnixMilli(1_800_000_000_000)
 	l := &volleyv1.LimitInfo{
 		Limit: &volleyv1.Limit{Name: "llm", Concurrency: 3, Rates: []*volleyv1.Rate{
-			{Dimension: requests, Amount: 600, WindowMs: 60_000, Burst: 10}, {Dimension: "tokens", Amount: 90_000, WindowMs: 60_000}, {Dimension: "usd", Amount: 5, WindowMs: 1000},
+			{Dimension: ratespec.Requests, Amount: 600, WindowMs: 60_000, Burst: 10}, {Dimension: "tokens", Amount: 90_000, WindowMs: 60_000}, {Dimension: "usd", Amount: 5, WindowMs: 1000},
 		}},
 		Granted: 1204, Waiting: 37, Held: 2, Used: []uint64{312, 90_000, 0}, NextMs: 250, HoldMs: 12_000,
 		Refusals: 3, RefusedAtMs: now.UnixMilli() - 5000, Late: 1, Jobs: 2,
@@ -99,5 +101,52 @@ func TestLimitModes(t *testing.T) {
 				t.Errorf("%s lacks %q:\n%s", tt.name, text, b.String())
 			}
 		}
+	}
+}
+
+func TestRatesReplace(t *testing.T) {
+	t.Parallel()
+	l := &volleyv1.Limit{}
+	change := func(flags ...string) string {
+		t.Helper()
+		var r ratespec.Changes
+		for _, f := range flags {
+			if err := (rateFlag{&r, strings.Contains(f, "=")}).Set(f); err != nil {
+				t.Fatal(err)
+			}
+		}
+		r.Apply(l)
+		text := ""
+		for _, r := range l.GetRates() {
+			text += " " + render.Rate(r)
+			if r.GetBurst() > 0 {
+				text += "!"
+			}
+		}
+		return strings.TrimSpace(text)
+	}
+	for _, tt := range []struct {
+		flags []string
+		want  string
+	}{
+		{[]string{"tokens=90000/1m", "5/s", "1000/d"}, "5/1s 1000/1d tokens=90000/1m"},
+		{nil, "5/1s 1000/1d tokens=90000/1m"},
+		{[]string{"bytes=1/s"}, "5/1s 1000/1d bytes=1/1s tokens=90000/1m"},
+		{[]string{"tokens=none", "7/s"}, "7/1s bytes=1/1s"},
+		{[]string{"none"}, "bytes=1/1s"},
+		{[]string{"bytes=none", "3/s", "100/m"}, "3/1s 100/1m"},
+	} {
+		if got := change(tt.flags...); got != tt.want {
+			t.Errorf("with %v: %s, want %s", tt.flags, got, tt.want)
+		}
+	}
+	if got := ratespec.SetBurst(l, 10); got != 10 || l.GetRates()[0].GetBurst() != 3 {
+		t.Errorf("a burst of 10 is %d: %v", got, l)
+	}
+	if got := change("3/s", "100/m", "9000/calendar-day"); got != "3/1s! 100/1m! 9000/calendar-day" {
+		t.Errorf("a budget of the calendar has a burst: %s", got)
+	}
+	if got := change("50/m"); got != "50/1m!" || l.GetRates()[0].GetBurst() != 10 {
+		t.Errorf("a burst is lost with its rate: %s, %v", got, l)
 	}
 }

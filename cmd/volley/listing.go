@@ -63,3 +63,21 @@ func printList[T proto.Message](a *app, format render.Format, what string, l ren
 	}
 	return err
 }
+
+// firstN ends a sequence after n elements; 0: never.
+func firstN[T any](seq iter.Seq2[T, error], n int) iter.Seq2[T, error] {
+	if n == 0 {
+		return seq
+	}
+	return func(yield func(T, error) bool) {
+		left := n
+		for v, err := range seq {
+			if !yield(v, err) {
+				return
+			}
+			if left--; left == 0 {
+				return
+			}
+		}
+	}
+}

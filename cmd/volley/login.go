@@ -24,7 +24,7 @@ type loginOptions struct {
 	token, name string
 }
 
-func (a *app) loginCommand() *cobra.Command {
+func newLoginCommand(a *app) *cobra.Command {
 	var o loginOptions
 	c := &cobra.Command{
 		Use:   "login ADDR[,ADDR...] --token TOKEN",
@@ -40,7 +40,7 @@ commands renew it.
 The token identifies the cluster; it is never sent to another one.`,
 		Example: "  volley login cluster.lab:7480 --token volley1.…\n  volley login 10.0.0.5:7480,10.0.0.6:7480 --token - --context lab < token.txt",
 		Args:    cobra.ExactArgs(1),
-		RunE:    func(cmd *cobra.Command, args []string) error { return a.login(cmd.Context(), args[0], o) },
+		RunE:    func(cmd *cobra.Command, args []string) error { return runLogin(cmd.Context(), a, args[0], o) },
 	}
 	f := c.Flags()
 	f.StringVar(&o.token, "token", "", "the join `token`; - reads it from stdin, where other users of the machine do not see it")
@@ -48,7 +48,7 @@ The token identifies the cluster; it is never sent to another one.`,
 	return c
 }
 
-func (a *app) login(ctx context.Context, addr string, o loginOptions) error {
+func runLogin(ctx context.Context, a *app, addr string, o loginOptions) error {
 	name := a.context
 	if name == "" {
 		name = contextName(addr)

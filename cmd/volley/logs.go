@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/tasklog"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -25,7 +26,7 @@ type logsOptions struct {
 	noPrefix       bool
 }
 
-func (a *app) logsCommand() *cobra.Command {
+func newLogsCommand(a *app) *cobra.Command {
 	var o logsOptions
 	c := &cobra.Command{
 		Use:   "logs JOB[:INDEX|#RANK]",
@@ -36,8 +37,8 @@ For an array job, name one task, or use --all or --failed to print one task afte
 the other, with the index before each line.`,
 		Example:           "  volley logs 3:17\n  volley logs -f 4\n  volley logs 3 --failed --tail 5",
 		Args:              cobra.ExactArgs(1),
-		ValidArgsFunction: a.completeTask(1),
-		RunE:              func(cmd *cobra.Command, args []string) error { return a.logs(cmd.Context(), args[0], o) },
+		ValidArgsFunction: completeTask(a, 1),
+		RunE:              func(cmd *cobra.Command, args []string) error { return runLogs(cmd.Context(), a, args[0], o) },
 	}
 	f := c.Flags()
 	f.BoolVarP(&o.follow, "follow", "f", false, "keep printing until the task ends")
@@ -55,7 +56,7 @@ the other, with the index before each line.`,
 	return c
 }
 
-func (a *app) logs(ctx context.Context, name string, o logsOptions) error {
+func runLogs(ctx context.Context, a *app, name string, o logsOptions) error {
 	if o.tail < 0 {
 		return usagef("--tail %d: want a number of lines from 1", o.tail)
 	}
@@ -73,19 +74,19 @@ func (a *app) logs(ctx context.Context, name string, o logsOptions) error {
 		}
 		switch {
 		case !ref.Child && d.Job.MultiNode && !o.failed:
-			return a.rankLogs(ctx, s, ref, o)
+			return printRankLogs(ctx, a, s, ref, o)
 		case ref.Child || !d.Job.Array && !d.Job.MultiNode:
 			if o.all || o.failed {
 				return usagef("--all and --failed are for array jobs; %s is one task", ref)
 			}
 			if o.follow {
-				return a.followLogs(ctx, s, ref, o)
+				return followLogs(ctx, a, s, ref, o)
 			}
 			return printLogs(s.logReader(ctx, ref), o, a.out, a.err)
 		case !o.all && !o.failed:
 			return arrayNeedsIndex(d.Job)
 		}
-		return a.jobLogs(ctx, s, d.Job, o)
+		return printJobLogs(ctx, a, s, d.Job, o)
 	})
 }
 
@@ -111,12 +112,6 @@ func (o logsOptions) streams() []volleyv1.LogStream {
 // logReader reads the output of one task.
 type logReader func(*volleyv1.ReadLogsRequest) iter.Seq2[*volleyv1.ReadLogsResponse, error]
 
-func (s *session) logReader(ctx context.Context, ref client.Ref) logReader {
-	return func(req *volleyv1.ReadLogsRequest) iter.Seq2[*volleyv1.ReadLogsResponse, error] {
-		return s.logs(ctx, ref, req)
-	}
-}
-
 // printLogs prints what a task has written so far.
 func printLogs(read logReader, o logsOptions, out, errs io.Writer) error {
 	if o.tail == 0 {
@@ -131,7 +126,7 @@ func printLogs(read logReader, o logsOptions, out, errs io.Writer) error {
 
 func writeTails(tails []logTail, out, errs io.Writer) error {
 	for _, t := range tails {
-		if _, err := writerOf(t.end.Stream, out, errs).Write(t.lines); err != nil {
+		if _, err := tasklog.WriterFor(t.end.Stream, out, errs).Write(t.lines); err != nil {
 			return err
 		}
 	}
@@ -145,7 +140,7 @@ const logsHandoverDelay = time.Second
 // followLogs prints the output of a task until it ends. If the directory's owner exits before the
 // task starts, it keeps waiting with the next owner. If it exits later, the output ends there,
 // because the next attempt has its own.
-func (a *app) followLogs(ctx context.Context, s *session, ref client.Ref, o logsOptions) error {
+func followLogs(ctx context.Context, a *app, s *session, ref client.Ref, o logsOptions) error {
 	req := &volleyv1.ReadLogsRequest{Attempt: o.attempt, Streams: o.streams(), Follow: true}
 	if o.tail > 0 {
 		tails, err := readTails(s.logReader(ctx, ref), o)
@@ -158,7 +153,7 @@ func (a *app) followLogs(ctx context.Context, s *session, ref client.Ref, o logs
 			}
 		}
 	}
-	return a.followWith(ctx, s, ref, func() (int, error) {
+	return readAcrossHandovers(ctx, s, ref, func() (int, error) {
 		toOut, toErr := &countingWriter{w: a.out}, &countingWriter{w: a.err}
 		err := writeLogs(s.logs(ctx, ref, req), toOut, toErr)
 		return toOut.n + toErr.n, err
@@ -187,14 +182,14 @@ func resumeAfterTails(req *volleyv1.ReadLogsRequest, tails []logTail) bool {
 	return false
 }
 
-// followWith calls read, which says how much it has printed, until the output
+// readAcrossHandovers calls read, which says how much it has printed, until the output
 // has come to its end.
-func (a *app) followWith(ctx context.Context, s *session, ref client.Ref, read func() (int, error)) error {
+func readAcrossHandovers(ctx context.Context, s *session, ref client.Ref, read func() (int, error)) error {
 	for tries := 0; ; tries++ {
 		n, err := read()
 		// An exiting process stops its worker first. Retry, to reach the directory's next owner.
-		going := s.in != nil && client.Kind(err) == client.Refused && n == 0 && tries < maxFollowRetries
-		if err == nil || s.in == nil || !going && !s.in.IsOwnerGone(err) {
+		going := s.embedded != nil && client.Kind(err) == client.Refused && n == 0 && tries < maxFollowRetries
+		if err == nil || s.embedded == nil || !going && !s.embedded.IsOwnerGone(err) {
 			return err
 		}
 		if n > 0 {
@@ -209,7 +204,7 @@ func (a *app) followWith(ctx context.Context, s *session, ref client.Ref, read f
 		if going {
 			continue
 		}
-		if again, err := a.rejoin(ctx, s, sessionOptions{}, err); !again {
+		if again, err := s.rejoin(ctx, sessionOptions{}, err); !again {
 			return err
 		}
 	}
@@ -234,22 +229,15 @@ func writeLogs(logs iter.Seq2[*volleyv1.ReadLogsResponse, error], out, errs io.W
 		if err != nil {
 			return err
 		}
-		if _, err := writerOf(m.Stream, out, errs).Write(m.Data); err != nil {
+		if _, err := tasklog.WriterFor(m.Stream, out, errs).Write(m.Data); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func writerOf(s volleyv1.LogStream, out, errs io.Writer) io.Writer {
-	if s == volleyv1.LogStream_LOG_STREAM_STDERR {
-		return errs
-	}
-	return out
-}
-
-// tailLine is about the length of a line, to guess how many bytes lines take.
-const tailLine = 128
+// bytesPerLineGuess is about the length of a line, to guess how many bytes lines take.
+const bytesPerLineGuess = 128
 
 // logTail is the last lines of a stream, and where they end.
 type logTail struct {
@@ -274,7 +262,7 @@ func readTails(read logReader, o logsOptions) ([]logTail, error) {
 // readTail reads the last lines of one stream. The API counts bytes, so it asks for more
 // until the lines are there or the stream is all.
 func readTail(read logReader, o logsOptions, stream volleyv1.LogStream) (logTail, error) {
-	for size := int64(o.tail) * tailLine; ; size *= 8 {
+	for size := int64(o.tail) * bytesPerLineGuess; ; size *= 8 {
 		t := logTail{end: &volleyv1.LogPosition{Stream: stream}}
 		for m, err := range read(&volleyv1.ReadLogsRequest{Attempt: o.attempt, Streams: []volleyv1.LogStream{stream}, TailBytes: size}) {
 			if err != nil {

@@ -5,7 +5,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
 	"iter"
 
 	"google.golang.org/grpc/codes"
@@ -13,58 +12,52 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/render"
+	"github.com/volley-batch/volley/internal/tasklog"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// jobLogs prints the output of the tasks of a job, one after the other.
-type jobLogs struct {
+// printJobLogs prints the output of the tasks of a job, one after the other.
+type jobLogPrinter struct {
 	s      *session
 	job    *volleyv1.Job
 	o      logsOptions
 	states []volleyv1.JobState
-	lines  *taskLines
+	lines  *tasklog.Lines
 	prefix func(index uint64) string
-	// away counts the tasks skipped because their node is offline, gone those whose result was
+	// offline counts the tasks skipped because their node is offline, gone those whose result was
 	// reused from a deleted job.
-	away, gone uint64
-	firstAway  error
+	offline, deleted uint64
+	firstOfflineErr  error
 }
 
-// jobLogs prints task after task. Output that cannot be had is left out and said at the end.
-func (a *app) jobLogs(ctx context.Context, s *session, j *volleyv1.Job, o logsOptions) error {
+// printJobLogs prints task after task. Output that cannot be had is left out and said at the end.
+func printJobLogs(ctx context.Context, a *app, s *session, j *volleyv1.Job, o logsOptions) error {
 	style := a.outStyle()
-	l := &jobLogs{s: s, job: j, o: o, lines: newTaskLines(a.out, a.err), prefix: func(index uint64) string {
+	l := &jobLogPrinter{s: s, job: j, o: o, lines: tasklog.NewLines(a.out, a.err), prefix: func(index uint64) string {
 		if o.noPrefix {
 			return ""
 		}
-		return taskPrefix(style, j, index)
+		return tasklog.Prefix(style, j, index)
 	}}
 	if o.failed {
 		l.states = []volleyv1.JobState{volleyv1.JobState_JOB_STATE_FAILED}
 	}
 	err := l.print(ctx)
-	if ferr := l.lines.flush(); err == nil {
+	if ferr := l.lines.Flush(); err == nil {
 		err = ferr
 	}
 	if err != nil {
 		return err
 	}
-	warnOutputDeleted(a.err, l.gone)
-	if l.away > 0 {
-		return fmt.Errorf("the output of %s is missing: %w", render.Plural(l.away, "task"), l.firstAway)
+	tasklog.WarnDeleted(a.err, l.deleted)
+	if l.offline > 0 {
+		return fmt.Errorf("the output of %s is missing: %w", render.Plural(l.offline, "task"), l.firstOfflineErr)
 	}
 	return nil
 }
 
-// warnOutputDeleted says how many tasks have no output because the jobs that ran them are deleted.
-func warnOutputDeleted(w io.Writer, tasks uint64) {
-	if tasks > 0 {
-		fmt.Fprintf(w, "the output of %s is gone: the jobs whose results were taken over have been deleted\n", render.Plural(tasks, "task"))
-	}
-}
-
-func (l *jobLogs) print(ctx context.Context) error {
-	if l.s.in == nil || l.s.in.Working() {
+func (l *jobLogPrinter) print(ctx context.Context) error {
+	if l.s.embedded == nil || l.s.embedded.Working() {
 		if begun, err := l.printStream(ctx); begun || status.Code(err) != codes.Unimplemented {
 			return err
 		}
@@ -73,8 +66,8 @@ func (l *jobLogs) print(ctx context.Context) error {
 }
 
 // printStream reads all tasks with one call. begun: there was output.
-func (l *jobLogs) printStream(ctx context.Context) (begun bool, err error) {
-	req := &volleyv1.ReadJobLogsRequest{JobId: l.job.Id, States: l.states, Attempt: l.o.attempt, Streams: l.o.streams(), TailBytes: int64(l.o.tail) * tailLine}
+func (l *jobLogPrinter) printStream(ctx context.Context) (begun bool, err error) {
+	req := &volleyv1.ReadJobLogsRequest{JobId: l.job.Id, States: l.states, Attempt: l.o.attempt, Streams: l.o.streams(), TailBytes: int64(l.o.tail) * bytesPerLineGuess}
 	index := uint64(0)
 	tails := map[volleyv1.LogStream][]byte{} // of this task, with --tail
 	end := func() error {
@@ -86,7 +79,7 @@ func (l *jobLogs) printStream(ctx context.Context) (begun bool, err error) {
 				return err
 			}
 		}
-		return l.lines.end()
+		return l.lines.End()
 	}
 	for t, err := range l.s.JobLogs(ctx, req) {
 		if err != nil {
@@ -97,7 +90,7 @@ func (l *jobLogs) printStream(ctx context.Context) (begun bool, err error) {
 				return begun, err
 			}
 			begun, index = true, t.Index
-			l.lines.begin(l.prefix(index))
+			l.lines.Begin(l.prefix(index))
 		}
 		switch {
 		case t.Err != nil:
@@ -105,7 +98,7 @@ func (l *jobLogs) printStream(ctx context.Context) (begun bool, err error) {
 		case l.o.tail > 0:
 			tails[t.Stream] = append(tails[t.Stream], t.Data...)
 		default:
-			_, err = writerOf(t.Stream, l.lines.stdout(), l.lines.stderr()).Write(t.Data)
+			_, err = tasklog.WriterFor(t.Stream, l.lines.Stdout(), l.lines.Stderr()).Write(t.Data)
 		}
 		if err != nil {
 			return begun, err
@@ -116,7 +109,7 @@ func (l *jobLogs) printStream(ctx context.Context) (begun bool, err error) {
 
 // printTails prints the last lines of a task, of which tails has so many bytes. Where that is
 // not enough it asks for more.
-func (l *jobLogs) printTails(ctx context.Context, index uint64, tails map[volleyv1.LogStream][]byte, size int64) error {
+func (l *jobLogPrinter) printTails(ctx context.Context, index uint64, tails map[volleyv1.LogStream][]byte, size int64) error {
 	for _, stream := range l.o.streams() {
 		lines, enough := lastLines(tails[stream], l.o.tail)
 		if !enough && int64(len(lines)) >= size {
@@ -126,7 +119,7 @@ func (l *jobLogs) printTails(ctx context.Context, index uint64, tails map[volley
 			}
 			lines = t.lines
 		}
-		if _, err := writerOf(stream, l.lines.stdout(), l.lines.stderr()).Write(lines); err != nil {
+		if _, err := tasklog.WriterFor(stream, l.lines.Stdout(), l.lines.Stderr()).Write(lines); err != nil {
 			return err
 		}
 		tails[stream] = tails[stream][:0]
@@ -135,7 +128,7 @@ func (l *jobLogs) printTails(ctx context.Context, index uint64, tails map[volley
 }
 
 // printEach asks for each task: the coordinator is older, or none works in the directory.
-func (l *jobLogs) printEach(ctx context.Context) error {
+func (l *jobLogPrinter) printEach(ctx context.Context) error {
 	for c, err := range l.s.Children(ctx, &volleyv1.ListChildrenRequest{JobId: l.job.Id, States: l.states}) {
 		if err != nil {
 			return err
@@ -144,16 +137,16 @@ func (l *jobLogs) printEach(ctx context.Context) error {
 			continue // never ran: it has no output
 		}
 		ref := client.ChildRef(l.job, c.Index)
-		l.lines.begin(l.prefix(c.Index))
+		l.lines.Begin(l.prefix(c.Index))
 		err := printLogs(func(req *volleyv1.ReadLogsRequest) iter.Seq2[*volleyv1.ReadLogsResponse, error] {
-			if l.s.in != nil {
-				if logs, ok := l.s.in.TaskLogs(ctx, ref, c, req); ok {
+			if l.s.embedded != nil {
+				if logs, ok := l.s.embedded.TaskLogs(ctx, ref, c, req); ok {
 					return logs
 				}
 			}
 			return l.s.logs(ctx, ref, req)
-		}, l.o, l.lines.stdout(), l.lines.stderr())
-		if eerr := l.lines.end(); eerr != nil {
+		}, l.o, l.lines.Stdout(), l.lines.Stderr())
+		if eerr := l.lines.End(); eerr != nil {
 			return eerr
 		}
 		if err := l.skipUnreadable(err, c.ReusedFrom != ""); err != nil {
@@ -164,15 +157,15 @@ func (l *jobLogs) printEach(ctx context.Context) error {
 }
 
 // skipUnreadable counts a task whose output cannot be read. Other errors end the command.
-func (l *jobLogs) skipUnreadable(err error, reused bool) error {
+func (l *jobLogPrinter) skipUnreadable(err error, reused bool) error {
 	switch client.Kind(err) {
 	case client.Refused:
-		if l.away++; l.firstAway == nil {
-			l.firstAway = err
+		if l.offline++; l.firstOfflineErr == nil {
+			l.firstOfflineErr = err
 		}
 	case client.NotFound:
 		if reused {
-			l.gone++
+			l.deleted++
 		}
 	default:
 		return err

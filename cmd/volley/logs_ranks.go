@@ -3,26 +3,24 @@
 package main
 
 import (
-	"bytes"
 	"context"
-	"fmt"
-	"io"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/tasklog"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// rankLogs prints the output of all ranks of a multi-node job, with --tail the
+// printRankLogs prints the output of all ranks of a multi-node job, with --tail the
 // last lines of each.
-func (a *app) rankLogs(ctx context.Context, s *session, ref client.Ref, o logsOptions) error {
-	out, errs := a.rankLines(a.out, o), a.rankLines(a.err, o)
-	defer errs.end()
-	defer out.end()
+func printRankLogs(ctx context.Context, a *app, s *session, ref client.Ref, o logsOptions) error {
+	out, errs := tasklog.NewRankLines(a.out, a.outStyle(), !o.noPrefix), tasklog.NewRankLines(a.err, a.errStyle(), !o.noPrefix)
+	defer errs.End()
+	defer out.End()
 	write := func(rank uint64, stream volleyv1.LogStream, b []byte) error {
 		if stream == volleyv1.LogStream_LOG_STREAM_STDERR {
-			return errs.write(rank, b)
+			return errs.WriteRank(rank, b)
 		}
-		return out.write(rank, b)
+		return out.WriteRank(rank, b)
 	}
 	writeTail := func(t logTail) error { return write(t.end.Index, t.end.Stream, t.lines) }
 	req := &volleyv1.ReadLogsRequest{Attempt: o.attempt, Follow: o.follow, Streams: o.streams()}
@@ -46,7 +44,7 @@ func (a *app) rankLogs(ctx context.Context, s *session, ref client.Ref, o logsOp
 			}
 		}
 	}
-	return a.followWith(ctx, s, ref, func() (int, error) {
+	return readAcrossHandovers(ctx, s, ref, func() (int, error) {
 		n := 0
 		for m, err := range s.logs(ctx, ref, req) {
 			if err != nil {
@@ -86,52 +84,4 @@ func rankTails(ctx context.Context, s *session, ref client.Ref, o logsOptions, w
 		}
 	}
 	return nil
-}
-
-func rankPrefix(rank uint64) string { return fmt.Sprintf("[%d] ", rank) }
-
-func (a *app) rankLines(w io.Writer, o logsOptions) *rankLines {
-	l := &rankLines{w: w, prefix: func(uint64) string { return "" }}
-	if !o.noPrefix {
-		style := a.style(w)
-		l.prefix = func(rank uint64) string { return style.Dim(rankPrefix(rank)) }
-	}
-	return l
-}
-
-// rankLines writes lines of several ranks, each with its prefix. A line that
-// has no end is ended when another rank writes.
-type rankLines struct {
-	w      io.Writer
-	prefix func(rank uint64) string
-	inLine bool
-	rank   uint64
-	buf    []byte
-}
-
-func (l *rankLines) write(rank uint64, b []byte) error {
-	l.buf = l.buf[:0]
-	if l.inLine && l.rank != rank {
-		l.buf = append(l.buf, '\n')
-		l.inLine = false
-	}
-	l.rank = rank
-	for line := range bytes.Lines(b) {
-		if !l.inLine {
-			l.buf = append(l.buf, l.prefix(rank)...)
-		}
-		l.buf = append(l.buf, line...)
-		l.inLine = line[len(line)-1] != '\n'
-	}
-	// One write, so that two ranks never share a terminal line.
-	_, err := l.w.Write(l.buf)
-	return err
-}
-
-// end ends a line that its rank did not.
-func (l *rankLines) end() {
-	if l.inLine {
-		_, _ = io.WriteString(l.w, "\n")
-		l.inLine = false
-	}
 }

@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"iter"
 	"strconv"
 	"strings"
 	"time"
@@ -32,7 +31,7 @@ type lsOptions struct {
 	limit  int
 }
 
-func (a *app) lsCommand() *cobra.Command {
+func newLsCommand(a *app) *cobra.Command {
 	var o lsOptions
 	c := &cobra.Command{
 		Use:   "ls [JOB]",
@@ -41,8 +40,8 @@ func (a *app) lsCommand() *cobra.Command {
 		Example: "  volley ls --state running,failed\n  volley ls --sort stopped --since 24h\n" +
 			"  volley ls digits-sweep --state failed -o json",
 		Args:              cobra.MaximumNArgs(1),
-		ValidArgsFunction: a.completeJob(1),
-		RunE:              func(cmd *cobra.Command, args []string) error { return a.ls(cmd.Context(), args, o) },
+		ValidArgsFunction: completeJob(a, 1),
+		RunE:              func(cmd *cobra.Command, args []string) error { return runLs(cmd.Context(), a, args, o) },
 	}
 	a.outputFlag(c, "table", listFormats)
 	f := c.Flags()
@@ -55,14 +54,14 @@ func (a *app) lsCommand() *cobra.Command {
 	f.BoolVar(&o.asc, "ascending", false, "list the oldest jobs first")
 	durationFlag(f, &o.since, "since", 0, "only jobs whose --sort time is within this `duration`, as in 24h or 2d")
 	f.IntVarP(&o.limit, "limit", "n", 50, "list at most this many rows; 0: all")
-	a.registerFlagCompleter(c, "queue", offerQueues)
-	a.registerFlagCompleter(c, "name", offerNames)
+	registerFlagCompleter(a, c, "queue", offerQueues)
+	registerFlagCompleter(a, c, "name", offerNames)
 	completeWords(c, "state", "submitted, pending, runnable, starting, running, succeeded, failed")
 	completeWords(c, "sort", "created, started or stopped")
 	return c
 }
 
-func (a *app) ls(ctx context.Context, args []string, o lsOptions) error {
+func runLs(ctx context.Context, a *app, args []string, o lsOptions) error {
 	format, err := a.format()
 	if err != nil {
 		return err
@@ -85,7 +84,7 @@ func (a *app) ls(ctx context.Context, args []string, o lsOptions) error {
 					}
 				}
 			})
-			a.warnNoWorker(s, listed...)
+			warnNoWorker(a.err, s, listed...)
 			return err
 		}
 		ref, err := s.Resolve(ctx, args[0])
@@ -106,7 +105,7 @@ func (a *app) ls(ctx context.Context, args []string, o lsOptions) error {
 		}
 		err = printList(a, format, what, taskListing(d.Job), firstN(tasks, o.limit))
 		if forPeople {
-			a.warnNoWorker(s, d.Job)
+			warnNoWorker(a.err, s, d.Job)
 		}
 		return err
 	})
@@ -154,36 +153,6 @@ func parseStates(names []string) ([]volleyv1.JobState, error) {
 		out = append(out, volleyv1.JobState(v))
 	}
 	return out, nil
-}
-
-func parseLabels(list []string) ([]*volleyv1.Label, error) {
-	var out []*volleyv1.Label
-	for _, l := range list {
-		k, v, ok := strings.Cut(l, "=")
-		if !ok || k == "" {
-			return nil, usagef("--label %q: want key=value", l)
-		}
-		out = append(out, &volleyv1.Label{Key: k, Value: v})
-	}
-	return out, nil
-}
-
-// firstN ends a sequence after n elements; 0: never.
-func firstN[T any](seq iter.Seq2[T, error], n int) iter.Seq2[T, error] {
-	if n == 0 {
-		return seq
-	}
-	return func(yield func(T, error) bool) {
-		left := n
-		for v, err := range seq {
-			if !yield(v, err) {
-				return
-			}
-			if left--; left == 0 {
-				return
-			}
-		}
-	}
 }
 
 type jobColumn = render.Column[*volleyv1.Job]
@@ -273,7 +242,7 @@ func taskListing(job *volleyv1.Job) render.Listing[*volleyv1.Child] {
 				if len(c.Attempts) == 0 {
 					return "-"
 				}
-				return attemptTime(c.Attempts[len(c.Attempts)-1], c.State == volleyv1.JobState_JOB_STATE_RUNNING, time.Now())
+				return render.AttemptTime(c.Attempts[len(c.Attempts)-1], c.State == volleyv1.JobState_JOB_STATE_RUNNING, time.Now())
 			}},
 			{Name: "METRIC", Right: true, Sparse: true, Cell: func(c *volleyv1.Child) string {
 				if c.Metric == nil {
@@ -282,8 +251,8 @@ func taskListing(job *volleyv1.Job) render.Listing[*volleyv1.Child] {
 				return render.Number(*c.Metric)
 			}},
 			{Name: "MEMORY", Right: true, Wide: true, Cell: last(peakMemoryText)},
-			{Name: "GPU", Right: true, Sparse: true, Cell: last(gpuBusy)},
-			{Name: "GPU MEMORY", Right: true, Wide: true, Sparse: true, Cell: last(gpuMemory)},
+			{Name: "GPU", Right: true, Sparse: true, Cell: last(render.GPUBusy)},
+			{Name: "GPU MEMORY", Right: true, Wide: true, Sparse: true, Cell: last(render.GPUMemory)},
 			{Name: "NODE", Wide: !job.MultiNode, Cell: last((*volleyv1.Attempt).GetNode)},
 			{Name: "STARTED", Wide: true, Cell: last(func(t *volleyv1.Attempt) string { return render.Time(t.StartedAt) })},
 			{Name: "PARAMETERS", Sparse: true, Cell: func(c *volleyv1.Child) string { return render.Params(c.Params) }},

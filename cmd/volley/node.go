@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"time"
@@ -17,7 +18,7 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-func (a *app) nodeCommand() *cobra.Command {
+func newNodeCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "node COMMAND",
 		Short: "Drain, resume, preempt or remove nodes",
@@ -34,10 +35,10 @@ by several nodes is refused; the error lists their ids.`,
 			return usagef("node %q: want drain, preempt, resume or rm%s", args[0], suggestCommand(cmd, args[0]))
 		},
 	}
-	for _, s := range []*cobra.Command{a.nodeDrainCommand(), a.nodePreemptCommand(), a.nodeResumeCommand(), a.nodeRmCommand()} {
+	for _, s := range []*cobra.Command{newNodeDrainCommand(a), newNodePreemptCommand(a), newNodeResumeCommand(a), newNodeRmCommand(a)} {
 		s.Long = strings.TrimRight(s.Long, "\n") + "\n" + exitHelp("node "+s.Name())
 		s.DisableFlagsInUseLine = true
-		s.ValidArgsFunction = a.completeNode(0, s.Name())
+		s.ValidArgsFunction = completeNode(a, 0, s.Name())
 		s.Args = func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return &usageError{err: wrongArgs(cmd, args), command: cmd.CommandPath()}
@@ -50,13 +51,13 @@ by several nodes is refused; the error lists their ids.`,
 }
 
 type drainOptions struct {
-	deadline duration
-	limited  bool
-	reason   string
-	wait     bool
+	deadline    duration
+	hasDeadline bool
+	reason      string
+	wait        bool
 }
 
-func (a *app) nodeDrainCommand() *cobra.Command {
+func newNodeDrainCommand(a *app) *cobra.Command {
 	var o drainOptions
 	c := &cobra.Command{
 		Use:   "drain NODE...",
@@ -74,8 +75,8 @@ With --wait the command returns when the nodes have no tasks left. Ctrl-C stops 
 waiting, not the drain.`,
 		Example: "  volley node drain gpu-3\n  volley node drain gpu-3 gpu-4 --deadline 10m --reason 'new driver' --wait",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			o.limited = cmd.Flags().Changed("deadline")
-			return a.drainNodes(cmd.Context(), args, o)
+			o.hasDeadline = cmd.Flags().Changed("deadline")
+			return drainNodes(cmd.Context(), a, args, o)
 		},
 	}
 	f := c.Flags()
@@ -85,7 +86,7 @@ waiting, not the drain.`,
 	return c
 }
 
-func (a *app) nodePreemptCommand() *cobra.Command {
+func newNodePreemptCommand(a *app) *cobra.Command {
 	var in time.Duration
 	c := &cobra.Command{
 		Use:   "preempt NODE...",
@@ -98,7 +99,7 @@ The machines stay up, and take work again when the time is over.`,
 			if in < 0 || in > time.Hour {
 				return usagef("--in %s: want a time of at most 1h", in)
 			}
-			return a.eachNode(cmd.Context(), args, func(ctx context.Context, s *session, name string) (string, error) {
+			return forEachNode(cmd.Context(), a, args, func(ctx context.Context, s *session, name string) (string, error) {
 				_, err := s.Preempt(ctx, name, in)
 				return "was told that it goes in " + render.Duration(in), err
 			})
@@ -108,33 +109,33 @@ The machines stay up, and take work again when the time is over.`,
 	return c
 }
 
-func (a *app) nodeResumeCommand() *cobra.Command {
+func newNodeResumeCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:     "resume NODE...",
 		Short:   "End the drain of a node",
 		Long:    "Give work to drained nodes again. Tasks that are already being stopped still stop.",
 		Example: "  volley node resume gpu-3",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.eachNode(cmd.Context(), args, func(ctx context.Context, s *session, name string) (string, error) {
+			return forEachNode(cmd.Context(), a, args, func(ctx context.Context, s *session, name string) (string, error) {
 				n, err := s.Resume(ctx, name)
 				if err != nil {
 					return "", err
 				}
-				return a.awaitResumed(ctx, s, n)
+				return awaitResumed(ctx, s, n)
 			})
 		},
 	}
 }
 
-// resumeTime is how long a worker has to confirm that it takes work again.
+// resumeTimeout is how long a worker has to confirm that it takes work again.
 const (
-	resumeTime = 5 * time.Second
-	resumePoll = 100 * time.Millisecond
+	resumeTimeout = 5 * time.Second
+	resumePoll    = 100 * time.Millisecond
 )
 
 // awaitResumed checks that a node takes work again. One with a termination notice does not.
-func (a *app) awaitResumed(ctx context.Context, s *session, n *volleyv1.Node) (string, error) {
-	for end := time.Now().Add(resumeTime); n.GetState() == volleyv1.NodeState_NODE_STATE_DRAINING && time.Now().Before(end); {
+func awaitResumed(ctx context.Context, s *session, n *volleyv1.Node) (string, error) {
+	for end := time.Now().Add(resumeTimeout); n.GetState() == volleyv1.NodeState_NODE_STATE_DRAINING && time.Now().Before(end); {
 		select {
 		case <-time.After(resumePoll):
 		case <-ctx.Done():
@@ -158,7 +159,7 @@ func (a *app) awaitResumed(ctx context.Context, s *session, n *volleyv1.Node) (s
 	return "", &client.Error{Kind: client.Refused, Msg: fmt.Sprintf("node %s takes no work: %s", render.Clean(n.GetName()), why)}
 }
 
-func (a *app) nodeRmCommand() *cobra.Command {
+func newNodeRmCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "rm NODE...",
 		Short: "Remove a node that is lost or has left",
@@ -169,7 +170,7 @@ Records of the tasks that ran there are kept. If the worker returns, its node is
 added again, without its drain.`,
 		Example: "  volley node rm gpu-3",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.eachNode(cmd.Context(), args, func(ctx context.Context, s *session, name string) (string, error) {
+			return forEachNode(cmd.Context(), a, args, func(ctx context.Context, s *session, name string) (string, error) {
 				_, err := s.RemoveNode(ctx, name)
 				return "is forgotten", err
 			})
@@ -177,12 +178,12 @@ added again, without its drain.`,
 	}
 }
 
-// eachNode applies an action to every node, and continues after errors.
-func (a *app) eachNode(ctx context.Context, names []string, do func(context.Context, *session, string) (string, error)) error {
-	return a.withSession(ctx, func(s *session) error { return a.applyToNodes(ctx, s, names, do) })
+// forEachNode applies an action to every node, and continues after errors.
+func forEachNode(ctx context.Context, a *app, names []string, do func(context.Context, *session, string) (string, error)) error {
+	return a.withSession(ctx, func(s *session) error { return applyToNodes(ctx, a, s, names, do) })
 }
 
-func (a *app) applyToNodes(ctx context.Context, s *session, names []string, do func(context.Context, *session, string) (string, error)) (errs error) {
+func applyToNodes(ctx context.Context, a *app, s *session, names []string, do func(context.Context, *session, string) (string, error)) (errs error) {
 	for _, name := range names {
 		text, err := do(ctx, s, name)
 		switch {
@@ -197,12 +198,12 @@ func (a *app) applyToNodes(ctx context.Context, s *session, names []string, do f
 	return errs
 }
 
-func (a *app) drainNodes(ctx context.Context, names []string, o drainOptions) error {
+func drainNodes(ctx context.Context, a *app, names []string, o drainOptions) error {
 	return a.withSession(ctx, func(s *session) error {
 		var ids []string
-		err := a.applyToNodes(ctx, s, names, func(ctx context.Context, s *session, name string) (string, error) {
+		err := applyToNodes(ctx, a, s, names, func(ctx context.Context, s *session, name string) (string, error) {
 			req := &volleyv1.DrainNodeRequest{Node: name, Reason: o.reason}
-			if o.limited {
+			if o.hasDeadline {
 				ms := time.Duration(o.deadline).Milliseconds()
 				req.DeadlineMs = &ms
 			}
@@ -216,7 +217,7 @@ func (a *app) drainNodes(ctx context.Context, names []string, o drainOptions) er
 		if !o.wait {
 			return err
 		}
-		return errors.Join(err, a.awaitDrained(ctx, s, ids))
+		return errors.Join(err, awaitDrained(ctx, a.err, s, ids))
 	})
 }
 
@@ -263,7 +264,7 @@ const drainPoll = 500 * time.Millisecond
 
 // awaitDrained waits until the nodes have nothing left, and says on stderr when
 // something has changed.
-func (a *app) awaitDrained(ctx context.Context, s *session, ids []string) error {
+func awaitDrained(ctx context.Context, stderr io.Writer, s *session, ids []string) error {
 	said := map[string]string{}
 	tick := time.NewTicker(drainPoll)
 	defer tick.Stop()
@@ -285,11 +286,11 @@ func (a *app) awaitDrained(ctx context.Context, s *session, ids []string) error 
 			left++
 			if text := drainText(n, time.Now()); said[id] != text {
 				said[id] = text
-				fmt.Fprintf(a.err, "node %s %s\n", render.Clean(n.GetName()), text)
+				fmt.Fprintf(stderr, "node %s %s\n", render.Clean(n.GetName()), text)
 			}
 		}
 		if left == 0 {
-			fmt.Fprintf(a.err, "%s drained\n", render.Plural(len(ids), "node"))
+			fmt.Fprintf(stderr, "%s drained\n", render.Plural(len(ids), "node"))
 			return nil
 		}
 		select {

@@ -16,7 +16,7 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-func (a *app) nodesCommand() *cobra.Command {
+func newNodesCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "nodes",
 		Short: "List the nodes of the cluster",
@@ -44,13 +44,13 @@ GPU counts allocated GPUs and those out of use; volley gpu ls has the details.
 
 See volley node for drain, resume and rm. LOST and LEFT nodes are removed after a week.`,
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return a.nodes(cmd.Context()) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return runNodes(cmd.Context(), a) },
 	}
 	a.outputFlag(c, "table", listFormats)
 	return c
 }
 
-func (a *app) nodes(ctx context.Context) error {
+func runNodes(ctx context.Context, a *app) error {
 	format, err := a.format()
 	if err != nil {
 		return err
@@ -63,14 +63,14 @@ func (a *app) nodes(ctx context.Context) error {
 		nodes := append(sortedByName(r.GetNodes(), (*volleyv1.Node).GetName), r.GetOthers()...)
 		err = printList(a, format, "nodes", nodeListing(time.Now()), render.Slice(nodes))
 		if err == nil && (format == render.FormatTable || format == render.FormatWide) {
-			a.nodeNotes(nodes)
+			printNodeNotes(a, nodes)
 		}
 		return err
 	})
 }
 
-// nodeNotes explains where session and gossip disagree about a node, and why one starts no tasks.
-func (a *app) nodeNotes(nodes []*volleyv1.Node) {
+// printNodeNotes explains where session and gossip disagree about a node, and why one starts no tasks.
+func printNodeNotes(a *app, nodes []*volleyv1.Node) {
 	before := "\n"
 	for _, n := range nodes {
 		if n.GetNote() != "" {

@@ -16,17 +16,17 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-func (a *app) queueCommand() *cobra.Command {
-	return a.commandGroup(&cobra.Command{
+func newQueueCommand(a *app) *cobra.Command {
+	return newCommandGroup(&cobra.Command{
 		Use:   "queue COMMAND",
 		Short: "List queues and change their settings",
 		Long: `A job file names its queue. Queues need not be created: one without settings has the
 defaults. Settings apply at once to all jobs of the queue.`,
 		Example: "  volley queue ls\n  volley queue set notebooks --gpu-idle-reclaim 30m",
-	}, a.queueLsCommand(), a.queueShowCommand(), a.queueSetCommand(), a.queueRmCommand())
+	}, newQueueLsCommand(a), newQueueShowCommand(a), newQueueSetCommand(a), newQueueRmCommand(a))
 }
 
-func (a *app) queueLsCommand() *cobra.Command {
+func newQueueLsCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "ls",
 		Short: "List the queues that have settings or jobs",
@@ -48,27 +48,27 @@ func queueListing(time.Time) render.Listing[*volleyv1.QueueInfo] {
 			{Name: "JOBS", Right: true, Cell: func(q queue) string { return number(q.GetJobs()) }},
 			{Name: "RUNNABLE", Right: true, Cell: func(q queue) string { return number(q.GetRunnable()) }},
 			{Name: "RUNNING", Right: true, Cell: func(q queue) string { return number(q.GetRunning()) }},
-			{Name: "CPU ON GPU NODES", Cell: func(q queue) string { return cpuOnGPU(q.GetQueue()) }},
-			{Name: "IDLE GPUS BACK", Cell: func(q queue) string { return idleReclaim(q.GetQueue()) }},
+			{Name: "CPU ON GPU NODES", Cell: func(q queue) string { return cpuOnGPUText(q.GetQueue()) }},
+			{Name: "IDLE GPUS BACK", Cell: func(q queue) string { return idleReclaimText(q.GetQueue()) }},
 		},
 	}
 }
 
-func cpuOnGPU(q *volleyv1.Queue) string {
+func cpuOnGPUText(q *volleyv1.Queue) string {
 	if q.GetCpuOnGpuNodes() {
 		return "yes"
 	}
 	return "no"
 }
 
-func idleReclaim(q *volleyv1.Queue) string {
+func idleReclaimText(q *volleyv1.Queue) string {
 	if q.GetGpuIdleReclaimMs() == 0 {
 		return "never"
 	}
 	return "after " + strings.TrimSuffix(durationText(time.Duration(q.GetGpuIdleReclaimMs())*time.Millisecond), "00s")
 }
 
-func (a *app) queueShowCommand() *cobra.Command {
+func newQueueShowCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:     "show NAME",
 		Short:   "Show a queue",
@@ -96,8 +96,8 @@ func (a *app) queueShowCommand() *cobra.Command {
 				for _, row := range [][2]string{
 					{"queue", q.GetQueue().GetName()},
 					{"jobs", fmt.Sprintf("%d: %s runnable, %d running", q.GetJobs(), render.Plural(q.GetRunnable(), "task"), q.GetRunning())},
-					{"CPU tasks on GPU nodes", cpuOnGPU(q.GetQueue())},
-					{"idle GPUs taken back", idleReclaim(q.GetQueue())},
+					{"CPU tasks on GPU nodes", cpuOnGPUText(q.GetQueue())},
+					{"idle GPUs taken back", idleReclaimText(q.GetQueue())},
 				} {
 					t.Add(row[0], row[1])
 				}
@@ -110,7 +110,7 @@ func (a *app) queueShowCommand() *cobra.Command {
 			})
 		},
 	}
-	c.ValidArgsFunction = a.completeQueue(1)
+	c.ValidArgsFunction = completeQueue(a, 1)
 	a.outputFlag(c, "table", "table, json, yaml or name")
 	return c
 }
@@ -127,7 +127,7 @@ func findQueue(ctx context.Context, s *session, name string) (*volleyv1.QueueInf
 	return &volleyv1.QueueInfo{Queue: &volleyv1.Queue{Name: name}}, nil
 }
 
-func (a *app) queueSetCommand() *cobra.Command {
+func newQueueSetCommand(a *app) *cobra.Command {
 	var cpu bool
 	var idle duration
 	c := &cobra.Command{
@@ -166,18 +166,18 @@ given stay as they are.
 				if _, err := s.PutQueue(cmd.Context(), q.Queue); err != nil {
 					return err
 				}
-				_, err = fmt.Fprintf(a.out, "queue %s: CPU tasks on GPU nodes: %s; idle GPUs taken back: %s\n", args[0], cpuOnGPU(q.Queue), idleReclaim(q.Queue))
+				_, err = fmt.Fprintf(a.out, "queue %s: CPU tasks on GPU nodes: %s; idle GPUs taken back: %s\n", args[0], cpuOnGPUText(q.Queue), idleReclaimText(q.Queue))
 				return err
 			})
 		},
 	}
 	c.Flags().BoolVar(&cpu, "cpu-on-gpu-nodes", false, "let tasks without GPUs run on GPU nodes")
 	c.Flags().Var(&idle, "gpu-idle-reclaim", "take GPUs back from tasks that have not used them for this long, as in 30m; 0: never")
-	c.ValidArgsFunction = a.completeQueue(1)
+	c.ValidArgsFunction = completeQueue(a, 1)
 	return c
 }
 
-func (a *app) queueRmCommand() *cobra.Command {
+func newQueueRmCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:     "rm NAME...",
 		Short:   "Reset a queue to the defaults",
@@ -201,6 +201,6 @@ func (a *app) queueRmCommand() *cobra.Command {
 			})
 		},
 	}
-	c.ValidArgsFunction = a.completeQueue(0)
+	c.ValidArgsFunction = completeQueue(a, 0)
 	return c
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/volley-batch/volley/internal/render"
 )
 
-func (a *app) rerunCommand() *cobra.Command {
+func newRerunCommand(a *app) *cobra.Command {
 	var all, failed bool
 	c := &cobra.Command{
 		Use:   "rerun JOB",
@@ -21,7 +21,7 @@ func (a *app) rerunCommand() *cobra.Command {
 full number of attempts.`,
 		Example:           "  volley rerun 3 && volley wait 3",
 		Args:              cobra.ExactArgs(1),
-		ValidArgsFunction: a.completeJob(1),
+		ValidArgsFunction: completeJob(a, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case all && failed && cmd.Flags().Changed("failed"):
@@ -29,7 +29,7 @@ full number of attempts.`,
 			case !all && !failed:
 				return usagef("--failed=false leaves nothing to run again; --all means all tasks")
 			}
-			return a.rerun(cmd.Context(), args[0], all)
+			return runRerun(cmd.Context(), a, args[0], all)
 		},
 	}
 	c.Flags().BoolVar(&all, "all", false, "run all tasks again")
@@ -37,9 +37,9 @@ full number of attempts.`,
 	return c
 }
 
-func (a *app) rerun(ctx context.Context, name string, all bool) error {
+func runRerun(ctx context.Context, a *app, name string, all bool) error {
 	return a.withSession(ctx, func(s *session) error {
-		ids, err := a.jobIDs(ctx, s, "rerun", []string{name})
+		ids, err := resolveJobIDs(ctx, s, "rerun", []string{name})
 		if err != nil {
 			return err
 		}
@@ -60,8 +60,8 @@ func (a *app) rerun(ctx context.Context, name string, all bool) error {
 			noun = "rank"
 		}
 		fmt.Fprintf(a.out, "job %s: %s again\n", ids[0], render.Plural(n, noun))
-		if s.in != nil && !s.in.Working() {
-			fmt.Fprintf(a.err, "no worker runs in %s: `volley wait %s` runs it\n", s.in.Dir(), ids[0])
+		if s.embedded != nil && !s.embedded.Working() {
+			fmt.Fprintf(a.err, "no worker runs in %s: `volley wait %s` runs it\n", s.embedded.Dir(), ids[0])
 		}
 		return nil
 	})

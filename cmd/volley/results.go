@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"iter"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/export"
+	"github.com/volley-batch/volley/internal/outfile"
 	"github.com/volley-batch/volley/internal/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -26,7 +28,7 @@ type resultsOptions struct {
 	dirs   bool
 }
 
-func (a *app) resultsCommand() *cobra.Command {
+func newResultsCommand(a *app) *cobra.Command {
 	var o resultsOptions
 	c := &cobra.Command{
 		Use:   "results JOB",
@@ -42,8 +44,8 @@ CSV cells are not escaped for spreadsheets, which treat a leading = as a formula
 import such columns as text.`,
 		Example:           "  volley results digits-sweep --sort metric --limit 20\n  volley results 3 -o parquet --file sweep.parquet",
 		Args:              cobra.ExactArgs(1),
-		ValidArgsFunction: a.completeJob(1),
-		RunE:              func(cmd *cobra.Command, args []string) error { return a.results(cmd.Context(), args[0], o) },
+		ValidArgsFunction: completeJob(a, 1),
+		RunE:              func(cmd *cobra.Command, args []string) error { return runResults(cmd.Context(), a, args[0], o) },
 	}
 	a.outputFlag(c, "table", "table, json, yaml, csv, jsonl or parquet")
 	f := c.Flags()
@@ -70,7 +72,7 @@ func toTerminal(out io.Writer, path string) bool {
 	return f != nil && isatty.IsTerminal(f.Fd())
 }
 
-func (a *app) results(ctx context.Context, name string, o resultsOptions) error {
+func runResults(ctx context.Context, a *app, name string, o resultsOptions) error {
 	format, err := export.ParseFormat(a.output)
 	if err != nil {
 		return usagef("%w", err)
@@ -94,7 +96,7 @@ func (a *app) results(ctx context.Context, name string, o resultsOptions) error 
 		return usagef("-o parquet is not text: name a file for it with --file, or use a pipe")
 	}
 	return a.withSession(ctx, func(s *session) error {
-		ids, err := a.jobIDs(ctx, s, "results", []string{name})
+		ids, err := resolveJobIDs(ctx, s, "results", []string{name})
 		if err != nil {
 			return err
 		}
@@ -112,7 +114,7 @@ func (a *app) results(ctx context.Context, name string, o resultsOptions) error 
 			}
 			rows := s.Results(ctx, req)
 			if o.dirs {
-				rows = s.withWorkdirs(ctx, d, rows)
+				rows = withWorkdirs(ctx, s, d, rows)
 			}
 			info, err = export.Write(w, format, rows, opts)
 			return err
@@ -120,7 +122,10 @@ func (a *app) results(ctx context.Context, name string, o resultsOptions) error 
 		if o.file == "" {
 			err = write(a.out)
 		} else {
-			err = writeFile(o.file, write)
+			err = outfile.Write(o.file, write)
+		}
+		if errors.Is(err, outfile.ErrDirectory) {
+			return usagef("--file %w; name a file in it", err)
 		}
 		if err != nil {
 			return err
@@ -131,7 +136,7 @@ func (a *app) results(ctx context.Context, name string, o resultsOptions) error 
 				j.Id, render.Count(c.GetSucceeded()+c.GetFailed()), render.Plural(j.Size, "task"))
 		}
 		if o.sort == "metric" && !o.failed {
-			a.sayUnranked(ctx, s, d.Job)
+			warnUnranked(ctx, a.err, s, d.Job)
 		}
 		if info.Left > 0 {
 			fmt.Fprintf(a.err, "a table ends after %d rows: use -o csv, jsonl or parquet\n", export.MaxTableRows)
@@ -143,27 +148,27 @@ func (a *app) results(ctx context.Context, name string, o resultsOptions) error 
 	})
 }
 
-// sayUnranked says how many tasks that have ended --sort metric leaves out.
-func (a *app) sayUnranked(ctx context.Context, s *session, j *volleyv1.Job) {
+// warnUnranked says how many tasks that have ended --sort metric leaves out.
+func warnUnranked(ctx context.Context, stderr io.Writer, s *session, j *volleyv1.Job) {
 	_, ranked, err := s.Best(ctx, j.Id, 1)
 	// Of a multi-node job one rank reports for all.
 	if ended := j.GetCounts().GetSucceeded() + j.GetCounts().GetFailed(); err == nil && ended > ranked && !j.MultiNode {
-		fmt.Fprintf(a.err, "left out: %s without a number for %s (failed, NaN or not reported); --sort index lists all\n",
+		fmt.Fprintf(stderr, "left out: %s without a number for %s (failed, NaN or not reported); --sort index lists all\n",
 			render.Plural(ended-ranked, "task"), render.Clean(j.GetMetric().GetName()))
 	}
 }
 
 // withWorkdirs fills in where the tasks of a job have left files. Only workers know that: where
 // one runs, this takes a call for each task.
-func (s *session) withWorkdirs(ctx context.Context, d *volleyv1.JobDetail, rows iter.Seq2[*volleyv1.Child, error]) iter.Seq2[*volleyv1.Child, error] {
+func withWorkdirs(ctx context.Context, s *session, d *volleyv1.JobDetail, rows iter.Seq2[*volleyv1.Child, error]) iter.Seq2[*volleyv1.Child, error] {
 	find := func(c *volleyv1.Child) error {
 		ref := client.ChildRef(d.Job, c.Index)
 		switch {
 		case len(c.Attempts) == 0:
 		case d.Spec.GetWorkdir() != "":
 			c.Workdir = d.Spec.GetWorkdir()
-		case s.in != nil && !s.in.Working():
-			s.in.FindWorkdirs(ref, c)
+		case s.embedded != nil && !s.embedded.Working():
+			s.embedded.FindWorkdirs(ref, c)
 		default:
 			found, err := s.Describe(ctx, false, ref.String())
 			if err != nil || len(found) == 0 {

@@ -24,7 +24,7 @@ type rmOptions struct {
 	store     string
 }
 
-func (a *app) rmCommand() *cobra.Command {
+func newRmCommand(a *app) *cobra.Command {
 	var o rmOptions
 	c := &cobra.Command{
 		Use:   "rm [JOB...]",
@@ -37,8 +37,8 @@ disk until that job is deleted too. Jobs with pinned checkpoints are kept. Nodes
 that are not connected delete their files a week after they have reconnected.`,
 		Example:           "  volley rm 3 4\n  volley rm --older-than 7d\n  volley rm --all --state failed --dry-run",
 		Args:              cobra.ArbitraryArgs,
-		ValidArgsFunction: a.completeJob(0),
-		RunE:              func(cmd *cobra.Command, args []string) error { return a.rm(cmd.Context(), args, o) },
+		ValidArgsFunction: completeJob(a, 0),
+		RunE:              func(cmd *cobra.Command, args []string) error { return runRm(cmd.Context(), a, args, o) },
 	}
 	a.outputFlag(c, "table", listFormats)
 	f := c.Flags()
@@ -48,12 +48,12 @@ that are not connected delete their files a week after they have reconnected.`,
 	f.StringSliceVarP(&o.states, "state", "s", nil, "delete jobs in these `states`: succeeded, failed")
 	f.BoolVar(&o.dryRun, "dry-run", false, "list what would be deleted, and delete nothing")
 	f.StringVar(&o.store, "store", "", "`directory` or s3://BUCKET/PREFIX where the workers of a cluster keep checkpoints (default: $VOLLEY_STORE)")
-	a.registerFlagCompleter(c, "name", offerNames)
+	registerFlagCompleter(a, c, "name", offerNames)
 	completeWords(c, "state", "succeeded, failed")
 	return c
 }
 
-func (a *app) rm(ctx context.Context, names []string, o rmOptions) error {
+func runRm(ctx context.Context, a *app, names []string, o rmOptions) error {
 	format, err := a.format()
 	if err != nil {
 		return err
@@ -72,7 +72,7 @@ func (a *app) rm(ctx context.Context, names []string, o rmOptions) error {
 	return a.withSession(ctx, func(s *session) error {
 		var jobs []*volleyv1.Job
 		if len(names) > 0 {
-			jobs, err = a.namedJobs(ctx, s, names)
+			jobs, err = namedJobs(ctx, s, names)
 		} else {
 			jobs, err = endedJobs(ctx, s, req, o.olderThan)
 		}
@@ -80,7 +80,7 @@ func (a *app) rm(ctx context.Context, names []string, o rmOptions) error {
 			return err
 		}
 		if !o.dryRun {
-			if jobs, err = a.deleteJobs(ctx, s, jobs, o.store, len(names) > 0); err != nil {
+			if jobs, err = deleteJobs(ctx, a, s, jobs, o.store, len(names) > 0); err != nil {
 				return err
 			}
 		}
@@ -92,8 +92,8 @@ func (a *app) rm(ctx context.Context, names []string, o rmOptions) error {
 	})
 }
 
-func (a *app) namedJobs(ctx context.Context, s *session, names []string) ([]*volleyv1.Job, error) {
-	ids, err := a.jobIDs(ctx, s, "rm", names)
+func namedJobs(ctx context.Context, s *session, names []string) ([]*volleyv1.Job, error) {
+	ids, err := resolveJobIDs(ctx, s, "rm", names)
 	if err != nil {
 		return nil, err
 	}
@@ -130,15 +130,15 @@ const deleteBatch = 500
 
 // deleteJobs deletes jobs with their checkpoints and returns those deleted. A job that must be
 // kept is an error if the user named it, and a warning otherwise.
-func (a *app) deleteJobs(ctx context.Context, s *session, jobs []*volleyv1.Job, store string, named bool) (gone []*volleyv1.Job, err error) {
+func deleteJobs(ctx context.Context, a *app, s *session, jobs []*volleyv1.Job, store string, named bool) (gone []*volleyv1.Job, err error) {
 	for batch := range slices.Chunk(jobs, deleteBatch) {
-		saved, err := a.checkpointsOf(ctx, s, batch, store)
+		saved, err := findJobCheckpoints(ctx, a, s, batch, store)
 		if err != nil {
 			return gone, err
 		}
 		remove := func(jobs ...*volleyv1.Job) error {
 			for _, j := range jobs {
-				if err := saved.needed[j.Id]; err != nil {
+				if err := saved.keepReason[j.Id]; err != nil {
 					return err
 				}
 			}
@@ -168,14 +168,6 @@ func (a *app) deleteJobs(ctx context.Context, s *session, jobs []*volleyv1.Job, 
 	return gone, nil
 }
 
-func (s *session) deleteJobs(ctx context.Context, jobs []*volleyv1.Job) error {
-	ids := idsOf(jobs)
-	if s.in != nil {
-		return s.in.Delete(ctx, ids...)
-	}
-	return s.Delete(ctx, ids...)
-}
-
 func idsOf(jobs []*volleyv1.Job) []string {
 	ids := make([]string, len(jobs))
 	for i, j := range jobs {
@@ -186,16 +178,16 @@ func idsOf(jobs []*volleyv1.Job) []string {
 
 // jobCheckpoints are the checkpoints that some jobs have in the store.
 type jobCheckpoints struct {
-	repo *savedCheckpoints // nil: none of the jobs saves any
-	// lines are their names in the store, by job.
-	lines map[string][]string
-	// needed has, by job id, the reason why a job's checkpoints, and so the job, cannot be
+	repo *clusterCheckpoints // nil: none of the jobs saves any
+	// histories are their names in the store, by job.
+	histories map[string][]string
+	// keepReason has, by job id, the reason why a job's checkpoints, and so the job, cannot be
 	// deleted.
-	needed map[string]error
+	keepReason map[string]error
 }
 
-func (a *app) checkpointsOf(ctx context.Context, s *session, jobs []*volleyv1.Job, store string) (*jobCheckpoints, error) {
-	c := &jobCheckpoints{lines: map[string][]string{}, needed: map[string]error{}}
+func findJobCheckpoints(ctx context.Context, a *app, s *session, jobs []*volleyv1.Job, store string) (*jobCheckpoints, error) {
+	c := &jobCheckpoints{histories: map[string][]string{}, keepReason: map[string]error{}}
 	details, err := s.Describe(ctx, true, idsOf(jobs)...)
 	if err != nil {
 		return nil, err
@@ -204,12 +196,12 @@ func (a *app) checkpointsOf(ctx context.Context, s *session, jobs []*volleyv1.Jo
 	if len(details) == 0 {
 		return c, nil
 	}
-	if c.repo, err = a.openCheckpoints(ctx, s, store); err != nil {
+	if c.repo, err = openCheckpoints(ctx, a, s, store); err != nil {
 		return nil, err
 	}
 	for _, d := range details {
 		id, pinned := d.Job.GetId(), 0
-		for line, err := range c.repo.ofJob(ctx, id) {
+		for line, err := range c.repo.jobHistories(ctx, id) {
 			if err != nil {
 				return nil, err
 			}
@@ -222,18 +214,18 @@ func (a *app) checkpointsOf(ctx context.Context, s *session, jobs []*volleyv1.Jo
 					pinned++
 				}
 			}
-			c.lines[id] = append(c.lines[id], line)
+			c.histories[id] = append(c.histories[id], line)
 		}
 		if pinned > 0 {
-			c.needed[id] = refusedf("job %s has %s; `volley checkpoint rm %s --pinned` deletes them", id, render.Plural(pinned, "pinned checkpoint"), id)
+			c.keepReason[id] = refusedf("job %s has %s; `volley checkpoint rm %s --pinned` deletes them", id, render.Plural(pinned, "pinned checkpoint"), id)
 		}
 	}
-	return c, c.findUsers(ctx, s)
+	return c, c.findDependents(ctx, s)
 }
 
-// findUsers finds the jobs that have not ended and begin with checkpoints of others.
-func (c *jobCheckpoints) findUsers(ctx context.Context, s *session) error {
-	if len(c.lines) == 0 {
+// findDependents finds the jobs that have not ended and begin with checkpoints of others.
+func (c *jobCheckpoints) findDependents(ctx context.Context, s *session) error {
+	if len(c.histories) == 0 {
 		return nil
 	}
 	var jobs []*volleyv1.Job
@@ -250,8 +242,8 @@ func (c *jobCheckpoints) findUsers(ctx context.Context, s *session) error {
 		}
 		for _, d := range users {
 			for _, from := range d.GetSpec().GetCheckpoint().GetSources() {
-				if id := from.GetJobId(); len(c.lines[id]) > 0 {
-					c.needed[id] = refusedf("job %s has checkpoints that job %s begins with", id, d.Job.GetId())
+				if id := from.GetJobId(); len(c.histories[id]) > 0 {
+					c.keepReason[id] = refusedf("job %s has checkpoints that job %s begins with", id, d.Job.GetId())
 				}
 			}
 		}
@@ -259,13 +251,9 @@ func (c *jobCheckpoints) findUsers(ctx context.Context, s *session) error {
 	return nil
 }
 
-func refusedf(format string, args ...any) error {
-	return &client.Error{Kind: client.Refused, Msg: fmt.Sprintf(format, args...)}
-}
-
 func (c *jobCheckpoints) remove(ctx context.Context, jobs []*volleyv1.Job) error {
 	for _, j := range jobs {
-		for _, line := range c.lines[j.Id] {
+		for _, line := range c.histories[j.Id] {
 			if _, _, err := c.repo.Remove(ctx, line, 0, false); err != nil {
 				return fmt.Errorf("delete the checkpoints of job %s, which is deleted: %w; `volley checkpoint gc` deletes them later", j.Id, err)
 			}

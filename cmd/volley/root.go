@@ -6,44 +6,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"strings"
-	"sync/atomic"
 	"syscall"
 
-	"github.com/mattn/go-isatty"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-	"golang.org/x/term"
-
-	"github.com/volley-batch/volley/internal/render"
 )
-
-// app is one run of the program: its streams and global flags.
-type app struct {
-	in       io.Reader
-	out, err io.Writer
-	getenv   func(string) string
-
-	coordinator string
-	context     string
-	dir         string
-	retryFor    string
-	output      string
-	noColor     bool
-	verbose     bool
-
-	// restart takes SIGHUPs; nil: they are interrupts.
-	restart atomic.Pointer[restart]
-
-	// working is the instance of this process that runs tasks; nil: none.
-	working atomic.Pointer[localWorker]
-
-	// remote is the job that run has submitted to a coordinator elsewhere, until it is known
-	// to end; empty while it is submitted, nil: none.
-	remote atomic.Pointer[string]
-}
 
 const rootHelp = `Volley runs array jobs, sweeps, maps and multi-node jobs on your own machines.
 
@@ -62,9 +31,9 @@ A JOB is an id, or a name, which means the newest job of that name. JOB:INDEX
 is one task of an array job.
 `
 
-// main runs the command and returns the exit status.
-func (a *app) main(ctx context.Context, args []string) int {
-	root := a.root()
+// execute runs the command and returns the exit status.
+func execute(ctx context.Context, a *app, args []string) int {
+	root := newRootCommand(a)
 	fixCompletionErrors(root)
 	root.SetArgs(args)
 	cmd, err := root.ExecuteContextC(ctx)
@@ -81,7 +50,7 @@ func (a *app) main(ctx context.Context, args []string) int {
 	return status
 }
 
-func (a *app) root() *cobra.Command {
+func newRootCommand(a *app) *cobra.Command {
 	root := &cobra.Command{
 		Use:           "volley",
 		Short:         "Run array jobs, sweeps and maps",
@@ -126,11 +95,11 @@ func (a *app) root() *cobra.Command {
 			root.AddCommand(c)
 		}
 	}
-	add("job", a.runCommand(), a.submitCommand(), a.lsCommand(), a.showCommand(), a.logsCommand(), a.waitCommand(),
-		a.cancelCommand(), a.rerunCommand(), a.rmCommand(), a.whyCommand(), a.resultsCommand(), a.checkpointCommand(), a.nodesCommand(), a.topCommand())
-	add("server", a.nodeCommand(), a.gpuCommand(), a.queueCommand(), a.limitCommand(), a.doctorCommand(), a.coordinatorCommand(), a.workerCommand(), a.devCommand(), a.benchCommand())
-	add("access", a.loginCommand(), a.contextCommand(), a.tokenCommand(), a.identityCommand(), a.auditCommand())
-	add("", a.versionCommand())
+	add("job", newRunCommand(a), newSubmitCommand(a), newLsCommand(a), newShowCommand(a), newLogsCommand(a), newWaitCommand(a),
+		newCancelCommand(a), newRerunCommand(a), newRmCommand(a), newWhyCommand(a), newResultsCommand(a), newCheckpointCommand(a), newNodesCommand(a), newTopCommand(a))
+	add("server", newNodeCommand(a), newGPUCommand(a), newQueueCommand(a), newLimitCommand(a), newDoctorCommand(a), newCoordinatorCommand(a), newWorkerCommand(a), newDevCommand(a), newBenchCommand(a))
+	add("access", newLoginCommand(a), newContextCommand(a), newTokenCommand(a), newIdentityCommand(a), newAuditCommand(a))
+	add("", newVersionCommand(a))
 	root.AddCommand(jobfileTopic())
 	root.SetHelpCommand(helpCommand())
 	root.SuggestionsMinimumDistance = 2
@@ -172,49 +141,28 @@ func wrongArgs(cmd *cobra.Command, args []string) error {
 	return fmt.Errorf("%s wants %s, not %d arguments", cmd.Name(), takes, len(args))
 }
 
-// outputFlag adds -o. The formats differ: results has its own.
-func (a *app) outputFlag(cmd *cobra.Command, standard, formats string) {
-	cmd.Flags().StringVarP(&a.output, "output", "o", standard, "output `format`: "+formats)
-	completeWords(cmd, "output", formats)
-}
-
-// addr is the coordinator that was asked for; empty: the embedded one.
-func (a *app) addr() string {
-	if a.coordinator != "" || a.dir != "" {
-		return a.coordinator
-	}
-	return a.getenv("VOLLEY_ADDR")
-}
-
-// format is the value of -o of a listing.
-func (a *app) format() (render.Format, error) {
-	f, err := render.ParseFormat(a.output)
-	if err != nil {
-		return "", usagef("%w", err)
-	}
-	return f, nil
-}
-
-// terminal says whether a stream is one that can be drawn on.
-func (a *app) terminal(w io.Writer) bool {
-	f, ok := w.(*os.File)
-	return ok && isatty.IsTerminal(f.Fd()) && a.getenv("TERM") != "dumb"
-}
-
-func (a *app) style(w io.Writer) render.Style {
-	return render.Style{Color: !a.noColor && a.getenv("NO_COLOR") == "" && a.terminal(w)}
-}
-
-func (a *app) outStyle() render.Style { return a.style(a.out) }
-func (a *app) errStyle() render.Style { return a.style(a.err) }
-
-// width is that of the terminal behind a stream; 0 when there is none, so that
-// nothing is cut in a pipe.
-func (a *app) width(w io.Writer) int {
-	if f, ok := w.(*os.File); ok && a.terminal(w) {
-		if n, _, err := term.GetSize(int(f.Fd())); err == nil {
-			return n
+// newCommandGroup makes a command that only holds subcommands.
+func newCommandGroup(c *cobra.Command, subs ...*cobra.Command) *cobra.Command {
+	var words []string
+	c.Args = cobra.ArbitraryArgs
+	for _, s := range subs {
+		words = append(words, s.Name())
+		s.Long = strings.TrimRight(s.Long, "\n") + "\n" + exitHelp(c.Name()+" "+s.Name())
+		s.DisableFlagsInUseLine = true
+		check := s.Args
+		s.Args = func(cmd *cobra.Command, args []string) error {
+			if err := check(cmd, args); err != nil {
+				return &usageError{err: wrongArgs(cmd, args), command: cmd.CommandPath()}
+			}
+			return nil
 		}
+		c.AddCommand(s)
 	}
-	return 0
+	c.RunE = func(cmd *cobra.Command, args []string) error {
+		if len(args) == 0 {
+			return cmd.Help()
+		}
+		return usagef("%s %q: want one of %s%s", c.Name(), args[0], strings.Join(words, ", "), suggestCommand(cmd, args[0]))
+	}
+	return c
 }

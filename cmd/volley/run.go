@@ -9,7 +9,9 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/signal"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -19,6 +21,7 @@ import (
 	"github.com/volley-batch/volley/internal/jobfile"
 	"github.com/volley-batch/volley/internal/progress"
 	"github.com/volley-batch/volley/internal/render"
+	"github.com/volley-batch/volley/internal/tasklog"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -37,7 +40,7 @@ type runOptions struct {
 	keep      keepOptions
 }
 
-func (a *app) runCommand() *cobra.Command {
+func newRunCommand(a *app) *cobra.Command {
 	var o runOptions
 	c := &cobra.Command{
 		Use:   "run FILE | - | -- COMMAND...",
@@ -73,15 +76,15 @@ total, succeeded, failed, skipped, durationMs, taskMs, best for a job with a
 metric, and nodes, ranksPerNode, attempt of a multi-node job. succeeded includes
 skipped, the points that were done before.`,
 		Example:           "  volley run sweep.yaml\n  volley run sweep.yaml --set sweep.points=64 -o json\n  volley run --secret HF_TOKEN -- python3 train.py --epochs 10\n  volley run --set array=10 -- ./simulate --seed {index}\n  cat words | volley run --stdin -- ./count",
-		Args:              o.from.args,
+		Args:              o.from.parseArgs,
 		ValidArgsFunction: completeFile,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			o.logsGiven = cmd.Flags().Changed("logs")
-			return a.run(cmd.Context(), o)
+			return runJob(cmd.Context(), a, o)
 		},
 	}
 	a.outputFlag(c, "table", "table, json, yaml or name")
-	o.from.flags(c)
+	o.from.register(c)
 	f := c.Flags()
 	f.BoolVar(&o.fresh, "fresh", false, "run every task, and reuse no earlier results")
 	f.BoolVar(&o.fresh, "no-reuse", false, "the same as --fresh")
@@ -106,25 +109,25 @@ const keepDoneHelp = "run only tasks that failed or are missing, even if the pro
 // runner is one `volley run`.
 type runner struct {
 	*app
-	o      runOptions
-	format render.Format
+	options runOptions
+	format  render.Format
 	// messages receives text for people, as opposed to the result.
-	messages io.Writer
-	file     *jobfile.Loaded
-	noun     string
-	s        *session
-	need     sessionOptions
-	// own is the job that this command has submitted; empty: none yet.
-	own string
+	messages       io.Writer
+	file           *jobfile.Loaded
+	noun           string
+	session        *session
+	sessionOptions sessionOptions
+	// ownJobID is the job that this command has submitted; empty: none yet.
+	ownJobID string
 	// output prints what the tasks write; nil: nothing does.
-	output *taskOutput
+	output *tasklog.Follower
 }
 
-func (a *app) run(ctx context.Context, o runOptions) (err error) {
+func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 	if o.from.command != nil && !o.keepDone {
 		o.fresh = true
 	}
-	r := &runner{app: a, o: o, messages: a.out}
+	r := &runner{app: a, options: o, messages: a.out}
 	if r.format, err = a.format(); err != nil {
 		return err
 	}
@@ -134,7 +137,7 @@ func (a *app) run(ctx context.Context, o runOptions) (err error) {
 	if o.jobs < 0 {
 		return usagef("--jobs %d: want a number from 1, or 0 for all CPUs", o.jobs)
 	}
-	l, sub, err := a.loadJob(ctx, &o.from)
+	l, sub, err := loadJob(ctx, a, &o.from)
 	if o.from.stdinFile != "" {
 		defer os.Remove(o.from.stdinFile) // else it has gone already
 	}
@@ -146,11 +149,12 @@ func (a *app) run(ctx context.Context, o runOptions) (err error) {
 	if !o.logsGiven {
 		o.logs = forPeople && o.from.command != nil && l.Size == 1
 	}
+	var cancel context.CancelCauseFunc
+	interrupt := func() { cancel(errInterrupted) }
 	if o.logs && !o.dryRun {
-		var cancel context.CancelCauseFunc
 		ctx, cancel = context.WithCancelCause(ctx)
 		defer cancel(nil)
-		r.output = a.newTaskOutput(l.Size, func() { cancel(errInterrupted) })
+		r.output = newOutputFollower(a, l.Size, interrupt)
 	}
 	switch {
 	case forPeople && r.output != nil, !forPeople && a.terminal(a.err):
@@ -158,43 +162,43 @@ func (a *app) run(ctx context.Context, o runOptions) (err error) {
 	case !forPeople:
 		r.messages = io.Discard
 	}
-	r.need = sessionOptions{create: !o.dryRun, scratch: o.dryRun, worker: !o.dryRun, own: &embedded.OwnJobs{}, fresh: o.fresh, keep: o.keep, fakeGPUs: o.fakeGPUs}
-	if r.need.maxOutput, err = parseMaxOutput(o.maxOutput); err != nil {
+	r.sessionOptions = sessionOptions{create: !o.dryRun, allowTemp: o.dryRun, worker: !o.dryRun, ownJobs: &embedded.OwnJobs{}, fresh: o.fresh, keep: o.keep, fakeGPUs: o.fakeGPUs}
+	if r.sessionOptions.maxOutput, err = parseMaxOutput(o.maxOutput); err != nil {
 		return err
 	}
-	if r.need.devices, err = findDevices(o.fakeGPUs); err != nil {
+	if r.sessionOptions.devices, err = findDevices(o.fakeGPUs); err != nil {
 		return err
 	}
 	if o.jobs > 0 {
-		r.need.capacity = &volleyv1.Resources{CpuMilli: int64(o.jobs) * 1000}
+		r.sessionOptions.capacity = &volleyv1.Resources{CpuMilli: int64(o.jobs) * 1000}
 	}
-	first := r.need
+	first := r.sessionOptions
 	if !o.dryRun && o.from.command == nil { // commands of one program may have nothing to do with each other
 		first.before = func(ctx context.Context, c *client.Client) error {
 			return r.terminateAbandonedRun(ctx, c, sub.Spec.Name)
 		}
 	}
-	if r.s, err = a.openSession(ctx, first); err != nil {
+	if r.session, err = a.openSession(ctx, first); err != nil {
 		return err
 	}
-	defer r.s.closeWithError(&err)
-	defer func() { a.handOverJobs(ctx, r.s, r.need, &err, r.own) }()
-	if o.jobs > 0 && (r.s.in == nil || !r.s.in.Owner()) {
+	defer r.session.closeWithError(&err)
+	defer func() { handOverJobs(ctx, a, r.session, r.sessionOptions, &err, r.ownJobID) }()
+	if o.jobs > 0 && (r.session.embedded == nil || !r.session.embedded.Owner()) {
 		fmt.Fprintln(a.err, "--jobs is ignored: the worker of another process runs the tasks")
 	}
-	if o.fakeGPUs != "" && (r.s.in == nil || !r.s.in.Owner()) {
+	if o.fakeGPUs != "" && (r.session.embedded == nil || !r.session.embedded.Owner()) {
 		fmt.Fprintln(a.err, "--fake-gpus is ignored: the worker of another process runs the tasks")
 	}
-	if o.maxOutput != "" && (r.s.in == nil || !r.s.in.Owner()) {
+	if o.maxOutput != "" && (r.session.embedded == nil || !r.session.embedded.Owner()) {
 		fmt.Fprintln(a.err, "--max-output is ignored: the worker of another process runs the tasks; set `maxOutput` in the job file instead")
 	}
 	sub.KeepDone = o.keepDone && !o.from.sharesName()
 	defer func() {
 		if client.Kind(err) == client.Unreachable {
-			a.warnJobStillRunning()
+			a.signals.warnJobStillRunning()
 		}
 	}()
-	a.warnLargeFiles(r.s, l)
+	warnLargeFiles(a.err, r.session, l)
 	for {
 		id, err := r.submitOrJoin(ctx, sub)
 		if err != nil || o.dryRun {
@@ -204,7 +208,7 @@ func (a *app) run(ctx context.Context, o runOptions) (err error) {
 			return err
 		}
 		if r.output != nil {
-			r.output = a.newTaskOutput(l.Size, r.output.broken)
+			r.output = newOutputFollower(a, l.Size, interrupt)
 		}
 	}
 }
@@ -215,24 +219,24 @@ const (
 	reasonSuperseded  = "Superseded by a later run"
 )
 
-// endedByItsCommand reports whether the job was terminated only because its command was
+// terminatedByOwnCommand reports whether the job was terminated only because its command was
 // interrupted. Other commands that follow it still want its results.
-func endedByItsCommand(j *volleyv1.Job) bool {
+func terminatedByOwnCommand(j *volleyv1.Job) bool {
 	return j.GetStatusReason() == reasonInterrupted || j.GetStatusReason() == reasonSuperseded
 }
 
 // submitOrJoin plans and submits the job, or finds a running one that does the same work, and
 // returns its id.
 func (r *runner) submitOrJoin(ctx context.Context, sub client.Submission) (id string, err error) {
-	if r.o.fresh {
+	if r.options.fresh {
 		if r.output == nil || r.file.Size > 1 {
 			fmt.Fprintln(r.messages, render.Plural(r.file.Size, r.noun))
 		}
 	} else {
-		if r.s.in != nil && !r.o.dryRun {
+		if r.session.embedded != nil && !r.options.dryRun {
 			// Hold the lock until the submit, so that the same command in another terminal finds
 			// this job. A cluster has no such lock: two simultaneous commands make two jobs.
-			release, err := r.s.in.LockSubmit(ctx)
+			release, err := r.session.embedded.LockSubmit(ctx)
 			if err != nil {
 				return "", err
 			}
@@ -242,70 +246,70 @@ func (r *runner) submitOrJoin(ctx context.Context, sub client.Submission) (id st
 		if err != nil {
 			return "", err
 		}
-		if p.SameWork && !r.o.dryRun {
+		if p.SameWork && !r.options.dryRun {
 			fmt.Fprintf(r.messages, "job %s of this name is already doing this: following it\n", p.LiveJobId)
 			return p.LiveJobId, nil
 		}
 	}
-	if r.o.dryRun {
+	if r.options.dryRun {
 		return "", nil
 	}
 	return r.submit(ctx, sub)
 }
 
 func (r *runner) submit(ctx context.Context, sub client.Submission) (id string, err error) {
-	sub.Reuse = !r.o.fresh
+	sub.Reuse = !r.options.fresh
 	if ctx.Err() != nil {
 		return "", errInterrupted
 	}
 	// Ignore interrupts here: we must know whether the job exists.
 	sub.Key = rand.Text()
-	if r.s.in == nil {
-		r.remote.Store(new(string))
+	if r.session.embedded == nil {
+		r.signals.remote.Store(new(string))
 	}
 	var resp *volleyv1.SubmitJobResponse
-	if err := r.retryOnRejoin(context.WithoutCancel(ctx), r.s, r.need, func() error {
+	if err := r.session.retryOnRejoin(context.WithoutCancel(ctx), r.sessionOptions, func() error {
 		// Within retryOnRejoin: tasks of other jobs wait meanwhile, and to take over the directory from
 		// another process is to wait for these.
-		return r.need.own.Submit(func() (_ string, err error) {
-			resp, err = r.s.Submit(context.WithoutCancel(ctx), sub)
+		return r.sessionOptions.ownJobs.Submit(func() (_ string, err error) {
+			resp, err = r.session.Submit(context.WithoutCancel(ctx), sub)
 			return resp.GetJobId(), err
 		})
 	}); err != nil {
 		if client.Kind(err) != client.Unreachable {
-			r.remote.Store(nil)
+			r.signals.remote.Store(nil)
 		}
 		return "", withSourcePosition(r.file, err)
 	}
-	r.own = resp.JobId
-	if r.s.in == nil {
-		r.remote.Store(&r.own)
+	r.ownJobID = resp.JobId
+	if r.session.embedded == nil {
+		r.signals.remote.Store(&r.ownJobID)
 	}
-	return r.own, nil
+	return r.ownJobID, nil
 }
 
 // followToEnd follows the job to its end. If another command submitted it, neither an interrupt
 // nor a failed task terminates it. resubmit reports that the other command was interrupted, so the
 // remaining work must be submitted again.
 func (r *runner) followToEnd(ctx context.Context, id string) (resubmit bool, err error) {
-	mine := id == r.own
-	f := followOptions{need: r.need, output: r.output}
+	mine := id == r.ownJobID
+	f := followOptions{session: r.sessionOptions, output: r.output}
 	switch {
-	case !r.o.watch || r.messages == io.Discard:
+	case !r.options.watch || r.messages == io.Discard:
 	case r.output != nil:
 		f.view = func() progress.View { return &progress.Plain{W: r.messages, OnlyWaits: true} }
 	default:
-		f.view, f.style = r.liveView(r.messages), r.style(r.messages)
+		f.view, f.style = liveView(r.app, r.messages), r.style(r.messages)
 	}
 	switch {
-	case r.o.keepGoing:
+	case r.options.keepGoing:
 	case r.file.Spec.GetMultiNode() != nil: // it ends by itself, or tries again
 	case !mine:
 		fmt.Fprintf(r.err, "--keep-going=false is ignored: another command has started job %s\n", id)
 	default:
 		f.stop = func(j *volleyv1.Job) bool { return j.GetCounts().GetFailed() > 0 }
 	}
-	job, err := r.follow(ctx, r.s, id, f)
+	job, err := followJob(ctx, r.app.err, r.session, id, f)
 	switch {
 	case errors.Is(err, progress.ErrStopped):
 		job, err = r.terminateAndWait(id, f, "Stopped at the first failed task", job)
@@ -320,7 +324,7 @@ func (r *runner) followToEnd(ctx context.Context, id string) (resubmit bool, err
 	if err != nil {
 		return false, err
 	}
-	if !mine && endedByItsCommand(job) {
+	if !mine && terminatedByOwnCommand(job) {
 		fmt.Fprintf(r.messages, "job %s was interrupted by the command that had started it, %s: this run goes on from there\n", id, doneText(job))
 		return true, nil
 	}
@@ -328,8 +332,8 @@ func (r *runner) followToEnd(ctx context.Context, id string) (resubmit bool, err
 	if err := r.printResult(ctx, job); err != nil {
 		return false, err
 	}
-	if r.o.from.command != nil && !r.file.Array && !job.MultiNode {
-		return false, commandExitError(ctx, r.s, job)
+	if r.options.from.command != nil && !r.file.Array && !job.MultiNode {
+		return false, commandExitError(ctx, r.session, job)
 	}
 	return false, jobExitError(job)
 }
@@ -353,13 +357,13 @@ func (r *runner) terminateAbandonedRun(ctx context.Context, c *client.Client, na
 // printPlan says what will run, and why earlier results are not reused.
 func (r *runner) printPlan(ctx context.Context, sub client.Submission) (*volleyv1.PlanJobResponse, error) {
 	var p *volleyv1.PlanJobResponse
-	if err := r.retryOnRejoin(ctx, r.s, r.need, func() (err error) {
-		p, err = r.s.PlanSubmission(ctx, sub)
+	if err := r.session.retryOnRejoin(ctx, r.sessionOptions, func() (err error) {
+		p, err = r.session.PlanSubmission(ctx, sub)
 		return err
 	}); err != nil {
 		return nil, withSourcePosition(r.file, err)
 	}
-	if r.o.dryRun && (r.format == render.FormatJSON || r.format == render.FormatYAML) {
+	if r.options.dryRun && (r.format == render.FormatJSON || r.format == render.FormatYAML) {
 		return p, render.One(r.out, r.format, append(render.Message(p), render.Field{Name: "files", Value: fileObjects(r.file)}))
 	}
 	fmt.Fprintln(r.messages, planText(p, r.noun))
@@ -367,12 +371,12 @@ func (r *runner) printPlan(ctx context.Context, sub client.Submission) (*volleyv
 		if hint := ignoreHint(r.file, p.GetReasons()); hint != "" {
 			fmt.Fprintln(r.messages, hint)
 		}
-		if text := earlierCheckpointHint(ctx, r.s, sub.Spec, p.GetTotal(), ""); text != "" {
+		if text := earlierCheckpointHint(ctx, r.session, sub.Spec, p.GetTotal(), ""); text != "" {
 			fmt.Fprintln(r.messages, "what changed "+text)
 		}
 	}
-	if r.o.dryRun {
-		return p, r.printFiles()
+	if r.options.dryRun {
+		return p, printFiles(r.messages, r.style(r.messages), r.file)
 	}
 	return p, nil
 }
@@ -421,12 +425,12 @@ func planText(p *volleyv1.PlanJobResponse, noun string) string {
 // the next interrupt ends the process.
 func (r *runner) terminateAndWait(id string, f followOptions, reason string, last *volleyv1.Job) (*volleyv1.Job, error) {
 	ctx := context.Background()
-	if err := r.retryOnRejoin(ctx, r.s, r.need, func() error { return r.s.Terminate(ctx, id, reason) }); err != nil && client.Kind(err) != client.Refused {
+	if err := r.session.retryOnRejoin(ctx, r.sessionOptions, func() error { return r.session.Terminate(ctx, id, reason) }); err != nil && client.Kind(err) != client.Refused {
 		return last, err
 	}
-	r.remote.Store(nil)
+	r.signals.remote.Store(nil)
 	f.stop, f.stopping = nil, true
-	job, err := r.follow(ctx, r.s, id, f)
+	job, err := followJob(ctx, r.app.err, r.session, id, f)
 	if job == nil {
 		job = last
 	}
@@ -441,7 +445,7 @@ func (r *runner) printInterrupted(job *volleyv1.Job) error {
 	if r.format == render.FormatTable || r.format == render.FormatWide {
 		how := "run the same command to go on"
 		// The same command would run everything, and the one without --fresh reuse results of jobs before this one.
-		if r.o.fresh && (job.GetCounts().GetSucceeded() > 0 || r.file.Spec.GetCheckpoint() != nil) {
+		if r.options.fresh && (job.GetCounts().GetSucceeded() > 0 || r.file.Spec.GetCheckpoint() != nil) {
 			how = fmt.Sprintf("`volley rerun %s && volley wait %s` goes on", job.Id, job.Id)
 		}
 		fmt.Fprintf(r.messages, "interrupted: %s; %s\n", doneText(job), how)
@@ -466,7 +470,7 @@ func (r *runner) printResult(ctx context.Context, job *volleyv1.Job) error {
 		}
 		return err
 	}
-	report := r.buildReport(ctx, r.s, job, r.file.Spec)
+	report := buildReport(ctx, r.app, r.session, job, r.file.Spec)
 	report.Style, report.Width = r.style(r.messages), r.width(r.messages)
 	if err := progress.Summary(r.messages, report); err != nil {
 		return err
@@ -513,4 +517,16 @@ func outcomeObject(j *volleyv1.Job) render.Object {
 		o = append(o, render.Field{Name: "best", Value: render.Message(j.Best)})
 	}
 	return o
+}
+
+// newOutputFollower returns the printer of --logs. onWriteError is called when its pipe is closed.
+func newOutputFollower(a *app, tasks uint64, onWriteError func()) *tasklog.Follower {
+	// Otherwise SIGPIPE would kill the process before it has stopped its tasks.
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
+	var prefix func(*volleyv1.Job, uint64) string
+	if tasks > 1 {
+		style := a.outStyle()
+		prefix = func(j *volleyv1.Job, index uint64) string { return tasklog.Prefix(style, j, index) }
+	}
+	return tasklog.NewFollower(a.out, a.err, a.terminal(a.out) && a.terminal(a.err), prefix, onWriteError)
 }

@@ -6,17 +6,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"iter"
 	"os"
-	"path/filepath"
 	"strings"
-	"time"
 	"unicode/utf8"
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/embedded"
-	"github.com/volley-batch/volley/internal/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker"
 )
@@ -24,27 +20,29 @@ import (
 // session is a connection to a coordinator, or an embedded instance.
 type session struct {
 	*client.Client
-	in *embedded.Instance // nil when connected by address
-	// temporary is a state directory to remove on close, or empty.
-	temporary string
-	// after is called when the directory is free for others; may be nil.
-	after func()
+	embedded *embedded.Instance // nil when connected by address
+	// tempDir is a state directory to remove on close, or empty.
+	tempDir string
+	// afterClose is called when the directory is free for others; may be nil.
+	afterClose func()
+	// reopen opens the directory again after its owner has exited. It is nil when in is.
+	reopen func(context.Context, sessionOptions) (*session, error)
 }
 
 // sessionOptions says what a command needs of an embedded instance.
 type sessionOptions struct {
 	// create makes the directory when there is none.
 	create bool
-	// scratch uses a temporary directory if there is none: a dry run needs the coordinator's
+	// allowTemp uses a temporary directory if there is none: a dry run needs the coordinator's
 	// checks, but must leave no state behind.
-	scratch bool
+	allowTemp bool
 	// worker runs tasks.
 	worker   bool
 	capacity *volleyv1.Resources
 	// keep is how long jobs are kept; zero: by default.
 	keep keepOptions
-	// own are the jobs of this command; nil: all that it runs.
-	own *embedded.OwnJobs
+	// ownJobs are the jobs of this command; nil: all that it runs.
+	ownJobs *embedded.OwnJobs
 	// fresh: the same command, given again, runs everything again.
 	fresh bool
 	// maxOutput is worker.Config.MaxOutputBytes.
@@ -59,106 +57,14 @@ type sessionOptions struct {
 
 // localWorker is an instance of this process that runs tasks, and what it was opened for.
 type localWorker struct {
-	in   *embedded.Instance
-	need sessionOptions
-}
-
-// openSession connects to the coordinator that the flags name, or opens the embedded
-// one.
-func (a *app) openSession(ctx context.Context, n sessionOptions) (*session, error) {
-	to, err := a.resolveTarget()
-	if err != nil {
-		return nil, err
-	}
-	if to.Addr != "" {
-		c, err := a.dial(ctx, to)
-		if err != nil {
-			return nil, err
-		}
-		return &session{Client: c}, nil
-	}
-	dir, err := a.stateDir(n.create)
-	var temporary string
-	if n.scratch && client.Kind(err) == client.Unreachable {
-		temporary, err = os.MkdirTemp("", "volley-")
-		dir = temporary
-	}
-	if err != nil {
-		return nil, err
-	}
-	if n.devices == nil {
-		n.devices = driverDevices
-	}
-	store, err := a.embeddedStore(ctx, n)
-	if err != nil {
-		return nil, err
-	}
-	supervisor, err := supervisorCommand()
-	if err != nil {
-		return nil, err
-	}
-	in, err := embedded.Open(ctx, embedded.Config{
-		Store: store, Supervisor: supervisor, Own: n.own, KeepAge: n.keep.age, KeepJobs: n.keep.jobs,
-		Dir: dir, Worker: n.worker, Capacity: n.capacity, MaxOutput: n.maxOutput, Devices: n.devices, Before: n.before, Waiting: a.warnOwnerUnresponsive(dir), Moving: a.printMigrationProgress(),
-		Version: version(), Logger: a.logger(), RemoteShell: ownProgram(),
-	})
-	if err != nil {
-		if temporary != "" {
-			_ = os.RemoveAll(temporary)
-		}
-		return nil, err
-	}
-	if in.RunsTasks() {
-		a.working.Store(&localWorker{in, n})
-	}
-	return &session{Client: in.Client(), in: in, temporary: temporary}, nil
-}
-
-// warnOwnerUnresponsive explains the wait while the directory's owner does not answer.
-func (a *app) warnOwnerUnresponsive(dir string) func(pid int) {
-	return func(pid int) {
-		fmt.Fprintf(a.err, "%s; waiting (Ctrl-C to stop)\n", embedded.Silence(dir, pid))
-	}
-}
-
-// printMigrationProgress reports the one-time migration of an older directory.
-func (a *app) printMigrationProgress() func(moved, total uint64) {
-	const every = 2 * time.Second
-	next := time.Now().Add(every)
-	return func(moved, total uint64) {
-		if time.Now().After(next) {
-			next = time.Now().Add(every)
-			fmt.Fprintf(a.err, "moving the results of earlier jobs into files, once: %s of %s\n", render.Bytes(int64(moved)), render.Bytes(int64(total)))
-		}
-	}
-}
-
-// stateDir is --dir, else the nearest .volley, else a new one here.
-func (a *app) stateDir(create bool) (string, error) {
-	dir := a.dir
-	if dir == "" {
-		found, err := embedded.Find(".")
-		if err == nil {
-			return found, nil
-		}
-		if !errors.Is(err, fs.ErrNotExist) {
-			return "", err
-		}
-		dir = embedded.DirName
-	}
-	if !create {
-		if _, err := os.Stat(dir); err != nil {
-			return "", &client.Error{Kind: client.Unreachable, Err: err, Msg: fmt.Sprintf(
-				"there is no %s here or above, and neither --coordinator nor VOLLEY_ADDR names a coordinator; `volley run FILE` makes one", dir)}
-		}
-	}
-	return filepath.Abs(dir)
+	instance *embedded.Instance
+	options  sessionOptions
 }
 
 // closeWithError closes the session of a command that ends with an error, or with none.
 func (s *session) closeWithError(err *error) {
-	if s.in != nil {
-		*err = s.in.Reason(*err)
+	if s.embedded != nil {
+		*err = s.embedded.Reason(*err)
 	}
 	if cerr := s.close(); *err == nil {
 		*err = cerr
@@ -166,23 +72,23 @@ func (s *session) closeWithError(err *error) {
 }
 
 func (s *session) close() error {
-	if s.in == nil {
+	if s.embedded == nil {
 		return s.Client.Close()
 	}
-	err := s.in.Close()
-	if s.temporary != "" {
-		err = errors.Join(err, os.RemoveAll(s.temporary))
+	err := s.embedded.Close()
+	if s.tempDir != "" {
+		err = errors.Join(err, os.RemoveAll(s.tempDir))
 	}
-	if s.after != nil {
-		s.after()
+	if s.afterClose != nil {
+		s.afterClose()
 	}
 	return err
 }
 
 // logs reads output from wherever it can be had.
 func (s *session) logs(ctx context.Context, ref client.Ref, req *volleyv1.ReadLogsRequest) iter.Seq2[*volleyv1.ReadLogsResponse, error] {
-	if s.in != nil {
-		return s.in.Logs(ctx, ref, req)
+	if s.embedded != nil {
+		return s.embedded.Logs(ctx, ref, req)
 	}
 	req.JobId = ref.String()
 	return s.Client.Logs(ctx, req)
@@ -192,7 +98,7 @@ func (s *session) logs(ctx context.Context, ref client.Ref, req *volleyv1.ReadLo
 // command: its tasks may be run by a command in another terminal, with another environment active.
 func (s *session) Submit(ctx context.Context, sub client.Submission) (*volleyv1.SubmitJobResponse, error) {
 	// A job can hold no text but UTF-8.
-	if env := worker.BaseEnv(); s.in != nil && utf8.ValidString(strings.Join(env, " ")) {
+	if env := worker.BaseEnv(); s.embedded != nil && utf8.ValidString(strings.Join(env, " ")) {
 		sub.Spec.BaseEnv = env
 	}
 	return s.Client.Submit(ctx, sub)
@@ -202,20 +108,74 @@ func (s *session) Submit(ctx context.Context, sub client.Submission) (*volleyv1.
 // coordinator still lists the worker of a killed process.
 func (s *session) Explain(ctx context.Context, ref client.Ref) (*volleyv1.ExplainJobResponse, error) {
 	e, err := s.Client.Explain(ctx, ref)
-	if err == nil && s.in != nil && !s.in.Working() && !client.Terminal(e.State) {
+	if err == nil && s.embedded != nil && !s.embedded.Working() && !client.Terminal(e.State) {
 		e.Tier = volleyv1.WaitTier_WAIT_TIER_NO_WORKERS
-		e.Reason = "no task runs now, because no worker runs in " + s.in.Dir()
+		e.Reason = "no task runs now, because no worker runs in " + s.embedded.Dir()
 		e.Remedy = fmt.Sprintf("`volley wait %s` continues the job", ref.ID)
 	}
 	return e, err
 }
 
-// withSession opens a session for a command that runs no tasks.
-func (a *app) withSession(ctx context.Context, do func(*session) error) (err error) {
-	s, err := a.openSession(ctx, sessionOptions{})
-	if err != nil {
-		return err
+// rejoin reopens the embedded directory if err says that its owner has exited: it joins the new
+// owner or becomes it. Other errors are returned.
+func (s *session) rejoin(ctx context.Context, n sessionOptions, err error) (bool, error) {
+	if err == nil || s.embedded == nil || ctx.Err() != nil || !s.embedded.IsOwnerGone(err) {
+		return false, err
 	}
-	defer s.closeWithError(&err)
-	return do(s)
+	_ = s.close() // its coordinator is gone: there is nothing to hand back
+	next, err := s.reopen(ctx, n)
+	if err != nil {
+		return false, err
+	}
+	*s = *next
+	return true, nil
+}
+
+// retryOnRejoin repeats an idempotent call whenever the directory's owner exits during it.
+func (s *session) retryOnRejoin(ctx context.Context, n sessionOptions, call func() error) error {
+	for {
+		again, err := s.rejoin(ctx, n, call())
+		if !again {
+			return err
+		}
+	}
+}
+
+func (s *session) logReader(ctx context.Context, ref client.Ref) logReader {
+	return func(req *volleyv1.ReadLogsRequest) iter.Seq2[*volleyv1.ReadLogsResponse, error] {
+		return s.logs(ctx, ref, req)
+	}
+}
+
+func (s *session) deleteJobs(ctx context.Context, jobs []*volleyv1.Job) error {
+	ids := idsOf(jobs)
+	if s.embedded != nil {
+		return s.embedded.Delete(ctx, ids...)
+	}
+	return s.Delete(ctx, ids...)
+}
+
+// resolveJobIDs resolves names of whole jobs.
+func resolveJobIDs(ctx context.Context, s *session, verb string, names []string) ([]string, error) {
+	var ids []string
+	for _, name := range names {
+		ref, err := s.Resolve(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		if ref.Rank {
+			return nil, usagef("job %q: the ranks of a multi-node job belong together: %s takes the whole job, as in %s", name, verb, ref.ID)
+		}
+		if ref.Child {
+			return nil, usagef("job %q: %s takes whole jobs, as in %s", name, verb, ref.ID)
+		}
+		ids = append(ids, ref.ID)
+	}
+	return ids, nil
+}
+
+// unfinishedStates are the states of a job that has not ended.
+var unfinishedStates = []volleyv1.JobState{
+	volleyv1.JobState_JOB_STATE_SUBMITTED, volleyv1.JobState_JOB_STATE_PENDING, volleyv1.JobState_JOB_STATE_RUNNABLE,
+	volleyv1.JobState_JOB_STATE_STARTING, volleyv1.JobState_JOB_STATE_RUNNING,
 }

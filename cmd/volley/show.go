@@ -19,7 +19,7 @@ import (
 	"github.com/volley-batch/volley/worker/saver"
 )
 
-func (a *app) showCommand() *cobra.Command {
+func newShowCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "show JOB[:INDEX|#RANK]...",
 		Short: "Describe jobs or tasks",
@@ -30,14 +30,14 @@ of its files, output and GPU usage.
 With several arguments, JSON and YAML output is an array.`,
 		Example:           "  volley show digits-sweep\n  volley show 3:17 -o json\n  volley ls --state failed -o name | xargs volley show",
 		Args:              cobra.MinimumNArgs(1),
-		ValidArgsFunction: a.completeTask(0),
-		RunE:              func(cmd *cobra.Command, args []string) error { return a.show(cmd.Context(), args) },
+		ValidArgsFunction: completeTask(a, 0),
+		RunE:              func(cmd *cobra.Command, args []string) error { return runShow(cmd.Context(), a, args) },
 	}
 	a.outputFlag(c, "table", "table, json, yaml or name")
 	return c
 }
 
-func (a *app) show(ctx context.Context, names []string) error {
+func runShow(ctx context.Context, a *app, names []string) error {
 	format, err := a.format()
 	if err != nil {
 		return err
@@ -53,8 +53,8 @@ func (a *app) show(ctx context.Context, names []string) error {
 			if details[i], err = s.Job(ctx, refs[i]); err != nil {
 				return err
 			}
-			if s.in != nil {
-				s.in.FindWorkdirs(refs[i], details[i].Child)
+			if s.embedded != nil {
+				s.embedded.FindWorkdirs(refs[i], details[i].Child)
 			}
 		}
 		switch {
@@ -66,7 +66,7 @@ func (a *app) show(ctx context.Context, names []string) error {
 			}
 			return nil
 		case format != render.FormatJSON && format != render.FormatYAML:
-			return a.showAll(ctx, s, refs, details)
+			return showAll(ctx, a, s, refs, details)
 		case len(details) == 1:
 			return render.One(a.out, format, render.Message(details[0]))
 		}
@@ -74,16 +74,18 @@ func (a *app) show(ctx context.Context, names []string) error {
 	})
 }
 
-func (a *app) showAll(ctx context.Context, s *session, refs []client.Ref, details []*volleyv1.JobDetail) error {
+func showAll(ctx context.Context, a *app, s *session, refs []client.Ref, details []*volleyv1.JobDetail) error {
 	for i, ref := range refs {
 		if i > 0 {
 			fmt.Fprintln(a.out)
 		}
-		show := a.showJob
+		var err error
 		if ref.Child {
-			show = func(ctx context.Context, s *session, d *volleyv1.JobDetail) error { return a.showTask(ctx, s, ref, d) }
+			err = showTask(ctx, a, s, ref, details[i])
+		} else {
+			err = showJob(ctx, a, s, details[i])
 		}
-		if err := show(ctx, s, details[i]); err != nil {
+		if err != nil {
 			return err
 		}
 	}
@@ -114,8 +116,8 @@ func (f *facts) String() string {
 	return b.String()
 }
 
-func (a *app) showJob(ctx context.Context, s *session, d *volleyv1.JobDetail) error {
-	r := a.buildReport(ctx, s, d.Job, d.Spec)
+func showJob(ctx context.Context, a *app, s *session, d *volleyv1.JobDetail) error {
+	r := buildReport(ctx, a, s, d.Job, d.Spec)
 	if d.Child != nil && !d.Job.Array {
 		r.Files = "" // it is among the facts below
 	}
@@ -171,15 +173,15 @@ func (a *app) showJob(ctx context.Context, s *session, d *volleyv1.JobDetail) er
 		}
 	}
 	if d.Child != nil && !j.Array {
-		a.taskFacts(&f, d.Child)
+		addTaskFacts(&f, d.Child)
 		if n := len(d.Child.Attempts); n > 0 {
-			f.add("gpu", "%s", gpuSentence(d.Child.Attempts[n-1]))
+			f.add("gpu", "%s", render.GPUSummary(d.Child.Attempts[n-1]))
 		}
 	}
 	if _, err := fmt.Fprintf(a.out, "\n%s", f.String()); err != nil || !j.MultiNode {
 		return err
 	}
-	return a.printRanks(ctx, s, j)
+	return printRanks(ctx, a, s, j)
 }
 
 func dependencyText(d *volleyv1.Dependency) string {
@@ -231,7 +233,7 @@ func peakMemoryText(t *volleyv1.Attempt) string {
 
 func cpusText(milli int64) string { return render.Number(float64(milli) / 1000) }
 
-func (a *app) showTask(ctx context.Context, s *session, ref client.Ref, d *volleyv1.JobDetail) error {
+func showTask(ctx context.Context, a *app, s *session, ref client.Ref, d *volleyv1.JobDetail) error {
 	c := d.Child
 	if c == nil {
 		return &client.Error{Kind: client.NotFound, Msg: "there is no task " + ref.String()}
@@ -239,7 +241,7 @@ func (a *app) showTask(ctx context.Context, s *session, ref client.Ref, d *volle
 	st := a.outStyle()
 	f := facts{style: st}
 	f.add("parameters", "%s", render.Params(c.Params))
-	a.taskFacts(&f, c)
+	addTaskFacts(&f, c)
 	if d.Job.KeptDone && c.ReusedFrom != "" {
 		f.add("kept", "%s", keptText(ctx, s, d, c.ReusedFrom))
 	}
@@ -267,7 +269,7 @@ func (a *app) showTask(ctx context.Context, s *session, ref client.Ref, d *volle
 		if at.GetExitCode() != 0 || !progress.Usual(at.StatusReason) || at.Reason != "" || at.ExitCode == nil && client.Terminal(c.State) {
 			why = progress.Why(nil, at.Reason, at.StatusReason)
 		}
-		t.Add(fmt.Sprint(at.Attempt), exitCell(at), render.Time(at.StartedAt), attemptTime(at, runs, time.Now()),
+		t.Add(fmt.Sprint(at.Attempt), exitCell(at), render.Time(at.StartedAt), render.AttemptTime(at, runs, time.Now()),
 			render.Duration(time.Duration(at.CpuMs)*time.Millisecond), peakMemoryText(at), at.Node, why)
 	}
 	if _, err := fmt.Fprintln(a.out); err != nil {
@@ -276,7 +278,7 @@ func (a *app) showTask(ctx context.Context, s *session, ref client.Ref, d *volle
 	if err := t.Write(a.out); err != nil {
 		return err
 	}
-	if err := a.gpuAttempts(c.Attempts); err != nil {
+	if err := printGPUAttempts(a, c.Attempts); err != nil {
 		return err
 	}
 	last := c.Attempts[len(c.Attempts)-1]
@@ -353,9 +355,9 @@ func keptText(ctx context.Context, s *session, d *volleyv1.JobDetail, from ...st
 	return "by --keep-done, made by the earlier program of " + strings.Join(earlier, ", ")
 }
 
-// addFiles says where the files of a task are: of the last attempt, and of earlier ones that
+// addWorkdirFacts says where the files of a task are: of the last attempt, and of earlier ones that
 // have left some.
-func addFiles(f *facts, attempts []*volleyv1.Attempt) {
+func addWorkdirFacts(f *facts, attempts []*volleyv1.Attempt) {
 	for i, at := range attempts {
 		last := i == len(attempts)-1
 		name := "files"
@@ -373,8 +375,8 @@ func addFiles(f *facts, attempts []*volleyv1.Attempt) {
 	}
 }
 
-// taskFacts are those that single jobs and tasks of arrays have in common.
-func (a *app) taskFacts(f *facts, c *volleyv1.Child) {
+// addTaskFacts are those that single jobs and tasks of arrays have in common.
+func addTaskFacts(f *facts, c *volleyv1.Child) {
 	if c.ReusedFrom != "" {
 		f.add("taken over", "from %s", reusedFromText(c))
 	}
@@ -386,8 +388,148 @@ func (a *app) taskFacts(f *facts, c *volleyv1.Child) {
 		f.add("recorded", "checkpoint %d, of %s", v.Number, render.Time(v.At))
 	}
 	f.add("output", "%s", render.Params(c.Output))
-	addFiles(f, c.Attempts)
+	addWorkdirFacts(f, c.Attempts)
 	if c.State == volleyv1.JobState_JOB_STATE_FAILED {
 		f.add("reason", "%s", render.Clean(reasonCell(c)))
+	}
+}
+
+// gpuRequestText says which devices a task asks for: "2 GPUs (H200, 50% each)".
+func gpuRequestText(r *volleyv1.Resources) string {
+	if r.GetGpu() == 0 {
+		return ""
+	}
+	g := r.GetGpuRequest()
+	var more []string
+	if g.GetModel() != "" {
+		more = append(more, render.Clean(g.GetModel()))
+	}
+	if g.GetMigProfile() != "" {
+		more = append(more, "MIG "+render.Clean(g.GetMigProfile()))
+	}
+	shared := g.GetShareMilli() > 0 && g.GetShareMilli() < 1000
+	if shared {
+		of := " of each"
+		if r.GetGpu() == 1 {
+			of = " of it"
+		}
+		more = append(more, cpusText(int64(g.GetShareMilli()))+of)
+	}
+	switch {
+	case g.GetAuto():
+		more = append(more, "as many tasks on one as fit")
+	case g.GetMemoryBytes() > 0 && shared:
+		more = append(more, render.Bytes(g.GetMemoryBytes())+" of its memory")
+	case g.GetMemoryBytes() > 0:
+		more = append(more, render.Bytes(g.GetMemoryBytes())+" or more")
+	}
+	text := render.Plural(r.GetGpu(), "GPU")
+	if len(more) > 0 {
+		text += " (" + strings.Join(more, ", ") + ")"
+	}
+	return text
+}
+
+func exclusiveText(r *volleyv1.Resources) string {
+	if r.GetExclusive() {
+		return "the node to itself"
+	}
+	return ""
+}
+
+// placementText says which nodes may run the tasks.
+func placementText(p *volleyv1.Placement) string {
+	var parts []string
+	if p.GetPool() != "" {
+		parts = append(parts, "pool "+render.Clean(p.GetPool()))
+	}
+	if p.GetZone() != "" {
+		parts = append(parts, "zone "+render.Clean(p.GetZone()))
+	}
+	for _, l := range p.GetLabels() {
+		parts = append(parts, render.Clean(l.GetKey()+"="+l.GetValue()))
+	}
+	if p.GetStrategy() == volleyv1.PlacementStrategy_PLACEMENT_STRATEGY_SPREAD {
+		parts = append(parts, "spread")
+	}
+	return strings.Join(parts, ", ")
+}
+
+// multiNodeText says what a multi-node job asks for.
+func multiNodeText(m *volleyv1.MultiNode) string {
+	if m == nil {
+		return ""
+	}
+	text := render.Plural(uint64(m.GetNodes()), "node")
+	if m.GetMinNodes() > 0 {
+		text = fmt.Sprintf("%d to %s", m.GetMinNodes(), text)
+	}
+	text += ", " + render.Plural(uint64(max(m.GetRanksPerNode(), 1)), "rank") + " each"
+	if m.GetEnd() == volleyv1.GangEnd_GANG_END_MAIN {
+		text += fmt.Sprintf(", ends with node %d", m.GetMainNode())
+	}
+	if m.GetShareWorkers() {
+		text += ", may share a worker"
+	}
+	return text
+}
+
+// printGPUAttempts prints the GPU usage per attempt, or nothing if none had GPUs.
+func printGPUAttempts(a *app, attempts []*volleyv1.Attempt) error {
+	t := render.GPUTable(attempts, a.outStyle(), a.width(a.out))
+	if t.Len() == 0 {
+		return nil
+	}
+	if _, err := fmt.Fprintln(a.out); err != nil {
+		return err
+	}
+	return t.Write(a.out)
+}
+
+// maxRankRows is how many ranks show lists.
+const maxRankRows = 64
+
+// printRanks is the table of the ranks of a multi-node job.
+func printRanks(ctx context.Context, a *app, s *session, j *volleyv1.Job) error {
+	list := s.Children(ctx, &volleyv1.ListChildrenRequest{JobId: j.Id, PageSize: maxRankRows})
+	if _, err := fmt.Fprintln(a.out); err != nil {
+		return err
+	}
+	if err := taskListing(j).Write(a.out, render.FormatTable, a.outStyle(), a.width(a.out), firstN(list, maxRankRows)); err != nil {
+		return err
+	}
+	if j.Size > maxRankRows {
+		_, err := fmt.Fprintf(a.out, "and %s more: volley ls %s --limit 0\n", render.Plural(j.Size-maxRankRows, "rank"), j.Id)
+		return err
+	}
+	return nil
+}
+
+// spotAdvice says how a job could lose less work on Spot machines, or is empty.
+func spotAdvice(a *volleyv1.SpotAdvice) string {
+	if a.GetTakenPerHour() <= 0 {
+		return ""
+	}
+	ms := func(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
+	between := inOneUnit(time.Duration(min(float64(time.Hour)/a.GetTakenPerHour(), 1<<62)))
+	machines := fmt.Sprintf("a Spot machine like its own is taken away after %s on average", between)
+	if a.GetEveryMs() > 0 {
+		return fmt.Sprintf("checkpoint: {every: %s} would be best: one takes %s, and %s", inOneUnit(ms(a.GetEveryMs())), render.Duration(ms(a.GetCheckpointMs())), machines)
+	}
+	return fmt.Sprintf("add checkpoint:, or use tasks of at most %s: they take %s, and %s, so that %.0f %% of the work is done again",
+		inOneUnit(ms(a.GetLengthMs())), inOneUnit(ms(a.GetTaskMs())), machines, 100*a.GetRepeated())
+}
+
+// inOneUnit formats a duration in a single unit, as in a job file.
+func inOneUnit(d time.Duration) string {
+	switch {
+	case d < time.Second:
+		return "1s"
+	case d < 2*time.Minute:
+		return fmt.Sprintf("%ds", int64(d.Round(time.Second)/time.Second))
+	case d < 3*time.Hour:
+		return fmt.Sprintf("%dm", int64(d.Round(time.Minute)/time.Minute))
+	default:
+		return fmt.Sprintf("%dh", int64(d.Round(time.Hour)/time.Hour))
 	}
 }

@@ -24,10 +24,10 @@ import (
 const storeVariable = "VOLLEY_STORE"
 
 // openStore opens what --store or VOLLEY_STORE name; nil: neither does.
-func (a *app) openStore(ctx context.Context, where string) (objstore.Store, error) {
+func openStore(ctx context.Context, getenv func(string) string, where string) (objstore.Store, error) {
 	by := "--store"
 	if where == "" {
-		where, by = a.getenv(storeVariable), storeVariable
+		where, by = getenv(storeVariable), storeVariable
 	}
 	switch {
 	case where == "":
@@ -49,23 +49,23 @@ func (a *app) openStore(ctx context.Context, where string) (objstore.Store, erro
 	return store, err
 }
 
-// storeName identifies the store of --store or VOLLEY_STORE without revealing its address.
-func (a *app) storeName(where string) string {
-	sum := sha256.Sum256([]byte(cmp.Or(where, a.getenv(storeVariable))))
+// storeFingerprint identifies the store of --store or VOLLEY_STORE without revealing its address.
+func storeFingerprint(getenv func(string) string, where string) string {
+	sum := sha256.Sum256([]byte(cmp.Or(where, getenv(storeVariable))))
 	return hex.EncodeToString(sum[:8])
 }
 
-// probeTime is how long a worker looks at its store before it starts.
-const probeTime = 10 * time.Second
+// storeProbeTimeout is how long a worker looks at its store before it starts.
+const storeProbeTimeout = 10 * time.Second
 
-// workerStore is openStore for a worker. It fails if the store can never work, but only warns if
+// openWorkerStore is openStore for a worker. It fails if the store can never work, but only warns if
 // it is unreachable.
-func (a *app) workerStore(ctx context.Context, where string) (objstore.Store, error) {
-	store, err := a.openStore(ctx, where)
+func openWorkerStore(ctx context.Context, a *app, where string) (objstore.Store, error) {
+	store, err := openStore(ctx, a.getenv, where)
 	if store == nil || err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, probeTime)
+	ctx, cancel := context.WithTimeout(ctx, storeProbeTimeout)
 	defer cancel()
 	if err := objstore.Probe(ctx, store); err != nil {
 		if objstore.Permanent(err) {
@@ -76,13 +76,13 @@ func (a *app) workerStore(ctx context.Context, where string) (objstore.Store, er
 	return store, nil
 }
 
-// sessionStore is that of --store, or of the state directory that the session has open.
-func (a *app) sessionStore(ctx context.Context, s *session, where string) (objstore.Store, error) {
-	store, err := a.openStore(ctx, where)
+// openSessionStore is that of --store, or of the state directory that the session has open.
+func openSessionStore(ctx context.Context, a *app, s *session, where string) (objstore.Store, error) {
+	store, err := openStore(ctx, a.getenv, where)
 	if store != nil || err != nil {
 		return store, err
 	}
-	if s.in == nil {
+	if s.embedded == nil {
 		return nil, usagef("the workers' store is not known: name it with --store or %s", storeVariable)
 	}
 	dir, err := a.stateDir(false)
@@ -97,9 +97,9 @@ func (a *app) sessionStore(ctx context.Context, s *session, where string) (objst
 }
 
 // embeddedStore is that of the tasks that run in this process, if it runs any.
-func (a *app) embeddedStore(ctx context.Context, n sessionOptions) (objstore.Store, error) {
+func embeddedStore(ctx context.Context, a *app, n sessionOptions) (objstore.Store, error) {
 	if !n.worker {
 		return nil, nil //nolint:nilnil // it needs none
 	}
-	return a.workerStore(ctx, "")
+	return openWorkerStore(ctx, a, "")
 }

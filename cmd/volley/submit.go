@@ -19,7 +19,7 @@ type submitOptions struct {
 	key   string
 }
 
-func (a *app) submitCommand() *cobra.Command {
+func newSubmitCommand(a *app) *cobra.Command {
 	var o submitOptions
 	c := &cobra.Command{
 		Use:   "submit FILE | - | -- COMMAND...",
@@ -31,24 +31,24 @@ with the next run, wait or dev in this directory.
 
 ` + sourceHelp,
 		Example:           "  volley submit sweep.yaml\n  volley wait $(volley submit sweep.yaml -o name)\n  volley submit -- python3 train.py --epochs 10",
-		Args:              o.from.args,
+		Args:              o.from.parseArgs,
 		ValidArgsFunction: completeFile,
-		RunE:              func(cmd *cobra.Command, _ []string) error { return a.submit(cmd.Context(), o) },
+		RunE:              func(cmd *cobra.Command, _ []string) error { return runSubmit(cmd.Context(), a, o) },
 	}
 	a.outputFlag(c, "table", "table, json, yaml or name")
-	o.from.flags(c)
+	o.from.register(c)
 	c.Flags().BoolVar(&o.reuse, "reuse", false, "reuse the results of tasks that succeeded in earlier jobs of the same name")
 	c.Flags().BoolVar(&o.keep, "keep-done", false, "--reuse, and "+keepDoneHelp)
 	c.Flags().StringVar(&o.key, "key", "", "idempotency `key`: submitting again with the same key returns the first job")
 	return c
 }
 
-func (a *app) submit(ctx context.Context, o submitOptions) (err error) {
+func runSubmit(ctx context.Context, a *app, o submitOptions) (err error) {
 	format, err := a.format()
 	if err != nil {
 		return err
 	}
-	l, sub, err := a.loadJob(ctx, &o.from)
+	l, sub, err := loadJob(ctx, a, &o.from)
 	if err != nil {
 		return err
 	}
@@ -57,7 +57,7 @@ func (a *app) submit(ctx context.Context, o submitOptions) (err error) {
 		return err
 	}
 	defer s.closeWithError(&err)
-	a.warnLargeFiles(s, l)
+	warnLargeFiles(a.err, s, l)
 	sub.Reuse, sub.KeepDone, sub.Key = o.reuse || o.keep, o.keep && !o.from.sharesName(), o.key
 	anew := ""
 	if !sub.Reuse {
@@ -86,8 +86,8 @@ func (a *app) submit(ctx context.Context, o submitOptions) (err error) {
 	if anew != "" && !r.Existed {
 		fmt.Fprintln(a.err, "it "+anew)
 	}
-	if s.in != nil && !s.in.Working() {
-		fmt.Fprintf(a.err, "no worker runs in %s: `volley wait %s` runs it\n", s.in.Dir(), r.JobId)
+	if s.embedded != nil && !s.embedded.Working() {
+		fmt.Fprintf(a.err, "no worker runs in %s: `volley wait %s` runs it\n", s.embedded.Dir(), r.JobId)
 	}
 	return nil
 }

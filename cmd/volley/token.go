@@ -3,7 +3,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -16,15 +15,15 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-func (a *app) tokenCommand() *cobra.Command {
-	return a.commandGroup(&cobra.Command{
+func newTokenCommand(a *app) *cobra.Command {
+	return newCommandGroup(&cobra.Command{
 		Use:   "token COMMAND",
 		Short: "Create, list and revoke join tokens",
 		Long: `A join token lets one worker, coordinator or person join the cluster. It contains the
 fingerprint of the cluster's certificate authority, so the joiner can verify the
 cluster. Only admins can create tokens.`,
 		Example: "  volley token create --role worker --ttl 15m --pool a100",
-	}, a.tokenCreateCommand(), a.tokenLsCommand(), a.tokenRevokeCommand())
+	}, newTokenCreateCommand(a), newTokenLsCommand(a), newTokenRevokeCommand(a))
 }
 
 type tokenOptions struct {
@@ -32,7 +31,7 @@ type tokenOptions struct {
 	ttl              time.Duration
 }
 
-func (a *app) tokenCreateCommand() *cobra.Command {
+func newTokenCreateCommand(a *app) *cobra.Command {
 	var o tokenOptions
 	c := &cobra.Command{
 		Use:   "create --role ROLE",
@@ -47,20 +46,20 @@ Roles for people and programs; each includes the ones above it:
 Roles for machines: worker, coordinator.`,
 		Example: "  volley token create --role worker --ttl 15m --pool a100\n  volley token create --role submitter --name ann --ttl 1d",
 		Args:    cobra.NoArgs,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return a.createToken(cmd.Context(), o) },
+		RunE:    func(cmd *cobra.Command, _ []string) error { return createToken(cmd.Context(), a, o) },
 	}
 	f := c.Flags()
 	f.StringVar(&o.role, "role", "", "`role` that the token grants (required)")
 	f.StringVar(&o.pool, "pool", "", "`pool` of the worker, which it cannot change")
 	f.StringVar(&o.name, "name", "", "restrict the token to this `name`, which may already be in use")
 	durationFlag(f, &o.ttl, "ttl", 15*time.Minute, "how long the token is valid, at most 30d")
-	a.registerFlagCompleter(c, "pool", offerPools)
+	registerFlagCompleter(a, c, "pool", offerPools)
 	completeWords(c, "role", "viewer, submitter, operator, admin, worker or coordinator")
 	a.outputFlag(c, "table", "table, json or name")
 	return c
 }
 
-func (a *app) createToken(ctx context.Context, o tokenOptions) error {
+func createToken(ctx context.Context, a *app, o tokenOptions) error {
 	format, err := a.format()
 	if err != nil {
 		return err
@@ -88,14 +87,14 @@ func (a *app) createToken(ctx context.Context, o tokenOptions) error {
 			return err
 		}
 		if format != render.FormatName {
-			fmt.Fprintf(a.err, "token %s: once, until %s. Use it with:\n  %s\n", r.GetToken().GetId(), render.Time(r.GetToken().GetExpiresAt()), joinWith(o.role, s.Addr()))
+			fmt.Fprintf(a.err, "token %s: once, until %s. Use it with:\n  %s\n", r.GetToken().GetId(), render.Time(r.GetToken().GetExpiresAt()), joinCommandLine(o.role, s.Addr()))
 		}
 		return nil
 	})
 }
 
-// joinWith is the command that a token of the role is for.
-func joinWith(role, addr string) string {
+// joinCommandLine is the command that a token of the role is for.
+func joinCommandLine(role, addr string) string {
 	if addr == "" || strings.HasPrefix(addr, "unix:") {
 		addr = "ADDR"
 	}
@@ -108,7 +107,7 @@ func joinWith(role, addr string) string {
 	return fmt.Sprintf("volley login %s --token TOKEN", addr)
 }
 
-func (a *app) tokenLsCommand() *cobra.Command {
+func newTokenLsCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "ls",
 		Short: "List join tokens",
@@ -149,7 +148,7 @@ func tokenState(t *volleyv1.JoinToken, now time.Time) string {
 	return "VALID"
 }
 
-func (a *app) tokenRevokeCommand() *cobra.Command {
+func newTokenRevokeCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "revoke TOKEN",
 		Short: "Revoke a join token",
@@ -158,7 +157,7 @@ used, revoke the certificate with volley identity revoke.`,
 		Example: "  volley token revoke k3v5mq2xya",
 		Args:    cobra.ExactArgs(1),
 
-		ValidArgsFunction: a.remoteCompleter(1, offerTokens),
+		ValidArgsFunction: remoteCompleter(a, 1, offerTokens),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.withSession(cmd.Context(), func(s *session) error {
 				_, err := s.RevokeToken(cmd.Context(), tokenID(args[0]))
@@ -178,88 +177,4 @@ func tokenID(text string) string {
 		return parts[1]
 	}
 	return text
-}
-
-func (a *app) identityCommand() *cobra.Command {
-	return a.commandGroup(&cobra.Command{
-		Use:     "identity COMMAND",
-		Short:   "List and revoke certificates",
-		Long:    "List and revoke the certificates of the cluster's users and machines.",
-		Example: "  volley identity ls\n  volley identity revoke worker/gpu-3",
-	}, a.identityLsCommand(), a.identityRevokeCommand())
-}
-
-func (a *app) identityLsCommand() *cobra.Command {
-	req := &volleyv1.ListIdentitiesRequest{}
-	c := &cobra.Command{
-		Use:   "ls",
-		Short: "List identities",
-		Long:  "List the identities of the cluster, each with its newest certificate.",
-		Args:  cobra.NoArgs,
-	}
-	c.Flags().StringVar(&req.Role, "role", "", "only identities with this `role`")
-	c.Flags().BoolVarP(&req.All, "all", "a", false, "include revoked and expired identities")
-	completeWords(c, "role", "viewer, submitter, operator, admin, worker or coordinator")
-	return listCommand(a, c, "identities", identityListing, func(ctx context.Context, s *session, _ []string) ([]*volleyv1.Identity, error) {
-		return s.Identities(ctx, req)
-	})
-}
-
-func identityListing(now time.Time) render.Listing[*volleyv1.Identity] {
-	name := func(i *volleyv1.Identity) string { return i.GetRole() + "/" + i.GetName() }
-	return render.Listing[*volleyv1.Identity]{
-		Name: name,
-		Columns: []render.Column[*volleyv1.Identity]{
-			{Name: "IDENTITY", Cell: name},
-			{Name: "POOL", Sparse: true, Cell: (*volleyv1.Identity).GetPool},
-			{Name: "STATE", Cell: func(i *volleyv1.Identity) string {
-				switch {
-				case i.GetRevoked():
-					return "REVOKED"
-				case i.GetExpiresAt() <= now.UnixMilli():
-					return "ENDED"
-				}
-				return "VALID"
-			}},
-			{Name: "ISSUED", Cell: func(i *volleyv1.Identity) string { return render.Time(i.GetIssuedAt()) }},
-			{Name: "EXPIRES", Cell: func(i *volleyv1.Identity) string { return render.Time(i.GetExpiresAt()) }},
-			{Name: "SERIAL", Wide: true, Cell: (*volleyv1.Identity).GetSerial},
-			{Name: "TOKEN", Wide: true, Cell: (*volleyv1.Identity).GetTokenId},
-		},
-	}
-}
-
-func (a *app) identityRevokeCommand() *cobra.Command {
-	return &cobra.Command{
-		Use:   "revoke IDENTITY|SERIAL",
-		Short: "Revoke a certificate",
-		Long: `Revoke a certificate: within a second, its calls are refused and its connections cut.
-
-IDENTITY is role/name and revokes all current certificates of that name; a new token
-can grant the name again. SERIAL (see volley identity ls -o wide) does the same if it
-is the name's newest certificate, and otherwise revokes only that one.`,
-		Example: "  volley identity revoke worker/gpu-3",
-		Args:    cobra.ExactArgs(1),
-
-		ValidArgsFunction: a.remoteCompleter(1, offerIdentities),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			req := &volleyv1.RevokeRequest{Serial: args[0]}
-			if role, name, ok := strings.Cut(args[0], "/"); ok {
-				req = &volleyv1.RevokeRequest{Role: role, Name: name}
-			}
-			return a.withSession(cmd.Context(), func(s *session) error {
-				r, err := s.Revoke(cmd.Context(), req)
-				if err != nil {
-					return err
-				}
-				if i := r.GetIdentity(); i != nil || req.GetSerial() == "" {
-					a.printf("%s is revoked\n", render.Clean(cmp.Or(req.GetRole(), i.GetRole())+"/"+cmp.Or(req.GetName(), i.GetName())))
-					return nil
-				}
-				a.printf("certificate %s is revoked\n", render.Clean(args[0]))
-				fmt.Fprintln(a.err, "it is not the newest certificate of any identity: if it was renewed, the newer one is still valid; `volley identity revoke ROLE/NAME` revokes all of them")
-				return nil
-			})
-		},
-	}
 }

@@ -26,7 +26,7 @@ type topOptions struct {
 	interval duration
 }
 
-func (a *app) topCommand() *cobra.Command {
+func newTopCommand(a *app) *cobra.Command {
 	o := topOptions{interval: duration(time.Second)}
 	c := &cobra.Command{
 		Use:   "top [NODE]",
@@ -44,19 +44,19 @@ With --once, or if the output is not a terminal, it prints one table.`,
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.node = strings.Join(args, "")
-			return a.top(cmd.Context(), o)
+			return runTop(cmd.Context(), a, o)
 		},
 	}
 	f := c.Flags()
 	f.BoolVar(&o.once, "once", false, "print one table and exit")
 	f.StringVar(&o.filter, "filter", "", "show only rows whose name, state or UUID contains this `text`")
 	f.Var(&o.interval, "interval", "time between updates, as in 5s")
-	c.ValidArgsFunction = a.completeNode(1, "top")
+	c.ValidArgsFunction = completeNode(a, 1, "top")
 	a.outputFlag(c, "table", "table, json or yaml")
 	return c
 }
 
-func (a *app) top(ctx context.Context, o topOptions) error {
+func runTop(ctx context.Context, a *app, o topOptions) error {
 	format, err := a.format()
 	switch {
 	case err != nil:
@@ -69,10 +69,10 @@ func (a *app) top(ctx context.Context, o topOptions) error {
 	return a.withSession(ctx, func(s *session) error {
 		in, drawable := a.in.(*os.File)
 		if o.once || format != render.FormatTable || !a.terminal(a.out) || !drawable || !a.terminal(in) {
-			return a.topOnce(ctx, s, o, format)
+			return topOnce(ctx, a, s, o, format)
 		}
 		err := top.Run(ctx, top.Terminal{In: in, Out: a.out, Environ: os.Environ()}, top.Options{
-			Source: a.topSource(ctx, s), Target: s.Addr(), Interval: time.Duration(o.interval), Node: o.node, Filter: o.filter,
+			Source: topSource(ctx, s), Target: s.Addr(), Interval: time.Duration(o.interval), Node: o.node, Filter: o.filter,
 			Color: a.outStyle().Color, ASCII: a.ascii(),
 			Fatal: func(err error) bool {
 				return client.Kind(err) != client.Unreachable && client.Kind(err) != client.Canceled
@@ -83,19 +83,19 @@ func (a *app) top(ctx context.Context, o topOptions) error {
 }
 
 // topSource returns a source that reconnects when the embedded directory changes owner.
-func (a *app) topSource(ctx context.Context, s *session) top.Source {
+func topSource(ctx context.Context, s *session) top.Source {
 	return func(ask context.Context, q top.Query) (*top.Snapshot, error) {
-		snap, err := s.snapshot(ask, q)
-		again, err := a.rejoin(ctx, s, sessionOptions{}, err)
+		snap, err := fetchSnapshot(ask, s, q)
+		again, err := s.rejoin(ctx, sessionOptions{}, err)
 		if again {
-			return s.snapshot(ask, q)
+			return fetchSnapshot(ask, s, q)
 		}
 		return snap, err
 	}
 }
 
-func (a *app) topOnce(ctx context.Context, s *session, o topOptions, format render.Format) error {
-	snap, err := s.snapshot(ctx, top.Query{Node: o.node})
+func topOnce(ctx context.Context, a *app, s *session, o topOptions, format render.Format) error {
+	snap, err := fetchSnapshot(ctx, s, top.Query{Node: o.node})
 	if err != nil {
 		return err
 	}
@@ -123,8 +123,8 @@ func topObject(s *top.Snapshot) render.Object {
 	}
 }
 
-// snapshot fetches everything that top shows. The calls run concurrently, to cost one round trip.
-func (s *session) snapshot(ctx context.Context, q top.Query) (*top.Snapshot, error) {
+// fetchSnapshot fetches everything that top shows. The calls run concurrently, to cost one round trip.
+func fetchSnapshot(ctx context.Context, s *session, q top.Query) (*top.Snapshot, error) {
 	var nodes []*volleyv1.Node
 	var devices []*volleyv1.DeviceInfo
 	var tasks *volleyv1.ListTasksResponse

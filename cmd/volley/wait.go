@@ -15,7 +15,7 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-func (a *app) waitCommand() *cobra.Command {
+func newWaitCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "wait JOB...",
 		Short: "Wait until jobs have ended",
@@ -25,20 +25,20 @@ If no process runs the tasks of .volley, this one runs them while it waits. Prog
 goes to stderr. Ctrl-C stops waiting and does not cancel the jobs.`,
 		Example:           "  volley wait 3 4",
 		Args:              cobra.MinimumNArgs(1),
-		ValidArgsFunction: a.completeJob(0),
-		RunE:              func(cmd *cobra.Command, args []string) error { return a.wait(cmd.Context(), args) },
+		ValidArgsFunction: completeJob(a, 0),
+		RunE:              func(cmd *cobra.Command, args []string) error { return runWait(cmd.Context(), a, args) },
 	}
 	a.outputFlag(c, "table", listFormats)
 	return c
 }
 
-func (a *app) wait(ctx context.Context, names []string) (err error) {
+func runWait(ctx context.Context, a *app, names []string) (err error) {
 	format, err := a.format()
 	if err != nil {
 		return err
 	}
 	own := &embedded.OwnJobs{}
-	n := sessionOptions{worker: true, own: own, before: func(ctx context.Context, c *client.Client) error {
+	n := sessionOptions{worker: true, ownJobs: own, before: func(ctx context.Context, c *client.Client) error {
 		for _, name := range names { // a mistake is told below
 			if ref, err := c.Resolve(ctx, name); err == nil {
 				own.Add(ref.ID)
@@ -52,20 +52,20 @@ func (a *app) wait(ctx context.Context, names []string) (err error) {
 	}
 	var ids []string
 	defer s.closeWithError(&err)
-	defer func() { a.handOverJobs(ctx, s, n, &err, ids...) }()
-	if err := a.retryOnRejoin(ctx, s, n, func() (err error) {
-		ids, err = a.jobIDs(ctx, s, "wait", names)
+	defer func() { handOverJobs(ctx, a, s, n, &err, ids...) }()
+	if err := s.retryOnRejoin(ctx, n, func() (err error) {
+		ids, err = resolveJobIDs(ctx, s, "wait", names)
 		return err
 	}); err != nil {
 		return err
 	}
-	f := followOptions{need: n}
+	f := followOptions{session: n}
 	if a.terminal(a.err) || format == render.FormatTable || format == render.FormatWide {
-		f.view, f.style = a.liveView(a.err), a.errStyle()
+		f.view, f.style = liveView(a, a.err), a.errStyle()
 	}
 	var jobs []*volleyv1.Job
 	for _, id := range ids {
-		j, err := a.follow(ctx, s, id, f)
+		j, err := followJob(ctx, a.err, s, id, f)
 		if err != nil {
 			return err
 		}
@@ -78,23 +78,4 @@ func (a *app) wait(ctx context.Context, names []string) (err error) {
 		err = errors.Join(err, jobExitError(j))
 	}
 	return err
-}
-
-// jobIDs resolves names of whole jobs.
-func (a *app) jobIDs(ctx context.Context, s *session, verb string, names []string) ([]string, error) {
-	var ids []string
-	for _, name := range names {
-		ref, err := s.Resolve(ctx, name)
-		if err != nil {
-			return nil, err
-		}
-		if ref.Rank {
-			return nil, usagef("job %q: the ranks of a multi-node job belong together: %s takes the whole job, as in %s", name, verb, ref.ID)
-		}
-		if ref.Child {
-			return nil, usagef("job %q: %s takes whole jobs, as in %s", name, verb, ref.ID)
-		}
-		ids = append(ids, ref.ID)
-	}
-	return ids, nil
 }

@@ -14,21 +14,21 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-func (a *app) whyCommand() *cobra.Command {
+func newWhyCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:               "why JOB[:INDEX|#RANK]",
 		Short:             "Explain why a job waits or failed",
 		Long:              "Explain why a job or task is waiting and what would change that, or how it failed.",
 		Example:           "  volley why 3\n  volley why 3:17",
 		Args:              cobra.ExactArgs(1),
-		ValidArgsFunction: a.completeTask(1),
-		RunE:              func(cmd *cobra.Command, args []string) error { return a.why(cmd.Context(), args[0]) },
+		ValidArgsFunction: completeTask(a, 1),
+		RunE:              func(cmd *cobra.Command, args []string) error { return runWhy(cmd.Context(), a, args[0]) },
 	}
 	a.outputFlag(c, "table", "table, json or yaml")
 	return c
 }
 
-func (a *app) why(ctx context.Context, name string) error {
+func runWhy(ctx context.Context, a *app, name string) error {
 	format, err := a.format()
 	if err != nil {
 		return err
@@ -53,11 +53,11 @@ func (a *app) why(ctx context.Context, name string) error {
 		if err != nil {
 			return err
 		}
-		return a.explain(ref, d.Job, e, a.failureHint(ctx, s, d.Job, d.Spec, e.Failures))
+		return printExplanation(a, ref, d.Job, e, failureHint(ctx, a.getenv, s, d.Job, d.Spec, e.Failures))
 	})
 }
 
-func (a *app) explain(ref client.Ref, job *volleyv1.Job, e *volleyv1.ExplainJobResponse, hint string) error {
+func printExplanation(a *app, ref client.Ref, job *volleyv1.Job, e *volleyv1.ExplainJobResponse, hint string) error {
 	st := a.outStyle()
 	head := fmt.Sprintf("job %s  %s", ref, st.State(e.State))
 	if e.Tier != volleyv1.WaitTier_WAIT_TIER_UNSPECIFIED && e.Tier != volleyv1.WaitTier_WAIT_TIER_NONE {

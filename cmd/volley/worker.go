@@ -52,7 +52,7 @@ type workerOptions struct {
 	peer        string
 }
 
-func (a *app) workerCommand() *cobra.Command {
+func newWorkerCommand(a *app) *cobra.Command {
 	var o workerOptions
 	c := &cobra.Command{
 		Use:   "worker --coordinator ADDR",
@@ -75,7 +75,7 @@ through this worker restart, without using up an attempt.
 		Example: `  volley worker --coordinator 127.0.0.1:7480 --cpus 8 --label disk=fast
   volley worker --join 10.0.0.1:7480,10.0.0.2:7480 --token volley1.… --data /var/lib/volley-worker`,
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return a.runWorker(cmd.Context(), o) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return runWorker(cmd.Context(), a, o) },
 	}
 	f := c.Flags()
 	f.StringVar(&o.data, "data", "", "`directory` for output and work directories (default: a free one in your home directory)")
@@ -108,7 +108,7 @@ through this worker restart, without using up an attempt.
 	return c
 }
 
-func (a *app) runWorker(ctx context.Context, o workerOptions) error {
+func runWorker(ctx context.Context, a *app, o workerOptions) error {
 	addr := a.addr()
 	if addr == "" {
 		addr = defaultListen
@@ -117,7 +117,7 @@ func (a *app) runWorker(ctx context.Context, o workerOptions) error {
 	if err != nil {
 		return err
 	}
-	openToTasks(c.Sandbox)
+	relaxUmaskForTasks(c.Sandbox)
 	if clouds := []string{"auto", "none", "ec2", "gcp", "azure"}; !slices.Contains(clouds, o.notices.Cloud) {
 		return usagef("--notices %s: want one of %s", o.notices.Cloud, strings.Join(clouds, ", "))
 	}
@@ -126,18 +126,18 @@ func (a *app) runWorker(ctx context.Context, o workerOptions) error {
 		return usagef("--price %v: want the price of an hour, as in 0.41", p)
 	}
 	c.Machine = o.machine
-	restart := a.enableRestartOnHangup()
+	restart := a.signals.enableRestartOnHangup()
 	if o.notices.End, err = workerEnd(a.getenv, time.Duration(o.maxRuntime), time.Now()); err != nil {
 		return err
 	}
 	c.Notices = &o.notices
-	if c.Store, err = a.workerStore(ctx, o.store); err != nil {
+	if c.Store, err = openWorkerStore(ctx, a, o.store); err != nil {
 		return err
 	}
 	if c.Store != nil {
-		c.OutputStore = a.storeName(o.store)
+		c.OutputStore = storeFingerprint(a.getenv, o.store)
 	}
-	identity, joined, err := a.joinWorker(ctx, &o)
+	identity, joined, err := joinWorker(ctx, a, &o)
 	if err != nil {
 		return err
 	}
@@ -326,19 +326,6 @@ func (o *workerOptions) config() (*worker.Config, error) {
 	}
 	c.Labels, err = parseLabels(o.labels)
 	return c, err
-}
-
-// parseSize reads 16GiB, 1.5GB or a number of bytes.
-func parseSize(s string) (int64, error) {
-	digits := strings.TrimRight(s, "BKMGTikmgt ")
-	unit := strings.TrimSpace(s[len(digits):])
-	factors := map[string]float64{"": 1, "B": 1, "kB": 1e3, "KB": 1e3, "MB": 1e6, "GB": 1e9, "TB": 1e12, "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30, "TiB": 1 << 40}
-	f, ok := factors[unit]
-	n, err := strconv.ParseFloat(digits, 64)
-	if err != nil || !ok || !(n > 0) || n*f < 1 || n*f > 1<<60 {
-		return 0, errors.New("want a size such as 512MiB or 16GiB")
-	}
-	return int64(n * f), nil
 }
 
 // freeWorkerDir picks the user's first unlocked worker directory for the address, so that a

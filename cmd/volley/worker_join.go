@@ -30,7 +30,7 @@ type workerMember struct {
 
 // joinWorker gives a worker its identity in a cluster and returns the identity's directory, which
 // is empty for a loopback coordinator.
-func (a *app) joinWorker(ctx context.Context, o *workerOptions) (identity string, m workerMember, err error) {
+func joinWorker(ctx context.Context, a *app, o *workerOptions) (identity string, m workerMember, err error) {
 	if o.data == "" {
 		if o.join != "" || o.token != "" {
 			return "", m, usagef("--join needs --data: the certificate is kept there")
@@ -47,7 +47,7 @@ func (a *app) joinWorker(ctx context.Context, o *workerOptions) (identity string
 	case !exists && (o.join == "" || o.token == ""):
 		return "", m, usagef("%s has no certificate yet: give --join and --token; an admin makes one with `volley token create --role worker`", o.data)
 	case !exists:
-		if err := a.enrolWorker(ctx, o, dir); err != nil {
+		if err := enrolWorker(ctx, a, o, dir); err != nil {
 			return "", m, err
 		}
 	}
@@ -78,7 +78,7 @@ func (a *app) joinWorker(ctx context.Context, o *workerOptions) (identity string
 	return dir, m, err
 }
 
-func (a *app) enrolWorker(ctx context.Context, o *workerOptions, dir string) error {
+func enrolWorker(ctx context.Context, a *app, o *workerOptions, dir string) error {
 	name := o.name
 	if name == "" {
 		host, err := os.Hostname()

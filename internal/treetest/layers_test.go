@@ -91,6 +91,14 @@ var layers = []layer{
 	},
 	{folder: "client", allow: []string{"proto", "internal"}, reason: "others import the client; it must not bring a server"},
 	{
+		folder: "internal/tasklog", allow: []string{"proto", "internal", "client"},
+		reason: "it reads output through the client, as any other program would",
+	},
+	{
+		folder: "internal/taskclient", allow: []string{"client", "worker/limit"},
+		reason: "it runs inside a task, and knows only the worker's line protocol",
+	},
+	{
 		folder: "internal/progress", allow: []string{"proto", "internal", "client"},
 		reason: "the live view watches a job through the client, as any other program would",
 	},

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package main
+package outfile
 
 import (
 	"errors"
@@ -16,13 +16,16 @@ import (
 	"github.com/volley-batch/volley/internal/atomicfile"
 )
 
-// writeFile writes to the file that a user named.
+// ErrDirectory is wrapped by the error of Write for a path that is a directory.
+var ErrDirectory = errors.New("it is a directory")
+
+// Write writes to the file that a user named.
 //
 // A regular file is written beside its place and put there when it is complete:
 // half a Parquet file is none. A link stays one, its target is replaced. What
 // is no regular file is written straight into: renaming over /dev/null or a
 // FIFO would put a file in its place.
-func writeFile(path string, write func(io.Writer) error) error {
+func Write(path string, write func(io.Writer) error) error {
 	if fd, ok := openDescriptorPath(path); ok {
 		return writeInto(path, write, func() (*os.File, error) {
 			n, err := syscall.Dup(fd)
@@ -35,7 +38,7 @@ func writeFile(path string, write func(io.Writer) error) error {
 	st, err := os.Stat(path)
 	switch {
 	case err == nil && st.IsDir():
-		return usagef("--file %s: it is a directory; name a file in it", path)
+		return fmt.Errorf("%s: %w", path, ErrDirectory)
 	case err == nil && !st.Mode().IsRegular():
 		return writeInto(path, write, func() (*os.File, error) { return os.OpenFile(path, os.O_WRONLY, 0) })
 	case err != nil && !errors.Is(err, fs.ErrNotExist):

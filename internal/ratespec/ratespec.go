@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package main
+package ratespec
 
 import (
 	"errors"
@@ -10,100 +10,76 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spf13/pflag"
-
 	"github.com/volley-batch/volley/internal/jobfile"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// requests is the dimension of which every permit costs 1.
-const requests = "requests"
+// Requests is the dimension of which every permit costs 1.
+const Requests = "requests"
 
-// rates holds the parsed --rate and --dimension flags: all rates of each dimension named. "none"
+// Changes holds the parsed --rate and --dimension flags: all rates of each dimension named. "none"
 // names a dimension without rates, which removes its old ones.
-type rates struct {
-	named []string
-	list  []*volleyv1.Rate
+type Changes struct {
+	dimensions []string
+	list       []*volleyv1.Rate
 }
 
-func (r *rates) add(dimension, text string) error {
+func (r *Changes) Add(dimension, text string) error {
 	if text != "none" {
-		rate, err := parseRate(text)
+		rate, err := Parse(text)
 		if err != nil {
 			return err
 		}
 		rate.Dimension = dimension
 		r.list = append(r.list, rate)
 	}
-	if !slices.Contains(r.named, dimension) {
-		r.named = append(r.named, dimension)
+	if !slices.Contains(r.dimensions, dimension) {
+		r.dimensions = append(r.dimensions, dimension)
 	}
 	return nil
 }
 
-// replace gives the limit the rates that were named, and leaves it the others.
-func (r *rates) replace(l *volleyv1.Limit) {
-	burst := burstOf(l)
-	l.Rates = append(slices.DeleteFunc(slices.Clone(l.GetRates()), func(o *volleyv1.Rate) bool { return slices.Contains(r.named, o.GetDimension()) }), r.list...)
+// Apply gives the limit the rates that were named, and leaves it the others.
+func (r *Changes) Apply(l *volleyv1.Limit) {
+	burst := Burst(l)
+	l.Rates = append(slices.DeleteFunc(slices.Clone(l.GetRates()), func(o *volleyv1.Rate) bool { return slices.Contains(r.dimensions, o.GetDimension()) }), r.list...)
 	slices.SortStableFunc(l.Rates, func(a, b *volleyv1.Rate) int { return strings.Compare(dimensionOrder(a), dimensionOrder(b)) })
-	setBurst(l, burst)
+	SetBurst(l, burst)
 }
 
 // dimensionOrder is a sort key that puts requests first.
 func dimensionOrder(r *volleyv1.Rate) string {
-	if r.GetDimension() == requests {
+	if r.GetDimension() == Requests {
 		return ""
 	}
 	return r.GetDimension()
 }
 
-// burstOf is how many requests may come at once.
-func burstOf(l *volleyv1.Limit) (burst uint64) {
+// Burst is how many requests may come at once.
+func Burst(l *volleyv1.Limit) (burst uint64) {
 	for _, r := range l.GetRates() {
-		if r.GetDimension() == requests {
+		if r.GetDimension() == Requests {
 			burst = max(burst, r.GetBurst())
 		}
 	}
 	return burst
 }
 
-// setBurst sets the burst of all request rates, capped at each rate's amount. Calendar budgets
+// SetBurst sets the burst of all request rates, capped at each rate's amount. Calendar budgets
 // have no burst. It returns the largest burst set.
-func setBurst(l *volleyv1.Limit, burst uint64) uint64 {
+func SetBurst(l *volleyv1.Limit, burst uint64) uint64 {
 	for _, r := range l.GetRates() {
-		if r.GetDimension() == requests && r.GetCalendar() == 0 {
+		if r.GetDimension() == Requests && r.GetCalendar() == 0 {
 			r.Burst = min(burst, r.GetAmount())
 		}
 	}
-	return burstOf(l)
+	return Burst(l)
 }
-
-// rateFlag takes 600/1m, or where the value names what is counted, tokens=90000/1m.
-type rateFlag struct {
-	rates *rates
-	named bool
-}
-
-var _ pflag.Value = rateFlag{}
-
-func (f rateFlag) Set(s string) error {
-	if !f.named {
-		return f.rates.add(requests, s)
-	}
-	dimension, rate, ok := strings.Cut(s, "=")
-	if !ok || dimension == "" {
-		return errors.New("want NAME=AMOUNT/WINDOW, such as tokens=90000/1m")
-	}
-	return f.rates.add(dimension, rate)
-}
-
-func (rateFlag) String() string { return "" }
-func (rateFlag) Type() string   { return "rate" }
 
 const (
-	leastWindow = 100 * time.Millisecond
-	mostWindow  = 366 * 24 * time.Hour
-	mostAmount  = 1_000_000_000_000
+	minWindow = 100 * time.Millisecond
+	maxWindow = 366 * 24 * time.Hour
+	maxAmount = 1_000_000_000_000
 )
 
 // windows are words for one of a unit, as in 5/s or 1000/day.
@@ -118,7 +94,7 @@ var calendars = map[string]volleyv1.Calendar{
 	"calendar-day": volleyv1.Calendar_CALENDAR_DAY, "calendar-month": volleyv1.Calendar_CALENDAR_MONTH,
 }
 
-func parseRate(s string) (*volleyv1.Rate, error) {
+func Parse(s string) (*volleyv1.Rate, error) {
 	const want = "want AMOUNT/WINDOW, such as 600/1m, 5/s or 10000/day"
 	left, right, ok := strings.Cut(s, "/")
 	if !ok {
@@ -126,8 +102,8 @@ func parseRate(s string) (*volleyv1.Rate, error) {
 	}
 	amount, err := strconv.ParseUint(left, 10, 64)
 	switch {
-	case errors.Is(err, strconv.ErrRange) || err == nil && amount > mostAmount:
-		return nil, fmt.Errorf("%s is more than %d, the most that can be counted: leave the rate out if nothing is to be limited", left, mostAmount)
+	case errors.Is(err, strconv.ErrRange) || err == nil && amount > maxAmount:
+		return nil, fmt.Errorf("%s is more than %d, the most that can be counted: leave the rate out if nothing is to be limited", left, maxAmount)
 	case err != nil:
 		return nil, fmt.Errorf("%q is not a whole number; %s", left, want)
 	case amount == 0:
@@ -151,7 +127,7 @@ func parseRate(s string) (*volleyv1.Rate, error) {
 			return nil, fmt.Errorf("window %q: %w", right, err)
 		}
 	}
-	if window < leastWindow || window > mostWindow {
+	if window < minWindow || window > maxWindow {
 		return nil, fmt.Errorf("window %q: want 100ms to 366d", right)
 	}
 	return &volleyv1.Rate{Amount: amount, WindowMs: window.Milliseconds()}, nil

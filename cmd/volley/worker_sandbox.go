@@ -44,9 +44,9 @@ func (o *sandboxOptions) options() (*sandbox.Options, error) {
 	return &sandbox.Options{User: user, AllowMetadata: o.allowMetadata, MaxProcesses: o.processes}, nil
 }
 
-// openToTasks lets task users reach the directories that this process creates for them, even if
+// relaxUmaskForTasks lets task users reach the directories that this process creates for them, even if
 // root has a umask of 027 or 077.
-func openToTasks(o *sandbox.Options) {
+func relaxUmaskForTasks(o *sandbox.Options) {
 	if !o.User.None && os.Geteuid() == 0 {
 		syscall.Umask(0o022)
 	}

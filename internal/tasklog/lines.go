@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package main
+package tasklog
 
 import (
 	"bytes"
@@ -14,52 +14,53 @@ import (
 const (
 	// linesBuffer is how much gathers before it is written.
 	linesBuffer = 64 << 10
-	// heldLine is how much of a line is held back until its end comes. Of a longer one
+	// maxHeldLine is how much of a line is held back until its end comes. Of a longer one
 	// the parts are written as they come.
-	heldLine = 64 << 10
+	maxHeldLine = 64 << 10
 )
 
-// taskLines writes the output of task after task as whole lines, each with the prefix
+// Lines writes the output of task after task as whole lines, each with the prefix
 // of its task. Both streams may go to the same terminal or file, so a line that one of
 // them has not ended must not run together with one of the other.
-type taskLines struct {
+type Lines struct {
 	streams [2]lineStream
 	// last is the stream that was written to last: what is in its buffer comes first.
 	last   int
 	prefix string
 }
 
-// taskPrefix is the prefix of a task's output lines.
-func taskPrefix(style render.Style, j *volleyv1.Job, index uint64) string {
+// Prefix is the prefix of a task's output lines.
+func Prefix(style render.Style, j *volleyv1.Job, index uint64) string {
 	if j.GetMultiNode() {
-		return style.Dim(rankPrefix(index))
+		return style.Dim(RankPrefix(index))
 	}
 	return style.Dim(strconv.FormatUint(index, 10) + "| ")
 }
 
 type lineStream struct {
-	t    *taskLines
-	n    int
-	w    io.Writer
-	buf  []byte
-	held []byte // of the last line
-	open bool   // a part of the last line is written
+	lines *Lines
+	index int
+	w     io.Writer
+	buf   []byte
+	held  []byte // of the last line
+	open  bool   // a part of the last line is written
 }
 
-func newTaskLines(out, errs io.Writer) *taskLines {
-	t := &taskLines{}
-	t.streams = [2]lineStream{{t: t, n: 0, w: out}, {t: t, n: 1, w: errs}}
+func NewLines(out, errs io.Writer) *Lines {
+	t := &Lines{}
+	t.streams = [2]lineStream{{lines: t, index: 0, w: out}, {lines: t, index: 1, w: errs}}
 	return t
 }
 
-func (t *taskLines) stdout() io.Writer { return &t.streams[0] }
-func (t *taskLines) stderr() io.Writer { return &t.streams[1] }
+func (t *Lines) Stdout() io.Writer { return &t.streams[0] }
 
-// begin sets the prefix for the next task's lines.
-func (t *taskLines) begin(prefix string) { t.prefix = prefix }
+func (t *Lines) Stderr() io.Writer { return &t.streams[1] }
 
-// end ends the lines that the task did not.
-func (t *taskLines) end() error {
+// Begin sets the prefix for the next task's lines.
+func (t *Lines) Begin(prefix string) { t.prefix = prefix }
+
+// End ends the lines that the task did not.
+func (t *Lines) End() error {
 	for i := range t.streams {
 		s := &t.streams[i]
 		if len(s.held) == 0 && !s.open {
@@ -74,20 +75,20 @@ func (t *taskLines) end() error {
 	return nil
 }
 
-// flush writes what has gathered.
-func (t *taskLines) flush() error { return t.streams[t.last].flush() }
+// Flush writes what has gathered.
+func (t *Lines) Flush() error { return t.streams[t.last].flush() }
 
 // activate makes s the stream that is written to.
 func (s *lineStream) activate() error {
-	t := s.t
-	if t.last == s.n {
+	t := s.lines
+	if t.last == s.index {
 		return nil
 	}
 	other := &t.streams[t.last]
 	if other.open {
 		other.endLine()
 	}
-	t.last = s.n
+	t.last = s.index
 	return other.flush()
 }
 
@@ -103,7 +104,7 @@ func (s *lineStream) flush() error {
 // writePrefixed adds what was held back of a line, and b, behind the prefix.
 func (s *lineStream) writePrefixed(b []byte) {
 	if !s.open {
-		s.buf = append(s.buf, s.t.prefix...)
+		s.buf = append(s.buf, s.lines.prefix...)
 	}
 	s.buf = append(append(s.buf, s.held...), b...)
 	s.held = s.held[:0]
@@ -118,7 +119,7 @@ func (s *lineStream) Write(b []byte) (int, error) {
 	size := len(b)
 	for len(b) > 0 {
 		at := bytes.IndexByte(b, '\n') + 1
-		if at == 0 && len(s.held)+len(b) < heldLine {
+		if at == 0 && len(s.held)+len(b) < maxHeldLine {
 			s.held = append(s.held, b...)
 			break
 		}
@@ -141,4 +142,11 @@ func (s *lineStream) Write(b []byte) (int, error) {
 		}
 	}
 	return size, nil
+}
+
+func WriterFor(s volleyv1.LogStream, out, errs io.Writer) io.Writer {
+	if s == volleyv1.LogStream_LOG_STREAM_STDERR {
+		return errs
+	}
+	return out
 }

@@ -4,6 +4,7 @@ package main
 
 import (
 	"fmt"
+	"io"
 	"path"
 	"strings"
 
@@ -19,14 +20,14 @@ const maxFileRows = 20
 // fileRow is a file of a job, or several of one directory that belong to it for the same
 // reason.
 type fileRow struct {
-	name, why string
-	count     int
-	size      int64
+	name, reason string
+	count        int
+	size         int64
 }
 
-// onlyForMode says which inputs are directories that are sent for their mode alone, since
+// impliedDirectories says which inputs are directories that are sent for their mode alone, since
 // files in them are sent as well. People see only the files.
-func onlyForMode(inputs []*volleyv1.Input) func(*volleyv1.Input) bool {
+func impliedDirectories(inputs []*volleyv1.Input) func(*volleyv1.Input) bool {
 	filled := map[string]bool{}
 	for _, in := range inputs {
 		for dir := path.Dir(in.Path); !filled[dir]; dir = path.Dir(dir) {
@@ -40,7 +41,7 @@ func onlyForMode(inputs []*volleyv1.Input) func(*volleyv1.Input) bool {
 // there is room.
 func fileRows(l *jobfile.Loaded) []fileRow {
 	var rows []fileRow
-	implied := onlyForMode(l.Spec.Inputs)
+	implied := impliedDirectories(l.Spec.Inputs)
 	for depth := 16; depth > 0; depth-- {
 		rows = rows[:0]
 		at := map[[2]string]int{}
@@ -63,7 +64,7 @@ func fileRows(l *jobfile.Loaded) []fileRow {
 			if !ok {
 				n = len(rows)
 				at[key] = n
-				rows = append(rows, fileRow{name: name, why: why})
+				rows = append(rows, fileRow{name: name, reason: why})
 			}
 			rows[n].count++
 			rows[n].size += in.Size
@@ -76,8 +77,7 @@ func fileRows(l *jobfile.Loaded) []fileRow {
 }
 
 // printFiles lists what belongs to the job beside its file.
-func (r *runner) printFiles() error {
-	l := r.file
+func printFiles(w io.Writer, style render.Style, l *jobfile.Loaded) error {
 	if len(l.Spec.Inputs) == 0 {
 		return nil
 	}
@@ -88,28 +88,28 @@ func (r *runner) printFiles() error {
 		total += row.size
 		count += row.count
 	}
-	fmt.Fprintf(r.messages, "\n%s, %s:\n", render.Plural(count, "file"), render.Bytes(total))
-	t := render.Table{Header: []string{"FILE", "SIZE", "WHY"}, Right: []bool{false, true, false}, Style: r.style(r.messages)}
+	fmt.Fprintf(w, "\n%s, %s:\n", render.Plural(count, "file"), render.Bytes(total))
+	t := render.Table{Header: []string{"FILE", "SIZE", "WHY"}, Right: []bool{false, true, false}, Style: style}
 	for _, row := range rows[:min(len(rows), maxFileRows)] {
 		name := row.name
 		if row.count > 1 {
 			name += " (" + render.Plural(row.count, "file") + ")"
 		}
-		t.Add(name, render.Bytes(row.size), row.why)
+		t.Add(name, render.Bytes(row.size), row.reason)
 	}
-	if err := t.Write(r.messages); err != nil {
+	if err := t.Write(w); err != nil {
 		return err
 	}
 	if more := len(rows) - maxFileRows; more > 0 {
-		fmt.Fprintf(r.messages, "and %d more: -o json lists all\n", more)
+		fmt.Fprintf(w, "and %d more: -o json lists all\n", more)
 	}
 	if len(l.LeftOut) > 0 {
 		names := l.LeftOut[:min(len(l.LeftOut), 5)]
-		fmt.Fprintf(r.messages, "left out by .gitignore and .volleyignore: %s", render.Clean(strings.Join(names, ", ")))
+		fmt.Fprintf(w, "left out by .gitignore and .volleyignore: %s", render.Clean(strings.Join(names, ", ")))
 		if more := len(l.LeftOut) - len(names); more > 0 {
-			fmt.Fprintf(r.messages, " and %d more", more)
+			fmt.Fprintf(w, " and %d more", more)
 		}
-		fmt.Fprintln(r.messages, "; to include one, name it in `inputs`")
+		fmt.Fprintln(w, "; to include one, name it in `inputs`")
 	}
 	return nil
 }
@@ -148,8 +148,8 @@ func fileObjects(l *jobfile.Loaded) []any {
 }
 
 // warnLargeFiles warns that files too large to send must be at the same path on the nodes.
-func (a *app) warnLargeFiles(s *session, l *jobfile.Loaded) {
-	if s.in != nil || l.Spec.Workdir != "" {
+func warnLargeFiles(stderr io.Writer, s *session, l *jobfile.Loaded) {
+	if s.embedded != nil || l.Spec.Workdir != "" {
 		return
 	}
 	var largest *volleyv1.Input
@@ -168,5 +168,5 @@ func (a *app) warnLargeFiles(s *session, l *jobfile.Loaded) {
 	if count > 1 {
 		what = fmt.Sprintf("%s (%s) and %s are", render.Clean(largest.Path), render.Bytes(largest.Size), render.Plural(count-1, "other large file"))
 	}
-	fmt.Fprintf(a.err, "%s too large to send: nodes need %s at the same path, for example on a shared file system\n", what, render.Clean(largest.External))
+	fmt.Fprintf(stderr, "%s too large to send: nodes need %s at the same path, for example on a shared file system\n", what, render.Clean(largest.External))
 }

@@ -6,15 +6,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/jobfile"
+	"github.com/volley-batch/volley/internal/render"
 )
 
 // sourceHelp describes the arguments that jobSource takes.
@@ -37,7 +40,7 @@ type jobSource struct {
 	stdinFile string
 }
 
-func (j *jobSource) flags(cmd *cobra.Command) {
+func (j *jobSource) register(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringArrayVar(&j.set, "set", nil, "override a `key=value` of the job file, as in sweep.points=64 (repeatable)")
 	f.StringArrayVar(&j.env, "env", nil, "set an environment variable of the tasks: `NAME`=VALUE, or NAME alone for its value in this shell; in an array, sweep or map, VALUE may have placeholders (repeatable)")
@@ -50,8 +53,8 @@ func (j *jobSource) sharesName() bool {
 	return j.command != nil && !slices.ContainsFunc(j.set, func(s string) bool { return strings.HasPrefix(s, "name=") })
 }
 
-// args takes the arguments: FILE, or -- COMMAND.
-func (j *jobSource) args(cmd *cobra.Command, args []string) error {
+// parseArgs takes the arguments: FILE, or -- COMMAND.
+func (j *jobSource) parseArgs(cmd *cobra.Command, args []string) error {
 	path, dash := cmd.CommandPath(), cmd.ArgsLenAtDash()
 	switch {
 	case dash == 0 && len(args) == 1 && isJobFile(args[0]):
@@ -78,7 +81,7 @@ func isJobFile(path string) bool {
 }
 
 // loadJob reads a job and prints its warnings.
-func (a *app) loadJob(ctx context.Context, from *jobSource) (l *jobfile.Loaded, _ client.Submission, err error) {
+func loadJob(ctx context.Context, a *app, from *jobSource) (l *jobfile.Loaded, _ client.Submission, err error) {
 	o := jobfile.Options{Set: from.set, Env: from.env, Secrets: from.secrets}
 	to, terr := a.resolveTarget()
 	o.Remote = to.Addr != ""
@@ -91,11 +94,11 @@ func (a *app) loadJob(ctx context.Context, from *jobSource) (l *jobfile.Loaded, 
 			return nil, client.Submission{}, usagef("--stdin does not work with a coordinator elsewhere: write the input to a file, and run `sh -c 'PROGRAM < FILE'`")
 		}
 		if from.stdin {
-			if from.stdinFile, err = a.saveStdin(ctx); err != nil {
+			if from.stdinFile, err = saveStdin(ctx, a); err != nil {
 				return nil, client.Submission{}, err
 			}
 			o.Stdin = from.stdinFile
-		} else if a.stdinHasData() {
+		} else if stdinHasData(a.in) {
 			fmt.Fprintln(a.err, "the task does not read standard input: write `volley run --stdin -- …` if it should, or `< /dev/null`")
 		}
 		// The nodes of a cluster need not have this directory.
@@ -132,4 +135,74 @@ func withSourcePosition(l *jobfile.Loaded, err error) error {
 		return at
 	}
 	return err
+}
+
+const (
+	// stdinDir is in the state directory, and holds what `run --stdin` gives to tasks until the
+	// command ends.
+	stdinDir = "stdin"
+	maxStdin = 1 << 30
+)
+
+// saveStdin reads standard input to its end into a file that each attempt can open.
+func saveStdin(ctx context.Context, a *app) (path string, err error) {
+	dir, err := a.stateDir(true)
+	if err != nil {
+		return "", err
+	}
+	dir = filepath.Join(dir, stdinDir)
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return "", err
+	}
+	f, err := os.CreateTemp(dir, "")
+	if err != nil {
+		return "", err
+	}
+	defer func() {
+		if err = errors.Join(err, f.Close()); err != nil {
+			_ = os.Remove(f.Name())
+		}
+	}()
+	type result struct {
+		n   int64
+		err error
+	}
+	read := make(chan result, 1)
+	go func() { // left behind when ctx ends: nothing wakes a read of a terminal
+		n, err := io.Copy(f, io.LimitReader(a.in, maxStdin+1))
+		read <- result{n, err}
+	}()
+	select {
+	case got := <-read:
+		if got.err != nil {
+			return "", fmt.Errorf("read standard input: %w", got.err)
+		}
+		if got.n > maxStdin {
+			return "", usagef("--stdin: standard input has more than %s: write it to a file, and run `sh -c 'PROGRAM < FILE'`", render.Bytes(maxStdin))
+		}
+	case <-ctx.Done():
+		return "", context.Cause(ctx)
+	}
+	return f.Name(), nil
+}
+
+// stdinHasData says whether a pipe or a file on standard input has something that nobody has read.
+func stdinHasData(stdin io.Reader) bool {
+	f, ok := stdin.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := f.Stat()
+	switch {
+	case err != nil:
+		return false
+	case info.Mode().IsRegular():
+		at, err := f.Seek(0, io.SeekCurrent)
+		return err == nil && at < info.Size()
+	case info.Mode()&os.ModeNamedPipe != 0:
+		fds := []unix.PollFd{{Fd: int32(f.Fd()), Events: unix.POLLIN}}
+		_, err := unix.Poll(fds, 0)
+		return err == nil && fds[0].Revents&unix.POLLIN != 0
+	}
+	return false
 }

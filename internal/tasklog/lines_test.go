@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package main
+package tasklog
 
 import (
 	"bytes"
@@ -12,7 +12,7 @@ import (
 // where both go to one place, however they come.
 func TestTaskLines(t *testing.T) {
 	t.Parallel()
-	long := strings.Repeat("x", heldLine)
+	long := strings.Repeat("x", maxHeldLine)
 	type part struct {
 		stderr bool
 		text   string
@@ -32,25 +32,25 @@ func TestTaskLines(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var b bytes.Buffer
-			l := newTaskLines(&b, &b)
-			l.begin("3| ")
+			l := NewLines(&b, &b)
+			l.Begin("3| ")
 			for _, p := range tt.parts {
-				w := l.stdout()
+				w := l.Stdout()
 				if p.stderr {
-					w = l.stderr()
+					w = l.Stderr()
 				}
 				if n, err := w.Write([]byte(p.text)); n != len(p.text) || err != nil {
 					t.Fatal(n, err)
 				}
 			}
-			if err := l.end(); err != nil {
+			if err := l.End(); err != nil {
 				t.Fatal(err)
 			}
-			l.begin("4| ")
-			if _, err := l.stderr().Write([]byte("next\n")); err != nil {
+			l.Begin("4| ")
+			if _, err := l.Stderr().Write([]byte("next\n")); err != nil {
 				t.Fatal(err)
 			}
-			if err := l.flush(); err != nil {
+			if err := l.Flush(); err != nil {
 				t.Fatal(err)
 			}
 			if got := b.String(); got != tt.want+"4| next\n" {

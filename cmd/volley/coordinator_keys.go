@@ -5,6 +5,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 	"strings"
 	"time"
 
@@ -15,8 +16,8 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-func (a *app) keysCommand() *cobra.Command {
-	return a.commandGroup(&cobra.Command{
+func newKeysCommand(a *app) *cobra.Command {
+	return newCommandGroup(&cobra.Command{
 		Use:   "keys COMMAND",
 		Short: "List and rotate the gossip keys",
 		Long: `List and rotate the gossip encryption keys. All members share the same keys: they
@@ -24,23 +25,23 @@ send with one and accept all. Anyone with a key can read and forge gossip, altho
 no decision rests on gossip alone. Rotate the key when a machine is stolen or a
 certificate is revoked.`,
 		Example: "  volley coordinator keys ls\n  volley coordinator keys rotate",
-	}, a.keysLsCommand(), a.keysRotateCommand())
+	}, newKeysLsCommand(a), newKeysRotateCommand(a))
 }
 
-func (a *app) keysLsCommand() *cobra.Command {
+func newKeysLsCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "ls",
 		Short: "List the keys and the members that lack them",
 		Long: `List the gossip keys by fingerprint, with the members that do not have or do not
 use each one yet.`,
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return a.listKeys(cmd.Context()) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return listKeys(cmd.Context(), a) },
 	}
 	a.outputFlag(c, "table", listFormats)
 	return c
 }
 
-func (a *app) listKeys(ctx context.Context) error {
+func listKeys(ctx context.Context, a *app) error {
 	format, err := a.format()
 	if err != nil {
 		return err
@@ -88,7 +89,7 @@ type rotateOptions struct {
 	force bool
 }
 
-func (a *app) keysRotateCommand() *cobra.Command {
+func newKeysRotateCommand(a *app) *cobra.Command {
 	var o rotateOptions
 	c := &cobra.Command{
 		Use:   "rotate",
@@ -100,7 +101,7 @@ get the new key when they reconnect; revoked workers do not, and are not waited 
 Run it again to finish an interrupted rotation.`,
 		Example: "  volley coordinator keys rotate",
 		Args:    cobra.NoArgs,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return a.rotateKeys(cmd.Context(), o) },
+		RunE:    func(cmd *cobra.Command, _ []string) error { return rotateKeys(cmd.Context(), a, o) },
 	}
 	f := c.Flags()
 	durationFlag(f, &o.wait, "wait", time.Minute, "how long to wait for members before a step")
@@ -111,11 +112,11 @@ Run it again to finish an interrupted rotation.`,
 // rotatePoll is how often a rotation looks whether all members are ready.
 const rotatePoll = 200 * time.Millisecond
 
-func (a *app) rotateKeys(ctx context.Context, o rotateOptions) error {
+func rotateKeys(ctx context.Context, a *app, o rotateOptions) error {
 	return a.withCluster(ctx, func(c *client.Client) error {
-		r := rotation{app: a, c: c, o: o}
+		r := keyRotation{out: a.out, err: a.err, c: c, o: o}
 		for {
-			done, err := r.step(ctx)
+			done, err := r.runStep(ctx)
 			if err != nil || done {
 				return err
 			}
@@ -123,16 +124,16 @@ func (a *app) rotateKeys(ctx context.Context, o rotateOptions) error {
 	})
 }
 
-// rotation is a key rotation that this command drives to its end.
-type rotation struct {
-	*app
-	c     *client.Client
-	o     rotateOptions
-	began bool
+// keyRotation is a key rotation that this command drives to its end.
+type keyRotation struct {
+	out, err io.Writer
+	c        *client.Client
+	o        rotateOptions
+	began    bool
 }
 
-// next returns the next step of the rotation, or 0.
-func (r *rotation) next(k *volleyv1.ListGossipKeysResponse) (step volleyv1.GossipKeyStep, waitFor []string) {
+// nextStep returns the next step of the rotation, or 0.
+func (r *keyRotation) nextStep(k *volleyv1.ListGossipKeysResponse) (step volleyv1.GossipKeyStep, waitFor []string) {
 	keys := k.GetKeys()
 	if len(keys) < 2 {
 		if r.began {
@@ -152,8 +153,8 @@ func (r *rotation) next(k *volleyv1.ListGossipKeysResponse) (step volleyv1.Gossi
 	return volleyv1.GossipKeyStep_GOSSIP_KEY_STEP_USE, newest.GetLacking()
 }
 
-// step waits until the next step would cut off no member, and takes it.
-func (r *rotation) step(ctx context.Context) (done bool, err error) {
+// runStep waits until the next step would cut off no member, and takes it.
+func (r *keyRotation) runStep(ctx context.Context) (done bool, err error) {
 	tick := time.NewTicker(rotatePoll)
 	defer tick.Stop()
 	limit := time.Now().Add(r.o.wait)
@@ -162,9 +163,9 @@ func (r *rotation) step(ctx context.Context) (done bool, err error) {
 		if err != nil {
 			return false, err
 		}
-		step, waitFor := r.next(k)
+		step, waitFor := r.nextStep(k)
 		if step == 0 {
-			r.printf("the gossip of %s uses key %s\n", render.Plural(int(k.GetMembers()), "member"), k.GetKeys()[0].GetFingerprint())
+			fmt.Fprintf(r.out, "the gossip of %s uses key %s\n", render.Plural(int(k.GetMembers()), "member"), k.GetKeys()[0].GetFingerprint())
 			return true, nil
 		}
 		if !r.began && step != volleyv1.GossipKeyStep_GOSSIP_KEY_STEP_INSTALL {
@@ -175,7 +176,7 @@ func (r *rotation) step(ctx context.Context) (done bool, err error) {
 		if len(waitFor) == 0 || late && r.o.force {
 			err := r.c.ChangeGossipKeys(ctx, &volleyv1.ChangeGossipKeysRequest{Step: step, Revision: k.GetRevision(), Force: late && r.o.force})
 			if err == nil {
-				r.printf("%s\n", stepText(step))
+				fmt.Fprintf(r.out, "%s\n", stepText(step))
 				return false, nil
 			}
 			// Another command was faster, or a member has joined: look again.

@@ -1,16 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package main
+package tasklog
 
 import (
 	"context"
 	"fmt"
 	"io"
 	"maps"
-	"os"
-	"os/signal"
 	"sync"
-	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -21,53 +18,63 @@ import (
 )
 
 const (
-	// outputPoll is the interval at which to look for newly started tasks.
-	outputPoll = 100 * time.Millisecond
-	// outputStreams is how many running tasks are read at once. The others follow as these end.
-	outputStreams = 1000
-	// outputAhead is the number of consecutive unstarted tasks at which a scan stops: tasks start
+	// pollInterval is the interval at which to look for newly started tasks.
+	pollInterval = 100 * time.Millisecond
+	// maxStreams is how many running tasks are read at once. The others follow as these end.
+	maxStreams = 1000
+	// maxUnstarted is the number of consecutive unstarted tasks at which a scan stops: tasks start
 	// roughly in index order.
-	outputAhead = 2000
+	maxUnstarted = 2000
 )
 
-// taskOutput prints what the tasks of a job write, as it comes. It outlasts the connection to a
+// Follower prints what the tasks of a job write, as it comes. It outlasts the connection to a
 // coordinator: what was printed is not printed again.
-type taskOutput struct {
+type Follower struct {
 	out, errs io.Writer
-	// oneScreen: both are a terminal.
-	oneScreen bool
+	// sameTerminal: both are a terminal.
+	sameTerminal bool
 	// prefix is what stands before the lines of a task; nil: there is one task, and it is printed
 	// byte by byte.
 	prefix func(j *volleyv1.Job, index uint64) string
-	// broken is called when nobody reads any more.
-	broken func()
+	// onWriteError is called when nobody reads any more.
+	onWriteError func()
 
-	// page is the token of the first page of tasks of which some had not begun. begun has the
+	// pageToken is the token of the first page of tasks of which some had not begun. begun has the
 	// tasks from there on that had.
-	page  string
-	begun map[uint64]bool
+	pageToken string
+	started   map[uint64]bool
 
 	mu sync.Mutex // of what follows, and held while something is printed
 	// reading are the tasks of which more may come.
 	reading map[uint64]*taskReader
 	// inLine: the only task has not ended its last line.
 	inLine bool
-	// gone is how many results were taken over from jobs that have been deleted since.
-	gone uint64
+	// deleted is how many results were taken over from jobs that have been deleted since.
+	deleted uint64
 }
 
 // taskReader reads the output of one task.
 type taskReader struct {
 	req   *volleyv1.ReadLogsRequest // goes on behind what was printed
-	lines *taskLines
+	lines *Lines
 	err   error // why it ended too early
 	// reused: another job has run the task.
 	reused bool
 }
 
-// start begins to print. stop ends that: at once, or with all that the tasks have written if the
+// NewFollower returns a Follower that prints to out and errs. prefix makes the prefix of a task's
+// lines; it is nil for a job of one task, whose output is copied unchanged. sameTerminal says that
+// both writers are a terminal. onWriteError is called when a write fails, as into a closed pipe.
+func NewFollower(out, errs io.Writer, sameTerminal bool, prefix func(j *volleyv1.Job, index uint64) string, onWriteError func()) *Follower {
+	return &Follower{
+		out: out, errs: errs, sameTerminal: sameTerminal, prefix: prefix, onWriteError: onWriteError,
+		started: map[uint64]bool{}, reading: map[uint64]*taskReader{},
+	}
+}
+
+// Start begins to print. stop ends that: at once, or with all that the tasks have written if the
 // job has ended.
-func (o *taskOutput) start(ctx context.Context, c *client.Client, id string) (stop func(ended bool)) {
+func (o *Follower) Start(ctx context.Context, c *client.Client, id string) (stop func(ended bool)) {
 	ctx, cancel := context.WithCancel(ctx)
 	over, done := make(chan struct{}), make(chan struct{})
 	go func() {
@@ -83,14 +90,14 @@ func (o *taskOutput) start(ctx context.Context, c *client.Client, id string) (st
 		<-done
 		cancel()
 		if ended {
-			o.end()
+			o.finish()
 		}
 	}
 }
 
-func (o *taskOutput) follow(ctx context.Context, c *client.Client, id string, over <-chan struct{}) {
+func (o *Follower) follow(ctx context.Context, c *client.Client, id string, over <-chan struct{}) {
 	var readers errgroup.Group
-	readers.SetLimit(outputStreams)
+	readers.SetLimit(maxStreams)
 	defer func() { _ = readers.Wait() }() // they return none
 	details, err := c.Describe(ctx, false, id)
 	if err != nil || len(details) == 0 {
@@ -113,22 +120,22 @@ func (o *taskOutput) follow(ctx context.Context, c *client.Client, id string, ov
 			if err != nil {
 				break
 			}
-			r := o.reader(job, t)
+			r := o.newReader(job, t)
 			if client.Terminal(t.State) && !job.MultiNode {
 				o.read(ctx, c, t.Index, r) // one after the other, as people like to read it
 				continue
 			}
 			readers.Go(func() error { o.read(ctx, c, t.Index, r); return nil })
 		}
-		pause = max(outputPoll, time.Since(began))
+		pause = max(pollInterval, time.Since(began))
 	}
 }
 
 // newTasks yields the tasks that have begun since it was called last.
-func (o *taskOutput) newTasks(ctx context.Context, c *client.Client, id string) func(func(*volleyv1.Child, error) bool) {
+func (o *Follower) newTasks(ctx context.Context, c *client.Client, id string) func(func(*volleyv1.Child, error) bool) {
 	return func(yield func(*volleyv1.Child, error) bool) {
-		req := &volleyv1.ListChildrenRequest{JobId: id, PageToken: o.page}
-		next := o.page
+		req := &volleyv1.ListChildrenRequest{JobId: id, PageToken: o.pageToken}
+		next := o.pageToken
 		all, waiting := true, 0
 		for t, err := range c.Children(ctx, req) {
 			if err != nil {
@@ -137,22 +144,22 @@ func (o *taskOutput) newTasks(ctx context.Context, c *client.Client, id string) 
 			}
 			if req.PageToken != next { // the first task of a page
 				if all {
-					o.page = next
-					maps.DeleteFunc(o.begun, func(index uint64, _ bool) bool { return index < t.Index })
+					o.pageToken = next
+					maps.DeleteFunc(o.started, func(index uint64, _ bool) bool { return index < t.Index })
 				}
 				next = req.PageToken
 			}
 			if len(t.Attempts) == 0 && !client.Terminal(t.State) {
-				if all, waiting = false, waiting+1; waiting > outputAhead {
+				if all, waiting = false, waiting+1; waiting > maxUnstarted {
 					return
 				}
 				continue
 			}
 			waiting = 0
-			if o.begun[t.Index] {
+			if o.started[t.Index] {
 				continue
 			}
-			o.begun[t.Index] = true
+			o.started[t.Index] = true
 			if len(t.Attempts) > 0 && !yield(t, nil) { // else it never ran
 				return
 			}
@@ -160,11 +167,11 @@ func (o *taskOutput) newTasks(ctx context.Context, c *client.Client, id string) 
 	}
 }
 
-func (o *taskOutput) reader(j *volleyv1.Job, t *volleyv1.Child) *taskReader {
+func (o *Follower) newReader(j *volleyv1.Job, t *volleyv1.Child) *taskReader {
 	r := &taskReader{req: &volleyv1.ReadLogsRequest{JobId: client.ChildRef(j, t.Index).String(), Follow: true}, reused: t.ReusedFrom != ""}
 	if o.prefix != nil {
-		r.lines = newTaskLines(o.out, o.errs)
-		r.lines.begin(o.prefix(j, t.Index))
+		r.lines = NewLines(o.out, o.errs)
+		r.lines.Begin(o.prefix(j, t.Index))
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -173,12 +180,12 @@ func (o *taskOutput) reader(j *volleyv1.Job, t *volleyv1.Child) *taskReader {
 }
 
 // read prints a task until it has ended, or its output cannot be had.
-func (o *taskOutput) read(ctx context.Context, c *client.Client, index uint64, r *taskReader) {
+func (o *Follower) read(ctx context.Context, c *client.Client, index uint64, r *taskReader) {
 	for m, err := range c.Logs(ctx, r.req) {
 		o.mu.Lock()
 		if client.Kind(err) == client.NotFound { // its program was not found, for instance
 			if r.reused {
-				o.gone++
+				o.deleted++
 			}
 			o.mu.Unlock()
 			break
@@ -186,7 +193,7 @@ func (o *taskOutput) read(ctx context.Context, c *client.Client, index uint64, r
 		if r.err = err; err == nil {
 			client.ContinueLogs(r.req, m)
 			if err = o.print(r, m); err != nil {
-				o.broken()
+				o.onWriteError()
 			}
 		}
 		o.mu.Unlock()
@@ -197,21 +204,21 @@ func (o *taskOutput) read(ctx context.Context, c *client.Client, index uint64, r
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	delete(o.reading, index)
-	if r.lines != nil && (r.lines.end() != nil || r.lines.flush() != nil) {
-		o.broken()
+	if r.lines != nil && (r.lines.End() != nil || r.lines.Flush() != nil) {
+		o.onWriteError()
 	}
 }
 
-func (o *taskOutput) print(r *taskReader, m *volleyv1.ReadLogsResponse) error {
+func (o *Follower) print(r *taskReader, m *volleyv1.ReadLogsResponse) error {
 	out, errs := o.out, o.errs
 	if r.lines != nil {
-		out, errs = r.lines.stdout(), r.lines.stderr()
+		out, errs = r.lines.Stdout(), r.lines.Stderr()
 	}
-	if _, err := writerOf(m.Stream, out, errs).Write(m.Data); err != nil {
+	if _, err := WriterFor(m.Stream, out, errs).Write(m.Data); err != nil {
 		return err
 	}
 	if r.lines != nil {
-		return r.lines.flush()
+		return r.lines.Flush()
 	}
 	if len(m.Data) > 0 {
 		o.inLine = m.Data[len(m.Data)-1] != '\n'
@@ -219,12 +226,12 @@ func (o *taskOutput) print(r *taskReader, m *volleyv1.ReadLogsResponse) error {
 	return nil
 }
 
-// end makes room for what is said behind the output of the tasks, and says what is missing of it.
-func (o *taskOutput) end() {
-	if o.inLine && o.oneScreen {
+// finish makes room for what is said behind the output of the tasks, and says what is missing of it.
+func (o *Follower) finish() {
+	if o.inLine && o.sameTerminal {
 		fmt.Fprintln(o.errs)
 	}
-	warnOutputDeleted(o.errs, o.gone)
+	WarnDeleted(o.errs, o.deleted)
 	missing, why := 0, error(nil)
 	for _, r := range o.reading {
 		if r.err != nil {
@@ -236,14 +243,9 @@ func (o *taskOutput) end() {
 	}
 }
 
-// newTaskOutput makes the printer of --logs. broken is called when nobody reads what it prints.
-func (a *app) newTaskOutput(tasks uint64, broken func()) *taskOutput {
-	// Otherwise SIGPIPE would kill the process before it has stopped its tasks.
-	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
-	o := &taskOutput{out: a.out, errs: a.err, oneScreen: a.terminal(a.out) && a.terminal(a.err), broken: broken, begun: map[uint64]bool{}, reading: map[uint64]*taskReader{}}
-	if tasks > 1 {
-		style := a.outStyle()
-		o.prefix = func(j *volleyv1.Job, index uint64) string { return taskPrefix(style, j, index) }
+// WarnDeleted says how many tasks have no output because the jobs that ran them are deleted.
+func WarnDeleted(w io.Writer, tasks uint64) {
+	if tasks > 0 {
+		fmt.Fprintf(w, "the output of %s is gone: the jobs whose results were taken over have been deleted\n", render.Plural(tasks, "task"))
 	}
-	return o
 }

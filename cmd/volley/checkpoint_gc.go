@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/spf13/cobra"
+
 	"github.com/volley-batch/volley/internal/objstore"
 	"github.com/volley-batch/volley/internal/render"
 	checkpointv1 "github.com/volley-batch/volley/proto/volley/checkpoint/v1"
@@ -17,8 +19,54 @@ import (
 	"github.com/volley-batch/volley/worker/output"
 )
 
+func newCheckpointGCCommand(a *app, store *string) *cobra.Command {
+	var dry bool
+	c := &cobra.Command{
+		Use:   "gc",
+		Short: "Free the space of unused blocks in the store",
+		Long: `Delete blocks that no checkpoint uses, across all jobs and clusters that share the
+store. Run it daily: an unused block is deleted only by a second run more than a day
+later, because a running save may rely on it.
+
+Checkpoints and output of jobs that this cluster has deleted are removed at once,
+except for pinned checkpoints.`,
+		Example: "  volley checkpoint gc --dry-run",
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return a.withSession(cmd.Context(), func(s *session) error {
+				objects, err := openSessionStore(cmd.Context(), a, s, *store)
+				if err != nil {
+					return err
+				}
+				repo := checkpoint.NewRepo(objects)
+				forgotten, err := deleteOrphanedCheckpoints(cmd.Context(), s, repo, dry)
+				if err != nil {
+					return err
+				}
+				c, err := repo.Collect(cmd.Context(), dry)
+				if err != nil {
+					return err
+				}
+				if forgotten > 0 {
+					a.printf("%s of forgotten jobs %s\n", render.Plural(forgotten, "checkpoint"), map[bool]string{false: "deleted", true: "to be deleted"}[dry])
+				}
+				amount := func(x checkpoint.Amount) string {
+					return fmt.Sprintf("%s, %s", render.Plural(x.Blocks, "block"), render.Bytes(x.Bytes))
+				}
+				a.printf("in use: %s, of %s\n", amount(c.Live), render.Plural(c.Checkpoints, "checkpoint"))
+				a.printf("%s: %s\n", map[bool]string{false: "deleted", true: "to be deleted now"}[dry], amount(c.Deleted))
+				a.printf("unused, deleted in a day: %s\n", amount(c.Condemned.Plus(c.Waiting)))
+				a.printf("in no checkpoint yet, kept for now: %s\n", amount(c.Young))
+				return collectOutput(cmd.Context(), a, s, objects, dry)
+			})
+		},
+	}
+	c.Flags().BoolVar(&dry, "dry-run", false, "report what would be deleted, and delete nothing")
+	return c
+}
+
 // knownJobIDs are the numbers of the jobs that the coordinator has not forgotten, in order.
-func (s *session) knownJobIDs(ctx context.Context) ([]uint64, error) {
+func knownJobIDs(ctx context.Context, s *session) ([]uint64, error) {
 	var known []uint64
 	for j, err := range s.List(ctx, &volleyv1.ListJobsRequest{}) {
 		if err != nil {
@@ -36,7 +84,7 @@ func (s *session) knownJobIDs(ctx context.Context) ([]uint64, error) {
 
 // deleteOrphanedCheckpoints deletes the checkpoints of jobs that the coordinator has forgotten, except
 // for tasks that have a pinned one, and returns how many.
-func (s *session) deleteOrphanedCheckpoints(ctx context.Context, repo *checkpoint.Repo, dry bool) (n int, err error) {
+func deleteOrphanedCheckpoints(ctx context.Context, s *session, repo *checkpoint.Repo, dry bool) (n int, err error) {
 	info, err := s.ServerInfo(ctx)
 	if err != nil {
 		return 0, err
@@ -50,7 +98,7 @@ func (s *session) deleteOrphanedCheckpoints(ctx context.Context, repo *checkpoin
 		lines = append(lines, line)
 	}
 	// List the store before the jobs, as in collectOutput.
-	known, err := s.knownJobIDs(ctx)
+	known, err := knownJobIDs(ctx, s)
 	if err != nil {
 		return 0, err
 	}
@@ -79,7 +127,7 @@ func (s *session) deleteOrphanedCheckpoints(ctx context.Context, repo *checkpoin
 
 // collectOutput deletes the output that workers have left in the store of jobs which the
 // coordinator has forgotten. Workers do it themselves, unless they are gone by then.
-func (a *app) collectOutput(ctx context.Context, s *session, objects objstore.Store, dry bool) error {
+func collectOutput(ctx context.Context, a *app, s *session, objects objstore.Store, dry bool) error {
 	info, err := s.ServerInfo(ctx)
 	if err != nil {
 		return err
@@ -91,7 +139,7 @@ func (a *app) collectOutput(ctx context.Context, s *session, objects objstore.St
 	if err != nil || len(packs) == 0 {
 		return err
 	}
-	known, err := s.knownJobIDs(ctx)
+	known, err := knownJobIDs(ctx, s)
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package main
+package outfile
 
 import (
 	"errors"
@@ -22,7 +22,7 @@ func writes(s string) func(io.Writer) error {
 
 func mustWrite(t *testing.T, path, s string) {
 	t.Helper()
-	if err := writeFile(path, writes(s)); err != nil {
+	if err := Write(path, writes(s)); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -100,7 +100,7 @@ func TestWriteFileFollowsLinks(t *testing.T) {
 	if st, err := os.Lstat(filepath.Join(dir, "first")); err != nil || st.Mode()&os.ModeSymlink == 0 {
 		t.Errorf("the link is one no longer: %v, %v", st.Mode(), err)
 	}
-	if err := writeFile(filepath.Join(dir, "loop"), writes("x")); !errors.Is(err, syscall.ELOOP) {
+	if err := Write(filepath.Join(dir, "loop"), writes("x")); !errors.Is(err, syscall.ELOOP) {
 		t.Errorf("a loop: %v", err)
 	}
 }
@@ -143,7 +143,7 @@ func TestWriteFileDescriptor(t *testing.T) {
 	defer f.Close()
 	for _, err := range []error{
 		writes("before ")(f),
-		writeFile("/dev/fd/"+strconv.Itoa(int(f.Fd())), writes("rows")),
+		Write("/dev/fd/"+strconv.Itoa(int(f.Fd())), writes("rows")),
 		writes(" after")(f),
 	} {
 		if err != nil {
@@ -151,7 +151,7 @@ func TestWriteFileDescriptor(t *testing.T) {
 		}
 	}
 	wantFile(t, path, "before rows after")
-	if err := writeFile("/dev/fd/999999", writes("x")); !errors.Is(err, syscall.EBADF) {
+	if err := Write("/dev/fd/999999", writes("x")); !errors.Is(err, syscall.EBADF) {
 		t.Errorf("a descriptor that is not open: %v", err)
 	}
 }
@@ -162,13 +162,13 @@ func TestWriteFileErrors(t *testing.T) {
 	path := filepath.Join(dir, "a")
 	mustWrite(t, path, "old")
 	away := errors.New("the coordinator went away")
-	err := writeFile(path, func(w io.Writer) error { return errors.Join(writes("half")(w), away) })
+	err := Write(path, func(w io.Writer) error { return errors.Join(writes("half")(w), away) })
 	if !errors.Is(err, away) || strings.Contains(err.Error(), path) {
 		t.Errorf("an error of the source: %v", err)
 	}
 	wantFile(t, path, "old")
 	// The file is closed under the writer: as a disk that gives up.
-	err = writeFile(path, func(w io.Writer) error {
+	err = Write(path, func(w io.Writer) error {
 		_ = w.(*namedWriter).file.Close()
 		return writes("half")(w)
 	})
@@ -178,7 +178,7 @@ func TestWriteFileErrors(t *testing.T) {
 	wantFile(t, path, "old")
 	wantEntries(t, dir, "a")
 	for _, p := range []string{dir, filepath.Join(path, "b"), filepath.Join(dir, "none", "b")} {
-		if err := writeFile(p, writes("x")); err == nil || !strings.Contains(err.Error(), p) || strings.Contains(err.Error(), ".volley-") {
+		if err := Write(p, writes("x")); err == nil || !strings.Contains(err.Error(), p) || strings.Contains(err.Error(), ".volley-") {
 			t.Errorf("%s: %v", p, err)
 		}
 	}

@@ -1,0 +1,377 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/mattn/go-isatty"
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/credential"
+	"github.com/volley-batch/volley/internal/embedded"
+	"github.com/volley-batch/volley/internal/jobfile"
+	"github.com/volley-batch/volley/internal/render"
+)
+
+// app is one run of the program: its streams and global flags.
+type app struct {
+	in       io.Reader
+	out, err io.Writer
+	getenv   func(string) string
+
+	coordinator string
+	context     string
+	dir         string
+	retryFor    string
+	output      string
+	noColor     bool
+	verbose     bool
+
+	signals signalHandler
+}
+
+// newApp returns an app with the streams and the environment of this process.
+func newApp() *app {
+	return &app{in: os.Stdin, out: os.Stdout, err: os.Stderr, getenv: os.Getenv, signals: signalHandler{stderr: os.Stderr}}
+}
+
+// printf writes to stdout.
+func (a *app) printf(format string, args ...any) { fmt.Fprintf(a.out, format, args...) }
+
+// printError prints an error for people.
+func (a *app) printError(w io.Writer, status int, err error) {
+	if errors.Is(err, errTaskFailed) || status == exitInterrupted {
+		return // the user knows
+	}
+	s := a.errStyle()
+	if e, ok := errors.AsType[*jobfile.Error](err); ok {
+		fmt.Fprintln(w, e.Format(s.Color))
+		return
+	}
+	fmt.Fprintf(w, "%s %s\n", s.Red("volley:"), strings.TrimRight(err.Error(), "\n"))
+	if e, ok := errors.AsType[*usageError](err); ok && e.command != "" {
+		fmt.Fprintf(w, "`%s --help` says more\n", e.command)
+	}
+	if status == exitUnreachable && a.addr() != "" && client.Kind(err) == client.Unreachable {
+		fmt.Fprintln(w, "start one with `volley dev` or `volley coordinator`, or leave out --coordinator and VOLLEY_ADDR to use ./.volley")
+	}
+}
+
+// logger is that of embedded instances: silent unless asked for.
+func (a *app) logger() *slog.Logger {
+	if !a.verbose {
+		return slog.New(slog.DiscardHandler)
+	}
+	return slog.New(slog.NewTextHandler(a.err, nil))
+}
+
+// serverLogger logs text to stderr.
+func (a *app) serverLogger() *slog.Logger {
+	level := slog.LevelInfo
+	if a.verbose {
+		level = slog.LevelDebug
+	}
+	return slog.New(slog.NewTextHandler(a.err, &slog.HandlerOptions{Level: level}))
+}
+
+// outputFlag adds -o. The formats differ: results has its own.
+func (a *app) outputFlag(cmd *cobra.Command, standard, formats string) {
+	cmd.Flags().StringVarP(&a.output, "output", "o", standard, "output `format`: "+formats)
+	completeWords(cmd, "output", formats)
+}
+
+// format is the value of -o of a listing.
+func (a *app) format() (render.Format, error) {
+	f, err := render.ParseFormat(a.output)
+	if err != nil {
+		return "", usagef("%w", err)
+	}
+	return f, nil
+}
+
+// terminal says whether a stream is one that can be drawn on.
+func (a *app) terminal(w io.Writer) bool {
+	f, ok := w.(*os.File)
+	return ok && isatty.IsTerminal(f.Fd()) && a.getenv("TERM") != "dumb"
+}
+
+func (a *app) style(w io.Writer) render.Style {
+	return render.Style{Color: !a.noColor && a.getenv("NO_COLOR") == "" && a.terminal(w)}
+}
+
+func (a *app) outStyle() render.Style { return a.style(a.out) }
+
+func (a *app) errStyle() render.Style { return a.style(a.err) }
+
+// width is that of the terminal behind a stream; 0 when there is none, so that
+// nothing is cut in a pipe.
+func (a *app) width(w io.Writer) int {
+	if f, ok := w.(*os.File); ok && a.terminal(w) {
+		if n, _, err := term.GetSize(int(f.Fd())); err == nil {
+			return n
+		}
+	}
+	return 0
+}
+
+// ascii reports whether the terminal may be limited to ASCII.
+func (a *app) ascii() bool {
+	for _, name := range []string{"LC_ALL", "LC_CTYPE", "LANG"} {
+		if v := strings.ToUpper(a.getenv(name)); v != "" {
+			return !strings.Contains(v, "UTF-8") && !strings.Contains(v, "UTF8")
+		}
+	}
+	return true
+}
+
+// addr is the coordinator that was asked for; empty: the embedded one.
+func (a *app) addr() string {
+	if a.coordinator != "" || a.dir != "" {
+		return a.coordinator
+	}
+	return a.getenv("VOLLEY_ADDR")
+}
+
+// resolveTarget picks the coordinator from flags, then the environment, then the current context.
+// No address means the embedded coordinator.
+func (a *app) resolveTarget() (client.Options, error) {
+	contexts := credential.Contexts{}
+	name, addr := a.context, a.coordinator
+	if name != "" && a.dir != "" {
+		return client.Options{}, usagef("--context %s, --dir %s: give one of them", name, a.dir)
+	}
+	if name == "" && addr == "" && a.dir == "" {
+		if addr = a.getenv("VOLLEY_ADDR"); addr == "" {
+			name = a.getenv("VOLLEY_CONTEXT")
+		}
+		if name == "" && addr == "" {
+			// A missing configuration directory is fine for users who never logged in.
+			name, _ = contexts.Current()
+		}
+	}
+	if name != "" {
+		x, err := contexts.Get(name)
+		if err != nil {
+			return client.Options{}, contextError(name, err)
+		}
+		if addr == "" {
+			addr = x.Addrs()
+		}
+		return client.Options{Addr: addr, Identity: x.Dir}, nil
+	}
+	o := client.Options{Addr: addr}
+	if addr == "" || strings.HasPrefix(addr, "unix:") || hasToken(addr) {
+		return o, nil
+	}
+	x, err := contexts.ForAddr(addr)
+	if x != nil {
+		o.Identity = x.Dir
+	}
+	return o, err
+}
+
+// hasToken reports whether the user has a loopback coordinator at the address. It takes precedence
+// over a context with the same address.
+func hasToken(addr string) bool {
+	host, _, err := net.SplitHostPort(addr)
+	if ip := net.ParseIP(host); err != nil || host != "localhost" && (ip == nil || !ip.IsLoopback()) {
+		return false
+	}
+	_, err = credential.Load(addr)
+	return err == nil
+}
+
+// dial connects to a coordinator by address. It saves the addresses of the other coordinators in
+// the context, for when this one is down.
+func (a *app) dial(ctx context.Context, to client.Options) (*client.Client, error) {
+	a.renewCertificate(ctx, to)
+	if err := a.configureRetry(&to); err != nil {
+		return nil, err
+	}
+	c, err := client.Dial(ctx, to)
+	if err != nil || to.Identity == "" {
+		return c, err
+	}
+	if err := (credential.Contexts{}).Learn(filepath.Base(to.Identity), c.Known()); err != nil {
+		a.logger().Warn("cannot save the coordinators' addresses", "error", err)
+	}
+	return c, nil
+}
+
+// renewCertificate renews the user's certificate when it is due, so that one login is enough. A
+// failure is only logged: a third of the lifetime is left.
+func (a *app) renewCertificate(ctx context.Context, to client.Options) {
+	if to.Identity == "" {
+		return
+	}
+	if err := client.RenewIfDue(ctx, to); err != nil {
+		a.logger().Warn("cannot renew the certificate", "error", err)
+	}
+}
+
+const (
+	// retryVariable is the default of --retry-for.
+	retryVariable = "VOLLEY_RETRY_FOR"
+	// defaultRetry is longer than a coordinator restart or a leader election.
+	defaultRetry = 30 * time.Second
+)
+
+// configureRetry makes calls wait for an unreachable coordinator, and print that they do.
+func (a *app) configureRetry(o *client.Options) error {
+	by, text := "--retry-for", a.retryFor
+	if text == "" {
+		by, text = retryVariable, a.getenv(retryVariable)
+	}
+	wait := defaultRetry
+	if text = strings.TrimSpace(text); text == "0" {
+		wait = 0
+	} else if text != "" {
+		var err error
+		if wait, err = jobfile.ParseDuration(text); err != nil {
+			return usagef("%s %s: want how long to wait for the coordinator, such as 30s, or 0 not to wait: %w", by, text, err)
+		}
+	}
+	o.DialFor, o.RetryFor = wait, wait
+	if wait == 0 {
+		o.RetryFor = -1
+	}
+	o.Waiting = func(why error, left time.Duration) {
+		fmt.Fprintf(a.err, "volley: %s; retrying for %s (--retry-for)\n", why, render.Duration(left.Round(time.Second)))
+	}
+	return nil
+}
+
+// withCluster calls f with a client of the cluster.
+func (a *app) withCluster(ctx context.Context, f func(*client.Client) error) error {
+	to, err := a.resolveTarget()
+	if err != nil {
+		return err
+	}
+	if to.Addr == "" {
+		if a.dir != "" {
+			return usagef("--dir %s: it is the state of `volley run`, which has one coordinator; --coordinator and --context name others", a.dir)
+		}
+		to.Addr = defaultListen
+	}
+	c, err := a.dial(ctx, to)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = c.Close() }()
+	return f(c)
+}
+
+// withSession opens a session for a command that runs no tasks.
+func (a *app) withSession(ctx context.Context, do func(*session) error) (err error) {
+	s, err := a.openSession(ctx, sessionOptions{})
+	if err != nil {
+		return err
+	}
+	defer s.closeWithError(&err)
+	return do(s)
+}
+
+// openSession connects to the coordinator that the flags name, or opens the embedded
+// one.
+func (a *app) openSession(ctx context.Context, n sessionOptions) (*session, error) {
+	to, err := a.resolveTarget()
+	if err != nil {
+		return nil, err
+	}
+	if to.Addr != "" {
+		c, err := a.dial(ctx, to)
+		if err != nil {
+			return nil, err
+		}
+		return &session{Client: c}, nil
+	}
+	dir, err := a.stateDir(n.create)
+	var temporary string
+	if n.allowTemp && client.Kind(err) == client.Unreachable {
+		temporary, err = os.MkdirTemp("", "volley-")
+		dir = temporary
+	}
+	if err != nil {
+		return nil, err
+	}
+	if n.devices == nil {
+		n.devices = driverDevices
+	}
+	store, err := embeddedStore(ctx, a, n)
+	if err != nil {
+		return nil, err
+	}
+	supervisor, err := supervisorCommand()
+	if err != nil {
+		return nil, err
+	}
+	in, err := embedded.Open(ctx, embedded.Config{
+		Store: store, Supervisor: supervisor, Own: n.ownJobs, KeepAge: n.keep.age, KeepJobs: n.keep.jobs,
+		Dir: dir, Worker: n.worker, Capacity: n.capacity, MaxOutput: n.maxOutput, Devices: n.devices, Before: n.before, Waiting: warnOwnerUnresponsive(a.err, dir), Moving: printMigrationProgress(a.err),
+		Version: version(), Logger: a.logger(), RemoteShell: executablePath(),
+	})
+	if err != nil {
+		if temporary != "" {
+			_ = os.RemoveAll(temporary)
+		}
+		return nil, err
+	}
+	if in.RunsTasks() {
+		a.signals.working.Store(&localWorker{in, n})
+	}
+	return &session{Client: in.Client(), embedded: in, tempDir: temporary, reopen: a.openSession}, nil
+}
+
+// warnOwnerUnresponsive explains the wait while the directory's owner does not answer.
+func warnOwnerUnresponsive(stderr io.Writer, dir string) func(pid int) {
+	return func(pid int) {
+		fmt.Fprintf(stderr, "%s; waiting (Ctrl-C to stop)\n", embedded.Silence(dir, pid))
+	}
+}
+
+// printMigrationProgress reports the one-time migration of an older directory.
+func printMigrationProgress(stderr io.Writer) func(moved, total uint64) {
+	const every = 2 * time.Second
+	next := time.Now().Add(every)
+	return func(moved, total uint64) {
+		if time.Now().After(next) {
+			next = time.Now().Add(every)
+			fmt.Fprintf(stderr, "moving the results of earlier jobs into files, once: %s of %s\n", render.Bytes(int64(moved)), render.Bytes(int64(total)))
+		}
+	}
+}
+
+// stateDir is --dir, else the nearest .volley, else a new one here.
+func (a *app) stateDir(create bool) (string, error) {
+	dir := a.dir
+	if dir == "" {
+		found, err := embedded.Find(".")
+		if err == nil {
+			return found, nil
+		}
+		if !errors.Is(err, fs.ErrNotExist) {
+			return "", err
+		}
+		dir = embedded.DirName
+	}
+	if !create {
+		if _, err := os.Stat(dir); err != nil {
+			return "", &client.Error{Kind: client.Unreachable, Err: err, Msg: fmt.Sprintf(
+				"there is no %s here or above, and neither --coordinator nor VOLLEY_ADDR names a coordinator; `volley run FILE` makes one", dir)}
+		}
+	}
+	return filepath.Abs(dir)
+}

@@ -1,0 +1,184 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package main
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/volley-batch/volley/internal/jobfile"
+	"github.com/volley-batch/volley/internal/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+	"github.com/volley-batch/volley/worker"
+	"github.com/volley-batch/volley/worker/gpu"
+)
+
+// duration is a flag that takes what the job file takes; pflag's own takes no
+// days, and prints thirty of them as 720h0m0s.
+type duration time.Duration
+
+var _ pflag.Value = (*duration)(nil)
+
+func durationFlag(f *pflag.FlagSet, p *time.Duration, name string, value time.Duration, usage string) {
+	*p = value
+	f.Var((*duration)(p), name, usage)
+}
+
+func (d *duration) Set(s string) error {
+	v, err := jobfile.ParseDuration(s)
+	if err == nil {
+		*d = duration(v)
+	}
+	return err
+}
+
+// String is also what the help prints as the default; empty for none.
+func (d *duration) String() string { return durationText(time.Duration(*d)) }
+
+func (*duration) Type() string { return "duration" }
+
+func durationText(d time.Duration) string {
+	const day = 24 * time.Hour
+	switch {
+	case d == 0:
+		return ""
+	case d%day == 0:
+		return strconv.Itoa(int(d/day)) + "d"
+	}
+	return render.Duration(d)
+}
+
+// keepOptions say how long jobs are kept after their end.
+type keepOptions struct {
+	age  time.Duration
+	jobs int
+}
+
+func (o *keepOptions) register(f *pflag.FlagSet) {
+	durationFlag(f, &o.age, "keep-age", 30*24*time.Hour, "delete jobs and their output this long after they have ended, as in 12h or 90d")
+	f.IntVar(&o.jobs, "keep-jobs", 10_000, "keep at most this many ended jobs")
+}
+
+func (o *keepOptions) check() error {
+	if o.age <= 0 {
+		return usagef("--keep-age 0: want a duration above 0")
+	}
+	if o.jobs < 1 {
+		return usagef("--keep-jobs %d: want a number from 1", o.jobs)
+	}
+	return nil
+}
+
+// maxOutput is the upper bound of worker.Config.MaxOutputBytes.
+const maxOutput = 2 << 30
+
+// maxOutputFlag adds --max-output to a command that runs a worker.
+func maxOutputFlag(f *pflag.FlagSet, to *string) {
+	f.Var((*nonEmptyString)(to), "max-output", "keep at most this `size` of a task's stdout, and of its stderr: the beginning and the end; up to 2GiB (default 1GiB, or maxOutput of the job file)")
+}
+
+// parseMaxOutput reads the flag; 0: it is not given.
+func parseMaxOutput(text string) (int64, error) {
+	if text == "" {
+		return 0, nil
+	}
+	n, err := parseSize(text)
+	if err == nil && n > maxOutput {
+		err = errors.New("want at most 2GiB")
+	}
+	if err != nil {
+		return 0, usagef("--max-output %q: %w", text, err)
+	}
+	return n, nil
+}
+
+// nonEmptyString is an optional flag that rejects an empty value, as from an unset shell variable.
+type nonEmptyString string
+
+func (t *nonEmptyString) String() string { return string(*t) }
+
+func (t *nonEmptyString) Type() string { return "string" }
+
+func (t *nonEmptyString) Set(text string) error {
+	if text == "" {
+		return errors.New("it is empty")
+	}
+	*t = nonEmptyString(text)
+	return nil
+}
+
+// parseSize reads 16GiB, 1.5GB or a number of bytes.
+func parseSize(s string) (int64, error) {
+	digits := strings.TrimRight(s, "BKMGTikmgt ")
+	unit := strings.TrimSpace(s[len(digits):])
+	factors := map[string]float64{"": 1, "B": 1, "kB": 1e3, "KB": 1e3, "MB": 1e6, "GB": 1e9, "TB": 1e12, "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30, "TiB": 1 << 40}
+	f, ok := factors[unit]
+	n, err := strconv.ParseFloat(digits, 64)
+	if err != nil || !ok || !(n > 0) || n*f < 1 || n*f > 1<<60 {
+		return 0, errors.New("want a size such as 512MiB or 16GiB")
+	}
+	return int64(n * f), nil
+}
+
+func parseLabels(list []string) ([]*volleyv1.Label, error) {
+	var out []*volleyv1.Label
+	for _, l := range list {
+		k, v, ok := strings.Cut(l, "=")
+		if !ok || k == "" {
+			return nil, usagef("--label %q: want key=value", l)
+		}
+		out = append(out, &volleyv1.Label{Key: k, Value: v})
+	}
+	return out, nil
+}
+
+const fakeGPUsHelp = "simulate the GPUs described in this `file`, to try scheduling without hardware"
+
+// findDevices returns the source of a worker's GPUs: the driver, or a file of fake GPUs, which is
+// read now so that its errors come first.
+func findDevices(fake string) (worker.OpenDevices, error) {
+	if fake == "" {
+		return driverDevices, nil
+	}
+	script, err := gpu.ReadScript(fake)
+	if err != nil {
+		return nil, fmt.Errorf("--fake-gpus: %w", err)
+	}
+	return func(node string, log *slog.Logger) (gpu.Source, error) { return script.Open(node, log), nil }, nil
+}
+
+func driverDevices(_ string, log *slog.Logger) (gpu.Source, error) { return gpu.Open(log), nil }
+
+// suggestFlag adds the nearest flag to the error about one that is not known.
+func suggestFlag(cmd *cobra.Command, err error) error {
+	name, ok := strings.CutPrefix(err.Error(), "unknown flag: --")
+	if !ok {
+		return err
+	}
+	var names []string
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if !f.Hidden {
+			names = append(names, f.Name)
+		}
+	})
+	best := sharding.NearestWord(name, names)
+	if best == "" {
+		// An abbreviation, such as --fail for --failed, is too far away to count as a typo.
+		const minPrefix = 3
+		i := slices.IndexFunc(names, func(n string) bool { return strings.HasPrefix(n, name) })
+		if i < 0 || len(name) < minPrefix {
+			return err
+		}
+		best = names[i]
+	}
+	return fmt.Errorf("%w; did you mean --%s?", err, best)
+}

@@ -1,0 +1,100 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/volley-batch/volley/internal/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+func newIdentityCommand(a *app) *cobra.Command {
+	return newCommandGroup(&cobra.Command{
+		Use:     "identity COMMAND",
+		Short:   "List and revoke certificates",
+		Long:    "List and revoke the certificates of the cluster's users and machines.",
+		Example: "  volley identity ls\n  volley identity revoke worker/gpu-3",
+	}, newIdentityLsCommand(a), newIdentityRevokeCommand(a))
+}
+
+func newIdentityLsCommand(a *app) *cobra.Command {
+	req := &volleyv1.ListIdentitiesRequest{}
+	c := &cobra.Command{
+		Use:   "ls",
+		Short: "List identities",
+		Long:  "List the identities of the cluster, each with its newest certificate.",
+		Args:  cobra.NoArgs,
+	}
+	c.Flags().StringVar(&req.Role, "role", "", "only identities with this `role`")
+	c.Flags().BoolVarP(&req.All, "all", "a", false, "include revoked and expired identities")
+	completeWords(c, "role", "viewer, submitter, operator, admin, worker or coordinator")
+	return listCommand(a, c, "identities", identityListing, func(ctx context.Context, s *session, _ []string) ([]*volleyv1.Identity, error) {
+		return s.Identities(ctx, req)
+	})
+}
+
+func identityListing(now time.Time) render.Listing[*volleyv1.Identity] {
+	name := func(i *volleyv1.Identity) string { return i.GetRole() + "/" + i.GetName() }
+	return render.Listing[*volleyv1.Identity]{
+		Name: name,
+		Columns: []render.Column[*volleyv1.Identity]{
+			{Name: "IDENTITY", Cell: name},
+			{Name: "POOL", Sparse: true, Cell: (*volleyv1.Identity).GetPool},
+			{Name: "STATE", Cell: func(i *volleyv1.Identity) string {
+				switch {
+				case i.GetRevoked():
+					return "REVOKED"
+				case i.GetExpiresAt() <= now.UnixMilli():
+					return "ENDED"
+				}
+				return "VALID"
+			}},
+			{Name: "ISSUED", Cell: func(i *volleyv1.Identity) string { return render.Time(i.GetIssuedAt()) }},
+			{Name: "EXPIRES", Cell: func(i *volleyv1.Identity) string { return render.Time(i.GetExpiresAt()) }},
+			{Name: "SERIAL", Wide: true, Cell: (*volleyv1.Identity).GetSerial},
+			{Name: "TOKEN", Wide: true, Cell: (*volleyv1.Identity).GetTokenId},
+		},
+	}
+}
+
+func newIdentityRevokeCommand(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:   "revoke IDENTITY|SERIAL",
+		Short: "Revoke a certificate",
+		Long: `Revoke a certificate: within a second, its calls are refused and its connections cut.
+
+IDENTITY is role/name and revokes all current certificates of that name; a new token
+can grant the name again. SERIAL (see volley identity ls -o wide) does the same if it
+is the name's newest certificate, and otherwise revokes only that one.`,
+		Example: "  volley identity revoke worker/gpu-3",
+		Args:    cobra.ExactArgs(1),
+
+		ValidArgsFunction: remoteCompleter(a, 1, offerIdentities),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			req := &volleyv1.RevokeRequest{Serial: args[0]}
+			if role, name, ok := strings.Cut(args[0], "/"); ok {
+				req = &volleyv1.RevokeRequest{Role: role, Name: name}
+			}
+			return a.withSession(cmd.Context(), func(s *session) error {
+				r, err := s.Revoke(cmd.Context(), req)
+				if err != nil {
+					return err
+				}
+				if i := r.GetIdentity(); i != nil || req.GetSerial() == "" {
+					a.printf("%s is revoked\n", render.Clean(cmp.Or(req.GetRole(), i.GetRole())+"/"+cmp.Or(req.GetName(), i.GetName())))
+					return nil
+				}
+				a.printf("certificate %s is revoked\n", render.Clean(args[0]))
+				fmt.Fprintln(a.err, "it is not the newest certificate of any identity: if it was renewed, the newer one is still valid; `volley identity revoke ROLE/NAME` revokes all of them")
+				return nil
+			})
+		},
+	}
+}

@@ -1,0 +1,192 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"os/signal"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/volley-batch/volley/internal/render"
+	"github.com/volley-batch/volley/internal/systemd"
+	"github.com/volley-batch/volley/worker"
+)
+
+// signalDebounce is the time within which signals count as one: `timeout` signals both the process
+// and its group.
+const signalDebounce = 100 * time.Millisecond
+
+// signalHandler handles SIGINT, SIGTERM and SIGHUP. Commands register with it what a second
+// interrupt has to kill or warn about, and what SIGHUP restarts.
+type signalHandler struct {
+	stderr io.Writer
+	// restart handles SIGHUP in a worker. If it is nil, SIGHUP is an interrupt.
+	restart atomic.Pointer[restarter]
+	// working is the embedded instance that runs tasks in this process, or nil.
+	working atomic.Pointer[localWorker]
+	// remote is the id of the job that run has submitted to a remote coordinator, until the job is
+	// known to end. It is empty during the submit, and nil if there is no such job.
+	remote atomic.Pointer[string]
+}
+
+// interruptible ends the context at the first SIGINT, SIGTERM or SIGHUP, and
+// the process at the next SIGINT or SIGTERM: a coordinator that does not answer
+// must not keep a user from leaving.
+//
+// A terminal that closes sends SIGHUP, often twice (the shell and the kernel):
+// the second one leaves the clean stop alone. Under nohup it is ignored from
+// the start and stays so. A SIGHUP that a worker takes is not an interrupt.
+func (h *signalHandler) interruptible(parent context.Context) (context.Context, func()) {
+	ctx, cancel := context.WithCancelCause(parent)
+	signals := make(chan os.Signal, 2)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+	if h.restart.Load() != nil || !signal.Ignored(syscall.SIGHUP) {
+		signal.Notify(signals, syscall.SIGHUP)
+	}
+	go func() {
+		for s := range signals {
+			if s != syscall.SIGHUP || !h.handleHangup() {
+				break
+			}
+		}
+		cancel(errInterrupted)
+		first := time.Now()
+		for s := range signals {
+			if s != syscall.SIGHUP && time.Since(first) > signalDebounce {
+				break
+			}
+		}
+		h.killLocalTasks()
+		os.Exit(exitInterrupted)
+	}()
+	return ctx, func() {
+		signal.Stop(signals)
+		cancel(nil)
+	}
+}
+
+// killLocalTasks handles the second interrupt: tasks that ignore SIGTERM must not outlive the
+// command.
+func (h *signalHandler) killLocalTasks() {
+	h.warnJobStillRunning()
+	w := h.working.Load()
+	if w == nil {
+		return
+	}
+	n, others := w.instance.Kill()
+	how := "run the same command to go on"
+	if w.options.fresh {
+		how = "the same command begins again"
+	}
+	switch n {
+	case 0:
+		fmt.Fprintln(h.stderr, "left at once; "+how)
+	case 1:
+		fmt.Fprintln(h.stderr, "1 task was killed; "+how)
+	default:
+		fmt.Fprintf(h.stderr, "%s tasks were killed; %s\n", render.Count(uint64(n)), how)
+	}
+	if others {
+		continueInBackground(h.stderr, w.instance.Dir(), w.options, nil)
+	}
+}
+
+// warnJobStillRunning says that the job keeps running in the cluster after the command exits.
+func (h *signalHandler) warnJobStillRunning() {
+	switch id := h.remote.Load(); {
+	case id == nil:
+	case *id == "":
+		fmt.Fprintln(h.stderr, "the job may have been submitted and be running: check with `volley ls`")
+	default:
+		fmt.Fprintf(h.stderr, "job %s is still running: `volley wait %s` follows it, `volley cancel %s --terminate` ends it\n", *id, *id, *id)
+	}
+}
+
+// enableRestartOnHangup makes SIGHUP restart this process. It is called before the agent exists;
+// otherwise a second reload right after the first would be an interrupt, and end the tasks that
+// were just adopted.
+func (h *signalHandler) enableRestartOnHangup() *restarter {
+	h.restart.CompareAndSwap(nil, &restarter{})
+	return h.restart.Load()
+}
+
+// handleHangup reports whether a SIGHUP was taken as a restart.
+func (h *signalHandler) handleHangup() bool {
+	r := h.restart.Load()
+	if r == nil || hasTerminal() {
+		return false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.agent != nil && !r.agent.Detach() {
+		return false
+	}
+	r.requested = true
+	return true
+}
+
+// restartedEnv marks a process that a worker executed in its place.
+const restartedEnv = "VOLLEY_RESTARTED"
+
+// restarter handles SIGHUP in a worker: it re-executes the program, which may have been upgraded,
+// and the tasks keep running. With a terminal, SIGHUP is an interrupt instead.
+type restarter struct {
+	mu        sync.Mutex
+	requested bool
+	agent     *worker.Agent // nil: not made yet
+}
+
+// setAgent registers the agent to detach on SIGHUP, and detaches it if one has already come.
+func (r *restarter) setAgent(agent *worker.Agent) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.agent = agent
+	if r.requested {
+		r.requested = agent.Detach()
+	}
+}
+
+// exec is called when the agent has ended: if a SIGHUP was why, it executes the
+// program in place of this one. The process stays the same, and whoever looks after
+// it (systemd, say) sees no end of it.
+func (r *restarter) exec(ctx context.Context, log *slog.Logger) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.requested || ctx.Err() != nil {
+		return nil
+	}
+	path, err := os.Executable()
+	if err == nil {
+		notifyServiceManager(log, systemd.Reloading)
+		// Handlers do not survive exec, and the default action would kill the new process.
+		signal.Ignore(syscall.SIGHUP)
+		err = syscall.Exec(path, os.Args, append(os.Environ(), restartedEnv+"=1"))
+	}
+	return fmt.Errorf("restart %s: %w; the tasks keep running, start the worker again", path, err)
+}
+
+// restarted reports whether a worker re-executed itself as this process. SIGHUP is then ignored
+// because of the restart, not because of nohup.
+func restarted() bool {
+	_, is := os.LookupEnv(restartedEnv)
+	_ = os.Unsetenv(restartedEnv) // tasks inherit the rest
+	return is
+}
+
+// hasTerminal says whether a terminal controls this process.
+func hasTerminal() bool {
+	f, err := os.Open("/dev/tty")
+	if err != nil {
+		return !errors.Is(err, syscall.ENXIO) && !errors.Is(err, os.ErrNotExist)
+	}
+	_ = f.Close() // only looked for
+	return true
+}
