@@ -37,7 +37,7 @@ type Engine interface {
 	View(ctx context.Context, f func(*state.State)) error
 }
 
-// Dispatcher is the WorkerService. It is safe for concurrent use.
+// Dispatcher implements the WorkerService. It is safe for concurrent use.
 type Dispatcher struct {
 	volleyv1.UnimplementedWorkerServiceServer
 	log *slog.Logger
@@ -48,25 +48,25 @@ type Dispatcher struct {
 	redirect func() error
 
 	mu sync.Mutex
-	// greeting has sessions whose Hello is on its way through the engine.
+	// pending has the sessions whose Hello the engine has not released yet.
 	greeting map[*volleyv1.Hello]*session
 	sessions map[uint32]*session
-	// lastSeen of workers without a session.
+	// lastSeen is when each disconnected worker last sent a message.
 	lastSeen map[uint32]time.Time
-	// gossip is what workers are told to gossip; nil: nothing yet.
+	// gossip is sent to all workers; nil until SetGossip.
 	gossip *volleyv1.GossipSettings
-	// revoked is nil before the first worker is welcome.
+	// revoked caches the revocations; nil until the first welcome.
 	revoked       *volleyv1.Revocations
 	multiNodeJobs multiNodeJobs
 	closed        bool
 
 	permits *permits
-	secrets *secret.Keeper // nil: jobs with secrets find none
-	refused string         // directory for malformed reports; empty: they are not kept
+	secrets *secret.Keeper // nil: secrets of jobs cannot be decrypted
+	refused string
 }
 
-// New makes a dispatcher. Bind gives it the engine, which in turn is given
-// Release; until then Connect waits.
+// New returns a dispatcher. The engine needs its Release, so the engine is set
+// later, with Bind; until then Connect waits.
 func New(log *slog.Logger) *Dispatcher {
 	return &Dispatcher{
 		log: log, bound: make(chan struct{}),
@@ -81,16 +81,16 @@ func (d *Dispatcher) Bind(e Engine) {
 	close(d.bound)
 }
 
-// SetRedirect sets what a worker is told while this coordinator does not lead: a
-// status that says who does. Call it before Bind.
+// SetRedirect sets the source of the status that names the leader, which
+// workers get while this coordinator is not the leader. Call it before Bind.
 func (d *Dispatcher) SetRedirect(f func() error) { d.redirect = f }
 
-// SetSecrets sets what decrypts the secrets of jobs, which workers get with them. Call it
-// before Bind.
+// SetSecrets sets the keeper that decrypts the secrets of jobs for workers.
+// Call it before Bind.
 func (d *Dispatcher) SetSecrets(k *secret.Keeper) { d.secrets = k }
 
-// secretsOf are the values of a job's secrets. One that cannot be had is left out, and
-// the worker says so of each task.
+// secretsOf decrypts a job's secrets. One that cannot be decrypted is left out,
+// and the worker reports that for each task.
 func (d *Dispatcher) secretsOf(j *state.Job) (list []*volleyv1.EnvVar) {
 	for _, v := range j.Spec.GetSecrets() {
 		value, err := "", errors.New("this coordinator cannot store secrets")
@@ -106,11 +106,12 @@ func (d *Dispatcher) secretsOf(j *state.Job) (list []*volleyv1.EnvVar) {
 	return list
 }
 
-// settleTimeout bounds what the end of a coordinator waits for that only spares the
-// next one a second.
+// finalUsageTimeout bounds how long Close waits to journal the usage of limits,
+// which only saves the next leader a second.
 const settleTimeout = time.Second
 
-// Close cuts all sessions; workers go on and connect again elsewhere or later.
+// Close ends all sessions. Workers keep running and reconnect, later or to
+// another coordinator.
 func (d *Dispatcher) Close() {
 	ctx, cancel := context.WithTimeout(context.Background(), settleTimeout)
 	defer cancel()
@@ -121,16 +122,16 @@ func (d *Dispatcher) Close() {
 	d.closeSessions(errStopping)
 }
 
-// Reset cuts all sessions because this coordinator leads no longer: their
-// workers go on and connect to the next leader, which they are told as far as
-// it is known. It does not block.
+// Reset ends all sessions because this coordinator has lost leadership. Workers
+// keep running and are redirected to the next leader, if it is known. It does
+// not block.
 func (d *Dispatcher) Reset() {
 	err := d.unavailable(engine.ErrNotLeader)
 	d.permits.reset()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.closeSessions(err)
-	// The numbers of workers that were never committed may mean others soon.
+	// Worker numbers that were never committed may be assigned to other workers.
 	clear(d.lastSeen)
 	clear(d.sessions)
 	clear(d.greeting)
@@ -150,10 +151,11 @@ var (
 	errStopping = status.Error(codes.Unavailable, "the coordinator is stopping")
 	errEnded    = status.Error(codes.Canceled, "the stream has ended")
 	errReplaced = status.Error(codes.Aborted, "the worker has connected again")
-	errLost     = status.Error(codes.Aborted, "nothing was heard of the worker for longer than its lease")
+	errLost     = status.Error(codes.Aborted, "the worker was silent for longer than its lease")
 )
 
-// Release takes the effects of a durable batch, see engine.Release.
+// Release turns the effects of a durable batch into messages; see
+// engine.Release.
 func (d *Dispatcher) Release(st *state.State, effects []state.Effect) {
 	pace := uint32(scheduler.ReportEvery(st.ReadyWorkers()).Milliseconds())
 	d.mu.Lock()
@@ -171,7 +173,7 @@ func (d *Dispatcher) Release(st *state.State, effects []state.Effect) {
 			}
 		case state.RevokeEffect:
 			if g := d.multiNodeJobs.byLease[e.Revoke.GetLeaseId()]; g != nil {
-				d.multiNodeJobs.drop(g.job) // as a unit
+				d.multiNodeJobs.drop(g.job) // a multi-node job is revoked as a whole
 			}
 			if s := d.sessions[e.Worker]; s != nil {
 				s.queue(func(m *volleyv1.ConnectResponse) { m.Revokes = append(m.Revokes, e.Revoke) })
@@ -226,7 +228,7 @@ func (d *Dispatcher) attach(st *state.State, e state.HelloEffect, pace uint32) {
 		m.Gossip = d.gossip
 		m.Revoked = d.revocations(st)
 		for _, h := range s.hello.GetHeld() {
-			// The worker may have been started again since, and has not kept them.
+			// The worker may have restarted, and it does not store secrets.
 			if l := st.Lease(h.GetLeaseId()); l != nil && l.Worker == e.Worker {
 				if j := st.Job(l.Job); j != nil && len(j.Spec.GetSecrets()) > 0 {
 					s.addJobSpec(m, j)
@@ -244,8 +246,7 @@ func (d *Dispatcher) Connect(stream grpc.BidiStreamingServer[volleyv1.ConnectReq
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	// Before its Hello is looked at: what that is held against, only the leader
-	// knows.
+	// Redirect before reading the Hello: only the leader can validate it.
 	if d.redirect != nil && !d.engine.Leading() {
 		return d.redirect()
 	}
@@ -279,8 +280,8 @@ func (d *Dispatcher) Connect(stream grpc.BidiStreamingServer[volleyv1.ConnectReq
 // session.
 func (d *Dispatcher) sendHello(ctx context.Context, s *session) error {
 	if err := ctx.Err(); err != nil {
-		// The stream has broken, and the worker's next one may have come in
-		// before: a Hello that overtakes nothing must not cut that one off.
+		// The stream has broken, and the worker may have opened another already.
+		// This stale Hello must not close that one.
 		return d.unavailable(err)
 	}
 	d.mu.Lock()
@@ -324,12 +325,13 @@ func (d *Dispatcher) detach(s *session) {
 	if !current || closed {
 		return
 	}
-	// It may wait for a place in the queue, as the session's reports have. The
-	// error means that this engine gives nobody up any more.
+	// This may block on the engine's inbox, as the session's reports do. An error
+	// means that this engine no longer declares workers lost.
 	_ = d.engine.Disconnected(context.Background(), s.hello.GetNodeId(), s.hello.GetEpoch(), s.number)
 }
 
-// Disk is why a worker starts no task; nil: there is room, or it is not connected.
+// DiskShortage returns the shortage that keeps a worker from starting tasks;
+// nil if there is none or the worker is not connected.
 func (d *Dispatcher) Disk(worker uint32) *volleyv1.DiskShortage {
 	d.mu.Lock()
 	s := d.sessions[worker]
@@ -342,8 +344,8 @@ func (d *Dispatcher) Disk(worker uint32) *volleyv1.DiskShortage {
 	return s.disk
 }
 
-// LastHeard says whether the worker has a session, and when it was last heard of
-// (zero: not since this coordinator started).
+// LastHeard reports whether the worker has a session, and when it last sent a
+// message (zero: not since this coordinator started).
 func (d *Dispatcher) LastHeard(worker uint32) (connected bool, at time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -353,8 +355,8 @@ func (d *Dispatcher) LastHeard(worker uint32) (connected bool, at time.Time) {
 	return false, d.lastSeen[worker]
 }
 
-// unavailable is what a worker hears when the engine does not take what it
-// says: that it should try again, and where.
+// unavailable converts an error of the engine into a status that tells the
+// worker to retry, and where.
 func (d *Dispatcher) unavailable(err error) error {
 	if errors.Is(err, engine.ErrNotLeader) && d.redirect != nil {
 		return d.redirect()

@@ -7,43 +7,44 @@
 //
 // A session begins with a Hello, which goes through the engine like every
 // command. Its effects attach the session to the worker; from then on the
-// session sends what the effects say, in the order in which their batches
-// became durable. A session is told only what follows from its own Hello or
-// what was decided after it: when a worker has two streams for a moment, the
-// newer Hello cuts the older off.
+// session sends messages for the worker's effects, in the order in which their
+// batches became durable. A session only gets effects of its own Hello and of
+// later entries. If a worker has two streams for a moment, the newer Hello
+// closes the older stream.
 //
-// What a cut session had not sent yet is dropped. The next Hello states what
-// the worker holds, and the state puts the difference back in the queue, so
-// nothing here needs to be kept or repeated.
+// Messages that a closed session had not sent yet are dropped. The next Hello
+// lists the leases that the worker holds, and the state requeues the
+// difference, so nothing here needs to be stored or repeated.
 //
-// # Gangs
+// # Multi-node jobs
 //
-// The ranks of a multi-node job start when all of its workers have said, in their
-// present sessions, that theirs are ready. What is known of that is in memory only: it
-// is said again after every Hello, with the start that a worker has had.
+// The ranks of a multi-node job start when all of its workers have reported, in
+// their current sessions, that their ranks are ready. This is kept in memory
+// only: workers report it again after every Hello, along with any start message
+// that they have received.
 //
-// # Suspicion
+// # Suspected workers
 //
-// Suspect has a worker asked for a sign of life over its session. The hint may
-// come from anybody: what counts is the answer, see package engine.
+// Suspect probes a worker over its session. The hint may come from any source,
+// since only the worker's answer counts; see package engine.
 //
 // # Blocking
 //
 // Release is called by the engine and only appends to queues. Each session has
-// one goroutine that receives and one that sends. A report blocks its receiver
-// while the engine's inbox is full: that is the back-pressure on workers.
-// Output of tasks travels on the same stream and has credit of its own, so a
-// slow reader of logs never holds up reports; one that is too far behind, of a
-// worker that sends more than its credit, is cut off.
+// one goroutine that receives and one that sends. A report blocks the receiver
+// while the engine's inbox is full: that is the back-pressure on workers. Task
+// output travels on the same stream but has its own flow-control credit, so a
+// slow log reader never delays reports. If a worker exceeds its credit and the
+// reader falls too far behind, the read fails.
 //
-// Every message is a sign of life of its worker. The engine hears of it with
-// reports and heartbeats, and now and then with the rest.
+// Every message proves that its worker is alive. The engine learns this from
+// each report and heartbeat, and periodically from other messages.
 //
 // # Devices
 //
-// What the devices of a worker do is kept with its session and nowhere else:
-// nothing of it is durable, and of a worker without a session nothing is known. A
-// change of their health is journaled, in order with the worker's reports. Tasks
-// that do nothing with their devices for longer than their queue allows are
-// proposed to be stopped; the state decides what follows.
+// Device samples are kept in the worker's session only: they are not durable,
+// and a disconnected worker has none. Changes of device health are journaled,
+// in order with the worker's reports. For a task that leaves its devices idle
+// for longer than its queue allows, the session proposes a preemption; the
+// state decides what follows.
 package dispatch

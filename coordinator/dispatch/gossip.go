@@ -4,8 +4,8 @@ package dispatch
 
 import volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 
-// SetGossip has every worker told what it needs to gossip, those that connect
-// later with their welcome. The message is not to be written to. It does not
+// SetGossip sends the gossip settings to all workers; those that connect later
+// get them with their welcome. g must not be modified afterwards. It does not
 // block.
 func (d *Dispatcher) SetGossip(g *volleyv1.GossipSettings) {
 	d.mu.Lock()
@@ -16,8 +16,8 @@ func (d *Dispatcher) SetGossip(g *volleyv1.GossipSettings) {
 	}
 }
 
-// GossipAddrs are the nodes that have a session, and where they gossip; empty:
-// they do not.
+// GossipAddrs returns the gossip address of each connected node, by node ID. It
+// is empty for a node that does not gossip.
 func (d *Dispatcher) GossipAddrs() map[string]string {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -13,30 +13,30 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// logWindow is how much output of one request may be on its way or waiting
-// here for a slow reader.
+// logWindow is the flow-control window of one log request, in bytes: output in
+// flight or buffered for a slow reader.
 const logWindow = 1 << 20
 
-// logReader is one running request for output.
+// logReader buffers the output of one log request.
 type logReader struct {
 	mu     sync.Mutex
 	chunks [][]byte
-	// waiting is the bytes in chunks.
+	// buffered is the number of bytes in chunks.
 	waiting int64
 	ended   bool
 	err     error
 	wake    chan struct{}
 }
 
-// maxWaiting is how much a worker that does not keep to its credit may send
-// ahead of a slow reader. Refusing to receive would hold up its reports, and
-// keeping everything would fill the coordinator's memory.
+// maxBuffered is how far a worker that ignores its credit may get ahead of a
+// slow reader, in bytes. Not receiving would delay its reports, and buffering
+// everything would fill the coordinator's memory.
 const maxWaiting = 8 * logWindow
 
 var errAhead = status.Errorf(codes.ResourceExhausted,
 	"the reader is more than %d MiB of output behind: read the end only (tail), or read faster", maxWaiting>>20)
 
-// put takes one chunk. It answers false when no more is wanted.
+// put adds one chunk, and reports whether more are wanted.
 func (l *logReader) put(data []byte, end bool, err error) bool {
 	l.mu.Lock()
 	if !l.ended {
@@ -86,8 +86,8 @@ func (s *session) handleLogChunk(c *volleyv1.LogChunk) {
 	}
 }
 
-// errNoNode is a refusal and not UNAVAILABLE: clients take that for the
-// coordinator's own absence and wait for it.
+// errNoNode is not UNAVAILABLE, because clients would take that to mean that
+// the coordinator is down, and wait.
 var errNoNode = status.Error(codes.FailedPrecondition, "the node that has the output is not connected: see `volley nodes`")
 
 var errNodeLost = status.Error(codes.FailedPrecondition, "the connection to the node that has the output was lost")
@@ -141,8 +141,8 @@ func (d *Dispatcher) ReadLog(ctx context.Context, worker uint32, req *volleyv1.L
 	}
 }
 
-// OutputStores are connected workers that can read what others have left in a store: one
-// for each store, and not the given one.
+// OutputStores returns, for each shared output store, one connected worker
+// other than except that can read it.
 func (d *Dispatcher) OutputStores(except uint32) []uint32 {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -16,16 +16,17 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// multiNode is an attempt of a multi-node job until it has started, and after that
-// for workers that come back without having heard of it. It is in memory only: a
-// new leader hears from every worker what it holds and has started.
+// multiNode tracks the start of one attempt of a multi-node job. It is kept
+// after the start for workers that reconnect without having received it. It is
+// in memory only: every worker tells a new leader what it holds and has
+// started.
 type multiNode struct {
 	job     uint64
 	attempt uint32
 	nodes   uint32
 	main    uint32
 	members []*member
-	// start is what was sent, without the lease; nil: nothing yet.
+	// start is the start message without a lease ID; nil until it is sent.
 	start *volleyv1.GangStart
 }
 
@@ -34,15 +35,16 @@ type member struct {
 	lease   uint64
 	worker  uint32
 	numbers []uint32
-	// session that has said that it is ready. It counts while it is the worker's.
+	// session reported the lease as ready. That counts only while it is the
+	// worker's current session.
 	session *session
 	port    uint32
-	started *volleyv1.GangStart // as its worker has it; nil: it has not started
-	// told is the session that the start was sent in.
+	started *volleyv1.GangStart // the start that the worker reports; nil if it has none
+	// startSentTo is the session in which the start was sent.
 	told *session
 }
 
-// secretBytes is how long the secret of a multi-node job is.
+// secretBytes is the length of a multi-node job's secret.
 const secretBytes = 32
 
 // multiNodeJobs is the table of multi-node jobs. Guarded by Dispatcher.mu.
@@ -63,7 +65,7 @@ func (t *multiNodeJobs) add(g *multiNode) {
 	}
 }
 
-// drop forgets the multi-node job of a job: it starts no more.
+// drop forgets a job, so that it will not be started.
 func (t *multiNodeJobs) drop(job uint64) {
 	if g := t.byJob[job]; g != nil {
 		delete(t.byJob, job)
@@ -73,8 +75,8 @@ func (t *multiNodeJobs) drop(job uint64) {
 	}
 }
 
-// granted notes a lease of a multi-node job. Those of an earlier attempt go with the first of
-// another one. Called under mu.
+// addGrant records a lease of a multi-node job. The first lease of a new
+// attempt drops those of the previous one.
 func (t *multiNodeJobs) granted(st *state.State, e state.GrantEffect) {
 	id, job, attempt := e.Grant.GetLeaseId(), e.Grant.GetJob(), e.Grant.GetAttempt()
 	if t.byLease[id] != nil {
@@ -93,7 +95,7 @@ func (t *multiNodeJobs) granted(st *state.State, e state.GrantEffect) {
 	t.byLease[id] = g
 }
 
-// lost forgets the multi-node jobs that a worker was of: they end. Called under mu.
+// dropWorker forgets the jobs that have a lease on a lost worker.
 func (t *multiNodeJobs) lost(worker uint32) {
 	for job, g := range t.byJob {
 		if slices.ContainsFunc(g.members, func(m *member) bool { return m.worker == worker }) {
@@ -102,10 +104,12 @@ func (t *multiNodeJobs) lost(worker uint32) {
 	}
 }
 
-// handleMultiNodeReady takes what a worker says of its leases of multi-node jobs.
+// handleMultiNodeReady records which leases of multi-node jobs the worker has
+// ready, and starts the jobs that are complete.
 func (s *session) handleMultiNodeReady(ctx context.Context, list []*volleyv1.GangReady) error {
 	for _, r := range list {
-		// So that it is not blamed when the multi-node job does not start in time.
+		// Tell the engine, so that this worker is not blamed if the start times
+		// out.
 		if err := s.d.engine.MultiNodeReady(ctx, r.GetLeaseId()); err != nil {
 			return s.d.unavailable(err)
 		}
@@ -135,7 +139,7 @@ func (s *session) handleMultiNodeReady(ctx context.Context, list []*volleyv1.Gan
 	s.d.mu.Lock()
 	defer s.d.mu.Unlock()
 	if s.d.sessions[s.worker] != s {
-		return nil // replaced: the next session says it again
+		return nil // replaced; the worker repeats it in the next session
 	}
 	for _, g := range found {
 		// Another session may have found it too, or its next attempt been granted.
@@ -146,7 +150,7 @@ func (s *session) handleMultiNodeReady(ctx context.Context, list []*volleyv1.Gan
 	for _, r := range list {
 		g := s.d.multiNodeJobs.byLease[r.GetLeaseId()]
 		if g == nil {
-			continue // over: it hears, or has heard, that its lease is
+			continue // the job has ended; the worker gets a revocation, or has got one
 		}
 		for _, m := range g.members {
 			if m.lease == r.GetLeaseId() && m.worker == s.worker {
@@ -158,8 +162,8 @@ func (s *session) handleMultiNodeReady(ctx context.Context, list []*volleyv1.Gan
 	return nil
 }
 
-// startMultiNode starts a multi-node job all of whose leases are ready, and those of it that are
-// ready again and have not heard of it. Called under mu.
+// startMultiNode sends the start, once all leases of a job are ready, to each
+// member that has not received it. Called under mu.
 func (d *Dispatcher) startMultiNode(g *multiNode) {
 	for _, m := range g.members {
 		if m.session == nil || d.sessions[m.worker] != m.session {
@@ -183,8 +187,8 @@ func (d *Dispatcher) startMultiNode(g *multiNode) {
 	}
 }
 
-// begin makes the start of a multi-node job; nil: it cannot be, as one of its nodes has
-// ended before another one has started. Then its hold runs out.
+// newStart builds the start message. It returns nil if a node has ended before
+// another has started; the job's hold then expires.
 func (g *multiNode) begin() *volleyv1.GangStart {
 	start := &volleyv1.GangStart{Nodes: make([]*volleyv1.GangNode, g.nodes)}
 	for _, m := range g.members {
@@ -206,7 +210,8 @@ func (g *multiNode) begin() *volleyv1.GangStart {
 	}
 	for _, m := range g.members {
 		if m.started != nil {
-			// The leader before this one has started a part of it.
+			// The previous leader has started some ranks: keep its address and
+			// secret.
 			start.MasterAddr, start.MasterPort, start.Secret = m.started.GetMasterAddr(), m.started.GetMasterPort(), m.started.GetSecret()
 			return start
 		}
@@ -216,8 +221,8 @@ func (g *multiNode) begin() *volleyv1.GangStart {
 	return start
 }
 
-// NotReady are the workers that a multi-node job waits for at its start; none when it has
-// started, or is not known here.
+// WorkersNotReady returns the workers that a multi-node job is waiting for;
+// none if the job has started or is unknown here.
 func (d *Dispatcher) NotReady(job uint64) []uint32 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -234,8 +239,8 @@ func (d *Dispatcher) NotReady(job uint64) []uint32 {
 	return list
 }
 
-// addr is by what other nodes reach the worker: where it listens for them, or
-// what its session comes from.
+// addr returns the host at which other nodes reach the worker: the one it
+// listens on, or else the source of its session.
 func (s *session) addr() string {
 	for _, at := range []string{s.hello.GetPeerAddr(), s.hello.GetGossipAddr()} {
 		if host, _, err := net.SplitHostPort(at); err == nil && host != "" && !strings.HasPrefix(at, "unix:") {
@@ -250,8 +255,8 @@ func (s *session) addr() string {
 	return "127.0.0.1" // a unix socket, or this process
 }
 
-// multiNodeOf is the multi-node job of a lease that an earlier leader has granted; nil: it is
-// over.
+// multiNodeOf rebuilds the entry for a lease that an earlier leader granted. It
+// returns nil if the attempt has ended.
 func multiNodeOf(st *state.State, lease uint64) *multiNode {
 	l := st.Lease(lease)
 	if l == nil {

@@ -15,13 +15,14 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// programs numbers the sources that are no workers, above the numbers of those.
+// programs numbers the permit sources that are not workers. Their numbers are
+// above firstProgram, which no worker reaches.
 var programs atomic.Uint64
 
 const firstProgram = 1 << 32
 
-// ServePermits gives permits to a program of a user that is no task, until its stream
-// ends.
+// ServePermits grants permits to a user's program that is not a task, until its
+// stream ends.
 func (d *Dispatcher) ServePermits(user string, stream grpc.BidiStreamingServer[volleyv1.PermitRequest, volleyv1.PermitResponse]) error {
 	ctx, over := stream.Context(), d.permits.leadershipEnded()
 	var mu sync.Mutex
@@ -62,7 +63,7 @@ func (d *Dispatcher) ServePermits(user string, stream grpc.BidiStreamingServer[v
 			next = nil
 			mu.Unlock()
 			if r == nil {
-				continue // it went with the last one
+				continue // sent with the previous response
 			}
 			if err := stream.Send(r); err != nil {
 				return err

@@ -11,15 +11,15 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// users says who submitted the jobs whose tasks take permits: they ask thousands of times
-// a second, and the state is asked once for each job. A job's user never changes.
+// jobUsers caches the user of each job whose tasks take permits. Tasks ask
+// thousands of times a second, and a job's user never changes.
 type users map[uint64]string
 
-// maxUsers is how many jobs are remembered. Beyond that all are asked for again, which
-// is cheaper than to know which of them still run.
+// maxCachedUsers bounds jobUsers. Beyond it the cache is cleared, which is
+// cheaper than tracking which jobs still run.
 const maxUsers = 1 << 16
 
-// unknown are the jobs of a request that the state has to be asked for.
+// unknown returns the jobs of a request that are not cached.
 func (u users) unknown(m *volleyv1.PermitRequest) (jobs []uint64) {
 	last := uint64(0)
 	look := func(job uint64) {
@@ -43,12 +43,12 @@ func (u users) unknown(m *volleyv1.PermitRequest) (jobs []uint64) {
 	return jobs
 }
 
-// findUsers asks the state. Called without mu.
+// loadUsers reads the users of jobs from the state. Called without mu.
 func (p *permits) findUsers(ctx context.Context, jobs []uint64) error {
 	found := users{}
 	err := p.engine.View(ctx, func(st *state.State) {
 		for _, id := range jobs {
-			found[id] = "" // a job that is not kept any more is nobody's
+			found[id] = "" // a purged job has no user
 			if j := st.Job(id); j != nil {
 				found[id] = j.User
 			}
@@ -66,10 +66,10 @@ func (p *permits) findUsers(ctx context.Context, jobs []uint64) error {
 	return nil
 }
 
-// user says whose permits those of a job are. Called under mu. A program has those of
-// who runs it, whichever job it names. Nobody knows it of jobs that were submitted before
-// coordinators noted it: they are one user's together, since each for itself would have
-// more of a limit than the jobs of somebody who is known.
+// user returns the user to whom a job's permits are charged. A program's are
+// charged to the user who runs it, whichever job it names. Jobs without a
+// recorded user count as one user: as separate users they would get a larger
+// share than known ones. Called under mu.
 func (p *permits) user(src permit.Source, job uint64) string {
 	if peer := p.peers[src]; peer != nil && src > firstProgram {
 		return peer.user

@@ -19,34 +19,36 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// permits carries messages between those who want permits and the authority, which
-// is there while this coordinator leads and somebody has asked.
+// permitService connects the streams that ask for permits with the
+// permit.Authority. The authority exists from the first request until this
+// coordinator loses leadership.
 type permits struct {
 	log   *slog.Logger
-	clock string // which boot of which machine clock.Now is of
+	clock string // identifies the machine and boot that clock.Now refers to
 
 	mu        sync.Mutex
 	engine    Engine
 	authority *permit.Authority
 	epoch     uint64
-	// changes counts what would be missing in an authority that is just being made.
+	// changes counts the events that would make an authority stale while it is
+	// being created.
 	changes uint64
 	last    clock.Moment
 	timer   *time.Timer
 	timerAt clock.Moment
 	peers   map[permit.Source]*permitPeer
 	users   users
-	// end is closed when this coordinator leads no longer.
+	// end is closed when this coordinator loses leadership.
 	end chan struct{}
 }
 
-// permitPeer is the stream on which a source is heard.
+// permitPeer is the stream of one source.
 type permitPeer struct {
 	name   string
 	user   string // of a program; jobs have their own
-	number uint64 // a later stream of a source has a larger one
+	number uint64 // grows with each stream of a source
 	send   func(*volleyv1.PermitResponse)
-	sent   int64 // of the request that has no answer yet
+	sent   int64 // timestamp of the request that has no answer yet
 	gone   bool  // its stream has ended
 }
 
@@ -61,7 +63,7 @@ func (p *permits) leadershipEnded() <-chan struct{} {
 	return p.end
 }
 
-// finish ends what belongs to one leadership. Called under mu.
+// endLeadership drops the state of the current leadership. Called under mu.
 func (p *permits) finish() {
 	p.authority = nil
 	p.changes++
@@ -75,8 +77,9 @@ func (p *permits) finish() {
 	}
 }
 
-// bootID names the clock. Where the system does not tell, each process has its own:
-// then a restart is as careful as a change of machines.
+// bootID identifies the monotonic clock. Without a boot ID from the system,
+// each process gets a random one, and a restart is treated like a change of
+// machine.
 func bootID() string {
 	if b, err := os.ReadFile("/proc/sys/kernel/random/boot_id"); err == nil {
 		if host, err := os.Hostname(); err == nil { // containers of one machine share it, and its clock
@@ -86,20 +89,20 @@ func bootID() string {
 	return strconv.FormatUint(rand.Uint64(), 16)
 }
 
-// now grows with every call, so that what was given before a message and after it
-// can be told apart.
+// now is strictly increasing, so that grants before and after a message can be
+// told apart.
 func (p *permits) now() clock.Moment {
 	p.last = max(clock.Now(), p.last+1)
 	return p.last
 }
 
-// request takes in what was said on a stream of a source.
+// request handles one message from a source's stream.
 func (p *permits) request(ctx context.Context, src permit.Source, peer *permitPeer, m *volleyv1.PermitRequest) error {
 	if err := p.begin(ctx); err != nil {
 		return err
 	}
 	p.mu.Lock()
-	for src < firstProgram { // programs are their own user's
+	for src < firstProgram { // a program's user is known from its stream
 		unknown := p.users.unknown(m)
 		if len(unknown) == 0 {
 			break
@@ -112,7 +115,7 @@ func (p *permits) request(ctx context.Context, src permit.Source, peer *permitPe
 	}
 	defer p.mu.Unlock()
 	if p.authority == nil || peer.gone {
-		return nil // it leads no longer, or the stream has ended
+		return nil // leadership or the stream has ended
 	}
 	switch old := p.peers[src]; {
 	case old == peer:
@@ -134,7 +137,7 @@ func (p *permits) request(ctx context.Context, src permit.Source, peer *permitPe
 	return nil
 }
 
-// leave is the end of a stream.
+// leave handles the end of a stream.
 func (p *permits) leave(src permit.Source, peer *permitPeer) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -148,7 +151,8 @@ func (p *permits) leave(src permit.Source, peer *permitPeer) {
 	}
 }
 
-// begin makes the authority if there is none, from what is durable.
+// ensureAuthority creates the authority from the durable state, if there is
+// none.
 func (p *permits) begin(ctx context.Context) error {
 	for {
 		p.mu.Lock()
@@ -176,7 +180,7 @@ func (p *permits) begin(ctx context.Context) error {
 	}
 }
 
-// reset is the end of this coordinator's leadership.
+// reset handles the loss of leadership.
 func (p *permits) reset() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -229,7 +233,7 @@ func rateWindow(r *volleyv1.Rate) string {
 	return (time.Duration(r.GetWindowMs()) * time.Millisecond).String()
 }
 
-// answer sends a response, with the clock.
+// answer sends a response, stamped with the coordinator's clock.
 func (p *permits) answer(peer *permitPeer, now clock.Moment, r *volleyv1.PermitResponse) {
 	r.Now, r.Epoch = int64(now), p.epoch
 	if p.authority.Current(now) {
@@ -240,7 +244,8 @@ func (p *permits) answer(peer *permitPeer, now clock.Moment, r *volleyv1.PermitR
 	}
 }
 
-// longestWait: ledgers are renewed, and slots end, also when nobody says anything.
+// longestWait is the longest time between ticks: ledgers must be renewed and
+// slots expire even without requests.
 const longestWait = 250 * time.Millisecond
 
 func (p *permits) wakeAt(now, again clock.Moment) {
@@ -273,8 +278,8 @@ func (p *permits) tick() {
 
 // reserve makes a ledger durable.
 func (p *permits) reserve(a *permit.Authority, r *journalv1.LimitReserve) {
-	// Without an end of its own: the engine answers when it is durable, and when this
-	// coordinator leads no longer.
+	// No timeout: the engine answers when the entry is durable or leadership has
+	// ended.
 	_, err := p.engine.Do(context.Background(), &journalv1.Entry{Op: &journalv1.Entry_LimitReserve{LimitReserve: r}})
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -282,15 +287,15 @@ func (p *permits) reserve(a *permit.Authority, r *journalv1.LimitReserve) {
 		return
 	}
 	if err != nil {
-		p.log.Warn("no permits are given: what they may use is not durable", "error", err)
-		a.Refused() // mostly leadership has ended, and reset follows
+		p.log.Warn("cannot journal the reservation of limits; no permits are granted", "error", err)
+		a.Refused() // usually leadership has ended, and reset follows
 		p.wakeAt(p.now(), 0)
 		return
 	}
 	a.Reserved()
 	p.grantPermits()
 	for _, peer := range p.peers {
-		if peer.sent != 0 { // it had to wait for this
+		if peer.sent != 0 { // its answer was waiting for this ledger
 			p.answer(peer, p.now(), &volleyv1.PermitResponse{})
 		}
 	}
@@ -310,15 +315,15 @@ func (p *permits) reportUsage(ctx context.Context) {
 		return
 	}
 	if _, err := p.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_LimitReserve{LimitReserve: r}}); err != nil {
-		p.log.Debug("limits are not settled", "error", err)
+		p.log.Debug("cannot journal the final usage of limits", "error", err)
 	}
 }
 
-// LimitInfo is what happens under a limit; nil: nothing is known of it.
+// LimitInfo returns the current use of a limit; nil if it is unknown.
 func (d *Dispatcher) LimitInfo(ctx context.Context, name string) *volleyv1.LimitInfo {
 	p := d.permits
 	if err := p.begin(ctx); err != nil {
-		return nil // it does not lead
+		return nil // not the leader
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -339,8 +344,8 @@ func (d *Dispatcher) LimitInfo(ctx context.Context, name string) *volleyv1.Limit
 	return m
 }
 
-// ResumeLimit ends a pause that the other side of a limit has asked for, whichever leader
-// heard of it.
+// ResumeLimit ends a pause that the remote service has asked for, even under an
+// earlier leader.
 func (d *Dispatcher) ResumeLimit(ctx context.Context, name string) error {
 	p := d.permits
 	if err := p.begin(ctx); err != nil {
@@ -355,14 +360,14 @@ func (d *Dispatcher) ResumeLimit(ctx context.Context, name string) error {
 	return nil
 }
 
-// permitPeer is the session as the authority's caller sees it.
+// permitPeer returns a peer that answers through this session.
 func (s *session) permitPeer() *permitPeer {
 	return &permitPeer{name: s.hello.GetName(), send: func(r *volleyv1.PermitResponse) {
 		s.queue(func(m *volleyv1.ConnectResponse) { m.Permits = joinPermits(m.GetPermits(), r) })
 	}}
 }
 
-// joinPermits makes one response of two that have not been sent yet.
+// joinPermits merges two responses that have not been sent yet.
 func joinPermits(a, b *volleyv1.PermitResponse) *volleyv1.PermitResponse {
 	if a == nil || a.GetEpoch() != b.GetEpoch() {
 		return b // what an earlier authority gave is void

@@ -11,8 +11,9 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// Preempt tells a worker that its machine goes. It reports false when the worker is not
-// connected. What it does then is its own affair, as after a notice of a cloud.
+// Preempt tells a worker that its machine will be reclaimed, and reports
+// whether the worker is connected. The worker reacts as it does to a cloud's
+// preemption notice.
 func (d *Dispatcher) Preempt(worker uint32, in time.Duration) bool {
 	d.mu.Lock()
 	s := d.sessions[worker]
@@ -24,7 +25,8 @@ func (d *Dispatcher) Preempt(worker uint32, in time.Duration) bool {
 	return true
 }
 
-// handleLeavingMultiNodeJobs has multi-node jobs stopped as a whole that the worker stops its part of.
+// handleLeavingMultiNodeJobs preempts each multi-node job of which the worker
+// is stopping its ranks.
 func (s *session) handleLeavingMultiNodeJobs(ctx context.Context, leases []uint64) error {
 	if len(leases) == 0 || !s.isCurrent() {
 		return nil

@@ -9,16 +9,16 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// Suspect takes a hint that a node may be dead and has its worker asked for a
-// sign of life, if it has a session here. It reports whether it was asked. Only
-// the lack of an answer can move work, see engine.Core.Suspect. It blocks until
-// the engine has taken the hint.
+// Suspect handles a hint that a node may be dead: if the node has a session
+// here, its worker is probed. It reports whether a probe was sent. Only a
+// missing answer can move work; see engine.Core.Suspect. It blocks until the
+// engine has accepted the hint.
 func (d *Dispatcher) Suspect(ctx context.Context, node string) (asked bool, err error) {
 	s := d.sessionOf(node)
 	if s == nil {
 		return false, nil
 	}
-	// The engine first: its time runs from before the question, and what is heard
+	// Tell the engine first: its timeout starts before the probe, and any message
 	// from now on counts as the answer.
 	asked, err = d.engine.Suspect(ctx, node, s.hello.GetEpoch(), s.number)
 	if err != nil || !asked {

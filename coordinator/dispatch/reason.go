@@ -11,8 +11,8 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// reason is what the end of a session says to an operator. Of a connection that
-// broke the transport only knows that its context was cancelled.
+// disconnectReason describes the end of a session for the log. For a broken
+// connection, gRPC only reports a cancelled context.
 func reason(err error) string {
 	if err == nil {
 		return "the worker said goodbye"

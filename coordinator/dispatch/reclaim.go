@@ -14,12 +14,8 @@ import (
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 )
 
-// Devices that idle tasks hold are taken back where their queue says so. The
-// worker says who is idle, the queue how long one may be, and the state makes of
-// the Preempt what follows. It is decided here and not in the state because what
-// the devices do is not in the journal.
 
-// rankOfJob is one task of a multi-node job, on whatever worker.
+// rankOfJob is one task of a multi-node job, on any worker.
 type rankOfJob struct {
 	worker uint32
 	task   TaskRef
@@ -29,7 +25,7 @@ type rankOfJob struct {
 type idleCandidate struct {
 	lease uint64
 	index *uint64 // nil: the multi-node job of the lease
-	// others of the multi-node job, which have to be idle as well.
+	// others are the ranks of the multi-node job, which must all be idle.
 	others  []rankOfJob
 	idle    time.Duration
 	limit   time.Duration
@@ -42,8 +38,8 @@ func (d *idleCandidate) reason() string {
 		render.Duration(d.idle.Truncate(time.Second)), d.queue, render.Duration(d.limit))
 }
 
-// reclaimEvery is how often the idle tasks of a session are looked at. Workers say
-// nothing while nothing changes: a heartbeat has to do.
+// reclaimEvery is how often a session's idle tasks are checked. Workers send no
+// samples while nothing changes, so any message triggers the check.
 const reclaimEvery = time.Second
 
 // reclaimIfDue calls reclaim at most once per reclaimEvery, if tasks are idle.
@@ -63,13 +59,14 @@ func (s *session) reclaimIfDue(ctx context.Context) error {
 	return s.reclaim(ctx)
 }
 
-// reclaim asks for the end of the tasks of this session that are idle for longer
-// than their queue allows, each once under one lease.
+// reclaim proposes to preempt this worker's tasks that have left their devices
+// idle for longer than their queue allows, once per task and lease. This is
+// decided here and not in the state because device samples are not journaled.
 func (s *session) reclaim(ctx context.Context) error {
 	idle := s.d.Activity(s.worker).Idle
 	for t := range s.reclaimed {
 		if _, still := idle[t]; !still {
-			delete(s.reclaimed, t) // it has begun to work, or has ended
+			delete(s.reclaimed, t) // it is busy again, or has ended
 		}
 	}
 	for t := range idle {
@@ -104,7 +101,8 @@ func (s *session) reclaim(ctx context.Context) error {
 	return nil
 }
 
-// overdueIdleTasks finds the tasks whose queue does not let them idle for so long.
+// overdueIdleTasks returns a worker's tasks that have been idle for longer than
+// their queue allows.
 func (s *session) overdueIdleTasks(st *state.State, idle map[TaskRef]time.Duration) (list []idleCandidate) {
 	multiNodeJobs := map[uint64]bool{}
 	for t, since := range idle {
@@ -123,8 +121,8 @@ func (s *session) overdueIdleTasks(st *state.State, idle map[TaskRef]time.Durati
 			list = append(list, d)
 			continue
 		}
-		// A rank that waits for the others of its multi-node job is not idle while they
-		// work: all are, or none.
+		// A rank that waits for other ranks is not idle while they work: a
+		// multi-node job is idle only as a whole.
 		if multiNodeJobs[j.ID] {
 			continue
 		}
@@ -144,8 +142,7 @@ func (s *session) overdueIdleTasks(st *state.State, idle map[TaskRef]time.Durati
 	return list
 }
 
-// allIdle says that each of the ranks has been idle for so long, as far as their
-// workers say.
+// allIdle reports whether the samples show every rank idle for at least limit.
 func (d *Dispatcher) allIdle(ranks []rankOfJob, limit time.Duration) bool {
 	said := map[uint32]map[TaskRef]time.Duration{}
 	for _, r := range ranks {
@@ -165,6 +162,6 @@ func (d *Dispatcher) allIdle(ranks []rankOfJob, limit time.Duration) bool {
 // has ended meanwhile.
 func (s *session) logPreemptError(_ state.Result, err error) {
 	if err != nil && !errors.Is(err, state.ErrNotFound) && !errors.Is(err, engine.ErrNotLeader) && !errors.Is(err, engine.ErrStopped) {
-		s.d.log.Warn("a task was not stopped", "worker", s.hello.GetName(), "error", err)
+		s.d.log.Warn("cannot preempt a task", "worker", s.hello.GetName(), "error", err)
 	}
 }

@@ -14,16 +14,17 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// maxRefused is how many malformed reports are kept: the first tell what is wrong.
+// maxMalformedReports is how many malformed reports are saved. The first few
+// show the defect.
 const maxRefused = 16
 
-// KeepRefused sets the directory in which malformed reports of workers are kept, for whoever
-// looks for the defect. Call it before Bind.
+// SetMalformedReportDir sets the directory in which malformed reports of
+// workers are saved for debugging. Call it before Bind.
 func (d *Dispatcher) KeepRefused(dir string) { d.refused = dir }
 
-// replaceMalformed returns the report of a worker as the state can record it. A worker repeats
-// what is not acknowledged, so a malformed report that was refused would come again for
-// ever, and hold up all that come after it.
+// replaceMalformed returns r, or a valid substitute if r is malformed. A worker
+// repeats unacknowledged reports, so a rejected one would be resent forever and
+// block all later ones.
 func (d *Dispatcher) replaceMalformed(worker string, r *volleyv1.Report) *volleyv1.Report {
 	malformed := state.CheckReport(r)
 	if malformed == nil {

@@ -10,12 +10,11 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// revocations is what workers have to know of certificates, each of which serves
-// the others. The message is not to be written to. Called under mu.
+// revocations returns the revoked certificates, which workers need because they
+// serve each other. The message must not be modified. Called under mu.
 func (d *Dispatcher) revocations(st *state.State) *volleyv1.Revocations {
 	if d.revoked == nil {
-		// Once for each time that this coordinator leads: a cluster of ten thousand
-		// workers connects again at once.
+		// Built once per leadership: ten thousand workers may reconnect at once.
 		d.revoked = &volleyv1.Revocations{}
 		serials, names := st.Access().Revocations()
 		for serial := range serials {
@@ -39,7 +38,7 @@ func (d *Dispatcher) revoke(e state.RevokedEffect) {
 	case e.Name.Role == string(pki.Worker):
 		more.Names = []*volleyv1.RevokedName{{Name: e.Name.Name, AtMs: e.At}}
 	default:
-		return // workers let nobody else in anyway
+		return // workers accept only other workers anyway
 	}
 	if d.revoked != nil {
 		d.revoked = joinRevocations(d.revoked, more)
@@ -49,7 +48,7 @@ func (d *Dispatcher) revoke(e state.RevokedEffect) {
 	}
 }
 
-// joinRevocations is what both say, in a message of its own.
+// joinRevocations returns a new message with the contents of both.
 func joinRevocations(a, b *volleyv1.Revocations) *volleyv1.Revocations {
 	return &volleyv1.Revocations{
 		Serials: slices.Concat(a.GetSerials(), b.GetSerials()),

@@ -19,27 +19,28 @@ import (
 // TaskRef is one index under one lease.
 type TaskRef struct{ Lease, Index uint64 }
 
-// Activity is what a worker has said of the last second in this session.
+// Activity is the latest that a worker has reported about its devices in this
+// session.
 type Activity struct {
-	// Devices by UUID; only those of which a sample has come.
+	// Devices has the latest sample of each device that has one, by UUID.
 	Devices map[string]*volleyv1.DeviceSample
-	// Idle tasks hold devices and have done nothing with them for so long, up to
-	// now.
+	// Idle is how long, up to now, each idle task has not used its devices.
 	Idle map[TaskRef]time.Duration
 }
 
-// maxIdle bounds what is kept of a worker that names more idle tasks than it can
+// maxIdle bounds the idle tasks kept for a worker that lists more than it can
 // have devices for.
 const maxIdle = 4096
 
-// samples is what a session was last told. It goes with the session: of a worker
-// that is away nothing is known.
+// samples holds the latest device and task samples of one session, and ends
+// with it.
 type samples struct {
-	// uuids of the devices of the Hello, which is the engine's after it was said.
+	// uuids of the devices in the Hello: a copy, since the engine owns the Hello
+	// once it is sent.
 	uuids []string
 
 	mu sync.Mutex
-	// of the devices of the Hello, in its order; empty before the first message.
+	// devices is parallel to uuids; nil before the first message.
 	of []sample
 	// idle as of idleAt.
 	idle   map[TaskRef]time.Duration
@@ -53,7 +54,7 @@ func (s *samples) begin(h *volleyv1.Hello) {
 	}
 }
 
-// sample has a flag for each column that may not be measured.
+// sample is one measurement of a device, with a flag for each optional column.
 type sample struct {
 	at                                         int64 // 0: none has come
 	utilization, power, temperature, clock     uint32
@@ -62,8 +63,8 @@ type sample struct {
 	hasActive, hasOccupancy, hasTensor, hasRAM bool
 }
 
-// update takes one message in. Of one that does not fit to the Hello nothing is
-// taken.
+// updateDevices applies one message. One that does not match the Hello is
+// rejected as a whole.
 func (s *samples) update(m *volleyv1.DeviceSamples, now time.Time) error {
 	devices := len(s.uuids)
 	rows := len(m.GetPositions())
@@ -151,8 +152,8 @@ func (s *sample) proto() *volleyv1.DeviceSample {
 	}
 }
 
-// Activity says what the worker's devices do. Of a worker without a session it
-// is empty.
+// Activity returns what the worker's devices are doing. It is empty for a
+// disconnected worker.
 func (d *Dispatcher) Activity(worker uint32) Activity {
 	d.mu.Lock()
 	s := d.sessions[worker]
@@ -183,12 +184,12 @@ func (d *Dispatcher) Activity(worker uint32) Activity {
 	return a
 }
 
-// handleSamples keeps what the devices do. A message that makes no sense is passed
-// over: to cut the session would cost tasks.
+// handleSamples stores device samples. A malformed message is ignored, because
+// ending the session would cost tasks.
 func (s *session) handleSamples(m *volleyv1.DeviceSamples) {
 	if err := s.samples.update(m, time.Now()); err != nil && !s.samplesRefused {
 		s.samplesRefused = true
-		s.d.log.Warn("samples of devices are passed over", "worker", s.hello.GetName(), "node", s.hello.GetNodeId(), "error", err)
+		s.d.log.Warn("ignoring malformed device samples", "worker", s.hello.GetName(), "node", s.hello.GetNodeId(), "error", err)
 	}
 }
 
@@ -198,11 +199,11 @@ const (
 	maxEventReason = 1024
 )
 
-// handleDeviceEvents has the health of devices written down, in order with the reports
-// of the session: what a task says before its device fails counts before.
+// handleDeviceEvents journals changes of device health in order with the
+// session's reports, so that results from before a failure count as such.
 func (s *session) handleDeviceEvents(ctx context.Context, events []*volleyv1.DeviceEvent) error {
 	if !s.isCurrent() {
-		return nil // the session that has replaced it has said it in its Hello
+		return nil // the Hello of the newer session has the devices' health
 	}
 	if len(events) > maxEvents {
 		events = events[len(events)-maxEvents:]
@@ -224,8 +225,8 @@ func (s *session) handleDeviceEvents(ctx context.Context, events []*volleyv1.Dev
 	return nil
 }
 
-// logEvent tells who looks after the machines. What programs have done is for
-// their users, who read it with the task.
+// logDeviceEvent logs an event for operators. Errors caused by programs are
+// logged at debug level only: users see them with the task.
 func (s *session) logEvent(e *volleyv1.DeviceEvent) {
 	log := s.d.log.With("worker", s.hello.GetName(), "node", s.hello.GetNodeId(), "gpu", e.GetUuid(), "xid", e.GetXid(), "reason", e.GetReason())
 	switch {
@@ -234,18 +235,18 @@ func (s *session) logEvent(e *volleyv1.DeviceEvent) {
 	case e.GetHealth() != volleyv1.DeviceHealth_DEVICE_HEALTH_UNSPECIFIED:
 		log.Warn("a GPU has failed; volley gpu ls says what became of it")
 	case e.GetXid() == 0:
-		log.Info("a GPU is well again")
+		log.Info("a GPU has recovered")
 	default:
 		log.Debug("a program has failed on a GPU")
 	}
 }
 
-// logDeviceChangeError is called when a change of devices is durable or refused. It is not
-// repeated but by the next Hello, which says how the devices are.
+// logDeviceChangeError is called when a DeviceChange is durable or rejected.
+// There is no retry: the next Hello has the devices' health.
 func (s *session) logDeviceChangeError(_ state.Result, err error) {
 	switch {
 	case err == nil, errors.Is(err, state.ErrNotFound), errors.Is(err, engine.ErrNotLeader), errors.Is(err, engine.ErrStopped):
 	default:
-		s.d.log.Error("the health of devices was refused", "worker", s.hello.GetName(), "error", err)
+		s.d.log.Error("cannot record a change of device health", "worker", s.hello.GetName(), "error", err)
 	}
 }

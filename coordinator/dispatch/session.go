@@ -33,17 +33,17 @@ type session struct {
 	permits *permitPeer
 
 	heard atomic.Int64 // Unix nanoseconds
-	// probed is when the worker was asked for a sign of life of which the engine
-	// has not heard, 0: it was not.
+	// probed is when the worker was probed, in Unix nanoseconds; 0 once the
+	// engine knows of an answer.
 	probed atomic.Int64
-	// touched is when the engine was last told that the worker lives. Only the
-	// receiver uses it.
+	// touched is when engine.Touch was last called. Only the receiver uses it.
 	touched time.Time
-	// samplesRefused: malformed samples were logged already. Only the receiver uses it.
+	// badSamplesLogged limits the warning to one per session. Only the receiver
+	// uses it.
 	samplesRefused bool
 	samples        samples
-	// reclaimed are idle tasks whose end was asked for, as of reclaimedAt. Only the
-	// receiver uses them.
+	// reclaimed has the idle tasks whose preemption was proposed; reclaimedAt is
+	// the last check. Only the receiver uses them.
 	reclaimed   map[TaskRef]bool
 	reclaimedAt time.Time
 
@@ -53,16 +53,16 @@ type session struct {
 	err  error
 
 	mu sync.Mutex
-	// next gathers what the sender takes with one message: batching by
-	// readiness. wake has room for one token.
+	// next accumulates everything for the next message while the sender is busy.
+	// wake has capacity 1.
 	next *volleyv1.ConnectResponse
 	wake chan struct{}
 	// jobs whose spec was sent in this session.
 	jobs map[uint64]bool
 	logs map[uint64]*logReader
-	// outputStore is the worker's word of the same name.
+	// outputStore names the shared output store that the worker can read.
 	outputStore string
-	// disk is why no task starts there; nil: there is room.
+	// disk is the shortage that keeps the worker from starting tasks, or nil.
 	disk *volleyv1.DiskShortage
 	// lastLog numbers the log requests.
 	lastLog uint64
@@ -90,7 +90,7 @@ func (s *session) close(err error) {
 		s.mu.Lock()
 		why := errNodeLost
 		if status.Code(err) == codes.Unavailable {
-			why = err // the coordinator goes, not the node
+			why = err // the coordinator is stopping, not the node
 		}
 		for _, l := range s.logs {
 			l.fail(why)
@@ -117,8 +117,8 @@ func (s *session) queue(add func(*volleyv1.ConnectResponse)) {
 func (s *session) grant(st *state.State, g *volleyv1.Grant) {
 	j := st.Job(g.GetJob())
 	if j == nil {
-		// Purged by an entry after the grant: then this worker has lost what
-		// was granted, and its session ends with the same batch or the next.
+		// A later entry has purged the job. So this worker has lost the lease, and
+		// its session ends with this batch or the next.
 		return
 	}
 	s.queue(func(m *volleyv1.ConnectResponse) {
@@ -147,7 +147,7 @@ func (s *session) forget(e state.ForgetEffect) {
 	})
 }
 
-// send writes what has gathered until the session ends.
+// send writes queued messages until the session ends.
 func (s *session) send() {
 	welcomed := false
 	for {
@@ -157,8 +157,9 @@ func (s *session) send() {
 		case <-s.wake:
 		}
 		if !welcomed {
-			// What its Hello has made void is released with the welcome, and has to go
-			// with it: a worker that is welcome starts what it holds.
+			// Revocations caused by the Hello are released in the same batch as the
+			// welcome and must be sent with it: a welcomed worker starts the tasks
+			// that it holds.
 			welcomed = true
 			s.d.awaitRelease()
 		}
@@ -178,14 +179,15 @@ func (s *session) send() {
 	}
 }
 
-// maxSpecs bounds the specs in one message.
+// maxSpecs bounds the job specs in one message, in bytes.
 const maxSpecs = 8 << 20
 
-// splitMessage cuts a message whose specs together are larger than a message may be:
-// one that the transport refuses would be made again after every reconnect.
-// The order of handling is kept: welcome, specs, all else; but what a Hello has made
-// void goes with the welcome, after which the worker starts what it holds. Those
-// are leases that are no more, so no grant in between can be of one.
+// splitMessage splits a message whose specs exceed maxSpecs. If the transport
+// rejected it, the same message would be built after every reconnect. The order
+// of handling is kept: welcome, specs, everything else. Revocations that drop a
+// lease stay with the welcome, after which the worker starts the tasks that it
+// holds. Those leases no longer exist, so no grant in between can refer to
+// them.
 func splitMessage(m *volleyv1.ConnectResponse) []*volleyv1.ConnectResponse {
 	var parts []*volleyv1.ConnectResponse
 	size, first := 0, 0
@@ -240,8 +242,8 @@ func (s *session) handle(ctx context.Context, m *volleyv1.ConnectRequest) error 
 	for _, c := range m.GetLogs() {
 		s.handleLogChunk(c)
 	}
-	// Any message is a sign of life. Those that carry only output come by the
-	// thousand; once in a while is enough for the engine to hear of it.
+	// Any message is a sign of life. Log chunks come by the thousand, so the
+	// engine is told only periodically.
 	if now := time.Now(); m.GetHeartbeat() || s.probed.Swap(0) != 0 || now.Sub(s.touched) >= s.d.engine.WorkerLease()/touchesPerLease {
 		s.touched = now
 		if err := s.d.engine.Touch(ctx, node, epoch); err != nil {
@@ -251,7 +253,7 @@ func (s *session) handle(ctx context.Context, m *volleyv1.ConnectRequest) error 
 	if m.GetMachine() != nil {
 		err := s.d.engine.Send(ctx, &journalv1.Entry{Op: &journalv1.Entry_WorkerMachine{WorkerMachine: &journalv1.WorkerMachine{
 			NodeId: node, Epoch: epoch, Session: s.number, Machine: m.GetMachine(),
-		}}}, nil) // refused: a newer session has taken over, whose Hello has said it
+		}}}, nil) // if rejected, a newer session has sent it in its Hello
 		if err != nil {
 			return s.d.unavailable(err)
 		}
@@ -260,7 +262,7 @@ func (s *session) handle(ctx context.Context, m *volleyv1.ConnectRequest) error 
 		r := s.d.replaceMalformed(s.hello.GetName(), m.GetReport())
 		err := s.d.engine.Send(ctx, &journalv1.Entry{Op: &journalv1.Entry_WorkerReport{WorkerReport: &journalv1.WorkerReport{
 			NodeId: node, Epoch: epoch, Session: s.number, Report: r,
-		}}}, nil) // acknowledged by an effect; refused: a newer session has taken over, which repeats it
+		}}}, nil) // acknowledged by an effect; if rejected, a newer session repeats it
 		if err != nil {
 			return s.d.unavailable(err)
 		}
@@ -268,7 +270,7 @@ func (s *session) handle(ctx context.Context, m *volleyv1.ConnectRequest) error 
 	if u := m.GetLeaseUses(); len(u) > 0 {
 		err := s.d.engine.Send(ctx, &journalv1.Entry{Op: &journalv1.Entry_LeaseUses{LeaseUses: &journalv1.LeaseUses{
 			NodeId: node, Epoch: epoch, Session: s.number, Leases: u,
-		}}}, nil) // refused: a newer session has taken over, which says it again
+		}}}, nil) // if rejected, a newer session repeats it
 		if err != nil {
 			return s.d.unavailable(err)
 		}
@@ -292,7 +294,7 @@ func (s *session) handle(ctx context.Context, m *volleyv1.ConnectRequest) error 
 	}
 	if left := m.GetLeftJobs(); left != nil {
 		answer := &volleyv1.JobList{}
-		if err := s.d.engine.View(ctx, func(st *state.State) { answer.Jobs = st.Unneeded(left.GetJobs()) }); err == nil { // or it asks again
+		if err := s.d.engine.View(ctx, func(st *state.State) { answer.Jobs = st.Unneeded(left.GetJobs()) }); err == nil { // on error the worker asks again
 			s.queue(func(m *volleyv1.ConnectResponse) { m.UnneededJobs = answer })
 		}
 	}
@@ -318,8 +320,8 @@ func (s *session) handle(ctx context.Context, m *volleyv1.ConnectRequest) error 
 	if m.GetHeartbeat() {
 		s.queue(func(m *volleyv1.ConnectResponse) { m.Heartbeat = true })
 	}
-	// One of a session that was replaced is not for the session that replaced it,
-	// which says it again.
+	// A drain request from a replaced session must not apply to the newer one,
+	// which sends its own.
 	if (m.GetDrain() || m.GetReady()) && s.isCurrent() {
 		_, err := s.d.engine.DoInOrder(ctx, &journalv1.Entry{Op: &journalv1.Entry_WorkerDrain{WorkerDrain: &journalv1.WorkerDrain{NodeId: node, Epoch: epoch, Drain: m.GetDrain()}}})
 		if err != nil && !errors.Is(err, state.ErrNotFound) {

@@ -10,24 +10,24 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// TaskActivity is what a task does. Nil: not known.
+// TaskActivity is a task's current resource use. Nil fields are unknown.
 type TaskActivity struct {
 	CPUMilli    *uint32
 	MemoryBytes *int64
-	// Of devices that it shares, its own part.
+	// GPUMilli and GPUMemoryBytes are the task's own part of shared devices.
 	GPUMilli       *uint32
 	GPUMemoryBytes *int64
-	// Saving is of tasks with checkpoints.
+	// Saving is set for tasks with checkpoints.
 	Saving *volleyv1.Saving
 }
 
-// Bounds of what is kept of the tasks of a worker.
+// Bounds on the task samples kept for one worker.
 const (
 	maxTasks    = 4096
 	maxTaskKeep = 10 * time.Minute
 )
 
-// taskSample is by 1 more than was measured; 0 is what was not.
+// taskSample stores each measurement plus 1; 0 means not measured.
 type taskSample struct {
 	until            time.Time
 	cpu, mib         uint32
@@ -36,7 +36,7 @@ type taskSample struct {
 	savedAt, unsavedMib, saveSeconds, trouble uint32
 }
 
-// updateTasks takes one message in. Of one that makes no sense nothing is taken.
+// updateTasks applies one message. A malformed one is rejected as a whole.
 func (s *samples) updateTasks(m *volleyv1.TaskSamples, now time.Time) error {
 	n := len(m.GetLeaseId())
 	if len(m.GetIndex()) != n {
@@ -112,7 +112,8 @@ func (t *taskSample) saving() *volleyv1.Saving {
 	return s
 }
 
-// Task says what one task does. Of a worker without a session nothing is known.
+// TaskActivity returns a task's latest sample. It is empty for a disconnected
+// worker.
 func (d *Dispatcher) Task(worker uint32, ref TaskRef) TaskActivity {
 	d.mu.Lock()
 	s := d.sessions[worker]
@@ -129,10 +130,10 @@ func (d *Dispatcher) Task(worker uint32, ref TaskRef) TaskActivity {
 	return t.activity()
 }
 
-// handleTaskSamples keeps what the tasks do, see handleSamples.
+// handleTaskSamples is handleSamples for task samples.
 func (s *session) handleTaskSamples(m *volleyv1.TaskSamples) {
 	if err := s.samples.updateTasks(m, time.Now()); err != nil && !s.samplesRefused {
 		s.samplesRefused = true
-		s.d.log.Warn("samples of tasks are passed over", "worker", s.hello.GetName(), "node", s.hello.GetNodeId(), "error", err)
+		s.d.log.Warn("ignoring malformed task samples", "worker", s.hello.GetName(), "node", s.hello.GetNodeId(), "error", err)
 	}
 }

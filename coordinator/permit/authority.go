@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// lookahead is how long before their time permits are given, at most. It is also
-	// how long the cluster goes on after somebody was told to stop.
+	// lookahead is how far ahead of their time permits are granted. It is also
+	// how long the cluster keeps using permits after a request to pause.
 	lookahead = 200 * time.Millisecond
 	// refillBelow starts the next round of grants when less than this much time is covered by
 	// permits.
@@ -26,16 +26,16 @@ const (
 	deliveryLead = time.Millisecond
 )
 
-// Source is somebody who asks for permits: a worker, or a program that has a stream
-// of its own. The number is never used again for another one.
+// Source identifies a requester of permits: a worker, or a program with its own
+// stream. Numbers are never reused.
 type Source uint64
 
-// Authority gives the permits of all limits. It is made when a coordinator begins to
-// lead, and thrown away when it ends. It reads no clock and is not safe for
-// concurrent use.
+// Authority grants the permits of all limits. It lives for one leadership of a
+// coordinator. It reads no clock and is not safe for concurrent use.
 type Authority struct {
-	// User says whose permits those are that a source wants for a job; 0: for none. It
-	// must not call the authority. Nil: all are one user's.
+	// User returns the user to whom a source's permits for a job (0: no job) are
+	// charged. It must not call the authority. If it is nil, there is only one
+	// user.
 	User func(src Source, job uint64) string
 
 	// users numbers the users that have asked; names has their names by that number.
@@ -46,21 +46,21 @@ type Authority struct {
 	answers map[Source]*volleyv1.PermitResponse
 	// reserving is the reservation being written to the journal; nil if none is.
 	reserving *journalv1.LimitReserve
-	// near are the rates that Near has named.
+	// nearlyUsedUp has the rates that NearlyUsedUp has reported.
 	near map[nearRate]bool
 }
 
 // Stored is a limit as it is in the state.
 type Stored struct {
 	Limit *volleyv1.Limit
-	// Nil: nothing was used of it yet.
+	// Ledger is nil if the limit was never used.
 	Ledger *journalv1.LimitLedger
-	// Nil: nobody has.
+	// Tally is nil if no usage was recorded.
 	Tally *journalv1.LimitTally
 }
 
-// New takes over the limits as they are in the state. clockID says which boot of
-// which machine `now` is of.
+// New returns an authority for the limits in the state. clockID identifies the
+// machine and boot that now refers to.
 func New(clockID string, now clock.Moment, limits []Stored) *Authority {
 	a := &Authority{clockID: clockID, users: map[string]uint64{}, limits: map[string]*limit{}, answers: map[Source]*volleyv1.PermitResponse{}}
 	for _, l := range limits {
@@ -74,7 +74,7 @@ func New(clockID string, now clock.Moment, limits []Stored) *Authority {
 	return a
 }
 
-// Set takes a limit that is new or was changed.
+// Set creates a limit or changes its settings.
 func (a *Authority) Set(set *volleyv1.Limit) {
 	if l := a.limits[set.GetName()]; l != nil {
 		l.configure(set)
@@ -84,8 +84,8 @@ func (a *Authority) Set(set *volleyv1.Limit) {
 	a.limits[set.GetName()] = newLimit(set)
 }
 
-// Resume ends a pause that the other side of a limit has asked for. That it has ended is
-// written with the next ledger, which is due.
+// Resume ends a pause that the remote service has asked for, and makes a ledger
+// due that records it.
 func (a *Authority) Resume(name string) {
 	if l := a.limits[name]; l != nil {
 		l.eachWithKeys((*limit).resume)
@@ -107,21 +107,21 @@ func (a *Authority) recheckRequests(l *limit) {
 		})
 	}
 	a.eachLimit(take)
-	l.eachWithKeys(take) // it may be deleted
+	l.eachWithKeys(take) // l may no longer be in a.limits
 	slices.SortFunc(waits, func(v, w *request) int { return cmp.Or(cmp.Compare(v.source, w.source), cmp.Compare(v.id, w.id)) })
 	for _, w := range waits {
 		a.enqueue(w.source, w.user, &volleyv1.PermitWant{Id: w.id, Limits: w.requestedUses, Count: w.remaining, Job: w.job, Priority: w.priority, Named: w.named, Guessed: w.guessed})
 	}
 }
 
-// eachLimit calls f with all limits, keys among them.
+// eachLimit calls f for every limit, including per-key ones.
 func (a *Authority) eachLimit(f func(*limit)) {
 	for _, l := range a.limits {
 		l.eachWithKeys(f)
 	}
 }
 
-// Delete ends a limit. Who waits for it is told that there will be no permit.
+// Delete removes a limit and refuses the requests that wait for it.
 func (a *Authority) Delete(name string) {
 	if l := a.limits[name]; l != nil {
 		delete(a.limits, name)
@@ -129,8 +129,8 @@ func (a *Authority) Delete(name string) {
 	}
 }
 
-// Request takes in what a source says. unix is the time of day in milliseconds, for
-// people.
+// Request handles one message from a source. unix is the wall-clock time in
+// milliseconds, used for statistics only.
 func (a *Authority) Request(now clock.Moment, unix int64, src Source, m *volleyv1.PermitRequest) {
 	if len(m.GetCancelled()) > 0 {
 		a.cancel(src, m.GetCancelled())
@@ -178,7 +178,7 @@ func (a *Authority) Request(now clock.Moment, unix int64, src Source, m *volleyv
 	}
 }
 
-// userNumber is the number of the one whose permits they are.
+// userNumber returns the number of the user to whom the permits are charged.
 func (a *Authority) userNumber(src Source, job uint64) uint64 {
 	name := ""
 	if a.User != nil {
@@ -192,8 +192,8 @@ func (a *Authority) userNumber(src Source, job uint64) uint64 {
 	return n
 }
 
-// Leave is the end of a source's stream: what it wants is wanted no more. Its slots
-// stay its own until they have run out.
+// Leave drops a source's requests when its stream ends. It keeps its slots
+// until they expire.
 func (a *Authority) Leave(src Source) {
 	a.eachLimit(func(l *limit) {
 		if l.queue.n > 0 {
@@ -269,8 +269,8 @@ func (a *Authority) responseFor(src Source) *volleyv1.PermitResponse {
 	return r
 }
 
-// DropCredits takes credits out of a request whose times are by another clock than ours:
-// they are of permits that an earlier leader gave, all of which count as used.
+// DropCredits removes the credits from a request whose times refer to another
+// leader's clock. All permits of earlier leaders count as used.
 func DropCredits(m *volleyv1.PermitRequest) {
 	for _, s := range m.GetSignals() {
 		s.Less = nil

@@ -1,58 +1,59 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package permit gives permits under limits: how often, and by how many at once,
-// something may be used by a whole cluster.
+// Package permit grants permits under cluster-wide rate and concurrency limits.
 //
 // # The promise
 //
-// For a rate of N in a window W, no interval of length W has more than N uses,
-// however it lies. It holds by construction, not by counting afterwards: permits are
-// places on a timeline, planned so that N lie in W and a guard. Each is good for a
-// short time from its place on, and the guard covers that time, what a worker may be
-// wrong about the coordinator's clock, and the difference between the ways to the
-// other side. It costs as much of the rate: 0.6 % of a minute, 1.4 % of a second.
-// A counter for each window would let twice the limit through where two windows meet.
+// For a rate of N per window W, no interval of length W has more than N uses.
+// This holds by construction: permits are points on a timeline, planned so that
+// at most N fall within W plus a guard. Each permit is valid for a short time.
+// The guard covers that time, the worker's error in estimating the
+// coordinator's clock, and varying latency to the remote service. It costs 0.6
+// % of a rate per minute and 1.4 % of a rate per second. A counter per fixed
+// window would let twice the limit through where two windows meet.
 //
-// What a permit has cost less than it was taken for can be given again, if the other side
-// counts what was really used. That only ever frees what is to come.
+// If a permit cost less than estimated, the difference can be granted again,
+// provided that the remote service counts actual use. Such a credit only frees
+// future capacity.
 //
-// A permit can also cost more than it was taken for, or what nobody knew. It is charged
-// afterwards then, and while nothing is left of a rate nobody gets a permit, whatever it
-// costs: so a budget is exceeded by what was on its way at most.
+// A permit can also cost more than estimated, or have no estimate. The
+// difference is charged afterwards, and no permit of any cost is granted while
+// a rate is used up. So a budget is exceeded at most by the requests in flight.
 //
-// # The way of a permit
+// # Life of a permit
 //
-// A worker asks (PermitRequest). What may be given in the next second is made durable
-// first (LimitReserve); then the worker gets permits (PermitBlock), up to 200 ms before
-// their time, so that tasks need not wait for an answer.
+// A worker asks (PermitRequest). The amount that may be granted in the next
+// second is journaled first (LimitReserve). Then the worker gets permits
+// (PermitBlock), up to 200 ms ahead of their time, so that tasks need not wait
+// for a round trip.
 //
 // # Time
 //
-// There is no time of day in it. The coordinator's clock is that of its machine since
-// the boot, and workers know it from exchanges on their stream. A step of a wall
-// clock changes nothing.
+// Rates do not depend on the wall clock. The coordinator uses its machine's
+// time since boot, and workers estimate that from exchanges on their stream.
 //
-// # Who leads
+// # Change of leader
 //
-// Before permits are given, a ledger is made durable which says what may be used
-// until its end, a second later at most. A coordinator whose place was taken cannot
-// get another one; and who takes it counts all of the ledger as used, and gives
-// nothing before its end. So a change of leader costs a second of a limit and never
-// exceeds it. A pause that the other side has asked for is in the ledger as well, apart
-// from what was used, so that `volley limit resume` can end it.
+// Before permits are granted, a ledger is journaled that says how much may be
+// used until it expires, at most a second later. A deposed leader cannot
+// journal another one. Its successor counts the whole ledger as used and grants
+// nothing before it expires. So a change of leader costs one second of a limit
+// and never exceeds it. A pause that the remote service has asked for is in the
+// ledger too, separate from the usage, so that `volley limit resume` can end
+// it.
 //
-// Slots may be held for hours while nothing is given. Then the ledger says that they are
-// renewed for ten seconds and nothing else: the next leader gives free ones at once, and
-// the journal hears of it every eight seconds.
+// Slots may be held for hours without any new grant. The ledger then only
+// renews them, for ten seconds: the next leader can grant free slots at once,
+// and the journal gets an entry every eight seconds.
 //
 // # Fairness
 //
-// Higher priorities go first. Users of one priority share a limit evenly, the jobs of a
-// user what that has, and the workers of a job what the job has; who wants less than its
-// share leaves the rest to the others. Whoever had the least of the limit's time is next,
-// at each level, so that everybody has what an even division would give but for a turn at
-// each: one permit, or 10 ms of the limit. A permit that costs much is waited for by all
-// behind it, or it would never find room.
+// Higher priorities are served first. Users of one priority share a limit
+// evenly, a user's jobs share the user's part, and a job's workers share the
+// job's. An unused share is divided among the others. At each level, the one
+// that has had the least of the limit's time is next, so shares are even to
+// within one turn: one permit, or 10 ms of the limit. An expensive permit
+// blocks the requests behind it, or it would never find room.
 //
 // # Blocking
 //

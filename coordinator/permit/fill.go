@@ -10,9 +10,9 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// Fill grants the permits that can be granted now. unix is the time of day in milliseconds,
-// for calendar budgets. It returns the response for each source, and when to call it again
-// if no request comes first (0: not needed).
+// Grant grants the permits that are available now. unix is the wall-clock time
+// in milliseconds, for calendar budgets. It returns the response for each
+// source, and when to call it again if no request comes first (0: not needed).
 func (a *Authority) Fill(now clock.Moment, unix int64) (answers map[Source]*volleyv1.PermitResponse, again clock.Moment) {
 	sooner := func(t clock.Moment) {
 		if t > 0 && (again == 0 || t < again) {
@@ -71,7 +71,7 @@ func (a *Authority) serveQueue(now clock.Moment, l *limit) (again clock.Moment) 
 	}
 }
 
-// grantResult is the result of grant.
+// grantResult is the result of grantBlock.
 type grantResult struct {
 	n uint32
 	// took is how much of the time of the request's first limit was used, in nanoseconds.
@@ -82,7 +82,7 @@ type grantResult struct {
 	own  bool
 }
 
-// grant gives the request a block of permits.
+// grantBlock grants the request one block of permits, if it can.
 func (a *Authority) grant(now clock.Moment, w *request) grantResult {
 	at := now.Add(deliveryLead)
 	for i, u := range w.uses {
@@ -98,7 +98,7 @@ func (a *Authority) grant(now clock.Moment, w *request) grantResult {
 	}
 	b := w.planBlock(at)
 	if b.GetCount() == 0 {
-		// The next reservation is on its way, or is made now.
+		// The next reservation is being written, or is about to be.
 		return grantResult{next: now.Add(refillBelow), own: true}
 	}
 	took := w.recordGrant(now, b)

@@ -16,9 +16,9 @@ type guard struct {
 }
 
 const (
-	// guardShare of a window costs as much of the rate: 0.55 %. A short one costs more,
-	// 1.4 % of a second: a permit that is good for less than some milliseconds is often
-	// missed on a busy machine.
+	// guardShare makes the guard 1/180 of the window, which costs 0.55 % of the
+	// rate. Short windows lose more to minGuard, 1.4 % of a second: a permit that
+	// is valid for only a few milliseconds is often missed on a busy machine.
 	guardShare = 180
 	minGuard   = 14 * time.Millisecond
 	maxGuard   = 340 * time.Millisecond

@@ -12,7 +12,7 @@ import (
 // the last one in its bucket, which errs on the safe side.
 const historyBuckets = 1024
 
-// history is what was used and when, ascending.
+// history is the amounts used, in order of time.
 type history struct {
 	uses []use
 	// bucketStart is the time of the first use in the last bucket.
@@ -36,7 +36,7 @@ func (h *history) add(u use) {
 	h.uses = append(h.uses, u)
 }
 
-// dropExpired drops what no window that ends at t or later has in it.
+// dropExpired drops the uses that lie in no window ending at t or later.
 func (h *history) dropExpired(t clock.Moment, window int64) {
 	n := 0
 	for n < len(h.uses) && int64(t-h.uses[n].at) >= window {

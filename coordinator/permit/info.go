@@ -12,13 +12,13 @@ import (
 )
 
 const (
-	// maxClients are listed of a limit.
+	// maxClients is how many clients Info lists.
 	maxClients = 100
-	// clientRetention is how long one is remembered that asks for nothing.
+	// clientRetention is how long an idle client is remembered.
 	clientRetention = time.Minute
 )
 
-// Client is somebody who uses a limit.
+// Client is one job of one source that uses a limit.
 type Client struct {
 	Source           Source
 	Job              uint64
@@ -26,9 +26,9 @@ type Client struct {
 	Held             uint32
 }
 
-// Info is what happens under a limit; nil: there is none of the name. Its clients are
-// apart, since names of nodes and jobs are the caller's. unix is the time of day in
-// milliseconds.
+// Info returns the current use of a limit, or nil if there is no such limit.
+// Clients are returned separately, because only the caller knows the names of
+// nodes and jobs. unix is the wall-clock time in milliseconds.
 func (a *Authority) Info(now clock.Moment, unix int64, name string) (*volleyv1.LimitInfo, []Client) {
 	l := a.limits[name]
 	if l == nil {
@@ -92,7 +92,8 @@ func (a *Authority) Info(now clock.Moment, unix int64, name string) (*volleyv1.L
 	return m, list[:min(len(list), maxClients)]
 }
 
-// client is the account of one who asks; those that ask no more are forgotten.
+// client returns the statistics of a requester. Creating an entry may drop idle
+// ones.
 func (s *stats) client(now clock.Moment, src Source, job uint64) *clientStats {
 	k := client{src, job}
 	c := s.clients[k]
@@ -129,7 +130,7 @@ type client struct {
 type clientStats struct {
 	granted uint64
 	asked   clock.Moment
-	today   *usage // of the day
+	today   *usage // its entry in the tally of day
 	day     int64
 }
 

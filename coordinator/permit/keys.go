@@ -15,7 +15,7 @@ const (
 	maxKey = 253 // a domain name
 	// maxSpacing is an hour, in milliseconds.
 	maxSpacing = 3_600_000
-	// keySweepInterval is how often keys are forgotten that nobody uses.
+	// keySweepInterval is how often idle keys are dropped.
 	keySweepInterval = 10 * time.Second
 )
 
@@ -41,7 +41,7 @@ func (l *limit) forKey(name string) *limit {
 	return k
 }
 
-// checkKey says why a key is missing, or one too many.
+// checkKey returns an error if a key is missing, unexpected or too long.
 func (l *limit) checkKey(key string) error {
 	switch n := len(key); {
 	case n > maxKey:

@@ -18,21 +18,22 @@ const (
 	// renewalTerm is the term of a ledger that only renews slots. A new leader does not wait for
 	// it, but keeps slots of holders it has not heard from for this much longer.
 	renewalTerm = SlotTTL
-	// ledgerUses is how many pieces of the history of a rate are written.
+	// ledgerUses is how many buckets of a rate's history a ledger has.
 	ledgerUses = 64
-	// tokensAhead is how many slots may be given under one ledger.
+	// tokensAhead is how many slots may be granted under one ledger.
 	tokensAhead = 1 << 20
 )
 
-// Reserve returns what has to be durable before more can be given; nil: nothing. The
-// caller has it written, and then calls Reserved. There is one on its way at a time.
+// Reserve returns the ledgers that must be durable before more permits can be
+// granted, or nil. The caller journals them and then calls Reserved or
+// ReserveFailed. Only one reservation is in flight at a time.
 //
-// A ledger says what was used, and beyond it what may be used until its end. Written
-// once or twice a second it costs the journal next to nothing, and a leader that was
-// deposed and does not know cannot go on: nobody makes its next ledger durable.
+// A ledger records what was used, and what may be used until it expires. One or
+// two a second cost the journal next to nothing, and a deposed leader cannot go
+// on granting, because it cannot commit its next ledger.
 //
-// Where slots are held, for hours perhaps, and none is given, nothing may be used until
-// the end, which is far off then.
+// While slots are only held, perhaps for hours, the ledger allows no new use
+// and has a longer term.
 func (a *Authority) Reserve(now clock.Moment) *journalv1.LimitReserve {
 	if a.reserving != nil {
 		return nil
@@ -47,9 +48,9 @@ func (a *Authority) Reserve(now clock.Moment) *journalv1.LimitReserve {
 		case gives:
 		case len(l.slots) > 0 && soon && l.renewsUntil.Sub(now) < renewalTerm/5:
 			l.dueLedgerEnd = now.Add(renewalTerm)
-			l.grantsUntil = 0 // what was given later would not be in it
+			l.grantsUntil = 0 // this ledger covers no later grants
 		case len(l.slots) == 0 && l.unsettled && now >= l.grantsUntil:
-			l.dueLedgerEnd = now // all is said: who comes after need not wait
+			l.dueLedgerEnd = now // a final ledger, so that the next leader need not wait
 		}
 		due = due || l.dueLedgerEnd > 0
 	}
@@ -109,7 +110,8 @@ func (a *Authority) measureDemand() {
 	})
 }
 
-// Settle is Reserve for a coordinator that ends: nothing is given after it.
+// FinalReserve is Reserve for a coordinator that is stopping. Nothing is
+// granted after it.
 func (a *Authority) Settle(now clock.Moment) *journalv1.LimitReserve {
 	m := &journalv1.LimitReserve{}
 	for _, name := range slices.Sorted(maps.Keys(a.limits)) {
@@ -127,7 +129,7 @@ func (a *Authority) Settle(now clock.Moment) *journalv1.LimitReserve {
 	return m
 }
 
-// Reserved says that what Reserve has returned is durable.
+// Reserved reports that the result of Reserve is durable.
 func (a *Authority) Reserved() {
 	for _, m := range a.reserving.GetLedgers() {
 		l := a.limits[m.GetLimit()]
@@ -147,7 +149,7 @@ func (a *Authority) Reserved() {
 	a.reserving = nil
 }
 
-// Refused says that what Reserve has returned is not durable, and never will be.
+// ReserveFailed reports that the result of Reserve will never be durable.
 func (a *Authority) Refused() {
 	for _, m := range a.reserving.GetLedgers() {
 		if l := a.limits[m.GetLimit()]; l != nil {
@@ -162,8 +164,8 @@ func (a *Authority) Refused() {
 	a.reserving = nil
 }
 
-// Busy says whether Fill and Reserve may have something to do although nobody says
-// anything.
+// Busy reports whether Grant and Reserve may have work to do without any new
+// request.
 func (a *Authority) Busy() bool {
 	for _, l := range a.limits {
 		if l.unsettled || l.waitingRequests > 0 || len(l.slots) > 0 {
@@ -173,8 +175,9 @@ func (a *Authority) Busy() bool {
 	return false
 }
 
-// Current reports whether durable ledgers still cover all held slots. If not, this
-// coordinator may have been deposed and must not tell holders to go on.
+// CoversHeldSlots reports whether durable ledgers still cover all held slots.
+// If not, this coordinator may have been deposed and must not confirm slots to
+// their holders.
 func (a *Authority) Current(now clock.Moment) bool {
 	for _, l := range a.limits {
 		if len(l.slots) > 0 && now >= l.renewsUntil {
@@ -190,8 +193,8 @@ func (l *limit) writeLedger(clockID string, now, end clock.Moment) *journalv1.Li
 	if l.pausedUntil > now {
 		m.Hold = int64(l.pausedUntil)
 	}
-	// From the moment on that it is durable, which may be long before this leader hears
-	// of it, others count from its end and not from the one before.
+	// Once this ledger is durable, which may be long before this leader learns of
+	// it, a successor counts from its end and not from that of the previous one.
 	l.renewsUntil = min(l.renewsUntil, end)
 	l.tokenAtLedger = l.nextToken
 	if end > now.Add(ledgerTerm) {
@@ -209,8 +212,9 @@ func (l *limit) writeLedger(clockID string, now, end clock.Moment) *journalv1.Li
 	return m
 }
 
-// expectedUse is how much may be used until end. Of a budget for a day it is no more than is
-// likely: the next leader has to count all of it as used.
+// expectedUse returns how much to reserve until end. For a calendar budget it
+// is no more than is likely to be used, because the next leader must count all
+// of it as used.
 func (r *rate) expectedUse(now, end clock.Moment) uint64 {
 	if end <= now {
 		return 0
@@ -233,7 +237,7 @@ func (r *rate) writeLedger(now, end clock.Moment) *journalv1.RateLedger {
 	}
 	next := r.nextEvenSlot
 	if may > 0 {
-		// The latest that it can come to, with all that may be used at the very end.
+		// The worst case: the whole allowance is used at the very end.
 		next = max(next, min(max(next, end)+clock.Moment(r.timeFor(may)), end+clock.Moment(r.burstTolerance()+r.timeFor(r.maxCost))))
 	}
 	m := &journalv1.RateLedger{Dimension: r.dimension, WindowMs: r.id(), Next: int64(next)}
@@ -261,8 +265,8 @@ func (r *rate) writeLedger(now, end clock.Moment) *journalv1.RateLedger {
 	return m
 }
 
-// restore takes over what a leader before this one has written. Times of another
-// clock are moved as late as they can have been.
+// restore loads the ledger of a previous leader. Times of another clock are
+// assumed to be as late as possible.
 func (l *limit) restore(clockID string, now clock.Moment, m *journalv1.LimitLedger) {
 	var shift int64
 	length := m.GetUntil() - m.GetCut()

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// SlotTTL is how long a holder of a slot may be silent. It is also how long
-	// slots stay taken whose holders a new leader has not heard of.
+	// SlotTTL is how long the holder of a slot may be silent. It is also how long
+	// a new leader keeps slots whose holders have not reported to it.
 	SlotTTL = 10 * time.Second
 	// clockDriftDivisor bounds how much the speeds of two clocks differ: by one part in this
 	// many.
@@ -30,7 +30,7 @@ const (
 // slotLife is SlotTTL by the slowest clock.
 const slotLife = SlotTTL + SlotTTL/clockDriftDivisor
 
-// limit is one limit and who uses it.
+// limit is the state of one limit: its rates, slots and waiting requests.
 type limit struct {
 	spec  *volleyv1.Limit
 	rates []*rate
@@ -70,7 +70,7 @@ type limit struct {
 	// unsettled is set while the durable ledger differs from the actual use, so that a final one
 	// must be written.
 	unsettled bool
-	// starved: a permit waits for the next ledger only.
+	// starved is set when a permit waits only for the next ledger.
 	starved bool
 
 	// pace is the fraction of the rates that is granted, in thousandths, as of paceChangedAt.
@@ -101,8 +101,8 @@ func newLimit(set *volleyv1.Limit) *limit {
 	return l
 }
 
-// configure takes new settings. A rate that is there already goes on with what was used
-// of it; a new one begins without a burst.
+// configure applies new settings. An existing rate keeps its usage; a new one
+// starts without a burst.
 func (l *limit) configure(set *volleyv1.Limit) {
 	old, shadow := l.rates, l.spec.GetShadow()
 	l.spec, l.rates = set, nil
@@ -130,7 +130,7 @@ func (l *limit) configure(set *volleyv1.Limit) {
 	if l.targetInFlight() == 0 {
 		l.delay = 0
 	}
-	// What was reserved was for other rates.
+	// The current reservation was made for the old rates.
 	l.grantsUntil, l.ledgerInFlight = 0, false
 	for _, k := range l.keys {
 		k.configure(set)
@@ -155,9 +155,9 @@ func dimension(r *volleyv1.Rate) string {
 	return r.GetDimension()
 }
 
-// costs are what one permit costs of each rate; an error says why it can never be
-// given. What the limit does not count is free: who sends requests through a proxy
-// says what they cost in tokens without knowing whether anybody asks.
+// costs returns what one permit costs of each rate, or an error if it can never
+// be granted. Dimensions that the limit does not count are free: a proxy
+// reports token costs without knowing whether they are limited.
 func (l *limit) costs(u *volleyv1.LimitUse) ([]uint64, error) {
 	costs := make([]uint64, len(l.rates))
 	for i, r := range l.rates {
@@ -176,14 +176,15 @@ func (l *limit) costs(u *volleyv1.LimitUse) ([]uint64, error) {
 	return costs, nil
 }
 
-// exceedsLimitError says what a limit allows at most.
+// exceedsLimitError is the error for a cost above most, the amount of a rate.
 type exceedsLimitError struct {
 	error
 	most uint64
 }
 
-// checkNames refuses a cost of something that the limit does not count: a word that is
-// misspelt would cost nothing. Tokens are well known, and said also where nobody counts them.
+// checkNames rejects a cost in a dimension that the limit does not count, since
+// a misspelt name would cost nothing. Tokens are exempt: they are reported
+// whether or not they are limited.
 func (l *limit) checkNames(u *volleyv1.LimitUse) error {
 	for _, c := range u.GetCosts() {
 		if c.GetDimension() == modelTokens || slices.ContainsFunc(l.rates, func(r *rate) bool { return r.dimension == c.GetDimension() }) {
@@ -200,7 +201,7 @@ func (l *limit) checkNames(u *volleyv1.LimitUse) error {
 	return nil
 }
 
-// freeSlots is how many slots can be given now.
+// freeSlots returns how many slots can be granted now.
 func (l *limit) freeSlots(now clock.Moment) uint32 {
 	if now >= l.inheritedUntil {
 		l.inheritedSlots = 0
@@ -212,8 +213,8 @@ func (l *limit) freeSlots(now clock.Moment) uint32 {
 	return 0
 }
 
-// expireSlots frees the slots of whom nothing was heard for too long, and says when the
-// next one may be; 0: never.
+// expireSlots frees the slots whose holders have been silent for too long, and
+// returns when the next one expires (0: never).
 func (l *limit) expireSlots(now clock.Moment) (next clock.Moment) {
 	for token, s := range l.slots {
 		if now >= s.until {
@@ -230,8 +231,9 @@ func (l *limit) expireSlots(now clock.Moment) (next clock.Moment) {
 	return next
 }
 
-// renewSlots takes in which slots a source says it has, and returns those that are not its
-// own any more.
+// renewSlots renews the slots that a source reports as held and frees those
+// that it has released. It returns the tokens of the slots that the source has
+// lost.
 func (l *limit) renewSlots(now clock.Moment, src Source, list map[uint64]uint64, heard clock.Moment) (lost []uint64) {
 	for token, job := range list {
 		s := l.slots[token]
@@ -239,7 +241,7 @@ func (l *limit) renewSlots(now clock.Moment, src Source, list map[uint64]uint64,
 		case s != nil && s.source == src:
 			s.until = now + clock.Moment(slotLife)
 		case s == nil && token < l.tokenCeiling && l.inheritedSlots > 0 && now < l.inheritedUntil:
-			// Of a leader before this one, which has counted it.
+			// Granted and counted by a previous leader.
 			l.inheritedSlots--
 			l.slots[token] = &slot{source: src, job: job, until: now + clock.Moment(slotLife)}
 		default:
@@ -266,7 +268,7 @@ func (l *limit) applySignal(now clock.Moment, unix int64, s *volleyv1.LimitSigna
 		}
 		if hold == 0 {
 			switch {
-			case now < l.pausedUntil: // of the same moment: they were on their way
+			case now < l.pausedUntil: // these requests were in flight when the pause began
 			case l.backoff > 0 && now.Sub(l.pausedUntil) < 4*l.backoff:
 				l.backoff = min(2*l.backoff, maxBackoff)
 			default:
@@ -280,7 +282,7 @@ func (l *limit) applySignal(now clock.Moment, unix int64, s *volleyv1.LimitSigna
 	}
 	l.adaptToLatency(s)
 	if len(s.GetMore())+len(s.GetLess()) > 0 {
-		l.ledgerOwner().unsettled = true // the ledger is to know of it, also when nothing else is given
+		l.ledgerOwner().unsettled = true // write a ledger even if nothing more is granted
 	}
 	for _, c := range s.GetLess() {
 		l.credit(now, c)
@@ -302,8 +304,8 @@ func (l *limit) pause(t clock.Moment) {
 	}
 }
 
-// resume ends what the other side has asked for, and what followed from its refusals. An
-// adaptive limit goes on to find out by itself how much that takes.
+// resume ends a pause and the slow-down after refusals. An adaptive limit keeps
+// its pace and goes on adapting.
 func (l *limit) resume() {
 	l.pausedUntil, l.backoff = 0, 0
 	for _, r := range l.rates {
@@ -328,7 +330,7 @@ func (l *limit) update(now clock.Moment, unix int64) {
 	l.tally.rollOver(unix)
 	l.increasePace(now)
 	if l.nextToken == 0 {
-		// Tokens grow also when a limit is deleted and made anew.
+		// Tokens must keep growing when a limit is deleted and created again.
 		l.nextToken = max(uint64(unix), 1) << 10
 	}
 	for _, r := range l.rates {
@@ -340,7 +342,8 @@ func (l *limit) update(now clock.Moment, unix int64) {
 	}
 }
 
-// takeSlot takes a slot of a limit with a concurrency and returns its number; 0: none is free.
+// takeSlot takes a slot and returns its token; 0 if the limit has no
+// concurrency.
 func (l *limit) takeSlot(now, at clock.Moment, w *request) uint64 {
 	if l.spec.GetConcurrency() == 0 {
 		return 0
@@ -356,7 +359,7 @@ type slot struct {
 	source Source
 	job    uint64
 	given  clock.Moment
-	// until is when it is free if nothing is heard of its holder.
+	// until is when the slot expires unless it is renewed.
 	until clock.Moment
 }
 

@@ -11,32 +11,33 @@ import (
 )
 
 const (
-	// nearPercent of a rate is nearly all of it; below farPercent it is not any more.
+	// A rate is nearly used up from nearPercent on, until it falls below
+	// farPercent.
 	nearPercent = 80
 	farPercent  = 70
-	// nearWindow is the shortest window that is worth a word: a shorter one has moved on
-	// before anybody has read it.
+	// nearWindow is the shortest window that gets a notice. A shorter one would
+	// have moved on before anybody reads the log.
 	nearWindow = time.Hour
 )
 
 // Notice says that a rate is nearly used up.
 type Notice struct {
 	Limit string
-	// Rate is as it was set, and not to be written to.
+	// Rate is the configured rate. It must not be modified.
 	Rate *volleyv1.Rate
 	Used uint64
 }
 
-// nearRate is a rate of which a notice was given.
+// nearRate identifies a rate for which a notice was given.
 type nearRate struct {
 	limit     *limit
 	dimension string
 	id        int64
 }
 
-// Near returns the rates that have come to be nearly used up since the last call, those
-// with a long window and budgets of the calendar. Each is named once, until much less of
-// it is used. It is as of the last Fill.
+// NearlyUsedUp returns the calendar budgets and long-window rates that have
+// become nearly used up since the last call, as of the last Grant. Each is
+// reported once, until its use falls below farPercent.
 func (a *Authority) Near() []Notice {
 	var list []Notice
 	var near map[nearRate]bool

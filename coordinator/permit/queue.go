@@ -11,17 +11,18 @@ import (
 // queue holds the waiting requests of a limit. A request for several limits waits in the
 // queue of the first.
 type queue struct {
-	// tiers has those of the highest priority first.
+	// tiers is sorted by priority, highest first.
 	tiers []*priorityTier
 	n     int
-	// parked are jobs whose turn it was, and that wait for another limit.
+	// parked are jobs that were skipped because they wait for another limit.
 	parked []sharePath
 }
 
 // maxTiers is the number of tiers above which idle ones are dropped.
 const maxTiers = 16
 
-// priorityTier is all of one priority. What a user has in one does not count in the others.
+// priorityTier has the requests of one priority. A user's use in one tier does
+// not count in others.
 type priorityTier struct {
 	priority int32
 	share
@@ -44,13 +45,13 @@ func (q *queue) tierFor(priority int32) *priorityTier {
 	}
 	t := &priorityTier{priority: priority}
 	q.tiers = slices.Insert(q.tiers, i, t)
-	if len(q.tiers) > maxTiers { // who asks may name any
+	if len(q.tiers) > maxTiers { // requests may name any priority
 		q.tiers = slices.DeleteFunc(q.tiers, func(o *priorityTier) bool { return o != t && o.idle() })
 	}
 	return t
 }
 
-// next is the request whose turn it is, and the way to it; nil: none that is not parked.
+// next returns the request to serve next and its path; nil if all are parked.
 func (q *queue) next() (*request, sharePath) {
 	for _, t := range q.tiers {
 		if len(t.active) == 0 {
@@ -65,7 +66,8 @@ func (q *queue) next() (*request, sharePath) {
 	return nil, sharePath{}
 }
 
-// markServed notes what the request at the end of a path was given, and puts it last.
+// markServed charges took nanoseconds along the path and moves its request to
+// the back.
 func (q *queue) markServed(p sharePath, took int64) {
 	worker := p[3]
 	w := worker.requests[0]
@@ -88,7 +90,8 @@ func (q *queue) markServed(p sharePath, took int64) {
 	}
 }
 
-// park passes over a job, whose next request is held up by another limit; others go on.
+// park skips a job whose next request waits for another limit, so that others
+// are served.
 func (q *queue) park(p sharePath) {
 	q.parked = append(q.parked, p)
 	heap.Pop(p[1])
@@ -97,7 +100,7 @@ func (q *queue) park(p sharePath) {
 	}
 }
 
-// unpark has the jobs back that were passed over.
+// unpark requeues the parked jobs.
 func (q *queue) unpark() {
 	for _, p := range q.parked {
 		heap.Push(p[1], p[2])

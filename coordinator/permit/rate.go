@@ -19,25 +19,25 @@ const requests = state.Requests
 // modelTokens are what language models count.
 const modelTokens = "tokens"
 
-// rate is the timeline of one rate: when what was given will be used, and from that
-// when the next permit can be.
+// rate is the timeline of one rate: when the granted permits will be used, and
+// from that, the earliest time of the next one.
 //
-// Two rules make a slot. The spread: a permit takes its share of the window, and the
-// next one comes after it; `burst` of them may be ahead of that (this is the generic
-// cell rate algorithm, ITU-T I.371). The window: what lies in the last `window`, and
-// the new permit, are together no more than `amount`. Spread alone would let a burst
-// and then a whole window of single ones through; the window alone would let all go
-// at its beginning, and again.
+// A permit must satisfy two rules. Spacing: each permit takes its share of the
+// window and the next comes after it, though up to `burst` may be early (the
+// generic cell rate algorithm, ITU-T I.371). Window: the uses in the last
+// `window`, with the new permit, do not exceed `amount`. Spacing alone would
+// allow a burst on top of a full window; the window alone would allow
+// everything at its start.
 type rate struct {
 	dimension string
-	length    time.Duration // as it was set
-	amount    uint64        // what is planned with
+	length    time.Duration // the configured window
+	amount    uint64 // per window, as planned; see spareFrom
 	burst     uint64
 	guard     guard
 	window    int64 // nanoseconds, the guard included
-	// pace is how much of the rate is given, in thousandths.
+	// pace is the fraction of the rate that is granted, in thousandths.
 	pace uint64
-	// budget is set for a window of the calendar.
+	// budget is set for a calendar window.
 	budget *budget
 
 	// nextEvenSlot is the time of the next permit if permits are spread evenly.
@@ -48,8 +48,8 @@ type rate struct {
 	// before the first.
 	countedSince clock.Moment
 	used         history
-	// booked are uses after nextEvenSlot, of permits that had to wait for another limit. What
-	// is spread keeps off them.
+	// booked are uses after nextEvenSlot, of permits that had to wait for another
+	// limit. Evenly spread permits avoid them.
 	booked []use
 
 	// allowance is the amount that the durable ledger still covers, pendingAllowance that of the
@@ -66,9 +66,9 @@ type use struct {
 	amount uint64
 }
 
-// From spareFrom on one less is planned under windows shorter than spareUnder, for the
-// one permit that a process had just looked at when its machine stopped for a moment.
-// Longer ones have a guard that is long enough for that.
+// A rate of at least spareFrom with a window shorter than spareUnder is planned
+// with one permit less. That covers a process whose machine stalls right after
+// it has checked its permit. Longer windows have a guard that is long enough.
 const (
 	spareFrom  = 400
 	spareUnder = 10 * time.Second
@@ -77,7 +77,7 @@ const (
 func newRate(r *volleyv1.Rate, paces bool) *rate {
 	length := time.Duration(r.GetWindowMs()) * time.Millisecond
 	if r.GetCalendar() != volleyv1.Calendar_CALENDAR_UNSPECIFIED {
-		length = 24 * time.Hour // how fine its history is; the budget decides
+		length = 24 * time.Hour // only sets the resolution of the history
 	}
 	g := guardOf(length)
 	n := &rate{dimension: dimension(r), length: length, amount: r.GetAmount(), burst: r.GetBurst(), guard: g, window: int64(length + g.total), pace: fullPace}
@@ -98,8 +98,8 @@ func newRate(r *volleyv1.Rate, paces bool) *rate {
 	return n
 }
 
-// id is what the ledger finds the rate by, beside its dimension: the window, or the
-// calendar as a number below 0.
+// id identifies the rate in a ledger, together with its dimension: the window
+// in milliseconds, or the negated calendar.
 func (r *rate) id() int64 {
 	if r.budget != nil {
 		return -int64(r.budget.calendar)
@@ -139,7 +139,8 @@ func (r *rate) needsWindowCheck() bool { return r.burst > 1 || r.dimension != re
 func (r *rate) earliest(t clock.Moment, cost uint64) clock.Moment {
 	switch {
 	case r.budget != nil:
-		// What costs nothing beforehand may do so afterwards: it needs some that is left.
+		// A permit without an estimated cost may be charged later, so some budget
+		// must be left.
 		return r.budget.earliest(t, max(cost, 1), r.amount)
 	case cost == 0:
 		return r.used.earliestRoom(t, r.window, r.amount, 1)
@@ -161,8 +162,8 @@ func (r *rate) earliest(t clock.Moment, cost uint64) clock.Moment {
 // evenSlot returns the time of the next evenly spread permit, allowing for a pause.
 func (r *rate) evenSlot() clock.Moment { return max(r.nextEvenSlot, r.pausedUntil) }
 
-// bookedAmount is all that is booked: a window that ends with one of them has in it what
-// is given before.
+// bookedAmount returns the sum of all bookings. They count against earlier
+// grants, which lie in the window that ends with a booking.
 func (r *rate) bookedAmount() uint64 {
 	var n uint64
 	for _, b := range r.booked {
@@ -171,7 +172,7 @@ func (r *rate) bookedAmount() uint64 {
 	return n
 }
 
-// skipBooked moves a use off those that are booked.
+// skipBooked moves a use past the bookings that it would overlap.
 func (r *rate) skipBooked(at clock.Moment, cost uint64) clock.Moment {
 	if r.burst > 1 {
 		return at // they may meet, and the window counts them
@@ -215,7 +216,7 @@ func (r *rate) planRun(at clock.Moment, n uint32, cost uint64) (uint32, int64) {
 		return n, every
 	}
 	if r.burst > 1 {
-		// So many fit between now and the place of the next one.
+		// This many fit into the burst tolerance.
 		if free := int64(at) + r.burstTolerance() - int64(max(r.evenSlot(), at)); free >= every && every > 0 {
 			return uint32(min(int64(n), free/every+1)), 0
 		}
@@ -241,7 +242,7 @@ func (r *rate) record(at clock.Moment, n uint32, every int64, cost uint64) {
 	if every > 0 {
 		r.nextEvenSlot = max(r.nextEvenSlot, last+clock.Moment(r.timeFor(cost)))
 	}
-	// In pieces, so that the window forgets a long run little by little.
+	// Record a long run in pieces, so that it leaves the window gradually.
 	for n > 0 {
 		part := n
 		if every > 0 {
@@ -263,7 +264,7 @@ func (r *rate) recordShadow(at clock.Moment, n uint32, cost uint64) uint32 {
 	if r.earliest(at, cost) > at {
 		return 0
 	}
-	r.allowance = math.MaxUint64 // no ledger is needed for what is not held to it
+	r.allowance = math.MaxUint64 // a shadow limit needs no ledger
 	k, every := r.planRun(at, n, cost)
 	if every > 0 {
 		k = min(k, 1)

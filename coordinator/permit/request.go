@@ -40,9 +40,9 @@ func (w *request) requiredAmount(u limitUse, rate int) uint64 {
 type limitUse struct {
 	limit *limit
 	costs []uint64
-	// spacing is how long after it the next use comes, if that is longer.
+	// spacing is the minimum time until the next use that the request asks for.
 	spacing time.Duration
-	// client is the account of who asks; nil: it is to be looked up.
+	// client caches the requester's statistics; may be nil.
 	client *clientStats
 }
 
@@ -122,8 +122,8 @@ func (w *request) planBlock(at clock.Moment) *volleyv1.PermitBlock {
 		}
 		end = min(end, fence.grantsUntil)
 	}
-	// The last ones under a ledger are good for less: they are not kept waiting for the
-	// next, which a busy disk may hold up.
+	// The last permits under a ledger get a shorter validity instead of waiting
+	// for the next ledger, which a busy disk may delay.
 	least := min(good, minValidity)
 	for _, u := range w.uses {
 		if fence := u.limit.ledgerOwner(); at.Add(least) > fence.grantsUntil {
@@ -140,8 +140,8 @@ func (w *request) planBlock(at clock.Moment) *volleyv1.PermitBlock {
 	return &volleyv1.PermitBlock{Id: w.id, At: int64(at), Every: every, Count: n, Good: int64(good), Error: int64(wrong), Timed: timed}
 }
 
-// recordGrant notes that a block was given, and adds its slots. It returns how much of the time
-// of its first limit the block took.
+// recordGrant records a granted block and adds slots to it. It returns the
+// nanoseconds that the block takes of the request's first limit.
 func (w *request) recordGrant(now clock.Moment, b *volleyv1.PermitBlock) (took int64) {
 	at, n := clock.Moment(b.GetAt()), b.GetCount()
 	slots := slices.ContainsFunc(w.uses, func(u limitUse) bool { return u.limit.spec.GetConcurrency() > 0 })

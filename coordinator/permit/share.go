@@ -74,7 +74,7 @@ func (s *share) addChild(number uint64) (p *share) {
 		s.sweepAt, s.index = 2*len(s.children), nil
 	}
 	if n := len(s.children); n < cap(s.children) {
-		p = s.children[:n+1][n] // one that was forgotten
+		p = s.children[:n+1][n] // reuse a dropped child
 	}
 	if p == nil {
 		p = &share{}

@@ -13,14 +13,16 @@ import (
 )
 
 const (
-	// maxUsers is how many users and jobs are told apart in a day. The jobs of a user
-	// beyond that are counted as one.
+	// maxUsers is how many pairs of user and job are counted separately per day.
+	// Further jobs of a user are counted together.
 	maxUsers = 1000
-	// tallyWriteInterval is how often it is written while a limit is in use.
+	// tallyWriteInterval is how often the tally is journaled while a limit is in
+	// use.
 	tallyWriteInterval = 10 * time.Second
 )
 
-// tally is who has used how much of a limit today, for people: it decides nothing.
+// tally is today's use of a limit by user and job. It is only shown to users
+// and decides nothing.
 type tally struct {
 	day     int64 // its beginning in UTC, in Unix milliseconds
 	byKey   map[usageKey]*usage
@@ -36,7 +38,7 @@ type usageKey struct {
 // usage is what one job of a user has used today.
 type usage struct {
 	permits uint64
-	costs   []*volleyv1.Cost // of what the limit counts beside requests
+	costs   []*volleyv1.Cost // by dimension, except requests
 	changed bool             // since it was written
 }
 
@@ -68,7 +70,7 @@ func (t *tally) usageOf(p usageKey) *usage {
 
 func (t *tally) markChanged(u *usage) { u.changed, t.changed = true, true }
 
-// add counts an amount; below 0: it was less than was counted before.
+// add adds an amount. A negative one corrects an earlier estimate.
 func (u *usage) add(dimension string, amount int64) {
 	i := slices.IndexFunc(u.costs, func(c *volleyv1.Cost) bool { return c.GetDimension() == dimension })
 	if i < 0 {
@@ -82,7 +84,7 @@ func (u *usage) add(dimension string, amount int64) {
 	}
 }
 
-// toProto of a party; the caller's to keep.
+// toProto returns a copy that the caller owns.
 func (u *usage) toProto(p usageKey) *volleyv1.LimitUsage {
 	m := &volleyv1.LimitUsage{User: p.user, Job: p.job, Permits: u.permits}
 	for _, c := range u.costs {
@@ -91,7 +93,8 @@ func (u *usage) toProto(p usageKey) *volleyv1.LimitUsage {
 	return m
 }
 
-// list has who has used most first, by the first thing that is counted beside requests.
+// list returns the usage, largest first by the first dimension other than
+// requests.
 func (t *tally) list(changedOnly bool) []*volleyv1.LimitUsage {
 	var list []*volleyv1.LimitUsage
 	for p, u := range t.byKey {
@@ -164,7 +167,7 @@ func (l *limit) tallyGrant(c *clientStats, u *limitUse, user string, job uint64,
 	l.tally.markChanged(c.today)
 }
 
-// tallySignal counts what permits have cost more or less than they were taken for.
+// tallySignal counts the corrections of estimated costs.
 func (l *limit) tallySignal(user string, s *volleyv1.LimitSignal) {
 	u := l.tally.usageOf(usageKey{user, s.GetJob()})
 	counts := func(dimension string) bool {

@@ -22,19 +22,21 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// Config says what a test needs beside the defaults.
+// Config overrides the defaults.
 type Config struct {
 	Engine engine.Options
 	// Refused is the directory of malformed reports. Empty: they are not kept.
 	Refused string
 	// Journal, if set, wraps the journal.
 	Journal func(journal.Journal) journal.Journal
-	// Serve, if set, registers more services at each start, before the engine runs. It returns
-	// who gets the effects after the dispatcher, and what ends the services.
+	// Serve, if set, registers more services at each start, before the engine
+	// runs. release gets the effects after the dispatcher, and stop ends the
+	// services.
 	Serve func(*Cluster, *grpc.Server) (release func(*state.State, []state.Effect), stop func())
 }
 
-// Cluster is a coordinator that leads. Engine, Dispatch and Conn are others after a Restart.
+// Cluster is a single coordinator that leads. Restart replaces Engine, Dispatch
+// and Conn.
 type Cluster struct {
 	testing.TB
 	Ctx      context.Context // ends when the test hangs
@@ -58,7 +60,7 @@ func New(t testing.TB, cfg Config) *Cluster {
 	return c
 }
 
-// Restart is a stop in good order and a start from the journal.
+// Restart stops the coordinator cleanly and starts it from the journal.
 func (c *Cluster) Restart() {
 	c.Helper()
 	c.stop()
@@ -136,8 +138,8 @@ func (c *Cluster) View(f func(*state.State)) {
 	}
 }
 
-// Until waits for something that the engine does by itself. Each look is a
-// round trip through the engine, so that it neither spins nor sleeps.
+// Until waits until ok holds for the state. Each check is a round trip through
+// the engine, so it neither spins nor sleeps.
 func (c *Cluster) Until(what string, ok func(*state.State) bool) {
 	c.Helper()
 	for done := false; !done; {
@@ -148,7 +150,7 @@ func (c *Cluster) Until(what string, ok func(*state.State) bool) {
 	}
 }
 
-// Worker connects one.
+// Worker creates a worker and connects it.
 func (c *Cluster) Worker(o workertest.Options) *workertest.Worker {
 	c.Helper()
 	w := workertest.New(o)
@@ -156,7 +158,7 @@ func (c *Cluster) Worker(o workertest.Options) *workertest.Worker {
 	return w
 }
 
-// Connect connects a worker, again if it was.
+// Connect connects or reconnects a worker.
 func (c *Cluster) Connect(w *workertest.Worker) {
 	c.Helper()
 	if err := w.Connect(c.Ctx, c.Conn); err != nil {
@@ -164,5 +166,5 @@ func (c *Cluster) Connect(w *workertest.Worker) {
 	}
 }
 
-// Hold has a task run on.
+// Hold is a workertest.Options.Run that keeps every task running.
 func Hold(workertest.Task) workertest.Result { return workertest.Result{Hold: true} }

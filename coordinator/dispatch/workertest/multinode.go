@@ -6,15 +6,15 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// multiNode is what a lease of a multi-node job has beside others: its ranks wait until
-// start has come.
+// multiNode is the extra state of a lease of a multi-node job. Its ranks wait
+// for start.
 type multiNode struct {
 	start *volleyv1.GangStart
-	said  bool // in this session
+	said  bool // reported as ready in this session
 }
 
-// multiNodeNews are the leases of multi-node jobs that the coordinator has to hear of. Called
-// under mu.
+// newlyReady returns the leases of multi-node jobs that have not been reported
+// as ready in this session. Called under mu.
 func (w *Worker) multiNodeNews() (list []*volleyv1.GangReady) {
 	if w.o.Unready {
 		return nil
@@ -34,23 +34,23 @@ func (w *Worker) multiNodeNews() (list []*volleyv1.GangReady) {
 	return list
 }
 
-// Ready has the worker say that its multi-node jobs are ready, which Options.Unready has kept
-// it from.
+// Ready undoes Options.Unready: the worker reports its multi-node jobs as
+// ready.
 func (w *Worker) Ready() {
 	w.mu.Lock()
 	w.o.Unready = false
 	w.unlockAndReport()
 }
 
-// Deaf makes the worker miss the starts of multi-node jobs, as when its session breaks just
-// before.
+// Deaf makes the worker miss the starts of multi-node jobs, as if its session
+// broke just before.
 func (w *Worker) Deaf(yes bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.deaf = yes
 }
 
-// MultiNodeStart is the start that a lease has had; nil: none.
+// MultiNodeStart returns the start that a lease has received, or nil.
 func (w *Worker) MultiNodeStart(lease uint64) *volleyv1.GangStart {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -60,7 +60,8 @@ func (w *Worker) MultiNodeStart(lease uint64) *volleyv1.GangStart {
 	return nil
 }
 
-// multiNodeOf is nil if the lease is not held, or of no multi-node job. Called under mu.
+// multiNodeOf returns nil unless the worker holds the lease and it belongs to a
+// multi-node job. Called under mu.
 func (w *Worker) multiNodeOf(lease uint64) *multiNode {
 	if l := w.core.Lease(lease); l != nil {
 		return l.Data.multiNode

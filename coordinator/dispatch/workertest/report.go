@@ -25,8 +25,8 @@ func (w *Worker) finish(l *core.Lease[*lease], t *core.Task, r Result) {
 	w.core.Finish(l, t, result)
 }
 
-// unlockAndReport is called under mu. It sends the reports that the session has not carried, and
-// which multi-node jobs are ready.
+// unlockAndReport releases mu and sends new reports and the newly ready leases
+// of multi-node jobs.
 func (w *Worker) unlockAndReport() {
 	for _, r := range w.core.Flush() {
 		w.spool = append(w.spool, r.Message())
@@ -42,7 +42,7 @@ func (w *Worker) unlockAndReport() {
 	w.mu.Unlock()
 	for _, m := range messages {
 		if s != nil {
-			_ = s.send(m) // said again in the next session
+			_ = s.send(m) // repeated in the next session
 		}
 	}
 }
@@ -69,7 +69,7 @@ func (w *Worker) Finish(job, index uint64, res Result) bool {
 	return false
 }
 
-// Send sends a message of the test's making; without a session it is lost.
+// Send sends an arbitrary message. Without a session it is dropped.
 func (w *Worker) Send(m *volleyv1.ConnectRequest) {
 	w.mu.Lock()
 	s := w.session
@@ -92,7 +92,7 @@ func (w *Worker) Bye() error {
 	return s.err
 }
 
-// Cut breaks the session off, as a network does.
+// Cut breaks the session, as a network failure would.
 func (w *Worker) Cut() {
 	w.mu.Lock()
 	s := w.session
@@ -120,8 +120,8 @@ func (w *Worker) Ended(ctx context.Context) error {
 	}
 }
 
-// Restart is a new process of the same node: it holds nothing, and its epoch
-// is larger. Reports are on disk and survive.
+// Restart simulates a new process on the same node: it has no leases and a
+// higher epoch. Spooled reports survive.
 func (w *Worker) Restart() {
 	w.Cut()
 	w.mu.Lock()
@@ -148,8 +148,8 @@ func (w *Worker) Unacknowledged() int {
 	return w.core.Pending()
 }
 
-// Until waits until a message for which ok answers true has come, in this
-// session or an earlier one, and returns it.
+// Until waits for a message that satisfies ok, in this session or an earlier
+// one, and returns it.
 func (w *Worker) Until(ctx context.Context, ok func(*volleyv1.ConnectResponse) bool) (*volleyv1.ConnectResponse, error) {
 	for seen := 0; ; {
 		w.mu.Lock()
@@ -168,7 +168,7 @@ func (w *Worker) Until(ctx context.Context, ok func(*volleyv1.ConnectResponse) b
 	}
 }
 
-// Trace is all messages so far.
+// Trace returns all messages received so far.
 func (w *Worker) Trace() []*volleyv1.ConnectResponse {
 	w.mu.Lock()
 	defer w.mu.Unlock()

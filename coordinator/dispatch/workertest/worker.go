@@ -55,16 +55,16 @@ type Options struct {
 	Log func(r *volleyv1.LogRequest, send func(*volleyv1.LogChunk))
 	// Lazy: granted tasks wait for Start, as the backlog of a busy worker.
 	Lazy bool
-	// Devices, Pool and Zone are what the Hello says of them.
+	// Devices, Pool and Zone are sent in the Hello.
 	Devices    []*volleyv1.Device
 	Pool, Zone string
-	// Machine is what the Hello says of it.
+	// Machine is sent in the Hello.
 	Machine *volleyv1.Machine
 	// Unready: ranks of multi-node jobs are not ready before Ready.
 	Unready bool
-	// PeerAddr is what its Hello says.
+	// PeerAddr is sent in the Hello.
 	PeerAddr string
-	// OutputStore is what it says in each session.
+	// OutputStore is sent at the start of each session.
 	OutputStore string
 	// NowMS is the start time that is reported. Default: 1.
 	NowMS int64
@@ -74,7 +74,7 @@ type Options struct {
 type lease struct {
 	job       uint64
 	running   []*core.Task
-	multiNode *multiNode // nil: it is none of a multi-node job
+	multiNode *multiNode // nil unless the job is multi-node
 }
 
 // Worker is a fake worker.
@@ -98,8 +98,8 @@ type session struct {
 	cancel context.CancelFunc
 	done   chan struct{}
 	err    error
-	// sending lets one message out at a time; not mu, so that a full window
-	// does not keep the worker from receiving.
+	// sending serializes Send. It is not mu, so that a full window does not keep
+	// the worker from receiving.
 	sending sync.Mutex
 }
 
@@ -133,12 +133,12 @@ func newCore() *core.Core[*lease] {
 	}})
 }
 
-// now is the time of every worker. It stands still: tests of the coordinator move its clock, and
-// say themselves when a worker is silent.
+// now is the constant time of every worker. Tests move the coordinator's clock,
+// and decide themselves when a worker is silent.
 const now = clock.Moment(1)
 
-// Devices makes n devices of a node: "GPU-node-0" and so on, each with so much
-// memory.
+// Devices returns n devices of a node, "GPU-node-0" and so on, with memory
+// bytes each.
 func Devices(node, name string, n int, memory int64) []*volleyv1.Device {
 	list := make([]*volleyv1.Device, n)
 	for i := range list {
@@ -299,7 +299,7 @@ func (w *Worker) revoke(r *volleyv1.Revoke) {
 	}
 }
 
-// startTasks runs all that waits, however many the leases allow at once.
+// startTasks starts all waiting tasks, ignoring the parallelism of the leases.
 func (w *Worker) startTasks() {
 	for _, l := range slices.Clone(w.core.Ready()) {
 		if g := l.Data.multiNode; g != nil && g.start == nil {
