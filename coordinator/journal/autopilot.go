@@ -12,27 +12,26 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Autopilot is what the leader does to the list of members by itself: it gives new
-// members a vote, and takes dead ones out.
+// Autopilot configures the membership changes that the leader makes by itself:
+// it promotes new members to voters and removes dead ones.
 //
-// It is our own and not hashicorp/raft-autopilot, which asks every node for its
-// state by calls that the program has to serve, and learns from gossip which of
-// them have failed. Here the answers to heartbeats say both, and gossip decides
-// nothing.
+// hashicorp/raft-autopilot is not used because it needs extra RPCs for each
+// node's state and relies on gossip to detect failures. Here the responses to
+// heartbeats provide both, and gossip decides nothing.
 type Autopilot struct {
-	// Off leaves the list to people.
+	// Off leaves all membership changes to the operator.
 	Off bool
 	// Stable is how long a new member must have been healthy to get a vote.
 	// Default: 5s.
 	Stable time.Duration
 	// MaxLag is how many records behind a member is still healthy. Default: 250.
 	MaxLag uint64
-	// DeadAfter is how long a voter must have been silent to be taken out. It is
-	// taken out only from an even number of voters, four or more: that many
-	// survive no more failures than one voter less, so nothing is lost, and it is
-	// what a cluster of three has when a replacement has got its vote. Two voters
-	// are never made one: either of them may be the one that is cut off.
-	// Default: 2m. Negative: never.
+	// DeadAfter is how long a voter must have been silent to be removed. It is
+	// removed only from an even number of voters, four or more. Those tolerate no
+	// more failures than one voter fewer, so nothing is lost; a cluster of three
+	// gets there when a replacement is promoted. Two voters are never reduced to
+	// one, since either may be the one that is partitioned. Default: 2m.
+	// Negative: never.
 	DeadAfter time.Duration
 }
 
@@ -52,14 +51,15 @@ func (a *Autopilot) fill() error {
 	return nil
 }
 
-// autopilotState is what the autopilot remembers during one leadership.
+// autopilot is the state of the Autopilot during one leadership.
 type autopilotState struct {
 	Autopilot
-	// since is when the leadership began: nobody can have been silent longer.
+	// since is when the leadership began. Silence is measured from then at the
+	// earliest.
 	since time.Time
-	// healthy is since when each member has been.
+	// healthySince has the members that are healthy now.
 	healthy map[string]time.Time
-	// handed is when the leadership was last offered, see Raft.move.
+	// lastTransfer is when updateAddresses last transferred the leadership.
 	handed time.Time
 }
 
@@ -67,7 +67,7 @@ func newPilot(a Autopilot, now time.Time) *autopilotState {
 	return &autopilotState{Autopilot: a, since: now, healthy: map[string]time.Time{}}
 }
 
-// step is one change of the list: a vote for a member, or its end.
+// step is one membership change: a promotion or a removal.
 type step struct {
 	id      string
 	promote bool
@@ -125,7 +125,7 @@ func (j *Raft) maintenanceLoop() {
 	defer j.wg.Done()
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	j.wg.Go(func() { // a change of members waits for a majority; Close must not
+	j.wg.Go(func() { // a membership change waits for a majority; Close must not
 		<-j.done
 		cancel()
 	})
@@ -145,7 +145,7 @@ func (j *Raft) maintenanceLoop() {
 				p = newPilot(j.cfg.Autopilot, time.Now())
 			}
 			if err := j.maintainCluster(ctx, p); err != nil && !errors.Is(err, ErrNotLeader) && ctx.Err() == nil {
-				j.cfg.Logger.Warn("journal: members not tended", "error", err)
+				j.cfg.Logger.Warn("journal: cannot update the cluster's membership", "error", err)
 			}
 		}
 		select {
@@ -156,24 +156,24 @@ func (j *Raft) maintenanceLoop() {
 	}
 }
 
-// updateAddresses brings the list up to date with where the members are: it may have a node
-// under the address that it had when it joined, or when it was alone. The calls
-// between the nodes find one that moved without that (see targets), as long as one
-// of the two remembers; the list is for those that come back and do not.
+// updateAddresses corrects one outdated address in the Raft configuration,
+// which may still have the address that a node had when it joined or was alone.
+// Nodes reach a moved peer without this (see targets) as long as one of the two
+// remembers the other; the configuration matters after restarts.
 //
-// Only its own entry does the leader change. raft replaces the address of another
-// one under the goroutine that replicates to it, which reads it without a lock
-// (v1.8.0, updateLastAppended), and to remove and admit the member anew would leave
-// it out where the leader fails in between. So the leader hands over to the voter
-// that moved, which then changes its entry itself. A member without a vote waits
-// until it has one.
+// The leader changes only its own entry. For another one, raft replaces the
+// address while the replicating goroutine reads it without a lock (v1.8.0,
+// updateLastAppended); and removing and adding the member again would lose it
+// if the leader failed in between. So the leader transfers leadership to the
+// voter that moved, which then updates its own entry. A non-voter waits until
+// it is promoted.
 func (j *Raft) updateAddresses(ctx context.Context, p *autopilotState, members []Member) (moved bool, err error) {
 	for _, m := range members {
 		addr := j.cfg.addr
 		if !m.Self {
 			addr = j.wire.peerInfo(m.ID).told
 		}
-		taken := func(o Member) bool { return o.Addr == addr } // by itself, or by one that is to be removed first
+		taken := func(o Member) bool { return o.Addr == addr } // by m itself, or by a member that must be removed first
 		if addr == "" || slices.ContainsFunc(members, taken) {
 			continue
 		}
@@ -183,14 +183,15 @@ func (j *Raft) updateAddresses(ctx context.Context, p *autopilotState, members [
 			return true, j.rename(ctx, m.ID, addr)
 		case m.Voter && m.Healthy && now.Sub(p.handed) > 20*j.cfg.Heartbeat:
 			p.handed = now
-			j.cfg.Logger.Info("journal: handing over to a member that moved, which corrects the list", "member", m.ID, "from", m.Addr, "to", addr)
+			j.cfg.Logger.Info("journal: transferring leadership to a member that moved, so that it updates its address", "member", m.ID, "from", m.Addr, "to", addr)
 			return true, j.transfer(ctx, m.ID)
 		}
 	}
 	return false, nil
 }
 
-// maintainCluster is the leader's part of maintenanceLoop. It makes one change at most.
+// maintain is the leader's part of maintenanceLoop. It makes at most one
+// membership change.
 func (j *Raft) maintainCluster(ctx context.Context, p *autopilotState) error {
 	members, err := j.leaderMembers()
 	if err != nil {

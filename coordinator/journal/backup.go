@@ -24,9 +24,9 @@ import (
 //
 //	kind (1) | length (4) | payload | checksum of kind, length and payload (4)
 //
-// The first is the head, then come the newest snapshot in pieces, the records
-// after it as they are in the log, and an end with the SHA-256 of all before it. A
-// stream without its end was cut off.
+// The header comes first, then the newest snapshot in pieces, the log records
+// after it, and a trailer with the SHA-256 of everything before. A stream
+// without the trailer is truncated.
 const (
 	sectionHead     byte = 1
 	sectionSnapshot byte = 2
@@ -48,17 +48,18 @@ type BackupInfo struct {
 	Members []string  `json:"members"`
 	// Format of the records and the snapshot, see Formats.
 	Format uint32 `json:"format"`
-	// SnapshotIndex and SnapshotTerm are the snapshot's place in the log, 0: none.
+	// SnapshotIndex and SnapshotTerm are the snapshot's position in the log; 0 if
+	// there is none.
 	SnapshotIndex uint64 `json:"snapshot_index"`
 	SnapshotTerm  uint64 `json:"snapshot_term"`
-	// LastIndex is the last record: all up to it is in the backup.
+	// LastIndex is the last record in the backup.
 	LastIndex uint64 `json:"last_index"`
 }
 
-// Backup writes what is committed to w, while the journal goes on. It may be
-// called from any goroutine, on any node; a follower's may lack the last moments.
-// No snapshot is taken meanwhile, so that the log stays as it is: a w that does
-// not take what it is given makes the log grow.
+// Backup writes the committed state to w while the journal keeps running. It
+// may be called from any goroutine, on any node; a follower's backup may lack
+// the latest records. No snapshot is taken meanwhile, so the log grows while w
+// blocks.
 func (j *Raft) Backup(ctx context.Context, w io.Writer) (BackupInfo, error) {
 	j.mu.Lock()
 	for j.snap != nil && !j.closed {
@@ -77,7 +78,7 @@ func (j *Raft) Backup(ctx context.Context, w io.Writer) (BackupInfo, error) {
 	case failure != nil:
 		return info, failure
 	}
-	// The store ends a goroutine that meets damage, so not the caller's.
+	// On corruption the store ends the calling goroutine, so use a separate one.
 	var err error
 	ended := make(chan struct{})
 	go func() {
@@ -100,7 +101,8 @@ func (j *Raft) Backup(ctx context.Context, w io.Writer) (BackupInfo, error) {
 }
 
 func (j *Raft) backup(ctx context.Context, w io.Writer, info *BackupInfo) error {
-	// Before the snapshot is chosen: what a newer one replaces is in it.
+	// Read before the snapshot is chosen: a newer snapshot covers the records
+	// that it replaces.
 	info.LastIndex = j.raft.CommitIndex()
 	for _, m := range j.Members() {
 		info.Members = append(info.Members, m.ID)
@@ -141,7 +143,7 @@ func (j *Raft) backup(ctx context.Context, w io.Writer, info *BackupInfo) error 
 	for i := info.SnapshotIndex + 1; i <= info.LastIndex && out.err == nil && ctx.Err() == nil; i++ {
 		var l raft.Log
 		if err := j.store.GetLog(i, &l); err != nil { // the leader has sent a snapshot
-			return fmt.Errorf("record %d is gone meanwhile, ask again: %w", i, err)
+			return fmt.Errorf("record %d was compacted during the backup; try again: %w", i, err)
 		}
 		b := make([]byte, 0, recordHead+len(l.Extensions)+len(l.Data))
 		b = binary.LittleEndian.AppendUint64(b, l.Index)
@@ -175,7 +177,7 @@ func newSectionWriter(w io.Writer) *sectionWriter {
 func (s *sectionWriter) put(b []byte) {
 	if s.err == nil {
 		_, s.err = s.w.Write(b)
-		_, _ = s.sum.Write(b) // a hash takes everything
+		_, _ = s.sum.Write(b) // a hash never fails
 	}
 }
 
@@ -195,15 +197,15 @@ func (s *sectionWriter) finish() error {
 	return s.w.Flush()
 }
 
-// backupSink takes what a backup holds. The slices are its to keep.
+// backupSink receives the contents of a backup. It may keep the slices.
 type backupSink interface {
 	head(BackupInfo) error
 	snapshot(piece []byte) error
 	record(l *raft.Log) error
 }
 
-// readBackup reads a backup to its end and checks all of it. What follows is left in a
-// bufio.Reader of 64 KiB or more.
+// readBackup reads and verifies a whole backup. Data after it stays unread if r
+// is a bufio.Reader of 64 KiB or more.
 func readBackup(r io.Reader, to backupSink) (info BackupInfo, err error) {
 	br := bufio.NewReaderSize(r, 64<<10)
 	sum := sha256.New()
@@ -285,7 +287,7 @@ func readSection(r io.Reader) (kind byte, payload []byte, err error) {
 	if n > maxSection {
 		return 0, nil, fmt.Errorf("%d bytes long, at most %d", n, maxSection)
 	}
-	// Not made before the bytes are there: the length may be damaged.
+	// Allocate only as data arrives: the length may be corrupt.
 	b, err := io.ReadAll(io.LimitReader(r, int64(n)+4))
 	if err != nil {
 		return 0, nil, err
@@ -313,12 +315,12 @@ func parseRecord(b []byte) (*raft.Log, error) {
 	return l, nil
 }
 
-// Restore makes a journal from a backup, in a directory that is missing or empty:
-// a cluster of one, of the given node, that others can join. Addr is where they
-// will find it. It is durable when Restore returns; on an error nothing is left.
+// Restore creates a journal from a backup, in a directory that is missing or
+// empty. The result is a cluster of one node, which others can join at addr. It
+// is durable when Restore returns; on an error nothing is left.
 //
-// The other nodes of the old cluster are no part of it, and must not be started
-// again: there would be two clusters that think they are the same.
+// The other nodes of the old cluster must not be started again: there would be
+// two clusters with the same identity.
 func Restore(dir, node, addr string, r io.Reader) (info BackupInfo, err error) {
 	if err := checkNode(node, addr); err != nil {
 		return info, fmt.Errorf("restore: %w", err)
@@ -330,7 +332,7 @@ func Restore(dir, node, addr string, r io.Reader) (info BackupInfo, err error) {
 	if err != nil {
 		return info, fmt.Errorf("restore: %w", err)
 	}
-	found = slices.DeleteFunc(found, func(e os.DirEntry) bool { return e.Name() == lockFile }) // of an attempt before
+	found = slices.DeleteFunc(found, func(e os.DirEntry) bool { return e.Name() == lockFile }) // left by an earlier attempt
 	if len(found) > 0 {
 		return info, fmt.Errorf("restore: %s is not empty: name a new directory", dir)
 	}
@@ -344,7 +346,7 @@ func Restore(dir, node, addr string, r io.Reader) (info BackupInfo, err error) {
 		err  error
 	}
 	result := make(chan outcome, 1)
-	go func() { // the store may end it
+	go func() { // the store may end this goroutine
 		defer close(result)
 		info, err := readBackup(r, to)
 		if err == nil {

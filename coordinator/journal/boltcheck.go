@@ -12,16 +12,16 @@ import (
 
 // checkBolt walks a bbolt file before bbolt sees it.
 //
-// bbolt has no checksum on its pages. It panics on what it cannot read, some of
-// it in goroutines of its own where nobody can recover, is killed by SIGBUS where
-// a file is too short, and takes the older root page without a word when the
-// newer one is damaged, which loses the last batch that was acknowledged. This
-// walk refuses all of these. It also refuses a page whose elements do not lie
-// exactly as bbolt packs them, so that a damaged count does not hide records.
-// Values are not looked at: they carry checksums (see store).
+// bbolt has no checksums on its pages. It panics on pages that it cannot read,
+// sometimes in its own goroutines, where nobody can recover. It dies of SIGBUS
+// if the file is too short. And it silently uses the older root page if the
+// newer one is damaged, which loses the last acknowledged batch. This walk
+// rejects all of these. It also rejects a page whose elements are not laid out
+// exactly as bbolt packs them, so that a damaged count cannot hide records.
+// Values are not checked: they have their own checksums (see store).
 //
-// A root page cannot be torn by a crash: what counts of it are 80 bytes at the
-// start of a sector.
+// A crash cannot tear a root page: only 80 bytes at the start of a sector
+// matter.
 func checkBolt(r io.ReaderAt, size int64) error {
 	w := boltWalk{r: r, size: size}
 	first, err := w.meta(0)
@@ -111,8 +111,8 @@ func (w *boltWalk) meta(off int64) (boltRoot, error) {
 	return r, nil
 }
 
-// freelist checks the list of free pages. This package has none written; only a
-// file that was just created holds one, and it is empty.
+// freelist checks the list of free pages. This package never writes one; only a
+// newly created file has one, and it is empty.
 func (w *boltWalk) freelist(id uint64) error {
 	if id < 2 || id >= w.high {
 		return fmt.Errorf("list of free pages: page %d is outside the file's %d pages", id, w.high)

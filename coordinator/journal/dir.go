@@ -30,24 +30,24 @@ const (
 type directory struct {
 	path string
 	lock *flock.Flock
-	// fresh: nothing was ever acknowledged here.
+	// fresh is set if no record was ever acknowledged here.
 	fresh bool
 	// joining: the node waits to be admitted to a cluster. Its log may be empty.
 	joining bool
 }
 
-// markJoining is the last line of FORMAT while the node waits to be admitted. It
-// is durable because of what forgetting it would mean: a node that lost its log
-// would vote as if it still knew what it has acknowledged.
+// markJoining is the last line of FORMAT while the node waits to be admitted.
+// It must be durable: otherwise a node that lost its log would vote as if it
+// still had the records that it acknowledged.
 const markJoining = "joining\n"
 
 // openDirectory creates and locks the directory, checks that it is one of this
 // version and node, and walks the log file.
 //
-// The FORMAT file is written last when a journal is created. So where it is
-// missing nothing was acknowledged yet, and a half-made log file may be set
-// aside; where it is there, a missing or empty log file is a loss, which bbolt
-// would take for a new one.
+// FORMAT is written last when a journal is created. Without it, nothing was
+// acknowledged yet, and a partial log file may be set aside. With it, a missing
+// or empty log file is data loss, although bbolt would treat it as a new
+// database.
 func openDirectory(path, node string) (_ *directory, err error) {
 	if err := os.MkdirAll(path, 0o700); err != nil {
 		return nil, fmt.Errorf("create journal directory: %w", err)
@@ -96,7 +96,7 @@ func (d *directory) acquire() error {
 		}
 		return fmt.Errorf("%w: %s is that of process %s; stop it or use another directory", ErrLocked, d.path, who)
 	}
-	// For people only: the lock itself goes when the process does.
+	// The PID is only for error messages: the lock ends with the process.
 	if err := os.WriteFile(name, []byte(strconv.Itoa(os.Getpid())+"\n"), 0o600); err != nil {
 		_ = d.lock.Unlock()
 		return fmt.Errorf("write %s: %w", name, err)
@@ -119,7 +119,8 @@ func formatText(node string, joining bool) string {
 	return text
 }
 
-// checkFormat reports whether the directory is a new one, and its mark.
+// checkFormat verifies FORMAT, and reports whether the directory is new and
+// whether it has markJoining.
 func (d *directory) checkFormat(node string) (fresh, joining bool, err error) {
 	name := filepath.Join(d.path, formatFile)
 	b, err := os.ReadFile(name)
@@ -128,8 +129,8 @@ func (d *directory) checkFormat(node string) (fresh, joining bool, err error) {
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return false, false, fmt.Errorf("read journal directory: %w", err)
 		}
-		// A file there is what raft tries the directory with; only a kill in
-		// that moment leaves it.
+		// raft creates a file there to test permissions, and a kill at that moment
+		// leaves it behind.
 		snaps = slices.DeleteFunc(snaps, func(e fs.DirEntry) bool { return !e.IsDir() })
 		if len(snaps) > 0 {
 			return false, false, fmt.Errorf("%w: %s is missing beside %d snapshots", ErrCorrupt, name, len(snaps))
@@ -163,8 +164,9 @@ func parseFormat(b []byte) (version int, node string, joining bool, err error) {
 	return version, node, joining, nil
 }
 
-// begin settles, before raft runs, whether the node waits to be admitted. In a new
-// directory FORMAT is written now: raft acknowledges records from its start on.
+// markIfJoining writes FORMAT with markJoining for a new node that joins a
+// cluster. This must precede raft's start, from which on records are
+// acknowledged.
 func (d *directory) begin(node string, join bool) error {
 	if !d.fresh || !join {
 		return nil
@@ -173,7 +175,7 @@ func (d *directory) begin(node string, join bool) error {
 	return d.finish(node)
 }
 
-// finish marks a new directory as complete and makes its entries durable.
+// markComplete writes FORMAT in a new directory and makes its entries durable.
 func (d *directory) finish(node string) error {
 	if !d.fresh {
 		return nil

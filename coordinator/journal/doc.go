@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package journal is a durable, ordered log of opaque records, with snapshots and
-// leadership. It knows bytes only; what they mean is the engine's affair.
+// Package journal is a durable, ordered log of opaque records, with snapshots
+// and leadership. Only the engine interprets the records.
 //
-// There are two implementations of one contract, held to it by the suite in
-// package journaltest: Raft, hashicorp/raft over files, one node or several by
-// the same code path; and journaltest.Memory, which has no goroutines and no
-// clock, and injects faults, for tests.
+// There are two implementations, both checked by the suite in package
+// journaltest. Raft is hashicorp/raft over files, with one code path for one
+// node and for several. journaltest.Memory is for tests: it has no goroutines
+// and no clock, and injects faults.
 //
-// # The loop of the caller
+// # The caller's loop
 //
 //	for {
 //		select {
@@ -28,18 +28,18 @@
 //		}
 //	}
 //
-// Events are pulled (Ready, Next), not sent through a channel. A select loop
-// needs a channel to wake it and a single-threaded simulator must not have one;
-// a channel of events would need a goroutine to feed it, so the simulator would
-// have no fixed order, and would cost a hop per event when a restart replays the
-// log. Records that commit while the caller is busy arrive as one event.
+// Events are pulled (Ready, Next), not sent through a channel. A channel of
+// events would need a goroutine to feed it, which would make the
+// single-threaded simulator nondeterministic and cost a goroutine switch per
+// event when a restart replays the log. Records that commit while the caller is
+// busy arrive as one event.
 //
 // # Obligations of the caller
 //
-//  1. One goroutine calls Propose, Next and Snapshot. Only so is "the last
-//     record that Next returned" a place in the log that it can speak about.
-//  2. It goes on calling Next. A journal whose events nobody takes stops
-//     applying once 64 MiB wait.
+//  1. One goroutine calls Propose, Next and Snapshot. Only then is "the last
+//     record that Next returned" a well-defined position in the log.
+//  2. It keeps calling Next. A journal whose events are not consumed stops
+//     applying once 64 MiB are queued.
 //  3. It proposes only between EventLeading and EventFollowing; otherwise
 //     Propose refuses. A record that was accepted while leadership was being
 //     lost and won again unnoticed is never committed in the later term: every
@@ -49,7 +49,7 @@
 //  4. It releases no effect of a record before EventCommitted brings it. Own
 //     records come in the order of Propose, none left out, so a queue of waiting
 //     effects is enough; Index is not needed to match them.
-//  5. On EventFollowing it drops everything that rests on records not yet
+//  5. On EventFollowing it drops everything that depends on records not yet
 //     delivered. They are undecided: some may still arrive with Own unset. The
 //     state is rebuilt from what was delivered, which the caller keeps or reads
 //     again by reopening the journal.
@@ -57,8 +57,8 @@
 //     calls Next again. The records of a snapshot are not delivered.
 //  7. On EventFailed it stops the node. It does not reopen the directory in the
 //     same process to try once more: after a failed fsync the kernel may report
-//     success for pages that it has dropped. A disk without room is no failure,
-//     see Room.
+//     success for pages that it has dropped. A full disk is not a failure;
+//     see Disk space.
 //  8. It calls Snapshot when every record that it proposed was delivered and
 //     applied, with a copy that later changes do not reach. Snapshots are never
 //     taken by the journal itself: only the caller knows where its speculation
@@ -76,55 +76,57 @@
 // # Durability
 //
 // A record is delivered only after a majority of the nodes (with one node: this
-// one) has fsynced it; one fsync covers all records that were proposed while the
-// one before ran. Records that were delivered survive kill -9 and power loss, and
-// a reopen delivers them again unless a snapshot stands for them. Records that
-// were proposed and not delivered may or may not survive; of those, a prefix
-// survives, never one without those before it.
+// one) has fsynced it; one fsync covers all records that were proposed while
+// the previous one ran. Delivered records survive kill -9 and power loss, and a
+// reopen delivers them again unless a snapshot covers them. Of the records that
+// were proposed and not delivered, a prefix survives, possibly an empty one.
 //
 // # Several nodes
 //
-// A Raft with a Stream is one node of a cluster. The first node of a cluster opens
-// a new directory and is a cluster of one; the others open theirs with Join, and
-// ask the leader to Join them, by name and address, for as long as their Admission
-// says so. They are members without a vote until the leader's autopilot finds that
-// they have caught up. A node is known by its name; it tells its address with each
-// Join, and a member may call it at every start.
+// A Raft with a Stream is one node of a cluster. The first node opens a new
+// directory and forms a cluster of one. The others open theirs with
+// RaftConfig.Join, and ask the leader to Join them for as long as their
+// Admission is Joining. They are non-voters until the leader's autopilot finds
+// that they have caught up. A node is identified by its name. It sends its
+// address with each Join, which a member may call at every start.
 //
-// With the default heartbeat of 500 ms another node leads, and commits, about 1 s
-// after a leader has died or was cut off. A leader that is cut off knows after
-// half a second that it leads no longer: until then it may believe so, and commits
-// nothing. Votes are asked for in advance, so that a node which comes back does
-// not depose the leader.
+// With the default heartbeat of 500 ms, another node leads and commits about 1
+// s after a leader has died or was partitioned. A partitioned leader steps down
+// after half a second, and commits nothing until then. Pre-vote keeps a
+// returning node from deposing the leader.
 //
-// The methods of Raft that Journal does not have may be called from any goroutine.
-// Those with a context block until a majority has stored the change; when the
-// context ends before, the change may still come.
+// Raft's methods beyond Journal may be called from any goroutine. Those with a
+// context block until a majority has stored the change; if the context ends
+// first, the change may still happen.
 //
 // # Formats
 //
-// The journal carries the number of the format in which records may be written,
-// see Formats and Stats.Format: the highest that all nodes read. So programs of
-// two versions work side by side while one replaces the other.
+// The journal stores the format in which records may be written: the highest
+// that all nodes read. See Formats and Stats.Format. This lets two versions run
+// side by side during a rolling upgrade.
 //
-// # Room
+// # Disk space
 //
-// Below a level of free space CheckSpace tells not to take on new work. When there
-// is none, a node stands still until there is some, and goes on: a lone node, and
-// a follower, within the write; a leader steps down first (EventFollowing), so
-// that one with room leads. What was acknowledged is not in doubt.
+// Below a threshold of free space, CheckSpace tells the caller to accept no new
+// work. On a full disk a node stalls until there is space, and then continues.
+// A single node or a follower stalls within the write; a leader steps down
+// first (EventFollowing), so that a node with space takes over. Acknowledged
+// records are never at risk.
 //
-// # Damage
+// # Corruption
 //
-// Opening verifies every record's checksum, the order of the indexes without a
-// gap from the snapshot on, both copies of the root page, and the checksums of the
-// snapshot and of its description. Damaged records that the snapshot stands for are
-// cut off, with a warning; what else does not fit is an error that wraps ErrCorrupt, names the file
-// and says what to do: Repair, for a node whose cluster has a majority without it,
-// or Restore of a backup. A newer format version is refused. A disk that fails or
-// turns out corrupt at run time ends in EventFailed, never in a panic. What cannot
-// be seen: a directory that was rolled back as a whole to an older, consistent
-// state (a copy that was put back, a disk that lied about fsync). For one node that
-// is a loss; of several, such a node may vote on what it has forgotten, so a copy
-// of a directory must never be put back: Repair or Restore.
+// Opening verifies the checksum of every record, that there is no gap in the
+// indexes after the snapshot, both copies of the root page, and the checksums
+// of the snapshot and its metadata. Corrupt records that the snapshot covers
+// are dropped with a warning. Any other damage is an error that wraps
+// ErrCorrupt, names the file and says what to do: Repair, if the cluster has a
+// majority without this node, or Restore from a backup. A newer format version
+// is refused. A disk that fails or turns out corrupt at run time causes
+// EventFailed, never a panic.
+//
+// A directory that was rolled back as a whole to an older, consistent state (a
+// copy that was put back, a disk that lied about fsync) cannot be detected. A
+// single node then loses data; in a cluster, the node may vote without records
+// that it has acknowledged. So never put a copy of a directory back: use Repair
+// or Restore.
 package journal

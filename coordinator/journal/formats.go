@@ -8,21 +8,20 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Formats is a range of versions of what the caller puts into records and
-// snapshots. The journal does not know what they mean. It finds the one in which
-// a leader may write: the highest that every node of the cluster reads.
+// Formats is a range of versions of the caller's records and snapshots. The
+// journal does not interpret them; it only determines the one in which a leader
+// may write: the highest that every node reads.
 //
-// A cluster writes in one format, and it only grows. It is raised by a record of
-// the log, when the leader has met every member and all read a higher one; so
-// every node reads of the new format before it reads what is written in it, and
-// while one member still runs the old program nothing changes. A program that
-// does not read the cluster's format is refused by the other nodes, and by its own
-// directory.
+// A cluster's format only grows. A log record raises it once the leader has
+// heard from every member and all read a higher one. So each node learns of the
+// new format before it reads records in it, and nothing changes while one
+// member runs the old program. A program that cannot read the cluster's format
+// is refused by the other nodes and by its own directory.
 //
-// So version N+1 is rolled out by replacing one program after the other, each with
-// Formats{N, N+1}; from the last one on the cluster writes N+1, and N may not come
-// back. A version N+2 may stop to read N once nobody can have N in a log: a
-// snapshot in N+1 has to be cut first, which any version N+1 does.
+// To roll out version N+1, replace the programs one by one with ones that have
+// Formats{N, N+1}. After the last one the cluster writes N+1, and there is no
+// way back to N. Version N+2 may drop N once no log can contain it: that takes
+// a snapshot in N+1, which any version N+1 writes.
 type Formats struct {
 	Min, Max uint32
 }
@@ -42,8 +41,8 @@ func (f *Formats) fill() error {
 	return nil
 }
 
-// commonFormat returns the highest format that every member reads, 0 if a member has
-// not said.
+// commonFormat returns the highest format that every member reads; 0 if that of
+// a member is unknown.
 func commonFormat(members []Member) uint32 {
 	var highest uint32
 	for i, m := range members {
@@ -57,8 +56,8 @@ func commonFormat(members []Member) uint32 {
 	return highest
 }
 
-// Behind lists the members that do not read a format, as far as this node, which
-// has to be the leader, has heard of them; for people.
+// Behind describes, for operators, the members that are not known to read a
+// format. Only the leader knows.
 func (j *Raft) Behind(format uint32) []string {
 	var list []string
 	for _, m := range j.Members() {

@@ -12,15 +12,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Every record says in raft's Extensions what it is: a version, a kind, a number.
+// Each record's raft.Log.Extensions holds a version, a kind and a number.
 //
-// A claim marks the start of a leadership. The claim's own index is the name of
-// the epoch that begins there, and each record names the epoch in which it was
-// proposed. A record counts only if the newest claim before it is the one it
-// names and both are of one term; every node skips it otherwise. Without that, a
-// record that was on its way into raft while leadership was lost and won again
-// would be committed in the new term, behind records of another leader that its
-// proposer had never seen.
+// A claim marks the start of a leadership. Its index names the epoch that
+// begins there, and each record names the epoch in which it was proposed. A
+// record counts only if it names the latest claim before it and has the same
+// term; otherwise every node skips it. Without this, a record on its way into
+// raft while leadership was lost and regained would be committed in the new
+// term, after another leader's records that its proposer never saw.
 const (
 	extVersion      = 1
 	extClaim   byte = 1 // number: a nonce by which the node knows its own claim
@@ -43,14 +42,15 @@ func decodeExt(b []byte) (kind byte, n uint64, err error) {
 	return b[1], binary.LittleEndian.Uint64(b[2:]), nil
 }
 
-// epoch is a claim's place in the log. Index 0: none yet.
+// epoch is the position of a claim in the log. Index 0 means none yet.
 type epoch struct {
 	index, term uint64
 }
 
 func newNonce() uint64 { return rand.Uint64() | 1 } // 0 means none
 
-// fsm is the side of Raft that raft calls, always from one goroutine.
+// fsm is the raft.FSM: it turns committed entries into events of the journal.
+// raft calls it from one goroutine.
 type fsm Raft
 
 var _ raft.BatchingFSM = (*fsm)(nil)
@@ -61,8 +61,8 @@ func (f *fsm) Apply(l *raft.Log) any {
 	return nil
 }
 
-// ApplyBatch implements raft.BatchingFSM. Data goes to the caller as it is: raft
-// does not touch it again, and what it reads from disk it reads into new memory.
+// ApplyBatch implements raft.BatchingFSM. Data is passed to the caller without
+// a copy: raft does not modify it, and reads from disk into new memory.
 func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	j := (*Raft)(f)
 	j.mu.Lock()
@@ -71,7 +71,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	flush := func() {
 		if len(records) > 0 {
 			n := len(records)
-			current.Records = records[:n:n] // push may append: not into what follows
+			current.Records = records[:n:n] // Push may append, which must not overwrite later records
 			j.queue.Push(current)
 			records = records[n:]
 		}
@@ -106,7 +106,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 			continue
 		}
 		if n != j.epoch.index || l.Term != j.epoch.term {
-			j.cfg.Logger.Info("journal: record of a lost leadership skipped", "index", l.Index, "term", l.Term)
+			j.cfg.Logger.Info("journal: skipping a record of a lost leadership", "index", l.Index, "term", l.Term)
 			continue
 		}
 		ev := Event{Kind: EventCommitted, Term: l.Term, Own: j.leading && n == j.lead.index}
@@ -131,7 +131,8 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	return j.noAnswers(len(logs))
 }
 
-// adoptFormat takes the cluster's format from a record or a snapshot.
+// adoptFormat sets the cluster's format from a record or a snapshot. Called
+// under mu.
 func (j *Raft) adoptFormat(format uint64) error {
 	if format <= uint64(j.format) {
 		return nil // two leaders have raised it
@@ -144,8 +145,8 @@ func (j *Raft) adoptFormat(format uint64) error {
 	return nil
 }
 
-// noAnswers returns n times nil. raft takes them out before it calls again, and
-// always from one goroutine, so the array serves for ever.
+// nilResponses returns n nil responses. raft consumes them before its next
+// call, so the slice is reused.
 func (j *Raft) noAnswers(n int) []any {
 	if n > len(j.answers) {
 		j.answers = make([]any, n)

@@ -10,11 +10,11 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// hclogger passes raft's log to slog, two steps quieter: raft calls the election
-// of a lone node a warning, and what breaks reaches the operator as EventFailed,
-// not as a line of the library.
+// hclogger forwards raft's log to slog at lower levels: raft logs even the
+// election of a single node as a warning, and real failures reach the operator
+// as EventFailed.
 type hclogger struct {
-	hclog.Logger // answers what is not overridden
+	hclog.Logger // for the methods that are not overridden
 	log          *slog.Logger
 	warn         slog.Level
 }

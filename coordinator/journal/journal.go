@@ -54,13 +54,13 @@ type Journal interface {
 	// on a node that does not lead.
 	Snapshot(write func(io.Writer) error, done func(error)) error
 
-	// CheckSpace says whether there is room for more work. The error wraps ErrFull.
-	// What brings new work asks first; what finishes work is proposed all the same:
-	// the room that is kept free is for that. It costs nothing and may be called
-	// from any goroutine.
+	// CheckSpace returns an error that wraps ErrFull if the disk is too full for
+	// new work. Records that finish existing work are proposed regardless: the
+	// reserved space is for them. It is cheap and may be called from any
+	// goroutine.
 	CheckSpace() error
 
-	// Stats returns figures for operators. It may be slightly out of date.
+	// Stats returns statistics for operators. They may be slightly out of date.
 	Stats() Stats
 
 	// Close gives up leadership, stops, and releases the directory. It waits for
@@ -81,7 +81,8 @@ const (
 	// EventLeading: this node leads in Event.Term and every earlier record has
 	// been delivered. Propose is accepted from here on.
 	EventLeading
-	// EventFollowing: this node leads no longer. It follows only an EventLeading.
+	// EventFollowing: this node has lost leadership. It only comes after an
+	// EventLeading.
 	EventFollowing
 	// EventFailed: the storage is broken, Event.Err says how. It is the last
 	// event: the node must stop, and must not act on undelivered records.
@@ -122,7 +123,7 @@ type Event struct {
 	// Snapshot, of EventRestore: what Snapshot's write wrote. The receiver reads
 	// it and must Close it; newer events may be delivered only then.
 	Snapshot io.ReadCloser
-	// Index, of EventRestore: the last record that the snapshot stands for. Of
+	// Index, of EventRestore: the last record that the snapshot covers. Of
 	// EventLeading: where in the log this leadership begins.
 	Index uint64
 	// Err, of EventFailed: what broke; wraps ErrFailed and names the file.
@@ -131,7 +132,8 @@ type Event struct {
 
 // Record is one committed record.
 type Record struct {
-	// Index is the record's place in the log; the same on every node, for ever.
+	// Index is the record's position in the log. It is the same on every node and
+	// never changes.
 	Index uint64
 	// Data is what was proposed. Read-only.
 	Data []byte
@@ -148,22 +150,22 @@ type Stats struct {
 	Proposed int
 	// DeliveredIndex is the last record or snapshot that Next has returned.
 	DeliveredIndex uint64
-	// SnapshotIndex is the newest durable snapshot's place in the log, 0 if none.
+	// SnapshotIndex is the position of the newest durable snapshot; 0 if none.
 	SnapshotIndex uint64
 	// RecordsSinceSnapshot and BytesSinceSnapshot count what Next has returned
 	// since the newest snapshot: what a restart replays.
 	RecordsSinceSnapshot, BytesSinceSnapshot uint64
 	// LogBytes is the size of the log's file or files.
 	LogBytes int64
-	// Syncs counts writes to the log since it was opened that waited for the disk.
+	// Syncs counts the fsynced writes to the log since it was opened.
 	Syncs uint64
 	// Format is the version in which the cluster writes, see Formats. While this
 	// node leads, records proposed from now on may be in it.
 	Format uint32
-	// FreeBytes is the room in the journal's file system, 0 if it is not known.
-	// KeptBytes is how much is kept for the work in progress. LowSpace: there is
-	// less, see CheckSpace; it ends when there is a quarter more. Stalled: it is
-	// used up, and a write waits for more.
+	// FreeBytes is the free space in the journal's file system; 0 if unknown.
+	// KeptBytes is how much is reserved for work in progress. LowSpace is set
+	// when less than that is free (see CheckSpace), until a quarter more is.
+	// Stalled is set while a write waits on a full disk.
 	FreeBytes, KeptBytes uint64
 	LowSpace, Stalled    bool
 }
@@ -173,9 +175,9 @@ type Stats struct {
 const MaxRecord = 64 << 20
 
 var (
-	// ErrNotLeader is the answer to Propose on a node that does not lead.
+	// ErrNotLeader is returned by Propose on a node that is not the leader.
 	ErrNotLeader = errors.New("journal: this node is not the leader")
-	// ErrClosed is the answer to any call after Close.
+	// ErrClosed is returned by any call after Close.
 	ErrClosed = errors.New("journal: closed")
 	// ErrFailed is wrapped by every error that comes from broken storage.
 	ErrFailed = errors.New("journal: storage failed")
@@ -183,12 +185,12 @@ var (
 	ErrCorrupt = errors.New("it is damaged")
 	// ErrLocked is wrapped by the error for a directory that is in use.
 	ErrLocked = errors.New("the directory is in use")
-	// ErrTooLarge is wrapped by the answer to Propose for more than MaxRecord bytes.
+	// ErrTooLarge is wrapped by Propose's error for more than MaxRecord bytes.
 	ErrTooLarge = errors.New("journal: record too large")
-	// ErrBusy is the answer to Snapshot at a point where none can be cut.
+	// ErrBusy is wrapped by Snapshot's error if no snapshot can be taken now.
 	ErrBusy = errors.New("journal: no snapshot can be cut here")
-	// ErrFull is wrapped by the answer of CheckSpace while the disk is nearly full.
+	// ErrFull is wrapped by CheckSpace's error while the disk is nearly full.
 	ErrFull = errors.New("journal: too little free disk space")
-	// ErrEmpty is the answer to Snapshot before anything was delivered.
+	// ErrEmpty is returned by Snapshot before anything was delivered.
 	ErrEmpty = errors.New("journal: nothing to snapshot")
 )

@@ -4,7 +4,8 @@ package journal
 
 import "fmt"
 
-// MayRemove says what Remove without force would, and changes nothing.
+// MayRemove returns the error that Remove without force would, and changes
+// nothing.
 func (j *Raft) MayRemove(id string) error {
 	members, err := j.leaderMembers()
 	if err != nil {
@@ -19,11 +20,12 @@ func (j *Raft) MayRemove(id string) error {
 	return nil
 }
 
-// LastIndex is that of the last record in this node's log, committed or not.
+// LastIndex returns the index of the last record in this node's log, committed
+// or not.
 func (j *Raft) LastIndex() uint64 { return j.raft.LastIndex() }
 
-// Moved notes where a member is now, as Join does, and takes nobody in: a node that
-// is not a member gives ErrUnknownMember.
+// Moved records a member's new address, as Join does, but returns
+// ErrUnknownMember for a node that is not a member.
 func (j *Raft) Moved(id, addr string) error {
 	if err := checkNode(id, addr); err != nil {
 		return fmt.Errorf("move: %w", err)

@@ -14,19 +14,20 @@ import (
 // Member is one node of the cluster.
 type Member struct {
 	ID, Addr string
-	// Voter: it counts in majorities. A new member does not until it has caught up.
+	// Voter is set if it counts in majorities: once it has caught up.
 	Voter bool
-	// Leader and Self say which one it is.
+	// Leader is set for the leader, Self for this node.
 	Leader, Self bool
 
-	// The rest is known to the leader alone, and on other nodes of themselves.
+	// The other fields are known only on the leader, and for Self. LastContact is
+	// when it last answered the leader; zero if it never has.
 
 	// LastContact is when it last answered the leader; zero if it has not.
 	LastContact time.Time
-	// LastIndex is the last record in its log, as it said then.
+	// LastIndex is the last record in its log as of LastContact.
 	LastIndex uint64
-	// Healthy: it has answered within two heartbeats' time and is a few records
-	// behind at most.
+	// Healthy is set if it has answered within two heartbeat timeouts and is at
+	// most Autopilot.MaxLag records behind.
 	Healthy bool
 	// Formats that its program reads; zero while unknown.
 	Formats Formats
@@ -36,11 +37,11 @@ type Member struct {
 type Admission uint8
 
 const (
-	// Admitted: the node is a member, or was when it last heard.
+	// Admitted: the node is a member, as far as it knows.
 	Admitted Admission = iota
-	// Joining: the node has a new directory and has not been admitted with it. Its
-	// owner asks the leader to Join it, and asks again until this changes. Until
-	// then it keeps out of elections.
+	// Joining: the node has a new directory and has not been admitted yet. The
+	// caller keeps asking the leader to Join it. Until then it stays out of
+	// elections.
 	Joining
 )
 
@@ -57,11 +58,11 @@ var (
 	ErrUnsafe = errors.New("too few healthy voters would be left")
 	// ErrUnknownMember is wrapped by errors about a node that is not in the cluster.
 	ErrUnknownMember = errors.New("no such member")
-	// ErrNotReady is wrapped by the refusal to make a member a voter that lags.
+	// ErrNotReady is wrapped by the refusal to promote a member that lags.
 	ErrNotReady = errors.New("the member has not caught up")
 )
 
-// Admission tells whether the owner has to ask for admission.
+// Admission reports whether the caller still has to ask for admission.
 func (j *Raft) Admission() Admission {
 	if j.wire.mute.Load() {
 		return Joining
@@ -69,10 +70,12 @@ func (j *Raft) Admission() Admission {
 	return Admitted
 }
 
-// Members lists the nodes of the cluster, in the order in which they came. It may
-// be called from any goroutine, on any node; health is known on the leader only.
+// Members lists the nodes of the cluster in the order in which they joined. It
+// may be called from any goroutine, on any node; only the leader knows their
+// health.
 func (j *Raft) Members() []Member {
-	// Of what was stored last; does not block. Its Index is always 0 (v1.8.0).
+	// The latest stored configuration; does not block. Its Index is always 0
+	// (v1.8.0).
 	future := j.raft.GetConfiguration()
 	if future.Error() != nil {
 		return nil
@@ -143,14 +146,14 @@ func (j *Raft) notLeader() error {
 	return fmt.Errorf("%w; it is node %s at %s", ErrNotLeader, id, addr)
 }
 
-// Join admits a node: the call for a node that starts with a new directory, and
-// for a member that comes back from another address. A new one becomes a member
-// without a vote, and a voter once it has caught up (see Autopilot). Empty says
-// that the node has no log: where it is a voter already it is removed first and
-// admitted anew, since it may not vote on what it has forgotten.
+// Join admits a node that starts with a new directory, or updates the address
+// of a member. A new node is a non-voter until it has caught up (see
+// Autopilot). empty means that the node has no log: if it is a voter, it is
+// removed and added again, since it must not vote without the records that it
+// acknowledged.
 //
-// It blocks until the change is durable. Only the leader can do it: ErrNotLeader
-// names the one that is.
+// Join blocks until the change is durable. On a follower it returns
+// ErrNotLeader and names the leader.
 func (j *Raft) Join(ctx context.Context, id, addr string, empty bool) error {
 	if err := checkNode(id, addr); err != nil {
 		return fmt.Errorf("join: %w", err)
@@ -173,7 +176,7 @@ func (j *Raft) Join(ctx context.Context, id, addr string, empty bool) error {
 		for _, m := range members {
 			switch {
 			case m.ID == id:
-				return nil, nil // by another call meanwhile
+				return nil, nil // added by a concurrent call
 			case m.Addr == addr:
 				return nil, fmt.Errorf("%s is the address of member %s: remove that one first, or give another address", addr, m.ID)
 			}
@@ -184,9 +187,10 @@ func (j *Raft) Join(ctx context.Context, id, addr string, empty bool) error {
 	})
 }
 
-// relocate brings the address of a member in the list up to date. A voter is made
-// the leader for that, see updateAddresses: then relocate fails with ErrNotLeader,
-// and is to be called there. For one without a vote it is enough that this node knows.
+// updateAddress updates a member's address in the configuration. For a voter
+// that takes a transfer of leadership to it (see autopilot.updateAddresses);
+// the call then fails with ErrNotLeader and must be repeated there. For a
+// non-voter it is enough that this node knows the address.
 func (j *Raft) relocate(ctx context.Context, id, addr string) error {
 	tick := time.NewTicker(max(j.cfg.Heartbeat/4, time.Millisecond))
 	defer tick.Stop()
@@ -220,7 +224,7 @@ func (j *Raft) relocate(ctx context.Context, id, addr string) error {
 	}
 }
 
-// rename gives this node, which leads, another address in the list.
+// setOwnAddress changes the leader's own address in the configuration.
 func (j *Raft) rename(ctx context.Context, id, addr string) error {
 	return j.change(ctx, "move", id, func(members []Member) (func() raft.IndexFuture, error) {
 		if m, ok := find(members, id); !ok || !m.Voter {
@@ -250,11 +254,10 @@ func (j *Raft) promote(ctx context.Context, id string) error {
 	})
 }
 
-// Remove takes a node out of the cluster. It is refused with ErrUnsafe where the
-// healthy voters that stay would be no majority of the voters that stay; force
-// leaves that judgement to the caller, who may know of nodes that are about to
-// come back. The last voter cannot be removed. A leader may remove itself: it
-// loses the leadership.
+// Remove removes a node from the cluster. It returns ErrUnsafe if the healthy
+// voters would not be a majority of the remaining ones. force skips this check,
+// for a caller who knows that nodes are about to return. The last voter cannot
+// be removed. A leader may remove itself, and then loses leadership.
 func (j *Raft) Remove(ctx context.Context, id string, force bool) error {
 	return j.change(ctx, "remove", id, func(members []Member) (func() raft.IndexFuture, error) {
 		if _, ok := find(members, id); !ok {
@@ -269,7 +272,8 @@ func (j *Raft) Remove(ctx context.Context, id string, force bool) error {
 	})
 }
 
-// mayRemove says why the cluster could not do without a node.
+// mayRemove returns ErrUnsafe if the cluster has no healthy majority without
+// the node.
 func mayRemove(members []Member, id string) error {
 	voters, healthy := 0, 0
 	for _, m := range members {
@@ -290,10 +294,10 @@ func mayRemove(members []Member, id string) error {
 	return nil
 }
 
-// change decides on a change of the list of members and waits for it; without a
-// start there is none to make. One after the other: two that are each safe on the
-// list as it is, say removals, may not be together. Raft compares the index of the
-// list that a change was decided on, and tells nobody that index (v1.8.0).
+// change calls decide with the current members and runs the change that it
+// returns, if any. Changes are serialized: two that are each safe, such as
+// removals, may be unsafe together. Raft could check the configuration's index
+// instead, but does not expose it (v1.8.0).
 func (j *Raft) change(ctx context.Context, what, id string, decide func([]Member) (start func() raft.IndexFuture, err error)) error {
 	select {
 	case j.changing <- struct{}{}:
@@ -321,8 +325,9 @@ func (j *Raft) change(ctx context.Context, what, id string, decide func([]Member
 	return nil
 }
 
-// await waits for a future; raft's can take as long as there is no majority. Ended
-// is called when it is over, also where nobody waits any more.
+// await waits for a future, which may take as long as there is no majority.
+// ended is called when the future completes, even if await has returned by
+// then.
 func (j *Raft) await(ctx context.Context, start func() raft.IndexFuture, ended func()) error {
 	result := make(chan error, 1)
 	go func() { // ends with the leadership at the latest
@@ -346,16 +351,16 @@ func (j *Raft) await(ctx context.Context, start func() raft.IndexFuture, ended f
 	}
 }
 
-// TransferLeadership hands the leadership to the voter with the most complete log,
-// and returns when this node has lost it. EventFollowing comes first: what the
-// owner proposes meanwhile is refused. If no other voter takes over within an
-// election's time this node leads again, with a new EventLeading, and the error
-// says so.
+// TransferLeadership transfers leadership to the voter with the most complete
+// log, and returns when this node has lost it. EventFollowing comes first, and
+// proposals are refused meanwhile. If no voter takes over within an election
+// timeout, this node leads again, with a new EventLeading, and an error is
+// returned.
 func (j *Raft) TransferLeadership(ctx context.Context) error {
 	return j.transfer(ctx, "")
 }
 
-// transfer hands the leadership to one voter, or, where id is empty, to any.
+// transfer transfers leadership to the voter id, or to any if id is empty.
 func (j *Raft) transfer(ctx context.Context, id string) error {
 	members, err := j.leaderMembers()
 	if err != nil {
@@ -365,16 +370,16 @@ func (j *Raft) transfer(ctx context.Context, id string) error {
 	leading := j.leading
 	j.mu.Unlock()
 	if !leading {
-		// Raft leads and the owner does not yet know: the record that tells it would
-		// be refused by the transfer, and nobody would lead where that fails.
+		// Raft leads, but the claim is not committed yet. The transfer would refuse
+		// it, and nobody would lead if the transfer then failed.
 		return fmt.Errorf("transfer leadership: %w; it is being elected", ErrNotLeader)
 	}
-	// Raft refuses records during a transfer. Were the owner not told before, a
-	// transfer that fails would leave a hole in the order of its proposals.
+	// Raft refuses records during a transfer. Step down first, or a failed
+	// transfer would leave a gap in the caller's proposals.
 	j.follow()
 	result := make(chan error, 1)
-	// Close does not wait for this: a transfer that raft had taken when it was shut
-	// down is never answered (v1.8.0), and a Close that waited would hang.
+	// Close does not wait for this goroutine: raft never answers a transfer that
+	// it accepted while shutting down (v1.8.0).
 	go j.awaitTransfer(members, id, result)
 	select {
 	case err = <-result:
@@ -389,8 +394,8 @@ func (j *Raft) transfer(ctx context.Context, id string) error {
 	return nil
 }
 
-// awaitTransfer is a function with a name for tests that look for goroutines which
-// are left.
+// awaitTransfer is a named function so that goroutine leak checks can ignore
+// it.
 func (j *Raft) awaitTransfer(members []Member, id string, result chan<- error) {
 	start := j.raft.LeadershipTransfer
 	if m, ok := find(members, id); ok {

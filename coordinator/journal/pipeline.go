@@ -8,15 +8,15 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// pipeline is one of the transport's that never stands still for want of a
-// reader. It also bounds messages by bytes.
+// pipeline wraps a raft.AppendPipeline so that it never blocks on unread
+// responses. It also bounds messages by bytes.
 //
-// raft stops reading answers when one says that another node leads, or that a
-// record does not fit, and may then send once more before it notices. The
-// transport's pipeline has no room for that answer, so the sender would wait for
-// ever: the node would hang in raft's shutdown when it leads no longer, and answer
-// nobody, or a follower would get heartbeats and never again a record (hashicorp/raft
-// issue 612). So the answers are taken here, whoever reads them.
+// raft stops reading responses when one reports another leader or a log
+// mismatch, and may send once more before it notices. The transport's pipeline
+// has no room for that response, so the sender would block forever: a deposed
+// leader would hang in raft's shutdown, or a follower would get heartbeats but
+// no more records (hashicorp/raft issue 612). So responses are always consumed
+// here.
 type pipeline struct {
 	raft.AppendPipeline
 	answers chan raft.AppendFuture
@@ -31,8 +31,8 @@ func newPipeline(p raft.AppendPipeline) *pipeline {
 	return q
 }
 
-// forwardResponses passes answers on, in order. How many wait is bounded by what raft sends
-// without reading, which is one or two.
+// forwardResponses passes responses on in order. The backlog is bounded by what
+// raft sends without reading: one or two.
 func (q *pipeline) forwardResponses() {
 	var waiting []raft.AppendFuture
 	for {

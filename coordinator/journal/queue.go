@@ -4,24 +4,27 @@ package journal
 
 import "fmt"
 
-// maxWaiting is how many bytes of records wait in Next before applying stops.
+// maxWaiting is how many bytes of records may be queued for Next before
+// applying stops.
 const maxWaiting = 64 << 20
 
-// Queue holds the events of a Journal until Next takes them, and merges committed records
-// meanwhile. Implementations share it. The owner's lock guards it, but for Ready.
+// Queue holds the events of a Journal until Next returns them, and merges
+// adjacent committed records. Both implementations use it. The journal's lock
+// guards everything except Ready.
 type Queue struct {
 	// Ready has a token after each Push that Next has to look at.
 	Ready chan struct{}
 
 	Delivered     uint64 // index of the last record or snapshot taken
 	DeliveredTerm uint64 // and its term
-	// Records and their bytes that were taken, and how many there were at the newest snapshot.
+	// Records and Bytes count what was popped, in total and up to the newest
+	// snapshot.
 	Records, RecordsAtSnapshot uint64
 	Bytes, BytesAtSnapshot     uint64
 
 	events  []Event
 	waiting int // bytes of records in events
-	// space is closed when waiting falls; nil while nobody waits for that.
+	// space is closed when waiting decreases; nil while nobody waits for that.
 	space chan struct{}
 }
 
@@ -81,7 +84,7 @@ func (q *Queue) Pop() (Event, bool) {
 	return ev, true
 }
 
-// waitSpace returns what is closed when waiting falls next.
+// waitSpace returns a channel that is closed when waiting next decreases.
 func (q *Queue) waitSpace() <-chan struct{} {
 	if q.space == nil {
 		q.space = make(chan struct{})
@@ -89,7 +92,7 @@ func (q *Queue) waitSpace() <-chan struct{} {
 	return q.space
 }
 
-// freed wakes who waits for space.
+// signalSpace closes the channel of waitSpace.
 func (q *Queue) freed() {
 	if q.space != nil {
 		close(q.space)
@@ -97,9 +100,9 @@ func (q *Queue) freed() {
 	}
 }
 
-// MayCut says why Snapshot must refuse at this point, the same for every
-// implementation: writing tells of a snapshot that is not done yet, proposed
-// counts own records that are not delivered.
+// CheckSnapshot returns the error with which Journal.Snapshot must refuse now,
+// or nil. writing is set while another snapshot is unfinished; proposed counts
+// own records that are not delivered.
 func (q *Queue) MayCut(closed bool, failure error, writing bool, proposed int) error {
 	switch {
 	case closed:

@@ -26,7 +26,6 @@ type Raft struct {
 	raft   *raft.Raft
 	done   chan struct{} // closed when Close begins
 	halted chan struct{} // closed when no goroutine of raft runs any more
-	// changing is taken by who changes the list of members.
 	changing chan struct{}
 	opened   time.Time
 	wg       sync.WaitGroup
@@ -45,16 +44,17 @@ type Raft struct {
 	epoch   epoch  // of the newest claim in the log
 	format  uint32 // of the cluster
 	applied uint64 // last record or snapshot emitted
-	answers []any  // see noAnswers
+	answers []any
 
-	// Leadership. claim is the nonce of the claim that this node waits for, 0 if
-	// none. leading and lead are as emitted, owner is the epoch as delivered:
-	// what the caller believes it leads in, 0 if it believes it does not.
+	// claim is the nonce of the claim that this node waits for; 0 if none.
+	// leading and lead reflect the events that were queued. deliveredEpoch
+	// reflects those that were delivered: the epoch in which the caller believes
+	// that it leads, or 0.
 	claim    uint64
 	leading  bool
 	lead     epoch
 	owner    uint64
-	proposed int // own records accepted in owner's epoch and not delivered
+	proposed int // own records accepted in deliveredEpoch and not delivered
 
 	proposals []raft.Log
 	snap      *snapshot
@@ -67,8 +67,8 @@ type Raft struct {
 
 var _ Journal = (*Raft)(nil)
 
-// OpenRaft opens a journal, or creates it. It reads the log through once, to
-// verify it, and returns before any leader is elected: EventLeading tells.
+// OpenRaft opens or creates a journal. It reads the whole log once to verify
+// it, and returns without waiting for an election; see EventLeading.
 func OpenRaft(cfg RaftConfig) (*Raft, error) {
 	if err := cfg.fill(); err != nil {
 		return nil, err
@@ -96,7 +96,7 @@ func OpenRaft(cfg RaftConfig) (*Raft, error) {
 	return j, nil
 }
 
-// withRepairAdvice adds to an error about damage what the operator can do.
+// withRepairAdvice adds advice for the operator to an error about corruption.
 func (j *Raft) withRepairAdvice(err error) error {
 	switch {
 	case !errors.Is(err, ErrCorrupt):
@@ -149,8 +149,9 @@ func (j *Raft) open() error {
 	conf.NotifyCh = notify
 	conf.NoLegacyTelemetry = true
 
-	// See store: a broken log ends this goroutine, not the caller's. NewRaft reads
-	// every record after the snapshot and panics on one that it cannot get.
+	// A broken log ends the goroutine that reads it (see store), so use a
+	// separate one. NewRaft reads every record after the snapshot and panics if
+	// one is missing.
 	finished := make(chan error, 1)
 	go func() {
 		defer close(finished)
@@ -182,14 +183,14 @@ func (j *Raft) start(conf *raft.Config, snaps *snapshots) (err error) {
 	if err != nil {
 		return err
 	}
-	// A cluster begins with a record: its list of nodes.
+	// A cluster's first record is its configuration.
 	used := last > 0 || j.applied > 0
 	if !used && !j.dir.fresh && !j.dir.joining {
 		return fmt.Errorf("%w: %s holds no records, and there is no snapshot", ErrCorrupt, j.store.path)
 	}
 	if !used && !j.dir.joining {
 		// BootstrapCluster writes a term before that record, and refuses to run
-		// again where it was killed in between.
+		// again if it was killed in between.
 		if err := j.store.SetUint64([]byte("CurrentTerm"), 0); err != nil {
 			return err
 		}
@@ -233,7 +234,7 @@ func (j *Raft) Propose(data []byte) error {
 	case j.failure != nil:
 		return j.failure
 	case j.owner == 0 || !j.leading || j.lead.index != j.owner:
-		return ErrNotLeader // or no longer, and EventFollowing waits in Next
+		return ErrNotLeader // perhaps EventFollowing is still queued
 	}
 	j.proposed++
 	j.proposals = append(j.proposals, raft.Log{Data: data, Extensions: encodeExt(extRecord, j.owner)})
@@ -257,12 +258,12 @@ func (j *Raft) submitProposals() {
 		batch, j.proposals = j.proposals, batch[:0]
 		j.mu.Unlock()
 		for i := range batch {
-			// Not waited for: the FSM sees the commit, watchLeadership sees leadership lost, and
-			// a lone refusal within an epoch does not happen: TransferLeadership, during
-			// which raft refuses, ends the epoch before. A refusal within it would tear
-			// a hole into the order of proposals. So would one after raft has begun to
-			// shut down, when it refuses some and takes others, by chance; it begins
-			// after done, so none follows the first that is refused.
+			// The future is not awaited: the FSM sees the commit, and watchLeadership
+			// sees a loss of leadership. raft must never refuse a single record
+			// within an epoch, which would leave a gap in the proposals. It refuses
+			// records during a transfer, but TransferLeadership ends the epoch first.
+			// It also refuses some at random while it shuts down; that begins after
+			// done is closed, so nothing is submitted after the first refusal.
 			select {
 			case <-j.done:
 				return
@@ -274,9 +275,9 @@ func (j *Raft) submitProposals() {
 	}
 }
 
-// watchLeadership follows raft's leadership. Having won, this node writes a claim: its
-// place in the log is where the term's own records begin, so EventLeading comes
-// from the FSM, in order with the records, and not from here.
+// watchLeadership follows raft's leadership. After winning an election this
+// node writes a claim, which marks where its own records begin. So EventLeading
+// comes from the FSM, in order with the records, and not from here.
 func (j *Raft) watchLeadership(notify <-chan bool) {
 	defer j.wg.Done()
 	for {
@@ -312,13 +313,13 @@ func (j *Raft) retryLeadership() {
 		if !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
 			return // or the leadership is lost, and watchLeadership sees it
 		}
-		// raft answers the future of a transfer a moment before it takes records
-		// again, and has no sign for when it does.
+		// raft completes a transfer's future just before it accepts records again,
+		// and does not signal when it does.
 		runtime.Gosched()
 	}
 }
 
-// follow ends this node's leadership.
+// stepDown ends this node's epoch and queues EventFollowing.
 func (j *Raft) follow() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -330,7 +331,7 @@ func (j *Raft) follow() {
 	}
 }
 
-// fail ends the journal's life: EventFailed is the last event.
+// fail stops the journal and queues EventFailed as its last event.
 func (j *Raft) fail(err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()

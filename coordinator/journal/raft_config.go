@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// RaftConfig says what OpenRaft opens.
+// RaftConfig configures OpenRaft.
 type RaftConfig struct {
 	// Dir is the directory, created if it is missing. Required.
 	Dir string
@@ -23,45 +23,46 @@ type RaftConfig struct {
 	// Stream connects this node with others; the journal closes it. Its Addr is
 	// where they find this node. Default: none; the node stays alone.
 	Stream Stream
-	// Transport takes the place of Stream in tests.
+	// Transport replaces Stream in tests.
 	Transport raft.Transport
-	// Join: in a new directory, do not make a cluster but wait until the leader of
-	// one admits this node. A directory that is not new knows what it is part of.
+	// Join makes a node with a new directory wait to be admitted by a leader,
+	// instead of forming a cluster. It has no effect on an existing directory.
 	Join bool
-	// Peers are all nodes of a new cluster, this one included, for those that open
-	// all of them at once with the same list. Default: this node, which makes a
-	// cluster of one that others join.
+	// Peers are all nodes of a new cluster, including this one, if they are all
+	// opened at once with the same list. Default: only this node, a cluster of
+	// one that others join.
 	Peers []Peer
-	// Resolve, if set, knows where a node is better than the cluster's list, as
-	// when all nodes have moved while no leader could be told. It must not block.
+	// Resolve, if set, overrides the addresses in the cluster's configuration,
+	// for example when all nodes have moved and there is no leader. It must not
+	// block.
 	Resolve func(id string) (addr string, ok bool)
-	// Heartbeat is how long a follower hears nothing before it stands for
-	// election, which it does after once to twice that time. Default: 5ms for a
-	// lone node, which waits for nobody, so that it leads at once; else 500ms.
+	// Heartbeat is the heartbeat timeout: a follower starts an election after one
+	// to two times this much silence. Default: 500ms; 5ms for a single node, so
+	// that it leads at once.
 	Heartbeat time.Duration
 	// TrailingRecords is how many records a snapshot leaves in the log, for
 	// followers that are a little behind. Default: 1 for a lone node, else 10240.
 	TrailingRecords int
-	// Autopilot cares for the list of members.
+	// Autopilot configures automatic membership changes.
 	Autopilot Autopilot
-	// Formats are those that the caller reads. Default: the first.
+	// Formats are the formats that the caller reads. Default: only format 1.
 	Formats Formats
-	// LowSpace is how much room the file system must have, in bytes, for CheckSpace
-	// to allow more work; a tenth of a small one. Default: 64 MiB. Negative: any.
+	// LowSpace is how many bytes must be free for CheckSpace to allow new work;
+	// at most a tenth of the file system. Default: 64 MiB. Negative: no check.
 	LowSpace int64
-	// EndFull: a write that is refused for want of room ends in EventFailed, and
-	// does not wait for room. For a command with somebody before it, who would
-	// see it stand still without a word.
+	// FailWhenFull makes a write to a full disk end in EventFailed instead of
+	// waiting for space. It is for interactive commands, which would otherwise
+	// hang silently.
 	EndFull bool
 
 	// inject, in tests, fails operations of the log file.
 	inject func(op string) error
-	// maxWaiting, in tests, takes the place of the constant.
+	// maxWaiting, in tests, overrides the constant.
 	maxWaiting int
-	// space, in tests, tells the file system's room.
+	// space, in tests, replaces diskSpace.
 	space func(dir string) (free, size uint64, err error)
 
-	alone bool // without a way to other nodes
+	alone bool // neither Stream nor Transport is set
 	addr  string
 }
 

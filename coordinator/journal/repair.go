@@ -15,15 +15,15 @@ import (
 	"github.com/volley-batch/volley/internal/atomicfile"
 )
 
-// Repair gives a node whose journal is damaged an empty one, to be filled by its
-// cluster. The damaged files stay, in the directory whose name it returns. It is
-// for a member of a cluster that has a majority without it; a node that is alone
-// would lose everything, and needs a backup instead (Restore).
+// Repair replaces a node's damaged journal with an empty one, which its cluster
+// then fills. The damaged files are kept in the directory that it returns. The
+// cluster must have a majority without this node; a single node would lose
+// everything and needs Restore instead.
 //
-// The node comes back with OpenRaft, has Admission Joining, and asks the leader to
-// Join it as empty. Until that is done it keeps out of elections: it may have
-// acknowledged records that it does not know any more, and its vote could elect a
-// leader that lacks them.
+// After OpenRaft the node's Admission is Joining, and it asks the leader to
+// Join it as empty. Until then it stays out of elections: it may have
+// acknowledged records that it no longer has, and its vote could elect a leader
+// that lacks them.
 func Repair(dir, node string) (aside string, err error) {
 	d := &directory{path: dir}
 	if _, err := os.Stat(dir); err != nil {
@@ -44,8 +44,7 @@ func Repair(dir, node string) (aside string, err error) {
 	if err := d.finish(node); err != nil {
 		return aside, fmt.Errorf("repair journal: %w", err)
 	}
-	// The log file of a node that has none yet. A missing one is a loss where there
-	// is a FORMAT.
+	// Create an empty log file: a missing one beside FORMAT counts as data loss.
 	s, err := openStore(dir, func(error) {})
 	if err != nil {
 		return aside, fmt.Errorf("repair journal: %w", err)
@@ -53,8 +52,8 @@ func Repair(dir, node string) (aside string, err error) {
 	return aside, s.Close()
 }
 
-// setAside moves what the directory holds into a new one within it. FORMAT goes
-// last but one and the snapshots last, so that a half-made move is refused at
+// setAside moves the directory's contents into a new subdirectory. FORMAT and
+// then the snapshots are moved last, so that an interrupted move is refused at
 // open and can be repeated.
 func (d *directory) setAside() (string, error) {
 	aside := filepath.Join(d.path, "damaged-"+time.Now().UTC().Format("20060102-150405"))
@@ -77,12 +76,12 @@ func (d *directory) setAside() (string, error) {
 	return aside, atomicfile.SyncPath(d.path)
 }
 
-// checkAdmission looks for the admission of a node that waits for it in a list of members
-// that it is sent: as a member without a vote. The leader removes one that lost its
-// log before it admits it, so a list that has it with a vote is of before the
-// loss. The list need not be committed: what it could fall back to is one without
-// this node. And it must not be waited for: until it is known here, the leader
-// might give this node a vote, be lost, and find nobody to elect the next one.
+// observe ends the wait for admission if a received configuration has this node
+// as a non-voter. The leader removes a node that lost its log before adding it
+// again, so a configuration that has it as a voter predates the loss. The
+// configuration need not be committed: it could only roll back to one without
+// this node. Nor may the node wait for the commit: the leader might promote it
+// and fail, leaving too few voters for an election.
 func (j *Raft) checkAdmission(c raft.Configuration) {
 	if !j.wire.mute.Load() {
 		return
@@ -95,7 +94,7 @@ func (j *Raft) checkAdmission(c raft.Configuration) {
 	}
 }
 
-// noteAdmission makes the admission durable, once the log or a snapshot holds it.
+// persist makes the admission durable, once the log or a snapshot holds it.
 func (j *Raft) noteAdmission() error {
 	if !j.dir.joining || j.wire.mute.Load() {
 		return nil
@@ -107,7 +106,8 @@ func (j *Raft) noteAdmission() error {
 	return nil
 }
 
-// inspectAppended looks at what was appended to the log, before it is acknowledged.
+// inspectAppended checks appended entries for the admission, before they are
+// acknowledged.
 func (j *Raft) inspectAppended(logs []*raft.Log) error {
 	for _, l := range logs {
 		if l.Type == raft.LogConfiguration {

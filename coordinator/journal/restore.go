@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// restorer writes what a backup holds into a new directory. Records keep their
-// places and terms; only the lists of members make way for that of one node.
+// restorer writes a backup into a new directory. Records keep their indexes and
+// terms; only the configurations are replaced, by that of a single node.
 type restorer struct {
 	dir     string
 	servers raft.Configuration
@@ -27,7 +27,7 @@ func (t *restorer) head(info BackupInfo) (err error) {
 	}
 	t.store.log = slog.New(slog.DiscardHandler)
 	full := make(chan struct{})
-	close(full) // do not wait for room: fail
+	close(full) // fail instead of waiting for space
 	t.store.done = full
 	t.term = info.SnapshotTerm
 	if info.SnapshotIndex == 0 {

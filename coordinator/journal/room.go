@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// TransferTo hands the leadership to one voter; otherwise it is TransferLeadership.
+// TransferTo is TransferLeadership to a given voter.
 func (j *Raft) TransferTo(ctx context.Context, id string) error {
 	if m, ok := find(j.Members(), id); !ok || !m.Voter || m.Self {
 		return fmt.Errorf("transfer leadership to %s: %w: it is no other voter", id, ErrUnknownMember)
@@ -16,9 +16,10 @@ func (j *Raft) TransferTo(ctx context.Context, id string) error {
 	return j.transfer(ctx, id)
 }
 
-// holdBack is for how many heartbeats' time a node with too little room leaves an
-// election to others. They need one to two, so where one of them has room it wins;
-// where none has, somebody leads after all, since what runs must go on.
+// lowSpaceElectionDelay is for how many heartbeat timeouts a node that is low
+// on space leaves an election to others. They need one or two, so a node with
+// space wins. If none has space, one leads anyway, since running work must go
+// on.
 const holdBack = 5
 
 // staysOutOfElections reports whether this node must not ask for votes, because its disk is

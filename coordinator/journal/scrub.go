@@ -25,12 +25,12 @@ func readRecord(bolt *raftboltdb.BoltStore, index uint64, log *raft.Log) error {
 	return nil
 }
 
-// scrub verifies the records that a snapshot stands for and that were kept for
-// members that are a little behind. raft does not read them at its start, so damage
-// would be found when the first of those members asks: by the leader, in full work.
-// What is damaged is cut off together with what is before it, as if the log had been
-// compacted there; members that are further behind get the snapshot. Damage behind
-// the snapshot is another matter: nothing stands for that, and raft's start finds it.
+// scrub verifies the records that a snapshot covers but that were kept for
+// lagging members. raft does not read them at its start, so damage would only
+// be found by a busy leader when such a member asks. A damaged record is
+// dropped with all before it, as if the log had been compacted there; members
+// further behind get the snapshot. Damage after the snapshot cannot be dropped,
+// and raft's start finds it.
 func (s *store) scrub(snapshot uint64) (cut uint64, damage error, err error) {
 	err = recoverFault(func() error {
 		first, err := s.bolt.FirstIndex()
@@ -54,21 +54,21 @@ func (s *store) scrub(snapshot uint64) (cut uint64, damage error, err error) {
 	return cut, damage, err
 }
 
-// cutDamage has scrub look at the log behind a snapshot, and tells of it.
+// dropDamagedPrefix runs scrub and logs what it dropped.
 func (j *Raft) cutDamage(snapshot uint64) error {
 	cut, damage, err := j.store.scrub(snapshot)
 	if err != nil {
 		return fmt.Errorf("cut off damaged records: %w", err)
 	}
 	if cut > 0 {
-		j.cfg.Logger.Warn("journal: records up to this one were cut off: one was damaged, and the snapshot stands for all of them",
+		j.cfg.Logger.Warn("journal: dropped records up to a damaged one; the snapshot covers all of them",
 			"file", j.store.path, "record", cut, "snapshot", snapshot, "error", damage)
 	}
 	return nil
 }
 
-// checkStable verifies what raft keeps beside the log: terms and votes. It reads its
-// votes when somebody asks for the next one, which is late to hear of damage.
+// checkStable verifies raft's stable store: terms and votes. raft itself reads
+// the votes only in the next election, which is too late to find damage.
 func checkStable(bolt *raftboltdb.BoltStore) error {
 	for _, key := range []string{"CurrentTerm", "LastVoteTerm", "LastVoteCand"} { // raft's names
 		b, err := bolt.Get([]byte(key))

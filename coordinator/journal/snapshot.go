@@ -16,13 +16,13 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A snapshot file is a head and what the caller wrote. The head holds what the
-// FSM knows beside it: the epoch, against which the records after it are judged.
-// Its index and term are the last record's, not raft's, whose own counts records
-// that are not delivered.
+// A snapshot file is a snapshotHead followed by the caller's data. The head
+// holds the FSM's own state: the epoch against which later records are checked.
+// Its index and term are those of the last delivered record; raft's own also
+// count entries that are not delivered.
 //
-// A head of version 2 names the cluster's format as well. As long as that is the
-// first, version 1 is written, which every program reads.
+// Version 2 also has the cluster's format. While that is 1, version 1 is
+// written, which every program reads.
 type snapshotHead struct {
 	epoch       epoch
 	index, term uint64
@@ -78,18 +78,20 @@ func readHead(r io.Reader) (h snapshotHead, err error) {
 	return h, nil
 }
 
-// snapshot is one that the caller has asked for. Raft.mu guards fixed and err.
+// snapshotRequest is a snapshot that the caller has asked for. Raft.mu guards
+// pinned and err.
 type snapshot struct {
 	head  snapshotHead
 	write func(io.Writer) error
 	done  func(error)
-	// fixed: the FSM has seen it, so proposals may go on to raft.
+	// pinned is set once the FSM has seen the request, so that proposals may go
+	// to raft again.
 	fixed bool
-	err   error // why the FSM or write refused; raft would pass on its text only
+	err   error // from the FSM or write; raft would pass on only its text
 }
 
-// Snapshot implements Journal. Proposals made after it are held back until raft
-// has reached the FSM with it, so the caller need not wait for that.
+// Snapshot implements Journal. Later proposals are held back until raft has
+// passed the request to the FSM, so the caller need not wait for that.
 func (j *Raft) Snapshot(write func(io.Writer) error, done func(error)) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -100,7 +102,7 @@ func (j *Raft) Snapshot(write func(io.Writer) error, done func(error)) error {
 		return fmt.Errorf("%w: a backup is being written", ErrBusy)
 	}
 	j.snap = &snapshot{head: snapshotHead{index: j.queue.Delivered, term: j.queue.DeliveredTerm}, write: write, done: done}
-	j.queue.freed() // an FSM that waits for Next would never see it
+	j.queue.freed() // an FSM that is blocked on the queue would never see it
 	records, size := j.queue.Records, j.queue.Bytes
 	j.wg.Add(1)
 	go j.runSnapshot(j.snap, records, size)
@@ -129,7 +131,7 @@ func (j *Raft) runSnapshot(s *snapshot, records, size uint64) {
 		err = fmt.Errorf("write snapshot in %s: %w", j.cfg.Dir, err)
 	}
 	if err != nil && !errors.Is(err, ErrBusy) && !errors.Is(err, ErrClosed) {
-		j.cfg.Logger.Warn("journal: no snapshot was cut; the log keeps what it would stand for", "error", err)
+		j.cfg.Logger.Warn("journal: cannot take a snapshot; the log is not compacted", "error", err)
 	}
 	s.fixed = true
 	j.snap = nil
@@ -172,11 +174,12 @@ func (s *snapshot) Persist(sink raft.SnapshotSink) error {
 // Release implements raft.FSMSnapshot.
 func (s *snapshot) Release() {}
 
-// newestSnapshot verifies the newest snapshot and queues it as the first event.
+// restoreNewestSnapshot verifies the newest snapshot and queues it as the first
+// event.
 //
-// An older one would do only if the log reaches back to it; raft's scan of the
-// log notices if it does not, so a newest one whose description is unreadable,
-// and which the library therefore passes over, is no silent loss either.
+// raft skips a snapshot whose metadata is unreadable. That is no silent loss:
+// an older one works only if the log reaches back to it, and raft's scan of the
+// log notices if it does not.
 func (j *Raft) newestSnapshot(snaps *snapshots) (*notifyingReader, error) {
 	list, err := snaps.List()
 	if err != nil {
@@ -221,9 +224,9 @@ func (j *Raft) newestSnapshot(snaps *snapshots) (*notifyingReader, error) {
 	return g, nil
 }
 
-// checkMeta compares a snapshot's description, which has a checksum only where it
-// is not of an earlier program, with what its name and its head say. An index that is too large would make raft
-// pass over records that the snapshot does not hold.
+// checkSnapshotMeta compares a snapshot's metadata with its name and head,
+// since metadata of early versions has no checksum. Too large an index would
+// make raft skip records that the snapshot does not hold.
 func (j *Raft) checkMeta(m *raft.SnapshotMeta, head snapshotHead) error {
 	var term, index uint64
 	if _, err := fmt.Sscanf(m.ID, "%d-%d-", &term, &index); err != nil || term != m.Term || index != m.Index {
@@ -241,7 +244,7 @@ func (j *Raft) checkMeta(m *raft.SnapshotMeta, head snapshotHead) error {
 	if slices.ContainsFunc(m.Configuration.Servers, named) {
 		return nil
 	}
-	// A node that joined was sent a snapshot of before it did.
+	// A node that joined may have received a snapshot from before it joined.
 	later, err := lastConfiguration(j.store, m.Index)
 	if err != nil {
 		return err
@@ -252,8 +255,8 @@ func (j *Raft) checkMeta(m *raft.SnapshotMeta, head snapshotHead) error {
 	return fmt.Errorf("%w: meta.json does not name node %q; if it was removed from the cluster, have it join again with a new directory", ErrCorrupt, j.cfg.NodeID)
 }
 
-// lastConfiguration returns the newest list of nodes in the log behind an index. Empty: there is
-// none.
+// lastConfiguration returns the newest configuration in the log after index;
+// empty if there is none.
 func lastConfiguration(log raft.LogStore, index uint64) (c raft.Configuration, err error) {
 	first, err := log.FirstIndex()
 	if err != nil {
@@ -275,7 +278,7 @@ func lastConfiguration(log raft.LogStore, index uint64) (c raft.Configuration, e
 	return c, nil
 }
 
-// notifyingReader is a reader that tells when it is closed.
+// notifyingReader closes done when it is closed.
 type notifyingReader struct {
 	io.Reader
 	under io.Closer // nil: somebody else closes it
@@ -294,7 +297,7 @@ func (g *notifyingReader) Close() (err error) {
 	return err
 }
 
-// close is Close for one that may be nil, on the way out of a failed open.
+// close is Close for a reader that may be nil.
 func (g *notifyingReader) close() error {
 	if g == nil {
 		return nil

@@ -23,27 +23,28 @@ const (
 	snapshotsDir = "snapshots"
 	metaFile     = "meta.json"
 	stateFile    = "state.bin"
-	// sumFile holds the checksum of meta.json, which has the list of nodes and had
-	// none itself. Snapshots of before are without it.
+	// sumFile holds the checksum of meta.json, which has the configuration and
+	// which raft does not protect. Snapshots of early versions lack it.
 	sumFile    = "meta.crc"
 	unfinished = ".tmp"
-	// roomEvery is how much of a snapshot is written between two looks at the disk.
+	// spaceCheckBytes is how much of a snapshot is written between checks of the
+	// free space.
 	roomEvery = 1 << 20
 )
 
-// snapshots is raft's snapshots in files, with a checksum on the description and
-// with an end that leaves nothing behind. raft keeps the half-written directory of
-// one that failed, and the open file within it: on a disk that is full every
-// attempt would take more of the room that it waits for.
+// snapshotStore is raft's file snapshot store, with a checksum on the metadata
+// and clean-up after failures. raft keeps the directory and the open file of a
+// failed snapshot, so on a full disk each attempt would use up more space.
 type snapshots struct {
 	*raft.FileSnapshotStore
 	dir string
-	// room refuses more of a snapshot while there is too little. May be nil.
+	// checkSpace returns an error if there is too little space to write more. May
+	// be nil.
 	room func() error
 	log  *slog.Logger
 
 	mu sync.Mutex
-	// open are the unfinished ones that somebody writes.
+	// open has the unfinished snapshots that are being written.
 	open map[string]bool
 }
 
@@ -80,7 +81,7 @@ func (s *snapshots) Create(v raft.SnapshotVersion, index, term uint64, c raft.Co
 	return &checksummedSink{SnapshotSink: sink, store: s, file: file, left: roomEvery}, nil
 }
 
-// sweep removes what is unfinished and written by nobody.
+// sweep removes unfinished snapshots that are not being written.
 func (s *snapshots) sweep() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -95,12 +96,12 @@ func (s *snapshots) sweepLocked() {
 		}
 	}
 	if err != nil {
-		s.log.Warn("journal: what is left of unfinished snapshots was not removed", "directory", s.dir, "error", err)
+		s.log.Warn("journal: cannot remove unfinished snapshots", "directory", s.dir, "error", err)
 	}
 }
 
-// named says whether a snapshot lies where its description says: raft looks for it
-// by the name in there.
+// checkExists verifies that a snapshot's directory has the ID in its metadata,
+// by which raft opens it.
 func (s *snapshots) named(id string) error {
 	entries, err := os.ReadDir(s.dir)
 	if err != nil {
@@ -112,12 +113,13 @@ func (s *snapshots) named(id string) error {
 	return nil
 }
 
-// checksummedSink is a snapshot that is being written. Its description gets a checksum.
+// checksummedSink writes a snapshot, and a checksum of its metadata.
 type checksummedSink struct {
 	raft.SnapshotSink
 	store *snapshots
-	// file is a second handle on state.bin. raft keeps its own open where writing
-	// has failed, and a file that is removed while it is open keeps its room.
+	// file is a second handle on state.bin, for truncating it. raft leaves its
+	// own open after a failed write, and a removed file keeps its space while it
+	// is open.
 	file *os.File
 	left int
 	once sync.Once
@@ -145,18 +147,19 @@ func (k *checksummedSink) Close() error {
 
 // Cancel implements raft.SnapshotSink.
 func (k *checksummedSink) Cancel() error {
-	_ = k.file.Truncate(0) // else the flush of what is buffered may fail for want of room
+	_ = k.file.Truncate(0) // else flushing the buffer may fail on a full disk
 	_ = k.SnapshotSink.Cancel()
 	return k.end(errCancelled)
 }
 
 var errCancelled = errors.New("cancelled")
 
-// end lets go of the unfinished one. It answers err, but errCancelled.
+// cleanUp releases the unfinished snapshot. It returns err, unless that is
+// errCancelled.
 func (k *checksummedSink) end(err error) error {
 	k.once.Do(func() {
 		if _, serr := os.Stat(filepath.Join(k.store.dir, k.ID())); errors.Is(serr, fs.ErrNotExist) {
-			_ = k.file.Truncate(0) // what raft has removed and not closed
+			_ = k.file.Truncate(0) // raft has removed it without closing it
 		}
 		_ = k.file.Close() // nothing was written through it
 		k.store.mu.Lock()
@@ -170,7 +173,7 @@ func (k *checksummedSink) end(err error) error {
 	return err
 }
 
-// writeSum writes the checksum of a snapshot's description beside it.
+// writeSum writes the checksum of a snapshot's metadata beside it.
 func writeSum(dir string) error {
 	b, err := os.ReadFile(filepath.Join(dir, metaFile))
 	if err == nil {
@@ -184,8 +187,8 @@ func writeSum(dir string) error {
 
 func metaSum(b []byte) []byte { return fmt.Appendf(nil, "%08x\n", crc32.Checksum(b, castagnoli)) }
 
-// checkSum compares a snapshot's description with the checksum beside it. One that
-// was written by an earlier program has none.
+// checkSum verifies a snapshot's metadata against its checksum, if it has one;
+// see sumFile.
 func checkSum(dir string, meta []byte) error {
 	name := filepath.Join(dir, sumFile)
 	want, err := os.ReadFile(name)

@@ -11,21 +11,22 @@ import (
 	"time"
 )
 
-// A full disk has two lines of defence. Below LowSpace free bytes CheckSpace
-// refuses new work, while what runs goes on: its results, and the snapshots that
-// make room, find the rest. If that is used up too, by others as well, a write
-// that the system refuses for want of room is repeated until there is some: the
-// node stands still, and nothing that was acknowledged is in doubt. A leader of
-// several steps down before, so that one with room takes over.
+// There are two defences against a full disk. Below LowSpace free bytes,
+// CheckSpace refuses new work, and leaves the rest for the results of running
+// work and for the snapshots that free space. If that is used up too, perhaps
+// by other programs, a write that fails for lack of space is retried until it
+// succeeds: the node stalls, and nothing that was acknowledged is at risk. The
+// leader of a cluster steps down first, so that a node with space takes over.
 //
-// That is no repetition of a failed fsync, which would be wrong: pages may be lost
-// by then. It is done only where a write or the growth of the file was refused,
-// before any page was put in use; bbolt has rolled the transaction back.
+// A failed fsync is never retried, since pages may be lost by then. Only a
+// refused write or file growth is, before any page was put in use; bbolt has
+// rolled the transaction back.
 
-// fullPause is how long a refused write waits for room.
+// diskFullRetry is the time between retries of a write on a full disk.
 const fullPause = 250 * time.Millisecond
 
-// isFull says whether err is a refusal for want of room that left nothing behind.
+// isDiskFull reports whether err is a lack of space after which a retry is
+// safe.
 func isFull(err error) bool {
 	if err == nil {
 		return false
@@ -54,7 +55,7 @@ func (j *Raft) CheckSpace() error {
 	return j.lowSpace
 }
 
-// checkSpace measures the free space for CheckSpace.
+// measure updates the free space and the result of check.
 func (j *Raft) checkSpace() {
 	if j.cfg.LowSpace < 0 {
 		return
@@ -64,8 +65,8 @@ func (j *Raft) checkSpace() {
 		j.cfg.Logger.Debug("journal: free space unknown", "error", err)
 		return
 	}
-	// As much again, to come back: a level that is passed with every write would
-	// be no clear answer.
+	// Hysteresis: recovering takes a quarter more, or the state would flip with
+	// every write.
 	kept := min(uint64(j.cfg.LowSpace), size/10)
 	need := kept
 	j.mu.Lock()
@@ -89,9 +90,8 @@ func (j *Raft) checkSpace() {
 	}
 }
 
-// snapshotRoom refuses to write more of a snapshot into the last quarter of what is
-// kept: a snapshot that does not fit would take the room of the log, which goes on
-// without it.
+// checkSnapshot refuses to write a snapshot into the last quarter of the
+// reserved space. The log needs that space, and works without the snapshot.
 func (j *Raft) snapshotRoom() error {
 	if j.cfg.LowSpace < 0 {
 		return nil
@@ -106,7 +106,7 @@ func (j *Raft) snapshotRoom() error {
 	return nil
 }
 
-// bytesText is a number of bytes for people, and exact enough for a small disk.
+// bytesText formats a size, precisely enough for a small disk.
 func bytesText(n uint64) string {
 	switch {
 	case n >= 10<<20:

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// diskSpace returns the room that this user has in the file system of dir, and
-// the size of that.
+// diskSpace returns the bytes available to this user in the file system of dir,
+// and its size.
 func diskSpace(dir string) (free, size uint64, err error) {
 	var st unix.Statfs_t
 	if err := unix.Statfs(dir, &st); err != nil {

@@ -32,29 +32,29 @@ const (
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // store is raft's log and stable store: raft-boltdb with a checksum on every
-// record and value, and with a stop where raft would panic.
+// record and value, which stops the journal where raft would panic.
 //
-// raft panics when a vote or a term cannot be written or a record cannot be read,
-// in a goroutine of its own, which would take the process down with the tasks of
-// an embedded run. So a broken store tells the journal (EventFailed) and ends the
-// calling goroutine, with Goexit: its deferred clean-up runs, and nothing that
-// rests on the lost write is done. Every call comes from raft or from the
-// goroutine in which OpenRaft starts raft, never from the caller of the journal.
+// raft panics in its own goroutine when a vote or term cannot be written or a
+// record cannot be read. That would kill the process, and with it the tasks of
+// an embedded run. So a broken store fails the journal (EventFailed) and ends
+// the calling goroutine with Goexit: deferred clean-up runs, and nothing that
+// depends on the lost write happens. Calls come from raft or from goroutines
+// that this package starts, never from the journal's caller.
 type store struct {
 	bolt   *raftboltdb.BoltStore
 	path   string
 	failed func(error)
-	// inject, in tests, may answer an error in place of an operation.
+	// inject, in tests, may return an error in place of an operation.
 	inject func(op string) error
 	syncs  atomic.Uint64
-	// done ends the wait for room; stalled tells of it.
+	// done ends the wait for disk space; stalled is set during that wait.
 	done    <-chan struct{}
 	stalled atomic.Bool
 	endFull bool
 	log     *slog.Logger
-	// stored, if set, is told of what was appended, before raft is.
+	// onAppend, if set, sees appended entries before StoreLogs returns.
 	stored func([]*raft.Log) error
-	// raft is set once it runs; it knows which records a snapshot stands for.
+	// raft is set once it runs; it knows which records a snapshot covers.
 	raft atomic.Pointer[raft.Raft]
 }
 
@@ -108,7 +108,7 @@ func recoverFault(f func() error) (err error) {
 	return f()
 }
 
-// do runs one operation on the file. Errors in benign are answered; any other
+// do runs one operation on the file. Errors in benign are returned; any other
 // ends the goroutine.
 func (s *store) do(op string, f func() error, benign ...error) error {
 	return s.guard(op, func() error { return s.try(op, f) }, benign...)
@@ -137,15 +137,16 @@ func (s *store) guard(op string, f func() error, benign ...error) error {
 	return s.end(op, err)
 }
 
-// end ends the journal's life and the calling goroutine.
+// abort fails the journal and ends the calling goroutine.
 func (s *store) end(op string, err error) error {
 	s.failed(&fileError{op, s.path, err})
 	runtime.Goexit()
 	return err // not reached
 }
 
-// write runs one operation that needs room, and again for as long as there is
-// none. With mayRefuse it answers instead, where raft can live with that.
+// write runs an operation that needs disk space, and retries while the disk is
+// full. If mayRefuse says that raft can handle it, the error is returned
+// instead.
 func (s *store) write(op string, mayRefuse func() bool, f func() error) error {
 	var refused error
 	attempt := func() error {
@@ -181,8 +182,8 @@ func (s *store) write(op string, mayRefuse func() bool, f func() error) error {
 	}
 }
 
-// leads says that another node could take over from this one: raft makes a leader
-// that cannot write a follower.
+// canStepDown reports whether this node leads and there is another voter. raft
+// turns a leader that cannot write into a follower.
 func (s *store) leads() bool {
 	r := s.raft.Load()
 	if r == nil || r.State() != raft.Leader {
@@ -197,8 +198,8 @@ func (s *store) leads() bool {
 	return voters > 1
 }
 
-// fileError names the file once: what the system says of a file, and bbolt of
-// what the system said, has its path too.
+// fileError names the file only once, although the errors of the system and of
+// bbolt contain its path too.
 type fileError struct {
 	op, path string
 	err      error
@@ -221,8 +222,8 @@ func (s *store) LastIndex() (i uint64, err error) {
 	return i, err
 }
 
-// GetLog answers ErrLogNotFound only for what was not written yet or has a
-// snapshot in its place: any other hole is damage.
+// GetLog returns ErrLogNotFound only for a record that is not written yet or is
+// covered by a snapshot. Any other gap is corruption.
 func (s *store) GetLog(index uint64, log *raft.Log) error {
 	return s.do("read", func() error {
 		err := s.bolt.GetLog(index, log)
@@ -249,8 +250,8 @@ func (s *store) GetLog(index uint64, log *raft.Log) error {
 	}, raft.ErrLogNotFound)
 }
 
-// snapshotIndex is the index up to which records may be missing. While raft
-// starts that is all: it asks only for what it needs then.
+// snapshotIndex returns the index up to which records may be missing. While
+// raft starts, any may be: it then asks only for those it needs.
 func (s *store) snapshotIndex() uint64 {
 	r := s.raft.Load()
 	if r == nil {
@@ -273,8 +274,8 @@ func (s *store) StoreLogs(logs []*raft.Log) error {
 	for _, l := range logs {
 		size += len(l.Extensions) + crcSize
 	}
-	exts := make([]byte, 0, size) // of all, one behind the other
-	var head logHead              // escapes: one for all
+	exts := make([]byte, 0, size) // one buffer for all
+	var head logHead // escapes, so allocate it once
 	for i, l := range logs {
 		copies[i], ptrs[i] = *l, &copies[i]
 		start := len(exts)
@@ -283,8 +284,8 @@ func (s *store) StoreLogs(logs []*raft.Log) error {
 		copies[i].Extensions = exts[start:len(exts):len(exts)]
 	}
 	s.syncs.Add(1)
-	// A follower must not answer: raft would take for stored what it has just cut
-	// off to store this.
+	// A follower must not return an error: raft would believe that it still has
+	// the records that it has just truncated to store these.
 	err := s.write("write", s.leads, func() error { return s.bolt.StoreLogs(ptrs) })
 	if err == nil && s.stored != nil {
 		err = s.stored(logs)
@@ -292,9 +293,9 @@ func (s *store) StoreLogs(logs []*raft.Log) error {
 	return err
 }
 
-// DeleteRange removes a compacted prefix in steps, so that appends need not wait
-// for all of it. A suffix goes in one: half of it left behind, with a hole before
-// it, would be damage.
+// DeleteRange removes a compacted prefix in steps, so that appends need not
+// wait for all of it. A suffix is removed at once: a remainder after a gap
+// would be corruption.
 func (s *store) DeleteRange(from, to uint64) error {
 	return s.write("compact", nil, func() error {
 		last, err := s.bolt.LastIndex()
@@ -321,7 +322,7 @@ func (s *store) Set(key, value []byte) error {
 	return s.write("write", nil, func() error { return s.bolt.Set(key, b) })
 }
 
-// Get answers ErrKeyNotFound itself for an absent key: raft compares its text.
+// Get returns ErrKeyNotFound unwrapped, because raft compares its text.
 func (s *store) Get(key []byte) (value []byte, err error) {
 	err = s.do("read", func() error {
 		b, err := s.bolt.Get(key)

@@ -18,8 +18,8 @@ import (
 )
 
 // Stream carries the connections between the nodes of a cluster: TCP, TLS, or
-// what a server tells apart from its other connections by ALPN. It authenticates;
-// the journal only asks who is at the other end, to find mistakes.
+// connections that a server selects by ALPN. It does the authentication; the
+// journal checks the peer's name only to detect misconfiguration.
 type Stream interface {
 	// Accept blocks for the next connection of another node. It must not wait for
 	// a handshake with one peer, which would keep the others out.
@@ -36,10 +36,10 @@ type Stream interface {
 //
 //	magic (8) | length of id (2) | id | length of wanted id (2) | wanted id | length of address (2) | address | lowest format (4) | highest format (4) | format of the cluster (4)
 //
-// Address is where the speaker is reached: a node that has moved is found again as
-// soon as it speaks to one that looks for it. Wanted is who the dialler believes to be there; the answer leaves it empty. A
-// new node at the address of an old one would otherwise acknowledge records in
-// the name of the old one, and be counted for it in a majority.
+// The address is the sender's, so a node that has moved is found again as soon
+// as it connects. The wanted id is the node that the dialler expects; it is
+// empty in the reply. Without it, a new node at the address of an old one would
+// acknowledge records in the old one's name and count towards a majority.
 type hello struct {
 	id, want, addr string
 	formats        Formats
@@ -51,7 +51,7 @@ var helloMagic = [8]byte{'v', 'o', 'l', 'l', 'e', 'y', 'J', 1}
 const (
 	maxID        = 255
 	helloTimeout = 10 * time.Second
-	// chunk is how much a connection writes between two looks at the clock.
+	// chunk is how many bytes a connection writes before it extends its deadline.
 	chunk = 64 << 10
 )
 
@@ -99,12 +99,14 @@ func readHello(r io.Reader) (h hello, err error) {
 	return h, nil
 }
 
-// streamLayer is a raft.StreamLayer over a Stream. It says hello, keeps what it has
-// accepted so that Close ends it, and has deadlines count from the last progress.
+// streamLayer is a raft.StreamLayer over a Stream. It exchanges hellos, tracks
+// connections so that Close ends them, and counts deadlines from the last
+// progress.
 type streamLayer struct {
 	stream Stream
 	self   func() hello
-	// met is told of every node that a connection was made with; an error refuses it.
+	// onHello is called with the hello of every peer; an error refuses the
+	// connection.
 	met func(hello) error
 	log *slog.Logger
 
@@ -129,7 +131,7 @@ func (l *streamLayer) Accept() (net.Conn, error) {
 	return l.trackConn(&conn{Conn: c, layer: l, greet: true, in: bufio.NewReader(c)})
 }
 
-// Dial takes an address as target makes it.
+// Dial takes an address as returned by targets.ServerAddr.
 func (l *streamLayer) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	want, addr, ok := strings.Cut(string(to), "\n")
 	if !ok {
@@ -173,8 +175,8 @@ func (l *streamLayer) greet(c *conn, want string, limit time.Time) error {
 	return c.Conn.SetDeadline(time.Time{})
 }
 
-// answer is greet's other side. It is part of the first Read, so that Accept does
-// not wait for it.
+// answerHello is the accepting side of sendHello. It runs in the first Read, so
+// that Accept does not wait for it.
 func (l *streamLayer) answer(c *conn) error {
 	if err := c.Conn.SetDeadline(time.Now().Add(helloTimeout)); err != nil {
 		return err
@@ -223,13 +225,13 @@ func (l *streamLayer) Close() error {
 	return err
 }
 
-// conn is one connection. A deadline is a limit for one step forward, not for the
-// whole message: a record of many megabytes on a slow line would otherwise never
-// arrive, and a deadline that is long enough for it would notice a dead peer late.
+// conn is one connection. Its deadline applies to each chunk, not to the whole
+// message: a record of many megabytes on a slow link would otherwise never
+// arrive, and a deadline long enough for it would detect a dead peer late.
 type conn struct {
 	net.Conn
 	layer *streamLayer
-	greet bool // the other side speaks first; cleared by the first Read
+	greet bool // accepted, and the hello is still to be read
 	in    *bufio.Reader
 
 	mu   sync.Mutex
@@ -241,7 +243,7 @@ func (c *conn) Read(p []byte) (int, error) {
 		c.greet = false
 		if err := c.layer.answer(c); err != nil {
 			if errors.Is(err, io.EOF) {
-				return 0, io.EOF // a port scan, or a peer that thought better of it
+				return 0, io.EOF // a port scan, or a peer that gave up
 			}
 			c.layer.log.Warn("journal: connection refused", "from", c.RemoteAddr(), "error", err)
 			return 0, err

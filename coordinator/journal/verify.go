@@ -28,14 +28,15 @@ type Verified struct {
 	Node string
 	// First and Last record of the log; 0: it is empty.
 	First, Last uint64
-	// Damaged says which record is damaged that a snapshot stands for: the next start
-	// cuts it off. It wraps ErrCorrupt; nil: none is.
+	// Damaged names a damaged record that a snapshot covers, which the next start
+	// drops. It wraps ErrCorrupt; nil if there is none.
 	Damaged error
 	// Bytes is the size of the log file.
 	Bytes int64
 	// Snapshots, newest first.
 	Snapshots []VerifiedSnapshot
-	// later are the nodes of the cluster by the log behind the newest snapshot. Nil: it lists none.
+	// laterNodes is the last configuration in the log after the newest snapshot,
+	// or nil.
 	later []string
 }
 
@@ -49,8 +50,8 @@ type VerifiedSnapshot struct {
 	nodes []string
 }
 
-// Holder says whether a process has the directory open, and its number as it
-// wrote it down. It writes nothing.
+// Holder reports whether a process has the directory open, and the PID that it
+// recorded. It writes nothing.
 func Holder(dir string) (pid string, held bool, err error) {
 	name := filepath.Join(dir, lockFile)
 	lock := flock.New(name, flock.SetFlag(os.O_RDONLY))
@@ -63,17 +64,17 @@ func Holder(dir string) (pid string, held bool, err error) {
 	case free:
 		return "", false, lock.Close()
 	}
-	b, _ := os.ReadFile(name) // the number is for people
+	b, _ := os.ReadFile(name) // the PID is only informative
 	return strings.TrimSpace(string(b)), true, lock.Close()
 }
 
-// Verify reads a journal that no process has open, whole, and writes nothing:
-// the pages of the log, the checksum of every record, their order, and the
-// checksums of the snapshots. What it finds wrong wraps ErrCorrupt and names the
-// file; of the snapshots only the newest counts for that, the others say it in
+// Verify checks a journal that no process has open, and writes nothing: the
+// pages of the log, the checksum and order of all records, and the checksums of
+// the snapshots. Errors about damage wrap ErrCorrupt and name the file. Only
+// the newest snapshot can cause such an error; older ones report damage in
 // their Err.
 //
-// A process that opens the directory meanwhile may be refused for the time.
+// A process that opens the directory meanwhile may be refused.
 func Verify(dir string) (v Verified, err error) {
 	fresh, err := v.format(dir)
 	if err != nil {

@@ -13,29 +13,31 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Bounds of one AppendEntries. raft counts records, not bytes: a follower that is
-// far behind would be sent gigabytes in one message, during which it hears nothing
-// else.
+// Bounds of one AppendEntries. raft counts records, not bytes: a follower that
+// is far behind would be sent gigabytes in one message, and receive nothing
+// else meanwhile.
 const (
 	maxAppendRecords = 256
 	maxAppendBytes   = 4 << 20
-	// pooled is how many idle connections to a node are kept: replication, its
-	// heartbeats and one of an election.
+	// maxPooledConns is how many idle connections to a node are kept: for
+	// replication, heartbeats and elections.
 	pooled = 3
 )
 
-// wire is the transport as raft sees it. It notes what the other nodes answer,
-// which raft itself keeps private, bounds messages by bytes, and keeps a node that
-// has lost its log out of elections.
+// transport wraps a raft.Transport. It records the peers' responses, which raft
+// keeps private, bounds messages by bytes, and keeps a node that has lost its
+// log out of elections.
 type wire struct {
 	raft.Transport
 	votes raft.WithPreVote
-	// mute: this node neither votes nor stands for election, see Repair.
+	// joining is set while this node must neither vote nor stand for election;
+	// see Repair.
 	mute  atomic.Bool
-	inbox chan raft.RPC // nil: requests need no look
-	// hold says that this node stands back from an election, see Raft.hold.
+	inbox chan raft.RPC // nil: requests are not filtered
+	// delayElection is Raft.staysOutOfElections.
 	hold func() bool
-	// listed is told of the members in a snapshot that comes in, while mute.
+	// onConfiguration gets the configuration of each snapshot received while
+	// joining.
 	listed func(raft.Configuration)
 	done   chan struct{}
 	once   sync.Once
@@ -47,10 +49,10 @@ type wire struct {
 
 // peer is what this node knows of another one.
 type peer struct {
-	told    string    // where it says that it is, empty: it has not
+	told    string // the address that it reports; empty if none
 	contact time.Time // of its last answer to this node as the leader
-	last    uint64    // last record in its log, as it said then
-	formats Formats   // zero: it has not said
+	last    uint64 // last record in its log as of contact
+	formats Formats // zero if unknown
 }
 
 func newWire(t raft.Transport, mute bool, listed func(raft.Configuration)) (*wire, error) {
@@ -68,7 +70,8 @@ func newWire(t raft.Transport, mute bool, listed func(raft.Configuration)) (*wir
 	return w, nil
 }
 
-// newNetwork makes raft's transport over l, whose targets name node and address.
+// newNetworkTransport returns raft's transport over l. It dials by node name
+// and address.
 func newNetwork(l *streamLayer, cfg *RaftConfig, told func(id string) string) *addressedTransport {
 	t := &targets{resolve: cfg.Resolve, told: told, addrs: map[raft.ServerID]raft.ServerAddress{}}
 	return &addressedTransport{targets: t, NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
@@ -78,11 +81,12 @@ func newNetwork(l *streamLayer, cfg *RaftConfig, told func(id string) string) *a
 	})}
 }
 
-// targets tells the network transport where a node is: where the cluster's list
-// has it, unless somebody knows better.
+// targets resolves a node's address for the network transport: by
+// RaftConfig.Resolve, else as the node reported it, else from the cluster's
+// configuration.
 type targets struct {
 	resolve func(id string) (addr string, ok bool)
-	// told is where a node says itself that it is.
+	// reportedAddr returns the address that a node has reported, or "".
 	told  func(id string) string
 	mu    sync.Mutex
 	addrs map[raft.ServerID]raft.ServerAddress
@@ -115,7 +119,7 @@ func (t *targets) set(id raft.ServerID, addr raft.ServerAddress) {
 	t.addrs[id] = addr
 }
 
-// addressedTransport wraps a network transport, so that it finds each call's address.
+// addressedTransport records the address of each call in targets.
 type addressedTransport struct {
 	*raft.NetworkTransport
 	targets *targets
@@ -205,8 +209,8 @@ func (w *wire) noteContact(id raft.ServerID, last uint64) {
 	p.contact, p.last = time.Now(), last
 }
 
-// AppendEntries implements raft.Transport. Heartbeats are such calls too, ten for
-// each timeout, so what they answer is never old.
+// AppendEntries implements raft.Transport. Heartbeats use it too, ten per
+// timeout, so the recorded contact is always recent.
 func (w *wire) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	limitAppendSize(args)
 	if err := w.Transport.AppendEntries(id, to, args, resp); err != nil {
@@ -225,8 +229,8 @@ func (w *wire) AppendEntriesPipeline(id raft.ServerID, to raft.ServerAddress) (r
 	return newPipeline(p), nil
 }
 
-// limitAppendSize leaves out records that would make the message too large. raft goes on
-// behind the last record that it finds in the request after the call.
+// limitAppendSize drops the records that would make the message too large. raft
+// continues after the last record that it finds in the request after the call.
 func limitAppendSize(args *raft.AppendEntriesRequest) {
 	size := 0
 	for i, e := range args.Entries {
@@ -238,9 +242,9 @@ func limitAppendSize(args *raft.AppendEntriesRequest) {
 	}
 }
 
-var errHold = errors.New("journal: this node has too little room and leaves the election to others first")
+var errHold = errors.New("journal: this node is low on disk space and lets others stand for election first")
 
-var errMute = errors.New("journal: this node lost its log and is no part of elections until it was admitted again")
+var errMute = errors.New("journal: this node lost its log and stays out of elections until it is admitted again")
 
 // RequestVote implements raft.Transport.
 func (w *wire) RequestVote(id raft.ServerID, to raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
@@ -269,7 +273,8 @@ func (w *wire) Consumer() <-chan raft.RPC {
 	return w.Transport.Consumer()
 }
 
-// filterRequests passes requests on to raft, but refuses votes while the node is mute.
+// filterRequests passes requests on to raft, but refuses votes while the node
+// is joining.
 func (w *wire) filterRequests() {
 	defer w.wg.Done()
 	for {
@@ -296,8 +301,8 @@ func (w *wire) filterRequests() {
 	}
 }
 
-// Close implements raft.WithClose. raft calls it at its end, and the journal where
-// raft did not begin.
+// Close implements raft.WithClose. raft calls it at shutdown; the journal does
+// if raft never started.
 func (w *wire) Close() (err error) {
 	w.once.Do(func() {
 		close(w.done)
@@ -309,7 +314,7 @@ func (w *wire) Close() (err error) {
 	return err
 }
 
-// connect makes the transport.
+// openTransport creates j.transport.
 func (j *Raft) connect() (err error) {
 	t := j.cfg.Transport
 	var known atomic.Pointer[wire] // connections come in before there is one
@@ -340,7 +345,7 @@ func (j *Raft) connect() (err error) {
 	return nil
 }
 
-// hello is what this node says of itself.
+// hello returns this node's hello.
 func (j *Raft) hello() hello {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -352,7 +357,7 @@ func (j *Raft) hello() hello {
 func (j *Raft) checkPeerFormats(h hello) error {
 	if h.current > j.cfg.Formats.Max {
 		err := fmt.Errorf("the cluster of node %s writes format %d, this program reads %d to %d; use a newer one", h.id, h.current, j.cfg.Formats.Min, j.cfg.Formats.Max)
-		j.fail(err) // it could take no part, and nobody would know why
+		j.fail(err) // it cannot take part, and would otherwise fail silently
 		return err
 	}
 	if format := j.hello().current; !h.formats.reads(format) {

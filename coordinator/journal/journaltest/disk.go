@@ -11,7 +11,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/journal"
 )
 
-// Disk is what a Memory writes to and what outlives it. A simulator keeps one per
+// Disk is the storage of a Memory and outlives it. A simulator keeps one per
 // node and opens a new Memory on it after each crash. The zero value is empty.
 type Disk struct {
 	mu sync.Mutex
@@ -111,9 +111,9 @@ func decodeFrame(b []byte) (f frame, n int, err error) {
 	return f, int(size), nil
 }
 
-// decodeLog returns the frames of b and where they end. What lies behind synced
-// and is not whole was being written when the node died, and is left out. What
-// lies before it was acknowledged: damage there is an error.
+// decodeLog returns the frames of b and where they end. A partial frame after
+// synced was being written when the node died, and is dropped. Damage before
+// synced is an error, since that part was acknowledged.
 func decodeLog(b []byte, synced int) (frames []frame, end int, err error) {
 	last := uint64(0)
 	for end < len(b) {

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package journaltest is what tests need of a journal.
+// Package journaltest has a conformance suite for journals and a journal in
+// memory.
 //
-// Run holds an implementation of journal.Journal to its contract. It executes one
-// subtest per promise in the package comment of journal, each on storage of its own. The
-// suite waits on events alone, with a limit of a minute per event, and starts no goroutine
-// that outlives a subtest.
+// Run checks an implementation of journal.Journal against its contract. It runs
+// one subtest per promise in the package comment of journal, each on its own
+// storage. The suite waits only for events, at most a minute for each, and
+// starts no goroutine that outlives a subtest.
 //
-// Memory is a journal for tests of what is above: on a Disk in
-// memory, and with faults that the caller asks for.
+// Memory is a journal for tests of its callers. It writes to a Disk in memory
+// and injects faults on request.
 package journaltest

@@ -15,19 +15,20 @@ import (
 
 // Subject is an implementation on fresh storage.
 type Subject struct {
-	// Open opens the journal on the storage, again each time. It is elected
-	// without further ado.
+	// Open opens the journal on the same storage each time. It must become the
+	// leader by itself.
 	Open func() (journal.Journal, error)
 	// Crash ends j as a power cut would; Open works afterwards.
 	Crash func(j journal.Journal)
-	// Restless: the machine may take the leadership at any time, and give it back.
+	// UnstableLeader is set if leadership may be lost and regained at any time.
 	Restless bool
-	// Depose takes the leadership from j and Elect gives it back. Both or none;
-	// without them the subtests for leadership are not there.
+	// Depose takes leadership from j and Elect gives it back. Set both or
+	// neither; without them the leadership subtests are skipped.
 	Depose, Elect func(j journal.Journal)
 }
 
-// Run executes the suite. New is called once per subtest, which owns the subject.
+// Run runs the suite. newSubject is called once per subtest, which owns the
+// subject.
 func Run(t *testing.T, newSubject func(t *testing.T) Subject) {
 	tests := map[string]func(*testing.T, Subject){
 		"first open leads":              testFirstOpen,
@@ -282,7 +283,7 @@ func testStats(t *testing.T, s Subject) {
 	o.wantStats(after)
 }
 
-// wantStats fails unless the figures are right while nothing happens.
+// wantStats fails unless right holds for the statistics of the idle journal.
 func (o *owner) wantStats(right func(journal.Stats) bool) {
 	o.t.Helper()
 	for {

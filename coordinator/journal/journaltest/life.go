@@ -11,8 +11,8 @@ import (
 	"github.com/volley-batch/volley/coordinator/journal"
 )
 
-// testModel lives through random appends, snapshots, restarts and crashes. The
-// model is the list of records that were delivered.
+// testModel runs random appends, snapshots, restarts and crashes. The model is
+// the list of delivered records.
 func testModel(t *testing.T, s Subject) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)

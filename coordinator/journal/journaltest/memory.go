@@ -15,7 +15,7 @@ import (
 // ErrInjected is wrapped by every error that a test has asked Memory for.
 var ErrInjected = errors.New("injected")
 
-// MemoryConfig says what NewMemory opens.
+// MemoryConfig configures NewMemory.
 type MemoryConfig struct {
 	// Disk is what to open. Default: a new, empty one.
 	Disk *Disk
@@ -30,18 +30,19 @@ type MemoryConfig struct {
 	Follower bool
 }
 
-// Memory is a journal.Journal for tests and the simulator. It has no goroutines, clock or
-// random source: what happens, happens within a call, so a run is the same each
-// time. Next is to be polled; Ready works too. Its own methods inject faults.
+// Memory is a journal.Journal for tests and the simulator. It has no
+// goroutines, clock or random source: everything happens within a call, so runs
+// are reproducible. Poll Next, or use Ready. Its additional methods inject
+// faults.
 type Memory struct {
 	cfg            MemoryConfig
 	disk           *Disk // disk.mu guards everything below
 	queue          journal.Queue
 	failure        error
 	closed         bool
-	leading, owner bool // as emitted; as delivered
-	// unsynced are the records behind disk.synced, oldest first. own of them, the
-	// newest, are of the present leadership.
+	leading, owner bool // as of the queued events; as of the delivered ones
+	// unsynced are the records after disk.synced, oldest first. The newest own of
+	// them belong to the current leadership.
 	unsynced []frame
 	own      int
 	proposed int
@@ -203,8 +204,8 @@ func (m *Memory) Next() (journal.Event, bool) {
 // Ready implements Journal.
 func (m *Memory) Ready() <-chan struct{} { return m.queue.Ready }
 
-// Snapshot implements Journal. It calls write before it returns, and done too,
-// unless the Memory holds.
+// Snapshot implements Journal. It calls write before it returns, and done too
+// unless MemoryConfig.Hold is set.
 func (m *Memory) Snapshot(write func(io.Writer) error, done func(error)) error {
 	m.disk.mu.Lock()
 	f := frame{index: m.queue.Delivered, term: m.queue.DeliveredTerm}
@@ -275,8 +276,8 @@ func (m *Memory) Close() error {
 	return nil
 }
 
-// drop tells that a held snapshot is lost. One that is not staged yet is told by
-// stage.
+// drop reports that a held snapshot is lost. For one that is not staged yet,
+// stage does.
 func (s *memorySnapshot) drop(err error) {
 	if s != nil && s.frame.index > 0 {
 		s.done(err)

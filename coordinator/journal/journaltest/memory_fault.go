@@ -26,8 +26,8 @@ func (m *Memory) Held() int {
 	return len(m.unsynced)
 }
 
-// CommitSnapshot makes a held snapshot durable, drops the records that it stands
-// for, and calls its done. It reports whether there was one.
+// CommitSnapshot makes a held snapshot durable, drops the records that it
+// covers, and calls its done. It reports whether there was one.
 func (m *Memory) CommitSnapshot() bool {
 	m.disk.mu.Lock()
 	s := m.snap
@@ -63,12 +63,12 @@ func (m *Memory) CommitSnapshot() bool {
 	return true
 }
 
-// recount puts the figures since the snapshot right: records may have been
+// recount corrects the counts since the snapshot: records may have been
 // delivered between Snapshot and CommitSnapshot.
 func (m *Memory) recount() {
 	frames, _, err := decodeLog(m.disk.log, m.disk.synced)
 	if err != nil {
-		return // figures only; the next open reports it
+		return // only statistics; the next open reports it
 	}
 	for _, f := range frames {
 		if f.index <= m.queue.Delivered {
@@ -78,10 +78,10 @@ func (m *Memory) recount() {
 	}
 }
 
-// Crash ends the Memory as a power cut would. Of the held records the oldest keep
-// happened to reach the disk, and torn bytes of the next; the others, and a held
-// snapshot, are lost and its done is not called. Every call but Next, Ready and
-// journal.Stats answers ErrClosed from here on, and the disk can be opened again.
+// Crash ends the Memory as a power cut would. The oldest keep of the held
+// records reach the disk, and torn bytes of the next. The others are lost, as
+// is a held snapshot, whose done is not called. From then on every call but
+// Next, Ready and Stats returns ErrClosed, and the disk can be opened again.
 func (m *Memory) Crash(keep, torn int) {
 	m.disk.mu.Lock()
 	defer m.disk.mu.Unlock()
@@ -96,7 +96,7 @@ func (m *Memory) Crash(keep, torn int) {
 	m.release()
 }
 
-// reach writes the n oldest held records without acknowledging them.
+// writeUnsynced writes the n oldest held records without acknowledging them.
 func (m *Memory) reach(n int) {
 	for _, f := range m.unsynced[:min(max(n, 0), len(m.unsynced))] {
 		m.disk.log = f.append(m.disk.log)
@@ -115,14 +115,14 @@ func (m *Memory) FailDisk(err error, keep int) {
 	}
 }
 
-// FailProposals has the next n proposals refused with ErrInjected.
+// FailProposals makes the next n proposals fail with ErrInjected.
 func (m *Memory) FailProposals(n int) {
 	m.disk.mu.Lock()
 	defer m.disk.mu.Unlock()
 	m.failProposals = n
 }
 
-// FailSnapshots has the next n snapshots fail with ErrInjected.
+// FailSnapshots makes the next n snapshots fail with ErrInjected.
 func (m *Memory) FailSnapshots(n int) {
 	m.disk.mu.Lock()
 	defer m.disk.mu.Unlock()
@@ -175,9 +175,9 @@ func (m *Memory) Replicate(records ...[]byte) error {
 	return m.failure
 }
 
-// Install replaces, on a follower, snapshot and log by a snapshot of another
-// leader, which stands for records that this node has not seen. A held snapshot is
-// older, and dropped.
+// Install replaces a follower's snapshot and log by a leader's snapshot that
+// covers records which this node has not seen. A held snapshot is older, and is
+// dropped.
 func (m *Memory) Install(snapshot []byte) error {
 	m.disk.mu.Lock()
 	s, err := m.install(snapshot)

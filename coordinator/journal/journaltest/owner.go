@@ -11,9 +11,8 @@ import (
 	"github.com/volley-batch/volley/coordinator/journal"
 )
 
-// owner is a caller as the contract wants it: it takes events as they come, keeps
-// what was delivered and checks each event against the rules that hold at all
-// times.
+// caller uses a journal as the contract demands: it consumes events, keeps the
+// delivered records and checks the invariants at each event.
 type owner struct {
 	t testing.TB
 	j journal.Journal
@@ -25,16 +24,16 @@ type owner struct {
 	leading  bool
 	term     uint64
 	proposed [][]byte // and not delivered as own
-	// restless: leadership lost is no error. lost are the records that it left
-	// undecided or refused, oldest first; what of them was not committed by the
-	// time that it is back never will be, and is proposed again.
+	// With unstableLeader, losing leadership is not an error. lost are the
+	// records that it left undecided or refused, oldest first. Those not
+	// committed when leadership returns never will be, and are proposed again.
 	restless bool
 	lost     [][]byte
 	failed   error
 	events   []journal.EventKind
 }
 
-// patience is for one event on a machine that does much else.
+// patience is the timeout for one event on a busy machine.
 const patience = 60 * time.Second
 
 // open opens the journal and waits until it leads.
@@ -186,7 +185,7 @@ func (o *owner) put(data ...[]byte) {
 	o.settle()
 }
 
-// settle waits until nothing is undecided.
+// awaitCommitted waits until no proposal is undecided.
 func (o *owner) settle() {
 	o.t.Helper()
 	o.until(func() bool {
@@ -195,7 +194,8 @@ func (o *owner) settle() {
 	})
 }
 
-// cut takes a snapshot that holds text and returns a function that waits for it.
+// startSnapshot takes a snapshot that holds text and returns a function that
+// waits for it.
 func (o *owner) cut(text string) (wait func() error) {
 	o.t.Helper()
 	return o.cutBy(func(w io.Writer) error {
@@ -230,7 +230,7 @@ func (o *owner) cutBy(write func(io.Writer) error) (wait func() error) {
 	}
 }
 
-// mustCut takes a snapshot and waits for it.
+// mustSnapshot takes a snapshot and waits for it.
 func (o *owner) mustCut(text string) {
 	o.t.Helper()
 	if err := o.cut(text)(); err != nil {
