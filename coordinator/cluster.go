@@ -44,7 +44,7 @@ func (s *Server) advertised() string {
 
 // openJournal opens the journal, also again.
 func (s *Server) openJournal() (journal.Journal, error) {
-	c := journal.RaftConfig{Dir: filepath.Join(s.cfg.DataDir, "journal"), Logger: s.cfg.Logger, EndFull: s.cfg.EndFull}
+	c := journal.RaftConfig{Dir: filepath.Join(s.cfg.DataDir, "journal"), Logger: s.cfg.Logger, FailWhenFull: s.cfg.EndFull}
 	c.Formats = journal.Formats{Min: state.MinStamp, Max: state.MaxFormat()}
 	if cl := s.cfg.Cluster; cl != nil {
 		c.NodeID, c.Peers, c.Join, c.Heartbeat, c.Stream = cl.NodeID, cl.Peers, cl.Join, cl.Heartbeat, s.portMux.listenJournal()

@@ -164,7 +164,7 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 		c.Logger.Error("a file of a job was damaged and is removed; another coordinator that has it is asked for it, else submit the job again", "path", path)
 	})
 	s.dispatch = dispatch.New(c.Logger)
-	s.dispatch.KeepRefused(filepath.Join(c.DataDir, "refused"))
+	s.dispatch.SetMalformedReportDir(filepath.Join(c.DataDir, "refused"))
 	cluster := rand.Text()
 	if c.CA != nil {
 		cluster = c.CA.Cluster()

@@ -330,7 +330,7 @@ func (d *Dispatcher) detach(s *session) {
 	_ = d.engine.Disconnected(context.Background(), s.hello.GetNodeId(), s.hello.GetEpoch(), s.number)
 }
 
-// DiskShortage returns the shortage that keeps a worker from starting tasks;
+// Disk returns the shortage that keeps a worker from starting tasks;
 // nil if there is none or the worker is not connected.
 func (d *Dispatcher) Disk(worker uint32) *volleyv1.DiskShortage {
 	d.mu.Lock()

@@ -221,7 +221,7 @@ func (g *multiNode) begin() *volleyv1.GangStart {
 	return start
 }
 
-// WorkersNotReady returns the workers that a multi-node job is waiting for;
+// NotReady returns the workers that a multi-node job is waiting for;
 // none if the job has started or is unknown here.
 func (d *Dispatcher) NotReady(job uint64) []uint32 {
 	d.mu.Lock()

@@ -207,13 +207,13 @@ func (p *permits) updateLimit(e state.LimitEffect) {
 // they need. Called under mu.
 func (p *permits) grantPermits() {
 	now := p.now()
-	answers, again := p.authority.Fill(now, time.Now().UnixMilli())
+	answers, again := p.authority.Grant(now, time.Now().UnixMilli())
 	for src, r := range answers {
 		if peer := p.peers[src]; peer != nil {
 			p.answer(peer, now, r)
 		}
 	}
-	for _, n := range p.authority.Near() {
+	for _, n := range p.authority.NearlyUsedUp() {
 		p.log.Warn("a limit is nearly used up", "limit", n.Limit, "counts", n.Rate.GetDimension(), "used", n.Used, "amount", n.Rate.GetAmount(), "window", rateWindow(n.Rate))
 	}
 	if r := p.authority.Reserve(now); r != nil {
@@ -236,7 +236,7 @@ func rateWindow(r *volleyv1.Rate) string {
 // answer sends a response, stamped with the coordinator's clock.
 func (p *permits) answer(peer *permitPeer, now clock.Moment, r *volleyv1.PermitResponse) {
 	r.Now, r.Epoch = int64(now), p.epoch
-	if p.authority.Current(now) {
+	if p.authority.CoversHeldSlots(now) {
 		r.Sent, peer.sent = peer.sent, 0
 	}
 	if r.GetSent() != 0 || len(r.GetBlocks())+len(r.GetRefused())+len(r.GetLost()) > 0 {
@@ -288,7 +288,7 @@ func (p *permits) reserve(a *permit.Authority, r *journalv1.LimitReserve) {
 	}
 	if err != nil {
 		p.log.Warn("cannot journal the reservation of limits; no permits are granted", "error", err)
-		a.Refused() // usually leadership has ended, and reset follows
+		a.ReserveFailed() // usually leadership has ended, and reset follows
 		p.wakeAt(p.now(), 0)
 		return
 	}
@@ -307,7 +307,7 @@ func (p *permits) reportUsage(ctx context.Context) {
 	p.mu.Lock()
 	var r *journalv1.LimitReserve
 	if p.authority != nil {
-		r = p.authority.Settle(p.now())
+		r = p.authority.FinalReserve(p.now())
 	}
 	p.finish()
 	p.mu.Unlock()

@@ -20,7 +20,7 @@ const maxRefused = 16
 
 // SetMalformedReportDir sets the directory in which malformed reports of
 // workers are saved for debugging. Call it before Bind.
-func (d *Dispatcher) KeepRefused(dir string) { d.refused = dir }
+func (d *Dispatcher) SetMalformedReportDir(dir string) { d.refused = dir }
 
 // replaceMalformed returns r, or a valid substitute if r is malformed. A worker
 // repeats unacknowledged reports, so a rejected one would be resent forever and

@@ -112,7 +112,7 @@ func (t *taskSample) saving() *volleyv1.Saving {
 	return s
 }
 
-// TaskActivity returns a task's latest sample. It is empty for a disconnected
+// Task returns a task's latest sample. It is empty for a disconnected
 // worker.
 func (d *Dispatcher) Task(worker uint32, ref TaskRef) TaskActivity {
 	d.mu.Lock()

@@ -132,7 +132,7 @@ func TestRaftClusterConformance(t *testing.T) {
 		c := newCluster(t)
 		started := false
 		return journaltest.Subject{
-			Restless: true,
+			UnstableLeader: true,
 			Open: func() (journal.Journal, error) {
 				if !started {
 					started = true

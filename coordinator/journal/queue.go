@@ -103,7 +103,7 @@ func (q *Queue) freed() {
 // CheckSnapshot returns the error with which Journal.Snapshot must refuse now,
 // or nil. writing is set while another snapshot is unfinished; proposed counts
 // own records that are not delivered.
-func (q *Queue) MayCut(closed bool, failure error, writing bool, proposed int) error {
+func (q *Queue) CheckSnapshot(closed bool, failure error, writing bool, proposed int) error {
 	switch {
 	case closed:
 		return ErrClosed

@@ -18,14 +18,14 @@ import (
 
 // Raft is a Journal in files, replicated by hashicorp/raft. OpenRaft makes one.
 type Raft struct {
-	cfg    RaftConfig
-	dir    *directory
-	store  *store
-	snaps  *snapshots
-	wire   *wire
-	raft   *raft.Raft
-	done   chan struct{} // closed when Close begins
-	halted chan struct{} // closed when no goroutine of raft runs any more
+	cfg      RaftConfig
+	dir      *directory
+	store    *store
+	snaps    *snapshots
+	wire     *wire
+	raft     *raft.Raft
+	done     chan struct{} // closed when Close begins
+	halted   chan struct{} // closed when no goroutine of raft runs any more
 	changing chan struct{}
 	opened   time.Time
 	wg       sync.WaitGroup
@@ -113,7 +113,7 @@ func (j *Raft) open() error {
 	if j.store, err = openStore(j.cfg.Dir, j.fail); err != nil {
 		return err
 	}
-	j.store.inject, j.store.done, j.store.log, j.store.endFull = j.cfg.inject, j.done, j.cfg.Logger, j.cfg.EndFull
+	j.store.inject, j.store.done, j.store.log, j.store.endFull = j.cfg.inject, j.done, j.cfg.Logger, j.cfg.FailWhenFull
 	if err := recoverFault(func() error { return checkStable(j.store.bolt) }); err != nil {
 		return &fileError{"read", j.store.path, err}
 	}

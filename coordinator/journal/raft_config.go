@@ -53,7 +53,7 @@ type RaftConfig struct {
 	// FailWhenFull makes a write to a full disk end in EventFailed instead of
 	// waiting for space. It is for interactive commands, which would otherwise
 	// hang silently.
-	EndFull bool
+	FailWhenFull bool
 
 	// inject, in tests, fails operations of the log file.
 	inject func(op string) error

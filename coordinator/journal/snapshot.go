@@ -95,7 +95,7 @@ type snapshot struct {
 func (j *Raft) Snapshot(write func(io.Writer) error, done func(error)) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if err := j.queue.MayCut(j.closed, j.failure, j.snap != nil, j.proposed); err != nil {
+	if err := j.queue.CheckSnapshot(j.closed, j.failure, j.snap != nil, j.proposed); err != nil {
 		return err
 	}
 	if j.backups > 0 {

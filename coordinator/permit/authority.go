@@ -47,7 +47,7 @@ type Authority struct {
 	// reserving is the reservation being written to the journal; nil if none is.
 	reserving *journalv1.LimitReserve
 	// nearlyUsedUp has the rates that NearlyUsedUp has reported.
-	near map[nearRate]bool
+	nearlyUsedUp map[nearRate]bool
 }
 
 // Stored is a limit as it is in the state.

@@ -60,7 +60,7 @@ func (o *one) say(src Source, m *volleyv1.PermitRequest) {
 
 func (o *one) step() {
 	for range 2 { // what waits for a ledger is given once that is durable
-		answers, _ := o.a.Fill(o.now, o.unix)
+		answers, _ := o.a.Grant(o.now, o.unix)
 		for _, r := range answers {
 			for _, b := range r.GetBlocks() {
 				o.blocks[b.GetId()] = append(o.blocks[b.GetId()], b)

@@ -28,7 +28,7 @@ func newBench(limits int, amount uint64) *bench {
 // step lets time pass and returns how many permits were given.
 func (b *bench) step(d time.Duration) (n uint64) {
 	b.now = b.now.Add(d)
-	answers, _ := b.a.Fill(b.now, 0)
+	answers, _ := b.a.Grant(b.now, 0)
 	if b.a.Reserve(b.now) != nil {
 		b.a.Reserved()
 	}

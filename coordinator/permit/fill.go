@@ -13,7 +13,7 @@ import (
 // Grant grants the permits that are available now. unix is the wall-clock time
 // in milliseconds, for calendar budgets. It returns the response for each
 // source, and when to call it again if no request comes first (0: not needed).
-func (a *Authority) Fill(now clock.Moment, unix int64) (answers map[Source]*volleyv1.PermitResponse, again clock.Moment) {
+func (a *Authority) Grant(now clock.Moment, unix int64) (answers map[Source]*volleyv1.PermitResponse, again clock.Moment) {
 	sooner := func(t clock.Moment) {
 		if t > 0 && (again == 0 || t < again) {
 			again = t
@@ -54,7 +54,7 @@ func (a *Authority) serveQueue(now clock.Moment, l *limit) (again clock.Moment) 
 		if w == nil {
 			return again
 		}
-		g := a.grant(now, w)
+		g := a.grantBlock(now, w)
 		if g.n > 0 {
 			l.queue.markServed(path, g.took)
 			continue
@@ -83,7 +83,7 @@ type grantResult struct {
 }
 
 // grantBlock grants the request one block of permits, if it can.
-func (a *Authority) grant(now clock.Moment, w *request) grantResult {
+func (a *Authority) grantBlock(now clock.Moment, w *request) grantResult {
 	at := now.Add(deliveryLead)
 	for i, u := range w.uses {
 		l := u.limit

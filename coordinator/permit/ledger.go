@@ -112,7 +112,7 @@ func (a *Authority) measureDemand() {
 
 // FinalReserve is Reserve for a coordinator that is stopping. Nothing is
 // granted after it.
-func (a *Authority) Settle(now clock.Moment) *journalv1.LimitReserve {
+func (a *Authority) FinalReserve(now clock.Moment) *journalv1.LimitReserve {
 	m := &journalv1.LimitReserve{}
 	for _, name := range slices.Sorted(maps.Keys(a.limits)) {
 		if l := a.limits[name]; l.unsettled {
@@ -150,7 +150,7 @@ func (a *Authority) Reserved() {
 }
 
 // ReserveFailed reports that the result of Reserve will never be durable.
-func (a *Authority) Refused() {
+func (a *Authority) ReserveFailed() {
 	for _, m := range a.reserving.GetLedgers() {
 		if l := a.limits[m.GetLimit()]; l != nil {
 			l.ledgerInFlight = false
@@ -178,7 +178,7 @@ func (a *Authority) Busy() bool {
 // CoversHeldSlots reports whether durable ledgers still cover all held slots.
 // If not, this coordinator may have been deposed and must not confirm slots to
 // their holders.
-func (a *Authority) Current(now clock.Moment) bool {
+func (a *Authority) CoversHeldSlots(now clock.Moment) bool {
 	for _, l := range a.limits {
 		if len(l.slots) > 0 && now >= l.renewsUntil {
 			return false

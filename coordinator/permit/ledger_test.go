@@ -39,7 +39,7 @@ func TestHeldSlots(t *testing.T) {
 				if at := o.ledger["a"].GetCut(); at != cut {
 					cut, written = at, written+1
 				}
-				if !o.a.Current(o.now) {
+				if !o.a.CoversHeldSlots(o.now) {
 					silent++
 				}
 			}
@@ -80,20 +80,20 @@ func TestRenewedUntil(t *testing.T) {
 	}
 	// It is on its way, and says that one slot is held.
 	o.a.Request(o.now, o.unix, 2, &volleyv1.PermitRequest{Wants: []*volleyv1.PermitWant{{Id: 8, Limits: []*volleyv1.LimitUse{of("a")}, Count: 1}}})
-	if o.a.Fill(o.now, o.unix); len(o.a.limits["a"].slots) != 1 {
+	if o.a.Grant(o.now, o.unix); len(o.a.limits["a"].slots) != 1 {
 		t.Error("a slot was given that is in no ledger")
 	}
 	o.a.Leave(2)
 	o.a.Reserved()
-	if !o.a.Current(o.now.Add(2 * ledgerTerm)) {
+	if !o.a.CoversHeldSlots(o.now.Add(2 * ledgerTerm)) {
 		t.Fatal("slots are not renewed")
 	}
 	o.a.Request(o.now, o.unix, 2, &volleyv1.PermitRequest{Wants: []*volleyv1.PermitWant{{Id: 9, Limits: []*volleyv1.LimitUse{of("a")}, Count: 1}}})
-	o.a.Fill(o.now, o.unix)
+	o.a.Grant(o.now, o.unix)
 	if m = o.a.Reserve(o.now); m == nil {
 		t.Fatal("nothing is to be made durable")
 	}
-	if end := clock.Moment(m.GetLedgers()[0].GetUntil()); o.a.Current(end) {
+	if end := clock.Moment(m.GetLedgers()[0].GetUntil()); o.a.CoversHeldSlots(end) {
 		t.Error("slots are renewed after the end of the last ledger")
 	}
 }

@@ -38,7 +38,7 @@ type nearRate struct {
 // NearlyUsedUp returns the calendar budgets and long-window rates that have
 // become nearly used up since the last call, as of the last Grant. Each is
 // reported once, until its use falls below farPercent.
-func (a *Authority) Near() []Notice {
+func (a *Authority) NearlyUsedUp() []Notice {
 	var list []Notice
 	var near map[nearRate]bool
 	for name, l := range a.limits {
@@ -52,7 +52,7 @@ func (a *Authority) Near() []Notice {
 			}
 			k := nearRate{l, r.dimension, r.id()}
 			least := uint64(nearPercent)
-			if a.near[k] {
+			if a.nearlyUsedUp[k] {
 				least = farPercent
 			}
 			if 100*min(used, r.amount) < least*r.amount {
@@ -62,12 +62,12 @@ func (a *Authority) Near() []Notice {
 				near = map[nearRate]bool{}
 			}
 			near[k] = true
-			if !a.near[k] {
+			if !a.nearlyUsedUp[k] {
 				list = append(list, Notice{name, l.spec.GetRates()[i], used})
 			}
 		}
 	}
-	a.near = near
+	a.nearlyUsedUp = near
 	slices.SortStableFunc(list, func(x, y Notice) int { return strings.Compare(x.Limit, y.Limit) })
 	return list
 }

@@ -14,7 +14,7 @@ import (
 // near says what has come near since the last time.
 func (o *one) near() string {
 	var words []string
-	for _, n := range o.a.Near() {
+	for _, n := range o.a.NearlyUsedUp() {
 		words = append(words, fmt.Sprintf("%s: %d of %d", n.Limit, n.Used, n.Rate.GetAmount()))
 	}
 	return strings.Join(words, ", ")

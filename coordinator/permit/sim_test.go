@@ -147,7 +147,7 @@ func (l *simLeader) run() {
 		return
 	}
 	s := l.s
-	answers, again := l.a.Fill(l.now(), 0)
+	answers, again := l.a.Grant(l.now(), 0)
 	srcs := make([]Source, 0, len(answers))
 	for src := range answers {
 		srcs = append(srcs, src)
@@ -200,7 +200,7 @@ func (l *simLeader) send(src Source, r *volleyv1.PermitResponse) {
 		return
 	}
 	r.Now, r.Epoch = int64(l.now()), uint64(l.term)
-	if l.a.Current(l.now()) {
+	if l.a.CoversHeldSlots(l.now()) {
 		r.Sent, l.sent[src] = l.sent[src], 0
 	}
 	conn := a.conn

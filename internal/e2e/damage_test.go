@@ -226,7 +226,7 @@ func TestDamagedMember(t *testing.T) {
 				if (kind.mended || kind.cut) && len(found) == 0 {
 					t.Errorf("%s: doctor has not found it", what)
 				}
-				if kind.cut && !strings.Contains(text, "were cut off") {
+				if kind.cut && !strings.Contains(text, "dropped records up to a damaged one") {
 					t.Errorf("%s: it was not cut off\n%s", what, text)
 				}
 				t.Logf("%s: it serves; doctor: %q", what, found)

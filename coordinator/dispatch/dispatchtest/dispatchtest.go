@@ -78,7 +78,7 @@ func (c *Cluster) open() {
 		j = c.cfg.Journal(j)
 	}
 	d := dispatch.New(slog.New(slog.DiscardHandler))
-	d.KeepRefused(c.cfg.Refused)
+	d.SetMalformedReportDir(c.cfg.Refused)
 	release, stop := func(*state.State, []state.Effect) {}, func() {}
 	c.Dispatch = d
 	c.Engine = engine.New(engine.Config{Options: c.cfg.Engine, Journal: j, ClusterID: "test", Release: func(s *state.State, e []state.Effect) {

@@ -21,7 +21,7 @@ type Subject struct {
 	// Crash ends j as a power cut would; Open works afterwards.
 	Crash func(j journal.Journal)
 	// UnstableLeader is set if leadership may be lost and regained at any time.
-	Restless bool
+	UnstableLeader bool
 	// Depose takes leadership from j and Elect gives it back. Set both or
 	// neither; without them the leadership subtests are skipped.
 	Depose, Elect func(j journal.Journal)
@@ -183,7 +183,7 @@ func testBeforeLeading(t *testing.T, s Subject) {
 	if err := j.Propose(record(0)); !errors.Is(err, journal.ErrNotLeader) {
 		t.Fatalf("propose before EventLeading: %v", err)
 	}
-	o := &owner{t: t, j: j, restless: s.Restless}
+	o := &owner{t: t, j: j, restless: s.UnstableLeader}
 	o.until(func() bool { return o.leading })
 	o.put(record(1))
 	o.wantData([][]byte{record(1)})

@@ -21,7 +21,7 @@ func testModel(t *testing.T, s Subject) {
 	base := 0 // all[:base] are in the snapshot
 	o := open(t, s)
 	steps := 120
-	if s.Restless {
+	if s.UnstableLeader {
 		steps = 50 // each election takes its time
 	}
 	for range steps {
@@ -99,7 +99,7 @@ func testDeposeInFlight(t *testing.T, s Subject) {
 		return true
 	}
 	for i := 1; i <= 100; i++ {
-		if !accepted(record(i)) && !s.Restless {
+		if !accepted(record(i)) && !s.UnstableLeader {
 			t.Fatal("refused by a leader")
 		}
 	}
@@ -111,7 +111,7 @@ func testDeposeInFlight(t *testing.T, s Subject) {
 	s.Elect(o.j)
 	o.until(func() bool { return o.leading })
 	n := len(o.state)
-	o.restless = s.Restless
+	o.restless = s.UnstableLeader
 	if n < 1 || n > len(want) {
 		t.Fatalf("%d records", n)
 	}

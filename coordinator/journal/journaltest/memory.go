@@ -210,7 +210,7 @@ func (m *Memory) Snapshot(write func(io.Writer) error, done func(error)) error {
 	m.disk.mu.Lock()
 	f := frame{index: m.queue.Delivered, term: m.queue.DeliveredTerm}
 	s := &memorySnapshot{done: done}
-	err := m.queue.MayCut(m.closed, m.failure, m.snap != nil, m.proposed)
+	err := m.queue.CheckSnapshot(m.closed, m.failure, m.snap != nil, m.proposed)
 	if err == nil {
 		m.snap = s
 	}

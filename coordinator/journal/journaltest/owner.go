@@ -44,7 +44,7 @@ func open(t testing.TB, s Subject) *owner {
 		t.Fatalf("open: %v", err)
 	}
 	t.Cleanup(func() { _ = j.Close() }) // closed already in most tests; its error is tested there
-	o := &owner{t: t, j: j, restless: s.Restless}
+	o := &owner{t: t, j: j, restless: s.UnstableLeader}
 	o.until(func() bool { return o.leading })
 	return o
 }
