@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// bornAt is when the file was made, in nanoseconds since 1970; 0: the file system does not say.
-func bornAt(path string) int64 {
+// birthTime returns a file's creation time in Unix nanoseconds, or 0 if the file system has none.
+func birthTime(path string) int64 {
 	info, err := os.Lstat(path)
 	if err != nil {
 		return 0

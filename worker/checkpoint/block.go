@@ -20,19 +20,18 @@ import (
 )
 
 const (
-	// blockSize is the most that a block has. A larger one would be sent again as a whole
-	// for each byte that changes in it; a smaller one costs more requests.
+	// blockSize is the maximum size of a block. A block is uploaded again when any byte of it changes, so
+	// larger ones waste bandwidth; smaller ones cost more requests.
 	blockSize = 16 << 20
 	// Files below smallFileBytes share blocks.
 	smallFileBytes = 1 << 20
 )
 
-// DeleteDelay is how long a name is condemned before its block is deleted. A writer has to need much less
-// than that from finding a block, or reading what is condemned, to writing its manifest.
+// DeleteDelay is how long a block stays condemned before it is deleted. A writer must take much less than
+// that from finding a block, or reading the condemned list, to writing its manifest.
 const DeleteDelay = 24 * time.Hour
 
-// lookupValidFor is how long a writer relies on having found a block, or on the list of condemned
-// names.
+// lookupValidFor is how long a writer trusts that a block exists, or its copy of the condemned list.
 const lookupValidFor = DeleteDelay / 4
 
 // sum is the SHA-256 of a block's content.
@@ -75,7 +74,7 @@ type blockStore struct {
 	store objstore.Store
 	now   func() time.Time
 	cache *Cache    // nil: none
-	pool  *peerPool // nil: there are no others
+	pool  *peerPool // nil: no peers
 	total originCounter
 	*bufferPool
 
@@ -92,7 +91,7 @@ type foundBlock struct {
 	at time.Time
 }
 
-// put stores a block unless it is there, and returns how many bytes it has sent.
+// put uploads a block unless the store has it, and returns the number of bytes sent.
 func (b *blockStore) put(ctx context.Context, data []byte) (block, int, error) {
 	id := sum(sha256.Sum256(data))
 	if err := b.refreshCondemned(ctx); err != nil {
@@ -112,7 +111,7 @@ func (b *blockStore) put(ctx context.Context, data []byte) (block, int, error) {
 		body := objstore.Digested{Reader: bytes.NewReader(data), SHA256: id}
 		_, err = b.store.Put(ctx, want.key(), body, objstore.Condition{Absent: true})
 		if errors.Is(err, objstore.ErrCondition) {
-			err = nil // another has sent the same, or an answer to us was lost
+			err = nil // another writer has stored the same block, or our response was lost
 		}
 	}
 	if err != nil {
@@ -135,8 +134,8 @@ func (b *blockStore) exists(ctx context.Context, want block) (bool, error) {
 	return true, r.Close()
 }
 
-// isUsable says whether a manifest may name a block: it was in the store recently, and is not
-// condemned. Otherwise it has to be put again.
+// isUsable reports whether a new manifest may refer to a block: it was seen in the store recently and is
+// not condemned. Otherwise it has to be uploaded again.
 func (b *blockStore) isUsable(ctx context.Context, want block) (bool, error) {
 	if err := b.refreshCondemned(ctx); err != nil {
 		return false, err
@@ -213,7 +212,8 @@ func (b *blockStore) fetch(ctx context.Context, want block, to io.WriterAt) erro
 	return nil
 }
 
-// copyAndVerify copies a block in pieces. If it returns ErrCorrupt, the wrong bytes have been written.
+// copyAndVerify copies a block in pieces and checks its SHA-256. On ErrCorrupt the wrong bytes have
+// already been written.
 func (b block) copyAndVerify(to io.WriterAt, from io.Reader, piece uint32) error {
 	hash, buffer := sha256.New(), make([]byte, min(piece, b.size))
 	for at := 0; at < int(b.size); at += len(buffer) {
@@ -244,7 +244,7 @@ func (b block) fetchFrom(ctx context.Context, p Peer, to io.WriterAt) error {
 	}
 	err = b.copyAndVerify(to, r, writeChunkBytes)
 	if errors.Is(err, ErrCorrupt) {
-		// A peer whose disk has damaged the block says so after the last byte.
+		// A peer that finds its own copy damaged reports that after the last byte.
 		_, end := io.ReadFull(r, make([]byte, 1))
 		if err = errWrongBytes; end != nil && !errors.Is(end, io.EOF) {
 			err = end
@@ -253,9 +253,9 @@ func (b block) fetchFrom(ctx context.Context, p Peer, to io.WriterAt) error {
 	return errors.Join(err, r.Close())
 }
 
-// renewIfCondemned returns a block with the same content that a new manifest may name. That is old
-// itself unless it is condemned: then only the other manifest protects it, which may be deleted at any
-// moment.
+// renewIfCondemned returns a block with the content of old that a new manifest may refer to. A condemned
+// block is uploaded again under a new generation, because only the source's manifest protects it, and
+// that may be deleted at any moment.
 func (b *blockStore) renewIfCondemned(ctx context.Context, old block) (again block, err error) {
 	if err := b.refreshCondemned(ctx); err != nil {
 		return old, err

@@ -12,8 +12,8 @@ import (
 // whatever the network can do, and machines with more CPUs have more memory and faster networks.
 var maxStreams = min(max(8, runtime.NumCPU()), 64)
 
-// backgroundStreams is the same while a task computes and nothing is urgent: each stream takes up to
-// one CPU.
+// backgroundStreams replaces maxStreams for uploads that are not urgent, while the task computes: each
+// stream takes up to one CPU.
 var backgroundStreams = max(1, maxStreams/8)
 
 // bufferPool has buffers for one block each. All tasks of a worker share them: buffers for each task
@@ -25,7 +25,7 @@ type bufferPool struct {
 	idle [][]byte
 }
 
-func newBuffers() *bufferPool { return &bufferPool{inUse: make(chan struct{}, maxStreams)} }
+func newBufferPool() *bufferPool { return &bufferPool{inUse: make(chan struct{}, maxStreams)} }
 
 // withBuffer waits for a free buffer and calls f with n bytes of it.
 func (b *bufferPool) withBuffer(ctx context.Context, n int64, f func([]byte) error) error {

@@ -14,7 +14,7 @@ import (
 // its context, and a worker that rests keeps one.
 func TestBuffers(t *testing.T) {
 	t.Parallel()
-	b := newBuffers()
+	b := newBufferPool()
 	var users, most atomic.Int64
 	var all sync.WaitGroup
 	for range 5 * maxStreams {

@@ -21,11 +21,11 @@ import (
 	"github.com/volley-batch/volley/internal/atomicfile"
 )
 
-// Cache keeps blocks on this machine that were restored here, for other tasks that begin
-// with the same files. It may be used from several goroutines, and by one process.
+// Cache keeps restored blocks on local disk, for other tasks that start from the same files. It is safe
+// for concurrent use within one process.
 //
-// What it has may be lost or damaged at any time: a block is compared with its name whenever
-// it is read, and got from the store if it is not the one. So nothing is made durable.
+// Its files may be lost or damaged at any time, so nothing is synced: each read verifies the block's
+// SHA-256, and a bad block is downloaded again.
 type Cache struct {
 	dir string
 	max int64
@@ -37,11 +37,11 @@ type Cache struct {
 	byName    map[string]*lru.Element
 	// fetching has the blocks that a restore is downloading.
 	fetching map[string]*pendingFetch
-	// giveSlots has a token for each block that may be sent to another machine now. giveRequests counts
+	// serveSlots has one token for each block that may be sent to a peer at a time. serveRequests counts
 	// the calls of ServeBlock, running and waiting.
-	giveSlots    chan struct{}
-	giveRequests atomic.Int64
-	// announced are the checkpoints that other machines are told about, the newest first.
+	serveSlots    chan struct{}
+	serveRequests atomic.Int64
+	// announced are the checkpoints that are advertised to peers, newest first.
 	announced []*announcement
 	// expected counts, for each block, the running restores that need it.
 	expected map[sum]int
@@ -49,9 +49,9 @@ type Cache struct {
 
 // pendingFetch is a block that is being downloaded.
 type pendingFetch struct {
-	done chan struct{} // closed when it is here, or will not be
-	// Only such a fetch may be waited for by other machines: two that fetch from each other would
-	// deadlock.
+	done chan struct{} // closed when the download has succeeded or failed
+	// fromStore is set once the download has fallen back to the store. Peers may wait only for such a
+	// download: two machines that fetch from each other would deadlock.
 	fromStore bool
 }
 
@@ -60,8 +60,8 @@ type cachedBlock struct {
 	size int64
 }
 
-// OpenCache takes over a directory, which it makes if there is none, and everything in it.
-// Blocks with more than max bytes together never stay there.
+// OpenCache opens the cache in dir, which it creates if needed and owns with all its files. The cache
+// never keeps more than maxBytes.
 func OpenCache(dir string, maxBytes int64) (*Cache, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
@@ -82,9 +82,9 @@ func OpenCache(dir string, maxBytes int64) (*Cache, error) {
 		infos = append(infos, info)
 	}
 	slices.SortFunc(infos, func(a, b fs.FileInfo) int { return a.ModTime().Compare(b.ModTime()) })
-	c := &Cache{dir: dir, max: maxBytes, byLastUse: lru.New(), byName: map[string]*lru.Element{}, fetching: map[string]*pendingFetch{}, expected: map[sum]int{}, giveSlots: make(chan struct{}, maxGiving)}
-	for range maxGiving {
-		c.giveSlots <- struct{}{}
+	c := &Cache{dir: dir, max: maxBytes, byLastUse: lru.New(), byName: map[string]*lru.Element{}, fetching: map[string]*pendingFetch{}, expected: map[sum]int{}, serveSlots: make(chan struct{}, maxServing)}
+	for range maxServing {
+		c.serveSlots <- struct{}{}
 	}
 	for _, info := range infos {
 		if strings.HasPrefix(info.Name(), atomicfile.Prefix) { // left by a crash
@@ -117,7 +117,7 @@ func (c *Cache) removeLocked(e *lru.Element) {
 	k := c.byLastUse.Remove(e).(cachedBlock)
 	delete(c.byName, k.name)
 	c.size -= k.size
-	_ = os.Remove(c.path(k.name)) // else it is found at the next start
+	_ = os.Remove(c.path(k.name)) // on failure the next OpenCache finds it
 }
 
 func (c *Cache) has(want block) bool {
@@ -151,12 +151,12 @@ func (c *Cache) read(want block, to io.WriterAt) bool {
 		return false
 	}
 	now := time.Now()
-	_ = os.Chtimes(c.path(name), now, now) // its place after the next start
+	_ = os.Chtimes(c.path(name), now, now) // keeps the LRU order across restarts
 	return true
 }
 
-// beginFetch makes the caller the one who downloads a block (mine), and calls endFetch then. Otherwise
-// it returns the fetch to wait for.
+// beginFetch claims the download of a block. If mine is true, the caller downloads it and calls endFetch.
+// Otherwise it waits for the returned fetch.
 func (c *Cache) beginFetch(want block) (a *pendingFetch, mine bool) {
 	name := want.name()
 	c.mu.Lock()
@@ -165,7 +165,7 @@ func (c *Cache) beginFetch(want block) (a *pendingFetch, mine bool) {
 		return other, false
 	}
 	a = &pendingFetch{done: make(chan struct{})}
-	if c.byName[name] != nil { // it has come since the caller has looked
+	if c.byName[name] != nil { // it has arrived since the caller checked
 		close(a.done)
 		return a, false
 	}
@@ -180,15 +180,15 @@ func (c *Cache) endFetch(want block, a *pendingFetch) {
 	close(a.done)
 }
 
-// markFromStore notes that the fetch has turned to the store.
+// markFromStore records that the fetch has fallen back to the store.
 func (c *Cache) markFromStore(a *pendingFetch) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	a.fromStore = true
 }
 
-// fetchAndCache has fetch write a block to its destination and into the cache. A failure of the cache
-// is no error.
+// fetchAndCache calls fetch with a writer that copies the block to its destination and into the cache.
+// Errors of the cache are ignored.
 func (c *Cache) fetchAndCache(want block, to io.WriterAt, fetch func(io.WriterAt) error) error {
 	f, err := atomicfile.Create(c.path(want.name()), 0o600)
 	if err != nil {
@@ -218,25 +218,26 @@ func (t *teeWriterAt) WriteAt(p []byte, at int64) (int, error) {
 }
 
 const (
-	// maxGiving is how many blocks are sent to others at a time, and maxGiveQueue how many requests may
-	// wait.
-	maxGiving    = 16
-	maxGiveQueue = 256
-	// arrivalTimeout is how long a request waits for a block that is being downloaded, and
-	// giveQueueTimeout how long for its turn: the block can be had elsewhere.
-	arrivalTimeout   = 2 * time.Second
-	giveQueueTimeout = time.Second
+	// maxServing is how many blocks are sent to peers at a time, and maxServeQueue how many more requests
+	// may wait.
+	maxServing    = 16
+	maxServeQueue = 256
+	// arrivalTimeout is how long a peer's request waits for a block that is being downloaded, and
+	// serveQueueTimeout how long it waits for a slot. Both are short, since the peer has other sources.
+	arrivalTimeout    = 2 * time.Second
+	serveQueueTimeout = time.Second
 )
 
-// ServeBlock writes a block for another machine, in pieces of 256 KiB at most. It is one that is
-// here, or that is just coming from the store; else ErrNotCached, or ErrNotCachedYet. ErrBusy: others get
-// as many as they may. ErrCorrupt comes after the last piece.
+// ServeBlock writes a block for a peer, in pieces of at most 256 KiB. It serves blocks that are cached or
+// are being downloaded from the store. It returns ErrNotCachedYet if a running restore will get the
+// block, ErrNotCached if none will, and ErrBusy if too many are being served. ErrCorrupt is returned
+// after the last piece.
 func (c *Cache) ServeBlock(ctx context.Context, name [sha256.Size]byte, to io.Writer) error {
-	if c.giveRequests.Add(1) > maxGiving+maxGiveQueue {
-		c.giveRequests.Add(-1)
+	if c.serveRequests.Add(1) > maxServing+maxServeQueue {
+		c.serveRequests.Add(-1)
 		return ErrBusy
 	}
-	defer c.giveRequests.Add(-1)
+	defer c.serveRequests.Add(-1)
 	want := block{sum: name}
 	c.mu.Lock()
 	a := c.fetching[want.name()]
@@ -254,10 +255,10 @@ func (c *Cache) ServeBlock(ctx context.Context, name [sha256.Size]byte, to io.Wr
 			return err
 		}
 	}
-	if err := receiveWithin(ctx, c.giveSlots, giveQueueTimeout); err != nil {
+	if err := receiveWithin(ctx, c.serveSlots, serveQueueTimeout); err != nil {
 		return err
 	}
-	defer func() { c.giveSlots <- struct{}{} }()
+	defer func() { c.serveSlots <- struct{}{} }()
 	c.mu.Lock()
 	e := c.byName[want.name()]
 	if e != nil {
@@ -270,7 +271,7 @@ func (c *Cache) ServeBlock(ctx context.Context, name [sha256.Size]byte, to io.Wr
 	}
 	f, err := os.Open(c.path(want.name()))
 	if err != nil {
-		return ErrNotCached // it was removed this moment, or by somebody else
+		return ErrNotCached // evicted just now, or deleted from outside
 	}
 	out := &sequentialWriter{to: to}
 	err = errors.Join(want.copyAndVerify(out, f, hashChunkBytes), f.Close())
@@ -312,19 +313,19 @@ func (o *sequentialWriter) WriteAt(p []byte, _ int64) (n int, err error) {
 	return n, err
 }
 
-// announcement is a checkpoint that other machines are told about.
+// announcement is a checkpoint that is advertised to peers.
 type announcement struct {
 	anchors  []sum
-	restores int // restores that get it
+	restores int // running restores of it
 }
 
-// announce tells others of a checkpoint whose restore begins: by the time they ask, its blocks are
-// here or about to be. done is called when the restore has ended.
-func (c *Cache) announce(least []sum, all map[sum]bool) (done func()) {
+// announce advertises a checkpoint at the start of its restore: by the time peers ask, its blocks are
+// here or about to be. The caller calls done when the restore has ended.
+func (c *Cache) announce(anchors []sum, all map[sum]bool) (done func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	i := slices.IndexFunc(c.announced, func(d *announcement) bool { return slices.Equal(d.anchors, least) })
-	d := &announcement{anchors: least}
+	i := slices.IndexFunc(c.announced, func(d *announcement) bool { return slices.Equal(d.anchors, anchors) })
+	d := &announcement{anchors: anchors}
 	if i >= 0 {
 		d = c.announced[i]
 		c.announced = slices.Delete(c.announced, i, i+1)
@@ -347,8 +348,8 @@ func (c *Cache) announce(least []sum, all map[sum]bool) (done func()) {
 	}
 }
 
-// Marks are what others should hear, see [Peers.WithMarks]: 4 bytes for each mark, of the
-// checkpoints that were restored last.
+// Marks returns what gossip should advertise for this cache: the marks, 4 bytes each, of the checkpoints
+// that were restored last. See [Peers.WithMarks].
 func (c *Cache) Marks() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -20,9 +20,9 @@ type capture struct {
 	root *os.Root
 	// isStored says whether the store has the file as it is.
 	isStored func(*file) bool
-	// noteOpen notes whether a file is being saved, or is a log.
+	// noteOpen sets file.saving and file.isLog.
 	noteOpen func(*file)
-	// copies gets the content of files, one after the other.
+	// copies is a temporary file to which the contents are appended, and size its length.
 	copies *os.File
 	size   int64
 	// begin is the time of the snapshot. Times of change may lag by half of minPause.
@@ -31,12 +31,13 @@ type capture struct {
 	folders map[string][]*file
 }
 
-// hotFor is how long after a change a file is expected to change again before all others are listed.
+// hotFor is how long a file counts as hot after a change: likely to change again while the rest of the
+// directory is listed.
 const hotFor = 3 * time.Second
 
-// captureHotPaths takes the snapshot. It returns errChanged if one of the paths has changed within
-// calm before, or changes meanwhile.
-func (c *capture) captureHotPaths(paths []string, calm time.Duration) error {
+// captureHotPaths takes the snapshot. It returns errChanged if a path has changed within the last
+// quietFor, or changes during the snapshot.
+func (c *capture) captureHotPaths(paths []string, quietFor time.Duration) error {
 	c.begin, c.files, c.folders = time.Now(), map[string]*file{}, map[string][]*file{}
 	for _, name := range paths {
 		info, err := c.root.Lstat(name)
@@ -60,7 +61,7 @@ func (c *capture) captureHotPaths(paths []string, calm time.Duration) error {
 		}
 	}
 	for _, f := range c.files {
-		if c.noteOpen(f); f.saving || !f.log && c.begin.Sub(f.stamp.lastChange()) < calm {
+		if c.noteOpen(f); f.saving || !f.isLog && c.begin.Sub(f.stamp.lastChange()) < quietFor {
 			return fmt.Errorf("%s: %w", f.path, errChanged)
 		}
 		if f.mode.IsRegular() && c.isHot(f) && !c.isStored(f) {
@@ -70,7 +71,7 @@ func (c *capture) captureHotPaths(paths []string, calm time.Duration) error {
 		}
 	}
 	for _, f := range c.files {
-		if info, err := c.root.Lstat(f.path); err != nil || !f.isStill(stampOf(info)) {
+		if info, err := c.root.Lstat(f.path); err != nil || !f.matches(stampOf(info)) {
 			return fmt.Errorf("%s: %w", f.path, errChanged)
 		}
 	}
@@ -130,7 +131,7 @@ func (c *capture) appendFolder(dir string, now map[string]*file, within map[stri
 	for _, f := range list {
 		if was := c.files[f.path]; was != nil {
 			f = was
-		} else if c.hasChangedSince(f) && !f.log {
+		} else if c.hasChangedSince(f) && !f.isLog {
 			return nil, fmt.Errorf("%s: %w", f.path, errChanged)
 		}
 		files = append(files, f)

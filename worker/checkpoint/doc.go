@@ -1,84 +1,80 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package checkpoint keeps a directory of a task in an object store, so that the next
-// attempt goes on where this one was, on whatever machine.
+// Package checkpoint stores a task's directory in an object store, so that the next attempt can
+// resume from it on any machine.
 //
 //	repo := checkpoint.NewRepo(store)
 //	history, err := repo.Open(ctx, "CLUSTER/17/3", checkpoint.Attempt{Lease: 42, Node: "gpu-1"})
 //	at, err := history.Restore(ctx, dir)    // before the task starts
 //	at, err = history.Commit(ctx, dir, nil) // while it runs, and at its end
 //
-// # What is in the store
+// # Layout of the store
 //
-//	blocks/ab/ab12…    up to 16 MiB of files, named by their SHA-256
+//	blocks/ab/ab12…    up to 16 MiB of file content, named by its SHA-256
 //	lines/NAME/42-…    a manifest, written under lease 42
-//	lines/NAME/42.7.1  what rank 1 has saved for step 7, until all ranks have
-//	lines/NAME/head    which checkpoints there are, and who may add to them
-//	condemned          names of blocks that are about to be deleted
+//	lines/NAME/42.7.1  rank 1's share of step 7, until all ranks have added theirs
+//	lines/NAME/head    the list of checkpoints, and the lease that may add to it
+//	condemned          blocks that are about to be deleted
 //
-// Files are cut at multiples of 16 MiB, not where their content says (as restic does): a
-// file of tensors changes in place, and a fixed cut costs no second pass. Files below 1 MiB
-// lie together in blocks, so that a hundred thousand of them are few objects. Equal blocks
-// are stored once, whatever task they are of: a sweep from one base model stores that once.
+// Files are split at multiples of 16 MiB, not by content as in restic: tensor files change in place,
+// and fixed boundaries need no second pass. Files below 1 MiB are packed into shared blocks, so that a
+// hundred thousand of them make few objects. Equal blocks are stored once across all tasks: a sweep
+// from one base model stores the model once.
 //
-// # Whole or not at all
+// # Atomicity and fencing
 //
-// Blocks are written first, then the manifest, and then the head is moved by
-// compare-and-set. Whoever dies in between leaves things that nothing names. A head names
-// the lease that may move it, and a new attempt begins by writing its own there: one that
-// is still running somewhere, and does not know that it was given up, gets ErrFenced.
+// A commit writes the blocks, then the manifest, and then updates the head by compare-and-set. A crash
+// in between leaves only unreferenced objects. Each attempt begins by writing its lease into the head,
+// so an earlier attempt that still runs somewhere gets ErrFenced.
 //
-// A task may begin with the checkpoint of another one. Its history copies the manifest then:
-// to continue the other history instead would fence off that task, which may still run.
+// A task may start from the checkpoint of another task. Its history then copies the manifest:
+// continuing the other history would fence off that task, which may still run.
 //
 // # Multi-node jobs
 //
-// The ranks of a multi-node job share one history, which each uses through a [Rank]. Each adds
-// its share of a step; the rank that finds the shares of all makes one checkpoint of them. A
-// share without the others is garbage. What [Rank.Restore] brings back is of one step, for all ranks of the attempt the
-// same, since its first rank has fenced off all others.
+// The ranks of a multi-node job share one history, which each uses through a [Rank]. Each rank adds its
+// share of a step, and the rank that finds all shares merges them into one checkpoint. An incomplete
+// set of shares is garbage. [Rank.Restore] gives all ranks of an attempt the same step, since the first
+// rank to open the history has fenced off earlier attempts.
 //
-// # What is in a checkpoint
+// # Contents of a checkpoint
 //
-// Regular files, folders and symbolic links, with permissions and times of change. A file
-// that changes while it is read is read again; one that never rests is an error
-// (ErrNeverQuiet).
+// Regular files, folders and symbolic links, with permissions and modification times. A file that
+// changes while it is read is read again; one that keeps changing is an error (ErrNeverQuiet).
 //
-// # What is whole
+// # Complete saves
 //
-// A program that does not ask for checkpoints saves in bursts: it changes some files, one soon after
-// the other, and then leaves the directory alone. A save is over when the directory has rested for a second
-// ([History.IsQuiet]): nothing in it is open for writing but files that stay open, and nothing else has
-// changed. What it was then can be made a checkpoint later ([History.CommitLastQuiet]). A directory that
-// never rests has a moment between two bursts ([History.CommitAtPause]). The save in which a task was
-// killed counts if it looks complete, and is left out if not ([History.CommitInterrupted]): never is
-// there half of a save in a checkpoint. To be sure that files belong together, the task asks for the
-// checkpoint itself.
+// A program that does not ask for checkpoints saves in bursts: it changes some files in quick
+// succession and then leaves the directory alone. A save is over when the directory has been quiet for
+// a second (History.IsQuiet): apart from logs and other files that stay open, nothing is open for
+// writing and nothing has changed. That state can still be committed after the next save has begun
+// ([History.CommitLastQuiet]). A directory that is never quiet is captured between two bursts
+// ([History.CommitAtPause]). A save during which the task was killed counts only if it looks complete
+// ([History.CommitInterrupted]), so a checkpoint never has half of a save. A task that must be sure
+// that its files belong together asks for the checkpoint itself.
 //
-// # Collecting garbage
+// # Garbage collection
 //
-// A block is deleted by [Repo.Collect] in two steps, with at least DeleteDelay between them. First
-// its name is condemned: from then on nobody uses it for something new, and the same bytes
-// would get the name of another generation. It is deleted when still no manifest names it. So
-// no clock but the store's has to be right, and a writer that had found the block before
-// has a manifest by then, or has looked again. Deleting at once would take away blocks
-// under a writer that has just found that it need not send them, and not every S3 server
-// can delete under a condition.
+// [Repo.Collect] deletes a block in two steps, at least DeleteDelay apart. First the block is
+// condemned: no new manifest may use it, and the same bytes are stored under the next generation. It is
+// deleted if still no manifest refers to it. By then a writer that had found the block has written its
+// manifest or checked again, and only the store's clock has to be right. Deleting at once would remove
+// blocks that a writer has just decided not to upload, and not every S3 server has conditional deletes.
 //
-// # On the machine
+// # Local cache
 //
-// A [Cache] keeps blocks that were restored, for other tasks that begin with the same files.
-// They are compared with their names when they are read, there as in the store, so neither
-// a crash nor a task that finds the directory can make a wrong file of them.
+// A [Cache] keeps restored blocks for other tasks that start from the same files. Every block is
+// verified when it is read, from the cache as from the store, so neither a crash nor a task that finds
+// the directory can corrupt a restore.
 //
-// # On other machines
+// # Peers
 //
-// With [Repo.UsePeers] blocks are got from the caches of others first, which [Cache.ServeBlock]
-// writes for them. Whatever these do, a restore has the right bytes, and waits for them for a
-// bounded time. Machines that begin with the same files at once share the work among them:
-// a hundred get 1.4 copies from the store (TestHundredBegin). There is no tracker as in
-// BitTorrent, because all of them would turn to the store when it ends. A machine waits for
-// another one only while that gets the block from the store, so no two wait for each other.
+// With [Repo.UsePeers] a restore first tries the caches of other machines ([Cache.ServeBlock]).
+// Whatever a peer does, the restore gets the right bytes and is delayed for a bounded time. Machines
+// that restore the same files at once share the work: a hundred download 1.4 copies from the store
+// (TestHundredBegin). There is no tracker as in BitTorrent, because its failure would send all of them
+// to the store. A machine waits only for a peer that is downloading from the store, so two cannot
+// deadlock.
 //
 // # Blocking
 //

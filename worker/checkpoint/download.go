@@ -20,15 +20,15 @@ import (
 	"github.com/volley-batch/volley/internal/clock"
 )
 
-// RestoredBytes says where the bytes of a restore came from.
+// RestoredBytes counts restored bytes by their source.
 type RestoredBytes struct{ Cache, Peers, Store int64 }
 
 type blockSource int
 
 const (
-	inCache blockSource = iota
-	atPeers
-	inStore
+	fromCache blockSource = iota
+	fromPeers
+	fromStore
 	numBlockSources
 )
 
@@ -36,30 +36,31 @@ const (
 type originCounter [numBlockSources]atomic.Int64
 
 func (o *originCounter) load() RestoredBytes {
-	return RestoredBytes{Cache: o[inCache].Load(), Peers: o[atPeers].Load(), Store: o[inStore].Load()}
+	return RestoredBytes{Cache: o[fromCache].Load(), Peers: o[fromPeers].Load(), Store: o[fromStore].Load()}
 }
 
 // download gets the blocks of one restore from the cache, from other machines or from the store.
 //
-// Machines that begin with the same files at the same time share the work. Each block has an
-// order of machines, which all of them compute alike. A machine downloads first those blocks for
-// which it comes first, and asks the others for the rest. So a hundred machines that begin at
-// once get each block from the store about once, without a leader.
+// Machines that restore the same files at the same time share the work. Rendezvous hashing gives each
+// block an order of machines, which all compute alike. A machine first downloads the blocks for which it
+// comes first, and asks its peers for the rest. So a hundred machines get each block from the store about
+// once, without a leader.
 type download struct {
 	*blockStore
-	from originCounter
+	restored originCounter
 	// marks are sent by gossip to find machines with the same files; nil: no machine is asked.
 	marks      []string
-	seed       uint64 // of this machine; 0: it gives nothing to others
+	seed       uint64 // this machine's hash seed; 0: it serves no blocks
 	begun      time.Time
 	startedOne bool // one block was started without waiting for gossip
-	// timeLost is how long all streams together have waited for other machines in vain.
+	// timeLost is the time, in nanoseconds summed over all streams, that was wasted waiting for peers.
 	timeLost atomic.Int64
 
 	mu           sync.Mutex
 	peers        []seededPeer
 	peersFoundAt time.Time
-	// peersVersion counts the changes of peers, and sortedVersion is the last that sortByTurn has seen.
+	// peersVersion counts the changes of peers, and sortedVersion is the last that sortByPriority has
+	// seen.
 	peersVersion, sortedVersion int
 }
 
@@ -71,9 +72,9 @@ type seededPeer struct {
 // pendingBlock is a block that is still to be restored.
 type pendingBlock struct {
 	block
-	run    func() error
-	before int // see download.turnFor
-	weight uint64
+	run        func() error
+	peersAhead int // see download.peersAhead
+	weight     uint64
 }
 
 // announce tells other machines which files are being restored here, and finds those that have
@@ -92,7 +93,7 @@ func (d *download) announce(files []*file) (end func()) {
 		}
 	}
 	if size < blockSize {
-		return func() {} // to find others would take longer
+		return func() {} // finding peers would take longer than the download
 	}
 	return d.announceBlocks(all)
 }
@@ -100,8 +101,8 @@ func (d *download) announce(files []*file) (end func()) {
 // announceBlocks is announce for a set of blocks.
 func (d *download) announceBlocks(all map[sum]bool) (leave func()) {
 	d.begun = time.Now()
-	least := anchorsOf(all)
-	for _, s := range least {
+	anchors := anchorsOf(all)
+	for _, s := range anchors {
 		d.marks = append(d.marks, markOf(s))
 	}
 	self := d.pool.Self()
@@ -109,7 +110,7 @@ func (d *download) announceBlocks(all map[sum]bool) (leave func()) {
 		return func() {}
 	}
 	d.seed = seedOf(self)
-	leave = d.cache.announce(least, all)
+	leave = d.cache.announce(anchors, all)
 	d.pool.Announce()
 	return leave
 }
@@ -130,8 +131,8 @@ func (d *download) findPeers() {
 	d.peers, d.peersFoundAt = now, time.Now()
 }
 
-// turnFor is how many machines come before this one for a block. mu is held.
-func (d *download) turnFor(s sum) (n int) {
+// peersAhead returns how many machines come before this one in a block's order. mu is held.
+func (d *download) peersAhead(s sum) (n int) {
 	mine := rendezvousWeight(s, d.seed)
 	for _, p := range d.peers {
 		if rendezvousWeight(s, p.seed) > mine {
@@ -141,8 +142,8 @@ func (d *download) turnFor(s sum) (n int) {
 	return n
 }
 
-// sortByTurn sorts the remaining blocks into the order in which this machine should get them.
-func (d *download) sortByTurn(left []*pendingBlock) {
+// sortByPriority sorts the remaining blocks into the order in which this machine should get them.
+func (d *download) sortByPriority(left []*pendingBlock) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.findPeers()
@@ -151,18 +152,18 @@ func (d *download) sortByTurn(left []*pendingBlock) {
 	}
 	d.sortedVersion = d.peersVersion
 	for _, e := range left {
-		e.before, e.weight = d.turnFor(e.sum), rendezvousWeight(e.sum, d.seed)
+		e.peersAhead, e.weight = d.peersAhead(e.sum), rendezvousWeight(e.sum, d.seed)
 	}
 	slices.SortStableFunc(left, func(a, b *pendingBlock) int {
-		return cmp.Or(cmp.Compare(a.before, b.before), cmp.Compare(b.weight, a.weight))
+		return cmp.Or(cmp.Compare(a.peersAhead, b.peersAhead), cmp.Compare(b.weight, a.weight))
 	})
 }
 
-// pickNext moves the block to the front that this machine should get now. At the beginning it
-// waits for news of others that may have begun at the same moment: each of a hundred machines
-// would have got eight blocks by then, mostly the same ones.
+// pickNext moves the block that this machine should get next to the front. At the start it waits for
+// gossip from peers that may have begun at the same moment: otherwise each of a hundred machines would
+// download its first eight blocks from the store, mostly the same ones.
 func (d *download) pickNext(ctx context.Context, left []*pendingBlock) {
-	d.sortByTurn(left)
+	d.sortByPriority(left)
 	wait := gossipDelay - time.Since(d.begun)
 	if d.marks == nil || wait <= 0 {
 		return
@@ -179,11 +180,11 @@ func (d *download) pickNext(ctx context.Context, left []*pendingBlock) {
 	d.mu.Lock()
 	d.peersFoundAt = d.peersFoundAt.Add(-findPeersEvery)
 	d.mu.Unlock()
-	d.sortByTurn(left)
+	d.sortByPriority(left)
 }
 
 func (d *download) countBytes(at blockSource, b block) {
-	d.from[at].Add(int64(b.size))
+	d.restored[at].Add(int64(b.size))
 	d.total[at].Add(int64(b.size))
 }
 
@@ -194,7 +195,7 @@ func (d *download) getBlock(ctx context.Context, want block, to io.WriterAt) err
 		return d.fetchNew(ctx, want, to, func() {})
 	}
 	if c.read(want, to) {
-		d.countBytes(inCache, want)
+		d.countBytes(fromCache, want)
 		return nil
 	}
 	a, mine := c.beginFetch(want)
@@ -210,10 +211,10 @@ func (d *download) getBlock(ctx context.Context, want block, to io.WriterAt) err
 		return ctx.Err()
 	}
 	if c.read(want, to) {
-		d.countBytes(inCache, want)
+		d.countBytes(fromCache, want)
 		return nil
 	}
-	// The other has failed, or has found no room. Those that waited fetch side by side.
+	// The other download has failed or could not be cached. All its waiters now fetch in parallel.
 	return d.fetchNew(ctx, want, to, func() {})
 }
 
@@ -221,7 +222,7 @@ func (d *download) getBlock(ctx context.Context, want block, to io.WriterAt) err
 // calls storing before it turns to the store.
 func (d *download) fetchNew(ctx context.Context, want block, to io.WriterAt, storing func()) error {
 	if d.marks != nil && d.fetchFromPeers(ctx, want, to) {
-		d.countBytes(atPeers, want)
+		d.countBytes(fromPeers, want)
 		return nil
 	}
 	storing()
@@ -229,7 +230,7 @@ func (d *download) fetchNew(ctx context.Context, want block, to io.WriterAt, sto
 	err := d.fetch(ctx, want, to)
 	if err == nil {
 		d.pool.noteStoreLatency(time.Since(began))
-		d.countBytes(inStore, want)
+		d.countBytes(fromStore, want)
 	}
 	return err
 }
@@ -250,17 +251,16 @@ const (
 	wrongBytesPause = time.Hour
 )
 
-// fetchFromPeers gets a block from another machine, and says whether one had it. If one is about
-// to have it, this machine waits, for as long as the store takes for a block times the machines
-// that come before it. So only one machine goes to the store in place of a slow one, and the
-// others find the block there.
+// fetchFromPeers gets a block from a peer, and reports whether one had it. If a peer is about to have it,
+// this machine waits for the store's latency times the number of machines ahead of it. So only one
+// machine at a time replaces a slow one at the store, and the others get the block from it.
 func (d *download) fetchFromPeers(ctx context.Context, want block, to io.WriterAt) bool {
-	// Only pauses count: on machines so busy that a question takes as long as the store
-	// others are as slow.
+	// Only the pauses count as waiting: if this machine is so busy that asking takes as long as the
+	// store, its peers are as slow.
 	for pause, waited := firstPeerPoll, time.Duration(0); ; pause *= 2 {
 		there, soon := d.tryPeers(ctx, want, to)
 		d.mu.Lock()
-		most := min(time.Duration(d.turnFor(want.sum))*d.pool.storeLatency(), maxWaitForPeer)
+		most := min(time.Duration(d.peersAhead(want.sum))*d.pool.storeLatency(), maxWaitForPeer)
 		d.mu.Unlock()
 		if there || !soon || waited >= most {
 			return there
@@ -274,7 +274,7 @@ func (d *download) fetchFromPeers(ctx context.Context, want block, to io.WriterA
 	}
 }
 
-// tryPeers asks each machine once. soon: one of them is about to have the block.
+// tryPeers asks each peer once. soon reports that one of them is about to have the block.
 func (d *download) tryPeers(ctx context.Context, want block, to io.WriterAt) (there, soon bool) {
 	for _, p := range d.peersFor(want) {
 		if d.timeLost.Load() > int64(maxTimeLostToPeers)*int64(maxStreams) {
@@ -317,17 +317,17 @@ func (d *download) peersFor(want block) []seededPeer {
 	return all[:min(len(all), maxPeersAsked)]
 }
 
-// errWrongBytes: a machine has answered with other bytes than it was asked for.
+// errWrongBytes means that a peer has sent bytes with another SHA-256 than was asked for.
 var errWrongBytes = errors.New("its bytes are not those of the name")
 
-// writeFiles makes files in an empty directory, and notes their stamps.
+// writeFiles creates the files in an empty directory, and records their stamps.
 func (d *download) writeFiles(ctx context.Context, dir string, files []*file) error {
 	defer d.announce(files)()
 	at := func(f *file) string { return filepath.Join(dir, filepath.FromSlash(f.path)) }
 	small := map[block][]*file{}
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(maxStreams)
-	var errands []*pendingBlock
+	var pending []*pendingBlock
 	for _, f := range files {
 		var err error
 		switch {
@@ -345,27 +345,27 @@ func (d *download) writeFiles(ctx context.Context, dir string, files []*file) er
 			return err
 		}
 		for i, b := range f.blocks {
-			errands = append(errands, &pendingBlock{block: b, run: func() error { return d.writeFileBlock(ctx, at(f), b, int64(i)*blockSize) }})
+			pending = append(pending, &pendingBlock{block: b, run: func() error { return d.writeFileBlock(ctx, at(f), b, int64(i)*blockSize) }})
 		}
 	}
 	for b, files := range small {
-		errands = append(errands, &pendingBlock{block: b, run: func() error { return d.writeSmallFiles(ctx, b, files, at) }})
+		pending = append(pending, &pendingBlock{block: b, run: func() error { return d.writeSmallFiles(ctx, b, files, at) }})
 	}
-	for len(errands) > 0 && ctx.Err() == nil {
-		d.pickNext(ctx, errands)
-		g.Go(errands[0].run)
-		errands = errands[1:]
+	for len(pending) > 0 && ctx.Err() == nil {
+		d.pickNext(ctx, pending)
+		g.Go(pending[0].run)
+		pending = pending[1:]
 	}
 	if err := g.Wait(); err != nil {
 		return err
 	}
-	if len(errands) > 0 {
+	if len(pending) > 0 {
 		return context.Cause(ctx)
 	}
-	// Folders come before what is in them: their times and permissions are set last.
+	// Backwards, so that a folder gets its time and permissions after its contents.
 	for _, f := range slices.Backward(files) {
 		if f.isSmall() && f.stamp.size > 0 {
-			continue // done with its content: there may be very many
+			continue // writeSmallFiles has done it in parallel: there may be very many
 		}
 		if err := f.restoreMetadata(at(f)); err != nil {
 			return err
@@ -392,7 +392,7 @@ func (d *download) writeSmallFiles(ctx context.Context, b block, files []*file, 
 	})
 }
 
-// inMemory is bytes that are written like a file.
+// inMemory is an io.WriterAt for a byte slice.
 type inMemory []byte
 
 func (m inMemory) WriteAt(p []byte, at int64) (int, error) { return copy(m[at:], p), nil }
@@ -407,8 +407,8 @@ func (d *download) writeFileBlock(ctx context.Context, path string, b block, off
 	return errors.Join(err, f.Close())
 }
 
-// createFile makes a file where there is nothing yet, not even a link: with its content, or as
-// long as it will be.
+// createFile creates a file with the given content, or else with the given size. It fails if the path
+// exists, even as a link.
 func createFile(path string, size int64, data []byte) error {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {

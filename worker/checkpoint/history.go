@@ -7,8 +7,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -17,340 +17,331 @@ import (
 	checkpointv1 "github.com/volley-batch/volley/proto/volley/checkpoint/v1"
 )
 
-// Attempt is the attempt of a task that writes checkpoints.
-type Attempt struct {
-	// Lease is larger than that of every attempt before.
-	Lease uint64
-	Node  string
-	Keep  Keep
-	// From are checkpoints of other tasks. The first attempt of a task begins with the first of
-	// them that exists.
-	From []Source
-	// WorkDir is a parent directory that the task cannot replace; empty: the checkpoint directory
-	// itself. Nothing outside of it is read, whatever links the task makes.
-	WorkDir string
-	// Chowned: the restored files are given to another user before the task starts, which changes
-	// their inode's time of change once more.
-	Chowned bool
-	// KnownNumber is the number of the newest checkpoint of the task, as the coordinator knows it; 0:
-	// unknown.
-	KnownNumber uint64
-	// LastQuietFile is where the last quiet state of the directory is kept for the next process
-	// that goes on with this attempt; empty: nowhere.
-	LastQuietFile string
-}
-
-// History is the checkpoints of one task, of all its attempts, as the current attempt uses them.
+// History is the chain of checkpoints of one task, across all its attempts, as opened by the current
+// attempt.
 type History struct {
 	repo    *Repo
 	name    string
 	attempt Attempt
 	head    *checkpointv1.Head
-	// files are those that the store has, by path: of the last checkpoint, and what was sent
-	// since.
-	files map[string]*file
-	// committedFiles are the files of the last checkpoint, in the order of listTree.
-	committedFiles []*file
-	// lastQuiet is the directory as it was when it was last quiet; nil: it has not been since the
-	// last checkpoint.
-	lastQuiet []*file
-	// openFiles are files that are open for writing, by path.
-	openFiles map[string]*openedFile
-	// committedBlocks are those of the last checkpoint, which stay in the store as long as it does.
-	committedBlocks map[block]bool
-	// wastedBytes is how many bytes were sent for checkpoints that were not made.
-	wastedBytes uint64
-	// unsent is how many bytes of the directory the store lacked at the last look.
-	unsent int64
-	// headUncertain: a write to the head has failed, and may have succeeded all the same.
+	// headUncertain is set after a failed write of the head, which may have been applied all the same.
 	headUncertain bool
-	// listTime is how long it took to list the directory.
-	listTime time.Duration
-	origin   RestoredBytes
+
+	*scanner
+	stored    storedFiles
+	lastQuiet quietState
+	restored  RestoredBytes // by the last Restore
 }
 
-// RestoredBytes is where the files of the last Restore came from.
-func (l *History) RestoredBytes() RestoredBytes { return l.origin }
-
-// Open takes over the history of a task: from now on no earlier attempt can add to it. It returns
-// ErrFenced if a later attempt has it, and ErrBehind, without a change, if the store has less
-// than as.KnownNumber.
-func (r *Repo) Open(ctx context.Context, name string, as Attempt) (*History, error) {
-	l := &History{repo: r, name: name, attempt: as, files: map[string]*file{}, openFiles: map[string]*openedFile{}, committedBlocks: map[block]bool{}}
-	var first *checkpointv1.Commit
-	if len(as.From) > 0 {
-		h, _, err := r.readHead(ctx, name)
-		if err == nil {
-			err = as.checkBehind(h)
-		}
-		if err == nil && h.GetLease() == 0 {
-			first, err = l.inherit(ctx)
-		}
-		if err != nil {
-			return nil, err
-		}
-	}
-	if err := l.updateHeadIf(ctx, as.checkBehind, func(h *checkpointv1.Head) {
-		// Only with the head itself: an attempt that finds one knows that this was done, also
-		// when its checkpoints are gone again.
-		if h.GetLease() == 0 && first != nil {
-			h.Commits = append(h.Commits, first)
-		}
-		h.Lease = as.Lease
-	}); err != nil {
-		return nil, err // a history without its head would look like one without checkpoints
-	}
-	if as.LastQuietFile != "" {
-		l.readLastQuiet()
-	}
-	return l, nil
-}
-
-func (l *History) updateHead(ctx context.Context, change func(*checkpointv1.Head)) error {
-	return l.updateHeadIf(ctx, func(*checkpointv1.Head) error { return nil }, change)
-}
-
-func (l *History) updateHeadIf(ctx context.Context, check func(*checkpointv1.Head) error, change func(*checkpointv1.Head)) error {
-	h, err := l.repo.updateHead(ctx, l.name, func(h *checkpointv1.Head) error {
-		if h.GetLease() > l.attempt.Lease {
-			return fmt.Errorf("%w: lease %d, this is %d", ErrFenced, h.GetLease(), l.attempt.Lease)
-		}
-		if err := check(h); err != nil {
-			return err
-		}
-		change(h)
-		return nil
-	})
-	if err == nil {
-		l.head = h
-	}
-	return err
-}
-
-// Ping returns an error if the store does not answer.
-func (l *History) Ping(ctx context.Context) error {
-	_, err := l.repo.Commits(ctx, l.name)
-	return err
+func newHistory(repo *Repo, name string, attempt Attempt) *History {
+	h := &History{repo: repo, name: name, attempt: attempt}
+	h.stored = storedFiles{byPath: map[string]*file{}, committedBlocks: map[block]bool{}}
+	h.scanner = &scanner{workDir: attempt.WorkDir, stored: &h.stored, openFiles: map[string]*openFileState{}}
+	h.lastQuiet.path = attempt.LastQuietFile
+	return h
 }
 
 // Last is the newest checkpoint; nil: there is none.
-func (l *History) Last() *checkpointv1.Commit {
-	if n := len(l.head.GetCommits()); n > 0 {
-		return l.head.GetCommits()[n-1]
-	}
-	return nil
+func (h *History) Last() *checkpointv1.Commit { return lastCommit(h.head) }
+
+// HasExplicitCommit says whether the task has ever asked for a checkpoint itself. Then only the
+// task knows when its files belong together, and no other checkpoints are made while it runs.
+func (h *History) HasExplicitCommit() bool { return h.Last().GetNote() != nil }
+
+// Ping returns an error if the store does not answer.
+func (h *History) Ping(ctx context.Context) error {
+	_, err := h.repo.Commits(ctx, h.name)
+	return err
 }
 
-// openRoot opens the checkpoint directory without following a link out of Attempt.WorkDir.
-func (l *History) openRoot(dir string) (*os.Root, error) {
-	if l.attempt.WorkDir == "" {
-		return os.OpenRoot(dir)
+// Rank returns the view of one rank of a job with the given number of ranks. All of them must have opened
+// the history with the same lease.
+func (h *History) Rank(rank, ranks uint32) *Rank { return &Rank{History: h, rank: rank, ranks: ranks} }
+
+// Restore writes the newest checkpoint into dir, which must be empty or missing, and returns it. Without
+// a checkpoint it creates dir and returns nil. It is atomic: after an error nothing is restored.
+func (h *History) Restore(ctx context.Context, dir string) (*checkpointv1.Commit, error) {
+	return h.restore(ctx, "", dir)
+}
+
+func (h *History) restore(ctx context.Context, folder, dir string) (*checkpointv1.Commit, error) {
+	last := h.Last()
+	if last == nil {
+		return nil, os.MkdirAll(dir, 0o755)
 	}
-	name, err := filepath.Rel(l.attempt.WorkDir, dir)
+	t := &download{blockStore: h.repo.blocks}
+	files, err := h.repo.restore(ctx, t, h.name, last, folder, dir)
 	if err != nil {
 		return nil, err
 	}
-	within, err := os.OpenRoot(l.attempt.WorkDir)
-	if err != nil {
-		return nil, err
+	h.restored = t.restored.load()
+	if h.attempt.Chowned {
+		for _, f := range files {
+			f.stamp.changed = 0
+		}
 	}
-	defer within.Close() //nolint:errcheck // nothing was written through it
-	return within.OpenRoot(name)
+	h.noteCommitted(files)
+	return last, nil
 }
 
-// isStored says whether the store has the file as it is now.
-func (l *History) isStored(f *file) bool { return f.unchangedSince(l.files[f.path]) }
+// RestoredBytes returns how many bytes the last Restore got from each source.
+func (h *History) RestoredBytes() RestoredBytes { return h.restored }
 
-// quietTime is how long nothing may have changed in a directory that is quiet.
-const quietTime = time.Second
-
-// IsQuiet says whether the task is not saving: no file is being written, and nothing has changed
-// for a second except logs.
-func (l *History) IsQuiet(dir string) (bool, error) {
-	root, err := l.openRoot(dir)
-	if err != nil {
-		return false, err
-	}
-	defer root.Close() //nolint:errcheck // nothing was written through it
-	files, err := l.listFiles(root)
-	if err != nil {
-		return false, err
-	}
-	return isTreeQuiet(root, files, time.Now())
-}
-
-// isTreeQuiet is IsQuiet for files that are listed. Folders count: a removed file is not in the
-// list, and what replaces it may not be there yet.
-func isTreeQuiet(root *os.Root, files []*file, now time.Time) (bool, error) {
-	info, err := root.Stat(".")
-	if err != nil {
-		return false, err
-	}
-	if now.Sub(info.ModTime()) < quietTime {
-		return false, nil
-	}
-	return !slices.ContainsFunc(files, func(f *file) bool {
-		return f.saving || !f.log && now.Sub(time.Unix(0, f.stamp.modified)) < quietTime
-	}), nil
-}
-
-// Sync sends large files that have changed and are complete, so that less is left for Commit. It
-// makes no checkpoint.
-func (l *History) Sync(ctx context.Context, dir string) (sent int64, err error) {
-	root, err := l.openRoot(dir)
+// Sync uploads large files that have changed and are complete, so that less is left for Commit. It makes
+// no checkpoint.
+func (h *History) Sync(ctx context.Context, dir string) (sent int64, err error) {
+	root, err := h.openRoot(dir)
 	if err != nil {
 		return 0, err
 	}
 	defer root.Close() //nolint:errcheck // nothing was written through it
-	files, err := l.listFiles(root)
+	files, err := h.listFiles(root)
 	if err != nil {
 		return 0, err
 	}
-	var rest []*file
+	var complete []*file
 	for _, f := range files {
-		// Small ones are gathered for the checkpoint: each time, they would be a block.
-		if f.mode.IsRegular() && !f.isSmall() && !l.isStored(f) && !f.saving && time.Since(time.Unix(0, f.stamp.modified)) >= quietTime {
-			rest = append(rest, f)
+		// Small files wait for the commit, which packs them: here each would cost a block.
+		if f.mode.IsRegular() && !f.isSmall() && !h.stored.has(f) && !f.saving && time.Since(time.Unix(0, f.stamp.modified)) >= quietTime {
+			complete = append(complete, f)
 		}
 	}
 	quiet, err := isTreeQuiet(root, files, time.Now())
 	if err != nil {
 		return 0, err
 	}
-	defer l.countUnsent(files)
-	r := &uploader{root: root, blocks: l.repo.blocks, streams: backgroundStreams}
-	for _, f := range rest {
-		before := r.sent.n.Load()
-		switch err := r.uploadFiles(ctx, []*file{f}); {
+	defer h.stored.countUnsent(files)
+	u := &uploader{root: root, blocks: h.repo.blocks, streams: backgroundStreams}
+	for _, f := range complete {
+		before := u.sent.Load()
+		switch err := u.uploadFiles(ctx, []*file{f}); {
 		case err == nil:
-			f.sentAhead = uint64(r.sent.n.Load() - before)
-			l.files[f.path] = f
+			f.sentAhead = uint64(u.sent.Load() - before)
+			h.stored.byPath[f.path] = f
 		case !errors.Is(err, errChanged):
-			return r.sent.n.Load(), err
+			return u.sent.Load(), err
 		}
 	}
-	if quiet && !slices.EqualFunc(l.committedFiles, files, isSameFile) && !slices.EqualFunc(l.lastQuiet, files, isSameFile) {
-		l.keepLastQuiet(root, files)
+	if quiet && !slices.EqualFunc(h.stored.committed, files, isSameFile) && !slices.EqualFunc(h.lastQuiet.files, files, isSameFile) {
+		h.stored.reuseBlocks(files)
+		h.lastQuiet.set(root, files)
 	}
-	return r.sent.n.Load(), nil
+	return u.sent.Load(), nil
 }
 
 // MeasureUnsent updates Unsent without sending anything.
-func (l *History) MeasureUnsent(dir string) error {
-	root, err := l.openRoot(dir)
+func (h *History) MeasureUnsent(dir string) error {
+	root, err := h.openRoot(dir)
 	if err != nil {
 		return err
 	}
 	defer root.Close() //nolint:errcheck // nothing was written through it
-	files, err := l.listFiles(root)
+	files, err := h.listFiles(root)
 	if err == nil {
-		l.countUnsent(files)
+		h.stored.countUnsent(files)
 	}
 	return err
 }
 
-func (l *History) countUnsent(files []*file) {
-	l.unsent = 0
-	for _, f := range files {
-		if f.mode.IsRegular() && !l.isStored(f) {
-			l.unsent += f.stamp.size
-		}
-	}
-}
+// Unsent returns how many bytes of the directory the store lacked at the last Sync or Commit.
+func (h *History) Unsent() int64 { return h.stored.unsent }
 
-// manifestVersion is the one that this program writes and reads.
-const manifestVersion = 1
-
-// Commit makes a checkpoint of the directory as it is, and returns it. A file that changes
-// meanwhile is read again, up to three times; then the error is ErrNeverQuiet. If nothing has
-// changed since the last checkpoint and there is no note, it returns that one; nil: there is
-// none, and the directory is empty.
-func (l *History) Commit(ctx context.Context, dir string, note *checkpointv1.Note) (*checkpointv1.Commit, error) {
-	return l.commit(ctx, dir, note, nil)
+// Commit makes a checkpoint of the directory and returns it. A file that changes meanwhile is read again,
+// up to three times; after that the error is ErrNeverQuiet. Without a note, an unchanged directory
+// returns the last checkpoint, or nil if there is none and the directory is empty.
+func (h *History) Commit(ctx context.Context, dir string, note *checkpointv1.Note) (*checkpointv1.Commit, error) {
+	return h.commit(ctx, dir, note, nil)
 }
 
 // CommitQuiet is Commit for a task that runs on and has not asked for a checkpoint. If anything
 // changes before all is read, it makes none and returns ErrNeverQuiet: reading changed files again
 // could mix files of two saves.
-func (l *History) CommitQuiet(ctx context.Context, dir string) (*checkpointv1.Commit, error) {
-	return l.commit(ctx, dir, nil, &quietPeriod{})
+func (h *History) CommitQuiet(ctx context.Context, dir string) (*checkpointv1.Commit, error) {
+	return h.commit(ctx, dir, nil, &quietPeriod{})
 }
 
-// HasExplicitCommit says whether the task has ever asked for a checkpoint itself. Then only the
-// task knows when its files belong together, and no other checkpoints are made while it runs.
-func (l *History) HasExplicitCommit() bool { return l.Last().GetNote() != nil }
-
-func (l *History) commit(ctx context.Context, dir string, note *checkpointv1.Note, quiet *quietPeriod) (*checkpointv1.Commit, error) {
-	said, began := note, l.repo.now()
-	files, sent, err := l.upload(ctx, dir, quiet)
+// CommitAtPause is CommitQuiet for a directory that is never quiet for a second. It learns how
+// the directory changes, waits for a pause that is long compared with others, and copies the
+// changed files before it sends them: so the pause need not last as long as the upload. Files
+// that are written in one burst are together in the checkpoint, unless the task pauses within a
+// burst for as long as between two. Without such a pause it returns ErrNeverQuiet after some
+// seconds.
+func (h *History) CommitAtPause(ctx context.Context, dir string) (*checkpointv1.Commit, error) {
+	m, err := h.awaitPause(ctx, dir)
 	if err != nil {
 		return nil, err
 	}
-	switch last := l.Last(); {
-	case note != nil || l.headUncertain:
+	if m.copies, err = h.openCopies(); err != nil {
+		return nil, err
+	}
+	defer m.copies.Close()
+	return h.commit(ctx, dir, nil, m)
+}
+
+// HasLastQuiet says whether CommitLastQuiet has a state to save.
+func (h *History) HasLastQuiet() bool { return h.lastQuiet.files != nil }
+
+// CommitLastQuiet makes a checkpoint of the directory as it was when it was last quiet, though it
+// has changed since; nil: it has not been quiet since the last checkpoint, or the files of that
+// state are gone.
+func (h *History) CommitLastQuiet(ctx context.Context, dir string) (*checkpointv1.Commit, error) {
+	if h.lastQuiet.files == nil {
+		return nil, nil //nolint:nilnil // as with Commit
+	}
+	c, err := h.commit(ctx, dir, nil, &quietPeriod{lastQuiet: h.lastQuiet.files})
+	if errors.Is(err, ErrNeverQuiet) || errors.Is(err, fs.ErrNotExist) {
+		h.lastQuiet.files = nil
+		return nil, nil //nolint:nilnil // the same
+	}
+	return c, err
+}
+
+// CommitInterrupted is Commit for a task that was killed at the time died, or if that is zero, at the
+// last change of its directory. The save that was under way counts if it looks complete, and whole
+// reports that. Otherwise the checkpoint has the directory as it was before that save: without the files
+// that the save created or, if it replaced any, in its last quiet state. If neither is known, the last
+// checkpoint stays the newest and is returned.
+func (h *History) CommitInterrupted(ctx context.Context, dir string, died time.Time) (c *checkpointv1.Commit, whole bool, err error) {
+	return h.commitIfComplete(ctx, dir, died, (*interruptedDir).isComplete)
+}
+
+// CommitFailed is CommitInterrupted for a task that has exited with an error. The error may have
+// interrupted a save, but many programs also save on their way out. So the last save is dropped only if
+// it is visibly smaller than the one before.
+func (h *History) CommitFailed(ctx context.Context, dir string, died time.Time) (c *checkpointv1.Commit, whole bool, err error) {
+	return h.commitIfComplete(ctx, dir, died, func(s *interruptedDir) bool { return !s.isCutShort() })
+}
+
+func (h *History) commitIfComplete(ctx context.Context, dir string, died time.Time, isComplete func(*interruptedDir) bool) (c *checkpointv1.Commit, whole bool, err error) {
+	root, err := h.openRoot(dir)
+	if err != nil {
+		return nil, false, err
+	}
+	defer root.Close() //nolint:errcheck // nothing was written through it
+	s, err := scanInterrupted(root, dir, died, h.openFiles)
+	if err != nil {
+		return nil, false, err
+	}
+	if len(s.suspect) > 0 {
+		before, err := h.lastFiles(ctx)
+		if err != nil {
+			return nil, false, err
+		}
+		s.setBefore(before)
+	}
+	if isComplete(s) {
+		c, err = h.Commit(ctx, dir, nil)
+		return c, true, err
+	}
+	if s.canUndo() && slices.ContainsFunc(s.kept, h.isNewerThanLast) {
+		h.stored.reuseBlocks(s.kept)
+		h.lastQuiet.files = s.kept
+	}
+	if c, err = h.CommitLastQuiet(ctx, dir); c == nil && err == nil {
+		c = h.Last()
+	}
+	return c, false, err
+}
+
+// isNewerThanLast reports whether a file has changed since the last checkpoint.
+func (h *History) isNewerThanLast(f *file) bool {
+	return !f.mode.IsDir() && (h.Last() == nil || f.stamp.lastChange().UnixMilli() > h.Last().GetUntilMs())
+}
+
+// lastFiles returns the last complete state: the last quiet one, or else the last checkpoint of any
+// attempt.
+func (h *History) lastFiles(ctx context.Context) ([]*file, error) {
+	if h.lastQuiet.files != nil {
+		return h.lastQuiet.files, nil
+	}
+	if h.stored.committed != nil || h.Last() == nil {
+		return h.stored.committed, nil
+	}
+	m, err := h.repo.readManifest(ctx, h.name, h.Last())
+	if err != nil {
+		return nil, err
+	}
+	return filesOf(m)
+}
+
+func (h *History) commit(ctx context.Context, dir string, note *checkpointv1.Note, quiet *quietPeriod) (*checkpointv1.Commit, error) {
+	taskNote, began := note, h.repo.now()
+	files, sent, err := h.upload(ctx, dir, quiet)
+	if err != nil {
+		return nil, err
+	}
+	switch last := h.Last(); {
+	case note != nil || h.headUncertain:
 	case last == nil && len(files) == 0:
 		return nil, nil //nolint:nilnil // there is nothing to keep, and nothing was kept before
-	case last != nil && l.isUnchanged(files):
+	case last != nil && h.isUnchanged(files):
 		return last, nil
 	}
-	if note == nil && l.HasExplicitCommit() {
+	if note == nil && h.HasExplicitCommit() {
 		note = &checkpointv1.Note{} // keeps HasExplicitCommit true
 	}
 	m, c := manifestOf(files)
-	// A name of its own: what an earlier try has written may be in the head, whatever was
-	// answered.
-	c.Manifest = fmt.Sprintf("%d-%x", l.attempt.Lease, l.repo.now().UnixNano())
-	c.TimeMs, c.Lease, c.Node, c.Note, c.Sent = l.repo.now().UnixMilli(), l.attempt.Lease, l.attempt.Node, note, min(sent, c.GetBytes())
-	c.UntilMs = workUntilMs(files, said, began)
-	if err := writeMessage(ctx, l.repo.store, manifestKey(l.name, c.GetManifest()), m, objstore.Condition{Absent: true}); err != nil && !errors.Is(err, objstore.ErrCondition) {
+	// Each try uses a new name: the manifest of a try that reported an error may be in the head.
+	c.Manifest = fmt.Sprintf("%d-%x", h.attempt.Lease, h.repo.now().UnixNano())
+	c.TimeMs, c.Lease, c.Node, c.Note, c.Sent = h.repo.now().UnixMilli(), h.attempt.Lease, h.attempt.Node, note, min(sent, c.GetBytes())
+	c.UntilMs = workUntilMs(files, taskNote, began)
+	if err := h.writeManifest(ctx, manifestKey(h.name, c.GetManifest()), m); err != nil {
 		return nil, err
 	}
 	var dropped []string
-	err = l.updateHead(ctx, func(h *checkpointv1.Head) {
+	err = h.updateHead(ctx, func(head *checkpointv1.Head) {
 		dropped = nil
-		if slices.ContainsFunc(h.GetCommits(), func(o *checkpointv1.Commit) bool { return o.GetManifest() == c.GetManifest() }) {
-			return // an answer was lost
+		if slices.ContainsFunc(head.GetCommits(), func(o *checkpointv1.Commit) bool { return o.GetManifest() == c.GetManifest() }) {
+			return // applied already; the response was lost
 		}
-		c.Number = 1
-		if n := len(h.GetCommits()); n > 0 {
-			c.Number = h.GetCommits()[n-1].GetNumber() + 1
-		}
-		h.Commits, dropped = l.attempt.Keep.apply(append(h.GetCommits(), c))
+		dropped = appendCommit(head, c, h.attempt.Keep)
 	})
-	l.headUncertain = err != nil
+	h.headUncertain = err != nil
 	if err != nil {
 		return nil, err
 	}
-	l.noteCommitted(files)
+	h.noteCommitted(files)
 	for i, name := range dropped {
-		dropped[i] = manifestKey(l.name, name)
+		dropped[i] = manifestKey(h.name, name)
 	}
-	// A manifest that is left behind costs a little room until Collect finds it.
-	_ = l.repo.store.Delete(ctx, dropped...)
+	// A manifest that is left behind is harmless until Collect finds it.
+	_ = h.repo.store.Delete(ctx, dropped...)
 	return c, nil
+}
+
+// noteCommitted records the files of a new or restored checkpoint.
+func (h *History) noteCommitted(files []*file) {
+	h.lastQuiet.files = nil
+	h.stored.setCommitted(files)
+}
+
+// isUnchanged says whether the files are those of the last checkpoint. Files that Sync has sent
+// since are in no checkpoint yet.
+func (h *History) isUnchanged(files []*file) bool {
+	return uint64(len(files)) == h.Last().GetFiles() && slices.EqualFunc(h.stored.committed, files, func(was, f *file) bool {
+		return isSameFile(was, f) && slices.Equal(was.blocks, f.blocks)
+	})
 }
 
 // upload sends what the store lacks of the directory. It returns the files and how many bytes
 // were sent for them, earlier by Sync and by failed tries included.
-func (l *History) upload(ctx context.Context, dir string, quiet *quietPeriod) (files []*file, sent uint64, err error) {
-	root, err := l.openRoot(dir)
+func (h *History) upload(ctx context.Context, dir string, quiet *quietPeriod) (files []*file, sent uint64, err error) {
+	root, err := h.openRoot(dir)
 	if err != nil {
 		return nil, 0, err
 	}
 	defer root.Close() //nolint:errcheck // nothing was written through it
-	r := &uploader{root: root, blocks: l.repo.blocks, streams: maxStreams}
-	defer func() { l.wastedBytes += uint64(r.sent.n.Load()) }()
+	u := &uploader{root: root, blocks: h.repo.blocks, streams: maxStreams}
+	defer func() { h.stored.wastedBytes += uint64(u.sent.Load()) }()
 	for n := 1; ; n++ {
-		begin := l.repo.now()
-		files, err = l.tryUpload(ctx, r, quiet)
-		if err == nil && l.repo.now().Sub(begin) < lookupValidFor {
+		begin := h.repo.now()
+		files, err = h.tryUpload(ctx, u, quiet)
+		if err == nil && h.repo.now().Sub(begin) < lookupValidFor {
 			break
 		}
-		if err == nil { // what was found at its beginning may be condemned by now
+		if err == nil { // too slow: blocks found at the start may be condemned by now
 			n--
-			for _, f := range files {
-				l.files[f.path] = f
-			}
+			h.stored.add(files)
 			continue
 		}
 		if !errors.Is(err, errChanged) {
@@ -363,7 +354,7 @@ func (l *History) upload(ctx context.Context, dir string, quiet *quietPeriod) (f
 			return nil, 0, err
 		}
 	}
-	sent = l.wastedBytes + uint64(r.sent.n.Load())
+	sent = h.stored.wastedBytes + uint64(u.sent.Load())
 	for _, f := range files {
 		sent += f.sentAhead
 	}
@@ -372,109 +363,207 @@ func (l *History) upload(ctx context.Context, dir string, quiet *quietPeriod) (f
 
 // tryUpload lists the directory and sends what the store lacks. With quiet it returns errChanged
 // unless the directory was quiet before and stays so.
-func (l *History) tryUpload(ctx context.Context, r *uploader, quiet *quietPeriod) ([]*file, error) {
+func (h *History) tryUpload(ctx context.Context, u *uploader, quiet *quietPeriod) ([]*file, error) {
 	if quiet != nil && quiet.lastQuiet != nil {
-		return l.storeLastQuiet(ctx, r, quiet.lastQuiet)
+		return h.uploadLastQuiet(ctx, u, quiet.lastQuiet)
 	}
-	moment := quiet != nil && quiet.copies != nil
+	atPause := quiet != nil && quiet.copies != nil
 	var files []*file
 	var err error
 	begin := time.Now()
-	if moment {
-		files, err = l.captureAtPause(r.root, quiet)
+	if atPause {
+		files, err = h.captureAtPause(u.root, quiet)
 	} else {
-		files, err = l.listFiles(r.root)
+		files, err = h.listFiles(u.root)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if quiet != nil && !moment {
-		if rested, err := isTreeQuiet(r.root, files, begin); err != nil || !rested {
+	if quiet != nil && !atPause {
+		if isQuiet, err := isTreeQuiet(u.root, files, begin); err != nil || !isQuiet {
 			return nil, cmp.Or(err, errChanged)
 		}
 	}
-	fresh := map[*file]bool{}
+	needsUpload := map[*file]bool{}
 	for _, f := range files {
 		if !f.mode.IsRegular() {
 			continue
 		}
-		if !l.isStored(f) {
-			fresh[f] = true
+		if !h.stored.has(f) {
+			needsUpload[f] = true
 			continue
 		}
-		was := l.files[f.path]
+		was := h.stored.byPath[f.path]
 		f.blocks, f.offset, f.sentAhead = was.blocks, was.offset, was.sentAhead
-		for _, b := range f.blocks {
-			ok := l.committedBlocks[b]
-			if !ok {
-				if ok, err = l.repo.blocks.isUsable(ctx, b); err != nil {
-					return nil, err
-				}
-			}
-			if !ok {
-				fresh[f] = true
-				break
-			}
+		if usable, err := h.areBlocksUsable(ctx, f); err != nil {
+			return nil, err
+		} else if !usable {
+			needsUpload[f] = true
 		}
 	}
 	for _, f := range filesToRepack(files) {
-		// What is not copied, and may have changed by now, can wait.
-		if !moment || f.copied != nil || begin.Sub(f.stamp.lastChange()) > hotFor {
-			fresh[f] = true
+		// Repacking can wait for a hot file that was not captured: it may have changed by now.
+		if !atPause || f.copied != nil || begin.Sub(f.stamp.lastChange()) > hotFor {
+			needsUpload[f] = true
 		}
 	}
 	var read []*file
 	for _, f := range files {
-		if fresh[f] {
+		if needsUpload[f] {
 			f.blocks, f.offset = nil, 0
 			read = append(read, f)
 		}
 	}
-	if moment {
-		return files, l.uploadAtPause(ctx, r, read)
+	if atPause {
+		return files, u.uploadCaptured(ctx, read)
 	}
-	if err := r.uploadFiles(ctx, read); err != nil || quiet == nil {
+	if err := u.uploadFiles(ctx, read); err != nil || quiet == nil {
 		return files, err
 	}
-	return files, l.checkUnchanged(r.root, files)
+	return files, h.checkUnchanged(u.root, files)
 }
 
-// Unsent is how many bytes of the directory a checkpoint would have had to send at the time
-// of the last Sync or Commit.
-func (l *History) Unsent() int64 { return l.unsent }
-
-// noteCommitted notes the files of a new checkpoint.
-func (l *History) noteCommitted(files []*file) {
-	l.unsent, l.committedFiles, l.lastQuiet = 0, files, nil
-	l.noteCounted(files)
-	clear(l.files)
-	clear(l.committedBlocks)
-	for _, f := range files {
-		l.files[f.path] = f
-		for _, b := range f.blocks {
-			l.committedBlocks[b] = true
+// uploadLastQuiet uploads what the store lacks of the last quiet state.
+func (h *History) uploadLastQuiet(ctx context.Context, u *uploader, lastQuiet []*file) ([]*file, error) {
+	files, read := make([]*file, len(lastQuiet)), []*file(nil)
+	for i, was := range lastQuiet {
+		f := *was
+		files[i] = &f
+		if !f.mode.IsRegular() || f.stamp.size == 0 {
+			continue
+		}
+		usable, err := h.areBlocksUsable(ctx, &f)
+		if err != nil {
+			return nil, err
+		}
+		if !usable || len(f.blocks) == 0 {
+			f.blocks, f.offset = nil, 0
+			read = append(read, &f)
 		}
 	}
-}
-
-// noteCounted resets the counts of bytes that were sent for these files: a checkpoint contains
-// them.
-func (l *History) noteCounted(files []*file) {
-	l.wastedBytes = 0
+	err := u.uploadFiles(ctx, read)
 	for _, f := range files {
-		f.sentAhead = 0
+		f.copied = nil
 	}
+	return files, err
 }
 
-// isUnchanged says whether the files are those of the last checkpoint. Files that Sync has sent
-// since are in no checkpoint yet.
-func (l *History) isUnchanged(files []*file) bool {
-	return uint64(len(files)) == l.Last().GetFiles() && slices.EqualFunc(l.committedFiles, files, func(was, f *file) bool {
-		return isSameFile(was, f) && slices.Equal(was.blocks, f.blocks)
+// areBlocksUsable reports whether a new manifest may refer to all blocks of f.
+func (h *History) areBlocksUsable(ctx context.Context, f *file) (bool, error) {
+	for _, b := range f.blocks {
+		if h.stored.committedBlocks[b] {
+			continue
+		}
+		if usable, err := h.repo.blocks.isUsable(ctx, b); err != nil || !usable {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// writeManifest stores a manifest under a key that no other writer uses. If the key exists, an
+// earlier try has succeeded and its response was lost.
+func (h *History) writeManifest(ctx context.Context, key string, m *checkpointv1.Manifest) error {
+	if err := writeMessage(ctx, h.repo.store, key, m, objstore.Condition{Absent: true}); !errors.Is(err, objstore.ErrCondition) {
+		return err
+	}
+	return nil
+}
+
+func (h *History) updateHead(ctx context.Context, change func(*checkpointv1.Head)) error {
+	return h.updateHeadIf(ctx, func(*checkpointv1.Head) error { return nil }, change)
+}
+
+func (h *History) updateHeadIf(ctx context.Context, check func(*checkpointv1.Head) error, change func(*checkpointv1.Head)) error {
+	head, err := h.repo.updateHead(ctx, h.name, func(head *checkpointv1.Head) error {
+		if head.GetLease() > h.attempt.Lease {
+			return fmt.Errorf("%w: lease %d, this is %d", ErrFenced, head.GetLease(), h.attempt.Lease)
+		}
+		if err := check(head); err != nil {
+			return err
+		}
+		change(head)
+		return nil
 	})
+	if err == nil {
+		h.head = head
+	}
+	return err
 }
 
-// isSameFile says whether a file has not changed since it was listed.
-func isSameFile(was, f *file) bool {
-	return was.path == f.path && was.mode == f.mode && was.target == f.target && (!f.mode.IsRegular() || f.unchangedSince(was))
+// lastCommit returns the newest checkpoint of a head, or nil.
+func lastCommit(head *checkpointv1.Head) *checkpointv1.Commit {
+	if n := len(head.GetCommits()); n > 0 {
+		return head.GetCommits()[n-1]
+	}
+	return nil
+}
+
+// appendCommit gives c the next number and adds it to the head. It returns the manifests of the
+// checkpoints that keep does not retain.
+func appendCommit(head *checkpointv1.Head, c *checkpointv1.Commit, keep Keep) (dropped []string) {
+	c.Number = lastCommit(head).GetNumber() + 1
+	head.Commits, dropped = keep.apply(append(head.GetCommits(), c))
+	return dropped
+}
+
+// errSlow means that inheriting took so long that the blocks it checked may be condemned by now.
+var errSlow = errors.New("the store takes hours to answer")
+
+// inherit copies the first of the sources that exists, and returns it as the first checkpoint of
+// this history; nil: there is none. It copies the manifest only. So this history does not depend
+// on the other one, which may be deleted.
+func (h *History) inherit(ctx context.Context) (*checkpointv1.Commit, error) {
+	for _, s := range h.attempt.From {
+		begin := h.repo.now()
+		commits, err := h.repo.Commits(ctx, s.History)
+		if err != nil {
+			return nil, err
+		}
+		i := len(commits) - 1
+		if s.Number > 0 {
+			i = slices.IndexFunc(commits, func(c *checkpointv1.Commit) bool { return c.GetNumber() == s.Number })
+		}
+		if i >= 0 {
+			c, err := h.copyCheckpoint(ctx, s.History, commits[i])
+			switch {
+			case errors.Is(err, objstore.ErrNotFound): // it is being dropped
+			case err != nil:
+				return nil, err
+			case h.repo.now().Sub(begin) > lookupValidFor:
+				return nil, errSlow
+			default:
+				return c, nil
+			}
+		}
+		if s.Required {
+			return nil, fmt.Errorf("%w: %s, with which the task is to begin", ErrNoCheckpoint, s)
+		}
+	}
+	return nil, nil //nolint:nilnil // as with Last
+}
+
+func (h *History) copyCheckpoint(ctx context.Context, history string, c *checkpointv1.Commit) (*checkpointv1.Commit, error) {
+	m, err := h.repo.readManifest(ctx, history, c)
+	if err != nil {
+		return nil, err
+	}
+	for i, p := range m.GetBlocks() {
+		b, err := blockOf(p)
+		if err == nil {
+			b, err = h.repo.blocks.renewIfCondemned(ctx, b)
+		}
+		if err != nil {
+			return nil, err
+		}
+		m.Blocks[i] = b.toProto()
+	}
+	name := fmt.Sprintf("%d-%x", h.attempt.Lease, h.repo.now().UnixNano())
+	if err := h.writeManifest(ctx, manifestKey(h.name, name), m); err != nil {
+		return nil, err
+	}
+	return &checkpointv1.Commit{
+		Number: 1, Manifest: name, TimeMs: c.GetTimeMs(), Lease: h.attempt.Lease, Node: c.GetNode(), Note: c.GetNote(),
+		Files: c.GetFiles(), Bytes: c.GetBytes(), Source: history, Ranks: c.GetRanks(), Of: c.GetOf(),
+	}, nil
 }

@@ -5,7 +5,6 @@ package checkpoint
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"os"
 	"path"
 	"path/filepath"
@@ -13,54 +12,7 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	checkpointv1 "github.com/volley-batch/volley/proto/volley/checkpoint/v1"
 )
-
-// CommitInterrupted is Commit for a task that was killed at that time; zero: with the last change
-// of its directory. What it was saving then counts if it looks complete. Else the checkpoint has
-// the directory as it was before that save: without the files that the save has made or, where it
-// has replaced others, as it rested last. If neither is known the last checkpoint stays the newest,
-// and is returned. whole: nothing was left out.
-func (l *History) CommitInterrupted(ctx context.Context, dir string, died time.Time) (c *checkpointv1.Commit, whole bool, err error) {
-	return l.commitIfComplete(ctx, dir, died, (*interruptedDir).isComplete)
-}
-
-// CommitFailed is CommitInterrupted for a task that has exited with an error. That may have been
-// raised in a save, but many programs also save on their way out. So the last save is left out only
-// if it is visibly less than the one before.
-func (l *History) CommitFailed(ctx context.Context, dir string, died time.Time) (c *checkpointv1.Commit, whole bool, err error) {
-	return l.commitIfComplete(ctx, dir, died, func(s *interruptedDir) bool { return !s.isCutShort() })
-}
-
-func (l *History) commitIfComplete(ctx context.Context, dir string, died time.Time, isComplete func(*interruptedDir) bool) (c *checkpointv1.Commit, whole bool, err error) {
-	root, err := l.openRoot(dir)
-	if err != nil {
-		return nil, false, err
-	}
-	defer root.Close() //nolint:errcheck // nothing was written through it
-	s, err := l.interruptedSave(ctx, root, dir, died)
-	if err != nil {
-		return nil, false, err
-	}
-	if isComplete(s) {
-		c, err = l.Commit(ctx, dir, nil)
-		return c, true, err
-	}
-	if s.canUndo() && slices.ContainsFunc(s.kept, l.isNewer) {
-		l.reuseBlocks(s.kept)
-		l.lastQuiet = s.kept
-	}
-	if c, err = l.CommitLastQuiet(ctx, dir); c == nil && err == nil {
-		c = l.Last()
-	}
-	return c, false, err
-}
-
-// isNewer says whether a file has changed since the last checkpoint.
-func (l *History) isNewer(f *file) bool {
-	return !f.mode.IsDir() && (l.Last() == nil || f.stamp.lastChange().UnixMilli() > l.Last().GetUntilMs())
-}
 
 // interruptedDir is the directory of a task that was killed, maybe while it saved.
 type interruptedDir struct {
@@ -73,18 +25,20 @@ type interruptedDir struct {
 	// suspect are files that may be half written, and folders that may have lost files: they changed in
 	// the last second of the task, or were being written at the last scan and have not changed since.
 	suspect []*file
-	// made has the paths of what the save has made, and kept are the files without that.
-	made map[string]bool
-	kept []*file
-	// before are the files of the last whole state. isFirst: none is known, and they are those that
-	// were kept.
+	// created has the paths that the interrupted save has created, and kept are all other files.
+	created map[string]bool
+	kept    []*file
+	// before are the files of the last complete state. isFirst is set if there is none; kept then takes
+	// its place.
 	before       []*file
 	isFirst      bool
 	beforeByPath map[string]*file
 }
 
-func (l *History) interruptedSave(ctx context.Context, root *os.Root, dir string, died time.Time) (*interruptedDir, error) {
-	files, err := listTree(root) // and not listFiles: whoever had a file open is dead
+// scanInterrupted lists the directory of a task that died at the given time, and finds the suspect files.
+// openFiles are those that were open for writing at the last scan.
+func scanInterrupted(root *os.Root, dir string, died time.Time, openFiles map[string]*openFileState) (*interruptedDir, error) {
+	files, err := listTree(root) // not listFiles: the writers of open files are dead
 	if err != nil {
 		return nil, err
 	}
@@ -100,25 +54,29 @@ func (l *History) interruptedSave(ctx context.Context, root *os.Root, dir string
 		}
 	}
 	for i, f := range all {
-		o := l.openFiles[f.path]
+		o := openFiles[f.path]
 		switch {
 		case f.mode.IsDir():
 			s.folders[f.path] = f
-			// New and empty: what is to lie in it was not begun.
+			// A new, empty folder is a save whose files were not begun.
 			isEmpty := i+1 == len(all) || path.Dir(all[i+1].path) != f.path
-			f.saving = i > 0 && isEmpty && s.died.Sub(s.bornAt(f)) < quietTime
+			f.saving = i > 0 && isEmpty && s.died.Sub(s.birthTime(f)) < quietTime
 		case o != nil && o.was.inode == f.stamp.inode:
-			f.log, f.saving = o.log, o.saving && o.was == f.stamp
+			f.isLog, f.saving = o.log, o.saving && o.was == f.stamp
 		}
 		if s.died.Sub(s.lastChange(f)) < quietTime && !s.survivesKill(f) {
 			s.suspect = append(s.suspect, f)
 		}
 	}
-	if len(s.suspect) == 0 {
-		return s, nil
+	if len(s.suspect) > 0 {
+		s.splitAtLastSave()
 	}
-	s.splitAtLastSave()
-	s.before, err = l.lastFiles(ctx)
+	return s, nil
+}
+
+// setBefore sets the last complete state, with which the interrupted save is compared.
+func (s *interruptedDir) setBefore(files []*file) {
+	s.before = files
 	if s.isFirst = len(s.before) == 0; s.isFirst {
 		s.before = s.kept
 	}
@@ -126,23 +84,6 @@ func (l *History) interruptedSave(ctx context.Context, root *os.Root, dir string
 	for _, f := range s.before {
 		s.beforeByPath[f.path] = f
 	}
-	return s, err
-}
-
-// lastFiles returns the last complete state: the last quiet one, or else the last checkpoint of any
-// attempt.
-func (l *History) lastFiles(ctx context.Context) ([]*file, error) {
-	if l.lastQuiet != nil {
-		return l.lastQuiet, nil
-	}
-	if l.committedFiles != nil || l.Last() == nil {
-		return l.committedFiles, nil
-	}
-	m, err := l.repo.readManifest(ctx, l.name, l.Last())
-	if err != nil {
-		return nil, err
-	}
-	return filesOf(m)
 }
 
 func (s *interruptedDir) lastChange(f *file) time.Time {
@@ -152,8 +93,8 @@ func (s *interruptedDir) lastChange(f *file) time.Time {
 	return f.stamp.lastChange()
 }
 
-// isComplete says whether the save in which the task was killed looks complete: each file is whole,
-// no kind of file is gone, and if the save before had files of the same kinds, it had no more.
+// isComplete reports whether the interrupted save looks complete: each file is whole, no name pattern has
+// disappeared, and if it shares patterns with the previous save, it has at least as many files of each.
 func (s *interruptedDir) isComplete() bool {
 	if len(s.suspect) == 0 {
 		return true
@@ -163,10 +104,10 @@ func (s *interruptedDir) isComplete() bool {
 	}
 	all, same, missing := map[string][]*file{}, false, false
 	for _, f := range s.files {
-		all[kindOf(f)] = append(all[kindOf(f)], f)
+		all[patternOf(f)] = append(all[patternOf(f)], f)
 	}
-	now := kindsOf(lastSave(s.files))
-	for kind, n := range kindsOf(lastSave(s.before)) {
+	now := countPatterns(lastSave(s.files))
+	for kind, n := range countPatterns(lastSave(s.before)) {
 		if len(all[kind]) == 0 {
 			return false
 		}
@@ -176,18 +117,18 @@ func (s *interruptedDir) isComplete() bool {
 	return !same || !missing
 }
 
-// isCutShort says whether the last save is less than the one before: a file is smaller than the last
-// of its kind, or a numbered one is missing, as in the folder of a step that was only begun.
+// isCutShort reports whether the last save is visibly incomplete: a file is smaller than the previous one
+// of its pattern, or a numbered file is missing, as in the folder of a step that was only begun.
 func (s *interruptedDir) isCutShort() bool {
 	newest := map[string]*file{}
 	for _, f := range s.before {
-		if o := newest[kindOf(f)]; o == nil || o.stamp.modified < f.stamp.modified {
-			newest[kindOf(f)] = f
+		if o := newest[patternOf(f)]; o == nil || o.stamp.modified < f.stamp.modified {
+			newest[patternOf(f)] = f
 		}
 	}
 	numbered := false // a numbered file was written
 	for _, f := range s.suspect {
-		was := cmp.Or(s.beforeByPath[f.path], newest[kindOf(f)])
+		was := cmp.Or(s.beforeByPath[f.path], newest[patternOf(f)])
 		switch {
 		case was == nil:
 		case f.mode.IsDir() && f.saving && was.path != f.path:
@@ -197,11 +138,11 @@ func (s *interruptedDir) isCutShort() bool {
 			if f.stamp.size < was.stamp.size-was.stamp.size/100 && (was.stamp.size >= oneWriteBytes || f.stamp.size == 0) {
 				return true
 			}
-			numbered = numbered || kindOf(f) != f.path
+			numbered = numbered || patternOf(f) != f.path
 		}
 	}
-	now := kindsOf(lastSave(s.files))
-	for kind, n := range kindsOf(lastSave(s.before)) {
+	now := countPatterns(lastSave(s.files))
+	for kind, n := range countPatterns(lastSave(s.before)) {
 		if numbered && now[kind] < n && strings.Contains(kind, "#") && !s.survivesKill(newest[kind]) {
 			return true
 		}
@@ -209,12 +150,12 @@ func (s *interruptedDir) isCutShort() bool {
 	return false
 }
 
-// oneWriteBytes is how long a file may be that programs write at one go: the buffers of C, Python
-// and others are no smaller.
+// oneWriteBytes is the size below which a file is written with one system call: the buffers of C, Python
+// and others are at least that large.
 const oneWriteBytes = 4 << 10
 
-// isWhole says whether an unsure file is whole after all: it was written at one go, or put into its
-// place by renaming, or is text that ends with a whole line, as one that is only added to.
+// isWhole reports whether a suspect file is complete after all: it was written with one call, was renamed
+// into place, or is text that ends with a full line, as an append-only file does.
 func (s *interruptedDir) isWhole(f *file) bool {
 	switch {
 	case f.saving:
@@ -224,48 +165,48 @@ func (s *interruptedDir) isWhole(f *file) bool {
 		return was != nil && was.stamp.size == 0
 	case !f.mode.IsRegular(), f.stamp.size < oneWriteBytes, s.isRenamed(f):
 		return true
-	case path.Ext(f.path) == ".json": // it is written over
+	case path.Ext(f.path) == ".json": // rewritten in place, not appended to
 		return false
 	}
 	end := readPart(s.root, f.path, f.stamp.size-oneWriteBytes, oneWriteBytes)
 	return bytes.HasSuffix(end, []byte("\n")) && !bytes.Contains(end, []byte{0})
 }
 
-// splitAtLastSave finds out when the interrupted save began, and sorts the files into made and kept.
+// splitAtLastSave finds out when the interrupted save began, and sorts the files into created and kept.
 func (s *interruptedDir) splitAtLastSave() {
 	files := slices.DeleteFunc(slices.Clone(s.files), func(f *file) bool { return f.mode.IsDir() && !f.saving })
 	slices.SortFunc(files, func(a, b *file) int { return s.lastChange(b).Compare(s.lastChange(a)) })
 	begin := s.died
 	for _, f := range files {
 		if begin.Sub(s.lastChange(f)) >= quietTime {
-			break // the directory had rested
+			break // the directory was quiet before this
 		}
-		if born := s.bornAt(f); born.Before(begin) && !s.survivesKill(f) {
+		if born := s.birthTime(f); born.Before(begin) && !s.survivesKill(f) {
 			begin = born
 		}
 	}
-	s.made = map[string]bool{}
+	s.created = map[string]bool{}
 	for _, f := range s.files {
 		isNew := !s.lastChange(f).Before(begin) && !s.survivesKill(f)
-		if f.mode.IsDir() { // it changes with what is in it, and is made before that
-			isNew = begin.Sub(s.bornAt(f)) < quietTime
+		if f.mode.IsDir() { // a folder changes with its contents, and is created before them
+			isNew = begin.Sub(s.birthTime(f)) < quietTime
 		}
-		if isNew || s.made[path.Dir(f.path)] {
-			s.made[f.path] = true
+		if isNew || s.created[path.Dir(f.path)] {
+			s.created[f.path] = true
 		} else {
 			s.kept = append(s.kept, f)
 		}
 	}
 }
 
-// canUndo says whether kept is the directory as it was before the save: that has replaced and removed
-// nothing.
+// canUndo reports whether kept is the directory as it was before the save, which is so if the save has
+// replaced and removed nothing.
 func (s *interruptedDir) canUndo() bool {
-	if s.isFirst { // nobody knows what was in the place of a renamed file
-		return !slices.ContainsFunc(s.files, func(f *file) bool { return s.made[f.path] && f.mode.IsRegular() && s.isRenamed(f) })
+	if s.isFirst { // a rename may have replaced an unknown file
+		return !slices.ContainsFunc(s.files, func(f *file) bool { return s.created[f.path] && f.mode.IsRegular() && s.isRenamed(f) })
 	}
-	has := kindsOf(s.kept)
-	for kind, n := range kindsOf(s.before) {
+	has := countPatterns(s.kept)
+	for kind, n := range countPatterns(s.before) {
 		if has[kind] < n {
 			return false
 		}
@@ -273,18 +214,18 @@ func (s *interruptedDir) canUndo() bool {
 	return true
 }
 
-// bornAt is when a file was made; 1970: not known.
-func (s *interruptedDir) bornAt(f *file) time.Time {
-	return time.Unix(0, bornAt(filepath.Join(s.dir, f.path)))
+// birthTime returns a file's creation time, or the Unix epoch if that is unknown.
+func (s *interruptedDir) birthTime(f *file) time.Time {
+	return time.Unix(0, birthTime(filepath.Join(s.dir, f.path)))
 }
 
 // fileClockTick is the longest step of the clock that file systems take their times from.
 const fileClockTick = 10 * time.Millisecond
 
-// isRenamed says whether a file, or a folder that it is in, was put into its place by renaming, when
-// all of it was written. That changes it without modifying it; but if it follows the last write
-// within a tick, both times are the same. Then the folder was changed in that tick too, while a
-// file that is written in its place changes the folder only when it is made.
+// isRenamed reports whether a file, or a folder above it, was renamed into place after it was written. A
+// rename updates ctime and not mtime, but within one tick of the last write the two are equal. In that
+// case the folder has changed in the same tick, whereas a file written in place changes its folder only
+// when it is created.
 func (s *interruptedDir) isRenamed(f *file) bool {
 	if f.stamp.changed > f.stamp.modified {
 		return true
@@ -298,18 +239,18 @@ func (s *interruptedDir) isRenamed(f *file) bool {
 	if err != nil || f.stamp.changed-folder.ModTime().UnixNano() > int64(fileClockTick) {
 		return false
 	}
-	born, isNewFolder := s.bornAt(f).UnixNano(), s.made[path.Dir(f.path)]
+	born, isNewFolder := s.birthTime(f).UnixNano(), s.created[path.Dir(f.path)]
 	if was := s.beforeByPath[f.path]; was != nil && !isNewFolder {
-		return born == 0 || born > was.stamp.changed // it is not the file that was there then
+		return born == 0 || born > was.stamp.changed // a new file has replaced the old one
 	}
 	return born > 0 && f.stamp.changed-born > int64(fileClockTick) ||
-		len(s.before) == 0 && !isNewFolder // nothing is lost if it is not
+		len(s.before) == 0 && !isNewFolder // a wrong guess loses nothing
 }
 
 // survivesKill says whether a file is usable wherever its writer was killed: a log, which is only
 // appended to, or a database, which rolls back what was interrupted.
 func (s *interruptedDir) survivesKill(f *file) bool {
-	if f.log || slices.Contains([]string{".jsonl", ".ndjson", ".log"}, path.Ext(f.path)) || strings.HasPrefix(path.Base(f.path), "events.out.tfevents.") {
+	if f.isLog || slices.Contains([]string{".jsonl", ".ndjson", ".log"}, path.Ext(f.path)) || strings.HasPrefix(path.Base(f.path), "events.out.tfevents.") {
 		return true
 	}
 	name := f.path
@@ -320,7 +261,7 @@ func (s *interruptedDir) survivesKill(f *file) bool {
 	return string(readPart(s.root, name, 0, len(sqlite))) == sqlite
 }
 
-// readPart reads n bytes of a file; fewer: it has no more, or cannot be read.
+// readPart reads up to n bytes of a file. It returns fewer at the end of the file or on an error.
 func readPart(root *os.Root, name string, from int64, n int) []byte {
 	f, err := openFile(root, name)
 	if err != nil {
@@ -334,21 +275,21 @@ func readPart(root *os.Root, name string, from int64, n int) []byte {
 
 var digits = regexp.MustCompile(`[0-9]+`)
 
-// kindOf is the path of a file without the numbers in it, which are those of steps and ranks.
-func kindOf(f *file) string { return digits.ReplaceAllString(f.path, "#") }
+// patternOf returns a file's path with its numbers, usually steps and ranks, replaced by "#".
+func patternOf(f *file) string { return digits.ReplaceAllString(f.path, "#") }
 
-// kindsOf counts files by their kind.
-func kindsOf(files []*file) map[string]int {
+// countPatterns counts the files of each pattern.
+func countPatterns(files []*file) map[string]int {
 	kinds := map[string]int{}
 	for _, f := range files {
 		if !f.mode.IsDir() {
-			kinds[kindOf(f)]++
+			kinds[patternOf(f)]++
 		}
 	}
 	return kinds
 }
 
-// lastSave has the files that were written last, with less than a second between them.
+// lastSave returns the last burst of files: those written less than quietTime apart.
 func lastSave(files []*file) []*file {
 	files = slices.DeleteFunc(slices.Clone(files), func(f *file) bool { return !f.mode.IsRegular() })
 	slices.SortFunc(files, func(a, b *file) int { return cmp.Compare(b.stamp.modified, a.stamp.modified) })

@@ -8,14 +8,15 @@ import (
 	"math"
 	"path"
 	"path/filepath"
+	"time"
 
 	checkpointv1 "github.com/volley-batch/volley/proto/volley/checkpoint/v1"
 )
 
-// manifestOf describes files whose blocks are known, and begins a commit of them.
+// manifestOf returns the manifest of uploaded files, and a commit with their number and size.
 func manifestOf(files []*file) (*checkpointv1.Manifest, *checkpointv1.Commit) {
 	m, c := &checkpointv1.Manifest{Version: manifestVersion}, &checkpointv1.Commit{Files: uint64(len(files))}
-	// A packed file names its block by place; one of its own needs them in a row.
+	// Small files share an entry of the block list. A large file needs consecutive entries.
 	places := map[block]uint32{}
 	add := func(b block) uint32 {
 		m.Blocks = append(m.Blocks, b.toProto())
@@ -61,7 +62,7 @@ func filesOf(m *checkpointv1.Manifest) ([]*file, error) {
 		}
 	}
 	files := make([]*file, 0, len(m.GetFiles()))
-	// All of them first: files are not made in the order of the manifest.
+	// Collect all links first: files are not created in the order of the manifest.
 	links := map[string]bool{}
 	for _, p := range m.GetFiles() {
 		if fs.FileMode(p.GetMode())&fs.ModeSymlink != 0 {
@@ -102,4 +103,29 @@ func isBelowLink(name string, links map[string]bool) bool {
 		}
 	}
 	return false
+}
+
+// manifestVersion is the only manifest format that this program reads and writes.
+const manifestVersion = 1
+
+// workUntilMs is the time up to which the files have the work of their task, in Unix milliseconds:
+// when it asked for the checkpoint, or else its last write. Later work is only in its memory, so the
+// time of the commit would promise too much for a task that writes rarely.
+func workUntilMs(files []*file, note *checkpointv1.Note, began time.Time) int64 {
+	last := int64(0)
+	for _, f := range files {
+		last = max(last, f.stamp.changed, f.stamp.modified)
+	}
+	if at := time.Unix(0, last); note == nil && last > 0 && at.Before(began) {
+		return at.UnixMilli()
+	}
+	return began.UnixMilli()
+}
+
+// WorkUntil returns the time up to which a checkpoint contains the task's work.
+func WorkUntil(c *checkpointv1.Commit) time.Time {
+	if c.GetUntilMs() == 0 { // written by an older version
+		return time.UnixMilli(c.GetTimeMs())
+	}
+	return time.UnixMilli(c.GetUntilMs())
 }

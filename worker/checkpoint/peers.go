@@ -18,33 +18,33 @@ import (
 	"time"
 )
 
-// Peers are the other machines whose caches may have a block. What it says are hints.
+// Peers are the other machines whose caches may have a block. Its answers are only hints.
 type Peers interface {
-	// Self is the ID that the others know this machine by; empty: it gives them nothing.
+	// Self returns the ID by which peers know this machine; empty: it serves no blocks.
 	Self() string
-	// Announce is called when [Cache.Marks] has something new, which others should hear soon.
+	// Announce is called when [Cache.Marks] has changed and should be gossiped soon.
 	Announce()
 	// WithMarks returns the machines that announce one of the marks.
 	WithMarks(marks []string) []Peer
 }
 
-// Peer is one of them.
+// Peer is another machine with a cache.
 type Peer interface {
 	ID() string
-	// String is for people.
+	// String names the peer in log messages.
 	String() string
-	// Block is what [Cache.ServeBlock] writes there. The error of that comes when it is opened or at
-	// its end. Bytes that are read are compared with the name.
+	// Block streams what [Cache.ServeBlock] writes on the peer, whose error is returned here or at the
+	// end of the stream. The caller verifies the bytes.
 	Block(ctx context.Context, name [sha256.Size]byte) (io.ReadCloser, error)
 }
 
-// What a machine answers that does not give a block, and is well.
+// Reasons for which a healthy peer does not serve a block.
 var (
-	// ErrNotCached: it does not have it.
+	// ErrNotCached means that it does not have the block.
 	ErrNotCached = errors.New("the block is not in the cache")
-	// ErrNotCachedYet: it will have it.
+	// ErrNotCachedYet means that a running restore will get the block.
 	ErrNotCachedYet = errors.New("the block is not in the cache yet")
-	// ErrBusy: it gives as many as it may.
+	// ErrBusy means that it is at its limit of requests.
 	ErrBusy = errors.New("enough blocks are being given to others")
 )
 
@@ -57,60 +57,60 @@ const (
 	gossipDelay = 200 * time.Millisecond
 )
 
-// peerPool is what this machine knows about the others.
+// peerPool tracks which peers have failed, and the store's latency with which they compete.
 type peerPool struct {
 	Peers
 	log *slog.Logger
 
 	mu        sync.Mutex
 	skipUntil map[string]time.Time // by Peer.ID
-	// storeAverage is how long a block takes from there, on average.
+	// storeAverage is the moving average of the time to download a block from the store.
 	storeAverage time.Duration
 }
 
-func (n *peerPool) isSkipped(id string) bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return time.Now().Before(n.skipUntil[id])
+func (p *peerPool) isSkipped(id string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return time.Now().Before(p.skipUntil[id])
 }
 
 // skip excludes a machine from being asked for a while, and says whether it was not excluded
 // before.
-func (n *peerPool) skip(id string, d time.Duration) bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
+func (p *peerPool) skip(id string, d time.Duration) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	now := time.Now()
-	maps.DeleteFunc(n.skipUntil, func(_ string, until time.Time) bool { return !now.Before(until) })
-	was, ok := n.skipUntil[id]
+	maps.DeleteFunc(p.skipUntil, func(_ string, until time.Time) bool { return !now.Before(until) })
+	was, ok := p.skipUntil[id]
 	if until := now.Add(d); until.After(was) {
-		n.skipUntil[id] = until
+		p.skipUntil[id] = until
 	}
 	return !ok
 }
 
-func (n *peerPool) noteStoreLatency(took time.Duration) {
-	if n == nil {
+func (p *peerPool) noteStoreLatency(took time.Duration) {
+	if p == nil {
 		return
 	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.storeAverage == 0 {
-		n.storeAverage = took
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.storeAverage == 0 {
+		p.storeAverage = took
 	}
-	n.storeAverage += (took - n.storeAverage) / 8
+	p.storeAverage += (took - p.storeAverage) / 8
 }
 
 // storeLatency is how long the store takes for a block, on average.
-func (n *peerPool) storeLatency() time.Duration {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return cmp.Or(n.storeAverage, defaultStoreLatency)
+func (p *peerPool) storeLatency() time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return cmp.Or(p.storeAverage, defaultStoreLatency)
 }
 
 // rendezvousWeight orders the machines for a block (rendezvous hashing): all compute the same order,
 // and each block has another one.
 func rendezvousWeight(b sum, id uint64) uint64 {
-	x := binary.BigEndian.Uint64(b[8:]) ^ id // those of splitmix64
+	x := binary.BigEndian.Uint64(b[8:]) ^ id // mixed by the finalizer of splitmix64
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
 	x = (x ^ x>>27) * 0x94d049bb133111eb
 	return x ^ x>>31
@@ -122,8 +122,8 @@ func seedOf(id string) uint64 {
 	return h.Sum64()
 }
 
-// anchorsOf are the two blocks of a restore by which others find who has the same: those with
-// the smallest names. Of two checkpoints that share most blocks they are mostly the same.
+// anchorsOf returns the two blocks with the smallest hashes, which identify a checkpoint among peers
+// (MinHash): two checkpoints that share most blocks usually have the same anchors.
 func anchorsOf(all map[sum]bool) (least []sum) {
 	for s := range all {
 		i, _ := slices.BinarySearchFunc(least, s, func(a, b sum) int { return bytes.Compare(a[:], b[:]) })
@@ -137,7 +137,7 @@ func anchorsOf(all map[sum]bool) (least []sum) {
 
 const (
 	anchorCount = 2
-	// MaxMarks is the most that Marks returns.
+	// MaxMarks is the maximum length in bytes of what Cache.Marks returns.
 	MaxMarks = 20 * anchorCount * markSize
 	markSize = 4
 )

@@ -24,39 +24,36 @@ import (
 	checkpointv1 "github.com/volley-batch/volley/proto/volley/checkpoint/v1"
 )
 
-// ErrRanksOutOfStep: the ranks of a multi-node job have not made a checkpoint together, and will not make this
-// one.
+// ErrRanksOutOfStep means that the ranks of a multi-node job will not make this checkpoint, because not
+// all of them have saved its step.
 var ErrRanksOutOfStep = errors.New("no checkpoint: all ranks make one together, or none does")
 
-// Rank is the checkpoints of a multi-node job as one of its ranks uses them. All ranks share one
-// history: each checkpoint has a folder for each rank, named by its number.
+// Rank is one rank's view of the history of a multi-node job. All ranks share that history: each
+// checkpoint has a folder for each rank, named by its number.
 type Rank struct {
 	*History
 	rank, ranks uint32
-	// step is the one that shares are of, by rank, and added is when this rank began its own.
+	// step is the step being committed, added is when this rank began to upload its share, and shares are
+	// those read so far, by rank.
 	step   uint64
 	added  time.Time
 	shares map[uint32]*share
-	// next is the rank that is looked for first.
+	// next is the rank whose share is read first: the last one found missing.
 	next uint32
 }
 
 // FinalStep is the step of ranks that have ended. It comes after all others.
 const FinalStep = math.MaxUint64
 
-// Rank returns the history for one of so many ranks. All of them have opened it for the same
-// lease.
-func (l *History) Rank(rank, ranks uint32) *Rank { return &Rank{History: l, rank: rank, ranks: ranks} }
-
-// RankFolder is where a rank has its files in the checkpoints of its multi-node job.
+// RankFolder returns the folder of a rank in the checkpoints of its multi-node job.
 func RankFolder(rank uint64) string { return strconv.FormatUint(rank, 10) }
 
-func (k *Rank) folder() string { return RankFolder(uint64(k.rank)) }
+func (r *Rank) folder() string { return RankFolder(uint64(r.rank)) }
 
 // RestoreOwn is Restore for the files of this rank only.
-func (k *Rank) RestoreOwn(ctx context.Context, tree string) (*checkpointv1.Commit, error) {
-	dir := filepath.Join(tree, k.folder())
-	c, err := k.History.restore(ctx, k.folder(), dir)
+func (r *Rank) RestoreOwn(ctx context.Context, tree string) (*checkpointv1.Commit, error) {
+	dir := filepath.Join(tree, r.folder())
+	c, err := r.History.restore(ctx, r.folder(), dir)
 	if errors.Is(err, ErrNoCheckpoint) {
 		err = nil // there were fewer ranks
 	}
@@ -68,68 +65,62 @@ func (k *Rank) RestoreOwn(ctx context.Context, tree string) (*checkpointv1.Commi
 
 // Restore is History.Restore for the files of all ranks, since the attempt may have more or fewer
 // ranks than the one before. It makes the folder of this rank if there is none.
-func (k *Rank) Restore(ctx context.Context, tree string) (*checkpointv1.Commit, error) {
-	c, err := k.History.Restore(ctx, tree)
+func (r *Rank) Restore(ctx context.Context, tree string) (*checkpointv1.Commit, error) {
+	c, err := r.History.Restore(ctx, tree)
 	if err != nil {
 		return nil, err
 	}
 	own := map[string]*file{}
-	for path, f := range k.files {
-		if name, ok := strings.CutPrefix(path, k.folder()+"/"); ok {
+	for path, f := range r.stored.byPath {
+		if name, ok := strings.CutPrefix(path, r.folder()+"/"); ok {
 			f.path, own[name] = name, f
 		}
 	}
-	k.files = own
-	if err := os.Mkdir(filepath.Join(tree, k.folder()), 0o755); err != nil && !errors.Is(err, os.ErrExist) {
+	r.stored.byPath = own
+	if err := os.Mkdir(filepath.Join(tree, r.folder()), 0o755); err != nil && !errors.Is(err, os.ErrExist) {
 		return nil, err
 	}
 	return c, nil
 }
 
-// Commit does not return before all ranks have called it for the same step, and answers all
-// of them with the same checkpoint; ErrRanksOutOfStep: there is none. Steps grow, and a rank has one
-// try for each.
+// Commit blocks until all ranks have called it for the same step, and returns the same checkpoint to
+// each, or ErrRanksOutOfStep. Steps must increase, and a rank has one try for each.
 //
-// Ranks could be matched by counting their calls as well, as collectives are. But a call that
-// does not come through, since a worker is just replaced, would leave that rank one behind,
-// and all later checkpoints would be of two moments.
-func (k *Rank) Commit(ctx context.Context, dir string, step uint64, note *checkpointv1.Note, patience time.Duration) (*checkpointv1.Commit, error) {
-	if err := k.AddShare(ctx, dir, step, note); err != nil {
+// Calls are matched by step, not counted as in collective operations: a call that is lost while a worker
+// is replaced would leave that rank one behind, and all later checkpoints would mix two steps.
+func (r *Rank) Commit(ctx context.Context, dir string, step uint64, note *checkpointv1.Note, timeout time.Duration) (*checkpointv1.Commit, error) {
+	if err := r.AddShare(ctx, dir, step, note); err != nil {
 		return nil, err
 	}
-	c, err := k.awaitCommit(ctx, patience)
+	c, err := r.awaitCommit(ctx, timeout)
 	if err != nil {
-		clear(k.committedBlocks) // whatever the head has now
+		clear(r.stored.committedBlocks) // the head is unknown now
 	}
 	return c, err
 }
 
 // AddShare stores the directory of this rank as its share of a step. If that fails the other ranks are
 // told, so that they need not wait.
-func (k *Rank) AddShare(ctx context.Context, dir string, step uint64, note *checkpointv1.Note) error {
-	k.step, k.added, k.shares, k.next = step, k.repo.now(), map[uint32]*share{}, (k.rank+1)%k.ranks
-	files, sent, err := k.upload(ctx, dir, nil)
+func (r *Rank) AddShare(ctx context.Context, dir string, step uint64, note *checkpointv1.Note) error {
+	r.step, r.added, r.shares, r.next = step, r.repo.now(), map[uint32]*share{}, (r.rank+1)%r.ranks
+	files, sent, err := r.upload(ctx, dir, nil)
 	if err != nil {
 		if ctx.Err() == nil {
-			k.writeFailedShare(ctx, err)
+			r.writeFailedShare(ctx, err)
 		}
 		return err
 	}
 	m, c := manifestOf(files)
-	c.TimeMs, c.Lease, c.Node, c.Note, c.Sent = k.repo.now().UnixMilli(), k.attempt.Lease, k.attempt.Node, note, min(sent, c.GetBytes())
-	c.UntilMs = workUntilMs(files, note, k.added)
+	c.TimeMs, c.Lease, c.Node, c.Note, c.Sent = r.repo.now().UnixMilli(), r.attempt.Lease, r.attempt.Node, note, min(sent, c.GetBytes())
+	c.UntilMs = workUntilMs(files, note, r.added)
 	m.Share = &checkpointv1.Share{Commit: c}
-	if err := writeMessage(ctx, k.repo.store, k.shareKey(step, k.rank), m, objstore.Condition{Absent: true}); err != nil && !errors.Is(err, objstore.ErrCondition) {
+	if err := r.writeManifest(ctx, r.shareKey(step, r.rank), m); err != nil {
 		if ctx.Err() == nil {
-			k.writeFailedShare(ctx, err) // if it is there all the same, that counts
+			r.writeFailedShare(ctx, err) // no effect if the share was stored after all
 		}
 		return err
 	}
-	k.noteCounted(files)
-	clear(k.files)
-	for _, f := range files {
-		k.files[f.path] = f
-	}
+	r.stored.replace(files)
 	return nil
 }
 
@@ -138,16 +129,15 @@ const failedShareTimeout = 5 * time.Second
 
 // writeFailedShare tells the other ranks that this one has no share for the step, unless it has
 // written one. A rank that does not learn of it waits until its timeout.
-func (k *Rank) writeFailedShare(ctx context.Context, why error) {
+func (r *Rank) writeFailedShare(ctx context.Context, why error) {
 	ctx, cancel := context.WithTimeout(ctx, failedShareTimeout)
 	defer cancel()
 	m := &checkpointv1.Manifest{Version: manifestVersion, Share: &checkpointv1.Share{Failed: why.Error()}}
-	_ = writeMessage(ctx, k.repo.store, k.shareKey(k.step, k.rank), m, objstore.Condition{Absent: true})
+	_ = writeMessage(ctx, r.repo.store, r.shareKey(r.step, r.rank), m, objstore.Condition{Absent: true})
 }
 
-// How often ranks that wait look: for the checkpoint, from the first pause to the last; and
-// for the shares of others, because the rank that came last, which makes the checkpoint of
-// them, may have died.
+// Backoff of a waiting rank. It polls for the checkpoint, and less often for the other shares, because
+// the last rank, which should merge them, may have died.
 const (
 	firstCommitPoll = 20 * time.Millisecond
 	maxCommitPoll   = time.Second
@@ -156,19 +146,19 @@ const (
 )
 
 // awaitCommit waits for the checkpoint of the step.
-func (k *Rank) awaitCommit(ctx context.Context, patience time.Duration) (*checkpointv1.Commit, error) {
-	inner, cancel := context.WithTimeout(ctx, patience)
+func (r *Rank) awaitCommit(ctx context.Context, timeout time.Duration) (*checkpointv1.Commit, error) {
+	inner, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	began := time.Now()
-	look, every := began, firstShareCheck
+	nextShareCheck, every := began, firstShareCheck
 	var last error
 	for pause := firstCommitPoll; ; pause = min(2*pause, maxCommitPoll) {
-		c, err := k.findCommit(inner)
-		if now := time.Now(); c == nil && err == nil && !now.Before(look) {
-			if c, err = k.MergeShares(inner); c == nil && err == nil && now.After(began.Add(firstShareCheck)) {
-				c, err = k.checkPassed(inner)
+		c, err := r.findCommit(inner)
+		if now := time.Now(); c == nil && err == nil && !now.Before(nextShareCheck) {
+			if c, err = r.MergeShares(inner); c == nil && err == nil && now.After(began.Add(firstShareCheck)) {
+				c, err = r.checkStepSkipped(inner)
 			}
-			look, every = now.Add(every), min(2*every, maxShareCheck)
+			nextShareCheck, every = now.Add(every), min(2*every, maxShareCheck)
 		}
 		if c != nil || errors.Is(err, ErrFenced) || errors.Is(err, ErrRanksOutOfStep) || errors.Is(err, ErrCorrupt) {
 			return c, err
@@ -186,37 +176,37 @@ func (k *Rank) awaitCommit(ctx context.Context, patience time.Duration) (*checkp
 		case last != nil:
 			return nil, fmt.Errorf("the store has not answered within %s: %w", waited, last)
 		default:
-			return nil, fmt.Errorf("%w: rank %d has not come to step %d within %s", ErrRanksOutOfStep, k.next, k.step, waited)
+			return nil, fmt.Errorf("%w: rank %d has not come to step %d within %s", ErrRanksOutOfStep, r.next, r.step, waited)
 		}
 	}
 }
 
 // findCommit returns the checkpoint of the step, if it exists; ErrRanksOutOfStep: there will be none.
-func (k *Rank) findCommit(ctx context.Context) (*checkpointv1.Commit, error) {
-	h, _, err := k.repo.readHead(ctx, k.name)
+func (r *Rank) findCommit(ctx context.Context) (*checkpointv1.Commit, error) {
+	head, _, err := r.repo.readHead(ctx, r.name)
 	if err != nil {
 		return nil, err
 	}
-	if h.GetLease() > k.attempt.Lease {
-		return nil, fmt.Errorf("%w: lease %d, this is %d", ErrFenced, h.GetLease(), k.attempt.Lease)
+	if head.GetLease() > r.attempt.Lease {
+		return nil, fmt.Errorf("%w: lease %d, this is %d", ErrFenced, head.GetLease(), r.attempt.Lease)
 	}
-	c, over := stepOf(h, k.attempt.Lease, k.step)
+	c, over := findStep(head, r.attempt.Lease, r.step)
 	if c == nil && over {
-		return nil, k.errLate()
+		return nil, r.errLate()
 	}
 	if c != nil {
-		k.adoptHead(h)
+		r.adoptHead(head)
 	}
 	return c, nil
 }
 
-func (k *Rank) errLate() error {
-	return fmt.Errorf("%w: there is one of a later step than %d already", ErrRanksOutOfStep, k.step)
+func (r *Rank) errLate() error {
+	return fmt.Errorf("%w: there is one of a later step than %d already", ErrRanksOutOfStep, r.step)
 }
 
-// stepOf finds the checkpoint of a step. over: it is there, or one of a later step is. The
-// newest is always in the head, so one that comes too late finds out.
-func stepOf(h *checkpointv1.Head, lease, step uint64) (c *checkpointv1.Commit, over bool) {
+// findStep returns the checkpoint of a step. over reports that this step or a later one is committed. The
+// newest checkpoint is always in the head, so a late rank always finds out.
+func findStep(h *checkpointv1.Head, lease, step uint64) (c *checkpointv1.Commit, over bool) {
 	for _, c := range h.GetCommits() {
 		if c.GetLease() != lease || c.GetRanks() == 0 {
 			continue
@@ -230,14 +220,9 @@ func stepOf(h *checkpointv1.Head, lease, step uint64) (c *checkpointv1.Commit, o
 }
 
 // adoptHead notes a head with the checkpoint that contains this rank's last share.
-func (k *Rank) adoptHead(h *checkpointv1.Head) {
-	k.head = h
-	clear(k.committedBlocks)
-	for _, f := range k.files {
-		for _, b := range f.blocks {
-			k.committedBlocks[b] = true
-		}
-	}
+func (r *Rank) adoptHead(head *checkpointv1.Head) {
+	r.head = head
+	r.stored.markBlocksCommitted()
 }
 
 // share is what a rank has added for a step.
@@ -246,24 +231,24 @@ type share struct {
 	at time.Time // by the clock of the store
 }
 
-func (k *Rank) shareKey(step uint64, rank uint32) string {
-	return fmt.Sprintf("%s%d.%d", k.sharePrefix(), step, rank)
+func (r *Rank) shareKey(step uint64, rank uint32) string {
+	return fmt.Sprintf("%s%d.%d", r.sharePrefix(), step, rank)
 }
 
-func (k *Rank) sharePrefix() string { return manifestKey(k.name, fmt.Sprintf("%d.", k.attempt.Lease)) }
+func (r *Rank) sharePrefix() string { return manifestKey(r.name, fmt.Sprintf("%d.", r.attempt.Lease)) }
 
 // maxShareReads bounds how many shares are read at once.
 const maxShareReads = 16
 
-// readShares reads the shares of the other ranks, and says whether all exist. It stops soon after
-// the first that does not, and begins with that the next time: a thousand ranks that come one
-// after the other would read a million objects.
-func (k *Rank) readShares(ctx context.Context) (bool, error) {
+// readShares reads the shares of the other ranks, and reports whether all exist. It stops soon after the
+// first missing one and starts there the next time: otherwise a thousand ranks that arrive one by one
+// would read a million objects.
+func (r *Rank) readShares(ctx context.Context) (bool, error) {
 	for n := 1; ; n = min(2*n, maxShareReads) {
 		var want []uint32
-		for i := range k.ranks {
-			rank := (k.next + i) % k.ranks
-			if k.shares[rank] == nil {
+		for i := range r.ranks {
+			rank := (r.next + i) % r.ranks
+			if r.shares[rank] == nil {
 				if want = append(want, rank); len(want) == n {
 					break
 				}
@@ -276,7 +261,7 @@ func (k *Rank) readShares(ctx context.Context) (bool, error) {
 		g, gctx := errgroup.WithContext(ctx)
 		for i, rank := range want {
 			g.Go(func() (err error) {
-				found[i], err = k.readShare(gctx, rank)
+				found[i], err = r.readShare(gctx, rank)
 				return err
 			})
 		}
@@ -286,9 +271,9 @@ func (k *Rank) readShares(ctx context.Context) (bool, error) {
 		missing := false
 		for i, s := range found {
 			if s != nil {
-				k.shares[want[i]] = s
+				r.shares[want[i]] = s
 			} else if !missing {
-				missing, k.next = true, want[i]
+				missing, r.next = true, want[i]
 			}
 		}
 		if missing {
@@ -298,9 +283,9 @@ func (k *Rank) readShares(ctx context.Context) (bool, error) {
 }
 
 // readShare returns nil if the rank has not added its share yet.
-func (k *Rank) readShare(ctx context.Context, rank uint32) (*share, error) {
+func (r *Rank) readShare(ctx context.Context, rank uint32) (*share, error) {
 	m := &checkpointv1.Manifest{}
-	o, err := readObject(ctx, k.repo.store, k.shareKey(k.step, rank), m)
+	o, err := readObject(ctx, r.repo.store, r.shareKey(r.step, rank), m)
 	if errors.Is(err, objstore.ErrNotFound) {
 		return nil, nil //nolint:nilnil // it is not there yet
 	}
@@ -317,94 +302,90 @@ func (k *Rank) readShare(ctx context.Context, rank uint32) (*share, error) {
 // some rank has not added its own, or nothing has changed since the last checkpoint. Several
 // ranks may call it at once: one of them updates the head, and all find the same checkpoint in
 // it.
-func (k *Rank) MergeShares(ctx context.Context) (*checkpointv1.Commit, error) {
-	if all, err := k.readShares(ctx); err != nil || !all {
+func (r *Rank) MergeShares(ctx context.Context) (*checkpointv1.Commit, error) {
+	if all, err := r.readShares(ctx); err != nil || !all {
 		return nil, err
 	}
-	m, c, err := k.buildMergedManifest()
+	m, c, err := r.buildMergedManifest()
 	if err != nil {
 		return nil, err
 	}
-	if k.step == FinalStep {
+	if r.step == FinalStep {
 		// An unchanged final state must not displace a checkpoint with a step and metrics.
-		if same, err := k.sameAsLast(ctx, m); same || err != nil {
+		if same, err := r.sameAsLast(ctx, m); same || err != nil {
 			return nil, err
 		}
 	}
-	// A name of this rank's own, see History.Commit.
-	c.Manifest = fmt.Sprintf("%d-%d-%x", k.attempt.Lease, k.rank, k.repo.now().UnixNano())
-	if err := writeMessage(ctx, k.repo.store, manifestKey(k.name, c.GetManifest()), m, objstore.Condition{Absent: true}); err != nil && !errors.Is(err, objstore.ErrCondition) {
+	// A name that is unique to this rank and try, see History.commit.
+	c.Manifest = fmt.Sprintf("%d-%d-%x", r.attempt.Lease, r.rank, r.repo.now().UnixNano())
+	if err := r.writeManifest(ctx, manifestKey(r.name, c.GetManifest()), m); err != nil {
 		return nil, err
 	}
 	var gone []string
 	var done *checkpointv1.Commit
 	late := false
-	if err := k.updateHead(ctx, func(h *checkpointv1.Head) {
+	if err := r.updateHead(ctx, func(head *checkpointv1.Head) {
 		gone = nil
-		if done, late = stepOf(h, k.attempt.Lease, k.step); late {
+		if done, late = findStep(head, r.attempt.Lease, r.step); late {
 			return // another rank was first, or an answer was lost
 		}
-		c.Number = 1
-		if n := len(h.GetCommits()); n > 0 {
-			c.Number = h.GetCommits()[n-1].GetNumber() + 1
-		}
-		h.Commits, gone = k.attempt.Keep.apply(append(h.GetCommits(), c))
+		gone = appendCommit(head, c, r.attempt.Keep)
 		done = c
 	}); err != nil {
 		return nil, err
 	}
 	if done == nil {
-		return nil, k.errLate()
+		return nil, r.errLate()
 	}
-	k.adoptHead(k.head)
+	r.adoptHead(r.head)
 	if done.GetManifest() != c.GetManifest() {
 		gone = append(gone, c.GetManifest())
 	}
 	for i, name := range gone {
-		gone[i] = manifestKey(k.name, name)
+		gone[i] = manifestKey(r.name, name)
 	}
-	for rank := range k.ranks {
-		gone = append(gone, k.shareKey(k.step, rank))
+	for rank := range r.ranks {
+		gone = append(gone, r.shareKey(r.step, rank))
 	}
-	// What is left behind costs a little room until Collect finds it.
-	_ = k.repo.store.Delete(ctx, gone...)
+	// What is left behind is harmless until Collect finds it.
+	_ = r.repo.store.Delete(ctx, gone...)
 	return done, nil
 }
 
-// checkPassed returns ErrRanksOutOfStep if the rank that is waited for has passed this step, or has ended:
+// checkStepSkipped returns ErrRanksOutOfStep if the rank that is waited for has passed this step, or has ended:
 // it will not add a share any more.
-func (k *Rank) checkPassed(ctx context.Context) (*checkpointv1.Commit, error) {
-	for o, err := range k.repo.store.List(ctx, k.sharePrefix()) {
+func (r *Rank) checkStepSkipped(ctx context.Context) (*checkpointv1.Commit, error) {
+	for o, err := range r.repo.store.List(ctx, r.sharePrefix()) {
 		if err != nil {
 			return nil, err
 		}
 		var step uint64
 		var rank uint32
-		if n, _ := fmt.Sscanf(strings.TrimPrefix(o.Key, k.sharePrefix()), "%d.%d", &step, &rank); n < 2 || rank != k.next || step <= k.step {
+		if n, _ := fmt.Sscanf(strings.TrimPrefix(o.Key, r.sharePrefix()), "%d.%d", &step, &rank); n < 2 || rank != r.next || step <= r.step {
 			continue
 		}
-		// It may have come just before that, and all of them with it.
-		if s, err := k.readShare(ctx, rank); s != nil || err != nil {
+		// The rank may have added its share just before it went on, and the checkpoint may be made.
+		if s, err := r.readShare(ctx, rank); s != nil || err != nil {
 			return nil, err
 		}
-		if c, err := k.findCommit(ctx); c != nil || err != nil {
+		if c, err := r.findCommit(ctx); c != nil || err != nil {
 			return c, err
 		}
 		if step == FinalStep {
-			return nil, fmt.Errorf("%w: rank %d has ended without step %d", ErrRanksOutOfStep, rank, k.step)
+			return nil, fmt.Errorf("%w: rank %d has ended without step %d", ErrRanksOutOfStep, rank, r.step)
 		}
-		return nil, fmt.Errorf("%w: rank %d is at step %d, and this one at %d", ErrRanksOutOfStep, rank, step, k.step)
+		return nil, fmt.Errorf("%w: rank %d is at step %d, and this one at %d", ErrRanksOutOfStep, rank, step, r.step)
 	}
 	return nil, nil //nolint:nilnil // it may still come
 }
 
 // buildMergedManifest makes one checkpoint of the shares of all ranks.
-func (k *Rank) buildMergedManifest() (*checkpointv1.Manifest, *checkpointv1.Commit, error) {
+func (r *Rank) buildMergedManifest() (*checkpointv1.Manifest, *checkpointv1.Commit, error) {
 	var files []*file
-	sum := &checkpointv1.Commit{TimeMs: k.repo.now().UnixMilli(), Lease: k.attempt.Lease, Node: k.attempt.Node, Ranks: k.ranks, Of: k.step}
-	first, last := k.shares[0].at, k.shares[0].at
-	for rank := range k.ranks {
-		s := k.shares[rank]
+	sum := &checkpointv1.Commit{TimeMs: r.repo.now().UnixMilli(), Lease: r.attempt.Lease, Node: r.attempt.Node, Ranks: r.ranks, Of: r.step}
+	first, last := r.shares[0].at, r.shares[0].at
+	for rank := range r.ranks {
+		s := r.shares[rank]
 		if why := s.GetShare().GetFailed(); why != "" {
 			return nil, nil, fmt.Errorf("%w: rank %d: %s", ErrRanksOutOfStep, rank, why)
 		}
@@ -417,7 +398,7 @@ func (k *Rank) buildMergedManifest() (*checkpointv1.Manifest, *checkpointv1.Comm
 		c := s.GetShare().GetCommit()
 		sum.Sent += c.GetSent()
 		if at := WorkUntil(c).UnixMilli(); rank == 0 || at < sum.GetUntilMs() {
-			sum.UntilMs = at // all go on from there
+			sum.UntilMs = at // the earliest, since all ranks resume together
 		}
 		mergeNote(sum, c.GetNote())
 		own, err := filesOf(s.Manifest)
@@ -431,24 +412,24 @@ func (k *Rank) buildMergedManifest() (*checkpointv1.Manifest, *checkpointv1.Comm
 		}
 		files = append(files, own...)
 	}
-	if last.Sub(first)+k.repo.now().Sub(k.added) > lookupValidFor {
+	if last.Sub(first)+r.repo.now().Sub(r.added) > lookupValidFor {
 		return nil, nil, fmt.Errorf("%w: some ranks came %s later than others, and what those have sent may be gone", ErrRanksOutOfStep, last.Sub(first).Round(time.Second))
 	}
 	m, c := manifestOf(files)
-	sum.Files, sum.Bytes = c.GetFiles()-uint64(k.ranks), c.GetBytes()
+	sum.Files, sum.Bytes = c.GetFiles()-uint64(r.ranks), c.GetBytes()
 	return m, sum, nil
 }
 
 // mergeNote adds the note of a rank to the checkpoint. Of each metric, the value of the lowest rank
 // counts.
-func mergeNote(sum *checkpointv1.Commit, said *checkpointv1.Note) {
-	if said == nil {
+func mergeNote(sum *checkpointv1.Commit, note *checkpointv1.Note) {
+	if note == nil {
 		return
 	}
 	if sum.GetNote() == nil {
-		sum.Note = &checkpointv1.Note{Step: said.Step, Metrics: map[string]float64{}}
+		sum.Note = &checkpointv1.Note{Step: note.Step, Metrics: map[string]float64{}}
 	}
-	for name, v := range said.GetMetrics() {
+	for name, v := range note.GetMetrics() {
 		if _, ok := sum.GetNote().GetMetrics()[name]; !ok {
 			sum.Note.Metrics[name] = v
 		}
@@ -456,16 +437,16 @@ func mergeNote(sum *checkpointv1.Commit, said *checkpointv1.Note) {
 }
 
 // sameAsLast says whether the newest checkpoint has the same files.
-func (k *Rank) sameAsLast(ctx context.Context, m *checkpointv1.Manifest) (bool, error) {
-	commits, err := k.repo.Commits(ctx, k.name)
+func (r *Rank) sameAsLast(ctx context.Context, m *checkpointv1.Manifest) (bool, error) {
+	commits, err := r.repo.Commits(ctx, r.name)
 	if err != nil || len(commits) == 0 {
 		return false, err
 	}
 	last := commits[len(commits)-1]
-	if last.GetRanks() != k.ranks {
+	if last.GetRanks() != r.ranks {
 		return false, nil
 	}
-	was, err := k.repo.readManifest(ctx, k.name, last)
+	was, err := r.repo.readManifest(ctx, r.name, last)
 	if err != nil {
 		return false, err
 	}

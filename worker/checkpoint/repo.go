@@ -4,15 +4,18 @@ package checkpoint
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"iter"
 	"log/slog"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -21,44 +24,78 @@ import (
 	checkpointv1 "github.com/volley-batch/volley/proto/volley/checkpoint/v1"
 )
 
-// Errors beside those of the store.
+// Errors of this package. Those of the store are passed on.
 var (
-	// ErrFenced: a later attempt of the task writes its checkpoints now.
+	// ErrFenced means that a later attempt of the task has opened the history.
 	ErrFenced = errors.New("a later attempt of the task has taken over its checkpoints")
-	// ErrNeverQuiet: files changed whenever they were read.
+	// ErrNeverQuiet means that files changed every time they were read.
 	ErrNeverQuiet = errors.New("files change all the time")
-	// ErrCorrupt: what is in the store is not what was written.
+	// ErrCorrupt means that an object in the store is damaged.
 	ErrCorrupt = errors.New("damaged checkpoint")
-	// ErrBehind: the store answers with older checkpoints than there are, or with none.
+	// ErrBehind means that the store lacks a checkpoint that the task is known to have made.
 	ErrBehind = errors.New("the store is behind")
-	// ErrNoCheckpoint: there is no such checkpoint.
+	// ErrNoCheckpoint means that the requested checkpoint does not exist.
 	ErrNoCheckpoint = errors.New("no such checkpoint")
 )
 
-// Repo is the checkpoints in a store. It may be used from several goroutines.
+// Repo is the checkpoint repository in an object store. It is safe for concurrent use.
 type Repo struct {
 	store  objstore.Store
 	blocks *blockStore
 	now    func() time.Time
 }
 
-// NewRepo reads and writes nothing yet.
+// NewRepo returns the repository in a store, without accessing the store.
 func NewRepo(store objstore.Store) *Repo { return newRepo(store, time.Now) }
+
+func newRepo(store objstore.Store, now func() time.Time) *Repo {
+	return &Repo{store: store, now: now, blocks: &blockStore{store: store, now: now, found: map[sum]foundBlock{}, bufferPool: newBufferPool()}}
+}
 
 // UseCache keeps restored blocks in a cache, and restores from it.
 func (r *Repo) UseCache(c *Cache) { r.blocks.cache = c }
 
-func newRepo(store objstore.Store, now func() time.Time) *Repo {
-	return &Repo{store: store, now: now, blocks: &blockStore{store: store, now: now, found: map[sum]foundBlock{}, bufferPool: newBuffers()}}
+// UsePeers makes later restores try the caches of peers before the store.
+func (r *Repo) UsePeers(p Peers, log *slog.Logger) {
+	r.blocks.pool = &peerPool{Peers: p, log: log, skipUntil: map[string]time.Time{}}
 }
 
-const historiesPrefix = "lines/"
+// RestoredBytes returns the totals of all restores from this repository.
+func (r *Repo) RestoredBytes() RestoredBytes { return r.blocks.total.load() }
 
-func headKey(history string) string { return historiesPrefix + history + "/head" }
+// Open takes over the history of a task, which fences off all earlier attempts. It returns ErrFenced if a
+// later attempt has opened it, and ErrBehind, without a change, if the store lacks checkpoint
+// attempt.KnownNumber.
+func (r *Repo) Open(ctx context.Context, name string, attempt Attempt) (*History, error) {
+	h := newHistory(r, name, attempt)
+	var first *checkpointv1.Commit
+	if len(attempt.From) > 0 {
+		head, _, err := r.readHead(ctx, name)
+		if err == nil {
+			err = attempt.checkBehind(head)
+		}
+		if err == nil && head.GetLease() == 0 {
+			first, err = h.inherit(ctx)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	if err := h.updateHeadIf(ctx, attempt.checkBehind, func(head *checkpointv1.Head) {
+		// The inherited checkpoint is added only when the head is created, so a task never inherits
+		// twice, even after its checkpoints were removed.
+		if head.GetLease() == 0 && first != nil {
+			head.Commits = append(head.Commits, first)
+		}
+		head.Lease = attempt.Lease
+	}); err != nil {
+		return nil, err // a history without its head would look like one without checkpoints
+	}
+	h.lastQuiet.load(h.isNewerThanLast)
+	return h, nil
+}
 
-func manifestKey(history, name string) string { return historiesPrefix + history + "/" + name }
-
-// Histories are the names of all histories that begin with a prefix, in order.
+// Histories yields the names of all histories with a prefix, in order.
 func (r *Repo) Histories(ctx context.Context, prefix string) iter.Seq2[string, error] {
 	return func(yield func(string, error) bool) {
 		for o, err := range r.store.List(ctx, historiesPrefix+prefix) {
@@ -73,34 +110,99 @@ func (r *Repo) Histories(ctx context.Context, prefix string) iter.Seq2[string, e
 	}
 }
 
-// Commits are the checkpoints of a history, oldest first; none if it does not exist.
+// Commits returns the checkpoints of a history, oldest first; none if it does not exist.
 func (r *Repo) Commits(ctx context.Context, history string) ([]*checkpointv1.Commit, error) {
 	h, _, err := r.readHead(ctx, history)
 	return h.GetCommits(), err
 }
 
-// readHead reads the head of a history and its tag. Without one, both are empty.
-func (r *Repo) readHead(ctx context.Context, history string) (*checkpointv1.Head, string, error) {
-	h := &checkpointv1.Head{}
-	tag, err := readMessage(ctx, r.store, headKey(history), h)
-	if errors.Is(err, objstore.ErrNotFound) {
-		return h, "", nil
-	}
-	return h, tag, err
+// Get writes the checkpoint with a number into dir, without taking over its history; 0: the newest.
+func (r *Repo) Get(ctx context.Context, history string, number uint64, dir string) (*checkpointv1.Commit, error) {
+	return r.GetFolder(ctx, history, number, "", dir)
 }
 
-func (r *Repo) readManifest(ctx context.Context, history string, c *checkpointv1.Commit) (*checkpointv1.Manifest, error) {
-	m := &checkpointv1.Manifest{}
-	if _, err := readMessage(ctx, r.store, manifestKey(history, c.GetManifest()), m); err != nil {
+// GetFolder is Get for one folder of a checkpoint, or for all of it if folder is empty. The returned
+// commit counts only the files written.
+func (r *Repo) GetFolder(ctx context.Context, history string, number uint64, folder, dir string) (*checkpointv1.Commit, error) {
+	commits, err := r.Commits(ctx, history)
+	if err != nil {
 		return nil, err
 	}
-	if m.GetVersion() != manifestVersion {
-		return nil, fmt.Errorf("checkpoint %d of %s is of version %d; this program reads %d", c.GetNumber(), history, m.GetVersion(), manifestVersion)
+	i := len(commits) - 1
+	if number > 0 {
+		i = slices.IndexFunc(commits, func(c *checkpointv1.Commit) bool { return c.GetNumber() == number })
 	}
-	return m, nil
+	if i < 0 {
+		return nil, fmt.Errorf("%w: %d of %s", ErrNoCheckpoint, number, history)
+	}
+	files, err := r.restore(ctx, &download{blockStore: r.blocks}, history, commits[i], folder, dir)
+	c := proto.CloneOf(commits[i])
+	if folder != "" {
+		c.Files, c.Bytes = uint64(len(files)), 0
+		for _, f := range files {
+			c.Bytes += uint64(f.stamp.size)
+		}
+	}
+	return c, err
 }
 
-// Pin keeps a checkpoint whatever the rules say, or no longer.
+// PartPrefix begins the name of the temporary directory into which a checkpoint is restored, beside its
+// destination.
+const PartPrefix = ".checkpoint-"
+
+func (r *Repo) restore(ctx context.Context, t *download, history string, c *checkpointv1.Commit, folder, dir string) (files []*file, err error) {
+	if there, err := os.ReadDir(dir); len(there) > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, cmp.Or(err, error(&fs.PathError{Op: "restore into", Path: dir, Err: fs.ErrExist}))
+	}
+	m, err := r.readManifest(ctx, history, c)
+	if err != nil {
+		return nil, err
+	}
+	if files, err = filesOf(m); err != nil {
+		return nil, fmt.Errorf("checkpoint %d of %s: %w", c.GetNumber(), history, err)
+	}
+	if folder != "" {
+		if files = inFolder(files, folder); files == nil {
+			return nil, fmt.Errorf("%w: %d of %s has no folder %s", ErrNoCheckpoint, c.GetNumber(), history, folder)
+		}
+	}
+	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
+		return nil, err
+	}
+	// Restore beside dir and rename, so that a task never sees a partial checkpoint.
+	part, err := os.MkdirTemp(filepath.Dir(dir), PartPrefix)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(part)) }()
+	if err := t.writeFiles(ctx, part, files); err != nil {
+		return nil, fmt.Errorf("restore checkpoint %d of %s: %w", c.GetNumber(), history, err)
+	}
+	if err := os.Chmod(part, 0o755); err != nil {
+		return nil, err
+	}
+	if err := os.Remove(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err // it is not empty
+	}
+	return files, os.Rename(part, dir)
+}
+
+// inFolder returns the files below a folder, with paths made relative to it; nil: there is no such
+// folder.
+func inFolder(files []*file, folder string) (in []*file) {
+	for _, f := range files {
+		if f.path == folder && f.mode.IsDir() {
+			in = []*file{}
+		}
+		if name, ok := strings.CutPrefix(f.path, folder+"/"); ok {
+			f.path = name
+			in = append(in, f)
+		}
+	}
+	return in
+}
+
+// Pin sets whether a checkpoint is exempt from the retention policy.
 func (r *Repo) Pin(ctx context.Context, history string, number uint64, pinned bool) error {
 	_, err := r.updateHead(ctx, history, func(h *checkpointv1.Head) error {
 		i := slices.IndexFunc(h.GetCommits(), func(c *checkpointv1.Commit) bool { return c.GetNumber() == number })
@@ -120,7 +222,7 @@ func (r *Repo) Drop(ctx context.Context, history string) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	// The head first: without it the others are leftovers, as after a crash.
+	// Delete the head first: the manifests are then garbage for Collect, even after a crash.
 	keys := []string{headKey(history)}
 	for _, c := range commits {
 		keys = append(keys, manifestKey(history, c.GetManifest()))
@@ -164,12 +266,51 @@ func (r *Repo) Remove(ctx context.Context, history string, number uint64, pinned
 	return len(gone), stayed, errors.Join(err, r.store.Delete(ctx, gone...))
 }
 
+// Collect deletes the blocks that no checkpoint uses, in the two steps that the package comment
+// describes. With dry it only reports what it would do. Of two concurrent runs, one returns an error that
+// wraps objstore.ErrCondition.
+func (r *Repo) Collect(ctx context.Context, dry bool) (CollectStats, error) {
+	now, err := storeTime(ctx, r.store)
+	if err != nil {
+		return CollectStats{}, err
+	}
+	g := &collector{repo: r, now: now, live: map[block]bool{}, unreferenced: map[string]time.Time{}, marked: map[string]bool{}}
+	err = g.run(ctx, dry)
+	return g.stats, err
+}
+
+const historiesPrefix = "lines/"
+
+func headKey(history string) string { return historiesPrefix + history + "/head" }
+
+func manifestKey(history, name string) string { return historiesPrefix + history + "/" + name }
+
+// readHead reads the head of a history and its tag. Without one, both are empty.
+func (r *Repo) readHead(ctx context.Context, history string) (*checkpointv1.Head, string, error) {
+	h := &checkpointv1.Head{}
+	tag, err := readMessage(ctx, r.store, headKey(history), h)
+	if errors.Is(err, objstore.ErrNotFound) {
+		return h, "", nil
+	}
+	return h, tag, err
+}
+
+func (r *Repo) readManifest(ctx context.Context, history string, c *checkpointv1.Commit) (*checkpointv1.Manifest, error) {
+	m := &checkpointv1.Manifest{}
+	if _, err := readMessage(ctx, r.store, manifestKey(history, c.GetManifest()), m); err != nil {
+		return nil, err
+	}
+	if m.GetVersion() != manifestVersion {
+		return nil, fmt.Errorf("checkpoint %d of %s is of version %d; this program reads %d", c.GetNumber(), history, m.GetVersion(), manifestVersion)
+	}
+	return m, nil
+}
+
 // headUpdateTries is how often a head is written again after another writer was faster.
 const headUpdateTries = 20
 
-// updateHead changes a head by compare-and-set. After another writer was faster it calls change
-// again, with the new head. An answer can be lost, so change must find out whether it has been
-// applied already.
+// updateHead changes a head by compare-and-set. After a conflict it calls change again with the new head.
+// A response can be lost, so change must detect that it has been applied already.
 func (r *Repo) updateHead(ctx context.Context, history string, change func(*checkpointv1.Head) error) (*checkpointv1.Head, error) {
 	var last error
 	for range headUpdateTries {
@@ -226,17 +367,4 @@ func writeMessage(ctx context.Context, s objstore.Store, key string, m proto.Mes
 	}
 	_, err = s.Put(ctx, key, bytes.NewReader(data), cond)
 	return err
-}
-
-// byteCounter counts bytes from several goroutines.
-type byteCounter struct{ n atomic.Int64 }
-
-func (c *byteCounter) add(n int) { c.n.Add(int64(n)) }
-
-// RestoredBytes sums up the origins of all restores of this repository.
-func (r *Repo) RestoredBytes() RestoredBytes { return r.blocks.total.load() }
-
-// UsePeers has later restores get blocks from the caches of other machines first.
-func (r *Repo) UsePeers(p Peers, log *slog.Logger) {
-	r.blocks.pool = &peerPool{Peers: p, log: log, skipUntil: map[string]time.Time{}}
 }

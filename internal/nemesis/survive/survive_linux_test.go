@@ -65,7 +65,7 @@ func build(t *testing.T) string {
 	var args []string
 	if *guard != 0 {
 		const name = "../../../worker/checkpoint/block.go"
-		const old = "const Guard = 24 * time.Hour\n"
+		const old = "const DeleteDelay = 24 * time.Hour\n"
 		b, err := os.ReadFile(name)
 		if err != nil || !strings.Contains(string(b), old) {
 			t.Fatalf("%s has no %q: %v", name, old, err)
@@ -75,7 +75,7 @@ func build(t *testing.T) string {
 			t.Fatal(err)
 		}
 		overlay, err := buildtest.Overlay(t.TempDir(), map[string]string{
-			from: strings.Replace(string(b), old, fmt.Sprintf("const Guard time.Duration = %d\n", *guard), 1),
+			from: strings.Replace(string(b), old, fmt.Sprintf("const DeleteDelay time.Duration = %d\n", *guard), 1),
 		})
 		if err != nil {
 			t.Fatal(err)

@@ -24,15 +24,15 @@ type file struct {
 	stamp  stamp
 	target string // of a symbolic link
 	blocks []block
-	offset uint32 // of a packed file
+	offset uint32 // of a small file, within its block
 	// sentAhead is how many of its bytes Sync has sent and no checkpoint has counted yet.
 	sentAhead uint64
-	// copied has its content; nil: it is read where it lies.
+	// copied is a copy of its content; nil: it is read from the directory.
 	copied io.ReaderAt
-	// saving: it is open for writing, and may be half of what it will be.
+	// saving is set if it is open for writing and may be incomplete.
 	saving bool
-	// log: it stays open, and only grows. What it had when it was listed is whole.
-	log bool
+	// isLog is set if it stays open and is only appended to, so that the listed length is a valid state.
+	isLog bool
 }
 
 func (f *file) isSmall() bool { return f.mode.IsRegular() && f.stamp.size < smallFileBytes }
@@ -45,14 +45,14 @@ type stamp struct {
 	inode             uint64
 }
 
-// maxReadTries is how often a file is read that changes meanwhile.
+// maxReadTries is how often a commit reads a file that keeps changing.
 const maxReadTries = 3
 
-// listTree is the tree below a directory, folders before what is in them, without content.
-// Sockets, pipes and devices are left out: they mean nothing elsewhere.
+// listTree lists a directory recursively, each folder before its contents. Sockets, pipes and devices are
+// skipped: they mean nothing on another machine.
 //
-// The task may be at work in it, and may be hostile to a worker with more rights than it
-// has: no link is followed out of the directory, here or when files are read.
+// The task may be changing the directory, and may attack a worker that has more privileges. So no link
+// out of the directory is followed, here or when files are read.
 func listTree(root *os.Root) (files []*file, err error) { return listIn(root, ".", nil) }
 
 func listIn(root *os.Root, dir string, files []*file) ([]*file, error) {
@@ -78,9 +78,9 @@ func listIn(root *os.Root, dir string, files []*file) ([]*file, error) {
 	return files, nil
 }
 
-// listFolder is what lies in one folder. Its files are looked up in it: from the top, each
-// would cost a system call for every folder above it. It is closed before those below are
-// opened, or a task could have the worker run out of descriptors by their depth.
+// listFolder lists one folder. Entries are looked up relative to it, since a lookup from the root costs a
+// system call for each level. It is closed before its subfolders are opened, or a deep tree could exhaust
+// the worker's descriptors.
 func listFolder(root *os.Root, dir string) (files []*file, err error) {
 	in, err := root.OpenRoot(dir)
 	if err != nil {
@@ -125,8 +125,8 @@ func listFolder(root *os.Root, dir string) (files []*file, err error) {
 	return files, nil
 }
 
-// relativeTarget is where a link with an absolute target leads, from the link on if that is inside
-// the directory top: the next attempt has it in another place.
+// relativeTarget makes an absolute link target relative if it is inside the directory top, which has
+// another path in the next attempt.
 func relativeTarget(top string, link *file) string {
 	resolved, _ := filepath.EvalSymlinks(top) // programs often resolve the paths that they are given
 	for _, dir := range []string{top, resolved} {
@@ -139,7 +139,7 @@ func relativeTarget(top string, link *file) string {
 	return link.target
 }
 
-// errChanged: a file is not as it was listed.
+// errChanged means that a file has changed since it was listed.
 var errChanged = errors.New("it changed while it was read")
 
 func (f *file) checkUnchanged(in *os.File) error {
@@ -147,18 +147,18 @@ func (f *file) checkUnchanged(in *os.File) error {
 	if err != nil {
 		return err
 	}
-	if !info.Mode().IsRegular() || !f.isStill(stampOf(info)) {
+	if !info.Mode().IsRegular() || !f.matches(stampOf(info)) {
 		return fmt.Errorf("%s: %w", f.path, errChanged)
 	}
 	return nil
 }
 
-// isStill says whether what was listed of the file is there as it was.
-func (f *file) isStill(now stamp) bool {
-	return now == f.stamp || f.log && now.inode == f.stamp.inode && now.size >= f.stamp.size
+// matches reports whether the listed content of the file is still there, given its current stamp.
+func (f *file) matches(now stamp) bool {
+	return now == f.stamp || f.isLog && now.inode == f.stamp.inode && now.size >= f.stamp.size
 }
 
-// openFile opens one to read it, and does not wait for who writes to a pipe.
+// openFile opens a file for reading. It neither follows a final link nor blocks on a named pipe.
 func openFile(root *os.Root, path string) (*os.File, error) {
 	return root.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_NOFOLLOW, 0)
 }

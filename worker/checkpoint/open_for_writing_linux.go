@@ -9,9 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// isOpenForWriting says whether somebody has the file open for writing: then the kernel gives no
-// lease to read it. The lease is given back at once, before it can hold up a writer. To
-// look at the descriptors of all processes instead would cost a system call for each.
+// isOpenForWriting reports whether any process has the file open for writing, in which case the kernel
+// refuses a read lease. The lease is released at once, before it can block a writer. Checking the
+// descriptors of all processes instead would cost a system call for each.
 func isOpenForWriting(root *os.Root, path string) (bool, error) {
 	f, err := openFile(root, path)
 	if err != nil {
@@ -26,5 +26,5 @@ func isOpenForWriting(root *os.Root, path string) (bool, error) {
 		_, err = unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_UNLCK)
 		return false, err
 	}
-	return false, nil // somebody else's file, or a file system without leases: it rests when it does not change
+	return false, nil // another user's file, or no leases on this file system: only changes count
 }

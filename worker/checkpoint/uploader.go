@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"sync/atomic"
 	"syscall"
 
 	"golang.org/x/sync/errgroup"
@@ -19,19 +20,19 @@ import (
 type uploader struct {
 	root    *os.Root
 	blocks  *blockStore
-	streams int // how many blocks are read and sent at once
-	sent    byteCounter
+	streams int          // how many blocks are read and sent at once
+	sent    atomic.Int64 // bytes
 }
 
 // uploadFiles sends the blocks of the files that the store lacks, and sets file.blocks.
-func (r *uploader) uploadFiles(ctx context.Context, files []*file) error {
+func (u *uploader) uploadFiles(ctx context.Context, files []*file) error {
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(r.streams)
+	g.SetLimit(u.streams)
 	var small []*file
 	size := int64(0)
 	flush := func() {
 		if pack := small; len(pack) > 0 {
-			g.Go(func() error { return r.uploadSmallFiles(ctx, pack) })
+			g.Go(func() error { return u.uploadSmallFiles(ctx, pack) })
 		}
 		small, size = nil, 0
 	}
@@ -39,7 +40,7 @@ func (r *uploader) uploadFiles(ctx context.Context, files []*file) error {
 		if !f.isSmall() {
 			f.blocks = make([]block, (f.stamp.size+blockSize-1)/blockSize)
 			for i := range f.blocks {
-				g.Go(func() error { return r.uploadFileBlock(ctx, f, i) })
+				g.Go(func() error { return u.uploadFileBlock(ctx, f, i) })
 			}
 			continue
 		}
@@ -53,21 +54,21 @@ func (r *uploader) uploadFiles(ctx context.Context, files []*file) error {
 }
 
 // uploadFileBlock sends one block of a large file.
-func (r *uploader) uploadFileBlock(ctx context.Context, f *file, i int) (err error) {
+func (u *uploader) uploadFileBlock(ctx context.Context, f *file, i int) (err error) {
 	from := int64(i) * blockSize
-	return r.blocks.withBuffer(ctx, min(f.stamp.size-from, blockSize), func(data []byte) error {
-		in := folderCache{root: r.root}
+	return u.blocks.withBuffer(ctx, min(f.stamp.size-from, blockSize), func(data []byte) error {
+		in := folderCache{root: u.root}
 		defer in.close()
 		if err := in.readAt(f, from, data); err != nil {
 			return err
 		}
-		f.blocks[i], err = r.put(ctx, data)
+		f.blocks[i], err = u.put(ctx, data)
 		return err
 	})
 }
 
 // uploadSmallFiles sends small files as one block.
-func (r *uploader) uploadSmallFiles(ctx context.Context, files []*file) error {
+func (u *uploader) uploadSmallFiles(ctx context.Context, files []*file) error {
 	size := int64(0)
 	for _, f := range files {
 		size += f.stamp.size
@@ -75,8 +76,8 @@ func (r *uploader) uploadSmallFiles(ctx context.Context, files []*file) error {
 	if size == 0 {
 		return nil
 	}
-	return r.blocks.withBuffer(ctx, size, func(data []byte) error {
-		at, in := int64(0), folderCache{root: r.root}
+	return u.blocks.withBuffer(ctx, size, func(data []byte) error {
+		at, in := int64(0), folderCache{root: u.root}
 		defer in.close()
 		for _, f := range files {
 			if err := in.readAt(f, 0, data[at:at+f.stamp.size]); err != nil {
@@ -85,7 +86,7 @@ func (r *uploader) uploadSmallFiles(ctx context.Context, files []*file) error {
 			f.offset = uint32(at)
 			at += f.stamp.size
 		}
-		b, err := r.put(ctx, data)
+		b, err := u.put(ctx, data)
 		if err != nil {
 			return err
 		}
@@ -98,9 +99,9 @@ func (r *uploader) uploadSmallFiles(ctx context.Context, files []*file) error {
 	})
 }
 
-func (r *uploader) put(ctx context.Context, data []byte) (block, error) {
-	b, n, err := r.blocks.put(ctx, data)
-	r.sent.add(n)
+func (u *uploader) put(ctx context.Context, data []byte) (block, error) {
+	b, n, err := u.blocks.put(ctx, data)
+	u.sent.Add(int64(n))
 	return b, err
 }
 
@@ -111,31 +112,31 @@ type folderCache struct {
 	in   *os.Root
 }
 
-func (d *folderCache) close() {
-	if d.in != nil {
-		_ = d.in.Close()
+func (c *folderCache) close() {
+	if c.in != nil {
+		_ = c.in.Close()
 	}
 }
 
-func (d *folderCache) open(f *file) (*os.File, error) {
-	if dir := path.Dir(f.path); d.in == nil || dir != d.path {
-		in, err := d.root.OpenRoot(dir)
+func (c *folderCache) open(f *file) (*os.File, error) {
+	if dir := path.Dir(f.path); c.in == nil || dir != c.path {
+		in, err := c.root.OpenRoot(dir)
 		if err != nil {
 			return nil, err
 		}
-		d.close()
-		d.in, d.path = in, dir
+		c.close()
+		c.in, c.path = in, dir
 	}
-	return openFile(d.in, path.Base(f.path))
+	return openFile(c.in, path.Base(f.path))
 }
 
 // readAt reads a part of a file, and returns errChanged if the file is no longer as it was listed.
-func (d *folderCache) readAt(f *file, from int64, into []byte) error {
+func (c *folderCache) readAt(f *file, from int64, into []byte) error {
 	if f.copied != nil {
 		_, err := io.ReadFull(io.NewSectionReader(f.copied, from, int64(len(into))), into)
 		return err
 	}
-	in, err := d.open(f)
+	in, err := c.open(f)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ELOOP) {
 		return fmt.Errorf("%s: %w", f.path, errChanged)
 	}
@@ -143,7 +144,7 @@ func (d *folderCache) readAt(f *file, from int64, into []byte) error {
 		return err
 	}
 	defer func() { _ = in.Close() }()
-	if err := f.checkUnchanged(in); err != nil { // a pipe in its place could be read for ever
+	if err := f.checkUnchanged(in); err != nil { // a pipe that has replaced it could be read forever
 		return err
 	}
 	if _, err := io.ReadFull(io.NewSectionReader(in, from, int64(len(into))), into); errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
@@ -171,4 +172,19 @@ func filesToRepack(files []*file) []*file {
 		}
 	}
 	return again
+}
+
+// uploadCaptured uploads the files of a capture. Those that were not copied must not be in the middle of
+// a save.
+func (u *uploader) uploadCaptured(ctx context.Context, files []*file) error {
+	for _, f := range files {
+		if f.saving && f.copied == nil {
+			return fmt.Errorf("%s: %w", f.path, errChanged)
+		}
+	}
+	err := u.uploadFiles(ctx, files)
+	for _, f := range files {
+		f.copied = nil
+	}
+	return err
 }

@@ -4,5 +4,5 @@ package checkpoint
 
 import "os"
 
-// isOpenForWriting is not known here: a file rests when it does not change.
+// isOpenForWriting cannot be determined on macOS, where only changes show that a file is being written.
 func isOpenForWriting(*os.Root, string) (bool, error) { return false, nil }
