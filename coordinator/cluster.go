@@ -200,7 +200,7 @@ const missingBlobsInterval = 30 * time.Second
 // one was not connected.
 func (s *Server) fetchMissingBlobs(ctx context.Context) {
 	for {
-		named, err := s.api.NamedBlobs(ctx)
+		named, err := s.api.Blobs.NamedBlobs(ctx)
 		n := 0
 		if err == nil {
 			n, err = s.blobs.Fill(ctx, named)

@@ -181,7 +181,7 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 		return nil, errors.Join(fmt.Errorf("open the coordinator: %w", err), log.Close())
 	}
 	s.dispatch.SetSecrets(secrets)
-	a := api.Config{Secrets: secrets, Workers: s.dispatch, Permits: s.dispatch, Blobs: blobs, Version: c.Version, Logger: c.Logger, Info: s.info}
+	a := api.Config{Secrets: secrets, Workers: s.dispatch, Permits: s.dispatch, Blobs: blobs, Version: c.Version, Info: s.info}
 	if c.Cluster != nil {
 		e.Reopen, e.Role, e.ConfirmReads = s.reopen, s.leadershipChanged, s.pauses.pausedLately
 		s.forward = s.newForwarder()
@@ -320,7 +320,7 @@ const (
 
 func (s *Server) collect(ctx context.Context) {
 	for {
-		n, err := s.api.CollectBlobs(ctx, time.Now().Add(-blobGrace))
+		n, err := s.api.Blobs.CollectBlobs(ctx, time.Now().Add(-blobGrace))
 		switch {
 		case ctx.Err() != nil:
 			return
@@ -434,7 +434,7 @@ func (s *Server) connect() (*grpc.ClientConn, error) {
 // Collect removes the files of deleted jobs now, and not a while later. It leaves those that were
 // stored or asked for within the last minute: their job may be about to be submitted.
 func (s *Server) Collect(ctx context.Context) error {
-	_, err := s.api.CollectBlobs(ctx, time.Now().Add(-time.Minute))
+	_, err := s.api.Blobs.CollectBlobs(ctx, time.Now().Add(-time.Minute))
 	return err
 }
 
@@ -448,14 +448,14 @@ func (s *Server) Unneeded(ctx context.Context, jobs []uint64) (gone []uint64) {
 }
 
 // Followed says whether somebody follows the job or a task of it.
-func (s *Server) Followed(job uint64) bool { return s.api != nil && s.api.Followed(job) }
+func (s *Server) Followed(job uint64) bool { return s.api != nil && s.api.Watches.Followed(job) }
 
 // AwaitFollowers lets those who follow jobs that have ended have the end, before the
 // worker goes that has the output and Close ends their calls. It blocks until
 // ctx ends at most.
 func (s *Server) AwaitFollowers(ctx context.Context) {
 	if s.api != nil {
-		s.api.AwaitFollowers(ctx)
+		s.api.Watches.AwaitFollowers(ctx)
 	}
 }
 

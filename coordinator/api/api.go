@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"strconv"
 	"strings"
 	"time"
@@ -32,33 +31,36 @@ type Engine interface {
 	Do(ctx context.Context, e *journalv1.Entry) (state.Result, error)
 	View(ctx context.Context, f func(*state.State)) error
 	ViewLocal(ctx context.Context, f func(*state.State)) error
-	// CheckSpace says whether the disk has room for new work.
+	// CheckSpace returns an error if the disk has no room for new work.
 	CheckSpace() error
 }
 
-// Peers has the blobs of the other coordinators.
+// Peers gives access to the blobs of the other coordinators.
 type Peers interface {
-	// Fetch gets a blob that this coordinator lacks; blob.ErrNotFound: none of
-	// those that answered has it.
+	// Fetch downloads a blob that this coordinator lacks. It returns
+	// blob.ErrNotFound if no peer that answered has it.
 	Fetch(ctx context.Context, digest []byte) error
-	// Spread returns when a majority of the coordinators has each of the blobs,
-	// all of which this one has.
+	// Replicate returns once a majority of the coordinators has each of the
+	// blobs. This coordinator must have all of them.
 	Spread(ctx context.Context, digests [][]byte) error
 }
 
-// Workers is what the API needs of the sessions of workers.
+// Workers is what the API needs of the worker sessions.
 type Workers interface {
 	LastHeard(worker uint32) (connected bool, at time.Time)
 	Activity(worker uint32) dispatch.Activity
-	// Disk is why a worker starts no task; nil: there is room.
+	// Disk returns the disk shortage that keeps a worker from starting tasks, or
+	// nil.
 	Disk(worker uint32) *volleyv1.DiskShortage
 	Task(worker uint32, task dispatch.TaskRef) dispatch.TaskActivity
-	// Preempt tells a worker that its machine goes; false: it is not connected.
+	// Preempt tells a worker that its machine will be reclaimed. It returns false
+	// if the worker is not connected.
 	Preempt(worker uint32, in time.Duration) bool
-	// NotReady are the workers that a multi-node job waits for at its start.
+	// NotReady returns the workers that a multi-node job is waiting for to start.
 	NotReady(job uint64) []uint32
 	ReadLog(ctx context.Context, worker uint32, req *volleyv1.LogRequest, send func([]byte) error) error
-	// OutputStores are workers that can read what others have left in a store.
+	// OutputStores returns the workers that can read the logs that other workers
+	// uploaded to an object store.
 	OutputStores(except uint32) []uint32
 }
 
@@ -68,79 +70,109 @@ type Config struct {
 	Workers Workers
 	Blobs   *blob.Store
 	Version string
-	Logger  *slog.Logger
-	// Peers is nil where the coordinator is alone.
+	// Peers is nil for a single coordinator.
 	Peers Peers
-	// Info adds to the answer of GetServerInfo what only the server knows. May
-	// be nil.
+	// Info adds the fields of GetServerInfo that only the coordinator's server
+	// knows. May be nil.
 	Info func(*volleyv1.GetServerInfoResponse)
-	// Gossip adds to the answer of ListNodes what gossip sees. May be nil.
+	// Gossip adds the gossip view of the nodes to the response of ListNodes. May
+	// be nil.
 	Gossip func(*volleyv1.ListNodesResponse)
-	// User says who calls. Default: who the caller says to be.
+	// User identifies the caller. By default it trusts the name that the caller
+	// sends.
 	User func(ctx context.Context) (string, error)
-	// Permits adds to the answer of ListLimits what happens under them. May be nil.
+	// Permits grants permits and reports the live usage of limits. May be nil.
 	Permits Permits
-	// Secrets encrypts the secrets of jobs. Nil: jobs with secrets are refused.
+	// Secrets encrypts the secrets of jobs. If it is nil, jobs with secrets are
+	// rejected.
 	Secrets *secret.Keeper
 }
 
-// Server implements JobService, ClusterService and BlobService. It is safe for
-// concurrent use.
+// Server assembles the gRPC services for clients. It is safe for concurrent
+// use.
 type Server struct {
-	volleyv1.UnimplementedJobServiceServer
-	volleyv1.UnimplementedClusterServiceServer
-	volleyv1.UnimplementedBlobServiceServer
-	volleyv1.UnimplementedNodeServiceServer
-	volleyv1.UnimplementedQueueServiceServer
-	volleyv1.UnimplementedLimitServiceServer
+	Blobs   *BlobService
+	Outputs *OutputStore
+	Watches *WatchService
 
-	engine  Engine
-	workers Workers
-	blobs   *blob.Store
-	peers   Peers
-	version string
-	info    func(*volleyv1.GetServerInfoResponse)
-	gossip  func(*volleyv1.ListNodesResponse)
-	permits Permits
-	secrets *secret.Keeper
-	user    func(ctx context.Context) (string, error)
-	log     *slog.Logger
-	started time.Time
-	hub     *hub
-	points  *pointCache
-	// followers are the calls that follow jobs.
-	followers *followers
-	// planning has a token for each comparison with earlier jobs under way.
-	planning chan struct{}
+	jobs    jobService
+	cluster *clusterService
+	nodes   *nodeService
+	queues  *queueService
+	limits  *limitService
+
+	hub    *hub
+	points *pointCache
 }
 
-// New makes a server.
+// jobService implements JobService, with one type for each group of calls.
+type jobService struct {
+	// Not the Unimplemented type, whose methods would collide with those below.
+	// A call that none of them implements is a compile error.
+	volleyv1.UnsafeJobServiceServer
+
+	*submitter
+	*jobController
+	*jobDescriber
+	*jobLister
+	*resultLister
+	*explainer
+	*logService
+	*WatchService
+}
+
+// New returns a server for the given engine and workers.
 func New(c Config) *Server {
 	if c.User == nil {
 		c.User = credential.User
 	}
+	var (
+		started   = time.Now()
+		hub       = newHub(c.Engine)
+		points    = newPointCache()
+		followers = newFollowers()
+		blobs     = &BlobService{engine: c.Engine, store: c.Blobs, peers: c.Peers}
+		outputs   = &OutputStore{engine: c.Engine, blobs: blobs}
+		watches   = &WatchService{engine: c.Engine, hub: hub, followers: followers}
+		fetcher   = &logFetcher{workers: c.Workers, started: started}
+		planner   = &planner{engine: c.Engine, points: points, slots: make(chan struct{}, maxPlanning)}
+	)
 	return &Server{
-		engine: c.Engine, workers: c.Workers, blobs: c.Blobs, peers: c.Peers, version: c.Version, info: c.Info, gossip: c.Gossip, permits: c.Permits, secrets: c.Secrets, user: c.User, log: c.Logger,
-		started: time.Now(), hub: newHub(c.Engine), points: newPointCache(), followers: newFollowers(), planning: make(chan struct{}, maxPlanning),
+		Blobs: blobs, Outputs: outputs, Watches: watches, hub: hub, points: points,
+		jobs: jobService{
+			submitter:     &submitter{engine: c.Engine, planner: planner, blobs: blobs, outputs: outputs, secrets: c.Secrets, user: c.User},
+			jobController: &jobController{engine: c.Engine},
+			jobDescriber:  &jobDescriber{engine: c.Engine, workers: c.Workers, points: points, outputs: outputs, logs: fetcher},
+			jobLister:     &jobLister{engine: c.Engine, user: c.User},
+			resultLister:  &resultLister{engine: c.Engine, points: points, outputs: outputs},
+			explainer:     &explainer{engine: c.Engine, workers: c.Workers, permits: c.Permits},
+			logService:    &logService{engine: c.Engine, hub: hub, followers: followers, fetcher: fetcher},
+			WatchService:  watches,
+		},
+		cluster: &clusterService{engine: c.Engine, workers: c.Workers, version: c.Version, started: started, info: c.Info, gossip: c.Gossip},
+		nodes:   &nodeService{engine: c.Engine, workers: c.Workers},
+		queues:  &queueService{engine: c.Engine},
+		limits:  &limitService{engine: c.Engine, permits: c.Permits, user: c.User},
 	}
 }
 
 // Register adds the services to a gRPC server.
 func (s *Server) Register(r grpc.ServiceRegistrar) {
-	volleyv1.RegisterJobServiceServer(r, s)
-	volleyv1.RegisterClusterServiceServer(r, s)
-	volleyv1.RegisterBlobServiceServer(r, s)
-	volleyv1.RegisterNodeServiceServer(r, s)
-	volleyv1.RegisterQueueServiceServer(r, s)
-	volleyv1.RegisterLimitServiceServer(r, s)
+	volleyv1.RegisterJobServiceServer(r, &s.jobs)
+	volleyv1.RegisterClusterServiceServer(r, s.cluster)
+	volleyv1.RegisterBlobServiceServer(r, s.Blobs)
+	volleyv1.RegisterNodeServiceServer(r, s.nodes)
+	volleyv1.RegisterQueueServiceServer(r, s.queues)
+	volleyv1.RegisterLimitServiceServer(r, s.limits)
 }
 
-// Release takes the effects of a durable batch, see engine.Release.
+// Release passes the effects of a durable batch to the watchers of jobs, see
+// engine.Release.
 func (s *Server) Release(_ *state.State, effects []state.Effect) { s.hub.release(effects) }
 
-// Reset ends all watches and forgets what was computed, because this
-// coordinator leads no longer: its next state may have other jobs under the
-// same numbers. It does not block.
+// Reset ends all watches and drops cached points. Call it on loss of
+// leadership: the next state may have other jobs under the same numbers. It
+// does not block.
 func (s *Server) Reset() {
 	s.hub.reset(toStatus(engine.ErrNotLeader))
 	s.points.clear()
@@ -149,7 +181,7 @@ func (s *Server) Reset() {
 // Close ends all watches. It does not wait for their calls to return.
 func (s *Server) Close() { s.hub.close() }
 
-// toStatus maps what went wrong to a gRPC status, once for the whole service.
+// toStatus maps an error to a gRPC status, for all services of this package.
 func toStatus(err error) error {
 	if err == nil {
 		return nil
@@ -168,9 +200,8 @@ func toStatus(err error) error {
 	}
 	text := err.Error()
 	if code == codes.InvalidArgument {
-		// The caller knows what it called, and the code says that it is
-		// invalid: the text begins with the field, which the client looks up in
-		// the job file.
+		// Drop the operation and "invalid", which the caller knows. The text then
+		// begins with the field, which the client looks up in the job file.
 		text = strings.Replace(strings.TrimPrefix(text, "submit: "), state.ErrInvalid.Error()+": ", "", 1)
 	}
 	return status.Error(code, text)
@@ -180,16 +211,16 @@ func notFound(id string) error {
 	return status.Errorf(codes.NotFound, "there is no job %q", clip(id))
 }
 
-// clip keeps errors short whatever the input.
+// clip truncates user input that is quoted in an error.
 func clip(s string) string { return text.Clip(s, 200) }
 
 func formatID(job uint64) string { return strconv.FormatUint(job, 10) }
 
-// viewJob runs f in a view with the job (and task) that an id names. When it
-// returns an error, f may have run or not.
-func (s *Server) viewJob(ctx context.Context, id string, f func(st *state.State, j *state.Job, task *uint64)) error {
+// viewJob runs f in a view with the job, and the task if any, that id names. If
+// it returns an error, f may or may not have run.
+func viewJob(ctx context.Context, eng Engine, id string, f func(st *state.State, j *state.Job, task *uint64)) error {
 	var err error
-	verr := s.engine.View(ctx, func(st *state.State) {
+	verr := eng.View(ctx, func(st *state.State) {
 		job, index, task, ok := lookup(st, id)
 		if !ok {
 			err = notFound(id)
@@ -217,9 +248,9 @@ func (s *Server) viewJob(ctx context.Context, id string, f func(st *state.State,
 }
 
 // viewWholeJob is viewJob for calls that do not accept the id of a single task.
-func (s *Server) viewWholeJob(ctx context.Context, id string, f func(st *state.State, j *state.Job)) error {
+func viewWholeJob(ctx context.Context, eng Engine, id string, f func(st *state.State, j *state.Job)) error {
 	var refused error
-	err := s.viewJob(ctx, id, func(st *state.State, j *state.Job, task *uint64) {
+	err := viewJob(ctx, eng, id, func(st *state.State, j *state.Job, task *uint64) {
 		if task != nil {
 			refused = status.Errorf(codes.InvalidArgument, "job_id %q names one %s: name the job, %s", clip(id), oneOf(j), j.IDString())
 			return
@@ -232,13 +263,13 @@ func (s *Server) viewWholeJob(ctx context.Context, id string, f func(st *state.S
 	return refused
 }
 
-// byNumber is whole for a job that was looked up before: a name may mean
-// another job by now.
-func (s *Server) byNumber(ctx context.Context, job uint64, f func(st *state.State, j *state.Job)) error {
-	return s.viewWholeJob(ctx, formatID(job), f)
+// viewJobByNumber is viewWholeJob for a job that was looked up earlier: its
+// name may refer to a newer job by now.
+func byNumber(ctx context.Context, eng Engine, job uint64, f func(st *state.State, j *state.Job)) error {
+	return viewWholeJob(ctx, eng, formatID(job), f)
 }
 
-// taskNoun is what the number of a task is called.
+// indexNoun returns "rank" or "index", for error messages.
 func taskNoun(j *state.Job) string {
 	if j.Spec.GetMultiNode() != nil {
 		return "rank"
@@ -246,7 +277,7 @@ func taskNoun(j *state.Job) string {
 	return "index"
 }
 
-// oneOf is what a task is called.
+// taskNoun returns "rank" or "task", for error messages.
 func oneOf(j *state.Job) string {
 	if j.Spec.GetMultiNode() != nil {
 		return "rank"
@@ -254,7 +285,7 @@ func oneOf(j *state.Job) string {
 	return "task"
 }
 
-// tasksOf says which tasks the job has.
+// describeTasks says which tasks the job has, for error messages.
 func tasksOf(j *state.Job) string {
 	switch {
 	case j.Spec.GetMultiNode() != nil && j.Size > 1:
@@ -265,7 +296,7 @@ func tasksOf(j *state.Job) string {
 	return fmt.Sprintf("%d tasks", j.Size)
 }
 
-// childID names a task: "17:3", of a multi-node job "17#3".
+// indexedID returns the id of a task, "17:3", or of a rank, "17#3".
 func childID(j *state.Job, index uint64) string {
 	sep := ":"
 	if j.Spec.GetMultiNode() != nil {
@@ -274,8 +305,8 @@ func childID(j *state.Job, index uint64) string {
 	return j.IDString() + sep + strconv.FormatUint(index, 10)
 }
 
-// lookup finds a job by id, id:index, name or name:index (the newest of it);
-// ranks are written with '#'.
+// lookupJob resolves id, id:index, name or name:index. A name means the newest
+// job of that name. Ranks are written with '#'.
 func lookup(st *state.State, id string) (job, index uint64, task, ok bool) {
 	if job, index, task, ok := state.ParseID(id); ok && st.Job(job) != nil {
 		return job, index, task, true
@@ -295,4 +326,137 @@ func lookup(st *state.State, id string) (job, index uint64, task, ok bool) {
 		}
 	}
 	return job, index, task, true
+}
+
+// submitter validates new jobs and writes them to the journal.
+type submitter struct {
+	engine  Engine
+	planner *planner
+	blobs   *BlobService
+	outputs *OutputStore
+	secrets *secret.Keeper // may be nil
+	user    func(ctx context.Context) (string, error)
+}
+
+// planner compares a new job with the earlier jobs of its name, to reuse their
+// results and checkpoints.
+type planner struct {
+	engine Engine
+	points *pointCache
+	// slots is a semaphore for the comparisons in progress.
+	slots chan struct{}
+}
+
+// BlobService stores and serves the files of jobs, and removes those that no
+// job references.
+type BlobService struct {
+	volleyv1.UnimplementedBlobServiceServer
+
+	engine Engine
+	store  *blob.Store
+	peers  Peers // nil for a single coordinator
+}
+
+// OutputStore moves the results that tasks report from the state into blobs,
+// and reads them back.
+type OutputStore struct {
+	engine Engine
+	blobs  *BlobService
+}
+
+// jobController cancels, terminates, reruns and deletes jobs.
+type jobController struct {
+	engine Engine
+}
+
+// jobLister serves ListJobs.
+type jobLister struct {
+	engine Engine
+	user   func(ctx context.Context) (string, error)
+}
+
+// jobDescriber serves DescribeJobs.
+type jobDescriber struct {
+	engine  Engine
+	workers Workers
+	points  *pointCache
+	outputs *OutputStore
+	logs    *logFetcher
+}
+
+// explainer serves ExplainJob. It adds to the scheduler's explanation what is
+// not in the state: waits for permits, idle GPUs, full disks and unreachable
+// checkpoint stores.
+type explainer struct {
+	engine  Engine
+	workers Workers
+	permits Permits // may be nil
+}
+
+// resultLister lists the tasks of a job with their results.
+type resultLister struct {
+	engine  Engine
+	points  *pointCache
+	outputs *OutputStore
+}
+
+// WatchService serves WatchJob, and knows which jobs clients are following.
+type WatchService struct {
+	engine    Engine
+	hub       *hub
+	followers *followers
+}
+
+// logService serves the standard output and error of tasks. It locates their
+// attempts in the state and leaves the transfer to a logFetcher.
+type logService struct {
+	engine    Engine
+	hub       *hub
+	followers *followers
+	fetcher   *logFetcher
+}
+
+// logFetcher reads the logs of attempts from workers.
+type logFetcher struct {
+	workers Workers
+	// started is when the coordinator started, see reconnectGrace.
+	started time.Time
+}
+
+// clusterService serves the read-only calls about the cluster: nodes, devices,
+// running tasks and the server itself.
+type clusterService struct {
+	volleyv1.UnimplementedClusterServiceServer
+
+	engine  Engine
+	workers Workers
+	version string
+	started time.Time
+	// info and gossip may be nil, see Config.
+	info   func(*volleyv1.GetServerInfoResponse)
+	gossip func(*volleyv1.ListNodesResponse)
+}
+
+// nodeService drains, resumes, preempts and removes nodes, and cordons devices.
+type nodeService struct {
+	volleyv1.UnimplementedNodeServiceServer
+
+	engine  Engine
+	workers Workers
+}
+
+// queueService manages the settings of queues.
+type queueService struct {
+	volleyv1.UnimplementedQueueServiceServer
+
+	engine Engine
+}
+
+// limitService manages limits and serves permits to programs outside jobs.
+type limitService struct {
+	volleyv1.UnimplementedLimitServiceServer
+
+	engine  Engine
+	permits Permits // may be nil
+	user    func(ctx context.Context) (string, error)
 }

@@ -20,11 +20,12 @@ import (
 )
 
 // FindMissingBlobs implements BlobService.
-func (s *Server) FindMissingBlobs(_ context.Context, req *volleyv1.FindMissingBlobsRequest) (*volleyv1.FindMissingBlobsResponse, error) {
+func (s *BlobService) FindMissingBlobs(_ context.Context, req *volleyv1.FindMissingBlobsRequest) (*volleyv1.FindMissingBlobsResponse, error) {
 	out := &volleyv1.FindMissingBlobsResponse{}
 	for n, d := range req.GetDigests() {
-		// Whoever asks is about to submit a job with it.
-		has, err := s.blobs.Keep(d)
+		// The caller is about to submit a job with this blob, so protect it from
+		// collection.
+		has, err := s.store.Keep(d)
 		if err != nil {
 			return nil, toStatus(fmt.Errorf("digests[%d]: %w", n, err))
 		}
@@ -36,7 +37,7 @@ func (s *Server) FindMissingBlobs(_ context.Context, req *volleyv1.FindMissingBl
 }
 
 // PutBlob implements BlobService.
-func (s *Server) PutBlob(stream grpc.ClientStreamingServer[volleyv1.PutBlobRequest, volleyv1.PutBlobResponse]) error {
+func (s *BlobService) PutBlob(stream grpc.ClientStreamingServer[volleyv1.PutBlobRequest, volleyv1.PutBlobResponse]) error {
 	m, err := stream.Recv()
 	if errors.Is(err, io.EOF) {
 		return invalid("the stream ended before its first message, which has the digest")
@@ -44,11 +45,11 @@ func (s *Server) PutBlob(stream grpc.ClientStreamingServer[volleyv1.PutBlobReque
 	if err != nil {
 		return err
 	}
-	// A file of a job to come must not take the room that is kept for what runs.
+	// Files of new jobs must not use the disk space reserved for running ones.
 	if err := s.engine.CheckSpace(); err != nil {
 		return toStatus(fmt.Errorf("a file of a job was not stored: %w", err))
 	}
-	w, err := s.blobs.Create(m.GetDigest())
+	w, err := s.store.Create(m.GetDigest())
 	if err != nil {
 		return toStatus(err)
 	}
@@ -71,18 +72,19 @@ func (s *Server) PutBlob(stream grpc.ClientStreamingServer[volleyv1.PutBlobReque
 	return stream.SendAndClose(&volleyv1.PutBlobResponse{})
 }
 
-// checkBlobs refuses a job whose files were not stored: its tasks could not
-// start. It returns when the files are as safe as the job will be.
-func (s *Server) checkBlobs(ctx context.Context, spec *volleyv1.JobSpec) error {
+// checkInputsStored rejects a job whose files were not uploaded, since its
+// tasks could not start. It returns once the files are replicated to a
+// majority, as the job will be.
+func (s *BlobService) checkBlobs(ctx context.Context, spec *volleyv1.JobSpec) error {
 	if spec.GetWorkdir() != "" {
-		return nil // inputs are used where they lie
+		return nil // inputs are used in place
 	}
 	var digests [][]byte
 	for n, in := range spec.GetInputs() {
 		if in.GetExternal() != "" || in.GetLink() != "" || in.GetDirectory() {
-			continue // nothing of them is stored
+			continue // these have no blob
 		}
-		has, err := s.blobs.Keep(in.GetDigest())
+		has, err := s.store.Keep(in.GetDigest())
 		if err == nil && !has && s.peers != nil {
 			err = s.peers.Fetch(ctx, in.GetDigest())
 			if has = err == nil; errors.Is(err, blob.ErrNotFound) {
@@ -104,7 +106,7 @@ func (s *Server) checkBlobs(ctx context.Context, spec *volleyv1.JobSpec) error {
 }
 
 // GetBlob implements BlobService.
-func (s *Server) GetBlob(req *volleyv1.GetBlobRequest, stream grpc.ServerStreamingServer[volleyv1.GetBlobResponse]) error {
+func (s *BlobService) GetBlob(req *volleyv1.GetBlobRequest, stream grpc.ServerStreamingServer[volleyv1.GetBlobResponse]) error {
 	f, err := s.openBlob(stream.Context(), req.GetDigest())
 	if err != nil {
 		return toStatus(err)
@@ -127,11 +129,11 @@ func (s *Server) GetBlob(req *volleyv1.GetBlobRequest, stream grpc.ServerStreami
 	}
 }
 
-// CollectBlobs removes the blobs that no kept job names and that nobody has
-// stored or asked for since the given time, and says how many. The time guards
-// those whose job is still to be submitted.
-func (s *Server) CollectBlobs(ctx context.Context, since time.Time) (int, error) {
-	all, err := s.blobs.All()
+// Collect removes the blobs that no job references and that nobody has stored
+// or asked for since the given time, and returns their number. The time
+// protects the blobs of jobs that are about to be submitted.
+func (s *BlobService) CollectBlobs(ctx context.Context, since time.Time) (int, error) {
+	all, err := s.store.All()
 	if err != nil || len(all) == 0 {
 		return 0, err
 	}
@@ -147,7 +149,7 @@ func (s *Server) CollectBlobs(ctx context.Context, since time.Time) (int, error)
 		if err := ctx.Err(); err != nil {
 			return removed, err
 		}
-		gone, err := s.blobs.RemoveBefore(d, since)
+		gone, err := s.store.RemoveBefore(d, since)
 		if err != nil {
 			return removed, fmt.Errorf("remove blob %x: %w", d, err)
 		}
@@ -158,13 +160,13 @@ func (s *Server) CollectBlobs(ctx context.Context, since time.Time) (int, error)
 	return removed, nil
 }
 
-// jobsPerView is how many jobs one view looks at.
+// jobsPerView is how many jobs one view reads.
 const jobsPerView = 256
 
-// NamedBlobs is the digests that kept jobs name, as far as this coordinator has
-// heard of them. A job that is submitted meanwhile has just had its blobs marked
-// as asked for.
-func (s *Server) NamedBlobs(ctx context.Context) (map[string]bool, error) {
+// Referenced returns the digests that the jobs in this coordinator's state
+// reference. The blobs of a job that is submitted meanwhile are safe, because
+// the submit has just marked them as used.
+func (s *BlobService) NamedBlobs(ctx context.Context) (map[string]bool, error) {
 	var ids []uint64
 	if err := s.engine.ViewLocal(ctx, func(st *state.State) { ids = st.JobIDs() }); err != nil {
 		return nil, err

@@ -21,13 +21,15 @@ import (
 var (
 	nameRE     = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,127}$`)
 	digitsRE   = regexp.MustCompile(`^[0-9]+$`)
-	waysRE     = regexp.MustCompile(`^VOLLEY_(UPSTREAM_[A-Z][A-Z0-9_]{0,62}|CRAWL|CRAWL_CONTACT)$`) // set by jobs, for their limits
+	waysRE     = regexp.MustCompile(`^VOLLEY_(UPSTREAM_[A-Z][A-Z0-9_]{0,62}|CRAWL|CRAWL_CONTACT)$`) // the VOLLEY_ variables that jobs may set, to route requests through limits
 	exitCodeRE = regexp.MustCompile(`^([0-9]{1,10}\*?|\*)$`)
 )
 
-// Bounds of a spec. They protect the journal and the workers, not a budget.
+// Bounds of a spec. They protect the journal and the workers; they are not
+// quotas.
 const (
-	// maxManifest and maxSpec leave room for what else is in a journal record.
+	// maxManifest and maxSpec, in bytes, leave room for the rest of a journal
+	// record.
 	maxManifest   = 32 << 20
 	maxSpec       = 44 << 20
 	maxAttempts   = 100
@@ -40,7 +42,7 @@ const (
 	maxLabelValue = 256
 	maxDepends    = 64
 	maxInputMode  = 0o7777
-	// maxOutputBytes is what a worker can keep of a stream.
+	// maxOutputBytes is the most that a worker can keep of one stream.
 	maxOutputBytes = 2 << 30
 	// maxMillis is what a time.Duration can hold.
 	maxMillis = math.MaxInt64 / 1_000_000
@@ -57,9 +59,10 @@ func checkKey(key string) error {
 	return nil
 }
 
-// check validates a spec and prepares its points. The client has checked the
-// job file with line and column already; this is for everybody else.
-func (s *Server) check(spec *volleyv1.JobSpec) (*points, error) {
+// checkSpec validates a spec and returns its points, which the caller must
+// close. The CLI has already validated the job file, with line and column; this
+// protects against other clients.
+func check(spec *volleyv1.JobSpec) (*points, error) {
 	if spec == nil {
 		return nil, invalid("spec is missing")
 	}
@@ -123,7 +126,8 @@ func checkCommand(spec *volleyv1.JobSpec) error {
 	return nil
 }
 
-// checkProgram checks what is run; field is a prefix of the names.
+// checkProgram validates a command or script. field prefixes the field names in
+// errors.
 func checkProgram(field string, command []string, run string) error {
 	switch {
 	case len(command) > 0 && run != "":
@@ -154,7 +158,7 @@ func checkEnv(field string, env []*volleyv1.EnvVar) error {
 	return nil
 }
 
-// checkVariable checks the name of a variable, which field has.
+// checkVariable validates the name of an environment variable in field.
 func checkVariable(field, name string) error {
 	switch {
 	case name == "" || strings.ContainsAny(name, "=\x00"):
@@ -192,7 +196,7 @@ func checkLimits(spec *volleyv1.JobSpec) error {
 	return nil
 }
 
-// inRange wants a number from 0 to most.
+// checkRange requires v to be between 0 and most.
 func inRange(field string, v, most int64) error {
 	if v < 0 {
 		return invalid("%s %d must not be negative", field, v)
@@ -287,8 +291,8 @@ func checkInputs(spec *volleyv1.JobSpec) error {
 	return nil
 }
 
-// leadsOut reports whether a symbolic link at a relative path leads out of the
-// directory that the path is relative to.
+// escapesRoot reports whether a symbolic link at the relative path at points
+// outside the directory that the path is relative to.
 func leadsOut(at, to string) bool {
 	in := path.Join(path.Dir(at), to) + "/"
 	return path.IsAbs(to) || strings.HasPrefix(in, "../") || strings.Contains(to, "\x00")

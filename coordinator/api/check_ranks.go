@@ -13,7 +13,7 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
-// Bounds of what one task may ask for. They are those of the job file.
+// Bounds of a task's resource request, the same as in the job file.
 const (
 	maxGPU     = 4096
 	minShare   = 10
@@ -23,7 +23,7 @@ const (
 
 var migRE = regexp.MustCompile(`^([1-9]c\.)?[1-9]g\.[1-9][0-9]{0,3}gb(\+[a-z0-9.]{1,16}){0,2}$`)
 
-// checkDevices checks what one task needs.
+// checkTaskResources validates the resource request of the job's tasks.
 func checkDevices(spec *volleyv1.JobSpec) error {
 	return resources("resources", spec.GetResources(), spec.GetSpace() != nil)
 }
@@ -82,7 +82,8 @@ func checkPlacement(spec *volleyv1.JobSpec) error {
 	return labelList("placement.labels", p.GetLabels())
 }
 
-// checkRanks checks a multi-node job: as such, and what its groups have of any job.
+// checkMultiNode validates a multi-node job, and the program, environment and
+// resources of each of its groups.
 func checkRanks(spec *volleyv1.JobSpec) error {
 	m := spec.GetMultiNode()
 	if m == nil {

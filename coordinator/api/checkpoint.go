@@ -18,7 +18,8 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
-// maxKept bounds how many checkpoints of a task stay: one small object lists them.
+// maxKeptCheckpoints bounds the checkpoints kept per task, because one small
+// object lists them all.
 const maxKept = 1000
 
 func checkCheckpoint(spec *volleyv1.JobSpec) error {
@@ -57,29 +58,29 @@ func checkCheckpoint(spec *volleyv1.JobSpec) error {
 	return inRange("checkpoint.keep_best", int64(c.GetKeepBest()), maxKept)
 }
 
-// maxSources bounds how many earlier jobs a task looks for a checkpoint at: it asks the
-// store for each.
+// maxSources bounds the earlier jobs in which a task looks for a checkpoint.
+// Each costs a request to the store.
 const maxSources = 4
 
-// maxSourceRuns bounds what every worker of the job is told. It takes points that lie in
-// another order than before, each beside others, to need more.
+// maxSourceRuns bounds the list of sources, which is sent to every worker of
+// the job. Only a sweep whose points were thoroughly reordered needs more.
 const maxSourceRuns = 10_000
 
 // namedCheckpoint is the checkpoint that a job names in checkpoint.from.
 type namedCheckpoint struct {
 	job    uint64
 	index  uint64
-	shared bool // of one task, for all
+	shared bool // all tasks start from the checkpoint of one task
 	size   uint64
 	number uint64
 }
 
-// resolveCheckpoint finds what checkpoint.from names; nil: it is empty. It replaces a job's
-// name by its id, since the name may mean another job later.
-func (s *Server) resolveCheckpoint(ctx context.Context, spec *volleyv1.JobSpec) (o *namedCheckpoint, err error) {
+// resolveCheckpoint resolves checkpoint.from, or returns nil if it is empty. It
+// replaces a job's name by its id, since the name may mean another job later.
+func (s *submitter) resolveCheckpoint(ctx context.Context, spec *volleyv1.JobSpec) (o *namedCheckpoint, err error) {
 	c := spec.GetCheckpoint()
 	if c == nil {
-		return nil, nil //nolint:nilnil // it names none
+		return nil, nil //nolint:nilnil // no checkpoint is named
 	}
 	c.Sources = nil
 	if c.GetFrom() == "" {
@@ -123,7 +124,7 @@ func (s *Server) resolveCheckpoint(ctx context.Context, spec *volleyv1.JobSpec) 
 	return o, cmp.Or(err, refused)
 }
 
-// source is that of a job with so many tasks.
+// source returns the checkpoint as a source for a new job of size tasks.
 func (o *namedCheckpoint) source(size uint64) (*volleyv1.CheckpointSource, error) {
 	if !o.shared && o.size != size {
 		return nil, invalid("checkpoint.from: job %d has %d tasks, this one %d: name one of them, as in %d:0", o.job, o.size, size, o.job)
@@ -131,13 +132,14 @@ func (o *namedCheckpoint) source(size uint64) (*volleyv1.CheckpointSource, error
 	return &volleyv1.CheckpointSource{Count: size, JobId: formatID(o.job), FromFirst: o.index, Shared: o.shared, Number: o.number, Required: true}, nil
 }
 
-// earlierCheckpoints has, by the identity of a point, the earlier tasks that began it and may
-// have saved checkpoints.
+// earlierCheckpoints maps the identity of a point to the earlier tasks that
+// started it and may have saved checkpoints.
 type earlierCheckpoints map[sharding.ID][]checkpointOrigin
 
 type checkpointOrigin struct{ job, index uint64 }
 
-// newEarlierCheckpoints is nil for a job without checkpoints, whose tasks begin from nothing.
+// newEarlierCheckpoints returns nil for a job without checkpoints, whose tasks
+// start from scratch.
 func newEarlierCheckpoints(p *points) earlierCheckpoints {
 	if p.spec.GetCheckpoint() == nil {
 		return nil
@@ -145,8 +147,8 @@ func newEarlierCheckpoints(p *points) earlierCheckpoints {
 	return earlierCheckpoints{}
 }
 
-// add notes tasks that may have checkpoints of a point, and keeps the newest maxSources. The
-// jobs come in any order.
+// add records tasks that may have checkpoints of a point, and keeps the newest
+// maxSources. Jobs may be added in any order.
 func (s earlierCheckpoints) add(id sharding.ID, e *earlier, index uint64) {
 	if s == nil {
 		return
@@ -171,7 +173,7 @@ func (s earlierCheckpoints) addTo(p *plan, index uint64, id sharding.ID) {
 	}
 }
 
-// newestFirst puts the sources into the order in which a task looks at them.
+// sortNewestFirst sorts the sources into the order in which a task tries them.
 func newestFirst(sources []*volleyv1.CheckpointSource) {
 	slices.SortStableFunc(sources, func(a, b *volleyv1.CheckpointSource) int {
 		return cmp.Or(cmp.Compare(len(b.GetJobId()), len(a.GetJobId())), cmp.Compare(b.GetJobId(), a.GetJobId()))

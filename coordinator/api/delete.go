@@ -14,18 +14,19 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// maxDelete bounds one request, and with it the entry of the journal.
+// maxDelete bounds the jobs of one request, and so the size of its journal
+// entry.
 const maxDelete = 1000
 
 // DeleteJobs implements JobService.
-func (s *Server) DeleteJobs(ctx context.Context, req *volleyv1.DeleteJobsRequest) (*volleyv1.DeleteJobsResponse, error) {
+func (c *jobController) DeleteJobs(ctx context.Context, req *volleyv1.DeleteJobsRequest) (*volleyv1.DeleteJobsResponse, error) {
 	if n := len(req.GetJobIds()); n == 0 || n > maxDelete {
 		return nil, invalid("job_ids has %d entries, want 1 to %d", n, maxDelete)
 	}
 	op := &journalv1.Purge{Delete: true}
 	for _, id := range req.GetJobIds() {
 		var refused error
-		if err := s.viewWholeJob(ctx, id, func(st *state.State, j *state.Job) {
+		if err := viewWholeJob(ctx, c.engine, id, func(st *state.State, j *state.Job) {
 			switch {
 			case !j.Terminal():
 				refused = status.Errorf(codes.FailedPrecondition, "job %s has not ended: `volley cancel %s --terminate` ends it", j.IDString(), j.IDString())
@@ -42,7 +43,7 @@ func (s *Server) DeleteJobs(ctx context.Context, req *volleyv1.DeleteJobsRequest
 	}
 	slices.Sort(op.Jobs)
 	op.Jobs = slices.Compact(op.Jobs)
-	if _, err := s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_Purge{Purge: op}}); err != nil {
+	if _, err := c.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_Purge{Purge: op}}); err != nil {
 		return nil, toStatus(err)
 	}
 	return &volleyv1.DeleteJobsResponse{}, nil

@@ -23,12 +23,13 @@ import (
 
 const (
 	maxDescribe = 1000
-	// maxAdvised is up to how many jobs at once are looked at for advice.
+	// maxAdvised is the most jobs in one request for which Spot advice is
+	// computed.
 	maxAdvised = 8
 )
 
 // DescribeJobs implements JobService.
-func (s *Server) DescribeJobs(ctx context.Context, req *volleyv1.DescribeJobsRequest) (*volleyv1.DescribeJobsResponse, error) {
+func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.DescribeJobsRequest) (*volleyv1.DescribeJobsResponse, error) {
 	if n := len(req.GetJobIds()); n > maxDescribe {
 		return nil, status.Errorf(codes.InvalidArgument, "job_ids has %d entries, at most %d are allowed", n, maxDescribe)
 	}
@@ -38,9 +39,9 @@ func (s *Server) DescribeJobs(ctx context.Context, req *volleyv1.DescribeJobsReq
 	saving := map[*volleyv1.Child]holder{}
 	var places []attemptPlace // of the attempts of a single task
 	var stored storedOutputs
-	err := s.engine.View(ctx, func(st *state.State) {
+	err := jd.engine.View(ctx, func(st *state.State) {
 		var pools state.SpotPools
-		if len(req.GetJobIds()) <= maxAdvised { // it looks at all nodes, for each job
+		if len(req.GetJobIds()) <= maxAdvised { // advice scans all nodes for each job
 			pools = st.SpotPools(time.Now().UnixMilli())
 		}
 		for _, id := range req.GetJobIds() {
@@ -75,24 +76,24 @@ func (s *Server) DescribeJobs(ctx context.Context, req *volleyv1.DescribeJobsReq
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	s.readOutputs(ctx, stored)
+	jd.outputs.readOutputs(ctx, stored)
 	for c, h := range saving {
-		c.Saving = s.workers.Task(h.worker, h.ref).Saving
+		c.Saving = jd.workers.Task(h.worker, h.ref).Saving
 	}
 	if len(out.Jobs) == 1 && out.Jobs[0].GetChild() != nil {
-		s.findWorkdirs(ctx, out.Jobs[0].Child, specs[0].GetWorkdir(), places)
+		jd.findWorkdirs(ctx, out.Jobs[0].Child, specs[0].GetWorkdir(), places)
 	}
 	for n, d := range out.Jobs {
 		if d.Child == nil || specs[n].GetSpace() == nil {
 			continue
 		}
-		if p, err := s.points.of(jobs[n], specs[n]); err == nil {
+		if p, err := jd.points.of(jobs[n], specs[n]); err == nil {
 			d.Child.Params = p.params(d.Child.GetIndex())
 			p.close()
 		}
 	}
-	// Specs and outputs may be megabytes each: better a refusal that says what
-	// to do than an answer that the transport breaks off.
+	// Specs and results may be megabytes each. An error that says what to do is
+	// better than a response that the transport aborts.
 	if size := proto.Size(out); size > maxAnswer {
 		return nil, status.Errorf(codes.ResourceExhausted, "the answer for %d job_ids has %d MiB, at most %d MiB can be sent: ask for fewer, or without with_spec",
 			len(req.GetJobIds()), size>>20, maxAnswer>>20)
@@ -100,7 +101,7 @@ func (s *Server) DescribeJobs(ctx context.Context, req *volleyv1.DescribeJobsReq
 	return out, nil
 }
 
-// maxAnswer bounds one message, safely below what the transport allows.
+// maxResponseBytes bounds one message, safely below the transport's limit.
 const maxAnswer = 60 << 20
 
 func dependenciesOf(j *state.Job) []*volleyv1.Dependency {
@@ -120,24 +121,24 @@ func dependenciesOf(j *state.Job) []*volleyv1.Dependency {
 }
 
 // CancelJob implements JobService.
-func (s *Server) CancelJob(ctx context.Context, req *volleyv1.CancelJobRequest) (*volleyv1.CancelJobResponse, error) {
-	return &volleyv1.CancelJobResponse{}, s.stop(ctx, req.GetJobId(), req.GetReason(), false)
+func (c *jobController) CancelJob(ctx context.Context, req *volleyv1.CancelJobRequest) (*volleyv1.CancelJobResponse, error) {
+	return &volleyv1.CancelJobResponse{}, c.stop(ctx, req.GetJobId(), req.GetReason(), false)
 }
 
 // TerminateJob implements JobService.
-func (s *Server) TerminateJob(ctx context.Context, req *volleyv1.TerminateJobRequest) (*volleyv1.TerminateJobResponse, error) {
-	return &volleyv1.TerminateJobResponse{}, s.stop(ctx, req.GetJobId(), req.GetReason(), true)
+func (c *jobController) TerminateJob(ctx context.Context, req *volleyv1.TerminateJobRequest) (*volleyv1.TerminateJobResponse, error) {
+	return &volleyv1.TerminateJobResponse{}, c.stop(ctx, req.GetJobId(), req.GetReason(), true)
 }
 
 const maxReason = 1024
 
-func (s *Server) stop(ctx context.Context, id, reason string, terminate bool) error {
+func (c *jobController) stop(ctx context.Context, id, reason string, terminate bool) error {
 	if n := utf8.RuneCountInString(reason); n > maxReason {
 		return status.Errorf(codes.InvalidArgument, "reason has %d characters, at most %d are allowed", n, maxReason)
 	}
 	op := &journalv1.Cancel{Reason: reason, Terminate: terminate}
 	var refused error
-	if err := s.viewJob(ctx, id, func(_ *state.State, j *state.Job, task *uint64) {
+	if err := viewJob(ctx, c.engine, id, func(_ *state.State, j *state.Job, task *uint64) {
 		op.Job, op.Index = j.ID, task
 		if task != nil && j.Spec.GetMultiNode() != nil {
 			refused = invalid("job_id %q names one rank, and the ranks of a multi-node job end together: name the job, %s", clip(id), j.IDString())
@@ -148,17 +149,17 @@ func (s *Server) stop(ctx context.Context, id, reason string, terminate bool) er
 	if refused != nil {
 		return refused
 	}
-	_, err := s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_Cancel{Cancel: op}})
+	_, err := c.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_Cancel{Cancel: op}})
 	return toStatus(err)
 }
 
 // RerunJob implements JobService.
-func (s *Server) RerunJob(ctx context.Context, req *volleyv1.RerunJobRequest) (*volleyv1.RerunJobResponse, error) {
+func (c *jobController) RerunJob(ctx context.Context, req *volleyv1.RerunJobRequest) (*volleyv1.RerunJobResponse, error) {
 	op := &journalv1.Rerun{FailedOnly: req.GetFailedOnly()}
-	if err := s.viewWholeJob(ctx, req.GetJobId(), func(_ *state.State, j *state.Job) { op.Job = j.ID }); err != nil {
+	if err := viewWholeJob(ctx, c.engine, req.GetJobId(), func(_ *state.State, j *state.Job) { op.Job = j.ID }); err != nil {
 		return nil, err
 	}
-	r, err := s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_Rerun{Rerun: op}})
+	r, err := c.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_Rerun{Rerun: op}})
 	if err != nil {
 		return nil, toStatus(err)
 	}
@@ -166,18 +167,18 @@ func (s *Server) RerunJob(ctx context.Context, req *volleyv1.RerunJobRequest) (*
 }
 
 // ExplainJob implements JobService.
-func (s *Server) ExplainJob(ctx context.Context, req *volleyv1.ExplainJobRequest) (*volleyv1.ExplainJobResponse, error) {
+func (e *explainer) ExplainJob(ctx context.Context, req *volleyv1.ExplainJobRequest) (*volleyv1.ExplainJobResponse, error) {
 	var out *volleyv1.ExplainJobResponse
 	var held holders
 	var starting []holder
 	var limits []*volleyv1.LimitUse
-	var asked []string // limits that running tasks may take permits of
+	var asked []string // limits from which running tasks may request permits
 	var id string
 	var places []place
 	whole := false
 	explain := func(wait, requests *scheduler.LimitWait) error {
-		return s.viewJob(ctx, req.GetJobId(), func(st *state.State, j *state.Job, task *uint64) {
-			h := s.explainHints(st, j)
+		return viewJob(ctx, e.engine, req.GetJobId(), func(st *state.State, j *state.Job, task *uint64) {
+			h := e.explainHints(st, j)
 			h.Limit, h.Requests = wait, requests
 			out, held = scheduler.ExplainWith(st, j, task, h), holdersOf(st, j, task)
 			starting = startingOf(st, j, task)
@@ -199,38 +200,38 @@ func (s *Server) ExplainJob(ctx context.Context, req *volleyv1.ExplainJobRequest
 	if err := explain(nil, nil); err != nil {
 		return nil, err
 	}
-	// Not within the view: the loop of the engine stands still meanwhile.
-	wait, requests := s.limitWait(ctx, id, limits), (*scheduler.LimitWait)(nil)
+	// Outside the view, which blocks the engine's loop.
+	wait, requests := e.limitWait(ctx, id, limits), (*scheduler.LimitWait)(nil)
 	if wait == nil {
-		requests = s.requestWait(ctx, id, asked)
+		requests = e.requestWait(ctx, id, asked)
 	}
 	if wait != nil || requests != nil {
 		if err := explain(wait, requests); err != nil {
 			return nil, err
 		}
 	}
-	s.noteIdle(out, held)
-	s.noteStore(out, starting)
+	e.noteIdle(out, held)
+	e.noteStore(out, starting)
 	if out.State == volleyv1.JobState_JOB_STATE_STARTING || out.State == volleyv1.JobState_JOB_STATE_RUNNING && whole {
-		s.noteDisk(out, "job "+id, places)
+		e.noteDisk(out, "job "+id, places)
 	}
 	return out, nil
 }
 
-// explainHints gathers what `volley why` needs about a job and the state does not have.
-func (s *Server) explainHints(st *state.State, j *state.Job) (h scheduler.Hints) {
+// explainHints gathers the facts for `volley why` that are not in the state.
+func (e *explainer) explainHints(st *state.State, j *state.Job) (h scheduler.Hints) {
 	h.Now = time.Now().UnixMilli()
 	if j.MultiNode() == nil {
 		return h
 	}
-	if late := s.workers.NotReady(j.ID); len(late) > 0 {
+	if late := e.workers.NotReady(j.ID); len(late) > 0 {
 		h.MultiNodeReady = func(lease uint64) bool { return !slices.Contains(late, st.Lease(lease).Worker) }
 	}
 	return h
 }
 
 // ListNodes implements ClusterService.
-func (s *Server) ListNodes(ctx context.Context, _ *volleyv1.ListNodesRequest) (*volleyv1.ListNodesResponse, error) {
+func (s *clusterService) ListNodes(ctx context.Context, _ *volleyv1.ListNodesRequest) (*volleyv1.ListNodesResponse, error) {
 	out := &volleyv1.ListNodesResponse{}
 	var nums []uint32
 	if err := s.engine.View(ctx, func(st *state.State) {
@@ -243,7 +244,7 @@ func (s *Server) ListNodes(ctx context.Context, _ *volleyv1.ListNodesRequest) (*
 		return nil, toStatus(err)
 	}
 	for n, node := range out.Nodes {
-		s.noteSession(node, nums[n])
+		noteSession(s.workers, node, nums[n])
 	}
 	if s.gossip != nil {
 		s.gossip(out)
@@ -252,7 +253,7 @@ func (s *Server) ListNodes(ctx context.Context, _ *volleyv1.ListNodesRequest) (*
 }
 
 // GetServerInfo implements ClusterService.
-func (s *Server) GetServerInfo(ctx context.Context, _ *volleyv1.GetServerInfoRequest) (*volleyv1.GetServerInfoResponse, error) {
+func (s *clusterService) GetServerInfo(ctx context.Context, _ *volleyv1.GetServerInfoRequest) (*volleyv1.GetServerInfoResponse, error) {
 	out := &volleyv1.GetServerInfoResponse{Version: s.version, StartedAt: s.started.UnixMilli()}
 	err := s.engine.View(ctx, func(st *state.State) {
 		out.ClusterId, out.Jobs, out.Nodes = st.ClusterID(), uint64(st.Jobs()), uint64(st.ReadyWorkers())

@@ -18,15 +18,15 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// nodesAtOnce is how many nodes one view looks at: between two of them the engine
-// does other things.
+// nodesPerView is how many nodes one view reads, so that the engine can do
+// other work in between.
 const nodesAtOnce = 64
 
-// eachNode calls f in views with the nodes, by number: with one node if its id is
-// given.
-func (s *Server) eachNode(ctx context.Context, id string, f func(*state.State, *state.Worker)) error {
+// eachNode calls f, inside views, for every node in order of number, or only
+// for the node id if that is not empty.
+func eachNode(ctx context.Context, eng Engine, id string, f func(*state.State, *state.Worker)) error {
 	var nums []uint32
-	if err := s.engine.View(ctx, func(st *state.State) {
+	if err := eng.View(ctx, func(st *state.State) {
 		if id != "" {
 			if w := st.WorkerByNode(id); w != nil {
 				nums = append(nums, w.Num)
@@ -40,7 +40,7 @@ func (s *Server) eachNode(ctx context.Context, id string, f func(*state.State, *
 		return toStatus(err)
 	}
 	for part := range slices.Chunk(nums, nodesAtOnce) {
-		if err := s.engine.View(ctx, func(st *state.State) {
+		if err := eng.View(ctx, func(st *state.State) {
 			for _, n := range part {
 				if w := st.Worker(n); w != nil && w.Status != state.NodeGone {
 					f(st, w)
@@ -53,15 +53,15 @@ func (s *Server) eachNode(ctx context.Context, id string, f func(*state.State, *
 	return nil
 }
 
-// optionalNode is the id of a node that may be named; empty: none is.
-func (s *Server) optionalNode(ctx context.Context, name string) (string, error) {
+// resolveOptionalNode is resolveNode, but returns "" for an empty name.
+func optionalNode(ctx context.Context, eng Engine, name string) (string, error) {
 	if name == "" {
 		return "", nil
 	}
-	return s.nodeID(ctx, name)
+	return nodeID(ctx, eng, name)
 }
 
-// nodeOf is a node as the state has it.
+// nodeOf returns a node as recorded in the state.
 func nodeOf(st *state.State, w *state.Worker, pools state.SpotPools) *volleyv1.Node {
 	n := w.Proto(st)
 	n.Pool, n.Zone = w.Pool(), w.Zone()
@@ -79,13 +79,14 @@ func nodeOf(st *state.State, w *state.Worker, pools state.SpotPools) *volleyv1.N
 	return n
 }
 
-// onDevice is a task that has a device, until it is known how idle it is.
+// deviceTask is a task on a device, with the reference needed to look up its
+// idle time.
 type onDevice struct {
 	task *volleyv1.DeviceTask
 	ref  dispatch.TaskRef
 }
 
-// nodeDevices are the devices of a node as one view has them.
+// nodeDevices is a copy of a node's devices, taken in one view.
 type nodeDevices struct {
 	worker  uint32
 	devices []*volleyv1.DeviceInfo
@@ -118,7 +119,8 @@ func devicesOf(st *state.State, w *state.Worker) nodeDevices {
 	return out
 }
 
-// taskID is what people call a task: that of a single job is the job.
+// taskID returns the id that users see for a task. For a single job it is the
+// job's id.
 func taskID(j *state.Job, index uint64) string {
 	if !j.Array && j.Spec.GetMultiNode() == nil {
 		return j.IDString()
@@ -126,9 +128,9 @@ func taskID(j *state.Job, index uint64) string {
 	return childID(j, index)
 }
 
-// noteActivity adds what the node's session says.
-func (s *Server) noteActivity(n nodeDevices) {
-	a := s.workers.Activity(n.worker)
+// addActivity adds the samples and idle times from the node's session.
+func (n nodeDevices) noteActivity(workers Workers) {
+	a := workers.Activity(n.worker)
 	for _, d := range n.devices {
 		if d.GetUuid() != "" {
 			d.Sample = a.Devices[d.GetUuid()]
@@ -140,13 +142,13 @@ func (s *Server) noteActivity(n nodeDevices) {
 }
 
 // ListDevices implements ClusterService.
-func (s *Server) ListDevices(ctx context.Context, req *volleyv1.ListDevicesRequest) (*volleyv1.ListDevicesResponse, error) {
-	id, err := s.optionalNode(ctx, req.GetNode())
+func (s *clusterService) ListDevices(ctx context.Context, req *volleyv1.ListDevicesRequest) (*volleyv1.ListDevicesResponse, error) {
+	id, err := optionalNode(ctx, s.engine, req.GetNode())
 	if err != nil {
 		return nil, err
 	}
 	var nodes []nodeDevices
-	if err := s.eachNode(ctx, id, func(st *state.State, w *state.Worker) {
+	if err := eachNode(ctx, s.engine, id, func(st *state.State, w *state.Worker) {
 		if n := devicesOf(st, w); len(n.devices) > 0 {
 			nodes = append(nodes, n)
 		}
@@ -155,7 +157,7 @@ func (s *Server) ListDevices(ctx context.Context, req *volleyv1.ListDevicesReque
 	}
 	out := &volleyv1.ListDevicesResponse{}
 	for _, n := range nodes {
-		s.noteActivity(n)
+		n.noteActivity(s.workers)
 		out.Devices = append(out.Devices, n.devices...)
 	}
 	return out, nil
@@ -167,7 +169,7 @@ const (
 )
 
 // ListTasks implements ClusterService.
-func (s *Server) ListTasks(ctx context.Context, req *volleyv1.ListTasksRequest) (*volleyv1.ListTasksResponse, error) {
+func (s *clusterService) ListTasks(ctx context.Context, req *volleyv1.ListTasksRequest) (*volleyv1.ListTasksResponse, error) {
 	limit := int(req.GetLimit())
 	switch {
 	case limit > maxTasks:
@@ -175,7 +177,7 @@ func (s *Server) ListTasks(ctx context.Context, req *volleyv1.ListTasksRequest) 
 	case limit == 0:
 		limit = defaultTasks
 	}
-	id, err := s.optionalNode(ctx, req.GetNode())
+	id, err := optionalNode(ctx, s.engine, req.GetNode())
 	if err != nil {
 		return nil, err
 	}
@@ -184,11 +186,11 @@ func (s *Server) ListTasks(ctx context.Context, req *volleyv1.ListTasksRequest) 
 		worker uint32
 		ref    dispatch.TaskRef
 	}
-	// Those with devices first: of a hundred thousand tasks it is these that
-	// somebody looks for.
+	// Tasks with devices come first: among a hundred thousand tasks, these are
+	// the ones users look for.
 	var with, without []listed
 	out := &volleyv1.ListTasksResponse{}
-	if err := s.eachNode(ctx, id, func(st *state.State, w *state.Worker) {
+	if err := eachNode(ctx, s.engine, id, func(st *state.State, w *state.Worker) {
 		for _, id := range w.Leases() {
 			l := st.Lease(id)
 			out.Running += l.Running()
@@ -244,7 +246,7 @@ func runningTask(w *state.Worker, t state.Task) *volleyv1.RunningTask {
 }
 
 // CordonDevice implements NodeService.
-func (s *Server) CordonDevice(ctx context.Context, req *volleyv1.CordonDeviceRequest) (*volleyv1.CordonDeviceResponse, error) {
+func (s *nodeService) CordonDevice(ctx context.Context, req *volleyv1.CordonDeviceRequest) (*volleyv1.CordonDeviceResponse, error) {
 	if n := utf8.RuneCountInString(req.GetReason()); n > maxReason {
 		return nil, invalid("reason has %d characters, at most %d are allowed", n, maxReason)
 	}
@@ -256,7 +258,7 @@ func (s *Server) CordonDevice(ctx context.Context, req *volleyv1.CordonDeviceReq
 }
 
 // UncordonDevice implements NodeService.
-func (s *Server) UncordonDevice(ctx context.Context, req *volleyv1.UncordonDeviceRequest) (*volleyv1.UncordonDeviceResponse, error) {
+func (s *nodeService) UncordonDevice(ctx context.Context, req *volleyv1.UncordonDeviceRequest) (*volleyv1.UncordonDeviceResponse, error) {
 	d, err := s.cordon(ctx, req.GetDevice(), false, "")
 	if err != nil {
 		return nil, err
@@ -264,7 +266,7 @@ func (s *Server) UncordonDevice(ctx context.Context, req *volleyv1.UncordonDevic
 	return &volleyv1.UncordonDeviceResponse{Device: d}, nil
 }
 
-func (s *Server) cordon(ctx context.Context, name string, cordon bool, reason string) (*volleyv1.DeviceInfo, error) {
+func (s *nodeService) cordon(ctx context.Context, name string, cordon bool, reason string) (*volleyv1.DeviceInfo, error) {
 	node, uuid, err := s.device(ctx, name)
 	if err != nil {
 		return nil, err
@@ -275,10 +277,10 @@ func (s *Server) cordon(ctx context.Context, name string, cordon bool, reason st
 		return nil, toStatus(err)
 	}
 	var found nodeDevices
-	if err := s.eachNode(ctx, node, func(st *state.State, w *state.Worker) { found = devicesOf(st, w) }); err != nil {
+	if err := eachNode(ctx, s.engine, node, func(st *state.State, w *state.Worker) { found = devicesOf(st, w) }); err != nil {
 		return nil, err
 	}
-	s.noteActivity(found)
+	found.noteActivity(s.workers)
 	for _, d := range found.devices {
 		if d.GetUuid() == uuid {
 			return d, nil
@@ -291,13 +293,14 @@ func noDevice(name string) error {
 	return status.Errorf(codes.NotFound, "there is no device %q: `volley gpu ls` lists them", clip(name))
 }
 
-// leastUUID is how much of a UUID has to be given: "GPU-" says nothing.
+// minUUIDPrefix is the shortest accepted prefix of a UUID: "GPU-" matches every
+// device.
 const leastUUID = 5
 
-// device finds a device by its UUID, or by the beginning of it where only one has
-// that. One that is there goes before one of the same UUID that is gone: a card
-// may have moved to another node.
-func (s *Server) device(ctx context.Context, name string) (node, uuid string, err error) {
+// resolveDevice finds a device by its UUID or a unique prefix of it. A present
+// device wins over a gone one with the same UUID, because a card may have moved
+// to another node.
+func (s *nodeService) device(ctx context.Context, name string) (node, uuid string, err error) {
 	if len(name) < leastUUID {
 		return "", "", invalid("device %q: want a UUID, or at least %d characters of it; `volley gpu ls -o wide` lists them", clip(name), leastUUID)
 	}
@@ -306,7 +309,7 @@ func (s *Server) device(ctx context.Context, name string) (node, uuid string, er
 		gone             bool
 	}
 	var exact, begin []place
-	if err := s.eachNode(ctx, "", func(_ *state.State, w *state.Worker) {
+	if err := eachNode(ctx, s.engine, "", func(_ *state.State, w *state.Worker) {
 		for i := range w.Devices() {
 			d := &w.Devices()[i]
 			p := place{w.NodeID(), w.Name(), d.Info.GetUuid(), d.State() == volleyv1.DeviceState_DEVICE_STATE_GONE}

@@ -30,15 +30,15 @@ func BenchmarkRefresh(b *testing.B) {
 		call func() (proto.Message, int, error)
 	}{
 		{"devices", func() (proto.Message, int, error) {
-			r, err := c.api.ListDevices(c.Ctx, &volleyv1.ListDevicesRequest{})
+			r, err := c.api.cluster.ListDevices(c.Ctx, &volleyv1.ListDevicesRequest{})
 			return r, len(r.GetDevices()) / devices, err
 		}},
 		{"tasks", func() (proto.Message, int, error) {
-			r, err := c.api.ListTasks(c.Ctx, &volleyv1.ListTasksRequest{})
+			r, err := c.api.cluster.ListTasks(c.Ctx, &volleyv1.ListTasksRequest{})
 			return r, len(r.GetTasks()), err
 		}},
 		{"nodes", func() (proto.Message, int, error) {
-			r, err := c.api.ListNodes(c.Ctx, &volleyv1.ListNodesRequest{})
+			r, err := c.api.cluster.ListNodes(c.Ctx, &volleyv1.ListNodesRequest{})
 			return r, len(r.GetNodes()), err
 		}},
 	} {

@@ -13,7 +13,8 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
-// differences says what of the job, rather than of its points, has changed.
+// differences describes what has changed in the job since an earlier one, apart
+// from its points.
 func differences(now *volleyv1.JobSpec, before *earlierJob) []string {
 	var out []string
 	since := fmt.Sprintf("since job %d", before.id)
@@ -74,8 +75,8 @@ func differences(now *volleyv1.JobSpec, before *earlierJob) []string {
 	return out
 }
 
-// ranksIdentity is the part of the identity that is about ranks: what of them
-// makes no difference to the work does not count as a change.
+// multiNodeIdentity is the part of a job's identity that comes from multiNode.
+// Settings that do not affect the work are not in it.
 func ranksIdentity(spec *volleyv1.JobSpec) sharding.ID {
 	return sharding.JobIdentity(&volleyv1.JobSpec{MultiNode: spec.GetMultiNode()})
 }

@@ -10,16 +10,16 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// maxPlaces bounds how many nodes of a job are looked at for one answer.
+// maxWaitingNodes bounds the nodes of a job that one explanation inspects.
 const maxPlaces = 1000
 
-// place is a node that has tasks of a job to start.
+// waitingNode is a node with tasks of a job that it has not started yet.
 type place struct {
 	worker uint32
 	name   string
 }
 
-// waitingNodes are the nodes that have tasks of the job which have not started.
+// waitingNodes returns the job's nodes if any of its tasks is starting.
 func waitingNodes(st *state.State, j *state.Job) (list []place) {
 	if c := j.Counts(); c.GetStarting() == 0 {
 		return nil
@@ -34,11 +34,11 @@ func waitingNodes(st *state.State, j *state.Job) (list []place) {
 	return list
 }
 
-// noteDisk says that tasks wait because the disk of their node is full, if that is so. Those of a
-// running array do beside others.
-func (s *Server) noteDisk(out *volleyv1.ExplainJobResponse, what string, places []place) {
+// explainFullDisk adds that tasks are waiting for disk space on their node, if
+// they are. In a running array this can happen while other tasks run.
+func (e *explainer) noteDisk(out *volleyv1.ExplainJobResponse, what string, places []place) {
 	for _, p := range places {
-		d := s.workers.Disk(p.worker)
+		d := e.workers.Disk(p.worker)
 		if d == nil {
 			continue
 		}

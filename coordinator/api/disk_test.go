@@ -20,7 +20,7 @@ func (fullDisk) Disk(worker uint32) *volleyv1.DiskShortage {
 
 func TestFullDiskIsTheReason(t *testing.T) {
 	t.Parallel()
-	s := &Server{workers: fullDisk{}}
+	s := &explainer{workers: fullDisk{}}
 	const missing = "for disk space on node b: 12 free inodes in /data/work, 1000 needed"
 	for state, want := range map[volleyv1.JobState]string{
 		volleyv1.JobState_JOB_STATE_STARTING: "job 7 waits " + missing,

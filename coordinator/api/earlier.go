@@ -16,40 +16,42 @@ import (
 )
 
 const (
-	// blockSize is how many records the state keeps together.
+	// blockSize is the number of task records in a block of the state.
 	blockSize = 1024
 	// blocksPerView is how many blocks one view walks.
 	blocksPerView = 64
 )
 
-// earlier is the work of one or more jobs that ran before: jobs whose indexes
-// mean the same are one, so that repeating a job a thousand times does not make
-// planning a thousand times as long.
+// earlierWork is the merged work of one or more earlier jobs. Jobs whose
+// indexes mean the same points are merged, so that repeating a job a thousand
+// times does not make planning a thousand times slower.
 type earlier struct {
-	// program, spec and size are those of all its jobs: the digest of what their
-	// points share, and one of their specs.
+	// program, spec and size hold for all its jobs. program is the digest of what
+	// the points share, and spec is the spec of one of the jobs.
 	program sharding.ID
 	spec    *volleyv1.JobSpec
 	size    uint64
-	// adjusted: spec is none of theirs, see withOpened.
+	// adjusted is set if spec was modified, see withOpened and withWritten.
 	adjusted bool
 	runs     []doneRun
-	// done is all that has succeeded in one of them.
+	// done are the tasks that succeeded in any of the jobs.
 	done *sharding.Set
-	// doing is all that waits or runs in one of them.
+	// inProgress are the tasks that are waiting or running in any of the jobs.
 	doing *sharding.Set
-	// repeated is what has succeeded with other inputs than were submitted.
+	// repeated are the tasks that succeeded with other inputs than were
+	// submitted.
 	repeated *sharding.Set
-	// kept has results of other programs, see earlierJob.foreign.
+	// kept are the tasks with results of other programs, see earlierJob.foreign.
 	kept *sharding.Set
-	// failed is what has failed since it had last succeeded: with keepDone, older results of it
-	// do not count. They may be of a program that was changed since.
+	// failed are the tasks that failed after their last success. With keepDone
+	// their older results do not count, since those may come from a program that
+	// was changed since.
 	failed *sharding.Set
-	// saved are those whose tasks may have checkpoints, the newest first.
+	// saved are the jobs whose tasks may have checkpoints, newest first.
 	saved []uint64
 }
 
-// doneRun is what one job adds to the work: what no newer one has done.
+// doneRun is the tasks that a job finished and no newer job did.
 type doneRun struct {
 	job uint64
 	set *sharding.Set
@@ -71,17 +73,21 @@ type earlierJob struct {
 	spec   *volleyv1.JobSpec
 	blocks []uint64
 	live   bool
-	// adjusted: spec is not that of the job, see withOpened.
+	// adjusted is set if spec was modified, see withOpened and withWritten.
 	adjusted bool
-	// won: it has succeeded as a whole.
+	// succeeded is set if the job succeeded as a whole.
 	won bool
-	// foreign: what it took over may be of another program, and does not count.
+	// foreign is set if the results that the job reused may come from another
+	// program. They do not count.
 	foreign bool
-	// changed: some of its tasks had other inputs than were submitted.
+	// inputsChanged is set if some tasks ran with other inputs than were
+	// submitted.
 	changed bool
-	// done are the tasks that have succeeded, doing of a live job those that have not ended.
+	// done are the tasks that succeeded. inProgress are the tasks of a live job
+	// that have not ended.
 	done, doing *sharding.Set
-	// repeated are those that have succeeded with other inputs than were submitted.
+	// repeated are the tasks that succeeded with other inputs than were
+	// submitted.
 	repeated *sharding.Set
 	// kept are the results that do not count because they are foreign.
 	kept *sharding.Set
@@ -89,10 +95,11 @@ type earlierJob struct {
 	failed *sharding.Set
 }
 
-// earlierWork collects what the jobs of the name have done, newest first.
-func (s *Server) earlierWork(ctx context.Context, now *comparison, out *plan) (list []*earlier, newest *earlierJob, err error) {
+// loadEarlierWork collects the work of the jobs with the same name, newest
+// first.
+func (pl *planner) earlierWork(ctx context.Context, now *comparison, out *plan) (list []*earlier, newest *earlierJob, err error) {
 	var jobs []*earlierJob
-	if err := s.engine.View(ctx, func(st *state.State) {
+	if err := pl.engine.View(ctx, func(st *state.State) {
 		for _, id := range slices.Backward(st.JobsNamed(now.spec.GetName())) {
 			j := st.Job(id)
 			jobs = append(jobs, &earlierJob{id: id, size: j.Size, spec: j.Spec, blocks: j.Blocks(), live: j.Live(), won: j.State() == succeeded, foreign: j.KeptDone && !now.keepDone, changed: j.Repeated()})
@@ -103,7 +110,7 @@ func (s *Server) earlierWork(ctx context.Context, now *comparison, out *plan) (l
 	if len(jobs) == 0 {
 		return nil, nil, nil
 	}
-	next := now.spec // the next newer job whose client looked for what tasks open
+	next := now.spec // the next newer job whose client detected the files that tasks open
 	texts := writtenNumbers(now.spec)
 	for _, j := range jobs {
 		if j.spec.GetFindsOpened() && (j.spec.GetWorkdir() != "" || len(j.spec.GetOpened()) > 0) {
@@ -121,7 +128,7 @@ func (s *Server) earlierWork(ctx context.Context, now *comparison, out *plan) (l
 	}
 	kinds := map[kind]*earlier{}
 	for _, part := range [][]*earlierJob{jobs[:1], jobs[1:]} {
-		if err := s.readProgress(ctx, part, now.keepDone); err != nil {
+		if err := pl.readProgress(ctx, part, now.keepDone); err != nil {
 			return nil, nil, err
 		}
 		for _, j := range part {
@@ -137,14 +144,14 @@ func (s *Server) earlierWork(ctx context.Context, now *comparison, out *plan) (l
 			e.add(j, now.keepDone)
 		}
 		if now.isWorkOf(list[0]) && list[0].done.Len() == now.size() {
-			break // the newest job has all results, as mostly: how many were before it does not matter
+			break // the usual case: the newest job has all results, so older ones do not matter
 		}
 	}
 	return list, jobs[0], nil
 }
 
-// kind is what the indexes of a job mean. Thousands of jobs with a point each are as many
-// kinds.
+// workKey identifies what the indexes of a job mean. Thousands of jobs with one
+// point each have as many keys.
 type kind struct {
 	program sharding.ID
 	size    uint64
@@ -157,14 +164,14 @@ func (c *comparison) kindOf(j *earlierJob) (kind, error) {
 		return kind{}, fmt.Errorf("points of job %d: %w", j.id, err)
 	}
 	program := c.program
-	if !c.keepDone { // else all programs are as good
+	if !c.keepDone { // with keepDone any program counts
 		program = sharding.JobIdentity(j.spec)
 	}
 	return kind{program, j.size, sha256.Sum256(space)}, nil
 }
 
-// add takes in what a job has done that is older than those before. With keepDone a result
-// counts although inputs had changed.
+// add merges a job that is older than all jobs added so far. With keepDone a
+// result counts even if its inputs had changed.
 func (e *earlier) add(j *earlierJob, keepDone bool) {
 	if j.spec.GetCheckpoint() != nil && len(j.blocks) > 0 && len(e.saved) < maxSources {
 		e.saved = append(e.saved, j.id)
@@ -181,15 +188,16 @@ func (e *earlier) add(j *earlierJob, keepDone bool) {
 	e.done.Union(j.done)
 	e.doing.Union(j.doing)
 	e.kept.Union(j.kept)
-	// Work of which nothing was done is named by its newest job.
+	// If nothing was done, the newest job still stands for the work.
 	if j.done.Len() > 0 || len(e.runs) == 0 {
 		e.runs = append(e.runs, doneRun{j.id, j.done})
 	}
 }
 
-// withOpened gives the spec of an earlier job the inputs that clients did not look for when
-// it was submitted: what tasks open in place, or by a whole path. They are taken to have
-// been as for the next job, since all of its points would run again otherwise.
+// withOpened adds to an earlier job's spec the inputs that its client did not
+// detect yet: files that tasks open in place or by absolute path. They are
+// assumed to have been the same as for the next job, since all points would run
+// again otherwise.
 func withOpened(spec, next *volleyv1.JobSpec) (*volleyv1.JobSpec, bool) {
 	if spec.GetFindsOpened() || len(next.GetOpened()) == 0 {
 		return spec, false
@@ -212,20 +220,20 @@ func withOpened(spec, next *volleyv1.JobSpec) (*volleyv1.JobSpec, bool) {
 	return spec, true
 }
 
-// pointsOf are the points of one of the earlier jobs; its specs are kept ready where they
-// are its own.
-func (s *Server) pointsOf(e *earlier) (*points, error) {
+// pointsOf returns the points of earlier work, from the cache unless the spec
+// was adjusted.
+func (pl *planner) pointsOf(e *earlier) (*points, error) {
 	if e.adjusted {
 		return newPoints(e.spec)
 	}
-	return s.points.of(e.runs[0].job, e.spec)
+	return pl.points.of(e.runs[0].job, e.spec)
 }
 
-// readProgress reads which tasks of the jobs have succeeded, and of live ones
-// which have not ended; of a multi-node job all ranks or none. One view walks some
-// blocks at a time. What a rerun takes away meanwhile is looked at again when the
-// submit is applied.
-func (s *Server) readProgress(ctx context.Context, jobs []*earlierJob, keepDone bool) error {
+// readProgress reads which tasks of the jobs have succeeded and, for live jobs,
+// which have not ended. The ranks of a multi-node job count all or none. Each
+// view walks at most blocksPerView blocks. Results that a rerun discards
+// meanwhile are checked again when the submit is applied.
+func (pl *planner) readProgress(ctx context.Context, jobs []*earlierJob, keepDone bool) error {
 	type part struct {
 		job    *earlierJob
 		blocks []uint64
@@ -234,7 +242,7 @@ func (s *Server) readProgress(ctx context.Context, jobs []*earlierJob, keepDone 
 	walked := 0
 	ended := map[*earlierJob]*sharding.Set{}
 	view := func() error {
-		err := s.engine.View(ctx, func(st *state.State) {
+		err := pl.engine.View(ctx, func(st *state.State) {
 			for _, p := range parts {
 				job := st.Job(p.job.id)
 				if job == nil {
@@ -291,8 +299,9 @@ func (s *Server) readProgress(ctx context.Context, jobs []*earlierJob, keepDone 
 	if err := view(); err != nil || len(ended) == 0 {
 		return err
 	}
-	// After the blocks: what began meanwhile in others has not ended for them.
-	return s.engine.View(ctx, func(st *state.State) {
+	// After the blocks, so that a task that started meanwhile in another block
+	// does not count as ended.
+	return pl.engine.View(ctx, func(st *state.State) {
 		for j, set := range ended {
 			if job := st.Job(j.id); job != nil {
 				job.AddNeverRun(set)

@@ -11,16 +11,15 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// followers are the open calls that follow a job, see AwaitFollowers.
+// followers tracks the open calls that follow a job, see AwaitFollowers.
 type followers struct {
 	mu   sync.Mutex
 	open map[*followCall]struct{}
-	// gone is closed and replaced when one ends.
+	// gone is closed and replaced whenever a call ends.
 	gone chan struct{}
 }
 
-// followCall is one such call. Of a multi-node job and of a job that is watched
-// task is nil.
+// followCall is one such call. task is nil if it follows a whole job.
 type followCall struct {
 	job  uint64
 	task *uint64
@@ -33,7 +32,7 @@ func newFollowers() *followers {
 func (f *followers) begin(job uint64, task *uint64) (end func()) {
 	one := &followCall{job: job}
 	if task != nil {
-		index := *task // the caller's may change
+		index := *task // copy it: the caller may change its variable
 		one.task = &index
 	}
 	f.mu.Lock()
@@ -60,7 +59,7 @@ func (f *followers) list() (open []followCall, gone <-chan struct{}) {
 // AwaitFollowers blocks until all calls that follow an ended job or task have returned, or ctx
 // ends. They are about to deliver the last output or state, which would be lost with the
 // connection. Calls that follow running jobs are not waited for.
-func (s *Server) AwaitFollowers(ctx context.Context) {
+func (s *WatchService) AwaitFollowers(ctx context.Context) {
 	for {
 		open, gone := s.followers.list()
 		left := false
@@ -84,19 +83,20 @@ func (s *Server) AwaitFollowers(ctx context.Context) {
 	}
 }
 
-// Followed says whether somebody follows the job or a task of it.
-func (s *Server) Followed(job uint64) bool {
+// Followed reports whether any call follows the job or one of its tasks.
+func (s *WatchService) Followed(job uint64) bool {
 	open, _ := s.followers.list()
 	return slices.ContainsFunc(open, func(one followCall) bool { return one.job == job })
 }
 
-// ended says that the job or task has ended, so the call will return soon.
+// ended reports whether the job or task has ended, so the call will return
+// soon.
 func (one *followCall) ended(st *state.State) bool {
 	j := st.Job(one.job)
 	if j == nil || j.Terminal() {
 		return true
 	}
-	// A rank that has ended runs again when the others do.
+	// A rank that has ended runs again if the job is retried.
 	return one.task != nil && j.Spec.GetMultiNode() == nil && taskEnded(st.Task(j, *one.task).GetState())
 }
 

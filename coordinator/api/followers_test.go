@@ -38,15 +38,15 @@ func TestSettle(t *testing.T) {
 		answer <- err
 	}()
 	<-asked
-	c.api.AwaitFollowers(c.Ctx) // the task runs: nobody waits for its follower
+	c.api.Watches.AwaitFollowers(c.Ctx) // the task runs: nobody waits for its follower
 	w.Finish(1, 1, workertest.Result{})
 	c.Until("the task has ended", func(st *state.State) bool { return st.Job(1).Counts().GetSucceeded() == 1 })
 	over, cancel := context.WithCancel(c.Ctx)
 	cancel()
-	c.api.AwaitFollowers(over)
+	c.api.Watches.AwaitFollowers(over)
 	settled := make(chan struct{})
 	go func() {
-		c.api.AwaitFollowers(c.Ctx)
+		c.api.Watches.AwaitFollowers(c.Ctx)
 		close(settled)
 	}()
 	select {
@@ -58,7 +58,7 @@ func TestSettle(t *testing.T) {
 		t.Error(err)
 	}
 	<-settled
-	if open, _ := c.api.followers.list(); len(open) > 0 {
+	if open, _ := c.api.Watches.followers.list(); len(open) > 0 {
 		t.Errorf("%d calls were not forgotten", len(open))
 	}
 }

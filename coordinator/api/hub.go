@@ -11,17 +11,18 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// hub tells watchers what has become of their jobs. Each watched job has one
-// topic, which reads the job once for all its watchers: a view for each of a
-// thousand watchers would keep the engine from its work. It is level-triggered:
-// a topic holds the newest reading only, since queues of changes would grow
-// with the slowest watcher.
+// hub publishes the status of jobs to their watchers. Each watched job has one
+// topic, which reads the job once for all its watchers: one view per watcher
+// would starve the engine when there are a thousand. It is level-triggered: a
+// topic holds only the newest reading, since queues of changes would grow with
+// the slowest watcher.
 type hub struct {
 	engine Engine
 
 	mu     sync.Mutex
 	topics map[uint64]*topic
-	// readings numbers the readings in the order in which the engine made them.
+	// readings counts the readings, which numbers them in the order of the
+	// engine's views.
 	readings uint64
 
 	closed chan struct{}
@@ -33,8 +34,8 @@ type jobReading struct {
 	number   uint64
 	job      *volleyv1.Job
 	terminal bool
-	// err: the job cannot be read any more, because it was purged or the
-	// engine has stopped. It is the topic's last.
+	// err is set if the job was purged or the engine has stopped. Such a reading
+	// is the topic's last.
 	err error
 }
 
@@ -50,10 +51,10 @@ type topic struct {
 	// published is closed and replaced with every reading.
 	published chan struct{}
 
-	// changed and ended have room for one token: the job is not what it was,
-	// and it may have come to its end or be gone.
+	// changed and ended are signals with a buffer of one: the job has changed; it
+	// may have ended or been deleted.
 	changed, ended chan struct{}
-	// joined has a token after a watcher came, who may be less patient.
+	// joined signals a new watcher, whose interval may be shorter.
 	joined chan struct{}
 }
 
@@ -78,8 +79,8 @@ func (h *hub) close() {
 	})
 }
 
-// reset ends all watches with err; whoever comes then begins anew. It does not
-// block, so that the engine may call it.
+// reset ends all watches with err. Later watchers get new topics. It does not
+// block, so the engine may call it.
 func (h *hub) reset(err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -122,9 +123,8 @@ func token(c chan struct{}) {
 	}
 }
 
-// watch subscribes to a job. Call it inside of a view, so that nothing can
-// happen between what the view reads and the first change that is told; the
-// reading is that of this view.
+// watch subscribes to a job and returns its current reading. Call it inside a
+// view, so that no change is missed between that reading and the subscription.
 func (h *hub) watch(j *state.Job, interval time.Duration) (*watcher, jobReading) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -149,7 +149,7 @@ func (h *hub) watch(j *state.Job, interval time.Duration) (*watcher, jobReading)
 	return w, h.read(j)
 }
 
-// read looks at a job. Called inside of a view, with mu held.
+// read takes a reading of a job. Call it inside a view, with mu held.
 func (h *hub) read(j *state.Job) jobReading {
 	h.readings++
 	return jobReading{number: h.readings, job: j.Proto(), terminal: j.Terminal()}
@@ -176,9 +176,9 @@ func (w *watcher) newest() (jobReading, <-chan struct{}) {
 	return w.topic.last, w.topic.published
 }
 
-// run reads the job after changes until the last watcher has gone: at once
-// when it may have ended, else no more often than the most impatient watcher
-// wants to know.
+// run reads the job after each change until the last watcher leaves: at once if
+// it may have ended, otherwise at most once per shortest interval of its
+// watchers.
 func (t *topic) run(ctx context.Context) {
 	defer t.stop()
 	for {
@@ -201,8 +201,8 @@ func (t *topic) run(ctx context.Context) {
 	}
 }
 
-// waitForNextReading waits until the next reading is due for one watcher at least, or at
-// once. It answers false when ctx has ended.
+// waitForNextReading waits until a reading is due for some watcher, or the job
+// may have ended. It returns false if ctx ends first.
 func (t *topic) waitForNextReading(ctx context.Context, since time.Time) bool {
 	for {
 		pause := time.NewTimer(time.Until(since.Add(t.interval())))
@@ -210,7 +210,7 @@ func (t *topic) waitForNextReading(ctx context.Context, since time.Time) bool {
 		case <-pause.C:
 			return true
 		case <-t.ended:
-			token(t.ended) // for run
+			token(t.ended) // put the signal back for run
 			pause.Stop()
 			return true
 		case <-t.joined:
@@ -243,7 +243,7 @@ func (t *topic) publish(r jobReading) {
 	t.hub.mu.Lock()
 	defer t.hub.mu.Unlock()
 	if r.err != nil {
-		// Whoever comes now begins anew.
+		// Later watchers get a new topic.
 		if t.hub.topics[t.job] == t {
 			delete(t.hub.topics, t.job)
 		}

@@ -12,11 +12,11 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// holders are the tasks of a job that hold devices, as one view has them: whether
-// they use them is known to the sessions of their workers.
+// gpuHolders is a copy of the tasks of a job that hold devices. Only the worker
+// sessions know whether they use them.
 type holders struct {
 	queue   string
-	reclaim time.Duration // of the queue; 0: never
+	reclaim time.Duration // the queue's idle timeout; 0 means never
 	tasks   []holder
 }
 
@@ -27,10 +27,11 @@ type holder struct {
 	devices    int
 }
 
-// maxHolders bounds what is looked at for one job.
+// maxGPUHolders bounds the tasks that one explanation inspects.
 const maxHolders = 10_000
 
-// holdersOf gathers those of a job, or of one task.
+// gpuHoldersOf collects the job's tasks that hold devices, or only the given
+// task.
 func holdersOf(st *state.State, j *state.Job, task *uint64) (h holders) {
 	if j.Shape.GPU == 0 && j.MultiNode() == nil {
 		return h
@@ -52,14 +53,14 @@ func holdersOf(st *state.State, j *state.Job, task *uint64) (h holders) {
 	return h
 }
 
-// noteIdle adds to an explanation who holds devices and does nothing with them.
-func (s *Server) noteIdle(out *volleyv1.ExplainJobResponse, h holders) {
+// explainIdleGPUs adds the tasks that hold GPUs without using them.
+func (e *explainer) noteIdle(out *volleyv1.ExplainJobResponse, h holders) {
 	said := map[uint32]map[dispatch.TaskRef]time.Duration{}
 	idle, longest, most := 0, time.Duration(0), holder{}
 	for _, t := range h.tasks {
 		a, ok := said[t.worker]
 		if !ok {
-			a = s.workers.Activity(t.worker).Idle
+			a = e.workers.Activity(t.worker).Idle
 			said[t.worker] = a
 		}
 		if d := a[t.ref]; d > 0 {

@@ -18,15 +18,16 @@ import (
 )
 
 const (
-	// upstreamVariable and the name of a limit, in upper case and with '_' for '-', says for
-	// which URL the limit is; crawlVariable has the name of one under which pages are fetched.
+	// upstreamVariable, followed by a limit's name in upper case with '_' for
+	// '-', holds the URL that the limit applies to. crawlVariable holds the name
+	// of the limit under which pages are fetched.
 	upstreamVariable = "VOLLEY_UPSTREAM_"
 	crawlVariable    = "VOLLEY_CRAWL"
 )
 
 // requestLimit is a limit that a job names for the requests of its tasks.
 type requestLimit struct {
-	field string // of the job, for errors
+	field string // the field of the spec, for errors
 	name  string
 	crawl bool
 }
@@ -45,17 +46,17 @@ func limitsOfEnv(list []requestLimit, field string, env []*volleyv1.EnvVar) []re
 		switch {
 		case upstream:
 			list = append(list, requestLimit{field + "env." + e.GetName(), strings.ToLower(strings.ReplaceAll(name, "_", "-")), false})
-		case e.GetName() == crawlVariable && !strings.Contains(e.GetValue(), "{"): // else each task has its own
+		case e.GetName() == crawlVariable && !strings.Contains(e.GetValue(), "{"): // a template gives each task its own limit
 			list = append(list, requestLimit{field + "env." + e.GetName(), e.GetValue(), true})
 		}
 	}
 	return list
 }
 
-// checkRequestLimits refuses a job that names a limit for its requests that does not exist:
-// each of them would be refused. That is not for the state to say, which takes entries of
-// coordinators that did not look.
-func (s *Server) checkRequestLimits(ctx context.Context, spec *volleyv1.JobSpec) error {
+// checkRequestLimits rejects a job that names an unknown limit for its
+// requests, since every request would be refused. The state cannot check this:
+// it must accept entries from coordinators that did not check.
+func (s *submitter) checkRequestLimits(ctx context.Context, spec *volleyv1.JobSpec) error {
 	list := requestLimits(spec)
 	if len(list) == 0 {
 		return nil
@@ -91,9 +92,9 @@ func (u *requestLimit) check(l *state.Limit) error {
 	return nil
 }
 
-// checkUnused refuses to delete a limit that jobs name for their requests. The state knows of
-// those that name it for their tasks.
-func (s *Server) checkUnused(ctx context.Context, name string) error {
+// checkUnused rejects the deletion of a limit that jobs use for their requests.
+// The state itself checks for jobs that use it for their tasks.
+func (s *limitService) checkUnused(ctx context.Context, name string) error {
 	var jobs uint64
 	err := s.engine.View(ctx, func(st *state.State) {
 		if l := st.Limits().Get(name); l != nil && l.Jobs == 0 {
@@ -117,7 +118,8 @@ func singularOrPlural(n uint64, one, many string) string {
 	return many
 }
 
-// jobsUnder counts the jobs that have not ended and name a limit, in either way.
+// countJobsPerLimit counts the unfinished jobs that use each limit, for tasks
+// or for requests.
 func jobsUnder(st *state.State) map[string]uint64 {
 	jobs := map[string]uint64{}
 	for _, id := range st.JobIDs() {

@@ -15,15 +15,15 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// limitWait is the one of a job's limits that holds up its tasks the longest; nil: they
-// wait for none.
-func (s *Server) limitWait(ctx context.Context, job string, uses []*volleyv1.LimitUse) *scheduler.LimitWait {
-	if s.permits == nil {
+// limitWait describes the job's limit that delays its tasks the longest, or
+// returns nil if they wait for none.
+func (e *explainer) limitWait(ctx context.Context, job string, uses []*volleyv1.LimitUse) *scheduler.LimitWait {
+	if e.permits == nil {
 		return nil
 	}
 	var worst *volleyv1.LimitInfo
 	for _, u := range uses {
-		l := s.permits.LimitInfo(ctx, u.GetName())
+		l := e.permits.LimitInfo(ctx, u.GetName())
 		if l.GetLimit() == nil || !waitsFor(l, job) {
 			continue
 		}
@@ -37,18 +37,20 @@ func (s *Server) limitWait(ctx context.Context, job string, uses []*volleyv1.Lim
 	return describeWait(worst, time.Now())
 }
 
-// longWait is how long nothing is permitted before that is why running tasks do not end.
+// longWait is the wait for a permit from which it is reported as the reason why
+// running tasks do not finish.
 const longWait = 10 * time.Second
 
-// requestWait is the limit that holds up the requests of a job's running tasks the longest, or
-// slows them down; nil: none does.
-func (s *Server) requestWait(ctx context.Context, job string, limits []string) *scheduler.LimitWait {
-	if s.permits == nil {
+// requestWait describes the limit that blocks the requests of a job's running
+// tasks the longest, or else one that slows them down. It returns nil if there
+// is none.
+func (e *explainer) requestWait(ctx context.Context, job string, limits []string) *scheduler.LimitWait {
+	if e.permits == nil {
 		return nil
 	}
 	var worst, slow *volleyv1.LimitInfo
 	for _, name := range limits {
-		l := s.permits.LimitInfo(ctx, name)
+		l := e.permits.LimitInfo(ctx, name)
 		switch {
 		case l.GetLimit() == nil:
 		case waitsFor(l, job):
@@ -71,8 +73,9 @@ func (s *Server) requestWait(ctx context.Context, job string, limits []string) *
 	return nil
 }
 
-// isSlowedDown says whether less is permitted than was set, because requests were refused. That
-// is how an adaptive limit is meant to be.
+// isSlowedDown reports whether a limit runs below its configured rates because
+// requests were refused. For an adaptive limit that is normal and does not
+// count.
 func isSlowedDown(l *volleyv1.LimitInfo) bool {
 	return l.GetPaceMilli() > 0 && l.GetPaceMilli() < 1000 && !l.GetLimit().GetAdaptive()
 }
@@ -85,8 +88,8 @@ func paceRemedy(l *volleyv1.LimitInfo) string {
 	return fmt.Sprintf("it speeds up while nothing is refused; `volley limit resume %s` returns to the full rates at once", l.GetLimit().GetName())
 }
 
-// waitsFor says whether tasks of the job wait for permits of the limit. Where more ask
-// than are listed, a job that is not among them may.
+// waitsFor reports whether tasks of the job wait for permits of the limit. If
+// the list of clients is truncated, a job that is not in it is assumed to wait.
 func waitsFor(l *volleyv1.LimitInfo, job string) bool {
 	const listed = 100
 	if i := slices.IndexFunc(l.GetClients(), func(c *volleyv1.LimitClient) bool { return c.GetJobId() == job && c.GetWaiting() > 0 }); i >= 0 {
@@ -100,8 +103,8 @@ func isConcurrencyFull(l *volleyv1.LimitInfo) bool {
 	return n > 0 && l.GetHeld() >= n
 }
 
-// waitMS is how long it takes until the next permit, as far as anybody can say: until
-// somebody resumes it, or gives one back, is longer than any time.
+// waitMS estimates the milliseconds until the next permit. A paused limit, and
+// one at full concurrency, rank above any finite wait.
 func waitMS(l *volleyv1.LimitInfo) int64 {
 	switch {
 	case l.GetLimit().GetPaused():
@@ -151,7 +154,7 @@ func describeWait(l *volleyv1.LimitInfo, now time.Time) *scheduler.LimitWait {
 	return w
 }
 
-// tightestRate is the rate of which most is used; -1: there is none.
+// tightestRate returns the index of the most used rate, or -1 if there is none.
 func tightestRate(l *volleyv1.LimitInfo) int {
 	best := -1
 	for i := range l.GetLimit().GetRates() {
@@ -162,7 +165,7 @@ func tightestRate(l *volleyv1.LimitInfo) int {
 	return best
 }
 
-// usedPart is 0 where it is not known.
+// usedFraction returns the used fraction of a rate, or 0 if it is unknown.
 func usedPart(l *volleyv1.LimitInfo, rate int) float64 {
 	rates := l.GetLimit().GetRates()
 	if rate < 0 || len(l.GetUsed()) != len(rates) {

@@ -62,7 +62,7 @@ func TestExplainLimits(t *testing.T) {
 	slow := func(i *volleyv1.LimitInfo) { i.Used, i.NextMs = []uint64{600, 40}, 3000 }
 	check := func(name, id string, known knownPermits, tier volleyv1.WaitTier, want string) {
 		t.Helper()
-		c.api.permits = known
+		c.api.jobs.explainer.permits = known
 		r, err := c.ExplainJob(c.Ctx, &volleyv1.ExplainJobRequest{JobId: id})
 		if err != nil {
 			t.Fatal(err)

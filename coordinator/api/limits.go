@@ -19,9 +19,8 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// Bounds of what a limit may say. A window of less than a tenth of a second is
-// shorter than the time that a permit may be late; one of more than a leap year is a
-// mistake in the unit.
+// Bounds of a limit. A window below a tenth of a second is shorter than the
+// allowed delay of a permit. One above a leap year is a mistake in the unit.
 const (
 	maxRates    = 8
 	maxAmount   = 1_000_000_000_000
@@ -29,7 +28,7 @@ const (
 	maxWindowMS = 366 * 24 * 3600 * 1000
 	// maxUses is how many limits a job may name.
 	maxUses = 8
-	// maxLimitKey is as long as a domain name can be.
+	// maxLimitKey is the maximum length of a domain name.
 	maxLimitKey = 253
 	// maxSpacingMS is an hour.
 	maxSpacingMS = 3600 * 1000
@@ -42,19 +41,19 @@ var (
 
 const limitNames = "1 to 63 lower-case letters, digits and '-', beginning with a letter"
 
-// Permits is what the API needs of the authority that gives permits.
+// Permits is what the API needs of the permit authority.
 type Permits interface {
-	// LimitInfo is what it knows of a limit, and the caller's to write to; nil:
-	// nothing.
+	// LimitInfo returns the live usage of a limit, or nil. The caller may modify
+	// it.
 	LimitInfo(ctx context.Context, name string) *volleyv1.LimitInfo
-	// ResumeLimit ends a pause that the other side of a limit has asked for.
+	// ResumeLimit ends a pause that the upstream server asked for.
 	ResumeLimit(ctx context.Context, name string) error
-	// ServePermits gives permits to a program of a user until its stream ends.
+	// ServePermits grants permits to a user's program until its stream ends.
 	ServePermits(user string, stream grpc.BidiStreamingServer[volleyv1.PermitRequest, volleyv1.PermitResponse]) error
 }
 
 // Permit implements LimitService.
-func (s *Server) Permit(stream grpc.BidiStreamingServer[volleyv1.PermitRequest, volleyv1.PermitResponse]) error {
+func (s *limitService) Permit(stream grpc.BidiStreamingServer[volleyv1.PermitRequest, volleyv1.PermitResponse]) error {
 	if s.permits == nil {
 		return status.Error(codes.Unimplemented, "this coordinator gives no permits")
 	}
@@ -66,7 +65,7 @@ func (s *Server) Permit(stream grpc.BidiStreamingServer[volleyv1.PermitRequest, 
 }
 
 // PutLimit implements LimitService.
-func (s *Server) PutLimit(ctx context.Context, req *volleyv1.PutLimitRequest) (*volleyv1.PutLimitResponse, error) {
+func (s *limitService) PutLimit(ctx context.Context, req *volleyv1.PutLimitRequest) (*volleyv1.PutLimitResponse, error) {
 	if req.GetCreate() && req.GetChange() {
 		return nil, invalid("create and change exclude each other: neither makes the limit or replaces it")
 	}
@@ -86,8 +85,8 @@ func (s *Server) PutLimit(ctx context.Context, req *volleyv1.PutLimitRequest) (*
 	return &volleyv1.PutLimitResponse{Limit: l}, nil
 }
 
-// checkLimit returns the limit with its defaults written out, and without fields
-// that this program does not know: they are not for the journal.
+// checkLimit validates a limit and returns a copy with defaults filled in.
+// Unknown fields are dropped, so that they do not reach the journal.
 func checkLimit(l *volleyv1.Limit) (*volleyv1.Limit, error) {
 	switch {
 	case !limitRE.MatchString(l.GetName()):
@@ -122,8 +121,8 @@ func checkLimit(l *volleyv1.Limit) (*volleyv1.Limit, error) {
 	return out, nil
 }
 
-// checkModes refuses a mode that would change nothing, or that is not kept together
-// with the rest.
+// checkModes rejects a mode that would have no effect or conflicts with the
+// other settings.
 func checkModes(l *volleyv1.Limit) error {
 	burst := slices.IndexFunc(l.GetRates(), func(r *volleyv1.Rate) bool { return r.GetBurst() > 1 })
 	calendar := slices.IndexFunc(l.GetRates(), func(r *volleyv1.Rate) bool { return r.GetCalendar() != 0 })
@@ -179,7 +178,7 @@ func checkCalendar(n int, r *volleyv1.Rate) error {
 	return nil
 }
 
-// windowOf is a window for people.
+// formatWindow formats the window of a rate for error messages.
 func windowOf(r *volleyv1.Rate) string {
 	switch r.GetCalendar() {
 	case volleyv1.Calendar_CALENDAR_DAY:
@@ -197,7 +196,7 @@ func windowOf(r *volleyv1.Rate) string {
 }
 
 // DeleteLimit implements LimitService.
-func (s *Server) DeleteLimit(ctx context.Context, req *volleyv1.DeleteLimitRequest) (*volleyv1.DeleteLimitResponse, error) {
+func (s *limitService) DeleteLimit(ctx context.Context, req *volleyv1.DeleteLimitRequest) (*volleyv1.DeleteLimitResponse, error) {
 	if !limitRE.MatchString(req.GetName()) {
 		return nil, invalid("name %q is not that of a limit: %s", clip(req.GetName()), limitNames)
 	}
@@ -213,9 +212,8 @@ func (s *Server) DeleteLimit(ctx context.Context, req *volleyv1.DeleteLimitReque
 	return &volleyv1.DeleteLimitResponse{}, nil
 }
 
-// ListLimits implements LimitService. Names that there is no limit of are passed
-// over.
-func (s *Server) ListLimits(ctx context.Context, req *volleyv1.ListLimitsRequest) (*volleyv1.ListLimitsResponse, error) {
+// ListLimits implements LimitService. Unknown names are ignored.
+func (s *limitService) ListLimits(ctx context.Context, req *volleyv1.ListLimitsRequest) (*volleyv1.ListLimitsResponse, error) {
 	var limits []*state.Limit
 	var jobs map[string]uint64
 	if err := s.engine.View(ctx, func(st *state.State) {
@@ -243,8 +241,8 @@ func (s *Server) ListLimits(ctx context.Context, req *volleyv1.ListLimitsRequest
 	return out, nil
 }
 
-// checkUses looks at what a job says of limits. Which there are, and what they
-// grant, is for the state to say.
+// checkLimitUses validates the limits field of a spec. The state checks that
+// the limits exist and can grant the costs.
 func checkUses(spec *volleyv1.JobSpec) error {
 	switch n := len(spec.GetLimits()); {
 	case n == 0:
@@ -280,7 +278,7 @@ func checkUses(spec *volleyv1.JobSpec) error {
 	return nil
 }
 
-// checkLimitKey looks at for whom a use is.
+// checkLimitKey validates the key and spacing of a use of a limit.
 func checkLimitKey(n int, u *volleyv1.LimitUse) error {
 	switch key, ms := u.GetKey(), u.GetSpacingMs(); {
 	case len(key) > maxLimitKey:

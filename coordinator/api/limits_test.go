@@ -102,7 +102,7 @@ func (p permitsOf) LimitInfo(_ context.Context, name string) *volleyv1.LimitInfo
 func TestLimitInfo(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, engine.Options{})
-	c.api.permits = permitsOf("a")
+	c.api.limits.permits = permitsOf("a")
 	limits := volleyv1.NewLimitServiceClient(c.Conn)
 	var want []*volleyv1.LimitInfo
 	for _, name := range []string{"a", "b"} {

@@ -33,12 +33,11 @@ func pageSize(n int32) (int, error) {
 	return int(n), nil
 }
 
-// cursor is where a page ended: the sort time and the id of its last job. It
-// names a place, not a number of rows, so that jobs which come and go between
-// two pages neither repeat nor hide others.
+// cursor is where a page ended: the sort time and the id of its last job. It is
+// a position, not a row count, so that jobs added or deleted between two pages
+// neither repeat nor hide others.
 type cursor struct {
-	// order is what the pages are sorted by: a place in one order is none in
-	// another.
+	// order names the sort order. A cursor is valid only for that order.
 	order string
 	at    int64
 	id    uint64
@@ -65,7 +64,7 @@ func parseToken(token, order string) (c cursor, err error) {
 }
 
 // ListJobs implements JobService.
-func (s *Server) ListJobs(ctx context.Context, req *volleyv1.ListJobsRequest) (*volleyv1.ListJobsResponse, error) {
+func (l *jobLister) ListJobs(ctx context.Context, req *volleyv1.ListJobsRequest) (*volleyv1.ListJobsResponse, error) {
 	size, err := pageSize(req.GetPageSize())
 	if err != nil {
 		return nil, err
@@ -74,7 +73,7 @@ func (s *Server) ListJobs(ctx context.Context, req *volleyv1.ListJobsRequest) (*
 		return nil, err
 	}
 	if req.GetMine() {
-		if req.User, err = s.user(ctx); err != nil {
+		if req.User, err = l.user(ctx); err != nil {
 			return nil, err
 		}
 		if req.GetUser() == "" {
@@ -107,7 +106,7 @@ func (s *Server) ListJobs(ctx context.Context, req *volleyv1.ListJobsRequest) (*
 	order := func(a, b cursor) int { return sign * cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.id, b.id)) }
 
 	out := &volleyv1.ListJobsResponse{}
-	err = s.engine.View(ctx, func(st *state.State) {
+	err = l.engine.View(ctx, func(st *state.State) {
 		var found []cursor
 		for _, id := range st.JobIDs() {
 			j := st.Job(id)
@@ -173,8 +172,8 @@ func matchesList(req *volleyv1.ListJobsRequest, j *state.Job, at int64) bool {
 			return false
 		}
 	}
-	// A job that has not started or ended has no such time: it is in no
-	// interval of it.
+	// A job that has not started or ended has no such time, and matches no
+	// interval.
 	if (req.GetSince() > 0 || req.GetUntil() > 0) && at == 0 {
 		return false
 	}

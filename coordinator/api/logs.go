@@ -17,18 +17,18 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// ReadLogs implements JobService. With follow it waits for a task that has
-// not started yet and, where no attempt is named, goes on with the next attempt
-// until the task has ended: an attempt that was stopped because its node went
-// is not the end of the task.
-func (s *Server) ReadLogs(req *volleyv1.ReadLogsRequest, stream grpc.ServerStreamingServer[volleyv1.ReadLogsResponse]) error {
+// ReadLogs implements JobService. With follow it waits for a task that has not
+// started yet and, if no attempt is named, continues with the next attempt
+// until the task has ended: an attempt that was lost with its node is not the
+// end of the task.
+func (s *logService) ReadLogs(req *volleyv1.ReadLogsRequest, stream grpc.ServerStreamingServer[volleyv1.ReadLogsResponse]) error {
 	if err := checkLogs(req); err != nil {
 		return err
 	}
 	var ranks *rankLogs
 	end := func() {}
 	defer func() { end() }()
-	if err := s.viewJob(stream.Context(), req.GetJobId(), func(_ *state.State, j *state.Job, task *uint64) {
+	if err := viewJob(stream.Context(), s.engine, req.GetJobId(), func(_ *state.State, j *state.Job, task *uint64) {
 		end = s.followers.begin(j.ID, task)
 		if task == nil && j.Spec.GetMultiNode() != nil && j.Size > 1 {
 			ranks = newRankLogs(s, j, req, stream)
@@ -43,7 +43,7 @@ func (s *Server) ReadLogs(req *volleyv1.ReadLogsRequest, stream grpc.ServerStrea
 	wanted := req
 	if last := lastRead(req, 0); last > 0 && req.GetAttempt() == 0 {
 		wanted = proto.CloneOf(req)
-		wanted.Attempt = last // it is read to its end, though there may be another by now
+		wanted.Attempt = last // finish this attempt first, even if there is a newer one by now
 	}
 	for after := uint32(0); ; tail, wanted = 0, req {
 		at, err := s.findAttempt(stream.Context(), id, wanted, after)
@@ -51,9 +51,9 @@ func (s *Server) ReadLogs(req *volleyv1.ReadLogsRequest, stream grpc.ServerStrea
 			return err
 		}
 		if tail > 0 && !req.GetFollow() {
-			return s.readTail(req, at, stream)
+			return s.fetcher.readTail(req, at, stream)
 		}
-		if err := s.copyAttempt(stream.Context(), req, at, tail, bytesRead(req, 0, at.attempt), func(which volleyv1.LogStream, b []byte) error {
+		if err := s.fetcher.copyAttempt(stream.Context(), req, at, tail, bytesRead(req, 0, at.attempt), func(which volleyv1.LogStream, b []byte) error {
 			return stream.Send(&volleyv1.ReadLogsResponse{Stream: which, Data: b, Attempt: at.attempt})
 		}); err != nil {
 			return err
@@ -61,13 +61,13 @@ func (s *Server) ReadLogs(req *volleyv1.ReadLogsRequest, stream grpc.ServerStrea
 		if !req.GetFollow() || req.GetAttempt() > 0 || at.taken {
 			return nil
 		}
-		// By number: the name may come to mean another job.
+		// By number, since the name may come to mean another job.
 		id, after = at.id(), at.attempt
 	}
 }
 
-// lastRead is the last attempt of which the client has read something; 0: none. rank is 0
-// where one task is read.
+// lastRead returns the last attempt of which the client has read anything, or
+// 0. rank is 0 when a single task is read.
 func lastRead(req *volleyv1.ReadLogsRequest, rank uint64) (attempt uint32) {
 	for _, p := range req.GetAfter() {
 		if p.GetIndex() == rank {
@@ -77,7 +77,7 @@ func lastRead(req *volleyv1.ReadLogsRequest, rank uint64) (attempt uint32) {
 	return attempt
 }
 
-// bytesRead is how much of the streams of an attempt the client has read.
+// bytesRead returns how much of each stream of an attempt the client has read.
 func bytesRead(req *volleyv1.ReadLogsRequest, rank uint64, attempt uint32) map[volleyv1.LogStream]int64 {
 	n := make(map[volleyv1.LogStream]int64)
 	for _, p := range req.GetAfter() {
@@ -88,9 +88,9 @@ func bytesRead(req *volleyv1.ReadLogsRequest, rank uint64, attempt uint32) map[v
 	return n
 }
 
-// copyAttempt streams the output of one attempt, without the first bytes that skip says. send
-// is called by one goroutine at a time.
-func (s *Server) copyAttempt(ctx context.Context, req *volleyv1.ReadLogsRequest, at attemptPlace, tail int64, skip map[volleyv1.LogStream]int64, send func(volleyv1.LogStream, []byte) error) error {
+// copyAttempt streams the output of one attempt, skipping the first skip bytes
+// of each stream. send is called by one goroutine at a time.
+func (f *logFetcher) copyAttempt(ctx context.Context, req *volleyv1.ReadLogsRequest, at attemptPlace, tail int64, skip map[volleyv1.LogStream]int64, send func(volleyv1.LogStream, []byte) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	streams := streamsOf(req)
@@ -98,7 +98,7 @@ func (s *Server) copyAttempt(ctx context.Context, req *volleyv1.ReadLogsRequest,
 	failed := make(chan error, len(streams))
 	for _, which := range streams {
 		go func() {
-			failed <- s.readStreamFrom(ctx, at, &volleyv1.LogRequest{
+			failed <- f.readStreamFrom(ctx, at, &volleyv1.LogRequest{
 				Job: at.job, Index: at.index, Attempt: at.attempt, Stream: which, Follow: req.GetFollow(), TailBytes: tail,
 			}, skip[which], func(b []byte) error {
 				mu.Lock()
@@ -109,7 +109,8 @@ func (s *Server) copyAttempt(ctx context.Context, req *volleyv1.ReadLogsRequest,
 	}
 	var first error
 	for range streams {
-		// All must have ended before the handler returns: they use the stream.
+		// All goroutines use the stream, so they must end before the handler
+		// returns.
 		if err := <-failed; err != nil && first == nil {
 			first = err
 			cancel()
@@ -118,7 +119,7 @@ func (s *Server) copyAttempt(ctx context.Context, req *volleyv1.ReadLogsRequest,
 	return toStatus(first)
 }
 
-// streamsOf are the streams that a request is for.
+// streamsOf returns the streams that a request asks for; both by default.
 func streamsOf(req *volleyv1.ReadLogsRequest) []volleyv1.LogStream {
 	if len(req.GetStreams()) == 0 {
 		return []volleyv1.LogStream{volleyv1.LogStream_LOG_STREAM_STDOUT, volleyv1.LogStream_LOG_STREAM_STDERR}
@@ -151,13 +152,14 @@ func checkLogs(req *volleyv1.ReadLogsRequest) error {
 
 type attemptPlace struct {
 	job, index uint64
-	// task: the request named one.
+	// task is set if the request named a task.
 	task    bool
 	worker  uint32
 	attempt uint32
-	// node and name are the worker's.
+	// node and name are the id and name of the worker's node.
 	node, name string
-	// taken: the result was taken over, and the output is that of the task which made it.
+	// reused is set if the result was reused. job and index then name the task
+	// that produced it.
 	taken bool
 }
 
@@ -169,10 +171,10 @@ func (at attemptPlace) id() string {
 	return formatID(at.job)
 }
 
-// findAttempt says where the output is. With follow it waits until the attempt
-// has started or can never start. With after it looks for a later attempt than
-// that one; attempt 0 says that there will be none.
-func (s *Server) findAttempt(ctx context.Context, id string, req *volleyv1.ReadLogsRequest, after uint32) (attemptPlace, error) {
+// findAttempt locates the output of an attempt. With follow it waits until the
+// attempt has started or can never start. With after > 0 it looks for a later
+// attempt than that, and returns attempt 0 if there will be none.
+func (s *logService) findAttempt(ctx context.Context, id string, req *volleyv1.ReadLogsRequest, after uint32) (attemptPlace, error) {
 	var w *watcher
 	defer func() {
 		if w != nil {
@@ -184,7 +186,7 @@ func (s *Server) findAttempt(ctx context.Context, id string, req *volleyv1.ReadL
 		var wait bool
 		var refused error
 		var published <-chan struct{}
-		err := s.viewJob(ctx, id, func(st *state.State, j *state.Job, task *uint64) {
+		err := viewJob(ctx, s.engine, id, func(st *state.State, j *state.Job, task *uint64) {
 			at, wait, refused = locate(st, j, task, req, after)
 			if !wait {
 				return
@@ -211,8 +213,8 @@ func (s *Server) findAttempt(ctx context.Context, id string, req *volleyv1.ReadL
 	}
 }
 
-// locate finds the attempt that a request names; wait says that it may still
-// come.
+// locateAttempt finds the attempt that a request names. wait reports that it
+// has not started but still may.
 func locate(st *state.State, j *state.Job, task *uint64, req *volleyv1.ReadLogsRequest, after uint32) (at attemptPlace, wait bool, err error) {
 	if task == nil && j.Array {
 		return at, false, invalid("job_id %q has %d tasks: name one, as in %s:0", clip(req.GetJobId()), j.Size, j.IDString())
@@ -239,7 +241,7 @@ func locate(st *state.State, j *state.Job, task *uint64, req *volleyv1.ReadLogsR
 	}
 	at.attempt = 0
 	c := st.Task(j, at.index)
-	// A rank that has ended runs again when the others do.
+	// A rank that has ended runs again if the job is retried.
 	ended := j.Terminal() || j.Spec.GetMultiNode() == nil && taskEnded(c.GetState())
 	switch {
 	case req.GetFollow() && !ended:

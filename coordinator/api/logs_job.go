@@ -19,19 +19,20 @@ import (
 )
 
 const (
-	// logPageTasks is how many tasks nodes are asked for at once.
+	// logPageTasks is how many tasks' logs are requested at once.
 	logPageTasks = 4096
-	// logPageNodes is how many nodes are asked at once. Each may send the window of a request
-	// ahead, 1 MiB.
+	// logPageNodes is how many nodes are asked at once. Each may send ahead up to
+	// the flow-control window of a request, 1 MiB.
 	logPageNodes = 16
-	// logMessageBytes is the size from which on output is sent to the client.
+	// logMessageBytes is the amount of buffered output that triggers a message to
+	// the client.
 	logMessageBytes = 64 << 10
 )
 
 // ReadJobLogs implements JobService.
-func (s *Server) ReadJobLogs(req *volleyv1.ReadJobLogsRequest, stream grpc.ServerStreamingServer[volleyv1.ReadJobLogsResponse]) error {
+func (s *logService) ReadJobLogs(req *volleyv1.ReadJobLogsRequest, stream grpc.ServerStreamingServer[volleyv1.ReadJobLogsResponse]) error {
 	r := &jobLogs{
-		s: s, states: req.GetStates(), next: req.GetFirstIndex(), send: stream.Send,
+		engine: s.engine, fetcher: s.fetcher, states: req.GetStates(), next: req.GetFirstIndex(), send: stream.Send,
 		each: &volleyv1.ReadLogsRequest{JobId: req.GetJobId(), Attempt: req.GetAttempt(), Streams: req.GetStreams(), TailBytes: req.GetTailBytes()},
 	}
 	if err := checkLogs(r.each); err != nil {
@@ -43,7 +44,7 @@ func (s *Server) ReadJobLogs(req *volleyv1.ReadJobLogsRequest, stream grpc.Serve
 	ctx := stream.Context()
 	end := func() {}
 	defer func() { end() }()
-	if err := s.viewWholeJob(ctx, req.GetJobId(), func(_ *state.State, j *state.Job) {
+	if err := viewWholeJob(ctx, s.engine, req.GetJobId(), func(_ *state.State, j *state.Job) {
 		r.job, r.more = j.ID, true
 		end = s.followers.begin(j.ID, nil)
 	}); err != nil {
@@ -63,17 +64,19 @@ func (s *Server) ReadJobLogs(req *volleyv1.ReadJobLogsRequest, stream grpc.Serve
 
 // jobLogs reads the output of the tasks of a job, page after page.
 type jobLogs struct {
-	s      *Server
+	engine Engine
+	fetcher *logFetcher
 	job    uint64
 	states []volleyv1.JobState
-	// each is what is asked of every task.
+	// each is the request that applies to every task.
 	each *volleyv1.ReadLogsRequest
 	// next is the first index of the next page, if there are more.
 	next uint64
 	more bool
 
 	send func(*volleyv1.ReadJobLogsResponse) error
-	// logs wait to be sent, with so many bytes of text. failed is why they could not be.
+	// logs are buffered for sending and hold bytes of text. failed is the error
+	// of a failed send.
 	logs   []*volleyv1.TaskLog
 	bytes  int
 	failed error
@@ -83,13 +86,14 @@ type jobLogs struct {
 type loggedTask struct {
 	index uint64
 	at    attemptPlace
-	// lost is why there is no output of a result that was taken over.
+	// lost is why the output cannot be located. It is reported for reused
+	// results.
 	lost error
 }
 
 // locate finds the output of the next tasks.
 func (r *jobLogs) locate(ctx context.Context) (tasks []loggedTask, err error) {
-	err = r.s.byNumber(ctx, r.job, func(st *state.State, j *state.Job) {
+	err = byNumber(ctx, r.engine, r.job, func(st *state.State, j *state.Job) {
 		nodes := map[uint32]bool{}
 		for scanned := 0; scanned < maxScan && len(tasks) < logPageTasks; scanned++ {
 			if scanned&0x3ff == 0 {
@@ -128,7 +132,7 @@ func (r *jobLogs) readPage(ctx context.Context, tasks []loggedTask) error {
 	}
 	nodes := map[uint32]*nodeLogs{}
 	for worker, list := range attempts {
-		nodes[worker] = r.s.askNode(ctx, r.each, list, r.flush)
+		nodes[worker] = r.fetcher.askNode(ctx, r.each, list, r.flush)
 	}
 	defer func() {
 		cancel()
@@ -164,7 +168,7 @@ func (r *jobLogs) add(l *volleyv1.TaskLog) {
 	}
 }
 
-// flush sends what has gathered.
+// flush sends the buffered logs.
 func (r *jobLogs) flush() {
 	if len(r.logs) > 0 && r.failed == nil {
 		r.failed = r.send(&volleyv1.ReadJobLogsResponse{Logs: r.logs})
@@ -172,30 +176,32 @@ func (r *jobLogs) flush() {
 	r.logs, r.bytes = nil, 0
 }
 
-// nodeLogs is what a node answers when it is asked for the output of several tasks.
+// nodeLogs is a node's response to a request for the output of several tasks.
 type nodeLogs struct {
-	s    *Server
+	fetcher *logFetcher
 	req  *volleyv1.ReadLogsRequest
 	pipe *io.PipeReader
 	buf  *bufio.Reader
 	done chan struct{}
-	// begun: the output of a task was read, or that there is none. err is why no more comes.
+	// begun is set once the first message was read. err is the error that ended
+	// the response.
 	begun bool
 	err   error
 }
 
-// askNode asks the node that has them for the attempts, as req says, which must be read in
-// their order. idle is called before more of the answer is waited for. Close the answer.
-func (s *Server) askNode(ctx context.Context, req *volleyv1.ReadLogsRequest, attempts []attemptPlace, idle func()) *nodeLogs {
+// fetchBatch requests the output of several attempts from the node that ran
+// them. They must be read in the same order. idle is called before waiting for
+// more of the response. The caller must close the result.
+func (f *logFetcher) askNode(ctx context.Context, req *volleyv1.ReadLogsRequest, attempts []attemptPlace, idle func()) *nodeLogs {
 	ask := &volleyv1.LogRequest{Job: attempts[0].job, Streams: streamsOf(req), TailBytes: req.GetTailBytes()}
 	for _, at := range attempts {
 		ask.Attempts = append(ask.Attempts, at.job, at.index, uint64(at.attempt))
 	}
 	in, out := io.Pipe()
-	n := &nodeLogs{s: s, req: req, pipe: in, buf: bufio.NewReaderSize(idleReader{in, idle}, logMessageBytes), done: make(chan struct{})}
+	n := &nodeLogs{fetcher: f, req: req, pipe: in, buf: bufio.NewReaderSize(idleReader{in, idle}, logMessageBytes), done: make(chan struct{})}
 	go func() {
 		defer close(n.done)
-		_ = out.CloseWithError(s.readStream(ctx, attempts[0], ask, func(b []byte) error {
+		_ = out.CloseWithError(f.readStream(ctx, attempts[0], ask, func(b []byte) error {
 			_, err := out.Write(b)
 			return err
 		}))
@@ -203,10 +209,10 @@ func (s *Server) askNode(ctx context.Context, req *volleyv1.ReadLogsRequest, att
 	return n
 }
 
-// readTail sends the last bytes of an attempt, and where they end.
-func (s *Server) readTail(req *volleyv1.ReadLogsRequest, at attemptPlace, stream grpc.ServerStreamingServer[volleyv1.ReadLogsResponse]) error {
+// readTail sends the last bytes of an attempt, with their position.
+func (f *logFetcher) readTail(req *volleyv1.ReadLogsRequest, at attemptPlace, stream grpc.ServerStreamingServer[volleyv1.ReadLogsResponse]) error {
 	ctx, cancel := context.WithCancel(stream.Context())
-	n := s.askNode(ctx, req, []attemptPlace{at}, func() {})
+	n := f.askNode(ctx, req, []attemptPlace{at}, func() {})
 	defer n.close()
 	defer cancel()
 	return n.read(ctx, at, func(m *volleyv1.TaskOutput) error {
@@ -225,15 +231,16 @@ func (r idleReader) Read(b []byte) (int, error) {
 	return r.Reader.Read(b)
 }
 
-// close ends the answer, and returns when nobody works on it any more.
+// close aborts the response and waits for its goroutine.
 func (n *nodeLogs) close() {
 	_ = n.pipe.Close()
 	<-n.done
 }
 
-// read calls send with the output of the next attempt. What the answer does not have is asked
-// for by itself: the worker may be too old to answer for several, or the node has gone, and the
-// output is in one of several stores.
+// read calls send with the output of the next attempt. An attempt that is
+// missing from the response is requested separately: the worker may be too old
+// for batch requests, or the node is gone and the output is in one of several
+// stores.
 func (n *nodeLogs) read(ctx context.Context, at attemptPlace, send func(*volleyv1.TaskOutput) error) error {
 	sent := false
 	for n.err == nil {
@@ -256,10 +263,10 @@ func (n *nodeLogs) read(ctx context.Context, at attemptPlace, send func(*volleyv
 		}
 		break
 	}
-	if sent || !n.begun && status.Code(n.err) == codes.FailedPrecondition && len(n.s.workers.OutputStores(at.worker)) == 0 {
+	if sent || !n.begun && status.Code(n.err) == codes.FailedPrecondition && len(n.fetcher.workers.OutputStores(at.worker)) == 0 {
 		return toStatus(n.err)
 	}
-	return n.s.copyAttempt(ctx, n.req, at, n.req.GetTailBytes(), nil, func(which volleyv1.LogStream, b []byte) error {
-		return send(&volleyv1.TaskOutput{Stream: which, Data: bytes.Clone(b)}) // b may be used again
+	return n.fetcher.copyAttempt(ctx, n.req, at, n.req.GetTailBytes(), nil, func(which volleyv1.LogStream, b []byte) error {
+		return send(&volleyv1.TaskOutput{Stream: which, Data: bytes.Clone(b)}) // b may be reused
 	})
 }

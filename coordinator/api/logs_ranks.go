@@ -18,19 +18,21 @@ import (
 )
 
 const (
-	// maxFollowed is how many ranks are followed at once: each has two streams
-	// to its worker and a line that is being written.
+	// maxFollowedRanks bounds the ranks followed by one call. Each costs two
+	// streams to its worker and a buffer for an unfinished line.
 	maxFollowed = 1024
-	// maxLine is where a line is cut that does not end.
+	// maxLine is the length in bytes at which an unfinished line is cut.
 	maxLine = 16 << 10
 )
 
 // rankLogs merges the output of all ranks of a multi-node job, in whole lines.
-// What is there is sent rank after rank; what is followed, as it comes. Of a
-// rank only the end of its last line is kept, so one that never ends a line
-// costs maxLine bytes and holds nobody up.
+// Existing output is sent rank by rank, followed output as it arrives. Only the
+// unfinished last line of a rank is buffered, so a rank that never ends a line
+// costs maxLine bytes and blocks no other.
 type rankLogs struct {
-	s    *Server
+	engine Engine
+	hub *hub
+	fetcher *logFetcher
 	job  uint64
 	size uint64
 	req  *volleyv1.ReadLogsRequest
@@ -38,14 +40,15 @@ type rankLogs struct {
 	mu     sync.Mutex // serialises Send
 	stream grpc.ServerStreamingServer[volleyv1.ReadLogsResponse]
 
-	// sent: some rank had output, if only an empty one. none is why the first of
-	// the others has none, lost that the output of one could not be read.
+	// sent is set once the output of any rank was read, even if empty. none is
+	// why the first rank without output has none. lost is the first error in
+	// reading a rank's output.
 	sent       bool
 	none, lost error
 }
 
-func newRankLogs(s *Server, j *state.Job, req *volleyv1.ReadLogsRequest, stream grpc.ServerStreamingServer[volleyv1.ReadLogsResponse]) *rankLogs {
-	return &rankLogs{s: s, job: j.ID, size: j.Size, req: req, stream: stream}
+func newRankLogs(s *logService, j *state.Job, req *volleyv1.ReadLogsRequest, stream grpc.ServerStreamingServer[volleyv1.ReadLogsResponse]) *rankLogs {
+	return &rankLogs{engine: s.engine, hub: s.hub, fetcher: s.fetcher, job: j.ID, size: j.Size, req: req, stream: stream}
 }
 
 func (r *rankLogs) run(ctx context.Context) error {
@@ -66,7 +69,8 @@ func (r *rankLogs) run(ctx context.Context) error {
 	return r.finalError()
 }
 
-// finalError is the error of the whole call. Ranks without output are none if others have some.
+// finalError is the error of the whole call. Ranks without output are not an
+// error if others have some.
 func (r *rankLogs) finalError() error {
 	if r.lost != nil || r.sent {
 		return r.lost
@@ -79,8 +83,8 @@ type rankEnd struct {
 	err error
 }
 
-// ended takes what became of one rank. One whose output is lost, with its node,
-// does not end the others; it is said in the end.
+// recordEnd records the outcome of reading one rank. Output that was lost with
+// its node does not stop the other ranks; it is reported at the end.
 func (r *rankLogs) ended(ctx context.Context, e rankEnd) error {
 	switch st := status.Convert(e.err); {
 	case ctx.Err() != nil:
@@ -93,12 +97,12 @@ func (r *rankLogs) ended(ctx context.Context, e rankEnd) error {
 	return nil
 }
 
-// locatePage is how many ranks one view looks at.
+// ranksPerView is how many ranks one view locates.
 const locatePage = 1024
 
-// locate finds the output of some ranks from *next on.
+// locate finds the output of up to ranksPerView ranks, starting at *next.
 func (r *rankLogs) locate(ctx context.Context, next *uint64) (found []attemptPlace, err error) {
-	err = r.s.byNumber(ctx, r.job, func(st *state.State, j *state.Job) {
+	err = byNumber(ctx, r.engine, r.job, func(st *state.State, j *state.Job) {
 		for n := 0; n < locatePage && *next < r.size; n++ {
 			at, _, err := locate(st, j, next, r.req, 0)
 			if err == nil && at.attempt > 0 {
@@ -111,8 +115,8 @@ func (r *rankLogs) locate(ctx context.Context, next *uint64) (found []attemptPla
 	return found, err
 }
 
-// follow copies every rank as long as it writes, and goes on with the next
-// attempt when all of them do.
+// follow copies every rank for as long as it writes, and continues with the
+// next attempt when the job is retried.
 func (r *rankLogs) follow(ctx context.Context) error {
 	if r.size > maxFollowed {
 		return invalid("job_id %q has %d ranks, at most %d can be followed at once: name one, as in %d#0", clip(r.req.GetJobId()), r.size, maxFollowed, r.job)
@@ -121,7 +125,7 @@ func (r *rankLogs) follow(ctx context.Context) error {
 	f := follower{rankLogs: r, after: make([]uint32, r.size), active: map[uint64]bool{}, ends: make(chan rankEnd)}
 	err := f.loop(ctx)
 	cancel()
-	for range f.active { // they use the stream: all must be gone before the handler returns
+	for range f.active { // they use the stream, so they must end before the handler returns
 		<-f.ends
 	}
 	return err
@@ -129,7 +133,7 @@ func (r *rankLogs) follow(ctx context.Context) error {
 
 type follower struct {
 	*rankLogs
-	// after is the attempt of each rank that was sent.
+	// after is the last attempt that was sent, by rank.
 	after  []uint32
 	active map[uint64]bool
 	ends   chan rankEnd
@@ -146,10 +150,10 @@ func (f *follower) loop(ctx context.Context) error {
 		var found []attemptPlace
 		var waits bool
 		var published <-chan struct{}
-		f.none = nil // what had not started may have by now
-		err := f.s.byNumber(ctx, f.job, func(st *state.State, j *state.Job) {
+		f.none = nil // ranks that had not started may have by now
+		err := byNumber(ctx, f.engine, f.job, func(st *state.State, j *state.Job) {
 			if w == nil {
-				w, _ = f.s.hub.watch(j, defaultInterval)
+				w, _ = f.hub.watch(j, defaultInterval)
 			}
 			_, published = w.newest()
 			for i := range f.size {
@@ -158,7 +162,7 @@ func (f *follower) loop(ctx context.Context) error {
 				}
 				req := f.req
 				if last := lastRead(req, i); last > 0 && f.after[i] == 0 && req.GetAttempt() == 0 {
-					req = &volleyv1.ReadLogsRequest{JobId: req.GetJobId(), Follow: true, Attempt: last} // to its end
+					req = &volleyv1.ReadLogsRequest{JobId: req.GetJobId(), Follow: true, Attempt: last} // finish this attempt first
 				}
 				at, wait, err := locate(st, j, &i, req, f.after[i])
 				switch {
@@ -192,7 +196,7 @@ func (f *follower) loop(ctx context.Context) error {
 		case <-published:
 		case <-ctx.Done():
 			return toStatus(ctx.Err())
-		case <-f.s.hub.closed:
+		case <-f.hub.closed:
 			return errStopping
 		}
 	}
@@ -213,11 +217,11 @@ func (r *rankLogs) copyRank(ctx context.Context, at attemptPlace, tail int64) er
 	read := bytesRead(r.req, at.index, at.attempt)
 	position := func(which volleyv1.LogStream, held int) int64 {
 		if tail > 0 {
-			return 0 // nobody says where it begins
+			return 0 // the start of a tail is unknown
 		}
 		return read[which] - int64(held)
 	}
-	err := r.s.copyAttempt(ctx, r.req, at, tail, maps.Clone(read), func(which volleyv1.LogStream, b []byte) error {
+	err := r.fetcher.copyAttempt(ctx, r.req, at, tail, maps.Clone(read), func(which volleyv1.LogStream, b []byte) error {
 		read[which] += int64(len(b))
 		rest := rests[which]
 		end := bytes.LastIndexByte(b, '\n') + 1
@@ -236,8 +240,8 @@ func (r *rankLogs) copyRank(ctx context.Context, at attemptPlace, tail int64) er
 		return nil
 	})
 	for _, which := range []volleyv1.LogStream{volleyv1.LogStream_LOG_STREAM_STDOUT, volleyv1.LogStream_LOG_STREAM_STDERR} {
-		// The end of a line that the rank did not end: the next one may be that of
-		// its next attempt.
+		// Terminate an unfinished last line: the next line may come from the rank's
+		// next attempt.
 		if rest := rests[which]; (len(rest) > 0 || cut[which]) && ctx.Err() == nil {
 			if sendErr := r.send(at, which, rest, []byte{'\n'}, position(which, 0)); err == nil {
 				err = sendErr

@@ -52,7 +52,7 @@ func (s *sink) Send(m *volleyv1.ReadLogsResponse) error {
 }
 
 func rankLogsOf(w writers, s *sink) *rankLogs {
-	return &rankLogs{s: &Server{workers: w}, job: 1, size: 4, req: &volleyv1.ReadLogsRequest{JobId: "1"}, stream: s}
+	return &rankLogs{fetcher: &logFetcher{workers: w}, job: 1, size: 4, req: &volleyv1.ReadLogsRequest{JobId: "1"}, stream: s}
 }
 
 // TestRankLines holds that only whole lines are sent, of one rank and stream

@@ -97,7 +97,7 @@ func TestOutputOfLostNode(t *testing.T) {
 					w.answers[uint32(i+1)] = a
 				}
 				got := ""
-				err := (&Server{workers: w}).readStream(t.Context(), attemptPlace{worker: 1, node: "id-1", name: "gpu-1"}, &volleyv1.LogRequest{Job: 7, Follow: tt.follow}, func(b []byte) error {
+				err := (&logFetcher{workers: w}).readStream(t.Context(), attemptPlace{worker: 1, node: "id-1", name: "gpu-1"}, &volleyv1.LogRequest{Job: 7, Follow: tt.follow}, func(b []byte) error {
 					got += string(b)
 					return nil
 				})
@@ -129,7 +129,7 @@ func TestLogsWithoutTheirNode(t *testing.T) {
 		}
 	}})
 	_ = w.Bye()
-	c.Until("another can answer", func(*state.State) bool { return len(c.api.workers.OutputStores(1)) == 1 })
+	c.Until("another can answer", func(*state.State) bool { return len(c.Dispatch.OutputStores(1)) == 1 })
 	got, err := c.logs(&volleyv1.ReadLogsRequest{JobId: "a"})
 	if err != nil || got[stdout] != "what n1 has left" || got[stderr] != got[stdout] {
 		t.Errorf("%v, %v", got, err)
@@ -157,7 +157,7 @@ func TestOutputAfterRestart(t *testing.T) {
 			}
 			return send([]byte("said"))
 		}}
-		s := &Server{workers: w, started: time.Now()}
+		s := &logFetcher{workers: w, started: time.Now()}
 		read := func() (got string, err error) {
 			err = s.readStream(t.Context(), attemptPlace{worker: 1, name: "gpu-1"}, &volleyv1.LogRequest{Job: 7}, func(b []byte) error {
 				got += string(b)

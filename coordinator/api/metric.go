@@ -17,26 +17,26 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
-// maxRanked bounds the results of one run whose values are looked up again.
+// maxRanked bounds the reused results in one range whose metric is recomputed.
 const maxRanked = 4 << 20
 
-// rankReused gives results that are taken over the values of the new job's metric, from
-// what the tasks have reported: the earlier job may have been ranked by another.
-func (s *Server) rankReused(ctx context.Context, metric string, reuse []*journalv1.Reuse) error {
+// recomputeReusedMetrics computes the new job's metric for reused results from
+// what their tasks reported, since the earlier job may have had another metric.
+func (s *submitter) rankReused(ctx context.Context, metric string, reuse []*journalv1.Reuse) error {
 	if metric == "" {
 		return nil
 	}
-	files := s.outputFiles()
+	files := s.outputs.outputFiles()
 	defer files.close()
-	changed := make([]bool, len(reuse)) // not all values are those of the earlier job
+	changed := make([]bool, len(reuse)) // some values differ from the earlier job's
 	var list []state.Reported
-	var of []int // by list: in which run
+	var of []int // for each element of list, its index in reuse
 	for at, done := 0, uint64(0); at < len(reuse); {
 		list, of = list[:0], of[:0]
 		if err := s.engine.View(ctx, func(st *state.State) {
 			for n := 0; n < blocksPerView && at < len(reuse); n++ {
 				r := reuse[at]
-				j := st.Job(r.GetFromJob()) // nil: the submit will say so
+				j := st.Job(r.GetFromJob()) // if nil, the submit reports the error
 				if j == nil || r.GetCount() > maxRanked || done == r.GetCount() {
 					at, done = at+1, 0
 					continue
@@ -58,7 +58,7 @@ func (s *Server) rankReused(ctx context.Context, metric string, reuse []*journal
 				var err error
 				if c.Stored.Length > 0 {
 					c.Output, err = files.read(ctx, c.Stored)
-					if err != nil && !errors.Is(err, blob.ErrNotFound) { // what is lost has no rank
+					if err != nil && !errors.Is(err, blob.ErrNotFound) { // a lost result is not ranked
 						return err
 					}
 				}
@@ -73,15 +73,15 @@ func (s *Server) rankReused(ctx context.Context, metric string, reuse []*journal
 	}
 	for i, r := range reuse {
 		if !changed[i] {
-			r.Metric = nil // as they were
+			r.Metric = nil // unchanged
 		}
 	}
 	return nil
 }
 
-// metricOf is the number of that name in what a task has reported; NaN: there is none.
+// metricOf returns the named number in a task's reported results, or NaN.
 func metricOf(output []byte, name string) float64 {
-	// Most of a long one need not be read to know that it has no such name.
+	// Skip parsing a long output that does not contain the name.
 	if last := name[strings.LastIndexByte(name, '.')+1:]; len(output) > 1<<10 && !strings.ContainsFunc(last, func(r rune) bool { return r > '~' || r == '"' || r == '\\' }) && !bytes.Contains(output, []byte(last)) {
 		return math.NaN()
 	}

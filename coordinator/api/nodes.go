@@ -23,14 +23,14 @@ import (
 const maxDrainMS = 366 * 24 * 3600 * 1000
 
 // DrainNode implements NodeService.
-func (s *Server) DrainNode(ctx context.Context, req *volleyv1.DrainNodeRequest) (*volleyv1.DrainNodeResponse, error) {
+func (s *nodeService) DrainNode(ctx context.Context, req *volleyv1.DrainNodeRequest) (*volleyv1.DrainNodeResponse, error) {
 	if req.DeadlineMs != nil && (req.GetDeadlineMs() < 0 || req.GetDeadlineMs() > maxDrainMS) {
 		return nil, invalid("deadline_ms %d is not in [0, %d]", req.GetDeadlineMs(), int64(maxDrainMS))
 	}
 	if n := utf8.RuneCountInString(req.GetReason()); n > maxReason {
 		return nil, invalid("reason has %d characters, at most %d are allowed", n, maxReason)
 	}
-	id, err := s.nodeID(ctx, req.GetNode())
+	id, err := nodeID(ctx, s.engine, req.GetNode())
 	if err != nil {
 		return nil, err
 	}
@@ -44,8 +44,8 @@ func (s *Server) DrainNode(ctx context.Context, req *volleyv1.DrainNodeRequest) 
 }
 
 // ResumeNode implements NodeService.
-func (s *Server) ResumeNode(ctx context.Context, req *volleyv1.ResumeNodeRequest) (*volleyv1.ResumeNodeResponse, error) {
-	id, err := s.nodeID(ctx, req.GetNode())
+func (s *nodeService) ResumeNode(ctx context.Context, req *volleyv1.ResumeNodeRequest) (*volleyv1.ResumeNodeResponse, error) {
+	id, err := nodeID(ctx, s.engine, req.GetNode())
 	if err != nil {
 		return nil, err
 	}
@@ -53,16 +53,17 @@ func (s *Server) ResumeNode(ctx context.Context, req *volleyv1.ResumeNodeRequest
 	if err != nil {
 		return nil, err
 	}
-	// An operator may have told its worker that the machine goes. What a cloud says stays.
-	if worker, err := s.workerOf(ctx, id); err == nil {
+	// Cancel a preemption notice that an operator sent. A notice from the cloud
+	// stays in effect.
+	if worker, err := workerOf(ctx, s.engine, id); err == nil {
 		s.workers.Preempt(worker, maxDrainMS*time.Millisecond)
 	}
 	return &volleyv1.ResumeNodeResponse{Node: node}, nil
 }
 
 // RemoveNode implements NodeService.
-func (s *Server) RemoveNode(ctx context.Context, req *volleyv1.RemoveNodeRequest) (*volleyv1.RemoveNodeResponse, error) {
-	id, err := s.nodeID(ctx, req.GetNode())
+func (s *nodeService) RemoveNode(ctx context.Context, req *volleyv1.RemoveNodeRequest) (*volleyv1.RemoveNodeResponse, error) {
+	id, err := nodeID(ctx, s.engine, req.GetNode())
 	if err != nil {
 		return nil, err
 	}
@@ -76,19 +77,19 @@ func (s *Server) RemoveNode(ctx context.Context, req *volleyv1.RemoveNodeRequest
 	return &volleyv1.RemoveNodeResponse{Node: node}, nil
 }
 
-// maxPreemptMS is longer than any cloud warns before it takes a machine.
+// maxPreemptMS is longer than any cloud's preemption notice.
 const maxPreemptMS = 3600 * 1000
 
 // PreemptNode implements NodeService.
-func (s *Server) PreemptNode(ctx context.Context, req *volleyv1.PreemptNodeRequest) (*volleyv1.PreemptNodeResponse, error) {
+func (s *nodeService) PreemptNode(ctx context.Context, req *volleyv1.PreemptNodeRequest) (*volleyv1.PreemptNodeResponse, error) {
 	if err := inRange("in_ms", req.GetInMs(), maxPreemptMS); err != nil {
 		return nil, err
 	}
-	id, err := s.nodeID(ctx, req.GetNode())
+	id, err := nodeID(ctx, s.engine, req.GetNode())
 	if err != nil {
 		return nil, err
 	}
-	worker, err := s.workerOf(ctx, id)
+	worker, err := workerOf(ctx, s.engine, id)
 	if err != nil {
 		return nil, err
 	}
@@ -102,9 +103,9 @@ func (s *Server) PreemptNode(ctx context.Context, req *volleyv1.PreemptNodeReque
 	return &volleyv1.PreemptNodeResponse{Node: node}, nil
 }
 
-// workerOf is the number of a node's worker; 0: there is none.
-func (s *Server) workerOf(ctx context.Context, id string) (num uint32, err error) {
-	err = s.engine.View(ctx, func(st *state.State) {
+// workerOf returns the number of a node's worker, or 0.
+func workerOf(ctx context.Context, eng Engine, id string) (num uint32, err error) {
+	err = eng.View(ctx, func(st *state.State) {
 		if w := st.WorkerByNode(id); w != nil {
 			num = w.Num
 		}
@@ -112,15 +113,15 @@ func (s *Server) workerOf(ctx context.Context, id string) (num uint32, err error
 	return num, toStatus(err)
 }
 
-func (s *Server) changeNode(ctx context.Context, id string, e *journalv1.Entry) (*volleyv1.Node, error) {
+func (s *nodeService) changeNode(ctx context.Context, id string, e *journalv1.Entry) (*volleyv1.Node, error) {
 	if _, err := s.engine.Do(ctx, e); err != nil {
 		return nil, toStatus(err)
 	}
 	return s.node(ctx, id)
 }
 
-// node is one node as ListNodes has it.
-func (s *Server) node(ctx context.Context, id string) (*volleyv1.Node, error) {
+// describeNode returns one node as ListNodes would.
+func (s *nodeService) node(ctx context.Context, id string) (*volleyv1.Node, error) {
 	var out *volleyv1.Node
 	var num uint32
 	if err := s.engine.View(ctx, func(st *state.State) {
@@ -133,13 +134,13 @@ func (s *Server) node(ctx context.Context, id string) (*volleyv1.Node, error) {
 	if out == nil {
 		return nil, noNode(id)
 	}
-	s.noteSession(out, num)
+	noteSession(s.workers, out, num)
 	return out, nil
 }
 
-// noteSession adds to a node what its session says.
-func (s *Server) noteSession(node *volleyv1.Node, num uint32) {
-	connected, at := s.workers.LastHeard(num)
+// addSessionState adds to a node what only its session knows.
+func noteSession(workers Workers, node *volleyv1.Node, num uint32) {
+	connected, at := workers.LastHeard(num)
 	if !at.IsZero() {
 		node.LastSeenAt = at.UnixMilli()
 	}
@@ -147,24 +148,24 @@ func (s *Server) noteSession(node *volleyv1.Node, num uint32) {
 	if !connected && !gone {
 		node.State = volleyv1.NodeState_NODE_STATE_DISCONNECTED
 	}
-	node.Disk = s.workers.Disk(num)
+	node.Disk = workers.Disk(num)
 }
 
 func noNode(name string) error {
 	return status.Errorf(codes.NotFound, "there is no node %q: `volley nodes` lists them", clip(name))
 }
 
-// maxNamed is how many nodes of one name an error lists.
+// maxAmbiguous is how many matches the error about an ambiguous name lists.
 const maxNamed = 10
 
-// nodeID finds a node by id or, if it is the only one of it, by name.
-func (s *Server) nodeID(ctx context.Context, name string) (string, error) {
+// resolveNode returns the id of the node with the given id or unique name.
+func nodeID(ctx context.Context, eng Engine, name string) (string, error) {
 	if name == "" {
 		return "", invalid("node is empty: want the name or the id of a node")
 	}
 	var id string
 	var named []string
-	if err := s.engine.View(ctx, func(st *state.State) {
+	if err := eng.View(ctx, func(st *state.State) {
 		if w := st.WorkerByNode(name); w != nil && w.Status != state.NodeGone {
 			id = name
 			return

@@ -19,27 +19,30 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// What tasks have reported is in the state until there is much of it. Then it goes into
-// blobs, and the state says where: every command in a folder reads the whole state.
+// The outputs that tasks report stay in the state until they add up. Then they
+// move into blobs and the state keeps their location, because every local
+// command loads the whole state.
 const (
-	// packFrom is how many bytes of outputs make it worth while.
+	// packThreshold is the total bytes of outputs from which packing pays off.
 	packFrom = 2 << 20
-	// packLeast is the length from which on an output is put out of the state: one that is
-	// shorter takes as much room there as the place of it.
+	// minPackedOutput is the size in bytes of the smallest output that is moved.
+	// A shorter one takes no more room in the state than its location would.
 	packLeast = 256
-	// packSize is about how much goes into one blob. It is hashed when the first of them is
-	// read after a start.
+	// packSize is the approximate size of one blob. The whole blob is hashed at
+	// its first read after a start.
 	packSize = 8 << 20
 )
 
-// PackOutputs puts outputs of tasks out of the state, if they are many, and says how many
-// bytes that were. progress, if not nil, is told with each blob. One call at a time.
+// Pack moves task outputs from the state into blobs if there are enough of
+// them, and returns the bytes moved. progress, if not nil, is called after each
+// blob. Calls must not overlap.
 //
-// Each blob is durable before the entry that says what is in it, and the outputs are in the
-// state until then: a process that is killed on the way loses nothing, and the next goes on.
-func (s *Server) PackOutputs(ctx context.Context, progress func(moved, total uint64)) (uint64, error) {
+// Each blob is durable before the entry that refers to it, and the outputs stay
+// in the state until then. A process that is killed midway loses nothing, and
+// the next one continues.
+func (s *OutputStore) PackOutputs(ctx context.Context, progress func(moved, total uint64)) (uint64, error) {
 	if s.engine.CheckSpace() != nil {
-		return 0, nil // it would take room before it gives some
+		return 0, nil // packing needs disk space before it frees any
 	}
 	var ids []uint64
 	if err := s.engine.ViewLocal(ctx, func(st *state.State) { ids = st.JobIDs() }); err != nil {
@@ -47,7 +50,7 @@ func (s *Server) PackOutputs(ctx context.Context, progress func(moved, total uin
 	}
 	var held []state.HeldOutput
 	var size, moved uint64
-	for len(ids) > 0 { // some jobs at a time, or one with a million tasks
+	for len(ids) > 0 { // several jobs per view, or one with a million tasks
 		if err := s.engine.ViewLocal(ctx, func(st *state.State) {
 			for walked := uint64(0); len(ids) > 0 && walked < blocksPerView; ids = ids[1:] {
 				if j := st.Job(ids[0]); j != nil {
@@ -78,14 +81,14 @@ func (s *Server) PackOutputs(ctx context.Context, progress func(moved, total uin
 		if progress != nil {
 			progress(moved, size)
 		}
-		clear(held[:n]) // what was moved is free at once
+		clear(held[:n]) // free what was moved at once
 		held = held[n:]
 	}
 	return moved, nil
 }
 
-// pack puts outputs into one blob, and then out of the state.
-func (s *Server) pack(ctx context.Context, held []state.HeldOutput) error {
+// packBlob writes outputs into one blob and then removes them from the state.
+func (s *OutputStore) pack(ctx context.Context, held []state.HeldOutput) error {
 	h := sha256.New()
 	op := &journalv1.StoreOutputs{Outputs: make([]uint64, 0, 5*len(held))}
 	at := uint64(0)
@@ -95,7 +98,7 @@ func (s *Server) pack(ctx context.Context, held []state.HeldOutput) error {
 		at += uint64(len(o.Output))
 	}
 	op.Digest = h.Sum(nil)
-	w, err := s.blobs.Create(op.GetDigest())
+	w, err := s.blobs.store.Create(op.GetDigest())
 	if err != nil {
 		return err
 	}
@@ -108,8 +111,8 @@ func (s *Server) pack(ctx context.Context, held []state.HeldOutput) error {
 	if err := w.Commit(); err != nil {
 		return err
 	}
-	if s.peers != nil {
-		if err := s.peers.Spread(ctx, [][]byte{op.GetDigest()}); err != nil {
+	if s.blobs.peers != nil {
+		if err := s.blobs.peers.Spread(ctx, [][]byte{op.GetDigest()}); err != nil {
 			return err
 		}
 	}
@@ -125,7 +128,8 @@ type storedRow struct {
 	at   state.StoredOutput
 }
 
-// note remembers a row if its output is to be read, and answers how long that is.
+// add remembers a row if its output is in a blob, and returns the output's
+// length.
 func (l *storedOutputs) note(j *state.Job, c *volleyv1.Child) int {
 	at, ok := j.StoredOutput(c.GetIndex())
 	if ok {
@@ -134,9 +138,9 @@ func (l *storedOutputs) note(j *state.Job, c *volleyv1.Child) int {
 	return int(at.Length)
 }
 
-// readOutputs fills the outputs in, outside of the engine. Of one that is lost the row
-// says so.
-func (s *Server) readOutputs(ctx context.Context, rows storedOutputs) {
+// fill reads the outputs into their rows, outside the engine. A row whose
+// output is lost says so in its last attempt's reason.
+func (s *OutputStore) readOutputs(ctx context.Context, rows storedOutputs) {
 	if len(rows) == 0 {
 		return
 	}
@@ -158,21 +162,22 @@ func (s *Server) readOutputs(ctx context.Context, rows storedOutputs) {
 	}
 }
 
-// outputFiles reads outputs, of which successive ones are mostly in one blob.
+// outputReader reads outputs and keeps the last blob open, since successive
+// outputs are mostly in the same one.
 type outputFiles struct {
-	s      *Server
+	blobs *BlobService
 	digest string
 	file   *os.File
 	err    error
 }
 
-func (s *Server) outputFiles() *outputFiles { return &outputFiles{s: s} }
+func (s *OutputStore) outputFiles() *outputFiles { return &outputFiles{blobs: s.blobs} }
 
 func (f *outputFiles) read(ctx context.Context, at state.StoredOutput) ([]byte, error) {
 	if f.digest != at.Digest {
 		f.close()
 		f.digest = at.Digest
-		f.file, f.err = f.s.openBlob(ctx, []byte(at.Digest))
+		f.file, f.err = f.blobs.openBlob(ctx, []byte(at.Digest))
 	}
 	if f.err != nil {
 		return nil, f.err
@@ -186,17 +191,17 @@ func (f *outputFiles) read(ctx context.Context, at state.StoredOutput) ([]byte, 
 
 func (f *outputFiles) close() {
 	if f.file != nil {
-		_ = f.file.Close() // only read
+		_ = f.file.Close() // read-only
 	}
 	f.file, f.digest = nil, ""
 }
 
-// openBlob opens a blob that this coordinator or another has.
-func (s *Server) openBlob(ctx context.Context, digest []byte) (*os.File, error) {
-	f, err := s.blobs.Open(digest)
+// open opens a blob, fetching it from another coordinator if necessary.
+func (s *BlobService) openBlob(ctx context.Context, digest []byte) (*os.File, error) {
+	f, err := s.store.Open(digest)
 	if errors.Is(err, blob.ErrNotFound) && s.peers != nil {
 		if ferr := s.peers.Fetch(ctx, digest); ferr == nil {
-			return s.blobs.Open(digest)
+			return s.store.Open(digest)
 		} else if !errors.Is(ferr, blob.ErrNotFound) {
 			err = ferr
 		}
@@ -204,9 +209,9 @@ func (s *Server) openBlob(ctx context.Context, digest []byte) (*os.File, error) 
 	return f, err
 }
 
-// OutputBlobs are the digests of the blobs that have outputs of tasks. Those that only
-// another coordinator has are fetched.
-func (s *Server) OutputBlobs(ctx context.Context) ([][]byte, error) {
+// Digests returns the digests of the blobs that hold task outputs. Blobs that
+// only another coordinator has are fetched.
+func (s *OutputStore) OutputBlobs(ctx context.Context) ([][]byte, error) {
 	named := map[string]bool{}
 	if err := s.engine.ViewLocal(ctx, func(st *state.State) {
 		for _, id := range st.JobIDs() {
@@ -217,7 +222,7 @@ func (s *Server) OutputBlobs(ctx context.Context) ([][]byte, error) {
 	}
 	var list [][]byte
 	for _, d := range slices.Sorted(maps.Keys(named)) {
-		f, err := s.openBlob(ctx, []byte(d))
+		f, err := s.blobs.openBlob(ctx, []byte(d))
 		if err == nil {
 			err = f.Close()
 		}

@@ -36,11 +36,11 @@ func TestPackOutputs(t *testing.T) {
 		return list
 	}
 	before := rows(first)
-	n, err := c.api.PackOutputs(c.Ctx, nil)
+	n, err := c.api.Outputs.PackOutputs(c.Ctx, nil)
 	if err != nil || n < packFrom {
 		t.Fatalf("%d bytes were moved: %v", n, err)
 	}
-	if n, err := c.api.PackOutputs(c.Ctx, nil); err != nil || n != 0 {
+	if n, err := c.api.Outputs.PackOutputs(c.Ctx, nil); err != nil || n != 0 {
 		t.Errorf("%d bytes were moved again: %v", n, err)
 	}
 	held := 0
@@ -54,7 +54,7 @@ func TestPackOutputs(t *testing.T) {
 	if held > tasks*20 {
 		t.Errorf("%d bytes are still in the state", held)
 	}
-	if _, err := c.api.CollectBlobs(c.Ctx, time.Now().Add(time.Hour)); err != nil {
+	if _, err := c.api.Blobs.CollectBlobs(c.Ctx, time.Now().Add(time.Hour)); err != nil {
 		t.Fatal(err)
 	}
 	if d := cmp.Diff(before, rows(first), protocmp.Transform()); d != "" {

@@ -14,11 +14,12 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
-// dropOverwritten takes back the reuse of results whose files another program may have replaced
-// since, in the workdir that the jobs share. A point runs again if the same command has finished
-// it with other inputs, as after a program was changed and changed back. Another command may
-// well write other files, and one that has failed none: of those the plan only warns.
-func (s *Server) dropOverwritten(ctx context.Context, p *plan, now *comparison, before []*earlier) error {
+// dropOverwritten cancels the reuse of results whose files another program may
+// have overwritten since, in a workdir that the jobs share. A point runs again
+// if the same command has finished it with other inputs, as when a program was
+// changed and then changed back. A different command may write different files,
+// and a failed one none, so for those the plan only warns.
+func (pl *planner) dropOverwritten(ctx context.Context, p *plan, now *comparison, before []*earlier) error {
 	if now.spec.GetWorkdir() == "" || len(p.reuse) == 0 {
 		return nil
 	}
@@ -35,9 +36,9 @@ func (s *Server) dropOverwritten(ctx context.Context, p *plan, now *comparison, 
 			continue
 		}
 		left -= e.size
-		points, err := s.pointsOf(e)
+		points, err := pl.pointsOf(e)
 		if err != nil {
-			continue // written by another version: nothing can be said
+			continue // written by another version; cannot be compared
 		}
 		points.close()
 		if err := now.each(ctx, points, func(i uint64, id sharding.ID) {
@@ -60,8 +61,8 @@ func (s *Server) dropOverwritten(ctx context.Context, p *plan, now *comparison, 
 	return nil
 }
 
-// dropFinishedLater counts as changed the points that a later job has finished than the one whose
-// result would be reused.
+// dropFinishedLater counts a point as changed if a job finished it after the
+// job whose result would be reused.
 func (p *plan) dropFinishedLater(now *comparison, finishedBy map[sharding.ID]uint64) error {
 	all, reused := p.reuse, p.answer.GetReused()
 	p.reuse, p.answer.Reused = nil, 0
@@ -83,7 +84,8 @@ func (p *plan) dropFinishedLater(now *comparison, finishedBy map[sharding.ID]uin
 	return nil
 }
 
-// oldestJob is the first of the jobs whose results are reused; there must be one.
+// oldestJob returns the oldest job whose results are reused. reuse must not be
+// empty.
 func oldestJob(reuse []*journalv1.Reuse) uint64 {
 	oldest := reuse[0].GetFromJob()
 	for _, r := range reuse {

@@ -16,18 +16,18 @@ import (
 )
 
 const (
-	// maxReuse is the largest number of points for which earlier results are
-	// looked for point by point; a repeated submit of the very same points is
-	// recognised at any size.
+	// maxReuse is the largest job, in points, that is compared point by point. A
+	// resubmit of exactly the same points is recognised at any size.
 	maxReuse = 1 << 20
-	// maxEarlierPoints is how many points of earlier jobs are looked at for it, the
+	// maxEarlierPoints bounds the points of earlier jobs that are compared,
 	// newest first.
 	maxEarlierPoints = 4 * maxReuse
-	// maxPlanning is how many comparisons run at a time: one takes up to 200 MiB.
+	// maxPlanning bounds concurrent comparisons. Each takes up to 200 MiB.
 	maxPlanning = 2
 )
 
-// plan is what a submit with reuse does: which results and checkpoints it takes over.
+// plan lists the results and checkpoints that a submit with reuse takes from
+// earlier jobs.
 type plan struct {
 	reuse  []*journalv1.Reuse
 	answer *volleyv1.PlanJobResponse
@@ -36,18 +36,18 @@ type plan struct {
 	sourcesOmitted bool // more than maxSourceRuns were found
 }
 
-// planJob compares a spec with the earlier jobs of its name. With keepDone a result
-// counts whatever command, program and environment have made it.
-func (s *Server) planJob(ctx context.Context, p *points, keepDone bool) (*plan, error) {
+// planJob compares a spec with the earlier jobs of its name. With keepDone a
+// result counts whatever command, program and environment produced it.
+func (pl *planner) planJob(ctx context.Context, p *points, keepDone bool) (*plan, error) {
 	select {
-	case s.planning <- struct{}{}:
-		defer func() { <-s.planning }()
+	case pl.slots <- struct{}{}:
+		defer func() { <-pl.slots }()
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
 	out := &plan{answer: &volleyv1.PlanJobResponse{Total: p.size()}}
 	now := &comparison{points: p, program: sharding.JobIdentity(p.spec), use: sharding.PlaceUseOf(p.spec), keepDone: keepDone}
-	before, newest, err := s.earlierWork(ctx, now, out)
+	before, newest, err := pl.earlierWork(ctx, now, out)
 	if err != nil {
 		return nil, err
 	}
@@ -74,11 +74,11 @@ func (s *Server) planJob(ctx context.Context, p *points, keepDone bool) (*plan, 
 		out.answer.Reasons = append(out.answer.Reasons,
 			fmt.Sprintf("%d points are too many to compare one by one (%d at most): all of them run", p.size(), maxReuse))
 	default:
-		if err := s.compare(ctx, out, now, before); err != nil {
+		if err := pl.compare(ctx, out, now, before); err != nil {
 			return nil, err
 		}
 	}
-	return out, s.dropOverwritten(ctx, out, now, before)
+	return out, pl.dropOverwritten(ctx, out, now, before)
 }
 
 // reuseAll reuses all results of jobs whose index i means the same as in the new job.
@@ -102,7 +102,7 @@ func (p *plan) reuseAll(e *earlier) {
 	p.answer.Changed = kept.Len()
 	p.answer.Failed = p.answer.GetTotal() - e.done.Len() - doing.Len() - repeated.Len() - kept.Len()
 	if p.countRepeated(repeated.Len()); !repeated.Empty() {
-		return // what they have saved comes from those inputs, too
+		return // their checkpoints also come from the changed inputs
 	}
 	for _, job := range e.saved {
 		p.addCheckpointSource(job, 0, 0, p.answer.GetTotal())
@@ -130,12 +130,13 @@ func (p *plan) reuseOne(first, job, fromFirst uint64) {
 	p.reuse = append(p.reuse, &journalv1.Reuse{First: first, Count: 1, FromJob: job, FromFirst: fromFirst})
 }
 
-// comparison says which points of earlier jobs are the same work as those of a new one.
+// comparison decides which points of earlier jobs are the same work as those of
+// a new job.
 type comparison struct {
 	*points
 	program sharding.ID
-	// use is what the tasks learn of their place. It is that of the new job for all:
-	// jobs whose programs read something else have other programs.
+	// use is what the tasks read of their position. The new job's applies to all
+	// jobs, because a job that reads something else has another program identity.
 	use      *volleyv1.PlaceUse
 	keepDone bool
 }
@@ -155,7 +156,7 @@ func (c *comparison) workIdentity(p *points, i uint64, id sharding.ID) sharding.
 	return id.At(c.use, p.place(i))
 }
 
-// isWorkOf says that an index means the same under e as in the new job.
+// isWorkOf reports whether every index means the same in e as in the new job.
 func (c *comparison) isWorkOf(e *earlier) bool {
 	return c.size() == e.size && c.program == e.program && proto.Equal(c.spec.GetSpace(), e.spec.GetSpace())
 }
@@ -163,27 +164,29 @@ func (c *comparison) isWorkOf(e *earlier) bool {
 // earlierResult is what earlier jobs of the same program did for a point. job is 0 if none
 // of them finished it.
 type earlierResult struct {
-	known      bool // one of them had it
+	known      bool // one of the jobs had the point
 	job, index uint64
 	doing      bool
-	repeated   bool // it was finished, with other inputs than were submitted
-	failed     bool // what is older does not count, see earlier.failed
+	repeated   bool // it finished with other inputs than were submitted
+	failed     bool // older results do not count, see earlierWork.failed
 }
 
-// earlierParams says whether an earlier job had the same parameters or records.
+// earlierParams records whether an earlier job had the same parameters or
+// records.
 type earlierParams struct {
 	had bool
-	// same: one of the same program had them, the newest of those at this place.
+	// same is set if a job of the same program had them. at is their position in
+	// the newest such job.
 	same bool
 	at   sharding.Place
 }
 
 // compare finds for each point of the new job a result or checkpoints of earlier jobs, the
 // newest first. Only the new job's points are kept in memory.
-func (s *Server) compare(ctx context.Context, p *plan, now *comparison, before []*earlier) error {
+func (pl *planner) compare(ctx context.Context, p *plan, now *comparison, before []*earlier) error {
 	size := now.size()
 	params := make([]sharding.ID, size)
-	work := params // with the place, if the tasks learn it
+	work := params // includes the position, if the tasks read it
 	if now.dependsOnPosition() {
 		work = make([]sharding.ID, size)
 	}
@@ -197,7 +200,7 @@ func (s *Server) compare(ctx context.Context, p *plan, now *comparison, before [
 		return err
 	}
 	saved := newEarlierCheckpoints(now.points)
-	missing, unseen := len(known), len(had) // a point that is there twice has one result
+	missing, unseen := len(known), len(had) // a duplicate point has one result
 	left := uint64(maxEarlierPoints)
 	for _, e := range before {
 		same := e.program == now.program
@@ -205,7 +208,7 @@ func (s *Server) compare(ctx context.Context, p *plan, now *comparison, before [
 			break
 		}
 		if !same && unseen == 0 {
-			continue // it could only tell that points have changed
+			continue // it could only show that points have changed
 		}
 		if e.size > left {
 			p.answer.Reasons = append(p.answer.Reasons,
@@ -213,9 +216,9 @@ func (s *Server) compare(ctx context.Context, p *plan, now *comparison, before [
 			continue
 		}
 		left -= e.size
-		points, err := s.pointsOf(e)
+		points, err := pl.pointsOf(e)
 		if err != nil {
-			continue // written by another version: nothing can be said
+			continue // written by another version; cannot be compared
 		}
 		points.close()
 		if err := now.each(ctx, points, func(i uint64, id sharding.ID) {
@@ -310,16 +313,16 @@ func (c *comparison) each(ctx context.Context, p *points, f func(i uint64, id sh
 }
 
 // PlanJob implements JobService.
-func (s *Server) PlanJob(ctx context.Context, req *volleyv1.PlanJobRequest) (*volleyv1.PlanJobResponse, error) {
+func (s *submitter) PlanJob(ctx context.Context, req *volleyv1.PlanJobRequest) (*volleyv1.PlanJobResponse, error) {
 	if _, err := s.resolveCheckpoint(ctx, req.GetSpec()); err != nil {
 		return nil, toStatus(err)
 	}
-	p, err := s.check(req.GetSpec())
+	p, err := check(req.GetSpec())
 	if err != nil {
 		return nil, err
 	}
 	defer p.close()
-	out, err := s.planJob(ctx, p, req.GetKeepDone())
+	out, err := s.planner.planJob(ctx, p, req.GetKeepDone())
 	if err != nil {
 		return nil, toStatus(err)
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
-// points computes what the indexes of a job stand for. One that was closed may
-// be copied by fork; else it belongs to one goroutine.
+// points computes what the indexes of a job stand for. It is not safe for
+// concurrent use, but a closed one may be shared and copied by fork.
 type points struct {
 	spec     *volleyv1.JobSpec
 	space    *sharding.Space
@@ -24,7 +24,8 @@ type points struct {
 	shards   *sharding.Shards
 	reader   *sharding.Reader
 	digests  []byte
-	// whole stands for the data set and its division when there are no digests.
+	// whole is the digest of the data set and its sharding, used when there are
+	// no digests per shard.
 	whole [sha256.Size]byte
 }
 
@@ -60,8 +61,8 @@ func (p *points) readMap(m *volleyv1.Map) error {
 		p.digests = m.GetShardDigests()
 		return nil
 	}
-	// The division is part of it: shard 3 of tens of rows is not shard 3 of
-	// hundreds.
+	// The sharding is part of the digest: shard 3 of ten rows each is not shard 3
+	// of a hundred.
 	shard, err := proto.MarshalOptions{Deterministic: true}.Marshal(m.GetShard())
 	if err != nil {
 		return err
@@ -74,13 +75,13 @@ func (p *points) readMap(m *volleyv1.Map) error {
 	return nil
 }
 
-// fork shares all but the open file.
+// fork returns a copy that shares everything but the open file.
 func (p *points) fork() *points {
 	n := *p
 	n.reader = nil
 	if p.manifest != nil {
-		// The data set may not be reachable from here; then rows name their
-		// records by number only.
+		// If the coordinator cannot read the data set, rows name their records by
+		// number only.
 		if r, err := p.manifest.Open(p.spec.GetSubmitDir()); err == nil {
 			n.reader = r
 		}
@@ -123,8 +124,8 @@ func (p *points) params(i uint64) string {
 		}
 	case p.shards != nil && i < p.shards.Len():
 		run := p.shards.At(i)
-		// All rows of a job have the same columns, also where the last shard
-		// has one record.
+		// All rows of a job have the same columns, even if the last shard has one
+		// record.
 		if !sharesRecords(p.spec.GetSpace().GetMap().GetShard()) && p.reader != nil {
 			if rec, err := p.reader.Record(run.First); err == nil {
 				return string(rec.Point.AppendWritten(nil))
@@ -141,11 +142,11 @@ func (p *points) params(i uint64) string {
 	return ""
 }
 
-// sharesRecords says that one index may have several records.
+// hasManyRecords reports whether a task may get several records.
 func sharesRecords(s *volleyv1.Shard) bool { return s.GetRows() > 1 || s.GetBytes() > 0 }
 
-// identity is that of the parameters or records of an index. Under two jobs with one
-// sharding.JobIdentity, running it again would be the same work where it is the same.
+// identity identifies the parameters or records of an index. In two jobs with
+// the same sharding.JobIdentity, equal identities mean the same work.
 func (p *points) identity(i uint64) (id sharding.ID, err error) {
 	switch {
 	case p.space != nil:
@@ -170,7 +171,7 @@ func (p *points) identity(i uint64) (id sharding.ID, err error) {
 	}
 }
 
-// place of a task in the job.
+// place returns the position of a task in the job.
 func (p *points) place(i uint64) sharding.Place {
 	at := sharding.Place{Index: i, Size: p.size()}
 	if p.shards != nil && i < p.shards.Len() {
@@ -182,13 +183,12 @@ func (p *points) place(i uint64) sharding.Place {
 // cachedPoints is how many jobs' points are kept.
 const cachedPoints = 8
 
-// pointCache keeps the points of the jobs that were last asked for: a space
-// with conditions takes up to seconds to list, and a listing of its tasks
-// asks for it with every page.
+// pointCache is an LRU cache of the points of jobs. A space with conditions
+// takes up to seconds to enumerate, and every page of a task listing needs it.
 type pointCache struct {
 	mu    sync.Mutex
 	jobs  map[uint64]*list.Element
-	order *list.List // of *pointEntry, the last used first
+	order *list.List // of *pointEntry, most recently used first
 }
 
 type pointEntry struct {
@@ -210,7 +210,8 @@ func (c *pointCache) clear() {
 	c.order.Init()
 }
 
-// of returns the points of a job, whose spec never changes. Close them.
+// get returns the points of a job, whose spec never changes. The caller must
+// close them.
 func (c *pointCache) of(job uint64, spec *volleyv1.JobSpec) (*points, error) {
 	c.mu.Lock()
 	at := c.jobs[job]
@@ -231,7 +232,7 @@ func (c *pointCache) of(job uint64, spec *volleyv1.JobSpec) (*points, error) {
 	if !ok {
 		return newPoints(spec)
 	}
-	// Outside of the lock, and once however many ask at the same time.
+	// Outside the lock, and only once for concurrent callers.
 	e.once.Do(func() {
 		if e.p, e.err = newPoints(spec); e.err == nil {
 			e.p.close()

@@ -12,15 +12,15 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// Bounds of what a queue may say of idle devices: less than a second would stop
-// whatever loads its data, and more than a leap year is a mistake in the unit.
+// Bounds of a queue's idle GPU timeout. Less than a second would stop any task
+// that is loading its data, and more than a leap year is a mistake in the unit.
 const (
 	minReclaimMS = 1000
 	maxReclaimMS = 366 * 24 * 3600 * 1000
 )
 
 // PutQueue implements QueueService.
-func (s *Server) PutQueue(ctx context.Context, req *volleyv1.PutQueueRequest) (*volleyv1.PutQueueResponse, error) {
+func (s *queueService) PutQueue(ctx context.Context, req *volleyv1.PutQueueRequest) (*volleyv1.PutQueueResponse, error) {
 	q := req.GetQueue()
 	if !nameRE.MatchString(q.GetName()) {
 		return nil, invalid("queue.name %q: 1 to 128 letters, digits, '-', '_' and '.', beginning with a letter or digit", clip(q.GetName()))
@@ -28,7 +28,7 @@ func (s *Server) PutQueue(ctx context.Context, req *volleyv1.PutQueueRequest) (*
 	if ms := q.GetGpuIdleReclaimMs(); ms != 0 && (ms < minReclaimMS || ms > maxReclaimMS) {
 		return nil, invalid("queue.gpu_idle_reclaim_ms %d is not in [%d, %d], nor 0 for never", ms, minReclaimMS, int64(maxReclaimMS))
 	}
-	// Made anew: fields that this program does not know are not for the journal.
+	// Copy the known fields, so that unknown ones do not reach the journal.
 	q = &volleyv1.Queue{Name: q.GetName(), CpuOnGpuNodes: q.GetCpuOnGpuNodes(), GpuIdleReclaimMs: q.GetGpuIdleReclaimMs()}
 	if _, err := s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_QueuePut{QueuePut: &journalv1.QueuePut{Queue: q}}}); err != nil {
 		return nil, toStatus(err)
@@ -37,7 +37,7 @@ func (s *Server) PutQueue(ctx context.Context, req *volleyv1.PutQueueRequest) (*
 }
 
 // DeleteQueue implements QueueService.
-func (s *Server) DeleteQueue(ctx context.Context, req *volleyv1.DeleteQueueRequest) (*volleyv1.DeleteQueueResponse, error) {
+func (s *queueService) DeleteQueue(ctx context.Context, req *volleyv1.DeleteQueueRequest) (*volleyv1.DeleteQueueResponse, error) {
 	if req.GetName() == "" {
 		return nil, invalid("name is empty: want the name of a queue")
 	}
@@ -48,7 +48,7 @@ func (s *Server) DeleteQueue(ctx context.Context, req *volleyv1.DeleteQueueReque
 }
 
 // ListQueues implements QueueService.
-func (s *Server) ListQueues(ctx context.Context, _ *volleyv1.ListQueuesRequest) (*volleyv1.ListQueuesResponse, error) {
+func (s *queueService) ListQueues(ctx context.Context, _ *volleyv1.ListQueuesRequest) (*volleyv1.ListQueuesResponse, error) {
 	queues := map[string]*volleyv1.QueueInfo{}
 	of := func(name string) *volleyv1.QueueInfo {
 		if queues[name] == nil {

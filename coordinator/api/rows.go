@@ -16,37 +16,38 @@ import (
 )
 
 const (
-	// rowBatch is how many rows one view reads and one message carries: the
-	// engine must not stand still while a million rows are read.
+	// rowBatch is how many rows one view reads and one message carries, so that a
+	// million rows do not block the engine.
 	rowBatch = 1000
-	// rowBytes bounds the outputs that one view copies: 1000 of the largest
-	// would be more than a message may have.
+	// rowBytes bounds the outputs that one view copies: 1000 of the largest would
+	// exceed the message size.
 	rowBytes = 1 << 20
-	// maxScan bounds how many indexes one view looks at for matching states.
+	// maxScan bounds the indexes that one view scans for matching states.
 	maxScan = 20_000
 	// maxPageBytes ends a page of tasks early.
 	maxPageBytes = 8 << 20
 )
 
-// rows reads the tasks of one job, page by page.
+// rowReader reads the tasks of one job, page by page.
 type rows struct {
-	s      *Server
+	engine Engine
+	outputs *OutputStore
 	job    uint64
 	points *points
 	states []volleyv1.JobState
-	// touched: only tasks that run or have ended are asked for. Then
-	// stretches that no task has come to are passed over at once.
+	// touched is set if only running or ended tasks are requested. Ranges in
+	// which no task has started are then skipped.
 	touched bool
 	next    uint64
 	more    bool
-	// valued is how many tasks have a value of the metric, where they are sorted by it.
+	// valued is the number of tasks with a metric value, when sorting by metric.
 	valued uint64
 }
 
-// rowsOf begins to read. The job is looked up here and nowhere else: its name
-// may mean another job before the last row is read. job is the one to go on
-// with, 0: the one that id names.
-func (s *Server) rowsOf(ctx context.Context, id string, job uint64, states []volleyv1.JobState) (*rows, error) {
+// newReader starts reading a job's tasks. It resolves the job once, because the
+// name may mean another job before the last row is read. job is the number from
+// a page token, or 0 to resolve id.
+func (l *resultLister) rowsOf(ctx context.Context, id string, job uint64, states []volleyv1.JobState) (*rows, error) {
 	if err := checkStates(states); err != nil {
 		return nil, err
 	}
@@ -56,7 +57,7 @@ func (s *Server) rowsOf(ctx context.Context, id string, job uint64, states []vol
 		}
 		id = formatID(job)
 	}
-	r := &rows{s: s, states: states, more: true, touched: len(states) > 0}
+	r := &rows{engine: l.engine, outputs: l.outputs, states: states, more: true, touched: len(states) > 0}
 	for _, st := range states {
 		switch st {
 		case volleyv1.JobState_JOB_STATE_RUNNING, volleyv1.JobState_JOB_STATE_SUCCEEDED, volleyv1.JobState_JOB_STATE_FAILED:
@@ -65,20 +66,20 @@ func (s *Server) rowsOf(ctx context.Context, id string, job uint64, states []vol
 		}
 	}
 	var spec *volleyv1.JobSpec
-	if err := s.viewWholeJob(ctx, id, func(_ *state.State, j *state.Job) { r.job, spec = j.ID, j.Spec }); err != nil {
+	if err := viewWholeJob(ctx, l.engine, id, func(_ *state.State, j *state.Job) { r.job, spec = j.ID, j.Spec }); err != nil {
 		return nil, err
 	}
 	var err error
-	r.points, err = s.points.of(r.job, spec)
+	r.points, err = l.points.of(r.job, spec)
 	return r, toStatus(err)
 }
 
-// read returns some matching tasks, at most limit. There may be none of
-// them although there are more.
+// read returns up to limit matching tasks. It may return none although more
+// follow.
 func (r *rows) read(ctx context.Context, limit int) ([]*volleyv1.Child, error) {
 	var out []*volleyv1.Child
 	var stored storedOutputs
-	err := r.s.byNumber(ctx, r.job, func(st *state.State, j *state.Job) {
+	err := byNumber(ctx, r.engine, r.job, func(st *state.State, j *state.Job) {
 		size := 0
 		for scanned := 0; r.next < j.Size && len(out) < limit && scanned < maxScan && size < rowBytes; scanned++ {
 			if r.touched && scanned&0x3ff == 0 {
@@ -96,7 +97,7 @@ func (r *rows) read(ctx context.Context, limit int) ([]*volleyv1.Child, error) {
 		r.more = r.next < j.Size
 	})
 	r.renderParams(out)
-	r.s.readOutputs(ctx, stored)
+	r.outputs.readOutputs(ctx, stored)
 	return out, err
 }
 
@@ -108,7 +109,7 @@ func (r *rows) renderParams(tasks []*volleyv1.Child) {
 }
 
 // ListChildren implements JobService.
-func (s *Server) ListChildren(ctx context.Context, req *volleyv1.ListChildrenRequest) (*volleyv1.ListChildrenResponse, error) {
+func (l *resultLister) ListChildren(ctx context.Context, req *volleyv1.ListChildrenRequest) (*volleyv1.ListChildrenResponse, error) {
 	size, err := pageSize(req.GetPageSize())
 	if err != nil {
 		return nil, err
@@ -119,7 +120,7 @@ func (s *Server) ListChildren(ctx context.Context, req *volleyv1.ListChildrenReq
 			return nil, err
 		}
 	}
-	r, err := s.rowsOf(ctx, req.GetJobId(), uint64(max(from.at, 0)), req.GetStates())
+	r, err := l.rowsOf(ctx, req.GetJobId(), uint64(max(from.at, 0)), req.GetStates())
 	if err != nil {
 		return nil, err
 	}
@@ -144,12 +145,12 @@ func (s *Server) ListChildren(ctx context.Context, req *volleyv1.ListChildrenReq
 }
 
 // ListResults implements JobService.
-func (s *Server) ListResults(req *volleyv1.ListResultsRequest, stream grpc.ServerStreamingServer[volleyv1.ListResultsResponse]) error {
+func (l *resultLister) ListResults(req *volleyv1.ListResultsRequest, stream grpc.ServerStreamingServer[volleyv1.ListResultsResponse]) error {
 	if _, ok := volleyv1.ResultOrder_name[int32(req.GetOrder())]; !ok {
 		return invalid("order %s is not known", req.GetOrder())
 	}
 	ctx := stream.Context()
-	r, err := s.rowsOf(ctx, req.GetJobId(), 0, req.GetStates())
+	r, err := l.rowsOf(ctx, req.GetJobId(), 0, req.GetStates())
 	if err != nil {
 		return err
 	}
@@ -173,13 +174,13 @@ func (s *Server) ListResults(req *volleyv1.ListResultsRequest, stream grpc.Serve
 		if err := sendRows(stream, tasks, r.valued); err != nil {
 			return err
 		}
-		r.valued = 0 // it is said once
+		r.valued = 0 // sent only once
 	}
 	return nil
 }
 
-// sendRows sends rows in messages of bounded size: what is rendered of a map's
-// records may be long.
+// sendRows sends rows in messages of bounded size, since the rendered records
+// of a map may be long.
 func sendRows(stream grpc.ServerStreamingServer[volleyv1.ListResultsResponse], tasks []*volleyv1.Child, ranked uint64) error {
 	for len(tasks) > 0 {
 		n, size := 0, 0
@@ -206,12 +207,12 @@ func (r *rows) ranked(ctx context.Context, limit uint64) (func(context.Context, 
 	return func(ctx context.Context, limit int) ([]*volleyv1.Child, error) {
 		var out []*volleyv1.Child
 		var stored storedOutputs
-		err := r.s.byNumber(ctx, r.job, func(st *state.State, j *state.Job) {
+		err := byNumber(ctx, r.engine, r.job, func(st *state.State, j *state.Job) {
 			size := 0
 			for len(best) > 0 && len(out) < limit && size < rowBytes {
 				c := st.Task(j, best[0].Index)
 				best = best[1:]
-				// A rerun may have come between: then it is not ranked any more.
+				// After a concurrent rerun the task is no longer ranked.
 				if c.Metric != nil && c.GetState() == succeeded {
 					size += len(c.GetOutput()) + stored.note(j, c)
 					out = append(out, c)
@@ -220,7 +221,7 @@ func (r *rows) ranked(ctx context.Context, limit uint64) (func(context.Context, 
 			r.more = len(best) > 0
 		})
 		r.renderParams(out)
-		r.s.readOutputs(ctx, stored)
+		r.outputs.readOutputs(ctx, stored)
 		return out, err
 	}, err
 }
@@ -231,10 +232,10 @@ const succeeded = volleyv1.JobState_JOB_STATE_SUCCEEDED
 // values are read some blocks at a time, and sorted outside of the engine.
 func (r *rows) rankByMetric(ctx context.Context, limit uint64) ([]state.Best, error) {
 	if len(r.states) > 0 && !slices.Contains(r.states, succeeded) {
-		return nil, nil // no others are ranked
+		return nil, nil // only succeeded tasks are ranked
 	}
 	var blocks []uint64
-	if err := r.s.byNumber(ctx, r.job, func(_ *state.State, j *state.Job) { blocks = j.Blocks() }); err != nil {
+	if err := byNumber(ctx, r.engine, r.job, func(_ *state.State, j *state.Job) { blocks = j.Blocks() }); err != nil {
 		return nil, err
 	}
 	sign := 1
@@ -249,7 +250,7 @@ func (r *rows) rankByMetric(ctx context.Context, limit uint64) ([]state.Best, er
 		best = best[:min(uint64(len(best)), limit)]
 	}
 	for part := range slices.Chunk(blocks, blocksPerView) {
-		if err := r.s.byNumber(ctx, r.job, func(_ *state.State, j *state.Job) {
+		if err := byNumber(ctx, r.engine, r.job, func(_ *state.State, j *state.Job) {
 			before := len(best)
 			for _, b := range part {
 				best = j.AppendRanked(best, b)

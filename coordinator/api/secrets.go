@@ -15,7 +15,7 @@ import (
 
 const (
 	maxSecrets = 64
-	// maxSecret is what fits into one variable of a process.
+	// maxSecret is the most bytes that fit into one environment variable.
 	maxSecret = 96 << 10
 )
 
@@ -39,7 +39,8 @@ func checkSecrets(spec *volleyv1.JobSpec) error {
 		case len(v.GetValue()) > maxSecret:
 			return invalid("secrets[%d] %s has %d bytes, at most %d are allowed", n, clip(v.GetName()), len(v.GetValue()), maxSecret)
 		case len(v.GetSealed()) > 0:
-			// Else whoever has seen a journal could have a job tell what is in it.
+			// Otherwise anyone who has seen a journal could submit a job that prints
+			// its secrets.
 			return invalid("secrets[%d] %s: sealed is set by the coordinator only", n, clip(v.GetName()))
 		}
 		names[v.GetName()] = "secrets"
@@ -49,7 +50,7 @@ func checkSecrets(spec *volleyv1.JobSpec) error {
 
 // encryptSecrets encrypts the secrets of a job that is about to be journaled, and removes their
 // values.
-func (s *Server) encryptSecrets(spec *volleyv1.JobSpec) error {
+func (s *submitter) encryptSecrets(spec *volleyv1.JobSpec) error {
 	if len(spec.GetSecrets()) > 0 && s.secrets == nil {
 		return status.Error(codes.FailedPrecondition, "this coordinator cannot store secrets")
 	}
@@ -63,7 +64,7 @@ func (s *Server) encryptSecrets(spec *volleyv1.JobSpec) error {
 	return nil
 }
 
-// withoutSecrets is the spec as responses have it: secrets with their names only.
+// withoutSecrets returns the spec for responses: its secrets have names only.
 func withoutSecrets(spec *volleyv1.JobSpec) *volleyv1.JobSpec {
 	if len(spec.GetSecrets()) == 0 {
 		return spec

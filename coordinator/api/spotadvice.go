@@ -12,24 +12,25 @@ import (
 )
 
 const (
-	// enoughTimed is how many have to have been measured, checkpoints or tasks, for a mean
-	// of them to be built on. (Of machines see state.EnoughTaken.)
+	// minSamples is how many checkpoints or tasks must have been timed before
+	// their mean is used. For machines see state.EnoughTaken.
 	enoughTimed = 3
-	// mostRepeated is how much work done again is nothing to speak of.
+	// negligibleRepeat is the fraction of repeated work that needs no advice.
 	mostRepeated = 0.05
-	// Another interval is advised if it is so many times as long or as short, and saves so
-	// much of a machine's time. Around the best one the cost is flat: twice of it costs a
-	// quarter more.
+	// A new checkpoint interval is advised if it differs by at least
+	// minIntervalRatio and saves at least minSaving of a machine's time. The cost
+	// is flat around the optimum: twice the interval costs a quarter more.
 	farOff     = 2
 	worthwhile = 0.01
-	// neverEnds is of tasks that are begun anew so often that more says nothing.
+	// maxRepeated caps the estimate for tasks that restart so often that they
+	// never finish.
 	neverEnds = 1000
-	// defaultEvery is that of jobs which say none, see docs/checkpoints.md.
+	// defaultEvery is the default checkpoint interval, see docs/checkpoints.md.
 	defaultEvery = time.Minute
 )
 
-// spotAdvice says how the job would lose less on Spot machines; nil: not much, or too
-// little was measured to say it.
+// spotAdvice says how the job could lose less work on Spot machines. It returns
+// nil if there is little to gain or too little was measured.
 func spotAdvice(st *state.State, j *state.Job, pools state.SpotPools) *volleyv1.SpotAdvice {
 	if len(pools) == 0 {
 		return nil
@@ -41,7 +42,7 @@ func spotAdvice(st *state.State, j *state.Job, pools state.SpotPools) *volleyv1.
 	a := &volleyv1.SpotAdvice{TakenPerHour: *rate, Taken: taken}
 	losses := *rate
 	if g := j.MultiNode(); g != nil {
-		losses *= float64(max(g.Nodes, g.LeastNodes())) // one machine that goes stops all
+		losses *= float64(max(g.Nodes, g.LeastNodes())) // losing one machine stops all ranks
 	}
 	ended, length := j.Lengths()
 	a.TaskMs = length.Milliseconds()

@@ -10,11 +10,11 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// maxStarting is how many tasks that are about to start are looked at for one job.
+// maxStarting bounds the starting tasks that one explanation inspects.
 const maxStarting = 16
 
-// startingOf gathers tasks of a job with checkpoints, or one of them, that workers are about to
-// start: the first of each lease.
+// startingTasks returns the first task of each lease, or the given task, if the
+// job has checkpoints and tasks are starting.
 func startingOf(st *state.State, j *state.Job, task *uint64) (list []holder) {
 	if j.Spec.GetCheckpoint() == nil || j.Counts().GetStarting() == 0 {
 		return nil
@@ -32,14 +32,14 @@ func startingOf(st *state.State, j *state.Job, task *uint64) (list []holder) {
 	return list
 }
 
-// noteStore says of a job that is with workers and does not start that it waits for the store of its
-// checkpoints.
-func (s *Server) noteStore(out *volleyv1.ExplainJobResponse, starting []holder) {
+// explainStoreWait reports that a dispatched job is waiting for its checkpoint
+// store, if it is.
+func (e *explainer) noteStore(out *volleyv1.ExplainJobResponse, starting []holder) {
 	if out.GetTier() != volleyv1.WaitTier_WAIT_TIER_DISPATCHING {
 		return
 	}
 	for _, t := range starting {
-		if s.workers.Task(t.worker, t.ref).Saving.GetTrouble() == 0 {
+		if e.workers.Task(t.worker, t.ref).Saving.GetTrouble() == 0 {
 			continue
 		}
 		out.Reason = fmt.Sprintf("task %s waits for the store of its checkpoints, which does not answer on node %s; without its checkpoints it would start from scratch", t.name, t.node)

@@ -13,12 +13,12 @@ import (
 const defaultQueue = "default"
 
 // SubmitJob implements JobService.
-func (s *Server) SubmitJob(ctx context.Context, req *volleyv1.SubmitJobRequest) (*volleyv1.SubmitJobResponse, error) {
+func (s *submitter) SubmitJob(ctx context.Context, req *volleyv1.SubmitJobRequest) (*volleyv1.SubmitJobResponse, error) {
 	if err := checkKey(req.GetIdempotencyKey()); err != nil {
 		return nil, err
 	}
-	// First of all: a repeated call must succeed even if the job's dependencies were
-	// deleted meanwhile.
+	// This comes first: a repeated call must succeed even if the job's
+	// dependencies were deleted meanwhile.
 	if out, err := s.findSubmitted(ctx, req.GetIdempotencyKey()); out != nil || err != nil {
 		return out, err
 	}
@@ -27,7 +27,7 @@ func (s *Server) SubmitJob(ctx context.Context, req *volleyv1.SubmitJobRequest) 
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	p, err := s.check(spec)
+	p, err := check(spec)
 	if err != nil {
 		return nil, err
 	}
@@ -35,7 +35,7 @@ func (s *Server) SubmitJob(ctx context.Context, req *volleyv1.SubmitJobRequest) 
 	if spec.Queue == "" {
 		spec.Queue = defaultQueue
 	}
-	if err := s.checkBlobs(ctx, spec); err != nil {
+	if err := s.blobs.checkBlobs(ctx, spec); err != nil {
 		return nil, err
 	}
 	if err := s.checkRequestLimits(ctx, spec); err != nil {
@@ -51,7 +51,7 @@ func (s *Server) SubmitJob(ctx context.Context, req *volleyv1.SubmitJobRequest) 
 		return nil, err
 	}
 	if req.GetReuse() {
-		plan, err := s.planJob(ctx, p, req.GetKeepDone())
+		plan, err := s.planner.planJob(ctx, p, req.GetKeepDone())
 		if err != nil {
 			return nil, toStatus(err)
 		}
@@ -65,7 +65,7 @@ func (s *Server) SubmitJob(ctx context.Context, req *volleyv1.SubmitJobRequest) 
 		}
 	}
 	if from != nil {
-		// After what the same points have come to since.
+		// Last, so that newer checkpoints of the same points are preferred.
 		last, err := from.source(p.size())
 		if err != nil {
 			return nil, err
@@ -90,8 +90,9 @@ func (s *Server) SubmitJob(ctx context.Context, req *volleyv1.SubmitJobRequest) 
 	return out, nil
 }
 
-// findSubmitted returns the job that was submitted with the idempotency key; nil: none.
-func (s *Server) findSubmitted(ctx context.Context, key string) (out *volleyv1.SubmitJobResponse, err error) {
+// findSubmitted returns the job that was submitted with the idempotency key, or
+// nil.
+func (s *submitter) findSubmitted(ctx context.Context, key string) (out *volleyv1.SubmitJobResponse, err error) {
 	if key == "" {
 		return nil, nil
 	}
@@ -106,8 +107,8 @@ func (s *Server) findSubmitted(ctx context.Context, key string) (out *volleyv1.S
 	return out, nil
 }
 
-// resolveDependencies finds the jobs that the ids and names in dependsOn mean.
-func (s *Server) resolveDependencies(ctx context.Context, spec *volleyv1.JobSpec) ([]*journalv1.Depend, error) {
+// resolveDependencies resolves the job ids and names in dependsOn.
+func (s *submitter) resolveDependencies(ctx context.Context, spec *volleyv1.JobSpec) ([]*journalv1.Depend, error) {
 	if len(spec.GetDependsOn()) == 0 {
 		return nil, nil
 	}

@@ -12,17 +12,17 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
-// names is what templates of a job may use.
+// templateNames are the placeholders that a job's templates may use.
 type names struct {
 	params []string
-	// open: only the data knows which other parameters there are.
+	// open is set if the data may define further parameters.
 	open bool
-	// isMap admits the names of a task's records. shared: a task has many
-	// records, so that a field of one is not defined.
+	// isMap allows mapNames. shared is set if a task has many records, so that
+	// the fields of a single record are undefined.
 	isMap, shared bool
 }
 
-// Beside the parameters. Workers give them their meaning.
+// Placeholders other than parameters. Workers fill them in.
 var (
 	everywhere = []string{"index", "attempt", "job", "size"}
 	mapsOnly   = []string{"records", "first", "count"}
@@ -47,8 +47,8 @@ func namesOf(spec *volleyv1.JobSpec, p *points) names {
 	return n
 }
 
-// checkNames refuses a placeholder that no task could fill, and parameters
-// that tasks could not tell apart.
+// checkPlaceholders rejects placeholders that no task could fill, and
+// parameters whose variables would collide.
 func checkNames(spec *volleyv1.JobSpec, p *points) error {
 	known := namesOf(spec, p)
 	upper := map[string]string{}
@@ -70,8 +70,8 @@ func checkNames(spec *volleyv1.JobSpec, p *points) error {
 	return nil
 }
 
-// checkProgram checks the templates of one program; field is a prefix of the
-// names.
+// checkProgram validates the templates of one program. field prefixes the field
+// names in errors.
 func (n names) checkProgram(field string, command []string, run string, env []*volleyv1.EnvVar) error {
 	for i, word := range command {
 		if err := n.check(field+"command["+strconv.Itoa(i)+"]", word); err != nil {
@@ -83,7 +83,7 @@ func (n names) checkProgram(field string, command []string, run string, env []*v
 		if _, err := sharding.ParseRun(run); err != nil {
 			return invalid("%srun: %v", field, err)
 		}
-		if s, err := sharding.ScriptOf(run); err == nil && s.Shell { // else braces are text
+		if s, err := sharding.ScriptOf(run); err == nil && s.Shell { // otherwise braces are plain text
 			if err := n.check(field+"run", run); err != nil {
 				return err
 			}
@@ -127,5 +127,5 @@ func (n names) whyUnusable(name string) string {
 	}
 }
 
-// errIdentity: an index has no point.
+// errNoPoint is returned for an index outside the job.
 var errIdentity = errors.New("there is no point")

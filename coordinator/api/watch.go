@@ -13,8 +13,8 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// Bounds of WatchJobRequest.min_interval_ms. What is shorter is raised: the
-// engine has other things to do than to be looked at.
+// Bounds of WatchJobRequest.min_interval_ms. Shorter intervals are raised to
+// the minimum, to limit the load on the engine.
 const (
 	defaultInterval = 100 * time.Millisecond
 	minInterval     = 10 * time.Millisecond
@@ -32,7 +32,7 @@ func interval(ms int32) (time.Duration, error) {
 }
 
 // WatchJob implements JobService.
-func (s *Server) WatchJob(req *volleyv1.WatchJobRequest, stream grpc.ServerStreamingServer[volleyv1.WatchJobResponse]) error {
+func (s *WatchService) WatchJob(req *volleyv1.WatchJobRequest, stream grpc.ServerStreamingServer[volleyv1.WatchJobResponse]) error {
 	ctx := stream.Context()
 	every, err := interval(req.GetMinIntervalMs())
 	if err != nil {
@@ -41,13 +41,13 @@ func (s *Server) WatchJob(req *volleyv1.WatchJobRequest, stream grpc.ServerStrea
 	var w *watcher
 	var r jobReading
 	end := func() {}
-	err = s.viewWholeJob(ctx, req.GetJobId(), func(_ *state.State, j *state.Job) {
+	err = viewWholeJob(ctx, s.engine, req.GetJobId(), func(_ *state.State, j *state.Job) {
 		w, r = s.hub.watch(j, every)
 		end = s.followers.begin(j.ID, nil)
 	})
 	if w != nil {
 		defer end()
-		defer w.close() // also when the view failed after it had read
+		defer w.close() // also if the view failed after f had run
 	}
 	if err != nil {
 		return err
@@ -59,7 +59,7 @@ func (s *Server) WatchJob(req *volleyv1.WatchJobRequest, stream grpc.ServerStrea
 		if r.terminal {
 			return nil
 		}
-		// The end is told at once, all else at most once in an interval.
+		// The end is sent at once, other changes at most once per interval.
 		pause := time.NewTimer(every)
 		for sent, due := r.number, false; ; {
 			next, published := w.newest()

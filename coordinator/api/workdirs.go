@@ -15,13 +15,15 @@ import (
 )
 
 const (
-	// workdirPatience is how long a worker has to say where the files of an attempt are.
+	// workdirTimeout is how long a worker has to report the working directory of
+	// an attempt.
 	workdirPatience = 2 * time.Second
-	// maxWorkdirs is of how many attempts, the last ones, it is asked.
+	// maxWorkdirs is the number of most recent attempts whose directory is looked
+	// up.
 	maxWorkdirs = 20
 )
 
-// placesOf is where the attempts of a task ran, in the order of them.
+// locateAttempts returns where each attempt of a task ran, in order.
 func placesOf(st *state.State, j *state.Job, c *volleyv1.Child) []attemptPlace {
 	source, ran := j.RanBy(c.GetIndex())
 	places := make([]attemptPlace, len(c.GetAttempts()))
@@ -33,15 +35,15 @@ func placesOf(st *state.State, j *state.Job, c *volleyv1.Child) []attemptPlace {
 			at.job, at.index, at.node, at.name = j.ID, c.GetIndex(), w.NodeID(), w.Name()
 		}
 		if c.GetReusedFrom() != "" && ran {
-			at.job, at.index = source.Job, source.Index // its result was taken over, and its files are there
+			at.job, at.index = source.Job, source.Index // the files of a reused result are with the task that produced it
 		}
 	}
 	return places
 }
 
-// findWorkdirs asks the nodes where the files of a task's attempts are. Tasks of a job
-// with a directory of its own all work there.
-func (s *Server) findWorkdirs(ctx context.Context, c *volleyv1.Child, shared string, places []attemptPlace) {
+// findWorkdirs asks the nodes for the working directories of a task's attempts.
+// If the job has a workdir, shared, all attempts ran there.
+func (jd *jobDescriber) findWorkdirs(ctx context.Context, c *volleyv1.Child, shared string, places []attemptPlace) {
 	var wg sync.WaitGroup
 	for i, a := range c.GetAttempts() {
 		switch {
@@ -49,7 +51,7 @@ func (s *Server) findWorkdirs(ctx context.Context, c *volleyv1.Child, shared str
 			a.Workdir = shared
 		case i >= len(places) || places[i].attempt == 0 || i < len(c.GetAttempts())-maxWorkdirs:
 		default:
-			wg.Go(func() { s.findWorkdir(ctx, a, places[i]) })
+			wg.Go(func() { jd.findWorkdir(ctx, a, places[i]) })
 		}
 	}
 	wg.Wait()
@@ -58,8 +60,8 @@ func (s *Server) findWorkdirs(ctx context.Context, c *volleyv1.Child, shared str
 	}
 }
 
-func (s *Server) findWorkdir(ctx context.Context, a *volleyv1.Attempt, at attemptPlace) {
-	_, err := s.readLogWithin(ctx, at.worker, &volleyv1.LogRequest{Job: at.job, Index: at.index, Attempt: at.attempt, Workdir: true}, workdirPatience, func(b []byte) error {
+func (jd *jobDescriber) findWorkdir(ctx context.Context, a *volleyv1.Attempt, at attemptPlace) {
+	_, err := jd.logs.readLogWithin(ctx, at.worker, &volleyv1.LogRequest{Job: at.job, Index: at.index, Attempt: at.attempt, Workdir: true}, workdirPatience, func(b []byte) error {
 		a.Workdir += string(b)
 		return nil
 	})

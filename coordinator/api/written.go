@@ -15,7 +15,8 @@ type paramNumber struct {
 	value sharding.Value
 }
 
-// writtenNumbers are the numbers of a sweep that have a text, by what they are without.
+// writtenNumbers maps the canonical values of a sweep's numbers to the values
+// with their original spelling.
 func writtenNumbers(spec *volleyv1.JobSpec) map[paramNumber]*volleyv1.Value {
 	texts := map[paramNumber]*volleyv1.Value{}
 	eachValue(spec.GetSpace().GetSweep(), func(param string, v **volleyv1.Value) {
@@ -26,9 +27,10 @@ func writtenNumbers(spec *volleyv1.JobSpec) map[paramNumber]*volleyv1.Value {
 	return texts
 }
 
-// withWritten gives the numbers of an earlier sweep the texts that the next one has for them,
-// if the client that submitted it knew none: it had 1 for 1.0, and all of these points would
-// run again otherwise. 3.10 was 3.1 to it, another version, and stays so.
+// withWritten gives the numbers of an earlier sweep the spelling that the next
+// sweep has for them, if its client did not record spellings. That client sent
+// 1 for 1.0, and all such points would run again otherwise. It also read 3.10
+// as 3.1, a different version, and that stays different.
 func withWritten(spec *volleyv1.JobSpec, texts map[paramNumber]*volleyv1.Value) (*volleyv1.JobSpec, bool) {
 	if spec.GetFindsOpened() || spec.GetSpace().GetSweep() == nil || len(texts) == 0 {
 		return spec, false
