@@ -200,10 +200,10 @@ const missingBlobsInterval = 30 * time.Second
 // one was not connected.
 func (s *Server) fetchMissingBlobs(ctx context.Context) {
 	for {
-		named, err := s.api.Blobs.NamedBlobs(ctx)
+		named, err := s.api.Blobs.Referenced(ctx)
 		n := 0
 		if err == nil {
-			n, err = s.blobs.Fill(ctx, named)
+			n, err = s.blobs.FetchMissing(ctx, named)
 		}
 		switch {
 		case ctx.Err() != nil:

@@ -215,7 +215,7 @@ func (m *members) BackupCoordinator(_ *volleyv1.BackupCoordinatorRequest, stream
 		return memberError(err)
 	}
 	// What tasks have reported is nowhere else; other files can be stored again.
-	outputs, err := m.s.api.Outputs.OutputBlobs(stream.Context())
+	outputs, err := m.s.api.Outputs.Digests(stream.Context())
 	if err == nil {
 		err = m.s.store.WriteArchive(w, outputs)
 	}

@@ -49,7 +49,7 @@ func (s *Server) packOutputs(ctx context.Context, progress func(moved, total uin
 	if !s.mayPackOutputs() {
 		return 0, nil
 	}
-	n, err := s.api.Outputs.PackOutputs(ctx, progress)
+	n, err := s.api.Outputs.Pack(ctx, progress)
 	if err != nil && ctx.Err() == nil {
 		s.cfg.Logger.Warn("results of tasks stay in memory", "error", err)
 	}

@@ -320,7 +320,7 @@ const (
 
 func (s *Server) collect(ctx context.Context) {
 	for {
-		n, err := s.api.Blobs.CollectBlobs(ctx, time.Now().Add(-blobGrace))
+		n, err := s.api.Blobs.Collect(ctx, time.Now().Add(-blobGrace))
 		switch {
 		case ctx.Err() != nil:
 			return
@@ -434,7 +434,7 @@ func (s *Server) connect() (*grpc.ClientConn, error) {
 // Collect removes the files of deleted jobs now, and not a while later. It leaves those that were
 // stored or asked for within the last minute: their job may be about to be submitted.
 func (s *Server) Collect(ctx context.Context) error {
-	_, err := s.api.Blobs.CollectBlobs(ctx, time.Now().Add(-time.Minute))
+	_, err := s.api.Blobs.Collect(ctx, time.Now().Add(-time.Minute))
 	return err
 }
 

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"time"
 
@@ -18,6 +19,16 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
+
+// BlobService stores and serves the files of jobs, and removes those that no
+// job references.
+type BlobService struct {
+	volleyv1.UnimplementedBlobServiceServer
+
+	engine Engine
+	store  *blob.Store
+	peers  Peers // nil for a single coordinator
+}
 
 // FindMissingBlobs implements BlobService.
 func (s *BlobService) FindMissingBlobs(_ context.Context, req *volleyv1.FindMissingBlobsRequest) (*volleyv1.FindMissingBlobsResponse, error) {
@@ -47,7 +58,7 @@ func (s *BlobService) PutBlob(stream grpc.ClientStreamingServer[volleyv1.PutBlob
 	}
 	// Files of new jobs must not use the disk space reserved for running ones.
 	if err := s.engine.CheckSpace(); err != nil {
-		return toStatus(fmt.Errorf("a file of a job was not stored: %w", err))
+		return toStatus(fmt.Errorf("store an input file: %w", err))
 	}
 	w, err := s.store.Create(m.GetDigest())
 	if err != nil {
@@ -75,7 +86,7 @@ func (s *BlobService) PutBlob(stream grpc.ClientStreamingServer[volleyv1.PutBlob
 // checkInputsStored rejects a job whose files were not uploaded, since its
 // tasks could not start. It returns once the files are replicated to a
 // majority, as the job will be.
-func (s *BlobService) checkBlobs(ctx context.Context, spec *volleyv1.JobSpec) error {
+func (s *BlobService) checkInputsStored(ctx context.Context, spec *volleyv1.JobSpec) error {
 	if spec.GetWorkdir() != "" {
 		return nil // inputs are used in place
 	}
@@ -102,12 +113,12 @@ func (s *BlobService) checkBlobs(ctx context.Context, spec *volleyv1.JobSpec) er
 	if s.peers == nil || len(digests) == 0 {
 		return nil
 	}
-	return toStatus(s.peers.Spread(ctx, digests))
+	return toStatus(s.peers.Replicate(ctx, digests))
 }
 
 // GetBlob implements BlobService.
 func (s *BlobService) GetBlob(req *volleyv1.GetBlobRequest, stream grpc.ServerStreamingServer[volleyv1.GetBlobResponse]) error {
-	f, err := s.openBlob(stream.Context(), req.GetDigest())
+	f, err := s.open(stream.Context(), req.GetDigest())
 	if err != nil {
 		return toStatus(err)
 	}
@@ -132,12 +143,12 @@ func (s *BlobService) GetBlob(req *volleyv1.GetBlobRequest, stream grpc.ServerSt
 // Collect removes the blobs that no job references and that nobody has stored
 // or asked for since the given time, and returns their number. The time
 // protects the blobs of jobs that are about to be submitted.
-func (s *BlobService) CollectBlobs(ctx context.Context, since time.Time) (int, error) {
+func (s *BlobService) Collect(ctx context.Context, since time.Time) (int, error) {
 	all, err := s.store.All()
 	if err != nil || len(all) == 0 {
 		return 0, err
 	}
-	named, err := s.NamedBlobs(ctx)
+	named, err := s.Referenced(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -166,7 +177,7 @@ const jobsPerView = 256
 // Referenced returns the digests that the jobs in this coordinator's state
 // reference. The blobs of a job that is submitted meanwhile are safe, because
 // the submit has just marked them as used.
-func (s *BlobService) NamedBlobs(ctx context.Context) (map[string]bool, error) {
+func (s *BlobService) Referenced(ctx context.Context) (map[string]bool, error) {
 	var ids []uint64
 	if err := s.engine.ViewLocal(ctx, func(st *state.State) { ids = st.JobIDs() }); err != nil {
 		return nil, err
@@ -187,4 +198,17 @@ func (s *BlobService) NamedBlobs(ctx context.Context) (map[string]bool, error) {
 		}
 	}
 	return named, nil
+}
+
+// open opens a blob, fetching it from another coordinator if necessary.
+func (s *BlobService) open(ctx context.Context, digest []byte) (*os.File, error) {
+	f, err := s.store.Open(digest)
+	if errors.Is(err, blob.ErrNotFound) && s.peers != nil {
+		if ferr := s.peers.Fetch(ctx, digest); ferr == nil {
+			return s.store.Open(digest)
+		} else if !errors.Is(ferr, blob.ErrNotFound) {
+			err = ferr
+		}
+	}
+	return f, err
 }

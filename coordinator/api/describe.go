@@ -5,21 +5,27 @@ package api
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
+	"sync"
 	"time"
-	"unicode/utf8"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/coordinator/dispatch"
-	"github.com/volley-batch/volley/coordinator/scheduler"
 	"github.com/volley-batch/volley/coordinator/state"
-	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
+
+// jobDescriber serves DescribeJobs.
+type jobDescriber struct {
+	engine  Engine
+	workers Workers
+	points  *pointCache
+	outputs *OutputStore
+	logs    *logFetcher
+}
 
 const (
 	maxDescribe = 1000
@@ -36,8 +42,8 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 	out := &volleyv1.DescribeJobsResponse{}
 	var jobs []uint64
 	var specs []*volleyv1.JobSpec
-	saving := map[*volleyv1.Child]holder{}
-	var places []attemptPlace // of the attempts of a single task
+	saving := map[*volleyv1.Child]leasedTask{}
+	var places []attemptLocation // of the attempts of a single task
 	var stored storedOutputs
 	err := jd.engine.View(ctx, func(st *state.State) {
 		var pools state.SpotPools
@@ -45,7 +51,7 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 			pools = st.SpotPools(time.Now().UnixMilli())
 		}
 		for _, id := range req.GetJobIds() {
-			job, index, task, ok := lookup(st, id)
+			job, index, task, ok := lookupJob(st, id)
 			if !ok {
 				continue
 			}
@@ -56,15 +62,15 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 			d := &volleyv1.JobDetail{Job: j.Proto(), DependsOn: dependenciesOf(j), SpotAdvice: spotAdvice(st, j, pools)}
 			if task || !j.Array && j.Spec.GetMultiNode() == nil {
 				d.Child = st.Task(j, index)
-				stored.note(j, d.Child)
+				stored.add(j, d.Child)
 				if j.Spec.GetCheckpoint() != nil {
 					if l := st.Running(j, index); l != nil {
-						saving[d.Child] = holder{worker: l.Worker, ref: dispatch.TaskRef{Lease: l.ID, Index: index}}
+						saving[d.Child] = leasedTask{worker: l.Worker, ref: dispatch.TaskRef{Lease: l.ID, Index: index}}
 					}
 				}
 			}
 			if d.Child != nil && len(req.GetJobIds()) == 1 && j.Spec.GetWorkdir() == "" {
-				places = placesOf(st, j, d.Child)
+				places = locateAttempts(st, j, d.Child)
 			}
 			if req.GetWithSpec() {
 				d.Spec = withoutSecrets(j.Spec)
@@ -76,7 +82,7 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	jd.outputs.readOutputs(ctx, stored)
+	jd.outputs.fill(ctx, stored)
 	for c, h := range saving {
 		c.Saving = jd.workers.Task(h.worker, h.ref).Saving
 	}
@@ -87,22 +93,22 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 		if d.Child == nil || specs[n].GetSpace() == nil {
 			continue
 		}
-		if p, err := jd.points.of(jobs[n], specs[n]); err == nil {
+		if p, err := jd.points.get(jobs[n], specs[n]); err == nil {
 			d.Child.Params = p.params(d.Child.GetIndex())
 			p.close()
 		}
 	}
 	// Specs and results may be megabytes each. An error that says what to do is
 	// better than a response that the transport aborts.
-	if size := proto.Size(out); size > maxAnswer {
-		return nil, status.Errorf(codes.ResourceExhausted, "the answer for %d job_ids has %d MiB, at most %d MiB can be sent: ask for fewer, or without with_spec",
-			len(req.GetJobIds()), size>>20, maxAnswer>>20)
+	if size := proto.Size(out); size > maxResponseBytes {
+		return nil, status.Errorf(codes.ResourceExhausted, "the response for %d job_ids has %d MiB, at most %d MiB can be sent: ask for fewer, or without with_spec",
+			len(req.GetJobIds()), size>>20, maxResponseBytes>>20)
 	}
 	return out, nil
 }
 
 // maxResponseBytes bounds one message, safely below the transport's limit.
-const maxAnswer = 60 << 20
+const maxResponseBytes = 60 << 20
 
 func dependenciesOf(j *state.Job) []*volleyv1.Dependency {
 	var out []*volleyv1.Dependency
@@ -120,147 +126,63 @@ func dependenciesOf(j *state.Job) []*volleyv1.Dependency {
 	return out
 }
 
-// CancelJob implements JobService.
-func (c *jobController) CancelJob(ctx context.Context, req *volleyv1.CancelJobRequest) (*volleyv1.CancelJobResponse, error) {
-	return &volleyv1.CancelJobResponse{}, c.stop(ctx, req.GetJobId(), req.GetReason(), false)
-}
+const (
+	// workdirTimeout is how long a worker has to report the working directory of
+	// an attempt.
+	workdirTimeout = 2 * time.Second
+	// maxWorkdirs is the number of most recent attempts whose directory is looked
+	// up.
+	maxWorkdirs = 20
+)
 
-// TerminateJob implements JobService.
-func (c *jobController) TerminateJob(ctx context.Context, req *volleyv1.TerminateJobRequest) (*volleyv1.TerminateJobResponse, error) {
-	return &volleyv1.TerminateJobResponse{}, c.stop(ctx, req.GetJobId(), req.GetReason(), true)
-}
-
-const maxReason = 1024
-
-func (c *jobController) stop(ctx context.Context, id, reason string, terminate bool) error {
-	if n := utf8.RuneCountInString(reason); n > maxReason {
-		return status.Errorf(codes.InvalidArgument, "reason has %d characters, at most %d are allowed", n, maxReason)
-	}
-	op := &journalv1.Cancel{Reason: reason, Terminate: terminate}
-	var refused error
-	if err := viewJob(ctx, c.engine, id, func(_ *state.State, j *state.Job, task *uint64) {
-		op.Job, op.Index = j.ID, task
-		if task != nil && j.Spec.GetMultiNode() != nil {
-			refused = invalid("job_id %q names one rank, and the ranks of a multi-node job end together: name the job, %s", clip(id), j.IDString())
+// locateAttempts returns where each attempt of a task ran, in order.
+func locateAttempts(st *state.State, j *state.Job, c *volleyv1.Child) []attemptLocation {
+	source, ran := j.RanBy(c.GetIndex())
+	places := make([]attemptLocation, len(c.GetAttempts()))
+	for i, a := range c.GetAttempts() {
+		at := &places[i]
+		var ok bool
+		if at.worker, at.attempt, ok = st.AttemptNode(j, c.GetIndex(), a.GetAttempt()); ok {
+			w := st.Worker(at.worker)
+			at.job, at.index, at.node, at.name = j.ID, c.GetIndex(), w.NodeID(), w.Name()
 		}
-	}); err != nil {
-		return err
-	}
-	if refused != nil {
-		return refused
-	}
-	_, err := c.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_Cancel{Cancel: op}})
-	return toStatus(err)
-}
-
-// RerunJob implements JobService.
-func (c *jobController) RerunJob(ctx context.Context, req *volleyv1.RerunJobRequest) (*volleyv1.RerunJobResponse, error) {
-	op := &journalv1.Rerun{FailedOnly: req.GetFailedOnly()}
-	if err := viewWholeJob(ctx, c.engine, req.GetJobId(), func(_ *state.State, j *state.Job) { op.Job = j.ID }); err != nil {
-		return nil, err
-	}
-	r, err := c.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_Rerun{Rerun: op}})
-	if err != nil {
-		return nil, toStatus(err)
-	}
-	return &volleyv1.RerunJobResponse{Children: r.Count}, nil
-}
-
-// ExplainJob implements JobService.
-func (e *explainer) ExplainJob(ctx context.Context, req *volleyv1.ExplainJobRequest) (*volleyv1.ExplainJobResponse, error) {
-	var out *volleyv1.ExplainJobResponse
-	var held holders
-	var starting []holder
-	var limits []*volleyv1.LimitUse
-	var asked []string // limits from which running tasks may request permits
-	var id string
-	var places []place
-	whole := false
-	explain := func(wait, requests *scheduler.LimitWait) error {
-		return viewJob(ctx, e.engine, req.GetJobId(), func(st *state.State, j *state.Job, task *uint64) {
-			h := e.explainHints(st, j)
-			h.Limit, h.Requests = wait, requests
-			out, held = scheduler.ExplainWith(st, j, task, h), holdersOf(st, j, task)
-			starting = startingOf(st, j, task)
-			if task == nil {
-				out.Remarks = j.Remarks()
-			}
-			id, limits, places, whole = j.IDString(), nil, waitingNodes(st, j), task == nil
-			if j.Counts().GetStarting() > 0 {
-				limits = j.Spec.GetLimits()
-			}
-			asked = nil
-			if j.Counts().GetRunning() > 0 {
-				for _, l := range st.Limits().All() {
-					asked = append(asked, l.Limit.GetName())
-				}
-			}
-		})
-	}
-	if err := explain(nil, nil); err != nil {
-		return nil, err
-	}
-	// Outside the view, which blocks the engine's loop.
-	wait, requests := e.limitWait(ctx, id, limits), (*scheduler.LimitWait)(nil)
-	if wait == nil {
-		requests = e.requestWait(ctx, id, asked)
-	}
-	if wait != nil || requests != nil {
-		if err := explain(wait, requests); err != nil {
-			return nil, err
+		if c.GetReusedFrom() != "" && ran {
+			at.job, at.index = source.Job, source.Index // the files of a reused result are with the task that produced it
 		}
 	}
-	e.noteIdle(out, held)
-	e.noteStore(out, starting)
-	if out.State == volleyv1.JobState_JOB_STATE_STARTING || out.State == volleyv1.JobState_JOB_STATE_RUNNING && whole {
-		e.noteDisk(out, "job "+id, places)
-	}
-	return out, nil
+	return places
 }
 
-// explainHints gathers the facts for `volley why` that are not in the state.
-func (e *explainer) explainHints(st *state.State, j *state.Job) (h scheduler.Hints) {
-	h.Now = time.Now().UnixMilli()
-	if j.MultiNode() == nil {
-		return h
-	}
-	if late := e.workers.NotReady(j.ID); len(late) > 0 {
-		h.MultiNodeReady = func(lease uint64) bool { return !slices.Contains(late, st.Lease(lease).Worker) }
-	}
-	return h
-}
-
-// ListNodes implements ClusterService.
-func (s *clusterService) ListNodes(ctx context.Context, _ *volleyv1.ListNodesRequest) (*volleyv1.ListNodesResponse, error) {
-	out := &volleyv1.ListNodesResponse{}
-	var nums []uint32
-	if err := s.engine.View(ctx, func(st *state.State) {
-		pools := st.SpotPools(time.Now().UnixMilli())
-		for _, w := range st.Workers() {
-			out.Nodes = append(out.Nodes, nodeOf(st, w, pools))
-			nums = append(nums, w.Num)
+// findWorkdirs asks the nodes for the working directories of a task's attempts.
+// If the job has a workdir, shared, all attempts ran there.
+func (jd *jobDescriber) findWorkdirs(ctx context.Context, c *volleyv1.Child, shared string, places []attemptLocation) {
+	var wg sync.WaitGroup
+	for i, a := range c.GetAttempts() {
+		switch {
+		case shared != "":
+			a.Workdir = shared
+		case i >= len(places) || places[i].attempt == 0 || i < len(c.GetAttempts())-maxWorkdirs:
+		default:
+			wg.Go(func() { jd.findWorkdir(ctx, a, places[i]) })
 		}
-	}); err != nil {
-		return nil, toStatus(err)
 	}
-	for n, node := range out.Nodes {
-		noteSession(s.workers, node, nums[n])
+	wg.Wait()
+	if n := len(c.GetAttempts()); n > 0 {
+		c.Workdir = c.Attempts[n-1].GetWorkdir()
 	}
-	if s.gossip != nil {
-		s.gossip(out)
-	}
-	return out, nil
 }
 
-// GetServerInfo implements ClusterService.
-func (s *clusterService) GetServerInfo(ctx context.Context, _ *volleyv1.GetServerInfoRequest) (*volleyv1.GetServerInfoResponse, error) {
-	out := &volleyv1.GetServerInfoResponse{Version: s.version, StartedAt: s.started.UnixMilli()}
-	err := s.engine.View(ctx, func(st *state.State) {
-		out.ClusterId, out.Jobs, out.Nodes = st.ClusterID(), uint64(st.Jobs()), uint64(st.ReadyWorkers())
+func (jd *jobDescriber) findWorkdir(ctx context.Context, a *volleyv1.Attempt, at attemptLocation) {
+	_, err := jd.logs.readLogWithin(ctx, at.worker, &volleyv1.LogRequest{Job: at.job, Index: at.index, Attempt: at.attempt, Workdir: true}, workdirTimeout, func(b []byte) error {
+		a.Workdir += string(b)
+		return nil
 	})
-	if s.info != nil {
-		s.info(out)
+	switch {
+	case err == nil && a.Workdir == "":
+		a.NoWorkdir = "it left no files"
+	case status.Code(err) == codes.FailedPrecondition:
+		a.NoWorkdir = "node " + at.name + " is not connected"
+	case err != nil:
+		a.NoWorkdir = "node " + at.name + " did not respond"
 	}
-	out.TimeMs = time.Now().UnixMilli()
-	return out, toStatus(err)
 }

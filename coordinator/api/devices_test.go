@@ -135,7 +135,7 @@ func TestListDevices(t *testing.T) {
 		}
 		return r
 	}
-	if r := why(whole); !strings.Contains(r.GetReason(), "; "+whole+" holds 1 GPU of a and has done nothing with it for 1h00m") || !strings.Contains(r.GetRemedy(), "volley queue set default --gpu-idle-reclaim") {
+	if r := why(whole); !strings.Contains(r.GetReason(), "; "+whole+" holds 1 GPU of a and has left it idle for 1h00m") || !strings.Contains(r.GetRemedy(), "volley queue set default --gpu-idle-reclaim") {
 		t.Errorf("%v", r)
 	}
 	if r := why(share); strings.Contains(r.GetReason(), "nothing") {
@@ -188,7 +188,7 @@ func TestListDevices(t *testing.T) {
 func TestManyNodes(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, engine.Options{})
-	const nodes = nodesAtOnce + 3
+	const nodes = nodesPerView + 3
 	for n := range nodes {
 		id := fmt.Sprintf("n%d", n)
 		c.Worker(workertest.Options{NodeID: id, Devices: workertest.Devices(id, "NVIDIA L4", 1, 24*gib), Run: dispatchtest.Hold})

@@ -1,36 +1,41 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package api serves clients: gRPC on one side, the engine's commands and
-// views on the other. It keeps no truth of its own.
+// Package api implements the gRPC services for clients on top of the engine's
+// commands and views. It has no state of its own.
 //
-// What a client is told is durable: commands are answered after their batch,
-// and reads wait for the batch that they may have seen part of (see package
-// engine).
+// [Server] assembles one type for each group of calls: submitter and planner,
+// jobController, jobDescriber, jobLister, resultLister, explainer, logService
+// and [WatchService] for jobs; clusterService, nodeService, queueService,
+// limitService and [BlobService] for the rest.
+//
+// Every response is durable: commands are answered after their batch is
+// committed, and reads wait for any batch that they may have seen part of (see
+// package engine).
 //
 // Work that grows with the number of points, such as rendering parameters or
-// finding what an earlier job has done, happens here and not in the engine's
-// goroutine: views copy what is needed, a page at a time.
+// comparing with earlier jobs, runs here and not in the engine's goroutine.
+// Views copy what is needed, a page at a time.
 //
 // # Blocking
 //
-// Every call blocks until the engine has answered or its context ends. Views
-// are bounded: so many rows, blocks of records or jobs each, and between two of
-// them the engine does other things, so a listing of 10^8 tasks is no
-// snapshot. A job is looked up once in a call; a page token names the job that
-// the listing began with, because its name may mean another one by then.
+// Every call blocks until the engine has answered or its context ends. Each
+// view reads a bounded number of rows, blocks or jobs, and the engine does other
+// work in between, so a listing of 10^8 tasks is not a snapshot. A call resolves
+// its job once. A page token names the job that the listing began with, because
+// the job's name may mean another one by then.
 //
-// Watchers of one job share a topic, which reads the job for all of them, as
-// often as the most impatient asks for and at once when it has ended. Readings
-// are numbered in the order of the views, so that no watcher sees an older one
-// after a newer.
+// The watchers of one job share a topic, which reads the job for all of them: at
+// the shortest interval that any asked for, and at once when the job has ended.
+// Readings are numbered in the order of the views, so no watcher sees an older
+// one after a newer.
 //
 // # Names
 //
-// Wherever a job id is asked for, the name of a job will do: it means the
-// newest of that name.
+// Wherever a job id is expected, a job's name is accepted too. It means the
+// newest job of that name.
 //
 // # Errors
 //
-// Errors are gRPC statuses whose text is meant for people: what, which value,
+// Errors are gRPC statuses with a message for users: the field, the value, and
 // what to do.
 package api

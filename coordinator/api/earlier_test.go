@@ -37,3 +37,51 @@ func TestWithOpened(t *testing.T) {
 		}
 	}
 }
+
+// TestWithWritten: a number in another spelling is another point, since tasks get the
+// spelling. Clients that handed on none have their results found as before.
+func TestWithWritten(t *testing.T) {
+	t.Parallel()
+	sweep := func(finds bool, v float64, text string) *volleyv1.JobSpec {
+		values := []*volleyv1.Value{{Kind: &volleyv1.Value_DoubleValue{DoubleValue: v}, Text: text}}
+		return &volleyv1.JobSpec{Run: "echo {x}", FindsOpened: finds, Space: &volleyv1.Space{Kind: &volleyv1.Space_Sweep{Sweep: &volleyv1.Sweep{
+			Sampler: volleyv1.Sampler_SAMPLER_GRID, Params: []*volleyv1.Param{{Name: "x", Axis: &volleyv1.Param_Choices{Choices: &volleyv1.Choices{Values: values}}}},
+		}}}}
+	}
+	for name, c := range map[string]struct {
+		was, is *volleyv1.JobSpec
+		same    bool
+	}{
+		"a zero less":           {sweep(true, 0.1, "0.10"), sweep(true, 0.1, ""), false},
+		"a zero more":           {sweep(true, 2, ""), sweep(true, 2, "2.0"), false},
+		"the same":              {sweep(true, 0.1, "0.10"), sweep(true, 0.1, "0.10"), true},
+		"released":              {sweep(false, 0.1, ""), sweep(true, 0.1, ""), true},
+		"released, with a zero": {sweep(false, 0.1, ""), sweep(true, 0.1, "0.10"), true},
+		"released, a version":   {sweep(false, 3.1, ""), sweep(true, 3.1, "3.10"), false},
+	} {
+		text := c.was.GetSpace().GetSweep().GetParams()[0].GetChoices().GetValues()[0].GetText()
+		spec, _ := withWritten(c.was, writtenNumbers(c.is))
+		was, err := newPoints(spec)
+		if err != nil {
+			t.Fatal(err)
+		}
+		is, err := newPoints(c.is)
+		if err != nil {
+			t.Fatal(err)
+		}
+		a, err := was.identity(0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		b, err := is.identity(0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if same := a == b; same != c.same {
+			t.Errorf("%s: the same point is %v, want %v", name, same, c.same)
+		}
+		if c.was.GetSpace().GetSweep().GetParams()[0].GetChoices().GetValues()[0].GetText() != text {
+			t.Errorf("%s: the stored spec was changed", name)
+		}
+	}
+}

@@ -103,20 +103,20 @@ func (h *hub) release(effects []state.Effect) {
 		switch e := e.(type) {
 		case state.JobEffect:
 			if t := h.topics[e.Job]; t != nil {
-				token(t.changed)
+				notify(t.changed)
 				if e.Terminal {
-					token(t.ended)
+					notify(t.ended)
 				}
 			}
 		case state.ForgetEffect:
 			if t := h.topics[e.Job]; t != nil {
-				token(t.ended)
+				notify(t.ended)
 			}
 		}
 	}
 }
 
-func token(c chan struct{}) {
+func notify(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:
@@ -145,7 +145,7 @@ func (h *hub) watch(j *state.Job, interval time.Duration) (*watcher, jobReading)
 	}
 	w := &watcher{topic: t, interval: interval}
 	t.watchers[w] = struct{}{}
-	token(t.joined)
+	notify(t.joined)
 	return w, h.read(j)
 }
 
@@ -210,7 +210,7 @@ func (t *topic) waitForNextReading(ctx context.Context, since time.Time) bool {
 		case <-pause.C:
 			return true
 		case <-t.ended:
-			token(t.ended) // put the signal back for run
+			notify(t.ended) // put the signal back for run
 			pause.Stop()
 			return true
 		case <-t.joined:

@@ -4,6 +4,7 @@ package api
 
 import (
 	"context"
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -15,9 +16,161 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/render"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
+
+// limitService manages limits and serves permits to programs outside jobs.
+type limitService struct {
+	volleyv1.UnimplementedLimitServiceServer
+
+	engine  Engine
+	permits Permits // may be nil
+	user    func(ctx context.Context) (string, error)
+}
+
+// Permits is what the API needs of the permit authority.
+type Permits interface {
+	// LimitInfo returns the live usage of a limit, or nil. The caller may modify
+	// it.
+	LimitInfo(ctx context.Context, name string) *volleyv1.LimitInfo
+	// ResumeLimit ends a pause that the upstream server asked for.
+	ResumeLimit(ctx context.Context, name string) error
+	// ServePermits grants permits to a user's program until its stream ends.
+	ServePermits(user string, stream grpc.BidiStreamingServer[volleyv1.PermitRequest, volleyv1.PermitResponse]) error
+}
+
+// Permit implements LimitService.
+func (s *limitService) Permit(stream grpc.BidiStreamingServer[volleyv1.PermitRequest, volleyv1.PermitResponse]) error {
+	if s.permits == nil {
+		return status.Error(codes.Unimplemented, "this coordinator does not grant permits")
+	}
+	user, err := s.user(stream.Context())
+	if err != nil {
+		return err
+	}
+	return s.permits.ServePermits(user, stream)
+}
+
+// PutLimit implements LimitService.
+func (s *limitService) PutLimit(ctx context.Context, req *volleyv1.PutLimitRequest) (*volleyv1.PutLimitResponse, error) {
+	if req.GetCreate() && req.GetChange() {
+		return nil, invalid("create and change exclude each other: set neither to create or replace the limit")
+	}
+	l, err := checkLimit(req.GetLimit())
+	if err != nil {
+		return nil, err
+	}
+	op := &journalv1.LimitPut{Limit: l, Create: req.GetCreate(), Change: req.GetChange()}
+	if _, err := s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_LimitPut{LimitPut: op}}); err != nil {
+		return nil, toStatus(err)
+	}
+	if req.GetResume() && s.permits != nil {
+		if err := s.permits.ResumeLimit(ctx, l.GetName()); err != nil {
+			return nil, toStatus(err)
+		}
+	}
+	return &volleyv1.PutLimitResponse{Limit: l}, nil
+}
+
+// DeleteLimit implements LimitService.
+func (s *limitService) DeleteLimit(ctx context.Context, req *volleyv1.DeleteLimitRequest) (*volleyv1.DeleteLimitResponse, error) {
+	if !limitRE.MatchString(req.GetName()) {
+		return nil, invalid("name %q is not a valid limit name: %s", clip(req.GetName()), limitNames)
+	}
+	if !req.GetForce() {
+		if err := s.checkUnused(ctx, req.GetName()); err != nil {
+			return nil, err
+		}
+	}
+	op := &journalv1.LimitDelete{Name: req.GetName(), Force: req.GetForce()}
+	if _, err := s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_LimitDelete{LimitDelete: op}}); err != nil {
+		return nil, toStatus(err)
+	}
+	return &volleyv1.DeleteLimitResponse{}, nil
+}
+
+// checkUnused rejects the deletion of a limit that jobs use for their requests.
+// The state itself checks for jobs that use it for their tasks.
+func (s *limitService) checkUnused(ctx context.Context, name string) error {
+	var jobs uint64
+	err := s.engine.View(ctx, func(st *state.State) {
+		if l := st.Limits().Get(name); l != nil && l.Jobs == 0 {
+			jobs = countJobsPerLimit(st)[name]
+		}
+	})
+	if err != nil {
+		return toStatus(err)
+	}
+	if jobs > 0 {
+		return status.Errorf(codes.FailedPrecondition, "limit %q: %s that %s not ended %s requests under it: wait for them or cancel them, or force it: their requests are then refused",
+			name, render.Plural(jobs, "job"), singularOrPlural(jobs, "has", "have"), singularOrPlural(jobs, "makes", "make"))
+	}
+	return nil
+}
+
+func singularOrPlural(n uint64, one, many string) string {
+	if n == 1 {
+		return one
+	}
+	return many
+}
+
+// ListLimits implements LimitService. Unknown names are ignored.
+func (s *limitService) ListLimits(ctx context.Context, req *volleyv1.ListLimitsRequest) (*volleyv1.ListLimitsResponse, error) {
+	var limits []*state.Limit
+	var jobs map[string]uint64
+	if err := s.engine.View(ctx, func(st *state.State) {
+		limits, jobs = nil, countJobsPerLimit(st)
+		for _, l := range st.Limits().All() {
+			if len(req.GetNames()) == 0 || slices.Contains(req.GetNames(), l.Limit.GetName()) {
+				limits = append(limits, l)
+			}
+		}
+	}); err != nil {
+		return nil, toStatus(err)
+	}
+	out := &volleyv1.ListLimitsResponse{}
+	for _, l := range limits {
+		var info *volleyv1.LimitInfo
+		if s.permits != nil {
+			info = s.permits.LimitInfo(ctx, l.Limit.GetName())
+		}
+		if info == nil {
+			info = &volleyv1.LimitInfo{}
+		}
+		info.Limit, info.Jobs = l.Limit, jobs[l.Limit.GetName()]
+		out.Limits = append(out.Limits, info)
+	}
+	return out, nil
+}
+
+// countJobsPerLimit counts the unfinished jobs that use each limit, for tasks
+// or for requests.
+func countJobsPerLimit(st *state.State) map[string]uint64 {
+	jobs := map[string]uint64{}
+	for _, id := range st.JobIDs() {
+		j := st.Job(id)
+		if j.Terminal() {
+			continue
+		}
+		var names []string
+		for _, u := range j.Spec.GetLimits() {
+			names = append(names, u.GetName())
+		}
+		for _, u := range requestLimits(j.Spec) {
+			if !slices.Contains(names, u.name) {
+				names = append(names, u.name)
+			}
+		}
+		for _, name := range names {
+			jobs[name]++
+		}
+	}
+	return jobs
+}
 
 // Bounds of a limit. A window below a tenth of a second is shorter than the
 // allowed delay of a permit. One above a leap year is a mistake in the unit.
@@ -40,50 +193,6 @@ var (
 )
 
 const limitNames = "1 to 63 lower-case letters, digits and '-', beginning with a letter"
-
-// Permits is what the API needs of the permit authority.
-type Permits interface {
-	// LimitInfo returns the live usage of a limit, or nil. The caller may modify
-	// it.
-	LimitInfo(ctx context.Context, name string) *volleyv1.LimitInfo
-	// ResumeLimit ends a pause that the upstream server asked for.
-	ResumeLimit(ctx context.Context, name string) error
-	// ServePermits grants permits to a user's program until its stream ends.
-	ServePermits(user string, stream grpc.BidiStreamingServer[volleyv1.PermitRequest, volleyv1.PermitResponse]) error
-}
-
-// Permit implements LimitService.
-func (s *limitService) Permit(stream grpc.BidiStreamingServer[volleyv1.PermitRequest, volleyv1.PermitResponse]) error {
-	if s.permits == nil {
-		return status.Error(codes.Unimplemented, "this coordinator gives no permits")
-	}
-	user, err := s.user(stream.Context())
-	if err != nil {
-		return err
-	}
-	return s.permits.ServePermits(user, stream)
-}
-
-// PutLimit implements LimitService.
-func (s *limitService) PutLimit(ctx context.Context, req *volleyv1.PutLimitRequest) (*volleyv1.PutLimitResponse, error) {
-	if req.GetCreate() && req.GetChange() {
-		return nil, invalid("create and change exclude each other: neither makes the limit or replaces it")
-	}
-	l, err := checkLimit(req.GetLimit())
-	if err != nil {
-		return nil, err
-	}
-	op := &journalv1.LimitPut{Limit: l, Create: req.GetCreate(), Change: req.GetChange()}
-	if _, err := s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_LimitPut{LimitPut: op}}); err != nil {
-		return nil, toStatus(err)
-	}
-	if req.GetResume() && s.permits != nil {
-		if err := s.permits.ResumeLimit(ctx, l.GetName()); err != nil {
-			return nil, toStatus(err)
-		}
-	}
-	return &volleyv1.PutLimitResponse{Limit: l}, nil
-}
 
 // checkLimit validates a limit and returns a copy with defaults filled in.
 // Unknown fields are dropped, so that they do not reach the journal.
@@ -111,7 +220,7 @@ func checkLimit(l *volleyv1.Limit) (*volleyv1.Limit, error) {
 		if same := slices.IndexFunc(out.Rates, func(o *volleyv1.Rate) bool {
 			return o.GetDimension() == r.GetDimension() && o.GetWindowMs() == r.GetWindowMs() && o.GetCalendar() == r.GetCalendar()
 		}); same >= 0 {
-			return nil, invalid("limit.rates[%d] is of %s in %s, as limit.rates[%d] is: keep the smaller amount", n, r.GetDimension(), windowOf(r), same)
+			return nil, invalid("limit.rates[%d] is of %s in %s, as limit.rates[%d] is: keep the smaller amount", n, r.GetDimension(), formatWindow(r), same)
 		}
 		out.Rates = append(out.Rates, r)
 	}
@@ -129,19 +238,19 @@ func checkModes(l *volleyv1.Limit) error {
 	windows := slices.ContainsFunc(l.GetRates(), func(r *volleyv1.Rate) bool { return r.GetCalendar() == 0 })
 	switch {
 	case l.GetShadow() && len(l.GetRates()) == 0:
-		return invalid("limit.shadow: limit %s has no rates, and a concurrency holds in the shadow too: give it a rate", l.GetName())
+		return invalid("limit.shadow: limit %s has no rates, and a concurrency is enforced even in shadow mode: give it a rate", l.GetName())
 	case l.GetAdaptive() && !windows:
-		return invalid("limit.adaptive: limit %s has no rate that could go up and down: give it one with a window, as 600 in a minute", l.GetName())
+		return invalid("limit.adaptive: limit %s has no rate to adapt: give it one with a window, as 600 in a minute", l.GetName())
 	case l.GetTarget() > 0 && !l.GetAdaptive():
-		return invalid("limit.target: limit %s is not adaptive, and does not look at how many requests are under way: make it so, or set a concurrency", l.GetName())
+		return invalid("limit.target: limit %s is not adaptive, so it ignores the number of requests in flight: make it adaptive, or set a concurrency", l.GetName())
 	case l.GetCredit() && !slices.ContainsFunc(l.GetRates(), func(r *volleyv1.Rate) bool { return r.GetDimension() != state.Requests && r.GetCalendar() == 0 }):
-		return invalid("limit.credit: every request of limit %s costs what it was asked for with: give it a rate of something else with a window, as 90000 tokens in a minute", l.GetName())
+		return invalid("limit.credit: every request of limit %s costs what it asked for, so there is nothing to credit: give it a rate of something else with a window, as 90000 tokens in a minute", l.GetName())
 	case !l.GetKeyed():
 		return nil
 	case l.GetConcurrency() > 0:
-		return invalid("limit.keyed: limit %s has a concurrency of %d, which cannot be kept for each key: make another limit for it", l.GetName(), l.GetConcurrency())
+		return invalid("limit.keyed: limit %s has a concurrency of %d, which cannot be enforced per key: create a separate limit for it", l.GetName(), l.GetConcurrency())
 	case calendar >= 0:
-		return invalid("limit.keyed: limit.rates[%d] is of %s, which cannot be kept for each key: make another limit for it", calendar, windowOf(l.GetRates()[calendar]))
+		return invalid("limit.keyed: limit.rates[%d] is of %s, which cannot be enforced per key: create a separate limit for it", calendar, formatWindow(l.GetRates()[calendar]))
 	case burst >= 0:
 		return invalid("limit.keyed: limit.rates[%d] has a burst of %d, and permits of a key are spread evenly: leave the burst out", burst, l.GetRates()[burst].GetBurst())
 	}
@@ -171,20 +280,20 @@ func checkCalendar(n int, r *volleyv1.Rate) error {
 	case c != volleyv1.Calendar_CALENDAR_DAY && c != volleyv1.Calendar_CALENDAR_MONTH:
 		return invalid("limit.rates[%d].calendar %d is not known: there are CALENDAR_DAY and CALENDAR_MONTH", n, c)
 	case r.GetWindowMs() != 0:
-		return invalid("limit.rates[%d] has both calendar and window_ms %d: a window is the one or the other", n, r.GetWindowMs())
+		return invalid("limit.rates[%d] has both calendar and window_ms %d: set only one of them", n, r.GetWindowMs())
 	case r.GetBurst() != 0:
-		return invalid("limit.rates[%d].burst %d: all of %s may be used at once: leave the burst out", n, r.GetBurst(), windowOf(r))
+		return invalid("limit.rates[%d].burst %d: all of %s may be used at once: leave the burst out", n, r.GetBurst(), formatWindow(r))
 	}
 	return nil
 }
 
 // formatWindow formats the window of a rate for error messages.
-func windowOf(r *volleyv1.Rate) string {
+func formatWindow(r *volleyv1.Rate) string {
 	switch r.GetCalendar() {
 	case volleyv1.Calendar_CALENDAR_DAY:
-		return "a day of the calendar"
+		return "a calendar day"
 	case volleyv1.Calendar_CALENDAR_MONTH:
-		return "a month of the calendar"
+		return "a calendar month"
 	}
 	text := (time.Duration(r.GetWindowMs()) * time.Millisecond).String()
 	for _, zero := range []string{"m0s", "h0m"} { // 1h0m0s is 1h
@@ -195,55 +304,9 @@ func windowOf(r *volleyv1.Rate) string {
 	return text
 }
 
-// DeleteLimit implements LimitService.
-func (s *limitService) DeleteLimit(ctx context.Context, req *volleyv1.DeleteLimitRequest) (*volleyv1.DeleteLimitResponse, error) {
-	if !limitRE.MatchString(req.GetName()) {
-		return nil, invalid("name %q is not that of a limit: %s", clip(req.GetName()), limitNames)
-	}
-	if !req.GetForce() {
-		if err := s.checkUnused(ctx, req.GetName()); err != nil {
-			return nil, err
-		}
-	}
-	op := &journalv1.LimitDelete{Name: req.GetName(), Force: req.GetForce()}
-	if _, err := s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_LimitDelete{LimitDelete: op}}); err != nil {
-		return nil, toStatus(err)
-	}
-	return &volleyv1.DeleteLimitResponse{}, nil
-}
-
-// ListLimits implements LimitService. Unknown names are ignored.
-func (s *limitService) ListLimits(ctx context.Context, req *volleyv1.ListLimitsRequest) (*volleyv1.ListLimitsResponse, error) {
-	var limits []*state.Limit
-	var jobs map[string]uint64
-	if err := s.engine.View(ctx, func(st *state.State) {
-		limits, jobs = nil, jobsUnder(st)
-		for _, l := range st.Limits().All() {
-			if len(req.GetNames()) == 0 || slices.Contains(req.GetNames(), l.Limit.GetName()) {
-				limits = append(limits, l)
-			}
-		}
-	}); err != nil {
-		return nil, toStatus(err)
-	}
-	out := &volleyv1.ListLimitsResponse{}
-	for _, l := range limits {
-		var info *volleyv1.LimitInfo
-		if s.permits != nil {
-			info = s.permits.LimitInfo(ctx, l.Limit.GetName())
-		}
-		if info == nil {
-			info = &volleyv1.LimitInfo{}
-		}
-		info.Limit, info.Jobs = l.Limit, jobs[l.Limit.GetName()]
-		out.Limits = append(out.Limits, info)
-	}
-	return out, nil
-}
-
 // checkLimitUses validates the limits field of a spec. The state checks that
 // the limits exist and can grant the costs.
-func checkUses(spec *volleyv1.JobSpec) error {
+func checkLimitUses(spec *volleyv1.JobSpec) error {
 	switch n := len(spec.GetLimits()); {
 	case n == 0:
 		return nil
@@ -265,9 +328,9 @@ func checkUses(spec *volleyv1.JobSpec) error {
 		for k, c := range u.GetCosts() {
 			switch {
 			case c.GetDimension() == state.Requests:
-				return invalid("limits[%d]: a task costs one of %q, whatever is said: leave it out", n, state.Requests)
+				return invalid("limits[%d]: a task always costs one of %q: leave it out", n, state.Requests)
 			case !dimensionRE.MatchString(c.GetDimension()):
-				return invalid("limits[%d]: %q is not what a rate counts: it has 1 to 63 lower-case letters, digits, '-' and '_'", n, clip(c.GetDimension()))
+				return invalid("limits[%d]: %q is not a valid dimension: want 1 to 63 lower-case letters, digits, '-' and '_'", n, clip(c.GetDimension()))
 			case c.GetAmount() == 0:
 				return invalid("limits[%d]: a cost of 0 %s: leave it out", n, c.GetDimension())
 			case slices.ContainsFunc(u.GetCosts()[:k], func(o *volleyv1.Cost) bool { return o.GetDimension() == c.GetDimension() }):
@@ -284,11 +347,63 @@ func checkLimitKey(n int, u *volleyv1.LimitUse) error {
 	case len(key) > maxLimitKey:
 		return invalid("limits[%d].key has %d bytes, at most %d are allowed: name the domain, not the whole URL", n, len(key), maxLimitKey)
 	case strings.ContainsFunc(key, func(r rune) bool { return !unicode.IsGraphic(r) }):
-		return invalid("limits[%d].key %q has characters that cannot be seen", n, clip(key))
+		return invalid("limits[%d].key %q has unprintable characters", n, clip(key))
 	case ms < 0 || ms > maxSpacingMS:
 		return invalid("limits[%d].spacing_ms %d is not in [0, %d], which is up to an hour", n, ms, maxSpacingMS)
 	case ms > 0 && key == "":
 		return invalid("limits[%d].spacing_ms is for limits with keys, and no key is named", n)
+	}
+	return nil
+}
+
+const (
+	// upstreamVariable, followed by a limit's name in upper case with '_' for
+	// '-', holds the URL that the limit applies to. crawlVariable holds the name
+	// of the limit under which pages are fetched.
+	upstreamVariable = "VOLLEY_UPSTREAM_"
+	crawlVariable    = "VOLLEY_CRAWL"
+)
+
+// requestLimit is a limit that a job names for the requests of its tasks.
+type requestLimit struct {
+	field string // the field of the spec, for errors
+	name  string
+	crawl bool
+}
+
+func requestLimits(spec *volleyv1.JobSpec) []requestLimit {
+	list := limitsOfEnv(nil, "", spec.GetEnv())
+	for n, g := range spec.GetMultiNode().GetGroups() {
+		list = limitsOfEnv(list, sharding.GroupField(n), g.GetEnv())
+	}
+	return list
+}
+
+func limitsOfEnv(list []requestLimit, field string, env []*volleyv1.EnvVar) []requestLimit {
+	for _, e := range env {
+		name, upstream := strings.CutPrefix(e.GetName(), upstreamVariable)
+		switch {
+		case upstream:
+			list = append(list, requestLimit{field + "env." + e.GetName(), strings.ToLower(strings.ReplaceAll(name, "_", "-")), false})
+		case e.GetName() == crawlVariable && !strings.Contains(e.GetValue(), "{"): // a template gives each task its own limit
+			list = append(list, requestLimit{field + "env." + e.GetName(), e.GetValue(), true})
+		}
+	}
+	return list
+}
+
+func (u *requestLimit) check(l *state.Limit) error {
+	how := fmt.Sprintf("'volley limit create %s --rate 600/1m'", clip(u.name))
+	if u.crawl {
+		how = fmt.Sprintf("'volley limit create %s --per-key --rate 1/2s'", clip(u.name))
+	}
+	switch {
+	case l == nil:
+		return invalid("%s: there is no limit %q: make it with %s, or correct the name", u.field, clip(u.name), how)
+	case u.crawl && !l.Limit.GetKeyed():
+		return invalid("%s: limit %q is shared by all sites, but a crawler needs a rate for each site: create a limit with --per-key", u.field, u.name)
+	case !u.crawl && l.Limit.GetKeyed():
+		return invalid("%s: limit %q has its rates for each key, but requests to a URL have no key: create a limit without --per-key", u.field, u.name)
 	}
 	return nil
 }

@@ -165,7 +165,7 @@ func TestPutLimitRefuses(t *testing.T) {
 		"two windows":       {rates(&volleyv1.Rate{Amount: 1, Calendar: day, WindowMs: 1000}), []string{"limit.rates[0]", "calendar and window_ms 1000"}},
 		"calendar":          {rates(&volleyv1.Rate{Amount: 1, Calendar: 3}), []string{"limit.rates[0].calendar 3", "CALENDAR_MONTH"}},
 		"calendar burst":    {rates(&volleyv1.Rate{Amount: 5, Calendar: day, Burst: 1}), []string{"limit.rates[0].burst 1", "all of a day"}},
-		"same calendar":     {rates(&volleyv1.Rate{Amount: 5, Calendar: day}, &volleyv1.Rate{Amount: 6, Calendar: day}), []string{"limit.rates[1]", "a day of the calendar", "limit.rates[0]"}},
+		"same calendar":     {rates(&volleyv1.Rate{Amount: 5, Calendar: day}, &volleyv1.Rate{Amount: 6, Calendar: day}), []string{"limit.rates[1]", "a calendar day", "limit.rates[0]"}},
 		"shadow":            {with(func(l *volleyv1.Limit) { l.Shadow, l.Concurrency = true, 1 }), []string{"limit.shadow", "no rates"}},
 		"adaptive":          {with(func(l *volleyv1.Limit) { l.Adaptive, l.Concurrency = true, 1 }), []string{"limit.adaptive", "no rate"}},
 		"adaptive calendar": {with(adaptive, &volleyv1.Rate{Amount: 5, Calendar: month}), []string{"limit.adaptive", "with a window"}},

@@ -18,49 +18,10 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-const (
-	defaultPage = 100
-	maxPage     = 1000
-)
-
-func pageSize(n int32) (int, error) {
-	if n < 0 || n > maxPage {
-		return 0, status.Errorf(codes.InvalidArgument, "page_size %d is not in [1, %d]", n, maxPage)
-	}
-	if n == 0 {
-		return defaultPage, nil
-	}
-	return int(n), nil
-}
-
-// cursor is where a page ended: the sort time and the id of its last job. It is
-// a position, not a row count, so that jobs added or deleted between two pages
-// neither repeat nor hide others.
-type cursor struct {
-	// order names the sort order. A cursor is valid only for that order.
-	order string
-	at    int64
-	id    uint64
-}
-
-func (c cursor) token() string {
-	return base64.RawURLEncoding.EncodeToString(fmt.Appendf(nil, "%s.%d.%d", c.order, c.at, c.id))
-}
-
-func parseToken(token, order string) (c cursor, err error) {
-	b, err := base64.RawURLEncoding.DecodeString(token)
-	parts := strings.Split(string(b), ".")
-	if err == nil && len(parts) == 3 {
-		c.order = parts[0]
-		c.at, err = strconv.ParseInt(parts[1], 10, 64)
-		if err == nil {
-			c.id, err = strconv.ParseUint(parts[2], 10, 64)
-		}
-		if err == nil && c.order == order && c.token() == token {
-			return c, nil
-		}
-	}
-	return cursor{}, invalid("page_token %q was not given out for this listing: begin without one", clip(token))
+// jobLister serves ListJobs.
+type jobLister struct {
+	engine Engine
+	user   func(ctx context.Context) (string, error)
 }
 
 // ListJobs implements JobService.
@@ -77,7 +38,7 @@ func (l *jobLister) ListJobs(ctx context.Context, req *volleyv1.ListJobsRequest)
 			return nil, err
 		}
 		if req.GetUser() == "" {
-			return nil, invalid("mine: it is not known who calls: name the user")
+			return nil, invalid("mine: the caller is unknown: name the user")
 		}
 	}
 	sorted := fmt.Sprintf("jobs-%d-%t", req.GetSort(), req.GetAscending())
@@ -178,4 +139,49 @@ func matchesList(req *volleyv1.ListJobsRequest, j *state.Job, at int64) bool {
 		return false
 	}
 	return (req.GetSince() == 0 || at >= req.GetSince()) && (req.GetUntil() == 0 || at < req.GetUntil())
+}
+
+const (
+	defaultPage = 100
+	maxPage     = 1000
+)
+
+func pageSize(n int32) (int, error) {
+	if n < 0 || n > maxPage {
+		return 0, status.Errorf(codes.InvalidArgument, "page_size %d is not in [1, %d]", n, maxPage)
+	}
+	if n == 0 {
+		return defaultPage, nil
+	}
+	return int(n), nil
+}
+
+// cursor is where a page ended: the sort time and the id of its last job. It is
+// a position, not a row count, so that jobs added or deleted between two pages
+// neither repeat nor hide others.
+type cursor struct {
+	// order names the sort order. A cursor is valid only for that order.
+	order string
+	at    int64
+	id    uint64
+}
+
+func (c cursor) token() string {
+	return base64.RawURLEncoding.EncodeToString(fmt.Appendf(nil, "%s.%d.%d", c.order, c.at, c.id))
+}
+
+func parseToken(token, order string) (c cursor, err error) {
+	b, err := base64.RawURLEncoding.DecodeString(token)
+	parts := strings.Split(string(b), ".")
+	if err == nil && len(parts) == 3 {
+		c.order = parts[0]
+		c.at, err = strconv.ParseInt(parts[1], 10, 64)
+		if err == nil {
+			c.id, err = strconv.ParseUint(parts[2], 10, 64)
+		}
+		if err == nil && c.order == order && c.token() == token {
+			return c, nil
+		}
+	}
+	return cursor{}, invalid("page_token %q does not belong to this listing: start again without one", clip(token))
 }

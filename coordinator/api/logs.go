@@ -6,7 +6,6 @@ import (
 	"context"
 	"slices"
 	"strconv"
-	"sync"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -16,6 +15,15 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
+
+// logService serves the standard output and error of tasks. It locates their
+// attempts in the state and leaves the transfer to a logFetcher.
+type logService struct {
+	engine    Engine
+	hub       *hub
+	followers *followers
+	fetcher   *logFetcher
+}
 
 // ReadLogs implements JobService. With follow it waits for a task that has not
 // started yet and, if no attempt is named, continues with the next attempt
@@ -58,11 +66,86 @@ func (s *logService) ReadLogs(req *volleyv1.ReadLogsRequest, stream grpc.ServerS
 		}); err != nil {
 			return err
 		}
-		if !req.GetFollow() || req.GetAttempt() > 0 || at.taken {
+		if !req.GetFollow() || req.GetAttempt() > 0 || at.reused {
 			return nil
 		}
 		// By number, since the name may come to mean another job.
 		id, after = at.id(), at.attempt
+	}
+}
+
+// ReadJobLogs implements JobService.
+func (s *logService) ReadJobLogs(req *volleyv1.ReadJobLogsRequest, stream grpc.ServerStreamingServer[volleyv1.ReadJobLogsResponse]) error {
+	r := &jobLogs{
+		engine: s.engine, fetcher: s.fetcher, states: req.GetStates(), next: req.GetFirstIndex(), send: stream.Send,
+		each: &volleyv1.ReadLogsRequest{JobId: req.GetJobId(), Attempt: req.GetAttempt(), Streams: req.GetStreams(), TailBytes: req.GetTailBytes()},
+	}
+	if err := checkLogs(r.each); err != nil {
+		return err
+	}
+	if err := checkStates(r.states); err != nil {
+		return err
+	}
+	ctx := stream.Context()
+	end := func() {}
+	defer func() { end() }()
+	if err := viewWholeJob(ctx, s.engine, req.GetJobId(), func(_ *state.State, j *state.Job) {
+		r.job, r.more = j.ID, true
+		end = s.followers.begin(j.ID, nil)
+	}); err != nil {
+		return err
+	}
+	for r.more {
+		tasks, err := r.locate(ctx)
+		if err == nil {
+			err = r.readPage(ctx, tasks)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// findAttempt locates the output of an attempt. With follow it waits until the
+// attempt has started or can never start. With after > 0 it looks for a later
+// attempt than that, and returns attempt 0 if there will be none.
+func (s *logService) findAttempt(ctx context.Context, id string, req *volleyv1.ReadLogsRequest, after uint32) (attemptLocation, error) {
+	var w *watcher
+	defer func() {
+		if w != nil {
+			w.close()
+		}
+	}()
+	for {
+		var at attemptLocation
+		var wait bool
+		var refused error
+		var published <-chan struct{}
+		err := viewJob(ctx, s.engine, id, func(st *state.State, j *state.Job, task *uint64) {
+			at, wait, refused = locateAttempt(st, j, task, req, after)
+			if !wait {
+				return
+			}
+			if w == nil {
+				w, _ = s.hub.watch(j, defaultInterval)
+			}
+			_, published = w.newest()
+		})
+		if err == nil {
+			err = refused
+		}
+		if err != nil || !wait {
+			return at, err
+		}
+		id = at.id() // by number from here on
+		select {
+		case <-published:
+		case <-ctx.Done():
+			return at, toStatus(ctx.Err())
+		case <-s.hub.closed:
+			return at, errStopping
+		}
 	}
 }
 
@@ -86,37 +169,6 @@ func bytesRead(req *volleyv1.ReadLogsRequest, rank uint64, attempt uint32) map[v
 		}
 	}
 	return n
-}
-
-// copyAttempt streams the output of one attempt, skipping the first skip bytes
-// of each stream. send is called by one goroutine at a time.
-func (f *logFetcher) copyAttempt(ctx context.Context, req *volleyv1.ReadLogsRequest, at attemptPlace, tail int64, skip map[volleyv1.LogStream]int64, send func(volleyv1.LogStream, []byte) error) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	streams := streamsOf(req)
-	var mu sync.Mutex
-	failed := make(chan error, len(streams))
-	for _, which := range streams {
-		go func() {
-			failed <- f.readStreamFrom(ctx, at, &volleyv1.LogRequest{
-				Job: at.job, Index: at.index, Attempt: at.attempt, Stream: which, Follow: req.GetFollow(), TailBytes: tail,
-			}, skip[which], func(b []byte) error {
-				mu.Lock()
-				defer mu.Unlock()
-				return send(which, b)
-			})
-		}()
-	}
-	var first error
-	for range streams {
-		// All goroutines use the stream, so they must end before the handler
-		// returns.
-		if err := <-failed; err != nil && first == nil {
-			first = err
-			cancel()
-		}
-	}
-	return toStatus(first)
 }
 
 // streamsOf returns the streams that a request asks for; both by default.
@@ -150,7 +202,7 @@ func checkLogs(req *volleyv1.ReadLogsRequest) error {
 	return nil
 }
 
-type attemptPlace struct {
+type attemptLocation struct {
 	job, index uint64
 	// task is set if the request named a task.
 	task    bool
@@ -160,62 +212,20 @@ type attemptPlace struct {
 	node, name string
 	// reused is set if the result was reused. job and index then name the task
 	// that produced it.
-	taken bool
+	reused bool
 }
 
 // id names the job or task by number.
-func (at attemptPlace) id() string {
+func (at attemptLocation) id() string {
 	if at.task {
 		return formatID(at.job) + ":" + strconv.FormatUint(at.index, 10)
 	}
 	return formatID(at.job)
 }
 
-// findAttempt locates the output of an attempt. With follow it waits until the
-// attempt has started or can never start. With after > 0 it looks for a later
-// attempt than that, and returns attempt 0 if there will be none.
-func (s *logService) findAttempt(ctx context.Context, id string, req *volleyv1.ReadLogsRequest, after uint32) (attemptPlace, error) {
-	var w *watcher
-	defer func() {
-		if w != nil {
-			w.close()
-		}
-	}()
-	for {
-		var at attemptPlace
-		var wait bool
-		var refused error
-		var published <-chan struct{}
-		err := viewJob(ctx, s.engine, id, func(st *state.State, j *state.Job, task *uint64) {
-			at, wait, refused = locate(st, j, task, req, after)
-			if !wait {
-				return
-			}
-			if w == nil {
-				w, _ = s.hub.watch(j, defaultInterval)
-			}
-			_, published = w.newest()
-		})
-		if err == nil {
-			err = refused
-		}
-		if err != nil || !wait {
-			return at, err
-		}
-		id = at.id() // by number from here on
-		select {
-		case <-published:
-		case <-ctx.Done():
-			return at, toStatus(ctx.Err())
-		case <-s.hub.closed:
-			return at, errStopping
-		}
-	}
-}
-
 // locateAttempt finds the attempt that a request names. wait reports that it
 // has not started but still may.
-func locate(st *state.State, j *state.Job, task *uint64, req *volleyv1.ReadLogsRequest, after uint32) (at attemptPlace, wait bool, err error) {
+func locateAttempt(st *state.State, j *state.Job, task *uint64, req *volleyv1.ReadLogsRequest, after uint32) (at attemptLocation, wait bool, err error) {
 	if task == nil && j.Array {
 		return at, false, invalid("job_id %q has %d tasks: name one, as in %s:0", clip(req.GetJobId()), j.Size, j.IDString())
 	}
@@ -223,18 +233,18 @@ func locate(st *state.State, j *state.Job, task *uint64, req *volleyv1.ReadLogsR
 	name := clip(req.GetJobId())
 	if task != nil {
 		at.index, at.task = *task, true
-		name = childID(j, *task)
+		name = indexedID(j, *task)
 	}
 	source, ok := j.RanBy(at.index)
-	at.taken = j.TakenOver(at.index)
-	if at.taken && !ok {
+	at.reused = j.TakenOver(at.index)
+	if at.reused && !ok {
 		return at, false, status.Errorf(codes.NotFound, "%s was not run: its result was taken over from job %s", name, st.Task(j, at.index).GetReusedFrom())
 	}
 	var found bool
 	if at.worker, at.attempt, found = st.AttemptNode(j, at.index, req.GetAttempt()); found && at.attempt > after {
 		w := st.Worker(at.worker)
 		at.node, at.name = w.NodeID(), w.Name()
-		if at.taken {
+		if at.reused {
 			at.job, at.index = source.Job, source.Index
 		}
 		return at, false, nil

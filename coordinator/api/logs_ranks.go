@@ -20,7 +20,7 @@ import (
 const (
 	// maxFollowedRanks bounds the ranks followed by one call. Each costs two
 	// streams to its worker and a buffer for an unfinished line.
-	maxFollowed = 1024
+	maxFollowedRanks = 1024
 	// maxLine is the length in bytes at which an unfinished line is cut.
 	maxLine = 16 << 10
 )
@@ -30,12 +30,12 @@ const (
 // unfinished last line of a rank is buffered, so a rank that never ends a line
 // costs maxLine bytes and blocks no other.
 type rankLogs struct {
-	engine Engine
-	hub *hub
+	engine  Engine
+	hub     *hub
 	fetcher *logFetcher
-	job  uint64
-	size uint64
-	req  *volleyv1.ReadLogsRequest
+	job     uint64
+	size    uint64
+	req     *volleyv1.ReadLogsRequest
 
 	mu     sync.Mutex // serialises Send
 	stream grpc.ServerStreamingServer[volleyv1.ReadLogsResponse]
@@ -61,7 +61,7 @@ func (r *rankLogs) run(ctx context.Context) error {
 			return err
 		}
 		for _, at := range found {
-			if err := r.ended(ctx, rankEnd{at, r.copyRank(ctx, at, r.req.GetTailBytes())}); err != nil {
+			if err := r.recordEnd(ctx, rankEnd{at, r.copyRank(ctx, at, r.req.GetTailBytes())}); err != nil {
 				return err
 			}
 		}
@@ -79,13 +79,13 @@ func (r *rankLogs) finalError() error {
 }
 
 type rankEnd struct {
-	at  attemptPlace
+	at  attemptLocation
 	err error
 }
 
 // recordEnd records the outcome of reading one rank. Output that was lost with
 // its node does not stop the other ranks; it is reported at the end.
-func (r *rankLogs) ended(ctx context.Context, e rankEnd) error {
+func (r *rankLogs) recordEnd(ctx context.Context, e rankEnd) error {
 	switch st := status.Convert(e.err); {
 	case ctx.Err() != nil:
 		return toStatus(ctx.Err())
@@ -98,13 +98,13 @@ func (r *rankLogs) ended(ctx context.Context, e rankEnd) error {
 }
 
 // ranksPerView is how many ranks one view locates.
-const locatePage = 1024
+const ranksPerView = 1024
 
 // locate finds the output of up to ranksPerView ranks, starting at *next.
-func (r *rankLogs) locate(ctx context.Context, next *uint64) (found []attemptPlace, err error) {
-	err = byNumber(ctx, r.engine, r.job, func(st *state.State, j *state.Job) {
-		for n := 0; n < locatePage && *next < r.size; n++ {
-			at, _, err := locate(st, j, next, r.req, 0)
+func (r *rankLogs) locate(ctx context.Context, next *uint64) (found []attemptLocation, err error) {
+	err = viewJobByNumber(ctx, r.engine, r.job, func(st *state.State, j *state.Job) {
+		for n := 0; n < ranksPerView && *next < r.size; n++ {
+			at, _, err := locateAttempt(st, j, next, r.req, 0)
 			if err == nil && at.attempt > 0 {
 				found = append(found, at)
 			}
@@ -118,11 +118,11 @@ func (r *rankLogs) locate(ctx context.Context, next *uint64) (found []attemptPla
 // follow copies every rank for as long as it writes, and continues with the
 // next attempt when the job is retried.
 func (r *rankLogs) follow(ctx context.Context) error {
-	if r.size > maxFollowed {
-		return invalid("job_id %q has %d ranks, at most %d can be followed at once: name one, as in %d#0", clip(r.req.GetJobId()), r.size, maxFollowed, r.job)
+	if r.size > maxFollowedRanks {
+		return invalid("job_id %q has %d ranks, at most %d can be followed at once: name one, as in %d#0", clip(r.req.GetJobId()), r.size, maxFollowedRanks, r.job)
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	f := follower{rankLogs: r, after: make([]uint32, r.size), active: map[uint64]bool{}, ends: make(chan rankEnd)}
+	f := rankFollower{rankLogs: r, after: make([]uint32, r.size), active: map[uint64]bool{}, ends: make(chan rankEnd)}
 	err := f.loop(ctx)
 	cancel()
 	for range f.active { // they use the stream, so they must end before the handler returns
@@ -131,7 +131,7 @@ func (r *rankLogs) follow(ctx context.Context) error {
 	return err
 }
 
-type follower struct {
+type rankFollower struct {
 	*rankLogs
 	// after is the last attempt that was sent, by rank.
 	after  []uint32
@@ -139,7 +139,7 @@ type follower struct {
 	ends   chan rankEnd
 }
 
-func (f *follower) loop(ctx context.Context) error {
+func (f *rankFollower) loop(ctx context.Context) error {
 	var w *watcher
 	defer func() {
 		if w != nil {
@@ -147,11 +147,11 @@ func (f *follower) loop(ctx context.Context) error {
 		}
 	}()
 	for {
-		var found []attemptPlace
+		var found []attemptLocation
 		var waits bool
 		var published <-chan struct{}
 		f.none = nil // ranks that had not started may have by now
-		err := byNumber(ctx, f.engine, f.job, func(st *state.State, j *state.Job) {
+		err := viewJobByNumber(ctx, f.engine, f.job, func(st *state.State, j *state.Job) {
 			if w == nil {
 				w, _ = f.hub.watch(j, defaultInterval)
 			}
@@ -164,7 +164,7 @@ func (f *follower) loop(ctx context.Context) error {
 				if last := lastRead(req, i); last > 0 && f.after[i] == 0 && req.GetAttempt() == 0 {
 					req = &volleyv1.ReadLogsRequest{JobId: req.GetJobId(), Follow: true, Attempt: last} // finish this attempt first
 				}
-				at, wait, err := locate(st, j, &i, req, f.after[i])
+				at, wait, err := locateAttempt(st, j, &i, req, f.after[i])
 				switch {
 				case err == nil && at.attempt > 0:
 					found = append(found, at)
@@ -190,7 +190,7 @@ func (f *follower) loop(ctx context.Context) error {
 		case e := <-f.ends:
 			delete(f.active, e.at.index)
 			f.after[e.at.index] = e.at.attempt
-			if err := f.ended(ctx, e); err != nil {
+			if err := f.recordEnd(ctx, e); err != nil {
 				return err
 			}
 		case <-published:
@@ -202,7 +202,7 @@ func (f *follower) loop(ctx context.Context) error {
 	}
 }
 
-func (f *follower) start(ctx context.Context, at attemptPlace) {
+func (f *rankFollower) start(ctx context.Context, at attemptLocation) {
 	tail := f.req.GetTailBytes()
 	if f.after[at.index] > 0 {
 		tail = 0
@@ -212,7 +212,7 @@ func (f *follower) start(ctx context.Context, at attemptPlace) {
 }
 
 // copyRank sends the output of one attempt of a rank in whole lines.
-func (r *rankLogs) copyRank(ctx context.Context, at attemptPlace, tail int64) error {
+func (r *rankLogs) copyRank(ctx context.Context, at attemptLocation, tail int64) error {
 	rests, cut := map[volleyv1.LogStream][]byte{}, map[volleyv1.LogStream]bool{}
 	read := bytesRead(r.req, at.index, at.attempt)
 	position := func(which volleyv1.LogStream, held int) int64 {
@@ -251,7 +251,7 @@ func (r *rankLogs) copyRank(ctx context.Context, at attemptPlace, tail int64) er
 	return err
 }
 
-func (r *rankLogs) send(at attemptPlace, which volleyv1.LogStream, rest, data []byte, position int64) error {
+func (r *rankLogs) send(at attemptLocation, which volleyv1.LogStream, rest, data []byte, position int64) error {
 	m := &volleyv1.ReadLogsResponse{Stream: which, Index: at.index, Attempt: at.attempt, Position: position, Data: data}
 	if len(rest) > 0 {
 		m.Data = append(slices.Clip(rest), data...)

@@ -87,7 +87,7 @@ func TestRankLines(t *testing.T) {
 				}
 				return nil
 			}, s)
-			if err := r.copyRank(t.Context(), attemptPlace{job: 1, index: 2, attempt: 1}, 0); err != nil {
+			if err := r.copyRank(t.Context(), attemptLocation{job: 1, index: 2, attempt: 1}, 0); err != nil {
 				t.Fatal(err)
 			}
 			var got []string
@@ -129,7 +129,7 @@ func TestRankLinesGoOn(t *testing.T) {
 		s := &sink{}
 		r := rankLogsOf(w, s)
 		r.req.After = after
-		if err := r.copyRank(t.Context(), attemptPlace{job: 1, index: 2, attempt: 3}, 0); err != nil {
+		if err := r.copyRank(t.Context(), attemptLocation{job: 1, index: 2, attempt: 3}, 0); err != nil {
 			t.Fatal(err)
 		}
 		return s.sent
@@ -181,7 +181,7 @@ func TestRankWithoutLineEnd(t *testing.T) {
 	var wg sync.WaitGroup
 	for rank := range uint64(2) {
 		wg.Go(func() {
-			if err := r.copyRank(t.Context(), attemptPlace{job: 1, index: rank, attempt: 1}, 0); err != nil {
+			if err := r.copyRank(t.Context(), attemptLocation{job: 1, index: rank, attempt: 1}, 0); err != nil {
 				t.Error(err)
 			}
 		})
@@ -213,8 +213,8 @@ func TestRankLogsErrors(t *testing.T) {
 		return gone
 	}, s)
 	for rank := range uint64(2) {
-		at := attemptPlace{job: 1, index: rank, attempt: 3}
-		if err := r.ended(t.Context(), rankEnd{at, r.copyRank(t.Context(), at, 0)}); err != nil {
+		at := attemptLocation{job: 1, index: rank, attempt: 3}
+		if err := r.recordEnd(t.Context(), rankEnd{at, r.copyRank(t.Context(), at, 0)}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -224,7 +224,7 @@ func TestRankLogsErrors(t *testing.T) {
 		t.Errorf("sent %v", s.sent)
 	}
 	s.err = errors.New("the client has left")
-	if err := r.copyRank(t.Context(), attemptPlace{}, 0); !errors.Is(err, s.err) && status.Code(err) == codes.OK {
+	if err := r.copyRank(t.Context(), attemptLocation{}, 0); !errors.Is(err, s.err) && status.Code(err) == codes.OK {
 		t.Errorf("the client has left: %v", err)
 	}
 }

@@ -331,7 +331,7 @@ func TestCollectBlobs(t *testing.T) {
 	}
 	check := func(what string, since time.Time, removed int, want map[string]bool) {
 		t.Helper()
-		n, err := c.api.Blobs.CollectBlobs(c.Ctx, since)
+		n, err := c.api.Blobs.Collect(c.Ctx, since)
 		if err != nil || n != removed {
 			t.Errorf("%s: removed %d, %v, want %d", what, n, err, removed)
 		}
@@ -349,7 +349,7 @@ func TestCollectBlobs(t *testing.T) {
 	check("after the purge", time.Now().Add(-time.Minute), 1, map[string]bool{string(named): false, string(asked): true})
 	ctx, cancel := context.WithCancel(c.Ctx)
 	cancel()
-	if _, err := c.api.Blobs.CollectBlobs(ctx, time.Now()); err == nil {
+	if _, err := c.api.Blobs.Collect(ctx, time.Now()); err == nil {
 		t.Error("no error with an ended context")
 	}
 }

@@ -18,6 +18,14 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
+// nodeService drains, resumes, preempts and removes nodes, and cordons devices.
+type nodeService struct {
+	volleyv1.UnimplementedNodeServiceServer
+
+	engine  Engine
+	workers Workers
+}
+
 // maxDrainMS is the longest deadline of a drain, a leap year: more is a mistake
 // in the unit.
 const maxDrainMS = 366 * 24 * 3600 * 1000
@@ -30,7 +38,7 @@ func (s *nodeService) DrainNode(ctx context.Context, req *volleyv1.DrainNodeRequ
 	if n := utf8.RuneCountInString(req.GetReason()); n > maxReason {
 		return nil, invalid("reason has %d characters, at most %d are allowed", n, maxReason)
 	}
-	id, err := nodeID(ctx, s.engine, req.GetNode())
+	id, err := resolveNode(ctx, s.engine, req.GetNode())
 	if err != nil {
 		return nil, err
 	}
@@ -45,7 +53,7 @@ func (s *nodeService) DrainNode(ctx context.Context, req *volleyv1.DrainNodeRequ
 
 // ResumeNode implements NodeService.
 func (s *nodeService) ResumeNode(ctx context.Context, req *volleyv1.ResumeNodeRequest) (*volleyv1.ResumeNodeResponse, error) {
-	id, err := nodeID(ctx, s.engine, req.GetNode())
+	id, err := resolveNode(ctx, s.engine, req.GetNode())
 	if err != nil {
 		return nil, err
 	}
@@ -63,11 +71,11 @@ func (s *nodeService) ResumeNode(ctx context.Context, req *volleyv1.ResumeNodeRe
 
 // RemoveNode implements NodeService.
 func (s *nodeService) RemoveNode(ctx context.Context, req *volleyv1.RemoveNodeRequest) (*volleyv1.RemoveNodeResponse, error) {
-	id, err := nodeID(ctx, s.engine, req.GetNode())
+	id, err := resolveNode(ctx, s.engine, req.GetNode())
 	if err != nil {
 		return nil, err
 	}
-	node, err := s.node(ctx, id)
+	node, err := s.describeNode(ctx, id)
 	if err != nil {
 		return nil, err
 	}
@@ -82,10 +90,10 @@ const maxPreemptMS = 3600 * 1000
 
 // PreemptNode implements NodeService.
 func (s *nodeService) PreemptNode(ctx context.Context, req *volleyv1.PreemptNodeRequest) (*volleyv1.PreemptNodeResponse, error) {
-	if err := inRange("in_ms", req.GetInMs(), maxPreemptMS); err != nil {
+	if err := checkRange("in_ms", req.GetInMs(), maxPreemptMS); err != nil {
 		return nil, err
 	}
-	id, err := nodeID(ctx, s.engine, req.GetNode())
+	id, err := resolveNode(ctx, s.engine, req.GetNode())
 	if err != nil {
 		return nil, err
 	}
@@ -96,32 +104,22 @@ func (s *nodeService) PreemptNode(ctx context.Context, req *volleyv1.PreemptNode
 	if !s.workers.Preempt(worker, time.Duration(req.GetInMs())*time.Millisecond) {
 		return nil, status.Errorf(codes.FailedPrecondition, "node %s is not connected", clip(req.GetNode()))
 	}
-	node, err := s.node(ctx, id)
+	node, err := s.describeNode(ctx, id)
 	if err != nil {
 		return nil, err
 	}
 	return &volleyv1.PreemptNodeResponse{Node: node}, nil
 }
 
-// workerOf returns the number of a node's worker, or 0.
-func workerOf(ctx context.Context, eng Engine, id string) (num uint32, err error) {
-	err = eng.View(ctx, func(st *state.State) {
-		if w := st.WorkerByNode(id); w != nil {
-			num = w.Num
-		}
-	})
-	return num, toStatus(err)
-}
-
 func (s *nodeService) changeNode(ctx context.Context, id string, e *journalv1.Entry) (*volleyv1.Node, error) {
 	if _, err := s.engine.Do(ctx, e); err != nil {
 		return nil, toStatus(err)
 	}
-	return s.node(ctx, id)
+	return s.describeNode(ctx, id)
 }
 
 // describeNode returns one node as ListNodes would.
-func (s *nodeService) node(ctx context.Context, id string) (*volleyv1.Node, error) {
+func (s *nodeService) describeNode(ctx context.Context, id string) (*volleyv1.Node, error) {
 	var out *volleyv1.Node
 	var num uint32
 	if err := s.engine.View(ctx, func(st *state.State) {
@@ -134,61 +132,104 @@ func (s *nodeService) node(ctx context.Context, id string) (*volleyv1.Node, erro
 	if out == nil {
 		return nil, noNode(id)
 	}
-	noteSession(s.workers, out, num)
+	addSessionState(s.workers, out, num)
 	return out, nil
 }
 
-// addSessionState adds to a node what only its session knows.
-func noteSession(workers Workers, node *volleyv1.Node, num uint32) {
-	connected, at := workers.LastHeard(num)
-	if !at.IsZero() {
-		node.LastSeenAt = at.UnixMilli()
+// CordonDevice implements NodeService.
+func (s *nodeService) CordonDevice(ctx context.Context, req *volleyv1.CordonDeviceRequest) (*volleyv1.CordonDeviceResponse, error) {
+	if n := utf8.RuneCountInString(req.GetReason()); n > maxReason {
+		return nil, invalid("reason has %d characters, at most %d are allowed", n, maxReason)
 	}
-	gone := node.State == volleyv1.NodeState_NODE_STATE_LOST || node.State == volleyv1.NodeState_NODE_STATE_LEFT
-	if !connected && !gone {
-		node.State = volleyv1.NodeState_NODE_STATE_DISCONNECTED
+	d, err := s.setCordon(ctx, req.GetDevice(), true, req.GetReason())
+	if err != nil {
+		return nil, err
 	}
-	node.Disk = workers.Disk(num)
+	return &volleyv1.CordonDeviceResponse{Device: d}, nil
 }
 
-func noNode(name string) error {
-	return status.Errorf(codes.NotFound, "there is no node %q: `volley nodes` lists them", clip(name))
+// UncordonDevice implements NodeService.
+func (s *nodeService) UncordonDevice(ctx context.Context, req *volleyv1.UncordonDeviceRequest) (*volleyv1.UncordonDeviceResponse, error) {
+	d, err := s.setCordon(ctx, req.GetDevice(), false, "")
+	if err != nil {
+		return nil, err
+	}
+	return &volleyv1.UncordonDeviceResponse{Device: d}, nil
 }
 
-// maxAmbiguous is how many matches the error about an ambiguous name lists.
-const maxNamed = 10
-
-// resolveNode returns the id of the node with the given id or unique name.
-func nodeID(ctx context.Context, eng Engine, name string) (string, error) {
-	if name == "" {
-		return "", invalid("node is empty: want the name or the id of a node")
+func (s *nodeService) setCordon(ctx context.Context, name string, cordon bool, reason string) (*volleyv1.DeviceInfo, error) {
+	node, uuid, err := s.resolveDevice(ctx, name)
+	if err != nil {
+		return nil, err
 	}
-	var id string
-	var named []string
-	if err := eng.View(ctx, func(st *state.State) {
-		if w := st.WorkerByNode(name); w != nil && w.Status != state.NodeGone {
-			id = name
-			return
+	if _, err := s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_DeviceCordon{
+		DeviceCordon: &journalv1.DeviceCordon{NodeId: node, Uuid: uuid, Cordon: cordon, Reason: reason},
+	}}); err != nil {
+		return nil, toStatus(err)
+	}
+	var found nodeDevices
+	if err := eachNode(ctx, s.engine, node, func(st *state.State, w *state.Worker) { found = devicesOf(st, w) }); err != nil {
+		return nil, err
+	}
+	found.addActivity(s.workers)
+	for _, d := range found.devices {
+		if d.GetUuid() == uuid {
+			return d, nil
 		}
-		for _, w := range st.Workers() {
-			if w.Name() == name {
-				id = w.NodeID()
-				named = append(named, fmt.Sprintf("%s (%s)", id, strings.TrimPrefix(w.Proto(st).GetState().String(), "NODE_STATE_")))
+	}
+	return nil, noDevice(name)
+}
+
+// minUUIDPrefix is the shortest accepted prefix of a UUID: "GPU-" matches every
+// device.
+const minUUIDPrefix = 5
+
+// resolveDevice finds a device by its UUID or a unique prefix of it. A present
+// device wins over a gone one with the same UUID, because a card may have moved
+// to another node.
+func (s *nodeService) resolveDevice(ctx context.Context, name string) (node, uuid string, err error) {
+	if len(name) < minUUIDPrefix {
+		return "", "", invalid("device %q: want a UUID, or at least %d characters of it; `volley gpu ls -o wide` lists them", clip(name), minUUIDPrefix)
+	}
+	type place struct {
+		node, name, uuid string
+		gone             bool
+	}
+	var exact, begin []place
+	if err := eachNode(ctx, s.engine, "", func(_ *state.State, w *state.Worker) {
+		for i := range w.Devices() {
+			d := &w.Devices()[i]
+			p := place{w.NodeID(), w.Name(), d.Info.GetUuid(), d.State() == volleyv1.DeviceState_DEVICE_STATE_GONE}
+			switch {
+			case strings.EqualFold(p.uuid, name):
+				exact = append(exact, p)
+			case len(p.uuid) > len(name) && strings.EqualFold(p.uuid[:len(name)], name):
+				begin = append(begin, p)
 			}
 		}
 	}); err != nil {
-		return "", toStatus(err)
+		return "", "", err
 	}
-	switch {
-	case id == "":
-		return "", noNode(name)
-	case len(named) > 1:
-		slices.Sort(named)
-		more := ""
-		if n := len(named) - maxNamed; n > 0 {
-			named, more = named[:maxNamed], fmt.Sprintf(" and %d more", n)
-		}
-		return "", status.Errorf(codes.FailedPrecondition, "several nodes are called %q: %s%s; name one by its id", clip(name), strings.Join(named, ", "), more)
+	found := exact
+	if len(found) == 0 {
+		found = begin
 	}
-	return id, nil
+	if there := slices.DeleteFunc(slices.Clone(found), func(p place) bool { return p.gone }); len(there) > 0 {
+		found = there
+	}
+	switch len(found) {
+	case 0:
+		return "", "", noDevice(name)
+	case 1:
+		return found[0].node, found[0].uuid, nil
+	}
+	var texts []string
+	for _, p := range found[:min(len(found), maxAmbiguous)] {
+		texts = append(texts, fmt.Sprintf("%s on %s", p.uuid, p.name))
+	}
+	more := ""
+	if n := len(found) - maxAmbiguous; n > 0 {
+		more = fmt.Sprintf(" and %d more", n)
+	}
+	return "", "", status.Errorf(codes.FailedPrecondition, "several devices are called %q: %s%s; give more of the UUID", clip(name), strings.Join(texts, ", "), more)
 }

@@ -19,15 +19,22 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
+// OutputStore moves the results that tasks report from the state into blobs,
+// and reads them back.
+type OutputStore struct {
+	engine Engine
+	blobs  *BlobService
+}
+
 // The outputs that tasks report stay in the state until they add up. Then they
 // move into blobs and the state keeps their location, because every local
 // command loads the whole state.
 const (
 	// packThreshold is the total bytes of outputs from which packing pays off.
-	packFrom = 2 << 20
+	packThreshold = 2 << 20
 	// minPackedOutput is the size in bytes of the smallest output that is moved.
 	// A shorter one takes no more room in the state than its location would.
-	packLeast = 256
+	minPackedOutput = 256
 	// packSize is the approximate size of one blob. The whole blob is hashed at
 	// its first read after a start.
 	packSize = 8 << 20
@@ -40,7 +47,7 @@ const (
 // Each blob is durable before the entry that refers to it, and the outputs stay
 // in the state until then. A process that is killed midway loses nothing, and
 // the next one continues.
-func (s *OutputStore) PackOutputs(ctx context.Context, progress func(moved, total uint64)) (uint64, error) {
+func (s *OutputStore) Pack(ctx context.Context, progress func(moved, total uint64)) (uint64, error) {
 	if s.engine.CheckSpace() != nil {
 		return 0, nil // packing needs disk space before it frees any
 	}
@@ -54,7 +61,7 @@ func (s *OutputStore) PackOutputs(ctx context.Context, progress func(moved, tota
 		if err := s.engine.ViewLocal(ctx, func(st *state.State) {
 			for walked := uint64(0); len(ids) > 0 && walked < blocksPerView; ids = ids[1:] {
 				if j := st.Job(ids[0]); j != nil {
-					held = j.AppendHeld(held, packLeast)
+					held = j.AppendHeld(held, minPackedOutput)
 					walked += 1 + j.Size/blockSize
 				}
 			}
@@ -65,7 +72,7 @@ func (s *OutputStore) PackOutputs(ctx context.Context, progress func(moved, tota
 	for i := range held {
 		size += uint64(len(held[i].Output))
 	}
-	if size < packFrom {
+	if size < packThreshold {
 		return 0, nil
 	}
 	for len(held) > 0 {
@@ -74,7 +81,7 @@ func (s *OutputStore) PackOutputs(ctx context.Context, progress func(moved, tota
 			part += len(held[n].Output)
 			n++
 		}
-		if err := s.pack(ctx, held[:n]); err != nil {
+		if err := s.packBlob(ctx, held[:n]); err != nil {
 			return moved, fmt.Errorf("store the results of tasks: %w", err)
 		}
 		moved += uint64(part)
@@ -88,7 +95,7 @@ func (s *OutputStore) PackOutputs(ctx context.Context, progress func(moved, tota
 }
 
 // packBlob writes outputs into one blob and then removes them from the state.
-func (s *OutputStore) pack(ctx context.Context, held []state.HeldOutput) error {
+func (s *OutputStore) packBlob(ctx context.Context, held []state.HeldOutput) error {
 	h := sha256.New()
 	op := &journalv1.StoreOutputs{Outputs: make([]uint64, 0, 5*len(held))}
 	at := uint64(0)
@@ -112,7 +119,7 @@ func (s *OutputStore) pack(ctx context.Context, held []state.HeldOutput) error {
 		return err
 	}
 	if s.blobs.peers != nil {
-		if err := s.blobs.peers.Spread(ctx, [][]byte{op.GetDigest()}); err != nil {
+		if err := s.blobs.peers.Replicate(ctx, [][]byte{op.GetDigest()}); err != nil {
 			return err
 		}
 	}
@@ -120,31 +127,13 @@ func (s *OutputStore) pack(ctx context.Context, held []state.HeldOutput) error {
 	return err
 }
 
-// storedOutputs are rows whose outputs are in blobs.
-type storedOutputs []storedRow
-
-type storedRow struct {
-	task *volleyv1.Child
-	at   state.StoredOutput
-}
-
-// add remembers a row if its output is in a blob, and returns the output's
-// length.
-func (l *storedOutputs) note(j *state.Job, c *volleyv1.Child) int {
-	at, ok := j.StoredOutput(c.GetIndex())
-	if ok {
-		*l = append(*l, storedRow{c, at})
-	}
-	return int(at.Length)
-}
-
 // fill reads the outputs into their rows, outside the engine. A row whose
 // output is lost says so in its last attempt's reason.
-func (s *OutputStore) readOutputs(ctx context.Context, rows storedOutputs) {
+func (s *OutputStore) fill(ctx context.Context, rows storedOutputs) {
 	if len(rows) == 0 {
 		return
 	}
-	files := s.outputFiles()
+	files := s.newReader()
 	defer files.close()
 	for _, r := range rows {
 		b, err := files.read(ctx, r.at)
@@ -162,22 +151,65 @@ func (s *OutputStore) readOutputs(ctx context.Context, rows storedOutputs) {
 	}
 }
 
+// Digests returns the digests of the blobs that hold task outputs. Blobs that
+// only another coordinator has are fetched.
+func (s *OutputStore) Digests(ctx context.Context) ([][]byte, error) {
+	named := map[string]bool{}
+	if err := s.engine.ViewLocal(ctx, func(st *state.State) {
+		for _, id := range st.JobIDs() {
+			st.Job(id).StoredIn(named)
+		}
+	}); err != nil {
+		return nil, err
+	}
+	var list [][]byte
+	for _, d := range slices.Sorted(maps.Keys(named)) {
+		f, err := s.blobs.open(ctx, []byte(d))
+		if err == nil {
+			err = f.Close()
+		}
+		if err != nil && !errors.Is(err, blob.ErrNotFound) {
+			return nil, err
+		}
+		list = append(list, []byte(d))
+	}
+	return list, nil
+}
+
+func (s *OutputStore) newReader() *outputReader { return &outputReader{blobs: s.blobs} }
+
+// storedOutputs are rows whose outputs are in blobs.
+type storedOutputs []storedRow
+
+type storedRow struct {
+	task *volleyv1.Child
+	at   state.StoredOutput
+}
+
+// add remembers a row if its output is in a blob, and returns the output's
+// length.
+func (l *storedOutputs) add(j *state.Job, c *volleyv1.Child) int {
+	at, ok := j.StoredOutput(c.GetIndex())
+	if ok {
+		*l = append(*l, storedRow{c, at})
+	}
+	return int(at.Length)
+}
+
 // outputReader reads outputs and keeps the last blob open, since successive
 // outputs are mostly in the same one.
-type outputFiles struct {
-	blobs *BlobService
+type outputReader struct {
+	blobs  *BlobService
 	digest string
 	file   *os.File
 	err    error
 }
 
-func (s *OutputStore) outputFiles() *outputFiles { return &outputFiles{blobs: s.blobs} }
-
-func (f *outputFiles) read(ctx context.Context, at state.StoredOutput) ([]byte, error) {
+func (f *outputReader) read(ctx context.Context, at state.StoredOutput) ([]byte, error) {
 	if f.digest != at.Digest {
 		f.close()
 		f.digest = at.Digest
-		f.file, f.err = f.blobs.openBlob(ctx, []byte(at.Digest))
+		f.file, f.err = f.blobs.open(ctx, []byte(at.Digest))
 	}
 	if f.err != nil {
 		return nil, f.err
@@ -189,47 +221,9 @@ func (f *outputFiles) read(ctx context.Context, at state.StoredOutput) ([]byte, 
 	return b, nil
 }
 
-func (f *outputFiles) close() {
+func (f *outputReader) close() {
 	if f.file != nil {
 		_ = f.file.Close() // read-only
 	}
 	f.file, f.digest = nil, ""
-}
-
-// open opens a blob, fetching it from another coordinator if necessary.
-func (s *BlobService) openBlob(ctx context.Context, digest []byte) (*os.File, error) {
-	f, err := s.store.Open(digest)
-	if errors.Is(err, blob.ErrNotFound) && s.peers != nil {
-		if ferr := s.peers.Fetch(ctx, digest); ferr == nil {
-			return s.store.Open(digest)
-		} else if !errors.Is(ferr, blob.ErrNotFound) {
-			err = ferr
-		}
-	}
-	return f, err
-}
-
-// Digests returns the digests of the blobs that hold task outputs. Blobs that
-// only another coordinator has are fetched.
-func (s *OutputStore) OutputBlobs(ctx context.Context) ([][]byte, error) {
-	named := map[string]bool{}
-	if err := s.engine.ViewLocal(ctx, func(st *state.State) {
-		for _, id := range st.JobIDs() {
-			st.Job(id).StoredIn(named)
-		}
-	}); err != nil {
-		return nil, err
-	}
-	var list [][]byte
-	for _, d := range slices.Sorted(maps.Keys(named)) {
-		f, err := s.blobs.openBlob(ctx, []byte(d))
-		if err == nil {
-			err = f.Close()
-		}
-		if err != nil && !errors.Is(err, blob.ErrNotFound) {
-			return nil, err
-		}
-		list = append(list, []byte(d))
-	}
-	return list, nil
 }

@@ -27,7 +27,7 @@ func TestPackOutputs(t *testing.T) {
 		if task.Index%3 == 0 {
 			return workertest.Result{Output: fmt.Sprintf(`{"loss":%d}`, task.Index)}
 		}
-		return workertest.Result{Output: fmt.Sprintf(`{"loss":%d,"text":"%s"}`, task.Index, strings.Repeat("x", packFrom/tasks*2))}
+		return workertest.Result{Output: fmt.Sprintf(`{"loss":%d,"text":"%s"}`, task.Index, strings.Repeat("x", packThreshold/tasks*2))}
 	}})
 	first := c.submit(array("s", tasks))
 	c.ended(first)
@@ -36,11 +36,11 @@ func TestPackOutputs(t *testing.T) {
 		return list
 	}
 	before := rows(first)
-	n, err := c.api.Outputs.PackOutputs(c.Ctx, nil)
-	if err != nil || n < packFrom {
+	n, err := c.api.Outputs.Pack(c.Ctx, nil)
+	if err != nil || n < packThreshold {
 		t.Fatalf("%d bytes were moved: %v", n, err)
 	}
-	if n, err := c.api.Outputs.PackOutputs(c.Ctx, nil); err != nil || n != 0 {
+	if n, err := c.api.Outputs.Pack(c.Ctx, nil); err != nil || n != 0 {
 		t.Errorf("%d bytes were moved again: %v", n, err)
 	}
 	held := 0
@@ -54,7 +54,7 @@ func TestPackOutputs(t *testing.T) {
 	if held > tasks*20 {
 		t.Errorf("%d bytes are still in the state", held)
 	}
-	if _, err := c.api.Blobs.CollectBlobs(c.Ctx, time.Now().Add(time.Hour)); err != nil {
+	if _, err := c.api.Blobs.Collect(c.Ctx, time.Now().Add(time.Hour)); err != nil {
 		t.Fatal(err)
 	}
 	if d := cmp.Diff(before, rows(first), protocmp.Transform()); d != "" {

@@ -126,7 +126,7 @@ func (p *points) params(i uint64) string {
 		run := p.shards.At(i)
 		// All rows of a job have the same columns, even if the last shard has one
 		// record.
-		if !sharesRecords(p.spec.GetSpace().GetMap().GetShard()) && p.reader != nil {
+		if !hasManyRecords(p.spec.GetSpace().GetMap().GetShard()) && p.reader != nil {
 			if rec, err := p.reader.Record(run.First); err == nil {
 				return string(rec.Point.AppendWritten(nil))
 			}
@@ -143,7 +143,7 @@ func (p *points) params(i uint64) string {
 }
 
 // hasManyRecords reports whether a task may get several records.
-func sharesRecords(s *volleyv1.Shard) bool { return s.GetRows() > 1 || s.GetBytes() > 0 }
+func hasManyRecords(s *volleyv1.Shard) bool { return s.GetRows() > 1 || s.GetBytes() > 0 }
 
 // identity identifies the parameters or records of an index. In two jobs with
 // the same sharding.JobIdentity, equal identities mean the same work.
@@ -155,7 +155,7 @@ func (p *points) identity(i uint64) (id sharding.ID, err error) {
 	case p.shards != nil:
 		switch {
 		case i >= p.shards.Len():
-			return id, errIdentity
+			return id, errNoPoint
 		case p.digests != nil:
 			copy(id[:], p.digests[i*digestSize:(i+1)*digestSize])
 		default:
@@ -212,7 +212,7 @@ func (c *pointCache) clear() {
 
 // get returns the points of a job, whose spec never changes. The caller must
 // close them.
-func (c *pointCache) of(job uint64, spec *volleyv1.JobSpec) (*points, error) {
+func (c *pointCache) get(job uint64, spec *volleyv1.JobSpec) (*points, error) {
 	c.mu.Lock()
 	at := c.jobs[job]
 	if at == nil {

@@ -12,6 +12,13 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
+// queueService manages the settings of queues.
+type queueService struct {
+	volleyv1.UnimplementedQueueServiceServer
+
+	engine Engine
+}
+
 // Bounds of a queue's idle GPU timeout. Less than a second would stop any task
 // that is loading its data, and more than a leap year is a mistake in the unit.
 const (

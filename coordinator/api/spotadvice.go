@@ -14,17 +14,17 @@ import (
 const (
 	// minSamples is how many checkpoints or tasks must have been timed before
 	// their mean is used. For machines see state.EnoughTaken.
-	enoughTimed = 3
+	minSamples = 3
 	// negligibleRepeat is the fraction of repeated work that needs no advice.
-	mostRepeated = 0.05
+	negligibleRepeat = 0.05
 	// A new checkpoint interval is advised if it differs by at least
 	// minIntervalRatio and saves at least minSaving of a machine's time. The cost
 	// is flat around the optimum: twice the interval costs a quarter more.
-	farOff     = 2
-	worthwhile = 0.01
+	minIntervalRatio = 2
+	minSaving        = 0.01
 	// maxRepeated caps the estimate for tasks that restart so often that they
 	// never finish.
-	neverEnds = 1000
+	maxRepeated = 1000
 	// defaultEvery is the default checkpoint interval, see docs/checkpoints.md.
 	defaultEvery = time.Minute
 )
@@ -50,17 +50,17 @@ func spotAdvice(st *state.State, j *state.Job, pools state.SpotPools) *volleyv1.
 		timed, takes := j.Saves()
 		every := cmp.Or(time.Duration(c.GetEveryMs())*time.Millisecond, defaultEvery)
 		best := spacing.OptimalInterval(takes, losses)
-		near := every <= farOff*best && best <= farOff*every
-		if timed < enoughTimed || near || spacing.Overhead(takes, every, losses)-spacing.Overhead(takes, best, losses) < worthwhile {
+		near := every <= minIntervalRatio*best && best <= minIntervalRatio*every
+		if timed < minSamples || near || spacing.Overhead(takes, every, losses)-spacing.Overhead(takes, best, losses) < minSaving {
 			return nil
 		}
 		a.CheckpointMs, a.EveryMs = max(takes.Milliseconds(), 1), best.Milliseconds()
 		return a
 	}
-	a.Repeated = min(spacing.Rework(length, losses), neverEnds)
-	if ended < min(enoughTimed, j.Size) || a.GetRepeated() < mostRepeated {
+	a.Repeated = min(spacing.Rework(length, losses), maxRepeated)
+	if ended < min(minSamples, j.Size) || a.GetRepeated() < negligibleRepeat {
 		return nil
 	}
-	a.LengthMs = spacing.LengthForRework(mostRepeated, losses).Milliseconds()
+	a.LengthMs = spacing.LengthForRework(negligibleRepeat, losses).Milliseconds()
 	return a
 }

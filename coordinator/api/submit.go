@@ -3,18 +3,43 @@
 package api
 
 import (
+	"bytes"
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/volley-batch/volley/coordinator/blob"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/results"
+	"github.com/volley-batch/volley/internal/secret"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
+
+// submitter validates new jobs and writes them to the journal.
+type submitter struct {
+	engine  Engine
+	planner *planner
+	blobs   *BlobService
+	outputs *OutputStore
+	secrets *secret.Keeper // may be nil
+	user    func(ctx context.Context) (string, error)
+}
 
 const defaultQueue = "default"
 
 // SubmitJob implements JobService.
 func (s *submitter) SubmitJob(ctx context.Context, req *volleyv1.SubmitJobRequest) (*volleyv1.SubmitJobResponse, error) {
-	if err := checkKey(req.GetIdempotencyKey()); err != nil {
+	if err := checkIdempotencyKey(req.GetIdempotencyKey()); err != nil {
 		return nil, err
 	}
 	// This comes first: a repeated call must succeed even if the job's
@@ -27,7 +52,7 @@ func (s *submitter) SubmitJob(ctx context.Context, req *volleyv1.SubmitJobReques
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	p, err := check(spec)
+	p, err := checkSpec(spec)
 	if err != nil {
 		return nil, err
 	}
@@ -35,7 +60,7 @@ func (s *submitter) SubmitJob(ctx context.Context, req *volleyv1.SubmitJobReques
 	if spec.Queue == "" {
 		spec.Queue = defaultQueue
 	}
-	if err := s.blobs.checkBlobs(ctx, spec); err != nil {
+	if err := s.blobs.checkInputsStored(ctx, spec); err != nil {
 		return nil, err
 	}
 	if err := s.checkRequestLimits(ctx, spec); err != nil {
@@ -56,11 +81,11 @@ func (s *submitter) SubmitJob(ctx context.Context, req *volleyv1.SubmitJobReques
 			return nil, toStatus(err)
 		}
 		op.Reuse = plan.reuse
-		if err := s.rankReused(ctx, spec.GetMetric().GetName(), op.Reuse); err != nil {
+		if err := s.recomputeReusedMetrics(ctx, spec.GetMetric().GetName(), op.Reuse); err != nil {
 			return nil, toStatus(err)
 		}
 		if c := spec.GetCheckpoint(); c != nil {
-			newestFirst(plan.sources)
+			sortNewestFirst(plan.sources)
 			c.Sources = plan.sources
 		}
 	}
@@ -124,7 +149,7 @@ func (s *submitter) resolveDependencies(ctx context.Context, spec *volleyv1.JobS
 			if d.GetJobId() == "" {
 				continue // SEQUENTIAL, see checkDepends
 			}
-			job, index, task, ok := lookup(st, d.GetJobId())
+			job, index, task, ok := lookupJob(st, d.GetJobId())
 			if !ok {
 				refused = invalid("dependsOn[%d]: there is no job %q", n, clip(d.GetJobId()))
 				return
@@ -147,4 +172,188 @@ func (s *submitter) resolveDependencies(ctx context.Context, spec *volleyv1.JobS
 		return nil, toStatus(err)
 	}
 	return out, refused
+}
+
+// PlanJob implements JobService.
+func (s *submitter) PlanJob(ctx context.Context, req *volleyv1.PlanJobRequest) (*volleyv1.PlanJobResponse, error) {
+	if _, err := s.resolveCheckpoint(ctx, req.GetSpec()); err != nil {
+		return nil, toStatus(err)
+	}
+	p, err := checkSpec(req.GetSpec())
+	if err != nil {
+		return nil, err
+	}
+	defer p.close()
+	out, err := s.planner.planJob(ctx, p, req.GetKeepDone())
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	return out.response, nil
+}
+
+// resolveCheckpoint resolves checkpoint.from, or returns nil if it is empty. It
+// replaces a job's name by its id, since the name may mean another job later.
+func (s *submitter) resolveCheckpoint(ctx context.Context, spec *volleyv1.JobSpec) (o *namedCheckpoint, err error) {
+	c := spec.GetCheckpoint()
+	if c == nil {
+		return nil, nil //nolint:nilnil // no checkpoint is named
+	}
+	c.Sources = nil
+	if c.GetFrom() == "" {
+		return nil, nil //nolint:nilnil // as above
+	}
+	id, number, numbered := strings.Cut(c.GetFrom(), "@")
+	o = &namedCheckpoint{}
+	if numbered {
+		if o.number, err = strconv.ParseUint(number, 10, 64); err != nil || o.number == 0 {
+			return nil, invalid("checkpoint.from %q: want the number of a checkpoint after @, as in 17:3@4", clip(c.GetFrom()))
+		}
+	}
+	var refused error
+	err = s.engine.View(ctx, func(st *state.State) {
+		job, index, task, ok := lookupJob(st, id)
+		if !ok {
+			refused = invalid("checkpoint.from: there is no job %q", clip(id))
+			return
+		}
+		j := st.Job(job)
+		switch {
+		case j.Spec.GetCheckpoint() == nil:
+			refused = invalid("checkpoint.from: job %d has no checkpoints", job)
+		case (j.Spec.GetMultiNode() != nil) != (spec.GetMultiNode() != nil):
+			refused = invalid("checkpoint.from: this job and job %d must both be multi-node jobs, or neither: their checkpoints cover all ranks together", job)
+		case task && spec.GetMultiNode() != nil:
+			refused = invalid("checkpoint.from: ranks save together: name the job, %d", job)
+		case task && index >= j.Size:
+			refused = invalid("checkpoint.from: job %d has %d tasks, there is no index %d", job, j.Size, index)
+		case numbered && !task && j.Array:
+			refused = invalid("checkpoint.from: job %d is an array, and each of its tasks has its own numbers: name one, as in %d:0@%s", job, job, number)
+		}
+		o.job, o.index, o.shared, o.size = job, index, task || !j.Array || j.Spec.GetMultiNode() != nil, j.Size
+		if c.From = formatID(job); task {
+			c.From += fmt.Sprint(":", index)
+		}
+		if numbered {
+			c.From += "@" + formatID(o.number)
+		}
+	})
+	return o, cmp.Or(err, refused)
+}
+
+// checkRequestLimits rejects a job that names an unknown limit for its
+// requests, since every request would be refused. The state cannot check this:
+// it must accept entries from coordinators that did not check.
+func (s *submitter) checkRequestLimits(ctx context.Context, spec *volleyv1.JobSpec) error {
+	list := requestLimits(spec)
+	if len(list) == 0 {
+		return nil
+	}
+	var refused error
+	err := s.engine.View(ctx, func(st *state.State) {
+		refused = nil
+		for _, u := range list {
+			if refused = u.check(st.Limits().Get(u.name)); refused != nil {
+				return
+			}
+		}
+	})
+	if err != nil {
+		return toStatus(err)
+	}
+	return refused
+}
+
+// encryptSecrets encrypts the secrets of a job that is about to be journaled, and removes their
+// values.
+func (s *submitter) encryptSecrets(spec *volleyv1.JobSpec) error {
+	if len(spec.GetSecrets()) > 0 && s.secrets == nil {
+		return status.Error(codes.FailedPrecondition, "this coordinator cannot store secrets")
+	}
+	for _, v := range spec.GetSecrets() {
+		sealed, err := s.secrets.Seal(v.GetName(), v.GetValue())
+		if err != nil {
+			return status.Error(codes.Internal, err.Error())
+		}
+		v.Value, v.Sealed = "", sealed
+	}
+	return nil
+}
+
+// maxRanked bounds the reused results in one range whose metric is recomputed.
+const maxRanked = 4 << 20
+
+// recomputeReusedMetrics computes the new job's metric for reused results from
+// what their tasks reported, since the earlier job may have had another metric.
+func (s *submitter) recomputeReusedMetrics(ctx context.Context, metric string, reuse []*journalv1.Reuse) error {
+	if metric == "" {
+		return nil
+	}
+	files := s.outputs.newReader()
+	defer files.close()
+	changed := make([]bool, len(reuse)) // some values differ from the earlier job's
+	var list []state.Reported
+	var of []int // for each element of list, its index in reuse
+	for at, done := 0, uint64(0); at < len(reuse); {
+		list, of = list[:0], of[:0]
+		if err := s.engine.View(ctx, func(st *state.State) {
+			for n := 0; n < blocksPerView && at < len(reuse); n++ {
+				r := reuse[at]
+				j := st.Job(r.GetFromJob()) // if nil, the submit reports the error
+				if j == nil || r.GetCount() > maxRanked || done == r.GetCount() {
+					at, done = at+1, 0
+					continue
+				}
+				var next uint64
+				list, next = j.AppendReported(list, sharding.Run{First: r.GetFromFirst() + done, Count: r.GetCount() - done}, metric)
+				done = next - r.GetFromFirst()
+				for len(of) < len(list) {
+					of = append(of, at)
+				}
+			}
+		}); err != nil {
+			return err
+		}
+		for i := range list {
+			c, r := &list[i], reuse[of[i]]
+			v := c.Value
+			if !c.OfMetric {
+				var err error
+				if c.Stored.Length > 0 {
+					c.Output, err = files.read(ctx, c.Stored)
+					if err != nil && !errors.Is(err, blob.ErrNotFound) { // a lost result is not ranked
+						return err
+					}
+				}
+				v = metricOf(c.Output, metric)
+				changed[of[i]] = changed[of[i]] || v != c.Value && !(math.IsNaN(v) && math.IsNaN(c.Value))
+			}
+			if r.Metric == nil {
+				r.Metric = slices.Repeat([]float64{math.NaN()}, int(r.GetCount()))
+			}
+			r.Metric[c.Index-r.GetFromFirst()] = v
+		}
+	}
+	for i, r := range reuse {
+		if !changed[i] {
+			r.Metric = nil // unchanged
+		}
+	}
+	return nil
+}
+
+// metricOf returns the named number in a task's reported results, or NaN.
+func metricOf(output []byte, name string) float64 {
+	// Skip parsing a long output that does not contain the name.
+	if last := name[strings.LastIndexByte(name, '.')+1:]; len(output) > 1<<10 && !strings.ContainsFunc(last, func(r rune) bool { return r > '~' || r == '"' || r == '\\' }) && !bytes.Contains(output, []byte(last)) {
+		return math.NaN()
+	}
+	o, _, err := results.Parse(output)
+	if err != nil {
+		return math.NaN()
+	}
+	v, ok, err := o.Metric(name)
+	if !ok || err != nil {
+		return math.NaN()
+	}
+	return v
 }

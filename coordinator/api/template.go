@@ -13,7 +13,7 @@ import (
 )
 
 // templateNames are the placeholders that a job's templates may use.
-type names struct {
+type templateNames struct {
 	params []string
 	// open is set if the data may define further parameters.
 	open bool
@@ -24,12 +24,12 @@ type names struct {
 
 // Placeholders other than parameters. Workers fill them in.
 var (
-	everywhere = []string{"index", "attempt", "job", "size"}
-	mapsOnly   = []string{"records", "first", "count"}
+	builtinNames = []string{"index", "attempt", "job", "size"}
+	mapNames     = []string{"records", "first", "count"}
 )
 
-func namesOf(spec *volleyv1.JobSpec, p *points) names {
-	var n names
+func templateNamesOf(spec *volleyv1.JobSpec, p *points) templateNames {
+	var n templateNames
 	if sw := spec.GetSpace().GetSweep(); sw != nil {
 		for _, prm := range sw.GetParams() {
 			n.params = append(n.params, prm.GetName())
@@ -41,7 +41,7 @@ func namesOf(spec *volleyv1.JobSpec, p *points) names {
 	}
 	n.isMap = true
 	shard := spec.GetSpace().GetMap().GetShard()
-	n.shared = sharesRecords(shard) || shard.GetTargetMs() > 0
+	n.shared = hasManyRecords(shard) || shard.GetTargetMs() > 0
 	list, closed := p.manifest.Params()
 	n.params, n.open = list, !closed
 	return n
@@ -49,8 +49,8 @@ func namesOf(spec *volleyv1.JobSpec, p *points) names {
 
 // checkPlaceholders rejects placeholders that no task could fill, and
 // parameters whose variables would collide.
-func checkNames(spec *volleyv1.JobSpec, p *points) error {
-	known := namesOf(spec, p)
+func checkPlaceholders(spec *volleyv1.JobSpec, p *points) error {
+	known := templateNamesOf(spec, p)
 	upper := map[string]string{}
 	for _, name := range known.params {
 		u := strings.ToUpper(name)
@@ -72,7 +72,7 @@ func checkNames(spec *volleyv1.JobSpec, p *points) error {
 
 // checkProgram validates the templates of one program. field prefixes the field
 // names in errors.
-func (n names) checkProgram(field string, command []string, run string, env []*volleyv1.EnvVar) error {
+func (n templateNames) checkProgram(field string, command []string, run string, env []*volleyv1.EnvVar) error {
 	for i, word := range command {
 		if err := n.check(field+"command["+strconv.Itoa(i)+"]", word); err != nil {
 			return err
@@ -97,7 +97,7 @@ func (n names) checkProgram(field string, command []string, run string, env []*v
 	return nil
 }
 
-func (n names) check(field, template string) error {
+func (n templateNames) check(field, template string) error {
 	used, err := sharding.TemplateNames(template)
 	if err != nil {
 		return invalid("%s: %v", field, err)
@@ -111,21 +111,21 @@ func (n names) check(field, template string) error {
 }
 
 // whyUnusable says why templates cannot use a name; "" if they can.
-func (n names) whyUnusable(name string) string {
+func (n templateNames) whyUnusable(name string) string {
 	switch {
-	case slices.Contains(everywhere, name), n.isMap && slices.Contains(mapsOnly, name):
+	case slices.Contains(builtinNames, name), n.isMap && slices.Contains(mapNames, name):
 		return ""
-	case slices.Contains(mapsOnly, name) && !slices.Contains(n.params, name):
+	case slices.Contains(mapNames, name) && !slices.Contains(n.params, name):
 		return "is for maps, and this job has no map"
 	case slices.Contains(n.params, name) || n.open:
 		if n.shared {
-			return "is of one record, but a task gets many: let the program read the file {records}"
+			return "is a field of one record, but a task gets many: let the program read the file {records}"
 		}
 		return ""
 	default:
-		return "is no parameter of the job"
+		return "is not a parameter of the job"
 	}
 }
 
 // errNoPoint is returned for an index outside the job.
-var errIdentity = errors.New("there is no point")
+var errNoPoint = errors.New("there is no point")

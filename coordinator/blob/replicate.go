@@ -144,10 +144,10 @@ func (r *Replicator) get(ctx context.Context, p Peer, digest []byte) error {
 	return w.Commit()
 }
 
-// Spread returns when a majority of all coordinators, this one included, has
+// Replicate returns when a majority of all coordinators, this one included, has
 // each of the blobs. It gives them to all peers and does not wait for the
 // slowest: those go on until ctx ends.
-func (r *Replicator) Spread(ctx context.Context, digests [][]byte) error {
+func (r *Replicator) Replicate(ctx context.Context, digests [][]byte) error {
 	peers := r.Peers()
 	need := (len(peers) + 1) / 2 // besides this one
 	if need == 0 {
@@ -233,10 +233,10 @@ func (r *Replicator) put(ctx context.Context, c volleyv1.BlobServiceClient, dige
 	return err
 }
 
-// Fill fetches what of the named blobs is missing here, one after the other,
+// FetchMissing fetches what of the named blobs is missing here, one after the other,
 // and says how many it has got. What no peer has is passed over: it comes with
 // the next submit that names it, or never.
-func (r *Replicator) Fill(ctx context.Context, named map[string]bool) (int, error) {
+func (r *Replicator) FetchMissing(ctx context.Context, named map[string]bool) (int, error) {
 	got := 0
 	var errs []error
 	for d := range named {

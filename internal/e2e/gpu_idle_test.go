@@ -52,14 +52,14 @@ tasks:
 		if err != nil {
 			t.Fatal(err)
 		}
-		return strings.Contains(r.GetReason(), idle+":0 holds 1 GPU of w1 and has done nothing with it for ") &&
+		return strings.Contains(r.GetReason(), idle+":0 holds 1 GPU of w1 and has left it idle for ") &&
 			strings.Contains(r.GetRemedy(), "volley queue set notebooks")
 	})
 	out, stderr, code := c.run(nil, "top", "--once")
 	if code != 0 || !strings.Contains(out, "idle") {
 		t.Errorf("top, %d: %s%s", code, out, stderr)
 	}
-	if out, stderr, code = c.run(nil, "show", idle); code != 0 || !strings.Contains(out, "has done nothing with it for ") {
+	if out, stderr, code = c.run(nil, "show", idle); code != 0 || !strings.Contains(out, "has left it idle for ") {
 		t.Errorf("show, %d: %s%s", code, out, stderr)
 	}
 	out, stderr, code = c.run(nil, "queue", "set", "notebooks", "--gpu-idle-reclaim", "6s")

@@ -7,22 +7,25 @@ import (
 	"fmt"
 	"math"
 	"path"
+	"path/filepath"
 	"regexp"
 	"strings"
+	"unicode"
 	"unicode/utf8"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
+	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 var (
-	nameRE     = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,127}$`)
-	digitsRE   = regexp.MustCompile(`^[0-9]+$`)
-	waysRE     = regexp.MustCompile(`^VOLLEY_(UPSTREAM_[A-Z][A-Z0-9_]{0,62}|CRAWL|CRAWL_CONTACT)$`) // the VOLLEY_ variables that jobs may set, to route requests through limits
-	exitCodeRE = regexp.MustCompile(`^([0-9]{1,10}\*?|\*)$`)
+	nameRE          = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,127}$`)
+	digitsRE        = regexp.MustCompile(`^[0-9]+$`)
+	limitVariableRE = regexp.MustCompile(`^VOLLEY_(UPSTREAM_[A-Z][A-Z0-9_]{0,62}|CRAWL|CRAWL_CONTACT)$`) // the VOLLEY_ variables that jobs may set, to route requests through limits
+	exitCodeRE      = regexp.MustCompile(`^([0-9]{1,10}\*?|\*)$`)
 )
 
 // Bounds of a spec. They protect the journal and the workers; they are not
@@ -48,11 +51,7 @@ const (
 	maxMillis = math.MaxInt64 / 1_000_000
 )
 
-func invalid(format string, args ...any) error {
-	return status.Errorf(codes.InvalidArgument, format, args...)
-}
-
-func checkKey(key string) error {
+func checkIdempotencyKey(key string) error {
 	if n := utf8.RuneCountInString(key); n > maxKey {
 		return invalid("idempotency_key has %d characters, at most %d are allowed", n, maxKey)
 	}
@@ -62,12 +61,12 @@ func checkKey(key string) error {
 // checkSpec validates a spec and returns its points, which the caller must
 // close. The CLI has already validated the job file, with line and column; this
 // protects against other clients.
-func check(spec *volleyv1.JobSpec) (*points, error) {
+func checkSpec(spec *volleyv1.JobSpec) (*points, error) {
 	if spec == nil {
 		return nil, invalid("spec is missing")
 	}
 	for _, check := range []func(*volleyv1.JobSpec) error{
-		checkSize, checkCommand, checkSecrets, checkLimits, checkDevices, checkPlacement, checkRanks, checkRetry, checkDepends, checkInputs, checkLabels, checkUses, checkCheckpoint,
+		checkSize, checkCommand, checkSecrets, checkBounds, checkTaskResources, checkPlacement, checkMultiNode, checkRetry, checkDepends, checkInputs, checkLabels, checkLimitUses, checkCheckpoint,
 	} {
 		if err := check(spec); err != nil {
 			return nil, err
@@ -84,7 +83,7 @@ func check(spec *volleyv1.JobSpec) (*points, error) {
 		p.close()
 		return nil, invalid("the job has %d tasks: 1 to 2^63-1 are possible", n)
 	}
-	if err := checkNames(spec, p); err != nil {
+	if err := checkPlaceholders(spec, p); err != nil {
 		p.close()
 		return nil, err
 	}
@@ -106,7 +105,7 @@ func checkCommand(spec *volleyv1.JobSpec) error {
 	case !nameRE.MatchString(spec.GetName()):
 		return invalid("name %q: 1 to 128 letters, digits, '-', '_' and '.', beginning with a letter or digit", clip(spec.GetName()))
 	case digitsRE.MatchString(spec.GetName()):
-		return invalid("name %q: a name of digits alone would be taken for a job id", spec.GetName())
+		return invalid("name %q: a name of only digits would be mistaken for a job id", spec.GetName())
 	case spec.GetQueue() != "" && !nameRE.MatchString(spec.GetQueue()):
 		return invalid("queue %q: 1 to 128 letters, digits, '-', '_' and '.', beginning with a letter or digit", clip(spec.GetQueue()))
 	case spec.GetMultiNode() == nil && (len(spec.GetCommand()) == 0) == (spec.GetRun() == ""):
@@ -135,11 +134,11 @@ func checkProgram(field string, command []string, run string) error {
 	case len(command) > 0 && command[0] == "":
 		return invalid("%scommand[0] is empty: it names the program", field)
 	case strings.Contains(run, "\x00"):
-		return invalid("%srun %q has a NUL byte, which no program can be given", field, clip(run))
+		return invalid("%srun %q has a NUL byte, which cannot be passed to a program", field, clip(run))
 	}
 	for n, word := range command {
 		if strings.Contains(word, "\x00") {
-			return invalid("%scommand[%d] %q has a NUL byte, which no program can be given", field, n, clip(word))
+			return invalid("%scommand[%d] %q has a NUL byte, which cannot be passed to a program", field, n, clip(word))
 		}
 	}
 	return nil
@@ -152,7 +151,7 @@ func checkEnv(field string, env []*volleyv1.EnvVar) error {
 		}
 		switch {
 		case strings.Contains(e.GetValue(), "\x00"):
-			return invalid("%senv.%s %q has a NUL byte, which no program can be given", field, e.GetName(), clip(e.GetValue()))
+			return invalid("%senv.%s %q has a NUL byte, which cannot be passed to a program", field, e.GetName(), clip(e.GetValue()))
 		}
 	}
 	return nil
@@ -163,13 +162,13 @@ func checkVariable(field, name string) error {
 	switch {
 	case name == "" || strings.ContainsAny(name, "=\x00"):
 		return invalid("%s %q is not the name of an environment variable: it is empty, or has an '=' or a NUL byte", field, clip(name))
-	case strings.HasPrefix(name, "VOLLEY_") && !waysRE.MatchString(name):
+	case strings.HasPrefix(name, "VOLLEY_") && !limitVariableRE.MatchString(name):
 		return invalid("%s %s: names that begin with VOLLEY_ are set by volley itself: choose another", field, clip(name))
 	}
 	return nil
 }
 
-func checkLimits(spec *volleyv1.JobSpec) error {
+func checkBounds(spec *volleyv1.JobSpec) error {
 	for _, f := range []struct {
 		field      string
 		value, max int64
@@ -181,7 +180,7 @@ func checkLimits(spec *volleyv1.JobSpec) error {
 		{"priority", int64(spec.GetPriority()), maxPriority},
 		{"retry.attempts", int64(spec.GetRetry().GetAttempts()), maxAttempts},
 	} {
-		if err := inRange(f.field, f.value, f.max); err != nil {
+		if err := checkRange(f.field, f.value, f.max); err != nil {
 			return err
 		}
 	}
@@ -197,7 +196,7 @@ func checkLimits(spec *volleyv1.JobSpec) error {
 }
 
 // checkRange requires v to be between 0 and most.
-func inRange(field string, v, most int64) error {
+func checkRange(field string, v, most int64) error {
 	if v < 0 {
 		return invalid("%s %d must not be negative", field, v)
 	}
@@ -222,7 +221,7 @@ func checkRetry(spec *volleyv1.JobSpec) error {
 			return invalid("retry.rules[%d] has no condition: give one of on_exit_code, on_reason and on_status_reason", n)
 		}
 		if p := rule.GetOnExitCode(); p != "" && !exitCodeRE.MatchString(p) {
-			return invalid("retry.rules[%d].on_exit_code %q must be a number, '*' at its end stands for any rest", n, clip(p))
+			return invalid("retry.rules[%d].on_exit_code %q must be a number, optionally followed by '*'", n, clip(p))
 		}
 		if a := rule.GetAction(); a != volleyv1.RetryAction_RETRY_ACTION_RETRY && a != volleyv1.RetryAction_RETRY_ACTION_EXIT {
 			return invalid("retry.rules[%d].action %s must be RETRY or EXIT", n, a)
@@ -248,7 +247,7 @@ func checkDepends(spec *volleyv1.JobSpec) error {
 			}
 		case volleyv1.DependencyType_DEPENDENCY_TYPE_SEQUENTIAL:
 			if d.GetJobId() != "" {
-				return invalid("dependsOn[%d]: SEQUENTIAL is about the tasks of this job: it takes no job, not %q", n, clip(d.GetJobId()))
+				return invalid("dependsOn[%d]: SEQUENTIAL orders the tasks of this job: it takes no job, not %q", n, clip(d.GetJobId()))
 			}
 			if spec.GetSpace() == nil {
 				return invalid("dependsOn[%d]: SEQUENTIAL is for array jobs, and this is %s", n, what)
@@ -281,7 +280,7 @@ func checkInputs(spec *volleyv1.JobSpec) error {
 			return invalid("inputs[%d] %s: mode %#o has more than permission bits", n, clip(p), in.GetMode())
 		case in.GetExternal() != "" && !path.IsAbs(in.GetExternal()) || strings.Contains(in.GetExternal(), "\x00"):
 			return invalid("inputs[%d] %s: external %q must be an absolute path", n, clip(p), clip(in.GetExternal()))
-		case in.GetLink() != "" && leadsOut(p, in.GetLink()):
+		case in.GetLink() != "" && escapesRoot(p, in.GetLink()):
 			return invalid("inputs[%d] %s: the link to %q must be relative and must not lead out of the job's directory", n, clip(p), clip(in.GetLink()))
 		case moreThanOne(in.GetExternal() != "" || in.GetDirectory(), in.GetLink() != "", in.GetArchive()):
 			return invalid("inputs[%d] %s: set only one of link, archive, and external or directory", n, clip(p))
@@ -293,7 +292,7 @@ func checkInputs(spec *volleyv1.JobSpec) error {
 
 // escapesRoot reports whether a symbolic link at the relative path at points
 // outside the directory that the path is relative to.
-func leadsOut(at, to string) bool {
+func escapesRoot(at, to string) bool {
 	in := path.Join(path.Dir(at), to) + "/"
 	return path.IsAbs(to) || strings.HasPrefix(in, "../") || strings.Contains(to, "\x00")
 }
@@ -308,9 +307,9 @@ func moreThanOne(list ...bool) bool {
 	return n > 1
 }
 
-func checkLabels(spec *volleyv1.JobSpec) error { return labelList("labels", spec.GetLabels()) }
+func checkLabels(spec *volleyv1.JobSpec) error { return checkLabelList("labels", spec.GetLabels()) }
 
-func labelList(field string, labels []*volleyv1.Label) error {
+func checkLabelList(field string, labels []*volleyv1.Label) error {
 	if n := len(labels); n > maxLabels {
 		return invalid("%s has %d entries, at most %d are allowed", field, n, maxLabels)
 	}
@@ -327,4 +326,197 @@ func labelList(field string, labels []*volleyv1.Label) error {
 		seen[l.GetKey()] = true
 	}
 	return nil
+}
+
+// Bounds of a task's resource request, the same as in the job file.
+const (
+	maxGPU     = 4096
+	minShare   = 10
+	wholeShare = 1000
+	maxModel   = 128
+)
+
+var migRE = regexp.MustCompile(`^([1-9]c\.)?[1-9]g\.[1-9][0-9]{0,3}gb(\+[a-z0-9.]{1,16}){0,2}$`)
+
+// checkTaskResources validates the resource request of the job's tasks.
+func checkTaskResources(spec *volleyv1.JobSpec) error {
+	return checkResources("resources", spec.GetResources(), spec.GetSpace() != nil)
+}
+
+func checkResources(field string, r *volleyv1.Resources, array bool) error {
+	for _, f := range []struct {
+		name       string
+		value, max int64
+	}{
+		{"cpu_milli", r.GetCpuMilli(), math.MaxInt64},
+		{"memory_bytes", r.GetMemoryBytes(), math.MaxInt64},
+		{"gpu", r.GetGpu(), maxGPU},
+		{"gpu_request.memory_bytes", r.GetGpuRequest().GetMemoryBytes(), math.MaxInt64},
+	} {
+		if err := checkRange(field+"."+f.name, f.value, f.max); err != nil {
+			return err
+		}
+	}
+	g := r.GetGpuRequest()
+	if g == nil {
+		return nil
+	}
+	field += ".gpu_request"
+	share := g.GetShareMilli()
+	switch {
+	case r.GetGpu() == 0:
+		return invalid("%s describes a task's GPUs, but resources.gpu is 0: give it 1 or more", field)
+	case share != 0 && (share < minShare || share > wholeShare):
+		return invalid("%s.share_milli %d must be from %d to %d, or 0 for a whole device", field, share, minShare, wholeShare)
+	case len(g.GetModel()) > maxModel || !utf8.ValidString(g.GetModel()) || strings.ContainsFunc(g.GetModel(), unicode.IsControl):
+		return invalid("%s.model %q must be at most %d bytes of text: words of the device's name", field, clip(g.GetModel()), maxModel)
+	case g.GetMigProfile() != "" && !migRE.MatchString(g.GetMigProfile()):
+		return invalid("%s.mig_profile %q is not a profile such as 1g.18gb", field, clip(g.GetMigProfile()))
+	case g.GetMigProfile() != "" && (g.GetAuto() || share != 0 && share != wholeShare):
+		return invalid("%s.mig_profile %s is already a part of a GPU: it takes no share_milli and no auto", field, g.GetMigProfile())
+	case g.GetMigProfile() != "" && g.GetMemoryBytes() != 0:
+		return invalid("%s.mig_profile %s determines the memory: it takes no memory_bytes", field, g.GetMigProfile())
+	case g.GetAuto() && !array:
+		return invalid("%s.auto learns from the first tasks of an array, but this job is not an array: set share_milli", field)
+	case g.GetAuto() && (r.GetGpu() != 1 || share != 0 || g.GetMemoryBytes() != 0):
+		return invalid("%s.auto measures the share and memory of one GPU: it takes gpu = 1, no share_milli and no memory_bytes", field)
+	}
+	return nil
+}
+
+func checkPlacement(spec *volleyv1.JobSpec) error {
+	p := spec.GetPlacement()
+	for _, f := range []struct{ field, value string }{{"pool", p.GetPool()}, {"zone", p.GetZone()}} {
+		if f.value != "" && !nameRE.MatchString(f.value) {
+			return invalid("placement.%s %q: 1 to 128 letters, digits, '-', '_' and '.', beginning with a letter or digit", f.field, clip(f.value))
+		}
+	}
+	if _, ok := volleyv1.PlacementStrategy_name[int32(p.GetStrategy())]; !ok {
+		return invalid("placement.strategy %s is not known", p.GetStrategy())
+	}
+	return checkLabelList("placement.labels", p.GetLabels())
+}
+
+// checkMultiNode validates a multi-node job, and the program, environment and
+// resources of each of its groups.
+func checkMultiNode(spec *volleyv1.JobSpec) error {
+	m := spec.GetMultiNode()
+	if m == nil {
+		return nil
+	}
+	if err := sharding.CheckRanks(spec); err != nil {
+		return invalid("%s", err)
+	}
+	for n, g := range m.GetGroups() {
+		field := sharding.GroupField(n)
+		if err := checkProgram(field, g.GetCommand(), g.GetRun()); err != nil {
+			return err
+		}
+		if err := checkEnv(field, g.GetEnv()); err != nil {
+			return err
+		}
+		if err := checkResources(field+"resources", g.GetResources(), false); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// maxKeptCheckpoints bounds the checkpoints kept per task, because one small
+// object lists them all.
+const maxKeptCheckpoints = 1000
+
+func checkCheckpoint(spec *volleyv1.JobSpec) error {
+	c := spec.GetCheckpoint()
+	if c == nil {
+		return nil
+	}
+	switch dir := c.GetDir(); {
+	case spec.GetMultiNode() != nil && c.GetEveryMs() != 0:
+		return invalid("checkpoint.every_ms and multi_node exclude each other: the ranks decide when to save")
+	case spec.GetMultiNode() != nil && c.GetSignal()+c.GetHook() != "":
+		return invalid("checkpoint.signal and checkpoint.hook exclude multi_node: the ranks decide when to save")
+	case c.GetOwnRanks() && (spec.GetMultiNode() == nil || sharding.LeastNodes(spec.GetMultiNode()) != spec.GetMultiNode().GetNodes()):
+		return invalid("checkpoint.own_ranks is for multi-node jobs with a fixed number of nodes")
+	case spec.GetWorkdir() != "":
+		return invalid("checkpoint needs a separate working directory for each task, but workdir %q is shared", clip(spec.GetWorkdir()))
+	case dir != "" && (!filepath.IsLocal(dir) || filepath.Clean(dir) == "." || strings.Contains(dir, "\x00")):
+		return invalid("checkpoint.dir %q must be below the working directory", clip(dir))
+	case c.GetEveryMs() != 0 && c.GetEveryMs() < 1000:
+		return invalid("checkpoint.every_ms %d must be at least 1000", c.GetEveryMs())
+	case c.GetKeepBest() > 0 && spec.GetMetric() == nil:
+		return invalid("checkpoint.keep_best needs the job's metric to rank by")
+	case c.GetSignal() != "" && c.GetHook() != "":
+		return invalid("checkpoint.signal and checkpoint.hook exclude each other")
+	case strings.Contains(c.GetHook(), "\x00"):
+		return invalid("checkpoint.hook %q has a NUL byte, which cannot be passed to a program", clip(c.GetHook()))
+	case c.GetSignal() != "" && !isCatchableSignal(c.GetSignal()):
+		return invalid("checkpoint.signal %q is not a signal that a program can catch: want a name such as SIGUSR1", clip(c.GetSignal()))
+	}
+	if err := checkRange("checkpoint.every_ms", c.GetEveryMs(), maxMillis); err != nil {
+		return err
+	}
+	if err := checkRange("checkpoint.keep_last", int64(c.GetKeepLast()), maxKeptCheckpoints); err != nil {
+		return err
+	}
+	return checkRange("checkpoint.keep_best", int64(c.GetKeepBest()), maxKeptCheckpoints)
+}
+
+func isCatchableSignal(signal string) bool {
+	n := unix.SignalNum(signal)
+	return n != 0 && n != unix.SIGKILL && n != unix.SIGSTOP
+}
+
+const (
+	maxSecrets = 64
+	// maxSecret is the most bytes that fit into one environment variable.
+	maxSecret = 96 << 10
+)
+
+func checkSecrets(spec *volleyv1.JobSpec) error {
+	if n := len(spec.GetSecrets()); n > maxSecrets {
+		return invalid("secrets has %d entries, at most %d are allowed", n, maxSecrets)
+	}
+	names := map[string]string{}
+	for _, e := range spec.GetEnv() {
+		names[e.GetName()] = "env"
+	}
+	for n, v := range spec.GetSecrets() {
+		if err := checkVariable(fmt.Sprintf("secrets[%d]", n), v.GetName()); err != nil {
+			return err
+		}
+		switch other := names[v.GetName()]; {
+		case other != "":
+			return invalid("secrets[%d] %s is in %s already", n, clip(v.GetName()), other)
+		case strings.Contains(v.GetValue(), "\x00"):
+			return invalid("secrets[%d] %s has a NUL byte, which an environment variable cannot hold", n, clip(v.GetName()))
+		case len(v.GetValue()) > maxSecret:
+			return invalid("secrets[%d] %s has %d bytes, at most %d are allowed", n, clip(v.GetName()), len(v.GetValue()), maxSecret)
+		case len(v.GetSealed()) > 0:
+			// Otherwise anyone who has seen a journal could submit a job that prints
+			// its secrets.
+			return invalid("secrets[%d] %s: sealed is set by the coordinator only", n, clip(v.GetName()))
+		}
+		names[v.GetName()] = "secrets"
+	}
+	return nil
+}
+
+// withoutSecrets returns the spec for responses: its secrets have names only.
+func withoutSecrets(spec *volleyv1.JobSpec) *volleyv1.JobSpec {
+	if len(spec.GetSecrets()) == 0 {
+		return spec
+	}
+	// Not a clone: a spec may have a manifest of megabytes.
+	out := &volleyv1.JobSpec{}
+	m := out.ProtoReflect()
+	spec.ProtoReflect().Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
+		m.Set(f, v)
+		return true
+	})
+	out.Secrets = nil
+	for _, v := range spec.GetSecrets() {
+		out.Secrets = append(out.Secrets, &volleyv1.Secret{Name: v.GetName()})
+	}
+	return out
 }

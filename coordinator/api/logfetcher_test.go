@@ -78,13 +78,13 @@ func TestOutputOfLostNode(t *testing.T) {
 		"the node answers":              {answers: []answer{says("its own", nil), says("stored", nil)}, want: "its own", asked: 1},
 		"it is gone":                    {answers: []answer{gone, says("stored", nil)}, want: "stored", asked: 2},
 		"gone, and followed":            {answers: []answer{gone, says("stored", nil)}, follow: true, want: "stored", asked: 2},
-		"no store":                      {answers: []answer{gone}, code: codes.FailedPrecondition, text: "is on node gpu-1, which is not connected: see `volley nodes`. What workers with a store", asked: 1},
-		"not stored":                    {answers: []answer{gone, absent}, code: codes.FailedPrecondition, text: "gpu-1, which is not connected, and had not stored it", asked: 2},
+		"no store":                      {answers: []answer{gone}, code: codes.FailedPrecondition, text: "is on node gpu-1, which is not connected: see `volley nodes`. Workers with a store", asked: 1},
+		"not stored":                    {answers: []answer{gone, absent}, code: codes.FailedPrecondition, text: "gpu-1, which is not connected, and did not upload it", asked: 2},
 		"the second store has it":       {answers: []answer{gone, absent, says("stored", nil)}, want: "stored", asked: 3},
 		"the store fails":               {answers: []answer{gone, fails(codes.NotFound, "access denied")}, code: codes.FailedPrecondition, text: "gpu-1", asked: 2},
 		"silent":                        {answers: []answer{after(time.Hour, says("late", nil)), says("stored", nil)}, want: "stored", asked: 2},
 		"silent, and not stored":        {answers: []answer{after(time.Minute, says("late", nil)), absent}, want: "late", asked: 3},
-		"slow":                          {answers: []answer{after(nodePatience/2, says("its own", nil)), says("stored", nil)}, want: "its own", asked: 1},
+		"slow":                          {answers: []answer{after(nodeLogTimeout/2, says("its own", nil)), says("stored", nil)}, want: "its own", asked: 1},
 		"a followed task writes seldom": {answers: []answer{after(time.Hour, says("its own", nil)), says("stored", nil)}, follow: true, want: "its own", asked: 1},
 		"lost half-way":                 {answers: []answer{says("its", lost), says("stored", nil)}, want: "its", code: codes.FailedPrecondition, text: "was lost", asked: 1},
 		"it has removed it":             {answers: []answer{absent, says("stored", nil)}, code: codes.NotFound, text: "not found", asked: 1},
@@ -97,7 +97,7 @@ func TestOutputOfLostNode(t *testing.T) {
 					w.answers[uint32(i+1)] = a
 				}
 				got := ""
-				err := (&logFetcher{workers: w}).readStream(t.Context(), attemptPlace{worker: 1, node: "id-1", name: "gpu-1"}, &volleyv1.LogRequest{Job: 7, Follow: tt.follow}, func(b []byte) error {
+				err := (&logFetcher{workers: w}).readStream(t.Context(), attemptLocation{worker: 1, node: "id-1", name: "gpu-1"}, &volleyv1.LogRequest{Job: 7, Follow: tt.follow}, func(b []byte) error {
 					got += string(b)
 					return nil
 				})
@@ -159,7 +159,7 @@ func TestOutputAfterRestart(t *testing.T) {
 		}}
 		s := &logFetcher{workers: w, started: time.Now()}
 		read := func() (got string, err error) {
-			err = s.readStream(t.Context(), attemptPlace{worker: 1, name: "gpu-1"}, &volleyv1.LogRequest{Job: 7}, func(b []byte) error {
+			err = s.readStream(t.Context(), attemptLocation{worker: 1, name: "gpu-1"}, &volleyv1.LogRequest{Job: 7}, func(b []byte) error {
 				got += string(b)
 				return nil
 			})
@@ -169,7 +169,7 @@ func TestOutputAfterRestart(t *testing.T) {
 			t.Errorf("%q, %v", got, err)
 		}
 		w.at = time.Time{} // it is gone for good
-		for _, want := range []time.Duration{workerReturn - 3*time.Second, 0} {
+		for _, want := range []time.Duration{reconnectGrace - 3*time.Second, 0} {
 			begun := time.Now()
 			_, err := read()
 			wantStatus(t, err, codes.FailedPrecondition, "gpu-1, which is not connected")

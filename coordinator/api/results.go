@@ -15,97 +15,11 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-const (
-	// rowBatch is how many rows one view reads and one message carries, so that a
-	// million rows do not block the engine.
-	rowBatch = 1000
-	// rowBytes bounds the outputs that one view copies: 1000 of the largest would
-	// exceed the message size.
-	rowBytes = 1 << 20
-	// maxScan bounds the indexes that one view scans for matching states.
-	maxScan = 20_000
-	// maxPageBytes ends a page of tasks early.
-	maxPageBytes = 8 << 20
-)
-
-// rowReader reads the tasks of one job, page by page.
-type rows struct {
-	engine Engine
+// resultLister lists the tasks of a job with their results.
+type resultLister struct {
+	engine  Engine
+	points  *pointCache
 	outputs *OutputStore
-	job    uint64
-	points *points
-	states []volleyv1.JobState
-	// touched is set if only running or ended tasks are requested. Ranges in
-	// which no task has started are then skipped.
-	touched bool
-	next    uint64
-	more    bool
-	// valued is the number of tasks with a metric value, when sorting by metric.
-	valued uint64
-}
-
-// newReader starts reading a job's tasks. It resolves the job once, because the
-// name may mean another job before the last row is read. job is the number from
-// a page token, or 0 to resolve id.
-func (l *resultLister) rowsOf(ctx context.Context, id string, job uint64, states []volleyv1.JobState) (*rows, error) {
-	if err := checkStates(states); err != nil {
-		return nil, err
-	}
-	if job != 0 {
-		if n, _, _, ok := state.ParseID(id); ok && n != job {
-			return nil, invalid("page_token is of job %d, job_id says %s", job, clip(id))
-		}
-		id = formatID(job)
-	}
-	r := &rows{engine: l.engine, outputs: l.outputs, states: states, more: true, touched: len(states) > 0}
-	for _, st := range states {
-		switch st {
-		case volleyv1.JobState_JOB_STATE_RUNNING, volleyv1.JobState_JOB_STATE_SUCCEEDED, volleyv1.JobState_JOB_STATE_FAILED:
-		default:
-			r.touched = false
-		}
-	}
-	var spec *volleyv1.JobSpec
-	if err := viewWholeJob(ctx, l.engine, id, func(_ *state.State, j *state.Job) { r.job, spec = j.ID, j.Spec }); err != nil {
-		return nil, err
-	}
-	var err error
-	r.points, err = l.points.of(r.job, spec)
-	return r, toStatus(err)
-}
-
-// read returns up to limit matching tasks. It may return none although more
-// follow.
-func (r *rows) read(ctx context.Context, limit int) ([]*volleyv1.Child, error) {
-	var out []*volleyv1.Child
-	var stored storedOutputs
-	err := byNumber(ctx, r.engine, r.job, func(st *state.State, j *state.Job) {
-		size := 0
-		for scanned := 0; r.next < j.Size && len(out) < limit && scanned < maxScan && size < rowBytes; scanned++ {
-			if r.touched && scanned&0x3ff == 0 {
-				if r.next = j.NextTouched(r.next); r.next == j.Size {
-					break
-				}
-			}
-			if len(r.states) == 0 || slices.Contains(r.states, j.TaskState(st, r.next)) {
-				c := st.Task(j, r.next)
-				size += len(c.GetOutput()) + stored.note(j, c)
-				out = append(out, c)
-			}
-			r.next++
-		}
-		r.more = r.next < j.Size
-	})
-	r.renderParams(out)
-	r.outputs.readOutputs(ctx, stored)
-	return out, err
-}
-
-// renderParams renders the parameters, outside of the engine.
-func (r *rows) renderParams(tasks []*volleyv1.Child) {
-	for _, c := range tasks {
-		c.Params = r.points.params(c.GetIndex())
-	}
 }
 
 // ListChildren implements JobService.
@@ -120,7 +34,7 @@ func (l *resultLister) ListChildren(ctx context.Context, req *volleyv1.ListChild
 			return nil, err
 		}
 	}
-	r, err := l.rowsOf(ctx, req.GetJobId(), uint64(max(from.at, 0)), req.GetStates())
+	r, err := l.newReader(ctx, req.GetJobId(), uint64(max(from.at, 0)), req.GetStates())
 	if err != nil {
 		return nil, err
 	}
@@ -150,7 +64,7 @@ func (l *resultLister) ListResults(req *volleyv1.ListResultsRequest, stream grpc
 		return invalid("order %s is not known", req.GetOrder())
 	}
 	ctx := stream.Context()
-	r, err := l.rowsOf(ctx, req.GetJobId(), 0, req.GetStates())
+	r, err := l.newReader(ctx, req.GetJobId(), 0, req.GetStates())
 	if err != nil {
 		return err
 	}
@@ -197,8 +111,101 @@ func sendRows(stream grpc.ServerStreamingServer[volleyv1.ListResultsResponse], t
 	return nil
 }
 
+// newReader starts reading a job's tasks. It resolves the job once, because the
+// name may mean another job before the last row is read. job is the number from
+// a page token, or 0 to resolve id.
+func (l *resultLister) newReader(ctx context.Context, id string, job uint64, states []volleyv1.JobState) (*rowReader, error) {
+	if err := checkStates(states); err != nil {
+		return nil, err
+	}
+	if job != 0 {
+		if n, _, _, ok := state.ParseID(id); ok && n != job {
+			return nil, invalid("page_token belongs to job %d, but job_id is %s", job, clip(id))
+		}
+		id = formatID(job)
+	}
+	r := &rowReader{engine: l.engine, outputs: l.outputs, states: states, more: true, touched: len(states) > 0}
+	for _, st := range states {
+		switch st {
+		case volleyv1.JobState_JOB_STATE_RUNNING, volleyv1.JobState_JOB_STATE_SUCCEEDED, volleyv1.JobState_JOB_STATE_FAILED:
+		default:
+			r.touched = false
+		}
+	}
+	var spec *volleyv1.JobSpec
+	if err := viewWholeJob(ctx, l.engine, id, func(_ *state.State, j *state.Job) { r.job, spec = j.ID, j.Spec }); err != nil {
+		return nil, err
+	}
+	var err error
+	r.points, err = l.points.get(r.job, spec)
+	return r, toStatus(err)
+}
+
+const (
+	// rowBatch is how many rows one view reads and one message carries, so that a
+	// million rows do not block the engine.
+	rowBatch = 1000
+	// rowBytes bounds the outputs that one view copies: 1000 of the largest would
+	// exceed the message size.
+	rowBytes = 1 << 20
+	// maxScan bounds the indexes that one view scans for matching states.
+	maxScan = 20_000
+	// maxPageBytes ends a page of tasks early.
+	maxPageBytes = 8 << 20
+)
+
+// rowReader reads the tasks of one job, page by page.
+type rowReader struct {
+	engine  Engine
+	outputs *OutputStore
+	job     uint64
+	points  *points
+	states  []volleyv1.JobState
+	// touched is set if only running or ended tasks are requested. Ranges in
+	// which no task has started are then skipped.
+	touched bool
+	next    uint64
+	more    bool
+	// valued is the number of tasks with a metric value, when sorting by metric.
+	valued uint64
+}
+
+// read returns up to limit matching tasks. It may return none although more
+// follow.
+func (r *rowReader) read(ctx context.Context, limit int) ([]*volleyv1.Child, error) {
+	var out []*volleyv1.Child
+	var stored storedOutputs
+	err := viewJobByNumber(ctx, r.engine, r.job, func(st *state.State, j *state.Job) {
+		size := 0
+		for scanned := 0; r.next < j.Size && len(out) < limit && scanned < maxScan && size < rowBytes; scanned++ {
+			if r.touched && scanned&0x3ff == 0 {
+				if r.next = j.NextTouched(r.next); r.next == j.Size {
+					break
+				}
+			}
+			if len(r.states) == 0 || slices.Contains(r.states, j.TaskState(st, r.next)) {
+				c := st.Task(j, r.next)
+				size += len(c.GetOutput()) + stored.add(j, c)
+				out = append(out, c)
+			}
+			r.next++
+		}
+		r.more = r.next < j.Size
+	})
+	r.renderParams(out)
+	r.outputs.fill(ctx, stored)
+	return out, err
+}
+
+// renderParams renders the parameters, outside of the engine.
+func (r *rowReader) renderParams(tasks []*volleyv1.Child) {
+	for _, c := range tasks {
+		c.Params = r.points.params(c.GetIndex())
+	}
+}
+
 // ranked returns a reader of the rows by the job's metric, the best first.
-func (r *rows) ranked(ctx context.Context, limit uint64) (func(context.Context, int) ([]*volleyv1.Child, error), error) {
+func (r *rowReader) ranked(ctx context.Context, limit uint64) (func(context.Context, int) ([]*volleyv1.Child, error), error) {
 	if r.points.spec.GetMetric().GetName() == "" {
 		return nil, invalid("job %d has no metric to sort by: give it one under `metric` in the job file", r.job)
 	}
@@ -207,35 +214,33 @@ func (r *rows) ranked(ctx context.Context, limit uint64) (func(context.Context, 
 	return func(ctx context.Context, limit int) ([]*volleyv1.Child, error) {
 		var out []*volleyv1.Child
 		var stored storedOutputs
-		err := byNumber(ctx, r.engine, r.job, func(st *state.State, j *state.Job) {
+		err := viewJobByNumber(ctx, r.engine, r.job, func(st *state.State, j *state.Job) {
 			size := 0
 			for len(best) > 0 && len(out) < limit && size < rowBytes {
 				c := st.Task(j, best[0].Index)
 				best = best[1:]
 				// After a concurrent rerun the task is no longer ranked.
 				if c.Metric != nil && c.GetState() == succeeded {
-					size += len(c.GetOutput()) + stored.note(j, c)
+					size += len(c.GetOutput()) + stored.add(j, c)
 					out = append(out, c)
 				}
 			}
 			r.more = len(best) > 0
 		})
 		r.renderParams(out)
-		r.outputs.readOutputs(ctx, stored)
+		r.outputs.fill(ctx, stored)
 		return out, err
 	}, err
 }
 
-const succeeded = volleyv1.JobState_JOB_STATE_SUCCEEDED
-
 // rankByMetric sorts the tasks that have a value, and keeps the best of them. The
 // values are read some blocks at a time, and sorted outside of the engine.
-func (r *rows) rankByMetric(ctx context.Context, limit uint64) ([]state.Best, error) {
+func (r *rowReader) rankByMetric(ctx context.Context, limit uint64) ([]state.Best, error) {
 	if len(r.states) > 0 && !slices.Contains(r.states, succeeded) {
 		return nil, nil // only succeeded tasks are ranked
 	}
 	var blocks []uint64
-	if err := byNumber(ctx, r.engine, r.job, func(_ *state.State, j *state.Job) { blocks = j.Blocks() }); err != nil {
+	if err := viewJobByNumber(ctx, r.engine, r.job, func(_ *state.State, j *state.Job) { blocks = j.Blocks() }); err != nil {
 		return nil, err
 	}
 	sign := 1
@@ -250,7 +255,7 @@ func (r *rows) rankByMetric(ctx context.Context, limit uint64) ([]state.Best, er
 		best = best[:min(uint64(len(best)), limit)]
 	}
 	for part := range slices.Chunk(blocks, blocksPerView) {
-		if err := byNumber(ctx, r.engine, r.job, func(_ *state.State, j *state.Job) {
+		if err := viewJobByNumber(ctx, r.engine, r.job, func(_ *state.State, j *state.Job) {
 			before := len(best)
 			for _, b := range part {
 				best = j.AppendRanked(best, b)

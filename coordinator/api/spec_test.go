@@ -137,5 +137,5 @@ func TestSubmitTakesDevices(t *testing.T) {
 	}
 	c.submit(array("arr", 3))
 	_, err := c.ExplainJob(c.Ctx, &volleyv1.ExplainJobRequest{JobId: "arr#1"})
-	wantStatus(t, err, codes.NotFound, "no multi-node job", ":0")
+	wantStatus(t, err, codes.NotFound, "not a multi-node job", ":0")
 }

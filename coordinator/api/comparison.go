@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package api
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+
+	"google.golang.org/protobuf/proto"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// comparison decides which points of earlier jobs are the same work as those of
+// a new job.
+type comparison struct {
+	*points
+	program sharding.ID
+	// use is what the tasks read of their position. The new job's applies to all
+	// jobs, because a job that reads something else has another program identity.
+	use      *volleyv1.PlaceUse
+	keepDone bool
+}
+
+func (c *comparison) workKeyOf(j *earlierJob) (workKey, error) {
+	space, err := proto.MarshalOptions{Deterministic: true}.Marshal(j.spec.GetSpace())
+	if err != nil {
+		return workKey{}, fmt.Errorf("points of job %d: %w", j.id, err)
+	}
+	program := c.program
+	if !c.keepDone { // with keepDone any program counts
+		program = sharding.JobIdentity(j.spec)
+	}
+	return workKey{program, j.size, sha256.Sum256(space)}, nil
+}
+
+// dependsOnPosition reports whether the job's command uses the index, the size or the first
+// record, so that a task does other work at another position.
+func (c *comparison) dependsOnPosition() bool {
+	return c.use.GetIndex() || c.use.GetSize() || c.use.GetFirst()
+}
+
+// workIdentity is the identity of what task i of p does, whose parameters or records have the
+// identity id.
+func (c *comparison) workIdentity(p *points, i uint64, id sharding.ID) sharding.ID {
+	if !c.dependsOnPosition() {
+		return id
+	}
+	return id.At(c.use, p.place(i))
+}
+
+// isWorkOf reports whether every index means the same in e as in the new job.
+func (c *comparison) isWorkOf(e *earlierWork) bool {
+	return c.size() == e.size && c.program == e.program && proto.Equal(c.spec.GetSpace(), e.spec.GetSpace())
+}
+
+// each calls f with the identities of all points of p, until ctx ends.
+func (c *comparison) each(ctx context.Context, p *points, f func(i uint64, id sharding.ID)) error {
+	for i := range p.size() {
+		if i&0xfff == 0 && ctx.Err() != nil {
+			return ctx.Err()
+		}
+		id, err := p.identity(i)
+		if err != nil {
+			return err
+		}
+		f(i, id)
+	}
+	return nil
+}
+
+// workKey identifies what the indexes of a job mean. Thousands of jobs with one
+// point each have as many keys.
+type workKey struct {
+	program sharding.ID
+	size    uint64
+	space   [sha256.Size]byte
+}

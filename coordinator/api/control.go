@@ -1,0 +1,102 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package api
+
+import (
+	"context"
+	"slices"
+	"unicode/utf8"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/volley-batch/volley/coordinator/state"
+	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// jobController cancels, terminates, reruns and deletes jobs.
+type jobController struct {
+	engine Engine
+}
+
+// CancelJob implements JobService.
+func (c *jobController) CancelJob(ctx context.Context, req *volleyv1.CancelJobRequest) (*volleyv1.CancelJobResponse, error) {
+	return &volleyv1.CancelJobResponse{}, c.stopJob(ctx, req.GetJobId(), req.GetReason(), false)
+}
+
+// TerminateJob implements JobService.
+func (c *jobController) TerminateJob(ctx context.Context, req *volleyv1.TerminateJobRequest) (*volleyv1.TerminateJobResponse, error) {
+	return &volleyv1.TerminateJobResponse{}, c.stopJob(ctx, req.GetJobId(), req.GetReason(), true)
+}
+
+const maxReason = 1024
+
+func (c *jobController) stopJob(ctx context.Context, id, reason string, terminate bool) error {
+	if n := utf8.RuneCountInString(reason); n > maxReason {
+		return status.Errorf(codes.InvalidArgument, "reason has %d characters, at most %d are allowed", n, maxReason)
+	}
+	op := &journalv1.Cancel{Reason: reason, Terminate: terminate}
+	var refused error
+	if err := viewJob(ctx, c.engine, id, func(_ *state.State, j *state.Job, task *uint64) {
+		op.Job, op.Index = j.ID, task
+		if task != nil && j.Spec.GetMultiNode() != nil {
+			refused = invalid("job_id %q names one rank, and the ranks of a multi-node job end together: name the job, %s", clip(id), j.IDString())
+		}
+	}); err != nil {
+		return err
+	}
+	if refused != nil {
+		return refused
+	}
+	_, err := c.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_Cancel{Cancel: op}})
+	return toStatus(err)
+}
+
+// RerunJob implements JobService.
+func (c *jobController) RerunJob(ctx context.Context, req *volleyv1.RerunJobRequest) (*volleyv1.RerunJobResponse, error) {
+	op := &journalv1.Rerun{FailedOnly: req.GetFailedOnly()}
+	if err := viewWholeJob(ctx, c.engine, req.GetJobId(), func(_ *state.State, j *state.Job) { op.Job = j.ID }); err != nil {
+		return nil, err
+	}
+	r, err := c.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_Rerun{Rerun: op}})
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	return &volleyv1.RerunJobResponse{Children: r.Count}, nil
+}
+
+// maxDelete bounds the jobs of one request, and so the size of its journal
+// entry.
+const maxDelete = 1000
+
+// DeleteJobs implements JobService.
+func (c *jobController) DeleteJobs(ctx context.Context, req *volleyv1.DeleteJobsRequest) (*volleyv1.DeleteJobsResponse, error) {
+	if n := len(req.GetJobIds()); n == 0 || n > maxDelete {
+		return nil, invalid("job_ids has %d entries, want 1 to %d", n, maxDelete)
+	}
+	op := &journalv1.Purge{Delete: true}
+	for _, id := range req.GetJobIds() {
+		var refused error
+		if err := viewWholeJob(ctx, c.engine, id, func(st *state.State, j *state.Job) {
+			switch {
+			case !j.Terminal():
+				refused = status.Errorf(codes.FailedPrecondition, "job %s has not ended: `volley cancel %s --terminate` ends it", j.IDString(), j.IDString())
+			case !st.Purgeable(j.ID):
+				refused = status.Errorf(codes.FailedPrecondition, "another job waits for job %s: see `volley show %s`", j.IDString(), j.IDString())
+			}
+			op.Jobs = append(op.Jobs, j.ID)
+		}); err != nil {
+			return nil, err
+		}
+		if refused != nil {
+			return nil, refused
+		}
+	}
+	slices.Sort(op.Jobs)
+	op.Jobs = slices.Compact(op.Jobs)
+	if _, err := c.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_Purge{Purge: op}}); err != nil {
+		return nil, toStatus(err)
+	}
+	return &volleyv1.DeleteJobsResponse{}, nil
+}

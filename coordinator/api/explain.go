@@ -1,0 +1,411 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package api
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/volley-batch/volley/coordinator/dispatch"
+	"github.com/volley-batch/volley/coordinator/scheduler"
+	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// explainer serves ExplainJob. It adds to the scheduler's explanation what is
+// not in the state: waits for permits, idle GPUs, full disks and unreachable
+// checkpoint stores.
+type explainer struct {
+	engine  Engine
+	workers Workers
+	permits Permits // may be nil
+}
+
+// ExplainJob implements JobService.
+func (e *explainer) ExplainJob(ctx context.Context, req *volleyv1.ExplainJobRequest) (*volleyv1.ExplainJobResponse, error) {
+	var out *volleyv1.ExplainJobResponse
+	var held gpuHolders
+	var starting []leasedTask
+	var limits []*volleyv1.LimitUse
+	var asked []string // limits from which running tasks may request permits
+	var id string
+	var places []waitingNode
+	whole := false
+	explain := func(wait, requests *scheduler.LimitWait) error {
+		return viewJob(ctx, e.engine, req.GetJobId(), func(st *state.State, j *state.Job, task *uint64) {
+			h := e.explainHints(st, j)
+			h.Limit, h.Requests = wait, requests
+			out, held = scheduler.ExplainWith(st, j, task, h), gpuHoldersOf(st, j, task)
+			starting = startingTasks(st, j, task)
+			if task == nil {
+				out.Remarks = j.Remarks()
+			}
+			id, limits, places, whole = j.IDString(), nil, waitingNodes(st, j), task == nil
+			if j.Counts().GetStarting() > 0 {
+				limits = j.Spec.GetLimits()
+			}
+			asked = nil
+			if j.Counts().GetRunning() > 0 {
+				for _, l := range st.Limits().All() {
+					asked = append(asked, l.Limit.GetName())
+				}
+			}
+		})
+	}
+	if err := explain(nil, nil); err != nil {
+		return nil, err
+	}
+	// Outside the view, which blocks the engine's loop.
+	wait, requests := e.limitWait(ctx, id, limits), (*scheduler.LimitWait)(nil)
+	if wait == nil {
+		requests = e.requestWait(ctx, id, asked)
+	}
+	if wait != nil || requests != nil {
+		if err := explain(wait, requests); err != nil {
+			return nil, err
+		}
+	}
+	e.explainIdleGPUs(out, held)
+	e.explainStoreWait(out, starting)
+	if out.State == volleyv1.JobState_JOB_STATE_STARTING || out.State == volleyv1.JobState_JOB_STATE_RUNNING && whole {
+		e.explainFullDisk(out, "job "+id, places)
+	}
+	return out, nil
+}
+
+// explainHints gathers the facts for `volley why` that are not in the state.
+func (e *explainer) explainHints(st *state.State, j *state.Job) (h scheduler.Hints) {
+	h.Now = time.Now().UnixMilli()
+	if j.MultiNode() == nil {
+		return h
+	}
+	if late := e.workers.NotReady(j.ID); len(late) > 0 {
+		h.MultiNodeReady = func(lease uint64) bool { return !slices.Contains(late, st.Lease(lease).Worker) }
+	}
+	return h
+}
+
+// gpuHolders is a copy of the tasks of a job that hold devices. Only the worker
+// sessions know whether they use them.
+type gpuHolders struct {
+	queue   string
+	reclaim time.Duration // the queue's idle timeout; 0 means never
+	tasks   []leasedTask
+}
+
+type leasedTask struct {
+	name, node string
+	worker     uint32
+	ref        dispatch.TaskRef
+	devices    int
+}
+
+// maxGPUHolders bounds the tasks that one explanation inspects.
+const maxGPUHolders = 10_000
+
+// gpuHoldersOf collects the job's tasks that hold devices, or only the given
+// task.
+func gpuHoldersOf(st *state.State, j *state.Job, task *uint64) (h gpuHolders) {
+	if j.Shape.GPU == 0 && j.MultiNode() == nil {
+		return h
+	}
+	h.queue = j.Spec.GetQueue()
+	h.reclaim = time.Duration(st.Queue(h.queue).GetGpuIdleReclaimMs()) * time.Millisecond
+	for _, id := range j.Leases() {
+		l := st.Lease(id)
+		for t := range st.TasksOf(l) {
+			if len(t.Devices) == 0 || task != nil && t.Index != *task {
+				continue
+			}
+			if len(h.tasks) == maxGPUHolders {
+				return h
+			}
+			h.tasks = append(h.tasks, leasedTask{taskID(j, t.Index), st.Worker(l.Worker).Name(), l.Worker, dispatch.TaskRef{Lease: id, Index: t.Index}, len(t.Devices)})
+		}
+	}
+	return h
+}
+
+// explainIdleGPUs adds the tasks that hold GPUs without using them.
+func (e *explainer) explainIdleGPUs(out *volleyv1.ExplainJobResponse, h gpuHolders) {
+	said := map[uint32]map[dispatch.TaskRef]time.Duration{}
+	idle, longest, most := 0, time.Duration(0), leasedTask{}
+	for _, t := range h.tasks {
+		a, ok := said[t.worker]
+		if !ok {
+			a = e.workers.Activity(t.worker).Idle
+			said[t.worker] = a
+		}
+		if d := a[t.ref]; d > 0 {
+			idle++
+			if d > longest {
+				longest, most = d, t
+			}
+		}
+	}
+	if idle == 0 {
+		return
+	}
+	since := render.Duration(longest.Truncate(time.Second))
+	text := fmt.Sprintf("%s holds %s of %s and has left it idle for %s", most.name, render.Plural(most.devices, "GPU"), most.node, since)
+	if idle > 1 {
+		text = fmt.Sprintf("%s hold idle GPUs, %s on %s for %s the longest", render.Plural(idle, "task"), most.name, most.node, since)
+	}
+	if out.Reason != "" {
+		text = out.Reason + "; " + text
+	}
+	out.Reason = text
+	switch {
+	case out.Remedy != "":
+	case h.reclaim > 0:
+		out.Remedy = fmt.Sprintf("the queue %s reclaims them after %s: the first time the task is retried, the second time it fails", h.queue, render.Duration(h.reclaim))
+	default:
+		out.Remedy = fmt.Sprintf("look at its output, cancel it, or let the queue reclaim idle GPUs: `volley queue set %s --gpu-idle-reclaim 30m`", h.queue)
+	}
+}
+
+// maxStarting bounds the starting tasks that one explanation inspects.
+const maxStarting = 16
+
+// startingTasks returns the first task of each lease, or the given task, if the
+// job has checkpoints and tasks are starting.
+func startingTasks(st *state.State, j *state.Job, task *uint64) (list []leasedTask) {
+	if j.Spec.GetCheckpoint() == nil || j.Counts().GetStarting() == 0 {
+		return nil
+	}
+	for _, id := range j.Leases() {
+		l := st.Lease(id)
+		i, ok := l.First()
+		if task != nil {
+			i, ok = *task, l.Holds(*task)
+		}
+		if ok && len(list) < maxStarting {
+			list = append(list, leasedTask{name: taskID(j, i), node: st.Worker(l.Worker).Name(), worker: l.Worker, ref: dispatch.TaskRef{Lease: id, Index: i}})
+		}
+	}
+	return list
+}
+
+// explainStoreWait reports that a dispatched job is waiting for its checkpoint
+// store, if it is.
+func (e *explainer) explainStoreWait(out *volleyv1.ExplainJobResponse, starting []leasedTask) {
+	if out.GetTier() != volleyv1.WaitTier_WAIT_TIER_DISPATCHING {
+		return
+	}
+	for _, t := range starting {
+		if e.workers.Task(t.worker, t.ref).Saving.GetTrouble() == 0 {
+			continue
+		}
+		out.Reason = fmt.Sprintf("task %s waits for the store of its checkpoints, which does not answer on node %s; without its checkpoints it would start from scratch", t.name, t.node)
+		out.Remedy = "the worker keeps trying; its log has the answers of the store"
+		return
+	}
+}
+
+// maxWaitingNodes bounds the nodes of a job that one explanation inspects.
+const maxWaitingNodes = 1000
+
+// waitingNode is a node with tasks of a job that it has not started yet.
+type waitingNode struct {
+	worker uint32
+	name   string
+}
+
+// waitingNodes returns the job's nodes if any of its tasks is starting.
+func waitingNodes(st *state.State, j *state.Job) (list []waitingNode) {
+	if c := j.Counts(); c.GetStarting() == 0 {
+		return nil
+	}
+	for _, id := range j.Leases() {
+		if len(list) == maxWaitingNodes {
+			break
+		}
+		w := st.Lease(id).Worker
+		list = append(list, waitingNode{w, st.Worker(w).Name()})
+	}
+	return list
+}
+
+// explainFullDisk adds that tasks are waiting for disk space on their node, if
+// they are. In a running array this can happen while other tasks run.
+func (e *explainer) explainFullDisk(out *volleyv1.ExplainJobResponse, what string, places []waitingNode) {
+	for _, p := range places {
+		d := e.workers.Disk(p.worker)
+		if d == nil {
+			continue
+		}
+		reason := fmt.Sprintf("for disk space on node %s: %s", p.name, render.DiskShortage(d))
+		if out.State == volleyv1.JobState_JOB_STATE_RUNNING {
+			out.Reason += "; other tasks wait " + reason
+		} else {
+			out.Reason = what + " waits " + reason
+		}
+		out.Tier = volleyv1.WaitTier_WAIT_TIER_CAPACITY
+		out.Remedy = "free some space there (`volley rm` deletes jobs that have ended); the tasks then start by themselves"
+		return
+	}
+}
+
+// limitWait describes the job's limit that delays its tasks the longest, or
+// returns nil if they wait for none.
+func (e *explainer) limitWait(ctx context.Context, job string, uses []*volleyv1.LimitUse) *scheduler.LimitWait {
+	if e.permits == nil {
+		return nil
+	}
+	var worst *volleyv1.LimitInfo
+	for _, u := range uses {
+		l := e.permits.LimitInfo(ctx, u.GetName())
+		if l.GetLimit() == nil || !waitsFor(l, job) {
+			continue
+		}
+		if worst == nil || cmp.Or(cmp.Compare(waitMS(l), waitMS(worst)), cmp.Compare(usedFraction(l, tightestRate(l)), usedFraction(worst, tightestRate(worst)))) > 0 {
+			worst = l
+		}
+	}
+	if worst == nil {
+		return nil
+	}
+	return describeWait(worst, time.Now())
+}
+
+// longWait is the wait for a permit from which it is reported as the reason why
+// running tasks do not finish.
+const longWait = 10 * time.Second
+
+// requestWait describes the limit that blocks the requests of a job's running
+// tasks the longest, or else one that slows them down. It returns nil if there
+// is none.
+func (e *explainer) requestWait(ctx context.Context, job string, limits []string) *scheduler.LimitWait {
+	if e.permits == nil {
+		return nil
+	}
+	var worst, slow *volleyv1.LimitInfo
+	for _, name := range limits {
+		l := e.permits.LimitInfo(ctx, name)
+		switch {
+		case l.GetLimit() == nil:
+		case waitsFor(l, job):
+			if worst == nil || waitMS(l) > waitMS(worst) {
+				worst = l
+			}
+		case isSlowedDown(l) && slices.ContainsFunc(l.GetClients(), func(c *volleyv1.LimitClient) bool { return c.GetJobId() == job && c.GetGranted() > 0 }):
+			slow = l
+		}
+	}
+	switch {
+	case worst != nil:
+		w := describeWait(worst, time.Now())
+		w.What = "its requests wait for " + w.What
+		w.Long = waitMS(worst) >= longWait.Milliseconds()
+		return w
+	case slow != nil:
+		return &scheduler.LimitWait{What: "limit " + slow.GetLimit().GetName() + " " + describePace(slow), Remedy: paceRemedy(slow)}
+	}
+	return nil
+}
+
+// isSlowedDown reports whether a limit runs below its configured rates because
+// requests were refused. For an adaptive limit that is normal and does not
+// count.
+func isSlowedDown(l *volleyv1.LimitInfo) bool {
+	return l.GetPaceMilli() > 0 && l.GetPaceMilli() < 1000 && !l.GetLimit().GetAdaptive()
+}
+
+func describePace(l *volleyv1.LimitInfo) string {
+	return fmt.Sprintf("runs at %s of its rates, because the server has refused %s", render.Percent(float64(l.GetPaceMilli())/1000), render.Plural(l.GetRefusals(), "request"))
+}
+
+func paceRemedy(l *volleyv1.LimitInfo) string {
+	return fmt.Sprintf("it speeds up while nothing is refused; `volley limit resume %s` returns to the full rates at once", l.GetLimit().GetName())
+}
+
+// waitsFor reports whether tasks of the job wait for permits of the limit. If
+// the list of clients is truncated, a job that is not in it is assumed to wait.
+func waitsFor(l *volleyv1.LimitInfo, job string) bool {
+	const listed = 100
+	if i := slices.IndexFunc(l.GetClients(), func(c *volleyv1.LimitClient) bool { return c.GetJobId() == job && c.GetWaiting() > 0 }); i >= 0 {
+		return true
+	}
+	return len(l.GetClients()) >= listed && l.GetWaiting() > 0
+}
+
+func isConcurrencyFull(l *volleyv1.LimitInfo) bool {
+	n := l.GetLimit().GetConcurrency()
+	return n > 0 && l.GetHeld() >= n
+}
+
+// waitMS estimates the milliseconds until the next permit. A paused limit, and
+// one at full concurrency, rank above any finite wait.
+func waitMS(l *volleyv1.LimitInfo) int64 {
+	switch {
+	case l.GetLimit().GetPaused():
+		return math.MaxInt64
+	case isConcurrencyFull(l):
+		return math.MaxInt64 - 1
+	}
+	return max(l.GetHoldMs(), l.GetNextMs())
+}
+
+func describeWait(l *volleyv1.LimitInfo, now time.Time) *scheduler.LimitWait {
+	name := l.GetLimit().GetName()
+	ms := func(n int64) string { return render.Until(time.Duration(n)*time.Millisecond, now) }
+	w := &scheduler.LimitWait{What: "limit " + name, Remedy: fmt.Sprintf("see who uses it with `volley limit show %s`, or allow more with `volley limit set %s`", name, name)}
+	spent := false
+	waiting := render.Plural(l.GetWaiting(), "permit") + " waiting"
+	switch {
+	case l.GetLimit().GetPaused():
+		w.What += ", which is paused"
+		w.Remedy = fmt.Sprintf("resume it with `volley limit resume %s`", name)
+	case isConcurrencyFull(l):
+		w.What += fmt.Sprintf(": %d of %d are held, %s", l.GetHeld(), l.GetLimit().GetConcurrency(), waiting)
+	case l.GetHoldMs() > 0:
+		w.What += fmt.Sprintf(": the server has asked for a pause, which ends %s, %s", ms(l.GetHoldMs()), waiting)
+		w.Remedy = fmt.Sprintf("if that is a mistake, end it with `volley limit resume %s`", name)
+	default:
+		if i := tightestRate(l); i >= 0 {
+			w.What += ": " + render.Rate(l.GetLimit().GetRates()[i])
+			if l.GetLimit().GetKeyed() {
+				w.What += " for each key"
+			}
+			if spent = render.UsedUp(l, i); spent {
+				w.What += " is used up"
+			}
+			w.What += ", " + waiting
+		} else {
+			w.What += ": " + waiting
+		}
+		if l.GetNextMs() > 0 {
+			w.What += ", next " + ms(l.GetNextMs())
+		}
+		if isSlowedDown(l) && !spent {
+			w.What += "; it " + describePace(l)
+			w.Remedy = paceRemedy(l)
+		}
+	}
+	return w
+}
+
+// tightestRate returns the index of the most used rate, or -1 if there is none.
+func tightestRate(l *volleyv1.LimitInfo) int {
+	best := -1
+	for i := range l.GetLimit().GetRates() {
+		if best < 0 || usedFraction(l, i) > usedFraction(l, best) {
+			best = i
+		}
+	}
+	return best
+}
+
+// usedFraction returns the used fraction of a rate, or 0 if it is unknown.
+func usedFraction(l *volleyv1.LimitInfo, rate int) float64 {
+	rates := l.GetLimit().GetRates()
+	if rate < 0 || len(l.GetUsed()) != len(rates) {
+		return 0
+	}
+	return float64(l.GetUsed()[rate]) / float64(max(rates[rate].GetAmount(), 1))
+}

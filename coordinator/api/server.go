@@ -1,0 +1,174 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package api
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/volley-batch/volley/coordinator/blob"
+	"github.com/volley-batch/volley/coordinator/dispatch"
+	"github.com/volley-batch/volley/coordinator/engine"
+	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/credential"
+	"github.com/volley-batch/volley/internal/secret"
+	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// Engine is what the API needs of the engine.
+type Engine interface {
+	Do(ctx context.Context, e *journalv1.Entry) (state.Result, error)
+	View(ctx context.Context, f func(*state.State)) error
+	ViewLocal(ctx context.Context, f func(*state.State)) error
+	// CheckSpace returns an error if the disk has no room for new work.
+	CheckSpace() error
+}
+
+// Peers gives access to the blobs of the other coordinators.
+type Peers interface {
+	// Fetch downloads a blob that this coordinator lacks. It returns
+	// blob.ErrNotFound if no peer that answered has it.
+	Fetch(ctx context.Context, digest []byte) error
+	// Replicate returns once a majority of the coordinators has each of the
+	// blobs. This coordinator must have all of them.
+	Replicate(ctx context.Context, digests [][]byte) error
+}
+
+// Workers is what the API needs of the worker sessions.
+type Workers interface {
+	LastHeard(worker uint32) (connected bool, at time.Time)
+	Activity(worker uint32) dispatch.Activity
+	// Disk returns the disk shortage that keeps a worker from starting tasks, or
+	// nil.
+	Disk(worker uint32) *volleyv1.DiskShortage
+	Task(worker uint32, task dispatch.TaskRef) dispatch.TaskActivity
+	// Preempt tells a worker that its machine will be reclaimed. It returns false
+	// if the worker is not connected.
+	Preempt(worker uint32, in time.Duration) bool
+	// NotReady returns the workers that a multi-node job is waiting for to start.
+	NotReady(job uint64) []uint32
+	ReadLog(ctx context.Context, worker uint32, req *volleyv1.LogRequest, send func([]byte) error) error
+	// OutputStores returns the workers that can read the logs that other workers
+	// uploaded to an object store.
+	OutputStores(except uint32) []uint32
+}
+
+// Config of a Server.
+type Config struct {
+	Engine  Engine
+	Workers Workers
+	Blobs   *blob.Store
+	Version string
+	// Peers is nil for a single coordinator.
+	Peers Peers
+	// Info adds the fields of GetServerInfo that only the coordinator's server
+	// knows. May be nil.
+	Info func(*volleyv1.GetServerInfoResponse)
+	// Gossip adds the gossip view of the nodes to the response of ListNodes. May
+	// be nil.
+	Gossip func(*volleyv1.ListNodesResponse)
+	// User identifies the caller. By default it trusts the name that the caller
+	// sends.
+	User func(ctx context.Context) (string, error)
+	// Permits grants permits and reports the live usage of limits. May be nil.
+	Permits Permits
+	// Secrets encrypts the secrets of jobs. If it is nil, jobs with secrets are
+	// rejected.
+	Secrets *secret.Keeper
+}
+
+// Server assembles the gRPC services for clients. It is safe for concurrent
+// use.
+type Server struct {
+	Blobs   *BlobService
+	Outputs *OutputStore
+	Watches *WatchService
+
+	jobs    jobService
+	cluster *clusterService
+	nodes   *nodeService
+	queues  *queueService
+	limits  *limitService
+
+	hub    *hub
+	points *pointCache
+}
+
+// jobService implements JobService, with one type for each group of calls.
+type jobService struct {
+	// Not the Unimplemented type, whose methods would collide with those below.
+	// A call that none of them implements is a compile error.
+	volleyv1.UnsafeJobServiceServer
+
+	*submitter
+	*jobController
+	*jobDescriber
+	*jobLister
+	*resultLister
+	*explainer
+	*logService
+	*WatchService
+}
+
+// New returns a server for the given engine and workers.
+func New(c Config) *Server {
+	if c.User == nil {
+		c.User = credential.User
+	}
+	var (
+		started   = time.Now()
+		hub       = newHub(c.Engine)
+		points    = newPointCache()
+		followers = newFollowers()
+		blobs     = &BlobService{engine: c.Engine, store: c.Blobs, peers: c.Peers}
+		outputs   = &OutputStore{engine: c.Engine, blobs: blobs}
+		watches   = &WatchService{engine: c.Engine, hub: hub, followers: followers}
+		fetcher   = &logFetcher{workers: c.Workers, started: started}
+		planner   = &planner{engine: c.Engine, points: points, slots: make(chan struct{}, maxPlanning)}
+	)
+	return &Server{
+		Blobs: blobs, Outputs: outputs, Watches: watches, hub: hub, points: points,
+		jobs: jobService{
+			submitter:     &submitter{engine: c.Engine, planner: planner, blobs: blobs, outputs: outputs, secrets: c.Secrets, user: c.User},
+			jobController: &jobController{engine: c.Engine},
+			jobDescriber:  &jobDescriber{engine: c.Engine, workers: c.Workers, points: points, outputs: outputs, logs: fetcher},
+			jobLister:     &jobLister{engine: c.Engine, user: c.User},
+			resultLister:  &resultLister{engine: c.Engine, points: points, outputs: outputs},
+			explainer:     &explainer{engine: c.Engine, workers: c.Workers, permits: c.Permits},
+			logService:    &logService{engine: c.Engine, hub: hub, followers: followers, fetcher: fetcher},
+			WatchService:  watches,
+		},
+		cluster: &clusterService{engine: c.Engine, workers: c.Workers, version: c.Version, started: started, info: c.Info, gossip: c.Gossip},
+		nodes:   &nodeService{engine: c.Engine, workers: c.Workers},
+		queues:  &queueService{engine: c.Engine},
+		limits:  &limitService{engine: c.Engine, permits: c.Permits, user: c.User},
+	}
+}
+
+// Register adds the services to a gRPC server.
+func (s *Server) Register(r grpc.ServiceRegistrar) {
+	volleyv1.RegisterJobServiceServer(r, &s.jobs)
+	volleyv1.RegisterClusterServiceServer(r, s.cluster)
+	volleyv1.RegisterBlobServiceServer(r, s.Blobs)
+	volleyv1.RegisterNodeServiceServer(r, s.nodes)
+	volleyv1.RegisterQueueServiceServer(r, s.queues)
+	volleyv1.RegisterLimitServiceServer(r, s.limits)
+}
+
+// Release passes the effects of a durable batch to the watchers of jobs, see
+// engine.Release.
+func (s *Server) Release(_ *state.State, effects []state.Effect) { s.hub.release(effects) }
+
+// Reset ends all watches and drops cached points. Call it on loss of
+// leadership: the next state may have other jobs under the same numbers. It
+// does not block.
+func (s *Server) Reset() {
+	s.hub.reset(toStatus(engine.ErrNotLeader))
+	s.points.clear()
+}
+
+// Close ends all watches. It does not wait for their calls to return.
+func (s *Server) Close() { s.hub.close() }
