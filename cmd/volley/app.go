@@ -63,7 +63,7 @@ func (a *app) printError(w io.Writer, status int, err error) {
 	}
 	fmt.Fprintf(w, "%s %s\n", s.Red("volley:"), strings.TrimRight(err.Error(), "\n"))
 	if e, ok := errors.AsType[*usageError](err); ok && e.command != "" {
-		fmt.Fprintf(w, "`%s --help` says more\n", e.command)
+		fmt.Fprintf(w, "`%s --help` shows the usage\n", e.command)
 	}
 	if status == exitUnreachable && a.addr() != "" && client.Kind(err) == client.Unreachable {
 		fmt.Fprintln(w, "start one with `volley dev` or `volley coordinator`, or leave out --coordinator and VOLLEY_ADDR to use ./.volley")
@@ -349,7 +349,7 @@ func printMigrationProgress(stderr io.Writer) func(moved, total uint64) {
 	return func(moved, total uint64) {
 		if time.Now().After(next) {
 			next = time.Now().Add(every)
-			fmt.Fprintf(stderr, "moving the results of earlier jobs into files, once: %s of %s\n", render.Bytes(int64(moved)), render.Bytes(int64(total)))
+			fmt.Fprintf(stderr, "one-time migration of earlier jobs' results into files: %s of %s\n", render.Bytes(int64(moved)), render.Bytes(int64(total)))
 		}
 	}
 }

@@ -129,8 +129,8 @@ func runUntilIdle(ctx context.Context, a *app, n sessionOptions) (err error) {
 		log.Info("not needed: another command runs the tasks", "dir", a.dir)
 		return nil
 	}
-	log.Info("continuing the jobs of a command that has ended", "dir", a.dir)
-	defer func() { log.Info("ends", "error", err) }()
+	log.Info("resuming the jobs of a command that has exited", "dir", a.dir)
+	defer func() { log.Info("background process exiting", "error", err) }()
 	tick := time.NewTicker(idleFor / 4)
 	defer tick.Stop()
 	var quiet, still time.Time
@@ -163,7 +163,7 @@ func runUntilIdle(ctx context.Context, a *app, n sessionOptions) (err error) {
 		}
 		// From here on nothing starts, unless something has begun this moment.
 		over, cancel := context.WithCancelCause(ctx)
-		cancel(errors.New("it goes on"))
+		cancel(errors.New("tasks are still running"))
 		if _, err := s.embedded.Leave(over, now.Sub(still) < stuckFor, func() {}); err == nil {
 			return nil
 		}

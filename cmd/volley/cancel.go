@@ -63,7 +63,7 @@ func cancelOne(ctx context.Context, stdout io.Writer, s *session, id, reason str
 	}
 	// Not an error: the job has ended, which is what was asked for.
 	if client.Terminal(d.Job.State) {
-		fmt.Fprintf(stdout, "job %s has ended already: %s\n", id, render.Enum(d.Job.State))
+		fmt.Fprintf(stdout, "job %s has already ended: %s\n", id, render.Enum(d.Job.State))
 		return nil
 	}
 	do, done := s.Cancel, "cancelled"
@@ -87,5 +87,5 @@ func stillRunningHint(ctx context.Context, s *session, id string, terminate bool
 	if n == 0 {
 		return ""
 	}
-	return fmt.Sprintf("; %s still running: `volley cancel --terminate %s` stops what runs", render.Plural(n, "task"), id)
+	return fmt.Sprintf("; %s still running: `volley cancel --terminate %s` stops running tasks", render.Plural(n, "task"), id)
 }

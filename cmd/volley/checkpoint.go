@@ -384,7 +384,7 @@ func newCheckpointPinCommand(a *app, store *string) *cobra.Command {
 				if err := l.repo.Pin(cmd.Context(), line, number, !off); err != nil {
 					return l.notFoundError(err, number)
 				}
-				a.printf("checkpoint %d %s\n", number, map[bool]string{false: "stays", true: "stays as long as the job's rules say"}[off])
+				a.printf("checkpoint %d %s\n", number, map[bool]string{false: "pinned", true: "unpinned"}[off])
 				return nil
 			})
 		},

@@ -76,7 +76,7 @@ func commitCheckpoint(ctx context.Context, a *app, note map[string]any) (uint64,
 		if client.Kind(err) != client.Unreachable || a.getenv("VOLLEY_CHECKPOINT_RANKS") == "" {
 			return n, err
 		}
-		a.logger().Warn("asking again", "error", err)
+		a.logger().Warn("worker unreachable; retrying the commit", "error", err)
 		select {
 		case <-time.After(time.Second):
 		case <-ctx.Done():

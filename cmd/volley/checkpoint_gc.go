@@ -48,7 +48,7 @@ except for pinned checkpoints.`,
 					return err
 				}
 				if forgotten > 0 {
-					a.printf("%s of forgotten jobs %s\n", render.Plural(forgotten, "checkpoint"), map[bool]string{false: "deleted", true: "to be deleted"}[dry])
+					a.printf("%s of deleted jobs %s\n", render.Plural(forgotten, "checkpoint"), map[bool]string{false: "removed", true: "to be removed"}[dry])
 				}
 				amount := func(x checkpoint.Amount) string {
 					return fmt.Sprintf("%s, %s", render.Plural(x.Blocks, "block"), render.Bytes(x.Bytes))
@@ -56,7 +56,7 @@ except for pinned checkpoints.`,
 				a.printf("in use: %s, of %s\n", amount(c.Live), render.Plural(c.Checkpoints, "checkpoint"))
 				a.printf("%s: %s\n", map[bool]string{false: "deleted", true: "to be deleted now"}[dry], amount(c.Deleted))
 				a.printf("unused, deleted in a day: %s\n", amount(c.Condemned.Plus(c.Waiting)))
-				a.printf("in no checkpoint yet, kept for now: %s\n", amount(c.Young))
+				a.printf("not in a checkpoint yet, kept for now: %s\n", amount(c.Young))
 				return collectOutput(cmd.Context(), a, s, objects, dry)
 			})
 		},
@@ -157,6 +157,6 @@ func collectOutput(ctx context.Context, a *app, s *session, objects objstore.Sto
 			return err
 		}
 	}
-	a.printf("output of tasks: %s of known jobs, %s of forgotten ones %s\n", render.Bytes(live), render.Bytes(dead), map[bool]string{false: "deleted", true: "to be deleted"}[dry])
+	a.printf("output of tasks: %s of existing jobs, %s of deleted ones %s\n", render.Bytes(live), render.Bytes(dead), map[bool]string{false: "removed", true: "to be removed"}[dry])
 	return nil
 }

@@ -156,12 +156,12 @@ func serveCluster(ctx context.Context, c coordinator.Config) (err error) {
 }
 
 func serveUntilSignal(ctx context.Context, s *coordinator.Server, c coordinator.Config) error {
-	c.Logger.Info("coordinator serves", "address", s.Addr(), "data", c.DataDir, "version", version())
+	c.Logger.Info("coordinator started", "address", s.Addr(), "data", c.DataDir, "version", version())
 	notifyServiceManager(c.Logger, systemd.Ready)
 	select {
 	case <-ctx.Done():
 		notifyServiceManager(c.Logger, systemd.Stopping)
-		c.Logger.Info("coordinator stops", "reason", "signal")
+		c.Logger.Info("coordinator stopping", "reason", "signal")
 		return nil
 	case err := <-s.Err():
 		return err
@@ -196,7 +196,7 @@ func inUseError(listen string, err error) error {
 	case errors.Is(err, coordinator.ErrMetrics):
 		return &client.Error{Kind: client.Refused, Err: coordinator.ErrMetrics, Msg: err.Error() + "; choose another address with --http, or none with --http off"}
 	case errors.Is(err, syscall.EADDRINUSE):
-		return &client.Error{Kind: client.Refused, Err: syscall.EADDRINUSE, Msg: listen + " is taken: another process listens there; stop it, or choose another address with --listen"}
+		return &client.Error{Kind: client.Refused, Err: syscall.EADDRINUSE, Msg: listen + " is in use: another process listens there; stop it, or choose another address with --listen"}
 	case errors.Is(err, journal.ErrLocked):
 		// Do not wrap err: it would map to the exit status for machine faults.
 		return &client.Error{Kind: client.Refused, Err: journal.ErrLocked, Msg: err.Error()}

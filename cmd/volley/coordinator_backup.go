@@ -33,7 +33,7 @@ func newCoordinatorSnapshotCommand(a *app) *cobra.Command {
 func runSnapshot(ctx context.Context, a *app, path string) (err error) {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if errors.Is(err, fs.ErrExist) {
-		return usagef("%s exists, and a backup replaces nothing: name another file, or remove it", path)
+		return usagef("%s exists, and a backup never overwrites a file: name another file, or remove it", path)
 	}
 	if err != nil {
 		return usagef("%w", err)

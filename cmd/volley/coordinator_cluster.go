@@ -91,7 +91,7 @@ func (o *enrolOptions) check() error {
 	}
 	if exists, err := pki.Exists(filepath.Join(o.data, identityDir)); err != nil || exists {
 		if err == nil {
-			err = &client.Error{Kind: client.Refused, Msg: o.data + " belongs to a cluster already: start it with `volley coordinator --data " + o.data + " --listen HOST:PORT`, or choose another directory"}
+			err = &client.Error{Kind: client.Refused, Msg: o.data + " already belongs to a cluster: start it with `volley coordinator --data " + o.data + " --listen HOST:PORT`, or choose another directory"}
 		}
 		return err
 	}
@@ -251,7 +251,7 @@ func loadClusterConfig(o coordinatorOptions, c *coordinator.Config) (bool, error
 	advertise := o.advertise
 	if host, _, _ := net.SplitHostPort(o.listen); advertise == "" {
 		if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
-			return false, usagef("--listen %s: name with --advertise the address by which others reach this coordinator", o.listen)
+			return false, usagef("--listen %s: give --advertise with the address at which others reach this coordinator", o.listen)
 		}
 	}
 	c.Cluster = &coordinator.Cluster{NodeID: id.Name, Advertise: advertise, Join: len(m.Seeds) > 0, Seeds: m.Seeds}

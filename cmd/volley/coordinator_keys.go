@@ -202,11 +202,11 @@ func (r *keyRotation) runStep(ctx context.Context) (done bool, err error) {
 func stepText(s volleyv1.GossipKeyStep) string {
 	switch s {
 	case volleyv1.GossipKeyStep_GOSSIP_KEY_STEP_INSTALL:
-		return "a new key is made"
+		return "new key created"
 	case volleyv1.GossipKeyStep_GOSSIP_KEY_STEP_USE:
-		return "all send with the new key"
+		return "all members send with the new key"
 	default:
-		return "the old key is dropped"
+		return "old key removed"
 	}
 }
 
@@ -214,5 +214,5 @@ func stepPurpose(s volleyv1.GossipKeyStep) string {
 	if s == volleyv1.GossipKeyStep_GOSSIP_KEY_STEP_USE {
 		return "send with the new key"
 	}
-	return "drop the old key"
+	return "remove the old key"
 }

@@ -119,7 +119,7 @@ join with a new directory.`,
 					return err
 				}
 				if leads != "" {
-					a.printf("coordinator %s led; %s leads in its place\n", args[0], render.Clean(leads))
+					a.printf("coordinator %s was the leader; %s is the leader now\n", args[0], render.Clean(leads))
 				}
 				a.printf("coordinator %s has left the cluster\n", args[0])
 				return nil
@@ -141,7 +141,7 @@ func newCoordinatorTransferCommand(a *app) *cobra.Command {
 				if err := c.TransferLeadership(cmd.Context()); err != nil {
 					return err
 				}
-				a.printf("another coordinator leads\n")
+				a.printf("leadership transferred\n")
 				return nil
 			})
 		},

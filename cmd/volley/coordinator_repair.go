@@ -60,7 +60,7 @@ func runRepair(ctx context.Context, a *app, data, join string) error {
 		m.Seeds = client.Addrs(join)
 	}
 	if len(m.Seeds) == 0 {
-		return usagef("--join is missing: this coordinator began the cluster and knows no address of another; name one")
+		return usagef("--join is missing: this coordinator created the cluster and knows no other's address; give one")
 	}
 	// The certificate may have expired while the coordinator was down.
 	id, err := renewOwnIdentity(ca, dir)
@@ -78,7 +78,7 @@ func runRepair(ctx context.Context, a *app, data, join string) error {
 	if err != nil {
 		return inUseError("", err)
 	}
-	a.printf("the damaged journal of coordinator %s is in %s; start it, and the others fill the new one\n", id.Name, aside)
+	a.printf("the damaged journal of coordinator %s is in %s; start it, and the others will fill the new one\n", id.Name, aside)
 	return nil
 }
 
@@ -97,11 +97,11 @@ func checkRepairAllowed(ctx context.Context, o client.Options, name string) erro
 	self := slices.IndexFunc(r.GetCoordinators(), func(m *volleyv1.Coordinator) bool { return m.GetId() == name })
 	switch {
 	case self < 0:
-		return &client.Error{Kind: client.Refused, Msg: fmt.Sprintf("coordinator %s was taken out of the cluster: join with a new directory", name)}
+		return &client.Error{Kind: client.Refused, Msg: fmt.Sprintf("coordinator %s was removed from the cluster: join with a new directory", name)}
 	case r.GetCoordinators()[self].GetLeader():
-		return &client.Error{Kind: client.Refused, Msg: fmt.Sprintf("coordinator %s runs, and leads: it is not this directory that is damaged", name)}
+		return &client.Error{Kind: client.Refused, Msg: fmt.Sprintf("coordinator %s is running and is the leader: this directory is not the damaged one", name)}
 	case r.GetCoordinators()[self].GetUnreachable() == "":
-		return &client.Error{Kind: client.Refused, Msg: fmt.Sprintf("coordinator %s runs: stop it first", name)}
+		return &client.Error{Kind: client.Refused, Msg: fmt.Sprintf("coordinator %s is running: stop it first", name)}
 	}
 	return nil
 }

@@ -88,7 +88,7 @@ func runDev(ctx context.Context, a *app, listen string, jobs int, fake, keep str
 	}
 	defer func() { err = errors.Join(err, in.Close()) }()
 	if !in.Owner() {
-		return &client.Error{Kind: client.Refused, Msg: "another process works in " + dir + " already; stop it first"}
+		return &client.Error{Kind: client.Refused, Msg: "another process is using " + dir + "; stop it first"}
 	}
 	a.signals.working.Store(&localWorker{in, sessionOptions{capacity: &volleyv1.Resources{CpuMilli: int64(jobs) * 1000}, fakeGPUs: fake, maxOutput: kept}})
 	serves = true

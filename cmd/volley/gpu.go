@@ -222,7 +222,7 @@ func forEachGPU(ctx context.Context, a *app, uuids []string, do func(context.Con
 			case err == nil:
 				text := fmt.Sprintf("%s of %s is %s", render.Clean(d.GetUuid()), render.Clean(d.GetNode()), render.Enum(d.State))
 				if n := len(d.GetTasks()); n > 0 && d.State == volleyv1.DeviceState_DEVICE_STATE_CORDONED {
-					text += "; " + render.Plural(n, "task") + " there may end"
+					text += "; " + render.Plural(n, "task") + " on it may finish"
 				}
 				fmt.Fprintln(a.out, text)
 			case errs != nil:

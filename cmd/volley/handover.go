@@ -61,17 +61,17 @@ func otherActiveJobs(ctx context.Context, s *session, own []string) (ids []strin
 
 func waitingForOthersText(ids []string) string {
 	if len(ids) == 1 {
-		return fmt.Sprintf("job %s of another command is still running here: waiting for it; Ctrl-C stops it and hands it back", ids[0])
+		return fmt.Sprintf("job %s of another command is still running here: waiting for it; Ctrl-C stops and requeues its tasks", ids[0])
 	}
-	return fmt.Sprintf("jobs %s of other commands are still running here: waiting for them; Ctrl-C stops them and hands them back", strings.Join(ids, ", "))
+	return fmt.Sprintf("jobs %s of other commands are still running here: waiting for them; Ctrl-C stops and requeues their tasks", strings.Join(ids, ", "))
 }
 
 func handedBackText(ids []string) string {
 	list := strings.Join(ids, " ")
 	if len(ids) == 1 {
-		return fmt.Sprintf("job %s was running here too: it is stopped and handed back, and goes on with its command or with `volley wait %s`", list, list)
+		return fmt.Sprintf("job %s was running here too: its tasks were stopped and requeued; it resumes with its own command or with `volley wait %s`", list, list)
 	}
-	return fmt.Sprintf("jobs %s were running here too: they are stopped and handed back, and go on with their commands or with `volley wait %s`", strings.Join(ids, ", "), list)
+	return fmt.Sprintf("jobs %s were running here too: their tasks were stopped and requeued; they resume with their own commands or with `volley wait %s`", strings.Join(ids, ", "), list)
 }
 
 // warnNoWorker points out unfinished jobs while no process runs the directory's tasks, as after

@@ -102,7 +102,7 @@ func (o *limitFlags) apply(c *cobra.Command, l *volleyv1.Limit) error {
 	}
 	if c.Flags().Changed("burst") {
 		if got := ratespec.SetBurst(l, o.burst); got < o.burst {
-			return usagef("--burst %d: no rate of the limit permits so many: %s", o.burst, limitSettingsText(l))
+			return usagef("--burst %d: it exceeds the amount of every rate of the limit: %s", o.burst, limitSettingsText(l))
 		}
 	}
 	if len(l.GetRates()) == 0 && l.GetConcurrency() == 0 {

@@ -174,7 +174,7 @@ func runPermitted(a *app, name string, args []string, p *taskclient.Permit) erro
 			}
 		case <-lost:
 			lost = nil
-			fmt.Fprintf(a.err, "volley: the slot of limit %s is lost: the command is killed\n", name)
+			fmt.Fprintf(a.err, "volley: the slot of limit %s was lost: killing the command\n", name)
 			if cmd.Process.Signal(syscall.SIGSTOP) == nil { // else it has ended
 				killTree(cmd.Process.Pid)
 			}
@@ -222,7 +222,7 @@ func permitDialer(ctx context.Context, a *app) (func() (net.Conn, error), func()
 		return nil, nil, err
 	}
 	taker, close := limit.Connect(func(ctx context.Context) (limit.Stream, error) { return s.Permits(ctx) }, func(err error) {
-		a.logger().Error("no permits are given", "error", err)
+		a.logger().Error("cannot get permits", "error", err)
 	})
 	var doors sync.WaitGroup
 	dial := func() (net.Conn, error) {

@@ -18,5 +18,5 @@ func TestLimitRunKillsAll(t *testing.T) {
 	p := startLimit(t, socket, "run", "one", "--", "/bin/sh", "-c", `sh -c ': > `+ready+`; while :; do sleep 1; done'; echo no`)
 	waittest.File(t, ready)
 	close(l.lost)
-	p.want(t, 137, "", "the slot of limit one is lost")
+	p.want(t, 137, "", "the slot of limit one was lost")
 }

@@ -194,5 +194,5 @@ func TestLimitRun(t *testing.T) {
 	p = run(`: > ` + ready + `lost; while :; do sleep 0.01; done`)
 	waittest.File(t, ready+"lost")
 	close(l.lost)
-	p.want(t, 137, "", "the slot of limit one is lost")
+	p.want(t, 137, "", "the slot of limit one was lost")
 }

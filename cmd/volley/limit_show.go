@@ -82,21 +82,21 @@ func (p limitPage) write(w io.Writer, l *volleyv1.LimitInfo, now time.Time) erro
 		t.Add("held", heldText(l)+" at once")
 	}
 	if l.GetLimit().GetShadow() {
-		t.Add("shadow", render.Count(l.GetWouldWait())+" would have waited for the rates, and did not")
+		t.Add("shadow", render.Count(l.GetWouldWait())+" would have waited for the rates")
 	}
 	if l.GetLimit().GetKeyed() {
 		t.Add("keys", render.Count(uint64(l.GetKeys()))+" in use")
 	}
 	switch pace := paceText(l); {
 	case pace != "" && l.GetLimit().GetAdaptive():
-		t.Add("pace", pace+" of the rates: adaptive, rises while nothing is refused")
+		t.Add("pace", pace+" of the rates: adaptive, rises while no request is refused")
 	case pace != "":
 		t.Add("pace", pace+" of the rates: the server has refused requests")
 	case l.GetLimit().GetAdaptive():
 		t.Add("pace", "adaptive: slower when the server refuses requests")
 	}
 	if us := l.GetSpacingUs(); us > 0 {
-		t.Add("answers", "take long enough for a permit every "+render.Duration(time.Duration(us)*time.Microsecond)+" at most")
+		t.Add("answers", "response times allow a permit every "+render.Duration(time.Duration(us)*time.Microsecond)+" at most")
 	}
 	t.Add("next permit", nextPermit(l, now))
 	t.Add("permits", fmt.Sprintf("%s given, %s waiting now", render.Count(l.GetGranted()), render.Count(l.GetWaiting())))

@@ -86,7 +86,7 @@ func TestLimitModes(t *testing.T) {
 		{"shadow", &volleyv1.LimitInfo{Used: []uint64{5}, NextMs: 500, WouldWait: 1234, PaceMilli: 1000, Limit: &volleyv1.Limit{Shadow: true, Rates: []*volleyv1.Rate{{Amount: 10, WindowMs: 1000}}}}, "OPEN", []string{"shadow       1,234 would have waited", "next permit  now\n"}},
 		{"slow", &volleyv1.LimitInfo{Used: []uint64{5}, PaceMilli: 490, Limit: &volleyv1.Limit{Rates: []*volleyv1.Rate{{Amount: 10, WindowMs: 1000}}}}, "OPEN", []string{"pace         49% of the rates: the server"}},
 		{"adaptive", &volleyv1.LimitInfo{Used: []uint64{5}, PaceMilli: 100, Limit: &volleyv1.Limit{Adaptive: true, Rates: []*volleyv1.Rate{{Amount: 10, WindowMs: 1000}}}}, "OPEN", []string{"pace         10% of the rates: adaptive"}},
-		{"slow answers", &volleyv1.LimitInfo{SpacingUs: 250_000, Limit: &volleyv1.Limit{Adaptive: true, Target: 4, Rates: []*volleyv1.Rate{{Amount: 10, WindowMs: 1000}}}}, "OPEN", []string{"answers      take long enough for a permit every 250ms at most"}},
+		{"slow answers", &volleyv1.LimitInfo{SpacingUs: 250_000, Limit: &volleyv1.Limit{Adaptive: true, Target: 4, Rates: []*volleyv1.Rate{{Amount: 10, WindowMs: 1000}}}}, "OPEN", []string{"answers      response times allow a permit every 250ms at most"}},
 		{"keyed", &volleyv1.LimitInfo{Used: []uint64{10}, Keys: 12, Limit: &volleyv1.Limit{Keyed: true, Rates: []*volleyv1.Rate{{Amount: 10, WindowMs: hour}}}}, "OPEN", []string{"10 in 1h for each key\n", "keys         12 in use\n"}},
 	} {
 		if got := limitState(tt.info); got != tt.state {

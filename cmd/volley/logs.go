@@ -194,7 +194,7 @@ func readAcrossHandovers(ctx context.Context, s *session, ref client.Ref, read f
 		}
 		if n > 0 {
 			return &client.Error{Kind: client.Unreachable, Err: err, Msg: fmt.Sprintf(
-				"the process that ran %s has left, and stopped it; `volley logs -f %s` follows its next attempt", ref, ref)}
+				"the process that ran %s has exited and stopped it; `volley logs -f %s` follows its next attempt", ref, ref)}
 		}
 		select {
 		case <-time.After(logsHandoverDelay):

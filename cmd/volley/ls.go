@@ -271,7 +271,7 @@ func exitCell(t *volleyv1.Attempt) string {
 func reasonCell(c *volleyv1.Child) string {
 	switch {
 	case c.ReusedFrom != "":
-		return "taken over from " + c.ReusedFrom
+		return "reused from " + c.ReusedFrom
 	case c.State != volleyv1.JobState_JOB_STATE_FAILED:
 		return ""
 	case len(c.Attempts) == 0:

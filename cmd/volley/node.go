@@ -101,7 +101,7 @@ The machines stay up, and take work again when the time is over.`,
 			}
 			return forEachNode(cmd.Context(), a, args, func(ctx context.Context, s *session, name string) (string, error) {
 				_, err := s.Preempt(ctx, name, in)
-				return "was told that it goes in " + render.Duration(in), err
+				return "got a termination notice: it ends in " + render.Duration(in), err
 			})
 		},
 	}
@@ -150,13 +150,13 @@ func awaitResumed(ctx context.Context, s *session, n *volleyv1.Node) (string, er
 		}
 	}
 	if n.GetState() != volleyv1.NodeState_NODE_STATE_DRAINING {
-		return "takes work again" + offlineSuffix(n), nil
+		return "accepts work again" + offlineSuffix(n), nil
 	}
-	why := "its worker is stopping, or its machine is about to go away"
+	why := "its worker is stopping, or its machine is about to be terminated"
 	if left := render.Left(n, time.Now()); left != "" {
-		why = "its machine goes away " + left
+		why = "its machine is terminated " + left
 	}
-	return "", &client.Error{Kind: client.Refused, Msg: fmt.Sprintf("node %s takes no work: %s", render.Clean(n.GetName()), why)}
+	return "", &client.Error{Kind: client.Refused, Msg: fmt.Sprintf("node %s accepts no work: %s", render.Clean(n.GetName()), why)}
 }
 
 func newNodeRmCommand(a *app) *cobra.Command {
@@ -172,7 +172,7 @@ added again, without its drain.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return forEachNode(cmd.Context(), a, args, func(ctx context.Context, s *session, name string) (string, error) {
 				_, err := s.RemoveNode(ctx, name)
-				return "is forgotten", err
+				return "is removed", err
 			})
 		},
 	}
@@ -223,20 +223,20 @@ func drainNodes(ctx context.Context, a *app, names []string, o drainOptions) err
 
 // drainText says how far a drain is.
 func drainText(n *volleyv1.Node, now time.Time) string {
-	text := "drains: "
+	text := "is draining: "
 	switch {
 	case n.GetLeased() == 0:
 		return "is drained" + offlineSuffix(n)
 	case n.GetRunning() == 0:
-		text += render.Plural(n.GetLeased(), "task") + " to hand back"
+		text += render.Plural(n.GetLeased(), "task") + " to requeue"
 	default:
 		text += render.Plural(n.GetRunning(), "running task")
 	}
 	switch {
 	case n.GetDrainStopping():
-		text += ", told to stop"
+		text += ", being stopped"
 	case n.GetDrainDeadlineAt() > 0:
-		text += ", stopped at " + timeOfDay(n.GetDrainDeadlineAt(), now)
+		text += ", to be stopped at " + timeOfDay(n.GetDrainDeadlineAt(), now)
 	}
 	return text + offlineSuffix(n)
 }
@@ -281,7 +281,7 @@ func awaitDrained(ctx context.Context, stderr io.Writer, s *session, ids []strin
 			}
 			n := nodes[i]
 			if n.GetDrainSince() == 0 {
-				return &client.Error{Kind: client.Refused, Msg: fmt.Sprintf("node %s is not drained any more: it was resumed meanwhile", render.Clean(n.GetName()))}
+				return &client.Error{Kind: client.Refused, Msg: fmt.Sprintf("node %s is no longer draining: it was resumed", render.Clean(n.GetName()))}
 			}
 			left++
 			if text := drainText(n, time.Now()); said[id] != text {

@@ -190,7 +190,7 @@ func newQueueRmCommand(a *app) *cobra.Command {
 					err := s.DeleteQueue(cmd.Context(), name)
 					switch {
 					case err == nil:
-						fmt.Fprintf(a.out, "queue %s has its defaults again\n", name)
+						fmt.Fprintf(a.out, "queue %s is reset to the defaults\n", name)
 					case errs != nil:
 						a.printError(a.err, exitStatus(cmd.Context(), err), err)
 					default:

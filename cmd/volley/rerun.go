@@ -59,7 +59,7 @@ func runRerun(ctx context.Context, a *app, name string, all bool) error {
 		if d, err := s.Job(ctx, client.Ref{ID: ids[0]}); err == nil && d.Job.MultiNode {
 			noun = "rank"
 		}
-		fmt.Fprintf(a.out, "job %s: %s again\n", ids[0], render.Plural(n, noun))
+		fmt.Fprintf(a.out, "job %s: %s queued again\n", ids[0], render.Plural(n, noun))
 		if s.embedded != nil && !s.embedded.Working() {
 			fmt.Fprintf(a.err, "no worker runs in %s: `volley wait %s` runs it\n", s.embedded.Dir(), ids[0])
 		}

@@ -32,7 +32,7 @@ func newRmCommand(a *app) *cobra.Command {
 		Long: `Delete jobs that have ended, with their output, results, working directories and
 checkpoints. Name the jobs, or select them with flags.
 
-Results that another job has taken over stay with that job, and their output stays on
+Results that another job has reused stay with that job, and their output stays on
 disk until that job is deleted too. Jobs with pinned checkpoints are kept. Nodes
 that are not connected delete their files a week after they have reconnected.`,
 		Example:           "  volley rm 3 4\n  volley rm --older-than 7d\n  volley rm --all --state failed --dry-run",
@@ -243,7 +243,7 @@ func (c *jobCheckpoints) findDependents(ctx context.Context, s *session) error {
 		for _, d := range users {
 			for _, from := range d.GetSpec().GetCheckpoint().GetSources() {
 				if id := from.GetJobId(); len(c.histories[id]) > 0 {
-					c.keepReason[id] = refusedf("job %s has checkpoints that job %s begins with", id, d.Job.GetId())
+					c.keepReason[id] = refusedf("job %s has checkpoints that job %s starts from", id, d.Job.GetId())
 				}
 			}
 		}

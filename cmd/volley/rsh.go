@@ -51,7 +51,7 @@ func rshMain(args []string, in io.Reader, out, errs io.Writer, getenv func(strin
 	}
 	path := getenv("VOLLEY_SOCKET")
 	if path == "" {
-		return fail(errors.New("VOLLEY_SOCKET is not set: it works within the tasks of multi-node jobs only"))
+		return fail(errors.New("VOLLEY_SOCKET is not set: it works only in the tasks of multi-node jobs"))
 	}
 	conn, err := rsh.Dial(path, req)
 	if err != nil {

@@ -247,7 +247,7 @@ func (r *runner) submitOrJoin(ctx context.Context, sub client.Submission) (id st
 			return "", err
 		}
 		if p.SameWork && !r.options.dryRun {
-			fmt.Fprintf(r.messages, "job %s of this name is already doing this: following it\n", p.LiveJobId)
+			fmt.Fprintf(r.messages, "job %s of the same name is already doing this work: following it\n", p.LiveJobId)
 			return p.LiveJobId, nil
 		}
 	}
@@ -314,7 +314,7 @@ func (r *runner) followToEnd(ctx context.Context, id string) (resubmit bool, err
 	case errors.Is(err, progress.ErrStopped):
 		job, err = r.terminateAndWait(id, f, "Stopped at the first failed task", job)
 	case !mine && err != nil && errors.Is(context.Cause(ctx), errInterrupted):
-		fmt.Fprintf(r.messages, "interrupted: %s; job %s is that of another command and was not terminated\n", doneText(job), id)
+		fmt.Fprintf(r.messages, "interrupted: %s; job %s belongs to another command and was not terminated\n", doneText(job), id)
 		return false, errInterrupted
 	case mine && errors.Is(context.Cause(ctx), errInterrupted):
 		if job, err = r.terminateAndWait(id, f, reasonInterrupted, job); err == nil {
@@ -325,7 +325,7 @@ func (r *runner) followToEnd(ctx context.Context, id string) (resubmit bool, err
 		return false, err
 	}
 	if !mine && terminatedByOwnCommand(job) {
-		fmt.Fprintf(r.messages, "job %s was interrupted by the command that had started it, %s: this run goes on from there\n", id, doneText(job))
+		fmt.Fprintf(r.messages, "job %s was interrupted by the command that started it, %s: this run resumes from there\n", id, doneText(job))
 		return true, nil
 	}
 	ctx = context.WithoutCancel(ctx)
@@ -346,7 +346,7 @@ func (r *runner) terminateAbandonedRun(ctx context.Context, c *client.Client, na
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(r.messages, "job %s of the same name had not ended, %s: this run goes on from there\n", j.Id, doneText(j))
+		fmt.Fprintf(r.messages, "job %s of the same name had not ended, %s: this run resumes from there\n", j.Id, doneText(j))
 		if err := c.Terminate(ctx, j.Id, reasonSuperseded); err != nil && client.Kind(err) != client.Refused {
 			return err
 		}
@@ -405,7 +405,7 @@ func planText(p *volleyv1.PlanJobResponse, noun string) string {
 		add(p.NewPoints, "new")
 	}
 	add(p.Changed, "changed")
-	add(p.Failed, "failed or cut off before")
+	add(p.Failed, "failed or interrupted before")
 	text := render.Plural(p.Total, noun)
 	if len(parts) > 0 {
 		text += ": " + strings.Join(parts, ", ")
@@ -443,10 +443,10 @@ func (r *runner) printInterrupted(job *volleyv1.Job) error {
 		return r.printResult(context.Background(), job)
 	}
 	if r.format == render.FormatTable || r.format == render.FormatWide {
-		how := "run the same command to go on"
+		how := "run the same command to resume"
 		// The same command would run everything, and the one without --fresh reuse results of jobs before this one.
 		if r.options.fresh && (job.GetCounts().GetSucceeded() > 0 || r.file.Spec.GetCheckpoint() != nil) {
-			how = fmt.Sprintf("`volley rerun %s && volley wait %s` goes on", job.Id, job.Id)
+			how = fmt.Sprintf("`volley rerun %s && volley wait %s` resumes it", job.Id, job.Id)
 		}
 		fmt.Fprintf(r.messages, "interrupted: %s; %s\n", doneText(job), how)
 	} else if err := r.printResult(context.Background(), job); err != nil {

@@ -110,7 +110,7 @@ func (s *session) Explain(ctx context.Context, ref client.Ref) (*volleyv1.Explai
 	e, err := s.Client.Explain(ctx, ref)
 	if err == nil && s.embedded != nil && !s.embedded.Working() && !client.Terminal(e.State) {
 		e.Tier = volleyv1.WaitTier_WAIT_TIER_NO_WORKERS
-		e.Reason = "no task runs now, because no worker runs in " + s.embedded.Dir()
+		e.Reason = "no task is running, because no worker runs in " + s.embedded.Dir()
 		e.Remedy = fmt.Sprintf("`volley wait %s` continues the job", ref.ID)
 	}
 	return e, err

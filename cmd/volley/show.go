@@ -144,7 +144,7 @@ func showJob(ctx context.Context, a *app, s *session, d *volleyv1.JobDetail) err
 	if c := d.Spec.GetCheckpoint(); c != nil {
 		when := "every " + render.Duration(cmp.Or(time.Duration(c.GetEveryMs())*time.Millisecond, saver.DefaultEvery))
 		if d.Job.MultiNode {
-			when = "when all ranks say so"
+			when = "when all ranks commit"
 		}
 		f.add("checkpoint", "%s, %s: `volley checkpoint ls %s`", cmp.Or(c.GetDir(), saver.DefaultDir), when, d.Job.GetId())
 	}
@@ -305,7 +305,7 @@ func savedText(s *volleyv1.Saving, now time.Time) string {
 	}
 	switch {
 	case s.Trouble == volleyv1.StoreTrouble_STORE_TROUBLE_AWAY:
-		return text + "; the store does not answer, and is tried again"
+		return text + "; the store is unreachable, retrying"
 	case s.Trouble != 0:
 		return fmt.Sprintf("%s; the store refuses to save more: %s; the log of the worker has its answer", text, troubleText(s.Trouble))
 	case s.UnsavedBytes == 0:
@@ -326,7 +326,7 @@ func troubleText(t volleyv1.StoreTrouble) string {
 	case volleyv1.StoreTrouble_STORE_TROUBLE_FULL:
 		return "no room left"
 	case volleyv1.StoreTrouble_STORE_TROUBLE_UNSUPPORTED:
-		return "it cannot do what is needed"
+		return "unsupported operation"
 	default:
 		return render.Enum(t) // of a later version
 	}
@@ -378,7 +378,7 @@ func addWorkdirFacts(f *facts, attempts []*volleyv1.Attempt) {
 // addTaskFacts are those that single jobs and tasks of arrays have in common.
 func addTaskFacts(f *facts, c *volleyv1.Child) {
 	if c.ReusedFrom != "" {
-		f.add("taken over", "from %s", reusedFromText(c))
+		f.add("reused", "from %s", reusedFromText(c))
 	}
 	if c.Metric != nil {
 		f.add("metric", "%s", render.Number(*c.Metric))
@@ -417,7 +417,7 @@ func gpuRequestText(r *volleyv1.Resources) string {
 	}
 	switch {
 	case g.GetAuto():
-		more = append(more, "as many tasks on one as fit")
+		more = append(more, "as many tasks per GPU as fit")
 	case g.GetMemoryBytes() > 0 && shared:
 		more = append(more, render.Bytes(g.GetMemoryBytes())+" of its memory")
 	case g.GetMemoryBytes() > 0:
@@ -512,11 +512,11 @@ func spotAdvice(a *volleyv1.SpotAdvice) string {
 	}
 	ms := func(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
 	between := inOneUnit(time.Duration(min(float64(time.Hour)/a.GetTakenPerHour(), 1<<62)))
-	machines := fmt.Sprintf("a Spot machine like its own is taken away after %s on average", between)
+	machines := fmt.Sprintf("Spot machines of this kind are reclaimed after %s on average", between)
 	if a.GetEveryMs() > 0 {
-		return fmt.Sprintf("checkpoint: {every: %s} would be best: one takes %s, and %s", inOneUnit(ms(a.GetEveryMs())), render.Duration(ms(a.GetCheckpointMs())), machines)
+		return fmt.Sprintf("checkpoint: {every: %s} would be best: a checkpoint takes %s, and %s", inOneUnit(ms(a.GetEveryMs())), render.Duration(ms(a.GetCheckpointMs())), machines)
 	}
-	return fmt.Sprintf("add checkpoint:, or use tasks of at most %s: they take %s, and %s, so that %.0f %% of the work is done again",
+	return fmt.Sprintf("add checkpoint:, or use tasks of at most %s: they take %s, and %s, so that %.0f %% of the work is repeated",
 		inOneUnit(ms(a.GetLengthMs())), inOneUnit(ms(a.GetTaskMs())), machines, 100*a.GetRepeated())
 }
 

@@ -21,7 +21,7 @@ func TestWhatIsAskedFor(t *testing.T) {
 		{gpuRequestText(&volleyv1.Resources{Gpu: 2, GpuRequest: &volleyv1.GpuRequest{Model: "H200", MemoryBytes: 40 << 30}}), "2 GPUs (H200, 40 GiB or more)"},
 		{gpuRequestText(&volleyv1.Resources{Gpu: 1, GpuRequest: &volleyv1.GpuRequest{ShareMilli: 250, MemoryBytes: 4 << 30}}), "1 GPU (0.25 of it, 4 GiB of its memory)"},
 		{gpuRequestText(&volleyv1.Resources{Gpu: 1, GpuRequest: &volleyv1.GpuRequest{MigProfile: "1g.18gb"}}), "1 GPU (MIG 1g.18gb)"},
-		{gpuRequestText(&volleyv1.Resources{Gpu: 1, GpuRequest: &volleyv1.GpuRequest{Auto: true}}), "1 GPU (as many tasks on one as fit)"},
+		{gpuRequestText(&volleyv1.Resources{Gpu: 1, GpuRequest: &volleyv1.GpuRequest{Auto: true}}), "1 GPU (as many tasks per GPU as fit)"},
 		{placementText(nil), ""},
 		{placementText(&volleyv1.Placement{Pool: "a", Zone: "z", Labels: []*volleyv1.Label{{Key: "k", Value: "v"}}, Strategy: volleyv1.PlacementStrategy_PLACEMENT_STRATEGY_SPREAD}), "pool a, zone z, k=v, spread"},
 		{multiNodeText(nil), ""},
@@ -92,10 +92,10 @@ func TestSpotAdvice(t *testing.T) {
 	t.Parallel()
 	for want, a := range map[string]*volleyv1.SpotAdvice{
 		"": nil,
-		"checkpoint: {every: 12m} would be best: one takes 30s, and a Spot machine like its own is taken away after 150m on average": {
+		"checkpoint: {every: 12m} would be best: a checkpoint takes 30s, and Spot machines of this kind are reclaimed after 150m on average": {
 			TakenPerHour: 0.4, Taken: 12, TaskMs: 4 * 3600_000, CheckpointMs: 30_000, EveryMs: 735_000,
 		},
-		"add checkpoint:, or use tasks of at most 15m: they take 60m, and a Spot machine like its own is taken away after 150m on average, so that 23 % of the work is done again": {
+		"add checkpoint:, or use tasks of at most 15m: they take 60m, and Spot machines of this kind are reclaimed after 150m on average, so that 23 % of the work is repeated": {
 			TakenPerHour: 0.4, Taken: 12, TaskMs: 3600_000, Repeated: 0.23, LengthMs: 871_000,
 		},
 	} {

@@ -82,13 +82,13 @@ func (h *signalHandler) killLocalTasks() {
 		return
 	}
 	n, others := w.instance.Kill()
-	how := "run the same command to go on"
+	how := "run the same command to resume"
 	if w.options.fresh {
-		how = "the same command begins again"
+		how = "the same command starts over"
 	}
 	switch n {
 	case 0:
-		fmt.Fprintln(h.stderr, "left at once; "+how)
+		fmt.Fprintln(h.stderr, "exited immediately; "+how)
 	case 1:
 		fmt.Fprintln(h.stderr, "1 task was killed; "+how)
 	default:

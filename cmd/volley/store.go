@@ -71,7 +71,7 @@ func openWorkerStore(ctx context.Context, a *app, where string) (objstore.Store,
 		if objstore.Permanent(err) {
 			return nil, fmt.Errorf("the store for checkpoints and output: %w", err)
 		}
-		a.logger().Warn("the store for checkpoints and output does not answer yet", "error", err)
+		a.logger().Warn("the store for checkpoints and output is not reachable yet", "error", err)
 	}
 	return store, nil
 }
@@ -91,7 +91,7 @@ func openSessionStore(ctx context.Context, a *app, s *session, where string) (ob
 	}
 	dir = filepath.Join(dir, "worker", saver.StoreDir)
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
-		return nil, usagef("no job here has had checkpoints: `checkpoint: {}` in the job file makes them")
+		return nil, usagef("no job here has saved checkpoints: `checkpoint: {}` in the job file enables them")
 	}
 	return objstore.OpenDir(dir)
 }

@@ -87,7 +87,7 @@ func createToken(ctx context.Context, a *app, o tokenOptions) error {
 			return err
 		}
 		if format != render.FormatName {
-			fmt.Fprintf(a.err, "token %s: once, until %s. Use it with:\n  %s\n", r.GetToken().GetId(), render.Time(r.GetToken().GetExpiresAt()), joinCommandLine(o.role, s.Addr()))
+			fmt.Fprintf(a.err, "token %s: for one use, until %s. Use it with:\n  %s\n", r.GetToken().GetId(), render.Time(r.GetToken().GetExpiresAt()), joinCommandLine(o.role, s.Addr()))
 		}
 		return nil
 	})

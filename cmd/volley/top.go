@@ -62,7 +62,7 @@ func runTop(ctx context.Context, a *app, o topOptions) error {
 	case err != nil:
 		return err
 	case format == render.FormatWide, format == render.FormatName:
-		return usagef("output format %q: volley top knows table, json and yaml", format)
+		return usagef("output format %q: volley top supports table, json and yaml", format)
 	case time.Duration(o.interval) < 100*time.Millisecond:
 		return usagef("--interval %v: want at least 100ms", time.Duration(o.interval))
 	}

@@ -223,7 +223,7 @@ func runWorker(ctx context.Context, a *app, o workerOptions) error {
 		again := client.Options{Addr: addr, Identity: identity, Also: agent.Coordinators}
 		go func() { _ = client.KeepRenewed(renewing, again, c.Logger) }() // it ends with its context
 	}
-	c.Logger.Info("worker begins", "coordinator", addr, "data", c.DataDir)
+	c.Logger.Info("worker started", "coordinator", addr, "data", c.DataDir)
 	restart.setAgent(agent)
 	notifyServiceManager(c.Logger, systemd.Ready)
 	defer context.AfterFunc(ctx, func() { notifyServiceManager(c.Logger, systemd.Stopping) })()
@@ -247,7 +247,7 @@ func workerError(addr string, err error) error {
 	e.Msg = fmt.Sprintf("the coordinator at %s refuses this worker: %s", addr, s.GRPCStatus().Message())
 	if s.GRPCStatus().Code() == codes.Unauthenticated {
 		e.Kind = client.Unauthenticated
-		e.Msg += " (only the user who started the coordinator may bring workers)"
+		e.Msg += " (only the user who started the coordinator may start its workers)"
 	}
 	return e
 }
@@ -336,7 +336,7 @@ func freeWorkerDir(getenv func(string) string, addr string) (dir string, n int, 
 	if base == "" {
 		home, err := os.UserHomeDir()
 		if err != nil {
-			return "", 0, nil, usagef("--data is missing, and there is no home directory to take one from: %w", err)
+			return "", 0, nil, usagef("--data is missing, and there is no home directory for the default: %w", err)
 		}
 		base = filepath.Join(home, ".local", "state")
 		if runtime.GOOS == "darwin" {
@@ -360,5 +360,5 @@ func freeWorkerDir(getenv func(string) string, addr string) (dir string, n int, 
 		}
 		_ = l.Close()
 	}
-	return "", 0, nil, fmt.Errorf("worker directory: %d workers of %s run already; name another with --data", most, addr)
+	return "", 0, nil, fmt.Errorf("worker directory: %d workers of %s are already running; name another with --data", most, addr)
 }

@@ -104,7 +104,7 @@ func enrolWorker(ctx context.Context, a *app, o *workerOptions, dir string) erro
 			return err
 		}
 	}
-	a.serverLogger().Info("worker has joined", "cluster", joined.ClusterID, "name", joined.Name, "pool", joined.Pool)
+	a.serverLogger().Info("worker joined the cluster", "cluster", joined.ClusterID, "name", joined.Name, "pool", joined.Pool)
 	return nil
 }
 

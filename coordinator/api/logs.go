@@ -238,7 +238,7 @@ func locateAttempt(st *state.State, j *state.Job, task *uint64, req *volleyv1.Re
 	source, ok := j.RanBy(at.index)
 	at.reused = j.TakenOver(at.index)
 	if at.reused && !ok {
-		return at, false, status.Errorf(codes.NotFound, "%s was not run: its result was taken over from job %s", name, st.Task(j, at.index).GetReusedFrom())
+		return at, false, status.Errorf(codes.NotFound, "%s was not run: its result was reused from job %s", name, st.Task(j, at.index).GetReusedFrom())
 	}
 	var found bool
 	if at.worker, at.attempt, found = st.AttemptNode(j, at.index, req.GetAttempt()); found && at.attempt > after {

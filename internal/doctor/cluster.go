@@ -45,7 +45,7 @@ func Cluster(ctx context.Context, c Client, addr, version string) (r Report) {
 		r.ok("reach", addr, "it answers in %s, and has been up for %s", rtt.Round(10*time.Microsecond), render.Duration(up))
 	}
 	if info.GetVersion() == version {
-		r.ok("version", addr, "%s, as this program", info.GetVersion())
+		r.ok("version", addr, "%s, the same as this program", info.GetVersion())
 	} else {
 		r.warn("version", addr, "upgrade to the same version", "it is %s, this program is %s", info.GetVersion(), version)
 	}
@@ -93,7 +93,7 @@ func measureRoundTrip(ctx context.Context, c Client) (info *volleyv1.GetServerIn
 
 func (r *Report) checkClockSkew(addr string, told int64, skew, rtt time.Duration) {
 	if told == 0 {
-		r.ok("clocks", addr, "not compared: a coordinator of this version does not tell the time")
+		r.ok("clocks", addr, "not compared: a coordinator of this version does not report its time")
 		return
 	}
 	// The error is up to half the round trip, plus the timestamp's millisecond.
@@ -139,7 +139,7 @@ func (r *Report) checkNodes(nodes []*volleyv1.Node, version string, now time.Tim
 			ready++
 		}
 		if at := n.GetDrainDeadlineAt(); n.GetDrainStopping() && n.GetLeased() > 0 && now.Sub(time.UnixMilli(at)) > stuckDrain {
-			r.warn("drain", name, "check those tasks: their grace may be long, or the node hangs", "its deadline was %s, and %s still there", render.Ago(at, now), plural(n.GetLeased(), "task is", "tasks are"))
+			r.warn("drain", name, "check those tasks: their grace period may be long, or the node hangs", "its deadline was %s, and %s still there", render.Ago(at, now), plural(n.GetLeased(), "task is", "tasks are"))
 		}
 	}
 	some := func(state volleyv1.NodeState, l Level, remedy, what string) {
@@ -151,20 +151,20 @@ func (r *Report) checkNodes(nodes []*volleyv1.Node, version string, now time.Tim
 	case len(nodes) == 0:
 		r.warn("nodes", "", "start workers with `volley worker`", "there is none")
 	case ready == 0:
-		r.warn("nodes", "", "start workers with `volley worker`, or take drained ones back with `volley node resume`", "none takes work")
+		r.warn("nodes", "", "start workers with `volley worker`, or resume drained ones with `volley node resume`", "none accepts work")
 	default:
-		r.ok("nodes", "", "%s work", plural(ready, "node takes", "nodes take"))
+		r.ok("nodes", "", "%s work", plural(ready, "node accepts", "nodes accept"))
 	}
 	some(volleyv1.NodeState_NODE_STATE_DISCONNECTED, Warn, "check their workers' logs and the network; they are lost when their lease expires", "without a session")
 	some(volleyv1.NodeState_NODE_STATE_LOST, Warn, "check these machines; `volley node rm` removes them", "lost")
 	some(volleyv1.NodeState_NODE_STATE_DRAINING, OK, "", "draining")
 	some(volleyv1.NodeState_NODE_STATE_DRAINED, OK, "", "drained")
 	for _, v := range slices.Sorted(maps.Keys(versions)) {
-		r.warn("version", "", "upgrade one after the other: drain, stop, start, resume", "%s of version %s, the coordinator is %s: %s", plural(len(versions[v]), "node is", "nodes are"), v, version, abbreviateNames(versions[v]))
+		r.warn("version", "", "upgrade them one at a time: drain, stop, start, resume", "%s of version %s, the coordinator is %s: %s", plural(len(versions[v]), "node is", "nodes are"), v, version, abbreviateNames(versions[v]))
 	}
 	for _, name := range slices.Sorted(maps.Keys(ids)) {
 		if len(ids[name]) > 1 {
-			r.warn("nodes", name, "give them names of their own with --name", "%d nodes have this name: %s", len(ids[name]), abbreviateNames(ids[name]))
+			r.warn("nodes", name, "give them unique names with --name", "%d nodes have this name: %s", len(ids[name]), abbreviateNames(ids[name]))
 		}
 	}
 }

@@ -71,7 +71,7 @@ func TestCluster(t *testing.T) {
 		check  string
 		detail string
 	}{
-		"well":             {fake{version: "v1", nodes: well}, OK, "nodes", "1 node takes work"},
+		"well":             {fake{version: "v1", nodes: well}, OK, "nodes", "1 node accepts work"},
 		"answers":          {fake{version: "v1", nodes: well}, OK, "reach", "it answers in"},
 		"clocks agree":     {fake{version: "v1", nodes: well}, OK, "clocks", "agree"},
 		"clock ahead":      {fake{version: "v1", nodes: well, ahead: 5 * time.Second}, Warn, "clocks", "ahead of this one"},
@@ -79,7 +79,7 @@ func TestCluster(t *testing.T) {
 		"no time":          {fake{version: "v1", nodes: well, mute: true}, OK, "clocks", "not compared"},
 		"other version":    {fake{version: "v2", nodes: well}, Warn, "version", "it is v2, this program is v1"},
 		"no nodes":         {fake{version: "v1"}, Warn, "nodes", "there is none"},
-		"none ready":       {fake{version: "v1", nodes: []*volleyv1.Node{node("a", drained)}}, Warn, "nodes", "none takes work"},
+		"none ready":       {fake{version: "v1", nodes: []*volleyv1.Node{node("a", drained)}}, Warn, "nodes", "none accepts work"},
 		"lost":             {fake{version: "v1", nodes: append(well, node("x", lost), node("y", lost))}, Warn, "nodes", "2 nodes lost: x, y"},
 		"disconnected":     {fake{version: "v1", nodes: append(well, node("x", disconnected))}, Warn, "nodes", "1 node without a session: x"},
 		"drained":          {fake{version: "v1", nodes: append(well, node("x", drained))}, OK, "nodes", "1 node drained: x"},
@@ -126,10 +126,10 @@ func TestCoordinators(t *testing.T) {
 	}{
 		"well":        {three(func(_, _, _ *volleyv1.Coordinator) {}), OK, "majority", "1 may fail"},
 		"one away":    {three(func(_, b, _ *volleyv1.Coordinator) { b.Unreachable = "refused" }), Warn, "majority", "2 of 3"},
-		"which":       {three(func(_, b, _ *volleyv1.Coordinator) { b.Unreachable = "refused" }), Warn, "coordinator", "could not be asked at h:2: refused"},
+		"which":       {three(func(_, b, _ *volleyv1.Coordinator) { b.Unreachable = "refused" }), Warn, "coordinator", "is unreachable at h:2: refused"},
 		"no audit":    {three(func(_, b, _ *volleyv1.Coordinator) { b.AuditError = "no space left on device" }), Fail, "coordinator", "it refuses changes: no space left on device"},
 		"two away":    {three(func(_, b, c *volleyv1.Coordinator) { b.Unreachable, c.Unreachable = "x", "x" }), Fail, "majority", "1 of 3"},
-		"no leader":   {three(func(a, _, _ *volleyv1.Coordinator) { a.Leader = false }), Fail, "leader", "nobody leads"},
+		"no leader":   {three(func(a, _, _ *volleyv1.Coordinator) { a.Leader = false }), Fail, "leader", "there is no leader"},
 		"two leaders": {three(func(_, b, _ *volleyv1.Coordinator) { b.Leader = true }), Warn, "leader", "2 coordinators"},
 		"lags":        {three(func(_, _, c *volleyv1.Coordinator) { c.Lag = 50_000 }), Warn, "coordinator", "50,000 records behind"},
 		"disk":        {three(func(_, _, c *volleyv1.Coordinator) { c.DiskFreeBytes = 1 << 20 }), Warn, "coordinator", "1 MiB are free"},
@@ -137,7 +137,7 @@ func TestCoordinators(t *testing.T) {
 		"clock":       {three(func(_, _, c *volleyv1.Coordinator) { c.ClockAheadMs = 5000 }), Warn, "clocks", "ahead of the leader's"},
 		"clock far":   {three(func(_, _, c *volleyv1.Coordinator) { c.ClockAheadMs = -3_600_000 }), Fail, "clocks", "behind the leader's"},
 		"clock, wide": {three(func(_, _, c *volleyv1.Coordinator) { c.ClockAheadMs, c.ClockErrorMs = 1400, 900 }), OK, "clocks", "agree within 1.4s"},
-		"certificate": {three(func(_, b, _ *volleyv1.Coordinator) { b.CertificateEndsAt = at(time.Hour) }), Warn, "certificate", "it ends in 1h"},
+		"certificate": {three(func(_, b, _ *volleyv1.Coordinator) { b.CertificateEndsAt = at(time.Hour) }), Warn, "certificate", "it expires in 1h"},
 		"it ended":    {three(func(_, b, _ *volleyv1.Coordinator) { b.CertificateEndsAt = at(-time.Hour) }), Fail, "certificate", "it expired on"},
 		"own clock":   {three(func(_, b, _ *volleyv1.Coordinator) { b.TimeMs = at(13 * time.Hour) }), Fail, "certificate", "it expired on"},
 		"two":         {three(func(_, _, _ *volleyv1.Coordinator) {})[:2], Warn, "majority", "with two coordinators"},

@@ -41,7 +41,7 @@ func (r *Report) checkJournal(dir string) {
 			r.fail("journal", dir, restore, "%v", err)
 			return
 		}
-		r.ok("journal", dir, "not read while it is written; the coordinator has verified it at its start")
+		r.ok("journal", dir, "not read while in use; the coordinator verified it at its start")
 		r.checkSnapshots(dir, list)
 		return
 	}
@@ -55,10 +55,10 @@ func (r *Report) checkJournal(dir string) {
 	case err != nil:
 		r.fail("journal", dir, "check dmesg for disk errors; then run doctor again", "%v", err)
 	case v.Node == "":
-		r.warn("journal", dir, "start the coordinator: it starts empty", "nothing was ever acknowledged in it")
+		r.warn("journal", dir, "start the coordinator: it starts empty", "it has no acknowledged record")
 	case v.Damaged != nil:
-		r.warn("journal", dir, "start the coordinator, which cuts it off; and check dmesg for disk errors",
-			"%v; the snapshot of record %d stands for it", v.Damaged, v.Snapshots[0].Index)
+		r.warn("journal", dir, "start the coordinator, which truncates it; and check dmesg for disk errors",
+			"%v; the snapshot at record %d covers it", v.Damaged, v.Snapshots[0].Index)
 	case v.First == 0:
 		r.ok("journal", dir, "the log of node %q is empty", v.Node)
 	default:

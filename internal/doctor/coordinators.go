@@ -22,7 +22,7 @@ func Coordinators(list []*volleyv1.Coordinator, version string) (r Report) {
 		name := render.Clean(c.GetId())
 		switch {
 		case c.GetUnreachable() != "":
-			r.warn("coordinator", name, "start it; if it is gone for good, take it out with `volley coordinator leave`", "it could not be asked at %s: %s", c.GetAddr(), render.Clean(c.GetUnreachable()))
+			r.warn("coordinator", name, "start it; if it is gone for good, remove it with `volley coordinator leave`", "it is unreachable at %s: %s", c.GetAddr(), render.Clean(c.GetUnreachable()))
 		case c.GetAuditError() != "":
 			r.fail("coordinator", name, "fix the disk of its data directory: it recovers once the log can be written", "its audit log cannot be written, so it refuses changes: %s", render.Clean(c.GetAuditError()))
 		case c.GetLag() > farBehind:
@@ -52,9 +52,9 @@ func Coordinators(list []*volleyv1.Coordinator, version string) (r Report) {
 	slices.Sort(other)
 	switch {
 	case leaders == 0:
-		r.fail("leader", "", "check the logs of the coordinators: a majority of them must reach each other", "nobody leads")
+		r.fail("leader", "", "check the logs of the coordinators: a majority of them must reach each other", "there is no leader")
 	case leaders > 1:
-		r.warn("leader", "", "run doctor again: two leaders last only for a moment", "%d coordinators say that they lead", leaders)
+		r.warn("leader", "", "run doctor again: two leaders last only for a moment", "%d coordinators claim to be the leader", leaders)
 	default:
 		r.ok("leader", "", "there is one")
 	}
@@ -64,12 +64,12 @@ func Coordinators(list []*volleyv1.Coordinator, version string) (r Report) {
 	case there < need:
 		r.fail("majority", "", "start the others", "%d of %d voting coordinators are up, %d are needed", there, voters, need)
 	case voters > 1 && there == need:
-		r.warn("majority", "", "restart those that are down: one more failure stops the cluster", "%d of %d voting coordinators are up, the minimum", there, voters)
+		r.warn("majority", "", "restart the ones that are down: one more failure stops the cluster", "%d of %d voting coordinators are up, the minimum", there, voters)
 	default:
 		r.ok("majority", "", "%s, %d may fail", plural(there, "voting coordinator is up", "voting coordinators are up"), there-need)
 	}
 	if voters == 2 {
-		r.warn("majority", "", "have one or three coordinators", "with two coordinators nothing is accepted when either fails")
+		r.warn("majority", "", "run one or three coordinators", "with two coordinators the cluster stops when either fails")
 	}
 	if len(other) > 0 {
 		r.warn("version", "", "upgrade to the same version, the leader last", "this program is %s, others are: %s", version, abbreviateNames(other))
@@ -102,7 +102,7 @@ func (r *Report) checkMemberCertificate(name string, c *volleyv1.Coordinator) {
 	case left <= 0:
 		r.fail("certificate", name, remedy, "it expired on %s", end.UTC().Format(time.RFC3339))
 	case left < life/4:
-		r.warn("certificate", name, remedy, "it ends in %s, and should have been renewed at two thirds of its life", render.Duration(left.Truncate(time.Second)))
+		r.warn("certificate", name, remedy, "it expires in %s, and should have been renewed at two thirds of its lifetime", render.Duration(left.Truncate(time.Second)))
 	default:
 		r.ok("certificate", name, "valid for %s more", render.Duration(left.Truncate(time.Second)))
 	}

@@ -19,13 +19,13 @@ func Directory(ctx context.Context, dir string) (r Report) {
 	info, err := os.Stat(dir)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		r.fail("directory", dir, "name the directory that the server has as --data", "there is no such directory")
+		r.fail("directory", dir, "give the server's --data directory", "there is no such directory")
 		return r
 	case err != nil:
 		r.fail("directory", dir, "run this as the user of the server", "%v", err)
 		return r
 	case !info.IsDir():
-		r.fail("directory", dir, "name the directory that the server has as --data", "it is a file")
+		r.fail("directory", dir, "give the server's --data directory", "it is a file")
 		return r
 	}
 	has := func(name string) bool {
@@ -49,7 +49,7 @@ func Directory(ctx context.Context, dir string) (r Report) {
 		r.checkCommon(ctx, dir)
 		r.checkWorkerDir(ctx, dir)
 	default:
-		r.warn("directory", dir, "name the directory that the server has as --data; a server makes what it needs at its first start",
+		r.warn("directory", dir, "give the server's --data directory; a server creates its files at its first start",
 			"it is neither a coordinator's nor a worker's: it has no journal, node-id or spool")
 	}
 	return r

@@ -38,9 +38,9 @@ func (r *Report) checkFreeSpace(dir string) {
 	case inodes < leastFiles:
 		r.fail("inodes", dir, "remove files that are not needed: the disk has space, but too few free inodes", "%s, %d needed", render.Plural(inodes, "free inode"), leastFiles)
 	case inodes < fewFiles:
-		r.warn("inodes", dir, "remove files that are not needed", "%s can be made", render.Plural(inodes, "file"))
+		r.warn("inodes", dir, "remove files that are not needed", "%s can be created", render.Plural(inodes, "file"))
 	default:
-		r.ok("inodes", dir, "%s can be made", render.Plural(inodes, "file"))
+		r.ok("inodes", dir, "%s can be created", render.Plural(inodes, "file"))
 	}
 }
 
@@ -55,10 +55,10 @@ const (
 func (r *Report) checkSyncLatency(dir string) {
 	switch fs := usage.FileSystem(dir); fs {
 	case "tmpfs", "ramfs":
-		r.fail("disk", dir, "keep the state on a disk", "%s is memory: everything is lost with the machine", fs)
+		r.fail("disk", dir, "keep the state on a disk", "%s is in memory: a reboot loses everything", fs)
 		return
 	case "nfs", "cifs", "9p", "fuse":
-		r.warn("disk", dir, "keep the state on a local disk: locks and syncs on a network file system are not reliable", "it lies on %s", fs)
+		r.warn("disk", dir, "keep the state on a local disk: locks and syncs on a network file system are not reliable", "it is on %s", fs)
 	}
 	times, err := measureSyncs(dir)
 	switch {
@@ -66,7 +66,7 @@ func (r *Report) checkSyncLatency(dir string) {
 		r.ok("sync", dir, "not measured: %v", err)
 		return
 	case len(times) == 0:
-		r.ok("sync", dir, "not measured: this system has no files without a name")
+		r.ok("sync", dir, "not measured: this system has no unnamed temporary files")
 		return
 	}
 	slices.Sort(times)

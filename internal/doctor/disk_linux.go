@@ -15,7 +15,7 @@ import (
 func measureSyncs(dir string) ([]time.Duration, error) {
 	fd, err := unix.Open(dir, unix.O_TMPFILE|unix.O_WRONLY|unix.O_CLOEXEC, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("a file without a name cannot be made here: %w", err)
+		return nil, fmt.Errorf("cannot create an unnamed temporary file: %w", err)
 	}
 	f := os.NewFile(uintptr(fd), dir)
 	defer f.Close()

@@ -26,7 +26,7 @@ func (r *Report) checkPermissions(ctx context.Context, dir string) {
 	}
 	uid, known := owner(root)
 	if me := os.Geteuid(); known && me != 0 && me != uid {
-		r.warn("files", dir, "run this as the user of the server, or as root", "it belongs to user %d, this is user %d: what cannot be read is not looked at", uid, me)
+		r.warn("files", dir, "run this as the user of the server, or as root", "it belongs to user %d, this is user %d: unreadable files are not checked", uid, me)
 	}
 	found := len(*r)
 	foreign, open, all := 0, 0, 0
@@ -38,7 +38,7 @@ func (r *Report) checkPermissions(ctx context.Context, dir string) {
 			return nil // gone meanwhile
 		}
 		if err != nil {
-			r.fail("files", path, "run this as the user of the server, or give it the file with chown", "%v", err)
+			r.fail("files", path, "run this as the user of the server, or chown the file to that user", "%v", err)
 			return fs.SkipDir
 		}
 		if e.IsDir() && isTaskDir(dir, path) {
@@ -51,7 +51,7 @@ func (r *Report) checkPermissions(ctx context.Context, dir string) {
 		all++
 		if id, ok := owner(info); ok && known && id != uid {
 			if foreign++; foreign <= maxNamed {
-				r.fail("files", path, "give it to the user of the server with chown", "it belongs to user %d, the directory to %d", id, uid)
+				r.fail("files", path, "chown it to the user of the server", "it belongs to user %d, the directory to %d", id, uid)
 			}
 		}
 		if info.Mode().Perm()&0o022 != 0 && info.Mode().Type()&fs.ModeSocket == 0 {
@@ -61,7 +61,7 @@ func (r *Report) checkPermissions(ctx context.Context, dir string) {
 		}
 		if !e.IsDir() && isSecretFile(path) {
 			if info.Mode().Perm()&0o077 != 0 {
-				r.fail("files", path, "chmod 600; what it holds may have been read: make a new one", "it holds a secret and others may read it (mode %04o)", info.Mode().Perm())
+				r.fail("files", path, "chmod 600; the secret may have leaked: replace it", "it holds a secret and others may read it (mode %04o)", info.Mode().Perm())
 			}
 			r.checkCertificates(path)
 		}
@@ -71,7 +71,7 @@ func (r *Report) checkPermissions(ctx context.Context, dir string) {
 	case err != nil:
 		r.warn("files", dir, "run doctor again", "%v", err)
 	case foreign > maxNamed || open > maxNamed:
-		r.fail("files", dir, "chown -R and chmod -R go-w the directory", "%d files of others, %d that others may write to", foreign, open)
+		r.fail("files", dir, "chown -R and chmod -R go-w the directory", "%d files belong to other users, %d are writable by others", foreign, open)
 	case !r.failedSince(found):
 		r.ok("files", dir, "%s of user %d, nobody else may write", render.Plural(all, "file"), uid)
 	}
@@ -134,7 +134,7 @@ func (r *Report) checkCertificates(path string) {
 		}
 		switch {
 		case left <= 0:
-			r.fail("certificate", path, "let the server join again with a new token; see whether the clock is right", "%s has expired at %s", name, c.NotAfter.Format(time.RFC3339))
+			r.fail("certificate", path, "let the server join again with a new token; check the clock", "%s has expired at %s", name, c.NotAfter.Format(time.RFC3339))
 		case now.Before(c.NotBefore):
 			r.fail("certificate", path, "set the clock of this machine", "%s is not valid until %s", name, c.NotBefore.Format(time.RFC3339))
 		case left < life/4:

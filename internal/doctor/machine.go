@@ -34,7 +34,7 @@ func (r *Report) checkOpenFiles() {
 	case l.Max < 1024:
 		r.fail("open files", "", remedy, "a process may open %d at most", l.Max)
 	case l.Max < wantFiles:
-		r.warn("open files", "", remedy, "a process may open %d at most; a coordinator of many workers needs one each", l.Max)
+		r.warn("open files", "", remedy, "a process may open %d at most; a coordinator needs one for each worker", l.Max)
 	default:
 		r.ok("open files", "", "a process may open %s", render.Count(min(l.Max, 1<<40)))
 	}
@@ -51,7 +51,7 @@ func (r *Report) checkGPUs(root string) {
 	case err != nil:
 		r.warn("gpu", "", "load the driver (modprobe nvidia), or mount its files into the container", "%s and no driver in /proc/driver/nvidia", render.Plural(len(devices), "NVIDIA device"))
 	case len(devices) == 0:
-		r.warn("gpu", "", "make the device files (nvidia-modprobe -u), or pass them into the container", "the driver is there and no device: %s", driver)
+		r.warn("gpu", "", "make the device files (nvidia-modprobe -u), or pass them into the container", "the driver is loaded, but there is no device: %s", driver)
 	default:
 		r.ok("gpu", "", "%s; %s", render.Plural(len(devices), "NVIDIA device"), driver)
 	}

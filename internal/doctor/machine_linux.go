@@ -36,7 +36,7 @@ func (r *Report) checkClockSync() {
 	case status == unix.TIME_ERROR || t.Status&unix.STA_UNSYNC != 0:
 		r.warn("clock", "", "run chrony or systemd-timesyncd, here or on the host of the container: certificates and deadlines depend on the clock", "it is not synchronised")
 	default:
-		r.ok("clock", "", "synchronised, wrong by %s at most", render.Duration(time.Duration(t.Maxerror)*time.Microsecond))
+		r.ok("clock", "", "synchronised, maximum error %s", render.Duration(time.Duration(t.Maxerror)*time.Microsecond))
 	}
 }
 
@@ -52,7 +52,7 @@ func (r *Report) checkProcessLimit() {
 		r.warn("processes", "", "raise it: LimitNPROC= of the systemd unit, or ulimit -Hu", "the user may have %d at most", l.Max)
 		return
 	}
-	r.ok("processes", "", "as many as are needed")
+	r.ok("processes", "", "the limit is high enough")
 }
 
 // checkCgroups looks whether a worker could limit its tasks, from what it runs in.
@@ -139,12 +139,12 @@ func cgroup1(mountinfo, self []byte) string {
 // checkKernel looks for what keeps tasks from the worker and from each other.
 func (r *Report) checkKernel() {
 	if _, _, e := unix.RawSyscall(unix.SYS_CLONE3, 0, 0, 0); e != unix.EINVAL {
-		r.warn("kernel", "clone3", "a kernel from 5.7 on, and no seccomp filter that forbids it", "not available (%v): tasks are not put into their cgroup at start", e)
+		r.warn("kernel", "clone3", "use Linux 5.7 or later, without a seccomp filter that forbids it", "not available (%v): tasks are not put into their cgroup at start", e)
 	} else {
 		r.ok("kernel", "clone3", "available")
 	}
 	if fd, err := unix.PidfdOpen(os.Getpid(), 0); err != nil {
-		r.warn("kernel", "pidfd", "a kernel from 5.3 on", "not available (%v): processes are found by number", err)
+		r.warn("kernel", "pidfd", "use Linux 5.3 or later", "not available (%v): processes are identified by pid", err)
 	} else {
 		_ = unix.Close(fd)
 		r.ok("kernel", "pidfd", "available")
@@ -154,22 +154,22 @@ func (r *Report) checkKernel() {
 	abi, _, e := unix.Syscall(unix.SYS_LANDLOCK_CREATE_RULESET, 0, 0, landlockVersion)
 	switch {
 	case e != 0:
-		r.warn("kernel", "landlock", "a kernel with Landlock (lsm=landlock,…)", "not available (%v): tasks of one user can signal each other", e)
+		r.warn("kernel", "landlock", "use a kernel with Landlock (lsm=landlock,…)", "not available (%v): tasks of one user can signal each other", e)
 	case abi < 6:
-		r.warn("kernel", "landlock", "a kernel from 6.12 on", "version %d: it does not keep tasks of one user from signalling each other", abi)
+		r.warn("kernel", "landlock", "use Linux 6.12 or later", "version %d: it does not keep tasks of one user from signalling each other", abi)
 	default:
 		r.ok("kernel", "landlock", "version %d", abi)
 	}
 	if os.Geteuid() != 0 {
-		r.ok("kernel", "namespaces", "not asked for: a worker that is not root has none for its tasks")
+		r.ok("kernel", "namespaces", "not checked: a worker without root uses none")
 		return
 	}
 	status, _ := os.ReadFile("/proc/self/status")
 	if !hasCapability(status, unix.CAP_SYS_ADMIN) {
-		r.warn("kernel", "namespaces", "give the container CAP_SYS_ADMIN, or run the worker on the machine itself", "root may not make mount namespaces here: tasks see the worker's files as their user does")
+		r.warn("kernel", "namespaces", "give the container CAP_SYS_ADMIN, or run the worker on the machine itself", "root cannot create mount namespaces here: tasks see the worker's files as their user does")
 		return
 	}
-	r.ok("kernel", "namespaces", "root may make them")
+	r.ok("kernel", "namespaces", "root can create them")
 }
 
 // hasCapability reads the effective capabilities in /proc/self/status.

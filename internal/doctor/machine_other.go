@@ -5,5 +5,5 @@
 package doctor
 
 func (r *Report) checkSystem() {
-	r.ok("kernel", "", "tasks are not kept from each other on this system")
+	r.ok("kernel", "", "tasks are not isolated from each other on this system")
 }

@@ -33,12 +33,12 @@ func (r *Report) checkWorkerDir(ctx context.Context, dir string) {
 func (r *Report) checkNodeIdentity(dir string) {
 	id, epoch := readWord(filepath.Join(dir, "node-id")), readWord(filepath.Join(dir, "epoch"))
 	if id == "" {
-		r.warn("identity", filepath.Join(dir, "node-id"), "no action needed, if the node may be a new one to the cluster; else write the id that `volley nodes -o wide` shows into the file",
+		r.warn("identity", filepath.Join(dir, "node-id"), "no action needed if the node may join as a new one; otherwise write the id that `volley nodes -o wide` shows into the file",
 			"the file is missing or empty: the next start makes a new node")
 		return
 	}
 	if _, err := strconv.ParseUint(epoch, 10, 64); err != nil {
-		r.fail("identity", filepath.Join(dir, "epoch"), "remove the file", "it holds %.40q, which is no number: the worker will not start", epoch)
+		r.fail("identity", filepath.Join(dir, "epoch"), "remove the file", "it holds %.40q, which is not a number: the worker will not start", epoch)
 		return
 	}
 	r.ok("identity", dir, "node %s, epoch %s", id, epoch)
@@ -52,7 +52,7 @@ func (r *Report) checkSpool(dir string, used bool) {
 	case err != nil:
 		r.fail("spool", dir, "run this as the user of the worker; check dmesg for disk errors", "%v", err)
 	case v.Torn > 0 && !used:
-		r.warn("spool", dir, "no action needed: the next start cuts them off, and tasks whose reports they were run again", "the last %s are torn, as by a power cut", render.Plural(v.Torn, "byte"))
+		r.warn("spool", dir, "no action needed: the next start truncates them, and the tasks that they reported run again", "the last %s are torn, as by a power cut", render.Plural(v.Torn, "byte"))
 	case v.Pending > 0:
 		r.ok("spool", dir, "%s waiting for the coordinator, %s, all checksums match", render.Plural(v.Pending, "report"), render.Bytes(v.Bytes))
 	default:
@@ -68,8 +68,8 @@ func (r *Report) checkOutput(dir string, used bool) {
 	case err != nil:
 		r.fail("output", dir, "run this as the user of the worker", "%v", err)
 	case v.Torn > 0 && !used:
-		r.warn("output", dir, "no action needed: the next start cuts them off, and the output that they name is not found", "the last %s of the index are torn, as by a power cut", render.Plural(v.Torn, "byte"))
+		r.warn("output", dir, "no action needed: the next start truncates them, and the output that they point to is lost", "the last %s of the index are torn, as by a power cut", render.Plural(v.Torn, "byte"))
 	default:
-		r.ok("output", dir, "output of %s, %s, the index is sound", render.Plural(v.Attempts, "attempt"), render.Bytes(v.Bytes))
+		r.ok("output", dir, "output of %s, %s, the index is intact", render.Plural(v.Attempts, "attempt"), render.Bytes(v.Bytes))
 	}
 }

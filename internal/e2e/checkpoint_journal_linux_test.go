@@ -60,7 +60,7 @@ checkpoint: {every: 1h}
 	}
 	f.write("go", "")
 	f.succeeded(id, 1, 1)
-	if out := f.volley("show", id); !strings.Contains(out, "interrupted once by a machine that went: ") || !strings.Contains(out, "of work was done again (") {
+	if out := f.volley("show", id); !strings.Contains(out, "interrupted once by a lost machine: ") || !strings.Contains(out, "of work was repeated (") {
 		t.Errorf("volley show:\n%s", out)
 	}
 }

@@ -188,10 +188,10 @@ func TestConflicts(t *testing.T) {
 	}{
 		{"no credential", "nobody", []string{"ls"}, "does not let you in"},
 		{"another user's credential", "stranger", []string{"ls"}, "does not let you in"},
-		{"another user's worker", "stranger", []string{"worker", "--notices", "none", "--data", filepath.Join(c.dir, "w")}, "may bring workers"},
+		{"another user's worker", "stranger", []string{"worker", "--notices", "none", "--data", filepath.Join(c.dir, "w")}, "may start its workers"},
 		{"directory in use", "config", []string{"coordinator", "--data", filepath.Join(c.dir, "coordinator"), "--listen", free}, "directory is in use"},
-		{"port taken", "config", []string{"coordinator", "--data", filepath.Join(c.dir, "other"), "--listen", c.addr}, c.addr + " is taken"},
-		{"port taken by dev", "config", []string{"dev", "--dir", filepath.Join(c.dir, "dev"), "--listen", c.addr}, c.addr + " is taken"},
+		{"port taken", "config", []string{"coordinator", "--data", filepath.Join(c.dir, "other"), "--listen", c.addr}, c.addr + " is in use"},
+		{"port taken by dev", "config", []string{"dev", "--dir", filepath.Join(c.dir, "dev"), "--listen", c.addr}, c.addr + " is in use"},
 	} {
 		_, errs, code := c.runAs(nil, tt.config, tt.args...)
 		if code != 5 || !strings.Contains(errs, tt.text) || strings.Contains(errs, "rpc error") {

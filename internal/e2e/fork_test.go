@@ -51,7 +51,7 @@ func TestFork(t *testing.T) {
 	if err := os.CopyFS(gone, os.DirFS(lines[0])); err != nil {
 		t.Fatal(err)
 	}
-	if out := must("checkpoint", "gc"); !strings.Contains(out, "3 checkpoints of forgotten jobs deleted\n") {
+	if out := must("checkpoint", "gc"); !strings.Contains(out, "3 checkpoints of deleted jobs removed\n") {
 		t.Errorf("gc: %s", out)
 	}
 	if left, err := filepath.Glob(filepath.Join(gone, "*", "head")); err != nil || len(left) > 0 {

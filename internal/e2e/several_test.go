@@ -233,7 +233,7 @@ func TestSameFileTwice(t *testing.T) {
 	f := newFolder(t)
 	f.write("job.yaml", "name: job\narray: 8\nworkdir: .\nresources: {cpu: 0.1}\nrun: echo $VOLLEY_INDEX >> ran; until test -e go; do sleep 0.02; done\n")
 	both := []*process{f.start("run", "job.yaml"), f.start("run", "job.yaml")}
-	const follows = "job 1 of this name is already doing this: following it"
+	const follows = "job 1 of the same name is already doing this work: following it"
 	waittest.Until(t, "follower", func() bool {
 		return strings.Contains(both[0].log.String(), follows) != strings.Contains(both[1].log.String(), follows)
 	})
@@ -245,7 +245,7 @@ func TestSameFileTwice(t *testing.T) {
 	third := f.start("run", "job.yaml")
 	waittest.Until(t, "third", func() bool { return strings.Contains(third.log.String(), follows) })
 	third.signal(t, os.Interrupt)
-	if code := third.wait(t); code != 130 || !strings.Contains(third.log.String(), "job 1 is that of another command and was not terminated") {
+	if code := third.wait(t); code != 130 || !strings.Contains(third.log.String(), "job 1 belongs to another command and was not terminated") {
 		t.Errorf("exit %d\n%s", code, third.log)
 	}
 	f.write("go", "")

@@ -115,7 +115,7 @@ run: |
 	if out, errs, code := c.run(nil, "logs", long, "--attempt", "1"); code != 0 || out != "attempt 1 begins.\n" {
 		t.Errorf("its first attempt, when the second has ended: exit %d\n%s%s", code, out, errs)
 	}
-	if out, errs, code := c.run(nil, "checkpoint", "gc", "--store", store); code != 0 || !strings.Contains(out, "of known jobs, 0 B of forgotten ones deleted") {
+	if out, errs, code := c.run(nil, "checkpoint", "gc", "--store", store); code != 0 || !strings.Contains(out, "of existing jobs, 0 B of deleted ones removed") {
 		t.Errorf("gc: exit %d\n%s%s", code, out, errs)
 	}
 	if !holds(t, filepath.Join(store, "output"), last[1:]...) {

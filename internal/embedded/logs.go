@@ -79,7 +79,7 @@ func (in *Instance) taskLogs(ctx context.Context, ref client.Ref, c *volleyv1.Ch
 		e := &client.Error{Kind: client.NotFound, Op: "read logs", Err: cause}
 		switch {
 		case c.ReusedFrom != "":
-			e.Msg = fmt.Sprintf("%s was not run: its result was taken over from job %s", ref, c.ReusedFrom)
+			e.Msg = fmt.Sprintf("%s was not run: its result was reused from job %s", ref, c.ReusedFrom)
 		case attempt > 0:
 			e.Msg = fmt.Sprintf("there is no output of %s, attempt %d", ref, attempt)
 			if i := slices.IndexFunc(c.Attempts, func(a *volleyv1.Attempt) bool { return a.Attempt == attempt }); i >= 0 && c.Attempts[i].ExitCode == nil && client.Terminal(c.State) {

@@ -15,11 +15,11 @@ import (
 func Silence(dir string, pid int) string {
 	switch {
 	case pid == 0:
-		return fmt.Sprintf("the volley process that works in %s does not answer", dir)
+		return fmt.Sprintf("the volley process that uses %s does not answer", dir)
 	case suspended(pid):
-		return fmt.Sprintf("the volley process %d that works in %s is suspended (Ctrl-Z): `fg` in its terminal, or `kill -CONT %[1]d`, continues it", pid, dir)
+		return fmt.Sprintf("the volley process %d that uses %s is suspended (Ctrl-Z): `fg` in its terminal, or `kill -CONT %[1]d`, continues it", pid, dir)
 	}
-	return fmt.Sprintf("the volley process %d that works in %s does not answer", pid, dir)
+	return fmt.Sprintf("the volley process %d that uses %s does not answer", pid, dir)
 }
 
 // suspended reports whether a process is stopped by a signal; false where there is no /proc.

@@ -129,7 +129,7 @@ func (s *schema) observe(c *volleyv1.Child) error {
 	flatten("", c.Params, see(&s.params, s.byParam, (*column).takeParam))
 	flatten("", c.Output, literalsAsFloats(see(&s.outputs, s.byOut, (*column).take)))
 	if len(s.params)+len(s.outputs) >= maxColumns {
-		return fmt.Errorf("the tasks report under more than %d different names: that is no table; `volley show JOB:INDEX` prints what one task reported", maxColumns)
+		return fmt.Errorf("the tasks report more than %d different names, too many for a table; `volley show JOB:INDEX` prints what one task reported", maxColumns)
 	}
 	return nil
 }

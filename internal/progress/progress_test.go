@@ -192,9 +192,9 @@ func TestInterruptions(t *testing.T) {
 	t.Parallel()
 	for want, n := range map[string]*volleyv1.Interruptions{
 		"": nil,
-		"interrupted once by a machine that went: no work was done again":                                  {Count: 1},
-		"interrupted 3 times by machines that went: 4m12s of work was done again (2.1 % of its task time)": {Count: 3, RepeatedMs: 252_000},
-		"interrupted 1,200 times by machines that went: 1s of work was done again":                         {Count: 1200, RepeatedMs: 1000},
+		"interrupted once by a lost machine: no work was repeated":                                  {Count: 1},
+		"interrupted 3 times by lost machines: 4m12s of work was repeated (2.1 % of its task time)": {Count: 3, RepeatedMs: 252_000},
+		"interrupted 1,200 times by lost machines: 1s of work was repeated":                         {Count: 1200, RepeatedMs: 1000},
 	} {
 		if got := Interruptions(&volleyv1.Job{Interruptions: n, TaskMs: 12_000_000}); got != want {
 			t.Errorf("%v: %q, want %q", n, got, want)

@@ -121,7 +121,7 @@ func Nodes(j *volleyv1.Job) string {
 }
 
 // Interruptions says what machines that went have cost a job: "interrupted 3 times by machines
-// that went: 4m12s of work was done again (2.1 % of its task time)". Empty: none went.
+// that went: 4m12s of work was repeated (2.1 % of its task time)". Empty: none went.
 func Interruptions(j *volleyv1.Job) string {
 	n, again := j.GetInterruptions().GetCount(), j.GetInterruptions().GetRepeatedMs()
 	var text string
@@ -129,14 +129,14 @@ func Interruptions(j *volleyv1.Job) string {
 	case 0:
 		return ""
 	case 1:
-		text = "interrupted once by a machine that went: "
+		text = "interrupted once by a lost machine: "
 	default:
-		text = "interrupted " + render.Count(n) + " times by machines that went: "
+		text = "interrupted " + render.Count(n) + " times by lost machines: "
 	}
 	if again == 0 {
-		return text + "no work was done again"
+		return text + "no work was repeated"
 	}
-	text += render.Duration(time.Duration(again)*time.Millisecond) + " of work was done again"
+	text += render.Duration(time.Duration(again)*time.Millisecond) + " of work was repeated"
 	if share := 100 * float64(again) / float64(max(j.GetTaskMs(), again)); share >= 0.05 {
 		text += fmt.Sprintf(" (%.1f %% of its task time)", share)
 	}
@@ -155,7 +155,7 @@ func Cost(j *volleyv1.Job) string {
 	}
 	text := render.Money(c.GetTotal())
 	if priced, all := c.GetPricedMs(), int64(j.GetTaskMs()); priced < all-all/100 {
-		text += fmt.Sprintf(" for %s of %s: of the other nodes no price is known",
+		text += fmt.Sprintf(" for %s of %s: the other nodes have no price",
 			render.Duration(time.Duration(priced)*time.Millisecond), render.Duration(time.Duration(all)*time.Millisecond))
 	}
 	return text

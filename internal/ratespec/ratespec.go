@@ -103,11 +103,11 @@ func Parse(s string) (*volleyv1.Rate, error) {
 	amount, err := strconv.ParseUint(left, 10, 64)
 	switch {
 	case errors.Is(err, strconv.ErrRange) || err == nil && amount > maxAmount:
-		return nil, fmt.Errorf("%s is more than %d, the most that can be counted: leave the rate out if nothing is to be limited", left, maxAmount)
+		return nil, fmt.Errorf("%s is more than %d, the maximum: omit the rate for no limit", left, maxAmount)
 	case err != nil:
 		return nil, fmt.Errorf("%q is not a whole number; %s", left, want)
 	case amount == 0:
-		return nil, errors.New("0 would permit nothing: to stop all use for a while, `volley limit pause` it")
+		return nil, errors.New("0 would permit nothing: to stop all use for a while, run `volley limit pause`")
 	}
 	word := strings.ToLower(right)
 	if c := calendars[word]; c != 0 {
@@ -117,11 +117,11 @@ func Parse(s string) (*volleyv1.Rate, error) {
 	if !ok {
 		switch {
 		case word == "mo" || word == "month":
-			return nil, fmt.Errorf("a %s has no fixed length: write the days, such as %s/30d, or %s/calendar-month for one of the calendar", right, left, left)
+			return nil, fmt.Errorf("a %s has no fixed length: write the days, such as %s/30d, or %s/calendar-month for a calendar month", right, left, left)
 		case word == "year":
 			return nil, fmt.Errorf("a %s has no fixed length: write the days, such as %s/365d", right, left)
 		case strings.HasPrefix(word, "calendar"):
-			return nil, fmt.Errorf("window %q: of the calendar there are %s/calendar-day and %s/calendar-month", right, left, left)
+			return nil, fmt.Errorf("window %q: the calendar windows are %s/calendar-day and %s/calendar-month", right, left, left)
 		}
 		if window, err = jobfile.ParseDuration(right); err != nil {
 			return nil, fmt.Errorf("window %q: %w", right, err)

@@ -166,7 +166,7 @@ func Relay(conn net.Conn, stdin bool, in io.Reader, out, errs io.Writer) (int, e
 	for {
 		k, data, err := Read(conn, buf)
 		if err != nil {
-			return 0, fmt.Errorf("the worker of this task has gone, and the program with it: %w", err)
+			return 0, fmt.Errorf("the worker of this task has disconnected, which ends the program: %w", err)
 		}
 		switch k {
 		case Stdout:

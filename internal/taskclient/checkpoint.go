@@ -34,7 +34,7 @@ func Commit(ctx context.Context, path string, line []byte) (uint64, error) {
 	case ctx.Err() != nil:
 		return 0, context.Cause(ctx)
 	case err != nil:
-		return 0, &client.Error{Kind: client.Unreachable, Err: err, Msg: fmt.Sprintf("the worker of this task went away before the checkpoint was stored (%v); it is stored later", err)}
+		return 0, &client.Error{Kind: client.Unreachable, Err: err, Msg: fmt.Sprintf("the worker of this task disconnected before the checkpoint was stored (%v); it will be stored later", err)}
 	case answer.Error != "":
 		return 0, &client.Error{Kind: client.Refused, Msg: answer.Error}
 	}

@@ -246,6 +246,6 @@ func (o *Follower) finish() {
 // WarnDeleted says how many tasks have no output because the jobs that ran them are deleted.
 func WarnDeleted(w io.Writer, tasks uint64) {
 	if tasks > 0 {
-		fmt.Fprintf(w, "the output of %s is gone: the jobs whose results were taken over have been deleted\n", render.Plural(tasks, "task"))
+		fmt.Fprintf(w, "the output of %s is gone: the jobs whose results were reused have been deleted\n", render.Plural(tasks, "task"))
 	}
 }

@@ -262,7 +262,7 @@ func (m *model) noTasksText() string {
 	if m.filter != "" && len(m.data.tasks) > 0 {
 		return "no task matches the filter"
 	}
-	return "no task runs"
+	return "no task is running"
 }
 
 func (m *model) drawTask(p *painter, widths []int, t *task) {

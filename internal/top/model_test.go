@@ -95,7 +95,7 @@ func TestFirstQuestion(t *testing.T) {
 		t.Error("it asks nothing")
 	}
 	u.send(second(begin.Add(3 * time.Second)))
-	if f := u.frame(); !strings.Contains(f, "asking the coordinator, for 3s") {
+	if f := u.frame(); !strings.Contains(f, "waiting for the coordinator, for 3s") {
 		t.Errorf("%s", f)
 	}
 	u.send(answer{err: errors.New("no route"), at: begin.Add(4 * time.Second)})

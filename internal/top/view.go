@@ -164,7 +164,7 @@ func (m *model) status(p *painter) {
 		p.line()
 		return
 	case m.lastAnswer.IsZero() && m.err == nil:
-		p.put("asking the coordinator", dim)
+		p.put("waiting for the coordinator", dim)
 		if w := m.now.Sub(m.begun); w >= 2*time.Second {
 			p.put(", for "+shortDuration(w), dim)
 		}
