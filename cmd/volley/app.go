@@ -320,7 +320,7 @@ func (a *app) openSession(ctx context.Context, n sessionOptions) (*session, erro
 	}
 	in, err := embedded.Open(ctx, embedded.Config{
 		Store: store, Supervisor: supervisor, Own: n.ownJobs, KeepAge: n.keep.age, KeepJobs: n.keep.jobs,
-		Dir: dir, Worker: n.worker, Capacity: n.capacity, MaxOutput: n.maxOutput, Devices: n.devices, Before: n.before, Waiting: warnOwnerUnresponsive(a.err, dir), Moving: printMigrationProgress(a.err),
+		Dir: dir, Worker: n.worker, Capacity: n.capacity, MaxOutput: n.maxOutput, Devices: n.devices, Before: n.before, OnUnresponsive: warnOwnerUnresponsive(a.err, dir), OnMigration: printMigrationProgress(a.err),
 		Version: version(), Logger: a.logger(), RemoteShell: executablePath(),
 	})
 	if err != nil {
@@ -338,7 +338,7 @@ func (a *app) openSession(ctx context.Context, n sessionOptions) (*session, erro
 // warnOwnerUnresponsive explains the wait while the directory's owner does not answer.
 func warnOwnerUnresponsive(stderr io.Writer, dir string) func(pid int) {
 	return func(pid int) {
-		fmt.Fprintf(stderr, "%s; waiting (Ctrl-C to stop)\n", embedded.Silence(dir, pid))
+		fmt.Fprintf(stderr, "%s; waiting (Ctrl-C to stop)\n", embedded.UnresponsiveOwnerText(dir, pid))
 	}
 }
 

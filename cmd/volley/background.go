@@ -142,7 +142,7 @@ func runUntilIdle(ctx context.Context, a *app, n sessionOptions) (err error) {
 		case err := <-s.embedded.Err():
 			return err
 		}
-		if !s.embedded.Owner() { // which may have gone
+		if !s.embedded.IsOwner() { // which may have gone
 			if err := s.retryOnRejoin(ctx, n, func() error {
 				_, err := s.ServerInfo(ctx)
 				return err
@@ -164,7 +164,7 @@ func runUntilIdle(ctx context.Context, a *app, n sessionOptions) (err error) {
 		// From here on nothing starts, unless something has begun this moment.
 		over, cancel := context.WithCancelCause(ctx)
 		cancel(errors.New("tasks are still running"))
-		if _, err := s.embedded.Leave(over, now.Sub(still) < stuckFor, func() {}); err == nil {
+		if _, err := s.embedded.PrepareClose(over, now.Sub(still) < stuckFor, func() {}); err == nil {
 			return nil
 		}
 		quiet = now

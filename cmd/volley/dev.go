@@ -87,17 +87,17 @@ func runDev(ctx context.Context, a *app, listen string, jobs int, fake, keep str
 		return inUseError(listen, err)
 	}
 	defer func() { err = errors.Join(err, in.Close()) }()
-	if !in.Owner() {
+	if !in.IsOwner() {
 		return &client.Error{Kind: client.Refused, Msg: "another process is using " + dir + "; stop it first"}
 	}
 	a.signals.working.Store(&localWorker{in, sessionOptions{capacity: &volleyv1.Resources{CpuMilli: int64(jobs) * 1000}, fakeGPUs: fake, maxOutput: kept}})
 	serves = true
-	if err := credential.Save(in.Listen(), token); err != nil {
+	if err := credential.Save(in.ListenAddr(), token); err != nil {
 		return err
 	}
 	a.printf("volley %s serves %s\n", version(), filepath.Dir(dir))
 	a.printf("  here and below   volley submit FILE\n")
-	a.printf("  elsewhere        VOLLEY_ADDR=%s volley submit FILE\n", in.Listen())
+	a.printf("  elsewhere        VOLLEY_ADDR=%s volley submit FILE\n", in.ListenAddr())
 	a.printf("Ctrl-C stops it; unfinished jobs continue at the next start\n")
 	select {
 	case <-ctx.Done():

@@ -67,7 +67,7 @@ func followJob(ctx context.Context, stderr io.Writer, s *session, id string, f f
 		if j != nil {
 			job = j
 		}
-		if never, ok := errors.AsType[*progress.NeverError](err); ok {
+		if never, ok := errors.AsType[*progress.UnschedulableError](err); ok {
 			// Nobody but this process could have run it.
 			if err := s.Terminate(ctx, id, never.Reason); err != nil && client.Kind(err) != client.Refused {
 				return job, err

@@ -26,7 +26,7 @@ func handOverJobs(ctx context.Context, a *app, s *session, n sessionOptions, err
 	if s.embedded == nil || !s.embedded.RunsTasks() {
 		return
 	}
-	goOn, lerr := s.embedded.Leave(ctx, os.Getpid() == 1, func() {
+	goOn, lerr := s.embedded.PrepareClose(ctx, os.Getpid() == 1, func() {
 		if others := otherActiveJobs(ctx, s, own); len(others) > 0 && ctx.Err() == nil {
 			if *err != nil && !errors.Is(*err, errTaskFailed) {
 				a.printError(a.err, exitStatus(ctx, *err), *err)
@@ -78,7 +78,7 @@ func handedBackText(ids []string) string {
 // kill -9 of `volley run`. Their state alone suggests that they are running.
 func warnNoWorker(stderr io.Writer, s *session, jobs ...*volleyv1.Job) {
 	jobs = slices.DeleteFunc(jobs, func(j *volleyv1.Job) bool { return client.Terminal(j.GetState()) })
-	if s.embedded == nil || s.embedded.Working() || len(jobs) == 0 {
+	if s.embedded == nil || s.embedded.HasWorker() || len(jobs) == 0 {
 		return
 	}
 	what, them := "job "+jobs[0].Id+" does", "it"

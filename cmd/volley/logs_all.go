@@ -57,7 +57,7 @@ func printJobLogs(ctx context.Context, a *app, s *session, j *volleyv1.Job, o lo
 }
 
 func (l *jobLogPrinter) print(ctx context.Context) error {
-	if l.s.embedded == nil || l.s.embedded.Working() {
+	if l.s.embedded == nil || l.s.embedded.HasWorker() {
 		if begun, err := l.printStream(ctx); begun || status.Code(err) != codes.Unimplemented {
 			return err
 		}

@@ -278,5 +278,5 @@ func reasonCell(c *volleyv1.Child) string {
 		return why.Plain(c.StatusReason)
 	}
 	t := c.Attempts[len(c.Attempts)-1]
-	return progress.Why(t.ExitCode, t.Reason, t.StatusReason)
+	return progress.FailureText(t.ExitCode, t.Reason, t.StatusReason)
 }

@@ -153,7 +153,7 @@ func awaitResumed(ctx context.Context, s *session, n *volleyv1.Node) (string, er
 		return "accepts work again" + offlineSuffix(n), nil
 	}
 	why := "its worker is stopping, or its machine is about to be terminated"
-	if left := render.Left(n, time.Now()); left != "" {
+	if left := render.TimeLeft(n, time.Now()); left != "" {
 		why = "its machine is terminated " + left
 	}
 	return "", &client.Error{Kind: client.Refused, Msg: fmt.Sprintf("node %s accepts no work: %s", render.Clean(n.GetName()), why)}

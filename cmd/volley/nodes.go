@@ -127,8 +127,8 @@ func nodeListing(now time.Time) render.Listing[*volleyv1.Node] {
 			{Name: "DRAIN", Sparse: true, Cell: (*volleyv1.Node).GetDrainReason},
 			{Name: "SPOT", Sparse: true, Cell: nodeSpot},
 			{Name: "PRICE", Sparse: true, Right: true, Cell: render.Price},
-			{Name: "TAKEN", Sparse: true, Cell: func(n *volleyv1.Node) string { return render.Taken(n.GetSpotPool()) }},
-			{Name: "ENDS", Sparse: true, Cell: func(n *volleyv1.Node) string { return render.Left(n, now) }},
+			{Name: "TAKEN", Sparse: true, Cell: func(n *volleyv1.Node) string { return render.ReclaimRate(n.GetSpotPool()) }},
+			{Name: "ENDS", Sparse: true, Cell: func(n *volleyv1.Node) string { return render.TimeLeft(n, now) }},
 			{Name: "POOL", Wide: true, Sparse: true, Cell: (*volleyv1.Node).GetPool},
 			{Name: "ZONE", Wide: true, Sparse: true, Cell: func(n *volleyv1.Node) string {
 				return cmp.Or(n.GetZone(), render.Clean(n.GetGossip().GetZone()))

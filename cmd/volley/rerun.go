@@ -60,7 +60,7 @@ func runRerun(ctx context.Context, a *app, name string, all bool) error {
 			noun = "rank"
 		}
 		fmt.Fprintf(a.out, "job %s: %s queued again\n", ids[0], render.Plural(n, noun))
-		if s.embedded != nil && !s.embedded.Working() {
+		if s.embedded != nil && !s.embedded.HasWorker() {
 			fmt.Fprintf(a.err, "no worker runs in %s: `volley wait %s` runs it\n", s.embedded.Dir(), ids[0])
 		}
 		return nil

@@ -138,7 +138,7 @@ func runResults(ctx context.Context, a *app, name string, o resultsOptions) erro
 		if o.sort == "metric" && !o.failed {
 			warnUnranked(ctx, a.err, s, d.Job)
 		}
-		if info.Left > 0 {
+		if info.Omitted > 0 {
 			fmt.Fprintf(a.err, "a table ends after %d rows: use -o csv, jsonl or parquet\n", export.MaxTableRows)
 		}
 		if o.file != "" {
@@ -167,7 +167,7 @@ func withWorkdirs(ctx context.Context, s *session, d *volleyv1.JobDetail, rows i
 		case len(c.Attempts) == 0:
 		case d.Spec.GetWorkdir() != "":
 			c.Workdir = d.Spec.GetWorkdir()
-		case s.embedded != nil && !s.embedded.Working():
+		case s.embedded != nil && !s.embedded.HasWorker():
 			s.embedded.FindWorkdirs(ref, c)
 		default:
 			found, err := s.Describe(ctx, false, ref.String())

@@ -183,13 +183,13 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 	}
 	defer r.session.closeWithError(&err)
 	defer func() { handOverJobs(ctx, a, r.session, r.sessionOptions, &err, r.ownJobID) }()
-	if o.jobs > 0 && (r.session.embedded == nil || !r.session.embedded.Owner()) {
+	if o.jobs > 0 && (r.session.embedded == nil || !r.session.embedded.IsOwner()) {
 		fmt.Fprintln(a.err, "--jobs is ignored: the worker of another process runs the tasks")
 	}
-	if o.fakeGPUs != "" && (r.session.embedded == nil || !r.session.embedded.Owner()) {
+	if o.fakeGPUs != "" && (r.session.embedded == nil || !r.session.embedded.IsOwner()) {
 		fmt.Fprintln(a.err, "--fake-gpus is ignored: the worker of another process runs the tasks")
 	}
-	if o.maxOutput != "" && (r.session.embedded == nil || !r.session.embedded.Owner()) {
+	if o.maxOutput != "" && (r.session.embedded == nil || !r.session.embedded.IsOwner()) {
 		fmt.Fprintln(a.err, "--max-output is ignored: the worker of another process runs the tasks; set `maxOutput` in the job file instead")
 	}
 	sub.KeepDone = o.keepDone && !o.from.sharesName()

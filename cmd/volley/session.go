@@ -64,7 +64,7 @@ type localWorker struct {
 // closeWithError closes the session of a command that ends with an error, or with none.
 func (s *session) closeWithError(err *error) {
 	if s.embedded != nil {
-		*err = s.embedded.Reason(*err)
+		*err = s.embedded.RootCause(*err)
 	}
 	if cerr := s.close(); *err == nil {
 		*err = cerr
@@ -108,7 +108,7 @@ func (s *session) Submit(ctx context.Context, sub client.Submission) (*volleyv1.
 // coordinator still lists the worker of a killed process.
 func (s *session) Explain(ctx context.Context, ref client.Ref) (*volleyv1.ExplainJobResponse, error) {
 	e, err := s.Client.Explain(ctx, ref)
-	if err == nil && s.embedded != nil && !s.embedded.Working() && !client.Terminal(e.State) {
+	if err == nil && s.embedded != nil && !s.embedded.HasWorker() && !client.Terminal(e.State) {
 		e.Tier = volleyv1.WaitTier_WAIT_TIER_NO_WORKERS
 		e.Reason = "no task is running, because no worker runs in " + s.embedded.Dir()
 		e.Remedy = fmt.Sprintf("`volley wait %s` continues the job", ref.ID)

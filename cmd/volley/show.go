@@ -169,7 +169,7 @@ func showJob(ctx context.Context, a *app, s *session, d *volleyv1.JobDetail) err
 	}
 	if !client.Terminal(j.State) {
 		if e, err := s.Explain(ctx, client.Ref{ID: j.Id}); err == nil {
-			f.add("why", "%s", progress.Sentence(e))
+			f.add("why", "%s", progress.ExplanationText(e))
 		}
 	}
 	if d.Child != nil && !j.Array {
@@ -247,7 +247,7 @@ func showTask(ctx context.Context, a *app, s *session, ref client.Ref, d *volley
 	}
 	if !client.Terminal(c.State) {
 		if e, err := s.Explain(ctx, ref); err == nil {
-			f.add("why", "%s", progress.Sentence(e)) // includes idle GPUs
+			f.add("why", "%s", progress.ExplanationText(e)) // includes idle GPUs
 		}
 	}
 	ref = client.ChildRef(d.Job, c.Index)
@@ -266,8 +266,8 @@ func showTask(ctx context.Context, a *app, s *session, ref client.Ref, d *volley
 	for i, at := range c.Attempts {
 		runs := i == len(c.Attempts)-1 && c.State == volleyv1.JobState_JOB_STATE_RUNNING
 		why := ""
-		if at.GetExitCode() != 0 || !progress.Usual(at.StatusReason) || at.Reason != "" || at.ExitCode == nil && client.Terminal(c.State) {
-			why = progress.Why(nil, at.Reason, at.StatusReason)
+		if at.GetExitCode() != 0 || !progress.IsDefaultReason(at.StatusReason) || at.Reason != "" || at.ExitCode == nil && client.Terminal(c.State) {
+			why = progress.FailureText(nil, at.Reason, at.StatusReason)
 		}
 		t.Add(fmt.Sprint(at.Attempt), exitCell(at), render.Time(at.StartedAt), render.AttemptTime(at, runs, time.Now()),
 			render.Duration(time.Duration(at.CpuMs)*time.Millisecond), peakMemoryText(at), at.Node, why)

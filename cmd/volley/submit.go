@@ -86,7 +86,7 @@ func runSubmit(ctx context.Context, a *app, o submitOptions) (err error) {
 	if anew != "" && !r.Existed {
 		fmt.Fprintln(a.err, "it "+anew)
 	}
-	if s.embedded != nil && !s.embedded.Working() {
+	if s.embedded != nil && !s.embedded.HasWorker() {
 		fmt.Fprintf(a.err, "no worker runs in %s: `volley wait %s` runs it\n", s.embedded.Dir(), r.JobId)
 	}
 	return nil

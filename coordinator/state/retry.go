@@ -19,7 +19,7 @@ const (
 	reasonNotStarted = why.NotStarted
 	reasonTimedOut   = why.TimedOut
 	reasonDependency = why.Dependency
-	reasonTask       = why.Task
+	reasonTask       = why.TasksFailed
 	reasonCancelled  = "Cancelled by user"
 	reasonTerminated = "Terminated by user"
 	reasonHandedBack = "Handed back before all ranks had started"

@@ -35,7 +35,7 @@ const (
 func Cluster(ctx context.Context, c Client, addr, version string) (r Report) {
 	info, rtt, skew, err := measureRoundTrip(ctx, c)
 	if err != nil {
-		r.failUnreachable(addr, err)
+		failUnreachable(&r, addr, err)
 		return r
 	}
 	up := time.Since(time.UnixMilli(info.GetStartedAt())).Truncate(time.Second)
@@ -49,23 +49,23 @@ func Cluster(ctx context.Context, c Client, addr, version string) (r Report) {
 	} else {
 		r.warn("version", addr, "upgrade to the same version", "it is %s, this program is %s", info.GetVersion(), version)
 	}
-	r.checkClockSkew(addr, info.GetTimeMs(), skew, rtt)
+	checkClockSkew(&r, addr, info.GetTimeMs(), skew, rtt)
 	nodes, err := c.Nodes(ctx)
 	if err != nil {
-		r.failUnreachable(addr, err)
+		failUnreachable(&r, addr, err)
 		return r
 	}
-	r.checkNodes(nodes, info.GetVersion(), time.Now())
+	checkNodes(&r, nodes, info.GetVersion(), time.Now())
 	return r
 }
 
 // Unreachable is the report on a coordinator to which no connection was made.
 func Unreachable(addr string, err error) (r Report) {
-	r.failUnreachable(addr, err)
+	failUnreachable(&r, addr, err)
 	return r
 }
 
-func (r *Report) failUnreachable(addr string, err error) {
+func failUnreachable(r *Report, addr string, err error) {
 	remedy := "check that the coordinator is running and the address is right"
 	switch client.Kind(err) {
 	case client.Unauthenticated, client.Refused:
@@ -91,18 +91,18 @@ func measureRoundTrip(ctx context.Context, c Client) (info *volleyv1.GetServerIn
 	return info, rtt, skew, nil
 }
 
-func (r *Report) checkClockSkew(addr string, told int64, skew, rtt time.Duration) {
+func checkClockSkew(r *Report, addr string, told int64, skew, rtt time.Duration) {
 	if told == 0 {
 		r.ok("clocks", addr, "not compared: a coordinator of this version does not report its time")
 		return
 	}
 	// The error is up to half the round trip, plus the timestamp's millisecond.
-	r.judgeClockOffset(addr, "this one", skew, rtt/2+time.Millisecond)
+	checkClockOffset(r, addr, "this one", skew, rtt/2+time.Millisecond)
 }
 
-// judgeClockOffset judges how far a clock is ahead of another (negative: behind). within is the
+// checkClockOffset judges how far a clock is ahead of another (negative: behind). within is the
 // measurement's error.
-func (r *Report) judgeClockOffset(subject, other string, ahead, within time.Duration) {
+func checkClockOffset(r *Report, subject, other string, ahead, within time.Duration) {
 	sure := max(ahead.Abs()-within, 0)
 	side := "ahead of"
 	if ahead < 0 {
@@ -120,7 +120,7 @@ func (r *Report) judgeClockOffset(subject, other string, ahead, within time.Dura
 }
 
 // checkNodes looks at the workers.
-func (r *Report) checkNodes(nodes []*volleyv1.Node, version string, now time.Time) {
+func checkNodes(r *Report, nodes []*volleyv1.Node, version string, now time.Time) {
 	ready := 0
 	by := map[volleyv1.NodeState][]string{}
 	versions := map[string][]string{}

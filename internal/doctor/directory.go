@@ -34,20 +34,20 @@ func Directory(ctx context.Context, dir string) (r Report) {
 	}
 	switch {
 	case has("coordinator"):
-		r.checkCommon(ctx, dir)
-		r.checkCoordinatorDir(ctx, filepath.Join(dir, "coordinator"))
+		checkCommon(ctx, &r, dir)
+		checkCoordinatorDir(ctx, &r, filepath.Join(dir, "coordinator"))
 		if log := filepath.Join(dir, "background.log"); has("background.log") {
 			r.ok("background", log, "the log of background processes that continue jobs whose command has ended")
 		}
 		if has("worker") {
-			r.checkWorkerDir(ctx, filepath.Join(dir, "worker"))
+			checkWorkerDir(ctx, &r, filepath.Join(dir, "worker"))
 		}
 	case has("journal"):
-		r.checkCommon(ctx, dir)
-		r.checkCoordinatorDir(ctx, dir)
+		checkCommon(ctx, &r, dir)
+		checkCoordinatorDir(ctx, &r, dir)
 	case has("node-id"), has("spool"):
-		r.checkCommon(ctx, dir)
-		r.checkWorkerDir(ctx, dir)
+		checkCommon(ctx, &r, dir)
+		checkWorkerDir(ctx, &r, dir)
 	default:
 		r.warn("directory", dir, "give the server's --data directory; a server creates its files at its first start",
 			"it is neither a coordinator's nor a worker's: it has no journal, node-id or spool")
@@ -56,9 +56,9 @@ func Directory(ctx context.Context, dir string) (r Report) {
 }
 
 // checkCommon runs the checks that apply to every directory.
-func (r *Report) checkCommon(ctx context.Context, dir string) {
-	r.checkPermissions(ctx, dir)
-	r.checkFreeSpace(dir)
+func checkCommon(ctx context.Context, r *Report, dir string) {
+	checkPermissions(ctx, r, dir)
+	checkFreeSpace(r, dir)
 }
 
 // isLocked reports whether a process holds the lock, without disturbing it.
@@ -74,7 +74,7 @@ func isLocked(path string) (bool, error) {
 	return !free, lock.Close()
 }
 
-func readWord(path string) string {
+func readTrimmed(path string) string {
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return ""

@@ -369,7 +369,7 @@ func TestSpoolPending(t *testing.T) {
 		t.Fatal(err)
 	}
 	var r Report
-	r.checkSpool(filepath.Join(dir, "spool"), false)
+	checkSpool(&r, filepath.Join(dir, "spool"), false)
 	if len(r) != 1 || r[0].Level != OK || !strings.Contains(r[0].Detail, "2 reports waiting") {
 		t.Errorf("%v", r)
 	}

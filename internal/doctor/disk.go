@@ -12,12 +12,12 @@ import (
 )
 
 const (
-	leastBytes, fewBytes = 64 << 20, 1 << 30
-	leastFiles, fewFiles = 1000, 100_000
+	minFreeBytes, lowFreeBytes   = 64 << 20, 1 << 30
+	minFreeInodes, lowFreeInodes = 1000, 100_000
 )
 
 // checkFreeSpace looks at what is free where the directory lies.
-func (r *Report) checkFreeSpace(dir string) {
+func checkFreeSpace(r *Report, dir string) {
 	var s syscall.Statfs_t
 	if err := syscall.Statfs(dir, &s); err != nil {
 		r.fail("space", dir, "check dmesg for disk errors", "%v", err)
@@ -25,9 +25,9 @@ func (r *Report) checkFreeSpace(dir string) {
 	}
 	free := int64(s.Bavail) * int64(s.Bsize) //nolint:unconvert // of other types elsewhere
 	switch {
-	case free < leastBytes:
-		r.fail("space", dir, "free some space: the coordinator refuses jobs, and the worker takes no work", "%s free, %s needed", render.Bytes(free), render.Bytes(leastBytes))
-	case free < fewBytes:
+	case free < minFreeBytes:
+		r.fail("space", dir, "free some space: the coordinator refuses jobs, and the worker takes no work", "%s free, %s needed", render.Bytes(free), render.Bytes(minFreeBytes))
+	case free < lowFreeBytes:
 		r.warn("space", dir, "free some space before it runs out", "%s are free", render.Bytes(free))
 	default:
 		r.ok("space", dir, "%s are free", render.Bytes(free))
@@ -35,9 +35,9 @@ func (r *Report) checkFreeSpace(dir string) {
 	// Some file systems have no fixed number, and say 0.
 	switch inodes := int64(s.Ffree); {
 	case s.Files == 0:
-	case inodes < leastFiles:
-		r.fail("inodes", dir, "remove files that are not needed: the disk has space, but too few free inodes", "%s, %d needed", render.Plural(inodes, "free inode"), leastFiles)
-	case inodes < fewFiles:
+	case inodes < minFreeInodes:
+		r.fail("inodes", dir, "remove files that are not needed: the disk has space, but too few free inodes", "%s, %d needed", render.Plural(inodes, "free inode"), minFreeInodes)
+	case inodes < lowFreeInodes:
 		r.warn("inodes", dir, "remove files that are not needed", "%s can be created", render.Plural(inodes, "file"))
 	default:
 		r.ok("inodes", dir, "%s can be created", render.Plural(inodes, "file"))
@@ -48,11 +48,11 @@ const (
 	syncs     = 20
 	syncBytes = 4096
 	// Every journal batch waits for one sync; at most two are in flight.
-	slowSync, hopelessSync = 20 * time.Millisecond, 200 * time.Millisecond
+	slowSync, unusableSync = 20 * time.Millisecond, 200 * time.Millisecond
 )
 
 // checkSyncLatency measures what every answer of a coordinator waits for.
-func (r *Report) checkSyncLatency(dir string) {
+func checkSyncLatency(r *Report, dir string) {
 	switch fs := usage.FileSystem(dir); fs {
 	case "tmpfs", "ramfs":
 		r.fail("disk", dir, "keep the state on a disk", "%s is in memory: a reboot loses everything", fs)
@@ -73,7 +73,7 @@ func (r *Report) checkSyncLatency(dir string) {
 	median, worst := times[len(times)/2], times[len(times)-1]
 	const remedy = "use a disk with a power-loss-protected write cache; on this one a coordinator responds slowly"
 	switch {
-	case median >= hopelessSync:
+	case median >= unusableSync:
 		r.fail("sync", dir, remedy, "a sync takes %s, %s at worst", render.Duration(median), render.Duration(worst))
 	case median >= slowSync:
 		r.warn("sync", dir, remedy, "a sync takes %s, %s at worst", render.Duration(median), render.Duration(worst))

@@ -13,9 +13,9 @@ import (
 
 // Machine looks at what servers need of the machine.
 func Machine() (r Report) {
-	r.checkOpenFiles()
-	r.checkSystem()
-	r.checkGPUs("/")
+	checkOpenFiles(&r)
+	checkSystem(&r)
+	checkGPUs(&r, "/")
 	return r
 }
 
@@ -23,7 +23,7 @@ func Machine() (r Report) {
 // segments, blobs.
 const wantFiles = 65536
 
-func (r *Report) checkOpenFiles() {
+func checkOpenFiles(r *Report) {
 	var l syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &l); err != nil {
 		r.warn("open files", "", "no action needed", "the limit cannot be read: %v", err)
@@ -41,7 +41,7 @@ func (r *Report) checkOpenFiles() {
 }
 
 // checkGPUs looks for NVIDIA devices by their files: no library is loaded.
-func (r *Report) checkGPUs(root string) {
+func checkGPUs(r *Report, root string) {
 	devices, _ := filepath.Glob(filepath.Join(root, "dev/nvidia[0-9]*")) // the pattern is sound
 	b, err := os.ReadFile(filepath.Join(root, "proc/driver/nvidia/version"))
 	driver := strings.TrimSpace(strings.SplitN(string(b), "\n", 2)[0])

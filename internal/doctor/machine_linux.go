@@ -17,17 +17,17 @@ import (
 	"github.com/volley-batch/volley/internal/render"
 )
 
-func (r *Report) checkSystem() {
-	r.checkClockSync()
-	r.checkProcessLimit()
+func checkSystem(r *Report) {
+	checkClockSync(r)
+	checkProcessLimit(r)
 	mounts, _ := os.ReadFile("/proc/self/mountinfo")
 	self, _ := os.ReadFile("/proc/self/cgroup")
-	r.checkCgroups(mounts, self)
-	r.checkKernel()
+	checkCgroups(r, mounts, self)
+	checkKernel(r)
 }
 
 // checkClockSync asks the kernel whether its clock is synchronised.
-func (r *Report) checkClockSync() {
+func checkClockSync(r *Report) {
 	var t unix.Timex
 	status, err := unix.Adjtimex(&t) // modes 0: reads only
 	switch {
@@ -43,7 +43,7 @@ func (r *Report) checkClockSync() {
 // wantProcesses is what many short tasks on a large machine need.
 const wantProcesses = 4096
 
-func (r *Report) checkProcessLimit() {
+func checkProcessLimit(r *Report) {
 	var l unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NPROC, &l); err != nil {
 		return
@@ -56,7 +56,7 @@ func (r *Report) checkProcessLimit() {
 }
 
 // checkCgroups looks whether a worker could limit its tasks, from what it runs in.
-func (r *Report) checkCgroups(mountinfo, self []byte) {
+func checkCgroups(r *Report, mountinfo, self []byte) {
 	base := cgroup2(mountinfo, self)
 	const remedy = "start workers as a systemd service with Delegate=yes; without cgroups, memory and cpu of tasks are not limited"
 	if base == "" {
@@ -137,7 +137,7 @@ func cgroup1(mountinfo, self []byte) string {
 }
 
 // checkKernel looks for what keeps tasks from the worker and from each other.
-func (r *Report) checkKernel() {
+func checkKernel(r *Report) {
 	if _, _, e := unix.RawSyscall(unix.SYS_CLONE3, 0, 0, 0); e != unix.EINVAL {
 		r.warn("kernel", "clone3", "use Linux 5.7 or later, without a seccomp filter that forbids it", "not available (%v): tasks are not put into their cgroup at start", e)
 	} else {

@@ -4,6 +4,6 @@
 
 package doctor
 
-func (r *Report) checkSystem() {
+func checkSystem(r *Report) {
 	r.ok("kernel", "", "tasks are not isolated from each other on this system")
 }

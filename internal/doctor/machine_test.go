@@ -41,7 +41,7 @@ func TestGPUs(t *testing.T) {
 				}
 			}
 			var r Report
-			r.checkGPUs(root)
+			checkGPUs(&r, root)
 			expect(t, r, tt.level, "gpu", tt.detail)
 		})
 	}
@@ -93,7 +93,7 @@ func TestCertificates(t *testing.T) {
 				t.Fatal(err)
 			}
 			var r Report
-			r.checkCertificates(path)
+			checkCertificates(&r, path)
 			expect(t, r, tt.level, "certificate", tt.detail)
 		})
 	}
@@ -102,6 +102,6 @@ func TestCertificates(t *testing.T) {
 		t.Fatal(err)
 	}
 	var r Report
-	r.checkCertificates(path)
+	checkCertificates(&r, path)
 	expect(t, r, Fail, "certificate", "unreadable")
 }

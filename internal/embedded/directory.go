@@ -67,7 +67,7 @@ func (d directory) prepare() error {
 	if err := os.MkdirAll(string(d), 0o700); err != nil {
 		return fmt.Errorf("state directory: %w", err)
 	}
-	if err := d.writable(); err != nil {
+	if err := d.checkWritable(); err != nil {
 		return err
 	}
 	// Nobody wants the state in a repository.
@@ -85,11 +85,11 @@ func (d directory) prepare() error {
 	return nil
 }
 
-// writable says in words that the directory cannot be written, which the first
+// checkWritable says in words that the directory cannot be written, which the first
 // file that is tried would say in its own. Even a question needs it: to open
 // the journal is to elect a leader, which is a record in it. A process that has
 // the directory may answer all the same.
-func (d directory) writable() error {
+func (d directory) checkWritable() error {
 	if !readOnly(func(mode uint32) error { return syscall.Access(string(d), mode) }) {
 		return nil
 	}
@@ -110,9 +110,9 @@ func readOnly(access func(mode uint32) error) bool {
 	return errors.Is(err, syscall.EROFS) || errors.Is(err, fs.ErrPermission) && access(list) == nil
 }
 
-// giveToOwner gives the files that root has made in the directory of another user to that user,
+// chownToOwner gives the files that root has made in the directory of another user to that user,
 // who could not read them otherwise. It is best effort: in a container root may lack the right.
-func (d directory) giveToOwner() {
+func (d directory) chownToOwner() {
 	if os.Geteuid() != 0 {
 		return
 	}
@@ -167,4 +167,12 @@ func (d directory) writeEndpoint(e *endpoint) error {
 		return fmt.Errorf("state directory: %w", err)
 	}
 	return nil
+}
+
+// unresponsiveOwnerError is the error of an Open that could neither take the directory nor join its owner.
+func (d directory) unresponsiveOwnerError(cause error) error {
+	if ep, err := d.readEndpoint(); err == nil && suspended(ep.PID) {
+		return &client.Error{Kind: client.Unreachable, Msg: UnresponsiveOwnerText(string(d), ep.PID), Err: cause}
+	}
+	return fmt.Errorf("another process uses %s and does not answer: %w", d, cause)
 }

@@ -61,7 +61,7 @@ func TestWaiting(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	told := make(chan int, 1)
-	in, err := Open(ctx, Config{Dir: string(d), silence: time.Millisecond, Waiting: func(pid int) {
+	in, err := Open(ctx, Config{Dir: string(d), unresponsiveAfter: time.Millisecond, OnUnresponsive: func(pid int) {
 		told <- pid
 		cancel()
 	}})
@@ -85,7 +85,7 @@ func TestWritable(t *testing.T) {
 	if err := d.prepare(); err != nil {
 		t.Fatal(err)
 	}
-	if err := d.writable(); err != nil {
+	if err := d.checkWritable(); err != nil {
 		t.Error(err)
 	}
 	if err := os.WriteFile(d.path("a"), nil, 0o600); err != nil {

@@ -43,7 +43,7 @@ func startOwner(ctx context.Context, d directory, lock *flock.Flock, c Config) (
 		return nil, fmt.Errorf("state directory: %w", err)
 	}
 	srv, err := coordinator.Open(ctx, coordinator.Config{
-		DataDir: d.path("coordinator"), Listen: listen, Socket: socket, Version: c.Version, Logger: c.Logger, Token: c.Token, EndFull: c.Listen == "", KeepAge: c.KeepAge, KeepJobs: c.KeepJobs, Moving: c.Moving,
+		DataDir: d.path("coordinator"), Listen: listen, Socket: socket, Version: c.Version, Logger: c.Logger, Token: c.Token, EndFull: c.Listen == "", KeepAge: c.KeepAge, KeepJobs: c.KeepJobs, Moving: c.OnMigration,
 	})
 	if err != nil {
 		return nil, &Error{What: "the coordinator cannot start", Err: err}
@@ -52,8 +52,9 @@ func startOwner(ctx context.Context, d directory, lock *flock.Flock, c Config) (
 	if socket != "" {
 		ep.Addr = "unix:" + socket
 	}
+	cl := client.New(srv.Conn())
 	in = &Instance{
-		dir: d, client: client.New(srv.Conn()), ep: ep, ended: newEnded(),
+		dir: d, client: cl, logs: localLogs{dir: d, client: cl}, endpoint: ep, firstFailure: newFirstFailure(),
 		owner: &owner{srv: srv, lock: lock, done: make(chan struct{}), listen: c.Listen},
 	}
 	go in.owner.watch(in.fail)
@@ -107,55 +108,8 @@ func (o *owner) close(d directory, tasksGoOn bool) error {
 	}
 	err = errors.Join(err, o.srv.Close())
 	if !tasksGoOn {
-		d.giveToOwner()
+		d.chownToOwner()
 	}
 	// The lock goes last: the next owner opens the same journal.
 	return errors.Join(err, o.lock.Close())
-}
-
-// localWorker is the worker of this process.
-type localWorker struct {
-	agent  *worker.Agent
-	cancel context.CancelFunc
-	done   chan struct{}
-	err    error
-}
-
-func workerConfig(d directory, c Config, dial func(context.Context) (grpc.ClientConnInterface, io.Closer, error)) worker.Config {
-	w := worker.Config{DataDir: d.path("worker"), Dial: dial, Capacity: c.Capacity, MaxOutputBytes: c.MaxOutput, Devices: c.Devices, RemoteShell: c.RemoteShell, Store: c.Store, Peer: &worker.Peer{}, Version: c.Version, Logger: c.Logger}
-	w.UseBaseEnvOfJobs = true
-	if len(c.Supervisor) > 0 {
-		w.Supervisor, w.Apart = c.Supervisor, c.Own.apart
-	}
-	return w
-}
-
-func startWorker(a *worker.Agent, fail func(what string, err error)) *localWorker {
-	ctx, cancel := context.WithCancel(context.Background())
-	r := &localWorker{agent: a, cancel: cancel, done: make(chan struct{})}
-	go func() {
-		defer close(r.done)
-		r.err = a.Run(ctx)
-		if r.err != nil && ctx.Err() == nil {
-			fail("the worker has stopped", r.err)
-		}
-	}()
-	return r
-}
-
-// stop ends the worker. With leave its tasks that run apart go on.
-func (r *localWorker) stop(leave bool) error {
-	if !leave || !r.agent.HasApart() || !r.agent.Detach() {
-		r.cancel()
-	}
-	<-r.done
-	return r.err
-}
-
-// dialer connects a worker to the coordinator of another process.
-func dialer(o client.Options) func(context.Context) (grpc.ClientConnInterface, io.Closer, error) {
-	return func(context.Context) (grpc.ClientConnInterface, io.Closer, error) {
-		conn, err := client.Connect(o, worker.DialOptions()...)
-		return conn, conn, err
-	}
 }

@@ -42,9 +42,9 @@ func (o *OwnJobs) Submit(submit func() (id string, err error)) error {
 	return err
 }
 
-// apart says whether the tasks of the job have to outlive this process. It blocks while one is
+// runsApart says whether the tasks of the job have to outlive this process. It blocks while one is
 // submitted.
-func (o *OwnJobs) apart(job uint64) bool {
+func (o *OwnJobs) runsApart(job uint64) bool {
 	if o == nil {
 		return false
 	}

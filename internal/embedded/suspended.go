@@ -6,13 +6,11 @@ import (
 	"bytes"
 	"fmt"
 	"os"
-
-	"github.com/volley-batch/volley/client"
 )
 
-// Silence says, for people, why the process that has a state directory does not answer, and what
+// UnresponsiveOwnerText says, for people, why the process that has a state directory does not answer, and what
 // to do about it. pid is 0 when it is not known.
-func Silence(dir string, pid int) string {
+func UnresponsiveOwnerText(dir string, pid int) string {
 	switch {
 	case pid == 0:
 		return fmt.Sprintf("the volley process that uses %s does not answer", dir)
@@ -26,12 +24,4 @@ func Silence(dir string, pid int) string {
 func suspended(pid int) bool {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	return err == nil && bytes.Contains(status, []byte("\nState:\tT"))
-}
-
-// silentOwner is the error of an Open that could neither take the directory nor join its owner.
-func (d directory) silentOwner(cause error) error {
-	if ep, err := d.readEndpoint(); err == nil && suspended(ep.PID) {
-		return &client.Error{Kind: client.Unreachable, Msg: Silence(string(d), ep.PID), Err: cause}
-	}
-	return fmt.Errorf("another process uses %s and does not answer: %w", d, cause)
 }

@@ -23,7 +23,7 @@ func TestSuspendedOwnerIsNamed(t *testing.T) {
 	if err := d.writeEndpoint(&endpoint{Addr: "unix:" + d.path("socket"), Token: "t", PID: pid}); err != nil {
 		t.Fatal(err)
 	}
-	if got := d.silentOwner(net.ErrClosed).Error(); strings.Contains(got, "suspended") {
+	if got := d.unresponsiveOwnerError(net.ErrClosed).Error(); strings.Contains(got, "suspended") {
 		t.Errorf("while it runs: %s", got)
 	}
 	if err := owner.Process.Signal(syscall.SIGSTOP); err != nil {
@@ -32,7 +32,7 @@ func TestSuspendedOwnerIsNamed(t *testing.T) {
 	if _, err := syscall.Wait4(pid, nil, syscall.WUNTRACED, nil); err != nil {
 		t.Fatal(err)
 	}
-	got := d.silentOwner(net.ErrClosed).Error()
+	got := d.unresponsiveOwnerError(net.ErrClosed).Error()
 	if !strings.Contains(got, "is suspended") || !strings.Contains(got, fmt.Sprintf("kill -CONT %d", pid)) || strings.Contains(got, net.ErrClosed.Error()) {
 		t.Errorf("while it is stopped: %s", got)
 	}

@@ -126,16 +126,16 @@ func (s *schema) observe(c *volleyv1.Child) error {
 		}
 	}
 	s.gpu = s.gpu || lastGPU(c) != nil
-	flatten("", c.Params, see(&s.params, s.byParam, (*column).takeParam))
-	flatten("", c.Output, literalsAsFloats(see(&s.outputs, s.byOut, (*column).take)))
+	flatten("", c.Params, see(&s.params, s.byParam, (*column).widenParam))
+	flatten("", c.Output, literalsAsFloats(see(&s.outputs, s.byOut, (*column).widen)))
 	if len(s.params)+len(s.outputs) >= maxColumns {
 		return fmt.Errorf("the tasks report more than %d different names, too many for a table; `volley show JOB:INDEX` prints what one task reported", maxColumns)
 	}
 	return nil
 }
 
-// take widens the type so that it holds the value.
-func (c *column) take(v value) {
+// widen widens the type so that it holds the value.
+func (c *column) widen(v value) {
 	var k kind
 	switch v := v.(type) {
 	case nil:
@@ -161,9 +161,9 @@ func (c *column) take(v value) {
 	}
 }
 
-// takeParam is take for a parameter, and finds numbers that differ only in their text.
-func (c *column) takeParam(v value) {
-	c.take(v)
+// widenParam is take for a parameter, and finds numbers that differ only in their text.
+func (c *column) widenParam(v value) {
+	c.widen(v)
 	var f float64
 	switch v := v.(type) {
 	case int64:
@@ -250,7 +250,7 @@ func (s *schema) row(cells []value, c *volleyv1.Child, own bool) {
 			f[1] = int64(*a.ExitCode)
 		}
 		f[2] = int64(a.Attempt)
-		if !runs(c) {
+		if !isRunning(c) {
 			f[3] = float64(a.DurationUs) / 1000
 		}
 		if a.PeakMemoryBytes > 0 {
@@ -259,21 +259,21 @@ func (s *schema) row(cells []value, c *volleyv1.Child, own bool) {
 		if a.StartedAt > 0 {
 			f[5] = time.UnixMilli(a.StartedAt).UTC()
 		}
-		f[6] = text(a.Node)
+		f[6] = textOrNull(a.Node)
 	}
-	f[7] = reason(c)
-	f[8] = text(c.ReusedFrom)
+	f[7] = failureReason(c)
+	f[8] = textOrNull(c.ReusedFrom)
 	if s.gpu {
-		gpuCells(f[len(fixedAfter):], lastGPU(c), !runs(c))
+		gpuCells(f[len(fixedAfter):], lastGPU(c), !isRunning(c))
 	}
 	if s.dirs {
-		f[len(f)-1] = text(c.Workdir)
+		f[len(f)-1] = textOrNull(c.Workdir)
 	}
 }
 
-// runs says that the last attempt has not ended: what is measured at the end is not
+// isRunning says that the last attempt has not ended: what is measured at the end is not
 // known, and is not 0.
-func runs(c *volleyv1.Child) bool {
+func isRunning(c *volleyv1.Child) bool {
 	return c.State == volleyv1.JobState_JOB_STATE_RUNNING || c.State == volleyv1.JobState_JOB_STATE_STARTING
 }
 
@@ -289,7 +289,7 @@ func gpuCells(cells []value, g *volleyv1.GpuUsage, ended bool) {
 	if g == nil {
 		return
 	}
-	cells[0] = text(strings.Join(g.Devices, " "))
+	cells[0] = textOrNull(strings.Join(g.Devices, " "))
 	if !ended {
 		return
 	}
@@ -307,8 +307,8 @@ func gpuCells(cells []value, g *volleyv1.GpuUsage, ended bool) {
 	cells[7], cells[8] = g.GpuMs, float64(g.EnergyMj)/1000
 }
 
-// reason says why a row failed, most specific first.
-func reason(c *volleyv1.Child) value {
+// failureReason says why a row failed, most specific first.
+func failureReason(c *volleyv1.Child) value {
 	if c.State != volleyv1.JobState_JOB_STATE_FAILED {
 		return nil
 	}
@@ -321,10 +321,10 @@ func reason(c *volleyv1.Child) value {
 			return why.Short(a.ExitCode, a.Reason, a.StatusReason)
 		}
 	}
-	return text(why.Plain(c.StatusReason))
+	return textOrNull(why.Plain(c.StatusReason))
 }
 
-func text(s string) value {
+func textOrNull(s string) value {
 	if s == "" {
 		return nil
 	}
@@ -399,7 +399,7 @@ func flattenValue(name string, v any, emit func(string, value)) {
 			flattenValue(n, f.Value, emit)
 		}
 	case json.Number:
-		emit(name, number(v))
+		emit(name, parseNumber(v))
 	case string:
 		emit(name, strings.ToValidUTF8(v, "\ufffd"))
 	default:
@@ -407,8 +407,8 @@ func flattenValue(name string, v any, emit func(string, value)) {
 	}
 }
 
-// number keeps integers exact, and what fits no 64-bit number as it was written.
-func number(n json.Number) value {
+// parseNumber keeps integers exact, and what fits no 64-bit number as it was written.
+func parseNumber(n json.Number) value {
 	s := n.String()
 	if i, err := strconv.ParseInt(s, 10, 64); err == nil {
 		return i

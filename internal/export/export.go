@@ -59,7 +59,7 @@ type Options struct {
 // Info says what was written.
 type Info struct {
 	// Rows read, and those that a table left out.
-	Rows, Left uint64
+	Rows, Omitted uint64
 }
 
 // encoder writes rows of one format.
@@ -96,7 +96,7 @@ func Write(w io.Writer, f Format, rows iter.Seq2[*volleyv1.Child, error], o Opti
 	case CSV:
 		e = newCSV(buf, cols)
 	case JSONL:
-		e = newObjects(cols, &lines{w: buf})
+		e = newObjects(cols, &jsonLines{w: buf})
 	case JSON:
 		e = newObjects(cols, render.NewArray(buf, render.FormatJSON))
 	case YAML:
@@ -105,7 +105,7 @@ func Write(w io.Writer, f Format, rows iter.Seq2[*volleyv1.Child, error], o Opti
 		e = newParquet(buf, cols)
 	default:
 		if sp.rows > MaxTableRows {
-			info.Left = sp.rows - MaxTableRows
+			info.Omitted = sp.rows - MaxTableRows
 		}
 		e = newTable(buf, cols, o)
 	}

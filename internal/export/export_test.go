@@ -379,7 +379,7 @@ func FuzzFlatten(f *testing.F) {
 func TestReasonOfAnInterruptedTask(t *testing.T) {
 	t.Parallel()
 	c := &volleyv1.Child{State: volleyv1.JobState_JOB_STATE_FAILED, Attempts: []*volleyv1.Attempt{{Reason: why.Revoked, StatusReason: "Interrupted by user"}}}
-	if got, want := reason(c), "Interrupted by user, while it ran"; got != want {
+	if got, want := failureReason(c), "Interrupted by user, while it ran"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

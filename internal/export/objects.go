@@ -53,10 +53,10 @@ func (e *objectEncoder) row(cells []value) error {
 
 func (e *objectEncoder) close() error { return e.w.Close() }
 
-// lines writes JSON lines.
-type lines struct{ w io.Writer }
+// jsonLines writes JSON lines.
+type jsonLines struct{ w io.Writer }
 
-func (l *lines) Add(o render.Object) error {
+func (l *jsonLines) Add(o render.Object) error {
 	b, err := o.Compact()
 	if err != nil {
 		return err
@@ -65,4 +65,4 @@ func (l *lines) Add(o render.Object) error {
 	return err
 }
 
-func (*lines) Close() error { return nil }
+func (*jsonLines) Close() error { return nil }

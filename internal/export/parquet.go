@@ -16,14 +16,14 @@ const (
 	rowBatch = 128
 )
 
-// ordered is a group whose fields stay in the given order: parquet.Group sorts
+// orderedGroup is a group whose fields stay in the given order: parquet.Group sorts
 // them by name, and the index would be somewhere in the middle.
-type ordered struct {
+type orderedGroup struct {
 	parquet.Group
 	names []string
 }
 
-func (o ordered) Fields() []parquet.Field {
+func (o orderedGroup) Fields() []parquet.Field {
 	by := map[string]parquet.Field{}
 	for _, f := range o.Group.Fields() {
 		by[f.Name()] = f
@@ -37,7 +37,7 @@ func (o ordered) Fields() []parquet.Field {
 
 // GoType is never built into: rows are written as values. The group's own
 // would make struct fields of column names, which need not be identifiers.
-func (o ordered) GoType() reflect.Type { return reflect.TypeFor[struct{}]() }
+func (o orderedGroup) GoType() reflect.Type { return reflect.TypeFor[struct{}]() }
 
 type parquetEncoder struct {
 	w     *parquet.GenericWriter[any]
@@ -46,7 +46,7 @@ type parquetEncoder struct {
 }
 
 func newParquet(w io.Writer, cols []*column) *parquetEncoder {
-	g := ordered{Group: parquet.Group{}}
+	g := orderedGroup{Group: parquet.Group{}}
 	for _, c := range cols {
 		var n parquet.Node
 		switch c.kind {

@@ -23,13 +23,13 @@ func (r *run) begin(ctx context.Context) (*meter, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &meter{begin: time.Now(), self: usage.Self(), children: usage.Tasks(), info: info}, nil
+	return &meter{begin: time.Now(), self: usage.Self(), children: usage.Children(), info: info}, nil
 }
 
 // end puts the costs into the report. It asks also when ctx has ended. A
 // coordinator that does not answer any more leaves its part out.
 func (r *run) end(ctx context.Context, m *meter) {
-	self, children := usage.Self(), usage.Tasks()
+	self, children := usage.Self(), usage.Children()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
 	defer cancel()
 	tasks := float64(r.report.Result.Tasks)

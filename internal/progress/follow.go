@@ -15,19 +15,18 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/render"
-	"github.com/volley-batch/volley/internal/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 const (
-	// frames is the time between two redraws.
-	frames = 100 * time.Millisecond
-	// extras is the time between two looks at what the counts do not say.
-	extras = time.Second
+	// frameInterval is the time between two redraws.
+	frameInterval = 100 * time.Millisecond
+	// detailsInterval is the time between two looks at what the counts do not say.
+	detailsInterval = time.Second
 	// maxKinds is how many kinds of failures are told as they happen.
 	maxKinds = 5
-	// idle is how long nothing runs before the view says why.
-	idle = 2 * time.Second
+	// explainAfter is how long nothing runs before the view says why.
+	explainAfter = 2 * time.Second
 	// tailLines and tailBytes bound what is quoted of a failed task's stderr.
 	tailLines = 6
 	tailBytes = 4096
@@ -36,14 +35,14 @@ const (
 // ErrStopped is the answer of Follow when StopWhen said so.
 var ErrStopped = errors.New("stopped following")
 
-// NeverError is the answer of Follow with OnlyNode set when the job can never
+// UnschedulableError is the answer of Follow with OnlyNode set when the job can never
 // start.
-type NeverError struct {
+type UnschedulableError struct {
 	// Reason is a sentence with numbers, Remedy what would change it.
 	Reason, Remedy string
 }
 
-func (e *NeverError) Error() string { return e.Reason }
+func (e *UnschedulableError) Error() string { return e.Reason }
 
 // Follower follows jobs.
 type Follower struct {
@@ -56,20 +55,20 @@ type Follower struct {
 	// StopWhen ends the following with ErrStopped. Nil: never.
 	StopWhen func(*volleyv1.Job) bool
 	// OnlyNode: no node can come beside those that are there, so a job that
-	// none of them can run ends the following with a NeverError instead of
+	// none of them can run ends the following with a UnschedulableError instead of
 	// being waited for.
 	OnlyNode bool
 	// WorkRoot is where the worker keeps the directories of tasks; they are left out of the paths
 	// in the notice of a failure. Empty: not known.
 	WorkRoot string
 
-	wait  waiting
-	stall stalled
-	kinds map[string]bool
-	best  *volleyv1.Child
-	// seen are the failures at the last look.
-	seen uint64
-	next time.Time
+	wait          waitTracker
+	stall         stallTracker
+	reportedKinds map[string]bool
+	best          *volleyv1.Child
+	// seenFailed are the failures at the last look.
+	seenFailed uint64
+	nextFetch  time.Time
 }
 
 // Follow shows the job until it is terminal, and answers with its last state.
@@ -84,7 +83,7 @@ func (f *Follower) Follow(ctx context.Context, id string) (*volleyv1.Job, error)
 	events := make(chan event)
 	go func() {
 		defer close(events)
-		for j, err := range f.Client.Watch(ctx, id, frames) {
+		for j, err := range f.Client.Watch(ctx, id, frameInterval) {
 			select {
 			case events <- event{j, err}:
 			case <-ctx.Done():
@@ -92,7 +91,7 @@ func (f *Follower) Follow(ctx context.Context, id string) (*volleyv1.Job, error)
 			}
 		}
 	}()
-	tick := time.NewTicker(frames)
+	tick := time.NewTicker(frameInterval)
 	defer tick.Stop()
 	defer f.View.Close()
 	var job *volleyv1.Job
@@ -101,7 +100,7 @@ func (f *Follower) Follow(ctx context.Context, id string) (*volleyv1.Job, error)
 		case e, ok := <-events:
 			switch {
 			case !ok && job != nil && client.Terminal(job.State):
-				f.look(context.WithoutCancel(ctx), job, time.Now(), true)
+				f.fetchDetails(context.WithoutCancel(ctx), job, time.Now(), true)
 				return job, nil
 			case !ok:
 				return job, context.Cause(ctx)
@@ -110,7 +109,7 @@ func (f *Follower) Follow(ctx context.Context, id string) (*volleyv1.Job, error)
 			}
 			job = e.job
 			if f.StopWhen != nil && !client.Terminal(job.State) && f.StopWhen(job) {
-				f.look(ctx, job, time.Now(), true)
+				f.fetchDetails(ctx, job, time.Now(), true)
 				return job, ErrStopped
 			}
 		case <-tick.C:
@@ -119,27 +118,27 @@ func (f *Follower) Follow(ctx context.Context, id string) (*volleyv1.Job, error)
 			continue
 		}
 		now := time.Now()
-		f.look(ctx, job, now, false)
-		if err := f.explain(ctx, job, now); err != nil {
+		f.fetchDetails(ctx, job, now, false)
+		if err := f.explainWait(ctx, job, now); err != nil {
 			return job, err
 		}
-		f.held(ctx, job, now)
-		f.View.Update(State{Job: job, Best: f.best, Stopping: f.Stopping, Wait: cmp.Or(f.wait.said, f.stall.said)}, now)
+		f.checkLimitStall(ctx, job, now)
+		f.View.Update(State{Job: job, Best: f.best, Stopping: f.Stopping, Wait: cmp.Or(f.wait.explanation, f.stall.explanation)}, now)
 	}
 }
 
-// look fetches what the counts do not say, when there is reason to.
-func (f *Follower) look(ctx context.Context, job *volleyv1.Job, now time.Time, last bool) {
-	f.seen = min(f.seen, job.GetCounts().GetFailed()) // ranks that run again have not failed any more
+// fetchDetails fetches what the counts do not say, when there is reason to.
+func (f *Follower) fetchDetails(ctx context.Context, job *volleyv1.Job, now time.Time, last bool) {
+	f.seenFailed = min(f.seenFailed, job.GetCounts().GetFailed()) // ranks that run again have not failed any more
 	best := job.Best != nil && (f.best == nil || f.best.Index != job.Best.Index || f.best.GetMetric() != job.Best.Value)
-	failed := job.GetCounts().GetFailed() > f.seen && !f.Stopping
-	if !best && !failed || now.Before(f.next) && !last {
+	failed := job.GetCounts().GetFailed() > f.seenFailed && !f.Stopping
+	if !best && !failed || now.Before(f.nextFetch) && !last {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, extras)
+	ctx, cancel := context.WithTimeout(ctx, detailsInterval)
 	defer cancel()
 	// The larger the job, the more the answer costs the coordinator.
-	defer func() { f.next = now.Add(max(extras, 50*time.Since(now))) }()
+	defer func() { f.nextFetch = now.Add(max(detailsInterval, 50*time.Since(now))) }()
 	if best {
 		d, err := f.Client.Describe(ctx, false, client.ChildRef(job, job.Best.Index).String())
 		if err == nil && len(d) == 1 && d[0].Child != nil {
@@ -150,41 +149,41 @@ func (f *Follower) look(ctx context.Context, job *volleyv1.Job, now time.Time, l
 		}
 	}
 	if failed {
-		f.failures(ctx, job)
+		f.reportNewFailures(ctx, job)
 	}
 }
 
-// failures tells the kinds of failures that are new.
-func (f *Follower) failures(ctx context.Context, job *volleyv1.Job) {
-	if len(f.kinds) >= maxKinds {
-		f.seen = job.GetCounts().GetFailed()
+// reportNewFailures tells the kinds of failures that are new.
+func (f *Follower) reportNewFailures(ctx context.Context, job *volleyv1.Job) {
+	if len(f.reportedKinds) >= maxKinds {
+		f.seenFailed = job.GetCounts().GetFailed()
 		return
 	}
 	e, err := f.Client.Explain(ctx, client.Ref{ID: job.Id})
 	if err != nil || len(e.Failures) == 0 {
 		return
 	}
-	f.seen = job.GetCounts().GetFailed()
-	cause := slices.ContainsFunc(e.Failures, func(g *volleyv1.FailureGroup) bool { return !follows(job, g) })
+	f.seenFailed = job.GetCounts().GetFailed()
+	cause := slices.ContainsFunc(e.Failures, func(g *volleyv1.FailureGroup) bool { return !isSecondaryFailure(job, g) })
 	for _, g := range e.Failures {
-		if job.MultiNode && cause && follows(job, g) {
+		if job.MultiNode && cause && isSecondaryFailure(job, g) {
 			continue // the one that it was for says more
 		}
-		kind := Kind(g)
-		if f.kinds[kind] || len(f.kinds) >= maxKinds || len(g.Examples) == 0 {
+		kind := FailureKind(g)
+		if f.reportedKinds[kind] || len(f.reportedKinds) >= maxKinds || len(g.Examples) == 0 {
 			continue
 		}
-		if f.kinds == nil {
-			f.kinds = map[string]bool{}
+		if f.reportedKinds == nil {
+			f.reportedKinds = map[string]bool{}
 		}
-		f.kinds[kind] = true
+		f.reportedKinds[kind] = true
 		ref := client.ChildRef(job, g.Examples[0])
-		f.View.Note(Notice(f.Style, ref, kind, withoutTaskDirs(f.tail(ctx, ref), f.WorkRoot, job.Id)))
+		f.View.Note(FailureNotice(f.Style, ref, kind, withoutTaskDirs(f.stderrTail(ctx, ref), f.WorkRoot, job.Id)))
 	}
 }
 
-// tail reads the end of a task's stderr.
-func (f *Follower) tail(ctx context.Context, ref client.Ref) []byte {
+// stderrTail reads the end of a task's stderr.
+func (f *Follower) stderrTail(ctx context.Context, ref client.Ref) []byte {
 	var b bytes.Buffer
 	req := &volleyv1.ReadLogsRequest{JobId: ref.String(), TailBytes: tailBytes, Streams: []volleyv1.LogStream{volleyv1.LogStream_LOG_STREAM_STDERR}}
 	for m, err := range f.Client.Logs(ctx, req) {
@@ -208,8 +207,8 @@ func withoutTaskDirs(output []byte, workRoot, job string) []byte {
 	return dirs.ReplaceAll(output, nil)
 }
 
-// Notice is the text about a first failure.
-func Notice(s render.Style, ref client.Ref, kind string, stderr []byte) string {
+// FailureNotice is the text about a first failure.
+func FailureNotice(s render.Style, ref client.Ref, kind string, stderr []byte) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s %s: %s\n", s.Red("failed"), ref, kind)
 	lines := strings.Split(strings.TrimRight(string(stderr), "\n"), "\n")
@@ -221,15 +220,42 @@ func Notice(s render.Style, ref client.Ref, kind string, stderr []byte) string {
 	return b.String()
 }
 
-// Kind says in words what the failures of a group have in common.
-func Kind(g *volleyv1.FailureGroup) string {
-	return Why(g.ExitCode, g.Reason, g.StatusReason)
+// explainWait asks why nothing runs. A terminal that shows "0 of 40 done" and
+// nothing else for an hour looks as if it hung.
+func (f *Follower) explainWait(ctx context.Context, job *volleyv1.Job, now time.Time) error {
+	after := explainAfter
+	if f.OnlyNode {
+		after = frameInterval // there is nobody to wait for
+	}
+	if f.Stopping || !f.wait.observe(job, now, after) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, detailsInterval)
+	defer cancel()
+	e, err := f.Client.Explain(ctx, client.Ref{ID: job.Id})
+	if err != nil {
+		return nil // the watch has to say it, if it is more than a moment
+	}
+	if f.OnlyNode && e.Tier == volleyv1.WaitTier_WAIT_TIER_MISCONFIGURED {
+		return &UnschedulableError{Reason: e.Reason, Remedy: e.Remedy}
+	}
+	f.wait.explanation = nil
+	if e.Tier != volleyv1.WaitTier_WAIT_TIER_NONE && now.Sub(f.wait.since) >= explainAfter {
+		f.wait.explanation = e
+	}
+	return nil
 }
 
-// Usual says that a status reason says nothing beside the exit code.
-func Usual(statusReason string) bool { return statusReason == "" || statusReason == why.Exited }
-
-// Why says in words why an attempt failed.
-func Why(exit *int32, reason, statusReason string) string {
-	return render.Clean(why.Full(exit, reason, statusReason))
+// checkLimitStall asks whether running tasks are held up by a limit: a budget that is spent until
+// midnight makes any estimate wrong.
+func (f *Follower) checkLimitStall(ctx context.Context, job *volleyv1.Job, now time.Time) {
+	if f.Stopping || !f.stall.observe(job, now) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, detailsInterval)
+	defer cancel()
+	f.stall.explanation = nil
+	if e, err := f.Client.Explain(ctx, client.Ref{ID: job.Id}); err == nil && e.Tier == volleyv1.WaitTier_WAIT_TIER_LIMIT {
+		f.stall.explanation, f.stall.every = e, stallCheckAfter
+	}
 }

@@ -213,7 +213,7 @@ func TestFollowNever(t *testing.T) {
 	f := &fake{steps: []*volleyv1.Job{waits}, hang: true, tier: volleyv1.WaitTier_WAIT_TIER_MISCONFIGURED, reason: "too large"}
 	c := serve(t, f)
 	_, err := (&Follower{Client: c, View: &record{}, OnlyNode: true}).Follow(t.Context(), "3")
-	if never, ok := errors.AsType[*NeverError](err); !ok || never.Reason != "too large" {
+	if never, ok := errors.AsType[*UnschedulableError](err); !ok || never.Reason != "too large" {
 		t.Errorf("error %v", err)
 	}
 	// Elsewhere the view says it.
@@ -247,7 +247,7 @@ func TestWaiting(t *testing.T) {
 	job := func(running, done uint64) *volleyv1.Job {
 		return &volleyv1.Job{Counts: &volleyv1.Counts{Running: running, Succeeded: done, Runnable: 9}}
 	}
-	var w waiting
+	var w waitTracker
 	for _, s := range []struct {
 		at  float64
 		job *volleyv1.Job
@@ -265,7 +265,7 @@ func TestWaiting(t *testing.T) {
 		{63.9, job(0, 40), false},
 		{64, job(0, 40), true},
 	} {
-		if got := w.observe(s.job, at(s.at), idle); got != s.ask {
+		if got := w.observe(s.job, at(s.at), explainAfter); got != s.ask {
 			t.Errorf("at %v: asked %v", s.at, got)
 		}
 	}
@@ -278,7 +278,7 @@ func TestStalled(t *testing.T) {
 	job := func(running, done uint64) *volleyv1.Job {
 		return &volleyv1.Job{Counts: &volleyv1.Counts{Running: running, Succeeded: done}}
 	}
-	var w stalled
+	var w stallTracker
 	for _, s := range []struct {
 		at  float64
 		job *volleyv1.Job

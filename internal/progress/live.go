@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/render"
-	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // Live redraws a few lines in place.
@@ -34,17 +33,17 @@ func (l *Live) Update(s State, now time.Time) {
 	l.meter.Observe(now, s.Job.GetCounts())
 	width := max(l.Width()-1, 20)
 	var b strings.Builder
-	l.title(&b, s, now, width)
-	l.bar(&b, s, width)
-	l.print(&b, fitting(append([]segment{{text: "  "}}, status(s, &l.meter)...), width), width)
+	l.writeTitle(&b, s, now, width)
+	l.writeBar(&b, s, width)
+	l.writeLine(&b, fitSegments(append([]segment{{text: "  "}}, statusLine(s, &l.meter)...), width), width)
 	if s.Wait.GetReason() != "" && !s.Stopping {
 		// Whole, however narrow the terminal is: a cut reason is none.
 		for _, line := range append(wrap(render.Clean(s.Wait.Reason), width-2), wrap(render.Clean(s.Wait.Remedy), width-2)...) {
-			l.print(&b, []segment{{text: "  " + line, paint: l.Style.Yellow}}, width)
+			l.writeLine(&b, []segment{{text: "  " + line, paint: l.Style.Yellow}}, width)
 		}
 	}
 	if s.Best != nil && s.Best.Metric != nil {
-		l.print(&b, []segment{
+		l.writeLine(&b, []segment{
 			{text: "  best " + render.Clean(s.Job.GetMetric().GetName()) + " "},
 			{text: render.Number(*s.Best.Metric), paint: l.Style.Green},
 			{text: fmt.Sprintf("  index %d  ", s.Best.Index), paint: l.Style.Dim},
@@ -54,7 +53,7 @@ func (l *Live) Update(s State, now time.Time) {
 	l.draw(b.String())
 }
 
-func (l *Live) title(b *strings.Builder, s State, now time.Time, width int) {
+func (l *Live) writeTitle(b *strings.Builder, s State, now time.Time, width int) {
 	j := s.Job
 	rest := "  job " + j.Id + "  " + strings.ToLower(render.Enum(j.State))
 	if j.StartedAt > 0 {
@@ -62,12 +61,12 @@ func (l *Live) title(b *strings.Builder, s State, now time.Time, width int) {
 	}
 	// A long name gives way: the number is what every command takes.
 	name := render.Truncate(render.Clean(j.Name), max(width-render.Width(rest), 1))
-	l.print(b, []segment{{text: name, paint: l.Style.Bold}, {text: rest, paint: l.Style.Dim}}, width)
+	l.writeLine(b, []segment{{text: name, paint: l.Style.Bold}, {text: rest, paint: l.Style.Dim}}, width)
 }
 
-// bar draws succeeded, failed and running parts, and the percentage.
-func (l *Live) bar(b *strings.Builder, s State, width int) {
-	c, size := s.Job.GetCounts(), float64(max(allTasks(s.Job), 1))
+// writeBar draws succeeded, failed and running parts, and the percentage.
+func (l *Live) writeBar(b *strings.Builder, s State, width int) {
+	c, size := s.Job.GetCounts(), float64(max(expectedTasks(s.Job), 1))
 	cells := min(width-8, 50)
 	part := func(n uint64) int { return int(float64(n) / size * float64(cells)) }
 	ok := part(c.GetSucceeded())
@@ -84,7 +83,7 @@ func (l *Live) bar(b *strings.Builder, s State, width int) {
 	if l.ASCII {
 		full, half, none = "#", "-", "."
 	}
-	l.print(b, []segment{
+	l.writeLine(b, []segment{
 		{text: "  "},
 		{text: strings.Repeat(full, ok), paint: l.Style.Green},
 		{text: strings.Repeat(full, failed), paint: l.Style.Red},
@@ -95,8 +94,8 @@ func (l *Live) bar(b *strings.Builder, s State, width int) {
 	}, width)
 }
 
-// fitting leaves out the last segments, whole: half a number is a wrong one.
-func fitting(line []segment, width int) []segment {
+// fitSegments leaves out the last segments, whole: half a number is a wrong one.
+func fitSegments(line []segment, width int) []segment {
 	used := 0
 	for i, s := range line {
 		if used += render.Width(s.text); used > width && i > 1 {
@@ -106,8 +105,8 @@ func fitting(line []segment, width int) []segment {
 	return line
 }
 
-// print writes one line, cut to the width.
-func (l *Live) print(b *strings.Builder, line []segment, width int) {
+// writeLine writes one line, cut to the width.
+func (l *Live) writeLine(b *strings.Builder, line []segment, width int) {
 	for _, s := range line {
 		text := render.Truncate(s.text, width)
 		width -= render.Width(text)
@@ -167,23 +166,4 @@ func (l *Live) Note(text string) {
 func (l *Live) Close() {
 	_, _ = io.WriteString(l.W, l.erase())
 	l.frame, l.drawn = "", 0
-}
-
-// Noun says what an index of the job is: point, shard, record, task.
-func Noun(spec *volleyv1.JobSpec) string {
-	if spec.GetMultiNode() != nil {
-		return "rank"
-	}
-	switch k := spec.GetSpace().GetKind().(type) {
-	case *volleyv1.Space_Sweep:
-		return "point"
-	case *volleyv1.Space_Map:
-		if k.Map.GetShard().GetBy() != nil {
-			if _, ok := k.Map.Shard.By.(*volleyv1.Shard_TargetMs); !ok {
-				return "shard"
-			}
-		}
-		return "record"
-	}
-	return "task"
 }

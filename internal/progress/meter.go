@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	window = 30 * time.Second
-	// spacing keeps a fast job from filling the window with samples.
-	spacing = 100 * time.Millisecond
+	rateWindow = 30 * time.Second
+	// sampleSpacing keeps a fast job from filling the window with samples.
+	sampleSpacing = 100 * time.Millisecond
 )
 
 // Meter measures how fast a job finishes tasks.
@@ -34,14 +34,14 @@ func (m *Meter) Observe(now time.Time, c *volleyv1.Counts) {
 		// about what is left.
 		if done < last.done {
 			m.samples = m.samples[:0]
-		} else if n > 1 && now.Sub(m.samples[n-2].at) < spacing {
+		} else if n > 1 && now.Sub(m.samples[n-2].at) < sampleSpacing {
 			last.at, last.done = now, done
 			return
 		}
 	}
 	m.samples = append(m.samples, sample{now, done})
 	// One sample older than the window stays, or a slow job had no rate.
-	for len(m.samples) > 2 && now.Sub(m.samples[1].at) > window {
+	for len(m.samples) > 2 && now.Sub(m.samples[1].at) > rateWindow {
 		m.samples = m.samples[1:]
 	}
 }

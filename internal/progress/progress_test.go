@@ -285,15 +285,15 @@ func TestNoticeAndKind(t *testing.T) {
 		{&volleyv1.FailureGroup{Reason: why.Revoked, ExitCode: &code, StatusReason: why.Exited}, "revoked by the coordinator, exit code 1"},
 		{&volleyv1.FailureGroup{}, "no reason was recorded"},
 	} {
-		if got := Kind(tt.g); got != tt.want {
+		if got := FailureKind(tt.g); got != tt.want {
 			t.Errorf("Kind = %q, want %q", got, tt.want)
 		}
 	}
-	got := Notice(render.Style{}, client.Ref{ID: "3", Index: 17, Child: true}, "exit code 1", []byte("1\n2\n3\n4\n5\n6\n\x1b[2J7\n\n8\n"))
+	got := FailureNotice(render.Style{}, client.Ref{ID: "3", Index: 17, Child: true}, "exit code 1", []byte("1\n2\n3\n4\n5\n6\n\x1b[2J7\n\n8\n"))
 	if diff := cmp.Diff("failed 3:17: exit code 1\n  | 4\n  | 5\n  | 6\n  | \ufffd[2J7\n  | 8\n", got); diff != "" {
 		t.Error(diff)
 	}
-	if got := Notice(render.Style{}, client.Ref{ID: "3"}, "x", nil); got != "failed 3: x\n" {
+	if got := FailureNotice(render.Style{}, client.Ref{ID: "3"}, "x", nil); got != "failed 3: x\n" {
 		t.Errorf("no output: %q", got)
 	}
 }

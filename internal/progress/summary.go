@@ -72,7 +72,7 @@ func Summary(w io.Writer, r Report) error {
 		}
 	}
 	b.WriteByte('\n')
-	fmt.Fprintf(&b, "  %s: %s\n", render.Plural(j.Size, r.Noun), counts(c))
+	fmt.Fprintf(&b, "  %s: %s\n", render.Plural(j.Size, r.Noun), countsText(c))
 	if text := Nodes(j); text != "" {
 		fmt.Fprintf(&b, "  %s\n", text)
 	}
@@ -96,7 +96,7 @@ func Summary(w io.Writer, r Report) error {
 	if j.State == volleyv1.JobState_JOB_STATE_FAILED && j.StatusReason != "" && len(r.Failures) == 0 {
 		fmt.Fprintf(&b, "  %s\n", render.Clean(why.Plain(j.StatusReason)))
 	}
-	if text := unreported(r); text != "" {
+	if text := missingMetricHint(r); text != "" {
 		fmt.Fprintf(&b, "  %s\n", text)
 	}
 	if _, err := io.WriteString(w, b.String()); err != nil {
@@ -161,7 +161,7 @@ func Cost(j *volleyv1.Job) string {
 	return text
 }
 
-func counts(c *volleyv1.Counts) string {
+func countsText(c *volleyv1.Counts) string {
 	var parts []string
 	add := func(n uint64, what string) {
 		if n > 0 {
@@ -179,9 +179,9 @@ func counts(c *volleyv1.Counts) string {
 	return strings.Join(parts, ", ")
 }
 
-// unreported says how to report the metric when no task did: without it a sweep
+// missingMetricHint says how to report the metric when no task did: without it a sweep
 // has no ranking, and nothing else says why.
-func unreported(r Report) string {
+func missingMetricHint(r Report) string {
 	name := r.Job.GetMetric().GetName()
 	if name == "" || r.Job.Best != nil || len(r.Top) > 0 || r.Job.GetCounts().GetSucceeded() == 0 {
 		return ""
@@ -226,7 +226,7 @@ func Failures(w io.Writer, r Report) error {
 	}
 	t := render.Table{Header: []string{"FAILED", "REASON", "EXAMPLE"}, Right: []bool{true}, Style: r.Style}
 	const most = 10
-	groups := kinds(r)
+	groups := mergeFailureGroups(r)
 	for i, g := range groups {
 		if i == most && !r.All {
 			t.Add("", fmt.Sprintf("and %d more kinds: volley why %s", len(groups)-most, r.Job.Id), "")
@@ -242,7 +242,7 @@ func Failures(w io.Writer, r Report) error {
 			example = "volley " + verb + " " + client.ChildRef(r.Job, g.Examples[0]).String()
 		}
 		// Not cut off: a reason ends with what to do about it.
-		lines := wrapReason(Kind(g))
+		lines := wrapReason(FailureKind(g))
 		t.Add(render.Count(g.Count), lines[0], example)
 		t.Paint(0, r.Style.Red)
 		for _, line := range lines[1:] {
@@ -279,14 +279,14 @@ func wrapReason(text string) (lines []string) {
 	return append(lines, text)
 }
 
-// kinds puts groups together that read the same, and those of a stop behind the
+// mergeFailureGroups puts groups together that read the same, and those of a stop behind the
 // failures that it may have been for: fifty tasks that were stopped must not
 // hide the one that failed. So with the ranks that were stopped for another.
-func kinds(r Report) []*volleyv1.FailureGroup {
+func mergeFailureGroups(r Report) []*volleyv1.FailureGroup {
 	var list []*volleyv1.FailureGroup
 	at := map[string]int{}
 	for _, g := range r.Failures {
-		kind := Kind(g)
+		kind := FailureKind(g)
 		i, ok := at[kind]
 		if !ok {
 			at[kind] = len(list)
@@ -297,7 +297,7 @@ func kinds(r Report) []*volleyv1.FailureGroup {
 			Count: list[i].Count + g.Count, StatusReason: g.StatusReason, Reason: list[i].Reason, ExitCode: list[i].ExitCode, Examples: list[i].Examples,
 		}
 	}
-	stopped := func(g *volleyv1.FailureGroup) bool { return follows(r.Job, g) }
+	stopped := func(g *volleyv1.FailureGroup) bool { return isSecondaryFailure(r.Job, g) }
 	slices.SortStableFunc(list, func(a, b *volleyv1.FailureGroup) int {
 		switch x, y := stopped(a), stopped(b); {
 		case x && !y:
@@ -310,9 +310,9 @@ func kinds(r Report) []*volleyv1.FailureGroup {
 	return list
 }
 
-// follows says that tasks failed because others had, or the job was stopped: the
+// isSecondaryFailure says that tasks failed because others had, or the job was stopped: the
 // ranks of a multi-node job are stopped when one of them fails.
-func follows(j *volleyv1.Job, g *volleyv1.FailureGroup) bool {
+func isSecondaryFailure(j *volleyv1.Job, g *volleyv1.FailureGroup) bool {
 	return j.GetCancelled() && g.GetStatusReason() == j.GetStatusReason() || j.GetMultiNode() && strings.HasPrefix(g.GetStatusReason(), "Stopped: ")
 }
 
@@ -372,12 +372,12 @@ func Ranking(w io.Writer, r Report) error {
 	if err := t.Write(w); err != nil {
 		return err
 	}
-	_, err := io.WriteString(w, unranked(r))
+	_, err := io.WriteString(w, rankingFooter(r))
 	return err
 }
 
-// unranked says what the ranking leaves out: those behind the best, and those without a value.
-func unranked(r Report) string {
+// rankingFooter says what the ranking leaves out: those behind the best, and those without a value.
+func rankingFooter(r Report) string {
 	var text string
 	if more := int64(r.Ranked) - int64(len(r.Top)); more > 0 {
 		text = fmt.Sprintf("and %s more: volley results %s --sort metric\n", render.Count(more), r.Job.Id)
@@ -387,4 +387,38 @@ func unranked(r Report) string {
 		text += r.Style.Yellow(fmt.Sprintf("%s reported no number for %s", render.Plural(none, "task"), render.Clean(r.Job.GetMetric().GetName()))) + "\n"
 	}
 	return text
+}
+
+// FailureKind says in words what the failures of a group have in common.
+func FailureKind(g *volleyv1.FailureGroup) string {
+	return FailureText(g.ExitCode, g.Reason, g.StatusReason)
+}
+
+// IsDefaultReason says that a status reason says nothing beside the exit code.
+func IsDefaultReason(statusReason string) bool {
+	return statusReason == "" || statusReason == why.Exited
+}
+
+// FailureText says in words why an attempt failed.
+func FailureText(exit *int32, reason, statusReason string) string {
+	return render.Clean(why.Full(exit, reason, statusReason))
+}
+
+// Noun says what an index of the job is: point, shard, record, task.
+func Noun(spec *volleyv1.JobSpec) string {
+	if spec.GetMultiNode() != nil {
+		return "rank"
+	}
+	switch k := spec.GetSpace().GetKind().(type) {
+	case *volleyv1.Space_Sweep:
+		return "point"
+	case *volleyv1.Space_Map:
+		if k.Map.GetShard().GetBy() != nil {
+			if _, ok := k.Map.Shard.By.(*volleyv1.Shard_TargetMs); !ok {
+				return "shard"
+			}
+		}
+		return "record"
+	}
+	return "task"
 }

@@ -42,18 +42,18 @@ type Plain struct {
 	OnlyWaits bool
 	meter     Meter
 
-	started bool
-	last    time.Time
-	tenth   uint64
-	shown   uint64
-	stop    bool
+	started     bool
+	last        time.Time
+	tenth       uint64
+	shown       uint64
+	stopPrinted bool
 
-	// said is the last line of a multi-node job.
-	said string
+	// lastRankLine is the last line of a multi-node job.
+	lastRankLine string
 
-	tier   volleyv1.WaitTier
-	waits  string
-	waited time.Time
+	tier         volleyv1.WaitTier
+	lastWaitText string
+	lastWaitAt   time.Time
 }
 
 // Update prints a line when a tenth of the job or ten seconds have passed
@@ -68,18 +68,18 @@ func (p *Plain) Update(s State, now time.Time) {
 		return
 	}
 	if s.Stopping {
-		if !p.stop {
-			p.stop = true
+		if !p.stopPrinted {
+			p.stopPrinted = true
 			fmt.Fprintf(p.W, "job %s: stopping running tasks\n", s.Job.Id)
 		}
 		return
 	}
-	p.wait(s, now)
+	p.printWait(s, now)
 	if p.OnlyWaits {
 		return
 	}
 	if s.Job.GetMultiNode() {
-		p.ranks(s, now)
+		p.printRanks(s, now)
 		return
 	}
 	since := now.Sub(p.last)
@@ -87,40 +87,40 @@ func (p *Plain) Update(s State, now time.Time) {
 	if done >= size || done == p.shown && since < time.Minute || (tenth == p.tenth || since < time.Second) && since < 10*time.Second {
 		return
 	}
-	p.line(s, now, tenth, done)
+	p.printCounts(s, now, tenth, done)
 }
 
-// ranks prints a line when something of a multi-node job has changed, at most
+// printRanks prints a line when something of a multi-node job has changed, at most
 // one a second.
-func (p *Plain) ranks(s State, now time.Time) {
+func (p *Plain) printRanks(s State, now time.Time) {
 	var b strings.Builder
 	for _, seg := range rankStatus(s.Job) {
 		b.WriteString(seg.text)
 	}
-	if c := s.Job.GetCounts(); b.String() == p.said || now.Sub(p.last) < time.Second || finished(c) == s.Job.GetSize() || c.GetRunning()+c.GetStarting() == 0 {
+	if c := s.Job.GetCounts(); b.String() == p.lastRankLine || now.Sub(p.last) < time.Second || finished(c) == s.Job.GetSize() || c.GetRunning()+c.GetStarting() == 0 {
 		return
 	}
-	p.said, p.last = b.String(), now
+	p.lastRankLine, p.last = b.String(), now
 	fmt.Fprintf(p.W, "job %s: %s\n", s.Job.Id, b.String())
 }
 
-// wait says why nothing runs, and again when that changes: its tier at once,
+// printWait says why nothing runs, and again when that changes: its tier at once,
 // its numbers now and then.
-func (p *Plain) wait(s State, now time.Time) {
-	text := Sentence(s.Wait)
+func (p *Plain) printWait(s State, now time.Time) {
+	text := ExplanationText(s.Wait)
 	if text == "" {
-		p.tier, p.waits = 0, ""
+		p.tier, p.lastWaitText = 0, ""
 		return
 	}
-	if text == p.waits || s.Wait.Tier == p.tier && now.Sub(p.waited) < window {
+	if text == p.lastWaitText || s.Wait.Tier == p.tier && now.Sub(p.lastWaitAt) < rateWindow {
 		return
 	}
-	p.tier, p.waits, p.waited = s.Wait.Tier, text, now
+	p.tier, p.lastWaitText, p.lastWaitAt = s.Wait.Tier, text, now
 	fmt.Fprintln(p.W, text)
 }
 
-// Sentence is the reason and what would change it.
-func Sentence(e *volleyv1.ExplainJobResponse) string {
+// ExplanationText is the reason and what would change it.
+func ExplanationText(e *volleyv1.ExplainJobResponse) string {
 	switch {
 	case e.GetReason() == "":
 		return ""
@@ -130,10 +130,10 @@ func Sentence(e *volleyv1.ExplainJobResponse) string {
 	return render.Clean(e.Reason + ": " + e.Remedy)
 }
 
-func (p *Plain) line(s State, now time.Time, tenth, done uint64) {
+func (p *Plain) printCounts(s State, now time.Time, tenth, done uint64) {
 	p.last, p.tenth, p.shown = now, tenth, done
 	var b strings.Builder
-	for _, seg := range status(s, &p.meter) {
+	for _, seg := range statusLine(s, &p.meter) {
 		b.WriteString(seg.text)
 	}
 	if s.Best != nil && s.Best.Metric != nil {
@@ -158,8 +158,8 @@ type segment struct {
 	paint func(string) string
 }
 
-// status is the line of counts that both views share.
-func status(s State, m *Meter) []segment {
+// statusLine is the line of counts that both views share.
+func statusLine(s State, m *Meter) []segment {
 	c := s.Job.GetCounts()
 	if s.Stopping {
 		// Counts would show everything that is cancelled as failed.
@@ -181,7 +181,7 @@ func status(s State, m *Meter) []segment {
 		line = append(line, segment{text: fmt.Sprintf("  %s failed", render.Count(c.GetFailed())), paint: render.Style{Color: true}.Red})
 	}
 	if r := m.Rate(); r > 0 {
-		line = append(line, segment{text: "  " + rate(r)})
+		line = append(line, segment{text: "  " + rateText(r)})
 	}
 	if left := m.Left(s.Job.GetSize() - min(finished(c), s.Job.GetSize())); left > 0 && s.Wait == nil {
 		line = append(line, segment{text: "  about " + render.Duration(left.Round(time.Second)) + " left"})
@@ -189,9 +189,9 @@ func status(s State, m *Meter) []segment {
 	return line
 }
 
-// allTasks is how many tasks are all; of an elastic multi-node job an attempt may
+// expectedTasks is how many tasks are all; of an elastic multi-node job an attempt may
 // have fewer ranks than it has.
-func allTasks(j *volleyv1.Job) uint64 {
+func expectedTasks(j *volleyv1.Job) uint64 {
 	if j.GetMultiNode() && j.GetNodes() > 0 {
 		return uint64(j.GetNodes()) * uint64(max(j.GetRanksPerNode(), 1))
 	}
@@ -203,7 +203,7 @@ func allTasks(j *volleyv1.Job) uint64 {
 // that is left.
 func rankStatus(j *volleyv1.Job) []segment {
 	c := j.GetCounts()
-	line := []segment{{text: fmt.Sprintf("%s of %s running", render.Count(c.GetRunning()), render.Plural(allTasks(j), "rank"))}}
+	line := []segment{{text: fmt.Sprintf("%s of %s running", render.Count(c.GetRunning()), render.Plural(expectedTasks(j), "rank"))}}
 	if n := c.GetStarting(); n > 0 {
 		line = append(line, segment{text: fmt.Sprintf("  %s starting", render.Count(n))})
 	}
@@ -219,8 +219,8 @@ func rankStatus(j *volleyv1.Job) []segment {
 	return line
 }
 
-// rate picks the unit in which the number is not below one.
-func rate(perSecond float64) string {
+// rateText picks the unit in which the number is not below one.
+func rateText(perSecond float64) string {
 	switch {
 	case perSecond >= 100:
 		return render.Count(uint64(perSecond+0.5)) + "/s"

@@ -3,6 +3,8 @@
 package render
 
 import (
+	"fmt"
+	"strconv"
 	"time"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -31,4 +33,35 @@ func LongWindow(r *volleyv1.Rate) bool {
 func UsedUp(l *volleyv1.LimitInfo, rate int) bool {
 	rates := l.GetLimit().GetRates()
 	return len(l.GetUsed()) == len(rates) && !l.GetLimit().GetKeyed() && LongWindow(rates[rate]) && l.GetUsed()[rate] >= rates[rate].GetAmount()
+}
+
+// Rate writes a rate of a limit as the flags of volley limit take it: 600/1m, or
+// tokens=90000/1m where it counts something else than requests.
+func Rate(r *volleyv1.Rate) string {
+	text := fmt.Sprintf("%d/%s", r.GetAmount(), Window(r))
+	if r.GetDimension() != "requests" {
+		text = r.GetDimension() + "=" + text
+	}
+	return text
+}
+
+// Window writes the window of a rate in the largest unit that needs no fraction: 1m,
+// 90s, 1d, calendar-day.
+func Window(r *volleyv1.Rate) string {
+	switch r.GetCalendar() {
+	case volleyv1.Calendar_CALENDAR_DAY:
+		return "calendar-day"
+	case volleyv1.Calendar_CALENDAR_MONTH:
+		return "calendar-month"
+	}
+	ms := r.GetWindowMs()
+	for _, u := range []struct {
+		name string
+		ms   int64
+	}{{"d", 86_400_000}, {"h", 3_600_000}, {"m", 60_000}, {"s", 1000}} {
+		if ms%u.ms == 0 {
+			return strconv.FormatInt(ms/u.ms, 10) + u.name
+		}
+	}
+	return strconv.FormatInt(ms, 10) + "ms"
 }

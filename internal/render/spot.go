@@ -26,9 +26,9 @@ func Price(n *volleyv1.Node) string {
 	return Money(n.GetPricePerHour()) + "/h"
 }
 
-// Taken writes how often machines like a Spot machine are taken away by their cloud:
+// ReclaimRate writes how often machines like a Spot machine are taken away by their cloud:
 // "none in 31h", "2 in 31h", "0.40/h (12 in 30h)"; empty: nothing was seen.
-func Taken(p *volleyv1.SpotPool) string {
+func ReclaimRate(p *volleyv1.SpotPool) string {
 	if p.GetObservedMs() == 0 && p.GetTaken() == 0 {
 		return ""
 	}
@@ -52,8 +52,8 @@ func hours(d time.Duration) string {
 	return Count(uint64(d/time.Hour)) + "h"
 }
 
-// Left formats the time until a node's termination, or is empty if none is known.
-func Left(n *volleyv1.Node, now time.Time) string {
+// TimeLeft formats the time until a node's termination, or is empty if none is known.
+func TimeLeft(n *volleyv1.Node, now time.Time) string {
 	if n.GetEndsAt() == 0 {
 		return ""
 	}

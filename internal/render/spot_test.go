@@ -20,7 +20,7 @@ func TestTaken(t *testing.T) {
 		"1,200 in 3,000h":    {ObservedMs: 3000 * 3600_000, Taken: 1200},
 		"1 in 0s":            {Taken: 1},
 	} {
-		if got := Taken(p); got != want {
+		if got := ReclaimRate(p); got != want {
 			t.Errorf("%v is %q, want %q", p, got, want)
 		}
 	}
@@ -39,7 +39,7 @@ func TestLeft(t *testing.T) {
 	t.Parallel()
 	now := time.UnixMilli(1_000_000)
 	for want, at := range map[string]int64{"": 0, "in 0s": 1, "in 12m00s": 1_000_000 + 12*60_000 + 1} {
-		if got := Left(&volleyv1.Node{EndsAt: at}, now); got != want {
+		if got := TimeLeft(&volleyv1.Node{EndsAt: at}, now); got != want {
 			t.Errorf("%d is %q, want %q", at, got, want)
 		}
 	}

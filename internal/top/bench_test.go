@@ -12,7 +12,7 @@ func BenchmarkAnswer(b *testing.B) {
 	u.press("v", "s")
 	b.ReportAllocs()
 	for b.Loop() {
-		u.m.Update(answer{snapshot: s, at: begin})
+		u.m.Update(queryResult{snapshot: s, at: begin})
 		_ = u.m.View()
 	}
 }

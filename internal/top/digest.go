@@ -54,7 +54,7 @@ type node struct {
 type device struct {
 	*volleyv1.DeviceInfo
 	name                                 string
-	on                                   *node
+	node                                 *node
 	idle                                 bool
 	load, sm, memory, power, temperature float64
 	words                                string
@@ -63,15 +63,15 @@ type device struct {
 // task is a task with what its devices do.
 type task struct {
 	*volleyv1.RunningTask
-	job, on string
-	devices []*device
+	job, nodeName string
+	devices       []*device
 	// of its devices together; memory in bytes.
 	load, memory, memoryOf float64
 	// Others have a part of its devices, and what is its own is not known: then load
 	// or memory is that of the devices.
-	notOwn, notOwnMemory bool
-	key                  [2]uint64
-	words                string
+	sharedLoad, sharedMemory bool
+	key                      [2]uint64
+	words                    string
 }
 
 // totals of a cluster.
@@ -158,7 +158,7 @@ func digestOf(s *Snapshot) *digest {
 
 func deviceOf(i *volleyv1.DeviceInfo, on *node) *device {
 	d := &device{
-		DeviceInfo: i, on: on, name: shortModel(render.Clean(i.GetName()), i.GetMigProfile()),
+		DeviceInfo: i, node: on, name: shortModel(render.Clean(i.GetName()), i.GetMigProfile()),
 		load: unknown, sm: unknown, memory: unknown, power: unknown, temperature: unknown,
 	}
 	if s := i.GetSample(); s != nil {
@@ -268,7 +268,7 @@ func clusterTotals(nodes []*node) (t totals) {
 }
 
 func taskOf(r *volleyv1.RunningTask, byUUID map[string]*device) *task {
-	t := &task{RunningTask: r, job: render.Clean(r.GetJobName()), on: render.Clean(r.GetNode()), key: taskKey(r.GetTask()), memory: unknown}
+	t := &task{RunningTask: r, job: render.Clean(r.GetJobName()), nodeName: render.Clean(r.GetNode()), key: taskKey(r.GetTask()), memory: unknown}
 	var load mean
 	for _, uuid := range r.GetDevices() {
 		d := byUUID[uuid]
@@ -284,11 +284,11 @@ func taskOf(r *volleyv1.RunningTask, byUUID map[string]*device) *task {
 	}
 	t.load = load.value()
 	shared := r.GetShareMilli() > 0 && r.GetShareMilli() < 1000
-	if t.notOwn = shared && t.load >= 0; r.GpuUtilizationMilli != nil {
-		t.load, t.notOwn = float64(r.GetGpuUtilizationMilli())/1000, false
+	if t.sharedLoad = shared && t.load >= 0; r.GpuUtilizationMilli != nil {
+		t.load, t.sharedLoad = float64(r.GetGpuUtilizationMilli())/1000, false
 	}
-	if t.notOwnMemory = shared && t.memory >= 0; r.GpuMemoryUsedBytes != nil {
-		t.memory, t.notOwnMemory = float64(r.GetGpuMemoryUsedBytes()), false
+	if t.sharedMemory = shared && t.memory >= 0; r.GpuMemoryUsedBytes != nil {
+		t.memory, t.sharedMemory = float64(r.GetGpuMemoryUsedBytes()), false
 	}
 	return t
 }
@@ -333,4 +333,40 @@ func leadingDigits(s string) int {
 		}
 	}
 	return len(s)
+}
+
+func (n *node) allWords() []string {
+	words := []string{n.GetName(), n.GetId(), nodeState(n), n.GetPool(), n.GetZone(), n.GetDrainReason()}
+	for _, l := range n.GetLabels() {
+		words = append(words, l.GetKey()+"="+l.GetValue())
+	}
+	return words
+}
+
+func (d *device) allWords() []string {
+	words := []string{d.GetUuid(), d.GetName(), d.GetMigProfile(), d.GetReason(), deviceState(d)}
+	for _, t := range d.GetTasks() {
+		words = append(words, t.GetTask(), t.GetJobName())
+	}
+	return words
+}
+
+func (t *task) allWords() []string {
+	words := []string{t.GetTask(), t.GetJobName(), t.GetQueue(), t.GetNode()}
+	if t.GetIdleMs() > 0 {
+		words = append(words, "idle")
+	}
+	return words
+}
+
+// loadMark is the prefix of a load that is the whole device's and not only the task's.
+func (t *task) loadMark() string { return tilde(t.sharedLoad) }
+
+func (t *task) memoryMark() string { return tilde(t.sharedMemory) }
+
+func tilde(yes bool) string {
+	if yes {
+		return "~"
+	}
+	return ""
 }

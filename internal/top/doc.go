@@ -11,7 +11,7 @@
 //
 // There is at most one question to the source on its way. The next is asked an
 // interval after the answer to the one before, so that a slow coordinator is not
-// asked faster than it answers; a question that has no answer in [AnswerWithin]
+// asked faster than it answers; a question that has no answer in [QueryTimeout]
 // is given up. While there are no answers the last frame stays, with a line that
 // says since when: numbers that look alive and are not would be worse than none.
 //

@@ -129,8 +129,8 @@ func start(t testing.TB, s *Snapshot, width, height int, o Options) *user {
 	}
 	u := &user{t, newModel(t.Context(), o, begin)}
 	u.send(tea.WindowSizeMsg{Width: width, Height: height})
-	u.m.asking = true // as by Init
-	u.send(answer{snapshot: s, at: begin})
+	u.m.querying = true // as by Init
+	u.send(queryResult{snapshot: s, at: begin})
 	return u
 }
 

@@ -65,20 +65,20 @@ func TestNoDevices(t *testing.T) {
 func TestLostConnection(t *testing.T) {
 	t.Parallel()
 	u := start(t, lab(), 100, 24, Options{})
-	u.send(due{})
-	u.send(second(begin.Add(5 * time.Second)))
+	u.send(refreshDue{})
+	u.send(clockTick(begin.Add(5 * time.Second)))
 	if f := u.frame(); !strings.Contains(f, "no answer for 5s") || !strings.Contains(f, "gpu-9") {
 		t.Errorf("a question without an answer:\n%s", f)
 	}
-	if cmd := u.send(answer{err: errors.New("lab.example:7480 refuses\x1b[2J connections"), at: begin.Add(7 * time.Second)}); cmd == nil {
+	if cmd := u.send(queryResult{err: errors.New("lab.example:7480 refuses\x1b[2J connections"), at: begin.Add(7 * time.Second)}); cmd == nil {
 		t.Error("nothing is asked again")
 	}
 	u.golden("lost")
-	u.send(due{})
-	if !u.m.asking {
+	u.send(refreshDue{})
+	if !u.m.querying {
 		t.Error("it does not ask")
 	}
-	u.send(answer{snapshot: lab(), at: begin.Add(9 * time.Second)})
+	u.send(queryResult{snapshot: lab(), at: begin.Add(9 * time.Second)})
 	if f := u.frame(); strings.Contains(f, "no answer") {
 		t.Errorf("after an answer:\n%s", f)
 	}
@@ -91,23 +91,23 @@ func TestFirstQuestion(t *testing.T) {
 	refused := errors.New("the certificate was revoked")
 	m := newModel(t.Context(), Options{Fatal: func(err error) bool { return errors.Is(err, refused) }}, begin)
 	u := &user{t, m}
-	if m.Init() == nil || !m.asking {
+	if m.Init() == nil || !m.querying {
 		t.Error("it asks nothing")
 	}
-	u.send(second(begin.Add(3 * time.Second)))
+	u.send(clockTick(begin.Add(3 * time.Second)))
 	if f := u.frame(); !strings.Contains(f, "waiting for the coordinator, for 3s") {
 		t.Errorf("%s", f)
 	}
-	u.send(answer{err: errors.New("no route"), at: begin.Add(4 * time.Second)})
+	u.send(queryResult{err: errors.New("no route"), at: begin.Add(4 * time.Second)})
 	if f := u.frame(); m.fatal != nil || !strings.Contains(f, "no answer for 4s, trying again: no route") {
 		t.Errorf("%v\n%s", m.fatal, f)
 	}
-	if cmd := u.send(answer{err: refused, at: begin}); !quits(cmd) || !errors.Is(m.fatal, refused) {
+	if cmd := u.send(queryResult{err: refused, at: begin}); !quits(cmd) || !errors.Is(m.fatal, refused) {
 		t.Errorf("it goes on: %v", m.fatal)
 	}
 	// Once something was seen, it waits for whatever comes.
 	u = start(t, lab(), 80, 24, Options{Fatal: func(error) bool { return true }})
-	u.send(answer{err: refused, at: begin})
+	u.send(queryResult{err: refused, at: begin})
 	if u.m.fatal != nil {
 		t.Error("it has given up")
 	}
@@ -139,31 +139,31 @@ func TestQuit(t *testing.T) {
 func TestQuestions(t *testing.T) {
 	t.Parallel()
 	u := start(t, lab(), 100, 24, Options{})
-	if u.m.asking || !u.m.waiting {
-		t.Fatalf("after an answer: asking %v, waiting %v", u.m.asking, u.m.waiting)
+	if u.m.querying || !u.m.refreshScheduled {
+		t.Fatalf("after an answer: asking %v, waiting %v", u.m.querying, u.m.refreshScheduled)
 	}
 	u.press("space")
-	if cmd := u.send(due{}); cmd != nil || u.m.asking {
+	if cmd := u.send(refreshDue{}); cmd != nil || u.m.querying {
 		t.Error("it asks while paused")
 	}
 	if f := u.frame(); !strings.Contains(f, "paused") {
 		t.Errorf("%s", f)
 	}
-	u.send(second(begin.Add(time.Minute)))
+	u.send(clockTick(begin.Add(time.Minute)))
 	if f := u.frame(); strings.Contains(f, "no answer") {
 		t.Errorf("nobody was asked:\n%s", f)
 	}
-	if cmd := u.press("space"); cmd == nil || !u.m.asking {
+	if cmd := u.press("space"); cmd == nil || !u.m.querying {
 		t.Error("it does not go on")
 	}
 	if cmd := u.press("enter"); cmd != nil {
 		t.Error("two questions at once")
 	}
 	// The answer is to the question before: it is shown, and the next put.
-	if cmd := u.send(answer{snapshot: lab(), at: begin}); cmd == nil || !u.m.asking || u.m.query().Node != "c1" {
-		t.Errorf("query %v, asking %v", u.m.query(), u.m.asking)
+	if cmd := u.send(queryResult{snapshot: lab(), at: begin}); cmd == nil || !u.m.querying || u.m.query().Node != "c1" {
+		t.Errorf("query %v, asking %v", u.m.query(), u.m.querying)
 	}
-	if cmd := u.send(answer{snapshot: lab(), at: begin, query: Query{Node: "c1"}}); cmd == nil || u.m.asking || !u.m.waiting {
+	if cmd := u.send(queryResult{snapshot: lab(), at: begin, query: Query{Node: "c1"}}); cmd == nil || u.m.querying || !u.m.refreshScheduled {
 		t.Error("it does not wait for the next second")
 	}
 	if cmd := u.press("esc"); cmd == nil || u.m.query().Node != "" {
@@ -185,7 +185,7 @@ func TestSourceIsGivenUp(t *testing.T) {
 	m := newModel(ctx, o, begin)
 	cmd := m.refresh()
 	cancel()
-	if a := cmd().(answer); !errors.Is(a.err, context.Canceled) {
+	if a := cmd().(queryResult); !errors.Is(a.err, context.Canceled) {
 		t.Errorf("%v", a)
 	}
 }
@@ -197,14 +197,14 @@ func TestCursorStaysWithItsRow(t *testing.T) {
 	u := start(t, s, 120, 30, Options{})
 	u.press("v", "s", "down", "down", "down", "down", "down")
 	u.press("pgdown", "pgdown")
-	want := u.m.rows[u.m.places[upper].at].id()
+	want := u.m.rows[u.m.cursors[upper].at].id()
 	for round := range 20 {
 		next := large(50)
 		for i, d := range next.Devices {
 			d.Sample.UtilizationMilli = uint32((i*31 + round*77) % 1000)
 		}
-		u.send(answer{snapshot: next, at: begin})
-		at := u.m.places[upper]
+		u.send(queryResult{snapshot: next, at: begin})
+		at := u.m.cursors[upper]
 		if got := u.m.rows[at.at].id(); got != want {
 			t.Fatalf("round %d: the cursor is on %v, was on %v", round, got, want)
 		}
@@ -213,20 +213,20 @@ func TestCursorStaysWithItsRow(t *testing.T) {
 		}
 	}
 	// Its row goes: the cursor is somewhere that exists.
-	u.send(answer{snapshot: large(1), at: begin})
-	if at := u.m.places[upper].at; at >= len(u.m.rows) {
+	u.send(queryResult{snapshot: large(1), at: begin})
+	if at := u.m.cursors[upper].at; at >= len(u.m.rows) {
 		t.Errorf("the cursor is at %d of %d", at, len(u.m.rows))
 	}
-	u.send(answer{snapshot: &Snapshot{}, at: begin})
+	u.send(queryResult{snapshot: &Snapshot{}, at: begin})
 	u.press("down", "end", "pgup", "enter", "tab", "down", "enter")
 	// At the top it stays at the top.
 	u = start(t, large(50), 120, 30, Options{})
 	u.press("v", "s")
 	next := large(50)
 	next.Devices[333].Sample.UtilizationMilli = 1000
-	u.send(answer{snapshot: next, at: begin})
-	if got := u.m.rows[0].d.DeviceInfo; u.m.places[upper] != (cursor{}) || got.GetUuid() != next.Devices[333].GetUuid() {
-		t.Errorf("the first row is %s, the cursor at %+v", got.GetUuid(), u.m.places[upper])
+	u.send(queryResult{snapshot: next, at: begin})
+	if got := u.m.rows[0].d.DeviceInfo; u.m.cursors[upper] != (cursor{}) || got.GetUuid() != next.Devices[333].GetUuid() {
+		t.Errorf("the first row is %s, the cursor at %+v", got.GetUuid(), u.m.cursors[upper])
 	}
 }
 

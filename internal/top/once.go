@@ -93,7 +93,7 @@ func taskTable(d *digest, now time.Time) *render.Table {
 		if k.memory >= 0 {
 			memory = k.memoryMark() + sizes(int64(k.memory), int64(k.memoryOf))
 		}
-		cells := []string{k.GetTask(), k.job, k.on, taskTime(k, now), cpusUsed(k), memoryUsed(k), assignedGPUsText(k), k.mark() + percent(k.load), memory, idleText(k)}
+		cells := []string{k.GetTask(), k.job, k.nodeName, taskTime(k, now), cpusUsed(k), memoryUsed(k), assignedGPUsText(k), k.loadMark() + percent(k.load), memory, idleText(k)}
 		if saves {
 			cells = append(cells, savedText(k, now))
 		}

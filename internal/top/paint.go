@@ -198,51 +198,25 @@ func stateColour(state string) colour {
 	return yellow
 }
 
-// column is one of a list. Those of a small rank stay longest where there is
-// little room; max is how wide it may become.
-type column struct {
-	title    string
-	min, max int
-	// soft is what it gets before bars grow; 0: min.
-	soft  int
-	rank  int
-	right bool
-	// devices: only where there are some.
-	devices bool
-	// key that sorts by it; -1: none.
-	key key
+// drawCells draws the cells of a line.
+func drawCells(p *painter, widths []int, draw func(column, width int)) {
+	first := true
+	for i, w := range widths {
+		if w == 0 {
+			continue
+		}
+		if !first {
+			p.blanks(gap)
+		}
+		first = false
+		draw(i, w)
+	}
 }
 
-const (
-	noKey = key(-1)
-	gap   = 2
-	wide  = 1 << 20
-)
-
-// layout gives columns their widths; 0: it is left out.
-func layout(cols []column, width int, devices bool) []int {
-	widths := make([]int, len(cols))
-	left := width + gap
-	for rank := range len(cols) {
-		for i, c := range cols {
-			if c.rank == rank && (devices || !c.devices) && left >= c.min+gap {
-				widths[i] = c.min
-				left -= c.min + gap
-			}
-		}
+// deviceColour of a free device is none: that it does nothing is as it should be.
+func deviceColour(d *device, v float64) colour {
+	if d.GetUsedMilli() == 0 {
+		return dim
 	}
-	grow := func(to func(column) int) {
-		for rank := range len(cols) {
-			for i, c := range cols {
-				if c.rank == rank && widths[i] > 0 {
-					more := max(0, min(to(c)-widths[i], left))
-					widths[i] += more
-					left -= more
-				}
-			}
-		}
-	}
-	grow(func(c column) int { return c.soft })
-	grow(func(c column) int { return c.max })
-	return widths
+	return loadColour(v)
 }

@@ -27,7 +27,7 @@ func Run(ctx context.Context, t Terminal, o Options) error {
 	asked := &pendingQueries{source: o.Source}
 	defer asked.end()
 	defer stop()
-	o.Source = asked.ask
+	o.Source = asked.query
 	m := newModel(asking, o, time.Now())
 	p := tea.NewProgram(m, tea.WithContext(ctx), tea.WithInput(t.In), tea.WithOutput(t.Out), tea.WithEnvironment(t.Environ), tea.WithoutSignalHandler())
 	_, err := p.Run()
@@ -50,7 +50,7 @@ type pendingQueries struct {
 	open   sync.WaitGroup
 }
 
-func (q *pendingQueries) ask(ctx context.Context, what Query) (*Snapshot, error) {
+func (q *pendingQueries) query(ctx context.Context, what Query) (*Snapshot, error) {
 	q.mu.Lock()
 	if q.ended {
 		q.mu.Unlock()

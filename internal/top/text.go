@@ -18,7 +18,7 @@ func nodeState(n *node) string {
 }
 
 func deviceState(d *device) string {
-	if !d.on.connected() {
+	if !d.node.connected() {
 		return "away" // with its node: what it does is not known
 	}
 	switch d.GetState() {
@@ -109,18 +109,6 @@ func memoryUsed(t *task) string {
 	return render.Bytes(t.GetMemoryUsedBytes())
 }
 
-// mark is the prefix of a load that is the whole device's and not only the task's.
-func (t *task) mark() string { return tilde(t.notOwn) }
-
-func (t *task) memoryMark() string { return tilde(t.notOwnMemory) }
-
-func tilde(yes bool) string {
-	if yes {
-		return "~"
-	}
-	return ""
-}
-
 // assignedGPUsText is which devices a task has: "0,1", "3 x0.25".
 func assignedGPUsText(t *task) string {
 	if len(t.devices) == 0 {
@@ -198,16 +186,46 @@ func nodeLocation(n *node, now time.Time) string {
 		spot = strings.TrimSpace("spot " + spot)
 	}
 	for _, p := range []struct{ what, text string }{
-		{"ends ", render.Left(n.Node, now)},
+		{"ends ", render.TimeLeft(n.Node, now)},
 		{"", spot},
 		{"pool ", n.GetPool()},
 		{"zone ", n.GetZone()},
 		{"", n.GetDrainReason()},
-		{"taken ", render.Taken(n.GetSpotPool())},
+		{"taken ", render.ReclaimRate(n.GetSpotPool())},
 	} {
 		if p.text != "" {
 			parts = append(parts, p.what+render.Clean(p.text))
 		}
 	}
 	return strings.Join(parts, ", ")
+}
+
+func taskTime(t *task, now time.Time) string {
+	if t.GetStartedAt() == 0 {
+		return "-"
+	}
+	return shortDuration(now.Sub(time.UnixMilli(t.GetStartedAt())))
+}
+
+// savedText is how long ago a task with checkpoints had its last one.
+func savedText(t *task, now time.Time) string {
+	switch s := t.GetSaving(); {
+	case s == nil:
+		return ""
+	case s.GetTrouble() == volleyv1.StoreTrouble_STORE_TROUBLE_AWAY:
+		return "away"
+	case s.GetTrouble() != 0:
+		return "refused"
+	case s.GetSavedAt() == 0:
+		return "never"
+	default:
+		return shortDuration(now.Sub(time.UnixMilli(s.GetSavedAt())))
+	}
+}
+
+func idleText(t *task) string {
+	if t.GetIdleMs() == 0 {
+		return ""
+	}
+	return shortDuration(time.Duration(t.GetIdleMs()) * time.Millisecond)
 }

@@ -17,7 +17,7 @@ func TestField(t *testing.T) {
 		{"VmRSS: many kB\n", 0},
 		{"", 0},
 	} {
-		if got := field([]byte(tt.text), "VmRSS:"); got != tt.want {
+		if got := procField([]byte(tt.text), "VmRSS:"); got != tt.want {
 			t.Errorf("%q: %d, want %d", tt.text, got, tt.want)
 		}
 	}

@@ -21,16 +21,16 @@ func (u Usage) CPU() time.Duration { return u.User + u.System }
 
 // Self is what this process has used.
 func Self() Usage {
-	u := times(syscall.RUSAGE_SELF)
-	u.memory()
+	u := cpuTimes(syscall.RUSAGE_SELF)
+	u.readMemory()
 	return u
 }
 
-// Tasks is the CPU time of the tasks that have ended and were waited
+// Children is the CPU time of the tasks that have ended and were waited
 // for, and of theirs. One that still runs is not in it.
-func Tasks() Usage { return times(syscall.RUSAGE_CHILDREN) }
+func Children() Usage { return cpuTimes(syscall.RUSAGE_CHILDREN) }
 
-func times(who int) Usage {
+func cpuTimes(who int) Usage {
 	var r syscall.Rusage
 	if err := syscall.Getrusage(who, &r); err != nil {
 		return Usage{} // cannot be, with these arguments

@@ -8,21 +8,21 @@ import (
 	"strconv"
 )
 
-// memory reads the high-water mark from /proc: that of getrusage is inherited
+// readMemory reads the high-water mark from /proc: that of getrusage is inherited
 // over exec, so a small server would show the peak of the large process that
 // started it.
-func (u *Usage) memory() {
+func (u *Usage) readMemory() {
 	if b, err := os.ReadFile("/proc/self/status"); err == nil {
-		u.RSS, u.PeakRSS = field(b, "VmRSS:")*1024, field(b, "VmHWM:")*1024
+		u.RSS, u.PeakRSS = procField(b, "VmRSS:")*1024, procField(b, "VmHWM:")*1024
 	}
 	// Not readable in some containers.
 	if b, err := os.ReadFile("/proc/self/io"); err == nil {
-		u.Written = field(b, "write_bytes:")
+		u.Written = procField(b, "write_bytes:")
 	}
 }
 
-// field finds the number after a name at the beginning of a line.
-func field(text []byte, name string) int64 {
+// procField finds the number after a name at the beginning of a line.
+func procField(text []byte, name string) int64 {
 	for line := range bytes.Lines(text) {
 		rest, ok := bytes.CutPrefix(line, []byte(name))
 		if !ok {

@@ -25,11 +25,11 @@ func TestSelfGrows(t *testing.T) {
 
 func TestTasks(t *testing.T) {
 	t.Parallel()
-	before := Tasks().CPU()
+	before := Children().CPU()
 	if err := exec.Command("sh", "-c", "i=0; while [ $i -lt 20000 ]; do i=$((i+1)); done").Run(); err != nil {
 		t.Fatal(err)
 	}
-	if after := Tasks().CPU(); after <= before {
+	if after := Children().CPU(); after <= before {
 		t.Errorf("%v of children's CPU after a child has worked, %v before", after, before)
 	}
 }

@@ -10,11 +10,11 @@ import (
 // AWS Batch's texts.
 const (
 	// Exited: the process ended with a code, which says it better.
-	Exited     = "Essential container in task exited"
-	NotStarted = "Task failed to start"
-	TimedOut   = "Job attempt duration exceeded timeout"
-	Dependency = "Dependent Job failed"
-	Task       = "Array Child Job failed"
+	Exited      = "Essential container in task exited"
+	NotStarted  = "Task failed to start"
+	TimedOut    = "Job attempt duration exceeded timeout"
+	Dependency  = "Dependent Job failed"
+	TasksFailed = "Array Child Job failed"
 	// OutOfMemory is noted of an attempt, not its status reason.
 	OutOfMemory  = "OutOfMemoryError: Container killed due to memory usage"
 	deviceMemory = "OutOfMemoryError: GPU memory"
@@ -36,7 +36,7 @@ func Plain(status string) string {
 		return "ran longer than its timeout"
 	case Dependency:
 		return "a job that it depends on has failed"
-	case Task:
+	case TasksFailed:
 		return "some tasks failed"
 	case OutOfMemory:
 		return "out of memory"

@@ -10,7 +10,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"path/filepath"
-	"sync"
 	"time"
 
 	"github.com/gofrs/flock"
@@ -19,24 +18,23 @@ import (
 	"github.com/volley-batch/volley/internal/objstore"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker"
-	"github.com/volley-batch/volley/worker/output"
 )
 
 const (
-	// ownerPatience is how long Open waits for an owner that starts or stops.
-	ownerPatience = 10 * time.Second
-	// idlePatience is how long an Open that needs a worker waits for an owner without one: most
+	// ownerTimeout is how long Open waits for an owner that starts or stops.
+	ownerTimeout = 10 * time.Second
+	// idleOwnerTimeout is how long an Open that needs a worker waits for an owner without one: most
 	// of them print a list and end.
-	idlePatience = time.Second
+	idleOwnerTimeout = time.Second
 	// retryFor is short: the owner is a process of the same machine that is
 	// gone for good, and the directory is free to be taken over.
 	retryFor = 300 * time.Millisecond
-	// silence is how long Open waits for an owner that does not answer before it calls
+	// unresponsiveAfter is how long Open waits for an owner that does not answer before it calls
 	// Config.Waiting.
-	silence = 5 * time.Second
-	// followersTime is how long Close waits until commands that follow a job have read its end.
+	unresponsiveAfter = 5 * time.Second
+	// followersTimeout is how long Close waits until commands that follow a job have read its end.
 	// That takes a moment, unless they do not read.
-	followersTime = 2 * time.Second
+	followersTimeout = 2 * time.Second
 )
 
 // Config says what to open.
@@ -54,17 +52,17 @@ type Config struct {
 	// Open. Default: nothing.
 	Before func(context.Context, *client.Client) error
 
-	// Waiting is called, once and on a goroutine of its own, when the process
+	// OnUnresponsive is called, once and on a goroutine of its own, when the process
 	// that has the directory does not answer for five seconds: it may be
 	// stopped, and Open waits on. pid is 0 when it is not known. Default:
 	// nothing.
-	Waiting func(pid int)
+	OnUnresponsive func(pid int)
 
-	// Moving is coordinator.Config.Moving.
-	Moving func(moved, total uint64)
+	// OnMigration is coordinator.Config.Moving.
+	OnMigration func(moved, total uint64)
 
-	// silence is the five seconds; tests make it short.
-	silence time.Duration
+	// unresponsiveAfter is the five seconds; tests make it short.
+	unresponsiveAfter time.Duration
 
 	// Supervisor is the command line of a supervisor (worker.Config.Supervisor). Tasks of
 	// other commands run under it, and go on when this process leaves them. Default: none;
@@ -108,27 +106,12 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-// Instance is a coordinator in this process, or a connection to the one of another process.
-type Instance struct {
-	dir    directory
-	client *client.Client
-	owner  *owner       // nil when joined
-	worker *localWorker // nil without one
-	// keepTasks: tasks under the supervisor go on after Close.
-	keepTasks bool
-	ep        *endpoint
-	ended
-
-	readerMu sync.Mutex
-	reader   *output.Reader // nil until logs are read without a worker
-}
-
 // Open takes the directory, or joins the process that has it. If the coordinator or the worker of
 // this process cannot start, the error is an *Error.
 func Open(ctx context.Context, c Config) (*Instance, error) {
 	in, err := openOrJoin(ctx, c)
 	if err != nil {
-		return nil, failed("", err)
+		return nil, wrapError("", err)
 	}
 	return in, nil
 }
@@ -150,7 +133,7 @@ func openOrJoin(ctx context.Context, c Config) (*Instance, error) {
 	}
 	lock := flock.New(d.path("lock"), flock.SetPermissions(0o600))
 	begin := time.Now()
-	told := c.startWaitingTimer(d)
+	told := c.startUnresponsiveTimer(d)
 	defer told.Stop()
 	for pause := 2 * time.Millisecond; ; pause = min(2*pause, 100*time.Millisecond) {
 		free, err := lock.TryLock()
@@ -165,14 +148,14 @@ func openOrJoin(ctx context.Context, c Config) (*Instance, error) {
 			}
 			return in, err
 		}
-		in, err := join(ctx, d, c, time.Since(begin) > idlePatience)
+		in, err := join(ctx, d, c, time.Since(begin) > idleOwnerTimeout)
 		if err == nil {
 			_ = lock.Close()
 			return in, nil
 		}
-		if !isTransient(err) || time.Since(begin) > ownerPatience {
+		if !isTransient(err) || time.Since(begin) > ownerTimeout {
 			_ = lock.Close()
-			return nil, d.silentOwner(err)
+			return nil, d.unresponsiveOwnerError(err)
 		}
 		// The owner starts or stops; there is no event to wait for that a
 		// killed process would still send.
@@ -187,17 +170,17 @@ func openOrJoin(ctx context.Context, c Config) (*Instance, error) {
 	}
 }
 
-// startWaitingTimer starts the timer that calls Config.Waiting.
-func (c *Config) startWaitingTimer(d directory) *time.Timer {
-	return time.AfterFunc(cmp.Or(c.silence, silence), func() {
-		if c.Waiting == nil {
+// startUnresponsiveTimer starts the timer that calls Config.Waiting.
+func (c *Config) startUnresponsiveTimer(d directory) *time.Timer {
+	return time.AfterFunc(cmp.Or(c.unresponsiveAfter, unresponsiveAfter), func() {
+		if c.OnUnresponsive == nil {
 			return
 		}
 		pid := 0
 		if ep, err := d.readEndpoint(); err == nil {
 			pid = ep.PID
 		}
-		c.Waiting(pid)
+		c.OnUnresponsive(pid)
 	})
 }
 
@@ -229,7 +212,7 @@ func join(ctx context.Context, d directory, c Config, attach bool) (*Instance, e
 	if err != nil {
 		return nil, err
 	}
-	in := &Instance{dir: d, client: cl, ep: ep, ended: newEnded(), keepTasks: true}
+	in := &Instance{dir: d, client: cl, endpoint: ep, firstFailure: newFirstFailure(), keepTasks: true, logs: localLogs{dir: d, client: cl}}
 	if c.Worker && !ep.Worker {
 		// The owner may leave at any moment, and this process opens the directory anew then:
 		// its own tasks outlast that too.
@@ -241,61 +224,4 @@ func join(ctx context.Context, d directory, c Config, attach bool) (*Instance, e
 		in.worker = startWorker(agent, in.fail)
 	}
 	return in, nil
-}
-
-// Client calls the coordinator. It is closed with the instance.
-func (in *Instance) Client() *client.Client { return in.client }
-
-// Owner says whether the coordinator runs in this process.
-func (in *Instance) Owner() bool { return in.owner != nil }
-
-// Dir is the absolute path of the state directory.
-func (in *Instance) Dir() string { return string(in.dir) }
-
-// Working says whether tasks can run, here or in the owner.
-func (in *Instance) Working() bool { return in.worker != nil || in.ep.Worker }
-
-// OnlyNode says that no other worker can join: the coordinator is in this process and listens for
-// no others.
-func (in *Instance) OnlyNode() bool {
-	return in.owner != nil && in.worker != nil && in.owner.listen == ""
-}
-
-// Addr is where commands of other processes reach the coordinator.
-func (in *Instance) Addr() string { return in.ep.Addr }
-
-// Listen is the host:port of Config.Listen, the port filled in; empty without
-// one, and in an instance that joined.
-func (in *Instance) Listen() string {
-	if in.owner == nil {
-		return ""
-	}
-	return in.owner.srv.Addr()
-}
-
-// Close stops what this process runs: the worker first, so that it can hand
-// back what it holds.
-//
-// Before that, whoever follows from another process a job that has ended here is
-// told the end, in followersTime at most.
-func (in *Instance) Close() error {
-	var errs []error
-	if in.owner != nil && in.worker != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), followersTime)
-		in.owner.srv.AwaitFollowers(ctx)
-		cancel()
-	}
-	tasksGoOn := false
-	if in.worker != nil {
-		tasksGoOn = in.keepTasks && in.worker.agent.HasApart()
-		errs = append(errs, in.worker.stop(in.keepTasks))
-	}
-	if in.reader != nil {
-		in.reader.Close()
-	}
-	errs = append(errs, in.client.Close())
-	if in.owner != nil {
-		errs = append(errs, in.owner.close(in.dir, tasksGoOn))
-	}
-	return errors.Join(errs...)
 }

@@ -107,30 +107,6 @@ func (s *selection) matchesFilter(words *string, all func() []string) bool {
 	return strings.Contains(*words, s.filter)
 }
 
-func (n *node) allWords() []string {
-	words := []string{n.GetName(), n.GetId(), nodeState(n), n.GetPool(), n.GetZone(), n.GetDrainReason()}
-	for _, l := range n.GetLabels() {
-		words = append(words, l.GetKey()+"="+l.GetValue())
-	}
-	return words
-}
-
-func (d *device) allWords() []string {
-	words := []string{d.GetUuid(), d.GetName(), d.GetMigProfile(), d.GetReason(), deviceState(d)}
-	for _, t := range d.GetTasks() {
-		words = append(words, t.GetTask(), t.GetJobName())
-	}
-	return words
-}
-
-func (t *task) allWords() []string {
-	words := []string{t.GetTask(), t.GetJobName(), t.GetQueue(), t.GetNode()}
-	if t.GetIdleMs() > 0 {
-		words = append(words, "idle")
-	}
-	return words
-}
-
 // rows are those of the upper list.
 func (d *digest) rows(sel selection, s sorting) []row {
 	nodes := d.nodes
@@ -233,7 +209,7 @@ func (s sorting) tasks(a, b *task) int {
 	case byIdle:
 		c = s.sign(cmp.Compare(b.GetIdleMs(), a.GetIdleMs()))
 	case byNode:
-		c = s.sign(naturalCompare(a.on, b.on))
+		c = s.sign(naturalCompare(a.nodeName, b.nodeName))
 	default:
 		return s.sign(name)
 	}
@@ -244,14 +220,14 @@ func (s sorting) tasks(a, b *task) int {
 // while others move; at the top, where it begins, it stays at the top.
 type cursor struct {
 	at, from int
-	// held: the user has gone to the row.
-	held bool
+	// pinned: the user has gone to the row.
+	pinned bool
 }
 
 // move goes by n rows of count and keeps the place in sight of height rows.
 func (c *cursor) move(n, count, height int) {
 	c.at = max(0, min(c.at+n, count-1))
-	c.held = c.at > 0
+	c.pinned = c.at > 0
 	c.scrollIntoView(count, height)
 }
 

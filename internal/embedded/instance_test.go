@@ -56,7 +56,7 @@ func TestSpoolBeforePlan(t *testing.T) {
 			return nil, nil, io.ErrUnexpectedEOF
 		default:
 		}
-		conn, err := client.Connect(client.Options{Addr: in.Addr(), Token: in.ep.Token}, append(worker.DialOptions(), intercept)...)
+		conn, err := client.Connect(client.Options{Addr: in.Addr(), Token: in.endpoint.Token}, append(worker.DialOptions(), intercept)...)
 		return conn, conn, err
 	}})
 	if err != nil {
@@ -85,7 +85,7 @@ func TestLeave(t *testing.T) {
 	t.Parallel()
 	dir := shortDir(t)
 	in := open(t, Config{Dir: dir, Worker: true})
-	if goOn, err := in.Leave(t.Context(), false, func() { t.Error("waits for nothing") }); goOn || err != nil {
+	if goOn, err := in.PrepareClose(t.Context(), false, func() { t.Error("waits for nothing") }); goOn || err != nil {
 		t.Fatal(goOn, err)
 	}
 	id := submit(t, in, &volleyv1.JobSpec{Name: "a", Command: []string{"/bin/true"}})
@@ -98,7 +98,7 @@ func TestLeave(t *testing.T) {
 	if killed, others := guest.Kill(); guest.RunsTasks() || !in.RunsTasks() || killed != 0 || others {
 		t.Error("the guest of a working owner runs tasks")
 	}
-	if goOn, err := guest.Leave(t.Context(), false, func() { t.Error("a guest waits") }); goOn || err != nil {
+	if goOn, err := guest.PrepareClose(t.Context(), false, func() { t.Error("a guest waits") }); goOn || err != nil {
 		t.Error(goOn, err)
 	}
 }
@@ -117,7 +117,7 @@ func TestKill(t *testing.T) {
 		break // it has begun
 	}
 	resting, cancel := context.WithCancel(t.Context())
-	if _, err := in.Leave(resting, false, cancel); !errors.Is(err, context.Canceled) {
+	if _, err := in.PrepareClose(resting, false, cancel); !errors.Is(err, context.Canceled) {
 		t.Errorf("leaves beside a task: %v", err)
 	}
 	if n, others := in.Kill(); n != 1 || others {
@@ -168,7 +168,7 @@ func TestOthersGoOn(t *testing.T) {
 	begun("other", 1)
 	begun("mine", 1)
 	interrupted, cancel := context.WithCancel(t.Context())
-	if goOn, err := in.Leave(interrupted, false, cancel); !goOn || !errors.Is(err, context.Canceled) {
+	if goOn, err := in.PrepareClose(interrupted, false, cancel); !goOn || !errors.Is(err, context.Canceled) {
 		t.Fatalf("leaves with the task of another command %v: %v", goOn, err)
 	}
 	closeNow(t, in)
@@ -186,7 +186,7 @@ func TestOthersGoOn(t *testing.T) {
 	}
 	begun("other", 1)
 	begun("mine", 2)
-	if goOn, err := in.Leave(t.Context(), false, func() {}); goOn || err != nil {
+	if goOn, err := in.PrepareClose(t.Context(), false, func() {}); goOn || err != nil {
 		t.Error(goOn, err)
 	}
 }

@@ -7,10 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"iter"
 	"path/filepath"
 	"slices"
 	"strconv"
+	"sync"
 
 	"google.golang.org/protobuf/proto"
 
@@ -20,56 +20,40 @@ import (
 	"github.com/volley-batch/volley/worker/output"
 )
 
-// Logs yields the output of one attempt of a task, as client.Logs does.
-//
-// Without a worker nobody answers the coordinator's question for output, and
-// starting one for it would also start the tasks that wait. The files lie in
-// the directory that this process owns, so they are read from there.
-func (in *Instance) Logs(ctx context.Context, ref client.Ref, req *volleyv1.ReadLogsRequest) iter.Seq2[*volleyv1.ReadLogsResponse, error] {
-	req.JobId = ref.String()
-	if in.Working() {
-		return in.client.Logs(ctx, req)
-	}
-	return func(yield func(*volleyv1.ReadLogsResponse, error) bool) {
-		if err := in.localLogs(ctx, ref, req, yield); err != nil && !errors.Is(err, errEnough) {
-			yield(nil, err)
-		}
+// errReaderStopped ends a read whose reader has gone.
+var errReaderStopped = errors.New("enough")
+
+// localLogs reads the output of tasks from the worker's files, for when no worker runs.
+type localLogs struct {
+	dir    directory
+	client *client.Client
+
+	mu     sync.Mutex
+	reader *output.Reader // nil until the first read
+}
+
+func (l *localLogs) close() {
+	if l.reader != nil {
+		l.reader.Close()
 	}
 }
 
-// TaskLogs is Logs for a task that the caller has listed: to ask for each of many
-// again takes longer than to read what they have written. It is false where the
-// output cannot be read here.
-func (in *Instance) TaskLogs(ctx context.Context, ref client.Ref, c *volleyv1.Child, req *volleyv1.ReadLogsRequest) (iter.Seq2[*volleyv1.ReadLogsResponse, error], bool) {
-	if in.Working() {
-		return nil, false
-	}
-	return func(yield func(*volleyv1.ReadLogsResponse, error) bool) {
-		if err := in.taskLogs(ctx, ref, c, req, yield); err != nil && !errors.Is(err, errEnough) {
-			yield(nil, err)
-		}
-	}, true
-}
-
-// errEnough ends a read whose reader has gone.
-var errEnough = errors.New("enough")
-
-func (in *Instance) localLogs(ctx context.Context, ref client.Ref, req *volleyv1.ReadLogsRequest, yield func(*volleyv1.ReadLogsResponse, error) bool) error {
-	d, err := in.client.Job(ctx, ref)
+func (l *localLogs) readJob(ctx context.Context, ref client.Ref, req *volleyv1.ReadLogsRequest, yield func(*volleyv1.ReadLogsResponse, error) bool) error {
+	d, err := l.client.Job(ctx, ref)
 	if err != nil {
 		return err
 	}
 	if d.Job.MultiNode && !ref.Child {
-		return in.localRanks(ctx, d.Job, req, yield)
+		return l.readRanks(ctx, d.Job, req, yield)
 	}
 	if d.Child == nil {
 		return &client.Error{Kind: client.Invalid, Msg: fmt.Sprintf("job %s is an array: name one of its tasks, as in %s:0", ref.ID, ref.ID)}
 	}
-	return in.taskLogs(ctx, ref, d.Child, req, yield)
+	return l.readTask(ctx, ref, d.Child, req, yield)
 }
 
-// taskLogs yields the output of a task whose attempts are known.
-func (in *Instance) taskLogs(ctx context.Context, ref client.Ref, c *volleyv1.Child, req *volleyv1.ReadLogsRequest, yield func(*volleyv1.ReadLogsResponse, error) bool) error {
+// readTask yields the output of a task whose attempts are known.
+func (l *localLogs) readTask(ctx context.Context, ref client.Ref, c *volleyv1.Child, req *volleyv1.ReadLogsRequest, yield func(*volleyv1.ReadLogsResponse, error) bool) error {
 	attempt := req.Attempt
 	if n := len(c.Attempts); attempt == 0 && n > 0 {
 		attempt = c.Attempts[n-1].Attempt
@@ -103,7 +87,7 @@ func (in *Instance) taskLogs(ctx context.Context, ref client.Ref, c *volleyv1.Ch
 	if err != nil || attempt == 0 {
 		return none(nil)
 	}
-	reader, err := in.output()
+	reader, err := l.openReader()
 	if errors.Is(err, fs.ErrNotExist) {
 		return none(nil)
 	}
@@ -126,7 +110,7 @@ func (in *Instance) taskLogs(ctx context.Context, ref client.Ref, c *volleyv1.Ch
 				return ctx.Err()
 			}
 			if !yield(&volleyv1.ReadLogsResponse{Stream: s, Data: p, Index: ref.Index, Attempt: attempt, Position: position}, nil) {
-				return errEnough
+				return errReaderStopped
 			}
 			return nil
 		})
@@ -140,23 +124,23 @@ func (in *Instance) taskLogs(ctx context.Context, ref client.Ref, c *volleyv1.Ch
 	return nil
 }
 
-// output answers the reader of the directory's output. It is the same for all tasks:
+// openReader answers the reader of the directory's output. It is the same for all tasks:
 // the index is that of all jobs.
-func (in *Instance) output() (*output.Reader, error) {
-	in.readerMu.Lock()
-	defer in.readerMu.Unlock()
-	if in.reader == nil {
-		r, err := output.OpenReader(filepath.Join(in.dir.path("worker"), "output"))
+func (l *localLogs) openReader() (*output.Reader, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.reader == nil {
+		r, err := output.OpenReader(filepath.Join(l.dir.path("worker"), "output"))
 		if err != nil {
 			return nil, err
 		}
-		in.reader = r
+		l.reader = r
 	}
-	return in.reader, nil
+	return l.reader, nil
 }
 
-// localRanks yields the output of one rank after the other.
-func (in *Instance) localRanks(ctx context.Context, j *volleyv1.Job, req *volleyv1.ReadLogsRequest, yield func(*volleyv1.ReadLogsResponse, error) bool) error {
+// readRanks yields the output of one rank after the other.
+func (l *localLogs) readRanks(ctx context.Context, j *volleyv1.Job, req *volleyv1.ReadLogsRequest, yield func(*volleyv1.ReadLogsResponse, error) bool) error {
 	var none error
 	some := false
 	for i := range j.Size {
@@ -167,7 +151,7 @@ func (in *Instance) localRanks(ctx context.Context, j *volleyv1.Job, req *volley
 				one.After = append(one.After, p)
 			}
 		}
-		switch err := in.localLogs(ctx, client.ChildRef(j, i), one, yield); {
+		switch err := l.readJob(ctx, client.ChildRef(j, i), one, yield); {
 		case err == nil:
 			some = true
 		case client.Kind(err) != client.NotFound:

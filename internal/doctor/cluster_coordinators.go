@@ -10,8 +10,8 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// farBehind is how many records a healthy follower is never behind for long.
-const farBehind = 10_000
+// maxFollowerLag is how many records a healthy follower is never behind for long.
+const maxFollowerLag = 10_000
 
 // Coordinators looks at the coordinators of a cluster, as its leader lists
 // them. version is this program's.
@@ -25,16 +25,16 @@ func Coordinators(list []*volleyv1.Coordinator, version string) (r Report) {
 			r.warn("coordinator", name, "start it; if it is gone for good, remove it with `volley coordinator leave`", "it is unreachable at %s: %s", c.GetAddr(), render.Clean(c.GetUnreachable()))
 		case c.GetAuditError() != "":
 			r.fail("coordinator", name, "fix the disk of its data directory: it recovers once the log can be written", "its audit log cannot be written, so it refuses changes: %s", render.Clean(c.GetAuditError()))
-		case c.GetLag() > farBehind:
+		case c.GetLag() > maxFollowerLag:
 			r.warn("coordinator", name, "check its disk (`volley doctor --data` there) and the network to it", "it is %s records behind the leader", render.Count(c.GetLag()))
-		case c.GetDiskFreeBytes() > 0 && c.GetDiskFreeBytes() < fewBytes:
+		case c.GetDiskFreeBytes() > 0 && c.GetDiskFreeBytes() < lowFreeBytes:
 			r.warn("coordinator", name, "free some space before it runs out", "%s are free on its disk", render.Bytes(c.GetDiskFreeBytes()))
 		default:
 			r.ok("coordinator", name, "at %s, %s records behind, log of %s", c.GetAddr(), render.Count(c.GetLag()), render.Bytes(c.GetLogBytes()))
 		}
 		if c.GetUnreachable() == "" {
-			r.checkMemberClock(name, c)
-			r.checkMemberCertificate(name, c)
+			checkMemberClock(&r, name, c)
+			checkMemberCertificate(&r, name, c)
 		}
 		if c.GetLeader() {
 			leaders++
@@ -80,17 +80,17 @@ func Coordinators(list []*volleyv1.Coordinator, version string) (r Report) {
 // checkMemberClock compares the clock of a coordinator with that of the leader: a new
 // leader whose clock is behind issues certificates that are not valid yet, and takes
 // schedules and deadlines by it.
-func (r *Report) checkMemberClock(name string, c *volleyv1.Coordinator) {
+func checkMemberClock(r *Report, name string, c *volleyv1.Coordinator) {
 	if c.GetClockErrorMs() == 0 { // the leader itself, or one that does not tell
 		return
 	}
 	ahead := time.Duration(c.GetClockAheadMs()) * time.Millisecond
 	within := time.Duration(c.GetClockErrorMs()) * time.Millisecond
-	r.judgeClockOffset(name, "the leader's", ahead, within)
+	checkClockOffset(r, name, "the leader's", ahead, within)
 }
 
 // checkMemberCertificate says when a coordinator has not renewed its certificate.
-func (r *Report) checkMemberCertificate(name string, c *volleyv1.Coordinator) {
+func checkMemberCertificate(r *Report, name string, c *volleyv1.Coordinator) {
 	if c.GetCertificateEndsAt() == 0 || c.GetTimeMs() == 0 {
 		return
 	}

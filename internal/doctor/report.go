@@ -59,3 +59,6 @@ func (r *Report) warn(check, subject, remedy, detail string, args ...any) {
 func (r *Report) fail(check, subject, remedy, detail string, args ...any) {
 	r.add(Fail, check, subject, remedy, detail, args...)
 }
+
+// failedSince says whether a finding since position at is a failure.
+func (r *Report) failedSince(at int) bool { return (*r)[at:].Count(Fail) > 0 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/volley-batch/volley/client"
 )
@@ -30,8 +29,8 @@ func (e *Error) Error() string {
 
 func (e *Error) Unwrap() error { return e.Err }
 
-// failed leaves the errors of calls as they are: their kind says more.
-func failed(what string, err error) error {
+// wrapError leaves the errors of calls as they are: their kind says more.
+func wrapError(what string, err error) error {
 	if _, ok := errors.AsType[*client.Error](err); ok {
 		return err
 	}
@@ -41,8 +40,8 @@ func failed(what string, err error) error {
 	return &Error{What: what, Err: err}
 }
 
-// ended is how the parts of an instance say that they ended by themselves.
-type ended struct {
+// firstFailure is how the parts of an instance say that they ended by themselves.
+type firstFailure struct {
 	once sync.Once
 	// done is closed when first is set.
 	done  chan struct{}
@@ -50,10 +49,12 @@ type ended struct {
 	errs  chan error
 }
 
-func newEnded() ended { return ended{done: make(chan struct{}), errs: make(chan error, 1)} }
+func newFirstFailure() firstFailure {
+	return firstFailure{done: make(chan struct{}), errs: make(chan error, 1)}
+}
 
 // fail keeps the first error: the others follow from it.
-func (e *ended) fail(what string, err error) {
+func (e *firstFailure) fail(what string, err error) {
 	e.once.Do(func() {
 		e.first = &Error{What: what, Err: err}
 		close(e.done)
@@ -63,25 +64,4 @@ func (e *ended) fail(what string, err error) {
 
 // Err gives an error when the coordinator or the worker of this process ends
 // by itself.
-func (e *ended) Err() <-chan error { return e.errs }
-
-// afterthought is how long Reason waits: the calls that wait are answered a
-// moment before the coordinator tells its owner.
-const afterthought = time.Second
-
-// Reason takes an error of a call and answers with what stands behind it. A
-// call to a coordinator that a full disk has stopped only says that it stops.
-// Reason blocks for at most a second, and only on such an error.
-func (in *Instance) Reason(err error) error {
-	if in.owner == nil || client.Kind(err) != client.Unreachable {
-		return err
-	}
-	t := time.NewTimer(afterthought)
-	defer t.Stop()
-	select {
-	case <-in.done:
-		return in.first
-	case <-t.C:
-		return err
-	}
-}
+func (e *firstFailure) Err() <-chan error { return e.errs }

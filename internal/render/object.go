@@ -27,8 +27,8 @@ type Field struct {
 	Value any
 }
 
-// documents are the string fields that hold JSON.
-var documents = map[protoreflect.FullName]bool{
+// jsonFields are the string fields that hold JSON.
+var jsonFields = map[protoreflect.FullName]bool{
 	"volley.v1.Child.params": true,
 	"volley.v1.Child.output": true,
 }
@@ -46,7 +46,7 @@ func message(m protoreflect.Message) Object {
 		}
 		var v any
 		if f.IsMap() {
-			v = mapping(f, m.Get(f).Map())
+			v = mapObject(f, m.Get(f).Map())
 		} else if f.IsList() {
 			l := m.Get(f).List()
 			items := make([]any, 0, l.Len())
@@ -62,8 +62,8 @@ func message(m protoreflect.Message) Object {
 	return o
 }
 
-// mapping has the keys in order.
-func mapping(f protoreflect.FieldDescriptor, m protoreflect.Map) Object {
+// mapObject has the keys in order.
+func mapObject(f protoreflect.FieldDescriptor, m protoreflect.Map) Object {
 	o := make(Object, 0, m.Len())
 	m.Range(func(k protoreflect.MapKey, v protoreflect.Value) bool {
 		o = append(o, Field{Name: k.String(), Value: scalar(f.MapValue(), v)})
@@ -78,8 +78,8 @@ func scalar(f protoreflect.FieldDescriptor, v protoreflect.Value) any {
 	case protoreflect.BoolKind:
 		return v.Bool()
 	case protoreflect.StringKind:
-		if documents[f.FullName()] {
-			return document(v.String())
+		if jsonFields[f.FullName()] {
+			return parseDocument(v.String())
 		}
 		return v.String()
 	case protoreflect.BytesKind:
@@ -110,9 +110,9 @@ func enumName(d protoreflect.EnumDescriptor, n protoreflect.EnumNumber) string {
 // Enum is the short name of an enum value.
 func Enum(v protoreflect.Enum) string { return enumName(v.Descriptor(), v.Number()) }
 
-// document parses JSON, keeping the order of keys and the spelling of
+// parseDocument parses JSON, keeping the order of keys and the spelling of
 // numbers. What is not JSON stays a string; nothing is null.
-func document(s string) any {
+func parseDocument(s string) any {
 	if s == "" {
 		return nil
 	}

@@ -93,12 +93,12 @@ func TestOwnJoinAndSucceed(t *testing.T) {
 	t.Parallel()
 	dir := shortDir(t)
 	first := open(t, Config{Dir: dir, Worker: true, Version: "1"})
-	if !first.Owner() || !first.Working() || first.Dir() != dir || !strings.HasPrefix(first.Addr(), "unix:") {
-		t.Fatalf("owner %v, working %v, %s", first.Owner(), first.Working(), first.Addr())
+	if !first.IsOwner() || !first.HasWorker() || first.Dir() != dir || !strings.HasPrefix(first.Addr(), "unix:") {
+		t.Fatalf("owner %v, working %v, %s", first.IsOwner(), first.HasWorker(), first.Addr())
 	}
 	id := submit(t, first, &volleyv1.JobSpec{Name: "a", Command: []string{"/bin/sh", "-c", "echo out; echo err >&2"}})
 	second := open(t, Config{Dir: dir, Worker: true})
-	if second.Owner() || second.worker != nil || !second.Working() {
+	if second.IsOwner() || second.worker != nil || !second.HasWorker() {
 		t.Fatal("the second is no guest")
 	}
 	if j := wait(t, second.Client(), id); j.State != volleyv1.JobState_JOB_STATE_SUCCEEDED {
@@ -114,7 +114,7 @@ func TestOwnJoinAndSucceed(t *testing.T) {
 	}
 
 	third := open(t, Config{Dir: dir})
-	if !third.Owner() || third.Working() {
+	if !third.IsOwner() || third.HasWorker() {
 		t.Fatal("the third does not own the directory, or works")
 	}
 	d, err := third.Client().Job(t.Context(), client.Ref{ID: id})
@@ -151,7 +151,7 @@ func TestJoinWithWorker(t *testing.T) {
 	owner := open(t, Config{Dir: dir})
 	id := submit(t, owner, &volleyv1.JobSpec{Name: "a", Command: []string{"/bin/true"}})
 	guest := open(t, Config{Dir: dir, Worker: true})
-	if guest.Owner() || guest.worker == nil {
+	if guest.IsOwner() || guest.worker == nil {
 		t.Fatal("no worker was started")
 	}
 	if j := wait(t, owner.Client(), id); j.State != volleyv1.JobState_JOB_STATE_SUCCEEDED {
@@ -186,7 +186,7 @@ func TestLongPath(t *testing.T) {
 	if !strings.HasPrefix(owner.Addr(), "127.0.0.1:") {
 		t.Errorf("address %s", owner.Addr())
 	}
-	if guest := open(t, Config{Dir: dir}); guest.Owner() || guest.Addr() != owner.Addr() {
+	if guest := open(t, Config{Dir: dir}); guest.IsOwner() || guest.Addr() != owner.Addr() {
 		t.Error("the guest is elsewhere")
 	}
 }
@@ -194,12 +194,12 @@ func TestLongPath(t *testing.T) {
 func TestListen(t *testing.T) {
 	t.Parallel()
 	owner := open(t, Config{Dir: shortDir(t), Listen: "127.0.0.1:0", Token: "secret"})
-	c, err := client.Dial(t.Context(), client.Options{Addr: owner.Listen(), Token: "secret"})
+	c, err := client.Dial(t.Context(), client.Options{Addr: owner.ListenAddr(), Token: "secret"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	if _, err := client.Dial(t.Context(), client.Options{Addr: owner.Listen(), Token: "guess"}); client.Kind(err) != client.Unauthenticated {
+	if _, err := client.Dial(t.Context(), client.Options{Addr: owner.ListenAddr(), Token: "guess"}); client.Kind(err) != client.Unauthenticated {
 		t.Errorf("wrong token: %v", err)
 	}
 }

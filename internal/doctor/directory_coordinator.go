@@ -18,17 +18,17 @@ import (
 	"github.com/volley-batch/volley/internal/render"
 )
 
-const restore = "keep a copy of the directory; in a cluster, `volley coordinator repair --data DIR` rebuilds it from the " +
+const restoreRemedy = "keep a copy of the directory; in a cluster, `volley coordinator repair --data DIR` rebuilds it from the " +
 	"other coordinators; on a standalone coordinator, restore the last `volley coordinator snapshot`"
 
 // checkCoordinatorDir looks at the directory of a coordinator.
-func (r *Report) checkCoordinatorDir(ctx context.Context, dir string) {
-	r.checkJournal(filepath.Join(dir, "journal"))
-	r.checkBlobs(ctx, filepath.Join(dir, "blobs"), "start the coordinator, which removes it and fetches it from another one; on a standalone coordinator, submit the job again, which stores it again")
-	r.checkSyncLatency(dir)
+func checkCoordinatorDir(ctx context.Context, r *Report, dir string) {
+	checkJournal(r, filepath.Join(dir, "journal"))
+	checkBlobs(ctx, r, filepath.Join(dir, "blobs"), "start the coordinator, which removes it and fetches it from another one; on a standalone coordinator, submit the job again, which stores it again")
+	checkSyncLatency(r, dir)
 }
 
-func (r *Report) checkJournal(dir string) {
+func checkJournal(r *Report, dir string) {
 	pid, used, err := journal.Holder(dir)
 	if err != nil {
 		r.fail("lock", dir, "run this as the user of the coordinator", "%v", err)
@@ -38,18 +38,18 @@ func (r *Report) checkJournal(dir string) {
 		r.ok("lock", dir, "process %s has it open", pid)
 		list, err := journal.Snapshots(dir)
 		if err != nil {
-			r.fail("journal", dir, restore, "%v", err)
+			r.fail("journal", dir, restoreRemedy, "%v", err)
 			return
 		}
 		r.ok("journal", dir, "not read while in use; the coordinator verified it at its start")
-		r.checkSnapshots(dir, list)
+		checkSnapshots(r, dir, list)
 		return
 	}
 	r.ok("lock", dir, "no process has it open")
 	v, err := journal.Verify(dir)
 	switch {
 	case errors.Is(err, journal.ErrCorrupt):
-		r.fail("journal", dir, restore, "%v", err)
+		r.fail("journal", dir, restoreRemedy, "%v", err)
 	case errors.Is(err, fs.ErrPermission):
 		r.fail("journal", dir, "run this as the user of the coordinator", "%v", err)
 	case err != nil:
@@ -64,11 +64,11 @@ func (r *Report) checkJournal(dir string) {
 	default:
 		r.ok("journal", dir, "records %d to %d of node %q, %s, all checksums match", v.First, v.Last, v.Node, render.Bytes(v.Bytes))
 	}
-	r.checkSnapshots(dir, v.Snapshots)
+	checkSnapshots(r, dir, v.Snapshots)
 }
 
 // checkSnapshots reads the newest snapshot as a start would.
-func (r *Report) checkSnapshots(dir string, list []journal.VerifiedSnapshot) {
+func checkSnapshots(r *Report, dir string, list []journal.VerifiedSnapshot) {
 	if len(list) == 0 {
 		r.ok("snapshot", dir, "there is none yet")
 		return
@@ -76,16 +76,16 @@ func (r *Report) checkSnapshots(dir string, list []journal.VerifiedSnapshot) {
 	for n, s := range list {
 		switch {
 		case s.Err != nil && n == 0:
-			r.fail("snapshot", dir, restore, "%s: %v", s.ID, s.Err)
+			r.fail("snapshot", dir, restoreRemedy, "%s: %v", s.ID, s.Err)
 		case s.Err != nil:
 			r.warn("snapshot", dir, "no action needed: the next snapshot replaces it", "the older one %s: %v", s.ID, s.Err)
 		case n == 0:
-			r.readSnapshot(dir, s)
+			readSnapshot(r, dir, s)
 		}
 	}
 }
 
-func (r *Report) readSnapshot(dir string, s journal.VerifiedSnapshot) {
+func readSnapshot(r *Report, dir string, s journal.VerifiedSnapshot) {
 	f, err := journal.OpenSnapshot(dir, s.ID)
 	if errors.Is(err, fs.ErrNotExist) {
 		r.ok("snapshot", dir, "%s was replaced meanwhile", s.ID)
@@ -103,14 +103,14 @@ func (r *Report) readSnapshot(dir string, s journal.VerifiedSnapshot) {
 			return
 		}
 	}
-	r.fail("snapshot", dir, restore+"; or start the version of volley that wrote it", "%s: %v", s.ID, err)
+	r.fail("snapshot", dir, restoreRemedy+"; or start the version of volley that wrote it", "%s: %v", s.ID, err)
 }
 
 // maxNamed bounds how many files of one kind a report names.
 const maxNamed = 5
 
 // checkBlobs hashes the files that are named by their digest.
-func (r *Report) checkBlobs(ctx context.Context, dir, remedy string) {
+func checkBlobs(ctx context.Context, r *Report, dir, remedy string) {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		r.ok("blobs", dir, "there are none")
@@ -138,10 +138,10 @@ func (r *Report) checkBlobs(ctx context.Context, dir, remedy string) {
 			continue // forgotten meanwhile
 		case err != nil:
 			bad++
-			r.failBlob(bad, path, "check dmesg for disk errors", err.Error())
+			failBlob(r, bad, path, "check dmesg for disk errors", err.Error())
 		case string(sum) != string(want):
 			bad++
-			r.failBlob(bad, path, remedy, "its content does not match the digest in its name")
+			failBlob(r, bad, path, remedy, "its content does not match the digest in its name")
 		default:
 			good++
 			size += n
@@ -155,7 +155,7 @@ func (r *Report) checkBlobs(ctx context.Context, dir, remedy string) {
 	}
 }
 
-func (r *Report) failBlob(n int, path, remedy, what string) {
+func failBlob(r *Report, n int, path, remedy, what string) {
 	if n <= maxNamed {
 		r.fail("blobs", path, remedy, "%s", what)
 	}

@@ -14,24 +14,24 @@ import (
 )
 
 // checkWorkerDir looks at the directory of a worker.
-func (r *Report) checkWorkerDir(ctx context.Context, dir string) {
+func checkWorkerDir(ctx context.Context, r *Report, dir string) {
 	used, err := isLocked(filepath.Join(dir, "lock"))
 	switch {
 	case err != nil:
 		r.fail("lock", dir, "run this as the user of the worker", "%v", err)
 	case used:
-		r.ok("lock", dir, "process %s has it open", readWord(filepath.Join(dir, "pid")))
+		r.ok("lock", dir, "process %s has it open", readTrimmed(filepath.Join(dir, "pid")))
 	default:
 		r.ok("lock", dir, "no process has it open")
 	}
-	r.checkNodeIdentity(dir)
-	r.checkSpool(filepath.Join(dir, "spool"), used)
-	r.checkOutput(filepath.Join(dir, "output"), used)
-	r.checkBlobs(ctx, filepath.Join(dir, "blobs"), "stop the worker and remove it: it is fetched again")
+	checkNodeIdentity(r, dir)
+	checkSpool(r, filepath.Join(dir, "spool"), used)
+	checkOutput(r, filepath.Join(dir, "output"), used)
+	checkBlobs(ctx, r, filepath.Join(dir, "blobs"), "stop the worker and remove it: it is fetched again")
 }
 
-func (r *Report) checkNodeIdentity(dir string) {
-	id, epoch := readWord(filepath.Join(dir, "node-id")), readWord(filepath.Join(dir, "epoch"))
+func checkNodeIdentity(r *Report, dir string) {
+	id, epoch := readTrimmed(filepath.Join(dir, "node-id")), readTrimmed(filepath.Join(dir, "epoch"))
 	if id == "" {
 		r.warn("identity", filepath.Join(dir, "node-id"), "no action needed if the node may join as a new one; otherwise write the id that `volley nodes -o wide` shows into the file",
 			"the file is missing or empty: the next start makes a new node")
@@ -44,7 +44,7 @@ func (r *Report) checkNodeIdentity(dir string) {
 	r.ok("identity", dir, "node %s, epoch %s", id, epoch)
 }
 
-func (r *Report) checkSpool(dir string, used bool) {
+func checkSpool(r *Report, dir string, used bool) {
 	v, err := spool.Verify(dir)
 	switch {
 	case errors.Is(err, spool.ErrCorrupt):
@@ -60,7 +60,7 @@ func (r *Report) checkSpool(dir string, used bool) {
 	}
 }
 
-func (r *Report) checkOutput(dir string, used bool) {
+func checkOutput(r *Report, dir string, used bool) {
 	v, err := output.Verify(dir)
 	switch {
 	case errors.Is(err, output.ErrIndex):

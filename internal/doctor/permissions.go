@@ -18,7 +18,7 @@ import (
 )
 
 // checkPermissions looks at who owns what, and who else may touch it.
-func (r *Report) checkPermissions(ctx context.Context, dir string) {
+func checkPermissions(ctx context.Context, r *Report, dir string) {
 	root, err := os.Stat(dir)
 	if err != nil {
 		r.fail("files", dir, "run this as the user of the server", "%v", err)
@@ -63,7 +63,7 @@ func (r *Report) checkPermissions(ctx context.Context, dir string) {
 			if info.Mode().Perm()&0o077 != 0 {
 				r.fail("files", path, "chmod 600; the secret may have leaked: replace it", "it holds a secret and others may read it (mode %04o)", info.Mode().Perm())
 			}
-			r.checkCertificates(path)
+			checkCertificates(r, path)
 		}
 		return nil
 	})
@@ -76,9 +76,6 @@ func (r *Report) checkPermissions(ctx context.Context, dir string) {
 		r.ok("files", dir, "%s of user %d, nobody else may write", render.Plural(all, "file"), uid)
 	}
 }
-
-// failedSince says whether a finding since position at is a failure.
-func (r *Report) failedSince(at int) bool { return (*r)[at:].Count(Fail) > 0 }
 
 // isTaskDir reports whether tasks write there, possibly as other users.
 func isTaskDir(dir, path string) bool {
@@ -108,7 +105,7 @@ func isSecretFile(path string) bool {
 }
 
 // checkCertificates looks at how long those of a file are valid.
-func (r *Report) checkCertificates(path string) {
+func checkCertificates(r *Report, path string) {
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return // said already

@@ -1,0 +1,285 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package embedded
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"iter"
+	"path/filepath"
+	"strconv"
+	"time"
+
+	"github.com/gofrs/flock"
+
+	"github.com/volley-batch/volley/client"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker"
+)
+
+// Instance is a coordinator in this process, or a connection to the one of another process.
+type Instance struct {
+	dir    directory
+	client *client.Client
+	owner  *owner       // nil when joined
+	worker *localWorker // nil without one
+	// keepTasks: tasks under the supervisor go on after Close.
+	keepTasks bool
+	endpoint  *endpoint
+	firstFailure
+
+	logs localLogs
+}
+
+// Client calls the coordinator. It is closed with the instance.
+func (in *Instance) Client() *client.Client { return in.client }
+
+// Dir is the absolute path of the state directory.
+func (in *Instance) Dir() string { return string(in.dir) }
+
+// Addr is where commands of other processes reach the coordinator.
+func (in *Instance) Addr() string { return in.endpoint.Addr }
+
+// ListenAddr is the host:port of Config.Listen, the port filled in; empty without
+// one, and in an instance that joined.
+func (in *Instance) ListenAddr() string {
+	if in.owner == nil {
+		return ""
+	}
+	return in.owner.srv.Addr()
+}
+
+// IsOwner says whether the coordinator runs in this process.
+func (in *Instance) IsOwner() bool { return in.owner != nil }
+
+// HasWorker says whether tasks can run, here or in the owner.
+func (in *Instance) HasWorker() bool { return in.worker != nil || in.endpoint.Worker }
+
+// RunsTasks says whether tasks run in this process, and not only in that of another owner.
+func (in *Instance) RunsTasks() bool { return in.worker != nil }
+
+// OnlyNode says that no other worker can join: the coordinator is in this process and listens for
+// no others.
+func (in *Instance) OnlyNode() bool {
+	return in.owner != nil && in.worker != nil && in.owner.listen == ""
+}
+
+// Busy says whether this process runs tasks, and whether it has been given some that wait.
+func (in *Instance) Busy() (runs, waits bool) {
+	if in.worker == nil {
+		return false, false
+	}
+	return in.worker.agent.Busy()
+}
+
+// IsFollowed says whether a command follows the job. An instance that has joined does not know,
+// and returns true.
+func (in *Instance) IsFollowed(id string) bool {
+	n, err := strconv.ParseUint(id, 10, 64)
+	return in.owner == nil || err == nil && in.owner.srv.Followed(n)
+}
+
+// IsOwnerGone says whether a call has failed because the process that owned the directory has
+// left it. Open then joins the next owner, or becomes it. That one refuses the token of the owner
+// before, so an unauthenticated call counts as well.
+func (in *Instance) IsOwnerGone(err error) bool { return in.owner == nil && isUnreachable(err) }
+
+func isUnreachable(err error) bool {
+	k := client.Kind(err)
+	return k == client.Unreachable || k == client.Unauthenticated
+}
+
+// rootCauseTimeout is how long Reason waits: the calls that wait are answered a
+// moment before the coordinator tells its owner.
+const rootCauseTimeout = time.Second
+
+// RootCause takes an error of a call and answers with what stands behind it. A
+// call to a coordinator that a full disk has stopped only says that it stops.
+// Reason blocks for at most a second, and only on such an error.
+func (in *Instance) RootCause(err error) error {
+	if in.owner == nil || client.Kind(err) != client.Unreachable {
+		return err
+	}
+	t := time.NewTimer(rootCauseTimeout)
+	defer t.Stop()
+	select {
+	case <-in.done:
+		return in.first
+	case <-t.C:
+		return err
+	}
+}
+
+// submitLockRetry is the time between two tries to get the submit lock, which has no queue. Others hold
+// it while they plan a job.
+const submitLockRetry = 5 * time.Millisecond
+
+// LockSubmit takes the lock under which a job is planned and submitted. Without it, two commands
+// that submit the same job at the same moment would both find that nobody has done its tasks. The
+// lock ends with release, or with the process.
+func (in *Instance) LockSubmit(ctx context.Context) (release func(), err error) {
+	l := flock.New(in.dir.path("submit"), flock.SetPermissions(0o600))
+	if _, err := l.TryLockContext(ctx, submitLockRetry); err != nil {
+		_ = l.Close()
+		return nil, fmt.Errorf("lock %s: %w", in.dir.path("submit"), err)
+	}
+	return func() { _ = l.Close() }, nil
+}
+
+// Delete deletes jobs that have ended, with all that they have left in the directory.
+func (in *Instance) Delete(ctx context.Context, ids ...string) error {
+	if err := in.client.Delete(ctx, ids...); err != nil {
+		return err
+	}
+	if in.owner == nil {
+		return nil // its worker has been told
+	}
+	if err := in.owner.srv.Collect(ctx); err != nil || in.worker != nil {
+		return err
+	}
+	return worker.Sweep(in.dir.path("worker"), func(jobs []uint64) []uint64 { return in.owner.srv.Unneeded(ctx, jobs) })
+}
+
+// Logs yields the output of one attempt of a task, as client.Logs does.
+//
+// Without a worker nobody answers the coordinator's question for output, and
+// starting one for it would also start the tasks that wait. The files lie in
+// the directory that this process owns, so they are read from there.
+func (in *Instance) Logs(ctx context.Context, ref client.Ref, req *volleyv1.ReadLogsRequest) iter.Seq2[*volleyv1.ReadLogsResponse, error] {
+	req.JobId = ref.String()
+	if in.HasWorker() {
+		return in.client.Logs(ctx, req)
+	}
+	return func(yield func(*volleyv1.ReadLogsResponse, error) bool) {
+		if err := in.logs.readJob(ctx, ref, req, yield); err != nil && !errors.Is(err, errReaderStopped) {
+			yield(nil, err)
+		}
+	}
+}
+
+// TaskLogs is Logs for a task that the caller has listed: to ask for each of many
+// again takes longer than to read what they have written. It is false where the
+// output cannot be read here.
+func (in *Instance) TaskLogs(ctx context.Context, ref client.Ref, c *volleyv1.Child, req *volleyv1.ReadLogsRequest) (iter.Seq2[*volleyv1.ReadLogsResponse, error], bool) {
+	if in.HasWorker() {
+		return nil, false
+	}
+	return func(yield func(*volleyv1.ReadLogsResponse, error) bool) {
+		if err := in.logs.readTask(ctx, ref, c, req, yield); err != nil && !errors.Is(err, errReaderStopped) {
+			yield(nil, err)
+		}
+	}, true
+}
+
+// FindWorkdirs says where the files of a task's attempts are when no worker runs that the
+// coordinator could ask; nil: there is no task.
+func (in *Instance) FindWorkdirs(ref client.Ref, c *volleyv1.Child) {
+	if c == nil || in.HasWorker() {
+		return
+	}
+	job, index := ref.ID, c.GetIndex()
+	if c.ReusedIndex != nil {
+		job, index = cmp.Or(c.GetReusedFrom(), job), c.GetReusedIndex()
+	}
+	for _, at := range c.GetAttempts() {
+		if c.Workdir = at.GetWorkdir(); c.Workdir != "" {
+			continue // that of all tasks of the job
+		}
+		at.NoWorkdir = ""
+		if at.Workdir = worker.FindWorkdir(in.dir.path("worker"), job, index, at.GetAttempt()); at.Workdir == "" {
+			at.NoWorkdir = "it left no files"
+		}
+		c.Workdir = at.Workdir
+	}
+}
+
+// WorkRoot is the directory below which tasks have theirs, in one for each job.
+func (in *Instance) WorkRoot() string { return filepath.Join(in.dir.path("worker"), "work") }
+
+// TaskFiles is the directory with the files that tasks of a job have left, each task in one of its
+// own; empty: there are none but results.json, which `volley results` shows.
+func (in *Instance) TaskFiles(job string) string {
+	const most = 100 // files that are looked at
+	dir, looked, found := filepath.Join(in.WorkRoot(), job), 0, ""
+	_ = filepath.WalkDir(dir, func(_ string, e fs.DirEntry, err error) error { // it returns none
+		switch {
+		case err != nil || e.IsDir():
+			return nil
+		case e.Name() != "results.json":
+			found = dir
+			return fs.SkipAll
+		}
+		if looked++; looked == most {
+			return fs.SkipAll
+		}
+		return nil
+	})
+	return found
+}
+
+// PrepareClose prepares Close so that it stops no task of other commands: those tasks go on, and the
+// next process of the directory takes them over. It blocks while tasks run that cannot outlive
+// this process, and calls wait before it does; no new task starts here then.
+//
+// If ctx ends first, or a part of the instance has ended by itself, it returns an error, and
+// Close stops those tasks. goOn says that tasks go on, so that another process has to take them
+// over. With all, Leave waits for every task: no other process can come.
+//
+// It does not wait for jobs whose tasks have not started. They go on with the next process that
+// runs tasks in the directory.
+func (in *Instance) PrepareClose(ctx context.Context, all bool, wait func()) (goOn bool, err error) {
+	if in.worker == nil {
+		return false, nil
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() {
+		select {
+		case <-in.done:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	in.keepTasks = true
+	return in.worker.agent.Leave(ctx, all, wait)
+}
+
+// Kill ends the tasks of this process without their grace, and returns how many there were.
+// others says whether tasks go on under the supervisor. It blocks for some seconds at most. After
+// it, the instance can only be closed. It may be called while another goroutine uses the
+// instance.
+func (in *Instance) Kill() (killed int, others bool) {
+	if in.worker == nil {
+		return 0, false
+	}
+	killed = in.worker.agent.Kill()
+	return killed, in.worker.agent.HasApart()
+}
+
+// Close stops what this process runs: the worker first, so that it can hand
+// back what it holds.
+//
+// Before that, whoever follows from another process a job that has ended here is
+// told the end, in followersTimeout at most.
+func (in *Instance) Close() error {
+	var errs []error
+	if in.owner != nil && in.worker != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), followersTimeout)
+		in.owner.srv.AwaitFollowers(ctx)
+		cancel()
+	}
+	tasksGoOn := false
+	if in.worker != nil {
+		tasksGoOn = in.keepTasks && in.worker.agent.HasApart()
+		errs = append(errs, in.worker.stop(in.keepTasks))
+	}
+	in.logs.close()
+	errs = append(errs, in.client.Close())
+	if in.owner != nil {
+		errs = append(errs, in.owner.close(in.dir, tasksGoOn))
+	}
+	return errors.Join(errs...)
+}

@@ -1,0 +1,86 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package embedded
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"google.golang.org/grpc"
+
+	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/worker"
+)
+
+// localWorker is the worker of this process.
+type localWorker struct {
+	agent  *worker.Agent
+	cancel context.CancelFunc
+	done   chan struct{}
+	err    error
+}
+
+func workerConfig(d directory, c Config, dial func(context.Context) (grpc.ClientConnInterface, io.Closer, error)) worker.Config {
+	w := worker.Config{DataDir: d.path("worker"), Dial: dial, Capacity: c.Capacity, MaxOutputBytes: c.MaxOutput, Devices: c.Devices, RemoteShell: c.RemoteShell, Store: c.Store, Peer: &worker.Peer{}, Version: c.Version, Logger: c.Logger}
+	w.UseBaseEnvOfJobs = true
+	if len(c.Supervisor) > 0 {
+		w.Supervisor, w.Apart = c.Supervisor, c.Own.runsApart
+	}
+	return w
+}
+
+// newAgent makes a worker after the results of a killed process are recorded. Otherwise they
+// would count as not done when the next job is planned, and their points would run again.
+func newAgent(ctx context.Context, c worker.Config) (*worker.Agent, error) {
+	a, err := worker.New(c)
+	if err != nil || a.Pending() == 0 {
+		return a, err
+	}
+	if err := a.Deliver(ctx); err != nil {
+		return nil, fmt.Errorf("record the results of an earlier process: %w", err)
+	}
+	return worker.New(c)
+}
+
+// newJoinedAgent is newAgent for the coordinator of another process, which may end meanwhile.
+func newJoinedAgent(ctx context.Context, c worker.Config) (*worker.Agent, error) {
+	short, cancel := context.WithTimeout(ctx, ownerTimeout)
+	defer cancel()
+	a, err := newAgent(short, c)
+	if err != nil && ctx.Err() == nil && errors.Is(err, context.DeadlineExceeded) {
+		err = &client.Error{Kind: client.Unreachable, Err: err, Msg: err.Error()}
+	}
+	return a, err
+}
+
+func startWorker(a *worker.Agent, fail func(what string, err error)) *localWorker {
+	ctx, cancel := context.WithCancel(context.Background())
+	r := &localWorker{agent: a, cancel: cancel, done: make(chan struct{})}
+	go func() {
+		defer close(r.done)
+		r.err = a.Run(ctx)
+		if r.err != nil && ctx.Err() == nil {
+			fail("the worker has stopped", r.err)
+		}
+	}()
+	return r
+}
+
+// stop ends the worker. With leave its tasks that run apart go on.
+func (r *localWorker) stop(leave bool) error {
+	if !leave || !r.agent.HasApart() || !r.agent.Detach() {
+		r.cancel()
+	}
+	<-r.done
+	return r.err
+}
+
+// dialer connects a worker to the coordinator of another process.
+func dialer(o client.Options) func(context.Context) (grpc.ClientConnInterface, io.Closer, error) {
+	return func(context.Context) (grpc.ClientConnInterface, io.Closer, error) {
+		conn, err := client.Connect(o, worker.DialOptions()...)
+		return conn, conn, err
+	}
+}
