@@ -120,7 +120,7 @@ var layers = []layer{
 		tests:  []string{"coordinator/journal", "client"},
 		reason: "services turn requests into commands; they do not reach around the engine to the journal",
 	},
-	{folder: "worker/runner", allow: []string{"proto", "internal"}, apart: true, reason: "one concern each: the agent wires them"},
+	{folder: "worker/runner", allow: []string{"proto", "internal", "worker/proctree"}, apart: true, reason: "one concern each: the agent wires them"},
 	{
 		folder: "worker/sandbox", allow: []string{"proto", "internal"}, tests: []string{"worker/runner"}, apart: true,
 		reason: "one concern each: the agent wires them; its tests are tasks that try to escape",
@@ -128,7 +128,7 @@ var layers = []layer{
 	{folder: "worker/output", allow: []string{"proto", "sharding", "internal"}, apart: true, reason: "one concern each: the agent wires them"},
 	{folder: "worker/spool", allow: []string{"proto", "internal"}, apart: true, reason: "one concern each: the agent wires them"},
 	{folder: "worker/stage", allow: []string{"proto", "internal"}, apart: true, reason: "one concern each: the agent wires them"},
-	{folder: "worker/gpu", allow: []string{"proto", "internal"}, apart: true, reason: "one concern each: the agent wires them"},
+	{folder: "worker/gpu", allow: []string{"proto", "internal", "worker/proctree"}, apart: true, reason: "one concern each: the agent wires them"},
 	{folder: "worker/checkpoint", allow: []string{"proto", "internal"}, apart: true, reason: "one concern each: the agent wires them"},
 	{folder: "worker/spot", allow: []string{"proto", "internal"}, apart: true, reason: "one concern each: the agent wires them"},
 	{folder: "worker/limit", allow: []string{"proto", "internal"}, apart: true, reason: "one concern each: the agent wires them"},

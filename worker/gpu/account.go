@@ -4,7 +4,7 @@ package gpu
 
 import "time"
 
-// Mean is a mean in thousandths, if it was measured.
+// Mean is a time-weighted mean in thousandths. Known is false if nothing was measured.
 type Mean struct {
 	Milli uint32
 	Known bool
@@ -46,8 +46,8 @@ func (a *account) usage() Usage {
 	}
 }
 
-// SavedAccount is the account of a task at some moment, for the tracker of a process that
-// goes on with it.
+// SavedAccount is a snapshot of a task's account, from which the tracker of a restarted worker
+// continues.
 type SavedAccount struct {
 	Key     Key       `json:"key"`
 	Attempt uint32    `json:"attempt,omitempty"`
@@ -57,26 +57,3 @@ type SavedAccount struct {
 
 // Usage is the usage at the time of saving, without GPUTime.
 func (s *SavedAccount) Usage() Usage { return s.Of.usage() }
-
-// Save appends the accounts of all tasks.
-func (t *Tracker) Save(into []SavedAccount) []SavedAccount {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, k := range t.tasks {
-		into = append(into, SavedAccount{Key: k.task.Key, Attempt: k.task.Attempt, Began: k.began, Of: k.account})
-	}
-	return into
-}
-
-// Resume is Start for a task of an earlier process, whose account continues from s. The time in
-// between counts, but has no measurements.
-func (t *Tracker) Resume(task Task, s SavedAccount) {
-	t.Start(task)
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	k := t.tasks[task.Key]
-	k.account = s.Of
-	if s.Began.Before(k.began) {
-		k.began = s.Began
-	}
-}

@@ -25,14 +25,14 @@ func once(m *Monitor, s *Sample) error {
 	s.CopyTo(&m.last)
 	m.mu.Unlock()
 	m.Observe(s)
-	m.checkHealth(s)
+	m.health.checkSample(s)
 	return nil
 }
 
 // TestSteady wants no allocation for a sample, the second time.
 func TestSteady(t *testing.T) {
 	m := NewMonitor(newFake(parse(t, "devices: [{count: 8, name: A, memory: 80GiB}]"), "x", time.Now), Options{})
-	m.Tracker = newTracker(m.devices, "testdata/proc")
+	m.Tracker = newTracker(m.Devices(), "testdata/proc")
 	busy(m)
 	var s Sample
 	n := testing.AllocsPerRun(50, func() {
@@ -50,7 +50,7 @@ func TestSteady(t *testing.T) {
 func measure(b *testing.B, src Source) {
 	b.Helper()
 	m := NewMonitor(src, Options{})
-	m.Tracker = newTracker(m.devices, "testdata/proc")
+	m.Tracker = newTracker(m.Devices(), "testdata/proc")
 	busy(m)
 	var s Sample
 	b.ReportAllocs()

@@ -11,16 +11,14 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// maxTaskSeries bounds the tasks that metrics name: each is a series, and a
-// database of series dies of their number.
+// maxTaskSeries limits the tasks that get their own time series, to keep cardinality bounded.
 const maxTaskSeries = 256
 
-// Collector shows the last sample to Prometheus: under the names and labels of
-// NVIDIA's dcgm-exporter, so that dashboards that are there already work, and
-// under ours. It asks no driver: a scrape costs the same whatever the devices do.
+// Collector exports the latest sample to Prometheus, both under Volley's names and under those of
+// NVIDIA's dcgm-exporter, so that existing dashboards work. A scrape never calls the driver.
 //
-// What was not measured has no series. Figures that are older than some seconds
-// have none either: volley_gpu_sample_age_seconds says how old they are.
+// Values that were not measured, or are more than a few seconds old, have no series.
+// volley_gpu_sample_age_seconds gives the age.
 type Collector struct {
 	m       *Monitor
 	devices []deviceLabels
@@ -38,7 +36,7 @@ type deviceLabels struct {
 
 var _ prometheus.Collector = (*Collector)(nil)
 
-// NewCollector shows a monitor's devices. Host is what the label Hostname says.
+// NewCollector returns a collector for the monitor's devices. host is the value of the Hostname label.
 func NewCollector(m *Monitor, host string) *Collector {
 	c := &Collector{m: m}
 	for _, d := range m.Devices() {
@@ -56,15 +54,14 @@ func NewCollector(m *Monitor, host string) *Collector {
 	return c
 }
 
-// dcgmLabels are those of dcgm-exporter. The last two are empty, which is to
-// say not there, for whole GPUs.
+// dcgmLabels are the labels of dcgm-exporter. The last two are empty for whole GPUs.
 var dcgmLabels = []string{"gpu", "UUID", "pci_bus_id", "device", "modelName", "Hostname", "GPU_I_PROFILE", "GPU_I_ID"}
 
 // fieldMetric is a Prometheus metric made of one field.
 type fieldMetric struct {
 	field Field
 	kind  prometheus.ValueType
-	// The value is the field's times this.
+	// factor converts from the field's unit to the metric's.
 	factor float64
 	desc   *prometheus.Desc
 }
@@ -130,7 +127,7 @@ var (
 	hiddenDesc     = volleyDesc("tasks_not_shown", "Tasks with devices that have no series of their own, because there are too many.")
 )
 
-// Describe names all metrics.
+// Describe implements prometheus.Collector.
 func (c *Collector) Describe(to chan<- *prometheus.Desc) {
 	for _, f := range dcgmMetrics {
 		to <- f.desc
@@ -143,7 +140,7 @@ func (c *Collector) Describe(to chan<- *prometheus.Desc) {
 	}
 }
 
-// Collect shows what is known now.
+// Collect implements prometheus.Collector.
 func (c *Collector) Collect(to chan<- prometheus.Metric) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -169,7 +166,7 @@ func (c *Collector) Collect(to chan<- prometheus.Metric) {
 			}
 		}
 	}
-	for i, s := range c.m.status() {
+	for i, s := range c.m.health.status() {
 		l := c.devices[i]
 		put(xidDesc, gauge, float64(s.last), l.dcgm...)
 		put(healthyDesc, gauge, s.healthy, l.ours...)
@@ -203,8 +200,8 @@ func (c *Collector) collectReadings(put emitFunc) {
 	}
 }
 
-// collectTasks shows the tasks by name. A name that comes twice, as while an attempt
-// is being cleared away and the next one runs, is shown for the later lease.
+// collectTasks exports the per-task metrics. If two attempts of a task overlap, as while the old one is
+// being cleaned up, the later lease wins.
 func (c *Collector) collectTasks(put emitFunc) {
 	last := make(map[string]int, len(c.tasks))
 	for i, t := range c.tasks {

@@ -7,17 +7,17 @@ import (
 	"time"
 )
 
-// Event says that something has happened to a device.
+// Event is a health change or an XID of a device.
 type Event struct {
 	Device int
 	UUID   string
-	// What the device is from now on.
+	// Health is the device's health after the event.
 	Health Health
-	// NVIDIA's code; 0: it was none.
+	// XID is NVIDIA's error code, or 0 if the event is not an XID.
 	XID uint32
-	// Of the XID; Hardware of anything else that is not Healthy.
+	// Class is the XID's class. Other faults count as Hardware.
 	Class Class
-	// In words, for people.
+	// Reason is a human-readable description.
 	Reason string
 	At     time.Time
 }
@@ -30,12 +30,12 @@ func (e *Event) Fails() bool { return e.Health != Healthy && (e.XID == 0 || e.Cl
 type Class uint8
 
 const (
-	// Info changes nothing: it is told to people.
+	// Info is only reported; it does not affect health.
 	Info Class = iota
 	// Application is the fault of a program that uses the device.
 	Application
-	// Hardware is the fault of the device, its links, or its driver: the device
-	// is of no use until somebody has done something.
+	// Hardware is the fault of the device, its links, or its driver: the device is unusable until an
+	// operator intervenes.
 	Hardware
 )
 
@@ -51,7 +51,7 @@ func (c Class) String() string {
 	return "unknown"
 }
 
-// RecoveryText is what the driver asks for with the field Recovery, in words.
+// RecoveryText describes a value of the Recovery field, the action that the driver requests.
 func RecoveryText(action uint64) string {
 	switch action {
 	case 0:

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"math"
 	"os"
 	"path"
 	"slices"
@@ -15,9 +16,8 @@ import (
 	"github.com/google/uuid"
 )
 
-// Fake has the devices of a script. What it says follows the clock, the script
-// and the tasks that hold devices: a task that Monitor.Start tells it of uses
-// memory, multiprocessors and power until Monitor.End.
+// Fake is a Source that simulates the devices of a script. Its readings follow the clock, the script
+// and the tasks on the devices: a task uses memory, SMs and power from Monitor.Start to Monitor.End.
 type Fake struct {
 	now     func() time.Time
 	began   time.Time
@@ -29,8 +29,8 @@ type Fake struct {
 
 	mu    sync.Mutex
 	cards []fakeCard
-	held  []fakeTask
-	// Reads hang until then.
+	tasks []fakeTask
+	// hang is the time until which Read blocks.
 	hang time.Time
 	// Scratch of Read, by unit.
 	loads []fakeUse
@@ -51,7 +51,7 @@ type fakeCard struct {
 // fakeUnit is one device as it is listed.
 type fakeUnit struct {
 	card int
-	// Part of the card.
+	// part is the unit's fraction of the card.
 	part     float64
 	memory   float64
 	mig      bool
@@ -64,8 +64,8 @@ type fakeTask struct {
 	load  *fakeLoad
 }
 
-// fakeUse is what one unit does at a moment, parts from 0 to 1 and memory in
-// bytes. Negative: the script does not say.
+// fakeUse is the load of one unit at a moment: fractions from 0 to 1, and memory in bytes. Negative
+// values are not set by the script.
 type fakeUse struct {
 	util, sm, occupancy, tensor, dram, memory float64
 	watts, temperature                        float64
@@ -73,9 +73,9 @@ type fakeUse struct {
 
 var _ Source = (*Fake)(nil)
 
-// Script is a file that says what scripted devices do, see docs/gpus.md.
-// It was read and is right: whoever names the file on a command line is told
-// before anything begins, and a pipe can be read once only.
+// Script is a parsed and validated description of fake GPUs (see docs/gpus.md). Reading is separate
+// from Open so that a bad file is reported before anything starts, and because a pipe can be read only
+// once.
 type Script struct {
 	file string
 	*script
@@ -90,12 +90,11 @@ func ReadScript(file string) (*Script, error) {
 	return &Script{file, s}, nil
 }
 
-// Open makes the devices; any number of times. Their UUIDs follow from id:
-// workers that share a file must have different ones, and one that is started
-// again has the same.
+// Open creates the devices and may be called repeatedly. UUIDs are derived from id, which must differ
+// between workers that share a script and stay the same across restarts.
 func (s *Script) Open(id string, log *slog.Logger) *Fake {
 	f := newFake(s.script, id, time.Now)
-	log.Warn("these GPUs are made up: they come from a script", "file", s.file, "devices", len(f.devices))
+	log.Warn("using fake GPUs from a script", "file", s.file, "devices", len(f.devices))
 	return f
 }
 
@@ -155,8 +154,8 @@ func newFake(s *script, id string, now func() time.Time) *Fake {
 	return f
 }
 
-// measureDistances follows the groups of the script. Where it has none nothing
-// is known.
+// measureDistances derives the topology from the script's NUMA, NVLink and switch groups. Without any,
+// distances stay unknown.
 func (f *Fake) measureDistances() {
 	if !slices.ContainsFunc(f.script.Devices, func(g fakeDevices) bool {
 		return g.NUMA.tok != nil || g.NVLink.tok != nil || g.Switch.tok != nil
@@ -192,13 +191,13 @@ func (f *Fake) Name() string { return "fake" }
 // Devices are those of the script.
 func (f *Fake) Devices() []Device { return slices.Clone(f.devices) }
 
-// Close ends reads that hang.
+// Close unblocks hanging reads.
 func (f *Fake) Close() error {
 	f.close()
 	return nil
 }
 
-// Read makes up what the devices do now. It hangs while the script says so.
+// Read simulates the current readings. It blocks during a scripted hang.
 func (f *Fake) Read(s *Sample) error {
 	for {
 		f.mu.Lock()
@@ -227,8 +226,7 @@ func (f *Fake) Read(s *Sample) error {
 	return nil
 }
 
-// advance counts the energy up to now, and finds what everybody does from now
-// on.
+// advance accumulates energy up to now and recomputes the load of each unit.
 func (f *Fake) advance(now time.Time) {
 	seconds := max(0, now.Sub(f.at)).Seconds()
 	f.at = now
@@ -255,8 +253,8 @@ func (f *Fake) advance(now time.Time) {
 func (f *Fake) unitLoad(d int, now time.Time) fakeUse {
 	u := &f.units[d]
 	sum := u.timelineLoad(now.Sub(f.began))
-	for i := range f.held {
-		if t := &f.held[i]; slices.Contains(t.task.Devices, d) {
+	for i := range f.tasks {
+		if t := &f.tasks[i]; slices.Contains(t.task.Devices, d) {
 			l := t.loadOn(u, now)
 			sum.util, sum.sm, sum.occupancy = sum.util+l.util, sum.sm+l.sm, sum.occupancy+l.occupancy
 			sum.tensor, sum.dram, sum.memory = sum.tensor+l.tensor, sum.dram+l.dram, sum.memory+l.memory
@@ -274,10 +272,10 @@ func (f *Fake) unitLoad(d int, now time.Time) fakeUse {
 	return sum
 }
 
-// reservedPart of the memory is the driver's.
+// reservedPart is the fraction of memory that the driver reserves.
 const reservedPart = 1.0 / 256
 
-// timelineLoad is what the timeline says.
+// timelineLoad returns the load that the unit's timeline prescribes at the given offset.
 func (u *fakeUnit) timelineLoad(at time.Duration) fakeUse {
 	none := fakeUse{watts: -1, temperature: -1}
 	if u.timeline == nil {
@@ -306,7 +304,7 @@ func (u *fakeUnit) timelineLoad(at time.Duration) fakeUse {
 	return use
 }
 
-// loadOn is what the task does with one of its units.
+// loadOn returns the load that the task puts on one of its units.
 func (t *fakeTask) loadOn(u *fakeUnit, now time.Time) fakeUse {
 	share := float64(t.task.ShareMilli) / 1000
 	if share == 0 {
@@ -341,7 +339,7 @@ func (t *fakeTask) loadOn(u *fakeUnit, now time.Time) fakeUse {
 	return use
 }
 
-func (f *Fake) hold(t Task) {
+func (f *Fake) startTask(t Task) {
 	h := fakeTask{task: t, since: f.now()}
 	for i := range f.script.Tasks {
 		l := &f.script.Tasks[i]
@@ -352,16 +350,16 @@ func (f *Fake) hold(t Task) {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	// Told again with its process, it goes on with what it does.
-	if i := slices.IndexFunc(f.held, func(o fakeTask) bool { return o.task.Key == t.Key }); i >= 0 {
-		h.since = f.held[i].since
+	// A task is started a second time once its PID is known; its load continues.
+	if i := slices.IndexFunc(f.tasks, func(o fakeTask) bool { return o.task.Key == t.Key }); i >= 0 {
+		h.since = f.tasks[i].since
 	}
 	f.removeTask(t.Key)
-	f.held = append(f.held, h)
+	f.tasks = append(f.tasks, h)
 	f.advance(f.now())
 }
 
-func (f *Fake) release(key Key) {
+func (f *Fake) endTask(key Key) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.removeTask(key)
@@ -369,10 +367,193 @@ func (f *Fake) release(key Key) {
 }
 
 func (f *Fake) removeTask(key Key) {
-	f.held = slices.DeleteFunc(f.held, func(h fakeTask) bool { return h.task.Key == key })
+	f.tasks = slices.DeleteFunc(f.tasks, func(h fakeTask) bool { return h.task.Key == key })
 }
 
-// Watch tells the XIDs of the script.
+// Watch plays the events of the script.
 func (f *Fake) Watch(ctx context.Context, emit func(Signal)) error {
 	return f.playEvents(ctx, emit)
 }
+
+// fillReading fills a reading from the loads that advance has found.
+func (f *Fake) fillReading(d int, r *Reading) {
+	u, c, l := &f.units[d], &f.cards[f.units[d].card], &f.loads[d]
+	if c.lost {
+		r.Lost = true
+		return
+	}
+	milli := func(field Field, v float64) { r.Set(field, uint64(math.Round(v*1000))) }
+	count := func(field Field, v float64) { r.Set(field, uint64(math.Round(v))) }
+	reserved := math.Floor(u.memory * reservedPart)
+	count(MemoryReserved, reserved)
+	count(MemoryUsed, l.memory)
+	count(MemoryFree, u.memory-reserved-math.Round(l.memory))
+	count(Power, c.watts*1000)
+	count(PowerLimit, float64(c.group.MaxWatts.v*1000))
+	count(Energy, c.energy)
+	if l.temperature >= 0 {
+		count(Temperature, l.temperature)
+	} else {
+		count(Temperature, 32+50*l.util)
+	}
+	count(MemoryTemperature, 38+50*l.util)
+	r.Set(MemoryClock, 2619)
+	if l.util > 0 {
+		r.Set(SMClock, 1980)
+		r.Set(ClockReasons, 0)
+	} else {
+		r.Set(SMClock, 345)
+		r.Set(ClockReasons, clockIdle)
+	}
+	for _, field := range []Field{ECCCorrected, ECCUncorrected, RowsCorrected, RowsUncorrected, RowPending} {
+		r.Set(field, 0)
+	}
+	r.Set(RowFailure, 0)
+	if c.rowFailure {
+		r.Set(RowFailure, 1)
+	}
+	r.Set(Recovery, c.recovery)
+	// Like NVML, report neither utilization nor traffic for a MIG instance.
+	if !u.mig {
+		milli(Utilization, l.util)
+		milli(MemoryUtilization, l.dram)
+		r.Set(PCIeReplays, 0)
+		count(PCIeTx, 2e9*l.util)
+		count(PCIeRx, 8e9*l.util)
+		if c.group.NVLink.tok != nil {
+			count(NVLinkTx, 90e9*l.util)
+			count(NVLinkRx, 90e9*l.util)
+			r.Set(NVLinkErrors, 0)
+		}
+	}
+	if c.group.GPM == nil || *c.group.GPM {
+		milli(GraphicsActive, l.util)
+		milli(SMActive, l.sm)
+		milli(SMOccupancy, l.occupancy)
+		milli(Tensor, l.tensor)
+		milli(DRAM, l.dram)
+	}
+}
+
+// appendProcesses appends the scripted processes and the first process of each task.
+func (f *Fake) appendProcesses(now time.Time, s *Sample) {
+	for d := range f.units {
+		u := &f.units[d]
+		if f.cards[u.card].lost {
+			continue
+		}
+		for _, p := range f.script.Processes {
+			if int(p.Device.v) == d {
+				s.Processes = append(s.Processes, f.newProcess(d, int(p.PID.v), float64(p.Memory.v)+p.Memory.part*u.memory, p.SM.v))
+			}
+		}
+		for i := range f.tasks {
+			t := &f.tasks[i]
+			if t.task.PID <= 0 {
+				continue
+			}
+			for _, at := range t.task.Devices {
+				if at == d {
+					use := t.loadOn(u, now)
+					s.Processes = append(s.Processes, f.newProcess(d, t.task.PID, use.memory, use.util))
+				}
+			}
+		}
+	}
+}
+
+func (f *Fake) newProcess(d, pid int, memory, util float64) Process {
+	return Process{
+		Device: d, PID: pid, Memory: uint64(min(memory, f.units[d].memory*(1-reservedPart))), HasMemory: true,
+		SMMilli: uint32(math.Round(util * 1000)), HasSM: !f.units[d].mig,
+	}
+}
+
+// triggerPeriod is how often trigger files are polled.
+const triggerPeriod = 50 * time.Millisecond
+
+// playEvents applies the scripted events when their time comes or their trigger file appears.
+func (f *Fake) playEvents(ctx context.Context, emit func(Signal)) error {
+	done := make([]bool, len(f.script.Events))
+	triggers, timed := false, false
+	for _, e := range f.script.Events {
+		triggers = triggers || e.Trigger.tok != nil
+		timed = timed || e.At.tok != nil
+	}
+	if !triggers && !timed {
+		<-ctx.Done()
+		return nil
+	}
+	tick := time.NewTicker(triggerPeriod)
+	defer tick.Stop()
+	for {
+		left := false
+		for i := range f.script.Events {
+			e := &f.script.Events[i]
+			if e.At.tok != nil {
+				if !done[i] && f.now().Sub(f.began) >= e.At.v {
+					done[i] = true
+					f.applyEvent(e, emit)
+				}
+				left = left || !done[i]
+				continue
+			}
+			left = true
+			// A file that appears again is another event.
+			_, err := os.Stat(e.Trigger.v)
+			there := err == nil
+			if there && !done[i] {
+				f.applyEvent(e, emit)
+			}
+			done[i] = there
+		}
+		if !left {
+			<-ctx.Done()
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+		}
+	}
+}
+
+func (f *Fake) applyEvent(e *fakeEvent, emit func(Signal)) {
+	f.mu.Lock()
+	now := f.now()
+	f.advance(now)
+	if e.Hang.tok != nil {
+		f.hang = now.Add(e.Hang.v)
+		f.mu.Unlock()
+		return
+	}
+	card := f.units[e.Device.v].card
+	c := &f.cards[card]
+	xid := uint32(e.XID.v)
+	switch {
+	case e.Lost != nil:
+		c.lost = *e.Lost
+		if c.lost {
+			xid = 79
+		}
+	case e.Recovery.tok != nil:
+		c.recovery = e.Recovery.v
+	case e.RowFailure != nil:
+		c.rowFailure = *e.RowFailure
+	}
+	f.advance(now)
+	f.mu.Unlock()
+	if xid == 0 {
+		return
+	}
+	for d := range f.units {
+		// Losing a GPU loses its instances; other XIDs name one.
+		if d == int(e.Device.v) || e.Lost != nil && f.units[d].card == card {
+			emit(Signal{Device: d, XID: xid, At: now})
+		}
+	}
+}
+
+// clockIdle is NVML's bit for low clocks because nothing runs.
+const clockIdle = 1

@@ -102,7 +102,7 @@ func TestFakeFollowsTasks(t *testing.T) {
 	if idle[Utilization] != 0 || idle[Power] != 75_000 || idle[MemoryUsed] != 0 || idle[Energy] != 0 || idle[ClockReasons] != clockIdle {
 		t.Errorf("with nothing on it: %v", idle)
 	}
-	f.hold(Task{Key: Key{1, 1}, Name: "5:1", Devices: []int{3}, ShareMilli: 500, PID: 77})
+	f.startTask(Task{Key: Key{1, 1}, Name: "5:1", Devices: []int{3}, ShareMilli: 500, PID: 77})
 	h.pass(10 * time.Second)
 	read(t, f, &s)
 	busy := figures(&s.Readings[3])
@@ -121,7 +121,7 @@ func TestFakeFollowsTasks(t *testing.T) {
 	if diff := cmp.Diff(wantP, s.Processes[len(s.Processes)-1]); diff != "" {
 		t.Errorf("its process:\n%s", diff)
 	}
-	f.release(Key{1, 1})
+	f.endTask(Key{1, 1})
 	h.pass(time.Second)
 	read(t, f, &s)
 	after := figures(&s.Readings[3])
@@ -134,16 +134,16 @@ func TestFakeProfiles(t *testing.T) {
 	t.Parallel()
 	f, h := fakeNode(t)
 	var s Sample
-	f.hold(Task{Key: Key{1, 1}, Name: "7:1", Devices: []int{2}, ShareMilli: 125})
-	f.hold(Task{Key: Key{1, 2}, Name: "7:2", Devices: []int{2}, ShareMilli: 125})
-	f.hold(Task{Key: Key{2, 0}, Name: "8:0", Devices: []int{6}})
+	f.startTask(Task{Key: Key{1, 1}, Name: "7:1", Devices: []int{2}, ShareMilli: 125})
+	f.startTask(Task{Key: Key{1, 2}, Name: "7:2", Devices: []int{2}, ShareMilli: 125})
+	f.startTask(Task{Key: Key{2, 0}, Name: "8:0", Devices: []int{6}})
 	read(t, f, &s)
 	if v, _ := s.Readings[2].Get(Utilization); v != 0 {
 		t.Errorf("before `after` the utilisation is %d", v)
 	}
 	h.pass(time.Second)
 	// Its process is told a moment later.
-	f.hold(Task{Key: Key{1, 2}, Name: "7:2", Devices: []int{2}, ShareMilli: 125, PID: 9})
+	f.startTask(Task{Key: Key{1, 2}, Name: "7:2", Devices: []int{2}, ShareMilli: 125, PID: 9})
 	h.pass(time.Second)
 	read(t, f, &s)
 	have := figures(&s.Readings[2])
@@ -162,7 +162,7 @@ func TestFakeProfiles(t *testing.T) {
 	}
 	// More than there is, is not used.
 	for i := range uint64(40) {
-		f.hold(Task{Key: Key{3, i}, Name: "7:9", Devices: []int{2}})
+		f.startTask(Task{Key: Key{3, i}, Name: "7:9", Devices: []int{2}})
 	}
 	h.pass(3 * time.Second)
 	read(t, f, &s)
@@ -294,30 +294,30 @@ func TestFakeFileErrors(t *testing.T) {
 		{"bad size", "devices:\n  - name: A\n    memory: 1 gig\n", "line 3, column 13"},
 		{"huge", "devices: [{name: A, memory: 2000TiB}]\n", "larger than 1024TiB"},
 		{"many", "devices: [{name: A, memory: 1GiB, count: 65}]\n", "count is 65"},
-		{"many in all", "devices: [{name: A, memory: 1GiB, count: 60}, {name: B, memory: 1GiB, count: 5}]\n", "65 devices in all"},
-		{"bad profile", "devices: [{name: A, memory: 80GiB, mig: [9g.10gb]}]\n", "is no MIG profile"},
+		{"many in all", "devices: [{name: A, memory: 1GiB, count: 60}, {name: B, memory: 1GiB, count: 5}]\n", "65 devices in total"},
+		{"bad profile", "devices: [{name: A, memory: 80GiB, mig: [9g.10gb]}]\n", "is not a MIG profile"},
 		{"too many instances", "devices: [{name: A, memory: 80GiB, mig: [4g.40gb, 4g.40gb]}]\n", "larger than the GPU"},
 		{"nodes", "devices: [{name: A, memory: 1GiB, nodes: [/dev/a, /dev/b]}]\n", "2 nodes for 1 devices"},
-		{"relative node", "devices: [{name: A, memory: 1GiB, nodes: [dev/a]}]\n", "no path from the root"},
+		{"relative node", "devices: [{name: A, memory: 1GiB, nodes: [dev/a]}]\n", "not an absolute path"},
 		{"watts", "devices: [{name: A, memory: 1GiB, maxWatts: 10}]\n", "less than idleWatts"},
-		{"part", device + "tasks: [{sm: 1.5}]\n", "no part from 0 to 1"},
-		{"not a number", device + "tasks: [{sm: NaN}]\n", "no part from 0 to 1"},
+		{"part", device + "tasks: [{sm: 1.5}]\n", "not a fraction from 0 to 1"},
+		{"not a number", device + "tasks: [{sm: NaN}]\n", "not a fraction from 0 to 1"},
 		{"list", device + "tasks: [{sm: [1]}]\n", "line 2"},
-		{"pattern", device + "tasks: [{match: '['}]\n", "is no pattern"},
-		{"duration", device + "tasks: [{after: 5}]\n", "no duration"},
-		{"negative", device + "tasks: [{after: -5s}]\n", "no duration"},
+		{"pattern", device + "tasks: [{match: '['}]\n", "is not a valid task name pattern"},
+		{"duration", device + "tasks: [{after: 5}]\n", "not a duration"},
+		{"negative", device + "tasks: [{after: -5s}]\n", "not a duration"},
 		{"device", device + "timeline: [{device: 1, steps: [{at: 0s}]}]\n", "there is no device 1: they are 0 to 0"},
 		{"no steps", device + "timeline: [{device: 0}]\n", "has no steps"},
 		{"order", device + "timeline: [{device: 0, steps: [{at: 2s}, {at: 1s}]}]\n", "in the order"},
 		{"repeat", device + "timeline: [{device: 0, repeat: 1s, steps: [{at: 2s}]}]\n", "after the timeline repeats"},
 		{"no pid", device + "processes: [{device: 0}]\n", "has no pid"},
-		{"no event", device + "events: [{}]\n", "neither when nor what"},
+		{"no event", device + "events: [{}]\n", "neither a time nor an action"},
 		{"two events", device + "events: [{device: 0, xid: 1, lost: true, at: 1s}]\n", "is one of"},
 		{"no time", device + "events: [{device: 0, xid: 1}]\n", "either a time (at) or a file"},
 		{"both times", device + "events: [{device: 0, xid: 1, at: 1s, trigger: x}]\n", "either a time (at) or a file"},
 		{"event of nobody", device + "events: [{xid: 1, at: 1s}]\n", "has no device"},
 		{"hang of one", device + "events: [{device: 0, hang: 1s, at: 1s}]\n", "leave device out"},
-		{"recovery", device + "events: [{device: 0, recovery: hope, at: 1s}]\n", `"hope" is none of none, reset`},
+		{"recovery", device + "events: [{device: 0, recovery: hope, at: 1s}]\n", `"hope" is not one of none, reset`},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -350,7 +350,7 @@ func FuzzFakeFile(f *testing.F) {
 		}
 		h := newHand()
 		fake := newFake(s, "x", h.now)
-		fake.hold(Task{Key: Key{1, 1}, Name: "1:1", Devices: []int{0}})
+		fake.startTask(Task{Key: Key{1, 1}, Name: "1:1", Devices: []int{0}})
 		h.pass(time.Minute)
 		var sample Sample
 		if len(s.Events) == 0 {

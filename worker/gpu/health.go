@@ -3,6 +3,8 @@
 package gpu
 
 import (
+	"log/slog"
+	"sync"
 	"time"
 )
 
@@ -10,12 +12,11 @@ import (
 type faultCause uint8
 
 const (
-	// What the source said when it was opened, and XIDs: both hold for as long
-	// as the process lives. Whoever mends the device restarts the worker, which
-	// asks the driver anew.
+	// The health at startup and XIDs hold for the life of the process. After a repair the operator
+	// restarts the worker.
 	causeStart faultCause = iota
 	causeXID
-	// The others hold for as long as they are seen.
+	// The other causes clear when the symptom does.
 	causeRecovery
 	causeRows
 	causeHang
@@ -26,149 +27,181 @@ const (
 
 // deviceHealth is the health of one device, by cause.
 type deviceHealth struct {
-	by [numCauses]struct {
+	byCause [numCauses]struct {
 		health Health
 		reason string
 	}
 	// reported is the health in the last event.
 	reported Health
-	// Readings in a row that it has answered since it was lost.
-	answers int
-	// XIDs by class, the last one, and the last one told of each class.
+	// goodReadings counts consecutive good readings since the device was lost. Only the sampling goroutine
+	// uses it.
+	goodReadings int
+	// xids counts XIDs by class. lastXID is the most recent code, and lastReportedXID the most recent one
+	// of each class that was emitted.
 	xids            [Hardware + 1]uint64
-	last            uint32
+	lastXID         uint32
 	lastReportedXID [Hardware + 1]struct {
 		code uint32
 		at   time.Time
 	}
 }
 
-func (v *deviceHealth) set(c faultCause, h Health, reason string) {
-	v.by[c].health, v.by[c].reason = h, reason
-	if v.reported < h {
-		v.reported = h
+func (v *deviceHealth) set(c faultCause, health Health, reason string) {
+	v.byCause[c].health, v.byCause[c].reason = health, reason
+	if v.reported < health {
+		v.reported = health
 	}
 }
 
-// worst is the health that follows, and its reason: of equals the first.
+// worst returns the worst health of all causes with its reason; ties go to the first cause.
 func (v *deviceHealth) worst() (Health, string) {
-	h, reason := Healthy, ""
-	for _, b := range v.by {
-		if b.health > h {
-			h, reason = b.health, b.reason
+	health, reason := Healthy, ""
+	for _, b := range v.byCause {
+		if b.health > health {
+			health, reason = b.health, b.reason
 		}
 	}
-	return h, reason
+	return health, reason
+}
+
+// healthTracker derives the health of devices from samples and XIDs, and emits an Event for each
+// change. It is safe for concurrent use.
+type healthTracker struct {
+	log     *slog.Logger
+	onEvent func(Event)
+
+	// emitMu is held while an event is emitted, which keeps events in order.
+	emitMu sync.Mutex
+
+	// mu guards states, and Health and Reason of devices.
+	mu      sync.Mutex
+	devices []Device
+	states  []deviceHealth
+}
+
+func newHealthTracker(devices []Device, log *slog.Logger, onEvent func(Event)) *healthTracker {
+	h := &healthTracker{log: log, onEvent: onEvent, devices: devices, states: make([]deviceHealth, len(devices))}
+	for i, d := range devices {
+		if d.Health != Healthy {
+			h.states[i].set(causeStart, d.Health, d.Reason)
+		}
+	}
+	return h
+}
+
+// snapshot returns a copy of the devices with their current health.
+func (h *healthTracker) snapshot() []Device {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return append([]Device{}, h.devices...)
 }
 
 // raiseFault records a cause for which a device is unhealthy. It emits the event if that makes its
-// health worse, or with must.
-func (m *Monitor) raiseFault(d int, c faultCause, h Health, reason string, e Event, must bool) {
-	m.emitMu.Lock()
-	defer m.emitMu.Unlock()
-	m.mu.Lock()
-	v := &m.health[d]
-	if v.by[c].health < h {
-		v.by[c].health, v.by[c].reason = h, reason
+// health worse, or if force is set.
+func (h *healthTracker) raiseFault(d int, c faultCause, health Health, reason string, e Event, force bool) {
+	h.emitMu.Lock()
+	defer h.emitMu.Unlock()
+	h.mu.Lock()
+	v := &h.states[d]
+	if v.byCause[c].health < health {
+		v.byCause[c].health, v.byCause[c].reason = health, reason
 	}
 	before := v.reported
-	v.reported, m.devices[d].Reason = v.worst()
-	m.devices[d].Health = v.reported
+	v.reported, h.devices[d].Reason = v.worst()
+	h.devices[d].Health = v.reported
 	now := v.reported
-	m.mu.Unlock()
-	if now == before && !must {
+	h.mu.Unlock()
+	if now == before && !force {
 		return
 	}
-	e.Device, e.UUID, e.Health, e.Class, e.Reason = d, m.devices[d].UUID, now, Hardware, reason
-	m.emitEvent(e)
+	e.Device, e.UUID, e.Health, e.Class, e.Reason = d, h.devices[d].UUID, now, Hardware, reason
+	h.emitEvent(e)
 }
 
 // clearFault removes a cause. The device is healthy when none is left.
-func (m *Monitor) clearFault(d int, c faultCause, reason string) {
-	m.emitMu.Lock()
-	defer m.emitMu.Unlock()
-	m.mu.Lock()
-	v := &m.health[d]
-	if v.by[c].health == Healthy {
-		m.mu.Unlock()
+func (h *healthTracker) clearFault(d int, c faultCause, reason string) {
+	h.emitMu.Lock()
+	defer h.emitMu.Unlock()
+	h.mu.Lock()
+	v := &h.states[d]
+	if v.byCause[c].health == Healthy {
+		h.mu.Unlock()
 		return
 	}
-	v.by[c].health, v.by[c].reason = Healthy, ""
+	v.byCause[c].health, v.byCause[c].reason = Healthy, ""
 	before := v.reported
-	v.reported, m.devices[d].Reason = v.worst()
-	m.devices[d].Health = v.reported
+	v.reported, h.devices[d].Reason = v.worst()
+	h.devices[d].Health = v.reported
 	now := v.reported
 	if now != Healthy {
-		reason = m.devices[d].Reason
+		reason = h.devices[d].Reason
 	}
-	m.mu.Unlock()
+	h.mu.Unlock()
 	if now != before {
-		m.emitEvent(Event{Device: d, UUID: m.devices[d].UUID, Health: now, Reason: reason})
+		h.emitEvent(Event{Device: d, UUID: h.devices[d].UUID, Health: now, Reason: reason})
 	}
 }
 
 // emitEvent is called with emitMu held, so that events come in the order of the changes.
-func (m *Monitor) emitEvent(e Event) {
+func (h *healthTracker) emitEvent(e Event) {
 	if e.At.IsZero() {
 		e.At = time.Now()
 	}
-	m.Tracker.RecordEvent(e)
-	log := m.opt.Log.Info
+	log := h.log.Info
 	if e.Health != Healthy {
-		log = m.opt.Log.Warn
+		log = h.log.Warn
 	}
-	log("event of a GPU", "uuid", e.UUID, "xid", e.XID, "class", e.Class.String(), "health", e.Health.String(), "reason", e.Reason)
-	if m.opt.Event != nil {
-		m.opt.Event(e)
-	}
+	log("GPU event", "uuid", e.UUID, "xid", e.XID, "class", e.Class.String(), "health", e.Health.String(), "reason", e.Reason)
+	h.onEvent(e)
 }
 
 // xidRepeatGap is how long the same XID is not reported again: a program that faults in a loop, or a
 // link that flaps, causes hundreds a second.
 const xidRepeatGap = time.Second
 
-// handleXID is called by the source.
-func (m *Monitor) handleXID(s Signal) {
-	if s.Device < 0 || s.Device >= len(m.devices) || s.XID == 0 {
+// handleXID counts an XID from the source and emits it, unless it is a repeat.
+func (h *healthTracker) handleXID(s Signal) {
+	if s.Device < 0 || s.Device >= len(h.devices) || s.XID == 0 {
 		return
 	}
 	x := LookupXID(s.XID)
 	now := time.Now()
-	m.mu.Lock()
-	v := &m.health[s.Device]
+	h.mu.Lock()
+	v := &h.states[s.Device]
 	v.xids[x.Class]++
-	v.last = s.XID
-	said := &v.lastReportedXID[x.Class]
-	// Of hardware any will do: an operator may have taken the device back since.
-	quiet := now.Sub(said.at) < xidRepeatGap && (said.code == s.XID || x.Class == Hardware)
-	if !quiet {
-		said.code, said.at = s.XID, now
+	v.lastXID = s.XID
+	previous := &v.lastReportedXID[x.Class]
+	// Hardware XIDs are throttled as a class, but not dropped for good: an operator may have put the
+	// device back in service since.
+	repeat := now.Sub(previous.at) < xidRepeatGap && (previous.code == s.XID || x.Class == Hardware)
+	if !repeat {
+		previous.code, previous.at = s.XID, now
 	}
-	m.mu.Unlock()
+	h.mu.Unlock()
 	reason := x.String()
 	if s.Detail != "" {
 		reason += " (" + s.Detail + ")"
 	}
 	e := Event{XID: s.XID, At: s.At}
 	if x.Class == Hardware {
-		m.raiseFault(s.Device, causeXID, Failed, reason, e, !quiet)
+		h.raiseFault(s.Device, causeXID, Failed, reason, e, !repeat)
 		return
 	}
-	if quiet {
+	if repeat {
 		return
 	}
-	m.emitMu.Lock()
-	defer m.emitMu.Unlock()
-	m.mu.Lock()
-	e.Device, e.UUID, e.Class, e.Reason = s.Device, m.devices[s.Device].UUID, x.Class, reason
-	e.Health = m.devices[s.Device].Health
-	m.mu.Unlock()
-	m.emitEvent(e)
+	h.emitMu.Lock()
+	defer h.emitMu.Unlock()
+	h.mu.Lock()
+	e.Device, e.UUID, e.Class, e.Reason = s.Device, h.devices[s.Device].UUID, x.Class, reason
+	e.Health = h.devices[s.Device].Health
+	h.mu.Unlock()
+	h.emitEvent(e)
 }
 
-// answersAgain is how many readings in a row a lost device must answer: one that
-// is being reset answers now and then.
-const answersAgain = 3
+// readingsToRecover is how many consecutive good readings clear a lost device. One that is being reset
+// responds intermittently.
+const readingsToRecover = 3
 
 // deviceStatus is what metrics show of the health of a device.
 type deviceStatus struct {
@@ -177,43 +210,43 @@ type deviceStatus struct {
 	last    uint32
 }
 
-func (m *Monitor) status() []deviceStatus {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	list := make([]deviceStatus, len(m.devices))
+func (h *healthTracker) status() []deviceStatus {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	list := make([]deviceStatus, len(h.devices))
 	for i := range list {
-		v := &m.health[i]
-		list[i] = deviceStatus{xids: v.xids, last: v.last}
-		if m.devices[i].Health == Healthy {
+		v := &h.states[i]
+		list[i] = deviceStatus{xids: v.xids, last: v.lastXID}
+		if h.devices[i].Health == Healthy {
 			list[i].healthy = 1
 		}
 	}
 	return list
 }
 
-// checkHealth raises and clears the faults that a sample shows.
-func (m *Monitor) checkHealth(s *Sample) {
-	for d := range min(len(m.devices), len(s.Readings)) {
+// checkSample raises and clears the faults that a sample shows.
+func (h *healthTracker) checkSample(s *Sample) {
+	for d := range min(len(h.devices), len(s.Readings)) {
 		r := &s.Readings[d]
 		if r.Lost {
-			m.health[d].answers = 0
-			m.raiseFault(d, causeLost, Gone, "it does not answer: it has fallen off the bus", Event{}, false)
+			h.states[d].goodReadings = 0
+			h.raiseFault(d, causeLost, Gone, "it does not answer: it has fallen off the bus", Event{}, false)
 			continue
 		}
-		if m.health[d].answers++; m.health[d].answers >= answersAgain {
-			m.clearFault(d, causeLost, "it answers again")
+		if h.states[d].goodReadings++; h.states[d].goodReadings >= readingsToRecover {
+			h.clearFault(d, causeLost, "it answers again")
 		}
-		m.checkField(d, r, Recovery, causeRecovery, func(v uint64) string { return "the driver asks for " + RecoveryText(v) }, "the driver asks for nothing any more")
-		m.checkField(d, r, RowFailure, causeRows, func(uint64) string { return "a bad row of memory could not be replaced" }, "the rows of memory are good again")
+		h.checkField(d, r, Recovery, causeRecovery, func(v uint64) string { return "the driver asks for " + RecoveryText(v) }, "the driver asks for nothing any more")
+		h.checkField(d, r, RowFailure, causeRows, func(uint64) string { return "a bad row of memory could not be replaced" }, "the rows of memory are good again")
 	}
 }
 
-func (m *Monitor) checkField(d int, r *Reading, f Field, c faultCause, reason func(uint64) string, over string) {
+func (h *healthTracker) checkField(d int, r *Reading, f Field, c faultCause, reason func(uint64) string, cleared string) {
 	switch v, ok := r.Get(f); {
 	case !ok:
 	case v == 0:
-		m.clearFault(d, c, over)
+		h.clearFault(d, c, cleared)
 	default:
-		m.raiseFault(d, c, Failed, reason(v), Event{}, false)
+		h.raiseFault(d, c, Failed, reason(v), Event{}, false)
 	}
 }

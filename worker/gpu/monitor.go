@@ -14,8 +14,8 @@ import (
 type Options struct {
 	// How often to sample. Default: 1s.
 	Interval time.Duration
-	// After how long without an answer of the driver all devices count as
-	// failed, until it answers. Default: 1m.
+	// Hang is how long a driver call may block before all devices count as failed, until it returns.
+	// Default: 1m.
 	Hang time.Duration
 	// Called for each event, in order, from one goroutine at a time. It must not
 	// block: the devices are not read meanwhile.
@@ -34,19 +34,16 @@ type Monitor struct {
 
 	src Source
 	opt Options
-	// A process of a task has started.
-	kick chan struct{}
-	// emitMu is held while an event is emitted, which keeps events in order.
-	emitMu sync.Mutex
+	// kick signals that a task's process has started, which triggers an early sample.
+	kick   chan struct{}
+	health *healthTracker
 
-	mu      sync.Mutex
-	devices []Device
-	health  []deviceHealth
-	last    Sample
-	asked   time.Time // since when the driver owes an answer; zero: it does not
+	mu          sync.Mutex
+	last        Sample
+	callStarted time.Time // start of the driver call in progress; zero if there is none
 }
 
-// NewMonitor reads nothing yet: see Run.
+// NewMonitor returns a monitor that starts sampling when Run is called.
 func NewMonitor(src Source, o Options) *Monitor {
 	if o.Interval <= 0 {
 		o.Interval = time.Second
@@ -57,14 +54,14 @@ func NewMonitor(src Source, o Options) *Monitor {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
-	m := &Monitor{src: src, opt: o, kick: make(chan struct{}, 1), devices: src.Devices()}
-	m.Tracker = NewTracker(m.devices)
-	m.health = make([]deviceHealth, len(m.devices))
-	for i, d := range m.devices {
-		if d.Health != Healthy {
-			m.health[i].set(causeStart, d.Health, d.Reason)
+	devices := src.Devices()
+	m := &Monitor{Tracker: NewTracker(devices), src: src, opt: o, kick: make(chan struct{}, 1)}
+	m.health = newHealthTracker(devices, o.Log, func(e Event) {
+		m.RecordEvent(e)
+		if o.Event != nil {
+			o.Event(e)
 		}
-	}
+	})
 	return m
 }
 
@@ -73,13 +70,7 @@ func (m *Monitor) Source() string { return m.src.Name() }
 
 // Devices are those of the source, with their present health. The caller keeps
 // the slice.
-func (m *Monitor) Devices() []Device {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	devices := make([]Device, len(m.devices))
-	copy(devices, m.devices)
-	return devices
-}
+func (m *Monitor) Devices() []Device { return m.health.snapshot() }
 
 // Start begins the account of a task, see Tracker.
 func (m *Monitor) Start(t Task) {
@@ -87,7 +78,7 @@ func (m *Monitor) Start(t Task) {
 	m.noteTaskStarted(t)
 }
 
-// Resume goes on with the account of a task, see Tracker.
+// Resume continues the account of a task, see Tracker.
 func (m *Monitor) Resume(t Task, s SavedAccount) {
 	m.Tracker.Resume(t, s)
 	m.noteTaskStarted(t)
@@ -95,12 +86,12 @@ func (m *Monitor) Resume(t Task, s SavedAccount) {
 
 func (m *Monitor) noteTaskStarted(t Task) {
 	if h, ok := m.src.(taskSimulator); ok {
-		h.hold(t)
+		h.startTask(t)
 	}
 	if t.PID > 0 || t.Cgroup != "" {
 		select {
 		case m.kick <- struct{}{}:
-		default: // a look is due already
+		default: // an early sample is already pending
 		}
 	}
 }
@@ -108,12 +99,12 @@ func (m *Monitor) noteTaskStarted(t Task) {
 // End closes the account of a task, see Tracker.
 func (m *Monitor) End(key Key) (Usage, bool) {
 	if h, ok := m.src.(taskSimulator); ok {
-		h.release(key)
+		h.endTask(key)
 	}
 	return m.Tracker.End(key)
 }
 
-// Latest copies the last sample. False: there is none yet.
+// Latest copies the latest sample, and reports false if there is none yet.
 func (m *Monitor) Latest(into *Sample) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -133,10 +124,10 @@ func (m *Monitor) Stale() time.Duration {
 }
 
 func (m *Monitor) overdue() time.Duration {
-	if m.asked.IsZero() {
+	if m.callStarted.IsZero() {
 		return 0
 	}
-	if d := time.Since(m.asked); d > 3*m.opt.Interval {
+	if d := time.Since(m.callStarted); d > 3*m.opt.Interval {
 		return d
 	}
 	return 0
@@ -145,16 +136,16 @@ func (m *Monitor) overdue() time.Duration {
 // Run samples and watches until the context ends. Goroutines that hang in the
 // driver by then are left behind. It may be called once.
 func (m *Monitor) Run(ctx context.Context) {
-	if len(m.devices) == 0 {
+	if len(m.health.devices) == 0 {
 		<-ctx.Done()
 		return
 	}
 	var wg sync.WaitGroup
 	wg.Go(func() { m.sampleLoop(ctx) })
 	wg.Go(func() {
-		err := m.src.Watch(ctx, m.handleXID)
+		err := m.src.Watch(ctx, m.health.handleXID)
 		if err != nil && ctx.Err() == nil {
-			m.opt.Log.Warn("no events of GPUs: failures are seen by their figures alone", "reason", err)
+			m.opt.Log.Warn("cannot watch GPU events; failures are detected from samples only", "reason", err)
 		}
 	})
 	wg.Go(func() { m.hangWatchLoop(ctx) })
@@ -167,7 +158,7 @@ func (m *Monitor) Run(ctx context.Context) {
 	select {
 	case <-ended:
 	case <-time.After(2 * time.Second):
-		m.opt.Log.Warn("the GPU driver does not answer: its calls are left behind")
+		m.opt.Log.Warn("the GPU driver does not respond; abandoning its pending calls")
 	}
 }
 
@@ -206,13 +197,13 @@ func (m *Monitor) sampleLoop(ctx context.Context) {
 }
 
 // sampleOnce takes one sample. It returns whether that has failed.
-func (m *Monitor) sampleOnce(s *Sample, failing, tell bool) bool {
+func (m *Monitor) sampleOnce(s *Sample, failing, regular bool) bool {
 	m.mu.Lock()
-	m.asked = time.Now()
+	m.callStarted = time.Now()
 	m.mu.Unlock()
 	err := m.src.Read(s)
 	m.mu.Lock()
-	m.asked = time.Time{}
+	m.callStarted = time.Time{}
 	if err == nil {
 		s.CopyTo(&m.last)
 	}
@@ -224,8 +215,8 @@ func (m *Monitor) sampleOnce(s *Sample, failing, tell bool) bool {
 		return true
 	}
 	m.Observe(s)
-	m.checkHealth(s)
-	if tell && m.opt.Sampled != nil {
+	m.health.checkSample(s)
+	if regular && m.opt.Sampled != nil {
 		m.opt.Sampled(s)
 	}
 	return false
@@ -235,7 +226,7 @@ func (m *Monitor) sampleOnce(s *Sample, failing, tell bool) bool {
 func (m *Monitor) hangWatchLoop(ctx context.Context) {
 	tick := time.NewTicker(m.opt.Interval)
 	defer tick.Stop()
-	said := false
+	warned := false
 	for {
 		select {
 		case <-ctx.Done():
@@ -243,21 +234,21 @@ func (m *Monitor) hangWatchLoop(ctx context.Context) {
 		case <-tick.C:
 		}
 		m.mu.Lock()
-		owed := m.overdue()
+		blocked := m.overdue()
 		m.mu.Unlock()
 		switch {
-		case owed > 0 && !said:
-			said = true
-			m.opt.Log.Warn("the GPU driver does not answer", "for", owed.Round(time.Millisecond))
-		case owed == 0 && said:
-			said = false
-			m.opt.Log.Info("the GPU driver answers again")
+		case blocked > 0 && !warned:
+			warned = true
+			m.opt.Log.Warn("the GPU driver does not respond", "for", blocked.Round(time.Millisecond))
+		case blocked == 0 && warned:
+			warned = false
+			m.opt.Log.Info("the GPU driver responds again")
 		}
-		for i := range m.devices {
-			if owed >= m.opt.Hang {
-				m.raiseFault(i, causeHang, Failed, fmt.Sprintf("the driver has not answered for %s", m.opt.Hang), Event{}, false)
-			} else if owed == 0 {
-				m.clearFault(i, causeHang, "the driver answers again")
+		for i := range len(m.health.devices) {
+			if blocked >= m.opt.Hang {
+				m.health.raiseFault(i, causeHang, Failed, fmt.Sprintf("the driver has not answered for %s", m.opt.Hang), Event{}, false)
+			} else if blocked == 0 {
+				m.health.clearFault(i, causeHang, "the driver answers again")
 			}
 		}
 	}

@@ -253,7 +253,7 @@ func TestMonitorWorse(t *testing.T) {
 		s.signals <- Signal{Device: 0, XID: 74}
 		synctest.Wait()
 		s.answer(func(x *Sample) { x.Readings[0].Lost = true })
-		for range answersAgain {
+		for range readingsToRecover {
 			s.answer(well)
 		}
 		var got []Health

@@ -5,6 +5,8 @@
 package gpu
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -21,15 +23,13 @@ import (
 // when nothing else uses them, some seconds for each.
 const openLimit = time.Minute
 
-// Open finds the devices of this machine. Without a driver there are none; a
-// driver that does not work, or does not answer for a minute, is none too, and
-// said.
+// Open finds the GPUs of this machine. It returns None, and logs why, if there is no driver, the driver
+// fails, or it does not respond within a minute.
 func Open(log *slog.Logger) Source {
 	return openWithin(openLimit, log, func() Source { return openNVML(nvml.New(), "/", log) })
 }
 
-// openWithin leaves a driver behind that hangs: one that was hung before the
-// worker began must not keep it from all other work.
+// openWithin gives up on a driver that hangs, so that the worker can still run CPU tasks.
 func openWithin(limit time.Duration, log *slog.Logger, open func() Source) Source {
 	found := make(chan Source, 1)
 	go func() { found <- open() }()
@@ -41,7 +41,7 @@ func openWithin(limit time.Duration, log *slog.Logger, open func() Source) Sourc
 	case <-timeout.C:
 	}
 	log.Warn("no GPUs: the NVIDIA driver does not answer; restart the worker when it does", "for", limit)
-	go func() { _ = (<-found).Close() }() // nobody looks at it any more
+	go func() { _ = (<-found).Close() }() // too late to be used
 	return None{}
 }
 
@@ -69,43 +69,13 @@ func openNVML(lib nvml.Interface, root string, log *slog.Logger) Source {
 // nvmlSource reads devices through NVML.
 type nvmlSource struct {
 	lib nvml.Interface
-	// Where the files of the system are; "/" but in tests.
+	// root is the file system root: "/" except in tests.
 	root    string
 	devices []Device
 	gpus    []*nvmlGPU
 	units   []*nvmlUnit
 	events  *nvmlEvents // of Watch
 	close   func() error
-}
-
-// nvmlGPU is one GPU, which the instances of MIG share.
-type nvmlGPU struct {
-	device  nvml.Device
-	uuid    string
-	index   int
-	mig     bool
-	queries querySet
-	fields  []nvml.FieldValue
-	// What a reading of this GPU says of all its instances.
-	shared Reading
-	// Counters of the last sample, of which rates are made.
-	rates [rateCount]counterSample
-	// Whether a call of this reading had an answer, or an error that is none, and
-	// readings in a row with errors alone.
-	answered, erred bool
-	mute            int
-}
-
-// nvmlUnit is one device as it is listed.
-type nvmlUnit struct {
-	gpu    *nvmlGPU
-	device nvml.Device
-	// Of the instance; -1: the unit is the whole GPU.
-	instance, compute int
-	queries           querySet
-	gpm               *gpmReader
-	// Newest sample of what processes did, in the driver's time.
-	seen uint64
 }
 
 // querySet remembers the queries that a device has refused. They are not repeated: the answer would
@@ -147,8 +117,8 @@ func (a *querySet) checkResult(q query, ret nvml.Return, lost *bool) bool {
 	return false
 }
 
-// symbols are the functions that not every driver has. A call of one that is not
-// there would end the process: the library is bound at run time.
+// symbols are the functions that older drivers lack. Calling a missing one would crash the process,
+// because the library is bound at run time.
 var symbols = map[query]string{
 	queryEnergy:    "nvmlDeviceGetTotalEnergyConsumption",
 	queryReasons:   "nvmlDeviceGetCurrentClocksEventReasons",
@@ -175,7 +145,7 @@ func newNVML(lib nvml.Interface, root string, log *slog.Logger) (*nvmlSource, er
 	}
 	for i := range n {
 		if err := s.addGPU(i, missing); err != nil {
-			log.Warn("a GPU is left out: the driver cannot tell what it is", "reason", err)
+			log.Warn("skipping a GPU that the driver cannot identify", "reason", err)
 		}
 	}
 	s.measureDistances()
@@ -191,7 +161,7 @@ func (s *nvmlSource) hasSymbol(name string) bool { return s.lib.Extensions().Loo
 func (s *nvmlSource) addGPU(i int, missing uint64) error {
 	device, ret := s.lib.DeviceGetHandleByIndex(i)
 	if ret == nvml.ERROR_NO_PERMISSION {
-		return nil // one that was kept from this user is no device of this node
+		return nil // a GPU that this user may not access is not part of the node
 	}
 	if ret != nvml.SUCCESS {
 		return fmt.Errorf("GPU %d: %w", i, ret)
@@ -308,8 +278,8 @@ func cString(c []int8) string {
 	return b.String()
 }
 
-// numaNode is what the kernel says of the PCI device: NVML's own call is about
-// memory of the GPU as a node of its own.
+// numaNode reads the NUMA node of a PCI device from sysfs. NVML's call returns something else: the node
+// of the GPU's own memory.
 func (s *nvmlSource) numaNode(pci string) int {
 	// The driver writes eight digits of domain, the kernel four.
 	name := strings.ToLower(strings.TrimPrefix(pci, "0000"))
@@ -324,7 +294,7 @@ func (s *nvmlSource) numaNode(pci string) int {
 	return n
 }
 
-// multiprocessors of a whole GPU: the driver tells cores.
+// multiprocessors computes the SM count of a whole GPU from its core count.
 func (s *nvmlSource) multiprocessors(d nvml.Device) int {
 	if !s.hasSymbol("nvmlDeviceGetNumGpuCores") {
 		return 0
@@ -346,11 +316,62 @@ func (s *nvmlSource) multiprocessors(d nvml.Device) int {
 	return cores / 128
 }
 
+// openGPM makes readers for the devices that have GPM: Hopper and newer.
+func (s *nvmlSource) openGPM() {
+	if !s.hasSymbol("nvmlGpmQueryDeviceSupport") {
+		return
+	}
+	for _, u := range s.units {
+		support, ret := u.gpu.device.GpmQueryDeviceSupport()
+		if ret != nvml.SUCCESS || support.IsSupportedDevice == 0 {
+			continue
+		}
+		r := &gpmReader{lib: s.lib}
+		if r.current, ret = s.lib.GpmSampleAlloc(); ret != nvml.SUCCESS {
+			continue
+		}
+		if r.previous, ret = s.lib.GpmSampleAlloc(); ret != nvml.SUCCESS {
+			_ = r.current.Free()
+			continue
+		}
+		for _, use := range gpmMetrics {
+			if !use.whole || u.instance < 0 {
+				r.get.Metrics[r.get.NumMetrics].MetricId = uint32(use.id)
+				r.get.NumMetrics++
+			}
+		}
+		u.gpm = r
+	}
+}
+
 // Name is "nvml".
 func (s *nvmlSource) Name() string { return "nvml" }
 
 // Devices are those that the driver had when it was opened.
 func (s *nvmlSource) Devices() []Device { return append([]Device(nil), s.devices...) }
+
+// Read asks the driver about all devices, one after the other.
+func (s *nvmlSource) Read(into *Sample) error {
+	into.Reset(len(s.units))
+	into.At = time.Now()
+	for _, g := range s.gpus {
+		g.read(into.At)
+	}
+	for i, u := range s.units {
+		r := &into.Readings[i]
+		// Instances inherit the readings of their GPU, except for values summed over all instances.
+		*r = u.gpu.shared
+		if r.Lost {
+			continue
+		}
+		u.read(r)
+		u.gpm.read(u, r)
+		if !r.Lost {
+			into.Processes = u.appendProcesses(i, into.Processes)
+		}
+	}
+	return nil
+}
 
 // Close ends the use of the library.
 func (s *nvmlSource) Close() error { return s.close() }
@@ -366,10 +387,234 @@ func (s *nvmlSource) shutdown() error {
 	select {
 	case ret := <-ended:
 		if ret != nvml.SUCCESS {
-			return fmt.Errorf("end NVML: %w", ret)
+			return fmt.Errorf("shut down NVML: %w", ret)
 		}
 		return nil
 	case <-time.After(2 * time.Second):
-		return fmt.Errorf("end NVML: the driver does not answer")
+		return fmt.Errorf("shut down NVML: the driver does not answer")
 	}
+}
+
+// eventWait is the timeout of one wait for events, and so bounds how long Watch takes to return.
+const eventWait = 500 // ms
+
+// noInstance is how the driver says that an event names none.
+const noInstance = ^uint32(0)
+
+// resubscribeInterval is how often failed event subscriptions are retried: a lost GPU may be back.
+const resubscribeInterval = 30 * time.Second
+
+// nvmlEvents is an NVML event set. The driver queues its events until they are waited for.
+type nvmlEvents struct {
+	set nvml.EventSet // nil: there is none
+	err error         // why
+	// watched counts the subscribed GPUs, unsubscribed those whose subscription failed.
+	watched, unsubscribed int
+	at                    time.Time
+}
+
+// subscribe creates an event set for the XIDs of all GPUs that support them.
+func (s *nvmlSource) subscribe() *nvmlEvents {
+	e := &nvmlEvents{at: time.Now()}
+	set, ret := s.lib.EventSetCreate()
+	if ret != nvml.SUCCESS {
+		e.err = fmt.Errorf("watch for events: %w", ret)
+		return e
+	}
+	e.set = set
+	for _, g := range s.gpus {
+		types, ret := g.device.GetSupportedEventTypes()
+		if ret == nvml.SUCCESS && types&nvml.EventTypeXidCriticalError == 0 || ret == nvml.ERROR_NOT_SUPPORTED {
+			continue
+		}
+		if ret == nvml.SUCCESS {
+			ret = g.device.RegisterEvents(nvml.EventTypeXidCriticalError, set)
+		}
+		if ret == nvml.SUCCESS {
+			e.watched++
+		} else {
+			e.unsubscribed++
+		}
+	}
+	return e
+}
+
+// Watch emits XIDs, including those queued since the source was opened. Recovery actions are part of
+// the readings instead.
+func (s *nvmlSource) Watch(ctx context.Context, emit func(Signal)) error {
+	if s.events.set == nil {
+		return s.events.err
+	}
+	if s.events.watched+s.events.unsubscribed == 0 {
+		return errors.New("no GPU supports XID events")
+	}
+	for ctx.Err() == nil {
+		data, ret := s.events.set.Wait(eventWait)
+		switch ret {
+		case nvml.SUCCESS:
+			s.emitXID(data, emit)
+		case nvml.ERROR_TIMEOUT:
+			if s.events.unsubscribed > 0 && time.Since(s.events.at) >= resubscribeInterval {
+				s.resubscribe(emit)
+			}
+		default:
+			// A set that contains a lost GPU stops delivering the events of the others.
+			s.resubscribe(emit)
+			select {
+			case <-ctx.Done():
+			case <-time.After(time.Second):
+			}
+		}
+	}
+	return nil
+}
+
+// resubscribe replaces the event set with one for the GPUs that respond. A failure is retried later.
+func (s *nvmlSource) resubscribe(emit func(Signal)) {
+	old, e := s.events, s.subscribe()
+	if e.set == nil {
+		old.at = e.at
+		return
+	}
+	s.events = e
+	for range maxDrainedEvents { // an event in both sets is emitted twice; the Monitor drops the repeat
+		data, ret := old.set.Wait(0)
+		if ret != nvml.SUCCESS {
+			break
+		}
+		s.emitXID(data, emit)
+	}
+	_ = old.set.Free()
+}
+
+// maxDrainedEvents bounds the events that are read from a set before it is freed.
+const maxDrainedEvents = 1000
+
+func (s *nvmlSource) emitXID(data nvml.EventData, emit func(Signal)) {
+	if data.EventType != nvml.EventTypeXidCriticalError || data.Device == nil {
+		return
+	}
+	// Match by handle first: querying a failing device may hang.
+	uuid := s.uuidOf(data.Device)
+	if uuid == "" {
+		uuid, _ = data.Device.GetUUID()
+	}
+	now := time.Now()
+	for i, u := range s.units {
+		if u.gpu.uuid != uuid {
+			continue
+		}
+		if u.instance >= 0 && data.GpuInstanceId != noInstance &&
+			(uint32(u.instance) != data.GpuInstanceId || data.ComputeInstanceId != noInstance && uint32(u.compute) != data.ComputeInstanceId) {
+			continue
+		}
+		emit(Signal{Device: i, XID: uint32(data.EventData), At: now})
+	}
+}
+
+// uuidOf looks a device up by its handle, without calling the driver.
+func (s *nvmlSource) uuidOf(d nvml.Device) string {
+	for _, g := range s.gpus {
+		if g.device == d {
+			return g.uuid
+		}
+	}
+	return ""
+}
+
+// measureDistances fills in Device.Distance from the NVLink and PCIe topology.
+func (s *nvmlSource) measureDistances() {
+	if len(s.devices) < 2 {
+		return
+	}
+	links := make([]nvlinks, len(s.units))
+	most := 0
+	for i, u := range s.units {
+		if u.instance < 0 { // instances cannot use links
+			links[i] = s.readLinks(u)
+			for _, n := range links[i].to {
+				most = max(most, n)
+			}
+		}
+	}
+	for i, u := range s.units {
+		distance := make([]uint32, len(s.units))
+		for j, v := range s.units {
+			if i == j {
+				continue
+			}
+			d, ok := pcieDistance(u, v)
+			if !ok {
+				return // with a gap, sets of devices could not be compared
+			}
+			if links[i].toSwitch && links[j].toSwitch {
+				d = 1
+			} else if n := max(links[i].to[linkName(&s.devices[j])], links[j].to[linkName(&s.devices[i])]); n > 0 {
+				// Both ends are checked, so that the result is symmetric even if one does not report
+				// the link.
+				d = 2
+				if n == most {
+					d = 1
+				}
+			}
+			distance[j] = d
+		}
+		s.devices[i].Distance = distance
+	}
+}
+
+// linkName is how the remote end of an NVLink names a device.
+func linkName(d *Device) string { return strings.ToLower(d.PCI) }
+
+// pcieDistance is the distance over PCI Express.
+func pcieDistance(u, v *nvmlUnit) (uint32, bool) {
+	if u.gpu == v.gpu {
+		return 3, true
+	}
+	level, ret := u.gpu.device.GetTopologyCommonAncestor(v.gpu.device)
+	if ret != nvml.SUCCESS {
+		return 0, false
+	}
+	switch level {
+	case nvml.TOPOLOGY_INTERNAL, nvml.TOPOLOGY_SINGLE:
+		return 3, true
+	case nvml.TOPOLOGY_MULTIPLE:
+		return 4, true
+	case nvml.TOPOLOGY_HOSTBRIDGE:
+		return 5, true
+	case nvml.TOPOLOGY_NODE:
+		return 6, true
+	}
+	return 7, true
+}
+
+// nvlinks are the links of one GPU: to switches, which join all that have them,
+// and to others, by PCI bus id.
+type nvlinks struct {
+	toSwitch bool
+	to       map[string]int
+}
+
+func (s *nvmlSource) readLinks(u *nvmlUnit) nvlinks {
+	l := nvlinks{to: make(map[string]int)}
+	kinds := s.hasSymbol("nvmlDeviceGetNvLinkRemoteDeviceType")
+	for i := range nvml.NVLINK_MAX_LINKS {
+		state, ret := u.device.GetNvLinkState(i)
+		if ret == nvml.ERROR_NOT_SUPPORTED {
+			break
+		}
+		if ret != nvml.SUCCESS || state != nvml.FEATURE_ENABLED {
+			continue
+		}
+		if kinds {
+			if kind, ret := u.device.GetNvLinkRemoteDeviceType(i); ret == nvml.SUCCESS && kind == nvml.NVLINK_DEVICE_TYPE_SWITCH {
+				l.toSwitch = true
+				continue
+			}
+		}
+		if remote, ret := u.device.GetNvLinkRemotePciInfo(i); ret == nvml.SUCCESS {
+			l.to[strings.ToLower(cString(remote.BusId[:]))]++
+		}
+	}
+	return l
 }

@@ -349,10 +349,10 @@ func BenchmarkNVML8(b *testing.B) {
 	m := newMockNVML(b, 8, nil)
 	for i := range 8 {
 		m.with(i, func(c *mockCard) {
-			for _, u := range fieldUses {
+			for _, u := range fieldMappings {
 				c.fields[u.id] = 1
 			}
-			for _, u := range gpmUses {
+			for _, u := range gpmMetrics {
 				c.gpm[u.id] = 50
 			}
 			c.compute = []nvml.ProcessInfo{{Pid: 100, UsedGpuMemory: gib}, {Pid: 200, UsedGpuMemory: gib}}

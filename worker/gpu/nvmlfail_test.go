@@ -41,12 +41,12 @@ func TestNVMLWatchLost(t *testing.T) {
 		t.Errorf("event %+v, want XID 48 of device 1", e)
 	}
 	e := s.subscribe()
-	if e.watched != 1 || e.silent != 1 {
-		t.Errorf("%d GPUs watched and %d that should be, want 1 and 1", e.watched, e.silent)
+	if e.watched != 1 || e.unsubscribed != 1 {
+		t.Errorf("%d GPUs watched and %d that should be, want 1 and 1", e.watched, e.unsubscribed)
 	}
 	m.with(0, func(c *mockCard) { c.lost = false })
-	if e = s.subscribe(); e.watched != 2 || e.silent != 0 {
-		t.Errorf("%d GPUs watched and %d that should be, want 2 and none", e.watched, e.silent)
+	if e = s.subscribe(); e.watched != 2 || e.unsubscribed != 0 {
+		t.Errorf("%d GPUs watched and %d that should be, want 2 and none", e.watched, e.unsubscribed)
 	}
 }
 
@@ -92,15 +92,15 @@ func TestNVMLMute(t *testing.T) {
 		})
 	}
 	refuse(nvml.ERROR_UNKNOWN, calls[1:]...)
-	for range 2 * muteReadings {
+	for range 2 * maxFailedReadings {
 		if read(t, s, &got); got.Readings[1].Lost {
 			t.Fatal("one that tells its power is lost")
 		}
 	}
 	refuse(nvml.ERROR_UNKNOWN, calls...)
-	for n := range muteReadings {
+	for n := range maxFailedReadings {
 		read(t, s, &got)
-		if lost := n == muteReadings-1; got.Readings[1].Lost != lost {
+		if lost := n == maxFailedReadings-1; got.Readings[1].Lost != lost {
 			t.Errorf("after %d readings of errors alone: lost is %v", n+1, !lost)
 		}
 	}
@@ -112,7 +112,7 @@ func TestNVMLMute(t *testing.T) {
 		t.Error("it answers, and is lost")
 	}
 	refuse(nvml.ERROR_NOT_SUPPORTED, calls...)
-	for range 2 * muteReadings {
+	for range 2 * maxFailedReadings {
 		if read(t, s, &got); got.Readings[1].Lost {
 			t.Fatal("one that knows nothing is lost")
 		}

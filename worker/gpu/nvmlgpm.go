@@ -10,17 +10,17 @@ import (
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 )
 
-// gpmReader has two samples of a unit that take turns: a figure is what happened
-// between them.
+// gpmReader alternates between two GPM samples of a unit; metrics are computed over the time between
+// them.
 type gpmReader struct {
-	lib      nvml.Interface
-	now, was nvml.GpmSample
-	filled   bool
-	get      nvml.GpmMetricsGetType
+	lib               nvml.Interface
+	current, previous nvml.GpmSample
+	filled            bool
+	get               nvml.GpmMetricsGetType
 }
 
-// gpmUses says which reading a metric becomes.
-var gpmUses = []struct {
+// gpmMetrics maps GPM metrics to fields.
+var gpmMetrics = []struct {
 	id     nvml.GpmMetricId
 	field  Field
 	factor float64
@@ -40,44 +40,16 @@ var gpmUses = []struct {
 	{nvml.GPM_METRIC_NVLINK_TOTAL_RX_PER_SEC, NVLinkRx, 1 << 20, true},
 }
 
-// openGPM makes readers for the devices that have GPM: Hopper and newer.
-func (s *nvmlSource) openGPM() {
-	if !s.hasSymbol("nvmlGpmQueryDeviceSupport") {
-		return
-	}
-	for _, u := range s.units {
-		support, ret := u.gpu.device.GpmQueryDeviceSupport()
-		if ret != nvml.SUCCESS || support.IsSupportedDevice == 0 {
-			continue
-		}
-		r := &gpmReader{lib: s.lib}
-		if r.now, ret = s.lib.GpmSampleAlloc(); ret != nvml.SUCCESS {
-			continue
-		}
-		if r.was, ret = s.lib.GpmSampleAlloc(); ret != nvml.SUCCESS {
-			_ = r.now.Free()
-			continue
-		}
-		for _, use := range gpmUses {
-			if !use.whole || u.instance < 0 {
-				r.get.Metrics[r.get.NumMetrics].MetricId = uint32(use.id)
-				r.get.NumMetrics++
-			}
-		}
-		u.gpm = r
-	}
-}
-
-// read fills what happened since the last call; the first one has nothing.
+// read fills in the metrics since the previous call. The first call yields none.
 func (g *gpmReader) read(u *nvmlUnit, r *Reading) {
 	if g == nil {
 		return
 	}
 	var ret nvml.Return
 	if u.instance >= 0 {
-		ret = g.now.MigGet(u.gpu.device, u.instance)
+		ret = g.current.MigGet(u.gpu.device, u.instance)
 	} else {
-		ret = g.now.Get(u.gpu.device)
+		ret = g.current.Get(u.gpu.device)
 	}
 	if ret == nvml.ERROR_GPU_IS_LOST {
 		r.Lost = true
@@ -87,13 +59,13 @@ func (g *gpmReader) read(u *nvmlUnit, r *Reading) {
 		return
 	}
 	if g.filled {
-		g.get.Sample1, g.get.Sample2 = g.was, g.now
+		g.get.Sample1, g.get.Sample2 = g.previous, g.current
 		if g.lib.GpmMetricsGet(&g.get) == nvml.SUCCESS {
 			g.fillReading(r)
 		}
 	}
 	g.filled = true
-	g.now, g.was = g.was, g.now
+	g.current, g.previous = g.previous, g.current
 }
 
 func (g *gpmReader) fillReading(r *Reading) {
@@ -102,7 +74,7 @@ func (g *gpmReader) fillReading(r *Reading) {
 		if nvml.Return(m.NvmlReturn) != nvml.SUCCESS || math.IsNaN(m.Value) || m.Value < 0 {
 			continue
 		}
-		for _, use := range gpmUses {
+		for _, use := range gpmMetrics {
 			if uint32(use.id) == m.MetricId {
 				r.Set(use.field, uint64(math.Round(m.Value*use.factor)))
 			}
@@ -112,6 +84,6 @@ func (g *gpmReader) fillReading(r *Reading) {
 
 func (g *gpmReader) close() {
 	if g != nil {
-		_, _ = g.now.Free(), g.was.Free()
+		_, _ = g.current.Free(), g.previous.Free()
 	}
 }

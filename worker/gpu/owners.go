@@ -3,12 +3,13 @@
 package gpu
 
 import (
-	"bytes"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/volley-batch/volley/worker/proctree"
 )
 
 // processOwners finds the task that a process belongs to: by its cgroup, which it cannot leave, or
@@ -16,7 +17,7 @@ import (
 // is seen, since reading /proc costs some 30 µs.
 type processOwners struct {
 	proc string
-	// The worker's own cgroups: no task is told by one of them.
+	// own are the worker's own cgroups, which identify no task.
 	own     []string
 	cgroups map[string]Key
 	pids    map[int]Key
@@ -25,19 +26,19 @@ type processOwners struct {
 }
 
 type cachedOwner struct {
-	key   Key
-	what  ownership
-	round uint64
+	key       Key
+	ownership ownership
+	round     uint64
 }
 
 type ownership uint8
 
 const (
-	// Of no task.
+	// The process belongs to no task.
 	ownedByOther ownership = iota
-	ownedBy
+	ownedByTask
 	// There is no such process here: it is in another namespace, or has ended.
-	ownedByNobodyHere
+	noSuchProcess
 )
 
 func newOwners(proc string) *processOwners {
@@ -60,9 +61,9 @@ func (o *processOwners) add(key Key, pid int, cgroup string) {
 	if cgroup != "" {
 		o.cgroups[cgroup] = key
 	}
-	// A process may have been seen before its task was told.
+	// A process may have been cached before its task was added.
 	for pid, k := range o.known {
-		if k.what != ownedBy {
+		if k.ownership != ownedByTask {
 			delete(o.known, pid)
 		}
 	}
@@ -72,7 +73,7 @@ func (o *processOwners) removeTask(key Key) {
 	deleteValue(o.cgroups, key)
 	deleteValue(o.pids, key)
 	for pid, k := range o.known {
-		if k.what == ownedBy && k.key == key {
+		if k.ownership == ownedByTask && k.key == key {
 			delete(o.known, pid)
 		}
 	}
@@ -91,11 +92,11 @@ func (o *processOwners) ownerOf(pid int) (Key, ownership) {
 	k := o.known[pid]
 	if k == nil {
 		k = &cachedOwner{}
-		k.key, k.what = o.resolveOwner(pid)
+		k.key, k.ownership = o.resolveOwner(pid)
 		o.known[pid] = k
 	}
 	k.round = o.round
-	return k.key, k.what
+	return k.key, k.ownership
 }
 
 // sweep forgets the processes that were not asked for in this round, since their PIDs may be reused.
@@ -113,60 +114,35 @@ func (o *processOwners) resolveOwner(pid int) (Key, ownership) {
 	for _, path := range o.cgroupsOf(name) {
 		for ; len(path) > 1; path = filepath.Dir(path) {
 			if key, ok := o.cgroups[path]; ok {
-				return key, ownedBy
+				return key, ownedByTask
 			}
 		}
 	}
-	// Bounded: a process whose number is taken by a child meanwhile would make
-	// a circle.
+	// Bounded, because PID reuse during the walk could form a cycle.
 	for at, depth := pid, 0; at > 1 && depth < 128; depth++ {
 		if key, ok := o.pids[at]; ok {
-			return key, ownedBy
+			return key, ownedByTask
 		}
-		parent, group, session, ok := o.readStat(at)
+		p, ok := proctree.ReadProcess(o.proc, at)
 		if !ok {
 			if at == pid {
-				return Key{}, ownedByNobodyHere
+				return Key{}, noSuchProcess
 			}
 			break
 		}
-		for _, leader := range []int{session, group} {
+		for _, leader := range []int{p.Session, p.Group} {
 			if key, ok := o.pids[leader]; ok {
-				return key, ownedBy
+				return key, ownedByTask
 			}
 		}
-		at = parent
+		at = p.Parent
 	}
 	return Key{}, ownedByOther
 }
 
-// readStat reads parent, process group and session.
-func (o *processOwners) readStat(pid int) (parent, group, session int, ok bool) {
-	text, err := o.readProcFile(strconv.Itoa(pid), "stat")
-	if err != nil {
-		return 0, 0, 0, false
-	}
-	// The name, in brackets, may hold anything.
-	i := bytes.LastIndexByte(text, ')')
-	if i < 0 {
-		return 0, 0, 0, false
-	}
-	var n [3]int
-	rest := strings.Fields(string(text[i+1:]))
-	if len(rest) < 4 {
-		return 0, 0, 0, false
-	}
-	for j := range n {
-		if n[j], err = strconv.Atoi(rest[1+j]); err != nil {
-			return 0, 0, 0, false
-		}
-	}
-	return n[0], n[1], n[2], true
-}
-
 // cgroupsOf is the paths of a process in all hierarchies, without the root.
 func (o *processOwners) cgroupsOf(pid string) []string {
-	text, err := o.readProcFile(pid, "cgroup")
+	text, err := os.ReadFile(filepath.Join(o.proc, pid, "cgroup"))
 	if err != nil {
 		return nil
 	}
@@ -178,8 +154,4 @@ func (o *processOwners) cgroupsOf(pid string) []string {
 		}
 	}
 	return paths
-}
-
-func (o *processOwners) readProcFile(pid, name string) ([]byte, error) {
-	return os.ReadFile(filepath.Join(o.proc, pid, name))
 }

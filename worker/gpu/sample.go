@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Field names a figure of a [Reading].
+// Field identifies a value of a [Reading].
 type Field uint8
 
 const (
@@ -51,23 +51,20 @@ const (
 	NVLinkTx
 	NVLinkRx
 	NVLinkErrors
-	// GraphicsActive and the ones below it are of GPM, in thousandths: of the
-	// time in which the engine was busy; of the multiprocessors with work; of
-	// the warps they could hold; of the cycles of the tensor pipes; of the
-	// bandwidth of memory.
+	// GraphicsActive to DRAM come from GPM and are in thousandths: engine busy time, SMs with work,
+	// resident warps, tensor pipe cycles and memory bandwidth.
 	GraphicsActive
 	SMActive
 	SMOccupancy
 	Tensor
 	DRAM
-	// Recovery is what the driver asks for, see RecoveryText; 0: nothing.
+	// Recovery is the action that the driver requests (see RecoveryText); 0 for none.
 	Recovery
 
 	numFields
 )
 
-// Reading is what one device did around one moment. Its zero value has nothing
-// measured.
+// Reading holds the values of one device in one sample. In the zero value nothing is measured.
 type Reading struct {
 	// The device does not answer: it has fallen off the bus.
 	Lost  bool
@@ -75,33 +72,33 @@ type Reading struct {
 	value [numFields]uint64
 }
 
-// Get is the figure, and whether it was measured.
+// Get returns a value and whether it was measured.
 func (r *Reading) Get(f Field) (uint64, bool) { return r.value[f], r.have&(1<<f) != 0 }
 
-// Set says that the figure was measured.
+// Set records a measured value.
 func (r *Reading) Set(f Field, v uint64) {
 	r.value[f] = v
 	r.have |= 1 << f
 }
 
-// Process is one that uses a device.
+// Process is a process that uses a device.
 type Process struct {
 	Device int
 	PID    int
-	// Of the device, in bytes, and in thousandths of its multiprocessors' time.
+	// Memory is device memory in bytes; SMMilli is SM time in thousandths.
 	Memory    uint64
 	SMMilli   uint32
 	HasMemory bool
 	HasSM     bool
 }
 
-// Sample is one look at all devices.
+// Sample is one reading of all devices.
 type Sample struct {
 	// When it was taken, with the monotonic clock. Zero: never.
 	At time.Time
 	// By position of the device.
 	Readings []Reading
-	// By device. A process is once for each device that it uses.
+	// Processes is ordered by device, with one entry per process and device.
 	Processes []Process
 }
 

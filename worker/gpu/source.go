@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Device is what does not change of a GPU or MIG instance, but for its health.
+// Device describes a GPU or MIG instance. Only Health and Reason change.
 type Device struct {
 	UUID string
 	// As the driver names it.
@@ -21,19 +21,18 @@ type Device struct {
 	PCI string
 	// -1: not known.
 	NUMA int
-	// To each device of the source by position, in the scale of the field of
-	// the protocol. Empty: not known.
+	// Distance to each device of the source, by index, on the scale of the protocol's field. Empty if
+	// unknown.
 	Distance []uint32
 	// 0: not known.
 	Multiprocessors int
-	// Which part of the readings Power and Energy is its own, in thousandths:
-	// the instances of a GPU read those of the GPU. 0: 1000.
+	// PowerMilli is the device's share of the Power and Energy readings in thousandths, since MIG
+	// instances report those of the whole GPU. 0 means 1000.
 	PowerMilli uint32
-	// Files below /dev that are this device's alone, with the whole path. Empty:
-	// not known, or none. Tasks need the common ones too.
+	// Nodes are the absolute paths of this device's own files in /dev, if known. Tasks also need the
+	// shared ones.
 	Nodes []string
-	// Number of the GPU as the driver counts them, and of the instances of MIG
-	// on it; -1: none.
+	// The driver's index of the GPU, and the MIG instance IDs on it (-1 if none).
 	Index           int
 	GPUInstance     int
 	ComputeInstance int
@@ -70,7 +69,7 @@ func (h Health) String() string {
 type Source interface {
 	// Name of the implementation: "nvml", "fake", "none".
 	Name() string
-	// Devices, in an order that stays. The caller keeps the slice.
+	// Devices returns the devices in a stable order. The caller owns the slice.
 	Devices() []Device
 	// Read fills the sample: one reading for each device, and the processes
 	// that use them. It uses the memory of the sample again. A device that
@@ -79,11 +78,11 @@ type Source interface {
 	// Watch calls emit for each event until the context ends, and returns nil
 	// then. emit is called in one goroutine at a time.
 	Watch(ctx context.Context, emit func(Signal)) error
-	// Close waits for no call that hangs.
+	// Close does not wait for hanging calls.
 	Close() error
 }
 
-// Signal is what a device said by itself.
+// Signal is an XID as the driver reported it.
 type Signal struct {
 	// Position of the device. For an XID of a GPU in MIG mode that names no
 	// instance there is one signal for each instance.
@@ -94,10 +93,10 @@ type Signal struct {
 	Detail string
 }
 
-// taskSimulator is a source that makes up its readings from the tasks on its devices.
+// taskSimulator is a source that derives its readings from the tasks on its devices.
 type taskSimulator interface {
-	hold(Task)
-	release(Key)
+	startTask(Task)
+	endTask(Key)
 }
 
 // None has no devices.

@@ -7,32 +7,31 @@ import (
 	"time"
 )
 
-// Key names one execution on this node.
+// Key identifies an attempt on this node.
 type Key struct {
 	Lease uint64
 	Index uint64
 }
 
-// Task has devices from Start to End.
+// Task is a task that holds devices from Start to End.
 type Task struct {
 	Key Key
-	// How often the index was tried, this time included: executions of one lease are
-	// told apart by it.
+	// Attempt is the attempt number, which tells apart retries under the same lease.
 	Attempt uint32
-	// For people and metrics: "17:3", of a rank "17#3".
+	// Name labels the task in metrics: "17:3", or "17#3" for a rank.
 	Name string
-	// Positions.
+	// Devices are indexes into the source's devices.
 	Devices []int
-	// What it has of each of them, in thousandths; 0: 1000.
+	// ShareMilli is the task's share of each device in thousandths. 0 means 1000.
 	ShareMilli uint32
-	// Its first process. 0: none, then only Cgroup tells what is its.
+	// PID is the task's first process. If it is 0, only Cgroup identifies its processes.
 	PID int
 	// Its cgroup, as /proc/PID/cgroup writes the path in any hierarchy. Empty:
 	// that of PID, if it is not the worker's own.
 	Cgroup string
 }
 
-// Usage is what a task made of its devices.
+// Usage is a task's total use of its devices.
 type Usage struct {
 	// Largest sum, over its devices, of the memory that its processes had at the
 	// time of a sample, in bytes.
@@ -40,22 +39,20 @@ type Usage struct {
 	// Means over time and devices, in thousandths.
 	UtilizationMilli uint32
 	SMActiveMilli    uint32
-	// Of the bandwidth of memory, of the time in which memory was used at all, and
-	// of the cycles of tensor cores. Of a device with others, its part by the time of
-	// the multiprocessors.
+	// Memory bandwidth, memory busy time and tensor core cycles. On a shared device they are
+	// apportioned by SM time.
 	DRAM       Mean
 	MemoryBusy Mean
 	Tensor     Mean
-	// The driver does not say what each process did: the means are an equal part
-	// of what the tasks on a device did together.
+	// Split is set if the driver gave no per-process values, so the means are an equal share of the
+	// device's total.
 	Split bool
-	// Share of devices times time.
+	// GPUTime is the task's share of devices multiplied by its run time.
 	GPUTime time.Duration
-	// Its part of their energy.
+	// EnergyMilliJoules is the task's share of the devices' energy.
 	EnergyMilliJoules uint64
-	// Samples within its life. 0: it was too short, or the source has stopped:
-	// memory and utilisation are not known then, and the energy is estimated
-	// from the power of the last sample.
+	// Samples counts the samples during the task. If it is 0 (a short task, or a stalled source),
+	// memory and utilization are unknown and energy is estimated from the last sampled power.
 	Samples int
 	// What happened to its devices meanwhile, oldest first; at most 8.
 	Events []Event
@@ -71,7 +68,7 @@ func (u *Usage) Failure() (Event, bool) {
 	return Event{}, false
 }
 
-// ApplicationFault is the last event that a program, probably this one, has caused.
+// ApplicationFault returns the last XID caused by a program, which was probably this task.
 func (u *Usage) ApplicationFault() (Event, bool) {
 	for _, e := range slices.Backward(u.Events) {
 		if e.XID != 0 && e.Class == Application {
@@ -81,7 +78,7 @@ func (u *Usage) ApplicationFault() (Event, bool) {
 	return Event{}, false
 }
 
-// Idle is a task that does nothing with its devices.
+// Idle is a task that has not used its devices for some time.
 type Idle struct {
 	Key Key
 	For time.Duration
@@ -93,9 +90,9 @@ type Current struct {
 	Memory uint64
 	// Of all its devices together; 2000 is two devices in full use.
 	UtilizationMilli uint32
-	// It is an equal part of what all tasks on a device did, and not its own.
+	// Split is set if the utilization is an equal share of the device's total.
 	Split bool
-	// There was a sample of it.
+	// Measured is set once the task's utilization has been sampled.
 	Measured          bool
 	Began             time.Time
 	EnergyMilliJoules uint64

@@ -9,9 +9,8 @@ import (
 	"time"
 )
 
-// Tracker splits what devices do among the tasks that have them. It is safe for
-// concurrent use; nothing in it blocks but reads of /proc for processes that it
-// has not seen before.
+// Tracker divides device usage among the tasks on each device. It is safe for concurrent use, and
+// blocks only to read /proc for processes that it has not seen before.
 type Tracker struct {
 	mu     sync.Mutex
 	now    func() time.Time
@@ -32,8 +31,8 @@ type trackedDevice struct {
 	milliwatts uint64
 	energy     uint64
 	hasEnergy  bool
-	// Energy given to tasks that have ended since then, in millijoules.
-	paid float64
+	// charged is the energy charged to tasks that ended since the last sample, in millijoules.
+	charged float64
 }
 
 // trackedTask is a task with its account.
@@ -44,13 +43,13 @@ type trackedTask struct {
 	// Up to when it is accounted for.
 	until      time.Time
 	lastActive time.Time
-	on         []deviceShare
+	shares     []deviceShare
 	memory     uint64
 	util       uint32
-	// split: util is a part of what all on a device did, and not its own.
+	// split is set if util is an equal share of the device's total.
 	split bool
-	// looked: there was a sample since its start here.
-	looked  bool
+	// sampled is set once this tracker has sampled the task.
+	sampled bool
 	account account
 	events  []Event
 }
@@ -58,18 +57,18 @@ type trackedTask struct {
 // deviceShare is what a task does on one device, in the current sample.
 type deviceShare struct {
 	device int
-	// Part of the card's work that was its own in the last sample, and for how
-	// many seconds of the time before it.
-	weight, over float64
-	memory, sm   uint64
+	// weight is the task's fraction of the device's work in the last sample, and seconds the time for
+	// which it applies.
+	weight, seconds float64
+	memory, sm      uint64
 	// It has a process on the device.
 	seen  bool
 	hasSM bool
-	// How much of the card's work was its own is not known.
+	// guessed is set if weight is not based on a measurement.
 	guessed bool
 }
 
-// NewTracker makes one for devices of a source.
+// NewTracker returns a tracker for the devices of a source.
 func NewTracker(devices []Device) *Tracker { return newTracker(devices, "/proc") }
 
 func newTracker(devices []Device, proc string) *Tracker {
@@ -86,9 +85,9 @@ func newTracker(devices []Device, proc string) *Tracker {
 	return t
 }
 
-// Start begins the account of a task; its process may run already. A task that
-// is known already begins anew, unless it was without a process so far: then it
-// is told which one it has. Devices that do not exist are left out.
+// Start opens the account of a task, whose process may already run. Starting a known task resets its
+// account, unless it had no process yet; then only the process is recorded. Unknown devices are
+// ignored.
 func (t *Tracker) Start(task Task) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -106,17 +105,17 @@ func (t *Tracker) Start(task Task) {
 		k.share = 1000
 	}
 	for _, d := range task.Devices {
-		if d < 0 || d >= len(t.cards) || slices.ContainsFunc(k.on, func(h deviceShare) bool { return h.device == d }) {
+		if d < 0 || d >= len(t.cards) || slices.ContainsFunc(k.shares, func(h deviceShare) bool { return h.device == d }) {
 			continue
 		}
-		k.on = append(k.on, deviceShare{device: d})
+		k.shares = append(k.shares, deviceShare{device: d})
 		t.cards[d].tasks = append(t.cards[d].tasks, k)
 	}
 	t.tasks[task.Key] = k
 	t.owners.add(task.Key, task.PID, task.Cgroup)
 }
 
-// End closes the account of a task. False: it has none.
+// End closes the account of a task. It reports false for an unknown task.
 func (t *Tracker) End(key Key) (Usage, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -125,18 +124,18 @@ func (t *Tracker) End(key Key) (Usage, bool) {
 		return Usage{}, false
 	}
 	now := t.now()
-	// What the next sample will measure is not known yet: the power of the last
-	// one stands for it, and the others on the device get the rest.
+	// Estimate the energy since the last sample from that sample's power. At the next sample the other
+	// tasks on the device get the rest.
 	tail := max(0, now.Sub(k.until)).Seconds()
-	for i := range k.on {
-		h := &k.on[i]
+	for i := range k.shares {
+		h := &k.shares[i]
 		c := &t.cards[h.device]
 		weight := h.weight
-		if !k.looked {
+		if !k.sampled {
 			weight = 1 / float64(len(c.tasks))
 		}
 		mj := float64(c.milliwatts*c.power) / 1000 * tail * weight
-		c.paid += mj
+		c.charged += mj
 		k.account.Energy += mj
 	}
 	t.remove(k)
@@ -145,28 +144,28 @@ func (t *Tracker) End(key Key) (Usage, bool) {
 
 func (k *trackedTask) usage(now time.Time) Usage {
 	u := k.account.usage()
-	u.GPUTime = time.Duration(float64(max(0, now.Sub(k.began))) * float64(uint64(len(k.on))*k.share) / 1000)
+	u.GPUTime = time.Duration(float64(max(0, now.Sub(k.began))) * float64(uint64(len(k.shares))*k.share) / 1000)
 	u.Events = k.events
 	return u
 }
 
 func (t *Tracker) remove(k *trackedTask) {
-	for i := range k.on {
-		c := &t.cards[k.on[i].device]
+	for i := range k.shares {
+		c := &t.cards[k.shares[i].device]
 		c.tasks = slices.DeleteFunc(c.tasks, func(o *trackedTask) bool { return o == k })
 	}
 	delete(t.tasks, k.task.Key)
 	t.owners.removeTask(k.task.Key)
 }
 
-// Observe takes the figures of a sample. Samples must come in order.
+// Observe adds a sample to the accounts. Samples must arrive in order.
 func (t *Tracker) Observe(s *Sample) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, k := range t.tasks {
 		k.util, k.split = 0, false
-		for i := range k.on {
-			h := &k.on[i]
+		for i := range k.shares {
+			h := &k.shares[i]
 			*h = deviceShare{device: h.device, weight: h.weight}
 		}
 	}
@@ -176,27 +175,27 @@ func (t *Tracker) Observe(s *Sample) {
 	}
 	for _, k := range t.tasks {
 		k.memory = 0
-		for i := range k.on {
-			k.memory += k.on[i].memory
+		for i := range k.shares {
+			k.memory += k.shares[i].memory
 		}
 		k.account.Peak = max(k.account.Peak, k.memory)
 		k.account.Samples++
-		k.looked = true
+		k.sampled = true
 		k.until = later(k.until, s.At)
 	}
 	t.at = s.At
 }
 
-// attributeProcesses gives processes to tasks.
+// attributeProcesses assigns the sampled processes to their tasks.
 func (t *Tracker) attributeProcesses(ps []Process) {
 	for i := range ps {
 		if p := &ps[i]; p.Device >= 0 && p.Device < len(t.cards) {
 			switch key, found := t.owners.ownerOf(p.PID); found {
-			case ownedBy:
+			case ownedByTask:
 				t.tasks[key].addProcess(p)
-			case ownedByNobodyHere:
-				// A process that this system does not have is one of another
-				// namespace. A device with one task has none but the task's.
+			case noSuchProcess:
+				// The PID is from another namespace. If the device has a single task, the process must
+				// be that task's.
 				if c := &t.cards[p.Device]; len(c.tasks) == 1 {
 					c.tasks[0].addProcess(p)
 				}
@@ -209,8 +208,8 @@ func (t *Tracker) attributeProcesses(ps []Process) {
 // addProcess adds a process to the task's share of its device. A process on a device that the task
 // does not have is ignored: it has bypassed CUDA_VISIBLE_DEVICES.
 func (k *trackedTask) addProcess(p *Process) {
-	for i := range k.on {
-		if h := &k.on[i]; h.device == p.Device {
+	for i := range k.shares {
+		if h := &k.shares[i]; h.device == p.Device {
 			h.seen = true
 			h.memory += p.Memory
 			h.sm += uint64(p.SMMilli)
@@ -220,12 +219,12 @@ func (k *trackedTask) addProcess(p *Process) {
 }
 
 func (k *trackedTask) shareOf(device int) *deviceShare {
-	for i := range k.on {
-		if k.on[i].device == device {
-			return &k.on[i]
+	for i := range k.shares {
+		if k.shares[i].device == device {
+			return &k.shares[i]
 		}
 	}
-	return nil // cannot be: it is among the card's tasks
+	return nil // unreachable: the task is listed on the device
 }
 
 // splitReading divides what one device did since the last sample among its tasks.
@@ -235,14 +234,14 @@ func (t *Tracker) splitReading(d int, r *Reading, at time.Time) {
 	var longest, sum float64
 	for _, k := range c.tasks {
 		h := k.shareOf(d)
-		longest = max(longest, h.over)
-		sum += h.weight * h.over
+		longest = max(longest, h.seconds)
+		sum += h.weight * h.seconds
 	}
 	spent := c.energySince(r, at.Sub(t.at), t.at.IsZero())
 	if gap := at.Sub(t.at).Seconds(); !t.at.IsZero() && gap > 0 {
-		spent = max(0, min(spent*min(1, longest/gap), spent-c.paid))
+		spent = max(0, min(spent*min(1, longest/gap), spent-c.charged))
 	}
-	c.paid = 0
+	c.charged = 0
 	util, hasUtil := r.Get(Utilization)
 	if !hasUtil { // as of MIG instances
 		util, hasUtil = r.Get(GraphicsActive)
@@ -250,14 +249,14 @@ func (t *Tracker) splitReading(d int, r *Reading, at time.Time) {
 	for _, k := range c.tasks {
 		h, to := k.shareOf(d), &k.account
 		if sum > 0 {
-			to.Energy += spent * h.weight * h.over / sum
+			to.Energy += spent * h.weight * h.seconds / sum
 		}
 		if hasUtil {
 			own := float64(util) * h.weight
 			if h.hasSM && len(c.tasks) > 1 {
 				own = float64(h.sm)
 			}
-			to.Util.add(own, h.over)
+			to.Util.add(own, h.seconds)
 			k.util += uint32(own + 0.5)
 			if own > 0 {
 				k.lastActive = at
@@ -271,7 +270,7 @@ func (t *Tracker) splitReading(d int, r *Reading, at time.Time) {
 			to *timeAverage
 		}{{SMActive, &to.SM}, {DRAM, &to.DRAM}, {MemoryUtilization, &to.Memory}, {Tensor, &to.Tensor}} {
 			if v, ok := r.Get(f.of); ok {
-				f.to.add(float64(v)*h.weight, h.over)
+				f.to.add(float64(v)*h.weight, h.seconds)
 			}
 		}
 	}
@@ -283,7 +282,7 @@ func (t *Tracker) setWeights(c *trackedDevice, d int, at time.Time) {
 	var seen, busy uint64
 	for _, k := range c.tasks {
 		h := k.shareOf(d)
-		h.over = max(0, at.Sub(later(k.until, t.at))).Seconds()
+		h.seconds = max(0, at.Sub(later(k.until, t.at))).Seconds()
 		busy += h.sm
 		if h.seen {
 			seen++
@@ -347,7 +346,7 @@ func (t *Tracker) Idle(after time.Duration, into []Idle) []Idle {
 	defer t.mu.Unlock()
 	now := t.now()
 	for key, k := range t.tasks {
-		// Without a measurement nothing is known of it.
+		// A task that was never measured does not count as idle.
 		if d := now.Sub(k.lastActive); d >= after && k.account.Util.Time > 0 {
 			into = append(into, Idle{Key: key, For: d})
 		}
@@ -379,4 +378,27 @@ func later(a, b time.Time) time.Time {
 		return a
 	}
 	return b
+}
+
+// Save appends the accounts of all tasks.
+func (t *Tracker) Save(into []SavedAccount) []SavedAccount {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, k := range t.tasks {
+		into = append(into, SavedAccount{Key: k.task.Key, Attempt: k.task.Attempt, Began: k.began, Of: k.account})
+	}
+	return into
+}
+
+// Resume is Start for a task of an earlier process, whose account continues from s. The time in
+// between counts, but has no measurements.
+func (t *Tracker) Resume(task Task, s SavedAccount) {
+	t.Start(task)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	k := t.tasks[task.Key]
+	k.account = s.Of
+	if s.Began.Before(k.began) {
+		k.began = s.Began
+	}
 }

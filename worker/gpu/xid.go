@@ -12,7 +12,7 @@ import (
 type XID struct {
 	Code  uint32
 	Class Class
-	// What it means, and what to do about it, in words.
+	// Text is the meaning, which becomes part of stored failure reasons. Advice is for operators.
 	Text   string
 	Advice string
 	// The immediate action of NVIDIA's catalogue; empty: it has none.
@@ -21,9 +21,8 @@ type XID struct {
 
 func (x XID) String() string { return fmt.Sprintf("XID %d: %s", x.Code, x.Text) }
 
-// LookupXID says what is known of a code. Of one that is not known it says so,
-// with the class Info: newer drivers have codes that older tables do not, and
-// ask for what must be done by their recovery action as well.
+// LookupXID describes a code. Unknown codes get the class Info: newer drivers add codes, and request
+// any needed repair through the recovery action as well.
 func LookupXID(code uint32) XID {
 	if x, ok := xids[code]; ok {
 		return x
@@ -41,13 +40,13 @@ func XIDs() []XID {
 }
 
 const (
-	adviceFixProgram = "fix the program; if several programs hit it on this GPU, test the GPU"
-	adviceRunAgain   = "run the program again; if it recurs on this GPU, test the GPU"
+	adviceFixProgram = "debug the program; if different programs hit it on this GPU, run diagnostics"
+	adviceRunAgain   = "rerun the task; if the error recurs on this GPU, run diagnostics"
 	adviceReset      = "reset the GPU; replace it if that does not help"
-	adviceReboot     = "restart the machine; if it recurs, check the seating and power of the card"
+	adviceReboot     = "reboot the node; if the error recurs, reseat the card and check its power"
 	adviceCheckLinks = "check NVLink (nvidia-smi nvlink -e) and the fabric manager, then reset all GPUs of the fabric"
-	adviceNothing    = "nothing"
-	adviceWatch      = "nothing for now; watch it"
+	adviceNothing    = "no action needed"
+	adviceWatch      = "no action needed unless it recurs"
 )
 
 var xids = tableOfXIDs()
@@ -108,8 +107,8 @@ var xidRows = []xidRow{
 	{88, 89, Application, "RESTART_APP", "error of a video decoder", adviceRunAgain},
 	{96, 98, Application, "RESTART_APP", "error of a video decoder", adviceRunAgain},
 	{99, 105, Application, "RESTART_APP", "error of a JPEG engine", adviceRunAgain},
-	// The catalogue says IGNORE and sends to the cause: a program that uses the
-	// memory of another GPU after that has gone, or never could.
+	// The catalogue says IGNORE and refers to the cause: a program accessed peer GPU memory that was
+	// freed or never accessible.
 	{108, 0, Application, "IGNORE", "an access to the memory of another GPU was not translated there", adviceFixProgram},
 	{126, 135, Application, "RESTART_APP", "error of a copy engine", adviceRunAgain},
 	{137, 0, Application, "IGNORE", "an access to the memory of another GPU was refused there", adviceFixProgram},
@@ -118,7 +117,7 @@ var xidRows = []xidRow{
 
 	// Faults of the device, its links, its firmware or its driver.
 	{46, 0, Hardware, "RESET_GPU", "the GPU stopped processing", adviceReset},
-	{48, 0, Hardware, "WORKFLOW_XID_48", "uncorrectable error of memory (ECC)", "end all work on the GPU and reset it; replace it if the error recurs"},
+	{48, 0, Hardware, "WORKFLOW_XID_48", "uncorrectable error of memory (ECC)", "drain and reset the GPU; replace it if the error recurs"},
 	{54, 0, Hardware, "CHECK_MECHANICALS", "auxiliary power is not connected: the GPU runs slowly", "check the power cables"},
 	// Of GPUs before Ampere.
 	{57, 0, Hardware, "", "the interface of the memory could not be programmed", adviceReset},
@@ -131,7 +130,7 @@ var xidRows = []xidRow{
 	{79, 0, Hardware, "RESTART_BM", "the GPU has fallen off the bus", adviceReboot},
 	// The catalogue says RESTART_APP: only the program whose memory it was is
 	// hit. But that is not its fault, and the row stays bad until a reset.
-	{94, 0, Hardware, "RESTART_APP", "uncorrectable error of memory, contained to the program that used it", "reset the GPU when its work has ended, so that the row is replaced"},
+	{94, 0, Hardware, "RESTART_APP", "uncorrectable error of memory, contained to the program that used it", "reset the GPU once it is idle, to remap the bad memory row"},
 	{95, 0, Hardware, "RESET_GPU", "uncorrectable error of memory, not contained: any program on the GPU may be hit", adviceReset},
 	{109, 0, Hardware, "RESET_GPU", "the GPU could not switch between programs in time", adviceReset},
 	{110, 0, Hardware, "RESET_GPU", "security fault", adviceReset},
@@ -146,7 +145,7 @@ var xidRows = []xidRow{
 	{155, 0, Hardware, "RESET_GPU", "error of an NVLink", adviceCheckLinks},
 	{156, 0, Hardware, "RESET_GPU", "a part of the GPU was taken out of use: a reset makes it so", adviceReset},
 	{158, 0, Hardware, "RESET_GPU", "the GPU did not answer in time", adviceReset},
-	// Asks for a look whether unified memory is in use; CUDA always uses it.
+	// The action applies if unified memory is in use, which with CUDA it always is.
 	{159, 0, Hardware, "CHECK_UVM", "error of the coherent link to the CPU", adviceReset},
 	// Newer than the catalogue's actions.
 	{167, 0, Hardware, "", "PCI Express does not answer", adviceReboot},
@@ -157,7 +156,7 @@ var xidRows = []xidRow{
 	{38, 0, Info, "IGNORE", "the scheduler's firmware was late", adviceWatch},
 	{44, 0, Info, "IGNORE", "the graphics engine met an error while it switched between programs", adviceWatch},
 	{56, 0, Info, "", "error of the display engine", adviceNothing},
-	{63, 0, Info, "IGNORE", "a bad row or page of memory is taken out of use", "reset the GPU when its work has ended, so that the row is replaced"},
+	{63, 0, Info, "IGNORE", "a bad row or page of memory is taken out of use", "reset the GPU once it is idle, to remap the bad memory row"},
 	{66, 67, Info, "IGNORE", "the scheduler's firmware refused an access", adviceWatch},
 	{92, 0, Info, "IGNORE", "many correctable errors of memory", adviceWatch},
 	{93, 0, Info, "IGNORE", "the GPU's own records can be erased no more", adviceWatch},
@@ -167,7 +166,7 @@ var xidRows = []xidRow{
 	{147, 148, Info, "WORKFLOW_NVLINK5_ERR", "error of an NVLink without consequence", adviceWatch},
 	{152, 153, Info, "IGNORE", "error of the deep learning accelerator", adviceWatch},
 	// What it asks for is read as the field Recovery.
-	{154, 0, Info, "XID_154", "the driver asks for another recovery action", "do what the driver asks for"},
+	{154, 0, Info, "XID_154", "the driver asks for another recovery action", "follow the driver's recovery action"},
 	{157, 0, Info, "IGNORE", "a part of the GPU could not be taken out of use", adviceWatch},
 	{160, 0, Info, "IGNORE", "a channel of memory was taken out of use", adviceWatch},
 	{161, 0, Info, "IGNORE", "a channel of memory could not be taken out of use", adviceWatch},
@@ -175,6 +174,6 @@ var xidRows = []xidRow{
 	{166, 0, Info, "", "cryptography of a secure NVLink", adviceWatch},
 	{168, 0, Info, "", "the GPU has less memory than it was made with", adviceWatch},
 	{170, 0, Info, "", "a secure NVLink", adviceWatch},
-	// More words to XID 48, which comes with them.
+	// These accompany XID 48.
 	{171, 172, Info, "", "details of an uncorrectable error of memory", adviceWatch},
 }

@@ -32,9 +32,13 @@ type Process struct {
 	Ticks uint64
 	// Pages is its resident memory.
 	Pages uint64
+	// Start is when it started, in ticks since boot.
+	Start uint64
 
-	parent, group, session int
-	tree                   int
+	// The IDs of its parent, process group and session.
+	Parent, Group, Session int
+
+	tree int
 }
 
 // Table reads processes. It keeps its memory from one scan to the next.
@@ -70,13 +74,13 @@ func (t *Table) treeOf(roots map[int]int, i, depth int) int {
 		return p.tree
 	}
 	p.tree = noTree // ends a cycle, which PIDs that were reused during the scan can form
-	for _, pid := range [...]int{p.PID, p.session, p.group} {
+	for _, pid := range [...]int{p.PID, p.Session, p.Group} {
 		if tree, ok := roots[pid]; ok {
 			p.tree = tree
 			return tree
 		}
 	}
-	if parent, ok := t.byPID[p.parent]; ok && depth < maxDepth {
+	if parent, ok := t.byPID[p.Parent]; ok && depth < maxDepth {
 		p.tree = t.treeOf(roots, parent, depth+1)
 	}
 	return p.tree
@@ -123,6 +127,14 @@ func (t *Table) readStat(pid string) (p Process, ok bool) {
 	return parseStat(t.buf[:n])
 }
 
+// ReadProcess reads one process from the procfs at dir. It reports false if there is no such process.
+func ReadProcess(dir string, pid int) (Process, bool) {
+	t := Table{Dir: dir}
+	p, ok := t.readStat(strconv.Itoa(pid))
+	p.PID = pid
+	return p, ok
+}
+
 // parseStat reads the fields after the name, which is in parentheses and may contain anything. See
 // proc_pid_stat(5) for their numbers.
 func parseStat(text []byte) (p Process, ok bool) {
@@ -144,13 +156,15 @@ func parseStat(text []byte) (p Process, ok bool) {
 		v = max(v, 0)
 		switch field {
 		case 4:
-			p.parent = int(v)
+			p.Parent = int(v)
 		case 5:
-			p.group = int(v)
+			p.Group = int(v)
 		case 6:
-			p.session = int(v)
+			p.Session = int(v)
 		case 14, 15, 16, 17: // utime, stime, cutime, cstime
 			p.Ticks += uint64(v)
+		case 22:
+			p.Start = uint64(v)
 		case 24:
 			p.Pages = uint64(v)
 			return p, true

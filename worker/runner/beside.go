@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// besideVariable marks what was started beside a task, and what that has started:
-// programs of MPI put their processes into groups of their own.
+// besideVariable marks programs started beside a task and their descendants, so that all can be found
+// and killed: MPI launchers put their processes into new process groups.
 const besideVariable = "VOLLEY_EXEC"
 
 const (
@@ -27,7 +27,7 @@ var ErrEnded = errors.New("the task has ended")
 // besideNumber numbers the programs that this process has started beside tasks.
 var besideNumber atomic.Uint64
 
-// Beside is a program to run beside a task.
+// Beside is an extra program that runs in a task's cgroup and directory, as for volley rsh.
 type Beside struct {
 	// Line is for /bin/sh -c. Args, if it is empty, are program and arguments,
 	// found by the PATH of the task.
@@ -43,16 +43,16 @@ type Beside struct {
 
 const besideShell = "/bin/sh"
 
-// BesideControl passes on what comes for a program that RunBeside runs, also before it
-// runs. The zero value is ready for use; all methods may be called from any goroutine.
+// BesideControl forwards signals and stop requests to a program of RunBeside, and queues those that
+// arrive before it runs. The zero value is ready for use, and it is safe for concurrent use.
 type BesideControl struct {
-	mu    sync.Mutex
-	task  *Task // nil: it does not run yet
-	early []syscall.Signal
-	gone  bool
+	mu      sync.Mutex
+	task    *Task // nil: it does not run yet
+	early   []syscall.Signal
+	stopped bool
 }
 
-// Begin says that the program runs: what has come so far is passed on.
+// Begin records that the program runs, and delivers what was queued.
 func (c *BesideControl) Begin(t *Task) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -60,8 +60,8 @@ func (c *BesideControl) Begin(t *Task) {
 	for _, sig := range c.early {
 		t.Signal(sig)
 	}
-	if c.gone {
-		t.Stop(nobodyWaits)
+	if c.stopped {
+		t.Stop(reasonCallerGone)
 	}
 }
 
@@ -80,8 +80,10 @@ func (c *BesideControl) Signal(sig syscall.Signal) {
 func (c *BesideControl) Stop() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.gone = true
+	c.stopped = true
 	if c.task != nil {
-		c.task.Stop(nobodyWaits)
+		c.task.Stop(reasonCallerGone)
 	}
 }
+
+const reasonCallerGone = "nobody waits for it any more"

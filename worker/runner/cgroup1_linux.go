@@ -17,7 +17,7 @@ import (
 type cgroups1 struct {
 	cgroupNames
 	memory, cpu, devices hierarchy
-	open                 unhiddenWarning
+	unhidden             unhiddenWarning
 }
 
 type hierarchy struct {
@@ -32,8 +32,8 @@ func newCgroups1(files cgroupFiles, dirs map[string]string, id string, log *slog
 	if g.memory, err = newHierarchy(files, dirs["memory"], id); err != nil {
 		return nil, fmt.Errorf("cgroup1: memory: %w", err)
 	}
-	// The root of old hierarchies does not bound grandchildren without it;
-	// absent or fixed to 1 elsewhere.
+	// Old kernels need this for limits to apply to nested cgroups. Elsewhere the file is absent or
+	// fixed to 1.
 	_ = files.write(filepath.Join(g.memory.scope, "memory.use_hierarchy"), "1")
 	if dirs["cpu"] == g.memory.base {
 		// Both controllers in one mount: one directory serves both.
@@ -41,14 +41,14 @@ func newCgroups1(files cgroupFiles, dirs map[string]string, id string, log *slog
 	} else if g.cpu, err = newHierarchy(files, dirs["cpu"], id); err != nil {
 		log.Warn("the cpu cgroup is not usable; cpu limits are not enforced", "reason", err)
 	}
-	switch g.open.log = log; dirs["devices"] {
+	switch g.unhidden.log = log; dirs["devices"] {
 	case g.memory.base:
 		g.devices = g.memory
 	case g.cpu.base:
 		g.devices = g.cpu
 	default:
-		// Most machines have no devices to hide: it is said when one has.
-		g.devices, g.open.reason = newHierarchy(files, dirs["devices"], id)
+		// Most machines have no devices to hide, so the error is logged only when a task needs it.
+		g.devices, g.unhidden.reason = newHierarchy(files, dirs["devices"], id)
 	}
 	return g, nil
 }
@@ -98,7 +98,7 @@ func (g *cgroups1) create(l Limits) (cgroup, error) {
 		return c, nil
 	}
 	if g.devices.scope == "" {
-		g.open.warn()
+		g.unhidden.warn()
 		return c, nil
 	}
 	var deny [][2]string
@@ -126,7 +126,7 @@ func (g *cgroups1) close() error {
 type cgroup1 struct {
 	owner  *cgroups1
 	memDir string // empty: no memory limit
-	// dirs of the task, and where the thread goes back to.
+	// dirs are the task's cgroups; bases are those to which the forking thread returns.
 	dirs, bases []string
 }
 
@@ -145,8 +145,8 @@ func (c *cgroup1) makeDir(dir, base string, values [][2]string) error {
 	return nil
 }
 
-// start takes the forking thread into the cgroup and back: a child is born in
-// the cgroup of the thread that forks it. "0" is the thread that writes.
+// start moves the forking thread into the cgroup and back, because a child starts in the cgroup of the
+// thread that forks it. Writing "0" moves the calling thread.
 func (c *cgroup1) start(s *Slot, spec *Spec) (pid int, err error) {
 	files := c.owner.files
 	moved := 0
@@ -161,8 +161,8 @@ func (c *cgroup1) start(s *Slot, spec *Spec) (pid int, err error) {
 	}
 	for _, base := range c.bases[:moved] {
 		if berr := files.write(filepath.Join(base, "tasks"), "0"); berr != nil {
-			// The thread would count against the limits of this task and keep
-			// its cgroup from going; the next start moves it away.
+			// The thread would count against the limits of this task and keep its cgroup from being
+			// removed; the next start moves it away.
 			s.r.log.Error("thread could not leave a task's cgroup", "cgroup", base, "err", berr)
 		}
 	}

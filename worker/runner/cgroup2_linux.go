@@ -31,7 +31,7 @@ type cgroups2 struct {
 	agent, base string
 	// companions are moved with the worker.
 	companions []int
-	open       unhiddenWarning
+	unhidden   unhiddenWarning
 }
 
 func newCgroups2(files cgroupFiles, base, id string, log *slog.Logger, companions ...int) (_ *cgroups2, err error) {
@@ -49,7 +49,7 @@ func newCgroups2(files cgroupFiles, base, id string, log *slog.Logger, companion
 		return nil, fmt.Errorf("cgroup2: %s has no memory controller", base)
 	}
 	g := &cgroups2{cgroupNames: cgroupNames{files: files}, scope: filepath.Join(base, scopeName(id)), companions: companions}
-	g.open.log, g.cpu = log, slices.Contains(have, "cpu")
+	g.unhidden.log, g.cpu = log, slices.Contains(have, "cpu")
 	want := []string{"memory"}
 	if g.cpu {
 		want = append(want, "cpu")
@@ -143,7 +143,8 @@ func (g *cgroups2) create(l Limits) (cgroup, error) {
 	var values [][2]string
 	if l.MemoryBytes > 0 {
 		values = append(values, [2]string{"memory.max", strconv.FormatInt(l.MemoryBytes, 10)})
-		// A limit that swap stretches is none. Absent without swap accounting.
+		// Without this the task could exceed its limit by swapping. The file is absent without swap
+		// accounting.
 		_ = g.files.write(filepath.Join(c.dir, "memory.swap.max"), "0")
 		// All or nothing: a task that lost one process to the limit would
 		// often hang. Absent before Linux 4.19.
@@ -159,7 +160,7 @@ func (g *cgroups2) create(l Limits) (cgroup, error) {
 	}
 	if l.Hidden != "" {
 		if err := hideNodes(c.dir, parseNodes(l.Hidden)); err != nil {
-			g.open.setCause(err)
+			g.unhidden.setCause(err)
 		}
 	}
 	return c, nil

@@ -15,8 +15,7 @@ import (
 	"time"
 )
 
-// cgroupFiles is the part of the file system that cgroups need. The tests have
-// one that behaves like the kernel on an ordinary directory.
+// cgroupFiles is the file system access that cgroups need. Tests substitute a simulation of the kernel.
 type cgroupFiles interface {
 	read(path string) ([]byte, error)
 	// write writes the value with one call, as the kernel wants it.

@@ -23,8 +23,8 @@ func findCgroups(id string, companions []int, log *slog.Logger) (cgroups, error)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errNoCgroups, err)
 	}
-	// Of this thread: the first one, which stands for the process, may be that of a
-	// slot of another Runner, and then is in the cgroup of its task (version 1).
+	// Read this thread's cgroup, not the process's: the main thread may belong to a slot of another
+	// Runner and be in a task's cgroup (v1).
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	self, err := os.ReadFile("/proc/thread-self/cgroup")
@@ -51,8 +51,8 @@ func chooseCgroups(files cgroupFiles, m cgroupMounts, id string, log *slog.Logge
 	return nil, fmt.Errorf("%w: %w; %w", errNoCgroups, err2, err1)
 }
 
-// haveClone3 asks without making a process: the size 0 is refused by a kernel
-// that knows the call.
+// haveClone3 probes for clone3 without creating a process: a kernel that has it rejects size 0 with
+// EINVAL.
 func haveClone3() bool {
 	_, _, e := unix.RawSyscall(unix.SYS_CLONE3, 0, 0, 0)
 	return e == unix.EINVAL
@@ -83,7 +83,7 @@ func (n *cgroupNames) nextName() string {
 	return strconv.FormatUint(n.next, 10)
 }
 
-// remove removes the directory and, while it is at it, older ones.
+// remove removes the directory, and retries earlier removals that failed.
 func (n *cgroupNames) remove(dir string) {
 	err := removeTree(n.files, dir)
 	for try := 0; err != nil && try < 5; try++ {

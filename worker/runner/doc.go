@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package runner runs one task as one process and says how it ended.
+// Package runner runs one task as one process and reports how it ended.
 //
 // # Use
 //
@@ -21,15 +21,15 @@
 //
 // # What a task gets
 //
-// Descriptors 0, 1 and 2 and no other; default signal dispositions and an
-// empty mask; a process group of its own; SIGKILL when the worker dies (Linux;
-// it reaches the task's first process, not what that started, which the next
-// worker ends by [KillStrays]); the limits of its [Spec]. No shell is involved.
+// Descriptors 0, 1 and 2 and no other; default signal dispositions and an empty mask; a process group
+// of its own; SIGKILL when the worker dies (Linux; it reaches the task's first process, not what that
+// started, which the next worker kills with [KillStrays]); the limits of its [Spec]. No shell is
+// involved.
 //
-// Its output goes into pipes that belong to its user, and the thread of the slot copies
-// it: a task may open /dev/stdout again, truncate it or seek in it, and all that was
-// written stays, as in a terminal. What others of the task still write when its first
-// process has ended is waited for as long as it comes, two seconds at most.
+// Its output goes into pipes that belong to its user, and the thread of the slot copies it: a task may
+// open /dev/stdout again, truncate it or seek in it, and all that was written stays, as in a terminal.
+// After the first process has exited, output of the task's other processes is collected while it keeps
+// coming, for at most two seconds.
 //
 // # Order and blocking
 //
@@ -65,18 +65,15 @@
 // also count what is only reserved, and stop every program that maps a large
 // address space up front (CUDA, Java, Go) at once.
 //
-// Device nodes are hidden by the devices controller of version 1, or by a program
-// at the device hook of the task's cgroup of version 2. A mount namespace with
-// its own /dev instead would need one more for each task, and hide nothing from
-// root, who makes the node anew; the cgroup refuses that one too.
+// Device nodes are hidden by the devices controller of version 1, or by a program at the device hook of
+// the task's cgroup of version 2. A mount namespace with its own /dev instead would need one more for
+// each task, and would not stop root, who can recreate the node; the cgroup denies that too.
 //
 // # Accounting
 //
-// Peak memory and CPU time come from the wait (rusage): the task's first
-// process and every descendant that was waited for. Linux counts the memory
-// of the worker at the moment of the fork as the child's own peak, so a peak
-// not above the worker's is taken from samples of the running task, the first
-// after 10 ms, the next ever later: what a task takes in its last third may be
-// missed then. Of shorter tasks it is unknown and reported as 0, unless the
-// task's cgroup knows better.
+// Peak memory and CPU time come from the wait (rusage): the task's first process and every descendant
+// that was waited for. Linux counts the memory of the worker at the moment of the fork as the child's
+// own peak, so a peak not above the worker's is taken from samples of the running task, the first after
+// 10 ms and then at growing intervals, so a peak in the last third of a task may be missed. For shorter
+// tasks the peak is reported as 0 (unknown), unless the task's cgroup has it.
 package runner

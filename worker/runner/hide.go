@@ -13,8 +13,8 @@ import (
 // deviceNode is a character device, as GPUs are.
 type deviceNode struct{ major, minor uint32 }
 
-// HideNodes is Limits.Hidden for the device nodes at the paths; what is no
-// device there, or not there at all, is left out.
+// HideNodes returns the value of Limits.Hidden for the given device nodes. Paths that are missing or
+// not character devices are skipped.
 func HideNodes(paths []string) string {
 	if len(paths) == 0 {
 		return "" // without an allocation: most tasks have none

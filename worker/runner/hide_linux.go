@@ -22,7 +22,7 @@ func nodeAt(path string) (deviceNode, bool) {
 	return deviceNode{unix.Major(st.Rdev), unix.Minor(st.Rdev)}, true
 }
 
-// unhiddenWarning says once that device nodes are not hidden.
+// unhiddenWarning logs once that device nodes cannot be hidden.
 type unhiddenWarning struct {
 	log    *slog.Logger
 	once   sync.Once
@@ -30,18 +30,18 @@ type unhiddenWarning struct {
 	reason error
 }
 
-func (o *unhiddenWarning) setCause(err error) {
-	o.mu.Lock()
-	o.reason = err
-	o.mu.Unlock()
-	o.warn()
+func (w *unhiddenWarning) setCause(err error) {
+	w.mu.Lock()
+	w.reason = err
+	w.mu.Unlock()
+	w.warn()
 }
 
-func (o *unhiddenWarning) warn() {
-	o.once.Do(func() {
-		o.mu.Lock()
-		defer o.mu.Unlock()
-		o.log.Warn("tasks could open GPUs that they were not given: no cgroup can forbid it; they are told which are theirs all the same", "reason", o.reason)
+func (w *unhiddenWarning) warn() {
+	w.once.Do(func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.log.Warn("GPU isolation is not enforced: without a device cgroup, tasks can open GPUs outside CUDA_VISIBLE_DEVICES", "reason", w.reason)
 	})
 }
 
@@ -62,9 +62,8 @@ type bpfInsn struct {
 	imm  int32
 }
 
-// nodeProgram is a program for the device hook of a cgroup that refuses the
-// nodes and permits all else. What it is given is {type and access, major,
-// minor}, 32 bits each.
+// nodeProgram is a program for the device hook of a cgroup that denies the nodes and allows all others.
+// Its input is {type and access, major, minor}, 32 bits each.
 func nodeProgram(nodes []deviceNode) []bpfInsn {
 	const (
 		context = 1 << 4 // register 1, as source
@@ -94,8 +93,8 @@ func nodeProgram(nodes []deviceNode) []bpfInsn {
 // maxHidden keeps the jumps of the program within their 16 bits.
 const maxHidden = 4096
 
-// hideNodes attaches the program to a cgroup of version 2. It goes with the
-// cgroup. Programs above it, as of a service manager, hold beside it.
+// hideNodes attaches the program to a v2 cgroup, with which it is removed. Programs on ancestor
+// cgroups, such as a service manager's, still apply.
 func hideNodes(dir string, nodes []deviceNode) error {
 	if len(nodes) > maxHidden {
 		return fmt.Errorf("%d device nodes are more than %d", len(nodes), maxHidden)

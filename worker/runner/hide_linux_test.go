@@ -60,7 +60,7 @@ func TestHiddenNodes(t *testing.T) {
 	enforced(t, func(t *testing.T, r *Runner) {
 		var log bytes.Buffer
 		if g, ok := r.groups.(*cgroups1); ok {
-			g.open.log = slog.New(slog.NewTextHandler(&log, nil))
+			g.unhidden.log = slog.New(slog.NewTextHandler(&log, nil))
 		}
 		hides := hidesNodes(r)
 		for _, mib := range []int64{0, 256} {
@@ -79,8 +79,8 @@ func TestHiddenNodes(t *testing.T) {
 				t.Errorf("a task from which nothing is hidden opened %q", out)
 			}
 		}
-		if g, ok := r.groups.(*cgroups1); ok && hides == strings.Contains(log.String(), "tasks could open GPUs") {
-			t.Errorf("hidden %v, %q was logged (%v)", hides, log.String(), g.open.reason)
+		if g, ok := r.groups.(*cgroups1); ok && hides == strings.Contains(log.String(), "GPU isolation is not enforced") {
+			t.Errorf("hidden %v, %q was logged (%v)", hides, log.String(), g.unhidden.reason)
 		}
 	})
 }
@@ -129,7 +129,7 @@ func TestHiddenNodesUnified(t *testing.T) {
 	var log bytes.Buffer
 	r := newRunner(t, Options{NoCgroups: true})
 	g := &cgroups2{cgroupNames: cgroupNames{files: files}, scope: scope}
-	g.open.log = slog.New(slog.NewTextHandler(&log, nil))
+	g.unhidden.log = slog.New(slog.NewTextHandler(&log, nil))
 	r.groups = g
 	zero, random := standIns(t)
 	line := "(head -c1 " + zero + " >/dev/null) 2>/dev/null && echo zero; (head -c1 " + random + " >/dev/null) 2>/dev/null && echo random; exit 0"
@@ -141,10 +141,10 @@ func TestHiddenNodesUnified(t *testing.T) {
 		spec := shell(line)
 		spec.Limits.Hidden = HideNodes(tt.hidden)
 		out, res := output(t, r, spec)
-		if g.open.reason != nil {
+		if g.unhidden.reason != nil {
 			// No privilege for programs: said once, and the task runs.
 			tt.want = all
-			if n := strings.Count(log.String(), "tasks could open GPUs"); n != 1 {
+			if n := strings.Count(log.String(), "GPU isolation is not enforced"); n != 1 {
 				t.Errorf("logged %d times: %s", n, log.String())
 			}
 		}
@@ -152,5 +152,5 @@ func TestHiddenNodesUnified(t *testing.T) {
 			t.Errorf("hidden %v: the task opened %q; %+v", tt.hidden, out, res)
 		}
 	}
-	t.Logf("programs at cgroups: %v", g.open.reason)
+	t.Logf("programs at cgroups: %v", g.unhidden.reason)
 }

@@ -4,5 +4,5 @@
 
 package runner
 
-// Nothing could hide it.
+// Device nodes cannot be hidden on this system.
 func nodeAt(string) (deviceNode, bool) { return deviceNode{}, false }

@@ -9,8 +9,8 @@ import (
 	"syscall"
 )
 
-// sampleMemory: a zombie has no memory any more, so the peaks that peakMemory
-// cannot tell are looked at while the task runs.
+// sampleMemory is set because peakMemory cannot see small peaks and a zombie has no memory statistics,
+// so they must be sampled while the task runs.
 const sampleMemory = true
 
 // ownPeak is this process's peak memory in KiB when it was last looked up. It
@@ -34,8 +34,8 @@ func peakMemory(ru *syscall.Rusage) int64 {
 	return ru.Maxrss << 10
 }
 
-// maxLook bounds the processes of a task that one look visits.
-const maxLook = 64
+// maxSampledProcesses bounds the processes of a task that one sample reads.
+const maxSampledProcesses = 64
 
 // treePeak is the largest peak memory, in bytes, among the process and its
 // descendants: what rusage would say. Children of other threads than the first
@@ -44,7 +44,7 @@ func treePeak(pid int) int64 {
 	var buf [4096]byte
 	most := int64(0)
 	queue := []int{pid}
-	for n := 0; n < len(queue) && n < maxLook; n++ {
+	for n := 0; n < len(queue) && n < maxSampledProcesses; n++ {
 		dir := "/proc/" + strconv.Itoa(queue[n])
 		most = max(most, highWater(readProc(dir+"/status", buf[:])))
 		for word := range bytes.FieldsSeq(readProc(dir+"/task/"+strconv.Itoa(queue[n])+"/children", buf[:])) {

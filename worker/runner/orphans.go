@@ -7,9 +7,8 @@ import "sync/atomic"
 // firstThreadFree: see KeepFirstThread.
 var firstThreadFree atomic.Bool
 
-// KeepFirstThread says that nothing of this program forks on the first thread of the
-// process from now on: its main function has pinned itself there, and only waits. Runners
-// that are made after that end what tasks leave running, whatever group or session it is
-// in (Linux): the process becomes the parent of orphans, and the kernel makes them
-// children of the first thread.
+// KeepFirstThread declares that the program will not fork on its main thread, because main has locked
+// itself to it and only waits. On Linux, runners created afterwards kill whatever tasks leave running,
+// in any group or session: the process becomes a subreaper, and the kernel reparents orphans to the
+// main thread.
 func KeepFirstThread() { firstThreadFree.Store(true) }

@@ -14,24 +14,25 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// orphans are what tasks have started and left without a parent: by setsid, nohup or a
-// double fork. They are children of this process's first thread, which has no others.
+// orphans tracks the processes that tasks left without a parent, by setsid, nohup or a double fork.
+// They are children of this process's main thread, which has no others.
 type orphans struct {
-	// children is the list of them, by the kernel. A look at an empty one costs a
-	// microsecond, which is all that a task pays that leaves nothing.
+	// children is the kernel's list of them. Reading it while empty takes a microsecond, which is all
+	// that a well-behaved task pays.
 	children *os.File
 
 	mu sync.Mutex
-	// tasks that run, or whose output is still waited for, by process.
+	// tasks holds the PIDs of tasks that run or whose output is still being collected.
 	tasks map[int]struct{}
-	// sweep is held by who ends orphans.
+	// sweep is held while orphans are being killed.
 	sweep sync.Mutex
 }
 
 // orphanTime bounds how long the end of killed orphans is waited for.
 const orphanTime = time.Second
 
-// adoptOrphans makes this process the parent of orphans; nil: it cannot be, or must not.
+// adoptOrphans makes this process a subreaper. It returns nil if that is unsupported or KeepFirstThread
+// was not called.
 func adoptOrphans() *orphans {
 	if !firstThreadFree.Load() {
 		return nil
@@ -63,7 +64,7 @@ func (o *orphans) begin(t *Task) {
 	o.mu.Unlock()
 }
 
-// end ends what the task has left, and says whether all of it is gone.
+// end kills the task's orphans and reports whether all are gone.
 func (o *orphans) end(t *Task) bool {
 	if o == nil {
 		return true
@@ -74,14 +75,13 @@ func (o *orphans) end(t *Task) bool {
 	if len(o.list()) == 0 {
 		return true
 	}
-	// On a thread that no sandbox keeps from signalling them.
+	// Use another thread: this one's sandbox may forbid signalling them.
 	gone := make(chan bool)
 	go func() { gone <- o.endOwnerless() }()
 	return <-gone
 }
 
-// retryEnd ends orphans that could not be told from those of other tasks before, and
-// takes the status of those that have ended.
+// retryEnd kills orphans whose owner was ambiguous before, and reaps those that have exited.
 func (o *orphans) retryEnd() {
 	if o != nil && len(o.list()) > 0 {
 		o.endOwnerless()
@@ -90,7 +90,7 @@ func (o *orphans) retryEnd() {
 
 // list returns the pids of the orphans.
 func (o *orphans) list() []int {
-	var buf [4096]byte // what does not fit comes when these are gone
+	var buf [4096]byte // the rest is read once these are gone
 	n, err := syscall.Pread(int(o.children.Fd()), buf[:], 0)
 	if err != nil || n <= 0 {
 		return nil
@@ -114,8 +114,8 @@ func (o *orphans) endOwnerless() bool {
 	o.sweep.Lock()
 	defer o.sweep.Unlock()
 	pause := 50 * time.Microsecond
-	// killed have no environment any more that says whose they are; what they had started comes
-	// when they are gone.
+	// Killed processes are remembered because their environment, which names the owner, is gone. Their
+	// children show up once they have exited.
 	killed := map[int]bool{}
 	for deadline := time.Now().Add(orphanTime); ; pause = min(2*pause, 10*time.Millisecond) {
 		left := false
@@ -124,7 +124,7 @@ func (o *orphans) endOwnerless() bool {
 			var ws syscall.WaitStatus
 			if got, err := syscall.Wait4(pid, &ws, syscall.WNOHANG, nil); err != nil || got == pid {
 				delete(killed, pid)
-				left = left || err == nil // what it had started may come now
+				left = left || err == nil // its children may be orphans now
 				continue
 			}
 			if killed[pid] {
@@ -137,7 +137,7 @@ func (o *orphans) endOwnerless() bool {
 			if p, ok := readProcessInfo(pid); !ok || p.ownedBy(owners) {
 				continue
 			}
-			// Only this thread of the process takes its status, so the number is its.
+			// Only this goroutine reaps it, so the PID cannot have been reused.
 			if group, err := syscall.Getpgid(pid); err == nil && group == pid {
 				_ = syscall.Kill(-pid, syscall.SIGKILL)
 			}
@@ -154,7 +154,6 @@ func (o *orphans) endOwnerless() bool {
 	}
 }
 
-// runningTasks are the tasks that run.
 func (o *orphans) runningTasks() []processInfo {
 	o.mu.Lock()
 	pids := make([]int, 0, len(o.tasks))
@@ -173,7 +172,7 @@ func (o *orphans) runningTasks() []processInfo {
 
 // processInfo has what is needed to tell which task a process belongs to.
 type processInfo struct {
-	start uint64 // see stat
+	start uint64 // in ticks since boot
 	// task has the variables that name the task; empty: they cannot be read, since the
 	// process has ended, was started without them, or has written over them.
 	task string
@@ -183,11 +182,11 @@ type processInfo struct {
 var taskVariables = []string{"VOLLEY_JOB_ID=", "VOLLEY_INDEX=", "VOLLEY_LEASE="}
 
 func readProcessInfo(pid int) (processInfo, bool) {
-	st, err := readStat(pid)
-	if err != nil {
+	st, ok := readStat(pid)
+	if !ok {
 		return processInfo{}, false
 	}
-	p := processInfo{start: st.start}
+	p := processInfo{start: st.Start}
 	env, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/environ")
 	if err != nil {
 		return p, true
@@ -207,8 +206,8 @@ func readProcessInfo(pid int) (processInfo, bool) {
 	return p, true
 }
 
-// ownedBy says whether one of the tasks has started the process, or may have: it is not
-// younger, and nothing says that it is another task's.
+// ownedBy reports whether one of the tasks started the process, or may have: the task is at least as
+// old, and the environment does not name another task.
 func (p *processInfo) ownedBy(tasks []processInfo) bool {
 	for i := range tasks {
 		t := &tasks[i]

@@ -4,7 +4,7 @@
 
 package runner
 
-// orphans: the system gives them to its first process.
+// orphans is empty here: the system reparents orphans to init.
 type orphans struct{}
 
 func adoptOrphans() *orphans { return nil }

@@ -13,29 +13,26 @@ import (
 )
 
 const (
-	// pipeChunk is what one read takes of a pipe: all that the kernel keeps in one.
+	// pipeChunk is the size of one read, and the capacity of a pipe.
 	pipeChunk = 64 << 10
-	// firstGather is how long only the end of a new task is waited for. What it has
-	// written stays in the pipes meanwhile: to be woken for it costs a short task more
-	// than all else that is done about its output.
+	// firstGather is how long a new task's output stays in the pipes while only its exit is waited for.
+	// For a short task, waking up for output would cost more than all other output handling.
 	firstGather = 10 * time.Millisecond
-	// nextGather is the same after a little output: it mostly comes in many small writes.
+	// nextGather is the same delay after a small read, since output mostly comes in many small writes.
 	nextGather   = 2 * time.Millisecond
 	littleOutput = pipeChunk / 4
-	// exitPollEvery is how often the end of the task is looked for where the kernel
-	// cannot tell of it.
+	// exitPollEvery is how often the task's exit is polled where there is no pidfd.
 	exitPollEvery = 20 * time.Millisecond
-	// After the end of the task's first process others may be about to finish what it
-	// has written, as in `exec > >(tee log)`. They are waited for until they have closed
-	// the output, or are silent for lingerQuiet, and no longer than lingerMost.
+	// After the first process exits, others may still be flushing its output, as with `exec > >(tee
+	// log)`. They get until they close the output or stay silent for lingerQuiet, and at most
+	// lingerMax.
 	lingerQuiet = 250 * time.Millisecond
-	lingerMost  = 2 * time.Second
+	lingerMax   = 2 * time.Second
 )
 
-// pipes are what a task writes its output to; the thread of its slot copies it to
-// the files. With the files themselves a task could harm what others have written:
-// `echo … > /dev/stderr` truncates a file. A pipe can be opened again, truncated and
-// sought in without harm, as a terminal.
+// pipes carry a task's output, which the slot's thread copies to the files. Given the files directly, a
+// task could destroy earlier output: `echo … > /dev/stderr` truncates a file. Reopening, truncating or
+// seeking a pipe is harmless.
 type pipes struct {
 	streams [2]stream // standard output and error
 	pidFD   int       // becomes readable when the process has ended; -1: the kernel has none
@@ -50,10 +47,10 @@ type stream struct {
 	// nonblocking: readFD has O_NONBLOCK, which is set before the first read.
 	nonblocking bool
 	file        streamFile
-	lent        bool // the file is the caller's
+	borrowed    bool // the file is the caller's
 }
 
-// chown gives the pipes to the task's user, who can open /dev/stdout again then.
+// chown gives the pipes to the task's user, so that it can reopen /dev/stdout.
 func (p *pipes) chown(to *syscall.Credential) error {
 	if p == nil || to == nil {
 		return nil
@@ -86,7 +83,7 @@ func (p *pipes) close() {
 	p.closeWriteEnds()
 	for i := range p.streams {
 		closeFD(&p.streams[i].readFD)
-		if !p.streams[i].lent {
+		if !p.streams[i].borrowed {
 			closeFD(&p.streams[i].file.fd)
 		}
 	}
@@ -103,10 +100,10 @@ func closeFD(fd *int) {
 // isOpen says whether a stream has not reached its end.
 func (p *pipes) isOpen() bool { return p.streams[0].readFD >= 0 || p.streams[1].readFD >= 0 }
 
-// wait blocks until there is something to read, or the process has ended, or for so
-// long; below 0 without end.
+// wait blocks until the process exits, output is readable (if output is set), or most has passed. A
+// negative most means no timeout.
 func (p *pipes) wait(output bool, most time.Duration) (ended bool) {
-	// A descriptor of -1 is passed over.
+	// poll ignores a descriptor of -1.
 	fds := [3]unix.PollFd{{Fd: int32(p.pidFD), Events: unix.POLLIN}, {Fd: -1}, {Fd: -1}}
 	if output {
 		for i := range p.streams {
@@ -121,7 +118,7 @@ func (p *pipes) wait(output bool, most time.Duration) (ended bool) {
 	return err == nil && n > 0 && fds[0].Revents != 0
 }
 
-// copyUntilExit copies until the process has ended, or all have closed both.
+// copyUntilExit copies output until the process exits or both pipes are closed.
 func (p *pipes) copyUntilExit(pid int) {
 	gather := firstGather
 	if p.busy {
@@ -158,7 +155,7 @@ func (p *pipes) copyLateOutput() (stillOpen bool) {
 	if p.isFinished() {
 		return false
 	}
-	for left := lingerMost; ; {
+	for left := lingerMax; ; {
 		for i := range p.streams {
 			for n := 1; n > 0; {
 				n, _ = p.copyOnce(i)
@@ -176,8 +173,8 @@ func (p *pipes) copyLateOutput() (stillOpen bool) {
 	}
 }
 
-// isFinished says that there is nothing to read and nobody writes any more, as with most
-// short tasks, in one call.
+// isFinished reports, with one system call, whether both pipes are empty and closed, as after most
+// short tasks.
 func (p *pipes) isFinished() bool {
 	var fds [2]unix.PollFd
 	for i := range p.streams {
@@ -197,8 +194,8 @@ func (p *pipes) isFinished() bool {
 	return true
 }
 
-// finish copies what was written by now, and says what of it was not kept, and why. A
-// process that cannot be killed may write without end: of that a few pipes are taken.
+// finish drains the pipes and describes any output that was lost. The reads are bounded, because an
+// unkillable process may write for ever.
 func (p *pipes) finish() string {
 	lost, why := int64(0), error(nil)
 	for i := range p.streams {

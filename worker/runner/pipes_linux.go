@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// newPipe makes one that no child inherits but as its own.
+// newPipe returns a close-on-exec pipe.
 func newPipe() (from, to int, err error) {
 	var fds [2]int
 	if err := unix.Pipe2(fds[:], unix.O_CLOEXEC); err != nil {
@@ -17,6 +17,5 @@ func newPipe() (from, to int, err error) {
 	return fds[0], fds[1], nil
 }
 
-// requestPidFD has the next fork store in fd a descriptor that becomes readable when the child
-// ends; -1: the kernel has none (Linux before 5.2).
+// requestPidFD makes the next fork store the child's pidfd in fd, or -1 on Linux before 5.2.
 func (s *Slot) requestPidFD(fd *int) { s.sys.PidFD = fd }

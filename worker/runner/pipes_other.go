@@ -9,7 +9,7 @@ import (
 	"syscall"
 )
 
-// newPipe makes one that no child inherits but as its own.
+// newPipe returns a close-on-exec pipe.
 func newPipe() (from, to int, err error) {
 	var fds [2]int
 	syscall.ForkLock.RLock()
@@ -22,5 +22,5 @@ func newPipe() (from, to int, err error) {
 	return fds[0], fds[1], nil
 }
 
-// requestPidFD: there is no descriptor for the end of a process here.
+// requestPidFD does nothing: this system has no pidfd.
 func (s *Slot) requestPidFD(*int) {}

@@ -29,13 +29,13 @@ func waitExited(pid int) error {
 	}
 }
 
-// hasExited looks whether the child is a zombie, without reaping it.
+// hasExited reports whether the child is a zombie, without reaping it.
 func hasExited(pid int) bool {
 	const pPID = 1
 	var info [16]uint64
 	_, _, e := syscall.Syscall6(syscall.SYS_WAITID, pPID, uintptr(pid),
 		uintptr(unsafe.Pointer(&info)), syscall.WEXITED|syscall.WNOWAIT|syscall.WNOHANG, 0, 0)
-	// The first field is the signal, SIGCHLD, when there is something to tell.
+	// The first field is the signal, SIGCHLD, if the child has exited.
 	return e != 0 && e != syscall.EINTR || e == 0 && uint32(info[0]) != 0
 }
 
@@ -53,11 +53,10 @@ func reap(pid int, ws *syscall.WaitStatus, ru *syscall.Rusage) error {
 	}
 }
 
-// groupGone says whether nothing of the killed process group runs any more.
-// What is left of it has SIGKILL pending and normally needs some hundred
-// microseconds; on a crowded machine it may wait long for a CPU to die on, so it
-// is given up to a second. Signal 0 harms nobody should the id
-// be in use again, which costs a false straggler at worst.
+// groupGone says whether nothing of the killed process group runs any more. What is left of it has
+// SIGKILL pending and normally needs some hundred microseconds; on a crowded machine it may wait long
+// for a CPU to die on, so it is given up to a second. If the ID has been reused, signal 0 is harmless
+// and at worst reports a false straggler.
 func groupGone(pgid int) bool {
 	pause := 50 * time.Microsecond
 	for deadline := time.Now().Add(time.Second); ; pause = min(2*pause, 10*time.Millisecond) {

@@ -18,8 +18,8 @@ func newSysProcAttr() syscall.SysProcAttr {
 	return syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }
 
-// closeOnExecAll keeps descriptors that the worker inherited from its tasks;
-// those that Go opened are marked already.
+// closeOnExecAll marks inherited descriptors close-on-exec, so that tasks do not get them. Those that
+// Go opens are marked already.
 func closeOnExecAll() {
 	if unix.CloseRange(3, ^uint(0), unix.CLOSE_RANGE_CLOEXEC) == nil {
 		return
@@ -68,7 +68,7 @@ func onlyZombies(pgid int) bool {
 	return true
 }
 
-// othersRun says whether a process of the group runs whose first one has ended and is not reaped.
+// othersRun reports whether the group has a live process besides its exited, unreaped leader.
 func othersRun(pgid int) bool { return !onlyZombies(pgid) }
 
 // startWithRlimit starts the program stopped at its first instruction, sets
@@ -80,7 +80,7 @@ func (s *Slot) startWithRlimit(spec *Spec) (int, error) {
 	pid, err := forkExec(spec.Path, spec.Args, &s.attr)
 	s.sys.Ptrace = false
 	if errors.Is(err, syscall.EPERM) {
-		// Tracing is forbidden (Yama, seccomp): the moment is the lesser evil.
+		// Tracing is forbidden (Yama, seccomp): accept the short window without a limit.
 		if pid, err = forkExec(spec.Path, spec.Args, &s.attr); err != nil {
 			return 0, err
 		}

@@ -27,15 +27,15 @@ func clearSignalMask() {}
 // peakMemory is in bytes here, and of the child alone.
 func peakMemory(ru *syscall.Rusage) int64 { return ru.Maxrss }
 
-// sampleMemory: peakMemory knows.
+// sampleMemory is not needed: peakMemory is exact here.
 const sampleMemory = false
 
 func treePeak(int) int64 { return 0 }
 
-// onlyZombies: process 1 of these systems reaps.
+// onlyZombies is never true here, because init reaps orphans.
 func onlyZombies(int) bool { return false }
 
-// othersRun is not known here: what a script runs ends with it.
+// othersRun cannot be determined here, so a script's children get no grace period of their own.
 func othersRun(int) bool { return false }
 
 func (s *Slot) startWithRlimit(*Spec) (int, error) { return 0, errors.ErrUnsupported }

@@ -25,11 +25,10 @@ type Options struct {
 	// NoCgroups keeps the runner from using cgroups. Default: they are used
 	// where they are writable and a task has limits.
 	NoCgroups bool
-	// Companions are other processes that may be moved with this one where it
-	// has to make room in its cgroup: version 2 gives limits only to groups
-	// beside which no process is.
+	// Companions are processes to move along with this one if it must leave its cgroup: v2 enables
+	// controllers for children only if the parent has no processes.
 	Companions []int
-	// Logger gets what the operator should know. Default: discarded.
+	// Logger receives messages for the operator. Default: discarded.
 	Logger *slog.Logger
 }
 
@@ -55,8 +54,8 @@ type Runner struct {
 	groups  cgroups // nil: none writable
 	rlimits bool    // memory limits by rlimit can be set
 
-	// noGroups is why there are no cgroups; warned of with the first task
-	// that has limits, since most have none and the rest do not care.
+	// noGroups is why cgroups are unusable. It is logged at the first task with limits, since most
+	// tasks have none.
 	noGroups error
 	warn     sync.Once
 	warnOpen sync.Once // of device nodes
@@ -94,9 +93,9 @@ func New(opts Options) (*Runner, error) {
 	}
 	closeOnExecAll()
 	r := &Runner{log: log, null: null, nullFD: int(null.Fd()), rlimits: haveRlimits, ignored: make(chan os.Signal, 1), sampler: newMemorySampler(), orphans: adoptOrphans()}
-	// A worker under nohup ignores SIGHUP, one in the background of a script
-	// ignores SIGINT, and exec hands an ignored signal down. A handler does
-	// not: to the worker a full channel is the same as ignoring.
+	// A worker under nohup ignores SIGHUP, one in the background of a script ignores SIGINT, and tasks
+	// would inherit that. A handler is not inherited, and with a channel that nobody reads it has the
+	// same effect for the worker.
 	for _, sig := range []os.Signal{syscall.SIGHUP, syscall.SIGINT} {
 		if signal.Ignored(sig) {
 			signal.Notify(r.ignored, sig)
@@ -117,8 +116,8 @@ func New(opts Options) (*Runner, error) {
 	return r, nil
 }
 
-// Enforcement says by what memory and CPU limits are enforced: "cgroup2",
-// "cgroup1", "rlimit" or "none".
+// Enforcement names the mechanism that enforces memory and CPU limits: "cgroup2", "cgroup1", "rlimit"
+// or "none".
 func (r *Runner) Enforcement() string {
 	switch {
 	case r.groups != nil:
@@ -136,7 +135,7 @@ func (r *Runner) warnNoGroups(l Limits) {
 	}
 	if l.Hidden != "" {
 		r.warnOpen.Do(func() {
-			r.log.Warn("tasks could open GPUs that they were not given: no cgroup can forbid it; they are told which are theirs all the same", "reason", r.noGroups)
+			r.log.Warn("GPU isolation is not enforced: without a device cgroup, tasks can open GPUs outside CUDA_VISIBLE_DEVICES", "reason", r.noGroups)
 		})
 		if l.Hidden = ""; l == (Limits{}) {
 			return
@@ -169,8 +168,7 @@ func (r *Runner) Close() error {
 	if r.groups != nil {
 		err = r.groups.close()
 	}
-	// The handlers that replace an inherited "ignore" stay: taking them away
-	// would hand SIGHUP's default, death, to the worker.
+	// The signal handlers from New stay: without them SIGHUP would kill the worker.
 	if cerr := r.null.Close(); err == nil {
 		err = cerr
 	}

@@ -107,7 +107,7 @@ func (s *Slot) Start(spec *Spec) (*Task, error) {
 		t.mu.Unlock()
 	}
 	if sampleMemory {
-		// Nobody else has the task yet.
+		// No lock is needed: the task is not shared yet.
 		t.samplePause, t.nextSample = firstSample, t.startedAt.Add(firstSample)
 		s.current.Store(t)
 		t.slot = s
@@ -154,7 +154,7 @@ func (s *Slot) openPipes(spec *Spec) (*pipes, error) {
 	p.pidFD = -1
 	for i := range p.streams {
 		st := &p.streams[i]
-		st.readFD, st.writeFD, st.file.fd, st.nonblocking, st.lent = -1, -1, -1, false, false
+		st.readFD, st.writeFD, st.file.fd, st.nonblocking, st.borrowed = -1, -1, -1, false, false
 	}
 	for i, fd := range [2]int{spec.Stdout, spec.Stderr} {
 		if fd == 0 {
@@ -162,7 +162,7 @@ func (s *Slot) openPipes(spec *Spec) (*pipes, error) {
 		}
 		st := &p.streams[i]
 		var err error
-		if st.lent = spec.BorrowOutput; !st.lent {
+		if st.borrowed = spec.BorrowOutput; !st.borrowed {
 			if fd, err = unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 3); err != nil {
 				p.close()
 				return nil, os.NewSyscallError("fcntl", err)

@@ -31,7 +31,7 @@ type Limits struct {
 	// MemoryBytes bounds the memory of all processes of the task together,
 	// page cache included; beyond it the task is killed.
 	MemoryBytes int64
-	// Group: a cgroup even without limits, by which all of the task is killed.
+	// Group requests a cgroup even without limits, so that all the task's processes can be killed.
 	Group bool
 	// Hidden are device nodes that the task cannot open, whatever its user may:
 	// see HideNodes. Where no cgroup can forbid it they stay open, which is
@@ -56,11 +56,11 @@ type Spec struct {
 	// with a file it could harm what others have written there. 0: /dev/null. The
 	// caller keeps its own copies of all three.
 	Stdout, Stderr int
-	// BorrowOutput: Stdout and Stderr stay open until Wait has returned, which spares the slot
-	// copies of its own.
+	// BorrowOutput promises that Stdout and Stderr stay open until Wait returns, so the slot need not
+	// duplicate them.
 	BorrowOutput bool
-	// MaxOutput is how much is kept of each of the two: the beginning, and 256 KiB
-	// of the end, or a quarter of it. The task runs on. 0: all.
+	// MaxOutput limits the bytes kept of each stream. Beyond it the task runs on, and the head is kept
+	// plus a tail of 256 KiB or a quarter of the limit, whichever is less. 0: no limit.
 	MaxOutput int64
 	Limits    Limits
 	// Timeout is the longest time from the start of the process to its end.
@@ -69,23 +69,20 @@ type Spec struct {
 	// Grace is the time between SIGTERM and SIGKILL. 0: DefaultGrace; below
 	// 0: SIGKILL at once.
 	Grace time.Duration
-	// Host: others may be run beside the task, see Runner.RunBeside. It has a
-	// cgroup where there are any, limits or not.
+	// Host allows Runner.RunBeside for this task. It then gets a cgroup, if any is available, even
+	// without limits.
 	Host bool
 	// Confine, if set, is where the task runs. It belongs to the slot.
 	Confine Confinement
-	// Shown are files and directories of the machine that the task may read although
-	// Confine gives it other ones of that name.
+	// Shown are host paths that the task may read although Confine would hide them.
 	Shown []string
 }
 
-// Confinement changes the thread of a slot for the fork of a task: what a child
-// inherits from the thread need not be set up in the child, which costs a
-// program between fork and exec.
+// Confinement prepares a slot's thread for the fork of a task. What the child inherits from the thread
+// needs no helper program between fork and exec.
 type Confinement interface {
-	// Enter is called on the slot's thread before the fork, with what the task
-	// is about to get, and may change it, and with Spec.Shown. After an error
-	// the task is not started, nor Leave called.
+	// Enter is called on the slot's thread before the fork, with Spec.Shown and the task's attributes,
+	// which it may change. After an error the task is not started and Leave is not called.
 	Enter(attr *syscall.ProcAttr, shown []string) error
 	// Leave undoes Enter after the fork.
 	Leave(attr *syscall.ProcAttr)

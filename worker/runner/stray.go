@@ -26,14 +26,13 @@ type Stray struct {
 	Mark string
 }
 
-// strayStall is how long beyond its time one look at a process may take.
+// strayStall is how long KillStrays waits for a blocked read of /proc after its context has ended.
 const strayStall = 500 * time.Millisecond
 
-// KillStrays sends SIGKILL to every process that was started with one of the
-// marks ("NAME=value") in its environment, looks again, and goes on until none
-// is left or ctx ends; it looks at least once. It spares this process, what it descends from and what
-// descends from it: a worker that is started by a task of its predecessor must
-// not end itself.
+// KillStrays sends SIGKILL to every process that was started with one of the marks ("NAME=value") in
+// its environment, and repeats until none is left or ctx ends, scanning at least once. It spares this
+// process, what it descends from and what descends from it: a worker that is started by a task of its
+// predecessor must not end itself.
 //
 // The environment is that of the program's start, so a process is found
 // whatever group, session or parent it has now; not one that was started with
@@ -43,7 +42,7 @@ const strayStall = 500 * time.Millisecond
 // start.
 func KillStrays(ctx context.Context, marks []string) (Strays, error) {
 	if !canKillStrays {
-		return Strays{}, fmt.Errorf("runner: look for processes of an ended worker: %w", errors.ErrUnsupported)
+		return Strays{}, fmt.Errorf("runner: find processes left by a previous worker: %w", errors.ErrUnsupported)
 	}
 	if len(marks) == 0 {
 		return Strays{}, nil
@@ -52,10 +51,9 @@ func KillStrays(ctx context.Context, marks []string) (Strays, error) {
 		found Strays
 		err   error
 	}
-	// Reading an environment waits for the process's memory map, for ever when
-	// its holder hangs in the kernel. A start that hangs with it would be worse
-	// than a process that lives on; what the goroutine kills later is marked
-	// all the same.
+	// Reading an environment takes the process's mmap lock, and blocks for ever if the holder hangs in
+	// the kernel. A surviving process is better than a worker that cannot start. Whatever the goroutine
+	// kills later still carries a mark.
 	ended := make(chan outcome, 1)
 	var at atomic.Int64
 	go func() {
@@ -73,6 +71,6 @@ func KillStrays(ctx context.Context, marks []string) (Strays, error) {
 	case o := <-ended:
 		return o.found, o.err
 	case <-stall.C:
-		return Strays{}, fmt.Errorf("runner: look for processes of an ended worker: process %d does not let its environment be read", at.Load())
+		return Strays{}, fmt.Errorf("runner: find processes left by a previous worker: reading the environment of process %d hangs", at.Load())
 	}
 }

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/volley-batch/volley/worker/proctree"
 )
 
 const canKillStrays = true
@@ -32,8 +34,7 @@ type strayKiller struct {
 	buf     bytes.Buffer
 }
 
-// processID names a process for good: the kernel gives a number again, but not
-// at the same tick of its clock.
+// processID identifies a process uniquely: the kernel reuses PIDs, but not within one clock tick.
 type processID struct {
 	pid   int
 	start uint64
@@ -47,31 +48,31 @@ func newStrayKiller(marks []string, at *atomic.Int64) *strayKiller {
 	h := &strayKiller{marks: marks, at: at, self: os.Getpid(), ancestors: make(map[int]bool), killed: make(map[processID]bool)}
 	for pid := h.self; pid > 0 && !h.ancestors[pid]; {
 		h.ancestors[pid] = true
-		st, err := readStat(pid)
-		if err != nil {
+		st, ok := readStat(pid)
+		if !ok {
 			break // of a namespace that is not seen from here
 		}
-		pid = st.parent
+		pid = st.Parent
 	}
 	return h
 }
 
-func (h *strayKiller) run(ctx context.Context) (Strays, error) {
+func (k *strayKiller) run(ctx context.Context) (Strays, error) {
 	pause := time.NewTimer(0)
 	defer pause.Stop()
 	quiet := 0
 	for wait := time.Millisecond; ; wait = min(2*wait, 50*time.Millisecond) {
-		left, dying, again, err := h.killMarked()
+		left, dying, again, err := k.killMarked()
 		if err != nil {
 			return Strays{}, err
 		}
 		if quiet++; again {
 			quiet = 0
 		}
-		// A process that is just replacing its program shows no environment, so
-		// one quiet look is not the end.
+		// A process that is just replacing its program shows no environment, so one empty scan is not
+		// enough.
 		if quiet == 2 || ctx.Err() != nil {
-			return Strays{Killed: len(h.killed) - dying, Left: left}, nil
+			return Strays{Killed: len(k.killed) - dying, Left: left}, nil
 		}
 		// They are still there for as long as the kernel takes to free their
 		// memory. After ctx, one more pass says what is left.
@@ -83,10 +84,10 @@ func (h *strayKiller) run(ctx context.Context) (Strays, error) {
 	}
 }
 
-// killMarked looks once at every process and kills the marked ones. Of those that are
-// left, dying have been sent SIGKILL. again: another look is due, since one of
-// them is dying, or has ended by itself and may have started another.
-func (h *strayKiller) killMarked() (left []Stray, dying int, again bool, err error) {
+// killMarked scans all processes once and kills the marked ones. dying counts those in left that were
+// sent SIGKILL. again requests another scan, because a process is dying, or exited by itself and may
+// have forked.
+func (k *strayKiller) killMarked() (left []Stray, dying int, again bool, err error) {
 	dir, err := os.Open("/proc")
 	if err != nil {
 		return nil, 0, false, fmt.Errorf("runner: list processes: %w", err)
@@ -103,12 +104,12 @@ func (h *strayKiller) killMarked() (left []Stray, dying int, again bool, err err
 		if err != nil {
 			continue
 		}
-		h.at.Store(int64(pid))
-		mark := h.markOf(pid)
-		if mark == "" || h.isRelative(pid) {
+		k.at.Store(int64(pid))
+		mark := k.markOf(pid)
+		if mark == "" || k.isRelative(pid) {
 			continue
 		}
-		switch err := h.kill(pid); {
+		switch err := k.kill(pid); {
 		case err == nil:
 			left = append(left, Stray{pid, mark})
 			dying++
@@ -125,18 +126,18 @@ func (h *strayKiller) killMarked() (left []Stray, dying int, again bool, err err
 // markOf returns the mark in the environment of the process. A process that has
 // ended, also one that nobody has waited for, has none; nor has one that may
 // not be looked at.
-func (h *strayKiller) markOf(pid int) string {
+func (k *strayKiller) markOf(pid int) string {
 	f, err := os.Open("/proc/" + strconv.Itoa(pid) + "/environ")
 	if err != nil {
 		return ""
 	}
-	h.buf.Reset()
-	_, err = io.Copy(&h.buf, f)
+	k.buf.Reset()
+	_, err = io.Copy(&k.buf, f)
 	if cerr := f.Close(); err != nil || cerr != nil {
 		return ""
 	}
-	for item := range bytes.SplitSeq(h.buf.Bytes(), []byte{0}) {
-		for _, m := range h.marks {
+	for item := range bytes.SplitSeq(k.buf.Bytes(), []byte{0}) {
+		for _, m := range k.marks {
 			if string(item) == m {
 				return m
 			}
@@ -146,17 +147,17 @@ func (h *strayKiller) markOf(pid int) string {
 }
 
 // isRelative says whether the process is this one, an ancestor, or a descendant.
-func (h *strayKiller) isRelative(pid int) bool {
-	if h.ancestors[pid] {
+func (k *strayKiller) isRelative(pid int) bool {
+	if k.ancestors[pid] {
 		return true
 	}
 	// Parents may change meanwhile, so the way up has to have an end.
 	for range 1000 {
-		st, err := readStat(pid)
-		if err != nil {
+		st, ok := readStat(pid)
+		if !ok {
 			return false
 		}
-		if pid = st.parent; pid == h.self {
+		if pid = st.Parent; pid == k.self {
 			return true
 		}
 		if pid <= 1 {
@@ -166,16 +167,16 @@ func (h *strayKiller) isRelative(pid int) bool {
 	return false
 }
 
-// kill kills the process if it is a marked one. Between a look at /proc and a
-// signal, the number may have passed to another process; so the process is held
-// first, looked at, and killed as what is held.
-func (h *strayKiller) kill(pid int) error {
-	before, err := readStat(pid)
-	if err != nil {
+// kill kills the process if it is marked. The PID could be reused between the check and the signal, so
+// both go through a pidfd.
+func (k *strayKiller) kill(pid int) error {
+	before, ok := readStat(pid)
+	if !ok {
 		return unix.ESRCH
 	}
 	fd := -1
-	if !h.noPidfd {
+	var err error
+	if !k.noPidfd {
 		fd, err = unix.PidfdOpen(pid, 0)
 		switch {
 		case err == nil:
@@ -183,57 +184,27 @@ func (h *strayKiller) kill(pid int) error {
 		case errors.Is(err, unix.ESRCH):
 			return err
 		default: // Linux before 5.3, a sandbox, no descriptor left
-			h.noPidfd, fd = true, -1
+			k.noPidfd, fd = true, -1
 		}
 	}
-	if h.markOf(pid) == "" {
+	if k.markOf(pid) == "" {
 		return unix.ESRCH
 	}
 	if fd >= 0 {
 		err = unix.PidfdSendSignal(fd, unix.SIGKILL, nil, 0)
 	} else {
-		// Without a descriptor, what was looked at must be as old as before:
-		// numbers are not given again within the instant that is left.
-		after, serr := readStat(pid)
-		if serr != nil || after.start != before.start {
+		// Without a pidfd, verify that the start time is unchanged. The remaining window is too short
+		// for PID reuse.
+		after, ok := readStat(pid)
+		if !ok || after.Start != before.Start {
 			return unix.ESRCH
 		}
 		err = syscall.Kill(pid, syscall.SIGKILL)
 	}
 	if err == nil {
-		h.killed[processID{pid, before.start}] = true
+		k.killed[processID{pid, before.Start}] = true
 	}
 	return err
 }
 
-// procStat is what /proc/PID/stat says.
-type procStat struct {
-	parent int
-	start  uint64 // ticks since the boot
-}
-
-func readStat(pid int) (procStat, error) {
-	b, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
-	if err != nil {
-		return procStat{}, err
-	}
-	return parseStat(b)
-}
-
-// parseStat reads "pid (name) state ppid …". The name may hold anything, blanks
-// and ")" too.
-func parseStat(b []byte) (st procStat, err error) {
-	const parentField, startField = 4, 22
-	i := bytes.LastIndexByte(b, ')')
-	fields := bytes.Fields(b[i+1:])
-	if i < 0 || len(fields) < startField-2 {
-		return procStat{}, fmt.Errorf("runner: status of a process: %q", b)
-	}
-	if st.parent, err = strconv.Atoi(string(fields[parentField-3])); err == nil {
-		st.start, err = strconv.ParseUint(string(fields[startField-3]), 10, 64)
-	}
-	if err != nil {
-		return procStat{}, fmt.Errorf("runner: status of a process: %w", err)
-	}
-	return st, nil
-}
+func readStat(pid int) (proctree.Process, bool) { return proctree.ReadProcess("/proc", pid) }

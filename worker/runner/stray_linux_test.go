@@ -215,28 +215,10 @@ func TestKillStraysWithoutMarks(t *testing.T) {
 	}
 }
 
-func TestParseStat(t *testing.T) {
+func TestReadStat(t *testing.T) {
 	t.Parallel()
-	const tail = " 7 7 0 -1 4194304 0 0 0 0 0 0 0 0 20 0 1 0 987654 0 0 18446744073709551615"
-	for _, tc := range []struct {
-		in   string
-		want procStat
-		bad  bool
-	}{
-		{in: "7 (sh) S 3" + tail, want: procStat{3, 987654}},
-		{in: "7 (a ) R 9 (b) S 3" + tail, want: procStat{3, 987654}},
-		{in: "7 (sh) S 3", bad: true},
-		{in: "7 (sh) S x" + tail, bad: true},
-		{in: "7 sh S 3" + tail, bad: true},
-		{in: "", bad: true},
-	} {
-		got, err := parseStat([]byte(tc.in))
-		if got != tc.want || (err != nil) != tc.bad {
-			t.Errorf("%q: %+v, %v", tc.in, got, err)
-		}
-	}
-	if st, err := readStat(os.Getpid()); err != nil || st.parent != os.Getppid() || st.start == 0 {
-		t.Errorf("this process: %+v, %v", st, err)
+	if st, ok := readStat(os.Getpid()); !ok || st.Parent != os.Getppid() || st.Start == 0 {
+		t.Errorf("this process: %+v, %v", st, ok)
 	}
 }
 

@@ -9,17 +9,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxTail is how much of the end of a stream is kept that is longer than it may be:
-// why a program has failed is mostly in its last lines.
+// maxTail is how much of the end of an oversized stream is kept, since the last lines usually explain a
+// failure.
 const maxTail = 256 << 10
 
-// streamFile writes a stream to its file, of a long one the beginning and the end.
+// streamFile writes an output stream to its file, keeping only head and tail of an oversized one.
 type streamFile struct {
 	fd       int
 	limit    int64 // of the stream; 0: none
 	headLeft int64 // bytes of the beginning that may still be written, when there is a limit
-	// tail is a ring with the last of what goes beyond: tailStart is its oldest byte once it
-	// is full.
+	// tail is a ring buffer of the latest bytes beyond the head. Once it is full, tailStart is its
+	// oldest byte.
 	tail      []byte
 	tailStart int
 	dropped   int64
@@ -28,58 +28,58 @@ type streamFile struct {
 	err  error
 }
 
-func (r *streamFile) begin(fd int, limit int64) {
-	*r = streamFile{fd: fd, limit: limit, headLeft: limit - tailSize(limit), tail: r.tail[:0]}
+func (f *streamFile) begin(fd int, limit int64) {
+	*f = streamFile{fd: fd, limit: limit, headLeft: limit - tailSize(limit), tail: f.tail[:0]}
 }
 
 func tailSize(limit int64) int64 { return min(maxTail, limit/4) }
 
-func (r *streamFile) write(b []byte) {
-	if r.limit == 0 {
-		r.writeFile(b)
+func (f *streamFile) write(b []byte) {
+	if f.limit == 0 {
+		f.writeFile(b)
 		return
 	}
-	n := min(int64(len(b)), r.headLeft)
-	r.writeFile(b[:n])
-	r.headLeft -= n
+	n := min(int64(len(b)), f.headLeft)
+	f.writeFile(b[:n])
+	f.headLeft -= n
 	b = b[n:]
-	size := int(tailSize(r.limit))
-	if n := min(len(b), size-len(r.tail)); n > 0 {
-		r.tail = append(r.tail, b[:n]...)
+	size := int(tailSize(f.limit))
+	if n := min(len(b), size-len(f.tail)); n > 0 {
+		f.tail = append(f.tail, b[:n]...)
 		b = b[n:]
 	}
 	if len(b) == 0 {
 		return
 	}
-	if r.dropped == 0 {
-		r.writeNotice("\n[volley: the output is longer than %d bytes. What follows is left out, but for its end]\n", r.limit)
+	if f.dropped == 0 {
+		f.writeNotice("\n[volley: the output is longer than %d bytes. What follows is left out, but for its end]\n", f.limit)
 	}
-	r.dropped += int64(len(b))
+	f.dropped += int64(len(b))
 	if len(b) > size {
 		b = b[len(b)-size:]
 	}
 	for len(b) > 0 {
-		n := copy(r.tail[r.tailStart:], b)
-		r.tailStart = (r.tailStart + n) % size
+		n := copy(f.tail[f.tailStart:], b)
+		f.tailStart = (f.tailStart + n) % size
 		b = b[n:]
 	}
 }
 
-func (r *streamFile) writeNotice(format string, args ...any) {
-	r.writeFile(fmt.Appendf(nil, format, args...))
+func (f *streamFile) writeNotice(format string, args ...any) {
+	f.writeFile(fmt.Appendf(nil, format, args...))
 }
 
-// writeFile appends to the file. What it does not take, on a full disk, is lost: the task
-// must not stand still for it.
-func (r *streamFile) writeFile(b []byte) {
+// writeFile appends to the file. On an error such as a full disk the bytes are dropped, so that the
+// task does not block.
+func (f *streamFile) writeFile(b []byte) {
 	for len(b) > 0 {
-		n, err := unix.Write(r.fd, b)
+		n, err := unix.Write(f.fd, b)
 		if errors.Is(err, unix.EINTR) {
 			continue
 		}
 		if err != nil {
-			r.lost += int64(len(b))
-			r.err = err
+			f.lost += int64(len(b))
+			f.err = err
 			return
 		}
 		b = b[n:]
@@ -87,14 +87,14 @@ func (r *streamFile) writeFile(b []byte) {
 }
 
 // end writes the end of a stream that was too long, and says what was lost.
-func (r *streamFile) end() (lost int64, why error) {
-	if r.dropped > 0 {
-		r.writeNotice("[volley: %d bytes are left out here]\n", r.dropped)
+func (f *streamFile) end() (lost int64, why error) {
+	if f.dropped > 0 {
+		f.writeNotice("[volley: %d bytes are left out here]\n", f.dropped)
 	}
-	r.writeFile(r.tail[r.tailStart:])
-	r.writeFile(r.tail[:r.tailStart])
-	if cap(r.tail) > 0 {
-		r.tail = nil // few tasks need it
+	f.writeFile(f.tail[f.tailStart:])
+	f.writeFile(f.tail[:f.tailStart])
+	if cap(f.tail) > 0 {
+		f.tail = nil // few tasks need it
 	}
-	return r.lost, r.err
+	return f.lost, f.err
 }

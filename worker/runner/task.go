@@ -23,11 +23,11 @@ type Task struct {
 	startedAt time.Time
 	grace     time.Duration
 
-	// besides counts what runs beside it until that is gone.
+	// besides counts the programs that run beside the task.
 	besides sync.WaitGroup
 
 	mu sync.Mutex
-	// Of a task with Spec.Host: what was started beside it, and what that gets.
+	// With Spec.Host: the programs beside the task, and their environment and directory.
 	beside map[*Task]struct{}
 	env    []string
 	dir    string
@@ -40,7 +40,7 @@ type Task struct {
 	sampledPeak int64
 	nextSample  time.Time
 	samplePause time.Duration
-	// What the first stop said; it decides the Result.
+	// The outcome and reason of the first stop, which determine the Result.
 	stopOutcome volleyv1.Outcome
 	stopReason  string
 }
@@ -99,7 +99,7 @@ func (t *Task) stop(outcome volleyv1.Outcome, reason string) {
 		return
 	}
 	_ = syscall.Kill(-t.pid, syscall.SIGTERM)
-	// A stopped process takes SIGTERM only when it goes on.
+	// A stopped process handles SIGTERM only after SIGCONT.
 	_ = syscall.Kill(-t.pid, syscall.SIGCONT)
 	for b := range t.beside {
 		b.Stop(reason)
@@ -125,9 +125,9 @@ func (t *Task) killLocked() {
 	}
 }
 
-// awaitGroup blocks while processes of a task that was told to stop use their grace, whose first
-// process has ended: the shell that runs a script ends at once, and the program in it saves.
-// killed: the grace was too short for them.
+// awaitGroup lets the other processes of a stopped task use the grace period after the first has
+// exited: a wrapper shell exits at once while its program still saves. killed reports that the grace
+// period ran out.
 func (t *Task) awaitGroup() (killed bool) {
 	waited := false
 	for pause := time.Millisecond; ; pause = min(2*pause, 50*time.Millisecond) {

@@ -9,12 +9,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Beside is where programs run that are started beside the task of a slot: as the
-// same user, with the same files.
+// Beside confines a program that runs beside a slot's task, with the same user and file system.
 type Beside struct{ slot *Slot }
 
-// Enter implements runner.Confinement. The environment is that of the task, which
-// has been made one for its user already.
+// Enter implements runner.Confinement. The environment is that of the task, which is already adapted to
+// its user.
 func (b *Beside) Enter(attr *syscall.ProcAttr, _ []string) error {
 	t := b.slot
 	if t.box.opts.User.None {
@@ -29,8 +28,8 @@ func (b *Beside) Enter(attr *syscall.ProcAttr, _ []string) error {
 	return nil
 }
 
-// Leave implements runner.Confinement. Should the thread not come back, it ends
-// with its goroutine, and opens nothing until then.
+// Leave implements runner.Confinement. If the thread cannot return to the worker's namespace, it opens
+// nothing more and ends with its goroutine.
 func (b *Beside) Leave(attr *syscall.ProcAttr) {
 	attr.Sys.Credential = nil
 	if b.slot.ns != nil {

@@ -53,9 +53,9 @@ func chownTree(dir string, id identity) error {
 	return give(".") // last: its owner shows that the whole tree is done
 }
 
-// makePrivate gives a working directory to the user and closes it to others, with
-// all that the worker has put there. One that is the user's already was given to a
-// task before, with what is in it: the worker gives what it adds the same owner.
+// makePrivate chowns a working directory with its content to the user, and closes it to others. One
+// that the user already owns is skipped: the worker gives files that it adds later the directory's
+// owner.
 func makePrivate(dir string, id identity) error {
 	fd, err := unix.Open(dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -89,8 +89,8 @@ func chownDir(f *os.File, id identity) error {
 	return nil
 }
 
-// chownParents gives the directories between a working directory and one in it,
-// which the worker has made for that.
+// chownParents chowns the directories between a working directory and a subdirectory, which the worker
+// created.
 func chownParents(dir, in string, id identity) error {
 	name, err := filepath.Rel(dir, in)
 	if err != nil {

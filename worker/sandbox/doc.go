@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package sandbox keeps tasks from the worker, from each other, and from the
-// credentials of the machine.
+// Package sandbox isolates tasks from the worker, from each other, and from the machine's credentials.
 //
 //	s, err := sandbox.Open(sandbox.Options{Home: dir, Work: work, Visible: []string{work, sockets}, ReadOnly: []string{blobs}})
 //	in, err := s.Slot(n)             // in the slot's goroutine, of runner.Go, after runner.NewSlot
@@ -9,36 +8,31 @@
 //
 // # How
 //
-// No program runs between fork and exec, and no daemon beside the tasks. What
-// a child inherits from the thread that forks it is set up once for the thread
-// of each slot; per task there is left: two changes of the mount namespace, two
-// looks at directories for temporary files, and three calls in the child that
-// change its user: /bin/true takes 1.1 times as long. A helper that sets all of it up
-// and executes the task would cost every task the start of a program, 6 ms. Namespaces made by the clone itself
-// would copy all mounts for each task, and still need the helper for what is
-// mounted in them.
+// There is no helper program and no daemon. Whatever a child inherits from the forking thread is set up
+// once per slot. Each task then costs two mount namespace switches, two checks of temporary
+// directories, and three calls in the child to change its user: /bin/true takes 1.1 times as long. A
+// helper program would add 6 ms to every task. Creating namespaces in the clone would copy all mounts
+// for each task, and still need a helper for the mounting.
 //
 // # Layers
 //
 // A worker that is root on Linux has all of them:
 //
-//   - user: each slot has a user and a group id of its own, of a block of 1024
-//     that the worker takes for as long as it lives, and no other groups. So
-//     tasks cannot signal, trace or read each other or the worker.
-//     Working directories that the worker made belong to the task, closed to
-//     others. With files, below, the user has a name, volley-task: ssh refuses one that is
-//     not in /etc/passwd, of which slots have a copy from their start. With one account for all tasks, those are kept from the worker
-//     alone, and from each other's processes by Landlock.
+//   - user: each slot has its own UID and GID, from a block of 1024 that the worker holds while it
+//     runs, and no supplementary groups. So tasks cannot signal, trace or read each other or the
+//     worker. Working directories that the worker creates belong to the task and are closed to others.
+//     With the files layer the user is named volley-task in the slot's copy of /etc/passwd, taken at
+//     its start, because ssh refuses unknown users. With one account for all tasks, they are isolated
+//     only from the worker, and by Landlock from each other's processes.
 //   - no-new-privileges: setuid programs and file capabilities give nothing.
-//   - files: a mount namespace with an own /tmp and /var/tmp (on the worker's
-//     disk), an own /dev/shm, emptied before each task, with what a job names of the
-//     machine's (runner.Spec.Shown), to be read only; and nothing in the
-//     worker's data directory but what tasks use, with its usual path. Where a
-//     directory above it is closed to the task's user, that is covered.
+//   - files: a mount namespace with private /tmp and /var/tmp (on the worker's disk) and /dev/shm,
+//     emptied before each task. Host paths there that a job names (runner.Spec.Shown) are mounted
+//     read-only. Of the worker's data directory only what tasks use is visible, at its usual path. A
+//     parent directory that is closed to the task's user is covered by an empty one.
 //   - processes: a Landlock domain for each slot (Linux 6.12, with the fix of
 //     6.15): signals, tracing and abstract sockets end there.
-//   - forks: RLIMIT_NPROC, counted for the user id, so for the task. It is set
-//     on the worker's process, whence children have it; root is not bound by it.
+//   - forks: RLIMIT_NPROC, counted for the user id, so for the task. It is set on the worker's process,
+//     from which children inherit it; root is not bound by it.
 //   - metadata: policy routing rules for the user ids, for the services of the
 //     large clouds. Name servers at the same address stay reachable. The rules
 //     outlive the worker.
@@ -52,23 +46,22 @@
 // namespaces would help there, but a thread of a running Go process cannot
 // enter one, and many systems forbid them to users.
 //
-// Other systems than Linux have no layer. What does not hold is logged once by
-// Open and said by States; nothing is left out silently.
+// Systems other than Linux have no layer. Open logs each layer that is not in effect, and States
+// reports it.
 //
-// # Not kept in
+// # Limits
 //
 // Tasks of one job share the user of the slot, one after the other: what a task
 // leaves running lives on into the next task of the same job in this slot, and
 // is killed before a task of another job (VOLLEY_JOB_ID) starts there. Disk space
 // is not bounded. System V shared memory outlives a task.
 //
-// A job cannot ask for less than the worker's flags give.
+// A job cannot weaken the isolation that the worker's flags set.
 //
 // # Blocking, threads
 //
-// Slot pins its goroutine to the thread for good: it must end, not go on with
-// other work. The first thread of the process is refused; runner.Go never gives
-// it. Enter blocks while it removes what the last task has left. Open,
-// Slot, Enter and Close end processes of the worker's block of user ids, and of
-// no others, whoever started them.
+// Slot locks its goroutine to the thread permanently, so the goroutine must exit afterwards. The main
+// thread is refused; runner.Go never uses it. Enter blocks while it removes the last task's files.
+// Open, Slot, Enter and Close kill every process with a UID of the worker's block, whoever started it,
+// and no others.
 package sandbox

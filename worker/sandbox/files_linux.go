@@ -92,9 +92,8 @@ type layout struct {
 	tmp string
 }
 
-// dirsToCover are the directories that are covered by an empty one: the home of the
-// worker, or what above it the user may not pass anyway, with the places of the
-// visible directories that lie behind such a barrier.
+// dirsToCover returns the directories to hide under an empty tmpfs: the worker's home, and the topmost
+// parent of the home or of a visible directory that the user may not traverse.
 func (l *layout) dirsToCover() ([]string, error) {
 	var covers []string
 	add := func(dir string) {
@@ -157,7 +156,7 @@ func (l *layout) buildHere(covers []string) (_ *namespace, err error) {
 	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
 		return nil, os.NewSyscallError("unshare mounts", err)
 	}
-	// What the machine mounts later is seen; nothing goes the other way.
+	// Later host mounts propagate in; nothing propagates out.
 	if err := mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
 		return nil, err
 	}
@@ -176,18 +175,18 @@ func (l *layout) buildHere(covers []string) (_ *namespace, err error) {
 		bindings = append(bindings, binding{dir, fd, slices.Contains(l.readOnly, dir)})
 	}
 	l.bindAccounts()
-	w := &namespace{tmp: &scratch{}, shm: &scratch{}, machine: make(map[string]*os.File)}
+	w := &namespace{tmp: &scratch{}, shm: &scratch{}, hostDirs: make(map[string]*os.File)}
 	defer func() {
 		if err != nil {
 			w.tmp.close()
 			w.shm.close()
-			w.closeMachine()
+			w.closeHostDirs()
 		}
 	}()
 	if w.tmp.dir, err = os.Open(l.tmp); err != nil {
 		return nil, err
 	}
-	// Not our umask, nor that of whoever made it.
+	// The mode must not depend on the umask.
 	if err := w.tmp.dir.Chmod(0o1777); err != nil {
 		return nil, err
 	}
@@ -231,7 +230,7 @@ func (l *layout) mountPrivate(w *namespace) (err error) {
 		if err != nil {
 			return err
 		}
-		w.machine[dir] = f
+		w.hostDirs[dir] = f
 		if err := bind(int(w.tmp.dir.Fd()), dir, false); err != nil {
 			return err
 		}
@@ -239,7 +238,7 @@ func (l *layout) mountPrivate(w *namespace) (err error) {
 	if _, err := os.Stat(shmDir); errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
-	// Half of the memory at most, as everywhere.
+	// The size is the tmpfs default: half of the memory.
 	if err := mount("volley", shmDir, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, "mode=1777"); err != nil {
 		return err
 	}
@@ -247,9 +246,8 @@ func (l *layout) mountPrivate(w *namespace) (err error) {
 	return err
 }
 
-// bindAccounts adds the user and the group of a slot to the lists of the machine, as its
-// tasks see them. ssh, sudo and Python's getpass refuse a user that is in no list. Where it
-// cannot be done, as on a full disk, tasks go without.
+// bindAccounts adds the slot's user and group to its view of /etc/passwd and /etc/group, because ssh,
+// sudo and Python's getpass refuse unknown users. Failures, as on a full disk, are ignored.
 func (l *layout) bindAccounts() {
 	for _, f := range []struct {
 		path, line string
@@ -260,7 +258,7 @@ func (l *layout) bindAccounts() {
 	} {
 		b, err := os.ReadFile(f.path)
 		if err != nil || bytes.Contains(b, fmt.Appendf(nil, ":x:%d:", f.id)) {
-			continue // the machine has none, or knows it
+			continue // no such file, or the ID is listed already
 		}
 		if n := len(b); n > 0 && b[n-1] != '\n' {
 			b = append(b, '\n')
@@ -323,8 +321,8 @@ func mount(source, target, kind string, flags uintptr, data string) error {
 	return nil
 }
 
-// sameRoot says whether coming back to a mount namespace comes back to this
-// root directory: not when the worker was started by chroot.
+// sameRoot checks that returning to the mount namespace restores the current root directory, which it
+// does not after chroot.
 func sameRoot(ns *os.File) error {
 	var before, after unix.Stat_t
 	if err := unix.Stat("/", &before); err != nil {

@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// destination is where credentials of the machine are to be had.
+// destination is a metadata service that hands out the machine's credentials.
 type destination struct {
 	addr  string
 	ports []uint16 // tcp; none: all of it
@@ -28,8 +28,8 @@ var destinations = []destination{
 	{addr: "168.63.129.16", ports: []uint16{80, 32526}}, // Azure's name server, too
 }
 
-// IsMetadata reports whether an address is kept from tasks, unless AllowMetadata says
-// otherwise: whoever connects for them has to ask.
+// IsMetadata reports whether an address is blocked for tasks unless AllowMetadata is set. Code that
+// connects on behalf of a task must check it.
 func IsMetadata(at netip.AddrPort) bool {
 	return slices.ContainsFunc(destinations, func(d destination) bool {
 		return at.Addr().Unmap() == netip.MustParseAddr(d.addr) &&

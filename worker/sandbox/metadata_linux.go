@@ -12,18 +12,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Priorities of the rules: behind that of the local table, which is 0, and
-// before those by which others route.
+// Rule priorities: after the local table (0) and before other routing rules.
 const (
-	priorityAllow    = 5 // goes on behind the others
+	priorityAllow    = 5 // jumps to priorityResume
 	priorityProhibit = 6
-	priorityBehind   = 7 // does nothing: where to go on
+	priorityResume   = 7 // a no-op as the jump target
 )
 
-// routingRule is a routing policy rule: it holds for a range of user ids, is looked at
-// for each route and not for each packet, and needs nobody who watches. A rule
-// of a packet filter would do as well, but there are several of them, and each
-// may be flushed by whoever thinks that it is theirs.
+// routingRule is a policy routing rule for a range of UIDs. It is evaluated per route rather than per
+// packet, and needs no daemon. A packet filter would work too, but there are several kinds, and other
+// software flushes their rules.
 type routingRule struct {
 	addr     netip.Addr
 	all      bool // every address of its family
@@ -38,7 +36,7 @@ type routingRule struct {
 func metadataRules(first, last uint32) []routingRule {
 	var out []routingRule
 	for _, a := range []netip.Addr{netip.IPv4Unspecified(), netip.IPv6Unspecified()} {
-		out = append(out, routingRule{addr: a, all: true, priority: priorityBehind, action: unix.FR_ACT_NOP, first: first, last: last})
+		out = append(out, routingRule{addr: a, all: true, priority: priorityResume, action: unix.FR_ACT_NOP, first: first, last: last})
 	}
 	for _, d := range destinations {
 		base := routingRule{addr: netip.MustParseAddr(d.addr), priority: priorityProhibit, action: unix.FR_ACT_PROHIBIT, first: first, last: last}
@@ -61,9 +59,8 @@ func metadataRules(first, last uint32) []routingRule {
 	return out
 }
 
-// blockMetadata makes the metadata services unreachable for the user ids. The
-// rules stay when the worker ends: they say something of ids that only tasks
-// have, and a worker that was killed must not leave its tasks with less.
+// blockMetadata makes the metadata services unreachable for the user ids. The rules stay when the
+// worker ends: they affect only task UIDs, and tasks that outlive a killed worker must stay blocked.
 func blockMetadata(first, last uint32) error {
 	return changeRules(first, last, unix.RTM_NEWRULE, unix.NLM_F_CREATE|unix.NLM_F_EXCL, unix.EEXIST)
 }
@@ -182,7 +179,7 @@ func (r routingRule) message(kind, flags uint16) []byte {
 		m = appendAttribute(m, unix.FRA_DST, r.addr.AsSlice())
 	}
 	if r.action == unix.FR_ACT_GOTO {
-		m = appendAttribute(m, unix.FRA_GOTO, binary.NativeEndian.AppendUint32(nil, priorityBehind))
+		m = appendAttribute(m, unix.FRA_GOTO, binary.NativeEndian.AppendUint32(nil, priorityResume))
 	}
 	m = appendAttribute(m, unix.FRA_PRIORITY, binary.NativeEndian.AppendUint32(nil, r.priority))
 	ids := binary.NativeEndian.AppendUint32(nil, r.first)

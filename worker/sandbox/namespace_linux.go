@@ -17,43 +17,43 @@ type namespace struct {
 	file *os.File
 	tmp  *scratch
 	shm  *scratch
-	// machine are /tmp and /var/tmp of the machine, which are covered here, by path.
-	machine map[string]*os.File
-	shown   []string // see Slot.bindShown
+	// hostDirs are /tmp and /var/tmp of the machine, which are covered here, by path.
+	hostDirs map[string]*os.File
+	shown    []string // see Slot.bindShown
 }
 
-func (w *namespace) close() {
-	w.tmp.close()
-	w.shm.close()
-	w.closeMachine()
-	_ = w.file.Close() // the last reference: the kernel takes the mounts away
+func (ns *namespace) close() {
+	ns.tmp.close()
+	ns.shm.close()
+	ns.closeHostDirs()
+	_ = ns.file.Close() // the last reference: the kernel takes the mounts away
 }
 
-func (w *namespace) closeMachine() {
-	for _, f := range w.machine {
+func (ns *namespace) closeHostDirs() {
+	for _, f := range ns.hostDirs {
 		_ = f.Close() // only read
 	}
 }
 
 // makeMountPoint makes the directory on which something is mounted. In a private directory
 // it is exempt from wiping.
-func (w *namespace) makeMountPoint(dir string) error {
+func (ns *namespace) makeMountPoint(dir string) error {
 	if p := privateDirOf(dir); p != "" && dir != p {
 		name, _, _ := strings.Cut(strings.TrimPrefix(dir, p+"/"), "/")
-		s := w.tmp
+		s := ns.tmp
 		if p == shmDir {
-			s = w.shm
+			s = ns.shm
 		}
 		s.keep = append(s.keep, name)
 	}
 	return mkdirAllPublic(dir)
 }
 
-func (w *namespace) bindReadOnly(path string, id identity, home string) error {
+func (ns *namespace) bindReadOnly(path string, id identity, home string) error {
 	if within(path, home) || within(home, path) {
 		return errors.New("the worker's own files are there")
 	}
-	fd, isDir, err := w.openAsUser(path, id)
+	fd, isDir, err := ns.openAsUser(path, id)
 	if err != nil {
 		return err
 	}
@@ -67,9 +67,9 @@ func (w *namespace) bindReadOnly(path string, id identity, home string) error {
 // openAsUser opens a path below the machine's own /tmp as the user of the task could: the mount must
 // not lead past a directory that is closed to others. It follows no links, which anybody may have
 // put there.
-func (w *namespace) openAsUser(path string, id identity) (fd int, isDir bool, err error) {
+func (ns *namespace) openAsUser(path string, id identity) (fd int, isDir bool, err error) {
 	place := privateDirOf(path)
-	machine := w.machine[place]
+	machine := ns.hostDirs[place]
 	if machine == nil {
 		return 0, false, errors.New("its files are in memory")
 	}

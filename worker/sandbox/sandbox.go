@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// Layer is one of the things that keep a task in.
+// Layer is one isolation mechanism.
 type Layer string
 
 // The layers, in the order in which they are reported.
@@ -46,13 +46,13 @@ type Options struct {
 	// Work is the directory below which tasks have working directories of
 	// their own; those become the task's. Empty: none.
 	Work string
-	// User says as whom tasks run; see ParseUser.
+	// User is the user that tasks run as; see ParseUser.
 	User User
 	// AllowMetadata leaves the metadata services reachable.
 	AllowMetadata bool
 	// MaxProcesses bounds the processes and threads of a task. Default: 4096.
 	MaxProcesses int
-	// Logger gets what the operator should know. Default: discarded.
+	// Logger receives messages for the operator. Default: discarded.
 	Logger *slog.Logger `json:"-"`
 
 	// uidLocks is where blocks of user ids are taken. Default: /run/volley/task-uids.
@@ -100,8 +100,8 @@ func (o Options) String() string {
 // ParseOptions reads what String has written.
 func ParseOptions(s string) (Options, error) {
 	d := json.NewDecoder(strings.NewReader(s))
-	// A newer worker may ask an older program for what it does not know; to
-	// leave that out would be to keep tasks in less than was asked for.
+	// A newer worker may pass options that an older supervisor does not know. Ignoring them would
+	// silently weaken isolation.
 	d.DisallowUnknownFields()
 	var o Options
 	if err := d.Decode(&o); err != nil {
@@ -114,7 +114,7 @@ func ParseOptions(s string) (Options, error) {
 type LayerState struct {
 	Layer Layer
 	On    bool
-	// Note is what holds, or why it does not.
+	// Note gives details, or the reason why the layer is off.
 	Note string
 }
 
@@ -179,10 +179,10 @@ func (s states) list() States {
 func (s States) log(log *slog.Logger) {
 	for _, l := range s {
 		if !l.On {
-			log.Warn("tasks are not kept from everything", "layer", string(l.Layer), "reason", l.Note)
+			log.Warn("a sandbox layer is not in effect", "layer", string(l.Layer), "reason", l.Note)
 		}
 	}
-	log.Info("sandbox of tasks", "holds", s.String())
+	log.Info("task sandbox", "layers", s.String())
 }
 
 func loggerOrDiscard(log *slog.Logger) *slog.Logger {

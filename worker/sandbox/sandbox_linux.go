@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Sandbox keeps the tasks of one worker in. Safe for concurrent use.
+// Sandbox isolates the tasks of one worker. It is safe for concurrent use.
 type Sandbox struct {
 	opts   Options
 	log    *slog.Logger
@@ -32,9 +32,9 @@ type Sandbox struct {
 	vars          [numVars]variable
 }
 
-// Open finds out what this machine permits, takes the user ids, and logs once
-// what does not hold. It fails where what was asked for by name cannot be had,
-// or where tasks could not reach their own directories.
+// Open probes what the machine supports, reserves the UIDs, and logs the layers that are not in effect.
+// It fails if an explicitly requested user is unavailable, or if tasks could not reach their own
+// directories.
 func Open(opts Options) (_ *Sandbox, err error) {
 	if opts.MaxProcesses == 0 {
 		opts.MaxProcesses = defaultMaxProcesses
@@ -53,7 +53,7 @@ func Open(opts Options) (_ *Sandbox, err error) {
 			st.off(l, "switched off")
 		}
 		s.states = st.list()
-		s.log.Warn("tasks are not kept from the worker's files and processes, nor from each other: they run without a sandbox")
+		s.log.Warn("tasks run without a sandbox: they are not isolated from the worker or from each other")
 		return s, nil
 	}
 	defer func() {
@@ -108,7 +108,7 @@ func (s *Sandbox) free() {
 	}
 }
 
-// openUser decides as whom tasks run.
+// openUser chooses the user that tasks run as.
 func (s *Sandbox) openUser(st states) error {
 	u := s.opts.User
 	reason := ""
@@ -148,13 +148,13 @@ func (s *Sandbox) openUser(st states) error {
 		s.block = block
 		st.on(LayerUser, "%d-%d", block.first, block.last)
 	} else {
-		st.on(LayerUser, "%d, one for all tasks: they are kept from the worker, not from each other's files", u.First)
+		st.on(LayerUser, "%d, one for all tasks: they are isolated from the worker, but not from each other's files", u.First)
 	}
 	s.opts.User, s.switchesUser = u, true
 	return nil
 }
 
-// identity is as whom the tasks of a slot run.
+// identity returns the user and groups of a slot's tasks.
 func (s *Sandbox) identity(n int) (identity, error) {
 	if !s.opts.User.PerSlot() {
 		return identity{s.opts.User.First, s.opts.User.GID, s.opts.User.Groups}, nil
@@ -163,7 +163,7 @@ func (s *Sandbox) identity(n int) (identity, error) {
 	return identity{uid: uid, gid: uid}, err
 }
 
-// uids are those that tasks of this worker may have.
+// uids returns the range of UIDs of this worker's tasks.
 func (s *Sandbox) uids() (first, last uint32) {
 	if s.opts.User.PerSlot() {
 		return s.block.first, s.block.last
@@ -194,7 +194,7 @@ func (s *Sandbox) isVisible(dir string) bool {
 	return false
 }
 
-// openFiles tries the file system of a slot once.
+// openFiles checks that a slot's mount namespace can be built.
 func (s *Sandbox) openFiles(st states) error {
 	err := errors.New("tasks run as the worker's user, who could undo it")
 	if s.switchesUser {
@@ -219,7 +219,7 @@ func (s *Sandbox) openFiles(st states) error {
 			return fmt.Errorf("sandbox: %w", berr)
 		}
 		if at != "" {
-			return fmt.Errorf("sandbox: tasks of user %d cannot reach %s, since %s is closed to others, and a file system of their own cannot be had (%w); name another data directory, or --task-user none", id.uid, dir, at, err)
+			return fmt.Errorf("sandbox: tasks of user %d cannot reach %s, since %s is closed to others, and mount namespaces are unavailable (%w); name another data directory, or --task-user none", id.uid, dir, at, err)
 		}
 	}
 	return nil
@@ -282,7 +282,7 @@ func (s *Sandbox) openForks(st states) {
 
 func (s *Sandbox) openMetadata(st states) {
 	if !s.switchesUser {
-		what := "routes can be told apart by user only, and tasks have the worker's"
+		what := "blocking is by user, and tasks run as the worker's"
 		if s.opts.AllowMetadata {
 			what = "allowed"
 		}
@@ -291,7 +291,7 @@ func (s *Sandbox) openMetadata(st states) {
 	}
 	first, last := s.uids()
 	if s.opts.AllowMetadata {
-		// An error here means that there is nothing in the way.
+		// An error means that there was no rule to remove.
 		if err := allowMetadata(first, last); err != nil {
 			s.log.Debug("no routing rules to remove", "error", err)
 		}
@@ -345,8 +345,8 @@ func (s *Sandbox) variables(t *Slot) [numVars]string {
 	return vars
 }
 
-// openDirs makes the directories that tasks use passable for their users, and
-// lists them to nobody: a file of inputs is protected by its name, its digest.
+// openDirs lets task users traverse the shared directories but not list them: an input file is
+// protected by its name, which is its digest.
 func (s *Sandbox) openDirs() error {
 	for _, dir := range slices.Concat(s.opts.Visible, s.opts.ReadOnly) {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -432,9 +432,8 @@ func (s *Sandbox) pinThread() error {
 	return enterScope()
 }
 
-// Protect keeps processes of the same user, tasks of a worker that is not root,
-// from tracing this process and from reading its memory and its environment.
-// The process leaves no core dump any more.
+// Protect prevents processes of the same user, such as the tasks of a non-root worker, from tracing
+// this process or reading its memory and environment. It also disables core dumps.
 func Protect() error {
 	return os.NewSyscallError("prctl dumpable", unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0))
 }

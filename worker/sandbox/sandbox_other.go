@@ -11,11 +11,10 @@ import (
 	"syscall"
 )
 
-// Sandbox keeps the tasks of one worker in: on this system, it does not.
+// Sandbox does nothing on this system.
 type Sandbox struct{ states States }
 
-// Open logs that nothing holds. It fails where a task user was asked for by
-// name.
+// Open logs that no layer is in effect. It fails if a task user was requested explicitly.
 func Open(opts Options) (*Sandbox, error) {
 	if err := opts.Validate(); err != nil {
 		return nil, err

@@ -18,9 +18,8 @@ type scratch struct {
 	dir *os.File // nil: there is none
 	// keep are the names of mount points, which stay.
 	keep []string
-	// stamp is from when it was empty. The modification time is set back, so
-	// that no later change has the same; who sets it again changes the time of
-	// the change of attributes.
+	// stamp is the directory's status when it was last empty. Its mtime is set back, so that any later
+	// change differs; a task that forges the mtime changes the ctime.
 	stamp unix.Stat_t
 	clean bool
 }
@@ -61,7 +60,7 @@ func (s *scratch) wipe() error {
 	}
 	mod := unix.NsecToTimeval(time.Now().Add(-stampAge).UnixNano())
 	if err := unix.Futimes(int(s.dir.Fd()), []unix.Timeval{mod, mod}); err != nil {
-		return nil // it is looked into each time
+		return nil // without a stamp it is listed before every task
 	}
 	s.clean = unix.Fstat(int(s.dir.Fd()), &s.stamp) == nil
 	return nil

@@ -8,9 +8,9 @@ import (
 	"syscall"
 )
 
-// PathToShow is what a task has to be shown to see a file of the machine: the directory that it is
-// in, or the file alone where that is /tmp itself, or has the worker's home in it. Empty: tasks see
-// it anyway.
+// PathToShow returns the path that must be in runner.Spec.Shown for a task to see a host file: the
+// file's directory, or the file alone if that directory is /tmp itself or contains the worker's home.
+// It is empty if tasks see the file anyway.
 func PathToShow(path, home string) string {
 	place, dir := privateDirOf(path), filepath.Dir(path)
 	switch {
@@ -23,8 +23,8 @@ func PathToShow(path, home string) string {
 	}
 }
 
-// Unreadable says why a task whose directory has this owner cannot read a file of the machine;
-// empty: it can, by what the permissions say.
+// Unreadable explains why a task whose directory has this owner cannot read a host file. It is empty if
+// the permissions allow it.
 func (o *Options) Unreadable(path string, owner os.FileInfo) string {
 	st, ok := owner.Sys().(*syscall.Stat_t)
 	if !ok || int(st.Uid) == os.Geteuid() {

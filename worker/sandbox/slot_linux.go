@@ -39,7 +39,8 @@ const (
 	// checkpointVariable has the directory that an earlier attempt has left, restored by the
 	// worker: the files in it are the task's.
 	checkpointVariable = "VOLLEY_CHECKPOINT_DIR="
-	// ranksVariable has that of all ranks of a multi-node job, with the one above in it.
+	// ranksVariable names the checkpoint directory of all ranks of a multi-node job, which contains the
+	// one above.
 	ranksVariable = "VOLLEY_CHECKPOINT_RANKS="
 )
 
@@ -101,8 +102,8 @@ func (t *Slot) chownSocket(path string) error {
 	return os.Lchown(path, int(t.id.uid), int(t.id.gid))
 }
 
-// switchJob kills what tasks of the last job have left, wherever it has hidden: it
-// would be of the same user as the next one's.
+// switchJob kills all processes left by the previous job's tasks, which would otherwise share a user
+// with the next job.
 func (t *Slot) switchJob(job string) error {
 	if job == t.lastJob {
 		return nil
@@ -207,9 +208,9 @@ func (t *Slot) Close() error {
 	return errors.Join(err, os.RemoveAll(t.tmpDir))
 }
 
-// bindShown binds what the machine has at the paths to the same ones of the slot, to be read only, in
-// place of what the last task was shown. It is called in the slot's mount namespace. What cannot
-// be shown is not there: see Unreadable.
+// bindShown mounts the given host paths read-only at the same paths in the slot, replacing those of the
+// last task. The thread must be in the slot's mount namespace. Paths that cannot be mounted are
+// skipped: see Unreadable.
 func (t *Slot) bindShown(paths []string) {
 	w := t.ns
 	for _, path := range w.shown {

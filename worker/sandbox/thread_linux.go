@@ -20,8 +20,8 @@ func onThread(f func() error) error {
 		// Never unlocked: the thread ends with the goroutine.
 		runtime.LockOSThread()
 		if unix.Gettid() == unix.Getpid() {
-			// The first thread never ends, and what it looks like is what
-			// /proc/PID shows of the process. Held here, it is not the next.
+			// The main thread never exits, and /proc/PID shows its state. Keeping it locked here makes
+			// the next goroutine get another thread.
 			done <- onThread(f)
 			runtime.UnlockOSThread()
 			return
@@ -42,7 +42,7 @@ const (
 	scopesOfSandbox = unix.LANDLOCK_SCOPE_SIGNAL | unix.LANDLOCK_SCOPE_ABSTRACT_UNIX_SOCKET
 )
 
-// haveScopes says why processes cannot be kept from signalling each other.
+// haveScopes returns an error if Landlock cannot restrict signals on this kernel.
 func haveScopes() error {
 	abi, _, e := unix.Syscall(unix.SYS_LANDLOCK_CREATE_RULESET, 0, 0, unix.LANDLOCK_CREATE_RULESET_VERSION)
 	if e != 0 {
@@ -105,9 +105,8 @@ func capabilities() (data [2]unix.CapUserData, err error) {
 	return data, nil
 }
 
-// killAll sends SIGKILL to every process of the user id, and to nothing else.
-// The kernel takes them all at once: a process that forks meanwhile does not
-// escape, as it would if they were looked for.
+// killAll sends SIGKILL to every process of the user id, and to nothing else. The kernel signals them
+// atomically, so a process cannot escape by forking, as it could from a scan of /proc.
 //
 // It borrows the identity for a moment: with the user id as effective one and
 // no capability, kill(-1) reaches the processes of that user alone. The real id

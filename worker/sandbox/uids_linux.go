@@ -17,21 +17,19 @@ import (
 // have by default.
 const blockSize = 1024
 
-// Ranges of the default, the first that the system maps. systemd's table of
-// user ids calls 1879048192 and on unused; the second are ids of services that
-// exist only while they run, which is all that a user namespace of 65536 ids
-// leaves.
+// defaultRanges are tried in order; the first that the user namespace maps is used. systemd lists
+// 1879048192 and up as unused. The second is its range for dynamic users, the only one left in a
+// namespace of 65536 IDs.
 var defaultRanges = [][2]uint32{{1879048192, 1879048192 + 65535}, {61184, 65519}}
 
-// uidBlock are the user ids of one worker: those of slots from first on, the
-// last one for nobody.
+// uidBlock is the UID range of one worker. Slots count up from first; last stays unused.
 type uidBlock struct {
 	first, last uint32
 	lock        *os.File
 }
 
-// lockUIDBlock finds a block of the range that no other worker of this machine
-// has. The lock goes with the process.
+// lockUIDBlock finds a block of the range that no other worker of this machine has. The lock is
+// released when the process exits.
 func lockUIDBlock(dir string, first, last uint32) (uidBlock, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return uidBlock{}, fmt.Errorf("sandbox: user ids: %w", err)
@@ -55,8 +53,8 @@ func lockUIDBlock(dir string, first, last uint32) (uidBlock, error) {
 	return uidBlock{}, fmt.Errorf("sandbox: other workers of this machine have all user ids from %d to %d; name another range", first, last)
 }
 
-// unusedUID is a user id that no process has: one before the range would be
-// somebody's.
+// unusedUID returns a UID that no process has. It is inside the block, because one outside could be in
+// use.
 func (u uidBlock) unusedUID() uint32 { return u.last }
 
 // uidOfSlot is the user id of a slot.

@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// User says as whom tasks run. The zero value is the default: ids of their own
-// where the worker is root, the worker's own user elsewhere.
+// User is the user that tasks run as. The zero value is the default: ids of their own where the worker
+// is root, the worker's own user elsewhere.
 type User struct {
 	// None: as the worker, and without the other layers.
 	None bool
@@ -31,7 +31,7 @@ type User struct {
 // maxUID leaves out -1, which stands for "no change".
 const maxUID = 1<<32 - 2
 
-// PerSlot says that every slot has a user id of its own.
+// PerSlot reports whether every slot has its own UID.
 func (u User) PerSlot() bool { return u.Last > u.First }
 
 // ParseUser reads "auto" (or nothing), "none", the name of an account, a user
@@ -59,7 +59,7 @@ func ParseUser(s string) (User, error) {
 		return User{}, fmt.Errorf("task-user %q: %w; want an account of this machine, a user id, FIRST-LAST, auto or none", s, err)
 	}
 	if account.First == 0 {
-		return User{}, fmt.Errorf("task-user %q: is root, from whom nothing can be kept; use none to mean it", s)
+		return User{}, fmt.Errorf("task-user %q: is root, which cannot be sandboxed; use none to run without a sandbox", s)
 	}
 	return account, nil
 }

@@ -16,8 +16,7 @@ import (
 const (
 	azureName   = "/metadata/instance/compute/name?api-version=2021-02-01&format=text"
 	azureEvents = "/metadata/scheduledevents?api-version=2020-07-01"
-	// Azure begins to schedule events for a machine when it first asks, and answers
-	// only then: after up to two minutes.
+	// Azure enables scheduled events at a machine's first request, which can take up to two minutes.
 	azureFirstTimeout = 130 * time.Second
 )
 
@@ -28,7 +27,7 @@ type azure struct {
 	interval time.Duration
 	log      *slog.Logger
 	detected bool
-	// When an event was first seen under way; its time is told no more then.
+	// begun is when each started event was first seen; Azure no longer gives its time then.
 	begun map[string]time.Time
 }
 
@@ -42,11 +41,11 @@ func newAzure(cfg Config) *azure {
 
 func (s *azure) Name() string { return "azure" }
 
-func (s *azure) Watch(ctx context.Context, tell func([]Notice)) {
+func (s *azure) Watch(ctx context.Context, notify func([]Notice)) {
 	defer s.client.CloseIdleConnections()
 	var name string
 	ask := func() error {
-		text, _, err := s.get(ctx, answerTimeout, azureName)
+		text, _, err := s.get(ctx, requestTimeout, azureName)
 		name = strings.TrimSpace(string(text))
 		return err
 	}
@@ -62,7 +61,7 @@ func (s *azure) Watch(ctx context.Context, tell func([]Notice)) {
 		text, _, err := s.get(ctx, timeout, azureEvents)
 		var list []Notice
 		if err == nil {
-			timeout = answerTimeout
+			timeout = requestTimeout
 			list, err = s.parseEvents(text, name, time.Now())
 		}
 		if ctx.Err() != nil {
@@ -70,13 +69,13 @@ func (s *azure) Watch(ctx context.Context, tell func([]Notice)) {
 		}
 		health.noteResult("scheduledevents", err)
 		if err == nil {
-			tell(list)
+			notify(list)
 		}
 	})
 }
 
-// parseEvents reads the events of the machine with this name: each machine of a set is told
-// those of all. While its name is not known, all may be its own.
+// parseEvents returns the events of the named machine: every machine of a scale set sees those of all.
+// While the name is unknown, all events count.
 func (s *azure) parseEvents(text []byte, name string, now time.Time) ([]Notice, error) {
 	var document struct {
 		Events *[]struct {
@@ -122,4 +121,23 @@ func azureKind(event string) Kind {
 		return Pause
 	}
 	return Maintenance // Reboot and Redeploy; of one that is new, expect the worst
+}
+
+// azureCompute uses the first API version that includes the priority.
+const azureCompute = "/metadata/instance/compute?api-version=2021-02-01"
+
+func (s *azure) describeMachine(ctx context.Context) (Machine, error) {
+	defer s.client.CloseIdleConnections()
+	text, _, err := s.get(ctx, requestTimeout, azureCompute)
+	if err != nil {
+		return Machine{}, err
+	}
+	var c struct{ Priority, VMSize, Location, Zone string }
+	if err := json.Unmarshal(text, &c); err != nil {
+		return Machine{}, fmt.Errorf("read %s: %w", azureCompute, err)
+	}
+	if c.Zone != "" {
+		c.Location += "-" + c.Zone // zones are numbers, those of each region
+	}
+	return Machine{strings.EqualFold(c.Priority, "Spot"), cleanName([]byte(c.VMSize)), cleanName([]byte(c.Location))}, nil
 }

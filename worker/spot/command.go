@@ -17,8 +17,8 @@ import (
 const (
 	// Longer lines are cut: no notice is that long.
 	maxLine = 4096
-	// Between two starts of a command that fails, at most. One that ran for longer
-	// has recovered.
+	// maxBackoff is the longest pause before a failed command is restarted. Running for longer resets
+	// the backoff.
 	maxBackoff = time.Minute
 )
 
@@ -31,55 +31,55 @@ type commandSource struct {
 
 func (s *commandSource) Name() string { return "command" }
 
-func (s *commandSource) Watch(ctx context.Context, tell func([]Notice)) {
+func (s *commandSource) Watch(ctx context.Context, notify func([]Notice)) {
 	log := s.log.With("source", "command")
 	var holds, bad bool
-	say := func(line string) {
+	handleLine := func(line string) {
 		list, err := parseNoticeText(line, time.Now())
 		if err != nil {
 			if bad {
-				return // the end is now already
+				return // the immediate notice was already given
 			}
-			log.Error("notice cannot be read, and is taken for an end now", "error", err)
+			log.Error("malformed notice; treating it as an immediate shutdown", "error", err)
 		}
 		holds, bad = len(list) > 0, err != nil
-		tell(list)
+		notify(list)
 	}
 	backoff := s.backoff
 	for ctx.Err() == nil {
 		began := time.Now()
-		complaint, err := s.runOnce(ctx, say)
+		stderr, err := s.runOnce(ctx, handleLine)
 		if ctx.Err() != nil {
 			return
 		}
 		if err == nil {
 			if !holds {
-				say("")
+				handleLine("")
 			}
 			return
 		}
 		if time.Since(began) > maxBackoff {
 			backoff = s.backoff
 		}
-		// The later ones say the same, once a minute for as long as the worker lives.
+		// Warn only once: later failures repeat every minute for as long as the worker runs.
 		level := slog.LevelDebug
 		if backoff == s.backoff {
 			level = slog.LevelWarn
 		}
-		log.Log(ctx, level, "command for notices failed; it is started again", "error", err, "stderr", complaint, "wait", backoff)
+		log.Log(ctx, level, "notice command failed; restarting it", "error", err, "stderr", stderr, "wait", backoff)
 		_ = clock.Sleep(ctx, backoff)
 		backoff = min(2*backoff, maxBackoff)
 	}
 }
 
 // runOnce runs the command once, and returns the last line of its standard error.
-func (s *commandSource) runOnce(ctx context.Context, say func(string)) (complaint string, err error) {
+func (s *commandSource) runOnce(ctx context.Context, handleLine func(string)) (stderr string, err error) {
 	// Linux ends the command with the thread that started it, which has to live on.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 
-	out := lineWriter{line: say}
-	errs := lineWriter{line: func(l string) { complaint = l }}
+	out := lineWriter{line: handleLine}
+	errs := lineWriter{line: func(l string) { stderr = l }}
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", s.line)
 	cmd.Stdout, cmd.Stderr = &out, &errs
 	cmd.SysProcAttr = newSysProcAttr()
@@ -93,10 +93,10 @@ func (s *commandSource) runOnce(ctx context.Context, say func(string)) (complain
 	_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
 	errs.flush()
 	if !cmd.ProcessState.Success() {
-		return complaint, err // a line that it did not finish is none
+		return stderr, err // a line that it did not finish is none
 	}
 	out.flush()
-	return complaint, nil // whatever its children did with the pipes
+	return stderr, nil // whatever its children did with the pipes
 }
 
 // lineWriter calls a function for each line that is written.

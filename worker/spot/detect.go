@@ -11,10 +11,9 @@ import (
 // are those of any Hyper-V, on a laptop too.
 const azureTag = "7783-7084-3265-9085-8269-3286-77"
 
-// Detect tells the cloud from what the firmware says of the machine: "ec2", "gcp",
-// "azure" or "none". The files are those in /sys/class/dmi/id of Linux; elsewhere
-// there are none. Asking the metadata service instead would send requests from
-// machines of any owner to an address that may be somebody else's there.
+// Detect identifies the cloud from the firmware's DMI data: "ec2", "gcp", "azure" or "none". The files
+// are those in /sys/class/dmi/id of Linux; elsewhere there are none. Probing the metadata address
+// instead would, outside a cloud, send requests to a host that could be anyone's.
 func Detect(firmware fs.FS) string {
 	read := func(name string) string {
 		text, err := fs.ReadFile(firmware, name)

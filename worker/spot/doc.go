@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package spot notices that the machine it runs on is about to go.
+// Package spot watches for notices that this machine is about to be preempted or shut down.
 //
 //	err := spot.Watch(ctx, spot.Config{Cloud: "auto", File: path, Log: log}, func(n spot.Notice) {
 //		…
@@ -8,49 +8,43 @@
 //
 // # Notices
 //
-// [Watch] calls its function for each new [Notice], again when its kind or its time
-// has changed, and once more with [Notice.Withdrawn] when it holds no longer: a cancelled
-// maintenance, a removed file. What stays the same is not repeated. Calls come one
-// at a time, in order for each source, and a slow one holds up all sources: hand the
-// work to somebody else. Two sources that speak of the same end are two notices, and
-// the earliest [Notice.Deadline] counts.
+// [Watch] calls its function for each new [Notice], again when its kind or time changes, and once more
+// with [Notice.Withdrawn] when it no longer applies: a cancelled maintenance, a removed file. Calls
+// come one at a time, in order for each source, and a slow one blocks all sources. Two sources that
+// announce the same shutdown give two notices, and the earliest [Notice.Deadline] counts.
 //
-// # Where from
+// # Sources
 //
-//   - EC2: interruption of Spot, advice to rebalance, scheduled events, and the end
-//     that an Auto Scaling group has in mind. Asked once a second.
-//   - Google Cloud: preemption and maintenance, told as they happen.
-//   - Azure: scheduled events that name this machine, asked once a second.
+//   - EC2: Spot interruptions, rebalance recommendations, scheduled events, and Auto Scaling
+//     terminations. Polled once a second.
+//   - Google Cloud: preemption and maintenance, by long polling.
+//   - Azure: scheduled events that name this machine, polled once a second.
 //   - A file that appears, or lines that a command prints: for batch systems, other
 //     clouds, and tests on a laptop. See [Config.File].
 //   - A time that is known from the beginning: [Config.End].
 //
-// Which cloud it is stands in files of the firmware ([Detect]), so that nothing is
-// sent to 169.254.169.254 from a machine that has no such service: there it may be
-// anybody's.
+// The cloud is identified from the firmware ([Detect]), so that nothing is sent to 169.254.169.254
+// outside a cloud, where that address could be anyone's.
 //
-// # What machine it is
+// # Machine details
 //
-// [Describe] asks the same services whether the machine is one that its cloud may take
-// away, and for its zone and type. Prices they do not tell.
+// [Describe] queries the same services for the machine's zone and type, and whether it is a Spot
+// instance. They do not provide prices.
 //
 // # Time
 //
-// A notice is told within a second of when its source has it, plus what the source
-// takes to answer; a file within half a second. [Notice.At] is the wall time as
-// told. [Notice.Deadline] is the same moment on the monotonic clock, so that setting
-// the clock during the last two minutes neither wins nor loses any. A time that has
-// passed means now.
+// A notice is delivered within a second plus the source's response time; one from a file within half a
+// second. [Notice.At] is the announced wall time. [Notice.Deadline] is the same moment on the monotonic
+// clock, so that a clock step does not change the time left. A time in the past means now.
 //
 // Asking EC2 for its four documents every second costs less than two seconds of CPU an
 // hour, measured with both ends of the connection on one machine (BenchmarkEC2Poll).
 //
 // # Failure
 //
-// A cloud that [Config.Cloud] names may not be there: when nothing answers at the start,
-// three tries in some five seconds, it is given up, with one line in the log. Where the
-// firmware says that it is there, and whenever it has answered, it is asked on with one
-// warning, and notices hold meanwhile. An answer that makes no sense
-// counts as none. A file or a line that makes none is a notice all the same, with
-// the end now: whoever wrote it meant something.
+// If the cloud named in [Config.Cloud] does not respond to three tries in the first five seconds or so,
+// it is given up with one log line. If the firmware identified it, or it has ever responded, polling
+// continues with one warning, and current notices stay valid. A malformed response counts as none. A
+// malformed file or line counts as a notice of an immediate shutdown, since its writer meant to give
+// one.
 package spot

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// ec2Document is one of the metadata that may hold notices.
+// ec2Document is a metadata document that may contain notices.
 type ec2Document struct {
 	path  string
 	parse func([]byte) ([]Notice, error)
@@ -23,8 +23,8 @@ var ec2Documents = []ec2Document{
 	{"autoscaling/target-lifecycle-state", parseLifecycle},
 }
 
-// parseAction reads {"action":"terminate","time":"2026-01-02T15:04:05Z"}. The action
-// may be to stop or hibernate too: the machine is gone for us all the same.
+// parseAction reads {"action":"terminate","time":"2026-01-02T15:04:05Z"}. The action may be to stop or
+// hibernate too: the effect on tasks is the same.
 func parseAction(text []byte) ([]Notice, error) {
 	var action struct {
 		Action string    `json:"action"`
@@ -79,9 +79,9 @@ func parseEvents(text []byte) ([]Notice, error) {
 	return list, nil
 }
 
-// parseLifecycle reads the state that an Auto Scaling group wants: InService, Standby,
-// Terminated, Warmed:Stopped and others. It tells no time; a hook of the group may give
-// minutes or hours, and without one there are seconds.
+// parseLifecycle reads the state that an Auto Scaling group wants: InService, Standby, Terminated,
+// Warmed:Stopped and others. It has no time: a lifecycle hook may allow minutes or hours, and without
+// one there are seconds.
 func parseLifecycle(text []byte) ([]Notice, error) {
 	state := strings.TrimSpace(string(text))
 	switch state[strings.LastIndexByte(state, ':')+1:] {

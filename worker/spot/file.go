@@ -26,14 +26,14 @@ func (s *fileSource) Name() string { return "file" }
 
 // fileState is what was found at the path. The zero value: there is no file.
 type fileState struct {
-	there  bool
+	exists bool
 	text   string
 	failed string // why the text could not be read
 }
 
 // Watch acts on what it has read twice in a row, since the first may be half written.
-func (s *fileSource) Watch(ctx context.Context, tell func([]Notice)) {
-	var before, told fileState
+func (s *fileSource) Watch(ctx context.Context, notify func([]Notice)) {
+	var before, reported fileState
 	health := newHealth(s.log.With("source", "file"))
 	pollEvery(ctx, fileInterval, func() {
 		now, err := s.readState()
@@ -43,12 +43,12 @@ func (s *fileSource) Watch(ctx context.Context, tell func([]Notice)) {
 		}
 		settled := now == before
 		before = now
-		if !settled || now == told {
+		if !settled || now == reported {
 			return
 		}
-		told = now
-		if !now.there {
-			tell(nil)
+		reported = now
+		if !now.exists {
+			notify(nil)
 			return
 		}
 		list, err := parseNoticeText(now.text, time.Now())
@@ -57,9 +57,9 @@ func (s *fileSource) Watch(ctx context.Context, tell func([]Notice)) {
 			err = errors.New(now.failed)
 		}
 		if err != nil {
-			s.log.Error("notice cannot be read, and is taken for an end now", "source", "file", "path", s.path, "error", err)
+			s.log.Error("malformed notice; treating it as an immediate shutdown", "source", "file", "path", s.path, "error", err)
 		}
-		tell(list)
+		notify(list)
 	})
 }
 
@@ -73,19 +73,19 @@ func (s *fileSource) readState() (fileState, error) {
 		return fileState{}, err
 	}
 	if !info.Mode().IsRegular() {
-		return fileState{there: true, failed: "not a regular file"}, nil // opening a pipe could block for ever
+		return fileState{exists: true, failed: "not a regular file"}, nil // opening a pipe could block for ever
 	}
 	f, err := os.Open(s.path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return fileState{}, nil
 	}
 	if err != nil {
-		return fileState{there: true, failed: err.Error()}, nil
+		return fileState{exists: true, failed: err.Error()}, nil
 	}
 	defer f.Close()
 	text, err := io.ReadAll(io.LimitReader(f, maxLine))
 	if err != nil {
-		return fileState{there: true, failed: err.Error()}, nil
+		return fileState{exists: true, failed: err.Error()}, nil
 	}
-	return fileState{there: true, text: string(text)}, nil
+	return fileState{exists: true, text: string(text)}, nil
 }

@@ -7,8 +7,10 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"net/url"
 	"os"
+	"path"
 	"slices"
 	"strings"
 	"sync"
@@ -27,7 +29,7 @@ type gcpKey struct {
 
 type gcpMeaning struct {
 	kind Kind          // zero: nothing happens
-	left time.Duration // as Google promises; it is not told
+	left time.Duration // as documented by Google; the service does not report it
 }
 
 var gcpKeys = []gcpKey{
@@ -66,18 +68,18 @@ func newGCP(cfg Config) *gcp {
 
 func (s *gcp) Name() string { return "gcp" }
 
-func (s *gcp) Watch(ctx context.Context, tell func([]Notice)) {
+func (s *gcp) Watch(ctx context.Context, notify func([]Notice)) {
 	defer s.client.CloseIdleConnections()
 	if !s.detected && !probeService(ctx, s.log, func() error {
-		_, _, err := s.get(ctx, answerTimeout, "/computeMetadata/v1/instance/preempted")
+		_, _, err := s.get(ctx, requestTimeout, "/computeMetadata/v1/instance/preempted")
 		return err
 	}) {
 		return
 	}
 	var (
-		mu   sync.Mutex
-		wg   sync.WaitGroup
-		said = make([][]Notice, len(gcpKeys))
+		mu     sync.Mutex
+		wg     sync.WaitGroup
+		latest = make([][]Notice, len(gcpKeys))
 	)
 	health := newHealth(s.log)
 	for i, key := range gcpKeys {
@@ -85,21 +87,21 @@ func (s *gcp) Watch(ctx context.Context, tell func([]Notice)) {
 			s.watchKey(ctx, key, health, func(list []Notice) {
 				mu.Lock()
 				defer mu.Unlock()
-				said[i] = list
-				tell(slices.Concat(said...))
+				latest[i] = list
+				notify(slices.Concat(latest...))
 			})
 		})
 	}
 	wg.Wait()
 }
 
-// watchKey tells what a key means whenever its value changes.
-func (s *gcp) watchKey(ctx context.Context, key gcpKey, health *sourceHealth, tell func([]Notice)) {
+// watchKey reports the key's notices whenever its value changes.
+func (s *gcp) watchKey(ctx context.Context, key gcpKey, health *sourceHealth, notify func([]Notice)) {
 	value, tag := "", "0" // no value has this tag: the first answer comes at once
 	// A service that answers without waiting must not be asked in a tight loop.
 	pollEvery(ctx, s.interval, func() {
 		query := url.Values{"wait_for_change": {"true"}, "timeout_sec": {fmt.Sprint(gcpWait.Seconds())}, "last_etag": {tag}}
-		text, header, err := s.get(ctx, gcpWait+answerTimeout, "/computeMetadata/v1/instance/"+key.name+"?"+query.Encode())
+		text, header, err := s.get(ctx, gcpWait+requestTimeout, "/computeMetadata/v1/instance/"+key.name+"?"+query.Encode())
 		if ctx.Err() != nil {
 			return
 		}
@@ -118,9 +120,30 @@ func (s *gcp) watchKey(ctx context.Context, key gcpKey, health *sourceHealth, te
 		}
 		value = now
 		if meaning.kind == 0 {
-			tell(nil)
+			notify(nil)
 			return
 		}
-		tell([]Notice{{ID: key.name, Kind: meaning.kind, Reason: key.name + ": " + now, At: time.Now().Add(meaning.left)}})
+		notify([]Notice{{ID: key.name, Kind: meaning.kind, Reason: key.name + ": " + now, At: time.Now().Add(meaning.left)}})
 	})
+}
+
+func (s *gcp) describeMachine(ctx context.Context) (Machine, error) {
+	defer s.client.CloseIdleConnections()
+	var texts [3]string
+	for i, key := range []string{"scheduling/preemptible", "machine-type", "zone"} {
+		text, _, err := s.get(ctx, requestTimeout, "/computeMetadata/v1/instance/"+key)
+		if err != nil && statusOf(err) != http.StatusNotFound {
+			return Machine{}, err
+		}
+		texts[i] = cleanName(text)
+	}
+	// The others come as projects/123/zones/europe-west1-b.
+	return Machine{texts[0] == "TRUE", lastPathElement(texts[1]), lastPathElement(texts[2])}, nil
+}
+
+func lastPathElement(s string) string {
+	if s == "" {
+		return ""
+	}
+	return path.Base(s)
 }

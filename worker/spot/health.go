@@ -30,7 +30,7 @@ func (h *sourceHealth) noteResult(part string, err error) {
 		h.failed[part]++
 		if h.failed[part] == failuresBeforeWarning && !h.warned {
 			h.warned = true
-			h.log.Warn("notices cannot be read; asking on", "part", part, "error", err)
+			h.log.Warn("cannot read notices; retrying", "part", part, "error", err)
 		}
 		return
 	}

@@ -11,9 +11,9 @@ type Kind uint8
 const (
 	// Preempt: it is taken away, and does not come back.
 	Preempt Kind = iota + 1
-	// Maintenance: it stops or restarts; what runs on it ends. It may be told weeks ahead.
+	// Maintenance: it stops or restarts; what runs on it ends. It may be announced weeks ahead.
 	Maintenance
-	// Deadline: whoever runs it has set its end.
+	// Deadline: the machine's owner has set a time limit.
 	Deadline
 	// Rebalance: it is more likely than others to be taken away. Nothing is decided,
 	// and a Preempt may follow at any time or never.
@@ -42,25 +42,24 @@ func (k Kind) String() string {
 	return "unknown"
 }
 
-// Notice says that the machine is about to go, or may be.
+// Notice announces that the machine will, or may, be shut down.
 type Notice struct {
-	// The same whenever the same end is told; no two sources share one.
+	// ID is stable for one event, and unique across sources.
 	ID   string
 	Kind Kind
 	// Name of the source: "ec2", "gcp", "azure", "file", "command", "limit".
 	Source string
 	// What the source said, for people.
 	Reason string
-	// When it happens, as told: wall time, in UTC. Where a source tells none of a
-	// machine that ends, Config.Grace after it was first seen; zero for others.
+	// At is the announced wall time, in UTC. If the source gives none, it is Config.Grace after the
+	// notice was first seen for kinds that end the machine, and zero for others.
 	At time.Time
 	// The same moment with a reading of the monotonic clock: use time.Until. It is in
 	// the past if the end is now. Zero if At is.
 	Deadline time.Time
-	// Who runs the machine wants it, and not the cloud: a group is made smaller, a machine
-	// deleted.
+	// ByOwner is set if the owner caused the shutdown, not the cloud: a scale-in or a deletion.
 	ByOwner bool
-	// The notice holds no longer: it was taken back, or is over and the machine is
-	// still here. The other fields are those told last.
+	// Withdrawn is set if the notice was cancelled, or the event has passed and the machine still runs.
+	// The other fields keep their last values.
 	Withdrawn bool
 }

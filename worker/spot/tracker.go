@@ -15,9 +15,9 @@ type noticeTracker struct {
 	held   map[string]heldNotice
 }
 
-// heldNotice is a notice as its source told it and as it was passed on. A time that was filled in must
-// not change each time the source repeats the notice.
-type heldNotice struct{ told, given Notice }
+// heldNotice is a notice as received and as delivered. Both are kept so that a filled-in time stays the
+// same when the source repeats the notice.
+type heldNotice struct{ received, delivered Notice }
 
 func newTracker(source string, grace time.Duration) *noticeTracker {
 	return &noticeTracker{source: source, grace: grace, held: make(map[string]heldNotice)}
@@ -25,29 +25,29 @@ func newTracker(source string, grace time.Duration) *noticeTracker {
 
 // update takes all notices that hold now and returns what differs from before.
 func (t *noticeTracker) update(all []Notice, now time.Time) []Notice {
-	var news []Notice
+	var changes []Notice
 	holds := make(map[string]bool, len(all))
-	for _, told := range all {
-		id := t.source + "/" + told.ID
+	for _, received := range all {
+		id := t.source + "/" + received.ID
 		holds[id] = true
-		if old, ok := t.held[id]; ok && old.told.Kind == told.Kind && old.told.At.Equal(told.At) {
+		if old, ok := t.held[id]; ok && old.received.Kind == received.Kind && old.received.At.Equal(received.At) {
 			continue
 		}
-		given := told
-		given.ID, given.Source, given.Withdrawn = id, t.source, false
-		given.At, given.Deadline = t.endTime(told, now)
-		t.held[id] = heldNotice{told, given}
-		news = append(news, given)
+		delivered := received
+		delivered.ID, delivered.Source, delivered.Withdrawn = id, t.source, false
+		delivered.At, delivered.Deadline = t.endTime(received, now)
+		t.held[id] = heldNotice{received, delivered}
+		changes = append(changes, delivered)
 	}
 	for _, id := range slices.Sorted(maps.Keys(t.held)) {
 		if !holds[id] {
-			over := t.held[id].given
-			over.Withdrawn = true
+			withdrawn := t.held[id].delivered
+			withdrawn.Withdrawn = true
 			delete(t.held, id)
-			news = append(news, over)
+			changes = append(changes, withdrawn)
 		}
 	}
-	return news
+	return changes
 }
 
 // endTime gives the end in wall time and on the monotonic clock.

@@ -24,12 +24,11 @@ const (
 type Source interface {
 	// Name is short and differs from that of other sources.
 	Name() string
-	// Watch calls tell with all notices that hold, at least whenever they may have
-	// changed, and returns soon after the context ends. It may return earlier if
-	// there is nothing to watch; what it told holds on. ID has to be the same
-	// whenever the same end is told; At may be zero; Source, Deadline and Over are not
-	// read. Several goroutines may call tell.
-	Watch(ctx context.Context, tell func([]Notice))
+	// Watch calls notify with all current notices, at least whenever they may have changed, and returns
+	// soon after ctx ends. It may return earlier if there is nothing to watch; its last notices then
+	// stay valid. ID must be stable for one event, At may be zero, and Source, Deadline and Withdrawn
+	// are ignored. notify is safe for concurrent use.
+	Watch(ctx context.Context, notify func([]Notice))
 }
 
 // Config says what to watch. The zero value asks the cloud that the machine is in,
@@ -41,24 +40,22 @@ type Config struct {
 	// AWS_EC2_METADATA_SERVICE_ENDPOINT or GCE_METADATA_HOST say, each for its own
 	// cloud, or else the cloud's own address. Requests never go through a proxy.
 	Endpoint string
-	// A path. The machine goes when the file appears, and stays when it is removed. The
-	// file holds nothing, for an end after Grace; a duration from when it is seen
-	// ("90s"); a time ("2026-01-02T15:04:05Z"); what EC2 would say
-	// ({"action":"terminate","time":"2026-01-02T15:04:05Z"}); or "none", as if it was
-	// not there. Empty: none is watched.
+	// File is a path whose appearance is a notice, and whose removal withdraws it. The file holds
+	// nothing, for an end after Grace; a duration from when it is seen ("90s"); a time
+	// ("2026-01-02T15:04:05Z"); what EC2 would say
+	// ({"action":"terminate","time":"2026-01-02T15:04:05Z"}); or "none", as if it was not there. Empty:
+	// none is watched.
 	File string
-	// Run by sh for as long as the watch lasts. Each line of its standard output is a
-	// notice, in the forms of File, and replaces the one before. When it exits with 0,
-	// the machine goes, after Grace if no line said when. It is started again if it
-	// fails, after 1 s at first and 1 min at last. At the end it is killed, with its
-	// process group. Empty: none.
+	// Run by sh for as long as the watch lasts. Each line of its standard output is a notice, in the
+	// forms of File, and replaces the one before. Exiting with 0 is a notice too, for Grace later if no
+	// line gave a time. A failing command is restarted with a backoff from 1 s to 1 min. At the end it
+	// is killed, with its process group. Empty: none.
 	Command string
-	// The end of the batch job, say, in which this runs. Zero: there is none.
+	// End is a known time limit, such as that of the batch job that runs the worker. Zero: none.
 	End time.Time
-	// Others, beside those above.
+	// Sources are additional sources.
 	Sources []Source
-	// Between two questions to a metadata service that has to be polled.
-	// 0: DefaultInterval.
+	// Interval is the polling interval for metadata services. 0: DefaultInterval.
 	Interval time.Duration
 	// How long a machine has left when its source says that it ends and not when.
 	// 0: DefaultGrace.
@@ -70,14 +67,13 @@ type Config struct {
 	transport http.RoundTripper
 	firmware  fs.FS
 
-	// The machine is in that cloud: a service that does not answer has an outage.
+	// detected is set if the firmware identified the cloud, so a silent service is an outage.
 	detected bool
 }
 
-// Watch tells notices until the context ends, or until no source is left that could
-// have any. Nothing that it started is left when it returns. The only error is that
-// of a Config that makes no sense, before anything is watched.
-func Watch(ctx context.Context, cfg Config, tell func(Notice)) error {
+// Watch delivers notices until ctx ends or no source is left, and leaves nothing running. It fails only
+// for an invalid Config, before it watches anything.
+func Watch(ctx context.Context, cfg Config, notify func(Notice)) error {
 	cfg = cfg.withDefaults()
 	if cfg.Interval < 0 || cfg.Grace < 0 {
 		return fmt.Errorf("watch for notices: interval %v and grace %v have to be above 0", cfg.Interval, cfg.Grace)
@@ -87,7 +83,7 @@ func Watch(ctx context.Context, cfg Config, tell func(Notice)) error {
 		return fmt.Errorf("watch for notices: %w", err)
 	}
 	var (
-		mu sync.Mutex // one call of tell at a time
+		mu sync.Mutex // serializes calls of notify
 		wg sync.WaitGroup
 	)
 	for _, s := range sources {
@@ -97,7 +93,7 @@ func Watch(ctx context.Context, cfg Config, tell func(Notice)) error {
 				mu.Lock()
 				defer mu.Unlock()
 				for _, n := range t.update(all, time.Now()) {
-					tell(n)
+					notify(n)
 				}
 			})
 		})

@@ -6,7 +6,38 @@ package gpu
 
 import "github.com/NVIDIA/go-nvml/pkg/nvml"
 
-// appendProcesses appends those that use the unit.
+// nvmlUnit is one device as it is listed.
+type nvmlUnit struct {
+	gpu    *nvmlGPU
+	device nvml.Device
+	// MIG GPU instance and compute instance IDs; -1 for a whole GPU.
+	instance, compute int
+	queries           querySet
+	gpm               *gpmReader
+	// seen is the driver's timestamp of the newest process utilization sample.
+	seen uint64
+}
+
+// read queries the unit's own values.
+func (u *nvmlUnit) read(r *Reading) {
+	if u.queries.isSupported(queryMemory) {
+		v, ret := u.device.GetMemoryInfo_v2()
+		if u.queries.checkResult(queryMemory, ret, &r.Lost) {
+			r.Set(MemoryUsed, v.Used)
+			r.Set(MemoryFree, v.Free)
+			r.Set(MemoryReserved, v.Reserved)
+		}
+		return
+	}
+	// Drivers before 510 count what they keep for themselves as used.
+	v, ret := u.device.GetMemoryInfo()
+	if u.queries.checkResult(queryMemory, ret, &r.Lost) {
+		r.Set(MemoryUsed, v.Used)
+		r.Set(MemoryFree, v.Free)
+	}
+}
+
+// appendProcesses appends the processes that use the unit.
 func (u *nvmlUnit) appendProcesses(device int, into []Process) []Process {
 	first := len(into)
 	lost := false
@@ -22,10 +53,10 @@ func (u *nvmlUnit) appendProcesses(device int, into []Process) []Process {
 			into = mergeProcesses(into, first, device, list)
 		}
 	}
-	// Instances of MIG do not tell.
+	// MIG instances have no per-process utilization.
 	if u.instance < 0 && u.queries.isSupported(queryProcesses) && len(into) > first {
 		list, ret := u.utilization()
-		// Nobody has done anything since: that is measured, too.
+		// No samples means that the processes were idle, which is a measurement too.
 		idle := ret == nvml.ERROR_NOT_FOUND || ret == nvml.ERROR_INSUFFICIENT_SIZE
 		if u.queries.checkResult(queryProcesses, ret, &lost) || idle {
 			for i := first; i < len(into); i++ {
@@ -37,9 +68,8 @@ func (u *nvmlUnit) appendProcesses(device int, into []Process) []Process {
 	return into
 }
 
-// utilization asks what processes have done. go-nvml asks twice, first for the
-// number of samples, and panics when there are more of them at the second time:
-// then it is not measured in this reading.
+// utilization queries per-process utilization. go-nvml first asks for the number of samples and panics
+// if it has grown by the second call; the value is then missing from this reading.
 func (u *nvmlUnit) utilization() (list []nvml.ProcessUtilizationSample, ret nvml.Return) {
 	defer func() {
 		if recover() != nil || ret == nvml.ERROR_INSUFFICIENT_SIZE && len(list) > 0 {
@@ -49,8 +79,8 @@ func (u *nvmlUnit) utilization() (list []nvml.ProcessUtilizationSample, ret nvml
 	return u.device.GetProcessUtilization(u.seen)
 }
 
-// mergeProcesses adds the processes of a list, each once: one that computes and draws is
-// in both.
+// mergeProcesses adds the processes of a list, each once: a process can be in both the compute and the
+// graphics list.
 func mergeProcesses(into []Process, first, device int, list []nvml.ProcessInfo) []Process {
 next:
 	for _, p := range list {

@@ -17,25 +17,25 @@ import (
 
 const (
 	linkLocal = "http://169.254.169.254"
-	// For an answer that the service has at hand. They come in a millisecond.
-	answerTimeout = time.Second
-	// Longer ones are no answers of a metadata service.
-	maxAnswer = 1 << 20
+	// requestTimeout bounds a request that does not long-poll. Responses normally take a millisecond.
+	requestTimeout = time.Second
+	// maxResponse bounds a response, in bytes.
+	maxResponse = 1 << 20
 )
 
-// newHTTPClient makes a client for metadata services. The default one would ask the
-// proxy of the environment, whose machine is not the one that is about to go.
+// newHTTPClient returns a client for metadata services. It ignores the environment's proxy, which would
+// return the metadata of its own machine.
 func newHTTPClient(transport http.RoundTripper) *http.Client {
 	if transport == nil {
 		transport = &http.Transport{
-			DialContext:         (&net.Dialer{Timeout: answerTimeout / 2}).DialContext,
+			DialContext:         (&net.Dialer{Timeout: requestTimeout / 2}).DialContext,
 			MaxIdleConnsPerHost: 4,
 			IdleConnTimeout:     time.Minute,
 		}
 	}
 	return &http.Client{
 		Transport: transport,
-		// These services send nobody elsewhere; what does is a login page.
+		// Metadata services never redirect; a redirect comes from a captive portal.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 }
@@ -58,8 +58,8 @@ func statusOf(err error) int {
 	return 0
 }
 
-// metadataService is a metadata service that wants nothing but a header, so that no web page
-// can make a browser ask it.
+// metadataService is a metadata service that only requires a request header, its protection against
+// requests from web pages.
 type metadataService struct {
 	base   string
 	header [2]string
@@ -79,7 +79,7 @@ func (s *metadataService) get(ctx context.Context, timeout time.Duration, path s
 		return nil, nil, err
 	}
 	defer resp.Body.Close()
-	body, err = io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
+	body, err = io.ReadAll(io.LimitReader(resp.Body, maxResponse))
 	switch {
 	case resp.StatusCode != http.StatusOK:
 		return nil, nil, &statusError{path, resp.StatusCode}

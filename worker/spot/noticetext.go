@@ -33,5 +33,5 @@ func parseNoticeText(text string, now time.Time) ([]Notice, error) {
 	}
 	n.At = now
 	return []Notice{n}, fmt.Errorf(
-		`%.80q is no notice: want nothing, a duration as 90s, a time as 2026-01-02T15:04:05Z, {"action":"terminate","time":"2026-01-02T15:04:05Z"}, or none`, text)
+		`%.80q is not a notice: want nothing, a duration such as 90s, a time such as 2026-01-02T15:04:05Z, {"action":"terminate","time":"2026-01-02T15:04:05Z"}, or none`, text)
 }

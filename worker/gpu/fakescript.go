@@ -9,8 +9,10 @@ import (
 	"io"
 	"math"
 	"os"
+	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -53,7 +55,7 @@ type fakeDevices struct {
 	Nodes []yamlString `yaml:"nodes"`
 }
 
-// fakeLoad is what somebody does with a device.
+// fakeLoad is the load that matching tasks put on a device.
 type fakeLoad struct {
 	Match       yamlString   `yaml:"match"`
 	Utilization yamlFraction `yaml:"utilization"`
@@ -101,7 +103,7 @@ type fakeEvent struct {
 	Hang       yamlDuration `yaml:"hang"`
 }
 
-// Scalars know where they stand, for errors that only the whole file shows.
+// The scalar types keep their token, so that later validation can report line and column.
 type (
 	yamlNumber struct {
 		v   int64
@@ -160,7 +162,7 @@ func (x *yamlNumber) UnmarshalYAML(n ast.Node) error {
 	}
 	v, err := strconv.ParseInt(s, 10, 64)
 	if err != nil || v < 0 || v > math.MaxInt32 {
-		return errorAt(tok, "%q is no whole number from 0 to %d", s, math.MaxInt32)
+		return errorAt(tok, "%q is not an integer from 0 to %d", s, math.MaxInt32)
 	}
 	*x = yamlNumber{v, tok}
 	return nil
@@ -187,7 +189,7 @@ func (x *yamlFraction) UnmarshalYAML(n ast.Node) error {
 	}
 	v, ok := parseFraction(s)
 	if !ok {
-		return errorAt(tok, "%q is no part from 0 to 1, as 0.25 or 25%%", s)
+		return errorAt(tok, "%q is not a fraction from 0 to 1, such as 0.25 or 25%%", s)
 	}
 	*x = yamlFraction{v, tok}
 	return nil
@@ -223,7 +225,7 @@ func (x *yamlSize) UnmarshalYAML(n ast.Node) error {
 	}
 	m := sizePattern.FindStringSubmatch(s)
 	if m == nil {
-		return errorAt(tok, "%q is no size, as 40GiB or 50%%", s)
+		return errorAt(tok, "%q is not a size such as 40GiB or 50%%", s)
 	}
 	v, err := strconv.ParseFloat(m[1], 64)
 	if v *= sizeUnits[m[2]]; err != nil || v > 1<<50 {
@@ -241,7 +243,7 @@ func (x *yamlDuration) UnmarshalYAML(n ast.Node) error {
 	}
 	v, err := time.ParseDuration(s)
 	if err != nil || v < 0 || v > 10*365*24*time.Hour {
-		return errorAt(tok, "%q is no duration, as 500ms or 1m30s", s)
+		return errorAt(tok, "%q is not a duration such as 500ms or 1m30s", s)
 	}
 	*x = yamlDuration{v, tok}
 	return nil
@@ -257,7 +259,7 @@ func (x *yamlMIG) UnmarshalYAML(n ast.Node) error {
 	}
 	m := migPattern.FindStringSubmatch(s)
 	if m == nil {
-		return errorAt(tok, "%q is no MIG profile, as 1g.18gb", s)
+		return errorAt(tok, "%q is not a MIG profile such as 1g.18gb", s)
 	}
 	slices, _ := strconv.Atoi(m[1])
 	memory, _ := strconv.Atoi(m[2])
@@ -279,7 +281,7 @@ func (x *yamlRecovery) UnmarshalYAML(n ast.Node) error {
 			return nil
 		}
 	}
-	return errorAt(tok, "%q is none of %s", s, strings.Join(recoveries, ", "))
+	return errorAt(tok, "%q is not one of %s", s, strings.Join(recoveries, ", "))
 }
 
 // readScript reads a file. Errors name file, line and column.
@@ -289,7 +291,7 @@ func readScript(path string) (*script, error) {
 		return nil, err
 	}
 	defer f.Close()
-	// It says of a directory that it is one; the error of a read says "read" first.
+	// Checked first for a clearer message than that of the failing read.
 	if st, err := f.Stat(); err == nil && st.IsDir() {
 		return nil, fmt.Errorf("%s: it is a directory", path)
 	}
@@ -334,9 +336,163 @@ func withPosition(err error) error {
 	var at yaml.Error
 	if errors.As(err, &at) && at.GetToken() != nil && at.GetToken().Position != nil {
 		p := at.GetToken().Position
-		// The library has the place before its text.
+		// Strip the library's own position prefix.
 		text := strings.TrimPrefix(at.FormatError(false, true), fmt.Sprintf("[%d:%d] ", p.Line, p.Column))
 		return fmt.Errorf("line %d, column %d: %s", p.Line, p.Column, strings.TrimRight(text, "\n"))
 	}
 	return err
+}
+
+// check validates the script and fills in defaults.
+func (s *script) check(dir string) error {
+	total := 0
+	for i := range s.Devices {
+		n, err := s.Devices[i].check()
+		if err != nil {
+			return err
+		}
+		total += n
+	}
+	if total == 0 {
+		return errors.New("no devices: the file needs a list `devices`")
+	}
+	if total > maxFakeDevices {
+		return errorAt(s.Devices[len(s.Devices)-1].Name.tok, "%d devices in total; the maximum is %d", total, maxFakeDevices)
+	}
+	for _, l := range s.Tasks {
+		if _, err := path.Match(l.Match.v, ""); err != nil {
+			return errorAt(l.Match.tok, "%q is not a valid task name pattern: %v", l.Match.v, err)
+		}
+	}
+	for _, l := range s.Timeline {
+		if err := l.check(total); err != nil {
+			return err
+		}
+	}
+	for _, p := range s.Processes {
+		if err := checkDeviceIndex(p.Device, total); err != nil {
+			return err
+		}
+		if p.PID.tok == nil || p.PID.v == 0 {
+			return errorAt(p.Device.tok, "the process has no pid")
+		}
+	}
+	if len(s.Events) > maxFakeEvents {
+		return errorAt(s.Events[maxFakeEvents].Device.tok, "more than %d events", maxFakeEvents)
+	}
+	for i := range s.Events {
+		if err := s.Events[i].check(dir, total); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (d *fakeDevices) check() (int, error) {
+	if d.Name.tok == nil {
+		return 0, errors.New("an element of `devices` has no name")
+	}
+	if d.Memory.tok == nil || d.Memory.v == 0 {
+		return 0, errorAt(d.Name.tok, "the device has no memory: give a size such as 141GiB")
+	}
+	if d.Count.tok == nil {
+		d.Count.v = 1
+	}
+	if d.Count.v < 1 || d.Count.v > maxFakeDevices {
+		return 0, errorAt(d.Count.tok, "count is %d, want 1 to %d", d.Count.v, maxFakeDevices)
+	}
+	if len(d.Nodes) > 0 && len(d.Nodes) != int(d.Count.v) {
+		return 0, errorAt(d.Nodes[0].tok, "%d nodes for %d devices: want one for each", len(d.Nodes), d.Count.v)
+	}
+	for _, n := range d.Nodes {
+		if !filepath.IsAbs(n.v) {
+			return 0, errorAt(n.tok, "%q is not an absolute path", n.v)
+		}
+	}
+	if d.Multiprocessors.tok == nil {
+		d.Multiprocessors.v = 132
+	}
+	if d.IdleWatts.tok == nil {
+		d.IdleWatts.v = 75
+	}
+	if d.MaxWatts.tok == nil {
+		d.MaxWatts.v = max(700, d.IdleWatts.v)
+	}
+	if d.MaxWatts.v < d.IdleWatts.v {
+		return 0, errorAt(d.MaxWatts.tok, "maxWatts is less than idleWatts, which is %d", d.IdleWatts.v)
+	}
+	var parts int
+	var memory uint64
+	for _, m := range d.MIG {
+		if parts, memory = parts+m.slices, memory+m.memory; parts > 7 || memory > d.Memory.v {
+			return 0, errorAt(m.tok, "the instances are larger than the GPU: %d of 7 parts, %d GiB", parts, memory>>30)
+		}
+	}
+	return int(d.Count.v) * max(1, len(d.MIG)), nil
+}
+
+func (l *fakeTimeline) check(total int) error {
+	if err := checkDeviceIndex(l.Device, total); err != nil {
+		return err
+	}
+	if len(l.Steps) == 0 {
+		return errorAt(l.Device.tok, "the timeline has no steps")
+	}
+	for i, s := range l.Steps {
+		if i > 0 && s.At.v <= l.Steps[i-1].At.v {
+			return errorAt(firstToken(s.At.tok, l.Device.tok), "steps must be in the order of their times")
+		}
+		if l.Repeat.v > 0 && s.At.v >= l.Repeat.v {
+			return errorAt(s.At.tok, "the step is after the timeline repeats")
+		}
+	}
+	return nil
+}
+
+func (e *fakeEvent) check(dir string, total int) error {
+	what := 0
+	for _, set := range []bool{e.XID.tok != nil, e.Lost != nil, e.Recovery.tok != nil, e.RowFailure != nil, e.Hang.tok != nil} {
+		if set {
+			what++
+		}
+	}
+	tok := firstToken(e.Device.tok, e.At.tok, e.Trigger.tok, e.Hang.tok, e.XID.tok)
+	if tok == nil {
+		return errors.New("an element of `events` has neither a time nor an action")
+	}
+	if what != 1 {
+		return errorAt(tok, "an event is one of xid, lost, recovery, rowFailure and hang")
+	}
+	if (e.At.tok == nil) == (e.Trigger.tok == nil) {
+		return errorAt(tok, "an event has either a time (at) or a file (trigger)")
+	}
+	if e.Hang.tok == nil {
+		if err := checkDeviceIndex(e.Device, total); err != nil {
+			return err
+		}
+	} else if e.Device.tok != nil {
+		return errorAt(e.Device.tok, "all devices hang together: leave device out")
+	}
+	if e.Trigger.v != "" && !filepath.IsAbs(e.Trigger.v) {
+		e.Trigger.v = filepath.Join(dir, e.Trigger.v)
+	}
+	return nil
+}
+
+func checkDeviceIndex(n yamlNumber, total int) error {
+	if n.tok == nil {
+		return errors.New("an element of timeline, processes or events has no device")
+	}
+	if n.v >= int64(total) {
+		return errorAt(n.tok, "there is no device %d: they are 0 to %d", n.v, total-1)
+	}
+	return nil
+}
+
+// firstToken returns the first non-nil token.
+func firstToken(list ...*token.Token) *token.Token {
+	if i := slices.IndexFunc(list, func(t *token.Token) bool { return t != nil }); i >= 0 {
+		return list[i]
+	}
+	return nil
 }

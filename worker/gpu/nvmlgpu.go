@@ -12,31 +12,25 @@ import (
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 )
 
-// Read asks the driver about all devices, one after the other.
-func (s *nvmlSource) Read(into *Sample) error {
-	into.Reset(len(s.units))
-	into.At = time.Now()
-	for _, g := range s.gpus {
-		g.read(into.At)
-	}
-	for i, u := range s.units {
-		r := &into.Readings[i]
-		// Figures of the GPU hold for its instances, but for those that add up
-		// what others do.
-		*r = u.gpu.shared
-		if r.Lost {
-			continue
-		}
-		u.read(r)
-		u.gpm.read(u, r)
-		if !r.Lost {
-			into.Processes = u.appendProcesses(i, into.Processes)
-		}
-	}
-	return nil
+// nvmlGPU is one GPU, which the instances of MIG share.
+type nvmlGPU struct {
+	device  nvml.Device
+	uuid    string
+	index   int
+	mig     bool
+	queries querySet
+	fields  []nvml.FieldValue
+	// shared holds the values that apply to all instances of the GPU.
+	shared Reading
+	// rates holds the previous sample's counters, from which rates are computed.
+	rates [rateCount]counterSample
+	// answered and erred record whether any call of the current reading succeeded or failed. mute
+	// counts consecutive readings in which all calls failed.
+	answered, erred bool
+	failedReadings  int
 }
 
-// read asks what is the GPU's as a whole.
+// read queries the values of the GPU as a whole.
 func (g *nvmlGPU) read(at time.Time) {
 	r := &g.shared
 	*r = Reading{}
@@ -101,17 +95,17 @@ func (g *nvmlGPU) read(at time.Time) {
 		}
 	}
 	g.readFields(at)
-	if g.mute++; g.answered || !g.erred {
-		g.mute = 0
+	if g.failedReadings++; g.answered || !g.erred {
+		g.failedReadings = 0
 	}
-	if g.mute >= muteReadings {
+	if g.failedReadings >= maxFailedReadings {
 		r.Lost = true
 	}
 }
 
-// muteReadings is after how many readings with nothing but errors a GPU counts as lost. For some GPUs
+// maxFailedReadings is after how many readings with nothing but errors a GPU counts as lost. For some GPUs
 // that fall off the bus the driver returns only "unknown error".
-const muteReadings = 3
+const maxFailedReadings = 3
 
 // checkResult is querySet.checkResult, and also notes the error by which a GPU asks for a reset.
 func (g *nvmlGPU) checkResult(q query, ret nvml.Return) bool {
@@ -134,33 +128,14 @@ func bit(b bool) uint64 {
 	return 0
 }
 
-// read asks what is the unit's own.
-func (u *nvmlUnit) read(r *Reading) {
-	if u.queries.isSupported(queryMemory) {
-		v, ret := u.device.GetMemoryInfo_v2()
-		if u.queries.checkResult(queryMemory, ret, &r.Lost) {
-			r.Set(MemoryUsed, v.Used)
-			r.Set(MemoryFree, v.Free)
-			r.Set(MemoryReserved, v.Reserved)
-		}
-		return
-	}
-	// Drivers before 510 count what they keep for themselves as used.
-	v, ret := u.device.GetMemoryInfo()
-	if u.queries.checkResult(queryMemory, ret, &r.Lost) {
-		r.Set(MemoryUsed, v.Used)
-		r.Set(MemoryFree, v.Free)
-	}
-}
-
-// Fields are read with one call for each GPU.
-type fieldUse struct {
+// fieldMapping maps an NVML field to a Field. All are read in one call per GPU.
+type fieldMapping struct {
 	id    uint32
 	scope uint32
-	// Which reading it becomes, as it is or as a rate.
+	// field receives the value, or its rate of change if rate is set.
 	field Field
 	rate  rateOf
-	// Bytes of one of it, for rates.
+	// unit is the bytes per count, for rates.
 	unit uint64
 }
 
@@ -182,7 +157,7 @@ type counterSample struct {
 
 const allLinks = math.MaxUint32
 
-var fieldUses = []fieldUse{
+var fieldMappings = []fieldMapping{
 	{id: nvml.FI_DEV_MEMORY_TEMP, field: MemoryTemperature},
 	{id: nvml.FI_DEV_ECC_SBE_VOL_TOTAL, field: ECCCorrected},
 	{id: nvml.FI_DEV_ECC_DBE_VOL_TOTAL, field: ECCUncorrected},
@@ -202,8 +177,8 @@ var fieldUses = []fieldUse{
 }
 
 func newFields() []nvml.FieldValue {
-	fields := make([]nvml.FieldValue, len(fieldUses))
-	for i, u := range fieldUses {
+	fields := make([]nvml.FieldValue, len(fieldMappings))
+	for i, u := range fieldMappings {
 		fields[i] = nvml.FieldValue{FieldId: u.id, ScopeId: u.scope}
 	}
 	return fields
@@ -249,22 +224,22 @@ func (g *nvmlGPU) applyField(f *nvml.FieldValue, at time.Time) {
 	if !ok {
 		return
 	}
-	for _, u := range fieldUses {
+	for _, u := range fieldMappings {
 		switch {
 		case u.id != f.FieldId:
 		case u.rate == noRate:
 			before, _ := g.shared.Get(u.field)
-			if u.field == Recovery { // as an error, too: see checkResult
+			if u.field == Recovery { // may also be set by checkResult
 				v, before = max(v, before), 0
 			}
 			g.shared.Set(u.field, before+v)
 			return
 		case g.mig:
-			return // of the whole GPU, of which no instance knows its part
+			return // traffic of the whole GPU cannot be attributed to an instance
 		default:
 			last := g.rates[u.rate]
 			g.rates[u.rate] = counterSample{at, v}
-			// Counters begin anew when they are full or the driver is loaded.
+			// Counters restart on overflow and when the driver is reloaded.
 			if d := at.Sub(last.at).Seconds(); !last.at.IsZero() && d > 0 && v >= last.value {
 				g.shared.Set(u.field, uint64(float64((v-last.value)*u.unit)/d))
 			}

@@ -113,17 +113,16 @@ func loaderOf(path string) string {
 	return ""
 }
 
-// interpreters are those that the end of a name stands for.
+// interpreters maps file extensions to their usual interpreter.
 var interpreters = map[string]string{
 	".py": "python3", ".sh": "sh", ".bash": "bash", ".r": "Rscript", ".jl": "julia", ".pl": "perl", ".rb": "ruby", ".js": "node", ".lua": "lua",
 }
 
 func usualInterpreter(name string) string { return interpreters[strings.ToLower(filepath.Ext(name))] }
 
-// WindowsScript looks for a script with Windows line ends among the words of a command
-// that has failed in dir; empty: there is none. Programs that are started by another one,
-// /usr/bin/env or a shell, fail with its words: that something without a visible fault in
-// its name does not exist.
+// WindowsScript looks among the words of a failed command for a script with CRLF line endings, and
+// returns a hint or "". When /usr/bin/env or a shell starts such a script, the error only says that a
+// correct-looking name does not exist.
 func WindowsScript(dir string, words []string) string {
 	const most = 32 // words that are looked at
 	for i, word := range words[:min(len(words), most)] {
