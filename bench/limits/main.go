@@ -114,7 +114,7 @@ func measure(ctx context.Context, c contestant, t test, wanting int, length time
 		}
 	}
 	may := float64(t.amount) * float64(length-t.window) / float64(t.window)
-	return float64(s.Most(t.window)) / float64(t.amount), float64(n) / may, nil
+	return float64(s.MaxInWindow(t.window)) / float64(t.amount), float64(n) / may, nil
 }
 
 func median(v []float64) float64 {

@@ -64,7 +64,7 @@ func run(elements, rounds int, patience time.Duration) error {
 	return os.WriteFile("results.json", b, 0o644)
 }
 
-// place says which rank this is, as torchrun and volley do.
+// place reads the rank and world size from the variables that torchrun and Volley set.
 func place() (rank, size int, err error) {
 	for name, into := range map[string]*int{"RANK": &rank, "WORLD_SIZE": &size} {
 		if *into, err = strconv.Atoi(os.Getenv(name)); err != nil {

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// ring is what one rank has of the ring.
+// ring holds one rank's connections to its two neighbours.
 type ring struct {
 	rank, size  int
 	patience    time.Duration
@@ -26,7 +26,7 @@ type hello struct {
 	Port string
 }
 
-// meet makes the ring: rank 0 collects where everybody listens, and tells.
+// meet builds the ring: rank 0 collects the addresses of all ranks and sends the list back.
 func meet(rank, size int, addr, port string, patience time.Duration) (*ring, error) {
 	r := &ring{rank: rank, size: size, patience: patience}
 	if size == 1 {
@@ -64,7 +64,7 @@ func meet(rank, size int, addr, port string, patience time.Duration) (*ring, err
 	return r, nil
 }
 
-// collect is rank 0's part: it hears from all the others, then answers them.
+// collect runs on rank 0. It waits for all other ranks to register, then sends them the list.
 func collect(size int, own, port string, deadline time.Time) ([]string, error) {
 	l, err := net.Listen("tcp", net.JoinHostPort("", port))
 	if err != nil {
@@ -90,7 +90,7 @@ func collect(size int, own, port string, deadline time.Time) ([]string, error) {
 		_ = c.SetDeadline(deadline)
 		var h hello
 		if json.NewDecoder(io.LimitReader(c, 1<<10)).Decode(&h) != nil || h.Rank < 1 || h.Rank >= size || ranks[h.Rank] != "" {
-			_ = c.Close() // a stranger
+			_ = c.Close() // not a rank of this job
 			continue
 		}
 		host, _, err := net.SplitHostPort(c.RemoteAddr().String())
@@ -108,7 +108,7 @@ func collect(size int, own, port string, deadline time.Time) ([]string, error) {
 	return ranks, nil
 }
 
-// register tells rank 0 where this rank listens, and answers with all of them.
+// register sends this rank's port to rank 0 and returns the addresses of all ranks.
 func register(h hello, master string, deadline time.Time) (ranks []string, err error) {
 	c, err := dial(master, deadline)
 	if err != nil {
@@ -122,8 +122,7 @@ func register(h hello, master string, deadline time.Time) (ranks []string, err e
 	return ranks, json.NewDecoder(c).Decode(&ranks)
 }
 
-// dial waits for somebody to listen: all ranks start at once, and rank 0 may be
-// the last.
+// dial retries until the peer listens: all ranks start at once, and rank 0 may be the last.
 func dial(addr string, deadline time.Time) (net.Conn, error) {
 	for {
 		c, err := net.DialTimeout("tcp", addr, time.Until(deadline))
@@ -142,7 +141,7 @@ func (r *ring) close() {
 	}
 }
 
-// part is the slice of the vector that is number n of the ranks.
+// part returns chunk n of the vector, which has one chunk per rank.
 func (r *ring) part(v []float64, n int) []float64 {
 	n = (n + 2*r.size) % r.size
 	return v[n*len(v)/r.size : (n+1)*len(v)/r.size]
@@ -165,8 +164,8 @@ func (r *ring) sum(v []float64) error {
 	return nil
 }
 
-// exchange sends to the right while it receives from the left: if all sent
-// first, and more than the network holds, all would wait for ever.
+// exchange sends to the right while it receives from the left: if all ranks sent first, they would
+// deadlock once the socket buffers are full.
 func (r *ring) exchange(out []float64, n int, take func(int, float64)) error {
 	deadline := time.Now().Add(r.patience)
 	sent := make(chan error, 1)

@@ -1,4 +1,4 @@
-# Read 5,000 items of an API that bears 300 requests a second: 20 tasks, 17 seconds.
+# Read 5,000 items of an API that allows 300 requests a second: 20 tasks, 17 seconds.
 #
 #   make examples
 #   examples/crawler/crawler serve

@@ -16,8 +16,8 @@ import (
 	"time"
 )
 
-// inFlight is how many requests a task has under way. What keeps the rate up is that
-// some wait at any time, not that there are many.
+// inFlight is the number of concurrent requests per task. A few suffice to use the whole rate, as long
+// as one is always waiting.
 const inFlight = 4
 
 // fetch asks for all that is in the file, and prints the answers.
@@ -73,7 +73,7 @@ func fetch(ctx context.Context, base, file string, stdout io.Writer) error {
 	return os.WriteFile("results.json", fmt.Appendf(nil, "{\"items\": %d}\n", items), 0o600)
 }
 
-// get answers with a line of JSON.
+// get returns the response as one line of JSON.
 func get(ctx context.Context, client *http.Client, url string) ([]byte, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
 	if err != nil {

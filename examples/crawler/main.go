@@ -13,7 +13,7 @@ import (
 	"syscall"
 )
 
-// baseURL is of the variable that volley sets, for the limit "catalogue".
+// baseURL names the variable in which Volley passes the proxy URL of the limit "catalogue".
 const baseURL = "VOLLEY_LIMIT_URL_CATALOGUE"
 
 var errUsage = errors.New("usage: crawler fetch FILE, or crawler serve [-listen ADDRESS] [-rate N]")
@@ -42,7 +42,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	switch args[0] {
 	case "serve":
 		listen := flags.String("listen", "127.0.0.1:8099", "`address` of the API")
-		rate := flags.Int("rate", 300, "it bears `N` requests in any second")
+		rate := flags.Int("rate", 300, "allow `N` requests in any second")
 		if err := flags.Parse(args[1:]); err != nil {
 			return err
 		}

@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// api is a catalogue that bears so many requests in any second, and not one more.
+// api is a catalogue that serves a fixed number of requests in any sliding second.
 type api struct {
 	mu      sync.Mutex
 	last    []time.Time // of the last requests that were served, in a ring
@@ -46,7 +46,7 @@ func (a *api) admit() (ok bool, wait time.Duration) {
 
 func (a *api) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	if ok, wait := a.admit(); !ok {
-		// Parts of a second are our own idea. 0 would say nothing.
+		// Fractional seconds are not standard, but rounding down to 0 would be useless.
 		w.Header().Set("Retry-After", strconv.FormatFloat((wait+time.Millisecond).Seconds(), 'f', 3, 64))
 		http.Error(w, "too many requests", http.StatusTooManyRequests)
 		return
@@ -60,7 +60,7 @@ func (a *api) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	fmt.Fprintf(w, `{"id": %d, "name": "Item %d", "cents": %d}`, id, id, 99+id*37%9900)
 }
 
-// report is what it has to say at the end.
+// report summarizes the requests served and refused.
 func (a *api) report() string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -84,7 +84,7 @@ func serve(ctx context.Context, address string, rate int, stdout io.Writer) erro
 	mux.Handle("GET /items/{id}", a)
 	s := &http.Server{Handler: mux, ReadHeaderTimeout: time.Minute}
 	defer context.AfterFunc(ctx, func() { _ = s.Close() })() // Serve says so
-	fmt.Fprintf(stdout, "http://%s bears %d requests a second; Ctrl-C ends it\n", l.Addr(), rate)
+	fmt.Fprintf(stdout, "http://%s allows %d requests a second; Ctrl-C stops it\n", l.Addr(), rate)
 	if err := s.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 		return err
 	}

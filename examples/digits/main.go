@@ -23,7 +23,7 @@ type results struct {
 	Epochs      int     `json:"epochs"`
 }
 
-// errUsage marks a mistake in the flags, which no retry mends.
+// errUsage marks a mistake in the flags, which no retry can fix.
 var errUsage = errors.New("usage")
 
 func main() {
@@ -81,8 +81,8 @@ func run(args []string, stdout, stderr io.Writer) error {
 	return writeResults(resultsFile, res)
 }
 
-// writeResults writes through a second name: a task that is killed while it
-// writes must not leave half a file that looks like a result.
+// writeResults writes a temporary file and renames it, so that a killed task never leaves a partial
+// result.
 func writeResults(name string, r results) error {
 	text, err := json.Marshal(r)
 	if err != nil {

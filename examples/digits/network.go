@@ -17,7 +17,7 @@ type network struct {
 	upperStep []float64
 	lowerGrad []float64
 	upperGrad []float64
-	// Of the digit at hand.
+	// Scratch space for the current digit.
 	activity []float64
 	delta    []float64
 	output   [classes]float64
@@ -63,7 +63,7 @@ func (n *network) forward(image *[pixels]float64) {
 		n.output[c] = sum
 		highest = max(highest, sum)
 	}
-	// Without the highest taken off, exp overflows for confident networks.
+	// Subtract the maximum, or exp would overflow for confident networks.
 	total := 0.0
 	for c, v := range n.output {
 		n.output[c] = math.Exp(v - highest)

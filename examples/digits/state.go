@@ -11,8 +11,7 @@ import (
 	"os"
 )
 
-// state is all that training goes on from: with it, one that was interrupted ends with the
-// same weights, to the last bit, as one that was not.
+// state is the checkpoint of a training run. A resumed run ends with bit-identical weights.
 type state struct {
 	Results              results // of the last epoch
 	Random               []byte
@@ -20,7 +19,7 @@ type state struct {
 	LowerStep, UpperStep []float64
 }
 
-// save writes the state through a second name, so that there is never half of one.
+// save writes the state to a temporary file and renames it, so that a checkpoint is never partial.
 func (n *network) save(file string, random *rand.PCG, r results) error {
 	seed, err := random.MarshalBinary()
 	if err != nil {
@@ -37,7 +36,7 @@ func (n *network) save(file string, random *rand.PCG, r results) error {
 	return os.Rename(file+".tmp", file)
 }
 
-// resume takes up what save has written, if that is there.
+// resume restores the state that save wrote, if there is one.
 func (n *network) resume(file string, random *rand.PCG) (results, error) {
 	in, err := os.Open(file)
 	if errors.Is(err, fs.ErrNotExist) {

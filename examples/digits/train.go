@@ -36,8 +36,8 @@ func (o options) validate() error {
 	return nil
 }
 
-// train runs all epochs and reports after each. With a file it keeps its state there, and
-// goes on from what it finds in it.
+// train runs all epochs and reports after each. If file is set, it resumes from that checkpoint and
+// updates it after each epoch.
 func train(o options, file string, training, validation []digit, report func(epoch int, r results)) (results, error) {
 	source := rand.NewPCG(o.seed, 0)
 	random := rand.New(source)

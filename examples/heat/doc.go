@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Heat computes how warm a rod is that is heated at one end. Each rank of a multi-node job
-// has a piece of the rod, and all of them save it together: when one of their machines goes
-// they go on elsewhere, also with another number of ranks, and come to the same result.
+// Command heat simulates heat diffusion along a rod. Each rank of a multi-node job computes one piece,
+// and all ranks checkpoint together. If a machine is lost, the job resumes elsewhere, even with a
+// different number of ranks, and reaches the same result.
 package main

@@ -14,11 +14,11 @@ import (
 // hot is the temperature at the left end of the rod; the other is at 0.
 const hot = 100
 
-// hub is how ranks talk: rank 0 hears all the others and answers them.
+// hub connects the ranks in a star: all messages go through rank 0.
 type hub struct {
 	rank     int
 	patience time.Duration
-	// links are those to the others by rank, of rank 0; and the one to rank 0.
+	// On rank 0, links are indexed by rank. The other ranks have only their link to rank 0.
 	links []*link
 }
 
@@ -63,7 +63,7 @@ func meet(rank, size int, patience time.Duration) (*hub, error) {
 		_ = c.SetDeadline(deadline)
 		other, k := 0, newLink(c)
 		if k.Decode(&other) != nil || other < 1 || other >= size || h.links[other] != nil {
-			_ = c.Close() // a stranger
+			_ = c.Close() // not a rank of this job
 			continue
 		}
 		h.links[other] = k
@@ -80,7 +80,7 @@ func (h *hub) close() {
 	}
 }
 
-// exchange gives the cells at the ends of this piece for those beside it.
+// exchange sends this piece's boundary cells and returns those of its neighbours.
 func (h *hub) exchange(own edges) (around edges, err error) {
 	h.wait()
 	if h.rank > 0 {
@@ -115,7 +115,7 @@ func (h *hub) exchange(own edges) (around edges, err error) {
 	return around, nil
 }
 
-// gather has the whole rod at rank 0.
+// gather collects the whole rod on rank 0.
 func (h *hub) gather(own []float64) ([]float64, error) {
 	h.wait()
 	if h.rank > 0 {
@@ -132,7 +132,7 @@ func (h *hub) gather(own []float64) ([]float64, error) {
 	return whole, nil
 }
 
-// wait begins the time that the others have for an answer.
+// wait restarts the timeout of all links.
 func (h *hub) wait() {
 	for _, k := range h.links {
 		if k != nil {

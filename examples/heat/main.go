@@ -24,7 +24,7 @@ type options struct {
 	pause, patience     time.Duration
 }
 
-// errStopped: it was told to stop, and has saved what it has.
+// errStopped means that the program got SIGTERM and has saved a checkpoint.
 var errStopped = errors.New("stopped")
 
 func main() {
@@ -39,7 +39,7 @@ func main() {
 	defer stop()
 	switch err := run(ctx, o); {
 	case errors.Is(err, errStopped):
-		os.Exit(128 + int(syscall.SIGTERM)) // 0 would say that it is done
+		os.Exit(128 + int(syscall.SIGTERM)) // 0 would mark the job as succeeded
 	case err != nil:
 		fmt.Fprintln(os.Stderr, "heat:", err)
 		os.Exit(1)
@@ -71,7 +71,7 @@ func run(ctx context.Context, o options) error {
 		if err != nil {
 			return fmt.Errorf("step %d: %w", step, err)
 		}
-		if around.Stop { // all ranks hear of it at the same step
+		if around.Stop { // all ranks stop at the same step
 			if err := save(r, step); err != nil {
 				return err
 			}
@@ -81,7 +81,7 @@ func run(ctx context.Context, o options) error {
 		r.step(around)
 		if step++; step%o.every == 0 && step < o.steps {
 			if err := save(r, step); err != nil {
-				// It is saved the next time; to give up now would lose more.
+				// Carry on: the next checkpoint may succeed, and failing now would lose more.
 				fmt.Fprintln(os.Stderr, "heat:", err)
 			}
 		}
@@ -102,7 +102,7 @@ func run(ctx context.Context, o options) error {
 	return os.WriteFile("results.json", b, 0o644)
 }
 
-// place says which rank this is, as torchrun and volley do.
+// place reads the rank and world size from the variables that torchrun and Volley set.
 func place() (rank, size int, err error) {
 	for name, into := range map[string]*int{"RANK": &rank, "WORLD_SIZE": &size} {
 		if *into, err = strconv.Atoi(os.Getenv(name)); err != nil {

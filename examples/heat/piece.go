@@ -2,7 +2,7 @@
 
 package main
 
-// piece is what one rank has of the rod.
+// piece is one rank's part of the rod.
 type piece struct {
 	first       int
 	cells, next []float64
@@ -19,8 +19,8 @@ type edges struct {
 	Stop bool
 }
 
-// step lets warmth flow between neighbours. What a cell becomes does not depend on whose it
-// is, so neither does the result, to the last bit.
+// step advances the diffusion by one time step. A cell's new value does not depend on how the rod is
+// split, so the result is bit-identical for any number of ranks.
 func (p *piece) step(around edges) {
 	for i, v := range p.cells {
 		left, right := around.Left, around.Right
@@ -32,7 +32,7 @@ func (p *piece) step(around edges) {
 		}
 		flow := left - v
 		flow += right - v
-		p.next[i] = v + float64(0.25*flow) // rounded here on every processor
+		p.next[i] = v + float64(0.25*flow) // the conversion prevents a fused multiply-add
 	}
 	p.cells, p.next = p.next, p.cells
 }

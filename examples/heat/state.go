@@ -20,12 +20,12 @@ type state struct {
 	Cells       []float64
 }
 
-// save writes the piece into this rank's directory, and has volley make a checkpoint of what
-// all ranks have saved for the step. It returns when that is stored.
+// save writes the piece into this rank's directory, and commits a checkpoint of all ranks for this
+// step. It returns once that is stored.
 func save(p *piece, step int) error {
 	dir := os.Getenv("VOLLEY_CHECKPOINT_DIR")
 	if dir == "" {
-		return nil // nobody keeps it
+		return nil // the job has no checkpoints
 	}
 	out, err := os.Create(filepath.Join(dir, "piece"))
 	if err != nil {
@@ -38,8 +38,8 @@ func save(p *piece, step int) error {
 	return commit(step)
 }
 
-// commit is `volley checkpoint commit --step N`. When the worker is just being replaced it
-// asks the next one: the other ranks wait for this one.
+// commit does what `volley checkpoint commit --step N` does. It retries while the worker is being
+// restarted, because the other ranks wait for this one.
 func commit(step int) error {
 	answer, err := ask(fmt.Sprintf("{\"checkpoint\": {\"step\": %d}}\n", step))
 	for try := 0; err != nil && try < 60; try++ {
@@ -68,8 +68,8 @@ func ask(line string) ([]byte, error) {
 	return bufio.NewReader(c).ReadBytes('\n')
 }
 
-// load puts the rod together again from what all ranks of the attempt before have saved,
-// however many they were; without that it is cold.
+// load reassembles the rod from the pieces that the previous attempt's ranks saved, however many there
+// were. Without a checkpoint the rod starts cold.
 func load(cells int) (step int, rod []float64, err error) {
 	rod = make([]float64, cells)
 	pieces, err := filepath.Glob(filepath.Join(os.Getenv("VOLLEY_CHECKPOINT_RANKS"), "*", "piece"))

@@ -10,8 +10,7 @@
 // described by its colours and its edges, and takes the label of the nearest
 // class in the model.
 //
-// The exit code is 0 when results.json is written, 65 when the file is not a
-// readable image (no retry mends that; the job files tell volley so), 2 for bad
-// flags and 1 for the rest. No part of results.json is written in the latter
-// cases. Images are decoded into memory, at most 64 million pixels of them.
+// The exit code is 0 when results.json is written, 65 when the file is not a readable image (the job
+// files tell Volley not to retry that), 2 for bad flags and 1 for the rest. No part of results.json is
+// written in the latter cases. Images are decoded into memory, at most 64 million pixels of them.
 package main

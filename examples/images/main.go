@@ -17,7 +17,7 @@ const resultsFile = "results.json"
 // results are what one image gives.
 type results struct {
 	Label string `json:"label"`
-	// 0: as near to the second class as to this one; 1: on the spot.
+	// Score runs from 0 (as near to the second class as to this one) to 1 (at the centroid).
 	Score  float64 `json:"score"`
 	Width  int     `json:"width"`
 	Height int     `json:"height"`
@@ -118,8 +118,8 @@ func runClassify(modelFile, image string, stdout io.Writer) error {
 	return nil
 }
 
-// writeJSON writes through a second name: a task that is killed while it writes
-// must not leave half a file that looks like a result.
+// writeJSON writes a temporary file and renames it, so that a killed task never leaves a partial
+// result.
 func writeJSON(name string, v any, indent string) error {
 	text, err := json.MarshalIndent(v, "", indent)
 	if indent == "" {

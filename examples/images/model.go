@@ -15,8 +15,8 @@ import (
 
 const modelVersion = 1
 
-// model holds the middle of each class, in features that are scaled to the
-// same spread: without it the feature with the largest numbers would decide.
+// model holds the centroid of each class. Features are standardized, or the one with the largest values
+// would dominate.
 type model struct {
 	Version   int       `json:"version"`
 	Mean      []float64 `json:"mean"`

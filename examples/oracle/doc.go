@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Command oracle has 2,000 questions answered by a model that is paid for each answer. It is
-// the example of tasks that are interrupted and pay for nothing twice.
+// Command oracle asks 2,000 questions of a model that charges per answer. It shows how interrupted
+// tasks avoid paying twice.
 //
-// `oracle ask FILE` is one task: it puts the questions of the file one by one, and saves each
-// answer before it puts the next. Started again, it goes on where it was.
+// `oracle ask FILE` is one task: it asks the file's questions one by one, and checkpoints each answer
+// before the next question. A new attempt resumes after the last saved answer.
 //
-// `oracle serve` is the model. It says at its end how often it was paid for what.
+// `oracle serve` is the model. At exit it prints how many answers were paid for twice.
 package main

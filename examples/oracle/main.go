@@ -40,7 +40,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	switch args[0] {
 	case "serve":
 		listen := flags.String("listen", "127.0.0.1:8098", "`address` of the model")
-		takes := flags.Duration("takes", 10*time.Millisecond, "`time` that it thinks")
+		takes := flags.Duration("takes", 10*time.Millisecond, "`time` per answer")
 		if err := flags.Parse(args[1:]); err != nil {
 			return err
 		}

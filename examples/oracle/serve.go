@@ -33,7 +33,7 @@ func (m *model) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		http.Error(w, "I know squares only", http.StatusBadRequest)
 		return
 	}
-	// Whoever asks pays, whether he waits for the answer or not.
+	// A question is charged even if the client does not wait for the answer.
 	m.mu.Lock()
 	m.paid[question]++
 	m.mu.Unlock()
@@ -44,7 +44,7 @@ func (m *model) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	}
 }
 
-// report is what it has to say at the end.
+// report summarizes the charges.
 func (m *model) report() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -64,7 +64,7 @@ func serve(ctx context.Context, address string, takes time.Duration, stdout io.W
 	m := &model{takes: takes, paid: map[string]int{}}
 	s := &http.Server{Handler: m, ReadHeaderTimeout: time.Minute}
 	defer context.AfterFunc(ctx, func() { _ = s.Close() })() // Serve says so
-	fmt.Fprintf(stdout, "http://%s wants to be paid by the answer; Ctrl-C ends it\n", l.Addr())
+	fmt.Fprintf(stdout, "http://%s charges per answer; Ctrl-C stops it\n", l.Addr())
 	if err := s.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 		return err
 	}

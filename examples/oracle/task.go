@@ -18,10 +18,10 @@ import (
 	"time"
 )
 
-// task has the questions of one file answered.
+// task answers the questions of one file.
 type task struct {
 	url    string // of the model
-	dir    string // that volley keeps
+	dir    string // the checkpoint directory
 	socket string // of the worker
 }
 
@@ -41,9 +41,9 @@ func (t *task) run(ctx context.Context, file string, stdout io.Writer) error {
 	if err != nil {
 		return err
 	}
-	defer answers.Close() // what counts has been saved
+	defer answers.Close() // the answers are checkpointed
 	for _, question := range questions[min(known, len(questions)):] {
-		// Told to stop, it does so between two questions: the one that is under way is paid for.
+		// Stop only between questions: the one in flight is already paid for.
 		if ctx.Err() != nil {
 			return errors.New("stopped")
 		}
@@ -106,9 +106,9 @@ func (t *task) ask(ctx context.Context, question string) (string, error) {
 	return string(text), err
 }
 
-// save returns when the store has what is in the directory, however long that takes: to ask on
-// would be to pay for answers that may be lost. Told to stop it need not wait, since volley
-// saves the directory once more when this process has ended.
+// save commits a checkpoint and retries until it is stored, since further answers could otherwise be
+// paid for and lost. After SIGTERM it need not wait: Volley saves the directory once more when the
+// process exits.
 func (t *task) save(ctx context.Context) {
 	for {
 		err := t.commit(ctx)
@@ -129,7 +129,7 @@ func (t *task) commit(ctx context.Context) error {
 		return err
 	}
 	defer conn.Close()                                          //nolint:errcheck // its answer counts
-	defer context.AfterFunc(ctx, func() { _ = conn.Close() })() // and is not waited for then
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })() // unblocks the read
 	if _, err := io.WriteString(conn, `{"checkpoint": {}}`+"\n"); err != nil {
 		return err
 	}

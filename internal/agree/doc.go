@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package agree proves that coordinator and worker agree: its tests run both,
-// as they are, over connections that break at every moment, and count what was
-// executed and what was recorded. Neither may import the other, so the proof
-// has a place of its own.
+// Package agree tests the real coordinator and worker together, over connections that break at every
+// moment, and compares what was executed with what was recorded. Neither may import the other, so the
+// tests have their own package.
 //
 // Everything random follows from a seed, but for what the scheduler of the
 // operating system adds. A failure prints the command that runs the seed again

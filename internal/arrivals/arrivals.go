@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Log is when something was used, each time since the start of the log.
+// Log records the times of uses, relative to its start.
 type Log struct {
 	start time.Time
 	mu    sync.Mutex
@@ -37,21 +37,21 @@ func (l *Log) Begin() {
 	l.peak = max(l.peak, l.held)
 }
 
-// End is the end of one that has begun.
+// End ends a use that was started with Begin.
 func (l *Log) End() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.held--
 }
 
-// Held is how many last now.
+// Held returns the number of uses in progress.
 func (l *Log) Held() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.held
 }
 
-// Peak is how many lasted at once at most.
+// Peak returns the largest number of concurrent uses.
 func (l *Log) Peak() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()

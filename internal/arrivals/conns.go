@@ -10,11 +10,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ServeConns notes the TCP connections that come, each as a use that lasts until the other side
-// closes it, and blocks until the listener is closed and all of them have ended.
+// ServeConns accepts TCP connections and records each as a use that lasts until the peer closes it. It
+// blocks until the listener and all connections are closed.
 //
-// One that has ended before another begins is never counted with it, however late this
-// process gets to know: on a busy machine it is told of both at once, in any order.
+// A connection that was closed before another was opened never counts as concurrent with it, even if a
+// busy machine delivers the two events in the opposite order.
 func (l *Log) ServeConns(from net.Listener) {
 	var (
 		mu   sync.Mutex

@@ -84,7 +84,7 @@ func write(path string, data []byte, perm fs.FileMode, commit func(*File) error)
 	return commit(f)
 }
 
-// SyncPath makes a file durable, or which files a directory has.
+// SyncPath syncs a file, or the entries of a directory.
 func SyncPath(path string) error {
 	f, err := os.Open(path)
 	if err != nil {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package atomicfile replaces files: who opens one finds the old content or the new, never a part.
+// Package atomicfile replaces files atomically: a reader sees the old content or the new, never a part.
 //
 // The new content is written to a file in the same directory, which then takes the name of the old one.
 // Until then its name begins with Prefix, and a process that is killed leaves it there. So whoever owns a

@@ -20,9 +20,9 @@ import (
 	"github.com/volley-batch/volley/internal/text"
 )
 
-// Entry is one thing that was done, or refused.
+// Entry records one call, successful or refused.
 type Entry struct {
-	// Seq and Prev are given by Append, Time where it is zero.
+	// Append sets Seq and Prev, and Time if it is zero.
 	Seq  uint64    `json:"seq"`
 	Time time.Time `json:"time"`
 	// Who: role/name, or "nobody". Serial of the certificate, empty for the
@@ -46,20 +46,19 @@ type Entry struct {
 	Sync bool `json:"-"`
 }
 
-// Refused says that nothing was done.
+// Refused reports whether the call had no effect.
 func (e *Entry) Refused() bool { return e.Code != "OK" }
 
 // Options of a Log. The zero value means the defaults.
 type Options struct {
 	// MaxBytes of one file. Default: 64 MiB.
 	MaxBytes int64
-	// SyncEvery is how long a line may be on its way to the disk. Default: 1 s.
+	// SyncEvery is the longest time that a line stays unsynced. Default: 1 s.
 	SyncEvery time.Duration
-	// Refusals is how many refused calls are recorded in a second; of more, only
-	// the number is. Without a bound, whoever can reach the port could fill the
-	// disk. Default: 50.
+	// Refusals is how many refused calls are recorded per second; the rest are only counted. Without a
+	// bound, anyone who can reach the port could fill the disk. Default: 50.
 	Refusals int
-	// Logger hears of lines that could not be written. May be nil.
+	// Logger receives write errors. It may be nil.
 	Logger *slog.Logger
 	// Now is for tests. Default: time.Now.
 	Now func() time.Time
@@ -95,12 +94,12 @@ type Log struct {
 	seq   uint64 // of the last line
 	last  string // its hash
 	dirty bool
-	// torn: half a line may stand at the end, and the next would be glued to it.
+	// torn is set if the file may end in a partial line, which must be removed before the next write.
 	torn bool
 	// failed is why the last line, or the last sync, did not reach the disk.
 	failed error
-	// waiting are lines of what was done that could not be written yet, lost
-	// counts those for which there was no room.
+	// waiting holds the entries of successful calls that could not be written yet; lost counts those
+	// that did not fit.
 	waiting []Entry
 	lost    int
 	// Refusals in the second that began at window.
@@ -212,8 +211,8 @@ func (l *Log) create() error {
 // maxWaiting bounds what is kept in memory while the disk does not take it.
 const maxWaiting = 4096
 
-// Ready says whether the next line can be written, and writes those that wait.
-// While it answers an error, what is to be recorded should not be done.
+// Ready writes the waiting entries and returns an error if the log is not writable. Callers should not
+// make audited changes while it fails.
 func (l *Log) Ready() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -236,10 +235,9 @@ func (l *Log) Failure() error {
 	return l.failed
 }
 
-// Append writes one entry. A refusal beyond Options.Refusals is counted
-// instead. When it returns an error the entry is not in the log: that of
-// something that was done waits in memory until the disk takes it again, with
-// those before it first; a refusal is counted.
+// Append writes one entry; a refusal beyond Options.Refusals is only counted. After a failed write, the
+// entry of a successful call waits in memory, in order, until the disk recovers, and a refusal is
+// counted.
 func (l *Log) Append(e Entry) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -273,8 +271,7 @@ func (l *Log) Append(e Entry) error {
 	return fmt.Errorf("audit log: %w", err)
 }
 
-// catchUp brings the file in order after a failure: it takes half a line back,
-// writes what waits, and syncs.
+// catchUp recovers from a failure: it removes a partial line, writes the waiting entries, and syncs.
 func (l *Log) catchUp() (err error) {
 	if l.failed == nil {
 		return nil
@@ -288,7 +285,7 @@ func (l *Log) catchUp() (err error) {
 	}
 	for len(l.waiting) > 0 {
 		e := l.waiting[0]
-		e.Sync = false // all of them below
+		e.Sync = false // synced together below
 		if err := l.append(&e); err != nil {
 			return err
 		}
@@ -306,7 +303,7 @@ func (l *Log) catchUp() (err error) {
 	return l.sync()
 }
 
-// admit says whether a refusal is recorded, and records how many were not.
+// admit applies the rate limit for refusals, and reports whether this one is recorded.
 func (l *Log) admit() bool {
 	now := l.o.Now()
 	if since := now.Sub(l.window); since >= time.Second || since < 0 {
@@ -325,7 +322,7 @@ func (l *Log) flood() {
 		return
 	}
 	if l.failed != nil {
-		return // counted on until it can be written
+		return // keep counting until the log is writable
 	}
 	n := l.suppressed
 	l.suppressed = 0
@@ -392,7 +389,7 @@ func (l *Log) sync() error {
 	return nil
 }
 
-// syncer syncs what was written meanwhile.
+// syncer periodically syncs the file and retries failed writes.
 func (l *Log) syncer() {
 	defer close(l.done)
 	tick := time.NewTicker(l.o.SyncEvery)
@@ -404,7 +401,7 @@ func (l *Log) syncer() {
 		case <-tick.C:
 		}
 		l.mu.Lock()
-		// What waits does not wait for the next call.
+		// Retry without waiting for the next Append.
 		if l.failed != nil && l.catchUp() == nil {
 			l.o.Logger.Info("the audit log can be written again")
 		}

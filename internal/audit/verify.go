@@ -52,7 +52,7 @@ type Report struct {
 	Torn bool
 }
 
-// ChainError is the first line that does not belong.
+// ChainError identifies the first line that breaks the chain.
 type ChainError struct {
 	File string
 	// Line in the file, from 1.
@@ -95,8 +95,8 @@ func list(dir string) ([]file, error) {
 	return files, nil
 }
 
-// lines reads the whole lines of a file; what stands behind the last end of
-// line comes last, with torn. A line without an end in sight is an error.
+// lines yields the lines of a file. A final partial line is yielded with torn set. A line longer than
+// maxLine is an error.
 func lines(path string, yield func(line []byte, torn bool) bool) error {
 	f, err := os.Open(path)
 	if err != nil {
@@ -123,7 +123,7 @@ func lines(path string, yield func(line []byte, torn bool) bool) error {
 	}
 }
 
-// end of a file.
+// end describes the end of a log file.
 type end struct {
 	lines, seq uint64
 	hash       string
@@ -131,7 +131,7 @@ type end struct {
 	torn       []byte
 }
 
-// scan finds the end of a file, without asking whether it is right.
+// scan finds the end of a file without verifying it.
 func scan(path string) (end, error) {
 	var e end
 	err := lines(path, func(line []byte, torn bool) bool {
@@ -151,9 +151,8 @@ func scan(path string) (end, error) {
 	return e, err
 }
 
-// Verify reads the log of a directory, which may be in use, and returns the
-// first line that does not belong as a *ChainError. Anchors are lines that must
-// be in the chain.
+// Verify reads the log of a directory, which may be in use, and returns the first line that breaks the
+// chain as a *ChainError. Anchors are lines that must be in the chain.
 func Verify(dir string, anchors ...Anchor) (Report, error) {
 	var r Report
 	files, err := list(dir)
@@ -218,9 +217,8 @@ func Verify(dir string, anchors ...Anchor) (Report, error) {
 	return r, nil
 }
 
-// Read yields the entries of a directory, oldest first, without verifying
-// them. Lines that are none are passed over: Verify finds them. An error is
-// the last element.
+// Read yields the entries of a directory, oldest first, without verifying them. Malformed lines are
+// skipped: Verify finds them. An error is the last element.
 func Read(dir string) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
 		files, err := list(dir)

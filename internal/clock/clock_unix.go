@@ -9,7 +9,7 @@ import "golang.org/x/sys/unix"
 func now() Moment {
 	var ts unix.Timespec
 	if err := unix.ClockGettime(suspendable, &ts); err != nil {
-		return fallback() // refused for good, by a filter of system calls: never some and some
+		return fallback() // a seccomp filter refuses every call, so the two clocks never mix
 	}
 	return Moment(ts.Nano())
 }

@@ -1,14 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package clock tells how long something was silent, also over a suspend.
+// Package clock measures elapsed time including system suspend.
 //
-// Go's time.Since is right for how long something took: it ignores steps of the
-// wall clock, and on Linux it stands still while the machine is suspended.
-// Silence is different. A lease that was good for thirty seconds is not good
-// after a night in which the machine slept, and nothing in the program has
-// noticed that night but this clock: CLOCK_BOOTTIME on Linux,
-// CLOCK_MONOTONIC on darwin, which counts there while the machine sleeps; the
-// monotonic clock of Go elsewhere.
+// time.Since ignores steps of the wall clock, but on Linux it also stops during suspend. That is wrong
+// for timeouts that others observe: a 30-second lease has expired after the machine slept for a night.
+// This package uses CLOCK_BOOTTIME on Linux, CLOCK_MONOTONIC on darwin, where it counts during sleep,
+// and Go's monotonic clock elsewhere.
 //
 // A Moment is good within one boot of one machine, also in another process. Only
 // Sleep blocks.

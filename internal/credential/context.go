@@ -22,8 +22,8 @@ type Context struct {
 	// Addr is that of its coordinators, separated by commas.
 	Addr    string `json:"addr"`
 	Cluster string `json:"cluster,omitempty"`
-	// Learned are the coordinators that the cluster has told of since. Those of
-	// Addr stay: they may be a name that stands for whoever is there.
+	// Learned are the coordinators that the cluster has advertised since. Addr is kept too, since it
+	// may be a DNS name for all of them.
 	Learned []string `json:"learned,omitempty"`
 	// Dir holds key and certificate.
 	Dir string `json:"-"`
@@ -40,8 +40,8 @@ func (x Context) Addrs() string {
 	return strings.Join(list, ",")
 }
 
-// Learn notes the coordinators that a cluster has told of. It writes only what is
-// new, and never makes a context again that was removed meanwhile.
+// Learn records the coordinators that a cluster has advertised. It writes only if they changed, and
+// never recreates a removed context.
 func (c Contexts) Learn(name string, addrs []string) error {
 	x, err := c.Get(name)
 	if err != nil {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package credential keeps what opens coordinators: the token of one on this
-// machine, which it also checks, and the contexts of clusters.
+// Package credential stores the credentials for coordinators: the token of a local one, which it also
+// verifies, and the contexts of clusters.
 //
 // A coordinator without TLS listens on loopback or on a unix socket only, and
 // asks every call for a random token. It writes the token to a file of the
@@ -20,8 +20,7 @@
 //
 //	<user configuration directory>/volley/contexts/<name>/
 //
-// One of them may be the current one, which commands use when nothing else is
-// said.
+// One of them may be the current one, which commands use by default.
 //
 // Files are replaced by rename: a reader sees the old token or the new one,
 // never half of one. Tokens are not synced to disk: one that a power cut

@@ -46,8 +46,7 @@ func UnaryServer(token string) grpc.UnaryServerInterceptor {
 	}
 }
 
-// Tap refuses the same calls before anything of their request is read, which may
-// have megabytes.
+// Tap rejects the same calls before their request, which may be megabytes, is read.
 func Tap(token string) tap.ServerInHandle {
 	c := newChecker(token)
 	return func(ctx context.Context, _ *tap.Info) (context.Context, error) { return ctx, c.check(ctx) }

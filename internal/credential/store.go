@@ -31,12 +31,11 @@ type Store struct {
 // Save writes the token for an address, replacing an earlier one.
 func Save(addr, token string) error { return Store{}.Save(addr, token) }
 
-// Load answers with the token for an address. An address without a credential
-// gives an error that is fs.ErrNotExist.
+// Load returns the token for an address. An address without a credential gives an error that is
+// fs.ErrNotExist.
 func Load(addr string) (string, error) { return Store{}.Load(addr) }
 
-// Remove forgets the token of an address. Forgetting what is not there is no
-// error.
+// Remove deletes the token of an address, if there is one.
 func Remove(addr string) error { return Store{}.Remove(addr) }
 
 // Generate makes a new token: 256 random bits in URL-safe base64.
@@ -70,8 +69,8 @@ func (s Store) Save(addr, token string) error {
 	return nil
 }
 
-// Load answers with the token for an address. An address without a credential
-// gives an error that is fs.ErrNotExist.
+// Load returns the token for an address. An address without a credential gives an error that is
+// fs.ErrNotExist.
 func (s Store) Load(addr string) (string, error) {
 	path, err := s.path(addr)
 	if err != nil {
@@ -88,8 +87,7 @@ func (s Store) Load(addr string) (string, error) {
 	return token, nil
 }
 
-// Remove forgets the token of an address. Forgetting what is not there is no
-// error.
+// Remove deletes the token of an address, if there is one.
 func (s Store) Remove(addr string) error {
 	path, err := s.path(addr)
 	if err != nil {
@@ -160,8 +158,7 @@ func ReadFile(path string, limit int64) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
-	// The open file is asked, not the path: a swap between the two would
-	// check one file and read another.
+	// Stat the open file, not the path, which could be swapped in between.
 	st, err := f.Stat()
 	if err != nil {
 		return nil, err

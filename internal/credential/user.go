@@ -23,18 +23,17 @@ const (
 	maxUser = 255
 )
 
-// WithUser adds to an outgoing call as whom the system knows the user of this process.
+// WithUser adds the operating system's name for the current user to an outgoing call.
 func WithUser(ctx context.Context) context.Context {
-	name := strconv.Itoa(os.Getuid()) // containers run users that no file names
+	name := strconv.Itoa(os.Getuid()) // in a container the user may have no passwd entry
 	if u, err := user.Current(); err == nil {
 		name = u.Username
 	}
 	return metadata.AppendToOutgoingContext(ctx, userKey, name)
 }
 
-// User is whose a call is by the caller's own word; empty: it says nothing. That is
-// good enough where all callers have one token, and for nothing that is to be kept from
-// anybody.
+// User returns the user name that the caller claims, or "". It is not authenticated: good enough for
+// attribution where all callers share one token, but never for access control.
 func User(ctx context.Context) (string, error) {
 	md, _ := metadata.FromIncomingContext(ctx)
 	values := md.Get(userKey)

@@ -66,7 +66,7 @@ checkpoint: {every: 1s}
 	for _, tt := range []struct{ env, want string }{
 		{"AWS_SECRET_ACCESS_KEY=wrong", "access denied"},
 		{"VOLLEY_STORE=" + server.URL("nobody-has-it"), "no such bucket"},
-		{"VOLLEY_STORE=s3://Volley", `"Volley" is no name of a bucket`},
+		{"VOLLEY_STORE=s3://Volley", `"Volley" is not a valid bucket name`},
 		{"VOLLEY_STORE=gs://volley", "want a directory, or s3://BUCKET/PREFIX"},
 	} {
 		g := newFolder(t)

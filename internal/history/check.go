@@ -21,13 +21,11 @@ type Options struct {
 	Forgets bool
 	// Timeout of the search for one key. 0: none. See ErrUndecided.
 	Timeout time.Duration
-	// Picture is where a page is written that shows the calls for the key of a
-	// violation. Empty: none.
+	// Picture is the path of an HTML visualization that is written for a violation. Empty: none.
 	Picture string
 }
 
-// ErrUndecided: the search for an order has taken too long. It says nothing of
-// the history.
+// ErrUndecided means that the check timed out; the history may or may not be valid.
 var ErrUndecided = errors.New("history: undecided")
 
 // Violation is a history that no order explains.
@@ -99,7 +97,7 @@ func (r *Recorder) split() map[string][]porcupine.Operation {
 		known := c.end != 0
 		switch {
 		case c.refused, !known && (c.kind == get || c.kind == list):
-			// Nothing was done, and nothing was said.
+			// The call had no effect and returned no information.
 		case c.kind != list:
 			add(c.key, c, answer{known: known, found: c.found, view: c.view})
 		default:

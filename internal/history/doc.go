@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package history records what clients of a cluster asked and were told, and
-// says whether one cluster that does one thing at a time could have said it.
+// Package history records the calls of clients with their responses, and checks that they are
+// linearizable.
 //
 // The simulator and the tests with real processes use the same model, so that
 // both hold the client API to the same promise: every answer fits to an order of
@@ -36,9 +36,9 @@
 //   - counts of succeeded and failed tasks do not go back, unless a rerun says
 //     so, and stay as they are when the job has ended,
 //   - a job that is cancelled stays cancelled, shows it, or had ended before,
-//   - nobody is told of what nobody has asked for,
+//   - no response shows a job or a cancellation that nobody requested,
 //   - it does not vanish, unless Options.Forgets allows it after its end.
 //
-// Work goes on by itself between the calls, so a state is how far it has come at
-// least. That no two keys have one job is checked beside it.
+// Jobs make progress between calls, so a model state is a lower bound on progress. A separate check
+// makes sure that no two keys share a job.
 package history

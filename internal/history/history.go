@@ -83,7 +83,7 @@ func (r *Recorder) Submit(client int, key string, size uint64) *Call {
 	return r.begin(&Call{client: client, kind: submit, key: key, size: size})
 }
 
-// Get begins the question for one job.
+// Get begins a query for one job.
 func (r *Recorder) Get(client int, key string) *Call {
 	return r.begin(&Call{client: client, kind: get, key: key})
 }
@@ -102,7 +102,7 @@ func (r *Recorder) Rerun(client int, key string, failedOnly bool) *Call {
 	return r.begin(&Call{client: client, kind: k, key: key})
 }
 
-// List begins the question for many jobs.
+// List begins a listing of jobs.
 func (r *Recorder) List(client int) *Call {
 	return r.begin(&Call{client: client, kind: list})
 }

@@ -28,11 +28,11 @@ const (
 	either
 )
 
-// job is the state of one key: how far it has come at least.
+// job is the model state of one key, a lower bound on its progress.
 type job struct {
 	presence          presence
-	id                string // "" while nobody was told
-	size              uint64 // 0 while nobody was told
+	id                string // "" until a response has shown it
+	size              uint64 // 0 until a response has shown it
 	succeeded, failed uint64
 	ended             bool
 	cancelled         cancelled
@@ -102,7 +102,7 @@ func (j *job) submit(size uint64, out answer, forgets bool) bool {
 	return !out.known || j.is(out.view)
 }
 
-// is binds what is known of a job's identity, and says whether it fits.
+// is reports whether a view shows this job, and records the ID on first sight.
 func (j *job) is(v View) bool {
 	if j.id == "" {
 		j.id = v.Job
@@ -154,7 +154,7 @@ func (j *job) rerun(failedOnly bool, out answer) bool {
 	if j.presence != present {
 		return !out.known
 	}
-	// Only a job that has ended can be run again. It may have, unheard.
+	// Only a job that has ended can be run again. It may have ended unobserved.
 	if failedOnly && j.ended && j.failed == 0 {
 		return true
 	}

@@ -70,9 +70,8 @@ func (raw) Unmarshal(data mem.BufferSlice, v any) error {
 	return nil
 }
 
-// Call makes a call whose messages are these bytes, and answers with its end, nil
-// for a good one; several for one who sends a stream. Answers are passed over, a
-// few of them.
+// Call makes a call with raw messages and returns its status. A client stream gets all messages, other
+// methods the first. Up to four responses are read and discarded.
 func Call(ctx context.Context, conn grpc.ClientConnInterface, m Method, messages ...[]byte) error {
 	opt := grpc.ForceCodecV2(raw{})
 	if m.Unary() {
@@ -179,7 +178,7 @@ func number(rng *rand.Rand) uint64 {
 	return rng.Uint64() >> rng.IntN(64)
 }
 
-// words are those that mean something somewhere.
+// words are strings with a special meaning somewhere in the API.
 var words = []string{
 	"", "1", "0", "2", "-1", "18446744073709551615", "w", "c1", "admin", "worker", "name", "{{x}}", "${x}", "../../etc/passwd", "/", "..", "a/b",
 	"\x00", "\xff\xfe", "a\nb", "\x1b[2J", "127.0.0.1:1", "x = 1", "sh", "run", "grid", "space",

@@ -11,17 +11,15 @@ import (
 	"time"
 )
 
-// patience is how long a connection may last: more than any server grants a
-// connection that says nothing of use, so that an error of time is one of the
-// server.
+// patience bounds a connection. It exceeds every server's timeout for useless connections, so reaching
+// it is the server's fault.
 const patience = 2 * time.Minute
 
-// mostAnswer is how much of an answer is looked at.
+// mostAnswer is how many bytes of a response are read.
 const mostAnswer = 1 << 20
 
-// Send opens a connection, sends the stream and answers with what came back
-// until the other side closed. A connection that is cut is no error; one that is
-// still there after two minutes is.
+// Send opens a connection, sends the stream and returns what came back until the other side closed. A
+// connection that is cut is no error; one that is still there after two minutes is.
 func Send(ctx context.Context, addr string, conf *tls.Config, s Stream) (answer []byte, err error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -44,8 +42,7 @@ func Send(ctx context.Context, addr string, conf *tls.Config, s Stream) (answer 
 	sent := make(chan struct{})
 	go func() {
 		defer close(sent)
-		// It may be cut off before it has said all; that it listens no more is
-		// seen below.
+		// The server may close the connection mid-write; the read below notices.
 		if _, err := c.Write(s.Bytes); err == nil {
 			if half, ok := c.(interface{ CloseWrite() error }); ok {
 				_ = half.CloseWrite()
@@ -61,7 +58,7 @@ func Send(ctx context.Context, addr string, conf *tls.Config, s Stream) (answer 
 	return answer, over(ctx, err)
 }
 
-// over says whether the end of a connection was one by time.
+// over returns err only if the connection ended by timeout.
 func over(ctx context.Context, err error) error {
 	if err != nil && ctx.Err() != nil {
 		return fmt.Errorf("hostile: the connection was not closed: %w", err)

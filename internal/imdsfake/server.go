@@ -29,7 +29,7 @@ type Server struct {
 	silent    bool
 }
 
-// New returns a service of an instance that nobody wants to end.
+// New returns a service with no notices.
 func New() *Server {
 	return &Server{documents: make(map[string]string), tokens: make(map[string]time.Time)}
 }

@@ -18,10 +18,10 @@ import (
 	"github.com/volley-batch/volley/worker"
 )
 
-// noop runs tasks that cost nothing: what is left is the way to them and back.
+// noop is an executor whose tasks do nothing, which leaves only the cost of dispatch and reporting.
 type noop struct {
 	r *run
-	// known is the spec that was found to be ours.
+	// known caches the last spec that was verified to belong to this run.
 	known atomic.Pointer[volleyv1.JobSpec]
 }
 

@@ -24,9 +24,9 @@ const (
 
 // What the tasks of Config.Queued wait for.
 const (
-	// QueuedOnMissing: GPUs that no node has.
+	// QueuedOnMissing makes them ask for GPUs that no node has.
 	QueuedOnMissing = "missing"
-	// QueuedOnBusy: room on the worker, which one of them fills but for one CPU.
+	// QueuedOnBusy makes them wait for the worker, of which one of them takes all CPUs but one.
 	QueuedOnBusy = "busy"
 )
 
@@ -38,7 +38,7 @@ const (
 	MaxSamples = 1_000_000
 )
 
-// Config of a run. Defaults fills in what is zero.
+// Config configures a run. Zero fields get defaults.
 type Config struct {
 	Kind Kind
 	// Tasks of the array job. Default: 1,000,000; spawn: 20,000.
@@ -51,16 +51,16 @@ type Config struct {
 	Workers int
 	// Slots of each worker: tasks at once. Default: 2; spawn: the CPUs; scale: 1.
 	Slots int
-	// TaskTime is how long a simulated worker takes for each task. Default: no
-	// time at all, which is all that the coordinator can do.
+	// TaskTime is how long a simulated worker takes for each task. Default: 0, which measures the
+	// coordinator's maximum.
 	TaskTime time.Duration
 	// Connections that simulated workers share. Default: one for 100 workers.
 	Connections int
 	// Samples of latency, and at most so many joining workers of scale.
 	// Default: 200.
 	Samples int
-	// Queued tasks wait in another queue while latency is measured, for what
-	// QueuedOn says. Default: none, Missing.
+	// Queued is how many tasks wait in another queue while latency is measured, and QueuedOn what for.
+	// Defaults: 0 and QueuedOnMissing.
 	Queued   uint64
 	QueuedOn string
 	// Command of spawn. Default: true, as found in PATH.
@@ -72,8 +72,8 @@ type Config struct {
 	// whether it gets a process of its own.
 	Coordinator string
 	Separate    bool
-	// Program is this one; it is started for Separate, with Arguments that end
-	// in Serve.
+	// Program is the path of this executable. With Separate it is started with Arguments, which must
+	// make it call Serve.
 	Program   string
 	Arguments []string
 	// Dir: the run's own directory is made in it. Default: the system's
@@ -120,7 +120,7 @@ func invalid(format string, args ...any) error {
 	return &client.Error{Kind: client.Invalid, Msg: text, Err: errors.New(text)}
 }
 
-// check says which option cannot be.
+// check validates the options.
 func (c *Config) check() error {
 	between := func(name string, v, least, most int64) error {
 		if v < least || v > most {

@@ -8,14 +8,12 @@
 // SubmitJob to the first process of the job, and scale connects thousands of
 // simulated workers, which speak the real protocol over streams of their own.
 //
-// The coordinator is one of this process, one in a process of its own, or one
-// that runs already. The first two keep their data in a directory that is made
-// for the run and removed after it; both are real servers with the journal
-// fsynced, reached over loopback TCP. A coordinator that runs already is used
-// with care: workers that only pretend to run tasks must never be given
-// somebody's work, so dispatch and scale refuse a coordinator that has workers
-// or unfinished jobs, and stop at the first task that is not theirs, which
-// they hand back.
+// The coordinator is one of this process, one in a process of its own, or one that runs already. The
+// first two keep their data in a directory that is made for the run and removed after it; both are real
+// servers with the journal fsynced, reached over loopback TCP. Workers that only pretend to run tasks
+// must never get real work from an existing coordinator, so dispatch and scale refuse a coordinator
+// that has workers or unfinished jobs, and stop at the first task that is not theirs, which they hand
+// back.
 //
 // Only what a client has seen recorded counts as done. Times are of the
 // monotonic clock of this process. A figure that was not measured is left out,

@@ -94,8 +94,8 @@ func (f *fleet) add(conn *grpc.ClientConn) *simulated {
 	return w
 }
 
-// joining is how many workers connect at once: a herd that knocks all at once
-// would measure its own queue.
+// joining is how many workers connect at once. With all at once the benchmark would measure its own
+// queueing.
 const joining = 32
 
 // join connects n workers and blocks until the coordinator has welcomed all.
@@ -127,10 +127,9 @@ func (f *fleet) join(n int, h *histogram) error {
 	return f.ctx.Err()
 }
 
-// probe lets further workers join one after the other while a job runs, each
-// over a connection of its own, and measures until the first lease. They stay.
-// It ends when less than a twentieth of the tasks waits: later, all are leased,
-// and what a joining worker waits for is that others give something back.
+// probe adds workers one by one while a job runs, each on its own connection, and measures the time to
+// its first lease. It stops when less than 5 % of the tasks are runnable: after that a new worker would
+// wait for others to return leases.
 func (f *fleet) probe(ctx context.Context, job string, most int, h *histogram) {
 	for range most {
 		if !f.waits(ctx, job) {
@@ -160,7 +159,7 @@ func (f *fleet) probe(ctx context.Context, job string, most int, h *histogram) {
 	}
 }
 
-// waits says whether a twentieth of a job's tasks waits for a worker.
+// waits reports whether at least 5 % of a job's tasks are runnable.
 func (f *fleet) waits(ctx context.Context, job string) bool {
 	jobs, err := f.r.t.client.Describe(ctx, false, job)
 	if err != nil || len(jobs) == 0 {
@@ -173,7 +172,7 @@ func (f *fleet) waits(ctx context.Context, job string) bool {
 	return j.GetCounts().GetRunnable() >= max(j.GetSize()/20, 1)
 }
 
-// beat keeps idle workers alive.
+// beat sends the heartbeats of idle workers.
 func (f *fleet) beat() {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
@@ -192,8 +191,7 @@ func (f *fleet) beat() {
 	}
 }
 
-// leave has every worker say good-bye, and blocks until all are gone. cancel
-// ends the fleet's context.
+// leave makes every worker deregister, and blocks until all are gone. cancel ends the fleet's context.
 func (f *fleet) leave(cancel context.CancelFunc) error {
 	f.mu.Lock()
 	workers := f.workers
@@ -221,8 +219,7 @@ func (f *fleet) leave(cancel context.CancelFunc) error {
 	return f.hangUp()
 }
 
-// forget takes the workers out of a coordinator that is not the run's own: it
-// would list them for a week as nodes that have left.
+// forget removes the workers from an external coordinator, which would otherwise list them for a week.
 func (f *fleet) forget(workers []*simulated) {
 	if f.r.t.own {
 		return

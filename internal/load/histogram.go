@@ -26,7 +26,7 @@ func newHistogram(name string) *histogram {
 	return &histogram{name: name, h: hdrhistogram.New(int64(shortest), int64(longest), 3)}
 }
 
-// add takes durations outside the bounds as the bound.
+// add records a duration, clamped to the histogram's range.
 func (h *histogram) add(d time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

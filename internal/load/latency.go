@@ -33,7 +33,7 @@ type said struct {
 	at   time.Time
 }
 
-// fifoEnd is what close says to its reader.
+// fifoEnd is the line that stops the reader.
 const fifoEnd = "end"
 
 func openFifo(path string) (*fifo, error) {
@@ -54,13 +54,12 @@ func (f *fifo) read() {
 	for s := bufio.NewScanner(f.file); s.Scan() && s.Text() != fifoEnd; {
 		select {
 		case f.lines <- said{s.Text(), time.Now()}:
-		default: // nobody waits for it: of a sample that was given up
+		default: // a line from an abandoned sample
 		}
 	}
 }
 
-// close says the last line itself: not every system wakes a reader whose pipe
-// is closed.
+// close writes fifoEnd, because not every system wakes a reader when its pipe is closed.
 func (f *fifo) close() error {
 	_, err := f.file.WriteString(fifoEnd + "\n")
 	if err == nil {
@@ -86,8 +85,8 @@ func (f *fifo) await(ctx context.Context, line string) (time.Time, error) {
 // startTimeout is how long a process may take to start.
 const startTimeout = 30 * time.Second
 
-// latency measures from the call of SubmitJob until the first process of the
-// job has written a line: the start of the process is in it, which a shell is.
+// latency measures from the call of SubmitJob until the first process of the job has written a line,
+// which includes the start of a shell.
 func (r *run) latency(ctx context.Context) (err error) {
 	s := &r.report.Setup
 	s.Samples = r.c.Samples
@@ -131,14 +130,13 @@ func (r *run) latency(ctx context.Context) (err error) {
 		res.Jobs++
 		res.Tasks++
 		res.Seconds = time.Since(m.begin).Seconds()
-		// Without a pause of changing length all samples would stand in one
-		// phase to the coordinator's ticks.
+		// A random pause keeps the samples from locking to the phase of the coordinator's ticks.
 		_ = clock.Sleep(ctx, time.Duration(random.Int64N(int64(20*time.Millisecond))))
 	}
 	return ctx.Err()
 }
 
-// submitted is one sample.
+// submitted takes one latency sample.
 func (r *run) submitted(ctx context.Context, pipe *fifo, n string, acked, started *histogram) error {
 	spec := r.spec("latency")
 	spec.Command = []string{"/bin/sh", "-c", `echo "$BENCH_SAMPLE" >"$BENCH_PIPE"`}
@@ -163,7 +161,7 @@ func (r *run) submitted(ctx context.Context, pipe *fifo, n string, acked, starte
 	}
 	acked.add(acknowledged.Sub(begin))
 	started.add(at.Sub(begin))
-	// To its end, so that the next one finds the server idle.
+	// Wait for the job's end, so that the next sample finds the server idle.
 	for job, err := range r.t.client.Watch(ctx, resp.GetJobId(), time.Millisecond) {
 		if err != nil {
 			return err

@@ -27,12 +27,11 @@ func thisMachine(version string) Machine {
 	return m
 }
 
-// fsyncs is how many the probe makes: enough for a 99th percentile, and done in
-// a second on a slow disk.
+// fsyncs is the number of probe writes: enough for a 99th percentile, and about a second on a slow
+// disk.
 const fsyncs = 300
 
-// probeStorage measures fsync in the directory, with what a commit writes at
-// least: one page behind the end of a file.
+// probeStorage measures fsync in the directory with the smallest commit: one appended page.
 func probeStorage(dir string) (_ *Storage, err error) {
 	s := &Storage{FileSystem: usage.FileSystem(dir)}
 	path := filepath.Join(dir, "fsync-probe")
@@ -57,7 +56,7 @@ func probeStorage(dir string) (_ *Storage, err error) {
 	return s, nil
 }
 
-// durability says in words what an acknowledged result has behind it.
+// durability describes what an acknowledged result survives.
 func durability(fileSystem string) string {
 	switch fileSystem {
 	case "":

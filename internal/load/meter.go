@@ -26,8 +26,8 @@ func (r *run) begin(ctx context.Context) (*meter, error) {
 	return &meter{begin: time.Now(), self: usage.Self(), children: usage.Children(), info: info}, nil
 }
 
-// end puts the costs into the report. It asks also when ctx has ended. A
-// coordinator that does not answer any more leaves its part out.
+// end adds the resource usage to the report, even if ctx has ended. The coordinator's part is left out
+// if it does not respond.
 func (r *run) end(ctx context.Context, m *meter) {
 	self, children := usage.Self(), usage.Children()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
@@ -64,8 +64,7 @@ func (r *run) end(ctx context.Context, m *meter) {
 	}
 }
 
-// sample waits until a condition holds, asking at short intervals: the API has
-// no event for it.
+// sample polls until a condition holds, since the API has no event for it.
 func sample(ctx context.Context, every time.Duration, done func() (bool, error)) error {
 	tick := time.NewTicker(every)
 	defer tick.Stop()

@@ -11,8 +11,7 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// watchEvery is how often the end of a job is looked for: no job is found to
-// be longer by more than this.
+// watchEvery is the polling interval for a job's end, and so bounds the error of its duration.
 const watchEvery = 10 * time.Millisecond
 
 // rounds submits the job and follows it to its end, again and again for
@@ -82,8 +81,8 @@ func (r *run) follow(ctx context.Context, id string) error {
 	return nil
 }
 
-// terminate ends a job that nobody will follow. A coordinator of this run's
-// own ends with it; another one must not be left with the rest.
+// terminate ends a job that nobody will follow. That is needed only on an external coordinator; the
+// run's own ends with it.
 func (r *run) terminate(ctx context.Context, id string) {
 	if r.t.own {
 		return

@@ -23,14 +23,14 @@ type run struct {
 	mark string
 	// fail ends the run with an error.
 	fail context.CancelCauseFunc
-	// last is the newest sight of the job under way.
+	// last is the latest state of the current job.
 	last *volleyv1.Job
 	// roles are what the processes are called in the report.
 	selfRole, childRole string
 	perTask             bool
 }
 
-// last questions are asked after the context has ended, for so long.
+// patience bounds the final calls, which are made after the context has ended.
 const patience = 30 * time.Second
 
 // Run does the benchmark. When ctx ends it stops and reports what was measured
@@ -69,7 +69,7 @@ func Run(parent context.Context, c Config) (_ *Report, err error) {
 	switch {
 	case parent.Err() != nil:
 		r.report.Interrupted = true
-		err = nil // what failed failed because of it
+		err = nil // caused by the interrupt
 	case ctx.Err() != nil:
 		err = context.Cause(ctx)
 	}
@@ -115,7 +115,7 @@ var unfinished = []volleyv1.JobState{
 	volleyv1.JobState_JOB_STATE_STARTING, volleyv1.JobState_JOB_STATE_RUNNING,
 }
 
-// suits looks at a coordinator that runs already.
+// suits checks that an external coordinator is safe and able to run the benchmark.
 func (r *run) suits(ctx context.Context) error {
 	refused := func(format string, args ...any) error {
 		return &client.Error{Kind: client.Refused, Msg: "the coordinator at " + r.t.addr + " " + fmt.Sprintf(format, args...)}
@@ -168,7 +168,7 @@ func (r *run) drive(ctx context.Context) error {
 	return invalid("there is no benchmark %q", r.c.Kind)
 }
 
-// foreign ends the run: a task came that is somebody's.
+// foreign aborts the run because it was given a task of another job.
 func (r *run) foreign(job string) {
 	r.fail(&client.Error{Kind: client.Refused, Msg: fmt.Sprintf(
 		"the coordinator at %s gave this benchmark a task of job %s, which is not its own: the run has ended, and the task was handed back", r.t.addr, job)})
@@ -184,7 +184,7 @@ func (r *run) spec(name string) *volleyv1.JobSpec {
 	}
 }
 
-// ours says that a spec is of this run.
+// ours reports whether a spec belongs to this run.
 func (r *run) ours(s *volleyv1.JobSpec) bool {
 	for _, l := range s.GetLabels() {
 		if l.GetKey() == markLabel && l.GetValue() == r.mark {

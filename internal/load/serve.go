@@ -14,18 +14,16 @@ import (
 	"github.com/volley-batch/volley/coordinator"
 )
 
-// order is what a coordinator's process is told, in one line on its standard
-// input: arguments can be read by every user of the machine, and there is a
-// token in it.
+// order is the configuration of a coordinator's process, one line on its standard input. It contains
+// the token, so it cannot be an argument, which all users could read.
 type order struct {
 	Dir   string `json:"dir"`
 	Token string `json:"token"`
 }
 
-// Serve is the coordinator's process of Config.Separate. It reads its order,
-// serves on a free port of loopback, writes the address in one line, and
-// blocks until in ends, which it does with the process that started this one,
-// however that ends; or until ctx does.
+// Serve runs the coordinator for Config.Separate. It reads its configuration from in, listens on a free
+// loopback port, and writes the address as one line. It returns when ctx ends or in is closed, which
+// happens however the parent process ends.
 func Serve(ctx context.Context, in io.Reader, out io.Writer, version string, log *slog.Logger) (err error) {
 	r := bufio.NewReader(in)
 	line, err := r.ReadBytes('\n')

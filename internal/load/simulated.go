@@ -112,7 +112,7 @@ func (w *simulated) session() error {
 // welcome opens the session for what is to be sent.
 func (w *simulated) welcome(stream grpc.BidiStreamingClient[volleyv1.ConnectRequest, volleyv1.ConnectResponse]) {
 	w.stream = stream
-	if w.leaving { // said while it was connecting again
+	if w.leaving { // it began to leave while reconnecting
 		_ = stream.Send(&volleyv1.ConnectRequest{Bye: true}) // Recv says why not
 	}
 	select {
@@ -261,21 +261,21 @@ func (w *simulated) send(m *volleyv1.ConnectRequest) error {
 	return nil
 }
 
-// beat says something if nothing was said for a third of the worker's lease.
+// beat sends a heartbeat if nothing was sent for a third of the worker's lease.
 func (w *simulated) beat() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.stream != nil && !w.leaving && time.Since(w.spoke) >= w.core.TTL()/3 {
-		_ = w.heartbeat() // the receiver hears why not
+		_ = w.heartbeat() // Recv reports the error
 	}
 }
 
-// bye says good-bye. The coordinator closes the stream.
+// bye deregisters the worker. The coordinator then closes the stream.
 func (w *simulated) bye() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.stream != nil && !w.leaving {
-		_ = w.stream.Send(&volleyv1.ConnectRequest{Bye: true}) // the receiver hears why not
+		_ = w.stream.Send(&volleyv1.ConnectRequest{Bye: true}) // Recv reports the error
 	}
 	w.leaving = true
 }

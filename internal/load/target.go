@@ -28,7 +28,7 @@ type target struct {
 	token  string // empty: the user's credential
 	// dir is the run's own directory.
 	dir string
-	// own: it was started for this run; here: in this process.
+	// own is set if it was started for this run, here if it runs in this process.
 	own, here bool
 	// failed receives an error when an own coordinator ends by itself.
 	failed <-chan error
@@ -91,8 +91,7 @@ func (t *target) spawn(ctx context.Context, c *Config) error {
 	if err != nil {
 		return fmt.Errorf("start a coordinator: %w", err)
 	}
-	// Not with the context: it is stopped by the end of its input, after the
-	// last question was put to it.
+	// Not bound to ctx: it must answer the final queries, and stops when its input is closed.
 	cmd := exec.Command(c.Program, c.Arguments...)
 	// An interrupt from the terminal goes to the whole group; the coordinator
 	// must outlive it, or there would be nothing left to read.

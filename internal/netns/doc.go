@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package netns makes small machines of one Linux machine: each with a network,
-// process ids, mounts and a host name of its own, connected by a switch that
-// loses, delays, reorders and parts at will. Tests run real programs in them.
+// Package netns simulates several machines on one Linux host. Each has its own network, PID, mount and
+// UTS namespaces, and a switch between them can drop, delay, reorder and partition traffic. Tests run
+// real programs in them.
 //
 //	func TestMain(m *testing.M) { netns.Main(); os.Exit(m.Run()) }
 //

@@ -23,7 +23,7 @@ import (
 // process.
 const initEnv = "VOLLEY_NETNS_INIT"
 
-// control is the descriptor of the connection to who has started the node.
+// control is the descriptor of the connection to the parent process.
 const control = 3
 
 // Main is the first process of a node if this program was started as that, and
@@ -74,16 +74,15 @@ func serveNode(text string) error {
 	if err := server.RegisterName("Node", &service{in}); err != nil {
 		return err
 	}
-	// Until the other side is gone. Then this process ends, and the kernel
-	// kills everything else in the node. ServeConn itself goes on as long as somebody
-	// waits for a process.
+	// Serve until the parent is gone. Then this process exits, and the kernel kills the rest of the
+	// node. ServeConn itself would not return while a Wait call is pending.
 	gone := make(chan struct{})
 	go server.ServeConn(&watched{unixConn, gone})
 	<-gone
 	return nil
 }
 
-// watched is a connection that says when nothing more will come.
+// watched is a connection that closes gone at its first read error.
 type watched struct {
 	net.Conn
 	gone chan struct{}
@@ -97,7 +96,7 @@ func (w *watched) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// setUp makes the node what it shall be and answers with its network device.
+// setUp configures the namespaces and returns the node's TUN device.
 func setUp(c Config) (tun int, err error) {
 	if err := unix.Sethostname([]byte(c.Name)); err != nil {
 		return -1, fmt.Errorf("set host name: %w", err)
@@ -191,8 +190,8 @@ type child struct {
 	status syscall.WaitStatus
 }
 
-// reap takes the ends of all processes, also of those whose parents are gone.
-// Nothing here may use os/exec: it would wait for the same ones.
+// reap reaps all processes, including orphans. Nothing here may use os/exec, whose Wait would compete
+// with it.
 func (in *initProcess) reap() {
 	ended := make(chan os.Signal, 1)
 	signal.Notify(ended, syscall.SIGCHLD)
@@ -216,7 +215,7 @@ func (in *initProcess) reap() {
 // service is what a Node calls.
 type service struct{ in *initProcess }
 
-// Start runs a program and answers with its process id in the node.
+// Start runs a program and returns its process id in the node.
 func (s *service) Start(p *Proc, pid *int) error {
 	if len(p.Args) == 0 {
 		return errors.New("start: no program was named")
@@ -246,8 +245,8 @@ func (s *service) Start(p *Proc, pid *int) error {
 	return nil
 }
 
-// Wait blocks until a started process has ended and answers with its exit code,
-// 128 and the signal if one has ended it.
+// Wait blocks until a started process has ended and returns its exit code, 128 and the signal if one
+// has ended it.
 func (s *service) Wait(pid *int, code *int) error {
 	s.in.mu.Lock()
 	c := s.in.procs[*pid]
@@ -262,7 +261,7 @@ func (s *service) Wait(pid *int, code *int) error {
 	return nil
 }
 
-// Signal sends to a process, or to all of the node but this one with -1, a signal.
+// Signal sends signal k[1] to process k[0], or with -1 to all but init.
 func (s *service) Signal(k *[2]int, _ *int) error {
 	err := syscall.Kill(k[0], syscall.Signal(k[1]))
 	if errors.Is(err, syscall.ESRCH) {
@@ -271,7 +270,7 @@ func (s *service) Signal(k *[2]int, _ *int) error {
 	return err
 }
 
-// Processes answers with the processes of the node but this one.
+// Processes lists the node's processes, except init.
 func (s *service) Processes(_ *int, list *[]Process) error {
 	dirs, err := filepath.Glob("/proc/[0-9]*")
 	if err != nil {

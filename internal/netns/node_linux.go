@@ -169,20 +169,18 @@ func (n *Node) Name() string { return n.cfg.Name }
 // Addr is its address.
 func (n *Node) Addr() netip.Addr { return n.cfg.Addr }
 
-// Start runs a program in the node and answers with its process id there. It
-// does not wait for it.
+// Start runs a program in the node and returns its process id there. It does not wait for it.
 func (n *Node) Start(p Proc) (pid int, err error) {
 	return pid, n.call("Start", &p, &pid)
 }
 
-// Wait blocks until a started process has ended, and answers with its exit code:
-// 128 and the signal if one has ended it.
+// Wait blocks until a started process has ended, and returns its exit code: 128 and the signal if one
+// has ended it.
 func (n *Node) Wait(pid int) (code int, err error) {
 	return code, n.call("Wait", &pid, &code)
 }
 
-// Signal sends a signal to a process that Start has answered with. That it has
-// ended is no error.
+// Signal signals a process that Start returned. It is no error if it has exited.
 func (n *Node) Signal(pid int, s syscall.Signal) error {
 	return n.call("Signal", &[2]int{pid, int(s)}, new(int))
 }

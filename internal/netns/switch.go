@@ -236,7 +236,7 @@ func (s *Switch) next() (io.Writer, []byte, time.Duration) {
 	return nil, nil, time.Hour
 }
 
-// parcel is a packet on its way.
+// parcel is a delayed packet.
 type parcel struct {
 	due    time.Time
 	seq    uint64

@@ -22,17 +22,17 @@ const (
 	lockFolder = "+lock"
 )
 
-// staleAfter is how long nothing was written to a temporary file whose writer is taken
-// for dead. One that lives after all finds its file gone, and its Put fails.
+// staleAfter is how long a temporary file may go unmodified before its writer counts as dead. If the
+// writer is alive after all, its Put fails.
 const staleAfter = time.Hour
 
 // Dir is a directory as a store, on a local disk or shared by many machines. An object is
 // a plain file under its key, which other programs may read and copy.
 //
-// Several processes may use it at once. Over NFS, what another machine has just written
-// may be missing from a List, or a Get, for as long as the mount caches attributes (see
-// lookupcache and actimeo in nfs(5)). Conditions are decided by the server: by a link, or
-// by a look at the object under a lock.
+// Several processes may use it at once. Over NFS, what another machine has just written may be missing
+// from a List, or a Get, for as long as the mount caches attributes (see lookupcache and actimeo in
+// nfs(5)). Conditions are evaluated on the server: by a hard link, or by reading the object under a
+// lock.
 type Dir struct {
 	root string
 	// link is os.Link; tests take it away, as some file systems do.
@@ -40,8 +40,8 @@ type Dir struct {
 	gates [lockCount]chan struct{}
 }
 
-// OpenDir opens the store in a directory, which has to exist: one made here would hide
-// that a file system is not mounted. What dead writers have left is removed.
+// OpenDir opens the store in a directory and removes stale temporary files. The directory must exist:
+// creating it would hide a missing mount.
 func OpenDir(root string) (*Dir, error) {
 	root, err := filepath.Abs(root)
 	if err != nil {
@@ -62,8 +62,7 @@ func OpenDir(root string) (*Dir, error) {
 	return d, nil
 }
 
-// sweep removes what dead writers have left. What it cannot remove costs room, and
-// nothing else.
+// sweep removes stale temporary files. Errors are ignored, since they only cost space.
 func (d *Dir) sweep() {
 	entries, err := os.ReadDir(filepath.Join(d.root, tempFolder))
 	if err != nil {
@@ -76,7 +75,7 @@ func (d *Dir) sweep() {
 	}
 }
 
-// Get is Store's.
+// Get implements Store.
 func (d *Dir) Get(ctx context.Context, key string, offset, n int64) (io.ReadCloser, Object, error) {
 	if err := CheckRange(key, offset); err != nil {
 		return nil, Object{}, err
@@ -114,8 +113,8 @@ func openBody(ctx context.Context, f *os.File, key string, offset, n int64) (io.
 	return &body{reader{ctx, io.NewSectionReader(f, offset, left)}, f, left}, obj, nil
 }
 
-// notFound is for errors of looking for a file: a path through an object, as a/b where a
-// is one, leads to none either.
+// notFound maps a failed lookup to ErrNotFound. That includes a path through an object, such as a/b
+// where a is a file.
 func notFound(err error) error {
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
 		return fmt.Errorf("%w (%w)", ErrNotFound, err)
@@ -123,12 +122,12 @@ func notFound(err error) error {
 	return err
 }
 
-// readTag is the tag of a file: a checksum of its content. Inode, time and size would be
-// cheaper, and can lie: a counter that is written twice within one tick of the clock, a
-// second on Lustre, may get its old inode back and keep its size. A number of versions
-// would have to be kept beside the content, and be lost by whoever copies the files.
+// readTag returns a file's tag, a checksum of its content. Inode, mtime and size would be cheaper but
+// can repeat: a counter written twice within one clock tick (a second on Lustre) may get its old inode
+// back at the same size. A version number would have to be stored beside the content, and be lost when
+// the files are copied.
 //
-// Content that comes back has its old tag back. That is so in S3, too.
+// As in S3, identical content has the identical tag.
 func readTag(ctx context.Context, f *os.File) (string, error) {
 	sum := xxhash.New()
 	size, err := io.Copy(sum, reader{ctx, io.NewSectionReader(f, 0, 1<<62)})
@@ -139,7 +138,7 @@ func tag(sum *xxhash.Digest, size int64) string { return fmt.Sprintf("%016x-%x",
 
 func (d *Dir) path(key string) string { return filepath.Join(d.root, filepath.FromSlash(key)) }
 
-// fail adds to an error what was done, to which file, and the kind.
+// fail wraps an error with the operation, the path and the kind of error.
 func (d *Dir) fail(op, key string, err error) error {
 	var kind error
 	switch {
@@ -158,8 +157,7 @@ func (d *Dir) fail(op, key string, err error) error {
 	return fmt.Errorf("%s %s: %w (%w)", op, d.path(key), kind, err)
 }
 
-// reader ends with its context: a file on a server that is slow can be let go of between
-// two reads.
+// reader checks its context before each read, so that a slow file server can be abandoned.
 type reader struct {
 	ctx context.Context
 	io.Reader
@@ -179,7 +177,7 @@ type body struct {
 	left int64
 }
 
-// Read reports a file that somebody has cut off meanwhile.
+// Read fails if the file was truncated meanwhile.
 func (b *body) Read(p []byte) (int, error) {
 	n, err := b.reader.Read(p)
 	b.left -= int64(n)

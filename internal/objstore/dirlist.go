@@ -15,7 +15,7 @@ import (
 	"syscall"
 )
 
-// List is Store's.
+// List implements Store.
 func (d *Dir) List(ctx context.Context, prefix string) iter.Seq2[Object, error] {
 	return func(yield func(Object, error) bool) {
 		if err := CheckPrefix(prefix); err != nil {
@@ -85,8 +85,8 @@ func (d *Dir) walk(ctx context.Context, folder, prefix string, yield func(Object
 	return true
 }
 
-// Delete is Store's. It is not made durable: an object that a power cut brings back is
-// one that nobody wants, and is deleted again.
+// Delete implements Store. It is not synced: an object that reappears after a power cut is
+// unreferenced, and is deleted again.
 func (d *Dir) Delete(ctx context.Context, keys ...string) error {
 	for _, key := range keys {
 		if err := CheckKey(key); err != nil {
@@ -112,7 +112,7 @@ func (d *Dir) remove(ctx context.Context, key string) error {
 		}
 		return err
 	}
-	// Not between another's look at the object and its rename.
+	// The lock keeps this from falling between another writer's check and its rename.
 	unlock, err := d.lock(ctx, key)
 	if err != nil {
 		return err
@@ -125,7 +125,7 @@ func (d *Dir) remove(ctx context.Context, key string) error {
 		}
 		return err
 	}
-	// Folders that are empty now, until one is not.
+	// Remove the parent folders that became empty.
 	for folder := filepath.Dir(file); folder != d.root; folder = filepath.Dir(folder) {
 		if os.Remove(folder) != nil {
 			break

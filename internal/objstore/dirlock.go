@@ -15,16 +15,16 @@ import (
 )
 
 const (
-	// lockCount is into how many the keys are divided for locking. A lock file for each
-	// key would have to be removed some day, and nobody can do that safely.
+	// lockCount is the number of lock files over which keys are hashed. Per-key lock files could never
+	// be removed safely.
 	lockCount = 64
 	// lockPoll is how often a lock that another process holds is tried again. A lock that
 	// blocks could not be given up when the context ends.
 	lockPoll = 5 * time.Millisecond
 )
 
-// lock keeps everybody else from replacing or deleting an object. It is held for looking
-// at the object and one rename, and goes with the process that has it.
+// lock takes the cross-process lock for replacing or deleting an object. It is held for one check and
+// rename, and is released if the process dies.
 func (d *Dir) lock(ctx context.Context, key string) (unlock func(), err error) {
 	i := xxhash.Sum64String(key) % lockCount
 	gate := d.gates[i] // our own goroutines queue here, without polling

@@ -19,8 +19,8 @@ import (
 
 var errBoth = errors.New("one key is the folder of another, as a is of a/b, and a directory cannot hold both")
 
-// Put is Store's. The object is written beside the others, made durable, and then moved
-// to its place in one step.
+// Put implements Store. The object is written to a temporary file, synced, and moved into place
+// atomically.
 func (d *Dir) Put(ctx context.Context, key string, body io.ReadSeeker, cond Condition) (Object, error) {
 	if err := errors.Join(CheckKey(key), cond.Check()); err != nil {
 		return Object{}, err
@@ -62,7 +62,7 @@ func (d *Dir) stage(ctx context.Context, temp string, body io.ReadSeeker) (obj O
 	if err := mkdir(filepath.Dir(temp)); err != nil {
 		return Object{}, err
 	}
-	// Who may read it is said by the directory and the umask, as for any other file.
+	// Permissions follow the directory and the umask, as for any other file.
 	f, err := os.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
 	if err != nil {
 		return Object{}, err
@@ -80,8 +80,8 @@ func (d *Dir) stage(ctx context.Context, temp string, body io.ReadSeeker) (obj O
 func (d *Dir) place(ctx context.Context, temp, key string, cond Condition) error {
 	path := d.path(key)
 	if cond.Absent {
-		// A link fails where there is something, in one step and over NFS, too. So the
-		// many objects that are written once never wait for a lock.
+		// link fails atomically if the target exists, also over NFS, so write-once objects never wait
+		// for a lock.
 		err := d.link(temp, path)
 		if errors.Is(err, fs.ErrExist) {
 			return occupied(temp, path)
@@ -96,7 +96,7 @@ func (d *Dir) place(ctx context.Context, temp, key string, cond Condition) error
 	}
 	defer unlock()
 	switch {
-	case cond.Absent: // on a file system without links, where all come here
+	case cond.Absent: // the file system has no hard links
 		if _, err := os.Lstat(path); err == nil {
 			return occupied(temp, path)
 		}
@@ -108,16 +108,16 @@ func (d *Dir) place(ctx context.Context, temp, key string, cond Condition) error
 	return os.Rename(temp, path)
 }
 
-// occupied says what it means that something is at a path already.
+// occupied returns the result of a create-only Put whose path exists.
 func occupied(temp, path string) error {
 	there, err := os.Stat(path)
 	if err != nil {
-		return ErrCondition // it was, a moment ago
+		return ErrCondition // it existed a moment ago
 	}
 	if there.IsDir() {
 		return errBoth
 	}
-	// The answer of an NFS server was lost, and the client has asked again.
+	// The link succeeded, but the NFS reply was lost and the client retried.
 	if ours, err := os.Stat(temp); err == nil && os.SameFile(ours, there) {
 		return nil
 	}
@@ -141,8 +141,7 @@ func holds(ctx context.Context, path, want string) error {
 	return err
 }
 
-// makeFolder makes a folder below the root, and those above it, durable. Never the root:
-// see OpenDir.
+// makeFolder durably creates a folder and its parents, but never the root: see OpenDir.
 func (d *Dir) makeFolder(path string) error {
 	if path == d.root {
 		return nil
@@ -163,7 +162,7 @@ func (d *Dir) makeFolder(path string) error {
 	return syncFolder(filepath.Dir(path))
 }
 
-// mkdir makes one folder, which may be there.
+// mkdir creates a folder unless it exists.
 func mkdir(path string) error {
 	if err := os.Mkdir(path, 0o777); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
@@ -171,7 +170,7 @@ func mkdir(path string) error {
 	return nil
 }
 
-// syncFolder makes durable which files a folder has.
+// syncFolder syncs the entries of a folder.
 func syncFolder(path string) error {
 	err := atomicfile.SyncPath(path)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -1,26 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package objstore keeps objects: bytes under a key, in S3 or in a directory. What must
-// outlive a machine is in one: checkpoints, and the output of tasks.
+// Package objstore stores objects under keys, in S3 or in a directory. It holds what must outlive a
+// machine: checkpoints and the output of tasks.
 //
-// There is one interface, Store, with two implementations, [Dir] and package s3store, and
-// a suite that each has to pass, package objstoretest. It is small on purpose: whole
-// objects are written, ranges are read, and the one thing that several writers can agree
-// by is a conditional Put.
+// [Store] has two implementations, [Dir] and package s3store, and both must pass the suite in
+// objstoretest. It is small on purpose: whole objects are written, ranges are read, and a conditional
+// Put is the only way for writers to coordinate.
 //
 // # What a store promises
 //
-// An object is there whole or not at all, whoever dies meanwhile. When Put has returned
-// nil it is durable, and every Get and List that begins afterwards sees it. Of two
-// conditional Puts under the same condition one fails with ErrCondition.
+// Writes are atomic, even across crashes. When Put has returned nil it is durable, and every Get and
+// List that begins afterwards sees it. Of two conditional Puts under the same condition one fails with
+// ErrCondition.
 //
-// A Put that fails otherwise may have happened, or happen yet: a server's answer can be
-// lost. Whoever writes under a condition and is refused must look whether the object is
-// its own.
+// A Put that fails with another error may have taken effect, or may still do so, because a response can
+// be lost. After ErrCondition a writer must check whether the object is its own.
 //
 // # Errors
 //
-// Errors wrap one of the kinds below where that is known. [Permanent] says whether to try
-// again is in vain until somebody changes something; what is not permanent has been tried
-// several times when it is returned.
+// Errors wrap one of the kinds below where it is known. [Permanent] reports whether a retry is
+// pointless until something changes. Other errors have been retried several times before they are
+// returned.
 package objstore

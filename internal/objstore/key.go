@@ -15,10 +15,9 @@ const (
 	maxElement = 255
 )
 
-// CheckKey says what is wrong with a key. Good ones are of 1 to 900 bytes of letters,
-// digits and -_.=/, without empty, "." or ".." elements, none of more than 255 bytes. So
-// they are paths of files as they stand, need no quoting in a URL, and cannot leave their
-// directory.
+// CheckKey validates a key: 1 to 900 bytes of letters, digits and -_.=/, with no element that is empty,
+// ".", ".." or longer than 255 bytes. Valid keys are therefore file paths that need no URL escaping and
+// cannot leave their directory.
 func CheckKey(key string) error {
 	if key == "" {
 		return errors.New("the key of an object is empty")
@@ -44,7 +43,7 @@ func allowed(r rune) bool {
 	return 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' || strings.ContainsRune("-_.=/", r)
 }
 
-// CheckPrefix says why no key can begin with a prefix.
+// CheckPrefix returns an error if no valid key can begin with the prefix.
 func CheckPrefix(prefix string) error {
 	// "a/." is the beginning of "a/.b", and the longest key one of itself.
 	err := CheckKey(prefix + "x")
@@ -54,7 +53,7 @@ func CheckPrefix(prefix string) error {
 	return fmt.Errorf("no key begins with %.40q: %w", prefix, err)
 }
 
-// Check says what is wrong with the demand itself.
+// Check rejects a contradictory condition.
 func (c Condition) Check() error {
 	if c.Absent && c.Tag != "" {
 		return errors.New("a condition demands both that there is no object and that it has a tag")
@@ -62,7 +61,7 @@ func (c Condition) Check() error {
 	return nil
 }
 
-// CheckRange says what is wrong with what a Get asks for.
+// CheckRange validates the arguments of a Get.
 func CheckRange(key string, offset int64) error {
 	if offset < 0 {
 		return fmt.Errorf("get %s: the offset is %d, less than zero", key, offset)

@@ -32,21 +32,21 @@ type Store interface {
 	Delete(ctx context.Context, keys ...string) error
 }
 
-// Digested is a body whose SHA-256 is known. S3 signs it where no TLS protects the body, and
-// to compute it once more is a fifth of what an upload costs the processor.
+// Digested is a body with a known SHA-256. S3 needs the hash to sign a request without TLS, and
+// computing it again is a fifth of an upload's CPU time.
 type Digested struct {
 	*bytes.Reader
 	SHA256 [sha256.Size]byte
 }
 
-// Object describes one.
+// Object is the metadata of an object.
 type Object struct {
 	Key  string
 	Size int64
-	// Tag changes when the object does, and is opaque: S3's ETag. Only a Put and a Get of
-	// the whole object say it: a directory would have to read all of it for every range.
+	// Tag is an opaque version, S3's ETag. Only Put and a Get of the whole object return it, because a
+	// directory would have to read the whole file for every range.
 	Tag string
-	// Changed is when it was written, by the clock of the store. A Put does not say it.
+	// Changed is the time of the last write, by the store's clock. Put does not return it.
 	Changed time.Time
 }
 
@@ -74,15 +74,14 @@ var (
 	ErrUnsupported = errors.New("not supported by this store")
 )
 
-// Permanent says whether trying again is in vain until somebody changes something:
-// credentials, a bucket, room.
+// Permanent reports whether a retry is pointless until something changes, such as credentials, the
+// bucket or free space.
 func Permanent(err error) bool {
 	return errors.Is(err, ErrNotFound) || errors.Is(err, ErrCondition) || Refusal(err) != nil
 }
 
-// Refusal is why a store does nothing for us at all, whatever it is asked for; nil: that is
-// not what the error says. It names no object and no request, so that many who meet the same
-// tell the same.
+// Refusal returns the kind of an error that affects every request to the store, or nil. The result
+// names no object or request, so that all who hit it report the same text.
 func Refusal(err error) error {
 	for _, kind := range []error{ErrDenied, ErrNoBucket, ErrFull, ErrUnsupported} {
 		if errors.Is(err, kind) {

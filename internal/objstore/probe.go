@@ -13,9 +13,8 @@ import (
 // probePrefix is where Probe writes.
 const probePrefix = "volley-probe-"
 
-// Probe finds out whether a store can be used for writing, and whether it honours
-// conditions: some that speak S3 ignore them without a word, and would let two writers
-// both win. It writes one small object and deletes it.
+// Probe checks that a store is writable and honours conditions: some S3-compatible servers silently
+// ignore them, and would let two writers both win. It writes and deletes one small object.
 //
 // The error says which it is: no bucket (ErrNoBucket), credentials that are wrong or may
 // only read (ErrDenied), conditions that are ignored or refused (ErrUnsupported).
@@ -45,7 +44,7 @@ func Probe(ctx context.Context, s Store) (err error) {
 	return refuses(ctx, s, key, Condition{Tag: obj.Tag}, "If-Match")
 }
 
-// refuses returns an error unless a condition that does not hold is honoured.
+// refuses checks that the store rejects a Put whose condition is false.
 func refuses(ctx context.Context, s Store, key string, cond Condition, header string) error {
 	_, err := put(ctx, s, key, "four", cond)
 	switch {
@@ -57,7 +56,7 @@ func refuses(ctx context.Context, s Store, key string, cond Condition, header st
 	return fmt.Errorf("write under a condition (%s): %w", header, err)
 }
 
-// readable tells credentials that may only read from those that are wrong.
+// readable returns a remark if the credentials are valid but read-only.
 func readable(ctx context.Context, s Store, key string, err error) string {
 	if !errors.Is(err, ErrDenied) {
 		return ""

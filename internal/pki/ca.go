@@ -26,10 +26,10 @@ import (
 // Lifetimes. Those of certificates are the defaults.
 const (
 	AuthorityTTL = 10 * 365 * 24 * time.Hour
-	// MachineTTL is that of workers and coordinators, which renew by themselves.
+	// MachineTTL is the lifetime for workers and coordinators, which renew automatically.
 	MachineTTL = 24 * time.Hour
-	// UserTTL is that of people, whose commands renew it when they are used:
-	// it has to outlive a holiday. Revocation does not wait for it.
+	// UserTTL is the lifetime for users, whose commands renew it on use, so it has to outlast a
+	// holiday. Revocation does not depend on it.
 	UserTTL = 30 * 24 * time.Hour
 )
 
@@ -60,7 +60,7 @@ type CA struct {
 // ErrExists: the directory has an authority already.
 var ErrExists = errors.New("there is an authority already")
 
-// NewClusterID makes up a cluster id.
+// NewClusterID returns a random cluster ID.
 func NewClusterID() string { return strings.ToLower(rand.Text()) }
 
 // CreateCA makes the authority of a new cluster in dir. It refuses to replace
@@ -124,7 +124,7 @@ func installCA(dir string, key crypto.Signer, cert *x509.Certificate) (*CA, erro
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("install the authority: %w", err)
 	}
-	// The roots first: with the authority in place everything is.
+	// Write the roots first, so that the authority's file marks a complete installation.
 	if err := writeFile(filepath.Join(dir, rootsFile), EncodeCertificates(cert), 0o644); err != nil {
 		return nil, fmt.Errorf("install the authority: %w", err)
 	}
@@ -193,9 +193,9 @@ func ParseRequest(der []byte) (crypto.PublicKey, error) {
 	return r.PublicKey, nil
 }
 
-// Sign makes the certificate that was asked for with a CSR (DER). Of the CSR
-// only the key is taken; the identity is the caller's decision. A zero ttl is
-// that of the role. With id.Issued it counts from then, else from now.
+// Sign issues a certificate for a CSR (DER). Only the CSR's key is used; the caller decides the
+// identity. A zero ttl means the role's default. The lifetime counts from id.Issued if that is set,
+// else from now.
 func (ca *CA) Sign(csr []byte, id Identity, ttl time.Duration) (*x509.Certificate, error) {
 	pub, err := ParseRequest(csr)
 	if err != nil {

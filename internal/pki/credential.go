@@ -15,30 +15,29 @@ import (
 	"time"
 )
 
-// Credential is what one end of a connection shows, and whom it trusts. It is
-// not changed after it was made.
+// Credential is the certificate that one end of a connection presents, and the CAs that it trusts. It
+// is immutable.
 type Credential struct {
-	// Certificate has the whole chain up to the authority, which a client that
-	// knows no more than its fingerprint has to be shown.
+	// Certificate includes the chain up to the CA, for clients that know only the CA's fingerprint.
 	Certificate tls.Certificate
 	Identity    Identity
 	CAs         []*x509.Certificate
 	Roots       *x509.CertPool
 }
 
-// Source gives the credential of the moment. TLS configurations ask it for
-// every connection, so a renewed certificate is used by the next one.
+// Source provides the current credential. TLS configurations call it for every connection, so a renewed
+// certificate takes effect at the next one.
 type Source interface {
 	Current() (*Credential, error)
 }
 
-// Write stores an identity durably: key, its certificate (and what stands
-// between it and the authority), and the authorities that are trusted.
+// Write durably stores an identity: the key, its certificate with any intermediates, and the trusted
+// CAs.
 func Write(dir string, key crypto.Signer, chain, roots []*x509.Certificate) error {
 	if len(chain) == 0 || len(roots) == 0 || !keyMatchesCertificate(key, chain[0]) {
 		return fmt.Errorf("write the identity to %s: the certificate is not that of the key, or there is none", dir)
 	}
-	// What could not be read again must not replace what can.
+	// Validate first, so that a working identity is never replaced by an unreadable one.
 	if _, err := newCredential(key, chain, roots); err != nil {
 		return fmt.Errorf("write the identity to %s: %w", dir, err)
 	}
@@ -180,7 +179,7 @@ func (d *Dir) Current() (*Credential, error) {
 		}
 		return nil, err
 	}
-	// The stamps of before the reading: what changed meanwhile is read again.
+	// The stamps were taken before the read, so a concurrent change causes another reload.
 	d.current, d.stamp = c, stamps
 	return c, nil
 }

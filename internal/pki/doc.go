@@ -6,15 +6,13 @@
 //
 // # Identities
 //
-// Everybody in a cluster is named by one URI in a certificate that the
-// cluster's own CA has signed:
+// Every member of a cluster is named by one URI in a certificate signed by the cluster's own CA:
 //
 //	spiffe://<cluster id>/<role>/<name>[?pool=<pool>]
 //
-// The form is that of SPIFFE, so that another issuer can take the place of the
-// CA. What a request for a certificate (CSR) says of itself is ignored but for
-// its public key: the identity comes from the token or certificate by which it
-// was asked for. Otherwise whoever may join could join as anybody.
+// The format is SPIFFE's, so that another issuer could replace the CA. Only the public key of a
+// certificate request (CSR) is used. The identity comes from the token or certificate that authorizes
+// the request; otherwise anyone who may join could claim any identity.
 //
 // A client verifies a coordinator by the CA and by its role, not by the name of
 // its host: coordinators move, and a certificate for a host name would have to
@@ -35,13 +33,12 @@
 //	ca.pem         the certificates that are trusted
 //	authority.pem  key and certificate of the CA, mode 0600; coordinators only
 //
-// Key and certificate are one file, so that nobody can find the new one of one
-// and the old one of the other. Files are written beside, synced and renamed,
-// and so is their directory: what Create, Import and Write have returned from
-// survives a power cut. A private file that others may read is refused.
+// Key and certificate share one file, so that they are replaced together. Files are replaced atomically
+// and synced: the effects of CreateCA, ImportCA and Write survive a power cut. A private file that
+// others may read is refused.
 //
-// Private keys are made where they are used and never travel, but for the key
-// of the CA, which a new coordinator is given when it joins.
+// Private keys are made where they are used and never sent, except for the key of the CA, which a new
+// coordinator is given when it joins.
 //
 // # Time
 //

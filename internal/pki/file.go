@@ -28,7 +28,7 @@ const (
 const (
 	pemKey  = "PRIVATE KEY"
 	pemCert = "CERTIFICATE"
-	// maxFileSize bounds what is read: a wrong path must not cost the memory.
+	// maxFileSize bounds reads, so that a wrong path cannot exhaust memory.
 	maxFileSize = 1 << 20
 )
 
@@ -36,8 +36,7 @@ const (
 // balancers, which may meet our certificates as well, know no other.
 func NewKey() (crypto.Signer, error) { return ecdsa.GenerateKey(elliptic.P256(), rand.Reader) }
 
-// NewRequest makes the request for a certificate (CSR, DER) of a key. It names
-// nobody: who it is for is decided by who signs.
+// NewRequest returns a CSR (DER) for a key. It names no identity; the signer decides that.
 func NewRequest(key crypto.Signer) ([]byte, error) {
 	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, key)
 	if err != nil {
@@ -137,8 +136,7 @@ func readPrivateFile(path string) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
-	// The open file is asked, not the path: a swap between the two would
-	// check one file and read another.
+	// Stat the open file, not the path, which could be swapped in between.
 	st, err := f.Stat()
 	if err != nil {
 		return nil, err
@@ -157,7 +155,8 @@ func readAll(f *os.File, path string) ([]byte, error) {
 	return b, err
 }
 
-// writeFile replaces a file durably. Its mode is perm whatever the umask is: certificates are for all.
+// writeFile replaces a file durably. Its mode is perm whatever the umask is, since certificates must be
+// world-readable.
 func writeFile(path string, data []byte, perm os.FileMode) error {
 	f, err := atomicfile.Create(path, perm)
 	if err != nil {

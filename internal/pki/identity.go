@@ -17,11 +17,10 @@ import (
 	"github.com/volley-batch/volley/internal/text"
 )
 
-// Role says what somebody may do. The zero value may nothing.
+// Role determines permissions. The zero value has none.
 type Role string
 
-// The roles of people and programs, each of which may what the one before may,
-// and those of machines.
+// The roles of users, each including the permissions of the one before, and of machines.
 const (
 	Viewer      Role = "viewer"
 	Submitter   Role = "submitter"
@@ -31,7 +30,7 @@ const (
 	Coordinator Role = "coordinator"
 )
 
-// Roles lists all of them: people by rank, then machines.
+// Roles lists all roles: those of users by rank, then those of machines.
 func Roles() []Role { return []Role{Viewer, Submitter, Operator, Admin, Worker, Coordinator} }
 
 // ParseRole finds a role by its name.
@@ -42,13 +41,13 @@ func ParseRole(text string) (Role, error) {
 	return "", fmt.Errorf("role %q: want viewer, submitter, operator, admin, worker or coordinator", truncate(text))
 }
 
-// Rank orders the roles of people from 1; 0 for machines and for no role.
+// Rank orders the roles of users from 1. It is 0 for machines and for no role.
 func (r Role) Rank() int {
 	people := []Role{Viewer, Submitter, Operator, Admin}
 	return slices.Index(people, r) + 1
 }
 
-// IsUser says that it is a role of people and programs, not of machines.
+// IsUser reports whether the role is for people and their programs rather than machines.
 func (r Role) IsUser() bool { return r.Rank() > 0 }
 
 // Backdate is how long before it is issued a certificate becomes valid, so that a machine
@@ -56,7 +55,7 @@ func (r Role) IsUser() bool { return r.Rank() > 0 }
 // because nobody had the key earlier.
 const Backdate = 2 * time.Hour
 
-// Identity is who somebody is, as a certificate says it.
+// Identity is the subject of a certificate.
 type Identity struct {
 	Cluster string
 	Role    Role
@@ -71,7 +70,7 @@ type Identity struct {
 	Issued, NotAfter time.Time
 }
 
-// String is role/name, as people are told.
+// String returns role/name, the form shown to users.
 func (id Identity) String() string {
 	if id.Role == "" {
 		return "nobody"
@@ -121,8 +120,7 @@ func (id Identity) URI() *url.URL {
 	return u
 }
 
-// ParseURI reads an identity. There is one spelling of each: what URI would
-// not write is refused.
+// ParseURI parses an identity. It accepts only the canonical form that URI produces.
 func ParseURI(u *url.URL) (Identity, error) {
 	path := strings.Split(u.Path, "/")
 	if u.Scheme != "spiffe" || len(path) != 3 || path[0] != "" {
@@ -141,8 +139,8 @@ func ParseURI(u *url.URL) (Identity, error) {
 // ErrNoCertificate: the other end has shown none.
 var ErrNoCertificate = errors.New("no certificate was shown")
 
-// FromCertificate reads the identity of a certificate. It verifies nothing:
-// whoever calls has the certificate from a verified chain.
+// FromCertificate reads the identity of a certificate. It verifies nothing: the caller must have
+// verified the chain.
 func FromCertificate(c *x509.Certificate) (Identity, error) {
 	if len(c.URIs) != 1 {
 		return Identity{}, fmt.Errorf("the certificate names %d identities, want one", len(c.URIs))

@@ -14,9 +14,8 @@ import (
 // Renewer replaces the certificate in a directory before it ends.
 type Renewer struct {
 	Dir *Dir
-	// Sign sends a CSR (DER) to whoever signs and gives back the certificate,
-	// with what stands between it and the authority, and the authorities to be
-	// trusted from now on. It should end with its context.
+	// Sign sends a CSR (DER) to the signer, and returns the certificate with any intermediates and the
+	// CAs to trust from now on. It should return when ctx ends.
 	Sign func(ctx context.Context, csr []byte) (chain, roots []*x509.Certificate, err error)
 	// Log may be nil.
 	Log *slog.Logger
@@ -53,8 +52,8 @@ func RenewAt(id Identity, spread float64) time.Time {
 	return id.Issued.Add(life * 2 / 3).Add(-time.Duration(spread * float64(life) / 10))
 }
 
-// Run blocks until ctx ends and renews meanwhile. A certificate that has ended
-// already is not given up: whoever signs may take it all the same.
+// Run renews the certificate as needed until ctx ends. It keeps trying with an expired certificate,
+// which the signer may still accept.
 func (r *Renewer) Run(ctx context.Context) error {
 	clock, log := r.Clock, r.Log
 	if clock == nil {

@@ -11,19 +11,17 @@ import (
 	"time"
 )
 
-// ErrWrongCluster: what answers is not a coordinator of the cluster that was
-// expected. Either the address is that of another cluster, or somebody is in
-// between. Nothing secret was sent.
+// ErrWrongCluster means that the server is not a coordinator of the expected cluster: the address
+// belongs to another one, or the connection is intercepted. No secret was sent.
 var ErrWrongCluster = errors.New("what answers there is not a coordinator of this cluster: the address is another's, or somebody is in between")
 
-// ServerTLS is the configuration of a coordinator. It takes connections without
-// a certificate, because whoever joins has none: who may call what without one
-// is decided per call. One that is shown and does not verify ends the
-// handshake. protos are for ALPN, "h2" for gRPC.
+// ServerTLS returns a coordinator's configuration. It accepts clients without a certificate, since
+// those who join have none; authorization is per call. An invalid certificate fails the handshake.
+// protos are for ALPN, "h2" for gRPC.
 func ServerTLS(src Source, protos ...string) *tls.Config {
 	return serverTLS(src, tls.VerifyClientCertIfGiven, func(_ Identity, err error) error {
-		// A certificate that verifies and names nobody, or a member of another
-		// cluster, is found here and not at the first call.
+		// A valid certificate without an identity, or of another cluster, is rejected here rather than
+		// at the first call.
 		if errors.Is(err, ErrNoCertificate) {
 			return nil
 		}
@@ -31,8 +29,7 @@ func ServerTLS(src Source, protos ...string) *tls.Config {
 	}, protos)
 }
 
-// serverTLS shows the certificate that src has now, and asks check about who calls:
-// what FromState says of it.
+// serverTLS presents the current certificate of src, and passes the result of FromState to check.
 func serverTLS(src Source, auth tls.ClientAuthType, check func(Identity, error) error, protos []string) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, NextProtos: protos, SessionTicketsDisabled: true,
@@ -51,13 +48,11 @@ func serverTLS(src Source, auth tls.ClientAuthType, check func(Identity, error) 
 	}
 }
 
-// ClientTLS is the configuration of whoever calls a coordinator with an
-// identity. The server is one that src's authorities have signed as a
-// coordinator, whatever its address.
+// ClientTLS returns the configuration for calling a coordinator with an identity. The server must be
+// certified as a coordinator by one of src's CAs, whatever its address.
 func ClientTLS(src Source, protos ...string) *tls.Config { return clientTLS(src, verifyServer, protos) }
 
-// clientTLS shows the certificate that src has now, and has verify look at who
-// answers, with the authorities that src has.
+// clientTLS presents the current certificate of src, and calls verify with its CAs.
 func clientTLS(src Source, verify func(tls.ConnectionState, *x509.CertPool) error, protos []string) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, NextProtos: protos,
@@ -80,9 +75,8 @@ func clientTLS(src Source, verify func(tls.ConnectionState, *x509.CertPool) erro
 	}
 }
 
-// PinnedTLS is the configuration of whoever joins: the server is one that the
-// authority with this fingerprint has signed as a coordinator, and has shown
-// that authority's certificate. No certificate is sent.
+// PinnedTLS returns the configuration for joining. The server must present the CA with this fingerprint
+// and be certified by it as a coordinator. No client certificate is sent.
 func PinnedTLS(pin Fingerprint, protos ...string) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, NextProtos: protos,
@@ -99,7 +93,7 @@ func PinnedTLS(pin Fingerprint, protos ...string) *tls.Config {
 	}
 }
 
-// verifyServer wants a coordinator's certificate signed by one of the roots.
+// verifyServer requires a coordinator's certificate signed by one of the roots.
 func verifyServer(cs tls.ConnectionState, roots *x509.CertPool) error {
 	if len(cs.PeerCertificates) == 0 {
 		return fmt.Errorf("%w (it shows no certificate)", ErrWrongCluster)

@@ -19,8 +19,7 @@ import (
 //
 //	volley1.<id>.<secret>.<fingerprint of the authority and check>
 //
-// The check covers all that is before it, so that a slip of the hand is told
-// apart from a token that the cluster does not know.
+// The checksum covers everything before it, so that a typo is distinguished from an unknown token.
 type Token struct {
 	// ID names the token for people; it is not secret.
 	ID     string
@@ -53,7 +52,7 @@ func NewToken(ca Fingerprint) Token {
 	return Token{ID: strings.TrimRight(tokenIDCode.EncodeToString(b[:]), "="), Secret: secret, CA: ca}
 }
 
-// Text is the token itself. Whoever reads it can use it.
+// Text returns the full token, including its secret.
 func (t Token) Text() string {
 	head := tokenPrefix + "." + t.ID + "." + tokenEncoder.EncodeToString(t.Secret) + "."
 	return head + tokenEncoder.EncodeToString(append(t.CA[:], tokenChecksum(head, t.CA)...))

@@ -66,7 +66,7 @@ func take() (int, error) {
 		}
 		port := pool.free[0]
 		pool.free = pool.free[1:]
-		// A stranger to this package may listen there: it is passed over for good.
+		// Skip a port for good if another program listens on it.
 		l, err := net.Listen("tcp", addr(port))
 		if err == nil {
 			return port, l.Close()

@@ -17,9 +17,9 @@ import (
 // out.
 const MaxSize = 500 << 10
 
-// Read reads the text of a robots.txt, up to the last line that ends within MaxSize: a part
-// of a rule would be another one, "Disallow: /" in place of "Disallow: /private". Text that
-// some editors write is UTF-16.
+// Read reads the text of a robots.txt, up to the last line that ends within MaxSize: a part of a rule
+// would be another one, "Disallow: /" in place of "Disallow: /private". UTF-16, which some editors
+// write, is decoded.
 func Read(r io.Reader) (string, error) {
 	b, err := io.ReadAll(io.LimitReader(r, MaxSize+1))
 	if err != nil {
@@ -76,7 +76,7 @@ func (r *rule) String() string {
 	return "Disallow: " + r.pattern
 }
 
-// Parse reads a robots.txt. Every text is one.
+// Parse parses a robots.txt. It accepts any text.
 func Parse(text string) *Rules {
 	r := &Rules{}
 	var g *group
@@ -188,8 +188,8 @@ func matches(pattern, path string) bool {
 	}
 }
 
-// normal has one way to write each character: as itself if it needs no escape, and else
-// as %XX.
+// normal canonicalizes percent-encoding: unreserved characters are decoded, and other escapes are
+// upper-cased.
 func normal(path string) string {
 	var b strings.Builder
 	for i := 0; i < len(path); i++ {

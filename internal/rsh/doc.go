@@ -1,26 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package rsh is what `volley rsh` and the worker's agent say to each other, on the
-// socket of a task (VOLLEY_SOCKET).
+// Package rsh is the protocol between `volley rsh` and the worker's agent, on a task's socket
+// (VOLLEY_SOCKET).
 //
 //	task                              agent
 //	  Magic + request + "\n"  -->
-//	                          <--  Go
+//	                          <--  Ready
 //	  Stdin, StdinEnd, Signal -->
-//	                          <--  Stdout, Stderr, Taken, and Exit or Error at the end
+//	                          <--  Stdout, Stderr, StdinAck, and Exit or Error at the end
 //
-// The request is a line, since all else that comes on that socket is. What follows
-// are frames: a byte that says what it is, the length in four bytes (little endian),
-// and so many bytes. Nothing is sent before Go, because the reader of lines reads
+// The request is a line, like everything else on that socket. Frames follow: a kind byte, a four-byte
+// little-endian length, and the payload. No frame is sent before Ready, because the line reader reads
 // ahead.
 //
 // # Order, blocking, limits
 //
-// Frames of one direction are in order. Writing blocks while the other side does not
-// read: that is the flow control of output. Of stdin no more than Window bytes are sent
-// ahead of what the program is known to have taken (Taken): a program that does not
-// read delays no signal, and hides no end of the connection. What follows when it has
-// closed its stdin is not asked for. A frame has MaxFrame bytes at most, a request
-// MaxRequest. The end of the connection before Exit or Error is the end of the
-// program, for whoever sees it.
+// Frames are ordered in each direction. Output is flow-controlled by blocking writes. At most Window
+// bytes of stdin are sent beyond what StdinAck has acknowledged, so a program that does not read
+// neither delays signals nor hides a closed connection. Once it has closed its stdin, no more is
+// acknowledged. A frame has at most MaxFrame bytes, a request MaxRequest. Either side treats a
+// connection that closes before Exit or Error as the end of the program.
 package rsh

@@ -17,8 +17,7 @@ const Magic = "VOLLEY-RSH "
 const (
 	MaxFrame   = 64 << 10
 	MaxRequest = 60 << 10
-	// Window is how much of stdin may be on its way, beyond what the program has
-	// taken.
+	// Window is how many bytes of stdin may be unacknowledged.
 	Window = 256 << 10
 )
 
@@ -42,7 +41,7 @@ const (
 	Stderr
 	Exit // one byte, the exit code
 	Error
-	StdinAck // four bytes, little endian: so much more of stdin was taken
+	StdinAck // four bytes, little endian: further bytes of stdin that the program has consumed
 )
 
 // Append puts the request behind b, as a line.
@@ -72,12 +71,12 @@ func Parse(line []byte) (*Request, error) {
 	return r, nil
 }
 
-// WriteStdinAck says that the program has taken n bytes more.
+// WriteStdinAck acknowledges n more bytes of stdin.
 func WriteStdinAck(w io.Writer, n uint32) error {
 	return Write(w, StdinAck, binary.LittleEndian.AppendUint32(nil, n))
 }
 
-// ParseStdinAck is what a frame of that kind says.
+// ParseStdinAck returns the byte count of a StdinAck frame.
 func ParseStdinAck(data []byte) (uint32, error) {
 	if len(data) != 4 {
 		return 0, errors.New("malformed frame")

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// every is for how long one rendering is good.
+	// every is how long a rendering is cached.
 	every = time.Second
 	// maxConns bounds the connections.
 	maxConns = 16
@@ -41,7 +41,7 @@ func New(log *slog.Logger, collectors ...prometheus.Collector) *Page {
 	return p
 }
 
-// Text is one rendering, of now or of a moment ago. It is not to be written to.
+// Text returns a rendering that is at most a second old. The caller must not modify it.
 func (p *Page) Text() []byte {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -64,14 +64,14 @@ func (p *Page) Text() []byte {
 
 // ServeHTTP implements http.Handler.
 func (p *Page) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	// What a GET could send is not read.
+	// A request body is ignored.
 	_ = r.Body.Close()
 	w.Header().Set("Content-Type", string(expfmt.NewFormat(expfmt.TypeTextPlain)))
-	_, _ = io.Copy(w, bytes.NewReader(p.Text())) // who has gone needs none
+	_, _ = io.Copy(w, bytes.NewReader(p.Text())) // fails only if the client is gone
 }
 
-// Serve answers GET /metrics on the listener until ctx ends, and closes it. Whoever
-// scrapes then asks again.
+// Serve answers GET /metrics on the listener until ctx ends, and closes it. Scrapes in progress are cut
+// off.
 func Serve(ctx context.Context, l net.Listener, p *Page) error {
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", p)

@@ -10,8 +10,8 @@
 //   - of a cluster: derived from the private key of its authority (pki.CA), which
 //     every coordinator has in authority.pem (mode 0600) and is given when it joins.
 //     It is in no backup.
-//   - of a coordinator that is alone: the file secret.key (mode 0600) in its
-//     directory, made with the first secret.
+//   - of a standalone coordinator: the file secret.key (mode 0600) in its directory, made with the
+//     first secret.
 //
 // What was encrypted with another key is ErrKey: a backup that was restored under a
 // new authority has jobs whose secrets are gone.

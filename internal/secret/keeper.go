@@ -20,10 +20,10 @@ import (
 // KeySize is the length of a key in bytes.
 const KeySize = 32
 
-// keyFile is in the directory of a coordinator that is alone.
+// keyFile is in the directory of a standalone coordinator.
 const keyFile = "secret.key"
 
-// version begins what Seal makes, so that another way of encryption can follow.
+// version is the first byte of a sealed value, so that the scheme can change.
 const version = 1
 
 // ErrKey is wrapped when a value was not encrypted with the keeper's key, or has been
@@ -43,8 +43,8 @@ func WithKey(key []byte) *Keeper {
 	return &Keeper{load: func(bool) ([]byte, error) { return key, nil }}
 }
 
-// InDir makes a keeper that has its key in a file of dir. The caller sees to it that no
-// other process uses dir.
+// InDir makes a keeper that has its key in a file of dir. The caller must ensure that no other process
+// uses dir.
 func InDir(dir string) *Keeper {
 	return &Keeper{load: func(create bool) ([]byte, error) { return keyOf(filepath.Join(dir, keyFile), create) }}
 }
@@ -60,7 +60,7 @@ func keyOf(path string, create bool) ([]byte, error) {
 	return key, atomicfile.Write(path, key, 0o600)
 }
 
-// cipher is the keeper's, made when it is first needed.
+// cipher returns the AEAD, and loads the key on first use.
 func (k *Keeper) cipher(create bool) (cipher.AEAD, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -7,10 +7,9 @@ import (
 	"time"
 )
 
-// OptimalInterval is how much work should lie between two checkpoints that hold it up for so long
-// each: the root of twice that and the mean time between two losses (Young 1974). It is
-// less than that time itself: where a checkpoint takes half of it or more, the formula
-// would have more at stake than there is time for (Daly 2006). 0: there is no loss.
+// OptimalInterval returns the best time between checkpoints that block work for hold each: sqrt(2 ×
+// hold × MTBF) (Young 1974). It is capped at the MTBF, which the formula exceeds once a checkpoint
+// takes half of it (Daly 2006). It returns 0 if the rate or hold is 0.
 func OptimalInterval(hold time.Duration, perHour float64) time.Duration {
 	if perHour <= 0 || hold <= 0 {
 		return 0
@@ -19,9 +18,8 @@ func OptimalInterval(hold time.Duration, perHour float64) time.Duration {
 	return hours(min(math.Sqrt(2*hold.Hours()*between), between))
 }
 
-// Overhead is the part of a machine's time, from 0 on, that goes into checkpoints and into work
-// done again if there is one after each interval: one of them is held up by each, and half
-// an interval is lost on average.
+// Overhead returns the fraction of time spent on checkpoints and repeated work: each interval costs one
+// hold, and each preemption half an interval on average.
 func Overhead(hold, interval time.Duration, perHour float64) float64 {
 	if interval <= 0 {
 		return math.Inf(1)
@@ -29,10 +27,9 @@ func Overhead(hold, interval time.Duration, perHour float64) float64 {
 	return hold.Hours()/interval.Hours() + perHour*interval.Hours()/2
 }
 
-// Rework is how much work is done again of a task that has to run in one piece for so
-// long, as a part of what is of use: 0.23 for an hour with 0.4 losses in an hour. A task
-// that is begun anew after each loss takes (e^rt - 1) / r on average (Daly 2006, with one
-// interval and no checkpoint).
+// Rework returns the expected repeated work of a task without checkpoints, as a fraction of its length:
+// 0.23 for one hour at 0.4 preemptions an hour. A task that restarts after each preemption takes (e^rt
+// - 1) / r on average (Daly 2006, with one interval and no checkpoint).
 func Rework(length time.Duration, perHour float64) float64 {
 	x := length.Hours() * perHour
 	if x <= 0 {
@@ -41,7 +38,8 @@ func Rework(length time.Duration, perHour float64) float64 {
 	return math.Expm1(x)/x - 1
 }
 
-// LengthForRework is how long a task may be for Repeated to come to so much. 0: there is no loss.
+// LengthForRework is the inverse of Rework: the task length at which that fraction is repeated. It
+// returns 0 if nothing is lost.
 func LengthForRework(repeated, perHour float64) time.Duration {
 	if perHour <= 0 || repeated <= 0 {
 		return 0
@@ -57,7 +55,7 @@ func LengthForRework(repeated, perHour float64) time.Duration {
 	return hours(low / perHour)
 }
 
-// hours is a duration, the longest one if there is none so long.
+// hours converts to a duration, and saturates at the maximum.
 func hours(h float64) time.Duration {
 	if h >= math.MaxInt64/float64(time.Hour) {
 		return math.MaxInt64

@@ -5,11 +5,10 @@
 // Type=notify is started when the server says so, and what is ordered after it
 // finds it ready; with Type=simple a port that is taken would look like a start.
 //
-// A message is one datagram to the socket that NOTIFY_SOCKET names. Without the
-// variable, which is everywhere but under systemd, all functions do nothing. They
-// do not block for longer than the manager's socket buffer is full, which holds
-// hundreds of messages, and answer with an error that is worth a line in the log
-// and nothing else: a server is none the worse for it.
+// A message is one datagram to the socket that NOTIFY_SOCKET names. Without the variable, which is
+// everywhere but under systemd, all functions do nothing. They do not block for longer than the
+// manager's socket buffer is full, which holds hundreds of messages, and their errors should only be
+// logged.
 //
 // It is sixty lines and not a library: the protocol is a datagram.
 package systemd

@@ -13,9 +13,8 @@ import (
 // Patience bounds a wait. Beyond it something hangs: no test may judge how busy the machine is.
 const Patience = 5 * time.Minute
 
-// The pause between two looks is four times as long as the last look took, within these bounds.
-// A look may start a process or make a call, and a test that only waits should leave the CPUs
-// to those that run beside it.
+// The pause between two polls is four times the duration of the last, within these bounds. A poll may
+// start a process or make a call, and a waiting test should leave the CPUs to others.
 const (
 	minPause = 5 * time.Millisecond
 	maxPause = 250 * time.Millisecond
@@ -23,7 +22,7 @@ const (
 
 var errPatience = fmt.Errorf("not within %v", Patience)
 
-// Until looks until ok holds. Name what is waited for, for the test that fails after Patience.
+// Until polls until ok returns true, and fails the test after Patience. what names the condition.
 func Until(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	UntilContext(t.Context(), t, what, ok)
@@ -43,7 +42,7 @@ func UntilContext(ctx context.Context, t testing.TB, what string, ok func() bool
 	}
 }
 
-// File looks until there is a file.
+// File polls until the file exists.
 func File(t testing.TB, path string) {
 	t.Helper()
 	Until(t, path, func() bool { _, err := os.Stat(path); return err == nil })

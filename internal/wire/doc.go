@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package wire sends messages although a text in them is no valid UTF-8.
+// Package wire encodes protobuf messages even if a string in them is not valid UTF-8.
 //
-// Protobuf refuses such a message as a whole, and who sends it again is refused for
-// ever: one file name would stop the results of all jobs. Text becomes valid where it
-// enters (package text); a place that was forgotten is a defect. Then the message goes
-// with that text mended, and the field is told once, by name.
+// Protobuf rejects such a message as a whole, and on every retry, so one bad file name would block the
+// results of all jobs. Text should be made valid where it enters (package text), and a missed place is
+// a bug. This package is the safety net: it repairs the string and logs the field's name once.
 //
-// What is well costs nothing: texts are looked at when a message was refused.
+// Valid messages cost nothing extra: strings are checked only after encoding has failed.
 package wire

@@ -30,8 +30,8 @@ func InvalidFields(m proto.Message) []string {
 	return fields
 }
 
-// mended is a copy of the message in which all text is valid, and the fields that were
-// not. It has none if nothing was wrong with the texts.
+// mended returns a copy of the message with invalid strings repaired, and the names of their fields. If
+// all are valid it returns the message itself and no names.
 func mended(m proto.Message) (proto.Message, []string) {
 	fields := InvalidFields(m)
 	if len(fields) == 0 {
@@ -42,8 +42,7 @@ func mended(m proto.Message) (proto.Message, []string) {
 	return m, fields
 }
 
-// walk calls f with every text that is no valid UTF-8 and puts in its place what f
-// answers, if that is another.
+// walk replaces every string that is not valid UTF-8 with the result of f.
 func walk(m protoreflect.Message, at string, f func(name, s string) string) {
 	m.Range(func(d protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		name := at + string(d.Name())
@@ -103,13 +102,13 @@ func walkMap(d protoreflect.FieldDescriptor, entries protoreflect.Map, one func(
 	}
 }
 
-// Guard mends messages, and tells once of each field that had to be.
+// Guard repairs messages, and logs each affected field once.
 type Guard struct {
 	log  *slog.Logger
-	told sync.Map // of name
+	told sync.Map // set of field names
 }
 
-// NewGuard makes one that logs there.
+// NewGuard returns a guard that logs to log.
 func NewGuard(log *slog.Logger) *Guard { return &Guard{log: log} }
 
 // Append appends the encoded message to b.
@@ -135,7 +134,7 @@ func (g *Guard) tell(m proto.Message, fields []string) {
 	}
 }
 
-// Codec is gRPC's for protobuf with the guard before it.
+// Codec returns gRPC's protobuf codec with the guard added.
 func (g *Guard) Codec() encoding.CodecV2 {
 	return codec{encoding.GetCodecV2("proto"), g}
 }

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package objstoretest holds implementations of objstore.Store to its contract, and has
-// one that fails on purpose.
+// Package objstoretest has the conformance suite for objstore.Store, and a store that injects faults.
 //
 // [Run] executes one subtest per promise, each on a store that has nothing in it, with as
 // many goroutines at once as the promise is about. It waits for answers only, never for a

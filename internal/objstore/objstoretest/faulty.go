@@ -20,7 +20,7 @@ import (
 // ErrInjected is what calls fail with on purpose. It is not permanent.
 var ErrInjected = errors.New("injected fault")
 
-// Faults says how often each happens, as a share of the calls that it can happen to.
+// Faults gives the probability of each fault, among the calls to which it applies.
 type Faults struct {
 	// Before: a call fails, and has done nothing; a Delete of several, half of it.
 	Before float64
@@ -33,8 +33,8 @@ type Faults struct {
 	Broken float64
 	// Cut: a List fails half-way.
 	Cut float64
-	// Lagging: a List shows what there was when the one before it began. S3 promises
-	// better, and what copies S3 does not always.
+	// Lagging: a List shows the state at the start of the previous List. S3 is consistent, but not
+	// every compatible server is.
 	Lagging float64
 	// Slow: a call waits first, for up to Delay.
 	Slow  float64
@@ -51,8 +51,8 @@ type Faulty struct {
 
 	mu    sync.Mutex
 	calls map[string]uint64
-	// What is there as far as it was written here, and what has changed since the last
-	// List began.
+	// known holds the objects written through this wrapper; created and deleted are the changes since
+	// the last List began.
 	known   map[string]objstore.Object
 	created map[string]bool
 	deleted map[string]objstore.Object
@@ -66,7 +66,7 @@ func NewFaulty(s objstore.Store, seed uint64, faults Faults) *Faulty {
 	}
 }
 
-// fate is what happens to one call.
+// fate holds the faults drawn for one call.
 type fate struct{ before, after, refused, broken, cut, lagging bool }
 
 // begin decides about a call, and waits if it is a slow one.
@@ -77,7 +77,7 @@ func (f *Faulty) begin(ctx context.Context, op, key string) (fate, error) {
 	n := f.calls[name]
 	f.mu.Unlock()
 	r := rand.New(rand.NewPCG(f.seed, xxhash.Sum64String(name)+n))
-	// Each draws, whether it can happen or not: another rate for one leaves the others.
+	// Every fault draws a number, so that changing one rate does not affect the others.
 	is := func(share float64) bool { return r.Float64() < share }
 	out := fate{is(f.faults.Before), is(f.faults.After), is(f.faults.Refused), is(f.faults.Broken), is(f.faults.Cut), is(f.faults.Lagging)}
 	if slow, part := is(f.faults.Slow), r.Float64(); slow {
@@ -95,7 +95,7 @@ func (f *Faulty) begin(ctx context.Context, op, key string) (fate, error) {
 	return out, nil
 }
 
-// Get is Store's.
+// Get implements objstore.Store.
 func (f *Faulty) Get(ctx context.Context, key string, offset, n int64) (io.ReadCloser, objstore.Object, error) {
 	now, err := f.begin(ctx, "get", key)
 	if err != nil {
@@ -120,7 +120,7 @@ type failing struct{ err error }
 
 func (r failing) Read([]byte) (int, error) { return 0, r.err }
 
-// Put is Store's.
+// Put implements objstore.Store.
 func (f *Faulty) Put(ctx context.Context, key string, body io.ReadSeeker, cond objstore.Condition) (objstore.Object, error) {
 	now, err := f.begin(ctx, "put", key)
 	if err != nil {
@@ -145,7 +145,7 @@ func (f *Faulty) Put(ctx context.Context, key string, body io.ReadSeeker, cond o
 	return obj, nil
 }
 
-// Delete is Store's.
+// Delete implements objstore.Store.
 func (f *Faulty) Delete(ctx context.Context, keys ...string) error {
 	if len(keys) == 0 {
 		return f.store.Delete(ctx)
@@ -175,7 +175,7 @@ func (f *Faulty) Delete(ctx context.Context, keys ...string) error {
 	return fault
 }
 
-// List is Store's.
+// List implements objstore.Store.
 func (f *Faulty) List(ctx context.Context, prefix string) iter.Seq2[objstore.Object, error] {
 	return func(yield func(objstore.Object, error) bool) {
 		now, err := f.begin(ctx, "list", prefix)

@@ -11,7 +11,7 @@ import (
 	"github.com/volley-batch/volley/internal/objstore"
 )
 
-// collect is a whole list, as it is or as it was when the one before it began.
+// collect returns a whole listing; if lagging, as it was when the previous one began.
 func (f *Faulty) collect(ctx context.Context, prefix string, lagging bool) ([]objstore.Object, error) {
 	f.mu.Lock()
 	created, deleted := f.created, f.deleted

@@ -30,7 +30,7 @@ type Config struct {
 	PathStyle bool
 	// Credentials are nil for those of the environment.
 	Credentials aws.CredentialsProvider
-	// Stall is for how long a connection may move nothing; 20 s when zero.
+	// Stall is how long a connection may make no progress. Default: 20 s.
 	Stall time.Duration
 }
 
@@ -58,7 +58,7 @@ func ParseURL(text string) (Config, error) {
 		return Config{}, errors.New("the URL of a bucket has no user or password: credentials come from the environment, or ~/.aws")
 	}
 	if !bucketName.MatchString(u.Host) {
-		return Config{}, fmt.Errorf("%q is no name of a bucket; the URL is written as %s", u.Host, example)
+		return Config{}, fmt.Errorf("%q is not a valid bucket name; the URL is written as %s", u.Host, example)
 	}
 	c := Config{Bucket: u.Host, Prefix: strings.Trim(u.Path, "/")}
 	if c.Prefix != "" {
@@ -77,7 +77,7 @@ func (c *Config) parseQuery(query url.Values) error {
 	known := []string{"endpoint", "region", "path_style"}
 	for name, values := range query {
 		if !slices.Contains(known, name) {
-			return fmt.Errorf("the URL of bucket %s has %q, which is none of %s", c.Bucket, name, strings.Join(known, ", "))
+			return fmt.Errorf("the URL of bucket %s has %q, which is not one of %s", c.Bucket, name, strings.Join(known, ", "))
 		}
 		if len(values) > 1 {
 			return fmt.Errorf("the URL of bucket %s has %s twice", c.Bucket, name)
@@ -87,7 +87,7 @@ func (c *Config) parseQuery(query url.Values) error {
 	if text := query.Get("endpoint"); text != "" {
 		u, err := url.Parse(text)
 		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil || u.RawQuery != "" {
-			return fmt.Errorf("the endpoint of bucket %s is no URL of a server, as endpoint=https://s3.example.org:9000", c.Bucket)
+			return fmt.Errorf("the endpoint of bucket %s is not a server URL such as endpoint=https://s3.example.org:9000", c.Bucket)
 		}
 		c.Endpoint, c.PathStyle = text, true
 	}

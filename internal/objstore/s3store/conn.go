@@ -19,9 +19,8 @@ const defaultStall = 20 * time.Second
 // more transfers at once would shake hands for each object.
 const idleConns = 64
 
-// conn gives up when nothing has moved for a while, in either direction. A limit for the
-// whole request would have to know how fast the line is. The SDK's own, for reading, also
-// counts while a body is being sent, and would end each upload that takes longer.
+// conn times out when no bytes move in either direction. A timeout for the whole request would depend
+// on bandwidth, and the SDK's read timeout also runs during an upload and would abort long ones.
 type conn struct {
 	net.Conn
 	stall time.Duration
@@ -41,7 +40,7 @@ func (c conn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// newHTTPClient is the SDK's with such connections.
+// newHTTPClient returns the SDK's client with connections that time out on a stall.
 func newHTTPClient(stall time.Duration) *awshttp.BuildableClient {
 	if stall == 0 {
 		stall = defaultStall

@@ -19,7 +19,7 @@ import (
 // maxDelete is how many objects S3 deletes in one request.
 const maxDelete = 1000
 
-// Delete is Store's.
+// Delete implements objstore.Store.
 func (s *Store) Delete(ctx context.Context, keys ...string) error {
 	for _, key := range keys {
 		if err := objstore.CheckKey(key); err != nil {

@@ -59,7 +59,7 @@ func status(err error) int {
 	return 0
 }
 
-// fail adds to an error what was done, to which object, and the kind.
+// fail wraps an error with the operation, the object and the kind of error.
 func (s *Store) fail(op, key string, err error) error {
 	where := fmt.Sprintf("%s s3://%s/%s%s", op, s.bucket, s.prefix, key)
 	var api smithy.APIError

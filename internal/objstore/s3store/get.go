@@ -18,10 +18,10 @@ import (
 	"github.com/volley-batch/volley/internal/objstore"
 )
 
-// resumes is how often one body is continued.
+// resumes is how often one body may be resumed.
 const resumes = 5
 
-// Get is Store's.
+// Get implements objstore.Store.
 func (s *Store) Get(ctx context.Context, key string, offset, n int64) (io.ReadCloser, objstore.Object, error) {
 	if err := objstore.CheckRange(key, offset); err != nil {
 		return nil, objstore.Object{}, err
@@ -45,7 +45,7 @@ func (s *Store) Get(ctx context.Context, key string, offset, n int64) (io.ReadCl
 	return b, obj, nil
 }
 
-// empty is a range without bytes, which S3 has no way to ask for.
+// empty serves a zero-length range, which S3 cannot express, with a HEAD request.
 func (s *Store) empty(ctx context.Context, key string) (io.ReadCloser, objstore.Object, error) {
 	out, err := s.client.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &s.bucket, Key: aws.String(s.prefix + key)})
 	if err != nil {
@@ -141,7 +141,7 @@ func (b *body) Read(p []byte) (int, error) {
 	}
 }
 
-// resume continues after an error, or returns why that is in vain.
+// resume reopens the body after an error, or returns why it cannot.
 func (b *body) resume(cause error) error {
 	if errors.Is(cause, io.EOF) {
 		cause = io.ErrUnexpectedEOF

@@ -100,7 +100,7 @@ func newRetryer() aws.Retryer {
 	})
 }
 
-// Put is Store's.
+// Put implements objstore.Store.
 func (s *Store) Put(ctx context.Context, key string, body io.ReadSeeker, cond objstore.Condition) (objstore.Object, error) {
 	if err := errors.Join(objstore.CheckKey(key), cond.Check()); err != nil {
 		return objstore.Object{}, err
@@ -136,9 +136,8 @@ func (s *Store) Put(ctx context.Context, key string, body io.ReadSeeker, cond ob
 	return objstore.Object{Key: key, Size: size, Tag: aws.ToString(out.ETag)}, nil
 }
 
-// measure reads a body for its size and its CRC32C as S3 writes it, and goes back to the
-// start. The SDK would send the checksum after the body, in an encoding that is S3's own
-// and that some other servers do not read.
+// measure computes a body's size and base64 CRC32C, and rewinds it. Otherwise the SDK would send the
+// checksum as a trailer, in an encoding that some compatible servers do not support.
 func measure(ctx context.Context, body io.ReadSeeker) (int64, string, error) {
 	if _, err := body.Seek(0, io.SeekStart); err != nil {
 		return 0, "", err
@@ -154,15 +153,15 @@ func measure(ctx context.Context, body io.ReadSeeker) (int64, string, error) {
 	return size, base64.StdEncoding.EncodeToString(binary.BigEndian.AppendUint32(nil, sum.Sum32())), ctx.Err()
 }
 
-// unsigned leaves the SHA-256 of a body out where TLS protects it: it is most of what an
-// upload costs the processor.
+// unsigned skips the SHA-256 of the body where TLS protects it; hashing is most of an upload's CPU
+// time.
 func (s *Store) unsigned(o *s3.Options) {
 	if s.tls {
 		o.APIOptions = append(o.APIOptions, v4.SwapComputePayloadSHA256ForUnsignedPayloadMiddleware)
 	}
 }
 
-// signed tells the SDK the SHA-256 of a body, which it would compute.
+// signed gives the SDK a body's SHA-256, so that it does not compute it again.
 func signed(sum [sha256.Size]byte) func(*s3.Options) {
 	known := middleware.InitializeMiddlewareFunc("KnownPayloadHash",
 		func(ctx context.Context, in middleware.InitializeInput, next middleware.InitializeHandler) (middleware.InitializeOutput, middleware.Metadata, error) {
@@ -175,7 +174,7 @@ func signed(sum [sha256.Size]byte) func(*s3.Options) {
 	}
 }
 
-// List is Store's.
+// List implements objstore.Store.
 func (s *Store) List(ctx context.Context, prefix string) iter.Seq2[objstore.Object, error] {
 	return func(yield func(objstore.Object, error) bool) {
 		if err := objstore.CheckPrefix(prefix); err != nil {

@@ -29,8 +29,8 @@ const (
 // ready is how long a server may take to start on a busy machine.
 const ready = time.Minute
 
-// keeper runs a server until its standard input ends, which it does with the test, however
-// that ends.
+// keeper is a script that runs the server until its standard input closes, so that the server dies with
+// the test process.
 const keeper = `"$@" & read -r _; kill -9 $!; wait`
 
 // program is the path of versitygw.
@@ -131,7 +131,7 @@ func (s *Server) Restart() {
 
 func end(cmd *exec.Cmd, alive io.Closer) {
 	alive.Close()
-	_ = cmd.Wait() // that it was killed is no news
+	_ = cmd.Wait() // it was killed
 }
 
 // wait returns when the server accepts connections.
