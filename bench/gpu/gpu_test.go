@@ -67,15 +67,15 @@ func TestReadResults(t *testing.T) {
 	line := func(second int, ms float64, attempts int) string {
 		return fmt.Sprintf(`{"index":1,"state":"SUCCEEDED","attempts":%d,"durationMs":%g,"startedAt":"2026-11-20T10:00:%02d.000Z"}`+"\n", attempts, ms, second)
 	}
-	var p packed
+	var p packingResult
 	if err := p.read([]byte(line(0, 3000, 1)+line(1, 3000, 2)+line(2, 500, 1)+line(3, 1000, 1)), 4); err != nil {
 		t.Fatal(err)
 	}
-	if p.most != 3 || p.again != 1 {
-		t.Errorf("%d at a time, %d again; want 3 and 1", p.most, p.again)
+	if p.maxConcurrent != 3 || p.retries != 1 {
+		t.Errorf("%d at a time, %d again; want 3 and 1", p.maxConcurrent, p.retries)
 	}
 	for _, text := range []string{line(0, 1, 1), strings.ReplaceAll(line(0, 1, 1)+line(1, 1, 1), "SUCCEEDED", "FAILED"), "{"} {
-		if err := new(packed).read([]byte(text), 2); err == nil {
+		if err := new(packingResult).read([]byte(text), 2); err == nil {
 			t.Errorf("%q was taken for two results", text)
 		}
 	}

@@ -153,7 +153,7 @@ func (o *options) run(ctx context.Context, out io.Writer) (*result, error) {
 	for _, name := range o.stages() {
 		fmt.Fprintf(out, "%s …\n", name)
 		began := time.Now()
-		if err := b.stage(ctx, name); err != nil {
+		if err := b.runStage(ctx, name); err != nil {
 			err = fmt.Errorf("%s: %w", name, err)
 			if ctx.Err() != nil {
 				return nil, err
@@ -172,34 +172,4 @@ func (o *options) run(ctx context.Context, out io.Writer) (*result, error) {
 		failed = errors.Join(failed, b.r.write(o.results, out))
 	}
 	return b.r, failed
-}
-
-// runner is one run of the measurements.
-type runner struct {
-	o      *options
-	out    io.Writer
-	self   string
-	src    gpu.Source
-	device gpu.Device
-	r      *result
-}
-
-func (b *runner) stage(ctx context.Context, name string) error {
-	switch name {
-	case "figures":
-		if b.o.fake != "" {
-			b.r.note("figures are not compared: nvidia-smi knows nothing of devices that do not exist")
-			return nil
-		}
-		return b.figures(ctx)
-	case "gpm":
-		return b.gpm(ctx)
-	case "attribution":
-		return b.attribution(ctx)
-	case "packing":
-		return b.packing(ctx)
-	case "cost":
-		return b.cost()
-	}
-	return fmt.Errorf("no such measurement")
 }

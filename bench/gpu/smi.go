@@ -22,8 +22,8 @@ type smiDevice struct {
 
 const smiQuery = "uuid,memory.used,utilization.gpu,power.draw"
 
-// askSMI asks for one device.
-func askSMI(ctx context.Context, uuid string) (smiDevice, error) {
+// querySMI asks for one device.
+func querySMI(ctx context.Context, uuid string) (smiDevice, error) {
 	text, err := runSMI(ctx, "--id="+uuid, "--query-gpu="+smiQuery, "--format=csv,noheader,nounits")
 	if err != nil {
 		return smiDevice{}, err
@@ -48,9 +48,9 @@ func parseSMI(text string) (smiDevice, error) {
 	return d, nil
 }
 
-// askProcesses is the memory of each process on a device, in MiB; of those of which
+// querySMIProcesses is the memory of each process on a device, in MiB; of those of which
 // it is told.
-func askProcesses(ctx context.Context, uuid string) (map[int]int64, error) {
+func querySMIProcesses(ctx context.Context, uuid string) (map[int]int64, error) {
 	text, err := runSMI(ctx, "--query-compute-apps=gpu_uuid,pid,used_memory", "--format=csv,noheader,nounits")
 	if err != nil {
 		return nil, err

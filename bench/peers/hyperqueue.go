@@ -9,7 +9,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"syscall"
 )
 
@@ -47,7 +46,7 @@ func newHyperQueue(c contestant, journal bool) contestant {
 		if _, err := exec.LookPath("hq"); err != nil {
 			return "", fmt.Errorf("%w; PyPI has no package with the command, put a release of HyperQueue on the path", err)
 		}
-		out, _, err := a.timed(ctx, nil, "hq", "--version")
+		out, _, err := a.runTimed(ctx, nil, "hq", "--version")
 		return firstLine(out), err
 	}
 	c.open = func(ctx context.Context, a *arena) (instance, error) { return openHyperQueue(ctx, a, journal) }
@@ -68,8 +67,8 @@ func openHyperQueue(ctx context.Context, a *arena, journal bool) (_ instance, er
 	if h.server, err = a.start(ctx, "hq", h.args(args...)...); err != nil {
 		return nil, err
 	}
-	if err := a.ready(ctx, "the server of HyperQueue", func(ctx context.Context) error {
-		_, _, err := a.timed(ctx, nil, "hq", h.args("server", "info")...)
+	if err := a.awaitReady(ctx, "the server of HyperQueue", func(ctx context.Context) error {
+		_, _, err := a.runTimed(ctx, nil, "hq", h.args("server", "info")...)
 		return err
 	}, h.server); err != nil {
 		return nil, err
@@ -88,7 +87,7 @@ func (h *hqCluster) args(args ...string) []string {
 }
 
 func (h *hqCluster) submit(ctx context.Context, args ...string) (sample, error) {
-	_, s, err := h.a.timed(ctx, nil, "hq", h.args(append([]string{"submit", "--wait", "--stdout=none", "--stderr=none"}, args...)...)...)
+	_, s, err := h.a.runTimed(ctx, nil, "hq", h.args(append([]string{"submit", "--wait", "--stdout=none", "--stderr=none"}, args...)...)...)
 	return s, err
 }
 
@@ -97,42 +96,16 @@ func (h *hqCluster) run(ctx context.Context, r row, n int) (sample, error) {
 		// With --wait the exit status says that every task has succeeded.
 		return h.submit(ctx, "--array=1-"+strconv.Itoa(n), "--", "/bin/true")
 	}
-	p, err := h.a.starts(rowStart)
+	p, err := h.a.newStartTimer(rowStart)
 	if err != nil {
 		return sample{}, err
 	}
 	defer p.close()
-	return p.launch(ctx, n, h.a.said, func(ctx context.Context) *exec.Cmd {
+	return p.measureProgram(ctx, n, h.a.stderrTail, func(ctx context.Context) *exec.Cmd {
 		return h.a.command(ctx, "hq", h.args("submit", "--wait", "--stdout=none", "--stderr=none", "--", "/bin/sh", "-c", p.script())...)
 	})
 }
 
 func (h *hqCluster) close() error {
 	return errors.Join(h.worker.stop(syscall.SIGTERM), h.server.stop(syscall.SIGTERM))
-}
-
-// pythonLibraries are the entries whose interface is Python.
-func pythonLibraries() []contestant {
-	return []contestant{
-		library(contestant{
-			Name: "Dask distributed", Settings: "`LocalCluster`, SLOTS processes of one thread; process: `subprocess.run`, output captured", Durable: nothingDurable,
-			tasks: map[row]int{rowNoop: 4000, rowProcess: 2000, rowStart: 20},
-		}, "distributed", "dask_agent.py"),
-		library(contestant{
-			Name: "Ray", Settings: "`ray.init(num_cpus=SLOTS)`, no dashboard; process: `subprocess.run`, output captured", Durable: nothingDurable,
-			tasks: map[row]int{rowNoop: 10_000, rowProcess: 2000, rowStart: 20},
-		}, "ray", "ray_agent.py"),
-	}
-}
-
-// all are the contestants in the order of the tables; SLOTS is filled in.
-func all(slots int) []contestant {
-	list := append(volley(), programs()...)
-	list = append(list, hyperqueue()...)
-	list = append(list, pythonLibraries()...)
-	list = append(list, slurm()...)
-	for i := range list {
-		list[i].Settings = strings.ReplaceAll(list[i].Settings, "SLOTS", strconv.Itoa(slots))
-	}
-	return list
 }

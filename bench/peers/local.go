@@ -6,14 +6,12 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/volley-batch/volley/bench/bare"
 )
@@ -83,7 +81,7 @@ func newProgram(c contestant, name string, prepare func(*arena, string, int) ([]
 		if _, err := exec.LookPath(name); err != nil {
 			return "", err
 		}
-		out, _, err := a.timed(ctx, nil, name, "--version")
+		out, _, err := a.runTimed(ctx, nil, name, "--version")
 		return firstLine(out), err
 	}
 	c.open = func(_ context.Context, a *arena) (instance, error) { return &program{a: a, prepare: prepare}, nil }
@@ -96,10 +94,10 @@ func (p *program) run(ctx context.Context, r row, n int) (sample, error) {
 		if err != nil {
 			return sample{}, err
 		}
-		_, s, err := p.a.timed(ctx, strings.NewReader(stdin), args[0], args[1:]...)
+		_, s, err := p.a.runTimed(ctx, strings.NewReader(stdin), args[0], args[1:]...)
 		return s, err
 	}
-	s, err := p.a.starts(r)
+	s, err := p.a.newStartTimer(r)
 	if err != nil {
 		return sample{}, err
 	}
@@ -108,7 +106,7 @@ func (p *program) run(ctx context.Context, r row, n int) (sample, error) {
 	if err != nil {
 		return sample{}, err
 	}
-	return s.launch(ctx, n, p.a.said, func(ctx context.Context) *exec.Cmd {
+	return s.measureProgram(ctx, n, p.a.stderrTail, func(ctx context.Context) *exec.Cmd {
 		cmd := p.a.command(ctx, args[0], args[1:]...)
 		cmd.Stdin = strings.NewReader(stdin)
 		return cmd
@@ -160,41 +158,6 @@ func parallel(a *arena, script string, n int) ([]string, string, error) {
 	}
 	// -N0: one task per line, and the line is no argument of it.
 	return []string{"parallel", "--will-cite", "-j", strconv.Itoa(a.slots), "-N0", script}, numbers(n), nil
-}
-
-// launch measures programs without a server: the program is started, and then
-// its first process.
-// said is what it has written to its standard error.
-func (s *starts) launch(ctx context.Context, samples int, said func() string, program func(context.Context) *exec.Cmd) (sample, error) {
-	var ended chan error
-	var failed error
-	out, err := s.measure(ctx, samples, func(ctx context.Context) error {
-		cmd := program(ctx)
-		cmd.Stdout = io.Discard
-		if err := cmd.Start(); err != nil {
-			return err
-		}
-		ended = make(chan error, 1)
-		go func() {
-			err := cmd.Wait()
-			if err != nil {
-				// Nothing more will come.
-				_ = s.pipe.SetReadDeadline(time.Now())
-			}
-			ended <- err
-		}()
-		return nil
-	}, func(context.Context) error {
-		failed = <-ended
-		return failed
-	})
-	if err != nil && failed == nil && ctx.Err() == nil && ended != nil {
-		failed = <-ended
-	}
-	if failed != nil {
-		err = fmt.Errorf("it failed: %w%s", failed, said())
-	}
-	return out, err
 }
 
 func firstLine(text string) string {

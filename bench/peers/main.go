@@ -83,13 +83,13 @@ func run(ctx context.Context) error {
 		}
 		return publish(r, o.doc)
 	case os.Getenv(sandboxEnv) != "":
-		return inside(ctx, o, only)
+		return runInSandbox(ctx, o, only)
 	}
-	return outside(ctx, o)
+	return installRunPublish(ctx, o)
 }
 
-// outside installs, runs this program in the sandbox, and publishes.
-func outside(ctx context.Context, o options) (err error) {
+// installRunPublish installs, runs this program in the sandbox, and publishes.
+func installRunPublish(ctx context.Context, o options) (err error) {
 	if o.volley, err = filepath.Abs(o.volley); err != nil {
 		return err
 	}
@@ -138,12 +138,12 @@ func outside(ctx context.Context, o options) (err error) {
 		return err
 	}
 	fmt.Print("\n", tables(r))
-	quiet := r.quiet()
+	quiet := r.checkQuiet()
 	into := o.results
 	if quiet != nil && !o.force {
 		into = o.scratch
 	}
-	path := filepath.Join(into, r.name()+".json")
+	path := filepath.Join(into, r.fileName()+".json")
 	if err := writeResults(path, r); err != nil {
 		return err
 	}
@@ -184,8 +184,8 @@ func writeResults(path string, r *Results) error {
 	return os.WriteFile(path, append(b, '\n'), 0o644) // meant to be published
 }
 
-// inside is the run itself.
-func inside(ctx context.Context, o options, only *regexp.Regexp) error {
+// runInSandbox is the run itself.
+func runInSandbox(ctx context.Context, o options, only *regexp.Regexp) error {
 	dir, err := enterSandbox()
 	if err != nil {
 		return err

@@ -69,9 +69,9 @@ func readGroupCPU(dir string, v2 bool) (time.Duration, error) {
 	return 0, fmt.Errorf("%s/cpu.stat has no usage_usec", dir)
 }
 
-// busy is the CPU time that all of the machine has used since it started, in
+// parseProcStat is the CPU time that all of the machine has used since it started, in
 // ticks of a hundredth of a second, and the time that has passed on all CPUs.
-func busy(procStat string) (used, total int64, err error) {
+func parseProcStat(procStat string) (used, total int64, err error) {
 	line, _, _ := strings.Cut(procStat, "\n")
 	f := strings.Fields(line)
 	// user nice system idle iowait irq softirq steal; guests are in user.
@@ -96,11 +96,11 @@ func readBusy() (used, total int64, err error) {
 	if err != nil {
 		return 0, 0, err
 	}
-	return busy(string(b))
+	return parseProcStat(string(b))
 }
 
-// resident is the sum of the resident sizes of all processes but this one.
-func resident() int64 {
+// totalRSS is the sum of the resident sizes of all processes but this one.
+func totalRSS() int64 {
 	entries, err := os.ReadDir("/proc")
 	if err != nil {
 		return 0
@@ -145,14 +145,14 @@ func metered(g *group, work func() error) (usage, error) {
 	go func() {
 		tick := time.NewTicker(100 * time.Millisecond)
 		defer tick.Stop()
-		most := resident()
+		most := totalRSS()
 		for {
 			select {
 			case <-stop:
 				peak <- most
 				return
 			case <-tick.C:
-				most = max(most, resident())
+				most = max(most, totalRSS())
 			}
 		}
 	}()

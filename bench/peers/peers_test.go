@@ -85,12 +85,12 @@ func TestFigures(t *testing.T) {
 
 func TestBusy(t *testing.T) {
 	t.Parallel()
-	used, total, err := busy("cpu  10 1 5 100 50 2 3 4 9 9\ncpu0 1 1\n")
+	used, total, err := parseProcStat("cpu  10 1 5 100 50 2 3 4 9 9\ncpu0 1 1\n")
 	if err != nil || used != 25 || total != 175 {
 		t.Errorf("busy: %d of %d, %v; want 25 of 175", used, total, err)
 	}
 	for _, bad := range []string{"", "cpu 1 2", "cpu a b c d e f g h", "intr 1 2 3 4 5 6 7 8"} {
-		if _, _, err := busy(bad); err == nil {
+		if _, _, err := parseProcStat(bad); err == nil {
 			t.Errorf("busy(%q) reports no error", bad)
 		}
 	}
@@ -151,17 +151,17 @@ func sampleResults() *Results {
 		Format: format, Date: "2026-01-02", Slots: 2, Rounds: 3, LoadBefore: "0.10 0.20 0.30", LoadAfter: "1.00 1.00 1.00", Seconds: 60,
 		Machine: Machine{CPU: "Some (R) CPU", CPUs: 2, MemoryBytes: 8 << 30, Kernel: "6.1", System: "Linux, amd64", FileSystem: "ext4", Go: "go1.26"},
 		Contestants: []*contestant{
-			{Name: us, Version: "1", Settings: "a|b", Durable: "all"},
+			{Name: volleyName, Version: "1", Settings: "a|b", Durable: "all"},
 			{Name: "slow", Durable: "nothing"},
 			{Name: "broken"},
 			{Name: "quick"},
 			{Name: "absent", Skipped: "exec: \"absent\": not found"},
 		},
 		Turns: []Turn{
-			rate("slow", 1, 10), rate(us, 1, 1), rate(us, 2, 2), rate(us, 3, 4),
+			rate("slow", 1, 10), rate(volleyName, 1, 1), rate(volleyName, 2, 2), rate(volleyName, 3, 4),
 			{Contestant: "broken", Row: rowProcess, Round: 1, Tasks: 10, Error: "it <broke>"},
 			rate("broken", 2, 0.1),
-			{Contestant: us, Row: rowStart, Tasks: 3, Seconds: 1, LatenciesMs: []float64{2, 2, 2}},
+			{Contestant: volleyName, Row: rowStart, Tasks: 3, Seconds: 1, LatenciesMs: []float64{2, 2, 2}},
 			{Contestant: "quick", Row: rowStart, Tasks: 3, Seconds: 1, LatenciesMs: []float64{1, 1, 5}},
 		},
 	}
@@ -193,7 +193,7 @@ func TestTables(t *testing.T) {
 
 func TestQuiet(t *testing.T) {
 	t.Parallel()
-	if err := sampleResults().quiet(); err != nil {
+	if err := sampleResults().checkQuiet(); err != nil {
 		t.Errorf("a quiet run: %v", err)
 	}
 	much := 0.5
@@ -204,7 +204,7 @@ func TestQuiet(t *testing.T) {
 	} {
 		r := sampleResults()
 		change(r)
-		if r.quiet() == nil {
+		if r.checkQuiet() == nil {
 			t.Errorf("%s: the run counts as quiet", name)
 		}
 		if !strings.Contains(tables(r), "Not a quiet machine") {
@@ -253,7 +253,7 @@ func TestPublish(t *testing.T) {
 			t.Errorf("a page of %q is taken", bad)
 		}
 	}
-	if got, want := r.name(), "2026-01-02-some-r-cpu-2cpu-"; !strings.HasPrefix(got, want) {
+	if got, want := r.fileName(), "2026-01-02-some-r-cpu-2cpu-"; !strings.HasPrefix(got, want) {
 		t.Errorf("name %q, want %q and the architecture", got, want)
 	}
 }
@@ -262,7 +262,7 @@ func TestDrawing(t *testing.T) {
 	t.Parallel()
 	r := sampleResults()
 	r.Contestants[1].Name, r.Turns[0].Contestant = "slow <&>", "slow <&>"
-	svg := drawing(r)
+	svg := plotSVG(r)
 	d := xml.NewDecoder(strings.NewReader(svg))
 	circles := 0
 	for {
@@ -366,7 +366,7 @@ func TestPrograms(t *testing.T) {
 func TestStartsEnd(t *testing.T) {
 	t.Parallel()
 	a := &arena{dir: t.TempDir()}
-	s, err := a.starts(rowStart)
+	s, err := a.newStartTimer(rowStart)
 	if err != nil {
 		t.Fatal(err)
 	}

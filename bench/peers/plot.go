@@ -26,9 +26,9 @@ const (
 	panelFoot  = 40
 )
 
-// drawing is the plot as SVG. Its colours follow the reader's choice of light
+// plotSVG is the plot as SVG. Its colours follow the reader's choice of light
 // or dark; it has no background of its own.
-func drawing(r *Results) string {
+func plotSVG(r *Results) string {
 	var body strings.Builder
 	y := 8
 	for _, of := range rows {
@@ -37,7 +37,7 @@ func drawing(r *Results) string {
 			if len(s.errs) > 0 {
 				continue
 			}
-			m := mark{name: s.name, low: s.rate.min, mid: s.rate.median, high: s.rate.max, ours: strings.HasPrefix(s.name, us), label: figure(s.rate.median) + "/s"}
+			m := mark{name: s.name, low: s.rate.min, mid: s.rate.median, high: s.rate.max, ours: strings.HasPrefix(s.name, volleyName), label: figure(s.rate.median) + "/s"}
 			if of.latency() {
 				m.low, m.mid, m.high = quantile(s.latencies, 0.5), quantile(s.latencies, 0.5), quantile(s.latencies, 0.99)
 				m.label = seconds(m.mid / 1e3)
@@ -47,9 +47,9 @@ func drawing(r *Results) string {
 		if len(marks) == 0 {
 			continue
 		}
-		title, format := titles[of]+": tasks a second, more is better", func(v float64) string { return figure2(v) }
+		title, format := titles[of]+": tasks a second, more is better", func(v float64) string { return rateTick(v) }
 		if of.latency() {
-			title, format = titles[of]+": p50 and p99, less is better", func(v float64) string { return seconds2(v) }
+			title, format = titles[of]+": p50 and p99, less is better", func(v float64) string { return latencyTick(v) }
 		}
 		y = panel(&body, y, title, marks, format)
 	}
@@ -98,15 +98,15 @@ func panel(b *strings.Builder, y int, title string, marks []mark, format func(fl
 	return bottom + panelFoot
 }
 
-// figure2 and seconds2 label decades, of tasks a second and of milliseconds.
-func figure2(v float64) string {
+// rateTick and seconds2 label decades, of tasks a second and of milliseconds.
+func rateTick(v float64) string {
 	if v >= 1000 {
 		return figure(v)
 	}
 	return fmt.Sprintf("%g", v)
 }
 
-func seconds2(v float64) string {
+func latencyTick(v float64) string {
 	switch {
 	case v >= 1000:
 		return fmt.Sprintf("%g s", v/1000)

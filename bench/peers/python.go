@@ -43,7 +43,7 @@ func library(c contestant, module, script string, args ...string) contestant {
 		if a.python == "" {
 			return "", errors.New("there is no virtual environment for Python (see above)")
 		}
-		out, _, err := a.timed(ctx, nil, a.python, "-c",
+		out, _, err := a.runTimed(ctx, nil, a.python, "-c",
 			"import "+module+"; from importlib.metadata import version; print(version('"+strings.Split(module, ".")[0]+"'))")
 		if err != nil {
 			return "", fmt.Errorf("import %s: %w", module, err)
@@ -110,7 +110,7 @@ func (g *agent) read() (answer, error) {
 			case <-time.After(5 * time.Second):
 			}
 		}
-		return answer{}, fmt.Errorf("read from the agent: %w%s", err, g.a.said())
+		return answer{}, fmt.Errorf("read from the agent: %w%s", err, g.a.stderrTail())
 	}
 	var r answer
 	if err := json.Unmarshal(g.out.Bytes(), &r); err != nil {
@@ -128,7 +128,7 @@ func (g *agent) run(_ context.Context, r row, tasks int) (sample, error) {
 		return sample{}, err
 	}
 	if _, err := g.in.Write(append(line, '\n')); err != nil {
-		return sample{}, fmt.Errorf("write to the agent: %w%s", err, g.a.said())
+		return sample{}, fmt.Errorf("write to the agent: %w%s", err, g.a.stderrTail())
 	}
 	ans, err := g.read()
 	return sample{seconds: ans.Seconds, latencies: ans.Latencies}, err
@@ -142,5 +142,19 @@ func (g *agent) close() error {
 		return nil
 	case <-time.After(15 * time.Second):
 		return g.d.stop(syscall.SIGTERM)
+	}
+}
+
+// pythonLibraries are the entries whose interface is Python.
+func pythonLibraries() []contestant {
+	return []contestant{
+		library(contestant{
+			Name: "Dask distributed", Settings: "`LocalCluster`, SLOTS processes of one thread; process: `subprocess.run`, output captured", Durable: nothingDurable,
+			tasks: map[row]int{rowNoop: 4000, rowProcess: 2000, rowStart: 20},
+		}, "distributed", "dask_agent.py"),
+		library(contestant{
+			Name: "Ray", Settings: "`ray.init(num_cpus=SLOTS)`, no dashboard; process: `subprocess.run`, output captured", Durable: nothingDurable,
+			tasks: map[row]int{rowNoop: 10_000, rowProcess: 2000, rowStart: 20},
+		}, "ray", "ray_agent.py"),
 	}
 }

@@ -4,6 +4,7 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math"
 	"os"
@@ -73,8 +74,8 @@ func readResults(path string) (*Results, error) {
 	return &r, nil
 }
 
-// name is what the file of the results is called: day and kind of machine.
-func (r *Results) name() string {
+// fileName is what the file of the results is called: day and kind of machine.
+func (r *Results) fileName() string {
 	slug := strings.FieldsFunc(strings.ToLower(r.Machine.CPU), func(c rune) bool { return (c < 'a' || c > 'z') && (c < '0' || c > '9') })
 	return fmt.Sprintf("%s-%s-%dcpu-%s", r.Date, strings.Join(slug, "-"), r.Machine.CPUs, runtime.GOARCH)
 }
@@ -169,9 +170,9 @@ func (r *Results) standings(of row) []standing {
 	return list
 }
 
-// disturbed is the largest share of the machine that others took in a turn,
+// foreignLoad is the largest share of the machine that others took in a turn,
 // and the median.
-func (r *Results) disturbed() (median, most float64, known bool) {
+func (r *Results) foreignLoad() (median, most float64, known bool) {
 	var v []float64
 	for _, t := range r.Turns {
 		if t.OthersShare != nil && t.Seconds >= 1 {
@@ -186,3 +187,30 @@ func (r *Results) disturbed() (median, most float64, known bool) {
 }
 
 func today() string { return time.Now().UTC().Format(time.DateOnly) }
+
+// checkQuiet says why the machine was not quiet enough for figures to be published.
+func (r *Results) checkQuiet() error {
+	median, most, known := r.foreignLoad()
+	var one float64
+	if _, err := fmt.Sscanf(r.LoadBefore, "%f", &one); err == nil && one >= 1.5 {
+		return fmt.Errorf("the load average was %s when the run began", r.LoadBefore)
+	}
+	if known && (median > 0.05 || most > 0.25) {
+		return fmt.Errorf("other processes used %.0f %% of the machine during the median turn and %.0f %% during the worst", median*100, most*100)
+	}
+	if slices.ContainsFunc(r.Turns, func(t Turn) bool { return t.Contestant == volleyName && t.Error != "" }) {
+		return errors.New("volley itself failed")
+	}
+	return nil
+}
+
+func (t *Turn) brief() string {
+	s := fmt.Sprintf("%d in %.2f s = %.0f/s", t.Tasks, t.Seconds, float64(t.Tasks)/t.Seconds)
+	if t.Row.latency() {
+		s = fmt.Sprintf("p50 %.2f ms, p99 %.2f ms", quantile(t.LatenciesMs, 0.5), quantile(t.LatenciesMs, 0.99))
+	}
+	if t.OthersShare != nil {
+		s += fmt.Sprintf(", others %.0f %%", *t.OthersShare*100)
+	}
+	return s
+}

@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -37,7 +36,7 @@ func compete(ctx context.Context, dir string, p paths, o options, only *regexp.R
 	slots := runtime.NumCPU()
 	r := &Results{Format: format, Date: today(), Slots: slots, Machine: thisMachine(ctx, dir, p), LoadBefore: loadAverage()}
 	var active []*contestant
-	for _, c := range all(slots) {
+	for _, c := range allContestants(slots) {
 		if !only.MatchString(c.Name) {
 			continue
 		}
@@ -163,17 +162,6 @@ func takeTurn(ctx context.Context, dir string, p paths, slots int, c *contestant
 	return turns, nil
 }
 
-func (t *Turn) brief() string {
-	s := fmt.Sprintf("%d in %.2f s = %.0f/s", t.Tasks, t.Seconds, float64(t.Tasks)/t.Seconds)
-	if t.Row.latency() {
-		s = fmt.Sprintf("p50 %.2f ms, p99 %.2f ms", quantile(t.LatenciesMs, 0.5), quantile(t.LatenciesMs, 0.99))
-	}
-	if t.OthersShare != nil {
-		s += fmt.Sprintf(", others %.0f %%", *t.OthersShare*100)
-	}
-	return s
-}
-
 func loadAverage() string {
 	b, err := os.ReadFile("/proc/loadavg")
 	if err != nil {
@@ -216,25 +204,9 @@ func thisMachine(ctx context.Context, dir string, p paths) Machine {
 	}
 	if p.python != "" {
 		a := &arena{paths: p, dir: dir}
-		if out, _, err := a.timed(ctx, nil, p.python, "--version"); err == nil {
+		if out, _, err := a.runTimed(ctx, nil, p.python, "--version"); err == nil {
 			m.Python = strings.TrimSpace(out)
 		}
 	}
 	return m
-}
-
-// quiet says why the machine was not quiet enough for figures to be published.
-func (r *Results) quiet() error {
-	median, most, known := r.disturbed()
-	var one float64
-	if _, err := fmt.Sscanf(r.LoadBefore, "%f", &one); err == nil && one >= 1.5 {
-		return fmt.Errorf("the load average was %s when the run began", r.LoadBefore)
-	}
-	if known && (median > 0.05 || most > 0.25) {
-		return fmt.Errorf("other processes used %.0f %% of the machine during the median turn and %.0f %% during the worst", median*100, most*100)
-	}
-	if slices.ContainsFunc(r.Turns, func(t Turn) bool { return t.Contestant == us && t.Error != "" }) {
-		return errors.New("volley itself failed")
-	}
-	return nil
 }

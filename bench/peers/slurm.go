@@ -50,7 +50,7 @@ func newSlurm(c contestant, slots func(*arena) int, direct bool) contestant {
 		if !sandboxed() || os.Getuid() != 0 || !realRoot() {
 			return "", errors.New("its daemons need root")
 		}
-		out, _, err := a.timed(ctx, nil, "slurmctld", "-V")
+		out, _, err := a.runTimed(ctx, nil, "slurmctld", "-V")
 		return firstLine(out), err
 	}
 	c.open = func(ctx context.Context, a *arena) (instance, error) { return openSlurm(ctx, a, slots(a), direct) }
@@ -129,7 +129,7 @@ func openSlurm(ctx context.Context, a *arena, slots int, direct bool) (_ instanc
 		"--pid-file", munge+"/pid", "--log-file", munge+"/log", "--seed-file", munge+"/seed"); err != nil {
 		return nil, err
 	}
-	if err := a.ready(ctx, "munged", func(context.Context) error {
+	if err := a.awaitReady(ctx, "munged", func(context.Context) error {
 		_, err := os.Stat(munge + "/socket")
 		return err
 	}, s.munge); err != nil {
@@ -141,8 +141,8 @@ func openSlurm(ctx context.Context, a *arena, slots int, direct bool) (_ instanc
 	if s.daemon, err = a.start(ctx, "slurmd", "-D"); err != nil {
 		return nil, err
 	}
-	return s, a.ready(ctx, "slurm", func(ctx context.Context) error {
-		out, _, err := a.timed(ctx, nil, "sinfo", "-h", "-o", "%T")
+	return s, a.awaitReady(ctx, "slurm", func(ctx context.Context) error {
+		out, _, err := a.runTimed(ctx, nil, "sinfo", "-h", "-o", "%T")
 		if state := strings.TrimSpace(out); err == nil && state != "idle" {
 			err = fmt.Errorf("the node is %q", state)
 		}
@@ -155,18 +155,18 @@ func (s *slurmCluster) run(ctx context.Context, r row, n int) (sample, error) {
 		return s.start(ctx, r, n)
 	}
 	begin := time.Now()
-	out, _, err := s.a.timed(ctx, nil, "sbatch", "--parsable", "--array=1-"+strconv.Itoa(n), "--output="+s.a.dir+"/out/%a", "--wrap", "exec /bin/true")
+	out, _, err := s.a.runTimed(ctx, nil, "sbatch", "--parsable", "--array=1-"+strconv.Itoa(n), "--output="+s.a.dir+"/out/%a", "--wrap", "exec /bin/true")
 	if err != nil {
 		return sample{}, err
 	}
 	id := strings.TrimSpace(out)
 	// sbatch --wait looks every few seconds only.
-	if err := s.gone(ctx, id, 200*time.Millisecond); err != nil {
+	if err := s.awaitJobEnd(ctx, id, 200*time.Millisecond); err != nil {
 		return sample{}, err
 	}
 	took := sample{seconds: time.Since(begin).Seconds()}
 	// Without accounting the controller remembers states for five minutes.
-	out, _, err = s.a.timed(ctx, nil, "scontrol", "show", "job", "-o", id)
+	out, _, err = s.a.runTimed(ctx, nil, "scontrol", "show", "job", "-o", id)
 	if err != nil {
 		return sample{}, err
 	}
@@ -176,12 +176,12 @@ func (s *slurmCluster) run(ctx context.Context, r row, n int) (sample, error) {
 	return took, nil
 }
 
-// gone waits until a job is no longer in the queue.
-func (s *slurmCluster) gone(ctx context.Context, id string, every time.Duration) error {
+// awaitJobEnd waits until a job is no longer in the queue.
+func (s *slurmCluster) awaitJobEnd(ctx context.Context, id string, every time.Duration) error {
 	tick := time.NewTicker(every)
 	defer tick.Stop()
 	for {
-		out, _, err := s.a.timed(ctx, nil, "squeue", "-h", "-o", "%i", "-j", id)
+		out, _, err := s.a.runTimed(ctx, nil, "squeue", "-h", "-o", "%i", "-j", id)
 		if err != nil {
 			return err
 		}
@@ -197,22 +197,22 @@ func (s *slurmCluster) gone(ctx context.Context, id string, every time.Duration)
 }
 
 func (s *slurmCluster) start(ctx context.Context, r row, n int) (sample, error) {
-	p, err := s.a.starts(r)
+	p, err := s.a.newStartTimer(r)
 	if err != nil {
 		return sample{}, err
 	}
 	defer p.close()
 	if s.direct {
-		return p.launch(ctx, n, s.a.said, func(ctx context.Context) *exec.Cmd {
-			return s.a.command(ctx, "srun", "-n", strconv.Itoa(p.of), "/bin/sh", "-c", p.script())
+		return p.measureProgram(ctx, n, s.a.stderrTail, func(ctx context.Context) *exec.Cmd {
+			return s.a.command(ctx, "srun", "-n", strconv.Itoa(p.processes), "/bin/sh", "-c", p.script())
 		})
 	}
 	var id string
 	return p.measure(ctx, n, func(ctx context.Context) error {
-		out, _, err := s.a.timed(ctx, nil, "sbatch", "--parsable", "--output=/dev/null", "--wrap", p.script())
+		out, _, err := s.a.runTimed(ctx, nil, "sbatch", "--parsable", "--output=/dev/null", "--wrap", p.script())
 		id = strings.TrimSpace(out)
 		return err
-	}, func(ctx context.Context) error { return s.gone(ctx, id, 20*time.Millisecond) })
+	}, func(ctx context.Context) error { return s.awaitJobEnd(ctx, id, 20*time.Millisecond) })
 }
 
 func (s *slurmCluster) close() error {

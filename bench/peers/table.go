@@ -40,7 +40,7 @@ func publish(r *Results, page string) error {
 		return fmt.Errorf("%s: %w", page, err)
 	}
 	svg := filepath.Join(filepath.Dir(page), plot)
-	if err := os.WriteFile(svg, []byte(drawing(r)), 0o644); err != nil { // meant to be published
+	if err := os.WriteFile(svg, []byte(plotSVG(r)), 0o644); err != nil { // meant to be published
 		return err
 	}
 	if err := os.WriteFile(page, page2, 0o644); err != nil { // meant to be published
@@ -68,11 +68,11 @@ func tables(r *Results) string {
 		fmt.Fprintf(&b, ", %s", m.Python)
 	}
 	fmt.Fprintf(&b, ". %d rounds in %.0f s, %d tasks at once. Load average %s before and %s after", r.Rounds, r.Seconds, r.Slots, r.LoadBefore, r.LoadAfter)
-	if median, most, ok := r.disturbed(); ok {
+	if median, most, ok := r.foreignLoad(); ok {
 		fmt.Fprintf(&b, "; other processes used %.1f %% of the machine during the median turn, %.1f %% during the worst", median*100, most*100)
 	}
 	b.WriteString(".\n")
-	if err := r.quiet(); err != nil {
+	if err := r.checkQuiet(); err != nil {
 		fmt.Fprintf(&b, "\n**Not a quiet machine: %v. Read these figures as rough.**\n", err)
 	}
 	for _, of := range rows {
@@ -105,7 +105,7 @@ func tables(r *Results) string {
 
 func rateTable(b *strings.Builder, list []standing) {
 	b.WriteString("| contestant | tasks/s, median | least–most | volley is | CPU per task | peak memory | ready after | tasks per round |\n|---|--:|--:|--:|--:|--:|--:|--:|\n")
-	ours := find1(list, us)
+	ours := findStanding(list, volleyName)
 	for _, s := range list {
 		if len(s.errs) > 0 {
 			fmt.Fprintf(b, "| %s | failed: %s | | | | | | %d |\n", s.name, cell(s.errs[0]), s.tasks)
@@ -122,7 +122,7 @@ func rateTable(b *strings.Builder, list []standing) {
 
 func latencyTable(b *strings.Builder, list []standing) {
 	b.WriteString("| contestant | p50 | p99 | volley's p50 is | ready after | samples |\n|---|--:|--:|--:|--:|--:|\n")
-	ours := find1(list, us)
+	ours := findStanding(list, volleyName)
 	for _, s := range list {
 		if len(s.errs) > 0 {
 			fmt.Fprintf(b, "| %s | failed: %s | | | | %d |\n", s.name, cell(s.errs[0]), len(s.latencies))
@@ -133,7 +133,7 @@ func latencyTable(b *strings.Builder, list []standing) {
 	}
 }
 
-func find1(list []standing, name string) *standing {
+func findStanding(list []standing, name string) *standing {
 	for i, s := range list {
 		if s.name == name && len(s.errs) == 0 {
 			return &list[i]
@@ -156,7 +156,7 @@ func factor(ours *standing, other standing, speed func(standing) float64) string
 
 // verdict says who won, in words that a loss does not change.
 func verdict(list []standing, of row) string {
-	ours := find1(list, us)
+	ours := findStanding(list, volleyName)
 	if ours == nil {
 		return "volley has no result in this row."
 	}
@@ -166,7 +166,7 @@ func verdict(list []standing, of row) string {
 	}
 	var ahead []string
 	for _, s := range list {
-		if len(s.errs) == 0 && s.name != us && speed(s) > speed(*ours) {
+		if len(s.errs) == 0 && s.name != volleyName && speed(s) > speed(*ours) {
 			ahead = append(ahead, fmt.Sprintf("%s (%s×)", s.name, figure(speed(s)/speed(*ours))))
 		}
 	}

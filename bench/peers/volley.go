@@ -26,25 +26,25 @@ const volleyDurable = "every submit and result, fsynced in the journal before it
 // volley are our own entries.
 func volley() []contestant {
 	find := func(ctx context.Context, a *arena) (string, error) {
-		out, _, err := a.timed(ctx, nil, a.volley, "version")
+		out, _, err := a.runTimed(ctx, nil, a.volley, "version")
 		return firstLine(out), err
 	}
 	return []contestant{
 		{
-			Name: us, Settings: "`volley run -j SLOTS`, output captured; no-op: `volley bench dispatch`, 4 workers; start: through the API of `volley dev`; parallel job: through the API of `volley coordinator`, 4 × `volley worker`",
+			Name: volleyName, Settings: "`volley run -j SLOTS`, output captured; no-op: `volley bench dispatch`, 4 workers; start: through the API of `volley dev`; parallel job: through the API of `volley coordinator`, 4 × `volley worker`",
 			Durable: volleyDurable, tasks: map[row]int{rowNoop: 5_000_000, rowProcess: 10_000, rowStart: 40, rowMultiNode: 40}, find: find,
 			open: func(_ context.Context, a *arena) (instance, error) { return &volleyRun{a: a}, nil },
 		},
 		{
-			Name: us + " submit", Settings: "the command line, `volley dev` running", Durable: volleyDurable,
+			Name: volleyName + " submit", Settings: "the command line, `volley dev` running", Durable: volleyDurable,
 			tasks: map[row]int{rowStart: 40}, find: find,
 			open: func(ctx context.Context, a *arena) (instance, error) { return openVolleyDev(ctx, a) },
 		},
 	}
 }
 
-// us is the contestant that others are compared with.
-const us = "volley"
+// volleyName is the contestant that others are compared with.
+const volleyName = "volley"
 
 // volleyRun needs nothing that runs before.
 type volleyRun struct {
@@ -76,7 +76,7 @@ func (v *volleyRun) close() error { return nil }
 // noop takes the time from the first submit until the client knew of the last
 // result: as with the others, the client is connected before.
 func (v *volleyRun) noop(ctx context.Context, n int) (sample, error) {
-	out, _, err := v.a.timed(ctx, nil, v.a.volley, "bench", "dispatch", "--workers", "4", "--tasks", strconv.Itoa(n), "-o", "json")
+	out, _, err := v.a.runTimed(ctx, nil, v.a.volley, "bench", "dispatch", "--workers", "4", "--tasks", strconv.Itoa(n), "-o", "json")
 	if err != nil {
 		return sample{}, err
 	}
@@ -107,7 +107,7 @@ func (v *volleyRun) process(ctx context.Context, n int) (sample, error) {
 	if err := os.WriteFile(job, fmt.Appendf(nil, "name: \"true\"\narray: %d\ncommand: [/bin/true]\n", n), 0o600); err != nil {
 		return sample{}, err
 	}
-	out, s, err := v.a.timed(ctx, nil, v.a.volley, "run", "-j", strconv.Itoa(v.a.slots), "--dir", filepath.Join(dir, ".volley"), "-o", "json", job)
+	out, s, err := v.a.runTimed(ctx, nil, v.a.volley, "run", "-j", strconv.Itoa(v.a.slots), "--dir", filepath.Join(dir, ".volley"), "-o", "json", job)
 	if err != nil {
 		return sample{}, err
 	}
@@ -185,7 +185,7 @@ func openVolleyCluster(ctx context.Context, a *arena) (*volleyDev, error) {
 // await waits until it takes work on so many workers.
 func (v *volleyDev) await(ctx context.Context, workers int) (*volleyDev, error) {
 	a := v.a
-	err := a.ready(ctx, "volley", func(ctx context.Context) error {
+	err := a.awaitReady(ctx, "volley", func(ctx context.Context) error {
 		token, err := credential.Store{Dir: filepath.Join(a.dir, "config", "volley", "credentials")}.Load(v.addr)
 		if err != nil {
 			return err
@@ -220,7 +220,7 @@ func (v *volleyDev) close() error {
 
 // run submits through the command line.
 func (v *volleyDev) run(ctx context.Context, r row, n int) (sample, error) {
-	s, err := v.a.starts(r)
+	s, err := v.a.newStartTimer(r)
 	if err != nil {
 		return sample{}, err
 	}
@@ -244,7 +244,7 @@ func (v *volleyDev) run(ctx context.Context, r row, n int) (sample, error) {
 		return nil
 	}, func(ctx context.Context) error {
 		if err := <-done; err != nil {
-			return fmt.Errorf("volley submit: %w%s", err, v.a.said())
+			return fmt.Errorf("volley submit: %w%s", err, v.a.stderrTail())
 		}
 		return v.wait(ctx, strings.TrimSpace(out.String()))
 	})
@@ -252,7 +252,7 @@ func (v *volleyDev) run(ctx context.Context, r row, n int) (sample, error) {
 
 // api submits through a connected client.
 func (v *volleyDev) api(ctx context.Context, r row, n int) (sample, error) {
-	s, err := v.a.starts(r)
+	s, err := v.a.newStartTimer(r)
 	if err != nil {
 		return sample{}, err
 	}

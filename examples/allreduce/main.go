@@ -23,14 +23,14 @@ func main() {
 }
 
 func run(elements, rounds int, patience time.Duration) error {
-	rank, size, err := place()
+	rank, size, err := rankFromEnv()
 	if err != nil {
 		return err
 	}
 	if elements < size || rounds < 1 {
 		return fmt.Errorf("%d elements for %d ranks, %d rounds: want an element for each rank, and a round", elements, size, rounds)
 	}
-	r, err := meet(rank, size, os.Getenv("MASTER_ADDR"), os.Getenv("MASTER_PORT"), patience)
+	r, err := joinRing(rank, size, os.Getenv("MASTER_ADDR"), os.Getenv("MASTER_PORT"), patience)
 	if err != nil {
 		return fmt.Errorf("meet the other ranks at %s:%s: %w", os.Getenv("MASTER_ADDR"), os.Getenv("MASTER_PORT"), err)
 	}
@@ -41,7 +41,7 @@ func run(elements, rounds int, patience time.Duration) error {
 		for i := range vector {
 			vector[i] = float64((rank + 1) * (i%1000 + round))
 		}
-		if err := r.sum(vector); err != nil {
+		if err := r.allreduce(vector); err != nil {
 			return fmt.Errorf("round %d: %w", round, err)
 		}
 		// 1 + 2 + … + n times what every rank had.
@@ -64,8 +64,8 @@ func run(elements, rounds int, patience time.Duration) error {
 	return os.WriteFile("results.json", b, 0o644)
 }
 
-// place reads the rank and world size from the variables that torchrun and Volley set.
-func place() (rank, size int, err error) {
+// rankFromEnv reads the rank and world size from the variables that torchrun and Volley set.
+func rankFromEnv() (rank, size int, err error) {
 	for name, into := range map[string]*int{"RANK": &rank, "WORLD_SIZE": &size} {
 		if *into, err = strconv.Atoi(os.Getenv(name)); err != nil {
 			return 0, 0, fmt.Errorf("%s is %q: run it as a multi-node job (volley run allreduce.yaml)", name, os.Getenv(name))

@@ -26,8 +26,8 @@ type hello struct {
 	Port string
 }
 
-// meet builds the ring: rank 0 collects the addresses of all ranks and sends the list back.
-func meet(rank, size int, addr, port string, patience time.Duration) (*ring, error) {
+// joinRing builds the ring: rank 0 collects the addresses of all ranks and sends the list back.
+func joinRing(rank, size int, addr, port string, patience time.Duration) (*ring, error) {
 	r := &ring{rank: rank, size: size, patience: patience}
 	if size == 1 {
 		return r, nil
@@ -141,23 +141,23 @@ func (r *ring) close() {
 	}
 }
 
-// part returns chunk n of the vector, which has one chunk per rank.
-func (r *ring) part(v []float64, n int) []float64 {
+// chunk returns chunk n of the vector, which has one chunk per rank.
+func (r *ring) chunk(v []float64, n int) []float64 {
 	n = (n + 2*r.size) % r.size
 	return v[n*len(v)/r.size : (n+1)*len(v)/r.size]
 }
 
-// sum replaces the vector by the sum over all ranks.
-func (r *ring) sum(v []float64) error {
+// allreduce replaces the vector by the sum over all ranks.
+func (r *ring) allreduce(v []float64) error {
 	for step := range r.size - 1 {
-		into := r.part(v, r.rank-step-1)
-		if err := r.exchange(r.part(v, r.rank-step), len(into), func(i int, x float64) { into[i] += x }); err != nil {
+		into := r.chunk(v, r.rank-step-1)
+		if err := r.exchange(r.chunk(v, r.rank-step), len(into), func(i int, x float64) { into[i] += x }); err != nil {
 			return err
 		}
 	}
 	for step := range r.size - 1 {
-		into := r.part(v, r.rank-step)
-		if err := r.exchange(r.part(v, r.rank-step+1), len(into), func(i int, x float64) { into[i] = x }); err != nil {
+		into := r.chunk(v, r.rank-step)
+		if err := r.exchange(r.chunk(v, r.rank-step+1), len(into), func(i int, x float64) { into[i] = x }); err != nil {
 			return err
 		}
 	}
@@ -166,7 +166,7 @@ func (r *ring) sum(v []float64) error {
 
 // exchange sends to the right while it receives from the left: if all ranks sent first, they would
 // deadlock once the socket buffers are full.
-func (r *ring) exchange(out []float64, n int, take func(int, float64)) error {
+func (r *ring) exchange(out []float64, n int, receive func(int, float64)) error {
 	deadline := time.Now().Add(r.patience)
 	sent := make(chan error, 1)
 	go func() {
@@ -187,7 +187,7 @@ func (r *ring) exchange(out []float64, n int, take func(int, float64)) error {
 		_ = r.right.Close() // ends the sender too
 	}
 	for i := 0; err == nil && i < n; i++ {
-		take(i, math.Float64frombits(binary.LittleEndian.Uint64(buf[8*i:])))
+		receive(i, math.Float64frombits(binary.LittleEndian.Uint64(buf[8*i:])))
 	}
 	if sendErr := <-sent; sendErr != nil && err == nil {
 		err = fmt.Errorf("send to rank %d: %w", (r.rank+1)%r.size, sendErr)

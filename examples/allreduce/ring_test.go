@@ -35,7 +35,7 @@ func TestSum(t *testing.T) {
 			var wg sync.WaitGroup
 			for rank := range size {
 				wg.Go(func() {
-					r, err := meet(rank, size, "127.0.0.1", port, 2*time.Minute)
+					r, err := joinRing(rank, size, "127.0.0.1", port, 2*time.Minute)
 					if err != nil {
 						t.Errorf("rank %d: %v", rank, err)
 						return
@@ -45,7 +45,7 @@ func TestSum(t *testing.T) {
 					for i := range v {
 						v[i] = float64(rank*n + i)
 					}
-					if err := r.sum(v); err != nil {
+					if err := r.allreduce(v); err != nil {
 						t.Errorf("rank %d: %v", rank, err)
 					}
 					sums[rank] = v
@@ -70,11 +70,11 @@ func TestSum(t *testing.T) {
 // TestGone: who waits for a rank that never comes gives up, and says for which.
 func TestGone(t *testing.T) {
 	t.Parallel()
-	_, err := meet(0, 2, "127.0.0.1", freePort(t), 50*time.Millisecond)
+	_, err := joinRing(0, 2, "127.0.0.1", freePort(t), 50*time.Millisecond)
 	if timeout := net.Error(nil); !errors.As(err, &timeout) || !timeout.Timeout() {
 		t.Errorf("nobody came: %v", err)
 	}
-	if _, err = meet(1, 2, "127.0.0.1", freePort(t), 50*time.Millisecond); err == nil {
+	if _, err = joinRing(1, 2, "127.0.0.1", freePort(t), 50*time.Millisecond); err == nil {
 		t.Error("met nobody")
 	}
 }

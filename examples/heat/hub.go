@@ -30,8 +30,8 @@ type link struct {
 
 func newLink(c net.Conn) *link { return &link{c, gob.NewEncoder(c), gob.NewDecoder(c)} }
 
-// meet blocks until all ranks are there: rank 0 may have been started last.
-func meet(rank, size int, patience time.Duration) (*hub, error) {
+// connectRanks blocks until all ranks are there: rank 0 may have been started last.
+func connectRanks(rank, size int, patience time.Duration) (*hub, error) {
 	h := &hub{rank: rank, patience: patience, links: make([]*link, size)}
 	at, deadline := net.JoinHostPort(os.Getenv("MASTER_ADDR"), os.Getenv("MASTER_PORT")), time.Now().Add(patience)
 	if rank > 0 {
@@ -82,7 +82,7 @@ func (h *hub) close() {
 
 // exchange sends this piece's boundary cells and returns those of its neighbours.
 func (h *hub) exchange(own edges) (around edges, err error) {
-	h.wait()
+	h.resetDeadlines()
 	if h.rank > 0 {
 		return around, errors.Join(h.links[0].Encode(own), h.links[0].Decode(&around))
 	}
@@ -117,7 +117,7 @@ func (h *hub) exchange(own edges) (around edges, err error) {
 
 // gather collects the whole rod on rank 0.
 func (h *hub) gather(own []float64) ([]float64, error) {
-	h.wait()
+	h.resetDeadlines()
 	if h.rank > 0 {
 		return nil, h.links[0].Encode(own)
 	}
@@ -132,8 +132,8 @@ func (h *hub) gather(own []float64) ([]float64, error) {
 	return whole, nil
 }
 
-// wait restarts the timeout of all links.
-func (h *hub) wait() {
+// resetDeadlines restarts the timeout of all links.
+func (h *hub) resetDeadlines() {
 	for _, k := range h.links {
 		if k != nil {
 			_ = k.SetDeadline(time.Now().Add(h.patience))

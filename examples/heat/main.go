@@ -47,7 +47,7 @@ func main() {
 }
 
 func run(ctx context.Context, o options) error {
-	rank, size, err := place()
+	rank, size, err := rankFromEnv()
 	if err != nil {
 		return err
 	}
@@ -55,13 +55,13 @@ func run(ctx context.Context, o options) error {
 		return fmt.Errorf("%d cells for %d ranks, %d steps, every %d: want a cell for each rank, and a step", o.cells, size, o.steps, o.every)
 	}
 	first, end := rank*o.cells/size, (rank+1)*o.cells/size
-	step, rod, err := load(o.cells)
+	step, rod, err := loadCheckpoint(o.cells)
 	if err != nil {
 		return err
 	}
 	fmt.Printf("rank %d of %d begins at step %d with cells %d to %d\n", rank, size, step, first, end-1)
 	r := newPiece(rod, first, end)
-	net, err := meet(rank, size, o.patience)
+	net, err := connectRanks(rank, size, o.patience)
 	if err != nil {
 		return err
 	}
@@ -72,7 +72,7 @@ func run(ctx context.Context, o options) error {
 			return fmt.Errorf("step %d: %w", step, err)
 		}
 		if around.Stop { // all ranks stop at the same step
-			if err := save(r, step); err != nil {
+			if err := saveCheckpoint(r, step); err != nil {
 				return err
 			}
 			fmt.Printf("stopped at step %d\n", step)
@@ -80,7 +80,7 @@ func run(ctx context.Context, o options) error {
 		}
 		r.step(around)
 		if step++; step%o.every == 0 && step < o.steps {
-			if err := save(r, step); err != nil {
+			if err := saveCheckpoint(r, step); err != nil {
 				// Carry on: the next checkpoint may succeed, and failing now would lose more.
 				fmt.Fprintln(os.Stderr, "heat:", err)
 			}
@@ -102,8 +102,8 @@ func run(ctx context.Context, o options) error {
 	return os.WriteFile("results.json", b, 0o644)
 }
 
-// place reads the rank and world size from the variables that torchrun and Volley set.
-func place() (rank, size int, err error) {
+// rankFromEnv reads the rank and world size from the variables that torchrun and Volley set.
+func rankFromEnv() (rank, size int, err error) {
 	for name, into := range map[string]*int{"RANK": &rank, "WORLD_SIZE": &size} {
 		if *into, err = strconv.Atoi(os.Getenv(name)); err != nil {
 			return 0, 0, fmt.Errorf("%s is %q: run it as a multi-node job (volley run heat.yaml)", name, os.Getenv(name))

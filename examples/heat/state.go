@@ -20,9 +20,9 @@ type state struct {
 	Cells       []float64
 }
 
-// save writes the piece into this rank's directory, and commits a checkpoint of all ranks for this
+// saveCheckpoint writes the piece into this rank's directory, and commits a checkpoint of all ranks for this
 // step. It returns once that is stored.
-func save(p *piece, step int) error {
+func saveCheckpoint(p *piece, step int) error {
 	dir := os.Getenv("VOLLEY_CHECKPOINT_DIR")
 	if dir == "" {
 		return nil // the job has no checkpoints
@@ -41,10 +41,10 @@ func save(p *piece, step int) error {
 // commit does what `volley checkpoint commit --step N` does. It retries while the worker is being
 // restarted, because the other ranks wait for this one.
 func commit(step int) error {
-	answer, err := ask(fmt.Sprintf("{\"checkpoint\": {\"step\": %d}}\n", step))
+	answer, err := callWorker(fmt.Sprintf("{\"checkpoint\": {\"step\": %d}}\n", step))
 	for try := 0; err != nil && try < 60; try++ {
 		time.Sleep(time.Second)
-		answer, err = ask(fmt.Sprintf("{\"checkpoint\": {\"step\": %d}}\n", step))
+		answer, err = callWorker(fmt.Sprintf("{\"checkpoint\": {\"step\": %d}}\n", step))
 	}
 	var a struct{ Error string }
 	if err == nil {
@@ -56,7 +56,7 @@ func commit(step int) error {
 	return nil
 }
 
-func ask(line string) ([]byte, error) {
+func callWorker(line string) ([]byte, error) {
 	c, err := net.Dial("unix", os.Getenv("VOLLEY_SOCKET"))
 	if err != nil {
 		return nil, err
@@ -68,9 +68,9 @@ func ask(line string) ([]byte, error) {
 	return bufio.NewReader(c).ReadBytes('\n')
 }
 
-// load reassembles the rod from the pieces that the previous attempt's ranks saved, however many there
+// loadCheckpoint reassembles the rod from the pieces that the previous attempt's ranks saved, however many there
 // were. Without a checkpoint the rod starts cold.
-func load(cells int) (step int, rod []float64, err error) {
+func loadCheckpoint(cells int) (step int, rod []float64, err error) {
 	rod = make([]float64, cells)
 	pieces, err := filepath.Glob(filepath.Join(os.Getenv("VOLLEY_CHECKPOINT_RANKS"), "*", "piece"))
 	if err != nil || os.Getenv("VOLLEY_CHECKPOINT_RANKS") == "" || len(pieces) == 0 {

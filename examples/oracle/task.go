@@ -37,7 +37,7 @@ func (t *task) run(ctx context.Context, file string, stdout io.Writer) error {
 		return err
 	}
 	questions := strings.Split(strings.TrimSpace(string(text)), "\n")
-	answers, known, err := t.open()
+	answers, known, err := t.openAnswers()
 	if err != nil {
 		return err
 	}
@@ -67,8 +67,8 @@ func (t *task) run(ctx context.Context, file string, stdout io.Writer) error {
 	return err
 }
 
-// open opens the answers that earlier attempts have saved, and counts them.
-func (t *task) open() (*os.File, int, error) {
+// openAnswers opens the answers that earlier attempts have saved, and counts them.
+func (t *task) openAnswers() (*os.File, int, error) {
 	f, err := os.OpenFile(filepath.Join(t.dir, "answers.jsonl"), os.O_RDWR|os.O_CREATE, 0o644)
 	if err != nil {
 		return nil, 0, err
@@ -137,9 +137,9 @@ func (t *task) commit(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var said struct{ Error string }
-	if err := json.Unmarshal(line, &said); err != nil || said.Error != "" {
-		return errors.Join(err, errors.New(said.Error))
+	var reply struct{ Error string }
+	if err := json.Unmarshal(line, &reply); err != nil || reply.Error != "" {
+		return errors.Join(err, errors.New(reply.Error))
 	}
 	return nil
 }

@@ -83,7 +83,7 @@ var genesis = strings.Repeat("0", 2*sha256.Size)
 // Log is an open audit log.
 type Log struct {
 	dir  string
-	o    Options
+	opts Options
 	lock *flock.Flock
 	stop chan struct{}
 	done chan struct{}
@@ -129,39 +129,39 @@ func Open(dir string, o Options) (*Log, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("open the audit log: %w", err)
 	}
-	l := &Log{dir: dir, o: o, lock: flock.New(filepath.Join(dir, lockName), flock.SetPermissions(0o600)), stop: make(chan struct{}), done: make(chan struct{}), last: genesis}
+	l := &Log{dir: dir, opts: o, lock: flock.New(filepath.Join(dir, lockName), flock.SetPermissions(0o600)), stop: make(chan struct{}), done: make(chan struct{}), last: genesis}
 	switch ok, err := l.lock.TryLock(); {
 	case err != nil:
 		return nil, fmt.Errorf("open the audit log: %w", err)
 	case !ok:
 		return nil, fmt.Errorf("open the audit log: %s: %w", dir, ErrInUse)
 	}
-	if err := l.open(); err != nil {
+	if err := l.recoverTail(); err != nil {
 		if l.file != nil {
 			_ = l.file.Close()
 		}
 		_ = l.lock.Close()
 		return nil, fmt.Errorf("open the audit log: %w", err)
 	}
-	go l.syncer()
+	go l.syncLoop()
 	return l, nil
 }
 
-// open finds the end of the chain.
-func (l *Log) open() error {
-	files, err := list(l.dir)
+// recoverTail finds the end of the chain.
+func (l *Log) recoverTail() error {
+	files, err := listFiles(l.dir)
 	if err != nil {
 		return err
 	}
 	if len(files) == 0 {
-		return l.create()
+		return l.createFile()
 	}
 	// The end may be in the file before the last one: a crash can leave the
 	// last one empty.
 	newest := files[len(files)-1]
 	l.seq = newest.first - 1
 	if len(files) > 1 {
-		before, err := scan(filepath.Join(l.dir, files[len(files)-2].name))
+		before, err := scanEnd(filepath.Join(l.dir, files[len(files)-2].name))
 		if err != nil {
 			return err
 		}
@@ -170,7 +170,7 @@ func (l *Log) open() error {
 		}
 	}
 	path := filepath.Join(l.dir, newest.name)
-	end, err := scan(path)
+	end, err := scanEnd(path)
 	if err != nil {
 		return err
 	}
@@ -188,14 +188,14 @@ func (l *Log) open() error {
 		return err
 	}
 	sum := sha256.Sum256(end.torn)
-	return l.append(&Entry{
+	return l.writeEntry(&Entry{
 		Who: "coordinator", Method: "audit.repair", Code: "OK", Sync: true,
 		Detail: fmt.Sprintf("removed a line that was cut off: %d bytes, SHA-256 %x", len(end.torn), sum),
 	})
 }
 
-// create begins the next file.
-func (l *Log) create() error {
+// createFile begins the next file.
+func (l *Log) createFile() error {
 	f, err := os.OpenFile(filepath.Join(l.dir, fileName(l.seq+1)), os.O_WRONLY|os.O_APPEND|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
@@ -244,12 +244,12 @@ func (l *Log) Append(e Entry) error {
 	if l.closed {
 		return ErrClosed
 	}
-	if e.Refused() && !l.admit() {
+	if e.Refused() && !l.admitRefusal() {
 		return nil
 	}
 	err := l.catchUp()
 	if err == nil {
-		if err = l.append(&e); err == nil {
+		if err = l.writeEntry(&e); err == nil {
 			return nil
 		}
 		l.failed = err
@@ -262,7 +262,7 @@ func (l *Log) Append(e Entry) error {
 		l.suppressed++
 	case len(l.waiting) < maxWaiting:
 		if e.Time.IsZero() {
-			e.Time = l.o.Now()
+			e.Time = l.opts.Now()
 		}
 		l.waiting = append(l.waiting, e)
 	default:
@@ -286,7 +286,7 @@ func (l *Log) catchUp() (err error) {
 	for len(l.waiting) > 0 {
 		e := l.waiting[0]
 		e.Sync = false // synced together below
-		if err := l.append(&e); err != nil {
+		if err := l.writeEntry(&e); err != nil {
 			return err
 		}
 		l.waiting = l.waiting[1:]
@@ -294,7 +294,7 @@ func (l *Log) catchUp() (err error) {
 	l.waiting = nil
 	if l.lost > 0 {
 		gap := &Entry{Who: "coordinator", Method: "audit.gap", Code: "OK", Detail: fmt.Sprintf("the log could not be written; %d calls that were made meanwhile are not in it", l.lost)}
-		if err := l.append(gap); err != nil {
+		if err := l.writeEntry(gap); err != nil {
 			return err
 		}
 		l.lost = 0
@@ -303,21 +303,21 @@ func (l *Log) catchUp() (err error) {
 	return l.sync()
 }
 
-// admit applies the rate limit for refusals, and reports whether this one is recorded.
-func (l *Log) admit() bool {
-	now := l.o.Now()
+// admitRefusal applies the rate limit for refusals, and reports whether this one is recorded.
+func (l *Log) admitRefusal() bool {
+	now := l.opts.Now()
 	if since := now.Sub(l.window); since >= time.Second || since < 0 {
-		l.flood()
+		l.recordSuppressed()
 		l.window, l.refused = now, 0
 	}
-	if l.refused++; l.refused > l.o.Refusals {
+	if l.refused++; l.refused > l.opts.Refusals {
 		l.suppressed++
 		return false
 	}
 	return true
 }
 
-func (l *Log) flood() {
+func (l *Log) recordSuppressed() {
 	if l.suppressed == 0 {
 		return
 	}
@@ -326,23 +326,23 @@ func (l *Log) flood() {
 	}
 	n := l.suppressed
 	l.suppressed = 0
-	err := l.append(&Entry{Who: "coordinator", Method: "audit.flood", Code: "OK", Detail: fmt.Sprintf("%d more refused calls were not recorded one by one", n)})
+	err := l.writeEntry(&Entry{Who: "coordinator", Method: "audit.flood", Code: "OK", Detail: fmt.Sprintf("%d more refused calls were not recorded one by one", n)})
 	if err != nil {
 		l.failed, l.suppressed = err, n
-		l.o.Logger.Error("the audit log cannot be written", "error", err)
+		l.opts.Logger.Error("the audit log cannot be written", "error", err)
 	}
 }
 
-// append writes a line. A line that was written in part is taken back.
-func (l *Log) append(e *Entry) error {
-	if l.size >= l.o.MaxBytes {
+// writeEntry writes a line. A line that was written in part is taken back.
+func (l *Log) writeEntry(e *Entry) error {
+	if l.size >= l.opts.MaxBytes {
 		if err := l.rotate(); err != nil {
 			return err
 		}
 	}
 	e.Seq, e.Prev = l.seq+1, l.last
 	if e.Time.IsZero() {
-		e.Time = l.o.Now()
+		e.Time = l.opts.Now()
 	}
 	e.Time = e.Time.UTC()
 	for _, text := range []*string{&e.Who, &e.From, &e.Via, &e.Method, &e.Object, &e.Detail} {
@@ -370,7 +370,7 @@ func (l *Log) rotate() error {
 		return err
 	}
 	old := l.file
-	if err := l.create(); err != nil {
+	if err := l.createFile(); err != nil {
 		if l.file == old {
 			return err
 		}
@@ -389,10 +389,10 @@ func (l *Log) sync() error {
 	return nil
 }
 
-// syncer periodically syncs the file and retries failed writes.
-func (l *Log) syncer() {
+// syncLoop periodically syncs the file and retries failed writes.
+func (l *Log) syncLoop() {
 	defer close(l.done)
-	tick := time.NewTicker(l.o.SyncEvery)
+	tick := time.NewTicker(l.opts.SyncEvery)
 	defer tick.Stop()
 	for {
 		select {
@@ -403,10 +403,10 @@ func (l *Log) syncer() {
 		l.mu.Lock()
 		// Retry without waiting for the next Append.
 		if l.failed != nil && l.catchUp() == nil {
-			l.o.Logger.Info("the audit log can be written again")
+			l.opts.Logger.Info("the audit log can be written again")
 		}
-		if l.suppressed > 0 && l.o.Now().Sub(l.window) >= time.Second {
-			l.flood()
+		if l.suppressed > 0 && l.opts.Now().Sub(l.window) >= time.Second {
+			l.recordSuppressed()
 		}
 		file, dirty := l.file, l.dirty
 		l.dirty = false
@@ -420,7 +420,7 @@ func (l *Log) syncer() {
 			l.mu.Lock()
 			l.failed, l.dirty = err, true
 			l.mu.Unlock()
-			l.o.Logger.Error("the audit log cannot be synced", "error", err)
+			l.opts.Logger.Error("the audit log cannot be synced", "error", err)
 		}
 	}
 }
@@ -444,7 +444,7 @@ func (l *Log) Close() error {
 	}
 	l.closed = true
 	late := l.catchUp()
-	l.flood()
+	l.recordSuppressed()
 	l.mu.Unlock()
 	close(l.stop)
 	<-l.done

@@ -47,7 +47,7 @@ func good(t *testing.T, dir string, anchors ...Anchor) Report {
 
 func last(t *testing.T, dir string) (path string, data []byte) {
 	t.Helper()
-	files, err := list(dir)
+	files, err := listFiles(dir)
 	if err != nil || len(files) == 0 {
 		t.Fatal("no files", err)
 	}
@@ -274,7 +274,7 @@ func TestRotation(t *testing.T) {
 	l := open(t, dir, Options{MaxBytes: 600})
 	add(t, l, 20)
 	l.Close()
-	files, err := list(dir)
+	files, err := listFiles(dir)
 	if err != nil || len(files) < 5 {
 		t.Fatalf("%d files, %v", len(files), err)
 	}

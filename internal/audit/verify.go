@@ -65,8 +65,8 @@ func (e *ChainError) Error() string { return fmt.Sprintf("%s:%d: %s", e.File, e.
 // ErrAnchor: a line that was there is not there any more, or is another.
 var ErrAnchor = errors.New("the anchor is not in the chain: lines were removed or written anew")
 
-// file of a log.
-type file struct {
+// logFile of a log.
+type logFile struct {
 	name  string
 	first uint64
 }
@@ -75,29 +75,29 @@ func fileName(first uint64) string { return fmt.Sprintf("audit-%020d.jsonl", fir
 
 var fileRE = regexp.MustCompile(`^audit-([0-9]{20})\.jsonl$`)
 
-// list finds the files of a log, oldest first.
-func list(dir string) ([]file, error) {
+// listFiles finds the files of a log, oldest first.
+func listFiles(dir string) ([]logFile, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, err
 	}
-	var files []file
+	var files []logFile
 	for _, e := range entries {
 		if m := fileRE.FindStringSubmatch(e.Name()); m != nil {
 			n, err := strconv.ParseUint(m[1], 10, 64)
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", e.Name(), err)
 			}
-			files = append(files, file{e.Name(), n})
+			files = append(files, logFile{e.Name(), n})
 		}
 	}
-	slices.SortFunc(files, func(a, b file) int { return strings.Compare(a.name, b.name) })
+	slices.SortFunc(files, func(a, b logFile) int { return strings.Compare(a.name, b.name) })
 	return files, nil
 }
 
-// lines yields the lines of a file. A final partial line is yielded with torn set. A line longer than
+// readLines yields the lines of a file. A final partial line is yielded with torn set. A line longer than
 // maxLine is an error.
-func lines(path string, yield func(line []byte, torn bool) bool) error {
+func readLines(path string, yield func(line []byte, torn bool) bool) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return err
@@ -123,18 +123,18 @@ func lines(path string, yield func(line []byte, torn bool) bool) error {
 	}
 }
 
-// end describes the end of a log file.
-type end struct {
+// fileEnd describes the end of a log file.
+type fileEnd struct {
 	lines, seq uint64
 	hash       string
 	size       int64
 	torn       []byte
 }
 
-// scan finds the end of a file without verifying it.
-func scan(path string) (end, error) {
-	var e end
-	err := lines(path, func(line []byte, torn bool) bool {
+// scanEnd finds the end of a file without verifying it.
+func scanEnd(path string) (fileEnd, error) {
+	var e fileEnd
+	err := readLines(path, func(line []byte, torn bool) bool {
 		if torn {
 			e.torn = bytes.Clone(line)
 			return true
@@ -155,7 +155,7 @@ func scan(path string) (end, error) {
 // chain as a *ChainError. Anchors are lines that must be in the chain.
 func Verify(dir string, anchors ...Anchor) (Report, error) {
 	var r Report
-	files, err := list(dir)
+	files, err := listFiles(dir)
 	if err == nil && len(files) == 0 {
 		err = fmt.Errorf("%s: %w: there is no audit log", dir, fs.ErrNotExist)
 	}
@@ -174,7 +174,7 @@ func Verify(dir string, anchors ...Anchor) (Report, error) {
 			fail("it begins with line %d of the chain, the file before ends with %d: lines are missing", f.first, r.Head.Seq)
 			return r, bad
 		}
-		err := lines(filepath.Join(dir, f.name), func(text []byte, torn bool) bool {
+		err := readLines(filepath.Join(dir, f.name), func(text []byte, torn bool) bool {
 			line++
 			if torn {
 				if r.Torn = n == len(files)-1; !r.Torn {
@@ -221,7 +221,7 @@ func Verify(dir string, anchors ...Anchor) (Report, error) {
 // skipped: Verify finds them. An error is the last element.
 func Read(dir string) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
-		files, err := list(dir)
+		files, err := listFiles(dir)
 		if err == nil && len(files) == 0 {
 			err = fmt.Errorf("%s: %w: there is no audit log", dir, fs.ErrNotExist)
 		}
@@ -231,7 +231,7 @@ func Read(dir string) iter.Seq2[Entry, error] {
 		}
 		for _, f := range files {
 			more := true
-			err := lines(filepath.Join(dir, f.name), func(line []byte, torn bool) bool {
+			err := readLines(filepath.Join(dir, f.name), func(line []byte, torn bool) bool {
 				var e Entry
 				if !torn && json.Unmarshal(line, &e) == nil {
 					more = yield(e, nil)

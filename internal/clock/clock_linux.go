@@ -4,4 +4,4 @@ package clock
 
 import "golang.org/x/sys/unix"
 
-const suspendable = unix.CLOCK_BOOTTIME
+const clockID = unix.CLOCK_BOOTTIME

@@ -40,21 +40,6 @@ func (x Context) Addrs() string {
 	return strings.Join(list, ",")
 }
 
-// Learn records the coordinators that a cluster has advertised. It writes only if they changed, and
-// never recreates a removed context.
-func (c Contexts) Learn(name string, addrs []string) error {
-	x, err := c.Get(name)
-	if err != nil {
-		return err
-	}
-	addrs = slices.Sorted(slices.Values(addrs))
-	if len(addrs) == 0 || slices.Equal(addrs, x.Learned) {
-		return nil
-	}
-	x.Learned = addrs
-	return c.Save(x)
-}
-
 // Contexts is a directory of contexts. The zero value is the user's own.
 type Contexts struct {
 	// Dir holds one directory per context, and the name of the current one.
@@ -240,4 +225,19 @@ func (c Contexts) ForAddr(addr string) (*Context, error) {
 		}
 	}
 	return nil, nil
+}
+
+// Learn records the coordinators that a cluster has advertised. It writes only if they changed, and
+// never recreates a removed context.
+func (c Contexts) Learn(name string, addrs []string) error {
+	x, err := c.Get(name)
+	if err != nil {
+		return err
+	}
+	addrs = slices.Sorted(slices.Values(addrs))
+	if len(addrs) == 0 || slices.Equal(addrs, x.Learned) {
+		return nil
+	}
+	x.Learned = addrs
+	return c.Save(x)
 }

@@ -3,8 +3,14 @@
 package history
 
 import (
+	"errors"
 	"fmt"
+	"maps"
+	"math"
+	"slices"
 	"sync"
+
+	"github.com/anishathalye/porcupine"
 )
 
 // View is what a client is shown of a job.
@@ -40,42 +46,13 @@ type Recorder struct {
 // New makes an empty history.
 func New() *Recorder { return &Recorder{} }
 
-// Call is one call of a client. One of its methods says how it has ended, at
-// most once.
-type Call struct {
-	of     *Recorder
-	client int
-	kind   kind
-	key    string
-	size   uint64
-
-	begin, end int64 // end 0: not known
-	refused    bool
-	found      bool
-	view       View
-	// views of a list; all: there are no others.
-	views []View
-	all   bool
-}
-
 func (r *Recorder) begin(c *Call) *Call {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.clock++
-	c.of, c.begin = r, r.clock
+	c.recorder, c.begin = r, r.clock
 	r.calls = append(r.calls, c)
 	return c
-}
-
-func (c *Call) finish(f func()) {
-	c.of.mu.Lock()
-	defer c.of.mu.Unlock()
-	if c.end != 0 {
-		panic(fmt.Sprintf("history: a call of client %d for key %q has ended twice", c.client, c.key))
-	}
-	c.of.clock++
-	c.end = c.of.clock
-	f()
 }
 
 // Submit begins the submit of a job with a number of tasks.
@@ -107,33 +84,85 @@ func (r *Recorder) List(client int) *Call {
 	return r.begin(&Call{client: client, kind: list})
 }
 
-// Submitted: the submit is acknowledged.
-func (c *Call) Submitted(job string) {
-	c.finish(func() { c.found, c.view = true, View{Key: c.key, Job: job, Size: c.size} })
-}
-
-// Done: the cancellation or the rerun is acknowledged.
-func (c *Call) Done() { c.finish(func() {}) }
-
-// Found answers a Get.
-func (c *Call) Found(v View) { c.finish(func() { c.found, c.view = true, v }) }
-
-// NotFound answers a Get, a Cancel or a Rerun: there is no such job.
-func (c *Call) NotFound() {
-	c.finish(func() { c.refused = c.kind != get })
-}
-
-// Listed answers a List. All: there are no other jobs than these.
-func (c *Call) Listed(views []View, all bool) {
-	c.finish(func() { c.views, c.all = views, all })
-}
-
-// Refused: it has certainly done nothing and will not.
-func (c *Call) Refused() { c.finish(func() { c.refused = true }) }
-
 // Len is the number of calls so far.
 func (r *Recorder) Len() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return len(r.calls)
+}
+
+// Check looks for an order. Calls that have not ended by now have unknown
+// outcomes.
+func (r *Recorder) Check(o Options) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	byKey := r.operationsByKey()
+	model := modelOf(o.Forgets)
+	jobs := map[string]string{}
+	for _, key := range slices.Sorted(maps.Keys(byKey)) {
+		ops := byKey[key]
+		for _, p := range ops {
+			id := p.Output.(answer).view.Job
+			if id == "" {
+				continue
+			}
+			if other, ok := jobs[id]; ok && other != key {
+				return &Violation{Key: key, What: fmt.Sprintf("job %s is also that of key %q", id, other), Calls: calls(ops)}
+			}
+			jobs[id] = key
+		}
+		result, info := porcupine.CheckOperationsVerbose(model, ops, o.Timeout)
+		switch result {
+		case porcupine.Ok:
+		case porcupine.Unknown:
+			return fmt.Errorf("%w: %d calls for key %q", ErrUndecided, len(ops), key)
+		default:
+			v := &Violation{Key: key, What: "no order of these calls explains the answers", Calls: calls(ops)}
+			if o.Picture == "" {
+				return v
+			}
+			return errors.Join(v, writeVisualization(model, info, o.Picture))
+		}
+	}
+	return nil
+}
+
+// operationsByKey gives each key its calls.
+func (r *Recorder) operationsByKey() map[string][]porcupine.Operation {
+	byKey := map[string][]porcupine.Operation{}
+	add := func(key string, c *Call, a answer) {
+		end := c.end
+		if !a.known {
+			end = math.MaxInt64
+		}
+		byKey[key] = append(byKey[key], porcupine.Operation{
+			ClientId: c.client, Input: op{c.kind, c.size}, Output: a, Call: c.begin, Return: end,
+		})
+	}
+	for _, c := range r.calls {
+		if c.kind != list {
+			byKey[c.key] = nil
+		}
+	}
+	for _, c := range r.calls {
+		known := c.end != 0
+		switch {
+		case c.refused, !known && (c.kind == get || c.kind == list):
+			// The call had no effect and returned no information.
+		case c.kind != list:
+			add(c.key, c, answer{known: known, found: c.found, view: c.view})
+		default:
+			seen := map[string]bool{}
+			for _, v := range c.views {
+				seen[v.Key] = true
+				add(v.Key, c, answer{known: true, found: true, view: v})
+			}
+			for key := range byKey {
+				if c.all && !seen[key] {
+					add(key, c, answer{known: true})
+				}
+			}
+		}
+	}
+	return byKey
 }

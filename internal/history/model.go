@@ -36,9 +36,9 @@ type job struct {
 	succeeded, failed uint64
 	ended             bool
 	cancelled         cancelled
-	// again: a later submit with the key, of unknown fate, may have made another
+	// maybeResubmitted: a later submit with the key, of unknown fate, may have made another
 	// job after this one was forgotten.
-	again bool
+	maybeResubmitted bool
 }
 
 // modelOf is the sequential specification of one job.
@@ -95,15 +95,15 @@ func (j *job) submit(size uint64, out answer, forgets bool) bool {
 		*j = next
 	case !forgets:
 	case !out.known:
-		j.again = true
-	case !j.is(out.view): // it was forgotten, and nobody has seen that
+		j.maybeResubmitted = true
+	case !j.matchesView(out.view): // it was forgotten, and nobody has seen that
 		*j = next
 	}
-	return !out.known || j.is(out.view)
+	return !out.known || j.matchesView(out.view)
 }
 
-// is reports whether a view shows this job, and records the ID on first sight.
-func (j *job) is(v View) bool {
+// matchesView reports whether a view shows this job, and records the ID on first sight.
+func (j *job) matchesView(v View) bool {
 	if j.id == "" {
 		j.id = v.Job
 	}
@@ -116,16 +116,16 @@ func (j *job) show(out answer, forgets bool) bool {
 			return false
 		}
 		if j.presence == present { // it must have ended before
-			*j = job{presence: forgotten, size: j.size, again: j.again}
+			*j = job{presence: forgotten, size: j.size, maybeResubmitted: j.maybeResubmitted}
 		}
 		return true
 	}
 	v := out.view
-	if j.presence != present || !j.is(v) {
-		if !j.again {
+	if j.presence != present || !j.matchesView(v) {
+		if !j.maybeResubmitted {
 			return false
 		}
-		if *j = (job{presence: present, size: j.size}); !j.is(v) {
+		if *j = (job{presence: present, size: j.size}); !j.matchesView(v) {
 			return false
 		}
 	}

@@ -11,17 +11,17 @@ import (
 	"time"
 )
 
-// patience bounds a connection. It exceeds every server's timeout for useless connections, so reaching
+// connTimeout bounds a connection. It exceeds every server's timeout for useless connections, so reaching
 // it is the server's fault.
-const patience = 2 * time.Minute
+const connTimeout = 2 * time.Minute
 
-// mostAnswer is how many bytes of a response are read.
-const mostAnswer = 1 << 20
+// maxResponse is how many bytes of a response are read.
+const maxResponse = 1 << 20
 
 // Send opens a connection, sends the stream and returns what came back until the other side closed. A
 // connection that is cut is no error; one that is still there after two minutes is.
 func Send(ctx context.Context, addr string, conf *tls.Config, s Stream) (answer []byte, err error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, connTimeout)
 	defer cancel()
 	c, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
 	if err != nil {
@@ -35,7 +35,7 @@ func Send(ctx context.Context, addr string, conf *tls.Config, s Stream) (answer 
 	if conf != nil {
 		t := tls.Client(c, conf)
 		if err := t.HandshakeContext(ctx); err != nil {
-			return nil, over(ctx, err) // kept out
+			return nil, timeoutError(ctx, err) // kept out
 		}
 		c = t
 	}
@@ -49,17 +49,17 @@ func Send(ctx context.Context, addr string, conf *tls.Config, s Stream) (answer 
 			}
 		}
 	}()
-	answer, err = io.ReadAll(io.LimitReader(c, mostAnswer))
-	if len(answer) == mostAnswer {
+	answer, err = io.ReadAll(io.LimitReader(c, maxResponse))
+	if len(answer) == maxResponse {
 		err = nil
 	}
 	_ = c.Close()
 	<-sent
-	return answer, over(ctx, err)
+	return answer, timeoutError(ctx, err)
 }
 
-// over returns err only if the connection ended by timeout.
-func over(ctx context.Context, err error) error {
+// timeoutError returns err only if the connection ended by timeout.
+func timeoutError(ctx context.Context, err error) error {
 	if err != nil && ctx.Err() != nil {
 		return fmt.Errorf("hostile: the connection was not closed: %w", err)
 	}

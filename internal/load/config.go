@@ -83,7 +83,7 @@ type Config struct {
 	Logger  *slog.Logger
 }
 
-func (c *Config) defaults(cpus int) {
+func (c *Config) setDefaults(cpus int) {
 	pick := func(v *int, dispatch, spawn, latency, scale int) {
 		if *v == 0 {
 			*v = map[Kind]int{Dispatch: dispatch, Spawn: spawn, Latency: latency, Scale: scale}[c.Kind]
@@ -120,8 +120,8 @@ func invalid(format string, args ...any) error {
 	return &client.Error{Kind: client.Invalid, Msg: text, Err: errors.New(text)}
 }
 
-// check validates the options.
-func (c *Config) check() error {
+// validate validates the options.
+func (c *Config) validate() error {
 	between := func(name string, v, least, most int64) error {
 		if v < least || v > most {
 			return invalid("--%s %d: want a number from %d to %d", name, v, least, most)

@@ -20,32 +20,32 @@ import (
 
 // fleet is many simulated workers.
 type fleet struct {
-	r     *run
+	run   *run
 	ctx   context.Context
 	conns []*grpc.ClientConn
 
 	mu      sync.Mutex
-	workers []*simulated
+	workers []*simulatedWorker
 	tallies map[uint64]*tally
 	random  *rand.Rand
 	running sync.WaitGroup
 }
 
 func newFleet(ctx context.Context, r *run) (*fleet, error) {
-	f := &fleet{r: r, ctx: ctx, tallies: map[uint64]*tally{}, random: rand.New(rand.NewPCG(r.c.Seed, 1))}
-	for range r.c.Connections {
+	f := &fleet{run: r, ctx: ctx, tallies: map[uint64]*tally{}, random: rand.New(rand.NewPCG(r.cfg.Seed, 1))}
+	for range r.cfg.Connections {
 		conn, err := f.connect()
 		if err != nil {
-			return nil, errors.Join(err, f.hangUp())
+			return nil, errors.Join(err, f.closeConns())
 		}
 		f.conns = append(f.conns, conn)
 	}
-	f.running.Go(f.beat)
+	f.running.Go(f.heartbeatLoop)
 	return f, nil
 }
 
 func (f *fleet) connect() (*grpc.ClientConn, error) {
-	conn, _, err := f.r.dial(f.ctx)
+	conn, _, err := f.run.dial(f.ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -56,7 +56,7 @@ func (f *fleet) connect() (*grpc.ClientConn, error) {
 	return c, nil
 }
 
-func (f *fleet) hangUp() error {
+func (f *fleet) closeConns() error {
 	var errs []error
 	for _, c := range f.conns {
 		errs = append(errs, c.Close())
@@ -76,33 +76,33 @@ func (f *fleet) tally(job, size uint64) *tally {
 	return t
 }
 
-// add makes a worker that is not connected.
-func (f *fleet) add(conn *grpc.ClientConn) *simulated {
+// newWorker makes a worker that is not connected.
+func (f *fleet) newWorker(conn *grpc.ClientConn) *simulatedWorker {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	n := len(f.workers)
-	w := &simulated{
-		f: f, conn: conn, jobs: map[uint64]*tally{}, core: core.New(core.Config[*tally]{}),
+	w := &simulatedWorker{
+		fleet: f, conn: conn, jobs: map[uint64]*tally{}, core: core.New(core.Config[*tally]{}),
 		welcomed: make(chan struct{}), ended: make(chan struct{}), leased: make(chan time.Time, 1),
 		hello: &volleyv1.Hello{
 			NodeId: fmt.Sprintf("bench-%016x-%d", f.random.Uint64(), n), Name: fmt.Sprintf("bench-%s-%d", host(), n),
-			Epoch: 1, Version: f.r.c.Version, Platform: f.r.report.Machine.System,
-			Capacity: &volleyv1.Resources{CpuMilli: int64(f.r.c.Slots) * 1000, MemoryBytes: 1 << 40},
+			Epoch: 1, Version: f.run.cfg.Version, Platform: f.run.report.Machine.System,
+			Capacity: &volleyv1.Resources{CpuMilli: int64(f.run.cfg.Slots) * 1000, MemoryBytes: 1 << 40},
 		},
 	}
 	f.workers = append(f.workers, w)
 	return w
 }
 
-// joining is how many workers connect at once. With all at once the benchmark would measure its own
+// joinConcurrency is how many workers connect at once. With all at once the benchmark would measure its own
 // queueing.
-const joining = 32
+const joinConcurrency = 32
 
 // join connects n workers and blocks until the coordinator has welcomed all.
 func (f *fleet) join(n int, h *histogram) error {
-	next := make(chan *simulated)
+	next := make(chan *simulatedWorker)
 	var wg sync.WaitGroup
-	for range min(joining, n) {
+	for range min(joinConcurrency, n) {
 		wg.Go(func() {
 			for w := range next {
 				begin := time.Now()
@@ -116,7 +116,7 @@ func (f *fleet) join(n int, h *histogram) error {
 		})
 	}
 	for i := range n {
-		w := f.add(f.conns[i%len(f.conns)])
+		w := f.newWorker(f.conns[i%len(f.conns)])
 		select {
 		case next <- w:
 		case <-f.ctx.Done():
@@ -127,17 +127,17 @@ func (f *fleet) join(n int, h *histogram) error {
 	return f.ctx.Err()
 }
 
-// probe adds workers one by one while a job runs, each on its own connection, and measures the time to
+// measureJoins adds workers one by one while a job runs, each on its own connection, and measures the time to
 // its first lease. It stops when less than 5 % of the tasks are runnable: after that a new worker would
 // wait for others to return leases.
-func (f *fleet) probe(ctx context.Context, job string, most int, h *histogram) {
+func (f *fleet) measureJoins(ctx context.Context, job string, most int, h *histogram) {
 	for range most {
-		if !f.waits(ctx, job) {
+		if !f.hasBacklog(ctx, job) {
 			return
 		}
 		conn, err := f.connect()
 		if err != nil {
-			f.r.fail(err)
+			f.run.fail(err)
 			return
 		}
 		f.mu.Lock()
@@ -147,7 +147,7 @@ func (f *fleet) probe(ctx context.Context, job string, most int, h *histogram) {
 		if clock.Sleep(ctx, wait) != nil {
 			return
 		}
-		w := f.add(conn)
+		w := f.newWorker(conn)
 		begin := time.Now()
 		f.running.Go(w.run)
 		select {
@@ -159,12 +159,12 @@ func (f *fleet) probe(ctx context.Context, job string, most int, h *histogram) {
 	}
 }
 
-// waits reports whether at least 5 % of a job's tasks are runnable.
-func (f *fleet) waits(ctx context.Context, job string) bool {
-	jobs, err := f.r.t.client.Describe(ctx, false, job)
+// hasBacklog reports whether at least 5 % of a job's tasks are runnable.
+func (f *fleet) hasBacklog(ctx context.Context, job string) bool {
+	jobs, err := f.run.target.client.Describe(ctx, false, job)
 	if err != nil || len(jobs) == 0 {
 		if ctx.Err() == nil {
-			f.r.fail(fmt.Errorf("describe job %s: %w", job, err))
+			f.run.fail(fmt.Errorf("describe job %s: %w", job, err))
 		}
 		return false
 	}
@@ -172,8 +172,8 @@ func (f *fleet) waits(ctx context.Context, job string) bool {
 	return j.GetCounts().GetRunnable() >= max(j.GetSize()/20, 1)
 }
 
-// beat sends the heartbeats of idle workers.
-func (f *fleet) beat() {
+// heartbeatLoop sends the heartbeats of idle workers.
+func (f *fleet) heartbeatLoop() {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	for {
@@ -186,7 +186,7 @@ func (f *fleet) beat() {
 		workers := slices.Clip(f.workers)
 		f.mu.Unlock()
 		for _, w := range workers {
-			w.beat()
+			w.heartbeatIfIdle()
 		}
 	}
 }
@@ -206,31 +206,45 @@ func (f *fleet) leave(cancel context.CancelFunc) error {
 			<-w.ended
 		}
 	}()
-	timer := time.NewTimer(patience)
+	timer := time.NewTimer(shutdownTimeout)
 	defer timer.Stop()
 	select {
 	case <-gone:
 	case <-f.ctx.Done(): // interrupted: the coordinator finds out by itself
 	case <-timer.C:
 	}
-	f.forget(workers)
+	f.removeNodes(workers)
 	cancel()
 	f.running.Wait()
-	return f.hangUp()
+	return f.closeConns()
 }
 
-// forget removes the workers from an external coordinator, which would otherwise list them for a week.
-func (f *fleet) forget(workers []*simulated) {
-	if f.r.t.own {
+// removeNodes removes the workers from an external coordinator, which would otherwise list them for a week.
+func (f *fleet) removeNodes(workers []*simulatedWorker) {
+	if f.run.target.own {
 		return
 	}
 	for _, w := range workers {
 		if f.ctx.Err() != nil {
 			return
 		}
-		if _, err := f.r.t.client.RemoveNode(f.ctx, w.hello.GetNodeId()); err != nil {
-			f.r.c.Logger.Warn("a simulated worker was not removed", "node", w.hello.GetNodeId(), "error", err)
+		if _, err := f.run.target.client.RemoveNode(f.ctx, w.hello.GetNodeId()); err != nil {
+			f.run.cfg.Logger.Warn("a simulated worker was not removed", "node", w.hello.GetNodeId(), "error", err)
 			return
 		}
 	}
+}
+
+// checkExecutions compares what the workers have executed with what there was.
+func (f *fleet) checkExecutions() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	var missing, twice, beyond uint64
+	for _, t := range f.tallies {
+		missing += t.missing()
+		twice += t.twice.Load()
+		beyond += t.beyond.Load()
+	}
+	f.run.report.addCheck("executed once", missing == 0 && twice == 0 && beyond == 0,
+		"workers: %d tasks of %d jobs not executed, %d executed again, %d that do not exist", missing, len(f.tallies), twice, beyond)
 }

@@ -249,7 +249,7 @@ func TestServe(t *testing.T) {
 	done := make(chan error, 1)
 	go func() { done <- Serve(limit(t), in, out, "test", nil) }()
 	token := credential.Generate()
-	line, err := json.Marshal(order{Dir: t.TempDir(), Token: token})
+	line, err := json.Marshal(serveConfig{Dir: t.TempDir(), Token: token})
 	if err != nil {
 		t.Fatal(err)
 	}

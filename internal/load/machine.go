@@ -66,3 +66,12 @@ func durability(fileSystem string) string {
 	}
 	return "journal fsynced before anything is acknowledged; workers spool their reports without fsync"
 }
+
+// host is what the machine is called, for names of workers.
+func host() string {
+	name, err := os.Hostname()
+	if err != nil {
+		return "bench"
+	}
+	return name
+}

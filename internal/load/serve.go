@@ -14,9 +14,9 @@ import (
 	"github.com/volley-batch/volley/coordinator"
 )
 
-// order is the configuration of a coordinator's process, one line on its standard input. It contains
+// serveConfig is the configuration of a coordinator's process, one line on its standard input. It contains
 // the token, so it cannot be an argument, which all users could read.
-type order struct {
+type serveConfig struct {
 	Dir   string `json:"dir"`
 	Token string `json:"token"`
 }
@@ -30,7 +30,7 @@ func Serve(ctx context.Context, in io.Reader, out io.Writer, version string, log
 	if err != nil {
 		return fmt.Errorf("read what to serve: %w", err)
 	}
-	var o order
+	var o serveConfig
 	if err := json.Unmarshal(line, &o); err != nil {
 		return fmt.Errorf("read what to serve: %w", err)
 	}

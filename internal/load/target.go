@@ -28,8 +28,8 @@ type target struct {
 	token  string // empty: the user's credential
 	// dir is the run's own directory.
 	dir string
-	// own is set if it was started for this run, here if it runs in this process.
-	own, here bool
+	// own is set if it was started for this run, inProcess if it runs in this process.
+	own, inProcess bool
 	// failed receives an error when an own coordinator ends by itself.
 	failed <-chan error
 	stop   func() error
@@ -65,14 +65,14 @@ func openTarget(ctx context.Context, c *Config) (_ *target, err error) {
 	return t, err
 }
 
-func (t *target) data() string { return filepath.Join(t.dir, "coordinator") }
+func (t *target) dataDir() string { return filepath.Join(t.dir, "coordinator") }
 
 // embed starts a coordinator in this process. It is reached over TCP all the
 // same: that is what is measured.
 func (t *target) embed(ctx context.Context, c *Config) error {
-	t.own, t.here, t.token = true, true, credential.Generate()
+	t.own, t.inProcess, t.token = true, true, credential.Generate()
 	s, err := coordinator.Open(ctx, coordinator.Config{
-		DataDir: t.data(), Listen: "127.0.0.1:0", Token: t.token, Version: c.Version, Logger: c.Logger,
+		DataDir: t.dataDir(), Listen: "127.0.0.1:0", Token: t.token, Version: c.Version, Logger: c.Logger,
 	})
 	if err != nil {
 		return err
@@ -87,7 +87,7 @@ const stopTimeout = 30 * time.Second
 // spawn starts a coordinator in a process of its own.
 func (t *target) spawn(ctx context.Context, c *Config) error {
 	t.own, t.token = true, credential.Generate()
-	line, err := json.Marshal(order{Dir: t.data(), Token: t.token})
+	line, err := json.Marshal(serveConfig{Dir: t.dataDir(), Token: t.token})
 	if err != nil {
 		return fmt.Errorf("start a coordinator: %w", err)
 	}

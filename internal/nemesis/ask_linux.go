@@ -8,14 +8,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"strconv"
 	"strings"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // askEnv has how many permits a task asks for at once, and where it uses them.
@@ -33,9 +30,9 @@ func (l Late) String() string {
 	return fmt.Sprintf("at %v a permit was used %v after the answer, and good for %v", l.At.Round(time.Millisecond), l.After, l.Good)
 }
 
-// ask is a task that asks its worker for permits, as fast as it gets them, and uses each
+// runPermitTask is a task that asks its worker for permits, as fast as it gets them, and uses each
 // at once.
-func ask(text string) error {
+func runPermitTask(text string) error {
 	count, to, _ := strings.Cut(text, " ")
 	n, err := strconv.Atoi(count)
 	if err != nil {
@@ -48,7 +45,7 @@ func ask(text string) error {
 		}
 		go func() {
 			for {
-				if err := askOn(conn); err != nil {
+				if err := acquirePermits(conn); err != nil {
 					<-time.After(50 * time.Millisecond) // its worker is being restarted
 				}
 			}
@@ -57,8 +54,8 @@ func ask(text string) error {
 	select {}
 }
 
-// askOn asks on one connection until that is lost.
-func askOn(to net.Conn) error {
+// acquirePermits asks on one connection until that is lost.
+func acquirePermits(to net.Conn) error {
 	worker, err := net.Dial("unix", os.Getenv("VOLLEY_SOCKET"))
 	if err != nil {
 		return err
@@ -107,58 +104,4 @@ func usePermit(to net.Conn, answered int64, goodMs float64) error {
 	late := binary.LittleEndian.AppendUint64(nil, uint64(good))
 	_, err := to.Write(binary.LittleEndian.AppendUint64(late, uint64(after)))
 	return err
-}
-
-// serveAsked notes uses of permits that tasks have asked for, and which of them were late.
-func (s *sinkService) serveAsked(from io.Reader) {
-	for b := make([]byte, 16); ; {
-		n, err := from.Read(b)
-		if err != nil {
-			return
-		}
-		if n == 1 {
-			s.asked.Add()
-			continue
-		}
-		s.mu.Lock()
-		s.late = append(s.late, Late{
-			At: s.asked.Age(), Good: time.Duration(binary.LittleEndian.Uint64(b)), After: time.Duration(binary.LittleEndian.Uint64(b[8:])),
-		})
-		s.mu.Unlock()
-	}
-}
-
-// listenDatagrams holds those of a second in which this process does not run.
-func listenDatagrams(port int) (*net.UDPConn, error) {
-	conn, err := net.ListenUDP("udp4", &net.UDPAddr{Port: port})
-	if err != nil {
-		return nil, err
-	}
-	raw, err := conn.SyscallConn()
-	if err != nil {
-		return nil, err
-	}
-	var refused error
-	err = raw.Control(func(fd uintptr) {
-		refused = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, 8<<20)
-	})
-	return conn, errors.Join(err, refused)
-}
-
-// dropped is how many datagrams found no room at the sockets of this machine.
-func dropped() (n int, err error) {
-	b, err := os.ReadFile("/proc/self/net/udp")
-	if err != nil {
-		return 0, err
-	}
-	for line := range strings.Lines(string(b)) {
-		if f := strings.Fields(line); f[0] != "sl" {
-			one, err := strconv.Atoi(f[len(f)-1])
-			if err != nil {
-				return 0, err
-			}
-			n += one
-		}
-	}
-	return n, nil
 }

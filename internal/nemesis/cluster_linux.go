@@ -4,6 +4,7 @@ package nemesis
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/netip"
 	"os"
@@ -14,7 +15,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/volley-batch/volley/internal/buildtest"
 	"github.com/volley-batch/volley/internal/clock"
 	"github.com/volley-batch/volley/internal/netns"
 )
@@ -32,18 +32,6 @@ const (
 	sink        = 201
 	port        = "7480"
 )
-
-// machine is a node with a server that is killed and started again.
-type machine struct {
-	*netns.Node
-	c    *cluster
-	args []string // of volley
-
-	mu      sync.Mutex
-	pid     int
-	ended   chan struct{} // of the running process
-	planned bool          // it is about to be killed
-}
 
 type cluster struct {
 	opts     Options
@@ -69,11 +57,11 @@ func (c *cluster) problem(format string, args ...any) {
 	c.problems = append(c.problems, text)
 }
 
-func (c *cluster) host(parts ...string) string {
+func (c *cluster) hostPath(parts ...string) string {
 	return filepath.Join(append([]string{c.opts.Dir}, parts...)...)
 }
 
-func in(parts ...string) string { return filepath.Join(append([]string{inside}, parts...)...) }
+func nodePath(parts ...string) string { return filepath.Join(append([]string{inside}, parts...)...) }
 
 func addr(name string) string {
 	n, err := strconv.Atoi(name[1:])
@@ -140,24 +128,24 @@ func (c *cluster) prepare() error {
 		return err
 	}
 	for _, dir := range []string{"bin", "data", "log", "config", "exec", "ctl", "events"} {
-		if err := os.Mkdir(c.host(dir), 0o755); err != nil {
+		if err := os.Mkdir(c.hostPath(dir), 0o755); err != nil {
 			return err
 		}
 	}
 	for name, path := range map[string]string{"volley": c.opts.Volley, "task": c.opts.Task, "nemesis": "/proc/self/exe"} {
-		if err := os.Link(path, c.host("bin", name)); err == nil {
+		if err := os.Link(path, c.hostPath("bin", name)); err == nil {
 			continue
 		}
 		b, err := os.ReadFile(path)
 		if err != nil {
 			return err
 		}
-		if err := os.WriteFile(c.host("bin", name), b, 0o755); err != nil {
+		if err := os.WriteFile(c.hostPath("bin", name), b, 0o755); err != nil {
 			return err
 		}
 	}
 	for _, w := range c.workers {
-		path := c.host("exec", w+".log")
+		path := c.hostPath("exec", w+".log")
 		if err := os.WriteFile(path, nil, 0o666); err != nil {
 			return err
 		}
@@ -171,12 +159,12 @@ func (c *cluster) prepare() error {
 func (c *cluster) bootCoordinators(ctx context.Context) error {
 	flags := func(name string) []string {
 		return []string{
-			"coordinator", "--data", in("data", name), "--listen", c.endpoints(name),
+			"coordinator", "--data", nodePath("data", name), "--listen", c.endpoints(name),
 			"--worker-lease", c.opts.Lease.String(), "--worker-reconnect", c.opts.Reconnect.String(),
 		}
 	}
 	first := c.machines["c1"]
-	if _, err := first.run(ctx, "coordinator", "init", "--data", in("data", "c1"), "--name", "c1", "--advertise", c.endpoints("c1"), "--context", "nemesis"); err != nil {
+	if _, err := first.run(ctx, "coordinator", "init", "--data", nodePath("data", "c1"), "--name", "c1", "--advertise", c.endpoints("c1"), "--context", "nemesis"); err != nil {
 		return err
 	}
 	first.args = flags("c1")
@@ -184,12 +172,12 @@ func (c *cluster) bootCoordinators(ctx context.Context) error {
 		return err
 	}
 	for _, name := range c.coordinators[1:] {
-		token, err := c.token(ctx, "--role", "coordinator", "--name", name)
+		token, err := c.createToken(ctx, "--role", "coordinator", "--name", name)
 		if err != nil {
 			return err
 		}
 		m := c.machines[name]
-		if _, err := m.run(ctx, "coordinator", "join", "--data", in("data", name), "--name", name, "--join", c.endpoints("c1"), "--token", token); err != nil {
+		if _, err := m.run(ctx, "coordinator", "join", "--data", nodePath("data", name), "--name", name, "--join", c.endpoints("c1"), "--token", token); err != nil {
 			return err
 		}
 		m.args = flags(name)
@@ -202,12 +190,12 @@ func (c *cluster) bootCoordinators(ctx context.Context) error {
 
 func (c *cluster) bootWorkers(ctx context.Context) error {
 	for _, name := range c.workers {
-		token, err := c.token(ctx, "--role", "worker", "--name", name)
+		token, err := c.createToken(ctx, "--role", "worker", "--name", name)
 		if err != nil {
 			return err
 		}
 		m := c.machines[name]
-		m.args = []string{"worker", "--data", in("data", name), "--cpus", fmt.Sprint(c.opts.CPUs)}
+		m.args = []string{"worker", "--data", nodePath("data", name), "--cpus", fmt.Sprint(c.opts.CPUs)}
 		if os.Geteuid() != 0 {
 			m.args = append(m.args, "--task-user", "none") // a node of an ordinary user has one user id
 		}
@@ -220,7 +208,7 @@ func (c *cluster) bootWorkers(ctx context.Context) error {
 
 func (c *cluster) bootUsers(ctx context.Context) error {
 	for _, name := range c.users {
-		token, err := c.token(ctx, "--role", "submitter", "--name", name)
+		token, err := c.createToken(ctx, "--role", "submitter", "--name", name)
 		if err != nil {
 			return err
 		}
@@ -236,9 +224,9 @@ func (c *cluster) bootUsers(ctx context.Context) error {
 	return nil
 }
 
-// token has the admin make a join token. The coordinator may have been started a
+// createToken has the admin make a join token. The coordinator may have been started a
 // moment ago.
-func (c *cluster) token(ctx context.Context, args ...string) (string, error) {
+func (c *cluster) createToken(ctx context.Context, args ...string) (string, error) {
 	for {
 		out, err := c.machines["c1"].run(ctx, append([]string{"token", "create", "-o", "name"}, args...)...)
 		if err == nil {
@@ -250,109 +238,9 @@ func (c *cluster) token(ctx context.Context, args ...string) (string, error) {
 	}
 }
 
-func (m *machine) env() []string {
-	return []string{
-		"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
-		"HOME=" + in("config", m.Name()), "XDG_CONFIG_HOME=" + in("config", m.Name()),
-		// A program that is built with the race detector ends at a race, which is a
-		// problem as any end of a server is.
-		"GORACE=halt_on_error=1",
-		fmt.Sprintf("%s=%d-%s-%d", buildtest.ClockSeed, m.c.opts.Seed, m.Name(), now()),
-	}
-}
-
-// run runs a volley command to its end and answers with what it has said.
-func (m *machine) run(ctx context.Context, args ...string) (string, error) {
-	m.c.mu.Lock()
-	m.c.commands++
-	log := filepath.Join("log", fmt.Sprintf("command-%d", m.c.commands))
-	m.c.mu.Unlock()
-	pid, err := m.Start(netns.Proc{Args: append([]string{in("bin", "volley")}, args...), Env: m.env(), Log: in(log)})
-	if err != nil {
-		return "", err
-	}
-	stop := context.AfterFunc(ctx, func() { _ = m.Signal(pid, syscall.SIGKILL) })
-	defer stop()
-	code, err := m.Wait(pid)
-	if err != nil {
-		return "", err
-	}
-	out, err := os.ReadFile(m.c.host(log))
-	if err != nil {
-		return "", err
-	}
-	if code != 0 {
-		return "", fmt.Errorf("%s: volley %s: exit %d: %s", m.Name(), strings.Join(args, " "), code, out)
-	}
-	return string(out), nil
-}
-
-// start starts the server of the machine. One that ends unasked is a problem, and
-// is started again, as a service manager would.
-func (m *machine) start(more ...string) error {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	args := append(append([]string{in("bin", "volley")}, m.args...), more...)
-	pid, err := m.Start(netns.Proc{Args: args, Env: m.env(), Log: in("log", m.Name())})
-	if err != nil {
-		return err
-	}
-	ended := make(chan struct{})
-	m.pid, m.ended, m.planned = pid, ended, false
-	go func() {
-		code, err := m.Wait(pid)
-		m.mu.Lock()
-		planned := m.planned
-		m.mu.Unlock()
-		close(ended)
-		if planned || err != nil {
-			return
-		}
-		m.c.problem("%s ended by itself, exit %d; the end of its log:\n%s", m.Name(), code, m.c.tail(m.Name()))
-		if err := m.start(); err != nil {
-			m.c.problem("start %s again: %v", m.Name(), err)
-		}
-	}()
-	return nil
-}
-
-// signal sends a signal to the server.
-func (m *machine) signal(s syscall.Signal) error {
-	m.mu.Lock()
-	pid := m.pid
-	m.mu.Unlock()
-	return m.Signal(pid, s)
-}
-
-// end has the server, or with all everything on the machine, end by a signal, and
-// waits until it has. A server that is stopped takes no signal but SIGKILL.
-func (m *machine) end(s syscall.Signal, all bool) error {
-	m.mu.Lock()
-	m.planned = true
-	pid, ended := m.pid, m.ended
-	m.mu.Unlock()
-	if all {
-		pid = -1
-	}
-	if err := m.Signal(pid, s); err != nil {
-		return err
-	}
-	<-ended
-	return nil
-}
-
-// connections counts how often a worker has said that it is connected.
-func (m *machine) connections() int {
-	b, err := os.ReadFile(m.c.host("log", m.Name()))
-	if err != nil {
-		return 0
-	}
-	return strings.Count(string(b), "msg=connected ")
-}
-
-// tail is the end of the log of a server.
-func (c *cluster) tail(name string) string {
-	b, err := os.ReadFile(c.host("log", name))
+// logTail is the end of the log of a server.
+func (c *cluster) logTail(name string) string {
+	b, err := os.ReadFile(c.hostPath("log", name))
 	if err != nil {
 		return err.Error()
 	}
@@ -375,4 +263,122 @@ func (c *cluster) close() {
 		}
 	}
 	c.net.Close()
+}
+
+func (c *cluster) startLoad(ctx context.Context, name string) (*loadProcess, error) {
+	cfg := loadConfig{
+		Name: name, Identity: nodePath("config", name, "volley", "contexts", "nemesis"),
+		Seed: c.opts.Seed ^ uint64(name[1]), Clients: c.opts.Clients,
+		Tasks: c.opts.Tasks / len(c.users), Duration: c.opts.Duration,
+		Socket: nodePath("ctl", name), Events: nodePath("events", name), Exec: nodePath("exec"),
+	}
+	for _, n := range c.coordinators {
+		cfg.Endpoints = append(cfg.Endpoints, c.endpoints(n))
+	}
+	text, err := json.Marshal(cfg)
+	if err != nil {
+		return nil, err
+	}
+	return c.machines[name].serve(ctx, name, loadEnv+"="+string(text))
+}
+
+// bootSink starts the other side of the limits, on a machine of its own.
+func (c *cluster) bootSink(ctx context.Context) error {
+	n, err := netns.Start(c.net, netns.Config{Name: "sink", Addr: netip.MustParseAddr(addr("s1")), Binds: []netns.Bind{{From: c.opts.Dir, To: inside}}})
+	if err != nil {
+		return err
+	}
+	m := &machine{Node: n, c: c}
+	c.machines["s1"] = m
+	c.sink, err = m.serve(ctx, "s1", sinkEnv+"="+nodePath("ctl", "s1"))
+	return err
+}
+
+// queryArrivals asks the sink.
+func (c *cluster) queryArrivals(port int, window time.Duration) (r Arrived, err error) {
+	return r, c.sink.rpc.Call("Sink.Arrived", ArrivedArgs{port, window}, &r)
+}
+
+// awaitHealthy waits until one leads and the others follow, and says who.
+func (c *cluster) awaitHealthy(ctx context.Context) (leader string, err error) {
+	begin := time.Now()
+	for told := false; ; {
+		v, err := c.load[0].leader()
+		if err == nil && v.Healthy == len(c.coordinators) {
+			return v.Leader, nil
+		}
+		if time.Since(begin) > 3*time.Minute && !told {
+			told = true
+			c.problem("three minutes after all was healed, the coordinators are not well: %+v, %v", v, err)
+		}
+		if err := clock.Sleep(ctx, 50*time.Millisecond); err != nil {
+			return "", err
+		}
+	}
+}
+
+func (c *cluster) impairLink(lane, from, to string, l netns.Link) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	at := [2]string{from, to}
+	if c.impaired[at] == nil {
+		c.impaired[at] = map[string]netns.Link{}
+	}
+	c.impaired[at][lane] = l
+	worst := netns.Link{}
+	for _, x := range c.impaired[at] {
+		if x.Drop {
+			worst.Drop = true
+		}
+		if x.Loss > worst.Loss {
+			drop := worst.Drop
+			worst, worst.Drop = x, drop
+		}
+	}
+	c.net.Set(netip.MustParseAddr(addr(from)), netip.MustParseAddr(addr(to)), worst)
+}
+
+// readExecutions reads what the tasks have noted.
+func (c *cluster) readExecutions() (all []Execution, err error) {
+	for _, w := range c.workers {
+		b, err := os.ReadFile(c.hostPath("exec", w+".log"))
+		if err != nil {
+			return nil, err
+		}
+		list, err := ParseExecutions(w, string(b))
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", filepath.Join("exec", w+".log"), err)
+		}
+		all = append(all, list...)
+	}
+	return all, nil
+}
+
+// stopAll has all servers end as they should. Nothing may be left on the workers.
+func (c *cluster) stopAll() {
+	for _, names := range [][]string{c.workers, c.coordinators} {
+		var stopping sync.WaitGroup
+		for _, name := range names {
+			stopping.Go(func() { c.stop(name) })
+		}
+		stopping.Wait()
+	}
+}
+
+func (c *cluster) stop(name string) {
+	m := c.machines[name]
+	if err := m.terminate(syscall.SIGTERM, false); err != nil {
+		c.problem("stop %s: %v", name, err)
+	}
+	for begin := time.Now(); ; {
+		list, err := m.Processes()
+		if err == nil && len(list) == 0 {
+			return
+		}
+		if time.Since(begin) > 3*time.Minute {
+			c.problem("%s has ended, and this runs there: %v, %v", name, list, err)
+			return
+		}
+		_ = clock.Sleep(context.Background(), 20*time.Millisecond)
+	}
 }

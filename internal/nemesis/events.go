@@ -96,13 +96,13 @@ type callID struct{ process, call int }
 
 func (e Event) id() callID { return callID{e.process, e.Call} }
 
-// needless are the calls of unknown fate that had an equal one of unknown fate
+// redundantCalls are the calls of unknown fate that had an equal one of unknown fate
 // begun before. There is an order without them if there is one at all: a second
 // submit or cancellation changes nothing, and what it would change as the first,
 // the earlier one may have changed at that moment. With them, a search for an
 // order would try all of their subsets, and a client that asks a dead coordinator
 // a hundred times makes more of those than there is time for.
-func needless(events []Event) map[callID]bool {
+func redundantCalls(events []Event) map[callID]bool {
 	answered := map[callID]bool{}
 	for _, e := range events {
 		if e.End != "" && e.End != endUnknown {
@@ -128,7 +128,7 @@ func needless(events []Event) map[callID]bool {
 func Record(events []Event) *history.Recorder {
 	h := history.New()
 	open := map[callID]*history.Call{}
-	skip := needless(events)
+	skip := redundantCalls(events)
 	for _, e := range events {
 		at := e.id()
 		if skip[at] {

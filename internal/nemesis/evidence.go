@@ -152,8 +152,8 @@ type Counts struct {
 	Losses int `json:"workers_lost"`
 }
 
-// wanted is a job as the clients have asked for it.
-type wanted struct {
+// submittedJob is a job as the clients have asked for it.
+type submittedJob struct {
 	key, kind, job string
 	size           uint64
 	mayCancel      bool
@@ -169,7 +169,7 @@ type rowID struct {
 // no task was started twice but for the loss of a worker.
 func (e *Evidence) Check() (n Counts, violations []string) {
 	bad := func(format string, args ...any) { violations = append(violations, fmt.Sprintf(format, args...)) }
-	jobs := e.jobs(bad)
+	jobs := e.checkJobs(bad)
 	n.Jobs, n.Executions = len(e.Final.Jobs), len(e.Executions)
 	losses := e.losses()
 	n.Losses = len(losses)
@@ -201,7 +201,7 @@ func (e *Evidence) Check() (n Counts, violations []string) {
 			bad("index %d of job %s, which has %d", r.Index, r.Job, j.size)
 		}
 		rows[at] = true
-		if why := row(r, j, runs[at]); why != "" {
+		if why := checkRow(r, j, runs[at]); why != "" {
 			bad("index %d of job %s (%s) %s: %+v, executions %+v", r.Index, r.Job, j.kind, why, r, runs[at])
 		}
 	}
@@ -240,15 +240,15 @@ func (e *Evidence) Check() (n Counts, violations []string) {
 	return n, violations
 }
 
-// jobs compares the jobs that there are with those that were asked for, and
+// checkJobs compares the jobs that there are with those that were asked for, and
 // answers with the latter by the id that they have.
-func (e *Evidence) jobs(bad func(string, ...any)) map[string]*wanted {
-	keys := map[string]*wanted{}
+func (e *Evidence) checkJobs(bad func(string, ...any)) map[string]*submittedJob {
+	keys := map[string]*submittedJob{}
 	for _, v := range e.Events {
 		switch {
 		case v.What == "submit" && v.End == "":
 			if keys[v.Key] == nil {
-				keys[v.Key] = &wanted{key: v.Key, kind: v.Kind, size: v.Size}
+				keys[v.Key] = &submittedJob{key: v.Key, kind: v.Kind, size: v.Size}
 			}
 		case v.What == "submit" && v.End == endOK:
 			if j := keys[v.Key]; j.job == "" {
@@ -260,7 +260,7 @@ func (e *Evidence) jobs(bad func(string, ...any)) map[string]*wanted {
 			keys[v.Key].mayCancel = true
 		}
 	}
-	byID, seen := map[string]*wanted{}, map[string]string{}
+	byID, seen := map[string]*submittedJob{}, map[string]string{}
 	for _, f := range e.Final.Jobs {
 		j := keys[f.Key]
 		if j == nil {
@@ -291,8 +291,8 @@ func (e *Evidence) jobs(bad func(string, ...any)) map[string]*wanted {
 	return byID
 }
 
-// row says what is wrong with a row; empty: nothing.
-func row(r FinalRow, j *wanted, runs []Execution) string {
+// checkRow says what is wrong with a row; empty: nothing.
+func checkRow(r FinalRow, j *submittedJob, runs []Execution) string {
 	if len(r.Attempts) == 0 {
 		switch {
 		case r.State != RowFailed || !j.mayCancel:
@@ -328,9 +328,9 @@ func row(r FinalRow, j *wanted, runs []Execution) string {
 	return ""
 }
 
-// joined is how soon after a disturbance the next one counts as its continuation:
+// mergeGap is how soon after a disturbance the next one counts as its continuation:
 // a worker needs that long to be heard again.
-const joined = 3 * time.Second
+const mergeGap = 3 * time.Second
 
 // losses are the times in which a worker may be given up: from its harm on, once
 // that has lasted for as long as it is waited for. That is a third of the lease: so
@@ -360,7 +360,7 @@ func (e *Evidence) losses() (list []Disturbance) {
 			case d.Kind == Crashed, d.Kind == Restarted && d.To-d.From >= int64(e.Reconnect):
 				list = append(list, d)
 			}
-			if run.Node == "" || d.From > run.To+int64(joined) {
+			if run.Node == "" || d.From > run.To+int64(mergeGap) {
 				end()
 				run = d
 			}

@@ -5,7 +5,6 @@ package nemesis
 import (
 	"context"
 	"fmt"
-	"net/netip"
 	"slices"
 	"sync"
 	"syscall"
@@ -15,8 +14,8 @@ import (
 	"github.com/volley-batch/volley/internal/netns"
 )
 
-// attack is one fault that is being done.
-type attack struct {
+// activeFault is one fault that is being done.
+type activeFault struct {
 	c    *cluster
 	lane string
 	step Step
@@ -24,8 +23,8 @@ type attack struct {
 	undo []func() error
 }
 
-// nemesis does the plan until the context ends, and then heals everything.
-func (c *cluster) nemesis(ctx context.Context, plan Plan, told func(Step, string)) (failovers []*Failover) {
+// executePlan does the plan until the context ends, and then heals everything.
+func executePlan(ctx context.Context, c *cluster, plan Plan, told func(Step, string)) (failovers []*Failover) {
 	c.opts.Logf("coordinators:")
 	for i, s := range plan.Coordinators {
 		c.opts.Logf("  %d: %s", i, s)
@@ -37,8 +36,8 @@ func (c *cluster) nemesis(ctx context.Context, plan Plan, told func(Step, string
 	var running sync.WaitGroup
 	running.Go(func() {
 		for _, s := range plan.Workers {
-			a := &attack{c: c, lane: "workers", step: s}
-			victim := a.onWorker()
+			a := &activeFault{c: c, lane: "workers", step: s}
+			victim := a.startOnWorker()
 			told(s, victim)
 			_ = clock.Sleep(ctx, s.Hold)
 			a.heal()
@@ -48,23 +47,23 @@ func (c *cluster) nemesis(ctx context.Context, plan Plan, told func(Step, string
 		}
 	})
 	for _, s := range plan.Coordinators {
-		leader, err := c.calm(ctx)
+		leader, err := c.awaitHealthy(ctx)
 		if err != nil {
 			break
 		}
-		a := &attack{c: c, lane: "coordinators", step: s}
-		at, measured := a.onCoordinator(leader)
+		a := &activeFault{c: c, lane: "coordinators", step: s}
+		at, measured := a.startOnCoordinator(leader)
 		told(s, leader)
 		held := make(chan struct{})
 		if measured {
 			f := &Failover{Fault: s.Fault, Leader: leader}
 			failovers = append(failovers, f)
-			running.Go(func() { c.measure(&f.Client, f, at, false) })
+			running.Go(func() { measureFailover(c, &f.Client, f, at, false) })
 			// Held on until another one serves: what is measured is the change of
 			// leaders, not how soon the old one is back.
 			running.Go(func() {
 				defer close(held)
-				c.measure(&f.Cluster, f, at, true)
+				measureFailover(c, &f.Cluster, f, at, true)
 			})
 		} else {
 			close(held)
@@ -80,42 +79,24 @@ func (c *cluster) nemesis(ctx context.Context, plan Plan, told func(Step, string
 	return failovers
 }
 
-// calm waits until one leads and the others follow, and says who.
-func (c *cluster) calm(ctx context.Context) (leader string, err error) {
-	begin := time.Now()
-	for told := false; ; {
-		v, err := c.load[0].leader()
-		if err == nil && v.Healthy == len(c.coordinators) {
-			return v.Leader, nil
-		}
-		if time.Since(begin) > 3*time.Minute && !told {
-			told = true
-			c.problem("three minutes after all was healed, the coordinators are not well: %+v, %v", v, err)
-		}
-		if err := clock.Sleep(ctx, 50*time.Millisecond); err != nil {
-			return "", err
-		}
-	}
-}
-
-func (a *attack) do(err error) {
+func (a *activeFault) check(err error) {
 	if err != nil {
 		a.c.problem("%s: %v", a.step.Fault, err)
 	}
 }
 
-func (a *attack) heal() {
+func (a *activeFault) heal() {
 	for _, undo := range slices.Backward(a.undo) {
-		a.do(undo())
+		a.check(undo())
 	}
 	a.undo = nil
 }
 
-func (a *attack) later(f func() error) { a.undo = append(a.undo, f) }
+func (a *activeFault) onHeal(f func() error) { a.undo = append(a.undo, f) }
 
-// onCoordinator begins a fault of coordinators. measured: the leader cannot lead
+// startOnCoordinator begins a fault of coordinators. measured: the leader cannot lead
 // any more, as of the moment at.
-func (a *attack) onCoordinator(leader string) (at int64, measured bool) {
+func (a *activeFault) startOnCoordinator(leader string) (at int64, measured bool) {
 	c := a.c
 	followers := slices.DeleteFunc(slices.Clone(c.coordinators), func(n string) bool { return n == leader })
 	one := followers[a.step.Pick%uint64(len(followers))]
@@ -135,26 +116,26 @@ func (a *attack) onCoordinator(leader string) (at int64, measured bool) {
 	case PauseFollower:
 		a.pause(one, false)
 	case CutLeader:
-		a.link([]string{leader}, followers, true, true, netns.Link{Drop: true})
+		a.impairLinks([]string{leader}, followers, true, true, netns.Link{Drop: true})
 		return now(), true
 	case DeafLeader:
-		a.link(followers, []string{leader}, true, false, netns.Link{Drop: true})
+		a.impairLinks(followers, []string{leader}, true, false, netns.Link{Drop: true})
 		return now(), true
 	case DumbLeader:
-		a.link([]string{leader}, followers, true, false, netns.Link{Drop: true})
+		a.impairLinks([]string{leader}, followers, true, false, netns.Link{Drop: true})
 		return now(), true
 	case FlapLeader:
 		a.flap(leader, followers)
 	case IsolateLeader:
-		a.link([]string{leader}, slices.Concat(followers, c.workers, c.users), true, true, netns.Link{Drop: true})
+		a.impairLinks([]string{leader}, slices.Concat(followers, c.workers, c.users), true, true, netns.Link{Drop: true})
 		return now(), true
 	case HideLeader:
-		a.link([]string{leader}, c.workers, true, true, netns.Link{Drop: true})
+		a.impairLinks([]string{leader}, c.workers, true, true, netns.Link{Drop: true})
 		for _, w := range c.workers {
-			a.disturb(w, Cut)
+			a.recordDisturbance(w, Cut)
 		}
 	case LossyCoordinators:
-		a.link(c.coordinators, c.coordinators, true, true, lossy)
+		a.impairLinks(c.coordinators, c.coordinators, true, true, lossy)
 	}
 	return 0, false
 }
@@ -162,16 +143,16 @@ func (a *attack) onCoordinator(leader string) (at int64, measured bool) {
 // lossy is a bad network: half of what TCP gives up at.
 var lossy = netns.Link{Loss: 0.05, Delay: 15 * time.Millisecond, Jitter: 15 * time.Millisecond, Reorder: 0.1, Duplicate: 0.02}
 
-// onWorker begins a fault of workers and says of which.
-func (a *attack) onWorker() string {
+// startOnWorker begins a fault of workers and says of which.
+func (a *activeFault) startOnWorker() string {
 	c := a.c
 	name := c.workers[a.step.Pick%uint64(len(c.workers))]
 	m := c.machines[name]
 	switch a.step.Fault {
 	case KillAgent:
-		a.disturb(name, Restarted)
-		a.do(m.end(syscall.SIGKILL, false))
-		a.later(func() error {
+		a.recordDisturbance(name, Restarted)
+		a.check(m.terminate(syscall.SIGKILL, false))
+		a.onHeal(func() error {
 			before := m.connections()
 			if err := m.start(); err != nil {
 				return err
@@ -188,42 +169,42 @@ func (a *attack) onWorker() string {
 		})
 	case CrashWorker, PowerWorker:
 		if a.step.Fault == PowerWorker {
-			a.link([]string{name}, c.coordinators, true, true, netns.Link{Drop: true})
+			a.impairLinks([]string{name}, c.coordinators, true, true, netns.Link{Drop: true})
 		}
-		a.disturb(name, Crashed)
-		a.do(m.end(syscall.SIGKILL, true))
-		a.later(func() error { return m.start() })
+		a.recordDisturbance(name, Crashed)
+		a.check(m.terminate(syscall.SIGKILL, true))
+		a.onHeal(func() error { return m.start() })
 	case PauseAgent:
-		a.disturb(name, Stopped)
+		a.recordDisturbance(name, Stopped)
 		a.pause(name, false)
 	case PauseNode:
-		a.disturb(name, Stopped)
+		a.recordDisturbance(name, Stopped)
 		a.pause(name, true)
 	case CutWorkers:
 		var some []string
 		for i, w := range c.workers {
 			if a.step.Pick>>i&1 == 1 || w == name {
 				some = append(some, w)
-				a.disturb(w, Cut)
+				a.recordDisturbance(w, Cut)
 			}
 		}
-		a.link(some, c.coordinators, true, true, netns.Link{Drop: true})
+		a.impairLinks(some, c.coordinators, true, true, netns.Link{Drop: true})
 		return fmt.Sprint(some)
 	case DeafWorker:
-		a.disturb(name, Cut)
-		a.link(c.coordinators, []string{name}, true, false, netns.Link{Drop: true})
+		a.recordDisturbance(name, Cut)
+		a.impairLinks(c.coordinators, []string{name}, true, false, netns.Link{Drop: true})
 	case DumbWorker:
-		a.disturb(name, Cut)
-		a.link([]string{name}, c.coordinators, true, false, netns.Link{Drop: true})
+		a.recordDisturbance(name, Cut)
+		a.impairLinks([]string{name}, c.coordinators, true, false, netns.Link{Drop: true})
 	case LossyWorkers:
-		a.link(c.workers, c.coordinators, true, true, lossy)
+		a.impairLinks(c.workers, c.coordinators, true, true, lossy)
 		return "all"
 	}
 	return name
 }
 
-// disturb notes that a worker is disturbed from now to the end of the fault.
-func (a *attack) disturb(node string, kind Harm) {
+// recordDisturbance notes that a worker is disturbed from now to the end of the fault.
+func (a *activeFault) recordDisturbance(node string, kind Harm) {
 	c := a.c
 	c.mu.Lock()
 	at := len(c.harm)
@@ -238,27 +219,27 @@ func (a *attack) disturb(node string, kind Harm) {
 	})
 }
 
-func (a *attack) kill(names ...string) {
+func (a *activeFault) kill(names ...string) {
 	for _, name := range names {
 		m := a.c.machines[name]
-		a.do(m.end(syscall.SIGKILL, false))
-		a.later(func() error { return m.start() })
+		a.check(m.terminate(syscall.SIGKILL, false))
+		a.onHeal(func() error { return m.start() })
 	}
 }
 
 // pause stops the server of a machine, or all processes.
-func (a *attack) pause(name string, all bool) {
+func (a *activeFault) pause(name string, all bool) {
 	m := a.c.machines[name]
 	send := m.signal
 	if all {
 		send = m.SignalAll
 	}
-	a.do(send(syscall.SIGSTOP))
-	a.later(func() error { return send(syscall.SIGCONT) })
+	a.check(send(syscall.SIGSTOP))
+	a.onHeal(func() error { return send(syscall.SIGCONT) })
 }
 
-// link changes the links from some nodes to others, there and back.
-func (a *attack) link(from, to []string, there, back bool, l netns.Link) {
+// impairLinks changes the links from some nodes to others, there and back.
+func (a *activeFault) impairLinks(from, to []string, there, back bool, l netns.Link) {
 	for _, f := range from {
 		for _, t := range to {
 			if f == t {
@@ -276,62 +257,41 @@ func (a *attack) link(from, to []string, there, back bool, l netns.Link) {
 
 // impair changes one direction. Faults of both lanes may be on the same one: the
 // worst of them counts.
-func (a *attack) impair(from, to string, l netns.Link) {
-	a.c.set(a.lane, from, to, l)
-	a.later(func() error { a.c.set(a.lane, from, to, netns.Link{}); return nil })
-}
-
-func (c *cluster) set(lane, from, to string, l netns.Link) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	at := [2]string{from, to}
-	if c.impaired[at] == nil {
-		c.impaired[at] = map[string]netns.Link{}
-	}
-	c.impaired[at][lane] = l
-	worst := netns.Link{}
-	for _, x := range c.impaired[at] {
-		if x.Drop {
-			worst.Drop = true
-		}
-		if x.Loss > worst.Loss {
-			drop := worst.Drop
-			worst, worst.Drop = x, drop
-		}
-	}
-	c.net.Set(netip.MustParseAddr(addr(from)), netip.MustParseAddr(addr(to)), worst)
+func (a *activeFault) impair(from, to string, l netns.Link) {
+	a.c.impairLink(a.lane, from, to, l)
+	a.onHeal(func() error { a.c.impairLink(a.lane, from, to, netns.Link{}); return nil })
 }
 
 // flap cuts and mends the links of the leader in turn.
-func (a *attack) flap(leader string, followers []string) {
+func (a *activeFault) flap(leader string, followers []string) {
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
 		for cut := true; ; cut = !cut {
 			for _, f := range followers {
-				a.c.set(a.lane, leader, f, netns.Link{Drop: cut})
-				a.c.set(a.lane, f, leader, netns.Link{Drop: cut})
+				a.c.impairLink(a.lane, leader, f, netns.Link{Drop: cut})
+				a.c.impairLink(a.lane, f, leader, netns.Link{Drop: cut})
 			}
 			if clock.Sleep(ctx, 200*time.Millisecond+time.Duration(a.step.Pick)*time.Millisecond) != nil {
 				return
 			}
 		}
 	}()
-	a.later(func() error {
+	a.onHeal(func() error {
 		stop()
 		<-ended
 		for _, f := range followers {
-			a.c.set(a.lane, leader, f, netns.Link{})
-			a.c.set(a.lane, f, leader, netns.Link{})
+			a.c.impairLink(a.lane, leader, f, netns.Link{})
+			a.c.impairLink(a.lane, f, leader, netns.Link{})
 		}
 		return nil
 	})
 }
 
-// measure asks the cluster for work from the moment of a fault on: each of the
+// measureFailover asks the cluster for work from the moment of a fault on: each of the
 // coordinators by itself, or as an ordinary client that knows all of them.
-func (c *cluster) measure(into *time.Duration, f *Failover, at int64, each bool) {
+func measureFailover(c *cluster, into *time.Duration, f *Failover, at int64, each bool) {
 	r, err := c.load[0].probe(ProbeArgs{Each: each})
 	if err != nil {
 		c.problem("%s of %s: no submit was acknowledged: %v", f.Fault, f.Leader, err)

@@ -33,8 +33,8 @@ type Rate struct {
 	Burst int
 }
 
-// user is a limit with the job that uses it.
-type user struct {
+// limitUser is a limit with the job that uses it.
+type limitUser struct {
 	limit  string
 	create []string // flags of volley limit create
 	port   int
@@ -42,7 +42,7 @@ type user struct {
 	job    string
 }
 
-func (c *cluster) limitUsers() []user {
+func limitUsers(c *cluster) []limitUser {
 	o, host := c.opts.Limits, addr("s1")
 	rate := func(r Rate) []string {
 		flags := []string{"--rate", fmt.Sprintf("%d/%s", r.Amount, r.Window)}
@@ -58,10 +58,10 @@ func (c *cluster) limitUsers() []user {
 		askers = "name: ask\narray: %d\ncommand: [%s]\nenv: {%s: \"%d %s:%d\"}\nplacement: {strategy: spread}\nresources: {cpu: 0.1, memory: 64MiB}\n"
 		tasks  = "name: %[1]s\narray: 100000000\nconcurrency: %[5]d\ncommand: [%[2]s, %[1]s, \"%[3]s\", \"%[4]d\"]\nlimits: [%[1]s]\nplacement: {strategy: spread}\nresources: {cpu: 0.1, memory: 8MiB}\n"
 	)
-	task := in("bin", "task")
-	return []user{
-		{"door", rate(o.Door), doorPort, o.Door, fmt.Sprintf(hammers, c.opts.Workers, in("bin", "nemesis"), host, doorPort, hammerEnv, fmt.Sprint(c.opts.Hammers), c.opts.CPUs/2+1)},
-		{"ask", rate(o.Ask), askPort, o.Ask, fmt.Sprintf(askers, c.opts.Workers, in("bin", "nemesis"), askEnv, c.opts.Hammers, host, askPort)},
+	task := nodePath("bin", "task")
+	return []limitUser{
+		{"door", rate(o.Door), doorPort, o.Door, fmt.Sprintf(hammers, c.opts.Workers, nodePath("bin", "nemesis"), host, doorPort, hammerEnv, fmt.Sprint(c.opts.Hammers), c.opts.CPUs/2+1)},
+		{"ask", rate(o.Ask), askPort, o.Ask, fmt.Sprintf(askers, c.opts.Workers, nodePath("bin", "nemesis"), askEnv, c.opts.Hammers, host, askPort)},
 		{"gate", rate(o.Gate), gatePort, o.Gate, fmt.Sprintf(tasks, "gate", task, host, gatePort, 5*c.opts.Workers)},
 		{"held", []string{"--concurrency", fmt.Sprint(o.Held)}, heldPort, Rate{Amount: o.Held}, fmt.Sprintf(tasks, "held", task, host, heldPort, 4*c.opts.Workers)},
 	}
@@ -70,7 +70,7 @@ func (c *cluster) limitUsers() []user {
 // RunLimits is Run for a cluster whose tasks use a server under limits. Whatever the
 // nemesis does, it must never see more than they say, and they are used when all is healed.
 func RunLimits(ctx context.Context, o Options) (*Result, error) {
-	o.fill()
+	o.setDefaults()
 	c, err := boot(ctx, o)
 	if err != nil {
 		return nil, err
@@ -79,30 +79,30 @@ func RunLimits(ctx context.Context, o Options) (*Result, error) {
 	if err := c.bootSink(ctx); err != nil {
 		return nil, err
 	}
-	users := c.limitUsers()
+	users := limitUsers(c)
 	for _, u := range users {
-		if err := c.begin(ctx, u); err != nil {
+		if err := startLimitJob(ctx, c, u); err != nil {
 			return nil, err
 		}
 	}
 	// Two coordinators do not vote yet, which keeps nobody from work.
-	before, err := c.used(ctx, users, true)
+	before, err := awaitLimitsUsed(ctx, c, users, true)
 	if err != nil {
 		return nil, err
 	}
 	o.Logf("all limits are used")
 	r, begin := newResult(o), time.Now()
-	if err := c.suffer(ctx, r); err != nil {
+	if err := injectFaults(ctx, c, r); err != nil {
 		return nil, err
 	}
 	healed := time.Now()
-	if _, err := c.used(ctx, users, o.Limits.Regained); err != nil {
+	if _, err := awaitLimitsUsed(ctx, c, users, o.Limits.Regained); err != nil {
 		c.problem("after all was healed: %v", err)
 	}
-	r.Settled, r.Load = Milliseconds(time.Since(healed)), load5()
+	r.Settled, r.Load = Milliseconds(time.Since(healed)), loadAverage5()
 	o.Logf("all limits are used %v after the last fault", time.Since(healed).Round(time.Millisecond))
 	for i, u := range users {
-		use, err := c.use(u, before[i], time.Since(begin))
+		use, err := measureLimit(c, u, before[i], time.Since(begin))
 		if err != nil {
 			return nil, err
 		}
@@ -113,18 +113,18 @@ func RunLimits(ctx context.Context, o Options) (*Result, error) {
 	return r, nil
 }
 
-// used waits until each rate is used once more, and with all until all places are taken at
+// awaitLimitsUsed waits until each rate is used once more, and with all until all places are taken at
 // once, so that none is lost. It returns how often each was used by then.
-func (c *cluster) used(ctx context.Context, users []user, all bool) ([]int, error) {
+func awaitLimitsUsed(ctx context.Context, c *cluster, users []limitUser, all bool) ([]int, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, c.opts.Settle, errors.New("it is not used"))
 	defer cancel()
 	uses := make([]int, len(users))
 	for i, u := range users {
-		first, err := c.arrived(u.port, 0)
+		first, err := c.queryArrivals(u.port, 0)
 		now := first
 		for err == nil && !u.usedSince(first, now, all) {
 			if err = clock.Sleep(ctx, 20*time.Millisecond); err == nil {
-				now, err = c.arrived(u.port, 0)
+				now, err = c.queryArrivals(u.port, 0)
 			}
 		}
 		if err != nil {
@@ -135,7 +135,7 @@ func (c *cluster) used(ctx context.Context, users []user, all bool) ([]int, erro
 	return uses, nil
 }
 
-func (u user) usedSince(first, now Arrived, all bool) bool {
+func (u limitUser) usedSince(first, now Arrived, all bool) bool {
 	switch {
 	case u.rate.Window == 0:
 		return now.Held >= u.rate.Amount || !all
@@ -145,9 +145,9 @@ func (u user) usedSince(first, now Arrived, all bool) bool {
 	return now.Uses > first.Uses
 }
 
-// use asks the sink what has become of a limit since there were so many uses.
-func (c *cluster) use(u user, before int, took time.Duration) (Use, error) {
-	got, err := c.arrived(u.port, u.rate.Window)
+// measureLimit asks the sink what has become of a limit since there were so many uses.
+func measureLimit(c *cluster, u limitUser, before int, took time.Duration) (Use, error) {
+	got, err := c.queryArrivals(u.port, u.rate.Window)
 	if err != nil {
 		return Use{}, err
 	}
@@ -157,7 +157,7 @@ func (c *cluster) use(u user, before int, took time.Duration) (Use, error) {
 		use.Most = got.Peak
 	case u.rate.Burst == 0:
 		use.Used = float64(got.Uses-before) / float64(u.rate.Amount) / (took.Seconds() / use.Window)
-		second, err := c.arrived(u.port, time.Second)
+		second, err := c.queryArrivals(u.port, time.Second)
 		if err != nil {
 			return Use{}, err
 		}
@@ -176,15 +176,15 @@ func (c *cluster) use(u user, before int, took time.Duration) (Use, error) {
 	return use, nil
 }
 
-// begin makes a limit and submits the job that uses it.
-func (c *cluster) begin(ctx context.Context, u user) error {
+// startLimitJob makes a limit and submits the job that uses it.
+func startLimitJob(ctx context.Context, c *cluster, u limitUser) error {
 	if _, err := c.machines["c1"].run(ctx, append([]string{"limit", "create", u.limit}, u.create...)...); err != nil {
 		return err
 	}
-	if err := os.WriteFile(c.host("config", u.limit+".yaml"), []byte(u.job), 0o644); err != nil {
+	if err := os.WriteFile(c.hostPath("config", u.limit+".yaml"), []byte(u.job), 0o644); err != nil {
 		return err
 	}
-	id, err := c.machines[c.users[0]].run(ctx, "submit", in("config", u.limit+".yaml"), "-o", "name")
+	id, err := c.machines[c.users[0]].run(ctx, "submit", nodePath("config", u.limit+".yaml"), "-o", "name")
 	c.opts.Logf("limit %s, %s: job %s", u.limit, strings.Join(u.create, " "), strings.TrimSpace(id))
 	return err
 }

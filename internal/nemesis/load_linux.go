@@ -50,7 +50,7 @@ type load struct {
 	keys   int
 	taken  int
 	begin  time.Time
-	known  []*known
+	known  []*knownJob
 	errs   map[string]int
 	failed error
 
@@ -58,8 +58,8 @@ type load struct {
 	wg   sync.WaitGroup
 }
 
-// known is a job that this process has submitted, or tried to.
-type known struct {
+// knownJob is a job that this process has submitted, or tried to.
+type knownJob struct {
 	key, kind string
 	size      uint64
 	seed      uint64
@@ -83,8 +83,8 @@ func newLoad(cfg loadConfig) (*load, error) {
 	return l, nil
 }
 
-// all connects to all coordinators, in this order, as an ordinary client does.
-func (l *load) all(ctx context.Context, order []int) (*client.Client, error) {
+// dialAll connects to all coordinators, in this order, as an ordinary client does.
+func (l *load) dialAll(ctx context.Context, order []int) (*client.Client, error) {
 	list := make([]string, len(order))
 	for i, at := range order {
 		list[i] = l.cfg.Endpoints[at]
@@ -135,8 +135,8 @@ func (l *load) call(e Event, do func(*Event) error) error {
 // that are wanted, all of which must end.
 const spare = "spare"
 
-// take gives out as many tasks as are due by now.
-func (l *load) take(rng *rand.Rand) (*known, bool) {
+// nextJob gives out as many tasks as are due by now.
+func (l *load) nextJob(rng *rand.Rand) (*knownJob, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	share := min(1, float64(time.Since(l.begin))/(0.9*float64(l.cfg.Duration)))
@@ -160,16 +160,16 @@ func (l *load) take(rng *rand.Rand) (*known, bool) {
 }
 
 // newJob names a job. The caller holds mu.
-func (l *load) newJob(kind string, size uint64, rng *rand.Rand) *known {
+func (l *load) newJob(kind string, size uint64, rng *rand.Rand) *knownJob {
 	l.keys++
-	k := &known{key: fmt.Sprintf("%s-%d", l.cfg.Name, l.keys), kind: kind, size: size, seed: rng.Uint64()}
+	k := &knownJob{key: fmt.Sprintf("%s-%d", l.cfg.Name, l.keys), kind: kind, size: size, seed: rng.Uint64()}
 	l.known = append(l.known, k)
 	return k
 }
 
-func (l *load) spec(k *known) *volleyv1.JobSpec {
+func (l *load) spec(k *knownJob) *volleyv1.JobSpec {
 	s := &volleyv1.JobSpec{
-		Name: k.key, Command: []string{in("bin", "task"), l.cfg.Exec, k.kind, fmt.Sprint(k.seed)},
+		Name: k.key, Command: []string{nodePath("bin", "task"), l.cfg.Exec, k.kind, fmt.Sprint(k.seed)},
 		Resources: &volleyv1.Resources{CpuMilli: 1000},
 		Space:     &volleyv1.Space{Kind: &volleyv1.Space_Array{Array: k.size}},
 	}
@@ -180,7 +180,7 @@ func (l *load) spec(k *known) *volleyv1.JobSpec {
 }
 
 // submit submits a job, perhaps once more.
-func (l *load) submit(ctx context.Context, c *client.Client, who int, k *known) error {
+func (l *load) submit(ctx context.Context, c *client.Client, who int, k *knownJob) error {
 	return l.call(Event{Client: who, What: "submit", Key: k.key, Size: k.size, Kind: k.kind}, func(e *Event) error {
 		r, err := c.Submit(ctx, client.Submission{Spec: l.spec(k), Key: k.key})
 		if err != nil {
@@ -207,7 +207,7 @@ func ended(j *volleyv1.Job) bool {
 	return s == volleyv1.JobState_JOB_STATE_SUCCEEDED || s == volleyv1.JobState_JOB_STATE_FAILED
 }
 
-func (l *load) get(ctx context.Context, c *client.Client, who int, k *known, job string) error {
+func (l *load) get(ctx context.Context, c *client.Client, who int, k *knownJob, job string) error {
 	return l.call(Event{Client: who, What: "get", Key: k.key}, func(e *Event) error {
 		jobs, err := c.Describe(ctx, false, job)
 		switch {
@@ -222,7 +222,7 @@ func (l *load) get(ctx context.Context, c *client.Client, who int, k *known, job
 	})
 }
 
-func (l *load) cancel(ctx context.Context, c *client.Client, who int, k *known, job string) error {
+func (l *load) cancel(ctx context.Context, c *client.Client, who int, k *knownJob, job string) error {
 	return l.call(Event{Client: who, What: "cancel", Key: k.key}, func(*Event) error { return c.Cancel(ctx, job, "nemesis") })
 }
 
@@ -266,7 +266,7 @@ func (l *load) run(who int) error {
 		if who%2 == 0 {
 			var err error
 			if ordinary == nil {
-				ordinary, err = l.all(ctx, rng.Perm(len(l.conns)))
+				ordinary, err = l.dialAll(ctx, rng.Perm(len(l.conns)))
 			}
 			if err != nil {
 				cancel()
@@ -277,11 +277,11 @@ func (l *load) run(who int) error {
 			}
 			c = ordinary
 		}
-		job, due := l.take(rng)
+		job, due := l.nextJob(rng)
 		if due {
 			_ = l.submit(ctx, c, who, job)
 		} else if !stopped {
-			l.other(ctx, c, who, rng)
+			l.randomCall(ctx, c, who, rng)
 		}
 		cancel()
 		if stopped && !due && l.submitted() {
@@ -296,10 +296,10 @@ func (l *load) submitted() bool {
 	return l.taken >= l.cfg.Tasks
 }
 
-// other is any call but the submit of a new job.
-func (l *load) other(ctx context.Context, c *client.Client, who int, rng *rand.Rand) {
+// randomCall is any call but the submit of a new job.
+func (l *load) randomCall(ctx context.Context, c *client.Client, who int, rng *rand.Rand) {
 	l.mu.Lock()
-	var k *known
+	var k *knownJob
 	var job string
 	if len(l.known) > 0 {
 		// Mostly one of the last, of which something is going on.
@@ -343,7 +343,7 @@ func (l *load) end() (map[string]int, error) {
 	l.wg.Wait()
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
-	c, err := l.all(ctx, []int{0, 1, 2})
+	c, err := l.dialAll(ctx, []int{0, 1, 2})
 	if err != nil {
 		return nil, err
 	}

@@ -72,7 +72,7 @@ type Result struct {
 	Settled  Milliseconds              `json:"settled_after_ms"`
 	Packets  Packets                   `json:"packets"`
 	Limits   []Use                     `json:"limits,omitempty"`
-	Failover []Failed                  `json:"failovers"`
+	Failover []FailoverRecord          `json:"failovers"`
 	// Until some coordinator serves, until an ordinary client is served, and what
 	// all acknowledged submits took.
 	Serving  Spread `json:"serving_again"`
@@ -116,8 +116,8 @@ func (u Use) String() string {
 	return s
 }
 
-// Failed is one failover.
-type Failed struct {
+// FailoverRecord is one failover.
+type FailoverRecord struct {
 	Fault   Fault        `json:"fault"`
 	Leader  string       `json:"leader"`
 	Cluster Milliseconds `json:"serving_again_ms"`
@@ -133,7 +133,7 @@ func (r *Result) addFailovers(list []*Failover) {
 		if f.Client > 0 {
 			clients = append(clients, f.Client)
 		}
-		r.Failover = append(r.Failover, Failed{f.Fault, f.Leader, Milliseconds(f.Cluster), Milliseconds(f.Client)})
+		r.Failover = append(r.Failover, FailoverRecord{f.Fault, f.Leader, Milliseconds(f.Cluster), Milliseconds(f.Client)})
 	}
 	r.Serving, r.Clients = spread(serving), spread(clients)
 }

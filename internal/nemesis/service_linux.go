@@ -8,10 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"net/rpc"
 	"os"
-	"path/filepath"
 	"strconv"
 	"sync"
 	"time"
@@ -38,10 +36,10 @@ func Main() {
 	case n != "":
 		var tasks int
 		if tasks, err = strconv.Atoi(n); err == nil {
-			hammer(tasks)
+			runRequestTask(tasks)
 		}
 	case asks != "":
-		err = ask(asks)
+		err = runPermitTask(asks)
 	default:
 		return
 	}
@@ -67,52 +65,6 @@ func serveLoad(text string) error {
 
 // loadProcess is the other side of serveLoad.
 type loadProcess struct{ rpc *rpc.Client }
-
-func (c *cluster) startLoad(ctx context.Context, name string) (*loadProcess, error) {
-	cfg := loadConfig{
-		Name: name, Identity: in("config", name, "volley", "contexts", "nemesis"),
-		Seed: c.opts.Seed ^ uint64(name[1]), Clients: c.opts.Clients,
-		Tasks: c.opts.Tasks / len(c.users), Duration: c.opts.Duration,
-		Socket: in("ctl", name), Events: in("events", name), Exec: in("exec"),
-	}
-	for _, n := range c.coordinators {
-		cfg.Endpoints = append(cfg.Endpoints, c.endpoints(n))
-	}
-	text, err := json.Marshal(cfg)
-	if err != nil {
-		return nil, err
-	}
-	return c.machines[name].serve(ctx, name, loadEnv+"="+string(text))
-}
-
-// serve starts this program on the machine, as what the variable says, and connects to
-// its socket.
-func (m *machine) serve(ctx context.Context, name, env string) (*loadProcess, error) {
-	c := m.c
-	pid, err := m.Start(netns.Proc{Args: []string{"/proc/self/exe"}, Env: append(m.env(), env), Log: in("log", name)})
-	if err != nil {
-		return nil, err
-	}
-	died := make(chan struct{})
-	go func() {
-		_, _ = m.Wait(pid)
-		close(died)
-	}()
-	for {
-		conn, err := net.Dial("unix", c.host("ctl", name))
-		if err == nil {
-			return &loadProcess{rpc.NewClient(conn)}, nil
-		}
-		select {
-		case <-died:
-			return nil, fmt.Errorf("this program has ended on %s: %s", name, c.tail(name))
-		default:
-		}
-		if err := clock.Sleep(ctx, 20*time.Millisecond); err != nil {
-			return nil, err
-		}
-	}
-}
 
 func (p *loadProcess) close() { _ = p.rpc.Close() }
 
@@ -206,9 +158,9 @@ func (s *loadService) Probe(a ProbeArgs, r *Probed) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
 	if !a.Each {
-		c, err := l.all(ctx, []int{0, 1, 2})
+		c, err := l.dialAll(ctx, []int{0, 1, 2})
 		for err != nil && client.Kind(err) == client.Unreachable && ctx.Err() == nil {
-			c, err = l.all(ctx, []int{0, 1, 2})
+			c, err = l.dialAll(ctx, []int{0, 1, 2})
 		}
 		if err != nil {
 			return err
@@ -257,7 +209,7 @@ func (s *loadService) Probe(a ProbeArgs, r *Probed) error {
 func (s *loadService) Settle(timeout time.Duration, f *Final) error {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	c, err := s.l.all(ctx, []int{0, 1, 2})
+	c, err := s.l.dialAll(ctx, []int{0, 1, 2})
 	if err != nil {
 		return err
 	}
@@ -310,20 +262,4 @@ func (s *loadService) Settle(timeout time.Duration, f *Final) error {
 		}
 	}
 	return nil
-}
-
-// execs reads what the tasks have noted.
-func (c *cluster) execs() (all []Execution, err error) {
-	for _, w := range c.workers {
-		b, err := os.ReadFile(c.host("exec", w+".log"))
-		if err != nil {
-			return nil, err
-		}
-		list, err := ParseExecutions(w, string(b))
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", filepath.Join("exec", w+".log"), err)
-		}
-		all = append(all, list...)
-	}
-	return all, nil
 }

@@ -3,20 +3,23 @@
 package nemesis
 
 import (
-	"context"
+	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
-	"net/netip"
 	"net/rpc"
 	"os"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/volley-batch/volley/internal/arrivals"
-	"github.com/volley-batch/volley/internal/netns"
 )
 
 const (
@@ -132,25 +135,8 @@ func serveRPC(socket, name string, service any) error {
 	return nil
 }
 
-// bootSink starts the other side of the limits, on a machine of its own.
-func (c *cluster) bootSink(ctx context.Context) error {
-	n, err := netns.Start(c.net, netns.Config{Name: "sink", Addr: netip.MustParseAddr(addr("s1")), Binds: []netns.Bind{{From: c.opts.Dir, To: inside}}})
-	if err != nil {
-		return err
-	}
-	m := &machine{Node: n, c: c}
-	c.machines["s1"] = m
-	c.sink, err = m.serve(ctx, "s1", sinkEnv+"="+in("ctl", "s1"))
-	return err
-}
-
-// arrived asks the sink.
-func (c *cluster) arrived(port int, window time.Duration) (r Arrived, err error) {
-	return r, c.sink.rpc.Call("Sink.Arrived", ArrivedArgs{port, window}, &r)
-}
-
-// hammer is a task that sends requests as fast as it may, through its worker.
-func hammer(n int) {
+// runRequestTask is a task that sends requests as fast as it may, through its worker.
+func runRequestTask(n int) {
 	url := os.Getenv("VOLLEY_LIMIT_URL_DOOR") + "/"
 	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: n}}
 	for range n {
@@ -167,4 +153,58 @@ func hammer(n int) {
 		}()
 	}
 	select {}
+}
+
+// serveAsked notes uses of permits that tasks have asked for, and which of them were late.
+func (s *sinkService) serveAsked(from io.Reader) {
+	for b := make([]byte, 16); ; {
+		n, err := from.Read(b)
+		if err != nil {
+			return
+		}
+		if n == 1 {
+			s.asked.Add()
+			continue
+		}
+		s.mu.Lock()
+		s.late = append(s.late, Late{
+			At: s.asked.Age(), Good: time.Duration(binary.LittleEndian.Uint64(b)), After: time.Duration(binary.LittleEndian.Uint64(b[8:])),
+		})
+		s.mu.Unlock()
+	}
+}
+
+// listenDatagrams holds those of a second in which this process does not run.
+func listenDatagrams(port int) (*net.UDPConn, error) {
+	conn, err := net.ListenUDP("udp4", &net.UDPAddr{Port: port})
+	if err != nil {
+		return nil, err
+	}
+	raw, err := conn.SyscallConn()
+	if err != nil {
+		return nil, err
+	}
+	var refused error
+	err = raw.Control(func(fd uintptr) {
+		refused = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, 8<<20)
+	})
+	return conn, errors.Join(err, refused)
+}
+
+// dropped is how many datagrams found no room at the sockets of this machine.
+func dropped() (n int, err error) {
+	b, err := os.ReadFile("/proc/self/net/udp")
+	if err != nil {
+		return 0, err
+	}
+	for line := range strings.Lines(string(b)) {
+		if f := strings.Fields(line); f[0] != "sl" {
+			one, err := strconv.Atoi(f[len(f)-1])
+			if err != nil {
+				return 0, err
+			}
+			n += one
+		}
+	}
+	return n, nil
 }

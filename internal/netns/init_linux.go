@@ -77,18 +77,18 @@ func serveNode(text string) error {
 	// Serve until the parent is gone. Then this process exits, and the kernel kills the rest of the
 	// node. ServeConn itself would not return while a Wait call is pending.
 	gone := make(chan struct{})
-	go server.ServeConn(&watched{unixConn, gone})
+	go server.ServeConn(&eofNotifyConn{unixConn, gone})
 	<-gone
 	return nil
 }
 
-// watched is a connection that closes gone at its first read error.
-type watched struct {
+// eofNotifyConn is a connection that closes gone at its first read error.
+type eofNotifyConn struct {
 	net.Conn
 	gone chan struct{}
 }
 
-func (w *watched) Read(b []byte) (int, error) {
+func (w *eofNotifyConn) Read(b []byte) (int, error) {
 	n, err := w.Conn.Read(b)
 	if err != nil {
 		close(w.gone) // its reader gives up at the first error

@@ -88,7 +88,7 @@ func Start(s *Switch, c Config) (_ *Node, err error) {
 	n.cmd.Env = append(os.Environ(), initEnv+"="+string(text))
 	n.cmd.ExtraFiles = []*os.File{theirs}
 	n.cmd.Stderr = os.Stderr
-	n.cmd.SysProcAttr = isolated()
+	n.cmd.SysProcAttr = namespaceAttr()
 	err = n.cmd.Start()
 	_ = theirs.Close()
 	if err != nil {
@@ -104,7 +104,7 @@ func Start(s *Switch, c Config) (_ *Node, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("node %s: %w", c.Name, err)
 	}
-	if n.port, err = receive(conn.(*net.UnixConn)); err == nil {
+	if n.port, err = receiveDevice(conn.(*net.UnixConn)); err == nil {
 		err = s.attach(c.Addr, n.port)
 	}
 	if err != nil {
@@ -115,8 +115,8 @@ func Start(s *Switch, c Config) (_ *Node, err error) {
 	return n, nil
 }
 
-// isolated is a process in namespaces of its own.
-func isolated() *syscall.SysProcAttr {
+// namespaceAttr is a process in namespaces of its own.
+func namespaceAttr() *syscall.SysProcAttr {
 	a := &syscall.SysProcAttr{
 		Cloneflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS | syscall.CLONE_NEWPID | syscall.CLONE_NEWUTS,
 		Setsid:     true,
@@ -129,8 +129,8 @@ func isolated() *syscall.SysProcAttr {
 	return a
 }
 
-// receive takes the descriptor of the node's network device.
-func receive(c *net.UnixConn) (*os.File, error) {
+// receiveDevice takes the descriptor of the node's network device.
+func receiveDevice(c *net.UnixConn) (*os.File, error) {
 	text, rights := make([]byte, 4096), make([]byte, unix.CmsgSpace(4))
 	n, m, _, _, err := c.ReadMsgUnix(text, rights)
 	switch {

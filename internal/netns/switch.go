@@ -41,7 +41,7 @@ type Switch struct {
 	ports   map[netip.Addr]io.Writer
 	links   map[direction]Link
 	rng     *rand.Rand
-	waiting delayed
+	waiting packetHeap
 	seq     uint64
 	traffic Traffic
 	closed  bool
@@ -177,7 +177,7 @@ func (s *Switch) forward(packet []byte) {
 	if wait > 0 {
 		for range copies {
 			s.seq++
-			heap.Push(&s.waiting, parcel{due: time.Now().Add(wait), seq: s.seq, way: d, packet: append([]byte(nil), packet...)})
+			heap.Push(&s.waiting, delayedPacket{due: time.Now().Add(wait), seq: s.seq, way: d, packet: append([]byte(nil), packet...)})
 		}
 		s.mu.Unlock()
 		select {
@@ -222,7 +222,7 @@ func (s *Switch) next() (io.Writer, []byte, time.Duration) {
 		if wait := time.Until(s.waiting[0].due); wait > 0 {
 			return nil, nil, wait
 		}
-		p := heap.Pop(&s.waiting).(parcel)
+		p := heap.Pop(&s.waiting).(delayedPacket)
 		port := s.ports[p.way.to]
 		if port == nil {
 			continue
@@ -236,30 +236,30 @@ func (s *Switch) next() (io.Writer, []byte, time.Duration) {
 	return nil, nil, time.Hour
 }
 
-// parcel is a delayed packet.
-type parcel struct {
+// delayedPacket is a delayed packet.
+type delayedPacket struct {
 	due    time.Time
 	seq    uint64
 	way    direction
 	packet []byte
 }
 
-// delayed is a heap of parcels by time, then by arrival.
-type delayed []parcel
+// packetHeap is a heap of parcels by time, then by arrival.
+type packetHeap []delayedPacket
 
-func (d delayed) Len() int { return len(d) }
-func (d delayed) Less(i, j int) bool {
+func (d packetHeap) Len() int { return len(d) }
+func (d packetHeap) Less(i, j int) bool {
 	if !d[i].due.Equal(d[j].due) {
 		return d[i].due.Before(d[j].due)
 	}
 	return d[i].seq < d[j].seq
 }
-func (d delayed) Swap(i, j int) { d[i], d[j] = d[j], d[i] }
-func (d *delayed) Push(x any)   { *d = append(*d, x.(parcel)) }
-func (d *delayed) Pop() any {
+func (d packetHeap) Swap(i, j int) { d[i], d[j] = d[j], d[i] }
+func (d *packetHeap) Push(x any)   { *d = append(*d, x.(delayedPacket)) }
+func (d *packetHeap) Pop() any {
 	old := *d
 	last := old[len(old)-1]
-	old[len(old)-1] = parcel{}
+	old[len(old)-1] = delayedPacket{}
 	*d = old[:len(old)-1]
 	return last
 }

@@ -25,7 +25,7 @@ func CheckKey(key string) error {
 	if len(key) > maxKey {
 		return fmt.Errorf("the key of an object has %d bytes, more than %d: %.40q…", len(key), maxKey, key)
 	}
-	if i := strings.IndexFunc(key, func(r rune) bool { return !allowed(r) }); i >= 0 {
+	if i := strings.IndexFunc(key, func(r rune) bool { return !isKeyChar(r) }); i >= 0 {
 		return fmt.Errorf("key %q has a character other than letters, digits and -_.=/ at byte %d", key, i)
 	}
 	for element := range strings.SplitSeq(key, "/") {
@@ -39,7 +39,7 @@ func CheckKey(key string) error {
 	return nil
 }
 
-func allowed(r rune) bool {
+func isKeyChar(r rune) bool {
 	return 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' || strings.ContainsRune("-_.=/", r)
 }
 
@@ -51,14 +51,6 @@ func CheckPrefix(prefix string) error {
 		return nil
 	}
 	return fmt.Errorf("no key begins with %.40q: %w", prefix, err)
-}
-
-// Check rejects a contradictory condition.
-func (c Condition) Check() error {
-	if c.Absent && c.Tag != "" {
-		return errors.New("a condition demands both that there is no object and that it has a tag")
-	}
-	return nil
 }
 
 // CheckRange validates the arguments of a Get.

@@ -90,3 +90,11 @@ func Refusal(err error) error {
 	}
 	return nil
 }
+
+// Check rejects a contradictory condition.
+func (c Condition) Check() error {
+	if c.Absent && c.Tag != "" {
+		return errors.New("a condition demands both that there is no object and that it has a tag")
+	}
+	return nil
+}

@@ -22,7 +22,7 @@ func Probe(ctx context.Context, s Store) (err error) {
 	key := probePrefix + rand.Text()
 	if _, err := put(ctx, s, key, "one", Condition{Absent: true}); err != nil && !errors.Is(err, ErrCondition) {
 		// ErrCondition: nobody else knows the key, so the first answer was lost.
-		return fmt.Errorf("the store cannot be written to%s: %w", readable(ctx, s, key, err), err)
+		return fmt.Errorf("the store cannot be written to%s: %w", readOnlyHint(ctx, s, key, err), err)
 	}
 	defer func() {
 		// Also when the context has ended; a store bounds its own tries.
@@ -30,7 +30,7 @@ func Probe(ctx context.Context, s Store) (err error) {
 			err = fmt.Errorf("what was written cannot be deleted: %w", gone)
 		}
 	}()
-	if err := refuses(ctx, s, key, Condition{Absent: true}, "If-None-Match"); err != nil {
+	if err := checkConditionEnforced(ctx, s, key, Condition{Absent: true}, "If-None-Match"); err != nil {
 		return err
 	}
 	obj, err := put(ctx, s, key, "two", Condition{})
@@ -41,11 +41,11 @@ func Probe(ctx context.Context, s Store) (err error) {
 		return fmt.Errorf("replace an object under a condition: %w", err)
 	}
 	// The object has another tag by now.
-	return refuses(ctx, s, key, Condition{Tag: obj.Tag}, "If-Match")
+	return checkConditionEnforced(ctx, s, key, Condition{Tag: obj.Tag}, "If-Match")
 }
 
-// refuses checks that the store rejects a Put whose condition is false.
-func refuses(ctx context.Context, s Store, key string, cond Condition, header string) error {
+// checkConditionEnforced checks that the store rejects a Put whose condition is false.
+func checkConditionEnforced(ctx context.Context, s Store, key string, cond Condition, header string) error {
 	_, err := put(ctx, s, key, "four", cond)
 	switch {
 	case err == nil:
@@ -56,8 +56,8 @@ func refuses(ctx context.Context, s Store, key string, cond Condition, header st
 	return fmt.Errorf("write under a condition (%s): %w", header, err)
 }
 
-// readable returns a remark if the credentials are valid but read-only.
-func readable(ctx context.Context, s Store, key string, err error) string {
+// readOnlyHint returns a remark if the credentials are valid but read-only.
+func readOnlyHint(ctx context.Context, s Store, key string, err error) string {
 	if !errors.Is(err, ErrDenied) {
 		return ""
 	}

@@ -33,14 +33,6 @@ const (
 	UserTTL = 30 * 24 * time.Hour
 )
 
-// TTL is how long a certificate for the role lives.
-func (r Role) TTL() time.Duration {
-	if r.IsUser() {
-		return UserTTL
-	}
-	return MachineTTL
-}
-
 // Fingerprint is the SHA-256 of a certificate.
 type Fingerprint [sha256.Size]byte
 

@@ -10,45 +10,11 @@ import (
 	"math/big"
 	"net/url"
 	"regexp"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/volley-batch/volley/internal/text"
 )
-
-// Role determines permissions. The zero value has none.
-type Role string
-
-// The roles of users, each including the permissions of the one before, and of machines.
-const (
-	Viewer      Role = "viewer"
-	Submitter   Role = "submitter"
-	Operator    Role = "operator"
-	Admin       Role = "admin"
-	Worker      Role = "worker"
-	Coordinator Role = "coordinator"
-)
-
-// Roles lists all roles: those of users by rank, then those of machines.
-func Roles() []Role { return []Role{Viewer, Submitter, Operator, Admin, Worker, Coordinator} }
-
-// ParseRole finds a role by its name.
-func ParseRole(text string) (Role, error) {
-	if r := Role(text); slices.Contains(Roles(), r) {
-		return r, nil
-	}
-	return "", fmt.Errorf("role %q: want viewer, submitter, operator, admin, worker or coordinator", truncate(text))
-}
-
-// Rank orders the roles of users from 1. It is 0 for machines and for no role.
-func (r Role) Rank() int {
-	people := []Role{Viewer, Submitter, Operator, Admin}
-	return slices.Index(people, r) + 1
-}
-
-// IsUser reports whether the role is for people and their programs rather than machines.
-func (r Role) IsUser() bool { return r.Rank() > 0 }
 
 // Backdate is how long before it is issued a certificate becomes valid, so that a machine
 // whose clock is an hour late, as with a wrong time zone, can still connect. That is safe

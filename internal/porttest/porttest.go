@@ -31,7 +31,7 @@ var pool struct {
 // Addr returns an address, 127.0.0.1:PORT, on which nobody listens but the test.
 func Addr(tb testing.TB) string {
 	tb.Helper()
-	port, err := take()
+	port, err := allocatePort()
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -55,12 +55,12 @@ func Listen(tb testing.TB) net.Listener {
 
 func addr(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 
-func take() (int, error) {
+func allocatePort() (int, error) {
 	pool.mu.Lock()
 	defer pool.mu.Unlock()
 	for {
 		if len(pool.free) <= spare {
-			if err := claim(); err != nil {
+			if err := claimBlock(); err != nil {
 				return 0, err
 			}
 		}
@@ -74,8 +74,8 @@ func take() (int, error) {
 	}
 }
 
-// claim takes one more block. Called under pool.mu.
-func claim() error {
+// claimBlock takes one more block. Called under pool.mu.
+func claimBlock() error {
 	var last error
 	at := rand.IntN(blocks) // most often the first that is tried is free
 	for i := range blocks {

@@ -25,7 +25,7 @@ func TestMain(m *testing.M) {
 func other() {
 	var all []string
 	for range 3 * blockSize {
-		port, err := take()
+		port, err := allocatePort()
 		if err != nil {
 			os.Exit(1)
 		}

@@ -27,7 +27,7 @@ func Read(r io.Reader) (string, error) {
 	}
 	cut := len(b) > MaxSize
 	text := string(b)
-	if order, ok := wide(b); ok {
+	if order, ok := detectUTF16(b); ok {
 		units := make([]uint16, 0, len(b)/2)
 		for i := 0; i+1 < len(b); i += 2 {
 			units = append(units, order.Uint16(b[i:]))
@@ -40,9 +40,9 @@ func Read(r io.Reader) (string, error) {
 	return text, nil
 }
 
-// wide reports whether text is UTF-16, by its mark or else by its first character, which is
+// detectUTF16 reports whether text is UTF-16, by its mark or else by its first character, which is
 // one of ASCII in any robots.txt.
-func wide(b []byte) (binary.ByteOrder, bool) {
+func detectUTF16(b []byte) (binary.ByteOrder, bool) {
 	switch {
 	case len(b) < 2:
 	case b[0] == 0xff && b[1] == 0xfe, b[0] != 0 && b[1] == 0:
@@ -91,7 +91,7 @@ func Parse(text string) *Rules {
 				r.groups = append(r.groups, group{})
 				g, open = &r.groups[len(r.groups)-1], true
 			}
-			g.agents = append(g.agents, token(value))
+			g.agents = append(g.agents, productToken(value))
 			continue
 		}
 		if g == nil {
@@ -106,7 +106,7 @@ func Parse(text string) *Rules {
 			if value[0] != '/' && value[0] != '*' {
 				value = "/" + value // what is meant
 			}
-			g.rules = append(g.rules, rule{key == "allow", normal(value)})
+			g.rules = append(g.rules, rule{key == "allow", normalizePath(value)})
 		case "crawl-delay":
 			open = false
 			if s, err := strconv.ParseFloat(value, 64); err == nil && s > 0 {
@@ -117,8 +117,8 @@ func Parse(text string) *Rules {
 	return r
 }
 
-// token is the name of a crawler without its version.
-func token(agent string) string {
+// productToken is the name of a crawler without its version.
+func productToken(agent string) string {
 	if i := strings.IndexAny(agent, "/ \t;,("); i > 0 {
 		agent = agent[:i]
 	}
@@ -137,12 +137,12 @@ type Verdict struct {
 // Check says whether the crawler may fetch a page. Agent is its name as in robots.txt,
 // what follows a '/' does not count; path is that of the URL, escaped, with its query.
 func (r *Rules) Check(agent, path string) Verdict {
-	name := token(agent)
+	name := productToken(agent)
 	if !slices.ContainsFunc(r.groups, func(g group) bool { return slices.Contains(g.agents, name) }) {
 		name = "*"
 	}
 	v := Verdict{Allowed: true}
-	path = normal(path)
+	path = normalizePath(path)
 	var best *rule
 	for i := range r.groups {
 		g := &r.groups[i]
@@ -188,16 +188,16 @@ func matches(pattern, path string) bool {
 	}
 }
 
-// normal canonicalizes percent-encoding: unreserved characters are decoded, and other escapes are
+// normalizePath canonicalizes percent-encoding: unreserved characters are decoded, and other escapes are
 // upper-cased.
-func normal(path string) string {
+func normalizePath(path string) string {
 	var b strings.Builder
 	for i := 0; i < len(path); i++ {
 		c := path[i]
 		if c == '%' && i+2 < len(path) {
 			if n, err := strconv.ParseUint(path[i+1:i+3], 16, 8); err == nil {
 				i += 2
-				if c = byte(n); plain(c) {
+				if c = byte(n); isUnreserved(c) {
 					b.WriteByte(c)
 				} else {
 					fmt.Fprintf(&b, "%%%02X", c)
@@ -214,7 +214,7 @@ func normal(path string) string {
 	return b.String()
 }
 
-// plain characters are the same with and without an escape.
-func plain(c byte) bool {
+// isUnreserved characters are the same with and without an escape.
+func isUnreserved(c byte) bool {
 	return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || strings.IndexByte("-._~", c) >= 0
 }

@@ -57,8 +57,8 @@ func FuzzParse(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text, path string) {
 		r := Parse(text)
 		r.Check("x", path)
-		if once := normal(path); normal(once) != once {
-			t.Errorf("%q becomes %q, and then %q", path, once, normal(once))
+		if once := normalizePath(path); normalizePath(once) != once {
+			t.Errorf("%q becomes %q, and then %q", path, once, normalizePath(once))
 		}
 		// What a rule says of everything holds for every path.
 		if v := Parse("User-agent: *\nDisallow: *\n"+strings.ReplaceAll(path, "\n", "")).Check("x", "/"+path); v.Allowed && v.Rule == "" {

@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	// every is how long a rendering is cached.
-	every = time.Second
+	// cacheTTL is how long a rendering is cached.
+	cacheTTL = time.Second
 	// maxConns bounds the connections.
 	maxConns = 16
 )
@@ -45,7 +45,7 @@ func New(log *slog.Logger, collectors ...prometheus.Collector) *Page {
 func (p *Page) Text() []byte {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.at.IsZero() && time.Since(p.at) < every {
+	if !p.at.IsZero() && time.Since(p.at) < cacheTTL {
 		return p.text
 	}
 	families, err := p.registry.Gather()
@@ -82,21 +82,21 @@ func Serve(ctx context.Context, l net.Listener, p *Page) error {
 	}
 	stop := context.AfterFunc(ctx, func() { _ = srv.Close() })
 	defer stop()
-	if err := srv.Serve(&fewConns{Listener: l, room: make(chan struct{}, maxConns), closed: make(chan struct{})}); !errors.Is(err, http.ErrServerClosed) {
+	if err := srv.Serve(&limitListener{Listener: l, room: make(chan struct{}, maxConns), closed: make(chan struct{})}); !errors.Is(err, http.ErrServerClosed) {
 		return err
 	}
 	return nil
 }
 
-// fewConns is a listener with a bound on its open connections.
-type fewConns struct {
+// limitListener is a listener with a bound on its open connections.
+type limitListener struct {
 	net.Listener
 	room   chan struct{}
 	once   sync.Once
 	closed chan struct{}
 }
 
-func (l *fewConns) Accept() (net.Conn, error) {
+func (l *limitListener) Accept() (net.Conn, error) {
 	select {
 	case l.room <- struct{}{}:
 	case <-l.closed:
@@ -110,7 +110,7 @@ func (l *fewConns) Accept() (net.Conn, error) {
 	return &countedConn{Conn: c, room: l.room}, nil
 }
 
-func (l *fewConns) Close() error {
+func (l *limitListener) Close() error {
 	l.once.Do(func() { close(l.closed) })
 	return l.Listener.Close()
 }

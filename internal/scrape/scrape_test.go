@@ -95,7 +95,7 @@ func TestOneRenderingASecond(t *testing.T) {
 	if again := p.Text(); n != 1 || &again[0] != &first[0] {
 		t.Errorf("rendered %v times", n)
 	}
-	p.at = time.Now().Add(-2 * every)
+	p.at = time.Now().Add(-2 * cacheTTL)
 	if next := p.Text(); n != 2 || string(next) == string(first) {
 		t.Errorf("an old rendering was given: %s", next)
 	}

@@ -46,10 +46,10 @@ func WithKey(key []byte) *Keeper {
 // InDir makes a keeper that has its key in a file of dir. The caller must ensure that no other process
 // uses dir.
 func InDir(dir string) *Keeper {
-	return &Keeper{load: func(create bool) ([]byte, error) { return keyOf(filepath.Join(dir, keyFile), create) }}
+	return &Keeper{load: func(create bool) ([]byte, error) { return loadKey(filepath.Join(dir, keyFile), create) }}
 }
 
-func keyOf(path string, create bool) ([]byte, error) {
+func loadKey(path string, create bool) ([]byte, error) {
 	key, err := os.ReadFile(path)
 	if !create || !errors.Is(err, fs.ErrNotExist) {
 		return key, err

@@ -30,9 +30,9 @@ func InvalidFields(m proto.Message) []string {
 	return fields
 }
 
-// mended returns a copy of the message with invalid strings repaired, and the names of their fields. If
+// repaired returns a copy of the message with invalid strings repaired, and the names of their fields. If
 // all are valid it returns the message itself and no names.
-func mended(m proto.Message) (proto.Message, []string) {
+func repaired(m proto.Message) (proto.Message, []string) {
 	fields := InvalidFields(m)
 	if len(fields) == 0 {
 		return m, nil
@@ -104,8 +104,8 @@ func walkMap(d protoreflect.FieldDescriptor, entries protoreflect.Map, one func(
 
 // Guard repairs messages, and logs each affected field once.
 type Guard struct {
-	log  *slog.Logger
-	told sync.Map // set of field names
+	log    *slog.Logger
+	logged sync.Map // set of field names
 }
 
 // NewGuard returns a guard that logs to log.
@@ -117,18 +117,18 @@ func (g *Guard) Append(b []byte, m proto.Message) ([]byte, error) {
 	if err == nil {
 		return out, nil
 	}
-	fixed, fields := mended(m)
+	fixed, fields := repaired(m)
 	if len(fields) == 0 {
 		return b, err
 	}
-	g.tell(m, fields)
+	g.logOnce(m, fields)
 	return proto.MarshalOptions{}.MarshalAppend(b, fixed)
 }
 
-func (g *Guard) tell(m proto.Message, fields []string) {
+func (g *Guard) logOnce(m proto.Message, fields []string) {
 	for _, f := range fields {
 		name := string(m.ProtoReflect().Descriptor().Name()) + "." + f
-		if _, known := g.told.LoadOrStore(name, nil); !known {
+		if _, known := g.logged.LoadOrStore(name, nil); !known {
 			g.log.Error("a message contained invalid UTF-8, which was replaced; this is a bug in Volley, please report it", "field", name)
 		}
 	}
@@ -154,10 +154,10 @@ func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 	if !ok {
 		return nil, err
 	}
-	fixed, fields := mended(m)
+	fixed, fields := repaired(m)
 	if len(fields) == 0 {
 		return nil, err
 	}
-	c.guard.tell(m, fields)
+	c.guard.logOnce(m, fields)
 	return c.CodecV2.Marshal(fixed)
 }

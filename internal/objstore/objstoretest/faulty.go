@@ -3,12 +3,15 @@
 package objstoretest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"iter"
 	"math/rand/v2"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -66,11 +69,11 @@ func NewFaulty(s objstore.Store, seed uint64, faults Faults) *Faulty {
 	}
 }
 
-// fate holds the faults drawn for one call.
-type fate struct{ before, after, refused, broken, cut, lagging bool }
+// callFaults holds the faults drawn for one call.
+type callFaults struct{ before, after, refused, broken, cut, lagging bool }
 
-// begin decides about a call, and waits if it is a slow one.
-func (f *Faulty) begin(ctx context.Context, op, key string) (fate, error) {
+// drawFaults decides about a call, and waits if it is a slow one.
+func (f *Faulty) drawFaults(ctx context.Context, op, key string) (callFaults, error) {
 	name := op + " " + key
 	f.mu.Lock()
 	f.calls[name]++
@@ -79,7 +82,7 @@ func (f *Faulty) begin(ctx context.Context, op, key string) (fate, error) {
 	r := rand.New(rand.NewPCG(f.seed, xxhash.Sum64String(name)+n))
 	// Every fault draws a number, so that changing one rate does not affect the others.
 	is := func(share float64) bool { return r.Float64() < share }
-	out := fate{is(f.faults.Before), is(f.faults.After), is(f.faults.Refused), is(f.faults.Broken), is(f.faults.Cut), is(f.faults.Lagging)}
+	out := callFaults{is(f.faults.Before), is(f.faults.After), is(f.faults.Refused), is(f.faults.Broken), is(f.faults.Cut), is(f.faults.Lagging)}
 	if slow, part := is(f.faults.Slow), r.Float64(); slow {
 		timer := time.NewTimer(time.Duration(part * float64(f.faults.Delay)))
 		defer timer.Stop()
@@ -97,7 +100,7 @@ func (f *Faulty) begin(ctx context.Context, op, key string) (fate, error) {
 
 // Get implements objstore.Store.
 func (f *Faulty) Get(ctx context.Context, key string, offset, n int64) (io.ReadCloser, objstore.Object, error) {
-	now, err := f.begin(ctx, "get", key)
+	now, err := f.drawFaults(ctx, "get", key)
 	if err != nil {
 		return nil, objstore.Object{}, err
 	}
@@ -122,7 +125,7 @@ func (r failing) Read([]byte) (int, error) { return 0, r.err }
 
 // Put implements objstore.Store.
 func (f *Faulty) Put(ctx context.Context, key string, body io.ReadSeeker, cond objstore.Condition) (objstore.Object, error) {
-	now, err := f.begin(ctx, "put", key)
+	now, err := f.drawFaults(ctx, "put", key)
 	if err != nil {
 		return objstore.Object{}, err
 	}
@@ -150,7 +153,7 @@ func (f *Faulty) Delete(ctx context.Context, keys ...string) error {
 	if len(keys) == 0 {
 		return f.store.Delete(ctx)
 	}
-	now, fault := f.begin(ctx, "delete", keys[0])
+	now, fault := f.drawFaults(ctx, "delete", keys[0])
 	if fault != nil {
 		keys = keys[:len(keys)/2]
 		if !now.before {
@@ -178,12 +181,12 @@ func (f *Faulty) Delete(ctx context.Context, keys ...string) error {
 // List implements objstore.Store.
 func (f *Faulty) List(ctx context.Context, prefix string) iter.Seq2[objstore.Object, error] {
 	return func(yield func(objstore.Object, error) bool) {
-		now, err := f.begin(ctx, "list", prefix)
+		now, err := f.drawFaults(ctx, "list", prefix)
 		if err != nil {
 			yield(objstore.Object{}, err)
 			return
 		}
-		objects, err := f.collect(ctx, prefix, now.lagging)
+		objects, err := f.listAll(ctx, prefix, now.lagging)
 		if now.cut {
 			objects, err = objects[:len(objects)/2], fmt.Errorf("list %s: %w half-way", prefix, ErrInjected)
 		}
@@ -196,4 +199,31 @@ func (f *Faulty) List(ctx context.Context, prefix string) iter.Seq2[objstore.Obj
 			yield(objstore.Object{}, err)
 		}
 	}
+}
+
+// listAll returns a whole listing; if lagging, as it was when the previous one began.
+func (f *Faulty) listAll(ctx context.Context, prefix string, lagging bool) ([]objstore.Object, error) {
+	f.mu.Lock()
+	created, deleted := f.created, f.deleted
+	f.created, f.deleted = make(map[string]bool), make(map[string]objstore.Object)
+	f.mu.Unlock()
+
+	var objects []objstore.Object
+	for obj, err := range f.store.List(ctx, prefix) {
+		if err != nil {
+			return objects, err
+		}
+		if !lagging || !created[obj.Key] && deleted[obj.Key].Key == "" {
+			objects = append(objects, obj)
+		}
+	}
+	if lagging {
+		for key, obj := range deleted {
+			if strings.HasPrefix(key, prefix) {
+				objects = append(objects, obj)
+			}
+		}
+		slices.SortFunc(objects, func(a, b objstore.Object) int { return cmp.Compare(a.Key, b.Key) })
+	}
+	return objects, nil
 }

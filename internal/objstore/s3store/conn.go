@@ -19,21 +19,21 @@ const defaultStall = 20 * time.Second
 // more transfers at once would shake hands for each object.
 const idleConns = 64
 
-// conn times out when no bytes move in either direction. A timeout for the whole request would depend
+// stallConn times out when no bytes move in either direction. A timeout for the whole request would depend
 // on bandwidth, and the SDK's read timeout also runs during an upload and would abort long ones.
-type conn struct {
+type stallConn struct {
 	net.Conn
 	stall time.Duration
 }
 
-func (c conn) Read(p []byte) (int, error) {
+func (c stallConn) Read(p []byte) (int, error) {
 	if err := c.SetDeadline(time.Now().Add(c.stall)); err != nil {
 		return 0, err
 	}
 	return c.Conn.Read(p)
 }
 
-func (c conn) Write(p []byte) (int, error) {
+func (c stallConn) Write(p []byte) (int, error) {
 	if err := c.SetDeadline(time.Now().Add(c.stall)); err != nil {
 		return 0, err
 	}
@@ -53,7 +53,7 @@ func newHTTPClient(stall time.Duration) *awshttp.BuildableClient {
 			if err != nil {
 				return nil, err
 			}
-			return conn{c, stall}, nil
+			return stallConn{c, stall}, nil
 		}
 	})
 }

@@ -18,7 +18,7 @@ func TestConn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ours, theirs := net.Pipe()
 		defer theirs.Close()
-		c := conn{ours, time.Minute}
+		c := stallConn{ours, time.Minute}
 		defer c.Close()
 		begin := time.Now()
 		answer := make(chan error)

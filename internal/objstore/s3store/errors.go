@@ -4,10 +4,7 @@ package s3store
 
 import (
 	"errors"
-	"fmt"
 	"net/http"
-
-	"github.com/aws/smithy-go"
 
 	"github.com/volley-batch/volley/internal/objstore"
 )
@@ -50,38 +47,11 @@ var statuses = map[int]error{
 	http.StatusInsufficientStorage: objstore.ErrFull,
 }
 
-// status is that of the server's answer, zero when there was none.
-func status(err error) int {
+// httpStatus is that of the server's answer, zero when there was none.
+func httpStatus(err error) int {
 	var answer interface{ HTTPStatusCode() int }
 	if errors.As(err, &answer) {
 		return answer.HTTPStatusCode()
 	}
 	return 0
-}
-
-// fail wraps an error with the operation, the object and the kind of error.
-func (s *Store) fail(op, key string, err error) error {
-	where := fmt.Sprintf("%s s3://%s/%s%s", op, s.bucket, s.prefix, key)
-	var api smithy.APIError
-	if !errors.As(err, &api) {
-		return fmt.Errorf("%s: %w", where, err)
-	}
-	// The SDK's text names the call, the status, two ids and the code, in a line of 200
-	// characters. The code and the id are what somebody would look for.
-	text := api.ErrorCode()
-	if m := api.ErrorMessage(); m != "" && m != text {
-		text += ": " + m
-	}
-	var answer interface{ ServiceRequestID() string }
-	if errors.As(err, &answer) && answer.ServiceRequestID() != "" {
-		text += ", request " + answer.ServiceRequestID()
-	}
-	kind := kinds[api.ErrorCode()]
-	if kind == nil {
-		kind = statuses[status(err)]
-	}
-	if kind == nil {
-		return fmt.Errorf("%s: %s", where, text)
-	}
-	return fmt.Errorf("%s: %w (%s)", where, kind, text)
 }

@@ -3,6 +3,7 @@
 package s3store
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/base64"
@@ -13,6 +14,9 @@ import (
 	"hash/crc32"
 	"io"
 	"iter"
+	"net/http"
+	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -23,6 +27,8 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+	"github.com/aws/smithy-go"
 	"github.com/aws/smithy-go/middleware"
 
 	"github.com/volley-batch/volley/internal/objstore"
@@ -42,8 +48,8 @@ type Store struct {
 	prefix string // empty, or with a slash at its end
 	// tls: the connection protects the body, so its SHA-256 need not be signed.
 	tls bool
-	// single: the server does not delete several objects in one request.
-	single atomic.Bool
+	// noBatchDelete: the server does not delete several objects in one request.
+	noBatchDelete atomic.Bool
 }
 
 // Open finds credentials. It does not ask the server anything: see objstore.Probe.
@@ -105,12 +111,12 @@ func (s *Store) Put(ctx context.Context, key string, body io.ReadSeeker, cond ob
 	if err := errors.Join(objstore.CheckKey(key), cond.Check()); err != nil {
 		return objstore.Object{}, err
 	}
-	size, sum, err := measure(ctx, body)
+	size, sum, err := sizeAndChecksum(ctx, body)
 	if err != nil {
-		return objstore.Object{}, s.fail("put", key, err)
+		return objstore.Object{}, s.wrapError("put", key, err)
 	}
 	if size > maxPut {
-		return objstore.Object{}, s.fail("put", key, fmt.Errorf("%w: %d bytes are more than the 5 GiB of one request", objstore.ErrUnsupported, size))
+		return objstore.Object{}, s.wrapError("put", key, fmt.Errorf("%w: %d bytes are more than the 5 GiB of one request", objstore.ErrUnsupported, size))
 	}
 	in := &s3.PutObjectInput{
 		Bucket: &s.bucket, Key: aws.String(s.prefix + key), Body: body, ContentLength: &size, ChecksumCRC32C: &sum,
@@ -121,24 +127,24 @@ func (s *Store) Put(ctx context.Context, key string, body io.ReadSeeker, cond ob
 	if cond.Tag != "" {
 		in.IfMatch = &cond.Tag
 	}
-	sign := s.unsigned
+	sign := s.skipPayloadHash
 	if b, ok := body.(objstore.Digested); ok && !s.tls {
-		sign = signed(b.SHA256)
+		sign = withPayloadHash(b.SHA256)
 	}
 	out, err := s.client.PutObject(ctx, in, sign)
 	if err != nil {
-		err = s.fail("put", key, err)
+		err = s.wrapError("put", key, err)
 		if cond.Tag != "" && errors.Is(err, objstore.ErrNotFound) {
-			err = s.fail("put", key, fmt.Errorf("%w: it is gone", objstore.ErrCondition))
+			err = s.wrapError("put", key, fmt.Errorf("%w: it is gone", objstore.ErrCondition))
 		}
 		return objstore.Object{}, err
 	}
 	return objstore.Object{Key: key, Size: size, Tag: aws.ToString(out.ETag)}, nil
 }
 
-// measure computes a body's size and base64 CRC32C, and rewinds it. Otherwise the SDK would send the
+// sizeAndChecksum computes a body's size and base64 CRC32C, and rewinds it. Otherwise the SDK would send the
 // checksum as a trailer, in an encoding that some compatible servers do not support.
-func measure(ctx context.Context, body io.ReadSeeker) (int64, string, error) {
+func sizeAndChecksum(ctx context.Context, body io.ReadSeeker) (int64, string, error) {
 	if _, err := body.Seek(0, io.SeekStart); err != nil {
 		return 0, "", err
 	}
@@ -153,16 +159,16 @@ func measure(ctx context.Context, body io.ReadSeeker) (int64, string, error) {
 	return size, base64.StdEncoding.EncodeToString(binary.BigEndian.AppendUint32(nil, sum.Sum32())), ctx.Err()
 }
 
-// unsigned skips the SHA-256 of the body where TLS protects it; hashing is most of an upload's CPU
+// skipPayloadHash skips the SHA-256 of the body where TLS protects it; hashing is most of an upload's CPU
 // time.
-func (s *Store) unsigned(o *s3.Options) {
+func (s *Store) skipPayloadHash(o *s3.Options) {
 	if s.tls {
 		o.APIOptions = append(o.APIOptions, v4.SwapComputePayloadSHA256ForUnsignedPayloadMiddleware)
 	}
 }
 
-// signed gives the SDK a body's SHA-256, so that it does not compute it again.
-func signed(sum [sha256.Size]byte) func(*s3.Options) {
+// withPayloadHash gives the SDK a body's SHA-256, so that it does not compute it again.
+func withPayloadHash(sum [sha256.Size]byte) func(*s3.Options) {
 	known := middleware.InitializeMiddlewareFunc("KnownPayloadHash",
 		func(ctx context.Context, in middleware.InitializeInput, next middleware.InitializeHandler) (middleware.InitializeOutput, middleware.Metadata, error) {
 			return next.HandleInitialize(v4.SetPayloadHash(ctx, hex.EncodeToString(sum[:])), in)
@@ -185,7 +191,7 @@ func (s *Store) List(ctx context.Context, prefix string) iter.Seq2[objstore.Obje
 		for pages.HasMorePages() {
 			page, err := pages.NextPage(ctx)
 			if err != nil {
-				yield(objstore.Object{}, s.fail("list", prefix, err))
+				yield(objstore.Object{}, s.wrapError("list", prefix, err))
 				return
 			}
 			for _, o := range page.Contents {
@@ -199,4 +205,178 @@ func (s *Store) List(ctx context.Context, prefix string) iter.Seq2[objstore.Obje
 			}
 		}
 	}
+}
+
+// Get implements objstore.Store.
+func (s *Store) Get(ctx context.Context, key string, offset, n int64) (io.ReadCloser, objstore.Object, error) {
+	if err := objstore.CheckRange(key, offset); err != nil {
+		return nil, objstore.Object{}, err
+	}
+	if n == 0 {
+		return s.getEmptyRange(ctx, key)
+	}
+	out, size, err := s.getRange(ctx, key, offset, n, "")
+	if httpStatus(err) == http.StatusRequestedRangeNotSatisfiable {
+		return s.getEmptyRange(ctx, key) // the offset is at the end, or beyond it
+	}
+	if err != nil {
+		return nil, objstore.Object{}, s.wrapError("get", key, err)
+	}
+	obj := objstore.Object{Key: key, Size: size, Changed: aws.ToTime(out.LastModified)}
+	if offset == 0 && n < 0 {
+		obj.Tag = aws.ToString(out.ETag)
+	}
+	b := &body{ctx: ctx, store: s, key: key, tag: aws.ToString(out.ETag), src: out.Body, next: offset, resumesLeft: maxResumes}
+	b.end = offset + aws.ToInt64(out.ContentLength)
+	return b, obj, nil
+}
+
+// getEmptyRange serves a zero-length range, which S3 cannot express, with a HEAD request.
+func (s *Store) getEmptyRange(ctx context.Context, key string) (io.ReadCloser, objstore.Object, error) {
+	out, err := s.client.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &s.bucket, Key: aws.String(s.prefix + key)})
+	if err != nil {
+		return nil, objstore.Object{}, s.wrapError("get", key, err)
+	}
+	obj := objstore.Object{Key: key, Size: aws.ToInt64(out.ContentLength), Changed: aws.ToTime(out.LastModified)}
+	return io.NopCloser(bytes.NewReader(nil)), obj, nil
+}
+
+// getRange asks for a range, of the object with a tag if there is one, and checks that the
+// answer is that range. It returns the size of the whole object.
+func (s *Store) getRange(ctx context.Context, key string, offset, n int64, tag string) (*s3.GetObjectOutput, int64, error) {
+	in := &s3.GetObjectInput{Bucket: &s.bucket, Key: aws.String(s.prefix + key)}
+	if tag != "" {
+		in.IfMatch = &tag
+	}
+	switch {
+	case n > 0:
+		in.Range = aws.String(fmt.Sprintf("bytes=%d-%d", offset, offset+n-1))
+	case offset > 0:
+		in.Range = aws.String(fmt.Sprintf("bytes=%d-", offset))
+	}
+	out, err := s.client.GetObject(ctx, in, func(o *s3.Options) {
+		if in.Range != nil {
+			// Some servers send the checksum of the whole object with a part of it.
+			o.ResponseChecksumValidation = aws.ResponseChecksumValidationWhenRequired
+		}
+	})
+	if err != nil {
+		return nil, 0, err
+	}
+	got := aws.ToInt64(out.ContentLength)
+	if in.Range == nil || got == 0 {
+		return out, got, nil
+	}
+	size, err := checkRange(aws.ToString(out.ContentRange), offset, n, got)
+	if err != nil {
+		out.Body.Close()
+		return nil, 0, err
+	}
+	return out, size, nil
+}
+
+// checkRange reads the header "bytes FIRST-LAST/SIZE", and returns the size.
+func checkRange(header string, offset, n, got int64) (int64, error) {
+	_, text, _ := strings.Cut(header, "/")
+	size, err := strconv.ParseInt(text, 10, 64)
+	if err != nil || !strings.HasPrefix(header, fmt.Sprintf("bytes %d-", offset)) {
+		return 0, fmt.Errorf("%w: asked for a range, it has sent %d bytes from %q", objstore.ErrUnsupported, got, header)
+	}
+	want := size - offset
+	if n > 0 {
+		want = min(want, n)
+	}
+	if got != want {
+		return 0, fmt.Errorf("asked for %d bytes from %d, the server has sent %d", want, offset, got)
+	}
+	return size, nil
+}
+
+// maxDelete is how many objects S3 deletes in one request.
+const maxDelete = 1000
+
+// Delete implements objstore.Store.
+func (s *Store) Delete(ctx context.Context, keys ...string) error {
+	for _, key := range keys {
+		if err := objstore.CheckKey(key); err != nil {
+			return err
+		}
+	}
+	for batch := range slices.Chunk(keys, maxDelete) {
+		if err := s.deleteBatch(ctx, batch); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Store) deleteBatch(ctx context.Context, keys []string) error {
+	if len(keys) == 1 || s.noBatchDelete.Load() {
+		return s.deleteEach(ctx, keys)
+	}
+	objects := make([]types.ObjectIdentifier, len(keys))
+	for i, key := range keys {
+		objects[i].Key = aws.String(s.prefix + key)
+	}
+	out, err := s.client.DeleteObjects(ctx, &s3.DeleteObjectsInput{
+		Bucket: &s.bucket, Delete: &types.Delete{Objects: objects, Quiet: aws.Bool(true)},
+	})
+	if err != nil {
+		// Google's does not know the request, and older servers want an MD5 with it, which
+		// the SDK no longer sends.
+		if slices.Contains([]int{http.StatusBadRequest, http.StatusMethodNotAllowed, http.StatusNotImplemented}, httpStatus(err)) {
+			s.noBatchDelete.Store(true)
+			return s.deleteEach(ctx, keys)
+		}
+		return s.wrapError("delete", keys[0], err)
+	}
+	for _, e := range out.Errors {
+		err := s.wrapError("delete", aws.ToString(e.Key)[len(s.prefix):], &smithy.GenericAPIError{
+			Code: aws.ToString(e.Code), Message: aws.ToString(e.Message),
+		})
+		if !errors.Is(err, objstore.ErrNotFound) {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Store) deleteEach(ctx context.Context, keys []string) error {
+	for _, key := range keys {
+		_, err := s.client.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &s.bucket, Key: aws.String(s.prefix + key)})
+		if err == nil {
+			continue
+		}
+		if err := s.wrapError("delete", key, err); !errors.Is(err, objstore.ErrNotFound) {
+			return err
+		}
+	}
+	return nil
+}
+
+// wrapError wraps an error with the operation, the object and the kind of error.
+func (s *Store) wrapError(op, key string, err error) error {
+	where := fmt.Sprintf("%s s3://%s/%s%s", op, s.bucket, s.prefix, key)
+	var api smithy.APIError
+	if !errors.As(err, &api) {
+		return fmt.Errorf("%s: %w", where, err)
+	}
+	// The SDK's text names the call, the status, two ids and the code, in a line of 200
+	// characters. The code and the id are what somebody would look for.
+	text := api.ErrorCode()
+	if m := api.ErrorMessage(); m != "" && m != text {
+		text += ": " + m
+	}
+	var answer interface{ ServiceRequestID() string }
+	if errors.As(err, &answer) && answer.ServiceRequestID() != "" {
+		text += ", request " + answer.ServiceRequestID()
+	}
+	kind := kinds[api.ErrorCode()]
+	if kind == nil {
+		kind = statuses[httpStatus(err)]
+	}
+	if kind == nil {
+		return fmt.Errorf("%s: %s", where, text)
+	}
+	return fmt.Errorf("%s: %w (%s)", where, kind, text)
 }

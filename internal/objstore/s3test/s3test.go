@@ -26,8 +26,8 @@ const (
 	SecretKey = "a secret for tests"
 )
 
-// ready is how long a server may take to start on a busy machine.
-const ready = time.Minute
+// startTimeout is how long a server may take to start on a busy machine.
+const startTimeout = time.Minute
 
 // keeper is a script that runs the server until its standard input closes, so that the server dies with
 // the test process.
@@ -143,7 +143,7 @@ func (s *Server) wait() error {
 		if err == nil {
 			return c.Close()
 		}
-		if time.Since(begin) > ready {
+		if time.Since(begin) > startTimeout {
 			return err
 		}
 	}

@@ -10,7 +10,6 @@ import (
 	"runtime"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -45,7 +44,7 @@ type Options struct {
 	Logf         func(format string, args ...any)
 }
 
-func (o *Options) fill() {
+func (o *Options) setDefaults() {
 	def := func(v *int, d int) {
 		if *v == 0 {
 			*v = d
@@ -85,14 +84,14 @@ func newResult(o Options) *Result {
 // promise is in the result; the error says that the run itself has failed. It
 // blocks until nothing of the cluster is left.
 func Run(ctx context.Context, o Options) (*Result, error) {
-	o.fill()
+	o.setDefaults()
 	c, err := boot(ctx, o)
 	if err != nil {
 		return nil, err
 	}
 	defer c.close()
 	r := newResult(o)
-	leader, err := c.calm(ctx)
+	leader, err := c.awaitHealthy(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -102,28 +101,28 @@ func Run(ctx context.Context, o Options) (*Result, error) {
 			return nil, err
 		}
 	}
-	if err := c.suffer(ctx, r); err != nil {
+	if err := injectFaults(ctx, c, r); err != nil {
 		return nil, err
 	}
 	healed := time.Now()
-	if err := c.finish(r); err != nil {
+	if err := awaitJobs(c, r); err != nil {
 		return nil, err
 	}
-	r.Settled, r.Load = Milliseconds(time.Since(healed)), load5()
+	r.Settled, r.Load = Milliseconds(time.Since(healed)), loadAverage5()
 	o.Logf("all jobs have ended %v after the last fault", time.Since(healed).Round(time.Millisecond))
 	c.stopAll()
-	return r, c.judge(r)
+	return r, checkEvidence(c, r)
 }
 
-// suffer has the nemesis go about, and all healed.
-func (c *cluster) suffer(ctx context.Context, r *Result) error {
+// injectFaults has the nemesis go about, and all healed.
+func injectFaults(ctx context.Context, c *cluster, r *Result) error {
 	o := c.opts
 	faults, stop := context.WithTimeout(ctx, o.Duration)
 	defer stop()
 	begin := time.Now()
 	_ = clock.Sleep(faults, time.Second) // there is work to disturb
 	var mu sync.Mutex
-	failovers := c.nemesis(faults, *o.Plan, func(s Step, victim string) {
+	failovers := executePlan(faults, c, *o.Plan, func(s Step, victim string) {
 		mu.Lock()
 		defer mu.Unlock()
 		r.Faults[s.Fault]++
@@ -137,12 +136,12 @@ func (c *cluster) suffer(ctx context.Context, r *Result) error {
 		return err
 	}
 	r.addFailovers(failovers)
-	_, err := c.calm(ctx)
+	_, err := c.awaitHealthy(ctx)
 	return err
 }
 
-// finish waits for the end of the work.
-func (c *cluster) finish(r *Result) error {
+// awaitJobs waits for the end of the work.
+func awaitJobs(c *cluster, r *Result) error {
 	for _, p := range c.load {
 		errs, err := p.end()
 		if err != nil {
@@ -163,7 +162,7 @@ func (c *cluster) finish(r *Result) error {
 			return err
 		}
 		for _, p := range list {
-			if p.Args[0] == in("bin", "task") {
+			if p.Args[0] == nodePath("bin", "task") {
 				c.problem("a task runs on %s when all jobs have ended: %v", w, p)
 			}
 		}
@@ -171,46 +170,17 @@ func (c *cluster) finish(r *Result) error {
 	return nil
 }
 
-// stopAll has all servers end as they should. Nothing may be left on the workers.
-func (c *cluster) stopAll() {
-	for _, names := range [][]string{c.workers, c.coordinators} {
-		var stopping sync.WaitGroup
-		for _, name := range names {
-			stopping.Go(func() { c.stop(name) })
-		}
-		stopping.Wait()
-	}
-}
-
-func (c *cluster) stop(name string) {
-	m := c.machines[name]
-	if err := m.end(syscall.SIGTERM, false); err != nil {
-		c.problem("stop %s: %v", name, err)
-	}
-	for begin := time.Now(); ; {
-		list, err := m.Processes()
-		if err == nil && len(list) == 0 {
-			return
-		}
-		if time.Since(begin) > 3*time.Minute {
-			c.problem("%s has ended, and this runs there: %v, %v", name, list, err)
-			return
-		}
-		_ = clock.Sleep(context.Background(), 20*time.Millisecond)
-	}
-}
-
-// judge checks the evidence.
-func (c *cluster) judge(r *Result) error {
+// checkEvidence checks the evidence.
+func checkEvidence(c *cluster, r *Result) error {
 	var paths []string
 	for _, k := range c.users {
-		paths = append(paths, c.host("events", k))
+		paths = append(paths, c.hostPath("events", k))
 	}
 	events, err := ReadEvents(paths...)
 	if err != nil {
 		return err
 	}
-	execs, err := c.execs()
+	execs, err := c.readExecutions()
 	if err != nil {
 		return err
 	}
@@ -232,8 +202,8 @@ func (c *cluster) judge(r *Result) error {
 	return nil
 }
 
-// load5 is how many processes have wanted to run in the last five minutes.
-func load5() string {
+// loadAverage5 is how many processes have wanted to run in the last five minutes.
+func loadAverage5() string {
 	b, err := os.ReadFile("/proc/loadavg")
 	if f := strings.Fields(string(b)); err == nil && len(f) > 1 {
 		return f[1]

@@ -18,10 +18,10 @@ import (
 	"github.com/volley-batch/volley/worker/core"
 )
 
-// simulated is a worker without a machine: a worker/core on a stream of its own, whose reports stay
+// simulatedWorker is a worker without a machine: a worker/core on a stream of its own, whose reports stay
 // in memory. Its tasks have ended as soon as they are granted, or take Config.TaskTime each.
-type simulated struct {
-	f     *fleet
+type simulatedWorker struct {
+	fleet *fleet
 	conn  *grpc.ClientConn
 	hello *volleyv1.Hello
 	// welcomed is closed by the first Welcome, leased receives the time of the
@@ -36,10 +36,10 @@ type simulated struct {
 	jobs    map[uint64]*tally
 	core    *core.Core[*tally]
 	// running are the tasks that take time; a timer in place of processes ends them together.
-	running []runningTask
-	stream  grpc.BidiStreamingClient[volleyv1.ConnectRequest, volleyv1.ConnectResponse]
-	spoke   time.Time
-	leaving bool
+	running  []runningTask
+	stream   grpc.BidiStreamingClient[volleyv1.ConnectRequest, volleyv1.ConnectResponse]
+	lastSent time.Time
+	leaving  bool
 }
 
 // runningTask is successive indexes of a lease that run.
@@ -56,31 +56,31 @@ const (
 
 // run connects, again after every loss, until the fleet ends or the worker has
 // left.
-func (w *simulated) run() {
+func (w *simulatedWorker) run() {
 	defer close(w.ended)
-	for wait := firstPause; w.f.ctx.Err() == nil; wait = min(2*wait, longPause) {
+	for wait := firstPause; w.fleet.ctx.Err() == nil; wait = min(2*wait, longPause) {
 		err := w.session()
 		w.mu.Lock()
 		w.stream = nil
 		w.core.Disconnect()
 		leaving := w.leaving
 		w.mu.Unlock()
-		if leaving || w.f.ctx.Err() != nil {
+		if leaving || w.fleet.ctx.Err() != nil {
 			return
 		}
 		switch status.Code(err) {
 		case codes.InvalidArgument, codes.FailedPrecondition, codes.Unauthenticated, codes.PermissionDenied, codes.Unimplemented:
-			w.f.r.fail(fmt.Errorf("simulated worker %s: %w", w.hello.GetName(), err))
+			w.fleet.run.fail(fmt.Errorf("simulated worker %s: %w", w.hello.GetName(), err))
 			return
 		}
-		w.f.r.c.Logger.Warn("a simulated worker has lost its stream", "worker", w.hello.GetName(), "error", err)
-		_ = clock.Sleep(w.f.ctx, wait)
+		w.fleet.run.cfg.Logger.Warn("a simulated worker has lost its stream", "worker", w.hello.GetName(), "error", err)
+		_ = clock.Sleep(w.fleet.ctx, wait)
 	}
 }
 
 // session is one stream. The error is why it ended.
-func (w *simulated) session() error {
-	stream, err := volleyv1.NewWorkerServiceClient(w.conn).Connect(w.f.ctx)
+func (w *simulatedWorker) session() error {
+	stream, err := volleyv1.NewWorkerServiceClient(w.conn).Connect(w.fleet.ctx)
 	if err != nil {
 		return err
 	}
@@ -110,7 +110,7 @@ func (w *simulated) session() error {
 }
 
 // welcome opens the session for what is to be sent.
-func (w *simulated) welcome(stream grpc.BidiStreamingClient[volleyv1.ConnectRequest, volleyv1.ConnectResponse]) {
+func (w *simulatedWorker) welcome(stream grpc.BidiStreamingClient[volleyv1.ConnectRequest, volleyv1.ConnectResponse]) {
 	w.stream = stream
 	if w.leaving { // it began to leave while reconnecting
 		_ = stream.Send(&volleyv1.ConnectRequest{Bye: true}) // Recv says why not
@@ -123,14 +123,14 @@ func (w *simulated) welcome(stream grpc.BidiStreamingClient[volleyv1.ConnectRequ
 }
 
 // handle applies one message, starts what may start, and reports.
-func (w *simulated) handle(m *volleyv1.ConnectResponse) error {
+func (w *simulatedWorker) handle(m *volleyv1.ConnectResponse) error {
 	w.core.Receive(m, clock.Now())
 	for _, j := range m.GetJobs() {
-		if !w.f.r.ours(j.GetSpec()) {
-			w.f.r.foreign(j.GetJobId())
+		if !w.fleet.run.ownsSpec(j.GetSpec()) {
+			w.fleet.run.abortOnForeignJob(j.GetJobId())
 			return errForeign
 		}
-		w.jobs[j.GetJob()] = w.f.tally(j.GetJob(), j.GetSize())
+		w.jobs[j.GetJob()] = w.fleet.tally(j.GetJob(), j.GetSize())
 	}
 	for _, job := range m.GetForgetJobs() {
 		delete(w.jobs, job)
@@ -162,7 +162,7 @@ var (
 // maxGrant is how many indexes one grant may have; more than the coordinator puts into a lease.
 const maxGrant = 1 << 17
 
-func (w *simulated) grant(g *volleyv1.Grant) error {
+func (w *simulatedWorker) grant(g *volleyv1.Grant) error {
 	job := w.jobs[g.GetJob()]
 	if job == nil {
 		return errors.New("a grant came before its spec")
@@ -181,11 +181,11 @@ func (w *simulated) grant(g *volleyv1.Grant) error {
 // startTasks starts what there is room for, unless tasks run already. Without a task time that is
 // all, and has ended on return. Otherwise it is as many in a row as end while a worker gathers
 // results; half of what it holds at most, since a worker that runs low reports sooner.
-func (w *simulated) startTasks() {
+func (w *simulatedWorker) startTasks() {
 	if len(w.running) > 0 || w.leaving || w.core.Unstarted() == 0 || !w.core.MayStart(clock.Now()) {
 		return
 	}
-	each, slots, room := w.f.r.c.TaskTime, uint64(w.f.r.c.Slots), w.core.Unstarted()
+	each, slots, room := w.fleet.run.cfg.TaskTime, uint64(w.fleet.run.cfg.Slots), w.core.Unstarted()
 	if each > 0 {
 		room = min(room, slots*uint64(max(w.core.ReportInterval()/each, 1)), max(room/2, slots), maxGrant)
 	}
@@ -202,7 +202,7 @@ func (w *simulated) startTasks() {
 	time.AfterFunc(each*time.Duration((room+slots-1)/slots), func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		if w.f.ctx.Err() == nil {
+		if w.fleet.ctx.Err() == nil {
 			w.finishTasks()
 			w.startTasks()
 			_ = w.report() // kept, and repeated in the next session
@@ -211,8 +211,8 @@ func (w *simulated) startTasks() {
 }
 
 // finishTasks has all that run succeed, and counts them.
-func (w *simulated) finishTasks() {
-	each, now := max(w.f.r.c.TaskTime, time.Microsecond), time.Now()
+func (w *simulatedWorker) finishTasks() {
+	each, now := max(w.fleet.run.cfg.TaskTime, time.Microsecond), time.Now()
 	for _, r := range w.running {
 		if w.core.Finish(r.lease, r.task, &core.Result{StartedAt: now, Duration: each * time.Duration(r.task.Count)}) {
 			r.lease.Data.mark(r.task.First, r.task.Count)
@@ -222,7 +222,7 @@ func (w *simulated) finishTasks() {
 }
 
 // report sends all news at once, and the heartbeat that tasks may wait for.
-func (w *simulated) report() error {
+func (w *simulatedWorker) report() error {
 	w.core.Flush()
 	if w.leaving {
 		return nil // others get what it has not reported
@@ -243,35 +243,35 @@ func (w *simulated) report() error {
 	return nil
 }
 
-func (w *simulated) heartbeat() error {
+func (w *simulatedWorker) heartbeat() error {
 	w.core.NoteHeartbeat(clock.Now())
 	return w.send(&volleyv1.ConnectRequest{Heartbeat: true})
 }
 
 // send sends in the open session. Without one, or once the worker leaves, it
 // fails: what was to be sent is repeated, or given to others.
-func (w *simulated) send(m *volleyv1.ConnectRequest) error {
+func (w *simulatedWorker) send(m *volleyv1.ConnectRequest) error {
 	if w.stream == nil || w.leaving {
 		return errLeft
 	}
-	w.spoke = time.Now()
+	w.lastSent = time.Now()
 	if err := w.stream.Send(m); err != nil && !errors.Is(err, io.EOF) {
 		return err // at io.EOF the receiver hears why
 	}
 	return nil
 }
 
-// beat sends a heartbeat if nothing was sent for a third of the worker's lease.
-func (w *simulated) beat() {
+// heartbeatIfIdle sends a heartbeat if nothing was sent for a third of the worker's lease.
+func (w *simulatedWorker) heartbeatIfIdle() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.stream != nil && !w.leaving && time.Since(w.spoke) >= w.core.TTL()/3 {
+	if w.stream != nil && !w.leaving && time.Since(w.lastSent) >= w.core.TTL()/3 {
 		_ = w.heartbeat() // Recv reports the error
 	}
 }
 
 // bye deregisters the worker. The coordinator then closes the stream.
-func (w *simulated) bye() {
+func (w *simulatedWorker) bye() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.stream != nil && !w.leaving {
