@@ -26,7 +26,8 @@ import (
 	"github.com/volley-batch/volley/internal/render"
 )
 
-// app is one run of the program: its streams and global flags.
+// app is what all commands share: the streams, the global flags, and the connection to a
+// coordinator.
 type app struct {
 	in       io.Reader
 	out, err io.Writer
@@ -51,10 +52,10 @@ func newApp() *app {
 // printf writes to stdout.
 func (a *app) printf(format string, args ...any) { fmt.Fprintf(a.out, format, args...) }
 
-// printError prints an error for people.
+// printError prints an error for the user.
 func (a *app) printError(w io.Writer, status int, err error) {
 	if errors.Is(err, errTaskFailed) || status == exitInterrupted {
-		return // the user knows
+		return // already reported, or caused by the user
 	}
 	s := a.errStyle()
 	if e, ok := errors.AsType[*jobfile.Error](err); ok {
@@ -70,7 +71,7 @@ func (a *app) printError(w io.Writer, status int, err error) {
 	}
 }
 
-// logger is that of embedded instances: silent unless asked for.
+// logger returns the logger for embedded instances, which is silent without --verbose.
 func (a *app) logger() *slog.Logger {
 	if !a.verbose {
 		return slog.New(slog.DiscardHandler)
@@ -87,13 +88,13 @@ func (a *app) serverLogger() *slog.Logger {
 	return slog.New(slog.NewTextHandler(a.err, &slog.HandlerOptions{Level: level}))
 }
 
-// outputFlag adds -o. The formats differ: results has its own.
+// outputFlag adds -o with a default and the formats that the command supports.
 func (a *app) outputFlag(cmd *cobra.Command, standard, formats string) {
 	cmd.Flags().StringVarP(&a.output, "output", "o", standard, "output `format`: "+formats)
 	completeWords(cmd, "output", formats)
 }
 
-// format is the value of -o of a listing.
+// format parses -o.
 func (a *app) format() (render.Format, error) {
 	f, err := render.ParseFormat(a.output)
 	if err != nil {
@@ -102,7 +103,7 @@ func (a *app) format() (render.Format, error) {
 	return f, nil
 }
 
-// terminal says whether a stream is one that can be drawn on.
+// terminal reports whether w is a terminal that supports cursor movement.
 func (a *app) terminal(w io.Writer) bool {
 	f, ok := w.(*os.File)
 	return ok && isatty.IsTerminal(f.Fd()) && a.getenv("TERM") != "dumb"
@@ -116,8 +117,8 @@ func (a *app) outStyle() render.Style { return a.style(a.out) }
 
 func (a *app) errStyle() render.Style { return a.style(a.err) }
 
-// width is that of the terminal behind a stream; 0 when there is none, so that
-// nothing is cut in a pipe.
+// width returns the terminal's width in columns, or 0 if w is not a terminal, so that nothing is
+// cut in a pipe.
 func (a *app) width(w io.Writer) int {
 	if f, ok := w.(*os.File); ok && a.terminal(w) {
 		if n, _, err := term.GetSize(int(f.Fd())); err == nil {
@@ -137,7 +138,7 @@ func (a *app) ascii() bool {
 	return true
 }
 
-// addr is the coordinator that was asked for; empty: the embedded one.
+// addr returns the address from --coordinator or VOLLEY_ADDR, or is empty.
 func (a *app) addr() string {
 	if a.coordinator != "" || a.dir != "" {
 		return a.coordinator

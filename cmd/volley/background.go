@@ -34,7 +34,7 @@ const (
 	idleFor, stuckFor = time.Second, time.Minute
 )
 
-// continueInBackground starts the background process; the directory must be unlocked. alone are
+// continueInBackground starts the background process; the directory must be unlocked. alone lists
 // the jobs that no command follows.
 func continueInBackground(stderr io.Writer, dir string, n sessionOptions, alone []string) {
 	log := filepath.Join(dir, backgroundLog)
@@ -57,7 +57,7 @@ func startBackground(dir, log string, n sessionOptions) error {
 	if err != nil {
 		return err
 	}
-	defer out.Close() // the process has its own
+	defer out.Close() // the child has its own descriptor
 	if n.fakeGPUs != "" {
 		if n.fakeGPUs, err = filepath.Abs(n.fakeGPUs); err != nil {
 			return err
@@ -70,7 +70,7 @@ func startBackground(dir, log string, n sessionOptions) error {
 	cmd := exec.Command(program, backgroundName, "--dir", dir,
 		"--cpus", strconv.FormatInt(n.capacity.GetCpuMilli(), 10), "--fake-gpus", n.fakeGPUs,
 		"--max-output", strconv.FormatInt(n.maxOutput, 10))
-	cmd.Dir = "/" // it must not hold a directory that somebody wants to unmount
+	cmd.Dir = "/" // do not keep a directory from being unmounted
 	cmd.Stdout, cmd.Stderr = out, out
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // survive the terminal
 	if err := cmd.Start(); err != nil {
@@ -138,11 +138,11 @@ func runUntilIdle(ctx context.Context, a *app, n sessionOptions) (err error) {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return nil // what runs is stopped with the session, and handed back
+			return nil // closing the session stops and requeues the running tasks
 		case err := <-s.embedded.Err():
 			return err
 		}
-		if !s.embedded.IsOwner() { // which may have gone
+		if !s.embedded.IsOwner() { // the owner may have exited
 			if err := s.retryOnRejoin(ctx, n, func() error {
 				_, err := s.ServerInfo(ctx)
 				return err
@@ -161,7 +161,7 @@ func runUntilIdle(ctx context.Context, a *app, n sessionOptions) (err error) {
 		if now.Sub(quiet) < idleFor && now.Sub(still) < stuckFor {
 			continue
 		}
-		// From here on nothing starts, unless something has begun this moment.
+		// Stop taking tasks. This fails at once if one has just started.
 		over, cancel := context.WithCancelCause(ctx)
 		cancel(errors.New("tasks are still running"))
 		if _, err := s.embedded.PrepareClose(over, now.Sub(still) < stuckFor, func() {}); err == nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/volley-batch/volley/internal/render"
 )
 
-// benchFlags are what one benchmark takes.
+// benchFlags are the flags of one benchmark.
 type benchFlags struct {
 	load.Config
 	command string
@@ -60,7 +60,7 @@ func newBenchCommand(a *app) *cobra.Command {
 	return c
 }
 
-// newBenchKindCommand is the command of one benchmark, with only the flags that it uses.
+// newBenchKindCommand returns the command of one benchmark, with only the flags that it uses.
 func newBenchKindCommand(a *app, kind load.Kind, short string, flags ...string) *cobra.Command {
 	o := benchFlags{Config: load.Config{Kind: kind}}
 	c := &cobra.Command{
@@ -163,7 +163,7 @@ func printBench(a *app, r *load.Report) error {
 	return r.Table(a.out, render.Style{Color: a.outStyle().Color})
 }
 
-// newBenchServeCommand is the coordinator's process of --separate.
+// newBenchServeCommand returns the hidden command that runs the coordinator for --separate.
 func newBenchServeCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "serve", Hidden: true, Short: "The coordinator of a benchmark", Args: noBenchArgs,

@@ -39,7 +39,7 @@ func runCancel(ctx context.Context, a *app, names []string, terminate bool, reas
 		if err != nil {
 			return err
 		}
-		// The first error does not keep the others from being cancelled.
+		// Cancel the remaining jobs even after an error.
 		var errs error
 		for _, id := range ids {
 			err := cancelOne(ctx, a.out, s, id, reason, terminate)

@@ -39,12 +39,13 @@ checkpoint. These commands manage the checkpoints in the store.`,
 	return c
 }
 
-// checkpointSet is the checkpoints of a job's tasks in the store, by index.
+// checkpointSet is the checkpoint histories of a job's tasks in the store, by task index.
 type checkpointSet struct {
 	repo      *checkpoint.Repo
 	histories map[uint64]string
 	job       *volleyv1.Job
-	// folder is that of the selected rank: all ranks of a multi-node job share one history.
+	// folder is the directory of the selected rank: all ranks of a multi-node job share one
+	// history.
 	folder string
 	// recorded is the newest checkpoint number that the coordinator knows for the selected (or
 	// first) task, or 0.
@@ -76,7 +77,7 @@ func openCheckpoints(ctx context.Context, a *app, s *session, store string) (*cl
 	return &clusterCheckpoints{checkpoint.NewRepo(objects), info.GetClusterId()}, nil
 }
 
-// jobHistories yields the names under which the tasks of a job have checkpoints.
+// jobHistories yields the history names of a job's tasks.
 func (c *clusterCheckpoints) jobHistories(ctx context.Context, job string) iter.Seq2[string, error] {
 	return c.Histories(ctx, strings.TrimSuffix(saver.HistoryName(c.cluster, job, 0), "0"))
 }
@@ -116,7 +117,7 @@ func withCheckpoints(ctx context.Context, a *app, store, name string, do func(*c
 	})
 }
 
-// singleTask is the only task that was named.
+// singleTask returns the history name of the selected task. It fails for a whole array.
 func (l *checkpointSet) singleTask(command string) (string, error) {
 	if l.job.GetArray() && len(l.histories) != 1 {
 		return "", usagef("job %s is an array: name a task, as in `volley checkpoint %s %s:0`", l.job.GetId(), command, l.job.GetId())
@@ -173,7 +174,7 @@ func newCheckpointLsCommand(a *app, store *string) *cobra.Command {
 	return c
 }
 
-// listAllCheckpoints lists those of all jobs of the cluster, also of forgotten ones.
+// listAllCheckpoints lists the checkpoints of all jobs of the cluster, including deleted jobs.
 func listAllCheckpoints(ctx context.Context, a *app, store string, format render.Format) error {
 	return a.withSession(ctx, func(s *session) error {
 		saved, err := openCheckpoints(ctx, a, s, store)
@@ -197,7 +198,7 @@ func listAllCheckpoints(ctx context.Context, a *app, store string, format render
 			job, err := strconv.ParseUint(id, 10, 64)
 			index, ierr := strconv.ParseUint(text, 10, 64)
 			if err != nil || ierr != nil {
-				continue // not made by a worker
+				continue // not a task's history
 			}
 			if jobs[job] == nil {
 				jobs[job] = &checkpointSet{repo: saved.Repo, histories: map[uint64]string{}, job: &volleyv1.Job{Id: id, Array: arrays[id]}}
@@ -222,7 +223,7 @@ func printCheckpoints(a *app, format render.Format, rows []*volleyv1.CheckpointI
 	return printList(a, format, "checkpoints", checkpointListing(time.Now(), pinned), render.Slice(rows))
 }
 
-// listAll has the checkpoints of each task, oldest first.
+// listAll returns the checkpoints of each task, oldest first.
 func (l *checkpointSet) listAll(ctx context.Context) (rows []*volleyv1.CheckpointInfo, err error) {
 	for _, index := range slices.Sorted(maps.Keys(l.histories)) {
 		commits, err := l.repo.Commits(ctx, l.histories[index])
@@ -243,7 +244,7 @@ func (l *checkpointSet) listAll(ctx context.Context) (rows []*volleyv1.Checkpoin
 	return rows, nil
 }
 
-// checkpointListing has a column for pinned ones if there are any.
+// checkpointListing shows the PINNED column without -o wide only if pinned is set.
 func checkpointListing(now time.Time, pinned bool) render.Listing[*volleyv1.CheckpointInfo] {
 	type info = *volleyv1.CheckpointInfo
 	number := func(n uint64) string { return strconv.FormatUint(n, 10) }
@@ -331,8 +332,8 @@ the files of one rank.`,
 	return c
 }
 
-// bestByMetric is the number of the checkpoint with the lowest value of a metric, or the highest; the newest
-// of equal ones.
+// bestByMetric returns the number of the checkpoint with the lowest or highest value of a metric.
+// The newest wins a tie.
 func (l *checkpointSet) bestByMetric(ctx context.Context, line, metric string, highest bool) (number uint64, err error) {
 	commits, err := l.repo.Commits(ctx, line)
 	if err != nil {

@@ -59,7 +59,7 @@ all have.`,
 	return c
 }
 
-// commitCheckpoint asks the worker of this task.
+// commitCheckpoint asks the task's worker to commit a checkpoint, and returns its number.
 func commitCheckpoint(ctx context.Context, a *app, note map[string]any) (uint64, error) {
 	path := a.getenv("VOLLEY_SOCKET")
 	if path == "" {

@@ -65,7 +65,7 @@ except for pinned checkpoints.`,
 	return c
 }
 
-// knownJobIDs are the numbers of the jobs that the coordinator has not forgotten, in order.
+// knownJobIDs returns the ids of all jobs that have not been deleted, sorted.
 func knownJobIDs(ctx context.Context, s *session) ([]uint64, error) {
 	var known []uint64
 	for j, err := range s.List(ctx, &volleyv1.ListJobsRequest{}) {
@@ -82,8 +82,8 @@ func knownJobIDs(ctx context.Context, s *session) ([]uint64, error) {
 	return known, nil
 }
 
-// deleteOrphanedCheckpoints deletes the checkpoints of jobs that the coordinator has forgotten, except
-// for tasks that have a pinned one, and returns how many.
+// deleteOrphanedCheckpoints deletes the checkpoints of deleted jobs, except for tasks that have a
+// pinned one, and returns how many.
 func deleteOrphanedCheckpoints(ctx context.Context, s *session, repo *checkpoint.Repo, dry bool) (n int, err error) {
 	info, err := s.ServerInfo(ctx)
 	if err != nil {
@@ -125,8 +125,8 @@ func deleteOrphanedCheckpoints(ctx context.Context, s *session, repo *checkpoint
 	return n, nil
 }
 
-// collectOutput deletes the output that workers have left in the store of jobs which the
-// coordinator has forgotten. Workers do it themselves, unless they are gone by then.
+// collectOutput removes the output of deleted jobs from the store. Workers do this themselves,
+// unless they have exited by then.
 func collectOutput(ctx context.Context, a *app, s *session, objects objstore.Store, dry bool) error {
 	info, err := s.ServerInfo(ctx)
 	if err != nil {

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// maxHintJobs and maxHintTasks bound how many earlier jobs, and tasks of each, are searched
-	// for checkpoints. A hint is not worth more.
+	// maxHintJobs and maxHintTasks bound how many earlier jobs, and tasks of each, are searched for
+	// checkpoints. This keeps the hint cheap.
 	maxHintJobs  = 4
 	maxHintTasks = 100
 )
@@ -24,7 +24,7 @@ func earlierCheckpointHint(ctx context.Context, s *session, spec *volleyv1.JobSp
 	}
 	for j, err := range firstN(s.List(ctx, &volleyv1.ListJobsRequest{Name: spec.GetName(), PageSize: maxHintJobs}), maxHintJobs) {
 		if err != nil {
-			return "" // a hint may be missing
+			return "" // the hint is optional
 		}
 		for c, err := range firstN(s.Children(ctx, &volleyv1.ListChildrenRequest{JobId: j.GetId(), PageSize: maxHintTasks}), maxHintTasks) {
 			if err != nil {

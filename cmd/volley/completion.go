@@ -20,8 +20,8 @@ import (
 const (
 	// maxJobCompletions is how many of the newest jobs are offered.
 	maxJobCompletions = 50
-	// maxCompletions is how many words are offered: more are no help, and a shell
-	// asks before it shows them.
+	// maxCompletions bounds the number of completions: more do not help, and shells ask before they
+	// show them.
 	maxCompletions = 100
 )
 
@@ -59,7 +59,7 @@ func registerFlagCompleter(a *app, cmd *cobra.Command, flag string, list func(ct
 	if err := cmd.RegisterFlagCompletionFunc(flag, func(cmd *cobra.Command, _ []string, prefix string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		return one(cmd, nil, prefix)
 	}); err != nil {
-		panic(err) // the flag was not added, or twice: a defect of this program
+		panic(err) // a bug: the flag is missing, or already has a completer
 	}
 }
 
@@ -87,8 +87,8 @@ func offerJobs(ctx context.Context, s *session, args []string, prefix string) ([
 	return jobCompletions(jobs, args, prefix), nil
 }
 
-// offerTasks offers the indexes of an array job or the ranks of a multi-node
-// one that begin with what was typed.
+// offerTasks offers the indexes of an array job, or the ranks of a multi-node job, that begin with
+// typed.
 func offerTasks(ctx context.Context, s *session, args []string, name, typed string) (list []cobra.Completion, err error) {
 	ref, err := s.Resolve(ctx, name)
 	if err != nil {
@@ -195,7 +195,7 @@ func offerNames(ctx context.Context, s *session, args []string, prefix string) (
 	return list, nil
 }
 
-// offerTokens offers the ids of tokens that can be used.
+// offerTokens offers the ids of valid join tokens.
 func offerTokens(ctx context.Context, s *session, _ []string, prefix string) (list []cobra.Completion, err error) {
 	tokens, err := s.Tokens(ctx)
 	for _, t := range tokens {
@@ -206,7 +206,7 @@ func offerTokens(ctx context.Context, s *session, _ []string, prefix string) (li
 	return list, err
 }
 
-// offerIdentities offers who has a certificate.
+// offerIdentities offers the identities that are not revoked.
 func offerIdentities(ctx context.Context, s *session, _ []string, prefix string) (list []cobra.Completion, err error) {
 	identities, err := s.Identities(ctx, &volleyv1.ListIdentitiesRequest{})
 	for _, i := range identities {
@@ -217,8 +217,8 @@ func offerIdentities(ctx context.Context, s *session, _ []string, prefix string)
 	return list, err
 }
 
-// jobCompletions are the ids and names that begin with the prefix, newest
-// first, without those that are on the line already.
+// jobCompletions are the ids and names that begin with the prefix, newest first, except those
+// already on the command line.
 func jobCompletions(jobs []*volleyv1.Job, args []string, prefix string) []cobra.Completion {
 	var ids, names []cobra.Completion
 	seen := map[string]bool{}
@@ -243,11 +243,11 @@ func completeFile(_ *cobra.Command, args []string, _ string) ([]cobra.Completion
 	return []cobra.Completion{"yaml", "yml"}, cobra.ShellCompDirectiveFilterFileExt
 }
 
-// completeWords offers the words of a flag. They are those of its help text,
-// "table, json or name", so that the two cannot differ.
+// completeWords offers the values of a flag. They are parsed from its help text, as in "table, json
+// or name", so that the two cannot differ.
 func completeWords(cmd *cobra.Command, flag, words string) {
 	list := strings.FieldsFunc(strings.ReplaceAll(words, " or ", ", "), func(r rune) bool { return r == ',' || r == ' ' })
 	if err := cmd.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(list, cobra.ShellCompDirectiveNoFileComp)); err != nil {
-		panic(err) // the flag was not added, or twice: a defect of this program
+		panic(err) // a bug: the flag is missing, or already has a completer
 	}
 }

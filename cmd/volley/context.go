@@ -120,7 +120,7 @@ func completeContext(_ *cobra.Command, args []string, prefix string) ([]cobra.Co
 	return words, cobra.ShellCompDirectiveNoFileComp
 }
 
-// contextError words the error of a context that is not there.
+// contextError turns the error for a missing context into a message for users.
 func contextError(name string, err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return &client.Error{Kind: client.NotFound, Err: err, Msg: fmt.Sprintf("there is no context %q: volley context ls lists them, volley login makes one", name)}

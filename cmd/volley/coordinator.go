@@ -22,7 +22,7 @@ import (
 	"github.com/volley-batch/volley/internal/systemd"
 )
 
-// defaultListen is the port of the API.
+// defaultListen is the default address of the API.
 const defaultListen = "127.0.0.1:7480"
 
 type coordinatorOptions struct {
@@ -140,7 +140,7 @@ func runCoordinator(ctx context.Context, a *app, o coordinatorOptions) (err erro
 	return serveUntilSignal(ctx, s, c)
 }
 
-// serveCluster runs one of several coordinators.
+// serveCluster runs a coordinator that is a member of a cluster.
 func serveCluster(ctx context.Context, c coordinator.Config) (err error) {
 	if c.Audit, err = openAudit(c.DataDir); err != nil {
 		return err
@@ -168,7 +168,8 @@ func serveUntilSignal(ctx context.Context, s *coordinator.Server, c coordinator.
 	}
 }
 
-// checkLoopback checks a listen address.
+// checkLoopback rejects a listen address that is not loopback, and replaces localhost with
+// 127.0.0.1.
 func checkLoopback(addr string) (string, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -226,7 +227,7 @@ func (o coordinatorOptions) addGossip(ctx context.Context, c *coordinator.Config
 	if err != nil {
 		return usagef("--listen %q: want host:port, as in %s", o.listen, defaultListen)
 	}
-	outside, _, _ := net.SplitHostPort(o.advertise) // empty where it is not given
+	outside, _, _ := net.SplitHostPort(o.advertise) // empty without --advertise
 	at, err := o.gossip.resolve(ctx, host, outside)
 	if err == nil && !at.off {
 		c.Gossip = &coordinator.Gossip{Bind: at.bind, Advertise: at.advertise, AnyPort: at.anyPort}

@@ -82,7 +82,7 @@ func runRestore(stdout io.Writer, path, data, advertise string) error {
 		return usagef("%w", err)
 	}
 	defer f.Close()
-	r := bufio.NewReaderSize(f, 256<<10) // what follows the journal is left in it
+	r := bufio.NewReaderSize(f, 256<<10) // the blobs after the journal are read from the same buffer
 	info, err := journal.Restore(filepath.Join(data, "journal"), id.Identity.Name, advertise, r)
 	if err != nil {
 		return err

@@ -25,7 +25,7 @@ import (
 	"github.com/volley-batch/volley/internal/pki"
 )
 
-// What the data directory of a coordinator of a cluster has beside the journal.
+// Entries in the data directory of a cluster's coordinator, beside the journal.
 const (
 	identityDir = "identity"
 	auditDir    = "audit"
@@ -42,7 +42,7 @@ type member struct {
 	Founders []founder `json:"founders,omitempty"`
 }
 
-// founder is an identity with what its certificate says.
+// founder is an identity with the fields of its certificate.
 type founder struct {
 	Role    pki.Role  `json:"role"`
 	Name    string    `json:"name"`

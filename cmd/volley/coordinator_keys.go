@@ -109,7 +109,7 @@ Run it again to finish an interrupted rotation.`,
 	return c
 }
 
-// rotatePoll is how often a rotation looks whether all members are ready.
+// rotatePoll is the interval at which a rotation checks whether all members are ready.
 const rotatePoll = 200 * time.Millisecond
 
 func rotateKeys(ctx context.Context, a *app, o rotateOptions) error {
@@ -179,7 +179,7 @@ func (r *keyRotation) runStep(ctx context.Context) (done bool, err error) {
 				fmt.Fprintf(r.out, "%s\n", stepText(step))
 				return false, nil
 			}
-			// Another command was faster, or a member has joined: look again.
+			// Another command was faster, or a member has joined: check again.
 			if client.Kind(err) != client.Refused || late {
 				return false, err
 			}

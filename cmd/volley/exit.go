@@ -25,7 +25,7 @@ const (
 	exitInterrupted = 130
 )
 
-// exitTexts say what a status means.
+// exitTexts describe the exit statuses.
 var exitTexts = []struct {
 	status int
 	text   string
@@ -39,7 +39,7 @@ var exitTexts = []struct {
 	{exitInterrupted, "interrupted"},
 }
 
-// exitStatuses are what each command can end with.
+// exitStatuses lists the possible exit statuses of each command.
 var exitStatuses = func() map[string][]int {
 	asks := []int{exitOK, exitUsage, exitUnreachable, exitRefused, exitInterrupted}
 	ofJob := append([]int{exitNotFound}, asks...)
@@ -61,7 +61,7 @@ var exitStatuses = func() map[string][]int {
 	}
 }()
 
-// exitHelp is the end of the help of a command.
+// exitHelp returns the EXIT STATUS section of a command's help.
 func exitHelp(command string) string {
 	can := exitStatuses[command]
 	b := &strings.Builder{}

@@ -22,8 +22,8 @@ import (
 	"github.com/volley-batch/volley/worker/gpu"
 )
 
-// duration is a flag that takes what the job file takes; pflag's own takes no
-// days, and prints thirty of them as 720h0m0s.
+// duration is a flag value with the job file's syntax. pflag's own type has no days, and prints 30d
+// as 720h0m0s.
 type duration time.Duration
 
 var _ pflag.Value = (*duration)(nil)
@@ -41,7 +41,7 @@ func (d *duration) Set(s string) error {
 	return err
 }
 
-// String is also what the help prints as the default; empty for none.
+// String is also the default shown in --help. It is empty for zero.
 func (d *duration) String() string { return durationText(time.Duration(*d)) }
 
 func (*duration) Type() string { return "duration" }
@@ -57,7 +57,7 @@ func durationText(d time.Duration) string {
 	return render.Duration(d)
 }
 
-// keepOptions say how long jobs are kept after their end.
+// keepOptions are the retention flags for ended jobs.
 type keepOptions struct {
 	age  time.Duration
 	jobs int
@@ -86,7 +86,7 @@ func maxOutputFlag(f *pflag.FlagSet, to *string) {
 	f.Var((*nonEmptyString)(to), "max-output", "keep at most this `size` of a task's stdout, and of its stderr: the beginning and the end; up to 2GiB (default 1GiB, or maxOutput of the job file)")
 }
 
-// parseMaxOutput reads the flag; 0: it is not given.
+// parseMaxOutput parses --max-output into bytes. It returns 0 if the flag is not given.
 func parseMaxOutput(text string) (int64, error) {
 	if text == "" {
 		return 0, nil
@@ -158,7 +158,7 @@ func findDevices(fake string) (worker.OpenDevices, error) {
 
 func driverDevices(_ string, log *slog.Logger) (gpu.Source, error) { return gpu.Open(log), nil }
 
-// suggestFlag adds the nearest flag to the error about one that is not known.
+// suggestFlag adds the nearest flag to an "unknown flag" error.
 func suggestFlag(cmd *cobra.Command, err error) error {
 	name, ok := strings.CutPrefix(err.Error(), "unknown flag: --")
 	if !ok {

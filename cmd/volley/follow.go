@@ -28,15 +28,15 @@ import (
 // followOptions configure how a command follows jobs.
 type followOptions struct {
 	session sessionOptions
-	// view is made for every job; nil: nothing is shown.
+	// view creates the view for each job. If it is nil, nothing is shown.
 	view func() progress.View
-	// style is that of the stream on which the view is.
+	// style is the style of the view's stream.
 	style render.Style
 	// stopping shows the job as stopping, and suppresses reports of failed tasks.
 	stopping bool
 	// stop ends the follow when it returns true.
 	stop func(*volleyv1.Job) bool
-	// output prints what the tasks write; nil: nothing does.
+	// output prints the output of the tasks, unless it is nil.
 	output *tasklog.Follower
 }
 
@@ -47,7 +47,8 @@ func (silentView) Update(progress.State, time.Time) {}
 func (silentView) Note(string)                      {}
 func (silentView) Close()                           {}
 
-// liveView draws on w, which is a terminal, or prints lines.
+// liveView returns a constructor of views that redraw in place if w is a terminal, and print lines
+// otherwise.
 func liveView(a *app, w io.Writer) func() progress.View {
 	if !a.terminal(w) {
 		return func() progress.View { return &progress.Plain{W: w} }
@@ -68,7 +69,7 @@ func followJob(ctx context.Context, stderr io.Writer, s *session, id string, f f
 			job = j
 		}
 		if never, ok := errors.AsType[*progress.UnschedulableError](err); ok {
-			// Nobody but this process could have run it.
+			// No other worker can join, so the job would wait forever.
 			if err := s.Terminate(ctx, id, never.Reason); err != nil && client.Kind(err) != client.Refused {
 				return job, err
 			}
@@ -163,7 +164,7 @@ func buildReport(ctx context.Context, a *app, s *session, job *volleyv1.Job, spe
 	}
 	if job.GetMetric().GetName() != "" && job.GetBest() != nil {
 		const most = 10
-		r.Top, r.Ranked, _ = s.Best(ctx, job.Id, most) // what there is of them
+		r.Top, r.Ranked, _ = s.Best(ctx, job.Id, most) // a partial ranking is still shown
 	}
 	if job.GetMetric().GetName() != "" && job.GetBest() == nil && job.GetCounts().GetSucceeded() > 0 {
 		r.Reported = reportedMetrics(ctx, s, job.Id)
@@ -171,7 +172,7 @@ func buildReport(ctx context.Context, a *app, s *session, job *volleyv1.Job, spe
 	return r
 }
 
-// taskFiles says where the files are that the tasks of a job have left; empty: there are none.
+// taskFiles describes where a job's tasks have left files, or is empty if there are none.
 func taskFiles(ctx context.Context, s *session, job *volleyv1.Job) string {
 	if s.embedded != nil {
 		return localFiles(ctx, s, job)
@@ -187,8 +188,8 @@ func taskFiles(ctx context.Context, s *session, job *volleyv1.Job) string {
 	return dir + " on " + attempts[len(attempts)-1].GetNode()
 }
 
-// localFiles is taskFiles for a directory .volley: `.volley/worker/work/3`, or `…/{1,3}` if
-// results were taken over from job 1.
+// localFiles is taskFiles for an embedded instance: `.volley/worker/work/3`, or `…/{1,3}` if
+// results of job 1 were reused.
 func localFiles(ctx context.Context, s *session, job *volleyv1.Job) string {
 	ids := append([]string{job.Id}, reusedJobs(ctx, s, job)...)
 	var dir string
@@ -209,7 +210,7 @@ func localFiles(ctx context.Context, s *session, job *volleyv1.Job) string {
 	return fmt.Sprintf("%s/{%s}: `volley results %s --dirs` lists them", filepath.Dir(dir), strings.Join(ids, ","), job.Id)
 }
 
-// reusedJobs are the jobs whose results the first thousand tasks of a job have taken over.
+// reusedJobs returns the jobs whose results the first thousand tasks of a job have reused.
 func reusedJobs(ctx context.Context, s *session, job *volleyv1.Job) (ids []string) {
 	const most = 1000
 	if job.GetCounts().GetSkipped() == 0 {
@@ -223,10 +224,10 @@ func reusedJobs(ctx context.Context, s *session, job *volleyv1.Job) (ids []strin
 	return ids
 }
 
-// failureHint says what to change in the job, by the first tasks that have failed.
+// failureHint suggests a change to the job, based on the output of its first failed tasks.
 func failureHint(ctx context.Context, getenv func(string) string, s *session, job *volleyv1.Job, spec *volleyv1.JobSpec, failures []*volleyv1.FailureGroup) string {
 	const groups, tail = 3, 4 << 10
-	ctx, cancel := context.WithTimeout(ctx, time.Second) // it is a hint
+	ctx, cancel := context.WithTimeout(ctx, time.Second) // the hint is optional
 	defer cancel()
 	for _, g := range failures[:min(len(failures), groups)] {
 		if hint := jobfile.NotStartedHint(spec); hint != "" && g.StatusReason == why.NotStarted {
@@ -276,7 +277,7 @@ func reportedMetrics(ctx context.Context, s *session, id string) []string {
 	return names
 }
 
-// doneText says how far an interrupted job came.
+// doneText describes the progress of an interrupted job.
 func doneText(j *volleyv1.Job) string {
 	return fmt.Sprintf("%s of %s done", render.Count(j.GetCounts().GetSucceeded()), render.Count(j.GetSize()))
 }

@@ -21,7 +21,7 @@ import (
 // gossipOff turns gossip off.
 const gossipOff = "off"
 
-// gossipOptions are the flags about gossip.
+// gossipOptions are the gossip flags.
 type gossipOptions struct {
 	listen, advertise string
 }
@@ -31,7 +31,7 @@ func (o *gossipOptions) register(f *pflag.FlagSet, beside string) {
 	f.StringVar(&o.advertise, "gossip-advertise", "", "gossip `address` at which the cluster reaches this process (default: that of --gossip)")
 }
 
-// gossipAddrs is where to gossip.
+// gossipAddrs are the resolved gossip flags.
 type gossipAddrs struct {
 	off             bool
 	bind, advertise netip.AddrPort
@@ -92,8 +92,8 @@ func (o gossipOptions) resolve(ctx context.Context, host, outside string) (at go
 		}
 		at.advertise = netip.AddrPortFrom(ip, uint16(number))
 	case ip.IsUnspecified() && outside != "":
-		// It says by which address others reach it; if that has none now, gossip
-		// takes one of the machine's.
+		// Advertise the host of --advertise. If it does not resolve now, gossip picks one of the
+		// machine's addresses.
 		if ip, err := resolveHost(ctx, outside); err == nil && !ip.IsUnspecified() {
 			at.advertise = netip.AddrPortFrom(ip, 0)
 		}
@@ -121,7 +121,7 @@ func resolveHost(ctx context.Context, host string) (netip.Addr, error) {
 	return ips[0].Unmap(), nil
 }
 
-// gossipError words why gossip was not opened.
+// gossipError explains that the gossip port cannot be used. Other errors are returned unchanged.
 func gossipError(err error) error {
 	if errors.Is(err, gossip.ErrPort) {
 		why := errors.Unwrap(err)

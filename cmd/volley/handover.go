@@ -46,11 +46,11 @@ func handOverJobs(ctx context.Context, a *app, s *session, n sessionOptions, err
 	}
 }
 
-// otherActiveJobs are the jobs beside own that have tasks running or about to run.
+// otherActiveJobs returns the jobs other than own that have running or starting tasks.
 func otherActiveJobs(ctx context.Context, s *session, own []string) (ids []string) {
 	for j, err := range s.List(ctx, &volleyv1.ListJobsRequest{States: unfinishedStates}) {
 		if err != nil {
-			break // it is for a message only
+			break // the list is only for a message
 		}
 		if c := j.GetCounts(); c.GetRunning()+c.GetStarting() > 0 && !slices.Contains(own, j.Id) {
 			ids = append(ids, j.Id)

@@ -97,8 +97,8 @@ func suggestCommand(of *cobra.Command, name string) string {
 	return fmt.Sprintf("; did you mean %s?", best)
 }
 
-// jobfileTopic is `volley help jobfile`. The text is made when it is asked
-// for: every command would pay for it otherwise.
+// jobfileTopic is `volley help jobfile`. Its text is built on demand, so that other commands do not
+// pay for it.
 func jobfileTopic() *cobra.Command {
 	c := &cobra.Command{Use: "jobfile", Short: "Reference of the job file"}
 	c.SetHelpFunc(func(cmd *cobra.Command, _ []string) { fmt.Fprint(cmd.OutOrStdout(), jobfile.Reference()) })

@@ -27,8 +27,7 @@ directory of its own with the files that it names. Placeholders such as {index} 
 replaced only if --set makes it an array, a sweep or a map. The job is named after the
 program; --set name=NAME changes that.`
 
-// jobSource says where a job comes from: a job file, or a command; and what the flags
-// change of it.
+// jobSource is a job file or a command, with the flags that override parts of the job.
 type jobSource struct {
 	file    string // "-": standard input
 	command []string
@@ -53,12 +52,12 @@ func (j *jobSource) sharesName() bool {
 	return j.command != nil && !slices.ContainsFunc(j.set, func(s string) bool { return strings.HasPrefix(s, "name=") })
 }
 
-// parseArgs takes the arguments: FILE, or -- COMMAND.
+// parseArgs accepts FILE, or -- COMMAND.
 func (j *jobSource) parseArgs(cmd *cobra.Command, args []string) error {
 	path, dash := cmd.CommandPath(), cmd.ArgsLenAtDash()
 	switch {
 	case dash == 0 && len(args) == 1 && isJobFile(args[0]):
-		j.file = args[0] // `volley run -- "$file"` of a careful script
+		j.file = args[0] // `volley run -- "$file"` in a script
 	case dash == 0 && len(args) > 0:
 		j.command = args
 	case dash > 0 && len(args) > dash:
@@ -66,14 +65,14 @@ func (j *jobSource) parseArgs(cmd *cobra.Command, args []string) error {
 	case len(args) > 1:
 		return usagef("%d arguments, want one job file; to run a command, write `%s -- %s …`", len(args), path, args[0])
 	case len(args) == 0:
-		return errors.New("no arguments") // what it takes is said in its place
+		return errors.New("no arguments") // replaced by the usage message
 	default:
 		j.file = args[0]
 	}
 	return nil
 }
 
-// isJobFile says whether a path is that of a job file, and not of a program.
+// isJobFile reports whether a path names a job file rather than a program.
 func isJobFile(path string) bool {
 	ext := filepath.Ext(path)
 	info, err := os.Stat(path)
@@ -168,7 +167,7 @@ func saveStdin(ctx context.Context, a *app) (path string, err error) {
 		err error
 	}
 	read := make(chan result, 1)
-	go func() { // left behind when ctx ends: nothing wakes a read of a terminal
+	go func() { // leaks when ctx ends: a read from a terminal cannot be interrupted
 		n, err := io.Copy(f, io.LimitReader(a.in, maxStdin+1))
 		read <- result{n, err}
 	}()
@@ -186,7 +185,7 @@ func saveStdin(ctx context.Context, a *app) (path string, err error) {
 	return f.Name(), nil
 }
 
-// stdinHasData says whether a pipe or a file on standard input has something that nobody has read.
+// stdinHasData reports whether standard input is a pipe or file with unread data.
 func stdinHasData(stdin io.Reader) bool {
 	f, ok := stdin.(*os.File)
 	if !ok {

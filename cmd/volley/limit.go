@@ -79,7 +79,7 @@ func (o *limitFlags) register(c *cobra.Command) {
 	f.BoolVar(&o.credit, "credit", false, "make the unused cost of requests available again")
 }
 
-// apply changes what was given on the command line, and nothing else.
+// apply changes only the settings that were given on the command line.
 func (o *limitFlags) apply(c *cobra.Command, l *volleyv1.Limit) error {
 	o.rates.Apply(l)
 	if c.Flags().Changed("shadow") {
@@ -341,7 +341,7 @@ func limitListing(time.Time) render.Listing[*volleyv1.LimitInfo] {
 	}
 }
 
-// limitState is PAUSED by a person, HELD BACK by the server, USED UP, NEARLY USED, or OPEN.
+// limitState is PAUSED by an operator, HELD BACK by the server, USED UP, NEARLY USED, or OPEN.
 func limitState(l *volleyv1.LimitInfo) string {
 	switch {
 	case l.GetLimit().GetPaused():
@@ -365,7 +365,7 @@ func limitState(l *volleyv1.LimitInfo) string {
 // usedFraction is the used part of a rate. ok is false if it is unknown or the limit is per key.
 func usedFraction(l *volleyv1.LimitInfo, rate int) (share float64, ok bool) {
 	rates := l.GetLimit().GetRates()
-	if len(l.GetUsed()) != len(rates) || l.GetLimit().GetKeyed() { // it has just changed, or nobody counts
+	if len(l.GetUsed()) != len(rates) || l.GetLimit().GetKeyed() { // the rates have just changed, or are counted per key
 		return 0, false
 	}
 	return float64(l.GetUsed()[rate]) / float64(max(rates[rate].GetAmount(), 1)), true
@@ -403,7 +403,7 @@ func completeLimit(a *app, most int) completer {
 	})
 }
 
-// rateFlag takes 600/1m, or where the value names what is counted, tokens=90000/1m.
+// rateFlag is the value of --rate (600/1m) or, if named is set, of --dimension (tokens=90000/1m).
 type rateFlag struct {
 	rates *ratespec.Changes
 	named bool

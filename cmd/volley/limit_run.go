@@ -73,7 +73,7 @@ With -o json it prints the worker's reply.`,
 		Example: "  volley limit acquire hub-api && curl https://hub.example.com/a\n  volley limit acquire llm --tokens 1800\n  volley limit acquire web --key example.com",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			asked := cmd.Flags().Changed("output") // the default is that of all commands
+			asked := cmd.Flags().Changed("output") // a.output is shared, and holds another command's default
 			if asked && a.output != "json" {
 				return usagef("-o %s: want json", a.output)
 			}
@@ -123,7 +123,7 @@ renew it or was restarted, the command and its descendants are killed (exit stat
 	return c
 }
 
-// acquirePermit asks the worker of this task for a permit, and waits for it.
+// acquirePermit waits for a permit. It is held until release is called.
 func acquirePermit(ctx context.Context, a *app, name string, o *permitFlags) (_ *taskclient.Permit, release func(), err error) {
 	line, err := o.requestLine(name)
 	if err != nil {
@@ -158,7 +158,7 @@ func runPermitted(a *app, name string, args []string, p *taskclient.Permit) erro
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	var lost chan struct{} // nil: there is no slot to lose
+	var lost chan struct{} // nil without a concurrency slot
 	if slot {
 		lost = make(chan struct{}, 1)
 		go func() { p.WaitLost(); lost <- struct{}{} }()
@@ -168,19 +168,19 @@ func runPermitted(a *app, name string, args []string, p *taskclient.Permit) erro
 	for {
 		select {
 		case s := <-signals:
-			// A terminal has sent these to the command as well.
+			// A terminal sends SIGINT and SIGQUIT to the command itself.
 			if !a.terminal(os.Stdin) || s != syscall.SIGINT && s != syscall.SIGQUIT {
-				_ = cmd.Process.Signal(s) // or it has ended
+				_ = cmd.Process.Signal(s) // fails only if it has exited
 			}
 		case <-lost:
 			lost = nil
 			fmt.Fprintf(a.err, "volley: the slot of limit %s was lost: killing the command\n", name)
-			if cmd.Process.Signal(syscall.SIGSTOP) == nil { // else it has ended
+			if cmd.Process.Signal(syscall.SIGSTOP) == nil { // fails only if it has exited
 				killTree(cmd.Process.Pid)
 			}
 		case err := <-ended:
 			if cmd.ProcessState == nil || err != nil && cmd.ProcessState.Success() {
-				return err // its streams
+				return err // an error of copying its streams
 			}
 			status := cmd.ProcessState.ExitCode()
 			if w, ok := cmd.ProcessState.Sys().(syscall.WaitStatus); ok && w.Signaled() {
@@ -194,15 +194,15 @@ func runPermitted(a *app, name string, args []string, p *taskclient.Permit) erro
 	}
 }
 
-// killTree kills a process and, where /proc names them, all that it has started. Each is
-// stopped first, so that it starts no more meanwhile.
+// killTree kills a process and, where /proc lists them, its descendants. Each is stopped first, so
+// that it cannot fork meanwhile.
 func killTree(pid int) {
 	_ = syscall.Kill(pid, syscall.SIGSTOP)
-	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", pid)) // the pattern is a good one
+	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", pid)) // the pattern is valid
 	for _, path := range threads {
-		tasks, _ := os.ReadFile(path) // or the thread has ended
-		for task := range strings.FieldsSeq(string(tasks)) {
-			if n, err := strconv.Atoi(task); err == nil {
+		children, _ := os.ReadFile(path) // empty if the thread has exited
+		for child := range strings.FieldsSeq(string(children)) {
+			if n, err := strconv.Atoi(child); err == nil {
 				killTree(n)
 			}
 		}
@@ -240,7 +240,7 @@ func permitDialer(ctx context.Context, a *app) (func() (net.Conn, error), func()
 		return ours, nil
 	}
 	end := func() {
-		doors.Wait() // the permit is given back
+		doors.Wait() // until the permit is released
 		close()
 		if err := s.close(); err != nil {
 			a.logger().Debug("cannot close the session", "error", err)

@@ -59,7 +59,7 @@ next permit, who waits for or holds permits, and today's usage per user and job.
 	return c
 }
 
-// limitPage draws a limit for people.
+// limitPage renders the page of `volley limit show`.
 type limitPage struct {
 	style render.Style
 	width int
@@ -130,7 +130,7 @@ func (p limitPage) write(w io.Writer, l *volleyv1.LimitInfo, now time.Time) erro
 	return err
 }
 
-// rateBar is a bar, and the numbers behind it.
+// rateBar renders the usage of rate i as a bar followed by the numbers.
 func (p limitPage) rateBar(l *volleyv1.LimitInfo, i int) string {
 	r := l.GetLimit().GetRates()[i]
 	of := fmt.Sprintf("%s in %s", render.Count(r.GetAmount()), windowText(r))
@@ -148,7 +148,7 @@ func (p limitPage) rateBar(l *volleyv1.LimitInfo, i int) string {
 	}
 	n := min(int(share*cells), cells)
 	if n == 0 && share > 0 {
-		n = 1 // that some was used has to be seen
+		n = 1 // any usage must be visible
 	}
 	text := fmt.Sprintf("%s%s %s of %s", strings.Repeat(full, n), strings.Repeat(none, cells-n), render.Count(l.GetUsed()[i]), of)
 	switch {
@@ -160,7 +160,7 @@ func (p limitPage) rateBar(l *volleyv1.LimitInfo, i int) string {
 	return text
 }
 
-// windowText is a window for people.
+// windowText describes the window of a rate.
 func windowText(r *volleyv1.Rate) string {
 	switch r.GetCalendar() {
 	case volleyv1.Calendar_CALENDAR_DAY:
@@ -197,7 +197,7 @@ func (p limitPage) writeClients(w io.Writer, clients []*volleyv1.LimitClient) er
 	return t.Write(w)
 }
 
-// writeUsageToday is what users and jobs have used, as many as a screen has room for.
+// writeUsageToday writes today's usage by user and job, at most 30 rows.
 func (p limitPage) writeUsageToday(w io.Writer, l *volleyv1.LimitInfo) error {
 	const most = 30
 	var counts []string
@@ -257,7 +257,7 @@ func nearlyUsed(l *volleyv1.LimitInfo, rate int) bool {
 	return ok && share >= near && render.LongWindow(r)
 }
 
-// paceText is how much of the rates is given, if that is not all.
+// paceText is the current fraction of the rates, or empty at full pace.
 func paceText(l *volleyv1.LimitInfo) string {
 	const full = 1000
 	if p := l.GetPaceMilli(); p > 0 && p < full {

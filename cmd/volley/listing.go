@@ -16,7 +16,7 @@ import (
 	"github.com/volley-batch/volley/internal/render"
 )
 
-// listFormats are those of every command that lists something.
+// listFormats are the output formats of all listings.
 const listFormats = "table, wide, json, yaml or name"
 
 // listCommand makes c print the rows that ask returns. what is their plural noun.
@@ -64,7 +64,7 @@ func printList[T proto.Message](a *app, format render.Format, what string, l ren
 	return err
 }
 
-// firstN ends a sequence after n elements; 0: never.
+// firstN ends a sequence after n elements. 0 means no limit.
 func firstN[T any](seq iter.Seq2[T, error], n int) iter.Seq2[T, error] {
 	if n == 0 {
 		return seq

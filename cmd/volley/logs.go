@@ -182,8 +182,8 @@ func resumeAfterTails(req *volleyv1.ReadLogsRequest, tails []logTail) bool {
 	return false
 }
 
-// readAcrossHandovers calls read, which says how much it has printed, until the output
-// has come to its end.
+// readAcrossHandovers calls read, which returns the number of bytes printed, and retries while the
+// directory changes owner and nothing has been printed.
 func readAcrossHandovers(ctx context.Context, s *session, ref client.Ref, read func() (int, error)) error {
 	for tries := 0; ; tries++ {
 		n, err := read()
@@ -236,7 +236,7 @@ func writeLogs(logs iter.Seq2[*volleyv1.ReadLogsResponse, error], out, errs io.W
 	return nil
 }
 
-// bytesPerLineGuess is about the length of a line, to guess how many bytes lines take.
+// bytesPerLineGuess is a typical line length, used to turn --tail into a byte count.
 const bytesPerLineGuess = 128
 
 // logTail is the last lines of a stream, and where they end.
@@ -245,8 +245,8 @@ type logTail struct {
 	end   *volleyv1.LogPosition
 }
 
-// readTails reads the last lines of each stream. They have different lengths, so each is
-// asked for by itself.
+// readTails reads the last lines of each stream. Their lengths differ, so each is requested
+// separately.
 func readTails(read logReader, o logsOptions) ([]logTail, error) {
 	var tails []logTail
 	for _, stream := range o.streams() {
@@ -259,8 +259,8 @@ func readTails(read logReader, o logsOptions) ([]logTail, error) {
 	return tails, nil
 }
 
-// readTail reads the last lines of one stream. The API counts bytes, so it asks for more
-// until the lines are there or the stream is all.
+// readTail reads the last lines of one stream. The API counts bytes, so it requests more until it
+// has enough lines or the whole stream.
 func readTail(read logReader, o logsOptions, stream volleyv1.LogStream) (logTail, error) {
 	for size := int64(o.tail) * bytesPerLineGuess; ; size *= 8 {
 		t := logTail{end: &volleyv1.LogPosition{Stream: stream}}
@@ -279,11 +279,11 @@ func readTail(read logReader, o logsOptions, stream volleyv1.LogStream) (logTail
 	}
 }
 
-// lastLines are the last n lines of data; false: there are not so many.
+// lastLines returns the last n lines of data, or all of it and false if it has fewer.
 func lastLines(data []byte, n int) ([]byte, bool) {
 	at := len(data)
 	if at > 0 && data[at-1] == '\n' {
-		at-- // the last line's own end
+		at-- // skip the final newline
 	}
 	for ; n > 0; n-- {
 		if at = bytes.LastIndexByte(data[:at], '\n'); at < 0 {

@@ -24,13 +24,14 @@ type jobLogPrinter struct {
 	states []volleyv1.JobState
 	lines  *tasklog.Lines
 	prefix func(index uint64) string
-	// offline counts the tasks skipped because their node is offline, gone those whose result was
-	// reused from a deleted job.
+	// offline counts the tasks that were skipped because their node is offline, and deleted those
+	// whose result was reused from a deleted job.
 	offline, deleted uint64
 	firstOfflineErr  error
 }
 
-// printJobLogs prints task after task. Output that cannot be had is left out and said at the end.
+// printJobLogs prints the output of one task after another. Unreadable output is skipped and
+// reported at the end.
 func printJobLogs(ctx context.Context, a *app, s *session, j *volleyv1.Job, o logsOptions) error {
 	style := a.outStyle()
 	l := &jobLogPrinter{s: s, job: j, o: o, lines: tasklog.NewLines(a.out, a.err), prefix: func(index uint64) string {
@@ -65,7 +66,7 @@ func (l *jobLogPrinter) print(ctx context.Context) error {
 	return l.printEach(ctx)
 }
 
-// printStream reads all tasks with one call. begun: there was output.
+// printStream reads all tasks with one call. begun reports whether there was any output.
 func (l *jobLogPrinter) printStream(ctx context.Context) (begun bool, err error) {
 	req := &volleyv1.ReadJobLogsRequest{JobId: l.job.Id, States: l.states, Attempt: l.o.attempt, Streams: l.o.streams(), TailBytes: int64(l.o.tail) * bytesPerLineGuess}
 	index := uint64(0)
@@ -107,8 +108,8 @@ func (l *jobLogPrinter) printStream(ctx context.Context) (begun bool, err error)
 	return begun, end()
 }
 
-// printTails prints the last lines of a task, of which tails has so many bytes. Where that is
-// not enough it asks for more.
+// printTails prints the last lines of a task. tails holds up to size bytes of each stream; more is
+// requested if that is too few lines.
 func (l *jobLogPrinter) printTails(ctx context.Context, index uint64, tails map[volleyv1.LogStream][]byte, size int64) error {
 	for _, stream := range l.o.streams() {
 		lines, enough := lastLines(tails[stream], l.o.tail)
@@ -127,7 +128,8 @@ func (l *jobLogPrinter) printTails(ctx context.Context, index uint64, tails map[
 	return nil
 }
 
-// printEach asks for each task: the coordinator is older, or none works in the directory.
+// printEach makes one call per task. It is for older coordinators, and for directories without a
+// worker.
 func (l *jobLogPrinter) printEach(ctx context.Context) error {
 	for c, err := range l.s.Children(ctx, &volleyv1.ListChildrenRequest{JobId: l.job.Id, States: l.states}) {
 		if err != nil {

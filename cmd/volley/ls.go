@@ -111,7 +111,7 @@ func runLs(ctx context.Context, a *app, args []string, o lsOptions) error {
 	})
 }
 
-// request checks the flags.
+// request validates the flags and converts them.
 func (o *lsOptions) request(now time.Time) (*volleyv1.ListJobsRequest, error) {
 	r := &volleyv1.ListJobsRequest{Name: o.name, Queue: o.queue, Ascending: o.asc}
 	if o.user == "me" {
@@ -196,7 +196,7 @@ func jobListing(now time.Time) render.Listing[*volleyv1.Job] {
 	}
 }
 
-// sizeCell is the number of tasks; of a multi-node job nodes × ranks on each.
+// sizeCell is the number of tasks, or nodes × ranks per node for a multi-node job.
 func sizeCell(j *volleyv1.Job) string {
 	if !j.MultiNode {
 		return strconv.FormatUint(j.Size, 10)

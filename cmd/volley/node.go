@@ -221,7 +221,7 @@ func drainNodes(ctx context.Context, a *app, names []string, o drainOptions) err
 	})
 }
 
-// drainText says how far a drain is.
+// drainText describes the progress of a drain.
 func drainText(n *volleyv1.Node, now time.Time) string {
 	text := "is draining: "
 	switch {
@@ -250,7 +250,7 @@ func offlineSuffix(n *volleyv1.Node) string {
 	return ""
 }
 
-// timeOfDay writes a time of day; with the date unless it is within half a day.
+// timeOfDay formats a time of day, with the date if it is more than 12 hours away.
 func timeOfDay(ms int64, now time.Time) string {
 	t := time.UnixMilli(ms)
 	if d := t.Sub(now); d > 12*time.Hour || d < -12*time.Hour {
@@ -259,11 +259,10 @@ func timeOfDay(ms int64, now time.Time) string {
 	return t.Format("15:04:05")
 }
 
-// drainPoll is how often a waiting command looks.
+// drainPoll is the polling interval of drain --wait.
 const drainPoll = 500 * time.Millisecond
 
-// awaitDrained waits until the nodes have nothing left, and says on stderr when
-// something has changed.
+// awaitDrained waits until the nodes have no tasks, and prints their progress to stderr.
 func awaitDrained(ctx context.Context, stderr io.Writer, s *session, ids []string) error {
 	said := map[string]string{}
 	tick := time.NewTicker(drainPoll)
@@ -277,7 +276,7 @@ func awaitDrained(ctx context.Context, stderr io.Writer, s *session, ids []strin
 		for _, id := range ids {
 			i := slices.IndexFunc(nodes, func(n *volleyv1.Node) bool { return n.GetId() == id })
 			if i < 0 || nodes[i].GetLeased() == 0 && nodes[i].GetDrainSince() > 0 {
-				continue // forgotten, or done
+				continue // removed, or drained
 			}
 			n := nodes[i]
 			if n.GetDrainSince() == 0 {

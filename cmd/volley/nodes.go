@@ -150,8 +150,8 @@ func nodeListing(now time.Time) render.Listing[*volleyv1.Node] {
 	}
 }
 
-// nodeGossip is what gossip sees of a node; empty where the cluster does not
-// gossip, so that the column is left out there.
+// nodeGossip is the node's gossip state. It is empty in a cluster without gossip, which hides the
+// column.
 func nodeGossip(n *volleyv1.Node) string {
 	if n.GetGossip() == nil {
 		if n.GetNote() != "" {
@@ -182,7 +182,7 @@ func nodeLoad(n *volleyv1.Node, now time.Time) string {
 	return text
 }
 
-// nodeState is the state, and of a drain how long tasks may go on.
+// nodeState is the node's state, with the deadline of a drain.
 func nodeState(n *volleyv1.Node, now time.Time) string {
 	text := render.Enum(n.State)
 	if n.GetDisk() != nil {

@@ -115,7 +115,7 @@ func newQueueShowCommand(a *app) *cobra.Command {
 	return c
 }
 
-// findQueue is what is known of a queue, which may be nothing but its name.
+// findQueue returns a queue. One without settings or jobs has only its name.
 func findQueue(ctx context.Context, s *session, name string) (*volleyv1.QueueInfo, error) {
 	queues, err := s.Queues(ctx)
 	if err != nil {

@@ -148,18 +148,18 @@ func runResults(ctx context.Context, a *app, name string, o resultsOptions) erro
 	})
 }
 
-// warnUnranked says how many tasks that have ended --sort metric leaves out.
+// warnUnranked reports how many ended tasks --sort metric leaves out.
 func warnUnranked(ctx context.Context, stderr io.Writer, s *session, j *volleyv1.Job) {
 	_, ranked, err := s.Best(ctx, j.Id, 1)
-	// Of a multi-node job one rank reports for all.
+	// In a multi-node job one rank reports for all.
 	if ended := j.GetCounts().GetSucceeded() + j.GetCounts().GetFailed(); err == nil && ended > ranked && !j.MultiNode {
 		fmt.Fprintf(stderr, "left out: %s without a number for %s (failed, NaN or not reported); --sort index lists all\n",
 			render.Plural(ended-ranked, "task"), render.Clean(j.GetMetric().GetName()))
 	}
 }
 
-// withWorkdirs fills in where the tasks of a job have left files. Only workers know that: where
-// one runs, this takes a call for each task.
+// withWorkdirs fills in the working directory of each task. Only workers know it, so with a running
+// worker this costs one call per task.
 func withWorkdirs(ctx context.Context, s *session, d *volleyv1.JobDetail, rows iter.Seq2[*volleyv1.Child, error]) iter.Seq2[*volleyv1.Child, error] {
 	find := func(c *volleyv1.Child) error {
 		ref := client.ChildRef(d.Job, c.Index)

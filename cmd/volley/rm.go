@@ -146,7 +146,7 @@ func deleteJobs(ctx context.Context, a *app, s *session, jobs []*volleyv1.Job, s
 				return err
 			}
 			gone = append(gone, jobs...)
-			return saved.remove(ctx, jobs) // last: a job that is refused keeps them
+			return saved.remove(ctx, jobs) // last, so that a job that cannot be deleted keeps them
 		}
 		err = remove(batch...)
 		if err == nil {
@@ -155,7 +155,7 @@ func deleteJobs(ctx context.Context, a *app, s *session, jobs []*volleyv1.Job, s
 		if named || client.Kind(err) != client.Refused && client.Kind(err) != client.NotFound {
 			return gone, err
 		}
-		for _, j := range batch { // all or none: one of them has to stay, or has just been deleted
+		for _, j := range batch { // a batch is atomic: retry each job by itself
 			switch err := remove(j); {
 			case err == nil:
 			case client.Kind(err) == client.Refused:
@@ -178,8 +178,8 @@ func idsOf(jobs []*volleyv1.Job) []string {
 
 // jobCheckpoints are the checkpoints that some jobs have in the store.
 type jobCheckpoints struct {
-	repo *clusterCheckpoints // nil: none of the jobs saves any
-	// histories are their names in the store, by job.
+	repo *clusterCheckpoints // nil if none of the jobs has checkpoints
+	// histories has their names in the store, by job id.
 	histories map[string][]string
 	// keepReason has, by job id, the reason why a job's checkpoints, and so the job, cannot be
 	// deleted.
@@ -223,7 +223,7 @@ func findJobCheckpoints(ctx context.Context, a *app, s *session, jobs []*volleyv
 	return c, c.findDependents(ctx, s)
 }
 
-// findDependents finds the jobs that have not ended and begin with checkpoints of others.
+// findDependents keeps the jobs whose checkpoints an unfinished job starts from.
 func (c *jobCheckpoints) findDependents(ctx context.Context, s *session) error {
 	if len(c.histories) == 0 {
 		return nil

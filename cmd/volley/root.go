@@ -128,8 +128,8 @@ func checkDirectoryFlags(cmd *cobra.Command) error {
 	return nil
 }
 
-// wrongArgs says what the command takes: "accepts 1 arg(s), received 0" names
-// neither.
+// wrongArgs names the arguments that the command expects, which cobra's "accepts 1 arg(s), received
+// 0" does not.
 func wrongArgs(cmd *cobra.Command, args []string) error {
 	_, takes, _ := strings.Cut(cmd.Use, " ")
 	switch {
@@ -141,7 +141,7 @@ func wrongArgs(cmd *cobra.Command, args []string) error {
 	return fmt.Errorf("%s wants %s, not %d arguments", cmd.Name(), takes, len(args))
 }
 
-// newCommandGroup makes a command that only holds subcommands.
+// newCommandGroup returns a command that only holds subcommands.
 func newCommandGroup(c *cobra.Command, subs ...*cobra.Command) *cobra.Command {
 	var words []string
 	c.Args = cobra.ArbitraryArgs

@@ -57,7 +57,7 @@ func rshMain(args []string, in io.Reader, out, errs io.Writer, getenv func(strin
 	if err != nil {
 		return fail(err)
 	}
-	defer func() { _ = conn.Close() }() // all was said, or nobody listens
+	defer func() { _ = conn.Close() }() // no write is pending
 	code, err := rsh.Relay(conn, stdin, in, out, errs)
 	if err != nil {
 		return fail(fmt.Errorf("%s: %w", req.Host, err))

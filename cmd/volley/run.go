@@ -117,9 +117,9 @@ type runner struct {
 	noun           string
 	session        *session
 	sessionOptions sessionOptions
-	// ownJobID is the job that this command has submitted; empty: none yet.
+	// ownJobID is the job that this command has submitted, or empty.
 	ownJobID string
-	// output prints what the tasks write; nil: nothing does.
+	// output prints the output of the tasks, unless it is nil.
 	output *tasklog.Follower
 }
 
@@ -139,7 +139,7 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 	}
 	l, sub, err := loadJob(ctx, a, &o.from)
 	if o.from.stdinFile != "" {
-		defer os.Remove(o.from.stdinFile) // else it has gone already
+		defer os.Remove(o.from.stdinFile) // best effort
 	}
 	if err != nil {
 		return err
@@ -173,7 +173,7 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 		r.sessionOptions.capacity = &volleyv1.Resources{CpuMilli: int64(o.jobs) * 1000}
 	}
 	first := r.sessionOptions
-	if !o.dryRun && o.from.command == nil { // commands of one program may have nothing to do with each other
+	if !o.dryRun && o.from.command == nil { // COMMAND jobs of the same program may be unrelated
 		first.before = func(ctx context.Context, c *client.Client) error {
 			return r.terminateAbandonedRun(ctx, c, sub.Spec.Name)
 		}
@@ -213,7 +213,7 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 	}
 }
 
-// Why a run terminates a job.
+// Status reasons for jobs that run terminates. They are stored in the journal.
 const (
 	reasonInterrupted = "Interrupted by user"
 	reasonSuperseded  = "Superseded by a later run"
@@ -269,8 +269,8 @@ func (r *runner) submit(ctx context.Context, sub client.Submission) (id string, 
 	}
 	var resp *volleyv1.SubmitJobResponse
 	if err := r.session.retryOnRejoin(context.WithoutCancel(ctx), r.sessionOptions, func() error {
-		// Within retryOnRejoin: tasks of other jobs wait meanwhile, and to take over the directory from
-		// another process is to wait for these.
+		// This must be inside retryOnRejoin: OwnJobs.Submit holds back the tasks of other jobs, and
+		// a rejoin waits for those tasks.
 		return r.sessionOptions.ownJobs.Submit(func() (_ string, err error) {
 			resp, err = r.session.Submit(context.WithoutCancel(ctx), sub)
 			return resp.GetJobId(), err
@@ -303,7 +303,7 @@ func (r *runner) followToEnd(ctx context.Context, id string) (resubmit bool, err
 	}
 	switch {
 	case r.options.keepGoing:
-	case r.file.Spec.GetMultiNode() != nil: // it ends by itself, or tries again
+	case r.file.Spec.GetMultiNode() != nil: // the job ends or retries as a whole
 	case !mine:
 		fmt.Fprintf(r.err, "--keep-going=false is ignored: another command has started job %s\n", id)
 	default:
@@ -381,7 +381,7 @@ func (r *runner) printPlan(ctx context.Context, sub client.Submission) (*volleyv
 	return p, nil
 }
 
-// maxReasons is how many changes one line names.
+// maxReasons bounds the changes listed in the plan's line.
 const maxReasons = 6
 
 // planText is "24 points: 20 done before, 3 new, 1 failed before; train.py
@@ -444,7 +444,8 @@ func (r *runner) printInterrupted(job *volleyv1.Job) error {
 	}
 	if r.format == render.FormatTable || r.format == render.FormatWide {
 		how := "run the same command to resume"
-		// The same command would run everything, and the one without --fresh reuse results of jobs before this one.
+		// With --fresh the same command would run everything again, and without it would reuse
+		// results of older jobs.
 		if r.options.fresh && (job.GetCounts().GetSucceeded() > 0 || r.file.Spec.GetCheckpoint() != nil) {
 			how = fmt.Sprintf("`volley rerun %s && volley wait %s` resumes it", job.Id, job.Id)
 		}
@@ -455,7 +456,7 @@ func (r *runner) printInterrupted(job *volleyv1.Job) error {
 	return errInterrupted
 }
 
-// printResult prints the end of the job.
+// printResult prints the outcome of the job.
 func (r *runner) printResult(ctx context.Context, job *volleyv1.Job) error {
 	switch r.format {
 	case render.FormatName:
@@ -479,13 +480,13 @@ func (r *runner) printResult(ctx context.Context, job *volleyv1.Job) error {
 	return err
 }
 
-// nextCommands are the commands that say more about a job which has ended.
+// nextCommands suggests commands that show more about an ended job.
 func nextCommands(r progress.Report) []string {
 	var list []string
 	switch {
 	case r.Job.Array:
 		list = []string{"volley results " + r.Job.Id + " -o csv"}
-	// Where nothing has run there is no output.
+	// There is output only if a process has run.
 	case r.Job.GetCounts().GetSucceeded() > 0, len(r.Failures) > 0 && r.Failures[0].ExitCode != nil:
 		list = []string{"volley logs " + r.Job.Id}
 	}

@@ -14,19 +14,18 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
-// maxFileRows is how many lines of files people get to see.
+// maxFileRows bounds the rows of the file list in a table.
 const maxFileRows = 20
 
-// fileRow is a file of a job, or several of one directory that belong to it for the same
-// reason.
+// fileRow is a file of a job, or several of one directory that are included for the same reason.
 type fileRow struct {
 	name, reason string
 	count        int
 	size         int64
 }
 
-// impliedDirectories says which inputs are directories that are sent for their mode alone, since
-// files in them are sent as well. People see only the files.
+// impliedDirectories returns a test for directories that are sent only for their mode, because
+// files in them are sent too. Tables show only the files.
 func impliedDirectories(inputs []*volleyv1.Input) func(*volleyv1.Input) bool {
 	filled := map[string]bool{}
 	for _, in := range inputs {
@@ -37,8 +36,8 @@ func impliedDirectories(inputs []*volleyv1.Input) func(*volleyv1.Input) bool {
 	return func(in *volleyv1.Input) bool { return in.Directory && filled[in.Path] }
 }
 
-// fileRows shortens a list of files to what fits a screen: by directories, as deep as
-// there is room.
+// fileRows groups a job's files by directory, at the greatest depth at which they fit in
+// maxFileRows.
 func fileRows(l *jobfile.Loaded) []fileRow {
 	var rows []fileRow
 	implied := impliedDirectories(l.Spec.Inputs)
@@ -76,7 +75,7 @@ func fileRows(l *jobfile.Loaded) []fileRow {
 	return rows
 }
 
-// printFiles lists what belongs to the job beside its file.
+// printFiles lists the files that are sent with the job.
 func printFiles(w io.Writer, style render.Style, l *jobfile.Loaded) error {
 	if len(l.Spec.Inputs) == 0 {
 		return nil
@@ -114,8 +113,8 @@ func printFiles(w io.Writer, style render.Style, l *jobfile.Loaded) error {
 	return nil
 }
 
-// ignoreHint names the remedy if points run again for a new file that came with its directory,
-// such as exported results; empty: they do not. reasons are those of the plan.
+// ignoreHint suggests .volleyignore if points run again only because a new file, such as exported
+// results, appeared in an included directory. Otherwise it is empty. reasons come from the plan.
 func ignoreHint(l *jobfile.Loaded, reasons []string) string {
 	added := map[string]bool{}
 	for _, reason := range reasons {

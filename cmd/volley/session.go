@@ -23,15 +23,15 @@ type session struct {
 	embedded *embedded.Instance // nil when connected by address
 	// tempDir is a state directory to remove on close, or empty.
 	tempDir string
-	// afterClose is called when the directory is free for others; may be nil.
+	// afterClose, if not nil, is called once the directory is unlocked.
 	afterClose func()
 	// reopen opens the directory again after its owner has exited. It is nil when in is.
 	reopen func(context.Context, sessionOptions) (*session, error)
 }
 
-// sessionOptions says what a command needs of an embedded instance.
+// sessionOptions configure the embedded instance of a command.
 type sessionOptions struct {
-	// create makes the directory when there is none.
+	// create creates the directory if there is none.
 	create bool
 	// allowTemp uses a temporary directory if there is none: a dry run needs the coordinator's
 	// checks, but must leave no state behind.
@@ -39,29 +39,31 @@ type sessionOptions struct {
 	// worker runs tasks.
 	worker   bool
 	capacity *volleyv1.Resources
-	// keep is how long jobs are kept; zero: by default.
+	// keep is the retention of ended jobs. Zero means the default.
 	keep keepOptions
-	// ownJobs are the jobs of this command; nil: all that it runs.
+	// ownJobs are the jobs of this command. If it is nil, all jobs are.
 	ownJobs *embedded.OwnJobs
-	// fresh: the same command, given again, runs everything again.
+	// fresh means that repeating the command runs all tasks again.
 	fresh bool
 	// maxOutput is worker.Config.MaxOutputBytes.
 	maxOutput int64
-	// devices finds the GPUs of the worker; nil: with the driver.
+	// devices finds the GPUs of the worker. If it is nil, the driver does.
 	devices worker.OpenDevices
-	// fakeGPUs is the file that devices reads, for the process that comes after this one.
+	// fakeGPUs is the file that devices reads, for the background process.
 	fakeGPUs string
 	// before is called in the owner of the directory before anything runs.
 	before func(context.Context, *client.Client) error
 }
 
-// localWorker is an instance of this process that runs tasks, and what it was opened for.
+// localWorker is an embedded instance that runs tasks in this process, with the options that opened
+// it.
 type localWorker struct {
 	instance *embedded.Instance
 	options  sessionOptions
 }
 
-// closeWithError closes the session of a command that ends with an error, or with none.
+// closeWithError closes the session. It replaces *err with its root cause, or sets it to the error
+// of closing if it is nil.
 func (s *session) closeWithError(err *error) {
 	if s.embedded != nil {
 		*err = s.embedded.RootCause(*err)
@@ -85,7 +87,7 @@ func (s *session) close() error {
 	return err
 }
 
-// logs reads output from wherever it can be had.
+// logs reads a task's output, from the directory's files if no worker runs.
 func (s *session) logs(ctx context.Context, ref client.Ref, req *volleyv1.ReadLogsRequest) iter.Seq2[*volleyv1.ReadLogsResponse, error] {
 	if s.embedded != nil {
 		return s.embedded.Logs(ctx, ref, req)
@@ -94,10 +96,10 @@ func (s *session) logs(ctx context.Context, ref client.Ref, req *volleyv1.ReadLo
 	return s.Client.Logs(ctx, req)
 }
 
-// Submit is that of the client. With .volley the job takes along PATH, HOME and the like of this
-// command: its tasks may be run by a command in another terminal, with another environment active.
+// Submit wraps the client's. With .volley the job records PATH, HOME and the like of this command,
+// because a command in another terminal, with another environment, may run its tasks.
 func (s *session) Submit(ctx context.Context, sub client.Submission) (*volleyv1.SubmitJobResponse, error) {
-	// A job can hold no text but UTF-8.
+	// Protobuf strings must be valid UTF-8.
 	if env := worker.BaseEnv(); s.embedded != nil && utf8.ValidString(strings.Join(env, " ")) {
 		sub.Spec.BaseEnv = env
 	}
@@ -122,7 +124,7 @@ func (s *session) rejoin(ctx context.Context, n sessionOptions, err error) (bool
 	if err == nil || s.embedded == nil || ctx.Err() != nil || !s.embedded.IsOwnerGone(err) {
 		return false, err
 	}
-	_ = s.close() // its coordinator is gone: there is nothing to hand back
+	_ = s.close() // its coordinator has exited: nothing is left to release
 	next, err := s.reopen(ctx, n)
 	if err != nil {
 		return false, err

@@ -119,7 +119,7 @@ func (f *facts) String() string {
 func showJob(ctx context.Context, a *app, s *session, d *volleyv1.JobDetail) error {
 	r := buildReport(ctx, a, s, d.Job, d.Spec)
 	if d.Child != nil && !d.Job.Array {
-		r.Files = "" // it is among the facts below
+		r.Files = "" // listed with the facts below
 	}
 	if err := progress.Summary(a.out, r); err != nil {
 		return err
@@ -283,15 +283,15 @@ func showTask(ctx context.Context, a *app, s *session, ref client.Ref, d *volley
 	}
 	last := c.Attempts[len(c.Attempts)-1]
 	switch {
-	case c.ReusedFrom != "" && c.ReusedIndex == nil: // taken over by an older coordinator
-	// Where no process ran there is no output.
+	case c.ReusedFrom != "" && c.ReusedIndex == nil: // reused by an older coordinator
+	// There is output only if a process has run.
 	case last.ExitCode != nil, !client.Terminal(c.State):
 		_, err = fmt.Fprintf(a.out, "\nnext: volley logs %s\n", ref)
 	}
 	return err
 }
 
-// spotNotice is how long before its end a Spot instance of EC2 knows of it.
+// spotNotice is the warning time that EC2 gives a Spot instance.
 const spotNotice = 2 * time.Minute
 
 // savedText is "12s ago; to send the other 340MiB takes 4s, of the 2m after a Spot notice".
@@ -328,11 +328,11 @@ func troubleText(t volleyv1.StoreTrouble) string {
 	case volleyv1.StoreTrouble_STORE_TROUBLE_UNSUPPORTED:
 		return "unsupported operation"
 	default:
-		return render.Enum(t) // of a later version
+		return render.Enum(t) // a value from a newer version
 	}
 }
 
-// reusedFromText names the task that made a result which was taken over.
+// reusedFromText names the task whose result was reused.
 func reusedFromText(c *volleyv1.Child) string {
 	if c.ReusedIndex == nil || *c.ReusedIndex == 0 && c.Params == "" { // maybe a single job
 		return c.ReusedFrom
@@ -340,8 +340,8 @@ func reusedFromText(c *volleyv1.Child) string {
 	return fmt.Sprintf("%s:%d", c.ReusedFrom, *c.ReusedIndex)
 }
 
-// keptText says which of the jobs from which d has taken over results had another program; empty:
-// none. One that is forgotten counts as such.
+// keptText names the jobs in from that ran a different program than d, or is empty. A deleted job
+// counts as different.
 func keptText(ctx context.Context, s *session, d *volleyv1.JobDetail, from ...string) string {
 	var earlier []string
 	for _, id := range from {
@@ -355,8 +355,8 @@ func keptText(ctx context.Context, s *session, d *volleyv1.JobDetail, from ...st
 	return "by --keep-done, made by the earlier program of " + strings.Join(earlier, ", ")
 }
 
-// addWorkdirFacts says where the files of a task are: of the last attempt, and of earlier ones that
-// have left some.
+// addWorkdirFacts adds the working directory of the last attempt, and of earlier ones that left
+// files.
 func addWorkdirFacts(f *facts, attempts []*volleyv1.Attempt) {
 	for i, at := range attempts {
 		last := i == len(attempts)-1
@@ -375,7 +375,7 @@ func addWorkdirFacts(f *facts, attempts []*volleyv1.Attempt) {
 	}
 }
 
-// addTaskFacts are those that single jobs and tasks of arrays have in common.
+// addTaskFacts adds the facts that single jobs and array tasks have in common.
 func addTaskFacts(f *facts, c *volleyv1.Child) {
 	if c.ReusedFrom != "" {
 		f.add("reused", "from %s", reusedFromText(c))
@@ -394,7 +394,7 @@ func addTaskFacts(f *facts, c *volleyv1.Child) {
 	}
 }
 
-// gpuRequestText says which devices a task asks for: "2 GPUs (H200, 50% each)".
+// gpuRequestText describes the GPUs that a task requests: "2 GPUs (H200, 50% each)".
 func gpuRequestText(r *volleyv1.Resources) string {
 	if r.GetGpu() == 0 {
 		return ""
@@ -489,7 +489,7 @@ func printGPUAttempts(a *app, attempts []*volleyv1.Attempt) error {
 // maxRankRows is how many ranks show lists.
 const maxRankRows = 64
 
-// printRanks is the table of the ranks of a multi-node job.
+// printRanks prints the ranks of a multi-node job as a table.
 func printRanks(ctx context.Context, a *app, s *session, j *volleyv1.Job) error {
 	list := s.Children(ctx, &volleyv1.ListChildrenRequest{JobId: j.Id, PageSize: maxRankRows})
 	if _, err := fmt.Fprintln(a.out); err != nil {

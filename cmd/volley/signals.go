@@ -37,13 +37,12 @@ type signalHandler struct {
 	remote atomic.Pointer[string]
 }
 
-// interruptible ends the context at the first SIGINT, SIGTERM or SIGHUP, and
-// the process at the next SIGINT or SIGTERM: a coordinator that does not answer
-// must not keep a user from leaving.
+// interruptible returns a context that ends at the first SIGINT, SIGTERM or SIGHUP. The next SIGINT
+// or SIGTERM exits the process, so that an unresponsive coordinator cannot hold the user.
 //
-// A terminal that closes sends SIGHUP, often twice (the shell and the kernel):
-// the second one leaves the clean stop alone. Under nohup it is ignored from
-// the start and stays so. A SIGHUP that a worker takes is not an interrupt.
+// A closing terminal sends SIGHUP, often twice (shell and kernel), so a second SIGHUP does not
+// abort the clean stop. Under nohup it stays ignored. A SIGHUP that restarts a worker is not an
+// interrupt.
 func (h *signalHandler) interruptible(parent context.Context) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(parent)
 	signals := make(chan os.Signal, 2)
@@ -141,7 +140,7 @@ const restartedEnv = "VOLLEY_RESTARTED"
 type restarter struct {
 	mu        sync.Mutex
 	requested bool
-	agent     *worker.Agent // nil: not made yet
+	agent     *worker.Agent // nil until it is created
 }
 
 // setAgent registers the agent to detach on SIGHUP, and detaches it if one has already come.
@@ -154,9 +153,8 @@ func (r *restarter) setAgent(agent *worker.Agent) {
 	}
 }
 
-// exec is called when the agent has ended: if a SIGHUP was why, it executes the
-// program in place of this one. The process stays the same, and whoever looks after
-// it (systemd, say) sees no end of it.
+// exec re-executes the program if the agent ended because of a SIGHUP. The pid stays the same, so a
+// service manager sees no exit.
 func (r *restarter) exec(ctx context.Context, log *slog.Logger) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -181,12 +179,12 @@ func restarted() bool {
 	return is
 }
 
-// hasTerminal says whether a terminal controls this process.
+// hasTerminal reports whether a terminal controls this process.
 func hasTerminal() bool {
 	f, err := os.Open("/dev/tty")
 	if err != nil {
 		return !errors.Is(err, syscall.ENXIO) && !errors.Is(err, os.ErrNotExist)
 	}
-	_ = f.Close() // only looked for
+	_ = f.Close()
 	return true
 }

@@ -20,10 +20,10 @@ import (
 	"github.com/volley-batch/volley/worker/saver"
 )
 
-// storeVariable names the store of checkpoints and output where a flag does not.
+// storeVariable is the default of --store.
 const storeVariable = "VOLLEY_STORE"
 
-// openStore opens what --store or VOLLEY_STORE name; nil: neither does.
+// openStore opens the store that --store or VOLLEY_STORE names. It returns nil if neither is set.
 func openStore(ctx context.Context, getenv func(string) string, where string) (objstore.Store, error) {
 	by := "--store"
 	if where == "" {
@@ -31,7 +31,7 @@ func openStore(ctx context.Context, getenv func(string) string, where string) (o
 	}
 	switch {
 	case where == "":
-		return nil, nil //nolint:nilnil // nothing is wrong
+		return nil, nil //nolint:nilnil // no store is configured
 	case strings.HasPrefix(where, "s3:"):
 		c, err := s3store.ParseURL(where)
 		if err != nil {
@@ -55,7 +55,7 @@ func storeFingerprint(getenv func(string) string, where string) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// storeProbeTimeout is how long a worker looks at its store before it starts.
+// storeProbeTimeout bounds a worker's check of its store at start.
 const storeProbeTimeout = 10 * time.Second
 
 // openWorkerStore is openStore for a worker. It fails if the store can never work, but only warns if
@@ -76,7 +76,7 @@ func openWorkerStore(ctx context.Context, a *app, where string) (objstore.Store,
 	return store, nil
 }
 
-// openSessionStore is that of --store, or of the state directory that the session has open.
+// openSessionStore opens the store of --store, or else the one in the session's state directory.
 func openSessionStore(ctx context.Context, a *app, s *session, where string) (objstore.Store, error) {
 	store, err := openStore(ctx, a.getenv, where)
 	if store != nil || err != nil {
@@ -96,10 +96,10 @@ func openSessionStore(ctx context.Context, a *app, s *session, where string) (ob
 	return objstore.OpenDir(dir)
 }
 
-// embeddedStore is that of the tasks that run in this process, if it runs any.
+// embeddedStore opens the store for tasks that run in this process. It returns nil if none will.
 func embeddedStore(ctx context.Context, a *app, n sessionOptions) (objstore.Store, error) {
 	if !n.worker {
-		return nil, nil //nolint:nilnil // it needs none
+		return nil, nil //nolint:nilnil // no task runs here
 	}
 	return openWorkerStore(ctx, a, "")
 }

@@ -63,7 +63,7 @@ func runSubmit(ctx context.Context, a *app, o submitOptions) (err error) {
 	if !sub.Reuse {
 		anew = earlierCheckpointHint(ctx, s, sub.Spec, l.Size, "--reuse, or ")
 	} else if sub.Spec.GetCheckpoint() != nil {
-		if p, err := s.PlanSubmission(ctx, sub); err == nil && p.GetChanged() > 0 { // else Submit says it
+		if p, err := s.PlanSubmission(ctx, sub); err == nil && p.GetChanged() > 0 { // Submit reports the error
 			anew = earlierCheckpointHint(ctx, s, sub.Spec, l.Size, "")
 		}
 	}

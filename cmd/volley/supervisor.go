@@ -10,13 +10,11 @@ import (
 	"github.com/volley-batch/volley/worker"
 )
 
-// supervisorName is the first argument of the process that a worker starts for
-// its tasks. It is no command of the program: nobody starts it by hand, and the
-// signals that end commands are not for it.
+// supervisorName is the first argument of the process that a worker starts for its tasks. It
+// bypasses cobra: users never start it, and the signal handling of commands does not apply to it.
 const supervisorName = "supervisor"
 
-// supervisorMain is the supervisor of a worker. What it says goes to the log in its
-// directory.
+// supervisorMain runs a worker's supervisor, which logs to a file in its directory.
 func supervisorMain(args []string) int {
 	if err := worker.Supervise(args, version()); err != nil {
 		fmt.Fprintln(os.Stderr, "volley:", err)
@@ -25,7 +23,7 @@ func supervisorMain(args []string) int {
 	return 0
 }
 
-// supervisorCommand starts this program as a supervisor.
+// supervisorCommand returns the command line that starts this program as a supervisor.
 func supervisorCommand() ([]string, error) {
 	path, err := os.Executable()
 	if err != nil {
@@ -41,7 +39,7 @@ func notifyServiceManager(log *slog.Logger, what func() error) {
 	}
 }
 
-// executablePath is the path of this program; empty: it is not known.
+// executablePath returns the path of this program, or is empty if it is unknown.
 func executablePath() string {
 	path, err := os.Executable()
 	if err != nil {

@@ -93,7 +93,7 @@ func createToken(ctx context.Context, a *app, o tokenOptions) error {
 	})
 }
 
-// joinCommandLine is the command that a token of the role is for.
+// joinCommandLine returns the command that uses a token of this role.
 func joinCommandLine(role, addr string) string {
 	if addr == "" || strings.HasPrefix(addr, "unix:") {
 		addr = "ADDR"

@@ -106,7 +106,7 @@ func topOnce(ctx context.Context, a *app, s *session, o topOptions, format rende
 	return render.One(a.out, format, topObject(snap))
 }
 
-// topObject is a snapshot for programs.
+// topObject converts a snapshot for JSON and YAML.
 func topObject(s *top.Snapshot) render.Object {
 	nodes, devices, tasks := []any{}, []any{}, []any{}
 	for _, n := range s.Nodes {
@@ -146,7 +146,7 @@ func fetchSnapshot(ctx context.Context, s *session, q top.Query) (*top.Snapshot,
 		return nil, err
 	}
 	if q.Node != "" {
-		// The totals are those of the cluster.
+		// The totals cover the whole cluster.
 		snap.Running = 0
 		for _, n := range nodes {
 			snap.Running += n.GetRunning()

@@ -13,7 +13,7 @@ import (
 // release is set by the linker for releases.
 var release string
 
-// version is that of a release, else what the build knows of its source.
+// version returns the release version, else the module version from the build info, else "devel".
 func version() string {
 	if release != "" {
 		return release

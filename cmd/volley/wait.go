@@ -39,7 +39,7 @@ func runWait(ctx context.Context, a *app, names []string) (err error) {
 	}
 	own := &embedded.OwnJobs{}
 	n := sessionOptions{worker: true, ownJobs: own, before: func(ctx context.Context, c *client.Client) error {
-		for _, name := range names { // a mistake is told below
+		for _, name := range names { // errors are reported below
 			if ref, err := c.Resolve(ctx, name); err == nil {
 				own.Add(ref.ID)
 			}

@@ -121,7 +121,7 @@ func runWorker(ctx context.Context, a *app, o workerOptions) error {
 	if clouds := []string{"auto", "none", "ec2", "gcp", "azure"}; !slices.Contains(clouds, o.notices.Cloud) {
 		return usagef("--notices %s: want one of %s", o.notices.Cloud, strings.Join(clouds, ", "))
 	}
-	// NaN is not above 0 either.
+	// The negated form also rejects NaN.
 	if p := o.machine.Price; !(p >= 0 && p <= worker.MaxPrice) {
 		return usagef("--price %v: want the price of an hour, as in 0.41", p)
 	}
@@ -161,7 +161,7 @@ func runWorker(ctx context.Context, a *app, o workerOptions) error {
 	} else if o.peer != "" && o.peer != peerOff {
 		return usagef("--peer is for the workers of a cluster: see --join")
 	} else if o.peer != peerOff {
-		c.Peer = &worker.Peer{} // of this machine and user
+		c.Peer = &worker.Peer{} // serves only this user's workers on this machine
 	}
 	// Report a malformed address now; later it would look like an unreachable coordinator.
 	for _, one := range client.Addrs(addr) {
@@ -233,11 +233,11 @@ func runWorker(ctx context.Context, a *app, o workerOptions) error {
 	return restart.exec(ctx, c.Logger)
 }
 
-// dialTimeout is how long a coordinator may take to accept a connection: time for
-// one repetition of a packet that was lost. The next one is asked then.
+// dialTimeout is how long a coordinator may take to accept a connection before the next one is
+// tried. It allows for one retransmission.
 const dialTimeout = 1500 * time.Millisecond
 
-// workerError is why a worker could not go on.
+// workerError turns the error that ended a worker into a message for users.
 func workerError(addr string, err error) error {
 	e := &client.Error{Kind: client.Refused, Op: "worker", Msg: err.Error(), Err: err}
 	var s interface{ GRPCStatus() *status.Status }
@@ -268,7 +268,7 @@ func poolText(pool string) string {
 	return "the pool " + pool
 }
 
-// config checks the flags.
+// config validates the flags and converts them.
 func (o *workerOptions) config() (*worker.Config, error) {
 	if o.orphan < time.Second {
 		return nil, usagef("--orphan %s: want at least 1s", o.orphan)
@@ -289,7 +289,7 @@ func (o *workerOptions) config() (*worker.Config, error) {
 			}
 		}
 	}
-	// NaN is not above 0 either.
+	// The negated form also rejects NaN.
 	if o.cpus != 0 && !(o.cpus >= 0.001 && o.cpus <= 1e6) {
 		return nil, usagef("--cpus %v: want a number from 0.001", o.cpus)
 	}

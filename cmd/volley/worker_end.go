@@ -15,7 +15,7 @@ const (
 	// endEnv carries the deadline of --max-runtime across a restart at SIGHUP. It includes the
 	// process id, so that other workers that inherit it ignore it.
 	endEnv = "VOLLEY_WORKER_END"
-	// minRuntime is the least time in which a worker can take a task and hand it on.
+	// minRuntime is the least time in which a worker can start a task and hand it over.
 	minRuntime = time.Minute
 )
 

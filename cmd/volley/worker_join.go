@@ -61,7 +61,7 @@ func joinWorker(ctx context.Context, a *app, o *workerOptions) (identity string,
 	m.name, m.cluster, m.pool = c.Identity.Name, c.Identity.Cluster, c.Identity.Pool
 	path := filepath.Join(o.data, memberFile)
 	if o.join != "" {
-		// The newest list counts: coordinators move.
+		// Always store the newest list: coordinators can move.
 		if err := writeMember(o.data, member{Seeds: client.Addrs(o.join)}); err != nil {
 			return "", m, err
 		}
@@ -108,7 +108,7 @@ func enrolWorker(ctx context.Context, a *app, o *workerOptions, dir string) erro
 	return nil
 }
 
-// gossip is how the worker gossips; nil: it does not.
+// gossip returns the worker's gossip settings, or nil if gossip is off.
 func (m workerMember) gossip(ctx context.Context, o gossipOptions) (*worker.Gossip, error) {
 	seeds := client.Addrs(m.addr)
 	// Listen only on the interface that reaches the coordinator, and keep other networks closed.
@@ -125,13 +125,13 @@ func (m workerMember) gossip(ctx context.Context, o gossipOptions) (*worker.Goss
 	}, nil
 }
 
-// peerOff keeps a worker from serving others.
+// peerOff is the value of --peer that disables serving other workers.
 const peerOff = "off"
 
-// peer is how the worker serves the others; nil: it does not.
+// peer returns the settings for serving other workers, or nil if that is off.
 func (m workerMember) peer(ctx context.Context, listen, identity string) (*worker.Peer, error) {
 	if listen == peerOff {
-		return nil, nil //nolint:nilnil // nothing is wrong
+		return nil, nil //nolint:nilnil // serving is off
 	}
 	src, err := pki.OpenDir(identity)
 	if err != nil {

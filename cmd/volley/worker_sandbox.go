@@ -11,7 +11,7 @@ import (
 	"github.com/volley-batch/volley/worker/sandbox"
 )
 
-// sandboxOptions are the flags that say what tasks may do.
+// sandboxOptions are the flags of the task sandbox.
 type sandboxOptions struct {
 	user          string
 	allowMetadata bool

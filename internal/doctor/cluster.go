@@ -15,7 +15,7 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// Client is what Cluster asks. *client.Client is one.
+// Client is the part of *client.Client that Cluster needs.
 type Client interface {
 	ServerInfo(context.Context) (*volleyv1.GetServerInfoResponse, error)
 	Nodes(context.Context) ([]*volleyv1.Node, error)
@@ -30,8 +30,7 @@ const (
 	skewed, badlySkewed = time.Second, 30 * time.Second
 )
 
-// Cluster looks at the cluster of a coordinator that answers at addr. version is
-// this program's.
+// Cluster checks the cluster of the coordinator at addr. version is this program's.
 func Cluster(ctx context.Context, c Client, addr, version string) (r Report) {
 	info, rtt, skew, err := measureRoundTrip(ctx, c)
 	if err != nil {
@@ -59,7 +58,7 @@ func Cluster(ctx context.Context, c Client, addr, version string) (r Report) {
 	return r
 }
 
-// Unreachable is the report on a coordinator to which no connection was made.
+// Unreachable returns the report for a coordinator that could not be reached.
 func Unreachable(addr string, err error) (r Report) {
 	failUnreachable(&r, addr, err)
 	return r
@@ -100,7 +99,7 @@ func checkClockSkew(r *Report, addr string, told int64, skew, rtt time.Duration)
 	checkClockOffset(r, addr, "this one", skew, rtt/2+time.Millisecond)
 }
 
-// checkClockOffset judges how far a clock is ahead of another (negative: behind). within is the
+// checkClockOffset checks how far a clock is ahead of another (negative: behind). within is the
 // measurement's error.
 func checkClockOffset(r *Report, subject, other string, ahead, within time.Duration) {
 	sure := max(ahead.Abs()-within, 0)
@@ -119,7 +118,7 @@ func checkClockOffset(r *Report, subject, other string, ahead, within time.Durat
 	}
 }
 
-// checkNodes looks at the workers.
+// checkNodes checks the states, versions and names of the nodes.
 func checkNodes(r *Report, nodes []*volleyv1.Node, version string, now time.Time) {
 	ready := 0
 	by := map[volleyv1.NodeState][]string{}

@@ -10,11 +10,11 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// maxFollowerLag is how many records a healthy follower is never behind for long.
+// maxFollowerLag is a lag, in records, that a healthy follower never has for long.
 const maxFollowerLag = 10_000
 
-// Coordinators looks at the coordinators of a cluster, as its leader lists
-// them. version is this program's.
+// Coordinators checks the coordinators of a cluster, as its leader lists them. version is this
+// program's.
 func Coordinators(list []*volleyv1.Coordinator, version string) (r Report) {
 	leaders, voters, there := 0, 0, 0
 	var other []string
@@ -60,7 +60,7 @@ func Coordinators(list []*volleyv1.Coordinator, version string) (r Report) {
 	}
 	need := voters/2 + 1
 	switch {
-	case voters == 0: // nobody leads, which was said
+	case voters == 0: // no leader, reported above
 	case there < need:
 		r.fail("majority", "", "start the others", "%d of %d voting coordinators are up, %d are needed", there, voters, need)
 	case voters > 1 && there == need:
@@ -77,11 +77,11 @@ func Coordinators(list []*volleyv1.Coordinator, version string) (r Report) {
 	return r
 }
 
-// checkMemberClock compares the clock of a coordinator with that of the leader: a new
-// leader whose clock is behind issues certificates that are not valid yet, and takes
-// schedules and deadlines by it.
+// checkMemberClock compares the clock of a coordinator with that of the leader: a new leader whose
+// clock is behind issues certificates that are not valid yet, and applies schedules and deadlines
+// late.
 func checkMemberClock(r *Report, name string, c *volleyv1.Coordinator) {
-	if c.GetClockErrorMs() == 0 { // the leader itself, or one that does not tell
+	if c.GetClockErrorMs() == 0 { // the leader itself, or one that does not report its time
 		return
 	}
 	ahead := time.Duration(c.GetClockAheadMs()) * time.Millisecond
@@ -89,14 +89,14 @@ func checkMemberClock(r *Report, name string, c *volleyv1.Coordinator) {
 	checkClockOffset(r, name, "the leader's", ahead, within)
 }
 
-// checkMemberCertificate says when a coordinator has not renewed its certificate.
+// checkMemberCertificate reports a coordinator that has not renewed its certificate.
 func checkMemberCertificate(r *Report, name string, c *volleyv1.Coordinator) {
 	if c.GetCertificateEndsAt() == 0 || c.GetTimeMs() == 0 {
 		return
 	}
 	end := time.UnixMilli(c.GetCertificateEndsAt())
 	life := end.Sub(time.UnixMilli(c.GetCertificateIssuedAt()))
-	left := end.Sub(time.UnixMilli(c.GetTimeMs())) // by its own clock, as it does
+	left := end.Sub(time.UnixMilli(c.GetTimeMs())) // by the member's clock, which its renewal uses
 	const remedy = "check its log: renewal needs a leader"
 	switch {
 	case left <= 0:

@@ -13,8 +13,8 @@ import (
 	"github.com/gofrs/flock"
 )
 
-// Directory looks at a data directory: that of a coordinator, of a worker, or
-// the state directory of volley run, which has both.
+// Directory checks the data directory of a coordinator or a worker, or the state directory of
+// volley run, which has both.
 func Directory(ctx context.Context, dir string) (r Report) {
 	info, err := os.Stat(dir)
 	switch {

@@ -21,7 +21,7 @@ import (
 const restoreRemedy = "keep a copy of the directory; in a cluster, `volley coordinator repair --data DIR` rebuilds it from the " +
 	"other coordinators; on a standalone coordinator, restore the last `volley coordinator snapshot`"
 
-// checkCoordinatorDir looks at the directory of a coordinator.
+// checkCoordinatorDir checks the directory of a coordinator.
 func checkCoordinatorDir(ctx context.Context, r *Report, dir string) {
 	checkJournal(r, filepath.Join(dir, "journal"))
 	checkBlobs(ctx, r, filepath.Join(dir, "blobs"), "start the coordinator, which removes it and fetches it from another one; on a standalone coordinator, submit the job again, which stores it again")
@@ -126,7 +126,7 @@ func checkBlobs(ctx context.Context, r *Report, dir, remedy string) {
 			r.warn("blobs", dir, "run doctor again", "interrupted after %d of them", good+bad)
 			return
 		}
-		name, _, _ := strings.Cut(e.Name(), "-") // a worker's have the mode behind
+		name, _, _ := strings.Cut(e.Name(), "-") // a worker's blobs have the file mode as a suffix
 		want, err := hex.DecodeString(name)
 		if err != nil || len(want) != sha256.Size {
 			continue // half-stored: removed at the next start
@@ -135,7 +135,7 @@ func checkBlobs(ctx context.Context, r *Report, dir, remedy string) {
 		sum, n, err := digest(path)
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
-			continue // forgotten meanwhile
+			continue // deleted meanwhile
 		case err != nil:
 			bad++
 			failBlob(r, bad, path, "check dmesg for disk errors", err.Error())

@@ -13,7 +13,7 @@ import (
 	"github.com/volley-batch/volley/worker/spool"
 )
 
-// checkWorkerDir looks at the directory of a worker.
+// checkWorkerDir checks the directory of a worker.
 func checkWorkerDir(ctx context.Context, r *Report, dir string) {
 	used, err := isLocked(filepath.Join(dir, "lock"))
 	switch {

@@ -16,14 +16,14 @@ const (
 	minFreeInodes, lowFreeInodes = 1000, 100_000
 )
 
-// checkFreeSpace looks at what is free where the directory lies.
+// checkFreeSpace checks the free bytes and inodes of the directory's file system.
 func checkFreeSpace(r *Report, dir string) {
 	var s syscall.Statfs_t
 	if err := syscall.Statfs(dir, &s); err != nil {
 		r.fail("space", dir, "check dmesg for disk errors", "%v", err)
 		return
 	}
-	free := int64(s.Bavail) * int64(s.Bsize) //nolint:unconvert // of other types elsewhere
+	free := int64(s.Bavail) * int64(s.Bsize) //nolint:unconvert // the types differ between systems
 	switch {
 	case free < minFreeBytes:
 		r.fail("space", dir, "free some space: the coordinator refuses jobs, and the worker takes no work", "%s free, %s needed", render.Bytes(free), render.Bytes(minFreeBytes))
@@ -51,7 +51,7 @@ const (
 	slowSync, unusableSync = 20 * time.Millisecond, 200 * time.Millisecond
 )
 
-// checkSyncLatency measures what every answer of a coordinator waits for.
+// checkSyncLatency measures fsync, which every change on a coordinator waits for.
 func checkSyncLatency(r *Report, dir string) {
 	switch fs := usage.FileSystem(dir); fs {
 	case "tmpfs", "ramfs":

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// measureSyncs appends to a file that has no name, so that nothing of it can
-// stay, and syncs after each write.
+// measureSyncs appends to an unnamed file, which leaves nothing behind, and times the sync after
+// each write.
 func measureSyncs(dir string) ([]time.Duration, error) {
 	fd, err := unix.Open(dir, unix.O_TMPFILE|unix.O_WRONLY|unix.O_CLOEXEC, 0o600)
 	if err != nil {

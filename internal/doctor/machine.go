@@ -11,7 +11,7 @@ import (
 	"github.com/volley-batch/volley/internal/render"
 )
 
-// Machine looks at what servers need of the machine.
+// Machine checks the machine's settings that servers depend on.
 func Machine() (r Report) {
 	checkOpenFiles(&r)
 	checkSystem(&r)
@@ -42,7 +42,7 @@ func checkOpenFiles(r *Report) {
 
 // checkGPUs looks for NVIDIA devices by their files: no library is loaded.
 func checkGPUs(r *Report, root string) {
-	devices, _ := filepath.Glob(filepath.Join(root, "dev/nvidia[0-9]*")) // the pattern is sound
+	devices, _ := filepath.Glob(filepath.Join(root, "dev/nvidia[0-9]*")) // the pattern is valid
 	b, err := os.ReadFile(filepath.Join(root, "proc/driver/nvidia/version"))
 	driver := strings.TrimSpace(strings.SplitN(string(b), "\n", 2)[0])
 	switch {

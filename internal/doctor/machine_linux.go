@@ -55,7 +55,7 @@ func checkProcessLimit(r *Report) {
 	r.ok("processes", "", "the limit is high enough")
 }
 
-// checkCgroups looks whether a worker could limit its tasks, from what it runs in.
+// checkCgroups checks whether a worker in this process's cgroup could limit its tasks.
 func checkCgroups(r *Report, mountinfo, self []byte) {
 	base := cgroup2(mountinfo, self)
 	const remedy = "start workers as a systemd service with Delegate=yes; without cgroups, memory and cpu of tasks are not limited"
@@ -136,7 +136,7 @@ func cgroup1(mountinfo, self []byte) string {
 	return ""
 }
 
-// checkKernel looks for what keeps tasks from the worker and from each other.
+// checkKernel checks the kernel features that isolate tasks from the worker and from each other.
 func checkKernel(r *Report) {
 	if _, _, e := unix.RawSyscall(unix.SYS_CLONE3, 0, 0, 0); e != unix.EINVAL {
 		r.warn("kernel", "clone3", "use Linux 5.7 or later, without a seccomp filter that forbids it", "not available (%v): tasks are not put into their cgroup at start", e)
@@ -149,7 +149,7 @@ func checkKernel(r *Report) {
 		_ = unix.Close(fd)
 		r.ok("kernel", "pidfd", "available")
 	}
-	// The version is asked for with a flag and no rules; nothing is made.
+	// This flag queries the ABI version, and creates no ruleset.
 	const landlockVersion = 1
 	abi, _, e := unix.Syscall(unix.SYS_LANDLOCK_CREATE_RULESET, 0, 0, landlockVersion)
 	switch {

@@ -17,7 +17,7 @@ import (
 	"github.com/volley-batch/volley/internal/render"
 )
 
-// checkPermissions looks at who owns what, and who else may touch it.
+// checkPermissions checks the owners and modes of all files in the directory.
 func checkPermissions(ctx context.Context, r *Report, dir string) {
 	root, err := os.Stat(dir)
 	if err != nil {
@@ -104,11 +104,11 @@ func isSecretFile(path string) bool {
 	return strings.HasSuffix(path, ".key")
 }
 
-// checkCertificates looks at how long those of a file are valid.
+// checkCertificates checks the validity of the certificates in a file.
 func checkCertificates(r *Report, path string) {
 	b, err := os.ReadFile(path)
 	if err != nil {
-		return // said already
+		return // reported by the caller
 	}
 	now := time.Now()
 	for len(b) > 0 {

@@ -22,7 +22,7 @@ type Finding struct {
 	Level Level
 	// Check is a word, such as "journal".
 	Check string
-	// Subject is what was looked at: a path, an address. May be empty.
+	// Subject is what was checked: a path, an address. May be empty.
 	Subject string
 	// Detail is what was found, one sentence without a full stop.
 	Detail string
@@ -30,7 +30,7 @@ type Finding struct {
 	Remedy string
 }
 
-// Report is what was found, in the order of looking.
+// Report holds findings in the order of the checks.
 type Report []Finding
 
 // Count of the findings of a level.
@@ -60,5 +60,5 @@ func (r *Report) fail(check, subject, remedy, detail string, args ...any) {
 	r.add(Fail, check, subject, remedy, detail, args...)
 }
 
-// failedSince says whether a finding since position at is a failure.
+// failedSince reports whether a finding since position at is a failure.
 func (r *Report) failedSince(at int) bool { return (*r)[at:].Count(Fail) > 0 }

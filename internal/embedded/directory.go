@@ -18,18 +18,17 @@ import (
 	"github.com/volley-batch/volley/internal/credential"
 )
 
-// DirName is what the directory is called.
+// DirName is the name of the state directory.
 const DirName = ".volley"
 
 // ErrReadOnly is wrapped by the error for a directory that cannot be written.
 var ErrReadOnly = errors.New("read-only directory")
 
-// maxSocketPath is what fits sockaddr_un on every system: 104 bytes on darwin,
-// the final zero included.
+// maxSocketPath is the longest path that fits sockaddr_un on every system: darwin has 104 bytes,
+// including the final zero.
 const maxSocketPath = 103
 
-// Find looks for the directory in dir and its parents. It answers with
-// fs.ErrNotExist when there is none.
+// Find looks for the directory in dir and its parents. It returns fs.ErrNotExist if there is none.
 func Find(dir string) (string, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
@@ -46,13 +45,13 @@ func Find(dir string) (string, error) {
 	}
 }
 
-// endpoint is what endpoint.json says.
+// endpoint is the content of endpoint.json.
 type endpoint struct {
 	Addr    string `json:"addr"`
 	Token   string `json:"token"`
 	PID     int    `json:"pid"`
 	Version string `json:"version"`
-	// Worker says that the owner runs tasks.
+	// Worker is set if the owner runs tasks.
 	Worker bool `json:"worker"`
 }
 
@@ -61,8 +60,8 @@ type directory string
 
 func (d directory) path(name string) string { return filepath.Join(string(d), name) }
 
-// prepare makes the directory. Its content is the user's alone: output of
-// tasks may hold what others should not read.
+// prepare creates the directory, readable only by the user: the output of tasks may be
+// confidential.
 func (d directory) prepare() error {
 	if err := os.MkdirAll(string(d), 0o700); err != nil {
 		return fmt.Errorf("state directory: %w", err)
@@ -70,7 +69,7 @@ func (d directory) prepare() error {
 	if err := d.checkWritable(); err != nil {
 		return err
 	}
-	// Nobody wants the state in a repository.
+	// Keep the state out of version control.
 	f, err := os.OpenFile(d.path(".gitignore"), os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if errors.Is(err, fs.ErrExist) {
 		return nil
@@ -85,10 +84,9 @@ func (d directory) prepare() error {
 	return nil
 }
 
-// checkWritable says in words that the directory cannot be written, which the first
-// file that is tried would say in its own. Even a question needs it: to open
-// the journal is to elect a leader, which is a record in it. A process that has
-// the directory may answer all the same.
+// checkWritable returns a clear error for a read-only directory, instead of that of the first file
+// opened. Even queries must write, because opening the journal records a leader election. It
+// succeeds if another process owns the directory, since that one can answer.
 func (d directory) checkWritable() error {
 	if !readOnly(func(mode uint32) error { return syscall.Access(string(d), mode) }) {
 		return nil
@@ -102,16 +100,17 @@ func (d directory) checkWritable() error {
 		"%s is read-only: volley needs to write there even to read; copy it to a writable place and name the copy with --dir", d)}
 }
 
-// readOnly reads the answers of access(2). The directory of another user, which
-// cannot be listed either, is not meant: no copy would help.
+// readOnly interprets access(2). It is false for another user's directory that cannot be listed
+// either, because a copy would not help there.
 func readOnly(access func(mode uint32) error) bool {
 	const write, list = 2, 4 | 1
 	err := access(write)
 	return errors.Is(err, syscall.EROFS) || errors.Is(err, fs.ErrPermission) && access(list) == nil
 }
 
-// chownToOwner gives the files that root has made in the directory of another user to that user,
-// who could not read them otherwise. It is best effort: in a container root may lack the right.
+// chownToOwner changes the owner of files that root has created in another user's directory to that
+// user, who could not read them otherwise. It is best effort: in a container root may lack the
+// right.
 func (d directory) chownToOwner() {
 	if os.Geteuid() != 0 {
 		return
@@ -131,14 +130,14 @@ func (d directory) chownToOwner() {
 	}
 	_ = fs.WalkDir(root.FS(), ".", func(path string, _ fs.DirEntry, err error) error {
 		if err != nil {
-			return nil //nolint:nilerr // the others can be given all the same
+			return nil //nolint:nilerr // continue with the other files
 		}
 		info, err := root.Lstat(path)
 		if err != nil {
-			return nil //nolint:nilerr // it has gone
+			return nil //nolint:nilerr // removed meanwhile
 		}
 		st, ok := info.Sys().(*syscall.Stat_t)
-		// A file with other names may be a program of the system: the worker links to its own.
+		// Skip hard links: the worker links to its own executable, which may be a system file.
 		if ok && st.Uid == 0 && (info.IsDir() || info.Mode()&fs.ModeSymlink != 0 || info.Mode().IsRegular() && st.Nlink == 1) {
 			_ = root.Lchown(path, int(owner.Uid), int(owner.Gid))
 		}

@@ -8,33 +8,29 @@
 //	  endpoint.json  where it listens, and the token (mode 0600)
 //	  socket         a unix socket; loopback TCP where the path is too long
 //	  coordinator/   the journal
-//	  background.log of a process that goes on with jobs of commands that have left
+//	  background.log of the process that resumes the jobs of exited commands
 //	  submit         held between planning a job and submitting it
 //	  stdin/         what volley run --stdin gives to tasks, until it ends
 //	  worker/        spool, output of tasks, work directories
 //
-// One process owns the directory at a time: the one with the lock, which the
-// kernel releases whatever ends the process. [Open] takes the lock, or joins
-// the instance of the process that has it, so that `volley ls` in one terminal
-// sees the sweep that runs in another. When an owner leaves, those who joined
-// lose their connection and Open again: one of them becomes the owner, and the
-// jobs go on from the journal.
+// One process owns the directory at a time: the one with the lock, which the kernel releases
+// whatever ends the process. [Open] takes the lock, or joins the instance of the process that has
+// it, so that `volley ls` in one terminal sees the sweep that runs in another. When an owner exits,
+// the joined processes lose their connection and call Open again: one of them becomes the owner,
+// and the jobs resume from the journal.
 //
 // # Blocking
 //
-// Open blocks until the coordinator leads and serves, a few tens of
-// milliseconds; for an instance that is just starting or stopping in another
-// process it waits some seconds. Close blocks until the worker has stopped its
-// tasks, which takes as long as their grace, and the journal is closed. Before,
-// it waits two seconds at most for those who follow from other processes what
-// has ended here, so that they are told the end.
+// Open blocks until the coordinator is ready, a few tens of milliseconds, or for some seconds if
+// another process is just starting or stopping. Close blocks until the worker has stopped its
+// tasks, which may take their grace period, and the journal is closed. It first waits up to two
+// seconds for other processes to read the final state of the jobs that they follow.
 //
 // # Durability
 //
-// That of the coordinator: what was acknowledged survives. Tasks that run when
-// the owner ends are stopped, and queued again without being charged for it.
-// With [Config.Supervisor] and [Config.Own] that holds for the owner's own jobs:
-// tasks of other commands run in another process and go on, and the next owner
-// takes them over. Who calls Leave before Close stops none. Open records what the worker of a
-// killed owner has finished before it returns, so that a plan counts it.
+// As for any coordinator, what was acknowledged survives. Tasks that are running when the owner
+// exits are stopped, and requeued without using up an attempt. With [Config.Supervisor] and
+// [Config.Own] this applies only to the owner's own jobs: tasks of other commands run in another
+// process, and the next owner adopts them if [Instance.PrepareClose] is called before Close. Open
+// records the results of a killed owner's worker before it returns, so that a plan counts them.
 package embedded

@@ -13,7 +13,7 @@ import (
 // Error says that the coordinator or the worker of this process could not start
 // or had to stop: the disk is full, the state is damaged.
 type Error struct {
-	// What has ended; empty where it did not begin.
+	// What names the part that failed. It may be empty.
 	What string
 	Err  error
 }
@@ -22,14 +22,14 @@ func (e *Error) Error() string {
 	if e.What == "" {
 		return e.Err.Error()
 	}
-	// "the coordinator has stopped: coordinator: …" says it twice.
+	// Avoid "the coordinator has stopped: coordinator: …".
 	text := strings.TrimPrefix(e.Err.Error(), "open the ")
 	return e.What + ": " + strings.TrimPrefix(text, "coordinator: ")
 }
 
 func (e *Error) Unwrap() error { return e.Err }
 
-// wrapError leaves the errors of calls as they are: their kind says more.
+// wrapError wraps err in an *Error, unless it is a client error, whose kind is more specific.
 func wrapError(what string, err error) error {
 	if _, ok := errors.AsType[*client.Error](err); ok {
 		return err
@@ -40,7 +40,7 @@ func wrapError(what string, err error) error {
 	return &Error{What: what, Err: err}
 }
 
-// firstFailure is how the parts of an instance say that they ended by themselves.
+// firstFailure records the first fatal error of an instance's coordinator or worker.
 type firstFailure struct {
 	once sync.Once
 	// done is closed when first is set.
@@ -62,6 +62,5 @@ func (e *firstFailure) fail(what string, err error) {
 	})
 }
 
-// Err gives an error when the coordinator or the worker of this process ends
-// by itself.
+// Err delivers an error if the coordinator or the worker of this process fails.
 func (e *firstFailure) Err() <-chan error { return e.errs }

@@ -26,7 +26,7 @@ type Instance struct {
 	client *client.Client
 	owner  *owner       // nil when joined
 	worker *localWorker // nil without one
-	// keepTasks: tasks under the supervisor go on after Close.
+	// keepTasks lets tasks under the supervisor keep running after Close.
 	keepTasks bool
 	endpoint  *endpoint
 	firstFailure
@@ -43,8 +43,8 @@ func (in *Instance) Dir() string { return string(in.dir) }
 // Addr is where commands of other processes reach the coordinator.
 func (in *Instance) Addr() string { return in.endpoint.Addr }
 
-// ListenAddr is the host:port of Config.Listen, the port filled in; empty without
-// one, and in an instance that joined.
+// ListenAddr is the host:port of Config.Listen, with the actual port. It is empty without one, and
+// in a joined instance.
 func (in *Instance) ListenAddr() string {
 	if in.owner == nil {
 		return ""
@@ -52,22 +52,22 @@ func (in *Instance) ListenAddr() string {
 	return in.owner.srv.Addr()
 }
 
-// IsOwner says whether the coordinator runs in this process.
+// IsOwner reports whether the coordinator runs in this process.
 func (in *Instance) IsOwner() bool { return in.owner != nil }
 
-// HasWorker says whether tasks can run, here or in the owner.
+// HasWorker reports whether a worker runs, in this process or in the owner.
 func (in *Instance) HasWorker() bool { return in.worker != nil || in.endpoint.Worker }
 
-// RunsTasks says whether tasks run in this process, and not only in that of another owner.
+// RunsTasks reports whether this process has a worker.
 func (in *Instance) RunsTasks() bool { return in.worker != nil }
 
-// OnlyNode says that no other worker can join: the coordinator is in this process and listens for
-// no others.
+// OnlyNode reports whether no other worker can join: the coordinator is in this process and listens
+// for no others.
 func (in *Instance) OnlyNode() bool {
 	return in.owner != nil && in.worker != nil && in.owner.listen == ""
 }
 
-// Busy says whether this process runs tasks, and whether it has been given some that wait.
+// Busy reports whether this process has running tasks, and whether it has leased tasks that wait.
 func (in *Instance) Busy() (runs, waits bool) {
 	if in.worker == nil {
 		return false, false
@@ -75,16 +75,16 @@ func (in *Instance) Busy() (runs, waits bool) {
 	return in.worker.agent.Busy()
 }
 
-// IsFollowed says whether a command follows the job. An instance that has joined does not know,
+// IsFollowed reports whether a command follows the job. An instance that has joined does not know,
 // and returns true.
 func (in *Instance) IsFollowed(id string) bool {
 	n, err := strconv.ParseUint(id, 10, 64)
 	return in.owner == nil || err == nil && in.owner.srv.Followed(n)
 }
 
-// IsOwnerGone says whether a call has failed because the process that owned the directory has
-// left it. Open then joins the next owner, or becomes it. That one refuses the token of the owner
-// before, so an unauthenticated call counts as well.
+// IsOwnerGone reports whether a call failed because the directory's owner has exited. Open then
+// joins the next owner, or becomes it. The next owner refuses the old token, so an unauthenticated
+// call counts as well.
 func (in *Instance) IsOwnerGone(err error) bool { return in.owner == nil && isUnreachable(err) }
 
 func isUnreachable(err error) bool {
@@ -92,13 +92,13 @@ func isUnreachable(err error) bool {
 	return k == client.Unreachable || k == client.Unauthenticated
 }
 
-// rootCauseTimeout is how long Reason waits: the calls that wait are answered a
-// moment before the coordinator tells its owner.
+// rootCauseTimeout is how long RootCause waits: pending calls fail a moment before the coordinator
+// reports why.
 const rootCauseTimeout = time.Second
 
-// RootCause takes an error of a call and answers with what stands behind it. A
-// call to a coordinator that a full disk has stopped only says that it stops.
-// Reason blocks for at most a second, and only on such an error.
+// RootCause returns the failure of this process's coordinator if that is why a call returned err,
+// and err otherwise. A call to a coordinator that a full disk has stopped only reports that it is
+// stopping. RootCause blocks for at most a second, and only on such an error.
 func (in *Instance) RootCause(err error) error {
 	if in.owner == nil || client.Kind(err) != client.Unreachable {
 		return err
@@ -135,7 +135,7 @@ func (in *Instance) Delete(ctx context.Context, ids ...string) error {
 		return err
 	}
 	if in.owner == nil {
-		return nil // its worker has been told
+		return nil // the owner's worker cleans up
 	}
 	if err := in.owner.srv.Collect(ctx); err != nil || in.worker != nil {
 		return err
@@ -145,9 +145,8 @@ func (in *Instance) Delete(ctx context.Context, ids ...string) error {
 
 // Logs yields the output of one attempt of a task, as client.Logs does.
 //
-// Without a worker nobody answers the coordinator's question for output, and
-// starting one for it would also start the tasks that wait. The files lie in
-// the directory that this process owns, so they are read from there.
+// Without a worker the coordinator cannot fetch output, and starting one would also start the
+// waiting tasks. The output is then read directly from the directory.
 func (in *Instance) Logs(ctx context.Context, ref client.Ref, req *volleyv1.ReadLogsRequest) iter.Seq2[*volleyv1.ReadLogsResponse, error] {
 	req.JobId = ref.String()
 	if in.HasWorker() {
@@ -160,9 +159,8 @@ func (in *Instance) Logs(ctx context.Context, ref client.Ref, req *volleyv1.Read
 	}
 }
 
-// TaskLogs is Logs for a task that the caller has listed: to ask for each of many
-// again takes longer than to read what they have written. It is false where the
-// output cannot be read here.
+// TaskLogs is Logs for a task that the caller has already listed, which saves a call per task; that
+// call costs more than reading the output. It returns false if a worker runs.
 func (in *Instance) TaskLogs(ctx context.Context, ref client.Ref, c *volleyv1.Child, req *volleyv1.ReadLogsRequest) (iter.Seq2[*volleyv1.ReadLogsResponse, error], bool) {
 	if in.HasWorker() {
 		return nil, false
@@ -174,8 +172,8 @@ func (in *Instance) TaskLogs(ctx context.Context, ref client.Ref, c *volleyv1.Ch
 	}, true
 }
 
-// FindWorkdirs says where the files of a task's attempts are when no worker runs that the
-// coordinator could ask; nil: there is no task.
+// FindWorkdirs fills in the working directories of a task's attempts if no worker runs that the
+// coordinator could ask. c may be nil.
 func (in *Instance) FindWorkdirs(ref client.Ref, c *volleyv1.Child) {
 	if c == nil || in.HasWorker() {
 		return
@@ -186,7 +184,7 @@ func (in *Instance) FindWorkdirs(ref client.Ref, c *volleyv1.Child) {
 	}
 	for _, at := range c.GetAttempts() {
 		if c.Workdir = at.GetWorkdir(); c.Workdir != "" {
-			continue // that of all tasks of the job
+			continue // the job's shared workdir
 		}
 		at.NoWorkdir = ""
 		if at.Workdir = worker.FindWorkdir(in.dir.path("worker"), job, index, at.GetAttempt()); at.Workdir == "" {
@@ -196,15 +194,15 @@ func (in *Instance) FindWorkdirs(ref client.Ref, c *volleyv1.Child) {
 	}
 }
 
-// WorkRoot is the directory below which tasks have theirs, in one for each job.
+// WorkRoot is the parent of the tasks' working directories, with one subdirectory per job.
 func (in *Instance) WorkRoot() string { return filepath.Join(in.dir.path("worker"), "work") }
 
-// TaskFiles is the directory with the files that tasks of a job have left, each task in one of its
-// own; empty: there are none but results.json, which `volley results` shows.
+// TaskFiles returns the parent of a job's working directories if tasks have left files there. It is
+// empty if there are none except results.json, which `volley results` shows.
 func (in *Instance) TaskFiles(job string) string {
-	const most = 100 // files that are looked at
+	const most = 100 // files to examine
 	dir, looked, found := filepath.Join(in.WorkRoot(), job), 0, ""
-	_ = filepath.WalkDir(dir, func(_ string, e fs.DirEntry, err error) error { // it returns none
+	_ = filepath.WalkDir(dir, func(_ string, e fs.DirEntry, err error) error { // the callback returns no errors
 		switch {
 		case err != nil || e.IsDir():
 			return nil
@@ -220,15 +218,15 @@ func (in *Instance) TaskFiles(job string) string {
 	return found
 }
 
-// PrepareClose prepares Close so that it stops no task of other commands: those tasks go on, and the
-// next process of the directory takes them over. It blocks while tasks run that cannot outlive
-// this process, and calls wait before it does; no new task starts here then.
+// PrepareClose keeps Close from stopping the tasks of other commands: they keep running, and the
+// directory's next owner adopts them. It blocks while tasks run that cannot outlive this process,
+// and calls wait before it blocks. No new task starts here from then on.
 //
-// If ctx ends first, or a part of the instance has ended by itself, it returns an error, and
-// Close stops those tasks. goOn says that tasks go on, so that another process has to take them
-// over. With all, Leave waits for every task: no other process can come.
+// If ctx ends first, or the instance fails, it returns an error, and Close stops those tasks. goOn
+// reports that tasks keep running, so that another process must adopt them. With all it waits for
+// every task, for when no other process can follow.
 //
-// It does not wait for jobs whose tasks have not started. They go on with the next process that
+// It does not wait for jobs whose tasks have not started. They resume with the next process that
 // runs tasks in the directory.
 func (in *Instance) PrepareClose(ctx context.Context, all bool, wait func()) (goOn bool, err error) {
 	if in.worker == nil {
@@ -247,10 +245,10 @@ func (in *Instance) PrepareClose(ctx context.Context, all bool, wait func()) (go
 	return in.worker.agent.Leave(ctx, all, wait)
 }
 
-// Kill ends the tasks of this process without their grace, and returns how many there were.
-// others says whether tasks go on under the supervisor. It blocks for some seconds at most. After
-// it, the instance can only be closed. It may be called while another goroutine uses the
-// instance.
+// Kill ends the tasks of this process without a grace period, and returns how many there were.
+// others reports whether tasks keep running under the supervisor. It blocks for some seconds at
+// most. After it, the instance can only be closed. It may be called while another goroutine uses
+// the instance.
 func (in *Instance) Kill() (killed int, others bool) {
 	if in.worker == nil {
 		return 0, false
@@ -259,11 +257,10 @@ func (in *Instance) Kill() (killed int, others bool) {
 	return killed, in.worker.agent.HasApart()
 }
 
-// Close stops what this process runs: the worker first, so that it can hand
-// back what it holds.
+// Close stops what this process runs: the worker first, so that it can release its leases.
 //
-// Before that, whoever follows from another process a job that has ended here is
-// told the end, in followersTimeout at most.
+// Before that, it waits up to followersTimeout for other processes to read the final state of jobs
+// that have ended.
 func (in *Instance) Close() error {
 	var errs []error
 	if in.owner != nil && in.worker != nil {

@@ -20,7 +20,7 @@ import (
 	"github.com/volley-batch/volley/worker/output"
 )
 
-// errReaderStopped ends a read whose reader has gone.
+// errReaderStopped ends a read after the consumer has stopped iterating.
 var errReaderStopped = errors.New("enough")
 
 // localLogs reads the output of tasks from the worker's files, for when no worker runs.
@@ -58,7 +58,7 @@ func (l *localLogs) readTask(ctx context.Context, ref client.Ref, c *volleyv1.Ch
 	if n := len(c.Attempts); attempt == 0 && n > 0 {
 		attempt = c.Attempts[n-1].Attempt
 	}
-	// In the words of the API: who reads should not notice who answers.
+	// Use the API's messages, so that users see the same errors either way.
 	none := func(cause error) error {
 		e := &client.Error{Kind: client.NotFound, Op: "read logs", Err: cause}
 		switch {
@@ -124,8 +124,8 @@ func (l *localLogs) readTask(ctx context.Context, ref client.Ref, c *volleyv1.Ch
 	return nil
 }
 
-// openReader answers the reader of the directory's output. It is the same for all tasks:
-// the index is that of all jobs.
+// openReader returns the reader of the directory's output. One serves all tasks, because the index
+// covers all jobs.
 func (l *localLogs) openReader() (*output.Reader, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -161,7 +161,7 @@ func (l *localLogs) readRanks(ctx context.Context, j *volleyv1.Job, req *volleyv
 		}
 	}
 	if some {
-		return nil // ranks that have not started are no error where others have
+		return nil // ranks that have not started are not an error if others have
 	}
 	return none
 }

@@ -21,30 +21,30 @@ import (
 )
 
 const (
-	// ownerTimeout is how long Open waits for an owner that starts or stops.
+	// ownerTimeout is how long Open waits for an owner that is starting or stopping.
 	ownerTimeout = 10 * time.Second
 	// idleOwnerTimeout is how long an Open that needs a worker waits for an owner without one: most
-	// of them print a list and end.
+	// such owners print a list and exit.
 	idleOwnerTimeout = time.Second
-	// retryFor is short: the owner is a process of the same machine that is
-	// gone for good, and the directory is free to be taken over.
+	// retryFor is short: an owner that stops answering has exited for good, and the directory can
+	// be taken over.
 	retryFor = 300 * time.Millisecond
 	// unresponsiveAfter is how long Open waits for an owner that does not answer before it calls
-	// Config.Waiting.
+	// Config.OnUnresponsive.
 	unresponsiveAfter = 5 * time.Second
-	// followersTimeout is how long Close waits until commands that follow a job have read its end.
-	// That takes a moment, unless they do not read.
+	// followersTimeout is how long Close waits for other commands to read the final state of the
+	// jobs that they follow. That is quick unless they have stopped reading.
 	followersTimeout = 2 * time.Second
 )
 
-// Config says what to open.
+// Config configures an Instance.
 type Config struct {
-	// Dir is the state directory; it is made when it does not exist.
-	// Default: .volley in the current directory.
+	// Dir is the state directory; it is created if needed. Default: .volley in the current
+	// directory.
 	Dir string
 
-	// Worker runs tasks in this process, unless the instance that it joins
-	// has a worker already. Without it an instance only answers questions.
+	// Worker runs tasks in this process, unless the instance that it joins has a worker already.
+	// Without it an instance only serves queries.
 	Worker bool
 
 	// Before is called in an owner before its worker starts, while nothing
@@ -52,21 +52,20 @@ type Config struct {
 	// Open. Default: nothing.
 	Before func(context.Context, *client.Client) error
 
-	// OnUnresponsive is called, once and on a goroutine of its own, when the process
-	// that has the directory does not answer for five seconds: it may be
-	// stopped, and Open waits on. pid is 0 when it is not known. Default:
+	// OnUnresponsive is called once, on its own goroutine, if the owner has not answered for five
+	// seconds. The owner may be suspended, and Open keeps waiting. pid is 0 if unknown. Default:
 	// nothing.
 	OnUnresponsive func(pid int)
 
 	// OnMigration is coordinator.Config.Moving.
 	OnMigration func(moved, total uint64)
 
-	// unresponsiveAfter is the five seconds; tests make it short.
+	// unresponsiveAfter overrides the five seconds, for tests.
 	unresponsiveAfter time.Duration
 
-	// Supervisor is the command line of a supervisor (worker.Config.Supervisor). Tasks of
-	// other commands run under it, and go on when this process leaves them. Default: none;
-	// all tasks end with this process.
+	// Supervisor is the command line of a supervisor (worker.Config.Supervisor). Tasks of other
+	// commands run under it, and survive this process. Default: none; all tasks end with this
+	// process.
 	Supervisor []string
 
 	// Own are the jobs of this command, whose tasks end with it. Needs Supervisor. Nil: all jobs.
@@ -92,17 +91,17 @@ type Config struct {
 	// Devices finds the GPUs of the worker. Default: it has none.
 	Devices worker.OpenDevices
 
-	// Listen is a loopback host:port where the coordinator listens beside the
-	// socket. When the directory is in use, it is not listened on.
+	// Listen is a loopback host:port where the coordinator listens beside the socket. It is ignored
+	// if another process owns the directory.
 	Listen string
 
-	// Token opens the coordinator. Default: a new one with each owner.
+	// Token authenticates clients. Default: a new one for each owner.
 	Token string
 
 	// Version of the program.
 	Version string
 
-	// Logger gets what coordinator and worker have to say. Default: discarded.
+	// Logger receives the logs of coordinator and worker. Default: discarded.
 	Logger *slog.Logger
 }
 
@@ -157,8 +156,7 @@ func openOrJoin(ctx context.Context, c Config) (*Instance, error) {
 			_ = lock.Close()
 			return nil, d.unresponsiveOwnerError(err)
 		}
-		// The owner starts or stops; there is no event to wait for that a
-		// killed process would still send.
+		// The owner is starting or stopping. Poll, because a killed process would send no event.
 		t := time.NewTimer(pause)
 		select {
 		case <-t.C:
@@ -170,7 +168,7 @@ func openOrJoin(ctx context.Context, c Config) (*Instance, error) {
 	}
 }
 
-// startUnresponsiveTimer starts the timer that calls Config.Waiting.
+// startUnresponsiveTimer starts the timer that calls Config.OnUnresponsive.
 func (c *Config) startUnresponsiveTimer(d directory) *time.Timer {
 	return time.AfterFunc(cmp.Or(c.unresponsiveAfter, unresponsiveAfter), func() {
 		if c.OnUnresponsive == nil {
@@ -184,16 +182,15 @@ func (c *Config) startUnresponsiveTimer(d directory) *time.Timer {
 	})
 }
 
-// errNoWorker says that the owner runs no tasks.
+// errNoWorker means that the owner runs no tasks.
 var errNoWorker = errors.New("it runs no tasks")
 
-// isTransient says whether an error may come from an owner that is just starting or ending.
+// isTransient reports whether an error may come from an owner that is just starting or ending.
 func isTransient(err error) bool {
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, errNoWorker) {
 		return true
 	}
-	// A token of the owner before this one is refused until the endpoint is
-	// written anew.
+	// The previous owner's token is refused until the new owner rewrites the endpoint.
 	return isUnreachable(err)
 }
 
@@ -214,8 +211,8 @@ func join(ctx context.Context, d directory, c Config, attach bool) (*Instance, e
 	}
 	in := &Instance{dir: d, client: cl, endpoint: ep, firstFailure: newFirstFailure(), keepTasks: true, logs: localLogs{dir: d, client: cl}}
 	if c.Worker && !ep.Worker {
-		// The owner may leave at any moment, and this process opens the directory anew then:
-		// its own tasks outlast that too.
+		// The owner may exit at any moment, and this process then reopens the directory. Run its
+		// own tasks under the supervisor too, so that they survive that.
 		c.Own = &OwnJobs{}
 		agent, err := newJoinedAgent(ctx, workerConfig(d, c, dialer(o)))
 		if err != nil {

@@ -23,7 +23,7 @@ type owner struct {
 	srv  *coordinator.Server
 	lock *flock.Flock
 	done chan struct{}
-	// listen is Config.Listen: others were invited.
+	// listen is Config.Listen. If it is set, other workers may join.
 	listen string
 }
 
@@ -58,8 +58,8 @@ func startOwner(ctx context.Context, d directory, lock *flock.Flock, c Config) (
 		owner: &owner{srv: srv, lock: lock, done: make(chan struct{}), listen: c.Listen},
 	}
 	go in.owner.watch(in.fail)
-	// The agent first: what a killed owner's worker has left is recorded before
-	// anybody plans. It does not work yet.
+	// Create the agent first, without starting it: the results that a killed owner's worker has
+	// left must be recorded before any job is planned.
 	var agent *worker.Agent
 	if c.Worker {
 		dial := func(context.Context) (grpc.ClientConnInterface, io.Closer, error) { return srv.Conn(), nil, nil }
@@ -80,7 +80,7 @@ func startOwner(ctx context.Context, d directory, lock *flock.Flock, c Config) (
 	if agent != nil {
 		in.worker = startWorker(agent, in.fail)
 	}
-	// Last: who reads it finds everything there.
+	// Write the endpoint last, so that a process that reads it finds everything ready.
 	if err := d.writeEndpoint(ep); err != nil {
 		return nil, errors.Join(err, in.Close())
 	}
@@ -98,8 +98,8 @@ func (o *owner) watch(fail func(what string, err error)) {
 	}
 }
 
-// close takes the endpoint away before the server goes: nobody must join what
-// is about to end. tasksGoOn: root's tasks still use their files.
+// close removes the endpoint before it stops the server, so that no process joins meanwhile. With
+// tasksGoOn it leaves the owners of files alone, because root's tasks still use them.
 func (o *owner) close(d directory, tasksGoOn bool) error {
 	close(o.done)
 	err := os.Remove(d.path("endpoint.json"))
@@ -110,6 +110,6 @@ func (o *owner) close(d directory, tasksGoOn bool) error {
 	if !tasksGoOn {
 		d.chownToOwner()
 	}
-	// The lock goes last: the next owner opens the same journal.
+	// Unlock last: the next owner opens the same journal.
 	return errors.Join(err, o.lock.Close())
 }

@@ -7,16 +7,16 @@ import (
 	"sync"
 )
 
-// OwnJobs are the jobs of this command: their tasks run in this process, where it runs any, and end
-// with it. Those of other commands run apart from it, and go on when it ends. It outlasts an
-// Instance. The zero value is ready; its methods may be called concurrently.
+// OwnJobs is the set of this command's jobs. If this process has a worker, their tasks run in it
+// and end with it; tasks of other commands run under the supervisor and survive it. An OwnJobs
+// outlives an Instance. The zero value is ready, and it is safe for concurrent use.
 type OwnJobs struct {
 	mu     sync.Mutex
 	jobs   map[uint64]bool
 	submit sync.RWMutex // held for writing while a job is submitted
 }
 
-// Add takes jobs by their ids.
+// Add adds jobs by id.
 func (o *OwnJobs) Add(ids ...string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -30,8 +30,8 @@ func (o *OwnJobs) Add(ids ...string) {
 	}
 }
 
-// Submit calls submit, which answers the id of a new job of this command. The first of its tasks
-// may be here before the answer is: it waits for that.
+// Submit calls submit and adds the job whose id it returns. The job's first task may reach the
+// worker before that reply, so tasks wait to start meanwhile.
 func (o *OwnJobs) Submit(submit func() (id string, err error)) error {
 	o.submit.Lock()
 	defer o.submit.Unlock()
@@ -42,8 +42,7 @@ func (o *OwnJobs) Submit(submit func() (id string, err error)) error {
 	return err
 }
 
-// runsApart says whether the tasks of the job have to outlive this process. It blocks while one is
-// submitted.
+// runsApart reports whether the job's tasks must outlive this process. It blocks during Submit.
 func (o *OwnJobs) runsApart(job uint64) bool {
 	if o == nil {
 		return false

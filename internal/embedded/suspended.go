@@ -8,8 +8,8 @@ import (
 	"os"
 )
 
-// UnresponsiveOwnerText says, for people, why the process that has a state directory does not answer, and what
-// to do about it. pid is 0 when it is not known.
+// UnresponsiveOwnerText explains why the owner of a state directory does not answer, and what to
+// do. pid is 0 if unknown.
 func UnresponsiveOwnerText(dir string, pid int) string {
 	switch {
 	case pid == 0:

@@ -68,7 +68,7 @@ func startWorker(a *worker.Agent, fail func(what string, err error)) *localWorke
 	return r
 }
 
-// stop ends the worker. With leave its tasks that run apart go on.
+// stop stops the worker. With leave, tasks under the supervisor keep running.
 func (r *localWorker) stop(leave bool) error {
 	if !leave || !r.agent.HasApart() || !r.agent.Detach() {
 		r.cancel()

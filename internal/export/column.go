@@ -15,8 +15,7 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// maxColumns bounds what tasks can make of the header by reporting under ever
-// new names.
+// maxColumns bounds the header if tasks keep reporting new names.
 const maxColumns = 10_000
 
 // kind is the type of a column.
@@ -49,7 +48,7 @@ const maxLiterals = 1000
 type literal string
 
 func (l literal) float() float64 {
-	f, _ := strconv.ParseFloat(string(l), 64) // number has made sure
+	f, _ := strconv.ParseFloat(string(l), 64) // validated by parseNumber
 	return f
 }
 
@@ -84,7 +83,7 @@ var (
 	}
 )
 
-// gpuColumns are those of jobs whose tasks have devices.
+// gpuColumns are added for jobs whose tasks have GPUs.
 var gpuColumns = []*column{
 	{name: "gpus", kind: kindText},
 	{name: "gpuUtilization", kind: kindFloat},
@@ -101,7 +100,7 @@ var gpuColumns = []*column{
 type schema struct {
 	params, outputs []*column
 	byParam, byOut  map[string]int
-	// gpu: some row had devices.
+	// gpu is set if some row had GPUs.
 	gpu bool
 	// dirs is Options.Dirs.
 	dirs bool
@@ -109,7 +108,7 @@ type schema struct {
 
 func newSchema() *schema { return &schema{byParam: map[string]int{}, byOut: map[string]int{}} }
 
-// observe takes the columns and types of a row.
+// observe adds the columns and types of a row.
 func (s *schema) observe(c *volleyv1.Child) error {
 	see := func(list *[]*column, by map[string]int, take func(*column, value)) func(string, value) {
 		return func(name string, v value) {
@@ -161,7 +160,7 @@ func (c *column) widen(v value) {
 	}
 }
 
-// widenParam is take for a parameter, and finds numbers that differ only in their text.
+// widenParam is widen for a parameter, and finds numbers that differ only in their text.
 func (c *column) widenParam(v value) {
 	c.widen(v)
 	var f float64
@@ -185,7 +184,7 @@ func (c *column) widenParam(v value) {
 	}
 }
 
-// finish settles types and names, and answers with all columns in order.
+// finish fixes types and names, and returns all columns in order.
 func (s *schema) finish() []*column {
 	taken := map[string]bool{}
 	for _, c := range fixedBefore {
@@ -224,8 +223,8 @@ func (s *schema) finish() []*column {
 	return append(all, after...)
 }
 
-// row fills the cells of a task, converted to the types of the columns; with
-// own set a column of text keeps what each value was.
+// row fills the cells of a task, converted to the types of the columns; with own set, values in a
+// text column keep their original types.
 func (s *schema) row(cells []value, c *volleyv1.Child, own bool) {
 	clear(cells)
 	cells[0] = int64(c.Index)
@@ -271,13 +270,13 @@ func (s *schema) row(cells []value, c *volleyv1.Child, own bool) {
 	}
 }
 
-// isRunning says that the last attempt has not ended: what is measured at the end is not
-// known, and is not 0.
+// isRunning reports whether the last attempt has not ended, so that its measurements are unknown
+// rather than 0.
 func isRunning(c *volleyv1.Child) bool {
 	return c.State == volleyv1.JobState_JOB_STATE_RUNNING || c.State == volleyv1.JobState_JOB_STATE_STARTING
 }
 
-// lastGPU is what the last attempt made of its devices; nil: it had none.
+// lastGPU returns the GPU usage of the last attempt, or nil if it had no GPUs.
 func lastGPU(c *volleyv1.Child) *volleyv1.GpuUsage {
 	if n := len(c.Attempts); n > 0 {
 		return c.Attempts[n-1].Gpu
@@ -371,8 +370,8 @@ func (c *column) convert(v value, own bool) value {
 
 func formatFloat(f float64) string { return strconv.FormatFloat(f, 'g', -1, 64) }
 
-// flatten hands out the scalars of a JSON object under dotted names. A
-// document that is not an object is handed out whole, under the empty name.
+// flatten emits the scalars of a JSON object under dotted names. Any other document is emitted
+// whole, under the empty name.
 func flatten(prefix, doc string, emit func(string, value)) {
 	if doc == "" {
 		return
@@ -407,7 +406,7 @@ func flattenValue(name string, v any, emit func(string, value)) {
 	}
 }
 
-// parseNumber keeps integers exact, and what fits no 64-bit number as it was written.
+// parseNumber keeps integers exact, and keeps the text of numbers that do not fit in 64 bits.
 func parseNumber(n json.Number) value {
 	s := n.String()
 	if i, err := strconv.ParseInt(s, 10, 64); err == nil {
@@ -417,7 +416,7 @@ func parseNumber(n json.Number) value {
 	if err != nil || !strings.ContainsAny(s, ".eE") {
 		return n
 	}
-	// As the task had it: 3.10 and 2.0 would lose their last digit.
+	// Keep the text that the task got: 3.10 and 2.0 would lose their last digit.
 	if _, frac, _ := strings.Cut(s, "."); strings.HasSuffix(frac, "0") && !strings.ContainsAny(s, "eE") {
 		return literal(s)
 	}

@@ -11,22 +11,20 @@
 //	gpus gpuUtilization gpuSmActive gpuTensor gpuDram gpuMemoryBusy
 //	gpuPeakMemory gpuMs gpuEnergyJ
 //
-// The last two lines are there where the last attempt of some task had devices:
-// their UUIDs; the mean parts of one in which some kernel ran, multiprocessors and
-// tensor cores were busy, bandwidth of memory was used, and, where that is not
-// measured, memory was used at all (empty: not measured); the largest sum of memory
-// in bytes, part of a device times time, and joules.
+// The gpu columns appear if the last attempt of some task had GPUs. They hold the UUIDs; mean
+// fractions from 0 to 1 for time with a running kernel, busy multiprocessors, busy tensor cores,
+// used memory bandwidth and, if that is not measured, time with memory access (empty if not
+// measured); the peak memory in bytes, summed over the GPUs; GPU share times milliseconds; and
+// joules.
 //
-// Parameters and outputs stand in the order in which they first occur. Nested
-// outputs are named with dots (metrics.val_loss). A parameter or output whose
-// name is taken gets the prefix "param." or "output.". exitCode to node are
-// those of the last attempt; durationMs is in milliseconds, peakMemory in
-// bytes, startedAt in UTC. A column holds integers, floats, booleans or text,
-// whichever fits all of its values; integers and floats together are floats,
-// any other mix is text. Lists are text too, as JSON. Where a format types each
-// value (JSON, YAML, JSON lines), a column that would be text holds every value
-// as it was reported: a list stays a list. A value that is not there is empty
-// in CSV, else null.
+// Parameters and outputs appear in the order in which they first occur. Nested outputs are named
+// with dots (metrics.val_loss). A parameter or output whose name is taken gets the prefix "param."
+// or "output.". exitCode to node are those of the last attempt; durationMs is in milliseconds,
+// peakMemory in bytes, startedAt in UTC. A column holds integers, floats, booleans or text,
+// whichever fits all of its values; integers and floats together are floats, any other mix is text.
+// Lists are text too, as JSON. Where a format types each value (JSON, YAML, JSON lines), a column
+// that would be text holds every value as it was reported: a list stays a list. A value that is not
+// there is empty in CSV, else null.
 //
 // # Two passes
 //

@@ -58,7 +58,7 @@ type Options struct {
 
 // Info says what was written.
 type Info struct {
-	// Rows read, and those that a table left out.
+	// Rows counts the rows read, and Omitted those that a table left out.
 	Rows, Omitted uint64
 }
 

@@ -35,8 +35,8 @@ func (o orderedGroup) Fields() []parquet.Field {
 	return out
 }
 
-// GoType is never built into: rows are written as values. The group's own
-// would make struct fields of column names, which need not be identifiers.
+// GoType is never instantiated, because rows are written as values. The group's own would turn
+// column names into struct fields, and they need not be identifiers.
 func (o orderedGroup) GoType() reflect.Type { return reflect.TypeFor[struct{}]() }
 
 type parquetEncoder struct {

@@ -35,8 +35,7 @@ func (s *spool) add(c *volleyv1.Child) error {
 		if err != nil {
 			return fmt.Errorf("spool results: %w", err)
 		}
-		// Gone from the directory at once: nothing is left behind, whatever
-		// ends the process.
+		// Unlink it at once, so that nothing is left behind however the process ends.
 		_ = os.Remove(f.Name())
 		s.file, s.buf = f, bufio.NewWriterSize(f, 256<<10)
 	}

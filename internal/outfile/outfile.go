@@ -21,10 +21,9 @@ var ErrDirectory = errors.New("it is a directory")
 
 // Write writes to the file that a user named.
 //
-// A regular file is written beside its place and put there when it is complete:
-// half a Parquet file is none. A link stays one, its target is replaced. What
-// is no regular file is written straight into: renaming over /dev/null or a
-// FIFO would put a file in its place.
+// A regular file is written to a temporary file and renamed when complete, because half a Parquet
+// file is unreadable. For a link, the target is replaced. Anything else is written directly: a
+// rename over /dev/null or a FIFO would put a regular file in its place.
 func Write(path string, write func(io.Writer) error) error {
 	if fd, ok := openDescriptorPath(path); ok {
 		return writeInto(path, write, func() (*os.File, error) {
@@ -59,8 +58,7 @@ func Write(path string, write func(io.Writer) error) error {
 	return replaceFile(path, target, st, write)
 }
 
-// replaceFile writes a new target and puts it in the place of the old one,
-// which st describes; nil: there is none.
+// replaceFile atomically replaces target. st describes the old file, and is nil if there is none.
 func replaceFile(path, target string, st os.FileInfo, write func(io.Writer) error) error {
 	f, err := atomicfile.Create(target, 0o666)
 	if err != nil {
@@ -123,8 +121,8 @@ func (w *namedWriter) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// writeNamed prefers the file's own error: what is wrapped around it names a
-// temporary file. An error of what is read is not one of the file.
+// writeNamed calls write, and prefers the file's own error to write's, which may name a temporary
+// file. Errors of the data source are returned unchanged.
 func writeNamed(path string, f *os.File, write func(io.Writer) error) error {
 	w := &namedWriter{file: f, path: path}
 	err := write(w)
@@ -134,7 +132,7 @@ func writeNamed(path string, f *os.File, write func(io.Writer) error) error {
 	return err
 }
 
-// fileError words an error of the operating system about the file at path.
+// fileError reports an OS error under the user's path.
 func fileError(path string, err error) error {
 	if err == nil {
 		return nil
@@ -147,10 +145,10 @@ func fileError(path string, err error) error {
 	return fmt.Errorf("write %s: %w", path, err)
 }
 
-// followLinks is where a path leads; the last link may lead to what is not yet
-// there, which filepath.EvalSymlinks refuses.
+// followLinks resolves symbolic links. Unlike filepath.EvalSymlinks it accepts a last link whose
+// target does not exist yet.
 func followLinks(path string) (string, error) {
-	const most = 40 // as the kernel
+	const most = 40 // the kernel's limit
 	for range most {
 		st, err := os.Lstat(path)
 		if errors.Is(err, fs.ErrNotExist) {

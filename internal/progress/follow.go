@@ -21,9 +21,10 @@ import (
 const (
 	// frameInterval is the time between two redraws.
 	frameInterval = 100 * time.Millisecond
-	// detailsInterval is the time between two looks at what the counts do not say.
+	// detailsInterval is the minimum time between fetches of details beyond the counts, and the
+	// timeout of each.
 	detailsInterval = time.Second
-	// maxKinds is how many kinds of failures are told as they happen.
+	// maxKinds is how many kinds of failures are reported as they happen.
 	maxKinds = 5
 	// explainAfter is how long nothing runs before the view says why.
 	explainAfter = 2 * time.Second
@@ -32,11 +33,10 @@ const (
 	tailBytes = 4096
 )
 
-// ErrStopped is the answer of Follow when StopWhen said so.
+// ErrStopped is returned by Follow when StopWhen returns true.
 var ErrStopped = errors.New("stopped following")
 
-// UnschedulableError is the answer of Follow with OnlyNode set when the job can never
-// start.
+// UnschedulableError is returned by Follow, with OnlyNode set, for a job that can never start.
 type UnschedulableError struct {
 	// Reason is a sentence with numbers, Remedy what would change it.
 	Reason, Remedy string
@@ -49,14 +49,13 @@ type Follower struct {
 	Client *client.Client
 	View   View
 	Style  render.Style
-	// Stopping is shown in the view, and failures are not told any more: they
-	// are those of the stop.
+	// Stopping is shown in the view, and suppresses reports of failures, which the stop itself
+	// causes.
 	Stopping bool
-	// StopWhen ends the following with ErrStopped. Nil: never.
+	// StopWhen makes Follow return ErrStopped when it returns true. It may be nil.
 	StopWhen func(*volleyv1.Job) bool
-	// OnlyNode: no node can come beside those that are there, so a job that
-	// none of them can run ends the following with a UnschedulableError instead of
-	// being waited for.
+	// OnlyNode means that no further node can join. Follow then returns an UnschedulableError for a
+	// job that no node can run, instead of waiting.
 	OnlyNode bool
 	// WorkRoot is where the worker keeps the directories of tasks; they are left out of the paths
 	// in the notice of a failure. Empty: not known.
@@ -66,13 +65,13 @@ type Follower struct {
 	stall         stallTracker
 	reportedKinds map[string]bool
 	best          *volleyv1.Child
-	// seenFailed are the failures at the last look.
+	// seenFailed is the number of failed tasks at the last fetch.
 	seenFailed uint64
 	nextFetch  time.Time
 }
 
-// Follow shows the job until it is terminal, and answers with its last state.
-// When the context ends, the answer is the last state seen, with the error.
+// Follow shows the job until it is terminal, and returns its last state. If the context ends first,
+// it returns the last state seen and the error.
 func (f *Follower) Follow(ctx context.Context, id string) (*volleyv1.Job, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -127,9 +126,9 @@ func (f *Follower) Follow(ctx context.Context, id string) (*volleyv1.Job, error)
 	}
 }
 
-// fetchDetails fetches what the counts do not say, when there is reason to.
+// fetchDetails fetches the best task and new failures if the counts show that they have changed.
 func (f *Follower) fetchDetails(ctx context.Context, job *volleyv1.Job, now time.Time, last bool) {
-	f.seenFailed = min(f.seenFailed, job.GetCounts().GetFailed()) // ranks that run again have not failed any more
+	f.seenFailed = min(f.seenFailed, job.GetCounts().GetFailed()) // a retry of ranks lowers the count
 	best := job.Best != nil && (f.best == nil || f.best.Index != job.Best.Index || f.best.GetMetric() != job.Best.Value)
 	failed := job.GetCounts().GetFailed() > f.seenFailed && !f.Stopping
 	if !best && !failed || now.Before(f.nextFetch) && !last {
@@ -153,7 +152,7 @@ func (f *Follower) fetchDetails(ctx context.Context, job *volleyv1.Job, now time
 	}
 }
 
-// reportNewFailures tells the kinds of failures that are new.
+// reportNewFailures prints the first failure of each new kind.
 func (f *Follower) reportNewFailures(ctx context.Context, job *volleyv1.Job) {
 	if len(f.reportedKinds) >= maxKinds {
 		f.seenFailed = job.GetCounts().GetFailed()
@@ -167,7 +166,7 @@ func (f *Follower) reportNewFailures(ctx context.Context, job *volleyv1.Job) {
 	cause := slices.ContainsFunc(e.Failures, func(g *volleyv1.FailureGroup) bool { return !isSecondaryFailure(job, g) })
 	for _, g := range e.Failures {
 		if job.MultiNode && cause && isSecondaryFailure(job, g) {
-			continue // the one that it was for says more
+			continue // report the rank that caused it instead
 		}
 		kind := FailureKind(g)
 		if f.reportedKinds[kind] || len(f.reportedKinds) >= maxKinds || len(g.Examples) == 0 {
@@ -234,7 +233,7 @@ func (f *Follower) explainWait(ctx context.Context, job *volleyv1.Job, now time.
 	defer cancel()
 	e, err := f.Client.Explain(ctx, client.Ref{ID: job.Id})
 	if err != nil {
-		return nil // the watch has to say it, if it is more than a moment
+		return nil // the watch reports a lasting error
 	}
 	if f.OnlyNode && e.Tier == volleyv1.WaitTier_WAIT_TIER_MISCONFIGURED {
 		return &UnschedulableError{Reason: e.Reason, Remedy: e.Remedy}

@@ -37,7 +37,7 @@ func (l *Live) Update(s State, now time.Time) {
 	l.writeBar(&b, s, width)
 	l.writeLine(&b, fitSegments(append([]segment{{text: "  "}}, statusLine(s, &l.meter)...), width), width)
 	if s.Wait.GetReason() != "" && !s.Stopping {
-		// Whole, however narrow the terminal is: a cut reason is none.
+		// Wrap rather than truncate: a partial reason is useless.
 		for _, line := range append(wrap(render.Clean(s.Wait.Reason), width-2), wrap(render.Clean(s.Wait.Remedy), width-2)...) {
 			l.writeLine(&b, []segment{{text: "  " + line, paint: l.Style.Yellow}}, width)
 		}
@@ -59,7 +59,7 @@ func (l *Live) writeTitle(b *strings.Builder, s State, now time.Time, width int)
 	if j.StartedAt > 0 {
 		rest = "  job " + j.Id + "  " + render.Duration(max(0, now.Sub(time.UnixMilli(j.StartedAt))).Truncate(time.Second))
 	}
-	// A long name gives way: the number is what every command takes.
+	// Truncate the name rather than the id, which commands need.
 	name := render.Truncate(render.Clean(j.Name), max(width-render.Width(rest), 1))
 	l.writeLine(b, []segment{{text: name, paint: l.Style.Bold}, {text: rest, paint: l.Style.Dim}}, width)
 }
@@ -72,12 +72,12 @@ func (l *Live) writeBar(b *strings.Builder, s State, width int) {
 	ok := part(c.GetSucceeded())
 	failed := part(finished(c)) - ok
 	if c.GetFailed() > 0 && failed == 0 && ok < cells {
-		failed = 1 // one failure of a million has to be seen
+		failed = 1 // even one failure in a million must be visible
 	}
 	running := min(max(part(finished(c)+c.GetRunning())-ok-failed, 0), cells-ok-failed)
 	there := finished(c)
 	if s.Job.GetMultiNode() {
-		there += c.GetRunning() // they run together: how many are there is what changes
+		there += c.GetRunning() // ranks end together, so count the running ones
 	}
 	full, half, none := "━", "╌", " "
 	if l.ASCII {
@@ -94,7 +94,8 @@ func (l *Live) writeBar(b *strings.Builder, s State, width int) {
 	}, width)
 }
 
-// fitSegments leaves out the last segments, whole: half a number is a wrong one.
+// fitSegments drops the last segments that do not fit. It never cuts one, because a partial number
+// would be wrong.
 func fitSegments(line []segment, width int) []segment {
 	used := 0
 	for i, s := range line {

@@ -24,14 +24,12 @@ type sample struct {
 	done uint64
 }
 
-// Observe takes a state of the job. Calls with an earlier time than before are
-// taken as now.
+// Observe records the job's counts. Calls with an earlier time than before are taken as now.
 func (m *Meter) Observe(now time.Time, c *volleyv1.Counts) {
 	done := executed(c)
 	if n := len(m.samples); n > 0 {
 		last := &m.samples[n-1]
-		// A rerun takes finished tasks back: what was measured says nothing
-		// about what is left.
+		// A rerun resets finished tasks, so the old samples no longer apply.
 		if done < last.done {
 			m.samples = m.samples[:0]
 		} else if n > 1 && now.Sub(m.samples[n-2].at) < sampleSpacing {
@@ -40,7 +38,7 @@ func (m *Meter) Observe(now time.Time, c *volleyv1.Counts) {
 		}
 	}
 	m.samples = append(m.samples, sample{now, done})
-	// One sample older than the window stays, or a slow job had no rate.
+	// One sample older than the window stays, or a slow job would have no rate.
 	for len(m.samples) > 2 && now.Sub(m.samples[1].at) > rateWindow {
 		m.samples = m.samples[1:]
 	}
@@ -72,10 +70,10 @@ func (m *Meter) Left(remaining uint64) time.Duration {
 	return time.Duration(s * float64(time.Second))
 }
 
-// executed counts what ran: points that were taken over did not.
+// executed counts the tasks that ran, excluding reused results.
 func executed(c *volleyv1.Counts) uint64 {
 	return c.GetSucceeded() + c.GetFailed() - min(c.GetSkipped(), c.GetSucceeded())
 }
 
-// finished counts what has ended, run or taken over.
+// finished counts the tasks that have ended, including reused results.
 func finished(c *volleyv1.Counts) uint64 { return c.GetSucceeded() + c.GetFailed() }

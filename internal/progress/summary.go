@@ -21,24 +21,23 @@ import (
 // Report is a job at its end, or as `show` finds it.
 type Report struct {
 	Job *volleyv1.Job
-	// Noun is what an index is called.
+	// Noun is the word for a task of this job.
 	Noun string
-	// Shared: the tasks have one directory, so what they write to results.json
-	// there is not theirs alone, and is not read.
+	// Shared is set if the tasks share one workdir, where results.json is not read.
 	Shared bool
 	// Failures, most first.
 	Failures []*volleyv1.FailureGroup
-	// Hint says what to write into the job file so that the failed tasks have what they missed.
+	// Hint suggests a change to the job file that would fix the failures.
 	Hint string
-	// Files says where the tasks have left files; empty: there are none, or somebody else says it.
+	// Files describes where the tasks have left files. If it is empty, no line is printed.
 	Files string
 	// Remarks on tasks that succeeded, most first.
 	Remarks []*volleyv1.FailureGroup
 	// Top are the best tasks by the job's metric, best first.
 	Top []*volleyv1.Child
-	// Ranked is how many have a value of the metric. 0: not known.
+	// Ranked is the number of tasks with a value of the metric, or 0 if unknown.
 	Ranked uint64
-	// Reported are names of numbers that tasks have reported, where none is the metric.
+	// Reported lists the metrics that tasks did report, if none reported the job's metric.
 	Reported []string
 	// All lists every kind of failure and every remark, not only the first.
 	All   bool
@@ -111,8 +110,8 @@ func Summary(w io.Writer, r Report) error {
 	return Ranking(w, r)
 }
 
-// Nodes says what the present or last attempt of a multi-node job has: "attempt
-// 2, 4 nodes with 8 ranks each". Empty for other jobs, and before the first.
+// Nodes describes the current or last attempt of a multi-node job: "attempt 2, 4 nodes with 8 ranks
+// each". Empty for other jobs, and before the first.
 func Nodes(j *volleyv1.Job) string {
 	if !j.GetMultiNode() || j.GetNodes() == 0 {
 		return ""
@@ -120,8 +119,8 @@ func Nodes(j *volleyv1.Job) string {
 	return fmt.Sprintf("attempt %d, %s with %s each", max(j.GetGangAttempt(), 1), render.Plural(uint64(j.GetNodes()), "node"), render.Plural(uint64(max(j.GetRanksPerNode(), 1)), "rank"))
 }
 
-// Interruptions says what machines that went have cost a job: "interrupted 3 times by machines
-// that went: 4m12s of work was repeated (2.1 % of its task time)". Empty: none went.
+// Interruptions describes the work lost with machines: "interrupted 3 times by lost machines: 4m12s
+// of work was repeated (2.1 % of its task time)". It is empty if there was no interruption.
 func Interruptions(j *volleyv1.Job) string {
 	n, again := j.GetInterruptions().GetCount(), j.GetInterruptions().GetRepeatedMs()
 	var text string
@@ -146,8 +145,8 @@ func Interruptions(j *volleyv1.Job) string {
 	return text
 }
 
-// Cost says what a job has cost: "31.20", "31.20 for 3h20m of 5h02m: of the other nodes no
-// price is known". Empty: it is not known.
+// Cost describes the cost of a job: "31.20", or "31.20 for 3h20m of 5h02m: the other nodes have no
+// price". It is empty if the cost is unknown.
 func Cost(j *volleyv1.Job) string {
 	c := j.GetCost()
 	if c == nil {
@@ -199,8 +198,7 @@ func missingMetricHint(r Report) string {
 	return r.Style.Yellow(render.Clean(text))
 }
 
-// Remarks writes what was remarked on tasks that succeeded, with a command that
-// shows one of them.
+// Remarks writes the warnings about tasks that succeeded, with a command that shows one of them.
 func Remarks(w io.Writer, r Report) error {
 	const most = 3
 	var b strings.Builder
@@ -234,14 +232,14 @@ func Failures(w io.Writer, r Report) error {
 		}
 		example := ""
 		if len(g.Examples) > 0 {
-			// What has no exit code may never have run: its logs are empty.
+			// A task without an exit code may never have run, and then has no logs.
 			verb := "show"
 			if g.ExitCode != nil {
 				verb = "logs"
 			}
 			example = "volley " + verb + " " + client.ChildRef(r.Job, g.Examples[0]).String()
 		}
-		// Not cut off: a reason ends with what to do about it.
+		// Wrap rather than truncate: a reason ends with the remedy.
 		lines := wrapReason(FailureKind(g))
 		t.Add(render.Count(g.Count), lines[0], example)
 		t.Paint(0, r.Style.Red)
@@ -279,9 +277,8 @@ func wrapReason(text string) (lines []string) {
 	return append(lines, text)
 }
 
-// mergeFailureGroups puts groups together that read the same, and those of a stop behind the
-// failures that it may have been for: fifty tasks that were stopped must not
-// hide the one that failed. So with the ranks that were stopped for another.
+// mergeFailureGroups merges groups with the same text, and sorts secondary failures last: fifty
+// stopped tasks or ranks must not hide the one that failed.
 func mergeFailureGroups(r Report) []*volleyv1.FailureGroup {
 	var list []*volleyv1.FailureGroup
 	at := map[string]int{}
@@ -310,8 +307,8 @@ func mergeFailureGroups(r Report) []*volleyv1.FailureGroup {
 	return list
 }
 
-// isSecondaryFailure says that tasks failed because others had, or the job was stopped: the
-// ranks of a multi-node job are stopped when one of them fails.
+// isSecondaryFailure reports whether tasks failed only because the job was stopped or another rank
+// failed.
 func isSecondaryFailure(j *volleyv1.Job, g *volleyv1.FailureGroup) bool {
 	return j.GetCancelled() && g.GetStatusReason() == j.GetStatusReason() || j.GetMultiNode() && strings.HasPrefix(g.GetStatusReason(), "Stopped: ")
 }
@@ -376,35 +373,35 @@ func Ranking(w io.Writer, r Report) error {
 	return err
 }
 
-// rankingFooter says what the ranking leaves out: those behind the best, and those without a value.
+// rankingFooter reports what the ranking omits: the lower ranks, and tasks without a value.
 func rankingFooter(r Report) string {
 	var text string
 	if more := int64(r.Ranked) - int64(len(r.Top)); more > 0 {
 		text = fmt.Sprintf("and %s more: volley results %s --sort metric\n", render.Count(more), r.Job.Id)
 	}
-	// Of a multi-node job one rank reports for all.
+	// In a multi-node job one rank reports for all.
 	if none := int64(r.Job.GetCounts().GetSucceeded()) - int64(r.Ranked); none > 0 && r.Ranked > 0 && !r.Job.GetMultiNode() {
 		text += r.Style.Yellow(fmt.Sprintf("%s reported no number for %s", render.Plural(none, "task"), render.Clean(r.Job.GetMetric().GetName()))) + "\n"
 	}
 	return text
 }
 
-// FailureKind says in words what the failures of a group have in common.
+// FailureKind describes what the failures of a group have in common.
 func FailureKind(g *volleyv1.FailureGroup) string {
 	return FailureText(g.ExitCode, g.Reason, g.StatusReason)
 }
 
-// IsDefaultReason says that a status reason says nothing beside the exit code.
+// IsDefaultReason reports whether a status reason adds nothing to the exit code.
 func IsDefaultReason(statusReason string) bool {
 	return statusReason == "" || statusReason == why.Exited
 }
 
-// FailureText says in words why an attempt failed.
+// FailureText describes why an attempt failed.
 func FailureText(exit *int32, reason, statusReason string) string {
 	return render.Clean(why.Full(exit, reason, statusReason))
 }
 
-// Noun says what an index of the job is: point, shard, record, task.
+// Noun returns the word for a task of this job: point, shard, record, rank or task.
 func Noun(spec *volleyv1.JobSpec) string {
 	if spec.GetMultiNode() != nil {
 		return "rank"

@@ -30,15 +30,14 @@ type View interface {
 	Update(s State, now time.Time)
 	// Note prints lines that stay.
 	Note(text string)
-	// Close takes away what must not stay.
+	// Close erases transient output.
 	Close()
 }
 
 // Plain prints lines, for logs and pipes.
 type Plain struct {
 	W io.Writer
-	// OnlyWaits: it says why nothing runs, and nothing else, since the output of the tasks is
-	// printed.
+	// OnlyWaits prints only why the job waits, for when the output of tasks is printed too.
 	OnlyWaits bool
 	meter     Meter
 
@@ -63,7 +62,7 @@ func (p *Plain) Update(s State, now time.Time) {
 	done, size := finished(s.Job.GetCounts()), max(s.Job.GetSize(), 1)
 	tenth := uint64(float64(done) / float64(size) * 10)
 	if !p.started && !s.Stopping {
-		// What was done before the first look is not progress.
+		// Tasks that ended before the first update are not progress.
 		p.started, p.last, p.tenth, p.shown = true, now, tenth, done
 		return
 	}
@@ -104,8 +103,8 @@ func (p *Plain) printRanks(s State, now time.Time) {
 	fmt.Fprintf(p.W, "job %s: %s\n", s.Job.Id, b.String())
 }
 
-// printWait says why nothing runs, and again when that changes: its tier at once,
-// its numbers now and then.
+// printWait prints why the job waits: at once when the tier changes, otherwise at most every
+// rateWindow.
 func (p *Plain) printWait(s State, now time.Time) {
 	text := ExplanationText(s.Wait)
 	if text == "" {
@@ -119,7 +118,7 @@ func (p *Plain) printWait(s State, now time.Time) {
 	fmt.Fprintln(p.W, text)
 }
 
-// ExplanationText is the reason and what would change it.
+// ExplanationText joins the reason and the remedy.
 func ExplanationText(e *volleyv1.ExplainJobResponse) string {
 	switch {
 	case e.GetReason() == "":
@@ -173,7 +172,7 @@ func statusLine(s State, m *Meter) []segment {
 		done += fmt.Sprintf(" (%s before)", render.Count(c.GetSkipped()))
 	}
 	line := []segment{{text: done}}
-	// Not what is starting: that is with a worker, not on a CPU.
+	// Starting tasks are leased to a worker but not running yet.
 	if n := c.GetRunning(); n > 0 {
 		line = append(line, segment{text: fmt.Sprintf("  %s running", render.Count(n))})
 	}
@@ -189,8 +188,8 @@ func statusLine(s State, m *Meter) []segment {
 	return line
 }
 
-// expectedTasks is how many tasks are all; of an elastic multi-node job an attempt may
-// have fewer ranks than it has.
+// expectedTasks is the number of tasks that make 100 %. An attempt of an elastic multi-node job may
+// have fewer ranks than the job's size.
 func expectedTasks(j *volleyv1.Job) uint64 {
 	if j.GetMultiNode() && j.GetNodes() > 0 {
 		return uint64(j.GetNodes()) * uint64(max(j.GetRanksPerNode(), 1))
@@ -198,9 +197,8 @@ func expectedTasks(j *volleyv1.Job) uint64 {
 	return j.GetSize()
 }
 
-// rankStatus is status for a multi-node job, whose ranks run together: how many
-// have started says more than how many have ended, and nothing about the time
-// that is left.
+// rankStatus is statusLine for a multi-node job. Its ranks run together, so it counts started
+// rather than ended ones, and has no time estimate.
 func rankStatus(j *volleyv1.Job) []segment {
 	c := j.GetCounts()
 	line := []segment{{text: fmt.Sprintf("%s of %s running", render.Count(c.GetRunning()), render.Plural(expectedTasks(j), "rank"))}}

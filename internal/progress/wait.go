@@ -9,7 +9,7 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// waitTracker knows for how long nothing has run, and why.
+// waitTracker tracks how long no task has been running, and why.
 type waitTracker struct {
 	since       time.Time
 	done        uint64
@@ -17,7 +17,7 @@ type waitTracker struct {
 	explanation *volleyv1.ExplainJobResponse
 }
 
-// observe says whether it is time to ask why the job waits.
+// observe reports whether it is time to ask why the job waits.
 func (w *waitTracker) observe(job *volleyv1.Job, now time.Time, after time.Duration) bool {
 	c := job.GetCounts()
 	if done := finished(c); w.since.IsZero() || c.GetRunning() > 0 || done != w.done || client.Terminal(job.GetState()) {
@@ -33,14 +33,14 @@ func (w *waitTracker) observe(job *volleyv1.Job, now time.Time, after time.Durat
 }
 
 const (
-	// stallCheckAfter is how long no running task ends before somebody asks whether they are held
-	// up. From then on it asks after twice as long each time, up to maxStallCheckAfter: most tasks
-	// just take long.
+	// stallCheckAfter is how long tasks run without any of them ending before the follower asks
+	// whether they are blocked. The interval then doubles up to maxStallCheckAfter, because most
+	// tasks are merely long.
 	stallCheckAfter    = 5 * time.Second
 	maxStallCheckAfter = time.Minute
 )
 
-// stallTracker knows for how long tasks have run and none has ended, and what holds them up.
+// stallTracker tracks how long tasks have run without any of them ending, and what blocks them.
 type stallTracker struct {
 	done        uint64
 	every       time.Duration
@@ -48,7 +48,7 @@ type stallTracker struct {
 	explanation *volleyv1.ExplainJobResponse
 }
 
-// observe says whether it is time to ask.
+// observe reports whether it is time to ask.
 func (w *stallTracker) observe(job *volleyv1.Job, now time.Time) bool {
 	done := finished(job.GetCounts())
 	switch {
@@ -58,7 +58,7 @@ func (w *stallTracker) observe(job *volleyv1.Job, now time.Time) bool {
 	case now.Before(w.next):
 		return false
 	}
-	if w.explanation == nil { // else it is to be seen when they go on
+	if w.explanation == nil { // while blocked, keep polling to see them resume
 		w.every = min(2*w.every, maxStallCheckAfter)
 	}
 	w.next = now.Add(w.every)

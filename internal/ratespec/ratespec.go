@@ -24,6 +24,7 @@ type Changes struct {
 	list       []*volleyv1.Rate
 }
 
+// Add parses a rate of a dimension, or "none".
 func (r *Changes) Add(dimension, text string) error {
 	if text != "none" {
 		rate, err := Parse(text)
@@ -39,7 +40,7 @@ func (r *Changes) Add(dimension, text string) error {
 	return nil
 }
 
-// Apply gives the limit the rates that were named, and leaves it the others.
+// Apply replaces the limit's rates of the named dimensions, and keeps the others and the burst.
 func (r *Changes) Apply(l *volleyv1.Limit) {
 	burst := Burst(l)
 	l.Rates = append(slices.DeleteFunc(slices.Clone(l.GetRates()), func(o *volleyv1.Rate) bool { return slices.Contains(r.dimensions, o.GetDimension()) }), r.list...)
@@ -55,7 +56,7 @@ func dimensionOrder(r *volleyv1.Rate) string {
 	return r.GetDimension()
 }
 
-// Burst is how many requests may come at once.
+// Burst returns the number of requests that a limit permits at once after a pause.
 func Burst(l *volleyv1.Limit) (burst uint64) {
 	for _, r := range l.GetRates() {
 		if r.GetDimension() == Requests {
@@ -82,7 +83,7 @@ const (
 	maxAmount = 1_000_000_000_000
 )
 
-// windows are words for one of a unit, as in 5/s or 1000/day.
+// windows are names for windows of one unit, as in 5/s or 1000/day.
 var windows = map[string]time.Duration{
 	"s": time.Second, "sec": time.Second, "second": time.Second,
 	"m": time.Minute, "min": time.Minute, "minute": time.Minute,
@@ -94,6 +95,7 @@ var calendars = map[string]volleyv1.Calendar{
 	"calendar-day": volleyv1.Calendar_CALENDAR_DAY, "calendar-month": volleyv1.Calendar_CALENDAR_MONTH,
 }
 
+// Parse parses AMOUNT/WINDOW. The caller sets the dimension.
 func Parse(s string) (*volleyv1.Rate, error) {
 	const want = "want AMOUNT/WINDOW, such as 600/1m, 5/s or 10000/day"
 	left, right, ok := strings.Cut(s, "/")

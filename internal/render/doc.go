@@ -10,9 +10,9 @@
 // hold a JSON document (params, output) hold it as such, and scalars and lists
 // are there also when they are zero or empty.
 //
-// Whatever comes from a task or another user (names, reasons, parameters) goes
-// through [Clean] before it reaches a terminal: an escape sequence in an error
-// text must not repaint the screen of the one who reads it.
+// Whatever comes from a task or another user (names, reasons, parameters) goes through [Clean]
+// before it reaches a terminal: an escape sequence in an error text must not repaint the reader's
+// screen.
 //
 // Nothing here blocks but the writer, and nothing keeps state. Tables are held
 // in memory until they are complete, since a column is as wide as its widest

@@ -81,9 +81,9 @@ func GPUVerdict(t *volleyv1.Attempt) string {
 		return "too short to measure"
 	}
 	if g.GetGpuMs() == 0 || t.GetDurationUs() < 2_000_000 || g.GetSplit() {
-		return "" // sampled once a second: too short for any word; or not its own
+		return "" // too few one-second samples, or not measured for this task alone
 	}
-	// Of a part of a device no more than the part can be used.
+	// Scale by the task's share of the device, which is the most that it can use.
 	share := float64(g.GetGpuMs()) * 1000 / float64(t.GetDurationUs()) / float64(max(len(g.GetDevices()), 1))
 	share = min(max(share, 0.01), 1)
 	of := func(milli *uint32) float64 {
@@ -118,7 +118,7 @@ func GPUBusy(t *volleyv1.Attempt) string {
 	}
 	text := Percent(float64(t.Gpu.UtilizationMilli) / 1000)
 	if t.Gpu.Split {
-		return "~" + text // an equal part of what all on the device did
+		return "~" + text // an equal split among the tasks on the device
 	}
 	return text
 }
@@ -174,10 +174,10 @@ func gpuEnergy(g *volleyv1.GpuUsage) string { return Energy(float64(g.GetEnergyM
 type GPULoad struct {
 	// Busy is the part of the time in which some kernel ran.
 	Busy float64
-	// SM, Tensor: of the multiprocessors, and of the cycles of tensor cores.
+	// SM is the busy fraction of the multiprocessors, and Tensor that of tensor core cycles.
 	SM, Tensor float64
-	// DRAM is of the bandwidth of memory; MemoryBusy of the time in which memory
-	// was used at all, where the other is not measured.
+	// DRAM is the used fraction of memory bandwidth. MemoryBusy is the fraction of time in which
+	// memory was accessed, for devices that do not measure DRAM.
 	DRAM, MemoryBusy float64
 }
 

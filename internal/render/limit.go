@@ -29,7 +29,7 @@ func LongWindow(r *volleyv1.Rate) bool {
 	return r.GetCalendar() != volleyv1.Calendar_CALENDAR_UNSPECIFIED || r.GetWindowMs() >= time.Hour.Milliseconds()
 }
 
-// UsedUp says whether nothing is left of one of the limit's rates that is a budget.
+// UsedUp reports whether a rate with a long window has been used up.
 func UsedUp(l *volleyv1.LimitInfo, rate int) bool {
 	rates := l.GetLimit().GetRates()
 	return len(l.GetUsed()) == len(rates) && !l.GetLimit().GetKeyed() && LongWindow(rates[rate]) && l.GetUsed()[rate] >= rates[rate].GetAmount()

@@ -51,7 +51,7 @@ type Column[T any] struct {
 	Wide bool
 	// Sparse columns are left out when no row has anything in them.
 	Sparse bool
-	// Varied columns are left out when all rows have the same in them, but for -o wide.
+	// Varied columns are left out when all rows have the same in them, except with -o wide.
 	Varied bool
 	Cell   func(T) string
 	Paint  func(Style, T, string) string
@@ -137,8 +137,7 @@ func (l Listing[T]) array(w io.Writer, f Format, items iter.Seq2[T, error]) erro
 	return a.Close()
 }
 
-// Array writes objects as one array of JSON or YAML, each when it comes: a
-// listing may have millions.
+// Array streams objects as one JSON or YAML array: a listing may have millions.
 type Array struct {
 	w     io.Writer
 	f     Format
@@ -153,7 +152,7 @@ func (a *Array) Add(o Object) error {
 	first := !a.items
 	a.items = true
 	if a.f == FormatYAML {
-		return writeYAML(a.w, []any{o}) // sequences of one, one after the other, are one
+		return writeYAML(a.w, []any{o}) // consecutive one-element sequences form one sequence
 	}
 	b, err := indent(o, "  ")
 	if err != nil {

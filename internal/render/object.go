@@ -62,7 +62,7 @@ func message(m protoreflect.Message) Object {
 	return o
 }
 
-// mapObject has the keys in order.
+// mapObject converts a map field, with sorted keys.
 func mapObject(f protoreflect.FieldDescriptor, m protoreflect.Map) Object {
 	o := make(Object, 0, m.Len())
 	m.Range(func(k protoreflect.MapKey, v protoreflect.Value) bool {
@@ -110,8 +110,8 @@ func enumName(d protoreflect.EnumDescriptor, n protoreflect.EnumNumber) string {
 // Enum is the short name of an enum value.
 func Enum(v protoreflect.Enum) string { return enumName(v.Descriptor(), v.Number()) }
 
-// parseDocument parses JSON, keeping the order of keys and the spelling of
-// numbers. What is not JSON stays a string; nothing is null.
+// parseDocument parses JSON, keeping the order of keys and the spelling of numbers. Invalid JSON
+// stays a string, and an empty string becomes null.
 func parseDocument(s string) any {
 	if s == "" {
 		return nil

@@ -26,8 +26,8 @@ func Price(n *volleyv1.Node) string {
 	return Money(n.GetPricePerHour()) + "/h"
 }
 
-// ReclaimRate writes how often machines like a Spot machine are taken away by their cloud:
-// "none in 31h", "2 in 31h", "0.40/h (12 in 30h)"; empty: nothing was seen.
+// ReclaimRate formats how often the cloud reclaims Spot machines of a pool: "none in 31h", "2 in
+// 31h", "0.40/h (12 in 30h)"; empty: nothing was seen.
 func ReclaimRate(p *volleyv1.SpotPool) string {
 	if p.GetObservedMs() == 0 && p.GetTaken() == 0 {
 		return ""

@@ -14,7 +14,7 @@ func (s Style) wrap(code, text string) string {
 	return "\x1b[" + code + "m" + text + "\x1b[0m"
 }
 
-// Bold, Dim, Red, Green, Yellow and Cyan colour a text.
+// Bold is for names and titles.
 func (s Style) Bold(t string) string { return s.wrap("1", t) }
 
 // Dim is for what matters less.
@@ -26,10 +26,10 @@ func (s Style) Red(t string) string { return s.wrap("31", t) }
 // Green is for success.
 func (s Style) Green(t string) string { return s.wrap("32", t) }
 
-// Yellow is for what needs a look.
+// Yellow is for warnings.
 func (s Style) Yellow(t string) string { return s.wrap("33", t) }
 
-// Cyan is for what goes on.
+// Cyan is for work in progress.
 func (s Style) Cyan(t string) string { return s.wrap("36", t) }
 
 // State colours the name of a job state.

@@ -34,7 +34,7 @@ func (t *Table) Add(cells ...string) {
 	t.rows = append(t.rows, row)
 }
 
-// Paint colours a cell of the last row. Widths are taken before it is done.
+// Paint colours a cell of the last row. Colour codes do not count towards widths.
 func (t *Table) Paint(column int, paint func(string) string) {
 	row := t.rows[len(t.rows)-1]
 	if column < len(row) {
@@ -61,8 +61,8 @@ func (t *Table) Write(w io.Writer) error {
 		}
 	}
 	if t.MaxWidth > 0 {
-		// Before cells are aligned: a cell that is pushed to the right of its
-		// column would be cut by what is left of the line without the blanks.
+		// Narrow the columns before aligning; otherwise the padding of a right-aligned cell would
+		// push its text off the line.
 		start := 0
 		for i := range widths {
 			widths[i] = max(min(widths[i], t.MaxWidth-start), 0)

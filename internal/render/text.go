@@ -141,13 +141,12 @@ func Energy(joules float64) string {
 	return fmt.Sprintf("%.0f %s", v, unit)
 }
 
-// Devices names devices by the beginnings of their UUIDs, as far as they are
-// known.
+// Devices formats GPUs as shortened UUIDs.
 func Devices(uuids []string) string {
 	short := make([]string, 0, len(uuids))
 	for _, id := range uuids {
 		id = Clean(id)
-		// Of "GPU-5f2a1b…" and "MIG-…" eight digits tell one from the others.
+		// Eight digits after "GPU-" or "MIG-" are enough to tell devices apart.
 		if kind, rest, ok := strings.Cut(id, "-"); ok && len(rest) > 8 {
 			id = kind + "-" + strings.TrimRight(rest[:8], "-")
 		}

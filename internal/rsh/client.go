@@ -26,8 +26,8 @@ const (
 	sshSwitches            = "1246AaCfGgKkMNnqsTtVvXxYyd"
 )
 
-// ParseArgs reads a command line as ssh does: options, host, and all else is the
-// command.
+// ParseArgs parses a command line as ssh does: options, the host, and the rest as the command.
+// stdin is false after -n.
 func ParseArgs(args []string) (req *Request, stdin bool, err error) {
 	stdin = true
 	for len(args) > 0 && strings.HasPrefix(args[0], "-") && args[0] != "-" {

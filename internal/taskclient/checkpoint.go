@@ -12,13 +12,14 @@ import (
 	"github.com/volley-batch/volley/client"
 )
 
-// Commit sends a line to the worker of this task, and waits for its answer.
+// Commit sends a checkpoint request, one JSON line, to the worker's socket at path. It returns the
+// checkpoint's number once that is stored.
 func Commit(ctx context.Context, path string, line []byte) (uint64, error) {
 	conn, err := (&net.Dialer{}).DialContext(ctx, "unix", path)
 	if err != nil {
 		return 0, &client.Error{Kind: client.Unreachable, Err: err, Msg: "the worker of this task does not answer: " + err.Error()}
 	}
-	defer conn.Close() //nolint:errcheck // its answer counts
+	defer conn.Close() //nolint:errcheck // only the reply matters
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	var answer struct {
 		Checkpoint uint64 `json:"checkpoint"`

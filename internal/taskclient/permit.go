@@ -18,7 +18,7 @@ import (
 // workerDialTimeout bounds how long a task looks for its worker, which may be restarting.
 const workerDialTimeout = 20 * time.Second
 
-// Permit is held for as long as its connection.
+// A Permit is held as long as its connection is open.
 type Permit struct {
 	conn   net.Conn
 	in     *bufio.Reader
@@ -42,7 +42,8 @@ func (p *Permit) readAnswer() error {
 	return json.Unmarshal(line, &p.Answer)
 }
 
-// AcquirePermit retries until the worker replies.
+// AcquirePermit sends a request, one JSON line, and waits for the permit. It reconnects while the
+// worker restarts, and gives up after 20 s without a connection.
 func AcquirePermit(ctx context.Context, dial func() (net.Conn, error), line []byte) (*Permit, error) {
 	last := time.Now()
 	for pause := 10 * time.Millisecond; ; pause = min(2*pause, time.Second) {
@@ -58,7 +59,7 @@ func AcquirePermit(ctx context.Context, dial func() (net.Conn, error), line []by
 		}
 		// The worker is restarting, or is at its connection limit.
 		if time.Since(start) > time.Second {
-			last, pause = time.Now(), 10*time.Millisecond // it had been let in
+			last, pause = time.Now(), 10*time.Millisecond // the worker had accepted the connection
 		}
 		if time.Since(last) > workerDialTimeout {
 			return nil, fmt.Errorf("the worker of this task: %w", err)

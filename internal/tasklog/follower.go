@@ -27,38 +27,38 @@ const (
 	maxUnstarted = 2000
 )
 
-// Follower prints what the tasks of a job write, as it comes. It outlasts the connection to a
-// coordinator: what was printed is not printed again.
+// Follower prints the output of a job's tasks while they run. It can be started again after a
+// reconnect, and does not repeat what it has printed.
 type Follower struct {
 	out, errs io.Writer
-	// sameTerminal: both are a terminal.
+	// sameTerminal is set if out and errs are both a terminal.
 	sameTerminal bool
-	// prefix is what stands before the lines of a task; nil: there is one task, and it is printed
-	// byte by byte.
+	// prefix makes the prefix of a task's lines. It is nil for a job of one task, whose output is
+	// copied unchanged.
 	prefix func(j *volleyv1.Job, index uint64) string
-	// onWriteError is called when nobody reads any more.
+	// onWriteError is called when a write fails.
 	onWriteError func()
 
-	// pageToken is the token of the first page of tasks of which some had not begun. begun has the
-	// tasks from there on that had.
+	// pageToken names the first page that has tasks which have not started. started holds the tasks
+	// from that page on that have.
 	pageToken string
 	started   map[uint64]bool
 
-	mu sync.Mutex // of what follows, and held while something is printed
-	// reading are the tasks of which more may come.
+	mu sync.Mutex // guards the fields below, and is held while printing
+	// reading holds the tasks that may have more output.
 	reading map[uint64]*taskReader
-	// inLine: the only task has not ended its last line.
+	// inLine is set while the only task's last line is incomplete.
 	inLine bool
-	// deleted is how many results were taken over from jobs that have been deleted since.
+	// deleted counts the results that were reused from jobs that have since been deleted.
 	deleted uint64
 }
 
 // taskReader reads the output of one task.
 type taskReader struct {
-	req   *volleyv1.ReadLogsRequest // goes on behind what was printed
+	req   *volleyv1.ReadLogsRequest // continues after what was printed
 	lines *Lines
-	err   error // why it ended too early
-	// reused: another job has run the task.
+	err   error // why reading ended early
+	// reused is set if another job ran the task.
 	reused bool
 }
 
@@ -72,8 +72,8 @@ func NewFollower(out, errs io.Writer, sameTerminal bool, prefix func(j *volleyv1
 	}
 }
 
-// Start begins to print. stop ends that: at once, or with all that the tasks have written if the
-// job has ended.
+// Start begins to print in the background. If the job has ended, stop(true) waits for the remaining
+// output; stop(false) returns at once.
 func (o *Follower) Start(ctx context.Context, c *client.Client, id string) (stop func(ended bool)) {
 	ctx, cancel := context.WithCancel(ctx)
 	over, done := make(chan struct{}), make(chan struct{})
@@ -98,10 +98,10 @@ func (o *Follower) Start(ctx context.Context, c *client.Client, id string) (stop
 func (o *Follower) follow(ctx context.Context, c *client.Client, id string, over <-chan struct{}) {
 	var readers errgroup.Group
 	readers.SetLimit(maxStreams)
-	defer func() { _ = readers.Wait() }() // they return none
+	defer func() { _ = readers.Wait() }() // readers return no errors
 	details, err := c.Describe(ctx, false, id)
 	if err != nil || len(details) == 0 {
-		return // whoever follows the job says it
+		return // the caller, who watches the job, reports it
 	}
 	job := details[0].Job
 	for index, t := range maps.Clone(o.reading) {
@@ -122,7 +122,7 @@ func (o *Follower) follow(ctx context.Context, c *client.Client, id string, over
 			}
 			r := o.newReader(job, t)
 			if client.Terminal(t.State) && !job.MultiNode {
-				o.read(ctx, c, t.Index, r) // one after the other, as people like to read it
+				o.read(ctx, c, t.Index, r) // in order, which is easier to read
 				continue
 			}
 			readers.Go(func() error { o.read(ctx, c, t.Index, r); return nil })
@@ -131,7 +131,7 @@ func (o *Follower) follow(ctx context.Context, c *client.Client, id string, over
 	}
 }
 
-// newTasks yields the tasks that have begun since it was called last.
+// newTasks yields the tasks that have started since the last call.
 func (o *Follower) newTasks(ctx context.Context, c *client.Client, id string) func(func(*volleyv1.Child, error) bool) {
 	return func(yield func(*volleyv1.Child, error) bool) {
 		req := &volleyv1.ListChildrenRequest{JobId: id, PageToken: o.pageToken}
@@ -179,7 +179,7 @@ func (o *Follower) newReader(j *volleyv1.Job, t *volleyv1.Child) *taskReader {
 	return r
 }
 
-// read prints a task until it has ended, or its output cannot be had.
+// read prints a task until it has ended, or its output cannot be read.
 func (o *Follower) read(ctx context.Context, c *client.Client, index uint64, r *taskReader) {
 	for m, err := range c.Logs(ctx, r.req) {
 		o.mu.Lock()
@@ -226,7 +226,7 @@ func (o *Follower) print(r *taskReader, m *volleyv1.ReadLogsResponse) error {
 	return nil
 }
 
-// finish makes room for what is said behind the output of the tasks, and says what is missing of it.
+// finish ends an incomplete line on the terminal, and reports missing output.
 func (o *Follower) finish() {
 	if o.inLine && o.sameTerminal {
 		fmt.Fprintln(o.errs)

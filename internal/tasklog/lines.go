@@ -12,19 +12,20 @@ import (
 )
 
 const (
-	// linesBuffer is how much gathers before it is written.
+	// linesBuffer is the number of buffered bytes that triggers a write.
 	linesBuffer = 64 << 10
-	// maxHeldLine is how much of a line is held back until its end comes. Of a longer one
-	// the parts are written as they come.
+	// maxHeldLine is how many bytes of an incomplete line are held back. Longer lines are written
+	// in parts.
 	maxHeldLine = 64 << 10
 )
 
-// Lines writes the output of task after task as whole lines, each with the prefix
-// of its task. Both streams may go to the same terminal or file, so a line that one of
-// them has not ended must not run together with one of the other.
+// Lines writes the output of one task after another as whole lines, each with the task's prefix.
+// Both streams may go to the same terminal or file, so an incomplete line of one must not run into
+// a line of the other.
 type Lines struct {
 	streams [2]lineStream
-	// last is the stream that was written to last: what is in its buffer comes first.
+	// last is the index of the stream written last. Its buffer is flushed before the other stream
+	// writes.
 	last   int
 	prefix string
 }
@@ -42,8 +43,8 @@ type lineStream struct {
 	index int
 	w     io.Writer
 	buf   []byte
-	held  []byte // of the last line
-	open  bool   // a part of the last line is written
+	held  []byte // the incomplete last line
+	open  bool   // part of the last line has been written
 }
 
 func NewLines(out, errs io.Writer) *Lines {
@@ -59,7 +60,7 @@ func (t *Lines) Stderr() io.Writer { return &t.streams[1] }
 // Begin sets the prefix for the next task's lines.
 func (t *Lines) Begin(prefix string) { t.prefix = prefix }
 
-// End ends the lines that the task did not.
+// End terminates the task's incomplete lines.
 func (t *Lines) End() error {
 	for i := range t.streams {
 		s := &t.streams[i]
@@ -75,7 +76,7 @@ func (t *Lines) End() error {
 	return nil
 }
 
-// Flush writes what has gathered.
+// Flush writes the buffered lines.
 func (t *Lines) Flush() error { return t.streams[t.last].flush() }
 
 // activate makes s the stream that is written to.
@@ -101,7 +102,7 @@ func (s *lineStream) flush() error {
 	return err
 }
 
-// writePrefixed adds what was held back of a line, and b, behind the prefix.
+// writePrefixed appends the prefix, the held part of the line, and b to the buffer.
 func (s *lineStream) writePrefixed(b []byte) {
 	if !s.open {
 		s.buf = append(s.buf, s.lines.prefix...)

@@ -10,8 +10,8 @@ import (
 	"github.com/volley-batch/volley/internal/render"
 )
 
-// RankLines writes lines of several ranks, each with its prefix. A line that
-// has no end is ended when another rank writes.
+// RankLines writes lines of several ranks, each with its prefix. An incomplete line is terminated
+// when another rank writes.
 type RankLines struct {
 	w      io.Writer
 	prefix func(rank uint64) string
@@ -48,7 +48,7 @@ func (l *RankLines) WriteRank(rank uint64, b []byte) error {
 	return err
 }
 
-// End ends a line that its rank did not.
+// End terminates an incomplete line.
 func (l *RankLines) End() {
 	if l.inLine {
 		_, _ = io.WriteString(l.w, "\n")

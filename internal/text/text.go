@@ -7,31 +7,31 @@ import (
 	"unicode/utf8"
 )
 
-// replacement stands for bytes that are no UTF-8.
+// replacement replaces invalid UTF-8.
 const replacement = "\uFFFD"
 
-// Valid is s with U+FFFD in place of what is no UTF-8.
+// Valid returns s with U+FFFD in place of invalid UTF-8.
 func Valid(s string) string { return strings.ToValidUTF8(s, replacement) }
 
-// Clip is s as valid UTF-8 of at most so many bytes, an ellipsis included if it was
-// cut.
+// Clip returns s as valid UTF-8. If s is longer than most bytes, it is cut to that length,
+// including a final ellipsis.
 func Clip[T ~string | ~[]byte](s T, most int) string {
 	if len(s) <= most {
 		return Valid(string(s))
 	}
 	const ellipsis = "…"
-	// What is cut off may not make the conversion cost more than what stays.
+	// Cut before converting, so that the cost does not depend on the discarded part.
 	head := string(s[:max(0, min(len(s), most-len(ellipsis)))])
 	for i := 1; i <= utf8.UTFMax && i <= len(head); i++ {
 		if b := head[len(head)-i]; utf8.RuneStart(b) {
 			if !utf8.FullRuneInString(head[len(head)-i:]) {
-				head = head[:len(head)-i] // a character that was cut through
+				head = head[:len(head)-i] // drop a partial character
 			}
 			break
 		}
 	}
 	head = Valid(head)
-	for len(head) > most-len(ellipsis) && head != "" { // a replacement is longer than what it is for
+	for len(head) > most-len(ellipsis) && head != "" { // U+FFFD is longer than the byte that it replaces
 		_, n := utf8.DecodeLastRuneInString(head)
 		head = head[:len(head)-n]
 	}

@@ -38,16 +38,16 @@ func anyCheckpoints(tasks []*task) bool {
 	return slices.ContainsFunc(tasks, func(t *task) bool { return t.GetSaving() != nil })
 }
 
-// column is one of a list. Those of a small rank stay longest where there is
-// little room; max is how wide it may become.
+// column is a column of a list. If space is short, columns with a high rank are dropped first. min
+// and max bound its width.
 type column struct {
 	title    string
 	min, max int
-	// soft is what it gets before bars grow; 0: min.
+	// soft is the width that it gets before bars grow. 0 means min.
 	soft  int
 	rank  int
 	right bool
-	// devices: only where there are some.
+	// devices: only if there are any.
 	devices bool
 	// key that sorts by it; -1: none.
 	key key

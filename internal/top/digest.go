@@ -13,7 +13,7 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// Snapshot is what a cluster says of itself at one moment.
+// Snapshot is the state of a cluster at one moment.
 type Snapshot struct {
 	Nodes   []*volleyv1.Node
 	Devices []*volleyv1.DeviceInfo
@@ -26,8 +26,8 @@ type Snapshot struct {
 
 // Query selects what a Source returns.
 type Query struct {
-	// Node is the id of the node whose tasks are wanted. Empty: of all. Nodes and
-	// devices are always those of the whole cluster.
+	// Node is the id of the node whose tasks are wanted. Empty: of all. Nodes and devices are
+	// always listed for the whole cluster.
 	Node string
 }
 
@@ -42,10 +42,10 @@ type node struct {
 	*volleyv1.Node
 	name    string
 	devices []*device
-	// busy devices have a task; usable ones may get one.
+	// busy counts the devices with a task, and usable those that may get one.
 	busy, usable int
-	// load is the mean utilisation of the devices, without devices the share of
-	// the CPUs that is given away; sm is the mean of what is measured.
+	// load is the mean utilisation of the devices, or the allocated share of the CPUs if there are
+	// none. sm is the mean over the devices that measure it.
 	load, sm, memory, power, temperature float64
 	words                                string
 }
@@ -60,15 +60,15 @@ type device struct {
 	words                                string
 }
 
-// task is a task with what its devices do.
+// task is a running task with the measurements of its devices.
 type task struct {
 	*volleyv1.RunningTask
 	job, nodeName string
 	devices       []*device
-	// of its devices together; memory in bytes.
+	// load is the mean over its devices. memory and memoryOf are their used and total bytes.
 	load, memory, memoryOf float64
-	// Others have a part of its devices, and what is its own is not known: then load
-	// or memory is that of the devices.
+	// sharedLoad and sharedMemory are set if the task shares its devices and its own part is
+	// unknown. load or memory is then the devices' total.
 	sharedLoad, sharedMemory bool
 	key                      [2]uint64
 	words                    string
@@ -100,7 +100,7 @@ func fraction(used, all int64) float64 {
 	return float64(used) / float64(all)
 }
 
-// mean of what is known.
+// mean averages the values that are not unknown.
 type mean struct {
 	sum float64
 	n   int
@@ -120,7 +120,7 @@ func (m *mean) value() float64 {
 	return m.sum / float64(m.n)
 }
 
-// digestOf takes a snapshot apart.
+// digestOf indexes a snapshot and computes its totals.
 func digestOf(s *Snapshot) *digest {
 	d := &digest{note: s.Note}
 	byID := make(map[string]*node, len(s.Nodes))
@@ -136,7 +136,7 @@ func digestOf(s *Snapshot) *digest {
 	for _, i := range s.Devices {
 		on := byID[i.GetNodeId()]
 		if on == nil {
-			continue // its node has come or gone between two answers
+			continue // its node was added or removed between the two calls
 		}
 		dev := deviceOf(i, on)
 		on.devices = append(on.devices, dev)
@@ -181,7 +181,7 @@ func deviceOf(i *volleyv1.DeviceInfo, on *node) *device {
 	return d
 }
 
-// shortModel leaves out what every name has.
+// shortModel drops the vendor prefix and adds the MIG profile.
 func shortModel(name, mig string) string {
 	name = strings.TrimPrefix(name, "NVIDIA ")
 	if mig != "" {
@@ -190,7 +190,7 @@ func shortModel(name, mig string) string {
 	return name
 }
 
-// aggregateDevices gathers what the devices do.
+// aggregateDevices computes the node's figures from its devices.
 func (n *node) aggregateDevices() {
 	slices.SortStableFunc(n.devices, func(a, b *device) int { return cmp.Compare(a.GetPosition(), b.GetPosition()) })
 	var load, sm mean
@@ -299,7 +299,7 @@ func taskKey(id string) (key [2]uint64) {
 	if i := strings.IndexAny(id, ":#"); i >= 0 {
 		head, tail = id[:i], id[i+1:]
 	}
-	// What is no number sorts first.
+	// Non-numeric parts sort first.
 	key[0], _ = strconv.ParseUint(head, 10, 64)
 	key[1], _ = strconv.ParseUint(tail, 10, 64)
 	return key
@@ -325,7 +325,7 @@ func naturalCompare(a, b string) int {
 	return cmp.Compare(len(a), len(b))
 }
 
-// leadingDigits is how many stand at the beginning.
+// leadingDigits returns the number of digits at the start of s.
 func leadingDigits(s string) int {
 	for i := range len(s) {
 		if s[i] < '0' || s[i] > '9' {

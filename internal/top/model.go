@@ -23,7 +23,7 @@ type Options struct {
 	Source Source
 	// Target is what the header calls the cluster.
 	Target string
-	// Interval between an answer and the next question. Default: a second.
+	// Interval between a reply and the next query. Default: a second.
 	Interval time.Duration
 	// Color and ASCII say what the terminal can show.
 	Color, ASCII bool
@@ -44,17 +44,17 @@ const maxFilter = 200
 
 // Messages of the model.
 type (
-	// queryResult is what the source said.
+	// queryResult is the reply of the source.
 	queryResult struct {
 		snapshot *Snapshot
 		err      error
 		at       time.Time
-		// query of it: an answer to another one than the last is of no use.
+		// query is what was asked. If the selection has changed since, the view asks again.
 		query Query
 	}
-	// refreshDue: it is time for the next question.
+	// refreshDue starts the next query.
 	refreshDue struct{}
-	// clockTick: a second has passed.
+	// clockTick arrives every second.
 	clockTick time.Time
 )
 
@@ -73,13 +73,13 @@ type model struct {
 	width, height int
 
 	data *digest
-	// lastAnswer is when data was taken; zero: never. err is that of the last
-	// question.
+	// lastAnswer is when data arrived, or zero. err is the error of the last query.
 	startedAt, lastAnswer, now time.Time
 	err                        error
 	// fatal ends the view.
 	fatal error
-	// querying: a question is on its way. waiting: the next one is due some time.
+	// querying is set while a query is in flight, and refreshScheduled while the next one's timer
+	// runs.
 	querying, refreshScheduled bool
 	paused                     bool
 
@@ -183,7 +183,7 @@ func (m *model) handleResult(a queryResult) tea.Cmd {
 	}
 	m.rebuild()
 	if a.query != m.query() {
-		return m.refresh() // the user has gone elsewhere meanwhile
+		return m.refresh() // the selection has changed meanwhile
 	}
 	return m.scheduleRefresh()
 }
@@ -204,7 +204,7 @@ func (m *model) selectNode(name string) {
 		m.sel.node = found[0].GetId()
 		return
 	}
-	// None, or several: what is asked for can be seen to be missing.
+	// No node or several match: filter by the name, so that the user sees why.
 	m.setFilter(name)
 }
 
@@ -262,7 +262,7 @@ func (m *model) setFilter(text string) {
 	m.rebuild()
 }
 
-// handleKey does what a key says.
+// handleKey handles a key press.
 func (m *model) handleKey(k tea.KeyPressMsg) tea.Cmd {
 	word := k.String()
 	switch {
@@ -328,7 +328,7 @@ func (m *model) handleKey(k tea.KeyPressMsg) tea.Cmd {
 
 func (m *model) move(n, height int) { m.cursors[m.pane].move(n, m.count(m.pane), height) }
 
-// editFilter takes a key while the filter is typed.
+// editFilter handles a key press while the filter is being edited.
 func (m *model) editFilter(k tea.KeyPressMsg, word string) {
 	switch word {
 	case "enter":
@@ -385,7 +385,7 @@ func (m *model) refreshNow() tea.Cmd {
 	return m.refresh()
 }
 
-// cycleSortKey takes the next key of the list.
+// cycleSortKey switches to the next or previous sort key.
 func (m *model) cycleSortKey(step int) {
 	keys := rowKeys
 	if m.pane == lower {
@@ -402,8 +402,7 @@ const fixedLines = 5
 // Below this the view says only that it has no room.
 const minWidth, minHeight = 20, 6
 
-// heights are how many rows each list shows. Where there is little room, only
-// the one that has the keys is there.
+// heights are how many rows each list shows. In a small terminal only the focused list is shown.
 func (m *model) heights() [2]int {
 	left := max(1, m.height-fixedLines)
 	if m.height < 14 {
@@ -429,7 +428,7 @@ func (m *model) View() tea.View {
 	return v
 }
 
-// frame draws all lines, as many as there are.
+// frame draws the whole screen.
 func (m *model) frame() string {
 	p := &m.paint
 	*p = painter{buf: p.buf[:0], color: m.o.Color, ascii: m.o.ASCII, width: m.width}
@@ -537,7 +536,7 @@ func (m *model) drawGauges(p *painter) {
 	p.line()
 }
 
-// drawStatus is the line of what is not as usual.
+// drawStatus draws the line for errors, the pause and the filter.
 func (m *model) drawStatus(p *painter) {
 	switch {
 	case m.editing:

@@ -12,9 +12,8 @@ import (
 	"github.com/volley-batch/volley/internal/render"
 )
 
-// Once prints a snapshot as tables: nodes, devices and tasks, the latter two
-// only where there are some. maxWidth cuts lines to so many cells; 0: it does
-// not.
+// Once prints a snapshot as tables: nodes, devices and tasks, the latter two only if there are any.
+// maxWidth cuts lines to so many cells; 0: it does not.
 func Once(w io.Writer, s *Snapshot, style render.Style, maxWidth int, now time.Time) error {
 	d := digestOf(s)
 	tables := []*render.Table{nodeTable(d, now), deviceTable(d, now), taskTable(d, now)}

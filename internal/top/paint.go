@@ -8,7 +8,7 @@ import (
 	"github.com/volley-batch/volley/internal/render"
 )
 
-// colour is that of a piece of text; none is plain.
+// colour is an ANSI SGR parameter.
 type colour string
 
 // The colours of the view.
@@ -23,15 +23,14 @@ const (
 	reverse colour = "7"
 )
 
-// painter writes lines of a frame. It holds the buffer of the frame before, so
-// that a frame costs no more than its text.
+// painter writes lines of a frame. It reuses the previous frame's buffer.
 type painter struct {
 	buf   []byte
 	color bool
 	ascii bool
-	// flat: the line has one colour, which was begun before.
+	// flat suppresses colour changes while the whole line has one colour.
 	flat bool
-	// used cells of the line, of width.
+	// used is the number of cells written to the current line, and width its capacity.
 	used, width int
 }
 
@@ -90,7 +89,7 @@ func (p *painter) cell(text string, width int, right bool, c colour) {
 	}
 }
 
-// Bars of blocks, an eighth each, or of signs.
+// eighths are the partial blocks at the end of a bar.
 var eighths = []rune{' ', '▏', '▎', '▍', '▌', '▋', '▊', '▉'}
 
 // bar draws a share of a whole.
@@ -213,7 +212,7 @@ func drawCells(p *painter, widths []int, draw func(column, width int)) {
 	}
 }
 
-// deviceColour of a free device is none: that it does nothing is as it should be.
+// deviceColour dims a free device, for which no load is normal.
 func deviceColour(d *device, v float64) colour {
 	if d.GetUsedMilli() == 0 {
 		return dim

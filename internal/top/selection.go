@@ -75,7 +75,7 @@ type row struct {
 	d *device // nil: the node itself
 }
 
-// rowID is what a row is about.
+// rowID identifies a row across refreshes.
 type rowID struct {
 	node     string
 	position int // -1: the node
@@ -88,7 +88,7 @@ func (r row) id() rowID {
 	return rowID{r.n.GetId(), int(r.d.GetPosition())}
 }
 
-// selection is what is to be seen of a digest.
+// selection is the visible part of a digest.
 type selection struct {
 	mode   mode
 	filter string // lower case
@@ -107,7 +107,7 @@ func (s *selection) matchesFilter(words *string, all func() []string) bool {
 	return strings.Contains(*words, s.filter)
 }
 
-// rows are those of the upper list.
+// rows returns the rows of the upper list.
 func (d *digest) rows(sel selection, s sorting) []row {
 	nodes := d.nodes
 	if s.key != byName || s.reverse {
@@ -216,15 +216,15 @@ func (s sorting) tasks(a, b *task) int {
 	return cmp.Or(c, name)
 }
 
-// cursor is a place in a list of which a part is seen. It stays with its row
-// while others move; at the top, where it begins, it stays at the top.
+// cursor is a position in a scrolled list. It follows its row when the list is sorted again, except
+// at the top, where it stays.
 type cursor struct {
 	at, from int
-	// pinned: the user has gone to the row.
+	// pinned is set once the user has moved to the row.
 	pinned bool
 }
 
-// move goes by n rows of count and keeps the place in sight of height rows.
+// move moves by n rows in a list of count rows, of which height are visible.
 func (c *cursor) move(n, count, height int) {
 	c.at = max(0, min(c.at+n, count-1))
 	c.pinned = c.at > 0
@@ -242,8 +242,8 @@ func (c *cursor) scrollIntoView(count, height int) {
 	c.from = max(0, min(c.from, count-height))
 }
 
-// moveTo goes to a row that was there before; where it is not any more, the
-// place stays.
+// moveTo follows the cursor's row to its new index. If at is negative the row has disappeared, and
+// the cursor stays.
 func (c *cursor) moveTo(at int) {
 	if at >= 0 {
 		c.from += at - c.at

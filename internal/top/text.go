@@ -19,7 +19,7 @@ func nodeState(n *node) string {
 
 func deviceState(d *device) string {
 	if !d.node.connected() {
-		return "away" // with its node: what it does is not known
+		return "away" // its node is not connected, so its state is unknown
 	}
 	switch d.GetState() {
 	case volleyv1.DeviceState_DEVICE_STATE_CORDONED:
@@ -84,15 +84,15 @@ func sizes(used, all int64) string {
 	return fmt.Sprintf("%d/%d %s", (used+unit/2)/unit, (all+unit/2)/unit, name)
 }
 
-// cores writes how many CPUs are given away: 12/64.
+// cores formats the allocated and total CPUs: 12/64.
 func cores(used, all int64) string { return cpus(used) + "/" + cpus(all) }
 
 func cpus(milli int64) string { return strconv.FormatFloat(float64(milli)/1000, 'g', 4, 64) }
 
 func shortDuration(d time.Duration) string { return render.Duration(max(0, d).Truncate(time.Second)) }
 
-// cpusUsed is how many CPUs a task uses of those that it has: 3.7/4; only the latter
-// where the former is not known.
+// cpusUsed formats a task's used and requested CPUs, as in 3.7/4, or only the request if the usage
+// is unknown.
 func cpusUsed(t *task) string {
 	has := cpus(t.GetResources().GetCpuMilli())
 	if t.CpuUsedMilli == nil {
@@ -101,7 +101,7 @@ func cpusUsed(t *task) string {
 	return strconv.FormatFloat(float64(t.GetCpuUsedMilli())/1000, 'f', 1, 64) + "/" + has
 }
 
-// memoryUsed is what the processes of a task take.
+// memoryUsed formats the memory of a task's processes.
 func memoryUsed(t *task) string {
 	if t.MemoryUsedBytes == nil {
 		return "-"
@@ -134,7 +134,7 @@ func assignedGPUsText(t *task) string {
 	return b.String()
 }
 
-// tasksOn is who has a device, shortly.
+// tasksOn lists the first tasks on a device, after the reason if it is out of use.
 func tasksOn(d *device, now time.Time) string {
 	var b strings.Builder
 	if d.GetReason() != "" && !d.usable() || d.GetState() == volleyv1.DeviceState_DEVICE_STATE_SUSPECT {
@@ -178,7 +178,7 @@ func nodeSummary(n *node, now time.Time) string {
 	return strings.Join(parts, ", ")
 }
 
-// nodeLocation is where a node belongs, and why it takes no work.
+// nodeLocation lists a node's end time, Spot details, pool, zone and drain reason.
 func nodeLocation(n *node, now time.Time) string {
 	var parts []string
 	spot := render.Price(n.Node)

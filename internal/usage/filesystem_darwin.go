@@ -4,8 +4,7 @@ package usage
 
 import "syscall"
 
-// FileSystem names the file system that holds the path, such as apfs; "" when
-// the path cannot be looked at.
+// FileSystem names the file system that holds the path, such as apfs; "" if statfs fails.
 func FileSystem(path string) string {
 	var s syscall.Statfs_t
 	if err := syscall.Statfs(path, &s); err != nil {

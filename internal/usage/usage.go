@@ -26,14 +26,14 @@ func Self() Usage {
 	return u
 }
 
-// Children is the CPU time of the tasks that have ended and were waited
-// for, and of theirs. One that still runs is not in it.
+// Children returns the CPU time of child processes that have exited and been waited for, including
+// their descendants. Running ones are not counted.
 func Children() Usage { return cpuTimes(syscall.RUSAGE_CHILDREN) }
 
 func cpuTimes(who int) Usage {
 	var r syscall.Rusage
 	if err := syscall.Getrusage(who, &r); err != nil {
-		return Usage{} // cannot be, with these arguments
+		return Usage{} // cannot happen with these arguments
 	}
 	return Usage{User: time.Duration(r.Utime.Nano()), System: time.Duration(r.Stime.Nano())}
 }

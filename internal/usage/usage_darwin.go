@@ -4,7 +4,7 @@ package usage
 
 import "syscall"
 
-// readMemory knows the peak only, which is in bytes on this system.
+// readMemory sets only the peak, which darwin reports in bytes.
 func (u *Usage) readMemory() {
 	var r syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &r); err == nil {

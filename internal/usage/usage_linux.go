@@ -8,9 +8,8 @@ import (
 	"strconv"
 )
 
-// readMemory reads the high-water mark from /proc: that of getrusage is inherited
-// over exec, so a small server would show the peak of the large process that
-// started it.
+// readMemory reads the high-water mark from /proc: getrusage's is inherited across exec, so a small
+// server would show the peak of the large process that started it.
 func (u *Usage) readMemory() {
 	if b, err := os.ReadFile("/proc/self/status"); err == nil {
 		u.RSS, u.PeakRSS = procField(b, "VmRSS:")*1024, procField(b, "VmHWM:")*1024

@@ -9,20 +9,20 @@ import (
 
 // AWS Batch's texts.
 const (
-	// Exited: the process ended with a code, which says it better.
+	// Exited means that the process exited; the exit code has the details.
 	Exited      = "Essential container in task exited"
 	NotStarted  = "Task failed to start"
 	TimedOut    = "Job attempt duration exceeded timeout"
 	Dependency  = "Dependent Job failed"
 	TasksFailed = "Array Child Job failed"
-	// OutOfMemory is noted of an attempt, not its status reason.
+	// OutOfMemory is an attempt's detail, not its status reason.
 	OutOfMemory  = "OutOfMemoryError: Container killed due to memory usage"
 	deviceMemory = "OutOfMemoryError: GPU memory"
 
 	hostBefore, hostAfter = "Host EC2 (instance ", ") terminated."
 )
 
-// Host is the text for a node that went away; rules for "Host EC2*" match it.
+// Host is the status reason for a lost node; rules for "Host EC2*" match it.
 func Host(node string) string { return hostBefore + node + hostAfter }
 
 // Plain is a status reason in plain words.
@@ -54,7 +54,7 @@ func Plain(status string) string {
 	return status
 }
 
-// plainDetail is what was noted of an attempt; remarks may follow it.
+// plainDetail translates an attempt's detail, and keeps any remarks after it.
 func plainDetail(text string) string {
 	first, rest, more := strings.Cut(text, "; ")
 	if more {
@@ -63,7 +63,7 @@ func plainDetail(text string) string {
 	return Plain(first)
 }
 
-// Exit is an exit code in words, with the name of the signal that people meet.
+// Exit is an exit code in words, with the name of the signal for common ones.
 func Exit(code int32) string {
 	names := map[int32]string{1: "SIGHUP", 2: "SIGINT", 3: "SIGQUIT", 4: "SIGILL", 6: "SIGABRT", 7: "SIGBUS", 8: "SIGFPE", 9: "SIGKILL", 11: "SIGSEGV", 13: "SIGPIPE", 14: "SIGALRM", 15: "SIGTERM"}
 	if n, ok := names[code-128]; ok {
@@ -72,11 +72,11 @@ func Exit(code int32) string {
 	return fmt.Sprintf("exit code %d", code)
 }
 
-// Revoked is what a worker says of a task that it was told to stop.
+// Revoked is the detail that a worker reports for a task that the coordinator stopped.
 const Revoked = "revoked by the coordinator"
 
-// Short is why an attempt failed in few words: what was noted of it, else the exit code,
-// else the status reason.
+// Short is why an attempt failed in few words: its detail, else the exit code, else the status
+// reason.
 func Short(exit *int32, detail, status string) string {
 	switch {
 	case detail != "":
@@ -87,11 +87,11 @@ func Short(exit *int32, detail, status string) string {
 	return Plain(status)
 }
 
-// Full is all that is known of it: what was noted, the exit code, and the status reason
-// when it says more.
+// Full describes why an attempt failed: its detail, the exit code, and the status reason if that
+// adds something.
 func Full(exit *int32, detail, status string) string {
-	// Who revoked it says why, in the status reason. How the process took the
-	// signal does not matter: "exit code 0" of a failed task only puzzles.
+	// The status reason says why it was revoked. The exit code is omitted, because "exit code 0"
+	// for a failed task would confuse.
 	if rest, ok := strings.CutPrefix(detail, Revoked); ok && status != "" && status != Exited {
 		return Plain(status) + ", while it ran" + rest
 	}
