@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// ArchivePrefix is where archives begin in their store.
+	// ArchivePrefix is the key prefix of all archives in an object store.
 	ArchivePrefix = "output/"
 	// listingValidFor is how long the list of a node's packs is cached: reading the output of ten
 	// thousand tasks would list them ten thousand times.
@@ -34,11 +34,11 @@ type Archive struct {
 	store   objstore.Store
 	cluster string
 
-	mu    sync.Mutex // never held while the store is asked
+	mu    sync.Mutex // never held during a call of the store
 	nodes map[string]listing
-	// packs by key. One never changes.
+	// packs caches indexes by the key of their pack, which never changes.
 	packs  map[string]*packIndex
-	cached int // records in them
+	cached int // number of records in packs
 }
 
 type listing struct {
@@ -46,7 +46,7 @@ type listing struct {
 	at    time.Time
 }
 
-// Pack is one object.
+// Pack is one object of an archive, with the output of many attempts.
 type Pack struct {
 	Key string
 	// First and Last are the smallest and largest number of its jobs.
@@ -54,7 +54,7 @@ type Pack struct {
 	Bytes       int64
 }
 
-// MayContainAny says whether one of the jobs, which are ascending, can be in the pack.
+// MayContainAny reports whether the pack's range of jobs includes one of jobs, which must be ascending.
 func (p *Pack) MayContainAny(jobs []uint64) bool {
 	at, _ := slices.BinarySearch(jobs, p.First)
 	return at < len(jobs) && jobs[at] <= p.Last
@@ -68,7 +68,7 @@ type packIndex struct {
 	records int
 }
 
-// NewArchive reads and writes nothing yet.
+// NewArchive returns the archive of a cluster, without accessing the store.
 func NewArchive(store objstore.Store, cluster string) *Archive {
 	return &Archive{store: store, cluster: cluster, nodes: map[string]listing{}, packs: map[string]*packIndex{}}
 }
@@ -77,7 +77,7 @@ func (a *Archive) nodePrefix(node string) string {
 	return ArchivePrefix + a.cluster + "/" + node + "/"
 }
 
-// Packs are the objects of a node, newest first; of all nodes if it is empty.
+// Packs lists the packs of a node, newest first, or those of all nodes if node is empty.
 func (a *Archive) Packs(ctx context.Context, node string) ([]Pack, error) {
 	prefix := a.nodePrefix(node)
 	if node == "" {
@@ -122,7 +122,7 @@ func (a *Archive) Read(ctx context.Context, node string, ref Ref, stream Stream,
 		var at packRange
 		if at, err = a.findAttempt(ctx, node, ref, stream, fresh > 0); err != nil {
 			if errors.Is(err, ErrNotFound) && fresh == 0 {
-				continue // it may have come since the list was made
+				continue // it may have been uploaded since the listing was cached
 			}
 			return err
 		}
@@ -160,7 +160,7 @@ func (a *Archive) findAttempt(ctx context.Context, node string, ref Ref, stream 
 	if ok || err != nil || ref.Attempt != 1 {
 		return at, orNotFound(ref, ok, err)
 	}
-	// One process may have been given several indexes.
+	// The output of a fused process is stored under its first index.
 	for _, p := range packs {
 		if ref.Job < p.First || ref.Job > p.Last {
 			continue
@@ -214,7 +214,7 @@ func (a *Archive) searchPacks(ctx context.Context, packs []Pack, ref Ref, stream
 	return packRange{}, ok, nil
 }
 
-// cachedPacks is Packs, remembered for a while.
+// cachedPacks is Packs, cached for listingValidFor unless fresh is set.
 func (a *Archive) cachedPacks(ctx context.Context, node string, fresh bool) ([]Pack, error) {
 	a.mu.Lock()
 	known, ok := a.nodes[node]
@@ -248,7 +248,7 @@ func (a *Archive) cachedIndex(ctx context.Context, p Pack) (*packIndex, error) {
 	}
 	x, err := a.readIndex(ctx, p)
 	if errors.Is(err, objstore.ErrNotFound) {
-		return nil, nil //nolint:nilnil // what was in it is in another, which the next list has
+		return nil, nil //nolint:nilnil // its content is in another pack, which the next listing has
 	}
 	if err != nil {
 		return nil, fmt.Errorf("output in %s: %w", p.Key, err)
@@ -269,7 +269,7 @@ func (a *Archive) readIndex(ctx context.Context, p Pack) (*packIndex, error) {
 		return nil, err
 	}
 	if len(b) < packHeader || string(b[:len(packMagic)]) != packMagic {
-		return nil, fmt.Errorf("%w: it is no pack of this version", ErrIndex)
+		return nil, fmt.Errorf("%w: not a pack of a supported version", ErrIndex)
 	}
 	x := &packIndex{data: int64(packHeader) + int64(binary.LittleEndian.Uint32(b[len(packMagic):])), jobs: map[uint64]*jobIndex{}, fused: map[uint64][]Run{}}
 	if x.data > p.Bytes {

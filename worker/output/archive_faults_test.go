@@ -193,7 +193,7 @@ func (w *archiveWorld) kill() {
 func (w *archiveWorld) rewrite() {
 	w.store.mu.Lock()
 	defer w.store.mu.Unlock()
-	w.store.index.waste = minWaste + w.store.index.records
+	w.store.index.deadRecords = minDeadRecords + w.store.index.records
 	if err := w.store.compactIfWasteful(); err != nil {
 		w.t.Error(err)
 	}

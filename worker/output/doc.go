@@ -15,8 +15,7 @@
 //
 // # Index
 //
-// The file "index" says which part of which segment is whose: after an 8-byte
-// magic come frames
+// The file "index" maps each attempt to its part of a segment. An 8-byte magic is followed by frames
 //
 //	length uint32 | crc32c uint32 | payload
 //
@@ -34,27 +33,25 @@
 //
 // # Archive
 //
-// What has ended can be copied into an object store, where other workers read it when this
-// one is gone: a [Sender] puts the output of many attempts into one object, a pack, under
+// The output of ended attempts can be uploaded to an object store, where other workers read it after this
+// one is gone. A [Sender] puts the output of many attempts into one object, a pack, named
 //
 //	output/CLUSTER/NODE/EPOCH.SEQ.FIRST-LAST
 //
-// (the smallest and largest number of its jobs). After an 8-byte magic and the length of the
-// index come the index, in frames as above, and the output. An object is there whole or not at
-// all, and is never changed: small ones are replaced by a larger one with the same content, and
-// deleted then. So a crash leaves things twice at worst, and an [Archive] may find either. The
-// Sender reads the index file and not the slots, which know nothing of it. The file "sent" says how
-// far each segment is copied; without it, all is copied again. Attempts that run for long have a pack
-// together, with the end of what they have written, until they have ended.
+// (FIRST and LAST are its smallest and largest job). A pack is an 8-byte magic, the length of its index,
+// the index in frames as above, and the output. Packs are written atomically and never changed: small
+// ones are merged into a larger one and then deleted. So a crash leaves duplicates at worst, and an
+// [Archive] may read either copy. The Sender follows the index file, so the slots know nothing of it. The
+// file "sent" records how far each segment is uploaded; without it, everything is uploaded again.
+// Long-running attempts share one pack with the tail of their output, until they end.
 //
 // # Durability
 //
-// End keeps its record in memory until Flush, or until 32 KiB of them have
-// gathered. Flush hands them to the system with one write: they then survive
-// the death of the process, not of the machine; Sync makes index and output
-// survive that too. A worker flushes before it reports results and starts. Flush
-// also lists the running attempts in the file "unfinished", so that Open finds what
-// they have written if they are killed with the worker.
+// End buffers its record until Flush, or until 32 KiB are buffered. Flush writes the records with one
+// system call: they then survive a crash of the process, but not of the machine. Sync makes index and
+// output survive that too. A worker flushes before it reports results and starts. Flush also lists the
+// running attempts in the file "unfinished", so that Open finds their output if they are killed with the
+// worker.
 //
 // # Memory
 //

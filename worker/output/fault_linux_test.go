@@ -73,7 +73,7 @@ func TestSegmentsGone(t *testing.T) {
 	slot := s.Slot(0)
 	attemptOf(t, slot, Ref{1, 0, 1}, "before", "")
 	for _, stream := range []Stream{Stdout, Stderr} {
-		if err := os.Remove(s.segmentPath(1, stream)); err != nil {
+		if err := os.Remove(segmentPath(s.dir, 1, stream)); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -18,30 +18,28 @@ const (
 	indexName = "index"
 	// The last byte is the version of the format.
 	indexMagic = "VLYOUT\x00\x01"
-	// Records are written when so many bytes of them have gathered; also the
-	// size of a frame, about.
+	// batchBytes is how many bytes of records are buffered before a write, and so roughly the size of a
+	// frame.
 	batchBytes = 32 << 10
-	// Runs of silent attempts that are kept open, in the hope of growing.
+	// maxOpenRuns is how many runs of silent attempts stay buffered so that they can still grow.
 	maxOpenRuns = 16
-	// The index is rewritten when so many records are waste and they are the
-	// larger part.
-	minWaste = 1024
+	// The index is rewritten when at least minDeadRecords, and more than half of all, belong to removed
+	// jobs.
+	minDeadRecords = 1024
 )
 
-// indexFile is the index on disk and what is still to be written to it. Its
-// owner's lock guards it.
+// indexFile is the index file and its write buffer. Guarded by Store.mu.
 type indexFile struct {
 	path string
 	file *os.File
-	// size of the good part of the file: frames are written there, so a write
-	// that failed half way is overwritten by the next.
+	// size is the length of the valid part of the file. Frames are written at this offset, so the next
+	// write overwrites a partial one.
 	size int64
 	w    frameWriter
-	// silent runs that may still grow.
+	// silent are the buffered runs of attempts without output.
 	silent []record
-	// records in the file and not yet written, and how many of them removed
-	// jobs made worthless.
-	records, waste int
+	// records counts the written and buffered records, and deadRecords those of removed jobs.
+	records, deadRecords int
 	// rewrites counts how often the file was replaced.
 	rewrites int
 }
@@ -73,7 +71,7 @@ func (w *frameWriter) seal() {
 	w.frame = len(w.buf)
 }
 
-// open reads the file, or makes it, and cuts off a torn tail.
+// open reads or creates the file, calls apply for each record, and truncates a torn tail.
 func (x *indexFile) open(path string, apply func(*record)) error {
 	x.path = path
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
@@ -86,7 +84,7 @@ func (x *indexFile) open(path string, apply func(*record)) error {
 		return err
 	}
 	if len(b) < len(indexMagic) && string(b) == indexMagic[:len(b)] {
-		// New, or torn at birth: nothing was in it.
+		// The file is new, or its creation was interrupted.
 		if _, err := f.WriteAt([]byte(indexMagic), 0); err != nil {
 			return err
 		}
@@ -94,13 +92,13 @@ func (x *indexFile) open(path string, apply func(*record)) error {
 		return nil
 	}
 	if len(b) < len(indexMagic) || string(b[:len(indexMagic)]) != indexMagic {
-		return errors.New("index is not one of this version; move the directory away to start empty")
+		return errors.New("index has an unsupported version; move the directory away to start empty")
 	}
 	jobs := make(map[uint64]int)
 	good := decodeFrames(b[len(indexMagic):], func(r *record) {
 		x.records++
 		if r.kind == kindRemoved {
-			x.waste += jobs[r.job] + 1
+			x.deadRecords += jobs[r.job] + 1
 			delete(jobs, r.job)
 		} else {
 			jobs[r.job]++
@@ -114,10 +112,10 @@ func (x *indexFile) open(path string, apply func(*record)) error {
 	return nil
 }
 
-// append takes a record, and writes when enough have gathered.
+// append buffers a record, and writes when the buffer is full.
 func (x *indexFile) append(r *record) error {
 	if r.kind == kindRemoved {
-		// What is open may be of the job, and must come before.
+		// Buffered runs may belong to the job, and must precede its removal.
 		x.closeRuns()
 	}
 	x.put(r)
@@ -167,8 +165,7 @@ func (x *indexFile) flushIfFull() error {
 	return x.flush()
 }
 
-// flush writes what has gathered. After an error it is kept for the next
-// flush.
+// flush writes the buffered records. After an error they stay buffered for the next flush.
 func (x *indexFile) flush() error {
 	x.closeRuns()
 	x.w.seal()
@@ -184,10 +181,12 @@ func (x *indexFile) flush() error {
 }
 
 // isWorthRewriting says whether most of the file is about removed jobs.
-func (x *indexFile) isWorthRewriting() bool { return x.waste >= minWaste && x.waste > x.records/2 }
+func (x *indexFile) isWorthRewriting() bool {
+	return x.deadRecords >= minDeadRecords && x.deadRecords > x.records/2
+}
 
-// rewrite replaces the file, atomically and durably, by the records that each
-// yields. What had not been written yet must be among them.
+// rewrite atomically and durably replaces the file with the records that each yields, which must include
+// the buffered ones.
 func (x *indexFile) rewrite(each func(put func(*record))) error {
 	f, err := atomicfile.Create(x.path, 0o600)
 	if err != nil {
@@ -219,7 +218,7 @@ func (x *indexFile) rewrite(each func(put func(*record))) error {
 	if err == nil {
 		err = f.Sync()
 	}
-	// Opened before the old one is gone: this may fail.
+	// Open the new file before it replaces the old one, since opening may fail.
 	var file *os.File
 	if err == nil {
 		file, err = os.OpenFile(f.Name(), os.O_RDWR, 0)
@@ -233,7 +232,7 @@ func (x *indexFile) rewrite(each func(put func(*record))) error {
 		return fmt.Errorf("rewrite index: %w", err)
 	}
 	_ = x.file.Close() // the replaced file
-	x.file, x.size, x.records, x.waste = file, size, records, 0
+	x.file, x.size, x.records, x.deadRecords = file, size, records, 0
 	x.rewrites++
 	x.w, x.silent = frameWriter{}, nil
 	if err := atomicfile.SyncPath(filepath.Dir(x.path)); err != nil {

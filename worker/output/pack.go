@@ -14,13 +14,13 @@ const (
 	// The last byte is the version of the format.
 	packMagic  = "VLYPCK\x00\x01"
 	packHeader = len(packMagic) + 4
-	// packBytes is how much output one object has, about; one attempt is never split.
+	// packBytes is the target size of a pack. One attempt is never split.
 	packBytes = 16 << 20
-	// recordBytes is what a record counts beside its output: it takes that in memory.
+	// recordBytes is the size of a record in memory, which counts towards packBytes.
 	recordBytes = 72
 )
 
-// batch is what goes into one pack. Its records say where the output lies here.
+// batch is the content of one pack. Its records still refer to the local segments.
 type batch struct {
 	records []record
 	// size is that of the output, and recordBytes for each record.
@@ -33,17 +33,47 @@ func (b *batch) add(r *record) {
 	b.size += recordBytes + r.outputBytes()
 }
 
-func (r *record) outputBytes() int64 {
-	return int64(r.entry.length[Stdout]) + int64(r.entry.length[Stderr])
-}
-
-// jobRange are the first and the last job of the batch.
+// jobRange returns the smallest and largest job of the batch.
 func (b *batch) jobRange() (first, last uint64) {
 	first = b.records[0].job
 	for i := range b.records {
 		first, last = min(first, b.records[i].job), max(last, b.records[i].job)
 	}
 	return first, last
+}
+
+// filter keeps the good records, and returns how many it has removed.
+func (b *batch) filter(good func(*record) bool) int {
+	n := len(b.records)
+	kept := batch{key: b.key, records: b.records[:0]}
+	for i := range b.records {
+		if r := &b.records[i]; good(r) {
+			kept.add(r)
+		}
+	}
+	*b = kept
+	return n - len(b.records)
+}
+
+// dropLost removes the records whose segments are gone or truncated from a batch, and returns their
+// number.
+func (b *batch) dropLost(dir string) int {
+	ends := map[uint32][2]int64{}
+	for i := range b.records {
+		if r := &b.records[i]; r.kind == kindOutput {
+			ends[r.entry.segment] = maxEnds(ends[r.entry.segment], r.entry.ends())
+		}
+	}
+	lost := map[uint32]bool{}
+	for id, end := range ends {
+		for i := range end {
+			info, err := os.Stat(segmentPath(dir, id, Stream(i)))
+			if end[i] > 0 && (err != nil || info.Size() < end[i]) {
+				lost[id] = true
+			}
+		}
+	}
+	return b.filter(func(r *record) bool { return r.kind != kindOutput || !lost[r.entry.segment] })
 }
 
 // packPart is a range of a segment file, and its offset in the pack after the index.
@@ -56,16 +86,16 @@ type packPart struct {
 // packReader reads a pack that is being uploaded: its index, then parts of segment files. Copying
 // these into memory first could take gigabytes.
 type packReader struct {
-	store     *Store
+	dir       string // of the segments
 	head      []byte
 	parts     []packPart
 	size, pos int64
-	file      *os.File // of parts[open]
-	open      int
+	file      *os.File // of parts[openPart]
+	openPart  int
 }
 
 // newPackReader lays out a batch. Attempts that follow each other in a segment become one part.
-func (s *Store) newPackReader(records []record) *packReader {
+func newPackReader(dir string, records []record) *packReader {
 	var parts []packPart
 	last := map[uint64]int{} // by segment and stream
 	in := make([][2]int, len(records))
@@ -110,10 +140,10 @@ func (s *Store) newPackReader(records []record) *packReader {
 	}
 	w.seal()
 	binary.LittleEndian.PutUint32(w.buf[len(packMagic):], uint32(len(w.buf)-packHeader))
-	return &packReader{store: s, head: w.buf, parts: parts, size: int64(len(w.buf)) + size}
+	return &packReader{dir: dir, head: w.buf, parts: parts, size: int64(len(w.buf)) + size}
 }
 
-// Read is io.Reader's.
+// Read implements io.Reader.
 func (p *packReader) Read(b []byte) (int, error) {
 	if p.pos >= p.size {
 		return 0, io.EOF
@@ -125,12 +155,12 @@ func (p *packReader) Read(b []byte) (int, error) {
 		return n, nil
 	}
 	at := p.pos - head
-	for p.file == nil || at < p.parts[p.open].at || at >= p.parts[p.open].at+p.parts[p.open].length() {
+	for p.file == nil || at < p.parts[p.openPart].at || at >= p.parts[p.openPart].at+p.parts[p.openPart].length() {
 		if err := p.openPartAt(at); err != nil {
 			return 0, err
 		}
 	}
-	part := &p.parts[p.open]
+	part := &p.parts[p.openPart]
 	off := part.off + at - part.at
 	n, err := p.file.ReadAt(b[:min(int64(len(b)), part.end-off)], off)
 	p.pos += int64(n)
@@ -143,26 +173,24 @@ func (p *packReader) Read(b []byte) (int, error) {
 	return 0, err
 }
 
-func (sp *span) length() int64 { return sp.end - sp.off }
-
 // openPartAt opens the segment file of the part that contains an offset.
 func (p *packReader) openPartAt(at int64) error {
 	k := 0
-	if p.file != nil && at >= p.parts[p.open].at {
-		k = p.open
+	if p.file != nil && at >= p.parts[p.openPart].at {
+		k = p.openPart
 	}
 	for at >= p.parts[k].at+p.parts[k].length() {
 		k++
 	}
 	p.close()
-	f, err := os.Open(p.store.segmentPath(p.parts[k].segment, p.parts[k].stream))
+	f, err := os.Open(segmentPath(p.dir, p.parts[k].segment, p.parts[k].stream))
 	if err == nil {
-		p.file, p.open = f, k
+		p.file, p.openPart = f, k
 	}
 	return err
 }
 
-// Seek is io.Seeker's.
+// Seek implements io.Seeker.
 func (p *packReader) Seek(offset int64, whence int) (int64, error) {
 	switch whence {
 	case io.SeekCurrent:

@@ -14,11 +14,11 @@ import (
 // readerFiles is how many segment files a Reader keeps open.
 const readerFiles = 64
 
-// Reader reads the output of many attempts: it keeps the files open in which they lie.
+// Reader reads the output of many attempts, and keeps their segment files open between reads.
 type Reader struct {
 	mu    sync.Mutex
 	store *Store
-	index os.FileInfo // as OpenReader has read it; nil: the store is a real one
+	index os.FileInfo // of the index file when it was loaded; nil: the reader belongs to an open Store
 	files map[segmentFile]*os.File
 	buf   []byte
 }
@@ -28,14 +28,8 @@ type segmentFile struct {
 	stream  Stream
 }
 
-// NewReader reads what lies in the store. Of a running attempt it is what is there now.
-func (s *Store) NewReader() *Reader {
-	return &Reader{store: s, files: make(map[segmentFile]*os.File), buf: make([]byte, readChunkBytes)}
-}
-
-// OpenReader reads the output of ended attempts in a directory that may be another
-// process's to write. It changes nothing there, which Open does. fs.ErrNotExist: there is
-// no index in it.
+// OpenReader reads the output of ended attempts in a directory that another process may be writing.
+// Unlike Open it changes nothing there. It returns fs.ErrNotExist if there is no index.
 func OpenReader(dir string) (*Reader, error) {
 	r := (&Store{dir: dir}).NewReader()
 	if err := r.loadIndex(); err != nil {
@@ -46,7 +40,7 @@ func OpenReader(dir string) (*Reader, error) {
 
 // loadIndex reads the index. What a writer has not finished is left out.
 func (r *Reader) loadIndex() error {
-	s := &Store{dir: r.store.dir, jobs: make(map[uint64]*jobIndex), segments: make(map[uint32]*segment)}
+	s := &Store{dir: r.store.dir, catalog: newCatalog()}
 	path := filepath.Join(s.dir, indexName)
 	info, err := os.Stat(path)
 	if err != nil {
@@ -126,7 +120,7 @@ func (r *Reader) openSegmentFile(ref Ref, k segmentFile) (*os.File, error) {
 	if f := r.files[k]; f != nil {
 		return f, nil
 	}
-	f, err := r.store.openStream(ref, k.segment, k.stream)
+	f, err := openSegment(r.store.dir, ref, k.segment, k.stream)
 	if err != nil {
 		return nil, err
 	}

@@ -3,6 +3,7 @@
 package output
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -12,7 +13,7 @@ import (
 
 const (
 	frameHeader = 8
-	// No frame is longer, so a torn length is not taken for one.
+	// maxFrame bounds a frame, so that a torn length is recognised.
 	maxFrame = 1 << 20
 )
 
@@ -130,7 +131,7 @@ func decodeFrames(b []byte, apply func(*record)) (good int) {
 		if crc32.Checksum(payload, castagnoli) != binary.LittleEndian.Uint32(rest[4:]) {
 			return good
 		}
-		// Once to see whether it is sound, once to take it.
+		// Validate the whole frame before applying any of it.
 		for p := payload; len(p) > 0; {
 			var err error
 			if p, err = decodeRecord(p, &r); err != nil {
@@ -143,4 +144,12 @@ func decodeFrames(b []byte, apply func(*record)) (good int) {
 		}
 		good += frameHeader + int(n)
 	}
+}
+
+func (r *record) outputBytes() int64 {
+	return int64(r.entry.length[Stdout]) + int64(r.entry.length[Stderr])
+}
+
+func (r *record) compare(o *record) int {
+	return cmp.Or(cmp.Compare(r.job, o.job), r.entry.compare(&o.entry))
 }

@@ -117,11 +117,11 @@ func TestFind(t *testing.T) {
 		attempt uint32
 	}
 	plain := make(map[key]uint32)
-	for n := range uint32(4 * maxTail) {
+	for n := range uint32(4 * maxUnsorted) {
 		k := key{rng.Uint64N(2000), 1 + rng.Uint32N(2)}
 		j.add(entry{index: k.index, attempt: k.attempt, segment: n + 1})
 		plain[k] = n + 1
-		if n%97 == 0 || n > 4*maxTail-50 {
+		if n%97 == 0 || n > 4*maxUnsorted-50 {
 			for range 50 {
 				k := key{rng.Uint64N(2000), 1 + rng.Uint32N(2)}
 				e, silent, ok := j.find(k.index, k.attempt)

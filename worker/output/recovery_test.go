@@ -109,7 +109,7 @@ func TestIndexShrinks(t *testing.T) {
 	}
 	attemptOf(t, slot, Ref{9, 1, 1}, "stays", "")
 	attemptOf(t, slot, Ref{9, 2, 1}, "", "")
-	for i := range uint64(2 * minWaste) {
+	for i := range uint64(2 * minDeadRecords) {
 		attemptOf(t, slot, Ref{1, i, 1}, "goes", "")
 	}
 	if err := s.Flush(); err != nil {

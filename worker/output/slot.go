@@ -4,10 +4,8 @@ package output
 
 import (
 	"fmt"
+	"math"
 	"os"
-	"path/filepath"
-	"strconv"
-	"strings"
 	"syscall"
 )
 
@@ -20,15 +18,15 @@ type Slot struct {
 	paths [2]string
 	// files are descriptors of it for appending, open as long as it is current.
 	files [2]int
-	// size of the files as End saw them. Invariant: while not rotate, nobody
-	// but the next attempt writes behind it.
+	// size is the size of the files at the last End. Unless rotate is set, only the next attempt appends
+	// to them.
 	size [2]int64
-	// rotate: someone may still write to the segment, or it is gone.
+	// rotate is set if a leftover process may still write to the segment, or the segment was deleted.
 	rotate bool
-	// cur is the running attempt. Written under Store.mu: Close leaves the
+	// running is the running attempt. Written under Store.mu: Close leaves the
 	// files of a busy slot to its End.
-	cur *liveAttempt
-	// spare is an attempt that nobody follows, for the next Begin.
+	running *liveAttempt
+	// spare is an ended attempt without followers, which the next Begin reuses.
 	spare *liveAttempt
 }
 
@@ -41,7 +39,7 @@ type liveAttempt struct {
 	// done is made by the first follower and closed when the attempt ends.
 	done  chan struct{}
 	ended bool
-	// listed: it has this row of Store.unfinished.
+	// listed is set if the attempt is in Store.unfinished, at this row.
 	listed bool
 	row    int
 }
@@ -54,44 +52,12 @@ func (a *liveAttempt) end() {
 	}
 }
 
-// Slot returns slot n, the same for the same n.
-func (s *Store) Slot(n int) *Slot {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	slot := s.slots[n]
-	if slot == nil {
-		slot = &Slot{store: s}
-		s.slots[n] = slot
-	}
-	return slot
-}
-
-func (s *Store) segmentPath(seg uint32, stream Stream) string {
-	suffix := ".out"
-	if stream == Stderr {
-		suffix = ".err"
-	}
-	return filepath.Join(s.dir, fmt.Sprintf("%06d%s", seg, suffix))
-}
-
-// segmentID reads the number of a segment file's name.
-func segmentID(name string) (uint32, bool) {
-	base, ok := strings.CutSuffix(name, ".out")
-	if !ok {
-		if base, ok = strings.CutSuffix(name, ".err"); !ok {
-			return 0, false
-		}
-	}
-	id, err := strconv.ParseUint(base, 10, 32)
-	return uint32(id), err == nil && id > 0
-}
-
 // Path is the file that the attempt in the slot appends one of its streams to.
 func (s *Slot) Path(stream Stream) string { return s.paths[stream] }
 
-// Begin gives the descriptors of the files that the output of the attempt is appended
-// to, until End. They are the slot's: a task must not get them, since it could truncate
-// what others have written. ErrRunning while another slot has not ended the same attempt.
+// Begin starts an attempt and returns the descriptors to which its output is appended until End. They
+// belong to the slot: a task must not get them, since it could truncate the output of others. It returns
+// ErrRunning while the same attempt runs in another slot.
 func (s *Slot) Begin(ref Ref) (stdout, stderr int, err error) {
 	if _, _, err := s.BeginFiles(ref); err != nil {
 		return 0, 0, err
@@ -117,7 +83,7 @@ func (s *Slot) markRunning(ref Ref) error {
 		return fmt.Errorf("output: begin %s: %w", ref, ErrRunning)
 	}
 	st.live[ref] = a
-	s.cur = a
+	s.running = a
 	return nil
 }
 
@@ -130,7 +96,7 @@ func (s *Slot) rotateIfNeeded() error {
 		return ErrClosed
 	}
 	if s.seg != 0 && !s.rotate && s.size[0] < st.opts.SegmentBytes && s.size[1] < st.opts.SegmentBytes &&
-		// All that lay in it has been removed: give the space back.
+		// If all its jobs were removed, rotate to free the space.
 		(st.segments[s.seg].entries > 0 || s.size == [2]int64{}) {
 		return nil
 	}
@@ -141,7 +107,7 @@ func (s *Slot) rotateIfNeeded() error {
 	st.nextSeg++
 	var files [2]int
 	for i := range files {
-		path := st.segmentPath(id, Stream(i))
+		path := segmentPath(st.dir, id, Stream(i))
 		s.paths[i] = path
 		fd, err := openAppend(path, syscall.O_CREAT|syscall.O_EXCL)
 		if err != nil {
@@ -164,7 +130,7 @@ func (s *Slot) leaveSegment() error {
 		return nil
 	}
 	for _, fd := range s.files {
-		_ = syscall.Close(fd) // an error of a write was told by the write
+		_ = syscall.Close(fd) // write errors were reported by the writes
 	}
 	id := s.seg
 	s.seg = 0
@@ -176,11 +142,11 @@ func (s *Slot) leaveSegment() error {
 	return s.store.deleteSegment(id)
 }
 
-// End records the output of the attempt, all of which has been written. stragglers
-// says that somebody may write more: the slot goes on in a new segment then. An error
-// loses the output of this attempt, and the slot goes on.
+// End records the output of the attempt, all of which must have been written. stragglers says that a
+// leftover process may write more; the slot then moves to a new segment. After an error this attempt's
+// output is lost, and the slot stays usable.
 func (s *Slot) End(stragglers bool) (Info, error) {
-	a := s.cur
+	a := s.running
 	if a == nil {
 		return Info{}, fmt.Errorf("output: end: no attempt was begun in this slot")
 	}
@@ -208,7 +174,7 @@ func (s *Slot) End(stragglers bool) (Info, error) {
 
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	s.cur = nil
+	s.running = nil
 	if st.closed {
 		_ = s.leaveSegment() // Open deletes what is left
 		return Info{}, ErrClosed
@@ -236,18 +202,6 @@ func (s *Slot) End(stragglers bool) (Info, error) {
 	return Info{Bytes: [2]int64{int64(e.length[0]), int64(e.length[1])}}, nil
 }
 
-// recordAttempt adds an ended attempt to the index. mu is held.
-func (s *Store) recordAttempt(ref Ref, e entry) error {
-	if e.length == [2]uint32{} {
-		s.ensureJob(ref.Job).addSilent(ref.Attempt, ref.Index, 1)
-		return s.index.appendSilent(ref.Job, ref.Attempt, ref.Index)
-	}
-	r := record{kind: kindOutput, job: ref.Job, entry: e}
-	s.apply(&r)
-	s.segments[e.segment].dirty = true
-	return s.index.append(&r)
-}
-
 // sizeAndTrim returns the size of a file after the attempt that began at start. It cuts off what
 // exceeds MaxBytes, unless a process still holds the file.
 func (s *Slot) sizeAndTrim(i int, start int64, held bool) (int64, error) {
@@ -260,7 +214,7 @@ func (s *Slot) sizeAndTrim(i int, start int64, held bool) (int64, error) {
 	case stat.Size < start:
 		return 0, fmt.Errorf("segment %d shrank from %d to %d bytes", s.seg, start, stat.Size)
 	case stat.Size > limit && !held:
-		if err := os.Truncate(s.store.segmentPath(s.seg, Stream(i)), limit); err != nil {
+		if err := os.Truncate(segmentPath(s.store.dir, s.seg, Stream(i)), limit); err != nil {
 			return 0, err
 		}
 		return limit, nil
@@ -268,17 +222,69 @@ func (s *Slot) sizeAndTrim(i int, start int64, held bool) (int64, error) {
 	return stat.Size, nil
 }
 
-// openAppend is os.OpenFile without the os.File, which would put a finalizer on a
-// descriptor that others use.
-func openAppend(path string, flags int) (int, error) {
-	for {
-		fd, err := syscall.Open(path, flags|syscall.O_WRONLY|syscall.O_APPEND|syscall.O_CLOEXEC, 0o600)
-		if err == syscall.EINTR {
-			continue
-		}
-		if err != nil {
-			return -1, &os.PathError{Op: "open", Path: path, Err: err}
-		}
-		return fd, nil
+// Position is where the output of a running attempt begins: what the next worker process needs to take it
+// over.
+type Position struct {
+	Segment uint32
+	// Start are the sizes of the two files when it began.
+	Start [2]int64
+}
+
+// BeginFiles is Begin for a process that opens the files itself, for appending. It returns their
+// paths.
+func (s *Slot) BeginFiles(ref Ref) (paths [2]string, at Position, err error) {
+	if s.running != nil {
+		return paths, at, fmt.Errorf("output: begin %s: %s has not ended in this slot", ref, s.running.ref)
 	}
+	if ref.Index == math.MaxUint64 {
+		return paths, at, fmt.Errorf("output: begin %s: the index is out of range", ref)
+	}
+	if err = s.rotateIfNeeded(); err == nil && s.isSegmentDeleted() {
+		s.rotate = true
+		err = s.rotateIfNeeded()
+	}
+	if err != nil {
+		return paths, at, fmt.Errorf("output: begin %s: %w", ref, err)
+	}
+	if err := s.markRunning(ref); err != nil {
+		return paths, at, err
+	}
+	return s.paths, Position{s.seg, s.size}, nil
+}
+
+// isSegmentDeleted says whether someone has deleted the segment.
+func (s *Slot) isSegmentDeleted() bool {
+	for _, fd := range s.files {
+		var stat syscall.Stat_t
+		if syscall.Fstat(fd, &stat) != nil || stat.Nlink == 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// Resume takes over, in a new slot, an attempt that an earlier worker process began and that still runs.
+// The slot is then as after Begin. The segment must be in Options.Keep.
+func (s *Slot) Resume(ref Ref, at Position) error {
+	if s.running != nil || s.seg != 0 {
+		return fmt.Errorf("output: resume %s: the slot is in use", ref)
+	}
+	st := s.store
+	var files [2]int
+	for i := range files {
+		s.paths[i] = segmentPath(st.dir, at.Segment, Stream(i))
+		fd, err := openAppend(s.paths[i], 0)
+		if err != nil {
+			for _, fd := range files[:i] {
+				_ = syscall.Close(fd) // nothing was written
+			}
+			return fmt.Errorf("output: resume %s: %w", ref, err)
+		}
+		files[i] = fd
+	}
+	st.mu.Lock()
+	st.ensureSegment(at.Segment).current = true
+	st.mu.Unlock()
+	s.seg, s.files, s.size, s.rotate = at.Segment, files, at.Start, false
+	return s.markRunning(ref)
 }

@@ -3,13 +3,18 @@
 package output
 
 import (
+	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/volley-batch/volley/internal/atomicfile"
 )
@@ -40,7 +45,7 @@ func (s Stream) String() string {
 	return "stdout"
 }
 
-// Ref names one execution.
+// Ref identifies an attempt.
 type Ref struct {
 	Job     uint64
 	Index   uint64
@@ -51,19 +56,24 @@ func (r Ref) String() string {
 	return fmt.Sprintf("job %d index %d attempt %d", r.Job, r.Index, r.Attempt)
 }
 
+// Info is how much output an attempt has.
+type Info struct {
+	// Bytes by Stream.
+	Bytes [2]int64
+	// Live is set while the attempt runs.
+	Live bool
+}
+
 // Options of a Store. The zero value works.
 type Options struct {
-	// SegmentBytes is the size of one stream of a segment over which the slot
-	// begins another. Larger ones make fewer files and free space later.
-	// Default: 64 MiB; at most 2 GiB.
+	// SegmentBytes is the size of a segment file above which its slot starts a new segment. Larger
+	// segments make fewer files but free space later. Default: 64 MiB; at most 2 GiB.
 	SegmentBytes int64
-	// MaxBytes is how much of one stream of an attempt is kept; the rest is
-	// cut off at End. Who writes the files should keep to less, see
-	// runner.Spec.MaxOutput. Default, and the most: MaxBytes.
+	// MaxBytes is how much of one stream of an attempt is kept; End truncates the rest. The writer should
+	// stop earlier, see runner.Spec.MaxOutput. Default and maximum: the constant MaxBytes.
 	MaxBytes int64
-	// Keep are segments that Open must not delete, though nothing of them is
-	// in the index: attempts that outlived the last process write to them. See
-	// Resume and Recover.
+	// Keep lists segments that Open must not delete even if the index has no entry for them, because
+	// attempts that outlived the last worker process write to them. See Resume and Recover.
 	Keep []uint32
 }
 
@@ -73,8 +83,8 @@ const (
 	maxSegmentBytes = 2 << 30
 )
 
-// MaxBytes is the most that a stream of an attempt may have: 2 GiB, and what is said of
-// what was left out.
+// MaxBytes is the upper limit for one stream of an attempt: 2 GiB, plus room for the note that output was
+// dropped.
 const MaxBytes = 2<<30 + 64<<10
 
 func (o *Options) applyDefaultsAndValidate() error {
@@ -100,30 +110,19 @@ type Store struct {
 
 	// mu guards everything below, and is never held across a read or write of
 	// task output.
-	mu       sync.Mutex
-	closed   bool
-	slots    map[int]*Slot
-	jobs     map[uint64]*jobIndex
-	live     map[Ref]*liveAttempt
-	segments map[uint32]*segment
-	nextSeg  uint32
-	// empty segments that could not be deleted yet.
-	empty      []uint32
-	index      indexFile
-	unfinished unfinishedFile
+	mu     sync.Mutex
+	closed bool
+	slots  map[int]*Slot
+	live   map[Ref]*liveAttempt
+	catalog
+	nextSeg uint32
+	// emptySegments have no entries, but could not be deleted yet.
+	emptySegments []uint32
+	index         indexFile
+	unfinished    unfinishedFile
 	// afterFollowRead is for tests: Follow calls it after each read, before it checks whether the
 	// attempt has ended.
 	afterFollowRead func()
-}
-
-// segment is one pair of files.
-type segment struct {
-	// entries that lie in it.
-	entries int
-	// A slot writes it, so it is not deleted when the last entry goes.
-	current bool
-	// Grew since the last Sync.
-	dirty bool
 }
 
 // Open opens the store in dir, which it makes if need be. One store per
@@ -137,11 +136,10 @@ func Open(dir string, opts Options) (*Store, error) {
 	}
 	s := &Store{
 		dir: dir, opts: opts,
-		slots:    make(map[int]*Slot),
-		jobs:     make(map[uint64]*jobIndex),
-		live:     make(map[Ref]*liveAttempt),
-		segments: make(map[uint32]*segment),
-		nextSeg:  1,
+		slots:   make(map[int]*Slot),
+		live:    make(map[Ref]*liveAttempt),
+		catalog: newCatalog(),
+		nextSeg: 1,
 	}
 	if err := errors.Join(atomicfile.RemoveLeftovers(dir), s.loadAndClean()); err != nil {
 		err = errors.Join(err, s.index.close(), s.unfinished.close())
@@ -150,8 +148,7 @@ func Open(dir string, opts Options) (*Store, error) {
 	return s, nil
 }
 
-// loadAndClean reads the index, deletes segments that nothing lies in, and rewrites
-// the index when it pays.
+// loadAndClean reads the index, deletes empty segments, and compacts the index if that is worthwhile.
 func (s *Store) loadAndClean() error {
 	if err := s.index.open(filepath.Join(s.dir, indexName), s.apply); err != nil {
 		return err
@@ -173,7 +170,6 @@ func (s *Store) loadAndClean() error {
 			if err := os.Remove(filepath.Join(s.dir, e.Name())); err != nil {
 				return err
 			}
-			continue
 		}
 	}
 	for id, seg := range s.segments {
@@ -202,112 +198,63 @@ func (s *Store) recoverUnfinished() error {
 	return errors.Join(s.index.flush(), s.unfinished.clear())
 }
 
-// apply takes one record into memory; at Open only records of the file, later
-// those that End and RemoveJob make.
-func (s *Store) apply(r *record) {
-	switch r.kind {
-	case kindOutput:
-		s.ensureJob(r.job).add(r.entry)
-		s.ensureSegment(r.entry.segment).entries++
-	case kindSilent:
-		s.ensureJob(r.job).addSilent(r.attempt, r.first, r.count)
-	case kindRemoved:
-		s.forgetJob(r.job)
-	}
-}
-
-func (s *Store) ensureJob(id uint64) *jobIndex {
-	j := s.jobs[id]
-	if j == nil {
-		j = &jobIndex{}
-		s.jobs[id] = j
-	}
-	return j
-}
-
-func (s *Store) ensureSegment(id uint32) *segment {
-	seg := s.segments[id]
-	if seg == nil {
-		seg = &segment{}
-		s.segments[id] = seg
-	}
-	return seg
-}
-
-// forgetJob drops a job from memory and returns the segments that became empty.
-func (s *Store) forgetJob(id uint64) (empty []uint32) {
-	j := s.jobs[id]
-	if j == nil {
-		return nil
-	}
-	for _, e := range j.entries {
-		seg := s.segments[e.segment]
-		if seg.entries--; seg.entries == 0 && !seg.current {
-			empty = append(empty, e.segment)
+// Recover records the output of an attempt that an earlier worker process began and that has ended. next
+// is where the following attempt in the segment begins; with nil the output extends to the end of the
+// files. The segment must be in Options.Keep.
+func (s *Store) Recover(ref Ref, at Position, next *[2]int64) (Info, error) {
+	var info Info
+	e := entry{index: ref.Index, attempt: ref.Attempt, segment: at.Segment}
+	for i := range e.off {
+		var end int64
+		if next != nil {
+			end = next[i]
+		} else {
+			fi, err := os.Stat(segmentPath(s.dir, at.Segment, Stream(i)))
+			if err != nil {
+				return info, fmt.Errorf("output: recover %s: %w", ref, err)
+			}
+			end = fi.Size()
 		}
+		if at.Start[i] < 0 || end < at.Start[i] || at.Start[i] > math.MaxUint32 {
+			return info, fmt.Errorf("output: recover %s: invalid range from %d to %d", ref, at.Start[i], end)
+		}
+		info.Bytes[i] = min(end-at.Start[i], s.opts.MaxBytes)
+		e.off[i], e.length[i] = uint32(at.Start[i]), uint32(info.Bytes[i])
 	}
-	delete(s.jobs, id)
-	return empty
-}
-
-// RemoveJob forgets the output of a job and deletes the segments in which
-// nothing else lies. A segment that a slot still writes goes when the slot
-// moves on, at its next Begin. The job's running attempts are not touched:
-// their output is recorded when they end.
-func (s *Store) RemoveJob(id uint64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
-		return ErrClosed
+		return info, ErrClosed
 	}
-	j := s.jobs[id]
-	if j == nil {
-		return nil
-	}
-	waste := j.recordCount()
-	s.empty = append(s.empty, s.forgetJob(id)...)
-	s.index.waste += waste + 1
-	// The record first: after a crash between the two the segments are found
-	// empty by Open. The other order would leave entries without a file.
-	err := s.index.append(&record{kind: kindRemoved, job: id})
-	if err == nil {
-		err = s.index.flush()
-	}
-	for err == nil && len(s.empty) > 0 {
-		if err = s.deleteSegment(s.empty[0]); err == nil {
-			s.empty = s.empty[1:]
-		}
-	}
-	if err != nil {
-		return fmt.Errorf("output: remove job %d: %w", id, err)
-	}
-	return s.compactIfWasteful()
+	return info, s.recordAttempt(ref, e)
 }
 
-// Jobs lists the jobs that have recorded attempts, ascending.
-func (s *Store) Jobs() []uint64 {
+// Slot returns slot n, which it creates on first use.
+func (s *Store) Slot(n int) *Slot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	ids := make([]uint64, 0, len(s.jobs))
-	for id := range s.jobs {
-		ids = append(ids, id)
+	slot := s.slots[n]
+	if slot == nil {
+		slot = &Slot{store: s}
+		s.slots[n] = slot
 	}
-	slices.Sort(ids)
-	return ids
+	return slot
 }
 
-func (s *Store) deleteSegment(id uint32) error {
-	delete(s.segments, id)
-	for _, stream := range []Stream{Stdout, Stderr} {
-		if err := os.Remove(s.segmentPath(id, stream)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
+// recordAttempt adds an ended attempt to the index. mu is held.
+func (s *Store) recordAttempt(ref Ref, e entry) error {
+	if e.length == [2]uint32{} {
+		s.ensureJob(ref.Job).addSilent(ref.Attempt, ref.Index, 1)
+		return s.index.appendSilent(ref.Job, ref.Attempt, ref.Index)
 	}
-	return nil
+	r := record{kind: kindOutput, job: ref.Job, entry: e}
+	s.apply(&r)
+	s.segments[e.segment].dirty = true
+	return s.index.append(&r)
 }
 
-// Flush hands the records of ended attempts to the system, and where running ones began: their output
-// survives the death of this process.
+// Flush writes the records of ended attempts and the start positions of running ones, without syncing.
+// Their output then survives a crash of this process.
 func (s *Store) Flush() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -345,7 +292,7 @@ func (s *Store) Sync() error {
 	// file, not of the descriptor that wrote.
 	paths := make([]string, 0, 2*len(dirty)+2)
 	for _, id := range dirty {
-		paths = append(paths, s.segmentPath(id, Stdout), s.segmentPath(id, Stderr))
+		paths = append(paths, segmentPath(s.dir, id, Stdout), segmentPath(s.dir, id, Stderr))
 	}
 	paths = append(paths, filepath.Join(s.dir, indexName), s.dir)
 	for _, p := range paths {
@@ -368,8 +315,8 @@ func (s *Store) Sync() error {
 	return nil
 }
 
-// Close flushes and closes. Attempts still running end as not recorded, and
-// those who follow them get ErrClosed.
+// Close flushes and closes the store. Running attempts are not recorded, and their followers get
+// ErrClosed.
 func (s *Store) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -379,7 +326,7 @@ func (s *Store) Close() error {
 	s.closed = true
 	err := s.index.flush()
 	for _, slot := range s.slots {
-		if slot.cur != nil {
+		if slot.running != nil {
 			continue
 		}
 		if derr := slot.leaveSegment(); err == nil {
@@ -391,6 +338,61 @@ func (s *Store) Close() error {
 		a.end()
 	}
 	return errors.Join(err, s.index.close(), s.unfinished.close())
+}
+
+// Jobs lists the jobs that have recorded attempts, ascending.
+func (s *Store) Jobs() []uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	ids := make([]uint64, 0, len(s.jobs))
+	for id := range s.jobs {
+		ids = append(ids, id)
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// RemoveJob forgets the output of a job and deletes the segments that hold nothing else. A slot's current
+// segment is deleted at the slot's next Begin. Running attempts of the job are not affected: their output
+// is recorded when they end.
+func (s *Store) RemoveJob(id uint64) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
+		return ErrClosed
+	}
+	j := s.jobs[id]
+	if j == nil {
+		return nil
+	}
+	waste := j.recordCount()
+	s.emptySegments = append(s.emptySegments, s.forgetJob(id)...)
+	s.index.deadRecords += waste + 1
+	// The record first: after a crash between the two the segments are found
+	// empty by Open. The other order would leave entries without a file.
+	err := s.index.append(&record{kind: kindRemoved, job: id})
+	if err == nil {
+		err = s.index.flush()
+	}
+	for err == nil && len(s.emptySegments) > 0 {
+		if err = s.deleteSegment(s.emptySegments[0]); err == nil {
+			s.emptySegments = s.emptySegments[1:]
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("output: remove job %d: %w", id, err)
+	}
+	return s.compactIfWasteful()
+}
+
+func (s *Store) deleteSegment(id uint32) error {
+	delete(s.segments, id)
+	for _, stream := range []Stream{Stdout, Stderr} {
+		if err := os.Remove(segmentPath(s.dir, id, stream)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
 }
 
 // compactIfWasteful rewrites the index without what removed jobs left in it.
@@ -410,4 +412,253 @@ func (s *Store) compactIfWasteful() error {
 			}
 		}
 	})
+}
+
+// Lookup says how much output an attempt has, or ErrNotFound.
+func (s *Store) Lookup(ref Ref) (Info, error) {
+	var info Info
+	for _, stream := range []Stream{Stdout, Stderr} {
+		sp, a, err := s.lookup(ref, stream)
+		if err != nil {
+			return Info{}, err
+		}
+		info.Bytes[stream] = sp.end - sp.off
+		info.Live = info.Live || a != nil
+	}
+	return info, nil
+}
+
+// lookup returns the span of one stream of an attempt. While the attempt runs, a is set and the span ends
+// at the current size of the file.
+func (s *Store) lookup(ref Ref, stream Stream) (sp span, a *liveAttempt, err error) {
+	if stream != Stdout && stream != Stderr {
+		return sp, nil, fmt.Errorf("output: no stream %d", stream)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
+		return sp, nil, ErrClosed
+	}
+	if a := s.live[ref]; a != nil {
+		sp = span{segment: a.seg, off: a.start[stream], end: a.start[stream]}
+		if info, err := os.Stat(segmentPath(s.dir, a.seg, stream)); err == nil {
+			sp.end = max(sp.off, min(info.Size(), sp.off+s.opts.MaxBytes))
+		}
+		return sp, a, nil
+	}
+	if j := s.jobs[ref.Job]; j != nil {
+		e, silent, ok := j.find(ref.Index, ref.Attempt)
+		if ok && silent {
+			return sp, nil, nil
+		}
+		if ok {
+			off := int64(e.off[stream])
+			return span{segment: e.segment, off: off, end: off + int64(e.length[stream])}, nil, nil
+		}
+	}
+	return sp, nil, fmt.Errorf("%s: %w", ref, ErrNotFound)
+}
+
+// NewReader returns a Reader for the store. Of a running attempt it reads what has been written so far.
+func (s *Store) NewReader() *Reader {
+	return &Reader{store: s, files: make(map[segmentFile]*os.File), buf: make([]byte, readChunkBytes)}
+}
+
+// Read writes an attempt's output from byte `from` on to w; below 0 only the
+// last -from bytes. Of a running attempt it writes what is there now. It
+// returns how many bytes it wrote.
+func (s *Store) Read(ref Ref, stream Stream, from int64, w io.Writer) (int64, error) {
+	r := s.NewReader()
+	defer r.Close()
+	total := int64(0)
+	err := r.Read(ref, stream, from, func(b []byte, _ int64) error {
+		n, err := w.Write(b)
+		total += int64(n)
+		return err
+	})
+	return total, err
+}
+
+// Follow polls every minPoll after new output, and backs off to maxPoll while there is none.
+const (
+	minPoll        = 5 * time.Millisecond
+	maxPoll        = 100 * time.Millisecond
+	readChunkBytes = 64 << 10
+)
+
+// Follow calls fn with an attempt's output from byte from on, or with its last -from bytes if from is
+// negative, and then with new output as it is written. It blocks until the attempt has ended and all
+// output is delivered, ctx is done, or fn returns an error. The slice is valid only during the call.
+func (s *Store) Follow(ctx context.Context, ref Ref, stream Stream, from int64, fn func([]byte) error) error {
+	sp, a, err := s.lookup(ref, stream)
+	if err != nil {
+		return err
+	}
+	start := sp.off
+	sp.skip(from)
+	if a == nil && sp.off == sp.end {
+		return nil
+	}
+	// from may point beyond what has been written so far.
+	if from > sp.off-start {
+		sp.off = start + min(from, s.opts.MaxBytes)
+	}
+	f, err := openSegment(s.dir, ref, sp.segment, stream)
+	if err != nil {
+		return err
+	}
+	defer f.Close() // read only
+
+	done, err := s.watchEnd(ref, a)
+	if err != nil {
+		return err
+	}
+	limit := sp.end
+	switch {
+	case done != nil:
+		limit = start + s.opts.MaxBytes
+	case a != nil:
+		// It ended since the lookup.
+		if limit, err = s.finalEnd(ref, stream, sp.segment, start); err != nil {
+			return err
+		}
+	}
+	buf := make([]byte, readChunkBytes)
+	poll := minPoll
+	timer := time.NewTimer(poll)
+	defer timer.Stop()
+	for {
+		for sp.off < limit && ctx.Err() == nil {
+			n, rerr := f.ReadAt(buf[:min(readChunkBytes, limit-sp.off)], sp.off)
+			if s.afterFollowRead != nil {
+				s.afterFollowRead()
+			}
+			if done != nil {
+				select {
+				case <-done:
+					// The attempt has ended, so the read may include output of the next one: cut it at
+					// the final end. Ignore an EOF, since the last bytes may have been written after it.
+					done, rerr = nil, nil
+					if limit, err = s.finalEnd(ref, stream, sp.segment, start); err != nil {
+						return err
+					}
+					n = int(min(int64(n), max(limit-sp.off, 0)))
+				default:
+				}
+			}
+			if n > 0 {
+				sp.off += int64(n)
+				poll = minPoll
+				if err := fn(buf[:n]); err != nil {
+					return err
+				}
+			}
+			if errors.Is(rerr, io.EOF) {
+				break
+			}
+			if rerr != nil {
+				return fmt.Errorf("output: follow %s: %w", ref, rerr)
+			}
+		}
+		if done == nil || ctx.Err() != nil {
+			return ctx.Err()
+		}
+		timer.Reset(poll)
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-timer.C:
+			poll = min(2*poll, maxPoll)
+		case <-done:
+			done = nil
+			if limit, err = s.finalEnd(ref, stream, sp.segment, start); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// finalEnd returns the offset at which the stream of an ended attempt ends, since a straggler may
+// write on behind it. It returns start if the attempt wrote nothing, or another execution has replaced
+// it.
+func (s *Store) finalEnd(ref Ref, stream Stream, segment uint32, start int64) (int64, error) {
+	sp, a, err := s.lookup(ref, stream)
+	if err != nil {
+		return 0, err
+	}
+	if a != nil || sp.segment != segment || sp.off != start {
+		return start, nil
+	}
+	return sp.end, nil
+}
+
+// watchEnd returns a channel that is closed when the attempt ends; nil when it has
+// ended already.
+func (s *Store) watchEnd(ref Ref, a *liveAttempt) (<-chan struct{}, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
+		return nil, ErrClosed
+	}
+	// Compare with s.live: a liveAttempt without followers is reused.
+	if a == nil || s.live[ref] != a {
+		return nil, nil
+	}
+	if a.done == nil {
+		a.done = make(chan struct{})
+	}
+	return a.done, nil
+}
+
+// NewSender returns a Sender that continues where the directory's last one stopped. It must be called
+// before any slot begins. runs, which may be nil, returns the fused runs of a job in the order in which
+// they began.
+func (s *Store) NewSender(runs func(job uint64) []Run) *Sender {
+	x := &Sender{store: s, fusedRuns: runs, sent: map[uint32][2]int64{}, sentRuns: map[uint64]int{}, maxPackBytes: packBytes}
+	if b, err := os.ReadFile(filepath.Join(s.dir, sentName)); err != nil || json.Unmarshal(b, &x.sent) != nil {
+		x.sent = map[uint32][2]int64{} // all is sent again, which costs time only
+	}
+	// The numbers of deleted segments may be reused.
+	x.forgetSegments()
+	return x
+}
+
+// runningBytes is how much of the tail of each stream of a running attempt is archived. The whole output
+// would be uploaded again and again.
+const runningBytes = 256 << 10
+
+// runningRecords describes the last output of the running attempts, sorted. mu is held: later the file
+// may have output of the next attempt.
+func (s *Store) runningRecords() []record {
+	var list []record
+	for ref, a := range s.live {
+		r := record{kind: kindOutput, job: ref.Job, entry: entry{index: ref.Index, attempt: ref.Attempt, segment: a.seg}}
+		for i, start := range a.start {
+			end := start
+			if info, err := os.Stat(segmentPath(s.dir, a.seg, Stream(i))); err == nil {
+				end = max(start, min(info.Size(), start+s.opts.MaxBytes))
+			}
+			off := max(start, end-runningBytes)
+			r.entry.off[i], r.entry.length[i] = uint32(off), uint32(end-off)
+		}
+		list = append(list, r)
+	}
+	slices.SortFunc(list, func(a, b record) int { return a.compare(&b) })
+	return list
+}
+
+// dropRemoved removes the records of removed jobs from a batch.
+func (s *Store) dropRemoved(b *batch) {
+	known := map[uint64]bool{}
+	for i := range b.records {
+		if i == 0 || b.records[i].job != b.records[i-1].job {
+			known[b.records[i].job] = false
+		}
+	}
+	s.mu.Lock()
+	for job := range known {
+		known[job] = s.jobs[job] != nil
+	}
+	s.mu.Unlock()
+	b.filter(func(r *record) bool { return known[r.job] })
 }

@@ -358,7 +358,7 @@ func TestMaxBytes(t *testing.T) {
 	if got := read(t, s, Ref{1, 1, 1}, Stderr, 0); got != "error" {
 		t.Errorf("the next attempt: %q", got)
 	}
-	info, err := os.Stat(s.segmentPath(1, Stderr))
+	info, err := os.Stat(segmentPath(s.dir, 1, Stderr))
 	if err != nil || info.Size() != 15 {
 		t.Errorf("segment has %d bytes, %v; want the excess gone", info.Size(), err)
 	}

@@ -67,7 +67,8 @@ func (u *unfinishedFile) add(a *liveAttempt) error {
 	return errors.Join(err, u.write(a.row, binary.LittleEndian.AppendUint32(row, crc32.Checksum(row, castagnoli))))
 }
 
-// remove takes out a listed attempt, before the next one writes to its segment.
+// remove frees the row of a listed attempt. It must be called before the next attempt writes to the
+// segment.
 func (u *unfinishedFile) remove(a *liveAttempt) error {
 	u.free = append(u.free, a.row)
 	return u.write(a.row, make([]byte, unfinishedRowBytes))

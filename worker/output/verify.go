@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,21 +15,20 @@ import (
 // ErrIndex: the index is damaged, or names output that is not there.
 var ErrIndex = errors.New("damaged output")
 
-// VerifyResult is what Verify has read.
+// VerifyResult is what Verify has found.
 type VerifyResult struct {
 	// Attempts whose output is kept, those that wrote nothing included.
 	Attempts uint64
-	// Torn bytes at the end of the index: the next Open cuts them off, and what
-	// they were about is not found.
+	// Torn counts the invalid bytes at the end of the index. The next Open truncates them, and the output
+	// that they described is lost.
 	Torn int64
 	// Bytes of all segments.
 	Bytes int64
 }
 
-// Verify reads the index of a store, every checksum of it, and looks whether
-// the segments have what it says. It writes nothing. While a worker has the
-// store open, the newest records may not be in it yet. A store that does not
-// exist is empty.
+// Verify checks all checksums of a store's index, and that the segments contain what the index refers to.
+// It writes nothing. While a worker has the store open, the newest records may be missing. A store that
+// does not exist is empty.
 func Verify(dir string) (v VerifyResult, err error) {
 	b, err := os.ReadFile(filepath.Join(dir, indexName))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -38,15 +38,13 @@ func Verify(dir string) (v VerifyResult, err error) {
 		return v, fmt.Errorf("read index: %w", err)
 	}
 	if len(b) < len(indexMagic) && string(b) == indexMagic[:len(b)] {
-		return v, nil // torn at birth
+		return v, nil // its creation was interrupted
 	}
 	if len(b) < len(indexMagic) || string(b[:len(indexMagic)]) != indexMagic {
 		return v, fmt.Errorf("%w: %s is not an index of this version", ErrIndex, filepath.Join(dir, indexName))
 	}
-	// How far each segment must reach, for each job: those of removed jobs do
-	// not count.
-	type extent struct{ end [2]int64 }
-	jobs := map[uint64]map[uint32]extent{}
+	// The minimum size of each segment, by job, so that removed jobs can be dropped.
+	jobs := map[uint64]map[uint32][2]int64{}
 	attempts := map[uint64]uint64{}
 	good := decodeFrames(b[len(indexMagic):], func(r *record) {
 		switch r.kind {
@@ -58,13 +56,9 @@ func Verify(dir string) (v VerifyResult, err error) {
 		case kindOutput:
 			attempts[r.job]++
 			if jobs[r.job] == nil {
-				jobs[r.job] = map[uint32]extent{}
+				jobs[r.job] = map[uint32][2]int64{}
 			}
-			x := jobs[r.job][r.entry.segment]
-			for i := range x.end {
-				x.end[i] = max(x.end[i], int64(r.entry.off[i])+int64(r.entry.length[i]))
-			}
-			jobs[r.job][r.entry.segment] = x
+			jobs[r.job][r.entry.segment] = maxEnds(jobs[r.job][r.entry.segment], r.entry.ends())
 		}
 	})
 	v.Torn = int64(len(b) - len(indexMagic) - good)
@@ -73,22 +67,13 @@ func Verify(dir string) (v VerifyResult, err error) {
 	}
 	need := map[uint32][2]int64{}
 	for _, segments := range jobs {
-		for id, x := range segments {
-			end := need[id]
-			for i := range end {
-				end[i] = max(end[i], x.end[i])
-			}
-			need[id] = end
+		for id, ends := range segments {
+			need[id] = maxEnds(need[id], ends)
 		}
 	}
-	var ids []uint32
-	for id := range need {
-		ids = append(ids, id)
-	}
-	slices.Sort(ids)
-	for _, id := range ids {
+	for _, id := range slices.Sorted(maps.Keys(need)) {
 		for stream, end := range need[id] {
-			path := (&Store{dir: dir}).segmentPath(id, Stream(stream))
+			path := segmentPath(dir, id, Stream(stream))
 			info, err := os.Stat(path)
 			switch {
 			case errors.Is(err, fs.ErrNotExist) && end == 0:

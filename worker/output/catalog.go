@@ -9,6 +9,64 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
+// catalog is the index in memory: where the output of each ended attempt is, and how much of it each
+// segment holds.
+type catalog struct {
+	jobs     map[uint64]*jobIndex
+	segments map[uint32]*segment
+}
+
+func newCatalog() catalog {
+	return catalog{jobs: make(map[uint64]*jobIndex), segments: make(map[uint32]*segment)}
+}
+
+// apply adds one record of the index to the catalog.
+func (c *catalog) apply(r *record) {
+	switch r.kind {
+	case kindOutput:
+		c.ensureJob(r.job).add(r.entry)
+		c.ensureSegment(r.entry.segment).entries++
+	case kindSilent:
+		c.ensureJob(r.job).addSilent(r.attempt, r.first, r.count)
+	case kindRemoved:
+		c.forgetJob(r.job)
+	}
+}
+
+func (c *catalog) ensureJob(id uint64) *jobIndex {
+	j := c.jobs[id]
+	if j == nil {
+		j = &jobIndex{}
+		c.jobs[id] = j
+	}
+	return j
+}
+
+func (c *catalog) ensureSegment(id uint32) *segment {
+	seg := c.segments[id]
+	if seg == nil {
+		seg = &segment{}
+		c.segments[id] = seg
+	}
+	return seg
+}
+
+// forgetJob drops a job from memory and returns the segments that became empty.
+func (c *catalog) forgetJob(id uint64) (empty []uint32) {
+	j := c.jobs[id]
+	if j == nil {
+		return nil
+	}
+	for _, e := range j.entries {
+		seg := c.segments[e.segment]
+		if seg.entries--; seg.entries == 0 && !seg.current {
+			empty = append(empty, e.segment)
+		}
+	}
+	delete(c.jobs, id)
+	return empty
+}
+
 // entry is where an attempt's output lies: 32 bytes, one slice per job.
 type entry struct {
 	index   uint64
@@ -25,14 +83,13 @@ func (e *entry) compare(o *entry) int {
 	return cmp.Compare(e.attempt, o.attempt)
 }
 
-// maxTail bounds what a lookup searches one by one.
-const maxTail = 1024
+// maxUnsorted bounds the entries that a lookup scans linearly.
+const maxUnsorted = 1024
 
 // jobIndex says where the output of each attempt of one job lies.
 type jobIndex struct {
-	// entries[:sorted] is ascending by index and attempt, the rest is in the
-	// order of ending. Lookups sort, not End: jobs that nobody reads cost
-	// nothing.
+	// entries[:sorted] is ordered by index and attempt, the rest by time of ending. Lookups sort, not
+	// End, so jobs whose output nobody reads cost nothing.
 	entries []entry
 	sorted  int
 	// silent attempts by attempt number.
@@ -67,11 +124,10 @@ func (j *jobIndex) recordCount() int {
 	return n
 }
 
-// find returns the attempt's output; of an attempt that ran twice (the worker
-// gave it back unfinished and got it again) the last that wrote something. An
-// execution that wrote nothing does not hide an earlier one.
+// find returns where an attempt's output is. If the attempt ran twice, because the worker handed it back
+// unfinished and got it again, the last run that wrote something counts.
 func (j *jobIndex) find(index uint64, attempt uint32) (e entry, silent, ok bool) {
-	if len(j.entries)-j.sorted > maxTail {
+	if len(j.entries)-j.sorted > maxUnsorted {
 		j.mergeTail()
 	}
 	for i := len(j.entries) - 1; i >= j.sorted; i-- {
@@ -100,7 +156,7 @@ func (j *jobIndex) find(index uint64, attempt uint32) (e entry, silent, ok bool)
 // order, so this costs the length of the tail and not of the job.
 func (j *jobIndex) mergeTail() {
 	rest := slices.Clone(j.entries[j.sorted:])
-	// Stable, and equal ones of the rest go behind: the later counts.
+	// The sort is stable and the tail wins ties, so the later run of an attempt comes last.
 	slices.SortStableFunc(rest, func(a, b entry) int { return a.compare(&b) })
 	from, to := j.sorted-1, len(j.entries)-1
 	for r := len(rest) - 1; r >= 0; to-- {
@@ -114,3 +170,10 @@ func (j *jobIndex) mergeTail() {
 	}
 	j.sorted = len(j.entries)
 }
+
+// ends is where the attempt's part of either file ends.
+func (e *entry) ends() [2]int64 {
+	return [2]int64{int64(e.off[0]) + int64(e.length[0]), int64(e.off[1]) + int64(e.length[1])}
+}
+
+func maxEnds(a, b [2]int64) [2]int64 { return [2]int64{max(a[0], b[0]), max(a[1], b[1])} }
