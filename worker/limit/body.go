@@ -19,9 +19,9 @@ const (
 
 // requestBody is the body of a request, buffered as far as maxBufferedBody allows.
 type requestBody struct {
-	kept []byte
-	rest io.ReadCloser // what follows kept; nil: it is whole
-	none bool
+	buffered []byte
+	rest     io.ReadCloser // the unread remainder; nil: all is buffered
+	none     bool
 }
 
 // readBody reads up to maxBufferedBody of it. A body that is known to be longer is not touched.
@@ -37,7 +37,7 @@ func readBody(req *http.Request) (*requestBody, error) {
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, &requestError{fmt.Errorf("body: %w", err)}
 	}
-	b := &requestBody{kept: buf.Bytes()}
+	b := &requestBody{buffered: buf.Bytes()}
 	if n > maxBufferedBody {
 		b.rest = req.Body
 	}
@@ -54,13 +54,13 @@ func (b *requestBody) attachTo(req *http.Request) {
 		req.Body = struct {
 			io.Reader
 			io.Closer
-		}{io.MultiReader(bytes.NewReader(b.kept), b.rest), b.rest}
+		}{io.MultiReader(bytes.NewReader(b.buffered), b.rest), b.rest}
 	default:
-		// GetBody is for connections that turn out to be closed.
-		req.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(b.kept)), nil }
+		// GetBody lets the transport retry on a connection that turns out to be closed.
+		req.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(b.buffered)), nil }
 		req.Body, _ = req.GetBody()
-		req.ContentLength, req.TransferEncoding = int64(len(b.kept)), nil
-		if len(b.kept) == 0 {
+		req.ContentLength, req.TransferEncoding = int64(len(b.buffered)), nil
+		if len(b.buffered) == 0 {
 			req.Body = http.NoBody
 		}
 	}
@@ -92,7 +92,7 @@ func countJSONCharacters(v []byte) (n int) {
 	return n
 }
 
-// usageTail is how much of an answer's end is looked at for what it has cost.
+// usageTail is how many bytes at the end of a response are searched for its token usage.
 const usageTail = 16 << 10
 
 // tailBuffer keeps the end of what is written to it.
@@ -109,25 +109,25 @@ func (t *tailBuffer) write(p []byte) {
 	t.b = append(t.b, p...)
 }
 
-// tokenUsage is the number of tokens that an answer reports. A stream reports running totals in
-// several parts.
+// tokenUsage is the token usage that a response reports. A stream reports running totals in several
+// events.
 type tokenUsage struct {
-	Total      uint64 `json:"total_tokens"`
-	Input      uint64 `json:"input_tokens"`
-	Made       uint64 `json:"cache_creation_input_tokens"` // not within Input
-	Cached     uint64 `json:"cache_read_input_tokens"`     // nor these
-	Output     uint64 `json:"output_tokens"`
-	Prompt     uint64 `json:"prompt_tokens"`
-	Completion uint64 `json:"completion_tokens"`
-	Google     uint64 `json:"totalTokenCount"` // in usageMetadata
+	Total         uint64 `json:"total_tokens"`
+	Input         uint64 `json:"input_tokens"`
+	CacheCreation uint64 `json:"cache_creation_input_tokens"` // not included in Input
+	Cached        uint64 `json:"cache_read_input_tokens"`     // not included in Input
+	Output        uint64 `json:"output_tokens"`
+	Prompt        uint64 `json:"prompt_tokens"`
+	Completion    uint64 `json:"completion_tokens"`
+	Google        uint64 `json:"totalTokenCount"` // in usageMetadata
 }
 
-// tokens is how many it names; 0: none.
+// tokens returns the total; 0: none was reported.
 func (u *tokenUsage) tokens() uint64 {
-	return max(u.Total, u.Google, u.Input+u.Made+u.Cached+u.Output, u.Prompt+u.Completion)
+	return max(u.Total, u.Google, u.Input+u.CacheCreation+u.Cached+u.Output, u.Prompt+u.Completion)
 }
 
-// isComplete reports whether it names both what went in and what came out.
+// isComplete reports whether it covers both input and output tokens.
 func (u *tokenUsage) isComplete() bool {
 	return u.Total > 0 || u.Google > 0 || u.Input > 0 && u.Output > 0 || u.Prompt > 0 && u.Completion > 0
 }
@@ -153,7 +153,7 @@ func (t *tailBuffer) parseUsage() (u tokenUsage) {
 			continue
 		}
 		u = tokenUsage{
-			Total: max(u.Total, x.Total), Input: max(u.Input, x.Input), Made: max(u.Made, x.Made), Cached: max(u.Cached, x.Cached),
+			Total: max(u.Total, x.Total), Input: max(u.Input, x.Input), CacheCreation: max(u.CacheCreation, x.CacheCreation), Cached: max(u.Cached, x.Cached),
 			Output: max(u.Output, x.Output), Prompt: max(u.Prompt, x.Prompt), Completion: max(u.Completion, x.Completion), Google: max(u.Google, x.Google),
 		}
 	}

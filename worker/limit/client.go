@@ -4,6 +4,7 @@ package limit
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"slices"
 	"sync"
@@ -20,8 +21,7 @@ const (
 	// heartbeatEvery is the longest time between two messages while permits are wanted or slots are
 	// held.
 	heartbeatEvery = 800 * time.Millisecond
-	// minMessageGap is the shortest time between two messages. Wants that arise meanwhile go with the
-	// next.
+	// minMessageGap is the shortest time between two messages. New wants are batched into the next.
 	minMessageGap = 2 * time.Millisecond
 	// minClockQueryGap is the same for messages that only ask for the coordinator's clock.
 	minClockQueryGap = 5 * time.Millisecond
@@ -31,51 +31,50 @@ const (
 )
 
 // ErrClosed says that the client was closed.
-var ErrClosed = errors.New("limit: the worker ends")
+var ErrClosed = errors.New("limit: the worker is shutting down")
 
-// Client is a Taker that has its permits from a coordinator, by messages that its
-// owner carries. It is safe for concurrent use.
+// Client is a Taker that gets its permits from the coordinator. Its owner carries the messages, see
+// NextRequest and Handle. It is safe for concurrent use.
 type Client struct {
-	nudge func()
-	now   func() clock.Moment
-	// pending: NextRequest may have something to say.
+	notify func()
+	now    func() clock.Moment
+	// pending is set if NextRequest may have a message.
 	pending atomic.Bool
 
-	mu            sync.Mutex
-	nudgeOnUnlock bool // nudge as soon as mu is free
-	closed        bool
-	clock         clockMapping
-	needsClock    bool // a permit waits for a better knowledge of the clock
+	mu             sync.Mutex
+	notifyOnUnlock bool // call notify after mu is unlocked
+	closed         bool
+	clock          clockMapping
+	needsClock     bool // a permit waits for a more exact clock mapping
 
 	kinds   map[string]*requestKind
-	sweepAt int // so many kinds are too many to keep those that are idle
+	sweepAt int // idle kinds are removed when there are this many
 	dirty   []*requestKind
-	waiters map[*waiter]struct{} // all that wait
+	waiters map[*waiter]struct{} // with or without a permit
 
-	wants             map[uint64]*want
-	lastWant          uint64
-	cancelled         []uint64
-	slots             []*slot
-	slotsChanged      bool             // slots were given up since the last message
-	unsentSignals     []*pendingSignal // to be said
-	unansweredSignals []*pendingSignal // said, and not answered
+	wants        map[uint64]*want
+	lastWantID   uint64
+	cancelled    []uint64
+	slots        []*slot
+	slotsChanged bool // slots were released or adopted since the last message
+	signals      signalQueue
 
-	newStream bool         // the stream is new: all is to be said
-	lastSent  clock.Moment // message
-	answered  clock.Moment // the last message that was
-	heard     int64        // the coordinator's clock in its last one
+	newStream      bool         // the next message repeats the whole state
+	lastSent       clock.Moment // when the last message was sent
+	lastAnswered   clock.Moment // when the last answered message was sent
+	coordinatorNow int64        // the coordinator's clock in its last response
 
 	timer  *time.Timer
 	wakeAt clock.Moment // 0: the timer does not run
 }
 
-// New makes a client. It calls nudge, from any goroutine and with nothing locked, when
-// NextRequest has something to say; nudge must not block.
-func New(nudge func()) *Client { return newClient(nudge, clock.Now) }
+// New returns a client. It calls notify, from any goroutine and with no lock held, when NextRequest has a
+// message. notify must not block.
+func New(notify func()) *Client { return newClient(notify, clock.Now) }
 
-func newClient(nudge func(), now func() clock.Moment) *Client {
+func newClient(notify func(), now func() clock.Moment) *Client {
 	c := &Client{
-		nudge: nudge, now: now, newStream: true,
+		notify: notify, now: now, newStream: true,
 		kinds: make(map[string]*requestKind), wants: make(map[uint64]*want), waiters: make(map[*waiter]struct{}),
 	}
 	c.timer = time.AfterFunc(time.Hour, c.tick)
@@ -83,275 +82,11 @@ func newClient(nudge func(), now func() clock.Moment) *Client {
 	return c
 }
 
-// wakeSender has NextRequest called soon.
-func (c *Client) wakeSender() {
-	if !c.pending.Load() {
-		c.pending.Store(true)
-		c.nudgeOnUnlock = true
-	}
-}
-
-// unlockAndNudge unlocks mu, and then calls nudge if wakeSender has asked for it.
-func (c *Client) unlockAndNudge() {
-	if c.wakeAt == 0 && c.needsHeartbeat() {
-		c.scheduleTick(c.now(), slotCheckEvery)
-	}
-	call := c.nudgeOnUnlock
-	c.nudgeOnUnlock = false
-	c.mu.Unlock()
-	if call {
-		c.nudge()
-	}
-}
-
-func (c *Client) needsHeartbeat() bool {
-	return !c.closed && (len(c.wants) > 0 || len(c.slots) > 0 || len(c.waiters) > 0)
-}
-
-// scheduleTick has tick called in d at the latest.
-func (c *Client) scheduleTick(now clock.Moment, d time.Duration) {
-	if at := now.Add(d); c.wakeAt == 0 || at < c.wakeAt {
-		c.wakeAt = at
-		c.timer.Reset(d)
-	}
-}
-
-func (c *Client) tick() {
-	c.mu.Lock()
-	defer c.unlockAndNudge()
-	c.wakeAt = 0
-	if c.closed {
-		return
-	}
-	now := c.now()
-	c.expireSlots(now)
-	if c.needsHeartbeat() && now.Sub(c.lastSent) >= heartbeatEvery {
-		c.wakeSender()
-	}
-	c.nudgeOnUnlock = c.nudgeOnUnlock || c.pending.Load()
-	if !c.needsHeartbeat() {
-		return
-	}
-	next := slotCheckEvery
-	if due := heartbeatEvery - now.Sub(c.lastSent); due > 0 {
-		next = min(next, due)
-	}
-	for _, s := range c.slots {
-		next = min(next, max(s.expiresAt().Sub(now), time.Millisecond))
-	}
-	c.scheduleTick(now, next)
-}
-
-// NextRequest is what is to be sent now; nil: nothing. The caller sends it at once, on the
-// stream that the answers come from, or calls Reset. It does not block, and costs next
-// to nothing while no permit is wanted or held.
-func (c *Client) NextRequest() *volleyv1.PermitRequest {
-	if !c.pending.Load() {
-		return nil
-	}
-	c.mu.Lock()
-	defer c.unlockAndNudge()
-	now := c.now()
-	pause := minMessageGap
-	if len(c.dirty) == 0 && !c.slotsChanged && len(c.cancelled) == 0 && len(c.unsentSignals) == 0 {
-		pause = minClockQueryGap
-	}
-	if since := now.Sub(c.lastSent); since < pause && c.lastSent != 0 && !c.newStream {
-		c.scheduleTick(now, pause-since)
-		return nil
-	}
-	c.pending.Store(false)
-	if c.closed {
-		return nil
-	}
-	c.expireSlots(now)
-	m := &volleyv1.PermitRequest{Sent: int64(now), Heard: c.heard, Epoch: c.clock.epoch}
-	for _, k := range c.dirty {
-		k.dirty = false
-		m.Wants = c.updateWants(m.Wants, k, now)
-	}
-	clear(c.dirty)
-	c.dirty = c.dirty[:0]
-	if c.newStream {
-		m.Wants, c.cancelled = nil, nil
-		for _, w := range c.wants {
-			m.Wants = append(m.Wants, w.toProto())
-		}
-		slices.SortFunc(m.Wants, func(a, b *volleyv1.PermitWant) int { return cmp.Compare(a.GetId(), b.GetId()) })
-	}
-	m.Cancelled, c.cancelled = c.cancelled, nil
-	m.Signals = c.takeSignals(now)
-	due := c.needsHeartbeat() && (c.needsClock || c.newStream || now.Sub(c.lastSent) >= heartbeatEvery)
-	if !due && !c.slotsChanged && len(m.GetWants()) == 0 && len(m.GetCancelled()) == 0 && len(m.GetSignals()) == 0 {
-		return nil
-	}
-	m.Held = c.listHeldSlots(now)
-	c.newStream, c.slotsChanged = false, false
-	c.lastSent = now
-	return m
-}
-
-// updateWants adds the wants that k lacks, or cancels those that it no longer needs.
-func (c *Client) updateWants(list []*volleyv1.PermitWant, k *requestKind, now clock.Moment) []*volleyv1.PermitWant {
-	n := k.shortfall(now)
-	for n < 0 && len(k.wants) > 0 { // the newest first: the others have waited longer
-		w := k.wants[len(k.wants)-1]
-		n += w.left
-		c.removeWant(w)
-		c.cancelled = append(c.cancelled, w.id)
-		list = slices.DeleteFunc(list, func(m *volleyv1.PermitWant) bool { return m.GetId() == w.id })
-	}
-	for n > 0 {
-		c.lastWant++
-		w := &want{id: c.lastWant, kind: k, left: 1, sent: now}
-		if k.form == formPlain {
-			w.left = n
-		}
-		n -= w.left
-		k.asked += w.left
-		k.wants = append(k.wants, w)
-		c.wants[w.id] = w
-		list = append(list, w.toProto())
-	}
-	return list
-}
-
-func (c *Client) removeWant(w *want) {
-	k := w.kind
-	k.asked -= w.left
-	k.wants = slices.DeleteFunc(k.wants, func(o *want) bool { return o == w })
-	delete(c.wants, w.id)
-}
-
-// Handle takes in what the coordinator says. It does not block.
-func (c *Client) Handle(m *volleyv1.PermitResponse) {
-	if m == nil {
-		return
-	}
-	c.mu.Lock()
-	defer c.unlockAndNudge()
-	if c.closed {
-		return
-	}
-	now := c.now()
-	renewed := false
-	if m.GetEpoch() != c.clock.epoch {
-		// What was given by the other clock is of no use: nobody can tell its time.
-		c.clock = clockMapping{epoch: m.GetEpoch()}
-		c.heard = 0
-		renewed = true
-		for _, s := range c.unsentSignals {
-			s.less = nil
-		}
-	}
-	c.heard = max(c.heard, m.GetNow())
-	if c.clock.update(m, now) || renewed || c.needsClock {
-		c.needsClock = false
-		for w := range c.waiters {
-			if w.has {
-				w.wake() // its time may be another now
-			}
-		}
-	}
-	if sent := clock.Moment(m.GetSent()); sent > 0 && sent <= c.lastSent {
-		c.answered = max(c.answered, sent)
-		c.unansweredSignals = slices.DeleteFunc(c.unansweredSignals, func(s *pendingSignal) bool { return s.sent <= c.answered })
-		c.renewSlots(m.GetLost())
-	}
-	for _, b := range m.GetBlocks() {
-		c.takeBlock(b, now)
-	}
-	for _, r := range m.GetRefused() {
-		if w := c.wants[r.GetId()]; w != nil {
-			c.refuseWaiters(w, r)
-		}
-	}
-	if renewed {
-		for _, k := range c.kinds {
-			c.assignPermits(k, now)
-		}
-	}
-}
-
-func (c *Client) takeBlock(m *volleyv1.PermitBlock, now clock.Moment) {
-	w := c.wants[m.GetId()]
-	if w == nil {
-		if len(m.GetTokens()) > 0 {
-			// Cancelled while the block was on its way, as the coordinator may know or not.
-			c.cancelled = append(c.cancelled, m.GetId())
-			c.wakeSender()
-		}
-		return
-	}
-	k := w.kind
-	b := permitBlock{
-		at: m.GetAt(), every: m.GetEvery(), good: time.Duration(m.GetGood()), bound: time.Duration(m.GetError()),
-		epoch: c.clock.epoch, count: int(m.GetCount()), timed: m.GetTimed(),
-	}
-	k.form = formPlain
-	if slices.ContainsFunc(m.GetTokens(), func(t uint64) bool { return t != 0 }) {
-		k.form = formSlotted
-		b.count = 1
-		b.slot = &slot{
-			limits: k.limits, tokens: m.GetTokens(), job: k.job, want: w.id, ttl: time.Duration(m.GetSlotTtl()),
-			renewed: max(w.sent, c.answered), lost: make(chan struct{}),
-		}
-		c.slots = append(c.slots, b.slot)
-	}
-	if b.count >= w.left || b.slot != nil { // a want gets one slot, whatever its count
-		c.removeWant(w)
-	} else {
-		w.left -= b.count
-		k.asked -= b.count
-	}
-	for c.clock.known && b.count > 0 && c.clock.toLocal(b.at) < k.heldUntil {
-		c.dropSlot(b.slot)
-		b.at += b.every
-		b.count--
-	}
-	if b.count > 0 {
-		k.blocks = append(k.blocks, b)
-	}
-	c.assignPermits(k, now)
-}
-
-// refuseWaiters fails those who wait for w.
-func (c *Client) refuseWaiters(w *want, r *volleyv1.PermitRefusal) {
-	k := w.kind
-	n := min(w.left, len(k.queue))
-	c.removeWant(w)
-	for _, x := range k.queue[:n] {
-		x.err = &RefusedError{Reason: r.GetReason(), BadRequest: r.GetMistake(), MaxGuess: r.GetMost()}
-		x.wake()
-	}
-	k.queue = slices.Delete(k.queue, 0, n)
-	k.rate = 0 // nothing is asked for ahead of time
-}
-
-// Reset is called when a stream has ended: the next NextRequest says everything again.
-// Permits in hand stay good as long as the clock is known well enough, slots as long as
-// they would without a renewal.
-func (c *Client) Reset() {
-	c.mu.Lock()
-	defer c.unlockAndNudge()
-	c.newStream = true
-	for _, s := range c.unansweredSignals {
-		s.less, s.answers, s.errors = nil, latencySum{}, latencySum{} // they may have been heard
-		if s.isUrgent() {
-			c.queueSignal(s)
-		}
-	}
-	c.unansweredSignals = nil
-	if c.needsHeartbeat() || len(c.unsentSignals) > 0 {
-		c.wakeSender()
-	}
-}
-
-// Close makes all that wait fail with ErrClosed, and all later ones. Slots that are
-// held are not given back: their holders may still run.
+// Close makes all waiting and future requests fail with ErrClosed. Held slots are not released, since
+// their holders may still run.
 func (c *Client) Close() {
 	c.mu.Lock()
-	defer c.unlockAndNudge()
+	defer c.unlockAndNotify()
 	c.closed = true
 	c.timer.Stop()
 	for w := range c.waiters {
@@ -360,7 +95,157 @@ func (c *Client) Close() {
 	}
 }
 
-// requestKindOf is the kind of r.
+// Take blocks until a permit can be used now, or ctx ends. Equal requests are served in
+// their order.
+func (c *Client) Take(ctx context.Context, r Request) (Permit, error) {
+	p, err := c.reserve(ctx, &r, 0)
+	if err != nil {
+		return nil, err
+	}
+	return p, nil
+}
+
+// Reserve is Take that returns up to lead before the permit begins, for a caller that has something to
+// prepare. Reservation.Wait must be called before Use.
+func (c *Client) Reserve(ctx context.Context, r Request, lead time.Duration) (*Reservation, error) {
+	return c.reserve(ctx, &r, lead)
+}
+
+func (c *Client) reserve(ctx context.Context, r *Request, lead time.Duration) (*Reservation, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	c.mu.Lock()
+	if c.closed {
+		c.mu.Unlock()
+		return nil, ErrClosed
+	}
+	now := c.now()
+	k := c.requestKindOf(r)
+	k.noteArrival(now)
+	w := waiter{kind: k}
+	if len(k.queue) == 0 {
+		if b, ok := c.popPermit(k, now); ok {
+			c.markDirtyIfNeeded(k, now)
+			if wait, ch := c.clock.timeUntil(&b, now); ch == timingSure && wait <= lead {
+				p := &Reservation{client: c, kind: k, block: b}
+				if wait <= 0 {
+					p.end = c.clock.toLocal(b.at).Add(b.validFor)
+				}
+				c.unlockAndNotify()
+				return p, nil
+			}
+			w.hasPermit, w.block = true, b
+			k.assigned++
+		}
+	}
+	return c.reserveSlow(ctx, w, lead)
+}
+
+// reserveSlow is reserve for a caller that has to wait, and unlocks mu. It is a function of its own so
+// that the fast path does not allocate a waiter.
+func (c *Client) reserveSlow(ctx context.Context, first waiter, lead time.Duration) (*Reservation, error) {
+	w := &first
+	w.wakeup = make(chan struct{}, 1)
+	c.waiters[w] = struct{}{}
+	if !w.hasPermit {
+		w.kind.queue = append(w.kind.queue, w)
+		c.markDirtyIfNeeded(w.kind, c.now())
+	}
+	c.unlockAndNotify()
+	if err := c.awaitPermit(ctx, w, lead); err != nil {
+		return nil, err
+	}
+	return &Reservation{client: c, kind: w.kind, block: w.block, end: w.end}, nil
+}
+
+// awaitPermit blocks until w has a permit whose time is lead away, or has begun.
+func (c *Client) awaitPermit(ctx context.Context, w *waiter, lead time.Duration) error {
+	var timer *time.Timer
+	for {
+		c.mu.Lock()
+		now := c.now()
+		pause := time.Duration(-1)
+		if w.err == nil && w.hasPermit {
+			wait, ch := c.clock.timeUntil(&w.block, now)
+			switch {
+			case ch == timingLate && w.ownsPermit:
+				w.err = ErrLate
+			case ch == timingLate:
+				c.requeueFirst(w, now)
+				c.unlockAndNotify()
+				continue
+			case ch == timingSure && wait <= lead:
+				if wait <= 0 {
+					w.end = c.clock.toLocal(w.block.at).Add(w.block.validFor)
+				}
+				delete(c.waiters, w)
+				w.kind.assigned--
+				c.markDirtyIfNeeded(w.kind, now)
+				c.unlockAndNotify()
+				return nil
+			case ch == timingSure:
+				pause = wait - lead
+			default:
+				c.needsClock = true
+				c.wakeSender()
+				pause = max(wait, minMessageGap)
+			}
+		}
+		if w.err != nil {
+			err := w.err
+			c.abandonWait(w, now)
+			c.unlockAndNotify()
+			return err
+		}
+		c.unlockAndNotify()
+		var due <-chan time.Time
+		if pause >= 0 {
+			if timer == nil {
+				timer = time.NewTimer(pause)
+				defer timer.Stop() //nolint:revive // once
+			} else {
+				timer.Reset(pause)
+			}
+			due = timer.C
+		}
+		select {
+		case <-w.wakeup:
+		case <-due:
+		case <-ctx.Done():
+			c.mu.Lock()
+			c.abandonWait(w, c.now())
+			c.unlockAndNotify()
+			return ctx.Err()
+		}
+	}
+}
+
+// requeueFirst puts a waiter whose permit has expired back at the head of the queue.
+func (c *Client) requeueFirst(w *waiter, now clock.Moment) {
+	k := w.kind
+	c.releaseSlot(w.block.slot)
+	w.hasPermit = false
+	k.assigned--
+	k.queue = slices.Insert(k.queue, 0, w)
+	c.assignPermits(k, now)
+}
+
+// abandonWait removes a waiter. A permit that it was given goes to the next one.
+func (c *Client) abandonWait(w *waiter, now clock.Moment) {
+	k := w.kind
+	delete(c.waiters, w)
+	if w.hasPermit {
+		if k.assigned--; !w.ownsPermit {
+			k.blocks = append(k.blocks, w.block)
+		}
+	} else if i := slices.Index(k.queue, w); i >= 0 {
+		k.queue = slices.Delete(k.queue, i, i+1)
+	}
+	c.assignPermits(k, now)
+}
+
+// requestKindOf returns the state that r shares with equal requests, creating it if needed.
 func (c *Client) requestKindOf(r *Request) *requestKind {
 	var buf [256]byte
 	key := appendKey(buf[:0], r)
@@ -383,26 +268,35 @@ func (c *Client) requestKindOf(r *Request) *requestKind {
 	return k
 }
 
-// dropExpiredPermits drops permits in hand whose time has passed.
-func (c *Client) dropExpiredPermits(k *requestKind, now clock.Moment) {
-	for i := 0; i < len(k.blocks); {
-		b := &k.blocks[i]
-		for ; b.count > 0; b.count-- {
-			if _, ch := c.clock.timeUntil(b, now); ch != timingLate {
-				break
-			}
-			c.dropSlot(b.slot)
-			b.at += b.every
+// assignPermits gives the available permits to the waiters, in order.
+func (c *Client) assignPermits(k *requestKind, now clock.Moment) {
+	for len(k.queue) > 0 {
+		b, ok := c.popPermit(k, now)
+		if !ok {
+			break
 		}
-		if b.count > 0 {
-			i++
-			continue
-		}
-		k.blocks = slices.Delete(k.blocks, i, i+1)
+		w := k.queue[0]
+		k.queue[0] = nil
+		k.queue = k.queue[1:]
+		c.givePermit(w, &b)
 	}
+	if k.form == formSlotted {
+		// Release unassigned slots: other workers may be waiting for them.
+		for i := range k.blocks {
+			c.releaseSlot(k.blocks[i].slot)
+		}
+		k.blocks = nil
+	}
+	c.markDirtyIfNeeded(k, now)
 }
 
-// popPermit takes the earliest permit in hand.
+func (c *Client) givePermit(w *waiter, b *permitBlock) {
+	w.hasPermit, w.block = true, *b
+	w.kind.assigned++
+	w.wake()
+}
+
+// popPermit removes and returns the earliest unassigned permit.
 func (c *Client) popPermit(k *requestKind, now clock.Moment) (b permitBlock, ok bool) {
 	c.dropExpiredPermits(k, now)
 	first := -1
@@ -425,26 +319,23 @@ func (c *Client) popPermit(k *requestKind, now clock.Moment) (b permitBlock, ok 
 	return b, true
 }
 
-// assignPermits gives the permits in hand to those who wait.
-func (c *Client) assignPermits(k *requestKind, now clock.Moment) {
-	for len(k.queue) > 0 {
-		b, ok := c.popPermit(k, now)
-		if !ok {
-			break
+// dropExpiredPermits drops the unassigned permits whose time has passed.
+func (c *Client) dropExpiredPermits(k *requestKind, now clock.Moment) {
+	for i := 0; i < len(k.blocks); {
+		b := &k.blocks[i]
+		for ; b.count > 0; b.count-- {
+			if _, ch := c.clock.timeUntil(b, now); ch != timingLate {
+				break
+			}
+			c.releaseSlot(b.slot)
+			b.at += b.every
 		}
-		w := k.queue[0]
-		k.queue[0] = nil
-		k.queue = k.queue[1:]
-		c.givePermit(w, &b)
-	}
-	if k.form == formSlotted {
-		// A slot in hand would be one that others wait for.
-		for i := range k.blocks {
-			c.dropSlot(k.blocks[i].slot)
+		if b.count > 0 {
+			i++
+			continue
 		}
-		k.blocks = nil
+		k.blocks = slices.Delete(k.blocks, i, i+1)
 	}
-	c.markDirtyIfNeeded(k, now)
 }
 
 // markDirtyIfNeeded has the next message update the wants of k if they do not match its need.
@@ -455,4 +346,447 @@ func (c *Client) markDirtyIfNeeded(k *requestKind, now clock.Moment) {
 	k.dirty = true
 	c.dirty = append(c.dirty, k)
 	c.wakeSender()
+}
+
+// NextRequest returns the message to send now, or nil. The caller must send it at once, on the stream
+// that the responses come from, or call Reset. It does not block, and is nearly free while no permit is
+// wanted or held.
+func (c *Client) NextRequest() *volleyv1.PermitRequest {
+	if !c.pending.Load() {
+		return nil
+	}
+	c.mu.Lock()
+	defer c.unlockAndNotify()
+	now := c.now()
+	pause := minMessageGap
+	if len(c.dirty) == 0 && !c.slotsChanged && len(c.cancelled) == 0 && len(c.signals.unsent) == 0 {
+		pause = minClockQueryGap
+	}
+	if since := now.Sub(c.lastSent); since < pause && c.lastSent != 0 && !c.newStream {
+		c.scheduleTick(now, pause-since)
+		return nil
+	}
+	c.pending.Store(false)
+	if c.closed {
+		return nil
+	}
+	c.expireSlots(now)
+	m := &volleyv1.PermitRequest{Sent: int64(now), Heard: c.coordinatorNow, Epoch: c.clock.epoch}
+	for _, k := range c.dirty {
+		k.dirty = false
+		m.Wants = c.updateWants(m.Wants, k, now)
+	}
+	clear(c.dirty)
+	c.dirty = c.dirty[:0]
+	if c.newStream {
+		m.Wants, c.cancelled = nil, nil
+		for _, w := range c.wants {
+			m.Wants = append(m.Wants, w.toProto())
+		}
+		slices.SortFunc(m.Wants, func(a, b *volleyv1.PermitWant) int { return cmp.Compare(a.GetId(), b.GetId()) })
+	}
+	m.Cancelled, c.cancelled = c.cancelled, nil
+	m.Signals = c.signals.popUnsent(now)
+	due := c.needsHeartbeat() && (c.needsClock || c.newStream || now.Sub(c.lastSent) >= heartbeatEvery)
+	if !due && !c.slotsChanged && len(m.GetWants()) == 0 && len(m.GetCancelled()) == 0 && len(m.GetSignals()) == 0 {
+		return nil
+	}
+	m.Held = c.listHeldSlots(now)
+	c.newStream, c.slotsChanged = false, false
+	c.lastSent = now
+	return m
+}
+
+// updateWants adds the wants that k lacks, or cancels those that it no longer needs.
+func (c *Client) updateWants(list []*volleyv1.PermitWant, k *requestKind, now clock.Moment) []*volleyv1.PermitWant {
+	n := k.shortfall(now)
+	for n < 0 && len(k.wants) > 0 { // the newest first: the others have waited longer
+		w := k.wants[len(k.wants)-1]
+		n += w.remaining
+		c.removeWant(w)
+		c.cancelled = append(c.cancelled, w.id)
+		list = slices.DeleteFunc(list, func(m *volleyv1.PermitWant) bool { return m.GetId() == w.id })
+	}
+	for n > 0 {
+		c.lastWantID++
+		w := &want{id: c.lastWantID, kind: k, remaining: 1, sent: now}
+		if k.form == formPlain {
+			w.remaining = n
+		}
+		n -= w.remaining
+		k.requested += w.remaining
+		k.wants = append(k.wants, w)
+		c.wants[w.id] = w
+		list = append(list, w.toProto())
+	}
+	return list
+}
+
+func (c *Client) removeWant(w *want) {
+	k := w.kind
+	k.requested -= w.remaining
+	k.wants = slices.DeleteFunc(k.wants, func(o *want) bool { return o == w })
+	delete(c.wants, w.id)
+}
+
+// finalRequest lists the slots that are still held: none, if all were released.
+func (c *Client) finalRequest() *volleyv1.PermitRequest {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := c.now()
+	return &volleyv1.PermitRequest{Sent: int64(now), Heard: c.coordinatorNow, Epoch: c.clock.epoch, Held: c.listHeldSlots(now), Signals: c.signals.popUnsent(now)}
+}
+
+// Handle applies a response of the coordinator. It does not block.
+func (c *Client) Handle(m *volleyv1.PermitResponse) {
+	if m == nil {
+		return
+	}
+	c.mu.Lock()
+	defer c.unlockAndNotify()
+	if c.closed {
+		return
+	}
+	now := c.now()
+	newEpoch := false
+	if m.GetEpoch() != c.clock.epoch {
+		// A new coordinator has a new clock, so the times of earlier permits mean nothing.
+		c.clock = clockMapping{epoch: m.GetEpoch()}
+		c.coordinatorNow = 0
+		newEpoch = true
+		c.signals.dropCredits()
+	}
+	c.coordinatorNow = max(c.coordinatorNow, m.GetNow())
+	if c.clock.update(m, now) || newEpoch || c.needsClock {
+		c.needsClock = false
+		for w := range c.waiters {
+			if w.hasPermit {
+				w.wake() // the local time of its permit may have changed
+			}
+		}
+	}
+	if sent := clock.Moment(m.GetSent()); sent > 0 && sent <= c.lastSent {
+		c.lastAnswered = max(c.lastAnswered, sent)
+		c.signals.acknowledge(c.lastAnswered)
+		c.renewSlots(m.GetLost())
+	}
+	for _, b := range m.GetBlocks() {
+		c.receiveBlock(b, now)
+	}
+	for _, r := range m.GetRefused() {
+		if w := c.wants[r.GetId()]; w != nil {
+			c.refuseWaiters(w, r)
+		}
+	}
+	if newEpoch {
+		for _, k := range c.kinds {
+			c.assignPermits(k, now)
+		}
+	}
+}
+
+func (c *Client) receiveBlock(m *volleyv1.PermitBlock, now clock.Moment) {
+	w := c.wants[m.GetId()]
+	if w == nil {
+		if len(m.GetTokens()) > 0 {
+			// The want was cancelled while its slot was in flight. Cancel it again to free the slot.
+			c.cancelled = append(c.cancelled, m.GetId())
+			c.wakeSender()
+		}
+		return
+	}
+	k := w.kind
+	b := permitBlock{
+		at: m.GetAt(), every: m.GetEvery(), validFor: time.Duration(m.GetGood()), maxClockError: time.Duration(m.GetError()),
+		epoch: c.clock.epoch, count: int(m.GetCount()), wantsLatency: m.GetTimed(),
+	}
+	k.form = formPlain
+	if slices.ContainsFunc(m.GetTokens(), func(t uint64) bool { return t != 0 }) {
+		k.form = formSlotted
+		b.count = 1
+		b.slot = &slot{
+			limits: k.limits, tokens: m.GetTokens(), job: k.job, want: w.id, ttl: time.Duration(m.GetSlotTtl()),
+			renewed: max(w.sent, c.lastAnswered), lost: make(chan struct{}),
+		}
+		c.slots = append(c.slots, b.slot)
+	}
+	if b.count >= w.remaining || b.slot != nil { // a want gets one slot, whatever its count
+		c.removeWant(w)
+	} else {
+		w.remaining -= b.count
+		k.requested -= b.count
+	}
+	for c.clock.known && b.count > 0 && c.clock.toLocal(b.at) < k.heldUntil {
+		c.releaseSlot(b.slot)
+		b.at += b.every
+		b.count--
+	}
+	if b.count > 0 {
+		k.blocks = append(k.blocks, b)
+	}
+	c.assignPermits(k, now)
+}
+
+// refuseWaiters fails the waiters for which w was sent.
+func (c *Client) refuseWaiters(w *want, r *volleyv1.PermitRefusal) {
+	k := w.kind
+	n := min(w.remaining, len(k.queue))
+	c.removeWant(w)
+	for _, x := range k.queue[:n] {
+		x.err = &RefusedError{Reason: r.GetReason(), BadRequest: r.GetMistake(), MaxGuess: r.GetMost()}
+		x.wake()
+	}
+	k.queue = slices.Delete(k.queue, 0, n)
+	k.rate = 0 // stops prefetching
+}
+
+// Reset is called when a stream has ended, so that the next message repeats the whole state. Permits stay
+// valid as long as the clock mapping is exact enough, and slots until their renewal is due.
+func (c *Client) Reset() {
+	c.mu.Lock()
+	defer c.unlockAndNotify()
+	c.newStream = true
+	c.signals.requeueUnanswered()
+	if c.needsHeartbeat() || len(c.signals.unsent) > 0 {
+		c.wakeSender()
+	}
+}
+
+// Signal passes feedback from a limit's upstream to the coordinator, and so to all users of the limit. A
+// hold drops this worker's unused permits at once. It does not block. Feedback arrives at least once,
+// except Less and Took, which arrive at most once.
+func (c *Client) Signal(limit string, s Signal) {
+	if !s.Refused && s.Hold <= 0 && len(s.More)+len(s.Less) == 0 && s.Took <= 0 {
+		return
+	}
+	c.mu.Lock()
+	defer c.unlockAndNotify()
+	if c.closed {
+		return
+	}
+	now := c.now()
+	x := &pendingSignal{limit: limit, key: s.Key, job: s.Job, more: s.More}
+	if s.Refused {
+		x.refusals = 1
+	}
+	switch a := (latencySum{1, s.Took}); {
+	case s.Took <= 0:
+	case s.Failed:
+		x.errors = a
+	default:
+		x.answers = a
+	}
+	// A permit of an earlier coordinator cannot be credited, and counts as used.
+	if p, ok := s.Permit.(*Reservation); ok && p.block.epoch == c.clock.epoch {
+		for _, l := range s.Less {
+			x.less = append(x.less, &volleyv1.Credit{Dimension: l.GetDimension(), Amount: l.GetAmount(), At: p.block.at, Guessed: s.Guess})
+		}
+	}
+	if s.Hold > 0 {
+		x.hold = now.Add(s.Hold)
+		c.dropPermitsForHold(limit, s.Key, now, min(s.Hold, holdPropagation))
+	}
+	c.queueSignal(x)
+}
+
+// queueSignal adds s to the next request.
+func (c *Client) queueSignal(s *pendingSignal) {
+	c.signals.add(s)
+	if s.isUrgent() {
+		c.wakeSender()
+	}
+}
+
+// dropPermitsForHold drops the unused permits of a limit, or of one key of it, and those that begin
+// within d.
+func (c *Client) dropPermitsForHold(limit, key string, now clock.Moment, d time.Duration) {
+	for _, k := range c.kinds {
+		if !k.usesLimit(limit, key) {
+			continue
+		}
+		k.heldUntil = max(k.heldUntil, now.Add(d))
+		for i := range k.blocks {
+			c.releaseSlot(k.blocks[i].slot)
+		}
+		k.blocks = nil
+	}
+	for w := range c.waiters {
+		if w.hasPermit && w.kind.usesLimit(limit, key) {
+			w.block.epoch = c.clock.epoch - 1 // makes the permit count as expired
+			w.wake()
+		}
+	}
+}
+
+// Adopt takes over a slot from an earlier worker process of the same boot. The permit counts as used. It
+// is lost at once if its TTL has passed.
+func (c *Client) Adopt(h HeldSlot) *Reservation {
+	s := &slot{limits: h.Limits, tokens: h.Tokens, job: h.Job, ttl: h.TTL, renewed: h.Renewed, lost: make(chan struct{})}
+	p := &Reservation{client: c, block: permitBlock{slot: s}}
+	p.used.Store(true)
+	c.mu.Lock()
+	defer c.unlockAndNotify()
+	c.slots = append(c.slots, s)
+	c.slotsChanged = true
+	c.wakeSender()
+	c.expireSlots(c.now())
+	return p
+}
+
+// OldestRenewal returns the moment by which all held slots were last renewed; 0: none is held.
+func (c *Client) OldestRenewal() clock.Moment {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var at clock.Moment
+	for i, s := range c.slots {
+		if i == 0 || s.renewed < at {
+			at = s.renewed
+		}
+	}
+	return at
+}
+
+// listHeldSlots lists all slots for a message that is sent now.
+func (c *Client) listHeldSlots(now clock.Moment) (list []*volleyv1.HeldSlot) {
+	for _, s := range c.slots {
+		if s.listed == 0 {
+			s.listed = now
+		}
+		for i, t := range s.tokens {
+			if t != 0 && i < len(s.limits) {
+				list = append(list, &volleyv1.HeldSlot{Limit: s.limits[i].GetName(), Token: t, Job: s.job})
+			}
+		}
+	}
+	return list
+}
+
+// renewSlots renews the slots that the request of c.answered has listed, except those with a lost
+// token.
+func (c *Client) renewSlots(lost []uint64) {
+	for _, s := range slices.Clone(c.slots) {
+		if s.listed == 0 || s.listed > c.lastAnswered {
+			continue
+		}
+		if slices.ContainsFunc(s.tokens, func(t uint64) bool { return t != 0 && slices.Contains(lost, t) }) {
+			c.loseSlot(s)
+			continue
+		}
+		s.renewed = max(s.renewed, c.lastAnswered)
+	}
+}
+
+// expireSlots loses the slots that were not renewed in time.
+func (c *Client) expireSlots(now clock.Moment) {
+	for _, s := range slices.Clone(c.slots) {
+		if now >= s.expiresAt() {
+			c.loseSlot(s)
+		}
+	}
+}
+
+func (c *Client) loseSlot(s *slot) {
+	c.releaseSlot(s)
+	close(s.lost)
+	for w := range c.waiters {
+		if w.hasPermit && w.block.slot == s {
+			w.wake()
+		}
+	}
+}
+
+// releaseSlot releases a slot by leaving it out of the next message. If no message has listed it yet, the
+// coordinator would take it for still in flight, so its want is cancelled too.
+func (c *Client) releaseSlot(s *slot) {
+	if s == nil || s.gone {
+		return
+	}
+	s.gone = true
+	c.slots = slices.DeleteFunc(c.slots, func(o *slot) bool { return o == s })
+	c.slotsChanged = true
+	if s.listed == 0 && s.want != 0 {
+		c.cancelled = append(c.cancelled, s.want)
+	}
+	c.wakeSender()
+}
+
+// wakeSender arranges for NextRequest to be called soon.
+func (c *Client) wakeSender() {
+	if !c.pending.Load() {
+		c.pending.Store(true)
+		c.notifyOnUnlock = true
+	}
+}
+
+// unlockAndNotify unlocks mu, and then calls nudge if wakeSender has asked for it.
+func (c *Client) unlockAndNotify() {
+	if c.wakeAt == 0 && c.needsHeartbeat() {
+		c.scheduleTick(c.now(), slotCheckEvery)
+	}
+	call := c.notifyOnUnlock
+	c.notifyOnUnlock = false
+	c.mu.Unlock()
+	if call {
+		c.notify()
+	}
+}
+
+func (c *Client) needsHeartbeat() bool {
+	return !c.closed && (len(c.wants) > 0 || len(c.slots) > 0 || len(c.waiters) > 0)
+}
+
+// scheduleTick makes tick run within d.
+func (c *Client) scheduleTick(now clock.Moment, d time.Duration) {
+	if at := now.Add(d); c.wakeAt == 0 || at < c.wakeAt {
+		c.wakeAt = at
+		c.timer.Reset(d)
+	}
+}
+
+func (c *Client) tick() {
+	c.mu.Lock()
+	defer c.unlockAndNotify()
+	c.wakeAt = 0
+	if c.closed {
+		return
+	}
+	now := c.now()
+	c.expireSlots(now)
+	if c.needsHeartbeat() && now.Sub(c.lastSent) >= heartbeatEvery {
+		c.wakeSender()
+	}
+	c.notifyOnUnlock = c.notifyOnUnlock || c.pending.Load()
+	if !c.needsHeartbeat() {
+		return
+	}
+	next := slotCheckEvery
+	if due := heartbeatEvery - now.Sub(c.lastSent); due > 0 {
+		next = min(next, due)
+	}
+	for _, s := range c.slots {
+		next = min(next, max(s.expiresAt().Sub(now), time.Millisecond))
+	}
+	c.scheduleTick(now, next)
+}
+
+// waiter is a goroutine that waits for a permit, or for the time of the one it has.
+type waiter struct {
+	kind   *requestKind
+	wakeup chan struct{} // signalled when a field below changes
+	// Guarded by Client.mu.
+	hasPermit bool
+	block     permitBlock // with hasPermit: a block of one permit
+	err       error
+	// ownsPermit is set for Reservation.Wait: the waiter accepts no other permit, and its caller releases
+	// this one.
+	ownsPermit bool
+	// end is when the permit expires, by our clock. It is set once the permit has begun.
+	end clock.Moment
+}
+
+func (w *waiter) wake() {
+	select {
+	case w.wakeup <- struct{}{}:
+	default:
+	}
 }

@@ -51,11 +51,11 @@ func TestInTime(t *testing.T) {
 							err = p.Use()
 							p.Release()
 							b := p.(*Reservation).block
-							early, over := time.Duration(b.at-now), time.Duration(now-b.at)-b.good
-							if err == nil && max(early, over) > b.bound {
-								t.Errorf("used %s before and %s after its time, the clock may be %s off", early, over, b.bound)
+							early, over := time.Duration(b.at-now), time.Duration(now-b.at)-b.validFor
+							if err == nil && max(early, over) > b.maxClockError {
+								t.Errorf("used %s before and %s after its time, the clock may be %s off", early, over, b.maxClockError)
 							}
-							if err != nil && over < -b.bound {
+							if err != nil && over < -b.maxClockError {
 								t.Errorf("late %s before its end", -over)
 							}
 						}

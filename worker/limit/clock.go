@@ -19,16 +19,16 @@ type clockMapping struct {
 	known  bool
 	epoch  uint64
 	sent   clock.Moment
-	offset time.Duration // coordinator's clock less ours
-	bound  time.Duration // of the error when it was measured
+	offset time.Duration // the coordinator's clock minus ours
+	bound  time.Duration // maximum error at the time of the measurement
 }
 
-// errorAt is by how much the mapping may be wrong at m.
+// errorAt returns the maximum error of the mapping at m.
 func (c *clockMapping) errorAt(m clock.Moment) time.Duration {
 	return c.bound + m.Sub(c.sent)*maxDriftPPM/1_000_000
 }
 
-// toLocal is our moment at a time of the coordinator.
+// toLocal converts a time of the coordinator to our clock.
 func (c *clockMapping) toLocal(at int64) clock.Moment {
 	return clock.Moment(at) - clock.Moment(c.offset)
 }
@@ -68,12 +68,12 @@ func (c *clockMapping) timeUntil(b *permitBlock, now clock.Moment) (time.Duratio
 		return heartbeatEvery, timingUnsure
 	}
 	begin := c.toLocal(b.at)
-	end := begin.Add(b.good)
+	end := begin.Add(b.validFor)
 	bound := c.errorAt(max(now, end))
 	switch {
-	case bound <= b.bound && now > end, now > end.Add(bound):
+	case bound <= b.maxClockError && now > end, now > end.Add(bound):
 		return 0, timingLate
-	case bound > b.bound:
+	case bound > b.maxClockError:
 		return end.Add(bound).Sub(now) + 1, timingUnsure
 	}
 	return begin.Sub(now), timingSure

@@ -14,19 +14,19 @@ const (
 	// costHeader says what a request costs: "tokens=1800, bytes=5".
 	costHeader      = "Volley-Cost"
 	tokensDimension = "tokens"
-	// firstGuess is how many tokens an answer is taken to have before one was seen.
-	firstGuess = 1000
-	// maxAnswerPaths is of how many paths it is known how long answers are.
+	// defaultAnswerTokens is the assumed size of an answer until one has been measured.
+	defaultAnswerTokens = 1000
+	// maxAnswerPaths bounds the paths for which an average size of answers is kept.
 	maxAnswerPaths = 1024
 )
 
 // requestCost is the estimated cost of a request before it is sent.
 type requestCost struct {
 	costs       []*volleyv1.Cost
-	named       bool   // by its header
-	guessed     bool   // how long the answer may be was not said
-	inputTokens uint64 // tokens that go in
-	path        string // that it was for
+	named       bool   // costHeader has stated it
+	guessed     bool   // the request does not bound its output tokens
+	inputTokens uint64 // estimated from the body
+	path        string // key in answerSizes
 }
 
 // capTokens lowers a guess to the most that the limit allows.
@@ -66,7 +66,7 @@ func (t *answerSizes) add(path string, tokens uint64) {
 
 // estimateTokens returns the input tokens of a request, one for four characters, and the most output
 // tokens that it allows (0: it does not say). model: it is a request to a language model.
-func estimateTokens(b []byte) (asked, most uint64, model bool) {
+func estimateTokens(b []byte) (input, maxOutput uint64, model bool) {
 	if t := bytes.TrimLeft(b, " \t\r\n"); len(t) == 0 || t[0] != '{' {
 		return 0, 0, false
 	}
@@ -85,12 +85,12 @@ func estimateTokens(b []byte) (asked, most uint64, model bool) {
 	}
 	for _, text := range []json.Number{req.MaxTokens, req.MaxCompletionTokens, req.MaxOutputTokens, req.GenerationConfig.MaxOutputTokens} {
 		if n, err := text.Int64(); err == nil && n > 0 {
-			most = max(most, uint64(n))
+			maxOutput = max(maxOutput, uint64(n))
 		}
 	}
 	n := 0
 	for _, part := range []json.RawMessage{req.Messages, req.Prompt, req.Input, req.System, req.Instructions, req.Contents} {
 		n += countJSONCharacters(part)
 	}
-	return uint64((n + 3) / 4), most, bytes.HasPrefix(req.Model, []byte(`"`)) || req.Messages != nil || req.Contents != nil
+	return uint64((n + 3) / 4), maxOutput, bytes.HasPrefix(req.Model, []byte(`"`)) || req.Messages != nil || req.Contents != nil
 }

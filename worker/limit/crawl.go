@@ -25,31 +25,31 @@ import (
 )
 
 const (
-	// crawlPart is where a crawler's URL has the name of a limit in those of others. No
-	// limit has such a name.
+	// crawlPart takes the place of the limit's name in a crawler's URL. It is not a valid name of a
+	// limit.
 	crawlPart = "CRAWL"
-	// barePart comes before the page's URL when a site has sent the client to another
-	// one: what the client says to prove who it is was for the first.
-	barePart = "-/"
+	// noCredentialsPart precedes the page's URL after a redirect to another site, which must not get the
+	// credentials that were meant for the first.
+	noCredentialsPart = "-/"
 	// maxSpacing bounds what a site may ask for with Crawl-delay.
 	maxSpacing = time.Minute
 )
 
 var (
-	// libraryRE is of user agents that say nothing of who asks.
+	// libraryRE matches the default user agents of HTTP libraries, which do not identify the crawler.
 	libraryRE = regexp.MustCompile(`(?i)^(apache-httpclient|axios|bun|curl|deno|go-http-client|guzzlehttp|httpie|java|libcurl|libwww-perl|lwp-request|node|node-fetch|okhttp|pycurl|python|python-httpx|python-requests|python-urllib|python-urllib3|reqwest|ruby|scrapy|undici|wget)(/|$)`)
 	// productRE finds the name by which robots.txt knows a crawler that presents itself
 	// as a browser.
 	productRE = regexp.MustCompile(`(?i)\bcompatible; *([^/;) ]+)`)
 )
 
-// crawler fetches pages for a task, from every site at a pace of its own.
+// crawler fetches pages for a task. It paces each site separately and obeys robots.txt.
 type crawler struct {
-	proxy *Proxy
-	who   Requester
-	limit string
-	agent string // of requests that name none
-	base  string
+	proxy     *Proxy
+	requester Requester
+	limit     string
+	agent     string // user agent for requests that have none
+	base      string
 }
 
 func (c *crawler) ServeHTTP(w http.ResponseWriter, req *http.Request) {
@@ -69,8 +69,8 @@ func (c *crawler) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 			name = m[1]
 		}
 		rules, err := c.rulesFor(req.Context(), page, agent)
-		if silent, ok := errors.AsType[*noRulesError](err); ok {
-			w.Header().Set("Retry-After", strconv.Itoa(int(math.Ceil(silent.left.Seconds()))))
+		if noRules, ok := errors.AsType[*noRulesError](err); ok {
+			w.Header().Set("Retry-After", strconv.Itoa(int(math.Ceil(noRules.left.Seconds()))))
 			writeError(w, http.StatusServiceUnavailable, err.Error())
 			return
 		}
@@ -80,7 +80,7 @@ func (c *crawler) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		}
 		v := rules.Check(name, page.RequestURI())
 		if !v.Allowed {
-			writeError(w, http.StatusForbidden, fmt.Sprintf("%s does not want %s to fetch %s: %s", robotsOf(page), name, page.RequestURI(), v.Rule))
+			writeError(w, http.StatusForbidden, fmt.Sprintf("%s does not allow %s to fetch %s: %s", robotsOf(page), name, page.RequestURI(), v.Rule))
 			return
 		}
 		r.spacing = min(v.Delay, maxSpacing)
@@ -91,7 +91,7 @@ func (c *crawler) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 			h := pr.Out.Header
 			h.Set("User-Agent", agent)
 			if from, ok := strings.CutPrefix(h.Get("Referer"), c.base+"/"); ok { // our URL is a secret of the task
-				h.Set("Referer", strings.TrimPrefix(from, barePart))
+				h.Set("Referer", strings.TrimPrefix(from, noCredentialsPart))
 			}
 			if bare {
 				h.Del("Authorization")
@@ -105,10 +105,10 @@ func (c *crawler) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	}).ServeHTTP(w, req)
 }
 
-// pageOf is the page that a URL of a crawler is for.
+// pageOf extracts the page's URL from a URL of the crawler. bare reports that it has noCredentialsPart.
 func pageOf(u *url.URL) (page *url.URL, bare bool, err error) {
 	_, text, _ := strings.Cut(u.EscapedPath(), "/"+crawlPart+"/")
-	text, bare = strings.CutPrefix(text, barePart)
+	text, bare = strings.CutPrefix(text, noCredentialsPart)
 	scheme, rest, _ := strings.Cut(text, ":/")
 	text = scheme + "://" + strings.TrimLeft(rest, "/") // some clients make one slash of two
 	if u.RawQuery != "" {
@@ -116,18 +116,18 @@ func pageOf(u *url.URL) (page *url.URL, bare bool, err error) {
 	}
 	page, err = url.Parse(text)
 	if err != nil || page.Scheme != "http" && page.Scheme != "https" || page.Hostname() == "" || page.User != nil {
-		return nil, false, errors.New("the URL of the page has to follow, with its scheme and without a password: $VOLLEY_CRAWL_URL/https://example.com/page")
+		return nil, false, errors.New("append the URL of the page, with its scheme and without a password: $VOLLEY_CRAWL_URL/https://example.com/page")
 	}
 	return page, bare, nil
 }
 
 func (c *crawler) routeTo(page *url.URL) *route {
-	return &route{proxy: c.proxy, who: c.who, limit: c.limit, target: page, key: siteOf(page), transport: c.proxy.pages}
+	return &route{proxy: c.proxy, requester: c.requester, limit: c.limit, target: page, key: siteOf(page), transport: c.proxy.crawlTransport}
 }
 
 // rewriteRedirect makes a redirect lead through the proxy again.
 func (c *crawler) rewriteRedirect(resp *http.Response, page *url.URL, bare bool) {
-	// To the client all sites are one, so that it would tell each the cookies of all.
+	// The client sees all sites as one host, and would send each the cookies of all.
 	resp.Header.Del("Set-Cookie")
 	at := resp.Header.Get("Location")
 	if at == "" {
@@ -139,7 +139,7 @@ func (c *crawler) rewriteRedirect(resp *http.Response, page *url.URL, bare bool)
 	}
 	base := c.base + "/"
 	if bare || u.Host != page.Host || u.Scheme != page.Scheme {
-		base += barePart
+		base += noCredentialsPart
 	}
 	resp.Header.Set("Location", base+u.String())
 }
@@ -163,7 +163,7 @@ func siteOf(page *url.URL) string {
 // rulesFor returns the rules of the page's origin. The first caller fetches them and others wait for
 // it. It returns a *noRulesError if they cannot be read.
 func (c *crawler) rulesFor(ctx context.Context, page *url.URL, agent string) (*robots.Rules, error) {
-	o, at := &c.proxy.origins, robotsOf(page)
+	o, at := &c.proxy.robots, robotsOf(page)
 	for {
 		x, busy, rules, err := o.lookup(at)
 		switch {
@@ -184,10 +184,10 @@ func (c *crawler) rulesFor(ctx context.Context, page *url.URL, agent string) (*r
 	}
 }
 
-// fetchRules reads a robots.txt at the pace of its site, and says for how long it holds; with
-// an error, for how long the site wants to be left alone.
+// fetchRules reads a robots.txt under its site's limit, and returns how long it may be cached. With an
+// error, keep is the pause that the site has asked for.
 func (c *crawler) fetchRules(ctx context.Context, at, agent string) (text string, keep time.Duration, err error) {
-	for range 1 + maxHops {
+	for range 1 + maxRobotsRedirects {
 		var next string
 		if text, next, keep, err = c.readRules(ctx, at, agent); err != nil || next == "" {
 			return text, keep, err
@@ -206,7 +206,7 @@ func (c *crawler) readRules(ctx context.Context, at, agent string) (text, next s
 	}
 	req.Header.Set("User-Agent", agent)
 	r := c.routeTo(req.URL)
-	r.tries = 1 // all who want a page of the site wait for this
+	r.tries = 1 // all requests for the site wait for this one
 	resp, err := r.RoundTrip(req)
 	if err != nil {
 		return "", "", 0, err

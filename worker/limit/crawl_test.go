@@ -39,19 +39,19 @@ func newWeb(t *testing.T, f Taker, sites http.HandlerFunc) *web {
 	t.Helper()
 	s := serve(t, false, sites)
 	p := NewProxy(slog.New(slog.DiscardHandler), nil)
-	p.pause = time.Microsecond
+	p.retryBackoff = time.Microsecond
 	p.jitter = func(most time.Duration) time.Duration {
 		if most != 2*time.Millisecond && most != maxSpacing/10 {
 			t.Errorf("a jitter of up to %s", most)
 		}
 		return 0
 	}
-	p.pages.DialContext = func(ctx context.Context, network, _ string) (net.Conn, error) {
+	p.crawlTransport.DialContext = func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return (&net.Dialer{}).DialContext(ctx, network, s.Listener.Addr().String())
 	}
 	w := &web{client: client(t)}
 	w.client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	p.origins.now = func() time.Time { return time.Now().Add(time.Duration(w.passed.Load())) }
+	p.robots.now = func() time.Time { return time.Now().Add(time.Duration(w.passed.Load())) }
 	way := &ProxyRoute{Limit: "web", Agent: "volley-crawler/1 (+a@b)"}
 	if _, _, err := p.Open(Requester{Taker: f, Job: 3}, []*ProxyRoute{way}); err != nil {
 		t.Fatal(err)
@@ -97,7 +97,7 @@ func TestCrawl(t *testing.T) {
 		{"a library", page, []string{"User-Agent", "python-requests/2.32"}, 200, ours},
 		{"its own name", page, []string{"User-Agent", "zebot/1.0", "Authorization", "x"}, 200, " zebot/1.0[x][]"},
 		{"from another page", page, []string{"Referer", x.base + "/-/http://a.b/c"}, 200, "[][http://a.b/c]"},
-		{"disallowed", "/http://example.co.uk/private?x", nil, 403, "volley: http://example.co.uk/robots.txt does not want volley-crawler/1 to fetch /private?x: Disallow: /private\""},
+		{"disallowed", "/http://example.co.uk/private?x", nil, 403, "volley: http://example.co.uk/robots.txt does not allow volley-crawler/1 to fetch /private?x: Disallow: /private\""},
 		{"allowed to this one", "/http://example.co.uk/private", []string{"User-Agent", "Mozilla/5.0 (compatible; MyBot/2; +x)"}, 200, "MyBot"},
 		{"redirected", "/http://example.co.uk/near", nil, 302, x.base + "/http://example.co.uk/b?c=d"},
 		{"sent elsewhere", "/http://example.co.uk/far", nil, 302, x.base + "/-/https://example.org/b"},
@@ -375,20 +375,20 @@ func TestSiteOf(t *testing.T) {
 // TestForget: what is known of sites does not grow without end.
 func TestForget(t *testing.T) {
 	t.Parallel()
-	o := robotsCache{known: make(map[string]*robotsEntry)}
+	o := robotsCache{entries: make(map[string]*robotsEntry)}
 	for i := range 1000 {
 		x := &robotsEntry{}
-		o.known[fmt.Sprint(i)] = x
+		o.entries[fmt.Sprint(i)] = x
 		o.resize(x, 500<<10)
-		if o.known[fmt.Sprint(i)] != x {
+		if o.entries[fmt.Sprint(i)] != x {
 			t.Fatal("the newest is forgotten")
 		}
 	}
 	sum := 0
-	for _, x := range o.known {
+	for _, x := range o.entries {
 		sum += x.size
 	}
-	if sum != o.size || sum > maxOrigins || sum < maxOrigins-500<<10 {
-		t.Errorf("%d sites of %d bytes, counted as %d", len(o.known), sum, o.size)
+	if sum != o.size || sum > maxRobotsCacheBytes || sum < maxRobotsCacheBytes-500<<10 {
+		t.Errorf("%d sites of %d bytes, counted as %d", len(o.entries), sum, o.size)
 	}
 }

@@ -43,7 +43,7 @@ func decompress(body io.Reader, encodings []string) (io.Reader, error) {
 		}
 	}
 	r := bufio.NewReader(body)
-	if magic, _ := r.Peek(2); string(magic) == "\x1f\x8b" { // too short: it is none
+	if magic, _ := r.Peek(2); string(magic) == "\x1f\x8b" { // on an error it is too short for gzip
 		return decompressOnce(r, "gzip")
 	}
 	return r, nil
@@ -53,15 +53,15 @@ func decompressOnce(body io.Reader, name string) (io.Reader, error) {
 	r := bufio.NewReader(body)
 	magic, err := r.Peek(2)
 	if errors.Is(err, io.EOF) && len(magic) == 0 {
-		return r, nil // nothing is nothing in any encoding
+		return r, nil // an empty body is empty in any encoding
 	}
 	switch name {
 	case "gzip", "x-gzip":
 		if string(magic) != "\x1f\x8b" {
-			return r, nil // said, and not done
+			return r, nil // declared, but not compressed
 		}
 		return gzip.NewReader(r)
-	case "deflate": // in the format of zlib, which some leave out
+	case "deflate": // should have a zlib header, which some servers omit
 		if len(magic) == 2 && magic[0]&0x0f == 8 && (uint(magic[0])<<8|uint(magic[1]))%31 == 0 {
 			return zlib.NewReader(r)
 		}

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package limit is the worker's side of the limits of a cluster: it asks the
-// coordinator for permits, holds those that it was given, and lets tasks have them.
+// Package limit is the worker's side of cluster-wide limits: it requests permits from the coordinator,
+// holds them, and hands them to tasks.
 //
-//	c := limit.New(nudge)          // nudge: send what c.NextRequest answers
+//	c := limit.New(notify)         // on notify, send what c.NextRequest returns
 //	p, err := c.Take(ctx, request) // blocks until a permit can be used now
 //	if err = p.Use(); err == nil { // right before the call
 //		call()
@@ -12,34 +12,30 @@
 //
 // # Time
 //
-// A permit is good for some milliseconds, by the clock of the coordinator. The client
-// knows that clock from exchanges: an answer says what it showed, and is wrong by half
-// of the time that the exchange took at most, and by 200 millionths of what has passed
-// since. Of all exchanges with one coordinator the best counts. A permit says how far
-// off the client may be; while it may be more, no permit is used, and the clock is
-// asked for again. So one that is cut off stops by itself, soon or late, and never
-// uses what others may have. The wall clock is not looked at. Our own clock runs on
-// while the machine is suspended (see package clock), so that nothing is taken for good
-// that was given before.
+// A permit is valid for some milliseconds, by the coordinator's clock. The client maps that clock to its
+// own from round trips: the error is at most half of the round trip, plus 200 ppm of the time since. The
+// most exact round trip with the current coordinator counts. Each permit states the largest error that it
+// tolerates; while the error may be larger, no permit is used and the client asks for the clock again. So
+// a client that is cut off stops by itself, and never uses a permit that others may have. The wall clock
+// is not used. Our own clock keeps running while the machine is suspended (see package clock), so permits
+// from before a suspend have expired after it.
 //
-// Use has the last word: between it and what the permit is for there should be nothing.
-// Who has something to prepare calls Reserve, which returns before the time, and then
-// Wait. Timers are up to a millisecond late, more on a busy machine: a permit should be
-// good for three at least.
+// Use makes the final check, so nothing should come between it and the call. A caller with something to
+// prepare calls Reserve, which returns early, and then Wait. Timers fire up to a millisecond late, more
+// on a busy machine, so a permit should be valid for at least three.
 //
 // # Messages
 //
-// NextRequest has something to say at once when permits are wanted or a slot was given back,
-// but not more often than every 2 ms; every 0.8 s while permits are wanted or slots
-// held; and otherwise nothing. Of equal requests more than 20 a second are foreseen:
-// permits for 100 ms of them are asked for ahead of time, and dropped when nobody
-// comes. Taking one that is in hand takes microseconds.
+// NextRequest has a message at once when permits are wanted or a slot was released, but at most every 2
+// ms; every 0.8 s while permits are wanted or slots are held; and otherwise none. When equal requests
+// arrive more than 20 times a second, permits for the next 100 ms are prefetched, and dropped if they
+// expire unused. Taking a prefetched permit takes microseconds.
 //
 // # Slots
 //
-// Permits of limits with a concurrency are held until Release, which has to be called.
-// Each message renews them. One that could not be renewed for nine tenths of its time is
-// lost: Lost is closed, and what was done with it has to end in the last tenth.
+// Permits of limits with a concurrency hold a slot until Release, which must be called. Each message
+// renews the slots. A slot that was not renewed for nine tenths of its TTL is lost: Lost is closed, and
+// the work under it must stop within the last tenth.
 //
 // # Retry times
 //

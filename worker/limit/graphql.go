@@ -11,14 +11,14 @@ import (
 	"time"
 )
 
-// graphQLError is one of an answer.
+// graphQLError is an error in a GraphQL response.
 type graphQLError struct {
 	Type       string // of GitHub
 	Extensions struct{ Code string }
 }
 
-// graphQLRefusal is parseRefusal for the answers of GraphQL, which say with 200 that there was too
-// much. Shopify's name what the query costs, what there is, and how much comes back in a second.
+// graphQLRefusal is parseRefusal for GraphQL, which reports throttling with status 200. For Shopify the
+// pause is computed from the query's cost, the available budget and its restore rate.
 func graphQLRefusal(resp *http.Response) (refused bool, hold time.Duration) {
 	if r := resp.Request; r == nil || r.Method != http.MethodPost || !strings.HasPrefix(path.Base(r.URL.Path), "graphql") {
 		return false, 0

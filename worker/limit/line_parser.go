@@ -16,7 +16,7 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// lineRequest is what a task says of permits. One of acquire, release and report is set.
+// lineRequest is one line from a task. Exactly one of acquire, release and report is set.
 type lineRequest struct {
 	id      json.RawMessage // repeated in the answer; nil: none
 	acquire []*volleyv1.LimitUse
@@ -29,15 +29,15 @@ type permitReport struct {
 	permit uint64 // 0: none is named
 	limit  string // empty: those of the permit
 	signal Signal
-	used   []*volleyv1.Cost // what the permit has really cost; nil: it is not said
+	used   []*volleyv1.Cost // the actual cost of the permit; nil: not reported
 }
 
 const (
 	// maxUses is how many limits one permit can be under.
 	maxUses = 8
 	// maxKey is the longest key: a domain name.
-	maxKey   = 253
-	wantLine = `want {"acquire": {"limit": "NAME"}}, {"release": PERMIT} or {"report": {"permit": PERMIT, "status": 429}}`
+	maxKey         = 253
+	lineSyntaxHint = `want {"acquire": {"limit": "NAME"}}, {"release": PERMIT} or {"report": {"permit": PERMIT, "status": 429}}`
 )
 
 var requestKeys = [][]byte{[]byte(`"acquire"`), []byte(`"release"`), []byte(`"report"`)}
@@ -50,26 +50,26 @@ func IsPermitLine(text []byte) bool {
 	}
 	var keys map[string]json.RawMessage
 	if json.Unmarshal(text, &keys) != nil {
-		return true // it says what is wrong
+		return true // Serve reports the syntax error
 	}
 	for _, w := range requestKeys {
 		if _, ok := keys[string(w[1:len(w)-1])]; ok {
 			return true
 		}
 	}
-	return false // a metric has the name
+	return false // the word is only the name of a metric
 }
 
-// parseLine reads a line. With an error it has the id all the same, if there is one.
+// parseLine parses a line. The id is set even with an error, if the line has one.
 func parseLine(text []byte, now time.Time) (l lineRequest, err error) {
 	var keys map[string]json.RawMessage
 	if err := json.Unmarshal(text, &keys); err != nil || keys == nil {
-		return l, fmt.Errorf("not a JSON object: %s", wantLine)
+		return l, fmt.Errorf("not a JSON object: %s", lineSyntaxHint)
 	}
 	l.id = keys["id"]
 	delete(keys, "id")
 	if len(keys) != 1 {
-		return l, fmt.Errorf("a line has one request, this one has %d keys: %s", len(keys), wantLine)
+		return l, fmt.Errorf("a line has one request, this one has %d keys: %s", len(keys), lineSyntaxHint)
 	}
 	for key, value := range keys {
 		switch key {
@@ -80,7 +80,7 @@ func parseLine(text []byte, now time.Time) (l lineRequest, err error) {
 		case "report":
 			l.report, err = parseReport(value, now)
 		default:
-			return l, fmt.Errorf("unknown key %q: %s", key, wantLine)
+			return l, fmt.Errorf("unknown key %q: %s", key, lineSyntaxHint)
 		}
 		if err != nil {
 			err = fmt.Errorf("%s: %w", key, err)
@@ -112,7 +112,7 @@ func parseAcquire(value json.RawMessage) ([]*volleyv1.LimitUse, error) {
 		return []*volleyv1.LimitUse{u}, nil
 	}
 	if len(keys) > 1 {
-		return nil, errors.New(`"limits" stands alone: write the costs beside each, {"limit": "NAME", "tokens": 1800}`)
+		return nil, errors.New(`"limits" allows no other keys: give the costs in each item, {"limit": "NAME", "tokens": 1800}`)
 	}
 	var items []json.RawMessage
 	if json.Unmarshal(list, &items) != nil || len(items) == 0 || len(items) > maxUses {
@@ -146,32 +146,32 @@ func parseKeys(value json.RawMessage) (map[string]json.RawMessage, error) {
 	return keys, nil
 }
 
-// parseUse reads a limit, for whom it is if that is named, and its costs: all other keys.
+// parseUse reads a limit's name and optional key. All other members are costs.
 func parseUse(keys map[string]json.RawMessage) (*volleyv1.LimitUse, error) {
 	u := &volleyv1.LimitUse{}
 	if json.Unmarshal(keys["limit"], &u.Name) != nil || u.Name == "" {
-		return nil, errors.New(`"limit" is missing or no text: name the limit`)
+		return nil, errors.New(`"limit" is missing or not a string: name the limit`)
 	}
 	delete(keys, "limit")
 	var err error
-	if u.Key, err = takeKey(keys); err != nil {
+	if u.Key, err = extractKey(keys); err != nil {
 		return nil, err
 	}
 	u.Costs, err = parseCosts(keys)
 	return u, err
 }
 
-// takeKey takes out for whom a use of a limit is; empty: it is not said.
-func takeKey(keys map[string]json.RawMessage) (key string, err error) {
+// extractKey removes the member "key" and returns its value, or "" without one.
+func extractKey(keys map[string]json.RawMessage) (key string, err error) {
 	v, ok := keys["key"]
 	if ok && (json.Unmarshal(v, &key) != nil || key == "" || len(key) > maxKey) {
-		return "", fmt.Errorf(`key: %s is no text of 1 to %d characters: say for whom it is, as in {"limit": "web", "key": "example.com"}`, clip(v), maxKey)
+		return "", fmt.Errorf(`key: %s is not a string of 1 to %d characters, as in {"limit": "web", "key": "example.com"}`, clip(v), maxKey)
 	}
 	delete(keys, "key")
 	return key, nil
 }
 
-// parseCosts takes every key for a dimension.
+// parseCosts reads each member as a dimension and its amount.
 func parseCosts(keys map[string]json.RawMessage) (costs []*volleyv1.Cost, err error) {
 	for dimension, value := range keys {
 		c, err := NewCost(dimension, string(value))
@@ -184,14 +184,14 @@ func parseCosts(keys map[string]json.RawMessage) (costs []*volleyv1.Cost, err er
 	return costs, nil
 }
 
-// NewCost is what a permit costs, from text.
+// NewCost parses one cost of a permit.
 func NewCost(dimension, amount string) (*volleyv1.Cost, error) {
 	if dimension == "requests" {
 		return nil, errors.New("requests: every permit costs one; only other costs can be named")
 	}
 	n, err := strconv.ParseUint(amount, 10, 64)
 	if err != nil || dimension == "" {
-		return nil, fmt.Errorf("cost %q: %s is not a whole number from 0 on", dimension, clip([]byte(amount)))
+		return nil, fmt.Errorf("cost %q: %s is not a non-negative integer", dimension, clip([]byte(amount)))
 	}
 	return &volleyv1.Cost{Dimension: dimension, Amount: n}, nil
 }
@@ -209,21 +209,21 @@ func parseReport(value json.RawMessage, now time.Time) (*permitReport, error) {
 		}
 	}
 	if v, ok := keys["limit"]; ok && json.Unmarshal(v, &r.limit) != nil {
-		return nil, fmt.Errorf("limit: %s is no text", clip(v))
+		return nil, fmt.Errorf("limit: %s is not a string", clip(v))
 	}
-	if r.signal.Key, err = takeKey(keys); err != nil {
+	if r.signal.Key, err = extractKey(keys); err != nil {
 		return nil, err
 	}
 	switch {
 	case r.permit == 0 && r.limit == "":
-		return nil, errors.New(`"permit" or "limit" has to say of what`)
+		return nil, errors.New(`"permit" or "limit" is required`)
 	case r.limit == "" && r.signal.Key != "":
-		return nil, errors.New(`"key" stands beside "limit": a permit has the one that it was acquired with`)
+		return nil, errors.New(`"key" needs "limit": a permit keeps the key that it was acquired with`)
 	}
 	if v, ok := keys["status"]; ok {
 		var status int
 		if json.Unmarshal(v, &status) != nil {
-			return nil, fmt.Errorf("status: %s is not the status of an HTTP answer", clip(v))
+			return nil, fmt.Errorf("status: %s is not an HTTP status code", clip(v))
 		}
 		r.signal.Refused = status == 429 || status == 503
 	}
@@ -233,7 +233,7 @@ func parseReport(value json.RawMessage, now time.Time) (*permitReport, error) {
 			_ = json.Unmarshal(v, &text) // it was valid
 		}
 		if r.signal.Hold, ok = parseHold(text, now); !ok {
-			return nil, fmt.Errorf("retry_after: %s is neither seconds nor an HTTP date that can be meant", clip(v))
+			return nil, fmt.Errorf("retry_after: %s is not a plausible number of seconds or HTTP date", clip(v))
 		}
 	}
 	if v, ok := keys["used"]; ok {
@@ -245,7 +245,7 @@ func parseReport(value json.RawMessage, now time.Time) (*permitReport, error) {
 		case err != nil:
 			return nil, fmt.Errorf(`used: %w, as in {"permit": 7, "used": {"tokens": 350}}`, err)
 		case r.permit == 0 || r.limit != "":
-			return nil, errors.New(`"used" is what a permit has cost: name the permit, and no limit`)
+			return nil, errors.New(`"used" is the actual cost of a permit: give "permit", not "limit"`)
 		}
 	}
 	for _, known := range []string{"permit", "limit", "status", "retry_after", "used"} {
@@ -255,5 +255,5 @@ func parseReport(value json.RawMessage, now time.Time) (*permitReport, error) {
 	return r, err
 }
 
-// clip keeps an answer short.
+// clip shortens a value for an error message.
 func clip(s []byte) string { return text.Clip(s, 60) }

@@ -13,105 +13,105 @@ import (
 )
 
 const (
-	// maxWaiting bounds what one connection can ask for at a time.
+	// maxWaiting bounds the pending requests of one connection.
 	maxWaiting = 1024
-	// maxPast is how many ended permits are remembered, for reports that come after the release.
-	maxPast = 1024
+	// maxEndedPermits is how many ended permits are remembered, for reports that come after the release.
+	maxEndedPermits = 1024
 )
 
-// LineServer serves one connection by which a task takes permits. Everything taken by it
-// ends with it.
+// LineServer serves the JSON-lines protocol by which a task takes permits, on one connection. Closing it
+// releases all its permits.
 type LineServer struct {
-	who   Requester
-	write func([]byte) bool
-	ctx   context.Context
-	stop  context.CancelFunc
-	wg    sync.WaitGroup
+	requester Requester
+	write     func([]byte) bool
+	ctx       context.Context
+	stop      context.CancelFunc
+	wg        sync.WaitGroup
 
-	mu      sync.Mutex
-	closed  bool
-	waiting int
-	last    uint64 // number of the newest permit
-	given   map[uint64]*heldPermit
-	past    []uint64 // numbers in given that are over, in a ring
-	next    int      // in past
+	mu          sync.Mutex
+	closed      bool
+	waiting     int
+	lastPermit  uint64 // number of the newest permit
+	permits     map[uint64]*heldPermit
+	ended       []uint64 // ring of the numbers of ended permits that are still in permits
+	oldestEnded int      // index in ended
 }
 
-// heldPermit is a permit that was given, or has been.
+// heldPermit is a permit that was sent to the task. It is kept for a while after its end, for reports.
 type heldPermit struct {
-	permit  Permit // nil: it is over
-	was     Permit
-	uses    []*volleyv1.LimitUse
-	over    chan struct{}
-	settled bool // what it has really cost was said
+	permit       Permit // nil: it has ended
+	original     Permit
+	uses         []*volleyv1.LimitUse
+	done         chan struct{}
+	costReported bool // its actual cost was reported
 }
 
-// NewLineServer writes answers, each one line, by write, which several goroutines call and
-// which answers with false when there is nobody to read them.
-func NewLineServer(who Requester, write func(line []byte) bool) *LineServer {
-	l := &LineServer{who: who, write: write, given: make(map[uint64]*heldPermit)}
+// NewLineServer returns a server that sends each response as one line through write. write is called from
+// several goroutines, and returns false once the connection is closed.
+func NewLineServer(requester Requester, write func(line []byte) bool) *LineServer {
+	l := &LineServer{requester: requester, write: write, permits: make(map[uint64]*heldPermit)}
 	l.ctx, l.stop = context.WithCancel(context.Background())
 	return l
 }
 
-// LineResponse to a line. Only acquire has one when all is well.
+// LineResponse is the response to a line. On success only acquire has one.
 type LineResponse struct {
 	ID     json.RawMessage `json:"id,omitempty"`
 	Permit uint64          `json:"permit,omitempty"`
-	// For how long it can be used, in milliseconds; 0: not known.
+	// GoodMs is how long the permit stays valid, in milliseconds; 0: unknown.
 	GoodMs float64 `json:"good_ms,omitempty"`
-	// Of the slots that come with it, by limit.
+	// Tokens are the fencing tokens of its slots, by limit.
 	Tokens map[string]uint64 `json:"tokens,omitempty"`
-	// A permit whose slots are lost.
+	// Lost is the number of a permit whose slots were lost.
 	Lost  uint64 `json:"lost,omitempty"`
 	Error string `json:"error,omitempty"`
 }
 
-func (l *LineServer) writeAnswer(a *LineResponse) bool {
+func (s *LineServer) writeResponse(a *LineResponse) bool {
 	b, err := json.Marshal(a)
-	return err == nil && l.write(append(b, '\n'))
+	return err == nil && s.write(append(b, '\n'))
 }
 
-// Serve does what a line says, and reports whether to read on. It does not wait for
-// permits: their answers come in the order in which they are there.
-func (l *LineServer) Serve(text []byte) bool {
+// Serve handles one line, and reports whether to keep reading. It does not wait for permits: their
+// responses are written in the order in which they are granted.
+func (s *LineServer) Serve(text []byte) bool {
 	req, err := parseLine(text, time.Now())
 	switch {
 	case err != nil:
 	case req.acquire != nil:
-		err = l.acquire(req)
+		err = s.acquire(req)
 	case req.report != nil:
-		err = l.report(req.report)
+		err = s.report(req.report)
 	default:
-		err = l.release(req.release)
+		err = s.release(req.release)
 	}
-	return err == nil || l.writeAnswer(&LineResponse{ID: req.id, Error: err.Error()})
+	return err == nil || s.writeResponse(&LineResponse{ID: req.id, Error: err.Error()})
 }
 
-func (l *LineServer) acquire(req lineRequest) error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.waiting == maxWaiting {
-		return fmt.Errorf("acquire: %d requests of this connection wait already", maxWaiting)
+func (s *LineServer) acquire(req lineRequest) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.waiting == maxWaiting {
+		return fmt.Errorf("acquire: this connection already has %d pending requests", maxWaiting)
 	}
-	l.waiting++
-	l.wg.Go(func() {
-		p, err := l.who.takeAndUse(l.ctx, req.acquire)
-		l.mu.Lock()
-		l.waiting--
-		l.mu.Unlock()
+	s.waiting++
+	s.wg.Go(func() {
+		p, err := s.requester.takeAndUse(s.ctx, req.acquire)
+		s.mu.Lock()
+		s.waiting--
+		s.mu.Unlock()
 		switch {
 		case err == nil:
-			l.sendPermit(p, req)
-		case l.ctx.Err() == nil:
-			l.writeAnswer(&LineResponse{ID: req.id, Error: err.Error()})
+			s.sendPermit(p, req)
+		case s.ctx.Err() == nil:
+			s.writeResponse(&LineResponse{ID: req.id, Error: err.Error()})
 		}
 	})
 	return nil
 }
 
-// sendPermit tells of a permit, and when its slots are lost.
-func (l *LineServer) sendPermit(p Permit, req lineRequest) {
+// sendPermit writes the response for a permit. If the permit has slots, it stays to report their loss.
+func (s *LineServer) sendPermit(p Permit, req lineRequest) {
 	a := &LineResponse{ID: req.id}
 	if t, ok := p.(expiringPermit); ok {
 		a.GoodMs = float64(t.Remaining().Microseconds()) / 1000
@@ -125,113 +125,112 @@ func (l *LineServer) sendPermit(p Permit, req lineRequest) {
 		}
 		a.Tokens[req.acquire[i].GetName()] = token
 	}
-	g := &heldPermit{permit: p, was: p, uses: req.acquire, over: make(chan struct{})}
-	l.mu.Lock()
-	if l.closed {
-		l.mu.Unlock()
+	g := &heldPermit{permit: p, original: p, uses: req.acquire, done: make(chan struct{})}
+	s.mu.Lock()
+	if s.closed {
+		s.mu.Unlock()
 		p.Release()
 		return
 	}
-	l.last++
-	a.Permit = l.last
-	l.given[a.Permit] = g
-	l.mu.Unlock()
+	s.lastPermit++
+	a.Permit = s.lastPermit
+	s.permits[a.Permit] = g
+	s.mu.Unlock()
 	if a.Tokens == nil {
-		l.endPermit(a.Permit) // it was for one use
+		s.endPermit(a.Permit) // without slots there is nothing to release
 	}
-	if !l.writeAnswer(a) || a.Tokens == nil || p.Lost() == nil {
+	if !s.writeResponse(a) || a.Tokens == nil || p.Lost() == nil {
 		return
 	}
 	select {
 	case <-p.Lost():
-		l.writeAnswer(&LineResponse{ID: req.id, Lost: a.Permit})
-	case <-g.over:
+		s.writeResponse(&LineResponse{ID: req.id, Lost: a.Permit})
+	case <-g.done:
 	}
 }
 
-// endPermit releases a permit, and remembers it among the last maxPast.
-func (l *LineServer) endPermit(n uint64) {
-	l.mu.Lock()
-	g := l.given[n]
+// endPermit releases a permit, and remembers it among the last maxEndedPermits.
+func (s *LineServer) endPermit(n uint64) {
+	s.mu.Lock()
+	g := s.permits[n]
 	if g == nil || g.permit == nil {
-		l.mu.Unlock()
+		s.mu.Unlock()
 		return
 	}
 	p := g.permit
 	g.permit = nil
-	close(g.over)
-	if len(l.past) < maxPast {
-		l.past = append(l.past, n)
+	close(g.done)
+	if len(s.ended) < maxEndedPermits {
+		s.ended = append(s.ended, n)
 	} else {
-		delete(l.given, l.past[l.next])
-		l.past[l.next] = n
-		l.next = (l.next + 1) % maxPast
+		delete(s.permits, s.ended[s.oldestEnded])
+		s.ended[s.oldestEnded] = n
+		s.oldestEnded = (s.oldestEnded + 1) % maxEndedPermits
 	}
-	l.mu.Unlock()
+	s.mu.Unlock()
 	p.Release()
 }
 
-func (l *LineServer) release(n uint64) error {
-	l.mu.Lock()
-	known := n <= l.last
-	l.mu.Unlock()
+func (s *LineServer) release(n uint64) error {
+	s.mu.Lock()
+	known := n <= s.lastPermit
+	s.mu.Unlock()
 	if !known {
 		return fmt.Errorf("release: this connection has no permit %d", n)
 	}
-	l.endPermit(n)
+	s.endPermit(n)
 	return nil
 }
 
-func (l *LineServer) report(r *permitReport) error {
-	if l.who.Taker == nil {
+func (s *LineServer) report(r *permitReport) error {
+	if s.requester.Taker == nil {
 		return errNoLimits
 	}
 	if r.limit != "" {
-		l.who.sendSignal(r.limit, r.signal)
+		s.requester.sendSignal(r.limit, r.signal)
 		return nil
 	}
-	l.mu.Lock()
-	g := l.given[r.permit]
-	again := g != nil && g.settled && r.used != nil
-	refund := g != nil && !g.settled && r.used == nil && r.signal.Refused // it has cost nothing
+	s.mu.Lock()
+	g := s.permits[r.permit]
+	again := g != nil && g.costReported && r.used != nil
+	refund := g != nil && !g.costReported && r.used == nil && r.signal.Refused // a refused request costs nothing
 	if g != nil && (r.used != nil || refund) {
-		g.settled = true
+		g.costReported = true
 	}
-	l.mu.Unlock()
+	s.mu.Unlock()
 	switch {
 	case g == nil:
-		return fmt.Errorf("report: this connection has no permit %d, or had it long ago: name the limit", r.permit)
+		return fmt.Errorf("report: this connection has no permit %d, or it ended too long ago: name the limit", r.permit)
 	case again:
-		return fmt.Errorf("report: what permit %d has used was said before", r.permit)
+		return fmt.Errorf("report: the usage of permit %d was already reported", r.permit)
 	}
 	for _, u := range g.uses {
-		s := r.signal
-		s.Key = u.GetKey()
-		if s.addActualCost(u, g.was, r.used); refund && len(u.GetCosts()) > 0 {
-			s.Less, s.Permit = u.GetCosts(), g.was
+		signal := r.signal
+		signal.Key = u.GetKey()
+		if signal.addActualCost(u, g.original, r.used); refund && len(u.GetCosts()) > 0 {
+			signal.Less, signal.Permit = u.GetCosts(), g.original
 		}
-		if s.Refused || s.Hold > 0 || len(s.More)+len(s.Less) > 0 {
-			l.who.sendSignal(u.GetName(), s)
+		if signal.Refused || signal.Hold > 0 || len(signal.More)+len(signal.Less) > 0 {
+			s.requester.sendSignal(u.GetName(), signal)
 		}
 	}
 	return nil
 }
 
-// Close ends what waits and releases what is held. It is called once, by whoever calls
-// Serve.
-func (l *LineServer) Close() {
-	l.stop()
-	l.mu.Lock()
-	l.closed = true
+// Close cancels pending requests and releases all permits. The goroutine that calls Serve calls it, once.
+func (s *LineServer) Close() {
+	s.stop()
+	s.mu.Lock()
+	s.closed = true
 	var held []uint64
-	for n, g := range l.given {
+	for n, g := range s.permits {
 		if g.permit != nil {
 			held = append(held, n)
 		}
 	}
-	l.mu.Unlock()
+	s.mu.Unlock()
 	for _, n := range held {
-		l.endPermit(n)
+		s.endPermit(n)
 	}
-	l.wg.Wait()
+	s.wg.Wait()
 }

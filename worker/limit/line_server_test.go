@@ -156,7 +156,7 @@ func TestLinesReport(t *testing.T) {
 	x.say(`{"report": {"limit": "c", "status": 200, "tokens": 7}}`)
 	x.say(`{"report": {"limit": "c", "status": 503, "retry_after": 1.5}}`)
 	x.say(`{"id": 4, "report": {"permit": 2, "status": 429}}`)
-	x.want(`{"id":4,"error":"report: this connection has no permit 2, or had it long ago: name the limit"}`)
+	x.want(`{"id":4,"error":"report: this connection has no permit 2, or it ended too long ago: name the limit"}`)
 	for range 4 {
 		<-f.told
 	}
@@ -201,7 +201,7 @@ func TestLinesUsed(t *testing.T) {
 	x.want(`{"permit":1,"good_ms":250}`)
 	x.say(`{"report": {"permit": 1, "used": {"tokens": 350, "bytes": 12}}}`)
 	x.say(`{"report": {"permit": 1, "used": {"tokens": 350}}}`)
-	x.want(`{"error":"report: what permit 1 has used was said before"}`)
+	x.want(`{"error":"report: the usage of permit 1 was already reported"}`)
 	x.say(`{"report": {"permit": 1, "status": 429}}`)
 	<-f.told
 	<-f.told
@@ -231,24 +231,24 @@ func TestBadLines(t *testing.T) {
 		`{"acquire": {"limit": "a"}, "metrics": {}}`:        "2 keys",
 		`{"acquire": "a"}`:                                  "is not an object",
 		`{"acquire": {}}`:                                   `"limit" is missing`,
-		`{"acquire": {"limit": 3}}`:                         `"limit" is missing or no text`,
-		`{"acquire": {"limit": "a", "tokens": 1.5}}`:        `cost "tokens": 1.5 is not a whole number`,
-		`{"acquire": {"limit": "a", "tokens": -1}}`:         "not a whole number",
+		`{"acquire": {"limit": 3}}`:                         `"limit" is missing or not a string`,
+		`{"acquire": {"limit": "a", "tokens": 1.5}}`:        `cost "tokens": 1.5 is not a non-negative integer`,
+		`{"acquire": {"limit": "a", "tokens": -1}}`:         "not a non-negative integer",
 		`{"acquire": {"limit": "a", "requests": 2}}`:        "every permit costs one",
 		`{"acquire": {"limits": []}}`:                       "1 to 8",
-		`{"acquire": {"limits": ["a"], "tokens": 5}}`:       "stands alone",
+		`{"acquire": {"limits": ["a"], "tokens": 5}}`:       "allows no other keys",
 		`{"acquire": {"limits": ["a", 4]}}`:                 "limits[1]",
 		`{"acquire": {"limits": ["a", "a"]}}`:               "named twice",
-		`{"acquire": {"limit": "a", "key": 5}}`:             "key: 5 is no text",
-		`{"acquire": {"limit": "a", "key": ""}}`:            "say for whom it is",
-		`{"report": {"permit": 1, "key": "b"}}`:             `"key" stands beside "limit"`,
-		`{"report": {"limit": "a", "used": {"tokens": 5}}}`: "name the permit",
+		`{"acquire": {"limit": "a", "key": 5}}`:             "key: 5 is not a string",
+		`{"acquire": {"limit": "a", "key": ""}}`:            "is not a string of 1 to 253 characters",
+		`{"report": {"permit": 1, "key": "b"}}`:             `"key" needs "limit"`,
+		`{"report": {"limit": "a", "used": {"tokens": 5}}}`: `give "permit"`,
 		`{"report": {"permit": 1, "used": 5}}`:              "used: 5 is not an object",
-		`{"report": {"permit": 1, "used": {"tokens": -5}}}`: "not a whole number",
+		`{"report": {"permit": 1, "used": {"tokens": -5}}}`: "not a non-negative integer",
 		`{"release": 0}`:                                    "not the number of a permit",
 		`{"release": "1"}`:                                  "not the number of a permit",
-		`{"report": {"status": 429}}`:                       "has to say of what",
-		`{"report": {"limit": "a", "retry_after": "x"}}`:    "neither seconds nor an HTTP date",
+		`{"report": {"status": 429}}`:                       `"permit" or "limit" is required`,
+		`{"report": {"limit": "a", "retry_after": "x"}}`:    "not a plausible number of seconds or HTTP date",
 		`{"report": {"limit": "a", "status": "too many"}}`:  "status",
 	} {
 		if !IsPermitLine([]byte(text)) {

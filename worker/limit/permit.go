@@ -13,13 +13,13 @@ import (
 
 // Request says what a permit is for.
 type Request struct {
-	// All of them have to allow it, at the same time.
+	// Limits must all allow the permit at the same time.
 	Limits []*volleyv1.LimitUse
 	// The number of the job that asks, and its priority; 0: none.
 	Job      uint64
 	Priority int32
-	// Named says that somebody has written down the costs: a word that the limit does not
-	// know is a mistake. Guessed says that nobody knows them.
+	// Named is set if the user has stated the costs; a dimension that the limit lacks is then an error.
+	// Guessed is set if the costs are only a guess.
 	Named, Guessed bool
 }
 
@@ -28,7 +28,7 @@ type Taker interface {
 	// Take blocks until a permit can be used now, or ctx ends. It fails with a
 	// *RefusedError if there never will be one.
 	Take(ctx context.Context, r Request) (Permit, error)
-	// Signal tells all users of a limit what its other side has said.
+	// Signal passes feedback from a limit's upstream on to all users of the limit.
 	Signal(limit string, s Signal)
 }
 
@@ -37,36 +37,35 @@ type Permit interface {
 	// Use is called right before what the permit is for. It returns ErrLate if its
 	// time has passed meanwhile: then another one has to be taken.
 	Use() error
-	// Tokens of the slots that come with it, in the order of Request.Limits, 0 where
-	// the limit has no concurrency. They only grow, so that whoever is used through
-	// a limit can refuse an earlier holder.
+	// Tokens returns the fencing tokens of its slots, in the order of Request.Limits, with 0 for a limit
+	// without concurrency. Tokens only grow, so the protected resource can reject an earlier holder.
 	Tokens() []uint64
-	// Lost is closed when a slot could not be renewed: what is done with it has to
-	// end at once. Nil: it has no slot.
+	// Lost is closed when a slot could not be renewed; the work under it must then stop at once. It is
+	// nil for a permit without slots.
 	Lost() <-chan struct{}
-	// Release gives the permit back. Every permit has to be, once; again does
-	// nothing.
+	// Release returns the permit, and must be called for each. Further calls do nothing.
 	Release()
 }
 
-// Signal is what the other side of a limit has said.
+// Signal is feedback from the upstream that a limit protects.
 type Signal struct {
-	// It refused a request because there were too many.
+	// Refused is set if the upstream has throttled a request.
 	Refused bool
-	// Nothing is to be sent to it for so long. 0: it did not say.
+	// Hold is the pause that it has asked for; 0: none.
 	Hold time.Duration
-	// A permit cost so much more than it was taken for.
+	// More is by how much a permit's actual cost exceeded the cost that it was taken for.
 	More []*volleyv1.Cost
-	// Of has cost so much less than it was taken for, which was a Guess.
+	// Less is by how much the actual cost of Permit fell short. Guess is set if it was taken for a
+	// guessed cost.
 	Less   []*volleyv1.Cost
 	Permit Permit
 	Guess  bool
 	// Job that More and Less are of; 0: none.
 	Job uint64
-	// Took is how long an answer took to begin, and Failed says that it was an error.
+	// Took is the time to the first byte of a response, and Failed is set if that was an error.
 	Took   time.Duration
 	Failed bool
-	// Of a limit that is keyed: all of this is about one key.
+	// Key restricts the signal to one key of a keyed limit.
 	Key string
 }
 
@@ -90,14 +89,14 @@ func (s *Signal) addActualCost(u *volleyv1.LimitUse, p Permit, used []*volleyv1.
 }
 
 // ErrLate says that a permit was not used in its time.
-var ErrLate = errors.New("limit: the time of the permit has passed")
+var ErrLate = errors.New("limit: the permit has expired")
 
 // RefusedError says why a permit will never be given.
 type RefusedError struct {
 	Reason string
-	// BadRequest of who has asked, see Request.Named.
+	// BadRequest is set if the request itself is wrong, see Request.Named.
 	BadRequest bool
-	// MaxGuess is what a guess may be; 0: it is not about that.
+	// MaxGuess is the largest guessed cost that the limit accepts; 0: the refusal has another reason.
 	MaxGuess uint64
 }
 

@@ -24,32 +24,32 @@ import (
 	"time"
 )
 
-// Proxy passes the HTTP requests of tasks on, each with a permit. It listens on this
-// machine only, from the first Open on; whoever knows the URL of a ProxyRoute is the task.
+// Proxy forwards the HTTP requests of tasks, each with a permit. It listens on loopback, from the first
+// Open on. The URL of a ProxyRoute contains a secret that identifies the task.
 type Proxy struct {
-	log       *slog.Logger
-	dial      func(ctx context.Context, network, addr string) (net.Conn, error)
-	transport *http.Transport // with no proxy of the worker's, which may have its credentials
-	pages     *http.Transport // the same for crawlers
-	origins   robotsCache
-	typical   answerSizes
-	jitter    func(time.Duration) time.Duration // something below it
-	pause     time.Duration                     // before a request is sent again that was refused without a word of when
+	log            *slog.Logger
+	dial           func(ctx context.Context, network, addr string) (net.Conn, error)
+	transport      *http.Transport // ignores the worker's HTTP proxy, whose credentials tasks must not use
+	crawlTransport *http.Transport // the same for crawlers
+	robots         robotsCache
+	answerSizes    answerSizes
+	jitter         func(time.Duration) time.Duration // returns a random duration below its argument
+	retryBackoff   time.Duration                     // first pause before a retry, if the upstream has named none
 
 	mu     sync.Mutex
 	server *http.Server // nil: it does not listen
 	wg     sync.WaitGroup
-	hosts  []string                // where it listens, the first for what is new
+	hosts  []string                // addresses it listens on; new tasks get the first
 	tasks  map[string]*proxiedTask // by their keys
 }
 
-// proxiedTask is one that makes requests.
+// proxiedTask is a task that uses the proxy.
 type proxiedTask struct {
 	routes []*route
 	crawl  *crawler        // nil: it fetches no pages
 	ctx    context.Context // ends with the task
 	stop   context.CancelFunc
-	warned atomic.Bool // of connections that cannot be looked into
+	warned atomic.Bool // that HTTPS tunnels are not paced by request
 }
 
 // ProxyRoute is an upstream that a task reaches under a limit, and the URL for that.
@@ -57,17 +57,16 @@ type ProxyRoute struct {
 	Limit string `json:"limit"`
 	// Upstream is the URL that the limit is for, as in https://api.example.com.
 	Upstream string `json:"upstream"`
-	// Agent is there for a way to all pages, in place of an upstream: the URL of a page
-	// follows that of the way. It is the user agent of requests that name none. A task
-	// has one such way at most.
+	// Agent makes this a crawler's route, which has no Upstream: the task appends a page's URL to URL. It
+	// is the user agent for requests that have none. A task has at most one such route.
 	Agent string `json:"agent,omitempty"`
-	// URL is what the task uses in its place. Open fills it in, or opens one again
-	// that an earlier process had: its task runs on, and knows no other.
+	// URL is what the task uses in place of Upstream. Open sets it. If it is already set, by an earlier
+	// worker process, Open serves it again, since the running task knows no other.
 	URL string `json:"url"`
 }
 
-// NewProxy does nothing yet. It connects to nothing that forbidden names, if that is
-// set: the worker may reach more than its tasks.
+// NewProxy returns a proxy that does not listen yet. It refuses addresses for which forbidden, if set,
+// returns true: the worker may have more network access than its tasks.
 func NewProxy(log *slog.Logger, forbidden func(netip.AddrPort) bool) *Proxy {
 	dialer := &net.Dialer{Timeout: 30 * time.Second}
 	if forbidden != nil {
@@ -86,43 +85,43 @@ func NewProxy(log *slog.Logger, forbidden func(netip.AddrPort) bool) *Proxy {
 			IdleConnTimeout:       90 * time.Second,
 			TLSHandshakeTimeout:   10 * time.Second,
 			ExpectContinueTimeout: time.Second,
-			DisableCompression:    true, // what the task has asked for
+			DisableCompression:    true, // the task chooses the encoding
 		}
 	}
 	p := &Proxy{
-		log:       log,
-		dial:      dialer.DialContext,
-		transport: transport(),
-		pages:     transport(),
-		origins:   robotsCache{now: time.Now, known: make(map[string]*robotsEntry)},
-		jitter:    mathrand.N[time.Duration],
-		pause:     250 * time.Millisecond,
-		tasks:     make(map[string]*proxiedTask),
+		log:            log,
+		dial:           dialer.DialContext,
+		transport:      transport(),
+		crawlTransport: transport(),
+		robots:         robotsCache{now: time.Now, entries: make(map[string]*robotsEntry)},
+		jitter:         mathrand.N[time.Duration],
+		retryBackoff:   250 * time.Millisecond,
+		tasks:          make(map[string]*proxiedTask),
 	}
-	// Many sites and little for each, some of which never answer.
-	p.pages.MaxIdleConns, p.pages.MaxIdleConnsPerHost, p.pages.ResponseHeaderTimeout = 256, 4, time.Minute
+	// Crawlers send few requests each to many sites, some of which never answer.
+	p.crawlTransport.MaxIdleConns, p.crawlTransport.MaxIdleConnsPerHost, p.crawlTransport.ResponseHeaderTimeout = 256, 4, time.Minute
 	return p
 }
 
-// Open lets a task use its ways, and answers with the URL of a proxy for programs that
-// know no base URL: see serveForward. The end is that of all that is under way.
-func (p *Proxy) Open(who Requester, ways []*ProxyRoute) (forward string, end func(), err error) {
+// Open serves the routes of a task, and returns the URL of its forward proxy (see serveForward). end
+// removes the routes and cancels their requests.
+func (p *Proxy) Open(requester Requester, routes []*ProxyRoute) (forward string, end func(), err error) {
 	t := &proxiedTask{}
 	var host, key string
-	for _, w := range ways {
-		if w.URL != "" { // those of a task have one key
+	for _, w := range routes {
+		if w.URL != "" { // all routes of a task share one key
 			host, key, _ = strings.Cut(strings.TrimPrefix(w.URL, "http://"), "/")
 			key, _, _ = strings.Cut(key, "/")
 		}
 		if w.Agent != "" {
-			t.crawl = &crawler{proxy: p, who: who, limit: w.Limit, agent: w.Agent}
+			t.crawl = &crawler{proxy: p, requester: requester, limit: w.Limit, agent: w.Agent}
 			continue
 		}
 		target, err := url.Parse(w.Upstream)
 		if err != nil || target.Host == "" || target.Scheme != "http" && target.Scheme != "https" {
 			return "", nil, fmt.Errorf("%s: %q is not the URL of an API, as in https://api.example.com", w.Limit, w.Upstream)
 		}
-		r := &route{proxy: p, who: who, limit: w.Limit, target: target}
+		r := &route{proxy: p, requester: requester, limit: w.Limit, target: target}
 		r.Handler = r.completeProxy(&httputil.ReverseProxy{Rewrite: r.rewrite, ModifyResponse: r.rewriteRedirect})
 		t.routes = append(t.routes, r)
 	}
@@ -136,7 +135,7 @@ func (p *Proxy) Open(who Requester, ways []*ProxyRoute) (forward string, end fun
 	for _, r := range t.routes {
 		r.base = base + r.limit
 	}
-	for _, w := range ways {
+	for _, w := range routes {
 		if w.URL = base + w.Limit; w.Agent != "" {
 			w.URL = base + crawlPart
 			t.crawl.base = w.URL
@@ -152,8 +151,8 @@ func (p *Proxy) Open(who Requester, ways []*ProxyRoute) (forward string, end fun
 	}, nil
 }
 
-// listen makes the server listen at the address, or at any if it is empty, and answers
-// with it. Called under mu.
+// listen makes the server listen on host, or on any loopback port if that is empty, and returns the
+// address. Called under mu.
 func (p *Proxy) listen(host string) (string, error) {
 	if host == "" && len(p.hosts) > 0 {
 		return p.hosts[0], nil
@@ -170,7 +169,7 @@ func (p *Proxy) listen(host string) (string, error) {
 	}
 	p.wg.Go(func() {
 		if err := p.server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-			p.log.Error("requests of tasks are not served any more", "error", err)
+			p.log.Error("limit proxy stopped serving", "error", err)
 		}
 	})
 	host = l.Addr().String()
@@ -191,7 +190,7 @@ func (p *Proxy) Close() error {
 		t.stop()
 	}
 	p.transport.CloseIdleConnections()
-	p.pages.CloseIdleConnections()
+	p.crawlTransport.CloseIdleConnections()
 	return err
 }
 
@@ -234,7 +233,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	t.routes[i].ServeHTTP(w, req)
 }
 
-// requestError is a mistake of the task.
+// requestError is an error in the task's request.
 type requestError struct{ err error }
 
 func (e *requestError) Error() string { return e.err.Error() }
@@ -243,14 +242,14 @@ func (e *requestError) Error() string { return e.err.Error() }
 func writeError(w http.ResponseWriter, status int, text string) {
 	b, err := json.Marshal(map[string]any{"error": map[string]string{"message": "volley: " + text, "type": "volley"}})
 	if err != nil {
-		b = nil // no text is refused
+		b = nil // cannot happen: any string can be marshalled
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_, _ = w.Write(append(b, '\n')) // or it has gone
+	_, _ = w.Write(append(b, '\n')) // an error means that the client has gone
 }
 
-// copyBuffers are those between the two connections.
+// copyBuffers are shared by all reverse proxies.
 var copyBuffers bufferPool
 
 type bufferPool struct{ pool sync.Pool }
@@ -263,3 +262,46 @@ func (b *bufferPool) Get() []byte {
 }
 
 func (b *bufferPool) Put(buf []byte) { b.pool.Put(&buf) }
+
+// proxyKey returns the password in Proxy-Authorization, which identifies the task.
+func proxyKey(req *http.Request) string {
+	h := http.Header{"Authorization": req.Header["Proxy-Authorization"]}
+	_, key, _ := (&http.Request{Header: h}).BasicAuth()
+	return key
+}
+
+// serveForward is a forward proxy, for programs that accept a proxy but no base URL. Requests to the host
+// of a limit's upstream are limited, and all others are passed on. Of HTTPS it sees only connections:
+// each takes one permit, however many requests it carries.
+func (p *Proxy) serveForward(w http.ResponseWriter, req *http.Request, t *proxiedTask) {
+	host := hostPort(req.URL)
+	if req.Method == http.MethodConnect {
+		host = req.Host
+	}
+	i := slices.IndexFunc(t.routes, func(r *route) bool { return strings.EqualFold(hostPort(r.target), host) })
+	r := &route{proxy: p, target: req.URL} // under no limit
+	if i >= 0 {
+		r = t.routes[i]
+	}
+	if req.Method == http.MethodConnect {
+		if i >= 0 && t.warned.CompareAndSwap(false, true) {
+			p.log.Warn("HTTPS through VOLLEY_LIMIT_PROXY is not paced by requests: only its connections are; use VOLLEY_LIMIT_URL_…", "job", r.requester.Job, "limit", r.limit, "host", host)
+		}
+		r.serveConnect(w, req, host)
+		return
+	}
+	h := r.completeProxy(&httputil.ReverseProxy{Rewrite: func(*httputil.ProxyRequest) {}})
+	if i < 0 {
+		h.Transport = p.transport
+	}
+	h.ServeHTTP(w, req)
+}
+
+// hostPort returns the host and port of a URL, with the scheme's default port.
+func hostPort(u *url.URL) string {
+	port := u.Port()
+	if port == "" {
+		port = map[string]string{"http": "80", "https": "443"}[u.Scheme]
+	}
+	return net.JoinHostPort(u.Hostname(), port)
+}

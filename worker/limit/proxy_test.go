@@ -27,7 +27,7 @@ import (
 func newProxy(t testing.TB, f Taker, upstream *httptest.Server, path string) (base string, end func()) {
 	t.Helper()
 	p := NewProxy(slog.New(slog.DiscardHandler), nil)
-	p.pause = time.Microsecond
+	p.retryBackoff = time.Microsecond
 	p.transport.Proxy = nil
 	if tr, ok := upstream.Client().Transport.(*http.Transport); ok {
 		p.transport.TLSClientConfig = tr.TLSClientConfig

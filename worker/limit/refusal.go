@@ -13,15 +13,15 @@ import (
 	"time"
 )
 
-// statusOverloaded is what Anthropic's API says when it has too much to do.
+// statusOverloaded is the status of Anthropic's API when it is overloaded.
 const statusOverloaded = 529
 
-// secondaryPause is what GitHub asks for when too much came at once, and it does not say for how long
-// nothing is wanted.
+// secondaryPause is the pause that GitHub asks for after a secondary rate limit, if the response names
+// none.
 const secondaryPause = time.Minute
 
-// parseRefusal reports whether an answer says that there were too many requests, and for
-// how long none is wanted; 0: it does not say. Such a request was not served.
+// parseRefusal reports whether a response means that the request was throttled and not served, and
+// returns the pause that it asks for; 0: none.
 func parseRefusal(resp *http.Response, now time.Time) (refused bool, hold time.Duration) {
 	switch resp.StatusCode {
 	case http.StatusOK:
@@ -30,11 +30,11 @@ func parseRefusal(resp *http.Response, now time.Time) (refused bool, hold time.D
 		}
 	case http.StatusTooManyRequests, statusOverloaded:
 		refused = true
-	case http.StatusServiceUnavailable, http.StatusForbidden: // or it is another trouble
+	case http.StatusServiceUnavailable, http.StatusForbidden: // throttling only if the headers or the body say so
 	default:
 		return false, 0
 	}
-	hold, said := holdFromHeaders(resp.Header, resp.StatusCode == http.StatusTooManyRequests, now)
+	hold, found := holdFromHeaders(resp.Header, resp.StatusCode == http.StatusTooManyRequests, now)
 	if hold > 0 {
 		return true, hold
 	}
@@ -42,14 +42,14 @@ func parseRefusal(resp *http.Response, now time.Time) (refused bool, hold time.D
 	if bytes.Contains(text, []byte("secondary rate limit")) {
 		return true, secondaryPause
 	}
-	if refused = refused || said; refused {
+	if refused = refused || found; refused {
 		hold = bodyHold(text)
 	}
 	return refused, hold
 }
 
-// shouldRetry is what a server says of sending a request again, whatever its status is: "true",
-// "false", or nothing.
+// shouldRetry returns the server's explicit advice on retrying, whatever the status: "true", "false" or
+// "".
 func shouldRetry(h http.Header) string {
 	return cmp.Or(h.Get("X-Should-Retry"), h.Get("Stripe-Should-Retry")) // the first is OpenAI's and Anthropic's
 }
@@ -57,12 +57,12 @@ func shouldRetry(h http.Header) string {
 // holdFromHeaders returns the pause that the headers of a refusal ask for. Retry-After and its
 // variants go before the reset times of quotas. A reset time without a header for what remains counts
 // only if the request was throttled.
-func holdFromHeaders(h http.Header, throttled bool, now time.Time) (hold time.Duration, said bool) {
+func holdFromHeaders(h http.Header, throttled bool, now time.Time) (hold time.Duration, found bool) {
 	now = serverTime(h, now)
 	for _, name := range []string{"Retry-After-Ms", "X-Ms-Retry-After-Ms"} { // OpenAI, Azure: more exact than Retry-After
 		if n, err := strconv.ParseFloat(strings.TrimSpace(h.Get(name)), 64); err == nil {
 			if d, ok := holdOf(n, time.Millisecond, now); ok {
-				hold, said = max(hold, d), true
+				hold, found = max(hold, d), true
 			}
 		}
 	}
@@ -72,7 +72,7 @@ func holdFromHeaders(h http.Header, throttled bool, now time.Time) (hold time.Du
 	for _, name := range []string{"Retry-After", "X-Retry-After", "X-Ratelimit-Retry-After"} {
 		for _, text := range h.Values(name) {
 			if d, ok := parseHold(text, now); ok {
-				hold, said = max(hold, d), true
+				hold, found = max(hold, d), true
 			}
 		}
 	}
@@ -80,7 +80,7 @@ func holdFromHeaders(h http.Header, throttled bool, now time.Time) (hold time.Du
 		return hold, true
 	}
 	hold, exhausted := resetOf(h, throttled, now)
-	return hold, said || exhausted
+	return hold, found || exhausted
 }
 
 // serverTime is now by the clock of the server, to which its dates refer. Its Date header has whole
@@ -105,7 +105,7 @@ func resetOf(h http.Header, throttled bool, now time.Time) (hold time.Duration, 
 		reset := lower
 		switch {
 		case strings.Contains(lower, "remaining"):
-			if !isNone(h.Get(name)) {
+			if !isExhausted(h.Get(name)) {
 				continue
 			}
 			reset = strings.Replace(lower, "remaining", "reset", 1)
@@ -128,8 +128,8 @@ func resetOf(h http.Header, throttled bool, now time.Time) (hold time.Duration, 
 	return hold, exhausted
 }
 
-// isNone reports whether a header says that nothing remains: "0", and "0.0" of some.
-func isNone(text string) bool {
+// isExhausted reports whether a header says that nothing remains: "0", and "0.0" of some.
+func isExhausted(text string) bool {
 	n, err := strconv.ParseFloat(strings.TrimSpace(text), 64)
 	return err == nil && n >= 0 && n < 1
 }
@@ -144,9 +144,9 @@ func fieldReset(text string, now time.Time) (hold time.Duration, none bool) {
 		key, value, pair := strings.Cut(strings.TrimSpace(item), "=")
 		switch {
 		case !pair || key == "limit":
-			empty = false // of the next policy
+			empty = false // the next policy begins
 		case key == "remaining" || key == "r":
-			empty = isNone(value)
+			empty = isExhausted(value)
 			none = none || empty
 		case empty && (key == "reset" || key == "t"):
 			if d, ok := parseHold(value, now); ok {
@@ -170,14 +170,14 @@ func bodyHold(text []byte) time.Duration {
 		return 0
 	}
 	n, err := strconv.ParseFloat(string(m[1]), 64)
-	if err != nil || n >= firstEpoch {
+	if err != nil || n >= minUnixTime {
 		return 0
 	}
 	d, _ := holdOf(n, time.Second, time.Time{})
 	return d
 }
 
-// peekJSON is the beginning of an answer that is JSON, as text. All of it stays to be read.
+// peekJSON returns the decompressed beginning of a JSON response, without consuming the body.
 func peekJSON(resp *http.Response) []byte {
 	if resp.Body == nil || !strings.Contains(resp.Header.Get("Content-Type"), "json") {
 		return nil
@@ -195,7 +195,7 @@ func peekJSON(resp *http.Response) []byte {
 	if err != nil {
 		return nil
 	}
-	text, _ := io.ReadAll(io.LimitReader(r, maxRefusalBytes)) // what there is of it
+	text, _ := io.ReadAll(io.LimitReader(r, maxRefusalBytes)) // a truncated body is expected
 	return text
 }
 

@@ -24,14 +24,14 @@ const (
 // permitBlock is a series of permits that the coordinator has given, see PermitBlock. The first begins
 // at `at`.
 type permitBlock struct {
-	at    int64
-	every int64
-	good  time.Duration
-	bound time.Duration // of the error of our clock
-	epoch uint64
-	count int
-	slot  *slot // nil: none. With one, count is 1
-	timed bool  // see Reservation.WantsLatency
+	at            int64
+	every         int64
+	validFor      time.Duration
+	maxClockError time.Duration // the most by which our clock mapping may be wrong
+	epoch         uint64
+	count         int
+	slot          *slot // nil: none. With one, count is 1
+	wantsLatency  bool  // see Reservation.WantsLatency
 }
 
 // permitForm is whether permits come with slots.
@@ -52,15 +52,15 @@ type requestKind struct {
 	named    bool
 	guessed  bool
 
-	queue  []*waiter     // who has no permit yet, first come first
-	given  int           // waiters that have one whose time has not come
-	blocks []permitBlock // in hand, for nobody yet
-	wants  []*want       // ascending
-	asked  int           // permits of wants
-	form   permitForm
-	dirty  bool // in Client.dirty
+	queue     []*waiter     // waiters without a permit, oldest first
+	assigned  int           // waiters that have one whose time has not come
+	blocks    []permitBlock // permits that are not assigned yet
+	wants     []*want       // ascending
+	requested int           // permits outstanding in wants
+	form      permitForm
+	dirty     bool // in Client.dirty
 
-	// Arrivals a second, as of `last`.
+	// rate is the moving average of requests per second, as of last.
 	rate float64
 	last clock.Moment
 	// Permits that begin before heldUntil are dropped.
@@ -69,15 +69,15 @@ type requestKind struct {
 
 // want is a request for permits that was sent to the coordinator.
 type want struct {
-	id   uint64
-	kind *requestKind
-	left int
-	sent clock.Moment // first
+	id        uint64
+	kind      *requestKind
+	remaining int
+	sent      clock.Moment // when it was first sent
 }
 
 func (w *want) toProto() *volleyv1.PermitWant {
 	k := w.kind
-	return &volleyv1.PermitWant{Id: w.id, Limits: k.limits, Count: uint32(w.left), Job: k.job, Priority: k.priority, Named: k.named, Guessed: k.guessed}
+	return &volleyv1.PermitWant{Id: w.id, Limits: k.limits, Count: uint32(w.remaining), Job: k.job, Priority: k.priority, Named: k.named, Guessed: k.guessed}
 }
 
 func appendKey(b []byte, r *Request) []byte {
@@ -110,7 +110,7 @@ func bit(set bool) byte {
 // isIdle says whether the kind may be forgotten. Prefetched permits that nobody has come for are lost
 // with it.
 func (k *requestKind) isIdle() bool {
-	return len(k.queue) == 0 && k.given == 0 && len(k.wants) == 0 && !k.dirty
+	return len(k.queue) == 0 && k.assigned == 0 && len(k.wants) == 0 && !k.dirty
 }
 
 // usesLimit reports whether it is under a limit, with the key if there is one.
@@ -133,7 +133,7 @@ func (k *requestKind) rateAt(now clock.Moment) float64 {
 	return k.rate * math.Exp(-float64(now.Sub(k.last))/float64(rateWindow))
 }
 
-// prefetchCount is how many permits should be in hand, or asked for, for future requests.
+// prefetchCount is how many permits should be available or requested for future requests.
 func (k *requestKind) prefetchCount(now clock.Moment) int {
 	if k.form != formPlain {
 		return 0
@@ -148,15 +148,15 @@ func (k *requestKind) prefetchCount(now clock.Moment) int {
 // shortfall is how many more permits to ask for; below 0: how many to cancel.
 func (k *requestKind) shortfall(now clock.Moment) int {
 	more := k.prefetchCount(now)
-	have := k.asked - len(k.queue)
+	have := k.requested - len(k.queue)
 	for i := range k.blocks {
 		have += k.blocks[i].count
 	}
 	switch {
-	case have < (more+1)/2: // by halves, or each request would be a message
+	case have < (more+1)/2: // refill at half, or each request would send a message
 		return more - have
-	case k.asked > 0 && have > 2*more:
-		return -min(k.asked, have-more)
+	case k.requested > 0 && have > 2*more:
+		return -min(k.requested, have-more)
 	}
 	return 0
 }

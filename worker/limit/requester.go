@@ -10,9 +10,9 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// Requester is a task, or who else takes permits.
+// Requester is a task, or another program, that takes permits.
 type Requester struct {
-	// Nil: there are no limits here, and everything under one is refused.
+	// Taker is nil on a worker without limits, where every request is refused.
 	Taker    Taker
 	Job      uint64
 	Priority int32
@@ -21,19 +21,19 @@ type Requester struct {
 var errNoLimits = &RefusedError{Reason: "this worker has no limits"}
 
 // takePermit blocks until there is a permit.
-func (a Requester) takePermit(ctx context.Context, r Request) (Permit, error) {
-	if a.Taker == nil {
+func (q Requester) takePermit(ctx context.Context, r Request) (Permit, error) {
+	if q.Taker == nil {
 		return nil, errNoLimits
 	}
-	r.Job, r.Priority = a.Job, a.Priority
-	return a.Taker.Take(ctx, r)
+	r.Job, r.Priority = q.Job, q.Priority
+	return q.Taker.Take(ctx, r)
 }
 
-// takeAndUse blocks until there is a permit, and marks it as used for a program that is told of it. It
-// skips a permit that is about to expire, which would be over before the program has read the answer.
-func (a Requester) takeAndUse(ctx context.Context, uses []*volleyv1.LimitUse) (Permit, error) {
+// takeAndUse blocks until there is a permit, and marks it as used on behalf of another process. It skips
+// a permit that would expire before that process has read the response.
+func (q Requester) takeAndUse(ctx context.Context, uses []*volleyv1.LimitUse) (Permit, error) {
 	for {
-		p, err := a.takePermit(ctx, Request{Limits: uses, Named: true})
+		p, err := q.takePermit(ctx, Request{Limits: uses, Named: true})
 		if err != nil {
 			return nil, err
 		}
@@ -50,12 +50,12 @@ func (a Requester) takeAndUse(ctx context.Context, uses []*volleyv1.LimitUse) (P
 	}
 }
 
-func (a Requester) sendSignal(limit string, s Signal) {
-	if a.Taker != nil {
+func (q Requester) sendSignal(limit string, s Signal) {
+	if q.Taker != nil {
 		if len(s.More)+len(s.Less) > 0 {
-			s.Job = a.Job
+			s.Job = q.Job
 		}
-		a.Taker.Signal(limit, s)
+		q.Taker.Signal(limit, s)
 	}
 }
 
@@ -65,5 +65,5 @@ type expiringPermit interface {
 	IsExpiring() bool
 }
 
-// latencyPermit says whether its limit wants to know how long the answer took.
+// latencyPermit reports whether its limit adapts to the latency of responses.
 type latencyPermit interface{ WantsLatency() bool }

@@ -10,12 +10,12 @@ import (
 	"github.com/volley-batch/volley/internal/clock"
 )
 
-// Reservation is a permit whose time may be to come.
+// Reservation is a permit whose time may still lie ahead.
 type Reservation struct {
 	client *Client
 	kind   *requestKind
 	block  permitBlock
-	// end of its time by our clock; 0: Wait has to say it.
+	// end is when it expires, by our clock; 0: not known before Wait.
 	end      clock.Moment
 	used     atomic.Bool
 	released atomic.Bool
@@ -28,13 +28,13 @@ func (p *Reservation) Wait(ctx context.Context) error {
 		return nil
 	}
 	c := p.client
-	w := &waiter{kind: p.kind, news: make(chan struct{}, 1), has: true, block: p.block, keeps: true}
+	w := &waiter{kind: p.kind, wakeup: make(chan struct{}, 1), hasPermit: true, block: p.block, ownsPermit: true}
 	c.mu.Lock()
 	if c.closed {
 		c.mu.Unlock()
 		return ErrClosed
 	}
-	p.kind.given++
+	p.kind.assigned++
 	c.waiters[w] = struct{}{}
 	c.mu.Unlock()
 	if err := c.awaitPermit(ctx, w, 0); err != nil {
@@ -44,8 +44,8 @@ func (p *Reservation) Wait(ctx context.Context) error {
 	return nil
 }
 
-// Use is called right before what the permit is for, once. It returns ErrLate when its
-// time has passed, and tells the coordinator so: who cannot stop then has used it late.
+// Use is called once, right before the call that the permit is for. If the permit has expired it returns
+// ErrLate and tells the coordinator, since a caller that cannot stop any more uses it late.
 func (p *Reservation) Use() error {
 	if p.used.Swap(true) {
 		return ErrLate
@@ -60,23 +60,23 @@ func (p *Reservation) Use() error {
 		}
 	}
 	c.mu.Lock()
-	defer c.unlockAndNudge()
+	defer c.unlockAndNotify()
 	for _, l := range p.kind.limits {
 		c.queueSignal(&pendingSignal{limit: l.GetName(), key: l.GetKey(), late: 1})
 	}
 	return ErrLate
 }
 
-// Remaining is for how long the permit can be used still.
+// Remaining returns how long the permit stays valid.
 func (p *Reservation) Remaining() time.Duration { return max(0, p.end.Sub(p.client.now())) }
 
 // IsExpiring reports whether less than a tenth of its time is left.
-func (p *Reservation) IsExpiring() bool { return p.Remaining() < p.block.good/10 }
+func (p *Reservation) IsExpiring() bool { return p.Remaining() < p.block.validFor/10 }
 
-// WantsLatency reports whether the limit goes by how long answers take: Signal is to say it.
-func (p *Reservation) WantsLatency() bool { return p.block.timed }
+// WantsLatency reports whether the limit adapts to latency, which the caller should then pass to Signal.
+func (p *Reservation) WantsLatency() bool { return p.block.wantsLatency }
 
-// Tokens are those of its slots, in the order of Request.Limits; nil: it has none.
+// Tokens returns the fencing tokens of its slots, in the order of Request.Limits; nil: it has none.
 func (p *Reservation) Tokens() []uint64 {
 	if p.block.slot == nil {
 		return nil
@@ -99,11 +99,11 @@ func (p *Reservation) Release() {
 		return
 	}
 	p.client.mu.Lock()
-	defer p.client.unlockAndNudge()
-	p.client.dropSlot(p.block.slot)
+	defer p.client.unlockAndNotify()
+	p.client.releaseSlot(p.block.slot)
 }
 
-// HeldSlot is the slot that comes with the permit; without Tokens there is none.
+// HeldSlot describes the permit's slot for Client.Adopt. Its Tokens are nil if there is none.
 func (p *Reservation) HeldSlot() HeldSlot {
 	s := p.block.slot
 	if s == nil {

@@ -18,11 +18,11 @@ const (
 	// maxPlausibleHold is the longest pause that is believed: the longest quota period is a month. A
 	// larger number is in some unknown unit.
 	maxPlausibleHold = 32 * 24 * time.Hour
-	// firstEpoch: a number from here on is no pause, but a time since 1970.
-	firstEpoch = 1e9
+	// minUnixTime is the smallest number that is read as a Unix time and not as a pause.
+	minUnixTime = 1e9
 )
 
-// parseHold reads a pause as servers write it, from now on:
+// parseHold parses a pause, counted from now, in any of the forms that servers use:
 //
 //	30  0.5                            seconds
 //	1767225600  1767225600000          seconds, milliseconds, … since 1970
@@ -30,15 +30,15 @@ const (
 //	Thu, 01 Jan 2026 00:00:00 GMT      a date, in any form of HTTP
 //	2026-01-01T00:00:00Z               or of ISO 8601
 //
-// It is not ok if the text is none of them, or says what cannot be meant. Of a list the
-// longest counts. What has passed is no pause, and ok.
+// ok is false for any other text and for implausible values. Of a list the longest counts. A time in the
+// past is valid and gives no pause.
 func parseHold(text string, now time.Time) (hold time.Duration, ok bool) {
 	text = strings.Trim(strings.TrimSpace(text), `"`)
 	if hold, ok = parseOneHold(text, now); ok || !strings.Contains(text, ",") {
 		return hold, ok
 	}
 	for part := range strings.SplitSeq(text, ",") { // two headers that a proxy has joined
-		if d, said := parseOneHold(strings.TrimSpace(part), now); said {
+		if d, valid := parseOneHold(strings.TrimSpace(part), now); valid {
 			hold, ok = max(hold, d), true
 		}
 	}
@@ -58,17 +58,16 @@ func parseOneHold(text string, now time.Time) (time.Duration, bool) {
 	return 0, false
 }
 
-// holdOf reads a number: so many units, or a time since 1970 in whatever unit makes it
-// one of these days.
+// holdOf interprets a number as a count of units, or as a Unix time in whichever unit puts it near now.
 func holdOf(n float64, unit time.Duration, now time.Time) (time.Duration, bool) {
-	if !(n >= 0) { // not a number, too
+	if !(n >= 0) { // also true for NaN
 		return 0, false
 	}
-	if n < firstEpoch {
+	if n < minUnixTime {
 		return clampHold(time.Duration(min(n*float64(unit), math.MaxInt64/2)))
 	}
 	for _, u := range []time.Duration{time.Second, time.Millisecond, time.Microsecond, time.Nanosecond} {
-		// The difference is taken in the unit of the text, of which a float64 has enough.
+		// Subtract in the unit of the number, where a float64 is precise enough.
 		d := (n - float64(now.UnixNano())/float64(u)) * float64(u)
 		if math.Abs(d) <= float64(maxPlausibleHold) {
 			return clampHold(time.Duration(d))

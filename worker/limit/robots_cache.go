@@ -22,16 +22,15 @@ const (
 	// robotsRetryAfter is the least time for which a site is left alone after its robots.txt could not
 	// be read.
 	robotsRetryAfter = time.Minute
-	// maxHops is how often a site may send us elsewhere for its robots.txt.
-	maxHops           = 5
-	robotsReadTimeout = 30 * time.Second
-	// maxOrigins bounds what is known of all sites, in bytes; originSize is what there is
-	// beside the text of one.
-	maxOrigins = 64 << 20
-	originSize = 1 << 10
+	// maxRobotsRedirects bounds the redirects that are followed for a robots.txt.
+	maxRobotsRedirects = 5
+	robotsReadTimeout  = 30 * time.Second
+	// maxRobotsCacheBytes bounds the cache. An entry counts as its text plus robotsEntryOverhead.
+	maxRobotsCacheBytes = 64 << 20
+	robotsEntryOverhead = 1 << 10
 )
 
-// noRulesError says that a site did not say what it allows, and when it is asked again.
+// noRulesError says that a site's robots.txt could not be read, and when it is tried again.
 type noRulesError struct {
 	at    string
 	cause string
@@ -44,18 +43,18 @@ func (e *noRulesError) Error() string {
 
 // robotsCache has the robots.txt of each origin, for all tasks.
 type robotsCache struct {
-	now   func() time.Time
-	mu    sync.Mutex
-	known map[string]*robotsEntry // by the URLs of their robots.txt
-	size  int                     // of all
+	now     func() time.Time
+	mu      sync.Mutex
+	entries map[string]*robotsEntry // by the URLs of their robots.txt
+	size    int                     // of all entries, in bytes
 }
 
 type robotsEntry struct {
-	busy  chan struct{} // closed when it has been asked; nil: nobody asks it
-	until time.Time     // then it is asked again
-	rules *robots.Rules // nil: it has never answered
-	cause string        // why not
-	size  int
+	fetching chan struct{} // closed when the running fetch ends; nil: none runs
+	expires  time.Time     // when it is fetched again
+	rules    *robots.Rules // nil: no fetch has succeeded
+	cause    string        // why the last fetch failed
+	size     int
 }
 
 // robotsOf is the URL of the rules for a page.
@@ -65,66 +64,65 @@ func robotsOf(page *url.URL) string {
 
 // lookup returns the cached rules or error, or else a channel that is closed when another caller has
 // fetched them. With none of these, the caller has to fetch them and call storeResult.
-func (o *robotsCache) lookup(at string) (x *robotsEntry, busy chan struct{}, rules *robots.Rules, err error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	x = o.known[at]
+func (c *robotsCache) lookup(at string) (x *robotsEntry, busy chan struct{}, rules *robots.Rules, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	x = c.entries[at]
 	if x == nil {
 		x = &robotsEntry{}
-		o.known[at] = x
-		o.resize(x, originSize)
+		c.entries[at] = x
+		c.resize(x, robotsEntryOverhead)
 	}
-	if left := x.until.Sub(o.now()); left > 0 {
+	if left := x.expires.Sub(c.now()); left > 0 {
 		if x.rules == nil {
 			return nil, nil, nil, &noRulesError{at, x.cause, left}
 		}
 		return nil, nil, x.rules, nil
 	}
-	if x.busy != nil {
-		return nil, x.busy, nil, nil
+	if x.fetching != nil {
+		return nil, x.fetching, nil, nil
 	}
-	x.busy = make(chan struct{})
+	x.fetching = make(chan struct{})
 	return x, nil, nil, nil
 }
 
 // storeResult caches the result of a fetch. An error that is not the site's fault is returned and not
 // cached.
-func (o *robotsCache) storeResult(x *robotsEntry, text string, keep time.Duration, err error, gone bool) error {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	close(x.busy)
-	x.busy = nil
+func (c *robotsCache) storeResult(x *robotsEntry, text string, keep time.Duration, err error, cancelled bool) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	close(x.fetching)
+	x.fetching = nil
 	_, refused := errors.AsType[*RefusedError](err)
 	_, wrong := errors.AsType[*requestError](err)
 	switch {
 	case err == nil:
-		x.rules, x.until = robots.Parse(text), o.now().Add(keep)
-		o.resize(x, originSize+len(text))
-	case gone || refused || wrong:
+		x.rules, x.expires = robots.Parse(text), c.now().Add(keep)
+		c.resize(x, robotsEntryOverhead+len(text))
+	case cancelled || refused || wrong:
 		return err
-	default: // rules that were there hold on
-		x.cause, x.until = err.Error(), o.now().Add(max(robotsRetryAfter, keep))
+	default: // earlier rules stay in force
+		x.cause, x.expires = err.Error(), c.now().Add(max(robotsRetryAfter, keep))
 	}
 	return nil
 }
 
-// resize says how large x is now. Others are forgotten when all are too much. Called
-// under mu.
-func (o *robotsCache) resize(x *robotsEntry, size int) {
-	o.size += size - x.size
+// resize sets the size of x, and evicts other entries while the cache is too large. Called under mu.
+func (c *robotsCache) resize(x *robotsEntry, size int) {
+	c.size += size - x.size
 	x.size = size
-	for at, other := range o.known {
-		if o.size <= maxOrigins {
+	for at, other := range c.entries {
+		if c.size <= maxRobotsCacheBytes {
 			return
 		}
-		if other != x && other.busy == nil {
-			o.size -= other.size
-			delete(o.known, at)
+		if other != x && other.fetching == nil {
+			c.size -= other.size
+			delete(c.entries, at)
 		}
 	}
 }
 
-// robotsTTL is how long an answer may be used.
+// robotsTTL returns how long a response may be cached.
 func robotsTTL(h http.Header) time.Duration {
 	keep := maxRobotsTTL
 	for item := range strings.SplitSeq(h.Get("Cache-Control"), ",") {

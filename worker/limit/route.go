@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"math/bits"
 	"math/rand/v2"
+	"net"
 	"net/http"
 	"net/http/httptrace"
 	"net/http/httputil"
@@ -22,16 +23,16 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// route is the way of one task to the other side of one limit.
+// route forwards the requests of one task to the upstream of one limit.
 type route struct {
-	proxy  *Proxy
-	who    Requester
-	limit  string
-	target *url.URL
-	base   string
+	proxy     *Proxy
+	requester Requester
+	limit     string
+	target    *url.URL
+	base      string
 	http.Handler
-	// Of crawlers:
-	key       string // whose pace it is
+	// Only for crawlers:
+	key       string // the site, as key of the limit
 	spacing   time.Duration
 	transport *http.Transport // nil: that of the proxy
 	tries     int             // 0: maxTries
@@ -40,14 +41,14 @@ type route struct {
 // completeProxy sets the fields that all reverse proxies have in common.
 func (r *route) completeProxy(h *httputil.ReverseProxy) *httputil.ReverseProxy {
 	h.Transport = r
-	h.FlushInterval = -1 // answers come as they are made
+	h.FlushInterval = -1 // stream responses without buffering
 	h.ErrorLog = slog.NewLogLogger(r.proxy.log.Handler(), slog.LevelDebug)
 	h.BufferPool = &copyBuffers
 	h.ErrorHandler = r.serveError
 	return h
 }
 
-// rewrite aims a request at the upstream.
+// rewrite directs a request to the upstream.
 func (r *route) rewrite(pr *httputil.ProxyRequest) {
 	u := pr.Out.URL
 	_, prefix, _ := strings.Cut(strings.TrimPrefix(r.base, "http://"), "/")
@@ -69,7 +70,7 @@ func (r *route) rewriteRedirect(resp *http.Response) error {
 	}
 	u, err := resp.Request.URL.Parse(at)
 	if err != nil || u.Host != r.target.Host || u.Scheme != r.target.Scheme {
-		return nil // not ours to judge
+		return nil // it leaves the upstream, and so the limit
 	}
 	root := strings.TrimSuffix(r.target.EscapedPath(), "/")
 	rest, ok := strings.CutPrefix(u.EscapedPath(), root)
@@ -83,11 +84,11 @@ func (r *route) rewriteRedirect(resp *http.Response) error {
 	return nil
 }
 
-// serveError answers a request for which there is no answer of the upstream.
+// serveError responds to a request that got no response from the upstream.
 func (r *route) serveError(w http.ResponseWriter, req *http.Request, err error) {
 	status := http.StatusBadGateway
 	if e, ok := errors.AsType[*RefusedError](err); ok {
-		status = http.StatusForbidden // clients try others again
+		status = http.StatusForbidden // clients would retry most other statuses
 		if e.BadRequest {
 			status = http.StatusBadRequest
 		}
@@ -98,14 +99,14 @@ func (r *route) serveError(w http.ResponseWriter, req *http.Request, err error) 
 		if r.key != "" {
 			level = slog.LevelDebug // of many sites some are always down
 		}
-		r.proxy.log.Log(req.Context(), level, "request of a task failed", "limit", r.limit, "upstream", r.target.Host, "error", err)
+		r.proxy.log.Log(req.Context(), level, "proxied request failed", "limit", r.limit, "upstream", r.target.Host, "error", err)
 	}
 	writeError(w, status, err.Error())
 }
 
-// RoundTrip sends a request of the task, each time with a permit, until it is served
-// or has been refused too often: then the task gets that answer. The request is the
-// reverse proxy's copy, which nobody else has.
+// RoundTrip sends a request of the task, with a new permit for each try, until it is served or runs out
+// of tries; then the task gets the last response. It may change req, which is the reverse proxy's own
+// copy.
 func (r *route) RoundTrip(req *http.Request) (*http.Response, error) {
 	b, err := readBody(req)
 	if err != nil {
@@ -117,11 +118,11 @@ func (r *route) RoundTrip(req *http.Request) (*http.Response, error) {
 	}
 	req.Header.Del(costHeader)
 	if len(cost.costs) > 0 {
-		req.Header.Set("Accept-Encoding", "identity") // what it has cost is read from the answer
+		req.Header.Set("Accept-Encoding", "identity") // the actual cost is read from the response
 	}
 	for try := 1; ; try++ {
 		resp, err := r.sendOnce(req, b, cost)
-		again, pause := r.reportAnswer(req, resp, err)
+		again, pause := r.reportResponse(req, resp, err)
 		if !again || !b.canResend() || try == cmp.Or(r.tries, maxTries) || req.Context().Err() != nil {
 			return resp, err
 		}
@@ -130,9 +131,9 @@ func (r *route) RoundTrip(req *http.Request) (*http.Response, error) {
 			_ = resp.Body.Close()
 		}
 		if pause > 0 {
-			pause = min(pause, holdPropagation) // the limit holds the next permit back for as long as it takes, or until somebody resumes it
+			pause = min(pause, holdPropagation) // after that the limit itself delays the next permit, until the hold ends or is lifted
 		} else {
-			pause = r.proxy.pause << (try - 1)
+			pause = r.proxy.retryBackoff << (try - 1)
 			pause = pause/2 + rand.N(pause)
 		}
 		select {
@@ -143,17 +144,17 @@ func (r *route) RoundTrip(req *http.Request) (*http.Response, error) {
 	}
 }
 
-// reportAnswer tells the limit what the upstream says of it, and reports whether the request
-// may be sent again, and after how long; 0: after a while. The limit holds all others for
-// as long, but there may be permits that it has given before.
-func (r *route) reportAnswer(req *http.Request, resp *http.Response, err error) (again bool, pause time.Duration) {
+// reportResponse signals throttling to the limit, and returns whether the request may be retried and
+// after what pause; 0: the default backoff. The limit pauses all other requests too, except those whose
+// permits were already granted.
+func (r *route) reportResponse(req *http.Request, resp *http.Response, err error) (again bool, pause time.Duration) {
 	if err != nil {
 		_, refused := errors.AsType[*RefusedError](err)
 		_, wrong := errors.AsType[*requestError](err)
 		return !refused && !wrong && isIdempotent(req), 0
 	}
 	if refused, hold := parseRefusal(resp, time.Now()); refused {
-		r.who.sendSignal(r.limit, Signal{Refused: true, Hold: hold, Key: r.key})
+		r.requester.sendSignal(r.limit, Signal{Refused: true, Hold: hold, Key: r.key})
 		return shouldRetry(resp.Header) != "false", hold // it was not served
 	}
 	if should := shouldRetry(resp.Header); should != "" {
@@ -175,13 +176,13 @@ func isIdempotent(req *http.Request) bool {
 	return req.Header.Get("Idempotency-Key") != ""
 }
 
-// sendOnce sends it once. The permit is taken first, so that no connection waits with the
-// request, and used when there is one, right before the request is written.
+// sendOnce makes one try. The permit is taken before a connection, so that none is tied up while waiting,
+// and used right before the request is written.
 func (r *route) sendOnce(req *http.Request, b *requestBody, cost *requestCost) (*http.Response, error) {
 	if err := r.sleepJitter(req.Context()); err != nil {
 		return nil, err
 	}
-	c := &upstreamCall{route: r, cost: cost, wants: Request{Named: cost.named, Guessed: cost.guessed, Limits: []*volleyv1.LimitUse{
+	c := &upstreamCall{route: r, cost: cost, request: Request{Named: cost.named, Guessed: cost.guessed, Limits: []*volleyv1.LimitUse{
 		{Name: r.limit, Costs: cost.costs, Key: r.key, SpacingMs: r.spacing.Milliseconds()},
 	}}}
 	c.ctx, c.cancel = context.WithCancelCause(req.Context())
@@ -194,14 +195,14 @@ func (r *route) sendOnce(req *http.Request, b *requestBody, cost *requestCost) (
 	b.attachTo(out)
 	resp, err := cmp.Or(r.transport, r.proxy.transport).RoundTrip(out)
 	if err != nil {
-		if cause := context.Cause(c.ctx); c.err == nil && errors.Is(cause, errLost) {
+		if cause := context.Cause(c.ctx); c.err == nil && errors.Is(cause, errSlotLost) {
 			c.err = cause
 		}
 		c.end()
 		return nil, cmp.Or(c.err, err)
 	}
 	if p, ok := c.permit.(latencyPermit); ok && p.WantsLatency() {
-		r.who.sendSignal(r.limit, Signal{Took: time.Since(c.begun), Failed: resp.StatusCode/100 != 2, Key: r.key})
+		r.requester.sendSignal(r.limit, Signal{Took: time.Since(c.begun), Failed: resp.StatusCode/100 != 2, Key: r.key})
 	}
 	c.wrapResponseBody(resp)
 	return resp, nil
@@ -210,7 +211,7 @@ func (r *route) sendOnce(req *http.Request, b *requestBody, cost *requestCost) (
 // maxTries is how often a request is sent.
 const maxTries = 5
 
-// costOf is what a request says it costs, or else what it seems to.
+// costOf returns the cost that a request states in costHeader, or else an estimate from its body.
 func (r *route) costOf(req *http.Request, b *requestBody) (*requestCost, error) {
 	c := &requestCost{path: r.limit + " " + path.Base(req.URL.Path)}
 	if text := req.Header.Get(costHeader); text != "" {
@@ -228,18 +229,18 @@ func (r *route) costOf(req *http.Request, b *requestBody) (*requestCost, error) 
 	if b.none || r.limit == "" {
 		return c, nil
 	}
-	asked, most, model := estimateTokens(b.kept) // whatever its Content-Type is: curl -d says that it is a form
-	c.inputTokens = asked
-	n := asked + most
-	if c.guessed = most == 0; c.guessed {
-		answer, known := r.proxy.typical.average(c.path)
+	input, maxOutput, model := estimateTokens(b.buffered) // whatever its Content-Type is: curl -d says that it is a form
+	c.inputTokens = input
+	n := input + maxOutput
+	if c.guessed = maxOutput == 0; c.guessed {
+		answer, known := r.proxy.answerSizes.average(c.path)
 		if !known && model {
-			answer = firstGuess
+			answer = defaultAnswerTokens
 		}
 		if answer > 0 {
 			n = roundUpCoarsely(n + answer)
 		} else {
-			c.guessed = false // nobody expects an answer that costs something
+			c.guessed = false // no output tokens are expected
 		}
 	}
 	if n > 0 {
@@ -259,7 +260,7 @@ func roundUpCoarsely(n uint64) uint64 {
 // noteAnswerSize updates the average size of answers with the tokens that a request has used.
 func (r *route) noteAnswerSize(c *requestCost, used uint64) {
 	if !c.named {
-		r.proxy.typical.add(c.path, used-min(used, c.inputTokens))
+		r.proxy.answerSizes.add(c.path, used-min(used, c.inputTokens))
 	}
 }
 
@@ -274,5 +275,54 @@ func (r *route) sleepJitter(ctx context.Context) error {
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
+	}
+}
+
+// serveConnect tunnels a connection for the client, and holds a permit until it ends.
+func (r *route) serveConnect(w http.ResponseWriter, req *http.Request, host string) {
+	c := &upstreamCall{route: r, request: Request{Limits: []*volleyv1.LimitUse{{Name: r.limit}}}}
+	c.ctx, c.cancel = context.WithCancelCause(req.Context())
+	var err error
+	if c.permit, err = c.takePermit(); err != nil {
+		c.cancel(nil)
+		r.serveError(w, req, err)
+		return
+	}
+	defer c.end()
+	up, err := r.proxy.dial(c.ctx, "tcp", host)
+	if err == nil {
+		defer func() { _ = up.Close() }()
+		err = c.usePermit()
+	}
+	if err != nil {
+		r.serveError(w, req, err)
+		return
+	}
+	down, in, err := http.NewResponseController(w).Hijack()
+	if err != nil {
+		r.serveError(w, req, err)
+		return
+	}
+	defer func() { _ = down.Close() }()
+	defer context.AfterFunc(c.ctx, func() {
+		_ = up.Close() // ends both copy loops
+		_ = down.Close()
+	})()
+	if _, err := io.WriteString(down, "HTTP/1.1 200 Connection established\r\n\r\n"); err != nil {
+		return
+	}
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		copyAndCloseWrite(up, in)
+	}()
+	copyAndCloseWrite(down, up)
+	<-done
+}
+
+func copyAndCloseWrite(to net.Conn, from io.Reader) {
+	_, _ = io.Copy(to, from) // the other side sees an end, as without a proxy
+	if t, ok := to.(*net.TCPConn); ok {
+		_ = t.CloseWrite()
 	}
 }

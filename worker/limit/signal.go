@@ -16,17 +16,17 @@ import (
 // it knew.
 const holdPropagation = time.Second
 
-// pendingSignal is what the coordinator is to be told of one limit.
+// pendingSignal is the feedback on one limit that waits to be sent to the coordinator.
 type pendingSignal struct {
 	limit    string
-	key      string // empty: all of them, or it has none
+	key      string // empty: all keys, or the limit is not keyed
 	job      uint64 // of more and less; 0: none
 	refusals uint32
 	late     uint32
 	hold     clock.Moment // until then; 0: none
 	more     []*volleyv1.Cost
 	sent     clock.Moment
-	// Said once at most:
+	// Sent at most once:
 	less            []*volleyv1.Credit
 	answers, errors latencySum
 }
@@ -77,85 +77,52 @@ func (s *pendingSignal) toProto(now clock.Moment) *volleyv1.LimitSignal {
 	return m
 }
 
-// queueSignal adds s to what the next message says.
-func (c *Client) queueSignal(s *pendingSignal) {
-	i := slices.IndexFunc(c.unsentSignals, func(o *pendingSignal) bool { return o.limit == s.limit && o.key == s.key && o.job == s.job })
+// signalQueue holds signals until the coordinator has answered the request that carried them.
+type signalQueue struct {
+	unsent, unanswered []*pendingSignal
+}
+
+// add merges s into the unsent signal for the same limit, key and job.
+func (q *signalQueue) add(s *pendingSignal) {
+	i := slices.IndexFunc(q.unsent, func(o *pendingSignal) bool { return o.limit == s.limit && o.key == s.key && o.job == s.job })
 	if i < 0 {
-		c.unsentSignals = append(c.unsentSignals, &pendingSignal{limit: s.limit, key: s.key, job: s.job})
-		i = len(c.unsentSignals) - 1
+		q.unsent = append(q.unsent, &pendingSignal{limit: s.limit, key: s.key, job: s.job})
+		i = len(q.unsent) - 1
 	}
-	c.unsentSignals[i].merge(s)
-	if s.isUrgent() {
-		c.wakeSender()
-	}
+	q.unsent[i].merge(s)
 }
 
-// Signal tells the coordinator, and by it all users of the limit, what its other side
-// has said. With a hold, permits of this worker that are not used yet are dropped at
-// once. It does not block; what it says arrives at least once, but for what was not used
-// and how long answers took, which do at most once.
-func (c *Client) Signal(limit string, s Signal) {
-	if !s.Refused && s.Hold <= 0 && len(s.More)+len(s.Less) == 0 && s.Took <= 0 {
-		return
-	}
-	c.mu.Lock()
-	defer c.unlockAndNudge()
-	if c.closed {
-		return
-	}
-	now := c.now()
-	x := &pendingSignal{limit: limit, key: s.Key, job: s.Job, more: s.More}
-	if s.Refused {
-		x.refusals = 1
-	}
-	switch a := (latencySum{1, s.Took}); {
-	case s.Took <= 0:
-	case s.Failed:
-		x.errors = a
-	default:
-		x.answers = a
-	}
-	// Of a permit by another clock it cannot be said: it counts as used.
-	if p, ok := s.Permit.(*Reservation); ok && p.block.epoch == c.clock.epoch {
-		for _, l := range s.Less {
-			x.less = append(x.less, &volleyv1.Credit{Dimension: l.GetDimension(), Amount: l.GetAmount(), At: p.block.at, Guessed: s.Guess})
-		}
-	}
-	if s.Hold > 0 {
-		x.hold = now.Add(s.Hold)
-		c.dropHeld(limit, s.Key, now, min(s.Hold, holdPropagation))
-	}
-	c.queueSignal(x)
-}
-
-// dropHeld drops what is in hand under a limit, for the key if there is one, and what comes
-// for the next d.
-func (c *Client) dropHeld(limit, key string, now clock.Moment, d time.Duration) {
-	for _, k := range c.kinds {
-		if !k.usesLimit(limit, key) {
-			continue
-		}
-		k.heldUntil = max(k.heldUntil, now.Add(d))
-		for i := range k.blocks {
-			c.dropSlot(k.blocks[i].slot)
-		}
-		k.blocks = nil
-	}
-	for w := range c.waiters {
-		if w.has && w.kind.usesLimit(limit, key) {
-			w.block.epoch = c.clock.epoch - 1 // of no time at all
-			w.wake()
-		}
-	}
-}
-
-// takeSignals returns the signals for a message that is sent now, and keeps them until it is answered.
-func (c *Client) takeSignals(now clock.Moment) (list []*volleyv1.LimitSignal) {
-	for _, s := range c.unsentSignals {
+// popUnsent returns the signals for a request that is sent now, and keeps them until it is answered.
+func (q *signalQueue) popUnsent(now clock.Moment) (list []*volleyv1.LimitSignal) {
+	for _, s := range q.unsent {
 		s.sent = now
 		list = append(list, s.toProto(now))
 	}
-	c.unansweredSignals = append(c.unansweredSignals, c.unsentSignals...)
-	c.unsentSignals = nil
+	q.unanswered = append(q.unanswered, q.unsent...)
+	q.unsent = nil
 	return list
+}
+
+// acknowledge forgets the signals of the requests that were sent up to the given moment.
+func (q *signalQueue) acknowledge(sent clock.Moment) {
+	q.unanswered = slices.DeleteFunc(q.unanswered, func(s *pendingSignal) bool { return s.sent <= sent })
+}
+
+// requeueUnanswered is called when a stream has ended. It drops credits and latencies, which may have
+// arrived and must not count twice.
+func (q *signalQueue) requeueUnanswered() {
+	for _, s := range q.unanswered {
+		s.less, s.answers, s.errors = nil, latencySum{}, latencySum{}
+		if s.isUrgent() {
+			q.add(s)
+		}
+	}
+	q.unanswered = nil
+}
+
+// dropCredits removes the unsent credits, which refer to permits by the previous coordinator's clock.
+func (q *signalQueue) dropCredits() {
+	for _, s := range q.unsent {
+		s.less = nil
+	}
 }

@@ -19,10 +19,9 @@ type Stream = grpc.BidiStreamingClient[volleyv1.PermitRequest, volleyv1.PermitRe
 // reopenDelay is how long after a stream has ended the next one is opened.
 const reopenDelay = 50 * time.Millisecond
 
-// Connect makes a client for a program that is no task: open makes the stream that it
-// speaks on, and is called again when that has ended. An error that trying again does
-// not mend, as a wrong certificate, is passed to fail, and closes the client. end closes
-// it too, and returns when what was given back has been said, a second later at most.
+// Connect returns a client for a program that is not a task. open opens its stream, and is called again
+// whenever the stream ends. A permanent error, such as a wrong certificate, is passed to fail and closes
+// the client. end closes it too, and waits up to a second for the coordinator to learn what was released.
 func Connect(open func(context.Context) (Stream, error), fail func(error)) (client *Client, end func()) {
 	wake := make(chan struct{}, 1)
 	c := New(func() {
@@ -37,7 +36,7 @@ func Connect(open func(context.Context) (Stream, error), fail func(error)) (clie
 		defer close(done)
 		defer c.Close()
 		for ctx.Err() == nil {
-			err := c.runStream(ctx, open, wake)
+			err := runStream(ctx, c, open, wake)
 			switch status.Code(err) {
 			case codes.Unauthenticated, codes.PermissionDenied, codes.Unimplemented, codes.InvalidArgument:
 				fail(err)
@@ -53,8 +52,8 @@ func Connect(open func(context.Context) (Stream, error), fail func(error)) (clie
 }
 
 // runStream carries messages until a stream has ended.
-func (c *Client) runStream(ctx context.Context, open func(context.Context) (Stream, error), wake <-chan struct{}) error {
-	// The last words come after the end of ctx.
+func runStream(ctx context.Context, c *Client, open func(context.Context) (Stream, error), wake <-chan struct{}) error {
+	// The stream outlives ctx, for the final request.
 	own, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	opening := context.AfterFunc(ctx, cancel)
@@ -79,7 +78,7 @@ func (c *Client) runStream(ctx context.Context, open func(context.Context) (Stre
 	}()
 	for {
 		if m := c.NextRequest(); m != nil && s.Send(m) != nil {
-			return <-ended // it says why
+			return <-ended // Recv has the reason
 		}
 		select {
 		case <-wake:
@@ -88,7 +87,7 @@ func (c *Client) runStream(ctx context.Context, open func(context.Context) (Stre
 		case <-ctx.Done():
 			if s.Send(c.finalRequest()) == nil && s.CloseSend() == nil {
 				select {
-				case <-ended: //nolint:errcheck // as was asked for
+				case <-ended: //nolint:errcheck // the stream ends as requested
 				case <-time.After(finalSendTimeout):
 				}
 			}
@@ -99,11 +98,3 @@ func (c *Client) runStream(ctx context.Context, open func(context.Context) (Stre
 
 // finalSendTimeout is how long a program that ends waits for the coordinator to get its last message.
 const finalSendTimeout = time.Second
-
-// finalRequest lists the slots that are still held: none, if all were released.
-func (c *Client) finalRequest() *volleyv1.PermitRequest {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	now := c.now()
-	return &volleyv1.PermitRequest{Sent: int64(now), Heard: c.heard, Epoch: c.clock.epoch, Held: c.listHeldSlots(now), Signals: c.takeSignals(now)}
-}

@@ -15,17 +15,17 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// upstreamCall is a request on its way, and its permit.
+// upstreamCall is a request in flight, and its permit.
 type upstreamCall struct {
-	route  *route
-	wants  Request
-	cost   *requestCost // nil: of a connection
-	ctx    context.Context
-	cancel context.CancelCauseFunc
-	permit Permit
-	used   bool
-	begun  time.Time // when it was sent
-	err    error     // why it could not be
+	route   *route
+	request Request
+	cost    *requestCost // nil for a CONNECT tunnel
+	ctx     context.Context
+	cancel  context.CancelCauseFunc
+	permit  Permit
+	used    bool
+	begun   time.Time // when it was sent
+	err     error     // why it could not be sent
 }
 
 // takePermit waits for a permit. A request under no limit gets noPermit.
@@ -33,12 +33,12 @@ func (c *upstreamCall) takePermit() (Permit, error) {
 	if c.route.limit == "" {
 		return noPermit{}, nil
 	}
-	p, err := c.route.who.takePermit(c.ctx, c.wants)
-	if e, ok := errors.AsType[*RefusedError](err); ok && e.MaxGuess > 0 && c.wants.Guessed {
-		// The limit allows less than was guessed: as much as it does is guess enough.
+	p, err := c.route.requester.takePermit(c.ctx, c.request)
+	if e, ok := errors.AsType[*RefusedError](err); ok && e.MaxGuess > 0 && c.request.Guessed {
+		// The guess exceeds what the limit allows, so lower it to that.
 		c.cost.capTokens(e.MaxGuess)
-		c.wants.Limits[0].Costs = c.cost.costs
-		return c.route.who.takePermit(c.ctx, c.wants)
+		c.request.Limits[0].Costs = c.cost.costs
+		return c.route.requester.takePermit(c.ctx, c.request)
 	}
 	return p, err
 }
@@ -51,10 +51,9 @@ func (noPermit) Tokens() []uint64      { return nil }
 func (noPermit) Lost() <-chan struct{} { return nil }
 func (noPermit) Release()              {}
 
-// gotConn uses the permit. The transport calls it for each connection on which it is
-// about to write the request, and writes when it returns. Where there is no permit after
-// all, what keeps it from writing is the end of the context on a connection of HTTP/2,
-// and that of the connection on others.
+// gotConn uses the permit. The transport calls it with each connection on which it is about to write the
+// request. Without a permit the write must be prevented: on HTTP/2 by cancelling the context, otherwise
+// by closing the connection.
 func (c *upstreamCall) gotConn(info httptrace.GotConnInfo) {
 	if c.err = c.usePermit(); c.err == nil {
 		return
@@ -67,7 +66,7 @@ func (c *upstreamCall) gotConn(info httptrace.GotConnInfo) {
 
 // usePermit uses the permit, or takes another if it has expired or was used before.
 func (c *upstreamCall) usePermit() error {
-	again := c.used // the connection was a dead one, and the request may have been read
+	again := c.used // a retry on a new connection: the upstream may have read the first try
 	c.used = true
 	for {
 		if !again {
@@ -93,13 +92,13 @@ func (c *upstreamCall) usePermit() error {
 	}
 }
 
-// errLost ends a request whose slot somebody else may have by now.
-var errLost = errors.New("the slot of this request was lost: the worker could not renew it")
+// errSlotLost cancels a request whose slot may belong to another holder by now.
+var errSlotLost = errors.New("the slot of this request was lost: the worker could not renew it")
 
 func (c *upstreamCall) cancelWhenLost(lost <-chan struct{}) {
 	select {
 	case <-lost:
-		c.cancel(errLost)
+		c.cancel(errSlotLost)
 	case <-c.ctx.Done():
 	}
 }
@@ -117,7 +116,7 @@ func (c *upstreamCall) wrapResponseBody(resp *http.Response) {
 		return
 	}
 	if resp.StatusCode >= http.StatusBadRequest {
-		c.reportUnused(false) // who refuses or fails asks for no money
+		c.reportUnused(false) // failed requests are not billed
 		resp.Body = &responseBody{ReadCloser: resp.Body, call: c}
 		return
 	}
@@ -129,7 +128,7 @@ func (c *upstreamCall) wrapResponseBody(resp *http.Response) {
 	resp.Body = f
 }
 
-// upgradedConn is a connection that is not of HTTP any more.
+// upgradedConn holds the permit of a connection that has switched protocols.
 type upgradedConn struct {
 	io.ReadWriteCloser
 	call *upstreamCall
@@ -140,60 +139,60 @@ func (u *upgradedConn) Close() error {
 	return u.ReadWriteCloser.Close()
 }
 
-// responseBody is the body of an answer.
+// responseBody holds the permit until it is closed, and collects the token usage.
 type responseBody struct {
 	io.ReadCloser
 	call   *upstreamCall
 	tail   *tailBuffer // nil: it has no usage
-	stream bool        // of events
+	stream bool        // of server-sent events
 	whole  bool        // all of it was read
 }
 
-func (f *responseBody) Read(p []byte) (int, error) {
-	n, err := f.ReadCloser.Read(p)
-	if f.tail != nil {
-		f.tail.write(p[:n])
+func (b *responseBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	if b.tail != nil {
+		b.tail.write(p[:n])
 	}
-	f.whole = f.whole || errors.Is(err, io.EOF)
+	b.whole = b.whole || errors.Is(err, io.EOF)
 	return n, err
 }
 
-func (f *responseBody) Close() error {
-	defer f.call.end()
-	if f.tail != nil {
-		u := f.tail.parseUsage()
-		f.tail = nil
-		if f.call.cost != nil && f.call.cost.guessed && f.whole && !f.stream && u.tokens() == 0 {
-			f.call.route.noteAnswerSize(f.call.cost, 0)
-			f.call.reportUnused(true) // it is no language model that was asked
+func (b *responseBody) Close() error {
+	defer b.call.end()
+	if b.tail != nil {
+		u := b.tail.parseUsage()
+		b.tail = nil
+		if b.call.cost != nil && b.call.cost.guessed && b.whole && !b.stream && u.tokens() == 0 {
+			b.call.route.noteAnswerSize(b.call.cost, 0)
+			b.call.reportUnused(true) // the upstream is not a language model
 		} else {
-			f.call.reportTokens(u, f.whole)
+			b.call.reportTokens(u, b.whole)
 		}
 	}
-	return f.ReadCloser.Close()
+	return b.ReadCloser.Close()
 }
 
-// reportTokens tells the limit how many tokens a request has cost, if that is not what it was
-// taken for. Of an answer that was not read to its end nobody knows whether it is all.
+// reportTokens signals the difference between actual and estimated tokens. It gives a credit only for a
+// response that was read to its end, since a partial one may understate the cost.
 func (c *upstreamCall) reportTokens(u tokenUsage, whole bool) {
 	cost := u.tokens()
 	if cost == 0 {
 		return
 	}
-	s := Signal{Key: c.route.key, Guess: c.wants.Guessed}
-	s.addActualCost(c.wants.Limits[0], c.permit, []*volleyv1.Cost{{Dimension: tokensDimension, Amount: cost}})
+	s := Signal{Key: c.route.key, Guess: c.request.Guessed}
+	s.addActualCost(c.request.Limits[0], c.permit, []*volleyv1.Cost{{Dimension: tokensDimension, Amount: cost}})
 	if whole && u.isComplete() && c.cost != nil {
 		c.route.noteAnswerSize(c.cost, cost)
 	}
 	if len(s.More) > 0 || len(s.Less) > 0 && whole && u.isComplete() {
-		c.route.who.sendSignal(c.route.limit, s)
+		c.route.requester.sendSignal(c.route.limit, s)
 	}
 }
 
-// reportUnused tells the limit that a request has cost nothing of what it was taken for.
+// reportUnused credits the whole estimated cost of a request.
 func (c *upstreamCall) reportUnused(guess bool) {
 	if c.cost == nil || len(c.cost.costs) == 0 {
 		return
 	}
-	c.route.who.sendSignal(c.route.limit, Signal{Key: c.route.key, Less: c.cost.costs, Permit: c.permit, Guess: guess})
+	c.route.requester.sendSignal(c.route.limit, Signal{Key: c.route.key, Less: c.cost.costs, Permit: c.permit, Guess: guess})
 }
