@@ -196,7 +196,7 @@ func (c *slotSandbox) close(log *slog.Logger) {
 		return
 	}
 	if err := c.slot.Close(); err != nil {
-		log.Warn("something of the tasks is left", "error", err)
+		log.Warn("cannot clean up the sandbox of a slot", "error", err)
 	}
 }
 

@@ -62,7 +62,7 @@ func (b block) toProto() *checkpointv1.Block {
 
 func blockOf(m *checkpointv1.Block) (b block, err error) {
 	if len(m.GetSha256()) != len(b.sum) || m.GetSize() == 0 || m.GetSize() > blockSize {
-		return b, fmt.Errorf("%w: a block without a proper name", ErrCorrupt)
+		return b, fmt.Errorf("%w: invalid block reference", ErrCorrupt)
 	}
 	copy(b.sum[:], m.GetSha256())
 	b.size, b.generation = m.GetSize(), m.GetGeneration()
@@ -229,7 +229,7 @@ func (b block) copyAndVerify(to io.WriterAt, from io.Reader, piece uint32) error
 		}
 	}
 	if sum(hash.Sum(nil)) != b.sum {
-		return fmt.Errorf("%w: its bytes are not those that were written", ErrCorrupt)
+		return fmt.Errorf("%w: checksum mismatch", ErrCorrupt)
 	}
 	return nil
 }

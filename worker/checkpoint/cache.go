@@ -77,7 +77,7 @@ func OpenCache(dir string, maxBytes int64) (*Cache, error) {
 			return nil, err
 		}
 		if !info.Mode().IsRegular() {
-			return nil, fmt.Errorf("%s: want a directory with nothing but blocks of checkpoints", filepath.Join(dir, e.Name()))
+			return nil, fmt.Errorf("%s: not a regular file; the block cache needs a directory of its own", filepath.Join(dir, e.Name()))
 		}
 		infos = append(infos, info)
 	}

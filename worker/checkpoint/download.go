@@ -296,9 +296,9 @@ func (d *download) tryPeers(ctx context.Context, want block, to io.WriterAt) (th
 			soon = true
 		case errors.Is(err, errWrongBytes):
 			d.pool.skip(p.ID(), wrongBytesPause)
-			d.pool.log.Warn("another worker has given a wrong block of a checkpoint, and is not asked for an hour", "peer", p.String(), "block", want.name())
+			d.pool.log.Warn("peer sent a corrupt checkpoint block; skipping it for an hour", "peer", p.String(), "block", want.name())
 		case d.pool.skip(p.ID(), slowPeerPause):
-			d.pool.log.Info("another worker has not given a block of a checkpoint in time, and is not asked for a minute", "peer", p.String(), "error", err)
+			d.pool.log.Info("peer did not deliver a checkpoint block; skipping it for a minute", "peer", p.String(), "error", err)
 		}
 	}
 	return false, soon
@@ -318,7 +318,7 @@ func (d *download) peersFor(want block) []seededPeer {
 }
 
 // errWrongBytes means that a peer has sent bytes with another SHA-256 than was asked for.
-var errWrongBytes = errors.New("its bytes are not those of the name")
+var errWrongBytes = errors.New("the block does not match its SHA-256")
 
 // writeFiles creates the files in an empty directory, and records their stamps.
 func (d *download) writeFiles(ctx context.Context, dir string, files []*file) error {

@@ -191,7 +191,7 @@ func (h *History) CommitLastQuiet(ctx context.Context, dir string) (*checkpointv
 	c, err := h.commit(ctx, dir, nil, &quietPeriod{lastQuiet: h.lastQuiet.files})
 	if errors.Is(err, ErrNeverQuiet) || errors.Is(err, fs.ErrNotExist) {
 		h.lastQuiet.files = nil
-		return nil, nil //nolint:nilnil // the same
+		return nil, nil //nolint:nilnil // as above
 	}
 	return c, err
 }

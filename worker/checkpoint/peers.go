@@ -45,7 +45,7 @@ var (
 	// ErrNotCachedYet means that a running restore will get the block.
 	ErrNotCachedYet = errors.New("the block is not in the cache yet")
 	// ErrBusy means that it is at its limit of requests.
-	ErrBusy = errors.New("enough blocks are being given to others")
+	ErrBusy = errors.New("too many block requests")
 )
 
 const (

@@ -199,11 +199,11 @@ func TestBadPeers(t *testing.T) {
 	}{
 		"slow": {
 			func(ctx context.Context) (io.ReadCloser, error) { <-ctx.Done(); return nil, ctx.Err() },
-			2 * peerBlockTimeout, 0, "in time",
+			2 * peerBlockTimeout, 0, "did not deliver",
 		},
 		"dripping": {
 			func(ctx context.Context) (io.ReadCloser, error) { return io.NopCloser(&drips{ctx}), nil },
-			2 * peerBlockTimeout, 0, "in time",
+			2 * peerBlockTimeout, 0, "did not deliver",
 		},
 		"gone": {
 			func(context.Context) (io.ReadCloser, error) { return nil, errors.New("connection refused") },
@@ -219,13 +219,13 @@ func TestBadPeers(t *testing.T) {
 			func(context.Context) (io.ReadCloser, error) {
 				return io.NopCloser(strings.NewReader(noise(99, smallFileBytes))), nil
 			},
-			time.Second, 0, "wrong block",
+			time.Second, 0, "corrupt checkpoint block",
 		},
 		"lying at length": {
 			func(context.Context) (io.ReadCloser, error) {
 				return io.NopCloser(strings.NewReader(noise(99, 2*smallFileBytes))), nil
 			},
-			time.Second, 0, "wrong block",
+			time.Second, 0, "corrupt checkpoint block",
 		},
 		"damaged": {
 			func(context.Context) (io.ReadCloser, error) {

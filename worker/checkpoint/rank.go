@@ -290,7 +290,7 @@ func (r *Rank) readShare(ctx context.Context, rank uint32) (*share, error) {
 		return nil, nil //nolint:nilnil // it is not there yet
 	}
 	if err == nil && (m.GetVersion() != manifestVersion || m.GetShare() == nil) {
-		err = fmt.Errorf("%w: %s is no share of a checkpoint", ErrCorrupt, o.Key)
+		err = fmt.Errorf("%w: %s is not a rank's share of a checkpoint", ErrCorrupt, o.Key)
 	}
 	if err != nil {
 		return nil, err

@@ -34,13 +34,13 @@ type ArchiverConfig struct {
 	Every time.Duration
 	// ClusterID blocks until the worker knows its cluster.
 	ClusterID func(context.Context) (string, error)
-	// FusedRuns lists the processes of a job that were given several indexes.
+	// FusedRuns lists the index ranges of a job that ran in one process each.
 	FusedRuns func(job uint64) []output.Run
 	Logger    *slog.Logger
 }
 
-// Archiver copies the output of tasks into the object store, and reads there what other workers have
-// left. Except for Run, the methods of a nil Archiver do nothing.
+// Archiver uploads the output of tasks to the object store, and reads the output of other workers from
+// it. Except for Run, the methods of a nil Archiver do nothing.
 type Archiver struct {
 	cfg     ArchiverConfig
 	sender  *output.Sender
@@ -83,7 +83,7 @@ func (a *Archiver) Run(ctx context.Context) {
 			pause = every
 		default:
 			if pause == every {
-				a.cfg.Logger.Warn("output of tasks waits for the store; it is still on this machine", "error", err)
+				a.cfg.Logger.Warn("cannot upload task output; retrying, and it is still on this machine", "error", err)
 			}
 			pause = min(2*pause, maxUploadBackoff)
 		}
@@ -97,7 +97,7 @@ func (a *Archiver) Run(ctx context.Context) {
 // isReady says whether there is a store, and Run knows where the cluster's output lies in it.
 func (a *Archiver) isReady() bool { return a != nil && a.archive.Load() != nil }
 
-// UploadSoon has the next upload begin now.
+// UploadSoon starts the next upload now.
 func (a *Archiver) UploadSoon() {
 	if a == nil {
 		return
@@ -120,7 +120,7 @@ func (a *Archiver) Flush(ctx context.Context) {
 			return
 		}
 		if objstore.Permanent(err) || clock.Sleep(ctx, time.Second) != nil {
-			a.cfg.Logger.Warn("output of the last tasks is not in the store; it stays on this machine, and the next start sends it", "error", err)
+			a.cfg.Logger.Warn("cannot upload the output of the last tasks; it stays on this machine until the worker starts again", "error", err)
 			return
 		}
 	}

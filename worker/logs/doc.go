@@ -12,9 +12,9 @@
 //
 // # Archiving
 //
-// An [Archiver] copies the output of ended tasks into the store every 15 seconds, with the last that
-// long tasks have written; at once when the machine is about to go; and once more before the worker
-// leaves. What is written after the last copy is lost with a machine that goes without notice.
+// An [Archiver] uploads the output of ended tasks, and the tail of long-running ones, every 15 seconds;
+// at once when a shutdown of the machine is announced; and once more before the worker exits. If a
+// machine disappears without notice, output since the last upload is lost.
 //
 // # Blocking
 //

@@ -200,7 +200,7 @@ func (s *Server) serveAttempts(ctx context.Context, r *volleyv1.LogRequest, emit
 	w := &taskOutputWriter{emit: emit, flushed: time.Now()}
 	for a := range slices.Chunk(r.GetAttempts(), 3) {
 		if len(a) != 3 {
-			return errors.New("log request names half an attempt")
+			return errors.New("log request has an incomplete attempt")
 		}
 		ref := output.Ref{Job: a[0], Index: a[1], Attempt: uint32(a[2])}
 		end := &volleyv1.TaskOutput{End: true}

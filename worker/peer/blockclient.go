@@ -77,8 +77,8 @@ func (b *blockPeers) connect(ctx context.Context, addr string) (*blockConn, erro
 	if c := b.conns[addr]; c != nil && c.ctx.Err() == nil && c.idle.Reset(idleTimeout) {
 		return c, nil
 	}
-	// Any worker will do: gossip may have shortened its name, and each block is checked against its
-	// SHA-256.
+	// Accept any worker's certificate: gossip may have shortened the name, and each block is checked
+	// against its SHA-256.
 	conn, err := b.server.dial(b.server.ctx, "", addr, grpc.WithInitialWindowSize(blockWindow), grpc.WithInitialConnWindowSize(8*blockWindow))
 	if err != nil {
 		return nil, err

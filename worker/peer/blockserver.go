@@ -16,7 +16,7 @@ import (
 	"github.com/volley-batch/volley/worker/checkpoint"
 )
 
-// blockErrors are the reasons for which a worker does not give a block, by their codes.
+// blockErrors maps gRPC codes to the reasons why a worker does not serve a block.
 var blockErrors = map[codes.Code]error{
 	codes.NotFound:          checkpoint.ErrNotCached,
 	codes.Aborted:           checkpoint.ErrNotCachedYet,

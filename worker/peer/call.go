@@ -61,8 +61,8 @@ func (c *Call) Close() {
 	c.release()
 }
 
-// Relay connects the program to `volley rsh` at the other end of conn, until one of the two has ended.
-// An error is for the user of `volley rsh`, who has not been told yet.
+// Relay connects the program to `volley rsh` at the other end of conn, until either ends. The caller must
+// pass an error on to `volley rsh`.
 func (c *Call) Relay(conn net.Conn) error {
 	if err := rsh.Write(conn, rsh.Ready, nil); err != nil {
 		return err

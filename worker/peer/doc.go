@@ -11,19 +11,19 @@
 //
 // # Who may call
 //
-// With certificates, both ends are workers of the same cluster whose certificates are not revoked.
-// Nobody is served or called before the coordinator has said which are, and a revocation ends the
-// calls that run, in both directions. Without certificates, the workers of one machine reach each
-// other by unix sockets that only their user can open, and exchange no blocks.
+// With certificates, both ends must be workers of the same cluster whose certificates are not revoked. No
+// call is made or served before the coordinator has sent the list of revocations, and a revocation ends
+// running calls in both directions. Without certificates, the workers of one machine reach each other
+// through unix sockets that only their user can open, and exchange no blocks.
 //
 // To run a program the caller also needs the secret of the attempt, which [Config.FindRank] checks.
 // To get a block it needs its SHA-256.
 //
 // # Programs
 //
-// A program runs as a part of its rank. It ends with that rank, with whoever has started it, and with
-// either worker. Output is not buffered, so a slow reader slows the program. Of input up to
-// rsh.Window bytes are, so that signals do not wait behind input that the program does not read.
+// A program runs as a part of its rank. It ends with that rank, with its caller, and with either worker.
+// Output is not buffered, so a slow reader slows the program. Up to rsh.Window bytes of input are
+// buffered, so that signals do not wait behind input that the program does not read.
 //
 // # Concurrency
 //

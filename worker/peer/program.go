@@ -193,7 +193,7 @@ func drainPipe(f *os.File, send func([]byte) error) error {
 		if rest < 0 && errors.Is(err, os.ErrDeadlineExceeded) {
 			rest = maxPipeBytes
 		} else if err != nil {
-			return nil // all there is
+			return nil // end of the output
 		}
 	}
 	return nil

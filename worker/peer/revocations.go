@@ -16,7 +16,7 @@ import (
 // knownTimeout is how long a call waits for the coordinator's first list of revoked certificates.
 const knownTimeout = 30 * time.Second
 
-// revocations are the revoked certificates, as the coordinator has told this process.
+// revocations are the revoked certificates, as received from the coordinator.
 type revocations struct {
 	mu      sync.Mutex
 	known   chan struct{} // closed with the first complete list
@@ -24,7 +24,7 @@ type revocations struct {
 	serials map[string]bool
 	// names has, for a name, the time in Unix ms up to which its certificates are revoked.
 	names map[string]int64
-	// calls are those that run, in both directions.
+	// calls are the running calls, incoming and outgoing.
 	calls map[*watchedCall]struct{}
 }
 

@@ -46,7 +46,7 @@ const (
 	// unixScheme begins the address of a worker without a certificate.
 	unixScheme = "unix:"
 
-	unknownMethod = "workers run programs for each other and give each other blocks of checkpoints, and nothing else"
+	unknownMethod = "workers serve each other only programs and checkpoint blocks"
 )
 
 // Config of a Server.
@@ -63,7 +63,8 @@ type Config struct {
 	FindRank FindRank
 	// Cache returns the blocks that this worker has; nil: none.
 	Cache func() *checkpoint.Cache
-	// BlockRate bounds the bytes per second that others get of them. 0: 512 MiB; below 0: they get none.
+	// BlockRate limits the bytes per second that are served from the cache. 0: 512 MiB; below 0: no
+	// blocks are served.
 	BlockRate int64
 	Logger    *slog.Logger
 }
@@ -172,7 +173,7 @@ func (s *Server) SetRevoked(m *volleyv1.Revocations, complete bool) {
 	}
 }
 
-// BlockMarks tell gossip which blocks others can get here.
+// BlockMarks returns the marks that gossip advertises for this worker's cache.
 func (s *Server) BlockMarks() string {
 	if c := s.sharedCache(); c != nil {
 		return c.Marks()
@@ -180,10 +181,10 @@ func (s *Server) BlockMarks() string {
 	return ""
 }
 
-// BlockBytesSent is how many bytes of blocks others have got.
+// BlockBytesSent returns how many bytes of blocks were served to peers.
 func (s *Server) BlockBytesSent() int64 { return s.blockRate.total.Load() }
 
-// sharedCache is nil if others get no blocks.
+// sharedCache returns nil if this worker serves no blocks.
 func (s *Server) sharedCache() *checkpoint.Cache {
 	if !s.HasCertificate() || s.cfg.BlockRate < 0 {
 		return nil
@@ -191,8 +192,8 @@ func (s *Server) sharedCache() *checkpoint.Cache {
 	return s.cfg.Cache()
 }
 
-// BlockPeers returns the members of gossip as sources of blocks for a restore; nil without a
-// certificate. announce is called when BlockMarks has news, and must not block.
+// BlockPeers returns the gossip members as sources of blocks for a restore; nil without a certificate.
+// announce is called when BlockMarks has changed, and must not block.
 func (s *Server) BlockPeers(nodeID string, members func() []gossip.Member, announce func()) checkpoint.Peers {
 	if !s.HasCertificate() {
 		return nil
@@ -283,7 +284,7 @@ func (s *Server) tooManyPrograms() error {
 	return status.Errorf(codes.ResourceExhausted, "%d programs of other workers run here already", len(s.programs))
 }
 
-// limitPrograms holds calls of Exec to maxPrograms.
+// limitPrograms limits concurrent calls of Exec to maxPrograms.
 func (s *Server) limitPrograms(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) error {
 	if info.FullMethod == volleyv1.PeerService_Exec_FullMethodName {
 		select {
@@ -337,7 +338,7 @@ func callerOf(ctx context.Context) (id pki.Identity, err error) {
 	return pki.FromState(info.State)
 }
 
-// revocableStream carries no more messages once ctx has ended, which gRPC knows nothing of.
+// revocableStream fails all messages once ctx has ended. gRPC itself does not know that context.
 type revocableStream struct {
 	grpc.ServerStream
 	ctx context.Context
@@ -372,7 +373,7 @@ func (s *service) Exec(stream grpc.BidiStreamingServer[volleyv1.ExecRequest, vol
 	}
 	start := first.GetStart()
 	if start == nil || len(start.GetSecret()) == 0 {
-		return status.Error(codes.InvalidArgument, "the first message must say what to run, and for whom")
+		return status.Error(codes.InvalidArgument, "the first message must have the program to run and the secret of its attempt")
 	}
 	return runProgram(stream, start, s.server.cfg.FindRank)
 }
@@ -383,7 +384,7 @@ func (s *service) GetBlock(r *volleyv1.GetBlockRequest, stream grpc.ServerStream
 	}
 	cache := s.server.sharedCache()
 	if cache == nil {
-		return status.Error(codes.NotFound, "this worker gives no blocks of checkpoints")
+		return status.Error(codes.NotFound, "this worker serves no checkpoint blocks")
 	}
 	err := cache.ServeBlock(stream.Context(), [sha256.Size]byte(r.GetSha256()), &blockWriter{stream, s.server.blockRate})
 	for code, reason := range blockErrors {

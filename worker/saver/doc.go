@@ -25,20 +25,20 @@
 // The ranks of a multi-node job share one history, and commit only when all of them ask at the
 // same step or all end successfully.
 //
-// When the machine is about to go and the time is too short for all uploads, those that save most
-// work per byte go first.
+// When the machine is about to be shut down and the time is too short for all uploads, those that save
+// most work per byte run first.
 //
 // The worker may have more rights than the task, so no link out of the directory is followed.
 //
 // # A store that is behind
 //
-// The coordinator is told the number of a checkpoint after the store has it ([Config.Report]), and
-// tells it to the next attempt with the grant ([Task.KnownCheckpoint]). So an attempt notices a
-// store that is older than that (a backup, a replica that lags, another prefix): it changes nothing
-// there, waits for [Config.StoreLag] and fails with both numbers. The store alone could not say that
-// it is old; with the journal alone, tasks would wait for the coordinator at every checkpoint. An
-// attempt may find a newer checkpoint than it was told of, saved in the last moment of a node. After
-// a rerun, and where checkpoints lie on one node, any checkpoint is accepted.
+// The coordinator learns the number of a checkpoint after the store has it ([Config.Report]), and passes
+// it to the next attempt with the grant ([Task.KnownCheckpoint]). So an attempt notices a store that is
+// older than that (a backup, a lagging replica, another prefix): it changes nothing there, waits for
+// [Config.StoreLag] and fails with both numbers. The store alone could not tell that it is stale; with
+// the journal alone, tasks would wait for the coordinator at every checkpoint. An attempt may find a
+// newer checkpoint than the coordinator knows, saved in a node's last moments. After a rerun, and where
+// checkpoints are stored on one node, any checkpoint is accepted.
 //
 // # After the worker was killed
 //

@@ -25,7 +25,8 @@ const (
 	cacheDir = "blocks"
 	// recordDir has an unsavedRecord for each task whose directory may be newer than the store.
 	recordDir = "unsaved"
-	// lastQuietDir has a checkpoint.Attempt.LastQuietFile for each of these tasks.
+	// lastQuietDir has a checkpoint.Attempt.LastQuietFile for each of these tasks. Its name is part of
+	// the released layout of the data directory.
 	lastQuietDir = "rested"
 	// aliveFile is touched every aliveEvery from the first task with checkpoints on, so that its
 	// modification time tells the next process when this one was killed.
@@ -50,7 +51,7 @@ type Config struct {
 	StoreLag time.Duration
 	// CacheBytes is the size of the cache of restored blocks; 0: there is none.
 	CacheBytes int64
-	// Peers are asked for blocks before the store. Nil: nobody is.
+	// Peers are asked for blocks before the store. Nil: there are none.
 	Peers checkpoint.Peers
 	// OtherUser says that tasks run as another user than the worker.
 	OtherUser bool
@@ -58,8 +59,8 @@ type Config struct {
 
 	// ClusterID blocks until the worker knows its cluster.
 	ClusterID func(context.Context) (string, error)
-	// MachineEnd returns when the machine goes; nil: not soon. Tasks have to have ended EndMargin
-	// before that.
+	// MachineEnd returns when the machine will be shut down or reclaimed; nil: not soon. Tasks must have
+	// ended EndMargin before that.
 	MachineEnd func() *time.Time
 	EndMargin  time.Duration
 	// IsAdopted says whether this process takes over a task of an earlier one, which then needs no
@@ -75,7 +76,7 @@ type Committed struct {
 	Number       uint64
 	// At is the time up to which the checkpoint has the task's work.
 	At time.Time
-	// Took is how long it held the task up, or would have if the task waited; 0: not known.
+	// Took is how long the commit delayed the task, or would have if the task had waited; 0: unknown.
 	Took time.Duration
 }
 
@@ -174,7 +175,7 @@ func (m *Manager) Cache() *checkpoint.Cache {
 	return m.cache
 }
 
-// RestoredBytes says how many bytes were restored from where; false: no job has had checkpoints yet.
+// RestoredBytes returns the restored bytes by source, or false if no job has had checkpoints yet.
 func (m *Manager) RestoredBytes() (checkpoint.RestoredBytes, bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -229,7 +230,7 @@ func (m *Manager) rescueSources(ctx context.Context, t *Task) error {
 	return nil
 }
 
-// addRunning counts s among those that have something to upload, until removeRunning.
+// addRunning includes s in the upload forecast, until removeRunning.
 func (m *Manager) addRunning(s *Saver) {
 	m.aliveOnce.Do(m.startAliveLoop)
 	m.mu.Lock()
@@ -243,8 +244,8 @@ func (m *Manager) removeRunning(s *Saver) {
 	delete(m.running, s)
 }
 
-// forecastStore sums up what the running tasks have to upload. It is empty, and costs nothing,
-// unless the machine is about to go.
+// forecastStore sums up what the running tasks have to upload. It is empty, and costs nothing, unless the
+// machine is about to be shut down.
 func (m *Manager) forecastStore() (f storeForecast) {
 	end := m.cfg.MachineEnd()
 	if end == nil {
@@ -261,7 +262,7 @@ func (m *Manager) forecastStore() (f storeForecast) {
 	return f
 }
 
-// timeLeft is how long tasks may still run; false: the machine does not go soon.
+// timeLeft returns how long tasks may still run, or false if no shutdown is announced.
 func (m *Manager) timeLeft() (time.Duration, bool) {
 	end := m.cfg.MachineEnd()
 	if end == nil {

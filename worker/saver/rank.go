@@ -34,11 +34,12 @@ type rankSaver struct {
 	cancelWait context.CancelFunc // ends the commit that waits for other ranks
 }
 
-// beginStep notes the step that the rank asks to commit. A commit that still waits for others at an
-// earlier step is cancelled, since the rank has gone on: a signal came, or whoever asked was killed.
+// beginStep records the step that the rank asks to commit. It cancels a commit that still waits for the
+// other ranks at an earlier step, since this rank has moved on: it got a signal, or the process that
+// asked was killed.
 func (r *rankSaver) beginStep(note *checkpointv1.Note) error {
 	if note.Step == nil || note.GetStep() == checkpoint.FinalStep {
-		return errors.New(`a rank has to say its step, as in "volley checkpoint commit --step 1200": what all ranks have saved for one step becomes a checkpoint`)
+		return errors.New(`a rank must give its step, as in "volley checkpoint commit --step 1200": what all ranks have saved for one step becomes a checkpoint`)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

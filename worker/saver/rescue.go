@@ -117,7 +117,7 @@ func (r *Rescue) saveAndRemove(ctx context.Context) error {
 			s.removeDir()
 			r.removeEmptyWorkDir()
 		case errors.Is(err, checkpoint.ErrFenced):
-			log.Warn("checkpoint directory of a killed task stays where it is: a later attempt has gone on without it")
+			log.Warn("checkpoint directory of a killed task stays where it is: a later attempt has started without it")
 			s.removeRecord()
 		case errors.Is(err, errOtherCluster):
 			log.Warn("checkpoint directory of a killed task stays where it is", "error", err)
@@ -145,7 +145,7 @@ func (r *Rescue) commit(ctx context.Context) error {
 	case cluster != r.record.Cluster:
 		return errOtherCluster
 	case r.Task.Spec.GetCheckpoint().GetHook() != "":
-		// What a hook writes is committed when it ends. Anything newer is of a hook that was killed.
+		// A hook's files are committed when it exits, so anything newer is from a hook that was killed.
 		return nil
 	}
 	died := time.Time{}

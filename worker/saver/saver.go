@@ -30,8 +30,8 @@ const (
 	FinalCommitTimeout = 2 * time.Minute
 	// retryInterval is the pause before a store that did not answer is asked again.
 	retryInterval = 5 * time.Second
-	// slowStore is how long the store may take to open a history before the Status says that it is
-	// away.
+	// slowStore is how long opening a history may take before the Status reports the store as
+	// unreachable.
 	slowStore = 5 * time.Second
 	// minMeasuredBytes is the smallest upload that measures the speed of the store: smaller ones
 	// measure its latency.
@@ -57,17 +57,17 @@ type Saver struct {
 	startedAt      time.Time           // of the task
 	stoppedAt      time.Time           // when Stop was called
 	committedAt    time.Time           // the next checkpoint is due s.every after this
-	reportedNumber uint64              // the newest checkpoint that Config.Report has got
+	reportedNumber uint64              // the newest checkpoint passed to Config.Report
 	rate           float64             // see Status.Rate
 	// commitTook is Committed.Took of the last checkpoint. Once taskEnded is set, a commit holds
 	// nothing up.
 	commitTook time.Duration
 	taskEnded  bool
-	// Whether the task was between two saves or in the middle of one when it was told to stop.
-	// Neither: it was not told to stop, or nobody looked.
+	// Whether the task was between two saves or in the middle of one when it was told to stop. Both are
+	// false if it was not told to stop, or this was not checked.
 	stoppedInPause, stoppedInSave bool
 	behindSince                   time.Time // since when the store has lacked Task.KnownCheckpoint
-	restlessAt                    time.Time // when a commit last failed with checkpoint.ErrNeverQuiet
+	neverQuietAt                  time.Time // when a commit last failed with checkpoint.ErrNeverQuiet
 	nextScan                      time.Time // the directory is not scanned before this
 	storeFailedAt                 time.Time
 	failureLogged                 bool // a failure was logged, and no commit has succeeded since
@@ -136,7 +136,7 @@ func (s *Saver) RanksDir() string {
 	return s.rank.ranksDir
 }
 
-// Status is nil until something is known, and of a nil Saver.
+// Status returns how far the task is saved. It is nil until that is known, and for a nil Saver.
 func (s *Saver) Status() *Status {
 	if s == nil {
 		return nil
@@ -146,9 +146,9 @@ func (s *Saver) Status() *Status {
 
 // Before the task starts.
 
-// Restore puts the last checkpoint of earlier attempts into the directory and starts to save. It
-// waits for a store that does not answer until ctx ends: to begin from nothing would throw away what
-// is there. If it returns nil, Stop and Finish must follow.
+// Restore puts the last checkpoint of earlier attempts into the directory and starts saving. It waits for
+// an unreachable store until ctx ends, since starting from scratch would discard the saved work. If it
+// returns nil, Stop and Finish must follow.
 func (s *Saver) Restore(ctx context.Context) error {
 	s.writeRecord(time.Time{})
 	if err := s.restoreWithRetries(ctx); err != nil {
@@ -305,7 +305,7 @@ func (s *Saver) run(ctx context.Context) {
 			s.noteStoreResult(err)
 			req.answer <- commitAnswer{c, err}
 		case req := <-s.pauseRequests:
-			s.answerPause(ctx, req)
+			s.handlePauseRequest(ctx, req)
 		case err := <-hookResult:
 			s.commitAfterHook(ctx, err)
 		case done := <-finalRequests:
@@ -332,7 +332,7 @@ func (s *Saver) RequestCommit(note *checkpointv1.Note) (*checkpointv1.Commit, er
 		}
 	}
 	if err := s.storeError.Load(); err != nil {
-		return nil, fmt.Errorf("the store does not answer, and the worker tries again: %w", *err)
+		return nil, fmt.Errorf("the store is unreachable, and the worker keeps retrying: %w", *err)
 	}
 	s.cancelSync() // the commit uploads the same files
 	req := commitRequest{note, make(chan commitAnswer, 1)}
@@ -364,7 +364,7 @@ func (s *Saver) syncUntilCancelled(ctx context.Context) {
 	}
 }
 
-// cancelSync interrupts the upload of changed files, because somebody waits for the Saver.
+// cancelSync interrupts the background upload, for a request that must not wait for it.
 func (s *Saver) cancelSync() {
 	if cancel := s.syncCancel.Load(); cancel != nil {
 		(*cancel)()
@@ -377,7 +377,7 @@ func (s *Saver) syncAndCommit(ctx context.Context) error {
 	if err := s.openHistory(ctx); err != nil {
 		return err
 	}
-	if s.storeError.Load() != nil { // no upload may be due that would show that the store is back
+	if s.storeError.Load() != nil { // without pending uploads nothing else would show that the store is back
 		if err := s.history.Ping(ctx); err != nil {
 			return err
 		}
@@ -399,13 +399,13 @@ func (s *Saver) syncAndCommit(ctx context.Context) error {
 	if time.Since(s.committedAt) < s.every || s.rank != nil || s.history.HasExplicitCommit() {
 		return nil
 	}
-	return s.commitUnasked(ctx, began)
+	return s.commitPeriodic(ctx, began)
 }
 
-// commitUnasked makes the checkpoint that is due for a task that never asks for one: of the directory
+// commitPeriodic makes the checkpoint that is due for a task that never asks for one: of the directory
 // if it is quiet, else of its last quiet state. A directory that has not been quiet for two intervals
 // never will be, and is committed between two bursts of writes.
-func (s *Saver) commitUnasked(ctx context.Context, began time.Time) error {
+func (s *Saver) commitPeriodic(ctx context.Context, began time.Time) error {
 	commit := s.history.CommitQuiet
 	switch quiet, err := s.history.IsQuiet(s.dir); {
 	case err != nil:
@@ -413,14 +413,14 @@ func (s *Saver) commitUnasked(ctx context.Context, began time.Time) error {
 	case quiet:
 	case s.history.HasLastQuiet():
 		commit = s.history.CommitLastQuiet
-	case time.Since(s.committedAt) < 2*s.every, time.Since(s.restlessAt) < s.every:
+	case time.Since(s.committedAt) < 2*s.every, time.Since(s.neverQuietAt) < s.every:
 		return nil
 	default:
 		commit = s.history.CommitAtPause
 	}
 	c, err := commit(ctx, s.dir)
 	if errors.Is(err, checkpoint.ErrNeverQuiet) {
-		s.restlessAt = time.Now()
+		s.neverQuietAt = time.Now()
 		return nil
 	}
 	if err == nil && (c != nil || s.history.Last() == nil) {
@@ -440,7 +440,7 @@ func (s *Saver) commitTriggered(ctx context.Context) error {
 		return nil
 	case tr.firedAt.IsZero(), time.Since(tr.firedAt) > max(s.every, minSignalInterval):
 		if err := tr.fire(ctx, s.history.Last().GetNumber()); err != nil {
-			s.log.Warn("no checkpoint: its task was not told to write one", "error", err)
+			s.log.Warn("no checkpoint: cannot signal the task to write one", "error", err)
 			s.committedAt = time.Now() // try again when the next one is due
 			tr.complete()
 		}
@@ -583,7 +583,7 @@ func (s *Saver) noteStoreResult(err error) {
 // logFailureOnce logs an error of the store, and no other one until a checkpoint has succeeded.
 func (s *Saver) logFailureOnce(step string, err error) {
 	if !s.failureLogged {
-		s.log.Warn("checkpoints of a task wait for the store; a task that runs goes on", "step", step, "error", err)
+		s.log.Warn("checkpoint store failed; retrying, and a running task continues", "step", step, "error", err)
 	}
 	s.failureLogged = true
 }
@@ -641,8 +641,8 @@ func (s *Saver) pauseTime() time.Duration {
 	return max(0, left-s.task.Grace-upload)
 }
 
-// triggerFinalSave has the trigger fired, and blocks until there is a checkpoint, the task has ended,
-// or the time is over.
+// triggerFinalSave asks for the trigger to be fired, and blocks until there is a checkpoint, the task has
+// ended, or limit has passed.
 func (s *Saver) triggerFinalSave(limit time.Duration) {
 	timeout := time.NewTimer(limit)
 	defer timeout.Stop()
@@ -668,7 +668,7 @@ func (s *Saver) awaitPause(limit time.Duration) {
 	again := time.NewTicker(100 * time.Millisecond)
 	defer again.Stop()
 	for {
-		s.cancelSync() // the store may be slow or away, and the files can be uploaded later
+		s.cancelSync() // the store may be slow or down, and the files can be uploaded later
 		select {
 		case s.pauseRequests <- req:
 			select {
@@ -686,9 +686,9 @@ func (s *Saver) awaitPause(limit time.Duration) {
 	}
 }
 
-// answerPause waits for the end of a save and notes whether it came. It does not wait for a task that
+// handlePauseRequest waits for the end of a save and notes whether it came. It does not wait for a task that
 // asks for its checkpoints.
-func (s *Saver) answerPause(ctx context.Context, req pauseRequest) {
+func (s *Saver) handlePauseRequest(ctx context.Context, req pauseRequest) {
 	defer close(req.done)
 	if s.history == nil || s.history.HasExplicitCommit() {
 		return
@@ -779,8 +779,8 @@ func (s *Saver) wasInterrupted(end End) bool {
 	return s.stoppedInSave && end.ExitCode != 0 && end.ExitCode != ExitRequeue
 }
 
-// commitFinal makes the last checkpoint of a task that died at the given time (zero: not known). Of
-// an interrupted task only complete saves count: if it asks for its checkpoints, the last of those.
+// commitFinal makes the last checkpoint of a task that died at the given time (zero: unknown). For an
+// interrupted task only complete saves count; if it asks for its checkpoints, none is added.
 func (s *Saver) commitFinal(ctx context.Context, interrupted bool, died time.Time) error {
 	s.taskEnded = true
 	if !interrupted {
@@ -830,7 +830,7 @@ func (s *Saver) finishRank(end End) (warning string) {
 				break
 			}
 			if errors.Is(err, checkpoint.ErrRanksOutOfStep) {
-				s.log.Warn("no checkpoint of what the ranks had at their end", "error", err)
+				s.log.Warn("no final checkpoint of the ranks", "error", err)
 				break
 			}
 			s.logFailureOnce("last commit", err)

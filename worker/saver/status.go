@@ -22,7 +22,7 @@ type Status struct {
 	Trouble volleyv1.StoreTrouble
 }
 
-// troubles are what users are told of a store that refuses; the details are in the log.
+// troubles maps the store's refusals to what users see; the details are in the log.
 var troubles = map[error]volleyv1.StoreTrouble{
 	objstore.ErrDenied:      volleyv1.StoreTrouble_STORE_TROUBLE_DENIED,
 	objstore.ErrNoBucket:    volleyv1.StoreTrouble_STORE_TROUBLE_NO_BUCKET,

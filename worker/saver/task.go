@@ -61,7 +61,7 @@ type End struct {
 	ExitCode int
 	// Signalled: a signal has ended the process, and ExitCode is 128 plus its number.
 	Signalled bool
-	// Completed: it has succeeded, and nobody had told it to stop.
+	// Completed: it has succeeded without being told to stop.
 	Completed bool
 	// NotStarted: there was no process.
 	NotStarted bool

@@ -12,10 +12,10 @@ import (
 	checkpointv1 "github.com/volley-batch/volley/proto/volley/checkpoint/v1"
 )
 
-// uploadQueue orders the checkpoints that the tasks of this worker store. They are sent side by
-// side until the machine is about to go and the time is too short for all. Then they are sent one
-// by one, first the one that saves most work per byte: if all had a share of the bandwidth,
-// most would be unfinished at the end.
+// uploadQueue orders the checkpoint uploads of this worker's tasks. They run in parallel, unless the
+// machine is about to be shut down and the time is too short for all. Then they run one by one, first the
+// one that saves most work per byte: with a share of the bandwidth each, most would be unfinished at the
+// end.
 type uploadQueue struct {
 	forecast   func() storeForecast
 	mu         sync.Mutex
@@ -23,9 +23,9 @@ type uploadQueue struct {
 	overloaded bool
 }
 
-// storeForecast is what can still be sent to the store before the machine goes.
+// storeForecast is what remains to be uploaded before the machine is shut down.
 type storeForecast struct {
-	left time.Duration // until the machine goes
+	left time.Duration // until the shutdown
 	rate float64       // bytes a second; 0: not known
 	// unsent is how many bytes each task has to send.
 	unsent map[*Saver]int64
@@ -44,8 +44,8 @@ const (
 	// smallUpload is the size up to which a checkpoint never waits: it takes hardly any
 	// bandwidth.
 	smallUpload = minMeasuredBytes
-	// storeMargin is the part of the remaining time that is not planned with: the speed varies,
-	// and the task has to be handed back.
+	// storeMargin is kept in reserve from the remaining time: the speed varies, and the task has to be
+	// handed back.
 	storeMargin = 5 * time.Second
 )
 

@@ -14,10 +14,10 @@
 //  3. Open finds all records that were appended and not acknowledged, in
 //     order. A record torn at the end of the last file is dropped: the process
 //     died while it wrote it. An acknowledgement may be lost with it; then an
-//     acknowledged record is found again, and the reader must bear that.
-//  4. Space is given back: a segment file goes when all of its records are
+//     acknowledged record is found again, and the reader must tolerate that.
+//  4. Space is reclaimed: a segment file is deleted when all its records are
 //     acknowledged.
 //
-// A Spool is used by one goroutine at a time; no method blocks but on the
+// A Spool is used by one goroutine at a time; its methods block only on the
 // disk.
 package spool

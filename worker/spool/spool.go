@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// headerSize: length of the body, CRC32C of the body, both little endian.
+	// A frame's header has the length and the CRC32C of its body, both little endian.
 	headerSize = 8
 	// A body is a kind, the number as a varint, and for records the payload.
 	kindRecord = 1
@@ -37,7 +37,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // ErrCorrupt reports damage that is not a torn tail.
 var ErrCorrupt = errors.New("spool: corrupt record")
 
-// Record says where a record lies.
+// Record locates a record in the spool.
 type Record struct {
 	// Number is the spool's own number of the record.
 	Number uint64
@@ -68,8 +68,7 @@ type Spool struct {
 	buf          []byte
 }
 
-// Open opens the spool in dir, which is made when missing, and answers with
-// the records that are not acknowledged.
+// Open opens the spool in dir, which it creates if needed, and returns the unacknowledged records.
 func Open(dir string) (*Spool, []Record, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, nil, fmt.Errorf("open spool: %w", err)
@@ -125,8 +124,12 @@ func listSegments(dir string) ([]uint64, error) {
 	return ids, nil
 }
 
+func segmentPath(dir string, id uint64) string {
+	return filepath.Join(dir, fmt.Sprintf("%016x%s", id, suffix))
+}
+
 func openSegment(dir string, id uint64) (*segment, error) {
-	path := filepath.Join(dir, fmt.Sprintf("%016x%s", id, suffix))
+	path := segmentPath(dir, id)
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("open spool: %w", err)
@@ -143,7 +146,7 @@ func (s *Spool) scanSegment(seg *segment, last bool) ([]Record, error) {
 	}
 	var records []Record
 	for seg.size < info.Size() {
-		kind, number, head, body, err := s.readFrame(seg, seg.size, info.Size())
+		kind, number, head, body, err := seg.readFrame(&s.buf, seg.size, info.Size())
 		if err != nil {
 			if !errors.Is(err, ErrCorrupt) {
 				return nil, err
@@ -171,7 +174,7 @@ func (s *Spool) scanSegment(seg *segment, last bool) ([]Record, error) {
 }
 
 // readFrame reads one frame; head is the length of all that precedes body.
-func (s *Spool) readFrame(seg *segment, off, end int64) (kind byte, number uint64, head int, body []byte, err error) {
+func (seg *segment) readFrame(buf *[]byte, off, end int64) (kind byte, number uint64, head int, body []byte, err error) {
 	var h [headerSize]byte
 	if end-off < headerSize {
 		return 0, 0, 0, nil, ErrCorrupt
@@ -183,19 +186,18 @@ func (s *Spool) readFrame(seg *segment, off, end int64) (kind byte, number uint6
 	if n < 2 || n > MaxRecord || n > end-off-headerSize {
 		return 0, 0, 0, nil, ErrCorrupt
 	}
-	s.buf = slices.Grow(s.buf[:0], int(n))[:n]
-	if _, err := seg.file.ReadAt(s.buf, off+headerSize); err != nil {
+	*buf = slices.Grow((*buf)[:0], int(n))[:n]
+	if _, err := seg.file.ReadAt(*buf, off+headerSize); err != nil {
 		return 0, 0, 0, nil, fmt.Errorf("read spool: %w", err)
 	}
-	kind, number, used, err := decodeBody(h, s.buf)
+	kind, number, used, err := decodeBody(h, *buf)
 	if err != nil {
 		return 0, 0, 0, nil, err
 	}
-	return kind, number, headerSize + used, s.buf[used:], nil
+	return kind, number, headerSize + used, (*buf)[used:], nil
 }
 
-// decodeBody checks a frame and answers how many bytes of the body precede
-// the payload.
+// decodeBody checks a frame. used is how many bytes of the body precede the payload.
 func decodeBody(header [headerSize]byte, body []byte) (kind byte, number uint64, used int, err error) {
 	if crc32.Checksum(body, castagnoli) != binary.LittleEndian.Uint32(header[4:]) {
 		return 0, 0, 0, ErrCorrupt
@@ -240,8 +242,8 @@ func (s *Spool) writeFrame(kind byte, number uint64, payload []byte) error {
 	binary.LittleEndian.PutUint32(s.buf[4:], crc32.Checksum(body, castagnoli))
 	seg := s.current()
 	if _, err := seg.file.WriteAt(s.buf, seg.size); err != nil {
-		// What was written of it lies beyond seg.size: the next frame goes
-		// over it, and a restart before that sees a torn tail.
+		// A partial write lies beyond seg.size: the next frame overwrites it, and a restart before that
+		// sees a torn tail.
 		return fmt.Errorf("append to spool: %w", err)
 	}
 	seg.size += int64(len(s.buf))
@@ -286,9 +288,8 @@ func (s *Spool) Pending() uint64 { return s.next - 1 - s.acked }
 
 func (s *Spool) current() *segment { return s.segments[len(s.segments)-1] }
 
-// removeAckedSegments removes the oldest files that hold nothing any more. An
-// acknowledgement that lies in one of them is repeated in the newest file
-// first, since it may be the only one for later records.
+// removeAckedSegments removes the oldest files whose records are all acknowledged. The newest file must
+// have the last acknowledgement by then, since the only other copy may be in a removed file.
 func (s *Spool) removeAckedSegments() error {
 	for len(s.segments) > 1 && s.segments[0].last <= s.acked {
 		seg := s.segments[0]

@@ -6,10 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 )
 
-// VerifyResult is what Verify has read.
+// VerifyResult is what Verify has found.
 type VerifyResult struct {
 	// Pending records are not acknowledged.
 	Pending uint64
@@ -19,9 +18,8 @@ type VerifyResult struct {
 	Bytes int64
 }
 
-// Verify reads a spool, every checksum of it, and writes nothing. While another
-// process appends to it, what is on its way counts as torn. A spool that does
-// not exist is empty.
+// Verify checks all checksums of a spool, and writes nothing. A frame that another process is appending
+// counts as torn. A spool that does not exist is empty.
 func Verify(dir string) (v VerifyResult, err error) {
 	if _, err := os.Stat(dir); errors.Is(err, os.ErrNotExist) {
 		return v, nil
@@ -30,53 +28,59 @@ func Verify(dir string) (v VerifyResult, err error) {
 	if err != nil {
 		return v, err
 	}
-	s := &Spool{}
-	var numbers []uint64
+	var scan verifier
 	for i, id := range ids {
-		path := filepath.Join(dir, fmt.Sprintf("%016x%s", id, suffix))
-		found, torn, size, err := s.verifySegment(path)
+		path := segmentPath(dir, id)
+		torn, size, err := scan.readSegment(path)
 		if err != nil {
 			return v, err
 		}
 		if torn > 0 && i < len(ids)-1 {
 			return v, fmt.Errorf("%s at byte %d: %w; move the file away to go on without its records", path, size-torn, ErrCorrupt)
 		}
-		numbers = append(numbers, found...)
 		v.Torn, v.Bytes = torn, v.Bytes+size
 	}
-	for _, n := range numbers {
-		if n > s.acked {
+	for _, n := range scan.numbers {
+		if n > scan.acked {
 			v.Pending++
 		}
 	}
 	return v, nil
 }
 
-func (s *Spool) verifySegment(path string) (numbers []uint64, torn, size int64, err error) {
+// verifier collects what Verify finds in the segments.
+type verifier struct {
+	numbers []uint64 // of all records
+	acked   uint64
+	buf     []byte
+}
+
+// readSegment returns the size of a segment file, and how many bytes at its end are not a valid frame.
+func (v *verifier) readSegment(path string) (torn, size int64, err error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, 0, 0, fmt.Errorf("read spool: %w", err)
+		return 0, 0, fmt.Errorf("read spool: %w", err)
 	}
 	defer f.Close()
 	info, err := f.Stat()
 	if err != nil {
-		return nil, 0, 0, fmt.Errorf("read spool: %w", err)
+		return 0, 0, fmt.Errorf("read spool: %w", err)
 	}
 	seg := &segment{path: path, file: f}
 	for seg.size < info.Size() {
-		kind, number, head, body, err := s.readFrame(seg, seg.size, info.Size())
+		kind, number, head, body, err := seg.readFrame(&v.buf, seg.size, info.Size())
 		if errors.Is(err, ErrCorrupt) {
 			break
 		}
 		if err != nil {
-			return nil, 0, 0, err
+			return 0, 0, err
 		}
 		if kind == kindAck {
-			s.acked = max(s.acked, number)
+			v.acked = max(v.acked, number)
 		} else {
-			numbers = append(numbers, number)
+			v.numbers = append(v.numbers, number)
 		}
 		seg.size += int64(head + len(body))
 	}
-	return numbers, info.Size() - seg.size, info.Size(), nil
+	return info.Size() - seg.size, info.Size(), nil
 }

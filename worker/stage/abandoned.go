@@ -13,20 +13,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// treeAttribute marks the directory of a tree, with the time at which its project was laid out: a process that is
-// killed leaves it where its last task ran.
+// treeAttribute is the extended attribute that marks the directory of a Tree, with its project's creation
+// time. A killed worker process leaves the tree where its last task ran.
 const treeAttribute = "user.volley.project"
 
-// markTree stores the modification time of a tree's files on its directory, for StripAbandoned; 0: the
-// tree is not complete, and no task has used it. On file systems without extended attributes abandoned
-// trees stay.
+// markTree stores the project's creation time, in Unix seconds, on a tree's directory for StripAbandoned;
+// 0: the tree is incomplete and no task has used it. On file systems without extended attributes,
+// abandoned trees are not cleaned up.
 func markTree(dir string, made int64) {
 	_ = unix.Setxattr(dir, treeAttribute, strconv.AppendInt(nil, made, 10), 0)
 }
 
-// StripAbandoned is Strip for a working directory of a killed process, of whose project
-// nothing is known but the mark in the times of its files. The directory goes with it when the task has
-// left nothing there.
+// StripAbandoned is Strip for a working directory that a killed worker process has left. It recognises
+// the project's files by the mark in their modification times, and removes the directory too if the task
+// has left nothing in it.
 func StripAbandoned(dir string) {
 	if info, err := os.Lstat(dir); err != nil || !info.IsDir() {
 		return
@@ -34,14 +34,14 @@ func StripAbandoned(dir string) {
 	var b [20]byte
 	n, err := unix.Getxattr(dir, treeAttribute, b[:])
 	if err != nil {
-		return // there is none
+		return // not the directory of a tree
 	}
 	seconds, err := strconv.ParseInt(string(b[:n]), 10, 64)
 	if err != nil {
 		return
 	}
 	if seconds == 0 {
-		_ = RemoveAll(dir) // what stays is in nobody's way
+		_ = RemoveAll(dir) // leftovers are harmless
 		return
 	}
 	top, err := os.OpenRoot(dir)
@@ -57,7 +57,7 @@ func StripAbandoned(dir string) {
 		}
 		path = filepath.FromSlash(path)
 		if d.IsDir() && d.Name() == pycacheName {
-			_ = top.RemoveAll(path) // no result
+			_ = top.RemoveAll(path) // not a result of the task
 			return fs.SkipDir
 		}
 		info, err := top.Lstat(path)
@@ -66,14 +66,14 @@ func StripAbandoned(dir string) {
 		case info.IsDir():
 			dirs = append(dirs, path)
 		case isFileTime(info.ModTime(), made):
-			_ = top.Remove(path) // what stays is in nobody's way
+			_ = top.Remove(path) // leftovers are harmless
 		}
 		return nil
 	})
 	for _, path := range slices.Backward(dirs) {
 		_ = top.Remove(path) // if it is empty
 	}
-	if os.Remove(dir) != nil { // the same
+	if os.Remove(dir) != nil { // as above
 		unmarkTree(top)
 	}
 }

@@ -4,84 +4,18 @@ package stage
 
 import (
 	"archive/tar"
-	"bytes"
-	"cmp"
-	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 	"time"
-
-	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// treeSuffix is that of an unpacked archive.
-const treeSuffix = ".tree"
-
-// treeName is where the archive of an input is unpacked, and the directory in that. Its
-// own name stays: Node.js looks for packages beside others in a `node_modules` only. The
-// content was not synced, so after a power cut nothing of it is used.
-func (s *Store) treeName(in *volleyv1.Input) (name, dir string) {
-	dir = filepath.Base(filepath.FromSlash(in.GetPath()))
-	sum := sha256.Sum256(append(bytes.Clone(in.GetDigest()), dir...))
-	return hex.EncodeToString(sum[:]) + s.boot + treeSuffix, dir
-}
-
-// sweepTrees removes what was unpacked before the machine was started.
-func (s *Store) sweepTrees() error {
-	list, err := filepath.Glob(filepath.Join(s.dir, "*"+treeSuffix))
-	for _, path := range list {
-		if !strings.HasSuffix(path, s.boot+treeSuffix) {
-			err = errors.Join(err, RemoveAll(path))
-		}
-	}
-	return err
-}
-
-// fetchArchive is fetchFile for an archive, which is unpacked as it comes.
-func (s *Store) fetchArchive(ctx context.Context, in *volleyv1.Input, path string, source Source) (err error) {
-	part, err := os.MkdirTemp(s.dir, partialMarker)
-	if err != nil {
-		return err
-	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, RemoveAll(part))
-		}
-	}()
-	_, name := s.treeName(in)
-	dir := filepath.Join(part, name)
-	if err := errors.Join(os.Mkdir(dir, 0o755), os.Chmod(dir, 0o755), os.Chmod(part, 0o755)); err != nil {
-		return err
-	}
-	r, w := io.Pipe()
-	unpacked := make(chan error, 1)
-	go func() {
-		err := unpackArchive(dir, r)
-		r.CloseWithError(err)
-		unpacked <- err
-	}()
-	err = copyAndVerify(ctx, in, w, source)
-	_ = w.CloseWithError(err) // it never fails
-	if uerr := <-unpacked; uerr != nil && (err == nil || errors.Is(err, uerr)) {
-		return uerr
-	}
-	if err != nil {
-		return err
-	}
-	return os.Rename(part, path)
-}
-
-// unpackArchive reads a tar archive into dir, which is there and empty. Everybody may read
-// the files in it and nobody change them. Their times stay: Python compares those of
-// its compiled files. Directories can be written to by the worker's user, who could
-// not remove the store otherwise.
+// unpackArchive unpacks a tar archive into dir, which exists and is empty. Files become read-only for all
+// users and keep their times, which Python compares with its compiled files. Directories stay writable
+// for the worker's user, who could not remove them otherwise.
 func unpackArchive(dir string, archive io.Reader) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
@@ -110,7 +44,7 @@ func unpackArchive(dir string, archive io.Reader) error {
 			return fmt.Errorf("archive: %s: %w", h.Name, withoutPath(err))
 		}
 	}
-	// What is behind the end is part of the digest.
+	// Bytes after the end of the archive are part of the digest.
 	_, err = io.Copy(io.Discard, archive)
 	return err
 }
@@ -132,7 +66,7 @@ func unpackOne(at *dirOpener, path string, h *tar.Header, content io.Reader) err
 		}
 		return errors.Join(err, root.Chmod(name, 0o755))
 	case tar.TypeSymlink:
-		return root.Symlink(h.Linkname, name) // it may lead anywhere: to the Python of the machine
+		return root.Symlink(h.Linkname, name) // it may point anywhere, for example to the machine's Python
 	case tar.TypeLink:
 		return at.top.Link(filepath.FromSlash(h.Linkname), path)
 	case tar.TypeReg:
@@ -159,25 +93,4 @@ func readOnlyMode(mode fs.FileMode) fs.FileMode {
 		return 0o555
 	}
 	return 0o444
-}
-
-// RemoveAll removes a tree although its directories are closed for writing.
-func RemoveAll(path string) error {
-	err := os.RemoveAll(path)
-	if err == nil || !errors.Is(err, fs.ErrPermission) {
-		return err
-	}
-	root, err := os.OpenRoot(path)
-	if err != nil {
-		return err
-	}
-	defer root.Close() //nolint:errcheck // only read
-	err = filepath.WalkDir(path, func(at string, d fs.DirEntry, err error) error {
-		if err != nil || !d.IsDir() {
-			return err
-		}
-		// Before it is read, since it is called for a directory first.
-		return root.Chmod(cmp.Or(strings.TrimPrefix(strings.TrimPrefix(at, path), "/"), "."), 0o700)
-	})
-	return errors.Join(err, os.RemoveAll(path))
 }

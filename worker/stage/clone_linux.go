@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// cloneFile has both files share their blocks until one is written to, where the file system can.
+// cloneFile makes dst a copy-on-write clone of src, and reports whether the file system supports that.
 func cloneFile(dst, src *os.File) bool {
 	return unix.IoctlFileClone(int(dst.Fd()), int(src.Fd())) == nil
 }

@@ -6,5 +6,5 @@ package stage
 
 import "os"
 
-// cloneFile is for file systems whose files can share blocks; io.Copy does the rest.
+// cloneFile is not supported here; the caller copies the file.
 func cloneFile(_, _ *os.File) bool { return false }

@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// fileTime is the modification time of a file in a project that was laid out at made: the one that
-// it has where it comes from (Unix ms; 0: not known), so that programs see which file is newer.
-// newestMs is that of the project's newest file. If it is not before made, as when the clocks
-// differ, all are set back by the same time: what a task writes is newer than any of them.
+// fileTime returns the modification time for a file of a project that was created at made. It is the
+// file's original time (modifiedMs, Unix ms; 0: unknown), so that programs see which file is newer. If
+// the project's newest file (newestMs) is not older than made, as with clock skew, all times are moved
+// back by the same amount, so that whatever a task writes is newer.
 //
 // The digits below a millisecond are the project's mark, by which an unchanged file is known.
 func fileTime(modifiedMs, newestMs int64, made time.Time) time.Time {

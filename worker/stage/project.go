@@ -14,50 +14,48 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 const (
-	// maxCopy is the size above which a file is not copied for a slot but linked,
-	// and tasks can read it only. Clients send none that are larger, unless they
-	// are told to.
-	maxCopy = 64 << 20
+	// maxCopyBytes is the size above which a file is linked read-only instead of copied for each slot. By
+	// default clients send no larger files.
+	maxCopyBytes = 64 << 20
 )
 
 // Project is what a task finds in its working directory: the inputs of its job,
 // at their relative places. It is immutable.
 type Project struct {
-	entries []entry // a directory before what lies in it
-	index   map[string]int
-	made    time.Time // when it was laid out, in whole seconds
+	entries   []entry // a directory before what lies in it
+	index     map[string]int
+	createdAt time.Time // when it was laid out, in whole seconds
 }
 
 type entryKind uint8
 
 const (
-	copied    entryKind = iota // a file of the task's own, with the content of `from`
-	linked                     // a symbolic link to `from`
-	directory                  // with whatever is listed behind it
+	copied    entryKind = iota // a private copy of the file source
+	linked                     // a symbolic link to source
+	directory                  // its contents are entries of their own
 )
 
 type entry struct {
 	path     string // relative, clean
 	kind     entryKind
-	from     string
+	source   string
 	mode     fs.FileMode
 	modified time.Time
-	in       *volleyv1.Input // nil: a directory that only others need
+	input    *volleyv1.Input // nil: an implied parent directory
 }
 
-// NewProject lays out the inputs, whose content Fetch has put at the paths in
-// files. What lies in the directory `without` is left out; empty: nothing is.
-func NewProject(inputs []*volleyv1.Input, files []string, without string) (*Project, error) {
-	p := &Project{made: time.Now().Truncate(time.Second)}
+// NewProject lays out the inputs, whose content Fetch has put at the paths in files. It leaves out
+// excludeDir and its contents, unless that is empty.
+func NewProject(inputs []*volleyv1.Input, files []string, excludeDir string) (*Project, error) {
+	p := &Project{createdAt: time.Now().Truncate(time.Second)}
 	known := make(map[string]*entry, len(inputs))
-	external := map[string]bool{} // directories that are used where they lie, with all that is in them
+	external := map[string]bool{} // directories that are read in place, with their contents
 	newest := int64(0)
 	for _, in := range inputs {
 		newest = max(newest, in.GetModifiedMs())
@@ -66,29 +64,29 @@ func NewProject(inputs []*volleyv1.Input, files []string, without string) (*Proj
 		}
 	}
 	for i, in := range inputs {
-		e := entry{path: filepath.Clean(filepath.FromSlash(in.GetPath())), from: files[i], mode: fs.FileMode(in.GetMode()) & fs.ModePerm, in: in}
-		if without != "" && (e.path == without || strings.HasPrefix(e.path, without+"/")) {
+		e := entry{path: filepath.Clean(filepath.FromSlash(in.GetPath())), source: files[i], mode: fs.FileMode(in.GetMode()) & fs.ModePerm, input: in}
+		if excludeDir != "" && (e.path == excludeDir || strings.HasPrefix(e.path, excludeDir+"/")) {
 			continue
 		}
 		if len(external) > 0 && isBelowAny(e.path, external) {
 			continue
 		}
 		switch {
-		case in.GetLink() != "", in.GetExternal() != "", in.GetArchive(), in.GetSize() > maxCopy:
+		case in.GetLink() != "", in.GetExternal() != "", in.GetArchive(), in.GetSize() > maxCopyBytes:
 			e.kind = linked
 		case in.GetDirectory():
 			e.kind, e.mode = directory, cmp.Or(e.mode, 0o755)
 		default:
 			e.mode = cmp.Or(e.mode, 0o644)
 		}
-		e.modified = fileTime(in.GetModifiedMs(), newest, p.made)
+		e.modified = fileTime(in.GetModifiedMs(), newest, p.createdAt)
 		if known[e.path] != nil {
 			return nil, fmt.Errorf("input %q is there twice", in.GetPath())
 		}
 		known[e.path] = &e
 		p.entries = append(p.entries, e)
 	}
-	for _, e := range p.entries { // those that are appended have no parent that is missing
+	for _, e := range p.entries { // the appended entries need no visit: the inner loop adds their parents
 		for dir := filepath.Dir(e.path); dir != "."; dir = filepath.Dir(dir) {
 			if above := known[dir]; above == nil {
 				known[dir] = &entry{path: dir, kind: directory, mode: 0o755}
@@ -128,71 +126,8 @@ func (p *Project) Has(path string) bool {
 // Empty reports whether there is nothing to put in place.
 func (p *Project) Empty() bool { return p == nil || len(p.entries) == 0 }
 
-// dirOpener opens the directories of a tree, one after the other, and never
-// through a link that a task has put there.
-type dirOpener struct {
-	top *os.Root
-	dir string
-	sub *os.Root // of dir; nil: none is open
-	// owner has the tree already, and gets what is put there; nil: that stays ours.
-	owner *syscall.Stat_t
-}
-
-// newDirOpener opens a working directory.
-func newDirOpener(dir string) (*dirOpener, error) {
-	top, err := os.OpenRoot(dir)
-	if err != nil {
-		return nil, err
-	}
-	d := &dirOpener{top: top}
-	info, err := top.Stat(".")
-	if err != nil {
-		return nil, errors.Join(err, top.Close())
-	}
-	d.owner = ownerOf(info)
-	return d, nil
-}
-
-// ownerOf is whose the tree is; nil: ours.
-func ownerOf(info fs.FileInfo) *syscall.Stat_t {
-	if st, ok := info.Sys().(*syscall.Stat_t); ok && int(st.Uid) != os.Geteuid() {
-		return st
-	}
-	return nil
-}
-
-// dirOf returns the open directory that has the path, and its name there.
-func (d *dirOpener) dirOf(path string) (*os.Root, string, error) {
-	dir, name := filepath.Split(path)
-	if dir = filepath.Clean(dir); dir == "." {
-		return d.top, name, nil
-	}
-	if d.sub == nil || d.dir != dir {
-		d.closeSub()
-		sub, err := d.top.OpenRoot(dir)
-		if err != nil {
-			return nil, "", err
-		}
-		d.dir, d.sub = dir, sub
-	}
-	return d.sub, name, nil
-}
-
-// closeSub closes the directory that dirOf has opened last.
-func (d *dirOpener) closeSub() {
-	if d.sub != nil {
-		_ = d.sub.Close() // only read
-		d.sub = nil
-	}
-}
-
-func (d *dirOpener) close() {
-	d.closeSub()
-	_ = d.top.Close() // the same
-}
-
-// Put makes the project in dir, which is empty. The tree is to be removed when
-// it fails half way.
+// Put creates the project in the empty directory dir. After an error the caller should remove the partial
+// tree.
 func (p *Project) Put(dir string) error {
 	at, err := newDirOpener(dir)
 	if err != nil {
@@ -200,11 +135,11 @@ func (p *Project) Put(dir string) error {
 	}
 	defer at.close()
 	for i := range p.entries {
-		if err := p.putEntry(at, &p.entries[i]); err != nil {
+		if err := p.entries[i].put(at); err != nil {
 			return fmt.Errorf("put %q in place: %w", p.entries[i].path, withoutPath(err))
 		}
 	}
-	// Now that they are filled they may be closed for writing.
+	// Set the modes of directories last, since they may be read-only.
 	for i := len(p.entries) - 1; i >= 0; i-- {
 		if e := &p.entries[i]; e.kind == directory {
 			if err := at.top.Chmod(e.path, e.mode); err != nil {
@@ -226,7 +161,8 @@ func withoutPath(err error) error {
 	return err
 }
 
-func (p *Project) putEntry(at *dirOpener, e *entry) error {
+// put creates the entry in a working directory.
+func (e *entry) put(at *dirOpener) error {
 	root, name, err := at.dirOf(e.path)
 	if err != nil {
 		return err
@@ -235,7 +171,7 @@ func (p *Project) putEntry(at *dirOpener, e *entry) error {
 	case directory:
 		err = root.Mkdir(name, 0o700)
 	case linked:
-		if err = root.Symlink(e.from, name); err == nil {
+		if err = root.Symlink(e.source, name); err == nil {
 			err = setLinkTime(root, name, e.modified)
 		}
 	default:
@@ -248,7 +184,7 @@ func (p *Project) putEntry(at *dirOpener, e *entry) error {
 }
 
 func copyFile(root *os.Root, name string, e *entry) error {
-	src, err := os.Open(e.from)
+	src, err := os.Open(e.source)
 	if err != nil {
 		return err
 	}
@@ -269,9 +205,8 @@ func copyFile(root *os.Root, name string, e *entry) error {
 	return root.Chtimes(name, e.modified, e.modified)
 }
 
-// Strip removes from dir what is there of the project as it was put, and leaves
-// what a task has made or changed. It never leaves dir, whatever links the task
-// has put there.
+// Strip removes the project's unchanged files from dir, and leaves what a task has created or changed. It
+// follows no link out of dir.
 func (p *Project) Strip(dir string) {
 	if p.Empty() {
 		return
@@ -286,40 +221,40 @@ func (p *Project) Strip(dir string) {
 
 func (p *Project) strip(at *dirOpener) {
 	defer unmarkTree(at.top)
-	_ = at.top.RemoveAll(pycacheName) // what stays is in nobody's way
+	_ = at.top.RemoveAll(pycacheName) // leftovers are harmless
 	for i := len(p.entries) - 1; i >= 0; i-- {
 		e := &p.entries[i]
 		root, name, err := at.dirOf(e.path)
-		if err != nil || !p.isEntryUnchanged(root, name, e) {
+		if err != nil || !e.isUnchanged(root, name) {
 			continue
 		}
 		if e.kind == directory {
-			_ = root.RemoveAll(filepath.Join(name, pycacheName)) // the same
+			_ = root.RemoveAll(filepath.Join(name, pycacheName)) // as above
 		}
 		if err := root.Remove(name); err != nil && errors.Is(err, fs.ErrPermission) {
-			// The directory above is closed for writing, as the user's is.
+			// The parent is read-only, like the user's original.
 			_ = root.Chmod(".", 0o700)
-			_ = root.Remove(name) // what stays is in nobody's way
+			_ = root.Remove(name) // leftovers are harmless
 		}
 	}
 }
 
-func (p *Project) isEntryUnchanged(root *os.Root, name string, e *entry) bool {
+func (e *entry) isUnchanged(root *os.Root, name string) bool {
 	info, err := root.Lstat(name)
 	if err != nil {
 		return false
 	}
 	switch e.kind {
 	case directory:
-		return info.IsDir() // it goes if it is empty
+		return info.IsDir() // removed only if it is empty
 	case linked:
 		to, err := root.Readlink(name)
-		return err == nil && to == e.from
+		return err == nil && to == e.source
 	}
-	if info.Mode() != e.mode || info.Size() != e.in.GetSize() {
+	if info.Mode() != e.mode || info.Size() != e.input.GetSize() {
 		return false
 	}
-	return info.ModTime().Equal(e.modified) || sameContent(root, name, e.in.GetDigest()) // an earlier process has put it there
+	return info.ModTime().Equal(e.modified) || sameContent(root, name, e.input.GetDigest()) // files of an earlier worker process have another time
 }
 
 func sameContent(root *os.Root, name string, digest []byte) bool {
@@ -331,4 +266,37 @@ func sameContent(root *os.Root, name string, digest []byte) bool {
 	sum := sha256.New()
 	_, err = io.Copy(sum, f)
 	return err == nil && bytes.Equal(sum.Sum(nil), digest)
+}
+
+// PutTree is Put for a directory that several tasks will use, one after the other.
+func (p *Project) PutTree(dir string, w *Watcher) (_ *Tree, err error) {
+	markTree(dir, 0)
+	if err := p.Put(dir); err != nil {
+		markTree(dir, p.createdAt.Unix()) // the directory may be reused
+		return nil, err
+	}
+	at, err := newDirOpener(dir)
+	if err != nil {
+		return nil, err
+	}
+	t := &Tree{project: p, dirs: at, stamps: make([]stamp, len(p.entries)), touched: make(map[string]bool)}
+	defer func() {
+		if err != nil {
+			t.Close()
+		}
+	}()
+	info, err := at.top.Stat(".")
+	if err != nil {
+		return nil, err
+	}
+	t.owner, t.mode = stampOf(info).owner, info.Mode()
+	markTree(dir, p.createdAt.Unix())
+	// Watch before taking the stamps, or a change in between would be missed.
+	t.watch = w.watch(t, dir)
+	for i := range p.entries {
+		if err := t.updateStamp(i); err != nil {
+			return nil, fmt.Errorf("put %q in place: %w", p.entries[i].path, withoutPath(err))
+		}
+	}
+	return t, nil
 }

@@ -3,6 +3,7 @@
 package stage
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -23,25 +24,24 @@ import (
 // ErrCorrupt reports content that does not have the digest of its name.
 var ErrCorrupt = errors.New("content does not match its digest")
 
-// Source gives the content of a blob, piece by piece, to write; it blocks until
-// all of it was given.
+// Source streams the content of a blob to write, and blocks until all of it is written.
 type Source func(ctx context.Context, digest []byte, write func([]byte) error) error
 
 // Store keeps files by digest in one directory.
 type Store struct {
 	dir  string
-	boot string // of the machine, as a part of names
+	boot string // boot ID, a part of the names of unpacked archives
 
-	mu       sync.Mutex
-	fetching map[string]chan struct{} // closed when that transfer has ended
-	used     map[string]int           // references, by file name
+	mu        sync.Mutex
+	fetching  map[string]chan struct{} // closed when that transfer has ended
+	refCounts map[string]int           // references, by file name
 }
 
 // Open opens the store in dir, which it makes when missing. What an earlier
 // process left half-fetched is removed.
 func Open(dir string) (*Store, error) {
-	// Tasks of other users pass through and cannot list: what other jobs read is
-	// not theirs. Who knows a digest knows the content.
+	// Tasks of other users may enter but not list the directory, so they cannot find the inputs of other
+	// jobs: a file's name is the digest of its content.
 	err := os.MkdirAll(dir, 0o711)
 	if err == nil {
 		err = os.Chmod(dir, 0o711)
@@ -58,8 +58,8 @@ func Open(dir string) (*Store, error) {
 			return nil, fmt.Errorf("open blob store: %w", err)
 		}
 	}
-	s := &Store{dir: dir, boot: bootID(), fetching: make(map[string]chan struct{}), used: make(map[string]int)}
-	if err := s.sweepTrees(); err != nil {
+	s := &Store{dir: dir, boot: bootID(), fetching: make(map[string]chan struct{}), refCounts: make(map[string]int)}
+	if err := s.sweepUnpacked(); err != nil {
 		return nil, fmt.Errorf("open blob store: %w", err)
 	}
 	return s, nil
@@ -68,7 +68,7 @@ func Open(dir string) (*Store, error) {
 // partialMarker is in the names of files and directories that are not complete; also in atomicfile.Prefix.
 const partialMarker = ".part"
 
-// ValidateInput says what is wrong with an input by itself.
+// ValidateInput checks one input, without regard to the others.
 func ValidateInput(in *volleyv1.Input) error {
 	p := filepath.FromSlash(in.GetPath())
 	if !filepath.IsLocal(p) || filepath.Clean(p) == "." {
@@ -100,7 +100,7 @@ func ValidateInput(in *volleyv1.Input) error {
 // as data.
 func (s *Store) contentName(in *volleyv1.Input) (file, inner string) {
 	if in.GetArchive() {
-		return s.treeName(in)
+		return s.unpackedName(in)
 	}
 	return fmt.Sprintf("%s-%o", hex.EncodeToString(in.GetDigest()), modeOf(in)), ""
 }
@@ -114,9 +114,8 @@ func hasStoredContent(in *volleyv1.Input) bool {
 	return in.GetExternal() == "" && in.GetLink() == "" && !in.GetDirectory()
 }
 
-// Fetch makes sure that the input is here, counts one use of it, and returns
-// where its content is; of a symbolic link, where that leads. It blocks for the
-// transfer.
+// Fetch downloads an input unless it is in the store, and adds a reference to it. It returns the path of
+// its content, or the target of a symbolic link. It blocks for the transfer.
 func (s *Store) Fetch(ctx context.Context, in *volleyv1.Input, source Source) (string, error) {
 	if err := ValidateInput(in); err != nil {
 		return "", err
@@ -139,7 +138,7 @@ func (s *Store) Fetch(ctx context.Context, in *volleyv1.Input, source Source) (s
 	for {
 		s.mu.Lock()
 		if info, err := os.Stat(path); err == nil && (info.IsDir() || info.Size() == in.GetSize()) {
-			s.used[file]++
+			s.refCounts[file]++
 			s.mu.Unlock()
 			return filepath.Join(path, inner), nil
 		}
@@ -156,7 +155,7 @@ func (s *Store) Fetch(ctx context.Context, in *volleyv1.Input, source Source) (s
 			s.mu.Lock()
 			delete(s.fetching, file)
 			if err == nil {
-				s.used[file]++
+				s.refCounts[file]++
 			}
 			s.mu.Unlock()
 			close(done)
@@ -210,8 +209,7 @@ func copyAndVerify(ctx context.Context, in *volleyv1.Input, w io.Writer, source 
 	return nil
 }
 
-// Release takes back one use per input, and removes the files that nothing
-// uses any more.
+// Release drops one reference to each input, and removes the files that have none left.
 func (s *Store) Release(inputs []*volleyv1.Input) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -221,10 +219,10 @@ func (s *Store) Release(inputs []*volleyv1.Input) error {
 			continue
 		}
 		file, _ := s.contentName(in)
-		if s.used[file]--; s.used[file] > 0 {
+		if s.refCounts[file]--; s.refCounts[file] > 0 {
 			continue
 		}
-		delete(s.used, file)
+		delete(s.refCounts, file)
 		if err := RemoveAll(filepath.Join(s.dir, file)); err != nil {
 			errs = append(errs, err)
 		}
@@ -244,10 +242,68 @@ func (s *Store) Sweep(before time.Time) error {
 	var errs []error
 	for _, e := range entries {
 		info, err := e.Info()
-		if err != nil || s.used[e.Name()] > 0 || !info.ModTime().Before(before) || strings.Contains(e.Name(), partialMarker) {
+		if err != nil || s.refCounts[e.Name()] > 0 || !info.ModTime().Before(before) || strings.Contains(e.Name(), partialMarker) {
 			continue
 		}
 		errs = append(errs, RemoveAll(filepath.Join(s.dir, e.Name())))
 	}
 	return errors.Join(errs...)
+}
+
+// unpackedSuffix ends the name of an unpacked archive in the store.
+const unpackedSuffix = ".tree"
+
+// unpackedName returns the name of an unpacked archive in the store, and the directory inside it. That
+// directory keeps the input's name, because Node.js finds sibling packages only in one called
+// node_modules. The name includes the boot ID: the files are not synced, so they must not be used after a
+// power cut.
+func (s *Store) unpackedName(in *volleyv1.Input) (name, dir string) {
+	dir = filepath.Base(filepath.FromSlash(in.GetPath()))
+	sum := sha256.Sum256(append(bytes.Clone(in.GetDigest()), dir...))
+	return hex.EncodeToString(sum[:]) + s.boot + unpackedSuffix, dir
+}
+
+// sweepUnpacked removes the archives that were unpacked in an earlier boot.
+func (s *Store) sweepUnpacked() error {
+	list, err := filepath.Glob(filepath.Join(s.dir, "*"+unpackedSuffix))
+	for _, path := range list {
+		if !strings.HasSuffix(path, s.boot+unpackedSuffix) {
+			err = errors.Join(err, RemoveAll(path))
+		}
+	}
+	return err
+}
+
+// fetchArchive is fetchFile for an archive, which is unpacked while it is downloaded.
+func (s *Store) fetchArchive(ctx context.Context, in *volleyv1.Input, path string, source Source) (err error) {
+	part, err := os.MkdirTemp(s.dir, partialMarker)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, RemoveAll(part))
+		}
+	}()
+	_, name := s.unpackedName(in)
+	dir := filepath.Join(part, name)
+	if err := errors.Join(os.Mkdir(dir, 0o755), os.Chmod(dir, 0o755), os.Chmod(part, 0o755)); err != nil {
+		return err
+	}
+	r, w := io.Pipe()
+	unpacked := make(chan error, 1)
+	go func() {
+		err := unpackArchive(dir, r)
+		r.CloseWithError(err)
+		unpacked <- err
+	}()
+	err = copyAndVerify(ctx, in, w, source)
+	_ = w.CloseWithError(err) // it never fails
+	if uerr := <-unpacked; uerr != nil && (err == nil || errors.Is(err, uerr)) {
+		return uerr
+	}
+	if err != nil {
+		return err
+	}
+	return os.Rename(part, path)
 }

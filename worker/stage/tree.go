@@ -17,23 +17,22 @@ import (
 // source. They stay for the next task, and are no result of this one.
 const pycacheName = "__pycache__"
 
-// Tree is a project in the working directory of a slot, which goes from task to task.
-// What each has made or changed is taken out of it in between. It belongs to one
-// goroutine, and to one task at a time.
+// Tree is a copy of a project that the tasks of one slot reuse. Between two tasks, what the first has
+// created or changed is moved out. It belongs to one goroutine, and to one task at a time.
 type Tree struct {
-	p  *Project
-	at *dirOpener
-	// Of the directory itself: its user, and its mode since it is that user's.
+	project *Project
+	dirs    *dirOpener
+	// owner and mode are those of the top directory; mode is as of the last change of owner.
 	owner  uint32
 	mode   fs.FileMode
 	stamps []stamp // by entry
 
-	watch *watch // nil: all of it is looked at after each task
-	// touched are the paths that may have changed since they were looked at; true:
-	// something had the file open for writing.
+	watch *watch // nil: every entry is checked after each task
+	// touched are the paths that may have changed since they were last checked. The value is true if the
+	// file was opened for writing.
 	touched map[string]bool
-	// missed: more has happened than the watch knows.
-	missed bool
+	// missedEvents is set if the kernel has dropped events.
+	missedEvents bool
 }
 
 // stamp tells whether a file is as it was put there. Its modification time was set into the past, so
@@ -55,41 +54,8 @@ func stampOf(info fs.FileInfo) stamp {
 	return s
 }
 
-// PutTree is Put for a directory that several tasks will use, one after the other.
-func (p *Project) PutTree(dir string, w *Watcher) (_ *Tree, err error) {
-	markTree(dir, 0)
-	if err := p.Put(dir); err != nil {
-		markTree(dir, p.made.Unix()) // it may get another use
-		return nil, err
-	}
-	at, err := newDirOpener(dir)
-	if err != nil {
-		return nil, err
-	}
-	t := &Tree{p: p, at: at, stamps: make([]stamp, len(p.entries)), touched: make(map[string]bool)}
-	defer func() {
-		if err != nil {
-			t.Close()
-		}
-	}()
-	info, err := at.top.Stat(".")
-	if err != nil {
-		return nil, err
-	}
-	t.owner, t.mode = stampOf(info).owner, info.Mode()
-	markTree(dir, p.made.Unix())
-	// Who looks at a file before the kernel does could miss a change.
-	t.watch = w.watch(t, dir)
-	for i := range p.entries {
-		if err := t.restamp(i); err != nil {
-			return nil, fmt.Errorf("put %q in place: %w", p.entries[i].path, withoutPath(err))
-		}
-	}
-	return t, nil
-}
-
-func (t *Tree) restamp(i int) error {
-	info, err := t.lstat(t.p.entries[i].path)
+func (t *Tree) updateStamp(i int) error {
+	info, err := t.lstat(t.project.entries[i].path)
 	if err == nil {
 		t.stamps[i] = stampOf(info)
 	}
@@ -97,7 +63,7 @@ func (t *Tree) restamp(i int) error {
 }
 
 func (t *Tree) lstat(path string) (fs.FileInfo, error) {
-	root, name, err := t.at.dirOf(path)
+	root, name, err := t.dirs.dirOf(path)
 	if err != nil {
 		return nil, err
 	}
@@ -105,44 +71,44 @@ func (t *Tree) lstat(path string) (fs.FileInfo, error) {
 }
 
 // IsOf reports whether it is a tree of the project.
-func (t *Tree) IsOf(p *Project) bool { return t != nil && t.p == p }
+func (t *Tree) IsOf(p *Project) bool { return t != nil && t.project == p }
 
-// Close forgets the tree, whose files stay.
+// Close releases the tree's watches and descriptors. Its files stay.
 func (t *Tree) Close() {
 	t.watch.close()
-	t.at.close()
+	t.dirs.close()
 }
 
-// Strip removes from the tree what is as it was put there. The tree is of no use then.
-func (t *Tree) Strip() { t.p.strip(t.at) }
+// Strip removes the project's unchanged files. The tree cannot be reused afterwards.
+func (t *Tree) Strip() { t.project.strip(t.dirs) }
 
-// It is less work to make a tree anew.
+// After these errors it is cheaper to create a new tree than to repair this one.
 var (
-	errDirectories = errors.New("the directories of the project have changed")
-	errMissed      = errors.New("the system has dropped events")
+	errDirectoriesChanged = errors.New("the directories of the project have changed")
+	errMissedEvents       = errors.New("the kernel has dropped inotify events")
 )
 
 // changes are what a task has done to a tree.
 type changes struct {
-	left   []string // what it has made or changed
-	repair []int    // entries that are not as they were
+	byTask []string // paths that the task has created or changed
+	repair []int    // entries to put back
 }
 
-// Unchanged reports whether the next task could have the tree as it is. For most tasks
-// that is one question to the kernel.
+// Unchanged reports whether the next task can use the tree as it is. After most tasks that takes one
+// system call.
 func (t *Tree) Unchanged() bool {
 	if !t.mayHaveChanged() {
 		return true
 	}
 	c, err := t.findChanges()
-	return err == nil && len(c.left) == 0 && len(c.repair) == 0
+	return err == nil && len(c.byTask) == 0 && len(c.repair) == 0
 }
 
-// ChangedPaths lists what the task has made or changed.
+// ChangedPaths lists what the task has created or changed.
 func (t *Tree) ChangedPaths() ([]string, error) {
 	t.mayHaveChanged()
 	c, err := t.findChanges()
-	return c.left, err
+	return c.byTask, err
 }
 
 // mayHaveChanged reports whether anything may have changed since the last look.
@@ -151,7 +117,7 @@ func (t *Tree) mayHaveChanged() bool {
 		return true
 	}
 	t.watch.drain()
-	return t.missed || len(t.touched) > 0
+	return t.missedEvents || len(t.touched) > 0
 }
 
 // findChanges compares what may have changed with what the worker has put there.
@@ -159,30 +125,30 @@ func (t *Tree) findChanges() (c changes, err error) {
 	if err := t.checkTop(); err != nil {
 		return c, err
 	}
-	if t.missed {
-		return c, errMissed
+	if t.missedEvents {
+		return c, errMissedEvents
 	}
 	if t.watch == nil {
 		if err := t.touchAll(); err != nil {
 			return c, err
 		}
 	}
-	t.at.closeSub() // the directory of that name may be another one now
+	t.dirs.closeSub() // the directory of that name may be another one now
 	for path, written := range t.touched {
-		i, ours := t.p.index[path]
+		i, ours := t.project.index[path]
 		info, err := t.lstat(path)
 		gone := errors.Is(err, fs.ErrNotExist)
 		switch {
 		case err != nil && !gone:
 			return c, err
-		case ours && t.p.entries[i].kind == directory:
+		case ours && t.project.entries[i].kind == directory:
 			if gone || !t.isDirUnchanged(i, info) {
-				return c, errDirectories
+				return c, errDirectoriesChanged
 			}
 		case strings.Contains("/"+path+"/", "/"+pycacheName+"/"):
-			// Python looks at the time of the source.
+			// Kept: Python validates it against the time of the source.
 		case !ours && !gone:
-			c.left = append(c.left, path)
+			c.byTask = append(c.byTask, path)
 			continue
 		case ours && gone:
 			c.repair = append(c.repair, i)
@@ -194,7 +160,7 @@ func (t *Tree) findChanges() (c changes, err error) {
 			}
 			c.repair = append(c.repair, i)
 			if !same {
-				c.left = append(c.left, path)
+				c.byTask = append(c.byTask, path)
 			}
 			continue
 		}
@@ -203,29 +169,29 @@ func (t *Tree) findChanges() (c changes, err error) {
 	return c, nil
 }
 
-// checkTop looks at the working directory itself. A sandbox gives all of it to a user
-// before the first task, which is no change.
+// checkTop checks the working directory itself, and restores its mode. A sandbox changes the owner of the
+// whole tree before the first task, which does not count as a change.
 func (t *Tree) checkTop() error {
-	info, err := t.at.top.Stat(".")
+	info, err := t.dirs.top.Stat(".")
 	if err != nil {
 		return err
 	}
 	if owner := stampOf(info).owner; owner != t.owner {
 		t.owner, t.mode = owner, info.Mode()
-		t.at.owner = ownerOf(info)
+		t.dirs.owner = ownerOf(info)
 	}
 	if info.Mode() != t.mode {
-		err = t.at.top.Chmod(".", t.mode.Perm())
+		err = t.dirs.top.Chmod(".", t.mode.Perm())
 	}
 	delete(t.touched, ".")
 	return err
 }
 
-// touchAll has everything looked at, where no events say what has changed.
+// touchAll marks every path as touched, for a tree without a watch.
 func (t *Tree) touchAll() error {
 	dirs := []string{"."}
-	for i := range t.p.entries {
-		e := &t.p.entries[i]
+	for i := range t.project.entries {
+		e := &t.project.entries[i]
 		if _, ok := t.touched[e.path]; !ok {
 			t.touched[e.path] = false
 		}
@@ -234,9 +200,9 @@ func (t *Tree) touchAll() error {
 		}
 	}
 	for _, dir := range dirs {
-		f, err := t.at.top.Open(dir)
+		f, err := t.dirs.top.Open(dir)
 		if errors.Is(err, fs.ErrNotExist) {
-			continue // that is seen soon
+			continue // findChanges notices that
 		}
 		if err != nil {
 			return err
@@ -269,22 +235,23 @@ func (t *Tree) isFileUnchanged(i int, info fs.FileInfo, written bool) bool {
 	if !written && was.modified.Equal(is.modified) && (t.watch != nil || was.changed == is.changed) {
 		return true
 	}
-	// It may have been opened for writing only. Writes to mapped memory do not change the time everywhere.
-	e := &t.p.entries[i]
+	// Compare the content: the file may have been opened without a write, and writes to mapped memory do
+	// not update the time on all file systems.
+	e := &t.project.entries[i]
 	if e.kind != copied {
 		return true // the links of a project cannot be written to, only replaced
 	}
-	root, name, err := t.at.dirOf(e.path)
-	if err != nil || !sameContent(root, name, e.in.GetDigest()) {
+	root, name, err := t.dirs.dirOf(e.path)
+	if err != nil || !sameContent(root, name, e.input.GetDigest()) {
 		return false
 	}
-	return (was.modified.Equal(is.modified) || root.Chtimes(name, e.modified, e.modified) == nil) && t.restamp(i) == nil
+	return (was.modified.Equal(is.modified) || root.Chtimes(name, e.modified, e.modified) == nil) && t.updateStamp(i) == nil
 }
 
 // forgetInode notes that a file or directory of the project is gone. Another one may have its name,
 // and its inode number.
 func (t *Tree) forgetInode(path string) {
-	if i, ok := t.p.index[path]; ok {
+	if i, ok := t.project.index[path]; ok {
 		t.stamps[i].inode = 0
 	}
 }
@@ -296,23 +263,23 @@ func (t *Tree) isUnshared(i int, info fs.FileInfo) bool {
 	return is.links == t.stamps[i].links && is.owner == t.owner
 }
 
-// Restore makes the tree in dir as it was, and moves what the task has made or changed to
-// the directory `to`, which it makes if there is something, at the same relative places. After an error the tree
-// is of no use; what the task has left is in one of the two.
+// Restore resets the tree in dir. It moves what the task has created or changed to the same relative
+// paths below to, which it creates if needed. After an error the tree cannot be reused, and each of the
+// task's files is in one of the two directories.
 func (t *Tree) Restore(dir, to string) error {
 	t.mayHaveChanged()
 	c, err := t.findChanges()
 	if err != nil {
 		return err
 	}
-	if len(c.left) > 0 {
-		if err := t.moveOut(to, c.left); err != nil {
+	if len(c.byTask) > 0 {
+		if err := t.moveOut(to, c.byTask); err != nil {
 			return err
 		}
 	}
 	for _, i := range c.repair {
-		e := &t.p.entries[i]
-		root, name, err := t.at.dirOf(e.path)
+		e := &t.project.entries[i]
+		root, name, err := t.dirs.dirOf(e.path)
 		if err != nil {
 			return err
 		}
@@ -320,22 +287,23 @@ func (t *Tree) Restore(dir, to string) error {
 			return err
 		}
 		if strings.HasSuffix(name, ".py") {
-			// Python tells a module by its size and time, and what the task had there may have had the same.
+			// Python validates a compiled module by the size and time of its source, which the task's
+			// version may share.
 			if err := root.RemoveAll(pycacheName); err != nil {
 				return err
 			}
 		}
-		if err := t.p.putEntry(t.at, e); err != nil {
+		if err := e.put(t.dirs); err != nil {
 			return fmt.Errorf("put %q in place: %w", e.path, withoutPath(err))
 		}
 		if !t.watch.add(dir, i) {
 			return errors.New("files of the project cannot be watched any more")
 		}
-		if err := t.restamp(i); err != nil {
+		if err := t.updateStamp(i); err != nil {
 			return err
 		}
 	}
-	// What was noted meanwhile is our own doing.
+	// Discard the events that the repair itself has caused.
 	t.mayHaveChanged()
 	clear(t.touched)
 	return nil
@@ -343,7 +311,7 @@ func (t *Tree) Restore(dir, to string) error {
 
 // moveOut moves files and directories out of the tree, to the same relative paths below `to`.
 func (t *Tree) moveOut(to string, paths []string) error {
-	if err := t.makeLike(to); err != nil {
+	if err := t.mkdirLikeTree(to); err != nil {
 		return err
 	}
 	there, err := newDirOpener(to)
@@ -355,7 +323,7 @@ func (t *Tree) moveOut(to string, paths []string) error {
 		if err := t.makeParents(there, filepath.Dir(path)); err != nil {
 			return err
 		}
-		from, name, err := t.at.dirOf(path)
+		from, name, err := t.dirs.dirOf(path)
 		if err != nil {
 			return err
 		}
@@ -370,11 +338,11 @@ func (t *Tree) moveOut(to string, paths []string) error {
 	return nil
 }
 
-// makeLike makes a directory with the owner and mode of the tree's.
-func (t *Tree) makeLike(path string) error {
+// mkdirLikeTree makes a directory with the owner and mode of the tree's.
+func (t *Tree) mkdirLikeTree(path string) error {
 	err := os.Mkdir(path, 0o700)
-	if err == nil && t.at.owner != nil {
-		err = os.Lchown(path, int(t.at.owner.Uid), int(t.at.owner.Gid))
+	if err == nil && t.dirs.owner != nil {
+		err = os.Lchown(path, int(t.dirs.owner.Uid), int(t.dirs.owner.Gid))
 	}
 	if err == nil {
 		err = os.Chmod(path, t.mode.Perm())

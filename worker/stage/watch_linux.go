@@ -21,8 +21,8 @@ const (
 	fileEvents = unix.IN_MODIFY | unix.IN_CLOSE_WRITE | unix.IN_ATTRIB | unix.IN_DONT_FOLLOW
 )
 
-// Watcher has the kernel say what changes in trees. There is one for all slots: a user
-// has 128 instances at most on many systems. The zero value is ready.
+// Watcher watches trees with inotify. All slots share one, since many systems allow a user only 128
+// instances. The zero value is ready to use.
 type Watcher struct {
 	mu       sync.Mutex
 	fd       int // 0: none was needed yet
@@ -32,29 +32,30 @@ type Watcher struct {
 }
 
 type watchedPath struct {
-	w    *watch
-	path string // relative to the tree
+	watch *watch
+	path  string // relative to the tree
 }
 
 // watch is what a Watcher knows of one tree.
 type watch struct {
-	w   *Watcher
-	t   *Tree
-	ids map[string]int32 // by path
-	// Guarded by Watcher.mu, and moved to the tree when that asks.
+	watcher *Watcher
+	tree    *Tree
+	ids     map[string]int32 // by path
+	// Guarded by Watcher.mu; drain moves them to the tree.
 	touched map[string]bool
 	ended   map[string]int32 // ids of files and directories that were removed
 	missed  bool             // the kernel has dropped events
 }
 
-// watch begins to watch a tree in dir; nil: it cannot, as when the user has too many.
+// watch starts watching a tree in dir. It returns nil if that fails, as when the user has too many
+// watches.
 func (w *Watcher) watch(t *Tree, dir string) *watch {
 	if w == nil || !w.open() {
 		return nil
 	}
-	h := &watch{w: w, t: t, ids: make(map[string]int32), touched: make(map[string]bool), ended: make(map[string]int32)}
+	h := &watch{watcher: w, tree: t, ids: make(map[string]int32), touched: make(map[string]bool), ended: make(map[string]int32)}
 	ok := h.watchPath(dir, ".", dirEvents)
-	for i := range t.p.entries {
+	for i := range t.project.entries {
 		if ok = ok && h.add(dir, i); !ok {
 			h.close()
 			return nil
@@ -75,7 +76,7 @@ func (w *Watcher) open() bool {
 	return !w.unusable
 }
 
-// Close ends it. No tree is in use.
+// Close closes the inotify instance. No tree may be in use.
 func (w *Watcher) Close() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -90,7 +91,7 @@ func (h *watch) add(dir string, i int) bool {
 	if h == nil {
 		return true
 	}
-	e := &h.t.p.entries[i]
+	e := &h.tree.project.entries[i]
 	switch e.kind {
 	case directory:
 		return h.watchPath(dir, e.path, dirEvents)
@@ -102,17 +103,17 @@ func (h *watch) add(dir string, i int) bool {
 }
 
 func (h *watch) watchPath(dir, path string, events uint32) bool {
-	h.w.mu.Lock()
-	defer h.w.mu.Unlock()
-	id, err := unix.InotifyAddWatch(h.w.fd, filepath.Join(dir, path), events)
+	h.watcher.mu.Lock()
+	defer h.watcher.mu.Unlock()
+	id, err := unix.InotifyAddWatch(h.watcher.fd, filepath.Join(dir, path), events)
 	if err != nil {
 		return false
 	}
 	if old, ok := h.ids[path]; ok {
-		h.w.removeWatch(old)
+		h.watcher.removeWatch(old)
 	}
 	h.ids[path] = int32(id)
-	h.w.byID[int32(id)] = watchedPath{h, path}
+	h.watcher.byID[int32(id)] = watchedPath{h, path}
 	return true
 }
 
@@ -124,10 +125,10 @@ func (w *Watcher) removeWatch(id int32) {
 	}
 }
 
-// drain takes what has happened until now. Events are queued before the call that causes
-// them returns, so those of a process that has ended are all there.
+// drain moves all events so far to the tree. The kernel queues an event before the call that causes it
+// returns, so those of an ended process are complete.
 func (h *watch) drain() {
-	w := h.w
+	w := h.watcher
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for {
@@ -141,16 +142,16 @@ func (h *watch) drain() {
 		w.dispatchEvents(w.buf[:n])
 	}
 	for path, written := range h.touched {
-		h.t.touched[path] = h.t.touched[path] || written
+		h.tree.touched[path] = h.tree.touched[path] || written
 	}
 	clear(h.touched)
 	for path, id := range h.ended {
-		if h.ids[path] == id { // the worker has put no other one there
-			h.t.forgetInode(path)
+		if h.ids[path] == id { // the worker has not replaced it since
+			h.tree.forgetInode(path)
 		}
 	}
 	clear(h.ended)
-	h.t.missed = h.t.missed || h.missed
+	h.tree.missedEvents = h.tree.missedEvents || h.missed
 }
 
 // dispatchEvents adds inotify events to the watches of their trees.
@@ -162,7 +163,7 @@ func (w *Watcher) dispatchEvents(b []byte) {
 		b = b[end:]
 		if mask&unix.IN_Q_OVERFLOW != 0 {
 			for _, x := range w.byID {
-				x.w.missed = true
+				x.watch.missed = true
 			}
 			continue
 		}
@@ -171,10 +172,10 @@ func (w *Watcher) dispatchEvents(b []byte) {
 		case !ok:
 		case mask&unix.IN_IGNORED != 0:
 			delete(w.byID, id)
-			x.w.ended[x.path] = id
+			x.watch.ended[x.path] = id
 		default:
 			path := filepath.Join(x.path, name)
-			x.w.touched[path] = x.w.touched[path] || mask&(unix.IN_MODIFY|unix.IN_CLOSE_WRITE) != 0
+			x.watch.touched[path] = x.watch.touched[path] || mask&(unix.IN_MODIFY|unix.IN_CLOSE_WRITE) != 0
 		}
 	}
 }
@@ -183,15 +184,15 @@ func (h *watch) close() {
 	if h == nil {
 		return
 	}
-	h.w.mu.Lock()
-	defer h.w.mu.Unlock()
+	h.watcher.mu.Lock()
+	defer h.watcher.mu.Unlock()
 	for _, id := range h.ids {
-		h.w.removeWatch(id)
+		h.watcher.removeWatch(id)
 	}
 	h.ids = nil
 }
 
-// changeTime is when a file or what is said of it was changed last, which no task can set.
+// changeTime returns a file's ctime, which a task cannot set.
 func changeTime(info fs.FileInfo) int64 {
 	if st, ok := info.Sys().(*syscall.Stat_t); ok {
 		return st.Ctim.Nano()

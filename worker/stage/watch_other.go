@@ -6,14 +6,14 @@ package stage
 
 import "io/fs"
 
-// Watcher would have the kernel say what changes in trees.
+// Watcher does nothing on systems without inotify.
 type Watcher struct{}
 
 type watch struct{}
 
 func (w *Watcher) watch(*Tree, string) *watch { return nil }
 
-// Close ends it.
+// Close does nothing.
 func (w *Watcher) Close() {}
 
 func (h *watch) add(string, int) bool { return true }
@@ -22,5 +22,5 @@ func (h *watch) drain() {}
 
 func (h *watch) close() {}
 
-// changeTime is not needed: no tree goes from task to task.
+// changeTime is not needed here, where trees are not reused.
 func changeTime(fs.FileInfo) int64 { return 0 }

@@ -25,14 +25,14 @@ type BesideProgram struct {
 	mu      sync.Mutex // guards writes to conn
 }
 
-func (x *BesideProgram) start(request *supervisorv1.RunBeside, files [3]*os.File) error {
-	if err := x.conn.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
+func (p *BesideProgram) start(request *supervisorv1.RunBeside, files [3]*os.File) error {
+	if err := p.conn.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
 		return err
 	}
-	if err := writeFrame(x.conn, x.version, kindRunBeside, request); err != nil {
+	if err := writeFrame(p.conn, p.version, kindRunBeside, request); err != nil {
 		return fmt.Errorf("%w: %w", ErrGone, err)
 	}
-	answer, err := readFrame(x.in, new([]byte))
+	answer, err := readFrame(p.in, new([]byte))
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrGone, err)
 	}
@@ -40,27 +40,27 @@ func (x *BesideProgram) start(request *supervisorv1.RunBeside, files [3]*os.File
 		return fmt.Errorf("program refused: %s", refusalReason(answer))
 	}
 	rights := unix.UnixRights(int(files[0].Fd()), int(files[1].Fd()), int(files[2].Fd()))
-	if _, _, err := x.conn.WriteMsgUnix([]byte{0}, rights, nil); err != nil {
+	if _, _, err := p.conn.WriteMsgUnix([]byte{0}, rights, nil); err != nil {
 		return fmt.Errorf("%w: %w", ErrGone, err)
 	}
-	return x.conn.SetDeadline(time.Time{})
+	return p.conn.SetDeadline(time.Time{})
 }
 
 // Signal sends a signal to the program and its group.
-func (x *BesideProgram) Signal(sig syscall.Signal) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	_ = writeFrame(x.conn, x.version, kindSignal, &supervisorv1.Signal{Number: uint32(sig)}) // Wait sees an error too
+func (p *BesideProgram) Signal(sig syscall.Signal) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	_ = writeFrame(p.conn, p.version, kindSignal, &supervisorv1.Signal{Number: uint32(sig)}) // Wait sees an error too
 }
 
 // Stop ends the program: SIGTERM, SIGKILL two seconds later.
-func (x *BesideProgram) Stop() { _ = x.conn.CloseWrite() }
+func (p *BesideProgram) Stop() { _ = p.conn.CloseWrite() }
 
 // Wait blocks until the program has ended, and closes the connection.
-func (x *BesideProgram) Wait() (runner.Result, error) {
-	defer func() { _ = x.conn.Close() }()
+func (p *BesideProgram) Wait() (runner.Result, error) {
+	defer func() { _ = p.conn.Close() }()
 	exit := &supervisorv1.Exit{}
-	f, err := readFrame(x.in, new([]byte))
+	f, err := readFrame(p.in, new([]byte))
 	if err == nil {
 		err = f.decode(kindExit, exit)
 	}
@@ -97,7 +97,7 @@ func newSignalReader(in *bufio.Reader) *signalReader {
 	return c
 }
 
-func (c *signalReader) wait() { <-c.ended }
+func (r *signalReader) wait() { <-r.ended }
 
 // receiveFDs reads the standard input, output and error of a program.
 func receiveFDs(conn *net.UnixConn) (fds [3]int, err error) {

@@ -25,7 +25,7 @@ import (
 )
 
 var (
-	// ErrNotRunning is the error of Attach where no supervisor runs.
+	// ErrNotRunning is the error of Attach if no supervisor runs.
 	ErrNotRunning = errors.New("no supervisor runs")
 	// ErrGone is the error of a client whose supervisor has ended, or that was
 	// closed.
@@ -75,7 +75,8 @@ func attach(ctx context.Context, dir string, h *hello) (*Client, error) {
 	return c, nil
 }
 
-// hasEnded says that the supervisor of another user, whose socket is still there, runs no more.
+// hasEnded reports whether the supervisor has exited. It checks the lock, for a socket of another user
+// that cannot be dialled.
 func hasEnded(dir string) bool {
 	lock := flock.New(filepath.Join(dir, lockName), flock.SetPermissions(0o600))
 	defer func() { _ = lock.Close() }() // nothing was written
@@ -179,17 +180,17 @@ func (c *Client) watchConn(in *bufio.Reader) {
 	close(c.done)
 }
 
-// Tasks is what the supervisor held when this agent attached: what runs, and
-// what has ended and was not acknowledged; within a slot in the order of Seq.
+// Tasks returns the tasks that the supervisor had when this agent attached: those that were running, and
+// those whose exit was not acknowledged. Those of one slot are ordered by Seq.
 func (c *Client) Tasks() []Task { return c.tasks }
 
-// Identity is that of its Config.
+// Identity returns the supervisor's Config.Identity.
 func (c *Client) Identity() string { return c.welcome.GetIdentity() }
 
-// PID is that of the supervisor's process.
+// PID returns the supervisor's process ID.
 func (c *Client) PID() int { return int(c.welcome.GetPid()) }
 
-// Program is the version of the program that it runs.
+// Program returns the version of the program that the supervisor runs.
 func (c *Client) Program() string { return c.welcome.GetProgram() }
 
 // IsOutdated says that the supervisor runs another version of the program than this one, or speaks
@@ -243,10 +244,10 @@ func (c *Client) SaveResult(slot int, seq uint64, result *supervisorv1.TaskResul
 	return c.sendLocked(kindSaveResult, &c.saveResult)
 }
 
-// RenewLease says that the worker was in touch with its coordinator at that moment, and that its
-// tasks may be given to others earliestLoss after that. Unless it is renewed in time, by this
-// agent or another, the supervisor suspends the tasks and starts none. With 0 the tasks go on
-// without a limit: no coordinator can be reached.
+// RenewLease says that the worker was in contact with its coordinator at the moment at, and that its
+// tasks may be reassigned earliestLoss after that. Unless an agent renews it in time, the supervisor
+// suspends the tasks and starts none. With 0 the tasks run without a limit, because no coordinator can be
+// reached.
 func (c *Client) RenewLease(at clock.Moment, earliestLoss time.Duration) error {
 	return c.send(kindRenewLease, &supervisorv1.RenewLease{At: int64(at), EarliestLossNs: int64(earliestLoss)})
 }
@@ -258,26 +259,25 @@ func (c *Client) RenewPermits(at clock.Moment) error {
 	return c.send(kindRenewPermits, &supervisorv1.RenewPermits{At: int64(at)})
 }
 
-// ExitAck names the tasks of a slot up to the one with the number Seq.
+// ExitAck acknowledges the exits of a slot's tasks, up to and including number Seq.
 type ExitAck struct {
 	Slot int
 	Seq  uint64
 }
 
-// Ack makes the supervisor forget the ends of tasks up to the marks. What is
-// acknowledged has to be on disk.
-func (c *Client) Ack(marks []ExitAck) error {
-	if len(marks) == 0 {
+// Ack makes the supervisor forget the acknowledged exits. The agent's reports of them must be on disk.
+func (c *Client) Ack(acks []ExitAck) error {
+	if len(acks) == 0 {
 		return nil
 	}
-	m := &supervisorv1.Ack{Slots: make([]uint32, len(marks)), Seqs: make([]uint64, len(marks))}
-	for i, mark := range marks {
-		m.Slots[i], m.Seqs[i] = uint32(mark.Slot), mark.Seq
+	m := &supervisorv1.Ack{Slots: make([]uint32, len(acks)), Seqs: make([]uint64, len(acks))}
+	for i, ack := range acks {
+		m.Slots[i], m.Seqs[i] = uint32(ack.Slot), ack.Seq
 	}
 	return c.send(kindAck, m)
 }
 
-// Close detaches: tasks go on. Its slots return ErrGone.
+// Close detaches from the supervisor. Tasks keep running, and the client's slots return ErrGone.
 func (c *Client) Close() error {
 	err := c.conn.CloseWrite()
 	if rerr := c.conn.CloseRead(); err == nil {
@@ -287,10 +287,9 @@ func (c *Client) Close() error {
 	return errors.Join(err, c.conn.Close())
 }
 
-// Shutdown ends the supervisor, which kills what runs, and blocks until it has gone
-// or ctx ends.
+// Shutdown stops the supervisor, which kills its tasks, and blocks until it has exited or ctx ends.
 func (c *Client) Shutdown(ctx context.Context) error {
-	// An error says that it has gone already.
+	// An error means that it has exited already.
 	_ = c.send(kindShutdown, &supervisorv1.Shutdown{})
 	select {
 	case <-c.done:
@@ -383,12 +382,12 @@ type SlotClient struct {
 }
 
 // Start sends the task. Wait returns how it ended, also that it could not be started.
-func (x *SlotClient) Start(s *Spawn) (err error) {
-	s.toProto(&x.spawnMessage)
-	if x.out, err = encodeFrame(x.out, x.client.welcome.GetVersion(), kindSpawn, &x.spawnMessage); err != nil {
+func (c *SlotClient) Start(s *Spawn) (err error) {
+	s.toProto(&c.spawnMessage)
+	if c.out, err = encodeFrame(c.out, c.client.welcome.GetVersion(), kindSpawn, &c.spawnMessage); err != nil {
 		return err
 	}
-	if err := x.conn.send(x.out); err != nil {
+	if err := c.conn.send(c.out); err != nil {
 		return fmt.Errorf("%w: %w", ErrGone, err)
 	}
 	return nil
@@ -396,30 +395,30 @@ func (x *SlotClient) Start(s *Spawn) (err error) {
 
 // Wait blocks until the task has ended. The Exit is valid until the next call; with ErrGone it is
 // not known. With Spawn.WantPID it calls onPID, which may be nil, once the task has a process.
-func (x *SlotClient) Wait(onPID func(pid int)) (*Exit, error) {
-	f, err := x.conn.receive()
+func (c *SlotClient) Wait(onPID func(pid int)) (*Exit, error) {
+	f, err := c.conn.receive()
 	if err == nil && f.kind() == kindStarted {
-		x.startedMessage.Reset()
-		if f.decode(kindStarted, &x.startedMessage) == nil && onPID != nil {
-			onPID(int(x.startedMessage.GetPid()))
+		c.startedMessage.Reset()
+		if f.decode(kindStarted, &c.startedMessage) == nil && onPID != nil {
+			onPID(int(c.startedMessage.GetPid()))
 		}
-		f, err = x.conn.receive()
+		f, err = c.conn.receive()
 	}
 	if err == nil {
-		x.exitMessage.Reset()
-		err = f.decode(kindExit, &x.exitMessage)
+		c.exitMessage.Reset()
+		err = f.decode(kindExit, &c.exitMessage)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrGone, err)
 	}
-	x.exit = exitFromProto(&x.exitMessage)
-	return &x.exit, nil
+	c.exit = exitFromProto(&c.exitMessage)
+	return &c.exit, nil
 }
 
-// Close ends the connection. A task that runs goes on.
-func (x *SlotClient) Close() {
-	x.client.mu.Lock()
-	delete(x.client.slots, x)
-	x.client.mu.Unlock()
-	x.conn.close()
+// Close closes the connection. A running task is not affected.
+func (c *SlotClient) Close() {
+	c.client.mu.Lock()
+	delete(c.client.slots, c)
+	c.client.mu.Unlock()
+	c.conn.close()
 }

@@ -8,31 +8,27 @@
 //	  slot 0   --- spawn -->  <-- exit --  fork, exec, wait (package runner)
 //	  slot 1   --- spawn -->  <-- exit --
 //
-// The agent starts it ([Launch]) or finds the one that an earlier agent has
-// started ([Attach]), by the unix socket in its directory (mode 0600). One agent
-// at a time: each has a generation, and what an earlier one has sent and was
-// not started yet is thrown away when the next one attaches. So the list of
-// tasks that Attach returns is all that runs, and all that will. A [Keeper] launches
-// another supervisor when one dies.
+// The agent starts it ([Launch]) or connects to the one that an earlier agent has started ([Attach]),
+// through the unix socket in its directory (mode 0600). Only one agent is attached at a time. Each has a
+// generation, and spawns of an earlier generation that have not started are discarded. So the tasks that
+// Attach returns are all that run or will run. A [Keeper] launches another supervisor when one dies.
 //
 // # Why a connection for each slot
 //
-// A slot runs one task at a time, so its connection carries a request and an
-// answer in turn. Both sides wait in a blocking read, and the kernel wakes the
-// thread that forks, or the goroutine that waits for the result, directly. One
-// connection for all slots would need a reader on both sides that hands on:
-// two more thread switches for each task. What is not in turn (stop, result, ack)
-// has the control connection.
+// A slot runs one task at a time, so its connection carries requests and responses in turn. Both sides
+// wait in a blocking read, and the kernel directly wakes the thread that forks or the goroutine that
+// waits for the result. One connection for all slots would need a dispatching reader on each side: two
+// more thread switches for each task. Asynchronous messages (stop, result, ack) use the control
+// connection.
 //
 // # What is kept, and how long
 //
-// The end of a task is kept until the agent has acknowledged it, which it does
-// once its own report about it is on disk ([Client.Ack]). What an agent finds out
-// about an ended task and could not find out again, it leaves here first
-// ([Client.SaveResult]). While an agent is attached the ends are kept in memory: they
-// are lost only when both processes die. From the moment on that it goes they
-// are in the directory spool as well (checksums, as package spool), where the next supervisor
-// finds them. Nothing is synced: a machine that loses power loses its tasks too.
+// The exit of a task is kept until the agent acknowledges it, which it does once its own report is on
+// disk ([Client.Ack]). What an agent learns about an ended task and could not recover later, it saves
+// here first ([Client.SaveResult]). While an agent is attached, exits are kept in memory only, and are
+// lost only if both processes die. Once it detaches they are also written to the directory spool (see
+// package spool), where the next supervisor finds them. Nothing is synced: a machine that loses power
+// loses its tasks too.
 //
 // # What it costs
 //
@@ -42,31 +38,26 @@
 // So `volley run` and `volley dev` run their own tasks without a supervisor, and those
 // of other commands with one.
 //
-// # When the worker may have been given up
+// # When the worker may have been declared lost
 //
-// The agent says every now and then that the worker is in touch with its
-// coordinator, and how long after that others may have its work ([Client.RenewLease]).
-// Not renewed for three quarters of that time, because the agent has died, or
-// stands still, or the machine was suspended, the tasks are suspended: SIGSTOP to
-// their process groups, and none is started. Renewed by an agent, they go on. So a
-// task does not run beside its repetition, and is not lost where the coordinator
-// has waited after all. A process that has left its task's group is not suspended.
+// The agent periodically tells the supervisor that the worker is in contact with its coordinator, and how
+// long after that its tasks may be reassigned ([Client.RenewLease]). If no renewal comes for three
+// quarters of that time, because the agent has died or hangs or the machine was suspended, the tasks are
+// suspended: their process groups get SIGSTOP, and no task starts. The next renewal resumes them. So a
+// task never runs beside its next attempt, and is not lost if the coordinator has waited after all. A
+// process that has left its task's group is not suspended.
 //
-// A task that holds permits is killed when they were not renewed
-// ([Client.RenewPermits]) until shortly before others may have them, whether it is suspended or
-// not: a process that stands still keeps its connections open.
+// A task that holds permits is killed shortly before others may get them, unless they are renewed
+// ([Client.RenewPermits]). Suspending it would not do: a stopped process keeps its connections open.
 //
-// # Endings
+// # Crashes and signals
 //
-// When the supervisor is killed, the kernel kills the first process of each
-// task (Linux, the parent-death signal); the agent sees the end of the
-// connections at once, kills the rest by the mark in their environment and
-// starts another. Without an agent the supervisor goes on: for
-// [Config.OrphanTimeout] (two minutes) while tasks run, which are stopped then, since a machine must
-// not work for ever for nobody; a minute when nothing runs. It is counted by
-// package clock, so that a suspended machine does not stretch it. SIGTERM, SIGINT
-// and SIGHUP are not for it while an agent is attached; without one they stop
-// the tasks.
+// When the supervisor is killed, the kernel kills the first process of each task (Linux, the parent-death
+// signal). The agent sees the connections close, kills the remaining processes by the mark in their
+// environment, and launches another supervisor. Without an agent, running tasks are stopped after
+// [Config.OrphanTimeout] (two minutes), so that a machine does not work forever for nobody; an idle
+// supervisor exits after a minute. These times include a suspend of the machine (package clock). SIGTERM,
+// SIGINT and SIGHUP are ignored while an agent is attached; without one they stop the tasks.
 //
 // # Under a service manager
 //

@@ -17,12 +17,13 @@ import (
 const (
 	// LaunchTimeout bounds how long a supervisor may take to start or to end.
 	LaunchTimeout = 15 * time.Second
-	// The pause between two tries to launch one doubles from the first to the second.
+	// The backoff between tries to launch a supervisor doubles from minRelaunchPause to maxRelaunchPause.
 	minRelaunchPause = 20 * time.Millisecond
 	maxRelaunchPause = 5 * time.Second
 )
 
-// ErrLeaving is the error of a Keeper that has no supervisor and gets none any more.
+// ErrLeaving is the error of a Keeper that has no supervisor and will not launch one, because the worker
+// is shutting down.
 var ErrLeaving = errors.New("no supervisor; the worker leaves")
 
 // KeeperConfig configures a Keeper.
@@ -56,10 +57,10 @@ type Keeper struct {
 
 	mu      sync.Mutex
 	changed *sync.Cond // client or one of the fields below has changed
-	// cleared is the supervisor that died last, once KillLeftovers has returned for it.
-	cleared  *Client
-	leaving  bool // nobody waits for a supervisor, and Start launches none
-	detached bool
+	// cleanedUp is the supervisor that died last, once KillLeftovers has returned for it.
+	cleanedUp *Client
+	leaving   bool // nobody waits for a supervisor, and Start launches none
+	detached  bool
 }
 
 // NewKeeper launches nothing; Start does. Detach or End must follow Start.
@@ -114,7 +115,7 @@ func (k *Keeper) HasTasks() bool {
 	}
 	s, records, err := spool.Open(dir)
 	if err != nil {
-		return true // the supervisor says what is wrong
+		return true // the supervisor will report the error
 	}
 	_ = s.Close() // nothing was written
 	return len(records) > 0
@@ -132,7 +133,7 @@ func (k *Keeper) launch(ctx context.Context) error {
 	return nil
 }
 
-// update calls change under mu, and wakes all who wait for a change.
+// update calls change under mu, and wakes all waiters.
 func (k *Keeper) update(change func()) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -159,7 +160,7 @@ func (k *Keeper) relaunchLoop(ctx context.Context) {
 			c.WaitExited(short)
 			cancel()
 			k.cfg.KillLeftovers()
-			k.update(func() { k.cleared = c })
+			k.update(func() { k.cleanedUp = c })
 		}
 		for pause := minRelaunchPause; ; pause = min(2*pause, maxRelaunchPause) {
 			err := k.launch(ctx)
@@ -201,9 +202,9 @@ func (k *Keeper) AwaitClient() (*Client, error) {
 	}
 }
 
-// AwaitLeftoversKilled blocks until nothing runs any more of the tasks of c, to which a slot has
-// lost its connection. It returns false if that is not known before the worker leaves, or if c
-// lives on.
+// AwaitLeftoversKilled is called by a slot that has lost its connection to c, and blocks until all
+// processes of c's tasks are killed. It returns false if the worker shuts down first, or if c is still
+// alive.
 func (k *Keeper) AwaitLeftoversKilled(c *Client) bool {
 	select {
 	case <-c.Done():
@@ -212,14 +213,14 @@ func (k *Keeper) AwaitLeftoversKilled(c *Client) bool {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for k.Client() == c && k.cleared != c && !k.leaving {
+	for k.Client() == c && k.cleanedUp != c && !k.leaving {
 		k.changed.Wait()
 	}
-	return k.Client() != c || k.cleared == c
+	return k.Client() != c || k.cleanedUp == c
 }
 
-// Replace ends the supervisor, under which nothing runs, and blocks until the next one is
-// launched or the worker leaves. The error is that of ending it.
+// Replace shuts down the supervisor, which must be idle, and blocks until the next one is launched or the
+// worker shuts down. It returns the error of the shutdown.
 func (k *Keeper) Replace(ctx context.Context) error {
 	c := k.Client()
 	k.replacing.Store(true)
@@ -235,14 +236,14 @@ func (k *Keeper) Replace(ctx context.Context) error {
 }
 
 // Ack is Client.Ack that logs its error.
-func (k *Keeper) Ack(marks []ExitAck) {
-	if err := k.Client().Ack(marks); err != nil && !errors.Is(err, ErrGone) {
-		k.cfg.Logger.Warn("exits of tasks not acknowledged; the supervisor will tell the next agent of them again", "error", err)
+func (k *Keeper) Ack(acks []ExitAck) {
+	if err := k.Client().Ack(acks); err != nil && !errors.Is(err, ErrGone) {
+		k.cfg.Logger.Warn("exits of tasks not acknowledged; the supervisor will report them again to the next agent", "error", err)
 	}
 }
 
-// StopWaiting makes the calls that wait for a supervisor return, now and from now on: the worker
-// leaves.
+// StopWaiting makes current and future calls that wait for a supervisor return. It is called when the
+// worker shuts down.
 func (k *Keeper) StopWaiting() { k.update(func() { k.leaving = true }) }
 
 // Detach leaves the tasks to the supervisor, for the next agent.
@@ -263,7 +264,7 @@ func (k *Keeper) IsDetached() bool {
 	return k.detached
 }
 
-// Shutdown ends the supervisor, and blocks until it has gone.
+// Shutdown stops the supervisor, and blocks until it has exited.
 func (k *Keeper) Shutdown() error {
 	if !k.stop() {
 		return nil

@@ -42,8 +42,8 @@ func Launch(ctx context.Context, command []string, c Config) (*Client, error) {
 	if err := os.MkdirAll(c.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("supervisor: launch: %w", err)
 	}
-	// The agent makes the socket: it can connect at once, and there is nothing
-	// to wait for that a supervisor which fails to start would not do.
+	// The agent creates the socket, so it can connect at once instead of polling for a supervisor that
+	// may fail to start.
 	socket, err := listen(c.Dir)
 	if err != nil {
 		return nil, fmt.Errorf("supervisor: launch: %w", err)
@@ -79,12 +79,10 @@ func Launch(ctx context.Context, command []string, c Config) (*Client, error) {
 	return client, nil
 }
 
-// SpoolDir is where a supervisor of the directory keeps the ends of tasks that no agent has
-// acknowledged.
+// SpoolDir returns where the supervisor of dir stores the exits that no agent has acknowledged.
 func SpoolDir(dir string) string { return filepath.Join(dir, "spool") }
 
-// inheritedListener is the listener of a process that Launch has started. It also notes
-// which process that is.
+// inheritedListener returns the listener that Launch has passed to this process, and writes the pid file.
 func inheritedListener(dir string) (*net.UnixListener, error) {
 	f := os.NewFile(listenFD, socketName)
 	l, err := net.FileListener(f)
@@ -110,13 +108,13 @@ func openLog(path string) (*os.File, error) {
 	return os.OpenFile(path, flags, 0o600)
 }
 
-// listen makes the socket, in place of an old one.
+// listen creates the socket, replacing an old one.
 func listen(dir string) (*os.File, error) {
 	path := filepath.Join(dir, socketName)
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
-	short, release, err := shorten(dir)
+	short, release, err := shortSocketDir(dir)
 	if err != nil {
 		return nil, err
 	}
@@ -125,7 +123,7 @@ func listen(dir string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = l.Close() }() // the copy goes on
+	defer func() { _ = l.Close() }() // the returned copy stays open
 	l.SetUnlinkOnClose(false)
 	if err := os.Chmod(path, 0o600); err != nil {
 		return nil, err
@@ -134,7 +132,7 @@ func listen(dir string) (*os.File, error) {
 }
 
 func dial(dir string) (*net.UnixConn, error) {
-	short, release, err := shorten(dir)
+	short, release, err := shortSocketDir(dir)
 	if err != nil {
 		return nil, err
 	}
@@ -150,10 +148,10 @@ func dial(dir string) (*net.UnixConn, error) {
 	return u, nil
 }
 
-// Main is the process that Launch starts: args are those that Launch has added
-// to the command. It returns when the supervisor has ended. change, which may be
-// nil, may change the configuration.
-func Main(args []string, change func(*Config)) error {
+// Main is the entry point of the process that Launch starts, and returns when the supervisor has ended.
+// args are the arguments that Launch has appended. configure, which may be nil, can change the
+// configuration.
+func Main(args []string, configure func(*Config)) error {
 	var c Config
 	f := flag.NewFlagSet("supervisor", flag.ContinueOnError)
 	f.StringVar(&c.Dir, "dir", "", "directory of the supervisor")
@@ -164,11 +162,11 @@ func Main(args []string, change func(*Config)) error {
 		return fmt.Errorf("supervisor: %w", err)
 	}
 	c.Logger = slog.New(slog.NewTextHandler(os.Stderr, nil))
-	if change != nil {
-		change(&c)
+	if configure != nil {
+		configure(&c)
 	}
-	// One processor more than tasks wait in: without it the scheduler of Go
-	// looks for work that there is not while a slot waits in the kernel.
+	// One extra P: without an idle one, the Go scheduler looks in vain for work whenever a slot blocks in
+	// the kernel.
 	if os.Getenv("GOMAXPROCS") == "" {
 		runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + 1)
 	}

@@ -29,7 +29,7 @@ func protectFromOOM(log *slog.Logger) {
 		err = os.WriteFile(oomScoreFile, []byte(protectedOOMScore), 0)
 	}
 	if err != nil {
-		log.Debug("not protected from the kernel when memory is short", "error", err)
+		log.Debug("cannot protect the supervisor from the OOM killer", "error", err)
 		return
 	}
 	originalOOMScore = string(before)

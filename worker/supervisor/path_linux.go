@@ -9,9 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// shorten returns a short path of the directory, valid until release: the
-// address of a socket holds some hundred bytes only.
-func shorten(dir string) (short string, release func(), err error) {
+// shortSocketDir returns a short path to the directory, valid until release, because the address of a
+// unix socket holds only about 100 bytes.
+func shortSocketDir(dir string) (short string, release func(), err error) {
 	fd, err := unix.Open(dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return "", nil, &os.PathError{Op: "open", Path: dir, Err: err}

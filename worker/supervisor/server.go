@@ -30,36 +30,36 @@ type Config struct {
 	Dir string
 	// Node names the cgroups: see runner.Options.ID. Required.
 	Node string
-	// Identity is told to agents. It is in the environment of all tasks, by
-	// which they are found when the supervisor was killed. Required.
+	// Identity is sent to agents. It is in the environment of all tasks, so that they can be found after
+	// the supervisor was killed. Required.
 	Identity string
 	// OrphanTimeout is how long tasks run on without an agent. Default: two minutes.
 	OrphanTimeout time.Duration
-	// Program is the version of the program, for people.
+	// Program is the version of the program, which is sent to agents.
 	Program string
 	// Logger gets what the operator should know. Default: discarded.
 	Logger *slog.Logger
-	// Confine makes what confines the tasks of a slot, on its thread. Default:
-	// nothing does.
+	// Confine creates the sandbox for the tasks of a slot, and is called on the slot's thread. Default:
+	// no sandbox.
 	Confine func(slot int) (runner.Confinement, error)
-	// ConfineBeside makes what confines a program beside the task of a slot, on the thread
-	// that starts it, of what Confine has made. Default: nothing does.
+	// ConfineBeside derives the sandbox of a program beside a task from that of its slot, and is called
+	// on the thread that starts the program. Default: no sandbox.
 	ConfineBeside func(of runner.Confinement) (runner.Confinement, error)
 
-	// checkEvery is how often the times without an agent are checked; tests make it short.
+	// checkEvery is how often the timeouts are checked; tests shorten it.
 	checkEvery time.Duration
-	// linger is how long it waits for an agent when nothing runs.
-	linger time.Duration
+	// idleTimeout is how long it waits for an agent when nothing runs.
+	idleTimeout time.Duration
 }
 
 const (
-	defaultOrphan     = 2 * time.Minute
-	defaultCheckEvery = time.Second
-	defaultLinger     = time.Minute
+	defaultOrphanTimeout = 2 * time.Minute
+	defaultCheckEvery    = time.Second
+	defaultIdleTimeout   = time.Minute
 	// handshakeTimeout bounds how long the two sides may take to say hello.
 	handshakeTimeout = 10 * time.Second
-	// maxBesides is how many programs may run beside tasks at a time: each costs a thread.
-	maxBesides = 1024
+	// maxBesidePrograms is how many programs may run beside tasks at a time: each costs a thread.
+	maxBesidePrograms = 1024
 )
 
 // Validate says which field is wrong.
@@ -86,10 +86,10 @@ type server struct {
 	stop     chan struct{} // closed by end
 	// finished is closed when all tasks have ended and the spool is closed. The agent's control
 	// connection stays open until then.
-	finished  chan struct{}
-	endOnce   sync.Once
-	conns     sync.WaitGroup
-	slotLoops sync.WaitGroup
+	finished     chan struct{}
+	shutdownOnce sync.Once
+	conns        sync.WaitGroup
+	slotLoops    sync.WaitGroup
 	// attaching is a lock that a control connection holds from its hello to its end, so that the
 	// next agent is attached after all messages of the last one are handled.
 	attaching chan struct{}
@@ -102,32 +102,31 @@ type server struct {
 	control        net.Conn // of the attached agent
 	generation     uint64   // of the attached agent; 0: none
 	lastGeneration uint64
-	detachedAt     clock.Moment // when the last agent went
+	detachedAt     clock.Moment // when the last agent detached
 	slots          map[int]*slot
 	idleSince      clock.Moment // since when no task runs
-	ending         bool         // no task starts any more
+	shuttingDown   bool         // no task starts any more
 	lease          lease
 	suspended      bool // the tasks have got SIGSTOP, and none starts
-	besides        int  // number of programs that run beside tasks
+	besideCount    int  // number of programs that run beside tasks
 	spool          *spool.Spool
 	lastSpooled    uint64 // number of the last record in the spool; 0: it is empty
 }
 
-// Serve is the supervisor: it serves agents on the listener until one of them
-// ends it, or until there is none for long enough. ctx ends it as a signal does:
-// at once without an agent, not at all with one.
+// Serve runs the supervisor until an agent shuts it down, or none has been attached for too long. The end
+// of ctx stands for a signal: it stops the tasks if no agent is attached, and is ignored otherwise.
 func Serve(ctx context.Context, l *net.UnixListener, c Config) error {
 	if err := c.Validate(); err != nil {
 		return err
 	}
 	if c.OrphanTimeout == 0 {
-		c.OrphanTimeout = defaultOrphan
+		c.OrphanTimeout = defaultOrphanTimeout
 	}
 	if c.checkEvery == 0 {
 		c.checkEvery = defaultCheckEvery
 	}
-	if c.linger == 0 {
-		c.linger = defaultLinger
+	if c.idleTimeout == 0 {
+		c.idleTimeout = defaultIdleTimeout
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
@@ -155,15 +154,15 @@ func Serve(ctx context.Context, l *net.UnixListener, c Config) error {
 	}
 	protectFromOOM(s.log)
 	var watch sync.WaitGroup
-	watch.Go(func() { s.endWhenUnused(ctx) })
+	watch.Go(func() { s.watchdogLoop(ctx) })
 	for {
 		conn, err := l.AcceptUnix()
 		if err != nil {
-			break // closed by end, or damaged: there is nothing to go on with
+			break // closed by shutdown, or broken for good
 		}
 		s.conns.Go(func() { s.serveConn(conn) })
 	}
-	s.end()
+	s.shutdown()
 	watch.Wait()
 	s.slotLoops.Wait()
 	s.attaching <- struct{}{} // the agent's last messages have been handled
@@ -173,7 +172,7 @@ func Serve(ctx context.Context, l *net.UnixListener, c Config) error {
 	return err
 }
 
-// readSpool reads the ends of tasks that an earlier supervisor could not deliver.
+// readSpool reads the exits that an earlier supervisor could not deliver.
 func (s *server) readSpool() error {
 	sp, records, err := spool.Open(SpoolDir(s.cfg.Dir))
 	if err != nil {
@@ -191,17 +190,17 @@ func (s *server) readSpool() error {
 			continue
 		}
 		sl := s.slot(t.Slot)
-		sl.ended = append(sl.ended, &entry{task: t, spooled: true})
+		sl.ended = append(sl.ended, &taskEntry{task: t, spooled: true})
 		s.lastSpooled = rec.Number
 	}
 	return nil
 }
 
-// end makes Serve return once the tasks have ended, which it kills.
-func (s *server) end() {
-	s.endOnce.Do(func() {
+// shutdown kills all tasks, and makes Serve return once they have exited.
+func (s *server) shutdown() {
+	s.shutdownOnce.Do(func() {
 		s.mu.Lock()
-		s.ending = true
+		s.shuttingDown = true
 		s.changed.Broadcast()
 		for _, sl := range s.slots {
 			sl.kill("supervisor ends")
@@ -286,7 +285,7 @@ func (s *server) serveAgent(conn *net.UnixConn, in *bufio.Reader, h *hello) {
 	// The deadline is cleared before end can set one to wake the reader.
 	err := conn.SetDeadline(time.Time{})
 	s.mu.Lock()
-	if s.ending || err != nil {
+	if s.shuttingDown || err != nil {
 		s.mu.Unlock()
 		return
 	}
@@ -326,13 +325,13 @@ func (s *server) detach(why error) {
 			s.spoolExit(e)
 		}
 	}
-	if !s.ending {
-		s.log.Info("agent has gone", "reason", why, "running", running)
+	if !s.shuttingDown {
+		s.log.Info("agent detached", "reason", why, "running", running)
 	}
 }
 
-// spoolExit puts the end of a task on disk. Called under mu.
-func (s *server) spoolExit(e *entry) {
+// spoolExit writes the exit of a task to the spool. Called under mu.
+func (s *server) spoolExit(e *taskEntry) {
 	if e.spooled {
 		return
 	}
@@ -342,7 +341,7 @@ func (s *server) spoolExit(e *entry) {
 		rec, err = s.spool.Append(b)
 	}
 	if err != nil {
-		s.log.Error("the end of a task is not on disk; it is lost if this process is killed before an agent comes", "error", err)
+		s.log.Error("cannot spool the exit of a task; it is lost if this process is killed before an agent attaches", "error", err)
 		return
 	}
 	e.spooled, s.lastSpooled = true, rec.Number
@@ -377,7 +376,7 @@ func (s *server) handleControl(f frame) error {
 	case kindRenewPermits:
 		return handle(s, f, s.renewPermits)
 	case kindShutdown:
-		go s.end() // this goroutine goes on reading until end wakes it
+		go s.shutdown() // this goroutine goes on reading until end wakes it
 		return nil
 	default:
 		return fmt.Errorf("%w: kind %d", errMalformed, f.kind())
@@ -425,7 +424,7 @@ func (s *server) acknowledge(m *supervisorv1.Ack) {
 	s.trimSpool()
 }
 
-// trimSpool empties the spool when all ends in it are acknowledged. Called under mu.
+// trimSpool empties the spool once all exits in it are acknowledged. Called under mu.
 func (s *server) trimSpool() {
 	if s.lastSpooled == 0 {
 		return
@@ -438,14 +437,15 @@ func (s *server) trimSpool() {
 		}
 	}
 	if err := s.spool.Ack(s.lastSpooled); err != nil {
-		s.log.Error("spool not emptied; agents will be told again of tasks that they know", "error", err)
+		s.log.Error("cannot empty the spool; acknowledged exits will be reported again", "error", err)
 		return
 	}
 	s.lastSpooled = 0
 }
 
-// endWhenUnused ends the supervisor when no agent has come for long enough.
-func (s *server) endWhenUnused(ctx context.Context) {
+// watchdogLoop enforces the lease and the permits, and stops the tasks and the supervisor when no agent
+// has been attached for too long.
+func (s *server) watchdogLoop(ctx context.Context) {
 	tick := time.NewTimer(s.cfg.checkEvery)
 	defer tick.Stop()
 	asked := ctx.Done()
@@ -459,7 +459,7 @@ func (s *server) endWhenUnused(ctx context.Context) {
 			attached := s.attached
 			s.mu.Unlock()
 			if attached {
-				s.log.Warn("asked to end by a signal while an agent is attached; stop the worker instead")
+				s.log.Warn("ignoring a signal while an agent is attached; stop the worker instead")
 				continue
 			}
 			s.stopOrphans("the supervisor was stopped by a signal while no agent was attached")
@@ -472,9 +472,9 @@ func (s *server) endWhenUnused(ctx context.Context) {
 			s.mu.Unlock()
 			switch {
 			case attached:
-			case running == 0 && clock.Since(max(gone, idle)) > s.cfg.linger:
+			case running == 0 && clock.Since(max(gone, idle)) > s.cfg.idleTimeout:
 				s.log.Info("exiting: no agent and no task")
-				s.end()
+				s.shutdown()
 				return
 			case running > 0 && clock.Since(gone) > s.cfg.OrphanTimeout:
 				s.stopOrphans(fmt.Sprintf("the worker's agent has been gone for %s", s.cfg.OrphanTimeout))
@@ -503,7 +503,7 @@ func (s *server) countRunning() int {
 func (s *server) stopOrphans(reason string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.cfg.linger = min(s.cfg.linger, s.cfg.checkEvery)
+	s.cfg.idleTimeout = min(s.cfg.idleTimeout, s.cfg.checkEvery)
 	for _, sl := range s.slots {
 		if sl.running != nil && !sl.lost {
 			s.log.Warn("stopping a task", "slot", sl.number, "reason", reason)
@@ -531,7 +531,7 @@ func (s *server) serveSlot(conn *net.UnixConn, in *bufio.Reader, h *hello) {
 		return
 	}
 	s.mu.Lock()
-	if s.ending || !s.attached || h.generation != s.generation {
+	if s.shuttingDown || !s.attached || h.generation != s.generation {
 		s.mu.Unlock()
 		s.refuse(conn, notAttached)
 		return
@@ -549,7 +549,7 @@ func (s *server) serveSlot(conn *net.UnixConn, in *bufio.Reader, h *hello) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.ending || h.generation != s.generation {
+	if s.shuttingDown || h.generation != s.generation {
 		c.close()
 		return
 	}
@@ -582,15 +582,15 @@ func (s *server) serveBeside(conn *net.UnixConn, in *bufio.Reader, request frame
 	s.mu.Lock()
 	refusal := ""
 	switch {
-	case s.ending || !s.attached || m.GetGeneration() != s.generation:
+	case s.shuttingDown || !s.attached || m.GetGeneration() != s.generation:
 		refusal = notAttached
-	case s.besides >= maxBesides:
-		refusal = fmt.Sprintf("%d programs run beside tasks already", s.besides)
+	case s.besideCount >= maxBesidePrograms:
+		refusal = fmt.Sprintf("%d programs run beside tasks already", s.besideCount)
 	default:
-		s.besides++
+		s.besideCount++
 		defer func() {
 			s.mu.Lock()
-			s.besides--
+			s.besideCount--
 			s.mu.Unlock()
 		}()
 	}
@@ -605,7 +605,7 @@ func (s *server) serveBeside(conn *net.UnixConn, in *bufio.Reader, request frame
 		fds, err = receiveFDs(conn)
 	}
 	if err != nil {
-		s.log.Debug("program beside a task without its descriptors", "error", err)
+		s.log.Debug("did not receive the descriptors of a program beside a task", "error", err)
 		return
 	}
 	// Only once: after that the numbers belong to other files.
@@ -654,7 +654,7 @@ func (s *server) awaitHost(m *supervisorv1.RunBeside) (*runner.Task, runner.Conf
 	sl := s.slot(int(m.GetSlot()))
 	for {
 		switch {
-		case s.ending || m.GetGeneration() != s.generation, sl.lastSeq > m.GetSeq():
+		case s.shuttingDown || m.GetGeneration() != s.generation, sl.lastSeq > m.GetSeq():
 			return nil, nil
 		case sl.running != nil && sl.running.task.Seq == m.GetSeq() && sl.process != nil:
 			return sl.process, sl.confine
@@ -684,9 +684,9 @@ func (s *server) renewLease(m *supervisorv1.RenewLease) {
 // suspendOrResume suspends the tasks when the lease is over, and resumes them when it was renewed.
 // Called under mu.
 //
-// They are not killed: the coordinator may have been away too, or have waited longer for another
-// reason, and then the next agent finds that nothing has changed. Nor do they run on: they would
-// write the same files as their next attempts.
+// Tasks are not killed, because the coordinator may have been down too, or may have waited longer; the
+// next agent then finds them still assigned. They do not run on either, because they would write the same
+// files as their next attempts.
 func (s *server) suspendOrResume() {
 	s.killWithoutPermits()
 	over := s.lease.expired(clock.Now())
@@ -694,11 +694,11 @@ func (s *server) suspendOrResume() {
 	case over && !s.suspended:
 		s.suspended = true
 		n := s.signalAll(syscall.SIGSTOP)
-		s.log.Warn("the worker is not in touch with its coordinator: others may have its tasks, which are held until it is", "tasks", n)
+		s.log.Warn("worker lost contact with the coordinator; suspending its tasks, which may be reassigned", "tasks", n)
 	case !over && s.suspended && s.lease.earliestLoss > 0:
 		s.suspended = false
 		n := s.signalAll(syscall.SIGCONT)
-		s.log.Info("the worker is in touch again: tasks go on", "tasks", n)
+		s.log.Info("worker is in contact with the coordinator again; resuming its tasks", "tasks", n)
 		s.changed.Broadcast()
 	}
 }
@@ -727,8 +727,8 @@ func (s *server) killWithoutPermits() {
 	}
 }
 
-// signalAll sends to every running task. A process that has left the task's process
-// group does not get it. Called under mu.
+// signalAll sends a signal to the process group of every running task, and returns their number. Called
+// under mu.
 func (s *server) signalAll(sig syscall.Signal) (n int) {
 	for _, sl := range s.slots {
 		if sl.process != nil {
@@ -754,8 +754,7 @@ func (s *server) nextCheck() time.Duration {
 	return max(next, time.Millisecond)
 }
 
-// lease is how long the tasks may run before the coordinator may give them to others, as the
-// agent has last said.
+// lease is the agent's last word on how long the tasks may run before the coordinator may reassign them.
 type lease struct {
 	// at is when the worker was last in touch with the coordinator.
 	at clock.Moment

@@ -30,12 +30,12 @@ type slot struct {
 	nextConn chan *slotConn
 
 	// Guarded by server.mu.
-	conn    *slotConn // nil: none
-	running *entry    // nil: none
-	lastSeq uint64    // number of the last task that ran or runs
+	conn    *slotConn  // nil: none
+	running *taskEntry // nil: none
+	lastSeq uint64     // number of the last task that ran or runs
 	process *runner.Task
 	lost    bool // the supervisor has stopped the running task: see Exit.Lost
-	ended   []*entry
+	ended   []*taskEntry
 	// pendingStop is kept because a Stop may come before its Spawn, or before the process runs.
 	pendingStop  stopRequest
 	hasGoroutine bool
@@ -62,7 +62,7 @@ func (sl *slot) loop() {
 		if c, ok := sl.confine.(io.Closer); ok && sl.confineErr == nil {
 			defer func() {
 				if err := c.Close(); err != nil {
-					s.log.Warn("something of the tasks is left", "slot", sl.number, "error", err)
+					s.log.Warn("cannot clean up the sandbox of a slot", "slot", sl.number, "error", err)
 				}
 			}()
 		}
@@ -107,7 +107,7 @@ func (sl *slot) serveConn(run *runner.Slot, c *slotConn) error {
 		if err := c.receiveSpawn(&spawn); err != nil {
 			return err
 		}
-		e := &entry{task: Task{Slot: sl.number, Seq: spawn.Seq, Record: spawn.Record, PermitsRenewed: spawn.PermitsRenewed}, permitTTL: spawn.PermitTTL}
+		e := &taskEntry{task: Task{Slot: sl.number, Seq: spawn.Seq, Record: spawn.Record, PermitsRenewed: spawn.PermitsRenewed}, permitTTL: spawn.PermitTTL}
 		if !sl.beginTask(c, e) {
 			return errors.New("the agent has gone")
 		}
@@ -120,15 +120,15 @@ func (sl *slot) serveConn(run *runner.Slot, c *slotConn) error {
 
 // beginTask makes the task the running one. It returns false if the agent has gone: the next
 // agent is told only of tasks that ran before.
-func (sl *slot) beginTask(c *slotConn, e *entry) bool {
+func (sl *slot) beginTask(c *slotConn, e *taskEntry) bool {
 	s := sl.server
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	// The Spawn may have been sent long ago, before the machine was suspended.
-	for s.suspendOrResume(); s.suspended && !s.ending && c.generation == s.generation && sl.pendingStop.seq != e.task.Seq; {
+	for s.suspendOrResume(); s.suspended && !s.shuttingDown && c.generation == s.generation && sl.pendingStop.seq != e.task.Seq; {
 		s.changed.Wait()
 	}
-	if s.ending || c.generation != s.generation {
+	if s.shuttingDown || c.generation != s.generation {
 		return false
 	}
 	sl.running, sl.lost, sl.lastSeq = e, false, e.task.Seq
@@ -164,7 +164,7 @@ func (sl *slot) execute(run *runner.Slot, spawn *Spawn, c *slotConn) runner.Resu
 	sl.server.mu.Lock()
 	sl.process = t
 	sl.running.task.PID = t.PID()
-	if sl.server.ending {
+	if sl.server.shuttingDown {
 		t.Kill("supervisor ends")
 	}
 	if sl.pendingStop.seq == spawn.Seq {
@@ -205,11 +205,11 @@ func closeOutput(fd int) {
 }
 
 // endTask notes how the running task has ended.
-func (sl *slot) endTask(e *entry, res runner.Result) {
+func (sl *slot) endTask(e *taskEntry, res runner.Result) {
 	s := sl.server
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	e.exit = Exit{Seq: e.task.Seq, Result: res, Lost: sl.lost || s.ending}
+	e.exit = Exit{Seq: e.task.Seq, Result: res, Lost: sl.lost || s.shuttingDown}
 	e.task.Exit, e.task.PID = &e.exit, 0
 	sl.running, sl.process, sl.lost = nil, nil, false
 	s.changed.Broadcast()
@@ -221,7 +221,7 @@ func (sl *slot) endTask(e *entry, res runner.Result) {
 }
 
 // find returns the task with that number; nil: there is none. Called under mu.
-func (sl *slot) find(seq uint64) *entry {
+func (sl *slot) find(seq uint64) *taskEntry {
 	if sl.running != nil && sl.running.task.Seq == seq {
 		return sl.running
 	}
@@ -233,7 +233,7 @@ func (sl *slot) find(seq uint64) *entry {
 	return nil
 }
 
-// acknowledge forgets the ends up to seq. Called under mu.
+// acknowledge forgets the exits up to seq. Called under mu.
 func (sl *slot) acknowledge(seq uint64) {
 	kept := sl.ended[:0]
 	for _, e := range sl.ended {
@@ -245,8 +245,8 @@ func (sl *slot) acknowledge(seq uint64) {
 	sl.ended = kept
 }
 
-// stop stops task seq of the slot, also when it has not come yet: the two
-// connections are not in order. Called under mu.
+// stop stops task seq of the slot, even if its Spawn has not arrived yet: the two connections are not
+// ordered. Called under mu.
 func (sl *slot) stop(seq uint64, kill bool, reason string) {
 	if sl.running != nil && sl.running.task.Seq > seq {
 		return // it has ended
@@ -255,7 +255,7 @@ func (sl *slot) stop(seq uint64, kill bool, reason string) {
 		sl.pendingStop = stopRequest{seq: seq, reason: reason}
 	}
 	sl.pendingStop.kill = sl.pendingStop.kill || kill
-	sl.pendingStop.gentle = sl.pendingStop.gentle || !kill
+	sl.pendingStop.graceful = sl.pendingStop.graceful || !kill
 	sl.server.changed.Broadcast()
 	if sl.process != nil && sl.running.task.Seq == seq {
 		sl.applyPendingStop(sl.process)
@@ -280,7 +280,7 @@ func (sl *slot) resultIfStopped(seq uint64) (_ runner.Result, stopped bool) {
 
 // applyPendingStop sends the signals of pendingStop. Called under mu.
 func (sl *slot) applyPendingStop(t *runner.Task) {
-	if sl.pendingStop.gentle {
+	if sl.pendingStop.graceful {
 		t.Stop(sl.pendingStop.reason)
 	}
 	if sl.pendingStop.kill {
@@ -297,13 +297,13 @@ func (sl *slot) kill(reason string) {
 
 // stopRequest is what the Stop messages for one task have asked for.
 type stopRequest struct {
-	seq          uint64
-	kill, gentle bool // SIGKILL; SIGTERM with the grace
-	reason       string
+	seq            uint64
+	kill, graceful bool // SIGKILL; SIGTERM with the grace
+	reason         string
 }
 
-// entry is a task until its exit is acknowledged.
-type entry struct {
+// taskEntry holds a task from its Spawn until its exit is acknowledged.
+type taskEntry struct {
 	task      Task
 	exit      Exit          // task.Exit points here when it has ended
 	permitTTL time.Duration // 0: it holds no permits
@@ -312,7 +312,7 @@ type entry struct {
 
 // permitsEnd is when the task is killed unless its permits are renewed: shortly after an agent
 // would have done it, and shortly before others get the permits.
-func (e *entry) permitsEnd() clock.Moment {
+func (e *taskEntry) permitsEnd() clock.Moment {
 	return e.task.PermitsRenewed.Add(e.permitTTL - e.permitTTL/20)
 }
 

@@ -37,7 +37,7 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == asSupervisor {
 		if err := Main(os.Args[2:], func(c *Config) {
 			if c.checkEvery = 10 * time.Millisecond; c.OrphanTimeout == brief {
-				c.linger = 300 * time.Millisecond
+				c.idleTimeout = 300 * time.Millisecond
 			}
 		}); err != nil {
 			fmt.Fprintln(os.Stderr, err)

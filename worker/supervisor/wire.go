@@ -222,10 +222,10 @@ type blockingConn struct {
 	msg []byte
 }
 
-func (l *blockingConn) Read(p []byte) (int, error) {
-	if len(l.in) == 0 {
+func (c *blockingConn) Read(p []byte) (int, error) {
+	if len(c.in) == 0 {
 		for {
-			n, err := syscall.Read(l.fd, l.buf[:])
+			n, err := syscall.Read(c.fd, c.buf[:])
 			if err == syscall.EINTR {
 				continue
 			}
@@ -235,21 +235,21 @@ func (l *blockingConn) Read(p []byte) (int, error) {
 			if n == 0 {
 				return 0, io.EOF
 			}
-			l.in = l.buf[:n]
+			c.in = c.buf[:n]
 			break
 		}
 	}
-	n := copy(p, l.in)
-	l.in = l.in[n:]
+	n := copy(p, c.in)
+	c.in = c.in[n:]
 	return n, nil
 }
 
 // receive returns the next frame, valid until the next call.
-func (l *blockingConn) receive() (frame, error) { return readFrame(l, &l.msg) }
+func (c *blockingConn) receive() (frame, error) { return readFrame(c, &c.msg) }
 
-func (l *blockingConn) send(b []byte) error {
+func (c *blockingConn) send(b []byte) error {
 	for len(b) > 0 {
-		n, err := syscall.Write(l.fd, b) // EPIPE is an error here: SIGPIPE is ignored by the runtime
+		n, err := syscall.Write(c.fd, b) // EPIPE is an error here: SIGPIPE is ignored by the runtime
 		if err == syscall.EINTR {
 			continue
 		}
@@ -261,11 +261,10 @@ func (l *blockingConn) send(b []byte) error {
 	return nil
 }
 
-// shutdown ends the connection: whoever reads on it wakes. The descriptor stays until
-// close.
-func (l *blockingConn) shutdown() { _ = syscall.Shutdown(l.fd, syscall.SHUT_RDWR) }
+// shutdown ends the connection and wakes its reader. The descriptor stays open until close.
+func (c *blockingConn) shutdown() { _ = syscall.Shutdown(c.fd, syscall.SHUT_RDWR) }
 
-func (l *blockingConn) close() { _ = syscall.Close(l.fd) }
+func (c *blockingConn) close() { _ = syscall.Close(c.fd) }
 
 // detachFD returns a blocking copy of the connection's descriptor.
 func detachFD(conn *net.UnixConn) (int, error) {
