@@ -142,7 +142,7 @@ func locateAttempts(st *state.State, j *state.Job, c *volleyv1.Child) []attemptL
 	for i, a := range c.GetAttempts() {
 		at := &places[i]
 		var ok bool
-		if at.worker, at.attempt, ok = st.AttemptNode(j, c.GetIndex(), a.GetAttempt()); ok {
+		if at.worker, at.attempt, ok = j.AttemptNode(c.GetIndex(), a.GetAttempt()); ok {
 			w := st.Worker(at.worker)
 			at.job, at.index, at.node, at.name = j.ID, c.GetIndex(), w.NodeID(), w.Name()
 		}

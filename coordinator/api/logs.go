@@ -241,7 +241,7 @@ func locateAttempt(st *state.State, j *state.Job, task *uint64, req *volleyv1.Re
 		return at, false, status.Errorf(codes.NotFound, "%s was not run: its result was reused from job %s", name, st.Task(j, at.index).GetReusedFrom())
 	}
 	var found bool
-	if at.worker, at.attempt, found = st.AttemptNode(j, at.index, req.GetAttempt()); found && at.attempt > after {
+	if at.worker, at.attempt, found = j.AttemptNode(at.index, req.GetAttempt()); found && at.attempt > after {
 		w := st.Worker(at.worker)
 		at.node, at.name = w.NodeID(), w.Name()
 		if at.reused {

@@ -85,7 +85,7 @@ func TestFollowGoesOnWithTheNextAttempt(t *testing.T) {
 	}()
 	w.Finish(1, 0, workertest.Failed(1))
 	c.Until("the second attempt runs", func(st *state.State) bool {
-		_, attempt, ok := st.AttemptNode(st.Job(1), 0, 0)
+		_, attempt, ok := st.Job(1).AttemptNode(0, 0)
 		return ok && attempt == 2 && st.Job(1).Counts().GetRunning() == 1
 	})
 	w.Finish(1, 0, workertest.Result{})

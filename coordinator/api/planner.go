@@ -88,7 +88,7 @@ func (pl *planner) loadEarlierWork(ctx context.Context, now *comparison, out *pl
 	if err := pl.engine.View(ctx, func(st *state.State) {
 		for _, id := range slices.Backward(st.JobsNamed(now.spec.GetName())) {
 			j := st.Job(id)
-			jobs = append(jobs, &earlierJob{id: id, size: j.Size, spec: j.Spec, blocks: j.Blocks(), live: j.Live(), succeeded: j.State() == succeeded, foreign: j.KeptDone && !now.keepDone, inputsChanged: j.Repeated()})
+			jobs = append(jobs, &earlierJob{id: id, size: j.Size, spec: j.Spec, blocks: j.Blocks(), live: j.Live(), succeeded: j.State() == succeeded, foreign: j.KeptDone && !now.keepDone, inputsChanged: j.HasChangedInput()})
 		}
 	}); err != nil {
 		return nil, nil, err
@@ -157,7 +157,7 @@ func (pl *planner) readProgress(ctx context.Context, jobs []*earlierJob, keepDon
 				}
 				for _, b := range p.blocks {
 					job.AddSucceeded(p.job.done, b, !p.job.foreign)
-					job.AddRepeated(p.job.repeated, b)
+					job.AddChangedInput(p.job.repeated, b)
 					if keepDone {
 						job.AddFailed(p.job.failed, b)
 					}

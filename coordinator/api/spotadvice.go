@@ -35,7 +35,7 @@ func spotAdvice(st *state.State, j *state.Job, pools state.SpotPools) *volleyv1.
 	if len(pools) == 0 {
 		return nil
 	}
-	taken, rate := st.SpotAround(j, pools)
+	taken, rate := st.SpotRateFor(j, pools)
 	if rate == nil {
 		return nil
 	}
@@ -44,7 +44,7 @@ func spotAdvice(st *state.State, j *state.Job, pools state.SpotPools) *volleyv1.
 	if g := j.MultiNode(); g != nil {
 		losses *= float64(max(g.Nodes, g.LeastNodes())) // losing one machine stops all ranks
 	}
-	ended, length := j.Lengths()
+	ended, length := j.UninterruptedAttempts()
 	a.TaskMs = length.Milliseconds()
 	if c := j.Spec.GetCheckpoint(); c != nil {
 		timed, takes := j.Saves()

@@ -30,7 +30,7 @@ func (c *Core) stopDrained(now time.Time) {
 	at := c.boot()
 	for _, w := range c.state.Workers() {
 		d := w.Drain()
-		if d == nil || !d.Counts() {
+		if d == nil || !d.CountingDown() {
 			delete(c.drains, w.Num)
 			continue
 		}

@@ -65,7 +65,7 @@ func tail(tb tester, workers int) *cluster {
 	for num := range workers / 2 {
 		// One slot, and all that one could take: as if the tasks had seemed short.
 		l := c.st.Lease(c.st.Worker(uint32(num + 1)).Leases()[0])
-		runs, attempt := c.st.Job(1).FrontAttempt(1000)
+		runs, attempt := c.st.Job(1).NextReady(1000)
 		g := &journalv1.Grant{LeaseId: l.ID, NodeId: c.st.Worker(uint32(num + 1)).NodeID(), Job: 1, Attempt: attempt, Parallel: 1}
 		for _, run := range runs {
 			g.Runs = append(g.Runs, run.First, run.Count)

@@ -11,7 +11,7 @@ import (
 // or tops up the lease that has least left. It says whether it did.
 func (r *round) grantDevices(j *state.Job, w *state.Worker, attempt uint32, backlog bool) bool {
 	room := w.Room()
-	if j.Room() > 0 {
+	if j.ConcurrencyLeft() > 0 {
 		if devices, ok := room.Take(j.Shape); ok && (!r.skipSuspect || !w.Suspect(devices)) {
 			give := uint64(1)
 			if backlog {

@@ -34,10 +34,10 @@ func formatNeeds(j *state.Job) string {
 		text += " on one node"
 	}
 	switch {
-	case j.Learning() && j.Packing().Unmeasured > 0:
+	case j.MeasuringGPUUse() && j.Packing().Unmeasured > 0:
 		text += fmt.Sprintf(" to itself (%s over before anybody had looked at the GPU, too short to learn how many fit on one: say it, as `gpu: 0.25`)",
 			tasksWere(j.Packing().Unmeasured))
-	case j.Learning():
+	case j.MeasuringGPUUse():
 		text += " to itself, until what three tasks need has been measured"
 	case j.Packing() != nil && j.Shape.Share < state.WholeDevice:
 		text += ", as its first tasks did"

@@ -361,7 +361,7 @@ func (r *round) grantOn(c *state.Class, w *state.Worker) {
 // grantJob grants as many tasks of the job as the worker can run now, and a backlog for it.
 // It returns false if there is no room.
 func (r *round) grantJob(j *state.Job, w *state.Worker) bool {
-	runs, attempt := j.FrontAttempt(1)
+	runs, attempt := j.NextReady(1)
 	if len(runs) == 0 {
 		return false
 	}
@@ -369,7 +369,7 @@ func (r *round) grantJob(j *state.Job, w *state.Worker) bool {
 	if gap == 0 {
 		return false
 	}
-	if w.ByName(j.Shape) {
+	if w.NeedsNamedDevices(j.Shape) {
 		return r.grantDevices(j, w, attempt, backlog)
 	}
 	lease := r.extendableLease(j, w, attempt)
@@ -377,11 +377,11 @@ func (r *round) grantJob(j *state.Job, w *state.Worker) bool {
 	if lease != nil {
 		have, slots = lease.Remaining(), lease.Slots()
 	}
-	fit := min(fits(w.Room(), j.Shape), j.Room(), r.maxPerTurn(j), gap)
+	fit := min(fits(w.Room(), j.Shape), j.ConcurrencyLeft(), r.maxPerTurn(j), gap)
 	if j.WaitsForPermits() {
 		fit = 0
 		if lease != nil && lease.WaitingForPermits() > 0 {
-			slots = min(lease.Parallel, slots+j.Room())
+			slots = min(lease.Parallel, slots+j.ConcurrencyLeft())
 		}
 	}
 	if fit == 0 && (lease == nil || !backlog || r.hasOlderClaim(w)) {
@@ -417,7 +417,7 @@ func (r *round) grantJob(j *state.Job, w *state.Worker) bool {
 // holds have tasks already.
 func (r *round) emitGrant(j *state.Job, w *state.Worker, op *journalv1.Grant, have, give uint64) {
 	op.NodeId, op.Job = w.NodeID(), j.ID
-	runs, attempt := j.FrontAttempt(give)
+	runs, attempt := j.NextReady(give)
 	op.Attempt = attempt
 	got := uint64(0)
 	for _, run := range runs {
@@ -453,7 +453,7 @@ func (r *round) hasOlderClaim(w *state.Worker) bool {
 // them run at once, leases how many leases of the job the worker has.
 func (r *round) leaseSize(j *state.Job, slots, leases uint64) uint64 {
 	mean := j.MeanDuration()
-	if mean == 0 || j.Learning() {
+	if mean == 0 || j.MeasuringGPUUse() {
 		return slots
 	}
 	workers := max(r.s.ReadyWorkers(), 1)

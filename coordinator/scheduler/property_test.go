@@ -158,7 +158,7 @@ func (c *cluster) preempt(t *rapid.T, node string) {
 func conserved(t *rapid.T, c *cluster) {
 	for _, id := range c.st.JobIDs() {
 		j := c.st.Job(id)
-		if j.Ready() == 0 || j.Room() == 0 {
+		if j.Ready() == 0 || j.ConcurrencyLeft() == 0 {
 			continue
 		}
 		for _, w := range c.st.Workers() {
@@ -167,7 +167,7 @@ func conserved(t *rapid.T, c *cluster) {
 				continue
 			}
 			if w.Status == state.NodeReady && fits(w.Room(), j.Shape) > 0 && !kept {
-				t.Fatalf("job %d has %d tasks ready and room for %d; worker %s has room for %d", id, j.Ready(), j.Room(), w.Name(), fits(w.Room(), j.Shape))
+				t.Fatalf("job %d has %d tasks ready and room for %d; worker %s has room for %d", id, j.Ready(), j.ConcurrencyLeft(), w.Name(), fits(w.Room(), j.Shape))
 			}
 		}
 	}

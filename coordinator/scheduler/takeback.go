@@ -97,7 +97,7 @@ const leasesPerIdleWorker = 64
 // run yet. leases is the number of such leases.
 func (r *round) jobsWithBacklog() (jobs []*state.Job, leases int) {
 	for _, id := range r.s.BacklogJobs() {
-		if j := r.s.Job(id); j.Ready() == 0 && j.Room() > 0 {
+		if j := r.s.Job(id); j.Ready() == 0 && j.ConcurrencyLeft() > 0 {
 			jobs = append(jobs, j)
 			leases += r.s.BacklogLen(id)
 		}

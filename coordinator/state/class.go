@@ -92,7 +92,7 @@ func (j *Job) Class() ClassKey {
 
 // mayBeGranted says that the job has work that may be leased now. The ranks of a
 // multi-node job wait for room as one.
-func (j *Job) mayBeGranted() bool { return !j.ready.Empty() && j.Room() > 0 }
+func (j *Job) mayBeGranted() bool { return !j.ready.Empty() && j.ConcurrencyLeft() > 0 }
 
 // updateClass adds the job to its class if it has work that may be leased now, and else
 // removes it. Call it after any change of ready or slots.

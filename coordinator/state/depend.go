@@ -44,7 +44,7 @@ func jobDependencyState(dep *Job, d *journalv1.Depend) (ok, failed bool) {
 // when the last dependency on a whole job is satisfied, and after a rerun. Children that
 // are leased or have ended stay as they are.
 func (s *State) releaseReady(j *Job) {
-	if j.cancel || j.Waiting() > 0 || j.multiNode != nil && j.multiNode.Phase != MultiNodeWaiting {
+	if j.cancel || j.UnsatisfiedDependencies() > 0 || j.multiNode != nil && j.multiNode.Phase != MultiNodeWaiting {
 		return
 	}
 	free := s.unstarted(j)
@@ -208,7 +208,7 @@ func (s *State) updateTaskReady(j *Job, i uint64) {
 	switch ok, failed := s.taskDependencyState(j, i); {
 	case failed:
 		s.dependencyFailed(j, sharding.NewSet(sharding.Run{First: i, Count: 1}))
-	case ok && !j.cancel && j.Waiting() == 0:
+	case ok && !j.cancel && j.UnsatisfiedDependencies() == 0:
 		j.ready.Add(i)
 	}
 }

@@ -29,8 +29,8 @@ const noLimit = -1
 // maxDrain is the longest limit, a leap year.
 const maxDrain = 366 * 24 * 3600 * 1000
 
-// Counts reports whether there is a limit that has not passed yet.
-func (d *Drain) Counts() bool { return !d.Stopping && d.Limit != noLimit }
+// CountingDown reports whether there is a limit that has not passed yet.
+func (d *Drain) CountingDown() bool { return !d.Stopping && d.Limit != noLimit }
 
 // Deadline is when the limit passes, in Unix milliseconds by the wall clock of the leader that
 // began the drain; 0: there is none. It is shown to users and identifies the drain. The
@@ -83,7 +83,7 @@ func (s *State) nodeDrain(op *journalv1.NodeDrain) (Result, error) {
 
 // passDrain records how much of a drain's limit has passed.
 func (s *State) passDrain(w *Worker, op *journalv1.NodeDrain) (Result, error) {
-	if w.drain == nil || !w.drain.Counts() || w.drain.Limit != op.GetDeadlineMs() || w.drain.Reason != op.GetReason() {
+	if w.drain == nil || !w.drain.CountingDown() || w.drain.Limit != op.GetDeadlineMs() || w.drain.Reason != op.GetReason() {
 		return Result{}, fmt.Errorf("time of the drain of %q: %w: there is no such drain", w.Name(), ErrConflict)
 	}
 	if op.GetPassedMs() < 0 || op.GetPassedMs() > w.drain.Limit {

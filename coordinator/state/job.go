@@ -119,10 +119,10 @@ func (j *Job) Terminal() bool { return j.terminal }
 // Ready is the number of tasks that may be leased now.
 func (j *Job) Ready() uint64 { return j.ready.Len() }
 
-// FrontAttempt says which attempt the first ready tasks would run as, and
+// NextReady says which attempt the first ready tasks would run as, and
 // how many successive ready tasks (at most limit) would run as the same:
 // a grant carries one attempt number.
-func (j *Job) FrontAttempt(limit uint64) (runs []sharding.Run, attempt uint32) {
+func (j *Job) NextReady(limit uint64) (runs []sharding.Run, attempt uint32) {
 	runs = j.mayShare(j.ready).AppendFront(nil, limit)
 	if len(runs) == 0 {
 		return nil, 0
@@ -206,8 +206,8 @@ func (j *Job) attemptOf(i uint64) uint16 {
 // Slots is how many tasks of the job may be running now by its leases.
 func (j *Job) Slots() uint64 { return j.slots }
 
-// Room is how many more tasks the job's own concurrency allows.
-func (j *Job) Room() uint64 {
+// ConcurrencyLeft is how many more tasks the job's own concurrency allows.
+func (j *Job) ConcurrencyLeft() uint64 {
 	if j.Spec.GetConcurrency() == 0 {
 		return math.MaxUint32
 	}
@@ -233,8 +233,8 @@ func (j *Job) MayExtend(l *Lease) bool {
 // Depends lists the dependencies with their ids resolved.
 func (j *Job) Depends() []*journalv1.Depend { return j.depends }
 
-// Waiting is how many whole-job dependencies are not yet satisfied.
-func (j *Job) Waiting() int {
+// UnsatisfiedDependencies is how many whole-job dependencies are not yet satisfied.
+func (j *Job) UnsatisfiedDependencies() int {
 	n := 0
 	for i, d := range j.depends {
 		if d.GetJob() != 0 && d.GetType() != nToN && j.satisfied>>i&1 == 0 {
@@ -443,11 +443,11 @@ func (j *Job) AddFailed(set *sharding.Set, block uint64) {
 	}
 }
 
-// AddRepeated adds the tasks of a block that have succeeded while an input was not what was
+// AddChangedInput adds the tasks of a block that have succeeded while an input was not what was
 // submitted: their results are not those of the job's inputs.
-func (j *Job) AddRepeated(set *sharding.Set, block uint64) {
+func (j *Job) AddChangedInput(set *sharding.Set, block uint64) {
 	c := j.chunks[block]
-	if c == nil || !j.Repeated() {
+	if c == nil || !j.HasChangedInput() {
 		return
 	}
 	for k := range c.recs {
@@ -457,8 +457,8 @@ func (j *Job) AddRepeated(set *sharding.Set, block uint64) {
 	}
 }
 
-// Repeated reports whether there may be any that AddRepeated adds.
-func (j *Job) Repeated() bool { return slices.ContainsFunc(j.reasons, reason.changedInput) }
+// HasChangedInput reports whether there may be any that AddChangedInput adds.
+func (j *Job) HasChangedInput() bool { return slices.ContainsFunc(j.reasons, reason.changedInput) }
 
 func (r reason) changedInput() bool { return strings.Contains(r.detail, sharding.ChangedInput) }
 

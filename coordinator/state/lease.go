@@ -216,10 +216,10 @@ func (s *State) checkRoom(j *Job, w *Worker, l *Lease, op *journalv1.Grant, n ui
 		return nil
 	}
 	room := w.Room()
-	if l.waitingForPermits > 0 && parallel <= l.Parallel && more <= j.Room() {
+	if l.waitingForPermits > 0 && parallel <= l.Parallel && more <= j.ConcurrencyLeft() {
 		return nil // it uses no more than before
 	}
-	if more > j.Room() || more > room.Fits(l.need) {
+	if more > j.ConcurrencyLeft() || more > room.Fits(l.need) {
 		return fmt.Errorf("grant of job %d to %q: %w: no room for %d tasks more", j.ID, w.NodeID(), ErrConflict, more)
 	}
 	if len(l.devices) > 0 && !room.takeAt(l.need, l.devices) {

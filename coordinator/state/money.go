@@ -72,8 +72,8 @@ func (c *money) proto() *volleyv1.Money {
 	return &volleyv1.Money{Total: c.all, Repeated: c.again, PricedMs: int64(c.us / 1000)}
 }
 
-// Lengths says how long attempts take that no machine cut short, and how many have ended.
-func (j *Job) Lengths() (ended uint64, mean time.Duration) {
+// UninterruptedAttempts says how long attempts take that no machine cut short, and how many have ended.
+func (j *Job) UninterruptedAttempts() (ended uint64, mean time.Duration) {
 	n, us := j.attempts, j.taskUS
 	if j.multiNode == nil { // of whose interruptions many attempts are one
 		n, us = n-min(n, j.interruptions), us-min(us, j.repeatedUS)

@@ -89,9 +89,9 @@ func (j *Job) mayShare(set *sharding.Set) *sharding.Set {
 	return rest
 }
 
-// Learning: nothing should be given to the job's workers beyond what runs, because
+// MeasuringGPUUse: nothing should be given to the job's workers beyond what runs, because
 // what its tasks need is not known yet.
-func (j *Job) Learning() bool { return j.packing != nil && j.packing.Measured < packAfter }
+func (j *Job) MeasuringGPUUse() bool { return j.packing != nil && j.packing.Measured < packAfter }
 
 // measurePacking takes in what an attempt under the lease took of its device.
 func (s *State) measurePacking(j *Job, l *Lease, w *Worker, e *attemptEnd) {

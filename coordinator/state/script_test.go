@@ -76,7 +76,7 @@ func (s *script) line(d *datadriven.TestData, line string) {
 		}
 	case "due":
 		for _, w := range s.st.Workers() {
-			if d := w.Drain(); d == nil || !d.Counts() || d.Deadline() > epochMS+s.now {
+			if d := w.Drain(); d == nil || !d.CountingDown() || d.Deadline() > epochMS+s.now {
 				continue
 			}
 			s.apply(a, &journalv1.Entry{Op: &journalv1.Entry_NodeStop{NodeStop: &journalv1.NodeStop{NodeId: w.NodeID(), DeadlineAt: w.Drain().Deadline()}}})

@@ -213,10 +213,10 @@ func (p SpotPools) Of(w *Worker) *volleyv1.SpotPool {
 	return m
 }
 
-// SpotAround sums up the pools of all workers that may run tasks of the job, those that are
+// SpotRateFor sums up the pools of all workers that may run tasks of the job, those that are
 // gone included. rate is how many machines are reclaimed per machine and hour; nil: too few
 // were for a rate.
-func (s *State) SpotAround(j *Job, pools SpotPools) (reclaimed uint64, rate *float64) {
+func (s *State) SpotRateFor(j *Job, pools SpotPools) (reclaimed uint64, rate *float64) {
 	counted := map[spotKey]bool{}
 	var sum spotCount
 	for _, w := range s.activeWorkers {

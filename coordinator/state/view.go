@@ -169,7 +169,7 @@ func (s *State) attempt(j *Job, c *chunk, k uint16, r *record) *volleyv1.Attempt
 
 // AttemptNode says which worker ran an attempt of a task (0: the last one)
 // and the attempt's number; ok is false when there was none.
-func (s *State) AttemptNode(j *Job, i uint64, attempt uint32) (worker uint32, number uint32, ok bool) {
+func (j *Job) AttemptNode(i uint64, attempt uint32) (worker uint32, number uint32, ok bool) {
 	c, r := j.recordOf(i)
 	if c == nil || r.phase() == phaseNone || r.attempt == 0 {
 		return 0, 0, false

@@ -95,10 +95,10 @@ func (w *Worker) Free() Shape {
 // HasDevices reports whether the worker has GPUs now, in whatever state.
 func (w *Worker) HasDevices() bool { return w.Capacity.GPU > 0 }
 
-// ByName reports whether the lease of a task of the shape must name its devices. Otherwise
+// NeedsNamedDevices reports whether the lease of a task of the shape must name its devices. Otherwise
 // they are only counted: the task needs none, or any, and the worker does not state which it
 // has.
-func (w *Worker) ByName(t Shape) bool {
+func (w *Worker) NeedsNamedDevices(t Shape) bool {
 	return t.GPU > 0 && (len(w.Hello.GetDevices()) > 0 || !t.plain())
 }
 

@@ -131,7 +131,7 @@ func (c *chaos) grant(w *state.Worker) {
 	if j.Ready() == 0 {
 		return
 	}
-	runs, attempt := j.FrontAttempt(1 + c.rng.Uint64N(12))
+	runs, attempt := j.NextReady(1 + c.rng.Uint64N(12))
 	g := &journalv1.Grant{NodeId: w.NodeID(), Job: j.ID, Attempt: attempt, Parallel: 1 + c.rng.Uint32N(slots)}
 	for _, r := range runs {
 		g.Runs = append(g.Runs, r.First, r.Count)
