@@ -4,6 +4,7 @@ package state
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 )
 
@@ -18,6 +19,16 @@ type ClassKey struct {
 	// MultiNode is set for multi-node jobs, which are granted as a whole: the same for
 	// those that are interchangeable but for their age.
 	MultiNode string
+}
+
+func (a ClassKey) compare(b ClassKey) int {
+	return cmp.Or(
+		cmp.Compare(b.Priority, a.Priority),
+		cmp.Compare(a.Queue, b.Queue),
+		a.Shape.compare(b.Shape),
+		cmp.Compare(a.Place, b.Place),
+		cmp.Compare(a.MultiNode, b.MultiNode),
+	)
 }
 
 // Class is the jobs of one key that have ready tasks and room under their
@@ -68,67 +79,80 @@ func (c *Class) remove(id uint64) {
 	}
 }
 
-func (a ClassKey) compare(b ClassKey) int {
-	return cmp.Or(
-		cmp.Compare(b.Priority, a.Priority),
-		cmp.Compare(a.Queue, b.Queue),
-		a.Shape.compare(b.Shape),
-		cmp.Compare(a.Place, b.Place),
-		cmp.Compare(a.MultiNode, b.MultiNode),
-	)
+// classList has the classes with work. It is derived from the jobs, and not part of a snapshot.
+type classList struct {
+	sorted []*Class // by ClassKey.compare
 }
 
-// Classes with work, by priority, descending.
-func (s *State) Classes() []*Class { return s.classes }
-
-// Class is the key of the class that the job is in when it has work.
-func (j *Job) Class() ClassKey {
-	k := ClassKey{Priority: j.Spec.GetPriority(), Queue: j.Spec.GetQueue(), Shape: j.Shape, Place: j.Place.key}
-	if j.multiNode != nil {
-		k.MultiNode = j.multiNode.key
-	}
-	return k
+func (cl *classList) find(key ClassKey) (i int, found bool) {
+	return slices.BinarySearchFunc(cl.sorted, key, func(c *Class, k ClassKey) int { return c.Key.compare(k) })
 }
 
-// mayBeGranted says that the job has work that may be leased now. The ranks of a
-// multi-node job wait for room as one.
-func (j *Job) mayBeGranted() bool { return !j.ready.Empty() && j.ConcurrencyLeft() > 0 }
-
-// updateClass adds the job to its class if it has work that may be leased now, and else
+// update adds the job to its class if it has work that may be leased now, and else
 // removes it. Call it after any change of ready or slots.
-func (s *State) updateClass(j *Job) {
+func (cl *classList) update(j *Job) {
 	if j.packing != nil {
 		if shape := j.packedShape(); shape != j.Shape {
-			s.removeFromClass(j)
+			cl.remove(j)
 			j.Shape = shape
 		}
 	}
 	key := j.Class()
-	i, found := slices.BinarySearchFunc(s.classes, key, func(c *Class, k ClassKey) int { return c.Key.compare(k) })
+	i, found := cl.find(key)
 	if j.mayBeGranted() {
 		if !found {
 			place := j.Place // not a pointer into the job, which would keep all of it
-			s.classes = slices.Insert(s.classes, i, &Class{Key: key, Place: &place})
+			cl.sorted = slices.Insert(cl.sorted, i, &Class{Key: key, Place: &place})
 		}
-		s.classes[i].insert(j.ID)
+		cl.sorted[i].insert(j.ID)
 		return
 	}
 	if found {
-		s.removeFromClassAt(j, i)
+		cl.removeAt(j, i)
 	}
 }
 
-// removeFromClass removes the job from its class, if it is in it.
-func (s *State) removeFromClass(j *Job) {
-	key := j.Class()
-	if i, found := slices.BinarySearchFunc(s.classes, key, func(c *Class, k ClassKey) int { return c.Key.compare(k) }); found {
-		s.removeFromClassAt(j, i)
+// remove removes the job from its class, if it is in it.
+func (cl *classList) remove(j *Job) {
+	if i, found := cl.find(j.Class()); found {
+		cl.removeAt(j, i)
 	}
 }
 
-func (s *State) removeFromClassAt(j *Job, i int) {
-	s.classes[i].remove(j.ID)
-	if len(s.classes[i].Jobs()) == 0 {
-		s.classes = slices.Delete(s.classes, i, i+1)
+func (cl *classList) removeAt(j *Job, i int) {
+	cl.sorted[i].remove(j.ID)
+	if len(cl.sorted[i].Jobs()) == 0 {
+		cl.sorted = slices.Delete(cl.sorted, i, i+1)
 	}
+}
+
+func (cl *classList) check(jobs map[uint64]*Job) error {
+	filed := map[uint64]bool{}
+	for n, c := range cl.sorted {
+		if n > 0 && cl.sorted[n-1].Key.compare(c.Key) >= 0 {
+			return fmt.Errorf("classes are out of order at %d", n)
+		}
+		if !slices.IsSorted(c.Jobs()) || len(c.Jobs()) == 0 {
+			return fmt.Errorf("class %d: jobs %v", n, c.Jobs())
+		}
+		if c.Place.key != c.Key.Place {
+			return fmt.Errorf("class %d: place %q, its key says %q", n, c.Place.key, c.Key.Place)
+		}
+		for _, id := range c.Jobs() {
+			filed[id] = true
+		}
+	}
+	for id, j := range jobs {
+		if want := j.mayBeGranted(); filed[id] != want {
+			return fmt.Errorf("job %d: filed is %v, should be %v", id, filed[id], want)
+		}
+		if j.packing != nil && j.Shape != j.packedShape() {
+			return fmt.Errorf("job %d: filed as %+v, its tasks need %+v", id, j.Shape, j.packedShape())
+		}
+		delete(filed, id)
+	}
+	if len(filed) > 0 {
+		return fmt.Errorf("classes list jobs that do not exist: %v", filed)
+	}
+	return nil
 }

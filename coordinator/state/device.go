@@ -398,12 +398,6 @@ func (t *deviceTable) updateFree() {
 	}
 }
 
-// idle is the room of the device when no lease has a part of it.
-func (d deviceRoom) idle(memory int64) deviceRoom {
-	d.milli, d.memory = WholeDevice, memory
-	return d
-}
-
 // snapshot is nil when the Hello of the worker says all that the table does, as that of one
 // which states only how many devices it has.
 func (t *deviceTable) snapshot(h *volleyv1.Hello) []*journalv1.SnapshotDevice {
@@ -466,3 +460,8 @@ func (t *deviceTable) check(leases *deviceTable) error {
 	}
 	return nil
 }
+
+// autoCordonPercent is how much of a pool's devices is taken out of use automatically. When
+// more fail at once, a driver or a rack is more likely at fault than the devices, and a pool
+// without any helps nobody. The others are suspect: tasks get them last.
+const autoCordonPercent = 20

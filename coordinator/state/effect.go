@@ -73,13 +73,34 @@ type LimitEffect struct {
 	Limit *volleyv1.Limit
 }
 
-func (LimitEffect) effect()      {}
+func (LimitEffect) effect() {}
+
 func (GossipKeysEffect) effect() {}
-func (RevokedEffect) effect()    {}
-func (GrantEffect) effect()      {}
-func (RevokeEffect) effect()     {}
-func (AckEffect) effect()        {}
-func (HelloEffect) effect()      {}
-func (LostEffect) effect()       {}
-func (JobEffect) effect()        {}
-func (ForgetEffect) effect()     {}
+
+func (RevokedEffect) effect() {}
+
+func (GrantEffect) effect() {}
+
+func (RevokeEffect) effect() {}
+
+func (AckEffect) effect() {}
+
+func (HelloEffect) effect() {}
+
+func (LostEffect) effect() {}
+
+func (JobEffect) effect() {}
+
+func (ForgetEffect) effect() {}
+
+// step is what all parts of the state share while an entry is applied.
+type step struct {
+	// now is the time of the entry in Unix milliseconds; between entries, that of the last one.
+	now int64
+	// effects are those of the entry so far.
+	effects []Effect
+	// faultinject does nothing except in the simulator, see Plant.
+	faultinject faultHooks
+}
+
+func (s *step) emit(e Effect) { s.effects = append(s.effects, e) }

@@ -37,141 +37,147 @@ const (
 )
 
 // Plant breaks a state on purpose.
-func Plant(s *State, f Fault) { s.faultinject = faults(f) }
+func Plant(s *State, f Fault) { s.step.faultinject.planted = &plantedFault{f, s} }
 
-// faultinjector does something wrong where the state calls it. It is nil but in the
-// simulator: the linker leaves all of faults out of other programs.
+// faultinjector does something wrong at each point where the state calls it. It is an interface so
+// that the linker leaves plantedFault out of programs that never call Plant.
 type faultinjector interface {
 	hello(h *heldLease)
 	grant(l *Lease)
 	snapshot(m *journalv1.SnapshotJob)
-	staleReport(s *State, j *Job, w *Worker, lr *volleyv1.LeaseReport)
-	repeatedResult(s *State, j *Job, l *Lease, w *Worker, i uint64, e *attemptEnd)
+	staleReport(j *Job, w *Worker, lr *volleyv1.LeaseReport)
+	repeatedResult(j *Job, l *Lease, w *Worker, i uint64, e *attemptEnd)
 	multiNodeGrant(leases []*Lease) []*Lease
-	rankFailed(s *State, j *Job, l *Lease, r *record, i uint64) bool
-	multiNodeSettled(s *State, j *Job)
+	rankFailed(j *Job, l *Lease, r *record, i uint64) bool
+	multiNodeSettled(j *Job)
 }
 
-func (s *State) faultinjectHello(h *heldLease) {
-	if s.faultinject != nil {
-		s.faultinject.hello(h)
+// faultHooks are the points at which a fault can be planted. Without one they do nothing.
+type faultHooks struct{ planted faultinjector }
+
+func (f faultHooks) hello(h *heldLease) {
+	if f.planted != nil {
+		f.planted.hello(h)
 	}
 }
 
-func (s *State) faultinjectGrant(l *Lease) {
-	if s.faultinject != nil {
-		s.faultinject.grant(l)
+func (f faultHooks) grant(l *Lease) {
+	if f.planted != nil {
+		f.planted.grant(l)
 	}
 }
 
-func (f *Frozen) faultinjectSnapshot(m *journalv1.SnapshotJob) *journalv1.SnapshotJob {
-	if f.faultinject != nil {
-		f.faultinject.snapshot(m)
+func (f faultHooks) staleReport(j *Job, w *Worker, lr *volleyv1.LeaseReport) {
+	if f.planted != nil {
+		f.planted.staleReport(j, w, lr)
+	}
+}
+
+func (f faultHooks) repeatedResult(j *Job, l *Lease, w *Worker, i uint64, e *attemptEnd) {
+	if f.planted != nil {
+		f.planted.repeatedResult(j, l, w, i, e)
+	}
+}
+
+func (f faultHooks) multiNodeSettled(j *Job) {
+	if f.planted != nil {
+		f.planted.multiNodeSettled(j)
+	}
+}
+
+func (f faultHooks) snapshot(m *journalv1.SnapshotJob) *journalv1.SnapshotJob {
+	if f.planted != nil {
+		f.planted.snapshot(m)
 	}
 	return m
 }
 
-func (s *State) faultinjectStaleReport(j *Job, w *Worker, lr *volleyv1.LeaseReport) {
-	if s.faultinject != nil {
-		s.faultinject.staleReport(s, j, w, lr)
-	}
-}
-
-func (s *State) faultinjectRepeatedResult(j *Job, l *Lease, w *Worker, i uint64, e *attemptEnd) {
-	if s.faultinject != nil {
-		s.faultinject.repeatedResult(s, j, l, w, i, e)
-	}
-}
-
-func (s *State) faultinjectMultiNodeGrant(leases []*Lease) []*Lease {
-	if s.faultinject != nil {
-		return s.faultinject.multiNodeGrant(leases)
+func (f faultHooks) multiNodeGrant(leases []*Lease) []*Lease {
+	if f.planted != nil {
+		return f.planted.multiNodeGrant(leases)
 	}
 	return leases
 }
 
-// faultinjectRankFailed says that the rank does not count as failed.
-func (s *State) faultinjectRankFailed(j *Job, l *Lease, r *record, i uint64) bool {
-	return s.faultinject != nil && s.faultinject.rankFailed(s, j, l, r, i)
+// rankFailed reports that the rank is not to count as failed.
+func (f faultHooks) rankFailed(j *Job, l *Lease, r *record, i uint64) bool {
+	return f.planted != nil && f.planted.rankFailed(j, l, r, i)
 }
 
-func (s *State) faultinjectMultiNodeSettled(j *Job) {
-	if s.faultinject != nil {
-		s.faultinject.multiNodeSettled(s, j)
-	}
+// plantedFault implements each Fault.
+type plantedFault struct {
+	fault Fault
+	state *State
 }
 
-// faults is a Fault at the places where it is made.
-type faults Fault
-
-func (f faults) hello(h *heldLease) {
-	if Fault(f) == FaultAdoptedTwice {
+func (f *plantedFault) hello(h *heldLease) {
+	if f.fault == FaultAdoptedTwice {
 		h.unfinished.Subtract(h.running)
 	}
 }
 
-func (f faults) grant(l *Lease) {
-	if Fault(f) == FaultDeviceTwice && len(l.devices) > 0 {
+func (f *plantedFault) grant(l *Lease) {
+	if f.fault == FaultDeviceTwice && len(l.devices) > 0 {
 		l.need.Share, l.need.DeviceMemory = 0, 0
 	}
 }
 
-func (f faults) snapshot(m *journalv1.SnapshotJob) {
-	if Fault(f) == FaultForgetFence {
+func (f *plantedFault) snapshot(m *journalv1.SnapshotJob) {
+	if f.fault == FaultForgetFence {
 		m.Fence = 0
 	}
 }
 
-func (f faults) repeatedResult(s *State, j *Job, l *Lease, w *Worker, i uint64, e *attemptEnd) {
-	if Fault(f) == FaultDoubleRecord && i < j.Size {
-		s.finishAttempt(j, l, w, i, e)
+func (f *plantedFault) repeatedResult(j *Job, l *Lease, w *Worker, i uint64, e *attemptEnd) {
+	if f.fault == FaultDoubleRecord && i < j.Size {
+		f.state.results.finishAttempt(j, l, w, i, e)
 	}
 }
 
-func (f faults) multiNodeGrant(leases []*Lease) []*Lease {
-	if Fault(f) == FaultPartialMultiNode && len(leases) > 1 {
+func (f *plantedFault) multiNodeGrant(leases []*Lease) []*Lease {
+	if f.fault == FaultPartialMultiNode && len(leases) > 1 {
 		return leases[1:]
 	}
 	return leases
 }
 
-func (f faults) rankFailed(s *State, j *Job, l *Lease, r *record, i uint64) bool {
-	if Fault(f) != FaultSingleRank || !j.multiNode.Active() {
+func (f *plantedFault) rankFailed(j *Job, l *Lease, r *record, i uint64) bool {
+	if f.fault != FaultSingleRank || !j.multiNode.Active() {
 		return false
 	}
 	r.setPhase(phaseWaiting)
 	l.remaining.Add(i)
 	j.leased++
-	s.emit(GrantEffect{Worker: l.Worker, Grant: &volleyv1.Grant{
+	f.state.step.emit(GrantEffect{Worker: l.Worker, Grant: &volleyv1.Grant{
 		LeaseId: l.ID, Job: j.ID, Attempt: l.Attempt, Parallel: uint32(l.Parallel), Runs: []uint64{i, 1}, Gang: &volleyv1.Gang{Nodes: j.multiNode.Nodes, Numbers: l.Numbers},
 	}})
 	return true
 }
 
-func (f faults) multiNodeSettled(s *State, j *Job) {
-	if Fault(f) != FaultMultiNodeBeside || j.multiNode.Phase != MultiNodeEnding {
+func (f *plantedFault) multiNodeSettled(j *Job) {
+	if f.fault != FaultMultiNodeBeside || j.multiNode.Phase != MultiNodeEnding {
 		return
 	}
 	for id := range j.leases.all() {
-		l := s.leases[id]
+		l := f.state.leases.byID[id]
 		l.remaining.Reset()
 		l.running.Reset()
 	}
 	j.leased, j.running = 0, 0
 	c := j.leases.clone()
 	for id := range c.all() {
-		s.leaseChanged(j, s.leases[id])
+		f.state.leases.changed(j, f.state.leases.byID[id])
 	}
 }
 
-func (f faults) staleReport(s *State, j *Job, w *Worker, lr *volleyv1.LeaseReport) {
-	switch Fault(f) {
+func (f *plantedFault) staleReport(j *Job, w *Worker, lr *volleyv1.LeaseReport) {
+	switch f.fault {
 	case FaultZombieSaves:
 		l := &Lease{Attempt: math.MaxUint16, remaining: new(sharding.Set)}
 		for r := range runsOf(lr.GetSaved()) {
 			l.remaining.AddRange(r.First, r.Count)
 		}
-		s.recordCheckpoints(j, l, lr)
+		recordCheckpoints(j, l, lr, f.state.step.now)
 	case FaultUnfenced: // of indexes that wait to run again
 		l := &Lease{ID: lr.GetLeaseId(), Job: j.ID, Worker: w.Num, Attempt: 1, remaining: new(sharding.Set), running: new(sharding.Set), asked: new(sharding.Set)}
 		for r := range runsOf(lr.GetFinished()) {
@@ -180,8 +186,8 @@ func (f faults) staleReport(s *State, j *Job, w *Worker, lr *volleyv1.LeaseRepor
 		l.remaining.Intersect(j.ready)
 		j.ready.Subtract(l.remaining)
 		j.leased += l.remaining.Len()
-		s.recordResults(j, l, w, lr)
-		s.jobChanged(j)
+		f.state.results.recordResults(j, l, w, lr)
+		f.state.lifecycle.jobChanged(j)
 	default:
 	}
 }

@@ -68,27 +68,6 @@ func MaxFormat() uint32 { return maxFormat }
 // ErrFormat is wrapped by the refusal of what a newer program has written.
 var ErrFormat = fmt.Errorf("%w: a newer program wrote it", ErrUnknownEntry)
 
-// Format of the state: the newest of the entries that made it.
-func (s *State) Format() uint32 { return s.format }
-
-// Replay applies an entry of a batch that has the given stamp, as the leader that wrote it did.
-//
-// The entry may have newer fields than the stamp says: a leader journals what clients and workers
-// send, also fields that it does not know. Those of a report must not count here, since they did
-// not there. Those of a job's spec are only carried, and must not raise the format of the state,
-// or the leader's program could not read this coordinator's snapshots.
-func (s *State) Replay(e *journalv1.Entry, stamp uint32) error {
-	if stamp < FormatAgo {
-		DropPreemptedAgo(e.GetWorkerReport())
-	}
-	format := max(s.format, stamp)
-	if _, _, err := s.Apply(e); err != nil {
-		return err
-	}
-	s.format = format
-	return nil
-}
-
 // FormatOf is the format of an entry.
 func FormatOf(e *journalv1.Entry) uint32 {
 	if r := e.GetWorkerReport(); r != nil {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
-	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -31,101 +30,6 @@ type halt struct {
 	status string
 	// set: the indexes that are stopped; nil: all of the lease.
 	set *sharding.Set
-}
-
-// halted is why task i of the lease was stopped; nil: it was not.
-func (l *Lease) halted(i uint64) *halt {
-	if l.halt == nil || l.halt.set != nil && !l.halt.set.Contains(i) {
-		return nil
-	}
-	return l.halt
-}
-
-// stopLease halts a lease or, if the halt names some, indexes of it. The worker is
-// told by sendHalt.
-func (s *State) stopLease(l *Lease, h halt) {
-	if len(l.Numbers) > 0 {
-		s.haltMultiNode(l, h)
-		return
-	}
-	if l.halt != nil && l.halt.set == nil {
-		return // all of it is stopped already
-	}
-	if l.halt != nil && h.set != nil {
-		h.set.Union(l.halt.set)
-	}
-	l.halt = &h
-	l.asked.Union(l.Unstarted(l.remaining.Len()))
-	if h.set != nil {
-		l.asked.Intersect(h.set)
-	}
-	s.updateBacklog(l)
-}
-
-// sendHalt tells the worker; again after every Hello.
-func (s *State) sendHalt(l *Lease) {
-	if l.halt == nil || l.remaining.Empty() {
-		return
-	}
-	r := &volleyv1.Revoke{LeaseId: l.ID, Kill: true}
-	if l.halt.set != nil {
-		set := l.halt.set.Clone()
-		if set.Intersect(l.remaining); set.Empty() {
-			return
-		}
-		r.Runs = set.AppendPacked(nil)
-	}
-	s.emit(RevokeEffect{Worker: l.Worker, Revoke: r})
-}
-
-// applyHalt says of an attempt of task i that did not end well how it ended.
-func (j *Job) applyHalt(l *Lease, i uint64, e *attemptEnd) {
-	h := l.halted(i)
-	if h == nil || e.outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED || j.cancel || j.killing.Contains(i) {
-		return
-	}
-	e.status, e.uncharged, e.drained, e.hostLost = h.status, true, h.cause != haltDevice, h.cause == haltPreempt
-	if h.cause != haltIdle {
-		return
-	}
-	if j.reclaimed == nil {
-		j.reclaimed = new(sharding.Set)
-	}
-	if j.reclaimed.Contains(i) {
-		e.uncharged, e.final = false, true
-		e.status += ", for the second time"
-	}
-	j.reclaimed.Add(i)
-}
-
-// preemptTask stops a task, or all of a lease, and has it queued again.
-func (s *State) preemptTask(op *journalv1.Preempt) (Result, error) {
-	l := s.leases[op.GetLeaseId()]
-	if l == nil || op.Index != nil && !l.remaining.Contains(op.GetIndex()) {
-		return Result{}, fmt.Errorf("preempt of lease %d: %w", op.GetLeaseId(), ErrNotFound)
-	}
-	j := s.jobs[l.Job]
-	if l.halt != nil && (l.halt.set == nil || op.Index != nil && l.halt.set.Contains(op.GetIndex())) {
-		return Result{Lease: l.ID, Existed: true}, nil
-	}
-	j = s.writableJob(j.ID)
-	h := halt{cause: haltPreempt, status: reasonPreempted}
-	if op.GetReason() != "" {
-		h.status += ": " + op.GetReason()
-	}
-	if op.GetHost() {
-		h.status = hostReason(s.workers[l.Worker].Name())
-	}
-	if op.GetIdle() {
-		h.cause = haltIdle
-	}
-	if op.Index != nil {
-		h.set = sharding.NewSet(sharding.Run{First: op.GetIndex(), Count: 1})
-	}
-	s.stopLease(l, h)
-	s.sendHalt(l)
-	s.jobChanged(j)
-	return Result{Lease: l.ID}, nil
 }
 
 func (h *halt) snapshot() *journalv1.SnapshotHalt {

@@ -3,11 +3,15 @@
 package state
 
 import (
+	"errors"
+	"fmt"
+	"iter"
 	"maps"
 	"math"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -69,42 +73,41 @@ type Job struct {
 	sequential bool
 	dependents []uint64 // jobs that depend on this one, ascending
 
-	reasons   []reason
-	reasonIdx map[reason]uint16
-
-	chunks map[uint64]*chunk
+	taskRecords
+	jobStats
 
 	// multiNode is set for multi-node jobs, whose tasks are ranks.
 	multiNode *MultiNode
 
-	best     Best
-	taskUS   uint64 // sum of durations of ended attempts
-	attempts uint64 // ended attempts
-	stale    uint64 // results refused because their lease was lost
-	lostRuns uint64 // attempts lost with their worker
+	best Best
 	// shownReasons: retry rules match the reasons that users are shown, too.
 	shownReasons bool
-	// countInterruptions: count the attempts that were cut short with their machine, and
-	// the task time, in microseconds, that had to be repeated.
-	countInterruptions        bool
-	interruptions, repeatedUS uint64
-	cost                      money
-	// timedSaves counts the checkpoints with a reported duration; savingMS is their sum.
-	timedSaves, savingMS uint64
 	// KeptDone: results were reused although the program may have changed.
 	KeptDone bool
-	// origins says where reused results come from, ascending; it is not changed after the
-	// submit.
-	origins []originRun
 }
-
-type reason struct{ status, detail string }
 
 // Best is the best task by the job's metric.
 type Best struct {
 	OK    bool
 	Index uint64
 	Value float64
+}
+
+// newJob returns the job of a submit that checkSubmit has accepted. None of its tasks is ready yet.
+func newJob(op *journalv1.Submit, id, epoch uint64, now int64) *Job {
+	spec := op.GetSpec()
+	j := &Job{
+		epoch: epoch, ID: id, Spec: spec, Size: op.GetSize(), Array: op.GetArray(), Key: op.GetIdempotencyKey(), User: op.GetUser(),
+		Shape: ShapeOf(spec.GetResources()), Place: placeOf(spec.GetPlacement()), Created: now,
+		ready: new(sharding.Set), cancelled: new(sharding.Set), depFailed: new(sharding.Set), killing: new(sharding.Set), stopping: new(sharding.Set),
+		packing: newPacking(spec), depends: op.GetDependsOn(), shownReasons: op.GetShownReasons(), KeptDone: op.GetKeptDone(),
+		taskRecords: taskRecords{chunks: map[uint64]*chunk{}, reasons: []reason{{}}},
+		jobStats:    jobStats{countInterruptions: op.GetTally()},
+	}
+	if m := spec.GetMultiNode(); m != nil {
+		j.multiNode = &MultiNode{spec: m, key: multiNodeKey(spec)}
+	}
+	return j
 }
 
 // Name of the job.
@@ -115,6 +118,56 @@ func (j *Job) IDString() string { return strconv.FormatUint(j.ID, 10) }
 
 // Terminal says that every task has ended.
 func (j *Job) Terminal() bool { return j.terminal }
+
+// Live says that the job has not ended, and was not told to.
+func (j *Job) Live() bool { return !j.terminal && !j.cancel }
+
+// State of the job as a whole.
+func (j *Job) State() volleyv1.JobState {
+	switch {
+	case j.multiNode != nil:
+		return multiNodeState(j)
+	case j.terminal && j.failed > 0:
+		return volleyv1.JobState_JOB_STATE_FAILED
+	case j.terminal:
+		return volleyv1.JobState_JOB_STATE_SUCCEEDED
+	case j.running > 0, j.Array && j.attempts > 0:
+		return volleyv1.JobState_JOB_STATE_RUNNING
+	case j.leased > 0:
+		return volleyv1.JobState_JOB_STATE_STARTING
+	case !j.ready.Empty():
+		return volleyv1.JobState_JOB_STATE_RUNNABLE
+	default:
+		return volleyv1.JobState_JOB_STATE_PENDING
+	}
+}
+
+// allSucceeded reports whether the job as a whole has succeeded.
+func (j *Job) allSucceeded() bool {
+	if j.multiNode != nil {
+		return j.multiNode.Phase == MultiNodeSucceeded
+	}
+	return j.terminal && j.failed == 0
+}
+
+// Counts of the tasks by state.
+func (j *Job) Counts() *volleyv1.Counts {
+	return &volleyv1.Counts{
+		Pending: j.pending(), Runnable: j.ready.Len(), Starting: j.leased - j.running, Running: j.running,
+		Succeeded: j.succeeded, Failed: j.failed, Skipped: j.skipped,
+	}
+}
+
+func (j *Job) pending() uint64 {
+	size := j.Size
+	if j.multiNode != nil {
+		if j.terminal {
+			return 0 // ranks that no attempt had need of
+		}
+		size = j.presentRanks()
+	}
+	return size - j.ready.Len() - j.leased - j.succeeded - j.failed
+}
 
 // Ready is the number of tasks that may be leased now.
 func (j *Job) Ready() uint64 { return j.ready.Len() }
@@ -148,43 +201,6 @@ func (j *Job) NextReady(limit uint64) (runs []sharding.Run, attempt uint32) {
 	return runs, attempt
 }
 
-// allAtAttempt says whether the next attempt of every task of the set is the given
-// one. What it costs depends on the tasks that have records.
-func (j *Job) allAtAttempt(set *sharding.Set, attempt uint32) bool {
-	if attempt != 1 && set.Len() > uint64(len(j.chunks))*chunkLen {
-		return false // more than ever ran
-	}
-	at := func(first, end uint64) bool {
-		for i := first; i < end; i++ {
-			if uint32(j.attemptOf(i))+1 != attempt {
-				return false
-			}
-		}
-		return true
-	}
-	for r := range set.Ranges() {
-		if (r.Count>>chunkBits)+1 > uint64(len(j.chunks)) { // attempt 1, as more than ever ran
-			for base := range j.chunks {
-				first, end := base<<chunkBits, (base+1)<<chunkBits
-				if !at(max(first, r.First), min(end, r.End())) {
-					return false
-				}
-			}
-			if attempt == 1 {
-				continue
-			}
-		}
-		for i := r.First; i < r.End(); {
-			end := min((i|(chunkLen-1))+1, r.End())
-			if j.chunks[i>>chunkBits] == nil && attempt != 1 || j.chunks[i>>chunkBits] != nil && !at(i, end) {
-				return false
-			}
-			i = end
-		}
-	}
-	return true
-}
-
 // cutRuns cuts the list before index i, which lies in run n.
 func cutRuns(runs []sharding.Run, n int, i uint64) []sharding.Run {
 	runs = runs[:n+1]
@@ -193,14 +209,6 @@ func cutRuns(runs []sharding.Run, n int, i uint64) []sharding.Run {
 		runs = runs[:n]
 	}
 	return runs
-}
-
-// attemptOf is the number of the task's last attempt, 0 if none was made.
-func (j *Job) attemptOf(i uint64) uint16 {
-	if c := j.chunks[i>>chunkBits]; c != nil {
-		return c.recs[i&(chunkLen-1)].attempt
-	}
-	return 0
 }
 
 // Slots is how many tasks of the job may be running now by its leases.
@@ -214,24 +222,70 @@ func (j *Job) ConcurrencyLeft() uint64 {
 	return j.Spec.GetConcurrency() - min(j.slots, j.Spec.GetConcurrency())
 }
 
-// MeanDuration of ended attempts in microseconds; 0: none has ended.
-func (j *Job) MeanDuration() uint64 {
-	if j.attempts == 0 {
+// Class is the key of the class that the job is in when it has work.
+func (j *Job) Class() ClassKey {
+	k := ClassKey{Priority: j.Spec.GetPriority(), Queue: j.Spec.GetQueue(), Shape: j.Shape, Place: j.Place.key}
+	if j.multiNode != nil {
+		k.MultiNode = j.multiNode.key
+	}
+	return k
+}
+
+// mayBeGranted says that the job has work that may be leased now. The ranks of a
+// multi-node job wait for room as one.
+func (j *Job) mayBeGranted() bool { return !j.ready.Empty() && j.ConcurrencyLeft() > 0 }
+
+// TimeNeeded is how long a worker must stay to finish a task of the job, in milliseconds: the
+// user's estimate. 0: there is none, or tasks can continue elsewhere from a checkpoint.
+//
+// Measured durations are not used: where they differ much within a job, a short task would
+// wait for ever although a worker has the time for it.
+func (j *Job) TimeNeeded() int64 {
+	if j.Spec.GetCheckpoint() != nil {
 		return 0
 	}
-	return max(j.taskUS/j.attempts, 1)
+	return j.Spec.GetEstimateMs()
 }
 
 // Leases of the job by number, ascending.
 func (j *Job) Leases() []uint64 { return j.leases.list() }
+
+// FirstLease is the oldest lease of the job; 0: it has none.
+func (j *Job) FirstLease() uint64 {
+	for id := range j.leases.all() {
+		return id
+	}
+	return 0
+}
 
 // MayExtend says that a grant may add first attempts to the lease.
 func (j *Job) MayExtend(l *Lease) bool {
 	return l.Job == j.ID && l.Attempt == 1 && l.ID >= j.fence && l.halt == nil
 }
 
+// WaitsForPermits says that granted tasks of the job wait for permits. Granting more would not
+// make more of them run.
+func (j *Job) WaitsForPermits() bool { return j.leasesWaitingForPermits > 0 }
+
+// setParallel changes how many tasks may run at once. While tasks wait for permits, the
+// number of slots that are in use stays as it is.
+func (j *Job) setParallel(l *Lease, n uint64) {
+	if l.waitingForPermits > 0 {
+		j.setWaitingForPermits(l, n-min(l.Parallel-l.waitingForPermits, n))
+	}
+	l.Parallel = n
+}
+
+func (j *Job) setWaitingForPermits(l *Lease, n uint64) {
+	j.leasesWaitingForPermits += b2i(n > 0) - b2i(l.waitingForPermits > 0)
+	l.waitingForPermits = n
+}
+
 // Depends lists the dependencies with their ids resolved.
 func (j *Job) Depends() []*journalv1.Depend { return j.depends }
+
+// Satisfied says that the n-th dependency holds for good.
+func (j *Job) Satisfied(n int) bool { return j.satisfied>>n&1 == 1 }
 
 // UnsatisfiedDependencies is how many whole-job dependencies are not yet satisfied.
 func (j *Job) UnsatisfiedDependencies() int {
@@ -244,72 +298,16 @@ func (j *Job) UnsatisfiedDependencies() int {
 	return n
 }
 
-// Best task by the job's metric.
-func (j *Job) Best() Best { return j.best }
-
-// State of the job as a whole.
-func (j *Job) State() volleyv1.JobState {
-	switch {
-	case j.multiNode != nil:
-		return j.multiNodeState()
-	case j.terminal && j.failed > 0:
-		return volleyv1.JobState_JOB_STATE_FAILED
-	case j.terminal:
-		return volleyv1.JobState_JOB_STATE_SUCCEEDED
-	case j.running > 0, j.Array && j.attempts > 0:
-		return volleyv1.JobState_JOB_STATE_RUNNING
-	case j.leased > 0:
-		return volleyv1.JobState_JOB_STATE_STARTING
-	case !j.ready.Empty():
-		return volleyv1.JobState_JOB_STATE_RUNNABLE
-	default:
-		return volleyv1.JobState_JOB_STATE_PENDING
+func (j *Job) hasTaskDeps() bool {
+	if j.sequential {
+		return true
 	}
-}
-
-func (j *Job) pending() uint64 {
-	size := j.Size
-	if j.multiNode != nil {
-		if j.terminal {
-			return 0 // ranks that no attempt had need of
+	for _, d := range j.depends {
+		if d.GetType() == nToN {
+			return true
 		}
-		size = j.presentRanks()
 	}
-	return size - j.ready.Len() - j.leased - j.succeeded - j.failed
-}
-
-// clone copies what a mutation may write to, see writableJob.
-func (j *Job) clone(epoch uint64) *Job {
-	n := *j
-	n.epoch = epoch
-	n.ready, n.cancelled = j.ready.Clone(), j.cancelled.Clone()
-	n.depFailed, n.killing, n.stopping = j.depFailed.Clone(), j.killing.Clone(), j.stopping.Clone()
-	if j.reclaimed != nil {
-		n.reclaimed = j.reclaimed.Clone()
-	}
-	n.packing = j.packing.clone()
-	n.leases = j.leases.clone()
-	if j.multiNode != nil {
-		g := *j.multiNode
-		n.multiNode = &g
-	}
-	n.dependents = slices.Clone(j.dependents)
-	n.reasons = slices.Clone(j.reasons)
-	// reasonIdx is not part of a snapshot and may be shared.
-	n.chunks = maps.Clone(j.chunks)
-	return &n
-}
-
-// clearTaskMarks removes an ended task from the sets that say how to stop or place it.
-func (j *Job) clearTaskMarks(i uint64) {
-	j.killing.Remove(i)
-	j.stopping.Remove(i)
-	if j.reclaimed != nil {
-		j.reclaimed.Remove(i)
-	}
-	if j.packing != nil {
-		j.packing.alone.Remove(i)
-	}
+	return false
 }
 
 // writableRecord returns the task's record for writing.
@@ -327,61 +325,16 @@ func (j *Job) writableRecord(i uint64) (*chunk, uint16, *record) {
 	return c, k, &c.recs[k]
 }
 
-// recordOf returns the task's record for reading; the zero record if it has none.
-func (j *Job) recordOf(i uint64) (*chunk, record) {
-	if c := j.chunks[i>>chunkBits]; c != nil {
-		return c, c.recs[i&(chunkLen-1)]
+// clearTaskMarks removes an ended task from the sets that say how to stop or place it.
+func (j *Job) clearTaskMarks(i uint64) {
+	j.killing.Remove(i)
+	j.stopping.Remove(i)
+	if j.reclaimed != nil {
+		j.reclaimed.Remove(i)
 	}
-	return nil, record{}
-}
-
-// maxReasons bounds the table of different reasons; the last entry stands for
-// all that came later. A job whose every task fails with a text of its own
-// must not grow the state without bound.
-const maxReasons = 4096
-
-func (j *Job) internReason(status, detail string) uint16 {
-	r := reason{status, detail}
-	if j.reasonIdx == nil {
-		j.reasonIdx = make(map[reason]uint16)
-		for i, r := range j.reasons {
-			j.reasonIdx[r] = uint16(i)
-		}
+	if j.packing != nil {
+		j.packing.alone.Remove(i)
 	}
-	if i, ok := j.reasonIdx[r]; ok && int(i) < len(j.reasons) && j.reasons[i] == r {
-		return i
-	}
-	if len(j.reasons) >= maxReasons-1 {
-		r = reason{status, "more than 4,095 different reasons in this job: see the task's log"}
-		if i := slices.Index(j.reasons, r); i >= 0 {
-			return uint16(i)
-		}
-		if len(j.reasons) >= maxReasons+64 {
-			return uint16(len(j.reasons) - 1)
-		}
-	}
-	j.reasons = append(j.reasons, r)
-	i := uint16(len(j.reasons) - 1)
-	j.reasonIdx[r] = i
-	return i
-}
-
-func (j *Job) hasTaskDeps() bool {
-	if j.sequential {
-		return true
-	}
-	for _, d := range j.depends {
-		if d.GetType() == nToN {
-			return true
-		}
-	}
-	return false
-}
-
-// taskDone says whether task i has succeeded.
-func (j *Job) taskDone(i uint64) bool {
-	_, r := j.recordOf(i)
-	return r.phase() == phaseSucceeded || r.phase() == phaseSkipped
 }
 
 // taskFailed says whether task i has failed for good.
@@ -390,89 +343,49 @@ func (j *Job) taskFailed(i uint64) bool {
 	return r.phase() == phaseFailed || j.cancelled.Contains(i) || j.depFailed.Contains(i)
 }
 
-// Satisfied says that the n-th dependency holds for good.
-func (j *Job) Satisfied(n int) bool { return j.satisfied>>n&1 == 1 }
-
-// WaitsForPermits says that granted tasks of the job wait for permits. Granting more would not
-// make more of them run.
-func (j *Job) WaitsForPermits() bool { return j.leasesWaitingForPermits > 0 }
-
-// FirstLease is the oldest lease of the job; 0: it has none.
-func (j *Job) FirstLease() uint64 {
-	for id := range j.leases.all() {
-		return id
-	}
-	return 0
-}
-
-// Blocks lists the blocks of neighbouring tasks of which one at least has a
-// record, in no order. A reader of 10^8 tasks goes through them a few at a
-// time: one walk would stop the engine for seconds.
-func (j *Job) Blocks() []uint64 {
-	list := make([]uint64, 0, len(j.chunks))
-	for base := range j.chunks {
-		list = append(list, base)
-	}
-	return list
-}
-
-// AddSucceeded adds the tasks of a block that have succeeded to the set, with those whose
-// result was taken over if takenOver is set.
-func (j *Job) AddSucceeded(set *sharding.Set, block uint64, takenOver bool) {
-	c := j.chunks[block]
-	if c == nil {
-		return
-	}
-	for k := range c.recs {
-		if p := c.recs[k].phase(); p == phaseSucceeded || p == phaseSkipped && takenOver {
-			set.Add(block<<chunkBits + uint64(k))
+// outcomes are the tasks that have succeeded and those that have failed.
+func (j *Job) outcomes() (done, failed *sharding.Set) {
+	done, failed = new(sharding.Set), j.cancelled.Clone()
+	failed.Union(j.depFailed)
+	for _, base := range slices.Sorted(maps.Keys(j.chunks)) {
+		for k := range j.chunks[base].recs {
+			switch i := base<<chunkBits + uint64(k); j.chunks[base].recs[k].phase() {
+			case phaseSucceeded, phaseSkipped:
+				done.Add(i)
+			case phaseFailed:
+				failed.Add(i)
+			default:
+			}
 		}
 	}
+	return done, failed
 }
 
-// AddFailed adds the tasks of a block that have run and failed to the set.
-func (j *Job) AddFailed(set *sharding.Set, block uint64) {
-	c := j.chunks[block]
-	if c == nil {
-		return
-	}
-	for k := range c.recs {
-		if c.recs[k].phase() == phaseFailed {
-			set.Add(block<<chunkBits + uint64(k))
-		}
-	}
+// endedTasks is every task that has ended, in whatever way.
+func (j *Job) endedTasks() *sharding.Set {
+	done, failed := j.outcomes()
+	done.Union(failed)
+	return done
 }
 
-// AddChangedInput adds the tasks of a block that have succeeded while an input was not what was
-// submitted: their results are not those of the job's inputs.
-func (j *Job) AddChangedInput(set *sharding.Set, block uint64) {
-	c := j.chunks[block]
-	if c == nil || !j.HasChangedInput() {
-		return
-	}
-	for k := range c.recs {
-		if r := &c.recs[k]; r.phase() == phaseSucceeded && j.reasons[r.reason].changedInput() {
-			set.Add(block<<chunkBits + uint64(k))
-		}
-	}
-}
-
-// HasChangedInput reports whether there may be any that AddChangedInput adds.
-func (j *Job) HasChangedInput() bool { return slices.ContainsFunc(j.reasons, reason.changedInput) }
-
-func (r reason) changedInput() bool { return strings.Contains(r.detail, sharding.ChangedInput) }
-
-// AddEnded adds the tasks of a block that have ended, after they ran or in
-// place of it, to the set.
-func (j *Job) AddEnded(set *sharding.Set, block uint64) {
-	c := j.chunks[block]
-	if c == nil {
-		return
-	}
-	for k := range c.recs {
-		if c.recs[k].phase().terminal() {
-			set.Add(block<<chunkBits + uint64(k))
-		}
+// TaskState of one index.
+func (j *Job) TaskState(s *State, i uint64) volleyv1.JobState {
+	_, r := j.recordOf(i)
+	switch {
+	case r.phase() == phaseSucceeded, r.phase() == phaseSkipped:
+		return volleyv1.JobState_JOB_STATE_SUCCEEDED
+	case r.phase() == phaseFailed, j.cancelled.Contains(i), j.depFailed.Contains(i):
+		return volleyv1.JobState_JOB_STATE_FAILED
+	case r.phase() == phaseRunning:
+		return volleyv1.JobState_JOB_STATE_RUNNING
+	case j.ready.Contains(i):
+		return volleyv1.JobState_JOB_STATE_RUNNABLE
+	case s.leases.isLeased(j, i):
+		return volleyv1.JobState_JOB_STATE_STARTING
+	case j.multiNode != nil && j.terminal: // no attempt had need of it
+		return multiNodeState(j)
+	default:
+		return volleyv1.JobState_JOB_STATE_PENDING
 	}
 }
 
@@ -482,9 +395,6 @@ func (j *Job) AddNeverRun(set *sharding.Set) {
 	set.Union(j.cancelled)
 	set.Union(j.depFailed)
 }
-
-// Live says that the job has not ended, and was not told to.
-func (j *Job) Live() bool { return !j.terminal && !j.cancel }
 
 // NextTouched is the first task from i on that may be running or have ended;
 // the size of the job if there is none. It costs the number of blocks, not the
@@ -508,21 +418,6 @@ func (j *Job) NextTouched(i uint64) uint64 {
 		}
 	}
 	return min(next, j.Size)
-}
-
-// AppendRanked appends the tasks of a block that have succeeded with a
-// value of the job's metric.
-func (j *Job) AppendRanked(list []Best, block uint64) []Best {
-	c := j.chunks[block]
-	if c == nil {
-		return list
-	}
-	for k, v := range c.metric {
-		if p := c.recs[k].phase(); !math.IsNaN(v) && (p == phaseSucceeded || p == phaseSkipped) {
-			list = append(list, Best{OK: true, Index: block<<chunkBits + uint64(k), Value: v})
-		}
-	}
-	return list
 }
 
 // Reported is what a task has told that another job takes over.
@@ -572,6 +467,21 @@ func (j *Job) AppendReported(list []Reported, run sharding.Run, metric string) (
 	return list, end
 }
 
+// AppendHeld appends the outputs of at least so many bytes that are in the state.
+func (j *Job) AppendHeld(list []HeldOutput, least int) []HeldOutput {
+	for _, base := range slices.Sorted(maps.Keys(j.chunks)) {
+		for k, b := range j.chunks[base].output {
+			if len(b) >= least {
+				list = append(list, HeldOutput{j.ID, base<<chunkBits + uint64(k), b})
+			}
+		}
+	}
+	return list
+}
+
+// Best task by the job's metric.
+func (j *Job) Best() Best { return j.best }
+
 // updateBest keeps the best value of the job's metric. On a tie the lower index
 // wins, so that the result does not depend on the order of finishing.
 func (j *Job) updateBest(i uint64, v float64) {
@@ -585,4 +495,344 @@ func (j *Job) updateBest(i uint64, v float64) {
 	if !j.best.OK || better || v == j.best.Value && i < j.best.Index {
 		j.best = Best{OK: true, Index: i, Value: v}
 	}
+}
+
+func (j *Job) retries() retries { return retries{j.Spec.GetRetry(), j.shownReasons} }
+
+// MultiNode of a multi-node job; nil for others.
+func (j *Job) MultiNode() *MultiNode { return j.multiNode }
+
+// presentRanks is how many ranks the attempt has. Before the first one that is all.
+func (j *Job) presentRanks() uint64 {
+	if j.multiNode.Phase == MultiNodeWaiting || j.multiNode.Nodes == 0 {
+		return j.Size
+	}
+	return uint64(j.multiNode.Nodes) * j.multiNode.RanksPerNode()
+}
+
+// NodeShape is what each rank of a node of the multi-node job needs.
+func (j *Job) NodeShape(node uint32) Shape {
+	return ShapeOf(sharding.RankResources(j.Spec, node))
+}
+
+// Packing of the job; nil: it asked for none.
+func (j *Job) Packing() *Packing { return j.packing }
+
+// packedShape is what the next tasks of the job need.
+func (j *Job) packedShape() Shape {
+	shape := ShapeOf(j.Spec.GetResources())
+	p := j.packing
+	if !p.sharesDevices() || !p.alone.Empty() && subset(j.ready, p.alone) {
+		return shape
+	}
+	shape.Share, shape.DeviceMemory = p.Share, p.Memory
+	return shape
+}
+
+// mayShare is the part of set that may run beside others.
+func (j *Job) mayShare(set *sharding.Set) *sharding.Set {
+	if j.packing == nil || j.packing.alone.Empty() || j.Shape.whole() {
+		return set
+	}
+	rest := set.Clone()
+	rest.Subtract(j.packing.alone)
+	return rest
+}
+
+// MeasuringGPUUse: nothing should be given to the job's workers beyond what runs, because
+// what its tasks need is not known yet.
+func (j *Job) MeasuringGPUUse() bool { return j.packing != nil && j.packing.Measured < packAfter }
+
+// needsMoreThan reports whether the job's tasks turned out to need more of a GPU than the
+// lease gives them.
+func (j *Job) needsMoreThan(l *Lease) bool {
+	p := j.packing
+	return p != nil && !l.need.whole() && (l.need.Share < p.Share || l.need.DeviceMemory < p.Memory)
+}
+
+// savedPlace is whose checkpoints those of task i are.
+func (j *Job) savedPlace(i uint64) uint64 {
+	if j.multiNode != nil {
+		return 0
+	}
+	return i
+}
+
+// savedOf is the newest checkpoint of task i; the zero one: none is known.
+func (j *Job) savedOf(i uint64) saved {
+	i = j.savedPlace(i)
+	if c := j.chunks[i>>chunkBits]; c != nil {
+		return c.saved[uint16(i&(chunkLen-1))]
+	}
+	return saved{}
+}
+
+// dropRequiredCheckpoint lets the next attempt of task i begin with whatever the store has.
+func (j *Job) dropRequiredCheckpoint(i uint64) {
+	if v := j.savedOf(i); v.number > 0 && !v.free {
+		c, k, _ := j.writableRecord(j.savedPlace(i))
+		v.free = true
+		c.saved[k] = v
+	}
+}
+
+func (j *Job) unsaved(i uint64, attempt uint16, start int64, us uint64) uint64 {
+	v := j.savedOf(i)
+	if v.number == 0 || v.attempt != attempt || v.at <= start {
+		return us
+	}
+	return us - min(us, uint64(v.at-start)*1000)
+}
+
+// costOf is what an attempt of task i has cost: of the price of the node the part that its
+// resources are, the largest of them, because nobody else can use the node without it.
+//
+// Every product is converted on its own. Some processors would compute a product and a sum
+// in one step, with other last digits, and coordinators have to come to the same state.
+func (j *Job) costOf(w *Worker, i, us uint64) float64 {
+	price := w.Machine().GetPricePerHour()
+	if price == 0 || !j.countInterruptions {
+		return 0
+	}
+	need := j.Shape
+	if j.multiNode != nil {
+		need = j.NodeShape(uint32(i / j.multiNode.RanksPerNode()))
+	}
+	hours := float64(us) / (hourMS * 1000)
+	return float64(float64(price*hours) * w.fractionUsedBy(need))
+}
+
+// addCost counts an attempt of task i that has ended.
+func (j *Job) addCost(w *Worker, i, us uint64) {
+	if c := j.costOf(w, i, us); c > 0 {
+		j.cost.all += c
+		j.cost.us += us
+	}
+}
+
+// UninterruptedAttempts says how long attempts take that no machine cut short, and how many have ended.
+func (j *Job) UninterruptedAttempts() (ended uint64, mean time.Duration) {
+	n, us := j.attempts, j.taskUS
+	if j.multiNode == nil { // of whose interruptions many attempts are one
+		n, us = n-min(n, j.interruptions), us-min(us, j.repeatedUS)
+	}
+	if n == 0 {
+		return 0, 0
+	}
+	return n, time.Duration(us/n) * time.Microsecond
+}
+
+// Proto renders the job for the public API.
+func (j *Job) Proto() *volleyv1.Job {
+	p := &volleyv1.Job{
+		Id: j.IDString(), Name: j.Name(), Queue: j.Spec.GetQueue(), User: j.User, State: j.State(), Size: j.Size, Array: j.Array,
+		Counts:    j.Counts(),
+		CreatedAt: j.Created, StartedAt: j.Started, StoppedAt: j.Stopped,
+		Priority: j.Spec.GetPriority(), StaleResults: j.stale, LostAttempts: j.lostRuns,
+		Labels: j.Spec.GetLabels(), Metric: j.Spec.GetMetric(), TaskMs: j.taskUS / 1000, Cancelled: j.cancel,
+		FinishedAttempts: j.attempts, KeptDone: j.KeptDone,
+	}
+	if g := j.multiNode; g != nil {
+		p.MultiNode, p.Nodes, p.GangAttempt, p.RanksPerNode = true, g.Nodes, g.Attempt, uint32(g.RanksPerNode())
+	}
+	if j.interruptions > 0 {
+		p.Interruptions = &volleyv1.Interruptions{Count: j.interruptions, RepeatedMs: j.repeatedUS / 1000}
+	}
+	p.Cost = j.cost.proto()
+	if j.best.OK {
+		p.Best = &volleyv1.Best{Index: j.best.Index, Value: j.best.Value}
+	}
+	if j.terminal {
+		p.StatusReason = j.statusReason()
+	}
+	return p
+}
+
+func (j *Job) statusReason() string {
+	switch {
+	case j.multiNode != nil:
+		return multiNodeReason(j)
+	case j.cancel && j.failed > 0:
+		return j.cancelReason
+	case j.depFailed.Len() == j.Size:
+		return reasonDependency
+	case j.Array && j.failed > 0:
+		return reasonTask
+	case j.Array:
+		return ""
+	case !j.cancelled.Empty():
+		return j.cancelReason
+	default:
+		_, r := j.recordOf(0)
+		return j.reasons[r.reason].status
+	}
+}
+
+// Failures groups the failed tasks by reason and exit code, most first.
+func (j *Job) Failures() []*volleyv1.FailureGroup {
+	list := j.groups(func(r *record) bool { return r.phase() == phaseFailed })
+	for _, u := range []struct {
+		set interface {
+			Len() uint64
+			All() iter.Seq[uint64]
+		}
+		why string
+	}{{j.cancelled, j.cancelReason}, {j.depFailed, reasonDependency}} {
+		if u.set.Len() == 0 {
+			continue
+		}
+		g := &volleyv1.FailureGroup{Count: u.set.Len(), StatusReason: u.why}
+		for i := range u.set.All() {
+			if g.Examples = append(g.Examples, i); len(g.Examples) == groupExamples {
+				break
+			}
+		}
+		list = append(list, g)
+	}
+	sortGroups(list)
+	return list
+}
+
+// clone copies what a mutation may write to, see writableJob.
+func (j *Job) clone(epoch uint64) *Job {
+	n := *j
+	n.epoch = epoch
+	n.ready, n.cancelled = j.ready.Clone(), j.cancelled.Clone()
+	n.depFailed, n.killing, n.stopping = j.depFailed.Clone(), j.killing.Clone(), j.stopping.Clone()
+	if j.reclaimed != nil {
+		n.reclaimed = j.reclaimed.Clone()
+	}
+	n.packing = j.packing.clone()
+	n.leases = j.leases.clone()
+	if j.multiNode != nil {
+		g := *j.multiNode
+		n.multiNode = &g
+	}
+	n.dependents = slices.Clone(j.dependents)
+	n.reasons = slices.Clone(j.reasons)
+	// reasonIdx is not part of a snapshot and may be shared.
+	n.chunks = maps.Clone(j.chunks)
+	return &n
+}
+
+func (j *Job) snapshot() *journalv1.SnapshotJob {
+	m := &journalv1.SnapshotJob{
+		Id: j.ID, Spec: j.Spec, Size: j.Size, Array: j.Array, IdempotencyKey: j.Key, User: j.User,
+		Created: j.Created, Started: j.Started, Stopped: j.Stopped, Terminal: j.terminal,
+		Ready: j.ready.AppendPacked(nil), Cancelled: j.cancelled.AppendPacked(nil),
+		DepFailed: j.depFailed.AppendPacked(nil), Killing: j.killing.AppendPacked(nil),
+		Cancel: j.cancel, Terminate: j.terminate, CancelReason: j.cancelReason,
+		Depends: j.depends, Satisfied: j.satisfied, Dependents: j.dependents,
+		HasBest: j.best.OK, BestIndex: j.best.Index, BestValue: j.best.Value,
+		TaskUs: j.taskUS, Attempts: j.attempts, Stale: j.stale, LostRuns: j.lostRuns, Fence: j.fence, Stopping: j.stopping.AppendPacked(nil),
+		Gang: j.multiNode.snapshot(), Tally: j.countInterruptions, ShownReasons: j.shownReasons, KeptDone: j.KeptDone, Interrupted: j.interruptions, RepeatedUs: j.repeatedUS,
+		Cost: j.cost.all, CostAgain: j.cost.again, PricedUs: j.cost.us, TimedSaves: j.timedSaves, SavingMs: j.savingMS, Taken: packOrigins(j.origins),
+	}
+	if j.reclaimed != nil && !j.reclaimed.Empty() {
+		m.Reclaimed = j.reclaimed.AppendPacked(nil)
+	}
+	m.Packing = j.packing.snapshot()
+	for _, r := range j.reasons {
+		m.Reasons = append(m.Reasons, r.status, r.detail)
+	}
+	return m
+}
+
+// readJob reads what Job.snapshot has written, except the state of a multi-node job.
+func readJob(m *journalv1.SnapshotJob, epoch uint64) (*Job, error) {
+	j := &Job{
+		epoch: epoch, ID: m.GetId(), Spec: m.GetSpec(), Size: m.GetSize(), Array: m.GetArray(), Key: m.GetIdempotencyKey(), User: m.GetUser(),
+		Shape: ShapeOf(m.GetSpec().GetResources()), Place: placeOf(m.GetSpec().GetPlacement()), Created: m.GetCreated(), Started: m.GetStarted(), Stopped: m.GetStopped(), terminal: m.GetTerminal(),
+		cancel: m.GetCancel(), terminate: m.GetTerminate(), cancelReason: m.GetCancelReason(),
+		depends: m.GetDepends(), satisfied: m.GetSatisfied(), dependents: m.GetDependents(),
+		best:         Best{OK: m.GetHasBest(), Index: m.GetBestIndex(), Value: m.GetBestValue()},
+		shownReasons: m.GetShownReasons(), KeptDone: m.GetKeptDone(), fence: m.GetFence(),
+		jobStats: jobStats{
+			taskUS: m.GetTaskUs(), attempts: m.GetAttempts(), stale: m.GetStale(), lostRuns: m.GetLostRuns(),
+			countInterruptions: m.GetTally(), interruptions: m.GetInterrupted(), repeatedUS: m.GetRepeatedUs(),
+			cost: money{m.GetCost(), m.GetCostAgain(), m.GetPricedUs()}, timedSaves: m.GetTimedSaves(), savingMS: m.GetSavingMs(),
+		},
+		taskRecords: taskRecords{chunks: map[uint64]*chunk{}, origins: unpackOrigins(m.GetTaken())},
+	}
+	for _, d := range j.depends {
+		j.sequential = j.sequential || d.GetJob() == 0
+	}
+	for _, set := range []struct {
+		to   **sharding.Set
+		from []uint64
+		name string
+	}{{&j.ready, m.GetReady(), "ready"}, {&j.cancelled, m.GetCancelled(), "cancelled"}, {&j.depFailed, m.GetDepFailed(), "dep_failed"}, {&j.killing, m.GetKilling(), "killing"}, {&j.stopping, m.GetStopping(), "stopping"}} {
+		p, err := sharding.ParsePacked(set.from)
+		if err != nil {
+			return nil, fmt.Errorf("job %d: %s: %w", j.ID, set.name, err)
+		}
+		*set.to = p
+	}
+	if err := j.readPacking(m.GetPacking()); err != nil {
+		return nil, fmt.Errorf("job %d: %w", j.ID, err)
+	}
+	if len(m.GetReclaimed()) > 0 {
+		var err error
+		if j.reclaimed, err = sharding.ParsePacked(m.GetReclaimed()); err != nil {
+			return nil, fmt.Errorf("job %d: reclaimed: %w", j.ID, err)
+		}
+	}
+	if len(m.GetReasons())%2 != 0 || len(m.GetReasons()) == 0 {
+		return nil, fmt.Errorf("job %d: %d reason texts", j.ID, len(m.GetReasons()))
+	}
+	for i := 0; i < len(m.GetReasons()); i += 2 {
+		j.reasons = append(j.reasons, reason{m.GetReasons()[i], m.GetReasons()[i+1]})
+	}
+	j.failed = j.cancelled.Len() + j.depFailed.Len()
+	return j, nil
+}
+
+func (j *Job) readPacking(m *journalv1.SnapshotPacking) (err error) {
+	j.packing = newPacking(j.Spec)
+	p := j.packing
+	switch {
+	case p == nil && m != nil:
+		return errors.New("packing of a job that asks for none")
+	case m == nil:
+		return nil
+	case m.GetShareMilli() > WholeDevice || m.GetMemoryBytes() > math.MaxInt64 || m.GetMeasured() >= packAfter && m.GetShareMilli() == 0:
+		return fmt.Errorf("packing with %d thousandths and %d bytes", m.GetShareMilli(), m.GetMemoryBytes())
+	}
+	p.Measured, p.Share, p.Memory, p.OutOfMemory = m.GetMeasured(), m.GetShareMilli(), int64(m.GetMemoryBytes()), m.GetOom()
+	p.peakMiB, p.smMilli, p.Unmeasured = m.GetPeakMib(), m.GetSmMilli(), m.GetUnmeasured()
+	p.alone, err = sharding.ParsePacked(m.GetAlone())
+	return err
+}
+
+// checkSaves looks at the checkpoints of a job, for CheckInvariants.
+func (j *Job) checkSaves() error {
+	for base, c := range j.chunks {
+		for k, v := range c.saved {
+			if i := base<<chunkBits + uint64(k); v.number == 0 || j.savedPlace(i) != i {
+				return fmt.Errorf("index %d has checkpoint %d", i, v.number)
+			}
+		}
+	}
+	if !j.countInterruptions && j.interruptions+j.repeatedUS > 0 {
+		return fmt.Errorf("%d interruptions are counted, and should not be", j.interruptions)
+	}
+	return nil
+}
+
+// ParseID splits "17", "17:3", or "17#3" as ranks of multi-node jobs are called.
+func ParseID(id string) (job uint64, index uint64, task bool, ok bool) {
+	head, tail, task := id, "", false
+	if at := strings.IndexAny(id, ":#"); at >= 0 {
+		head, tail, task = id[:at], id[at+1:], true
+	}
+	job, err := strconv.ParseUint(head, 10, 64)
+	if err != nil || job == 0 {
+		return 0, 0, false, false
+	}
+	if task {
+		if index, err = strconv.ParseUint(tail, 10, 64); err != nil {
+			return 0, 0, false, false
+		}
+	}
+	return job, index, task, true
 }

@@ -3,12 +3,8 @@
 package state
 
 import (
-	"fmt"
-	"iter"
-	"maps"
 	"slices"
 
-	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -40,6 +36,14 @@ type Lease struct {
 	// worker's deviceTable.
 	devices []uint32
 	halt    *halt
+}
+
+// halted is why task i of the lease was stopped; nil: it was not.
+func (l *Lease) halted(i uint64) *halt {
+	if l.halt == nil || l.halt.set != nil && !l.halt.set.Contains(i) {
+		return nil
+	}
+	return l.halt
 }
 
 // Remaining is the number of tasks that are granted and have no result yet.
@@ -122,112 +126,6 @@ func (l *Lease) hasBacklog() bool {
 	return len(l.Numbers) == 0 && l.remaining.Len() > l.slots+l.asked.Len()
 }
 
-// grant leases ready tasks to a worker: under a new lease or, for first attempts only, under
-// one that it holds.
-func (s *State) grant(op *journalv1.Grant) (Result, error) {
-	w := s.WorkerByNode(op.GetNodeId())
-	j := s.jobs[op.GetJob()]
-	if w == nil || j == nil || j.terminal || j.multiNode != nil || w.Status != NodeReady {
-		return Result{}, fmt.Errorf("grant of job %d to %q: %w", op.GetJob(), op.GetNodeId(), ErrConflict)
-	}
-	if !j.Place.Matches(w) {
-		return Result{}, fmt.Errorf("grant of job %d to %q: %w: it is for nodes %s", j.ID, op.GetNodeId(), ErrConflict, j.Place.String())
-	}
-	set, err := sharding.ParsePacked(op.GetRuns())
-	if err != nil {
-		return Result{}, fmt.Errorf("grant of job %d to %q: %w: %w", op.GetJob(), op.GetNodeId(), ErrInvalid, err)
-	}
-	if set.Empty() || op.GetParallel() == 0 {
-		return Result{}, fmt.Errorf("grant of job %d to %q: %w: %d indexes, parallel %d", op.GetJob(), op.GetNodeId(), ErrInvalid, set.Len(), op.GetParallel())
-	}
-	probe := set.Clone()
-	probe.Intersect(j.ready)
-	if probe.Len() != set.Len() {
-		return Result{}, fmt.Errorf("grant of job %d: %w: not all of its %d indexes are ready", j.ID, ErrConflict, set.Len())
-	}
-	if j.mayShare(set).Len() != set.Len() {
-		return Result{}, fmt.Errorf("grant of job %d: %w: not all of its indexes may share a device", j.ID, ErrConflict)
-	}
-	l := s.leases[op.GetLeaseId()]
-	switch {
-	case op.GetLeaseId() == 0:
-		l = &Lease{
-			ID: s.nextLease, Job: j.ID, Worker: w.Num, Attempt: op.GetAttempt(), need: j.Shape, devices: op.GetDevices(),
-			remaining: new(sharding.Set), running: new(sharding.Set), asked: new(sharding.Set),
-		}
-	case l == nil || l.Worker != w.Num || !j.MayExtend(l) || op.GetAttempt() != 1:
-		return Result{}, fmt.Errorf("grant to lease %d: %w: it cannot be added to", op.GetLeaseId(), ErrConflict)
-	}
-	if err := s.checkRoom(j, w, l, op, set.Len()); err != nil {
-		return Result{}, err
-	}
-	if !j.allAtAttempt(set, op.GetAttempt()) {
-		return Result{}, fmt.Errorf("grant of job %d: %w: not all of its indexes are at attempt %d", j.ID, ErrConflict, op.GetAttempt())
-	}
-	// From here on nothing may fail.
-	j = s.writableJob(j.ID)
-	if op.GetLeaseId() == 0 {
-		s.nextLease++
-		s.leases[l.ID] = l
-		j.leases.add(l.ID)
-		w.leases = append(w.leases, l.ID)
-		s.faultinjectGrant(l)
-		w.chargeDevices(l, 1)
-	}
-	j.ready.Subtract(set)
-	l.remaining.Union(set)
-	j.setParallel(l, uint64(op.GetParallel()))
-	j.leased += set.Len()
-	s.leaseChanged(j, l)
-	s.jobChanged(j)
-	g := &volleyv1.Grant{
-		LeaseId: l.ID, Job: j.ID, Attempt: l.Attempt, Parallel: op.GetParallel(), Runs: op.GetRuns(), Priority: j.Spec.GetPriority(),
-		Saved: j.requiredCheckpoints(set, l.Attempt),
-	}
-	l.nameDevices(w, g)
-	s.emit(GrantEffect{Worker: w.Num, Grant: g})
-	return Result{Lease: l.ID}, nil
-}
-
-// checkRoom refuses a grant that the worker or the job's own limit has no room for.
-func (s *State) checkRoom(j *Job, w *Worker, l *Lease, op *journalv1.Grant, n uint64) error {
-	have, parallel := l.slots, uint64(op.GetParallel())
-	// A smaller number stops no task, and the room of those that run would be granted a
-	// second time.
-	if parallel < have {
-		return fmt.Errorf("grant to lease %d: %w: parallel %d is less than the %d tasks that may run under it", l.ID, ErrConflict, op.GetParallel(), have)
-	}
-	fresh := op.GetLeaseId() == 0
-	switch {
-	case !fresh && l.need != j.Shape:
-		return fmt.Errorf("grant to lease %d: %w: its tasks need something else than those of the job do now", l.ID, ErrConflict)
-	case !fresh && len(op.GetDevices()) > 0:
-		return fmt.Errorf("grant to lease %d: %w: the devices of a lease do not change", l.ID, ErrInvalid)
-	case !fresh && !w.DevicesUsable(l):
-		return fmt.Errorf("grant to lease %d: %w: a device of it is out of use", l.ID, ErrConflict)
-	case len(l.devices) > 0 && parallel != 1:
-		return fmt.Errorf("grant to lease %d: %w: parallel %d with devices", l.ID, ErrInvalid, parallel)
-	case len(l.devices) == 0 && l.need.GPU > 0 && !l.need.plain():
-		return fmt.Errorf("grant of job %d to %q: %w: it names no devices", j.ID, w.NodeID(), ErrInvalid)
-	}
-	slots := min(parallel, l.remaining.Len()+n)
-	more := slots - min(have, slots)
-	if more == 0 {
-		return nil
-	}
-	room := w.Room()
-	if l.waitingForPermits > 0 && parallel <= l.Parallel && more <= j.ConcurrencyLeft() {
-		return nil // it uses no more than before
-	}
-	if more > j.ConcurrencyLeft() || more > room.Fits(l.need) {
-		return fmt.Errorf("grant of job %d to %q: %w: no room for %d tasks more", j.ID, w.NodeID(), ErrConflict, more)
-	}
-	if len(l.devices) > 0 && !room.takeAt(l.need, l.devices) {
-		return fmt.Errorf("grant of job %d to %q: %w: devices %v are not free for it", j.ID, w.NodeID(), ErrConflict, l.devices)
-	}
-	return nil
-}
-
 // nameDevices tells the worker which devices the lease has.
 func (l *Lease) nameDevices(w *Worker, g *volleyv1.Grant) {
 	if len(l.devices) == 0 {
@@ -236,164 +134,6 @@ func (l *Lease) nameDevices(w *Worker, g *volleyv1.Grant) {
 	g.Devices, g.ShareMilli = w.uuids(l.devices), l.need.Share
 	if !l.need.whole() {
 		g.DeviceMemoryBytes = w.devices[l.devices[0]].memory(&l.need)
-	}
-}
-
-// takeBack asks a worker to hand back what it has not started.
-func (s *State) takeBack(op *journalv1.TakeBack) (Result, error) {
-	l := s.leases[op.GetLeaseId()]
-	if l == nil {
-		return Result{}, fmt.Errorf("take back from lease %d: %w", op.GetLeaseId(), ErrNotFound)
-	}
-	if len(l.Numbers) > 0 {
-		return Result{}, fmt.Errorf("take back from lease %d: %w: job %d is a multi-node job, whose ranks start together", l.ID, ErrConflict, l.Job)
-	}
-	set, err := sharding.ParsePacked(op.GetRuns())
-	if err != nil {
-		return Result{}, fmt.Errorf("take back from lease %d: %w: %w", op.GetLeaseId(), ErrInvalid, err)
-	}
-	set.Intersect(l.remaining)
-	l.asked.Union(set)
-	s.updateBacklog(l)
-	if !set.Empty() {
-		s.emit(RevokeEffect{Worker: l.Worker, Revoke: &volleyv1.Revoke{LeaseId: l.ID, Runs: set.AppendPacked(nil)}})
-	}
-	return Result{Lease: l.ID}, nil
-}
-
-// leaseUses records how many slots are used of leases whose tasks wait for permits. Other
-// jobs can have the rest. Without that, a job that may start one task per minute would
-// hold all nodes idle.
-//
-// When there are permits for more tasks, those start where the node has room, and the
-// worker says so: for a moment it may be charged with more than it has.
-func (s *State) leaseUses(op *journalv1.LeaseUses) (Result, error) {
-	w := s.WorkerByNode(op.GetNodeId())
-	if w == nil || w.Epoch != op.GetEpoch() || w.Session != op.GetSession() {
-		return Result{}, fmt.Errorf("use of leases of %q, epoch %d: %w", op.GetNodeId(), op.GetEpoch(), ErrNotFound)
-	}
-	for _, u := range op.GetLeases() {
-		l := s.leases[u.GetLeaseId()]
-		if l == nil || l.Worker != w.Num || !l.mayLendSlots() {
-			continue
-		}
-		j := s.writableJob(l.Job)
-		j.setWaitingForPermits(l, l.Parallel-min(uint64(u.GetSlots()), l.Parallel))
-		s.leaseChanged(j, l)
-		s.jobChanged(j)
-	}
-	return Result{Worker: w.Num}, nil
-}
-
-// setParallel changes how many tasks may run at once. While tasks wait for permits, the
-// number of slots that are in use stays as it is.
-func (j *Job) setParallel(l *Lease, n uint64) {
-	if l.waitingForPermits > 0 {
-		j.setWaitingForPermits(l, n-min(l.Parallel-l.waitingForPermits, n))
-	}
-	l.Parallel = n
-}
-
-func (j *Job) setWaitingForPermits(l *Lease, n uint64) {
-	j.leasesWaitingForPermits += b2i(n > 0) - b2i(l.waitingForPermits > 0)
-	l.waitingForPermits = n
-}
-
-// leaseChanged updates what the worker and the job count of a lease, and deletes the
-// lease when it holds no tasks. Call it after a change of remaining or Parallel.
-func (s *State) leaseChanged(j *Job, l *Lease) {
-	w := s.workers[l.Worker]
-	if slots, taken := l.runnable(), l.chargedSlots(); slots != l.slots || taken != l.charged {
-		j.slots += slots - l.slots
-		w.addUsage(l, int64(taken)-int64(l.charged))
-		l.slots, l.charged = slots, taken
-	}
-	s.dirtyWorkers.add(w.Num)
-	s.updateBacklog(l)
-	if l.remaining.Empty() {
-		j.setWaitingForPermits(l, 0)
-		delete(s.leases, l.ID)
-		j.leases.remove(l.ID)
-		w.leases = removeSorted(w.leases, l.ID)
-		w.chargeDevices(l, -1)
-	}
-	s.updateOrder(w)
-}
-
-// updateBacklog adds the lease to State.backlog or removes it.
-func (s *State) updateBacklog(l *Lease) {
-	of := s.backlog[l.Job]
-	switch {
-	case l.hasBacklog():
-		if of == nil {
-			of = map[uint64]struct{}{}
-			s.backlog[l.Job] = of
-		}
-		of[l.ID] = struct{}{}
-	case of != nil:
-		if delete(of, l.ID); len(of) == 0 {
-			delete(s.backlog, l.Job)
-		}
-	}
-}
-
-// BacklogJobs lists the jobs that have a Backlog.
-func (s *State) BacklogJobs() []uint64 { return slices.Sorted(maps.Keys(s.backlog)) }
-
-// BacklogLen is how many leases Backlog lists.
-func (s *State) BacklogLen(job uint64) int { return len(s.backlog[job]) }
-
-// Backlog lists the leases of a job that hold tasks which another worker could run now, by
-// number.
-func (s *State) Backlog(job uint64) []uint64 { return slices.Sorted(maps.Keys(s.backlog[job])) }
-
-// Task is a task that its worker has reported as started.
-type Task struct {
-	Job   *Job
-	Lease *Lease
-	Index uint64
-	// Started is in Unix milliseconds.
-	Started int64
-	// Devices are positions in Worker.Devices. Need is what the task takes of the worker.
-	Devices []uint32
-	Need    Shape
-}
-
-// Tasks iterates over the tasks that run on a worker, by lease and index.
-func (s *State) Tasks(w *Worker) iter.Seq[Task] {
-	return func(yield func(Task) bool) {
-		for _, id := range w.leases {
-			for t := range s.TasksOf(s.leases[id]) {
-				if !yield(t) {
-					return
-				}
-			}
-		}
-	}
-}
-
-// Running is the lease under which a task runs; nil: none was reported as started.
-func (s *State) Running(j *Job, index uint64) *Lease {
-	for _, id := range j.Leases() {
-		if l := s.leases[id]; l.running.Contains(index) {
-			return l
-		}
-	}
-	return nil
-}
-
-// TasksOf iterates over the tasks that run under a lease, by index.
-func (s *State) TasksOf(l *Lease) iter.Seq[Task] {
-	return func(yield func(Task) bool) {
-		j := s.jobs[l.Job]
-		for i := range l.running.All() {
-			_, r := j.recordOf(i)
-			t := Task{Job: j, Lease: l, Index: i, Started: j.Created + r.start()}
-			t.Devices, t.Need = l.taskDevices(j, i)
-			if !yield(t) {
-				return
-			}
-		}
 	}
 }
 
@@ -422,18 +162,14 @@ func (l *Lease) taskDevices(j *Job, rank uint64) ([]uint32, Shape) {
 	return nil, Shape{}
 }
 
-// Starts lists when the tasks that run under the lease were started, in Unix milliseconds, of
-// so many tasks at most.
-func (s *State) Starts(l *Lease, most int) []int64 {
-	j := s.jobs[l.Job]
-	list := make([]int64, 0, min(uint64(most), l.running.Len()))
-	for i := range l.running.All() {
-		if len(list) == most {
-			break
-		}
-		if _, r := j.recordOf(i); r.phase() == phaseRunning {
-			list = append(list, j.Created+r.start())
-		}
-	}
-	return list
+// Task is a task that its worker has reported as started.
+type Task struct {
+	Job   *Job
+	Lease *Lease
+	Index uint64
+	// Started is in Unix milliseconds.
+	Started int64
+	// Devices are positions in Worker.Devices. Need is what the task takes of the worker.
+	Devices []uint32
+	Need    Shape
 }

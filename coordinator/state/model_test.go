@@ -132,7 +132,7 @@ func TestAgainstModel(t *testing.T) {
 		}
 		hello := func(node string, forget bool) {
 			h := &volleyv1.Hello{NodeId: node, Name: node, Epoch: 1, LastSeq: seq, Capacity: &volleyv1.Resources{CpuMilli: 1 << 40}}
-			for id := range st.nextLease { // not the map: draws need an order
+			for id := range st.leases.nextID { // not the map: draws need an order
 				l := m.leases[id]
 				if l == nil || l.worker != node {
 					continue
@@ -176,10 +176,10 @@ func TestAgainstModel(t *testing.T) {
 		// lease picks any lease that ever was: reports about those that are gone
 		// must change nothing.
 		lease := func(t *rapid.T) uint64 {
-			if st.nextLease == 1 {
+			if st.leases.nextID == 1 {
 				t.Skip()
 			}
-			return rapid.Uint64Range(1, st.nextLease-1).Draw(t, "lease")
+			return rapid.Uint64Range(1, st.leases.nextID-1).Draw(t, "lease")
 		}
 		t.Repeat(map[string]func(*rapid.T){
 			"submit": func(t *rapid.T) {
@@ -208,7 +208,7 @@ func TestAgainstModel(t *testing.T) {
 				}
 				n := node(t)
 				into := uint64(0)
-				for l := range st.nextLease {
+				for l := range st.leases.nextID {
 					if m.leases[l] != nil && m.leases[l].job == id && m.leases[l].worker == n && st.Lease(l) != nil && rapid.Bool().Draw(t, "into") {
 						into = l
 					}

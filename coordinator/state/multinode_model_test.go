@@ -93,7 +93,7 @@ func (g *multiNodeWorld) effects(effects []Effect) {
 // part draws a lease that somebody holds.
 func (g *multiNodeWorld) part(t *rapid.T) (uint64, *multiNodePart) {
 	var ids []uint64
-	for id := range g.st.nextLease {
+	for id := range g.st.leases.nextID {
 		if g.held[id] != nil {
 			ids = append(ids, id)
 		}
@@ -263,7 +263,7 @@ func TestMultiNodeJobs(t *testing.T) {
 					return
 				}
 				var held []*volleyv1.HeldLease
-				for id := range g.st.nextLease {
+				for id := range g.st.leases.nextID {
 					if p := g.held[id]; p != nil && p.node == n {
 						all := p.waiting.Clone()
 						all.Union(p.running)
@@ -405,7 +405,7 @@ func (g *multiNodeWorld) finish(names []string) {
 		_, _ = g.apply(&journalv1.Entry{Op: &journalv1.Entry_NodeResume{NodeResume: &journalv1.NodeResume{NodeId: n}}})
 	}
 	for range 100 {
-		for id := range g.st.nextLease {
+		for id := range g.st.leases.nextID {
 			p := g.held[id]
 			switch {
 			case p == nil:

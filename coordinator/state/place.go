@@ -80,31 +80,3 @@ func (p *Place) String() string {
 	}
 	return strings.Join(parts, ", ")
 }
-
-// KeptForDevices says that the worker is kept for tasks with devices, and the shape
-// has none: another ready worker could hold it, and its queue's settings do not say
-// otherwise.
-func (s *State) KeptForDevices(w *Worker, queue string, shape Shape, place *Place) bool {
-	return shape.GPU == 0 && w.HasDevices() && s.KeepsOffDevices(queue, shape, place)
-}
-
-// KeepsOffDevices says that tasks without devices stay away from all workers that have
-// some. It looks at workers until it finds one without that could hold the task.
-func (s *State) KeepsOffDevices(queue string, shape Shape, place *Place) bool {
-	if s.free.ready[readyPlain] == 0 || s.Queue(queue).GetCpuOnGpuNodes() {
-		return false
-	}
-	for _, w := range s.activeWorkers {
-		if w.Status != NodeReady || w.HasDevices() || !place.Matches(w) {
-			continue
-		}
-		if whole := w.EmptyRoom(); whole.Fits(shape) > 0 {
-			return true
-		}
-	}
-	return false
-}
-
-// WorkerChanges counts what changes which workers there are, and what their queues may
-// use. What was found out about all workers holds until it grows.
-func (s *State) WorkerChanges() uint64 { return s.free.changes }

@@ -4,9 +4,7 @@ package state
 
 import (
 	"encoding/binary"
-	"maps"
 	"math"
-	"slices"
 )
 
 // phase is what a record says about its task. Where the task waits is told
@@ -51,11 +49,16 @@ type record struct {
 
 const recordSize = 28
 
-func (r *record) phase() phase     { return phase(r.bits & 15) }
+func (r *record) phase() phase { return phase(r.bits & 15) }
+
 func (r *record) setPhase(p phase) { r.bits = r.bits&0xf0 | uint8(p) }
-func (r *record) lost() int        { return int(r.bits >> 4) }
-func (r *record) setLost(n int)    { r.bits = r.bits&15 | uint8(min(n, 15))<<4 }
-func (r *record) start() int64     { return int64(r.startHi)<<32 | int64(r.startLo) }
+
+func (r *record) lost() int { return int(r.bits >> 4) }
+
+func (r *record) setLost(n int) { r.bits = r.bits&15 | uint8(min(n, 15))<<4 }
+
+func (r *record) start() int64 { return int64(r.startHi)<<32 | int64(r.startLo) }
+
 func (r *record) setStart(ms int64) {
 	ms = min(max(ms, 0), 1<<40-1)
 	r.startLo, r.startHi = uint32(ms), uint8(ms>>32)
@@ -116,56 +119,6 @@ func decodeRecord(b []byte) record {
 	}
 }
 
-const (
-	chunkBits = 10
-	chunkLen  = 1 << chunkBits
-)
-
-// chunk holds the records of up to 1024 neighbouring tasks.
-type chunk struct {
-	// epoch is that of the State which may write to it, see State.epoch.
-	epoch uint64
-	recs  []record
-	// history has the earlier attempts, oldest first, of tasks that had
-	// more than one.
-	history map[uint16][]record
-	// base is the number of attempts that do not count against the budget:
-	// lost with a node, or made before a rerun.
-	base map[uint16]uint16
-	// output and metric are nil until a task of the chunk reports one.
-	output [][]byte
-	metric []float64
-	// stored says where outputs are that are not here but in a blob.
-	stored map[uint16]StoredOutput
-	// use is what attempts made of their devices, oldest first, of tasks that
-	// had some.
-	use map[uint16][]deviceUse
-	// saved is the newest checkpoint of tasks that have made some.
-	saved map[uint16]saved
-}
-
-func newChunk(epoch, size, first uint64) *chunk {
-	return &chunk{epoch: epoch, recs: make([]record, min(chunkLen, size-first))}
-}
-
-// clone copies everything that a mutation may write to.
-func (c *chunk) clone(epoch uint64) *chunk {
-	n := &chunk{epoch: epoch, recs: slices.Clone(c.recs), output: slices.Clone(c.output), metric: slices.Clone(c.metric)}
-	if c.history != nil {
-		n.history = make(map[uint16][]record, len(c.history))
-		for k, v := range c.history {
-			// Only ever appended to: without spare capacity the append must
-			// copy instead of writing behind the frozen one.
-			n.history[k] = slices.Clip(v)
-		}
-	}
-	if c.base != nil {
-		n.base = maps.Clone(c.base)
-	}
-	n.use, n.saved, n.stored = maps.Clone(c.use), maps.Clone(c.saved), maps.Clone(c.stored)
-	return n
-}
-
 // keepHistory moves the earlier attempt that the record still shows into the
 // history, before a new attempt is written over it.
 func (r *record) keepHistory(c *chunk, k uint16) {
@@ -179,35 +132,4 @@ func (r *record) keepHistory(c *chunk, k uint16) {
 	c.history[k] = append(c.history[k], old)
 	*r = record{}
 	r.setLost(old.lost())
-}
-
-func (c *chunk) addBase(k uint16, n uint16) {
-	if c.base == nil {
-		c.base = make(map[uint16]uint16)
-	}
-	c.base[k] += n
-}
-
-func (c *chunk) setOutput(k uint16, b []byte) {
-	delete(c.stored, k)
-	if c.output == nil {
-		if len(b) == 0 {
-			return
-		}
-		c.output = make([][]byte, len(c.recs))
-	}
-	c.output[k] = b
-}
-
-func (c *chunk) setMetric(k uint16, v float64) {
-	if c.metric == nil {
-		if math.IsNaN(v) {
-			return
-		}
-		c.metric = make([]float64, len(c.recs))
-		for i := range c.metric {
-			c.metric[i] = math.NaN()
-		}
-	}
-	c.metric[k] = v
 }

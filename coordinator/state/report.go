@@ -4,13 +4,13 @@ package state
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
 
-	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -18,86 +18,6 @@ import (
 // maxFinished bounds the results in one lease report: they are walked one by
 // one, and an all-well report may name a run of any length in two numbers.
 const maxFinished = 1 << 22
-
-// report records the results, starts and checkpoints that a worker reports. Tasks that
-// their lease does not hold any more are skipped: they were recorded before, or the
-// lease was given to another worker.
-func (s *State) report(op *journalv1.WorkerReport) (Result, error) {
-	w := s.WorkerByNode(op.GetNodeId())
-	if w == nil || w.Epoch != op.GetEpoch() || w.Session != op.GetSession() {
-		return Result{}, fmt.Errorf("report of %q, epoch %d: %w", op.GetNodeId(), op.GetEpoch(), ErrNotFound)
-	}
-	// All columns are checked before anything is changed.
-	if err := CheckReport(op.GetReport()); err != nil {
-		return Result{}, fmt.Errorf("report of %q: %w: %w", w.Name(), ErrInvalid, err)
-	}
-	// Of a report that was first sent before the Hello, only results count. The Hello
-	// is newer on what the worker holds, and what it returned may have been granted
-	// again since.
-	repeated := op.GetReport().GetSeq() <= w.Hello.GetLastSeq()
-	for _, lr := range op.GetReport().GetLeases() {
-		l := s.leases[lr.GetLeaseId()]
-		if l == nil || l.Worker != w.Num {
-			s.refuseStale(w, lr)
-			continue
-		}
-		j := s.writableJob(l.Job)
-		s.recordCheckpoints(j, l, lr) // first: the end of an attempt needs its checkpoints
-		s.recordResults(j, l, w, lr)
-		if !repeated {
-			// Most reports have results only: skipping empty sets saves three
-			// allocations for each.
-			if len(lr.GetStarted()) > 0 {
-				s.recordStarted(j, l, w, lr.GetStarted())
-			}
-			if len(lr.GetPreempted()) > 0 {
-				s.recordPreempted(j, l, w, lr)
-			}
-			if len(lr.GetReturned()) > 0 {
-				if set := heldRuns(lr.GetReturned(), l); !set.Empty() {
-					set.Subtract(l.running)
-					s.returnUnstarted(j, l, set)
-				}
-			}
-		}
-		s.leaseChanged(j, l)
-		s.jobChanged(j)
-	}
-	s.emit(AckEffect{Worker: w.Num, Epoch: w.Epoch, Seq: op.GetReport().GetSeq()})
-	return Result{Worker: w.Num}, nil
-}
-
-// refuseStale counts the results and checkpoints of a lease whose worker was declared lost.
-func (s *State) refuseStale(w *Worker, lr *volleyv1.LeaseReport) {
-	if j := s.writableJob(s.retired[lr.GetLeaseId()]); j != nil {
-		for r := range runsOf(lr.GetFinished()) {
-			j.stale += r.Count
-		}
-		j.stale += uint64(len(lr.GetSavedNumber()))
-		s.faultinjectStaleReport(j, w, lr)
-	}
-}
-
-func (s *State) recordStarted(j *Job, l *Lease, w *Worker, started []uint64) {
-	for i := range heldRuns(started, l).All() {
-		s.markRunning(j, l, w, i)
-	}
-}
-
-func (s *State) recordPreempted(j *Job, l *Lease, w *Worker, lr *volleyv1.LeaseReport) {
-	set, moved := heldRuns(lr.GetPreempted(), l), lr.GetMoved()
-	ago := endedAgo(lr)
-	for i := range set.All() {
-		s.markRunning(j, l, w, i) // it had started, even if that was not reported
-	}
-	if len(moved) > 0 {
-		known := heldRuns(moved, l)
-		known.Intersect(set)
-		set.Subtract(known)
-		s.endInterrupted(j, l, w, known, true, ago)
-	}
-	s.endInterrupted(j, l, w, set, false, ago)
-}
 
 // endedAgo returns a lookup of how many milliseconds before the report the process of a
 // preempted task ended; 0: not reported.
@@ -125,47 +45,6 @@ func endedAgo(lr *volleyv1.LeaseReport) func(i uint64) int64 {
 		}
 		return 0
 	}
-}
-
-// recordResults records each reported result once. A task that the lease does not hold
-// has a result already, or another lease: it is skipped.
-func (s *State) recordResults(j *Job, l *Lease, w *Worker, lr *volleyv1.LeaseReport) {
-	var e attemptEnd
-	n := 0
-	for r := range runsOf(lr.GetFinished()) {
-		// Nearly always the lease holds the whole run, which is then removed at once.
-		// Removing each index by itself took a seventh of the coordinator's time.
-		whole := l.remaining.ContainsRange(r.First, r.Count)
-		if whole {
-			s.removeEnded(j, l, r)
-		}
-		for i := r.First; i < r.End(); i++ {
-			readColumns(&e, lr, n)
-			n++
-			if !whole {
-				if !l.remaining.Contains(i) {
-					s.faultinjectRepeatedResult(j, l, w, i, &e)
-					continue // recorded before: a repeated report
-				}
-				s.removeEnded(j, l, sharding.Run{First: i, Count: 1})
-			}
-			s.finishAttempt(j, l, w, i, &e)
-		}
-	}
-}
-
-// removeEnded removes ended tasks from a lease, which must hold all of them.
-func (s *State) removeEnded(j *Job, l *Lease, r sharding.Run) {
-	l.remaining.RemoveRange(r.First, r.Count)
-	if !l.running.Empty() {
-		before := l.running.Len()
-		l.running.RemoveRange(r.First, r.Count)
-		j.running -= before - l.running.Len()
-	}
-	if !l.asked.Empty() {
-		l.asked.RemoveRange(r.First, r.Count)
-	}
-	j.leased -= r.Count
 }
 
 // readColumns reads the n-th element of every column. Starts are differences,
@@ -381,4 +260,24 @@ func validRuns(flat []uint64, most uint64) (valid []uint64) {
 		}
 	}
 	return valid
+}
+
+// checkSaved looks at the columns of a report about checkpoints.
+func checkSaved(lr *volleyv1.LeaseReport) error {
+	total := uint64(0)
+	for r := range runsOf(lr.GetSaved()) {
+		if total += r.Count; total > maxFinished {
+			return fmt.Errorf("more than %d checkpoints in one report", maxFinished)
+		}
+	}
+	if uint64(len(lr.GetSavedNumber())) != total || uint64(len(lr.GetSavedMs())) != total {
+		return fmt.Errorf("columns saved_number and saved_ms have %d and %d elements for %d checkpoints", len(lr.GetSavedNumber()), len(lr.GetSavedMs()), total)
+	}
+	if n := uint64(len(lr.GetSavedTookMs())); n != 0 && n != total {
+		return fmt.Errorf("column saved_took_ms has %d elements for %d checkpoints", n, total)
+	}
+	if slices.Contains(lr.GetSavedNumber(), 0) {
+		return errors.New("a checkpoint has number 0, they count from 1")
+	}
+	return nil
 }

@@ -16,7 +16,7 @@ func TestRequeuedTooOften(t *testing.T) {
 	s := New()
 	apply := func(e *journalv1.Entry) {
 		t.Helper()
-		e.TimeMs = s.now + 1000
+		e.TimeMs = s.Now() + 1000
 		if _, _, err := s.Apply(e); err != nil {
 			t.Fatal(err)
 		}

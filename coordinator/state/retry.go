@@ -3,7 +3,6 @@
 package state
 
 import (
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -46,8 +45,6 @@ type retries struct {
 	// shown: the rules match reasons as people are shown them, too.
 	shown bool
 }
-
-func (j *Job) retries() retries { return retries{j.Spec.GetRetry(), j.shownReasons} }
 
 // after decides after a failed attempt, by AWS Batch's rules: the budget first, then
 // the first evaluateOnExit rule of which every given condition matches, and retry when
@@ -101,35 +98,6 @@ func matches(pattern string, texts ...string) bool {
 // two hours are fewer.
 const maxRequeued = 1000
 
-// applyRequeue says how an attempt of task i ended that asked to be queued again.
-func (j *Job) applyRequeue(c *chunk, k uint16, i uint64, e *attemptEnd) {
-	if e.outcome != volleyv1.Outcome_OUTCOME_REQUEUED || e.status != "" {
-		return // it was stopped meanwhile, and that is why it runs again
-	}
-	if j.cancel || j.killing.Contains(i) {
-		e.status = j.cancelReason
-		return
-	}
-	if exitsFor(j.Spec.GetRetry(), e.exit) {
-		return
-	}
-	if j.requeues(c, k) == maxRequeued {
-		// Charged as any other failure. The count begins anew behind it, as after a rerun.
-		e.detail = fmt.Sprintf("asked to be queued again more than %d times in a row", maxRequeued)
-		return
-	}
-	e.status, e.uncharged, e.requeued = reasonRequeued, true, true
-}
-
-// requeues is how many attempts before the present one asked for the next, in a row.
-func (j *Job) requeues(c *chunk, k uint16) int {
-	n, before := 0, c.history[k]
-	for n < len(before) && j.reasons[before[len(before)-1-n].reason].status == reasonRequeued {
-		n++
-	}
-	return n
-}
-
 // exitsFor says that a rule names the exit code as one to end with. Others do not count
 // for a task that asks for its next attempt: a last rule for all that is left, as AWS's
 // examples have it, is about failures.
@@ -140,10 +108,4 @@ func exitsFor(r *volleyv1.Retry, exit uint16) bool {
 		}
 	}
 	return false
-}
-
-// Requeued says that task i waits because its last attempt has asked for it.
-func (j *Job) Requeued(i uint64) bool {
-	_, r := j.recordOf(i)
-	return r.phase() == phaseWaiting && j.reasons[r.reason].status == reasonRequeued
 }

@@ -29,20 +29,6 @@ type deviceRoom struct {
 	usable, suspect bool
 }
 
-// Room is what is free now.
-func (w *Worker) Room() Room {
-	return Room{
-		CPUMilli: w.Capacity.CPUMilli - w.Used.CPUMilli, Memory: w.Capacity.Memory - w.Used.Memory,
-		tasks: w.slots, owned: w.exclusiveSlots > 0, loose: w.unnamedDevices, table: w.devices, devs: w.freeDevices,
-	}
-}
-
-// EmptyRoom is the worker with nothing on it, without the devices that tasks do not
-// get.
-func (w *Worker) EmptyRoom() Room {
-	return Room{CPUMilli: w.Capacity.CPUMilli, Memory: w.Capacity.Memory, table: w.devices, devs: w.idleDevices}
-}
-
 // Fits says how many tasks of the shape there is room for.
 func (r *Room) Fits(t Shape) uint64 {
 	if r.owned || t.Exclusive && r.tasks > 0 {
@@ -317,4 +303,10 @@ func eachCombination(list []int, k int, set []int, f func([]int)) {
 		}
 		eachCombination(list[n+1:], k, append(set, list[n]), f)
 	}
+}
+
+// idle is the room of the device when no lease has a part of it.
+func (d deviceRoom) idle(memory int64) deviceRoom {
+	d.milli, d.memory = WholeDevice, memory
+	return d
 }

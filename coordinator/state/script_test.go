@@ -256,7 +256,7 @@ func (s *script) tasks(id uint64, some *sharding.Set) {
 }
 
 func (s *script) leases() {
-	for id := range s.st.nextLease {
+	for id := range s.st.leases.nextID {
 		if l := s.st.Lease(id); l != nil {
 			fmt.Fprintf(&s.out, "lease %d: job %d to %s, attempt %d, parallel %d: %s", id, l.Job, s.st.Worker(l.Worker).Name(), l.Attempt, l.Parallel, runs(l.remaining.AppendPacked(nil)))
 			if l.waitingForPermits > 0 {

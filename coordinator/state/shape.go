@@ -54,11 +54,6 @@ func ShapeOf(r *volleyv1.Resources) Shape {
 	return s
 }
 
-// modelWords splits the name of a GPU model: "NVIDIA A100-SXM4-80GB" has four words.
-func modelWords(name string) []string {
-	return strings.FieldsFunc(strings.ToLower(name), func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsNumber(r) && r != '.' })
-}
-
 // whole: its devices are its own.
 func (s Shape) whole() bool { return s.Share >= WholeDevice }
 
@@ -86,6 +81,15 @@ func (s Shape) compare(o Shape) int {
 		cmp.Compare(s.Model, o.Model),
 		cmp.Compare(s.Profile, o.Profile),
 	)
+}
+
+func (s Shape) proto() *volleyv1.Resources {
+	return &volleyv1.Resources{CpuMilli: s.CPUMilli, MemoryBytes: s.Memory, Gpu: s.GPU}
+}
+
+// modelWords splits the name of a GPU model: "NVIDIA A100-SXM4-80GB" has four words.
+func modelWords(name string) []string {
+	return strings.FieldsFunc(strings.ToLower(name), func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsNumber(r) && r != '.' })
 }
 
 func b2i(b bool) int {

@@ -29,7 +29,7 @@ func recorded(tb testing.TB, n uint64) *State {
 	for first := uint64(0); first < n; first += step {
 		count := min(step, n-first)
 		apply(&journalv1.Entry{Op: &journalv1.Entry_Grant{Grant: &journalv1.Grant{NodeId: "n", Job: 1, Attempt: 1, Parallel: 64, Runs: []uint64{first, count}}}})
-		lr := &volleyv1.LeaseReport{LeaseId: s.nextLease - 1, Finished: []uint64{first, count}}
+		lr := &volleyv1.LeaseReport{LeaseId: s.leases.nextID - 1, Finished: []uint64{first, count}}
 		for k := range count {
 			lr.StartMs = append(lr.StartMs, int64(k%7))
 			lr.DurationUs = append(lr.DurationUs, 1000+k)

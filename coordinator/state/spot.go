@@ -53,8 +53,6 @@ type spotCount struct {
 	reclaimed uint64
 }
 
-func (w *Worker) spotKey() spotKey { return spotKey{w.Pool(), w.Zone(), w.Machine().GetInstanceType()} }
-
 // startPeriod begins a new period if the present one is over.
 func (p *spotPool) startPeriod(now int64) {
 	switch passed := now - p.since; {
@@ -177,29 +175,6 @@ func (a *spotAccount) check(workers []*Worker, now int64) error {
 // SpotPools is what was counted of Spot machines until some time.
 type SpotPools map[spotKey]*spotCount
 
-// SpotPools sums up the counts at a time in Unix milliseconds. It may be later than the last
-// entry: machines are up while nothing happens, too.
-func (s *State) SpotPools(now int64) SpotPools {
-	now = max(now, s.now)
-	all := SpotPools{}
-	for _, p := range s.spot.pools {
-		q := *p
-		q.startPeriod(now)
-		all[p.key] = &spotCount{q.now.uptimeMS + q.before.uptimeMS, q.now.reclaimed + q.before.reclaimed}
-	}
-	for _, w := range s.activeWorkers {
-		if w.spotSince == 0 {
-			continue
-		}
-		key := w.spotKey()
-		if all[key] == nil {
-			all[key] = &spotCount{}
-		}
-		all[key].uptimeMS += now - w.spotSince
-	}
-	return all
-}
-
 // Of returns the counts for machines like the worker's; nil: it is not on a Spot machine.
 func (p SpotPools) Of(w *Worker) *volleyv1.SpotPool {
 	if !w.Machine().GetSpot() {
@@ -211,27 +186,6 @@ func (p SpotPools) Of(w *Worker) *volleyv1.SpotPool {
 		m.ObservedMs, m.Taken, m.TakenPerHour = c.uptimeMS, c.reclaimed, c.perHour()
 	}
 	return m
-}
-
-// SpotRateFor sums up the pools of all workers that may run tasks of the job, those that are
-// gone included. rate is how many machines are reclaimed per machine and hour; nil: too few
-// were for a rate.
-func (s *State) SpotRateFor(j *Job, pools SpotPools) (reclaimed uint64, rate *float64) {
-	counted := map[spotKey]bool{}
-	var sum spotCount
-	for _, w := range s.activeWorkers {
-		key := w.spotKey()
-		if !w.Machine().GetSpot() || counted[key] || pools[key] == nil || !j.Place.Matches(w) {
-			continue
-		}
-		if whole := w.EmptyRoom(); whole.Fits(j.Shape) == 0 {
-			continue
-		}
-		counted[key] = true
-		sum.uptimeMS += pools[key].uptimeMS
-		sum.reclaimed += pools[key].reclaimed
-	}
-	return sum.reclaimed, sum.perHour()
 }
 
 // perHour is how many machines are reclaimed per machine and hour; nil: too few were.

@@ -5,11 +5,15 @@ package state
 import (
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
+	"math"
 	"slices"
 
+	"github.com/volley-batch/volley/internal/text"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // MaxOutput is the longest output of one task that is kept, in bytes.
@@ -30,166 +34,6 @@ var (
 	ErrUnknownEntry = errors.New("unknown journal entry")
 )
 
-// State is everything that the cluster knows. See the package comment for the
-// contract.
-type State struct {
-	// epoch grows with every Freeze. A job or chunk of an older epoch belongs
-	// to a frozen copy and is cloned before it is written to.
-	epoch uint64
-
-	now          int64
-	outputsMoved uint64 // see Moved
-	clusterID    string
-	format       uint32
-
-	nextJob, nextLease uint64
-	nextWorker         uint32
-
-	jobs          map[uint64]*Job
-	byName        map[string][]uint64 // ascending
-	byKey         map[string]uint64
-	workers       []*Worker // by number; [0] is nil
-	activeWorkers []*Worker // those that are not forgotten, by number
-	byNode        map[string]uint32
-	leases        map[uint64]*Lease
-	// retired are leases that were lost with their worker, with their job: late results
-	// under them are refused and counted for it.
-	retired map[uint64]uint64
-	// endedJobs lists terminal jobs in the order of ending.
-	endedJobs []uint64
-	liveJobs  int
-
-	classes []*Class
-	// heldMultiNodeJobs are the jobs in phase MultiNodeHeld.
-	heldMultiNodeJobs map[uint64]struct{}
-
-	// dirtyWorkers have changed or may have more room since TakeDirtyWorkers.
-	dirtyWorkers numbers
-	// backlog has, by job, the leases that hold more tasks than may run at once. An idle
-	// worker could run those, when the job has no others ready.
-	backlog map[uint64]map[uint64]struct{}
-	// readyWorkers counts workers with status NodeReady; free sorts them by room.
-	readyWorkers int
-	free         freeOrder
-
-	// endingWorkers counts the workers with endsAt set.
-	endingWorkers int
-	spot          spotAccount
-
-	access Access
-	limits Limits
-	queues map[string]*volleyv1.Queue
-
-	effects []Effect
-	// faultinject is nil but in the simulator, see Plant.
-	faultinject faultinjector
-}
-
-// New is the state of an empty cluster.
-func New() *State {
-	return &State{
-		format: BaseFormat, nextJob: 1, nextLease: 1, nextWorker: 1,
-		jobs: map[uint64]*Job{}, byName: map[string][]uint64{}, byKey: map[string]uint64{},
-		workers: []*Worker{nil}, byNode: map[string]uint32{}, leases: map[uint64]*Lease{},
-		heldMultiNodeJobs: map[uint64]struct{}{}, retired: map[uint64]uint64{},
-		backlog: map[uint64]map[uint64]struct{}{}, access: newAccess(), limits: newLimits(), queues: map[string]*volleyv1.Queue{},
-	}
-}
-
-// Now is the time of the last entry, in Unix milliseconds.
-func (s *State) Now() int64 { return s.now }
-
-// ClusterID as given by the first entry.
-func (s *State) ClusterID() string { return s.clusterID }
-
-// Job by number; nil if there is none.
-func (s *State) Job(id uint64) *Job { return s.jobs[id] }
-
-// JobIDs of all jobs, ascending: the order of submission.
-func (s *State) JobIDs() []uint64 { return slices.Sorted(maps.Keys(s.jobs)) }
-
-// allJobs iterates over all jobs in the order of submission.
-func (s *State) allJobs(yield func(*Job) bool) {
-	for _, id := range s.JobIDs() {
-		if !yield(s.jobs[id]) {
-			return
-		}
-	}
-}
-
-// countLive adds n to the number of jobs that have not ended, of which the job is one.
-func (s *State) countLive(j *Job, n int) {
-	s.liveJobs += n
-	s.limits.countJob(j.Spec, n)
-}
-
-// Jobs is the number of jobs, LiveJobs that of those not terminal.
-func (s *State) Jobs() int { return len(s.jobs) }
-
-// LiveJobs is the number of jobs that are not terminal.
-func (s *State) LiveJobs() int { return s.liveJobs }
-
-// JobsNamed lists the jobs of a name, oldest first.
-func (s *State) JobsNamed(name string) []uint64 { return s.byName[name] }
-
-// JobByKey finds a job by its idempotency key.
-func (s *State) JobByKey(key string) (uint64, bool) {
-	id, ok := s.byKey[key]
-	return id, ok
-}
-
-// LastJob is the number of the newest job; 0: none was ever submitted.
-func (s *State) LastJob() uint64 { return s.nextJob - 1 }
-
-// EndedJobs lists terminal jobs in the order of ending.
-func (s *State) EndedJobs() []uint64 { return s.endedJobs }
-
-// Access says who may call the cluster.
-func (s *State) Access() *Access { return &s.access }
-
-// Limits are the cluster-wide limits.
-func (s *State) Limits() *Limits { return &s.limits }
-
-// Lease by number; nil if it is not current.
-func (s *State) Lease(id uint64) *Lease { return s.leases[id] }
-
-// Worker by number; nil if there is none.
-func (s *State) Worker(num uint32) *Worker {
-	if int(num) >= len(s.workers) {
-		return nil
-	}
-	return s.workers[num]
-}
-
-// WorkerByNode finds a worker by its stable id; nil if there is none.
-func (s *State) WorkerByNode(node string) *Worker { return s.Worker(s.byNode[node]) }
-
-// Workers lists all that are known, lost ones included, by number. Those that
-// were forgotten are not in it.
-func (s *State) Workers() []*Worker { return s.activeWorkers }
-
-// ReadyWorkers is the number of workers that take work.
-func (s *State) ReadyWorkers() int { return s.readyWorkers }
-
-// TakeDirtyWorkers lists the workers that may have gained room since the last
-// call, by number.
-func (s *State) TakeDirtyWorkers() []uint32 {
-	return s.dirtyWorkers.take()
-}
-
-// writableJob returns the job for writing: a copy if a frozen snapshot has the job too.
-// nil if there is none.
-func (s *State) writableJob(id uint64) *Job {
-	j := s.jobs[id]
-	if j != nil && j.epoch != s.epoch {
-		j = j.clone(s.epoch)
-		s.jobs[id] = j
-	}
-	return j
-}
-
-func (s *State) emit(e Effect) { s.effects = append(s.effects, e) }
-
 // Result is what applying an entry gives back to whoever proposed it.
 type Result struct {
 	// Job is the number of the submitted job.
@@ -204,28 +48,83 @@ type Result struct {
 	Worker uint32
 }
 
+// State is everything that the cluster knows. See the package comment for the contract.
+//
+// It is made of parts, each with its own data, its share of the entries, its snapshot and its
+// invariants. A part uses only parts that are listed before it. State routes entries to them,
+// applies grants, which involve nearly all, and is what readers call.
+type State struct {
+	clusterID string
+	format    uint32
+	step      step
+
+	access Access
+	limits Limits
+	queues queueTable
+
+	jobs      jobTable
+	workers   workerTable
+	leases    leaseTable
+	multiNode multiNodeJobs
+	lifecycle jobLifecycle
+	results   resultRecorder
+	nodes     nodeLifecycle
+}
+
+// New returns the state of an empty cluster.
+func New() *State {
+	s := &State{format: BaseFormat, access: newAccess(), limits: newLimits(), queues: queueTable{}, jobs: newJobTable(), workers: newWorkerTable()}
+	s.leases = leaseTable{
+		nextID: 1, byID: map[uint64]*Lease{}, backlog: map[uint64]map[uint64]struct{}{},
+		step: &s.step, jobs: &s.jobs, workers: &s.workers,
+	}
+	s.multiNode = multiNodeJobs{held: map[uint64]struct{}{}, step: &s.step, leases: &s.leases}
+	s.lifecycle = jobLifecycle{step: &s.step, limits: &s.limits, jobs: &s.jobs, workers: &s.workers, leases: &s.leases, multiNode: &s.multiNode}
+	s.results = resultRecorder{retired: map[uint64]uint64{}, step: &s.step, jobs: &s.jobs, workers: &s.workers, leases: &s.leases, lifecycle: &s.lifecycle}
+	s.nodes = nodeLifecycle{step: &s.step, jobs: &s.jobs, workers: &s.workers, leases: &s.leases, lifecycle: &s.lifecycle, results: &s.results}
+	return s
+}
+
 // Apply changes the state by one entry and returns its effects, which are
 // valid until the next call. On error nothing has changed.
 func (s *State) Apply(e *journalv1.Entry) (Result, []Effect, error) {
-	s.effects = s.effects[:0]
+	s.step.effects = s.step.effects[:0]
 	format := FormatOf(e)
 	if format > maxFormat {
 		return Result{}, nil, fmt.Errorf("%w: it is of format %d, this program reads up to %d", ErrFormat, format, maxFormat)
 	}
-	prev := s.now
-	s.now = max(s.now, e.GetTimeMs())
+	prev := s.step.now
+	s.step.now = max(s.step.now, e.GetTimeMs())
 	r, err := s.apply(e)
 	switch {
 	case err != nil:
-		s.now = prev
+		s.step.now = prev
 		return Result{}, nil, err
 	case r.Existed:
 		// It is not journaled either, and a replay would not know its time.
-		s.now = prev
+		s.step.now = prev
 		return r, nil, nil
 	}
 	s.format = max(s.format, format)
-	return r, s.effects, nil
+	return r, s.step.effects, nil
+}
+
+// Replay applies an entry of a batch that has the given stamp, as the leader that wrote it did.
+//
+// The entry may have newer fields than the stamp says: a leader journals what clients and workers
+// send, also fields that it does not know. Those of a report must not count here, since they did
+// not there. Those of a job's spec are only carried, and must not raise the format of the state,
+// or the leader's program could not read this coordinator's snapshots.
+func (s *State) Replay(e *journalv1.Entry, stamp uint32) error {
+	if stamp < FormatAgo {
+		DropPreemptedAgo(e.GetWorkerReport())
+	}
+	format := max(s.format, stamp)
+	if _, _, err := s.Apply(e); err != nil {
+		return err
+	}
+	s.format = format
+	return nil
 }
 
 func (s *State) apply(e *journalv1.Entry) (Result, error) {
@@ -237,64 +136,586 @@ func (s *State) apply(e *journalv1.Entry) (Result, error) {
 		s.clusterID = op.Init.GetClusterId()
 		return Result{}, nil
 	case *journalv1.Entry_Submit:
-		return s.submit(op.Submit)
+		return s.lifecycle.submit(op.Submit)
 	case *journalv1.Entry_Cancel:
-		return s.cancel(op.Cancel)
+		return s.lifecycle.cancel(op.Cancel)
 	case *journalv1.Entry_Rerun:
-		return s.rerun(op.Rerun)
+		return s.lifecycle.rerun(op.Rerun)
 	case *journalv1.Entry_WorkerHello:
-		return s.hello(op.WorkerHello.GetHello())
+		return s.nodes.hello(op.WorkerHello.GetHello())
 	case *journalv1.Entry_WorkerReport:
-		return s.report(op.WorkerReport)
+		return s.results.recordReport(op.WorkerReport)
 	case *journalv1.Entry_WorkerLost:
-		return s.workerGone(op.WorkerLost.GetNodeId(), op.WorkerLost.GetEpoch(), op.WorkerLost.GetAtMs(), NodeLost, op.WorkerLost.GetSilentMs())
+		return s.nodes.workerGone(op.WorkerLost.GetNodeId(), op.WorkerLost.GetEpoch(), op.WorkerLost.GetAtMs(), NodeLost, op.WorkerLost.GetSilentMs())
 	case *journalv1.Entry_WorkerLeft:
-		return s.workerGone(op.WorkerLeft.GetNodeId(), op.WorkerLeft.GetEpoch(), op.WorkerLeft.GetAtMs(), NodeLeft, 0)
+		return s.nodes.workerGone(op.WorkerLeft.GetNodeId(), op.WorkerLeft.GetEpoch(), op.WorkerLeft.GetAtMs(), NodeLeft, 0)
 	case *journalv1.Entry_WorkerDrain:
-		return s.workerDrain(op.WorkerDrain)
+		return s.nodes.workerDrain(op.WorkerDrain)
 	case *journalv1.Entry_WorkerMachine:
-		return s.workerMachine(op.WorkerMachine)
+		return s.nodes.workerMachine(op.WorkerMachine)
 	case *journalv1.Entry_NodeDrain:
-		return s.nodeDrain(op.NodeDrain)
+		return s.nodes.nodeDrain(op.NodeDrain)
 	case *journalv1.Entry_NodeResume:
-		return s.nodeResume(op.NodeResume)
+		return s.nodes.nodeResume(op.NodeResume)
 	case *journalv1.Entry_NodeStop:
-		return s.nodeStop(op.NodeStop)
+		return s.nodes.nodeStop(op.NodeStop)
 	case *journalv1.Entry_NodeForget:
-		return s.nodeForget(op.NodeForget)
+		return s.nodes.nodeForget(op.NodeForget)
 	case *journalv1.Entry_Grant:
 		return s.grant(op.Grant)
 	case *journalv1.Entry_GangGrant:
 		return s.multiNodeGrant(op.GangGrant)
 	case *journalv1.Entry_GangRelease:
-		return s.multiNodeRelease(op.GangRelease)
+		return s.lifecycle.releaseMultiNode(op.GangRelease)
 	case *journalv1.Entry_TakeBack:
-		return s.takeBack(op.TakeBack)
+		return s.leases.takeBack(op.TakeBack)
 	case *journalv1.Entry_Purge:
-		return s.purge(op.Purge)
+		if err := s.lifecycle.purge(op.Purge); err != nil {
+			return Result{}, err
+		}
+		s.results.forgetPurged()
+		return Result{}, nil
 	case *journalv1.Entry_DeviceChange:
-		return s.deviceChange(op.DeviceChange)
+		return s.nodes.deviceChange(op.DeviceChange)
 	case *journalv1.Entry_DeviceCordon:
-		return s.deviceCordon(op.DeviceCordon)
+		return s.nodes.deviceCordon(op.DeviceCordon)
 	case *journalv1.Entry_Preempt:
-		return s.preemptTask(op.Preempt)
+		return s.lifecycle.preempt(op.Preempt)
 	case *journalv1.Entry_QueuePut:
-		return s.queuePut(op.QueuePut)
+		return s.putQueue(op.QueuePut)
 	case *journalv1.Entry_QueueDelete:
-		return s.queueDelete(op.QueueDelete)
+		return s.deleteQueue(op.QueueDelete)
 	case *journalv1.Entry_LimitPut:
-		return s.limits.put(op.LimitPut, s.emit)
+		return s.limits.put(op.LimitPut, s.step.emit)
 	case *journalv1.Entry_LimitDelete:
-		return Result{}, s.limits.delete(op.LimitDelete, s.allJobs, s.emit)
+		return Result{}, s.limits.delete(op.LimitDelete, s.jobs.all, s.step.emit)
 	case *journalv1.Entry_LimitReserve:
 		return s.limits.reserve(op.LimitReserve)
 	case *journalv1.Entry_LeaseUses:
 		return s.leaseUses(op.LeaseUses)
 	case *journalv1.Entry_StoreOutputs:
-		return s.storeOutputs(op.StoreOutputs)
+		return s.results.storeOutputs(op.StoreOutputs)
 	case *journalv1.Entry_Access:
-		return Result{}, s.access.apply(op.Access, s.now, s.emit)
+		return Result{}, s.access.apply(op.Access, s.step.now, s.step.emit)
 	default:
 		return Result{}, fmt.Errorf("%w (type %T)", ErrUnknownEntry, op)
 	}
+}
+
+// grant leases ready tasks to a worker: under a new lease or, for first attempts only, under
+// one that it holds.
+func (s *State) grant(op *journalv1.Grant) (Result, error) {
+	w := s.WorkerByNode(op.GetNodeId())
+	j := s.jobs.byID[op.GetJob()]
+	if w == nil || j == nil || j.terminal || j.multiNode != nil || w.Status != NodeReady {
+		return Result{}, fmt.Errorf("grant of job %d to %q: %w", op.GetJob(), op.GetNodeId(), ErrConflict)
+	}
+	if !j.Place.Matches(w) {
+		return Result{}, fmt.Errorf("grant of job %d to %q: %w: it is for nodes %s", j.ID, op.GetNodeId(), ErrConflict, j.Place.String())
+	}
+	set, err := sharding.ParsePacked(op.GetRuns())
+	if err != nil {
+		return Result{}, fmt.Errorf("grant of job %d to %q: %w: %w", op.GetJob(), op.GetNodeId(), ErrInvalid, err)
+	}
+	if set.Empty() || op.GetParallel() == 0 {
+		return Result{}, fmt.Errorf("grant of job %d to %q: %w: %d indexes, parallel %d", op.GetJob(), op.GetNodeId(), ErrInvalid, set.Len(), op.GetParallel())
+	}
+	probe := set.Clone()
+	probe.Intersect(j.ready)
+	if probe.Len() != set.Len() {
+		return Result{}, fmt.Errorf("grant of job %d: %w: not all of its %d indexes are ready", j.ID, ErrConflict, set.Len())
+	}
+	if j.mayShare(set).Len() != set.Len() {
+		return Result{}, fmt.Errorf("grant of job %d: %w: not all of its indexes may share a device", j.ID, ErrConflict)
+	}
+	l := s.leases.byID[op.GetLeaseId()]
+	switch {
+	case op.GetLeaseId() == 0:
+		l = &Lease{
+			ID: s.leases.nextID, Job: j.ID, Worker: w.Num, Attempt: op.GetAttempt(), need: j.Shape, devices: op.GetDevices(),
+			remaining: new(sharding.Set), running: new(sharding.Set), asked: new(sharding.Set),
+		}
+	case l == nil || l.Worker != w.Num || !j.MayExtend(l) || op.GetAttempt() != 1:
+		return Result{}, fmt.Errorf("grant to lease %d: %w: it cannot be added to", op.GetLeaseId(), ErrConflict)
+	}
+	if err := checkRoom(j, w, l, op, set.Len()); err != nil {
+		return Result{}, err
+	}
+	if !j.allAtAttempt(set, op.GetAttempt()) {
+		return Result{}, fmt.Errorf("grant of job %d: %w: not all of its indexes are at attempt %d", j.ID, ErrConflict, op.GetAttempt())
+	}
+	// From here on nothing may fail.
+	j = s.jobs.writable(j.ID)
+	if op.GetLeaseId() == 0 {
+		s.leases.open(j, l)
+		s.step.faultinject.grant(l)
+		w.chargeDevices(l, 1)
+	}
+	j.ready.Subtract(set)
+	l.remaining.Union(set)
+	j.setParallel(l, uint64(op.GetParallel()))
+	j.leased += set.Len()
+	s.leases.changed(j, l)
+	s.lifecycle.jobChanged(j)
+	g := &volleyv1.Grant{
+		LeaseId: l.ID, Job: j.ID, Attempt: l.Attempt, Parallel: op.GetParallel(), Runs: op.GetRuns(), Priority: j.Spec.GetPriority(),
+		Saved: j.requiredCheckpoints(set, l.Attempt),
+	}
+	l.nameDevices(w, g)
+	s.step.emit(GrantEffect{Worker: w.Num, Grant: g})
+	return Result{Lease: l.ID}, nil
+}
+
+// multiNodeGrant gives all ranks of an attempt to workers, or none.
+func (s *State) multiNodeGrant(op *journalv1.GangGrant) (Result, error) {
+	j := s.jobs.byID[op.GetJob()]
+	if j == nil || j.multiNode == nil || j.multiNode.Phase != MultiNodeWaiting || j.ready.Len() != j.Size {
+		return Result{}, fmt.Errorf("grant of multi-node job %d: %w: it does not wait for room", op.GetJob(), ErrConflict)
+	}
+	fail := func(why error, format string, v ...any) (Result, error) {
+		return Result{}, fmt.Errorf("grant of multi-node job %d: %w: %s", j.ID, why, fmt.Sprintf(format, v...))
+	}
+	g := j.multiNode
+	if op.GetAttempt() != g.Attempt+1 {
+		return fail(ErrConflict, "attempt %d after %d", op.GetAttempt(), g.Attempt)
+	}
+	if n := op.GetNodes(); n < g.LeastNodes() || n > g.spec.GetNodes() {
+		return fail(ErrInvalid, "%d nodes, wanted are %d to %d", n, g.LeastNodes(), g.spec.GetNodes())
+	}
+	given := make([]bool, op.GetNodes())
+	left := len(given)
+	leases := make([]*Lease, len(op.GetMembers()))
+	for i, m := range op.GetMembers() {
+		w := s.WorkerByNode(m.GetNodeId())
+		switch {
+		case w == nil || w.Status != NodeReady:
+			return fail(ErrConflict, "node %q takes no work", m.GetNodeId())
+		case !j.Place.Matches(w):
+			return fail(ErrConflict, "node %q is none of those %s", m.GetNodeId(), j.Place.String())
+		case slices.ContainsFunc(leases[:i], func(l *Lease) bool { return l.Worker == w.Num }):
+			return fail(ErrInvalid, "node %q is a member twice", m.GetNodeId())
+		case len(m.GetNumbers()) == 0 || len(m.GetNumbers()) > 1 && !g.spec.GetShareWorkers():
+			return fail(ErrInvalid, "node %q is to be %d nodes of it", m.GetNodeId(), len(m.GetNumbers()))
+		}
+		for k, n := range m.GetNumbers() {
+			if int64(n) >= int64(len(given)) || given[n] || k > 0 && m.GetNumbers()[k-1] >= n {
+				return fail(ErrInvalid, "node %d of %d is given to %q", n, len(given), m.GetNodeId())
+			}
+			given[n] = true
+			left--
+		}
+		need, err := multiNodeNeed(j, m.GetNumbers())
+		if err == nil {
+			err = multiNodeFits(j, w, m, &need)
+		}
+		if err != nil {
+			return fail(ErrConflict, "node %q: %v", m.GetNodeId(), err)
+		}
+		leases[i] = multiNodeLease(j, w, m, need)
+	}
+	if left > 0 {
+		return fail(ErrInvalid, "%d of %d nodes are given to nobody", left, len(given))
+	}
+	// From here on nothing may fail.
+	j = s.jobs.writable(j.ID)
+	g = j.multiNode
+	g.Attempt, g.Nodes, g.Since, g.Passed = op.GetAttempt(), op.GetNodes(), s.step.now, 0
+	s.multiNode.setPhase(j, MultiNodeHeld)
+	j.ready.Reset()
+	saved := j.requiredCheckpoints(sharding.NewSet(sharding.Run{First: 0, Count: 1}), g.Attempt)
+	for _, l := range s.step.faultinject.multiNodeGrant(leases) {
+		w := s.workers.byNum[l.Worker]
+		l.ID, l.Attempt = s.leases.nextID, g.Attempt
+		s.leases.open(j, l)
+		j.leased += l.remaining.Len()
+		w.chargeDevices(l, 1)
+		s.leases.changed(j, l)
+		grant := &volleyv1.Grant{
+			LeaseId: l.ID, Job: j.ID, Attempt: l.Attempt, Parallel: uint32(l.Parallel), Runs: l.remaining.AppendPacked(nil), Priority: j.Spec.GetPriority(),
+			Gang: &volleyv1.Gang{Nodes: g.Nodes, Numbers: l.Numbers}, Saved: saved,
+		}
+		l.nameDevices(w, grant)
+		s.step.emit(GrantEffect{Worker: w.Num, Grant: grant})
+	}
+	s.lifecycle.jobChanged(j)
+	return Result{Lease: leases[0].ID}, nil
+}
+
+// leaseUses records how many slots are used of leases whose tasks wait for permits. Other
+// jobs can have the rest. Without that, a job that may start one task per minute would
+// hold all nodes idle.
+//
+// When there are permits for more tasks, those start where the node has room, and the
+// worker says so: for a moment it may be charged with more than it has.
+func (s *State) leaseUses(op *journalv1.LeaseUses) (Result, error) {
+	w := s.WorkerByNode(op.GetNodeId())
+	if w == nil || w.Epoch != op.GetEpoch() || w.Session != op.GetSession() {
+		return Result{}, fmt.Errorf("use of leases of %q, epoch %d: %w", op.GetNodeId(), op.GetEpoch(), ErrNotFound)
+	}
+	for _, u := range op.GetLeases() {
+		l := s.leases.byID[u.GetLeaseId()]
+		if l == nil || l.Worker != w.Num || !l.mayLendSlots() {
+			continue
+		}
+		j := s.jobs.writable(l.Job)
+		j.setWaitingForPermits(l, l.Parallel-min(uint64(u.GetSlots()), l.Parallel))
+		s.leases.changed(j, l)
+		s.lifecycle.jobChanged(j)
+	}
+	return Result{Worker: w.Num}, nil
+}
+
+func (s *State) putQueue(op *journalv1.QueuePut) (Result, error) {
+	changed, err := s.queues.put(op.GetQueue())
+	if err != nil {
+		return Result{}, err
+	}
+	if changed {
+		s.workers.queuesChanged()
+	}
+	return Result{Existed: !changed}, nil
+}
+
+func (s *State) deleteQueue(op *journalv1.QueueDelete) (Result, error) {
+	if err := s.queues.delete(op.GetName()); err != nil {
+		return Result{}, err
+	}
+	s.workers.queuesChanged()
+	return Result{}, nil
+}
+
+// Freeze copies the state. The copy may be written by another goroutine.
+func (s *State) Freeze() *Frozen {
+	f := &Frozen{
+		header: &journalv1.SnapshotHeader{
+			Version: s.format, ClusterId: s.clusterID, TimeMs: s.step.now, NextJob: s.jobs.nextID, NextLease: s.leases.nextID,
+			Done: slices.Clone(s.lifecycle.ended), Retired: s.results.snapshot(),
+		},
+		workers: s.workers.snapshot(), jobs: s.jobs.freeze(), leases: s.leases.snapshot(), queues: s.Queues(),
+		limits: s.limits.snapshot(), spots: s.nodes.spot.snapshot(), access: s.access.snapshot(), faultinject: s.step.faultinject,
+	}
+	s.results.outputsMoved = 0
+	return f
+}
+
+// CheckInvariants returns the first violation of what the comments of this package promise.
+// Tests call it after every entry; it walks the whole state.
+func (s *State) CheckInvariants() error {
+	// In this order: later checks rely on what earlier ones have verified.
+	for _, check := range []func() error{
+		s.leases.check, s.workers.check, s.nodes.check, s.jobs.check, s.lifecycle.check, s.access.check,
+		func() error { return s.limits.check(s.jobs.byID) },
+	} {
+		if err := check(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Now is the time of the last entry, in Unix milliseconds.
+func (s *State) Now() int64 { return s.step.now }
+
+// ClusterID as given by the first entry.
+func (s *State) ClusterID() string { return s.clusterID }
+
+// Format of the state: the newest of the entries that made it.
+func (s *State) Format() uint32 { return s.format }
+
+// Access says who may call the cluster.
+func (s *State) Access() *Access { return &s.access }
+
+// Limits are the cluster-wide limits.
+func (s *State) Limits() *Limits { return &s.limits }
+
+// Queue returns the settings of a queue, which must not be written to; nil: it has the defaults.
+func (s *State) Queue(name string) *volleyv1.Queue { return s.queues[name] }
+
+// Queues lists the queues that have settings, by name.
+func (s *State) Queues() []*volleyv1.Queue { return s.queues.sorted() }
+
+// Job by number; nil if there is none.
+func (s *State) Job(id uint64) *Job { return s.jobs.byID[id] }
+
+// JobIDs of all jobs, ascending: the order of submission.
+func (s *State) JobIDs() []uint64 { return s.jobs.ids() }
+
+// Jobs is the number of jobs, LiveJobs that of those not terminal.
+func (s *State) Jobs() int { return len(s.jobs.byID) }
+
+// LiveJobs is the number of jobs that are not terminal.
+func (s *State) LiveJobs() int { return s.lifecycle.live }
+
+// JobsNamed lists the jobs of a name, oldest first.
+func (s *State) JobsNamed(name string) []uint64 { return s.jobs.byName[name] }
+
+// JobByKey finds a job by its idempotency key.
+func (s *State) JobByKey(key string) (uint64, bool) {
+	id, ok := s.jobs.byKey[key]
+	return id, ok
+}
+
+// LastJob is the number of the newest job; 0: none was ever submitted.
+func (s *State) LastJob() uint64 { return s.jobs.nextID - 1 }
+
+// EndedJobs lists terminal jobs in the order of ending.
+func (s *State) EndedJobs() []uint64 { return s.lifecycle.ended }
+
+// Purgeable reports whether the job has ended and no live job depends on it.
+func (s *State) Purgeable(id uint64) bool { return s.jobs.purgeable(id) }
+
+// Unneeded returns, sorted, those of the jobs whose output can be deleted: they were purged, and
+// no other job reuses their results. A number that the journal has not assigned yet does not count
+// as purged: the journal was restored from a backup that is older than that job.
+func (s *State) Unneeded(jobs []uint64) []uint64 { return s.jobs.unneeded(jobs) }
+
+// Classes with work, by priority, descending.
+func (s *State) Classes() []*Class { return s.lifecycle.classes.sorted }
+
+// HeldMultiNodeJobs lists the jobs that have workers and whose ranks have not all started,
+// ascending.
+func (s *State) HeldMultiNodeJobs() []uint64 { return slices.Sorted(maps.Keys(s.multiNode.held)) }
+
+// OutputsMoved is how many bytes of outputs have left the state since the last snapshot.
+func (s *State) OutputsMoved() uint64 { return s.results.outputsMoved }
+
+// Task renders one index for the public API, without its parameters.
+func (s *State) Task(j *Job, i uint64) *volleyv1.Child {
+	p := &volleyv1.Child{Index: i, State: j.TaskState(s, i), Saved: j.savedOf(i).proto()}
+	c, r := j.recordOf(i)
+	switch {
+	case j.cancelled.Contains(i):
+		p.StatusReason = j.cancelReason
+	case j.depFailed.Contains(i):
+		p.StatusReason = reasonDependency
+	case r.phase().terminal():
+		p.StatusReason = j.reasons[r.reason].status
+	case j.multiNode != nil && j.terminal:
+		p.StatusReason = reasonUnneeded
+	default:
+	}
+	if c == nil || r.phase() == phaseNone {
+		return p
+	}
+	k := i & (chunkLen - 1)
+	if r.phase() == phaseSkipped {
+		p.ReusedFrom = j.reasons[r.reason].detail
+		if made, ok := j.RanBy(i); ok {
+			p.ReusedIndex = &made.Index
+		}
+	}
+	for n := range c.history[uint16(k)] {
+		p.Attempts = append(p.Attempts, attemptProto(&s.workers, j, c, uint16(k), &c.history[uint16(k)][n]))
+	}
+	last := attemptProto(&s.workers, j, c, uint16(k), &r)
+	if r.phase() == phaseRunning {
+		last.Gpu = s.leases.devicesInUse(j, s.workers.byNum[r.worker], i)
+	}
+	if r.phase() == phaseSkipped {
+		last.Reason = "" // it holds the id of the job that ran it
+		last.StartedAt = s.jobs.ranAt(j, i, &r)
+	}
+	p.Attempts = append(p.Attempts, last)
+	if c.output != nil {
+		p.Output = text.Valid(string(c.output[k])) // a worker of an earlier version may have sent any bytes
+	}
+	if c.metric != nil && !math.IsNaN(c.metric[k]) {
+		p.Metric = &c.metric[k]
+	}
+	return p
+}
+
+// Lease by number; nil if it is not current.
+func (s *State) Lease(id uint64) *Lease { return s.leases.byID[id] }
+
+// Backlog lists the leases of a job that hold tasks which another worker could run now, by
+// number.
+func (s *State) Backlog(job uint64) []uint64 { return slices.Sorted(maps.Keys(s.leases.backlog[job])) }
+
+// BacklogJobs lists the jobs that have a Backlog.
+func (s *State) BacklogJobs() []uint64 { return slices.Sorted(maps.Keys(s.leases.backlog)) }
+
+// BacklogLen is how many leases Backlog lists.
+func (s *State) BacklogLen(job uint64) int { return len(s.leases.backlog[job]) }
+
+// Running is the lease under which a task runs; nil: none was reported as started.
+func (s *State) Running(j *Job, index uint64) *Lease {
+	for _, id := range j.Leases() {
+		if l := s.leases.byID[id]; l.running.Contains(index) {
+			return l
+		}
+	}
+	return nil
+}
+
+// Tasks iterates over the tasks that run on a worker, by lease and index.
+func (s *State) Tasks(w *Worker) iter.Seq[Task] {
+	return func(yield func(Task) bool) {
+		for _, id := range w.leases {
+			for t := range s.TasksOf(s.leases.byID[id]) {
+				if !yield(t) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// TasksOf iterates over the tasks that run under a lease, by index.
+func (s *State) TasksOf(l *Lease) iter.Seq[Task] {
+	return func(yield func(Task) bool) {
+		j := s.jobs.byID[l.Job]
+		for i := range l.running.All() {
+			_, r := j.recordOf(i)
+			t := Task{Job: j, Lease: l, Index: i, Started: j.Created + r.start()}
+			t.Devices, t.Need = l.taskDevices(j, i)
+			if !yield(t) {
+				return
+			}
+		}
+	}
+}
+
+// Starts lists when the tasks that run under the lease were started, in Unix milliseconds, of
+// so many tasks at most.
+func (s *State) Starts(l *Lease, most int) []int64 {
+	j := s.jobs.byID[l.Job]
+	list := make([]int64, 0, min(uint64(most), l.running.Len()))
+	for i := range l.running.All() {
+		if len(list) == most {
+			break
+		}
+		if _, r := j.recordOf(i); r.phase() == phaseRunning {
+			list = append(list, j.Created+r.start())
+		}
+	}
+	return list
+}
+
+// Worker by number; nil if there is none.
+func (s *State) Worker(num uint32) *Worker { return s.workers.get(num) }
+
+// WorkerByNode finds a worker by the stable id of its node; nil if there is none.
+func (s *State) WorkerByNode(node string) *Worker { return s.workers.byNodeID(node) }
+
+// Workers lists all that are known, lost ones included, by number. Those that
+// were forgotten are not in it.
+func (s *State) Workers() []*Worker { return s.workers.listed }
+
+// ReadyWorkers is the number of workers that take work.
+func (s *State) ReadyWorkers() int { return s.workers.ready }
+
+// TakeDirtyWorkers lists the workers that may have gained room since the last
+// call, by number.
+func (s *State) TakeDirtyWorkers() []uint32 {
+	return s.workers.dirty.take()
+}
+
+// WorkerChanges counts what changes which workers there are, and what their queues may
+// use. What was found out about all workers holds until it grows.
+func (s *State) WorkerChanges() uint64 { return s.workers.free.changes }
+
+// EachWithRoom calls f with ready workers that may have room for a task of the
+// shape, until it answers false: the fullest first, or with spread the emptiest. f
+// may change the state; a worker that has less free after it is met again later with
+// spread, and not otherwise. Those with devices come after all that have none for a
+// task without, and with kept not at all.
+func (s *State) EachWithRoom(shape Shape, spread, kept bool, f func(*Worker) bool) {
+	switch {
+	case shape.GPU > 0 && shape.whole():
+		s.workers.eachWorker(byWhole, apart*shape.GPU, spread, f)
+		return
+	case shape.GPU > 0:
+		s.workers.eachWorker(byPart, shape.GPU*int64(shape.Share), spread, f)
+		return
+	}
+	if s.workers.eachWorker(readyPlain, shape.CPUMilli, spread, f) && !kept {
+		s.workers.eachWorker(readyGPU, shape.CPUMilli, spread, f)
+	}
+}
+
+// EachSuspect is EachWithRoom for those that may have room with devices that are
+// suspect, which EachWithRoom does not count.
+func (s *State) EachSuspect(shape Shape, spread bool, f func(*Worker) bool) {
+	if shape.GPU > 0 {
+		s.workers.eachWorker(bySuspect, shape.GPU*int64(shape.Share), spread, f)
+	}
+}
+
+// KeptForDevices says that the worker is kept for tasks with devices, and the shape
+// has none: another ready worker could hold it, and its queue's settings do not say
+// otherwise.
+func (s *State) KeptForDevices(w *Worker, queue string, shape Shape, place *Place) bool {
+	return shape.GPU == 0 && w.HasDevices() && s.KeepsOffDevices(queue, shape, place)
+}
+
+// KeepsOffDevices says that tasks without devices stay away from all workers that have
+// some. It looks at workers until it finds one without that could hold the task.
+func (s *State) KeepsOffDevices(queue string, shape Shape, place *Place) bool {
+	if s.workers.free.ready[readyPlain] == 0 || s.Queue(queue).GetCpuOnGpuNodes() {
+		return false
+	}
+	for _, w := range s.workers.listed {
+		if w.Status != NodeReady || w.HasDevices() || !place.Matches(w) {
+			continue
+		}
+		if whole := w.EmptyRoom(); whole.Fits(shape) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// StaysFor reports whether the worker's machine is there for at least ms milliseconds from
+// now on. It always is for 0: a worker whose machine is about to end asks for no more work by
+// itself, and clocks may have been set.
+func (s *State) StaysFor(w *Worker, ms int64) bool {
+	return w.endsAt == 0 || ms == 0 || ms <= w.endsAt-s.step.now
+}
+
+// HasEndingWorkers reports whether the end of some worker's machine is known.
+func (s *State) HasEndingWorkers() bool { return s.nodes.ending > 0 }
+
+// SpotPools sums up the counts at a time in Unix milliseconds. It may be later than the last
+// entry: machines are up while nothing happens, too.
+func (s *State) SpotPools(now int64) SpotPools {
+	now = max(now, s.step.now)
+	all := SpotPools{}
+	for _, p := range s.nodes.spot.pools {
+		q := *p
+		q.startPeriod(now)
+		all[p.key] = &spotCount{q.now.uptimeMS + q.before.uptimeMS, q.now.reclaimed + q.before.reclaimed}
+	}
+	for _, w := range s.workers.listed {
+		if w.spotSince == 0 {
+			continue
+		}
+		key := w.spotKey()
+		if all[key] == nil {
+			all[key] = &spotCount{}
+		}
+		all[key].uptimeMS += now - w.spotSince
+	}
+	return all
+}
+
+// SpotRateFor sums up the pools of all workers that may run tasks of the job, those that are
+// gone included. rate is how many machines are reclaimed per machine and hour; nil: too few
+// were for a rate.
+func (s *State) SpotRateFor(j *Job, pools SpotPools) (reclaimed uint64, rate *float64) {
+	counted := map[spotKey]bool{}
+	var sum spotCount
+	for _, w := range s.workers.listed {
+		key := w.spotKey()
+		if !w.Machine().GetSpot() || counted[key] || pools[key] == nil || !j.Place.Matches(w) {
+			continue
+		}
+		if whole := w.EmptyRoom(); whole.Fits(j.Shape) == 0 {
+			continue
+		}
+		counted[key] = true
+		sum.uptimeMS += pools[key].uptimeMS
+		sum.reclaimed += pools[key].reclaimed
+	}
+	return sum.reclaimed, sum.perHour()
 }

@@ -6,6 +6,8 @@ import (
 	"cmp"
 	"iter"
 	"slices"
+
+	"github.com/volley-batch/volley/sharding"
 )
 
 // idList is a list of ascending numbers to which larger ones are added, and from
@@ -145,4 +147,22 @@ func (s *numbers) take() []uint32 {
 	}
 	s.list = s.list[:0]
 	return taken
+}
+
+func removeSorted(ids []uint64, id uint64) []uint64 {
+	if i, ok := slices.BinarySearch(ids, id); ok {
+		return slices.Delete(ids, i, i+1)
+	}
+	return ids
+}
+
+func contains(ids []uint64, id uint64) bool {
+	_, ok := slices.BinarySearch(ids, id)
+	return ok
+}
+
+func subset(a, b *sharding.Set) bool {
+	rest := a.Clone()
+	rest.Subtract(b)
+	return rest.Empty()
 }

@@ -1,0 +1,142 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package state
+
+import (
+	"fmt"
+	"math"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// attemptEnd is how one attempt ended, as its worker reports it.
+type attemptEnd struct {
+	start      int64 // Unix ms
+	durationUS uint64
+	outcome    volleyv1.Outcome
+	exit       uint16
+	peakKiB    uint64
+	cpuMS      uint64
+	detail     string
+	metric     float64
+	output     []byte
+	uncharged  bool // does not use up one of the job's attempts
+	// drained: stopped because its node was drained or preempted. It is never charged,
+	// however often it happens: unlike a lost node, it cannot be the task's fault.
+	drained bool
+	// requeued: the task asked to be queued again.
+	requeued bool
+	// hostLost: the machine was lost or preempted.
+	hostLost bool
+	// status is the status reason; empty: endStatus derives it from the outcome.
+	status string
+	final  bool // the task does not run again
+	// use of GPUs; nil: none was reported.
+	use *deviceUse
+}
+
+func endStatus(j *Job, w *Worker, i uint64, e *attemptEnd) string {
+	switch {
+	case e.status != "":
+		return e.status
+	case e.uncharged:
+		return hostReason(w.Name())
+	case e.outcome == volleyv1.Outcome_OUTCOME_KILLED && !j.terminate && !j.killing.Contains(i):
+		return reasonCollateral
+	case e.outcome == volleyv1.Outcome_OUTCOME_NOT_STARTED:
+		return reasonNotStarted
+	case e.outcome == volleyv1.Outcome_OUTCOME_TIMED_OUT:
+		return reasonTimedOut
+	case e.outcome == volleyv1.Outcome_OUTCOME_KILLED:
+		return j.cancelReason
+	default:
+		return reasonExited
+	}
+}
+
+// shouldRetry says whether another attempt follows a failed one.
+func shouldRetry(j *Job, c *chunk, k uint16, r *record, i uint64, status string, e *attemptEnd) bool {
+	if j.cancel || j.killing.Contains(i) || e.outcome == volleyv1.Outcome_OUTCOME_TIMED_OUT && !e.uncharged || e.final || r.attempt == math.MaxUint16 {
+		return false
+	}
+	if status == reasonCollateral {
+		// It was not cancelled itself: it shared a process with a task that was.
+		return true
+	}
+	if e.requeued {
+		return true
+	}
+	if e.uncharged {
+		if j.retries().action(status, e.detail, e.exit) == volleyv1.RetryAction_RETRY_ACTION_EXIT {
+			return false
+		}
+		if e.drained {
+			return true
+		}
+		r.setLost(r.lost() + 1)
+		return r.lost() <= maxLost
+	}
+	charged := int(r.attempt) - int(c.base[k])
+	return j.retries().after(charged, status, e.detail, e.exit)
+}
+
+// applyHalt says of an attempt of task i that did not end well how it ended.
+func applyHalt(j *Job, l *Lease, i uint64, e *attemptEnd) {
+	h := l.halted(i)
+	if h == nil || e.outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED || j.cancel || j.killing.Contains(i) {
+		return
+	}
+	e.status, e.uncharged, e.drained, e.hostLost = h.status, true, h.cause != haltDevice, h.cause == haltPreempt
+	if h.cause != haltIdle {
+		return
+	}
+	if j.reclaimed == nil {
+		j.reclaimed = new(sharding.Set)
+	}
+	if j.reclaimed.Contains(i) {
+		e.uncharged, e.final = false, true
+		e.status += ", for the second time"
+	}
+	j.reclaimed.Add(i)
+}
+
+// applyRequeue says how an attempt of task i ended that asked to be queued again.
+func applyRequeue(j *Job, c *chunk, k uint16, i uint64, e *attemptEnd) {
+	if e.outcome != volleyv1.Outcome_OUTCOME_REQUEUED || e.status != "" {
+		return // it was stopped meanwhile, and that is why it runs again
+	}
+	if j.cancel || j.killing.Contains(i) {
+		e.status = j.cancelReason
+		return
+	}
+	if exitsFor(j.Spec.GetRetry(), e.exit) {
+		return
+	}
+	if j.requeues(c, k) == maxRequeued {
+		// Charged as any other failure. The count begins anew behind it, as after a rerun.
+		e.detail = fmt.Sprintf("asked to be queued again more than %d times in a row", maxRequeued)
+		return
+	}
+	e.status, e.uncharged, e.requeued = reasonRequeued, true, true
+}
+
+func attemptProto(workers *workerTable, j *Job, c *chunk, k uint16, r *record) *volleyv1.Attempt {
+	a := &volleyv1.Attempt{
+		Attempt: uint32(r.attempt), StartedAt: j.Created + r.start(), DurationUs: int64(unpackDuration(r.duration)),
+		StatusReason: j.reasons[r.reason].status, Reason: j.reasons[r.reason].detail,
+		PeakMemoryBytes: int64(r.peakKiB) << 10, CpuMs: int64(unpackDuration(r.cpu) / 1000),
+	}
+	if r.exit != noExit {
+		code := int32(r.exit)
+		a.ExitCode = &code
+	}
+	w := workers.get(r.worker)
+	if w != nil {
+		a.Node = w.Name()
+	}
+	if u := c.useOf(k, r.attempt); u != nil {
+		a.Gpu = u.proto(w)
+	}
+	return a
+}

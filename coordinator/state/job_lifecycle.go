@@ -1,0 +1,726 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package state
+
+import (
+	"fmt"
+	"slices"
+
+	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// jobLifecycle takes jobs from submit to purge: it makes tasks ready when their dependencies
+// allow, cancels, preempts and reruns them, and ends a job with its last task. Dependencies are
+// part of it because the end of one job can end others.
+type jobLifecycle struct {
+	// ended lists the terminal jobs in the order in which they ended; live counts the others.
+	ended []uint64
+	live  int
+	// classes has the jobs with tasks that may be granted now.
+	classes classList
+
+	step      *step
+	limits    *Limits
+	jobs      *jobTable
+	workers   *workerTable
+	leases    *leaseTable
+	multiNode *multiNodeJobs
+}
+
+// jobChanged is the last step of every change to a job. It updates what is derived from
+// the job's tasks, ends the job if they have all ended, and emits a JobEffect.
+func (lc *jobLifecycle) jobChanged(j *Job) {
+	over := j.succeeded+j.failed == j.Size
+	if j.multiNode != nil {
+		lc.multiNode.advance(j)
+		over = j.multiNode.Done()
+	}
+	lc.classes.update(j)
+	if !j.terminal && over {
+		j.terminal = true
+		j.Stopped = lc.step.now
+		lc.countLive(j, -1)
+		lc.ended = append(lc.ended, j.ID)
+		lc.step.emit(JobEffect{Job: j.ID, Terminal: true})
+		lc.jobEnded(j)
+		return
+	}
+	lc.step.emit(JobEffect{Job: j.ID})
+}
+
+// countLive adds n to the number of jobs that have not ended, of which the job is one.
+func (lc *jobLifecycle) countLive(j *Job, n int) {
+	lc.live += n
+	lc.limits.countJob(j.Spec, n)
+}
+
+func (lc *jobLifecycle) submit(op *journalv1.Submit) (Result, error) {
+	if id, ok := lc.jobs.byKey[op.GetIdempotencyKey()]; ok && op.GetIdempotencyKey() != "" {
+		return Result{Job: id, Existed: true}, nil
+	}
+	if err := checkSubmit(lc.jobs, lc.limits, op); err != nil {
+		return Result{}, fmt.Errorf("submit: %w", err)
+	}
+	j := newJob(op, lc.jobs.nextID, lc.jobs.epoch, lc.step.now)
+	lc.jobs.nextID++
+	lc.jobs.add(j)
+	lc.countLive(j, 1)
+	for _, r := range op.GetReuse() {
+		reuseResults(j, lc.jobs.byID[r.GetFromJob()], r, op.GetOrigins())
+	}
+	lc.registerDependencies(j)
+	lc.releaseReady(j)
+	lc.jobChanged(j)
+	return Result{Job: j.ID}, nil
+}
+
+// cancel fails the tasks that have not started and, with terminate, stops those that run. To
+// cancel what has ended is no error, as in AWS Batch.
+func (lc *jobLifecycle) cancel(op *journalv1.Cancel) (Result, error) {
+	j := lc.jobs.byID[op.GetJob()]
+	if j == nil {
+		return Result{}, fmt.Errorf("job %d: %w", op.GetJob(), ErrNotFound)
+	}
+	if op.Index != nil && op.GetIndex() >= j.Size {
+		return Result{}, fmt.Errorf("job %d has %d tasks, there is no index %d: %w", j.ID, j.Size, op.GetIndex(), ErrNotFound)
+	}
+	if op.Index != nil && j.multiNode != nil {
+		return Result{}, fmt.Errorf("%w: job %d is a multi-node job, whose ranks end together: cancel or terminate the whole job", ErrConflict, j.ID)
+	}
+	if j.terminal {
+		return Result{}, nil
+	}
+	j = lc.jobs.writable(j.ID)
+	why := op.GetReason()
+	if why == "" {
+		why = reasonCancelled
+		if op.GetTerminate() {
+			why = reasonTerminated
+		}
+	}
+	j.cancelReason = why
+	if op.Index != nil {
+		lc.cancelTask(j, op.GetIndex(), op.GetTerminate())
+		lc.jobChanged(j)
+		return Result{}, nil
+	}
+	j.cancel = true
+	j.terminate = j.terminate || op.GetTerminate()
+	if j.multiNode != nil {
+		lc.multiNode.cancel(j)
+	} else {
+		lc.cancelTasks(j, lc.leases.unstarted(j))
+		for id := range j.leases.all() {
+			lc.step.emit(RevokeEffect{Worker: lc.leases.byID[id].Worker, Revoke: &volleyv1.Revoke{LeaseId: id, Kill: j.terminate}})
+		}
+	}
+	lc.jobChanged(j)
+	return Result{}, nil
+}
+
+func (lc *jobLifecycle) cancelTask(j *Job, i uint64, terminate bool) {
+	if _, r := j.recordOf(i); r.phase().terminal() || j.cancelled.Contains(i) || j.depFailed.Contains(i) {
+		return
+	}
+	one := sharding.NewSet(sharding.Run{First: i, Count: 1})
+	for id := range j.leases.all() {
+		l := lc.leases.byID[id]
+		if !l.remaining.Contains(i) {
+			continue
+		}
+		if terminate || !l.running.Contains(i) {
+			j.killing.Add(i)
+			if terminate {
+				j.stopping.Add(i)
+			}
+			lc.step.emit(RevokeEffect{Worker: l.Worker, Revoke: &volleyv1.Revoke{LeaseId: id, Runs: []uint64{i, 1}, Kill: terminate}})
+		}
+		return
+	}
+	lc.cancelTasks(j, one)
+}
+
+func (lc *jobLifecycle) cancelTasks(j *Job, set *sharding.Set) {
+	if set.Empty() {
+		return
+	}
+	j.ready.Subtract(set)
+	j.killing.Subtract(set)
+	j.stopping.Subtract(set)
+	j.cancelled.Union(set)
+	j.failed += set.Len()
+	lc.notifyFailed(j, set)
+	if !j.sequential {
+		return
+	}
+	// Usually one run; several where reused results have split the sequence.
+	for r := range set.Ranges() {
+		if r.End() < j.Size {
+			lc.updateTaskReady(j, r.End())
+		}
+	}
+}
+
+// preempt stops a task, or all of a lease, and has it queued again.
+func (lc *jobLifecycle) preempt(op *journalv1.Preempt) (Result, error) {
+	l := lc.leases.byID[op.GetLeaseId()]
+	if l == nil || op.Index != nil && !l.remaining.Contains(op.GetIndex()) {
+		return Result{}, fmt.Errorf("preempt of lease %d: %w", op.GetLeaseId(), ErrNotFound)
+	}
+	j := lc.jobs.byID[l.Job]
+	if l.halt != nil && (l.halt.set == nil || op.Index != nil && l.halt.set.Contains(op.GetIndex())) {
+		return Result{Lease: l.ID, Existed: true}, nil
+	}
+	j = lc.jobs.writable(j.ID)
+	h := halt{cause: haltPreempt, status: reasonPreempted}
+	if op.GetReason() != "" {
+		h.status += ": " + op.GetReason()
+	}
+	if op.GetHost() {
+		h.status = hostReason(lc.workers.byNum[l.Worker].Name())
+	}
+	if op.GetIdle() {
+		h.cause = haltIdle
+	}
+	if op.Index != nil {
+		h.set = sharding.NewSet(sharding.Run{First: op.GetIndex(), Count: 1})
+	}
+	lc.haltLease(l, h)
+	lc.leases.sendHalt(l)
+	lc.jobChanged(j)
+	return Result{Lease: l.ID}, nil
+}
+
+// haltLease halts a lease or, if the halt names some, indexes of it. The worker is
+// told by sendHalt.
+func (lc *jobLifecycle) haltLease(l *Lease, h halt) {
+	if len(l.Numbers) > 0 {
+		lc.haltMultiNode(l, h)
+		return
+	}
+	if l.halt != nil && l.halt.set == nil {
+		return // all of it is stopped already
+	}
+	if l.halt != nil && h.set != nil {
+		h.set.Union(l.halt.set)
+	}
+	l.halt = &h
+	l.asked.Union(l.Unstarted(l.remaining.Len()))
+	if h.set != nil {
+		l.asked.Intersect(h.set)
+	}
+	lc.leases.updateBacklog(l)
+}
+
+// haltMultiNode is stopLease for a lease of a multi-node job. It ends the whole attempt.
+func (lc *jobLifecycle) haltMultiNode(l *Lease, h halt) {
+	j := lc.jobs.writable(l.Job)
+	e := multiNodeEnd{status: h.status, exit: noExit, rank: noRank, uncharged: true, lost: h.cause == haltDevice, host: h.cause == haltPreempt, at: lc.step.now}
+	if h.cause == haltIdle && j.multiNode.Active() {
+		if j.reclaimed == nil {
+			j.reclaimed = new(sharding.Set)
+		}
+		if !j.reclaimed.Empty() {
+			e.uncharged, e.final = false, true
+			e.status += ", for the second time"
+		}
+		j.reclaimed.Add(0)
+	}
+	j.multiNode.proposeEnd(e)
+	lc.jobChanged(j)
+}
+
+// releaseMultiNode ends an attempt that has not started in time, or records how much of that time
+// has passed.
+func (lc *jobLifecycle) releaseMultiNode(op *journalv1.GangRelease) (Result, error) {
+	j := lc.jobs.byID[op.GetJob()]
+	if j == nil || j.multiNode == nil || j.multiNode.Phase != MultiNodeHeld || j.multiNode.Attempt != op.GetAttempt() {
+		return Result{}, fmt.Errorf("release of multi-node job %d, attempt %d: %w: it is not held", op.GetJob(), op.GetAttempt(), ErrConflict)
+	}
+	j = lc.jobs.writable(j.ID)
+	if ms := op.GetPassedMs(); ms > 0 {
+		j.multiNode.Passed = max(j.multiNode.Passed, ms)
+		return Result{}, nil
+	}
+	j.multiNode.proposeEnd(multiNodeEnd{status: reasonReleased, detail: op.GetReason(), exit: noExit, rank: noRank, uncharged: true, at: lc.step.now})
+	lc.jobChanged(j)
+	return Result{}, nil
+}
+
+func (lc *jobLifecycle) updateMultiNodeJobsOn(w *Worker) {
+	for _, id := range w.leases {
+		if l := lc.leases.byID[id]; len(l.Numbers) > 0 {
+			lc.jobChanged(lc.jobs.writable(l.Job))
+		}
+	}
+}
+
+// rerun makes tasks of a job that has ended runnable again, with all of their retries.
+func (lc *jobLifecycle) rerun(op *journalv1.Rerun) (Result, error) {
+	j := lc.jobs.byID[op.GetJob()]
+	if j == nil {
+		return Result{}, fmt.Errorf("job %d: %w", op.GetJob(), ErrNotFound)
+	}
+	if !j.terminal {
+		return Result{}, fmt.Errorf("%w: job %d has not ended yet: wait for it or terminate it first", ErrConflict, j.ID)
+	}
+	if op.GetFailedOnly() && j.allSucceeded() {
+		return Result{}, nil
+	}
+	j = lc.jobs.writable(j.ID)
+	var count uint64
+	if j.multiNode != nil {
+		count = j.Size
+		lc.multiNode.rerun(j)
+	} else {
+		count = rerunTasks(j, op.GetFailedOnly())
+	}
+	j.terminal, j.cancel, j.terminate = false, false, false
+	j.Stopped = 0
+	lc.countLive(j, 1)
+	if i := slices.Index(lc.ended, j.ID); i >= 0 {
+		lc.ended = slices.Delete(lc.ended, i, i+1)
+	}
+	lc.checkJobDependencies(j)
+	lc.releaseReady(j)
+	lc.jobChanged(j)
+	return Result{Count: count}, nil
+}
+
+// rerunTasks makes tasks that have ended wait again, and counts them.
+func rerunTasks(j *Job, failedOnly bool) uint64 {
+	count := j.cancelled.Len() + j.depFailed.Len()
+	// Some of those were cancelled between two attempts. They get all of their retries, too.
+	waited := j.cancelled.Clone()
+	waited.Union(j.depFailed)
+	j.cancelled.Reset()
+	j.depFailed.Reset()
+	j.killing.Reset()
+	j.stopping.Reset()
+	j.reclaimed = nil
+	for base, c := range j.chunks {
+		for k := range c.recs {
+			p, i := c.recs[k].phase(), base<<chunkBits+uint64(k)
+			again := p == phaseWaiting && waited.Contains(i)
+			if !again && (!p.terminal() || failedOnly && p != phaseFailed) {
+				continue
+			}
+			c, k, r := j.writableRecord(i)
+			if !again {
+				count++
+			}
+			if p == phaseSkipped {
+				j.skipped--
+				*r = record{}
+				c.setOutput(k, nil)
+				continue
+			}
+			r.setPhase(phaseWaiting)
+			r.setLost(0)
+			j.dropRequiredCheckpoint(i)
+			if c.base == nil {
+				c.base = make(map[uint16]uint16)
+			}
+			c.base[k] = r.attempt
+		}
+	}
+	if failedOnly {
+		j.failed = 0
+	} else {
+		j.failed, j.succeeded, j.best = 0, 0, Best{}
+	}
+	return count
+}
+
+// purge forgets jobs that have ended and that no other job waits for.
+func (lc *jobLifecycle) purge(op *journalv1.Purge) error {
+	for _, id := range op.GetJobs() {
+		if !lc.jobs.purgeable(id) {
+			return fmt.Errorf("purge of job %d: %w", id, ErrConflict)
+		}
+	}
+	var free []uint64 // whose output may not be needed any more
+	for _, id := range op.GetJobs() {
+		j := lc.jobs.byID[id]
+		if j == nil { // named twice
+			continue
+		}
+		if op.GetDelete() {
+			free = append(free, id)
+			for _, r := range j.origins {
+				free = append(free, r.job)
+			}
+		}
+		lc.jobs.remove(j)
+		lc.step.emit(ForgetEffect{Job: id})
+	}
+	lc.ended = slices.DeleteFunc(lc.ended, func(id uint64) bool { return lc.jobs.byID[id] == nil })
+	for _, id := range lc.jobs.unneeded(free) {
+		lc.step.emit(ForgetEffect{Job: id, Delete: true})
+	}
+	return nil
+}
+
+// registerDependencies adds the job to the dependents of those that it waits for.
+func (lc *jobLifecycle) registerDependencies(j *Job) {
+	for _, d := range j.depends {
+		if d.GetType() == volleyv1.DependencyType_DEPENDENCY_TYPE_SEQUENTIAL && d.GetJob() == 0 {
+			j.sequential = true
+			continue
+		}
+		dep := lc.jobs.writable(d.GetJob())
+		if !slices.Contains(dep.dependents, j.ID) {
+			dep.dependents = append(dep.dependents, j.ID)
+		}
+	}
+	lc.checkJobDependencies(j)
+}
+
+// checkJobDependencies looks at the whole-job dependencies that are not satisfied yet.
+// A purged one cannot be asked any more and counts as satisfied.
+func (lc *jobLifecycle) checkJobDependencies(j *Job) {
+	for i, d := range j.depends {
+		if d.GetJob() == 0 || d.GetType() == nToN || j.satisfied>>i&1 == 1 {
+			continue
+		}
+		dep := lc.jobs.byID[d.GetJob()]
+		ok, failed := dep == nil, false
+		if dep != nil {
+			ok, failed = jobDependencyState(dep, d)
+		}
+		if ok {
+			j.satisfied |= 1 << i
+		}
+		if failed {
+			lc.failUnstarted(j)
+		}
+	}
+}
+
+// jobDependencyState says whether the job or task that d names has succeeded or
+// failed.
+func jobDependencyState(dep *Job, d *journalv1.Depend) (ok, failed bool) {
+	if d.Index != nil {
+		return dep.taskDone(d.GetIndex()), dep.taskFailed(d.GetIndex())
+	}
+	return dep.terminal && dep.allSucceeded(), dep.terminal && !dep.allSucceeded()
+}
+
+// releaseReady makes the tasks ready whose dependencies are satisfied: at submit,
+// when the last dependency on a whole job is satisfied, and after a rerun. Children that
+// are leased or have ended stay as they are.
+func (lc *jobLifecycle) releaseReady(j *Job) {
+	if j.cancel || j.UnsatisfiedDependencies() > 0 || j.multiNode != nil && j.multiNode.Phase != MultiNodeWaiting {
+		return
+	}
+	free := lc.leases.unstarted(j)
+	if !j.hasTaskDeps() {
+		j.ready.Union(free)
+		return
+	}
+	// By sets, never task by task: two arrays of 10^8 that wait for each other
+	// cost what their records cost.
+	ok, failed := free.Clone(), new(sharding.Set)
+	if j.sequential {
+		done, bad := j.outcomes()
+		next := successors(done)
+		next.Add(0)
+		ok.Intersect(next)
+		failed.Union(successors(bad))
+	}
+	for _, d := range j.depends {
+		dep := lc.jobs.byID[d.GetJob()]
+		if d.GetType() != nToN || dep == nil { // a purged one holds nothing back
+			continue
+		}
+		done, bad := dep.outcomes()
+		ok.Intersect(done)
+		failed.Union(bad)
+	}
+	failed.Intersect(free)
+	ok.Subtract(failed)
+	j.ready.Union(ok)
+	lc.dependencyFailed(j, failed)
+}
+
+// successors is the set with 1 added to every index.
+func successors(set *sharding.Set) *sharding.Set {
+	next := new(sharding.Set)
+	for r := range set.Ranges() {
+		next.AddRange(r.First+1, r.Count)
+	}
+	return next
+}
+
+// taskEnded tells those that wait for task i, in this job and in others.
+func (lc *jobLifecycle) taskEnded(j *Job, i uint64) {
+	if j.sequential && i+1 < j.Size {
+		lc.updateTaskReady(j, i+1)
+	}
+	for _, id := range j.dependents {
+		d := lc.jobs.writable(id)
+		if d == nil || d.terminal {
+			continue
+		}
+		for n, dep := range d.depends {
+			switch {
+			case dep.GetJob() != j.ID:
+			case dep.GetType() == nToN:
+				lc.updateTaskReady(d, i)
+			case dep.Index != nil && dep.GetIndex() == i:
+				lc.jobDependencyChanged(d, j, n)
+			}
+		}
+		lc.jobChanged(d)
+	}
+}
+
+// jobEnded tells the jobs that wait for the whole of j.
+func (lc *jobLifecycle) jobEnded(j *Job) {
+	for _, id := range j.dependents {
+		d := lc.jobs.writable(id)
+		if d == nil || d.terminal {
+			continue
+		}
+		for n, dep := range d.depends {
+			if dep.GetJob() == j.ID && dep.Index == nil && dep.GetType() != nToN {
+				lc.jobDependencyChanged(d, j, n)
+			}
+		}
+		lc.jobChanged(d)
+	}
+}
+
+// jobDependencyChanged checks the n-th dependency of d again, which is on job j or a task of it.
+func (lc *jobLifecycle) jobDependencyChanged(d, j *Job, n int) {
+	ok, failed := jobDependencyState(j, d.depends[n])
+	switch {
+	case d.satisfied>>n&1 == 1:
+	case failed:
+		lc.failUnstarted(d)
+	case ok:
+		d.satisfied |= 1 << n
+		lc.releaseReady(d)
+	}
+}
+
+// updateTaskReady makes task i ready or failed if its dependencies say so now.
+func (lc *jobLifecycle) updateTaskReady(j *Job, i uint64) {
+	_, r := j.recordOf(i)
+	if r.phase().terminal() || j.cancelled.Contains(i) || j.depFailed.Contains(i) || lc.leases.isLeased(j, i) {
+		return
+	}
+	switch ok, failed := lc.jobs.taskDependencyState(j, i); {
+	case failed:
+		lc.dependencyFailed(j, sharding.NewSet(sharding.Run{First: i, Count: 1}))
+	case ok && !j.cancel && j.UnsatisfiedDependencies() == 0:
+		j.ready.Add(i)
+	}
+}
+
+// dependencyFailed fails the given tasks, and in a sequential job all that
+// follow one of them without a gap: as ranges, since a chain may be 10^8 long.
+// Behind a gap, a task has a predecessor that has started or succeeded.
+func (lc *jobLifecycle) dependencyFailed(j *Job, hit *sharding.Set) {
+	if hit.Empty() {
+		return
+	}
+	if j.sequential {
+		chain := new(sharding.Set)
+		for r := range lc.leases.unstarted(j).Ranges() {
+			part := sharding.NewSet(r)
+			part.Intersect(hit)
+			if first, ok := part.Min(); ok {
+				chain.AddRange(first, r.End()-first)
+			}
+		}
+		hit.Union(chain)
+	}
+	lc.failDependents(j, hit)
+}
+
+// failUnstarted fails everything of a job that no lease holds, because a
+// dependency of the whole job failed.
+func (lc *jobLifecycle) failUnstarted(j *Job) { lc.failDependents(j, lc.leases.unstarted(j)) }
+
+func (lc *jobLifecycle) failDependents(j *Job, hit *sharding.Set) {
+	if hit.Empty() {
+		return
+	}
+	j.ready.Subtract(hit)
+	j.depFailed.Union(hit)
+	j.failed += hit.Len()
+	lc.notifyFailed(j, hit)
+}
+
+// notifyFailed tells task-level dependents that all of hit have failed. Jobs
+// that have none pay nothing, so cancelling 10^8 tasks stays quick.
+func (lc *jobLifecycle) notifyFailed(j *Job, hit *sharding.Set) {
+	for _, id := range j.dependents {
+		if d := lc.jobs.writable(id); d != nil && !d.terminal {
+			lc.dependentFailed(d, j, hit)
+		}
+	}
+}
+
+// dependentFailed handles one dependent of failDependents. For a single index the
+// cheap test of updateTaskReady serves; unstarted walks all records of d.
+func (lc *jobLifecycle) dependentFailed(d, j *Job, hit *sharding.Set) {
+	first, _ := hit.Min()
+	for _, dep := range d.depends {
+		switch {
+		case dep.GetJob() != j.ID:
+		case dep.GetType() == nToN && hit.Len() == 1:
+			lc.updateTaskReady(d, first)
+		case dep.GetType() == nToN:
+			mine := lc.leases.unstarted(d)
+			mine.Intersect(hit)
+			lc.dependencyFailed(d, mine)
+		case dep.Index != nil && hit.Contains(dep.GetIndex()):
+			lc.failUnstarted(d)
+		}
+	}
+	lc.jobChanged(d)
+}
+
+// restore adds a job of a snapshot. Its chunks and leases follow in frames of their own.
+func (lc *jobLifecycle) restore(m *journalv1.SnapshotJob) (*Job, error) {
+	if lc.jobs.byID[m.GetId()] != nil {
+		return nil, fmt.Errorf("job %d is there twice", m.GetId())
+	}
+	j, err := readJob(m, lc.jobs.epoch)
+	if err != nil {
+		return nil, err
+	}
+	if err := lc.multiNode.restore(j, m.GetGang()); err != nil {
+		return nil, fmt.Errorf("job %d: %w", j.ID, err)
+	}
+	lc.jobs.add(j)
+	if !j.terminal {
+		lc.countLive(j, 1)
+	}
+	return j, nil
+}
+
+// check is the part of CheckInvariants about the tasks of jobs and what is derived from them.
+func (lc *jobLifecycle) check() error {
+	ended := map[uint64]bool{}
+	for _, id := range lc.ended {
+		if j := lc.jobs.byID[id]; j == nil || !j.terminal || ended[id] {
+			return fmt.Errorf("job %d is listed as ended and is not, or twice", id)
+		}
+		ended[id] = true
+	}
+	live := 0
+	for _, j := range lc.jobs.byID {
+		if err := lc.checkJob(j); err != nil {
+			return fmt.Errorf("job %d: %w", j.ID, err)
+		}
+		live += b2i(!j.terminal)
+	}
+	if live != lc.live || len(ended) != len(lc.jobs.byID)-live {
+		return fmt.Errorf("%d of %d jobs are live, counted as %d live and %d ended", live, len(lc.jobs.byID), lc.live, len(ended))
+	}
+	return lc.classes.check(lc.jobs.byID)
+}
+
+func (lc *jobLifecycle) checkJob(j *Job) error {
+	if j.Size == 0 || j.Size > maxSize {
+		return fmt.Errorf("size %d", j.Size)
+	}
+	if !subset(j.stopping, j.killing) {
+		return fmt.Errorf("stopping is not within killing")
+	}
+	for i, d := range j.depends {
+		dep := lc.jobs.byID[d.GetJob()]
+		if dep != nil && (dep.ID >= j.ID || d.Index != nil && d.GetIndex() >= dep.Size || d.GetType() == nToN && dep.Size != j.Size) {
+			return fmt.Errorf("dependency %d cannot be", i)
+		}
+	}
+	seen := new(sharding.Set)
+	disjoint := func(name string, set *sharding.Set) error {
+		if i, ok := set.Max(); ok && i >= j.Size {
+			return fmt.Errorf("index %d of %s is not below its size %d", i, name, j.Size)
+		}
+		both := set.Clone()
+		both.Intersect(seen)
+		if i, ok := both.Min(); ok {
+			return fmt.Errorf("index %d is in %s and in another set", i, name)
+		}
+		seen.Union(set)
+		return nil
+	}
+	leased, running, slots, sparing := uint64(0), uint64(0), uint64(0), 0
+	for id := range j.leases.all() {
+		l := lc.leases.byID[id]
+		if l == nil || l.Job != j.ID {
+			return fmt.Errorf("lists lease %d, which is not its own", id)
+		}
+		leased += l.remaining.Len()
+		running += l.running.Len()
+		slots += l.slots
+		sparing += b2i(l.waitingForPermits > 0)
+		if err := disjoint(fmt.Sprintf("lease %d", id), l.remaining); err != nil {
+			return err
+		}
+	}
+	for _, n := range []struct {
+		name string
+		set  *sharding.Set
+	}{{"ready", j.ready}, {"cancelled", j.cancelled}, {"depFailed", j.depFailed}} {
+		if err := disjoint(n.name, n.set); err != nil {
+			return err
+		}
+	}
+	if err := j.checkSaves(); err != nil {
+		return err
+	}
+	var succeeded, failed, skipped uint64
+	for base, c := range j.chunks {
+		for k := range c.recs {
+			i := base<<chunkBits + uint64(k)
+			p := c.recs[k].phase()
+			if p.terminal() && seen.Contains(i) {
+				return fmt.Errorf("index %d has ended and is in a set as well", i)
+			}
+			switch p {
+			case phaseSkipped:
+				skipped++
+				succeeded++
+			case phaseSucceeded:
+				succeeded++
+			case phaseFailed:
+				failed++
+			case phaseRunning:
+				if !lc.leases.isLeased(j, i) {
+					return fmt.Errorf("index %d runs without a lease", i)
+				}
+			default:
+			}
+		}
+	}
+	failed += j.cancelled.Len() + j.depFailed.Len()
+	got := [7]uint64{j.leased, j.running, j.slots, uint64(j.leasesWaitingForPermits), j.succeeded, j.failed, j.skipped}
+	if want := [7]uint64{leased, running, slots, uint64(sparing), succeeded, failed, skipped}; got != want {
+		return fmt.Errorf("counters (leased, running, slots, sparing, succeeded, failed, skipped) are %v, should be %v", got, want)
+	}
+	if j.ready.Len()+leased+succeeded+failed > j.Size {
+		return fmt.Errorf("more children than its size %d", j.Size)
+	}
+	if j.multiNode != nil {
+		if err := lc.multiNode.check(j); err != nil {
+			return err
+		}
+		if j.terminal != j.multiNode.Done() {
+			return fmt.Errorf("terminal is %v in phase %d", j.terminal, j.multiNode.Phase)
+		}
+	} else if j.terminal != (succeeded+failed == j.Size) {
+		return fmt.Errorf("terminal is %v with %d of %d ended", j.terminal, succeeded+failed, j.Size)
+	}
+	if c := j.Spec.GetConcurrency(); c > 0 && j.slots > c {
+		return fmt.Errorf("%d slots exceed its concurrency %d", j.slots, c)
+	}
+	return nil
+}

@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package state
+
+import (
+	"time"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// jobStats has the totals over the attempts of a job. Job embeds it.
+type jobStats struct {
+	attempts uint64 // ended attempts
+	taskUS   uint64 // sum of their durations, in microseconds
+	stale    uint64 // results refused because their lease was lost
+	lostRuns uint64 // attempts lost with their worker
+
+	// countInterruptions turns on the three fields below. interruptions counts the attempts that
+	// were cut short with their machine; repeatedUS is the task time, in microseconds, that had to
+	// be repeated for that.
+	countInterruptions        bool
+	interruptions, repeatedUS uint64
+	cost                      money
+
+	// timedSaves counts the checkpoints with a reported duration; savingMS is the sum of those.
+	timedSaves, savingMS uint64
+}
+
+// MeanDuration of ended attempts in microseconds; 0: none has ended.
+func (st *jobStats) MeanDuration() uint64 {
+	if st.attempts == 0 {
+		return 0
+	}
+	return max(st.taskUS/st.attempts, 1)
+}
+
+// Saves says how long checkpoints take, and of how many that is known.
+func (st *jobStats) Saves() (timed uint64, mean time.Duration) {
+	if st.timedSaves == 0 {
+		return 0, 0
+	}
+	return st.timedSaves, time.Duration(st.savingMS/st.timedSaves) * time.Millisecond
+}
+
+// interrupted counts an attempt that ended because its machine went and is made again,
+// what of its time is done again, and what that had cost.
+func (st *jobStats) interrupted(us uint64, cost float64) {
+	if st.countInterruptions {
+		st.interruptions++
+		st.repeatedUS += us
+		st.cost.again += cost
+	}
+}
+
+// money is what the tasks of a job have cost on nodes whose price is known, in the currency
+// of their operator.
+type money struct {
+	// all of it, and what was paid for work that was done again because machines went.
+	all, again float64
+	// us is the task time that a price is known of.
+	us uint64
+}
+
+// average is what so much task time of the job has cost, on average.
+func (c *money) average(us uint64) float64 {
+	if c.us == 0 {
+		return 0
+	}
+	return float64(c.all * float64(float64(us)/float64(c.us)))
+}
+
+func (c *money) proto() *volleyv1.Money {
+	if c.us == 0 {
+		return nil
+	}
+	return &volleyv1.Money{Total: c.all, Repeated: c.again, PricedMs: int64(c.us / 1000)}
+}

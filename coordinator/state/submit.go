@@ -1,0 +1,160 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package state
+
+import (
+	"fmt"
+	"math"
+
+	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+const nToN = volleyv1.DependencyType_DEPENDENCY_TYPE_N_TO_N
+
+// maxDepends is the number of bits in Job.satisfied.
+const maxDepends = 64
+
+// maxSize is the largest number of tasks: indexes are below 2^63.
+const maxSize = 1<<63 - 1
+
+func checkSubmit(jobs *jobTable, limits *Limits, op *journalv1.Submit) error {
+	size := op.GetSize()
+	if size == 0 || size > maxSize {
+		return fmt.Errorf("%w: size %d is not in [1, 2^63-1]", ErrInvalid, size)
+	}
+	if op.GetSpec().GetName() == "" {
+		return fmt.Errorf("%w: the job has no name", ErrInvalid)
+	}
+	if n := len(op.GetDependsOn()); n > maxDepends {
+		return fmt.Errorf("%w: dependsOn has %d entries, at most %d are allowed", ErrInvalid, n, maxDepends)
+	}
+	for i, d := range op.GetDependsOn() {
+		sequential := d.GetType() == volleyv1.DependencyType_DEPENDENCY_TYPE_SEQUENTIAL
+		if sequential && d.GetJob() == 0 {
+			continue
+		}
+		dep := jobs.byID[d.GetJob()]
+		if dep == nil {
+			return fmt.Errorf("dependsOn[%d]: job %d: %w", i, d.GetJob(), ErrNotFound)
+		}
+		if d.Index != nil && d.GetIndex() >= dep.Size {
+			return fmt.Errorf("dependsOn[%d]: %w: job %d has %d tasks, there is no index %d", i, ErrInvalid, dep.ID, dep.Size, d.GetIndex())
+		}
+		if d.GetType() == nToN {
+			if d.Index != nil {
+				return fmt.Errorf("dependsOn[%d]: %w: N_TO_N names a whole job, not one task", i, ErrInvalid)
+			}
+			if dep.Size != size {
+				return fmt.Errorf("dependsOn[%d]: %w: N_TO_N needs two arrays of the same size; job %d has %d tasks, this one %d",
+					i, ErrInvalid, dep.ID, dep.Size, size)
+			}
+		}
+	}
+	if err := checkMultiNodeSubmit(jobs, op); err != nil {
+		return err
+	}
+	if err := limits.checkUses(op.GetSpec().GetLimits()); err != nil {
+		return err
+	}
+	end := uint64(0)
+	for i, r := range op.GetReuse() {
+		from := jobs.byID[r.GetFromJob()]
+		switch {
+		case from == nil:
+			return fmt.Errorf("reuse[%d]: job %d: %w", i, r.GetFromJob(), ErrNotFound)
+		case r.GetFirst() < end, r.GetCount() == 0, r.GetCount() > size, r.GetFirst() > size-r.GetCount():
+			return fmt.Errorf("reuse[%d]: %w: run %d+%d of %d", i, ErrInvalid, r.GetFirst(), r.GetCount(), size)
+		case r.GetCount() > from.Size, r.GetFromFirst() > from.Size-r.GetCount():
+			return fmt.Errorf("reuse[%d]: %w: run %d+%d of job %d with %d tasks", i, ErrInvalid, r.GetFromFirst(), r.GetCount(), from.ID, from.Size)
+		case len(r.GetMetric()) > 0 && uint64(len(r.GetMetric())) != r.GetCount():
+			return fmt.Errorf("reuse[%d]: %w: %d values of the metric for %d tasks", i, ErrInvalid, len(r.GetMetric()), r.GetCount())
+		}
+		end = r.GetFirst() + r.GetCount()
+	}
+	return nil
+}
+
+// checkMultiNodeSubmit is the part of checkSubmit about multi-node jobs and jobs that depend on
+// one.
+func checkMultiNodeSubmit(jobs *jobTable, op *journalv1.Submit) error {
+	m := op.GetSpec().GetMultiNode()
+	if m != nil {
+		if err := sharding.CheckRanks(op.GetSpec()); err != nil {
+			return fmt.Errorf("%w: %w", ErrInvalid, err)
+		}
+		if n := sharding.Ranks(m); op.GetSize() != n || op.GetArray() {
+			return fmt.Errorf("%w: size %d of a multi-node job with %d ranks (array %v)", ErrInvalid, op.GetSize(), n, op.GetArray())
+		}
+	}
+	for i, d := range op.GetDependsOn() {
+		dep := jobs.byID[d.GetJob()]
+		switch {
+		case m != nil && (d.GetJob() == 0 || d.GetType() == nToN):
+			return fmt.Errorf("dependsOn[%d]: %w: the ranks of a multi-node job start together: it can wait for whole jobs only", i, ErrInvalid)
+		case dep != nil && dep.multiNode != nil && (d.GetType() == nToN || d.Index != nil):
+			return fmt.Errorf("dependsOn[%d]: %w: job %d is a multi-node job: wait for it as a whole", i, ErrInvalid, dep.ID)
+		}
+	}
+	return nil
+}
+
+// reuseResults copies the records of tasks that succeeded in an earlier job, which can be
+// purged then. A task that has not succeeded there any more, because the job was run again
+// since the client planned this one, is left to run.
+func reuseResults(j, from *Job, r *journalv1.Reuse, origins bool) {
+	if !mayReuse(j, from, r) {
+		return
+	}
+	done, _ := from.outcomes()
+	if j.multiNode != nil {
+		// All ranks: some were not part of the last attempt, or were stopped at its end.
+		done.AddRange(0, from.Size)
+	}
+	done.Intersect(sharding.NewSet(sharding.Run{First: r.GetFromFirst(), Count: r.GetCount()}))
+	for o := range done.All() {
+		src, old := from.recordOf(o)
+		i := r.GetFirst() + o - r.GetFromFirst()
+		c, n, rec := j.writableRecord(i)
+		*rec = old
+		rec.setStart(old.start() + from.Created - j.Created) // 0: see ranAt
+		rec.setPhase(phaseSkipped)
+		why := from.reasons[old.reason]
+		if old.phase() != phaseSkipped {
+			why = reason{status: "Done before by job " + from.IDString(), detail: from.IDString()}
+		}
+		rec.reason = j.internReason(why.status, why.detail)
+		if origins {
+			j.addOrigin(i, from, o, old.phase() != phaseSkipped)
+		}
+		if src != nil && src.output != nil {
+			c.setOutput(n, src.output[o&(chunkLen-1)])
+		}
+		if src != nil && src.stored != nil {
+			if at, ok := src.stored[uint16(o&(chunkLen-1))]; ok {
+				c.setStored(n, at)
+			}
+		}
+		v := math.NaN()
+		if len(r.GetMetric()) > 0 {
+			v = r.GetMetric()[o-r.GetFromFirst()]
+		} else if src != nil && src.metric != nil {
+			v = src.metric[o&(chunkLen-1)]
+		}
+		c.setMetric(n, v)
+		j.updateBest(i, v)
+		j.succeeded++
+		j.skipped++
+	}
+}
+
+// mayReuse reports whether the job may take over results of an earlier one. A multi-node
+// job takes over all ranks of another, or none.
+func mayReuse(j, from *Job, r *journalv1.Reuse) bool {
+	if j.multiNode == nil && from.multiNode == nil {
+		return true
+	}
+	return j.multiNode != nil && from.multiNode != nil && from.allSucceeded() && j.Size == from.Size &&
+		r.GetFirst() == 0 && r.GetFromFirst() == 0 && r.GetCount() == j.Size
+}

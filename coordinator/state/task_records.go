@@ -1,0 +1,383 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package state
+
+import (
+	"cmp"
+	"iter"
+	"maps"
+	"math"
+	"slices"
+	"sort"
+	"strings"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// taskRecords has the records of a job's tasks that have started or reuse a result. Job embeds it,
+// and writes to it through writableRecord.
+type taskRecords struct {
+	// chunks are keyed by index >> chunkBits, and exist only where a task has a record.
+	chunks map[uint64]*chunk
+	// reasons are the distinct texts that records refer to; [0] is empty. reasonIdx is their index.
+	reasons   []reason
+	reasonIdx map[reason]uint16
+	// origins says where reused results come from, ascending. It does not change after the submit.
+	origins []originRun
+}
+
+type reason struct{ status, detail string }
+
+func (r reason) changedInput() bool { return strings.Contains(r.detail, sharding.ChangedInput) }
+
+// recordOf returns the task's record for reading; the zero record if it has none.
+func (t *taskRecords) recordOf(i uint64) (*chunk, record) {
+	if c := t.chunks[i>>chunkBits]; c != nil {
+		return c, c.recs[i&(chunkLen-1)]
+	}
+	return nil, record{}
+}
+
+// attemptOf is the number of the task's last attempt, 0 if none was made.
+func (t *taskRecords) attemptOf(i uint64) uint16 {
+	if c := t.chunks[i>>chunkBits]; c != nil {
+		return c.recs[i&(chunkLen-1)].attempt
+	}
+	return 0
+}
+
+// allAtAttempt says whether the next attempt of every task of the set is the given
+// one. What it costs depends on the tasks that have records.
+func (t *taskRecords) allAtAttempt(set *sharding.Set, attempt uint32) bool {
+	if attempt != 1 && set.Len() > uint64(len(t.chunks))*chunkLen {
+		return false // more than ever ran
+	}
+	at := func(first, end uint64) bool {
+		for i := first; i < end; i++ {
+			if uint32(t.attemptOf(i))+1 != attempt {
+				return false
+			}
+		}
+		return true
+	}
+	for r := range set.Ranges() {
+		if (r.Count>>chunkBits)+1 > uint64(len(t.chunks)) { // attempt 1, as more than ever ran
+			for base := range t.chunks {
+				first, end := base<<chunkBits, (base+1)<<chunkBits
+				if !at(max(first, r.First), min(end, r.End())) {
+					return false
+				}
+			}
+			if attempt == 1 {
+				continue
+			}
+		}
+		for i := r.First; i < r.End(); {
+			end := min((i|(chunkLen-1))+1, r.End())
+			if t.chunks[i>>chunkBits] == nil && attempt != 1 || t.chunks[i>>chunkBits] != nil && !at(i, end) {
+				return false
+			}
+			i = end
+		}
+	}
+	return true
+}
+
+// taskDone says whether task i has succeeded.
+func (t *taskRecords) taskDone(i uint64) bool {
+	_, r := t.recordOf(i)
+	return r.phase() == phaseSucceeded || r.phase() == phaseSkipped
+}
+
+// maxReasons bounds the table of different reasons; the last entry stands for
+// all that came later. A job whose every task fails with a text of its own
+// must not grow the state without bound.
+const maxReasons = 4096
+
+func (t *taskRecords) internReason(status, detail string) uint16 {
+	r := reason{status, detail}
+	if t.reasonIdx == nil {
+		t.reasonIdx = make(map[reason]uint16)
+		for i, r := range t.reasons {
+			t.reasonIdx[r] = uint16(i)
+		}
+	}
+	if i, ok := t.reasonIdx[r]; ok && int(i) < len(t.reasons) && t.reasons[i] == r {
+		return i
+	}
+	if len(t.reasons) >= maxReasons-1 {
+		r = reason{status, "more than 4,095 different reasons in this job: see the task's log"}
+		if i := slices.Index(t.reasons, r); i >= 0 {
+			return uint16(i)
+		}
+		if len(t.reasons) >= maxReasons+64 {
+			return uint16(len(t.reasons) - 1)
+		}
+	}
+	t.reasons = append(t.reasons, r)
+	i := uint16(len(t.reasons) - 1)
+	t.reasonIdx[r] = i
+	return i
+}
+
+// AttemptNode says which worker ran an attempt of a task (0: the last one)
+// and the attempt's number; ok is false when there was none.
+func (t *taskRecords) AttemptNode(i uint64, attempt uint32) (worker uint32, number uint32, ok bool) {
+	c, r := t.recordOf(i)
+	if c == nil || r.phase() == phaseNone || r.attempt == 0 {
+		return 0, 0, false
+	}
+	if attempt == 0 || uint32(r.attempt) == attempt {
+		return r.worker, uint32(r.attempt), true
+	}
+	for _, h := range c.history[uint16(i&(chunkLen-1))] {
+		if uint32(h.attempt) == attempt {
+			return h.worker, attempt, true
+		}
+	}
+	return 0, 0, false
+}
+
+// requeues is how many attempts before the present one asked for the next, in a row.
+func (t *taskRecords) requeues(c *chunk, k uint16) int {
+	n, before := 0, c.history[k]
+	for n < len(before) && t.reasons[before[len(before)-1-n].reason].status == reasonRequeued {
+		n++
+	}
+	return n
+}
+
+// Requeued says that task i waits because its last attempt has asked for it.
+func (t *taskRecords) Requeued(i uint64) bool {
+	_, r := t.recordOf(i)
+	return r.phase() == phaseWaiting && t.reasons[r.reason].status == reasonRequeued
+}
+
+// requiredCheckpoints returns pairs of index and checkpoint number for a grant: what the next
+// attempt of each task must restore. First attempts have none, and cost nothing.
+func (t *taskRecords) requiredCheckpoints(set *sharding.Set, attempt uint32) (list []uint64) {
+	if attempt <= 1 {
+		return nil
+	}
+	for r := range set.Ranges() {
+		for base := r.First >> chunkBits; base<<chunkBits < r.End(); base++ {
+			c := t.chunks[base]
+			if c == nil || len(c.saved) == 0 {
+				continue
+			}
+			for _, k := range slices.Sorted(maps.Keys(c.saved)) {
+				if i := base<<chunkBits + uint64(k); i >= r.First && i < r.End() && !c.saved[k].free {
+					list = append(list, i, c.saved[k].number)
+				}
+			}
+		}
+	}
+	return list
+}
+
+// RanBy is the task that made the result of task i, where that was taken over; false:
+// it was not, or by an older coordinator, which did not note it. Its job may be gone.
+func (t *taskRecords) RanBy(i uint64) (TaskRef, bool) {
+	at := sort.Search(len(t.origins), func(n int) bool { return t.origins[n].first > i }) - 1
+	if at < 0 || i-t.origins[at].first >= t.origins[at].count {
+		return TaskRef{}, false
+	}
+	r := t.origins[at]
+	return TaskRef{r.job, r.from + i - r.first}, true
+}
+
+// TakenOver says whether task i has the result of a task of another job.
+func (t *taskRecords) TakenOver(i uint64) bool {
+	_, r := t.recordOf(i)
+	return r.phase() == phaseSkipped
+}
+
+// addOrigin notes that task i, the largest so far, has the result of a task of from.
+func (t *taskRecords) addOrigin(i uint64, from *Job, index uint64, ranThere bool) {
+	made := TaskRef{from.ID, index}
+	if !ranThere {
+		var ok bool
+		if made, ok = from.RanBy(index); !ok {
+			return
+		}
+	}
+	if n := len(t.origins); n > 0 {
+		l := &t.origins[n-1]
+		if l.job == made.Job && l.first+l.count == i && l.from+l.count == made.Index {
+			l.count++
+			return
+		}
+	}
+	t.origins = append(t.origins, originRun{i, 1, made.Job, made.Index})
+}
+
+// StoredOutput says where the output of a task is; false: it is with the task, or
+// there is none.
+func (t *taskRecords) StoredOutput(i uint64) (StoredOutput, bool) {
+	if c := t.chunks[i>>chunkBits]; c != nil {
+		at, ok := c.stored[uint16(i&(chunkLen-1))]
+		return at, ok
+	}
+	return StoredOutput{}, false
+}
+
+// StoredIn adds the digests of the blobs that have outputs of the job.
+func (t *taskRecords) StoredIn(named map[string]bool) {
+	for _, c := range t.chunks {
+		for _, at := range c.stored {
+			named[at.Digest] = true
+		}
+	}
+}
+
+// Blocks lists the blocks of neighbouring tasks of which one at least has a
+// record, in no order. A reader of 10^8 tasks goes through them a few at a
+// time: one walk would stop the engine for seconds.
+func (t *taskRecords) Blocks() []uint64 {
+	list := make([]uint64, 0, len(t.chunks))
+	for base := range t.chunks {
+		list = append(list, base)
+	}
+	return list
+}
+
+// Succeeded iterates over the tasks that have succeeded, in order. It
+// touches only chunks that have records.
+func (t *taskRecords) Succeeded() iter.Seq[uint64] {
+	return func(yield func(uint64) bool) {
+		for _, base := range slices.Sorted(maps.Keys(t.chunks)) {
+			for k := range t.chunks[base].recs {
+				if p := t.chunks[base].recs[k].phase(); p == phaseSucceeded || p == phaseSkipped {
+					if !yield(base<<chunkBits + uint64(k)) {
+						return
+					}
+				}
+			}
+		}
+	}
+}
+
+// AddSucceeded adds the tasks of a block that have succeeded to the set, with those whose
+// result was taken over if takenOver is set.
+func (t *taskRecords) AddSucceeded(set *sharding.Set, block uint64, takenOver bool) {
+	c := t.chunks[block]
+	if c == nil {
+		return
+	}
+	for k := range c.recs {
+		if p := c.recs[k].phase(); p == phaseSucceeded || p == phaseSkipped && takenOver {
+			set.Add(block<<chunkBits + uint64(k))
+		}
+	}
+}
+
+// AddFailed adds the tasks of a block that have run and failed to the set.
+func (t *taskRecords) AddFailed(set *sharding.Set, block uint64) {
+	c := t.chunks[block]
+	if c == nil {
+		return
+	}
+	for k := range c.recs {
+		if c.recs[k].phase() == phaseFailed {
+			set.Add(block<<chunkBits + uint64(k))
+		}
+	}
+}
+
+// AddChangedInput adds the tasks of a block that have succeeded while an input was not what was
+// submitted: their results are not those of the job's inputs.
+func (t *taskRecords) AddChangedInput(set *sharding.Set, block uint64) {
+	c := t.chunks[block]
+	if c == nil || !t.HasChangedInput() {
+		return
+	}
+	for k := range c.recs {
+		if r := &c.recs[k]; r.phase() == phaseSucceeded && t.reasons[r.reason].changedInput() {
+			set.Add(block<<chunkBits + uint64(k))
+		}
+	}
+}
+
+// HasChangedInput reports whether there may be any that AddChangedInput adds.
+func (t *taskRecords) HasChangedInput() bool {
+	return slices.ContainsFunc(t.reasons, reason.changedInput)
+}
+
+// AddEnded adds the tasks of a block that have ended, after they ran or in
+// place of it, to the set.
+func (t *taskRecords) AddEnded(set *sharding.Set, block uint64) {
+	c := t.chunks[block]
+	if c == nil {
+		return
+	}
+	for k := range c.recs {
+		if c.recs[k].phase().terminal() {
+			set.Add(block<<chunkBits + uint64(k))
+		}
+	}
+}
+
+// AppendRanked appends the tasks of a block that have succeeded with a
+// value of the job's metric.
+func (t *taskRecords) AppendRanked(list []Best, block uint64) []Best {
+	c := t.chunks[block]
+	if c == nil {
+		return list
+	}
+	for k, v := range c.metric {
+		if p := c.recs[k].phase(); !math.IsNaN(v) && (p == phaseSucceeded || p == phaseSkipped) {
+			list = append(list, Best{OK: true, Index: block<<chunkBits + uint64(k), Value: v})
+		}
+	}
+	return list
+}
+
+// Remarks groups what workers said of tasks that succeeded; most first.
+func (t *taskRecords) Remarks() []*volleyv1.FailureGroup {
+	remark := func(r reason) bool { return r.detail != "" }
+	if !slices.ContainsFunc(t.reasons, remark) {
+		return nil // most jobs: their tasks need not be walked
+	}
+	list := t.groups(func(r *record) bool { return r.phase() == phaseSucceeded && remark(t.reasons[r.reason]) })
+	sortGroups(list)
+	return list
+}
+
+// groupExamples is how many indexes a group names.
+const groupExamples = 10
+
+// groups gathers the tasks whose records are wanted by reason and exit code.
+func (t *taskRecords) groups(want func(*record) bool) []*volleyv1.FailureGroup {
+	type key struct{ reason, exit uint16 }
+	groups := map[key]*volleyv1.FailureGroup{}
+	for _, base := range slices.Sorted(maps.Keys(t.chunks)) {
+		c := t.chunks[base]
+		for k := range c.recs {
+			r := &c.recs[k]
+			if !want(r) {
+				continue
+			}
+			g := groups[key{r.reason, r.exit}]
+			if g == nil {
+				g = &volleyv1.FailureGroup{StatusReason: t.reasons[r.reason].status, Reason: t.reasons[r.reason].detail}
+				if r.exit != noExit {
+					code := int32(r.exit)
+					g.ExitCode = &code
+				}
+				groups[key{r.reason, r.exit}] = g
+			}
+			g.Count++
+			if len(g.Examples) < groupExamples {
+				g.Examples = append(g.Examples, base<<chunkBits+uint64(k))
+			}
+		}
+	}
+	return slices.Collect(maps.Values(groups))
+}
+
+func sortGroups(list []*volleyv1.FailureGroup) {
+	slices.SortFunc(list, func(a, b *volleyv1.FailureGroup) int {
+		return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Examples[0], b.Examples[0]))
+	})
+}
