@@ -109,12 +109,12 @@ func TestMultiNodeHold(t *testing.T) {
 	}
 	first := on()
 	if first != "n1" {
-		t.Errorf("a gang is on %s, which was late twice", first)
+		t.Errorf("a multi-node job is on %s, which was late twice", first)
 	}
 	r.do(&journalv1.Entry{Op: &journalv1.Entry_NodeDrain{NodeDrain: &journalv1.NodeDrain{NodeId: "n1"}}})
 	r.commit()
 	if w := on(); w != "n2" {
-		t.Errorf("a gang is on %s, and n2 is the only one", w)
+		t.Errorf("a multi-node job is on %s, and n2 is the only one", w)
 	}
 }
 

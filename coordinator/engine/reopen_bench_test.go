@@ -95,7 +95,7 @@ func BenchmarkReopen(b *testing.B) {
 		}}})
 	}
 	if got := c.State().Job(1).Counts().GetSucceeded(); got != tasks {
-		b.Fatalf("%d children have succeeded", got)
+		b.Fatalf("%d tasks have succeeded", got)
 	}
 	st := j.Stats()
 	if err := j.Close(); err != nil {

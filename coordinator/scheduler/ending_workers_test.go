@@ -74,7 +74,7 @@ func TestBriefWorkerAndMultiNode(t *testing.T) {
 	c.want(false, "a: job 2 attempt 1 lease 1 parallel 1 [0 1]")
 	c.multiNode(2, 1, estimated(cpus2(1), 5*minute))
 	c.finish("a", 1, 0, 1, 1)
-	c.want(true, "gang 3 attempt 1: a:[0], b:[1]")
+	c.want(true, "multinode 3 attempt 1: a:[0], b:[1]")
 }
 
 // TestBriefWorkersLookOnce: where all jobs are too long for all workers, only the first

@@ -70,7 +70,7 @@ func TestExplain(t *testing.T) {
 			dep := c.job(3, nil)
 			return submit(c, &journalv1.Submit{Size: 1, Spec: &volleyv1.JobSpec{}, DependsOn: []*journalv1.Depend{{Job: dep, Type: volleyv1.DependencyType_DEPENDENCY_TYPE_WHOLE}}}), nil
 		}, "DEPENDENCY"},
-		{"child dependency", func(c *cluster) (uint64, *uint64) {
+		{"task dependency", func(c *cluster) (uint64, *uint64) {
 			dep := c.job(3, nil)
 			return submit(c, &journalv1.Submit{Size: 1, Spec: &volleyv1.JobSpec{}, DependsOn: []*journalv1.Depend{{Job: dep, Index: new(uint64(1)), Type: volleyv1.DependencyType_DEPENDENCY_TYPE_WHOLE}}}), nil
 		}, "DEPENDENCY"},
@@ -120,7 +120,7 @@ func TestExplain(t *testing.T) {
 			c.must(&journalv1.Entry{Op: &journalv1.Entry_WorkerLost{WorkerLost: &journalv1.WorkerLost{NodeId: "a", Epoch: 1}}})
 			return id, nil
 		}, "NONE"},
-		{"failed child", func(c *cluster) (uint64, *uint64) {
+		{"failed task", func(c *cluster) (uint64, *uint64) {
 			c.node("a", 4)
 			id := c.job(1, nil)
 			c.plan(false)
@@ -238,29 +238,29 @@ func TestExplain(t *testing.T) {
 			c.plan(false)
 			return id, nil
 		}, "CAPACITY"},
-		{"gang too large", func(c *cluster) (uint64, *uint64) {
+		{"multinode too large", func(c *cluster) (uint64, *uint64) {
 			c.node("a", 4)
 			c.node("b", 8)
 			return c.multiNode(2, 4, cpus2(2)), nil
 		}, "MISCONFIGURED"},
-		{"gang of more nodes than there are", func(c *cluster) (uint64, *uint64) {
+		{"multinode of more nodes than there are", func(c *cluster) (uint64, *uint64) {
 			c.node("a", 8)
 			return c.multiNode(2, 2, cpus2(2)), nil
 		}, "MISCONFIGURED"},
-		{"gang and devices out of use", func(c *cluster) (uint64, *uint64) {
+		{"multinode and devices out of use", func(c *cluster) (uint64, *uint64) {
 			for _, n := range []string{"gpu-1", "gpu-2"} {
 				c.hello(n, 16, cards(n, 4)...)
 				c.must(cordon(n, n+"-0", "fan is loud"))
 			}
 			return c.multiNode(2, 1, gpus(4, nil)), nil
 		}, "CAPACITY"},
-		{"gang and a lost node", func(c *cluster) (uint64, *uint64) {
+		{"multinode and a lost node", func(c *cluster) (uint64, *uint64) {
 			c.node("a", 8)
 			c.node("b", 8)
 			c.must(&journalv1.Entry{Op: &journalv1.Entry_WorkerLost{WorkerLost: &journalv1.WorkerLost{NodeId: "b", Epoch: 1}}})
 			return c.multiNode(2, 1, cpus2(2)), nil
 		}, "CAPACITY"},
-		{"gang first in line", func(c *cluster) (uint64, *uint64) {
+		{"multinode first in line", func(c *cluster) (uint64, *uint64) {
 			c.node("a", 4)
 			c.node("b", 4)
 			c.node("c", 4)
@@ -270,7 +270,7 @@ func TestExplain(t *testing.T) {
 			c.plan(false)
 			return id, nil
 		}, "CAPACITY"},
-		{"gang and nobody knows when", func(c *cluster) (uint64, *uint64) {
+		{"multinode and nobody knows when", func(c *cluster) (uint64, *uint64) {
 			c.node("a", 4)
 			c.node("b", 4)
 			c.job(1, cpus2(4))
@@ -278,14 +278,14 @@ func TestExplain(t *testing.T) {
 			c.plan(false)
 			return id, new(uint64(1))
 		}, "CAPACITY"},
-		{"gang behind others", func(c *cluster) (uint64, *uint64) {
+		{"multinode behind others", func(c *cluster) (uint64, *uint64) {
 			c.node("a", 4)
 			c.job(9, nil)
 			id := c.multiNode(1, 2, cpus2(2))
 			c.plan(false)
 			return id, nil
 		}, "PRIORITY"},
-		{"gang held", func(c *cluster) (uint64, *uint64) {
+		{"multinode held", func(c *cluster) (uint64, *uint64) {
 			c.node("a", 4)
 			c.node("b", 4)
 			id := c.multiNode(2, 2, nil)
@@ -293,7 +293,7 @@ func TestExplain(t *testing.T) {
 			c.report("b", &volleyv1.LeaseReport{LeaseId: 2, Started: []uint64{2, 2}})
 			return id, nil
 		}, "DISPATCHING"},
-		{"gang being stopped", func(c *cluster) (uint64, *uint64) {
+		{"multinode being stopped", func(c *cluster) (uint64, *uint64) {
 			c.node("a", 4)
 			c.node("b", 4)
 			id := c.multiNode(2, 2, nil)
@@ -302,14 +302,14 @@ func TestExplain(t *testing.T) {
 			c.report("b", &volleyv1.LeaseReport{LeaseId: 2, Finished: []uint64{3, 1}, Outcome: []uint32{1}, ExitCode: []uint32{7}, Reason: []uint32{1}, Reasons: []string{"boom"}})
 			return id, nil
 		}, "DISPATCHING"},
-		{"gang failed", func(c *cluster) (uint64, *uint64) {
+		{"multinode failed", func(c *cluster) (uint64, *uint64) {
 			c.node("a", 4)
 			id := c.multiNode(1, 2, nil)
 			c.plan(false)
 			c.report("a", &volleyv1.LeaseReport{LeaseId: 1, Finished: []uint64{0, 2}, Outcome: []uint32{1, 1}, ExitCode: []uint32{9, 7}, DurationUs: []uint64{2e6, 1e6}})
 			return id, nil
 		}, "NONE"},
-		{"rank of a failed gang", func(c *cluster) (uint64, *uint64) {
+		{"rank of a failed multinode", func(c *cluster) (uint64, *uint64) {
 			c.node("a", 4)
 			id := c.multiNode(1, 2, nil)
 			c.plan(false)
@@ -335,7 +335,7 @@ func TestExplain(t *testing.T) {
 			c.plan(false)
 			return id, nil
 		}, "CAPACITY"},
-		{"gang and a node that ends too soon", func(c *cluster) (uint64, *uint64) {
+		{"multinode and a node that ends too soon", func(c *cluster) (uint64, *uint64) {
 			c.node("a", 4)
 			c.brief("w1", 4, 12)
 			return c.multiNode(2, 1, estimated(cpus2(2), 30*minute)), nil

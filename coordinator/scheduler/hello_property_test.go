@@ -32,7 +32,7 @@ func TestPlanAfterHellos(t *testing.T) {
 			case 0:
 				c.job(uint64(rapid.IntRange(1, 12).Draw(t, "size")), &volleyv1.JobSpec{Resources: drawNeed(t), Retry: &volleyv1.Retry{Attempts: 3}})
 			case 1:
-				nodes := rapid.Uint32Range(1, 3).Draw(t, "gang")
+				nodes := rapid.Uint32Range(1, 3).Draw(t, "multinode")
 				m := &volleyv1.MultiNode{ShareWorkers: rapid.Bool().Draw(t, "share workers")}
 				need := func() *volleyv1.Resources {
 					r := drawNeed(t)

@@ -50,7 +50,7 @@ func TestMultiNodePlanProperties(t *testing.T) {
 		for range rapid.IntRange(1, 30).Draw(t, "steps") {
 			switch rapid.IntRange(0, 5).Draw(t, "step") {
 			case 0, 1:
-				nodes := rapid.Uint32Range(1, 5).Draw(t, "gang")
+				nodes := rapid.Uint32Range(1, 5).Draw(t, "multinode")
 				m := &volleyv1.MultiNode{ShareWorkers: rapid.Bool().Draw(t, "share workers"), MinNodes: rapid.Uint32Range(0, nodes).Draw(t, "min")}
 				if rapid.IntRange(0, 2).Draw(t, "groups") == 0 {
 					first := rapid.Uint32Range(0, nodes-1).Draw(t, "first")

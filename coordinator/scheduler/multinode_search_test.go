@@ -134,7 +134,7 @@ func TestMultiNodeSearch(t *testing.T) {
 			})
 		}
 		c.multiNode(3, 1, &volleyv1.JobSpec{MultiNode: m})
-		c.want(false, "gang 1 attempt 1: a:[2] on [1], b:[0] on [0], c:[1] on [0]")
+		c.want(false, "multinode 1 attempt 1: a:[2] on [1], b:[0] on [0], c:[1] on [0]")
 	})
 	t.Run("shared workers", func(t *testing.T) {
 		t.Parallel()
@@ -147,7 +147,7 @@ func TestMultiNodeSearch(t *testing.T) {
 			m.Groups = append(m.Groups, &volleyv1.NodeGroup{First: uint32(n), Count: 1, Resources: &volleyv1.Resources{CpuMilli: cpu * 1000}})
 		}
 		c.multiNode(4, 1, &volleyv1.JobSpec{MultiNode: m})
-		c.want(false, "gang 1 attempt 1: a:[0 2], b:[1 3]")
+		c.want(false, "multinode 1 attempt 1: a:[0 2], b:[1 3]")
 	})
 }
 
@@ -176,7 +176,7 @@ func TestMultiNodeOfPartsThatNeedTheSameWorker(t *testing.T) {
 		t.Errorf("reserved is %+v", l)
 	}
 	c.finish("a", 1, 0, 1, time.Minute)
-	c.want(false, "gang 1 attempt 1: a:[0], c:[1]")
+	c.want(false, "multinode 1 attempt 1: a:[0], c:[1]")
 }
 
 // TestMultiNodeIsReservedWherePartsCollide: the reservation finds the time at which all

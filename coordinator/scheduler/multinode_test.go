@@ -45,7 +45,7 @@ func members(op *journalv1.GangGrant) string {
 		}
 		parts = append(parts, text)
 	}
-	return fmt.Sprintf("gang %d attempt %d: %s", op.GetJob(), op.GetAttempt(), strings.Join(parts, ", "))
+	return fmt.Sprintf("multinode %d attempt %d: %s", op.GetJob(), op.GetAttempt(), strings.Join(parts, ", "))
 }
 
 func shared(spec *volleyv1.JobSpec) *volleyv1.JobSpec {
@@ -63,7 +63,7 @@ func TestMultiNodePlacement(t *testing.T) {
 			c.host(fmt.Sprintf("n%d", i), 2, zone)
 		}
 		c.multiNode(2, 1, cpus2(2))
-		c.want(false, "gang 1 attempt 1: n1:[0], n3:[1]")
+		c.want(false, "multinode 1 attempt 1: n1:[0], n3:[1]")
 	})
 	t.Run("over zones only where it must", func(t *testing.T) {
 		t.Parallel()
@@ -72,7 +72,7 @@ func TestMultiNodePlacement(t *testing.T) {
 			c.host(fmt.Sprintf("n%d", i), 2, zone)
 		}
 		c.multiNode(3, 1, cpus2(2))
-		c.want(false, "gang 1 attempt 1: n0:[0], n2:[1], n3:[2]")
+		c.want(false, "multinode 1 attempt 1: n0:[0], n2:[1], n3:[2]")
 	})
 	t.Run("the fullest, or the emptiest", func(t *testing.T) {
 		t.Parallel()
@@ -81,11 +81,11 @@ func TestMultiNodePlacement(t *testing.T) {
 		c.node("b", 4)
 		c.node("c", 6)
 		c.multiNode(2, 1, cpus2(2))
-		c.want(false, "gang 1 attempt 1: b:[0], c:[1]")
+		c.want(false, "multinode 1 attempt 1: b:[0], c:[1]")
 		spec := cpus2(2)
 		spec.Placement = &volleyv1.Placement{Strategy: volleyv1.PlacementStrategy_PLACEMENT_STRATEGY_SPREAD}
 		c.multiNode(2, 1, spec)
-		c.want(false, "gang 2 attempt 1: a:[0], c:[1]")
+		c.want(false, "multinode 2 attempt 1: a:[0], c:[1]")
 	})
 	t.Run("the fewest", func(t *testing.T) {
 		t.Parallel()
@@ -94,7 +94,7 @@ func TestMultiNodePlacement(t *testing.T) {
 		c.node("b", 6)
 		c.node("c", 4)
 		c.multiNode(4, 2, shared(cpus2(1)))
-		c.want(false, "gang 1 attempt 1: b:[0 1 2], c:[3]")
+		c.want(false, "multinode 1 attempt 1: b:[0 1 2], c:[3]")
 	})
 	t.Run("the pool that it names", func(t *testing.T) {
 		t.Parallel()
@@ -106,7 +106,7 @@ func TestMultiNodePlacement(t *testing.T) {
 		c.multiNode(2, 1, spec)
 		c.want(false)
 		c.host("c", 2, "y")
-		c.want(false, "gang 1 attempt 1: b:[0], c:[1]")
+		c.want(false, "multinode 1 attempt 1: b:[0], c:[1]")
 	})
 	t.Run("those avoided last", func(t *testing.T) {
 		t.Parallel()
@@ -116,13 +116,13 @@ func TestMultiNodePlacement(t *testing.T) {
 		c.node("c", 2)
 		c.p.Avoid(map[uint32]bool{1: true})
 		c.multiNode(2, 1, cpus2(2))
-		c.want(false, "gang 1 attempt 1: b:[0], c:[1]")
+		c.want(false, "multinode 1 attempt 1: b:[0], c:[1]")
 		c = newCluster(t, Options{})
 		c.node("a", 2)
 		c.node("b", 2)
 		c.p.Avoid(map[uint32]bool{1: true})
 		c.multiNode(2, 1, cpus2(2))
-		c.want(false, "gang 1 attempt 1: a:[0], b:[1]")
+		c.want(false, "multinode 1 attempt 1: a:[0], b:[1]")
 	})
 	t.Run("devices, rank by rank", func(t *testing.T) {
 		t.Parallel()
@@ -130,7 +130,7 @@ func TestMultiNodePlacement(t *testing.T) {
 		c.hello("a", 16, cards("a", 4)...)
 		c.hello("b", 16, cards("b", 4)...)
 		c.multiNode(2, 2, gpus(2, nil))
-		c.want(false, "gang 1 attempt 1: a:[0] on [0 1 2 3], b:[1] on [0 1 2 3]")
+		c.want(false, "multinode 1 attempt 1: a:[0] on [0 1 2 3], b:[1] on [0 1 2 3]")
 	})
 	t.Run("groups that need different things", func(t *testing.T) {
 		t.Parallel()
@@ -141,7 +141,7 @@ func TestMultiNodePlacement(t *testing.T) {
 		spec := cpus2(1)
 		spec.MultiNode = &volleyv1.MultiNode{Groups: []*volleyv1.NodeGroup{{First: 0, Count: 1, Resources: &volleyv1.Resources{CpuMilli: 8000}}}}
 		c.multiNode(3, 1, spec)
-		c.want(false, "gang 1 attempt 1: a:[0], b:[1], c:[2]")
+		c.want(false, "multinode 1 attempt 1: a:[0], b:[1], c:[2]")
 	})
 	t.Run("as many as there is room for", func(t *testing.T) {
 		t.Parallel()
@@ -152,7 +152,7 @@ func TestMultiNodePlacement(t *testing.T) {
 		spec := cpus2(2)
 		spec.MultiNode = &volleyv1.MultiNode{MinNodes: 2}
 		c.multiNode(5, 1, spec)
-		c.want(false, "gang 1 attempt 1: a:[0], b:[1], c:[2]")
+		c.want(false, "multinode 1 attempt 1: a:[0], b:[1], c:[2]")
 	})
 }
 
@@ -190,14 +190,14 @@ func TestMultiNodeJobsAndTheFirstInLine(t *testing.T) {
 	c.must(&journalv1.Entry{Op: &journalv1.Entry_Cancel{Cancel: &journalv1.Cancel{Job: 6}}})
 	// A smaller multi-node job that ends in time.
 	c.multiNode(1, 1, estimated(cpus2(3), 10*minute))
-	c.want(false, "gang 7 attempt 1: c:[0]")
+	c.want(false, "multinode 7 attempt 1: c:[0]")
 	// Room for the one that waits, and beside it.
 	c.finish("a", 1, 0, 1, 10*time.Minute)
 	c.want(false, "a: job 4 attempt 1 lease 6 parallel 1 [2 1]")
 	c.finish("b", 4, 0, 1, 9*time.Minute)
 	c.want(false)
 	c.finish("c", 5, 0, 1, 10*time.Minute)
-	c.want(false, "gang 2 attempt 1: a:[0], b:[1], c:[2]")
+	c.want(false, "multinode 2 attempt 1: a:[0], b:[1], c:[2]")
 }
 
 // TestMultiNodeIsNotPassedWhenItsTimeHasCome: what ends this very moment, and has not been
@@ -222,7 +222,7 @@ func TestMultiNodeIsNotPassedWhenItsTimeHasCome(t *testing.T) {
 	}
 	c.want(true)
 	c.finish("a", 1, 0, 1, minute*time.Millisecond)
-	c.want(false, "gang 2 attempt 1: a:[0], b:[1]")
+	c.want(false, "multinode 2 attempt 1: a:[0], b:[1]")
 }
 
 // TestMultiNodeIsNotPassedByYounger: older jobs of a kind do not take younger ones of the
@@ -237,7 +237,7 @@ func TestMultiNodeIsNotPassedByYounger(t *testing.T) {
 	c.job(6, nil)
 	c.want(false, "a: job 1 attempt 1 lease 1 parallel 2 [0 2]")
 	c.finish("a", 1, 0, 2, time.Second)
-	c.want(false, "gang 2 attempt 1: a:[0], b:[1]")
+	c.want(false, "multinode 2 attempt 1: a:[0], b:[1]")
 }
 
 // TestMultiNodeOfNoClusterHoldsUpNobody: one that can never start keeps nothing from

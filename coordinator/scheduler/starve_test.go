@@ -16,7 +16,7 @@ import (
 func TestImpossibleHoldsUpNobody(t *testing.T) {
 	t.Parallel()
 	for _, multiNode := range []bool{false, true} {
-		for _, behind := range []string{"task", "gang"} {
+		for _, behind := range []string{"task", "multinode"} {
 			t.Run(fmt.Sprintf("%v %s", multiNode, behind), func(t *testing.T) {
 				t.Parallel()
 				c := newCluster(t, Options{})
@@ -29,7 +29,7 @@ func TestImpossibleHoldsUpNobody(t *testing.T) {
 				}
 				c.job(8, nil)
 				c.plan(false)
-				if behind == "gang" {
+				if behind == "multinode" {
 					c.multiNode(2, 1, cpus2(4))
 				} else {
 					c.job(1, cpus2(4))
@@ -95,7 +95,7 @@ func TestPlanEndsWhenRefused(t *testing.T) {
 	for name, submit := range map[string]func(c *cluster){
 		"tasks":   func(c *cluster) { c.job(8, nil) },
 		"devices": func(c *cluster) { c.job(8, gpus(1, nil)) },
-		"gang":    func(c *cluster) { c.multiNode(1, 1, nil) },
+		"multinode":    func(c *cluster) { c.multiNode(1, 1, nil) },
 	} {
 		c := newCluster(t, Options{})
 		c.hello("a", 8, cards("a", 2)...)

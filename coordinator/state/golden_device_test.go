@@ -128,7 +128,7 @@ func TestGoldenDevices(t *testing.T) {
 				for _, a := range c.GetAttempts() {
 					text += fmt.Sprintf("; %d %s %q %s", a.GetAttempt(), a.GetNode(), a.GetStatusReason()+a.GetReason(), usage(a.GetGpu()))
 				}
-				got[fmt.Sprintf("child %d:%d", id, i)] = text
+				got[fmt.Sprintf("task %d:%d", id, i)] = text
 			}
 		}
 	}
@@ -142,16 +142,16 @@ func TestGoldenDevices(t *testing.T) {
 		got["limit "+l.Limit.GetName()] = fmt.Sprintf("%s; jobs %d; %s", limitWords(l.Limit), l.Jobs, ledgerWords(l.Ledger))
 	}
 	want := map[string]string{
-		"child 1:0":   `JOB_STATE_FAILED; 1 n1 "Task failed to start" `,
-		"child 1:3":   "JOB_STATE_RUNNABLE",
-		"child 2:0":   `JOB_STATE_SUCCEEDED; 1 g1 "Essential container in task exited"  gpu GPU-g1-0 peak 10000 MiB, util 700, SM 100, 1000 ms, 300000 mJ, DRAM 400, tensor 0, split`,
-		"child 2:11":  "JOB_STATE_RUNNABLE",
-		"child 2:3":   `JOB_STATE_RUNNABLE; 1 g1 "Essential container in task exitedOutOfMemoryError: GPU memory: CUDA out of memory"  gpu GPU-g1-0`,
-		"child 3:0":   `JOB_STATE_RUNNING; 1 g1 ""  gpu GPU-g1-2,GPU-g1-3`,
-		"child 3:11":  `JOB_STATE_RUNNABLE; 1 g1 "Preempted: idle for 10m"  gpu GPU-g1-2,GPU-g1-3`,
-		"child 3:3":   "JOB_STATE_RUNNABLE",
-		"child 4:0":   "JOB_STATE_STARTING",
-		"child 5:0":   "JOB_STATE_RUNNABLE",
+		"task 1:0":   `JOB_STATE_FAILED; 1 n1 "Task failed to start" `,
+		"task 1:3":   "JOB_STATE_RUNNABLE",
+		"task 2:0":   `JOB_STATE_SUCCEEDED; 1 g1 "Essential container in task exited"  gpu GPU-g1-0 peak 10000 MiB, util 700, SM 100, 1000 ms, 300000 mJ, DRAM 400, tensor 0, split`,
+		"task 2:11":  "JOB_STATE_RUNNABLE",
+		"task 2:3":   `JOB_STATE_RUNNABLE; 1 g1 "Essential container in task exitedOutOfMemoryError: GPU memory: CUDA out of memory"  gpu GPU-g1-0`,
+		"task 3:0":   `JOB_STATE_RUNNING; 1 g1 ""  gpu GPU-g1-2,GPU-g1-3`,
+		"task 3:11":  `JOB_STATE_RUNNABLE; 1 g1 "Preempted: idle for 10m"  gpu GPU-g1-2,GPU-g1-3`,
+		"task 3:3":   "JOB_STATE_RUNNABLE",
+		"task 4:0":   "JOB_STATE_STARTING",
+		"task 5:0":   "JOB_STATE_RUNNABLE",
 		"g1 0":        "GPU-g1-0 DEVICE_STATE_READY 276/1000 27600 MiB XID 0 ",
 		"g1 1":        "GPU-g1-1 DEVICE_STATE_READY 0/1000 0 MiB XID 0 ",
 		"g1 2":        "GPU-g1-2 DEVICE_STATE_FAILED 500/1000 2048 MiB XID 79 GPU has fallen off the bus",

@@ -312,7 +312,7 @@ func TestAgainstModel(t *testing.T) {
 					}
 				}
 			},
-			"terminate child": func(t *rapid.T) {
+			"terminate task": func(t *rapid.T) {
 				id, j := job(t)
 				i := rapid.Uint64Range(0, uint64(len(j.kids)-1)).Draw(t, "index")
 				must(&journalv1.Entry{Op: &journalv1.Entry_Cancel{Cancel: &journalv1.Cancel{Job: id, Index: &i, Terminate: true}}})
@@ -411,10 +411,10 @@ func compare(t *rapid.T, st *State, m *model) {
 			}
 			got := fmt.Sprintf("%s, %d attempts", c.GetState(), len(c.GetAttempts()))
 			if w := fmt.Sprintf("%s, %d attempts", want, attempts); got != w {
-				t.Fatalf("child %d:%d is %s, the model says %s", id, i, got, w)
+				t.Fatalf("task %d:%d is %s, the model says %s", id, i, got, w)
 			}
 			if v := c.GetSaved(); v.GetNumber() != k.saved || int(v.GetAttempt()) != k.savedBy {
-				t.Fatalf("child %d:%d has checkpoint %v, the model says %d of attempt %d", id, i, v, k.saved, k.savedBy)
+				t.Fatalf("task %d:%d has checkpoint %v, the model says %d of attempt %d", id, i, v, k.saved, k.savedBy)
 			}
 		}
 		if j.Terminal() != m.terminal(mj) {

@@ -100,7 +100,7 @@ func (s *script) multiNodeJobs() {
 		if g == nil {
 			continue
 		}
-		fmt.Fprintf(&s.out, "gang %d: %s, attempt %d with %d nodes", id, phaseNames[g.Phase], g.Attempt, g.Nodes)
+		fmt.Fprintf(&s.out, "multinode %d: %s, attempt %d with %d nodes", id, phaseNames[g.Phase], g.Attempt, g.Nodes)
 		for _, l := range j.Leases() {
 			l := s.st.Lease(l)
 			fmt.Fprintf(&s.out, "; lease %d of %s: nodes %v", l.ID, s.st.Worker(l.Worker).Name(), l.Numbers)

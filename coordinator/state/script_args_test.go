@@ -162,7 +162,7 @@ func (a args) entry(s *script, cmd string) *journalv1.Entry {
 		return &journalv1.Entry{Op: &journalv1.Entry_Cancel{Cancel: &journalv1.Cancel{Job: job, Index: index, Terminate: cmd == "terminate", Reason: why}}}
 	case "rerun":
 		return &journalv1.Entry{Op: &journalv1.Entry_Rerun{Rerun: &journalv1.Rerun{Job: a.num(0), FailedOnly: a.flag("failed")}}}
-	case "gang": // gang n1:0,1 n2:2 job=1 attempt=1
+	case "multinode": // multinode n1:0,1 n2:2 job=1 attempt=1
 		return &journalv1.Entry{Op: &journalv1.Entry_GangGrant{GangGrant: a.multiNodeGrant(s)}}
 	case "release":
 		why, _ := a.get("reason")

@@ -56,7 +56,7 @@ func (s *script) line(d *datadriven.TestData, line string) {
 		s.now += int64(a.num(0))
 	case "jobs":
 		s.jobs()
-	case "children":
+	case "tasks":
 		s.tasks(a.num(0), a.some(1))
 	case "leases":
 		s.leases()
@@ -68,7 +68,7 @@ func (s *script) line(d *datadriven.TestData, line string) {
 		s.spots()
 	case "packing":
 		s.packing(a.num(0))
-	case "gangs":
+	case "multinodes":
 		s.multiNodeJobs()
 	case "workers":
 		for _, w := range s.st.Workers() {
@@ -116,7 +116,7 @@ func (s *script) apply(a args, e *journalv1.Entry) {
 	case r.Job > 0:
 		fmt.Fprintf(&s.out, "  job %d\n", r.Job)
 	case e.GetRerun() != nil:
-		fmt.Fprintf(&s.out, "  %d children\n", r.Count)
+		fmt.Fprintf(&s.out, "  %d tasks\n", r.Count)
 	}
 	for _, e := range effects {
 		if text := s.effect(e); text != "" {
@@ -224,7 +224,7 @@ func (s *script) tasks(id uint64, some *sharding.Set) {
 			continue
 		}
 		c := s.st.Task(j, i)
-		fmt.Fprintf(&s.out, "child %d:%d %s", id, i, word(c.GetState()))
+		fmt.Fprintf(&s.out, "task %d:%d %s", id, i, word(c.GetState()))
 		if c.GetStatusReason() != "" {
 			fmt.Fprintf(&s.out, " (%s)", c.GetStatusReason())
 		}

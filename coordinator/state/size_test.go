@@ -64,9 +64,9 @@ func TestTaskBytes(t *testing.T) {
 	s := recorded(t, n)
 	per := float64(heap()-before) / n
 	runtime.KeepAlive(s)
-	t.Logf("%.2f bytes a child", per)
+	t.Logf("%.2f bytes a task", per)
 	if per > 32 {
-		t.Errorf("%.2f bytes a recorded child, want at most 32", per)
+		t.Errorf("%.2f bytes a recorded task, want at most 32", per)
 	}
 }
 

@@ -34,7 +34,7 @@ func TestTasks(t *testing.T) {
 		Name: "share", Command: []string{"x"}, Resources: &volleyv1.Resources{CpuMilli: 500, Gpu: 1, GpuRequest: &volleyv1.GpuRequest{ShareMilli: 250}},
 	}}}})
 	multiNode := &volleyv1.JobSpec{
-		Name: "gang", Command: []string{"x"}, Resources: &volleyv1.Resources{CpuMilli: 1000, Gpu: 2},
+		Name: "multinode", Command: []string{"x"}, Resources: &volleyv1.Resources{CpuMilli: 1000, Gpu: 2},
 		MultiNode: &volleyv1.MultiNode{Nodes: 2, RanksPerNode: 2, ShareWorkers: true, Groups: []*volleyv1.NodeGroup{
 			{First: 0, Count: 1, Resources: &volleyv1.Resources{CpuMilli: 2000, Gpu: 1}},
 		}},
