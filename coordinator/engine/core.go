@@ -423,7 +423,7 @@ func (c *Core) Flush(now time.Time) error {
 			var planErr error
 			c.sched.Plan(c.state, full, func(e *journalv1.Entry) {
 				if _, err := c.apply(now, e); err != nil && planErr == nil {
-					planErr = fmt.Errorf("the scheduler decided what cannot be: %w", err)
+					planErr = fmt.Errorf("the state refused a decision of the scheduler: %w", err)
 				}
 			})
 			if planErr != nil {

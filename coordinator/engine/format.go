@@ -77,7 +77,7 @@ func (e *formatError) Error() string {
 	if len(e.behind) == 0 {
 		return text + "; that is about to change: try again"
 	}
-	return text + ": " + strings.Join(e.behind, ", ") + "; upgrade what is behind, then try again"
+	return text + ": " + strings.Join(e.behind, ", ") + "; upgrade these coordinators, then try again"
 }
 
 // Is implements the interface of package errors.

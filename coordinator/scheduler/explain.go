@@ -42,7 +42,7 @@ func ExplainWith(s *state.State, j *state.Job, task *uint64, h Hints) *volleyv1.
 		explainDependencies(s, j, task, what, r)
 	case volleyv1.JobState_JOB_STATE_STARTING:
 		r.Tier = volleyv1.WaitTier_WAIT_TIER_DISPATCHING
-		r.Reason = what + " is with a worker, which starts it when its present tasks leave room"
+		r.Reason = what + " is assigned to a worker, which starts it when its current tasks leave room"
 		explainLimit(what, h, r)
 	case volleyv1.JobState_JOB_STATE_RUNNING:
 		r.Reason = what + " is running"
@@ -120,7 +120,7 @@ func explainFailure(s *state.State, j *state.Job, task *uint64, what string, r *
 	again := fmt.Sprintf("fix the job file and run it again, or repeat this job unchanged with `volley rerun %s --failed`", j.IDString())
 	if p := j.Proto(); task == nil && p.GetCancelled() {
 		explainStop(p, what, r)
-		r.Remedy = fmt.Sprintf("run the rest after all with `volley rerun %s --failed`", j.IDString())
+		r.Remedy = fmt.Sprintf("run the remaining tasks with `volley rerun %s --failed`", j.IDString())
 		return
 	}
 	if task == nil {

@@ -30,9 +30,9 @@ func explainMultiNode(s *state.State, j *state.Job, task *uint64, h Hints, r *vo
 	case state.MultiNodeEnding:
 		r.Tier = volleyv1.WaitTier_WAIT_TIER_DISPATCHING
 		r.Reason = fmt.Sprintf("attempt %d of %s is being stopped (%s); ranks on %s have not ended", g.Attempt, what, formatLastEnd(g), formatLeasedNodes(s, j))
-		r.Remedy = "they have the job's grace period to end by themselves"
+		r.Remedy = "they have the job's grace period to exit"
 	case state.MultiNodeClosing:
-		r.Reason = fmt.Sprintf("%s has done its work; ranks on %s, which do not decide about it, are being stopped", what, formatLeasedNodes(s, j))
+		r.Reason = fmt.Sprintf("%s has done its work; ranks on %s, which do not affect the result, are being stopped", what, formatLeasedNodes(s, j))
 	case state.MultiNodeSucceeded:
 		r.Reason = what + " has succeeded"
 	case state.MultiNodeFailed:
@@ -87,7 +87,7 @@ func explainHeld(s *state.State, j *state.Job, what string, h Hints, r *volleyv1
 	if hold == 0 {
 		hold = state.DefaultMultiNodeHold.Milliseconds()
 	}
-	r.Remedy = fmt.Sprintf("after %s it gives them back and waits again; `multiNode.hold` makes that longer", time.Duration(hold)*time.Millisecond)
+	r.Remedy = fmt.Sprintf("after %s it gives them back and waits again; `multiNode.hold` extends that time", time.Duration(hold)*time.Millisecond)
 }
 
 func explainMultiNodeFailure(s *state.State, j *state.Job, task *uint64, what string, r *volleyv1.ExplainJobResponse) {
@@ -158,7 +158,7 @@ func explainMultiNodeWait(s *state.State, j *state.Job, what string, r *volleyv1
 	if ahead := countJobsAhead(s, j); ahead.jobs > 0 {
 		r.Tier = volleyv1.WaitTier_WAIT_TIER_PRIORITY
 		r.Reason = fmt.Sprintf("%s waits for %s behind %s with %s", what, need, plural(uint64(ahead.jobs), "older or higher-priority job"), plural(ahead.tasks, "task"))
-		r.Remedy = "give it a higher `priority`; with an `estimate` it may start before, where it ends in time"
+		r.Remedy = "give it a higher `priority`; with an `estimate` it may start earlier, if it would end in time"
 		return
 	}
 	r.Tier = volleyv1.WaitTier_WAIT_TIER_CAPACITY
@@ -171,7 +171,7 @@ func explainMultiNodeWait(s *state.State, j *state.Job, what string, r *volleyv1
 	switch l := look.earliestReservation(state.ClassKey{}, j); {
 	case l == nil:
 	case l.at == forever:
-		r.Reason += "; when the others will is not known: some of what runs says no `estimate`"
+		r.Reason += "; its start time is unknown: some running jobs have no `estimate`"
 	case l.at > s.Now():
 		r.Reason += "; expected to start about " + formatClock(l.at)
 	}

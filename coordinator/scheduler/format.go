@@ -35,7 +35,7 @@ func formatNeeds(j *state.Job) string {
 	}
 	switch {
 	case j.MeasuringGPUUse() && j.Packing().Unmeasured > 0:
-		text += fmt.Sprintf(" to itself (%s over before anybody had looked at the GPU, too short to learn how many fit on one: say it, as `gpu: 0.25`)",
+		text += fmt.Sprintf(" to itself (%s too short for a measurement of how many fit on one GPU: set the share, such as `gpu: 0.25`)",
 			tasksWere(j.Packing().Unmeasured))
 	case j.MeasuringGPUUse():
 		text += " to itself, until what three tasks need has been measured"

@@ -176,11 +176,11 @@ func (a *Access) createToken(op *journalv1.TokenCreate, now int64) error {
 	case op.GetId() == "" || len(op.GetSecretHash()) == 0 || op.GetRole() == "":
 		return fmt.Errorf("create token: %w: id %q, role %q", ErrInvalid, op.GetId(), op.GetRole())
 	case a.tokens[op.GetId()] != nil:
-		return fmt.Errorf("create token %s: %w: there is one of this id", op.GetId(), ErrConflict)
+		return fmt.Errorf("create token %s: %w: a token with this id exists", op.GetId(), ErrConflict)
 	case op.GetExpiresAt() <= now:
-		return fmt.Errorf("create token %s: %w: it would have expired", op.GetId(), ErrInvalid)
+		return fmt.Errorf("create token %s: %w: it has expired already", op.GetId(), ErrInvalid)
 	case len(a.tokens) >= maxTokens:
-		return fmt.Errorf("create token: %w: there are %d tokens, no more are kept; used and expired ones go after a day", ErrConflict, len(a.tokens))
+		return fmt.Errorf("create token: %w: there are %d tokens, which is the maximum; used and expired ones are removed after a day", ErrConflict, len(a.tokens))
 	}
 	a.tokens[op.GetId()] = &Token{TokenCreate: op, Created: now}
 	return nil
@@ -202,7 +202,7 @@ func (a *Access) useToken(op *journalv1.TokenUse, now int64) error {
 	// Only a token that was created for this name may replace a certificate that somebody
 	// else still uses.
 	if i != nil && t.GetName() == "" && a.Valid(i, now) && !bytes.Equal(i.keyHash, op.GetKeyHash()) {
-		return fmt.Errorf("%w: %s has a certificate until its end; make a token for this name, or revoke the certificate", ErrNameTaken, name)
+		return fmt.Errorf("%w: %s has a certificate that is still valid; create a token for this name, or revoke the certificate", ErrNameTaken, name)
 	}
 	if t.Used > 0 && t.UsedBy != name.String() {
 		return fmt.Errorf("use token %s: %w: it was used for %s", t.GetId(), ErrConflict, t.UsedBy)
@@ -245,7 +245,7 @@ func (a *Access) issueIdentity(op *journalv1.IdentityIssue) error {
 	n := IdentityName{op.GetRole(), op.GetName()}
 	// The caller was valid when this entry was made, and may have been revoked since.
 	if a.SerialRevoked(op.GetFromSerial()) {
-		return fmt.Errorf("issue a certificate for %s: %w: the one before is revoked", n, ErrConflict)
+		return fmt.Errorf("issue a certificate for %s: %w: the previous one is revoked", n, ErrConflict)
 	}
 	next := &Identity{IdentityName: n, Pool: op.GetPool(), Serial: op.GetSerial(), Issued: op.GetIssuedAt(), Expires: op.GetExpiresAt()}
 	if i := a.identities[n]; i != nil {

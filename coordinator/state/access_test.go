@@ -200,7 +200,7 @@ func TestRevocation(t *testing.T) {
 	}
 	again := issue(7000)
 	again.FromSerial = "s2"
-	s.refused(6700, again, ErrConflict, "the one before is revoked")
+	s.refused(6700, again, ErrConflict, "the previous one is revoked")
 	// One who never came by a token: the admin that was made with the cluster.
 	s.must(6700, &journalv1.IdentityRevoke{Role: "admin", Name: "first", KeepUntil: 8000})
 	serials, names := s.st.access.Revocations()

@@ -421,7 +421,7 @@ func (t *deviceTable) restore(list []*journalv1.SnapshotDevice) error {
 	for i, m := range list {
 		d := Device{Cordoned: m.GetCordoned(), Auto: m.GetAutoCordoned(), Reason: m.GetReason(), Since: m.GetSince(), XID: m.GetXid()}
 		if m.GetDevice() == nil || m.GetDevice().GetMemoryBytes() < 0 {
-			return fmt.Errorf("device %d is nothing", i)
+			return fmt.Errorf("device %d is empty or invalid", i)
 		}
 		if id := m.GetDevice().GetUuid(); id != "" && seen[id] {
 			return errors.New("device " + id + " is there twice")

@@ -21,7 +21,7 @@ func checkRoom(j *Job, w *Worker, l *Lease, op *journalv1.Grant, n uint64) error
 	fresh := op.GetLeaseId() == 0
 	switch {
 	case !fresh && l.need != j.Shape:
-		return fmt.Errorf("grant to lease %d: %w: its tasks need something else than those of the job do now", l.ID, ErrConflict)
+		return fmt.Errorf("grant to lease %d: %w: the job's tasks need other resources now", l.ID, ErrConflict)
 	case !fresh && len(op.GetDevices()) > 0:
 		return fmt.Errorf("grant to lease %d: %w: the devices of a lease do not change", l.ID, ErrInvalid)
 	case !fresh && !w.DevicesUsable(l):
@@ -41,7 +41,7 @@ func checkRoom(j *Job, w *Worker, l *Lease, op *journalv1.Grant, n uint64) error
 		return nil // it uses no more than before
 	}
 	if more > j.ConcurrencyLeft() || more > room.Fits(l.need) {
-		return fmt.Errorf("grant of job %d to %q: %w: no room for %d tasks more", j.ID, w.NodeID(), ErrConflict, more)
+		return fmt.Errorf("grant of job %d to %q: %w: no room for %d more tasks", j.ID, w.NodeID(), ErrConflict, more)
 	}
 	if len(l.devices) > 0 && !room.takeAt(l.need, l.devices) {
 		return fmt.Errorf("grant of job %d to %q: %w: devices %v are not free for it", j.ID, w.NodeID(), ErrConflict, l.devices)
@@ -75,7 +75,7 @@ func multiNodeNeed(j *Job, numbers []uint32) (need Shape, err error) {
 func multiNodeFits(j *Job, w *Worker, m *journalv1.GangMember, need *Shape) error {
 	room, devices := w.Room(), m.GetDevices()
 	if need.Exclusive && room.Fits(Shape{Exclusive: true}) == 0 {
-		return errors.New("it has tasks, and is to have none beside")
+		return errors.New("it runs other tasks, and the job needs it exclusively")
 	}
 	for _, n := range m.GetNumbers() {
 		t := j.NodeShape(n)

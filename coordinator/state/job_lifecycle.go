@@ -707,7 +707,7 @@ func (lc *jobLifecycle) checkJob(j *Job) error {
 		return fmt.Errorf("counters (leased, running, slots, sparing, succeeded, failed, skipped) are %v, should be %v", got, want)
 	}
 	if j.ready.Len()+leased+succeeded+failed > j.Size {
-		return fmt.Errorf("more children than its size %d", j.Size)
+		return fmt.Errorf("more tasks than its size %d", j.Size)
 	}
 	if j.multiNode != nil {
 		if err := lc.multiNode.check(j); err != nil {

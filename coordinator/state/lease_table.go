@@ -268,14 +268,14 @@ func (t *leaseTable) restore(m *journalv1.SnapshotLease) error {
 // readMultiNodeLease reads which nodes of a multi-node job a lease has.
 func readMultiNodeLease(j *Job, l *Lease, m *journalv1.SnapshotLease) error {
 	if (len(m.GetGangNumbers()) > 0) != (j.multiNode != nil) {
-		return fmt.Errorf("%d nodes of a gang", len(m.GetGangNumbers()))
+		return fmt.Errorf("%d nodes of a multi-node job", len(m.GetGangNumbers()))
 	}
 	if j.multiNode == nil {
 		return nil
 	}
 	for _, n := range m.GetGangNumbers() {
 		if n >= j.multiNode.spec.GetNodes() {
-			return fmt.Errorf("node %d of a gang of %d", n, j.multiNode.spec.GetNodes())
+			return fmt.Errorf("node %d of a multi-node job with %d", n, j.multiNode.spec.GetNodes())
 		}
 	}
 	var err error
@@ -312,7 +312,7 @@ func (t *leaseTable) check() error {
 		case !subset(l.running, l.remaining) || !subset(l.asked, l.remaining):
 			return fmt.Errorf("lease %d: running or asked is not within remaining", id)
 		case (len(l.Numbers) > 0) != (j.multiNode != nil):
-			return fmt.Errorf("lease %d has %d nodes of a gang", id, len(l.Numbers))
+			return fmt.Errorf("lease %d has %d nodes of a multi-node job", id, len(l.Numbers))
 		case !j.leases.contains(id) || !contains(w.leases, id):
 			return fmt.Errorf("lease %d is not listed with its job and worker", id)
 		}

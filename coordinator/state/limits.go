@@ -81,7 +81,7 @@ func (l *Limits) put(op *journalv1.LimitPut, emit func(Effect)) (Result, error) 
 		return Result{Existed: true}, nil
 	case old != nil && old.GetLimit().GetKeyed() != limit.GetKeyed():
 		// What was used is known either for each key or for all together.
-		return Result{}, fmt.Errorf("limit %q: %w: whether each key has the rates for itself cannot be changed: delete it and make it anew", name, ErrConflict)
+		return Result{}, fmt.Errorf("limit %q: %w: whether its rates are per key cannot be changed: delete it and create it again", name, ErrConflict)
 	}
 	limit = proto.CloneOf(limit)
 	l.byName[name] = &journalv1.SnapshotLimit{Limit: limit, Ledger: old.GetLedger(), Tally: old.GetTally()}
@@ -96,7 +96,7 @@ func (l *Limits) delete(op *journalv1.LimitDelete, jobs iter.Seq[*Job], emit fun
 		return fmt.Errorf("limit %q: %w", name, ErrNotFound)
 	}
 	if l.jobs[name] > 0 && !op.GetForce() {
-		return fmt.Errorf("limit %q: %w: jobs that have not ended name it (%s): wait for them or cancel them, or force it: tasks that wait for it fail then",
+		return fmt.Errorf("limit %q: %w: it is used by unfinished jobs (%s): wait for them, cancel them, or force the deletion, which fails the tasks that wait for it",
 			name, ErrConflict, l.jobsText(name, jobs))
 	}
 	delete(l.byName, name)
@@ -192,7 +192,7 @@ func (l *Limits) checkUses(uses []*volleyv1.LimitUse) error {
 		}
 		switch {
 		case limit.GetKeyed() && u.GetKey() == "":
-			return fmt.Errorf("limits[%d]: %w: limit %q is for each key by itself, and the job names none: write {name: %s, key: example.com}", i, ErrInvalid, u.GetName(), u.GetName())
+			return fmt.Errorf("limits[%d]: %w: limit %q is per key, and the job names no key: write {name: %s, key: example.com}", i, ErrInvalid, u.GetName(), u.GetName())
 		case !limit.GetKeyed() && u.GetKey() != "":
 			return fmt.Errorf("limits[%d]: %w: limit %q has no keys: leave %q out, or make a limit with --per-key", i, ErrInvalid, u.GetName(), u.GetKey())
 		}

@@ -206,7 +206,7 @@ func (mn *multiNodeJobs) restore(j *Job, m *journalv1.SnapshotGang) error {
 		return err
 	}
 	if n := sharding.Ranks(j.Spec.GetMultiNode()); n != j.Size || m.GetNodes() > j.Spec.GetMultiNode().GetNodes() || m.GetPhase() > uint32(MultiNodeFailed) || m.GetExit() > noExit {
-		return fmt.Errorf("a gang of %d ranks, phase %d, %d nodes in a job of size %d", n, m.GetPhase(), m.GetNodes(), j.Size)
+		return fmt.Errorf("a multi-node job of %d ranks, phase %d, %d nodes in a job of size %d", n, m.GetPhase(), m.GetNodes(), j.Size)
 	}
 	j.multiNode = &MultiNode{
 		key:     multiNodeKey(j.Spec),

@@ -372,7 +372,7 @@ func (g *multiNodeWorld) grant(t *rapid.T, id uint64, order []string) {
 	j := g.st.Job(id)
 	a := j.MultiNode()
 	if a.Phase != MultiNodeWaiting || j.Ready() == 0 {
-		t.Skip("it does not wait for room")
+		t.Skip("it is not waiting for room")
 	}
 	op := &journalv1.GangGrant{Job: id, Attempt: a.Attempt + 1, Nodes: rapid.Uint32Range(a.LeastNodes(), a.spec.GetNodes()).Draw(t, "nodes")}
 	n := uint32(0)

@@ -51,7 +51,7 @@ func (nl *nodeLifecycle) hello(h *volleyv1.Hello) (Result, error) {
 	}
 	w := nl.workers.byNodeID(h.GetNodeId())
 	if w != nil && h.GetEpoch() < w.Epoch {
-		return Result{}, fmt.Errorf("hello of %q: %w: epoch %d is older than %d: another process speaks for this node",
+		return Result{}, fmt.Errorf("hello of %q: %w: epoch %d is older than %d: another worker process uses this node id",
 			h.GetName(), ErrConflict, h.GetEpoch(), w.Epoch)
 	}
 	if w != nil && h.GetEpoch() == w.Epoch && h.GetNumber() != 0 && h.GetNumber() <= w.Hello.GetNumber() {
@@ -264,7 +264,7 @@ func checkMachine(m *volleyv1.Machine) error {
 	case !(p >= 0 && p <= maxPrice): // not a number, too
 		return fmt.Errorf("price of the machine %v is not in [0, %g]", p, maxPrice)
 	case m.GetLeftMs() < 0 || m.GetLeftMs() > maxLeft:
-		return fmt.Errorf("the machine is there for %d ms, which is not in [0, %d]", m.GetLeftMs(), int64(maxLeft))
+		return fmt.Errorf("the machine has %d ms left, which is not in [0, %d]", m.GetLeftMs(), int64(maxLeft))
 	case m.GetStoppingMs() < 0 || m.GetStoppingMs() > maxLeft:
 		return fmt.Errorf("the machine stops tasks %d ms before its end, which is not in [0, %d]", m.GetStoppingMs(), int64(maxLeft))
 	case len(m.GetInstanceType()) > maxMachineName || len(m.GetZone()) > maxMachineName:

@@ -236,7 +236,7 @@ func (s *State) grant(op *journalv1.Grant) (Result, error) {
 			remaining: new(sharding.Set), running: new(sharding.Set), asked: new(sharding.Set),
 		}
 	case l == nil || l.Worker != w.Num || !j.MayExtend(l) || op.GetAttempt() != 1:
-		return Result{}, fmt.Errorf("grant to lease %d: %w: it cannot be added to", op.GetLeaseId(), ErrConflict)
+		return Result{}, fmt.Errorf("grant to lease %d: %w: it cannot be extended", op.GetLeaseId(), ErrConflict)
 	}
 	if err := checkRoom(j, w, l, op, set.Len()); err != nil {
 		return Result{}, err
@@ -270,7 +270,7 @@ func (s *State) grant(op *journalv1.Grant) (Result, error) {
 func (s *State) multiNodeGrant(op *journalv1.GangGrant) (Result, error) {
 	j := s.jobs.byID[op.GetJob()]
 	if j == nil || j.multiNode == nil || j.multiNode.Phase != MultiNodeWaiting || j.ready.Len() != j.Size {
-		return Result{}, fmt.Errorf("grant of multi-node job %d: %w: it does not wait for room", op.GetJob(), ErrConflict)
+		return Result{}, fmt.Errorf("grant of multi-node job %d: %w: it is not waiting for room", op.GetJob(), ErrConflict)
 	}
 	fail := func(why error, format string, v ...any) (Result, error) {
 		return Result{}, fmt.Errorf("grant of multi-node job %d: %w: %s", j.ID, why, fmt.Sprintf(format, v...))
@@ -291,11 +291,11 @@ func (s *State) multiNodeGrant(op *journalv1.GangGrant) (Result, error) {
 		case w == nil || w.Status != NodeReady:
 			return fail(ErrConflict, "node %q takes no work", m.GetNodeId())
 		case !j.Place.Matches(w):
-			return fail(ErrConflict, "node %q is none of those %s", m.GetNodeId(), j.Place.String())
+			return fail(ErrConflict, "node %q is not a node %s", m.GetNodeId(), j.Place.String())
 		case slices.ContainsFunc(leases[:i], func(l *Lease) bool { return l.Worker == w.Num }):
 			return fail(ErrInvalid, "node %q is a member twice", m.GetNodeId())
 		case len(m.GetNumbers()) == 0 || len(m.GetNumbers()) > 1 && !g.spec.GetShareWorkers():
-			return fail(ErrInvalid, "node %q is to be %d nodes of it", m.GetNodeId(), len(m.GetNumbers()))
+			return fail(ErrInvalid, "node %q is assigned %d of its nodes", m.GetNodeId(), len(m.GetNumbers()))
 		}
 		for k, n := range m.GetNumbers() {
 			if int64(n) >= int64(len(given)) || given[n] || k > 0 && m.GetNumbers()[k-1] >= n {
@@ -314,7 +314,7 @@ func (s *State) multiNodeGrant(op *journalv1.GangGrant) (Result, error) {
 		leases[i] = multiNodeLease(j, w, m, need)
 	}
 	if left > 0 {
-		return fail(ErrInvalid, "%d of %d nodes are given to nobody", left, len(given))
+		return fail(ErrInvalid, "%d of %d nodes have no worker", left, len(given))
 	}
 	// From here on nothing may fail.
 	j = s.jobs.writable(j.ID)
