@@ -25,6 +25,10 @@ var (
 	ErrStopped = errors.New("the coordinator is stopping")
 )
 
+// ErrFull is wrapped by the refusal of new work while the disk is nearly full. Its
+// text names the directory, what is free and what is needed.
+var ErrFull = journal.ErrFull
+
 // maxInFlight batches are proposed and not committed. One would leave the disk
 // idle while the next batch is encoded; more would only cut batches smaller.
 const maxInFlight = 2
@@ -107,6 +111,14 @@ func setDefault[T comparable](v *T, d T) {
 	}
 }
 
+// EarliestLoss is the least time between the last word of a worker and its being
+// given up: all ways to lose it begin with a silence. Workers are told, and
+// start nothing that long after they were last heard of for certain.
+func (o Options) EarliestLoss() time.Duration {
+	o = o.withDefaults()
+	return min(o.WorkerLease, o.ReconnectGrace, o.ProbeGrace)
+}
+
 // Reply takes the outcome of a command. It is called once, in the order of
 // commitment, and must not block.
 type Reply func(state.Result, error)
@@ -132,28 +144,19 @@ type Core struct {
 	// clusterID is proposed by the first leader of a new cluster.
 	clusterID string
 
-	open     batch   // being filled
-	inFlight []batch // proposed, oldest first
-	// snapshotWanted: a snapshot is due, and no command is accepted until it has begun.
-	// snapshotting: one is being written.
-	snapshotWanted bool
-	snapshotting   atomic.Bool
-	// snapshotRetryAt is when the next may be tried after a failure, by the Boot clock.
-	snapshotRetryAt atomic.Int64
-	// snapshotBytes is the size of the last snapshot.
-	snapshotBytes atomic.Uint64
+	open      batch   // being filled
+	inFlight  []batch // proposed, oldest first
+	liveness  livenessTracker
+	drains    drainTimers
+	holds     holdTimers
+	snapshots snapshotter
+
 	// batches and bytes that were proposed.
 	batches, bytes atomic.Uint64
 	// multiNodeSearchesGivenUp counts searches for room for multi-node jobs that were too long.
 	multiNodeSearchesGivenUp atomic.Uint64
 
-	workers map[string]liveness
-	// drains by the number of the worker.
-	drains map[uint32]drainTimer
-	// holds by job, misses by the number of the worker.
-	holds  map[uint64]multiNodeHold
-	misses map[uint32]missedStarts
-	boot   func() time.Duration
+	boot func() time.Duration
 	// By the Boot clock.
 	lastFull, lastTick, purgeAt time.Duration
 }
@@ -171,11 +174,12 @@ type batch struct {
 // NewCore makes a machine that stands before the first event of the journal.
 func NewCore(j journal.Journal, clusterID string, o Options, release Release) *Core {
 	o = o.withDefaults()
-	return &Core{
-		opts: o, journal: j, sched: scheduler.New(o.Scheduler), state: state.New(), release: release,
-		clusterID: clusterID, workers: map[string]liveness{}, drains: map[uint32]drainTimer{}, boot: o.Boot,
-		holds: map[uint64]multiNodeHold{}, misses: map[uint32]missedStarts{},
-	}
+	c := &Core{opts: o, journal: j, sched: scheduler.New(o.Scheduler), state: state.New(), release: release, clusterID: clusterID, boot: o.Boot}
+	c.liveness = livenessTracker{opts: &c.opts, boot: o.Boot, workers: map[string]liveness{}}
+	c.drains = drainTimers{}
+	c.holds = holdTimers{boot: o.Boot, avoid: c.sched.Avoid, byJob: map[uint64]multiNodeHold{}, misses: map[uint32]missedStarts{}}
+	c.snapshots = snapshotter{opts: &c.opts, boot: o.Boot}
+	return c
 }
 
 // State is the speculative state, for reading.
@@ -191,12 +195,12 @@ func (c *Core) Options() Options { return c.opts }
 func (c *Core) Event(now time.Time, e journal.Event) error {
 	switch e.Kind {
 	case journal.EventRestore:
-		count := counter{Reader: e.Snapshot}
+		count := byteCounter{Reader: e.Snapshot}
 		s, err := state.Read(&count)
 		if cerr := e.Snapshot.Close(); err == nil {
 			err = cerr
 		}
-		c.snapshotBytes.Store(count.n)
+		c.snapshots.lastSize.Store(count.n)
 		if err != nil {
 			return fmt.Errorf("restore the snapshot at %d: %w", e.Index, err)
 		}
@@ -245,7 +249,8 @@ func (c *Core) replay(r journal.Record) error {
 // startLeading makes the core accept commands.
 func (c *Core) startLeading(now time.Time) {
 	c.leading = true
-	c.expectWorkers()
+	c.lastTick = c.boot()
+	c.liveness.expectWorkers(c.state)
 	if c.state.ClusterID() == "" {
 		c.Do(now, &journalv1.Entry{Op: &journalv1.Entry_Init{Init: &journalv1.Init{ClusterId: c.clusterID}}}, nil)
 	}
@@ -255,7 +260,7 @@ func (c *Core) startLeading(now time.Time) {
 // Accepts says that Do and Read may be called now. When it is false, the
 // caller feeds journal events until it is true: a snapshot is about to be cut.
 func (c *Core) Accepts() bool {
-	return c.leading && !c.snapshotWanted && len(c.open.entries) < maxBatchEntries && c.open.bytes < maxBatchBytes
+	return c.leading && !c.snapshots.wanted && len(c.open.entries) < maxBatchEntries && c.open.bytes < maxBatchBytes
 }
 
 // Do applies a command. A refused one is answered at once and leaves no trace;
@@ -267,7 +272,7 @@ func (c *Core) Do(now time.Time, e *journalv1.Entry, reply Reply) {
 		}
 		return
 	}
-	r, err := state.Result{}, tooLarge(e)
+	r, err := state.Result{}, checkEntrySize(e)
 	if err == nil && addsWork(e) {
 		err = c.checkSpace()
 	}
@@ -303,9 +308,9 @@ func (c *Core) whenDurable(f func(error)) {
 
 func (c *Core) apply(now time.Time, e *journalv1.Entry) (state.Result, error) {
 	e.TimeMs = max(now.UnixMilli(), c.state.Now())
-	c.dropNewerFields(e)
+	dropNewerFields(c.journal, e)
 	format := state.FormatOf(e)
-	if err := c.mayWrite(format); err != nil {
+	if err := mayWrite(c.journal, format); err != nil {
 		return state.Result{}, err
 	}
 	r, effects, err := c.state.Apply(e)
@@ -316,7 +321,7 @@ func (c *Core) apply(now time.Time, e *journalv1.Entry) (state.Result, error) {
 	c.open.bytes += entrySize(e)
 	c.open.format = max(c.open.format, format)
 	c.open.effects = append(c.open.effects, effects...)
-	c.noteWorkerAlive(e)
+	c.liveness.noteEntry(e)
 	return r, nil
 }
 
@@ -331,7 +336,7 @@ func (c *Core) checkSpace() error {
 	return nil
 }
 
-func tooLarge(e *journalv1.Entry) error {
+func checkEntrySize(e *journalv1.Entry) error {
 	if n := entrySize(e); n > maxEntryBytes {
 		return fmt.Errorf("%w: the command has %d bytes, at most %d are allowed", state.ErrInvalid, n, maxEntryBytes)
 	}
@@ -369,42 +374,53 @@ func (c *Core) Read(f func(*state.State), done func(error)) {
 	c.whenDurable(done)
 }
 
-// fullPlan is how often the scheduler looks at every worker, and at least how
-// often Tick should be called.
-const fullPlan = 250 * time.Millisecond
-
-// Tick turns what has come due into entries. Call it at least every fullPlan.
-func (c *Core) Tick(now time.Time) {
-	if !c.leading || c.snapshotWanted {
+// ReadLocal lets f read what this node has applied, whether it leads or not, and calls done
+// when all that f can have seen is durable: at once on a node that does not lead, which
+// applies only durable entries.
+func (c *Core) ReadLocal(f func(*state.State), done func(error)) {
+	if c.leading {
+		c.Read(f, done)
 		return
 	}
-	c.declareLostWorkers(now)
-	c.stopDrained(now)
-	c.releaseMultiNodeJobs(now)
-	if at := c.boot(); at >= c.purgeAt {
-		c.purgeAt = at + time.Second
-		c.purge(now)
-		c.forgetNodes(now)
+	if c.speculative {
+		done(ErrNotLeader)
+		return
 	}
+	f(c.state)
+	done(nil)
 }
 
-// maxPurge bounds one purge entry.
-const maxPurge = 1000
+// fullPlanInterval is how often the scheduler looks at every worker, and at least how
+// often Tick should be called.
+const fullPlanInterval = 250 * time.Millisecond
 
-func (c *Core) purge(now time.Time) {
-	var old []uint64
-	for n, id := range c.state.EndedJobs() {
-		tooMany := c.opts.KeepJobs >= 0 && len(c.state.EndedJobs())-n > c.opts.KeepJobs
-		tooOld := c.opts.KeepAge >= 0 && now.Sub(time.UnixMilli(c.state.Job(id).Stopped)) > c.opts.KeepAge
-		if !tooMany && !tooOld || len(old) == maxPurge {
-			break
-		}
-		if c.state.Purgeable(id) {
-			old = append(old, id)
-		}
+// proposeFunc applies an entry that a timer has produced and adds it to the open batch. An error
+// is the state's refusal.
+type proposeFunc func(*journalv1.Entry) error
+
+// Tick turns what has come due into entries. Call it at least every fullPlanInterval.
+func (c *Core) Tick(now time.Time) {
+	if !c.leading || c.snapshots.wanted {
+		return
 	}
-	if len(old) > 0 {
-		_, _ = c.apply(now, &journalv1.Entry{Op: &journalv1.Entry_Purge{Purge: &journalv1.Purge{Jobs: old}}})
+	at := c.boot()
+	if gap := at - c.lastTick; gap >= 2*fullPlanInterval { // this process did not run
+		c.liveness.discountPause(gap, at)
+		c.holds.discountPause(gap, at)
+	}
+	c.lastTick = at
+
+	propose := func(e *journalv1.Entry) error {
+		_, err := c.apply(now, e)
+		return err
+	}
+	c.liveness.declareLost(c.state, propose, at, now)
+	c.drains.tick(c.state, propose, at)
+	c.holds.tick(c.state, propose)
+	if at >= c.purgeAt {
+		c.purgeAt = at + time.Second
+		purgeOldJobs(c.state, propose, &c.opts, now)
+		forgetOldNodes(c.state, propose, &c.opts, now)
 	}
 }
 
@@ -414,9 +430,9 @@ func (c *Core) Flush(now time.Time) error {
 		return c.snapshotFollower()
 	}
 	if len(c.inFlight) < maxInFlight {
-		if !c.snapshotWanted {
+		if !c.snapshots.wanted {
 			at := c.boot()
-			full := c.lastFull == 0 || at-c.lastFull >= fullPlan
+			full := c.lastFull == 0 || at-c.lastFull >= fullPlanInterval
 			if full {
 				c.lastFull = at
 			}
@@ -435,11 +451,11 @@ func (c *Core) Flush(now time.Time) error {
 			return err
 		}
 	}
-	wanted := c.snapshotWanted
+	wanted := c.snapshots.wanted
 	if err := c.trySnapshot(); err != nil {
 		return err
 	}
-	if wanted && !c.snapshotWanted {
+	if wanted && !c.snapshots.wanted {
 		// Nothing was planned while the state came to rest for the snapshot, and
 		// nobody may wake the loop before the next tick.
 		return c.Flush(now)
@@ -481,7 +497,7 @@ func (c *Core) releaseBatch() {
 	for _, f := range b.replies {
 		f(nil)
 	}
-	c.snapshotWanted = c.snapshotWanted || c.snapshotDue()
+	c.snapshots.wanted = c.snapshots.wanted || c.snapshots.due(c.journal, c.state)
 }
 
 // failPending fails all commands that are not durable yet; their outcome is not known. The
@@ -497,5 +513,61 @@ func (c *Core) failPending(err error) {
 		for _, f := range b.replies {
 			f(err)
 		}
+	}
+}
+
+// trySnapshot begins a snapshot if one is wanted and no batch is open or in flight.
+func (c *Core) trySnapshot() error {
+	if !c.snapshots.wanted || len(c.inFlight) > 0 || len(c.open.entries) > 0 {
+		return nil
+	}
+	return c.snapshots.begin(c.journal, c.state)
+}
+
+// snapshotFollower writes a snapshot on a node that does not lead, whose log would grow
+// without bound otherwise. No batch of its own is ever in flight, so it can begin at any
+// time; the journal refuses while it has records that are not applied.
+func (c *Core) snapshotFollower() error {
+	if c.speculative || !c.snapshots.due(c.journal, c.state) {
+		return nil
+	}
+	c.snapshots.wanted = true
+	err := c.trySnapshot()
+	c.snapshots.wanted = false
+	return err
+}
+
+// Touch renews a worker's lease with the coordinator.
+func (c *Core) Touch(node string, epoch uint64) { c.liveness.touch(node, epoch) }
+
+// Suspect takes a hint that a worker may be dead, and says whether it is to be
+// asked for a sign of life now: with a probe over the session that is named,
+// which is attached. Then anything that is heard of it in time clears it. One
+// without a session cannot be asked, and needs not be: its time is running.
+// Naming the session matters: a worker whose Hello is not durable yet has none,
+// and would be given up for not answering what it was never asked.
+func (c *Core) Suspect(node string, epoch, session uint64) (probe bool) {
+	return c.isCurrentSession(node, session) && c.liveness.suspect(node, epoch)
+}
+
+// Disconnected says that a session has ended without a good-bye. One that is
+// not the worker's latest any more changes nothing.
+func (c *Core) Disconnected(node string, epoch, session uint64) {
+	if c.isCurrentSession(node, session) {
+		c.liveness.disconnected(node, epoch)
+	}
+}
+
+// isCurrentSession reports whether this node leads and the session is the worker's latest.
+func (c *Core) isCurrentSession(node string, session uint64) bool {
+	w := c.state.WorkerByNode(node)
+	return c.leading && w != nil && w.Session == session
+}
+
+// MultiNodeReady notes that all ranks of a lease could start now: it is not the one that
+// the others wait for. It changes what is said, and nothing else.
+func (c *Core) MultiNodeReady(lease uint64) {
+	if c.leading {
+		c.holds.noteReady(c.state, lease)
 	}
 }

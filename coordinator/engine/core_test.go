@@ -406,7 +406,7 @@ func TestSnapshotsGrowRarer(t *testing.T) {
 		want := r.bytes()
 		r.mem.Crash(0, 0)
 		r.open()
-		if r.core.snapshotBytes.Load() == 0 || !bytes.Equal(r.bytes(), want) {
+		if r.core.snapshots.lastSize.Load() == 0 || !bytes.Equal(r.bytes(), want) {
 			t.Error("reopened, it does not know the snapshot")
 		}
 		return n

@@ -17,59 +17,44 @@ type drainTimer struct {
 	since, limit int64
 	// begun is when it would have begun, had this leader counted all along; noted
 	// is when the journal was told last.
-	begun, noted time.Duration
+	begun, journaled time.Duration
 }
 
-// drainNote is how often the journal is told how much of a drain has passed: a
+// drainJournalInterval is how often the journal is told how much of a drain has passed: a
 // change of the leader makes it longer by so much at most, and by the time in
 // which nobody leads; never shorter.
-const drainNote = 15 * time.Second
+const drainJournalInterval = 15 * time.Second
 
-// stopDrained turns limits of drains that have come into entries.
-func (c *Core) stopDrained(now time.Time) {
-	at := c.boot()
-	for _, w := range c.state.Workers() {
+// drainTimers has a timer for each drain whose limit has not passed, by the number of the worker.
+type drainTimers map[uint32]drainTimer
+
+// tick turns limits of drains that have come into entries.
+func (t drainTimers) tick(s *state.State, propose proposeFunc, at time.Duration) {
+	for _, w := range s.Workers() {
 		d := w.Drain()
 		if d == nil || !d.CountingDown() {
-			delete(c.drains, w.Num)
+			delete(t, w.Num)
 			continue
 		}
-		n, ok := c.drains[w.Num]
+		n, ok := t[w.Num]
 		if !ok || n.since != d.Since || n.limit != d.Limit {
-			n = drainTimer{since: d.Since, limit: d.Limit, begun: at - time.Duration(d.Passed)*time.Millisecond, noted: at}
+			n = drainTimer{since: d.Since, limit: d.Limit, begun: at - time.Duration(d.Passed)*time.Millisecond, journaled: at}
 		}
 		e := &journalv1.Entry{}
 		switch passed := (at - n.begun).Milliseconds(); {
 		case passed >= d.Limit:
 			e.Op = &journalv1.Entry_NodeStop{NodeStop: &journalv1.NodeStop{NodeId: w.NodeID(), DeadlineAt: d.Deadline()}}
-		case at-n.noted >= drainNote:
-			n.noted = at
+		case at-n.journaled >= drainJournalInterval:
+			n.journaled = at
 			e.Op = &journalv1.Entry_NodeDrain{NodeDrain: &journalv1.NodeDrain{
 				NodeId: w.NodeID(), DeadlineMs: &d.Limit, Reason: d.Reason, PassedMs: passed,
 			}}
 		}
-		c.drains[w.Num] = n
+		t[w.Num] = n
 		if e.GetOp() != nil {
 			// Refused only where a coordinator is too old for it: then the time is
 			// not noted.
-			_, _ = c.apply(now, e)
+			_ = propose(e)
 		}
-	}
-}
-
-// forgetNodes forgets nodes that were lost or have left long ago.
-func (c *Core) forgetNodes(now time.Time) {
-	if c.opts.KeepNodes < 0 {
-		return
-	}
-	var old []string
-	for _, w := range c.state.Workers() {
-		gone := w.Status == state.NodeLost || w.Status == state.NodeLeft
-		if gone && now.Sub(time.UnixMilli(w.GoneAt())) > c.opts.KeepNodes && len(old) < maxPurge {
-			old = append(old, w.NodeID())
-		}
-	}
-	if len(old) > 0 {
-		_, _ = c.apply(now, &journalv1.Entry{Op: &journalv1.Entry_NodeForget{NodeForget: &journalv1.NodeForget{NodeIds: old}}})
 	}
 }

@@ -22,7 +22,7 @@ func (r *rig) drain(node string, limit time.Duration) {
 // stops lets time pass until what runs on the node is told to stop.
 func (r *rig) stops(node string) time.Duration {
 	r.t.Helper()
-	for from := r.now; ; r.run(fullPlan) {
+	for from := r.now; ; r.run(fullPlanInterval) {
 		if d := r.core.State().WorkerByNode(node).Drain(); d.Stopping {
 			return r.now.Sub(from)
 		}
@@ -70,7 +70,7 @@ func TestDrainAndLeaders(t *testing.T) {
 			r.mem.Crash(0, 0)
 			r.open() // another one leads
 			r.commit()
-			between(t, "stopped", r.stops("n1"), 5*time.Minute-time.Second, 5*time.Minute+drainNote+time.Second)
+			between(t, "stopped", r.stops("n1"), 5*time.Minute-time.Second, 5*time.Minute+drainJournalInterval+time.Second)
 		})
 	}
 }

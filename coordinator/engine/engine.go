@@ -37,16 +37,16 @@ type Config struct {
 type Engine struct {
 	cfg     Config
 	current atomic.Pointer[instance]
-	// batches, bytes and gaveUp are the sums of earlier instances.
-	batches, bytes, gaveUp atomic.Uint64
-	leading                atomic.Bool
-	// asked has what somebody waits for: commands, reads. streamed has what
+	// batches, bytes and searchesGivenUp are the sums of earlier instances.
+	batches, bytes, searchesGivenUp atomic.Uint64
+	leading                         atomic.Bool
+	// interactive has what somebody waits for: commands, reads. streamed has what
 	// workers send by the thousand. In one queue, a worker that joins a busy
 	// cluster would wait behind a report of each of the others.
-	asked, streamed chan any
-	leads           chan struct{}
-	led             bool
-	closed          chan struct{}
+	interactive, fromWorkers chan any
+	leads                    chan struct{}
+	hasLed                   bool
+	closed                   chan struct{}
 }
 
 // instance is a core and its journal. Both are replaced when leadership is lost.
@@ -79,11 +79,14 @@ type touch struct {
 	epoch uint64
 }
 
+// signal is news of a worker that is no command.
+type signal func(*Core)
+
 // New makes an engine; Run starts it.
 func New(c Config) *Engine {
 	e := &Engine{
-		cfg:   c,
-		asked: make(chan any, 1024), streamed: make(chan any, 1024),
+		cfg:         c,
+		interactive: make(chan any, 1024), fromWorkers: make(chan any, 1024),
 		leads: make(chan struct{}), closed: make(chan struct{}),
 	}
 	e.startCore(c.Journal)
@@ -109,7 +112,7 @@ func (e *Engine) Journal() journal.Journal { return e.current.Load().journal }
 
 // Writes says whether every coordinator reads a format of the journal. A yes stays
 // true.
-func (e *Engine) Writes(format uint32) bool { return e.core().mayWrite(format) == nil }
+func (e *Engine) Writes(format uint32) bool { return mayWrite(e.Journal(), format) == nil }
 
 // WorkerLease is how long a worker may be silent.
 func (e *Engine) WorkerLease() time.Duration { return e.core().Options().WorkerLease }
@@ -128,8 +131,12 @@ func (e *Engine) Proposed() (batches, bytes uint64) {
 // MultiNodeSearchesGivenUp counts searches for room for multi-node jobs that this
 // coordinator has not taken to their end. It may be called from any goroutine.
 func (e *Engine) MultiNodeSearchesGivenUp() uint64 {
-	return e.gaveUp.Load() + e.core().multiNodeSearchesGivenUp.Load()
+	return e.searchesGivenUp.Load() + e.core().multiNodeSearchesGivenUp.Load()
 }
+
+// CheckSpace says whether the journal's disk has room for new work. It may be
+// called from any goroutine, on a node that does not lead as well.
+func (e *Engine) CheckSpace() error { return e.Journal().CheckSpace() }
 
 // Run blocks until ctx ends or the journal fails. Call it once. It does not
 // close the journal that the engine follows when it returns.
@@ -149,14 +156,14 @@ func (e *Engine) Run(ctx context.Context) error {
 
 // runCore runs the current core until it loses leadership, it fails, or ctx ends.
 func (e *Engine) runCore(ctx context.Context) error {
-	tick := time.NewTicker(fullPlan)
+	tick := time.NewTicker(fullPlanInterval)
 	defer tick.Stop()
 	now := e.current.Load()
 	core, log := now.core, now.journal
 	for {
 		// While a snapshot is about to be cut no command is taken, so that the
 		// state comes to rest; the nil channel blocks for ever.
-		asked, streamed := e.asked, e.streamed
+		asked, streamed := e.interactive, e.fromWorkers
 		if core.Leading() && !core.Accepts() {
 			asked, streamed = nil, nil
 		}
@@ -197,8 +204,8 @@ func (e *Engine) setLeading(leads bool) {
 	if e.leading.Swap(leads) == leads {
 		return
 	}
-	if leads && !e.led {
-		e.led = true
+	if leads && !e.hasLed {
+		e.hasLed = true
 		close(e.leads)
 	}
 	if e.cfg.Role != nil {
@@ -221,9 +228,9 @@ func (e *Engine) reopen(ctx context.Context) error {
 	}()
 	for {
 		select {
-		case m := <-e.asked:
+		case m := <-e.interactive:
 			e.handle(time.Now(), m)
-		case m := <-e.streamed:
+		case m := <-e.fromWorkers:
 			e.handle(time.Now(), m)
 		case o := <-done:
 			if o.err != nil {
@@ -231,7 +238,7 @@ func (e *Engine) reopen(ctx context.Context) error {
 			}
 			e.batches.Add(old.core.batches.Load())
 			e.bytes.Add(old.core.bytes.Load())
-			e.gaveUp.Add(old.core.multiNodeSearchesGivenUp.Load())
+			e.searchesGivenUp.Add(old.core.multiNodeSearchesGivenUp.Load())
 			e.startCore(o.journal)
 			return nil
 		}
@@ -248,15 +255,15 @@ func (e *Engine) handleBatch(m any) {
 	core := e.core()
 	e.handle(now, m)
 	for core.Accepts() && now.Sub(begin) < maxBatchTime {
-		waiting := len(e.asked)
+		waiting := len(e.interactive)
 		for n := 0; n < waiting && core.Accepts(); n++ {
-			e.handle(now, <-e.asked) // only this goroutine receives
+			e.handle(now, <-e.interactive) // only this goroutine receives
 		}
 		if !core.Accepts() {
 			return
 		}
 		select {
-		case m := <-e.streamed:
+		case m := <-e.fromWorkers:
 			e.handle(now, m)
 		default:
 			if waiting == 0 {
@@ -292,8 +299,8 @@ func (e *Engine) rejectAll() {
 	for {
 		var m any
 		select {
-		case m = <-e.asked:
-		case m = <-e.streamed:
+		case m = <-e.interactive:
+		case m = <-e.fromWorkers:
 		default:
 			return
 		}
@@ -333,13 +340,13 @@ type outcome struct {
 // ends first, the outcome is not known. It overtakes what Send and Touch have
 // brought and is not taken yet.
 func (e *Engine) Do(ctx context.Context, entry *journalv1.Entry) (state.Result, error) {
-	return e.wait(ctx, e.asked, entry)
+	return e.wait(ctx, e.interactive, entry)
 }
 
 // DoInOrder is Do that overtakes nothing: what the caller has sent before is
 // taken before.
 func (e *Engine) DoInOrder(ctx context.Context, entry *journalv1.Entry) (state.Result, error) {
-	return e.wait(ctx, e.streamed, entry)
+	return e.wait(ctx, e.fromWorkers, entry)
 }
 
 func (e *Engine) wait(ctx context.Context, queue chan<- any, entry *journalv1.Entry) (state.Result, error) {
@@ -368,10 +375,114 @@ func (e *Engine) wait(ctx context.Context, queue chan<- any, entry *journalv1.En
 // goroutine when it is durable or refused. It blocks only while the queue is
 // full, which is how a busy coordinator slows its workers down.
 func (e *Engine) Send(ctx context.Context, entry *journalv1.Entry, reply Reply) error {
-	return e.send(ctx, e.streamed, command{entry, reply})
+	return e.send(ctx, e.fromWorkers, command{entry, reply})
 }
 
 // Touch renews a worker's lease with the coordinator.
 func (e *Engine) Touch(ctx context.Context, node string, epoch uint64) error {
-	return e.send(ctx, e.streamed, touch{node, epoch})
+	return e.send(ctx, e.fromWorkers, touch{node, epoch})
+}
+
+// Suspect takes a hint that a worker may be dead, and says whether to probe it
+// now, see Core.Suspect. It blocks until the engine has taken the hint.
+func (e *Engine) Suspect(ctx context.Context, node string, epoch, session uint64) (probe bool, err error) {
+	done := make(chan bool, 1)
+	if err := e.send(ctx, e.interactive, signal(func(c *Core) { done <- c.Suspect(node, epoch, session) })); err != nil {
+		return false, err
+	}
+	select {
+	case probe := <-done:
+		return probe, nil
+	case <-e.closed:
+		return false, ErrStopped
+	case <-ctx.Done():
+		return false, ctx.Err()
+	}
+}
+
+// Disconnected says that a worker's session has ended without a good-bye. It
+// overtakes nothing that the session has sent.
+func (e *Engine) Disconnected(ctx context.Context, node string, epoch, session uint64) error {
+	return e.send(ctx, e.fromWorkers, signal(func(c *Core) { c.Disconnected(node, epoch, session) }))
+}
+
+// MultiNodeReady says that all ranks of a lease of a multi-node job could start now, see
+// Core.MultiNodeReady.
+func (e *Engine) MultiNodeReady(ctx context.Context, lease uint64) error {
+	return e.send(ctx, e.fromWorkers, signal(func(c *Core) { c.MultiNodeReady(lease) }))
+}
+
+// Compact has a snapshot cut if outputs have left the state, so that the next start does
+// not read them. It does not wait for it.
+func (e *Engine) Compact(ctx context.Context) error {
+	return e.send(ctx, e.interactive, signal(func(c *Core) { c.snapshots.wanted = c.snapshots.wanted || c.state.OutputsMoved() > 0 }))
+}
+
+// ErrStalled: nothing becomes durable, as when the disks of a majority are full.
+var ErrStalled = errors.New("the coordinators have stored nothing for 10 s")
+
+// stallAfter is how long a view waits for the journal. Elections and slow disks take less.
+const stallAfter = 10 * time.Second
+
+// errStalls is the cause of a view's end that stallAfter has brought.
+var errStalls = errors.New("engine: the journal stalls")
+
+// View lets f read the state and blocks until all that f can have seen is
+// durable, or for 10 s: ErrStalled. f runs in the engine's goroutine: it must be
+// quick, must not keep what it reads, and must not call the engine. After View has
+// returned, f does not run, whatever the error.
+func (e *Engine) View(ctx context.Context, f func(*state.State)) error {
+	return e.view(ctx, f, false)
+}
+
+// ViewLocal is View on any node. If it does not lead, f sees what it has applied, which is
+// durable but may be behind the leader.
+func (e *Engine) ViewLocal(ctx context.Context, f func(*state.State)) error {
+	return e.view(ctx, f, true)
+}
+
+func (e *Engine) view(ctx context.Context, f func(*state.State), here bool) error {
+	var claimed atomic.Bool
+	ran, done := make(chan struct{}), make(chan error, 1)
+	read := func(s *state.State) {
+		if claimed.CompareAndSwap(false, true) {
+			defer close(ran)
+			f(s)
+		}
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, stallAfter, errStalls)
+	defer cancel()
+	err := e.send(ctx, e.interactive, query{read, func(err error) { done <- err }, here})
+	if err == nil {
+		select {
+		case err := <-done:
+			return err
+		case <-e.closed:
+			err = ErrStopped
+		case <-ctx.Done():
+			err = ctx.Err()
+		}
+		if !claimed.CompareAndSwap(false, true) {
+			<-ran
+			// The answer may have come just before.
+			select {
+			case err := <-done:
+				return err
+			default:
+			}
+		}
+	}
+	if errors.Is(err, context.DeadlineExceeded) && errors.Is(context.Cause(ctx), errStalls) {
+		return e.stalledError()
+	}
+	return err
+}
+
+// stalledError is ErrStalled with what is known of the reason. A leader that can write keeps
+// the lead while the others cannot, and commits nothing.
+func (e *Engine) stalledError() error {
+	if err := e.CheckSpace(); err != nil {
+		return fmt.Errorf("%w: %w", ErrStalled, err)
+	}
+	return ErrStalled
 }

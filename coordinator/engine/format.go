@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/coordinator/journal"
 	"github.com/volley-batch/volley/coordinator/state"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -21,42 +22,45 @@ var ErrFormat = errors.New("not every coordinator reads it yet")
 
 // mayWrite returns nil if every coordinator reads a format. The format of a journal only
 // grows, so that stays true.
-func (c *Core) mayWrite(format uint32) error {
+func mayWrite(j journal.Journal, format uint32) error {
 	if format == state.BaseFormat {
 		return nil
 	}
-	have := c.journal.Stats().Format
+	have := j.Stats().Format
 	if have == 0 || format <= have { // 0: a journal that knows no formats
 		return nil
 	}
 	var behind []string
-	if j, ok := c.journal.(interface{ Behind(format uint32) []string }); ok {
-		behind = j.Behind(format)
+	if r, ok := j.(interface{ Behind(format uint32) []string }); ok {
+		behind = r.Behind(format)
 	}
 	return &formatError{format, have, behind}
 }
 
 // dropNewerFields removes from an entry what an older coordinator could not read, where the
 // entry is of use without it: so reports and ordinary jobs are taken during an upgrade.
-func (c *Core) dropNewerFields(e *journalv1.Entry) {
-	if r := e.GetWorkerReport(); state.HasPreemptedAgo(r) && c.mayWrite(state.FormatAgo) != nil {
+func dropNewerFields(j journal.Journal, e *journalv1.Entry) {
+	if r := e.GetWorkerReport(); state.HasPreemptedAgo(r) && mayWrite(j, state.FormatAgo) != nil {
 		state.DropPreemptedAgo(r)
 	}
-	if r := e.GetLimitReserve(); len(r.GetTallies()) > 0 && c.mayWrite(state.FormatLimitTally) != nil {
+	if l := e.GetWorkerLost(); l.GetSilentMs() != 0 && mayWrite(j, state.FormatAgo) != nil {
+		l.SilentMs = 0
+	}
+	if r := e.GetLimitReserve(); len(r.GetTallies()) > 0 && mayWrite(j, state.FormatLimitTally) != nil {
 		r.Tallies = nil
 	}
-	if s := e.GetSubmit(); s.GetOrigins() && c.mayWrite(state.FormatOrigins) != nil {
+	if s := e.GetSubmit(); s.GetOrigins() && mayWrite(j, state.FormatOrigins) != nil {
 		s.Origins = false
 	}
-	if s := e.GetSubmit(); s.GetShownReasons() && c.mayWrite(state.FormatShownReasons) != nil {
+	if s := e.GetSubmit(); s.GetShownReasons() && mayWrite(j, state.FormatShownReasons) != nil {
 		s.ShownReasons = false
 	}
-	if s := e.GetSubmit(); slices.ContainsFunc(s.GetReuse(), hasMetric) && c.mayWrite(state.FormatRanked) != nil {
+	if s := e.GetSubmit(); slices.ContainsFunc(s.GetReuse(), hasMetric) && mayWrite(j, state.FormatRanked) != nil {
 		for _, r := range s.GetReuse() {
 			r.Metric = nil // they keep the values of the earlier job's metric
 		}
 	}
-	if s := e.GetSubmit(); len(s.GetSpec().GetInputs()) > 0 && c.mayWrite(state.FormatProjects) != nil {
+	if s := e.GetSubmit(); len(s.GetSpec().GetInputs()) > 0 && mayWrite(j, state.FormatProjects) != nil {
 		s.Spec = proto.CloneOf(s.GetSpec())
 		s.Spec.Inputs = slices.DeleteFunc(s.Spec.Inputs, sharding.IsPlace) // tasks have to make these directories themselves
 		for _, in := range s.GetSpec().GetInputs() {

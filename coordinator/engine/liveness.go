@@ -56,139 +56,120 @@ type liveness struct {
 	notBefore, notBeforeSet time.Duration
 }
 
-// deadline is when the worker is given up unless something is heard of it.
-// outage: see isMassOutage; then only the whole lease counts.
-func (c *Core) deadline(l liveness, outage bool) time.Duration {
-	d := l.heard + c.opts.WorkerLease
-	if l.disconnected > 0 && !outage {
-		d = min(d, l.disconnected+c.opts.ReconnectGrace)
-	}
-	if l.probed > 0 && !outage {
-		d = min(d, l.probed+c.opts.ProbeGrace)
-	}
-	return max(d, l.notBefore)
+// livenessTracker decides when a silent worker is declared lost.
+type livenessTracker struct {
+	opts *Options
+	boot func() time.Duration
+	// workers has the connected workers by node id.
+	workers map[string]liveness
 }
 
-// EarliestLoss is the least time between the last word of a worker and its being
-// given up: all ways to lose it begin with a silence. Workers are told, and
-// start nothing that long after they were last heard of for certain.
-func (o Options) EarliestLoss() time.Duration {
-	o = o.withDefaults()
-	return min(o.WorkerLease, o.ReconnectGrace, o.ProbeGrace)
+// expectWorkers gives all connected workers ReturnGrace to connect to this new leader. They
+// go on running their tasks while there is no leader, and granting those to other workers
+// would run them twice.
+func (t *livenessTracker) expectWorkers(s *state.State) {
+	now := t.boot()
+	for _, w := range s.Workers() {
+		if w.Status != state.NodeReady && w.Status != state.NodeDraining {
+			continue
+		}
+		t.workers[w.NodeID()] = liveness{epoch: w.Epoch, heard: now, notBefore: now + t.opts.ReturnGrace, notBeforeSet: now}
+	}
+}
+
+// noteEntry updates the liveness of the worker that an entry is about.
+func (t *livenessTracker) noteEntry(e *journalv1.Entry) {
+	switch op := e.GetOp().(type) {
+	case *journalv1.Entry_WorkerHello:
+		h := op.WorkerHello.GetHello()
+		t.workers[h.GetNodeId()] = liveness{epoch: h.GetEpoch(), heard: t.boot()}
+	case *journalv1.Entry_WorkerReport:
+		t.touch(op.WorkerReport.GetNodeId(), op.WorkerReport.GetEpoch())
+	case *journalv1.Entry_WorkerLost:
+		delete(t.workers, op.WorkerLost.GetNodeId())
+	case *journalv1.Entry_WorkerLeft:
+		delete(t.workers, op.WorkerLeft.GetNodeId())
+	}
+}
+
+// touch renews a worker's lease with the coordinator.
+func (t *livenessTracker) touch(node string, epoch uint64) {
+	l, ok := t.workers[node]
+	if !ok || l.epoch != epoch {
+		return
+	}
+	now := t.boot()
+	l.heard, l.probed = now, 0
+	// What comes right after this process was away may have waited in a socket
+	// for all of that time, and the worker may be trying to connect elsewhere.
+	if now-l.notBeforeSet > t.opts.ReconnectGrace {
+		l.notBefore = 0
+	}
+	t.workers[node] = l
+}
+
+// suspect implements Core.Suspect.
+func (t *livenessTracker) suspect(node string, epoch uint64) (probe bool) {
+	l, ok := t.workers[node]
+	if !ok || l.epoch != epoch || l.disconnected > 0 || l.probed > 0 {
+		return false
+	}
+	l.probed = t.boot()
+	t.workers[node] = l
+	return true
+}
+
+// disconnected implements Core.Disconnected.
+func (t *livenessTracker) disconnected(node string, epoch uint64) {
+	l, ok := t.workers[node]
+	if !ok || l.epoch != epoch || l.disconnected > 0 {
+		return
+	}
+	l.disconnected, l.probed = t.boot(), 0
+	t.workers[node] = l
+}
+
+// declareLost journals the loss of the workers that were silent past their deadline.
+func (t *livenessTracker) declareLost(s *state.State, propose proposeFunc, now time.Duration, wall time.Time) {
+	away := 0
+	for _, l := range t.workers {
+		if l.disconnected > 0 || l.probed > 0 {
+			away++
+		}
+	}
+	outage := isMassOutage(away, len(t.workers))
+	for _, w := range s.Workers() { // in a fixed order
+		l, ok := t.workers[w.NodeID()]
+		if !ok || now < t.deadline(l, outage) {
+			continue
+		}
+		silent := max(now-max(l.heard, l.disconnected), 0).Milliseconds()
+		// Refused if the worker is not known under this epoch: then there is
+		// nothing to lose.
+		_ = propose(&journalv1.Entry{Op: &journalv1.Entry_WorkerLost{
+			WorkerLost: &journalv1.WorkerLost{NodeId: w.NodeID(), Epoch: l.epoch, AtMs: wall.UnixMilli(), SilentMs: silent},
+		}})
+		delete(t.workers, w.NodeID())
+	}
+}
+
+// deadline is when the worker is given up unless something is heard of it.
+// outage: see isMassOutage; then only the whole lease counts.
+func (t *livenessTracker) deadline(l liveness, outage bool) time.Duration {
+	d := l.heard + t.opts.WorkerLease
+	if l.disconnected > 0 && !outage {
+		d = min(d, l.disconnected+t.opts.ReconnectGrace)
+	}
+	if l.probed > 0 && !outage {
+		d = min(d, l.probed+t.opts.ProbeGrace)
+	}
+	return max(d, l.notBefore)
 }
 
 // isMassOutage says that three workers or more, and more than half of all, have no session
 // or do not answer. Then this machine's network is more likely at fault than that they
 // all died within seconds, and each gets its whole lease.
 func isMassOutage(away, known int) bool { return away >= 3 && 2*away > known }
-
-// Suspect takes a hint that a worker may be dead, and says whether it is to be
-// asked for a sign of life now: with a probe over the session that is named,
-// which is attached. Then anything that is heard of it in time clears it. One
-// without a session cannot be asked, and needs not be: its time is running.
-// Naming the session matters: a worker whose Hello is not durable yet has none,
-// and would be given up for not answering what it was never asked.
-func (c *Core) Suspect(node string, epoch, session uint64) (probe bool) {
-	l, ok := c.livenessOfSession(node, epoch, session)
-	if !ok || l.disconnected > 0 || l.probed > 0 {
-		return false
-	}
-	l.probed = c.boot()
-	c.workers[node] = l
-	return true
-}
-
-// Disconnected says that a session has ended without a good-bye. One that is
-// not the worker's latest any more changes nothing.
-func (c *Core) Disconnected(node string, epoch, session uint64) {
-	l, ok := c.livenessOfSession(node, epoch, session)
-	if !ok || l.disconnected > 0 {
-		return
-	}
-	l.disconnected, l.probed = c.boot(), 0
-	c.workers[node] = l
-}
-
-// livenessOfSession finds the worker whose latest session this is.
-func (c *Core) livenessOfSession(node string, epoch, session uint64) (liveness, bool) {
-	l, ok := c.workers[node]
-	w := c.state.WorkerByNode(node)
-	return l, ok && c.leading && l.epoch == epoch && w != nil && w.Session == session
-}
-
-// Touch renews a worker's lease with the coordinator.
-func (c *Core) Touch(node string, epoch uint64) {
-	l, ok := c.workers[node]
-	if !ok || l.epoch != epoch {
-		return
-	}
-	now := c.boot()
-	l.heard, l.probed = now, 0
-	// What comes right after this process was away may have waited in a socket
-	// for all of that time, and the worker may be trying to connect elsewhere.
-	if now-l.notBeforeSet > c.opts.ReconnectGrace {
-		l.notBefore = 0
-	}
-	c.workers[node] = l
-}
-
-// noteWorkerAlive updates the liveness of the worker that an entry is about.
-func (c *Core) noteWorkerAlive(e *journalv1.Entry) {
-	switch op := e.GetOp().(type) {
-	case *journalv1.Entry_WorkerHello:
-		h := op.WorkerHello.GetHello()
-		c.workers[h.GetNodeId()] = liveness{epoch: h.GetEpoch(), heard: c.boot()}
-	case *journalv1.Entry_WorkerReport:
-		c.Touch(op.WorkerReport.GetNodeId(), op.WorkerReport.GetEpoch())
-	case *journalv1.Entry_WorkerLost:
-		delete(c.workers, op.WorkerLost.GetNodeId())
-	case *journalv1.Entry_WorkerLeft:
-		delete(c.workers, op.WorkerLeft.GetNodeId())
-	}
-}
-
-// expectWorkers gives all connected workers ReturnGrace to connect to this new leader. They
-// go on running their tasks while there is no leader, and granting those to other workers
-// would run them twice.
-func (c *Core) expectWorkers() {
-	now := c.boot()
-	c.lastTick = now
-	for _, w := range c.state.Workers() {
-		if w.Status != state.NodeReady && w.Status != state.NodeDraining {
-			continue
-		}
-		c.workers[w.NodeID()] = liveness{epoch: w.Epoch, heard: now, notBefore: now + c.opts.ReturnGrace, notBeforeSet: now}
-	}
-}
-
-// declareLostWorkers journals the loss of the workers that were silent past their deadline.
-func (c *Core) declareLostWorkers(at time.Time) {
-	now := c.boot()
-	c.discountPause(now)
-	away := 0
-	for _, l := range c.workers {
-		if l.disconnected > 0 || l.probed > 0 {
-			away++
-		}
-	}
-	outage := isMassOutage(away, len(c.workers))
-	for _, w := range c.state.Workers() { // in a fixed order
-		l, ok := c.workers[w.NodeID()]
-		if !ok || now < c.deadline(l, outage) {
-			continue
-		}
-		silent := int64(0)
-		if c.mayWrite(state.FormatAgo) == nil {
-			silent = max(now-max(l.heard, l.disconnected), 0).Milliseconds()
-		}
-		// Refused if the worker is not known under this epoch: then there is
-		// nothing to lose.
-		_, _ = c.apply(at, &journalv1.Entry{Op: &journalv1.Entry_WorkerLost{
-			WorkerLost: &journalv1.WorkerLost{NodeId: w.NodeID(), Epoch: l.epoch, AtMs: at.UnixMilli(), SilentMs: silent},
-		}})
-		delete(c.workers, w.NodeID())
-	}
-}
 
 // discountPause takes the time in which this process did not run, stopped, starved or
 // suspended with its machine, off the silence of workers: what they said waits
@@ -199,21 +180,12 @@ func (c *Core) declareLostWorkers(at time.Time) {
 // been ended by the other side. After a longer one than the lease all of them
 // have been, and the workers may be at their longest pause between attempts:
 // that is an absence like any other.
-func (c *Core) discountPause(now time.Duration) {
-	gap := now - c.lastTick
-	c.lastTick = now
-	if gap < 2*fullPlan {
-		return
+func (t *livenessTracker) discountPause(gap, now time.Duration) {
+	grace := min(t.opts.WorkerLease, t.opts.ReturnGrace)
+	if gap >= t.opts.WorkerLease {
+		grace = t.opts.ReturnGrace
 	}
-	grace := min(c.opts.WorkerLease, c.opts.ReturnGrace)
-	if gap >= c.opts.WorkerLease {
-		grace = c.opts.ReturnGrace
-	}
-	for job, h := range c.holds {
-		h.since = min(h.since+gap, now)
-		c.holds[job] = h
-	}
-	for node, l := range c.workers {
+	for node, l := range t.workers {
 		l.heard = min(l.heard+gap, now)
 		if l.disconnected > 0 {
 			l.disconnected = min(l.disconnected+gap, now)
@@ -221,9 +193,9 @@ func (c *Core) discountPause(now time.Duration) {
 		if l.probed > 0 {
 			l.probed = min(l.probed+gap, now)
 		}
-		if gap >= c.opts.ReconnectGrace {
+		if gap >= t.opts.ReconnectGrace {
 			l.notBefore, l.notBeforeSet = max(l.notBefore, now+grace), now
 		}
-		c.workers[node] = l
+		t.workers[node] = l
 	}
 }

@@ -16,7 +16,7 @@ func (r *rig) status(node string) state.NodeStatus { return r.core.State().Worke
 func (r *rig) run(d time.Duration) {
 	r.t.Helper()
 	for end := r.now.Add(d); r.now.Before(end); {
-		r.now = r.now.Add(fullPlan)
+		r.now = r.now.Add(fullPlanInterval)
 		r.core.Tick(r.wall())
 		r.commit()
 	}
@@ -54,7 +54,7 @@ func (r *rig) lostAfter(node string, limit time.Duration, others ...string) time
 		if r.now.Sub(from) > limit {
 			r.t.Fatalf("%s is not given up after %v", node, limit)
 		}
-		r.run(fullPlan)
+		r.run(fullPlanInterval)
 		r.beat(others...)
 	}
 	for _, n := range others {
@@ -258,7 +258,7 @@ func TestPauseOfTheCoordinator(t *testing.T) {
 		if first {
 			r.disconnect("n1")
 		}
-		r.run(fullPlan)
+		r.run(fullPlanInterval)
 		r.beat("n1") // has waited in the socket
 		r.disconnect("n1")
 		between(t, "given up", r.lostAfter("n1", time.Hour), 599*time.Second, 601*time.Second)
@@ -289,7 +289,7 @@ func TestClockSteps(t *testing.T) {
 		r.run(time.Second)
 		r.do(submit("a"))
 		r.commit()
-		if r.core.lastFull-before < time.Second-fullPlan {
+		if r.core.lastFull-before < time.Second-fullPlanInterval {
 			t.Errorf("step %v: the last look at every worker is %v old", step, r.core.boot()-r.core.lastFull)
 		}
 	}

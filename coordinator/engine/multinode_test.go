@@ -61,7 +61,7 @@ func (r *rig) heldFor(job uint64, limit time.Duration, nodes ...string) time.Dur
 	r.t.Helper()
 	from := r.now
 	for r.phase(job) == state.MultiNodeHeld {
-		if r.run(fullPlan); r.now.Sub(from) > limit {
+		if r.run(fullPlanInterval); r.now.Sub(from) > limit {
 			r.t.Fatalf("job %d is held after %s", job, limit)
 		}
 		r.beat(nodes...)
@@ -150,8 +150,8 @@ func TestMultiNodeHoldIsTheJobs(t *testing.T) {
 	if r.phase(job) != state.MultiNodeRunning {
 		t.Fatalf("phase %d, want it to run", r.phase(job))
 	}
-	if len(r.core.holds) > 0 {
-		t.Errorf("%d holds are remembered", len(r.core.holds))
+	if len(r.core.holds.byJob) > 0 {
+		t.Errorf("%d holds are remembered", len(r.core.holds.byJob))
 	}
 }
 

@@ -6,58 +6,77 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync/atomic"
 	"time"
 
 	"github.com/volley-batch/volley/coordinator/journal"
+	"github.com/volley-batch/volley/coordinator/state"
 )
 
-// movedBytes is how many bytes of outputs leave the state before a snapshot is cut
+// minMovedBytes is how many bytes of outputs leave the state before a snapshot is cut
 // without them.
-const movedBytes = 8 << 20
+const minMovedBytes = 8 << 20
 
-// cutPause is how long a snapshot is not tried again after one that failed.
-const cutPause = 10 * time.Second
+// snapshotRetryDelay is how long a snapshot is not tried again after one that failed.
+const snapshotRetryDelay = 10 * time.Second
 
-// snapshotDue says that a snapshot should be written: after enough records or bytes, or when
-// many outputs have moved out of the state, which a start would read in vain.
-func (c *Core) snapshotDue() bool {
-	if c.snapshotting.Load() || c.boot() < time.Duration(c.snapshotRetryAt.Load()) {
-		return false
-	}
-	st := c.journal.Stats()
-	if c.state.OutputsMoved() >= max(movedBytes, c.snapshotBytes.Load()) {
-		return true
-	}
-	times := max(c.snapshotBytes.Load()/c.opts.SnapshotBytes, 1)
-	return st.RecordsSinceSnapshot >= times*c.opts.SnapshotRecords || st.BytesSinceSnapshot >= times*c.opts.SnapshotBytes
+// snapshotter decides when a snapshot is due, and has it written. The atomic fields are set by the
+// journal's goroutine when the write has ended.
+type snapshotter struct {
+	opts *Options
+	boot func() time.Duration
+
+	// wanted: a snapshot is due, and no command is accepted until it has begun.
+	wanted bool
+	// writing: one is being written.
+	writing atomic.Bool
+	// retryAt is when the next may be tried after a failure, by the Boot clock.
+	retryAt atomic.Int64
+	// lastSize is the size of the last snapshot in bytes.
+	lastSize atomic.Uint64
 }
 
-// trySnapshot begins a snapshot if one is wanted and no batch is open or in flight.
-func (c *Core) trySnapshot() error {
-	if !c.snapshotWanted || c.snapshotting.Load() || len(c.inFlight) > 0 || len(c.open.entries) > 0 {
+// due says that a snapshot should be written: after enough records or bytes, or when
+// many outputs have moved out of the state, which a start would read in vain.
+func (sn *snapshotter) due(j journal.Journal, s *state.State) bool {
+	if sn.writing.Load() || sn.boot() < time.Duration(sn.retryAt.Load()) {
+		return false
+	}
+	st := j.Stats()
+	if s.OutputsMoved() >= max(minMovedBytes, sn.lastSize.Load()) {
+		return true
+	}
+	times := max(sn.lastSize.Load()/sn.opts.SnapshotBytes, 1)
+	return st.RecordsSinceSnapshot >= times*sn.opts.SnapshotRecords || st.BytesSinceSnapshot >= times*sn.opts.SnapshotBytes
+}
+
+// begin freezes the state and has the journal write it in the background, unless a snapshot is
+// being written. The state must hold only committed entries.
+func (sn *snapshotter) begin(j journal.Journal, s *state.State) error {
+	if sn.writing.Load() {
 		return nil
 	}
-	frozen := c.state.Freeze()
-	c.snapshotWanted = false
-	c.snapshotting.Store(true)
+	frozen := s.Freeze()
+	sn.wanted = false
+	sn.writing.Store(true)
 	// A snapshot that failed is tried again after a while; the log still holds
 	// everything. At once would be once for each commit, and where the disk is full
 	// each of them fills it to the brim.
-	count := counter{}
-	err := c.journal.Snapshot(func(w io.Writer) error {
+	count := byteCounter{}
+	err := j.Snapshot(func(w io.Writer) error {
 		count.Writer = w
 		return frozen.Write(&count)
 	}, func(err error) {
 		switch {
 		case err == nil:
-			c.snapshotBytes.Store(count.n)
+			sn.lastSize.Store(count.n)
 		case !errors.Is(err, journal.ErrBusy):
-			c.snapshotRetryAt.Store(int64(c.boot() + cutPause))
+			sn.retryAt.Store(int64(sn.boot() + snapshotRetryDelay))
 		}
-		c.snapshotting.Store(false)
+		sn.writing.Store(false)
 	})
 	if err != nil {
-		c.snapshotting.Store(false)
+		sn.writing.Store(false)
 	}
 	if err != nil && !errors.Is(err, journal.ErrBusy) && !errors.Is(err, journal.ErrEmpty) {
 		return fmt.Errorf("snapshot: %w", err)
@@ -65,20 +84,20 @@ func (c *Core) trySnapshot() error {
 	return nil
 }
 
-// counter counts the bytes of a snapshot.
-type counter struct {
+// byteCounter counts the bytes of a snapshot.
+type byteCounter struct {
 	io.Reader
 	io.Writer
 	n uint64
 }
 
-func (c *counter) Read(p []byte) (int, error) {
+func (c *byteCounter) Read(p []byte) (int, error) {
 	n, err := c.Reader.Read(p)
 	c.n += uint64(n)
 	return n, err
 }
 
-func (c *counter) Write(p []byte) (int, error) {
+func (c *byteCounter) Write(p []byte) (int, error) {
 	n, err := c.Writer.Write(p)
 	c.n += uint64(n)
 	return n, err

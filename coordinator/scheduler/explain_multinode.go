@@ -121,14 +121,14 @@ func explainMultiNodeFailure(s *state.State, j *state.Job, task *uint64, what st
 func explainMultiNodeWait(s *state.State, j *state.Job, what string, r *volleyv1.ExplainJobResponse) {
 	g := j.MultiNode()
 	ready := uint64(s.ReadyWorkers())
-	look := round{s: s, p: New(Options{})}
+	placer := newPlacer(s)
 	parts := nodeGroupsOf(j, g.LeastNodes())
 	text := make([]string, 0, len(parts))
 	for i := range parts {
-		text = append(text, parts[i].describe())
+		text = append(text, formatNodeGroup(&parts[i]))
 	}
 	need := joinNames(text)
-	short := look.findShortage(j, parts)
+	short := findShortage(placer, j, parts)
 	switch {
 	case ready == 0:
 		r.Tier = volleyv1.WaitTier_WAIT_TIER_NO_WORKERS
@@ -149,7 +149,7 @@ func explainMultiNodeWait(s *state.State, j *state.Job, what string, r *volleyv1
 		}
 		return
 	}
-	if look.fitsOnlySeparately(j, parts) {
+	if fitsOnlySeparately(placer, j, parts) {
 		r.Tier = volleyv1.WaitTier_WAIT_TIER_MISCONFIGURED
 		r.Reason = fmt.Sprintf("%s can never start: it needs %s at once; the %s could hold each of these, and not all together", what, need, plural(ready, "connected node"))
 		r.Remedy = "ask for fewer nodes or for less for each rank, or add nodes"
@@ -166,9 +166,9 @@ func explainMultiNodeWait(s *state.State, j *state.Job, what string, r *volleyv1
 	if g.Attempt == 0 {
 		first += " since " + formatClock(j.Created)
 	}
-	r.Reason = fmt.Sprintf("%s %s; there is room for %d of them now", what, first, look.countNodesWithRoom(j, parts))
+	r.Reason = fmt.Sprintf("%s %s; there is room for %d of them now", what, first, countNodesWithRoom(placer, j, parts))
 	r.Remedy = "wait for running tasks to end, or add nodes"
-	switch l := look.earliestReservation(state.ClassKey{}, j); {
+	switch l := placer.earliestReservation(state.ClassKey{}, j); {
 	case l == nil:
 	case l.at == forever:
 		r.Reason += "; its start time is unknown: some running jobs have no `estimate`"
@@ -180,8 +180,8 @@ func explainMultiNodeWait(s *state.State, j *state.Job, what string, r *volleyv1
 	}
 }
 
-// describe formats the group as "4 nodes with 8 CPUs and 2 GPUs each".
-func (p *nodeGroup) describe() string {
+// formatNodeGroup formats the group as "4 nodes with 8 CPUs and 2 GPUs each".
+func formatNodeGroup(p *nodeGroup) string {
 	n, t := int64(p.ranksPerNode), p.shape
 	t.CPUMilli, t.Memory, t.GPU = n*t.CPUMilli, n*t.Memory, n*t.GPU
 	each := ""
@@ -239,18 +239,18 @@ func (m *shortage) describe(ready uint64) string {
 
 // findShortage returns the shortage of the first node group that does not fit on empty
 // workers, or nil.
-func (r *round) findShortage(j *state.Job, parts []nodeGroup) *shortage {
+func findShortage(pl *multiNodePlacer, j *state.Job, parts []nodeGroup) *shortage {
 	for i := range parts {
 		m := shortage{group: &parts[i]}
 		open := parts[i]
 		open.shareWorkers = true
-		for _, w := range r.s.Workers() {
+		for _, w := range pl.s.Workers() {
 			whole := w.EmptyRoom()
-			if n := open.countFitting(&whole); n > 0 && r.mayHostGroup(j, w, &parts[i]) {
+			if n := open.countFitting(&whole); n > 0 && pl.mayHostGroup(j, w, &parts[i]) {
 				m.workers++
 				m.shared += n
 			} else {
-				m.addIfRecoverable(r.s, j, w)
+				m.addIfRecoverable(pl.s, j, w)
 			}
 		}
 		have := m.workers
@@ -266,20 +266,20 @@ func (r *round) findShortage(j *state.Job, parts []nodeGroup) *shortage {
 
 // fitsOnlySeparately reports whether empty workers could hold each node group by itself but
 // not all together.
-func (r *round) fitsOnlySeparately(j *state.Job, parts []nodeGroup) bool {
-	if len(parts) < 2 || r.searchPlacement(j, j.MultiNode().LeastNodes(), nil, emptyRoom) != nil {
+func fitsOnlySeparately(pl *multiNodePlacer, j *state.Job, parts []nodeGroup) bool {
+	if len(parts) < 2 || pl.searchPlacement(j, j.MultiNode().LeastNodes(), nil, emptyRoom) != nil {
 		return false
 	}
-	return r.p.multiNodeSearchesGivenUp == 0
+	return pl.searchesGivenUp == 0
 }
 
 // countNodesWithRoom returns how many nodes of a multi-node job would find room now.
-func (r *round) countNodesWithRoom(j *state.Job, parts []nodeGroup) uint64 {
+func countNodesWithRoom(pl *multiNodePlacer, j *state.Job, parts []nodeGroup) uint64 {
 	sum := uint64(0)
 	for i := range parts {
 		n := uint64(0)
-		for _, w := range r.s.Workers() {
-			fit, _ := r.nodesFittingOn(j, w, &parts[i], nil)
+		for _, w := range pl.s.Workers() {
+			fit, _ := pl.nodesFittingOn(j, w, &parts[i], nil)
 			n += fit
 		}
 		sum += min(n, uint64(len(parts[i].numbers)))

@@ -111,7 +111,7 @@ func (n *nodeSurvey) explainNoFit(s *state.State, j *state.Job, what, waits stri
 		r.Reason = fmt.Sprintf("%s %s: each task needs %s; %d of the %d devices of %s %s out of use (%s)",
 			what, waits, formatNeeds(j), out, n.withUnusable.Capacity.GPU, n.withUnusable.Name(), verb(uint64(out), "is", "are"), formatUnusableDevices(n.withUnusable))
 		r.Remedy = "take devices back with `volley gpu uncordon` when they work again"
-	case j.Shape.GPU > 0 && n.matchingDevices == 0 && n.hasAnyDevice(s):
+	case j.Shape.GPU > 0 && n.matchingDevices == 0 && formatDeviceKinds(s) != "":
 		r.Tier = volleyv1.WaitTier_WAIT_TIER_MISCONFIGURED
 		r.Reason = fmt.Sprintf("%s can never start: each task needs %s, and no device is one; there are %s", what, formatNeeds(j), formatDeviceKinds(s))
 		r.Remedy = "ask for another `model`, `memory` or `mig` under `resources.gpu`, or add such a node"
@@ -120,8 +120,6 @@ func (n *nodeSurvey) explainNoFit(s *state.State, j *state.Job, what, waits stri
 	}
 	return true
 }
-
-func (n *nodeSurvey) hasAnyDevice(s *state.State) bool { return formatDeviceKinds(s) != "" }
 
 // formatDeviceKinds lists the devices of ready nodes by name, at most four names.
 func formatDeviceKinds(s *state.State) string {
@@ -201,9 +199,9 @@ func (n *nodeSurvey) formatFree(j *state.Job, until string) string {
 
 // formatNextRoom says when the best node will have room, if somebody knows.
 func (n *nodeSurvey) formatNextRoom(s *state.State, j *state.Job) string {
-	r := round{s: s}
+	f := forecast{s: s}
 	room := n.best.Room()
-	for _, e := range r.slotReleases(n.best) {
+	for _, e := range f.slotReleases(n.best) {
 		if e.at == forever {
 			break
 		}

@@ -44,7 +44,7 @@ func TestMultiNodeIsPlacedWhereverItCanBe(t *testing.T) {
 		if c.st.Job(id).MultiNode().Phase == state.MultiNodeHeld {
 			return
 		}
-		if c.p.multiNodeSearchesGivenUp > 0 {
+		if c.p.MultiNodeSearchesGivenUp() > 0 {
 			t.Fatalf("the search came to its end after %d steps", maxMultiNodeSteps)
 		}
 		// Nothing that this tries is granted, so nothing changes.
@@ -85,7 +85,7 @@ func drawNodeNeed(t *rapid.T) *volleyv1.Resources {
 // it off one of these.
 func (c *cluster) placed(id uint64, at []uint32) (op *journalv1.GangGrant, ok bool) {
 	j := c.st.Job(id)
-	r := round{s: c.st, p: New(Options{})}
+	placer := newPlacer(c.st)
 	parts := nodeGroupsOf(j, uint32(len(at)))
 	op, ok = &journalv1.GangGrant{Job: id, Attempt: 1, Nodes: uint32(len(at))}, true
 	for _, w := range c.st.Workers() {
@@ -97,7 +97,7 @@ func (c *cluster) placed(id uint64, at []uint32) (op *journalv1.GangGrant, ok bo
 			}
 			for i := range parts {
 				for _, k := range parts[i].numbers {
-					ok = ok && (k != uint32(n) || r.mayHostGroup(j, w, &parts[i]))
+					ok = ok && (k != uint32(n) || placer.mayHostGroup(j, w, &parts[i]))
 				}
 			}
 			m.Numbers = append(m.Numbers, uint32(n))
@@ -172,7 +172,7 @@ func TestMultiNodeOfPartsThatNeedTheSameWorker(t *testing.T) {
 	}
 	c.node("c", 5)
 	c.want(false)
-	if l := c.p.reservation; l == nil || l.job != never.ID || l.at != c.st.Now()+60_000 || len(l.spareRoom) != 2 {
+	if l := c.p.reservations.multiNode; l == nil || l.job != never.ID || l.at != c.st.Now()+60_000 || len(l.spareRoom) != 2 {
 		t.Errorf("reserved is %+v", l)
 	}
 	c.finish("a", 1, 0, 1, time.Minute)
@@ -198,7 +198,7 @@ func TestMultiNodeIsReservedWherePartsCollide(t *testing.T) {
 	c.plan(false)
 	c.multiNode(3, 1, &volleyv1.JobSpec{MultiNode: m})
 	c.want(false)
-	if l := c.p.reservation; l == nil || l.job != 2 || l.at != c.st.Now()+60_000 || len(l.spareRoom) != 3 {
+	if l := c.p.reservations.multiNode; l == nil || l.job != 2 || l.at != c.st.Now()+60_000 || len(l.spareRoom) != 3 {
 		t.Fatalf("reserved is %+v", l)
 	}
 }

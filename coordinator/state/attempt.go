@@ -68,7 +68,7 @@ func shouldRetry(j *Job, c *chunk, k uint16, r *record, i uint64, status string,
 		return true
 	}
 	if e.uncharged {
-		if j.retries().action(status, e.detail, e.exit) == volleyv1.RetryAction_RETRY_ACTION_EXIT {
+		if j.retryPolicy().action(status, e.detail, e.exit) == volleyv1.RetryAction_RETRY_ACTION_EXIT {
 			return false
 		}
 		if e.drained {
@@ -77,13 +77,13 @@ func shouldRetry(j *Job, c *chunk, k uint16, r *record, i uint64, status string,
 		r.setLost(r.lost() + 1)
 		return r.lost() <= maxLost
 	}
-	charged := int(r.attempt) - int(c.base[k])
-	return j.retries().after(charged, status, e.detail, e.exit)
+	charged := int(r.attempt) - int(c.uncharged[k])
+	return j.retryPolicy().shouldRetry(charged, status, e.detail, e.exit)
 }
 
 // applyHalt says of an attempt of task i that did not end well how it ended.
 func applyHalt(j *Job, l *Lease, i uint64, e *attemptEnd) {
-	h := l.halted(i)
+	h := l.haltOf(i)
 	if h == nil || e.outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED || j.cancel || j.killing.Contains(i) {
 		return
 	}
@@ -113,7 +113,7 @@ func applyRequeue(j *Job, c *chunk, k uint16, i uint64, e *attemptEnd) {
 	if exitsFor(j.Spec.GetRetry(), e.exit) {
 		return
 	}
-	if j.requeues(c, k) == maxRequeued {
+	if j.countRequeues(c, k) == maxRequeued {
 		// Charged as any other failure. The count begins anew behind it, as after a rerun.
 		e.detail = fmt.Sprintf("asked to be queued again more than %d times in a row", maxRequeued)
 		return
@@ -135,7 +135,7 @@ func attemptProto(workers *workerTable, j *Job, c *chunk, k uint16, r *record) *
 	if w != nil {
 		a.Node = w.Name()
 	}
-	if u := c.useOf(k, r.attempt); u != nil {
+	if u := c.deviceUseOf(k, r.attempt); u != nil {
 		a.Gpu = u.proto(w)
 	}
 	return a

@@ -27,9 +27,9 @@ type chunk struct {
 	// history has the earlier attempts, oldest first, of tasks that had
 	// more than one.
 	history map[uint16][]record
-	// base is the number of attempts that do not count against the budget:
+	// uncharged is the number of attempts that do not count against the budget:
 	// lost with a node, or made before a rerun.
-	base map[uint16]uint16
+	uncharged map[uint16]uint16
 	// output and metric are nil until a task of the chunk reports one.
 	output [][]byte
 	metric []float64
@@ -38,8 +38,8 @@ type chunk struct {
 	// use is what attempts made of their devices, oldest first, of tasks that
 	// had some.
 	use map[uint16][]deviceUse
-	// saved is the newest checkpoint of tasks that have made some.
-	saved map[uint16]saved
+	// checkpoints is the newest checkpoint of tasks that have made some.
+	checkpoints map[uint16]checkpoint
 }
 
 func newChunk(epoch, size, first uint64) *chunk {
@@ -57,18 +57,18 @@ func (c *chunk) clone(epoch uint64) *chunk {
 			n.history[k] = slices.Clip(v)
 		}
 	}
-	if c.base != nil {
-		n.base = maps.Clone(c.base)
+	if c.uncharged != nil {
+		n.uncharged = maps.Clone(c.uncharged)
 	}
-	n.use, n.saved, n.stored = maps.Clone(c.use), maps.Clone(c.saved), maps.Clone(c.stored)
+	n.use, n.checkpoints, n.stored = maps.Clone(c.use), maps.Clone(c.checkpoints), maps.Clone(c.stored)
 	return n
 }
 
-func (c *chunk) addBase(k uint16, n uint16) {
-	if c.base == nil {
-		c.base = make(map[uint16]uint16)
+func (c *chunk) addUncharged(k uint16, n uint16) {
+	if c.uncharged == nil {
+		c.uncharged = make(map[uint16]uint16)
 	}
-	c.base[k] += n
+	c.uncharged[k] += n
 }
 
 func (c *chunk) setOutput(k uint16, b []byte) {
@@ -108,8 +108,8 @@ func (c *chunk) setStored(k uint16, at StoredOutput) {
 	c.stored[k] = at
 }
 
-// noteUse keeps what the attempt that has just ended made of its devices.
-func (c *chunk) noteUse(k uint16, u deviceUse) {
+// addDeviceUse keeps what the attempt that has just ended made of its devices.
+func (c *chunk) addDeviceUse(k uint16, u deviceUse) {
 	if c.use == nil {
 		c.use = map[uint16][]deviceUse{}
 	}
@@ -117,9 +117,9 @@ func (c *chunk) noteUse(k uint16, u deviceUse) {
 	c.use[k] = append(slices.Clip(c.use[k]), u)
 }
 
-// useOf is what an attempt of the task at place k made of its devices; nil: it had
+// deviceUseOf is what an attempt of the task at place k made of its devices; nil: it had
 // none.
-func (c *chunk) useOf(k, attempt uint16) *deviceUse {
+func (c *chunk) deviceUseOf(k, attempt uint16) *deviceUse {
 	for i := range c.use[k] {
 		if c.use[k][i].attempt == attempt {
 			return &c.use[k][i]
@@ -140,11 +140,11 @@ func (c *chunk) snapshot(base uint64) *journalv1.SnapshotChunk {
 		}
 		m.History = append(m.History, h)
 	}
-	for _, k := range slices.Sorted(maps.Keys(c.base)) {
-		m.Uncharged = append(m.Uncharged, uint32(k), uint32(c.base[k]))
+	for _, k := range slices.Sorted(maps.Keys(c.uncharged)) {
+		m.Uncharged = append(m.Uncharged, uint32(k), uint32(c.uncharged[k]))
 	}
 	m.GpuPositions, m.GpuRecords = c.snapshotUse()
-	m.Saved = c.snapshotSaved()
+	m.Saved = c.snapshotCheckpoints()
 	m.Stored, m.StoredIn = c.snapshotStored()
 	return m
 }
@@ -210,9 +210,9 @@ func readChunk(j *Job, m *journalv1.SnapshotChunk) error {
 		if int(m.GetUncharged()[i]) >= n || m.GetUncharged()[i+1] > math.MaxUint16 {
 			return fmt.Errorf("job %d: chunk %d: bad uncharged", j.ID, m.GetBase())
 		}
-		c.addBase(uint16(m.GetUncharged()[i]), uint16(m.GetUncharged()[i+1]))
+		c.addUncharged(uint16(m.GetUncharged()[i]), uint16(m.GetUncharged()[i+1]))
 	}
-	if err := cmp.Or(c.readUse(m.GetGpuPositions(), m.GetGpuRecords()), c.readSaved(m.GetSaved()), c.readStored(m.GetStored(), m.GetStoredIn())); err != nil {
+	if err := cmp.Or(c.readUse(m.GetGpuPositions(), m.GetGpuRecords()), c.readCheckpoints(m.GetSaved()), c.readStored(m.GetStored(), m.GetStoredIn())); err != nil {
 		return fmt.Errorf("job %d: chunk %d: %w", j.ID, m.GetBase(), err)
 	}
 	j.chunks[m.GetBase()] = c
@@ -276,7 +276,7 @@ func (c *chunk) readUse(positions []uint32, records []byte) error {
 				}
 				u.devices = append(u.devices, uint32(d))
 			}
-			c.noteUse(uint16(k), u)
+			c.addDeviceUse(uint16(k), u)
 		}
 	}
 	if len(records) != 0 {
@@ -286,29 +286,29 @@ func (c *chunk) readUse(positions []uint32, records []byte) error {
 }
 
 // Of a checkpoint a snapshot has five numbers: position, attempt, number, time, free.
-const savedFields = 5
+const checkpointFields = 5
 
-func (c *chunk) snapshotSaved() (list []uint64) {
-	for _, k := range slices.Sorted(maps.Keys(c.saved)) {
-		v := c.saved[k]
-		list = append(list, uint64(k), uint64(v.attempt), v.number, uint64(v.at), uint64(b2i(v.free)))
+func (c *chunk) snapshotCheckpoints() (list []uint64) {
+	for _, k := range slices.Sorted(maps.Keys(c.checkpoints)) {
+		v := c.checkpoints[k]
+		list = append(list, uint64(k), uint64(v.attempt), v.number, uint64(v.at), uint64(b2i(v.optional)))
 	}
 	return list
 }
 
-func (c *chunk) readSaved(list []uint64) error {
-	if len(list)%savedFields != 0 {
+func (c *chunk) readCheckpoints(list []uint64) error {
+	if len(list)%checkpointFields != 0 {
 		return fmt.Errorf("checkpoints have %d numbers", len(list))
 	}
-	for v := range slices.Chunk(list, savedFields) {
+	for v := range slices.Chunk(list, checkpointFields) {
 		k := uint16(min(v[0], math.MaxUint16))
-		if _, twice := c.saved[k]; twice || v[0] >= uint64(len(c.recs)) || v[1] > math.MaxUint16 || v[2] == 0 || v[3] > math.MaxInt64 || v[4] > 1 {
+		if _, twice := c.checkpoints[k]; twice || v[0] >= uint64(len(c.recs)) || v[1] > math.MaxUint16 || v[2] == 0 || v[3] > math.MaxInt64 || v[4] > 1 {
 			return fmt.Errorf("bad checkpoint %v", v)
 		}
-		if c.saved == nil {
-			c.saved = map[uint16]saved{}
+		if c.checkpoints == nil {
+			c.checkpoints = map[uint16]checkpoint{}
 		}
-		c.saved[k] = saved{attempt: uint16(v[1]), number: v[2], at: int64(v[3]), free: v[4] == 1}
+		c.checkpoints[k] = checkpoint{attempt: uint16(v[1]), number: v[2], at: int64(v[3]), optional: v[4] == 1}
 	}
 	return nil
 }

@@ -22,7 +22,7 @@ const (
 	readyState   = volleyv1.DeviceState_DEVICE_STATE_READY
 	suspectState = volleyv1.DeviceState_DEVICE_STATE_SUSPECT
 	goneState    = volleyv1.DeviceState_DEVICE_STATE_GONE
-	wellHealth   = volleyv1.DeviceHealth_DEVICE_HEALTH_UNSPECIFIED
+	okHealth     = volleyv1.DeviceHealth_DEVICE_HEALTH_UNSPECIFIED
 	failedHealth = volleyv1.DeviceHealth_DEVICE_HEALTH_FAILED
 	goneHealth   = volleyv1.DeviceHealth_DEVICE_HEALTH_GONE
 )
@@ -61,7 +61,7 @@ func (d *Device) State() volleyv1.DeviceState {
 		return volleyv1.DeviceState_DEVICE_STATE_CORDONED
 	case d.Auto:
 		return volleyv1.DeviceState_DEVICE_STATE_FAILED
-	case d.Info.GetHealth() != wellHealth:
+	case d.Info.GetHealth() != okHealth:
 		return suspectState
 	default:
 		return readyState
@@ -127,10 +127,10 @@ func (d *Device) fail(e *volleyv1.DeviceEvent, now int64) bool {
 // recover records that the device is healthy again, and reports whether that is new. An
 // event with an XID says only that a task caused an error that the device survived.
 func (d *Device) recover(e *volleyv1.DeviceEvent, now int64) bool {
-	if e.GetXid() != 0 || d.Info.GetHealth() == wellHealth && !d.Auto {
+	if e.GetXid() != 0 || d.Info.GetHealth() == okHealth && !d.Auto {
 		return false
 	}
-	d.setHealth(wellHealth)
+	d.setHealth(okHealth)
 	d.Auto, d.XID = false, 0
 	d.setReason(e.GetReason(), now)
 	return true
@@ -147,7 +147,7 @@ func (d *Device) cordon(op *journalv1.DeviceCordon, now int64) bool {
 		return true
 	}
 	d.Cordoned, d.Auto, d.Since = false, false, now
-	if d.Reason = ""; d.Info.GetHealth() != wellHealth {
+	if d.Reason = ""; d.Info.GetHealth() != okHealth {
 		d.Reason = "it has failed before, and was taken back by an operator"
 	} else {
 		d.XID = 0
@@ -279,7 +279,7 @@ func (t *deviceTable) update(h *volleyv1.Hello, restarted bool, now int64) (fail
 		d.setInfo(info)
 		switch {
 		case was == info.GetHealth():
-		case info.GetHealth() != wellHealth:
+		case info.GetHealth() != okHealth:
 			d.setReason(info.GetHealthReason(), now)
 			failed = append(failed, at[i])
 		case d.Auto && restarted && was == goneHealth:

@@ -35,10 +35,10 @@ func (u *deviceUse) proto(w *Worker) *volleyv1.GpuUsage {
 		GpuMs: int64(min(u.ms, math.MaxInt64)), EnergyMj: int64(min(u.mj, math.MaxInt64)),
 	}
 	g.Split, g.Unmeasured = u.flags&useSplit != 0, u.flags&useUnmeasured != 0
-	if g.DramMilli = lessOne(u.dram); u.flags&useMemoryBusy != 0 {
+	if g.DramMilli = optionalMilli(u.dram); u.flags&useMemoryBusy != 0 {
 		g.DramMilli, g.MemoryBusyMilli = nil, g.DramMilli
 	}
-	g.TensorMilli = lessOne(u.tensor)
+	g.TensorMilli = optionalMilli(u.tensor)
 	for _, i := range u.devices {
 		if w != nil && int(i) < len(w.devices) {
 			g.Devices = append(g.Devices, w.devices[i].Info.GetUuid())
@@ -47,7 +47,7 @@ func (u *deviceUse) proto(w *Worker) *volleyv1.GpuUsage {
 	return g
 }
 
-func lessOne(v uint16) *uint32 {
+func optionalMilli(v uint16) *uint32 {
 	if v == 0 {
 		return nil
 	}

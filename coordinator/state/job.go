@@ -497,7 +497,7 @@ func (j *Job) updateBest(i uint64, v float64) {
 	}
 }
 
-func (j *Job) retries() retries { return retries{j.Spec.GetRetry(), j.shownReasons} }
+func (j *Job) retryPolicy() retryPolicy { return retryPolicy{j.Spec.GetRetry(), j.shownReasons} }
 
 // MultiNode of a multi-node job; nil for others.
 func (j *Job) MultiNode() *MultiNode { return j.multiNode }
@@ -550,34 +550,34 @@ func (j *Job) needsMoreThan(l *Lease) bool {
 	return p != nil && !l.need.whole() && (l.need.Share < p.Share || l.need.DeviceMemory < p.Memory)
 }
 
-// savedPlace is whose checkpoints those of task i are.
-func (j *Job) savedPlace(i uint64) uint64 {
+// checkpointIndex is whose checkpoints those of task i are.
+func (j *Job) checkpointIndex(i uint64) uint64 {
 	if j.multiNode != nil {
 		return 0
 	}
 	return i
 }
 
-// savedOf is the newest checkpoint of task i; the zero one: none is known.
-func (j *Job) savedOf(i uint64) saved {
-	i = j.savedPlace(i)
+// checkpointOf is the newest checkpoint of task i; the zero one: none is known.
+func (j *Job) checkpointOf(i uint64) checkpoint {
+	i = j.checkpointIndex(i)
 	if c := j.chunks[i>>chunkBits]; c != nil {
-		return c.saved[uint16(i&(chunkLen-1))]
+		return c.checkpoints[uint16(i&(chunkLen-1))]
 	}
-	return saved{}
+	return checkpoint{}
 }
 
 // dropRequiredCheckpoint lets the next attempt of task i begin with whatever the store has.
 func (j *Job) dropRequiredCheckpoint(i uint64) {
-	if v := j.savedOf(i); v.number > 0 && !v.free {
-		c, k, _ := j.writableRecord(j.savedPlace(i))
-		v.free = true
-		c.saved[k] = v
+	if v := j.checkpointOf(i); v.number > 0 && !v.optional {
+		c, k, _ := j.writableRecord(j.checkpointIndex(i))
+		v.optional = true
+		c.checkpoints[k] = v
 	}
 }
 
-func (j *Job) unsaved(i uint64, attempt uint16, start int64, us uint64) uint64 {
-	v := j.savedOf(i)
+func (j *Job) timeSinceCheckpoint(i uint64, attempt uint16, start int64, us uint64) uint64 {
+	v := j.checkpointOf(i)
 	if v.number == 0 || v.attempt != attempt || v.at <= start {
 		return us
 	}
@@ -605,8 +605,8 @@ func (j *Job) costOf(w *Worker, i, us uint64) float64 {
 // addCost counts an attempt of task i that has ended.
 func (j *Job) addCost(w *Worker, i, us uint64) {
 	if c := j.costOf(w, i, us); c > 0 {
-		j.cost.all += c
-		j.cost.us += us
+		j.cost.total += c
+		j.cost.pricedUS += us
 	}
 }
 
@@ -670,7 +670,7 @@ func (j *Job) statusReason() string {
 
 // Failures groups the failed tasks by reason and exit code, most first.
 func (j *Job) Failures() []*volleyv1.FailureGroup {
-	list := j.groups(func(r *record) bool { return r.phase() == phaseFailed })
+	list := j.groupByReason(func(r *record) bool { return r.phase() == phaseFailed })
 	for _, u := range []struct {
 		set interface {
 			Len() uint64
@@ -726,7 +726,7 @@ func (j *Job) snapshot() *journalv1.SnapshotJob {
 		HasBest: j.best.OK, BestIndex: j.best.Index, BestValue: j.best.Value,
 		TaskUs: j.taskUS, Attempts: j.attempts, Stale: j.stale, LostRuns: j.lostRuns, Fence: j.fence, Stopping: j.stopping.AppendPacked(nil),
 		Gang: j.multiNode.snapshot(), Tally: j.countInterruptions, ShownReasons: j.shownReasons, KeptDone: j.KeptDone, Interrupted: j.interruptions, RepeatedUs: j.repeatedUS,
-		Cost: j.cost.all, CostAgain: j.cost.again, PricedUs: j.cost.us, TimedSaves: j.timedSaves, SavingMs: j.savingMS, Taken: packOrigins(j.origins),
+		Cost: j.cost.total, CostAgain: j.cost.repeated, PricedUs: j.cost.pricedUS, TimedSaves: j.timedSaves, SavingMs: j.savingMS, Taken: packOrigins(j.origins),
 	}
 	if j.reclaimed != nil && !j.reclaimed.Empty() {
 		m.Reclaimed = j.reclaimed.AppendPacked(nil)
@@ -804,11 +804,11 @@ func (j *Job) readPacking(m *journalv1.SnapshotPacking) (err error) {
 	return err
 }
 
-// checkSaves looks at the checkpoints of a job, for CheckInvariants.
-func (j *Job) checkSaves() error {
+// checkCheckpoints looks at the checkpoints of a job, for CheckInvariants.
+func (j *Job) checkCheckpoints() error {
 	for base, c := range j.chunks {
-		for k, v := range c.saved {
-			if i := base<<chunkBits + uint64(k); v.number == 0 || j.savedPlace(i) != i {
+		for k, v := range c.checkpoints {
+			if i := base<<chunkBits + uint64(k); v.number == 0 || j.checkpointIndex(i) != i {
 				return fmt.Errorf("index %d has checkpoint %d", i, v.number)
 			}
 		}

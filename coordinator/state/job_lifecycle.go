@@ -320,10 +320,10 @@ func rerunTasks(j *Job, failedOnly bool) uint64 {
 			r.setPhase(phaseWaiting)
 			r.setLost(0)
 			j.dropRequiredCheckpoint(i)
-			if c.base == nil {
-				c.base = make(map[uint16]uint16)
+			if c.uncharged == nil {
+				c.uncharged = make(map[uint16]uint16)
 			}
-			c.base[k] = r.attempt
+			c.uncharged[k] = r.attempt
 		}
 	}
 	if failedOnly {
@@ -403,7 +403,7 @@ func (lc *jobLifecycle) checkJobDependencies(j *Job) {
 // failed.
 func jobDependencyState(dep *Job, d *journalv1.Depend) (ok, failed bool) {
 	if d.Index != nil {
-		return dep.taskDone(d.GetIndex()), dep.taskFailed(d.GetIndex())
+		return dep.taskSucceeded(d.GetIndex()), dep.taskFailed(d.GetIndex())
 	}
 	return dep.terminal && dep.allSucceeded(), dep.terminal && !dep.allSucceeded()
 }
@@ -538,14 +538,14 @@ func (lc *jobLifecycle) dependencyFailed(j *Job, hit *sharding.Set) {
 		}
 		hit.Union(chain)
 	}
-	lc.failDependents(j, hit)
+	lc.markDependencyFailed(j, hit)
 }
 
 // failUnstarted fails everything of a job that no lease holds, because a
 // dependency of the whole job failed.
-func (lc *jobLifecycle) failUnstarted(j *Job) { lc.failDependents(j, lc.leases.unstarted(j)) }
+func (lc *jobLifecycle) failUnstarted(j *Job) { lc.markDependencyFailed(j, lc.leases.unstarted(j)) }
 
-func (lc *jobLifecycle) failDependents(j *Job, hit *sharding.Set) {
+func (lc *jobLifecycle) markDependencyFailed(j *Job, hit *sharding.Set) {
 	if hit.Empty() {
 		return
 	}
@@ -565,7 +565,7 @@ func (lc *jobLifecycle) notifyFailed(j *Job, hit *sharding.Set) {
 	}
 }
 
-// dependentFailed handles one dependent of failDependents. For a single index the
+// dependentFailed handles one dependent of markDependencyFailed. For a single index the
 // cheap test of updateTaskReady serves; unstarted walks all records of d.
 func (lc *jobLifecycle) dependentFailed(d, j *Job, hit *sharding.Set) {
 	first, _ := hit.Min()
@@ -674,7 +674,7 @@ func (lc *jobLifecycle) checkJob(j *Job) error {
 			return err
 		}
 	}
-	if err := j.checkSaves(); err != nil {
+	if err := j.checkCheckpoints(); err != nil {
 		return err
 	}
 	var succeeded, failed, skipped uint64

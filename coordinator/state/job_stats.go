@@ -42,36 +42,36 @@ func (st *jobStats) Saves() (timed uint64, mean time.Duration) {
 	return st.timedSaves, time.Duration(st.savingMS/st.timedSaves) * time.Millisecond
 }
 
-// interrupted counts an attempt that ended because its machine went and is made again,
+// countInterruption counts an attempt that ended because its machine went and is made again,
 // what of its time is done again, and what that had cost.
-func (st *jobStats) interrupted(us uint64, cost float64) {
+func (st *jobStats) countInterruption(us uint64, cost float64) {
 	if st.countInterruptions {
 		st.interruptions++
 		st.repeatedUS += us
-		st.cost.again += cost
+		st.cost.repeated += cost
 	}
 }
 
 // money is what the tasks of a job have cost on nodes whose price is known, in the currency
 // of their operator.
 type money struct {
-	// all of it, and what was paid for work that was done again because machines went.
-	all, again float64
-	// us is the task time that a price is known of.
-	us uint64
+	// total of it, and what was paid for work that was done again because machines went.
+	total, repeated float64
+	// pricedUS is the task time that a price is known of.
+	pricedUS uint64
 }
 
 // average is what so much task time of the job has cost, on average.
 func (c *money) average(us uint64) float64 {
-	if c.us == 0 {
+	if c.pricedUS == 0 {
 		return 0
 	}
-	return float64(c.all * float64(float64(us)/float64(c.us)))
+	return float64(c.total * float64(float64(us)/float64(c.pricedUS)))
 }
 
 func (c *money) proto() *volleyv1.Money {
-	if c.us == 0 {
+	if c.pricedUS == 0 {
 		return nil
 	}
-	return &volleyv1.Money{Total: c.all, Repeated: c.again, PricedMs: int64(c.us / 1000)}
+	return &volleyv1.Money{Total: c.total, Repeated: c.repeated, PricedMs: int64(c.pricedUS / 1000)}
 }

@@ -71,7 +71,7 @@ func (t *jobTable) taskDependencyState(j *Job, i uint64) (ok, failed bool) {
 		if j.taskFailed(i - 1) {
 			return false, true
 		}
-		ok = j.taskDone(i - 1)
+		ok = j.taskSucceeded(i - 1)
 	}
 	for _, d := range j.depends {
 		if d.GetType() != nToN {
@@ -82,7 +82,7 @@ func (t *jobTable) taskDependencyState(j *Job, i uint64) (ok, failed bool) {
 		case dep == nil: // purged: only jobs without waiting dependents are
 		case dep.taskFailed(i):
 			return false, true
-		case !dep.taskDone(i):
+		case !dep.taskSucceeded(i):
 			ok = false
 		}
 	}

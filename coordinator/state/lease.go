@@ -38,8 +38,8 @@ type Lease struct {
 	halt    *halt
 }
 
-// halted is why task i of the lease was stopped; nil: it was not.
-func (l *Lease) halted(i uint64) *halt {
+// haltOf is why task i of the lease was stopped; nil: it was not.
+func (l *Lease) haltOf(i uint64) *halt {
 	if l.halt == nil || l.halt.set != nil && !l.halt.set.Contains(i) {
 		return nil
 	}

@@ -106,8 +106,8 @@ func (g *MultiNode) mustSucceed(node uint32) bool {
 	return !sharding.GroupOf(g.spec, node).GetHostOnly()
 }
 
-// fails reports whether the attempt fails when this rank does.
-func (g *MultiNode) fails(rank uint64) bool {
+// failsWithRank reports whether the attempt fails when this rank does.
+func (g *MultiNode) failsWithRank(rank uint64) bool {
 	return g.spec.GetEnd() != volleyv1.GangEnd_GANG_END_MAIN || g.mustSucceed(sharding.RankNode(g.spec, rank))
 }
 
@@ -125,8 +125,8 @@ func (g *MultiNode) proposeEnd(e multiNodeEnd) {
 	}
 }
 
-// stopped is the status reason of ranks that are stopped because the attempt ends.
-func (g *MultiNode) stopped() string {
+// stopReason is the status reason of ranks that are stopped because the attempt ends.
+func (g *MultiNode) stopReason() string {
 	switch e := &g.end; {
 	case g.Phase == MultiNodeClosing && g.spec.GetEnd() == volleyv1.GangEnd_GANG_END_MAIN:
 		return "Stopped: the main node has ended"

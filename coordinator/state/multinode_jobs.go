@@ -115,7 +115,7 @@ func (mn *multiNodeJobs) attemptEnded(j *Job) {
 	rest := sharding.NewSet(sharding.Run{First: 0, Count: j.presentRanks()})
 	rest.Subtract(j.endedTasks())
 	if !j.cancel {
-		j.cancelReason = g.stopped()
+		j.cancelReason = g.stopReason()
 	}
 	j.cancelled.Union(rest)
 	j.failed += rest.Len()
@@ -125,7 +125,7 @@ func (mn *multiNodeJobs) attemptEnded(j *Job) {
 // shouldRetryMultiNode reports whether another attempt follows. The rules are those of a single task,
 // applied to the rank that failed first.
 func shouldRetryMultiNode(j *Job) bool {
-	g, retry := j.multiNode, j.retries()
+	g, retry := j.multiNode, j.retryPolicy()
 	e := &g.end
 	switch {
 	case j.cancel, e.final, e.status == reasonTimedOut, g.Attempt >= math.MaxUint16:
@@ -133,7 +133,7 @@ func shouldRetryMultiNode(j *Job) bool {
 	case e.uncharged:
 		return g.lost <= maxLost && retry.action(e.status, e.detail, e.exit) != volleyv1.RetryAction_RETRY_ACTION_EXIT
 	default:
-		return retry.after(int(g.Attempt-g.uncounted), e.status, e.detail, e.exit)
+		return retry.shouldRetry(int(g.Attempt-g.uncounted), e.status, e.detail, e.exit)
 	}
 }
 
@@ -146,11 +146,11 @@ func countMultiNodeInterruption(j *Job) {
 	sum, ran := uint64(0), false
 	for i := range j.presentRanks() {
 		if _, r := j.recordOf(i); r.phase().terminal() && uint32(r.attempt) == j.multiNode.Attempt {
-			sum, ran = sum+j.unsaved(i, r.attempt, j.Created+r.start(), unpackDuration(r.duration)), true
+			sum, ran = sum+j.timeSinceCheckpoint(i, r.attempt, j.Created+r.start(), unpackDuration(r.duration)), true
 		}
 	}
 	if ran {
-		j.interrupted(sum, j.cost.average(sum)) // ranks are on several nodes
+		j.countInterruption(sum, j.cost.average(sum)) // ranks are on several nodes
 	}
 }
 

@@ -80,5 +80,5 @@ func (f *freeOrder) set(k int, num uint32, to uint8) {
 	f.at[num][k] = to
 }
 
-// apart spreads small numbers over buckets of their own.
-const apart = 4
+// wholeDeviceScale spreads small numbers over buckets of their own.
+const wholeDeviceScale = 4

@@ -57,7 +57,7 @@ func TestEachWithRoom(t *testing.T) {
 			if k == readyPlain && w.HasDevices() {
 				k, last = readyGPU, 0 // those without came first
 			}
-			b := w.ordered()[k]
+			b := w.buckets()[k]
 			if last != 0 && (spread && b > last || !spread && b < last) {
 				t.Fatalf("a worker of bucket %d comes after one of %d", b, last)
 			}

@@ -168,7 +168,7 @@ func checkColumns(lr *volleyv1.LeaseReport) error {
 	if n := len(lr.GetPreemptedAgoMs()); n > 0 && n != len(lr.GetPreempted())/2 {
 		return fmt.Errorf("column preempted_ago_ms has %d elements for %d runs", n, len(lr.GetPreempted())/2)
 	}
-	return checkSaved(lr)
+	return checkCheckpointColumns(lr)
 }
 
 func checkRun(r sharding.Run) error {
@@ -262,8 +262,8 @@ func validRuns(flat []uint64, most uint64) (valid []uint64) {
 	return valid
 }
 
-// checkSaved looks at the columns of a report about checkpoints.
-func checkSaved(lr *volleyv1.LeaseReport) error {
+// checkCheckpointColumns looks at the columns of a report about checkpoints.
+func checkCheckpointColumns(lr *volleyv1.LeaseReport) error {
 	total := uint64(0)
 	for r := range runsOf(lr.GetSaved()) {
 		if total += r.Count; total > maxFinished {

@@ -152,7 +152,7 @@ func (rr *resultRecorder) finishAttempt(j *Job, l *Lease, w *Worker, i uint64, e
 	status := endStatus(j, w, i, e)
 	r.reason = j.internReason(status, e.detail)
 	if e.uncharged || stopped {
-		c.addBase(k, 1)
+		c.addUncharged(k, 1)
 	}
 	if e.outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED {
 		r.setPhase(phaseSucceeded)
@@ -165,7 +165,7 @@ func (rr *resultRecorder) finishAttempt(j *Job, l *Lease, w *Worker, i uint64, e
 	if shouldRetry(j, c, k, r, i, status, e) {
 		if e.hostLost {
 			us := rr.lostWork(j, w, i, r.attempt, e.start, e.durationUS)
-			j.interrupted(us, j.costOf(w, i, us))
+			j.countInterruption(us, j.costOf(w, i, us))
 		}
 		r.setPhase(phaseWaiting)
 		// Retried tasks go to the front of the queue: ready is taken from
@@ -191,13 +191,13 @@ func (rr *resultRecorder) finishRank(j *Job, l *Lease, w *Worker, i uint64, e *a
 	switch {
 	case killed && g.Phase == MultiNodeClosing:
 		// It has done its part: users would read a detail as a warning.
-		status, detail = g.stopped(), ""
+		status, detail = g.stopReason(), ""
 	case killed && g.Active() && !j.terminate:
 		if status = reasonHandedBack; detail != "" { // its worker stopped it, for a reason of its own
 			status = reasonStopped
 		}
 	case killed && !g.Active():
-		status = g.stopped()
+		status = g.stopReason()
 	}
 	r.reason = j.internReason(status, detail)
 	if e.outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED || killed && g.Phase == MultiNodeClosing {
@@ -210,7 +210,7 @@ func (rr *resultRecorder) finishRank(j *Job, l *Lease, w *Worker, i uint64, e *a
 	}
 	r.setPhase(phaseFailed)
 	j.failed++
-	if g.Active() && (g.fails(i) || lost || killed || e.uncharged) {
+	if g.Active() && (g.failsWithRank(i) || lost || killed || e.uncharged) {
 		g.proposeEnd(multiNodeEnd{status: status, detail: e.detail, exit: e.exit, rank: i, uncharged: lost || killed || e.uncharged, lost: lost, host: e.hostLost, at: e.start + int64(e.durationUS/1000)})
 	}
 }
@@ -244,7 +244,7 @@ func recordAttempt(j *Job, l *Lease, w *Worker, i uint64, e *attemptEnd) (*chunk
 		}
 		use.attempt = r.attempt
 		use.devices, _ = l.taskDevices(j, i)
-		c.noteUse(k, use)
+		c.addDeviceUse(k, use)
 	}
 	return c, k, r
 }
@@ -321,10 +321,10 @@ func (rr *resultRecorder) lostWork(j *Job, w *Worker, i uint64, attempt uint16, 
 	if w.Status == NodeReady {
 		others--
 	}
-	if j.savedOf(i).free && others > 0 {
+	if j.checkpointOf(i).optional && others > 0 {
 		return us
 	}
-	return j.unsaved(i, attempt, start, us)
+	return j.timeSinceCheckpoint(i, attempt, start, us)
 }
 
 func (rr *resultRecorder) recordStarted(j *Job, l *Lease, w *Worker, started []uint64) {
@@ -361,9 +361,9 @@ func recordCheckpoints(j *Job, l *Lease, lr *volleyv1.LeaseReport, now int64) {
 	for r := range runsOf(lr.GetSaved()) {
 		for i := r.First; i < r.End(); i++ {
 			at += lr.GetSavedMs()[n]
-			v := saved{
+			v := checkpoint{
 				attempt: uint16(min(l.Attempt, math.MaxUint16)), number: lr.GetSavedNumber()[n],
-				at: min(max(at, j.Created), now), free: lr.GetSavedHere(),
+				at: min(max(at, j.Created), now), optional: lr.GetSavedHere(),
 			}
 			took := uint64(0)
 			if len(lr.GetSavedTookMs()) > 0 {
@@ -372,14 +372,14 @@ func recordCheckpoints(j *Job, l *Lease, lr *volleyv1.LeaseReport, now int64) {
 			n++
 			// Numbers begin anew when somebody has deleted what there was. Reports are
 			// repeated, and ranks tell of the same one each.
-			if old := j.savedOf(i); !l.remaining.Contains(i) || v.attempt < old.attempt || v.attempt == old.attempt && v.number <= old.number {
+			if old := j.checkpointOf(i); !l.remaining.Contains(i) || v.attempt < old.attempt || v.attempt == old.attempt && v.number <= old.number {
 				continue
 			}
-			c, k, _ := j.writableRecord(j.savedPlace(i))
-			if c.saved == nil {
-				c.saved = map[uint16]saved{}
+			c, k, _ := j.writableRecord(j.checkpointIndex(i))
+			if c.checkpoints == nil {
+				c.checkpoints = map[uint16]checkpoint{}
 			}
-			c.saved[k] = v
+			c.checkpoints[k] = v
 			if took > 0 {
 				j.timedSaves++
 				j.savingMS += took

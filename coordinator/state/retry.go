@@ -39,24 +39,24 @@ func hostReason(node string) string { return why.Host(node) }
 // whole cluster.
 const maxLost = 5
 
-// retries are what a job says of them.
-type retries struct {
+// retryPolicy are what a job says of them.
+type retryPolicy struct {
 	*volleyv1.Retry
 	// shown: the rules match reasons as people are shown them, too.
 	shown bool
 }
 
-// after decides after a failed attempt, by AWS Batch's rules: the budget first, then
+// shouldRetry decides after a failed attempt, by AWS Batch's rules: the budget first, then
 // the first evaluateOnExit rule of which every given condition matches, and retry when
 // none does.
-func (r retries) after(charged int, status, detail string, exit uint16) bool {
+func (r retryPolicy) shouldRetry(charged int, status, detail string, exit uint16) bool {
 	if charged >= int(max(r.GetAttempts(), 1)) {
 		return false
 	}
 	return r.action(status, detail, exit) != volleyv1.RetryAction_RETRY_ACTION_EXIT
 }
 
-func (r retries) action(status, detail string, exit uint16) volleyv1.RetryAction {
+func (r retryPolicy) action(status, detail string, exit uint16) volleyv1.RetryAction {
 	if len(r.GetRules()) == 0 {
 		return volleyv1.RetryAction_RETRY_ACTION_UNSPECIFIED
 	}

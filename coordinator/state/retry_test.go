@@ -31,7 +31,7 @@ func TestRulesMatchWhatIsShown(t *testing.T) {
 		}
 		ends := func(shown bool, rule *volleyv1.RetryRule) bool {
 			rule.Action = volleyv1.RetryAction_RETRY_ACTION_EXIT
-			return !retries{&volleyv1.Retry{Attempts: 3, Rules: []*volleyv1.RetryRule{rule}}, shown}.after(1, tc.status, tc.detail, exit)
+			return !retryPolicy{&volleyv1.Retry{Attempts: 3, Rules: []*volleyv1.RetryRule{rule}}, shown}.shouldRetry(1, tc.status, tc.detail, exit)
 		}
 		for _, shown := range []bool{false, true} {
 			for _, text := range tc.old {

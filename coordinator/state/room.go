@@ -14,13 +14,13 @@ import (
 type Room struct {
 	CPUMilli, Memory int64
 	// tasks that are there; owned: one has the node to itself.
-	tasks uint64
-	owned bool
-	// loose devices are in use, and nobody knows which: whole ones of those that
+	tasks     uint64
+	exclusive bool
+	// unnamed devices are in use, and nobody knows which: whole ones of those that
 	// nobody has by name.
-	loose int64
-	table []Device
-	devs  []deviceRoom // by place; Take and Give replace it
+	unnamed int64
+	table   []Device
+	devs    []deviceRoom // by place; Take and Give replace it
 }
 
 type deviceRoom struct {
@@ -31,7 +31,7 @@ type deviceRoom struct {
 
 // Fits says how many tasks of the shape there is room for.
 func (r *Room) Fits(t Shape) uint64 {
-	if r.owned || t.Exclusive && r.tasks > 0 {
+	if r.exclusive || t.Exclusive && r.tasks > 0 {
 		return 0
 	}
 	n := int64(math.MaxInt32)
@@ -68,7 +68,7 @@ func (r *Room) FreeDevices(t Shape) int64 {
 // for the loose ones.
 func (r *Room) keptFrom() int {
 	kept := len(r.devs)
-	for n := r.loose; n > 0 && kept > 0; {
+	for n := r.unnamed; n > 0 && kept > 0; {
 		kept--
 		if r.devs[kept].usable && r.devs[kept].milli == WholeDevice {
 			n--
@@ -127,7 +127,7 @@ func (r *Room) Take(t Shape) (devices []uint32, ok bool) {
 	if r.Fits(t) == 0 {
 		return nil, false
 	}
-	devices = r.choose(&t)
+	devices = r.chooseDevices(&t)
 	r.use(&t, devices, 1)
 	return devices, true
 }
@@ -146,19 +146,19 @@ func (r *Room) takeAt(t Shape, devices []uint32) bool {
 			return false
 		}
 	}
-	if r.loose <= 0 || len(devices) == 0 {
+	if r.unnamed <= 0 || len(devices) == 0 {
 		r.use(&t, devices, 1)
 		return true
 	}
 	// Some may be out of use since the loose ones were handed out: then there are
 	// too few of them for those, which takes no room from others.
-	kept := min(r.untouched(), r.loose)
+	kept := min(r.countIdle(), r.unnamed)
 	r.use(&t, devices, 1)
-	return r.untouched() >= kept
+	return r.countIdle() >= kept
 }
 
-// untouched counts the devices that nobody has a part of.
-func (r *Room) untouched() (n int64) {
+// countIdle counts the devices that nobody has a part of.
+func (r *Room) countIdle() (n int64) {
 	for i := range r.devs {
 		if r.devs[i].usable && r.devs[i].milli == WholeDevice {
 			n++
@@ -172,10 +172,10 @@ func (r *Room) use(t *Shape, devices []uint32, sign int64) {
 	r.Memory -= sign * t.Memory
 	r.tasks = uint64(int64(r.tasks) + sign)
 	if t.Exclusive {
-		r.owned = sign > 0
+		r.exclusive = sign > 0
 	}
 	if len(devices) == 0 {
-		r.loose += sign * t.GPU // of a task that does not know which it has
+		r.unnamed += sign * t.GPU // of a task that does not know which it has
 		return
 	}
 	r.devs = slices.Clone(r.devs)
@@ -186,12 +186,12 @@ func (r *Room) use(t *Shape, devices []uint32, sign int64) {
 	}
 }
 
-// sets is how many sets of devices choose compares at most; it takes the nearest to
+// maxDeviceSets is how many sets of devices choose compares at most; it takes the nearest to
 // each device where there are more.
-const sets = 2000
+const maxDeviceSets = 2000
 
-// choose finds the devices for one task that there is room for.
-func (r *Room) choose(t *Shape) []uint32 {
+// chooseDevices finds the devices for one task that there is room for.
+func (r *Room) chooseDevices(t *Shape) []uint32 {
 	if t.GPU == 0 {
 		return nil
 	}
@@ -204,13 +204,13 @@ func (r *Room) choose(t *Shape) []uint32 {
 	}
 	k := int(t.GPU)
 	var best []int
-	var bestCost cost
+	var bestCost deviceSetCost
 	try := func(set []int) {
 		if c := r.cost(set, open); best == nil || c.compare(&bestCost) < 0 {
 			best, bestCost = slices.Clone(set), c
 		}
 	}
-	if combinations(len(open), k) <= sets {
+	if combinations(len(open), k) <= maxDeviceSets {
 		eachCombination(open, k, make([]int, 0, k), try)
 	} else {
 		for _, first := range open {
@@ -230,21 +230,21 @@ func (r *Room) choose(t *Shape) []uint32 {
 	return devices
 }
 
-// cost of a set of devices, the first difference decides: those that are suspect;
+// deviceSetCost of a set of devices, the first difference decides: those that are suspect;
 // the farthest two, and how far all are from each other; how much of them was free,
 // so that what is in use already fills up; how much memory they have, so that
 // large ones stay for those that need them; and how near they are to those that
 // stay free, so that neighbours stay together.
-type cost struct{ suspect, farthest, spread, free, memory, torn int64 }
+type deviceSetCost struct{ suspect, farthest, spread, free, memory, fragmentation int64 }
 
-func (a *cost) compare(b *cost) int {
+func (a *deviceSetCost) compare(b *deviceSetCost) int {
 	return cmp.Or(
 		cmp.Compare(a.suspect, b.suspect), cmp.Compare(a.farthest, b.farthest), cmp.Compare(a.spread, b.spread),
-		cmp.Compare(a.free, b.free), cmp.Compare(a.memory, b.memory), cmp.Compare(a.torn, b.torn),
+		cmp.Compare(a.free, b.free), cmp.Compare(a.memory, b.memory), cmp.Compare(a.fragmentation, b.fragmentation),
 	)
 }
 
-func (r *Room) cost(set, open []int) (c cost) {
+func (r *Room) cost(set, open []int) (c deviceSetCost) {
 	for n, i := range set {
 		d := &r.devs[i]
 		c.suspect += int64(b2i(d.suspect))
@@ -257,7 +257,7 @@ func (r *Room) cost(set, open []int) (c cost) {
 		}
 		for _, o := range open {
 			if !slices.Contains(set, o) {
-				c.torn += unknownDistance - r.distance(i, o)
+				c.fragmentation += unknownDistance - r.distance(i, o)
 			}
 		}
 	}
@@ -284,7 +284,7 @@ func (r *Room) distance(a, b int) int64 {
 func combinations(n, k int) int {
 	c := 1
 	for i := range min(k, n-k) {
-		if c = c * (n - i) / (i + 1); c > sets {
+		if c = c * (n - i) / (i + 1); c > maxDeviceSets {
 			return c
 		}
 	}

@@ -98,7 +98,7 @@ func (a args) deviceEntry(s *script, cmd string) *journalv1.Entry {
 	why, _ := a.get("reason")
 	switch cmd {
 	case "device":
-		health := map[string]volleyv1.DeviceHealth{"failed": failedHealth, "gone": goneHealth, "well": wellHealth}[a.pos[2]]
+		health := map[string]volleyv1.DeviceHealth{"failed": failedHealth, "gone": goneHealth, "well": okHealth}[a.pos[2]]
 		return &journalv1.Entry{Op: &journalv1.Entry_DeviceChange{DeviceChange: &journalv1.DeviceChange{
 			NodeId: a.pos[0], Epoch: a.numOf("epoch", a.epoch(s)),
 			Events: []*volleyv1.DeviceEvent{{Uuid: a.pos[1], Health: health, Xid: uint32(a.numOf("xid", 0)), Reason: why}},

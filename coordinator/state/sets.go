@@ -19,7 +19,7 @@ type idList struct {
 	n      int
 }
 
-const piece = 512
+const maxPiece = 512
 
 // Len is how many there are.
 func (l *idList) Len() int { return l.n }
@@ -27,7 +27,7 @@ func (l *idList) Len() int { return l.n }
 // add appends a number larger than all that are there.
 func (l *idList) add(id uint64) {
 	k := len(l.pieces) - 1
-	if k < 0 || len(l.pieces[k]) >= piece {
+	if k < 0 || len(l.pieces[k]) >= maxPiece {
 		l.pieces = append(l.pieces, nil)
 		k++
 	}
@@ -67,9 +67,9 @@ func (l *idList) remove(id uint64) {
 	switch {
 	case len(l.pieces[k]) == 0:
 		l.pieces = slices.Delete(l.pieces, k, k+1)
-	case k > 0 && len(l.pieces[k-1])+len(l.pieces[k]) <= piece/2:
+	case k > 0 && len(l.pieces[k-1])+len(l.pieces[k]) <= maxPiece/2:
 		l.join(k - 1)
-	case k+1 < len(l.pieces) && len(l.pieces[k])+len(l.pieces[k+1]) <= piece/2:
+	case k+1 < len(l.pieces) && len(l.pieces[k])+len(l.pieces[k+1]) <= maxPiece/2:
 		l.join(k)
 	}
 }
@@ -109,14 +109,14 @@ func (l *idList) clone() idList {
 	return c
 }
 
-// numbers is a set of small numbers that costs what is in it, whatever was: a map
+// numberSet is a set of small numbers that costs what is in it, whatever was: a map
 // that was large once is slow to go through for ever.
-type numbers struct {
+type numberSet struct {
 	in   []bool
 	list []uint32 // some of them may have been removed
 }
 
-func (s *numbers) add(n uint32) {
+func (s *numberSet) add(n uint32) {
 	for int(n) >= len(s.in) {
 		s.in = append(s.in, false)
 	}
@@ -126,14 +126,14 @@ func (s *numbers) add(n uint32) {
 	}
 }
 
-func (s *numbers) remove(n uint32) {
+func (s *numberSet) remove(n uint32) {
 	if int(n) < len(s.in) {
 		s.in[n] = false
 	}
 }
 
-// take empties the set and answers with what was in it, ascending.
-func (s *numbers) take() []uint32 {
+// drain empties the set and answers with what was in it, ascending.
+func (s *numberSet) drain() []uint32 {
 	if len(s.list) == 0 {
 		return nil
 	}

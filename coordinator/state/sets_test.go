@@ -23,7 +23,7 @@ func TestIDList(t *testing.T) {
 			t.Fatalf("it has %d numbers, want %d: %v", l.Len(), len(want), l.list())
 		}
 		for k, p := range l.pieces {
-			if len(p) == 0 || k > 0 && len(p)+len(l.pieces[k-1]) <= piece/2 {
+			if len(p) == 0 || k > 0 && len(p)+len(l.pieces[k-1]) <= maxPiece/2 {
 				t.Fatalf("pieces %d and %d have %d and %d numbers", k-1, k, len(l.pieces[max(k, 1)-1]), len(p))
 			}
 		}
@@ -68,13 +68,13 @@ func TestIDList(t *testing.T) {
 func TestNumbers(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(3, 4))
-	var s numbers
+	var s numberSet
 	want := map[uint32]struct{}{}
 	for range 20_000 {
 		n := rng.Uint32N(300)
 		switch rng.IntN(20) {
 		case 0:
-			if got := s.take(); !slices.Equal(got, slices.Sorted(maps.Keys(want))) {
+			if got := s.drain(); !slices.Equal(got, slices.Sorted(maps.Keys(want))) {
 				t.Fatalf("it has %v, want %v", got, slices.Sorted(maps.Keys(want)))
 			}
 			clear(want)
@@ -92,14 +92,14 @@ func TestNumbers(t *testing.T) {
 func BenchmarkDirty(b *testing.B) {
 	for _, workers := range []uint32{10, 10_000} {
 		b.Run(fmt.Sprint(workers), func(b *testing.B) {
-			var s numbers
+			var s numberSet
 			for n := range workers {
 				s.add(n)
 			}
-			s.take()
+			s.drain()
 			for b.Loop() {
 				s.add(workers / 2)
-				s.take()
+				s.drain()
 			}
 		})
 	}

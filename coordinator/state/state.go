@@ -481,7 +481,7 @@ func (s *State) OutputsMoved() uint64 { return s.results.outputsMoved }
 
 // Task renders one index for the public API, without its parameters.
 func (s *State) Task(j *Job, i uint64) *volleyv1.Child {
-	p := &volleyv1.Child{Index: i, State: j.TaskState(s, i), Saved: j.savedOf(i).proto()}
+	p := &volleyv1.Child{Index: i, State: j.TaskState(s, i), Saved: j.checkpointOf(i).proto()}
 	c, r := j.recordOf(i)
 	switch {
 	case j.cancelled.Contains(i):
@@ -608,7 +608,7 @@ func (s *State) ReadyWorkers() int { return s.workers.ready }
 // TakeDirtyWorkers lists the workers that may have gained room since the last
 // call, by number.
 func (s *State) TakeDirtyWorkers() []uint32 {
-	return s.workers.dirty.take()
+	return s.workers.dirty.drain()
 }
 
 // WorkerChanges counts what changes which workers there are, and what their queues may
@@ -623,7 +623,7 @@ func (s *State) WorkerChanges() uint64 { return s.workers.free.changes }
 func (s *State) EachWithRoom(shape Shape, spread, kept bool, f func(*Worker) bool) {
 	switch {
 	case shape.GPU > 0 && shape.whole():
-		s.workers.eachWorker(byWhole, apart*shape.GPU, spread, f)
+		s.workers.eachWorker(byWhole, wholeDeviceScale*shape.GPU, spread, f)
 		return
 	case shape.GPU > 0:
 		s.workers.eachWorker(byPart, shape.GPU*int64(shape.Share), spread, f)

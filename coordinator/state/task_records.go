@@ -84,8 +84,8 @@ func (t *taskRecords) allAtAttempt(set *sharding.Set, attempt uint32) bool {
 	return true
 }
 
-// taskDone says whether task i has succeeded.
-func (t *taskRecords) taskDone(i uint64) bool {
+// taskSucceeded says whether task i has succeeded.
+func (t *taskRecords) taskSucceeded(i uint64) bool {
 	_, r := t.recordOf(i)
 	return r.phase() == phaseSucceeded || r.phase() == phaseSkipped
 }
@@ -139,8 +139,8 @@ func (t *taskRecords) AttemptNode(i uint64, attempt uint32) (worker uint32, numb
 	return 0, 0, false
 }
 
-// requeues is how many attempts before the present one asked for the next, in a row.
-func (t *taskRecords) requeues(c *chunk, k uint16) int {
+// countRequeues is how many attempts before the present one asked for the next, in a row.
+func (t *taskRecords) countRequeues(c *chunk, k uint16) int {
 	n, before := 0, c.history[k]
 	for n < len(before) && t.reasons[before[len(before)-1-n].reason].status == reasonRequeued {
 		n++
@@ -163,12 +163,12 @@ func (t *taskRecords) requiredCheckpoints(set *sharding.Set, attempt uint32) (li
 	for r := range set.Ranges() {
 		for base := r.First >> chunkBits; base<<chunkBits < r.End(); base++ {
 			c := t.chunks[base]
-			if c == nil || len(c.saved) == 0 {
+			if c == nil || len(c.checkpoints) == 0 {
 				continue
 			}
-			for _, k := range slices.Sorted(maps.Keys(c.saved)) {
-				if i := base<<chunkBits + uint64(k); i >= r.First && i < r.End() && !c.saved[k].free {
-					list = append(list, i, c.saved[k].number)
+			for _, k := range slices.Sorted(maps.Keys(c.checkpoints)) {
+				if i := base<<chunkBits + uint64(k); i >= r.First && i < r.End() && !c.checkpoints[k].optional {
+					list = append(list, i, c.checkpoints[k].number)
 				}
 			}
 		}
@@ -339,7 +339,7 @@ func (t *taskRecords) Remarks() []*volleyv1.FailureGroup {
 	if !slices.ContainsFunc(t.reasons, remark) {
 		return nil // most jobs: their tasks need not be walked
 	}
-	list := t.groups(func(r *record) bool { return r.phase() == phaseSucceeded && remark(t.reasons[r.reason]) })
+	list := t.groupByReason(func(r *record) bool { return r.phase() == phaseSucceeded && remark(t.reasons[r.reason]) })
 	sortGroups(list)
 	return list
 }
@@ -347,8 +347,8 @@ func (t *taskRecords) Remarks() []*volleyv1.FailureGroup {
 // groupExamples is how many indexes a group names.
 const groupExamples = 10
 
-// groups gathers the tasks whose records are wanted by reason and exit code.
-func (t *taskRecords) groups(want func(*record) bool) []*volleyv1.FailureGroup {
+// groupByReason gathers the tasks whose records are wanted by reason and exit code.
+func (t *taskRecords) groupByReason(want func(*record) bool) []*volleyv1.FailureGroup {
 	type key struct{ reason, exit uint16 }
 	groups := map[key]*volleyv1.FailureGroup{}
 	for _, base := range slices.Sorted(maps.Keys(t.chunks)) {

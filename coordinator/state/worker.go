@@ -82,7 +82,7 @@ func (w *Worker) Free() Shape {
 func (w *Worker) Room() Room {
 	return Room{
 		CPUMilli: w.Capacity.CPUMilli - w.Used.CPUMilli, Memory: w.Capacity.Memory - w.Used.Memory,
-		tasks: w.slots, owned: w.exclusiveSlots > 0, loose: w.unnamedDevices, table: w.devices, devs: w.freeDevices,
+		tasks: w.slots, exclusive: w.exclusiveSlots > 0, unnamed: w.unnamedDevices, table: w.devices, devs: w.freeDevices,
 	}
 }
 
@@ -204,7 +204,7 @@ func (w *Worker) fractionUsedBy(t Shape) float64 {
 	return min(max(of(t.CPUMilli, w.Capacity.CPUMilli), of(t.Memory, w.Capacity.Memory), of(t.GPU*int64(t.Share), w.Capacity.GPU*WholeDevice)), 1)
 }
 
-func (w *Worker) ordered() (want [orders]uint8) {
+func (w *Worker) buckets() (want [orders]uint8) {
 	if w.Status != NodeReady {
 		return want
 	}
@@ -225,7 +225,7 @@ func (w *Worker) ordered() (want [orders]uint8) {
 			whole += int64(d.milli / WholeDevice)
 		}
 	}
-	want[byWhole], want[byPart] = bucketOf(apart*whole), bucketOf(milli)
+	want[byWhole], want[byPart] = bucketOf(wholeDeviceScale*whole), bucketOf(milli)
 	if suspect > 0 {
 		want[bySuspect] = bucketOf(milli + suspect)
 	}

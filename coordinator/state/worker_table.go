@@ -21,7 +21,7 @@ type workerTable struct {
 	ready int
 	free  freeOrder
 	// dirty workers have changed or may have more room since State.TakeDirtyWorkers.
-	dirty numbers
+	dirty numberSet
 }
 
 func newWorkerTable() workerTable {
@@ -83,7 +83,7 @@ func (t *workerTable) setStatus(w *Worker, to NodeStatus) {
 
 // updateOrder puts the worker where it belongs after a change of what it has free.
 func (t *workerTable) updateOrder(w *Worker) {
-	want := w.ordered()
+	want := w.buckets()
 	for k := range want {
 		t.free.set(k, w.Num, want[k])
 	}
@@ -218,7 +218,7 @@ func (t *workerTable) checkOrder() error {
 		if int(w.Num) < len(t.free.at) {
 			at = t.free.at[w.Num]
 		}
-		if want := w.ordered(); at != want {
+		if want := w.buckets(); at != want {
 			return fmt.Errorf("worker %s is in buckets %v, should be in %v", w.Name(), at, want)
 		}
 		for k, b := range at {

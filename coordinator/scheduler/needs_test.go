@@ -89,7 +89,7 @@ func TestBriefWorkersLookOnce(t *testing.T) {
 	for range 1000 {
 		c.job(1, estimated(cpus2(1), 200*minute))
 	}
-	r := round{p: c.p, s: c.st, maxJobID: 1 << 60}
+	r := round{p: c.p, s: c.st, reserved: &c.p.reservations, maxJobID: 1 << 60}
 	class := c.st.Classes()[0]
 	looked := 0
 	for _, w := range c.st.Workers() {

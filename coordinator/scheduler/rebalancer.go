@@ -10,36 +10,70 @@ import (
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 )
 
+// rebalancer moves tasks that have not started from the backlog of busy workers to idle ones.
+type rebalancer struct {
+	reservations *reservations
+	deviceRules  *deviceRules
+	// idleWorkers wait until there are enough of them for a batch, see takeBack.
+	idleWorkers []uint32
+}
+
 // takeBack revokes tasks from the backlog of busy workers when idle ones have room for them.
 // The leases are sorted once for all idle workers: scanning them per worker would be 10^8
 // steps per round with 10,000 workers. If there are many leases, idle workers are collected
 // into a batch first, until the next full plan at the latest, because at the end of a job
 // they fall idle one by one.
-func (r *round) takeBack() {
-	jobs, leases := r.jobsWithBacklog()
+func (rb *rebalancer) takeBack(s *state.State, dirty []uint32, full bool, emit Emit) {
+	jobs, leases := jobsWithBacklog(s)
 	if leases == 0 {
-		r.p.idleWorkers = r.p.idleWorkers[:0]
+		rb.idleWorkers = rb.idleWorkers[:0]
 		return
 	}
-	r.p.idleWorkers = append(r.p.idleWorkers, r.dirty...)
-	slices.Sort(r.p.idleWorkers)
-	r.p.idleWorkers = slices.Compact(r.p.idleWorkers)
-	r.p.idleWorkers = slices.DeleteFunc(r.p.idleWorkers, func(num uint32) bool {
-		w := r.s.Worker(num)
-		return w.Status != state.NodeReady || num == r.p.keptWorker || r.isReserved(w) || w.Free().CPUMilli <= 0
+	rb.idleWorkers = append(rb.idleWorkers, dirty...)
+	slices.Sort(rb.idleWorkers)
+	rb.idleWorkers = slices.Compact(rb.idleWorkers)
+	rb.idleWorkers = slices.DeleteFunc(rb.idleWorkers, func(num uint32) bool {
+		w := s.Worker(num)
+		return w.Status != state.NodeReady || num == rb.reservations.keptWorker || rb.reservations.isReserved(w) || w.Free().CPUMilli <= 0
 	})
-	if len(r.p.idleWorkers) == 0 || !r.all && len(r.p.idleWorkers)*leasesPerIdleWorker < leases {
+	if len(rb.idleWorkers) == 0 || !full && len(rb.idleWorkers)*leasesPerIdleWorker < leases {
 		return
 	}
 	var idle []*state.Worker
-	for _, num := range r.p.idleWorkers {
-		idle = append(idle, r.s.Worker(num))
+	for _, num := range rb.idleWorkers {
+		idle = append(idle, s.Worker(num))
 	}
-	r.p.idleWorkers = r.p.idleWorkers[:0]
-	shapes := r.findDonors(jobs)
+	rb.idleWorkers = rb.idleWorkers[:0]
+	shapes := rb.findDonors(s, jobs)
 	for _, w := range idle {
-		r.takeBackFor(w, shapes)
+		takeBackFor(s, emit, w, shapes)
 	}
+}
+
+// findDonors collects the leases that have work to give away, in one heap for each kind of
+// need.
+func (rb *rebalancer) findDonors(s *state.State, jobs []*state.Job) []*donorHeap {
+	var shapes []*donorHeap
+	for _, j := range jobs {
+		key, until := j.Class(), taskEndIfStarted(s, j)
+		n := slices.IndexFunc(shapes, func(d *donorHeap) bool {
+			return d.needs.key.Shape == key.Shape && d.needs.key.Place == key.Place && d.needs.key.Queue == key.Queue && d.needs.taskEnd == until
+		})
+		if n < 0 {
+			n = len(shapes)
+			shapes = append(shapes, &donorHeap{needs: classNeeds{key, &j.Place, rb.deviceRules.keepsOffDevices(s, key, &j.Place), until}})
+		}
+		for _, id := range s.Backlog(j.ID) {
+			l := s.Lease(id)
+			if work := backlogWork(j, l); work >= minTakeBack {
+				shapes[n].list = append(shapes[n].list, donor{l, work})
+			}
+		}
+	}
+	for _, d := range shapes {
+		heap.Init(d)
+	}
+	return shapes
 }
 
 // donor is a lease that indexes may be taken from, and how much work it has
@@ -56,9 +90,12 @@ type donorHeap struct {
 	list  []donor
 }
 
-func (d *donorHeap) Len() int      { return len(d.list) }
+func (d *donorHeap) Len() int { return len(d.list) }
+
 func (d *donorHeap) Swap(i, j int) { d.list[i], d.list[j] = d.list[j], d.list[i] }
-func (d *donorHeap) Push(x any)    { d.list = append(d.list, x.(donor)) }
+
+func (d *donorHeap) Push(x any) { d.list = append(d.list, x.(donor)) }
+
 func (d *donorHeap) Pop() any {
 	last := d.list[len(d.list)-1]
 	d.list = d.list[:len(d.list)-1]
@@ -95,40 +132,14 @@ const leasesPerIdleWorker = 64
 
 // jobsWithBacklog lists the jobs with all tasks granted whose leases hold tasks that cannot
 // run yet. leases is the number of such leases.
-func (r *round) jobsWithBacklog() (jobs []*state.Job, leases int) {
-	for _, id := range r.s.BacklogJobs() {
-		if j := r.s.Job(id); j.Ready() == 0 && j.ConcurrencyLeft() > 0 {
+func jobsWithBacklog(s *state.State) (jobs []*state.Job, leases int) {
+	for _, id := range s.BacklogJobs() {
+		if j := s.Job(id); j.Ready() == 0 && j.ConcurrencyLeft() > 0 {
 			jobs = append(jobs, j)
-			leases += r.s.BacklogLen(id)
+			leases += s.BacklogLen(id)
 		}
 	}
 	return jobs, leases
-}
-
-// findDonors collects the leases that have work to give away, in one heap for each kind of
-// need.
-func (r *round) findDonors(jobs []*state.Job) []*donorHeap {
-	var shapes []*donorHeap
-	for _, j := range jobs {
-		key, until := j.Class(), taskEndIfStarted(r.s, j)
-		n := slices.IndexFunc(shapes, func(d *donorHeap) bool {
-			return d.needs.key.Shape == key.Shape && d.needs.key.Place == key.Place && d.needs.key.Queue == key.Queue && d.needs.taskEnd == until
-		})
-		if n < 0 {
-			n = len(shapes)
-			shapes = append(shapes, &donorHeap{needs: classNeeds{key, &j.Place, r.p.keepsOffDevices(r.s, key, &j.Place), until}})
-		}
-		for _, id := range r.s.Backlog(j.ID) {
-			l := r.s.Lease(id)
-			if work := backlogWork(j, l); work >= minTakeBack {
-				shapes[n].list = append(shapes[n].list, donor{l, work})
-			}
-		}
-	}
-	for _, d := range shapes {
-		heap.Init(d)
-	}
-	return shapes
 }
 
 // minTakeBack is the least work, in microseconds for each slot of the worker
@@ -147,7 +158,7 @@ func backlogWork(j *state.Job, l *state.Lease) uint64 {
 
 // takeBackFor takes half of the waiting tasks back from the lease with the most work that
 // worker w could run.
-func (r *round) takeBackFor(w *state.Worker, shapes []*donorHeap) {
+func takeBackFor(s *state.State, emit Emit, w *state.Worker, shapes []*donorHeap) {
 	var from donor
 	var of *donorHeap
 	for _, d := range shapes {
@@ -176,8 +187,8 @@ func (r *round) takeBackFor(w *state.Worker, shapes []*donorHeap) {
 		heap.Push(of, from)
 		return
 	}
-	r.emit(&journalv1.Entry{Op: &journalv1.Entry_TakeBack{TakeBack: &journalv1.TakeBack{LeaseId: l.ID, Runs: set.AppendPacked(nil)}}})
-	if from.work = backlogWork(r.s.Job(l.Job), l); from.work >= minTakeBack {
+	emit(&journalv1.Entry{Op: &journalv1.Entry_TakeBack{TakeBack: &journalv1.TakeBack{LeaseId: l.ID, Runs: set.AppendPacked(nil)}}})
+	if from.work = backlogWork(s.Job(l.Job), l); from.work >= minTakeBack {
 		heap.Push(of, from)
 	}
 }

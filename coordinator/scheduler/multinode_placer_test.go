@@ -169,7 +169,7 @@ func TestMultiNodeJobsAndTheFirstInLine(t *testing.T) {
 	// It gets a at 10 min, and b or c now.
 	c.multiNode(3, 1, estimated(cpus2(3), minute))
 	c.want(false)
-	if l := c.p.reservation; l == nil || l.job != 2 || l.at != c.st.Now()+10*minute {
+	if l := c.p.reservations.multiNode; l == nil || l.job != 2 || l.at != c.st.Now()+10*minute {
 		t.Fatalf("reserved is %+v", l)
 	}
 	// Too long, and too large for what the multi-node job leaves.
@@ -217,8 +217,8 @@ func TestMultiNodeIsNotPassedWhenItsTimeHasCome(t *testing.T) {
 	next := estimated(cpus2(3), 10*minute)
 	next.Name, next.Command = "next", []string{"true"}
 	c.must(&journalv1.Entry{TimeMs: at, Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{Size: 1, Spec: next}}})
-	if c.st.Now() != at || c.p.reservation == nil || c.p.reservation.at != at {
-		t.Fatalf("at %d, reserved is %+v", c.st.Now(), c.p.reservation)
+	if c.st.Now() != at || c.p.reservations.multiNode == nil || c.p.reservations.multiNode.at != at {
+		t.Fatalf("at %d, reserved is %+v", c.st.Now(), c.p.reservations.multiNode)
 	}
 	c.want(true)
 	c.finish("a", 1, 0, 1, minute*time.Millisecond)

@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package engine
+
+import (
+	"time"
+
+	"github.com/volley-batch/volley/coordinator/state"
+	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
+)
+
+// maxPurge bounds one purge entry.
+const maxPurge = 1000
+
+func purgeOldJobs(s *state.State, propose proposeFunc, o *Options, now time.Time) {
+	var old []uint64
+	for n, id := range s.EndedJobs() {
+		tooMany := o.KeepJobs >= 0 && len(s.EndedJobs())-n > o.KeepJobs
+		tooOld := o.KeepAge >= 0 && now.Sub(time.UnixMilli(s.Job(id).Stopped)) > o.KeepAge
+		if !tooMany && !tooOld || len(old) == maxPurge {
+			break
+		}
+		if s.Purgeable(id) {
+			old = append(old, id)
+		}
+	}
+	if len(old) > 0 {
+		_ = propose(&journalv1.Entry{Op: &journalv1.Entry_Purge{Purge: &journalv1.Purge{Jobs: old}}})
+	}
+}
+
+// forgetOldNodes forgets nodes that were lost or have left long ago.
+func forgetOldNodes(s *state.State, propose proposeFunc, o *Options, now time.Time) {
+	if o.KeepNodes < 0 {
+		return
+	}
+	var old []string
+	for _, w := range s.Workers() {
+		gone := w.Status == state.NodeLost || w.Status == state.NodeLeft
+		if gone && now.Sub(time.UnixMilli(w.GoneAt())) > o.KeepNodes && len(old) < maxPurge {
+			old = append(old, w.NodeID())
+		}
+	}
+	if len(old) > 0 {
+		_ = propose(&journalv1.Entry{Op: &journalv1.Entry_NodeForget{NodeForget: &journalv1.NodeForget{NodeIds: old}}})
+	}
+}

@@ -1,0 +1,156 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package scheduler
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"github.com/volley-batch/volley/coordinator/state"
+)
+
+// forever is the end time of something whose duration is unknown.
+const forever = math.MaxInt64
+
+// Estimate returns the expected duration of one attempt of the job, in milliseconds. It uses
+// the first that exists of: the job's estimate, its timeout, its measured mean, and the mean
+// of a recent job of the same name. It returns 0 if there is none.
+func Estimate(s *state.State, j *state.Job) int64 {
+	switch {
+	case j.Spec.GetEstimateMs() > 0:
+		return j.Spec.GetEstimateMs()
+	case j.Spec.GetTimeoutMs() > 0:
+		return j.Spec.GetTimeoutMs()
+	case j.MeanDuration() > 0:
+		return int64(j.MeanDuration()+999) / 1000
+	}
+	const back = 8
+	named := s.JobsNamed(j.Name())
+	for n := len(named) - 1; n >= max(0, len(named)-back); n-- {
+		if o := s.Job(named[n]); o != j && o.MeanDuration() > 0 {
+			return int64(o.MeanDuration()+999) / 1000
+		}
+	}
+	return 0
+}
+
+// forecast predicts when room on workers comes free, from the estimated durations of jobs.
+type forecast struct {
+	s *state.State
+	// estimates caches Estimate by job, for one Plan.
+	estimates map[uint64]int64
+}
+
+// begin starts a Plan.
+func (f *forecast) begin(s *state.State) { f.s, f.estimates = s, nil }
+
+// estimate remembers Estimate for one Plan.
+func (f *forecast) estimate(j *state.Job) int64 {
+	ms, ok := f.estimates[j.ID]
+	if !ok {
+		ms = Estimate(f.s, j)
+		if f.estimates == nil {
+			f.estimates = map[uint64]int64{}
+		}
+		f.estimates[j.ID] = ms
+	}
+	return ms
+}
+
+// slotRelease is the time (Unix milliseconds) at which some slots of a lease are expected to
+// come free.
+type slotRelease struct {
+	at    int64
+	lease *state.Lease
+	slots uint64
+}
+
+// slotReleases lists the expected releases of slots on a worker, earliest first.
+func (f *forecast) slotReleases(w *state.Worker) []slotRelease {
+	list := make([]slotRelease, 0, len(w.Leases()))
+	for _, id := range w.Leases() {
+		list = f.appendSlotReleases(list, f.s.Lease(id))
+	}
+	slices.SortStableFunc(list, func(a, b slotRelease) int { return cmp.Compare(a.at, b.at) })
+	return list
+}
+
+// maxStarts is how many tasks of a lease are looked at one by one.
+const maxStarts = 64
+
+func (f *forecast) appendSlotReleases(list []slotRelease, l *state.Lease) []slotRelease {
+	j, now := f.s.Job(l.Job), f.s.Now()
+	takes := f.estimate(j)
+	if takes == 0 || takes > forever/4 || l.WaitingForPermits() > 0 { // who gives permits decides
+		return append(list, slotRelease{forever, l, l.Charged()})
+	}
+	if g := j.MultiNode(); g != nil {
+		return append(list, slotRelease{expectedEnd(g.Since+takes, now), l, l.Slots()})
+	}
+	starts := f.s.Starts(l, maxStarts)
+	if l.Remaining() > l.Slots() || l.Running() > maxStarts { // one after the other
+		began := now
+		if len(starts) > 0 {
+			began = slices.Max(starts)
+		}
+		waves := int64(min((l.Remaining()+l.Slots()-1)/max(l.Slots(), 1), 1<<20))
+		if takes > (forever-began)/waves {
+			return append(list, slotRelease{forever, l, l.Slots()})
+		}
+		return append(list, slotRelease{expectedEnd(began+waves*takes, now), l, l.Slots()})
+	}
+	for _, at := range starts {
+		list = append(list, slotRelease{expectedEnd(at+takes, now), l, 1})
+	}
+	if n := uint64(len(starts)); n < l.Slots() {
+		list = append(list, slotRelease{now + takes, l, l.Slots() - n})
+	}
+	return list
+}
+
+// expectedEnd corrects the estimated end of a task, both in Unix milliseconds. A task that is
+// overdue is expected to need another quarter of its delay, and a second. The result is
+// always later than now, because the task still runs.
+func expectedEnd(at, now int64) int64 {
+	if at < now {
+		return now + (now-at)/4 + 1000
+	}
+	return max(at, now+1)
+}
+
+// spareRoomAt returns the room that the worker will have at a time beside n nodes of the
+// group; nil if nothing may run beside them.
+func (f *forecast) spareRoomAt(w *state.Worker, at int64, p *nodeGroup, n uint64) *state.Room {
+	if at == forever {
+		return nil
+	}
+	if p.shape.Exclusive {
+		return nil
+	}
+	room := f.roomAt(w, at)
+	for range n {
+		p.allocateNode(&room)
+	}
+	return &room
+}
+
+// roomAt returns the room that the worker is expected to have at a time (Unix milliseconds).
+func (f *forecast) roomAt(w *state.Worker, at int64) state.Room {
+	room := w.Room()
+	for _, e := range f.slotReleases(w) {
+		if e.at > at {
+			return room
+		}
+		addRoom(&room, e)
+	}
+	return w.EmptyRoom()
+}
+
+// addRoom adds the slots that come free to a room.
+func addRoom(room *state.Room, e slotRelease) {
+	need := e.lease.Need()
+	for range e.slots {
+		room.Give(need, e.lease.Devices())
+	}
+}

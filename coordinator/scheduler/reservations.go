@@ -1,0 +1,167 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package scheduler
+
+import (
+	"math"
+
+	"github.com/volley-batch/volley/coordinator/state"
+	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
+)
+
+// reservations holds workers for the first class that found no room, and says what later classes
+// may still use of them. There is a keptWorker or a multiNode reservation, never both.
+//
+// The reservation of a multi-node job is EASY backfill (Lifka, 1995): the job gets the workers that
+// will have room for it soonest, and a start time. Later jobs run on other workers, beside it on
+// workers that are large enough for both, or before it if they end in time. So jobs that pass it
+// never delay it, as long as the estimated durations are right.
+type reservations struct {
+	s        *state.State
+	forecast *forecast
+
+	// keptWorker is reserved for keptFor, a class of ordinary jobs; 0: none is.
+	keptWorker uint32
+	keptFor    state.ClassKey
+	// keptClassDone: keptFor had its turn in this Plan, so later classes may not use keptWorker.
+	keptClassDone bool
+
+	// multiNode is the reservation of a multi-node job; nil: there is none.
+	multiNode *reservation
+	// behindMultiNode: that job had its turn in this Plan, so later classes must respect it.
+	behindMultiNode bool
+}
+
+// begin starts a Plan.
+func (rs *reservations) begin(s *state.State) {
+	rs.s, rs.keptClassDone, rs.behindMultiNode = s, false, false
+}
+
+// backfillRoom applies the reservation to a job that is behind it in line. open is false if
+// the job may not use the worker. Otherwise left is the spare room that it must stay within,
+// or nil if it may use all.
+func (rs *reservations) backfillRoom(j *state.Job, w *state.Worker) (left *state.Room, open bool) {
+	l := rs.multiNode
+	if l == nil || !rs.behindMultiNode || l.job == j.ID {
+		return nil, true
+	}
+	left, reserved := l.spareRoom[w.Num]
+	if !reserved {
+		return nil, true
+	}
+	if takes := rs.forecast.estimate(j); takes > 0 && l.at != forever && takes <= l.at-rs.s.Now() {
+		return nil, true
+	}
+	return left, left != nil
+}
+
+// backfillTasks returns how many tasks of the job the reservation allows on the worker at
+// once, and whether the lease may hold a backlog too.
+func (rs *reservations) backfillTasks(j *state.Job, w *state.Worker) (most uint64, backlog bool) {
+	left, open := rs.backfillRoom(j, w)
+	switch {
+	case !open:
+		return 0, false
+	case left != nil:
+		return left.Fits(j.Shape), false
+	}
+	return math.MaxUint32, !rs.isReserved(w)
+}
+
+// isReserved reports whether the worker is reserved for a job ahead of the class being
+// planned.
+func (rs *reservations) isReserved(w *state.Worker) bool {
+	if rs.multiNode == nil || !rs.behindMultiNode {
+		return false
+	}
+	_, ok := rs.multiNode.spareRoom[w.Num]
+	return ok
+}
+
+// consumeSpareRoom subtracts n tasks of the job from the room that the reservation spares on
+// the worker.
+func (rs *reservations) consumeSpareRoom(j *state.Job, w *state.Worker, n uint64) {
+	if left, open := rs.backfillRoom(j, w); open && left != nil {
+		for range n {
+			left.Take(j.Shape)
+		}
+	}
+}
+
+// consumeSpareRoomForMultiNode is consumeSpareRoom for a multi-node job.
+func (rs *reservations) consumeSpareRoomForMultiNode(j *state.Job, op *journalv1.GangGrant) {
+	for _, m := range op.GetMembers() {
+		left, open := rs.backfillRoom(j, rs.s.WorkerByNode(m.GetNodeId()))
+		if !open || left == nil {
+			continue
+		}
+		for _, n := range m.GetNumbers() {
+			p := nodeGroup{shape: j.NodeShape(n), ranksPerNode: j.MultiNode().RanksPerNode()}
+			p.allocateNode(left)
+		}
+	}
+}
+
+// reservation keeps workers for the first multi-node job that finds no room. Others may use
+// them until it is expected to start.
+type reservation struct {
+	key state.ClassKey
+	job uint64
+	// at is the job's expected start in Unix milliseconds, or forever if that is unknown.
+	at int64
+	// spareRoom has an entry for each reserved worker: the room that the job will not need
+	// there, or nil if it needs all.
+	spareRoom map[uint32]*state.Room
+	// nodesByWorker are the nodes of the job that each worker is to have.
+	nodesByWorker map[uint32][]nodeGroup
+	// promised is the first value of at, and since is when it was computed.
+	promised, since int64
+}
+
+// isValid says that the job can still start as reserved.
+func (l *reservation) isValid(s *state.State, full bool) bool {
+	for num := range l.spareRoom {
+		if w := s.Worker(num); w.Status != state.NodeReady {
+			return false
+		}
+	}
+	return l.at >= s.Now() && (!full || l.stillFits(s))
+}
+
+// stillFits says that the workers would have room for the job if they were empty.
+func (l *reservation) stillFits(s *state.State) bool {
+	j := s.Job(l.job)
+	for num, parts := range l.nodesByWorker {
+		w := s.Worker(num)
+		if w.Status != state.NodeReady || jobOutlivesWorker(s, j, w) {
+			return false
+		}
+		room := w.EmptyRoom()
+		for i := range parts {
+			if _, ok := parts[i].allocateNode(&room); !ok {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// overdueSlack, in milliseconds, is how much later than computed isOverdue allows.
+const overdueSlack = 10_000
+
+// isOverdue says that the job has waited more than twice as long as expected. Then the
+// estimates are wrong, and jobs that claim to end in time could pass it for ever.
+func (l *reservation) isOverdue(s *state.State) bool {
+	return l.promised != forever && s.Now()-l.promised > l.promised-l.since+overdueSlack
+}
+
+// keepForever keeps the workers for the job alone, whatever other jobs estimate.
+func (l *reservation) keepForever() {
+	l.at = forever
+	for num := range l.spareRoom {
+		l.spareRoom[num] = nil
+	}
+}
+
+// keptForever says that keepForever was called.
+func (l *reservation) keptForever() bool { return l.at == forever && l.promised != forever }

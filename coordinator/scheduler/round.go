@@ -1,0 +1,550 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package scheduler
+
+import (
+	"math"
+	"slices"
+
+	"github.com/volley-batch/volley/coordinator/state"
+	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
+)
+
+// round is one call of Plan. It gives the classes their turns, emits the grants, and decides what
+// is reserved for the first class that finds no room.
+type round struct {
+	p        *Scheduler
+	s        *state.State
+	reserved *reservations
+	emit     Emit
+	// dirty are the workers that may have gained room, by number. all: they are all ready workers.
+	dirty []uint32
+	all   bool
+
+	// decisions counts the grants, see maxDecisions.
+	decisions int
+	// waitingClasses found no room in this round. They are older than the classes that follow, or
+	// have a higher priority.
+	waitingClasses []classNeeds
+	// multiNodeWaits: the first class that found no room is one of multi-node jobs.
+	multiNodeWaits bool
+	// maxJobID is the last job that may be granted now. Later ones come after a multi-node job
+	// that waits.
+	maxJobID uint64
+	// shortest has, in milliseconds, the least time that a job of a class needs; see outlivesWorker.
+	shortest map[state.ClassKey]int64
+	// spreading: each worker gets a few tasks, and is tried again after the others.
+	spreading bool
+	// skipSuspect: suspect GPUs are not granted yet.
+	skipSuspect bool
+}
+
+// planClass grants what it can of a class. If a multi-node job that is older than some jobs
+// of the class waits, only the older jobs are granted; another says that the class has to be
+// planned again after that job.
+func (r *round) planClass(c *state.Class, others []*state.Class) (another bool) {
+	if c.Key.MultiNode != "" {
+		return r.planMultiNode(c)
+	}
+	r.maxJobID = math.MaxUint64
+	for _, o := range others {
+		if o.Key.Priority != c.Key.Priority {
+			break
+		}
+		if o.Key.MultiNode != "" {
+			r.maxJobID = o.Jobs()[0]
+			break
+		}
+	}
+	r.planTasks(c)
+	return len(c.Jobs()) > 0 && c.Jobs()[0] > r.maxJobID
+}
+
+// planTasks grants jobs of a class that are not multi-node jobs. If some find no room, the
+// class waits, and the first such class gets a worker kept for it.
+func (r *round) planTasks(c *state.Class) {
+	key := c.Key
+	r.reserved.keptClassDone = r.reserved.keptClassDone || r.reserved.keptWorker != 0 && r.reserved.keptFor == key
+	held := r.allWaitForPermits(c)
+	if held || r.p.blocked[key] == r.p.round-1 {
+		for _, num := range r.dirty {
+			r.grantOn(c, r.s.Worker(num))
+		}
+		if r.reserved.keptWorker != 0 && !r.reserved.keptClassDone {
+			// It may have become older than the class that passed it over.
+			r.grantOn(c, r.s.Worker(r.reserved.keptWorker))
+		}
+	} else {
+		r.grantAnywhere(c)
+	}
+	if len(c.Jobs()) > 0 && r.decisions >= maxDecisions {
+		delete(r.p.blocked, key) // not all workers were looked at
+		return
+	}
+	if len(c.Jobs()) == 0 {
+		delete(r.p.blocked, key)
+		if r.reserved.keptWorker != 0 && r.reserved.keptFor == key {
+			r.releaseKeptWorker()
+		}
+		return
+	}
+	if c.Jobs()[0] > r.maxJobID {
+		if r.reserved.keptWorker != 0 && r.reserved.keptFor == key {
+			r.releaseKeptWorker() // its jobs that were before the one that waits have room
+		}
+		return
+	}
+	if held || r.allWaitForPermits(c) {
+		delete(r.p.blocked, key)
+		if r.reserved.keptWorker != 0 && r.reserved.keptFor == key {
+			r.releaseKeptWorker()
+		}
+		return
+	}
+	r.p.blocked[key] = r.p.round
+	if len(r.waitingClasses) == 0 && !r.multiNodeWaits && !r.keepWorker(r.needsOf(c)) {
+		return // it holds up nobody
+	}
+	r.waitingClasses = append(r.waitingClasses, r.needsOf(c))
+}
+
+// allWaitForPermits says that tasks of all jobs of the class wait for permits of limits. Such
+// a class gets no more workers and keeps no room from others; only the backlog of its
+// workers is refilled.
+func (r *round) allWaitForPermits(c *state.Class) bool {
+	for _, id := range c.Jobs() {
+		if id > r.maxJobID {
+			break
+		}
+		if !r.s.Job(id).WaitsForPermits() {
+			return false
+		}
+	}
+	return true
+}
+
+func (r *round) needsOf(c *state.Class) classNeeds {
+	return classNeeds{c.Key, c.Place, r.p.deviceRules.keepsOffDevices(r.s, c.Key, c.Place), firstTaskEndIfStarted(r.s, c)}
+}
+
+// hasWork says that the class has a job whose turn it is.
+func (r *round) hasWork(c *state.Class) bool { return len(c.Jobs()) > 0 && c.Jobs()[0] <= r.maxJobID }
+
+// mayRunOn says that tasks of the class may run on the worker.
+func (r *round) mayRunOn(c *state.Class, w *state.Worker) bool {
+	return c.Place.Matches(w) && (c.Key.Shape.GPU > 0 || !w.HasDevices() || !r.p.deviceRules.keepsOffDevices(r.s, c.Key, c.Place))
+}
+
+// grantAnywhere grants jobs of a class to any worker with room, the fullest first, or the
+// emptiest with Place.Spread. Then it tries the changed workers, whose backlog may be low.
+func (r *round) grantAnywhere(c *state.Class) {
+	more := func(w *state.Worker) bool {
+		r.grantOn(c, w)
+		return r.hasWork(c) && r.decisions < maxDecisions
+	}
+	kept := r.p.deviceRules.keepsOffDevices(r.s, c.Key, c.Place)
+	r.skipSuspect = true
+	if r.spreading = c.Place.Spread; r.spreading {
+		// A few to each, until nobody has room.
+		for before := -1; before != r.decisions && r.hasWork(c) && r.decisions < maxDecisions; {
+			before = r.decisions
+			r.s.EachWithRoom(c.Key.Shape, true, kept, more)
+		}
+		r.spreading = false
+	} else {
+		r.s.EachWithRoom(c.Key.Shape, false, kept, more)
+	}
+	if r.skipSuspect = false; r.hasWork(c) && r.decisions < maxDecisions {
+		r.s.EachSuspect(c.Key.Shape, c.Place.Spread, more)
+	}
+	for _, num := range r.dirty {
+		if !r.hasWork(c) || r.decisions >= maxDecisions {
+			return
+		}
+		r.grantOn(c, r.s.Worker(num))
+	}
+}
+
+// maxSkippedJobs bounds how many jobs of a class are skipped in search of one that would end
+// before the worker does.
+const maxSkippedJobs = 10_000
+
+// grantOn grants jobs of the class to one worker while there is room.
+func (r *round) grantOn(c *state.Class, w *state.Worker) {
+	// The kept worker is closed to classes behind the one that it is kept for.
+	// One before it may be older than all: skipped as well, it would wait beside
+	// an idle node for the next full look.
+	if w.Status != state.NodeReady || w.Num == r.reserved.keptWorker && c.Key != r.reserved.keptFor && r.reserved.keptClassDone || !r.mayRunOn(c, w) || r.outlivesWorker(c, w) {
+		return
+	}
+	for n, long := 0, 0; ; {
+		jobs := c.Jobs()
+		if n >= len(jobs) || jobs[n] > r.maxJobID || r.decisions >= maxDecisions || long == maxSkippedJobs {
+			if long > 0 && long == n {
+				r.noteShortest(c)
+			}
+			return
+		}
+		// Each grant leaves the job less that is ready or the worker less room,
+		// so this ends; when the oldest job finds no room, no later one does.
+		j := r.s.Job(jobs[n])
+		switch {
+		case jobOutlivesWorker(r.s, j, w):
+			n++
+			long++
+		case r.grantJob(j, w):
+			if r.spreading {
+				return
+			}
+		case j.WaitsForPermits():
+			n++ // not by a lack of room
+		default:
+			return
+		}
+	}
+}
+
+// outlivesWorker says that even the shortest job of the class would end after the worker's
+// machine does.
+// Without it each of a thousand workers that end would look at all of the jobs.
+func (r *round) outlivesWorker(c *state.Class, w *state.Worker) bool {
+	if w.EndsAt() == 0 {
+		return false
+	}
+	ms, known := r.shortest[c.Key]
+	return known && !r.s.StaysFor(w, ms)
+}
+
+// noteShortest notes how long the shortest job of the class is, once all of them were
+// too long for a worker. Within a round jobs leave a class, and none comes.
+func (r *round) noteShortest(c *state.Class) {
+	ms := int64(forever)
+	for _, id := range c.Jobs()[:min(maxSkippedJobs, len(c.Jobs()))] {
+		ms = min(ms, r.s.Job(id).TimeNeeded())
+	}
+	if r.shortest == nil {
+		r.shortest = map[state.ClassKey]int64{}
+	}
+	r.shortest[c.Key] = ms
+}
+
+// grantJob grants as many tasks of the job as the worker can run now, and a backlog for it.
+// It returns false if there is no room.
+func (r *round) grantJob(j *state.Job, w *state.Worker) bool {
+	runs, attempt := j.NextReady(1)
+	if len(runs) == 0 {
+		return false
+	}
+	gap, backlog := r.reserved.backfillTasks(j, w)
+	if gap == 0 {
+		return false
+	}
+	if w.NeedsNamedDevices(j.Shape) {
+		return r.grantDevices(j, w, attempt, backlog)
+	}
+	lease := extendableLease(r.s, j, w, attempt)
+	have, slots := uint64(0), uint64(0)
+	if lease != nil {
+		have, slots = lease.Remaining(), lease.Slots()
+	}
+	fit := min(fits(w.Room(), j.Shape), j.ConcurrencyLeft(), r.maxPerTurn(j), gap)
+	if j.WaitsForPermits() {
+		fit = 0
+		if lease != nil && lease.WaitingForPermits() > 0 {
+			slots = min(lease.Parallel, slots+j.ConcurrencyLeft())
+		}
+	}
+	if fit == 0 && (lease == nil || !backlog || r.hasOlderClaim(w)) {
+		return false
+	}
+	// Take in at once all the slots that are free: leases with few slots each
+	// would cost a message each.
+	parallel := slots + min(fit, j.Ready())
+	want := parallel
+	if backlog {
+		want = r.leaseSize(j, parallel, 1)
+	}
+	if fit == 0 && have > parallel+(want-parallel)/2 {
+		return false
+	}
+	give := max(want, have) - have
+	if fit > 0 {
+		give = max(give, min(fit, j.Ready()))
+	}
+	if give == 0 {
+		return false
+	}
+	op := &journalv1.Grant{Parallel: uint32(min(parallel, math.MaxUint32))}
+	if lease != nil {
+		op.LeaseId = lease.ID
+	}
+	r.reserved.consumeSpareRoom(j, w, parallel-slots)
+	r.emitGrant(j, w, op, have, give)
+	return true
+}
+
+// extendableLease is the worker's lease that a grant may be added to; nil: none. Only first attempts
+// are, and only to leases younger than the last loss of the job: a later
+// execution of an index must be under a larger lease number.
+func extendableLease(s *state.State, j *state.Job, w *state.Worker, attempt uint32) *state.Lease {
+	if attempt != 1 {
+		return nil
+	}
+	for _, id := range w.Leases() {
+		if l := s.Lease(id); j.MayExtend(l) && len(l.Devices()) == 0 {
+			return l
+		}
+	}
+	return nil
+}
+
+// grantDevices grants the job a set of devices of the worker with a lease of its own,
+// or tops up the lease that has least left. It says whether it did.
+func (r *round) grantDevices(j *state.Job, w *state.Worker, attempt uint32, backlog bool) bool {
+	room := w.Room()
+	if j.ConcurrencyLeft() > 0 {
+		if devices, ok := room.Take(j.Shape); ok && (!r.skipSuspect || !w.Suspect(devices)) {
+			give := uint64(1)
+			if backlog {
+				give = r.leaseSize(j, 1, leasesOn(w, j))
+			}
+			r.reserved.consumeSpareRoom(j, w, 1)
+			r.emitGrant(j, w, &journalv1.Grant{Parallel: 1, Devices: devices}, 0, give)
+			return true
+		}
+	}
+	if attempt != 1 || !backlog || r.hasOlderClaim(w) {
+		return false
+	}
+	var least *state.Lease
+	for _, id := range w.Leases() {
+		l := r.s.Lease(id)
+		if j.MayExtend(l) && len(l.Devices()) > 0 && w.DevicesUsable(l) && l.Need() == j.Shape && (least == nil || l.Remaining() < least.Remaining()) {
+			least = l
+		}
+	}
+	if least == nil {
+		return false
+	}
+	have, want := least.Remaining(), r.leaseSize(j, 1, leasesOn(w, j))
+	if have > 1+(want-1)/2 || want <= have {
+		return false
+	}
+	r.emitGrant(j, w, &journalv1.Grant{LeaseId: least.ID, Parallel: 1}, have, want-have)
+	return true
+}
+
+// leasesOn is how many leases of the job the worker could have.
+func leasesOn(w *state.Worker, j *state.Job) uint64 { return max(fits(w.EmptyRoom(), j.Shape), 1) }
+
+// maxPerTurn is how many tasks a worker gets before the next one is tried.
+func (r *round) maxPerTurn(j *state.Job) uint64 {
+	if !r.spreading {
+		return math.MaxUint64
+	}
+	return max(j.Ready()/uint64(max(r.s.ReadyWorkers(), 1)), 1)
+}
+
+// hasOlderClaim says that a class which waits could use this worker.
+func (r *round) hasOlderClaim(w *state.Worker) bool {
+	return slices.ContainsFunc(r.waitingClasses, func(c classNeeds) bool { return c.fitsOn(w) })
+}
+
+// leaseSize is how many tasks a lease should hold, backlog included. slots is how many of
+// them run at once, leases how many leases of the job the worker has.
+func (r *round) leaseSize(j *state.Job, slots, leases uint64) uint64 {
+	mean := j.MeanDuration()
+	if mean == 0 || j.MeasuringGPUUse() {
+		return slots
+	}
+	workers := max(r.s.ReadyWorkers(), 1)
+	pace := ReportEvery(workers)
+	target := max(r.p.opts.Target, backlogIntervals*pace)
+	want := slots * max(uint64(target.Microseconds())/mean, 1)
+	// Near the end of a job a lease shrinks to one report interval of work, not to one
+	// task as in theory. Otherwise all workers report many times per interval, and the
+	// last quarter of an array of short tasks takes longer than the rest. The imbalance
+	// that remains is one interval at most, and takeBack evens it out.
+	share := max(j.Ready()/(2*uint64(workers)*leases), slots*(uint64(pace.Microseconds())/mean))
+	return max(min(want, share, r.p.opts.MaxLease), slots)
+}
+
+// emitGrant emits a grant of the job's next tasks, at most give of them, to a lease that
+// holds have tasks already.
+func (r *round) emitGrant(j *state.Job, w *state.Worker, op *journalv1.Grant, have, give uint64) {
+	op.NodeId, op.Job = w.NodeID(), j.ID
+	runs, attempt := j.NextReady(give)
+	op.Attempt = attempt
+	got := uint64(0)
+	for _, run := range runs {
+		op.Runs = append(op.Runs, run.First, run.Count)
+		got += run.Count
+	}
+	op.Parallel = uint32(min(uint64(op.Parallel), have+got))
+	r.emit(&journalv1.Entry{Op: &journalv1.Entry_Grant{Grant: op}})
+	r.decisions++
+}
+
+// keepWorker reserves the worker with the most free room that could hold a task of the
+// class, until the class finds room. Without it smaller tasks would always take what comes
+// free first. It returns false if no worker could ever hold such a task.
+func (r *round) keepWorker(c classNeeds) bool {
+	key := c.key
+	if r.reserved.keptWorker != 0 && r.reserved.keptFor == key {
+		if w := r.s.Worker(r.reserved.keptWorker); w.Status == state.NodeReady && c.fitsOn(w) {
+			return true
+		}
+	}
+	nearest := uint32(0)
+	if r.isUnschedulable(key) {
+		return false
+	}
+	for _, w := range r.s.Workers() {
+		if w.Status == state.NodeReady && c.fitsOn(w) && (nearest == 0 || hasMoreRoom(w.Room(), r.s.Worker(nearest).Room(), key.Shape)) {
+			nearest = w.Num
+		}
+	}
+	if nearest == 0 {
+		if r.reserved.keptWorker != 0 && r.reserved.keptFor == key {
+			r.releaseKeptWorker()
+		}
+		r.p.unschedulable[key] = r.s.WorkerChanges()
+		return false
+	}
+	if r.reserved.keptWorker != 0 {
+		r.releaseKeptWorker()
+	}
+	if r.reserved.multiNode != nil {
+		r.dropReservation()
+	}
+	r.reserved.keptWorker, r.reserved.keptFor, r.reserved.keptClassDone = nearest, key, true
+	return true
+}
+
+// releaseKeptWorker makes the kept worker available to all classes. It marks the worker as
+// changed, because classes that skipped it only look at changed workers again.
+func (r *round) releaseKeptWorker() {
+	if !slices.Contains(r.dirty, r.reserved.keptWorker) {
+		r.dirty = append(r.dirty, r.reserved.keptWorker)
+	}
+	r.reserved.keptWorker = 0
+}
+
+// isUnschedulable reports whether the class is known to fit on no worker, even an empty one.
+func (r *round) isUnschedulable(key state.ClassKey) bool {
+	as, known := r.p.unschedulable[key]
+	return known && as == r.s.WorkerChanges()
+}
+
+// maxMultiNodeVisits is how many workers one Plan may look at for multi-node jobs. Those
+// that had no turn have theirs in the next one.
+const maxMultiNodeVisits = 50_000
+
+// planMultiNode grants the oldest job of a class of multi-node jobs if there is room for all of
+// its nodes, and says whether it did. If not, the first such job gets a reservation.
+func (r *round) planMultiNode(c *state.Class) bool {
+	j := r.s.Job(c.Jobs()[0])
+	first := !r.multiNodeWaits && len(r.waitingClasses) == 0
+	if r.reserved.multiNode != nil && r.reserved.multiNode.key == c.Key {
+		r.reserved.behindMultiNode = true // seen from all that have their turn after it
+	}
+	switch {
+	case r.p.placer.workerVisits >= maxMultiNodeVisits && !first:
+		delete(r.p.blocked, c.Key)
+		return false
+	case r.p.blocked[c.Key] == r.p.round-1 && !slices.ContainsFunc(r.dirty, func(num uint32) bool { return r.p.placer.hasRoomFor(j, num) }):
+	default:
+		if op := r.p.placer.place(j); op != nil {
+			r.emitMultiNodeGrant(j, op)
+			return true
+		}
+	}
+	r.p.blocked[c.Key] = r.p.round
+	if first {
+		r.multiNodeWaits = r.reserveMultiNode(c.Key, j)
+	}
+	return false
+}
+
+func (r *round) emitMultiNodeGrant(j *state.Job, op *journalv1.GangGrant) {
+	if r.reserved.multiNode != nil && r.reserved.multiNode.job == j.ID {
+		r.dropReservation()
+	}
+	r.reserved.consumeSpareRoomForMultiNode(j, op)
+	r.emit(&journalv1.Entry{Op: &journalv1.Entry_GangGrant{GangGrant: op}})
+	r.decisions += len(op.GetMembers())
+}
+
+// reserveMultiNode reserves workers for a multi-node job that finds no room. It returns false if
+// there will never be room: then the job does not hold up others.
+func (r *round) reserveMultiNode(key state.ClassKey, j *state.Job) bool {
+	old := r.reserved.multiNode
+	if old != nil && old.job == j.ID {
+		if old.isOverdue(r.s) && old.stillFits(r.s) {
+			old.keepForever()
+		}
+		if (!r.all || old.keptForever()) && old.isValid(r.s, r.all) {
+			r.reserved.behindMultiNode = true
+			return true
+		}
+	}
+	if r.isUnschedulable(key) {
+		return false
+	}
+	fresh := r.p.placer.earliestReservation(key, j)
+	switch {
+	case fresh == nil, fresh.at <= r.s.Now():
+		// There will never be room; or there is by the count, and yet it was not
+		// found: parts of devices do not add up.
+		if fresh == nil {
+			r.p.unschedulable[key] = r.s.WorkerChanges()
+		}
+		if old != nil && old.job == j.ID {
+			r.dropReservation()
+		}
+		return false
+	case old != nil && old.job == j.ID && old.isValid(r.s, r.all) && old.at <= fresh.at && old.at != forever:
+		// What was promised first holds.
+	default:
+		if fresh.promised, fresh.since = fresh.at, r.s.Now(); old != nil && old.job == j.ID && old.promised != forever {
+			fresh.promised, fresh.since = old.promised, old.since
+		}
+		if old != nil {
+			r.dropReservation()
+		}
+		r.reserved.multiNode = fresh
+	}
+	if r.reserved.keptWorker != 0 {
+		r.releaseKeptWorker()
+	}
+	r.reserved.behindMultiNode = true
+	return true
+}
+
+// dropReservation makes the reserved workers available to all classes.
+func (r *round) dropReservation() {
+	for num := range r.reserved.multiNode.spareRoom {
+		r.dirty = append(r.dirty, num)
+	}
+	slices.Sort(r.dirty)
+	r.dirty = slices.Compact(r.dirty)
+	r.reserved.multiNode = nil
+}
+
+// emptyIdleLeases takes tasks back from leases in which all tasks wait for permits, except
+// the job's first lease. Each such lease keeps room on its worker for one task, and one
+// worker is enough for a job that starts less than a task per second.
+func (r *round) emptyIdleLeases() {
+	for _, num := range r.dirty {
+		w := r.s.Worker(num)
+		for _, id := range w.Leases() {
+			l := r.s.Lease(id)
+			if !l.AllWaitForPermits() || l.AskedBack() == l.Remaining() || r.s.Job(l.Job).FirstLease() == id {
+				continue
+			}
+			if set := l.Unstarted(math.MaxUint64); !set.Empty() {
+				r.emit(&journalv1.Entry{Op: &journalv1.Entry_TakeBack{TakeBack: &journalv1.TakeBack{LeaseId: id, Runs: set.AppendPacked(nil)}}})
+			}
+		}
+	}
+}

@@ -1,0 +1,165 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package scheduler
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/volley-batch/volley/coordinator/state"
+	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
+)
+
+// Options tune the size of leases. The zero value means the defaults.
+type Options struct {
+	// Target is how much work, by measured durations, a worker should hold
+	// beyond what runs. Longer hides slower round trips and makes messages
+	// rarer; shorter leaves less to take back at the end. It is three times
+	// ReportEvery where that is more. Default: 200 ms.
+	Target time.Duration
+	// MaxLease is the largest number of indexes that one lease may hold.
+	// Default: 65,536.
+	MaxLease uint64
+	// Strict turns backfill off: no job passes one that finds no room. It exists for
+	// comparisons.
+	Strict bool
+}
+
+func (o Options) withDefaults() Options {
+	if o.Target == 0 {
+		o.Target = 200 * time.Millisecond
+	}
+	if o.MaxLease == 0 {
+		o.MaxLease = 1 << 16
+	}
+	return o
+}
+
+// Scheduler plans. It is not safe for concurrent use. It remembers which classes found no room and
+// what is reserved for them; forgetting that costs time, nothing else.
+type Scheduler struct {
+	opts Options
+	// round counts the calls of Plan.
+	round uint64
+	// blocked is the round in which a class last found no room. It counts only if that was the
+	// previous round: room that comes free while a class has no work is not tracked, so all workers
+	// are tried when it has work again.
+	blocked map[state.ClassKey]uint64
+	// unschedulable has the classes whose tasks fit on no worker, even an empty one, with the
+	// value of State.WorkerChanges when that was found. Each full plan clears it.
+	unschedulable map[state.ClassKey]uint64
+	// unfinished are the workers that the last Plan had left when it reached maxDecisions.
+	unfinished []uint32
+
+	deviceRules  deviceRules
+	forecast     forecast
+	reservations reservations
+	placer       multiNodePlacer
+	rebalancer   rebalancer
+}
+
+// New returns a scheduler that knows nothing yet.
+func New(o Options) *Scheduler {
+	p := &Scheduler{opts: o.withDefaults(), round: 1, blocked: map[state.ClassKey]uint64{}, unschedulable: map[state.ClassKey]uint64{}}
+	p.deviceRules = deviceRules{keptOff: map[state.ClassKey]bool{}}
+	p.reservations = reservations{forecast: &p.forecast}
+	p.placer = multiNodePlacer{forecast: &p.forecast, reservations: &p.reservations}
+	p.rebalancer = rebalancer{reservations: &p.reservations, deviceRules: &p.deviceRules}
+	return p
+}
+
+// Emit applies a decision to the state that Plan is looking at.
+type Emit func(*journalv1.Entry)
+
+// maxDecisions bounds the grants of one Plan. Without it the first job of a cluster of
+// 10,000 idle workers blocks the engine for as long as 10,000 grants take.
+const maxDecisions = 256
+
+// Plan emits decisions until there is nothing left to decide, or maxDecisions were made:
+// then the next call goes on. The caller need not be told, because decisions become a
+// batch, and a batch that is durable is followed by a Plan.
+//
+// With all set it looks at every worker, not only at those that changed: call
+// it so after a start, and now and then, so that a worker which fell idle while
+// others had little to give is looked at again when they turn out to be slow.
+func (p *Scheduler) Plan(s *state.State, all bool, emit Emit) {
+	dirty := s.TakeDirtyWorkers()
+	if len(p.unfinished) > 0 {
+		dirty = append(dirty, p.unfinished...)
+		slices.Sort(dirty)
+		dirty, p.unfinished = slices.Compact(dirty), nil
+	}
+	p.round++
+	p.deviceRules.refresh(s, p.blocked)
+	p.forecast.begin(s)
+	p.reservations.begin(s)
+	p.placer.begin(s)
+	if all {
+		clear(p.blocked)
+		clear(p.unschedulable)
+		dirty = dirty[:0]
+		for _, w := range s.Workers() {
+			if w.Status == state.NodeReady {
+				dirty = append(dirty, w.Num)
+			}
+		}
+	}
+	r := round{p: p, s: s, reserved: &p.reservations, emit: emit, dirty: dirty, all: all}
+	if p.reservations.keptWorker != 0 && !slices.ContainsFunc(s.Classes(), func(c *state.Class) bool { return c.Key == p.reservations.keptFor }) {
+		r.releaseKeptWorker() // it was cancelled, or is at its concurrency
+	}
+	if p.reservations.multiNode != nil && !slices.ContainsFunc(s.Classes(), func(c *state.Class) bool { return c.Key == p.reservations.multiNode.key }) {
+		r.dropReservation()
+	}
+	for turns := orderedClasses(r.s); len(turns) > 0; {
+		c := turns[0]
+		turns = turns[1:]
+		if r.planClass(c, turns) && len(c.Jobs()) > 0 {
+			at, _ := slices.BinarySearchFunc(turns, c, compareClasses)
+			turns = slices.Insert(turns, at, c)
+		}
+		if r.decisions >= maxDecisions {
+			p.unfinished = r.dirty
+			s.TakeDirtyWorkers()
+			return
+		}
+		if p.opts.Strict && (r.multiNodeWaits || len(r.waitingClasses) > 0) {
+			break
+		}
+	}
+	if len(r.waitingClasses) == 0 {
+		p.reservations.keptWorker = 0
+	}
+	if !r.multiNodeWaits && p.reservations.multiNode != nil {
+		r.dropReservation()
+		p.unfinished = r.dirty
+	}
+	r.emptyIdleLeases()
+	p.rebalancer.takeBack(s, r.dirty, all, emit)
+	// What was emitted above has marked workers as changed; they lost room
+	// and have nothing new to say.
+	s.TakeDirtyWorkers()
+	if len(p.blocked) > 4*len(s.Classes())+16 {
+		clear(p.blocked)
+	}
+}
+
+// orderedClasses lists the classes by priority, then by the age of their oldest job.
+func orderedClasses(s *state.State) []*state.Class {
+	cs := slices.Clone(s.Classes())
+	slices.SortStableFunc(cs, compareClasses)
+	return cs
+}
+
+func compareClasses(a, b *state.Class) int {
+	return cmp.Or(cmp.Compare(b.Key.Priority, a.Key.Priority), cmp.Compare(a.Jobs()[0], b.Jobs()[0]))
+}
+
+// Avoid names workers by number that multi-node jobs get only where there are no
+// others: they were not ready in time. It replaces what was named before.
+func (p *Scheduler) Avoid(workers map[uint32]bool) { p.placer.avoid = workers }
+
+// MultiNodeSearchesGivenUp counts searches for room for a multi-node job that came to no end within
+// their steps.
+func (p *Scheduler) MultiNodeSearchesGivenUp() uint64 { return p.placer.searchesGivenUp }
