@@ -21,6 +21,22 @@
 // A State is not safe for concurrent use. Freeze gives a copy that may be
 // written to a snapshot by another goroutine while the State goes on.
 //
+// # Parts
+//
+// State routes each entry to the part that owns it. Each part is a type in a file of its own, with
+// its snapshot and its invariants, and uses only parts that are listed before it:
+//
+//	Access          join tokens, identities, revocations, gossip keys
+//	Limits          cluster-wide limits, and what was used under them
+//	queueTable      settings of queues
+//	jobTable        jobs by number, name and idempotency key; copy on write
+//	workerTable     workers by number, node and free room; each Worker has a deviceTable
+//	leaseTable      leases, what workers are charged for them, revocations
+//	multiNodeJobs   phases of multi-node jobs
+//	jobLifecycle    submit, dependencies, cancel, rerun, end and purge of jobs
+//	resultRecorder  starts, checkpoints and results of attempts; retries
+//	nodeLifecycle   Hello, drain, device health and loss of workers; it has the spotAccount
+//
 // # Jobs
 //
 // The id of a job is a decimal number that grows, and no UUID: people type it, it
