@@ -3,14 +3,8 @@
 package dispatch
 
 import (
-	"context"
 	"crypto/rand"
-	"net"
-	"net/netip"
 	"slices"
-	"strings"
-
-	"google.golang.org/grpc/peer"
 
 	"github.com/volley-batch/volley/coordinator/state"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -41,7 +35,13 @@ type member struct {
 	port    uint32
 	started *volleyv1.GangStart // the start that the worker reports; nil if it has none
 	// startSentTo is the session in which the start was sent.
-	told *session
+	startSentTo *session
+}
+
+// ready reports whether the worker's current session has reported the lease as
+// ready.
+func (m *member) ready(sessions map[uint32]*session) bool {
+	return m.session != nil && sessions[m.worker] == m.session
 }
 
 // secretBytes is the length of a multi-node job's secret.
@@ -77,7 +77,7 @@ func (t *multiNodeJobs) drop(job uint64) {
 
 // addGrant records a lease of a multi-node job. The first lease of a new
 // attempt drops those of the previous one.
-func (t *multiNodeJobs) granted(st *state.State, e state.GrantEffect) {
+func (t *multiNodeJobs) addGrant(st *state.State, e state.GrantEffect) {
 	id, job, attempt := e.Grant.GetLeaseId(), e.Grant.GetJob(), e.Grant.GetAttempt()
 	if t.byLease[id] != nil {
 		return
@@ -96,7 +96,7 @@ func (t *multiNodeJobs) granted(st *state.State, e state.GrantEffect) {
 }
 
 // dropWorker forgets the jobs that have a lease on a lost worker.
-func (t *multiNodeJobs) lost(worker uint32) {
+func (t *multiNodeJobs) dropWorker(worker uint32) {
 	for job, g := range t.byJob {
 		if slices.ContainsFunc(g.members, func(m *member) bool { return m.worker == worker }) {
 			t.drop(job)
@@ -104,82 +104,24 @@ func (t *multiNodeJobs) lost(worker uint32) {
 	}
 }
 
-// handleMultiNodeReady records which leases of multi-node jobs the worker has
-// ready, and starts the jobs that are complete.
-func (s *session) handleMultiNodeReady(ctx context.Context, list []*volleyv1.GangReady) error {
-	for _, r := range list {
-		// Tell the engine, so that this worker is not blamed if the start times
-		// out.
-		if err := s.d.engine.MultiNodeReady(ctx, r.GetLeaseId()); err != nil {
-			return s.d.unavailable(err)
-		}
-	}
-	var unknown []uint64
-	s.d.mu.Lock()
-	for _, r := range list {
-		if s.d.multiNodeJobs.byLease[r.GetLeaseId()] == nil {
-			unknown = append(unknown, r.GetLeaseId())
-		}
-	}
-	s.d.mu.Unlock()
-	var found []*multiNode
-	if len(unknown) > 0 {
-		// Granted by an earlier leader.
-		err := s.d.engine.View(ctx, func(st *state.State) {
-			for _, id := range unknown {
-				if g := multiNodeOf(st, id); g != nil {
-					found = append(found, g)
-				}
-			}
-		})
-		if err != nil {
-			return s.d.unavailable(err)
-		}
-	}
-	s.d.mu.Lock()
-	defer s.d.mu.Unlock()
-	if s.d.sessions[s.worker] != s {
-		return nil // replaced; the worker repeats it in the next session
-	}
-	for _, g := range found {
-		// Another session may have found it too, or its next attempt been granted.
-		if t := &s.d.multiNodeJobs; t.byJob[g.job] == nil || t.byJob[g.job].attempt < g.attempt {
-			t.add(g)
-		}
-	}
-	for _, r := range list {
-		g := s.d.multiNodeJobs.byLease[r.GetLeaseId()]
-		if g == nil {
-			continue // the job has ended; the worker gets a revocation, or has got one
-		}
-		for _, m := range g.members {
-			if m.lease == r.GetLeaseId() && m.worker == s.worker {
-				m.session, m.port, m.started = s, r.GetPort(), r.GetStarted()
-			}
-		}
-		s.d.startMultiNode(g)
-	}
-	return nil
-}
-
-// startMultiNode sends the start, once all leases of a job are ready, to each
+// startIfReady sends the start, once all leases of a job are ready, to each
 // member that has not received it. Called under mu.
-func (d *Dispatcher) startMultiNode(g *multiNode) {
+func (g *multiNode) startIfReady(sessions map[uint32]*session) {
 	for _, m := range g.members {
-		if m.session == nil || d.sessions[m.worker] != m.session {
+		if !m.ready(sessions) {
 			return
 		}
 	}
 	if g.start == nil {
-		if g.start = g.begin(); g.start == nil {
+		if g.start = g.newStart(); g.start == nil {
 			return
 		}
 	}
 	for _, m := range g.members {
-		if m.started != nil || m.told == m.session {
+		if m.started != nil || m.startSentTo == m.session {
 			continue
 		}
-		m.told = m.session
+		m.startSentTo = m.session
 		start := &volleyv1.GangStart{
 			LeaseId: m.lease, Nodes: g.start.GetNodes(), MasterAddr: g.start.GetMasterAddr(), MasterPort: g.start.GetMasterPort(), Secret: g.start.GetSecret(),
 		}
@@ -189,7 +131,7 @@ func (d *Dispatcher) startMultiNode(g *multiNode) {
 
 // newStart builds the start message. It returns nil if a node has ended before
 // another has started; the job's hold then expires.
-func (g *multiNode) begin() *volleyv1.GangStart {
+func (g *multiNode) newStart() *volleyv1.GangStart {
 	start := &volleyv1.GangStart{Nodes: make([]*volleyv1.GangNode, g.nodes)}
 	for _, m := range g.members {
 		addr := m.session.addr()
@@ -219,40 +161,6 @@ func (g *multiNode) begin() *volleyv1.GangStart {
 	start.Secret = make([]byte, secretBytes)
 	_, _ = rand.Read(start.Secret) // it never fails
 	return start
-}
-
-// NotReady returns the workers that a multi-node job is waiting for;
-// none if the job has started or is unknown here.
-func (d *Dispatcher) NotReady(job uint64) []uint32 {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	g := d.multiNodeJobs.byJob[job]
-	if g == nil || g.start != nil {
-		return nil
-	}
-	var list []uint32
-	for _, m := range g.members {
-		if m.session == nil || d.sessions[m.worker] != m.session {
-			list = append(list, m.worker)
-		}
-	}
-	return list
-}
-
-// addr returns the host at which other nodes reach the worker: the one it
-// listens on, or else the source of its session.
-func (s *session) addr() string {
-	for _, at := range []string{s.hello.GetPeerAddr(), s.hello.GetGossipAddr()} {
-		if host, _, err := net.SplitHostPort(at); err == nil && host != "" && !strings.HasPrefix(at, "unix:") {
-			return host
-		}
-	}
-	if p, ok := peer.FromContext(s.stream.Context()); ok && p.Addr != nil {
-		if at, err := netip.ParseAddrPort(p.Addr.String()); err == nil {
-			return at.Addr().Unmap().String()
-		}
-	}
-	return "127.0.0.1" // a unix socket, or this process
 }
 
 // multiNodeOf rebuilds the entry for a lease that an earlier leader granted. It

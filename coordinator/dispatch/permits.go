@@ -4,14 +4,21 @@ package dispatch
 
 import (
 	"context"
+	"errors"
+	"io"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"google.golang.org/grpc"
+
+	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/permit"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/clock"
@@ -22,7 +29,7 @@ import (
 // permitService connects the streams that ask for permits with the
 // permit.Authority. The authority exists from the first request until this
 // coordinator loses leadership.
-type permits struct {
+type permitService struct {
 	log   *slog.Logger
 	clock string // identifies the machine and boot that clock.Now refers to
 
@@ -37,34 +44,34 @@ type permits struct {
 	timer   *time.Timer
 	timerAt clock.Moment
 	peers   map[permit.Source]*permitPeer
-	users   users
+	users   jobUsers
 	// end is closed when this coordinator loses leadership.
 	end chan struct{}
 }
 
-// permitPeer is the stream of one source.
+// newPermitPeer is the stream of one source.
 type permitPeer struct {
 	name   string
 	user   string // of a program; jobs have their own
 	number uint64 // grows with each stream of a source
 	send   func(*volleyv1.PermitResponse)
 	sent   int64 // timestamp of the request that has no answer yet
-	gone   bool  // its stream has ended
+	ended  bool  // its stream has ended
 }
 
-func newPermits(log *slog.Logger) *permits {
-	return &permits{log: log, clock: bootID(), peers: map[permit.Source]*permitPeer{}, users: users{}, end: make(chan struct{})}
+func newPermitService(log *slog.Logger) *permitService {
+	return &permitService{log: log, clock: bootID(), peers: map[permit.Source]*permitPeer{}, users: jobUsers{}, end: make(chan struct{})}
 }
 
 // leadershipEnded returns a channel that is closed when the current leadership ends.
-func (p *permits) leadershipEnded() <-chan struct{} {
+func (p *permitService) leadershipEnded() <-chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.end
 }
 
 // endLeadership drops the state of the current leadership. Called under mu.
-func (p *permits) finish() {
+func (p *permitService) endLeadership() {
 	p.authority = nil
 	p.changes++
 	clear(p.peers)
@@ -91,14 +98,14 @@ func bootID() string {
 
 // now is strictly increasing, so that grants before and after a message can be
 // told apart.
-func (p *permits) now() clock.Moment {
+func (p *permitService) now() clock.Moment {
 	p.last = max(clock.Now(), p.last+1)
 	return p.last
 }
 
 // request handles one message from a source's stream.
-func (p *permits) request(ctx context.Context, src permit.Source, peer *permitPeer, m *volleyv1.PermitRequest) error {
-	if err := p.begin(ctx); err != nil {
+func (p *permitService) request(ctx context.Context, src permit.Source, peer *permitPeer, m *volleyv1.PermitRequest) error {
+	if err := p.ensureAuthority(ctx); err != nil {
 		return err
 	}
 	p.mu.Lock()
@@ -108,13 +115,13 @@ func (p *permits) request(ctx context.Context, src permit.Source, peer *permitPe
 			break
 		}
 		p.mu.Unlock()
-		if err := p.findUsers(ctx, unknown); err != nil {
+		if err := p.loadUsers(ctx, unknown); err != nil {
 			return err
 		}
 		p.mu.Lock()
 	}
 	defer p.mu.Unlock()
-	if p.authority == nil || peer.gone {
+	if p.authority == nil || peer.ended {
 		return nil // leadership or the stream has ended
 	}
 	switch old := p.peers[src]; {
@@ -138,10 +145,10 @@ func (p *permits) request(ctx context.Context, src permit.Source, peer *permitPe
 }
 
 // leave handles the end of a stream.
-func (p *permits) leave(src permit.Source, peer *permitPeer) {
+func (p *permitService) leave(src permit.Source, peer *permitPeer) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	peer.gone = true
+	peer.ended = true
 	if p.peers[src] != peer {
 		return
 	}
@@ -153,7 +160,7 @@ func (p *permits) leave(src permit.Source, peer *permitPeer) {
 
 // ensureAuthority creates the authority from the durable state, if there is
 // none.
-func (p *permits) begin(ctx context.Context) error {
+func (p *permitService) ensureAuthority(ctx context.Context) error {
 	for {
 		p.mu.Lock()
 		there, changes, engine := p.authority != nil, p.changes, p.engine
@@ -181,14 +188,14 @@ func (p *permits) begin(ctx context.Context) error {
 }
 
 // reset handles the loss of leadership.
-func (p *permits) reset() {
+func (p *permitService) reset() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.finish()
+	p.endLeadership()
 }
 
 // updateLimit applies a change of a limit's settings.
-func (p *permits) updateLimit(e state.LimitEffect) {
+func (p *permitService) updateLimit(e state.LimitEffect) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.changes++
@@ -205,7 +212,7 @@ func (p *permits) updateLimit(e state.LimitEffect) {
 
 // grantPermits hands out the permits that are available, and journals the reservations that
 // they need. Called under mu.
-func (p *permits) grantPermits() {
+func (p *permitService) grantPermits() {
 	now := p.now()
 	answers, again := p.authority.Grant(now, time.Now().UnixMilli())
 	for src, r := range answers {
@@ -234,7 +241,7 @@ func rateWindow(r *volleyv1.Rate) string {
 }
 
 // answer sends a response, stamped with the coordinator's clock.
-func (p *permits) answer(peer *permitPeer, now clock.Moment, r *volleyv1.PermitResponse) {
+func (p *permitService) answer(peer *permitPeer, now clock.Moment, r *volleyv1.PermitResponse) {
 	r.Now, r.Epoch = int64(now), p.epoch
 	if p.authority.CoversHeldSlots(now) {
 		r.Sent, peer.sent = peer.sent, 0
@@ -248,7 +255,7 @@ func (p *permits) answer(peer *permitPeer, now clock.Moment, r *volleyv1.PermitR
 // slots expire even without requests.
 const longestWait = 250 * time.Millisecond
 
-func (p *permits) wakeAt(now, again clock.Moment) {
+func (p *permitService) wakeAt(now, again clock.Moment) {
 	if again == 0 && !p.authority.Busy() {
 		return
 	}
@@ -267,7 +274,7 @@ func (p *permits) wakeAt(now, again clock.Moment) {
 	p.timer.Reset(at.Sub(now))
 }
 
-func (p *permits) tick() {
+func (p *permitService) tick() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.timerAt = 0
@@ -277,7 +284,7 @@ func (p *permits) tick() {
 }
 
 // reserve makes a ledger durable.
-func (p *permits) reserve(a *permit.Authority, r *journalv1.LimitReserve) {
+func (p *permitService) reserve(a *permit.Authority, r *journalv1.LimitReserve) {
 	// No timeout: the engine answers when the entry is durable or leadership has
 	// ended.
 	_, err := p.engine.Do(context.Background(), &journalv1.Entry{Op: &journalv1.Entry_LimitReserve{LimitReserve: r}})
@@ -301,15 +308,15 @@ func (p *permits) reserve(a *permit.Authority, r *journalv1.LimitReserve) {
 	}
 }
 
-// reportUsage journals what was used under limits when a coordinator stops, so that the next
+// journalFinalUsage journals what was used under limits when a coordinator stops, so that the next
 // leader need not wait until the last reservation expires.
-func (p *permits) reportUsage(ctx context.Context) {
+func (p *permitService) journalFinalUsage(ctx context.Context) {
 	p.mu.Lock()
 	var r *journalv1.LimitReserve
 	if p.authority != nil {
 		r = p.authority.FinalReserve(p.now())
 	}
-	p.finish()
+	p.endLeadership()
 	p.mu.Unlock()
 	if r == nil {
 		return
@@ -319,10 +326,8 @@ func (p *permits) reportUsage(ctx context.Context) {
 	}
 }
 
-// LimitInfo returns the current use of a limit; nil if it is unknown.
-func (d *Dispatcher) LimitInfo(ctx context.Context, name string) *volleyv1.LimitInfo {
-	p := d.permits
-	if err := p.begin(ctx); err != nil {
+func (p *permitService) limitInfo(ctx context.Context, name string) *volleyv1.LimitInfo {
+	if err := p.ensureAuthority(ctx); err != nil {
 		return nil // not the leader
 	}
 	p.mu.Lock()
@@ -344,11 +349,8 @@ func (d *Dispatcher) LimitInfo(ctx context.Context, name string) *volleyv1.Limit
 	return m
 }
 
-// ResumeLimit ends a pause that the remote service has asked for, even under an
-// earlier leader.
-func (d *Dispatcher) ResumeLimit(ctx context.Context, name string) error {
-	p := d.permits
-	if err := p.begin(ctx); err != nil {
+func (p *permitService) resumeLimit(ctx context.Context, name string) error {
+	if err := p.ensureAuthority(ctx); err != nil {
 		return err
 	}
 	p.mu.Lock()
@@ -358,13 +360,6 @@ func (d *Dispatcher) ResumeLimit(ctx context.Context, name string) error {
 		p.grantPermits()
 	}
 	return nil
-}
-
-// permitPeer returns a peer that answers through this session.
-func (s *session) permitPeer() *permitPeer {
-	return &permitPeer{name: s.hello.GetName(), send: func(r *volleyv1.PermitResponse) {
-		s.queue(func(m *volleyv1.ConnectResponse) { m.Permits = joinPermits(m.GetPermits(), r) })
-	}}
 }
 
 // joinPermits merges two responses that have not been sent yet.
@@ -377,4 +372,134 @@ func joinPermits(a, b *volleyv1.PermitResponse) *volleyv1.PermitResponse {
 	a.Refused = append(a.Refused, b.GetRefused()...)
 	a.Lost = append(a.Lost, b.GetLost()...)
 	return a
+}
+
+// programs numbers the permit sources that are not workers. Their numbers are
+// above firstProgram, which no worker reaches.
+var programs atomic.Uint64
+
+const firstProgram = 1 << 32
+
+// serveProgram serves the stream of a program. unavailable converts errors of the
+// engine into a status.
+func (p *permitService) serveProgram(user string, stream grpc.BidiStreamingServer[volleyv1.PermitRequest, volleyv1.PermitResponse], unavailable func(error) error) error {
+	ctx, over := stream.Context(), p.leadershipEnded()
+	var mu sync.Mutex
+	var next *volleyv1.PermitResponse
+	wake := make(chan struct{}, 1)
+	peer := &permitPeer{user: user, send: func(r *volleyv1.PermitResponse) {
+		mu.Lock()
+		next = joinPermits(next, r)
+		mu.Unlock()
+		select {
+		case wake <- struct{}{}:
+		default:
+		}
+	}}
+	src := permit.Source(firstProgram + programs.Add(1))
+	defer p.leave(src, peer)
+	ended := make(chan error, 1)
+	go func() {
+		for {
+			m, err := stream.Recv()
+			if err == nil {
+				err = p.request(ctx, src, peer, m)
+				if err != nil {
+					err = unavailable(err)
+				}
+			}
+			if err != nil {
+				ended <- err
+				return
+			}
+		}
+	}()
+	for {
+		select {
+		case <-wake:
+			mu.Lock()
+			r := next
+			next = nil
+			mu.Unlock()
+			if r == nil {
+				continue // sent with the previous response
+			}
+			if err := stream.Send(r); err != nil {
+				return err
+			}
+		case err := <-ended:
+			if errors.Is(err, io.EOF) {
+				return nil
+			}
+			return err
+		case <-over:
+			return unavailable(engine.ErrNotLeader)
+		}
+	}
+}
+
+// jobUsers caches the user of each job whose tasks take permits. Tasks ask
+// thousands of times a second, and a job's user never changes.
+type jobUsers map[uint64]string
+
+// maxCachedUsers bounds jobUsers. Beyond it the cache is cleared, which is
+// cheaper than tracking which jobs still run.
+const maxCachedUsers = 1 << 16
+
+// unknown returns the jobs of a request that are not cached.
+func (u jobUsers) unknown(m *volleyv1.PermitRequest) (jobs []uint64) {
+	last := uint64(0)
+	look := func(job uint64) {
+		if job == last {
+			return
+		}
+		last = job
+		if _, known := u[job]; !known && job != 0 {
+			jobs = append(jobs, job)
+		}
+	}
+	for _, w := range m.GetWants() {
+		look(w.GetJob())
+	}
+	for _, h := range m.GetHeld() {
+		look(h.GetJob())
+	}
+	for _, s := range m.GetSignals() {
+		look(s.GetJob())
+	}
+	return jobs
+}
+
+// loadUsers reads the users of jobs from the state. Called without mu.
+func (p *permitService) loadUsers(ctx context.Context, jobs []uint64) error {
+	found := jobUsers{}
+	err := p.engine.View(ctx, func(st *state.State) {
+		for _, id := range jobs {
+			found[id] = "" // a purged job has no user
+			if j := st.Job(id); j != nil {
+				found[id] = j.User
+			}
+		}
+	})
+	if err != nil {
+		return err
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.users)+len(found) > maxCachedUsers {
+		clear(p.users)
+	}
+	maps.Copy(p.users, found)
+	return nil
+}
+
+// user returns the user to whom a job's permits are charged. A program's are
+// charged to the user who runs it, whichever job it names. Jobs without a
+// recorded user count as one user: as separate users they would get a larger
+// share than known ones. Called under mu.
+func (p *permitService) user(src permit.Source, job uint64) string {
+	if peer := p.peers[src]; peer != nil && src > firstProgram {
+		return peer.user
+	}
+	return p.users[job]
 }

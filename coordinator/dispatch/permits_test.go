@@ -100,7 +100,7 @@ func (l logLines) Write(b []byte) (int, error) {
 func TestNearLimitIsLogged(t *testing.T) {
 	t.Parallel()
 	log := make(logLines, 9)
-	p := newPermits(slog.New(slog.NewTextHandler(log, nil)))
+	p := newPermitService(slog.New(slog.NewTextHandler(log, nil)))
 	defer p.reset()
 	p.engine = durable{}
 	p.authority = permit.New(p.clock, p.now(), []permit.Stored{{Limit: &volleyv1.Limit{
@@ -120,7 +120,7 @@ func TestNearLimitIsLogged(t *testing.T) {
 // TestCreditOfEarlierLeader: a time by another clock says nothing.
 func TestCreditOfEarlierLeader(t *testing.T) {
 	t.Parallel()
-	p := newPermits(slog.New(slog.DiscardHandler))
+	p := newPermitService(slog.New(slog.DiscardHandler))
 	defer p.reset()
 	p.engine = durable{}
 	p.authority, p.epoch = permit.New(p.clock, p.now(), []permit.Stored{{Limit: &volleyv1.Limit{

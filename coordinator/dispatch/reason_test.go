@@ -27,7 +27,7 @@ func TestReason(t *testing.T) {
 		{context.Canceled, "the connection was lost"},
 		{errors.New("broken pipe"), "broken pipe"},
 	} {
-		if got := reason(tt.err); got != tt.want {
+		if got := disconnectReason(tt.err); got != tt.want {
 			t.Errorf("reason(%v) = %q, want %q", tt.err, got, tt.want)
 		}
 	}

@@ -3,16 +3,11 @@
 package dispatch
 
 import (
-	"context"
-	"errors"
 	"fmt"
-	"strings"
+	"math"
 	"sync"
 	"time"
 
-	"github.com/volley-batch/volley/coordinator/engine"
-	"github.com/volley-batch/volley/coordinator/state"
-	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -41,14 +36,14 @@ type samples struct {
 
 	mu sync.Mutex
 	// devices is parallel to uuids; nil before the first message.
-	of []sample
+	devices []sample
 	// idle as of idleAt.
 	idle   map[TaskRef]time.Duration
 	idleAt time.Time
 	tasks  map[TaskRef]taskSample
 }
 
-func (s *samples) begin(h *volleyv1.Hello) {
+func (s *samples) init(h *volleyv1.Hello) {
 	for _, d := range h.GetDevices() {
 		s.uuids = append(s.uuids, d.GetUuid())
 	}
@@ -65,7 +60,7 @@ type sample struct {
 
 // updateDevices applies one message. One that does not match the Hello is
 // rejected as a whole.
-func (s *samples) update(m *volleyv1.DeviceSamples, now time.Time) error {
+func (s *samples) updateDevices(m *volleyv1.DeviceSamples, now time.Time) error {
 	devices := len(s.uuids)
 	rows := len(m.GetPositions())
 	if rows == 0 {
@@ -86,15 +81,15 @@ func (s *samples) update(m *volleyv1.DeviceSamples, now time.Time) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.of == nil {
-		s.of = make([]sample, devices)
+	if s.devices == nil {
+		s.devices = make([]sample, devices)
 	}
 	for row := range rows {
 		at := row
 		if len(m.GetPositions()) > 0 {
 			at = int(m.GetPositions()[row])
 		}
-		s.of[at] = sampleOf(m, row, now)
+		s.devices[at] = sampleOf(m, row, now)
 	}
 	s.idleAt = now
 	s.idle = nil
@@ -152,101 +147,144 @@ func (s *sample) proto() *volleyv1.DeviceSample {
 	}
 }
 
-// Activity returns what the worker's devices are doing. It is empty for a
-// disconnected worker.
-func (d *Dispatcher) Activity(worker uint32) Activity {
-	d.mu.Lock()
-	s := d.sessions[worker]
-	d.mu.Unlock()
-	if s == nil {
-		return Activity{}
-	}
+func (s *samples) deviceActivity() Activity {
 	var a Activity
-	s.samples.mu.Lock()
-	defer s.samples.mu.Unlock()
-	for at := range s.samples.of {
-		uuid := s.samples.uuids[at]
-		if s.samples.of[at].at == 0 || uuid == "" {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for at := range s.devices {
+		uuid := s.uuids[at]
+		if s.devices[at].at == 0 || uuid == "" {
 			continue
 		}
 		if a.Devices == nil {
-			a.Devices = make(map[string]*volleyv1.DeviceSample, len(s.samples.of))
+			a.Devices = make(map[string]*volleyv1.DeviceSample, len(s.devices))
 		}
-		a.Devices[uuid] = s.samples.of[at].proto()
+		a.Devices[uuid] = s.devices[at].proto()
 	}
-	since := time.Since(s.samples.idleAt)
-	for t, idle := range s.samples.idle {
+	since := time.Since(s.idleAt)
+	for t, idle := range s.idle {
 		if a.Idle == nil {
-			a.Idle = make(map[TaskRef]time.Duration, len(s.samples.idle))
+			a.Idle = make(map[TaskRef]time.Duration, len(s.idle))
 		}
 		a.Idle[t] = idle + since
 	}
 	return a
 }
 
-// handleSamples stores device samples. A malformed message is ignored, because
-// ending the session would cost tasks.
-func (s *session) handleSamples(m *volleyv1.DeviceSamples) {
-	if err := s.samples.update(m, time.Now()); err != nil && !s.samplesRefused {
-		s.samplesRefused = true
-		s.d.log.Warn("ignoring malformed device samples", "worker", s.hello.GetName(), "node", s.hello.GetNodeId(), "error", err)
-	}
+func (s *samples) hasIdleTasks() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.idle) > 0
 }
 
-// Bounds of one message about the health of devices.
+// TaskActivity is a task's current resource use. Nil fields are unknown.
+type TaskActivity struct {
+	CPUMilli    *uint32
+	MemoryBytes *int64
+	// GPUMilli and GPUMemoryBytes are the task's own part of shared devices.
+	GPUMilli       *uint32
+	GPUMemoryBytes *int64
+	// Saving is set for tasks with checkpoints.
+	Saving *volleyv1.Saving
+}
+
+// Bounds on the task samples kept for one worker.
 const (
-	maxEvents      = 1024
-	maxEventReason = 1024
+	maxTasks    = 4096
+	maxTaskKeep = 10 * time.Minute
 )
 
-// handleDeviceEvents journals changes of device health in order with the
-// session's reports, so that results from before a failure count as such.
-func (s *session) handleDeviceEvents(ctx context.Context, events []*volleyv1.DeviceEvent) error {
-	if !s.isCurrent() {
-		return nil // the Hello of the newer session has the devices' health
+// taskSample stores each measurement plus 1; 0 means not measured.
+type taskSample struct {
+	until            time.Time
+	cpu, mib         uint32
+	gpuMilli, gpuMib uint32
+	// Of tasks with checkpoints.
+	savedAt, unsavedMib, saveSeconds, trouble uint32
+}
+
+// updateTasks applies one message. A malformed one is rejected as a whole.
+func (s *samples) updateTasks(m *volleyv1.TaskSamples, now time.Time) error {
+	n := len(m.GetLeaseId())
+	if len(m.GetIndex()) != n {
+		return fmt.Errorf("samples of %d tasks: %d indexes", n, len(m.GetIndex()))
 	}
-	if len(events) > maxEvents {
-		events = events[len(events)-maxEvents:]
-	}
-	for _, e := range events {
-		if len(e.GetReason()) > maxEventReason {
-			e.Reason = strings.ToValidUTF8(e.GetReason()[:maxEventReason], "") + "…"
+	for _, c := range [][]uint32{m.GetCpuMilli(), m.GetMemoryMib(), m.GetGpuUtilizationMilli(), m.GetGpuMemoryMib(), m.GetSavedAt(), m.GetUnsavedMib(), m.GetSaveSeconds(), m.GetStoreTrouble()} {
+		if len(c) != 0 && len(c) != n {
+			return fmt.Errorf("samples of %d tasks: a column has %d", n, len(c))
 		}
 	}
-	err := s.d.engine.Send(ctx, &journalv1.Entry{Op: &journalv1.Entry_DeviceChange{DeviceChange: &journalv1.DeviceChange{
-		NodeId: s.hello.GetNodeId(), Epoch: s.hello.GetEpoch(), Events: events,
-	}}}, s.logDeviceChangeError)
-	if err != nil {
-		return s.d.unavailable(err)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for ref, t := range s.tasks {
+		if now.After(t.until) {
+			delete(s.tasks, ref)
+		}
 	}
-	for _, e := range events {
-		s.logEvent(e)
+	at := func(column []uint32, row int) uint32 {
+		if len(column) == 0 {
+			return 0
+		}
+		return column[row]
+	}
+	until := now.Add(min(time.Duration(m.GetKeepMs())*time.Millisecond, maxTaskKeep))
+	for row := range n {
+		ref := TaskRef{m.GetLeaseId()[row], m.GetIndex()[row]}
+		if _, known := s.tasks[ref]; !known && len(s.tasks) >= maxTasks {
+			continue
+		}
+		if s.tasks == nil {
+			s.tasks = make(map[TaskRef]taskSample)
+		}
+		s.tasks[ref] = taskSample{
+			until: until, cpu: at(m.GetCpuMilli(), row), mib: at(m.GetMemoryMib(), row),
+			gpuMilli: at(m.GetGpuUtilizationMilli(), row), gpuMib: at(m.GetGpuMemoryMib(), row),
+			savedAt: at(m.GetSavedAt(), row), unsavedMib: at(m.GetUnsavedMib(), row), saveSeconds: at(m.GetSaveSeconds(), row),
+			trouble: at(m.GetStoreTrouble(), row),
+		}
 	}
 	return nil
 }
 
-// logDeviceEvent logs an event for operators. Errors caused by programs are
-// logged at debug level only: users see them with the task.
-func (s *session) logEvent(e *volleyv1.DeviceEvent) {
-	log := s.d.log.With("worker", s.hello.GetName(), "node", s.hello.GetNodeId(), "gpu", e.GetUuid(), "xid", e.GetXid(), "reason", e.GetReason())
-	switch {
-	case e.GetHealth() == volleyv1.DeviceHealth_DEVICE_HEALTH_GONE:
-		log.Warn("a GPU is gone")
-	case e.GetHealth() != volleyv1.DeviceHealth_DEVICE_HEALTH_UNSPECIFIED:
-		log.Warn("a GPU has failed; volley gpu ls says what became of it")
-	case e.GetXid() == 0:
-		log.Info("a GPU has recovered")
-	default:
-		log.Debug("a program has failed on a GPU")
+func (t *taskSample) activity() TaskActivity {
+	milli := func(v uint32) *uint32 {
+		if v == 0 {
+			return nil
+		}
+		v--
+		return &v
 	}
+	bytes := func(mib uint32) *int64 {
+		if mib == 0 {
+			return nil
+		}
+		v := min(int64(mib-1), math.MaxInt64>>20) << 20
+		return &v
+	}
+	return TaskActivity{milli(t.cpu), bytes(t.mib), milli(t.gpuMilli), bytes(t.gpuMib), t.saving()}
 }
 
-// logDeviceChangeError is called when a DeviceChange is durable or rejected.
-// There is no retry: the next Hello has the devices' health.
-func (s *session) logDeviceChangeError(_ state.Result, err error) {
-	switch {
-	case err == nil, errors.Is(err, state.ErrNotFound), errors.Is(err, engine.ErrNotLeader), errors.Is(err, engine.ErrStopped):
-	default:
-		s.d.log.Error("cannot record a change of device health", "worker", s.hello.GetName(), "error", err)
+func (t *taskSample) saving() *volleyv1.Saving {
+	if t.unsavedMib == 0 && t.trouble == 0 {
+		return nil
 	}
+	s := &volleyv1.Saving{UnsavedBytes: int64(max(t.unsavedMib, 1)-1) << 20, Trouble: volleyv1.StoreTrouble(min(t.trouble, math.MaxInt32))}
+	if t.savedAt > 0 {
+		s.SavedAt = int64(t.savedAt-1) * 1000
+	}
+	if t.saveSeconds > 0 {
+		ms := int64(t.saveSeconds-1) * 1000
+		s.NeedMs = &ms
+	}
+	return s
+}
+
+func (s *samples) taskActivity(ref TaskRef) TaskActivity {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	t, ok := s.tasks[ref]
+	if !ok || time.Now().After(t.until) {
+		return TaskActivity{}
+	}
+	return t.activity()
 }

@@ -6,16 +6,21 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
+	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/permit"
 	"github.com/volley-batch/volley/coordinator/state"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
@@ -40,8 +45,9 @@ type session struct {
 	touched time.Time
 	// badSamplesLogged limits the warning to one per session. Only the receiver
 	// uses it.
-	samplesRefused bool
-	samples        samples
+	badSamplesLogged bool
+	logs             logRequests
+	samples          samples
 	// reclaimed has the idle tasks whose preemption was proposed; reclaimedAt is
 	// the last check. Only the receiver uses them.
 	reclaimed   map[TaskRef]bool
@@ -59,22 +65,19 @@ type session struct {
 	wake chan struct{}
 	// jobs whose spec was sent in this session.
 	jobs map[uint64]bool
-	logs map[uint64]*logReader
 	// outputStore names the shared output store that the worker can read.
 	outputStore string
 	// disk is the shortage that keeps the worker from starting tasks, or nil.
 	disk *volleyv1.DiskShortage
-	// lastLog numbers the log requests.
-	lastLog uint64
 }
 
 func newSession(d *Dispatcher, h *volleyv1.Hello, stream grpc.BidiStreamingServer[volleyv1.ConnectRequest, volleyv1.ConnectResponse]) *session {
 	s := &session{
 		d: d, hello: h, stream: stream, done: make(chan struct{}), wake: make(chan struct{}, 1),
-		jobs: map[uint64]bool{}, logs: map[uint64]*logReader{},
+		jobs: map[uint64]bool{}, logs: logRequests{readers: map[uint64]*logReader{}},
 	}
-	s.permits = s.permitPeer()
-	s.samples.begin(h)
+	s.permits = s.newPermitPeer()
+	s.samples.init(h)
 	s.noteHeard()
 	return s
 }
@@ -87,16 +90,11 @@ func (s *session) close(err error) {
 	s.once.Do(func() {
 		s.err = err
 		close(s.done)
-		s.mu.Lock()
 		why := errNodeLost
 		if status.Code(err) == codes.Unavailable {
 			why = err // the coordinator is stopping, not the node
 		}
-		for _, l := range s.logs {
-			l.fail(why)
-		}
-		s.logs = nil
-		s.mu.Unlock()
+		s.logs.close(why)
 	})
 }
 
@@ -240,7 +238,9 @@ const touchesPerLease = 10
 func (s *session) handle(ctx context.Context, m *volleyv1.ConnectRequest) error {
 	node, epoch := s.hello.GetNodeId(), s.hello.GetEpoch()
 	for _, c := range m.GetLogs() {
-		s.handleLogChunk(c)
+		if s.logs.deliver(c) {
+			s.stopLog(c.GetRequestId())
+		}
 	}
 	// Any message is a sign of life. Log chunks come by the thousand, so the
 	// engine is told only periodically.
@@ -259,7 +259,7 @@ func (s *session) handle(ctx context.Context, m *volleyv1.ConnectRequest) error 
 		}
 	}
 	if m.GetReport() != nil {
-		r := s.d.replaceMalformed(s.hello.GetName(), m.GetReport())
+		r := s.d.malformed.replace(s.hello.GetName(), m.GetReport())
 		err := s.d.engine.Send(ctx, &journalv1.Entry{Op: &journalv1.Entry_WorkerReport{WorkerReport: &journalv1.WorkerReport{
 			NodeId: node, Epoch: epoch, Session: s.number, Report: r,
 		}}}, nil) // acknowledged by an effect; if rejected, a newer session repeats it
@@ -343,8 +343,297 @@ func (s *session) handle(ctx context.Context, m *volleyv1.ConnectRequest) error 
 	return nil
 }
 
-func (s *session) isCurrent() bool {
+func (s *session) isCurrent() bool { return s.d.session(s.worker) == s }
+
+// addr returns the host at which other nodes reach the worker: the one it
+// listens on, or else the source of its session.
+func (s *session) addr() string {
+	for _, at := range []string{s.hello.GetPeerAddr(), s.hello.GetGossipAddr()} {
+		if host, _, err := net.SplitHostPort(at); err == nil && host != "" && !strings.HasPrefix(at, "unix:") {
+			return host
+		}
+	}
+	if p, ok := peer.FromContext(s.stream.Context()); ok && p.Addr != nil {
+		if at, err := netip.ParseAddrPort(p.Addr.String()); err == nil {
+			return at.Addr().Unmap().String()
+		}
+	}
+	return "127.0.0.1" // a unix socket, or this process
+}
+
+// newPermitPeer returns a peer that answers through this session.
+func (s *session) newPermitPeer() *permitPeer {
+	return &permitPeer{name: s.hello.GetName(), send: func(r *volleyv1.PermitResponse) {
+		s.queue(func(m *volleyv1.ConnectResponse) { m.Permits = joinPermits(m.GetPermits(), r) })
+	}}
+}
+
+// handleMultiNodeReady records which leases of multi-node jobs the worker has
+// ready, and starts the jobs that are complete.
+func (s *session) handleMultiNodeReady(ctx context.Context, list []*volleyv1.GangReady) error {
+	for _, r := range list {
+		// Tell the engine, so that this worker is not blamed if the start times
+		// out.
+		if err := s.d.engine.MultiNodeReady(ctx, r.GetLeaseId()); err != nil {
+			return s.d.unavailable(err)
+		}
+	}
+	var unknown []uint64
+	s.d.mu.Lock()
+	for _, r := range list {
+		if s.d.multiNodeJobs.byLease[r.GetLeaseId()] == nil {
+			unknown = append(unknown, r.GetLeaseId())
+		}
+	}
+	s.d.mu.Unlock()
+	var found []*multiNode
+	if len(unknown) > 0 {
+		// Granted by an earlier leader.
+		err := s.d.engine.View(ctx, func(st *state.State) {
+			for _, id := range unknown {
+				if g := multiNodeOf(st, id); g != nil {
+					found = append(found, g)
+				}
+			}
+		})
+		if err != nil {
+			return s.d.unavailable(err)
+		}
+	}
 	s.d.mu.Lock()
 	defer s.d.mu.Unlock()
-	return s.d.sessions[s.worker] == s
+	if s.d.sessions[s.worker] != s {
+		return nil // replaced; the worker repeats it in the next session
+	}
+	for _, g := range found {
+		// Another session may have found it too, or its next attempt been granted.
+		if t := &s.d.multiNodeJobs; t.byJob[g.job] == nil || t.byJob[g.job].attempt < g.attempt {
+			t.add(g)
+		}
+	}
+	for _, r := range list {
+		g := s.d.multiNodeJobs.byLease[r.GetLeaseId()]
+		if g == nil {
+			continue // the job has ended; the worker gets a revocation, or has got one
+		}
+		for _, m := range g.members {
+			if m.lease == r.GetLeaseId() && m.worker == s.worker {
+				m.session, m.port, m.started = s, r.GetPort(), r.GetStarted()
+			}
+		}
+		g.startIfReady(s.d.sessions)
+	}
+	return nil
+}
+
+// handleLeavingMultiNodeJobs preempts each multi-node job of which the worker
+// is stopping its ranks.
+func (s *session) handleLeavingMultiNodeJobs(ctx context.Context, leases []uint64) error {
+	if len(leases) == 0 || !s.isCurrent() {
+		return nil
+	}
+	var ours []uint64
+	if err := s.d.engine.View(ctx, func(st *state.State) {
+		for _, id := range leases {
+			if l := st.Lease(id); l != nil && l.Worker == s.worker && len(l.Numbers) > 0 {
+				ours = append(ours, id)
+			}
+		}
+	}); err != nil {
+		return s.d.unavailable(err)
+	}
+	for _, id := range ours {
+		op := &journalv1.Preempt{LeaseId: id, Reason: "its machine is about to go", Host: true}
+		if err := s.d.engine.Send(ctx, &journalv1.Entry{Op: &journalv1.Entry_Preempt{Preempt: op}}, s.logPreemptError); err != nil {
+			return s.d.unavailable(err)
+		}
+	}
+	return nil
+}
+
+// handleSamples stores device samples. A malformed message is ignored, because
+// ending the session would cost tasks.
+func (s *session) handleSamples(m *volleyv1.DeviceSamples) {
+	if err := s.samples.updateDevices(m, time.Now()); err != nil && !s.badSamplesLogged {
+		s.badSamplesLogged = true
+		s.d.log.Warn("ignoring malformed device samples", "worker", s.hello.GetName(), "node", s.hello.GetNodeId(), "error", err)
+	}
+}
+
+// handleTaskSamples is handleSamples for task samples.
+func (s *session) handleTaskSamples(m *volleyv1.TaskSamples) {
+	if err := s.samples.updateTasks(m, time.Now()); err != nil && !s.badSamplesLogged {
+		s.badSamplesLogged = true
+		s.d.log.Warn("ignoring malformed task samples", "worker", s.hello.GetName(), "node", s.hello.GetNodeId(), "error", err)
+	}
+}
+
+// Bounds of one message about the health of devices.
+const (
+	maxEvents      = 1024
+	maxEventReason = 1024
+)
+
+// handleDeviceEvents journals changes of device health in order with the
+// session's reports, so that results from before a failure count as such.
+func (s *session) handleDeviceEvents(ctx context.Context, events []*volleyv1.DeviceEvent) error {
+	if !s.isCurrent() {
+		return nil // the Hello of the newer session has the devices' health
+	}
+	if len(events) > maxEvents {
+		events = events[len(events)-maxEvents:]
+	}
+	for _, e := range events {
+		if len(e.GetReason()) > maxEventReason {
+			e.Reason = strings.ToValidUTF8(e.GetReason()[:maxEventReason], "") + "…"
+		}
+	}
+	err := s.d.engine.Send(ctx, &journalv1.Entry{Op: &journalv1.Entry_DeviceChange{DeviceChange: &journalv1.DeviceChange{
+		NodeId: s.hello.GetNodeId(), Epoch: s.hello.GetEpoch(), Events: events,
+	}}}, s.logDeviceChangeError)
+	if err != nil {
+		return s.d.unavailable(err)
+	}
+	for _, e := range events {
+		s.logDeviceEvent(e)
+	}
+	return nil
+}
+
+// logDeviceEvent logs an event for operators. Errors caused by programs are
+// logged at debug level only: users see them with the task.
+func (s *session) logDeviceEvent(e *volleyv1.DeviceEvent) {
+	log := s.d.log.With("worker", s.hello.GetName(), "node", s.hello.GetNodeId(), "gpu", e.GetUuid(), "xid", e.GetXid(), "reason", e.GetReason())
+	switch {
+	case e.GetHealth() == volleyv1.DeviceHealth_DEVICE_HEALTH_GONE:
+		log.Warn("a GPU is gone")
+	case e.GetHealth() != volleyv1.DeviceHealth_DEVICE_HEALTH_UNSPECIFIED:
+		log.Warn("a GPU has failed; see volley gpu ls for its state")
+	case e.GetXid() == 0:
+		log.Info("a GPU has recovered")
+	default:
+		log.Debug("a program has failed on a GPU")
+	}
+}
+
+// logDeviceChangeError is called when a DeviceChange is durable or rejected.
+// There is no retry: the next Hello has the devices' health.
+func (s *session) logDeviceChangeError(_ state.Result, err error) {
+	switch {
+	case err == nil, errors.Is(err, state.ErrNotFound), errors.Is(err, engine.ErrNotLeader), errors.Is(err, engine.ErrStopped):
+	default:
+		s.d.log.Error("cannot record a change of device health", "worker", s.hello.GetName(), "error", err)
+	}
+}
+
+// reclaimEvery is how often a session's idle tasks are checked. Workers send no
+// samples while nothing changes, so any message triggers the check.
+const reclaimEvery = time.Second
+
+// reclaimIfDue calls reclaim at most once per reclaimEvery, if tasks are idle.
+func (s *session) reclaimIfDue(ctx context.Context) error {
+	if !s.samples.hasIdleTasks() {
+		s.reclaimed = nil
+		return nil
+	}
+	now := time.Now()
+	if now.Sub(s.reclaimedAt) < reclaimEvery {
+		return nil
+	}
+	s.reclaimedAt = now
+	return s.reclaim(ctx)
+}
+
+// reclaim proposes to preempt this worker's tasks that have left their devices
+// idle for longer than their queue allows, once per task and lease. This is
+// decided here and not in the state because device samples are not journaled.
+func (s *session) reclaim(ctx context.Context) error {
+	idle := s.d.Activity(s.worker).Idle
+	for t := range s.reclaimed {
+		if _, still := idle[t]; !still {
+			delete(s.reclaimed, t) // it is busy again, or has ended
+		}
+	}
+	for t := range idle {
+		if s.reclaimed[t] {
+			delete(idle, t)
+		}
+	}
+	if len(idle) == 0 || !s.isCurrent() {
+		return nil
+	}
+	var list []idleCandidate
+	if err := s.d.engine.View(ctx, func(st *state.State) { list = overdueIdleTasks(st, s.worker, idle) }); err != nil {
+		return s.d.unavailable(err)
+	}
+	for _, d := range list {
+		if !s.d.allIdle(d.others, d.limit) {
+			continue
+		}
+		op := &journalv1.Preempt{LeaseId: d.lease, Index: d.index, Reason: d.reason(), Idle: true}
+		if err := s.d.engine.Send(ctx, &journalv1.Entry{Op: &journalv1.Entry_Preempt{Preempt: op}}, s.logPreemptError); err != nil {
+			return s.d.unavailable(err)
+		}
+		if s.reclaimed == nil {
+			s.reclaimed = map[TaskRef]bool{}
+		}
+		for t := range idle {
+			if t.Lease == d.lease && (d.index == nil || t.Index == *d.index) {
+				s.reclaimed[t] = true
+			}
+		}
+	}
+	return nil
+}
+
+// logPreemptError is called when a Preempt is durable or refused. ErrNotFound: the task
+// has ended meanwhile.
+func (s *session) logPreemptError(_ state.Result, err error) {
+	if err != nil && !errors.Is(err, state.ErrNotFound) && !errors.Is(err, engine.ErrNotLeader) && !errors.Is(err, engine.ErrStopped) {
+		s.d.log.Warn("cannot preempt a task", "worker", s.hello.GetName(), "error", err)
+	}
+}
+
+func (s *session) readLog(ctx context.Context, req *volleyv1.LogRequest, send func([]byte) error) error {
+	l := &logReader{wake: make(chan struct{}, 1)}
+	id, ok := s.logs.add(l)
+	if !ok {
+		return errNoNode
+	}
+	req.RequestId, req.Credit = id, logWindow
+	s.queue(func(m *volleyv1.ConnectResponse) { m.LogRequests = append(m.LogRequests, req) })
+	defer s.stopLog(id)
+	for {
+		chunks, ended, err := l.drain()
+		used := int64(0)
+		for _, c := range chunks {
+			if err := send(c); err != nil {
+				return err
+			}
+			used += int64(len(c))
+		}
+		if ended {
+			return err
+		}
+		if used > 0 {
+			s.queue(func(m *volleyv1.ConnectResponse) {
+				m.LogRequests = append(m.LogRequests, &volleyv1.LogRequest{RequestId: id, Credit: used})
+			})
+			continue
+		}
+		select {
+		case <-l.wake:
+		case <-ctx.Done():
+			return status.FromContextError(ctx.Err()).Err()
+		}
+	}
+}
+
+// stopLog tells the worker to stop a request that it has not ended itself.
+func (s *session) stopLog(id uint64) {
+	if s.logs.remove(id) {
+		s.queue(func(m *volleyv1.ConnectResponse) {
+			m.LogRequests = append(m.LogRequests, &volleyv1.LogRequest{RequestId: id, Cancel: true})
+		})
+	}
 }

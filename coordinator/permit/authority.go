@@ -5,7 +5,9 @@ package permit
 import (
 	"cmp"
 	"errors"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/volley-batch/volley/internal/clock"
@@ -276,3 +278,399 @@ func DropCredits(m *volleyv1.PermitRequest) {
 		s.Less = nil
 	}
 }
+
+// Grant grants the permits that are available now. unix is the wall-clock time
+// in milliseconds, for calendar budgets. It returns the response for each
+// source, and when to call it again if no request comes first (0: not needed).
+func (a *Authority) Grant(now clock.Moment, unix int64) (answers map[Source]*volleyv1.PermitResponse, again clock.Moment) {
+	sooner := func(t clock.Moment) {
+		if t > 0 && (again == 0 || t < again) {
+			again = t
+		}
+	}
+	names := slices.Sorted(maps.Keys(a.limits))
+	for _, name := range names {
+		l := a.limits[name]
+		sooner(l.expireSlots(now))
+		l.update(now, unix)
+		l.dropIdleKeys(now)
+	}
+	for _, name := range names {
+		l := a.limits[name]
+		if l.queue.n > 0 {
+			sooner(a.serveQueue(now, l))
+		}
+		if l.waitingRequests == 0 {
+			continue
+		}
+		for _, key := range slices.Sorted(maps.Keys(l.keys)) {
+			if k := l.keys[key]; k.queue.n > 0 {
+				k.update(now, unix)
+				sooner(a.serveQueue(now, k))
+			}
+		}
+	}
+	answers, a.answers = a.answers, map[Source]*volleyv1.PermitResponse{}
+	return answers, again
+}
+
+// serveQueue grants the requests in a limit's queue in fair order, up to lookahead. It
+// returns when to try again, or 0.
+func (a *Authority) serveQueue(now clock.Moment, l *limit) (again clock.Moment) {
+	defer l.queue.unpark()
+	for {
+		w, path := l.queue.next()
+		if w == nil {
+			return again
+		}
+		g := a.grantBlock(now, w)
+		if g.n > 0 {
+			l.queue.markServed(path, g.took)
+			continue
+		}
+		if g.next > 0 && (again == 0 || g.next < again) {
+			again = g.next
+		}
+		if g.own {
+			// The others would only take what this one waits for: a large request
+			// would never find room.
+			return again
+		}
+		l.queue.park(path)
+	}
+}
+
+// grantResult is the result of grantBlock.
+type grantResult struct {
+	n uint32
+	// took is how much of the time of the request's first limit was used, in nanoseconds.
+	took int64
+	// If nothing was granted, next is when to try again, and own says that the obstacle is the
+	// limit in whose queue the request waits.
+	next clock.Moment
+	own  bool
+}
+
+// grantBlock grants the request one block of permits, if it can.
+func (a *Authority) grantBlock(now clock.Moment, w *request) grantResult {
+	at := now.Add(deliveryLead)
+	for i, u := range w.uses {
+		l := u.limit
+		if l.spec.GetPaused() || l.spec.GetConcurrency() > 0 && l.freeSlots(now) == 0 {
+			return grantResult{own: i == 0} // a change, a release or the end of a slot wakes us
+		}
+		at = max(at, l.pausedUntil, l.grantsFrom, l.spacedUntil)
+	}
+	at, why := earliestStart(now, w, at)
+	if at > now.Add(lookahead) {
+		return grantResult{next: at - clock.Moment(refillBelow), own: why == w.uses[0].limit || why == nil}
+	}
+	b := w.planBlock(at)
+	if b.GetCount() == 0 {
+		// The next reservation is being written, or is about to be.
+		return grantResult{next: now.Add(refillBelow), own: true}
+	}
+	took := w.recordGrant(now, b)
+	r := a.responseFor(w.source)
+	r.Blocks = append(r.Blocks, b)
+	return grantResult{n: b.GetCount(), took: took}
+}
+
+// Reserve returns the ledgers that must be durable before more permits can be
+// granted, or nil. The caller journals them and then calls Reserved or
+// ReserveFailed. Only one reservation is in flight at a time.
+//
+// A ledger records what was used, and what may be used until it expires. One or
+// two a second cost the journal next to nothing, and a deposed leader cannot go
+// on granting, because it cannot commit its next ledger.
+//
+// While slots are only held, perhaps for hours, the ledger allows no new use
+// and has a longer term.
+func (a *Authority) Reserve(now clock.Moment) *journalv1.LimitReserve {
+	if a.reserving != nil {
+		return nil
+	}
+	due := false
+	for _, l := range a.limits {
+		l.dueLedgerEnd = 0
+		gives, soon := l.willGrantSoon(now), l.grantsUntil.Sub(now) < ledgerTerm/2
+		switch {
+		case gives && (l.starved || soon):
+			l.dueLedgerEnd = now.Add(ledgerTerm)
+		case gives:
+		case len(l.slots) > 0 && soon && l.renewsUntil.Sub(now) < renewalTerm/5:
+			l.dueLedgerEnd = now.Add(renewalTerm)
+			l.grantsUntil = 0 // this ledger covers no later grants
+		case len(l.slots) == 0 && l.unsettled && now >= l.grantsUntil:
+			l.dueLedgerEnd = now // a final ledger, so that the next leader need not wait
+		}
+		due = due || l.dueLedgerEnd > 0
+	}
+	if !due {
+		return nil
+	}
+	a.measureDemand()
+	a.reserving = &journalv1.LimitReserve{}
+	for _, name := range slices.Sorted(maps.Keys(a.limits)) {
+		if l := a.limits[name]; l.dueLedgerEnd > 0 {
+			l.ledgerInFlight = true
+			a.reserving.Ledgers = append(a.reserving.Ledgers, l.writeLedger(a.clockID, now, l.dueLedgerEnd))
+			if l.dueLedgerEnd == now || now.Sub(l.tally.written) >= tallyWriteInterval {
+				if t := l.tally.takeChanges(name, now); t != nil {
+					a.reserving.Tallies = append(a.reserving.Tallies, t)
+				}
+			}
+		}
+	}
+	return a.reserving
+}
+
+// measureDemand sums up the waiting requests in the rates of each limit whose ledger is due.
+func (a *Authority) measureDemand() {
+	for _, l := range a.limits {
+		if l.dueLedgerEnd == 0 {
+			continue
+		}
+		for _, r := range l.rates {
+			r.waiting, r.maxCost = 0, 1
+		}
+	}
+	a.eachLimit(func(l *limit) {
+		l.queue.each(func(w *request) {
+			for _, u := range w.uses {
+				if u.limit.dueLedgerEnd == 0 {
+					continue
+				}
+				for i, r := range u.limit.rates {
+					r.waiting += u.costs[i] * uint64(w.remaining)
+					r.maxCost = max(r.maxCost, u.costs[i])
+				}
+			}
+		})
+	})
+}
+
+// FinalReserve is Reserve for a coordinator that is stopping. Nothing is
+// granted after it.
+func (a *Authority) FinalReserve(now clock.Moment) *journalv1.LimitReserve {
+	m := &journalv1.LimitReserve{}
+	for _, name := range slices.Sorted(maps.Keys(a.limits)) {
+		if l := a.limits[name]; l.unsettled {
+			l.grantsUntil, l.renewsUntil = 0, 0
+			m.Ledgers = append(m.Ledgers, l.writeLedger(a.clockID, now, now))
+			if t := l.tally.takeChanges(name, now); t != nil {
+				m.Tallies = append(m.Tallies, t)
+			}
+		}
+	}
+	if len(m.GetLedgers()) == 0 {
+		return nil
+	}
+	return m
+}
+
+// Reserved reports that the result of Reserve is durable.
+func (a *Authority) Reserved() {
+	for _, m := range a.reserving.GetLedgers() {
+		l := a.limits[m.GetLimit()]
+		if l == nil || !l.ledgerInFlight {
+			continue // it was changed meanwhile
+		}
+		l.ledgerInFlight = false
+		l.renewsUntil, l.tokenCeiling = clock.Moment(m.GetUntil()), m.GetNextToken()
+		if !m.GetRenewsOnly() {
+			l.grantsUntil = l.renewsUntil
+		}
+		l.unsettled = m.GetUntil() != m.GetCut()
+		for _, r := range l.rates {
+			r.allowance = r.pendingAllowance
+		}
+	}
+	a.reserving = nil
+}
+
+// ReserveFailed reports that the result of Reserve will never be durable.
+func (a *Authority) ReserveFailed() {
+	for _, m := range a.reserving.GetLedgers() {
+		if l := a.limits[m.GetLimit()]; l != nil {
+			l.ledgerInFlight = false
+		}
+	}
+	for _, t := range a.reserving.GetTallies() {
+		if l := a.limits[t.GetLimit()]; l != nil {
+			l.tally.markUnwritten(t)
+		}
+	}
+	a.reserving = nil
+}
+
+// Busy reports whether Grant and Reserve may have work to do without any new
+// request.
+func (a *Authority) Busy() bool {
+	for _, l := range a.limits {
+		if l.unsettled || l.waitingRequests > 0 || len(l.slots) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// CoversHeldSlots reports whether durable ledgers still cover all held slots.
+// If not, this coordinator may have been deposed and must not confirm slots to
+// their holders.
+func (a *Authority) CoversHeldSlots(now clock.Moment) bool {
+	for _, l := range a.limits {
+		if len(l.slots) > 0 && now >= l.renewsUntil {
+			return false
+		}
+	}
+	return true
+}
+
+// Client is one job of one source that uses a limit.
+type Client struct {
+	Source           Source
+	Job              uint64
+	Granted, Waiting uint64
+	Held             uint32
+}
+
+// Info returns the current use of a limit, or nil if there is no such limit.
+// Clients are returned separately, because only the caller knows the names of
+// nodes and jobs. unix is the wall-clock time in milliseconds.
+func (a *Authority) Info(now clock.Moment, unix int64, name string) (*volleyv1.LimitInfo, []Client) {
+	l := a.limits[name]
+	if l == nil {
+		return nil, nil
+	}
+	l.update(now, unix)
+	m := &volleyv1.LimitInfo{
+		Limit: l.spec, Granted: l.stats.granted, Held: uint32(len(l.slots)),
+		Refusals: l.stats.refusals, RefusedAtMs: l.stats.refusedAt, Late: l.stats.late,
+		HoldMs: max(0, l.pausedUntil.Sub(now).Milliseconds()), Today: l.tally.list(false), WouldWait: l.stats.wouldWait, PaceMilli: uint32(l.pace), Keys: uint32(len(l.keys)),
+	}
+	m.SpacingUs = l.delay.Microseconds()
+	next := max(now, l.grantsFrom, l.pausedUntil, l.spacedUntil)
+	for _, r := range l.rates {
+		if r.budget != nil {
+			m.Used = append(m.Used, r.budget.spent)
+		} else {
+			m.Used = append(m.Used, r.used.usedInWindow(now, int64(r.length)))
+		}
+		cost := uint64(0)
+		if r.dimension == requests {
+			cost = 1
+		}
+		next = max(next, r.earliest(next, cost))
+	}
+	m.NextMs = next.Sub(now).Milliseconds()
+
+	all := map[client]*Client{}
+	of := func(k client) *Client {
+		if all[k] == nil {
+			all[k] = &Client{Source: k.source, Job: k.job}
+		}
+		return all[k]
+	}
+	for _, s := range l.slots {
+		of(client{s.source, s.job}).Held++
+	}
+	a.eachLimit(func(q *limit) {
+		if l.waitingRequests == 0 {
+			return
+		}
+		q.queue.each(func(w *request) {
+			if slices.ContainsFunc(w.uses, func(u limitUse) bool { return u.limit.ledgerOwner() == l }) {
+				m.Waiting += uint64(w.remaining)
+				of(client{w.source, w.job}).Waiting += uint64(w.remaining)
+			}
+		})
+	})
+	for k, s := range l.stats.clients {
+		if all[k] != nil || now.Sub(s.asked) < clientRetention {
+			of(k).Granted = s.granted
+		}
+	}
+	list := make([]Client, 0, len(all))
+	for _, c := range all {
+		list = append(list, *c)
+	}
+	slices.SortFunc(list, func(x, y Client) int {
+		return cmp.Or(cmp.Compare(y.Held, x.Held), cmp.Compare(y.Granted, x.Granted), cmp.Compare(y.Waiting, x.Waiting), cmp.Compare(x.Source, y.Source), cmp.Compare(x.Job, y.Job))
+	})
+	return m, list[:min(len(list), maxClients)]
+}
+
+const (
+	// A rate is nearly used up from nearPercent on, until it falls below
+	// farPercent.
+	nearPercent = 80
+	farPercent  = 70
+	// nearWindow is the shortest window that gets a notice. A shorter one would
+	// have moved on before anybody reads the log.
+	nearWindow = time.Hour
+)
+
+// Notice says that a rate is nearly used up.
+type Notice struct {
+	Limit string
+	// Rate is the configured rate. It must not be modified.
+	Rate *volleyv1.Rate
+	Used uint64
+}
+
+// nearRate identifies a rate for which a notice was given.
+type nearRate struct {
+	limit     *limit
+	dimension string
+	id        int64
+}
+
+// NearlyUsedUp returns the calendar budgets and long-window rates that have
+// become nearly used up since the last call, as of the last Grant. Each is
+// reported once, until its use falls below farPercent.
+func (a *Authority) NearlyUsedUp() []Notice {
+	var list []Notice
+	var near map[nearRate]bool
+	for name, l := range a.limits {
+		for i, r := range l.rates {
+			if r.budget == nil && r.length < nearWindow {
+				continue
+			}
+			used := r.used.total
+			if r.budget != nil {
+				used = r.budget.spent
+			}
+			k := nearRate{l, r.dimension, r.id()}
+			least := uint64(nearPercent)
+			if a.nearlyUsedUp[k] {
+				least = farPercent
+			}
+			if 100*min(used, r.amount) < least*r.amount {
+				continue
+			}
+			if near == nil {
+				near = map[nearRate]bool{}
+			}
+			near[k] = true
+			if !a.nearlyUsedUp[k] {
+				list = append(list, Notice{name, l.spec.GetRates()[i], used})
+			}
+		}
+	}
+	a.nearlyUsedUp = near
+	slices.SortStableFunc(list, func(x, y Notice) int { return strings.Compare(x.Limit, y.Limit) })
+	return list
+}
+
+const (
+	// ledgerTerm is how long one ledger is valid. A new leader grants nothing for this long.
+	ledgerTerm = time.Second
+	// renewalTerm is the term of a ledger that only renews slots. A new leader does not wait for
+	// it, but keeps slots of holders it has not heard from for this much longer.
+	renewalTerm = SlotTTL
+	// ledgerUses is how many buckets of a rate's history a ledger has.
+	ledgerUses = 64
+	// tokensAhead is how many slots may be granted under one ledger.
+	tokensAhead = 1 << 20
+)

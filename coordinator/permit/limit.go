@@ -5,11 +5,13 @@ package permit
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/volley-batch/volley/internal/clock"
+	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -196,7 +198,7 @@ func (l *limit) checkNames(u *volleyv1.LimitUse) error {
 				counts = append(counts, r.dimension)
 			}
 		}
-		return fmt.Errorf("limit %s counts %s, not %q", l.spec.GetName(), cmp.Or(strings.Join(counts, ", "), "nothing but what is held"), c.GetDimension())
+		return fmt.Errorf("limit %s counts %s, not %q", l.spec.GetName(), cmp.Or(strings.Join(counts, ", "), "only concurrency"), c.GetDimension())
 	}
 	return nil
 }
@@ -389,4 +391,301 @@ func (l *limit) credit(now clock.Moment, c *volleyv1.Credit) {
 			r.credit(now, clock.Moment(c.GetAt()), c.GetAmount())
 		}
 	}
+}
+
+const (
+	maxKey = 253 // a domain name
+	// maxSpacing is an hour, in milliseconds.
+	maxSpacing = 3_600_000
+	// keySweepInterval is how often idle keys are dropped.
+	keySweepInterval = 10 * time.Second
+)
+
+// forKey returns the limit for one key of a keyed limit. It is created on first use and
+// dropped when idle. Keys are not journaled: their permits are covered by the parent's
+// ledger, and after a change of leader each key starts one spacing after that ledger's end.
+func (l *limit) forKey(name string) *limit {
+	if k := l.keys[name]; k != nil {
+		return k
+	}
+	k := newLimit(l.spec)
+	k.parent, k.grantsFrom = l, l.grantsFrom
+	k.inheritFrom(l)
+	if l.grantsFrom > 0 {
+		for _, r := range k.rates {
+			r.nextEvenSlot = l.grantsFrom + clock.Moment(r.timeFor(1))
+		}
+	}
+	if l.keys == nil {
+		l.keys = map[string]*limit{}
+	}
+	l.keys[name] = k
+	return k
+}
+
+// checkKey returns an error if a key is missing, unexpected or too long.
+func (l *limit) checkKey(key string) error {
+	switch n := len(key); {
+	case n > maxKey:
+		return fmt.Errorf("a key of the limit %s has %d characters, at most %d are allowed", l.spec.GetName(), n, maxKey)
+	case n == 0 && l.spec.GetKeyed():
+		return fmt.Errorf("the limit %s is per key, and no key is given: name one, as in --key example.com", l.spec.GetName())
+	case n > 0 && !l.spec.GetKeyed():
+		return fmt.Errorf("the limit %s has no keys, and %q is named: leave it out, or make a limit with --per-key", l.spec.GetName(), key)
+	}
+	return nil
+}
+
+// inheritFrom gives a key its parent's pace. A key has no burst and no ledger of its own.
+func (l *limit) inheritFrom(parent *limit) {
+	l.setPace(parent.pace)
+	for _, r := range l.rates {
+		r.burst, r.allowance = 1, math.MaxUint64
+	}
+}
+
+// routeSignal applies a signal to the key that it names, or to all keys if it names none.
+// Statistics are kept for the whole limit.
+func (l *limit) routeSignal(now clock.Moment, unix int64, s *volleyv1.LimitSignal) {
+	if !l.spec.GetKeyed() {
+		l.applySignal(now, unix, s)
+		return
+	}
+	l.stats.applySignal(unix, s)
+	if n := len(s.GetKey()); n > 0 {
+		if n <= maxKey {
+			l.forKey(s.GetKey()).applySignal(now, unix, s)
+		}
+		return
+	}
+	for _, k := range l.keys {
+		k.applySignal(now, unix, s)
+	}
+}
+
+// dropIdleKeys drops keys whose next permit could be granted at once. Creating such a key
+// again changes nothing.
+func (l *limit) dropIdleKeys(now clock.Moment) {
+	if now.Sub(l.swept) < keySweepInterval {
+		return
+	}
+	l.swept = now
+	for name, k := range l.keys {
+		idle := k.waitingRequests == 0 && now >= max(k.pausedUntil, k.spacedUntil) && k.pace == l.pace
+		for _, r := range k.rates {
+			r.used.dropExpired(now, r.window)
+			idle = idle && now >= r.evenSlot() && len(r.booked) == 0
+		}
+		if idle {
+			delete(l.keys, name)
+		}
+	}
+}
+
+// ledgerOwner returns the limit whose ledger covers l's permits: the parent for a key,
+// otherwise l.
+func (l *limit) ledgerOwner() *limit {
+	if l.parent != nil {
+		return l.parent
+	}
+	return l
+}
+
+// After refusals only a fraction of the rates is granted: they are set too high, or somebody
+// else uses the service too. Additive increase and multiplicative decrease (AIMD) lets
+// independent users converge on equal shares (Chiu and Jain, 1989).
+const (
+	// paceDecrease is the factor applied to the pace after a refusal, in thousandths.
+	paceDecrease = 700
+	// paceIncrease is added to the pace each second, in thousandths.
+	paceIncrease = 10
+	// minPace is the floor of the pace, and where an adaptive limit starts.
+	minPace = fullPace / 10
+	// refusalWindow is how close two refusals must be to slow down a limit. An adaptive limit
+	// slows down at the first.
+	refusalWindow = time.Minute
+)
+
+// decreasePace handles a refusal. The caller filters out those of requests that were in
+// flight at the previous one.
+func (l *limit) decreasePace(now clock.Moment) {
+	if l.spec.GetAdaptive() || l.refusedAt > 0 && now.Sub(l.refusedAt) < refusalWindow {
+		l.setPace(max(l.pace*paceDecrease/fullPace, minPace))
+	}
+	l.refusedAt, l.paceChangedAt = now, now
+}
+
+// increasePace raises the pace for each second without a pause.
+func (l *limit) increasePace(now clock.Moment) {
+	if l.pace == fullPace || now < l.pausedUntil || l.paceChangedAt == 0 {
+		l.paceChangedAt = now
+		return
+	}
+	if steps := now.Sub(l.paceChangedAt) / time.Second; steps > 0 {
+		l.paceChangedAt = l.paceChangedAt.Add(steps * time.Second)
+		l.setPace(min(l.pace+uint64(min(steps, fullPace))*paceIncrease, fullPace))
+	}
+}
+
+func (l *limit) setPace(pace uint64) {
+	l.pace = pace
+	for _, r := range l.rates {
+		r.pace = pace
+	}
+}
+
+// maxDelay is the largest spacing that slow responses can impose on requests.
+const maxDelay = time.Minute
+
+// targetInFlight returns how many requests an adaptive limit aims to have in flight; 0 if it
+// has no target.
+func (l *limit) targetInFlight() float64 {
+	switch {
+	case !l.spec.GetAdaptive():
+		return 0
+	case l.spec.GetTarget() == 0 && l.spec.GetKeyed():
+		return 1
+	}
+	return float64(l.spec.GetTarget())
+}
+
+// adaptToLatency adjusts the delay between permits to measured response times: a busy server
+// slows down before it refuses. The rule is Scrapy's AutoThrottle
+// (docs.scrapy.org/en/latest/topics/autothrottle.html): one request every latency/N keeps N
+// in flight; each response moves the delay towards that value; errors, which are often
+// quick, never shorten it. Scrapy moves half of the way. With many responses that would
+// oscillate, so each moves it by 1/(N+1).
+func (l *limit) adaptToLatency(s *volleyv1.LimitSignal) {
+	n := l.targetInFlight()
+	if n == 0 {
+		return
+	}
+	move := func(a *volleyv1.Answers, shorter bool) {
+		if a.GetCount() == 0 {
+			return
+		}
+		aim := min(float64(max(a.GetTookUs(), 0))*float64(time.Microsecond)/float64(a.GetCount())/n, float64(maxDelay))
+		was := float64(l.delay)
+		switch {
+		case was == 0:
+			was = aim
+		case aim < was && !shorter:
+			return
+		}
+		l.delay = time.Duration(aim + (was-aim)*math.Pow(n/(n+1), float64(a.GetCount())))
+	}
+	move(s.GetAnswers(), true)
+	move(s.GetErrors(), false)
+}
+
+// willGrantSoon says whether the limit is likely to grant permits soon: not while all slots
+// are held for long, and not while the next permit is far off.
+func (l *limit) willGrantSoon(now clock.Moment) bool {
+	if l.waitingRequests == 0 || l.spec.GetPaused() || l.pausedUntil.Sub(now) > ledgerTerm {
+		return false
+	}
+	if slices.ContainsFunc(l.rates, func(r *rate) bool { return r.budget != nil && r.earliest(now, 1).Sub(now) > ledgerTerm }) && !l.spec.GetShadow() {
+		return false
+	}
+	return l.spec.GetConcurrency() == 0 || l.freeSlots(now) > 0 || l.nextToken != l.tokenAtLedger
+}
+
+// writeLedger makes the ledger of what was used, and of what may be used until end.
+func (l *limit) writeLedger(clockID string, now, end clock.Moment) *journalv1.LimitLedger {
+	m := &journalv1.LimitLedger{Limit: l.spec.GetName(), Clock: clockID, Cut: int64(now), Until: int64(end), NextToken: l.nextToken}
+	if l.pausedUntil > now {
+		m.Hold = int64(l.pausedUntil)
+	}
+	// Once this ledger is durable, which may be long before this leader learns of
+	// it, a successor counts from its end and not from that of the previous one.
+	l.renewsUntil = min(l.renewsUntil, end)
+	l.tokenAtLedger = l.nextToken
+	if end > now.Add(ledgerTerm) {
+		m.RenewsOnly, end = true, now
+	}
+	if end > now {
+		m.NextToken += tokensAhead
+		m.Held = l.spec.GetConcurrency()
+	} else {
+		m.Held = uint32(len(l.slots)) + l.inheritedSlots
+	}
+	for _, r := range l.rates {
+		m.Rates = append(m.Rates, r.writeLedger(now, end))
+	}
+	return m
+}
+
+// restore loads the ledger of a previous leader. Times of another clock are
+// assumed to be as late as possible.
+func (l *limit) restore(clockID string, now clock.Moment, m *journalv1.LimitLedger) {
+	var shift int64
+	length := m.GetUntil() - m.GetCut()
+	if m.GetClock() != clockID || m.GetCut() > int64(now) {
+		shift = int64(now) + length + length/clockDriftDivisor - m.GetUntil()
+	}
+	end := clock.Moment(m.GetUntil() + shift)
+	if l.grantsFrom = end; m.GetRenewsOnly() {
+		l.grantsFrom = clock.Moment(m.GetCut() + shift)
+	}
+	l.nextToken, l.tokenCeiling = m.GetNextToken(), m.GetNextToken()
+	l.inheritedSlots = m.GetHeld()
+	l.inheritedUntil = max(end, now) + clock.Moment(slotLife)
+	if m.GetHold() != 0 {
+		l.pause(clock.Moment(m.GetHold() + shift))
+	}
+	for _, r := range l.rates {
+		i := slices.IndexFunc(m.GetRates(), func(o *journalv1.RateLedger) bool {
+			return o.GetDimension() == r.dimension && o.GetWindowMs() == r.id()
+		})
+		if i < 0 {
+			r.nextEvenSlot = l.grantsFrom + clock.Moment(r.burstTolerance())
+			continue
+		}
+		o := m.GetRates()[i]
+		if r.budget != nil {
+			r.budget.begin, r.budget.spent = o.GetPeriod(), o.GetSpent()
+			continue
+		}
+		r.nextEvenSlot = clock.Moment(o.GetNext() + shift)
+		at := shift
+		for k, d := range o.GetAt() {
+			at += d
+			if k < len(o.GetAmount()) {
+				r.used.add(use{clock.Moment(at), min(o.GetAmount()[k], math.MaxInt64)})
+			}
+		}
+	}
+}
+
+// tallyGrant counts n permits of a request.
+func (l *limit) tallyGrant(c *clientStats, u *limitUse, user string, job uint64, n uint32) {
+	if c.today == nil || c.day != l.tally.day {
+		c.day, c.today = l.tally.day, l.tally.usageOf(usageKey{user, job})
+	}
+	c.today.permits += uint64(n)
+	for i, r := range u.limit.rates {
+		if cost := u.costs[i]; cost > 0 && r.dimension != requests && !slices.ContainsFunc(u.limit.rates[:i], func(o *rate) bool { return o.dimension == r.dimension }) {
+			c.today.add(r.dimension, int64(cost*uint64(n)))
+		}
+	}
+	l.tally.markChanged(c.today)
+}
+
+// tallySignal counts the corrections of estimated costs.
+func (l *limit) tallySignal(user string, s *volleyv1.LimitSignal) {
+	u := l.tally.usageOf(usageKey{user, s.GetJob()})
+	counts := func(dimension string) bool {
+		return dimension != requests && slices.ContainsFunc(l.rates, func(r *rate) bool { return r.dimension == dimension })
+	}
+	for _, c := range s.GetMore() {
+		if counts(c.GetDimension()) {
+			u.add(c.GetDimension(), int64(min(c.GetAmount(), 1<<62)))
+		}
+	}
+	for _, c := range s.GetLess() {
+		if counts(c.GetDimension()) {
+			u.add(c.GetDimension(), -int64(min(c.GetAmount(), 1<<62)))
+		}
+	}
+	l.tally.markChanged(u)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/clock"
+	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -31,7 +32,7 @@ const modelTokens = "tokens"
 type rate struct {
 	dimension string
 	length    time.Duration // the configured window
-	amount    uint64 // per window, as planned; see spareFrom
+	amount    uint64        // per window, as planned; see spareFrom
 	burst     uint64
 	guard     guard
 	window    int64 // nanoseconds, the guard included
@@ -336,4 +337,57 @@ func (r *rate) credit(now, at clock.Moment, amount uint64) {
 	r.settleBookings(now)
 	amount = r.used.credit(at, amount)
 	r.nextEvenSlot = max(r.nextEvenSlot-clock.Moment(r.timeFor(amount)), 0)
+}
+
+// expectedUse returns how much to reserve until end. For a calendar budget it
+// is no more than is likely to be used, because the next leader must count all
+// of it as used.
+func (r *rate) expectedUse(now, end clock.Moment) uint64 {
+	if end <= now {
+		return 0
+	}
+	if r.budget != nil {
+		return min(2*(r.waiting+r.used.usedInWindow(now, int64(time.Second)))+64*r.maxCost, r.budget.remaining(r.amount))
+	}
+	spread := uint64(float64(end-now)/float64(r.window)*float64(r.amount)) + r.burst + r.maxCost
+	lately := r.used.usedInWindow(now, min(int64(time.Second), r.window))
+	return min(spread, 2*(r.waiting+lately)+64*r.maxCost, r.amount)
+}
+
+func (r *rate) writeLedger(now, end clock.Moment) *journalv1.RateLedger {
+	r.settleBookings(now)
+	r.used.dropExpired(now, r.window)
+	may := r.expectedUse(now, end)
+	r.pendingAllowance = may
+	if r.budget != nil {
+		return &journalv1.RateLedger{Dimension: r.dimension, WindowMs: r.id(), Period: r.budget.begin, Spent: r.budget.spent + may}
+	}
+	next := r.nextEvenSlot
+	if may > 0 {
+		// The worst case: the whole allowance is used at the very end.
+		next = max(next, min(max(next, end)+clock.Moment(r.timeFor(may)), end+clock.Moment(r.burstTolerance()+r.timeFor(r.maxCost))))
+	}
+	m := &journalv1.RateLedger{Dimension: r.dimension, WindowMs: r.id(), Next: int64(next)}
+	uses := slices.Concat(r.used.uses, r.booked)
+	per := (len(uses) + ledgerUses - 1) / ledgerUses
+	var last int64
+	put := func(at clock.Moment, n uint64) {
+		if n > 0 {
+			m.At, m.Amount = append(m.At, int64(at)-last), append(m.Amount, n)
+			last = int64(at)
+		}
+	}
+	for len(uses) > 0 {
+		k := min(per, len(uses))
+		var n uint64
+		at := uses[0].at
+		for _, u := range uses[:k] {
+			n += u.amount
+			at = max(at, u.at)
+		}
+		put(max(at, clock.Moment(last)), n)
+		uses = uses[k:]
+	}
+	put(max(end, clock.Moment(last)), may)
+	return m
 }

@@ -152,36 +152,3 @@ func (t *tally) restore(m *journalv1.LimitTally) {
 		t.byKey[usageKey{u.GetUser(), u.GetJob()}] = n
 	}
 }
-
-// tallyGrant counts n permits of a request.
-func (l *limit) tallyGrant(c *clientStats, u *limitUse, user string, job uint64, n uint32) {
-	if c.today == nil || c.day != l.tally.day {
-		c.day, c.today = l.tally.day, l.tally.usageOf(usageKey{user, job})
-	}
-	c.today.permits += uint64(n)
-	for i, r := range u.limit.rates {
-		if cost := u.costs[i]; cost > 0 && r.dimension != requests && !slices.ContainsFunc(u.limit.rates[:i], func(o *rate) bool { return o.dimension == r.dimension }) {
-			c.today.add(r.dimension, int64(cost*uint64(n)))
-		}
-	}
-	l.tally.markChanged(c.today)
-}
-
-// tallySignal counts the corrections of estimated costs.
-func (l *limit) tallySignal(user string, s *volleyv1.LimitSignal) {
-	u := l.tally.usageOf(usageKey{user, s.GetJob()})
-	counts := func(dimension string) bool {
-		return dimension != requests && slices.ContainsFunc(l.rates, func(r *rate) bool { return r.dimension == dimension })
-	}
-	for _, c := range s.GetMore() {
-		if counts(c.GetDimension()) {
-			u.add(c.GetDimension(), int64(min(c.GetAmount(), 1<<62)))
-		}
-	}
-	for _, c := range s.GetLess() {
-		if counts(c.GetDimension()) {
-			u.add(c.GetDimension(), -int64(min(c.GetAmount(), 1<<62)))
-		}
-	}
-	l.tally.markChanged(u)
-}

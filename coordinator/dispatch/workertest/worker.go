@@ -3,11 +3,13 @@
 package workertest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
@@ -88,9 +90,9 @@ type Worker struct {
 	runs  map[string]int     // by "job:index"
 	deaf  bool               // see Deaf
 	// session is the last one, ended or not; nil before the first.
-	session *session
-	trace   []*volleyv1.ConnectResponse
-	noted   chan struct{} // closed and replaced with every message
+	session  *session
+	trace    []*volleyv1.ConnectResponse
+	received chan struct{} // closed and replaced with every message
 }
 
 type session struct {
@@ -122,7 +124,7 @@ func New(o Options) *Worker {
 	}
 	return &Worker{
 		o: o, jobs: map[uint64]*volleyv1.WorkerJob{}, core: newCore(), runs: map[string]int{},
-		noted: make(chan struct{}),
+		received: make(chan struct{}),
 	}
 }
 
@@ -177,7 +179,7 @@ func (w *Worker) Connect(ctx context.Context, conn grpc.ClientConnInterface) err
 	h := w.hello()
 	for _, l := range w.core.Leases() {
 		if g := l.Data.multiNode; g != nil {
-			g.said = false
+			g.reported = false
 		}
 	}
 	w.mu.Unlock()
@@ -227,8 +229,8 @@ func (w *Worker) serve(s *session, m *volleyv1.ConnectResponse) {
 func (w *Worker) handle(s *session, m *volleyv1.ConnectResponse) {
 	w.mu.Lock()
 	w.trace = append(w.trace, proto.CloneOf(m))
-	close(w.noted)
-	w.noted = make(chan struct{})
+	close(w.received)
+	w.received = make(chan struct{})
 	w.core.Receive(m, now)
 	w.spool = slices.DeleteFunc(w.spool, func(r *volleyv1.Report) bool { return r.GetSeq() <= w.core.Acknowledged() })
 	for _, j := range m.GetJobs() {
@@ -318,4 +320,229 @@ func (w *Worker) startTasks() {
 			w.core.NoteStarted(l, t)
 		}
 	}
+}
+
+// finish records the end of a task.
+func (w *Worker) finish(l *core.Lease[*lease], t *core.Task, r Result) {
+	result := &core.Result{
+		Outcome: r.Outcome, ExitCode: r.Exit, Reason: r.Reason, Output: []byte(r.Output),
+		StartedAt: time.UnixMilli(w.o.NowMS), Duration: time.Duration(cmp.Or(r.DurationUS, 1000)) * time.Microsecond,
+	}
+	if r.Metric != nil {
+		result.Metric, result.HasMetric = *r.Metric, true
+	}
+	w.core.Finish(l, t, result)
+}
+
+// unlockAndReport releases mu and sends new reports and the newly ready leases
+// of multi-node jobs.
+func (w *Worker) unlockAndReport() {
+	for _, r := range w.core.Flush() {
+		w.spool = append(w.spool, r.Message())
+	}
+	var messages []*volleyv1.ConnectRequest
+	for r := w.core.NextReport(now); r != nil; r = w.core.NextReport(now) {
+		messages = append(messages, &volleyv1.ConnectRequest{Report: r.Message()})
+	}
+	if ready := w.newlyReady(); len(ready) > 0 {
+		messages = append(messages, &volleyv1.ConnectRequest{GangReady: ready})
+	}
+	s := w.session
+	w.mu.Unlock()
+	for _, m := range messages {
+		if s != nil {
+			_ = s.send(m) // repeated in the next session
+		}
+	}
+}
+
+// Start runs what a lazy worker was granted.
+func (w *Worker) Start() {
+	w.mu.Lock()
+	w.startTasks()
+	w.unlockAndReport()
+}
+
+// Finish ends a task that runs, and says whether there was one.
+func (w *Worker) Finish(job, index uint64, res Result) bool {
+	w.mu.Lock()
+	defer w.unlockAndReport()
+	for _, l := range w.core.Leases() {
+		i := slices.IndexFunc(l.Data.running, func(t *core.Task) bool { return t.First == index })
+		if l.Data.job == job && i >= 0 {
+			w.finish(l, l.Data.running[i], res)
+			l.Data.running = slices.Delete(l.Data.running, i, i+1)
+			return true
+		}
+	}
+	return false
+}
+
+// Send sends an arbitrary message. Without a session it is dropped.
+func (w *Worker) Send(m *volleyv1.ConnectRequest) {
+	w.mu.Lock()
+	s := w.session
+	w.mu.Unlock()
+	if s != nil {
+		_ = s.send(m)
+	}
+}
+
+// Bye says good-bye and waits for the end of the session, which it returns.
+func (w *Worker) Bye() error {
+	w.mu.Lock()
+	s := w.session
+	w.mu.Unlock()
+	if s == nil {
+		return nil
+	}
+	_ = s.send(&volleyv1.ConnectRequest{Bye: true})
+	<-s.done
+	return s.err
+}
+
+// Cut breaks the session, as a network failure would.
+func (w *Worker) Cut() {
+	w.mu.Lock()
+	s := w.session
+	w.mu.Unlock()
+	if s != nil {
+		s.cancel()
+		<-s.done
+	}
+}
+
+// Ended waits for the end of the last session and returns its reason. Before
+// the first session it is nil.
+func (w *Worker) Ended(ctx context.Context) error {
+	w.mu.Lock()
+	s := w.session
+	w.mu.Unlock()
+	if s == nil {
+		return nil
+	}
+	select {
+	case <-s.done:
+		return s.err
+	case <-ctx.Done():
+		return fmt.Errorf("the session did not end: %w", ctx.Err())
+	}
+}
+
+// Restart simulates a new process on the same node: it has no leases and a
+// higher epoch. Spooled reports survive.
+func (w *Worker) Restart() {
+	w.Cut()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.o.Epoch++
+	w.core = newCore()
+	w.spool = slices.DeleteFunc(w.spool, func(m *volleyv1.Report) bool {
+		r, _ := w.core.Restore(m) // the core has written it
+		return r == nil
+	})
+}
+
+// Runs says how often an index of a job was run.
+func (w *Worker) Runs(job, index uint64) int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.runs[fmt.Sprintf("%d:%d", job, index)]
+}
+
+// Unacknowledged is the number of reports that were not acknowledged.
+func (w *Worker) Unacknowledged() int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.core.Pending()
+}
+
+// Until waits for a message that satisfies ok, in this session or an earlier
+// one, and returns it.
+func (w *Worker) Until(ctx context.Context, ok func(*volleyv1.ConnectResponse) bool) (*volleyv1.ConnectResponse, error) {
+	for seen := 0; ; {
+		w.mu.Lock()
+		trace, noted := w.trace, w.received
+		w.mu.Unlock()
+		for ; seen < len(trace); seen++ {
+			if ok(trace[seen]) {
+				return trace[seen], nil
+			}
+		}
+		select {
+		case <-noted:
+		case <-ctx.Done():
+			return nil, fmt.Errorf("no such message among %d: %w", len(trace), ctx.Err())
+		}
+	}
+}
+
+// Trace returns all messages received so far.
+func (w *Worker) Trace() []*volleyv1.ConnectResponse {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.Clone(w.trace)
+}
+
+// multiNode is the extra state of a lease of a multi-node job. Its ranks wait
+// for start.
+type multiNode struct {
+	start    *volleyv1.GangStart
+	reported bool // reported as ready in this session
+}
+
+// newlyReady returns the leases of multi-node jobs that have not been reported
+// as ready in this session. Called under mu.
+func (w *Worker) newlyReady() (list []*volleyv1.GangReady) {
+	if w.o.Unready {
+		return nil
+	}
+	for _, l := range w.core.Leases() {
+		g, id := l.Data.multiNode, l.ID()
+		if g == nil || g.reported || l.Unstarted() == 0 && l.Running() == 0 {
+			continue
+		}
+		g.reported = true
+		r := &volleyv1.GangReady{LeaseId: id, Port: uint32(20000 + id)}
+		if s := g.start; s != nil {
+			r.Started = &volleyv1.GangStart{MasterAddr: s.GetMasterAddr(), MasterPort: s.GetMasterPort(), Secret: s.GetSecret()}
+		}
+		list = append(list, r)
+	}
+	return list
+}
+
+// Ready undoes Options.Unready: the worker reports its multi-node jobs as
+// ready.
+func (w *Worker) Ready() {
+	w.mu.Lock()
+	w.o.Unready = false
+	w.unlockAndReport()
+}
+
+// Deaf makes the worker miss the starts of multi-node jobs, as if its session
+// broke just before.
+func (w *Worker) Deaf(yes bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.deaf = yes
+}
+
+// MultiNodeStart returns the start that a lease has received, or nil.
+func (w *Worker) MultiNodeStart(lease uint64) *volleyv1.GangStart {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if g := w.multiNodeOf(lease); g != nil {
+		return g.start
+	}
+	return nil
+}
+
+// multiNodeOf returns nil unless the worker holds the lease and it belongs to a
+// multi-node job. Called under mu.
+func (w *Worker) multiNodeOf(lease uint64) *multiNode {
+	if l := w.core.Lease(lease); l != nil {
+		return l.Data.multiNode
+	}
+	return nil
 }

@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -17,6 +19,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/permit"
 	"github.com/volley-batch/volley/coordinator/scheduler"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/pki"
 	"github.com/volley-batch/volley/internal/secret"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -49,7 +52,7 @@ type Dispatcher struct {
 
 	mu sync.Mutex
 	// pending has the sessions whose Hello the engine has not released yet.
-	greeting map[*volleyv1.Hello]*session
+	pending  map[*volleyv1.Hello]*session
 	sessions map[uint32]*session
 	// lastSeen is when each disconnected worker last sent a message.
 	lastSeen map[uint32]time.Time
@@ -60,9 +63,9 @@ type Dispatcher struct {
 	multiNodeJobs multiNodeJobs
 	closed        bool
 
-	permits *permits
-	secrets *secret.Keeper // nil: secrets of jobs cannot be decrypted
-	refused string
+	permits   *permitService
+	secrets   *secret.Keeper // nil: secrets of jobs cannot be decrypted
+	malformed malformedReports
 }
 
 // New returns a dispatcher. The engine needs its Release, so the engine is set
@@ -70,8 +73,8 @@ type Dispatcher struct {
 func New(log *slog.Logger) *Dispatcher {
 	return &Dispatcher{
 		log: log, bound: make(chan struct{}),
-		greeting: map[*volleyv1.Hello]*session{}, sessions: map[uint32]*session{}, lastSeen: map[uint32]time.Time{},
-		multiNodeJobs: newMultiNodeJobs(), permits: newPermits(log),
+		pending: map[*volleyv1.Hello]*session{}, sessions: map[uint32]*session{}, lastSeen: map[uint32]time.Time{},
+		multiNodeJobs: newMultiNodeJobs(), permits: newPermitService(log), malformed: malformedReports{log: log},
 	}
 }
 
@@ -108,14 +111,14 @@ func (d *Dispatcher) secretsOf(j *state.Job) (list []*volleyv1.EnvVar) {
 
 // finalUsageTimeout bounds how long Close waits to journal the usage of limits,
 // which only saves the next leader a second.
-const settleTimeout = time.Second
+const finalUsageTimeout = time.Second
 
 // Close ends all sessions. Workers keep running and reconnect, later or to
 // another coordinator.
 func (d *Dispatcher) Close() {
-	ctx, cancel := context.WithTimeout(context.Background(), settleTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), finalUsageTimeout)
 	defer cancel()
-	d.permits.reportUsage(ctx)
+	d.permits.journalFinalUsage(ctx)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.closed = true
@@ -134,7 +137,7 @@ func (d *Dispatcher) Reset() {
 	// Worker numbers that were never committed may be assigned to other workers.
 	clear(d.lastSeen)
 	clear(d.sessions)
-	clear(d.greeting)
+	clear(d.pending)
 	d.multiNodeJobs, d.revoked = newMultiNodeJobs(), nil
 }
 
@@ -142,7 +145,7 @@ func (d *Dispatcher) closeSessions(err error) {
 	for _, s := range d.sessions {
 		s.close(err)
 	}
-	for _, s := range d.greeting {
+	for _, s := range d.pending {
 		s.close(err)
 	}
 }
@@ -166,7 +169,7 @@ func (d *Dispatcher) Release(st *state.State, effects []state.Effect) {
 			d.attach(st, e, pace)
 		case state.GrantEffect:
 			if e.Grant.GetGang() != nil {
-				d.multiNodeJobs.granted(st, e)
+				d.multiNodeJobs.addGrant(st, e)
 			}
 			if s := d.sessions[e.Worker]; s != nil {
 				s.grant(st, e.Grant)
@@ -183,7 +186,7 @@ func (d *Dispatcher) Release(st *state.State, effects []state.Effect) {
 				s.queue(func(m *volleyv1.ConnectResponse) { m.AckedSeq, m.ReportEveryMs = max(m.AckedSeq, e.Seq), pace })
 			}
 		case state.LostEffect:
-			d.multiNodeJobs.lost(e.Worker)
+			d.multiNodeJobs.dropWorker(e.Worker)
 			if s := d.sessions[e.Worker]; s != nil {
 				s.close(errLost)
 			}
@@ -211,8 +214,8 @@ func (d *Dispatcher) awaitRelease() {
 
 // attach makes the session with this Hello the worker's only one and queues the welcome.
 func (d *Dispatcher) attach(st *state.State, e state.HelloEffect, pace uint32) {
-	s := d.greeting[e.Hello]
-	delete(d.greeting, e.Hello)
+	s := d.pending[e.Hello]
+	delete(d.pending, e.Hello)
 	if old := d.sessions[e.Worker]; old != nil {
 		old.close(errReplaced)
 		delete(d.sessions, e.Worker)
@@ -272,7 +275,7 @@ func (d *Dispatcher) Connect(stream grpc.BidiStreamingServer[volleyv1.ConnectReq
 	case <-s.done:
 		err = s.err
 	}
-	d.log.Info("worker disconnected", "worker", s.hello.GetName(), "node", s.hello.GetNodeId(), "reason", reason(err))
+	d.log.Info("worker disconnected", "worker", s.hello.GetName(), "node", s.hello.GetNodeId(), "reason", disconnectReason(err))
 	return err
 }
 
@@ -289,14 +292,14 @@ func (d *Dispatcher) sendHello(ctx context.Context, s *session) error {
 		d.mu.Unlock()
 		return errStopping
 	}
-	d.greeting[s.hello] = s
+	d.pending[s.hello] = s
 	d.mu.Unlock()
 	_, err := d.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_WorkerHello{WorkerHello: &journalv1.WorkerHello{Hello: s.hello}}})
 	if err == nil {
 		return nil
 	}
 	d.mu.Lock()
-	delete(d.greeting, s.hello)
+	delete(d.pending, s.hello)
 	d.mu.Unlock()
 	d.detach(s) // the Hello may have been applied while ctx ended
 	switch {
@@ -333,9 +336,7 @@ func (d *Dispatcher) detach(s *session) {
 // Disk returns the shortage that keeps a worker from starting tasks;
 // nil if there is none or the worker is not connected.
 func (d *Dispatcher) Disk(worker uint32) *volleyv1.DiskShortage {
-	d.mu.Lock()
-	s := d.sessions[worker]
-	d.mu.Unlock()
+	s := d.session(worker)
 	if s == nil {
 		return nil
 	}
@@ -363,3 +364,252 @@ func (d *Dispatcher) unavailable(err error) error {
 	}
 	return status.Error(codes.Unavailable, err.Error())
 }
+
+// session returns the worker's current session, or nil.
+func (d *Dispatcher) session(worker uint32) *session {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.sessions[worker]
+}
+
+func (d *Dispatcher) sessionOf(node string) *session {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, s := range d.sessions {
+		if s.hello.GetNodeId() == node {
+			return s
+		}
+	}
+	return nil
+}
+
+// SetMalformedReportDir sets the directory in which malformed reports of
+// workers are saved for debugging. Call it before Bind.
+func (d *Dispatcher) SetMalformedReportDir(dir string) { d.malformed.dir = dir }
+
+// SetGossip sends the gossip settings to all workers; those that connect later
+// get them with their welcome. g must not be modified afterwards. It does not
+// block.
+func (d *Dispatcher) SetGossip(g *volleyv1.GossipSettings) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.gossip = g
+	for _, s := range d.sessions {
+		s.queue(func(m *volleyv1.ConnectResponse) { m.Gossip = g })
+	}
+}
+
+// GossipAddrs returns the gossip address of each connected node, by node ID. It
+// is empty for a node that does not gossip.
+func (d *Dispatcher) GossipAddrs() map[string]string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	out := make(map[string]string, len(d.sessions))
+	for _, s := range d.sessions {
+		out[s.hello.GetNodeId()] = s.hello.GetGossipAddr()
+	}
+	return out
+}
+
+// revocations returns the revoked certificates, which workers need because they
+// serve each other. The message must not be modified. Called under mu.
+func (d *Dispatcher) revocations(st *state.State) *volleyv1.Revocations {
+	if d.revoked == nil {
+		// Built once per leadership: ten thousand workers may reconnect at once.
+		d.revoked = &volleyv1.Revocations{}
+		serials, names := st.Access().Revocations()
+		for serial := range serials {
+			d.revoked.Serials = append(d.revoked.Serials, serial)
+		}
+		for n, at := range names {
+			if n.Role == string(pki.Worker) {
+				d.revoked.Names = append(d.revoked.Names, &volleyv1.RevokedName{Name: n.Name, AtMs: at})
+			}
+		}
+	}
+	return d.revoked
+}
+
+// revoke tells all workers of a revocation. Called under mu.
+func (d *Dispatcher) revoke(e state.RevokedEffect) {
+	more := &volleyv1.Revocations{}
+	switch {
+	case e.Serial != "":
+		more.Serials = []string{e.Serial}
+	case e.Name.Role == string(pki.Worker):
+		more.Names = []*volleyv1.RevokedName{{Name: e.Name.Name, AtMs: e.At}}
+	default:
+		return // workers accept only other workers anyway
+	}
+	if d.revoked != nil {
+		d.revoked = joinRevocations(d.revoked, more)
+	}
+	for _, s := range d.sessions {
+		s.queue(func(m *volleyv1.ConnectResponse) { m.Revoked = joinRevocations(m.GetRevoked(), more) })
+	}
+}
+
+// joinRevocations returns a new message with the contents of both.
+func joinRevocations(a, b *volleyv1.Revocations) *volleyv1.Revocations {
+	return &volleyv1.Revocations{
+		Serials: slices.Concat(a.GetSerials(), b.GetSerials()),
+		Names:   slices.Concat(a.GetNames(), b.GetNames()),
+	}
+}
+
+// Suspect handles a hint that a node may be dead: if the node has a session
+// here, its worker is probed. It reports whether a probe was sent. Only a
+// missing answer can move work; see engine.Core.Suspect. It blocks until the
+// engine has accepted the hint.
+func (d *Dispatcher) Suspect(ctx context.Context, node string) (asked bool, err error) {
+	s := d.sessionOf(node)
+	if s == nil {
+		return false, nil
+	}
+	// Tell the engine first: its timeout starts before the probe, and any message
+	// from now on counts as the answer.
+	asked, err = d.engine.Suspect(ctx, node, s.hello.GetEpoch(), s.number)
+	if err != nil || !asked {
+		return false, err
+	}
+	s.probed.Store(time.Now().UnixNano())
+	s.queue(func(m *volleyv1.ConnectResponse) { m.Probe = true })
+	return true, nil
+}
+
+// Preempt tells a worker that its machine will be reclaimed, and reports
+// whether the worker is connected. The worker reacts as it does to a cloud's
+// preemption notice.
+func (d *Dispatcher) Preempt(worker uint32, in time.Duration) bool {
+	s := d.session(worker)
+	if s == nil {
+		return false
+	}
+	s.queue(func(m *volleyv1.ConnectResponse) { m.Preemption = &volleyv1.Preemption{InMs: in.Milliseconds()} })
+	return true
+}
+
+// NotReady returns the workers that a multi-node job is waiting for;
+// none if the job has started or is unknown here.
+func (d *Dispatcher) NotReady(job uint64) []uint32 {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	g := d.multiNodeJobs.byJob[job]
+	if g == nil || g.start != nil {
+		return nil
+	}
+	var list []uint32
+	for _, m := range g.members {
+		if !m.ready(d.sessions) {
+			list = append(list, m.worker)
+		}
+	}
+	return list
+}
+
+// Activity returns what the worker's devices are doing. It is empty for a
+// disconnected worker.
+func (d *Dispatcher) Activity(worker uint32) Activity {
+	s := d.session(worker)
+	if s == nil {
+		return Activity{}
+	}
+	return s.samples.deviceActivity()
+}
+
+// Task returns a task's latest sample. It is empty for a disconnected
+// worker.
+func (d *Dispatcher) Task(worker uint32, ref TaskRef) TaskActivity {
+	s := d.session(worker)
+	if s == nil {
+		return TaskActivity{}
+	}
+	return s.samples.taskActivity(ref)
+}
+
+// allIdle reports whether the samples show every rank idle for at least limit.
+func (d *Dispatcher) allIdle(ranks []rankOfJob, limit time.Duration) bool {
+	said := map[uint32]map[TaskRef]time.Duration{}
+	for _, r := range ranks {
+		idle, ok := said[r.worker]
+		if !ok {
+			idle = d.Activity(r.worker).Idle
+			said[r.worker] = idle
+		}
+		if idle[r.task] < limit {
+			return false
+		}
+	}
+	return true
+}
+
+// ReadLog asks a worker for output and calls send with it, in order, until the
+// request is served or ctx ends. It blocks. Set job, index, attempt, stream,
+// follow, tail_bytes and node_id of the request; the rest is set here.
+func (d *Dispatcher) ReadLog(ctx context.Context, worker uint32, req *volleyv1.LogRequest, send func([]byte) error) error {
+	s := d.session(worker)
+	if s == nil {
+		return errNoNode
+	}
+	return s.readLog(ctx, req, send)
+}
+
+// OutputStores returns, for each shared output store, one connected worker
+// other than except that can read it.
+func (d *Dispatcher) OutputStores(except uint32) []uint32 {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	var found []uint32
+	var names []string
+	for num, s := range d.sessions {
+		s.mu.Lock()
+		name := s.outputStore
+		s.mu.Unlock()
+		if num != except && name != "" && !slices.Contains(names, name) {
+			names, found = append(names, name), append(found, num)
+		}
+	}
+	return found
+}
+
+// ServePermits grants permits to a user's program that is not a task, until its
+// stream ends.
+func (d *Dispatcher) ServePermits(user string, stream grpc.BidiStreamingServer[volleyv1.PermitRequest, volleyv1.PermitResponse]) error {
+	return d.permits.serveProgram(user, stream, d.unavailable)
+}
+
+// LimitInfo returns the current use of a limit; nil if it is unknown.
+func (d *Dispatcher) LimitInfo(ctx context.Context, name string) *volleyv1.LimitInfo {
+	return d.permits.limitInfo(ctx, name)
+}
+
+// ResumeLimit ends a pause that the remote service has asked for, even under an
+// earlier leader.
+func (d *Dispatcher) ResumeLimit(ctx context.Context, name string) error {
+	return d.permits.resumeLimit(ctx, name)
+}
+
+// disconnectReason describes the end of a session for the log. For a broken
+// connection, gRPC only reports a cancelled context.
+func disconnectReason(err error) string {
+	if err == nil {
+		return "the worker said goodbye"
+	}
+	var s interface{ GRPCStatus() *status.Status }
+	if !errors.As(err, &s) {
+		if errors.Is(err, context.Canceled) {
+			return lostConnection
+		}
+		return err.Error()
+	}
+	st := s.GRPCStatus()
+	switch {
+	case st.Code() == codes.Canceled && strings.HasSuffix(st.Message(), context.Canceled.Error()):
+		return lostConnection
+	case st.Code() == codes.Unavailable && strings.HasPrefix(st.Message(), "transport"):
+		return lostConnection
+	}
+	return st.Message()
+}
+
+const lostConnection = "the connection was lost"
