@@ -35,7 +35,7 @@ type Autopilot struct {
 	DeadAfter time.Duration
 }
 
-func (a *Autopilot) fill() error {
+func (a *Autopilot) setDefaults() error {
 	if a.Stable < 0 {
 		return fmt.Errorf("journal: Autopilot.Stable %v is negative", a.Stable)
 	}
@@ -52,19 +52,19 @@ func (a *Autopilot) fill() error {
 }
 
 // autopilot is the state of the Autopilot during one leadership.
-type autopilotState struct {
+type autopilot struct {
 	Autopilot
 	// since is when the leadership began. Silence is measured from then at the
 	// earliest.
 	since time.Time
 	// healthySince has the members that are healthy now.
-	healthy map[string]time.Time
+	healthySince map[string]time.Time
 	// lastTransfer is when updateAddresses last transferred the leadership.
-	handed time.Time
+	lastTransfer time.Time
 }
 
-func newPilot(a Autopilot, now time.Time) *autopilotState {
-	return &autopilotState{Autopilot: a, since: now, healthy: map[string]time.Time{}}
+func newAutopilot(a Autopilot, now time.Time) *autopilot {
+	return &autopilot{Autopilot: a, since: now, healthySince: map[string]time.Time{}}
 }
 
 // step is one membership change: a promotion or a removal.
@@ -75,18 +75,18 @@ type step struct {
 
 // nextStep records the health of the members and returns the next change of membership, if
 // one is due. One change at a time: the one after it depends on its outcome.
-func (p *autopilotState) nextStep(now time.Time, members []Member) (step, bool) {
+func (p *autopilot) nextStep(now time.Time, members []Member) (step, bool) {
 	seen := map[string]time.Time{}
 	for _, m := range members {
 		if !m.Healthy {
 			continue
 		}
 		seen[m.ID] = now
-		if at, ok := p.healthy[m.ID]; ok {
+		if at, ok := p.healthySince[m.ID]; ok {
 			seen[m.ID] = at
 		}
 	}
-	p.healthy = seen
+	p.healthySince = seen
 	if p.Off {
 		return step{}, false
 	}
@@ -119,43 +119,6 @@ func (p *autopilotState) nextStep(now time.Time, members []Member) (step, bool) 
 	return step{dead.ID, false}, true
 }
 
-// maintenanceLoop checks the free disk space periodically; on the leader also the members,
-// their formats and this node's own address.
-func (j *Raft) maintenanceLoop() {
-	defer j.wg.Done()
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	j.wg.Go(func() { // a membership change waits for a majority; Close must not
-		<-j.done
-		cancel()
-	})
-	every := time.Second
-	if !j.cfg.alone {
-		every = min(j.cfg.Heartbeat, every)
-	}
-	tick := time.NewTicker(every)
-	defer tick.Stop()
-	var p *autopilotState
-	for {
-		j.checkSpace()
-		if j.cfg.alone || j.raft.State() != raft.Leader {
-			p = nil
-		} else {
-			if p == nil {
-				p = newPilot(j.cfg.Autopilot, time.Now())
-			}
-			if err := j.maintainCluster(ctx, p); err != nil && !errors.Is(err, ErrNotLeader) && ctx.Err() == nil {
-				j.cfg.Logger.Warn("journal: cannot update the cluster's membership", "error", err)
-			}
-		}
-		select {
-		case <-tick.C:
-		case <-j.done:
-			return
-		}
-	}
-}
-
 // updateAddresses corrects one outdated address in the Raft configuration,
 // which may still have the address that a node had when it joined or was alone.
 // Nodes reach a moved peer without this (see targets) as long as one of the two
@@ -167,11 +130,11 @@ func (j *Raft) maintenanceLoop() {
 // if the leader failed in between. So the leader transfers leadership to the
 // voter that moved, which then updates its own entry. A non-voter waits until
 // it is promoted.
-func (j *Raft) updateAddresses(ctx context.Context, p *autopilotState, members []Member) (moved bool, err error) {
+func (p *autopilot) updateAddresses(ctx context.Context, c *membership, members []Member) (moved bool, err error) {
 	for _, m := range members {
-		addr := j.cfg.addr
+		addr := c.cfg.addr
 		if !m.Self {
-			addr = j.wire.peerInfo(m.ID).told
+			addr = c.transport.peerInfo(m.ID).reportedAddr
 		}
 		taken := func(o Member) bool { return o.Addr == addr } // by m itself, or by a member that must be removed first
 		if addr == "" || slices.ContainsFunc(members, taken) {
@@ -180,11 +143,11 @@ func (j *Raft) updateAddresses(ctx context.Context, p *autopilotState, members [
 		now := time.Now()
 		switch {
 		case m.Self:
-			return true, j.rename(ctx, m.ID, addr)
-		case m.Voter && m.Healthy && now.Sub(p.handed) > 20*j.cfg.Heartbeat:
-			p.handed = now
-			j.cfg.Logger.Info("journal: transferring leadership to a member that moved, so that it updates its address", "member", m.ID, "from", m.Addr, "to", addr)
-			return true, j.transfer(ctx, m.ID)
+			return true, c.setOwnAddress(ctx, m.ID, addr)
+		case m.Voter && m.Healthy && now.Sub(p.lastTransfer) > 20*c.cfg.Heartbeat:
+			p.lastTransfer = now
+			c.cfg.Logger.Info("journal: transferring leadership to a member that moved, so that it updates its address", "member", m.ID, "from", m.Addr, "to", addr)
+			return true, c.transfer(ctx, m.ID)
 		}
 	}
 	return false, nil
@@ -192,19 +155,16 @@ func (j *Raft) updateAddresses(ctx context.Context, p *autopilotState, members [
 
 // maintain is the leader's part of maintenanceLoop. It makes at most one
 // membership change.
-func (j *Raft) maintainCluster(ctx context.Context, p *autopilotState) error {
-	members, err := j.leaderMembers()
+func (p *autopilot) maintain(ctx context.Context, c *membership, format uint32) error {
+	members, err := c.leaderMembers()
 	if err != nil {
 		return err
 	}
-	if moved, err := j.updateAddresses(ctx, p, members); moved {
+	if moved, err := p.updateAddresses(ctx, c, members); moved {
 		return err
 	}
-	j.mu.Lock()
-	format := j.format
-	j.mu.Unlock()
 	if all := commonFormat(members); all > format {
-		err := j.raft.ApplyLog(raft.Log{Extensions: encodeExt(extFormat, uint64(all))}, 0).Error()
+		err := c.raft.ApplyLog(raft.Log{Extensions: encodeExt(extFormat, uint64(all))}, 0).Error()
 		if err != nil {
 			return fmt.Errorf("raise the format to %d: %w", all, err)
 		}
@@ -214,12 +174,12 @@ func (j *Raft) maintainCluster(ctx context.Context, p *autopilotState) error {
 	case !ok:
 		return nil
 	case s.promote:
-		err = j.promote(ctx, s.id)
+		err = c.promote(ctx, s.id)
 		if errors.Is(err, ErrNotReady) {
 			return nil
 		}
 		return err
 	default:
-		return j.Remove(ctx, s.id, false)
+		return c.Remove(ctx, s.id, false)
 	}
 }

@@ -54,7 +54,7 @@ func TestAutopilot(t *testing.T) {
 				tt.since = time.Hour
 			}
 			now := begin.Add(time.Hour)
-			p := newPilot(a, now.Add(-tt.since))
+			p := newAutopilot(a, now.Add(-tt.since))
 			if _, ok := p.nextStep(now.Add(-tt.healthy), nil); ok {
 				t.Fatal("something to do for nobody")
 			}
@@ -71,7 +71,7 @@ func TestAutopilot(t *testing.T) {
 func TestAutopilotForgets(t *testing.T) {
 	t.Parallel()
 	now := time.Unix(1000, 0)
-	p := newPilot(Autopilot{Stable: 5 * time.Second, DeadAfter: -1}, now)
+	p := newAutopilot(Autopilot{Stable: 5 * time.Second, DeadAfter: -1}, now)
 	look := func(after time.Duration, healthy, want bool) {
 		t.Helper()
 		now = now.Add(after)

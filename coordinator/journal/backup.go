@@ -12,9 +12,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
-	"os"
-	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -56,65 +53,17 @@ type BackupInfo struct {
 	LastIndex uint64 `json:"last_index"`
 }
 
-// Backup writes the committed state to w while the journal keeps running. It
-// may be called from any goroutine, on any node; a follower's backup may lack
-// the latest records. No snapshot is taken meanwhile, so the log grows while w
-// blocks.
-func (j *Raft) Backup(ctx context.Context, w io.Writer) (BackupInfo, error) {
-	j.mu.Lock()
-	for j.snap != nil && !j.closed {
-		j.wake.Wait()
-	}
-	closed, failure := j.closed, j.failure
-	if !closed && failure == nil {
-		j.backups++
-		j.wg.Add(1)
-	}
-	info := BackupInfo{Node: j.cfg.NodeID, Created: time.Now().UTC().Truncate(time.Millisecond), Format: j.format}
-	j.mu.Unlock()
-	switch {
-	case closed:
-		return info, ErrClosed
-	case failure != nil:
-		return info, failure
-	}
-	// On corruption the store ends the calling goroutine, so use a separate one.
-	var err error
-	ended := make(chan struct{})
-	go func() {
-		defer j.wg.Done()
-		defer close(ended)
-		err = ErrFailed
-		err = j.backup(ctx, w, &info)
-	}()
-	<-ended
-	j.mu.Lock()
-	j.backups--
-	if errors.Is(err, ErrFailed) && j.failure != nil {
-		err = j.failure
-	}
-	j.mu.Unlock()
-	if err != nil {
-		return info, fmt.Errorf("backup: %w", err)
-	}
-	return info, nil
-}
-
-func (j *Raft) backup(ctx context.Context, w io.Writer, info *BackupInfo) error {
-	// Read before the snapshot is chosen: a newer snapshot covers the records
-	// that it replaces.
-	info.LastIndex = j.raft.CommitIndex()
-	for _, m := range j.Members() {
-		info.Members = append(info.Members, m.ID)
-	}
-	list, err := j.snaps.List()
+// writeBackup writes the newest snapshot and the records after it up to
+// info.LastIndex, and completes info.
+func writeBackup(ctx context.Context, w io.Writer, info *BackupInfo, snaps *snapshotStore, log *store) error {
+	list, err := snaps.List()
 	if err != nil {
 		return err
 	}
 	var src io.ReadCloser
 	if len(list) > 0 {
 		var meta *raft.SnapshotMeta
-		if meta, src, err = j.snaps.Open(list[0].ID); err != nil {
+		if meta, src, err = snaps.Open(list[0].ID); err != nil {
 			return fmt.Errorf("%w: snapshot %s: %w", ErrCorrupt, list[0].ID, err)
 		}
 		defer src.Close()
@@ -142,7 +91,7 @@ func (j *Raft) backup(ctx context.Context, w io.Writer, info *BackupInfo) error 
 	}
 	for i := info.SnapshotIndex + 1; i <= info.LastIndex && out.err == nil && ctx.Err() == nil; i++ {
 		var l raft.Log
-		if err := j.store.GetLog(i, &l); err != nil { // the leader has sent a snapshot
+		if err := log.GetLog(i, &l); err != nil { // the leader has sent a snapshot
 			return fmt.Errorf("record %d was compacted during the backup; try again: %w", i, err)
 		}
 		b := make([]byte, 0, recordHead+len(l.Extensions)+len(l.Data))
@@ -211,7 +160,7 @@ func readBackup(r io.Reader, to backupSink) (info BackupInfo, err error) {
 	sum := sha256.New()
 	var magic [8]byte
 	if _, err := io.ReadFull(br, magic[:]); err != nil || [7]byte(magic[:7]) != [7]byte(backupMagic[:7]) {
-		return info, fmt.Errorf("%w: this is no backup", ErrCorrupt)
+		return info, fmt.Errorf("%w: not a Volley backup", ErrCorrupt)
 	}
 	if magic != backupMagic {
 		return info, fmt.Errorf("backup version %d, this program reads %d; use a newer one", magic[7], backupMagic[7])
@@ -238,7 +187,7 @@ func readBackup(r io.Reader, to backupSink) (info BackupInfo, err error) {
 			err = to.head(info)
 		case sectionSnapshot:
 			if info.SnapshotIndex == 0 || at != info.SnapshotIndex {
-				return info, fmt.Errorf("%w: section %d: a snapshot where none belongs", ErrCorrupt, n)
+				return info, fmt.Errorf("%w: section %d: unexpected snapshot", ErrCorrupt, n)
 			}
 			snapshot = true
 			err = to.snapshot(b)
@@ -253,10 +202,10 @@ func readBackup(r io.Reader, to backupSink) (info BackupInfo, err error) {
 			}
 		case sectionEnd:
 			if string(b) != string(sum.Sum(nil)) {
-				return info, fmt.Errorf("%w: the sum over all does not match", ErrCorrupt)
+				return info, fmt.Errorf("%w: the overall checksum does not match", ErrCorrupt)
 			}
 			if at != info.LastIndex || snapshot != (info.SnapshotIndex > 0) {
-				return info, fmt.Errorf("%w: it ends at record %d, and should at %d", ErrCorrupt, at, info.LastIndex)
+				return info, fmt.Errorf("%w: it ends at record %d, expected %d", ErrCorrupt, at, info.LastIndex)
 			}
 			return info, nil
 		default:
@@ -281,7 +230,7 @@ func (sumOnly) Sum([]byte) []byte { return nil }
 func readSection(r io.Reader) (kind byte, payload []byte, err error) {
 	var head [5]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
-		return 0, nil, fmt.Errorf("the backup is cut off: %w", err)
+		return 0, nil, fmt.Errorf("the backup is truncated: %w", err)
 	}
 	n := binary.LittleEndian.Uint32(head[1:])
 	if n > maxSection {
@@ -293,7 +242,7 @@ func readSection(r io.Reader) (kind byte, payload []byte, err error) {
 		return 0, nil, err
 	}
 	if len(b) != int(n)+4 {
-		return 0, nil, errors.New("the backup is cut off")
+		return 0, nil, errors.New("the backup is truncated")
 	}
 	crc := crc32.Update(crc32.Checksum(head[:], castagnoli), castagnoli, b[:n])
 	if crc != binary.LittleEndian.Uint32(b[n:]) {
@@ -313,62 +262,4 @@ func parseRecord(b []byte) (*raft.Log, error) {
 	l := &raft.Log{Index: binary.LittleEndian.Uint64(b), Term: binary.LittleEndian.Uint64(b[8:]), Type: raft.LogType(b[16])}
 	l.Extensions, l.Data = b[recordHead:recordHead+ext:recordHead+ext], b[recordHead+ext:]
 	return l, nil
-}
-
-// Restore creates a journal from a backup, in a directory that is missing or
-// empty. The result is a cluster of one node, which others can join at addr. It
-// is durable when Restore returns; on an error nothing is left.
-//
-// The other nodes of the old cluster must not be started again: there would be
-// two clusters with the same identity.
-func Restore(dir, node, addr string, r io.Reader) (info BackupInfo, err error) {
-	if err := checkNode(node, addr); err != nil {
-		return info, fmt.Errorf("restore: %w", err)
-	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return info, fmt.Errorf("restore: %w", err)
-	}
-	found, err := os.ReadDir(dir)
-	if err != nil {
-		return info, fmt.Errorf("restore: %w", err)
-	}
-	found = slices.DeleteFunc(found, func(e os.DirEntry) bool { return e.Name() == lockFile }) // left by an earlier attempt
-	if len(found) > 0 {
-		return info, fmt.Errorf("restore: %s is not empty: name a new directory", dir)
-	}
-	d := &directory{path: dir, fresh: true}
-	if err := d.acquire(); err != nil {
-		return info, fmt.Errorf("restore: %w", err)
-	}
-	to := &restorer{dir: dir, servers: raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(node), Address: raft.ServerAddress(addr)}}}}
-	type outcome struct {
-		info BackupInfo
-		err  error
-	}
-	result := make(chan outcome, 1)
-	go func() { // the store may end this goroutine
-		defer close(result)
-		info, err := readBackup(r, to)
-		if err == nil {
-			err = to.finish()
-		}
-		result <- outcome{info, err}
-	}()
-	out, ok := <-result
-	if info, err = out.info, out.err; !ok {
-		err = to.failure
-	}
-	err = errors.Join(err, to.close())
-	if err == nil {
-		err = d.finish(node)
-	}
-	if err != nil {
-		for _, name := range []string{logFile, formatFile, "snapshots"} {
-			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, name)))
-		}
-	}
-	if err = errors.Join(err, d.release()); err != nil {
-		return info, fmt.Errorf("restore: %w", err)
-	}
-	return info, nil
 }

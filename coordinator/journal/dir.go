@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/gofrs/flock"
 
@@ -94,7 +95,7 @@ func (d *directory) acquire() error {
 		if who == "" {
 			who = "unknown"
 		}
-		return fmt.Errorf("%w: %s is that of process %s; stop it or use another directory", ErrLocked, d.path, who)
+		return fmt.Errorf("%w: %s is locked by process %s; stop it or use another directory", ErrLocked, d.path, who)
 	}
 	// The PID is only for error messages: the lock ends with the process.
 	if err := os.WriteFile(name, []byte(strconv.Itoa(os.Getpid())+"\n"), 0o600); err != nil {
@@ -148,18 +149,18 @@ func (d *directory) checkFormat(node string) (fresh, joining bool, err error) {
 		return false, false, fmt.Errorf("%s: format version %d, this program reads %d; use the program that wrote it", name, version, formatVersion)
 	}
 	if owner != node {
-		return false, false, fmt.Errorf("%s: the journal belongs to node %q, not %q; a node keeps its name for ever", name, owner, node)
+		return false, false, fmt.Errorf("%s: the journal belongs to node %q, not %q; a node cannot be renamed", name, owner, node)
 	}
 	return false, joining, nil
 }
 
 func parseFormat(b []byte) (version int, node string, joining bool, err error) {
 	if _, err := fmt.Sscanf(string(b), "volley journal %d\nnode %q\n", &version, &node); err != nil {
-		return 0, "", false, fmt.Errorf("it holds %.40q, which is no format of a journal", b)
+		return 0, "", false, fmt.Errorf("it holds %.40q, which is not a journal format", b)
 	}
 	joining = string(b) == formatText(node, true)
 	if version == formatVersion && !joining && string(b) != formatText(node, false) {
-		return 0, "", false, fmt.Errorf("it holds %.80q, which is no format of a journal", b)
+		return 0, "", false, fmt.Errorf("it holds %.80q, which is not a journal format", b)
 	}
 	return version, node, joining, nil
 }
@@ -167,20 +168,20 @@ func parseFormat(b []byte) (version int, node string, joining bool, err error) {
 // markIfJoining writes FORMAT with markJoining for a new node that joins a
 // cluster. This must precede raft's start, from which on records are
 // acknowledged.
-func (d *directory) begin(node string, join bool) error {
+func (d *directory) markIfJoining(node string, join bool) error {
 	if !d.fresh || !join {
 		return nil
 	}
 	d.joining = true
-	return d.finish(node)
+	return d.markComplete(node)
 }
 
 // markComplete writes FORMAT in a new directory and makes its entries durable.
-func (d *directory) finish(node string) error {
+func (d *directory) markComplete(node string) error {
 	if !d.fresh {
 		return nil
 	}
-	if err := d.write(node); err != nil {
+	if err := d.writeFormat(node); err != nil {
 		return err
 	}
 	d.fresh = false
@@ -190,10 +191,10 @@ func (d *directory) finish(node string) error {
 // clearJoiningMark notes in FORMAT that the node was admitted.
 func (d *directory) clearJoiningMark(node string) error {
 	d.joining = false
-	return d.write(node)
+	return d.writeFormat(node)
 }
 
-func (d *directory) write(node string) error {
+func (d *directory) writeFormat(node string) error {
 	if err := atomicfile.Write(filepath.Join(d.path, formatFile), []byte(formatText(node, d.joining)), 0o600); err != nil {
 		return fmt.Errorf("write journal format: %w", err)
 	}
@@ -217,4 +218,28 @@ func checkLogFile(name string) error {
 		return fmt.Errorf("%w: %s: %w", ErrCorrupt, name, err)
 	}
 	return nil
+}
+
+// setAside moves the directory's contents into a new subdirectory. FORMAT and
+// then the snapshots are moved last, so that an interrupted move is refused at
+// open and can be repeated.
+func (d *directory) setAside() (string, error) {
+	aside := filepath.Join(d.path, "damaged-"+time.Now().UTC().Format("20060102-150405"))
+	for n := 2; ; n++ {
+		err := os.Mkdir(aside, 0o700)
+		if err == nil {
+			break
+		}
+		if !errors.Is(err, fs.ErrExist) {
+			return "", err
+		}
+		aside = fmt.Sprintf("%s-%d", aside, n)
+	}
+	for _, name := range []string{logFile, logFile + ".unfinished", formatFile, "snapshots"} {
+		err := os.Rename(filepath.Join(d.path, name), filepath.Join(aside, name))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return aside, err
+		}
+	}
+	return aside, atomicfile.SyncPath(d.path)
 }

@@ -2,11 +2,7 @@
 
 package journal
 
-import (
-	"fmt"
-
-	"github.com/hashicorp/raft"
-)
+import "fmt"
 
 // Formats is a range of versions of the caller's records and snapshots. The
 // journal does not interpret them; it only determines the one in which a leader
@@ -31,7 +27,7 @@ const baseFormat = 1
 
 func (f Formats) reads(format uint32) bool { return f.Min <= format && format <= f.Max }
 
-func (f *Formats) fill() error {
+func (f *Formats) setDefaults() error {
 	if *f == (Formats{}) {
 		*f = Formats{baseFormat, baseFormat}
 	}
@@ -54,30 +50,4 @@ func commonFormat(members []Member) uint32 {
 		}
 	}
 	return highest
-}
-
-// Behind describes, for operators, the members that are not known to read a
-// format. Only the leader knows.
-func (j *Raft) Behind(format uint32) []string {
-	var list []string
-	for _, m := range j.Members() {
-		switch {
-		case m.Formats.Max == 0:
-			list = append(list, m.ID+" has not said what it reads")
-		case m.Formats.Max < format:
-			list = append(list, fmt.Sprintf("%s reads up to format %d", m.ID, m.Formats.Max))
-		}
-	}
-	return list
-}
-
-// raiseFormatBeforeLeading raises the cluster's format if all members are already known to
-// read a higher one. Otherwise a cluster of one node would refuse its first commands.
-func (j *Raft) raiseFormatBeforeLeading() {
-	j.mu.Lock()
-	format := j.format
-	j.mu.Unlock()
-	if all := commonFormat(j.Members()); all > format {
-		j.raft.ApplyLog(raft.Log{Extensions: encodeExt(extFormat, uint64(all))}, 0)
-	}
 }

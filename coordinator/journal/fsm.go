@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
-	"math"
 	"math/rand/v2"
 
 	"github.com/hashicorp/raft"
@@ -51,7 +50,10 @@ func newNonce() uint64 { return rand.Uint64() | 1 } // 0 means none
 
 // fsm is the raft.FSM: it turns committed entries into events of the journal.
 // raft calls it from one goroutine.
-type fsm Raft
+type fsm struct {
+	j         *Raft
+	responses []any // see nilResponses
+}
 
 var _ raft.BatchingFSM = (*fsm)(nil)
 
@@ -64,7 +66,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 // ApplyBatch implements raft.BatchingFSM. Data is passed to the caller without
 // a copy: raft does not modify it, and reads from disk into new memory.
 func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
-	j := (*Raft)(f)
+	j := f.j
 	j.mu.Lock()
 	records := make([]Record, 0, len(logs))
 	var current Event
@@ -85,7 +87,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 			flush()
 			j.mu.Unlock()
 			j.fail(fmt.Errorf("record %d in %s: %w", l.Index, j.store.path, err))
-			return j.noAnswers(len(logs))
+			return f.nilResponses(len(logs))
 		}
 		if kind == extClaim {
 			flush()
@@ -101,7 +103,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 			if err := j.adoptFormat(n); err != nil {
 				j.mu.Unlock()
 				j.fail(fmt.Errorf("record %d in %s: %w", l.Index, j.store.path, err))
-				return j.noAnswers(len(logs))
+				return f.nilResponses(len(logs))
 			}
 			continue
 		}
@@ -118,7 +120,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 		j.applied = l.Index
 	}
 	flush()
-	for j.queue.waiting > j.cfg.maxWaiting && !j.closed && (j.snap == nil || j.snap.fixed) {
+	for j.queue.waiting > j.cfg.maxWaiting && !j.closed && (j.snap == nil || j.snap.pinned) {
 		wait := j.queue.waitSpace()
 		j.mu.Unlock()
 		select {
@@ -128,36 +130,22 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 		j.mu.Lock()
 	}
 	j.mu.Unlock()
-	return j.noAnswers(len(logs))
-}
-
-// adoptFormat sets the cluster's format from a record or a snapshot. Called
-// under mu.
-func (j *Raft) adoptFormat(format uint64) error {
-	if format <= uint64(j.format) {
-		return nil // two leaders have raised it
-	}
-	if format > math.MaxUint32 || !j.cfg.Formats.reads(uint32(format)) {
-		return fmt.Errorf("the cluster writes format %d, this program reads %d to %d; use a newer one", format, j.cfg.Formats.Min, j.cfg.Formats.Max)
-	}
-	j.cfg.Logger.Info("journal: format raised", "from", j.format, "to", format)
-	j.format = uint32(format)
-	return nil
+	return f.nilResponses(len(logs))
 }
 
 // nilResponses returns n nil responses. raft consumes them before its next
 // call, so the slice is reused.
-func (j *Raft) noAnswers(n int) []any {
-	if n > len(j.answers) {
-		j.answers = make([]any, n)
+func (f *fsm) nilResponses(n int) []any {
+	if n > len(f.responses) {
+		f.responses = make([]any, n)
 	}
-	return j.answers[:n]
+	return f.responses[:n]
 }
 
 // Restore implements raft.FSM: the leader sent a snapshot. It returns when the
 // receiver of the event has closed the reader, since raft closes it then.
 func (f *fsm) Restore(src io.ReadCloser) error {
-	j := (*Raft)(f)
+	j := f.j
 	head, err := readHead(src)
 	if err != nil {
 		j.fail(fmt.Errorf("snapshot from the leader: %w", err))
@@ -173,7 +161,7 @@ func (f *fsm) Restore(src io.ReadCloser) error {
 	j.epoch, j.applied, j.snapIndex = head.epoch, head.index, head.index
 	j.queue.Push(Event{Kind: EventRestore, Term: head.term, Index: head.index, Snapshot: r})
 	j.mu.Unlock()
-	if err := j.noteAdmission(); err != nil {
+	if err := j.admission.persist(); err != nil {
 		return err
 	}
 	select {
@@ -181,4 +169,23 @@ func (f *fsm) Restore(src io.ReadCloser) error {
 	case <-j.done:
 	}
 	return nil
+}
+
+// Snapshot implements raft.FSM.
+func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
+	j := f.j
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	s := j.snap
+	if s == nil {
+		return nil, fmt.Errorf("%w: nobody asked for one", ErrBusy)
+	}
+	s.pinned = true
+	j.wake.Broadcast()
+	if j.applied != s.head.index {
+		s.err = fmt.Errorf("%w: records were committed meanwhile", ErrBusy)
+		return nil, s.err
+	}
+	s.head.epoch, s.head.format = j.epoch, j.format
+	return s, nil
 }

@@ -188,7 +188,7 @@ var (
 	// ErrTooLarge is wrapped by Propose's error for more than MaxRecord bytes.
 	ErrTooLarge = errors.New("journal: record too large")
 	// ErrBusy is wrapped by Snapshot's error if no snapshot can be taken now.
-	ErrBusy = errors.New("journal: no snapshot can be cut here")
+	ErrBusy = errors.New("journal: no snapshot can be taken now")
 	// ErrFull is wrapped by CheckSpace's error while the disk is nearly full.
 	ErrFull = errors.New("journal: too little free disk space")
 	// ErrEmpty is returned by Snapshot before anything was delivered.

@@ -37,7 +37,7 @@ func TestPipelineWithoutReader(t *testing.T) {
 			}
 		}
 	}()
-	w, err := newWire(leader, false, nil)
+	w, err := newTransport(leader, false, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

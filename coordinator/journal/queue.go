@@ -76,7 +76,7 @@ func (q *Queue) Pop() (Event, bool) {
 		q.Records += uint64(len(ev.Records))
 		q.Bytes += uint64(n)
 		q.Delivered, q.DeliveredTerm = ev.Records[len(ev.Records)-1].Index, ev.Term
-		q.freed()
+		q.signalSpace()
 	case EventRestore:
 		q.Delivered, q.DeliveredTerm = ev.Index, ev.Term
 		q.RecordsAtSnapshot, q.BytesAtSnapshot = q.Records, q.Bytes
@@ -93,7 +93,7 @@ func (q *Queue) waitSpace() <-chan struct{} {
 }
 
 // signalSpace closes the channel of waitSpace.
-func (q *Queue) freed() {
+func (q *Queue) signalSpace() {
 	if q.space != nil {
 		close(q.space)
 		q.space = nil

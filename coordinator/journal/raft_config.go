@@ -71,7 +71,7 @@ type Peer struct {
 	ID, Addr string
 }
 
-func (c *RaftConfig) fill() error {
+func (c *RaftConfig) setDefaults() error {
 	if c.Dir == "" {
 		return errors.New("journal: Dir is empty; name a directory")
 	}
@@ -114,10 +114,10 @@ func (c *RaftConfig) fill() error {
 	if !self {
 		return fmt.Errorf("journal: NodeID %q is not among Peers; add it", c.NodeID)
 	}
-	if err := c.Formats.fill(); err != nil {
+	if err := c.Formats.setDefaults(); err != nil {
 		return err
 	}
-	if err := c.Autopilot.fill(); err != nil {
+	if err := c.Autopilot.setDefaults(); err != nil {
 		return err
 	}
 	if c.LowSpace == 0 {

@@ -3,16 +3,11 @@
 package journal
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
-	"path/filepath"
-	"time"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
-
-	"github.com/volley-batch/volley/internal/atomicfile"
 )
 
 // Repair replaces a node's damaged journal with an empty one, which its cluster
@@ -41,7 +36,7 @@ func Repair(dir, node string) (aside string, err error) {
 		return aside, fmt.Errorf("repair journal: %w", err)
 	}
 	d.fresh, d.joining = true, true
-	if err := d.finish(node); err != nil {
+	if err := d.markComplete(node); err != nil {
 		return aside, fmt.Errorf("repair journal: %w", err)
 	}
 	// Create an empty log file: a missing one beside FORMAT counts as data loss.
@@ -52,28 +47,13 @@ func Repair(dir, node string) (aside string, err error) {
 	return aside, s.Close()
 }
 
-// setAside moves the directory's contents into a new subdirectory. FORMAT and
-// then the snapshots are moved last, so that an interrupted move is refused at
-// open and can be repeated.
-func (d *directory) setAside() (string, error) {
-	aside := filepath.Join(d.path, "damaged-"+time.Now().UTC().Format("20060102-150405"))
-	for n := 2; ; n++ {
-		err := os.Mkdir(aside, 0o700)
-		if err == nil {
-			break
-		}
-		if !errors.Is(err, fs.ErrExist) {
-			return "", err
-		}
-		aside = fmt.Sprintf("%s-%d", aside, n)
-	}
-	for _, name := range []string{logFile, logFile + ".unfinished", formatFile, "snapshots"} {
-		err := os.Rename(filepath.Join(d.path, name), filepath.Join(aside, name))
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return aside, err
-		}
-	}
-	return aside, atomicfile.SyncPath(d.path)
+// admission ends the wait of a joining node: at once in the transport, and in the
+// directory when the configuration that admits the node is stored.
+type admission struct {
+	cfg     *RaftConfig
+	dir     *directory
+	joining *atomic.Bool // the transport's
+	fail    func(error)
 }
 
 // observe ends the wait for admission if a received configuration has this node
@@ -82,25 +62,25 @@ func (d *directory) setAside() (string, error) {
 // configuration need not be committed: it could only roll back to one without
 // this node. Nor may the node wait for the commit: the leader might promote it
 // and fail, leaving too few voters for an election.
-func (j *Raft) checkAdmission(c raft.Configuration) {
-	if !j.wire.mute.Load() {
+func (a *admission) observe(c raft.Configuration) {
+	if !a.joining.Load() {
 		return
 	}
 	for _, s := range c.Servers {
-		if string(s.ID) == j.cfg.NodeID && s.Suffrage == raft.Nonvoter {
-			j.wire.mute.Store(false)
-			j.cfg.Logger.Info("journal: admitted to the cluster", "node", j.cfg.NodeID)
+		if string(s.ID) == a.cfg.NodeID && s.Suffrage == raft.Nonvoter {
+			a.joining.Store(false)
+			a.cfg.Logger.Info("journal: admitted to the cluster", "node", a.cfg.NodeID)
 		}
 	}
 }
 
 // persist makes the admission durable, once the log or a snapshot holds it.
-func (j *Raft) noteAdmission() error {
-	if !j.dir.joining || j.wire.mute.Load() {
+func (a *admission) persist() error {
+	if !a.dir.joining || a.joining.Load() {
 		return nil
 	}
-	if err := j.dir.clearJoiningMark(j.cfg.NodeID); err != nil {
-		j.fail(fmt.Errorf("note the admission: %w", err))
+	if err := a.dir.clearJoiningMark(a.cfg.NodeID); err != nil {
+		a.fail(fmt.Errorf("record the admission: %w", err))
 		return err
 	}
 	return nil
@@ -108,11 +88,11 @@ func (j *Raft) noteAdmission() error {
 
 // inspectAppended checks appended entries for the admission, before they are
 // acknowledged.
-func (j *Raft) inspectAppended(logs []*raft.Log) error {
+func (a *admission) inspectAppended(logs []*raft.Log) error {
 	for _, l := range logs {
 		if l.Type == raft.LogConfiguration {
-			j.checkAdmission(raft.DecodeConfiguration(l.Data))
+			a.observe(raft.DecodeConfiguration(l.Data))
 		}
 	}
-	return j.noteAdmission()
+	return a.persist()
 }

@@ -3,7 +3,13 @@
 package journal
 
 import (
+	"errors"
+	"fmt"
+	"io"
 	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
 
 	"github.com/hashicorp/raft"
 )
@@ -96,4 +102,62 @@ func (t *restorer) close() error {
 		return nil
 	}
 	return t.store.Close()
+}
+
+// Restore creates a journal from a backup, in a directory that is missing or
+// empty. The result is a cluster of one node, which others can join at addr. It
+// is durable when Restore returns; on an error nothing is left.
+//
+// The other nodes of the old cluster must not be started again: there would be
+// two clusters with the same identity.
+func Restore(dir, node, addr string, r io.Reader) (info BackupInfo, err error) {
+	if err := checkNode(node, addr); err != nil {
+		return info, fmt.Errorf("restore: %w", err)
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return info, fmt.Errorf("restore: %w", err)
+	}
+	found, err := os.ReadDir(dir)
+	if err != nil {
+		return info, fmt.Errorf("restore: %w", err)
+	}
+	found = slices.DeleteFunc(found, func(e os.DirEntry) bool { return e.Name() == lockFile }) // left by an earlier attempt
+	if len(found) > 0 {
+		return info, fmt.Errorf("restore: %s is not empty: name a new directory", dir)
+	}
+	d := &directory{path: dir, fresh: true}
+	if err := d.acquire(); err != nil {
+		return info, fmt.Errorf("restore: %w", err)
+	}
+	to := &restorer{dir: dir, servers: raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(node), Address: raft.ServerAddress(addr)}}}}
+	type outcome struct {
+		info BackupInfo
+		err  error
+	}
+	result := make(chan outcome, 1)
+	go func() { // the store may end this goroutine
+		defer close(result)
+		info, err := readBackup(r, to)
+		if err == nil {
+			err = to.finish()
+		}
+		result <- outcome{info, err}
+	}()
+	out, ok := <-result
+	if info, err = out.info, out.err; !ok {
+		err = to.failure
+	}
+	err = errors.Join(err, to.close())
+	if err == nil {
+		err = d.markComplete(node)
+	}
+	if err != nil {
+		for _, name := range []string{logFile, formatFile, "snapshots"} {
+			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, name)))
+		}
+	}
+	if err = errors.Join(err, d.release()); err != nil {
+		return info, fmt.Errorf("restore: %w", err)
+	}
+	return info, nil
 }

@@ -4,12 +4,9 @@ package journal
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"io"
 	"math"
-	"os"
-	"path/filepath"
 	"slices"
 	"sync"
 
@@ -80,87 +77,18 @@ func readHead(r io.Reader) (h snapshotHead, err error) {
 
 // snapshotRequest is a snapshot that the caller has asked for. Raft.mu guards
 // pinned and err.
-type snapshot struct {
+type snapshotRequest struct {
 	head  snapshotHead
 	write func(io.Writer) error
 	done  func(error)
 	// pinned is set once the FSM has seen the request, so that proposals may go
 	// to raft again.
-	fixed bool
-	err   error // from the FSM or write; raft would pass on only its text
-}
-
-// Snapshot implements Journal. Later proposals are held back until raft has
-// passed the request to the FSM, so the caller need not wait for that.
-func (j *Raft) Snapshot(write func(io.Writer) error, done func(error)) error {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	if err := j.queue.CheckSnapshot(j.closed, j.failure, j.snap != nil, j.proposed); err != nil {
-		return err
-	}
-	if j.backups > 0 {
-		return fmt.Errorf("%w: a backup is being written", ErrBusy)
-	}
-	j.snap = &snapshot{head: snapshotHead{index: j.queue.Delivered, term: j.queue.DeliveredTerm}, write: write, done: done}
-	j.queue.freed() // an FSM that is blocked on the queue would never see it
-	records, size := j.queue.Records, j.queue.Bytes
-	j.wg.Add(1)
-	go j.runSnapshot(j.snap, records, size)
-	return nil
-}
-
-func (j *Raft) runSnapshot(s *snapshot, records, size uint64) {
-	defer j.wg.Done()
-	result := make(chan error, 1)
-	go func() { result <- j.raft.Snapshot().Error() }()
-	var err error
-	select {
-	case err = <-result:
-	case <-j.halted: // a broken store ends raft's goroutine without an answer
-		err = ErrClosed
-	}
-	j.mu.Lock()
-	switch {
-	case err == nil:
-		j.snapIndex, j.queue.RecordsAtSnapshot, j.queue.BytesAtSnapshot = s.head.index, records, size
-	case s.err != nil:
-		err = s.err
-	case errors.Is(err, raft.ErrRaftShutdown):
-		err = ErrClosed
-	default:
-		err = fmt.Errorf("write snapshot in %s: %w", j.cfg.Dir, err)
-	}
-	if err != nil && !errors.Is(err, ErrBusy) && !errors.Is(err, ErrClosed) {
-		j.cfg.Logger.Warn("journal: cannot take a snapshot; the log is not compacted", "error", err)
-	}
-	s.fixed = true
-	j.snap = nil
-	j.wake.Broadcast()
-	j.mu.Unlock()
-	s.done(err)
-}
-
-// Snapshot implements raft.FSM.
-func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
-	j := (*Raft)(f)
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	s := j.snap
-	if s == nil {
-		return nil, fmt.Errorf("%w: nobody asked for one", ErrBusy)
-	}
-	s.fixed = true
-	j.wake.Broadcast()
-	if j.applied != s.head.index {
-		s.err = fmt.Errorf("%w: records were committed meanwhile", ErrBusy)
-		return nil, s.err
-	}
-	s.head.epoch, s.head.format = j.epoch, j.format
-	return s, nil
+	pinned bool
+	err    error // from the FSM or write; raft would pass on only its text
 }
 
 // Persist implements raft.FSMSnapshot.
-func (s *snapshot) Persist(sink raft.SnapshotSink) error {
+func (s *snapshotRequest) Persist(sink raft.SnapshotSink) error {
 	_, err := sink.Write(s.head.encode())
 	if err == nil {
 		err = s.write(sink)
@@ -172,62 +100,12 @@ func (s *snapshot) Persist(sink raft.SnapshotSink) error {
 }
 
 // Release implements raft.FSMSnapshot.
-func (s *snapshot) Release() {}
-
-// restoreNewestSnapshot verifies the newest snapshot and queues it as the first
-// event.
-//
-// raft skips a snapshot whose metadata is unreadable. That is no silent loss:
-// an older one works only if the log reaches back to it, and raft's scan of the
-// log notices if it does not.
-func (j *Raft) newestSnapshot(snaps *snapshots) (*notifyingReader, error) {
-	list, err := snaps.List()
-	if err != nil {
-		return nil, fmt.Errorf("list snapshots in %s: %w", j.cfg.Dir, err)
-	}
-	if len(list) == 0 {
-		return nil, nil
-	}
-	if err := snaps.named(list[0].ID); err != nil {
-		return nil, err
-	}
-	dir := filepath.Join(snaps.dir, list[0].ID)
-	meta, err := os.ReadFile(filepath.Join(dir, metaFile))
-	if err != nil {
-		return nil, fmt.Errorf("read snapshot: %w", err)
-	}
-	if err := checkSum(dir, meta); err != nil {
-		return nil, err
-	}
-	_, r, err := snaps.Open(list[0].ID)
-	if err != nil {
-		return nil, fmt.Errorf("%w: snapshot %s in %s: %w", ErrCorrupt, list[0].ID, j.cfg.Dir, err)
-	}
-	head, err := readHead(r)
-	if err == nil {
-		err = j.checkMeta(list[0], head)
-	}
-	if err == nil {
-		err = j.adoptFormat(uint64(head.format))
-	}
-	if err != nil {
-		_ = r.Close() // opened for reading only
-		return nil, fmt.Errorf("snapshot %s in %s: %w", list[0].ID, j.cfg.Dir, err)
-	}
-	if err := j.cutDamage(list[0].Index); err != nil {
-		_ = r.Close() // opened for reading only
-		return nil, err
-	}
-	g := &notifyingReader{Reader: r, under: r, done: make(chan struct{})}
-	j.epoch, j.applied, j.snapIndex = head.epoch, head.index, head.index
-	j.queue.Push(Event{Kind: EventRestore, Term: head.term, Index: head.index, Snapshot: g})
-	return g, nil
-}
+func (s *snapshotRequest) Release() {}
 
 // checkSnapshotMeta compares a snapshot's metadata with its name and head,
 // since metadata of early versions has no checksum. Too large an index would
 // make raft skip records that the snapshot does not hold.
-func (j *Raft) checkMeta(m *raft.SnapshotMeta, head snapshotHead) error {
+func checkSnapshotMeta(cfg *RaftConfig, log raft.LogStore, m *raft.SnapshotMeta, head snapshotHead) error {
 	var term, index uint64
 	if _, err := fmt.Sscanf(m.ID, "%d-%d-", &term, &index); err != nil || term != m.Term || index != m.Index {
 		return fmt.Errorf("%w: meta.json says index %d of term %d, the name something else", ErrCorrupt, m.Index, m.Term)
@@ -239,20 +117,20 @@ func (j *Raft) checkMeta(m *raft.SnapshotMeta, head snapshotHead) error {
 		return fmt.Errorf("%w: meta.json has the list of nodes at index %d of %d", ErrCorrupt, m.ConfigurationIndex, m.Index)
 	}
 	named := func(s raft.Server) bool {
-		return string(s.ID) == j.cfg.NodeID && (s.Suffrage == raft.Voter || !j.cfg.alone)
+		return string(s.ID) == cfg.NodeID && (s.Suffrage == raft.Voter || !cfg.alone)
 	}
 	if slices.ContainsFunc(m.Configuration.Servers, named) {
 		return nil
 	}
 	// A node that joined may have received a snapshot from before it joined.
-	later, err := lastConfiguration(j.store, m.Index)
+	later, err := lastConfiguration(log, m.Index)
 	if err != nil {
 		return err
 	}
 	if slices.ContainsFunc(later.Servers, named) {
 		return nil
 	}
-	return fmt.Errorf("%w: meta.json does not name node %q; if it was removed from the cluster, have it join again with a new directory", ErrCorrupt, j.cfg.NodeID)
+	return fmt.Errorf("%w: meta.json does not name node %q; if it was removed from the cluster, have it join again with a new directory", ErrCorrupt, cfg.NodeID)
 }
 
 // lastConfiguration returns the newest configuration in the log after index;

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 )
@@ -23,11 +24,11 @@ import (
 // rolled the transaction back.
 
 // diskFullRetry is the time between retries of a write on a full disk.
-const fullPause = 250 * time.Millisecond
+const diskFullRetry = 250 * time.Millisecond
 
 // isDiskFull reports whether err is a lack of space after which a retry is
 // safe.
-func isFull(err error) bool {
+func isDiskFull(err error) bool {
 	if err == nil {
 		return false
 	}
@@ -48,60 +49,78 @@ func isFull(err error) bool {
 	return false
 }
 
-// CheckSpace implements Journal.
-func (j *Raft) CheckSpace() error {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return j.lowSpace
+// spaceMonitor tracks the free space of the journal's file system. It is safe for
+// concurrent use.
+type spaceMonitor struct {
+	cfg *RaftConfig
+
+	mu   sync.Mutex
+	low  error  // wraps ErrFull; nil while there is enough space
+	free uint64 // bytes, as last measured
+	kept uint64 // bytes that are reserved for work in progress
+}
+
+// check returns an error that wraps ErrFull if space was low at the last measure.
+func (m *spaceMonitor) check() error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.low
+}
+
+// stats returns the results of the last measure.
+func (m *spaceMonitor) stats() (free, kept uint64, low bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.free, m.kept, m.low != nil
 }
 
 // measure updates the free space and the result of check.
-func (j *Raft) checkSpace() {
-	if j.cfg.LowSpace < 0 {
+func (m *spaceMonitor) measure() {
+	if m.cfg.LowSpace < 0 {
 		return
 	}
-	free, size, err := j.cfg.space(j.cfg.Dir)
+	free, size, err := m.cfg.space(m.cfg.Dir)
 	if err != nil {
-		j.cfg.Logger.Debug("journal: free space unknown", "error", err)
+		m.cfg.Logger.Debug("journal: free space unknown", "error", err)
 		return
 	}
 	// Hysteresis: recovering takes a quarter more, or the state would flip with
 	// every write.
-	kept := min(uint64(j.cfg.LowSpace), size/10)
+	kept := min(uint64(m.cfg.LowSpace), size/10)
 	need := kept
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	was := j.lowSpace != nil
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	was := m.low != nil
 	if was {
 		need += need / 4
 	}
-	j.free, j.lowSpace = free, nil
+	m.free, m.low = free, nil
 	if free < need {
 		where := ""
-		if !j.cfg.alone {
-			where = " of coordinator " + j.cfg.NodeID
+		if !m.cfg.alone {
+			where = " of coordinator " + m.cfg.NodeID
 		}
-		j.lowSpace = fmt.Errorf("%w: the file system of %s%s has %s free, and %s are kept for the work in progress; remove what is not needed there: new work is taken again, by itself, when %s are free",
-			ErrFull, j.cfg.Dir, where, bytesText(free), bytesText(kept), bytesText(kept+kept/4))
+		m.low = fmt.Errorf("%w: the file system of %s%s has %s free, and %s are reserved for work in progress; free some space there: new work is accepted again once %s are free",
+			ErrFull, m.cfg.Dir, where, bytesText(free), bytesText(kept), bytesText(kept+kept/4))
 	}
-	j.kept = kept
-	if low := j.lowSpace != nil; low != was {
-		j.cfg.Logger.Warn("journal: disk space", "low", low, "free", free, "kept", kept)
+	m.kept = kept
+	if low := m.low != nil; low != was {
+		m.cfg.Logger.Warn("journal: disk space", "low", low, "free", free, "kept", kept)
 	}
 }
 
 // checkSnapshot refuses to write a snapshot into the last quarter of the
 // reserved space. The log needs that space, and works without the snapshot.
-func (j *Raft) snapshotRoom() error {
-	if j.cfg.LowSpace < 0 {
+func (m *spaceMonitor) checkSnapshot() error {
+	if m.cfg.LowSpace < 0 {
 		return nil
 	}
-	free, size, err := j.cfg.space(j.cfg.Dir)
+	free, size, err := m.cfg.space(m.cfg.Dir)
 	if err != nil {
 		return nil // the write itself will tell
 	}
-	if kept := min(uint64(j.cfg.LowSpace), size/10); free < kept/4 {
-		return fmt.Errorf("%w: %s has %s free, too little for a snapshot beside the log", ErrFull, j.cfg.Dir, bytesText(free))
+	if kept := min(uint64(m.cfg.LowSpace), size/10); free < kept/4 {
+		return fmt.Errorf("%w: %s has %s free, too little for a snapshot beside the log", ErrFull, m.cfg.Dir, bytesText(free))
 	}
 	return nil
 }

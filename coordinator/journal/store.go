@@ -48,12 +48,12 @@ type store struct {
 	inject func(op string) error
 	syncs  atomic.Uint64
 	// done ends the wait for disk space; stalled is set during that wait.
-	done    <-chan struct{}
-	stalled atomic.Bool
-	endFull bool
-	log     *slog.Logger
+	done         <-chan struct{}
+	stalled      atomic.Bool
+	failWhenFull bool
+	log          *slog.Logger
 	// onAppend, if set, sees appended entries before StoreLogs returns.
-	stored func([]*raft.Log) error
+	onAppend func([]*raft.Log) error
 	// raft is set once it runs; it knows which records a snapshot covers.
 	raft atomic.Pointer[raft.Raft]
 }
@@ -134,11 +134,11 @@ func (s *store) guard(op string, f func() error, benign ...error) error {
 			return b
 		}
 	}
-	return s.end(op, err)
+	return s.abort(op, err)
 }
 
 // abort fails the journal and ends the calling goroutine.
-func (s *store) end(op string, err error) error {
+func (s *store) abort(op string, err error) error {
 	s.failed(&fileError{op, s.path, err})
 	runtime.Goexit()
 	return err // not reached
@@ -151,7 +151,7 @@ func (s *store) write(op string, mayRefuse func() bool, f func() error) error {
 	var refused error
 	attempt := func() error {
 		err := s.try(op, f)
-		if refused = nil; isFull(err) {
+		if refused = nil; isDiskFull(err) {
 			refused, err = err, nil
 		}
 		return err
@@ -159,32 +159,32 @@ func (s *store) write(op string, mayRefuse func() bool, f func() error) error {
 	for {
 		if err := s.guard(op, attempt); err != nil || refused == nil {
 			if s.stalled.Swap(false) {
-				s.log.Warn("journal: there is room again", "file", s.path)
+				s.log.Warn("journal: the disk has space again", "file", s.path)
 			}
 			return err
 		}
-		if s.endFull {
-			return s.end(op, refused)
+		if s.failWhenFull {
+			return s.abort(op, refused)
 		}
 		if !s.stalled.Swap(true) {
-			s.log.Error("journal: no room left; it stands still until there is some", "file", s.path, "error", refused)
+			s.log.Error("journal: the disk is full; writes are stalled until there is space", "file", s.path, "error", refused)
 		}
 		if mayRefuse != nil && mayRefuse() {
 			return &fileError{op, s.path, refused}
 		}
-		wait := time.NewTimer(fullPause)
+		wait := time.NewTimer(diskFullRetry)
 		select {
 		case <-wait.C:
 		case <-s.done:
 			wait.Stop()
-			return s.end(op, refused)
+			return s.abort(op, refused)
 		}
 	}
 }
 
 // canStepDown reports whether this node leads and there is another voter. raft
 // turns a leader that cannot write into a follower.
-func (s *store) leads() bool {
+func (s *store) canStepDown() bool {
 	r := s.raft.Load()
 	if r == nil || r.State() != raft.Leader {
 		return false
@@ -275,7 +275,7 @@ func (s *store) StoreLogs(logs []*raft.Log) error {
 		size += len(l.Extensions) + crcSize
 	}
 	exts := make([]byte, 0, size) // one buffer for all
-	var head logHead // escapes, so allocate it once
+	var head logHead              // escapes, so allocate it once
 	for i, l := range logs {
 		copies[i], ptrs[i] = *l, &copies[i]
 		start := len(exts)
@@ -286,9 +286,9 @@ func (s *store) StoreLogs(logs []*raft.Log) error {
 	s.syncs.Add(1)
 	// A follower must not return an error: raft would believe that it still has
 	// the records that it has just truncated to store these.
-	err := s.write("write", s.leads, func() error { return s.bolt.StoreLogs(ptrs) })
-	if err == nil && s.stored != nil {
-		err = s.stored(logs)
+	err := s.write("write", s.canStepDown, func() error { return s.bolt.StoreLogs(ptrs) })
+	if err == nil && s.onAppend != nil {
+		err = s.onAppend(logs)
 	}
 	return err
 }
@@ -372,4 +372,78 @@ func (b *logHead) sum(l *raft.Log, ext []byte) uint32 {
 
 func valueSum(key, value []byte) uint32 {
 	return crc32.Update(crc32.Checksum(key, castagnoli), castagnoli, value)
+}
+
+// readRecord reads one record and verifies it.
+func readRecord(bolt *raftboltdb.BoltStore, index uint64, log *raft.Log) error {
+	if err := bolt.GetLog(index, log); err != nil {
+		return fmt.Errorf("%w: record %d: %w", ErrCorrupt, index, err)
+	}
+	n := len(log.Extensions) - crcSize
+	var head logHead
+	if log.Index != index || n < 0 || binary.LittleEndian.Uint32(log.Extensions[n:]) != head.sum(log, log.Extensions[:n]) {
+		return fmt.Errorf("%w: record %d: checksum does not match", ErrCorrupt, index)
+	}
+	return nil
+}
+
+// scrub verifies the records that a snapshot covers but that were kept for
+// lagging members. raft does not read them at its start, so damage would only
+// be found by a busy leader when such a member asks. A damaged record is
+// dropped with all before it, as if the log had been compacted there; members
+// further behind get the snapshot. Damage after the snapshot cannot be dropped,
+// and raft's start finds it.
+func (s *store) scrub(snapshot uint64) (cut uint64, damage error, err error) {
+	err = recoverFault(func() error {
+		first, err := s.bolt.FirstIndex()
+		if err != nil {
+			return err
+		}
+		last, err := s.bolt.LastIndex()
+		if err != nil {
+			return err
+		}
+		for i := min(last, snapshot); first > 0 && i >= first && i < math.MaxUint64; i-- {
+			var l raft.Log
+			if damage = recoverFault(func() error { return readRecord(s.bolt, i, &l) }); damage != nil {
+				cut = i
+				s.syncs.Add(1)
+				return s.bolt.DeleteRange(first, i)
+			}
+		}
+		return nil
+	})
+	return cut, damage, err
+}
+
+// dropDamagedPrefix runs scrub and logs what it dropped.
+func (s *store) dropDamagedPrefix(snapshot uint64) error {
+	cut, damage, err := s.scrub(snapshot)
+	if err != nil {
+		return fmt.Errorf("cut off damaged records: %w", err)
+	}
+	if cut > 0 {
+		s.log.Warn("journal: dropped records up to a damaged one; the snapshot covers all of them",
+			"file", s.path, "record", cut, "snapshot", snapshot, "error", damage)
+	}
+	return nil
+}
+
+// checkStable verifies raft's stable store: terms and votes. raft itself reads
+// the votes only in the next election, which is too late to find damage.
+func checkStable(bolt *raftboltdb.BoltStore) error {
+	for _, key := range []string{"CurrentTerm", "LastVoteTerm", "LastVoteCand"} { // raft's names
+		b, err := bolt.Get([]byte(key))
+		if errors.Is(err, raftboltdb.ErrKeyNotFound) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		n := len(b) - crcSize
+		if n < 0 || binary.LittleEndian.Uint32(b[n:]) != valueSum([]byte(key), b[:n]) {
+			return fmt.Errorf("%w: %s: checksum does not match", ErrCorrupt, key)
+		}
+	}
+	return nil
 }

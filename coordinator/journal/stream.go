@@ -107,8 +107,8 @@ type streamLayer struct {
 	self   func() hello
 	// onHello is called with the hello of every peer; an error refuses the
 	// connection.
-	met func(hello) error
-	log *slog.Logger
+	onHello func(hello) error
+	log     *slog.Logger
 
 	mu     sync.Mutex
 	closed bool
@@ -117,8 +117,8 @@ type streamLayer struct {
 
 var _ raft.StreamLayer = (*streamLayer)(nil)
 
-func newLayer(s Stream, self func() hello, met func(hello) error, log *slog.Logger) *streamLayer {
-	return &streamLayer{stream: s, self: self, met: met, log: log, open: map[*conn]struct{}{}}
+func newStreamLayer(s Stream, self func() hello, onHello func(hello) error, log *slog.Logger) *streamLayer {
+	return &streamLayer{stream: s, self: self, onHello: onHello, log: log, open: map[*conn]struct{}{}}
 }
 
 func (l *streamLayer) Addr() net.Addr { return l.stream.Addr() }
@@ -128,7 +128,7 @@ func (l *streamLayer) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return l.trackConn(&conn{Conn: c, layer: l, greet: true, in: bufio.NewReader(c)})
+	return l.trackConn(&conn{Conn: c, layer: l, needsHello: true, in: bufio.NewReader(c)})
 }
 
 // Dial takes an address as returned by targets.ServerAddr.
@@ -146,14 +146,14 @@ func (l *streamLayer) Dial(to raft.ServerAddress, timeout time.Duration) (net.Co
 		return nil, fmt.Errorf("dial node %s at %s: %w", want, addr, err)
 	}
 	c := &conn{Conn: raw, layer: l, in: bufio.NewReader(raw)}
-	if err := l.greet(c, want, limit); err != nil {
+	if err := l.sendHello(c, want, limit); err != nil {
 		_ = raw.Close() // the error says why
 		return nil, fmt.Errorf("node %s at %s: %w", want, addr, err)
 	}
 	return l.trackConn(c)
 }
 
-func (l *streamLayer) greet(c *conn, want string, limit time.Time) error {
+func (l *streamLayer) sendHello(c *conn, want string, limit time.Time) error {
 	if err := c.Conn.SetDeadline(limit); err != nil {
 		return err
 	}
@@ -169,7 +169,7 @@ func (l *streamLayer) greet(c *conn, want string, limit time.Time) error {
 	if want != "" && answer.id != want {
 		return fmt.Errorf("there is node %s: remove %s from the cluster, or correct its address", answer.id, want)
 	}
-	if err := l.met(answer); err != nil {
+	if err := l.onHello(answer); err != nil {
 		return err
 	}
 	return c.Conn.SetDeadline(time.Time{})
@@ -177,7 +177,7 @@ func (l *streamLayer) greet(c *conn, want string, limit time.Time) error {
 
 // answerHello is the accepting side of sendHello. It runs in the first Read, so
 // that Accept does not wait for it.
-func (l *streamLayer) answer(c *conn) error {
+func (l *streamLayer) answerHello(c *conn) error {
 	if err := c.Conn.SetDeadline(time.Now().Add(helloTimeout)); err != nil {
 		return err
 	}
@@ -191,7 +191,7 @@ func (l *streamLayer) answer(c *conn) error {
 	if self := l.self().id; h.want != "" && h.want != self {
 		return fmt.Errorf("node %s looks for %s here; this is %s", h.id, h.want, self)
 	}
-	if err := l.met(h); err != nil {
+	if err := l.onHello(h); err != nil {
 		return err
 	}
 	return c.Conn.SetDeadline(time.Time{})
@@ -230,18 +230,18 @@ func (l *streamLayer) Close() error {
 // arrive, and a deadline long enough for it would detect a dead peer late.
 type conn struct {
 	net.Conn
-	layer *streamLayer
-	greet bool // accepted, and the hello is still to be read
-	in    *bufio.Reader
+	layer      *streamLayer
+	needsHello bool // accepted, and the hello is still to be read
+	in         *bufio.Reader
 
 	mu   sync.Mutex
 	step time.Duration // 0: no deadline
 }
 
 func (c *conn) Read(p []byte) (int, error) {
-	if c.greet {
-		c.greet = false
-		if err := c.layer.answer(c); err != nil {
+	if c.needsHello {
+		c.needsHello = false
+		if err := c.layer.answerHello(c); err != nil {
 			if errors.Is(err, io.EOF) {
 				return 0, io.EOF // a port scan, or a peer that gave up
 			}

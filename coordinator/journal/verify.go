@@ -37,7 +37,7 @@ type Verified struct {
 	Snapshots []VerifiedSnapshot
 	// laterNodes is the last configuration in the log after the newest snapshot,
 	// or nil.
-	later []string
+	laterNodes []string
 }
 
 // VerifiedSnapshot is one snapshot. Err says what is wrong with it.
@@ -76,7 +76,7 @@ func Holder(dir string) (pid string, held bool, err error) {
 //
 // A process that opens the directory meanwhile may be refused.
 func Verify(dir string) (v Verified, err error) {
-	fresh, err := v.format(dir)
+	fresh, err := v.verifyFormat(dir)
 	if err != nil {
 		return v, err
 	}
@@ -93,7 +93,7 @@ func Verify(dir string) (v Verified, err error) {
 	if fi, err := os.Stat(name); err == nil {
 		v.Bytes = fi.Size()
 	}
-	if err := recoverFault(func() error { return v.log(name) }); err != nil {
+	if err := recoverFault(func() error { return v.verifyLog(name) }); err != nil {
 		return v, &fileError{"verify", name, err}
 	}
 	covered := uint64(0)
@@ -102,7 +102,7 @@ func Verify(dir string) (v Verified, err error) {
 		if newest.Err != nil {
 			return v, fmt.Errorf("snapshot %s in %s: %w", newest.ID, dir, newest.Err)
 		}
-		if !slices.Contains(newest.nodes, v.Node) && !slices.Contains(v.later, v.Node) && !fresh {
+		if !slices.Contains(newest.nodes, v.Node) && !slices.Contains(v.laterNodes, v.Node) && !fresh {
 			return v, fmt.Errorf("%w: snapshot %s in %s does not name node %q", ErrCorrupt, newest.ID, dir, v.Node)
 		}
 		covered = newest.Index
@@ -113,7 +113,7 @@ func Verify(dir string) (v Verified, err error) {
 	return v, nil
 }
 
-func (v *Verified) format(dir string) (fresh bool, err error) {
+func (v *Verified) verifyFormat(dir string) (fresh bool, err error) {
 	name := filepath.Join(dir, formatFile)
 	b, err := os.ReadFile(name)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -136,7 +136,7 @@ func (v *Verified) format(dir string) (fresh bool, err error) {
 	return false, nil
 }
 
-func (v *Verified) log(name string) (err error) {
+func (v *Verified) verifyLog(name string) (err error) {
 	bolt, err := raftboltdb.New(raftboltdb.Options{
 		Path: name, BoltOptions: &bbolt.Options{ReadOnly: true, Timeout: time.Second},
 	})
@@ -164,9 +164,9 @@ func (v *Verified) log(name string) (err error) {
 			return fmt.Errorf("%w (of %d to %d)", err, v.First, v.Last)
 		}
 		if l.Type == raft.LogConfiguration && i > covered {
-			v.later = nil
+			v.laterNodes = nil
 			for _, s := range raft.DecodeConfiguration(l.Data).Servers {
-				v.later = append(v.later, string(s.ID))
+				v.laterNodes = append(v.laterNodes, string(s.ID))
 			}
 		}
 	}

@@ -57,7 +57,7 @@ func TestFullDisks(t *testing.T) {
 	}
 	const (
 		handing = "handing over to a coordinator with room"
-		stalled = "no room left; it stands still until there is some"
+		stalled = "the disk is full; writes are stalled"
 	)
 
 	l := newLoad(ctx, t, c.dial(threeNames...), c.data("load.txt"))
@@ -166,7 +166,7 @@ func TestFullDisks(t *testing.T) {
 	c.until("a majority stands still", func() bool {
 		n := 0
 		for _, name := range threeNames {
-			if strings.Count(log(name), stalled) > strings.Count(log(name), "there is room again") {
+			if strings.Count(log(name), stalled) > strings.Count(log(name), "the disk has space again") {
 				n++
 			}
 		}

@@ -6,6 +6,8 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
+	"math/rand/v2"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -71,18 +73,6 @@ func records(from, to int) (out [][]byte) {
 		out = append(out, record(i))
 	}
 	return out
-}
-
-// wantData fails unless the state is exactly data.
-func (o *owner) wantData(data [][]byte) {
-	o.t.Helper()
-	var got [][]byte
-	for _, r := range o.state {
-		got = append(got, r.Data)
-	}
-	if d := cmp.Diff(text(data), text(got)); d != "" {
-		o.t.Fatalf("records (-want +got):\n%s", d)
-	}
 }
 
 func text(data [][]byte) []string {
@@ -183,7 +173,7 @@ func testBeforeLeading(t *testing.T, s Subject) {
 	if err := j.Propose(record(0)); !errors.Is(err, journal.ErrNotLeader) {
 		t.Fatalf("propose before EventLeading: %v", err)
 	}
-	o := &owner{t: t, j: j, restless: s.UnstableLeader}
+	o := &caller{t: t, j: j, unstableLeader: s.UnstableLeader}
 	o.until(func() bool { return o.leading })
 	o.put(record(1))
 	o.wantData([][]byte{record(1)})
@@ -243,7 +233,7 @@ func testBuffers(t *testing.T, s Subject) {
 	o = open(t, s)
 	kept := o.state
 	o.put(records(100, 1000)...)
-	o.mustCut("snapshot")
+	o.mustSnapshot("snapshot")
 	o.put(records(1000, 1100)...)
 	for i, r := range kept {
 		if string(r.Data) != string(record(i)) {
@@ -269,7 +259,7 @@ func testStats(t *testing.T, s Subject) {
 			st.DeliveredIndex == o.last() && st.SnapshotIndex == 0 && st.RecordsSinceSnapshot == 10 && st.BytesSinceSnapshot == 80
 	})
 	at := o.last()
-	wait := o.cut("ten")
+	wait := o.startSnapshot("ten")
 	o.put(records(0, 2)...)
 	if err := wait(); err != nil {
 		t.Fatal(err)
@@ -283,18 +273,227 @@ func testStats(t *testing.T, s Subject) {
 	o.wantStats(after)
 }
 
-// wantStats fails unless right holds for the statistics of the idle journal.
-func (o *owner) wantStats(right func(journal.Stats) bool) {
-	o.t.Helper()
-	for {
-		o.settle()
-		seen, st := len(o.events), o.j.Stats()
-		if right(st) {
-			return
+func testSnapshotTail(t *testing.T, s Subject) {
+	o := open(t, s)
+	o.put(records(0, 500)...)
+	at := o.last()
+	o.mustSnapshot("five hundred")
+	o.put(records(500, 510)...)
+	tail := o.state[500:]
+	o.close()
+	for range 2 {
+		o = open(t, s)
+		o.wantSnapshot("five hundred")
+		if o.restored != at {
+			t.Fatalf("snapshot stands for %d, want %d", o.restored, at)
 		}
-		o.poll()
-		if !o.restless || len(o.events) == seen {
-			o.t.Fatalf("stats %+v, last record %d, term %d", st, o.last(), o.term)
+		if d := cmp.Diff(tail, o.state); d != "" {
+			t.Fatalf("tail (-before +after):\n%s", d)
+		}
+		o.close()
+	}
+}
+
+func testSnapshotFollowed(t *testing.T, s Subject) {
+	o := open(t, s)
+	o.put(records(0, 10)...)
+	wait := o.startSnapshot("ten")
+	o.put(records(10, 300)...)
+	if err := wait(); err != nil {
+		t.Fatalf("snapshot: %v", err)
+	}
+	o.close()
+	o = open(t, s)
+	o.wantSnapshot("ten")
+	o.wantData(records(10, 300))
+}
+
+func testSnapshotOnly(t *testing.T, s Subject) {
+	o := open(t, s)
+	o.put(record(0))
+	o.mustSnapshot("one")
+	o.close()
+	o = open(t, s)
+	o.wantSnapshot("one")
+	o.wantData(nil)
+	o.put(record(1))
+	o.wantData([][]byte{record(1)})
+	o.close()
+	o = open(t, s)
+	o.wantSnapshot("one")
+	o.wantData([][]byte{record(1)})
+}
+
+func testSnapshotTwice(t *testing.T, s Subject) {
+	o := open(t, s)
+	for i := range 5 {
+		o.put(records(100*i, 100*i+100)...)
+		o.mustSnapshot(fmt.Sprint("snapshot ", i))
+	}
+	o.close()
+	o = open(t, s)
+	o.wantSnapshot("snapshot 4")
+	o.wantData(nil)
+	o.mustSnapshot("again, of nothing new")
+	o.put(record(500))
+	o.close()
+	o = open(t, s)
+	o.wantSnapshot("again, of nothing new")
+	o.wantData([][]byte{record(500)})
+}
+
+func testSnapshotRefused(t *testing.T, s Subject) {
+	never := func(io.Writer) error { t.Error("write called"); return nil }
+	o := open(t, s)
+	if err := o.j.Snapshot(never, nil); !errors.Is(err, journal.ErrEmpty) {
+		t.Fatalf("of nothing: %v", err)
+	}
+	o.put(record(0))
+	for !o.tryPropose(record(1)) {
+		o.awaitCommitted()
+	}
+	if err := o.j.Snapshot(never, nil); !errors.Is(err, journal.ErrBusy) {
+		t.Fatalf("with a record undecided: %v", err)
+	}
+	o.awaitCommitted()
+	o.mustSnapshot("two")
+}
+
+func testSnapshotFails(t *testing.T, s Subject) {
+	broken := errors.New("cannot encode")
+	o := open(t, s)
+	o.put(records(0, 3)...)
+	o.mustSnapshot("three")
+	o.put(records(3, 6)...)
+	wait := o.startSnapshotWith(func(w io.Writer) error {
+		if _, err := io.WriteString(w, "half of"); err != nil {
+			return err
+		}
+		return broken
+	})
+	if err := wait(); !errors.Is(err, broken) {
+		t.Fatalf("done with %v, want %v", err, broken)
+	}
+	o.put(record(6))
+	o.close()
+	o = open(t, s)
+	o.wantSnapshot("three")
+	o.wantData(records(3, 7))
+	o.mustSnapshot("seven")
+	o.close()
+	o = open(t, s)
+	o.wantSnapshot("seven")
+}
+
+func testSnapshotCrash(t *testing.T, s Subject) {
+	o := open(t, s)
+	o.put(records(0, 200)...)
+	o.mustSnapshot("two hundred")
+	o.put(records(200, 203)...)
+	s.Crash(o.j)
+	o = open(t, s)
+	o.wantSnapshot("two hundred")
+	o.wantData(records(200, 203))
+}
+
+// testModel runs random appends, snapshots, restarts and crashes. The model is
+// the list of delivered records.
+func testModel(t *testing.T, s Subject) {
+	seed := rand.Uint64()
+	t.Logf("seed %d", seed)
+	rng := rand.New(rand.NewPCG(seed, 0))
+	var all [][]byte
+	base := 0 // all[:base] are in the snapshot
+	o := open(t, s)
+	steps := 120
+	if s.UnstableLeader {
+		steps = 50 // each election takes its time
+	}
+	for range steps {
+		switch rng.IntN(8) {
+		case 0:
+			o.mustSnapshotIf(len(all) > 0, len(all))
+			if len(all) > 0 {
+				base = len(all)
+			}
+		case 1, 2:
+			if rng.IntN(2) == 0 {
+				o.close()
+			} else {
+				s.Crash(o.j)
+			}
+			o = open(t, s)
+			if base > 0 {
+				o.wantSnapshot(fmt.Sprint(base))
+			}
+			o.wantData(all[base:])
+		default:
+			for range rng.IntN(30) {
+				d := make([]byte, rng.IntN(600))
+				for i := range d {
+					d[i] = byte(rng.Uint32())
+				}
+				all = append(all, d)
+				o.propose(d)
+			}
+			o.awaitCommitted()
 		}
 	}
+}
+
+func testDepose(t *testing.T, s Subject) {
+	o := open(t, s)
+	for round := range 3 {
+		term := o.term
+		o.put(record(2*round), record(2*round+1))
+		s.Depose(o.j)
+		o.until(func() bool { return !o.leading })
+		if err := o.j.Propose(record(99)); !errors.Is(err, journal.ErrNotLeader) {
+			t.Fatalf("propose as a follower: %v", err)
+		}
+		s.Elect(o.j)
+		o.until(func() bool { return o.leading })
+		if o.term <= term {
+			t.Fatalf("leads in term %d after term %d", o.term, term)
+		}
+	}
+	o.put(record(6))
+	o.wantData(records(0, 7))
+}
+
+func testDeposeInFlight(t *testing.T, s Subject) {
+	o := open(t, s)
+	o.put(record(0))
+	o.unstableLeader = false // what is lost stays lost
+	want := records(0, 1)
+	accepted := func(data []byte) bool {
+		switch err := o.j.Propose(data); {
+		case errors.Is(err, journal.ErrNotLeader):
+			return false
+		case err != nil:
+			t.Fatalf("propose around the loss: %v", err)
+		}
+		o.proposed, want = append(o.proposed, data), append(want, data)
+		return true
+	}
+	for i := 1; i <= 100; i++ {
+		if !accepted(record(i)) && !s.UnstableLeader {
+			t.Fatal("refused by a leader")
+		}
+	}
+	s.Depose(o.j)
+	// The caller has not seen it yet: refused, or accepted and never committed in
+	// the next term.
+	accepted([]byte("late"))
+	o.until(func() bool { return !o.leading })
+	s.Elect(o.j)
+	o.until(func() bool { return o.leading })
+	n := len(o.state)
+	o.unstableLeader = s.UnstableLeader
+	if n < 1 || n > len(want) {
+		t.Fatalf("%d records", n)
+	}
+	o.wantData(want[:n]) // a prefix
+	o.put([]byte("new term"))
+	o.wantData(append(want[:n:n], []byte("new term")))
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// TestHold: a node without room leaves an election to the others, and not for ever.
-func TestHold(t *testing.T) {
+// TestLowSpaceDelaysElection: a node without room leaves an election to the others, and not for ever.
+func TestLowSpaceDelaysElection(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		name   string
@@ -21,17 +21,17 @@ func TestHold(t *testing.T) {
 	}{
 		{"room", nil, 0, false},
 		{"no room", ErrFull, 0, true},
-		{"no room, and nobody else stood", ErrFull, holdBack * time.Hour, false},
+		{"no room, and nobody else stood", ErrFull, lowSpaceElectionDelay * time.Hour, false},
 	} {
-		j := &Raft{cfg: RaftConfig{Heartbeat: time.Hour}, store: &store{}, lowSpace: tt.low, opened: time.Now().Add(-tt.opened)}
+		j := &Raft{cfg: RaftConfig{Heartbeat: time.Hour}, store: &store{}, space: spaceMonitor{low: tt.low}, opened: time.Now().Add(-tt.opened)}
 		_, in := raft.NewInmemTransport("a")
-		w, err := newWire(in, false, nil)
+		w, err := newTransport(in, false, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		w.hold = j.staysOutOfElections
+		w.delayElection = j.staysOutOfElections
 		err = w.RequestPreVote("b", "b", &raft.RequestPreVoteRequest{}, &raft.RequestPreVoteResponse{})
-		if errors.Is(err, errHold) != tt.want { // without, it fails for want of a connection
+		if errors.Is(err, errLowSpace) != tt.want { // without, it fails for want of a connection
 			t.Errorf("%s: %v", tt.name, err)
 		}
 		if err := w.Close(); err != nil {

@@ -62,46 +62,58 @@ var (
 	ErrNotReady = errors.New("the member has not caught up")
 )
 
-// Admission reports whether the caller still has to ask for admission.
-func (j *Raft) Admission() Admission {
-	if j.wire.mute.Load() {
-		return Joining
-	}
-	return Admitted
+// membership lists and changes the members of the cluster, and transfers
+// leadership. Raft embeds it. It is safe for concurrent use.
+type membership struct {
+	cfg       *RaftConfig
+	raft      *raft.Raft
+	transport *transport
+	journal   leadership
+	done      <-chan struct{} // closed when the journal's Close begins
+	// changing is a semaphore that is held during a change, see change.
+	changing chan struct{}
+}
+
+// leadership is what membership needs of the journal.
+type leadership interface {
+	checkUsable() error
+	isLeading() bool
+	stepDown()
+	retryLeadership()
 }
 
 // Members lists the nodes of the cluster in the order in which they joined. It
 // may be called from any goroutine, on any node; only the leader knows their
 // health.
-func (j *Raft) Members() []Member {
+func (c *membership) Members() []Member {
 	// The latest stored configuration; does not block. Its Index is always 0
 	// (v1.8.0).
-	future := j.raft.GetConfiguration()
+	future := c.raft.GetConfiguration()
 	if future.Error() != nil {
 		return nil
 	}
-	leading := j.raft.State() == raft.Leader
-	_, leader := j.raft.LeaderWithID()
-	commit, now := j.raft.CommitIndex(), time.Now()
+	leading := c.raft.State() == raft.Leader
+	_, leader := c.raft.LeaderWithID()
+	commit, now := c.raft.CommitIndex(), time.Now()
 	var out []Member
 	for _, s := range future.Configuration().Servers {
 		m := Member{
 			ID: string(s.ID), Addr: string(s.Address), Voter: s.Suffrage == raft.Voter,
-			Leader: s.ID == leader, Self: string(s.ID) == j.cfg.NodeID,
+			Leader: s.ID == leader, Self: string(s.ID) == c.cfg.NodeID,
 		}
 		switch {
 		case m.Self:
-			m.LastContact, m.LastIndex, m.Healthy, m.Formats = now, j.raft.LastIndex(), true, j.cfg.Formats
+			m.LastContact, m.LastIndex, m.Healthy, m.Formats = now, c.raft.LastIndex(), true, c.cfg.Formats
 			if !leading {
-				m.LastContact = j.raft.LastContact()
-				m.Healthy = now.Sub(m.LastContact) < 2*j.cfg.Heartbeat
+				m.LastContact = c.raft.LastContact()
+				m.Healthy = now.Sub(m.LastContact) < 2*c.cfg.Heartbeat
 			}
 		case leading:
-			p := j.wire.peerInfo(m.ID)
+			p := c.transport.peerInfo(m.ID)
 			m.LastContact, m.LastIndex, m.Formats = p.contact, p.last, p.formats
-			m.Healthy = now.Sub(p.contact) < 2*j.cfg.Heartbeat && p.last+j.cfg.Autopilot.MaxLag >= commit
-			if j.cfg.Stream == nil {
-				m.Formats = j.cfg.Formats // no hello: all run the same program
+			m.Healthy = now.Sub(p.contact) < 2*c.cfg.Heartbeat && p.last+c.cfg.Autopilot.MaxLag >= commit
+			if c.cfg.Stream == nil {
+				m.Formats = c.cfg.Formats // no hello: all run the same program
 			}
 		}
 		out = append(out, m)
@@ -109,7 +121,55 @@ func (j *Raft) Members() []Member {
 	return out
 }
 
-func find(members []Member, id string) (Member, bool) {
+// Behind describes, for operators, the members that are not known to read a
+// format. Only the leader knows.
+func (c *membership) Behind(format uint32) []string {
+	var list []string
+	for _, m := range c.Members() {
+		switch {
+		case m.Formats.Max == 0:
+			list = append(list, m.ID+" has not reported its formats")
+		case m.Formats.Max < format:
+			list = append(list, fmt.Sprintf("%s reads up to format %d", m.ID, m.Formats.Max))
+		}
+	}
+	return list
+}
+
+// Moved records a member's new address, as Join does, but returns
+// ErrUnknownMember for a node that is not a member.
+func (c *membership) Moved(id, addr string) error {
+	if err := checkNode(id, addr); err != nil {
+		return fmt.Errorf("move: %w", err)
+	}
+	members, err := c.leaderMembers()
+	if err != nil {
+		return fmt.Errorf("move %s: %w", id, err)
+	}
+	if _, ok := findMember(members, id); !ok {
+		return fmt.Errorf("move %s: %w", id, ErrUnknownMember)
+	}
+	c.transport.noteAddress(id, addr)
+	return nil
+}
+
+// MayRemove returns the error that Remove without force would, and changes
+// nothing.
+func (c *membership) MayRemove(id string) error {
+	members, err := c.leaderMembers()
+	if err != nil {
+		return fmt.Errorf("remove %s: %w", id, err)
+	}
+	if _, ok := findMember(members, id); !ok {
+		return fmt.Errorf("remove %s: %w", id, ErrUnknownMember)
+	}
+	if err := mayRemove(members, id); err != nil {
+		return fmt.Errorf("remove %s: %w", id, err)
+	}
+	return nil
+}
+
+func findMember(members []Member, id string) (Member, bool) {
 	for _, m := range members {
 		if m.ID == id {
 			return m, true
@@ -119,27 +179,18 @@ func find(members []Member, id string) (Member, bool) {
 }
 
 // leaderMembers is Members on the leader, and an error elsewhere.
-func (j *Raft) leaderMembers() ([]Member, error) {
-	if err := j.checkUsable(); err != nil {
+func (c *membership) leaderMembers() ([]Member, error) {
+	if err := c.journal.checkUsable(); err != nil {
 		return nil, err
 	}
-	if j.raft.State() != raft.Leader {
-		return nil, j.notLeader()
+	if c.raft.State() != raft.Leader {
+		return nil, c.notLeader()
 	}
-	return j.Members(), nil
+	return c.Members(), nil
 }
 
-func (j *Raft) checkUsable() error {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	if j.closed {
-		return ErrClosed
-	}
-	return j.failure
-}
-
-func (j *Raft) notLeader() error {
-	addr, id := j.raft.LeaderWithID()
+func (c *membership) notLeader() error {
+	addr, id := c.raft.LeaderWithID()
 	if id == "" {
 		return fmt.Errorf("%w; none is known", ErrNotLeader)
 	}
@@ -154,25 +205,25 @@ func (j *Raft) notLeader() error {
 //
 // Join blocks until the change is durable. On a follower it returns
 // ErrNotLeader and names the leader.
-func (j *Raft) Join(ctx context.Context, id, addr string, empty bool) error {
+func (c *membership) Join(ctx context.Context, id, addr string, empty bool) error {
 	if err := checkNode(id, addr); err != nil {
 		return fmt.Errorf("join: %w", err)
 	}
-	members, err := j.leaderMembers()
+	members, err := c.leaderMembers()
 	if err != nil {
 		return fmt.Errorf("join %s: %w", id, err)
 	}
-	m, known := find(members, id)
-	j.wire.noteAddress(id, addr)
+	m, known := findMember(members, id)
+	c.transport.noteAddress(id, addr)
 	switch {
 	case known && m.Voter && empty && !m.Self:
-		if err := j.Remove(ctx, id, false); err != nil {
-			return fmt.Errorf("admit %s anew, which lost its log: %w", id, err)
+		if err := c.Remove(ctx, id, false); err != nil {
+			return fmt.Errorf("readmit %s, which lost its log: %w", id, err)
 		}
 	case known:
-		return j.relocate(ctx, id, addr)
+		return c.updateAddress(ctx, id, addr)
 	}
-	return j.change(ctx, "join", id, func(members []Member) (func() raft.IndexFuture, error) {
+	return c.change(ctx, "join", id, func(members []Member) (func() raft.IndexFuture, error) {
 		for _, m := range members {
 			switch {
 			case m.ID == id:
@@ -182,7 +233,7 @@ func (j *Raft) Join(ctx context.Context, id, addr string, empty bool) error {
 			}
 		}
 		return func() raft.IndexFuture {
-			return j.raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress(addr), 0, 0)
+			return c.raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress(addr), 0, 0)
 		}, nil
 	})
 }
@@ -191,25 +242,25 @@ func (j *Raft) Join(ctx context.Context, id, addr string, empty bool) error {
 // that takes a transfer of leadership to it (see autopilot.updateAddresses);
 // the call then fails with ErrNotLeader and must be repeated there. For a
 // non-voter it is enough that this node knows the address.
-func (j *Raft) relocate(ctx context.Context, id, addr string) error {
-	tick := time.NewTicker(max(j.cfg.Heartbeat/4, time.Millisecond))
+func (c *membership) updateAddress(ctx context.Context, id, addr string) error {
+	tick := time.NewTicker(max(c.cfg.Heartbeat/4, time.Millisecond))
 	defer tick.Stop()
 	for {
-		members, err := j.leaderMembers()
+		members, err := c.leaderMembers()
 		if err != nil {
 			return fmt.Errorf("move %s: %w", id, err)
 		}
-		m, ok := find(members, id)
+		m, ok := findMember(members, id)
 		switch {
 		case !ok:
 			return fmt.Errorf("move %s: %w", id, ErrUnknownMember)
 		case m.Addr == addr || !m.Voter:
 			return nil
 		case m.Self:
-			return j.rename(ctx, id, addr)
+			return c.setOwnAddress(ctx, id, addr)
 		case m.Healthy:
-			if err = j.transfer(ctx, id); err == nil {
-				return fmt.Errorf("move %s: %w", id, j.notLeader())
+			if err = c.transfer(ctx, id); err == nil {
+				return fmt.Errorf("move %s: %w", id, c.notLeader())
 			}
 		default:
 			err = ErrNotReady
@@ -218,38 +269,38 @@ func (j *Raft) relocate(ctx context.Context, id, addr string) error {
 		case <-tick.C:
 		case <-ctx.Done():
 			return fmt.Errorf("move %s: %w: %w", id, err, ctx.Err())
-		case <-j.done:
+		case <-c.done:
 			return ErrClosed
 		}
 	}
 }
 
 // setOwnAddress changes the leader's own address in the configuration.
-func (j *Raft) rename(ctx context.Context, id, addr string) error {
-	return j.change(ctx, "move", id, func(members []Member) (func() raft.IndexFuture, error) {
-		if m, ok := find(members, id); !ok || !m.Voter {
+func (c *membership) setOwnAddress(ctx context.Context, id, addr string) error {
+	return c.change(ctx, "move", id, func(members []Member) (func() raft.IndexFuture, error) {
+		if m, ok := findMember(members, id); !ok || !m.Voter {
 			return nil, ErrUnknownMember
 		}
 		return func() raft.IndexFuture {
-			return j.raft.AddVoter(raft.ServerID(id), raft.ServerAddress(addr), 0, 0)
+			return c.raft.AddVoter(raft.ServerID(id), raft.ServerAddress(addr), 0, 0)
 		}, nil
 	})
 }
 
 // promote makes a member a voter if it has caught up.
-func (j *Raft) promote(ctx context.Context, id string) error {
-	return j.change(ctx, "promote", id, func(members []Member) (func() raft.IndexFuture, error) {
-		m, ok := find(members, id)
+func (c *membership) promote(ctx context.Context, id string) error {
+	return c.change(ctx, "promote", id, func(members []Member) (func() raft.IndexFuture, error) {
+		m, ok := findMember(members, id)
 		switch {
 		case !ok:
 			return nil, ErrUnknownMember
 		case m.Voter:
 			return nil, nil
 		case !m.Healthy:
-			return nil, fmt.Errorf("%w: it has record %d of %d", ErrNotReady, m.LastIndex, j.raft.CommitIndex())
+			return nil, fmt.Errorf("%w: it has record %d of %d", ErrNotReady, m.LastIndex, c.raft.CommitIndex())
 		}
 		return func() raft.IndexFuture {
-			return j.raft.AddVoter(raft.ServerID(id), raft.ServerAddress(m.Addr), 0, 0)
+			return c.raft.AddVoter(raft.ServerID(id), raft.ServerAddress(m.Addr), 0, 0)
 		}, nil
 	})
 }
@@ -258,16 +309,16 @@ func (j *Raft) promote(ctx context.Context, id string) error {
 // voters would not be a majority of the remaining ones. force skips this check,
 // for a caller who knows that nodes are about to return. The last voter cannot
 // be removed. A leader may remove itself, and then loses leadership.
-func (j *Raft) Remove(ctx context.Context, id string, force bool) error {
-	return j.change(ctx, "remove", id, func(members []Member) (func() raft.IndexFuture, error) {
-		if _, ok := find(members, id); !ok {
+func (c *membership) Remove(ctx context.Context, id string, force bool) error {
+	return c.change(ctx, "remove", id, func(members []Member) (func() raft.IndexFuture, error) {
+		if _, ok := findMember(members, id); !ok {
 			return nil, ErrUnknownMember
 		}
 		if err := mayRemove(members, id); err != nil && !force {
 			return nil, err
 		}
 		return func() raft.IndexFuture {
-			return j.raft.RemoveServer(raft.ServerID(id), 0, 0)
+			return c.raft.RemoveServer(raft.ServerID(id), 0, 0)
 		}, nil
 	})
 }
@@ -298,29 +349,29 @@ func mayRemove(members []Member, id string) error {
 // returns, if any. Changes are serialized: two that are each safe, such as
 // removals, may be unsafe together. Raft could check the configuration's index
 // instead, but does not expose it (v1.8.0).
-func (j *Raft) change(ctx context.Context, what, id string, decide func([]Member) (start func() raft.IndexFuture, err error)) error {
+func (c *membership) change(ctx context.Context, what, id string, decide func([]Member) (start func() raft.IndexFuture, err error)) error {
 	select {
-	case j.changing <- struct{}{}:
+	case c.changing <- struct{}{}:
 	case <-ctx.Done():
-		return fmt.Errorf("%s %s: another change of the members is under way: %w", what, id, ctx.Err())
-	case <-j.done:
+		return fmt.Errorf("%s %s: another membership change is in progress: %w", what, id, ctx.Err())
+	case <-c.done:
 		return ErrClosed
 	}
-	members, err := j.leaderMembers()
+	members, err := c.leaderMembers()
 	var start func() raft.IndexFuture
 	if err == nil {
 		start, err = decide(members)
 	}
 	if err == nil && start != nil {
-		err = j.await(ctx, start, func() { <-j.changing })
+		err = c.await(ctx, start, func() { <-c.changing })
 	} else {
-		<-j.changing
+		<-c.changing
 	}
 	if err != nil {
 		return fmt.Errorf("%s %s: %w", what, id, err)
 	}
 	if start != nil {
-		j.cfg.Logger.Info("journal: members changed", "change", what, "member", id)
+		c.cfg.Logger.Info("journal: members changed", "change", what, "member", id)
 	}
 	return nil
 }
@@ -328,7 +379,7 @@ func (j *Raft) change(ctx context.Context, what, id string, decide func([]Member
 // await waits for a future, which may take as long as there is no majority.
 // ended is called when the future completes, even if await has returned by
 // then.
-func (j *Raft) await(ctx context.Context, start func() raft.IndexFuture, ended func()) error {
+func (c *membership) await(ctx context.Context, start func() raft.IndexFuture, ended func()) error {
 	result := make(chan error, 1)
 	go func() { // ends with the leadership at the latest
 		err := start().Error()
@@ -341,12 +392,12 @@ func (j *Raft) await(ctx context.Context, start func() raft.IndexFuture, ended f
 		case errors.Is(err, raft.ErrRaftShutdown):
 			return ErrClosed
 		case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipLost), errors.Is(err, raft.ErrLeadershipTransferInProgress):
-			return j.notLeader()
+			return c.notLeader()
 		}
 		return err
 	case <-ctx.Done():
-		return fmt.Errorf("not known to have happened: %w", ctx.Err())
-	case <-j.done:
+		return fmt.Errorf("outcome unknown: %w", ctx.Err())
+	case <-c.done:
 		return ErrClosed
 	}
 }
@@ -356,36 +407,33 @@ func (j *Raft) await(ctx context.Context, start func() raft.IndexFuture, ended f
 // proposals are refused meanwhile. If no voter takes over within an election
 // timeout, this node leads again, with a new EventLeading, and an error is
 // returned.
-func (j *Raft) TransferLeadership(ctx context.Context) error {
-	return j.transfer(ctx, "")
+func (c *membership) TransferLeadership(ctx context.Context) error {
+	return c.transfer(ctx, "")
 }
 
 // transfer transfers leadership to the voter id, or to any if id is empty.
-func (j *Raft) transfer(ctx context.Context, id string) error {
-	members, err := j.leaderMembers()
+func (c *membership) transfer(ctx context.Context, id string) error {
+	members, err := c.leaderMembers()
 	if err != nil {
 		return fmt.Errorf("transfer leadership: %w", err)
 	}
-	j.mu.Lock()
-	leading := j.leading
-	j.mu.Unlock()
-	if !leading {
+	if !c.journal.isLeading() {
 		// Raft leads, but the claim is not committed yet. The transfer would refuse
 		// it, and nobody would lead if the transfer then failed.
 		return fmt.Errorf("transfer leadership: %w; it is being elected", ErrNotLeader)
 	}
 	// Raft refuses records during a transfer. Step down first, or a failed
 	// transfer would leave a gap in the caller's proposals.
-	j.follow()
+	c.journal.stepDown()
 	result := make(chan error, 1)
 	// Close does not wait for this goroutine: raft never answers a transfer that
 	// it accepted while shutting down (v1.8.0).
-	go j.awaitTransfer(members, id, result)
+	go c.awaitTransfer(members, id, result)
 	select {
 	case err = <-result:
 	case <-ctx.Done():
-		err = fmt.Errorf("not known to have happened: %w", ctx.Err())
-	case <-j.done:
+		err = fmt.Errorf("outcome unknown: %w", ctx.Err())
+	case <-c.done:
 		err = ErrClosed
 	}
 	if err != nil {
@@ -396,16 +444,16 @@ func (j *Raft) transfer(ctx context.Context, id string) error {
 
 // awaitTransfer is a named function so that goroutine leak checks can ignore
 // it.
-func (j *Raft) awaitTransfer(members []Member, id string, result chan<- error) {
-	start := j.raft.LeadershipTransfer
-	if m, ok := find(members, id); ok {
+func (c *membership) awaitTransfer(members []Member, id string, result chan<- error) {
+	start := c.raft.LeadershipTransfer
+	if m, ok := findMember(members, id); ok {
 		start = func() raft.Future {
-			return j.raft.LeadershipTransferToServer(raft.ServerID(id), raft.ServerAddress(m.Addr))
+			return c.raft.LeadershipTransferToServer(raft.ServerID(id), raft.ServerAddress(m.Addr))
 		}
 	}
 	err := start().Error()
 	if err != nil {
-		j.retryLeadership()
+		c.journal.retryLeadership()
 	}
 	result <- err
 }
@@ -423,4 +471,12 @@ func checkNode(id, addr string) error {
 		}
 	}
 	return nil
+}
+
+// TransferTo is TransferLeadership to a given voter.
+func (c *membership) TransferTo(ctx context.Context, id string) error {
+	if m, ok := findMember(c.Members(), id); !ok || !m.Voter || m.Self {
+		return fmt.Errorf("transfer leadership to %s: %w: it must be a voter other than this node", id, ErrUnknownMember)
+	}
+	return c.transfer(ctx, id)
 }

@@ -21,27 +21,27 @@ const (
 	maxAppendBytes   = 4 << 20
 	// maxPooledConns is how many idle connections to a node are kept: for
 	// replication, heartbeats and elections.
-	pooled = 3
+	maxPooledConns = 3
 )
 
 // transport wraps a raft.Transport. It records the peers' responses, which raft
 // keeps private, bounds messages by bytes, and keeps a node that has lost its
 // log out of elections.
-type wire struct {
+type transport struct {
 	raft.Transport
 	votes raft.WithPreVote
 	// joining is set while this node must neither vote nor stand for election;
 	// see Repair.
-	mute  atomic.Bool
-	inbox chan raft.RPC // nil: requests are not filtered
+	joining atomic.Bool
+	inbox   chan raft.RPC // nil: requests are not filtered
 	// delayElection is Raft.staysOutOfElections.
-	hold func() bool
+	delayElection func() bool
 	// onConfiguration gets the configuration of each snapshot received while
 	// joining.
-	listed func(raft.Configuration)
-	done   chan struct{}
-	once   sync.Once
-	wg     sync.WaitGroup
+	onConfiguration func(raft.Configuration)
+	done            chan struct{}
+	once            sync.Once
+	wg              sync.WaitGroup
 
 	mu    sync.Mutex
 	peers map[string]*peer
@@ -49,20 +49,20 @@ type wire struct {
 
 // peer is what this node knows of another one.
 type peer struct {
-	told    string // the address that it reports; empty if none
-	contact time.Time // of its last answer to this node as the leader
-	last    uint64 // last record in its log as of contact
-	formats Formats // zero if unknown
+	reportedAddr string    // the address that it reports; empty if none
+	contact      time.Time // of its last answer to this node as the leader
+	last         uint64    // last record in its log as of contact
+	formats      Formats   // zero if unknown
 }
 
-func newWire(t raft.Transport, mute bool, listed func(raft.Configuration)) (*wire, error) {
+func newTransport(t raft.Transport, joining bool, onConfiguration func(raft.Configuration)) (*transport, error) {
 	votes, ok := t.(raft.WithPreVote)
 	if !ok {
 		return nil, errors.New("journal: Transport cannot ask for votes in advance; a node that was cut off would depose the leader on its return")
 	}
-	w := &wire{Transport: t, votes: votes, listed: listed, done: make(chan struct{}), peers: map[string]*peer{}}
-	if mute {
-		w.mute.Store(true)
+	w := &transport{Transport: t, votes: votes, onConfiguration: onConfiguration, done: make(chan struct{}), peers: map[string]*peer{}}
+	if joining {
+		w.joining.Store(true)
 		w.inbox = make(chan raft.RPC)
 		w.wg.Add(1)
 		go w.filterRequests()
@@ -72,10 +72,10 @@ func newWire(t raft.Transport, mute bool, listed func(raft.Configuration)) (*wir
 
 // newNetworkTransport returns raft's transport over l. It dials by node name
 // and address.
-func newNetwork(l *streamLayer, cfg *RaftConfig, told func(id string) string) *addressedTransport {
-	t := &targets{resolve: cfg.Resolve, told: told, addrs: map[raft.ServerID]raft.ServerAddress{}}
+func newNetworkTransport(l *streamLayer, cfg *RaftConfig, reportedAddr func(id string) string) *addressedTransport {
+	t := &targets{resolve: cfg.Resolve, reportedAddr: reportedAddr, addrs: map[raft.ServerID]raft.ServerAddress{}}
 	return &addressedTransport{targets: t, NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: l, MaxPool: pooled, Logger: newHclogger(cfg.Logger, false),
+		Stream: l, MaxPool: maxPooledConns, Logger: newHclogger(cfg.Logger, false),
 		Timeout:               min(max(4*cfg.Heartbeat, 2*time.Second), 10*time.Second),
 		ServerAddressProvider: t,
 	})}
@@ -87,9 +87,9 @@ func newNetwork(l *streamLayer, cfg *RaftConfig, told func(id string) string) *a
 type targets struct {
 	resolve func(id string) (addr string, ok bool)
 	// reportedAddr returns the address that a node has reported, or "".
-	told  func(id string) string
-	mu    sync.Mutex
-	addrs map[raft.ServerID]raft.ServerAddress
+	reportedAddr func(id string) string
+	mu           sync.Mutex
+	addrs        map[raft.ServerID]raft.ServerAddress
 }
 
 // ServerAddr implements raft.ServerAddressProvider.
@@ -99,8 +99,8 @@ func (t *targets) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
 			return raft.ServerAddress(string(id) + "\n" + addr), nil
 		}
 	}
-	if t.told != nil {
-		if addr := t.told(string(id)); addr != "" {
+	if t.reportedAddr != nil {
+		if addr := t.reportedAddr(string(id)); addr != "" {
 			return raft.ServerAddress(string(id) + "\n" + addr), nil
 		}
 	}
@@ -166,7 +166,7 @@ func (a *addressedTransport) Close() error {
 	return a.NetworkTransport.Close()
 }
 
-func (w *wire) peer(id string) *peer {
+func (w *transport) peer(id string) *peer {
 	p := w.peers[id]
 	if p == nil {
 		p = &peer{}
@@ -175,25 +175,25 @@ func (w *wire) peer(id string) *peer {
 	return p
 }
 
-func (w *wire) noteHello(h hello) {
+func (w *transport) noteHello(h hello) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	p := w.peer(h.id)
 	p.formats = h.formats
 	if checkNode(h.id, h.addr) == nil {
-		p.told = h.addr
+		p.reportedAddr = h.addr
 	}
 }
 
 // noteAddress notes the address that a node says it has.
-func (w *wire) noteAddress(id, addr string) {
+func (w *transport) noteAddress(id, addr string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.peer(id).told = addr
+	w.peer(id).reportedAddr = addr
 }
 
 // peerInfo is what is known of a node; the zero value if nothing is.
-func (w *wire) peerInfo(id string) peer {
+func (w *transport) peerInfo(id string) peer {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if p := w.peers[id]; p != nil {
@@ -202,7 +202,7 @@ func (w *wire) peerInfo(id string) peer {
 	return peer{}
 }
 
-func (w *wire) noteContact(id raft.ServerID, last uint64) {
+func (w *transport) noteContact(id raft.ServerID, last uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	p := w.peer(string(id))
@@ -211,7 +211,7 @@ func (w *wire) noteContact(id raft.ServerID, last uint64) {
 
 // AppendEntries implements raft.Transport. Heartbeats use it too, ten per
 // timeout, so the recorded contact is always recent.
-func (w *wire) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (w *transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	limitAppendSize(args)
 	if err := w.Transport.AppendEntries(id, to, args, resp); err != nil {
 		return err
@@ -221,7 +221,7 @@ func (w *wire) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft
 }
 
 // AppendEntriesPipeline implements raft.Transport.
-func (w *wire) AppendEntriesPipeline(id raft.ServerID, to raft.ServerAddress) (raft.AppendPipeline, error) {
+func (w *transport) AppendEntriesPipeline(id raft.ServerID, to raft.ServerAddress) (raft.AppendPipeline, error) {
 	p, err := w.Transport.AppendEntriesPipeline(id, to)
 	if err != nil {
 		return nil, err
@@ -242,31 +242,31 @@ func limitAppendSize(args *raft.AppendEntriesRequest) {
 	}
 }
 
-var errHold = errors.New("journal: this node is low on disk space and lets others stand for election first")
+var errLowSpace = errors.New("journal: this node is low on disk space and lets others stand for election first")
 
-var errMute = errors.New("journal: this node lost its log and stays out of elections until it is admitted again")
+var errJoining = errors.New("journal: this node lost its log and stays out of elections until it is admitted again")
 
 // RequestVote implements raft.Transport.
-func (w *wire) RequestVote(id raft.ServerID, to raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	if w.mute.Load() {
-		return errMute
+func (w *transport) RequestVote(id raft.ServerID, to raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+	if w.joining.Load() {
+		return errJoining
 	}
 	return w.Transport.RequestVote(id, to, args, resp)
 }
 
 // RequestPreVote implements raft.WithPreVote.
-func (w *wire) RequestPreVote(id raft.ServerID, to raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	if w.mute.Load() {
-		return errMute
+func (w *transport) RequestPreVote(id raft.ServerID, to raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+	if w.joining.Load() {
+		return errJoining
 	}
-	if w.hold != nil && w.hold() {
-		return errHold
+	if w.delayElection != nil && w.delayElection() {
+		return errLowSpace
 	}
 	return w.votes.RequestPreVote(id, to, args, resp)
 }
 
 // Consumer implements raft.Transport.
-func (w *wire) Consumer() <-chan raft.RPC {
+func (w *transport) Consumer() <-chan raft.RPC {
 	if w.inbox != nil {
 		return w.inbox
 	}
@@ -275,17 +275,17 @@ func (w *wire) Consumer() <-chan raft.RPC {
 
 // filterRequests passes requests on to raft, but refuses votes while the node
 // is joining.
-func (w *wire) filterRequests() {
+func (w *transport) filterRequests() {
 	defer w.wg.Done()
 	for {
 		select {
 		case rpc := <-w.Transport.Consumer():
-			if w.mute.Load() {
+			if w.joining.Load() {
 				switch req := rpc.Command.(type) {
 				case *raft.InstallSnapshotRequest:
-					w.listed(raft.DecodeConfiguration(req.Configuration))
+					w.onConfiguration(raft.DecodeConfiguration(req.Configuration))
 				case *raft.RequestVoteRequest, *raft.RequestPreVoteRequest, *raft.TimeoutNowRequest:
-					rpc.Respond(nil, errMute)
+					rpc.Respond(nil, errJoining)
 					continue
 				}
 			}
@@ -303,7 +303,7 @@ func (w *wire) filterRequests() {
 
 // Close implements raft.WithClose. raft calls it at shutdown; the journal does
 // if raft never started.
-func (w *wire) Close() (err error) {
+func (w *transport) Close() (err error) {
 	w.once.Do(func() {
 		close(w.done)
 		w.wg.Wait()
@@ -312,56 +312,4 @@ func (w *wire) Close() (err error) {
 		}
 	})
 	return err
-}
-
-// openTransport creates j.transport.
-func (j *Raft) connect() (err error) {
-	t := j.cfg.Transport
-	var known atomic.Pointer[wire] // connections come in before there is one
-	if j.cfg.Stream != nil {
-		met := func(h hello) error {
-			err := j.checkPeerFormats(h)
-			if w := known.Load(); w != nil && err == nil {
-				w.noteHello(h)
-			}
-			return err
-		}
-		told := func(id string) string {
-			if w := known.Load(); w != nil {
-				return w.peerInfo(id).told
-			}
-			return ""
-		}
-		t = newNetwork(newLayer(j.cfg.Stream, j.hello, met, j.cfg.Logger), &j.cfg, told)
-	}
-	if j.wire, err = newWire(t, j.dir.joining, j.checkAdmission); err != nil {
-		return err
-	}
-	j.wire.hold = j.staysOutOfElections
-	known.Store(j.wire)
-	if j.dir.joining {
-		j.store.stored = j.inspectAppended
-	}
-	return nil
-}
-
-// hello returns this node's hello.
-func (j *Raft) hello() hello {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return hello{id: j.cfg.NodeID, addr: j.cfg.addr, formats: j.cfg.Formats, current: j.format}
-}
-
-// checkPeerFormats refuses a peer that cannot read the cluster's format, and stops this node
-// if it cannot read the peer's.
-func (j *Raft) checkPeerFormats(h hello) error {
-	if h.current > j.cfg.Formats.Max {
-		err := fmt.Errorf("the cluster of node %s writes format %d, this program reads %d to %d; use a newer one", h.id, h.current, j.cfg.Formats.Min, j.cfg.Formats.Max)
-		j.fail(err) // it cannot take part, and would otherwise fail silently
-		return err
-	}
-	if format := j.hello().current; !h.formats.reads(format) {
-		return fmt.Errorf("node %s reads formats %d to %d, the cluster writes %d: run a newer program there", h.id, h.formats.Min, h.formats.Max, format)
-	}
-	return nil
 }

@@ -29,39 +29,39 @@ const (
 	unfinished = ".tmp"
 	// spaceCheckBytes is how much of a snapshot is written between checks of the
 	// free space.
-	roomEvery = 1 << 20
+	spaceCheckBytes = 1 << 20
 )
 
 // snapshotStore is raft's file snapshot store, with a checksum on the metadata
 // and clean-up after failures. raft keeps the directory and the open file of a
 // failed snapshot, so on a full disk each attempt would use up more space.
-type snapshots struct {
+type snapshotStore struct {
 	*raft.FileSnapshotStore
 	dir string
 	// checkSpace returns an error if there is too little space to write more. May
 	// be nil.
-	room func() error
-	log  *slog.Logger
+	checkSpace func() error
+	log        *slog.Logger
 
 	mu sync.Mutex
 	// open has the unfinished snapshots that are being written.
 	open map[string]bool
 }
 
-var _ raft.SnapshotStore = (*snapshots)(nil)
+var _ raft.SnapshotStore = (*snapshotStore)(nil)
 
-func openSnapshots(dir string, room func() error, log *slog.Logger, alone bool) (*snapshots, error) {
+func openSnapshots(dir string, room func() error, log *slog.Logger, alone bool) (*snapshotStore, error) {
 	files, err := raft.NewFileSnapshotStoreWithLogger(dir, 2, newHclogger(log, alone))
 	if err != nil {
 		return nil, fmt.Errorf("open snapshots in %s: %w", dir, err)
 	}
-	s := &snapshots{FileSnapshotStore: files, dir: filepath.Join(dir, snapshotsDir), room: room, log: log, open: map[string]bool{}}
+	s := &snapshotStore{FileSnapshotStore: files, dir: filepath.Join(dir, snapshotsDir), checkSpace: room, log: log, open: map[string]bool{}}
 	s.sweep()
 	return s, nil
 }
 
 // Create implements raft.SnapshotStore.
-func (s *snapshots) Create(v raft.SnapshotVersion, index, term uint64, c raft.Configuration, at uint64, t raft.Transport) (raft.SnapshotSink, error) {
+func (s *snapshotStore) Create(v raft.SnapshotVersion, index, term uint64, c raft.Configuration, at uint64, t raft.Transport) (raft.SnapshotSink, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	sink, err := s.FileSnapshotStore.Create(v, index, term, c, at, t)
@@ -78,17 +78,17 @@ func (s *snapshots) Create(v raft.SnapshotVersion, index, term uint64, c raft.Co
 		s.sweepLocked()
 		return nil, err
 	}
-	return &checksummedSink{SnapshotSink: sink, store: s, file: file, left: roomEvery}, nil
+	return &checksummedSink{SnapshotSink: sink, store: s, file: file, left: spaceCheckBytes}, nil
 }
 
 // sweep removes unfinished snapshots that are not being written.
-func (s *snapshots) sweep() {
+func (s *snapshotStore) sweep() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.sweepLocked()
 }
 
-func (s *snapshots) sweepLocked() {
+func (s *snapshotStore) sweepLocked() {
 	list, err := os.ReadDir(s.dir)
 	for _, e := range list {
 		if name := e.Name(); strings.HasSuffix(name, unfinished) && !s.open[name] {
@@ -102,7 +102,7 @@ func (s *snapshots) sweepLocked() {
 
 // checkExists verifies that a snapshot's directory has the ID in its metadata,
 // by which raft opens it.
-func (s *snapshots) named(id string) error {
+func (s *snapshotStore) checkExists(id string) error {
 	entries, err := os.ReadDir(s.dir)
 	if err != nil {
 		return fmt.Errorf("list snapshots: %w", err)
@@ -116,7 +116,7 @@ func (s *snapshots) named(id string) error {
 // checksummedSink writes a snapshot, and a checksum of its metadata.
 type checksummedSink struct {
 	raft.SnapshotSink
-	store *snapshots
+	store *snapshotStore
 	// file is a second handle on state.bin, for truncating it. raft leaves its
 	// own open after a failed write, and a removed file keeps its space while it
 	// is open.
@@ -127,9 +127,9 @@ type checksummedSink struct {
 
 // Write implements io.Writer.
 func (k *checksummedSink) Write(b []byte) (int, error) {
-	if k.left -= len(b); k.left <= 0 && k.store.room != nil {
-		k.left = roomEvery
-		if err := k.store.room(); err != nil {
+	if k.left -= len(b); k.left <= 0 && k.store.checkSpace != nil {
+		k.left = spaceCheckBytes
+		if err := k.store.checkSpace(); err != nil {
 			return 0, err
 		}
 	}
@@ -142,21 +142,21 @@ func (k *checksummedSink) Close() error {
 	if err == nil {
 		err = writeSum(filepath.Join(k.store.dir, k.ID()))
 	}
-	return k.end(err)
+	return k.cleanUp(err)
 }
 
 // Cancel implements raft.SnapshotSink.
 func (k *checksummedSink) Cancel() error {
 	_ = k.file.Truncate(0) // else flushing the buffer may fail on a full disk
 	_ = k.SnapshotSink.Cancel()
-	return k.end(errCancelled)
+	return k.cleanUp(errCancelled)
 }
 
 var errCancelled = errors.New("cancelled")
 
 // cleanUp releases the unfinished snapshot. It returns err, unless that is
 // errCancelled.
-func (k *checksummedSink) end(err error) error {
+func (k *checksummedSink) cleanUp(err error) error {
 	k.once.Do(func() {
 		if _, serr := os.Stat(filepath.Join(k.store.dir, k.ID())); errors.Is(serr, fs.ErrNotExist) {
 			_ = k.file.Truncate(0) // raft has removed it without closing it
