@@ -28,9 +28,9 @@ type addressCache struct {
 	Format int `json:"format"`
 	// The epoch of the last start.
 	Epoch uint64 `json:"epoch"`
-	// Where members gossip: coordinators first.
+	// Members are gossip addresses, coordinators first.
 	Members []string `json:"members,omitempty"`
-	// Where coordinators serve their API.
+	// Coordinators are the addresses of the coordinators' API.
 	Coordinators []string `json:"coordinators,omitempty"`
 }
 
@@ -40,15 +40,15 @@ func readAddressCache(path string) (addressCache, error) {
 		return addressCache{}, nil
 	}
 	if err != nil {
-		return addressCache{}, fmt.Errorf("gossip notes: %w", err)
+		return addressCache{}, fmt.Errorf("gossip address cache: %w", err)
 	}
 	defer f.Close()
 	b, err := io.ReadAll(io.LimitReader(f, maxAddressCacheBytes))
 	if err != nil {
-		return addressCache{}, fmt.Errorf("gossip notes %s: %w", path, err)
+		return addressCache{}, fmt.Errorf("gossip address cache %s: %w", path, err)
 	}
 	var n addressCache
-	// Nothing here is needed: what cannot be read is written anew.
+	// It is only a cache: an unreadable file is overwritten.
 	if json.Unmarshal(b, &n) != nil || n.Format != addressCacheFormat || len(n.Members) > maxCachedAddresses || len(n.Coordinators) > maxCachedAddresses {
 		return addressCache{}, nil
 	}

@@ -20,7 +20,7 @@ const (
 	minInterval     = 10 * time.Millisecond
 )
 
-// Config says who a node is and how it gossips.
+// Config configures a Node.
 type Config struct {
 	// ID is the node's id, the same across restarts.
 	ID string
@@ -32,7 +32,7 @@ type Config struct {
 	// Label is the cluster's id, 1 to 255 bytes. Packets with another label are refused.
 	Label   string
 	Keyring *Keyring
-	// Where to listen, IP:port; the port 0 takes a free one, and no value means
+	// Bind is the address to listen on. Port 0 picks a free one; the default is
 	// all addresses and DefaultPort.
 	Bind netip.AddrPort
 	// AnyPort falls back to a free port if that of Bind is taken. Members learn the port, but
@@ -41,10 +41,10 @@ type Config struct {
 	// Advertise is the address told to others. Unset, it is the local address of the route to
 	// the seeds, or else a private one. Port 0 means that of Bind.
 	Advertise netip.AddrPort
-	// Addresses of members, host:port; asked until one answers, and from time to
-	// time later if no member is known there.
+	// Seeds are addresses of members, host:port. They are contacted until one
+	// answers, and occasionally afterwards if no member is known there.
 	Seeds []string
-	// Receives events; see the package for their order.
+	// Events receives events; see the package comment for their order.
 	Events func(Event)
 	Logger *slog.Logger
 
@@ -52,7 +52,7 @@ type Config struct {
 	// multiples of it: a probe times out after 0.5, gossip is sent every 0.2, a full exchange
 	// takes place every 30 or more, and a suspect is declared dead after 6 or more.
 	Interval time.Duration
-	// What carries packets; nil is UDP and TCP on Bind.
+	// Transport carries packets; nil means UDP and TCP on Bind.
 	Transport memberlist.NodeAwareTransport
 }
 
@@ -79,7 +79,7 @@ func (c *Config) validate() error {
 		c.Bind = netip.AddrPortFrom(netip.IPv4Unspecified(), DefaultPort)
 	}
 	if c.Advertise.IsValid() && c.Advertise.Addr().IsUnspecified() {
-		return fmt.Errorf("gossip: advertised address %s: others cannot reach a node at it; give the one by which they can", c.Advertise)
+		return fmt.Errorf("gossip: advertised address %s: other nodes cannot connect to it; give an address that they can reach", c.Advertise)
 	}
 	if c.Epoch == 0 {
 		c.Epoch = uint64(time.Now().UnixNano())
@@ -96,12 +96,12 @@ func (c *Config) memberlistConfig(log *logBridge) *memberlist.Config {
 	m.GossipVerifyIncoming = true
 	m.GossipVerifyOutgoing = true
 	m.ProtocolVersion = memberlist.ProtocolVersionMax
-	// Packets are small and exchanges rare: compressing costs time on every
-	// packet and makes a decompressor part of what strangers' bytes may reach.
+	// Packets are small and exchanges rare. Compression would cost time on every
+	// packet and expose a decompressor to untrusted input.
 	m.EnableCompression = false
 	m.LogOutput = log
-	// Messages that wait to be looked at; what is above is dropped. When many
-	// start at once they come in bursts.
+	// Incoming messages beyond this are dropped. They come in bursts when many
+	// nodes start at once.
 	m.HandoffQueueDepth = 4096
 
 	m.ProbeInterval = c.Interval

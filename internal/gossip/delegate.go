@@ -10,8 +10,9 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// delegate is what memberlist calls. NotifyAlive, NotifyJoin, NotifyLeave and
-// NotifyUpdate come with its lock held: they copy and return.
+// delegate implements memberlist's callbacks. NotifyAlive, NotifyJoin,
+// NotifyLeave and NotifyUpdate are called with its lock held, so they only copy
+// and return.
 type delegate struct{ n *Node }
 
 var (
@@ -47,7 +48,7 @@ func (d delegate) NotifyPingComplete(other *memberlist.Node, _ time.Duration, _ 
 	d.n.table.markAnswered(other.Name, time.Now())
 }
 
-// NotifyAlive refuses who cannot be listed.
+// NotifyAlive rejects a peer with an invalid name or address.
 func (d delegate) NotifyAlive(peer *memberlist.Node) error {
 	_, _, _, err := parsePeer(peer)
 	return err
@@ -64,7 +65,7 @@ func (d delegate) recordAlive(peer *memberlist.Node) {
 	if err != nil {
 		return
 	}
-	// A member whose meta is damaged is there all the same.
+	// A member with malformed metadata is still a member.
 	meta, err := decodeMeta(peer.Meta)
 	if err != nil {
 		d.n.logMalformed(fmt.Errorf("%s: %w", peer.Name, err))

@@ -10,9 +10,8 @@ import (
 // maxEvents is how many events wait for a slow receiver before they are merged.
 const maxEvents = 1024
 
-// eventQueue hands events to the receiver from a goroutine of its own: they arise
-// under memberlist's lock, where a receiver that asks for Members would never
-// come back.
+// eventQueue delivers events from its own goroutine. They arise under
+// memberlist's lock, where a receiver that calls Members would deadlock.
 type eventQueue struct {
 	receive func(Event)
 	wake    chan struct{}
@@ -36,8 +35,8 @@ func (e *eventQueue) add(kind EventKind, m Member) {
 		return
 	}
 	if len(e.queue) >= maxEvents {
-		// The oldest events of the member make room: what counts is where it
-		// ended up. The queue is then no longer than that plus one per member.
+		// Drop this member's earlier events: only its final state matters. So the
+		// queue holds at most maxEvents plus one per member.
 		kept := e.queue[:0]
 		for _, old := range e.queue {
 			if old.Member.ID != m.ID {

@@ -7,24 +7,24 @@ import (
 	"errors"
 )
 
-// memberlist 0.7 panics on two things that only a holder of the key can send: a
-// message in its first encryption format whose padding is longer than it is, and
-// a stream with an encrypted message of no bytes. One packet with the key of one
-// stolen worker would end every coordinator. Both show on the outside of the
-// encryption, so they end here; members send neither.
+// memberlist 0.7 panics on two messages that only a holder of the key can send:
+// one in its first encryption format whose padding exceeds its length, and an
+// empty encrypted message on a stream. One packet with a stolen worker's key
+// would crash every coordinator. Both can be recognized without decrypting and
+// are dropped here; members send neither.
 const (
 	labelMark   = 244
 	encryptMark = 10
 	// The second format, which every member sends.
 	cipherFormat = 1
-	// What an encrypted message of no bytes takes: format, nonce, tag.
+	// The size of an empty encrypted message: format, nonce, tag.
 	cipherOverhead = 1 + 12 + 16
 )
 
 var errForged = errors.New("gossip message in a form that no member sends")
 
-// skipLabel returns what comes behind a label; ok is false while that cannot be
-// told.
+// skipLabel returns the bytes after the label; ok is false if b is too short to
+// tell.
 func skipLabel(b []byte) (rest []byte, ok bool) {
 	if len(b) == 0 {
 		return nil, false
@@ -38,8 +38,8 @@ func skipLabel(b []byte) (rest []byte, ok bool) {
 	return b[2+int(b[1]):], true
 }
 
-// packetAllowed says whether a packet may go to memberlist. What has no key is
-// not looked for here: memberlist refuses it, and says whom.
+// packetAllowed reports whether a packet may be passed to memberlist. The key
+// is not checked here: memberlist does that, and logs the sender.
 func packetAllowed(b []byte) bool {
 	rest, ok := skipLabel(b)
 	return !ok || len(rest) == 0 || rest[0] == cipherFormat && len(rest) > cipherOverhead
@@ -64,7 +64,7 @@ func (s *streamValidator) check(b []byte) error {
 		return nil
 	}
 	if rest[0] != encryptMark {
-		// It is refused for that.
+		// memberlist rejects unencrypted streams.
 		s.done = true
 		return nil
 	}

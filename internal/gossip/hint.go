@@ -14,24 +14,23 @@ const (
 	markSize = 4
 )
 
-// Hint is what a member says of itself and changes all the time. It is compared
-// with ==.
+// Hint is a member's frequently changing state. It is compared with ==.
 type Hint struct {
-	// The member leads the coordinators, in this term. A worker that knows one
-	// member finds the leader by it; see Node.Leader.
+	// Leads is set if the member is the leader in Term; see Node.Leader.
 	Leads bool
 	Term  uint64
-	// Tasks that it can run at once, that it runs, and that wait in it.
+	// Slots is how many tasks it can run at once; Running and Queued count its
+	// tasks.
 	Slots   uint32
 	Running uint32
 	Queued  uint32
-	// Thousandths of its processors that are busy.
+	// Load is the busy part of its processors, in thousandths.
 	Load       uint32
 	MemoryFree uint64
-	// What its devices do, for people: "H100 2/8 free".
+	// Devices is a summary for display: "H100 2/8 free".
 	Devices string
-	// Marks of checkpoints whose files it can give to others, of 4 bytes each. What they
-	// mean is the workers' business. Nobody should show them: they are no text.
+	// Marks identify checkpoints whose files it can serve to peers, 4 bytes each.
+	// Only workers interpret them. They are binary and must not be displayed.
 	Marks string
 }
 

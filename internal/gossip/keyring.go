@@ -25,8 +25,8 @@ const (
 	KeySize = 32
 
 	keyringFormat = 1
-	// A rotation needs two. What is tried for every packet of a stranger should
-	// be few.
+	// A rotation needs two keys. Each is tried on every packet from an outsider,
+	// so there should be few.
 	maxKeys = maxListedKeys
 )
 
@@ -47,9 +47,9 @@ func fingerprint(key []byte) uint32 {
 	return binary.BigEndian.Uint32(sum[:4])
 }
 
-// Keyring holds the keys of a node: the first one encrypts, all of them decrypt.
-// It belongs to one Node. With a file every change is in the file first: a node
-// that starts again knows every key that it has announced.
+// Keyring holds the keys of one Node: the first encrypts, all decrypt. If it
+// has a file, changes are written there first, so a restarted node has every
+// key that it has announced.
 type Keyring struct {
 	path string
 	ring *memberlist.Keyring
@@ -107,8 +107,7 @@ func LoadKeyring(path string) (*Keyring, error) {
 // Keys returns the keys, the one in use first.
 func (k *Keyring) Keys() [][]byte { return cloneKeys(k.ring.GetKeys()) }
 
-// Install adds a key that is understood and not used yet. A key that is there
-// already is no error.
+// Install adds a key for decryption only. Installing a key twice is no error.
 func (k *Keyring) Install(key []byte) error {
 	return k.change("install", func(keys [][]byte) ([][]byte, error) {
 		if indexOfKey(keys, key) >= 0 {
@@ -118,8 +117,8 @@ func (k *Keyring) Install(key []byte) error {
 	})
 }
 
-// Use makes an installed key the one that encrypts. Members that do not have it
-// do not understand this node any more: see Node.Lacking.
+// Use makes an installed key the one that encrypts. Members without it can no
+// longer read this node's messages; see Node.Lacking.
 func (k *Keyring) Use(key []byte) error {
 	return k.change("use", func(keys [][]byte) ([][]byte, error) {
 		i := indexOfKey(keys, key)
@@ -144,9 +143,8 @@ func (k *Keyring) Remove(key []byte) error {
 	})
 }
 
-// Replace takes these keys in place of what there is; the first one is in use.
-// A key that is to be used was installed before, or was told by somebody who
-// knows that all others have it. The same keys again change nothing.
+// Replace sets all keys; the first one encrypts. The caller must know that all
+// members have that one. Setting the same keys again changes nothing.
 func (k *Keyring) Replace(keys [][]byte) error {
 	return k.change("replace", func([][]byte) ([][]byte, error) { return cloneKeys(keys), nil })
 }
@@ -207,12 +205,11 @@ func (k *Keyring) apply(keys [][]byte) error {
 	return nil
 }
 
-// removeFromRing removes a key that is not in use from memberlist's ring. RemoveKey moves
-// the keys behind the removed one within the slice that memberlist reads without
-// a lock for every packet; the last key has none behind it, so the key is made
-// the last one first. While it is, another key of this ring is in use for
-// microseconds: a packet that is sent then may be lost to a member without it,
-// as any packet may.
+// removeFromRing removes an unused key from memberlist's ring. RemoveKey shifts
+// the later keys within a slice that memberlist reads without a lock, so the
+// key is first moved to the end. During that, another key of the ring encrypts
+// for a few microseconds: a member without it may lose a packet, as can always
+// happen.
 func (k *Keyring) removeFromRing(key []byte) error {
 	keys := k.ring.GetKeys()
 	behind := keys[indexOfKey(keys, key)+1:]

@@ -14,7 +14,7 @@ import (
 const (
 	// One line of each kind, and one of each source that is refused, per minute.
 	logEvery = time.Minute
-	// How many kinds and sources are told apart.
+	// maxLogKinds bounds the kinds and sources that are rate-limited separately.
 	maxLogKinds = 256
 )
 
@@ -38,14 +38,14 @@ func newLogBridge(log *slog.Logger) *logBridge {
 	return &logBridge{log: log, now: time.Now, kinds: make(map[string]*logKind)}
 }
 
-// routineLogPrefixes are beginnings of lines that every failure and every restart of some
-// other node brings about. The events say the same, once.
+// routineLogPrefixes match lines caused by any failure or restart of another
+// node. Events report the same, once.
 var routineLogPrefixes = []string{
 	"Failed to send", "Failed fallback TCP ping", "Push/Pull with", "Got ping for unexpected node",
 	"Refuting", "Failed to forward ack", "Initiating push/pull",
 }
 
-// refusalLogPatterns are parts of lines about somebody who does not belong here.
+// refusalLogPatterns match lines about a sender that is not a member.
 var refusalLogPatterns = []struct{ part, reason string }{
 	{"unacceptable label", "it belongs to another cluster"},
 	{"label header", "it does not speak gossip"},
@@ -56,7 +56,7 @@ var refusalLogPatterns = []struct{ part, reason string }{
 	{"remote node state is larger than limit", "it does not speak gossip"},
 }
 
-// Write takes one line: the logger of the standard library writes each at once.
+// Write handles one line; the standard logger writes one per call.
 func (b *logBridge) Write(p []byte) (int, error) {
 	line := strings.TrimRight(string(p), "\n")
 	level, rest := splitLevel(line)
@@ -69,7 +69,7 @@ func (b *logBridge) Write(p []byte) (int, error) {
 	}
 	ctx := context.Background()
 	for _, r := range refusalLogPatterns {
-		// Without a source it is about somebody whom we asked.
+		// A line without a source is about an outgoing request.
 		if from != "" && strings.Contains(text, r.part) {
 			host, _, err := net.SplitHostPort(from)
 			if err != nil {

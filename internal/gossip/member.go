@@ -8,18 +8,18 @@ import (
 	"time"
 )
 
-// State is what gossip thinks of a member.
+// State is a member's state as seen by gossip.
 type State uint8
 
 // The states of a member.
 const (
-	// Alive: it answers somebody.
+	// Alive: it answers probes.
 	Alive State = iota + 1
-	// Suspect: somebody got no answer from it, and it has not refuted that yet.
+	// Suspect: it has missed probes, and has not refuted that yet.
 	Suspect
-	// Dead: nobody got an answer for long enough.
+	// Dead: it has not answered anybody for too long.
 	Dead
-	// Left: it said that it goes.
+	// Left: it has announced its departure.
 	Left
 )
 
@@ -37,29 +37,29 @@ func (s State) String() string {
 	return fmt.Sprintf("State(%d)", uint8(s))
 }
 
-// present says whether a member in this state may be there.
+// present reports whether a member in this state may be running.
 func (s State) present() bool { return s == Alive || s == Suspect }
 
 // Member is what this node knows of a member. It is a copy.
 type Member struct {
 	ID    string
 	Epoch uint64
-	// Where it gossips.
+	// Addr is its gossip address.
 	Addr  netip.AddrPort
 	State State
-	// When this node learnt of State.
+	// Since is when this node learnt of State.
 	Since time.Time
 	Meta  Meta
 	Hint  Hint
-	// When this node received Hint; zero if it never did.
+	// HintAt is when this node received Hint; zero if it never did.
 	HintAt time.Time
-	// Who got no answer, of a suspect.
+	// SuspectedBy is the id of the member whose probes a suspect has missed.
 	SuspectedBy string
-	// The member is this node.
+	// Self is set for this node.
 	Self bool
-	// Another process with the same id lives at this address: two machines were
-	// given one id, as by a copied disk, or a predecessor is not known to be
-	// dead yet. Zero otherwise.
+	// Rival is the address of another live process with the same id, or zero.
+	// Either two machines have one id, for example from a copied disk, or a
+	// predecessor is not known to be dead yet.
 	Rival netip.AddrPort
 
 	keys []uint32
@@ -70,16 +70,15 @@ type EventKind uint8
 
 // What happens to members.
 const (
-	// Joined: it is there for the first time, again, or with a greater epoch: a
-	// member that is alive and joins has started again.
+	// Joined: it is new, is back, or has restarted with a greater epoch.
 	Joined EventKind = iota + 1
-	// Suspected: somebody got no answer.
+	// Suspected: it has missed probes.
 	Suspected
 	// Refuted: a suspect has shown that it is alive, or nobody confirmed it.
 	Refuted
-	// Died: nobody got an answer for long.
+	// Died: it has not answered anybody for too long.
 	Died
-	// Parted: it left as it should.
+	// Parted: it has left cleanly.
 	Parted
 	// Updated: its Meta or its address changed.
 	Updated
@@ -113,8 +112,8 @@ type Event struct {
 	Member Member
 }
 
-// eventsBetween says what happened between two views of a member; a zero ID means
-// that there was none.
+// eventsBetween returns the events that lead from one view of a member to the
+// next. A zero ID means no member.
 func eventsBetween(was, is Member) []EventKind {
 	if is.ID == "" {
 		return nil

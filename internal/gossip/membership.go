@@ -20,13 +20,13 @@ const (
 	addressCacheFile = "gossip.json"
 
 	addressCacheInterval = 30 * time.Second
-	// leaveTimeout bounds how long a member that ends waits until others know.
+	// leaveTimeout bounds how long Close waits for others to be notified.
 	leaveTimeout = 2 * time.Second
 )
 
-// Membership is the Node of a process with a data directory. It opens when there
-// are keys: those in the directory, or those that come later from whoever leads.
-// Without keys no port is open.
+// Membership is the Node of a process with a data directory. It opens once it
+// has keys, from the directory or later from the leader. Without keys no port
+// is open.
 //
 // Its methods are safe for concurrent use.
 type Membership struct {
@@ -47,9 +47,9 @@ type Membership struct {
 	lastOpenError string
 }
 
-// NewMembership reads the directory, and opens the node if there are keys. Of
-// the Config, Keyring is filled in, Epoch as well if it is zero, and the seeds
-// of the last time are added.
+// NewMembership reads the directory, and opens the node if there are keys. It
+// sets cfg.Keyring, and cfg.Epoch if that is zero, and adds the cached
+// addresses to the seeds.
 func NewMembership(ctx context.Context, dir string, cfg Config) (*Membership, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
@@ -65,7 +65,7 @@ func NewMembership(ctx context.Context, dir string, cfg Config) (*Membership, er
 		m.cfg.Epoch = max(m.addresses.Epoch+1, uint64(time.Now().UnixNano()))
 	}
 	m.addresses.Epoch = m.cfg.Epoch
-	// What is known to be an API is no member, whoever gave it as one.
+	// Drop seeds that are known to be API addresses.
 	m.cfg.Seeds = slices.DeleteFunc(slices.Clone(m.cfg.Seeds), func(s string) bool { return slices.Contains(m.addresses.Coordinators, s) })
 	for _, s := range m.addresses.Members {
 		if !slices.Contains(m.cfg.Seeds, s) {
@@ -78,7 +78,7 @@ func NewMembership(ctx context.Context, dir string, cfg Config) (*Membership, er
 		err = m.open(ctx, keys)
 	}
 	if cfg.AnyPort && m.node == nil && keys != nil && err != nil {
-		// Nobody has asked for this address: it is no reason not to start.
+		// The user has not asked for this address, so start without gossip.
 		m.logOpenError(err)
 		err = nil
 	}
@@ -90,7 +90,7 @@ func NewMembership(ctx context.Context, dir string, cfg Config) (*Membership, er
 	return m, nil
 }
 
-// open starts the node; under mu, or before anybody has m.
+// open starts the node. Called under mu, or before m is shared.
 func (m *Membership) open(ctx context.Context, keys *Keyring) error {
 	cfg := m.cfg
 	cfg.Keyring = keys
@@ -108,7 +108,7 @@ func (m *Membership) open(ctx context.Context, keys *Keyring) error {
 	_ = n.Hint(m.hint) // it was checked, and n is not closed
 	cfg.Logger.Info("gossip is open", slog.String("addr", n.Addr().String()))
 	if cfg.AnyPort && cfg.Bind.Port() != 0 && n.Addr().Port() != cfg.Bind.Port() && !cfg.Advertise.IsValid() {
-		cfg.Logger.Info("the port of gossip is taken, and another one is used: give each process of this machine one with --gossip, if a firewall has to let it through",
+		cfg.Logger.Info("the gossip port is in use, so another one was chosen; if a firewall must allow it, give each process its own with --gossip",
 			slog.Int("wanted", int(cfg.Bind.Port())), slog.Int("port", int(n.Addr().Port())))
 	}
 	return nil
@@ -129,7 +129,7 @@ func (m *Membership) Addr() string {
 	return ""
 }
 
-// Members are those that this one knows; none while it does not gossip.
+// Members returns the known members; none while the node is not open.
 func (m *Membership) Members() []Member {
 	if n := m.Node(); n != nil {
 		return n.Members()
@@ -137,7 +137,7 @@ func (m *Membership) Members() []Member {
 	return nil
 }
 
-// Keys are those of this member, the one in use first; nil: it has none.
+// Keys returns this member's keys, the one in use first; nil if it has none.
 func (m *Membership) Keys() [][]byte {
 	if n := m.Node(); n != nil {
 		return n.cfg.Keyring.Keys()
@@ -145,9 +145,9 @@ func (m *Membership) Keys() [][]byte {
 	return nil
 }
 
-// SetKeys takes the keys that whoever leads has told, the one in use first, and
-// opens the node if it is not. They are on the disk before others hear that this
-// member has them.
+// SetKeys sets the keys that the leader has sent, the one in use first, and
+// opens the node if necessary. They are on disk before this member announces
+// them.
 func (m *Membership) SetKeys(keys [][]byte) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -179,12 +179,11 @@ func (m *Membership) SetKeys(keys [][]byte) error {
 func (m *Membership) logOpenError(err error) {
 	if err.Error() != m.lastOpenError {
 		m.lastOpenError = err.Error()
-		m.cfg.Logger.Error("gossip cannot be opened; this process goes on without", slog.Any("error", err))
+		m.cfg.Logger.Error("cannot start gossip; continuing without it", slog.Any("error", err))
 	}
 }
 
-// SetSeeds takes addresses that whoever leads has told, in place of those that
-// were given at the start.
+// SetSeeds replaces the configured seeds by those that the leader has sent.
 func (m *Membership) SetSeeds(addrs []string) {
 	if len(addrs) == 0 {
 		return
@@ -199,12 +198,12 @@ func (m *Membership) SetSeeds(addrs []string) {
 
 func (m *Membership) applyLeaderSeeds() {
 	m.node.SetSeeds(m.leaderSeeds)
-	if !m.node.hasPeers() {
+	if !m.node.table.hasPeers() {
 		m.node.Join(m.leaderSeeds...)
 	}
 }
 
-// Hint is Node.Hint, also of a node that opens later.
+// Hint is Node.Hint. The hint is kept for a node that opens later.
 func (m *Membership) Hint(h Hint) error {
 	if _, err := h.encode(); err != nil {
 		return err
@@ -219,10 +218,9 @@ func (m *Membership) Hint(h Hint) error {
 	return n.Hint(h)
 }
 
-// Coordinators are addresses at which coordinators serve their API, in the order
-// in which they are worth asking: those that gossip sees, and those of the last
-// time. They are hints: whoever has the key can forge them, and the certificate
-// of who answers there counts.
+// Coordinators returns the coordinators' API addresses, most promising first:
+// those seen by gossip, then cached ones. Any holder of the key can forge them,
+// so the caller must verify the server's certificate.
 func (m *Membership) Coordinators() []string {
 	m.mu.Lock()
 	n, known := m.node, slices.Clone(m.addresses.Coordinators)
@@ -265,12 +263,12 @@ func (m *Membership) saveAddresses() {
 		return
 	}
 	if err := m.addresses.write(filepath.Join(m.dir, addressCacheFile)); err != nil {
-		m.cfg.Logger.Warn("who gossips was not written down, for the next start", slog.Any("error", err))
+		m.cfg.Logger.Warn("cannot save the gossip address cache", slog.Any("error", err))
 	}
 }
 
-// Close ends the node; with leave the others are told that it goes. It waits for
-// the receiver of events, which may not call it.
+// Close stops the node; with leave it announces its departure first. It waits
+// for the receiver of events, which therefore must not call it.
 func (m *Membership) Close(leave bool) error {
 	m.saveAddresses()
 	m.stop()
@@ -288,7 +286,7 @@ func (m *Membership) Close(leave bool) error {
 		ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
 		defer cancel()
 		if err = n.Leave(ctx); err != nil {
-			err = fmt.Errorf("the others find out by themselves: %w", err)
+			err = fmt.Errorf("departure not announced; other members will detect it: %w", err)
 		}
 	}
 	return errors.Join(err, n.Close())

@@ -26,32 +26,33 @@ const (
 	maxMeta = memberlist.MetaMaxSize
 
 	maxID = 128
-	// What Tidy leaves of a text. Three of them, a pool and an address fit.
+	// maxText is the length to which Tidy cuts a text, so that three of them, a
+	// pool and an address fit.
 	maxText = 48
 )
 
-// Meta is what a member says of itself and rarely changes.
+// Meta is a member's rarely changing metadata.
 type Meta struct {
-	// The version of the encoding; what Members shows of a member with a version
-	// above ours is this number alone. Set by the decoder.
+	// Format is the version of the encoding, set by the decoder. For an unknown
+	// version it is the only field that is set.
 	Format uint8
 	Role   Role
-	// What people call the node.
+	// Name is the node's display name.
 	Name string
-	// Where it serves gRPC and HTTP, host:port; empty where it does not.
+	// GRPC and HTTP are its listen addresses, host:port; empty if not served.
 	GRPC string
 	HTTP string
 	Pool string
 	Zone string
 	Spot bool
-	// How many accelerators it has.
+	// Devices is the number of its accelerators.
 	Devices uint32
-	// The version of its program.
+	// Version is that of its program.
 	Version string
 }
 
-// Tidy makes texts that come from people or their names fit: what cannot be
-// printed is left out, and what is too long for all of them to fit is cut.
+// Tidy makes user-supplied texts encodable: it clears those that are not
+// printable and truncates long ones.
 func (m Meta) Tidy() Meta {
 	for _, text := range []*string{&m.Name, &m.Zone, &m.Version} {
 		if !printable(*text) {
@@ -111,8 +112,8 @@ func (m Meta) encode() ([]byte, error) {
 	return b, nil
 }
 
-// decodeMeta reads what another member says of itself. A later version gives a
-// Meta with its number alone.
+// decodeMeta decodes another member's Meta. For an unknown version only Format
+// is set.
 func decodeMeta(b []byte) (Meta, error) {
 	if len(b) == 0 {
 		return Meta{}, errors.New("meta: empty")
@@ -170,7 +171,8 @@ func splitName(name string) (id string, epoch uint64, err error) {
 	return id, epoch, nil
 }
 
-// checkID keeps ids to what can stand in a name, a file and a log line.
+// checkID restricts ids to what is safe in a member name, a file and a log
+// line.
 func checkID(id string) error {
 	bad := func(r rune) bool {
 		switch {

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/netip"
 	"slices"
 	"sync"
@@ -97,7 +98,6 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 		RetransmitMult: conf.RetransmitMult,
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
-	n.joiner.init(cfg.Seeds)
 
 	d := delegate{n}
 	conf.Transport = transport
@@ -114,23 +114,27 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 		n.cancel()
 		return nil, errors.Join(fmt.Errorf("gossip: %w", err), transport.Shutdown())
 	}
+	n.joiner = joiner{
+		memberlist: n.memberlist, table: n.table, log: n.log, self: n.addr, interval: cfg.Interval, stopped: n.isClosedOrLeft,
+		wake: make(chan struct{}, 1), joined: make(chan struct{}), seeds: slices.Clone(cfg.Seeds),
+	}
 	cfg.Keyring.watch(n.publishKeys)
-	// What it says of itself goes to its seed with the first exchange. Five
-	// hundred that start at once have enough to send around.
+	// No broadcast: the record reaches the seed with the first exchange, and
+	// nodes that start together have enough to send.
 	n.publish(nil, false)
 	n.wg.Go(n.maintenanceLoop)
-	n.wg.Go(func() { n.joinSeeds(n.ctx) })
+	n.wg.Go(func() { n.joiner.run(n.ctx) })
 	if cfg.Events != nil {
 		n.wg.Go(func() { n.events.run(n.ctx) })
 	}
 	return n, nil
 }
 
-// Addr is what others are told.
+// Addr returns the advertised address.
 func (n *Node) Addr() netip.AddrPort { return n.addr }
 
-// Members returns all members that this node knows, itself and those that died
-// or left within the last hour too, by id.
+// Members returns all known members sorted by id, including this node and those
+// that died or left within the last hour.
 func (n *Node) Members() []Member {
 	seen := n.table.members()
 	all := make([]Member, len(seen))
@@ -140,8 +144,8 @@ func (n *Node) Members() []Member {
 	return all
 }
 
-// Leader returns the coordinator that says that it leads, in the highest term.
-// It is a hint: who does not lead any more answers with who does.
+// Leader returns the coordinator that claims leadership in the highest term. It
+// is a hint: a former leader redirects to the current one.
 func (n *Node) Leader() (Member, bool) {
 	claims := n.table.filter(func(m *Member) bool {
 		return m.State.present() && m.Meta.Role == Coordinator && m.Hint.Leads
@@ -154,9 +158,9 @@ func (n *Node) Leader() (Member, bool) {
 	}), true
 }
 
-// Coordinators returns the coordinators that are not known to have left, in the
-// order in which they are worth asking: who leads, who is there, who is suspect,
-// and who is thought to be dead, which may be our own end of the network.
+// Coordinators returns the coordinators that have not left, most promising
+// first: the leader, then alive, suspect and dead ones. One may only seem dead
+// because this node's own network is down.
 func (n *Node) Coordinators() []Member {
 	leader, _ := n.Leader()
 	rank := func(m *Member) int {
@@ -176,8 +180,8 @@ func (n *Node) Coordinators() []Member {
 	return all
 }
 
-// Lacking returns the ids of members that are there and have not said that they
-// have the key: who would be cut off if it was used now.
+// Lacking returns the ids of present members that have not announced the key.
+// They would be cut off if it were used now.
 func (n *Node) Lacking(key []byte) []string {
 	var ids []string
 	want := fingerprint(key)
@@ -189,8 +193,9 @@ func (n *Node) Lacking(key []byte) []string {
 	return ids
 }
 
-// NotUsing returns the ids of members that are there and have not said that
-// they send with the key: who would be cut off if the others were removed now.
+// NotUsing returns the ids of present members that have not announced that they
+// encrypt with the key. They would be cut off if the other keys were removed
+// now.
 func (n *Node) NotUsing(key []byte) []string {
 	var ids []string
 	want := fingerprint(key)
@@ -202,7 +207,7 @@ func (n *Node) NotUsing(key []byte) []string {
 	return ids
 }
 
-// Update changes what the node says of itself.
+// Update changes the node's Meta.
 func (n *Node) Update(meta Meta) error {
 	b, err := meta.encode()
 	if err != nil {
@@ -214,14 +219,15 @@ func (n *Node) Update(meta Meta) error {
 		return ErrClosed
 	}
 	n.meta.Store(&b)
-	// It fails if the news have not gone out after this time; they will. Waiting
-	// for it could take as long as a network is away.
+	// The error only says that the broadcast is not finished yet. Waiting for it
+	// could take as long as a network outage.
 	_ = n.memberlist.UpdateNode(time.Nanosecond)
 	return nil
 }
 
-// Hint replaces the hint of the node. Members learn of it within seconds, of a
-// change of leadership within a few tenths, and most of them of new marks at once.
+// Hint replaces the node's hint. Members learn of it within seconds, of a
+// change of leadership within a few tenths of a second, and most of them of new
+// marks at once.
 func (n *Node) Hint(h Hint) error {
 	if _, err := h.encode(); err != nil {
 		return err
@@ -233,16 +239,16 @@ func (n *Node) Hint(h Hint) error {
 	}
 	n.hint = h
 	n.dirty = h != n.published
-	begins := n.dirty && h.hasNewMarks(n.published) && time.Since(n.sentDirectlyAt) >= n.hintInterval()
-	if begins {
+	newMarks := n.dirty && h.hasNewMarks(n.published) && time.Since(n.sentDirectlyAt) >= n.hintInterval()
+	if newMarks {
 		n.sentDirectlyAt = time.Now()
 	}
-	due := n.dirty && (begins || h.leadershipChanged(n.published) || time.Since(n.publishedAt) >= n.hintInterval())
+	due := n.dirty && (newMarks || h.leadershipChanged(n.published) || time.Since(n.publishedAt) >= n.hintInterval())
 	n.mu.Unlock()
 	if due {
 		n.publish(nil, true)
 	}
-	if begins {
+	if newMarks {
 		n.sendRecordDirectly(Worker)
 	}
 	return nil
@@ -254,10 +260,10 @@ func (n *Node) hintInterval() time.Duration {
 	return 2 * n.cfg.Interval * time.Duration(max(1, n.table.present.Load()/100))
 }
 
-// publish gives the node's record a new sequence number. With around it is broadcast;
-// otherwise it spreads with the full exchanges. done, if not nil, is closed when the
-// broadcast has ended.
-func (n *Node) publish(done chan struct{}, around bool) {
+// publish gives the node's record a new sequence number. With spread it is
+// broadcast; otherwise it travels with the full exchanges. done, if not nil, is
+// closed when the broadcast has ended.
+func (n *Node) publish(done chan struct{}, spread bool) {
 	n.mu.Lock()
 	n.own.seq++
 	if b, err := n.hint.encode(); err == nil {
@@ -265,9 +271,10 @@ func (n *Node) publish(done chan struct{}, around bool) {
 	}
 	n.published, n.publishedAt, n.dirty = n.hint, time.Now(), false
 	rec := n.own
-	// In the table before anybody else can have it, and in order.
+	// Update the table before the broadcast, and under the lock to keep the
+	// order.
 	n.table.applyRecord(rec, n.publishedAt)
-	if around {
+	if spread {
 		n.broadcasts.QueueBroadcast(&broadcast{name: "r/" + n.name, msg: rec.append([]byte{wireVersion, kindRecord}), done: done})
 	}
 	n.mu.Unlock()
@@ -321,8 +328,8 @@ func (n *Node) maintenanceLoop() {
 	}
 }
 
-// reportRivals logs ids that two live machines claim, once. A predecessor that
-// is not known to be dead yet is none.
+// reportRivals logs each id that two live processes claim, once. It waits long
+// enough for a predecessor to be declared dead.
 func (n *Node) reportRivals(known map[string]bool, now time.Time) {
 	for _, m := range n.table.filter(func(m *Member) bool { return m.Rival.IsValid() && m.Rival != m.Addr }) {
 		if now.Sub(m.Since) > 120*n.cfg.Interval && !known[m.ID] {
@@ -333,7 +340,7 @@ func (n *Node) reportRivals(known map[string]bool, now time.Time) {
 	}
 }
 
-// logMalformed logs what a member has sent and we cannot read.
+// logMalformed logs a member's message that cannot be decoded.
 func (n *Node) logMalformed(err error) {
 	n.log.warnRateLimited(context.Background(), "gossip of a member cannot be read", "malformed", "malformed",
 		[]slog.Attr{slog.Any("error", err)})
@@ -345,8 +352,8 @@ func (n *Node) isClosedOrLeft() bool {
 	return n.closed || n.left
 }
 
-// Leave tells the others that the node goes and waits until some of them know,
-// or the context ends. Close comes after it.
+// Leave announces the node's departure, and waits until some members know or
+// the context ends. Call Close afterwards.
 func (n *Node) Leave(ctx context.Context) error {
 	n.opMu.Lock()
 	defer n.opMu.Unlock()
@@ -361,12 +368,12 @@ func (n *Node) Leave(ctx context.Context) error {
 
 	// Publish the reason first: memberlist's own message does not let receivers tell a
 	// departure from a death.
-	said := make(chan struct{})
-	n.publish(said, true)
+	sent := make(chan struct{})
+	n.publish(sent, true)
 	n.sendRecordDirectly(Coordinator)
-	if n.table.present.Load() > 1 {
+	if n.table.hasPeers() {
 		select {
-		case <-said:
+		case <-sent:
 		case <-ctx.Done():
 			return fmt.Errorf("gossip: leave: %w", ctx.Err())
 		}
@@ -389,7 +396,7 @@ func (n *Node) sendRecordDirectly(first Role) {
 	msg := n.own.append([]byte{wireVersion, kindRecord})
 	n.mu.Unlock()
 	others := n.table.filter(func(m *Member) bool { return m.State.present() && !m.Self })
-	// They come in no order, so each node tells others.
+	// The order is random, so different nodes reach different members.
 	rank := func(m *Member) int {
 		if m.Meta.Role == first {
 			return 0
@@ -403,8 +410,8 @@ func (n *Node) sendRecordDirectly(first Role) {
 	}
 }
 
-// Close ends the node and waits for the receiver of events, which therefore may
-// not call it. Without Leave the others find out by themselves.
+// Close stops the node and waits for the receiver of events, which therefore
+// must not call it. Without Leave, the others detect a failure.
 func (n *Node) Close() error {
 	n.opMu.Lock()
 	defer n.opMu.Unlock()
@@ -452,12 +459,90 @@ func (n *Node) handleMessage(b []byte) error {
 // handleRecord stores a member's record and rebroadcasts it if it is new.
 func (n *Node) handleRecord(rec record) {
 	if rec.name() == n.name {
-		// What others have of us is ours, from before a restart with the same
-		// epoch, or a forgery. In both cases ours must win.
+		// A record with our name is our own, from before a restart with the same
+		// epoch, or forged. Our current one must win.
 		n.supersede(rec.seq)
 		return
 	}
 	if n.table.applyRecord(rec, time.Now()) {
 		n.broadcasts.QueueBroadcast(&broadcast{name: "r/" + rec.name(), msg: rec.append([]byte{wireVersion, kindRecord})})
+	}
+}
+
+// Join adds seeds and contacts them in the background until one answers.
+func (n *Node) Join(seeds ...string) {
+	n.joiner.addSeeds(seeds)
+}
+
+// SetSeeds replaces the seeds, for example those from the command line by those that the
+// leader has sent.
+func (n *Node) SetSeeds(seeds []string) {
+	n.joiner.setSeeds(seeds)
+}
+
+// Joined is closed once the node knows another member.
+func (n *Node) Joined() <-chan struct{} { return n.joiner.joined }
+
+// maxReprobes is how many members are probed a second time at once. If more are silent the
+// network is at fault, and memberlist notices by itself.
+const maxReprobes = 16
+
+// onProbeTimeout is installed as memberlist's DisableTcpPingsForNode, and always allows the
+// TCP ping. That hook is the only place where memberlist reveals that a probe went
+// unanswered.
+func (n *Node) onProbeTimeout(name string) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.closed || n.left || n.reprobing[name] || len(n.reprobing) >= maxReprobes {
+		return false
+	}
+	n.reprobing[name] = true
+	n.wg.Go(func() { n.reprobe(name) })
+	return false
+}
+
+// reprobe probes a member again and broadcasts a suspicion if it stays silent. One lost
+// packet is common; two in a row are worth reporting.
+func (n *Node) reprobe(name string) {
+	defer func() {
+		n.mu.Lock()
+		delete(n.reprobing, name)
+		n.mu.Unlock()
+	}()
+	p, ok := n.table.lookup(name)
+	if !ok || p.state != Alive {
+		return
+	}
+	if _, err := n.memberlist.Ping(name, net.UDPAddrFromAddrPort(p.addr)); err == nil {
+		n.table.markAnswered(name, time.Now())
+		return
+	}
+	if n.isClosedOrLeft() {
+		return
+	}
+	s := suspicion{id: p.id, epoch: p.epoch, seq: p.rec.seq, by: n.cfg.ID}
+	msg := s.append([]byte{wireVersion, kindSuspicion})
+	// Tell the suspect first: it can refute soonest.
+	_ = n.memberlist.SendToAddress(memberlist.Address{Addr: p.addr.String(), Name: name}, msg)
+	n.handleSuspicion(s)
+}
+
+// handleSuspicion stores a suspicion and rebroadcasts it if it is new. It refutes one
+// against this node.
+func (n *Node) handleSuspicion(s suspicion) {
+	if s.name() == n.name {
+		n.mu.Lock()
+		refute := !n.closed && !n.left && n.own.seq <= s.seq
+		if refute {
+			n.own.seq = s.seq
+		}
+		n.mu.Unlock()
+		if refute {
+			n.publish(nil, true)
+		}
+		return
+	}
+	if n.table.applySuspicion(s, time.Now(), n.cfg.Interval/2) {
+		n.broadcasts.QueueBroadcast(&broadcast{name: "s/" + s.name(), msg: s.append([]byte{wireVersion, kindSuspicion})})
 	}
 }

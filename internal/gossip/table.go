@@ -18,7 +18,7 @@ const (
 	maxGone  = 4096
 	// maxGoneEach bounds the ended processes of one member: a crash loop adds one a second.
 	maxGoneEach = 4
-	// Records of members that were heard of before the member itself.
+	// maxOrphans bounds the records that arrive before their member is known.
 	maxOrphans = 256
 )
 
@@ -29,27 +29,27 @@ type process struct {
 	epoch uint64
 	addr  netip.AddrPort
 	meta  Meta
-	state State // never Suspect: that is suspected below
+	state State // never Suspect; see suspected
 	since time.Time
 
 	rec    record
 	hint   Hint
 	hintAt time.Time
 
-	// Somebody got no answer when its record had this seq.
+	// suspected is set if it missed probes while its record had suspectSeq.
 	suspected   bool
 	suspectSeq  uint64
 	suspectedBy string
 	suspectedAt time.Time
-	// When it last answered this node.
+	// acked is when it last answered this node.
 	acked time.Time
 }
 
 // memberTable is what this node knows of all members.
 //
-// It has a copy of everything: what memberlist.Members returns is written to by
-// memberlist under a lock that callers cannot take, and does not tell who is
-// suspected and who left from who is dead.
+// It copies everything, because memberlist modifies the result of its Members
+// under a private lock, and does not tell suspects from live members or
+// departures from deaths.
 //
 // Its methods are called by memberlist with memberlist's lock held, so nothing
 // here may call memberlist.
@@ -57,14 +57,14 @@ type memberTable struct {
 	self   string // name
 	events *eventQueue
 
-	// How many processes are thought to be there, for the broadcast queue, which
-	// asks under its own lock.
+	// present counts the processes that are alive or suspect. It is atomic
+	// because the broadcast queue reads it under its own lock.
 	present atomic.Int64
 
 	mu      sync.Mutex
 	byName  map[string]*process
 	byID    map[string][]*process
-	views   map[string]*Member // never written to once they are here
+	views   map[string]*Member // immutable once stored
 	orphans map[string]record
 }
 
@@ -79,14 +79,14 @@ func newMemberTable(self string, ev *eventQueue) *memberTable {
 	}
 }
 
-// mergeProcesses is the member that the processes of an id amount to.
+// mergeProcesses returns the Member for the processes of an id.
 func (t *memberTable) mergeProcesses(id string) Member {
 	all := t.byID[id]
 	if len(all) == 0 {
 		return Member{}
 	}
-	// The one that lives, else the newest one. Of two that live the newer one:
-	// the older one is mostly a predecessor that nobody has missed yet.
+	// Prefer a live process, then the newest: an older live one is usually a
+	// predecessor that has not been declared dead yet.
 	best := slices.MaxFunc(all, func(a, b *process) int {
 		if a.state.present() != b.state.present() {
 			if a.state.present() {
@@ -111,7 +111,7 @@ func (t *memberTable) mergeProcesses(id string) Member {
 	return m
 }
 
-// refresh computes the view of an id anew and tells what changed.
+// refresh recomputes the view of an id and queues events for the changes.
 func (t *memberTable) refresh(id string) {
 	var was Member
 	if old := t.views[id]; old != nil {
@@ -262,8 +262,8 @@ func (t *memberTable) expire(now time.Time, after time.Duration) {
 	}
 	slices.SortFunc(gone, func(a, b *process) int { return b.since.Compare(a.since) })
 	for i, p := range gone {
-		// Of a member that is back nobody needs the earlier processes, except to
-		// know a late "dead" of theirs for what it is.
+		// Earlier processes of a restarted member are kept only to recognize late
+		// "dead" messages about them.
 		if i < maxGone && now.Sub(p.since) <= keepGone {
 			continue
 		}
@@ -324,7 +324,7 @@ func (t *memberTable) records() []record {
 	return all
 }
 
-// members returns all members, by id. They are not to be written to.
+// members returns all members sorted by id. They must not be modified.
 func (t *memberTable) members() []*Member {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -343,3 +343,6 @@ func (t *memberTable) filter(cond func(*Member) bool) []*Member {
 	}
 	return all
 }
+
+// hasPeers reports whether the node knows another member.
+func (t *memberTable) hasPeers() bool { return t.present.Load() > 1 }

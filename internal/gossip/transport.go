@@ -22,11 +22,11 @@ const (
 	maxPacket = 4096
 	packetBuf = 2 << 20
 
-	// What all callers together, and one address, may hold open. A stranger is
-	// known as one only after he has sent everything.
+	// Bounds on inbound streams, in total and per address. An outsider is only
+	// recognized after it has sent everything.
 	maxStreams        = 64
 	maxStreamsPerHost = 16
-	// What streams that are being read may have brought, together. A full
+	// maxStreamBytes bounds the bytes read by all open inbound streams. A full
 	// exchange of 5,000 members is about 3 MiB.
 	maxStreamBytes = 64 << 20
 
@@ -35,14 +35,14 @@ const (
 
 var (
 	errClosed       = errors.New("gossip transport is closed")
-	errStreamBudget = errors.New("gossip streams brought too much")
+	errStreamBudget = errors.New("inbound gossip streams exceed their byte limit")
 )
 
 // netTransport is UDP and TCP on one port.
 //
-// memberlist's own allocates 64 KiB for every packet, starts a goroutine for
-// every stream that anybody opens, lets each of them send 20 MiB before it looks
-// whether the key is right, and leaves streams open when it is shut down.
+// memberlist's own transport allocates 64 KiB per packet, starts a goroutine
+// for every inbound stream, reads up to 20 MiB from each before it checks the
+// key, and leaves streams open at shutdown.
 type netTransport struct {
 	udp       *net.UDPConn
 	tcp       *net.TCPListener
@@ -65,7 +65,7 @@ type netTransport struct {
 
 var _ memberlist.NodeAwareTransport = (*netTransport)(nil)
 
-// ErrPort says that a node could not listen.
+// ErrPort is wrapped by the error of a node that cannot listen.
 var ErrPort = errors.New("gossip")
 
 // listen binds both ports. Port 0 takes one that is free for both.
@@ -85,8 +85,7 @@ func listen(ctx context.Context, bind netip.AddrPort) (*net.UDPConn, *net.TCPLis
 		pc, err = lc.ListenPacket(ctx, "udp", at.String())
 		if err == nil {
 			udp := pc.(*net.UDPConn)
-			// As large as the kernel lets us; what does not fit is lost, as on
-			// any network.
+			// As large as the kernel allows. Packets that do not fit are dropped.
 			for size := packetBuf; size > 0 && udp.SetReadBuffer(size) != nil; size /= 2 {
 				continue
 			}
@@ -98,7 +97,7 @@ func listen(ctx context.Context, bind netip.AddrPort) (*net.UDPConn, *net.TCPLis
 		}
 	}
 	if sys, ok := errors.AsType[syscall.Errno](err); ok {
-		err = sys // around it stands the address, again
+		err = sys // its wrappers would repeat the address
 	}
 	return nil, nil, fmt.Errorf("%w: listen on %s: %w", ErrPort, bind, err)
 }
@@ -139,8 +138,8 @@ func newNetTransport(ctx context.Context, bind, advertise netip.AddrPort, seeds 
 	return t, nil
 }
 
-// LocalAddr is the address of this machine from which the first of these hosts,
-// host:port or host, is reached that has a route; false: none has.
+// LocalAddr returns the local address of the route to the first reachable one
+// of hosts (host or host:port); false if none has a route.
 func LocalAddr(ctx context.Context, hosts ...string) (netip.Addr, bool) {
 	var d net.Dialer
 	for _, at := range hosts {
@@ -160,8 +159,8 @@ func LocalAddr(ctx context.Context, hosts ...string) (netip.Addr, bool) {
 	return netip.Addr{}, false
 }
 
-// ownAddress is the address by which others reach this machine, if that can be
-// told: the one from which a seed is reached, else a private one.
+// ownAddress guesses the address at which others reach this machine: that of
+// the route to a seed, or else a private one.
 func ownAddress(ctx context.Context, seeds []string) (netip.Addr, error) {
 	if addr, ok := LocalAddr(ctx, seeds...); ok {
 		return addr, nil
@@ -176,7 +175,7 @@ func ownAddress(ctx context.Context, seeds []string) (netip.Addr, error) {
 			return prefix.Addr(), nil
 		}
 	}
-	return netip.Addr{}, errors.New("gossip: this machine has no private address, so others cannot be told one: say which with the advertised address")
+	return netip.Addr{}, errors.New("gossip: this machine has no private address, so there is none to advertise: set the advertised address")
 }
 
 func (t *netTransport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
@@ -230,8 +229,8 @@ func (t *netTransport) readPackets() {
 	for {
 		n, from, err := t.udp.ReadFromUDPAddrPort(buf)
 		if err != nil {
-			// Linux reports here that a packet which was sent earlier did not
-			// arrive; only a closed socket is the end.
+			// Linux reports failed deliveries of earlier packets here. Only a closed
+			// socket ends the loop.
 			if t.ctx.Err() != nil || errors.Is(err, net.ErrClosed) || !t.backOff(&failed) {
 				return
 			}
@@ -282,8 +281,8 @@ func (t *netTransport) acceptStreams() {
 	}
 }
 
-// backOff waits after an error that may come again at once, as when the process
-// has no descriptor left; false at the end.
+// backOff waits after an error that may recur at once, such as running out of
+// descriptors. It returns false at shutdown.
 func (t *netTransport) backOff(failed *int) bool {
 	*failed = min(*failed+1, 8)
 	timer := time.NewTimer(time.Millisecond << *failed)
@@ -296,7 +295,8 @@ func (t *netTransport) backOff(failed *int) bool {
 	}
 }
 
-// track counts a stream in; false if there are too many, or at the end.
+// track registers a stream. It returns false if there are too many, or after
+// Shutdown.
 func (t *netTransport) track(s *stream) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -337,8 +337,8 @@ func (t *netTransport) untrack(s *stream) {
 	}
 }
 
-// Shutdown closes the ports and every stream, so that nothing of memberlist
-// waits for one.
+// Shutdown closes the ports and every stream, so that no goroutine of
+// memberlist stays blocked on one.
 func (t *netTransport) Shutdown() error {
 	t.mu.Lock()
 	if t.closed {
@@ -361,7 +361,7 @@ func (t *netTransport) Shutdown() error {
 	return err
 }
 
-// stream is a connection that is counted.
+// stream is a connection that counts towards the transport's limits.
 type stream struct {
 	net.Conn
 	t         *netTransport

@@ -12,12 +12,11 @@ import (
 	"unicode/utf8"
 )
 
-// The encoding of everything that this package sends: a version byte, then
-// fields of a tag byte, a length and that many bytes. Fields that a reader does
-// not know are passed over, so fields can be added within a version. Numbers
-// are varints inside their field; what is zero is left out. Protobuf would do
-// as well and costs twice the bytes for its nested messages, of which 500
-// members send a few each second.
+// Everything that this package sends is encoded as a version byte and then
+// fields: a tag byte, a length and that many bytes. Readers skip unknown
+// fields, so fields can be added within a version. Numbers are varints inside
+// their field; zero values are left out. Protobuf would take twice the bytes
+// for its nested messages, and 500 members send a few each per second.
 
 var errTruncated = errors.New("truncated")
 
@@ -113,8 +112,8 @@ const (
 	maxListedKeys = 8
 )
 
-// A record is what a member says of itself between two changes of its meta. The
-// larger seq of the same process wins.
+// A record is a member's state apart from its Meta. For one process, the larger
+// seq wins.
 type record struct {
 	id      string
 	epoch   uint64
@@ -237,8 +236,8 @@ func appendState(b []byte, records []record) []byte {
 	return b
 }
 
-// eachRecord calls f with every record of a full exchange. One that cannot be
-// read ends it: the lengths behind it cannot be trusted either.
+// eachRecord calls f with every record of a full exchange. It stops at a
+// malformed one, since the lengths after it cannot be trusted either.
 func eachRecord(b []byte, f func(record)) error {
 	if len(b) == 0 {
 		return nil

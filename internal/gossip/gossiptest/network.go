@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// backlog is how many packets and streams wait for a member that is slow.
+// How many packets and streams are queued for a slow member.
 const (
 	packetBacklog = 4096
 	streamBacklog = 512
@@ -68,7 +68,7 @@ func (n *Network) TransportAt(at netip.AddrPort) *Transport {
 	return t
 }
 
-// SetLoss loses this share of all packets.
+// SetLoss sets the fraction of packets that are dropped.
 func (n *Network) SetLoss(share float64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -82,7 +82,7 @@ func (n *Network) SetDelay(least, most time.Duration) {
 	n.min, n.max = least, most
 }
 
-// Cut parts these members from all others.
+// Cut partitions these members from all others.
 func (n *Network) Cut(members ...netip.Addr) {
 	n.mu.Lock()
 	clear(n.side)
@@ -244,8 +244,8 @@ func (t *Transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, e
 	}
 }
 
-// Shutdown implements memberlist.Transport: the member is gone from the network
-// without a word.
+// Shutdown implements memberlist.Transport: the member vanishes from the
+// network.
 func (t *Transport) Shutdown() error {
 	t.once.Do(func() {
 		t.net.mu.Lock()
