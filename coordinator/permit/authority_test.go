@@ -274,7 +274,7 @@ func TestKeys(t *testing.T) {
 	if id := o.want(1, 1, 1, &volleyv1.LimitUse{Name: "all", Key: "a.example"}); !strings.Contains(o.refuse[id], `the limit all has no keys, and "a.example" is named`) {
 		t.Errorf("a key of a limit that has none: %q", o.refuse[id])
 	}
-	if id := o.want(1, 1, 1, of("web")); !strings.Contains(o.refuse[id], "none is named") {
+	if id := o.want(1, 1, 1, of("web")); !strings.Contains(o.refuse[id], "no key is given") {
 		t.Errorf("without a key: %q", o.refuse[id])
 	}
 	o.say(1, &volleyv1.PermitRequest{Signals: []*volleyv1.LimitSignal{{Limit: "web", Key: "c.example", Refusals: 1, HoldMs: 3000}}})
