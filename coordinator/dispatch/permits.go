@@ -49,7 +49,7 @@ type permitService struct {
 	end chan struct{}
 }
 
-// newPermitPeer is the stream of one source.
+// permitPeer is the stream of one source.
 type permitPeer struct {
 	name   string
 	user   string // of a program; jobs have their own

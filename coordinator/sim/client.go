@@ -15,18 +15,19 @@ import (
 	"github.com/volley-batch/volley/internal/history"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
-// client is everybody who submits, looks and cancels. It repeats a submit until
-// it is answered.
+// client stands for all users: it submits, reads, cancels and reruns. It
+// retries a submit until it is answered.
 type client struct {
 	s       *sim
 	submits []*submit
 	// newest is the last job that was acknowledged.
 	newest uint64
-	// history of what was asked and told; calls of the same job overlap.
+	// history records calls and responses; calls for one job may overlap.
 	history *history.Recorder
-	// forgets: ended jobs are.
+	// forgets is set if ended jobs are purged during the run.
 	forgets bool
 }
 
@@ -34,14 +35,14 @@ type submit struct {
 	key   string
 	entry *journalv1.Submit
 	// asked is the coordinator that has not answered yet.
-	asked  *coord
-	at     int64
-	job    uint64
-	refuse bool
+	asked   *coord
+	at      int64
+	job     uint64
+	refused bool
 }
 
-// failureRate is told by the job's environment, so that the worker needs no
-// second channel to the workload.
+// failureRate is encoded in the job's spec, so that the worker needs no second
+// channel to the workload.
 func failureRate(spec *volleyv1.JobSpec, calm bool) float64 {
 	if calm {
 		return 0.05
@@ -49,9 +50,9 @@ func failureRate(spec *volleyv1.JobSpec, calm bool) float64 {
 	return float64(len(spec.GetRun())) / 100
 }
 
-// ask carries a call to a coordinator, and the answer back. Either may be lost or
-// come late, and then the caller does not know which.
-func (c *client) ask(l *coord, call func(answer func(func()))) {
+// call carries a call to a coordinator and the response back. Either may be
+// lost or late, and the caller cannot tell which.
+func (c *client) call(l *coord, call func(answer func(func()))) {
 	s := c.s
 	lost := func() bool { return !s.calm && s.chance(s.loss) }
 	if lost() {
@@ -69,19 +70,19 @@ func (c *client) ask(l *coord, call func(answer func(func()))) {
 	})
 }
 
-func (c *client) act() {
+func (c *client) step() {
 	s := c.s
 	if s.calm {
 		return
 	}
-	s.after(s.between(millisecond, 800*millisecond*s.slower), c.act)
-	c.repeat()
-	l := s.believer()
+	s.after(s.between(millisecond, 800*millisecond*s.slower), c.step)
+	c.retrySubmits()
+	l := s.anyLeader()
 	if l == nil {
 		return
 	}
 	if s.chance(0.5) {
-		c.look(s.believer())
+		c.getOrList(s.anyLeader())
 	}
 	st := l.core.State()
 	ids := st.JobIDs()
@@ -105,10 +106,9 @@ func (c *client) act() {
 	}
 }
 
-// do has a coordinator execute a command of which the client is told whether it
-// was done.
+// do sends a command to a coordinator and records the outcome in the history.
 func (c *client) do(l *coord, call *history.Call, e func() *journalv1.Entry) {
-	c.ask(l, func(answer func(func())) {
+	c.call(l, func(answer func(func())) {
 		l.do(e(), func(_ state.Result, err error) {
 			switch {
 			case call == nil:
@@ -131,7 +131,7 @@ func (c *client) cancel(l *coord, sub *submit) {
 	} else {
 		call = c.history.Cancel(l.id, sub.key)
 	}
-	s.note("client cancels job %d, terminate %v", sub.job, op.Terminate)
+	s.tracef("client cancels job %d, terminate %v", sub.job, op.Terminate)
 	c.do(l, call, func() *journalv1.Entry {
 		return &journalv1.Entry{Op: &journalv1.Entry_Cancel{Cancel: proto.CloneOf(op)}}
 	})
@@ -139,28 +139,28 @@ func (c *client) cancel(l *coord, sub *submit) {
 
 func (c *client) rerun(l *coord, sub *submit) {
 	op := &journalv1.Rerun{Job: sub.job, FailedOnly: c.s.chance(0.5)}
-	c.s.note("client reruns job %d, failed only: %v", op.Job, op.FailedOnly)
+	c.s.tracef("client reruns job %d, failed only: %v", op.Job, op.FailedOnly)
 	c.do(l, c.history.Rerun(l.id, sub.key, op.GetFailedOnly()), func() *journalv1.Entry {
 		return &journalv1.Entry{Op: &journalv1.Entry_Rerun{Rerun: op}}
 	})
 }
 
-// repeat asks again what was not answered.
-func (c *client) repeat() {
+// retrySubmits resends the submits that were not answered.
+func (c *client) retrySubmits() {
 	for _, sub := range c.submits {
-		if sub.job == 0 && !sub.refuse && (sub.asked == nil || c.s.now-sub.at > 3*second) {
+		if sub.job == 0 && !sub.refused && (sub.asked == nil || c.s.now-sub.at > 3*second) {
 			c.send(sub)
 		}
 	}
 }
 
-// look asks for one job or for all.
-func (c *client) look(l *coord) {
-	c.fresh(l, c.s.delay())
+// getOrList reads one job or lists all.
+func (c *client) getOrList(l *coord) {
+	c.checkReadIsFresh(l, c.s.delay())
 	var sub *submit
 	if len(c.submits) > 0 && c.s.chance(0.7) {
 		if sub = pick(c.s, c.submits...); sub.job == 0 {
-			return // it has no number to ask by
+			return // its ID is not known yet
 		}
 	}
 	if sub == nil {
@@ -197,7 +197,7 @@ func viewOf(j *state.Job) history.View {
 }
 
 func (c *client) read(l *coord, see func(*state.State) func()) {
-	c.ask(l, func(answer func(func())) {
+	c.call(l, func(answer func(func())) {
 		if c.s.opts.Bug == BugReadEarly {
 			if l.leads() {
 				answer(see(l.core.State()))
@@ -214,8 +214,8 @@ func (c *client) read(l *coord, see func(*state.State) func()) {
 	})
 }
 
-// fresh looks for what has been acknowledged to anybody before.
-func (c *client) fresh(l *coord, delay int64) {
+// checkReadIsFresh checks that a read shows every job acknowledged before it.
+func (c *client) checkReadIsFresh(l *coord, delay int64) {
 	s := c.s
 	want := c.newest
 	ask := func() {
@@ -223,7 +223,7 @@ func (c *client) fresh(l *coord, delay int64) {
 		l.run(l.life, func() {
 			last := uint64(0)
 			l.core.Read(func(st *state.State) { last = st.LastJob() }, func(err error) {
-				if err == nil && last < want && !l.early() {
+				if err == nil && last < want && !l.releasesEarly() {
 					s.failf("stale read: %v answers with %d jobs, and job %d was acknowledged before", l, last, want)
 				}
 			})
@@ -267,8 +267,8 @@ func (c *client) submit(st *state.State, ids []uint64) {
 	if s.chance(0.2) && op.Size < 1000 && spec.MultiNode == nil {
 		op.DependsOn = append(op.DependsOn, &journalv1.Depend{Type: volleyv1.DependencyType_DEPENDENCY_TYPE_SEQUENTIAL})
 	}
-	c.depend(op, st, ids)
-	s.devices.ask(op)
+	c.addDependencies(op, st, ids)
+	s.devices.addRequest(op)
 	for _, id := range st.JobsNamed(spec.GetName()) {
 		if from := st.Job(id); s.chance(0.3) && len(op.Reuse) == 0 && from.Size < 1000 && op.Size < 1000 {
 			n := 1 + s.rng.Uint64N(min(from.Size, op.Size))
@@ -283,7 +283,7 @@ func (c *client) submit(st *state.State, ids []uint64) {
 	}
 }
 
-func (c *client) depend(op *journalv1.Submit, st *state.State, ids []uint64) {
+func (c *client) addDependencies(op *journalv1.Submit, st *state.State, ids []uint64) {
 	s := c.s
 	for range s.rng.IntN(3) {
 		if len(ids) == 0 || !s.chance(0.5) {
@@ -309,26 +309,26 @@ func (c *client) depend(op *journalv1.Submit, st *state.State, ids []uint64) {
 
 func (c *client) send(sub *submit) {
 	s := c.s
-	l := s.believer()
+	l := s.anyLeader()
 	if l == nil {
 		return
 	}
-	s.note("client submits %s to %v: %d children, %d dependencies, cpu %d", sub.key, l, sub.entry.GetSize(), len(sub.entry.GetDependsOn()), sub.entry.GetSpec().GetResources().GetCpuMilli())
+	s.tracef("client submits %s to %v: %d tasks, %d dependencies, cpu %d", sub.key, l, sub.entry.GetSize(), len(sub.entry.GetDependsOn()), sub.entry.GetSpec().GetResources().GetCpuMilli())
 	if sub.at > 0 {
 		s.stats.Retries++
 	}
 	sub.asked, sub.at = l, s.now
 	call := c.history.Submit(l.id, sub.key, sub.entry.GetSize())
-	c.ask(l, func(answer func(func())) {
+	c.call(l, func(answer func(func())) {
 		// The journal owns what it is given.
 		op := proto.CloneOf(sub.entry)
 		l.do(&journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: op}}, func(r state.Result, err error) {
-			answer(func() { c.answered(sub, l, call, r, err) })
+			answer(func() { c.handleSubmitResponse(sub, l, call, r, err) })
 		})
 	})
 }
 
-func (c *client) answered(sub *submit, l *coord, call *history.Call, r state.Result, err error) {
+func (c *client) handleSubmitResponse(sub *submit, l *coord, call *history.Call, r state.Result, err error) {
 	s := c.s
 	if sub.asked == l {
 		sub.asked = nil
@@ -337,9 +337,8 @@ func (c *client) answered(sub *submit, l *coord, call *history.Call, r state.Res
 	case s.opts.Bug == BugGrantEarly:
 	case err == nil && r.Job == 0:
 		s.failf("submit %s is answered without a job", sub.key)
-	case err == nil && sub.job != 0 && sub.job != r.Job && !l.early() && !c.forgets:
-		// Where jobs are forgotten, so are their keys, and a call that comes late
-		// makes another one.
+	case err == nil && sub.job != 0 && sub.job != r.Job && !l.releasesEarly() && !c.forgets:
+		// A purged job's key is forgotten too, so a late retry creates another job.
 		s.failf("submit %s is answered with job %d and with job %d", sub.key, sub.job, r.Job)
 	case err == nil:
 		call.Submitted(strconv.FormatUint(r.Job, 10))
@@ -347,19 +346,19 @@ func (c *client) answered(sub *submit, l *coord, call *history.Call, r state.Res
 			s.stats.Jobs++
 			sub.job = r.Job
 			c.newest = max(c.newest, r.Job)
-			s.note("client is told: %s is job %d", sub.key, r.Job)
+			s.tracef("client is told: %s is job %d", sub.key, r.Job)
 		}
 	case errors.Is(err, errFull):
 		call.Refused() // it is repeated
 	case errors.Is(err, engine.ErrNotLeader), errors.Is(err, engine.ErrStopped), errors.Is(err, journaltest.ErrInjected):
-		// not known: it is repeated
+		// The outcome is unknown: it is retried.
 	default:
 		call.Refused()
-		sub.refuse = true // what it named was purged in between
+		sub.refused = true // a job that it refers to was purged meanwhile
 	}
 }
 
-// coordDied: nothing that waits there will be answered.
+// coordDied marks the submits that wait at l as unanswered.
 func (c *client) coordDied(l *coord) {
 	for _, sub := range c.submits {
 		if sub.asked == l {
@@ -368,14 +367,49 @@ func (c *client) coordDied(l *coord) {
 	}
 }
 
-// judge holds what was told to the model of package history.
-func (c *client) judge() {
+// checkHistory checks the recorded calls against the model of package history.
+func (c *client) checkHistory() {
 	s := c.s
 	s.stats.Calls = c.history.Len()
 	if s.opts.Bug == BugGrantEarly {
 		return // its answers mean nothing
 	}
 	if err := c.history.Check(history.Options{Forgets: c.forgets}); err != nil {
-		s.failf("the clients were told what no order explains: %v", err)
+		s.failf("the clients' history is not linearizable: %v", err)
+	}
+}
+
+// multiNodeSpec makes a job one of many nodes, of which each fits on every worker.
+func (c *client) multiNodeSpec(spec *volleyv1.JobSpec) uint64 {
+	s := c.s
+	m := &volleyv1.MultiNode{
+		Nodes: uint32(1 + s.rng.IntN(len(s.workers))), RanksPerNode: uint32(1 + s.rng.IntN(2)),
+		ShareWorkers: s.chance(0.3), HoldMs: int64(pick(s, 0, 1000, 5000)),
+	}
+	if m.GetNodes() > 1 && s.chance(0.3) {
+		m.MinNodes = 1
+	}
+	if s.chance(0.3) {
+		m.End = volleyv1.GangEnd_GANG_END_MAIN
+		m.MainNode = uint32(s.rng.IntN(int(max(m.GetMinNodes(), 1))))
+	}
+	if m.GetNodes() > 1 && m.GetMinNodes() == 0 && m.GetMainNode() == 0 && s.chance(0.2) {
+		m.Groups = []*volleyv1.NodeGroup{{First: 1, Count: m.GetNodes() - 1, HostOnly: true}}
+	}
+	spec.MultiNode, spec.Concurrency = m, 0
+	spec.Resources.CpuMilli = int64(pick(s, 250, 500))
+	return sharding.Ranks(m)
+}
+
+// multiNodeEnded returns the task counts that clients can rely on for an ended
+// multi-node job.
+func multiNodeEnded(j *state.Job) (succeeded, failed uint64) {
+	switch j.MultiNode().Phase {
+	case state.MultiNodeSucceeded:
+		return j.Size, 0
+	case state.MultiNodeFailed:
+		return 0, j.Size
+	default:
+		return 0, 0
 	}
 }

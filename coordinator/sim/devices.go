@@ -14,24 +14,25 @@ import (
 	"github.com/volley-batch/volley/worker/core"
 )
 
-// devices is what a third of the runs has of them: they fail, recover, vanish with
-// their process and come back, are cordoned, and tasks on them are preempted. Worker
-// n0 always has two that are well, so that everything can end.
+// devices simulates GPUs, in a third of the runs. They fail, recover, vanish
+// and reappear with the worker's process, and are cordoned; tasks on them are
+// preempted. Worker n0 always has two healthy ones, so that every job can
+// finish.
 //
-// It draws from a source of its own: runs without devices are what they were before
-// there were any.
+// It has its own random source, so that it does not change runs without
+// devices.
 type devices struct {
 	s   *sim
 	rng *rand.Rand
 	on  bool
-	// multiNodeJobs is the source of what multi-node jobs want, so that all others want what
-	// they wanted before those did.
+	// multiNodeJobs is a separate source for the requests of multi-node jobs, so
+	// that they do not change those of other jobs.
 	multiNodeJobs *rand.Rand
 }
 
 const (
 	deviceMemory = 1000 << 20
-	surely       = 2 // devices of n0
+	n0Devices    = 2 // devices of n0
 )
 
 func newDevices(s *sim) *devices {
@@ -42,19 +43,19 @@ func newDevices(s *sim) *devices {
 
 func (d *devices) chance(p float64) bool { return d.rng.Float64() < p }
 
-// begin schedules what happens to them.
-func (d *devices) begin() {
+// start schedules the first device event.
+func (d *devices) start() {
 	if d.on && d.s.opts.Only != FaultsOfCoordinators {
-		d.s.after(d.rng.Int64N(second), d.happen)
+		d.s.after(d.rng.Int64N(second), d.step)
 	}
 }
 
-// appear is the start of a worker's process: what it sees then.
-func (d *devices) appear(w *worker) {
+// discover picks the devices that a starting worker sees.
+func (d *devices) discover(w *worker) {
 	if !d.on {
 		return
 	}
-	n := surely
+	n := n0Devices
 	if w.node != "n0" {
 		n = d.rng.IntN(4)
 	}
@@ -69,17 +70,17 @@ func (d *devices) appear(w *worker) {
 	}
 }
 
-// ask has a job want devices. n0 has what it wants.
-func (d *devices) ask(op *journalv1.Submit) {
+// addRequest may add a GPU request to a job; one that n0 can satisfy.
+func (d *devices) addRequest(op *journalv1.Submit) {
 	r := op.GetSpec().GetResources()
 	if d.on && op.GetSpec().MultiNode != nil {
-		d.askMultiNode(op.GetSpec())
+		d.addMultiNodeRequest(op.GetSpec())
 		return
 	}
 	if !d.on || r.GetCpuMilli() > 1000 || d.chance(0.4) {
 		return
 	}
-	r.Gpu = int64(1 + d.rng.IntN(surely))
+	r.Gpu = int64(1 + d.rng.IntN(n0Devices))
 	switch d.rng.IntN(4) {
 	case 0:
 		r.GpuRequest = &volleyv1.GpuRequest{ShareMilli: uint32(100 * (1 + d.rng.IntN(9)))}
@@ -95,9 +96,10 @@ func (d *devices) ask(op *journalv1.Submit) {
 	}
 }
 
-// askMultiNode has a multi-node job want devices, and no more of them than n0 has: of all
-// its nodes where it may begin with one or they may share a worker, else of the first.
-func (d *devices) askMultiNode(spec *volleyv1.JobSpec) {
+// addMultiNodeRequest may add a GPU request that n0 can satisfy to a multi-node
+// job: for all nodes if the job may start with one or they may share a worker,
+// otherwise for the first.
+func (d *devices) addMultiNodeRequest(spec *volleyv1.JobSpec) {
 	m := spec.GetMultiNode()
 	if d.multiNodeJobs.IntN(2) == 0 {
 		return
@@ -108,10 +110,10 @@ func (d *devices) askMultiNode(spec *volleyv1.JobSpec) {
 		all = true
 		ranks *= m.GetNodes()
 	}
-	want := &volleyv1.Resources{CpuMilli: spec.GetResources().GetCpuMilli(), Gpu: int64(1 + d.multiNodeJobs.IntN(surely))}
-	if each := ranks * uint32(want.GetGpu()); each > surely || d.multiNodeJobs.IntN(2) == 0 {
+	want := &volleyv1.Resources{CpuMilli: spec.GetResources().GetCpuMilli(), Gpu: int64(1 + d.multiNodeJobs.IntN(n0Devices))}
+	if each := ranks * uint32(want.GetGpu()); each > n0Devices || d.multiNodeJobs.IntN(2) == 0 {
 		share := uint32(100 * (1 + d.multiNodeJobs.IntN(5)))
-		for 1000/share*surely < each { // n0 has that many parts
+		for 1000/share*n0Devices < each { // n0 has that many parts
 			share /= 2
 		}
 		want.GpuRequest = &volleyv1.GpuRequest{ShareMilli: share}
@@ -127,13 +129,14 @@ func (d *devices) askMultiNode(spec *volleyv1.JobSpec) {
 	}
 }
 
-// happen does something to a device or to what runs on it, and comes again.
-func (d *devices) happen() {
+// step does something to a device or to a task on it, and schedules the next
+// step.
+func (d *devices) step() {
 	s := d.s
 	if s.calm {
 		return
 	}
-	s.after(d.rng.Int64N(2*second)*s.slower, d.happen)
+	s.after(d.rng.Int64N(2*second)*s.slower, d.step)
 	w := s.workers[d.rng.IntN(len(s.workers))]
 	if d.chance(0.3) {
 		d.preempt(w)
@@ -143,15 +146,16 @@ func (d *devices) happen() {
 		return
 	}
 	i := d.rng.IntN(len(w.devices))
-	if l := s.believer(); l != nil && d.chance(0.4) {
+	if l := s.anyLeader(); l != nil && d.chance(0.4) {
 		op := &journalv1.DeviceCordon{NodeId: w.node, Uuid: w.devices[i].GetUuid(), Cordon: d.chance(0.5), Reason: "by hand"}
 		l.do(&journalv1.Entry{Op: &journalv1.Entry_DeviceCordon{DeviceCordon: op}}, nil)
 		return
 	}
-	if !w.idle() {
+	if !w.isRunning() {
 		return
 	}
-	// What was said of a device before stays as it was: a Hello may be on its way.
+	// Replace the device instead of modifying it: a Hello in flight may refer to
+	// it.
 	now := &volleyv1.Device{Uuid: w.devices[i].GetUuid(), Name: w.devices[i].GetName(), MemoryBytes: deviceMemory, NumaNode: -1}
 	e := &volleyv1.DeviceEvent{Uuid: now.GetUuid()}
 	if w.devices[i].GetHealth() == volleyv1.DeviceHealth_DEVICE_HEALTH_UNSPECIFIED {
@@ -162,15 +166,15 @@ func (d *devices) happen() {
 	}
 	now.Health, now.HealthReason = e.GetHealth(), e.GetReason()
 	w.devices[i] = now
-	s.note("device %s of worker %s is %v", now.GetUuid(), w.node, now.GetHealth())
-	if w.session != nil && w.welcome {
-		w.session.up(&volleyv1.ConnectRequest{DeviceEvents: []*volleyv1.DeviceEvent{e}})
+	s.tracef("device %s of worker %s is %v", now.GetUuid(), w.node, now.GetHealth())
+	if w.session != nil && w.welcomed {
+		w.session.sendRequest(&volleyv1.ConnectRequest{DeviceEvents: []*volleyv1.DeviceEvent{e}})
 	}
 }
 
-// preempt stops what runs under a lease, by way of whoever believes to lead.
+// preempt asks a leader to preempt one of the worker's leases or tasks.
 func (d *devices) preempt(w *worker) {
-	l := d.s.believer()
+	l := d.s.anyLeader()
 	if l == nil || len(w.leases) == 0 {
 		return
 	}
@@ -182,7 +186,7 @@ func (d *devices) preempt(w *worker) {
 	l.do(&journalv1.Entry{Op: &journalv1.Entry_Preempt{Preempt: op}}, nil)
 }
 
-// outcome of a task that had devices and was not stopped; ok: nothing special.
+// outcome may pick a GPU failure for a task with devices; ok means none.
 func (d *devices) outcome(l *lease) (outcome volleyv1.Outcome, ok bool) {
 	if len(l.devices) == 0 || d.s.calm || !d.chance(0.05) {
 		return 0, true
@@ -199,44 +203,4 @@ func (d *devices) use(l *lease) core.GPUUse {
 		return core.GPUUse{}
 	}
 	return core.GPUUse{PeakMiB: uint64(10 + d.rng.IntN(300)), SMMilli: uint32(d.rng.IntN(400)), Millis: 1}
-}
-
-// devices: no device has more on it than it has room for, by what the grants said
-// that its worker was sent, and a task with devices has as many as it needs.
-func (o *oracle) devices(w *worker) {
-	if !o.s.devices.on {
-		return
-	}
-	used := map[string]uint32{}
-	for _, l := range w.leases {
-		running := uint32(0)
-		for _, e := range l.running {
-			if e.running && holds(o.s.truth.replica, l.id, e.index) {
-				running++
-			}
-		}
-		if running == 0 {
-			continue
-		}
-		j := o.s.truth.replica.Job(l.job)
-		want := j.Spec.GetResources().GetGpu()
-		if l.multiNode {
-			want = 0
-			for _, n := range o.s.truth.replica.Lease(l.id).Numbers {
-				want += sharding.RankResources(j.Spec, n).GetGpu() * int64(j.MultiNode().RanksPerNode())
-			}
-		}
-		if int64(len(l.devices)) != want {
-			o.s.failf("lease %d has devices %v, its job needs %d", l.id, l.devices, want)
-		}
-		if len(l.devices) > 0 && running > 1 && !l.multiNode {
-			o.s.failf("%d tasks run under lease %d, which has devices", running, l.id)
-		}
-		// Those of a part of a multi-node job are its own until its last rank has ended.
-		for _, id := range l.devices {
-			if used[id] += l.share; used[id] > 1000 {
-				o.s.failf("device %s of worker %s is used twice: %d thousandths", id, w.node, used[id])
-			}
-		}
-	}
 }

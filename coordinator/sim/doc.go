@@ -5,69 +5,78 @@
 //
 // # What is real
 //
-// engine.Core with state and scheduler. The journal is a small Raft of its own
-// over the simulated disks and network, which keeps the contract of package
-// journal and makes all that the contract allows: records that are undecided
-// when a leader ends and come later or never, leaders that do not know yet that
-// they are none, followers far behind, snapshots from others. Sessions of
-// workers need goroutines and gRPC in package dispatch; the rule by which
-// effects find their session is stated again here, see coord.send. Workers are
-// worker/core, the state machine of real ones, with simulated processes, spool
-// and supervisor.
+// engine.Core with state and scheduler. The journal is a small Raft over the
+// simulated disks and network. It keeps the contract of package journal and
+// produces everything that the contract allows: undecided records that commit
+// later or never, deposed leaders that do not know it yet, followers that are
+// far behind, installed snapshots. Package dispatch needs goroutines and gRPC,
+// so its rule for routing effects to sessions is repeated here, in
+// coord.dispatch. Workers are worker/core, the real state machine, with
+// simulated processes, spool and supervisor.
 //
-// # What goes wrong
+// # Faults
 //
-// Coordinators are killed, one or all at once, by a signal or with the power, and
-// what was not synced is lost or torn; stopped for up to ten minutes; their disks
-// fail, fill up, become slow and flip bits, and one that finds its disk damaged
-// starts empty, without a vote until the others have taken it in; their clocks are
-// set by up to an hour and go at different speeds, which change; they are cut off
-// from each other, in one direction or both, for long or flapping. Messages are
-// lost, doubled, delayed and overtaken. Workers are killed, suspended, leave, are
-// drained and cut off; their agents are stopped and killed beside the tasks, and
-// followed by others in time, or too late. Connections break, and each end learns
-// of it in its own time. Clients repeat calls of which they have heard nothing.
-// Gossip suspects those that are dead, late, and those that are not. In a third of the
-// runs workers have devices, which fail, recover and are cordoned, and arrays and
-// multi-node jobs want some. In a quarter
-// of them limits are made, reserved under and deleted. In a quarter only coordinators
-// fail.
+// Without a scenario, a run mixes all of these:
 //
-// A run has all of that, or what a scenario says: see Options.Scenario and
+//   - Coordinators are killed, singly or all at once, by a signal or a power
+//     cut that loses or tears unsynced writes. They are paused for up to ten
+//     minutes.
+//   - Their disks fail, fill up, become slow and flip bits. A node that finds
+//     its disk damaged starts empty, without a vote until it is admitted again.
+//   - Clocks are stepped by up to an hour, and drift at changing rates.
+//   - Coordinators are partitioned in one direction or both, for long or
+//     flapping. Messages are lost, duplicated, delayed and reordered.
+//   - Workers are killed, suspended, drained and partitioned, or leave. Their
+//     agents are stopped or killed while tasks run, and replaced in time or too
+//     late.
+//   - Connections break, and each end notices at a different time. Clients
+//     retry unanswered calls. Gossip suspects dead workers late, and live ones.
+//
+// In a third of the runs, workers have devices that fail, recover and are
+// cordoned, and jobs ask for them. In a quarter, limits are created, reserved
+// and deleted. In a quarter, only coordinators fail.
+//
+// A scenario injects only one kind of fault: see Options.Scenario and
 // docs/testing.md.
 //
-// Multi-node jobs are among the others: workers prepare their parts, coordinators
-// hold the barrier by the rule of package dispatch. Two of them that want the same
-// few nodes are run by themselves, see RunPair: there nothing dies that is not asked
-// for, and who gets what when is held against what would have been without others.
+// The workload includes multi-node jobs: workers prepare their ranks, and
+// coordinators run the barrier of package dispatch. RunPair is a separate
+// simulation of two multi-node jobs that compete for a few nodes. It has faults
+// only on request, and checks that backfilling delays neither job.
 //
 // # Time and order
 //
-// There are no goroutines, no clock and no map order: one queue of events in
-// virtual time, one random source. The same seed gives the same run, event by
-// event. Streams keep their order; messages between coordinators do not.
+// There are no goroutines, no real clock and no dependence on map order: one
+// queue of events in virtual time, and seeded random sources. The same seed
+// gives the same run, event by event. Streams keep their order; messages
+// between coordinators do not.
 //
 // # What is checked
 //
-// That what a coordinator delivers is on a majority of the disks, and the same
-// for all. After every event: the invariants of the state; that what an engine
-// released is what a second state says which reads only what is committed; that
-// every recorded attempt is one execution, recorded once, under a lease that was
-// current; that no index ran twice under one lease and executions under current
-// leases have growing numbers; that capacity, devices, parallel and concurrency hold;
-// that a worker which is given up was away, and starts nothing under the leases that
-// were given up, also if it was never told; that an index is executed again only
-// if the execution before has failed or can never be heard of; that ranks start when
-// all of their attempt was granted and ready, and never beside those of another
-// attempt; that nobody holds workers for ranks that do not start, when the faults
-// have stopped, for longer than he may; that the newest checkpoint of an index is recorded,
-// none of an attempt that was given up, and the next attempt told; that a read shows
-// what was acknowledged before it to anybody. With every new leader: that its
-// state is the one of the disks, and that everything which was acknowledged is
-// in it. When the faults have stopped: that every job ends, that coordinators whose
-// disks were damaged have their vote again, and that an order of all calls of
-// clients explains what they were told (package history).
+// Every delivered record is on a majority of the disks, and the same on all
+// nodes. After every event:
 //
-// Whether all this would notice anything is tested by bugs that are planted:
-// each is found within 200 seeds.
+//   - The state's invariants hold, and the effects that an engine released
+//     match those of a replica that applies only committed records.
+//   - Every recorded attempt is one execution, recorded once, under a current
+//     lease.
+//   - No task runs twice under one lease, and its leases have growing numbers.
+//   - Capacity, devices, parallelism and concurrency are respected.
+//   - A worker that is declared lost was really unreachable, and starts nothing
+//     under its lost leases, even if it was never told.
+//   - A task runs again only if its previous execution failed or can never be
+//     reported.
+//   - Ranks start only when their whole attempt was granted and ready, and
+//     never beside those of another attempt. After the faults stop, no job
+//     holds workers beyond its hold time without starting.
+//   - A task's newest checkpoint is recorded and passed to its next attempt,
+//     and none of an abandoned attempt is.
+//   - A read shows everything that was acknowledged to any client before it.
+//
+// Each new leader's state equals the replica's and contains everything that was
+// acknowledged. After the faults stop, every job ends, coordinators with
+// damaged disks are voters again, and the clients' history is linearizable
+// (package history).
+//
+// Planted bugs test these checks: each must be found within 200 seeds.
 package sim

@@ -3,143 +3,157 @@
 package sim
 
 import (
+	"slices"
 	"syscall"
 
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// whose says who fails: promises to those who do not are stricter.
-type whose uint8
+// faultTarget is what a fault hits. Stricter promises hold for parts that never
+// fail in a run.
+type faultTarget uint8
 
 const (
-	ofCoordinators whose = iota
+	ofCoordinators faultTarget = iota
 	ofWorkers
 	ofNetwork // between workers and coordinators
 )
 
-// fault is one that can be made to happen. do is false when there was nobody
-// that it could happen to.
+// fault is a fault that can be injected. do returns false if it found no
+// target.
 type fault struct {
-	do     func(s *sim) bool
-	whose  whose
-	weight int // among those of the mix
-	// several: it needs more than one coordinator.
+	do     func(in *injector) bool
+	target faultTarget
+	weight int // relative frequency in the mix
+	// several is set if it needs more than one coordinator.
 	several bool
 }
 
-// mix is what goes wrong in a run that has no scenario.
+// mix has the faults of a run without a scenario.
 var mix = []fault{
-	{do: (*sim).killWorker, whose: ofWorkers, weight: 30},
-	{do: (*sim).killHalf, whose: ofWorkers, weight: 3},
-	{do: (*sim).suspendWorker, whose: ofWorkers, weight: 12},
-	{do: (*sim).stopAgent, whose: ofWorkers, weight: 12},
-	{do: (*sim).suspendLong, whose: ofWorkers, weight: 6},
-	{do: (*sim).stopAgentLong, whose: ofWorkers, weight: 6},
-	{do: (*sim).killAgent, whose: ofWorkers, weight: 20},
-	{do: (*sim).leaveWorker, whose: ofWorkers, weight: 20},
-	{do: (*sim).drainWorker, whose: ofWorkers, weight: 10},
-	{do: (*sim).stepWorkerClock, whose: ofWorkers, weight: 5},
+	{do: (*injector).killWorker, target: ofWorkers, weight: 30},
+	{do: (*injector).killHalf, target: ofWorkers, weight: 3},
+	{do: (*injector).suspendWorker, target: ofWorkers, weight: 12},
+	{do: (*injector).stopAgent, target: ofWorkers, weight: 12},
+	{do: (*injector).suspendLong, target: ofWorkers, weight: 6},
+	{do: (*injector).stopAgentLong, target: ofWorkers, weight: 6},
+	{do: (*injector).killAgent, target: ofWorkers, weight: 20},
+	{do: (*injector).leaveWorker, target: ofWorkers, weight: 20},
+	{do: (*injector).drainWorker, target: ofWorkers, weight: 10},
+	{do: (*injector).stepWorkerClock, target: ofWorkers, weight: 5},
 
-	{do: (*sim).overtakeHello, whose: ofNetwork, weight: 10},
-	{do: (*sim).breakConnection, whose: ofNetwork, weight: 25},
-	{do: (*sim).cutWorker, whose: ofNetwork, weight: 20},
-	{do: (*sim).cutOffLong, whose: ofNetwork, weight: 4},
+	{do: (*injector).overtakeHello, target: ofNetwork, weight: 10},
+	{do: (*injector).breakConnection, target: ofNetwork, weight: 25},
+	{do: (*injector).cutWorker, target: ofNetwork, weight: 20},
+	{do: (*injector).cutOffLong, target: ofNetwork, weight: 4},
 
-	{do: (*sim).powerOne, weight: 6},
-	{do: (*sim).powerAll, weight: 4},
-	{do: (*sim).killCoordinator, weight: 6},
-	{do: (*sim).breakDisk, weight: 4},
-	{do: (*sim).fillDisk, weight: 4},
-	{do: (*sim).slowDisk, weight: 4},
-	{do: (*sim).flipBit, weight: 4, several: true},
-	{do: (*sim).stopCoordinator, weight: 8},
-	{do: (*sim).stepClock, weight: 6},
-	{do: (*sim).slewClock, weight: 3},
-	{do: (*sim).failSnapshot, weight: 4},
-	{do: (*sim).split, weight: 48, several: true},
+	{do: (*injector).powerCutOne, weight: 6},
+	{do: (*injector).powerCutAll, weight: 4},
+	{do: (*injector).killCoordinator, weight: 6},
+	{do: (*injector).breakDisk, weight: 4},
+	{do: (*injector).fillDisk, weight: 4},
+	{do: (*injector).slowDisk, weight: 4},
+	{do: (*injector).flipBit, weight: 4, several: true},
+	{do: (*injector).stopCoordinator, weight: 8},
+	{do: (*injector).stepClock, weight: 6},
+	{do: (*injector).slewClock, weight: 3},
+	{do: (*injector).failSnapshot, weight: 4},
+	{do: (*injector).split, weight: 48, several: true},
 }
 
-// setFaults decides what goes wrong in this run.
-func (s *sim) setFaults() {
-	if sc := s.scenario; sc != nil {
+// injector injects random faults into a simulation until stopFaults.
+type injector struct {
+	*sim
+	// faults are those of this run; weights is the sum of their weights.
+	faults  []fault
+	weights int
+	// pauses is set if coordinators may be paused.
+	pauses bool
+	// rolling is set during a rolling restart.
+	rolling bool
+}
+
+// setFaults selects the faults of this run.
+func (in *injector) setFaults() {
+	if sc := in.scenario; sc != nil {
 		for _, f := range sc.faults {
-			s.add(f)
+			in.add(f)
 		}
 		return
 	}
 	workers, network, coords := true, true, true
-	switch k := s.rng.IntN(4); {
-	case k == 0 || s.opts.Only == FaultsOfCoordinators: // whoever is there without fail must not lose anything
+	switch k := in.rng.IntN(4); {
+	case k == 0 || in.opts.Only == FaultsOfCoordinators: // workers that never fail must not lose anything
 		workers, network = false, false
 	case k == 1:
 		coords = false
 	}
 	for _, f := range mix {
-		if f.whose == ofWorkers && workers || f.whose == ofNetwork && network || f.whose == ofCoordinators && coords {
-			s.add(f)
+		if f.target == ofWorkers && workers || f.target == ofNetwork && network || f.target == ofCoordinators && coords {
+			in.add(f)
 		}
 	}
 }
 
-func (s *sim) add(f fault) {
-	if f.several && s.size == 1 {
+func (in *injector) add(f fault) {
+	if f.several && in.size == 1 {
 		return
 	}
-	s.faults = append(s.faults, f)
-	s.weights += max(f.weight, 1)
-	s.workerFaults = s.workerFaults || f.whose == ofWorkers
-	s.netFaults = s.netFaults || f.whose == ofNetwork
+	in.faults = append(in.faults, f)
+	in.weights += max(f.weight, 1)
+	in.workerFaults = in.workerFaults || f.target == ofWorkers
+	in.netFaults = in.netFaults || f.target == ofNetwork
 }
 
-// fault does something bad, and comes again.
-func (s *sim) fault() {
-	if s.calm || len(s.faults) == 0 {
+// step injects one fault and schedules the next.
+func (in *injector) step() {
+	if in.calm || len(in.faults) == 0 {
 		return
 	}
-	s.after(s.between(5*millisecond, 1500*millisecond*s.slower), s.fault)
-	k := s.rng.IntN(s.weights)
-	for _, f := range s.faults {
+	in.after(in.between(5*millisecond, 1500*millisecond*in.slower), in.step)
+	k := in.rng.IntN(in.weights)
+	for _, f := range in.faults {
 		if k -= max(f.weight, 1); k < 0 {
-			if f.do(s) {
-				s.stats.Faults++
+			if f.do(in) {
+				in.stats.Faults++
 			}
 			return
 		}
 	}
 }
 
-// stopTime is how long something is stopped: mostly seconds, seldom minutes.
-func (s *sim) stopTime() int64 {
-	if s.chance(0.05) {
-		return s.between(second, 600*second)
+// stopTime returns the length of a pause: mostly seconds, seldom minutes.
+func (in *injector) stopTime() int64 {
+	if in.chance(0.05) {
+		return in.between(second, 600*second)
 	}
-	return s.between(10*millisecond, 10*second)
+	return in.between(10*millisecond, 10*second)
 }
 
-func (s *sim) aWorker() *worker { return pick(s, s.workers...) }
+func (in *injector) randomWorker() *worker { return pick(in.sim, in.workers...) }
 
-func (s *sim) killWorker() bool {
-	w := s.aWorker()
+func (in *injector) killWorker() bool {
+	w := in.randomWorker()
 	if !w.alive {
 		return false
 	}
 	w.kill()
-	s.after(s.between(10*millisecond, 8*second), w.start)
+	in.after(in.between(10*millisecond, 8*second), w.start)
 	return true
 }
 
-// killHalf is what a provider does that takes machines back.
-func (s *sim) killHalf() bool {
+// killHalf is a cloud provider reclaiming half of the machines.
+func (in *injector) killHalf() bool {
 	n := 0
-	for i, w := range s.workers {
+	for i, w := range in.workers {
 		if i%2 == 0 && w.alive {
-			s.after(s.between(0, 10*second), func() {
+			in.after(in.between(0, 10*second), func() {
 				w.kill()
-				if s.calm {
-					s.after(0, w.start)
+				if in.calm {
+					in.after(0, w.start)
 				} else {
-					s.after(s.between(second, 20*second), w.start)
+					in.after(in.between(second, 20*second), w.start)
 				}
 			})
 			n++
@@ -148,68 +162,70 @@ func (s *sim) killHalf() bool {
 	return n > 0
 }
 
-func (s *sim) suspendWorker() bool { return s.aWorker().suspend(s.stopTime()) }
+func (in *injector) suspendWorker() bool { return in.randomWorker().suspend(in.stopTime()) }
 
-func (s *sim) stopAgent() bool { return s.aWorker().stopAgent(s.stopTime()) }
+func (in *injector) stopAgent() bool { return in.randomWorker().stopAgent(in.stopTime()) }
 
-func (s *sim) killAgent() bool {
-	if s.chance(0.15) {
-		return s.killAgentLong()
+func (in *injector) killAgent() bool {
+	if in.chance(0.15) {
+		return in.killAgentLong()
 	}
-	return s.killAgentShort()
+	return in.killAgentShort()
 }
 
-// killAgentShort is what a restart or an upgrade takes.
-func (s *sim) killAgentShort() bool { return s.aWorker().killAgent(s.between(0, second)) }
+// killAgentShort is a restart or an upgrade of an agent.
+func (in *injector) killAgentShort() bool { return in.randomWorker().killAgent(in.between(0, second)) }
 
-func (s *sim) killAgentLong() bool { return s.aWorker().killAgent(s.between(second, 40*second)) }
+func (in *injector) killAgentLong() bool {
+	return in.randomWorker().killAgent(in.between(second, 40*second))
+}
 
-func (s *sim) leaveWorker() bool {
-	w := s.aWorker()
+func (in *injector) leaveWorker() bool {
+	w := in.randomWorker()
 	ok := w.leave()
-	s.after(s.between(10*millisecond, 8*second), w.start)
+	in.after(in.between(10*millisecond, 8*second), w.start)
 	return ok
 }
 
-func (s *sim) drainWorker() bool {
-	w := s.aWorker()
-	if !w.idle() || w.session == nil || !w.welcome {
+func (in *injector) drainWorker() bool {
+	w := in.randomWorker()
+	if !w.isRunning() || w.session == nil || !w.welcomed {
 		return false
 	}
 	w.drained = true
-	w.session.up(&volleyv1.ConnectRequest{Drain: true})
+	w.session.sendRequest(&volleyv1.ConnectRequest{Drain: true})
 	return true
 }
 
-func (s *sim) stepWorkerClock() bool {
-	w := s.aWorker()
-	w.offset += s.clockStep()
-	s.note("the clock of worker %s is off by %d ms", w.node, w.offset/millisecond)
+func (in *injector) stepWorkerClock() bool {
+	w := in.randomWorker()
+	w.offset += in.clockStep()
+	in.tracef("the clock of worker %s is off by %d ms", w.node, w.offset/millisecond)
 	return true
 }
 
-func (s *sim) clockStep() int64 {
-	return pick(s, -3600*second, 3600*second, s.between(0, 10*second), -s.between(0, 10*second))
+func (in *injector) clockStep() int64 {
+	return pick(in.sim, -3600*second, 3600*second, in.between(0, 10*second), -in.between(0, 10*second))
 }
 
-func (s *sim) overtakeHello() bool { return s.aWorker().overtaken() }
+func (in *injector) overtakeHello() bool { return in.randomWorker().reorderHellos() }
 
-func (s *sim) breakConnection() bool {
-	w := s.aWorker()
+func (in *injector) breakConnection() bool {
+	w := in.randomWorker()
 	if w.session == nil {
 		return false
 	}
-	s.note("the connection of worker %s breaks", w.node)
-	w.trouble()
+	in.tracef("the connection of worker %s breaks", w.node)
+	w.noteFault()
 	w.session.drop()
 	return true
 }
 
-// cutFrom closes the ways between a worker and one coordinator, or all; 1 and 2 are
-// one direction.
-func (s *sim) cutFrom(w *worker, at *coord, way, times int) {
+// cutFrom partitions a worker from one coordinator, or from all if at is nil.
+// way 1 and 2 cut only one direction.
+func (in *injector) cutFrom(w *worker, at *coord, way, times int) {
 	var pairs [][2]int
-	for _, c := range s.coords {
+	for _, c := range in.coords {
 		if at != nil && c != at {
 			continue
 		}
@@ -220,63 +236,65 @@ func (s *sim) cutFrom(w *worker, at *coord, way, times int) {
 			pairs = append(pairs, [2]int{c.id, w.addr})
 		}
 	}
-	s.note("worker %s is cut off: %v", w.node, pairs)
-	s.cut(pairs, times, w.trouble)
+	in.tracef("worker %s is cut off: %v", w.node, pairs)
+	in.cut(pairs, times, w.noteFault)
 }
 
-// cutWorker parts a worker from one coordinator or all, in one direction or both.
-func (s *sim) cutWorker() bool {
+// cutWorker partitions a worker from one coordinator or all, in one direction
+// or both.
+func (in *injector) cutWorker() bool {
 	var at *coord
-	if s.chance(0.5) {
-		at = pick(s, s.coords...)
+	if in.chance(0.5) {
+		at = pick(in.sim, in.coords...)
 	}
-	s.cutFrom(s.aWorker(), at, s.rng.IntN(3), s.flaps())
+	in.cutFrom(in.randomWorker(), at, in.rng.IntN(3), in.flaps())
 	return true
 }
 
-// flaps is how often a cut comes again.
-func (s *sim) flaps() int {
-	if s.chance(0.3) {
-		return 2 + s.rng.IntN(8)
+// flaps returns how many times a partition occurs.
+func (in *injector) flaps() int {
+	if in.chance(0.3) {
+		return 2 + in.rng.IntN(8)
 	}
 	return 1
 }
 
-// cut closes ways for a while, so many times.
-func (s *sim) cut(pairs [][2]int, times int, healed func()) {
+// cut blocks the given directions for a while, the given number of times.
+func (in *injector) cut(pairs [][2]int, times int, healed func()) {
 	var again func()
 	again = func() {
-		if s.calm || times == 0 {
+		if in.calm || times == 0 {
 			return
 		}
 		times--
-		s.stats.Cuts++
-		heal := s.net.cut(pairs)
-		s.after(s.between(5*millisecond, 8*second), func() {
+		in.stats.Cuts++
+		heal := in.net.cut(pairs)
+		in.after(in.between(5*millisecond, 8*second), func() {
 			heal()
 			healed()
-			s.after(s.between(millisecond, 500*millisecond), again)
+			in.after(in.between(millisecond, 500*millisecond), again)
 		})
 	}
 	again()
 }
 
 // split cuts one coordinator off from others, mostly one that leads.
-func (s *sim) split() bool {
-	one := pick(s, s.coords...)
-	if l := s.believer(); l != nil && s.chance(0.4) {
+func (in *injector) split() bool {
+	one := pick(in.sim, in.coords...)
+	if l := in.anyLeader(); l != nil && in.chance(0.4) {
 		one = l
 	}
-	s.splitOff(one, s.rng.IntN(4), s.flaps())
+	in.splitOff(one, in.rng.IntN(4), in.flaps())
 	return true
 }
 
-// splitOff: ways 1 and 2 are the two directions, 3 leaves some.
-func (s *sim) splitOff(one *coord, way, times int) {
+// splitOff partitions a coordinator from the others. way 1 and 2 cut only one
+// direction, and 3 spares some coordinators.
+func (in *injector) splitOff(one *coord, way, times int) {
 	var pairs [][2]int
-	for _, c := range s.coords {
+	for _, c := range in.coords {
 		switch {
-		case c == one || way == 3 && s.chance(0.5):
+		case c == one || way == 3 && in.chance(0.5):
 		case way == 1:
 			pairs = append(pairs, [2]int{one.id, c.id})
 		case way == 2:
@@ -285,171 +303,229 @@ func (s *sim) splitOff(one *coord, way, times int) {
 			pairs = append(pairs, [2]int{one.id, c.id}, [2]int{c.id, one.id})
 		}
 	}
-	s.note("coordinators are cut off: %v", pairs)
-	s.cut(pairs, times, func() {})
+	in.tracef("coordinators are cut off: %v", pairs)
+	in.cut(pairs, times, func() {})
 }
 
-// aCoordinator is one that leads, or any.
-func (s *sim) aCoordinator() *coord {
-	if l := s.believer(); l != nil && s.chance(0.5) {
+// randomCoordinator prefers a leader.
+func (in *injector) randomCoordinator() *coord {
+	if l := in.anyLeader(); l != nil && in.chance(0.5) {
 		return l
 	}
-	return pick(s, s.coords...)
+	return pick(in.sim, in.coords...)
 }
 
-func (s *sim) powerOne() bool { return s.aCoordinator().crash(powerCut) }
+func (in *injector) powerCutOne() bool { return in.randomCoordinator().crash(powerCut) }
 
-func (s *sim) powerAll() bool {
-	s.note("the power fails")
+func (in *injector) powerCutAll() bool {
+	in.tracef("the power fails")
 	any := false
-	for _, c := range s.coords {
+	for _, c := range in.coords {
 		any = c.crash(powerCut) || any
 	}
 	return any
 }
 
-func (s *sim) killCoordinator() bool { return s.aCoordinator().crash(killed) }
+func (in *injector) killCoordinator() bool { return in.randomCoordinator().crash(killed) }
 
-func (s *sim) breakDisk() bool {
-	c := s.aCoordinator()
+func (in *injector) breakDisk() bool {
+	c := in.randomCoordinator()
 	if !c.up || c.paused {
 		return false
 	}
-	s.note("the disk of %v fails", c)
+	in.tracef("the disk of %v fails", c)
 	c.node.fail(syscall.EIO)
 	return true
 }
 
-func (s *sim) fillDisk() bool {
-	c := s.aCoordinator()
-	s.note("the disk of %v is full", c)
+func (in *injector) fillDisk() bool {
+	c := in.randomCoordinator()
+	in.tracef("the disk of %v is full", c)
 	c.node.full = true
-	s.after(s.between(10*millisecond, 5*second), func() {
+	in.after(in.between(10*millisecond, 5*second), func() {
 		c.node.full = false
 		c.wake = true
 	})
 	return true
 }
 
-func (s *sim) slowDisk() bool {
-	c := s.aCoordinator()
-	s.note("the disk of %v is slow", c)
-	c.node.slow = int64(pick(s, 5, 20, 100))
-	s.after(s.between(10*millisecond, 8*second), func() { c.node.slow = 1 })
+func (in *injector) slowDisk() bool {
+	c := in.randomCoordinator()
+	in.tracef("the disk of %v is slow", c)
+	c.node.slow = int64(pick(in.sim, 5, 20, 100))
+	in.after(in.between(10*millisecond, 8*second), func() { c.node.slow = 1 })
 	return true
 }
 
-// flipBit damages what a disk holds, and most often has it read soon.
-func (s *sim) flipBit() bool {
-	c := s.aCoordinator()
+// flipBit damages a disk, and usually restarts its node so that it is noticed.
+func (in *injector) flipBit() bool {
+	c := in.randomCoordinator()
 	if !c.node.damage() {
 		return false
 	}
-	if s.chance(0.8) {
-		s.after(s.between(0, second), func() { c.crash(killed) })
+	if in.chance(0.8) {
+		in.after(in.between(0, second), func() { c.crash(killed) })
 	}
 	return true
 }
 
 // flipBitOfSecondCopy is the worst moment for flipBit: one follower has missed records, the other
 // loses its disk, and the leader, which alone has them now, is cut off from both.
-func (s *sim) flipBitOfSecondCopy() bool {
-	leader := s.believer()
-	if leader == nil || len(s.coords) < 3 {
+func (in *injector) flipBitOfSecondCopy() bool {
+	leader := in.anyLeader()
+	if leader == nil || len(in.coords) < 3 {
 		return false
 	}
-	behind, damaged := s.coords[(leader.id+1)%3], s.coords[(leader.id+2)%3]
-	s.note("%v is cut off from %v", behind, leader)
-	heal := s.net.cut([][2]int{{leader.id, behind.id}})
-	s.after(s.between(100*millisecond, second), func() {
+	behind, damaged := in.coords[(leader.id+1)%3], in.coords[(leader.id+2)%3]
+	in.tracef("%v is cut off from %v", behind, leader)
+	heal := in.net.cut([][2]int{{leader.id, behind.id}})
+	in.after(in.between(100*millisecond, second), func() {
 		heal()
-		if !s.calm && damaged.node.damage() {
-			s.splitOff(leader, 0, 1)
+		if !in.calm && damaged.node.damage() {
+			in.splitOff(leader, 0, 1)
 			damaged.crash(killed)
 		}
 	})
 	return true
 }
 
-func (s *sim) stopCoordinator() bool {
-	c := s.aCoordinator()
-	if !s.pauses || !c.up || c.paused {
+func (in *injector) stopCoordinator() bool {
+	c := in.randomCoordinator()
+	if !in.pauses || !c.up || c.paused {
 		return false
 	}
 	c.pause()
-	s.after(s.stopTime(), c.resume)
+	in.after(in.stopTime(), c.resume)
 	return true
 }
 
-func (s *sim) stepClock() bool {
-	c := s.aCoordinator()
-	step := s.clockStep()
+func (in *injector) stepClock() bool {
+	c := in.randomCoordinator()
+	step := in.clockStep()
 	c.offset += step
-	s.note("the clock of %v is set by %d ms", c, step/millisecond)
+	in.tracef("the clock of %v is set by %d ms", c, step/millisecond)
 	return true
 }
 
-// slewClock changes how fast the clocks of a machine go, also the one that is
-// never set.
-func (s *sim) slewClock() bool {
-	if s.chance(0.5) {
-		w := s.aWorker()
-		w.bootAt, w.since = w.boot(), s.now
-		w.drift = (s.rng.Float64() - 0.5) / 100
-		s.note("the clocks of worker %s go %+.4f faster", w.node, w.drift)
+// slewClock changes the drift of a machine's clocks, including the monotonic
+// one.
+func (in *injector) slewClock() bool {
+	if in.chance(0.5) {
+		w := in.randomWorker()
+		w.bootAt, w.since = w.boot(), in.now
+		w.drift = (in.rng.Float64() - 0.5) / 100
+		in.tracef("the clocks of worker %s go %+.4f faster", w.node, w.drift)
 		return true
 	}
-	c := s.aCoordinator()
-	c.bootAt, c.since = c.bootMicros(), s.now
-	c.drift = (s.rng.Float64() - 0.5) / 100
-	s.note("the clocks of %v go %+.4f faster", c, c.drift)
+	c := in.randomCoordinator()
+	c.bootAt, c.since = c.bootMicros(), in.now
+	c.drift = (in.rng.Float64() - 0.5) / 100
+	in.tracef("the clocks of %v go %+.4f faster", c, c.drift)
 	return true
 }
 
-func (s *sim) failSnapshot() bool {
-	s.aCoordinator().node.failSnap++
+func (in *injector) failSnapshot() bool {
+	in.randomCoordinator().node.failSnap++
 	return true
 }
 
-// hint is what gossip may say: the truth, late, or a lie.
-func (s *sim) hint() {
-	if s.calm {
+// gossipHint makes gossip suspect a worker, rightly or wrongly, and schedules
+// the next hint.
+func (in *injector) gossipHint() {
+	if in.calm {
 		return
 	}
-	s.after(s.between(50*millisecond, 3*second*s.slower), s.hint)
-	w := s.aWorker()
-	for _, o := range s.workers {
-		if _, ok := o.well(); !ok && s.chance(0.5) {
+	in.after(in.between(50*millisecond, 3*second*in.slower), in.gossipHint)
+	w := in.randomWorker()
+	for _, o := range in.workers {
+		if _, ok := o.healthy(); !ok && in.chance(0.5) {
 			w = o
 		}
 	}
-	l := s.believer()
+	l := in.anyLeader()
 	if l == nil {
 		return
 	}
 	l.run(l.life, func() {
-		if s.opts.Bug == BugGossipDecides {
+		if in.opts.Bug == BugGossipDecides {
 			l.do(&journalv1.Entry{Op: &journalv1.Entry_WorkerLost{WorkerLost: &journalv1.WorkerLost{NodeId: w.node, Epoch: w.epoch}}}, nil)
 			return
 		}
-		if x := w.session; x != nil && l.sessions[x.num] == x && l.core.Suspect(w.node, x.epoch, x.number) {
-			s.stats.Probes++
+		if x := w.session; x != nil && l.sessions[x.workerNum] == x && l.core.Suspect(w.node, x.epoch, x.number) {
+			in.stats.Probes++
 			x.probe()
 		}
 	})
 }
 
-// believer is a coordinator that takes itself for the leader, nil if there is
-// none.
-func (s *sim) believer() *coord {
+func (in *injector) anyFollower() *coord {
 	var all []*coord
-	for _, c := range s.coords {
-		if c.leads() {
+	for _, c := range in.coords {
+		if c.up && !c.leads() {
 			all = append(all, c)
 		}
 	}
 	if len(all) == 0 {
 		return nil
 	}
-	return pick(s, all...)
+	return pick(in.sim, all...)
+}
+
+// longPause returns 1 s to 10 min.
+func (in *injector) longPause() int64 { return in.between(second, 600*second) }
+
+func (in *injector) stopAgentLong() bool { return in.randomWorker().stopAgent(in.longPause()) }
+
+func (in *injector) suspendLong() bool { return in.randomWorker().suspend(in.longPause()) }
+
+// cutOffLong partitions a worker from all coordinators for longer than any
+// lease.
+func (in *injector) cutOffLong() bool {
+	w := in.randomWorker()
+	if !w.isRunning() {
+		return false
+	}
+	var pairs [][2]int
+	for _, c := range in.coords {
+		pairs = append(pairs, [2]int{w.addr, c.id}, [2]int{c.id, w.addr})
+	}
+	in.tracef("worker %s is cut off from all", w.node)
+	in.stats.Cuts++
+	heal := in.net.cut(pairs)
+	in.after(in.between(5*second, 60*second), func() {
+		heal()
+		w.noteFault()
+	})
+	return true
+}
+
+// rollingRestart is an upgrade: it restarts the coordinators one by one,
+// followers first, and then the workers' agents.
+func (in *injector) rollingRestart() bool {
+	if in.rolling {
+		return false
+	}
+	in.rolling = true
+	order := slices.Clone(in.coords)
+	slices.SortStableFunc(order, func(a, b *coord) int {
+		switch {
+		case a.leads() == b.leads():
+			return 0
+		case b.leads():
+			return -1
+		default:
+			return 1
+		}
+	})
+	at := int64(0)
+	for _, c := range order {
+		in.after(at, func() { c.crash(closed) })
+		at += in.between(second, 5*second)
+	}
+	for _, w := range in.workers {
+		in.after(at, func() { w.killAgent(in.between(0, second)) })
+		at += in.between(0, second)
+	}
+	in.after(at, func() { in.rolling = false })
+	return true
 }

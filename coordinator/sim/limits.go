@@ -12,22 +12,23 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// limits is what a quarter of the runs has of them: one stays, is changed and
-// reserved under; another comes and goes. Whoever leads must know of every
-// reservation that was acknowledged: by it, it decides how long it gives no permits.
+// limits simulates two limits, in a quarter of the runs: one is permanent, the
+// other is deleted and created again. Every leader must know of every
+// acknowledged reservation, since that determines how long it grants no
+// permits.
 //
-// It draws from a source of its own, as devices do.
+// Like devices, it has its own random source.
 type limits struct {
 	s   *sim
 	rng *rand.Rand
 	on  bool
-	// until is what was last asked for, reserved the last that was acknowledged of the
-	// limit that stays.
+	// until is the last reservation requested, reserved the last one acknowledged
+	// for the permanent limit.
 	until, reserved int64
 }
 
-// The names of the two.
-const stays, goes = "stays", "goes"
+// The names of the two limits.
+const permanentLimit, transientLimit = "stays", "goes"
 
 func newLimits(s *sim) *limits {
 	l := &limits{s: s, rng: rand.New(rand.NewPCG(s.opts.Seed, 0x6c696d6974))}
@@ -35,35 +36,35 @@ func newLimits(s *sim) *limits {
 	return l
 }
 
-func (l *limits) begin() {
+func (l *limits) start() {
 	if l.on {
-		l.s.after(l.rng.Int64N(second), l.happen)
+		l.s.after(l.rng.Int64N(second), l.step)
 	}
 }
 
-// happen does something to a limit, and comes again.
-func (l *limits) happen() {
+// step does something to a limit and schedules the next step.
+func (l *limits) step() {
 	s := l.s
 	if s.calm {
 		return
 	}
-	s.after(l.rng.Int64N(second)*s.slower, l.happen)
-	c := s.believer()
+	s.after(l.rng.Int64N(second)*s.slower, l.step)
+	c := s.anyLeader()
 	if c == nil {
 		return
 	}
-	name := []string{stays, goes}[l.rng.IntN(2)]
+	name := []string{permanentLimit, transientLimit}[l.rng.IntN(2)]
 	switch l.rng.IntN(8) {
 	case 0:
-		c.do(&journalv1.Entry{Op: &journalv1.Entry_LimitDelete{LimitDelete: &journalv1.LimitDelete{Name: goes, Force: true}}}, nil)
+		c.do(&journalv1.Entry{Op: &journalv1.Entry_LimitDelete{LimitDelete: &journalv1.LimitDelete{Name: transientLimit, Force: true}}}, nil)
 	case 1:
 		c.do(&journalv1.Entry{Op: &journalv1.Entry_LimitPut{LimitPut: &journalv1.LimitPut{Limit: &volleyv1.Limit{
 			Name: name, Concurrency: 1 + l.rng.Uint32N(9), Rates: []*volleyv1.Rate{{Dimension: state.Requests, Amount: 1 + l.rng.Uint64N(100), WindowMs: 1000}},
 		}}}}, nil)
 	case 2:
-		l.look(c)
+		l.checkReservation(c)
 	case 3, 4:
-		l.use(c)
+		l.reportUse(c)
 	default:
 		l.reserve(c, name)
 	}
@@ -77,15 +78,16 @@ func (l *limits) reserve(c *coord, name string) {
 		Limit: name, Clock: "boot", Until: until, Rates: []*journalv1.RateLedger{{Dimension: state.Requests, WindowMs: 1000, At: []int64{until}, Amount: []uint64{1}}},
 	}}}
 	c.do(&journalv1.Entry{Op: &journalv1.Entry_LimitReserve{LimitReserve: op}}, func(r state.Result, err error) {
-		if err == nil && !r.Existed && name == stays {
+		if err == nil && !r.Existed && name == permanentLimit {
 			l.s.stats.Reserved++
 			l.reserved = max(l.reserved, until)
 		}
 	})
 }
 
-// use says how much of a lease is used, as workers do whose tasks wait for permits.
-func (l *limits) use(c *coord) {
+// reportUse reports how much of a lease is used, as workers do whose tasks wait
+// for permits.
+func (l *limits) reportUse(c *coord) {
 	nums := slices.Sorted(maps.Keys(c.sessions))
 	if len(nums) == 0 {
 		return
@@ -95,7 +97,7 @@ func (l *limits) use(c *coord) {
 		return
 	}
 	u := &volleyv1.LeaseUse{LeaseId: x.w.leases[l.rng.IntN(len(x.w.leases))].id, Slots: l.rng.Uint32N(3)}
-	x.w.spares = true
+	x.w.overcommitted = true
 	c.do(&journalv1.Entry{Op: &journalv1.Entry_LeaseUses{LeaseUses: &journalv1.LeaseUses{
 		NodeId: x.w.node, Epoch: x.epoch, Session: x.number, Leases: []*volleyv1.LeaseUse{u},
 	}}}, func(_ state.Result, err error) {
@@ -105,13 +107,13 @@ func (l *limits) use(c *coord) {
 	})
 }
 
-// look wants the last reservation that was acknowledged before.
-func (l *limits) look(c *coord) {
+// checkReservation checks that a read shows the last acknowledged reservation.
+func (l *limits) checkReservation(c *coord) {
 	want, known := l.reserved, int64(0)
 	c.wake = true
 	c.run(c.life, func() {
 		c.core.Read(func(st *state.State) {
-			if kept := st.Limits().Get(stays); kept != nil {
+			if kept := st.Limits().Get(permanentLimit); kept != nil {
 				known = kept.Ledger.GetUntil()
 			}
 		}, func(err error) {

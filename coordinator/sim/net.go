@@ -2,9 +2,9 @@
 
 package sim
 
-// network says which machine reaches which. Coordinators are 0 to N-1, workers
-// follow. Directions are cut one by one, and a cut may be part of several
-// faults.
+// network tracks which machine reaches which. Coordinators are 0 to N-1, and
+// workers follow. Each direction is cut separately, possibly by several faults
+// at once.
 type network struct {
 	n    int
 	cuts []int
@@ -17,7 +17,7 @@ func (w *network) open(from, to int) bool { return w.cuts[from*w.n+to] == 0 }
 
 func (w *network) both(a, b int) bool { return w.open(a, b) && w.open(b, a) }
 
-// cut closes directions until the answer is called.
+// cut blocks directions until heal is called.
 func (w *network) cut(pairs [][2]int) (heal func()) {
 	for _, p := range pairs {
 		w.cuts[p[0]*w.n+p[1]]++
@@ -39,30 +39,19 @@ func (w *network) heal() {
 	w.gen++
 }
 
-// delay of one message of a stream.
-func (s *sim) delay() int64 {
-	if s.calm {
-		return 200
-	}
-	if s.chance(0.02) {
-		return s.between(50, second) // a lost packet, sent again
-	}
-	return s.between(50, 60*millisecond)
-}
-
-// pipe is one direction of a connection: what is sent arrives in order, or, when
-// the way is cut, later, or never.
+// pipe is one direction of a connection. Messages arrive in order; during a
+// partition, later or never.
 type pipe struct {
 	s        *sim
 	from, to int
 	items    []item
 	lastAt   int64
 	running  bool
-	// broken is called when nothing has got through for patience.
-	patience int64
-	stuck    int64
-	broken   func()
-	dead     bool
+	// broken is called when nothing has got through for the length of timeout.
+	timeout int64
+	stuck   int64
+	broken  func()
+	dead    bool
 }
 
 type item struct {
@@ -104,14 +93,14 @@ func (p *pipe) next() {
 			it.run()
 		case p.stuck == 0:
 			p.stuck = p.s.now
-			// Without acknowledgements the sender sends it again; what only the
-			// way back has lost arrives the first time.
+			// If only the reverse direction is cut, the first message still arrives,
+			// though it is not acknowledged.
 			if p.s.net.open(p.from, p.to) {
 				it := p.items[0]
 				p.items = p.items[1:]
 				it.run()
 			}
-		case p.s.now-p.stuck > p.patience:
+		case p.s.now-p.stuck > p.timeout:
 			p.dead = true
 			p.broken()
 			return

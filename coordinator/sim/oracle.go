@@ -5,7 +5,9 @@ package sim
 import (
 	"bytes"
 	"fmt"
+	"math"
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -13,32 +15,29 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/core"
 )
 
-// oracle knows what has really happened, and compares.
+// oracle records what has really happened, and checks the cluster against it.
 type oracle struct {
 	s     *sim
 	execs []*exec // by id - 1
 	index map[task]*indexLog
 	// grantee of each lease that was ever sent out.
-	grantee map[uint64]uint32
-	// prepared are leases of multi-node jobs that were ready once; multi-node jobs is what was
-	// granted of those.
-	prepared      map[uint64]bool
-	multiNodeJobs map[uint64]*multiNodeLog
-	holds         map[uint64]multiNodeHold
-	// jobs as last looked at.
-	jobs map[uint64]*jobLog
-	// lines are the checkpoints of indexes, by job.
-	lines map[uint64]map[uint64]*line
-	// current has the executions that the report now being applied tells of
-	// under a lease which holds them.
+	grantee   map[uint64]uint32
+	multiNode multiNodeOracle
+	// jobs as of the last check.
+	jobs        map[uint64]*jobLog
+	checkpoints checkpointOracle
+	// current has the executions that the batch being applied reports under a
+	// lease which holds them.
 	current map[uint32]bool
-	// frozen is a copy of the state of frozeOf.
-	frozen  *state.Frozen
-	frozeOf *engine.Core
-	frozeAs []byte
+	// frozen is a frozen state of frozenCore, frozenBytes its encoding at that
+	// time.
+	frozen      *state.Frozen
+	frozenCore  *engine.Core
+	frozenBytes []byte
 }
 
 type task struct{ job, index uint64 }
@@ -59,16 +58,16 @@ type exec struct {
 	result *core.Result
 	// checkpoint is the newest that it has made; Number 0: none.
 	checkpoint core.Checkpoint
-	// over: it was ended on purpose or by the death of its process, so it may be
-	// executed again.
-	over bool
+	// aborted is set if it was killed, or died with its worker, so it may run
+	// again.
+	aborted bool
 	// succeeded, once it has ended.
 	succeeded bool
-	// acked: its worker was told to forget the result, while it was recorded.
+	// acked is set once its recorded result was acknowledged to the worker.
 	acked bool
 }
 
-// indexLog is what has happened to one index.
+// indexLog is the history of one task.
 type indexLog struct {
 	maxLease uint64
 	leases   map[uint64]uint32
@@ -85,10 +84,14 @@ type jobLog struct {
 }
 
 func newOracle(s *sim) *oracle {
-	return &oracle{s: s, index: map[task]*indexLog{}, grantee: map[uint64]uint32{}, prepared: map[uint64]bool{}, multiNodeJobs: map[uint64]*multiNodeLog{}, holds: map[uint64]multiNodeHold{}, jobs: map[uint64]*jobLog{}, lines: map[uint64]map[uint64]*line{}}
+	return &oracle{
+		s: s, index: map[task]*indexLog{}, grantee: map[uint64]uint32{}, jobs: map[uint64]*jobLog{},
+		multiNode:   multiNodeOracle{s: s, prepared: map[uint64]bool{}, jobs: map[uint64]*multiNodeLog{}, holds: map[uint64]multiNodeHold{}},
+		checkpoints: checkpointOracle{s: s, logs: map[uint64]map[uint64]*checkpointLog{}},
+	}
 }
 
-func (o *oracle) log(job, index uint64) *indexLog {
+func (o *oracle) taskLog(job, index uint64) *indexLog {
 	k := task{job, index}
 	if o.index[k] == nil {
 		o.index[k] = &indexLog{leases: map[uint64]uint32{}}
@@ -101,51 +104,53 @@ func holds(st *state.State, lease, index uint64) bool {
 	return l != nil && l.Holds(index)
 }
 
-// started is the start of a process.
-func (o *oracle) started(w *worker, l *lease, i uint64) *exec {
+// noteStart records and checks the start of a process.
+func (o *oracle) noteStart(w *worker, l *lease, i uint64) *exec {
 	s := o.s
 	e := &exec{id: uint32(len(o.execs) + 1), job: l.job, index: i, lease: l.id, attempt: l.attempt, w: w, at: s.now, running: true}
 	o.execs = append(o.execs, e)
 	s.stats.Executions++
-	s.note("worker %s starts %d:%d attempt %d under lease %d (execution %d)", w.node, l.job, i, l.attempt, l.id, e.id)
-	o.given(w, l, i)
-	o.line(l.job, i).lease = max(o.line(l.job, i).lease, l.id)
-	g := o.log(l.job, i)
+	s.tracef("worker %s starts %d:%d attempt %d under lease %d (execution %d)", w.node, l.job, i, l.attempt, l.id, e.id)
+	o.checkLeaseNotLost(w, l, i)
+	o.checkpoints.log(l.job, i).lease = max(o.checkpoints.log(l.job, i).lease, l.id)
+	g := o.taskLog(l.job, i)
 	if before := g.leases[l.id]; before != 0 {
 		s.failf("index %d:%d is executed twice under lease %d: executions %d and %d", l.job, i, l.id, before, e.id)
 	}
 	g.leases[l.id] = e.id
-	// The state of the disk is what the worker may have heard of.
+	// The worker can only know of committed grants.
 	if holds(s.truth.replica, l.id, i) && l.id <= g.maxLease {
 		s.failf("index %d:%d is executed under lease %d, and was under lease %d before: the fencing token does not grow", l.job, i, l.id, g.maxLease)
 	}
 	g.maxLease = max(g.maxLease, l.id)
-	o.again(g, e)
-	o.apart(g, e)
+	o.checkReexecution(g, e)
+	o.checkOrphansPaused(g, e)
 	g.execs = append(g.execs, e)
 	if l.multiNode {
-		o.rankStarted(e)
+		o.multiNode.checkRankStart(e)
 	}
-	o.capacity(w)
-	o.concurrency(l.job)
+	o.checkCapacity(w)
+	o.checkConcurrency(l.job)
 	return e
 }
 
-// given: a worker starts nothing that it was given up for lost with, also if it
-// was never told. Only a leader that nobody deposes may keep it from knowing.
-func (o *oracle) given(w *worker, l *lease, i uint64) {
-	if l.id <= w.lost && o.s.lease {
-		o.s.failf("worker %s starts %d:%d under lease %d, after it was given up for lost with all leases up to %d", w.node, l.job, i, l.id, w.lost)
+// checkLeaseNotLost checks that a worker starts nothing under a lease that it
+// had when it was declared lost, even if it was never told. That holds only
+// with leader leases.
+func (o *oracle) checkLeaseNotLost(w *worker, l *lease, i uint64) {
+	if l.id <= w.lostUpTo && o.s.leaderLease {
+		o.s.failf("worker %s starts %d:%d under lease %d, after it was declared lost with all leases up to %d", w.node, l.job, i, l.id, w.lostUpTo)
 	}
 }
 
-func (o *oracle) stopped(e *exec) { e.running = false }
+func (o *oracle) noteEnd(e *exec) { e.running = false }
 
-// aborted is the end of a process that nobody will hear a result of.
-func (o *oracle) aborted(e *exec) { e.running, e.over = false, true }
+// noteAbort records the end of a process whose result will never be reported.
+func (o *oracle) noteAbort(e *exec) { e.running, e.aborted = false, true }
 
-// capacity: what runs on a node under current leases fits into it.
-func (o *oracle) capacity(w *worker) {
+// checkCapacity checks that the tasks running under current leases fit on the
+// node.
+func (o *oracle) checkCapacity(w *worker) {
 	st := o.s.truth.replica
 	used := int64(0)
 	for _, l := range w.leases {
@@ -160,14 +165,15 @@ func (o *oracle) capacity(w *worker) {
 			o.s.failf("worker %s runs %d tasks of lease %d, allowed are %d", w.node, n, l.id, l.parallel)
 		}
 	}
-	// execute is called before the task is in its lease: it is the one more.
+	// The task being started is not in l.running yet.
 	if used > w.cap {
 		o.s.failf("worker %s runs tasks of %d milli CPU and has %d", w.node, used, w.cap)
 	}
 }
 
-// concurrency: of a job with a limit no more run under current leases.
-func (o *oracle) concurrency(job uint64) {
+// checkConcurrency checks a job's concurrency against the tasks running under
+// current leases.
+func (o *oracle) checkConcurrency(job uint64) {
 	st := o.s.truth.replica
 	j := st.Job(job)
 	if j == nil || j.Spec.GetConcurrency() == 0 {
@@ -191,23 +197,23 @@ func (o *oracle) concurrency(job uint64) {
 	}
 }
 
-// granted is a grant on its way to a worker.
-func (o *oracle) granted(e state.GrantEffect) {
+// noteGrant records and checks a grant that is sent to a worker.
+func (o *oracle) noteGrant(e state.GrantEffect) {
 	id := e.Grant.GetLeaseId()
 	if w, ok := o.grantee[id]; ok && w != e.Worker {
 		o.s.failf("lease %d is granted to worker number %d and was to %d", id, e.Worker, w)
 	}
 	o.grantee[id] = e.Worker
 	if e.Grant.Gang != nil {
-		o.multiNodeGranted(e.Grant)
+		o.multiNode.noteGrant(e.Grant)
 	}
 }
 
-// before looks at an entry that is about to become part of the truth.
-func (o *oracle) before(e *journalv1.Entry) {
+// beforeApply inspects a committed entry before the replica applies it.
+func (o *oracle) beforeApply(e *journalv1.Entry) {
 	st := o.s.truth.replica
-	o.gone(st, e)
-	o.telling(st, e)
+	o.noteWorkerGone(st, e)
+	o.checkpoints.beforeApply(st, e)
 	if op := e.GetRerun(); op != nil && o.jobs[op.GetJob()] != nil {
 		o.jobs[op.GetJob()].ended = map[uint64]bool{}
 	}
@@ -238,8 +244,8 @@ func indexesOf(runs []uint64) (indexes []uint64) {
 	return indexes
 }
 
-// released compares effects with those of the replica.
-func (o *oracle) released(c *coord, effects []state.Effect) {
+// checkReleased compares released effects with those of the replica.
+func (o *oracle) checkReleased(c *coord, effects []state.Effect) {
 	if len(c.expect) == 0 {
 		o.s.failf("%v releases effects before their batch is durable: %v", c, effects)
 		return
@@ -277,8 +283,8 @@ func sameEffect(a, b state.Effect) bool {
 	}
 }
 
-// acknowledged is the worker being told that a report is durable.
-func (o *oracle) acknowledged(st *state.State, e state.AckEffect) {
+// noteAck records that a report is acknowledged to its worker.
+func (o *oracle) noteAck(st *state.State, e state.AckEffect) {
 	node := st.Worker(e.Worker).NodeID()
 	for _, w := range o.s.workers {
 		if w.node != node || w.epoch != e.Epoch {
@@ -299,7 +305,7 @@ func (o *oracle) acknowledged(st *state.State, e state.AckEffect) {
 	}
 }
 
-// recorded says that a state has the result of an execution.
+// recorded reports whether the state has the result of an execution.
 func recorded(st *state.State, x *exec) bool {
 	j := st.Job(x.job)
 	if j == nil || j.Size == huge {
@@ -313,13 +319,13 @@ func recorded(st *state.State, x *exec) bool {
 	return false
 }
 
-// leads is a coordinator that has read all of its journal and begins to lead.
-func (o *oracle) leads(c *coord, index uint64) {
-	o.kept()
+// checkNewLeader compares the state of a new leader with the replica.
+func (o *oracle) checkNewLeader(c *coord, index uint64) {
+	o.checkAckedKept()
 	if o.s.truth.last() != index {
 		return // it was slow, and others are ahead
 	}
-	// Only the first entry of a cluster is there and not committed.
+	// A new cluster's first entry is applied before it is committed.
 	if c.core.State().ClusterID() != o.s.truth.replica.ClusterID() {
 		return
 	}
@@ -335,12 +341,12 @@ func (o *oracle) leads(c *coord, index uint64) {
 	}
 	o.s.stats.Compared++
 	if !bytes.Equal(got, want) {
-		o.s.failf("the state of %v, which begins to lead, is not the one of the disks (%d and %d bytes)", c, len(got), len(want))
+		o.s.failf("the state of %v, which begins to lead, differs from the committed one (%d and %d bytes)", c, len(got), len(want))
 	}
 }
 
-// kept: what was acknowledged is there.
-func (o *oracle) kept() {
+// checkAckedKept checks that no acknowledged result or submit is lost.
+func (o *oracle) checkAckedKept() {
 	st := o.s.truth.replica
 	for _, e := range o.execs {
 		if l := o.jobs[e.job]; e.acked && st.Job(e.job) != nil && (l == nil || !l.recorded[e.id]) {
@@ -363,27 +369,28 @@ func dump(st *state.State) ([]byte, error) {
 	return b.Bytes(), err
 }
 
-// frozenStays: what Freeze has copied does not change while the state goes on.
-func (o *oracle) frozenStays(c *coord) {
+// checkFrozenState checks that a frozen state does not change while the engine
+// goes on.
+func (o *oracle) checkFrozenState(c *coord) {
 	switch {
 	case o.frozen == nil && o.s.chance(0.01):
-		o.frozen, o.frozeOf = c.core.State().Freeze(), c.core
+		o.frozen, o.frozenCore = c.core.State().Freeze(), c.core
 		var b bytes.Buffer
 		if err := o.frozen.Write(&b); err != nil {
 			o.s.failf("write a frozen state: %v", err)
 		}
-		o.frozeAs = b.Bytes()
-	case o.frozen != nil && (o.frozeOf == c.core || !c.s.lives(o.frozeOf)) && o.s.chance(0.02):
+		o.frozenBytes = b.Bytes()
+	case o.frozen != nil && (o.frozenCore == c.core || !c.s.engineIsLive(o.frozenCore)) && o.s.chance(0.02):
 		var b bytes.Buffer
-		if err := o.frozen.Write(&b); err != nil || !bytes.Equal(b.Bytes(), o.frozeAs) {
+		if err := o.frozen.Write(&b); err != nil || !bytes.Equal(b.Bytes(), o.frozenBytes) {
 			o.s.failf("a frozen state has changed (%v)", err)
 		}
 		o.frozen = nil
 	}
 }
 
-// look compares every job that has changed with what was executed.
-func (o *oracle) look() {
+// checkJobs compares every job that has changed with what was executed.
+func (o *oracle) checkJobs() {
 	st := o.s.truth.replica
 	for _, id := range st.JobIDs() {
 		j := st.Job(id)
@@ -400,14 +407,14 @@ func (o *oracle) look() {
 		if j.Size == huge {
 			continue
 		}
-		if err := o.lookAt(st, j, l); err != nil {
+		if err := o.checkJob(st, j, l); err != nil {
 			o.s.failf("job %d: %v", id, err)
 			return
 		}
 	}
 }
 
-func (o *oracle) lookAt(st *state.State, j *state.Job, l *jobLog) error {
+func (o *oracle) checkJob(st *state.State, j *state.Job, l *jobLog) error {
 	ended := uint64(0)
 	seen := map[uint32]bool{}
 	if g := j.MultiNode(); g != nil && g.Attempt != l.attempt {
@@ -432,7 +439,7 @@ func (o *oracle) lookAt(st *state.State, j *state.Job, l *jobLog) error {
 			}
 			switch {
 			case int(id) > len(o.execs):
-				return fmt.Errorf("index %d: a result of execution %d, which never was", i, id)
+				return fmt.Errorf("index %d: a result of execution %d, which never happened", i, id)
 			case seen[id]:
 				return fmt.Errorf("double record: execution %d of index %d is recorded twice", id, i)
 			case !l.recorded[id] && l.ended[i]:
@@ -443,7 +450,7 @@ func (o *oracle) lookAt(st *state.State, j *state.Job, l *jobLog) error {
 				o.s.stats.Recorded++
 			}
 			seen[id] = true
-			if err := o.attempt(j, i, a, id); err != nil {
+			if err := o.checkAttempt(j, i, a, id); err != nil {
 				return err
 			}
 			// A failed one may have been cancelled after a rerun.
@@ -455,17 +462,17 @@ func (o *oracle) lookAt(st *state.State, j *state.Job, l *jobLog) error {
 			l.ended[i] = true
 		}
 	}
-	if err := o.multiNodeSucceeded(st, j); err != nil {
+	if err := o.multiNode.checkSucceeded(st, j); err != nil {
 		return err
 	}
 	if ended != l.attempts {
-		return fmt.Errorf("double record: %d attempts were recorded, its children have %d", l.attempts, ended)
+		return fmt.Errorf("double record: %d attempts were recorded, its tasks have %d", l.attempts, ended)
 	}
 	l.recorded = seen
 	return nil
 }
 
-func (o *oracle) attempt(j *state.Job, i uint64, a *volleyv1.Attempt, id uint32) error {
+func (o *oracle) checkAttempt(j *state.Job, i uint64, a *volleyv1.Attempt, id uint32) error {
 	e := o.execs[id-1]
 	if e.job != j.ID || e.index != i || e.attempt != a.GetAttempt() || e.w.node != a.GetNode() || e.running {
 		return fmt.Errorf("index %d, attempt %d on %s: execution %d was of %d:%d, attempt %d on %s (running %v)",
@@ -474,24 +481,146 @@ func (o *oracle) attempt(j *state.Job, i uint64, a *volleyv1.Attempt, id uint32)
 	return nil
 }
 
-// checkEnd looks at what is left when everything has come to its end.
-func (s *sim) checkEnd() {
-	st := s.truth.replica
-	for _, id := range st.JobIDs() {
-		j := st.Job(id)
-		c := j.Counts()
-		if j.MultiNode() == nil && c.GetSucceeded()+c.GetFailed() != j.Size || !j.Terminal() || len(j.Leases()) > 0 {
-			s.failf("job %d has ended with %v of %d children, %d leases", id, c, j.Size, len(j.Leases()))
+// checkProposal checks that a worker which a coordinator declares lost was
+// really unreachable.
+func (o *oracle) checkProposal(c *coord, data []byte) {
+	s := o.s
+	var b journalv1.Batch
+	if err := proto.Unmarshal(data, &b); err != nil {
+		s.failf("%v proposes garbage: %v", c, err)
+		return
+	}
+	for _, e := range b.GetEntries() {
+		op := e.GetWorkerLost()
+		if op == nil {
+			continue
+		}
+		w := s.worker(op.GetNodeId())
+		since, well := w.healthy()
+		s.tracef("%v decides that worker %s is lost; healthy: %v, since %d ms", c, w.node, well, (s.now-since)/millisecond)
+		if !well || op.GetEpoch() != w.epoch || !c.hasNewestTerm() {
+			continue
+		}
+		patience := micros(c.opts.ReturnGrace + 2*c.opts.WorkerLease)
+		if x := w.session; x != nil && w.welcomed && x.c == c && x.life == c.life && !x.coordClosed {
+			patience = micros(c.opts.WorkerLease) + 2*second
+		}
+		if s.now-since > patience || !s.workerFaults && !s.netFaults && s.leaderLease {
+			s.failf("%v declares worker %s lost, although it has been healthy for %d ms", c, w.node, (s.now-since)/millisecond)
 		}
 	}
-	keys := map[string]uint64{}
-	for _, id := range st.JobIDs() {
-		k := st.Job(id).Key
-		if keys[k] != 0 {
-			s.failf("jobs %d and %d are of one submit", keys[k], id)
-		}
-		keys[k] = id
-	}
-	s.oracle.kept()
-	s.client.judge()
 }
+
+// noteWorkerGone records that a worker was lost or has left, which voids its
+// earlier executions.
+func (o *oracle) noteWorkerGone(st *state.State, e *journalv1.Entry) {
+	node := ""
+	switch {
+	case e.GetWorkerLost() != nil:
+		node = e.GetWorkerLost().GetNodeId()
+	case e.GetWorkerLeft() != nil:
+		node = e.GetWorkerLeft().GetNodeId()
+	default:
+		return
+	}
+	if w, known := o.s.worker(node), st.WorkerByNode(node); w != nil && known != nil {
+		w.voidLeases()
+		if op := e.GetWorkerLost(); op != nil && op.GetEpoch() == known.Epoch && known.Status != state.NodeGone {
+			w.lostUpTo = o.s.truth.lastLease
+		}
+	}
+}
+
+// checkReexecution checks that a task runs again only if its previous result is
+// recorded or never can be, because its process was killed or its worker lost.
+func (o *oracle) checkReexecution(g *indexLog, e *exec) {
+	if len(g.execs) == 0 {
+		return
+	}
+	s := o.s
+	j := s.truth.replica.Job(e.job)
+	if j == nil || j.Size == huge {
+		return
+	}
+	for _, p := range g.execs {
+		switch {
+		case o.jobs[e.job] != nil && o.jobs[e.job].recorded[p.id]:
+		case p.aborted || p.w.voidedAt >= p.at || p.lease <= p.w.voidedLease:
+			s.stats.Again++
+		case !s.leaderLease && !p.running:
+			// Without leader leases, a deposed leader may keep its worker beyond the
+			// next leader's grace period.
+		default:
+			s.failf("%d:%d is executed again by worker %s (execution %d), and execution %d of worker %s, which was not lost, has not failed (running: %v)",
+				e.job, e.index, e.w.node, e.id, p.id, p.w.node, p.running)
+			return
+		}
+	}
+}
+
+// checkOrphansPaused checks that a task on a worker whose agent is dead or
+// stopped is paused before it runs elsewhere.
+func (o *oracle) checkOrphansPaused(g *indexLog, e *exec) {
+	s := o.s
+	if s.netFaults || !s.leaderLease {
+		return
+	}
+	for _, p := range g.execs {
+		if w := p.w; p.running && w.alive && !w.paused && w != e.w && (!w.agent || w.stopped) && w.supervisor.loss > 0 && !w.supervisor.tasksPaused {
+			s.failf("%d:%d is started on worker %s, and runs on worker %s, whose agent is not there, under lease %d", e.job, e.index, e.w.node, w.node, p.lease)
+		}
+	}
+}
+
+// checkDevices checks, by the worker's grants, that no device is oversubscribed
+// and that each task has as many as it needs.
+func (o *oracle) checkDevices(w *worker) {
+	if !o.s.devices.on {
+		return
+	}
+	used := map[string]uint32{}
+	for _, l := range w.leases {
+		running := uint32(0)
+		for _, e := range l.running {
+			if e.running && holds(o.s.truth.replica, l.id, e.index) {
+				running++
+			}
+		}
+		if running == 0 {
+			continue
+		}
+		j := o.s.truth.replica.Job(l.job)
+		want := j.Spec.GetResources().GetGpu()
+		if l.multiNode {
+			want = 0
+			for _, n := range o.s.truth.replica.Lease(l.id).Numbers {
+				want += sharding.RankResources(j.Spec, n).GetGpu() * int64(j.MultiNode().RanksPerNode())
+			}
+		}
+		if int64(len(l.devices)) != want {
+			o.s.failf("lease %d has devices %v, its job needs %d", l.id, l.devices, want)
+		}
+		if len(l.devices) > 0 && running > 1 && !l.multiNode {
+			o.s.failf("%d tasks run under lease %d, which has devices", running, l.id)
+		}
+		// A lease of a multi-node job keeps its devices until its last rank has
+		// ended.
+		for _, id := range l.devices {
+			if used[id] += l.share; used[id] > 1000 {
+				o.s.failf("device %s of worker %s is used twice: %d thousandths", id, w.node, used[id])
+			}
+		}
+	}
+}
+
+// jobOf is the job of a lease under which something was executed.
+func (o *oracle) jobOf(lease uint64) uint64 {
+	for _, e := range slices.Backward(o.execs) {
+		if e.lease == lease {
+			return e.job
+		}
+	}
+	return math.MaxUint64
+}
+
+func micros(d time.Duration) int64 { return d.Microseconds() }

@@ -23,18 +23,18 @@ type session struct {
 	epoch uint64
 	hello *volleyv1.Hello
 
-	// The coordinator's end. num and number are set when it is attached.
-	num    uint32
-	number uint64
-	next   *volleyv1.ConnectResponse
-	jobs   map[uint64]bool
+	// The coordinator's end. workerNum and number are set when it is attached.
+	workerNum uint32
+	number    uint64
+	next      *volleyv1.ConnectResponse
+	jobs      map[uint64]bool
 	// toCoord and toWorker are the two directions.
 	toCoord, toWorker pipe
-	// limit: messages that arrive at the coordinator later than this were lost
-	// with the connection. 0: it stands.
-	limit int64
-	// closed: the worker's end, cut: the coordinator's.
-	closed, cut bool
+	// Messages that reach the coordinator after dropAfter are lost with the
+	// connection. 0 while it is intact.
+	dropAfter int64
+	// Whether the worker's end and the coordinator's are closed.
+	workerClosed, coordClosed bool
 	// heard is when the worker last got a message, by its clock.
 	heard int64
 }
@@ -42,51 +42,51 @@ type session struct {
 func newSession(w *worker, c *coord) *session {
 	s := w.s
 	x := &session{s: s, w: w, c: c, life: c.life, epoch: w.epoch, jobs: map[uint64]bool{}, heard: w.boot()}
-	x.toCoord = pipe{s: s, from: w.addr, to: c.id, patience: s.between(2*second, 8*second), broken: x.lost}
-	x.toWorker = pipe{s: s, from: c.id, to: w.addr, patience: s.between(2*second, 8*second), broken: x.end}
+	x.toCoord = pipe{s: s, from: w.addr, to: c.id, timeout: s.between(2*second, 8*second), broken: x.closeAtWorker}
+	x.toWorker = pipe{s: s, from: c.id, to: w.addr, timeout: s.between(2*second, 8*second), broken: x.closeAtCoord}
 	return x
 }
 
-// up sends a message to the coordinator.
-func (x *session) up(m *volleyv1.ConnectRequest) {
-	if x.closed {
+// sendRequest sends a message to the coordinator.
+func (x *session) sendRequest(m *volleyv1.ConnectRequest) {
+	if x.workerClosed {
 		return
 	}
-	// The worker goes on to use what it has sent.
+	// The worker keeps using the message.
 	m = proto.CloneOf(m)
 	x.toCoord.send(func() {
 		switch {
-		case x.limit != 0 && x.s.now > x.limit:
+		case x.dropAfter != 0 && x.s.now > x.dropAfter:
 		case !x.c.up || x.c.life != x.life:
-			x.refused()
+			x.refuse()
 		default:
-			x.c.run(x.life, func() { x.arrive(m) })
+			x.c.run(x.life, func() { x.handleRequest(m) })
 		}
 	})
 }
 
-// refused: the machine is there and the process is not, or is another one.
-func (x *session) refused() { x.s.after(x.s.delay(), x.lost) }
+// refuse is a refused connection: the machine is up, but the process has ended.
+func (x *session) refuse() { x.s.after(x.s.delay(), x.closeAtWorker) }
 
-func (x *session) arrive(m *volleyv1.ConnectRequest) {
+func (x *session) handleRequest(m *volleyv1.ConnectRequest) {
 	c := x.c
-	if x.cut {
+	if x.coordClosed {
 		return
 	}
 	if h := m.GetHello(); h != nil {
 		if !c.core.Leading() {
 			if l := c.node.leader; l != c.id {
-				x.w.hint = l
+				x.w.nextCoord = l
 			}
-			x.end()
+			x.closeAtCoord()
 			return
 		}
 		x.hello = h
-		c.greeting[h] = x
+		c.pending[h] = x
 		c.do(&journalv1.Entry{Op: &journalv1.Entry_WorkerHello{WorkerHello: &journalv1.WorkerHello{Hello: h}}}, func(_ state.Result, err error) {
 			if err != nil {
-				delete(c.greeting, h)
-				x.end()
+				delete(c.pending, h)
+				x.closeAtCoord()
 			}
 		})
 		return
@@ -109,26 +109,26 @@ func (x *session) arrive(m *volleyv1.ConnectRequest) {
 		c.do(&journalv1.Entry{Op: &journalv1.Entry_DeviceChange{DeviceChange: &journalv1.DeviceChange{NodeId: x.w.node, Epoch: x.epoch, Events: es}}}, nil)
 	}
 	for _, g := range m.GetGangReady() {
-		if c.sessions[x.num] == x {
+		if c.sessions[x.workerNum] == x {
 			c.multiNodeReady(x, g.GetLeaseId())
 		}
 	}
 	if m.GetHeartbeat() {
 		c.core.Touch(x.w.node, x.epoch)
-		x.down(func(m *volleyv1.ConnectResponse) { m.Heartbeat = true })
+		x.queueResponse(func(m *volleyv1.ConnectResponse) { m.Heartbeat = true })
 	}
-	if m.GetDrain() && c.sessions[x.num] == x {
+	if m.GetDrain() && c.sessions[x.workerNum] == x {
 		c.do(&journalv1.Entry{Op: &journalv1.Entry_WorkerDrain{WorkerDrain: &journalv1.WorkerDrain{NodeId: x.w.node, Drain: true}}}, nil)
 	}
 	if m.GetBye() {
-		c.do(&journalv1.Entry{Op: &journalv1.Entry_WorkerLeft{WorkerLeft: &journalv1.WorkerLeft{NodeId: x.w.node, Epoch: x.epoch}}}, func(state.Result, error) { x.end() })
+		c.do(&journalv1.Entry{Op: &journalv1.Entry_WorkerLeft{WorkerLeft: &journalv1.WorkerLeft{NodeId: x.w.node, Epoch: x.epoch}}}, func(state.Result, error) { x.closeAtCoord() })
 	}
 }
 
-// down adds to the next message to the worker. What gathers before it is sent
-// travels together.
-func (x *session) down(add func(*volleyv1.ConnectResponse)) {
-	if x.cut {
+// queueResponse adds to the next message to the worker. What accumulates before
+// it is sent travels together.
+func (x *session) queueResponse(add func(*volleyv1.ConnectResponse)) {
+	if x.coordClosed {
 		return
 	}
 	if x.next == nil {
@@ -136,7 +136,7 @@ func (x *session) down(add func(*volleyv1.ConnectResponse)) {
 		x.c.later(x.s.between(0, millisecond), func() {
 			m := x.next
 			x.next = nil
-			if m == nil || x.cut {
+			if m == nil || x.coordClosed {
 				return
 			}
 			m = proto.CloneOf(m)
@@ -148,50 +148,60 @@ func (x *session) down(add func(*volleyv1.ConnectResponse)) {
 
 // probe asks the worker for a sign of life.
 func (x *session) probe() {
-	if !x.cut {
-		x.toWorker.send(func() { x.w.probed(x) })
+	if !x.coordClosed {
+		x.toWorker.send(func() { x.w.handleProbe(x) })
 	}
 }
 
-// end is the coordinator closing the stream, or learning that it is closed: what
-// it has sent before arrives.
-func (x *session) end() {
-	if x.cut {
+// closeAtCoord closes the coordinator's end. Messages that it has sent still
+// arrive.
+func (x *session) closeAtCoord() {
+	if x.coordClosed {
 		return
 	}
-	x.cut = true
+	x.coordClosed = true
 	c := x.c
-	if c.up && c.life == x.life && c.sessions[x.num] == x {
-		delete(c.sessions, x.num)
+	if c.up && c.life == x.life && c.sessions[x.workerNum] == x {
+		delete(c.sessions, x.workerNum)
 		c.run(x.life, func() { c.core.Disconnected(x.w.node, x.epoch, x.number) })
 	}
-	x.toWorker.send(x.lost)
+	x.toWorker.send(x.closeAtWorker)
 }
 
-// coordClosed is the end of this life of the coordinator.
-func (x *session) coordClosed() {
-	x.cut = true
-	x.toWorker.send(x.lost)
+// coordStopped closes the coordinator's end when its engine stops.
+func (x *session) coordStopped() {
+	x.coordClosed = true
+	x.toWorker.send(x.closeAtWorker)
 }
 
-// lost is the worker learning that the stream has ended.
-func (x *session) lost() {
-	if !x.closed {
-		x.closed = true
-		x.w.disconnected(x)
+// closeAtWorker is the worker learning that the stream has ended.
+func (x *session) closeAtWorker() {
+	if !x.workerClosed {
+		x.workerClosed = true
+		x.w.handleDisconnect(x)
 	}
 }
 
-// drop breaks the connection: each end learns of it in its own time, and of
-// what is on its way to the coordinator a part arrives nevertheless.
+// drop breaks the connection. Each end notices at a different time, and some
+// messages in flight still reach the coordinator.
 func (x *session) drop() {
-	x.limit = x.s.now + x.s.between(0, 800*millisecond)
+	x.dropAfter = x.s.now + x.s.between(0, 800*millisecond)
 	x.s.after(x.s.between(0, 500*millisecond), func() {
 		if x.s.net.open(x.w.addr, x.c.id) {
-			x.end()
-		} else { // it hears nothing of it, for as long as it has patience
-			x.s.after(x.toWorker.patience, x.end)
+			x.closeAtCoord()
+		} else { // it notices only after the timeout
+			x.s.after(x.toWorker.timeout, x.closeAtCoord)
 		}
 	})
-	x.lost()
+	x.closeAtWorker()
+}
+
+func (x *session) grant(st *state.State, g *volleyv1.Grant) {
+	x.queueResponse(func(m *volleyv1.ConnectResponse) {
+		if j := st.Job(g.GetJob()); j != nil && !x.jobs[g.GetJob()] {
+			x.jobs[g.GetJob()] = true
+			m.Jobs = append(m.Jobs, &volleyv1.WorkerJob{Job: j.ID, JobId: j.IDString(), Spec: j.Spec, Size: j.Size})
+		}
+		m.Grants = append(m.Grants, g)
+	})
 }

@@ -14,10 +14,10 @@ import (
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/scheduler"
 	"github.com/volley-batch/volley/internal/history"
+	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 )
 
-// Bug is a fault of the coordinator that a run can be given on purpose, to see
-// that it is found.
+// Bug is a defect that can be planted in a run, to test that it is found.
 type Bug uint8
 
 // The bugs that can be planted.
@@ -34,37 +34,38 @@ const (
 	BugUnfenced
 	// BugForgetReturned: indexes that a worker hands back are forgotten.
 	BugForgetReturned
-	// BugGossipDecides: a hint of gossip gives a worker up.
+	// BugGossipDecides: a gossip hint declares a worker lost.
 	BugGossipDecides
-	// BugForgetReturn: a new leader does not wait for the workers that it knows.
-	BugForgetReturn
-	// BugStaleRead: a leader answers reads without asking whether it still is one.
+	// BugNoGrace: a new leader does not wait for known workers to reconnect.
+	BugNoGrace
+	// BugStaleRead: a leader answers reads without confirming its leadership.
 	BugStaleRead
-	// BugDamageUnnoticed: a flipped bit of the log is read as what it is not.
+	// BugDamageUnnoticed: a flipped bit in the log is not detected.
 	BugDamageUnnoticed
-	// BugVoteUnknowing: a node whose disk was damaged votes while it is empty.
-	BugVoteUnknowing
-	// BugStartsAlone: a worker that hears of nobody goes on to start tasks.
+	// BugEmptyNodeVotes: a node whose disk was damaged votes while it is empty.
+	BugEmptyNodeVotes
+	// BugStartsAlone: a partitioned worker keeps starting tasks.
 	BugStartsAlone
-	// BugAdoptedTwice: what a new agent has taken over is granted again.
+	// BugAdoptedTwice: tasks that a new agent has adopted are granted again.
 	BugAdoptedTwice
 	// BugForgetFence: a snapshot does not hold the fences of jobs.
 	BugForgetFence
-	// BugRunsBeside: a supervisor lets tasks go on when its agent is gone.
-	BugRunsBeside
-	// BugWelcomeFirst: a worker starts what it holds when it is welcomed, before it
-	// looks at what comes with the welcome.
+	// BugOrphansRun: a supervisor lets tasks run when its agent is gone.
+	BugOrphansRun
+	// BugWelcomeFirst: a worker starts tasks at the welcome, before it handles
+	// the revocations in the same message.
 	BugWelcomeFirst
 	// BugReadEarly: clients are shown what is not durable yet.
 	BugReadEarly
-	// BugDeviceTwice: leases have their devices and are not charged with them.
+	// BugDeviceTwice: the devices of leases are not accounted as used.
 	BugDeviceTwice
-	// BugPartialMultiNode: of an attempt of a multi-node job only a part is granted.
+	// BugPartialMultiNode: only a part of a multi-node job's attempt is granted.
 	BugPartialMultiNode
 	// BugSingleRank: a rank that failed runs again alone.
 	BugSingleRank
-	// BugMultiNodeBeside: an attempt begins before the one before has ended.
-	BugMultiNodeBeside
+	// BugOverlappingAttempts: an attempt of a multi-node job begins before the
+	// previous one has ended.
+	BugOverlappingAttempts
 	// BugStartEarly: ranks start before all are ready.
 	BugStartEarly
 	// BugZombieSaves: checkpoints under a lease that was lost are recorded.
@@ -72,10 +73,10 @@ const (
 )
 
 var bugNames = [...]string{
-	"none", "double-record", "ack-early", "grant-early", "unfenced", "forget-returned", "gossip-decides", "forget-return", "stale-read",
-	"damage-unnoticed", "vote-unknowing", "starts-alone", "adopted-twice", "forget-fence", "runs-beside", "welcome-first", "read-early",
+	"none", "double-record", "ack-early", "grant-early", "unfenced", "forget-returned", "gossip-decides", "no-grace", "stale-read",
+	"damage-unnoticed", "empty-node-votes", "starts-alone", "adopted-twice", "forget-fence", "orphans-run", "welcome-first", "read-early",
 	"device-twice",
-	"partial-gang", "single-rank", "gang-beside", "start-early", "zombie-saves",
+	"partial-multi-node", "single-rank", "overlapping-attempts", "start-early", "zombie-saves",
 }
 
 func (b Bug) String() string { return bugNames[b] }
@@ -92,22 +93,20 @@ func BugNamed(name string) (Bug, error) {
 type Options struct {
 	Seed uint64
 	Bug  Bug
-	// Coordinators are 1 or 3; 0: the seed says which.
+	// Coordinators is 1 or 3; 0 leaves it to the seed.
 	Coordinators int
-	// Only leaves out faults of others. Zero: the seed says which there are.
+	// Only restricts what fails; zero leaves it to the seed.
 	Only Faults
-	// Scenario is a name of Scenarios: nothing but what it says goes wrong.
-	// Empty: everything does.
+	// Scenario is one of Scenarios, or empty for the mix of all faults.
 	Scenario string
-	// TraceLen is how many of the last events a Failure tells of. Default: 80.
+	// TraceLen is how many of the last events a Failure lists. Default: 80.
 	TraceLen int
 }
 
-// Faults are who fails.
+// Faults restricts what fails in a run.
 type Faults uint8
 
-// FaultsOfCoordinators leaves workers, and the ways between them and the
-// coordinators, alone.
+// FaultsOfCoordinators spares workers and their connections.
 const FaultsOfCoordinators Faults = 1
 
 // Stats say what a run has done, so that a test can see that it did something.
@@ -116,31 +115,31 @@ type Stats struct {
 	Crashes, Lost, Snapshots                  int
 	Elections, Installs, Adoptions, Probes    int
 	Reads, Refused                            int
-	// Faults that were made to happen, of which cuts of the network, and disks
-	// that were found damaged.
+	// Faults counts injected faults, Cuts the partitions among them, and Repairs
+	// the disks that were found damaged.
 	Faults, Cuts, Repairs int
-	// Held counts the times that a supervisor held its tasks.
+	// Held counts the times that a supervisor paused its tasks.
 	Held int
 	// Calls of clients, and submits that were repeated.
 	Calls, Retries int
-	// Again counts executions of what had been executed before without a result
-	// that counts.
+	// Again counts re-executions of tasks whose earlier result was lost.
 	Again int
 	// OnDevices are the executions that had devices, Broken the devices that
 	// failed.
 	OnDevices, Broken int
 	// RanksOnDevices are the ranks of multi-node jobs among them.
 	RanksOnDevices int
-	// Compared counts states of leaders that were held against the truth.
+	// Compared counts the states of new leaders that were compared with the
+	// replica.
 	Compared int
 	// Ranks of multi-node jobs that were started.
 	Ranks int
 	// Reserved counts ledgers of limits that were acknowledged.
 	Reserved int
-	// Uses counts what workers said of how much of a lease is used.
+	// Uses counts the workers' reports of how much of a lease is used.
 	Uses int
-	// Saves are checkpoints that were recorded, FencedSaves those that the store refused,
-	// LateSaves those that were told under a lease that was not current.
+	// Saves counts recorded checkpoints, FencedSaves those that the store
+	// refused, and LateSaves those reported under a stale lease.
 	Saves, FencedSaves, LateSaves int
 }
 
@@ -159,7 +158,7 @@ func (f *Failure) Error() string {
 		f.What, strings.Join(f.Trace, "\n  "), f.Replay)
 }
 
-// Command is how to do this run again, with its whole trace.
+// Command returns the command that repeats this run, with its whole trace.
 func (o Options) Command() string {
 	c := fmt.Sprintf("go run ./coordinator/sim/cmd/volley-sim -seed %d", o.Seed)
 	if o.Coordinators > 0 {
@@ -183,7 +182,8 @@ const (
 	second      = 1000 * millisecond
 )
 
-// keepLong is an age, in seconds, that no job reaches, whatever becomes of clocks.
+// keepLong is an age, in seconds, that no job reaches, however clocks are
+// stepped.
 const keepLong = 100 * 24 * 3600
 
 // base is when every run begins.
@@ -207,41 +207,39 @@ func Run(o Options) (Stats, error) {
 }
 
 type sim struct {
-	opts  Options
-	rng   *rand.Rand
-	now   int64
-	queue eventQueue
-	seq   uint64
-	stats Stats
-	err   error
-	trace []traced
-	ntrac int
+	opts       Options
+	rng        *rand.Rand
+	now        int64
+	queue      eventQueue
+	seq        uint64
+	stats      Stats
+	err        error
+	trace      []traced
+	traceCount int
 
-	// What may go wrong in this run, and of what kinds it is.
-	scenario                        *scenario
-	faults                          []fault
-	weights                         int
-	workerFaults, netFaults, pauses bool
-	// loss is how many of the messages of clients get lost.
+	// Which kinds of faults this run has.
+	scenario                *scenario
+	workerFaults, netFaults bool
+	// loss is the fraction of clients' messages that are lost.
 	loss float64
-	// rolling: a rolling restart is going on.
-	rolling bool
 	// size is the number of coordinators.
 	size int
-	// lease: a leader that hears of no majority steps down before another can be
-	// elected, as in the product. Without, it goes on until it is told.
-	lease bool
+	// leaderLease is set if a leader without a majority steps down before another
+	// can be elected, as in the product. Otherwise it leads until it sees a later
+	// term.
+	leaderLease bool
 	// slower stretches the time between faults in a long run.
 	slower int64
 
-	net     *network
-	coords  []*coord
-	truth   *truth
-	workers []*worker
-	client  *client
-	oracle  *oracle
-	devices *devices
-	limits  *limits
+	net      *network
+	coords   []*coord
+	truth    *truth
+	workers  []*worker
+	client   *client
+	injector *injector
+	oracle   *oracle
+	devices  *devices
+	limits   *limits
 	// calm: the faults have stopped.
 	calm     bool
 	calmAt   int64
@@ -266,14 +264,15 @@ func newSim(opts Options) *sim {
 	if s.size = n; n == 0 {
 		s.size = pick(s, 1, 3, 3)
 	}
-	s.setFaults()
+	s.injector = &injector{sim: s}
+	s.injector.setFaults()
 	s.devices, s.limits = newDevices(s), newLimits(s)
-	s.pauses, s.lease, s.slower = s.scenario != nil || s.chance(0.7), s.scenario != nil || s.chance(0.8) || opts.Only == FaultsOfCoordinators, 1
+	s.injector.pauses, s.leaderLease, s.slower = s.scenario != nil || s.chance(0.7), s.scenario != nil || s.chance(0.8) || opts.Only == FaultsOfCoordinators, 1
 	s.trace = make([]traced, cmp.Or(opts.TraceLen, 80))
 	if s.chance(0.03) {
 		s.slower = 20
 	}
-	// A packet may take a second here, and a question and its answer two.
+	// A packet may take a second here, and a round trip two.
 	lease := time.Duration(4+s.rng.IntN(5)) * time.Second
 	o := engine.Options{
 		WorkerLease: lease, ReconnectGrace: 3 * time.Second, ProbeGrace: 3 * time.Second, ReturnGrace: max(time.Duration(30+s.rng.IntN(30))*time.Second, lease),
@@ -300,7 +299,7 @@ func (s *sim) setUp() {
 	s.calmAt = s.between(15*second, 60*second) * s.slower
 	s.deadline = s.calmAt + 300*second
 	if s.opts.Bug == BugGrantEarly {
-		s.deadline = s.calmAt + 20*second // another symptom of it, and a long one
+		s.deadline = s.calmAt + 20*second // it also makes runs hang, which takes long to see
 	}
 	for _, c := range s.coords {
 		s.after(s.between(0, 100*millisecond), c.start)
@@ -312,12 +311,12 @@ func (s *sim) setUp() {
 		s.workers = append(s.workers, w)
 		s.after(s.between(0, second), w.start)
 	}
-	s.after(s.between(0, 100*millisecond), s.client.act)
-	s.after(s.between(0, second), s.fault)
-	s.after(s.between(0, second), s.hint)
-	s.after(s.calmAt, s.becomeCalm)
-	s.devices.begin()
-	s.limits.begin()
+	s.after(s.between(0, 100*millisecond), s.client.step)
+	s.after(s.between(0, second), s.injector.step)
+	s.after(s.between(0, second), s.injector.gossipHint)
+	s.after(s.calmAt, s.stopFaults)
+	s.devices.start()
+	s.limits.start()
 }
 
 // step runs the next event; false: the run is over.
@@ -331,12 +330,12 @@ func (s *sim) step() bool {
 	for _, c := range s.coords {
 		c.pump()
 	}
-	s.oracle.heldTooLong()
+	s.oracle.multiNode.checkHolds()
 	if s.calm && s.finished() {
 		return false
 	}
 	if s.now > s.deadline {
-		s.failf("%s", s.stuck())
+		s.failf("%s", s.describeStuck())
 	}
 	return s.err == nil
 }
@@ -346,17 +345,17 @@ func (s *sim) failf(format string, args ...any) {
 		return
 	}
 	f := &Failure{Seed: s.opts.Seed, Replay: s.opts.Command(), What: fmt.Sprintf("seed %d, at %.3f ms: ", s.opts.Seed, float64(s.now)/1000) + fmt.Sprintf(format, args...)}
-	for i := max(0, s.ntrac-len(s.trace)); i < s.ntrac; i++ {
+	for i := max(0, s.traceCount-len(s.trace)); i < s.traceCount; i++ {
 		t := s.trace[i%len(s.trace)]
 		f.Trace = append(f.Trace, fmt.Sprintf("%10.3f ms  ", float64(t.at)/1000)+fmt.Sprintf(t.format, t.args...))
 	}
 	s.err = f
 }
 
-// note keeps an event for the trace. Arguments must not change later.
-func (s *sim) note(format string, args ...any) {
-	s.trace[s.ntrac%len(s.trace)] = traced{s.now, format, args}
-	s.ntrac++
+// tracef keeps an event for the trace. Arguments must not change later.
+func (s *sim) tracef(format string, args ...any) {
+	s.trace[s.traceCount%len(s.trace)] = traced{s.now, format, args}
+	s.traceCount++
 }
 
 func (s *sim) after(delay int64, run func()) {
@@ -364,8 +363,8 @@ func (s *sim) after(delay int64, run func()) {
 	heap.Push(&s.queue, event{s.now + delay, s.seq, run})
 }
 
-// between is a random time, short ones more often: most delays are small and
-// the interesting ones are not.
+// between returns a random duration, biased towards lo: most delays are short,
+// and the interesting ones are not.
 func (s *sim) between(lo, hi int64) int64 {
 	f := s.rng.Float64()
 	return lo + int64(f*f*float64(hi-lo))
@@ -397,7 +396,7 @@ func (q *eventQueue) Pop() any {
 	return e
 }
 
-// Add sums up.
+// Add adds the counts of o to s.
 func (s *Stats) Add(o Stats) {
 	s.Events += o.Events
 	s.Saves += o.Saves
@@ -430,4 +429,173 @@ func (s *Stats) Add(o Stats) {
 	s.Reserved += o.Reserved
 	s.Uses += o.Uses
 	s.Ranks += o.Ranks
+}
+
+func (s *sim) worker(node string) *worker {
+	for _, w := range s.workers {
+		if w.node == node {
+			return w
+		}
+	}
+	return nil
+}
+
+func (s *sim) engineIsLive(core *engine.Core) bool {
+	for _, c := range s.coords {
+		if c.up && c.core == core {
+			return true
+		}
+	}
+	return false
+}
+
+// anyLeader returns a coordinator that believes that it leads, or nil.
+func (s *sim) anyLeader() *coord {
+	var all []*coord
+	for _, c := range s.coords {
+		if c.leads() {
+			all = append(all, c)
+		}
+	}
+	if len(all) == 0 {
+		return nil
+	}
+	return pick(s, all...)
+}
+
+// delay returns the latency of one message on a stream.
+func (s *sim) delay() int64 {
+	if s.calm {
+		return 200
+	}
+	if s.chance(0.02) {
+		return s.between(50, second) // a lost packet, sent again
+	}
+	return s.between(50, 60*millisecond)
+}
+
+// stopFaults ends all faults. From here on every job must finish.
+func (s *sim) stopFaults() {
+	s.tracef("the faults stop")
+	s.calm = true
+	s.net.heal()
+	for _, c := range s.coords {
+		c.node.full, c.node.slow, c.node.failSnap = false, 1, 0
+		c.resume()
+		c.start()
+	}
+	for _, w := range s.workers {
+		s.after(0, func() {
+			w.resume()
+			if w.alive {
+				w.restartAgent()
+			}
+			// A drained worker takes no work, so replace its process.
+			if w.leaving || w.drained {
+				w.kill()
+			}
+			s.after(0, w.start)
+			// A last fault, so that no later one can mask its effects.
+			if s.netFaults && s.chance(0.5) {
+				w.reorderHellos()
+			}
+		})
+	}
+	// Clients retry unanswered submits.
+	var again func()
+	again = func() {
+		s.client.retrySubmits()
+		s.after(100*millisecond, again)
+	}
+	s.after(0, again)
+	// An array of 10^8 would run for ever.
+	s.after(second, s.cancelHuge)
+}
+
+// huge is the size of an array that is never run to its end here.
+const huge = 100_000_000
+
+func (s *sim) cancelHuge() {
+	s.after(second, s.cancelHuge)
+	l := s.anyLeader()
+	if l == nil {
+		return
+	}
+	st := l.core.State()
+	for _, id := range st.JobIDs() {
+		if j := st.Job(id); j.Size == huge && !j.Terminal() && !j.Proto().GetCancelled() {
+			l.do(&journalv1.Entry{Op: &journalv1.Entry_Cancel{Cancel: &journalv1.Cancel{Job: id, Terminate: true}}}, nil)
+		}
+	}
+}
+
+// finished reports whether all work has ended and the cluster has recovered.
+func (s *sim) finished() bool {
+	l := s.anyLeader()
+	if l == nil || len(l.inbox) > 0 || s.truth.replica.LiveJobs() > 0 || l.core.State().LiveJobs() > 0 {
+		return false
+	}
+	for _, sub := range s.client.submits {
+		if sub.job == 0 && !sub.refused && s.opts.Bug != BugGrantEarly {
+			return false
+		}
+	}
+	for _, c := range s.coords {
+		if c.node.config != fullConfig(s.size) || c.node.mem.joining {
+			return false
+		}
+	}
+	for _, w := range s.workers {
+		if !w.alive || len(w.spool) > 0 || len(w.leases) > 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// describeStuck lists what has not ended, with the scheduler's reasons.
+func (s *sim) describeStuck() string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "%d s after the last fault the work has not ended", (s.now-s.calmAt)/second)
+	for _, c := range s.coords {
+		fmt.Fprintf(&b, "\n  %v: up %v, leads %v, members %03b, voters %03b, term %d, records %d to %d, committed %d of %d",
+			c, c.up, c.leads(), c.node.config.members, c.node.config.voters, c.node.mem.term, c.node.mem.snapIndex, c.node.mem.last(), c.node.commit, s.truth.last())
+	}
+	st := s.truth.replica
+	for _, id := range st.JobIDs() {
+		if j := st.Job(id); !j.Terminal() {
+			r := scheduler.Explain(st, j, nil)
+			fmt.Fprintf(&b, "\n  job %d is %s, counts %v: %s", id, r.GetState(), j.Counts(), r.GetReason())
+			for _, l := range j.Leases() {
+				l := st.Lease(l)
+				fmt.Fprintf(&b, "\n    lease %d of worker %s: %d remain, %d run, %d asked back", l.ID, st.Worker(l.Worker).Name(), l.Remaining(), l.Running(), l.AskedBack())
+			}
+		}
+	}
+	for _, w := range s.workers {
+		fmt.Fprintf(&b, "\n  worker %s: alive %v, connected %v, spool %d, leases %d", w.node, w.alive, w.session != nil && w.welcomed, len(w.spool), len(w.leases))
+	}
+	return b.String()
+}
+
+// checkEnd checks the final state and the clients' history.
+func (s *sim) checkEnd() {
+	st := s.truth.replica
+	for _, id := range st.JobIDs() {
+		j := st.Job(id)
+		c := j.Counts()
+		if j.MultiNode() == nil && c.GetSucceeded()+c.GetFailed() != j.Size || !j.Terminal() || len(j.Leases()) > 0 {
+			s.failf("job %d has ended with %v of %d tasks, %d leases", id, c, j.Size, len(j.Leases()))
+		}
+	}
+	keys := map[string]uint64{}
+	for _, id := range st.JobIDs() {
+		k := st.Job(id).Key
+		if keys[k] != 0 {
+			s.failf("jobs %d and %d come from one submit", keys[k], id)
+		}
+		keys[k] = id
+	}
+	s.oracle.checkAckedKept()
+	s.client.checkHistory()
 }

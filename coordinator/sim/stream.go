@@ -11,47 +11,47 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
-// StreamOptions are of one run in which small jobs always wait, more than there is
-// room for, and now and then a large one comes: a task that needs a whole node, or a
-// multi-node job that needs most of them. What is looked at is how long these wait.
+// StreamOptions configure a run with a constant backlog of small jobs and an
+// occasional large one: a task that needs a whole node, or a multi-node job
+// that needs most nodes. It checks how long the large ones wait.
 type StreamOptions struct {
 	Seed uint64
-	// Said is what users say of how long their jobs take.
-	Said Said
-	// Trace, if set, is told what happens.
+	// Estimates is how accurate the users' estimates of run time are.
+	Estimates Estimates
+	// Trace, if set, receives a line for each event.
 	Trace func(format string, args ...any)
 }
 
-// Said is what users say of how long their jobs take.
-type Said uint8
+// Estimates is how accurate the users' estimates of run time are.
+type Estimates uint8
 
-// What users say.
+// The kinds of estimates.
 const (
-	SaidTrue Said = iota
-	SaidNothing
-	SaidTooMuch
-	// SaidTooLittle: a tenth of what it takes, of all.
-	SaidTooLittle
-	// SaidAnything: between a tenth and double.
-	SaidAnything
-	saidAll
+	EstimatesExact Estimates = iota
+	EstimatesNone
+	EstimatesTooHigh
+	// EstimatesTooLow are a tenth of the real time.
+	EstimatesTooLow
+	// EstimatesRandom are between a tenth and twice the real time.
+	EstimatesRandom
+	numEstimates
 )
 
-// AllSaid lists them.
-func AllSaid() []Said {
-	var all []Said
-	for s := range saidAll {
+// AllEstimates lists the kinds of estimates.
+func AllEstimates() []Estimates {
+	var all []Estimates
+	for s := range numEstimates {
 		all = append(all, s)
 	}
 	return all
 }
 
-func (s Said) String() string {
-	return []string{"the truth", "nothing", "too much", "too little", "anything"}[s]
+func (s Estimates) String() string {
+	return []string{"exact", "none", "too high", "too low", "random"}[s]
 }
 
-// StreamStats of a run: how many large ones of each kind have started, after how long
-// at most, in milliseconds and in thousandths of what they could wait at most.
+// StreamStats counts the jobs of each kind that have started. The longest waits
+// are in milliseconds; Worst is in thousandths of the allowed wait.
 type StreamStats struct {
 	Small, Tasks, MultiNodeJobs int
 	TaskWaited, MultiNodeWaited int64
@@ -67,27 +67,27 @@ const (
 
 type stream struct {
 	*pair
-	rng   *rand.Rand
-	said  Said
-	stats StreamStats
-	// small are small jobs that wait.
+	rng       *rand.Rand
+	estimates Estimates
+	stats     StreamStats
+	// small counts the waiting small jobs.
 	small int
-	// large are those that wait, with when they came and how long they may wait.
+	// large has the waiting large jobs.
 	large map[uint64]*largeJob
 	slots int
 }
 
 type largeJob struct {
 	*pairJob
-	came, most int64
+	submittedAt, maxWait int64
 }
 
 // RunStream does one run. The error is a broken promise.
 func RunStream(o StreamOptions) (StreamStats, error) {
 	p := newPair(PairOptions{Seed: o.Seed, Trace: o.Trace})
-	s := &stream{pair: p, rng: rand.New(rand.NewPCG(o.Seed, 0x73747265)), said: o.Said, large: map[uint64]*largeJob{}}
+	s := &stream{pair: p, rng: rand.New(rand.NewPCG(o.Seed, 0x73747265)), estimates: o.Estimates, large: map[uint64]*largeJob{}}
 	if p.err == nil {
-		p.onStart, p.unwatched = s.started, true
+		p.onStart, p.unchecked = s.handleStart, true
 		s.setUp()
 		p.run()
 	}
@@ -95,7 +95,7 @@ func RunStream(o StreamOptions) (StreamStats, error) {
 		p.failf("no large job has started")
 	}
 	if p.err != nil {
-		return s.stats, fmt.Errorf("stream %d (said is %v), at %d ms: %w", o.Seed, o.Said, p.now, p.err)
+		return s.stats, fmt.Errorf("stream %d (estimates: %v), at %d ms: %w", o.Seed, o.Estimates, p.now, p.err)
 	}
 	return s.stats, nil
 }
@@ -109,17 +109,18 @@ func (s *stream) setUp() {
 	}
 	s.slots = cpus * len(s.nodes)
 	if s.rng.IntN(2) == 0 {
-		s.impossible()
+		s.submitImpossible()
 	}
 	s.after(0, s.feed)
 	for at := int64(0); at < streamEnd; at += 1000 + s.rng.Int64N(60_000) {
 		s.after(at, s.submitLarge)
 	}
-	s.push(1000, s.look)
+	s.push(1000, s.checkWaitsLoop)
 }
 
-// impossible is the oldest job of all, which no cluster of these nodes can run.
-func (s *stream) impossible() {
+// submitImpossible submits, as the oldest job, one that these nodes can never
+// run.
+func (s *stream) submitImpossible() {
 	spec := &volleyv1.JobSpec{Name: "impossible", Resources: &volleyv1.Resources{CpuMilli: 1000 * s.nodes[0].cap}}
 	j := &pairJob{takes: 1000, cpu: spec.GetResources().GetCpuMilli()}
 	size := uint64(1)
@@ -130,22 +131,22 @@ func (s *stream) impossible() {
 		spec.MultiNode, spec.Command = j.multiNode, []string{"train"}
 		size = sharding.Ranks(j.multiNode)
 	}
-	s.post(j, size, spec)
+	s.submitEstimated(j, size, spec)
 	s.push(streamEnd+1, func() {
 		s.do(&journalv1.Entry{Op: &journalv1.Entry_Cancel{Cancel: &journalv1.Cancel{Job: j.id}}})
 	})
 }
 
-// say is what the user says.
-func (s *stream) say(takes int64) int64 {
-	switch s.said {
-	case SaidNothing:
+// estimate returns the user's estimate for a real duration.
+func (s *stream) estimate(takes int64) int64 {
+	switch s.estimates {
+	case EstimatesNone:
 		return 0
-	case SaidTooMuch:
+	case EstimatesTooHigh:
 		return takes * (1 + s.rng.Int64N(10))
-	case SaidTooLittle:
+	case EstimatesTooLow:
 		return takes / 10
-	case SaidAnything:
+	case EstimatesRandom:
 		return takes * (1 + s.rng.Int64N(20)) / 10
 	default:
 		return takes
@@ -153,13 +154,13 @@ func (s *stream) say(takes int64) int64 {
 }
 
 func (s *stream) send(j *pairJob, size uint64, spec *volleyv1.JobSpec) {
-	j.estimate = s.say(j.takes)
-	spec.Name = fmt.Sprintf("job-%d", s.core.State().LastJob()) // nothing is known of its like
+	j.estimate = s.estimate(j.takes)
+	spec.Name = fmt.Sprintf("job-%d", s.core.State().LastJob()) // a unique name, so that no history gives an estimate
 	spec.Resources = &volleyv1.Resources{CpuMilli: j.cpu}
-	s.post(j, size, spec)
+	s.submitEstimated(j, size, spec)
 }
 
-// feed has a cluster's worth of small jobs wait.
+// feed keeps a cluster's worth of small jobs waiting.
 func (s *stream) feed() {
 	for s.now < streamEnd && s.small < s.slots && s.err == nil {
 		j := &pairJob{takes: 500 + s.rng.Int64N(streamSmall-500), cpu: 500 + 500*s.rng.Int64N(2)}
@@ -169,10 +170,10 @@ func (s *stream) feed() {
 }
 
 func (s *stream) submitLarge() {
-	l := &largeJob{pairJob: &pairJob{takes: 1000 + s.rng.Int64N(streamLarge-1000), cpu: s.nodes[0].cap}, came: s.now}
-	// Each that is before it, and it itself, is the first in line for no longer than
-	// what runs then takes, and may then keep the nodes for as long; the small ones
-	// before it are no more than what fills the cluster once.
+	l := &largeJob{pairJob: &pairJob{takes: 1000 + s.rng.Int64N(streamLarge-1000), cpu: s.nodes[0].cap}, submittedAt: s.now}
+	// Each large job ahead of it, and the job itself, waits at the head for at
+	// most one large run time, and then runs for at most as long. The small jobs
+	// ahead fill the cluster at most once.
 	ahead := int64(2)
 	for _, o := range s.jobs {
 		if _, waits := s.large[o.id]; waits || o.multiNode != nil || o.cpu == s.nodes[0].cap {
@@ -181,7 +182,7 @@ func (s *stream) submitLarge() {
 			}
 		}
 	}
-	l.most = ahead*2*streamLarge + 3*streamSmall
+	l.maxWait = ahead*2*streamLarge + 3*streamSmall
 	spec := &volleyv1.JobSpec{}
 	size := uint64(1)
 	if s.rng.IntN(2) == 0 {
@@ -194,8 +195,8 @@ func (s *stream) submitLarge() {
 	s.send(l.pairJob, size, spec)
 }
 
-// started is told of every job that begins.
-func (s *stream) started(j *pairJob) {
+// handleStart is called for every job that starts.
+func (s *stream) handleStart(j *pairJob) {
 	l := s.large[j.id]
 	if l == nil {
 		s.stats.Small++
@@ -203,8 +204,8 @@ func (s *stream) started(j *pairJob) {
 		s.after(0, s.feed)
 		return
 	}
-	waited := s.now - l.came
-	s.waited(l, waited)
+	waited := s.now - l.submittedAt
+	s.checkWait(l, waited)
 	if delete(s.large, j.id); l.multiNode != nil {
 		s.stats.MultiNodeJobs++
 		s.stats.MultiNodeWaited = max(s.stats.MultiNodeWaited, waited)
@@ -214,19 +215,19 @@ func (s *stream) started(j *pairJob) {
 	}
 }
 
-// look finds large jobs that wait for too long.
-func (s *stream) look() {
+// checkWaitsLoop checks every second that no large job has waited too long.
+func (s *stream) checkWaitsLoop() {
 	for _, l := range s.large {
-		s.waited(l, s.now-l.came)
+		s.checkWait(l, s.now-l.submittedAt)
 	}
 	if s.now < streamEnd {
-		s.push(1000, s.look)
+		s.push(1000, s.checkWaitsLoop)
 	}
 }
 
-func (s *stream) waited(l *largeJob, ms int64) {
-	s.stats.Worst = max(s.stats.Worst, 1000*ms/l.most)
-	if ms > l.most {
-		s.failf("starved: job %d (gang %v) waits for %d ms behind jobs that came after it, and could have started after %d ms", l.id, l.multiNode, ms, l.most)
+func (s *stream) checkWait(l *largeJob, ms int64) {
+	s.stats.Worst = max(s.stats.Worst, 1000*ms/l.maxWait)
+	if ms > l.maxWait {
+		s.failf("starved: job %d (multi-node %v) waits for %d ms behind jobs that came after it, and could have started after %d ms", l.id, l.multiNode, ms, l.maxWait)
 	}
 }

@@ -19,13 +19,13 @@ func TestNobodyStarves(t *testing.T) {
 	if *flagPairs > 0 {
 		n = *flagPairs / 10
 	}
-	for _, said := range sim.AllSaid() {
-		t.Run(said.String(), func(t *testing.T) {
+	for _, estimates := range sim.AllEstimates() {
+		t.Run(estimates.String(), func(t *testing.T) {
 			t.Parallel()
 			var mu sync.Mutex
 			var total sim.StreamStats
 			seeds(n, func(seed uint64) bool {
-				s, err := sim.RunStream(sim.StreamOptions{Seed: seed, Said: said})
+				s, err := sim.RunStream(sim.StreamOptions{Seed: seed, Estimates: estimates})
 				if err != nil {
 					t.Error(err)
 					return false

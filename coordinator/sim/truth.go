@@ -11,8 +11,8 @@ import (
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 )
 
-// truth is what a majority of the disks holds, in the order in which it became
-// so, and the state that follows from it and from nothing else.
+// truth is the log that a majority of the disks holds, and the state that
+// results from it alone.
 type truth struct {
 	s       *sim
 	recs    []rec // recs[i] has the index i+1
@@ -28,8 +28,8 @@ func newTruth(s *sim) *truth {
 
 func (t *truth) last() uint64 { return uint64(len(t.recs)) }
 
-// committed is a coordinator saying that a record is committed.
-func (t *truth) committed(c *coord, i uint64, r rec) {
+// noteCommitted checks and applies a record that a coordinator has committed.
+func (t *truth) noteCommitted(c *coord, i uint64, r rec) {
 	s := t.s
 	if i <= t.last() {
 		if o := t.recs[i-1]; o.term != r.term || !bytes.Equal(o.data, r.data) {
@@ -44,8 +44,9 @@ func (t *truth) committed(c *coord, i uint64, r rec) {
 	durable := 0
 	for _, o := range s.coords {
 		d := &o.node.disk
-		// What one disk has lost since may reach the leader's ears late: who had it
-		// has no vote until the others have taken it in again, with all of theirs.
+		// An acknowledgement may reach the leader after that disk was lost. It
+		// still counts: the node has no vote until it is admitted again with the
+		// others' log.
 		if c.node.config.votes(o.id) && (d.holds(i, r.term) || d.joining && o.node.lost.holds(i, r.term)) {
 			durable++
 		}
@@ -67,13 +68,13 @@ func (t *truth) committed(c *coord, i uint64, r rec) {
 	s.oracle.current = map[uint32]bool{}
 	var all []state.Effect
 	for _, e := range b.GetEntries() {
-		s.oracle.before(e)
+		s.oracle.beforeApply(e)
 		_, effects, err := t.replica.Apply(e)
 		if err != nil {
 			s.failf("a replay refuses an entry that the leader took: %v: %v", e, err)
 			return
 		}
-		s.oracle.told(t.replica, e, effects)
+		s.oracle.checkpoints.afterApply(t.replica, e, effects)
 		for _, e := range effects {
 			if g, ok := e.(state.GrantEffect); ok {
 				t.lastLease = max(t.lastLease, g.Grant.GetLeaseId())
@@ -82,7 +83,7 @@ func (t *truth) committed(c *coord, i uint64, r rec) {
 		all = append(all, effects...)
 	}
 	t.effects[i] = all
-	s.oracle.look()
+	s.oracle.checkJobs()
 	if err := t.replica.CheckInvariants(); err != nil {
 		s.failf("invariant: %v", err)
 	}

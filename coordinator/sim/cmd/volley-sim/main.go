@@ -29,11 +29,11 @@ func run(ctx context.Context, args []string, out, errs io.Writer) int {
 	f := flag.NewFlagSet("volley-sim", flag.ContinueOnError)
 	f.SetOutput(errs)
 	count := f.Uint64("seeds", 500, "how many seeds to run")
-	first := f.Uint64("first", 1, "the first of them")
-	f.Uint64Var(&o.Seed, "seed", 0, "run this one, and tell its whole story if it fails")
-	f.IntVar(&o.Coordinators, "coordinators", 0, "1 or 3; 0: the seed says which")
-	only := f.Bool("only-coordinators", false, "nothing but coordinators fails")
-	f.StringVar(&o.Scenario, "scenario", "", "what goes wrong; empty: everything")
+	first := f.Uint64("first", 1, "the first seed to run")
+	f.Uint64Var(&o.Seed, "seed", 0, "run only this seed, and print the whole trace if it fails")
+	f.IntVar(&o.Coordinators, "coordinators", 0, "number of coordinators, 1 or 3; 0 leaves it to the seed")
+	only := f.Bool("only-coordinators", false, "inject faults into coordinators only")
+	f.StringVar(&o.Scenario, "scenario", "", "inject only this scenario's faults; default: all faults")
 	bug := f.String("bug", "none", "a bug to plant")
 	if err := f.Parse(args); err != nil {
 		return 2
@@ -59,7 +59,7 @@ func run(ctx context.Context, args []string, out, errs io.Writer) int {
 	if o.Seed > 0 {
 		*first, *count, o.TraceLen = o.Seed, 1, 1_000_000
 	}
-	total, done, err := many(ctx, o, *first, *count, errs)
+	total, done, err := runSeeds(ctx, o, *first, *count, errs)
 	fmt.Fprintf(out, "%d seeds: %+v\n", done, total)
 	if err != nil {
 		fmt.Fprintln(out, err)
@@ -71,11 +71,11 @@ func run(ctx context.Context, args []string, out, errs io.Writer) int {
 	return 0
 }
 
-// many runs count seeds on all cores until one fails.
-func many(ctx context.Context, o sim.Options, first, count uint64, progress io.Writer) (total sim.Stats, done uint64, failed error) {
+// runSeeds runs count seeds on all cores until one fails.
+func runSeeds(ctx context.Context, o sim.Options, first, count uint64, progress io.Writer) (total sim.Stats, done uint64, failed error) {
 	var mu sync.Mutex
-	next, told := first, time.Now()
-	take := func() (seed uint64, ok bool) {
+	next, reportedAt := first, time.Now()
+	nextSeed := func() (seed uint64, ok bool) {
 		mu.Lock()
 		defer mu.Unlock()
 		seed, ok = next, failed == nil && ctx.Err() == nil && next-first < count
@@ -87,7 +87,7 @@ func many(ctx context.Context, o sim.Options, first, count uint64, progress io.W
 	var wg sync.WaitGroup
 	for range runtime.GOMAXPROCS(0) {
 		wg.Go(func() {
-			for seed, ok := take(); ok; seed, ok = take() {
+			for seed, ok := nextSeed(); ok; seed, ok = nextSeed() {
 				o := o
 				o.Seed = seed
 				stats, err := sim.Run(o)
@@ -96,10 +96,10 @@ func many(ctx context.Context, o sim.Options, first, count uint64, progress io.W
 				done++
 				var f *sim.Failure
 				if err != nil && (failed == nil || errors.As(failed, &f) && f.Seed > seed) {
-					failed = err // the smallest seed is the one to name
+					failed = err // report the smallest seed
 				}
-				if time.Since(told) > 10*time.Second {
-					told = time.Now()
+				if time.Since(reportedAt) > 10*time.Second {
+					reportedAt = time.Now()
 					fmt.Fprintf(progress, "%d of %d seeds\n", done, count)
 				}
 				mu.Unlock()

@@ -20,7 +20,7 @@ func TestRun(t *testing.T) {
 		{"-seed 3 -coordinators 1", 0, "1 seeds: {Events:"},
 		{"-seeds 200 -bug ack-early", 1, "-bug ack-early"},
 		{"-seeds 3 -scenario kill-leader", 0, "3 seeds: {Events:"},
-		{"-seeds 200 -bug runs-beside -scenario agent-gone", 1, "-scenario agent-gone -bug runs-beside"},
+		{"-seeds 200 -bug orphans-run -scenario agent-gone", 1, "-scenario agent-gone -bug orphans-run"},
 		{"-scenario tea", 2, "there is no scenario \"tea\", there are: kill-leader, "},
 		{"-bug tea", 2, "there is no bug \"tea\""},
 		{"-coordinators 2", 2, "want 0, 1 or 3"},

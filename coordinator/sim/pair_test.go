@@ -11,7 +11,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/sim"
 )
 
-var flagPairs = flag.Uint64("pairs", 0, "how many pairs of gangs to run")
+var flagPairs = flag.Uint64("pairs", 0, "how many pairs of multi-node jobs to run")
 
 // defaultPairs is how many a test run has.
 const defaultPairs uint64 = 100
@@ -79,13 +79,13 @@ func TestMultiNodePairs(t *testing.T) {
 	percent := func(s sim.PairStats) float64 { return 100 * float64(s.Used) / float64(s.Capacity) }
 	t.Logf("%d pairs: 0 deadlocks, 0 partial holds", n)
 	t.Logf("utilisation: %.2f %% with EASY backfill, %.2f %% with strict FIFO: %+.2f points; with vague estimates %.2f %%", percent(easy), percent(strict), percent(easy)-percent(strict), percent(vague))
-	t.Logf("makespan: shorter in %d pairs, longer in %d; %d gangs waited as the first in line, none was delayed by the %d jobs that passed one", sooner, later, easy.Heads+vague.Heads, easy.Backfilled+vague.Backfilled)
-	t.Logf("with faults: longest hold %.1f s, %d holds released, %d attempts of gangs repeated", float64(faults.Held)/1000, faults.Releases, faults.Restarts)
+	t.Logf("makespan: shorter in %d pairs, longer in %d; %d multi-node jobs waited as the first in line, none was delayed by the %d jobs that passed one", sooner, later, easy.Heads+vague.Heads, easy.Backfilled+vague.Backfilled)
+	t.Logf("with faults: longest hold %.1f s, %d holds released, %d attempts of multi-node jobs repeated", float64(faults.Held)/1000, faults.Releases, faults.Restarts)
 	if percent(easy) < percent(strict) {
 		t.Errorf("the nodes have less to do with backfill than without")
 	}
 	if faults.Held > 30_000+600 {
-		t.Errorf("a gang has held workers for %d ms without running", faults.Held)
+		t.Errorf("a multi-node job has held workers for %d ms without running", faults.Held)
 	}
 	if n >= 100 && (easy.Heads < int(n)/4 || easy.Backfilled < int(n)/4 || faults.Releases < int(n)/50 || faults.Restarts < int(n)/10) {
 		t.Errorf("too little has happened: %+v, %+v", easy, faults)
