@@ -108,10 +108,10 @@ func TestExplainLimits(t *testing.T) {
 		tier  volleyv1.WaitTier
 		want  string
 	}{
-		{"unknown", nil, dispatching, "with a worker"},
+		{"unknown", nil, dispatching, "assigned to a worker"},
 		{"another job", knownPermits{"hub": info(hub, func(i *volleyv1.LimitInfo) {
 			i.Clients = []*volleyv1.LimitClient{{JobId: "2", Waiting: 9}, {JobId: "1", Granted: 4}}
-		})}, dispatching, "with a worker"},
+		})}, dispatching, "assigned to a worker"},
 		{"rate", knownPermits{"hub": info(hub, slow), "few": info(few, nil)}, limit, "job 1 waits for limit hub: 600/1m, 42 permits waiting, next in 3s / see who uses it with `volley limit show hub`"},
 		{"budget", knownPermits{"hub": info(hub, func(i *volleyv1.LimitInfo) { i.Used = []uint64{6, 5000} })}, limit, "limit hub: tokens=5000/calendar-day is used up, 42 permits waiting /"},
 		{"held", knownPermits{"hub": info(hub, slow), "few": info(few, func(i *volleyv1.LimitInfo) { i.Held = 3 })}, limit, "limit few: 3 of 3 are held, 42 permits waiting /"},
