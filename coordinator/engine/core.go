@@ -29,8 +29,8 @@ var (
 // text names the directory, what is free and what is needed.
 var ErrFull = journal.ErrFull
 
-// maxInFlight batches are proposed and not committed. One would leave the disk
-// idle while the next batch is encoded; more would only cut batches smaller.
+// maxInFlight is how many batches may be proposed and not yet committed. One would leave the disk
+// idle while the next batch is encoded; more would only make batches smaller.
 const maxInFlight = 2
 
 // maxBatchEntries and maxBatchBytes bound a batch; the journal refuses records
@@ -47,10 +47,9 @@ const (
 // Options of a Core. The zero value means the defaults.
 type Options struct {
 	Scheduler scheduler.Options
-	// WorkerLease is how long nothing may be heard of a worker before it is
-	// given up for lost and its tasks run elsewhere. Shorter moves work sooner;
-	// shorter than a pause of a loaded machine runs tasks twice. Default:
-	// DefaultWorkerLease.
+	// WorkerLease is how long a worker may be silent before it is declared lost and its tasks run
+	// elsewhere. Shorter moves work sooner; shorter than a pause of a loaded machine runs tasks
+	// twice. Default: DefaultWorkerLease.
 	WorkerLease time.Duration
 	// ReconnectGrace is how long a worker whose session has ended without a
 	// good-bye may take to connect again. Default: DefaultReconnectGrace, and not
@@ -63,15 +62,14 @@ type Options struct {
 	// was away: a restart, a new leader, a stopped process or machine. Default:
 	// DefaultReturnGrace, and not less than WorkerLease.
 	ReturnGrace time.Duration
-	// ConfirmReads says that others may lead by now without our knowing, as after
-	// a pause of this process: then a read is answered when a majority has taken
-	// something that was proposed after it. Nil: never, as with one coordinator.
+	// ConfirmReads reports whether another node may have become the leader unnoticed, as after a
+	// pause of this process. Then a read is answered only when a majority has committed a batch
+	// proposed after it. Nil: never, as with one coordinator.
 	ConfirmReads func() bool
-	// Boot is a clock that no one sets and that goes on while the machine is
-	// suspended. All waiting is measured by it, and nothing else is: wall clocks
-	// are set, and Go's monotonic clock stands still during a suspend, after which
-	// a worker that has been trying for an hour would look like one that has just
-	// broken off. It must be positive. Default: that of the machine.
+	// Boot is a clock that is never set and keeps running while the machine is suspended. It
+	// measures all timeouts, and nothing else. Wall clocks are set, and Go's monotonic clock stops
+	// during a suspend, after which a worker that has been away for an hour would look as if it had
+	// just disconnected. It must be positive. Default: the machine's.
 	Boot func() time.Duration
 	// KeepAge and KeepJobs bound how long, and how many, jobs are kept after
 	// they have ended. Default: 30 days, 10,000 jobs. Negative: no bound.
@@ -80,11 +78,10 @@ type Options struct {
 	// KeepNodes is how long a node is listed after it was lost or has left.
 	// Default: 7 days. Negative: for ever.
 	KeepNodes time.Duration
-	// SnapshotRecords and SnapshotBytes are how much of the journal a restart
-	// may have to replay before a snapshot is cut. Default: 8192 records, 64 MiB.
-	// Both grow with the snapshot: where that is larger than SnapshotBytes, so
-	// many times. Else a state of a gigabyte would be written again for every
-	// 64 MiB of news.
+	// SnapshotRecords and SnapshotBytes bound how much of the journal a restart has to replay;
+	// beyond them a snapshot is taken. Default: 8192 records, 64 MiB. If the last snapshot is n
+	// times SnapshotBytes, both are multiplied by n. Otherwise a state of a gigabyte would be
+	// rewritten for every 64 MiB of entries.
 	SnapshotRecords, SnapshotBytes uint64
 }
 
@@ -111,22 +108,21 @@ func setDefault[T comparable](v *T, d T) {
 	}
 }
 
-// EarliestLoss is the least time between the last word of a worker and its being
-// given up: all ways to lose it begin with a silence. Workers are told, and
-// start nothing that long after they were last heard of for certain.
+// EarliestLoss is the shortest silence after which a worker can be declared lost; every way to lose
+// one begins with silence. Workers receive this value, and start no task that long after they last
+// knew for certain that they were heard.
 func (o Options) EarliestLoss() time.Duration {
 	o = o.withDefaults()
 	return min(o.WorkerLease, o.ReconnectGrace, o.ProbeGrace)
 }
 
-// Reply takes the outcome of a command. It is called once, in the order of
-// commitment, and must not block.
+// Reply receives the outcome of a command. It is called once, in the order of commitment, and must
+// not block.
 type Reply func(state.Result, error)
 
-// Release takes the effects of a batch that is durable. The state may be read
-// during the call only; it may be ahead of the effects, so only what never
-// changes, such as a job's spec, may leave with them. It must not block and
-// must not keep the slice.
+// Release receives the effects of a batch that is durable. The state may be read during the call
+// only; it may be ahead of the effects, so only what never changes, such as a job's spec, may leave
+// with them. It must not block and must not keep the slice.
 type Release func(*state.State, []state.Effect)
 
 // Core is the engine without goroutines. Not safe for concurrent use.
@@ -138,8 +134,8 @@ type Core struct {
 	release Release
 
 	leading bool
-	// speculative: leadership has ended, and the state may hold what was never
-	// committed. It is good for nothing any more.
+	// speculative: leadership has ended, and the state may hold what was never committed. It must
+	// not be used any more.
 	speculative bool
 	// clusterID is proposed by the first leader of a new cluster.
 	clusterID string
@@ -153,7 +149,7 @@ type Core struct {
 
 	// batches and bytes that were proposed.
 	batches, bytes atomic.Uint64
-	// multiNodeSearchesGivenUp counts searches for room for multi-node jobs that were too long.
+	// multiNodeSearchesGivenUp is the scheduler's count, for other goroutines.
 	multiNodeSearchesGivenUp atomic.Uint64
 
 	boot func() time.Duration
@@ -171,7 +167,7 @@ type batch struct {
 	replies []func(error)
 }
 
-// NewCore makes a machine that stands before the first event of the journal.
+// NewCore returns a Core with an empty state, ready for the first event of the journal.
 func NewCore(j journal.Journal, clusterID string, o Options, release Release) *Core {
 	o = o.withDefaults()
 	c := &Core{opts: o, journal: j, sched: scheduler.New(o.Scheduler), state: state.New(), release: release, clusterID: clusterID, boot: o.Boot}
@@ -185,13 +181,13 @@ func NewCore(j journal.Journal, clusterID string, o Options, release Release) *C
 // State is the speculative state, for reading.
 func (c *Core) State() *state.State { return c.state }
 
-// Leading says that commands are accepted.
+// Leading reports whether this node leads.
 func (c *Core) Leading() bool { return c.leading }
 
 // Options with the defaults filled in.
 func (c *Core) Options() Options { return c.opts }
 
-// Event takes the next event of the journal. An error is final.
+// Event handles the next event of the journal. An error is final.
 func (c *Core) Event(now time.Time, e journal.Event) error {
 	switch e.Kind {
 	case journal.EventRestore:
@@ -257,8 +253,8 @@ func (c *Core) startLeading(now time.Time) {
 	c.purgeAt, c.lastFull = c.boot(), 0
 }
 
-// Accepts says that Do and Read may be called now. When it is false, the
-// caller feeds journal events until it is true: a snapshot is about to be cut.
+// Accepts reports whether Do and Read may be called now. While it is false, because a snapshot is
+// about to begin or the open batch is full, the caller keeps feeding journal events.
 func (c *Core) Accepts() bool {
 	return c.leading && !c.snapshots.wanted && len(c.open.entries) < maxBatchEntries && c.open.bytes < maxBatchBytes
 }
@@ -325,8 +321,8 @@ func (c *Core) apply(now time.Time, e *journalv1.Entry) (state.Result, error) {
 	return r, nil
 }
 
-// addsWork says that the entry is refused while the disk is nearly full. All others are
-// about work that exists already, and free space in the end.
+// addsWork reports whether the entry is refused while the disk is nearly full. All others concern
+// existing work, and free space in the end.
 func addsWork(e *journalv1.Entry) bool { return e.GetSubmit() != nil || e.GetRerun() != nil }
 
 func (c *Core) checkSpace() error {
@@ -343,7 +339,7 @@ func checkEntrySize(e *journalv1.Entry) error {
 	return nil
 }
 
-// entrySize measures what can be large; the rest is not worth the walk.
+// entrySize returns the size of the entries that can be large, and an estimate for the rest.
 func entrySize(e *journalv1.Entry) int {
 	switch op := e.GetOp().(type) {
 	case *journalv1.Entry_Submit, *journalv1.Entry_WorkerReport, *journalv1.Entry_WorkerHello, *journalv1.Entry_LimitReserve:
@@ -366,8 +362,8 @@ func (c *Core) Read(f func(*state.State), done func(error)) {
 	}
 	f(c.state)
 	if c.opts.ConfirmReads != nil && c.opts.ConfirmReads() {
-		// What is on its way already will not do: the votes for it may have been
-		// waiting in our sockets since before another was elected.
+		// A batch that is in flight already is no proof: its votes may have been waiting in our
+		// sockets since before another leader was elected.
 		c.open.replies = append(c.open.replies, done)
 		return
 	}
@@ -398,7 +394,8 @@ const fullPlanInterval = 250 * time.Millisecond
 // is the state's refusal.
 type proposeFunc func(*journalv1.Entry) error
 
-// Tick turns what has come due into entries. Call it at least every fullPlanInterval.
+// Tick proposes the entries for all timeouts that have expired. Call it at least every
+// fullPlanInterval.
 func (c *Core) Tick(now time.Time) {
 	if !c.leading || c.snapshots.wanted {
 		return
@@ -424,7 +421,7 @@ func (c *Core) Tick(now time.Time) {
 	}
 }
 
-// Flush plans, and proposes what has gathered if the disk is ready for it.
+// Flush plans, and proposes the open batch if the disk is ready for it.
 func (c *Core) Flush(now time.Time) error {
 	if !c.leading {
 		return c.snapshotFollower()
@@ -456,8 +453,8 @@ func (c *Core) Flush(now time.Time) error {
 		return err
 	}
 	if wanted && !c.snapshots.wanted {
-		// Nothing was planned while the state came to rest for the snapshot, and
-		// nobody may wake the loop before the next tick.
+		// Nothing was planned while the batches drained for the snapshot, and the loop may not wake
+		// before the next tick.
 		return c.Flush(now)
 	}
 	return nil
@@ -476,7 +473,7 @@ func (c *Core) propose() error {
 			err = ErrNotLeader // and EventFollowing waits in Next
 		}
 		c.failPending(err)
-		// Unwrapped, as what Next brings: which is first to see a full disk is chance.
+		// Not wrapped, like the errors from Next: either may be first to see a full disk.
 		return err
 	}
 	c.batches.Add(1)
@@ -540,18 +537,17 @@ func (c *Core) snapshotFollower() error {
 // Touch renews a worker's lease with the coordinator.
 func (c *Core) Touch(node string, epoch uint64) { c.liveness.touch(node, epoch) }
 
-// Suspect takes a hint that a worker may be dead, and says whether it is to be
-// asked for a sign of life now: with a probe over the session that is named,
-// which is attached. Then anything that is heard of it in time clears it. One
-// without a session cannot be asked, and needs not be: its time is running.
-// Naming the session matters: a worker whose Hello is not durable yet has none,
-// and would be given up for not answering what it was never asked.
+// Suspect takes a hint that a worker may be dead, and reports whether to probe it now over the
+// given session, which is attached. Any message from it in time clears the suspicion. A
+// disconnected worker is not probed: its grace is running already. The session matters because a
+// worker whose Hello is not durable yet has none, and would be declared lost for not answering a
+// probe that it never got.
 func (c *Core) Suspect(node string, epoch, session uint64) (probe bool) {
 	return c.isCurrentSession(node, session) && c.liveness.suspect(node, epoch)
 }
 
-// Disconnected says that a session has ended without a good-bye. One that is
-// not the worker's latest any more changes nothing.
+// Disconnected records that a session has ended without a sign-off. It ignores all but the worker's
+// latest session.
 func (c *Core) Disconnected(node string, epoch, session uint64) {
 	if c.isCurrentSession(node, session) {
 		c.liveness.disconnected(node, epoch)
@@ -564,8 +560,8 @@ func (c *Core) isCurrentSession(node string, session uint64) bool {
 	return c.leading && w != nil && w.Session == session
 }
 
-// MultiNodeReady notes that all ranks of a lease could start now: it is not the one that
-// the others wait for. It changes what is said, and nothing else.
+// MultiNodeReady records that all ranks of a lease could start now. That only keeps its worker from
+// being blamed, and avoided, if the hold runs out.
 func (c *Core) MultiNodeReady(lease uint64) {
 	if c.leading {
 		c.holds.noteReady(c.state, lease)

@@ -16,22 +16,22 @@
 // disk write of latency, but a coordinator that loses the batch would grant
 // the same indexes again, under the same lease number, to another worker.
 //
-// At most two batches are on their way to the disk; what comes meanwhile
-// gathers in the next. That is the group commit: the slower the disk, the
-// larger the batches. A batch takes in what waits for two milliseconds at most,
-// and what a client or a joining worker waits for before the reports of
-// others: how long these wait does not depend on how many workers there are.
+// At most two batches are in flight to the disk; commands that arrive meanwhile
+// gather in the next. That is the group commit: the slower the disk, the
+// larger the batches. A batch collects queued commands for two milliseconds at
+// most, those of clients and joining workers before reports, so that their latency
+// does not depend on the number of workers.
 //
 // # Snapshots
 //
-// A snapshot is cut at a moment at which no batch is on its way, so that the
+// A snapshot is taken when no batch is in flight, so that the
 // state holds exactly what the journal has committed. Frozen copies are
 // copy-on-write and are written while the loop goes on.
 //
 // # Following and losing leadership
 //
 // On a node that does not lead the engine applies what the leader has
-// committed, cuts snapshots of its own, and answers commands and views with
+// committed, takes snapshots of its own, and answers commands and views with
 // ErrNotLeader; ViewLocal reads what it has.
 //
 // When leadership is lost the state holds entries that may never be committed.
@@ -41,22 +41,23 @@
 // second one, taken only on the worst of days. Meanwhile the node takes no part
 // in elections, for as long as a start takes.
 //
-// # Suspicion
+// # Lost workers
 //
-// A worker is given up by what it has said itself, and when: see liveness. A
-// hint that it may be dead shortens nothing by itself. It has the worker asked
-// over its session, and only if nothing at all is heard of it for ProbeGrace
-// after the question, which is shorter than the lease, its time is over. So a
-// hint that is wrong or forged costs a message, and whoever can only forge hints
-// can move no work. While more than half of the workers are away, questions
-// shorten nothing either: the network of this machine is the likelier cause.
+// Only a worker's own silence gets it declared lost: see livenessTracker. A hint
+// that it may be dead shortens nothing by itself. It triggers a probe over the worker's
+// session, and the worker is lost if it then stays silent for ProbeGrace, which is
+// shorter than the lease. So a wrong or forged hint costs one message, and an attacker
+// who can only forge hints can move no work. While more than half of the workers are
+// away, probes shorten nothing either: this machine's network is the likelier cause.
 //
-// That a worker may be alive when it is given up, after a probe or a whole
-// lease, cannot be told from here, and need not be: what it was granted is no
-// longer its own in the state, so its results are refused; what is granted
-// again has a larger lease number; and at its next Hello it is told to drop what
-// it still runs. A task may then have run twice. It is recorded once.
+// A worker that is declared lost may still be alive. The engine cannot tell, and need
+// not: the worker's leases have ended in the state, so its results are refused; its tasks
+// are granted again under larger lease numbers; and at its next Hello it is told to drop
+// what it still runs. A task may then have run twice. It is recorded once.
 //
-// Core is the machine without goroutines, clock or channels, which the
-// simulator drives step by step. Engine is the goroutine around it.
+// # Types
+//
+// Core is the machine without goroutines, clock or channels, which the simulator drives
+// step by step. Its timeouts are in livenessTracker, drainTimers and holdTimers, and its
+// snapshots in snapshotter. Engine is the goroutine around it.
 package engine

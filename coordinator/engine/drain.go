@@ -9,26 +9,25 @@ import (
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 )
 
-// drainTimer is how this leader counts the time of a drain, by the Boot clock: a
-// wall clock that is set by an hour must neither end a drain nor make it an hour
-// longer.
+// drainTimer measures a drain by the Boot clock: setting the wall clock by an hour must neither end
+// a drain nor extend it.
 type drainTimer struct {
-	// Of which drain.
+	// since and limit identify the drain.
 	since, limit int64
-	// begun is when it would have begun, had this leader counted all along; noted
-	// is when the journal was told last.
+	// begun is the start of the drain on this leader's clock, less the time in which there was no
+	// leader. journaled is when its progress was last journaled.
 	begun, journaled time.Duration
 }
 
-// drainJournalInterval is how often the journal is told how much of a drain has passed: a
-// change of the leader makes it longer by so much at most, and by the time in
-// which nobody leads; never shorter.
+// drainJournalInterval is how often the progress of a drain is journaled. A change of leader
+// extends a drain by at most this plus the time without a leader, and never shortens it.
 const drainJournalInterval = 15 * time.Second
 
 // drainTimers has a timer for each drain whose limit has not passed, by the number of the worker.
 type drainTimers map[uint32]drainTimer
 
-// tick turns limits of drains that have come into entries.
+// tick stops the tasks of nodes whose drain has reached its limit, and journals the progress of the
+// other drains.
 func (t drainTimers) tick(s *state.State, propose proposeFunc, at time.Duration) {
 	for _, w := range s.Workers() {
 		d := w.Drain()
@@ -52,8 +51,8 @@ func (t drainTimers) tick(s *state.State, propose proposeFunc, at time.Duration)
 		}
 		t[w.Num] = n
 		if e.GetOp() != nil {
-			// Refused only where a coordinator is too old for it: then the time is
-			// not noted.
+			// Refused only while a coordinator is too old for it; then the progress is not
+			// journaled.
 			_ = propose(e)
 		}
 	}

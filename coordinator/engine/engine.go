@@ -22,8 +22,8 @@ type Config struct {
 	// the state is rebuilt from what is committed, as at any start, and the engine
 	// goes on. Nil: Run returns ErrNotLeader then.
 	Reopen func(context.Context, journal.Journal) (journal.Journal, error)
-	// Role is told when the engine begins to lead, and when it ends; may be nil.
-	// It is called from the engine's goroutine, as Release is.
+	// Role is called when the engine begins to lead, and when it ends; may be nil. It is called
+	// from the engine's goroutine, as Release is.
 	Role func(leads bool)
 	// ClusterID is given to a new cluster by its first leader.
 	ClusterID string
@@ -37,12 +37,12 @@ type Config struct {
 type Engine struct {
 	cfg     Config
 	current atomic.Pointer[instance]
-	// batches, bytes and searchesGivenUp are the sums of earlier instances.
+	// batches, bytes and searchesGivenUp are the sums over earlier instances.
 	batches, bytes, searchesGivenUp atomic.Uint64
 	leading                         atomic.Bool
-	// interactive has what somebody waits for: commands, reads. streamed has what
-	// workers send by the thousand. In one queue, a worker that joins a busy
-	// cluster would wait behind a report of each of the others.
+	// interactive queues the commands and reads that a caller waits for; fromWorkers queues what
+	// workers send by the thousand. In a single queue, a worker that joins a busy cluster would
+	// wait behind a report of each of the others.
 	interactive, fromWorkers chan any
 	leads                    chan struct{}
 	hasLed                   bool
@@ -70,7 +70,7 @@ type command struct {
 type query struct {
 	read func(*state.State)
 	done func(error)
-	// local: as this node knows it, whether it leads or not.
+	// local: read this node's state even if it does not lead.
 	local bool
 }
 
@@ -79,7 +79,7 @@ type touch struct {
 	epoch uint64
 }
 
-// signal is news of a worker that is no command.
+// signal is a call on the Core that is not a journal entry.
 type signal func(*Core)
 
 // New makes an engine; Run starts it.
@@ -106,19 +106,16 @@ func (e *Engine) Leads() <-chan struct{} { return e.leads }
 // the time that it is read.
 func (e *Engine) Leading() bool { return e.leading.Load() }
 
-// Journal is the one that the engine follows now; another after leadership was
-// lost.
+// Journal returns the current journal, which is replaced when leadership is lost.
 func (e *Engine) Journal() journal.Journal { return e.current.Load().journal }
 
-// Writes says whether every coordinator reads a format of the journal. A yes stays
-// true.
+// Writes reports whether every coordinator reads a format of the journal. Once true, it stays true.
 func (e *Engine) Writes(format uint32) bool { return mayWrite(e.Journal(), format) == nil }
 
 // WorkerLease is how long a worker may be silent.
 func (e *Engine) WorkerLease() time.Duration { return e.core().Options().WorkerLease }
 
-// EarliestLoss is how long after it was last heard of a worker may be given up
-// at the earliest.
+// EarliestLoss is the shortest silence after which a worker can be declared lost.
 func (e *Engine) EarliestLoss() time.Duration { return e.core().Options().EarliestLoss() }
 
 // Proposed counts the batches that were given to the journal, and their bytes.
@@ -128,8 +125,8 @@ func (e *Engine) Proposed() (batches, bytes uint64) {
 	return e.batches.Load() + c.batches.Load(), e.bytes.Load() + c.bytes.Load()
 }
 
-// MultiNodeSearchesGivenUp counts searches for room for multi-node jobs that this
-// coordinator has not taken to their end. It may be called from any goroutine.
+// MultiNodeSearchesGivenUp counts searches for room for multi-node jobs that this coordinator has
+// cut off. It may be called from any goroutine.
 func (e *Engine) MultiNodeSearchesGivenUp() uint64 {
 	return e.searchesGivenUp.Load() + e.core().multiNodeSearchesGivenUp.Load()
 }
@@ -161,8 +158,8 @@ func (e *Engine) runCore(ctx context.Context) error {
 	now := e.current.Load()
 	core, log := now.core, now.journal
 	for {
-		// While a snapshot is about to be cut no command is taken, so that the
-		// state comes to rest; the nil channel blocks for ever.
+		// No command is accepted while a snapshot is about to begin, so that the batches drain. A
+		// nil channel blocks for ever.
 		asked, streamed := e.interactive, e.fromWorkers
 		if core.Leading() && !core.Accepts() {
 			asked, streamed = nil, nil
@@ -188,7 +185,7 @@ func (e *Engine) runCore(ctx context.Context) error {
 			}
 		}
 		if core.Leading() && !e.Leading() { // just now
-			core.Tick(time.Now()) // not every command in a directory lives until the next one
+			core.Tick(time.Now()) // a short-lived embedded coordinator may exit before the first tick
 		}
 		if err := core.Flush(time.Now()); err != nil {
 			return err
@@ -245,10 +242,9 @@ func (e *Engine) reopen(ctx context.Context) error {
 	}
 }
 
-// handleBatch handles m and what else is queued, for at most maxBatchTime, so that it becomes
-// one batch. Commands that somebody waits for (asked) go first. Between two rounds of
-// them one message of a worker (streamed) is handled, so that clients cannot starve the
-// workers.
+// handleBatch handles m and what else is queued, for at most maxBatchTime, so that it becomes one
+// batch. The interactive queue goes first. Between two rounds of it one message from a worker is
+// handled, so that clients cannot starve the workers.
 func (e *Engine) handleBatch(m any) {
 	begin := time.Now()
 	now := begin
@@ -336,15 +332,13 @@ type outcome struct {
 	err    error
 }
 
-// Do proposes an entry and blocks until it is durable or refused. When ctx
-// ends first, the outcome is not known. It overtakes what Send and Touch have
-// brought and is not taken yet.
+// Do proposes an entry and blocks until it is durable or refused. If ctx ends first, the outcome is
+// unknown. It overtakes what Send and Touch have queued.
 func (e *Engine) Do(ctx context.Context, entry *journalv1.Entry) (state.Result, error) {
 	return e.wait(ctx, e.interactive, entry)
 }
 
-// DoInOrder is Do that overtakes nothing: what the caller has sent before is
-// taken before.
+// DoInOrder is Do, but handled after everything that the caller has sent before.
 func (e *Engine) DoInOrder(ctx context.Context, entry *journalv1.Entry) (state.Result, error) {
 	return e.wait(ctx, e.fromWorkers, entry)
 }
@@ -400,8 +394,8 @@ func (e *Engine) Suspect(ctx context.Context, node string, epoch, session uint64
 	}
 }
 
-// Disconnected says that a worker's session has ended without a good-bye. It
-// overtakes nothing that the session has sent.
+// Disconnected reports that a worker's session has ended without a sign-off. It is handled after
+// everything that the session has sent.
 func (e *Engine) Disconnected(ctx context.Context, node string, epoch, session uint64) error {
 	return e.send(ctx, e.fromWorkers, signal(func(c *Core) { c.Disconnected(node, epoch, session) }))
 }
@@ -412,8 +406,8 @@ func (e *Engine) MultiNodeReady(ctx context.Context, lease uint64) error {
 	return e.send(ctx, e.fromWorkers, signal(func(c *Core) { c.MultiNodeReady(lease) }))
 }
 
-// Compact has a snapshot cut if outputs have left the state, so that the next start does
-// not read them. It does not wait for it.
+// Compact requests a snapshot if outputs have left the state, so that the next start does not read
+// them. It does not wait for the snapshot.
 func (e *Engine) Compact(ctx context.Context) error {
 	return e.send(ctx, e.interactive, signal(func(c *Core) { c.snapshots.wanted = c.snapshots.wanted || c.state.OutputsMoved() > 0 }))
 }
@@ -424,7 +418,7 @@ var ErrStalled = errors.New("the coordinators have stored nothing for 10 s")
 // stallAfter is how long a view waits for the journal. Elections and slow disks take less.
 const stallAfter = 10 * time.Second
 
-// errStalls is the cause of a view's end that stallAfter has brought.
+// errStalls is the context's cause when a view has waited for stallAfter.
 var errStalls = errors.New("engine: the journal stalls")
 
 // View lets f read the state and blocks until all that f can have seen is
@@ -478,8 +472,8 @@ func (e *Engine) view(ctx context.Context, f func(*state.State), here bool) erro
 	return err
 }
 
-// stalledError is ErrStalled with what is known of the reason. A leader that can write keeps
-// the lead while the others cannot, and commits nothing.
+// stalledError wraps ErrStalled with its cause, if known. A leader that can write stays the leader
+// while its followers cannot, and commits nothing.
 func (e *Engine) stalledError() error {
 	if err := e.CheckSpace(); err != nil {
 		return fmt.Errorf("%w: %w", ErrStalled, err)

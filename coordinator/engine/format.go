@@ -16,8 +16,8 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
-// ErrFormat is wrapped by the refusal of a command that some coordinator could not
-// read, because its program is older. It is a state.ErrConflict, too.
+// ErrFormat is wrapped by the refusal of a command that some coordinator could not read, because
+// its program is older. It is a state.ErrConflict, too.
 var ErrFormat = errors.New("not every coordinator reads it yet")
 
 // mayWrite returns nil if every coordinator reads a format. The format of a journal only
@@ -37,8 +37,8 @@ func mayWrite(j journal.Journal, format uint32) error {
 	return &formatError{format, have, behind}
 }
 
-// dropNewerFields removes from an entry what an older coordinator could not read, where the
-// entry is of use without it: so reports and ordinary jobs are taken during an upgrade.
+// dropNewerFields removes the fields that an older coordinator could not read, where the entry
+// still works without them. So reports and ordinary jobs are accepted during an upgrade.
 func dropNewerFields(j journal.Journal, e *journalv1.Entry) {
 	if r := e.GetWorkerReport(); state.HasPreemptedAgo(r) && mayWrite(j, state.FormatAgo) != nil {
 		state.DropPreemptedAgo(r)

@@ -9,42 +9,37 @@ import (
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 )
 
-// How long a worker is waited for. All four are here, and nowhere else.
+// The four timeouts after which a worker is declared lost.
 const (
-	// DefaultWorkerLease: the process is there and says nothing. It may be
-	// stopped, swapping, or behind a network that loses packets, and all of these
-	// mostly end. Until then its work goes on or will go on.
+	// DefaultWorkerLease applies to a worker that is connected and silent. It may be stopped,
+	// swapping, or behind a lossy network. These conditions mostly pass, and its tasks keep running
+	// or will resume.
 	DefaultWorkerLease = 30 * time.Second
-	// DefaultReconnectGrace: the session has ended without a good-bye. A
-	// connection that is merely cut does not end, it is silent; it ends when the
-	// kernel of the worker's machine closes it, because the process has died, or
-	// when something between resets it, and then the worker is back within its
-	// longest pause between two attempts, two seconds, and the time to say Hello.
+	// DefaultReconnectGrace applies when a session has ended without a sign-off. A cut network only
+	// makes a connection silent. A connection ends when the worker's kernel closes it because the
+	// process died, or when something on the path resets it. In the second case the worker is back
+	// within its longest backoff, two seconds, plus the time for a Hello.
 	DefaultReconnectGrace = 4 * time.Second
-	// DefaultReturnGrace: the coordinator itself was away, so that nobody could
-	// have said anything to it, whatever became of the sessions. Too long costs
-	// the work of a worker that has died meanwhile and is not started again some
-	// minutes. Too short runs all tasks of a healthy cluster twice.
+	// DefaultReturnGrace applies after the coordinator itself was away, so that no worker could
+	// reach it. Too long a grace delays by some minutes the tasks of a worker that died meanwhile
+	// and is not restarted. Too short a grace runs all tasks of a healthy cluster twice.
 	DefaultReturnGrace = 10 * time.Minute
-	// A probe is answered at once by a worker that runs and can be reached, so
-	// that silence after it says more than silence alone: nothing was asked then.
-	// Default: a third of WorkerLease, which is the pace of heartbeats. Together
-	// with the second or two that gossip takes to suspect somebody, a machine that
-	// vanishes is given up in well under half of its lease. Much less would move
-	// the work of machines that swap or are migrated, whose pauses last seconds.
+	// probeShare makes the default ProbeGrace a third of WorkerLease, which is the heartbeat
+	// interval. A running, reachable worker answers a probe at once, so silence after a probe says
+	// more than silence alone. With the second or two that gossip takes to suspect a node, a
+	// vanished machine is declared lost in well under half its lease. Much less would move the
+	// tasks of machines that swap or are migrated, whose pauses last seconds.
 	probeShare = 3
 )
 
-// liveness is what is known of a worker that the state counts on. Times are of
-// the Boot clock; 0: not.
+// liveness is when a connected worker was last heard from. Times are by the Boot clock; 0: never.
 //
-// Only what the worker itself has said, or not said, decides. A hint of gossip
-// has the worker asked, no more: it may be wrong, late, or forged by whoever has
-// the key, and losing a worker that lives runs its tasks twice.
+// Only the worker's own messages, or their absence, decide. A hint from gossip merely triggers a
+// probe: it may be wrong, late, or forged by anyone who has the key, and declaring a live worker
+// lost runs its tasks twice.
 //
-// Nothing here is journaled. A new leader knows nothing of what its predecessor
-// had heard, so it waits for everybody as for somebody who has just been heard
-// of, and longer.
+// Nothing here is journaled. A new leader does not know what its predecessor heard, so it treats
+// all workers as just heard from, and adds ReturnGrace.
 type liveness struct {
 	epoch uint64
 	heard time.Duration
@@ -100,8 +95,8 @@ func (t *livenessTracker) touch(node string, epoch uint64) {
 	}
 	now := t.boot()
 	l.heard, l.probed = now, 0
-	// What comes right after this process was away may have waited in a socket
-	// for all of that time, and the worker may be trying to connect elsewhere.
+	// A message that arrives right after a pause of this process may have waited in a socket all
+	// that time, while the worker is trying to connect elsewhere.
 	if now-l.notBeforeSet > t.opts.ReconnectGrace {
 		l.notBefore = 0
 	}
@@ -153,8 +148,8 @@ func (t *livenessTracker) declareLost(s *state.State, propose proposeFunc, now t
 	}
 }
 
-// deadline is when the worker is given up unless something is heard of it.
-// outage: see isMassOutage; then only the whole lease counts.
+// deadline is when the worker is declared lost unless it is heard from. During an outage (see
+// isMassOutage) only the whole lease counts.
 func (t *livenessTracker) deadline(l liveness, outage bool) time.Duration {
 	d := l.heard + t.opts.WorkerLease
 	if l.disconnected > 0 && !outage {
@@ -166,20 +161,18 @@ func (t *livenessTracker) deadline(l liveness, outage bool) time.Duration {
 	return max(d, l.notBefore)
 }
 
-// isMassOutage says that three workers or more, and more than half of all, have no session
-// or do not answer. Then this machine's network is more likely at fault than that they
-// all died within seconds, and each gets its whole lease.
+// isMassOutage reports whether three workers or more, and more than half of all, have no session or
+// do not answer. Then this machine's network is more likely at fault than that they all died within
+// seconds, and each gets its whole lease.
 func isMassOutage(away, known int) bool { return away >= 3 && 2*away > known }
 
-// discountPause takes the time in which this process did not run, stopped, starved or
-// suspended with its machine, off the silence of workers: what they said waits
-// in its sockets. Counted, it would give up every worker of the cluster for lost
-// at once, and run all their tasks again.
+// discountPause does not count a gap in which this process did not run (stopped, starved, or
+// suspended with its machine) as silence of the workers: their messages wait in its sockets.
+// Otherwise all workers would be declared lost at once, and all their tasks would run again.
 //
-// After a short while of that kind the sessions still stand, and some may have
-// been ended by the other side. After a longer one than the lease all of them
-// have been, and the workers may be at their longest pause between attempts:
-// that is an absence like any other.
+// After a short gap most sessions still stand, though workers may have closed some. After a gap
+// longer than the lease they have closed all, and may be at their longest backoff, so they get
+// ReturnGrace as after a restart.
 func (t *livenessTracker) discountPause(gap, now time.Duration) {
 	grace := min(t.opts.WorkerLease, t.opts.ReturnGrace)
 	if gap >= t.opts.WorkerLease {

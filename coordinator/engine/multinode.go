@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	// DefaultMultiNodeHold is the limit where a job does not say one.
+	// DefaultMultiNodeHold is the limit for jobs that do not set one.
 	DefaultMultiNodeHold = state.DefaultMultiNodeHold
-	// maxMisses is how often a worker may be late before it is avoided, and
-	// avoidFor is how long it then is, or a miss is remembered.
+	// maxMisses is how often a worker may be late before it is avoided. avoidFor is how long it is
+	// avoided, and how long a miss is remembered.
 	maxMisses = 2
 	avoidFor  = 10 * time.Minute
 )
@@ -36,13 +36,13 @@ type holdTimers struct {
 	misses map[uint32]missedStarts  // by the number of the worker
 }
 
-// multiNodeHold is an attempt whose ranks have not all started: since when by the Boot
-// clock, had this leader counted all along, and when the journal was told last. A new
-// leader goes on counting from there; time in which nobody leads does not count.
+// multiNodeHold times an attempt whose ranks have not all started. since is its start by the Boot
+// clock; journaled is when its progress was last journaled. A new leader continues from that
+// progress, so time without a leader does not count.
 type multiNodeHold struct {
 	attempt          uint32
 	since, journaled time.Duration
-	// ready are the leases that were said to be.
+	// ready has the leases whose workers have reported that they are ready.
 	ready map[uint64]bool
 }
 
@@ -85,11 +85,11 @@ func (t *holdTimers) tick(s *state.State, propose proposeFunc) {
 
 // holdOf returns the hold of a job's current attempt, and starts one if there is none.
 func (t *holdTimers) holdOf(j *state.Job) multiNodeHold {
-	g := j.MultiNode()
+	multi := j.MultiNode()
 	h, ok := t.byJob[j.ID]
-	if !ok || h.attempt != g.Attempt {
+	if !ok || h.attempt != multi.Attempt {
 		at := t.boot()
-		h = multiNodeHold{attempt: g.Attempt, since: at - time.Duration(g.Passed)*time.Millisecond, journaled: at}
+		h = multiNodeHold{attempt: multi.Attempt, since: at - time.Duration(multi.Passed)*time.Millisecond, journaled: at}
 		t.byJob[j.ID] = h
 	}
 	return h
@@ -109,9 +109,8 @@ func (t *holdTimers) noteReady(s *state.State, lease uint64) {
 	h.ready[lease] = true
 }
 
-// holdJournalEntries is how often the journal is told in the time of a hold how much of it has
-// passed, and minHoldJournalInterval the shortest time between two. Nearly all multi-node jobs start before
-// the first.
+// holdJournalEntries is how often the progress of a hold is journaled within its limit, but at
+// least minHoldJournalInterval apart. Nearly all multi-node jobs start before the first entry.
 const (
 	holdJournalEntries     = 6
 	minHoldJournalInterval = time.Second

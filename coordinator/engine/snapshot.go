@@ -13,11 +13,10 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 )
 
-// minMovedBytes is how many bytes of outputs leave the state before a snapshot is cut
-// without them.
+// minMovedBytes is how many bytes of outputs must have left the state to make a snapshot due.
 const minMovedBytes = 8 << 20
 
-// snapshotRetryDelay is how long a snapshot is not tried again after one that failed.
+// snapshotRetryDelay is the pause after a failed snapshot.
 const snapshotRetryDelay = 10 * time.Second
 
 // snapshotter decides when a snapshot is due, and has it written. The atomic fields are set by the
@@ -36,8 +35,8 @@ type snapshotter struct {
 	lastSize atomic.Uint64
 }
 
-// due says that a snapshot should be written: after enough records or bytes, or when
-// many outputs have moved out of the state, which a start would read in vain.
+// due reports whether a snapshot should be written: after enough records or bytes, or when many
+// outputs have moved out of the state, which a start would read in vain.
 func (sn *snapshotter) due(j journal.Journal, s *state.State) bool {
 	if sn.writing.Load() || sn.boot() < time.Duration(sn.retryAt.Load()) {
 		return false
@@ -59,9 +58,9 @@ func (sn *snapshotter) begin(j journal.Journal, s *state.State) error {
 	frozen := s.Freeze()
 	sn.wanted = false
 	sn.writing.Store(true)
-	// A snapshot that failed is tried again after a while; the log still holds
-	// everything. At once would be once for each commit, and where the disk is full
-	// each of them fills it to the brim.
+	// A failed snapshot is retried after a delay; the log still holds everything. Without the delay
+	// there would be one attempt for each commit, and on a nearly full disk each would fill it
+	// completely.
 	count := byteCounter{}
 	err := j.Snapshot(func(w io.Writer) error {
 		count.Writer = w

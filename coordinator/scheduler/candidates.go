@@ -30,44 +30,44 @@ const maxDistanceChecks = 256
 // least room that holds the whole group; few workers, if nodes may share them; devices near
 // each other; and the fullest workers, to keep room for large jobs (the emptiest, if the job
 // is to be spread).
-func pickCandidates(j *state.Job, p *nodeGroup, spots []candidate, taken map[uint32]*state.Room) []candidate {
+func pickCandidates(j *state.Job, p *nodeGroup, candidates []candidate, taken map[uint32]*state.Room) []candidate {
 	want := uint64(len(p.numbers))
-	sortCandidates(j, p, spots, taken)
+	sortCandidates(j, p, candidates, taken)
 	var got uint64
-	for i := range spots {
-		spots[i].n = min(spots[i].n, want-got)
-		if got += spots[i].n; got == want {
-			spots = spots[:i+1]
+	for i := range candidates {
+		candidates[i].n = min(candidates[i].n, want-got)
+		if got += candidates[i].n; got == want {
+			candidates = candidates[:i+1]
 			break
 		}
 	}
-	sortByZone(spots)
-	return spots
+	sortByZone(candidates)
+	return candidates
 }
 
 // sortByZone sorts by zone and worker, so that nodes with adjacent numbers are close to each
 // other.
-func sortByZone(spots []candidate) {
-	slices.SortStableFunc(spots, func(a, b candidate) int {
+func sortByZone(candidates []candidate) {
+	slices.SortStableFunc(candidates, func(a, b candidate) int {
 		return cmp.Or(cmp.Compare(a.w.Zone(), b.w.Zone()), cmp.Compare(a.w.Num, b.w.Num))
 	})
 }
 
-func sortCandidates(j *state.Job, p *nodeGroup, spots []candidate, taken map[uint32]*state.Room) {
+func sortCandidates(j *state.Job, p *nodeGroup, candidates []candidate, taken map[uint32]*state.Room) {
 	want := uint64(len(p.numbers))
-	rank := rankZones(spots, want)
-	if p.shape.GPU*int64(p.ranksPerNode) > 1 && len(spots) <= maxDistanceChecks {
-		for i := range spots {
-			room := spots[i].w.Room()
-			if t := taken[spots[i].w.Num]; t != nil {
+	rank := rankZones(candidates, want)
+	if p.shape.GPU*int64(p.ranksPerNode) > 1 && len(candidates) <= maxDistanceChecks {
+		for i := range candidates {
+			room := candidates[i].w.Room()
+			if t := taken[candidates[i].w.Num]; t != nil {
 				room = *t
 			}
 			devices, _ := p.allocateNode(&room)
-			spots[i].deviceDistance = maxDeviceDistance(spots[i].w, devices)
+			candidates[i].deviceDistance = maxDeviceDistance(candidates[i].w, devices)
 		}
 	}
 	spread := j.Spec.GetPlacement().GetStrategy() == volleyv1.PlacementStrategy_PLACEMENT_STRATEGY_SPREAD
-	slices.SortFunc(spots, func(a, b candidate) int {
+	slices.SortFunc(candidates, func(a, b candidate) int {
 		free := cmp.Compare(a.freeCPUMilli, b.freeCPUMilli)
 		if spread {
 			free = -free
@@ -77,11 +77,10 @@ func sortCandidates(j *state.Job, p *nodeGroup, spots []candidate, taken map[uin
 	})
 }
 
-// rankZones ranks zones: first the one that has the least room of those that have
-// enough, then the others by how much they have.
-func rankZones(spots []candidate, want uint64) map[string]int {
+// rankZones ranks the zones with enough room first, smallest first; then the others, largest first.
+func rankZones(candidates []candidate, want uint64) map[string]int {
 	total := map[string]uint64{}
-	for _, s := range spots {
+	for _, s := range candidates {
 		if !s.lastResort {
 			total[s.w.Zone()] += s.n
 		}

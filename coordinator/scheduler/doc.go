@@ -1,29 +1,34 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package scheduler decides what should happen next: which indexes of which
+// Package scheduler decides what should happen next: which tasks of which
 // job are leased to which worker, and which are taken back.
 //
 // Plan reads the state and emits decisions as journal entries, one at a time;
-// the caller applies each before Plan goes on, so that Plan always looks at
-// the truth and keeps no second account of it. Decisions are journaled: a
+// the caller applies each before Plan goes on, so that Plan always sees
+// the current state and keeps no copy of it. Decisions are journaled: a
 // replay never runs the scheduler, so it may change between versions. It has
 // no clock and no randomness.
 //
-// # What it looks at
+// Each Plan is a round, which gives the classes their turns and grants their tasks. It uses
+// a multiNodePlacer to find workers for multi-node jobs, reservations to hold workers for
+// the first class in line, a forecast of when room comes free, and a rebalancer to take
+// tasks back.
 //
-// Work is looked at by class (queue, priority, shape, place), never by task, and
+// # What it examines
+//
+// Work is examined by class (queue, priority, shape, place), never by task, and
 // workers only when something about them has changed. A class that found no
 // room is not tried again on workers that have gained none. The cost of Plan
 // therefore depends on what has changed, not on how much waits: a task that comes to
 // 10,000 full workers costs as much as one that comes to ten (BenchmarkArrive).
 //
-// The `estimate` of a job is no part of its class, although it decides whether a worker
+// The `estimate` of a job is not part of its class, although it decides whether a worker
 // that ends soon may have the job: equal jobs with different estimates would no longer
 // start in the order of their age.
 //
 // A class that may have room is offered the fullest workers first, so that empty
-// ones stay for large tasks, or the emptiest if its jobs are to be spread. Which
-// they are the state keeps in order, see state.EachWithRoom. Workers with devices
+// ones stay for large tasks, or the emptiest if its jobs are to be spread. The
+// state keeps them in that order, see state.EachWithRoom. Workers with devices
 // are kept for tasks with devices, see state.KeepsOffDevices.
 //
 // # How much a lease holds
@@ -39,8 +44,8 @@
 // task at a time; a worker has one for each set of devices, each with its own backlog.
 //
 // A job whose tasks wait for permits under a limit has leases all the same: tasks that
-// were held back until there are permits would come too late for them. Workers say how
-// much of such a lease they use, and others get the rest, see state.Lease.WaitingForPermits.
+// were held back until there are permits would arrive too late to use them. Workers report
+// how much of such a lease they use, and other jobs get the rest, see state.Lease.WaitingForPermits.
 //
 // # Order
 //
@@ -52,14 +57,13 @@
 //
 // # Multi-node jobs
 //
-// A job whose ranks start together is granted as a whole or not at all, so no two of
-// them can each hold what the other one needs. The first of them that finds no room gets
-// the workers that will have room soonest, and a time, from the estimates of what runs;
-// what comes after it uses other workers, what it leaves of its own, or ends before that
-// time (EASY backfill). One that has waited for much longer than was promised, because
-// estimates are wrong, is passed by nobody on its workers. The rule of the one kept
-// worker is for all other classes; there is one reservation at a time, that of the first
-// in line. Who can never have room is not in line.
+// A multi-node job is granted as a whole or not at all, so two of them cannot deadlock by
+// each holding a part. The first that finds no room reserves the workers that will have
+// room soonest, and gets a start time from the estimates of running jobs. Later jobs use
+// other workers, the room that it will not need, or end before that time (EASY backfill).
+// If it has waited much longer than expected, because estimates are wrong, no job may pass
+// it on its workers. Other classes get one kept worker instead. There is one reservation
+// at a time, for the first in line. A job that can never fit is not in line.
 //
 // In 10,000 simulated pairs of such jobs on few nodes, with small jobs between them, none
 // that was first in line started later than it would have if nothing had passed it. The

@@ -11,14 +11,14 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// Explain says why a job, or one task of it, is where it is: one reason, with
-// numbers, and what would change it. It reads the same state as Plan and tests
-// in the same order, so that the two cannot disagree.
+// Explain says why a job, or one task of it, is in its state: one reason, with numbers, and what
+// would change it. It reads the same state as Plan and tests in the same order, so that the two
+// cannot disagree.
 func Explain(s *state.State, j *state.Job, task *uint64) *volleyv1.ExplainJobResponse {
 	return ExplainWith(s, j, task, Hints{})
 }
 
-// ExplainWith is Explain with what is known beside the state.
+// ExplainWith is Explain with facts that the state does not record.
 func ExplainWith(s *state.State, j *state.Job, task *uint64, h Hints) *volleyv1.ExplainJobResponse {
 	r := &volleyv1.ExplainJobResponse{State: j.State(), Tier: volleyv1.WaitTier_WAIT_TIER_NONE}
 	what := "job " + j.IDString()
@@ -27,7 +27,7 @@ func ExplainWith(s *state.State, j *state.Job, task *uint64, h Hints) *volleyv1.
 		what = fmt.Sprintf("task %s:%d", j.IDString(), *task)
 	}
 	if task == nil && j.Counts().GetFailed() > 0 {
-		r.Failures = j.Failures() // of a job that goes on, too: it may be worth stopping
+		r.Failures = j.Failures() // even while the job runs: it may be worth stopping
 	}
 	if j.MultiNode() != nil {
 		explainMultiNode(s, j, task, h, r)
@@ -51,7 +51,7 @@ func ExplainWith(s *state.State, j *state.Job, task *uint64, h Hints) *volleyv1.
 		}
 		explainRequests(h, r)
 	default:
-		// Where it waits for a limit, more room would only have more tasks wait for it.
+		// If it waits for a limit, more room would only make more tasks wait for that.
 		if !j.WaitsForPermits() || !explainLimit(what, h, r) {
 			explainRunnable(s, j, what, "waits", h, r)
 		}
@@ -67,7 +67,7 @@ func ExplainWith(s *state.State, j *state.Job, task *uint64, h Hints) *volleyv1.
 	return r
 }
 
-// explainLimit says that it waits for a limit, if there is one that it can wait for.
+// explainLimit explains a wait for a limit, and reports whether there is one.
 func explainLimit(what string, h Hints, r *volleyv1.ExplainJobResponse) bool {
 	if h.Limit == nil {
 		return false
@@ -77,7 +77,7 @@ func explainLimit(what string, h Hints, r *volleyv1.ExplainJobResponse) bool {
 	return true
 }
 
-// explainRequests says that tasks run and wait all the same, if they do.
+// explainRequests adds that running tasks wait for permits, if they do.
 func explainRequests(h Hints, r *volleyv1.ExplainJobResponse) {
 	if h.Requests == nil {
 		return
@@ -91,13 +91,13 @@ func explainRequests(h Hints, r *volleyv1.ExplainJobResponse) {
 	}
 }
 
-// explainArray says, of an array that is under way, what holds up the rest.
+// explainArray explains why the remaining tasks of a running array wait.
 func explainArray(s *state.State, j *state.Job, what string, h Hints, r *volleyv1.ExplainJobResponse) {
 	c := j.Counts()
 	r.Reason = fmt.Sprintf("%s is under way: %d of %s %s ended, %d %s running", what, c.Succeeded+c.Failed, plural(j.Size, "task"),
 		verb(c.Succeeded+c.Failed, "has", "have"), c.Running, verb(c.Running, "is", "are"))
 	if c.Starting > 0 && h.Limit != nil {
-		// More room would only have more tasks wait for it.
+		// More room would only make more tasks wait for the limit.
 		r.Tier, r.Remedy = volleyv1.WaitTier_WAIT_TIER_LIMIT, h.Limit.Remedy
 		r.Reason += fmt.Sprintf("; %s %s for %s", plural(c.Starting+c.Runnable, "task"), verb(c.Starting+c.Runnable, "waits", "wait"), h.Limit.What)
 		return
@@ -116,7 +116,7 @@ func explainArray(s *state.State, j *state.Job, what string, h Hints, r *volleyv
 }
 
 func explainFailure(s *state.State, j *state.Job, task *uint64, what string, r *volleyv1.ExplainJobResponse) {
-	// rerun repeats the code that was snapshotted: a fix comes with the file.
+	// rerun uses the files as they were submitted, so a fix needs a new run of the job file.
 	again := fmt.Sprintf("fix the job file and run it again, or repeat this job unchanged with `volley rerun %s --failed`", j.IDString())
 	if p := j.Proto(); task == nil && p.GetCancelled() {
 		explainStop(p, what, r)
@@ -158,16 +158,16 @@ func explainFailure(s *state.State, j *state.Job, task *uint64, what string, r *
 		if n > 1 {
 			r.Reason = fmt.Sprintf("%s has failed after %d attempts: %s", what, n, why.Full(a.ExitCode, a.GetReason(), a.GetStatusReason()))
 		}
-		// What has no exit code may never have run: its logs are empty.
+		// An attempt without an exit code may never have run, and then has no logs.
 		if a.ExitCode != nil {
 			r.Remedy = fmt.Sprintf("look at the output with `volley logs %s:%d`; then %s", j.IDString(), *task, again)
 		}
 	}
 }
 
-// explainStop says of a job that somebody has ended, or a later run, how far it had come.
-// What was stopped with it, or had just lost its node, has not failed by itself: where
-// there is nothing else, there is nothing to look into.
+// explainStop says how far a job had come that a user or a later run stopped. Tasks that were
+// stopped with it, or had just lost their node, did not fail by themselves; if there are no others,
+// no failures are listed.
 func explainStop(p *volleyv1.Job, what string, r *volleyv1.ExplainJobResponse) {
 	var failed uint64
 	for _, g := range r.Failures {
@@ -187,7 +187,7 @@ func explainStop(p *volleyv1.Job, what string, r *volleyv1.ExplainJobResponse) {
 	}
 }
 
-// firstExample names a task of a group as the commands take it.
+// firstExample returns the id of a task of the group, as commands accept it.
 func firstExample(j *state.Job, g *volleyv1.FailureGroup) (string, bool) {
 	switch {
 	case !j.Array:
@@ -262,8 +262,8 @@ func explainRunnable(s *state.State, j *state.Job, what, waits string, h Hints, 
 			others := ""
 			r.Remedy = "give it a higher `priority`"
 			if !ahead.sameQueue {
-				// Users of one queue rank their jobs among themselves; to
-				// outbid another queue is no advice.
+				// Users of one queue rank their jobs among themselves; outbidding another queue is
+				// bad advice.
 				others, r.Remedy = " of other queues", "wait for them, or add a node"
 			}
 			r.Reason = fmt.Sprintf("%s %s behind %s%s with %s", what, waits, plural(uint64(ahead.jobs), "older or higher-priority job"), others, plural(ahead.tasks, "task"))
@@ -290,15 +290,15 @@ func explainRunnable(s *state.State, j *state.Job, what, waits string, h Hints, 
 	}
 }
 
-// jobsAhead is what goes first.
+// jobsAhead counts the jobs and tasks that are ahead of a job in line.
 type jobsAhead struct {
 	tasks     uint64
 	jobs      int
 	sameQueue bool // a job of the same queue is among them
 }
 
-// countJobsAhead counts all that Plan looks at before this job and that could take a node
-// which it could use: behind what can never start, or only elsewhere, nobody waits.
+// countJobsAhead counts the jobs that Plan tries before this one and that compete with it for a
+// node. Jobs that can never start, or only on other nodes, do not hold it up.
 func countJobsAhead(s *state.State, j *state.Job) (a jobsAhead) {
 	looks := maxExplainVisits
 	for _, c := range s.Classes() {
@@ -320,11 +320,11 @@ func countJobsAhead(s *state.State, j *state.Job) (a jobsAhead) {
 	return a
 }
 
-// maxExplainVisits bounds how many workers are looked at for one answer; the loop of the
-// engine stands still meanwhile. What was not looked at counts as ahead.
+// maxExplainVisits bounds the workers examined for one explanation, which blocks the engine's loop.
+// Classes that were not examined count as ahead.
 const maxExplainVisits = 1 << 16
 
-// competesForWorker says that some worker could hold a task of the class and one of the job.
+// competesForWorker reports whether some worker could hold a task of the class and one of the job.
 func competesForWorker(s *state.State, c *state.Class, j *state.Job, looks *int) bool {
 	of := func(key state.ClassKey, place *state.Place, until int64) classNeeds {
 		return classNeeds{key, place, key.Shape.GPU == 0 && s.KeepsOffDevices(key.Queue, key.Shape, place), until}
@@ -347,19 +347,20 @@ func competesForWorker(s *state.State, c *state.Class, j *state.Job, looks *int)
 
 // Hints holds what an explanation needs and the state does not record.
 type Hints struct {
-	// MultiNodeReady says that the worker of a lease has all ranks of it ready to start.
-	// Nil: nobody knows.
+	// MultiNodeReady reports whether the worker of a lease is ready to start all its ranks. Nil:
+	// unknown.
 	MultiNodeReady func(lease uint64) bool
-	// Limit is what the job's tasks wait for that a worker has already. Nil: for none.
+	// Limit is the limit for which granted tasks of the job wait. Nil: none.
 	Limit *LimitWait
-	// Requests is the same for what running tasks ask for themselves.
+	// Requests is the limit for which running tasks wait after asking for permits themselves. Nil:
+	// none.
 	Requests *LimitWait
 	// Now is the time in Unix milliseconds, where it is known to be later than that of
 	// the last entry.
 	Now int64
 }
 
-// LimitWait is a limit that gives a job no permit yet.
+// LimitWait describes a limit for whose permits a job waits.
 type LimitWait struct {
 	// What is waited for, as in "limit hub: 5/1s, next in 200ms".
 	What string

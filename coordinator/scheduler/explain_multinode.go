@@ -11,25 +11,25 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// explainMultiNode says why a multi-node job, or a rank of it, is where it is.
+// explainMultiNode says why a multi-node job, or a rank of it, is in its state.
 func explainMultiNode(s *state.State, j *state.Job, task *uint64, h Hints, r *volleyv1.ExplainJobResponse) {
-	g := j.MultiNode()
+	multi := j.MultiNode()
 	what := "job " + j.IDString()
 	if task != nil {
 		what = fmt.Sprintf("rank %s#%d", j.IDString(), *task)
 	}
-	switch g.Phase {
+	switch multi.Phase {
 	case state.MultiNodeHeld:
 		r.Tier = volleyv1.WaitTier_WAIT_TIER_DISPATCHING
 		explainHeld(s, j, what, h, r)
 	case state.MultiNodeRunning:
-		r.Reason = fmt.Sprintf("%s is running: attempt %d, %s on %s", what, g.Attempt, plural(uint64(g.Nodes)*g.RanksPerNode(), "rank"), plural(uint64(g.Nodes), "node"))
+		r.Reason = fmt.Sprintf("%s is running: attempt %d, %s on %s", what, multi.Attempt, plural(uint64(multi.Nodes)*multi.RanksPerNode(), "rank"), plural(uint64(multi.Nodes), "node"))
 		if task != nil && r.State != volleyv1.JobState_JOB_STATE_RUNNING {
-			r.Reason = fmt.Sprintf("%s is %s; the others of attempt %d run", what, stateName(r.State), g.Attempt)
+			r.Reason = fmt.Sprintf("%s is %s; the others of attempt %d run", what, stateName(r.State), multi.Attempt)
 		}
 	case state.MultiNodeEnding:
 		r.Tier = volleyv1.WaitTier_WAIT_TIER_DISPATCHING
-		r.Reason = fmt.Sprintf("attempt %d of %s is being stopped (%s); ranks on %s have not ended", g.Attempt, what, formatLastEnd(g), formatLeasedNodes(s, j))
+		r.Reason = fmt.Sprintf("attempt %d of %s is being stopped (%s); ranks on %s have not ended", multi.Attempt, what, formatLastEnd(multi), formatLeasedNodes(s, j))
 		r.Remedy = "they have the job's grace period to exit"
 	case state.MultiNodeClosing:
 		r.Reason = fmt.Sprintf("%s has done its work; ranks on %s, which do not affect the result, are being stopped", what, formatLeasedNodes(s, j))
@@ -47,8 +47,8 @@ func explainMultiNode(s *state.State, j *state.Job, task *uint64, h Hints, r *vo
 }
 
 // formatLastEnd says how the last attempt has ended.
-func formatLastEnd(g *state.MultiNode) string {
-	status, detail, rank, exit := g.LastEnd()
+func formatLastEnd(multi *state.MultiNode) string {
+	status, detail, rank, exit := multi.LastEnd()
 	text := why.Full(exit, detail, status)
 	if rank != nil {
 		text = fmt.Sprintf("rank %d: %s", *rank, text)
@@ -66,7 +66,7 @@ func formatLeasedNodes(s *state.State, j *state.Job) string {
 }
 
 func explainHeld(s *state.State, j *state.Job, what string, h Hints, r *volleyv1.ExplainJobResponse) {
-	g := j.MultiNode()
+	multi := j.MultiNode()
 	var late []string
 	for _, id := range j.Leases() {
 		l := s.Lease(id)
@@ -75,8 +75,8 @@ func explainHeld(s *state.State, j *state.Job, what string, h Hints, r *volleyv1
 		}
 		late = append(late, s.Worker(l.Worker).Name())
 	}
-	since := (time.Duration(s.Now()-g.Since) * time.Millisecond).Round(time.Second)
-	r.Reason = fmt.Sprintf("%s has its %s since %s, and its ranks start when all of them are ready", what, plural(uint64(g.Nodes), "node"), since)
+	since := (time.Duration(s.Now()-multi.Since) * time.Millisecond).Round(time.Second)
+	r.Reason = fmt.Sprintf("%s has its %s since %s, and its ranks start when all of them are ready", what, plural(uint64(multi.Nodes), "node"), since)
 	switch {
 	case len(late) == 0:
 		r.Reason += "; all are"
@@ -91,13 +91,13 @@ func explainHeld(s *state.State, j *state.Job, what string, h Hints, r *volleyv1
 }
 
 func explainMultiNodeFailure(s *state.State, j *state.Job, task *uint64, what string, r *volleyv1.ExplainJobResponse) {
-	g := j.MultiNode()
+	multi := j.MultiNode()
 	again := fmt.Sprintf("fix the job file and run it again, or repeat this job unchanged with `volley rerun %s`", j.IDString())
 	r.Remedy = again
 	reason := j.Proto().GetStatusReason()
-	status, _, rank, exit := g.LastEnd()
+	status, _, rank, exit := multi.LastEnd()
 	if reason == status && rank != nil { // it was a rank, and neither cancelled nor a dependency
-		reason = formatLastEnd(g)
+		reason = formatLastEnd(multi)
 		if exit != nil {
 			r.Remedy = fmt.Sprintf("look at its output with `volley logs %s#%d`; then %s", j.IDString(), *rank, again)
 		}
@@ -105,30 +105,30 @@ func explainMultiNodeFailure(s *state.State, j *state.Job, task *uint64, what st
 	if task != nil {
 		c := s.Task(j, *task)
 		reason = c.GetStatusReason()
-		if n := len(c.GetAttempts()); n > 0 && c.GetAttempts()[n-1].GetAttempt() == g.Attempt {
+		if n := len(c.GetAttempts()); n > 0 && c.GetAttempts()[n-1].GetAttempt() == multi.Attempt {
 			a := c.GetAttempts()[n-1]
 			reason = why.Full(a.ExitCode, a.GetReason(), a.GetStatusReason())
 		}
 	}
 	reason = why.Plain(reason)
 	r.Reason = what + " has failed: " + reason
-	if g.Attempt > 1 && task == nil {
-		r.Reason = fmt.Sprintf("%s has failed after %d attempts: %s", what, g.Attempt, reason)
+	if multi.Attempt > 1 && task == nil {
+		r.Reason = fmt.Sprintf("%s has failed after %d attempts: %s", what, multi.Attempt, reason)
 	}
 }
 
-// explainMultiNodeWait says what a multi-node job that waits for room is missing.
+// explainMultiNodeWait says what a multi-node job that waits for room lacks.
 func explainMultiNodeWait(s *state.State, j *state.Job, what string, r *volleyv1.ExplainJobResponse) {
-	g := j.MultiNode()
+	multi := j.MultiNode()
 	ready := uint64(s.ReadyWorkers())
 	placer := newPlacer(s)
-	parts := nodeGroupsOf(j, g.LeastNodes())
-	text := make([]string, 0, len(parts))
-	for i := range parts {
-		text = append(text, formatNodeGroup(&parts[i]))
+	groups := nodeGroupsOf(j, multi.LeastNodes())
+	text := make([]string, 0, len(groups))
+	for i := range groups {
+		text = append(text, formatNodeGroup(&groups[i]))
 	}
 	need := joinNames(text)
-	short := findShortage(placer, j, parts)
+	short := findShortage(placer, j, groups)
 	switch {
 	case ready == 0:
 		r.Tier = volleyv1.WaitTier_WAIT_TIER_NO_WORKERS
@@ -149,7 +149,7 @@ func explainMultiNodeWait(s *state.State, j *state.Job, what string, r *volleyv1
 		}
 		return
 	}
-	if fitsOnlySeparately(placer, j, parts) {
+	if fitsOnlySeparately(placer, j, groups) {
 		r.Tier = volleyv1.WaitTier_WAIT_TIER_MISCONFIGURED
 		r.Reason = fmt.Sprintf("%s can never start: it needs %s at once; the %s could hold each of these, and not all together", what, need, plural(ready, "connected node"))
 		r.Remedy = "ask for fewer nodes or for less for each rank, or add nodes"
@@ -163,10 +163,10 @@ func explainMultiNodeWait(s *state.State, j *state.Job, what string, r *volleyv1
 	}
 	r.Tier = volleyv1.WaitTier_WAIT_TIER_CAPACITY
 	first := "is first in line for " + need
-	if g.Attempt == 0 {
+	if multi.Attempt == 0 {
 		first += " since " + formatClock(j.Created)
 	}
-	r.Reason = fmt.Sprintf("%s %s; there is room for %d of them now", what, first, countNodesWithRoom(placer, j, parts))
+	r.Reason = fmt.Sprintf("%s %s; there is room for %d of them now", what, first, countNodesWithRoom(placer, j, groups))
 	r.Remedy = "wait for running tasks to end, or add nodes"
 	switch l := placer.earliestReservation(state.ClassKey{}, j); {
 	case l == nil:
@@ -175,8 +175,8 @@ func explainMultiNodeWait(s *state.State, j *state.Job, what string, r *volleyv1
 	case l.at > s.Now():
 		r.Reason += "; expected to start about " + formatClock(l.at)
 	}
-	if g.Attempt > 0 {
-		r.Reason += fmt.Sprintf("; attempt %d has ended with: %s", g.Attempt, formatLastEnd(g))
+	if multi.Attempt > 0 {
+		r.Reason += fmt.Sprintf("; attempt %d has ended with: %s", multi.Attempt, formatLastEnd(multi))
 	}
 }
 
@@ -239,14 +239,14 @@ func (m *shortage) describe(ready uint64) string {
 
 // findShortage returns the shortage of the first node group that does not fit on empty
 // workers, or nil.
-func findShortage(pl *multiNodePlacer, j *state.Job, parts []nodeGroup) *shortage {
-	for i := range parts {
-		m := shortage{group: &parts[i]}
-		open := parts[i]
+func findShortage(pl *multiNodePlacer, j *state.Job, groups []nodeGroup) *shortage {
+	for i := range groups {
+		m := shortage{group: &groups[i]}
+		open := groups[i]
 		open.shareWorkers = true
 		for _, w := range pl.s.Workers() {
 			whole := w.EmptyRoom()
-			if n := open.countFitting(&whole); n > 0 && pl.mayHostGroup(j, w, &parts[i]) {
+			if n := open.countFitting(&whole); n > 0 && pl.mayHostGroup(j, w, &groups[i]) {
 				m.workers++
 				m.shared += n
 			} else {
@@ -254,10 +254,10 @@ func findShortage(pl *multiNodePlacer, j *state.Job, parts []nodeGroup) *shortag
 			}
 		}
 		have := m.workers
-		if parts[i].shareWorkers {
+		if groups[i].shareWorkers {
 			have = m.shared
 		}
-		if have < uint64(len(parts[i].numbers)) {
+		if have < uint64(len(groups[i].numbers)) {
 			return &m
 		}
 	}
@@ -266,23 +266,23 @@ func findShortage(pl *multiNodePlacer, j *state.Job, parts []nodeGroup) *shortag
 
 // fitsOnlySeparately reports whether empty workers could hold each node group by itself but
 // not all together.
-func fitsOnlySeparately(pl *multiNodePlacer, j *state.Job, parts []nodeGroup) bool {
-	if len(parts) < 2 || pl.searchPlacement(j, j.MultiNode().LeastNodes(), nil, emptyRoom) != nil {
+func fitsOnlySeparately(pl *multiNodePlacer, j *state.Job, groups []nodeGroup) bool {
+	if len(groups) < 2 || pl.searchPlacement(j, j.MultiNode().LeastNodes(), nil, emptyRoom) != nil {
 		return false
 	}
 	return pl.searchesGivenUp == 0
 }
 
 // countNodesWithRoom returns how many nodes of a multi-node job would find room now.
-func countNodesWithRoom(pl *multiNodePlacer, j *state.Job, parts []nodeGroup) uint64 {
+func countNodesWithRoom(pl *multiNodePlacer, j *state.Job, groups []nodeGroup) uint64 {
 	sum := uint64(0)
-	for i := range parts {
+	for i := range groups {
 		n := uint64(0)
 		for _, w := range pl.s.Workers() {
-			fit, _ := pl.nodesFittingOn(j, w, &parts[i], nil)
+			fit, _ := pl.nodesFittingOn(j, w, &groups[i], nil)
 			n += fit
 		}
-		sum += min(n, uint64(len(parts[i].numbers)))
+		sum += min(n, uint64(len(groups[i].numbers)))
 	}
 	return sum
 }

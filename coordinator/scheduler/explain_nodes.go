@@ -81,7 +81,7 @@ func hasMoreRoom(a, b state.Room, shape state.Shape) bool {
 	return a.CPUMilli > b.CPUMilli
 }
 
-// countDevices counts those of the worker that are of the job's kind.
+// countDevices counts the worker's devices of the kind that the job asks for.
 func (n *nodeSurvey) countDevices(w *state.Worker, j *state.Job) {
 	if j.Shape.GPU == 0 {
 		return
@@ -164,7 +164,7 @@ func formatUnusableDevices(w *state.Worker) string {
 		case volleyv1.DeviceState_DEVICE_STATE_FAILED:
 			why = "failed"
 		case volleyv1.DeviceState_DEVICE_STATE_GONE:
-			continue // a node that was rebuilt does not miss its old ones
+			continue // they may have been replaced
 		default:
 			continue
 		}
@@ -197,7 +197,7 @@ func (n *nodeSurvey) formatFree(j *state.Job, until string) string {
 	return fmt.Sprintf("%d of its %s free%s, with %s", room.FreeDevices(j.Shape), plural(uint64(whole.FreeDevices(j.Shape)), "device"), until, formatCapacity(left))
 }
 
-// formatNextRoom says when the best node will have room, if somebody knows.
+// formatNextRoom says when the best node will have room, or returns "" if that is unknown.
 func (n *nodeSurvey) formatNextRoom(s *state.State, j *state.Job) string {
 	f := forecast{s: s}
 	room := n.best.Room()
@@ -212,7 +212,7 @@ func (n *nodeSurvey) formatNextRoom(s *state.State, j *state.Job) string {
 	return ""
 }
 
-// explainExcluded says which nodes do not count.
+// explainExcluded adds which nodes and devices the job cannot use.
 func (n *nodeSurvey) explainExcluded(s *state.State, j *state.Job, r *volleyv1.ExplainJobResponse) {
 	if n.keptForGPU > 0 {
 		r.Reason += fmt.Sprintf("; %s with GPUs %s kept for tasks that use them", plural(uint64(n.keptForGPU), "node"), verb(uint64(n.keptForGPU), "is", "are"))
@@ -233,7 +233,7 @@ func queueName(j *state.Job) string {
 	return "default"
 }
 
-// explainEndingTooSoon says that the nodes which could hold a task are there for too short a time.
+// explainEndingTooSoon explains that all nodes which could hold a task end before it would.
 func (n *nodeSurvey) explainEndingTooSoon(j *state.Job, what, waits string, now int64, r *volleyv1.ExplainJobResponse) {
 	r.Tier = volleyv1.WaitTier_WAIT_TIER_CAPACITY
 	r.Reason = fmt.Sprintf("%s %s for a node that stays: %s", what, waits, formatTimeLeft(n.lastToEnd, j, now))

@@ -82,14 +82,14 @@ const maxStarts = 64
 func (f *forecast) appendSlotReleases(list []slotRelease, l *state.Lease) []slotRelease {
 	j, now := f.s.Job(l.Job), f.s.Now()
 	takes := f.estimate(j)
-	if takes == 0 || takes > forever/4 || l.WaitingForPermits() > 0 { // who gives permits decides
+	if takes == 0 || takes > forever/4 || l.WaitingForPermits() > 0 { // its pace depends on permits
 		return append(list, slotRelease{forever, l, l.Charged()})
 	}
-	if g := j.MultiNode(); g != nil {
-		return append(list, slotRelease{expectedEnd(g.Since+takes, now), l, l.Slots()})
+	if multi := j.MultiNode(); multi != nil {
+		return append(list, slotRelease{expectedEnd(multi.Since+takes, now), l, l.Slots()})
 	}
 	starts := f.s.Starts(l, maxStarts)
-	if l.Remaining() > l.Slots() || l.Running() > maxStarts { // one after the other
+	if l.Remaining() > l.Slots() || l.Running() > maxStarts { // its tasks run in waves
 		began := now
 		if len(starts) > 0 {
 			began = slices.Max(starts)

@@ -92,8 +92,7 @@ func Bytes(n int64) string {
 	return text + " " + []string{"B", "KiB", "MiB", "GiB", "TiB"}[u]
 }
 
-// formatDevices writes what a shape needs of them: "1 GPU", "4 × H200 with 80 GiB each",
-// "0.25 of a GPU".
+// formatDevices formats the GPUs of a shape: "1 GPU", "4 × H200 with 80 GiB each", "0.25 of a GPU".
 func formatDevices(s state.Shape) string {
 	kind := "GPU"
 	switch {
@@ -157,8 +156,8 @@ func formatDuration(ms int64) string {
 	}
 }
 
-// formatTimeLeft says how long the worker is there, and how long the job needs it: "node w1 has
-// 12m left, a task takes 30m".
+// formatTimeLeft says how long the worker stays, and how long the job needs it: "node w1 has 12m
+// left, a task takes 30m".
 func formatTimeLeft(w *state.Worker, j *state.Job, now int64) string {
 	return fmt.Sprintf("node %s has %s left, a task takes %s", w.Name(), formatDuration(max(w.EndsAt()-now, 0)), formatDuration(j.TimeNeeded()))
 }

@@ -46,19 +46,19 @@ func (pl *multiNodePlacer) begin(s *state.State) {
 	pl.s, pl.workerVisits, pl.searchSteps, pl.groupsOffDevices = s, 0, 0, nil
 }
 
-// place finds workers for all ranks of the job: as many nodes as there is room for,
-// where it is elastic. nil: there is no room.
+// place finds workers for all ranks of the job; for an elastic job, for as many nodes as fit. nil:
+// there is no room.
 func (pl *multiNodePlacer) place(j *state.Job) *journalv1.GangGrant {
-	g := j.MultiNode()
+	multi := j.MultiNode()
 	most := j.Spec.GetMultiNode().GetNodes()
-	if op := pl.placeNodes(j, most); op != nil || g.LeastNodes() == most {
+	if op := pl.placeNodes(j, most); op != nil || multi.LeastNodes() == most {
 		return op
 	}
-	op := pl.placeNodes(j, g.LeastNodes())
+	op := pl.placeNodes(j, multi.LeastNodes())
 	if op == nil {
 		return nil
 	}
-	for lo, hi := g.LeastNodes(), most-1; lo < hi; {
+	for lo, hi := multi.LeastNodes(), most-1; lo < hi; {
 		mid := (lo + hi + 1) / 2
 		if more := pl.placeNodes(j, mid); more != nil {
 			op, lo = more, mid
@@ -70,8 +70,8 @@ func (pl *multiNodePlacer) place(j *state.Job) *journalv1.GangGrant {
 }
 
 func (pl *multiNodePlacer) placeNodes(j *state.Job, n uint32) *journalv1.GangGrant {
-	// Rooms are counted by shape and then filled rank by rank. Where that comes out
-	// differently, as with devices in odd parts, it is tried without the worker.
+	// Room is counted by shape, but allocated rank by rank. If the two disagree for a worker, as
+	// with odd shares of devices, try again without it.
 	var not []uint32
 	for range 4 {
 		chosen, never := pl.chooseWorkers(j, n, not)
@@ -119,11 +119,11 @@ func buildMultiNodeGrant(s *state.State, j *state.Job, n uint32, chosen map[uint
 func (pl *multiNodePlacer) chooseWorkers(j *state.Job, n uint32, not []uint32) (chosen map[uint32][]uint32, never bool) {
 	chosen = map[uint32][]uint32{}
 	taken := map[uint32]*state.Room{}
-	parts := nodeGroupsOf(j, n)
-	pl.sortScarceFirst(j, parts)
-	for i := range parts {
-		p := &parts[i]
-		var spots []candidate
+	groups := nodeGroupsOf(j, n)
+	pl.sortScarceFirst(j, groups)
+	for i := range groups {
+		p := &groups[i]
+		var candidates []candidate
 		total := uint64(0)
 		pl.s.EachWithRoom(p.nodeShape(), false, pl.groupKeepsOffDevices(j, p), func(w *state.Worker) bool {
 			pl.workerVisits++
@@ -135,19 +135,19 @@ func (pl *multiNodePlacer) chooseWorkers(j *state.Job, n uint32, not []uint32) (
 				return true
 			}
 			total += fit
-			spots = append(spots, candidate{w: w, n: fit, freeCPUMilli: room.CPUMilli, lastResort: pl.avoid[w.Num]})
+			candidates = append(candidates, candidate{w: w, n: fit, freeCPUMilli: room.CPUMilli, lastResort: pl.avoid[w.Num]})
 			return true
 		})
 		if total < uint64(len(p.numbers)) {
 			return nil, i == 0
 		}
-		for _, s := range pickCandidates(j, p, spots, taken) {
+		for _, s := range pickCandidates(j, p, candidates, taken) {
 			for range s.n {
 				k := len(chosen[s.w.Num])
 				chosen[s.w.Num] = append(chosen[s.w.Num][:k:k], p.numbers[0])
 				p.numbers = p.numbers[1:]
 			}
-			if i+1 == len(parts) {
+			if i+1 == len(groups) {
 				continue
 			}
 			room := taken[s.w.Num]
@@ -165,23 +165,23 @@ func (pl *multiNodePlacer) chooseWorkers(j *state.Job, n uint32, not []uint32) (
 }
 
 // sortScarceFirst puts the groups first that the fewest workers could ever hold.
-func (pl *multiNodePlacer) sortScarceFirst(j *state.Job, parts []nodeGroup) {
-	if len(parts) < 2 {
+func (pl *multiNodePlacer) sortScarceFirst(j *state.Job, groups []nodeGroup) {
+	if len(groups) < 2 {
 		return
 	}
 	could := map[state.Shape]int{}
-	for i := range parts {
+	for i := range groups {
 		for _, w := range pl.s.Workers() {
 			pl.workerVisits++
-			if whole := w.EmptyRoom(); pl.mayHostGroup(j, w, &parts[i]) && parts[i].countFitting(&whole) > 0 {
-				could[parts[i].shape]++
+			if whole := w.EmptyRoom(); pl.mayHostGroup(j, w, &groups[i]) && groups[i].countFitting(&whole) > 0 {
+				could[groups[i].shape]++
 			}
 		}
 	}
-	slices.SortStableFunc(parts, func(a, b nodeGroup) int { return cmp.Compare(could[a.shape], could[b.shape]) })
+	slices.SortStableFunc(groups, func(a, b nodeGroup) int { return cmp.Compare(could[a.shape], could[b.shape]) })
 }
 
-// hasRoomFor says that the worker has room for a node of the job now.
+// hasRoomFor reports whether the worker has room for a node of the job now.
 func (pl *multiNodePlacer) hasRoomFor(j *state.Job, num uint32) bool {
 	w := pl.s.Worker(num)
 	for _, p := range nodeGroupsOf(j, j.MultiNode().LeastNodes()) {
@@ -273,41 +273,41 @@ func emptyRoom(w *state.Worker) (state.Room, *state.Room, bool) { return w.Empty
 // searchPlacement looks for a placement that chooseWorkers has missed. It returns nil if
 // there is none, or none was found within maxMultiNodeSteps.
 func (pl *multiNodePlacer) searchPlacement(j *state.Job, n uint32, not []uint32, of roomFunc) map[uint32][]uint32 {
-	parts := nodeGroupsOf(j, n)
-	if len(parts) < 2 {
+	groups := nodeGroupsOf(j, n)
+	if len(groups) < 2 {
 		return nil // chooseWorkers is exact for a single group
 	}
-	if parts[0].shareWorkers {
-		return pl.placeByBacktracking(j, parts, n, not, of)
+	if groups[0].shareWorkers {
+		return pl.placeByBacktracking(j, groups, n, not, of)
 	}
-	return pl.placeByMaxFlow(j, parts, not, of)
+	return pl.placeByMaxFlow(j, groups, not, of)
 }
 
 // placeByMaxFlow gives every node a worker of its own, or returns nil if that is impossible.
-func (pl *multiNodePlacer) placeByMaxFlow(j *state.Job, parts []nodeGroup, not []uint32, of roomFunc) map[uint32][]uint32 {
-	if len(parts) > maxFlowGroups {
+func (pl *multiNodePlacer) placeByMaxFlow(j *state.Job, groups []nodeGroup, not []uint32, of roomFunc) map[uint32][]uint32 {
+	if len(groups) > maxFlowGroups {
 		pl.searchesGivenUp++
 		return nil
 	}
-	classes := pl.classifyWorkers(j, parts, not, of)
-	for i := range parts {
-		for range parts[i].numbers {
-			if !augment(classes, i, len(parts)) {
+	classes := pl.classifyWorkers(j, groups, not, of)
+	for i := range groups {
+		for range groups[i].numbers {
+			if !augment(classes, i, len(groups)) {
 				return nil
 			}
 		}
 	}
 	chosen := map[uint32][]uint32{}
-	for i := range parts {
-		p := &parts[i]
-		var spots []candidate
+	for i := range groups {
+		p := &groups[i]
+		var candidates []candidate
 		quota := map[uint64]int{}
 		for _, c := range classes {
 			if quota[c.mask] = c.used[i]; c.used[i] > 0 {
-				spots = append(spots, c.candidates...)
+				candidates = append(candidates, c.candidates...)
 			}
 		}
-		sortCandidates(j, p, spots, nil)
+		sortCandidates(j, p, candidates, nil)
 		mask := map[uint32]*workerClass{}
 		for _, c := range classes {
 			for _, s := range c.candidates {
@@ -315,7 +315,7 @@ func (pl *multiNodePlacer) placeByMaxFlow(j *state.Job, parts []nodeGroup, not [
 			}
 		}
 		var got []candidate
-		for _, s := range spots {
+		for _, s := range candidates {
 			c := mask[s.w.Num]
 			if quota[c.mask] == 0 {
 				continue
@@ -333,7 +333,7 @@ func (pl *multiNodePlacer) placeByMaxFlow(j *state.Job, parts []nodeGroup, not [
 }
 
 // classifyWorkers partitions the workers by the groups that they have room for.
-func (pl *multiNodePlacer) classifyWorkers(j *state.Job, parts []nodeGroup, not []uint32, roomOf roomFunc) []*workerClass {
+func (pl *multiNodePlacer) classifyWorkers(j *state.Job, groups []nodeGroup, not []uint32, roomOf roomFunc) []*workerClass {
 	var classes []*workerClass
 	of := map[uint64]*workerClass{}
 	for _, w := range pl.s.Workers() {
@@ -343,8 +343,8 @@ func (pl *multiNodePlacer) classifyWorkers(j *state.Job, parts []nodeGroup, not 
 			continue
 		}
 		mask := uint64(0)
-		for i := range parts {
-			if p := &parts[i]; pl.mayHostGroup(j, w, p) && p.countFitting(&room) > 0 && (left == nil || p.countFitting(left) > 0) {
+		for i := range groups {
+			if p := &groups[i]; pl.mayHostGroup(j, w, p) && p.countFitting(&room) > 0 && (left == nil || p.countFitting(left) > 0) {
 				mask |= 1 << i
 			}
 		}
@@ -353,7 +353,7 @@ func (pl *multiNodePlacer) classifyWorkers(j *state.Job, parts []nodeGroup, not 
 		}
 		c := of[mask]
 		if c == nil {
-			c = &workerClass{mask: mask, used: make([]int, len(parts))}
+			c = &workerClass{mask: mask, used: make([]int, len(groups))}
 			of[mask] = c
 			classes = append(classes, c)
 		}
@@ -369,15 +369,15 @@ func (pl *multiNodePlacer) classifyWorkers(j *state.Job, parts []nodeGroup, not 
 
 // placeByBacktracking assigns nodes to workers that they may share, one by one, and
 // backtracks at dead ends.
-func (pl *multiNodePlacer) placeByBacktracking(j *state.Job, parts []nodeGroup, n uint32, not []uint32, of roomFunc) map[uint32][]uint32 {
-	t := backtracker{placer: pl, j: j, groups: parts, groupOfNode: make([]int, n), workerOfNode: make([]int, n)}
-	for i := range parts {
-		for _, k := range parts[i].numbers {
+func (pl *multiNodePlacer) placeByBacktracking(j *state.Job, groups []nodeGroup, n uint32, not []uint32, of roomFunc) map[uint32][]uint32 {
+	t := backtracker{placer: pl, j: j, groups: groups, groupOfNode: make([]int, n), workerOfNode: make([]int, n)}
+	for i := range groups {
+		for _, k := range groups[i].numbers {
 			t.groupOfNode[k] = i
 		}
 	}
 	for _, w := range pl.s.Workers() {
-		if pl.workerVisits++; slices.Contains(not, w.Num) || !slices.ContainsFunc(parts, func(p nodeGroup) bool { return pl.mayHostGroup(j, w, &p) }) {
+		if pl.workerVisits++; slices.Contains(not, w.Num) || !slices.ContainsFunc(groups, func(p nodeGroup) bool { return pl.mayHostGroup(j, w, &p) }) {
 			continue
 		}
 		room, left, open := of(w)
@@ -394,7 +394,7 @@ func (pl *multiNodePlacer) placeByBacktracking(j *state.Job, parts []nodeGroup, 
 	slices.SortStableFunc(t.workers, func(a, b sharedWorker) int {
 		return cmp.Or(b2i(pl.avoid[a.w.Num])-b2i(pl.avoid[b.w.Num]), cmp.Compare(a.room.CPUMilli, b.room.CPUMilli), cmp.Compare(a.room.Memory, b.room.Memory))
 	})
-	for i := range parts {
+	for i := range groups {
 		if !t.hasRoomForGroup(i, 0) {
 			return nil
 		}
@@ -425,12 +425,12 @@ type nodeOffer struct {
 // nil if there never will be room.
 func (pl *multiNodePlacer) earliestReservation(key state.ClassKey, j *state.Job) *reservation {
 	l := &reservation{key: key, job: j.ID, at: pl.s.Now(), spareRoom: map[uint32]*state.Room{}, nodesByWorker: map[uint32][]nodeGroup{}}
-	parts := nodeGroupsOf(j, j.MultiNode().LeastNodes())
-	pl.sortScarceFirst(j, parts)
+	groups := nodeGroupsOf(j, j.MultiNode().LeastNodes())
+	pl.sortScarceFirst(j, groups)
 	nodes := map[uint32]uint64{}
 	of := map[uint32]*nodeGroup{}
-	for i := range parts {
-		p := &parts[i]
+	for i := range groups {
+		p := &groups[i]
 		want := len(p.numbers)
 		var offers []nodeOffer
 		for _, w := range pl.s.Workers() {
@@ -442,7 +442,7 @@ func (pl *multiNodePlacer) earliestReservation(key state.ClassKey, j *state.Job)
 			if i == 0 {
 				return nil
 			}
-			return pl.earliestBySearch(l, j, parts)
+			return pl.earliestBySearch(l, j, groups)
 		}
 		slices.SortFunc(offers, func(a, b nodeOffer) int {
 			return cmp.Or(cmp.Compare(a.at, b.at), b2i(pl.avoid[a.w.Num])-b2i(pl.avoid[b.w.Num]), cmp.Compare(b.free, a.free), cmp.Compare(a.w.Num, b.w.Num))
@@ -499,8 +499,8 @@ func (pl *multiNodePlacer) appendOffers(list []nodeOffer, j *state.Job, w *state
 
 // earliestBySearch is earliestReservation for node groups that compete for workers. It
 // bisects the expected releases for the first time at which searchPlacement succeeds.
-func (pl *multiNodePlacer) earliestBySearch(l *reservation, j *state.Job, parts []nodeGroup) *reservation {
-	if len(parts) < 2 {
+func (pl *multiNodePlacer) earliestBySearch(l *reservation, j *state.Job, groups []nodeGroup) *reservation {
+	if len(groups) < 2 {
 		return nil
 	}
 	find := func(of roomFunc) map[uint32][]uint32 {

@@ -25,12 +25,12 @@ type workerClass struct {
 
 // augment finds a worker for one more node of group p, moving nodes of other groups if
 // necessary (Ford and Fulkerson, 1956).
-func augment(classes []*workerClass, p, parts int) bool {
+func augment(classes []*workerClass, p, groups int) bool {
 	type step struct {
 		from int
 		via  *workerClass
 	}
-	came := make([]step, parts) // how a group was reached: its node there makes room for from
+	came := make([]step, groups) // how each group was reached: moving one of its nodes out of via makes room for from
 	seen := uint64(1) << p
 	for queue := []int{p}; len(queue) > 0; queue = queue[1:] {
 		q := queue[0]
@@ -49,7 +49,7 @@ func augment(classes []*workerClass, p, parts int) bool {
 				}
 				return true
 			}
-			for o := range parts {
+			for o := range groups {
 				if c.used[o] > 0 && seen>>o&1 == 0 {
 					seen |= 1 << o
 					came[o] = step{from: q, via: c}

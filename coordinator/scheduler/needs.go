@@ -15,12 +15,12 @@ type classNeeds struct {
 	taskEnd int64
 }
 
-// fitsOn says that the worker could run a task of the class if it were empty.
+// fitsOn reports whether the worker could run a task of the class if it were empty.
 func (c classNeeds) fitsOn(w *state.Worker) bool {
 	return c.mayRunOn(w) && fits(w.EmptyRoom(), c.key.Shape) > 0
 }
 
-// mayRunOn says that tasks of the class may run on the worker.
+// mayRunOn reports whether tasks of the class may run on the worker.
 func (c classNeeds) mayRunOn(w *state.Worker) bool {
 	return c.place.Matches(w) && (!c.keepsOffDevices || !w.HasDevices()) && (c.taskEnd == 0 || w.EndsAt() == 0 || c.taskEnd <= w.EndsAt())
 }
@@ -78,8 +78,7 @@ func (dr *deviceRules) refresh(s *state.State, blocked map[state.ClassKey]uint64
 	}
 }
 
-// keepsOffDevices says that tasks of the class may not use nodes with GPUs. The answer is
-// remembered until workers or queues change.
+// keepsOffDevices reports whether tasks of the class must stay off nodes with GPUs.
 func (dr *deviceRules) keepsOffDevices(s *state.State, key state.ClassKey, place *state.Place) bool {
 	if key.Shape.GPU > 0 {
 		return false

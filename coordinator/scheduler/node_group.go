@@ -22,20 +22,20 @@ type nodeGroup struct {
 func nodeGroupsOf(j *state.Job, n uint32) []nodeGroup {
 	m := j.Spec.GetMultiNode()
 	all := nodeGroup{shape: j.Shape, ranksPerNode: j.MultiNode().RanksPerNode(), shareWorkers: m.GetShareWorkers()}
-	var parts []nodeGroup
+	var groups []nodeGroup
 	for i := range n {
 		p := all
 		if len(m.GetGroups()) > 0 {
 			p.shape = j.NodeShape(i)
 		}
-		k := slices.IndexFunc(parts, func(o nodeGroup) bool { return o.shape == p.shape })
+		k := slices.IndexFunc(groups, func(o nodeGroup) bool { return o.shape == p.shape })
 		if k < 0 {
-			k = len(parts)
-			parts = append(parts, p)
+			k = len(groups)
+			groups = append(groups, p)
 		}
-		parts[k].numbers = append(parts[k].numbers, i)
+		groups[k].numbers = append(groups[k].numbers, i)
 	}
-	return parts
+	return groups
 }
 
 // nodeShape is the least that one node of the group needs for all its ranks.
@@ -53,15 +53,15 @@ func (p *nodeGroup) countFitting(room *state.Room) uint64 {
 		if room.Fits(state.Shape{Exclusive: true}) == 0 {
 			return 0
 		}
-		t.Exclusive = false // to the multi-node job as a whole
+		t.Exclusive = false // exclusive to the job, not to each rank
 	}
 	n := room.Fits(t) / p.ranksPerNode
 	if !p.shareWorkers {
 		n = min(n, 1)
 	}
 	if n > 0 && t.GPU > 1 && t.Share < state.WholeDevice {
-		// Parts of several devices for each: one after the other may leave them where
-		// the last finds no two.
+		// Each rank needs shares of several devices. Allocating rank by rank may leave the free
+		// shares all on one device, so try it.
 		scratch := *room
 		for k := range n {
 			if _, ok := p.allocateNode(&scratch); !ok {

@@ -76,15 +76,14 @@ func (rb *rebalancer) findDonors(s *state.State, jobs []*state.Job) []*donorHeap
 	return shapes
 }
 
-// donor is a lease that indexes may be taken from, and how much work it has
-// beyond what runs, in microseconds for each slot.
+// donor is a lease that tasks may be taken from. work is its backlog in microseconds per slot.
 type donor struct {
 	lease *state.Lease
 	work  uint64
 }
 
-// donorHeap whose tasks may run on the same workers are a heap: most work first, then
-// the older lease.
+// donorHeap has the donors whose tasks may run on the same workers: most work first, then the older
+// lease.
 type donorHeap struct {
 	needs classNeeds
 	list  []donor

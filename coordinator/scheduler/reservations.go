@@ -118,7 +118,7 @@ type reservation struct {
 	promised, since int64
 }
 
-// isValid says that the job can still start as reserved.
+// isValid reports whether the job can still start as reserved. With full it checks the room, too.
 func (l *reservation) isValid(s *state.State, full bool) bool {
 	for num := range l.spareRoom {
 		if w := s.Worker(num); w.Status != state.NodeReady {
@@ -128,17 +128,17 @@ func (l *reservation) isValid(s *state.State, full bool) bool {
 	return l.at >= s.Now() && (!full || l.stillFits(s))
 }
 
-// stillFits says that the workers would have room for the job if they were empty.
+// stillFits reports whether the workers would have room for the job if they were empty.
 func (l *reservation) stillFits(s *state.State) bool {
 	j := s.Job(l.job)
-	for num, parts := range l.nodesByWorker {
+	for num, groups := range l.nodesByWorker {
 		w := s.Worker(num)
 		if w.Status != state.NodeReady || jobOutlivesWorker(s, j, w) {
 			return false
 		}
 		room := w.EmptyRoom()
-		for i := range parts {
-			if _, ok := parts[i].allocateNode(&room); !ok {
+		for i := range groups {
+			if _, ok := groups[i].allocateNode(&room); !ok {
 				return false
 			}
 		}
@@ -146,16 +146,16 @@ func (l *reservation) stillFits(s *state.State) bool {
 	return true
 }
 
-// overdueSlack, in milliseconds, is how much later than computed isOverdue allows.
+// overdueSlack is the extra delay that isOverdue allows, in milliseconds.
 const overdueSlack = 10_000
 
-// isOverdue says that the job has waited more than twice as long as expected. Then the
+// isOverdue reports whether the job has waited more than twice as long as expected. Then the
 // estimates are wrong, and jobs that claim to end in time could pass it for ever.
 func (l *reservation) isOverdue(s *state.State) bool {
 	return l.promised != forever && s.Now()-l.promised > l.promised-l.since+overdueSlack
 }
 
-// keepForever keeps the workers for the job alone, whatever other jobs estimate.
+// keepForever closes the workers to all other jobs, whatever their estimates.
 func (l *reservation) keepForever() {
 	l.at = forever
 	for num := range l.spareRoom {
@@ -163,5 +163,5 @@ func (l *reservation) keepForever() {
 	}
 }
 
-// keptForever says that keepForever was called.
+// keptForever reports whether keepForever was called.
 func (l *reservation) keptForever() bool { return l.at == forever && l.promised != forever }

@@ -39,9 +39,9 @@ type round struct {
 	skipSuspect bool
 }
 
-// planClass grants what it can of a class. If a multi-node job that is older than some jobs
-// of the class waits, only the older jobs are granted; another says that the class has to be
-// planned again after that job.
+// planClass grants what it can of a class. If a multi-node job that is older than some jobs of the
+// class waits, only the older jobs are granted; another reports that the class has to be planned
+// again after that job.
 func (r *round) planClass(c *state.Class, others []*state.Class) (another bool) {
 	if c.Key.MultiNode != "" {
 		return r.planMultiNode(c)
@@ -71,7 +71,7 @@ func (r *round) planTasks(c *state.Class) {
 			r.grantOn(c, r.s.Worker(num))
 		}
 		if r.reserved.keptWorker != 0 && !r.reserved.keptClassDone {
-			// It may have become older than the class that passed it over.
+			// This class may now be ahead of the one that the worker is kept for.
 			r.grantOn(c, r.s.Worker(r.reserved.keptWorker))
 		}
 	} else {
@@ -90,7 +90,7 @@ func (r *round) planTasks(c *state.Class) {
 	}
 	if c.Jobs()[0] > r.maxJobID {
 		if r.reserved.keptWorker != 0 && r.reserved.keptFor == key {
-			r.releaseKeptWorker() // its jobs that were before the one that waits have room
+			r.releaseKeptWorker() // all its jobs ahead of the waiting multi-node job were granted
 		}
 		return
 	}
@@ -103,14 +103,14 @@ func (r *round) planTasks(c *state.Class) {
 	}
 	r.p.blocked[key] = r.p.round
 	if len(r.waitingClasses) == 0 && !r.multiNodeWaits && !r.keepWorker(r.needsOf(c)) {
-		return // it holds up nobody
+		return // it can never start, so it must not hold up others
 	}
 	r.waitingClasses = append(r.waitingClasses, r.needsOf(c))
 }
 
-// allWaitForPermits says that tasks of all jobs of the class wait for permits of limits. Such
-// a class gets no more workers and keeps no room from others; only the backlog of its
-// workers is refilled.
+// allWaitForPermits reports whether tasks of all jobs of the class wait for permits of limits. Such
+// a class gets no more workers and keeps no room from others; only the backlog of its workers is
+// refilled.
 func (r *round) allWaitForPermits(c *state.Class) bool {
 	for _, id := range c.Jobs() {
 		if id > r.maxJobID {
@@ -127,10 +127,10 @@ func (r *round) needsOf(c *state.Class) classNeeds {
 	return classNeeds{c.Key, c.Place, r.p.deviceRules.keepsOffDevices(r.s, c.Key, c.Place), firstTaskEndIfStarted(r.s, c)}
 }
 
-// hasWork says that the class has a job whose turn it is.
+// hasWork reports whether the class has a job whose turn it is.
 func (r *round) hasWork(c *state.Class) bool { return len(c.Jobs()) > 0 && c.Jobs()[0] <= r.maxJobID }
 
-// mayRunOn says that tasks of the class may run on the worker.
+// mayRunOn reports whether tasks of the class may run on the worker.
 func (r *round) mayRunOn(c *state.Class, w *state.Worker) bool {
 	return c.Place.Matches(w) && (c.Key.Shape.GPU > 0 || !w.HasDevices() || !r.p.deviceRules.keepsOffDevices(r.s, c.Key, c.Place))
 }
@@ -145,7 +145,7 @@ func (r *round) grantAnywhere(c *state.Class) {
 	kept := r.p.deviceRules.keepsOffDevices(r.s, c.Key, c.Place)
 	r.skipSuspect = true
 	if r.spreading = c.Place.Spread; r.spreading {
-		// A few to each, until nobody has room.
+		// Grant a few tasks to each worker until none has room.
 		for before := -1; before != r.decisions && r.hasWork(c) && r.decisions < maxDecisions; {
 			before = r.decisions
 			r.s.EachWithRoom(c.Key.Shape, true, kept, more)
@@ -171,9 +171,8 @@ const maxSkippedJobs = 10_000
 
 // grantOn grants jobs of the class to one worker while there is room.
 func (r *round) grantOn(c *state.Class, w *state.Worker) {
-	// The kept worker is closed to classes behind the one that it is kept for.
-	// One before it may be older than all: skipped as well, it would wait beside
-	// an idle node for the next full look.
+	// The kept worker is closed only to classes behind the one that it is kept for. A class ahead
+	// of that one would otherwise wait beside an idle node until the next full plan.
 	if w.Status != state.NodeReady || w.Num == r.reserved.keptWorker && c.Key != r.reserved.keptFor && r.reserved.keptClassDone || !r.mayRunOn(c, w) || r.outlivesWorker(c, w) {
 		return
 	}
@@ -197,16 +196,16 @@ func (r *round) grantOn(c *state.Class, w *state.Worker) {
 				return
 			}
 		case j.WaitsForPermits():
-			n++ // not by a lack of room
+			n++ // it waits for permits, not for room
 		default:
 			return
 		}
 	}
 }
 
-// outlivesWorker says that even the shortest job of the class would end after the worker's
-// machine does.
-// Without it each of a thousand workers that end would look at all of the jobs.
+// outlivesWorker reports whether even the shortest job of the class is known to end after the
+// worker's machine does. Without this shortcut, each of a thousand such workers would scan all
+// jobs.
 func (r *round) outlivesWorker(c *state.Class, w *state.Worker) bool {
 	if w.EndsAt() == 0 {
 		return false
@@ -215,8 +214,8 @@ func (r *round) outlivesWorker(c *state.Class, w *state.Worker) bool {
 	return known && !r.s.StaysFor(w, ms)
 }
 
-// noteShortest notes how long the shortest job of the class is, once all of them were
-// too long for a worker. Within a round jobs leave a class, and none comes.
+// noteShortest caches the time that the shortest job of the class needs, after all were too long
+// for a worker. That holds for the round: jobs only leave a class during it.
 func (r *round) noteShortest(c *state.Class) {
 	ms := int64(forever)
 	for _, id := range c.Jobs()[:min(maxSkippedJobs, len(c.Jobs()))] {
@@ -257,8 +256,7 @@ func (r *round) grantJob(j *state.Job, w *state.Worker) bool {
 	if fit == 0 && (lease == nil || !backlog || r.hasOlderClaim(w)) {
 		return false
 	}
-	// Take in at once all the slots that are free: leases with few slots each
-	// would cost a message each.
+	// Use all free slots in one grant: each grant costs a message.
 	parallel := slots + min(fit, j.Ready())
 	want := parallel
 	if backlog {
@@ -298,8 +296,8 @@ func extendableLease(s *state.State, j *state.Job, w *state.Worker, attempt uint
 	return nil
 }
 
-// grantDevices grants the job a set of devices of the worker with a lease of its own,
-// or tops up the lease that has least left. It says whether it did.
+// grantDevices gives the job a new lease with devices of the worker, or tops up the lease with the
+// fewest tasks left. It reports whether it did either.
 func (r *round) grantDevices(j *state.Job, w *state.Worker, attempt uint32, backlog bool) bool {
 	room := w.Room()
 	if j.ConcurrencyLeft() > 0 {
@@ -345,7 +343,7 @@ func (r *round) maxPerTurn(j *state.Job) uint64 {
 	return max(j.Ready()/uint64(max(r.s.ReadyWorkers(), 1)), 1)
 }
 
-// hasOlderClaim says that a class which waits could use this worker.
+// hasOlderClaim reports whether a waiting class could use this worker.
 func (r *round) hasOlderClaim(w *state.Worker) bool {
 	return slices.ContainsFunc(r.waitingClasses, func(c classNeeds) bool { return c.fitsOn(w) })
 }
@@ -436,8 +434,8 @@ func (r *round) isUnschedulable(key state.ClassKey) bool {
 	return known && as == r.s.WorkerChanges()
 }
 
-// maxMultiNodeVisits is how many workers one Plan may look at for multi-node jobs. Those
-// that had no turn have theirs in the next one.
+// maxMultiNodeVisits is how many workers one Plan may look at for multi-node jobs. Classes that
+// were skipped get their turn in the next Plan.
 const maxMultiNodeVisits = 50_000
 
 // planMultiNode grants the oldest job of a class of multi-node jobs if there is room for all of
@@ -446,7 +444,7 @@ func (r *round) planMultiNode(c *state.Class) bool {
 	j := r.s.Job(c.Jobs()[0])
 	first := !r.multiNodeWaits && len(r.waitingClasses) == 0
 	if r.reserved.multiNode != nil && r.reserved.multiNode.key == c.Key {
-		r.reserved.behindMultiNode = true // seen from all that have their turn after it
+		r.reserved.behindMultiNode = true // for all classes after this one
 	}
 	switch {
 	case r.p.placer.workerVisits >= maxMultiNodeVisits && !first:
@@ -494,8 +492,8 @@ func (r *round) reserveMultiNode(key state.ClassKey, j *state.Job) bool {
 	fresh := r.p.placer.earliestReservation(key, j)
 	switch {
 	case fresh == nil, fresh.at <= r.s.Now():
-		// There will never be room; or there is by the count, and yet it was not
-		// found: parts of devices do not add up.
+		// There will never be room; or the counts say that there is, but no placement was found
+		// because shares of devices do not add up.
 		if fresh == nil {
 			r.p.unschedulable[key] = r.s.WorkerChanges()
 		}
@@ -504,7 +502,7 @@ func (r *round) reserveMultiNode(key state.ClassKey, j *state.Job) bool {
 		}
 		return false
 	case old != nil && old.job == j.ID && old.isValid(r.s, r.all) && old.at <= fresh.at && old.at != forever:
-		// What was promised first holds.
+		// Keep the earlier reservation.
 	default:
 		if fresh.promised, fresh.since = fresh.at, r.s.Now(); old != nil && old.job == j.ID && old.promised != forever {
 			fresh.promised, fresh.since = old.promised, old.since

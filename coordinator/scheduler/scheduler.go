@@ -80,9 +80,9 @@ const maxDecisions = 256
 // then the next call goes on. The caller need not be told, because decisions become a
 // batch, and a batch that is durable is followed by a Plan.
 //
-// With all set it looks at every worker, not only at those that changed: call
-// it so after a start, and now and then, so that a worker which fell idle while
-// others had little to give is looked at again when they turn out to be slow.
+// With all set it examines every worker, not only those that changed. Set it after a start and
+// periodically, so that a worker which fell idle while others had little backlog gets work when
+// those turn out to be slow.
 func (p *Scheduler) Plan(s *state.State, all bool, emit Emit) {
 	dirty := s.TakeDirtyWorkers()
 	if len(p.unfinished) > 0 {
@@ -137,8 +137,7 @@ func (p *Scheduler) Plan(s *state.State, all bool, emit Emit) {
 	}
 	r.emptyIdleLeases()
 	p.rebalancer.takeBack(s, r.dirty, all, emit)
-	// What was emitted above has marked workers as changed; they lost room
-	// and have nothing new to say.
+	// The grants above marked workers as dirty, but those only lost room.
 	s.TakeDirtyWorkers()
 	if len(p.blocked) > 4*len(s.Classes())+16 {
 		clear(p.blocked)
@@ -156,10 +155,9 @@ func compareClasses(a, b *state.Class) int {
 	return cmp.Or(cmp.Compare(b.Key.Priority, a.Key.Priority), cmp.Compare(a.Jobs()[0], b.Jobs()[0]))
 }
 
-// Avoid names workers by number that multi-node jobs get only where there are no
-// others: they were not ready in time. It replaces what was named before.
+// Avoid sets the workers, by number, that multi-node jobs get only as a last resort, because they
+// were not ready in time. It replaces the previous set.
 func (p *Scheduler) Avoid(workers map[uint32]bool) { p.placer.avoid = workers }
 
-// MultiNodeSearchesGivenUp counts searches for room for a multi-node job that came to no end within
-// their steps.
+// MultiNodeSearchesGivenUp counts the searches for room for a multi-node job that ran out of steps.
 func (p *Scheduler) MultiNodeSearchesGivenUp() uint64 { return p.placer.searchesGivenUp }

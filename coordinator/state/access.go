@@ -26,7 +26,7 @@ var (
 )
 
 const (
-	// maxTokens bounds what a runaway script of an admin can fill.
+	// maxTokens bounds the memory that a runaway script can fill with tokens.
 	maxTokens = 10_000
 	// keepEnded is how long tokens and identities are listed after their end, in
 	// milliseconds.
@@ -57,7 +57,7 @@ type Token struct {
 	keyHash                []byte // of the key that got a certificate for the token
 }
 
-// IdentityName identifies who has a certificate. Names are unique within a role.
+// IdentityName identifies the holder of a certificate. Names are unique within a role.
 type IdentityName struct{ Role, Name string }
 
 func (n IdentityName) String() string { return n.Role + "/" + n.Name }
@@ -71,7 +71,7 @@ type Identity struct {
 	Expires int64
 	// Revoked: certificates that were issued until then are refused. 0: none are.
 	Revoked int64
-	// revokedExpire is when all certificates that Revoked refuses have expired.
+	// revokedExpire is the time by which all certificates that Revoked refuses have expired.
 	revokedExpire int64
 	TokenID       string
 	keyHash       []byte // nil: the newest certificate was not issued for a token
@@ -107,8 +107,8 @@ func (a *Access) SerialRevoked(serial string) bool {
 	return ok
 }
 
-// Revocations lists the revoked serial numbers, and for each revoked name the time until
-// which certificates were issued that are refused. The caller may keep both maps.
+// Revocations lists the revoked serial numbers, and for each revoked name the time of issue up to
+// which its certificates are refused. The caller may keep both maps.
 func (a *Access) Revocations() (serials map[string]int64, names map[IdentityName]int64) {
 	names = map[IdentityName]int64{}
 	for n, i := range a.identities {
@@ -124,8 +124,8 @@ func (a *Access) Valid(i *Identity, now int64) bool {
 	return i.Expires > now && i.Issued > i.Revoked && !a.SerialRevoked(i.Serial)
 }
 
-// CheckToken says why a token cannot be used now. keyHash is of the key that wants a
-// certificate, since a repeated call gets one again; nil: a new key.
+// CheckToken returns the token, or the reason why it cannot be used now. keyHash is the hash of the
+// key that asks for a certificate, since the same key may repeat its call; nil: a new key.
 func (a *Access) CheckToken(id string, secretHash, keyHash []byte, now int64) (*Token, error) {
 	t := a.tokens[id]
 	if t == nil || subtle.ConstantTimeCompare(t.GetSecretHash(), secretHash) == 0 {
@@ -143,8 +143,8 @@ func (a *Access) CheckToken(id string, secretHash, keyHash []byte, now int64) (*
 	return t, nil
 }
 
-// GossipKeys are the keys of gossip, the one to send with first, and how often they were
-// set. They must not be written to. None and 0: they never were.
+// GossipKeys returns how often the gossip keys were set, and the keys, which must not be written
+// to. The first is used for sending. 0 and nil: they were never set.
 func (a *Access) GossipKeys() (revision uint64, keys []*journalv1.GossipKey) {
 	return a.gossip.GetRevision(), a.gossip.GetKeys()
 }
@@ -254,8 +254,8 @@ func (a *Access) issueIdentity(op *journalv1.IdentityIssue) error {
 	return a.replaceIdentity(next)
 }
 
-// replaceIdentity puts an identity with a newer certificate in place of what is known of the
-// name. Revocations of the name stay.
+// replaceIdentity stores an identity with a newer certificate. Revocations of its name stay in
+// force.
 func (a *Access) replaceIdentity(next *Identity) error {
 	if i := a.identities[next.IdentityName]; i != nil {
 		if next.Issued <= i.Revoked {

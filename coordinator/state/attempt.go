@@ -55,7 +55,7 @@ func endStatus(j *Job, w *Worker, i uint64, e *attemptEnd) string {
 	}
 }
 
-// shouldRetry says whether another attempt follows a failed one.
+// shouldRetry reports whether another attempt follows a failed one.
 func shouldRetry(j *Job, c *chunk, k uint16, r *record, i uint64, status string, e *attemptEnd) bool {
 	if j.cancel || j.killing.Contains(i) || e.outcome == volleyv1.Outcome_OUTCOME_TIMED_OUT && !e.uncharged || e.final || r.attempt == math.MaxUint16 {
 		return false
@@ -81,7 +81,8 @@ func shouldRetry(j *Job, c *chunk, k uint16, r *record, i uint64, status string,
 	return j.retryPolicy().shouldRetry(charged, status, e.detail, e.exit)
 }
 
-// applyHalt says of an attempt of task i that did not end well how it ended.
+// applyHalt sets the status of a failed attempt of task i that was halted, and whether it is
+// charged.
 func applyHalt(j *Job, l *Lease, i uint64, e *attemptEnd) {
 	h := l.haltOf(i)
 	if h == nil || e.outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED || j.cancel || j.killing.Contains(i) {
@@ -101,7 +102,7 @@ func applyHalt(j *Job, l *Lease, i uint64, e *attemptEnd) {
 	j.reclaimed.Add(i)
 }
 
-// applyRequeue says how an attempt of task i ended that asked to be queued again.
+// applyRequeue sets the status of an attempt of task i that asked to be requeued.
 func applyRequeue(j *Job, c *chunk, k uint16, i uint64, e *attemptEnd) {
 	if e.outcome != volleyv1.Outcome_OUTCOME_REQUEUED || e.status != "" {
 		return // it was stopped meanwhile, and that is why it runs again
@@ -114,7 +115,7 @@ func applyRequeue(j *Job, c *chunk, k uint16, i uint64, e *attemptEnd) {
 		return
 	}
 	if j.countRequeues(c, k) == maxRequeued {
-		// Charged as any other failure. The count begins anew behind it, as after a rerun.
+		// Charged as any other failure. The count restarts after it, as after a rerun.
 		e.detail = fmt.Sprintf("asked to be queued again more than %d times in a row", maxRequeued)
 		return
 	}

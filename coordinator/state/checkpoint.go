@@ -4,17 +4,16 @@ package state
 
 import volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 
-// checkpoint is the newest checkpoint of a task that its workers have told of. Only tasks
-// with some have one: it is kept beside the records of a chunk, not in them. The ranks of
-// a multi-node job save together, and have that of index 0.
+// checkpoint is the newest reported checkpoint of a task. Few tasks have one, so it is kept beside
+// the records of a chunk. The ranks of a multi-node job save together, under index 0.
 type checkpoint struct {
-	// attempt that has made it, and its number among those of the task.
+	// attempt made the checkpoint; number counts the checkpoints of the task.
 	attempt uint16
 	number  uint64
-	// at is up to when work is in it, in Unix milliseconds.
+	// at is the time up to which it contains the task's work, in Unix milliseconds.
 	at int64
-	// optional: the next attempt may begin with less. It lies on one node, or the task was run
-	// again by hand, maybe after its checkpoints were deleted.
+	// optional: the next attempt may start without it. It is stored on one node only, or the task
+	// was rerun by a user, who may have deleted its checkpoints.
 	optional bool
 }
 

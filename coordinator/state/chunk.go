@@ -21,24 +21,23 @@ const (
 
 // chunk holds the records of up to 1024 neighbouring tasks.
 type chunk struct {
-	// epoch is that of the State which may write to it, see State.epoch.
+	// epoch in which the chunk may be written to, see jobTable.epoch.
 	epoch uint64
 	recs  []record
 	// history has the earlier attempts, oldest first, of tasks that had
 	// more than one.
 	history map[uint16][]record
-	// uncharged is the number of attempts that do not count against the budget:
-	// lost with a node, or made before a rerun.
+	// uncharged counts, by task, the attempts that do not use up retries: those lost with a node,
+	// or made before a rerun.
 	uncharged map[uint16]uint16
 	// output and metric are nil until a task of the chunk reports one.
 	output [][]byte
 	metric []float64
-	// stored says where outputs are that are not here but in a blob.
+	// stored has the outputs that have moved to a blob.
 	stored map[uint16]StoredOutput
-	// use is what attempts made of their devices, oldest first, of tasks that
-	// had some.
+	// use has the GPU use of each attempt, oldest first, for tasks with GPUs.
 	use map[uint16][]deviceUse
-	// checkpoints is the newest checkpoint of tasks that have made some.
+	// checkpoints has the newest checkpoint of each task that has one.
 	checkpoints map[uint16]checkpoint
 }
 
@@ -108,7 +107,7 @@ func (c *chunk) setStored(k uint16, at StoredOutput) {
 	c.stored[k] = at
 }
 
-// addDeviceUse keeps what the attempt that has just ended made of its devices.
+// addDeviceUse stores the GPU use of the attempt that has just ended.
 func (c *chunk) addDeviceUse(k uint16, u deviceUse) {
 	if c.use == nil {
 		c.use = map[uint16][]deviceUse{}
@@ -117,8 +116,7 @@ func (c *chunk) addDeviceUse(k uint16, u deviceUse) {
 	c.use[k] = append(slices.Clip(c.use[k]), u)
 }
 
-// deviceUseOf is what an attempt of the task at place k made of its devices; nil: it had
-// none.
+// deviceUseOf returns the GPU use of an attempt of the task at position k; nil: it had no GPUs.
 func (c *chunk) deviceUseOf(k, attempt uint16) *deviceUse {
 	for i := range c.use[k] {
 		if c.use[k][i].attempt == attempt {
@@ -219,7 +217,7 @@ func readChunk(j *Job, m *journalv1.SnapshotChunk) error {
 	return nil
 }
 
-// snapshotUse writes pairs of place and number of records, and the records.
+// snapshotUse writes pairs of position and number of records, and the records.
 func (c *chunk) snapshotUse() (positions []uint32, records []byte) {
 	for _, k := range slices.Sorted(maps.Keys(c.use)) {
 		positions = append(positions, uint32(k), uint32(len(c.use[k])))
@@ -285,7 +283,8 @@ func (c *chunk) readUse(positions []uint32, records []byte) error {
 	return nil
 }
 
-// Of a checkpoint a snapshot has five numbers: position, attempt, number, time, free.
+// checkpointFields is how many numbers a snapshot has for each checkpoint: position, attempt,
+// number, time, optional.
 const checkpointFields = 5
 
 func (c *chunk) snapshotCheckpoints() (list []uint64) {

@@ -14,10 +14,10 @@ type ClassKey struct {
 	Priority int32
 	Queue    string
 	Shape    Shape
-	// Place is that of their jobs, as text.
+	// Place is the key of the jobs' Place.
 	Place string
-	// MultiNode is set for multi-node jobs, which are granted as a whole: the same for
-	// those that are interchangeable but for their age.
+	// MultiNode is multiNodeKey for multi-node jobs, which are granted as a whole; empty for
+	// others.
 	MultiNode string
 }
 

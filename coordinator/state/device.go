@@ -37,8 +37,8 @@ type Device struct {
 	Info *volleyv1.Device
 	// Cordoned by an operator; Auto: by Volley, after it failed.
 	Cordoned, Auto bool
-	// Reason of the last change of health or cordon, its time in Unix milliseconds, and the
-	// NVIDIA XID that came with it; 0: none did.
+	// Reason for the last change of health or cordon; Since is its time in Unix milliseconds; XID
+	// is the NVIDIA error code that came with it, or 0.
 	Reason string
 	Since  int64
 	XID    uint32
@@ -47,12 +47,12 @@ type Device struct {
 	UsedMemory int64
 
 	words []string // of its name
-	// overcommitted is by how many bytes leases have more of its memory than there is: it
-	// had more when they were granted.
+	// overcommitted is how many bytes the leases hold beyond the device's memory, which was larger
+	// when they were granted.
 	overcommitted int64
 }
 
-// State says whether tasks get the device.
+// State returns whether the device is available for tasks, and if not, why.
 func (d *Device) State() volleyv1.DeviceState {
 	switch {
 	case d.Info.GetHealth() == goneHealth:
@@ -68,7 +68,7 @@ func (d *Device) State() volleyv1.DeviceState {
 	}
 }
 
-// usable reports whether tasks get the device. They get a suspect one last.
+// usable reports whether tasks may get the device. Suspect devices are granted last.
 func (d *Device) usable() bool {
 	st := d.State()
 	return st == readyState || st == suspectState
@@ -163,10 +163,10 @@ func (d *Device) cordon(op *journalv1.DeviceCordon, now int64) bool {
 // tasks on them are counted, and which task has which device is not known.
 type deviceTable struct {
 	devices []Device
-	// freeDevices is what leases have left of each device, idleDevices what there is of it
-	// without any. Both are replaced, never written to: Rooms share them.
+	// freeDevices is the free room of each device, idleDevices its room without any lease. Both are
+	// replaced, never written to: Rooms share them.
 	freeDevices, idleDevices []deviceRoom
-	// unnamedDevices is the number of devices that leases have which name none.
+	// unnamedDevices is the number of devices held by leases that do not name theirs.
 	unnamedDevices int64
 }
 
@@ -199,7 +199,7 @@ func (t *deviceTable) CountDevices(shape Shape) (all, out int) {
 	return all, out
 }
 
-// inUse is the number of devices of which leases have a part.
+// inUse is the number of devices that leases hold, whole or in part.
 func (t *deviceTable) inUse() int64 {
 	n := t.unnamedDevices
 	for i := range t.devices {
@@ -260,9 +260,8 @@ func checkDevices(h *volleyv1.Hello) error {
 	return nil
 }
 
-// update makes the table agree with a Hello. It returns the positions of devices that were
-// healthy before and are not now, ascending. restarted: another worker process sent the
-// Hello before.
+// update makes the table agree with a Hello. It returns the positions of devices that were healthy
+// before and are not now, ascending. restarted: a different worker process sent the Hello before.
 func (t *deviceTable) update(h *volleyv1.Hello, restarted bool, now int64) (failed []int) {
 	listed := h.GetDevices()
 	at := make([]int, len(listed)) // the position of each
@@ -358,7 +357,7 @@ func distancesByPosition(d *volleyv1.Device, at []int, n int) []uint32 {
 	return out
 }
 
-// charge takes what the lease has of its devices (sign 1), or gives it back (-1). Call
+// charge adds the lease's share of its devices to their usage (sign 1), or subtracts it (-1). Call
 // updateFree after it.
 func (t *deviceTable) charge(l *Lease, sign int64) {
 	for _, i := range l.devices {
@@ -368,7 +367,7 @@ func (t *deviceTable) charge(l *Lease, sign int64) {
 	}
 }
 
-// updateOvercommitted accepts what leases have of each device's memory.
+// updateOvercommitted records by how much the leases exceed each device's memory.
 func (t *deviceTable) updateOvercommitted() {
 	for i := range t.devices {
 		d := &t.devices[i]
@@ -398,8 +397,8 @@ func (t *deviceTable) updateFree() {
 	}
 }
 
-// snapshot is nil when the Hello of the worker says all that the table does, as that of one
-// which states only how many devices it has.
+// snapshot returns nil if the table follows from the worker's Hello, as it does for a worker that
+// states only a number of devices.
 func (t *deviceTable) snapshot(h *volleyv1.Hello) []*journalv1.SnapshotDevice {
 	named := slices.ContainsFunc(t.devices, func(d Device) bool { return d.Info.GetUuid() != "" })
 	if !named && int64(len(t.devices)) == countDevices(h) {
@@ -461,7 +460,7 @@ func (t *deviceTable) check(leases *deviceTable) error {
 	return nil
 }
 
-// autoCordonPercent is how much of a pool's devices is taken out of use automatically. When
+// autoCordonPercent is the largest part of a pool's devices that is cordoned automatically. When
 // more fail at once, a driver or a rack is more likely at fault than the devices, and a pool
-// without any helps nobody. The others are suspect: tasks get them last.
+// without devices is useless. Further failed devices are marked suspect and granted last.
 const autoCordonPercent = 20

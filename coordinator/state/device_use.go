@@ -8,8 +8,8 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// deviceUse is what one attempt made of its devices. Only attempts that had some
-// have one: it is kept beside the records of a chunk, not in them.
+// deviceUse is the GPU use of one attempt. Only attempts with GPUs have one, so it is kept beside
+// the records of a chunk.
 type deviceUse struct {
 	attempt         uint16
 	peakMiB         uint64
@@ -28,7 +28,7 @@ const (
 	useFlags = 1<<iota - 1
 )
 
-// proto of what was made of devices of the worker.
+// proto renders the use for the public API. w is the worker that ran the attempt.
 func (u *deviceUse) proto(w *Worker) *volleyv1.GpuUsage {
 	g := &volleyv1.GpuUsage{
 		PeakMemoryBytes: int64(min(u.peakMiB, math.MaxInt64>>20)) << 20, UtilizationMilli: uint32(u.utilization), SmActiveMilli: uint32(u.sm),

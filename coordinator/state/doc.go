@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package state is what is true about the cluster: jobs, tasks, leases and
-// workers, as a pure function of the journal.
+// Package state holds the cluster's jobs, tasks, leases and workers, as a pure
+// function of the journal.
 //
 // # Contract
 //
 // Apply takes one entry and returns its effects. There is no clock, no
 // goroutine, no random source and no I/O in this package, and nothing depends
 // on the order of a map: time and ids come in with the entry, so a replay of
-// the journal ends in the same state on every machine. Waiting is counted elsewhere,
-// by clocks that nobody sets: a wall clock that steps shows a wrong start time, no more.
+// the journal ends in the same state on every machine. The engine measures timeouts
+// with a monotonic clock, so a step of the wall clock only makes displayed times wrong.
 //
 // An entry is either applied whole or refused with an error and no change.
 // Refused entries are not journaled; entries read back from the journal are
@@ -39,15 +39,15 @@
 //
 // # Jobs
 //
-// The id of a job is a decimal number that grows, and no UUID: people type it, it
-// sorts by age, and it is a few bytes in a grant. A job that has ended is forgotten
-// after a time, and its idempotency key with it: the same submit makes a second job
+// The id of a job is an increasing decimal number, not a UUID: people type it, it
+// sorts by age, and it is a few bytes in a grant. A job that has ended is purged
+// after a time, and its idempotency key with it: the same submit creates a second job
 // from then on. A job for which another one waits is kept. In a rerun a dependency
-// that was forgotten counts as satisfied, since its outcome is not known any more.
+// that was purged counts as satisfied, since its outcome is not known any more.
 //
 // # How a task is stored
 //
-// A task that nobody has touched costs nothing: it is a member of a run in
+// A task that has not started costs nothing: it is a member of a run in
 // one of the job's sets.
 //
 //	ready      may be leased now
@@ -57,39 +57,38 @@
 //
 // A task that has started has a record of 28 bytes in a chunk of 1024
 // neighbours; chunks exist only where records do. Leased tasks are in the
-// `remaining` set of exactly one lease. The rare rest (earlier attempts,
-// outputs, metrics, use of devices, checkpoints) hangs off the chunk. Outputs are there
-// until a StoreOutputs says in which blob they are: see package api.
+// `remaining` set of exactly one lease. Rarer data (earlier attempts,
+// outputs, metrics, GPU use, checkpoints) is kept beside the records of the chunk. Outputs
+// stay there until a StoreOutputs entry moves them to a blob: see package api.
 //
 // # Devices
 //
-// Each worker has a table of devices. Places in it do not change, and leases,
-// entries and records name devices by place. A lease has its devices from the
-// grant until nothing of it remains; one that is no multi-node job's runs one task at a
-// time. So a worker knows what runs next on a device before the device is free.
-// Room is what a worker has left, and the one account of it. A lease keeps what it
-// was charged with, because the need of a job may change (`gpu: auto`).
+// Each worker has a table of devices. Positions in it do not change, and leases,
+// entries and records name devices by position. A lease holds its devices from the
+// grant until it has no tasks left, and runs one task at a time unless it belongs to a
+// multi-node job. So a worker knows what runs next on a device before the device is free.
+// Room is the only account of a worker's free resources. A lease remembers what it
+// was charged with, because the needs of a job may change (`gpu: auto`).
 //
-// A task with `gpu: auto` that finds no memory beside others runs again alone, after
-// the rest of its job. Earlier, it would wait until a device is empty, and the others
-// would wait with it.
+// A task with `gpu: auto` that runs out of memory on a shared device runs again alone,
+// after the rest of its job. Any earlier, it would wait until a device is empty, and
+// hold up the other tasks meanwhile.
 //
 // # Multi-node jobs
 //
-// The tasks of a multi-node job are its ranks, and an attempt is one of all of
-// them: they are granted together, under a lease for each worker, and when one has
-// failed the others are stopped. Gang says in which phase it is. The next attempt
-// begins when the last lease of the one before has ended.
+// The tasks of a multi-node job are its ranks, and an attempt covers all of them: they
+// are granted together, under one lease for each worker, and when one fails the others
+// are stopped. See MultiNodePhase. The next attempt begins when the last lease of the
+// previous one has ended.
 //
 // # Fencing
 //
-// A lease is the right of one worker to run a set of indexes of one job. All
-// indexes of a lease run as the same attempt number. First attempts may be
-// added to a lease that the worker holds already, unless it is older than the
-// last time that the job lost indexes with a worker (they may have started
-// unheard); every later attempt opens a new lease. So each execution of an index happens under a lease number larger
-// than the one before, and a result counts only if its index is still in the
-// `remaining` set of its lease. That one test is what makes recording
-// exactly-once: a second report of the same result, or a result of a worker
-// that was given up for lost, does not find its index there.
+// A lease is the right of one worker to run a set of tasks of one job, all as the same
+// attempt number. First attempts may be added to a lease that the worker holds already,
+// unless the lease is older than the job's last loss of tasks with a worker (they may
+// have started unreported); every later attempt opens a new lease. So each execution of
+// a task happens under a larger lease number than the one before, and a result counts
+// only if its task is still in the `remaining` set of its lease. That one test, in
+// resultRecorder.recordResults, makes recording exactly-once: a second report of the same
+// result, or a result from a worker that was declared lost, does not find its task there.
 package state

@@ -8,7 +8,7 @@ import journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 // process, so that a node which is rebooted while it is drained gets no work after it.
 type Drain struct {
 	Since int64
-	// Limit is for how long running tasks may go on, in milliseconds; noLimit: to their end.
+	// Limit is how long running tasks may continue, in milliseconds; noLimit: until they end.
 	Limit  int64
 	Reason string
 	// Passed is how much of Limit has passed by the leaders' monotonic clocks, in

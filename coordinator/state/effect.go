@@ -4,8 +4,7 @@ package state
 
 import volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 
-// Effect is something that the world outside must be told, once the entry that
-// caused it is durable.
+// Effect is an output of Apply, to be acted on once the entry that caused it is durable.
 type Effect interface{ effect() }
 
 // GrantEffect gives indexes to a worker.
@@ -27,18 +26,16 @@ type AckEffect struct {
 	Seq    uint64
 }
 
-// HelloEffect tells a worker's session that its Hello was taken in.
+// HelloEffect tells a worker's session that its Hello was applied.
 type HelloEffect struct {
 	Worker uint32
-	// Hello is the message itself: two streams of one worker may be open for a
-	// moment, and only the one that this Hello came in may be told what
-	// follows from it.
+	// Hello is the message itself. Two streams of one worker may be open for a moment, and only the
+	// one that carried this Hello may receive the effects that follow from it.
 	Hello   *volleyv1.Hello
 	Session uint64
 }
 
-// LostEffect says that a worker was given up: what it holds is not its own any
-// more.
+// LostEffect says that a worker was declared lost, and its leases have ended.
 type LostEffect struct{ Worker uint32 }
 
 // JobEffect says that a job has changed.
@@ -48,8 +45,8 @@ type JobEffect struct {
 	Terminal bool
 }
 
-// ForgetEffect says that a job was purged. With Delete its output goes at once; the job may have
-// been purged long ago then, and its results taken over by one that is purged now.
+// ForgetEffect says that a job was purged. With Delete its output is removed at once; that job may
+// have been purged long ago, if a job that is purged only now had reused its results.
 type ForgetEffect struct {
 	Job    uint64
 	Delete bool
@@ -66,7 +63,7 @@ type RevokedEffect struct {
 // GossipKeysEffect says that the keys of gossip were replaced.
 type GossipKeysEffect struct{ Revision uint64 }
 
-// LimitEffect says that a limit was made, changed or deleted.
+// LimitEffect says that a limit was created, changed or deleted.
 type LimitEffect struct {
 	Name string
 	// Limit is nil if it was deleted. It must not be written to.

@@ -31,26 +31,27 @@ const (
 	newestFormat = 7
 )
 
-// The formats of what the engine leaves out, or puts off, while a coordinator cannot read it.
+// Formats of the features that the engine leaves out, or defers, while some coordinator cannot read
+// them.
 const (
-	// FormatOrigins has jobs that know which tasks made the results they took over.
+	// FormatOrigins adds the origins of reused results.
 	FormatOrigins = 7
-	// FormatProjects has inputs that are directories.
+	// FormatProjects adds inputs that are directories.
 	FormatProjects = 7
-	// FormatLimitTally has who used a limit in a day.
+	// FormatLimitTally adds the daily use of a limit by user and job.
 	FormatLimitTally = 7
-	// FormatShownReasons has jobs whose retry rules match reasons as people are shown them.
+	// FormatShownReasons adds retry rules that match reasons as users see them.
 	FormatShownReasons = 7
-	// FormatAgo has how long ago preempted tasks ended, and lost workers were heard of.
+	// FormatAgo adds how long ago preempted tasks ended, and how long lost workers were silent.
 	FormatAgo = 7
-	// FormatRanked has results that are ranked by another metric than the earlier job's.
+	// FormatRanked adds reused results that are ranked by another metric than the earlier job's.
 	FormatRanked = 7
-	// FormatStored has outputs of tasks that are in blobs.
+	// FormatStored adds task outputs that are stored in blobs.
 	FormatStored = 7
 )
 
-// ceiling, if set, makes a program that reads and writes no newer format, like an earlier
-// release: for tests of clusters in which versions are mixed.
+// ceiling, if set, makes a program that reads and writes no newer format, like an earlier release:
+// for tests of clusters in which versions are mixed.
 //
 //	go build -ldflags '-X github.com/volley-batch/volley/coordinator/state.ceiling=6'
 var ceiling string
@@ -65,7 +66,7 @@ var maxFormat = func() uint32 {
 // MaxFormat is the newest format that this program reads. It reads all before.
 func MaxFormat() uint32 { return maxFormat }
 
-// ErrFormat is wrapped by the refusal of what a newer program has written.
+// ErrFormat is wrapped by the error for an entry or a snapshot that a newer program has written.
 var ErrFormat = fmt.Errorf("%w: a newer program wrote it", ErrUnknownEntry)
 
 // FormatOf is the format of an entry.
@@ -95,8 +96,8 @@ func HasPreemptedAgo(r *journalv1.WorkerReport) bool {
 	return slices.ContainsFunc(r.GetReport().GetLeases(), func(l *volleyv1.LeaseReport) bool { return len(l.GetPreemptedAgoMs()) > 0 })
 }
 
-// DropPreemptedAgo takes that out of a report, which may be nil. The time in which the checkpoints
-// of those tasks were stored then counts as work.
+// DropPreemptedAgo removes preempted_ago_ms from a report, which may be nil. The time spent storing
+// the checkpoints of those tasks then counts as work.
 func DropPreemptedAgo(r *journalv1.WorkerReport) {
 	for _, l := range r.GetReport().GetLeases() {
 		l.PreemptedAgoMs = nil

@@ -79,7 +79,7 @@ func multiNodeFits(j *Job, w *Worker, m *journalv1.GangMember, need *Shape) erro
 	}
 	for _, n := range m.GetNumbers() {
 		t := j.NodeShape(n)
-		t.Exclusive = false // the node is the multi-node job's own
+		t.Exclusive = false // exclusive to the job, not to each rank
 		for range j.multiNode.RanksPerNode() {
 			if int64(len(devices)) < t.GPU || !room.takeAt(t, devices[:t.GPU]) {
 				return fmt.Errorf("there is no room for node %d of the job", n)

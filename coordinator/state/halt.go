@@ -9,18 +9,18 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
-// A task that is stopped although its user wants it to go on is halted: its device
-// failed, or it was preempted. It ends uncharged, with a reason that says so, and
-// runs again elsewhere. A result that was good before it was stopped counts.
+// haltCause says why tasks are halted, that is, stopped without their user having asked for it. A
+// halted attempt is not charged, its reason names the cause, and the task runs again elsewhere. A
+// task that succeeded before it could be stopped keeps its result.
 
 type haltCause uint8
 
 const (
-	// haltDevice: bounded as lost nodes are, since the task may be what breaks the
-	// devices.
+	// haltDevice: a device failed. Retries are bounded as for lost nodes, since the task may be
+	// what breaks the devices.
 	haltDevice haltCause = iota + 1
 	haltPreempt
-	// haltIdle: it did nothing with its devices. The second time it fails.
+	// haltIdle: the task left its GPUs idle. The second time, it fails.
 	haltIdle
 )
 

@@ -51,8 +51,8 @@ type Job struct {
 	// packing is set for jobs that share GPUs automatically (`gpu: auto`).
 	packing *Packing
 
-	// cancel and terminate hold for the whole job: what comes back unstarted
-	// is cancelled, and nothing is retried.
+	// cancel and terminate apply to the whole job: tasks that are returned unstarted are cancelled,
+	// and nothing is retried.
 	cancel, terminate bool
 	cancelReason      string
 
@@ -116,10 +116,10 @@ func (j *Job) Name() string { return j.Spec.GetName() }
 // IDString is the public job id.
 func (j *Job) IDString() string { return strconv.FormatUint(j.ID, 10) }
 
-// Terminal says that every task has ended.
+// Terminal reports whether every task has ended.
 func (j *Job) Terminal() bool { return j.terminal }
 
-// Live says that the job has not ended, and was not told to.
+// Live reports whether the job has neither ended nor been cancelled.
 func (j *Job) Live() bool { return !j.terminal && !j.cancel }
 
 // State of the job as a whole.
@@ -162,7 +162,7 @@ func (j *Job) pending() uint64 {
 	size := j.Size
 	if j.multiNode != nil {
 		if j.terminal {
-			return 0 // ranks that no attempt had need of
+			return 0 // ranks that no attempt needed
 		}
 		size = j.presentRanks()
 	}
@@ -172,9 +172,8 @@ func (j *Job) pending() uint64 {
 // Ready is the number of tasks that may be leased now.
 func (j *Job) Ready() uint64 { return j.ready.Len() }
 
-// NextReady says which attempt the first ready tasks would run as, and
-// how many successive ready tasks (at most limit) would run as the same:
-// a grant carries one attempt number.
+// NextReady returns the first ready tasks, at most limit, that would all run as the same attempt,
+// and the number of that attempt. A grant carries only one attempt number.
 func (j *Job) NextReady(limit uint64) (runs []sharding.Run, attempt uint32) {
 	runs = j.mayShare(j.ready).AppendFront(nil, limit)
 	if len(runs) == 0 {
@@ -231,8 +230,8 @@ func (j *Job) Class() ClassKey {
 	return k
 }
 
-// mayBeGranted says that the job has work that may be leased now. The ranks of a
-// multi-node job wait for room as one.
+// mayBeGranted reports whether the job has tasks that may be leased now. The ranks of a multi-node
+// job wait for room together.
 func (j *Job) mayBeGranted() bool { return !j.ready.Empty() && j.ConcurrencyLeft() > 0 }
 
 // TimeNeeded is how long a worker must stay to finish a task of the job, in milliseconds: the
@@ -258,13 +257,13 @@ func (j *Job) FirstLease() uint64 {
 	return 0
 }
 
-// MayExtend says that a grant may add first attempts to the lease.
+// MayExtend reports whether a grant may add first attempts to the lease.
 func (j *Job) MayExtend(l *Lease) bool {
 	return l.Job == j.ID && l.Attempt == 1 && l.ID >= j.fence && l.halt == nil
 }
 
-// WaitsForPermits says that granted tasks of the job wait for permits. Granting more would not
-// make more of them run.
+// WaitsForPermits reports whether granted tasks of the job wait for permits. Granting more would
+// not make more of them run.
 func (j *Job) WaitsForPermits() bool { return j.leasesWaitingForPermits > 0 }
 
 // setParallel changes how many tasks may run at once. While tasks wait for permits, the
@@ -284,7 +283,8 @@ func (j *Job) setWaitingForPermits(l *Lease, n uint64) {
 // Depends lists the dependencies with their ids resolved.
 func (j *Job) Depends() []*journalv1.Depend { return j.depends }
 
-// Satisfied says that the n-th dependency holds for good.
+// Satisfied reports whether the n-th dependency is satisfied. That does not change when the
+// dependency is rerun.
 func (j *Job) Satisfied(n int) bool { return j.satisfied>>n&1 == 1 }
 
 // UnsatisfiedDependencies is how many whole-job dependencies are not yet satisfied.
@@ -337,7 +337,7 @@ func (j *Job) clearTaskMarks(i uint64) {
 	}
 }
 
-// taskFailed says whether task i has failed for good.
+// taskFailed says whether task i has failed and will not be retried.
 func (j *Job) taskFailed(i uint64) bool {
 	_, r := j.recordOf(i)
 	return r.phase() == phaseFailed || j.cancelled.Contains(i) || j.depFailed.Contains(i)
@@ -361,7 +361,7 @@ func (j *Job) outcomes() (done, failed *sharding.Set) {
 	return done, failed
 }
 
-// endedTasks is every task that has ended, in whatever way.
+// endedTasks returns the tasks that have succeeded or failed.
 func (j *Job) endedTasks() *sharding.Set {
 	done, failed := j.outcomes()
 	done.Union(failed)
@@ -382,7 +382,7 @@ func (j *Job) TaskState(s *State, i uint64) volleyv1.JobState {
 		return volleyv1.JobState_JOB_STATE_RUNNABLE
 	case s.leases.isLeased(j, i):
 		return volleyv1.JobState_JOB_STATE_STARTING
-	case j.multiNode != nil && j.terminal: // no attempt had need of it
+	case j.multiNode != nil && j.terminal: // no attempt needed this rank
 		return multiNodeState(j)
 	default:
 		return volleyv1.JobState_JOB_STATE_PENDING
@@ -396,9 +396,8 @@ func (j *Job) AddNeverRun(set *sharding.Set) {
 	set.Union(j.depFailed)
 }
 
-// NextTouched is the first task from i on that may be running or have ended;
-// the size of the job if there is none. It costs the number of blocks, not the
-// number of tasks.
+// NextTouched is the first task from i on that may be running or have ended; the size of the job if
+// there is none. Its cost grows with the number of blocks, not the number of tasks.
 func (j *Job) NextTouched(i uint64) uint64 {
 	if j.chunks[i>>chunkBits] != nil {
 		return min(i, j.Size)
@@ -420,11 +419,11 @@ func (j *Job) NextTouched(i uint64) uint64 {
 	return min(next, j.Size)
 }
 
-// Reported is what a task has told that another job takes over.
+// Reported is the output and the metric of a task, for a job that reuses its result.
 type Reported struct {
 	Index  uint64
 	Output []byte
-	// Stored says where the output is if it is not here.
+	// Stored says where the output is if it has moved to a blob.
 	Stored StoredOutput
 	// Value is that of the job's metric; NaN: there is none.
 	Value float64
@@ -432,8 +431,8 @@ type Reported struct {
 	OfMetric bool
 }
 
-// AppendReported appends the tasks of a run that have told something, out of one
-// block, and answers with the first index after it.
+// AppendReported appends the tasks of a run that have an output or a metric. It handles one block,
+// and returns the first index after that.
 func (j *Job) AppendReported(list []Reported, run sharding.Run, metric string) ([]Reported, uint64) {
 	end := min(run.End(), (run.First|(chunkLen-1))+1)
 	c := j.chunks[run.First>>chunkBits]
@@ -459,7 +458,7 @@ func (j *Job) AppendReported(list []Reported, run sharding.Run, metric string) (
 		}
 		r.OfMetric = same && !math.IsNaN(r.Value)
 		if r.OfMetric && c.recs[k].phase() == phaseSkipped {
-			// Earlier versions took the value over whatever it was of.
+			// Earlier versions copied the value even if it belonged to another metric.
 			_, r.OfMetric = j.RanBy(i)
 		}
 		list = append(list, r)
@@ -467,7 +466,7 @@ func (j *Job) AppendReported(list []Reported, run sharding.Run, metric string) (
 	return list, end
 }
 
-// AppendHeld appends the outputs of at least so many bytes that are in the state.
+// AppendHeld appends the outputs that are in the state and have at least the given number of bytes.
 func (j *Job) AppendHeld(list []HeldOutput, least int) []HeldOutput {
 	for _, base := range slices.Sorted(maps.Keys(j.chunks)) {
 		for k, b := range j.chunks[base].output {
@@ -529,7 +528,7 @@ func (j *Job) packedShape() Shape {
 	return shape
 }
 
-// mayShare is the part of set that may run beside others.
+// mayShare returns the tasks of the set that may share a device.
 func (j *Job) mayShare(set *sharding.Set) *sharding.Set {
 	if j.packing == nil || j.packing.alone.Empty() || j.Shape.whole() {
 		return set
@@ -539,8 +538,8 @@ func (j *Job) mayShare(set *sharding.Set) *sharding.Set {
 	return rest
 }
 
-// MeasuringGPUUse: nothing should be given to the job's workers beyond what runs, because
-// what its tasks need is not known yet.
+// MeasuringGPUUse reports whether the GPU use of the job's tasks is still being measured. Until
+// then its leases should hold no backlog.
 func (j *Job) MeasuringGPUUse() bool { return j.packing != nil && j.packing.Measured < packAfter }
 
 // needsMoreThan reports whether the job's tasks turned out to need more of a GPU than the
@@ -550,7 +549,7 @@ func (j *Job) needsMoreThan(l *Lease) bool {
 	return p != nil && !l.need.whole() && (l.need.Share < p.Share || l.need.DeviceMemory < p.Memory)
 }
 
-// checkpointIndex is whose checkpoints those of task i are.
+// checkpointIndex returns the index under which the checkpoints of task i are kept.
 func (j *Job) checkpointIndex(i uint64) uint64 {
 	if j.multiNode != nil {
 		return 0
@@ -558,7 +557,7 @@ func (j *Job) checkpointIndex(i uint64) uint64 {
 	return i
 }
 
-// checkpointOf is the newest checkpoint of task i; the zero one: none is known.
+// checkpointOf returns the newest checkpoint of task i; the zero value if none is known.
 func (j *Job) checkpointOf(i uint64) checkpoint {
 	i = j.checkpointIndex(i)
 	if c := j.chunks[i>>chunkBits]; c != nil {
@@ -576,6 +575,8 @@ func (j *Job) dropRequiredCheckpoint(i uint64) {
 	}
 }
 
+// timeSinceCheckpoint returns how much of an attempt came after its last checkpoint. The attempt
+// began at start (Unix milliseconds) and ran for us; us and the result are in microseconds.
 func (j *Job) timeSinceCheckpoint(i uint64, attempt uint16, start int64, us uint64) uint64 {
 	v := j.checkpointOf(i)
 	if v.number == 0 || v.attempt != attempt || v.at <= start {
@@ -584,8 +585,9 @@ func (j *Job) timeSinceCheckpoint(i uint64, attempt uint16, start int64, us uint
 	return us - min(us, uint64(v.at-start)*1000)
 }
 
-// costOf is what an attempt of task i has cost: of the price of the node the part that its
-// resources are, the largest of them, because nobody else can use the node without it.
+// costOf returns the cost of us microseconds of task i. A task pays the fraction of the node's
+// price that its largest share of any resource is, because that much of the node is unusable for
+// others.
 //
 // Every product is converted on its own. Some processors would compute a product and a sum
 // in one step, with other last digits, and coordinators have to come to the same state.
@@ -610,10 +612,11 @@ func (j *Job) addCost(w *Worker, i, us uint64) {
 	}
 }
 
-// UninterruptedAttempts says how long attempts take that no machine cut short, and how many have ended.
+// UninterruptedAttempts returns the number and the mean duration of the ended attempts that were
+// not cut short with their machine.
 func (j *Job) UninterruptedAttempts() (ended uint64, mean time.Duration) {
 	n, us := j.attempts, j.taskUS
-	if j.multiNode == nil { // of whose interruptions many attempts are one
+	if j.multiNode == nil { // in a multi-node job, one interruption covers the attempts of many ranks
 		n, us = n-min(n, j.interruptions), us-min(us, j.repeatedUS)
 	}
 	if n == 0 {
@@ -632,8 +635,8 @@ func (j *Job) Proto() *volleyv1.Job {
 		Labels: j.Spec.GetLabels(), Metric: j.Spec.GetMetric(), TaskMs: j.taskUS / 1000, Cancelled: j.cancel,
 		FinishedAttempts: j.attempts, KeptDone: j.KeptDone,
 	}
-	if g := j.multiNode; g != nil {
-		p.MultiNode, p.Nodes, p.GangAttempt, p.RanksPerNode = true, g.Nodes, g.Attempt, uint32(g.RanksPerNode())
+	if multi := j.multiNode; multi != nil {
+		p.MultiNode, p.Nodes, p.GangAttempt, p.RanksPerNode = true, multi.Nodes, multi.Attempt, uint32(multi.RanksPerNode())
 	}
 	if j.interruptions > 0 {
 		p.Interruptions = &volleyv1.Interruptions{Count: j.interruptions, RepeatedMs: j.repeatedUS / 1000}
@@ -693,7 +696,7 @@ func (j *Job) Failures() []*volleyv1.FailureGroup {
 	return list
 }
 
-// clone copies what a mutation may write to, see writableJob.
+// clone copies everything that an entry may write to, see jobTable.writable.
 func (j *Job) clone(epoch uint64) *Job {
 	n := *j
 	n.epoch = epoch
@@ -705,8 +708,8 @@ func (j *Job) clone(epoch uint64) *Job {
 	n.packing = j.packing.clone()
 	n.leases = j.leases.clone()
 	if j.multiNode != nil {
-		g := *j.multiNode
-		n.multiNode = &g
+		multi := *j.multiNode
+		n.multiNode = &multi
 	}
 	n.dependents = slices.Clone(j.dependents)
 	n.reasons = slices.Clone(j.reasons)
@@ -804,7 +807,7 @@ func (j *Job) readPacking(m *journalv1.SnapshotPacking) (err error) {
 	return err
 }
 
-// checkCheckpoints looks at the checkpoints of a job, for CheckInvariants.
+// checkCheckpoints is the part of CheckInvariants about the checkpoints of a job.
 func (j *Job) checkCheckpoints() error {
 	for base, c := range j.chunks {
 		for k, v := range c.checkpoints {
@@ -819,7 +822,7 @@ func (j *Job) checkCheckpoints() error {
 	return nil
 }
 
-// ParseID splits "17", "17:3", or "17#3" as ranks of multi-node jobs are called.
+// ParseID parses a job id ("17"), a task id ("17:3"), or a rank of a multi-node job ("17#3").
 func ParseID(id string) (job uint64, index uint64, task bool, ok bool) {
 	head, tail, task := id, "", false
 	if at := strings.IndexAny(id, ":#"); at >= 0 {

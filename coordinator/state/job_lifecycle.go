@@ -163,7 +163,7 @@ func (lc *jobLifecycle) cancelTasks(j *Job, set *sharding.Set) {
 	}
 }
 
-// preempt stops a task, or all of a lease, and has it queued again.
+// preempt stops one task, or all tasks of a lease, so that they are queued again.
 func (lc *jobLifecycle) preempt(op *journalv1.Preempt) (Result, error) {
 	l := lc.leases.byID[op.GetLeaseId()]
 	if l == nil || op.Index != nil && !l.remaining.Contains(op.GetIndex()) {
@@ -193,8 +193,7 @@ func (lc *jobLifecycle) preempt(op *journalv1.Preempt) (Result, error) {
 	return Result{Lease: l.ID}, nil
 }
 
-// haltLease halts a lease or, if the halt names some, indexes of it. The worker is
-// told by sendHalt.
+// haltLease halts all tasks of a lease, or those in h.set. leaseTable.sendHalt notifies the worker.
 func (lc *jobLifecycle) haltLease(l *Lease, h halt) {
 	if len(l.Numbers) > 0 {
 		lc.haltMultiNode(l, h)
@@ -214,7 +213,7 @@ func (lc *jobLifecycle) haltLease(l *Lease, h halt) {
 	lc.leases.updateBacklog(l)
 }
 
-// haltMultiNode is stopLease for a lease of a multi-node job. It ends the whole attempt.
+// haltMultiNode is haltLease for a lease of a multi-node job. It ends the whole attempt.
 func (lc *jobLifecycle) haltMultiNode(l *Lease, h halt) {
 	j := lc.jobs.writable(l.Job)
 	e := multiNodeEnd{status: h.status, exit: noExit, rank: noRank, uncharged: true, lost: h.cause == haltDevice, host: h.cause == haltPreempt, at: lc.step.now}
@@ -292,7 +291,7 @@ func (lc *jobLifecycle) rerun(op *journalv1.Rerun) (Result, error) {
 // rerunTasks makes tasks that have ended wait again, and counts them.
 func rerunTasks(j *Job, failedOnly bool) uint64 {
 	count := j.cancelled.Len() + j.depFailed.Len()
-	// Some of those were cancelled between two attempts. They get all of their retries, too.
+	// Some of these were cancelled between two attempts. They get all of their retries, too.
 	waited := j.cancelled.Clone()
 	waited.Union(j.depFailed)
 	j.cancelled.Reset()
@@ -341,7 +340,7 @@ func (lc *jobLifecycle) purge(op *journalv1.Purge) error {
 			return fmt.Errorf("purge of job %d: %w", id, ErrConflict)
 		}
 	}
-	var free []uint64 // whose output may not be needed any more
+	var free []uint64 // jobs whose output may not be needed any more
 	for _, id := range op.GetJobs() {
 		j := lc.jobs.byID[id]
 		if j == nil { // named twice
@@ -363,7 +362,7 @@ func (lc *jobLifecycle) purge(op *journalv1.Purge) error {
 	return nil
 }
 
-// registerDependencies adds the job to the dependents of those that it waits for.
+// registerDependencies adds the job to the dependents of each job that it depends on.
 func (lc *jobLifecycle) registerDependencies(j *Job) {
 	for _, d := range j.depends {
 		if d.GetType() == volleyv1.DependencyType_DEPENDENCY_TYPE_SEQUENTIAL && d.GetJob() == 0 {
@@ -378,8 +377,8 @@ func (lc *jobLifecycle) registerDependencies(j *Job) {
 	lc.checkJobDependencies(j)
 }
 
-// checkJobDependencies looks at the whole-job dependencies that are not satisfied yet.
-// A purged one cannot be asked any more and counts as satisfied.
+// checkJobDependencies evaluates the whole-job dependencies that are not satisfied yet. One on a
+// purged job counts as satisfied, since its outcome is no longer known.
 func (lc *jobLifecycle) checkJobDependencies(j *Job) {
 	for i, d := range j.depends {
 		if d.GetJob() == 0 || d.GetType() == nToN || j.satisfied>>i&1 == 1 {
@@ -408,9 +407,9 @@ func jobDependencyState(dep *Job, d *journalv1.Depend) (ok, failed bool) {
 	return dep.terminal && dep.allSucceeded(), dep.terminal && !dep.allSucceeded()
 }
 
-// releaseReady makes the tasks ready whose dependencies are satisfied: at submit,
-// when the last dependency on a whole job is satisfied, and after a rerun. Children that
-// are leased or have ended stay as they are.
+// releaseReady makes the tasks ready whose dependencies are satisfied: at submit, when the last
+// dependency on a whole job is satisfied, and after a rerun. Tasks that are leased or have ended
+// stay as they are.
 func (lc *jobLifecycle) releaseReady(j *Job) {
 	if j.cancel || j.UnsatisfiedDependencies() > 0 || j.multiNode != nil && j.multiNode.Phase != MultiNodeWaiting {
 		return
@@ -420,8 +419,8 @@ func (lc *jobLifecycle) releaseReady(j *Job) {
 		j.ready.Union(free)
 		return
 	}
-	// By sets, never task by task: two arrays of 10^8 that wait for each other
-	// cost what their records cost.
+	// Work on sets, never task by task: then the cost depends on the number of records, even for
+	// arrays of 10^8 tasks.
 	ok, failed := free.Clone(), new(sharding.Set)
 	if j.sequential {
 		done, bad := j.outcomes()
@@ -454,7 +453,7 @@ func successors(set *sharding.Set) *sharding.Set {
 	return next
 }
 
-// taskEnded tells those that wait for task i, in this job and in others.
+// taskEnded updates the tasks and jobs that depend on task i.
 func (lc *jobLifecycle) taskEnded(j *Job, i uint64) {
 	if j.sequential && i+1 < j.Size {
 		lc.updateTaskReady(j, i+1)
@@ -477,7 +476,7 @@ func (lc *jobLifecycle) taskEnded(j *Job, i uint64) {
 	}
 }
 
-// jobEnded tells the jobs that wait for the whole of j.
+// jobEnded updates the jobs that depend on the whole of j.
 func (lc *jobLifecycle) jobEnded(j *Job) {
 	for _, id := range j.dependents {
 		d := lc.jobs.writable(id)
@@ -506,7 +505,8 @@ func (lc *jobLifecycle) jobDependencyChanged(d, j *Job, n int) {
 	}
 }
 
-// updateTaskReady makes task i ready or failed if its dependencies say so now.
+// updateTaskReady makes task i ready if its dependencies are satisfied, or fails it if one has
+// failed.
 func (lc *jobLifecycle) updateTaskReady(j *Job, i uint64) {
 	_, r := j.recordOf(i)
 	if r.phase().terminal() || j.cancelled.Contains(i) || j.depFailed.Contains(i) || lc.leases.isLeased(j, i) {
@@ -545,6 +545,7 @@ func (lc *jobLifecycle) dependencyFailed(j *Job, hit *sharding.Set) {
 // dependency of the whole job failed.
 func (lc *jobLifecycle) failUnstarted(j *Job) { lc.markDependencyFailed(j, lc.leases.unstarted(j)) }
 
+// markDependencyFailed fails exactly the tasks in hit, and passes that on to dependent jobs.
 func (lc *jobLifecycle) markDependencyFailed(j *Job, hit *sharding.Set) {
 	if hit.Empty() {
 		return
@@ -555,8 +556,8 @@ func (lc *jobLifecycle) markDependencyFailed(j *Job, hit *sharding.Set) {
 	lc.notifyFailed(j, hit)
 }
 
-// notifyFailed tells task-level dependents that all of hit have failed. Jobs
-// that have none pay nothing, so cancelling 10^8 tasks stays quick.
+// notifyFailed updates the jobs that depend on tasks in hit, which have all failed. It costs
+// nothing for a job without dependents, so cancelling 10^8 tasks stays quick.
 func (lc *jobLifecycle) notifyFailed(j *Job, hit *sharding.Set) {
 	for _, id := range j.dependents {
 		if d := lc.jobs.writable(id); d != nil && !d.terminal {
@@ -565,8 +566,8 @@ func (lc *jobLifecycle) notifyFailed(j *Job, hit *sharding.Set) {
 	}
 }
 
-// dependentFailed handles one dependent of markDependencyFailed. For a single index the
-// cheap test of updateTaskReady serves; unstarted walks all records of d.
+// dependentFailed is notifyFailed for one dependent d. A single index goes through the cheaper
+// updateTaskReady, because unstarted walks all records of d.
 func (lc *jobLifecycle) dependentFailed(d, j *Job, hit *sharding.Set) {
 	first, _ := hit.Min()
 	for _, dep := range d.depends {

@@ -34,7 +34,7 @@ func (st *jobStats) MeanDuration() uint64 {
 	return max(st.taskUS/st.attempts, 1)
 }
 
-// Saves says how long checkpoints take, and of how many that is known.
+// Saves returns the number of checkpoints with a known duration, and their mean duration.
 func (st *jobStats) Saves() (timed uint64, mean time.Duration) {
 	if st.timedSaves == 0 {
 		return 0, 0
@@ -42,8 +42,8 @@ func (st *jobStats) Saves() (timed uint64, mean time.Duration) {
 	return st.timedSaves, time.Duration(st.savingMS/st.timedSaves) * time.Millisecond
 }
 
-// countInterruption counts an attempt that ended because its machine went and is made again,
-// what of its time is done again, and what that had cost.
+// countInterruption counts an attempt that was cut short with its machine and is retried, with the
+// task time that is repeated and its cost.
 func (st *jobStats) countInterruption(us uint64, cost float64) {
 	if st.countInterruptions {
 		st.interruptions++
@@ -55,13 +55,14 @@ func (st *jobStats) countInterruption(us uint64, cost float64) {
 // money is what the tasks of a job have cost on nodes whose price is known, in the currency
 // of their operator.
 type money struct {
-	// total of it, and what was paid for work that was done again because machines went.
+	// total is the whole cost; repeated is the part for work that was repeated after machines were
+	// lost.
 	total, repeated float64
-	// pricedUS is the task time that a price is known of.
+	// pricedUS is the task time, in microseconds, that ran on nodes with a price.
 	pricedUS uint64
 }
 
-// average is what so much task time of the job has cost, on average.
+// average returns the cost of us microseconds of task time at the job's average price.
 func (c *money) average(us uint64) float64 {
 	if c.pricedUS == 0 {
 		return 0

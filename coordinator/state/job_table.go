@@ -79,7 +79,7 @@ func (t *jobTable) taskDependencyState(j *Job, i uint64) (ok, failed bool) {
 		}
 		dep := t.byID[d.GetJob()]
 		switch {
-		case dep == nil: // purged: only jobs without waiting dependents are
+		case dep == nil: // purged, which happens only when no live job depends on it
 		case dep.taskFailed(i):
 			return false, true
 		case !dep.taskSucceeded(i):
@@ -117,9 +117,9 @@ func (t *jobTable) purgeable(id uint64) bool {
 	return true
 }
 
-// ranAt is when the task ran whose result i has taken over as r, in Unix milliseconds. Starts
-// are counted from the submit of a job, which was later. 0: its job is gone, or it has run
-// again since.
+// ranAt returns when the task started whose result task i reuses as r, in Unix milliseconds; 0: its
+// job was purged, or it has run again since. r cannot tell: records count from their job's submit,
+// which was later.
 func (t *jobTable) ranAt(j *Job, i uint64, r *record) int64 {
 	made, ok := j.RanBy(i)
 	from := t.byID[made.Job]

@@ -18,14 +18,14 @@ type Lease struct {
 	Attempt uint32
 	// Parallel is how many of its tasks may run at once.
 	Parallel uint64
-	// remaining are the tasks granted and without a result yet; running those of them
-	// that the worker reported as started; asked those that it was asked to return and
-	// has not answered for.
+	// remaining are the granted tasks without a result. running is the subset that the worker
+	// reported as started; asked is the subset that it was asked to return and has not answered
+	// for.
 	remaining, running, asked *sharding.Set
 	// slots is how many of its tasks may run at once, see runnable.
 	slots uint64
-	// waitingForPermits is how many of Parallel are unused because tasks wait for permits.
-	// charged is for how many tasks the worker keeps room, see chargedSlots.
+	// waitingForPermits is how many of Parallel are unused because tasks wait for permits. charged
+	// is the number of tasks for which the worker keeps room, see chargedSlots.
 	waitingForPermits, charged uint64
 	// Numbers are the node numbers of a multi-node job that the worker has, ascending.
 	// Such a lease is charged as one task that needs what all its ranks need.
@@ -65,7 +65,7 @@ func (l *Lease) First() (uint64, bool) { return l.remaining.Min() }
 // Slots is how many of its tasks may run at once.
 func (l *Lease) Slots() uint64 { return l.slots }
 
-// Charged is for how many tasks of the lease the worker keeps room, see chargedSlots.
+// Charged is the number of tasks for which the worker keeps room, see chargedSlots.
 func (l *Lease) Charged() uint64 { return l.charged }
 
 // WaitingForPermits is how many tasks of the lease could run but wait for permits.
@@ -111,8 +111,8 @@ func (l *Lease) mayLendSlots() bool {
 	return len(l.Numbers) == 0 && l.need.GPU == 0 && !l.need.Exclusive
 }
 
-// chargedSlots is for how many tasks the worker keeps room. Always for one at least: a
-// task must start as soon as it has a permit, or the permit expires unused.
+// chargedSlots is the number of tasks for which the worker keeps room. It is at least one: a task
+// must start as soon as it has a permit, or the permit expires unused.
 func (l *Lease) chargedSlots() uint64 {
 	if l.waitingForPermits == 0 {
 		return l.runnable()
@@ -126,7 +126,7 @@ func (l *Lease) hasBacklog() bool {
 	return len(l.Numbers) == 0 && l.remaining.Len() > l.slots+l.asked.Len()
 }
 
-// nameDevices tells the worker which devices the lease has.
+// nameDevices adds the devices of the lease to a grant.
 func (l *Lease) nameDevices(w *Worker, g *volleyv1.Grant) {
 	if len(l.devices) == 0 {
 		return

@@ -63,7 +63,7 @@ func (t *leaseTable) changed(j *Job, l *Lease) {
 	t.workers.updateOrder(w)
 }
 
-// updateBacklog adds the lease to State.backlog or removes it.
+// updateBacklog adds the lease to the backlog index or removes it.
 func (t *leaseTable) updateBacklog(l *Lease) {
 	of := t.backlog[l.Job]
 	switch {
@@ -90,7 +90,7 @@ func (t *leaseTable) isLeased(j *Job, i uint64) bool {
 	return false
 }
 
-// unstarted is every task that is neither leased nor ended.
+// unstarted returns the tasks that are neither leased nor ended.
 func (t *leaseTable) unstarted(j *Job) *sharding.Set {
 	rest := sharding.NewSet(sharding.Run{First: 0, Count: j.Size})
 	rest.Subtract(j.endedTasks())
@@ -100,9 +100,9 @@ func (t *leaseTable) unstarted(j *Job) *sharding.Set {
 	return rest
 }
 
-// devicesInUse are those of a task that runs on the worker; nil: it has none.
+// devicesInUse returns the devices of a task that runs on the worker; nil: it has none.
 func (t *leaseTable) devicesInUse(j *Job, w *Worker, i uint64) *volleyv1.GpuUsage {
-	for _, id := range w.leases { // few, where a job may have one for each device of a cluster
+	for _, id := range w.leases { // the worker has few; the job may have one for each device of the cluster
 		if l := t.byID[id]; l.Job == j.ID && len(l.devices) > 0 && l.remaining.Contains(i) {
 			devices, _ := l.taskDevices(j, i)
 			return (&deviceUse{devices: devices}).proto(w)
@@ -133,10 +133,9 @@ func (t *leaseTable) takeBack(op *journalv1.TakeBack) (Result, error) {
 	return Result{Lease: l.ID}, nil
 }
 
-// recall asks the worker to return what it has not started of a lease, and after the
-// deadline of a drain all of it: if the worker is drained, a device of the lease is out of use,
-// or tasks of the job turned out to need more than the lease has. It is repeated after every
-// Hello.
+// recall asks the worker to return the unstarted tasks of a lease if the worker is drained, a
+// device of the lease is out of use, or the job's tasks turned out to need more than the lease has.
+// After the deadline of a drain it stops the running tasks too. It is repeated after every Hello.
 func (t *leaseTable) recall(w *Worker, l *Lease) {
 	if w.drain == nil && w.DevicesUsable(l) && !t.jobs.byID[l.Job].needsMoreThan(l) || l.remaining.Empty() {
 		return
@@ -157,7 +156,7 @@ func (t *leaseTable) recall(w *Worker, l *Lease) {
 	}
 }
 
-// sendHalt tells the worker; again after every Hello.
+// sendHalt tells the worker to stop the halted tasks of a lease. It is repeated after every Hello.
 func (t *leaseTable) sendHalt(l *Lease) {
 	if l.halt == nil || l.remaining.Empty() {
 		return
@@ -177,8 +176,8 @@ func (t *leaseTable) revokeAll(l *Lease) {
 	t.step.emit(RevokeEffect{Worker: l.Worker, Revoke: &volleyv1.Revoke{LeaseId: l.ID, Kill: true}})
 }
 
-// recallMultiNode is recallLease for a lease of a multi-node job. An attempt that has not started
-// ends at once, one that runs at the deadline of the drain. Call jobChanged after it.
+// recallMultiNode is recall for a lease of a multi-node job. An attempt that has not started ends
+// at once, one that runs at the deadline of the drain. Call jobChanged after it.
 func (t *leaseTable) recallMultiNode(w *Worker, l *Lease) {
 	j := t.jobs.writable(l.Job)
 	if j.multiNode.Phase != MultiNodeHeld && !w.stopping() {
@@ -191,7 +190,7 @@ func (t *leaseTable) recallMultiNode(w *Worker, l *Lease) {
 	j.multiNode.proposeEnd(multiNodeEnd{status: why, exit: noExit, rank: noRank, uncharged: true, host: w.drain != nil, at: t.step.now})
 }
 
-// recallOutgrown asks back what leases with too little have not started.
+// recallOutgrown recalls the unstarted tasks of leases whose share of a GPU is too small.
 func (t *leaseTable) recallOutgrown(j *Job) {
 	for id := range j.leases.all() {
 		if l := t.byID[id]; j.needsMoreThan(l) {

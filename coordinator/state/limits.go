@@ -30,13 +30,13 @@ type Limits struct {
 	jobs map[string]int
 }
 
-// Limit bounds what all tasks together may use of something. What it points to must
-// not be written to, and is not: a change replaces it.
+// Limit is a cluster-wide rate or concurrency limit. What it points to must not be written to; a
+// change replaces it.
 type Limit struct {
 	Limit *volleyv1.Limit
-	// Ledger is the last that was reserved; nil: nothing was used yet.
+	// Ledger is the latest reservation; nil: nothing was used yet.
 	Ledger *journalv1.LimitLedger
-	// Tally is who used the limit on the last day on which it was used; nil: nobody.
+	// Tally is the use by user and job on the last day with any use; nil: there was none.
 	Tally *journalv1.LimitTally
 	// Jobs is the number of jobs that name the limit and have not ended.
 	Jobs int
@@ -146,8 +146,8 @@ func (l *Limits) reserve(op *journalv1.LimitReserve) (Result, error) {
 	return Result{Existed: !changed}, nil
 }
 
-// mergeTally returns what is known of the later of two days. A user's newer count replaces
-// the older one. Neither argument is written to.
+// mergeTally merges two tallies of one day, or returns that of the later day. A user's newer count
+// replaces the older one. Neither argument is written to.
 func mergeTally(old, t *journalv1.LimitTally) *journalv1.LimitTally {
 	if old == nil || old.GetDay() < t.GetDay() {
 		return proto.CloneOf(t)
@@ -222,8 +222,8 @@ func checkCost(l *volleyv1.Limit, c *volleyv1.Cost) error {
 	return nil
 }
 
-// checkLimit refuses settings that no permit could be computed from. The API allows users
-// less.
+// checkLimit refuses settings from which no permit could be computed. The API has stricter rules
+// for users.
 func checkLimit(l *volleyv1.Limit) error {
 	if n := len(l.GetName()); n == 0 || n > maxLimitName {
 		return fmt.Errorf("limit: %w: a name of %d characters, it must have 1 to %d", ErrInvalid, n, maxLimitName)

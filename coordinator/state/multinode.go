@@ -44,8 +44,7 @@ const (
 	MultiNodeFailed
 )
 
-// MultiNode is what the state knows of a multi-node job beside what it knows of any job. The
-// tasks of such a job are its ranks.
+// MultiNode is the additional state of a multi-node job. The tasks of such a job are its ranks.
 type MultiNode struct {
 	Phase MultiNodePhase
 	// Attempt is the number of the present or last attempt, Nodes how many nodes it has; 0:
@@ -62,7 +61,8 @@ type MultiNode struct {
 	uncounted, lost uint32
 	// end says why the attempt ends or has ended.
 	end multiNodeEnd
-	// proposedEnd collects what ends the attempt while an entry is applied, see multiNodeChanged.
+	// proposedEnd collects the reasons to end the attempt while an entry is applied, see
+	// multiNodeJobs.advance.
 	proposedEnd *multiNodeEnd
 }
 
@@ -85,52 +85,52 @@ type multiNodeEnd struct {
 
 const noRank = math.MaxUint64
 
-// DefaultMultiNodeHold is for how long an attempt may hold its workers without starting if its job
-// does not say.
+// DefaultMultiNodeHold is how long an attempt may hold its workers without starting, unless its job
+// sets multiNode.hold.
 const DefaultMultiNodeHold = 30 * time.Second
 
 // RanksPerNode of the multi-node job.
-func (g *MultiNode) RanksPerNode() uint64 { return sharding.RanksPerNode(g.spec) }
+func (m *MultiNode) RanksPerNode() uint64 { return sharding.RanksPerNode(m.spec) }
 
 // Active reports whether the attempt has workers and was not told to end.
-func (g *MultiNode) Active() bool { return g.Phase == MultiNodeHeld || g.Phase == MultiNodeRunning }
+func (m *MultiNode) Active() bool { return m.Phase == MultiNodeHeld || m.Phase == MultiNodeRunning }
 
 // Done reports whether the job has ended.
-func (g *MultiNode) Done() bool { return g.Phase == MultiNodeSucceeded || g.Phase == MultiNodeFailed }
+func (m *MultiNode) Done() bool { return m.Phase == MultiNodeSucceeded || m.Phase == MultiNodeFailed }
 
 // mustSucceed reports whether the attempt succeeds only when the ranks of the node have.
-func (g *MultiNode) mustSucceed(node uint32) bool {
-	if g.spec.GetEnd() == volleyv1.GangEnd_GANG_END_MAIN {
-		return node == g.spec.GetMainNode()
+func (m *MultiNode) mustSucceed(node uint32) bool {
+	if m.spec.GetEnd() == volleyv1.GangEnd_GANG_END_MAIN {
+		return node == m.spec.GetMainNode()
 	}
-	return !sharding.GroupOf(g.spec, node).GetHostOnly()
+	return !sharding.GroupOf(m.spec, node).GetHostOnly()
 }
 
 // failsWithRank reports whether the attempt fails when this rank does.
-func (g *MultiNode) failsWithRank(rank uint64) bool {
-	return g.spec.GetEnd() != volleyv1.GangEnd_GANG_END_MAIN || g.mustSucceed(sharding.RankNode(g.spec, rank))
+func (m *MultiNode) failsWithRank(rank uint64) bool {
+	return m.spec.GetEnd() != volleyv1.GangEnd_GANG_END_MAIN || m.mustSucceed(sharding.RankNode(m.spec, rank))
 }
 
 // proposeEnd records a reason to end the attempt. When an entry brings several, the earliest
 // counts, but the loss of a node is not forgotten.
-func (g *MultiNode) proposeEnd(e multiNodeEnd) {
-	switch o := g.proposedEnd; {
+func (m *MultiNode) proposeEnd(e multiNodeEnd) {
+	switch o := m.proposedEnd; {
 	case o == nil:
-		g.proposedEnd = &e
+		m.proposedEnd = &e
 	case e.at < o.at:
 		e.lost = e.lost || o.lost && e.uncharged
-		g.proposedEnd = &e
+		m.proposedEnd = &e
 	default:
 		o.lost = o.lost || e.lost && o.uncharged
 	}
 }
 
 // stopReason is the status reason of ranks that are stopped because the attempt ends.
-func (g *MultiNode) stopReason() string {
-	switch e := &g.end; {
-	case g.Phase == MultiNodeClosing && g.spec.GetEnd() == volleyv1.GangEnd_GANG_END_MAIN:
+func (m *MultiNode) stopReason() string {
+	switch e := &m.end; {
+	case m.Phase == MultiNodeClosing && m.spec.GetEnd() == volleyv1.GangEnd_GANG_END_MAIN:
 		return "Stopped: the main node has ended"
-	case g.Phase == MultiNodeClosing:
+	case m.Phase == MultiNodeClosing:
 		return "Stopped: all other ranks have ended"
 	case e.rank == noRank:
 		return "Stopped: " + e.status
@@ -143,8 +143,8 @@ func (g *MultiNode) stopReason() string {
 
 // LastEnd says how the present attempt ends, or how the last one ended: status and reason,
 // the rank that failed first, and its exit code. nil: there is none.
-func (g *MultiNode) LastEnd() (status, detail string, rank *uint64, exit *int32) {
-	e := g.end
+func (m *MultiNode) LastEnd() (status, detail string, rank *uint64, exit *int32) {
+	e := m.end
 	if e.rank != noRank && e.status != "" {
 		rank = &e.rank
 	}
@@ -156,17 +156,17 @@ func (g *MultiNode) LastEnd() (status, detail string, rank *uint64, exit *int32)
 }
 
 // LeastNodes is the smallest number of nodes that an attempt may have.
-func (g *MultiNode) LeastNodes() uint32 { return sharding.LeastNodes(g.spec) }
+func (m *MultiNode) LeastNodes() uint32 { return sharding.LeastNodes(m.spec) }
 
-// snapshot is the part of a job's snapshot about its multi-node job; nil: it is no multi-node job.
-func (g *MultiNode) snapshot() *journalv1.SnapshotGang {
-	if g == nil {
+// snapshot returns nil for a job that is not a multi-node job.
+func (m *MultiNode) snapshot() *journalv1.SnapshotGang {
+	if m == nil {
 		return nil
 	}
 	return &journalv1.SnapshotGang{
-		Attempt: g.Attempt, Nodes: g.Nodes, Phase: uint32(g.Phase), Status: g.end.status, Reason: g.end.detail,
-		Uncharged: g.end.uncharged, Base: g.uncounted, Lost: g.lost, Since: g.Since, Exit: uint32(g.end.exit), Rank: g.end.rank, Final: g.end.final,
-		Passed: g.Passed, Host: g.end.host,
+		Attempt: m.Attempt, Nodes: m.Nodes, Phase: uint32(m.Phase), Status: m.end.status, Reason: m.end.detail,
+		Uncharged: m.end.uncharged, Base: m.uncounted, Lost: m.lost, Since: m.Since, Exit: uint32(m.end.exit), Rank: m.end.rank, Final: m.end.final,
+		Passed: m.Passed, Host: m.end.host,
 	}
 }
 
@@ -181,8 +181,8 @@ func multiNodeKey(spec *volleyv1.JobSpec) string {
 			fmt.Fprintf(&b, "%+v", ShapeOf(r))
 		}
 	}
-	// Roughly, to a quarter of a power of two: whether a job fits into the gap before others
-	// depends on how long it takes.
+	// The duration, rounded to a quarter of a power of two: it decides whether a job can be
+	// backfilled.
 	if ms := uint64(max(spec.GetEstimateMs(), spec.GetTimeoutMs(), 0)); ms > 0 {
 		fmt.Fprintf(&b, " 2^%d/%d", bits.Len64(ms), ms<<bits.LeadingZeros64(ms)>>61&3)
 	}

@@ -25,31 +25,31 @@ type multiNodeJobs struct {
 // advance moves the attempt to its next phase. jobChanged calls it, when all that the
 // entry does to leases and ranks is done.
 func (mn *multiNodeJobs) advance(j *Job) {
-	g := j.multiNode
-	if e := g.proposedEnd; e != nil {
-		g.proposedEnd = nil
-		if g.Active() {
-			g.end = *e
-			g.end.host = e.host && j.countInterruptions
+	multi := j.multiNode
+	if e := multi.proposedEnd; e != nil {
+		multi.proposedEnd = nil
+		if multi.Active() {
+			multi.end = *e
+			multi.end.host = e.host && j.countInterruptions
 			if e.lost {
-				g.lost++
+				multi.lost++
 			}
 			mn.stop(j, MultiNodeEnding)
 		}
 	}
 	switch {
-	case g.Phase == MultiNodeHeld && j.leased > 0 && j.running == j.leased:
+	case multi.Phase == MultiNodeHeld && j.leased > 0 && j.running == j.leased:
 		mn.setPhase(j, MultiNodeRunning)
-	case g.Phase == MultiNodeWaiting && j.failed == j.Size: // cancelled, or a dependency failed
+	case multi.Phase == MultiNodeWaiting && j.failed == j.Size: // cancelled, or a dependency failed
 		mn.setPhase(j, MultiNodeFailed)
-	case g.Phase == MultiNodeWaiting && j.skipped == j.Size: // done before by another job
+	case multi.Phase == MultiNodeWaiting && j.skipped == j.Size: // done before by another job
 		mn.setPhase(j, MultiNodeSucceeded)
 	}
-	if g.Active() && j.leases.Len() > 0 && !mn.awaitsDecidingRank(j) {
+	if multi.Active() && j.leases.Len() > 0 && !mn.awaitsDecidingRank(j) {
 		mn.stop(j, MultiNodeClosing)
 	}
 	mn.step.faultinject.multiNodeSettled(j)
-	if j.leases.Len() == 0 && g.Phase >= MultiNodeHeld && g.Phase <= MultiNodeClosing {
+	if j.leases.Len() == 0 && multi.Phase >= MultiNodeHeld && multi.Phase <= MultiNodeClosing {
 		mn.attemptEnded(j)
 	}
 }
@@ -81,8 +81,8 @@ func (mn *multiNodeJobs) awaitsDecidingRank(j *Job) bool {
 	return false
 }
 
-// stop has the workers stop the ranks that are left: SIGTERM, then SIGKILL after the
-// job's grace period. Ranks that have not started are returned.
+// stop tells the workers to stop the remaining ranks: SIGTERM, then SIGKILL after the job's grace
+// period. Ranks that have not started are returned.
 func (mn *multiNodeJobs) stop(j *Job, to MultiNodePhase) {
 	mn.setPhase(j, to)
 	for id := range j.leases.all() {
@@ -92,8 +92,8 @@ func (mn *multiNodeJobs) stop(j *Job, to MultiNodePhase) {
 
 // attemptEnded decides what follows an attempt of which nothing runs any more.
 func (mn *multiNodeJobs) attemptEnded(j *Job) {
-	g := j.multiNode
-	if g.Phase != MultiNodeEnding {
+	multi := j.multiNode
+	if multi.Phase != MultiNodeEnding {
 		mn.setPhase(j, MultiNodeSucceeded)
 		for i := range j.presentRanks() {
 			if c, r := j.recordOf(i); c != nil && c.metric != nil && r.phase() == phaseSucceeded {
@@ -102,8 +102,8 @@ func (mn *multiNodeJobs) attemptEnded(j *Job) {
 		}
 		return
 	}
-	if g.end.uncharged {
-		g.uncounted++
+	if multi.end.uncharged {
+		multi.uncounted++
 	}
 	if shouldRetryMultiNode(j) {
 		countMultiNodeInterruption(j)
@@ -115,7 +115,7 @@ func (mn *multiNodeJobs) attemptEnded(j *Job) {
 	rest := sharding.NewSet(sharding.Run{First: 0, Count: j.presentRanks()})
 	rest.Subtract(j.endedTasks())
 	if !j.cancel {
-		j.cancelReason = g.stopReason()
+		j.cancelReason = multi.stopReason()
 	}
 	j.cancelled.Union(rest)
 	j.failed += rest.Len()
@@ -125,20 +125,20 @@ func (mn *multiNodeJobs) attemptEnded(j *Job) {
 // shouldRetryMultiNode reports whether another attempt follows. The rules are those of a single task,
 // applied to the rank that failed first.
 func shouldRetryMultiNode(j *Job) bool {
-	g, retry := j.multiNode, j.retryPolicy()
-	e := &g.end
+	multi, retry := j.multiNode, j.retryPolicy()
+	e := &multi.end
 	switch {
-	case j.cancel, e.final, e.status == reasonTimedOut, g.Attempt >= math.MaxUint16:
+	case j.cancel, e.final, e.status == reasonTimedOut, multi.Attempt >= math.MaxUint16:
 		return false
 	case e.uncharged:
-		return g.lost <= maxLost && retry.action(e.status, e.detail, e.exit) != volleyv1.RetryAction_RETRY_ACTION_EXIT
+		return multi.lost <= maxLost && retry.action(e.status, e.detail, e.exit) != volleyv1.RetryAction_RETRY_ACTION_EXIT
 	default:
-		return retry.shouldRetry(int(g.Attempt-g.uncounted), e.status, e.detail, e.exit)
+		return retry.shouldRetry(int(multi.Attempt-multi.uncounted), e.status, e.detail, e.exit)
 	}
 }
 
-// countMultiNodeInterruption is interrupted for the attempt of a multi-node job that has just ended: all of its
-// ranks go on from their last common checkpoint, also those that had ended well.
+// countMultiNodeInterruption is countInterruption for the attempt of a multi-node job that has just
+// ended. All ranks continue from their last common checkpoint, including those that had succeeded.
 func countMultiNodeInterruption(j *Job) {
 	if !j.multiNode.end.host {
 		return
@@ -177,14 +177,14 @@ func (mn *multiNodeJobs) requeue(j *Job) {
 // cancel cancels the whole job: ranks cannot be cancelled one by one. As with arrays,
 // only terminate stops what runs.
 func (mn *multiNodeJobs) cancel(j *Job) {
-	g := j.multiNode
+	multi := j.multiNode
 	switch {
-	case g.Phase == MultiNodeWaiting:
+	case multi.Phase == MultiNodeWaiting:
 		j.ready.Reset()
 		j.cancelled.AddRange(0, j.Size)
 		j.failed = j.Size
-	case g.Phase == MultiNodeHeld, g.Phase == MultiNodeRunning && j.terminate:
-		g.proposeEnd(multiNodeEnd{status: j.cancelReason, exit: noExit, rank: noRank, at: mn.step.now})
+	case multi.Phase == MultiNodeHeld, multi.Phase == MultiNodeRunning && j.terminate:
+		multi.proposeEnd(multiNodeEnd{status: j.cancelReason, exit: noExit, rank: noRank, at: mn.step.now})
 	}
 }
 
@@ -197,7 +197,7 @@ func (mn *multiNodeJobs) rerun(j *Job) {
 	j.dropRequiredCheckpoint(0)
 }
 
-// restore reads what multiNodeSnapshot has written.
+// restore reads what MultiNode.snapshot has written.
 func (mn *multiNodeJobs) restore(j *Job, m *journalv1.SnapshotGang) error {
 	if j.Spec.GetMultiNode() == nil {
 		return nil
@@ -219,41 +219,41 @@ func (mn *multiNodeJobs) restore(j *Job, m *journalv1.SnapshotGang) error {
 
 // check is the part of CheckInvariants about one multi-node job.
 func (mn *multiNodeJobs) check(j *Job) error {
-	g := j.multiNode
-	if g.proposedEnd != nil {
-		return fmt.Errorf("attempt %d was to end and was not ended", g.Attempt)
+	multi := j.multiNode
+	if multi.proposedEnd != nil {
+		return fmt.Errorf("attempt %d was to end and was not ended", multi.Attempt)
 	}
-	if _, held := mn.held[j.ID]; held != (g.Phase == MultiNodeHeld) {
-		return fmt.Errorf("listed as held is %v in phase %d", held, g.Phase)
+	if _, held := mn.held[j.ID]; held != (multi.Phase == MultiNodeHeld) {
+		return fmt.Errorf("listed as held is %v in phase %d", held, multi.Phase)
 	}
-	if waiting := g.Phase == MultiNodeWaiting; waiting && j.leases.Len() > 0 || !waiting && !j.ready.Empty() || !j.ready.Empty() && j.ready.Len() != j.Size {
-		return fmt.Errorf("phase %d with %d leases and %d ranks that wait for room", g.Phase, j.leases.Len(), j.ready.Len())
+	if waiting := multi.Phase == MultiNodeWaiting; waiting && j.leases.Len() > 0 || !waiting && !j.ready.Empty() || !j.ready.Empty() && j.ready.Len() != j.Size {
+		return fmt.Errorf("phase %d with %d leases and %d ranks that wait for room", multi.Phase, j.leases.Len(), j.ready.Len())
 	}
-	if live := g.Phase >= MultiNodeHeld && g.Phase <= MultiNodeClosing; live != (j.leases.Len() > 0) {
-		return fmt.Errorf("phase %d with %d leases", g.Phase, j.leases.Len())
+	if live := multi.Phase >= MultiNodeHeld && multi.Phase <= MultiNodeClosing; live != (j.leases.Len() > 0) {
+		return fmt.Errorf("phase %d with %d leases", multi.Phase, j.leases.Len())
 	}
-	if g.Phase == MultiNodeRunning && j.running > j.leased || g.Phase == MultiNodeHeld && j.running == j.leased {
-		return fmt.Errorf("phase %d with %d of %d ranks running", g.Phase, j.running, j.leased)
+	if multi.Phase == MultiNodeRunning && j.running > j.leased || multi.Phase == MultiNodeHeld && j.running == j.leased {
+		return fmt.Errorf("phase %d with %d of %d ranks running", multi.Phase, j.running, j.leased)
 	}
 	mine := map[uint32]uint64{}
 	for id := range j.leases.all() {
 		l := mn.leases.byID[id]
-		if l.Attempt != g.Attempt || len(l.Numbers) == 0 || !slices.IsSorted(l.Numbers) {
-			return fmt.Errorf("lease %d of attempt %d, nodes %v, in attempt %d", id, l.Attempt, l.Numbers, g.Attempt)
+		if l.Attempt != multi.Attempt || len(l.Numbers) == 0 || !slices.IsSorted(l.Numbers) {
+			return fmt.Errorf("lease %d of attempt %d, nodes %v, in attempt %d", id, l.Attempt, l.Numbers, multi.Attempt)
 		}
 		for _, n := range l.Numbers {
-			if _, twice := mine[n]; twice || n >= g.Nodes {
-				return fmt.Errorf("lease %d: node %d of %d is there twice or not at all", id, n, g.Nodes)
+			if _, twice := mine[n]; twice || n >= multi.Nodes {
+				return fmt.Errorf("lease %d: node %d of %d is there twice or not at all", id, n, multi.Nodes)
 			}
 			mine[n] = id
 		}
 		for i := range l.remaining.All() {
-			if n := sharding.RankNode(g.spec, i); mine[n] != id {
+			if n := sharding.RankNode(multi.spec, i); mine[n] != id {
 				return fmt.Errorf("lease %d holds rank %d of node %d", id, i, n)
 			}
 		}
 	}
-	if !g.Active() {
+	if !multi.Active() {
 		return nil
 	}
 	// Every rank is leased, or has ended in this attempt.
@@ -262,8 +262,8 @@ func (mn *multiNodeJobs) check(j *Job) error {
 		leased.Union(mn.leases.byID[id].remaining)
 	}
 	for i := range j.presentRanks() {
-		if _, r := j.recordOf(i); !leased.Contains(i) && (!r.phase().terminal() || uint32(r.attempt) != g.Attempt) {
-			return fmt.Errorf("attempt %d: rank %d has neither a lease nor ended", g.Attempt, i)
+		if _, r := j.recordOf(i); !leased.Contains(i) && (!r.phase().terminal() || uint32(r.attempt) != multi.Attempt) {
+			return fmt.Errorf("attempt %d: rank %d has neither a lease nor ended", multi.Attempt, i)
 		}
 	}
 	return nil

@@ -174,7 +174,7 @@ func (nl *nodeLifecycle) reconcile(w *Worker, l *Lease, h *heldLease) {
 
 // workerGone ends a worker that was silent for too long (NodeLost) or signed off (NodeLeft),
 // and queues its tasks again. at is when, in Unix milliseconds; silent is for how many
-// milliseconds nothing had been heard of it.
+// milliseconds nothing had been heard from it.
 func (nl *nodeLifecycle) workerGone(node string, epoch uint64, at int64, status NodeStatus, silent int64) (Result, error) {
 	w := nl.workers.byNodeID(node)
 	if w == nil || w.Epoch != epoch || w.Status == NodeGone {
@@ -246,7 +246,7 @@ func (nl *nodeLifecycle) workerMachine(op *journalv1.WorkerMachine) (Result, err
 	w.Hello = h
 	nl.updateMachine(w)
 	nl.workers.free.changes++
-	nl.workers.dirty.add(w.Num) // it may stay longer than was thought
+	nl.workers.dirty.add(w.Num) // it may stay longer than expected
 	return Result{Worker: w.Num}, nil
 }
 
@@ -255,7 +255,7 @@ const (
 	maxLeft = 100 * 366 * 24 * 3600 * 1000
 	// maxMachineName is longer than any cloud's name for a zone or an instance type.
 	maxMachineName = 128
-	// maxPrice is more than anybody pays for an hour.
+	// maxPrice is above any real price for an hour.
 	maxPrice = 1e9
 )
 
@@ -308,7 +308,7 @@ func (nl *nodeLifecycle) nodeDrain(op *journalv1.NodeDrain) (Result, error) {
 	if w.drain != nil && w.drain.Limit == d.Limit && w.drain.Reason == d.Reason {
 		return Result{Worker: w.Num, Existed: true}, nil
 	}
-	// Tasks that were told to stop cannot be told to go on.
+	// A stop cannot be taken back.
 	d.Stopping = d.Limit == 0 || w.stopping()
 	w.drain = d
 	if !w.isAway() {
@@ -486,7 +486,7 @@ func (nl *nodeLifecycle) restore(m *journalv1.SnapshotWorker) error {
 	}
 	nl.workers.setStatus(w, NodeStatus(m.GetStatus()))
 	if w.Status == NodeDraining && w.drain == nil {
-		w.leaving = true // older snapshots do not say so
+		w.leaving = true // older snapshots lack the field
 	}
 	if w.Status != NodeGone {
 		nl.workers.addListed(w)
@@ -511,7 +511,7 @@ func (nl *nodeLifecycle) restoreDevices(w *Worker, list []*journalv1.SnapshotDev
 	return w.deviceTable.restore(list)
 }
 
-// check is the part of CheckInvariants about the ends of machines.
+// check is the part of CheckInvariants about the end times of machines and Spot accounting.
 func (nl *nodeLifecycle) check() error {
 	ending := 0
 	for _, w := range nl.workers.byNum[1:] {

@@ -4,17 +4,16 @@ package state
 
 import "math/bits"
 
-// Whoever looks for room asks for workers in the order of what they have free, and
-// there may be 10,000 of them. They are kept in buckets that are a quarter of a
-// power of two wide: by CPU, those with devices apart from those without, and those
-// with devices by devices as well: by those that nobody has a part of, and by parts.
-// In a bucket they are in order of number.
+// The scheduler asks for workers in the order of their free room, and there may be 10,000 of them.
+// So they are kept in buckets that are a quarter of a power of two wide, and by number within a
+// bucket. Workers with and without GPUs have separate orders by CPU; those with GPUs are also
+// ordered by idle devices and by free shares.
 
-// kind of an order.
+// The orders of freeOrder.
 const (
 	readyPlain = iota // without devices, by CPU
 	readyGPU          // with devices, by CPU
-	byWhole           // with devices, by devices that nobody has a part of
+	byWhole           // with devices, by idle devices
 	byPart            // with devices, by thousandths of devices
 	bySuspect         // with devices of which some are suspect, by thousandths of all
 	orders
@@ -24,7 +23,7 @@ const buckets = 256
 
 type order struct {
 	full [buckets / 64]uint64 // buckets that are not empty
-	// in is a bit for each worker of the bucket, by number; len its workers.
+	// in has a bit for each worker in the bucket, by number; len counts them.
 	in  [buckets][]uint64
 	len [buckets]int
 }
@@ -38,7 +37,7 @@ type freeOrder struct {
 	changes uint64
 }
 
-// bucketOf n units; never 0, which is no bucket.
+// bucketOf returns the bucket for n free units; never 0, which means no bucket.
 func bucketOf(n int64) uint8 {
 	if n <= 0 {
 		return 1
@@ -80,5 +79,6 @@ func (f *freeOrder) set(k int, num uint32, to uint8) {
 	f.at[num][k] = to
 }
 
-// wholeDeviceScale spreads small numbers over buckets of their own.
+// wholeDeviceScale is multiplied with counts of devices, so that small counts get buckets of their
+// own.
 const wholeDeviceScale = 4

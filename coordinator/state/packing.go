@@ -8,20 +8,19 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
-// Packing is what was learned of a job with `gpu: auto`. Its first tasks have a
-// device each to themselves; what they took of it, and a margin, is what all others
-// get. A task that finds no memory left beside others runs again alone, at the end,
-// which its user's attempts do not pay for, and those after it get more.
+// Packing is the measured GPU use of a job with `gpu: auto`. Its first tasks get a whole device
+// each; their use plus a margin is the share of all others. A task that runs out of memory on a
+// shared device runs again alone after the rest of the job, without using up an attempt, and later
+// tasks get a larger share.
 type Packing struct {
 	// Measured tasks so far, at most packAfter.
 	Measured uint32
 	// Share that tasks get, in thousandths, and Memory; 0: not known yet.
 	Share  uint32
 	Memory int64
-	// OutOfMemory counts the tasks that found no memory left.
+	// OutOfMemory counts the tasks that ran out of memory on a shared device.
 	OutOfMemory uint32
-	// Unmeasured counts the tasks that were over before anybody had looked at their
-	// device: nothing is learned of them.
+	// Unmeasured counts the tasks that ended before their device was sampled.
 	Unmeasured uint64
 
 	peakMiB uint64
@@ -31,12 +30,11 @@ type Packing struct {
 }
 
 const (
-	// packAfter so many tasks the need is taken as known.
+	// packAfter is how many tasks are measured before the others share devices.
 	packAfter = 3
 	// leastShare is about a sixty-fourth.
 	leastShare = 15
-	// unmeasuredShare bounds it where nobody measures how busy multiprocessors are:
-	// four tasks to a device.
+	// unmeasuredShare is the least share where SM activity is not measured: four tasks per device.
 	unmeasuredShare = 250
 )
 

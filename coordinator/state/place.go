@@ -10,8 +10,8 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// Place says which workers may run the tasks of a job, and which of them first. The
-// zero Place is any worker, the fullest first.
+// Place says which workers may run the tasks of a job, and in which order they are tried. The zero
+// Place is any worker, the fullest first.
 type Place struct {
 	// key is the same for places that mean the same.
 	key    string
@@ -47,10 +47,10 @@ func placeOf(p *volleyv1.Placement) Place {
 	return place
 }
 
-// Any says that every worker may run the tasks.
+// Any reports whether every worker may run the tasks.
 func (p *Place) Any() bool { return p.pool == "" && p.zone == "" && len(p.labels) == 0 }
 
-// Matches says that the worker may run the tasks.
+// Matches reports whether the worker may run the tasks.
 func (p *Place) Matches(w *Worker) bool {
 	if p.pool != "" && w.Pool() != p.pool || p.zone != "" && w.Zone() != p.zone {
 		return false
@@ -65,8 +65,7 @@ func (p *Place) Matches(w *Worker) bool {
 	return true
 }
 
-// String says in words which workers it means: "of pool a, in zone b, with label
-// c=d". Empty: any.
+// String describes the workers: "of pool a, in zone b, with label c=d". Empty: any.
 func (p *Place) String() string {
 	var parts []string
 	if p.pool != "" {

@@ -7,9 +7,8 @@ import (
 	"math"
 )
 
-// phase is what a record says about its task. Where the task waits is told
-// by the sets of the job, not here, so that returning a lease of a million
-// untouched indexes touches no record.
+// phase is the state of a task's last attempt. Where the task waits is in the sets of the job, not
+// here, so that returning a lease of a million unstarted tasks touches no record.
 type phase uint8
 
 const (
@@ -21,7 +20,7 @@ const (
 	phaseRunning
 	phaseSucceeded
 	phaseFailed
-	// phaseSkipped: succeeded by taking over the result of an earlier job.
+	// phaseSkipped: succeeded by reusing the result of an earlier job.
 	phaseSkipped
 )
 
@@ -30,10 +29,9 @@ func (p phase) terminal() bool { return p >= phaseSucceeded }
 // noExit marks a record whose process end was not seen.
 const noExit = math.MaxUint16
 
-// record is the last attempt of one task: 28 bytes, because there may be
-// 10^8 of them. Times keep full precision where people look: the start in
-// milliseconds (40 bits: 34 years from the epoch of the job), durations as
-// packed by packDuration.
+// record is the last attempt of one task: 28 bytes, because there may be 10^8 of them. Times keep
+// enough precision for users: the start in milliseconds (40 bits: 34 years from the epoch of the
+// job), durations as packed by packDuration.
 type record struct {
 	startLo  uint32 // ms since the job was created, low bits
 	duration uint32 // packDuration of microseconds

@@ -106,7 +106,7 @@ func readUse(e *attemptEnd, lr *volleyv1.LeaseReport, n int) {
 	e.use.peakMiB, e.use.ms, e.use.mj = min(e.use.peakMiB, maxUse), min(e.use.ms, maxUse), min(e.use.mj, maxUse)
 }
 
-// maxUse bounds what a report may say of a device: sums of it must not overflow.
+// maxUse bounds the GPU figures of a report, so that their sums cannot overflow.
 const maxUse = 1 << 43
 
 // columnValue is the n-th element of a column; 0 if the column is shorter.
@@ -200,7 +200,7 @@ func heldRuns(flat []uint64, l *Lease) *sharding.Set {
 	return set
 }
 
-// CheckReport says what is wrong with a report that Apply would refuse as malformed.
+// CheckReport returns the error with which Apply would refuse a report as malformed, or nil.
 func CheckReport(r *volleyv1.Report) error {
 	for n, lr := range r.GetLeases() {
 		if err := checkColumns(lr); err != nil {
@@ -210,9 +210,9 @@ func CheckReport(r *volleyv1.Report) error {
 	return nil
 }
 
-// ReplaceMalformed returns a report that CheckReport accepts: tasks whose ends are told by a
-// malformed part have failed at nowMS, in Unix milliseconds, for this reason. The other
-// parts stay as they are.
+// ReplaceMalformed returns a report that CheckReport accepts. Tasks whose results are in a
+// malformed part are reported as failed at nowMS (Unix milliseconds) with the given reason. The
+// other parts are unchanged.
 func ReplaceMalformed(r *volleyv1.Report, nowMS int64, reason string) *volleyv1.Report {
 	out := &volleyv1.Report{Seq: r.GetSeq()}
 	for _, lr := range r.GetLeases() {
@@ -224,8 +224,8 @@ func ReplaceMalformed(r *volleyv1.Report, nowMS int64, reason string) *volleyv1.
 	return out
 }
 
-// failedReport tells of the same tasks as lr, and that those which had ended have failed;
-// but not where only checkpoints or times of preempted tasks are malformed: it leaves them out.
+// failedReport returns a report of the same tasks as lr in which the finished ones have failed. If
+// only checkpoints or times of preempted tasks are malformed, it just drops those.
 func failedReport(lr *volleyv1.LeaseReport, nowMS int64, reason string) *volleyv1.LeaseReport {
 	ends := proto.CloneOf(lr)
 	ends.Saved, ends.SavedNumber, ends.SavedMs, ends.SavedTookMs, ends.PreemptedAgoMs = nil, nil, nil, nil, nil
@@ -250,8 +250,8 @@ func failedReport(lr *volleyv1.LeaseReport, nowMS int64, reason string) *volleyv
 	return out
 }
 
-// validRuns leaves out runs that can be of no job, and those with which there are more
-// than most indexes.
+// validRuns drops the runs that are out of range, and those that would bring the total above most
+// indexes.
 func validRuns(flat []uint64, most uint64) (valid []uint64) {
 	for r := range runsOf(flat) {
 		if checkRun(r) == nil && r.Count <= most {
@@ -262,7 +262,7 @@ func validRuns(flat []uint64, most uint64) (valid []uint64) {
 	return valid
 }
 
-// checkCheckpointColumns looks at the columns of a report about checkpoints.
+// checkCheckpointColumns validates the checkpoint columns of a report.
 func checkCheckpointColumns(lr *volleyv1.LeaseReport) error {
 	total := uint64(0)
 	for r := range runsOf(lr.GetSaved()) {

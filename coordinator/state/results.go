@@ -182,25 +182,25 @@ func (rr *resultRecorder) finishAttempt(j *Job, l *Lease, w *Worker, i uint64, e
 // finishRank records the end of a rank. Whether it runs again is decided when the whole
 // attempt has ended.
 func (rr *resultRecorder) finishRank(j *Job, l *Lease, w *Worker, i uint64, e *attemptEnd) {
-	g := j.multiNode
+	multi := j.multiNode
 	_, _, r := recordAttempt(j, l, w, i, e)
 	rr.applyDeviceFailure(j, l, w, i, e)
 	killed := e.outcome == volleyv1.Outcome_OUTCOME_KILLED
 	lost := e.uncharged && !e.drained || e.outcome == volleyv1.Outcome_OUTCOME_DEVICE_FAILED && len(l.devices) > 0
 	status, detail := endStatus(j, w, i, e), e.detail
 	switch {
-	case killed && g.Phase == MultiNodeClosing:
-		// It has done its part: users would read a detail as a warning.
-		status, detail = g.stopReason(), ""
-	case killed && g.Active() && !j.terminate:
+	case killed && multi.Phase == MultiNodeClosing:
+		// The rank has done its part, and users would read a detail as a warning.
+		status, detail = multi.stopReason(), ""
+	case killed && multi.Active() && !j.terminate:
 		if status = reasonHandedBack; detail != "" { // its worker stopped it, for a reason of its own
 			status = reasonStopped
 		}
-	case killed && !g.Active():
-		status = g.stopReason()
+	case killed && !multi.Active():
+		status = multi.stopReason()
 	}
 	r.reason = j.internReason(status, detail)
-	if e.outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED || killed && g.Phase == MultiNodeClosing {
+	if e.outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED || killed && multi.Phase == MultiNodeClosing {
 		r.setPhase(phaseSucceeded)
 		j.succeeded++
 		return
@@ -210,8 +210,8 @@ func (rr *resultRecorder) finishRank(j *Job, l *Lease, w *Worker, i uint64, e *a
 	}
 	r.setPhase(phaseFailed)
 	j.failed++
-	if g.Active() && (g.failsWithRank(i) || lost || killed || e.uncharged) {
-		g.proposeEnd(multiNodeEnd{status: status, detail: e.detail, exit: e.exit, rank: i, uncharged: lost || killed || e.uncharged, lost: lost, host: e.hostLost, at: e.start + int64(e.durationUS/1000)})
+	if multi.Active() && (multi.failsWithRank(i) || lost || killed || e.uncharged) {
+		multi.proposeEnd(multiNodeEnd{status: status, detail: e.detail, exit: e.exit, rank: i, uncharged: lost || killed || e.uncharged, lost: lost, host: e.hostLost, at: e.start + int64(e.durationUS/1000)})
 	}
 }
 
@@ -249,7 +249,8 @@ func recordAttempt(j *Job, l *Lease, w *Worker, i uint64, e *attemptEnd) (*chunk
 	return c, k, r
 }
 
-// applyDeviceFailure says of an attempt how it ended if its devices had a part in it.
+// applyDeviceFailure sets the status of an attempt that ended because a GPU failed or ran out of
+// memory.
 func (rr *resultRecorder) applyDeviceFailure(j *Job, l *Lease, w *Worker, i uint64, e *attemptEnd) {
 	if len(l.devices) == 0 || e.status != "" || j.cancel || j.killing.Contains(i) {
 		return
@@ -279,7 +280,7 @@ func (rr *resultRecorder) applyDeviceFailure(j *Job, l *Lease, w *Worker, i uint
 	}
 }
 
-// measurePacking takes in what an attempt under the lease took of its device.
+// measurePacking updates the job's Packing from the GPU use of an attempt.
 func (rr *resultRecorder) measurePacking(j *Job, l *Lease, w *Worker, e *attemptEnd) {
 	p := j.packing
 	if p == nil || len(l.devices) != 1 || e.use == nil {
@@ -293,7 +294,7 @@ func (rr *resultRecorder) measurePacking(j *Job, l *Lease, w *Worker, e *attempt
 	}
 	has := uint64(w.devices[l.devices[0]].Info.GetMemoryBytes()) >> 20
 	if has == 0 {
-		return // shares of it mean nothing
+		return // the size of its memory is unknown, so no share can be computed
 	}
 	if e.outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED && l.need.whole() && p.Measured < packAfter {
 		p.Measured++
@@ -313,9 +314,10 @@ func (rr *resultRecorder) measurePacking(j *Job, l *Lease, w *Worker, e *attempt
 	rr.leases.recallOutgrown(j)
 }
 
-// lostWork is how much of an attempt of task i comes after its last checkpoint, in
-// microseconds. What earlier attempts had saved is of no use to it: it had begun with that.
-// Nor is what lies on the node, if the next one may run on another.
+// lostWork returns how many of the us microseconds of an interrupted attempt of task i have to be
+// repeated: those after its last checkpoint. Checkpoints of earlier attempts do not count, since it
+// started from them. Nor does one that is stored on the node only, if the next attempt may run on
+// another.
 func (rr *resultRecorder) lostWork(j *Job, w *Worker, i uint64, attempt uint16, start int64, us uint64) uint64 {
 	others := rr.workers.ready
 	if w.Status == NodeReady {
@@ -353,9 +355,9 @@ func markRunning(j *Job, l *Lease, w *Worker, i uint64, now int64) {
 	}
 }
 
-// recordCheckpoints records checkpoints that were made under a lease. Of an index that the lease does
-// not hold it is a repetition, or the attempt was given up: the next one may be told already
-// what it has to find.
+// recordCheckpoints records the checkpoints in a report. It skips tasks that the lease does not
+// hold: the report is a repetition, or the attempt was lost, and the next one may have been told
+// already which checkpoint to restore.
 func recordCheckpoints(j *Job, l *Lease, lr *volleyv1.LeaseReport, now int64) {
 	n, at := 0, int64(0)
 	for r := range runsOf(lr.GetSaved()) {
@@ -370,8 +372,8 @@ func recordCheckpoints(j *Job, l *Lease, lr *volleyv1.LeaseReport, now int64) {
 				took = uint64(lr.GetSavedTookMs()[n])
 			}
 			n++
-			// Numbers begin anew when somebody has deleted what there was. Reports are
-			// repeated, and ranks tell of the same one each.
+			// Compare attempts first: numbers restart when a user deletes the checkpoints. Equal
+			// numbers come from repeated reports, and from the ranks of one job.
 			if old := j.checkpointOf(i); !l.remaining.Contains(i) || v.attempt < old.attempt || v.attempt == old.attempt && v.number <= old.number {
 				continue
 			}
@@ -445,9 +447,9 @@ func (rr *resultRecorder) loseLease(w *Worker, l *Lease, silent int64) {
 	rr.lifecycle.jobChanged(j)
 }
 
-// loseTasks queues the tasks in gone again, which their worker does not hold any more.
-// For those that had started this ends an attempt, which does not count against the
-// job's retries. ago is how many milliseconds ago the worker was last heard of.
+// loseTasks queues the tasks in gone again, which their worker does not hold any more. For those
+// that had started this ends an attempt, which does not count against the job's retries. ago is how
+// many milliseconds ago the worker was last heard from.
 func (rr *resultRecorder) loseTasks(j *Job, l *Lease, w *Worker, gone *sharding.Set, ago int64) {
 	if gone.Empty() {
 		return
@@ -489,7 +491,7 @@ func (rr *resultRecorder) endInterrupted(j *Job, l *Lease, w *Worker, started *s
 	}
 }
 
-// storeOutputs puts outputs out of the state.
+// storeOutputs replaces outputs in the state with their locations in a blob.
 func (rr *resultRecorder) storeOutputs(op *journalv1.StoreOutputs) (Result, error) {
 	if len(op.GetDigest()) != sha256.Size || len(op.GetOutputs())%5 != 0 {
 		return Result{}, fmt.Errorf("store outputs: %w: a digest of %d bytes, %d numbers", ErrInvalid, len(op.GetDigest()), len(op.GetOutputs()))

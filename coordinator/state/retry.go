@@ -25,7 +25,7 @@ const (
 	reasonStopped    = "Stopped by its worker"
 	reasonReleased   = "Not all ranks were ready in time"
 	reasonUnneeded   = "Not part of the last attempt"
-	// AWS Batch's word for what a container without memory ends with.
+	// AWS Batch's reason for a container that ran out of memory.
 	reasonDeviceMemory = "OutOfMemoryError: GPU memory"
 	reasonPreempted    = "Preempted"
 	reasonCollateral   = "Stopped together with a terminated child"
@@ -39,16 +39,15 @@ func hostReason(node string) string { return why.Host(node) }
 // whole cluster.
 const maxLost = 5
 
-// retryPolicy are what a job says of them.
+// retryPolicy is the retry settings of a job.
 type retryPolicy struct {
 	*volleyv1.Retry
-	// shown: the rules match reasons as people are shown them, too.
+	// shown: the rules match reasons as users see them, too.
 	shown bool
 }
 
-// shouldRetry decides after a failed attempt, by AWS Batch's rules: the budget first, then
-// the first evaluateOnExit rule of which every given condition matches, and retry when
-// none does.
+// shouldRetry applies AWS Batch's rules to a failed attempt: first the number of attempts, then the
+// first evaluateOnExit rule whose conditions all match. If none matches, the task is retried.
 func (r retryPolicy) shouldRetry(charged int, status, detail string, exit uint16) bool {
 	if charged >= int(max(r.GetAttempts(), 1)) {
 		return false
@@ -92,15 +91,13 @@ func matches(pattern string, texts ...string) bool {
 	})
 }
 
-// maxRequeued bounds how often in a row a task is queued again because it asks for it.
-// Each time it has stored something, which may be the same as before: a program that
-// means something else by its exit code must come to an end. Two months of slices of
-// two hours are fewer.
+// maxRequeued bounds how often in a row a task is requeued at its own request. It has saved a
+// checkpoint each time, but maybe without progress, and a program that means something else by that
+// exit code must end eventually. The bound allows more than two months of two-hour slices.
 const maxRequeued = 1000
 
-// exitsFor says that a rule names the exit code as one to end with. Others do not count
-// for a task that asks for its next attempt: a last rule for all that is left, as AWS's
-// examples have it, is about failures.
+// exitsFor reports whether an EXIT rule names exactly this exit code. No other rule applies to a
+// task that asks to be requeued: a catch-all rule, as in AWS's examples, is meant for failures.
 func exitsFor(r *volleyv1.Retry, exit uint16) bool {
 	for _, rule := range r.GetRules() {
 		if rule.GetOnExitCode() == strconv.Itoa(int(exit)) {

@@ -8,19 +8,18 @@ import (
 	"slices"
 )
 
-// Room is what a worker has left for tasks. It is scratch: Take and Give change
-// nothing but the Room itself, and copies of a Room do not see each other. It must
-// not be kept beyond the next entry.
+// Room is the free resources of a worker. It is a scratch copy: Take and Give change only this
+// Room, neither the worker nor other copies. It must not be kept beyond the next entry.
 type Room struct {
 	CPUMilli, Memory int64
-	// tasks that are there; owned: one has the node to itself.
+	// tasks counts the tasks on the worker; exclusive: one of them has the node to itself.
 	tasks     uint64
 	exclusive bool
-	// unnamed devices are in use, and nobody knows which: whole ones of those that
-	// nobody has by name.
+	// unnamed is the number of whole devices held by leases that do not name theirs. They are among
+	// the devices that no lease names.
 	unnamed int64
 	table   []Device
-	devs    []deviceRoom // by place; Take and Give replace it
+	devs    []deviceRoom // by position; Take and Give replace it
 }
 
 type deviceRoom struct {
@@ -64,8 +63,7 @@ func (r *Room) FreeDevices(t Shape) int64 {
 	return free
 }
 
-// keptFrom is the place from which on devices that nobody has any part of are kept
-// for the loose ones.
+// keptFrom returns the position from which idle devices are set aside for the unnamed ones.
 func (r *Room) keptFrom() int {
 	kept := len(r.devs)
 	for n := r.unnamed; n > 0 && kept > 0; {
@@ -77,8 +75,8 @@ func (r *Room) keptFrom() int {
 	return kept
 }
 
-// tasksFittingDevice is how many tasks of the shape the device at place i has room for, if each
-// needed it alone.
+// tasksFittingDevice returns how many tasks of the shape fit on the device at position i, as if
+// each needed only one device.
 func (r *Room) tasksFittingDevice(t *Shape, i, kept int) int64 {
 	d := &r.devs[i]
 	if !d.usable || i >= kept && d.milli == WholeDevice || !r.table[i].matches(t) {
@@ -94,7 +92,7 @@ func (r *Room) tasksFittingDevice(t *Shape, i, kept int) int64 {
 	return max(n, 0)
 }
 
-// devicesFit is how many tasks, at most limit, there are devices for.
+// devicesFit returns for how many tasks there are devices, at most limit.
 func (r *Room) devicesFit(t *Shape, limit int64) int64 {
 	kept := r.keptFrom()
 	sum, most := int64(0), int64(0)
@@ -107,8 +105,8 @@ func (r *Room) devicesFit(t *Shape, limit int64) int64 {
 	if t.GPU == 1 || most <= 1 {
 		return n
 	}
-	// The devices of one task are different ones: n tasks find theirs if as many
-	// parts can be handed out with none giving more than n.
+	// A task needs distinct devices. So n tasks fit if n*t.GPU shares can be handed out with no
+	// device giving more than n.
 	for ; n > 0; n-- {
 		parts := int64(0)
 		for i := range r.devs {
@@ -135,8 +133,7 @@ func (r *Room) Take(t Shape) (devices []uint32, ok bool) {
 // Give is the opposite of Take.
 func (r *Room) Give(t Shape, devices []uint32) { r.use(&t, devices, -1) }
 
-// takeAt takes what a task needs from the devices that are named; false: there is
-// no room for it there.
+// takeAt is Take with the given devices. It returns false if the task does not fit on them.
 func (r *Room) takeAt(t Shape, devices []uint32) bool {
 	if int64(len(devices)) != t.GPU || r.Fits(t) == 0 {
 		return false
@@ -150,14 +147,14 @@ func (r *Room) takeAt(t Shape, devices []uint32) bool {
 		r.use(&t, devices, 1)
 		return true
 	}
-	// Some may be out of use since the loose ones were handed out: then there are
-	// too few of them for those, which takes no room from others.
+	// Devices may have gone out of use since the unnamed ones were granted. That shortfall must not
+	// take room from other tasks.
 	kept := min(r.countIdle(), r.unnamed)
 	r.use(&t, devices, 1)
 	return r.countIdle() >= kept
 }
 
-// countIdle counts the devices that nobody has a part of.
+// countIdle counts the usable devices of which no named share is taken.
 func (r *Room) countIdle() (n int64) {
 	for i := range r.devs {
 		if r.devs[i].usable && r.devs[i].milli == WholeDevice {
@@ -175,7 +172,7 @@ func (r *Room) use(t *Shape, devices []uint32, sign int64) {
 		r.exclusive = sign > 0
 	}
 	if len(devices) == 0 {
-		r.unnamed += sign * t.GPU // of a task that does not know which it has
+		r.unnamed += sign * t.GPU // the task's devices are only counted
 		return
 	}
 	r.devs = slices.Clone(r.devs)
@@ -186,11 +183,11 @@ func (r *Room) use(t *Shape, devices []uint32, sign int64) {
 	}
 }
 
-// maxDeviceSets is how many sets of devices choose compares at most; it takes the nearest to
-// each device where there are more.
+// maxDeviceSets is how many sets of devices chooseDevices compares at most. If there are more, it
+// tries each device with its nearest neighbours.
 const maxDeviceSets = 2000
 
-// chooseDevices finds the devices for one task that there is room for.
+// chooseDevices picks the devices for one task, which must fit.
 func (r *Room) chooseDevices(t *Shape) []uint32 {
 	if t.GPU == 0 {
 		return nil
@@ -230,11 +227,10 @@ func (r *Room) chooseDevices(t *Shape) []uint32 {
 	return devices
 }
 
-// deviceSetCost of a set of devices, the first difference decides: those that are suspect;
-// the farthest two, and how far all are from each other; how much of them was free,
-// so that what is in use already fills up; how much memory they have, so that
-// large ones stay for those that need them; and how near they are to those that
-// stay free, so that neighbours stay together.
+// deviceSetCost ranks sets of devices; the first field that differs decides. In order: the number
+// of suspect devices; the largest distance between two, and the sum of distances; their free share,
+// so that devices in use fill up first; their memory, so that large ones stay for tasks that need
+// them; and their closeness to the devices that stay free, so that neighbours stay together.
 type deviceSetCost struct{ suspect, farthest, spread, free, memory, fragmentation int64 }
 
 func (a *deviceSetCost) compare(b *deviceSetCost) int {
@@ -264,7 +260,8 @@ func (r *Room) cost(set, open []int) (c deviceSetCost) {
 	return c
 }
 
-// distance of two devices; what is not known is as far as two NUMA nodes.
+// distance between two devices. If the worker did not state it, it is derived from their NUMA
+// nodes.
 func (r *Room) distance(a, b int) int64 {
 	const sameNUMA, acrossNUMA = 6, 7
 	d, o := r.table[a].Info, r.table[b].Info
@@ -280,7 +277,7 @@ func (r *Room) distance(a, b int) int64 {
 	}
 }
 
-// combinations is n over k, or more than sets if it is that.
+// combinations returns n choose k, or some number above maxDeviceSets if it is larger.
 func combinations(n, k int) int {
 	c := 1
 	for i := range min(k, n-k) {

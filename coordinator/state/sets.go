@@ -10,18 +10,18 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
-// idList is a list of ascending numbers to which larger ones are added, and from
-// which any are removed: in pieces, because a job may have hundreds of thousands of
-// leases, and to remove one from a plain slice of them moves megabytes.
+// idList is an ascending list of numbers that grows at the end and shrinks anywhere. It is kept in
+// pieces because a job may have hundreds of thousands of leases, and removing one from a plain
+// slice would move megabytes.
 type idList struct {
-	// pieces are not empty. Two neighbours together have more than half of piece.
+	// pieces are never empty. Two neighbours together have more than maxPiece/2 numbers.
 	pieces [][]uint64
 	n      int
 }
 
 const maxPiece = 512
 
-// Len is how many there are.
+// Len returns the number of elements.
 func (l *idList) Len() int { return l.n }
 
 // add appends a number larger than all that are there.
@@ -35,7 +35,7 @@ func (l *idList) add(id uint64) {
 	l.n++
 }
 
-// find is the piece that would have the number.
+// find returns the index of the piece that would hold the number; -1: it is below all.
 func (l *idList) find(id uint64) int {
 	k, exact := slices.BinarySearchFunc(l.pieces, id, func(p []uint64, id uint64) int { return cmp.Compare(p[0], id) })
 	if exact {
@@ -74,13 +74,13 @@ func (l *idList) remove(id uint64) {
 	}
 }
 
-// join makes one piece of the piece and the one after it.
+// join merges piece k with the next.
 func (l *idList) join(k int) {
 	l.pieces[k] = append(l.pieces[k], l.pieces[k+1]...)
 	l.pieces = slices.Delete(l.pieces, k+1, k+2)
 }
 
-// all of them; the list must not change meanwhile.
+// all iterates over the numbers; the list must not change meanwhile.
 func (l *idList) all() iter.Seq[uint64] {
 	return func(yield func(uint64) bool) {
 		for _, p := range l.pieces {
@@ -93,7 +93,7 @@ func (l *idList) all() iter.Seq[uint64] {
 	}
 }
 
-// list is all of them in one slice, which must not be written to.
+// list returns the numbers in one slice, which must not be written to.
 func (l *idList) list() []uint64 {
 	if len(l.pieces) == 1 {
 		return l.pieces[0]
@@ -109,8 +109,8 @@ func (l *idList) clone() idList {
 	return c
 }
 
-// numberSet is a set of small numbers that costs what is in it, whatever was: a map
-// that was large once is slow to go through for ever.
+// numberSet is a set of small numbers that can be listed in time proportional to its current size.
+// A map that was large once stays slow to iterate.
 type numberSet struct {
 	in   []bool
 	list []uint32 // some of them may have been removed
@@ -132,7 +132,7 @@ func (s *numberSet) remove(n uint32) {
 	}
 }
 
-// drain empties the set and answers with what was in it, ascending.
+// drain empties the set and returns its elements, ascending.
 func (s *numberSet) drain() []uint32 {
 	if len(s.list) == 0 {
 		return nil

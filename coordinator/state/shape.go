@@ -14,21 +14,20 @@ import (
 // WholeDevice is the share of a task that has a device to itself, in thousandths.
 const WholeDevice = 1000
 
-// Shape is what one task needs, the unit of scheduling; of a node, what it has of
-// the first three. Shapes are compared with ==, so two jobs that need the same
-// have the same.
+// Shape is the resources that one task needs. For the capacity of a node only the first three
+// fields are used. Shapes are compared with ==, so jobs with equal needs have equal shapes.
 type Shape struct {
 	CPUMilli int64
 	Memory   int64
-	// GPU counts devices. What follows is of each, and zero without devices.
+	// GPU counts devices. The next four fields apply to each device, and are zero without devices.
 	GPU int64
 	// Share of the device in thousandths; WholeDevice: the device to itself.
 	Share uint32
-	// DeviceMemory: of a shared device, the bytes that the task takes (0: its share
-	// of them); of a whole one, what it must have at least.
+	// DeviceMemory, in bytes, is what the task takes of a shared device (0: its share), or the
+	// least that a whole device must have.
 	DeviceMemory int64
-	// Model has words of the device's name, in lower case. Profile is that of a MIG
-	// instance; without one it is none.
+	// Model has words of the device's name, in lower case. Profile is a MIG profile; empty: not a
+	// MIG instance.
 	Model, Profile string
 	// Exclusive: the node to itself.
 	Exclusive bool
@@ -54,10 +53,10 @@ func ShapeOf(r *volleyv1.Resources) Shape {
 	return s
 }
 
-// whole: its devices are its own.
+// whole reports whether the task has its devices to itself.
 func (s Shape) whole() bool { return s.Share >= WholeDevice }
 
-// plain: any devices will do, and the worker need not be told which.
+// plain reports whether any whole devices will do, so that the lease need not name them.
 func (s Shape) plain() bool {
 	return s.whole() && s.DeviceMemory == 0 && s.Model == "" && s.Profile == ""
 }
@@ -99,7 +98,7 @@ func b2i(b bool) int {
 	return 0
 }
 
-// inOrder: all of want are among have, in that order.
+// inOrder reports whether all words of want are in have, in that order.
 func inOrder(want string, have []string) bool {
 	for w := range strings.FieldsSeq(want) {
 		i := slices.Index(have, w)

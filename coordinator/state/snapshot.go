@@ -156,7 +156,7 @@ func readHeader(s *State, h *journalv1.SnapshotHeader) error {
 	return s.results.restore(h.GetRetired())
 }
 
-// finishRead files the jobs and checks that the whole agrees with itself.
+// finishRead rebuilds what is derived and not in a snapshot, and checks the invariants.
 func finishRead(s *State) error {
 	for _, w := range s.workers.byNum[1:] {
 		w.deviceTable.updateOvercommitted()

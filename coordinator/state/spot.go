@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// maxSpotPools is how many are kept. The one that has not changed for longest makes room
-	// for another: workers name their instance types, and could name any number.
+	// maxSpotPools bounds the pools, since workers could name any number of instance types. The one
+	// that has not changed for longest is dropped first.
 	maxSpotPools = 256
 	// spotPeriod, in milliseconds. Older counts than those of the last period are dropped:
 	// the market of a year ago says little.
@@ -26,8 +26,8 @@ const (
 	hourMS          = 3600 * 1000
 )
 
-// EnoughTaken is how many machines must have been reclaimed before a rate is told: then it
-// is right to about a half, and a checkpoint interval, which follows its root, to a quarter.
+// EnoughTaken is how many machines must have been reclaimed before a rate is reported. The rate is
+// then accurate to about 50 %, and a checkpoint interval, which follows its square root, to 25 %.
 const EnoughTaken = 4
 
 // spotAccount counts how long Spot machines were connected, and how many of them their
@@ -172,7 +172,8 @@ func (a *spotAccount) check(workers []*Worker, now int64) error {
 	return nil
 }
 
-// SpotPools is what was counted of Spot machines until some time.
+// SpotPools has the uptime and the reclaimed machines of each pool of Spot machines, up to some
+// time.
 type SpotPools map[spotKey]*spotCount
 
 // Of returns the counts for machines like the worker's; nil: it is not on a Spot machine.

@@ -25,7 +25,7 @@ var (
 	ErrNotFound = errors.New("not found")
 	ErrInvalid  = errors.New("invalid")
 	ErrConflict = errors.New("conflict")
-	// ErrExists is the conflict of what is to be made with one of its name.
+	// ErrExists: something of that name exists already.
 	ErrExists = fmt.Errorf("%w: it exists already", ErrConflict)
 	// ErrOvertaken: a Hello came after a later one of the same process.
 	ErrOvertaken = errors.New("overtaken")
@@ -34,7 +34,7 @@ var (
 	ErrUnknownEntry = errors.New("unknown journal entry")
 )
 
-// Result is what applying an entry gives back to whoever proposed it.
+// Result is what Apply returns to the proposer of an entry.
 type Result struct {
 	// Job is the number of the submitted job.
 	Job uint64
@@ -112,9 +112,9 @@ func (s *State) Apply(e *journalv1.Entry) (Result, []Effect, error) {
 // Replay applies an entry of a batch that has the given stamp, as the leader that wrote it did.
 //
 // The entry may have newer fields than the stamp says: a leader journals what clients and workers
-// send, also fields that it does not know. Those of a report must not count here, since they did
-// not there. Those of a job's spec are only carried, and must not raise the format of the state,
-// or the leader's program could not read this coordinator's snapshots.
+// send, including fields that it does not know. In a report such fields must be ignored here, as
+// the leader ignored them. In a job's spec they are only carried along, and must not raise the
+// format of the state, or the leader's program could not read this coordinator's snapshots.
 func (s *State) Replay(e *journalv1.Entry, stamp uint32) error {
 	if stamp < FormatAgo {
 		DropPreemptedAgo(e.GetWorkerReport())
@@ -202,8 +202,8 @@ func (s *State) apply(e *journalv1.Entry) (Result, error) {
 	}
 }
 
-// grant leases ready tasks to a worker: under a new lease or, for first attempts only, under
-// one that it holds.
+// grant leases ready tasks to a worker: under a new lease or, for first attempts only, under one
+// that it holds.
 func (s *State) grant(op *journalv1.Grant) (Result, error) {
 	w := s.WorkerByNode(op.GetNodeId())
 	j := s.jobs.byID[op.GetJob()]
@@ -275,12 +275,12 @@ func (s *State) multiNodeGrant(op *journalv1.GangGrant) (Result, error) {
 	fail := func(why error, format string, v ...any) (Result, error) {
 		return Result{}, fmt.Errorf("grant of multi-node job %d: %w: %s", j.ID, why, fmt.Sprintf(format, v...))
 	}
-	g := j.multiNode
-	if op.GetAttempt() != g.Attempt+1 {
-		return fail(ErrConflict, "attempt %d after %d", op.GetAttempt(), g.Attempt)
+	multi := j.multiNode
+	if op.GetAttempt() != multi.Attempt+1 {
+		return fail(ErrConflict, "attempt %d after %d", op.GetAttempt(), multi.Attempt)
 	}
-	if n := op.GetNodes(); n < g.LeastNodes() || n > g.spec.GetNodes() {
-		return fail(ErrInvalid, "%d nodes, wanted are %d to %d", n, g.LeastNodes(), g.spec.GetNodes())
+	if n := op.GetNodes(); n < multi.LeastNodes() || n > multi.spec.GetNodes() {
+		return fail(ErrInvalid, "%d nodes, wanted are %d to %d", n, multi.LeastNodes(), multi.spec.GetNodes())
 	}
 	given := make([]bool, op.GetNodes())
 	left := len(given)
@@ -294,7 +294,7 @@ func (s *State) multiNodeGrant(op *journalv1.GangGrant) (Result, error) {
 			return fail(ErrConflict, "node %q is not a node %s", m.GetNodeId(), j.Place.String())
 		case slices.ContainsFunc(leases[:i], func(l *Lease) bool { return l.Worker == w.Num }):
 			return fail(ErrInvalid, "node %q is a member twice", m.GetNodeId())
-		case len(m.GetNumbers()) == 0 || len(m.GetNumbers()) > 1 && !g.spec.GetShareWorkers():
+		case len(m.GetNumbers()) == 0 || len(m.GetNumbers()) > 1 && !multi.spec.GetShareWorkers():
 			return fail(ErrInvalid, "node %q is assigned %d of its nodes", m.GetNodeId(), len(m.GetNumbers()))
 		}
 		for k, n := range m.GetNumbers() {
@@ -318,21 +318,21 @@ func (s *State) multiNodeGrant(op *journalv1.GangGrant) (Result, error) {
 	}
 	// From here on nothing may fail.
 	j = s.jobs.writable(j.ID)
-	g = j.multiNode
-	g.Attempt, g.Nodes, g.Since, g.Passed = op.GetAttempt(), op.GetNodes(), s.step.now, 0
+	multi = j.multiNode
+	multi.Attempt, multi.Nodes, multi.Since, multi.Passed = op.GetAttempt(), op.GetNodes(), s.step.now, 0
 	s.multiNode.setPhase(j, MultiNodeHeld)
 	j.ready.Reset()
-	saved := j.requiredCheckpoints(sharding.NewSet(sharding.Run{First: 0, Count: 1}), g.Attempt)
+	saved := j.requiredCheckpoints(sharding.NewSet(sharding.Run{First: 0, Count: 1}), multi.Attempt)
 	for _, l := range s.step.faultinject.multiNodeGrant(leases) {
 		w := s.workers.byNum[l.Worker]
-		l.ID, l.Attempt = s.leases.nextID, g.Attempt
+		l.ID, l.Attempt = s.leases.nextID, multi.Attempt
 		s.leases.open(j, l)
 		j.leased += l.remaining.Len()
 		w.chargeDevices(l, 1)
 		s.leases.changed(j, l)
 		grant := &volleyv1.Grant{
 			LeaseId: l.ID, Job: j.ID, Attempt: l.Attempt, Parallel: uint32(l.Parallel), Runs: l.remaining.AppendPacked(nil), Priority: j.Spec.GetPriority(),
-			Gang: &volleyv1.Gang{Nodes: g.Nodes, Numbers: l.Numbers}, Saved: saved,
+			Gang: &volleyv1.Gang{Nodes: multi.Nodes, Numbers: l.Numbers}, Saved: saved,
 		}
 		l.nameDevices(w, grant)
 		s.step.emit(GrantEffect{Worker: w.Num, Grant: grant})
@@ -440,7 +440,7 @@ func (s *State) Job(id uint64) *Job { return s.jobs.byID[id] }
 // JobIDs of all jobs, ascending: the order of submission.
 func (s *State) JobIDs() []uint64 { return s.jobs.ids() }
 
-// Jobs is the number of jobs, LiveJobs that of those not terminal.
+// Jobs is the number of jobs, ended ones included.
 func (s *State) Jobs() int { return len(s.jobs.byID) }
 
 // LiveJobs is the number of jobs that are not terminal.
@@ -576,8 +576,8 @@ func (s *State) TasksOf(l *Lease) iter.Seq[Task] {
 	}
 }
 
-// Starts lists when the tasks that run under the lease were started, in Unix milliseconds, of
-// so many tasks at most.
+// Starts returns the start times of at most the given number of tasks that run under the lease, in
+// Unix milliseconds.
 func (s *State) Starts(l *Lease, most int) []int64 {
 	j := s.jobs.byID[l.Job]
 	list := make([]int64, 0, min(uint64(most), l.running.Len()))
@@ -611,15 +611,14 @@ func (s *State) TakeDirtyWorkers() []uint32 {
 	return s.workers.dirty.drain()
 }
 
-// WorkerChanges counts what changes which workers there are, and what their queues may
-// use. What was found out about all workers holds until it grows.
+// WorkerChanges grows whenever the set of workers changes, or which of them a queue may use. A
+// result computed over all workers is valid until then.
 func (s *State) WorkerChanges() uint64 { return s.workers.free.changes }
 
-// EachWithRoom calls f with ready workers that may have room for a task of the
-// shape, until it answers false: the fullest first, or with spread the emptiest. f
-// may change the state; a worker that has less free after it is met again later with
-// spread, and not otherwise. Those with devices come after all that have none for a
-// task without, and with kept not at all.
+// EachWithRoom calls f with the ready workers that may have room for a task of the shape, until f
+// returns false: the fullest first, or with spread the emptiest. f may change the state; a worker
+// that has less room afterwards is visited again with spread, and not without. For a task without
+// GPUs, workers with GPUs come last, or with kept not at all.
 func (s *State) EachWithRoom(shape Shape, spread, kept bool, f func(*Worker) bool) {
 	switch {
 	case shape.GPU > 0 && shape.whole():
@@ -634,23 +633,23 @@ func (s *State) EachWithRoom(shape Shape, spread, kept bool, f func(*Worker) boo
 	}
 }
 
-// EachSuspect is EachWithRoom for those that may have room with devices that are
-// suspect, which EachWithRoom does not count.
+// EachSuspect is EachWithRoom for workers that may have room on suspect devices, which EachWithRoom
+// does not count.
 func (s *State) EachSuspect(shape Shape, spread bool, f func(*Worker) bool) {
 	if shape.GPU > 0 {
 		s.workers.eachWorker(bySuspect, shape.GPU*int64(shape.Share), spread, f)
 	}
 }
 
-// KeptForDevices says that the worker is kept for tasks with devices, and the shape
-// has none: another ready worker could hold it, and its queue's settings do not say
-// otherwise.
+// KeptForDevices reports whether a task without GPUs must stay off this worker, see
+// KeepsOffDevices.
 func (s *State) KeptForDevices(w *Worker, queue string, shape Shape, place *Place) bool {
 	return shape.GPU == 0 && w.HasDevices() && s.KeepsOffDevices(queue, shape, place)
 }
 
-// KeepsOffDevices says that tasks without devices stay away from all workers that have
-// some. It looks at workers until it finds one without that could hold the task.
+// KeepsOffDevices reports whether tasks without GPUs must stay off all workers with GPUs: a ready
+// worker without GPUs could hold the task, and the queue does not allow otherwise. It scans the
+// workers until it finds one.
 func (s *State) KeepsOffDevices(queue string, shape Shape, place *Place) bool {
 	if s.workers.free.ready[readyPlain] == 0 || s.Queue(queue).GetCpuOnGpuNodes() {
 		return false
@@ -666,9 +665,9 @@ func (s *State) KeepsOffDevices(queue string, shape Shape, place *Place) bool {
 	return false
 }
 
-// StaysFor reports whether the worker's machine is there for at least ms milliseconds from
-// now on. It always is for 0: a worker whose machine is about to end asks for no more work by
-// itself, and clocks may have been set.
+// StaysFor reports whether the worker's machine stays for at least ms more milliseconds. It is
+// always true for 0: a worker whose machine is about to end stops asking for work by itself, and
+// clocks may have been set.
 func (s *State) StaysFor(w *Worker, ms int64) bool {
 	return w.endsAt == 0 || ms == 0 || ms <= w.endsAt-s.step.now
 }

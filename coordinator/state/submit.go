@@ -149,8 +149,8 @@ func reuseResults(j, from *Job, r *journalv1.Reuse, origins bool) {
 	}
 }
 
-// mayReuse reports whether the job may take over results of an earlier one. A multi-node
-// job takes over all ranks of another, or none.
+// mayReuse reports whether the job may reuse results of an earlier one. A multi-node job reuses all
+// ranks of another, or none.
 func mayReuse(j, from *Job, r *journalv1.Reuse) bool {
 	if j.multiNode == nil && from.multiNode == nil {
 		return true

@@ -47,8 +47,8 @@ func (t *taskRecords) attemptOf(i uint64) uint16 {
 	return 0
 }
 
-// allAtAttempt says whether the next attempt of every task of the set is the given
-// one. What it costs depends on the tasks that have records.
+// allAtAttempt says whether the next attempt of every task of the set is the given one. Its cost
+// depends on the number of records.
 func (t *taskRecords) allAtAttempt(set *sharding.Set, attempt uint32) bool {
 	if attempt != 1 && set.Len() > uint64(len(t.chunks))*chunkLen {
 		return false // more than ever ran
@@ -62,7 +62,7 @@ func (t *taskRecords) allAtAttempt(set *sharding.Set, attempt uint32) bool {
 		return true
 	}
 	for r := range set.Ranges() {
-		if (r.Count>>chunkBits)+1 > uint64(len(t.chunks)) { // attempt 1, as more than ever ran
+		if (r.Count>>chunkBits)+1 > uint64(len(t.chunks)) { // the run spans more chunks than exist: walk those
 			for base := range t.chunks {
 				first, end := base<<chunkBits, (base+1)<<chunkBits
 				if !at(max(first, r.First), min(end, r.End())) {
@@ -139,7 +139,7 @@ func (t *taskRecords) AttemptNode(i uint64, attempt uint32) (worker uint32, numb
 	return 0, 0, false
 }
 
-// countRequeues is how many attempts before the present one asked for the next, in a row.
+// countRequeues counts the consecutive attempts before the current one that asked to be requeued.
 func (t *taskRecords) countRequeues(c *chunk, k uint16) int {
 	n, before := 0, c.history[k]
 	for n < len(before) && t.reasons[before[len(before)-1-n].reason].status == reasonRequeued {
@@ -148,7 +148,7 @@ func (t *taskRecords) countRequeues(c *chunk, k uint16) int {
 	return n
 }
 
-// Requeued says that task i waits because its last attempt has asked for it.
+// Requeued reports whether task i waits because its last attempt asked to be requeued.
 func (t *taskRecords) Requeued(i uint64) bool {
 	_, r := t.recordOf(i)
 	return r.phase() == phaseWaiting && t.reasons[r.reason].status == reasonRequeued
@@ -176,8 +176,8 @@ func (t *taskRecords) requiredCheckpoints(set *sharding.Set, attempt uint32) (li
 	return list
 }
 
-// RanBy is the task that made the result of task i, where that was taken over; false:
-// it was not, or by an older coordinator, which did not note it. Its job may be gone.
+// RanBy returns the task that produced the reused result of task i; its job may have been purged.
+// false: the result is not reused, or an older coordinator did not record its origin.
 func (t *taskRecords) RanBy(i uint64) (TaskRef, bool) {
 	at := sort.Search(len(t.origins), func(n int) bool { return t.origins[n].first > i }) - 1
 	if at < 0 || i-t.origins[at].first >= t.origins[at].count {
@@ -187,13 +187,13 @@ func (t *taskRecords) RanBy(i uint64) (TaskRef, bool) {
 	return TaskRef{r.job, r.from + i - r.first}, true
 }
 
-// TakenOver says whether task i has the result of a task of another job.
+// TakenOver reports whether task i reuses a result of another job.
 func (t *taskRecords) TakenOver(i uint64) bool {
 	_, r := t.recordOf(i)
 	return r.phase() == phaseSkipped
 }
 
-// addOrigin notes that task i, the largest so far, has the result of a task of from.
+// addOrigin records that task i reuses the result of task index of from. Call it with ascending i.
 func (t *taskRecords) addOrigin(i uint64, from *Job, index uint64, ranThere bool) {
 	made := TaskRef{from.ID, index}
 	if !ranThere {
@@ -212,8 +212,8 @@ func (t *taskRecords) addOrigin(i uint64, from *Job, index uint64, ranThere bool
 	t.origins = append(t.origins, originRun{i, 1, made.Job, made.Index})
 }
 
-// StoredOutput says where the output of a task is; false: it is with the task, or
-// there is none.
+// StoredOutput returns the location of the task's output in a blob; false: the output is in the
+// state, or there is none.
 func (t *taskRecords) StoredOutput(i uint64) (StoredOutput, bool) {
 	if c := t.chunks[i>>chunkBits]; c != nil {
 		at, ok := c.stored[uint16(i&(chunkLen-1))]
@@ -231,9 +231,9 @@ func (t *taskRecords) StoredIn(named map[string]bool) {
 	}
 }
 
-// Blocks lists the blocks of neighbouring tasks of which one at least has a
-// record, in no order. A reader of 10^8 tasks goes through them a few at a
-// time: one walk would stop the engine for seconds.
+// Blocks lists the blocks of neighbouring tasks that have at least one record, in no order. A
+// reader of 10^8 tasks takes a few blocks at a time: a single walk would stop the engine for
+// seconds.
 func (t *taskRecords) Blocks() []uint64 {
 	list := make([]uint64, 0, len(t.chunks))
 	for base := range t.chunks {
@@ -258,8 +258,8 @@ func (t *taskRecords) Succeeded() iter.Seq[uint64] {
 	}
 }
 
-// AddSucceeded adds the tasks of a block that have succeeded to the set, with those whose
-// result was taken over if takenOver is set.
+// AddSucceeded adds the tasks of a block that have succeeded to the set, including those with a
+// reused result if takenOver is set.
 func (t *taskRecords) AddSucceeded(set *sharding.Set, block uint64, takenOver bool) {
 	c := t.chunks[block]
 	if c == nil {
@@ -285,7 +285,7 @@ func (t *taskRecords) AddFailed(set *sharding.Set, block uint64) {
 	}
 }
 
-// AddChangedInput adds the tasks of a block that have succeeded while an input was not what was
+// AddChangedInput adds the tasks of a block that succeeded while an input differed from what was
 // submitted: their results are not those of the job's inputs.
 func (t *taskRecords) AddChangedInput(set *sharding.Set, block uint64) {
 	c := t.chunks[block]
@@ -299,13 +299,12 @@ func (t *taskRecords) AddChangedInput(set *sharding.Set, block uint64) {
 	}
 }
 
-// HasChangedInput reports whether there may be any that AddChangedInput adds.
+// HasChangedInput reports whether AddChangedInput may find any task.
 func (t *taskRecords) HasChangedInput() bool {
 	return slices.ContainsFunc(t.reasons, reason.changedInput)
 }
 
-// AddEnded adds the tasks of a block that have ended, after they ran or in
-// place of it, to the set.
+// AddEnded adds the tasks of a block to the set that have run to their end or reuse a result.
 func (t *taskRecords) AddEnded(set *sharding.Set, block uint64) {
 	c := t.chunks[block]
 	if c == nil {
@@ -333,7 +332,7 @@ func (t *taskRecords) AppendRanked(list []Best, block uint64) []Best {
 	return list
 }
 
-// Remarks groups what workers said of tasks that succeeded; most first.
+// Remarks groups the succeeded tasks for which a worker gave a reason, by that reason, most first.
 func (t *taskRecords) Remarks() []*volleyv1.FailureGroup {
 	remark := func(r reason) bool { return r.detail != "" }
 	if !slices.ContainsFunc(t.reasons, remark) {
@@ -347,7 +346,7 @@ func (t *taskRecords) Remarks() []*volleyv1.FailureGroup {
 // groupExamples is how many indexes a group names.
 const groupExamples = 10
 
-// groupByReason gathers the tasks whose records are wanted by reason and exit code.
+// groupByReason groups the tasks whose records want accepts by reason and exit code.
 func (t *taskRecords) groupByReason(want func(*record) bool) []*volleyv1.FailureGroup {
 	type key struct{ reason, exit uint16 }
 	groups := map[key]*volleyv1.FailureGroup{}
@@ -380,4 +379,28 @@ func sortGroups(list []*volleyv1.FailureGroup) {
 	slices.SortFunc(list, func(a, b *volleyv1.FailureGroup) int {
 		return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Examples[0], b.Examples[0]))
 	})
+}
+
+// originRun says where the reused results of consecutive tasks come from: the job that ran them,
+// regardless of jobs that reused them in between, and the first index in that job.
+type originRun struct{ first, count, job, from uint64 }
+
+// TaskRef names a task.
+type TaskRef struct{ Job, Index uint64 }
+
+// packOrigins writes four numbers for each run, as SnapshotJob.taken has them.
+func packOrigins(runs []originRun) []uint64 {
+	list := make([]uint64, 0, 4*len(runs))
+	for _, r := range runs {
+		list = append(list, r.first, r.count, r.job, r.from)
+	}
+	return list
+}
+
+func unpackOrigins(numbers []uint64) []originRun {
+	var list []originRun
+	for ; len(numbers) >= 4; numbers = numbers[4:] {
+		list = append(list, originRun{numbers[0], numbers[1], numbers[2], numbers[3]})
+	}
+	return list
 }

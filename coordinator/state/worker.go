@@ -49,8 +49,8 @@ type Worker struct {
 	// endsAt is until when tasks may run on the machine, in Unix milliseconds; 0: no end
 	// is known.
 	endsAt int64
-	// spotSince is up to when the uptime of the machine is added to its spotPool, in Unix
-	// milliseconds; 0: it is no Spot machine, or not connected.
+	// spotSince is the time up to which the machine's uptime has been added to its spotPool, in
+	// Unix milliseconds; 0: it is not a Spot machine, or not connected.
 	spotSince int64
 	// reclaimed: the cloud provider took the Spot machine away, after a notice.
 	reclaimed bool
@@ -86,8 +86,8 @@ func (w *Worker) Room() Room {
 	}
 }
 
-// EmptyRoom is the worker with nothing on it, without the devices that tasks do not
-// get.
+// EmptyRoom is the room that the worker would have without any lease. Devices that are out of use
+// do not count.
 func (w *Worker) EmptyRoom() Room {
 	return Room{CPUMilli: w.Capacity.CPUMilli, Memory: w.Capacity.Memory, table: w.devices, devs: w.idleDevices}
 }
@@ -159,8 +159,8 @@ func (w *Worker) updateFreeDevices() {
 	w.Used.GPU = w.deviceTable.inUse()
 }
 
-// chargeDevices takes what the lease has of the worker's devices (sign 1), or gives it back
-// (-1).
+// chargeDevices adds the lease's share of the worker's devices to their usage (sign 1), or
+// subtracts it (-1).
 func (w *Worker) chargeDevices(l *Lease, sign int64) {
 	if len(l.devices) > 0 {
 		w.deviceTable.charge(l, sign)

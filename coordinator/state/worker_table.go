@@ -55,7 +55,7 @@ func (t *workerTable) add(w *Worker, node string) {
 	t.byNode[node] = w.Num
 }
 
-// addListed adds the worker to activeWorkers, unless it is there.
+// addListed adds the worker to listed, unless it is there.
 func (t *workerTable) addListed(w *Worker) {
 	at, ok := slices.BinarySearchFunc(t.listed, w.Num, func(o *Worker, num uint32) int { return int(o.Num) - int(num) })
 	if !ok {
@@ -81,7 +81,7 @@ func (t *workerTable) setStatus(w *Worker, to NodeStatus) {
 	t.updateOrder(w)
 }
 
-// updateOrder puts the worker where it belongs after a change of what it has free.
+// updateOrder moves the worker to its buckets after its free room has changed.
 func (t *workerTable) updateOrder(w *Worker) {
 	want := w.buckets()
 	for k := range want {
@@ -89,15 +89,16 @@ func (t *workerTable) updateOrder(w *Worker) {
 	}
 }
 
-// devicesChanged updates what is derived from the worker's devices, and has the scheduler
-// look at the worker again.
+// devicesChanged updates what is derived from the worker's devices, and marks the worker as dirty
+// for the scheduler.
 func (t *workerTable) devicesChanged(w *Worker) {
 	w.updateFreeDevices()
 	t.updateOrder(w)
 	t.dirty.add(w.Num)
 }
 
-// autoCordon takes a device that failed out of use, unless that is too much of its pool.
+// autoCordon takes a device that failed out of use, unless that would exceed autoCordonPercent of
+// its pool.
 func (t *workerTable) autoCordon(w *Worker, i int) {
 	d := &w.devices[i]
 	if d.Auto || d.Cordoned || d.Info.GetHealth() != failedHealth {

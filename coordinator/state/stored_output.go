@@ -4,7 +4,7 @@ package state
 
 import "hash/crc32"
 
-// StoredOutput says where in a blob is what a task has reported.
+// StoredOutput is the location of a task's output in a blob.
 type StoredOutput struct {
 	// Digest of the blob.
 	Digest         string
@@ -13,11 +13,11 @@ type StoredOutput struct {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// OutputSum is what StoreOutputs says of an output, so that a later one of the same task
-// is not taken for it.
+// OutputSum is the checksum by which a StoreOutputs entry identifies an output, so that a later
+// output of the same task is not mistaken for it.
 func OutputSum(b []byte) uint64 { return uint64(crc32.Checksum(b, castagnoli)) }
 
-// HeldOutput is an output that is with its task.
+// HeldOutput is an output that is in the state and not in a blob.
 type HeldOutput struct {
 	Job, Index uint64
 	Output     []byte // not to be written to
