@@ -5,13 +5,14 @@ package jobfile
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// axisReader collects the keys of a parameter that is a mapping; which of
-// them go together is decided when all are read.
+// axisReader collects the keys of a parameter that is written as a mapping.
+// Their combination is checked after all of them have been read.
 type axisReader struct {
 	p     *volleyv1.Param
 	forms []string
@@ -21,8 +22,9 @@ type axisReader struct {
 	step  int64
 }
 
-// form is an axisField that gives the values; exactly one is wanted.
-func form(key, typ, doc, example string, read func(d *decoder, n *node, path string, a *axisReader)) field[*axisReader] {
+// axisForm makes the field of a key that defines the values of a parameter. A
+// parameter needs exactly one such key.
+func axisForm(key, typ, doc, example string, read func(d *decoder, n *node, path string, a *axisReader)) field[*axisReader] {
 	return field[*axisReader]{
 		key: key, typ: typ, doc: doc, example: example,
 		read: func(d *decoder, n *node, path string, a *axisReader) {
@@ -34,36 +36,36 @@ func form(key, typ, doc, example string, read func(d *decoder, n *node, path str
 }
 
 var axisFields = []field[*axisReader]{
-	form("log", "[min, max]", "Numbers on a log scale, both ends included.", "log: [1e-4, 1e-1]",
+	axisForm("log", "[min, max]", "Numbers on a log scale, both ends included.", "log: [1e-4, 1e-1]",
 		func(d *decoder, n *node, path string, a *axisReader) {
-			a.float(d, n, path, volleyv1.Scale_SCALE_LOG, "[1e-4, 1e-1]")
+			a.readFloatRange(d, n, path, volleyv1.Scale_SCALE_LOG, "[1e-4, 1e-1]")
 		}),
-	form("float", "[min, max]", "Numbers on a linear scale, both ends included.", "float: [0.5, 0.99]",
+	axisForm("float", "[min, max]", "Numbers on a linear scale, both ends included.", "float: [0.5, 0.99]",
 		func(d *decoder, n *node, path string, a *axisReader) {
-			a.float(d, n, path, volleyv1.Scale_SCALE_LINEAR, "[0.5, 0.99]")
+			a.readFloatRange(d, n, path, volleyv1.Scale_SCALE_LINEAR, "[0.5, 0.99]")
 		}),
-	form("int", "[min, max]", "Integers, both ends included.", "int: [2, 12]",
+	axisForm("int", "[min, max]", "Integers, both ends included.", "int: [2, 12]",
 		func(d *decoder, n *node, path string, a *axisReader) {
-			if d.bounds2(n, path, 2, 2, "[2, 12]") {
-				lo, ok1 := d.integer(n.items[0], elem(path, 0), math.MinInt64, math.MaxInt64)
-				hi, ok2 := d.integer(n.items[1], elem(path, 1), math.MinInt64, math.MaxInt64)
+			if d.tuple(n, path, 2, 2, "[2, 12]") {
+				lo, ok1 := d.integer(n.items[0], indexPath(path, 0), math.MinInt64, math.MaxInt64)
+				hi, ok2 := d.integer(n.items[1], indexPath(path, 1), math.MinInt64, math.MaxInt64)
 				if ok1 && ok2 && lo > hi {
-					d.err(n, path, "swap them", "%s: the minimum %d is above the maximum %d", path, lo, hi)
+					d.errorf(n, path, "swap them", "%s: the minimum %d is greater than the maximum %d", path, lo, hi)
 				}
 				a.p.Axis = &volleyv1.Param_IntRange{IntRange: &volleyv1.IntRange{Min: lo, Max: hi, Scale: volleyv1.Scale_SCALE_LINEAR}}
 			}
 		}),
-	form("range", "[start, stop] or [start, stop, step]", "Integers from start up to and without stop, as in Python.", "range: [0, 5]",
-		func(d *decoder, n *node, path string, a *axisReader) { a.halfOpen(d, n, path) }),
-	form("repeat", "integer", "The integers 0 to n-1: repetitions, seeds.", "repeat: 3",
+	axisForm("range", "[start, stop] or [start, stop, step]", "Integers from start up to and without stop, as in Python.", "range: [0, 5]",
+		func(d *decoder, n *node, path string, a *axisReader) { a.readRange(d, n, path) }),
+	axisForm("repeat", "integer", "The integers 0 to n-1: repetitions, seeds.", "repeat: 3",
 		func(d *decoder, n *node, path string, a *axisReader) {
 			v, _ := d.integer(n, path, 1, math.MaxInt64)
 			a.p.Axis = &volleyv1.Param_Repeat{Repeat: uint64(v)}
 		}),
-	form("values", "list", "The values as they are; the same as a bare list.", "values: [adam, sgd]",
-		func(d *decoder, n *node, path string, a *axisReader) { d.choices(n, path, a.p) }),
-	form("choice", "list", "Another word for values.", "choice: [adam, sgd]",
-		func(d *decoder, n *node, path string, a *axisReader) { d.choices(n, path, a.p) }),
+	axisForm("values", "list", "The values as they are; the same as a bare list.", "values: [adam, sgd]",
+		func(d *decoder, n *node, path string, a *axisReader) { readChoices(d, n, path, a.p) }),
+	axisForm("choice", "list", "Another word for values.", "choice: [adam, sgd]",
+		func(d *decoder, n *node, path string, a *axisReader) { readChoices(d, n, path, a.p) }),
 	{
 		key: "steps", typ: "integer", doc: "With log, float, or int on a log scale: the number of evenly spaced values. grid and zip need it; other samplers then draw from these values only.", example: "steps: 8",
 		read: func(d *decoder, n *node, path string, a *axisReader) {
@@ -91,34 +93,34 @@ var axisFields = []field[*axisReader]{
 	},
 }
 
-func (d *decoder) axis(n *node, path string, p *volleyv1.Param) {
+func readAxis(d *decoder, n *node, path string, p *volleyv1.Param) {
 	a := &axisReader{p: p, at: map[string]*node{}}
-	before := len(d.diags)
-	if !readFields(d, n, path, axisFields, a) || len(d.diags) > before {
+	before := len(d.errors)
+	if !readFields(d, n, path, axisFields, a) || len(d.errors) > before {
 		return
 	}
 	const forms = "log, float, int, range, repeat, values"
 	switch len(a.forms) {
 	case 0:
-		d.err(n, path, "such as {values: [1, 2]}", "%s has no values: give one of %s", path, forms)
+		d.errorf(n, path, "such as {values: [1, 2]}", "%s has no values: give one of %s", path, forms)
 		return
 	case 1:
 	default:
 		second := n.entry(a.forms[1])
-		d.err(second.key, join(path, second.key.text), "keep one of them", "%s: %s and %s exclude each other", path, a.forms[0], a.forms[1])
+		d.errorf(second.key, keyPath(path, second.key.text), "keep one of them", "%s: %s and %s are mutually exclusive", path, a.forms[0], a.forms[1])
 		return
 	}
 	is := a.forms[0]
 	refuse := func(key string, allowed ...string) {
-		if a.at[key] != nil && indexOf(allowed, is) < 0 {
+		if a.at[key] != nil && !slices.Contains(allowed, is) {
 			e := n.entry(key)
-			d.err(e.key, join(path, key), "remove it", "%s.%s goes with %s, not with %s", path, key, strings.Join(allowed, " and "), is)
+			d.errorf(e.key, keyPath(path, key), "remove it", "%s.%s applies to %s, not to %s", path, key, strings.Join(allowed, " and "), is)
 		}
 	}
 	refuse("scale", "float", "int")
 	refuse("step", "int")
 	refuse("steps", "log", "float", "int")
-	if len(d.diags) > before {
+	if len(d.errors) > before {
 		return
 	}
 	switch x := p.Axis.(type) {
@@ -136,29 +138,29 @@ func (d *decoder) axis(n *node, path string, p *volleyv1.Param) {
 			x.IntRange.Scale = a.scale
 		}
 		if a.steps > 0 && x.IntRange.Scale != volleyv1.Scale_SCALE_LOG {
-			d.err(n.entry("steps").key, join(path, "steps"), "write `step:` for the distance of the values, or add `scale: log`", "%s.steps: integers on a linear scale take no steps", path)
+			d.errorf(n.entry("steps").key, keyPath(path, "steps"), "write `step:` for the distance between values, or add `scale: log`", "%s.steps: not supported for integers on a linear scale", path)
 		}
 	}
 }
 
-func (a *axisReader) float(d *decoder, n *node, path string, scale volleyv1.Scale, example string) {
-	if !d.bounds2(n, path, 2, 2, example) {
+func (a *axisReader) readFloatRange(d *decoder, n *node, path string, scale volleyv1.Scale, example string) {
+	if !d.tuple(n, path, 2, 2, example) {
 		return
 	}
-	lo, ok1 := d.number(n.items[0], elem(path, 0))
-	hi, ok2 := d.number(n.items[1], elem(path, 1))
+	lo, ok1 := d.number(n.items[0], indexPath(path, 0))
+	hi, ok2 := d.number(n.items[1], indexPath(path, 1))
 	if ok1 && ok2 && lo > hi {
-		d.err(n, path, "swap them", "%s: the minimum %s is above the maximum %s", path, n.items[0].text, n.items[1].text)
+		d.errorf(n, path, "swap them", "%s: the minimum %s is greater than the maximum %s", path, n.items[0].text, n.items[1].text)
 	}
 	if scale == volleyv1.Scale_SCALE_LOG && ok1 && lo <= 0 {
-		d.err(n.items[0], elem(path, 0), "begin above 0, such as 1e-5", "%s: a log scale begins above 0, not at %s", elem(path, 0), n.items[0].text)
+		d.errorf(n.items[0], indexPath(path, 0), "use a positive minimum, such as 1e-5", "%s: a log scale must start above 0, not at %s", indexPath(path, 0), n.items[0].text)
 	}
 	a.p.Axis = &volleyv1.Param_FloatRange{FloatRange: &volleyv1.FloatRange{Min: lo, Max: hi, Scale: scale}}
 }
 
-// halfOpen reads Python's range into the closed range of the API.
-func (a *axisReader) halfOpen(d *decoder, n *node, path string) {
-	if !d.bounds2(n, path, 2, 3, "[0, 5] or [0, 10, 2]") {
+// readRange converts Python's half-open range to the closed range of the API.
+func (a *axisReader) readRange(d *decoder, n *node, path string) {
+	if !d.tuple(n, path, 2, 3, "[0, 5] or [0, 10, 2]") {
 		return
 	}
 	v := []int64{0, 0, 1}
@@ -168,13 +170,13 @@ func (a *axisReader) halfOpen(d *decoder, n *node, path string) {
 			lo = 1
 		}
 		var ok bool
-		if v[i], ok = d.integer(it, elem(path, i), lo, math.MaxInt64); !ok {
+		if v[i], ok = d.integer(it, indexPath(path, i), lo, math.MaxInt64); !ok {
 			return
 		}
 	}
 	start, stop, step := v[0], v[1], v[2]
 	if start >= stop {
-		d.err(n, path, fmt.Sprintf("the stop is not part of the range: [%d, …] needs a stop above %d", start, start), "%s is empty", path)
+		d.errorf(n, path, fmt.Sprintf("the stop is exclusive: [%d, …] needs a stop above %d", start, start), "%s is empty", path)
 		return
 	}
 	// The distance is computed unsigned: from MinInt64 to MaxInt64 it does

@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
-	"github.com/volley-batch/volley/sharding"
 )
 
 type checkpoint = *volleyv1.Checkpoint
@@ -22,7 +21,7 @@ var checkpointFields = []field[checkpoint]{
 		read: func(d *decoder, n *node, path string, c checkpoint) {
 			var ok bool
 			if c.Dir, ok = d.text(n, path); ok && (!filepath.IsLocal(c.Dir) || filepath.Clean(c.Dir) == ".") {
-				d.err(n, path, "write a name such as `state`", "%s must be a directory below the task's working directory, not %s", path, n.describe())
+				d.errorf(n, path, "write a name such as `state`", "%s must be a directory below the task's working directory, not %s", path, n.describe())
 			}
 		},
 	},
@@ -31,20 +30,20 @@ var checkpointFields = []field[checkpoint]{
 		read: func(d *decoder, n *node, path string, c checkpoint) {
 			var ok bool
 			if c.EveryMs, ok = d.duration(n, path); ok && c.EveryMs < 1000 {
-				d.err(n, path, "", "%s must be at least 1s, not %s", path, n.describe())
+				d.errorf(n, path, "", "%s must be at least 1s, not %s", path, n.describe())
 			}
 		},
 	},
 	{
 		key: "keep", typ: "integer | {last, best, every}", def: "1", doc: "How many of the newest to keep. `best` also keeps that many of the best by the job's `metric`, and `every: 10` those whose number is a multiple of 10.", example: "keep: {last: 2, every: 10}",
-		read: (*decoder).keep,
+		read: readKeep,
 	},
 	{
 		key: "from", typ: "job", doc: "Checkpoint of another job to begin with: `17:3` is task 3 of job 17, `17:3@4` its checkpoint number 4. With `17`, an array of the same size, each task begins with the checkpoint of its index.", example: "from: base:0",
 		read: func(d *decoder, n *node, path string, c checkpoint) {
 			var ok bool
 			if c.From, ok = d.text(n, path); ok && c.From == "" {
-				d.err(n, path, "name a job, as in `17:3`", "%s is empty", path)
+				d.errorf(n, path, "name a job, as in `17:3`", "%s is empty", path)
 			}
 		},
 	},
@@ -65,9 +64,9 @@ var checkpointFields = []field[checkpoint]{
 			c.Signal = "SIG" + strings.TrimPrefix(strings.ToUpper(name), "SIG")
 			switch unix.SignalNum(c.Signal) {
 			case 0:
-				d.err(n, path, "write a name such as SIGUSR1", "%s: there is no signal %s", path, n.describe())
+				d.errorf(n, path, "write a name such as SIGUSR1", "%s: unknown signal %s", path, n.describe())
 			case unix.SIGKILL, unix.SIGSTOP:
-				d.err(n, path, "use SIGUSR1 or SIGUSR2", "%s: no program can catch %s", path, c.Signal)
+				d.errorf(n, path, "use SIGUSR1 or SIGUSR2", "%s: %s cannot be caught", path, c.Signal)
 			}
 		},
 	},
@@ -76,7 +75,7 @@ var checkpointFields = []field[checkpoint]{
 		read: func(d *decoder, n *node, path string, c checkpoint) {
 			var ok bool
 			if c.Hook, ok = d.text(n, path); ok && strings.TrimSpace(c.Hook) == "" {
-				d.err(n, path, "write a command such as `./save`", "%s is empty", path)
+				d.errorf(n, path, "write a command such as `./save`", "%s is empty", path)
 			}
 		},
 	},
@@ -105,53 +104,20 @@ var keepFields = []field[checkpoint]{
 	}},
 }
 
-// maxKept bounds what one small object lists.
+// maxKept bounds the number of checkpoints kept, which are all listed in one
+// small object.
 const maxKept = 1000
 
-func (d *decoder) checkpoint(n *node, path string, s jobSpec) {
+func readCheckpoint(d *decoder, n *node, path string, s jobSpec) {
 	s.Checkpoint = &volleyv1.Checkpoint{}
 	readFields(d, n, path, checkpointFields, s.Checkpoint)
 }
 
-func (d *decoder) keep(n *node, path string, c checkpoint) {
+func readKeep(d *decoder, n *node, path string, c checkpoint) {
 	if n.kind == kindMap {
 		readFields(d, n, path, keepFields, c)
 		return
 	}
 	v, _ := d.integer(n, path, 1, maxKept)
 	c.KeepLast = uint32(v)
-}
-
-// checkCheckpoint looks at what only the whole file can tell.
-func (d *decoder) checkCheckpoint(root *node) {
-	c := root.entry("checkpoint")
-	if c == nil {
-		return
-	}
-	if root.get("workdir") != nil {
-		d.err(c.key, "checkpoint", "remove `workdir:`", "checkpoint needs a working directory of each task's own, and workdir is one for all")
-	}
-	if r := c.val.get("ranks"); r != nil {
-		switch m := d.spec.GetMultiNode(); {
-		case m == nil:
-			d.err(r, "checkpoint.ranks", "remove it", "checkpoint.ranks is for multi-node jobs")
-		case d.spec.GetCheckpoint().GetOwnRanks() && sharding.LeastNodes(m) != m.GetNodes():
-			d.err(r, "checkpoint.ranks", "write one number of nodes, or `ranks: all`", "an attempt with fewer nodes would lose what the others have saved")
-		}
-	}
-	if b := c.val.get("keep").get("best"); b != nil && root.get("metric") == nil {
-		d.err(b, "checkpoint.keep.best", "add `metric: {name: val_loss, goal: min}`", "checkpoint.keep.best needs the job's metric to go by")
-	}
-	mode := c.val.get("mode")
-	if e := c.val.entry("hook"); e != nil && mode == nil && c.val.entry("signal") != nil {
-		d.err(e.key, "checkpoint.hook", "keep one of them", "checkpoint.signal and checkpoint.hook exclude each other")
-	}
-	for _, key := range []string{"signal", "hook"} {
-		switch e := c.val.entry(key); {
-		case e != nil && mode != nil && !strings.EqualFold(mode.text, key):
-			d.err(e.key, "checkpoint."+key, "write `mode: "+key+"`", "checkpoint.%s has no effect with `mode: %s`", key, mode.text)
-		case e == nil && key == "hook" && mode != nil && strings.EqualFold(mode.text, key):
-			d.err(mode, "checkpoint.mode", "add `hook: ./save`, a command that writes the directory", "checkpoint.mode is hook, and there is no command for it")
-		}
-	}
 }

@@ -6,10 +6,10 @@ import (
 	"github.com/goccy/go-yaml/token"
 )
 
-// joinColons makes one word of `cuda:0` in a list within braces. YAML has a
-// mapping there only if a space follows the colon; the library has one in any
-// case. Directly within braces, `{gpu:1}` stays the mapping that it always was
-// in job files.
+// joinColons turns `cuda:0` in a flow sequence into one scalar. YAML sees a
+// mapping there only if a space follows the colon, but the library always does.
+// Directly inside braces `{gpu:1}` stays a mapping, because existing job files
+// rely on it.
 func joinColons(toks token.Tokens) token.Tokens {
 	var out token.Tokens
 	var open []token.Type
@@ -25,7 +25,7 @@ func joinColons(toks token.Tokens) token.Tokens {
 				break
 			}
 			before, after := out[len(out)-1], toks[i+1]
-			if !plainScalar(before) || !plainScalar(after) || after.Position.Line != t.Position.Line || after.Position.Column != t.Position.Column+1 {
+			if !isPlainScalar(before) || !isPlainScalar(after) || after.Position.Line != t.Position.Line || after.Position.Column != t.Position.Column+1 {
 				break
 			}
 			joined := token.String(before.Value+t.Value+after.Value, before.Origin+t.Origin+after.Origin, before.Position)
@@ -42,7 +42,7 @@ func joinColons(toks token.Tokens) token.Tokens {
 	return out
 }
 
-// plainScalar reports whether t is a word without quotes.
-func plainScalar(t *token.Token) bool {
+// isPlainScalar reports whether t is an unquoted scalar.
+func isPlainScalar(t *token.Token) bool {
 	return t.CharacterType == token.CharacterTypeMiscellaneous && t.Type != token.CommentType
 }

@@ -9,22 +9,22 @@ import (
 	"github.com/goccy/go-yaml/token"
 )
 
-// converter makes nodes of the library's tree and expands aliases and merge
-// keys on the way.
+// converter turns the YAML library's syntax tree into nodes, expanding aliases
+// and merge keys.
 type converter struct {
 	src     *source
 	anchors map[string]ast.Node
-	// open are the anchors that are being expanded: one that meets itself is
-	// an error, not an endless loop.
+	// open are the anchors being expanded. One that refers to itself is an
+	// error instead of an endless loop.
 	open map[string]bool
-	// aliases is the depth of aliases being expanded, expanded how many
-	// values all of them have made.
+	// aliases is the current depth of alias expansion; expanded counts the
+	// values that all aliases have produced.
 	aliases, expanded int
 	diags             []Diagnostic
 }
 
 func (c *converter) fail(p *token.Position, length int, msg, hint string) *node {
-	c.diags = append(c.diags, c.src.at(p.Line, p.Column, length, "", msg, hint))
+	c.diags = append(c.diags, c.src.diag(p.Line, p.Column, length, "", msg, hint))
 	return &node{src: c.src, line: p.Line, col: p.Column}
 }
 
@@ -100,12 +100,12 @@ func (c *converter) mapping(n *node, values []*ast.MappingValueNode) {
 			continue
 		}
 		key := c.node(v.Key)
-		if !key.scalar() {
-			c.fail(firstPos(v.Key), 1, "a key must be a word", "")
+		if !key.isScalar() {
+			c.fail(firstPos(v.Key), 1, "a key must be a scalar, not a list or a mapping", "")
 			continue
 		}
 		if first := seen[key.text]; first != nil {
-			c.diags = append(c.diags, key.diag("", fmt.Sprintf("key %q is given twice; the first is in line %d", clip(key.text, 60), first.line), "remove one of them"))
+			c.diags = append(c.diags, key.diag("", fmt.Sprintf("duplicate key %q, first defined on line %d", clip(key.text, 60), first.line), "remove one of them"))
 			continue
 		}
 		seen[key.text] = key
@@ -161,9 +161,9 @@ func (c *converter) alias(a *ast.AliasNode) *node {
 	target, ok := c.anchors[name]
 	switch {
 	case !ok:
-		return c.fail(p, length, fmt.Sprintf("*%s: there is no anchor &%s before this", clip(name, 60), clip(name, 60)), "a word that begins with `*` must be quoted")
+		return c.fail(p, length, fmt.Sprintf("*%s: anchor &%s is not defined above", clip(name, 60), clip(name, 60)), "a word that begins with `*` must be quoted")
 	case c.open[name]:
-		return c.fail(p, length, fmt.Sprintf("*%s is inside of &%s, which it would repeat", clip(name, 60), clip(name, 60)), "")
+		return c.fail(p, length, fmt.Sprintf("alias *%s is inside its own anchor &%s", clip(name, 60), clip(name, 60)), "")
 	}
 	c.open[name] = true
 	c.aliases++
@@ -179,7 +179,7 @@ func (c *converter) tag(a *ast.TagNode) *node {
 	case "!!str", "!":
 		n := c.node(a.Value)
 		if n.kind == kindList || n.kind == kindMap {
-			return c.fail(t.Position, len(t.Value), t.Value+" before "+n.describe(), "remove it")
+			return c.fail(t.Position, len(t.Value), t.Value+" cannot be applied to "+n.describe(), "remove it")
 		}
 		n.kind = kindString
 		return n
@@ -194,9 +194,9 @@ func (c *converter) tag(a *ast.TagNode) *node {
 			}
 		}
 		if n.kind != want && len(c.diags) == 0 {
-			return c.fail(t.Position, len(t.Value), t.Value+" before "+n.describe(), "remove it")
+			return c.fail(t.Position, len(t.Value), t.Value+" cannot be applied to "+n.describe(), "remove it")
 		}
 		return n
 	}
-	return c.fail(t.Position, len([]rune(t.Value)), fmt.Sprintf("the YAML tag %s means nothing in a job file", clip(t.Value, 60)), "remove it, or quote the value")
+	return c.fail(t.Position, len([]rune(t.Value)), fmt.Sprintf("the YAML tag %s is not supported in a job file", clip(t.Value, 60)), "remove it, or quote the value")
 }

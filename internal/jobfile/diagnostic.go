@@ -11,7 +11,7 @@ import (
 	"golang.org/x/text/width"
 )
 
-// Diagnostic is one thing that is wrong, or odd, at one place.
+// Diagnostic is an error or a warning at one position in a file.
 type Diagnostic struct {
 	// File is the name as the caller gave it, or the file that the job file
 	// names (a table of points, an input).
@@ -19,8 +19,8 @@ type Diagnostic struct {
 	// Line and Column count from 1, Column in characters. Line 0: the
 	// diagnostic is about the file as a whole.
 	Line, Column int
-	// Length is how many characters from Column on are meant, at least 1
-	// when Line is set.
+	// Length is the number of characters marked from Column on, at least 1 when
+	// Line is set.
 	Length int
 	// Path is the key, such as `sweep.params.lr.log[1]`. Empty for syntax
 	// errors.
@@ -29,7 +29,7 @@ type Diagnostic struct {
 	Message string
 	// Hint says what to do. May be empty.
 	Hint string
-	// Source is the line itself, without its end. Only with Line set.
+	// Source is the text of the line without its newline, if Line is set.
 	Source string
 }
 
@@ -42,8 +42,8 @@ func (d Diagnostic) String() string {
 	return fmt.Sprintf("%s:%d:%d: %s", d.File, d.Line, d.Column, d.Message)
 }
 
-// Format is the whole diagnostic: message, source line, caret, hint. With
-// colour it holds ANSI sequences.
+// Format returns the whole diagnostic: message, source line, caret and hint.
+// colour adds ANSI sequences.
 func (d Diagnostic) Format(colour bool) string {
 	var b strings.Builder
 	b.WriteString(paint(colour, bold, d.String()))
@@ -72,10 +72,10 @@ type Error struct {
 // helps, and a table of a million wrong rows must not fill a terminal.
 const maxShown = 20
 
-// Error is every diagnostic as plain text.
+// Error returns all diagnostics as plain text.
 func (e *Error) Error() string { return e.Format(false) }
 
-// Format is every diagnostic, coloured on demand.
+// Format returns all diagnostics, optionally coloured.
 func (e *Error) Format(colour bool) string {
 	var b strings.Builder
 	for i, d := range e.Diagnostics {
@@ -126,9 +126,8 @@ func paint(on bool, seq, s string) string {
 const maxExcerpt = 120
 
 // excerpt returns the part of line around column, the space that puts a caret
-// below that column, and the carets. Wide characters count twice; what a
-// terminal would obey instead of show (escape sequences in a hostile file)
-// becomes U+FFFD.
+// below that column, and the carets. Wide characters count twice; control
+// characters (escape sequences in a hostile file) becomes U+FFFD.
 func excerpt(line string, column, length int) (src, pad, mark string) {
 	rs := []rune(line)
 	col := min(max(column-1, 0), len(rs))
@@ -153,7 +152,7 @@ func excerpt(line string, column, length int) (src, pad, mark string) {
 		}
 		s.WriteRune(r)
 		if i < col {
-			p.WriteString(blank(r))
+			p.WriteString(padding(r))
 		}
 	}
 	if to < len(rs) {
@@ -161,20 +160,20 @@ func excerpt(line string, column, length int) (src, pad, mark string) {
 	}
 	n := 0
 	for i := col; i < min(col+length, to); i++ {
-		n += cells(rs[i])
+		n += cellWidth(rs[i])
 	}
 	return s.String(), p.String(), strings.Repeat("^", max(n, 1))
 }
 
-func blank(r rune) string {
+func padding(r rune) string {
 	if r == '\t' {
-		return "\t" // a tab stays one, whatever the terminal makes of it
+		return "\t" // keeps the alignment at any tab width
 	}
-	return strings.Repeat(" ", cells(r))
+	return strings.Repeat(" ", cellWidth(r))
 }
 
-// cells is the width of r on a terminal.
-func cells(r rune) int {
+// cellWidth returns the width of r in terminal cells.
+func cellWidth(r rune) int {
 	if unicode.Is(unicode.Mn, r) {
 		return 0
 	}
@@ -184,3 +183,20 @@ func cells(r rune) int {
 	}
 	return 1
 }
+
+// report collects the diagnostics of one job file.
+type report struct {
+	errors, warnings []Diagnostic
+}
+
+func (r *report) add(d Diagnostic)  { r.errors = append(r.errors, d) }
+func (r *report) warn(d Diagnostic) { r.warnings = append(r.warnings, d) }
+
+// errorf adds an error at n, the value of the key path.
+func (r *report) errorf(n *node, path, hint, format string, args ...any) {
+	r.add(n.diag(path, fmt.Sprintf(format, args...), hint))
+}
+
+func (r *report) failed() bool { return len(r.errors) > 0 }
+
+func (r *report) error() *Error { return &Error{sortDiagnostics(r.errors)} }

@@ -1,24 +1,30 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package jobfile reads the strict YAML job file and makes a
-// [volleyv1.JobSpec] of it: one form for one task and for 10^8.
+// Package jobfile reads the strict YAML job file and makes a [volleyv1.JobSpec]
+// of it: one form for one task and for 10^8.
 //
-// [Parse] is pure: it looks at the text only, and decides everything that the
-// text alone decides (keys, types, ranges, the parameter space, the
-// placeholders of a sweep). [Load] reads the file, parses it, and then looks
-// at the disk around it: the inputs that the job names, the table of a
+// [Parse] is pure: it looks at the text only, and checks everything that does
+// not depend on other files (keys, types, ranges, the parameter space, the
+// placeholders of a sweep). [Load] reads the file, parses it, and then looks at
+// the disk around it: the inputs that the job names, the table of a
 // `sampler: file`, the data set of a map, the working directory, and what the
-// programs need beside them (package project). Load reads
-// those files once, from the first byte to the last, and blocks for as long
-// as that takes or until its context ends. It writes nothing but what it
-// remembers of large files and environments, in the user's cache directory.
+// programs need beside them (package project). Load reads each of those files
+// once, and blocks until it is done or its context ends. It writes only a cache
+// of the digests of large files and environments, in the user's cache
+// directory.
+//
+// Structure. The text becomes a tree of nodes (yaml.go). A decoder fills the
+// spec from the tables of keys (keys.go and a file for each mapping);
+// specChecker and templateChecker check what spans several keys. Then a loader
+// fills an inputSet, with the help of commandInputs, programInputs and watcher,
+// and a digester hashes the inputs.
 //
 // Errors. Both return an [*Error]: a list of [Diagnostic], in the order of the
-// file, each with file, line, column, the source line with a caret, the path
-// of the key, and what to do. Checks come in stages (syntax, keys and types,
-// meaning, disk) and a stage with errors ends the work, because what follows
-// from a mistake only hides it. Lines and columns count from 1, columns in
-// characters, as editors do.
+// file, each with file, line, column, the source line with a caret, the path of
+// the key, and what to do. Checks come in stages (syntax, keys and types,
+// meaning, disk) and a stage with errors is the last, because follow-up errors
+// would hide the cause. Lines and columns count from 1, columns in characters,
+// as editors do.
 //
 // Order. Everything that becomes part of a point's identity has an order that
 // depends on the text and the files alone: parameters as declared, inputs
@@ -28,7 +34,7 @@
 // moment. A file that changes between Load and its upload no longer has its
 // digest, which the receiver notices; nothing here locks files.
 //
-// Strictness. A key that is not known is an error, also when a later version
-// of Volley knows it: a job whose `timeout:` is silently ignored costs more
-// than a job that is refused.
+// Strictness. A key that is not known is an error, also when a later version of
+// Volley knows it: a job whose `timeout:` is silently ignored costs more than a
+// job that is refused.
 package jobfile

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// ParseDuration reads a duration as the job file takes it: 30s, 10m, 1h30m, 2d.
-// It has days, which time.ParseDuration refuses, and no units below
+// ParseDuration parses a duration in the syntax of job files: 30s, 10m, 1h30m,
+// 2d. Unlike time.ParseDuration it accepts days, and no unit below
 // milliseconds.
 func ParseDuration(s string) (time.Duration, error) {
 	const want = "want a duration such as 30s, 10m, 1h30m or 2d"

@@ -13,36 +13,38 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
-// FailureHint says what to change in a job whose task has failed although its command works by
-// hand; empty: nothing is known. output is the end of what the task wrote. unpassed reports
-// whether the user's shell has a variable that tasks do not get by themselves.
+// FailureHint suggests a change to a job whose task failed although its command
+// works in the user's shell, or returns "". output is the tail of the task's
+// output. unpassed reports whether the user's shell has a variable that tasks
+// do not inherit.
 func FailureHint(spec *volleyv1.JobSpec, output string, unpassed func(name string) bool) string {
-	return cmp.Or(needsBash(spec, output), missingInput(spec, output), missingVariable(spec, output, unpassed))
+	return cmp.Or(bashismHint(spec, output), missingInputHint(spec, output), missingVariableHint(spec, output, unpassed))
 }
 
 var assignmentRE = regexp.MustCompile(`^([A-Za-z_]\w*)=\S*$`)
 
-// NotStartedHint says what to write in place of a command that only a shell could start; empty:
-// it is no such command.
+// NotStartedHint suggests a replacement for a command that needs a shell, or
+// returns "" for any other command.
 func NotStartedHint(spec *volleyv1.JobSpec) string {
 	if len(spec.GetCommand()) == 0 {
 		return ""
 	}
 	program := spec.GetCommand()[0]
 	if m := assignmentRE.FindStringSubmatch(program); m != nil {
-		return fmt.Sprintf("no shell reads the command, so %s=… is taken for a program: write `--env %[1]s=VALUE` before `--`, or `env:` in a job file", m[1])
+		return fmt.Sprintf("the command runs without a shell, so %s=… is treated as the program name: write `--env %[1]s=VALUE` before `--`, or `env:` in a job file", m[1])
 	}
 	if first, _, _ := strings.Cut(program, " "); strings.ContainsAny(program, "|;<>") || first != program && !strings.Contains(first, "/") {
-		return fmt.Sprintf("no shell reads the command, so the whole line is taken for a program: write `-- sh -c %s`, or `run:` in a job file", sharding.ShellQuote(clip(program, 200)))
+		return fmt.Sprintf("the command runs without a shell, so the whole line is treated as the program name: write `-- sh -c %s`, or `run:` in a job file", sharding.ShellQuote(clip(program, 200)))
 	}
 	return ""
 }
 
-// bashismRE is how dash complains of what only bash has: "/bin/sh: 1: source: not found".
+// bashismRE matches dash's errors for bash syntax: "/bin/sh: 1: source: not
+// found".
 var bashismRE = regexp.MustCompile(`(?m)^(.+?): \d+: (?:(source|\[\[|shopt|declare|let|pushd|function|mapfile): not found|set: Illegal option -o pipefail|Bad substitution|Syntax error: (?:"\(" unexpected|redirection unexpected|Bad for loop variable))`)
 
-// needsBash recognizes a script for bash that /bin/sh has run.
-func needsBash(spec *volleyv1.JobSpec, output string) string {
+// bashismHint recognizes a bash script that was run by /bin/sh.
+func bashismHint(spec *volleyv1.JobSpec, output string) string {
 	m := bashismRE.FindStringSubmatch(output)
 	if m == nil {
 		return ""
@@ -58,14 +60,15 @@ func needsBash(spec *volleyv1.JobSpec, output string) string {
 }
 
 var (
-	// unsetRE is how programs say that a variable is not set.
+	// unsetRE matches the messages of programs about an unset variable.
 	unsetRE      = regexp.MustCompile(`(?i)keyerror|key not found|unbound variable|not (set|defined)|unset|undefined|environ|\benv\b|getenv|missing|required|must be set|^\S+: (line )?\d+: \w+: `)
 	identifierRE = regexp.MustCompile(`[A-Za-z_]\w+`)
-	// secretRE finds names of variables whose values nobody should be shown.
+	// secretRE matches names of variables that probably hold secrets.
 	secretRE = regexp.MustCompile(`(?i)key|token|secret|passw|credential|auth`)
 )
 
-// searchPaths are variables that no message names, by what a program says that lacks them.
+// searchPaths maps error messages to the search path variables that may be
+// missing. The messages themselves do not name them.
 var searchPaths = []struct {
 	message   string
 	variables []string
@@ -80,10 +83,10 @@ var searchPaths = []struct {
 	{"not found in current path", []string{"JULIA_PROJECT", "JULIA_LOAD_PATH"}},
 }
 
-// missingVariable names a variable that the user's shell has and the task seems to have missed.
-// It never sees a value.
-func missingVariable(spec *volleyv1.JobSpec, output string, unpassed func(string) bool) string {
-	// The last lines first: there a program says what it ends for.
+// missingVariableHint names a variable that the user's shell has and the task
+// seems to lack. It never reads a value.
+func missingVariableHint(spec *volleyv1.JobSpec, output string, unpassed func(string) bool) string {
+	// Last lines first: that is where a program says why it exits.
 	for _, line := range slices.Backward(strings.Split(output, "\n")) {
 		var names []string
 		for _, p := range searchPaths {

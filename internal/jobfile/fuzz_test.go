@@ -78,9 +78,9 @@ func FuzzTable(f *testing.F) {
 		tf := newTableFile(t.Context(), "t", text)
 		var d *Diagnostic
 		if jsonl {
-			d = tf.jsonl()
+			d = tf.readJSONL()
 		} else {
-			d = tf.csv(',')
+			d = tf.readCSV(',')
 		}
 		if d != nil {
 			if d.Message == "" || !utf8.ValidString(d.Format(false)) {

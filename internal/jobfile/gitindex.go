@@ -11,7 +11,8 @@ import (
 	"strings"
 )
 
-// maxIndex is the size of the largest index of git that is read: some two million files.
+// maxIndex is the size in bytes of the largest git index that is read: about
+// two million files.
 const maxIndex = 256 << 20
 
 // gitDir is the directory in which git keeps the state of a work tree.
@@ -26,7 +27,8 @@ func gitDir(repository string) string {
 	return dir
 }
 
-// commonDir is where the configuration of a gitDir lies, which worktrees share.
+// commonDir returns the directory with the configuration of a gitDir, which
+// worktrees share.
 func commonDir(dir string) string {
 	text, err := os.ReadFile(filepath.Join(dir, "commondir"))
 	if err != nil {
@@ -39,13 +41,13 @@ func commonDir(dir string) string {
 	return common
 }
 
-// trackedFiles are the files of a repository that git tracks, and the directories that
-// hold them, by their paths in it. An index that cannot be read, or one of which a part
-// lies elsewhere (`git update-index --split-index`), gives those that it names.
+// trackedFiles returns the files that git tracks and their directories,
+// relative to the repository. For a damaged or split index
+// (`git update-index --split-index`) it returns the names that it can read.
 //
-// It is read here since go-git takes no index of a repository with SHA-256 and none with an
-// extension that it does not know, and `git ls-files` refuses repositories of other users,
-// as a container with the project mounted has it.
+// The index is parsed here because go-git rejects SHA-256 repositories and
+// unknown extensions, and `git ls-files` rejects repositories of other users,
+// such as a project mounted into a container.
 func trackedFiles(repository string) map[string]bool {
 	dir := gitDir(repository)
 	index := filepath.Join(dir, "index")
@@ -70,8 +72,8 @@ func trackedFiles(repository string) map[string]bool {
 	return tracked
 }
 
-// indexNames reads the names of the files in an index of version 2 to 4, whose object
-// names have so many bytes: gitformat-index(5).
+// indexNames returns the file names in an index of version 2 to 4; see
+// gitformat-index(5). hash is the length of an object name in bytes.
 func indexNames(data []byte, hash int) []string {
 	const header, stat, extended = 12, 40, 0x4000
 	if len(data) < header || string(data[:4]) != "DIRC" {
@@ -92,7 +94,7 @@ func indexNames(data []byte, hash int) []string {
 			at += 2
 		}
 		keep := 0
-		if version == 4 { // the name begins as the one before, less so many bytes
+		if version == 4 { // prefix compression: the previous name less drop bytes
 			drop := 0
 			for first := true; ; first = false {
 				if at >= len(data) || drop > len(last) {

@@ -78,7 +78,7 @@ func TestOtherNames(t *testing.T) {
 		"": "KEY: 1", "resources": "resources: {KEY: 1}", "resources.gpu": "array: 2\nresources: {gpu: {KEY: 1}}",
 		"multiNode": "multiNode: {nodes: 4, KEY: 1}", "multiNode.groups[]": "multiNode: {nodes: 4, groups: [{KEY: 1}]}",
 	} {
-		for key := range otherNames[path] {
+		for key := range foreignKeyHints[path] {
 			if strings.Contains(key, ".") {
 				continue // paths cannot name it
 			}
@@ -178,7 +178,7 @@ func replaceValue(root *node, path string, v *node) string {
 // replaceKey gives the key of a diagnostic another name.
 func replaceKey(root *node, d Diagnostic, v *node) string {
 	parent := root.find(parentOf(d.Path))
-	if !v.scalar() || !strings.HasPrefix(d.Message, "unknown key") {
+	if !v.isScalar() || !strings.HasPrefix(d.Message, "unknown key") {
 		return "-"
 	}
 	for i := range parent.entries {
@@ -186,7 +186,7 @@ func replaceKey(root *node, d Diagnostic, v *node) string {
 			renamed := *k
 			renamed.text = v.text
 			parent.entries[i].key = &renamed
-			return join(parentOf(d.Path), v.text)
+			return keyPath(parentOf(d.Path), v.text)
 		}
 	}
 	return "-"
@@ -197,7 +197,7 @@ func replaceWord(root *node, d Diagnostic, v *node) string {
 	at := root.find(d.Path)
 	line := []rune(d.Source)
 	word := string(line[d.Column-1 : min(d.Column-1+d.Length, len(line))])
-	if !at.exact || at.kind != kindString || !v.scalar() || !strings.Contains(at.text, word) {
+	if !at.exact || at.kind != kindString || !v.isScalar() || !strings.Contains(at.text, word) {
 		return "-"
 	}
 	at.text = strings.Replace(at.text, word, v.text, 1)

@@ -16,24 +16,24 @@ import (
 	"github.com/git-pkgs/gitignore"
 )
 
-// ignored says what a walk leaves out: what the .volleyignore files beside the job file
-// and below it name, and where the whole folder is taken, what git ignores, but for
-// what git tracks all the same. The first go before the second: `!data/` brings back what
-// git does not keep.
-type ignored struct {
+// ignoreRules decides which files a walk skips: those matched by .volleyignore
+// files beside and below the job file and, when the whole directory is an
+// input, the untracked files that git ignores. .volleyignore takes precedence:
+// `!data/` re-includes what git ignores.
+type ignoreRules struct {
 	dir, repository string
 	volley, git     *gitignore.Matcher
 	loaded          map[string]bool
-	back            []string // directories that were brought back
-	// tracked are the files that git keeps, read when the first one is to be left out.
+	reincluded      []string // directories with a `!` rule in .volleyignore
+	// tracked are the files that git tracks, read when the first file matches.
 	tracked map[string]bool
 	// excludes are the files with the user's own rules for the repository.
 	excludes []string
 }
 
-// newIgnored reads the rules for the directory of the job file at self.
-func newIgnored(dir, self string, getenv func(string) (string, bool)) *ignored {
-	i := &ignored{dir: dir, repository: dir, volley: gitignore.New(""), loaded: map[string]bool{}}
+// newIgnoreRules reads the rules for dir, the directory of the job file self.
+func newIgnoreRules(dir, self string, getenv func(string) (string, bool)) *ignoreRules {
+	i := &ignoreRules{dir: dir, repository: dir, volley: gitignore.New(""), loaded: map[string]bool{}}
 	for at := dir; ; at = filepath.Dir(at) {
 		if _, err := os.Stat(filepath.Join(at, ".git")); err == nil {
 			i.repository = at
@@ -44,14 +44,14 @@ func newIgnored(dir, self string, getenv func(string) (string, bool)) *ignored {
 			break
 		}
 	}
-	i.git = i.rules("", false)
-	// Who asks for the folder wants it, although git is told to leave it alone: by its name,
-	// or as all that is in it. Rules that name some of the files (`*.log`) hold on.
+	i.git = i.gitRules("", false)
+	// The user asked for this directory, so drop git's rules that ignore it or
+	// everything in it. Rules for some of its files (`*.log`) still apply.
 	if rel := i.inRepository(dir); rel != "" && i.git.MatchPath(rel, true) {
-		i.git = i.rules(rel, true)
+		i.git = i.gitRules(rel, true)
 	}
-	if all := path.Join(i.inRepository(dir), "\x01"); i.git.MatchPath(all, false) && i.nothingLeft(self) {
-		i.git = i.rules(all, false)
+	if all := path.Join(i.inRepository(dir), "\x01"); i.git.MatchPath(all, false) && i.gitIgnoresAll(self) {
+		i.git = i.gitRules(all, false)
 	}
 	i.volley.AddFromFile(filepath.Join(dir, ".volleyignore"), "")
 	i.loaded[dir] = true
@@ -61,8 +61,9 @@ func newIgnored(dir, self string, getenv func(string) (string, bool)) *ignored {
 // gitTimeout bounds the wait for `git config`.
 const gitTimeout = 10 * time.Second
 
-// excludesFile is the file of what git ignores for this user: core.excludesFile, or its default.
-// Git is asked, since its configuration is spread over files that include each other.
+// excludesFile returns the user's global ignore file: core.excludesFile or its
+// default. It asks git, whose configuration is spread over files that include
+// each other.
 func excludesFile(repository string, getenv func(string) (string, bool)) string {
 	ctx, cancel := context.WithTimeout(context.Background(), gitTimeout)
 	defer cancel()
@@ -80,9 +81,10 @@ func excludesFile(repository string, getenv func(string) (string, bool)) string 
 	return filepath.Join(home, ".config", "git", "ignore")
 }
 
-// rules reads the user's excludes and the .gitignore files of the repository down to the directory of the job
-// file, less the patterns that leave out a path.
-func (i *ignored) rules(less string, directory bool) *gitignore.Matcher {
+// gitRules reads the user's excludes and the .gitignore files from the top of
+// the repository down to the job file's directory. It omits the patterns that
+// match the path less, if that is set.
+func (i *ignoreRules) gitRules(less string, directory bool) *gitignore.Matcher {
 	m := gitignore.New("")
 	read := func(name, scope string) {
 		if less == "" {
@@ -114,52 +116,53 @@ func (i *ignored) rules(less string, directory bool) *gitignore.Matcher {
 	return m
 }
 
-// nothingLeft says whether git is to leave out all that lies beside the job file.
-func (i *ignored) nothingLeft(self string) bool {
+// gitIgnoresAll reports whether git ignores everything beside the job file.
+func (i *ignoreRules) gitIgnoresAll(self string) bool {
 	entries, err := os.ReadDir(i.dir)
 	if err != nil {
 		return false
 	}
 	return !slices.ContainsFunc(entries, func(e os.DirEntry) bool {
 		name := filepath.Join(i.dir, e.Name())
-		return name != self && !strings.HasPrefix(e.Name(), ".git") && !slices.Contains(skipped, e.Name()) && !i.git.MatchPath(i.inRepository(name), e.IsDir())
+		return name != self && !strings.HasPrefix(e.Name(), ".git") && !slices.Contains(skippedDirs, e.Name()) && !i.git.MatchPath(i.inRepository(name), e.IsDir())
 	})
 }
 
-func (i *ignored) inRepository(path string) string {
+func (i *ignoreRules) inRepository(path string) string {
 	rel, _ := relWithin(i.repository, path)
 	return rel
 }
 
-// enter reads the files of a directory and of those above it.
-func (i *ignored) enter(dir string) {
+// loadDir reads the ignore files of dir and its parents, once.
+func (i *ignoreRules) loadDir(dir string) {
 	if i.loaded[dir] || !within(i.dir, dir) {
 		return
 	}
-	i.enter(filepath.Dir(dir))
+	i.loadDir(filepath.Dir(dir))
 	i.loaded[dir] = true
 	i.git.AddFromFile(filepath.Join(dir, ".gitignore"), i.inRepository(dir))
 	rel, _ := relWithin(i.dir, dir)
 	i.volley.AddFromFile(filepath.Join(dir, ".volleyignore"), rel)
 }
 
-// match says whether a path is left out; whole: the walk is that of the whole folder.
-func (i *ignored) match(name string, directory, whole bool) bool {
+// match reports whether a path is ignored. whole says that the walk covers the
+// whole directory of the job file, so that git's rules apply.
+func (i *ignoreRules) match(name string, directory, whole bool) bool {
 	rel, ok := relWithin(i.dir, name)
 	if !ok {
 		return false
 	}
-	i.enter(filepath.Dir(name))
+	i.loadDir(filepath.Dir(name))
 	if directory {
 		rel += "/"
 	}
 	if m := i.volley.MatchDetail(rel); m.Matched {
 		if !m.Ignored && directory {
-			i.back = append(i.back, name)
+			i.reincluded = append(i.reincluded, name)
 		}
 		return m.Ignored
 	}
-	if !whole || slices.ContainsFunc(i.back, func(dir string) bool { return within(dir, name) }) {
+	if !whole || slices.ContainsFunc(i.reincluded, func(dir string) bool { return within(dir, name) }) {
 		return false
 	}
 	rel = i.inRepository(name)

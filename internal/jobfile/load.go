@@ -3,6 +3,7 @@
 package jobfile
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -27,8 +28,8 @@ const (
 )
 
 // Load reads the job file at path and everything that it names, and blocks
-// until all of that is read or ctx ends. The error is an *Error, or the one
-// of the context.
+// until all of it is read or ctx ends. The error is an *Error or the context's
+// error.
 func Load(ctx context.Context, path string, o Options) (*Loaded, error) {
 	src, err := readJobFile(path)
 	if err != nil {
@@ -45,7 +46,7 @@ func Load(ctx context.Context, path string, o Options) (*Loaded, error) {
 	return file.load(ctx, abs, o)
 }
 
-// load adds what lies on the disk beside the job file at abs.
+// load completes the spec from the files beside the job file at abs.
 func (f *File) load(ctx context.Context, abs string, o Options) (*Loaded, error) {
 	if o.FileBytes <= 0 {
 		o.FileBytes = defaultFileBytes
@@ -60,7 +61,7 @@ func (f *File) load(ctx context.Context, abs string, o Options) (*Loaded, error)
 		o.ArchiveBytes = defaultArchiveBytes
 	}
 	if o.CacheDir == "" {
-		o.CacheDir = cacheDir()
+		o.CacheDir = defaultCacheDir()
 	}
 	if o.Getenv == nil {
 		o.Getenv = os.LookupEnv
@@ -72,7 +73,7 @@ func (f *File) load(ctx context.Context, abs string, o Options) (*Loaded, error)
 			}
 		}
 	}
-	l := &loader{File: f, o: o, abs: abs, dir: filepath.Dir(abs), d: f.doc.dec}
+	l := &loader{File: f, o: o, abs: abs, dir: filepath.Dir(abs), report: f.doc.report}
 	return l.load(ctx)
 }
 
@@ -85,38 +86,39 @@ func readJobFile(path string) ([]byte, error) {
 	case errors.Is(err, fs.ErrNotExist):
 		hint := ""
 		if near := sharding.NearestFile(path, false); near != "" {
-			hint = fmt.Sprintf("did you mean %s?", beside(path, near))
+			hint = fmt.Sprintf("did you mean %s?", replaceBase(path, near))
 		}
 		return fail("no such file", hint)
 	case err != nil:
-		return fail(reason(err), "")
+		return fail(errorReason(err), "")
 	case info.IsDir():
 		return fail("this is a directory, not a job file", "")
 	case !info.Mode().IsRegular():
-		// Opening a pipe that nobody writes to would block for ever, and the
-		// inputs would be looked for beside it.
+		// Opening a pipe without a writer would block for ever, and the inputs
+		// would be looked up in its directory.
 		return fail("this is not a regular file", "write `-` for a job file from a pipe: … | volley run -")
 	}
 	f, err := os.Open(path)
 	if err != nil {
-		return fail(reason(err), "")
+		return fail(errorReason(err), "")
 	}
 	defer f.Close() // opened for reading
 	src, err := io.ReadAll(io.LimitReader(f, MaxFileBytes+1))
 	if err != nil {
-		return fail(reason(err), "")
+		return fail(errorReason(err), "")
 	}
 	return src, nil
 }
 
-// loader adds to a parsed file what lies on the disk.
+// loader completes a parsed file with what is on the disk.
 type loader struct {
 	*File
-	o        Options
+	o      Options
+	report *report
+	// abs is the job file, dir its directory.
 	abs, dir string
-	d        *decoder
-	size     uint64
-	left     []string // by walks
+	size     uint64   // number of tasks
+	leftOut  []string // see Loaded.LeftOut
 }
 
 func (l *loader) load(ctx context.Context) (*Loaded, error) {
@@ -125,38 +127,38 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 		spec.Name = defaultName(l.abs)
 	}
 	spec.SubmitDir = l.dir
-	l.variables(root)
+	l.loadVariables(root)
 	l.size = l.doc.size
-	base, ok := l.workdir(root)
-	if err := l.space(ctx, root); err != nil {
+	base, ok := l.resolveWorkdir(root)
+	if err := l.loadSpace(ctx, root); err != nil {
 		return nil, err
 	}
 	var inputs []*inputItem
 	if ok {
 		var err error
-		if inputs, err = l.inputs(ctx, root, base); err != nil {
+		if inputs, err = l.loadInputs(ctx, root, base); err != nil {
 			return nil, err
 		}
 	}
-	if len(l.d.diags) > 0 {
-		return nil, l.d.error()
+	if l.report.failed() {
+		return nil, l.report.error()
 	}
-	l.warnOfPitfalls(root, inputs)
-	out := &Loaded{Spec: spec, Size: l.size, Array: spec.Space != nil, Warnings: sortDiagnostics(l.d.warns), LeftOut: l.left, doc: l.doc}
+	warnOfPitfalls(l.report, spec, l.size, root, inputs)
+	out := &Loaded{Spec: spec, Size: l.size, Array: spec.Space != nil, Warnings: sortDiagnostics(l.report.warnings), LeftOut: l.leftOut, doc: l.doc}
 	spec.FindsOpened = true
 	for _, it := range inputs {
-		spec.Inputs = append(spec.Inputs, it.in)
+		spec.Inputs = append(spec.Inputs, it.input)
 		if it.opened {
 			spec.Opened = append(spec.Opened, it.name)
 		}
-		out.Inputs = append(out.Inputs, InputFile{Path: it.abs, Name: it.name, External: it.in.External != "", Why: it.why, Incidental: it.incidental})
+		out.Inputs = append(out.Inputs, InputFile{Path: it.abs, Name: it.name, External: it.input.External != "", Why: it.why, Incidental: it.incidental})
 	}
 	return out, nil
 }
 
-// workdir makes the working directory absolute and returns what the words of
-// the command are relative to.
-func (l *loader) workdir(root *node) (base string, ok bool) {
+// resolveWorkdir makes the working directory absolute. It returns the directory
+// that paths in the command are relative to.
+func (l *loader) resolveWorkdir(root *node) (base string, ok bool) {
 	n := root.get("workdir")
 	if n == nil {
 		return l.dir, true
@@ -169,17 +171,17 @@ func (l *loader) workdir(root *node) (base string, ok bool) {
 	info, err := os.Stat(dir)
 	switch {
 	case err != nil && strings.ContainsAny(n.text, "{}"):
-		l.d.err(n, "workdir", "it is the same for all tasks; write `cd` into `run:`", "workdir takes no placeholders")
+		l.report.errorf(n, "workdir", "it is the same for all tasks; write `cd` into `run:`", "workdir cannot contain placeholders")
 	case errors.Is(err, fs.ErrNotExist):
 		hint := "create it, or write `workdir: .`"
 		if near := sharding.NearestFile(dir, true); near != "" {
-			hint = fmt.Sprintf("did you mean %s?", beside(n.text, near))
+			hint = fmt.Sprintf("did you mean %s?", replaceBase(n.text, near))
 		}
-		l.d.err(n, "workdir", hint, "workdir %s: no such directory", clip(n.text, 200))
+		l.report.errorf(n, "workdir", hint, "workdir %s: no such directory", clip(n.text, 200))
 	case err != nil:
-		l.d.err(n, "workdir", "", "workdir %s: %s", clip(n.text, 200), reason(err))
+		l.report.errorf(n, "workdir", "", "workdir %s: %s", clip(n.text, 200), errorReason(err))
 	case !info.IsDir():
-		l.d.err(n, "workdir", "", "workdir %s is not a directory", clip(n.text, 200))
+		l.report.errorf(n, "workdir", "", "workdir %s is not a directory", clip(n.text, 200))
 	default:
 		l.Spec.Workdir = dir
 		return dir, true
@@ -187,9 +189,9 @@ func (l *loader) workdir(root *node) (base string, ok bool) {
 	return "", false
 }
 
-// space reads the table or the data set, if the job has one, and then checks
-// what only they decide.
-func (l *loader) space(ctx context.Context, root *node) error {
+// loadSpace reads the job's table or data set, if any, and runs the checks that
+// depend on it.
+func (l *loader) loadSpace(ctx context.Context, root *node) error {
 	switch k := l.Spec.GetSpace().GetKind().(type) {
 	case *volleyv1.Space_Sweep:
 		if k.Sweep.GetSampler() != volleyv1.Sampler_SAMPLER_FILE {
@@ -200,23 +202,23 @@ func (l *loader) space(ctx context.Context, root *node) error {
 			return err
 		}
 		k.Sweep.Table = table
-		l.size = l.d.sweepSpace(root, k.Sweep)
+		l.size = checkSweep(l.report, l.Spec, root, k.Sweep)
 	case *volleyv1.Space_Map:
 		m, err := sharding.BuildManifest(ctx, l.dir, k.Map)
 		if err != nil {
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
-			l.d.place(root, err, "map.over", nil)
+			addShardingError(l.report, root, err, "map.over", nil)
 			return nil
 		}
 		k.Map.Manifest = m.Encode()
 		k.Map.Format = m.Format()
 		columns, all := m.Params()
-		l.d.templates(root, mapScope(k.Map, columns, !all))
+		newTemplateChecker(l.report, l.Spec, mapScope(k.Map, columns, !all)).checkAll(root)
 		shards, err := sharding.Split(m, k.Map.GetShard())
 		if err != nil {
-			l.d.place(root, err, "map.shard", nil)
+			addShardingError(l.report, root, err, "map.shard", nil)
 			return nil
 		}
 		l.size = shards.Len()
@@ -224,25 +226,145 @@ func (l *loader) space(ctx context.Context, root *node) error {
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
-			l.d.place(root, err, "map.over", nil)
+			addShardingError(l.report, root, err, "map.over", nil)
 		}
 	}
 	return nil
 }
 
-func (l *loader) inputs(ctx context.Context, root *node, base string) ([]*inputItem, error) {
-	real, err := filepath.EvalSymlinks(l.dir)
+// loadInputs finds and hashes the inputs, and returns them sorted by name.
+// base is the directory that paths in the command are relative to.
+func (l *loader) loadInputs(ctx context.Context, root *node, base string) ([]*inputItem, error) {
+	realDir, err := filepath.EvalSymlinks(l.dir)
 	if err != nil {
 		return nil, fmt.Errorf("find the directory of %s: %w", l.Name, err)
 	}
-	c := &collector{
-		d: l.d, o: l.o, dir: l.dir, real: real, base: base, inPlace: l.Spec.Workdir != "", oneLine: l.o.oneLine,
-		self: l.abs, items: map[string]*inputItem{}, spec: l.Spec, params: l.Spec.GetSpace().GetSweep().GetParams(), over: l.Spec.GetSpace().GetMap(),
+	dir := &projectDir{o: l.o, dir: l.dir, realDir: realDir, base: base, jobFile: l.abs, inPlace: l.Spec.Workdir != ""}
+	inputs := &inputSet{projectDir: dir, report: l.report, items: map[string]*inputItem{}}
+	if err := inputs.addAllDeclared(ctx, root.get("inputs")); err != nil {
+		return nil, err
 	}
-	items, err := c.collect(ctx, root)
-	l.left = c.left
-	if proto.Size(&c.placeUse) > 0 {
-		l.Spec.PlaceUse = &c.placeUse
+	commands := commandInputs{projectDir: dir, report: l.report, inputs: inputs}
+	commands.addAll(root)
+	if err := newProgramInputs(inputs, l.Spec).addAll(ctx, root); err != nil {
+		return nil, err
 	}
-	return items, err
+	list, err := inputs.finish(ctx, l.Spec)
+	if err != nil || l.report.failed() {
+		return nil, err // report errors before reading gigabytes
+	}
+	l.leftOut = inputs.leftOut
+
+	d := digester{projectDir: dir, cache: openDigestCache(l.o.CacheDir, l.dir)}
+	defer d.cache.save(l.dir)
+	for _, it := range list {
+		if err := d.digest(ctx, it); err != nil {
+			if ctx.Err() != nil {
+				return nil, ctx.Err()
+			}
+			l.report.errorf(it.at, it.path, "", "input %s: %s", it.label(), errorReason(err))
+		}
+	}
+	if proto.Size(&d.placeUse) > 0 {
+		l.Spec.PlaceUse = &d.placeUse
+	}
+	return list, nil
+}
+
+// maxVariable is the size in bytes of the largest value of an environment
+// variable.
+const maxVariable = 96 << 10
+
+// loadVariables copies the values of `passEnv` and `secrets` from the
+// environment of this process.
+func (l *loader) loadVariables(root *node) {
+	for i, n := range listItems(root.get("passEnv")) {
+		if value, ok := l.lookupVariable(n, indexPath("passEnv", i), "or remove it"); ok {
+			l.Spec.Env = append(l.Spec.Env, &volleyv1.EnvVar{Name: n.text, Value: sharding.EscapeTemplate(value)})
+		}
+	}
+	for i, s := range l.Spec.GetSecrets() {
+		s.Value, _ = l.lookupVariable(root.get("secrets").items[i], indexPath("secrets", i), "or read it without echo: read -rs "+s.Name+" && export "+s.Name)
+	}
+}
+
+func (l *loader) lookupVariable(n *node, path, or string) (string, bool) {
+	value, ok := l.o.Getenv(n.text)
+	switch {
+	case !ok:
+		l.report.errorf(n, path, fmt.Sprintf("export %s=…, %s", clip(n.text, 60), or), "%s: the variable %s is not set", path, clip(n.text, 60))
+	case len(value) > maxVariable:
+		l.report.errorf(n, path, "put it into a file", "%s: %s has %d bytes; the maximum is %d", path, clip(n.text, 60), len(value), maxVariable)
+	default:
+		return value, true
+	}
+	return "", false
+}
+
+// readTable reads the table of a `sampler: file`. It returns nil after
+// reporting a diagnostic.
+func (l *loader) readTable(ctx context.Context, root *node) (*volleyv1.Table, error) {
+	const path = "sweep.file"
+	n := root.get("sweep").get("file")
+	file := filepath.FromSlash(n.text)
+	abs, name := file, file
+	if !filepath.IsAbs(file) {
+		abs, name = filepath.Join(l.dir, file), filepath.Join(filepath.Dir(l.Name), file)
+	}
+	t := newTableFile(ctx, name, nil)
+	var read func() *Diagnostic
+	switch ext := strings.ToLower(filepath.Ext(abs)); ext {
+	case ".csv":
+		read = func() *Diagnostic { return t.readCSV(',') }
+	case ".tsv", ".tab":
+		read = func() *Diagnostic { return t.readCSV('\t') }
+	case ".jsonl", ".ndjson":
+		read = t.readJSONL
+	default:
+		l.report.errorf(n, path, "use .csv, .tsv, .jsonl or .ndjson", "%s: %s has an unsupported table format", path, n.describe())
+		return nil, nil
+	}
+	info, err := os.Stat(abs)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		hint := ""
+		if near := sharding.NearestFile(abs, false); near != "" {
+			hint = fmt.Sprintf("did you mean %s?", replaceBase(n.text, near))
+		}
+		l.report.errorf(n, path, hint, "%s: %s: no such file", path, clip(n.text, 200))
+		return nil, nil
+	case err != nil:
+		l.report.errorf(n, path, "", "%s: %s: %s", path, clip(n.text, 200), errorReason(err))
+		return nil, nil
+	case !info.Mode().IsRegular():
+		l.report.errorf(n, path, "", "%s: %s is not a regular file", path, clip(n.text, 200))
+		return nil, nil
+	case info.Size() > maxTableBytes:
+		l.report.errorf(n, path, "use `map: {over: …}` for data sets", "%s: %s has %d MiB; a table of points may have at most %d MiB", path, clip(n.text, 200), info.Size()>>20, maxTableBytes>>20)
+		return nil, nil
+	}
+	if t.text, err = os.ReadFile(abs); err != nil {
+		l.report.errorf(n, path, "", "%s: %s: %s", path, clip(n.text, 200), errorReason(err))
+		return nil, nil
+	}
+	t.text = bytes.TrimPrefix(t.text, []byte("\uFEFF"))
+	diag := read()
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	if diag == nil && len(t.build.rows) == 0 {
+		l.report.errorf(n, path, "", "%s: %s has no rows: an empty sweep does nothing", path, clip(n.text, 200))
+		return nil, nil
+	}
+	if diag == nil {
+		if msg, bad := tooManyCells(len(t.build.rows), len(t.build.columns)); bad {
+			diag = t.diag(0, 0, msg, "")
+		}
+	}
+	if diag != nil {
+		diag.Path = path
+		l.report.add(*diag)
+		return nil, nil
+	}
+	return t.build.table(), nil
 }

@@ -275,7 +275,7 @@ func TestLoadRefuses(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = loadErrors(t, fifo, Options{}, "not a regular file")
-	_ = loadErrors(t, filepath.Join(dir, "placeholder.yaml"), Options{}, "no placeholders")
+	_ = loadErrors(t, filepath.Join(dir, "placeholder.yaml"), Options{}, "cannot contain placeholders")
 	_ = loadErrors(t, filepath.Join(dir, "empty", "nothing.yaml"), Options{}, "there are no files in")
 	_ = loadErrors(t, filepath.Join(dir, "locked.yaml"), Options{}, "more than 8 `**`")
 }
@@ -312,16 +312,16 @@ func TestOverride(t *testing.T) {
 		t.Errorf("lr is %v", r)
 	}
 	for set, want := range map[string]string{
-		"points":           "--set:1:1: not key=value",
-		"=5":               "--set:1:1: not key=value",
-		"sweep..points=5":  "--set:1:7: an empty key",
+		"points":           "--set:1:1: expected key=value",
+		"=5":               "--set:1:1: expected key=value",
+		"sweep..points=5":  "--set:1:7: empty key",
 		"sweep.points.x=5": "--set:1:14: sweep.points is 4 in the file, not a mapping",
 		"sweep.pionts=5":   "--set:1:7: unknown key \"pionts\" in sweep\n   1 | sweep.pionts=5\n     |       ^^^^^^\n  hint: did you mean \"points\"?",
 		"sweep.points=-5":  "--set:1:14: sweep.points must be an integer of 1 or more, not -5\n   1 | sweep.points=-5\n     |              ^^",
 		"sweep.points=":    "--set:1:14: no value",
 		"sweep.params=[1":  "--set:1:14: this `[` is not closed",
 		"name=\x1b":        "control character",
-		"run=x":            "command and run exclude each other",
+		"run=x":            "command and run are mutually exclusive",
 	} {
 		_ = loadErrors(t, job, Options{Set: []string{"grace=1s", set}}, want)
 	}

@@ -7,12 +7,12 @@ import (
 	"strings"
 )
 
-// fieldPath is how a message of the coordinator begins that is about a field
-// of the job: `dependsOn[0]: …`, `resources.cpu_milli -5 must …`.
+// fieldPath matches the field at the start of a coordinator's message:
+// `dependsOn[0]: …`, `resources.cpu_milli -5 must …`.
 var fieldPath = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*(?:\[[0-9]+\]|\.[A-Za-z_][A-Za-z0-9_]*)*`)
 
-// units are the proto's fields whose unit the job file writes into the value.
-var units = strings.NewReplacer(
+// protoToKey translates field names of the proto to keys of the job file.
+var protoToKey = strings.NewReplacer(
 	"cpu_milli", "cpu", "memory_bytes", "memory", "target_ms", "target", "timeout_ms", "timeout", "grace_ms", "grace", "max_output_bytes", "maxOutput",
 	"depends_on", "dependsOn", "submit_dir", "submitDir",
 	"estimate_ms", "estimate", "hold_ms", "hold", "gpu_request", "gpu", "share_milli", "share", "mig_profile", "mig",
@@ -20,19 +20,18 @@ var units = strings.NewReplacer(
 	"on_exit_code", "onExitCode", "on_status_reason", "onStatusReason", "on_reason", "onReason",
 )
 
-// Locate says where in the job file a message of the coordinator points: only
-// the coordinator knows the other jobs, and only the file knows the lines. The
-// message begins with the path of a field, in the spelling of the job file or
-// of the proto; hint may be empty. The answer is false for a message that names
-// no field which the file has.
+// Locate finds the position in the job file that a coordinator's error message
+// refers to. The message must begin with the path of a field, spelled as in the
+// job file or the proto; hint may be empty. It returns false if the file does
+// not have that field.
 func (l *Loaded) Locate(message, hint string) (*Error, bool) {
-	path := units.Replace(fieldPath.FindString(message))
+	path := protoToKey.Replace(fieldPath.FindString(message))
 	if l.doc == nil || path == "" {
 		return nil, false
 	}
 	at := l.doc.root.find(path)
-	// Not even its first key: the message is about a default, or about
-	// something that is no field.
+	// Not even the first key matches: the message is about a default, or not
+	// about a field.
 	if at.path == "" {
 		return nil, false
 	}

@@ -4,6 +4,9 @@ package jobfile
 
 import (
 	"fmt"
+	"math"
+	"math/big"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -21,7 +24,7 @@ const (
 	kindMap
 )
 
-// String is the kind in the words of error messages.
+// String returns the kind as error messages name it.
 func (k kind) String() string {
 	return [...]string{"an empty value", "a boolean", "an integer", "a number", "text", "a list", "a mapping"}[k]
 }
@@ -35,8 +38,8 @@ const (
 	styleBlock // literal and folded
 )
 
-// node is a YAML value with its place. The tree holds no alias and no merge
-// key: both are expanded, so that nothing after this has to know them.
+// node is a YAML value with its position. Aliases and merge keys are already
+// expanded.
 type node struct {
 	kind      kind
 	style     style
@@ -45,8 +48,8 @@ type node struct {
 	// text of a scalar: of a quoted one its content, of a plain one the word
 	// as written (so that `version: 1.10` stays 1.10 where text is wanted).
 	text string
-	// Invariant: set for the kind only. Integers beyond int64 keep neg
-	// and mag alone.
+	// Only the field of the node's kind is set. An integer is neg and mag, so
+	// that it can exceed int64.
 	b   bool
 	neg bool
 	mag uint64
@@ -83,14 +86,14 @@ func (n *node) entry(key string) *entry {
 	return nil
 }
 
-func (n *node) scalar() bool { return n.kind < kindList }
+func (n *node) isScalar() bool { return n.kind < kindList }
 
 // describe names the value in a message: `"abc"`, `-5`, `a list`.
 func (n *node) describe() string {
 	switch {
 	case n.kind == kindString:
 		return fmt.Sprintf("%q", clip(n.text, 60))
-	case n.kind == kindNull || !n.scalar():
+	case n.kind == kindNull || !n.isScalar():
 		return n.kind.String()
 	default:
 		return clip(n.text, 60)
@@ -109,38 +112,38 @@ func clip(s string, n int) string {
 func (n *node) diag(path, msg, hint string) Diagnostic {
 	length := 1
 	switch {
-	case !n.scalar() || n.style == styleBlock:
+	case !n.isScalar() || n.style == styleBlock:
 	case n.style == stylePlain:
 		length = utf8.RuneCountInString(n.text)
 	default:
-		_, end := n.place(utf8.RuneCountInString(n.text))
-		line, _ := n.place(0)
-		if l, _ := n.place(utf8.RuneCountInString(n.text)); l == line {
+		_, end := n.position(utf8.RuneCountInString(n.text))
+		line, _ := n.position(0)
+		if l, _ := n.position(utf8.RuneCountInString(n.text)); l == line {
 			length = end - n.col + 1
 		}
 	}
-	return n.src.at(n.line, n.col, length, path, msg, hint)
+	return n.src.diag(n.line, n.col, length, path, msg, hint)
 }
 
 // diagIn points at the characters [from, to) (byte offsets) of the text of a
 // scalar, wherever escapes and line folds have put them.
 func (n *node) diagIn(from, to int, path, msg, hint string) Diagnostic {
-	if !n.scalar() || from < 0 || from > len(n.text) {
+	if !n.isScalar() || from < 0 || from > len(n.text) {
 		return n.diag(path, msg, hint)
 	}
 	to = min(max(to, from), len(n.text))
-	line, col := n.place(utf8.RuneCountInString(n.text[:from]))
+	line, col := n.position(utf8.RuneCountInString(n.text[:from]))
 	length := 1
-	if l, c := n.place(utf8.RuneCountInString(n.text[:to])); l == line {
+	if l, c := n.position(utf8.RuneCountInString(n.text[:to])); l == line {
 		length = c - col
 	}
-	return n.src.at(line, col, length, path, msg, hint)
+	return n.src.diag(line, col, length, path, msg, hint)
 }
 
-// place returns line and column of character i of the text of a scalar, by
-// walking text and source side by side. White space is the only thing that
-// folding changes, so every other character is found exactly.
-func (n *node) place(i int) (line, col int) {
+// position returns the line and column of character i of a scalar's text, by
+// walking the text and the source side by side. Folding changes only white
+// space, so every other character is found exactly.
+func (n *node) position(i int) (line, col int) {
 	line, col = n.line, n.col
 	switch n.style {
 	case styleSingle, styleDouble:
@@ -182,7 +185,7 @@ func (n *node) place(i int) (line, col int) {
 				return n.line, n.col
 			}
 			if n.style == styleDouble && s == '\\' {
-				if col == len(rs) { // an escaped line end is nothing at all
+				if col == len(rs) { // an escaped newline produces nothing
 					next()
 					next()
 					skipSpace()
@@ -235,23 +238,23 @@ func escapeLength(rs []rune, col int) int {
 	return 2
 }
 
-// found is the end of a path.
-type found struct {
+// pathMatch is the deepest node that find reached.
+type pathMatch struct {
 	*node
-	// key is the last key on the way, nil when an index came after it.
+	// key is the last key on the path, nil if an index followed it.
 	key *node
-	// path as the file spells it, as far as it goes.
+	// path is the part that was found, as the file spells it.
 	path string
-	// exact: all of it is there.
+	// exact says that the whole path was found.
 	exact bool
 }
 
 // find follows a path such as `sweep.params.lr.log[1]` as far as it goes.
-// Package sharding has one name for what a job file can spell in several
-// ways (the bounds of `int:` are its `range`); those are tried too.
-func (n *node) find(path string) found {
-	f := found{node: n, exact: true}
-	step := func(e *entry) { f.node, f.key, f.path = e.val, e.key, join(f.path, e.key.text) }
+// Package sharding uses one name for what a job file can spell in several ways
+// (the bounds of `int:` are its `range`); those are tried too.
+func (n *node) find(path string) pathMatch {
+	f := pathMatch{node: n, exact: true}
+	step := func(e *entry) { f.node, f.key, f.path = e.val, e.key, keyPath(f.path, e.key.text) }
 	for path != "" {
 		switch path[0] {
 		case '.':
@@ -269,7 +272,7 @@ func (n *node) find(path string) found {
 				f.exact = false
 				return f
 			}
-			f.node, f.key, f.path = f.items[i], nil, elem(f.path, i)
+			f.node, f.key, f.path = f.items[i], nil, indexPath(f.path, i)
 		default:
 			end := strings.IndexAny(path, ".[")
 			if end < 0 {
@@ -298,4 +301,179 @@ func (n *node) firstOf(keys ...string) *entry {
 		}
 	}
 	return nil
+}
+
+func listItems(n *node) []*node {
+	if n == nil {
+		return nil
+	}
+	return n.items
+}
+
+// setVariable adds a variable to the mapping or list under key, replacing any
+// definition in the file.
+func (n *node) setVariable(key string, name, val *node) {
+	for _, other := range []string{"env", "passEnv", "secrets"} {
+		if v := n.get(other); v != nil {
+			v.entries = slices.DeleteFunc(v.entries, func(e entry) bool { return e.key.text == name.text })
+			v.items = slices.DeleteFunc(v.items, func(it *node) bool { return it.isScalar() && it.text == name.text })
+		}
+	}
+	at := n.get(key)
+	if at == nil {
+		at = &node{kind: kindList, src: name.src, line: 1, col: 1}
+		if val != nil {
+			at.kind = kindMap
+		}
+		n.entries = append(n.entries, entry{&node{kind: kindString, src: name.src, line: 1, col: 1, text: key}, at})
+	}
+	if val != nil {
+		at.entries = append(at.entries, entry{name, val})
+	} else {
+		at.items = append(at.items, name)
+	}
+}
+
+// resolve sets the type and value of a plain scalar by the YAML 1.2 core
+// schema. The library's typing is not used: it reads 1e-4 as text, 017 as octal
+// and 1_000 as a number, and a learning rate must never silently become text.
+func (n *node) resolve(word string) {
+	n.text = word
+	n.kind = kindString
+	switch word {
+	case "", "~", "null", "Null", "NULL":
+		n.kind = kindNull
+		return
+	case "true", "True", "TRUE":
+		n.kind, n.b = kindBool, true
+		return
+	case "false", "False", "FALSE":
+		n.kind = kindBool
+		return
+	case ".nan", ".NaN", ".NAN":
+		n.kind, n.f = kindFloat, math.NaN()
+		return
+	}
+	digits, neg := word, false
+	switch word[0] {
+	case '-':
+		digits, neg = word[1:], true
+	case '+':
+		digits = word[1:]
+	}
+	switch digits {
+	case ".inf", ".Inf", ".INF":
+		n.kind, n.f = kindFloat, math.Inf(1)
+		if neg {
+			n.f = math.Inf(-1)
+		}
+		return
+	}
+	base := 10
+	if digits == word {
+		switch {
+		case strings.HasPrefix(word, "0x"):
+			digits, base = word[2:], 16
+		case strings.HasPrefix(word, "0o"):
+			digits, base = word[2:], 8
+		}
+	}
+	if isInteger(digits, base) {
+		n.kind, n.neg = kindInt, neg
+		var err error
+		if n.mag, err = strconv.ParseUint(digits, base, 64); err != nil {
+			n.kind = kindFloat // too large for any integer: the nearest number, refused where an integer is wanted
+			if n.f, err = strconv.ParseFloat(digits, 64); err != nil || base != 10 {
+				n.f = math.Inf(1)
+			}
+			if neg {
+				n.f = -n.f
+			}
+		}
+		return
+	}
+	if base == 10 && isFloat(digits) {
+		n.kind = kindFloat
+		n.f, _ = strconv.ParseFloat(digits, 64) // out of range is ±Inf, refused where it is used
+		if neg {
+			n.f = -n.f
+		}
+	}
+}
+
+func isInteger(s string, base int) bool {
+	for i := range len(s) {
+		c := s[i]
+		switch {
+		case c >= '0' && c < '0'+byte(min(base, 10)):
+		case base == 16 && (c|0x20) >= 'a' && (c|0x20) <= 'f':
+		default:
+			return false
+		}
+	}
+	return s != ""
+}
+
+// isFloat reports whether s, which has no sign, is a float of the core schema.
+func isFloat(s string) bool {
+	mantissa, exp, hasExp := s, "", false
+	if i := strings.IndexAny(s, "eE"); i >= 0 {
+		mantissa, exp, hasExp = s[:i], s[i+1:], true
+	}
+	if hasExp {
+		exp = strings.TrimPrefix(strings.TrimPrefix(exp, "-"), "+")
+		if !isInteger(exp, 10) || len(s[len(mantissa)+1:])-len(exp) > 1 {
+			return false
+		}
+	}
+	whole, frac, point := strings.Cut(mantissa, ".")
+	if !point {
+		return isInteger(whole, 10)
+	}
+	return (whole == "" || isInteger(whole, 10)) && (frac == "" || isInteger(frac, 10)) && whole+frac != ""
+}
+
+// int64 returns the value of an integer node that fits.
+func (n *node) int64() (int64, bool) {
+	switch {
+	case n.kind != kindInt:
+		return 0, false
+	case n.neg && n.mag <= 1<<63:
+		return -int64(n.mag), true
+	case !n.neg && n.mag <= math.MaxInt64:
+		return int64(n.mag), true
+	}
+	return 0, false
+}
+
+// uint64 returns the value of a non-negative integer node.
+func (n *node) uint64() (uint64, bool) {
+	return n.mag, n.kind == kindInt && (!n.neg || n.mag == 0)
+}
+
+// float64 returns the value of a number, integer or not.
+func (n *node) float64() (float64, bool) {
+	switch n.kind {
+	case kindFloat:
+		return n.f, true
+	case kindInt:
+		if n.neg {
+			return -float64(n.mag), true
+		}
+		return float64(n.mag), true
+	}
+	return 0, false
+}
+
+// rational is the exact value of a plain decimal number.
+func (n *node) rational() (v *big.Rat, ok bool) {
+	v = new(big.Rat)
+	if (n.kind == kindInt || n.kind == kindFloat) && len(n.text) <= 32 && !strings.ContainsAny(n.text, "xoNnI") {
+		if f, _ := n.float64(); !math.IsInf(f, 0) && math.Abs(f) <= 1e15 && (f == 0 || math.Abs(f) >= 1e-15) {
+			if r, ok := new(big.Rat).SetString(strings.TrimPrefix(n.text, "+")); ok {
+				return r, true
+			}
+		}
+	}
+	return v, false
 }

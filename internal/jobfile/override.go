@@ -4,21 +4,25 @@ package jobfile
 
 import (
 	"fmt"
+	"slices"
 	"strings"
+	"unicode/utf8"
+
+	"github.com/volley-batch/volley/sharding"
 )
 
-// override applies `key.path=value` settings to the tree, so that an override
-// is checked exactly as if the file said it. A value is YAML; its diagnostics
-// point into the setting.
-func override(root *node, set []string) []Diagnostic {
+// applySettings applies `key.path=value` settings to the tree, so that they are
+// checked exactly like the file. A value is YAML; its diagnostics point into
+// the setting.
+func applySettings(root *node, set []string) []Diagnostic {
 	for _, s := range set {
 		src := newSource("--set", s)
 		fail := func(from, to int, msg, hint string) []Diagnostic {
-			return []Diagnostic{src.at(1, len([]rune(s[:from]))+1, len([]rune(s[from:to])), "", msg, hint)}
+			return []Diagnostic{src.diag(1, len([]rune(s[:from]))+1, len([]rune(s[from:to])), "", msg, hint)}
 		}
 		path, _, ok := strings.Cut(s, "=")
 		if !ok || path == "" || strings.ContainsAny(s, "\n\r\x00") {
-			return fail(0, len(s), "not key=value", "write it such as sweep.points=64")
+			return fail(0, len(s), "expected key=value", "for example, sweep.points=64")
 		}
 		at := root
 		keys := strings.Split(path, ".")
@@ -26,14 +30,14 @@ func override(root *node, set []string) []Diagnostic {
 		for i, k := range keys {
 			to := from + len(k)
 			if k == "" {
-				return fail(from, to, "an empty key", "write it such as sweep.points=64")
+				return fail(from, to, "empty key", "for example, sweep.points=64")
 			}
 			if at.kind != kindMap {
-				return fail(from, to, fmt.Sprintf("%s is %s in the file, not a mapping", strings.Join(keys[:i], "."), at.describe()), "set the whole of it: "+strings.Join(keys[:i], ".")+"={…}")
+				return fail(from, to, fmt.Sprintf("%s is %s in the file, not a mapping", strings.Join(keys[:i], "."), at.describe()), "replace the whole value: "+strings.Join(keys[:i], ".")+"={…}")
 			}
 			key := &node{kind: kindString, src: src, line: 1, col: len([]rune(s[:from])) + 1, text: k}
 			if i == len(keys)-1 {
-				val, ds := overrideValue(src, s, to+1)
+				val, ds := parseSettingValue(src, s, to+1)
 				if ds != nil {
 					return ds
 				}
@@ -61,12 +65,12 @@ func override(root *node, set []string) []Diagnostic {
 	return nil
 }
 
-// overrideValue parses what follows the equals sign. The text before it is
+// parseSettingValue parses what follows the equals sign. The text before it is
 // blanked out, not cut off, so that columns stay those of the setting.
-func overrideValue(src *source, s string, from int) (*node, []Diagnostic) {
+func parseSettingValue(src *source, s string, from int) (*node, []Diagnostic) {
 	if strings.TrimSpace(s[from:]) == "" {
 		n := len([]rune(s))
-		return nil, []Diagnostic{src.at(1, n+1, 1, "", "no value after `=`", `write "" for empty text`)}
+		return nil, []Diagnostic{src.diag(1, n+1, 1, "", "no value after `=`", `write "" for empty text`)}
 	}
 	text, ds := normalise(src.name, []byte(s))
 	if ds != nil {
@@ -74,4 +78,35 @@ func overrideValue(src *source, s string, from int) (*node, []Diagnostic) {
 	}
 	pad := strings.Repeat(" ", len([]rune(text[:from])))
 	return parseYAML(src, pad+text[from:])
+}
+
+// hasManyTasks reports whether a job is an array, a sweep, a map or a
+// multi-node job. Only then are braces on the command line placeholders.
+func hasManyTasks(root *node) bool {
+	return slices.ContainsFunc(root.entries, func(e entry) bool { return slices.Contains([]string{"array", "sweep", "map", "multiNode"}, e.key.text) })
+}
+
+// applyOverrides applies Set, Env and Secrets to a parsed file.
+func (o *Options) applyOverrides(root *node) []Diagnostic {
+	if ds := applySettings(root, o.Set); ds != nil {
+		return ds
+	}
+	for _, v := range o.Env {
+		name, value, given := strings.Cut(v, "=")
+		key := &node{kind: kindString, src: newSource("--env", v), line: 1, col: 1, text: name}
+		if given {
+			val := *key
+			val.text, val.col = value, utf8.RuneCountInString(name)+2
+			if !hasManyTasks(root) {
+				val.text = sharding.EscapeTemplate(value)
+			}
+			root.setVariable("env", key, &val)
+			continue
+		}
+		root.setVariable("passEnv", key, nil)
+	}
+	for _, name := range o.Secrets {
+		root.setVariable("secrets", &node{kind: kindString, src: newSource("--secret", name), line: 1, col: 1, text: name}, nil)
+	}
+	return nil
 }

@@ -9,17 +9,16 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
-// document is a parsed file with the places of everything in it.
+// document is a parsed file, with the position of every value.
 type document struct {
-	root *node
-	dec  *decoder
-	// size is the number of indexes as far as the text says it; 0: the disk
-	// does.
+	root   *node
+	report *report
+	// size is the number of tasks; 0 if it depends on a table or data set.
 	size uint64
 }
 
-// Parse reads the text of a job file without looking at the disk; name stands
-// in its diagnostics. The error is an *Error.
+// Parse checks the text of a job file without reading other files. name is used
+// in diagnostics. The error is an *Error.
 func Parse(name string, src []byte) (*File, error) {
 	return parse(name, src, Options{})
 }
@@ -30,11 +29,11 @@ func parse(name string, src []byte, o Options) (*File, error) {
 	if ds == nil {
 		root, ds = parseYAML(newSource(name, text), text)
 	}
-	if other := otherFile(name, src, root); other != nil {
+	if other := diagnoseOtherFile(name, src, root); other != nil {
 		return nil, &Error{[]Diagnostic{*other}}
 	}
 	if ds == nil {
-		ds = o.change(root)
+		ds = o.applyOverrides(root)
 	}
 	if ds != nil {
 		return nil, &Error{sortDiagnostics(ds)}
@@ -42,62 +41,60 @@ func parse(name string, src []byte, o Options) (*File, error) {
 	return decodeFile(name, root)
 }
 
+// decodeFile makes the spec of a parsed file, and runs all checks that need no
+// other file.
 func decodeFile(name string, root *node) (*File, error) {
-	d := &decoder{spec: &volleyv1.JobSpec{}}
-	doc := &document{root: root, dec: d}
-	d.decode(doc)
-	if len(d.diags) > 0 {
+	d, spec := &decoder{}, &volleyv1.JobSpec{}
+	if root.kind == kindMap && len(root.entries) == 0 {
+		d.errorf(root, "", "the smallest job file is `command: [/bin/true]`", "the job file is empty")
+	} else if readFields(d, root, "", jobFields, spec) {
+		c := specChecker{report: &d.report, root: root, spec: spec, hasUnknownKeys: d.unknownKeys > 0}
+		c.check()
+	}
+	if d.failed() {
 		return nil, d.error()
 	}
-	return &File{Name: name, Spec: d.spec, Warnings: sortDiagnostics(d.warns), doc: doc}, nil
+	doc := &document{root: root, report: &d.report, size: checkSpace(&d.report, spec, root)}
+	if d.failed() {
+		return nil, d.error()
+	}
+	return &File{Name: name, Spec: spec, Warnings: sortDiagnostics(d.warnings), doc: doc}, nil
 }
 
-func (d *decoder) error() *Error { return &Error{sortDiagnostics(d.diags)} }
-
-func (d *decoder) decode(doc *document) {
-	root := doc.root
-	if root.kind == kindMap && len(root.entries) == 0 {
-		d.err(root, "", "a smallest job file is `command: [/bin/true]`", "the job file is empty")
-		return
-	}
-	if !readFields(d, root, "", jobFields, d.spec) {
-		return
-	}
-	d.crossCheck(root)
-	if len(d.diags) > 0 {
-		return
-	}
-	switch k := d.spec.GetSpace().GetKind().(type) {
+// checkSpace checks the job's index space and its placeholders. It returns the
+// number of tasks, or 0 if that depends on a table or data set.
+func checkSpace(r *report, spec *volleyv1.JobSpec, root *node) (size uint64) {
+	switch k := spec.GetSpace().GetKind().(type) {
 	case nil:
-		doc.size = 1
-		if m := d.spec.GetMultiNode(); m != nil {
-			doc.size = sharding.Ranks(m)
+		size = 1
+		if m := spec.GetMultiNode(); m != nil {
+			size = sharding.Ranks(m)
 		}
-		d.templates(root, scope{})
+		newTemplateChecker(r, spec, scope{}).checkAll(root)
 	case *volleyv1.Space_Array:
-		doc.size = k.Array
-		d.templates(root, scope{})
+		size = k.Array
+		newTemplateChecker(r, spec, scope{}).checkAll(root)
 	case *volleyv1.Space_Sweep:
-		if k.Sweep.GetSampler() == volleyv1.Sampler_SAMPLER_FILE {
-			d.syntaxOnly(root)
-			return
+		if k.Sweep.GetSampler() != volleyv1.Sampler_SAMPLER_FILE {
+			return checkSweep(r, spec, root, k.Sweep)
 		}
-		doc.size = d.sweepSpace(root, k.Sweep)
+		checkTemplateSyntax(r, spec, root)
 	case *volleyv1.Space_Map:
-		d.syntaxOnly(root)
+		checkTemplateSyntax(r, spec, root)
 	}
+	return size
 }
 
-// syntaxOnly checks placeholders whose names only the disk knows: their
-// braces, and nothing else.
-func (d *decoder) syntaxOnly(root *node) {
-	seen := len(d.warns)
-	isMap := root.get("map") != nil
-	d.templates(root, scope{isMap: isMap, open: true})
-	d.warns = d.warns[:seen]
+// checkTemplateSyntax checks only the syntax of placeholders, for jobs whose
+// parameter names come from a table or data set.
+func checkTemplateSyntax(r *report, spec *volleyv1.JobSpec, root *node) {
+	seen := len(r.warnings)
+	newTemplateChecker(r, spec, scope{isMap: root.get("map") != nil, open: true}).checkAll(root)
+	r.warnings = r.warnings[:seen]
 }
 
-// tooManyCells bounds a table whose rows have few columns in common.
+// tooManyCells bounds the size of a sparse table, whose rows have few columns
+// in common.
 func tooManyCells(rows, columns int) (string, bool) {
 	const most = 16 << 20
 	if rows*columns <= most {

@@ -267,7 +267,7 @@ func TestHostile(t *testing.T) {
 		"anchors":   {"a: " + strings.Repeat("&a ", 1<<16), "nested more than"},
 		"tags":      {"a: " + strings.Repeat("!!str ", 1<<16), "nested more than"},
 		"laughs":    {laughs, "aliases expand to more than"},
-		"large":     {"# " + strings.Repeat("x", MaxFileBytes), "more than the 4 MiB"},
+		"large":     {"# " + strings.Repeat("x", MaxFileBytes), "at most 4 MiB"},
 		"zeros":     {strings.Repeat("\x00", 1000), "control character U+0000"},
 		"spaces":    {strings.Repeat(" ", 1<<16) + "a", "indented by more than"},
 	} {

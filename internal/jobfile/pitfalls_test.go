@@ -17,9 +17,9 @@ func TestWarnOfBashisms(t *testing.T) {
 		"bash -c 'source env.sh; ./sim'":    "",
 		". ./env.sh; tr -d '[[:space:]]' <": "",
 	} {
-		d := &decoder{}
-		d.warnOfBashisms(&node{kind: kindString, src: newSource("run", run), line: 1, col: 1, text: run})
-		wantWarning(t, run, d.warns, want)
+		d := &report{}
+		warnOfBashisms(d, &node{kind: kindString, src: newSource("run", run), line: 1, col: 1, text: run})
+		wantWarning(t, run, d.warnings, want)
 	}
 }
 

@@ -9,10 +9,10 @@ import (
 	"strings"
 )
 
-// What is suggested here has to be accepted: TestHints tries it.
+// Every suggestion made here must be valid: TestHints tries them.
 
-// clockRE is how Slurm writes a time: minutes:seconds, hours:minutes:seconds, and
-// both with days in front.
+// clockRE matches Slurm's times: minutes:seconds and hours:minutes:seconds,
+// optionally after days.
 var clockRE = regexp.MustCompile(`^(?:([0-9]{1,6})-)?([0-9]{1,6})(?::([0-9]{1,2}))?(?::([0-9]{1,2}))?$`)
 
 // durationWords are units as other programs write them.
@@ -24,8 +24,7 @@ var durationWords = map[string]string{
 	"msec": "ms", "millisecond": "ms", "milliseconds": "ms",
 }
 
-// durationHint says how the job file writes the time that text probably means;
-// empty: nobody can tell.
+// durationHint suggests the duration that text probably means, or returns "".
 func durationHint(text string) string {
 	if isFloat(text) {
 		if strings.Trim(text, "0.") == "" {
@@ -40,28 +39,28 @@ func durationHint(text string) string {
 		}
 		switch {
 		case m[4] != "" || m[1] != "":
-			return write(durationOf(v[0], v[1], v[2], v[3]))
+			return writeHint(formatDuration(v[0], v[1], v[2], v[3]))
 		case v[1]+v[2] > 0: // 10:30
-			return fmt.Sprintf("%s if that is in minutes and seconds, %s if in hours and minutes", durationOf(0, 0, v[1], v[2]), durationOf(0, v[1], v[2], 0))
+			return fmt.Sprintf("%s if that is in minutes and seconds, %s if in hours and minutes", formatDuration(0, 0, v[1], v[2]), formatDuration(0, v[1], v[2], 0))
 		}
 		return ""
 	}
 	number := text[:len(text)-len(strings.TrimLeft(text, "0123456789."))]
 	if unit := durationWords[strings.TrimSpace(text[len(number):])]; unit != "" && isFloat(number) {
-		return write(number + unit)
+		return writeHint(number + unit)
 	}
 	return "units: ms, s, m, h, d"
 }
 
-func write(value string) string {
+func writeHint(value string) string {
 	if value == "" {
 		return ""
 	}
 	return "write " + value
 }
 
-// durationOf is the time as the job file writes it; empty for none.
-func durationOf(days, hours, minutes, seconds int) string {
+// formatDuration formats a time in the syntax of job files; zero is "".
+func formatDuration(days, hours, minutes, seconds int) string {
 	minutes, seconds = minutes+seconds/60, seconds%60
 	hours, minutes = hours+minutes/60, minutes%60
 	days, hours = days+hours/24, hours%24
@@ -74,7 +73,7 @@ func durationOf(days, hours, minutes, seconds int) string {
 	return text.String()
 }
 
-// sizeHint is the same for a size that has no unit.
+// sizeHint suggests units for a size that has none.
 func sizeHint(text string) string {
 	switch {
 	case strings.Trim(text, "0.") == "":

@@ -127,7 +127,7 @@ func TestReferenceText(t *testing.T) {
 	if f.doc.size != 23 {
 		t.Errorf("the first example has %d points, want 8 × 3 without the one excluded", f.doc.size)
 	}
-	for _, name := range append(slices.Clone(everywhere), mapsOnly...) {
+	for _, name := range append(slices.Clone(builtinPlaceholders), mapPlaceholders...) {
 		if !strings.Contains(topics, "{"+name+"}") {
 			t.Errorf("{%s} is not in the reference", name)
 		}

@@ -5,7 +5,6 @@ package jobfile
 import (
 	"fmt"
 	"math"
-	"math/big"
 	"regexp"
 	"strings"
 
@@ -16,7 +15,7 @@ import (
 // maxDevices is how many devices one task may ask for.
 const maxDevices = 4096
 
-func (d *decoder) resources(n *node, path string) *volleyv1.Resources {
+func readResources(d *decoder, n *node, path string) *volleyv1.Resources {
 	r := &volleyv1.Resources{}
 	readFields(d, n, path, resourceFields, r)
 	return r
@@ -34,7 +33,7 @@ var resourceFields = []field[*volleyv1.Resources]{
 	{
 		key: "gpu", typ: "number | auto | mapping", def: "0",
 		doc:     "Number of GPUs, or a share of one from 0.01 to 1. With auto the first tasks of an array are measured, and then as many share a GPU as their memory and load allow. A mapping chooses a model. See docs/gpus.md.",
-		example: "gpu: 1", read: (*decoder).gpu,
+		example: "gpu: 1", read: readGPU,
 	},
 	{
 		key: "exclusive", typ: "true | false", def: "false", doc: "No other task on the same node.", example: "exclusive: true",
@@ -55,7 +54,7 @@ var gpuFields = []field[*volleyv1.Resources]{
 			s, ok := d.text(n, path)
 			s = strings.Join(strings.Fields(s), " ")
 			if ok && (s == "" || len(s) > maxName) {
-				d.err(n, path, "write words of its name such as H200", "%s must have 1 to %d bytes, not %d", path, maxName, len(s))
+				d.errorf(n, path, "write words of its name such as H200", "%s must have 1 to %d bytes, not %d", path, maxName, len(s))
 				return
 			}
 			r.GpuRequest.Model = s
@@ -74,7 +73,7 @@ var gpuFields = []field[*volleyv1.Resources]{
 				r.GpuRequest.Auto = true
 				return
 			}
-			v, _ := d.share(n, path)
+			v, _ := d.gpuShare(n, path)
 			r.GpuRequest.ShareMilli = uint32(v)
 		},
 	},
@@ -87,7 +86,7 @@ var gpuFields = []field[*volleyv1.Resources]{
 			}
 			s = strings.TrimSpace(strings.TrimPrefix(strings.ToLower(s), "mig "))
 			if !migRE.MatchString(s) {
-				d.err(n, path, "write it as `nvidia-smi mig -lgip` does, such as 1g.18gb", "%s: %q is no MIG profile", path, clip(n.text, 60))
+				d.errorf(n, path, "write it as `nvidia-smi mig -lgip` does, such as 1g.18gb", "%s: %q is not a MIG profile", path, clip(n.text, 60))
 				return
 			}
 			r.GpuRequest.MigProfile = s
@@ -97,10 +96,10 @@ var gpuFields = []field[*volleyv1.Resources]{
 
 var migRE = regexp.MustCompile(`^([1-9]c\.)?[1-9]g\.[1-9][0-9]{0,3}gb(\+[a-z0-9.]{1,16}){0,2}$`)
 
-// gpu reads the devices of a task in each of their forms.
-func (d *decoder) gpu(n *node, path string, r *volleyv1.Resources) {
+// readGPU reads `resources.gpu` in any of its forms.
+func readGPU(d *decoder, n *node, path string, r *volleyv1.Resources) {
 	if n.kind == kindMap {
-		d.gpuMap(n, path, r)
+		readGPUMapping(d, n, path, r)
 		return
 	}
 	if n.kind == kindString && n.text == "auto" {
@@ -115,17 +114,17 @@ func (d *decoder) gpu(n *node, path string, r *volleyv1.Resources) {
 	f, number := n.float64()
 	switch {
 	case n.kind != kindFloat || !number || math.IsNaN(f) || math.IsInf(f, 0):
-		d.err(n, path, gpuHint(n), "%s must be %s, not %s", path, want, n.describe())
+		d.errorf(n, path, gpuHint(n), "%s must be %s, not %s", path, want, n.describe())
 	case f == math.Trunc(f) && f >= 0 && f <= maxDevices:
-		d.err(n, path, fmt.Sprintf("write %d", int64(f)), "%s must be %s, not %s", path, want, n.describe())
+		d.errorf(n, path, fmt.Sprintf("write %d", int64(f)), "%s must be %s, not %s", path, want, n.describe())
 	case f > 1:
-		hint := fmt.Sprintf("write `gpu: %d` for whole ones", int64(min(math.Ceil(f), maxDevices)))
+		hint := fmt.Sprintf("write `gpu: %d` for whole GPUs", int64(min(math.Ceil(f), maxDevices)))
 		if twice := 2 * f; twice == math.Trunc(twice) && twice <= maxDevices {
-			hint += fmt.Sprintf(", or `gpu: {count: %d, share: 0.5}` for halves of so many", int64(twice))
+			hint += fmt.Sprintf(", or `gpu: {count: %d, share: 0.5}` for half of each", int64(twice))
 		}
-		d.err(n, path, hint, "%s must be whole GPUs or a share of one, not %s", path, n.describe())
+		d.errorf(n, path, hint, "%s must be whole GPUs or a share of one, not %s", path, n.describe())
 	default:
-		if v, ok := d.share(n, path); ok {
+		if v, ok := d.gpuShare(n, path); ok {
 			r.Gpu, r.GpuRequest = 1, &volleyv1.GpuRequest{ShareMilli: uint32(v)}
 		}
 	}
@@ -133,8 +132,8 @@ func (d *decoder) gpu(n *node, path string, r *volleyv1.Resources) {
 
 var modelRE = regexp.MustCompile(`^(?:gpu:)?([A-Za-z][A-Za-z0-9_-]*)(?::([1-9][0-9]{0,3}))?$`)
 
-// gpuHint is for other ways to ask for GPUs: Slurm's "gpu:a100:2", a model alone,
-// a profile.
+// gpuHint translates other ways to ask for GPUs: Slurm's "gpu:a100:2", a bare
+// model, a MIG profile.
 func gpuHint(n *node) string {
 	if n.kind != kindString {
 		return ""
@@ -159,13 +158,13 @@ func gpuHint(n *node) string {
 	}
 }
 
-func (d *decoder) gpuMap(n *node, path string, r *volleyv1.Resources) {
+func readGPUMapping(d *decoder, n *node, path string, r *volleyv1.Resources) {
 	r.Gpu, r.GpuRequest = 1, &volleyv1.GpuRequest{}
 	if !readFields(d, n, path, gpuFields, r) {
 		return
 	}
 	if len(n.entries) == 0 {
-		d.err(n, path, "write `gpu: 1` for one of any kind", "%s is empty", path)
+		d.errorf(n, path, "write `gpu: 1` for one GPU of any model", "%s is empty", path)
 		return
 	}
 	g := r.GpuRequest
@@ -178,61 +177,17 @@ func (d *decoder) gpuMap(n *node, path string, r *volleyv1.Resources) {
 		if y.key.line > x.key.line || y.key.line == x.key.line && y.key.col > x.key.col {
 			second = y
 		}
-		d.err(second.key, join(path, second.key.text), hint, "%s.%s and %s.%s exclude each other", path, a, path, b)
+		d.errorf(second.key, keyPath(path, second.key.text), hint, "%s.%s and %s.%s are mutually exclusive", path, a, path, b)
 	}
-	exclude("mig", "share", "a MIG instance is a part of a GPU already, and not shared")
-	exclude("mig", "memory", "the profile says how much memory it has")
+	exclude("mig", "share", "a MIG instance is already a slice of a GPU, and cannot be shared")
+	exclude("mig", "memory", "the profile determines the memory")
 	if !g.Auto {
 		return
 	}
 	if n.entry("count") != nil && r.Gpu != 1 {
-		d.err(n.get("count"), path+".count", "auto is about tasks that share one GPU: remove it", "%s.count must be 1 with `share: auto`, not %d", path, r.Gpu)
+		d.errorf(n.get("count"), path+".count", "auto packs tasks onto one GPU: remove it", "%s.count must be 1 with `share: auto`, not %d", path, r.Gpu)
 	}
-	exclude("share", "memory", "auto measures how much memory the tasks take")
-}
-
-// boolean reads true or false.
-func (d *decoder) boolean(n *node, path string) bool {
-	if n.kind != kindBool {
-		hint := ""
-		switch strings.ToLower(n.text) {
-		case "yes", "on", "1":
-			hint = "write true"
-		case "no", "off", "0":
-			hint = "write false"
-		case "true", "false":
-			hint = "remove the quotes"
-		}
-		if !n.scalar() {
-			hint = ""
-		}
-		d.err(n, path, hint, "%s must be true or false, not %s", path, n.describe())
-		return false
-	}
-	return n.b
-}
-
-// share reads a part of one device in thousandths.
-func (d *decoder) share(n *node, path string) (int64, bool) {
-	v, ok := n.rational()
-	milli := new(big.Rat).Mul(v, big.NewRat(1000, 1))
-	switch {
-	case !ok:
-		hint := ""
-		if n.kind == kindString && n.style != stylePlain {
-			hint = gpuHint(n)
-		}
-		d.err(n, path, hint, "%s must be a part of a GPU such as 0.25, or auto, not %s", path, n.describe())
-	case v.Cmp(big.NewRat(1, 1)) > 0:
-		d.err(n, path, "`count` is how many devices the task gets, `share` what it takes of each", "%s must be from 0.01 to 1, not %s", path, n.describe())
-	case v.Cmp(big.NewRat(1, 100)) < 0:
-		d.err(n, path, "", "%s must be from 0.01 to 1, not %s", path, n.describe())
-	case !milli.IsInt():
-		d.err(n, path, "", "%s: %s is finer than a thousandth of a GPU", path, n.describe())
-	default:
-		return milli.Num().Int64(), true
-	}
-	return 0, false
+	exclude("share", "memory", "auto measures how much memory the tasks use")
 }
 
 var placementFields = []field[*volleyv1.Placement]{
@@ -247,7 +202,7 @@ var placementFields = []field[*volleyv1.Placement]{
 	{
 		key: "labels", typ: "mapping of key to value", doc: "Only nodes with all of these labels.", example: "labels: {disk: nvme}",
 		read: func(d *decoder, n *node, path string, p *volleyv1.Placement) {
-			p.Labels = d.labelList(n, path, "workers are given labels")
+			p.Labels = d.labelList(n, path, "worker labels are")
 		},
 	},
 	{

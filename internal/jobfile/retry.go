@@ -30,17 +30,17 @@ var retryFields = []field[*volleyv1.Retry]{
 				return
 			}
 			if len(items) > maxRules {
-				d.err(n, path, "", "%s has %d rules; at most %d", path, len(items), maxRules)
+				d.errorf(n, path, "", "%s has %d rules; the maximum is %d", path, len(items), maxRules)
 				return
 			}
 			for i, it := range items {
-				rule, at := &volleyv1.RetryRule{}, elem(path, i)
+				rule, at := &volleyv1.RetryRule{}, indexPath(path, i)
 				if !readFields(d, it, at, ruleFields, rule) {
 					continue
 				}
-				require(d, it, at, ruleFields, "action")
-				if it.entry("onExitCode") == nil && it.entry("onReason") == nil && it.entry("onStatusReason") == nil && d.unknown == 0 {
-					d.err(it, at, "add onExitCode, onReason or onStatusReason; `onReason: \"*\"` matches everything", "%s has no condition", at)
+				requireKeys(d, it, at, ruleFields, "action")
+				if it.entry("onExitCode") == nil && it.entry("onReason") == nil && it.entry("onStatusReason") == nil && d.unknownKeys == 0 {
+					d.errorf(it, at, "add onExitCode, onReason or onStatusReason; `onReason: \"*\"` matches everything", "%s has no condition", at)
 				}
 				r.Rules = append(r.Rules, rule)
 			}
@@ -54,7 +54,7 @@ var ruleFields = []field[*volleyv1.RetryRule]{
 		read: func(d *decoder, n *node, path string, r *volleyv1.RetryRule) {
 			r.OnExitCode = d.pattern(n, path)
 			if r.OnExitCode != "" && !exitCodeRE.MatchString(r.OnExitCode) {
-				d.err(n, path, "", "%s must be digits with an optional final '*', not %s", path, n.describe())
+				d.errorf(n, path, "", "%s must be digits with an optional final '*', not %s", path, n.describe())
 			}
 		},
 	},
@@ -77,23 +77,6 @@ var ruleFields = []field[*volleyv1.RetryRule]{
 
 var exitCodeRE = regexp.MustCompile(`^[0-9]{1,10}\*?$|^\*$`)
 
-// pattern reads a literal with an optional final star.
-func (d *decoder) pattern(n *node, path string) string {
-	s, ok := d.text(n, path)
-	if !ok {
-		return ""
-	}
-	if s == "" || len(s) > 512 {
-		d.err(n, path, "", "%s must have 1 to 512 bytes, not %d", path, len(s))
-		return ""
-	}
-	if i := strings.IndexByte(s, '*'); i >= 0 && i < len(s)-1 {
-		d.diags = append(d.diags, n.diagIn(i, i+1, path, fmt.Sprintf("%s: `*` is for the end of a pattern only", path), "write the beginning that must match, then one `*`"))
-		return ""
-	}
-	return s
-}
-
 var dependencyFields = []field[*volleyv1.Dependency]{
 	{
 		key: "job", typ: "id, id:index or name", def: "required, but for SEQUENTIAL", doc: "The job, or one task of it; a name means the newest job of that name.", example: "job: prepare",
@@ -104,7 +87,7 @@ var dependencyFields = []field[*volleyv1.Dependency]{
 				if id, _, rank := strings.Cut(s, "#"); rank {
 					hint = fmt.Sprintf("a multi-node job ends as a whole: write %q", clip(id, 60))
 				}
-				d.err(n, path, hint, "%s: %q is not a job", path, clip(s, 60))
+				d.errorf(n, path, hint, "%s: %q is not a valid job reference", path, clip(s, 60))
 			}
 			dep.JobId = s
 		},
@@ -123,15 +106,15 @@ var dependencyFields = []field[*volleyv1.Dependency]{
 
 var jobRefRE = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,127}(:[0-9]{1,19})?$`)
 
-func (d *decoder) dependencies(n *node, path string, s jobSpec) {
+func readDependencies(d *decoder, n *node, path string, s jobSpec) {
 	items, ok := d.list(n, path, "mappings")
 	if !ok {
 		return
 	}
 	for i, it := range items {
-		dep, at := &volleyv1.Dependency{Type: volleyv1.DependencyType_DEPENDENCY_TYPE_WHOLE}, elem(path, i)
-		if it.scalar() && it.kind != kindNull {
-			d.err(it, at, fmt.Sprintf("write {job: %s}", clip(it.text, 60)), "%s must be a mapping ({job: …, type: …}), not %s", at, it.describe())
+		dep, at := &volleyv1.Dependency{Type: volleyv1.DependencyType_DEPENDENCY_TYPE_WHOLE}, indexPath(path, i)
+		if it.isScalar() && it.kind != kindNull {
+			d.errorf(it, at, fmt.Sprintf("write {job: %s}", clip(it.text, 60)), "%s must be a mapping ({job: …, type: …}), not %s", at, it.describe())
 			continue
 		}
 		if !readFields(d, it, at, dependencyFields, dep) {
@@ -141,16 +124,16 @@ func (d *decoder) dependencies(n *node, path string, s jobSpec) {
 		switch dep.Type {
 		case volleyv1.DependencyType_DEPENDENCY_TYPE_SEQUENTIAL:
 			if job != nil {
-				d.err(job, at+".job", "remove it", "SEQUENTIAL is about the tasks of this job: it takes no job")
+				d.errorf(job, at+".job", "remove it", "SEQUENTIAL orders the tasks of this job, so it takes no `job`")
 			}
 		case volleyv1.DependencyType_DEPENDENCY_TYPE_N_TO_N:
-			require(d, it, at, dependencyFields, "job")
+			requireKeys(d, it, at, dependencyFields, "job")
 			if strings.Contains(dep.JobId, ":") {
-				d.err(job, at+".job", "name the job without `:index`", "N_TO_N needs a whole array job, not one task")
+				d.errorf(job, at+".job", "name the job without `:index`", "N_TO_N needs a whole array job, not one task")
 			}
 		default:
-			if typ == nil || typ.scalar() && strings.EqualFold(typ.text, "WHOLE") {
-				require(d, it, at, dependencyFields, "job")
+			if typ == nil || typ.isScalar() && strings.EqualFold(typ.text, "WHOLE") {
+				requireKeys(d, it, at, dependencyFields, "job")
 			}
 		}
 		s.DependsOn = append(s.DependsOn, dep)

@@ -15,7 +15,7 @@ type source struct {
 	lines []string
 }
 
-// newSource splits text, whose line ends are \n already.
+// newSource splits text, whose line endings must be \n.
 func newSource(name, text string) *source {
 	return &source{name: name, lines: strings.Split(strings.TrimSuffix(text, "\n"), "\n")}
 }
@@ -27,8 +27,8 @@ func (s *source) line(n int) string {
 	return s.lines[n-1]
 }
 
-// at makes a diagnostic for length characters from line:col on.
-func (s *source) at(line, col, length int, path, msg, hint string) Diagnostic {
+// diag makes a diagnostic for length characters from line:col on.
+func (s *source) diag(line, col, length int, path, msg, hint string) Diagnostic {
 	line = min(max(line, 1), max(len(s.lines), 1))
 	text := s.line(line)
 	n := utf8.RuneCountInString(text)
@@ -40,15 +40,15 @@ func (s *source) at(line, col, length int, path, msg, hint string) Diagnostic {
 	}
 }
 
-// normalise makes one text of what editors write: no byte order mark, \n for
-// line ends. It refuses what is not text.
+// normalise removes a byte order mark and converts line endings to \n. It
+// refuses anything but UTF-8 text.
 func normalise(name string, src []byte) (string, []Diagnostic) {
 	whole := func(msg, hint string) []Diagnostic {
 		return []Diagnostic{{File: name, Message: msg, Hint: hint}}
 	}
 	if len(src) > MaxFileBytes {
 		return "", whole(
-			fmt.Sprintf("the file has %d bytes, more than the %d MiB that a job file may have", len(src), MaxFileBytes>>20),
+			fmt.Sprintf("the file has %d bytes, but a job file may have at most %d MiB", len(src), MaxFileBytes>>20),
 			"put long lists of points into a table: sweep: {sampler: file, file: points.csv}")
 	}
 	text := strings.TrimPrefix(string(src), "\uFEFF")
@@ -64,12 +64,12 @@ func normalise(name string, src []byte) (string, []Diagnostic) {
 				continue
 			}
 			if r == utf8.RuneError {
-				d := s.at(i+1, utf8.RuneCountInString(l[:j])+1, 1, "", fmt.Sprintf("byte 0x%02x is not UTF-8", l[j]), "save the file as UTF-8")
+				d := s.diag(i+1, utf8.RuneCountInString(l[:j])+1, 1, "", fmt.Sprintf("byte 0x%02x is not UTF-8", l[j]), "save the file as UTF-8")
 				d.Source = strings.ToValidUTF8(d.Source, "\uFFFD")
 				return "", []Diagnostic{d}
 			}
 			if r < ' ' && r != '\t' || r == 0x7f {
-				return "", []Diagnostic{s.at(i+1, utf8.RuneCountInString(l[:j])+1, 1, "",
+				return "", []Diagnostic{s.diag(i+1, utf8.RuneCountInString(l[:j])+1, 1, "",
 					fmt.Sprintf("control character U+%04X", r), `remove it, or write it in double quotes as "\x1b"`)}
 			}
 		}

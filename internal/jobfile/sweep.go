@@ -3,9 +3,7 @@
 package jobfile
 
 import (
-	"fmt"
 	"math"
-	"strings"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -30,18 +28,18 @@ var sweepFields = []field[*volleyv1.Sweep]{
 	},
 	{
 		key: "params", typ: "mapping of name to values", doc: "The parameters, in order; their forms are below.", example: "params: {lr: [0.1, 0.2]}",
-		read: (*decoder).params,
+		read: readParams,
 	},
 	{
 		key: "points", typ: "integer, or list of mappings", doc: "For random, sobol and lhs, the number of points. For list, the points themselves.", example: "points: 64",
-		read: (*decoder).points,
+		read: readPoints,
 	},
 	{
 		key: "seed", typ: "integer", def: "0", doc: "Seed of random, sobol and lhs, 0 to 2^64-1.", example: "seed: 7",
 		read: func(d *decoder, n *node, path string, s *volleyv1.Sweep) {
 			v, ok := n.uint64()
 			if !ok {
-				d.err(n, path, "", "%s must be an integer from 0 to 2^64-1, not %s", path, n.describe())
+				d.errorf(n, path, "", "%s must be an integer from 0 to 2^64-1, not %s", path, n.describe())
 			}
 			s.Seed = v
 		},
@@ -54,24 +52,16 @@ var sweepFields = []field[*volleyv1.Sweep]{
 		key: "file", typ: "path", doc: "For file: a table in CSV (.csv, .tsv) or JSON lines (.jsonl, .ndjson), one point in each row, at most 1,000,000 rows. It is read at submit.", example: "file: points.csv",
 		read: func(d *decoder, n *node, path string, _ *volleyv1.Sweep) {
 			if s, ok := d.text(n, path); ok && s == "" {
-				d.err(n, path, "", "%s is empty", path)
+				d.errorf(n, path, "", "%s is empty", path)
 			}
 		},
 	},
 }
 
-func (d *decoder) expression(n *node, path string) string {
-	s, ok := d.text(n, path)
-	if ok && strings.TrimSpace(s) == "" {
-		d.err(n, path, "", "%s is empty", path)
-	}
-	return s
-}
-
-func (d *decoder) sweep(n *node, path string, s jobSpec) {
+func readSweep(d *decoder, n *node, path string, s jobSpec) {
 	sw := &volleyv1.Sweep{}
 	s.Space = &volleyv1.Space{Kind: &volleyv1.Space_Sweep{Sweep: sw}}
-	if !readFields(d, n, path, sweepFields, sw) || d.unknown > 0 {
+	if !readFields(d, n, path, sweepFields, sw) || d.unknownKeys > 0 {
 		return
 	}
 	if sw.Sampler == volleyv1.Sampler_SAMPLER_UNSPECIFIED {
@@ -83,12 +73,12 @@ func (d *decoder) sweep(n *node, path string, s jobSpec) {
 	word := samplerWords[sw.Sampler-volleyv1.Sampler_SAMPLER_GRID]
 	refuse := func(key, hint string) {
 		if e := n.entry(key); e != nil {
-			d.err(e.key, join(path, key), hint, "%s.%s has no meaning with `sampler: %s`", path, key, word)
+			d.errorf(e.key, keyPath(path, key), hint, "%s.%s cannot be used with `sampler: %s`", path, key, word)
 		}
 	}
 	need := func(key, hint string) {
 		if n.entry(key) == nil {
-			d.err(n, path, hint, "%s has no %s, which `sampler: %s` needs", path, key, word)
+			d.errorf(n, path, hint, "%s has no %s, which `sampler: %s` needs", path, key, word)
 		}
 	}
 	points := n.get("points")
@@ -96,7 +86,7 @@ func (d *decoder) sweep(n *node, path string, s jobSpec) {
 	case volleyv1.Sampler_SAMPLER_GRID, volleyv1.Sampler_SAMPLER_ZIP:
 		need("params", "add `params: {lr: [0.1, 0.01]}`")
 		if points != nil && points.kind == kindList {
-			refuse("points", "write `sampler: list` for points of your own")
+			refuse("points", "write `sampler: list` for an explicit list of points")
 		} else {
 			refuse("points", "remove it, or write `sampler: sobol`, `random` or `lhs`")
 		}
@@ -107,7 +97,7 @@ func (d *decoder) sweep(n *node, path string, s jobSpec) {
 		need("points", "add `points: 64`")
 		refuse("file", "write `sampler: file`")
 		if points != nil && points.kind == kindList {
-			d.err(points, join(path, "points"), "write `sampler: list` for points of your own", "%s.points must be an integer with `sampler: %s`, not a list", path, word)
+			d.errorf(points, keyPath(path, "points"), "write `sampler: list` for an explicit list of points", "%s.points must be an integer with `sampler: %s`, not a list", path, word)
 		}
 	case volleyv1.Sampler_SAMPLER_LIST:
 		need("points", "add `points: [{lr: 0.1}, {lr: 0.2}]`")
@@ -115,7 +105,7 @@ func (d *decoder) sweep(n *node, path string, s jobSpec) {
 		refuse("seed", "remove it")
 		refuse("file", "write `sampler: file`")
 		if points != nil && points.kind != kindList {
-			d.err(points, join(path, "points"), "such as [{lr: 0.1}, {lr: 0.2}]", "%s.points must be a list of mappings with `sampler: list`, not %s", path, points.describe())
+			d.errorf(points, keyPath(path, "points"), "such as [{lr: 0.1}, {lr: 0.2}]", "%s.points must be a list of mappings with `sampler: list`, not %s", path, points.describe())
 		}
 	case volleyv1.Sampler_SAMPLER_FILE:
 		need("file", "add `file: points.csv`")
@@ -126,8 +116,9 @@ func (d *decoder) sweep(n *node, path string, s jobSpec) {
 	}
 }
 
-// points reads both forms; sweep says afterwards which one the sampler takes.
-func (d *decoder) points(n *node, path string, s *volleyv1.Sweep) {
+// readPoints reads a number or a list. readSweep checks afterwards which of
+// them the sampler takes.
+func readPoints(d *decoder, n *node, path string, s *volleyv1.Sweep) {
 	if n.kind != kindList {
 		v, ok := d.integer(n, path, 1, math.MaxInt64)
 		if ok {
@@ -136,121 +127,71 @@ func (d *decoder) points(n *node, path string, s *volleyv1.Sweep) {
 		return
 	}
 	if len(n.items) == 0 {
-		d.err(n, path, "", "%s is empty: an empty sweep does nothing", path)
+		d.errorf(n, path, "", "%s is empty: an empty sweep does nothing", path)
 		return
 	}
 	t := &tableBuilder{}
 	for i, it := range n.items {
-		at := elem(path, i)
+		at := indexPath(path, i)
 		if it.kind != kindMap {
-			d.err(it, at, "such as {lr: 0.1}", "%s must be a mapping of parameters to values, not %s", at, it.describe())
+			d.errorf(it, at, "such as {lr: 0.1}", "%s must be a mapping of parameters to values, not %s", at, it.describe())
 			continue
 		}
-		row := t.row()
+		row := t.addRow()
 		for _, e := range it.entries {
-			if !d.paramName(e.key, join(at, e.key.text)) {
+			if !d.paramName(e.key, keyPath(at, e.key.text)) {
 				continue
 			}
 			if e.val.kind == kindNull {
 				continue // an absent cell
 			}
-			if v, ok := d.value(e.val, join(at, e.key.text)); ok && !t.set(row, e.key.text, v) {
-				d.err(e.key, at, "", "the points have more than %d parameters together", sharding.MaxParams)
+			if v, ok := d.value(e.val, keyPath(at, e.key.text)); ok && !t.set(row, e.key.text, v) {
+				d.errorf(e.key, at, "", "the points have more than %d parameters in total", sharding.MaxParams)
 				return
 			}
 		}
 	}
 	if msg, bad := tooManyCells(len(t.rows), len(t.columns)); bad {
-		d.err(n, path, "", "%s: %s", path, msg)
+		d.errorf(n, path, "", "%s: %s", path, msg)
 		return
 	}
 	s.Table = t.table()
 }
 
-func (d *decoder) params(n *node, path string, s *volleyv1.Sweep) {
+func readParams(d *decoder, n *node, path string, s *volleyv1.Sweep) {
 	if n.kind != kindMap {
-		d.err(n, path, "such as {lr: [0.1, 0.2]}", "%s must be a mapping of parameters to values, not %s", path, n.describe())
+		d.errorf(n, path, "such as {lr: [0.1, 0.2]}", "%s must be a mapping of parameters to values, not %s", path, n.describe())
 		return
 	}
 	if len(n.entries) == 0 {
-		d.err(n, path, "such as {lr: [0.1, 0.2]}", "%s is empty", path)
+		d.errorf(n, path, "such as {lr: [0.1, 0.2]}", "%s is empty", path)
 		return
 	}
 	for _, e := range n.entries {
-		at := join(path, e.key.text)
+		at := keyPath(path, e.key.text)
 		if !d.paramName(e.key, at) {
 			continue
 		}
 		p := &volleyv1.Param{Name: e.key.text}
 		if e.val.kind == kindMap {
-			d.axis(e.val, at, p)
+			readAxis(d, e.val, at, p)
 		} else {
-			d.choices(e.val, at, p)
+			readChoices(d, e.val, at, p)
 		}
 		s.Params = append(s.Params, p)
 	}
 }
 
-// reserved are the placeholders that are not parameters.
-var reserved = []string{"index", "attempt", "job", "size", "records", "first", "count"}
+// reservedNames are the placeholders that are not parameters.
+var reservedNames = []string{"index", "attempt", "job", "size", "records", "first", "count"}
 
-func (d *decoder) paramName(key *node, path string) bool {
-	switch {
-	case !sharding.ValidName(key.text):
-		d.err(key, path, "a letter or '_', then letters, digits and '_'", "%q is not the name of a parameter", clip(key.text, 60))
-	case len(key.text) > maxName:
-		d.err(key, path, "", "the name of a parameter has at most %d characters, not %d", maxName, len(key.text))
-	case indexOf(reserved, key.text) >= 0:
-		d.err(key, path, "choose another name", "{%s} has a meaning of its own: it cannot be a parameter", key.text)
-	default:
-		return true
-	}
-	return false
-}
-
-func (d *decoder) value(n *node, path string) (*volleyv1.Value, bool) {
-	switch n.kind {
-	case kindString:
-		if s, ok := d.text(n, path); ok {
-			return &volleyv1.Value{Kind: &volleyv1.Value_StringValue{StringValue: s}}, true
-		}
-		return nil, false
-	case kindBool:
-		return &volleyv1.Value{Kind: &volleyv1.Value_BoolValue{BoolValue: n.b}}, true
-	case kindInt:
-		if v, ok := n.int64(); ok {
-			return &volleyv1.Value{Kind: &volleyv1.Value_IntValue{IntValue: v}, Text: sharding.WrittenNumber(n.text)}, true
-		}
-		d.err(n, path, "quote it if it is text", "%s: %s does not fit in a signed 64-bit integer", path, n.describe())
-	case kindFloat:
-		if math.IsInf(n.f, 0) || math.IsNaN(n.f) {
-			d.err(n, path, "", "%s: %s is not a finite number", path, n.describe())
-			break
-		}
-		if math.Abs(n.f) >= 1<<63 && isInteger(strings.TrimLeft(n.text, "+-"), 10) {
-			d.err(n, path, "quote it if it is text", "%s: %s does not fit in a signed 64-bit integer", path, n.describe())
-			break
-		}
-		return &volleyv1.Value{Kind: &volleyv1.Value_DoubleValue{DoubleValue: n.f}, Text: sharding.WrittenNumber(n.text)}, true
-	case kindNull:
-		d.err(n, path, `write "" for empty text`, "%s is empty", path)
-	default:
-		hint := ""
-		if n.kind == kindMap && len(n.entries) == 1 && n.entries[0].val.kind == kindNull {
-			hint = "write text with braces in quotes"
-		}
-		d.err(n, path, hint, "%s must be a number, text, true or false, not %s", path, n.describe())
-	}
-	return nil, false
-}
-
-// choices reads a list of values, or one value.
-func (d *decoder) choices(n *node, path string, p *volleyv1.Param) {
+// readChoices reads a list of values, or one value.
+func readChoices(d *decoder, n *node, path string, p *volleyv1.Param) {
 	items := []*node{n}
 	if n.kind == kindList {
 		items = n.items
 		if len(items) == 0 {
-			d.err(n, path, "", "%s has no values: an empty list makes an empty sweep", path)
+			d.errorf(n, path, "", "%s has no values: an empty list makes an empty sweep", path)
 			return
 		}
 	}
@@ -258,48 +199,11 @@ func (d *decoder) choices(n *node, path string, p *volleyv1.Param) {
 	for i, it := range items {
 		at := path
 		if n.kind == kindList {
-			at = elem(path, i)
+			at = indexPath(path, i)
 		}
 		if v, ok := d.value(it, at); ok {
 			c.Values = append(c.Values, v)
 		}
 	}
 	p.Axis = &volleyv1.Param_Choices{Choices: c}
-}
-
-func (d *decoder) number(n *node, path string) (float64, bool) {
-	v, ok := n.float64()
-	if !ok {
-		hint := ""
-		if n.kind == kindString {
-			var plain node
-			if plain.resolve(n.text); plain.kind == kindFloat || plain.kind == kindInt {
-				hint = "remove the quotes"
-			}
-		}
-		d.err(n, path, hint, "%s must be a number, not %s", path, n.describe())
-		return 0, false
-	}
-	if math.IsInf(v, 0) || math.IsNaN(v) {
-		d.err(n, path, "", "%s: %s is not a finite number", path, n.describe())
-		return 0, false
-	}
-	return v, true
-}
-
-// bounds2 checks that n is a list of lo to hi elements.
-func (d *decoder) bounds2(n *node, path string, lo, hi int, example string) bool {
-	if n.kind == kindList && len(n.items) >= lo && len(n.items) <= hi {
-		return true
-	}
-	got := n.describe()
-	if n.kind == kindList {
-		got = fmt.Sprintf("%d", len(n.items))
-	}
-	count := fmt.Sprint(lo)
-	if hi > lo {
-		count = fmt.Sprintf("%d or %d", lo, hi)
-	}
-	d.err(n, path, "such as "+example, "%s must be a list of %s numbers, not %s", path, count, got)
-	return false
 }

@@ -54,7 +54,7 @@ func TestVariables(t *testing.T) {
 	if len(ds) != 2 || ds[1].Line != 3 || ds[1].Column != 18 || !strings.Contains(ds[1].Message, "TOKE is not set") {
 		t.Errorf("%v", ds)
 	}
-	ds = loadErrors(t, filepath.Join(dir, "large.yaml"), o, "at most")
+	ds = loadErrors(t, filepath.Join(dir, "large.yaml"), o, "the maximum is")
 	if strings.Contains(ds[0].String(), "xx") {
 		t.Error("the error has the secret")
 	}

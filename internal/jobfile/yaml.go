@@ -23,12 +23,12 @@ const (
 	maxExpanded = 100_000
 )
 
-// parseYAML makes a tree of text, or says where the text is not the YAML of a
-// job file. It never panics: what the YAML library throws becomes an error.
+// parseYAML parses text into a tree, or returns diagnostics. It turns panics of
+// the YAML library into diagnostics too.
 func parseYAML(src *source, text string) (root *node, ds []Diagnostic) {
 	defer func() {
 		if r := recover(); r != nil {
-			root, ds = nil, []Diagnostic{{File: src.name, Message: fmt.Sprintf("this YAML cannot be read (%v)", r), Hint: "look for unbalanced brackets, quotes or indentation"}}
+			root, ds = nil, []Diagnostic{{File: src.name, Message: fmt.Sprintf("cannot parse this YAML (%v)", r), Hint: "look for unbalanced brackets, quotes or indentation"}}
 		}
 	}()
 	toks, ds := tokenize(src, text)
@@ -47,19 +47,19 @@ func parseYAML(src *source, text string) (root *node, ds []Diagnostic) {
 		}
 		if dir, ok := doc.Body.(*ast.DirectiveNode); ok {
 			p := dir.GetToken().Position
-			return nil, []Diagnostic{src.at(p.Line, 1, len(src.line(p.Line)), "", "a YAML directive has no place in a job file", "remove this line")}
+			return nil, []Diagnostic{src.diag(p.Line, 1, len(src.line(p.Line)), "", "a YAML directive is not allowed in a job file", "remove this line")}
 		}
 		if body != nil {
 			line := firstPos(doc.Body).Line
 			if doc.Start != nil {
 				line = doc.Start.Position.Line
 			}
-			return nil, []Diagnostic{src.at(line, 1, 3, "", "a second document begins here: a job file is one job", "move it to a file of its own")}
+			return nil, []Diagnostic{src.diag(line, 1, 3, "", "a second document begins here: a job file is one job", "move it to a separate file")}
 		}
 		body = doc.Body
 	}
 	if body == nil {
-		return nil, []Diagnostic{{File: src.name, Message: "the file is empty", Hint: "a smallest job file is `command: [/bin/true]`"}}
+		return nil, []Diagnostic{{File: src.name, Message: "the file is empty", Hint: "the smallest job file is `command: [/bin/true]`"}}
 	}
 	c := converter{src: src, anchors: map[string]ast.Node{}, open: map[string]bool{}}
 	root = c.node(body)
@@ -80,12 +80,12 @@ func tokenize(src *source, text string) (toks token.Tokens, ds []Diagnostic) {
 		if errors.Is(err, io.EOF) {
 			return toks, nil
 		}
-		// Any other error is among the tokens as well, where the parser
-		// finds it; nothing after it means anything.
+		// Any other error also appears as a token, which the parser reports.
+		// Later tokens are meaningless.
 		toks.Add(part...)
 		for _, t := range part {
 			if msg := depth.add(t); msg != "" {
-				return nil, []Diagnostic{src.at(t.Position.Line, t.Position.Column, 1, "", msg, "")}
+				return nil, []Diagnostic{src.diag(t.Position.Line, t.Position.Column, 1, "", msg, "")}
 			}
 		}
 		if err != nil {
@@ -94,7 +94,7 @@ func tokenize(src *source, text string) (toks token.Tokens, ds []Diagnostic) {
 	}
 }
 
-// nesting follows how deep the parser would recurse.
+// nesting tracks how deep the parser would recurse.
 type nesting struct{ flow, run int }
 
 func (d *nesting) add(t *token.Token) string {
@@ -108,8 +108,7 @@ func (d *nesting) add(t *token.Token) string {
 	case token.SequenceEntryType, token.MappingKeyType, token.AnchorType, token.TagType, token.MappingValueType:
 		d.run++
 	case token.StringType:
-		// The name of an anchor does not end a row of markers; another line
-		// does.
+		// An anchor's name does not end a sequence of markers; a new line does.
 		if t.Prev != nil && t.Prev.Position.Line != t.Position.Line {
 			d.run = 0
 		}
@@ -125,15 +124,15 @@ func (d *nesting) add(t *token.Token) string {
 	return ""
 }
 
-// syntaxError translates an error of the YAML library, whose words are about
-// its grammar, into what a person should change.
+// syntaxError translates an error of the YAML library, which is phrased in
+// terms of its grammar, into what the user should change.
 func syntaxError(src *source, toks token.Tokens, err error) Diagnostic {
 	located, ok := err.(interface {
 		GetToken() *token.Token
 		GetMessage() string
 	})
 	if !ok || located.GetToken() == nil {
-		return Diagnostic{File: src.name, Message: "this is not YAML: " + firstLine(err.Error())}
+		return Diagnostic{File: src.name, Message: "invalid YAML: " + firstLine(err.Error())}
 	}
 	tok, msg := located.GetToken(), located.GetMessage()
 	line, col := tok.Position.Line, tok.Position.Column
@@ -141,34 +140,34 @@ func syntaxError(src *source, toks token.Tokens, err error) Diagnostic {
 	switch {
 	case tok.Type == token.MappingStartType && tok.Prev != nil && tok.Prev.Type == token.StringType && tok.Prev.Position.Line == line:
 		word := strings.TrimSpace(tok.Prev.Value) + "{…}"
-		return src.at(line, col, 1, "", "a `{` inside an unquoted word of a list", fmt.Sprintf("quote the whole word: %q", word))
+		return src.diag(line, col, 1, "", "a `{` inside an unquoted word of a list", fmt.Sprintf("quote the whole word: %q", word))
 	case open != nil && (strings.Contains(msg, "must be specified") || strings.Contains(msg, "end token")) && (open.Position.Line != line || open == tok):
 		want := map[string]string{"[": "]", "{": "}"}[open.Value]
-		return src.at(open.Position.Line, open.Position.Column, 1, "", fmt.Sprintf("this `%s` is not closed", open.Value), fmt.Sprintf("add `%s`, or a comma where an element ends", want))
+		return src.diag(open.Position.Line, open.Position.Column, 1, "", fmt.Sprintf("this `%s` is not closed", open.Value), fmt.Sprintf("add `%s`, or a comma where an element ends", want))
 	case strings.Contains(msg, "must be specified"):
-		return src.at(line, col, 1, "", "a comma or a closing bracket is missing before this", "")
+		return src.diag(line, col, 1, "", "a comma or a closing bracket is missing before this", "")
 	case strings.Contains(msg, "'\t'") || strings.Contains(msg, "tab"):
 		if before, _, ok := strings.Cut(src.line(line), "\t"); ok {
 			col = len([]rune(before)) + 1
 		}
-		return src.at(line, col, 1, "", "a tab in the indentation", "YAML indents with spaces")
+		return src.diag(line, col, 1, "", "a tab in the indentation", "YAML indents with spaces")
 	case strings.Contains(msg, "end character of double-quoted"), strings.Contains(msg, "end character of single-quoted"):
-		return src.at(line, col, 1, "", "this quote is not closed", "add the closing quote")
+		return src.diag(line, col, 1, "", "this quote is not closed", "add the closing quote")
 	case strings.Contains(msg, "mapping value is not allowed"):
 		if lines := strings.Count(strings.TrimSpace(tok.Origin), "\n"); lines > 0 {
 			l := src.line(line + lines)
 			indent := len(l) - len(strings.TrimLeft(l, " "))
-			return src.at(line+lines, indent+1, 1, "", "this line is indented so that it continues the value above it", "indent the keys of one mapping equally")
+			return src.diag(line+lines, indent+1, 1, "", "this line is indented so that it continues the value above it", "indent the keys of one mapping equally")
 		}
-		return src.at(line, col+len([]rune(strings.TrimSpace(tok.Value))), 1, "", "a second `: ` in one value", "quote the value, or use a block: `run: |` and the text in the lines below")
+		return src.diag(line, col+len([]rune(strings.TrimSpace(tok.Value))), 1, "", "a second `: ` in one value", "quote the value, or use a block: `run: |` and the text in the lines below")
 	case strings.Contains(msg, "reserved character"):
-		return src.at(line, col, 1, "", fmt.Sprintf("a value must not begin with `%s`", strings.TrimSpace(tok.Value)), "quote it")
+		return src.diag(line, col, 1, "", fmt.Sprintf("a value must not begin with `%s`", strings.TrimSpace(tok.Value)), "quote it")
 	case strings.Contains(msg, "unexpected directive"):
-		return src.at(line, col, 1, "", "a value must not begin with `%`", "quote it")
+		return src.diag(line, col, 1, "", "a value must not begin with `%`", "quote it")
 	case strings.Contains(msg, "value is not allowed in this context") && strings.ContainsAny(tok.Value, "]}"):
-		return src.at(line, col, 1, "", fmt.Sprintf("`%s` closes nothing", strings.TrimSpace(tok.Value)), "remove it, or quote the value that it belongs to")
+		return src.diag(line, col, 1, "", fmt.Sprintf("unmatched `%s`", strings.TrimSpace(tok.Value)), "remove it, or quote the value that it belongs to")
 	}
-	return src.at(line, col, 1, "", "this is not YAML: "+firstLine(msg), "")
+	return src.diag(line, col, 1, "", "invalid YAML: "+firstLine(msg), "")
 }
 
 func firstLine(s string) string {

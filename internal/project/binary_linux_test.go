@@ -14,7 +14,7 @@ import (
 // TestBinary: a compiled program has its libraries, and the files whose paths are in it.
 func TestBinary(t *testing.T) {
 	t.Parallel()
-	dir := tree(t, `-- main.c --
+	dir := writeTree(t, `-- main.c --
 #include <stdio.h>
 int value(void);
 int main(void) {
@@ -43,15 +43,15 @@ int value(void) { return 5; }
 			t.Fatalf("%s: %v\n%s", line, err, out)
 		}
 	}
-	f := NewFinder(dir, dir)
+	f := NewFinder(Options{Dirs: []string{dir}, Base: dir})
 	f.Command([]string{"bin/sim"})
 	if diff := cmp.Diff([]string{"grid/", "lib/libvalue.so", "params.in", "tables/t001.dat"}, found(f)); diff != "" {
 		t.Errorf("(-want +got)\n%s", diff)
 	}
-	f = NewFinder(dir, dir)
-	f.Variable("LD_LIBRARY_PATH", filepath.Join(dir, "lib"))
-	f.Variable("DATA", "grid")
-	f.Variable("MODE", "tables")
+	f = NewFinder(Options{Dirs: []string{dir}, Base: dir})
+	f.SetVariable("LD_LIBRARY_PATH", filepath.Join(dir, "lib"))
+	f.SetVariable("DATA", "grid")
+	f.SetVariable("MODE", "tables")
 	if diff := cmp.Diff([]string{"grid/"}, found(f)); diff != "" {
 		t.Errorf("variables (-want +got)\n%s", diff)
 	}

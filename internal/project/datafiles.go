@@ -3,11 +3,9 @@
 package project
 
 import (
-	"bufio"
 	"bytes"
-	"io"
-	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -16,154 +14,22 @@ var (
 	// listFiles are the extensions of files that may be lists of paths.
 	listFiles   = []string{"txt", "csv", "tsv", "jsonl", "lst", "list", "scp"}
 	pickleFiles = []string{"pkl", "pickle", "joblib", "pt", "pth", "ckpt"}
-	// separators of fields become commas.
+	// separators replaces field separators with commas.
 	separators = strings.NewReplacer("\t", ",", ";", ",", "|", ",", `":`, ",")
 )
 
 const (
-	// listSample is the number of lines of which one must name a file, on average, for more to be read.
+	// listSample ends the scan of a list when fewer than one in so many lines
+	// name a file.
 	listSample = 5
-	// pickleHead is how many bytes of a pickle are looked through for classes.
+	// pickleHead is how many bytes of a pickle are searched for classes.
 	pickleHead = 256 << 10
-	// maxPickles is how many are.
+	// maxPickles bounds the pickles that are scanned.
 	maxPickles = 64
 )
 
-// scanData looks for what a file that is read names in turn, and says whether it is of a kind that may.
-func (p *pyProgram) scanData(path string) bool {
-	switch extension := extensionOf(path); {
-	case slices.Contains(settingsFiles, extension):
-		p.scanSettings(path)
-	case slices.Contains(listFiles, extension):
-		p.scanList(path, p.cwd)
-	case slices.Contains(pickleFiles, extension):
-		p.scanPickle(path)
-	default:
-		return false
-	}
-	return true
-}
-
-// scanList adds the files that a list or a table names, but for columns of outputs.
-func (f *Finder) scanList(path, cwd string) {
-	key := "list\x00" + cwd + "\x00" + path
-	if f.scripts[key] || f.isResult(path) || !f.isFile(path) {
-		return
-	}
-	f.scripts[key] = true
-	file, err := os.Open(path)
-	if err != nil {
-		return
-	}
-	defer file.Close() // opened for reading
-	var files, header []string
-	lines := bufio.NewScanner(file)
-	for n := 0; n < listSample*(1+len(files)) && len(files) < maxFound && lines.Scan(); n++ {
-		if named := f.listedFile(lines.Text(), cwd, path); named != "" {
-			files = append(files, named)
-			continue
-		}
-		fields := strings.Split(separators.Replace(lines.Text()), ",")
-		if len(fields) == 1 {
-			fields = strings.Fields(fields[0])
-		}
-		before := len(files)
-		for i, field := range fields {
-			if extensionOf(path) == "jsonl" && i > 0 && writingOption(fields[i-1]) || i < len(header) && writingOption(header[i]) {
-				continue
-			}
-			if named := f.listedFile(strings.Trim(field, ` "'[]{}`), cwd, path); named != "" {
-				files = append(files, named)
-			}
-		}
-		if n == 0 && len(files) == before {
-			header = fields
-		}
-	}
-	for _, named := range f.fewer(files) {
-		f.listedIn[named] = path
-	}
-}
-
-// listedFile is the file that a field of the list at path names; empty: none.
-func (f *Finder) listedFile(field, cwd, path string) string {
-	if !strings.ContainsAny(field, "./") {
-		return ""
-	}
-	for _, dir := range []string{cwd, filepath.Dir(path)} {
-		if file := f.mayLie(field, dir); file != "" && (f.inside(file) || f.InPlace || filepath.IsAbs(field)) && f.isFile(file) {
-			return file
-		}
-	}
-	return ""
-}
-
-// fewer returns files, or if they are very many the deepest directories that hold those in each
-// part of the project: these may be used where they lie.
-func (f *Finder) fewer(files []string) []string {
-	if len(files) <= maxNamed {
-		return files
-	}
-	common := map[string]string{} // by the first name
-	for _, file := range files {
-		first, _, below := strings.Cut(f.name(file), "/")
-		if !below {
-			first = "."
-		}
-		dir, ok := common[first]
-		if !ok {
-			dir = filepath.Dir(file)
-		}
-		for dir != "/" && !strings.HasPrefix(file, dir+"/") {
-			dir = filepath.Dir(dir)
-		}
-		common[first] = dir
-	}
-	var dirs []string
-	for _, dir := range common {
-		dirs = append(dirs, dir)
-	}
-	return dirs
-}
-
-// addListed adds what lists name, unless a list is an output itself.
-func (f *Finder) addListed() {
-	for path, list := range f.listedIn {
-		switch why := "named in " + f.name(list); {
-		case f.Role(list, filepath.Dir(list)) == Output:
-		case path == f.Base:
-			f.addDirectory(path, why)
-		case !f.inside(path) && f.isDir(path):
-			f.outside(path, why)
-		default:
-			f.addProbable(path, why)
-		}
-	}
-}
-
-// scanPickle follows the modules of the classes in a pickle, which loading it imports.
-// The files of torch.save begin with one.
-func (p *pyProgram) scanPickle(path string) {
-	if p.seen[path] || p.pickles >= maxPickles || !p.isFile(path) {
-		return
-	}
-	p.seen[path] = true
-	p.pickles++
-	file, err := os.Open(path)
-	if err != nil {
-		return
-	}
-	defer file.Close() // opened for reading
-	data, err := io.ReadAll(io.LimitReader(file, pickleHead))
-	if err != nil {
-		return
-	}
-	for _, module := range pickledModules(data) {
-		p.followImport(&pyFile{path: path}, pyImport{module: module})
-	}
-}
-
-// pickledModules finds the operations GLOBAL and STACK_GLOBAL without parsing the others.
+// pickledModules finds the opcodes GLOBAL and STACK_GLOBAL without parsing the
+// others.
 func pickledModules(data []byte) []string {
 	const global, shortText, memoize, stackGlobal = 'c', 0x8c, 0x94, 0x93
 	text := func(b []byte) (s, rest []byte) {
@@ -191,4 +57,35 @@ func pickledModules(data []byte) []string {
 		}
 	}
 	return modules
+}
+
+// settingsFiles are the extensions of configuration files.
+var settingsFiles = []string{"json", "yaml", "yml", "toml", "ini", "cfg", "conf"}
+
+// maxSettings is the size in bytes of the largest configuration. A larger file
+// is data.
+const maxSettings = 256 << 10
+
+var (
+	settingsComment     = regexp.MustCompile(`(?m)(^|[ \t])[#;].*$`)
+	settingsCommentLine = regexp.MustCompile(`(?m)^[ \t]*[#;].*$`)
+	settingsWord        = regexp.MustCompile(`([^\s"',:=\[\]{}]+)["']?[ \t]*([:=]?)`)
+	// settingsText matches values that may contain spaces: a quoted string with
+	// its following separator, a key with the rest of its line, or a list
+	// element.
+	settingsText = regexp.MustCompile(`(?m)("(?:[^"\\\n]|\\.)*"|'[^'\n]*')[ \t]*([:=]?)|([\w.-]+)[ \t]*[:=][ \t]*([^\s"'\[{][^"'\n#]*)?|^[ \t]*- ([^"'\n#:]+)$`)
+	// pathWord matches words of keys whose values are paths, even without a
+	// slash.
+	pathWord = regexp.MustCompile(`^(dir|directory|folder|path|root|file)s?$`)
+)
+
+var hydraWord = regexp.MustCompile(`[\w.-]+`)
+
+// settingsBelow returns the configurations in a directory and in its groups.
+func settingsBelow(dir string) []string {
+	var files []string
+	for _, below := range []string{"*", "*/*", "*/*/*"} {
+		files = append(files, Glob(filepath.Join(dir, below))...)
+	}
+	return slices.DeleteFunc(files, func(file string) bool { return !slices.Contains(settingsFiles, extensionOf(file)) })
 }

@@ -1,35 +1,42 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package project finds the files that a program needs, by reading it: what a task has
-// to find beside it to do what it does by hand. Nothing is run.
+// Package project finds the files that a program needs by reading it, so that a
+// task behaves as the command does when the user runs it. Nothing is executed.
 //
-// A [Finder] is given the command of a job or its `run` text, and follows it: to the modules
-// that a program in Python imports (also through packages, sys.path, PYTHONPATH and importlib
-// with a name that is written there), to what shell scripts source and call, to the sources
-// that programs in other languages load, to makefiles, tests and configurations.
+// A [Finder] is given a job's command or `run` text. It follows Python imports
+// (also through packages, sys.path, PYTHONPATH and importlib with a literal
+// name), the scripts that a shell sources and calls, the sources that programs
+// in other languages load, makefiles, tests and configurations.
 //
-// It also finds data: files that a program opens by a path that is written in it, unless it
-// writes them, which makes them results of an earlier run. A string that is the path of a file
-// counts, whoever opens it in the end: the task fails without one that it needs, and one too
-// many only has results run again when it changes.
+// It also finds data: files that a program opens by a literal path, unless it
+// writes them, which makes them outputs of an earlier run. Any string that is
+// the path of a file counts, whoever opens it in the end: a missing input fails
+// the task, while a needless one only reruns it after a change.
 //
-// In place ([Finder].InPlace) the files of the last run are about, and one that is taken for an
-// input has everything run again each time. So there are three degrees (inplace.go): what is
-// read counts unless it is seen to be written; what is only named counts if it looks like an
-// input and all that the programs write is known; the rest is [Finder.Unwatched].
+// In place ([Options].InPlace) the outputs of the last run are still there, and
+// mistaking one for an input reruns everything every time. So there are three
+// degrees of certainty. A file that is read is an input unless it is seen to be
+// written. A file that is only named is an input if it looks like one and all
+// of the programs' writes are known. The rest is [AccessLog.Unwatched].
 //
-// Code outside of the project is followed wherever a program is led to it, except into the
-// system and into installed packages (outside.go). Tasks use it where it lies if the path to it
-// does not depend on their own place.
+// Code outside the project is followed too, except into system directories and
+// installed packages. Tasks use it in place if its path does not depend on
+// their working directory.
 //
-// A directory is there with its files, or empty where programs put results, or not at all: one
-// that lacks its files would have a program that lists it succeed with nothing.
+// Tasks get a directory with all its files, or empty if programs write results
+// there, or not at all. With only some of its files, a program that lists it
+// would succeed with a wrong result.
 //
-// How Python looks for modules is told once, in python.go: a package before a source, the
-// directory of the program first, and where that really lies if it is a link. Other tools
-// ask the interpreter (modulefinder, PyInstaller) or look at import statements by themselves
-// (grimp, pipreqs): the one needs the environment of the tasks, the other does not know
-// where they look.
+// Python's module search is implemented once, in pyprogram.go: a package before
+// a source file, and first the program's directory, after resolving a link.
+// Other tools ask the interpreter (modulefinder, PyInstaller), which needs the
+// tasks' environment, or look only at import statements (grimp, pipreqs), which
+// misses the search path.
 //
-// A Finder is for one goroutine; it blocks on the disk, and remembers what it has read.
+// The Finder scans commands and starts a scanner for each language (pyProgram,
+// shellScanner, sourceScanner). They look up paths in a tree, and record what
+// they see in an [AccessLog], which decides at the end what is an input.
+//
+// A Finder is not safe for concurrent use. It blocks on the disk, and caches
+// what it has read.
 package project

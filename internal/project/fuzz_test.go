@@ -25,11 +25,11 @@ func FuzzPrograms(f *testing.F) {
 				t.Fatal(err)
 			}
 		}
-		find := NewFinder(dir, dir)
+		find := NewFinder(Options{Dirs: []string{dir}, Base: dir})
 		for _, words := range [][]string{{"python3", "t.py"}, {"sh", "t.sh"}, {"Rscript", "t.R"}, {"perl", "t.pl"}, {"node", "t.mjs"}, {"make"}, {"python3", "-c", string(src)}} {
 			find.Command(words)
 		}
-		for _, x := range find.Files() {
+		for _, x := range find.Log.Files() {
 			if find.inside(x.Path) == x.Outside {
 				t.Errorf("found %+v", x)
 			}

@@ -10,17 +10,17 @@ import (
 	"strings"
 )
 
-// language says how programs in it name other files: by strings with their paths, which
-// are relative to the source or to the working directory.
+// language describes how programs in it refer to other files: by string
+// literals, relative to the source or to the working directory.
 type language struct {
-	comment string // up to the end of the line
+	comment string // starts a line comment
 	// extensions are tried after a path.
 	extensions []string
-	// modules are where a name stands for a file, % being the name.
+	// modules are the patterns of the file of a module; % is its name.
 	modules []string
 	// variables list more directories of modules.
 	variables []string
-	// transposes: a quote behind a name is an operator.
+	// transposes says that a quote after a name is an operator.
 	transposes bool
 }
 
@@ -43,20 +43,23 @@ func init() {
 }
 
 var (
-	// writingCall are functions that write the file that they are given: write.csv, saveRDS.
+	// writingCall matches functions that write the file that they are given:
+	// write.csv, saveRDS.
 	writingCall = regexp.MustCompile(`(?i)(^|[.:_])(write|save|ggsave|dump|export|sink|pdf|png|mkdir|dir\.create|unlink)`)
 	pathCall    = regexp.MustCompile(`(?i)(path|here|join|resolve|paste|^c$)`)
 	openingCall = regexp.MustCompile(`(?i)(open|file|^$)`)
 	writingMode = regexp.MustCompile(`^(\+?>>?|[wa][bt]?\+?)(:.*)?$`)
 	readingCall = regexp.MustCompile(`(?i)(read|load|open|scan)`)
 	listingCall = regexp.MustCompile(`(?i)(list|dir|glob|walk)`)
-	// ownPlace begins a path that is made of the place of the source: "$Bin/../lib".
-	ownPlace    = regexp.MustCompile(`^\$\{?[\w:]+\}?/|^/`)
-	angleHeader = regexp.MustCompile(`(?m)^([ \t]*#[ \t]*include[ \t]*)<([^>\n]+)>`)
+	// ownDirPrefix matches the start of a path that is built from the source's
+	// directory: "$Bin/../lib".
+	ownDirPrefix = regexp.MustCompile(`^\$\{?[\w:]+\}?/|^/`)
+	angleHeader  = regexp.MustCompile(`(?m)^([ \t]*#[ \t]*include[ \t]*)<([^>\n]+)>`)
 )
 
-// words splits a source into names, strings and signs; strings keep their first quote.
-func (l language) words(text string) []string {
+// tokenize splits a source into names, strings and punctuation. Strings keep
+// their opening quote.
+func (l language) tokenize(text string) []string {
 	var out []string
 	for i := 0; i < len(text); {
 		c := text[i]
@@ -113,45 +116,45 @@ func quoted(w string) (string, bool) {
 	return w[1:], true
 }
 
-// otherSource is a program in one of the languages.
-type otherSource struct {
+// sourceScanner scans one source file in one of the languages.
+type sourceScanner struct {
 	*Finder
 	language
-	path, cwd string
-	places    []string // that its paths are relative to
+	path, cwd  string
+	searchDirs []string // that its paths may be relative to
 }
 
-// scanSource looks through the text of a program in one of the languages.
-func (f *Finder) scanSource(src []byte, path, kind, cwd string) {
+// scanSource scans a program in one of the languages.
+func scanSource(f *Finder, src []byte, path, kind, cwd string) {
 	l, ok := languages[kind]
-	if !ok || src == nil || f.full() {
+	if !ok || src == nil || f.Log.full() {
 		return
 	}
-	s := otherSource{Finder: f, language: l, path: path, cwd: cwd, places: []string{filepath.Dir(path), cwd}}
+	s := sourceScanner{Finder: f, language: l, path: path, cwd: cwd, searchDirs: []string{filepath.Dir(path), cwd}}
 	if target := f.followLink(path); target != path {
-		s.places = slices.Insert(s.places, 0, filepath.Dir(target))
+		s.searchDirs = slices.Insert(s.searchDirs, 0, filepath.Dir(target))
 	}
-	f.hiddenWrites = true
+	f.Log.hiddenWrites = true
 	slices.Sort(f.moduleDirs)
 	f.moduleDirs = slices.Compact(f.moduleDirs)
 	if len(l.variables) > 0 {
-		s.places = slices.Concat(s.places, f.moduleDirs, f.includes)
+		s.searchDirs = slices.Concat(s.searchDirs, f.moduleDirs, f.includes)
 	}
 	text := string(src)
 	if l.comment == languages["c"].comment {
-		s.places = append(append(s.places, f.includes...), filepath.Join(cwd, "include"))
+		s.searchDirs = append(append(s.searchDirs, f.includes...), filepath.Join(cwd, "include"))
 		text = angleHeader.ReplaceAllString(text, `$1"$2"`)
 	}
-	if slices.Contains(l.extensions, ".js") { // it tells modules from scripts
+	if slices.Contains(l.extensions, ".js") { // package.json tells modules from scripts
 		for dir := filepath.Dir(path); f.inside(dir); dir = filepath.Dir(dir) {
-			f.addIfExists(filepath.Join(dir, "package.json"), "read by node")
+			f.Log.addIfExists(filepath.Join(dir, "package.json"), "read by node")
 		}
 	}
-	defer func(at place) { f.at = at }(f.at)
-	words := l.words(text)
-	calls := []string{} // functions whose brackets are open
+	defer func(at position) { f.Log.pos = at }(f.Log.pos)
+	words := l.tokenize(text)
+	calls := []string{} // the calls that are open
 	for i := 0; i < len(words); i++ {
-		f.at = place{path: path, token: i}
+		f.Log.pos = position{path: path, token: i}
 		first, isText := quoted(words[i])
 		switch {
 		case words[i] == "(":
@@ -168,7 +171,7 @@ func (f *Finder) scanSource(src []byte, path, kind, cwd string) {
 				s.scanString(filepath.Join(dir, first), "require")
 			}
 			s.scanString(first, "require")
-		default: // to file.path and joinpath "data", "x.csv" are one path
+		default: // file.path and joinpath make one path of "data", "x.csv"
 			parts := []string{first}
 			for i+2 < len(words) && words[i+1] == "," {
 				part, ok := quoted(words[i+2])
@@ -183,24 +186,26 @@ func (f *Finder) scanSource(src []byte, path, kind, cwd string) {
 	}
 }
 
-// isImport says whether a string that follows the words names a module of JavaScript.
+// isImport reports whether a string that follows the words names a module of
+// JavaScript.
 func isImport(words []string) bool {
 	n := len(words)
 	return n > 0 && (words[n-1] == "from" || words[n-1] == "import") || n > 1 && words[n-1] == "(" && (words[n-2] == "require" || words[n-2] == "import")
 }
 
-// addModuleDir adds a directory to the search path, for the modules that are loaded later too.
-func (s *otherSource) addModuleDir(text string) {
+// addModuleDir adds a directory to the search path, also for sources that are
+// scanned later.
+func (s *sourceScanner) addModuleDir(text string) {
 	dirs := s.ownSearchPath(text, s.cwd)
-	if rest := ownPlace.ReplaceAllString(text, ""); strings.HasPrefix(text, "$") {
-		dirs = s.ownSearchPath(rest, s.places[0])
+	if rest := ownDirPrefix.ReplaceAllString(text, ""); strings.HasPrefix(text, "$") {
+		dirs = s.ownSearchPath(rest, s.searchDirs[0])
 	}
-	s.places, s.moduleDirs = append(s.places, dirs...), append(s.moduleDirs, dirs...)
+	s.searchDirs, s.moduleDirs = append(s.searchDirs, dirs...), append(s.moduleDirs, dirs...)
 }
 
 // followModule follows a name that stands for a file.
-func (s *otherSource) followModule(name string) {
-	for _, place := range s.places {
+func (s *sourceScanner) followModule(name string) {
+	for _, place := range s.searchDirs {
 		for _, form := range s.modules {
 			file := filepath.Join(place, strings.ReplaceAll(form, "%", strings.ReplaceAll(name, "::", "/")))
 			if s.listDir(filepath.Dir(file)).names[filepath.Base(file)] {
@@ -210,8 +215,9 @@ func (s *otherSource) followModule(name string) {
 	}
 }
 
-// scanStrings looks for the files that strings name which stand beside each other in calls.
-func (s *otherSource) scanStrings(parts, calls []string) {
+// scanStrings looks for the files named by adjacent string arguments. calls are
+// the enclosing calls.
+func (s *sourceScanner) scanStrings(parts, calls []string) {
 	call := ""
 	for _, c := range slices.Backward(calls) {
 		if call = c; !pathCall.MatchString(c) {
@@ -221,8 +227,8 @@ func (s *otherSource) scanStrings(parts, calls []string) {
 	whole := path.Join(parts...)
 	if writingCall.MatchString(call) || openingCall.MatchString(call) && slices.ContainsFunc(parts, writingMode.MatchString) {
 		for _, part := range append(parts, whole) {
-			if s.writes(filepath.Join(s.cwd, ownPlace.ReplaceAllString(part, ""))); filepath.IsAbs(part) {
-				s.writes(filepath.Clean(part))
+			if s.Log.noteWrite(filepath.Join(s.cwd, ownDirPrefix.ReplaceAllString(part, ""))); filepath.IsAbs(part) {
+				s.Log.noteWrite(filepath.Clean(part))
 			}
 		}
 		return
@@ -235,145 +241,78 @@ func (s *otherSource) scanStrings(parts, calls []string) {
 	}
 }
 
-// scanString looks for the file that a string names, and says whether there is one.
-func (s *otherSource) scanString(text, call string) bool {
+// scanString looks for the file that a string names, and reports whether there
+// is one.
+func (s *sourceScanner) scanString(text, call string) bool {
 	if len(text) > maxPath || strings.ContainsAny(text, "\n\x00") {
 		return false
 	}
 	extensions := []string{""}
-	if strings.HasPrefix(text, ".") || strings.HasPrefix(text, "/") { // else it is a package of node_modules
+	if strings.HasPrefix(text, ".") || strings.HasPrefix(text, "/") { // otherwise it is a package in node_modules
 		extensions = append(extensions, s.extensions...)
 	}
-	relative := ownPlace.ReplaceAllString(text, "")
+	relative := ownDirPrefix.ReplaceAllString(text, "")
 	if relative == "" {
 		return false
 	}
-	for _, place := range s.places {
+	for _, place := range s.searchDirs {
 		for _, extension := range extensions {
 			if s.scanPath(relative+extension, place, call) {
 				return true
 			}
 		}
-		s.mention(relative, place, "named by "+s.name(s.path))
+		s.Log.mention(relative, place, "named by "+s.displayName(s.path))
 	}
 	return filepath.IsAbs(s.expandHome(text)) && slices.ContainsFunc(extensions, func(extension string) bool { return s.scanPath(text+extension, s.cwd, call) })
 }
 
-// scanPath adds what a path leads to from a place, and says whether there is something.
-func (s *otherSource) scanPath(text, place, call string) bool {
-	file, absolute := s.resolve(text, place)
-	why := "opened by " + s.name(s.path)
+// scanPath adds what text names relative to dir, and reports whether it exists.
+func (s *sourceScanner) scanPath(text, dir, call string) bool {
+	file, absolute := s.resolve(text, dir)
+	why := "opened by " + s.displayName(s.path)
 	_, source := languages[extensionOf(file)]
 	switch {
-	case source && s.followsFile(file, absolute):
+	case source && s.followFile(file, absolute):
 		return s.followSource(file, s.path, s.cwd)
 	case !s.inside(file):
-		if (absolute || s.InPlace) && (readingCall.MatchString(call) || call == "require") && s.isFile(file) {
-			s.outside(file, why)
+		if (absolute || s.InPlace) && (readingCall.MatchString(call) || call == "require") && isFile(file) {
+			s.Log.addOutside(file, why)
 			return true
 		}
 	case s.InPlace && call == "": // it may be the name of a result
-		if s.isFile(file) {
-			s.addPossible(file, "named by "+s.name(s.path))
+		if isFile(file) {
+			s.Log.addPossible(file, "named by "+s.displayName(s.path))
 		}
-	case s.isFile(file), s.isDir(file) && listingCall.MatchString(call):
-		s.addData(file, why)
+	case isFile(file), isDir(file) && listingCall.MatchString(call):
+		s.Log.addData(file, why)
 		s.scanProgram(file, s.cwd, nil, nil)
 		return true
 	}
 	return false
 }
 
-func extensionOf(file string) string {
-	return strings.ToLower(strings.TrimPrefix(filepath.Ext(file), "."))
-}
-
-// followSource adds a source that another one loads, and looks through it.
-func (f *Finder) followSource(path, by, cwd string) bool {
-	if !f.follows(path) || !f.isFile(path) {
+// followSource adds a source that another one loads, and scans it.
+func (s *sourceScanner) followSource(path, by, cwd string) bool {
+	if !s.follows(path) || !isFile(path) {
 		return false
 	}
 	if path != by {
-		f.addSource(path, "loaded by "+f.name(by))
-		f.scanProgram(path, cwd, nil, nil)
+		s.Log.addSource(path, "loaded by "+s.displayName(by))
+		s.scanProgram(path, cwd, nil, nil)
 	}
 	return true
 }
 
-// scanMake adds the makefile, what it includes, and what its commands run.
-func (f *Finder) scanMake(words []string, cwd string, env map[string]string) {
-	name := ""
-	for i, w := range words {
-		if i+1 < len(words) && (w == "-C" || w == "--directory") {
-			cwd = filepath.Join(cwd, words[i+1])
-		}
-		if i+1 < len(words) && (w == "-f" || w == "--file") {
-			name = words[i+1]
-		}
+// addNodePackage adds the node_modules in which a source finds a package.
+func (s *sourceScanner) addNodePackage(name, source string) {
+	parts := strings.Split(name, "/")
+	if parts[0] == "dotenv" {
+		s.Log.addDotenv(s.Base, "loaded by "+s.displayName(source))
 	}
-	for _, n := range []string{name, "GNUmakefile", "makefile", "Makefile"} {
-		if path := filepath.Join(cwd, n); n != "" && f.inside(path) && f.isFile(path) {
-			f.addSource(path, "read by make")
-			f.scanMakefile(path, cwd, env)
-			return
-		}
-	}
-}
-
-func (f *Finder) scanMakefile(path, cwd string, env map[string]string) {
-	if f.scripts["make\x00"+path] {
+	if parts[0] == "" || strings.HasPrefix(name, ".") {
 		return
 	}
-	f.scripts["make\x00"+path] = true
-	text := strings.ReplaceAll(string(readSource(path)), "\\\n", " ")
-	made, used := f.at, f.at // targets are made before they are used
-	used.token++
-	for line := range strings.SplitSeq(text, "\n") {
-		if recipe, ok := strings.CutPrefix(line, "\t"); ok {
-			recipe = strings.TrimLeft(recipe, "@-+ ")
-			f.scanShell(strings.ReplaceAll(recipe, "$$", "$"), cwd, "", "run by "+f.name(path), env)
-			continue
-		}
-		line, _, _ = strings.Cut(line, "#")
-		if target, rest, ok := strings.Cut(line, ":"); ok && !strings.Contains(target, "=") && !strings.HasPrefix(rest, "=") {
-			f.at = made
-			for t := range strings.FieldsSeq(target) {
-				f.writes(filepath.Join(cwd, t))
-			}
-			line = rest
-		}
-		// Its words are files wherever they stand, as in SRCS = a.c b.c.
-		words := strings.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(" \t=:|,()", r) })
-		included := len(words) > 1 && strings.TrimPrefix(words[0], "-") == "include"
-		f.at = used
-		for _, word := range words {
-			f.addMakeWord(word, path, cwd, env, included)
-		}
-	}
-}
-
-var compilable = regexp.MustCompile(`[^/]\.(c|cc|cpp|cxx|cu|f|for|f90|f95|f03|f08)$`)
-
-// addMakeWord adds the files that a word of a makefile stands for: of main.o the source, of
-// src/%.c all.
-func (f *Finder) addMakeWord(word, makefile, cwd string, env map[string]string, included bool) {
-	pattern := strings.ReplaceAll(word, "%", "*")
-	if strings.Trim(pattern, "*.") == "" {
-		return
-	}
-	stem, object := strings.CutSuffix(pattern, ".o")
-	if object {
-		pattern = stem + ".*"
-	}
-	for _, file := range Glob(filepath.Join(cwd, pattern)) {
-		switch {
-		case !f.inside(file) || !f.isFile(file) || object && !compilable.MatchString(file):
-		case included:
-			f.addSource(file, "read by make")
-			f.scanMakefile(file, cwd, env)
-		default:
-			f.addData(file, "needed by "+f.name(makefile))
-			f.scanProgram(file, cwd, nil, env)
-		}
+	if path := findUpwards(filepath.Dir(source), filepath.Join("node_modules", parts[0])); path != "" {
+		s.addEnvironment(filepath.Dir(path), "has packages of "+s.displayName(source), false)
 	}
 }

@@ -7,38 +7,38 @@ import (
 	"strings"
 )
 
-// pyImport is one import statement, or a call that does the same.
+// pyImport is one import statement, or an equivalent call.
 type pyImport struct {
 	// level is the number of leading dots.
 	level int
-	// module is what stands before `import`, or is imported.
+	// module is the name after `from`, or after a plain `import`.
 	module string
-	// names are imported from it, and may be modules themselves; "*" among them.
+	// names are imported from it. They may be modules themselves, or "*".
 	names []string
 }
 
-// pyBinding is an expression that a name was given.
+// pyBinding is an expression that is assigned to a name.
 type pyBinding struct {
 	from, to int // tokens
 	scope    int
 }
 
-// pyFile is a module of which the structure is known, and not yet what its paths are:
-// that depends on other modules.
+// pyFile is a parsed module. Its paths are evaluated later, because they depend
+// on other modules.
 type pyFile struct {
 	path    string
 	tokens  []pyToken
-	scopes  []int // of each token: the function that it is in
-	parents []int // of each scope; 0 is the module
-	// bound are the values that names get, by scope and name.
+	scopes  []int // by token: the enclosing function
+	parents []int // by scope; 0 is the module
+	// bound are the assignments, by scope and name.
 	bound   map[int]map[string][]pyBinding
 	imports []pyImport
 	// aliases are the names that imports give to modules and what is in them.
 	aliases map[string]pyImport
 	// defined are the names of its functions and classes.
 	defined map[string]bool
-	// skip are the tokens that only type checkers look at, nested those within brackets,
-	// where no statement begins.
+	// skip marks the tokens that only type checkers see. nested marks those
+	// inside brackets, where no statement begins.
 	skip, nested []bool
 }
 
@@ -47,17 +47,17 @@ func parsePython(path string, src []byte) *pyFile {
 		path: path, tokens: pyTokens(pyText(src)), parents: []int{0},
 		bound: map[int]map[string][]pyBinding{}, aliases: map[string]pyImport{}, defined: map[string]bool{},
 	}
-	f.blocks()
+	f.assignScopes()
 	for i := range f.tokens {
-		if f.nested[i] || f.skip[i] || !f.begins(i) {
+		if f.nested[i] || f.skip[i] || !f.startsStatement(i) {
 			continue
 		}
 		switch t := f.tokens[i]; {
-		case t.word("def"), t.word("class"):
+		case t.isName("def"), t.isName("class"):
 			f.defined[f.at(i+1).text] = true
-		case t.word("import"):
+		case t.isName("import"):
 			f.importNames(i + 1)
-		case t.word("from"):
+		case t.isName("from"):
 			f.importFrom(i + 1)
 		case t.kind == pyName:
 			f.assignment(i)
@@ -73,18 +73,18 @@ func (f *pyFile) at(i int) pyToken {
 	return f.tokens[i]
 }
 
-// begins says whether a statement may begin at token i.
-func (f *pyFile) begins(i int) bool {
+// startsStatement reports whether a statement may begin at token i.
+func (f *pyFile) startsStatement(i int) bool {
 	before := f.at(i - 1)
 	return before.kind == pyNewline || before.is(";") || before.is(":")
 }
 
-// blocks finds out which tokens belong to which function, and which to an `if
-// TYPE_CHECKING:`, whose imports never run.
-func (f *pyFile) blocks() {
+// assignScopes assigns each token to its function, and marks those below
+// `if TYPE_CHECKING:`, whose imports never run.
+func (f *pyFile) assignScopes() {
 	type block struct{ indent, scope int }
 	open := []block{{indent: -1}}
-	typing := -1 // the column of the `if` that is passed over
+	typing := -1 // indentation of the `if` being skipped
 	f.scopes, f.skip, f.nested = make([]int, len(f.tokens)), make([]bool, len(f.tokens)), make([]bool, len(f.tokens))
 	depth := 0
 	for i, t := range f.tokens {
@@ -95,17 +95,17 @@ func (f *pyFile) blocks() {
 			if t.indent <= typing {
 				typing = -1
 			}
-			if t.word("if") && (f.at(i+1).word("TYPE_CHECKING") && f.at(i+2).is(":") || f.at(i+2).is(".") && f.at(i+3).word("TYPE_CHECKING") && f.at(i+4).is(":")) {
+			if t.isName("if") && (f.at(i+1).isName("TYPE_CHECKING") && f.at(i+2).is(":") || f.at(i+2).is(".") && f.at(i+3).isName("TYPE_CHECKING") && f.at(i+4).is(":")) {
 				typing = t.indent
 			}
 			def := i
-			if t.word("async") {
+			if t.isName("async") {
 				def++
 			}
-			if f.at(def).word("def") {
+			if f.at(def).isName("def") {
 				f.parents = append(f.parents, open[len(open)-1].scope)
 				open = append(open, block{t.indent, len(f.parents) - 1})
-				f.defaults(def+2, len(f.parents)-1)
+				f.bindDefaults(def+2, len(f.parents)-1)
 			}
 		}
 		if depth = max(depth+bracket(t), 0); t.kind == pyNewline {
@@ -123,8 +123,8 @@ func (f *pyFile) bind(scope int, name string, from, to int) {
 	f.bound[scope][name] = append(f.bound[scope][name], pyBinding{from, to, scope})
 }
 
-// defaults binds the parameters of a function to their default values.
-func (f *pyFile) defaults(open, scope int) {
+// bindDefaults binds the parameters of a function to their default values.
+func (f *pyFile) bindDefaults(open, scope int) {
 	for _, a := range f.arguments(open) {
 		if a.name != "" {
 			f.bind(scope, a.name, a.from, a.to)
@@ -154,16 +154,16 @@ func (f *pyFile) assignment(i int) {
 	if !f.at(j).is("=") || f.at(j+1).is("=") {
 		return
 	}
-	end := f.end(j + 1)
-	scope := 0 // attributes are seen by all functions
+	end := f.statementEnd(j + 1)
+	scope := 0 // attributes are visible in all functions
 	if !strings.Contains(name, ".") {
 		scope = f.scopes[i]
 	}
 	f.bind(scope, name, j+1, end)
 }
 
-// end is the token that ends the statement at i.
-func (f *pyFile) end(i int) int {
+// statementEnd returns the index of the token that ends the statement at i.
+func (f *pyFile) statementEnd(i int) int {
 	for depth := 0; ; i++ {
 		t := f.at(i)
 		if t.kind == pyNewline || depth == 0 && t.is(";") {
@@ -186,7 +186,7 @@ func bracket(t pyToken) int {
 	return 0
 }
 
-// dotted reads a.b.c and says where it ends.
+// dotted reads a.b.c at token i, and returns the index after it.
 func (f *pyFile) dotted(i int) (string, int) {
 	if f.at(i).kind != pyName {
 		return "", i
@@ -207,7 +207,7 @@ func (f *pyFile) importNames(i int) {
 		f.imports = append(f.imports, pyImport{module: name})
 		alias, _, _ := strings.Cut(name, ".")
 		module := alias
-		if f.at(next).word("as") {
+		if f.at(next).isName("as") {
 			alias, module, next = f.at(next+1).text, name, next+2
 		}
 		f.aliases[alias] = pyImport{module: module}
@@ -224,10 +224,10 @@ func (f *pyFile) importFrom(i int) {
 		m.level++
 		i++
 	}
-	if !f.at(i).word("import") {
+	if !f.at(i).isName("import") {
 		m.module, i = f.dotted(i)
 	}
-	if !f.at(i).word("import") {
+	if !f.at(i).isName("import") {
 		return
 	}
 	if i++; f.at(i).is("(") {
@@ -238,7 +238,7 @@ func (f *pyFile) importFrom(i int) {
 	}
 	for f.at(i).kind == pyName {
 		name, alias := f.at(i).text, f.at(i).text
-		if i++; f.at(i).word("as") {
+		if i++; f.at(i).isName("as") {
 			alias = f.at(i + 1).text
 			i += 2
 		}
@@ -257,7 +257,7 @@ type pyRange struct {
 	from, to int
 }
 
-// arguments splits what stands in the brackets that open at i.
+// arguments splits the contents of the brackets that open at token i.
 func (f *pyFile) arguments(i int) []pyRange {
 	if bracket(f.at(i)) != 1 {
 		return nil
@@ -283,8 +283,9 @@ func (f *pyFile) arguments(i int) []pyRange {
 	return out
 }
 
-// star is what `from module import *` brings: the names of __all__.
-func (f *pyFile) star() []string {
+// exportedNames returns what `from module import *` imports: the names in
+// __all__.
+func (f *pyFile) exportedNames() []string {
 	var names []string
 	for _, b := range f.bound[0]["__all__"] {
 		for _, t := range f.tokens[b.from:b.to] {

@@ -18,7 +18,7 @@ type pyKind byte
 const (
 	pyName    pyKind = iota + 1
 	pyString         // text is its value
-	pyOp             // one character, or "->", "**", ":=" and the like as single ones
+	pyOp             // one character; "->", "**" and ":=" are two tokens each
 	pyNewline        // the end of a logical line
 	pyOther          // a number, an f-string or bytes: something without a known value
 )
@@ -34,8 +34,8 @@ type pyToken struct {
 	parts []string
 }
 
-func (t pyToken) is(op string) bool  { return t.kind == pyOp && t.text == op }
-func (t pyToken) word(s string) bool { return t.kind == pyName && t.text == s }
+func (t pyToken) is(op string) bool    { return t.kind == pyOp && t.text == op }
+func (t pyToken) isName(s string) bool { return t.kind == pyName && t.text == s }
 
 var codingCookie = regexp.MustCompile(`^[ \t\f]*#.*?coding[:=][ \t]*([-\w.]+)`)
 
@@ -62,19 +62,19 @@ func pyText(src []byte) string {
 	return strings.ReplaceAll(text, "\r", "\n")
 }
 
-// pyLexer splits a program into tokens. It never fails: of a program that is wrong,
-// Python itself says so.
+// pyLexer splits a program into tokens. It never fails: Python reports syntax
+// errors itself.
 type pyLexer struct {
 	s      string
 	i      int
-	depth  int // of brackets: a line does not end in them
+	depth  int // of brackets, inside which a line does not end
 	indent int
 	out    []pyToken
 }
 
 func pyTokens(text string) []pyToken {
 	l := &pyLexer{s: text, out: make([]pyToken, 0, len(text)/5+8)}
-	for l.line(); l.i < len(l.s); {
+	for l.readIndent(); l.i < len(l.s); {
 		l.next()
 	}
 	l.add(pyNewline, "")
@@ -88,8 +88,8 @@ func (l *pyLexer) add(k pyKind, text string) {
 	l.out = append(l.out, pyToken{kind: k, text: text, indent: l.indent})
 }
 
-// line reads the white space that begins a logical line.
-func (l *pyLexer) line() {
+// readIndent reads the white space that begins a logical line.
+func (l *pyLexer) readIndent() {
 	col := 0
 	for ; l.i < len(l.s); l.i++ {
 		switch l.s[l.i] {
@@ -112,7 +112,7 @@ func (l *pyLexer) next() {
 		l.i++
 		if l.depth == 0 {
 			l.add(pyNewline, "")
-			l.line()
+			l.readIndent()
 		}
 	case c == ' ' || c == '\t' || c == '\f':
 		l.i++
@@ -123,7 +123,7 @@ func (l *pyLexer) next() {
 			l.i++
 		}
 	case c == '"' || c == '\'':
-		l.str("")
+		l.readString("")
 	case c >= '0' && c <= '9':
 		l.number()
 	case c == '_' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= utf8.RuneSelf:
@@ -157,21 +157,22 @@ func (l *pyLexer) name() {
 		}
 		l.i += n
 	}
-	if l.i == begin { // a character that no name has
+	if l.i == begin { // not a character of names
 		_, n := utf8.DecodeRuneInString(l.s[l.i:])
 		l.i += n
 		return
 	}
 	name := l.s[begin:l.i]
 	if l.i < len(l.s) && (l.s[l.i] == '"' || l.s[l.i] == '\'') && len(name) <= 2 && strings.Trim(strings.ToLower(name), "rbuft") == "" {
-		l.str(strings.ToLower(name))
+		l.readString(strings.ToLower(name))
 		return
 	}
 	l.add(pyName, name)
 }
 
-// str reads a string whose prefix was read. One that is not closed ends with its line.
-func (l *pyLexer) str(prefix string) {
+// readString reads a string after its prefix. An unclosed one ends with its
+// line.
+func (l *pyLexer) readString(prefix string) {
 	quote := l.s[l.i : l.i+1]
 	if strings.HasPrefix(l.s[l.i:], strings.Repeat(quote, 3)) {
 		quote = strings.Repeat(quote, 3)
@@ -189,7 +190,7 @@ func (l *pyLexer) str(prefix string) {
 		case strings.HasPrefix(l.s[l.i:], quote):
 			text := l.s[begin:l.i]
 			l.i += len(quote)
-			l.closed(prefix, text, parts)
+			l.addString(prefix, text, parts)
 			return
 		case c == '\n' && len(quote) == 1:
 			l.add(pyOther, "")
@@ -199,7 +200,7 @@ func (l *pyLexer) str(prefix string) {
 			continue
 		case format && c == '{':
 			text := l.s[begin:l.i]
-			if expr, ok := l.braces(quote); ok {
+			if expr, ok := l.readInterpolation(quote); ok {
 				parts = append(parts, text, expr)
 				begin = l.i
 				continue
@@ -211,9 +212,9 @@ func (l *pyLexer) str(prefix string) {
 	l.add(pyOther, "")
 }
 
-// braces reads an expression within an f-string; since Python 3.12 it may hold the
+// readInterpolation reads an expression within an f-string; since Python 3.12 it may hold the
 // quotes of the string itself.
-func (l *pyLexer) braces(quote string) (string, bool) {
+func (l *pyLexer) readInterpolation(quote string) (string, bool) {
 	depth := 0
 	for i := l.i; i < len(l.s); i++ {
 		switch c := l.s[i]; c {
@@ -242,7 +243,7 @@ func (l *pyLexer) braces(quote string) (string, bool) {
 	return "", false
 }
 
-func (l *pyLexer) closed(prefix, text string, parts []string) {
+func (l *pyLexer) addString(prefix, text string, parts []string) {
 	raw := strings.Contains(prefix, "r")
 	value := func(s string) string {
 		if strings.ContainsAny(prefix, "ft") {
@@ -264,8 +265,7 @@ func (l *pyLexer) closed(prefix, text string, parts []string) {
 	l.add(pyString, value(text))
 }
 
-// pyUnescape resolves the escapes of a string; those that it does not know stay, as in
-// Python.
+// pyUnescape resolves the escapes of a string; unknown ones stay, as in Python.
 func pyUnescape(s string) string {
 	if !strings.Contains(s, `\`) {
 		return s

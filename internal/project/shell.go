@@ -15,24 +15,24 @@ import (
 
 var parentsOption = regexp.MustCompile(`^-[a-z]*p`) // of mkdir
 
-// shellRun is a script as it runs: where, and with which variables, as far as the text
-// decides them.
-type shellRun struct {
+// shellScanner interprets a shell script statically: it tracks the working
+// directory and the variables as far as the text determines them.
+type shellScanner struct {
 	*Finder
 	cwd string
-	// path is the script; of a line of the job file empty.
+	// path is the script's file; empty for a line of the job file.
 	path string
 	why  string
 	vars map[string]string
-	// outside: the text is that of a file outside of the project. Such files define functions for
-	// many purposes, which are looked through only if they are called.
-	outside   bool
+	// isOutside says that the script is outside the project. Such files define
+	// functions for many purposes, which are scanned only when called.
+	isOutside bool
 	functions map[string]*syntax.Stmt
 }
 
-// scanShell looks through a script. What cannot be parsed is left alone: the shell itself
-// says what is wrong with it.
-func (f *Finder) scanShell(text, cwd, path, why string, env map[string]string) {
+// scanShell scans a shell script. One that cannot be parsed is skipped: the
+// shell reports the error.
+func scanShell(f *Finder, text, cwd, path, why string, env map[string]string) {
 	if f.nested++; f.nested > maxNested {
 		f.nested--
 		return
@@ -42,7 +42,7 @@ func (f *Finder) scanShell(text, cwd, path, why string, env map[string]string) {
 	if err != nil {
 		return
 	}
-	r := &shellRun{Finder: f, cwd: cwd, path: path, why: why, vars: map[string]string{"PWD": cwd}, outside: path != "" && !f.inside(path), functions: map[string]*syntax.Stmt{}}
+	r := &shellScanner{Finder: f, cwd: cwd, path: path, why: why, vars: map[string]string{"PWD": cwd}, isOutside: path != "" && !f.inside(path), functions: map[string]*syntax.Stmt{}}
 	if len(f.Dirs) > 0 {
 		r.vars["VOLLEY_SUBMIT_DIR"] = f.Dirs[0]
 	}
@@ -55,89 +55,89 @@ func (f *Finder) scanShell(text, cwd, path, why string, env map[string]string) {
 		}
 	}
 	maps.Copy(r.vars, env)
-	defer func(at place) { f.at = at }(f.at)
+	defer func(at position) { f.Log.pos = at }(f.Log.pos)
 	r.walk(file)
 }
 
-func (r *shellRun) walk(n syntax.Node) {
+func (sh *shellScanner) walk(n syntax.Node) {
 	syntax.Walk(n, func(n syntax.Node) bool {
 		switch n := n.(type) {
 		case *syntax.Subshell:
-			before, vars := r.cwd, maps.Clone(r.vars)
+			before, vars := sh.cwd, maps.Clone(sh.vars)
 			for _, s := range n.Stmts {
-				r.walk(s)
+				sh.walk(s)
 			}
-			r.cwd, r.vars = before, vars
+			sh.cwd, sh.vars = before, vars
 			return false
 		case *syntax.CmdSubst:
-			before := r.cwd
+			before := sh.cwd
 			for _, s := range n.Stmts {
-				r.walk(s)
+				sh.walk(s)
 			}
-			r.cwd = before
+			sh.cwd = before
 			return false
 		case *syntax.Stmt:
-			r.Finder.at = place{path: r.path, token: int(n.Pos().Offset())}
-			r.redirects(n.Redirs)
-			r.document(n)
+			sh.Log.pos = position{path: sh.path, token: int(n.Pos().Offset())}
+			sh.scanRedirects(n.Redirs)
+			sh.scanHereDocument(n)
 		case *syntax.FuncDecl:
-			if r.outside && n.Name != nil {
-				r.functions[n.Name.Value] = n.Body
+			if sh.isOutside && n.Name != nil {
+				sh.functions[n.Name.Value] = n.Body
 				return false
 			}
 		case *syntax.ForClause:
 			if loop, ok := n.Loop.(*syntax.WordIter); ok {
-				r.loop(loop, n.Do)
+				sh.scanLoop(loop, n.Do)
 				return false
 			}
 		case *syntax.CallExpr:
-			r.call(n)
+			sh.scanCall(n)
 		case *syntax.DeclClause: // export A=b
-			r.assign(n.Args)
+			sh.assign(n.Args)
 		}
 		return true
 	})
 }
 
-// loop runs the body for each word, as long as there are not too many.
-func (r *shellRun) loop(loop *syntax.WordIter, body []*syntax.Stmt) {
+// scanLoop scans the body once for each word, within maxRounds.
+func (sh *shellScanner) scanLoop(loop *syntax.WordIter, body []*syntax.Stmt) {
 	var values []string
 	known := true
 	var items []*syntax.Word
 	for _, w := range loop.Items {
-		items = append(items, alternatives(w)...)
+		items = append(items, expandBraces(w)...)
 	}
 	for _, w := range items {
-		if matches, pattern := r.matches(w); pattern {
+		if matches, pattern := sh.globMatches(w); pattern {
 			for _, m := range matches {
-				r.addData(r.at(m), r.reads())
+				sh.Log.addData(sh.abs(m), sh.readReason())
 			}
 			values = append(values, matches...)
 			continue
 		}
-		value, ok := r.word(w)
+		value, ok := sh.word(w)
 		values, known = append(values, value), known && ok
 	}
 	name := loop.Name.Value
-	if r.rounds += len(values); !known || len(values) == 0 || r.rounds > maxRounds {
+	if sh.rounds += len(values); !known || len(values) == 0 || sh.rounds > maxRounds {
 		values = nil
-		delete(r.vars, name)
+		delete(sh.vars, name)
 		for _, s := range body {
-			r.walk(s)
+			sh.walk(s)
 		}
 	}
 	for _, value := range values {
-		r.vars[name] = value
+		sh.vars[name] = value
 		for _, s := range body {
-			r.walk(s)
+			sh.walk(s)
 		}
 	}
 }
 
-// matches are the files that a word stands for which is a pattern to the shell: by *, ? or
-// [ outside of quotes, or by a variable in it whose value is not known. They are relative
-// where the word is.
-func (r *shellRun) matches(w *syntax.Word) (files []string, pattern bool) {
+// globMatches returns the files that a word matches if it is a pattern: it has
+// an unquoted *, ? or [, or a variable of unknown value. They are relative if
+// the word is.
+func (sh *shellScanner) globMatches(w *syntax.Word) (files []string, pattern bool) {
 	if w == nil {
 		return nil, false
 	}
@@ -150,7 +150,7 @@ func (r *shellRun) matches(w *syntax.Word) (files []string, pattern bool) {
 			b.WriteString(part.Value)
 		case *syntax.DblQuoted:
 			for _, p := range part.Parts {
-				s, ok := r.parts([]syntax.WordPart{p})
+				s, ok := sh.evalParts([]syntax.WordPart{p})
 				if unknown = unknown || !ok; ok {
 					s = quotePattern(s)
 				} else {
@@ -162,7 +162,7 @@ func (r *shellRun) matches(w *syntax.Word) (files []string, pattern bool) {
 			pattern = true
 			b.WriteString("*")
 		default:
-			s, ok := r.parts([]syntax.WordPart{part})
+			s, ok := sh.evalParts([]syntax.WordPart{part})
 			if _, quoted := part.(*syntax.SglQuoted); quoted {
 				s = quotePattern(s)
 			} else if pattern = pattern || strings.ContainsAny(s, "*?["); !ok {
@@ -178,10 +178,10 @@ func (r *shellRun) matches(w *syntax.Word) (files []string, pattern bool) {
 	}
 	full, top := text, ""
 	if !filepath.IsAbs(text) {
-		top = r.cwd + "/"
+		top = sh.cwd + "/"
 		full = top + text
 	}
-	if fixed, _, _ := strings.Cut(full, "*"); !r.inside(filepath.Dir(fixed + "x")) {
+	if fixed, _, _ := strings.Cut(full, "*"); !sh.inside(filepath.Dir(fixed + "x")) {
 		return nil, true
 	}
 	for _, path := range Glob(full) {
@@ -192,8 +192,8 @@ func (r *shellRun) matches(w *syntax.Word) (files []string, pattern bool) {
 	return files, true
 }
 
-// submitDir says whether a word names the directory of the job file as tasks know it.
-func submitDir(w *syntax.Word) (found bool) {
+// usesSubmitDir reports whether a word contains $VOLLEY_SUBMIT_DIR.
+func usesSubmitDir(w *syntax.Word) (found bool) {
 	syntax.Walk(w, func(n syntax.Node) bool {
 		if p, ok := n.(*syntax.ParamExp); ok && p.Param != nil && p.Param.Value == "VOLLEY_SUBMIT_DIR" {
 			found = true
@@ -203,8 +203,8 @@ func submitDir(w *syntax.Word) (found bool) {
 	return found
 }
 
-// alternatives are the words that a{b,c} and {1..9} stand for, or the first of them.
-func alternatives(w *syntax.Word) []*syntax.Word {
+// expandBraces expands a{b,c} and {1..9} to at most maxFound words.
+func expandBraces(w *syntax.Word) []*syntax.Word {
 	split := &syntax.Word{Parts: slices.Clone(w.Parts)}
 	if !syntax.SplitBraces(split) {
 		return []*syntax.Word{w}
@@ -222,71 +222,67 @@ func alternatives(w *syntax.Word) []*syntax.Word {
 	return out
 }
 
-// computed says whether the shell puts something into a word.
-func computed(parts []syntax.WordPart) bool {
+// hasExpansion reports whether a word contains an expansion.
+func hasExpansion(parts []syntax.WordPart) bool {
 	return slices.ContainsFunc(parts, func(p syntax.WordPart) bool {
 		switch p := p.(type) {
 		case *syntax.Lit, *syntax.SglQuoted:
 			return false
 		case *syntax.DblQuoted:
-			return computed(p.Parts)
+			return hasExpansion(p.Parts)
 		}
 		return true
 	})
 }
 
-func quotePattern(s string) string {
-	return strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`).Replace(s)
-}
-
-// document looks through the program of `python - <<END`.
-func (r *shellRun) document(n *syntax.Stmt) {
+// scanHereDocument scans the program of `python - <<END`.
+func (sh *shellScanner) scanHereDocument(n *syntax.Stmt) {
 	c, ok := n.Cmd.(*syntax.CallExpr)
 	if !ok || len(c.Args) == 0 {
 		return
 	}
-	if program, _ := r.word(c.Args[0]); !pythonName.MatchString(filepath.Base(program)) {
+	if program, _ := sh.word(c.Args[0]); !pythonName.MatchString(filepath.Base(program)) {
 		return
 	}
 	for _, d := range n.Redirs {
 		if d.Hdoc != nil {
-			text, _ := r.parts(d.Hdoc.Parts)
-			r.scanPythonText(text, r.cwd, r.pythonPath(r.cwd, r.vars))
+			text, _ := sh.evalParts(d.Hdoc.Parts)
+			sh.scanPythonText(text, sh.cwd, sh.pythonPath(sh.cwd, sh.vars))
 		}
 	}
 }
 
-func (r *shellRun) assign(list []*syntax.Assign) {
+func (sh *shellScanner) assign(list []*syntax.Assign) {
 	for _, a := range list {
 		if a.Name == nil {
 			continue
 		}
 		if a.Array != nil { // files=(data/*)
 			for _, e := range a.Array.Elems {
-				files, _ := r.matches(e.Value)
+				files, _ := sh.globMatches(e.Value)
 				for _, file := range files {
-					r.addData(r.at(file), r.reads())
+					sh.Log.addData(sh.abs(file), sh.readReason())
 				}
 			}
 		}
 		value, ok := "", a.Value == nil && a.Naked
 		if a.Value != nil {
-			value, ok = r.value(a)
+			value, ok = sh.assignedValue(a)
 		}
 		switch {
 		case a.Naked:
 		case ok:
-			r.vars[a.Name.Value] = value
+			sh.vars[a.Name.Value] = value
 		default:
-			delete(r.vars, a.Name.Value)
+			delete(sh.vars, a.Name.Value)
 		}
 	}
 }
 
-// value is what a variable is given. Of a list of directories such as PATH those count that
-// are known: `$PWD/src:$PYTHONPATH`.
-func (r *shellRun) value(a *syntax.Assign) (string, bool) {
-	value, ok := r.word(a.Value)
+// assignedValue returns the value of an assignment. Of a search path such as
+// `$PWD/src:$PYTHONPATH` it keeps the known directories.
+func (sh *shellScanner) assignedValue(a *syntax.Assign) (string, bool) {
+	value, ok := sh.word(a.Value)
 	if ok || a.Value == nil || !strings.HasSuffix(a.Name.Value, "PATH") {
 		return value, ok
 	}
@@ -298,7 +294,7 @@ func (r *shellRun) value(a *syntax.Assign) (string, bool) {
 			parts = q.Parts
 		}
 		for _, p := range parts {
-			s, known := r.parts([]syntax.WordPart{p})
+			s, known := sh.evalParts([]syntax.WordPart{p})
 			if !known {
 				s = unknown
 				if e, is := p.(*syntax.ParamExp); is && e.Exp != nil && e.Exp.Op == syntax.AlternateUnsetOrNull {
@@ -312,20 +308,20 @@ func (r *shellRun) value(a *syntax.Assign) (string, bool) {
 	return strings.Join(dirs, string(filepath.ListSeparator)), len(dirs) > 0
 }
 
-func (r *shellRun) redirects(list []*syntax.Redirect) {
+func (sh *shellScanner) scanRedirects(list []*syntax.Redirect) {
 	for _, d := range list {
 		if d.Word == nil {
 			continue
 		}
-		name, ok := r.word(d.Word)
+		name, ok := sh.word(d.Word)
 		if !ok {
-			r.mention(r.known(d.Word), r.cwd, writtenInto)
+			sh.Log.mention(sh.knownPrefix(d.Word), sh.cwd, writtenInto)
 			if d.Op == syntax.RdrOut || d.Op == syntax.AppOut || d.Op == syntax.RdrAll {
-				r.hiddenWrites = !r.noteOutput(r.wildcard(d.Word), r.cwd) || r.hiddenWrites
+				sh.Log.hiddenWrites = !sh.Log.noteOutput(sh.wildcard(d.Word), sh.cwd) || sh.Log.hiddenWrites
 			}
-			if files, _ := r.matches(d.Word); d.Op == syntax.RdrIn {
+			if files, _ := sh.globMatches(d.Word); d.Op == syntax.RdrIn {
 				for _, file := range files {
-					r.addData(r.at(file), r.reads())
+					sh.Log.addData(sh.abs(file), sh.readReason())
 				}
 			}
 		}
@@ -334,126 +330,126 @@ func (r *shellRun) redirects(list []*syntax.Redirect) {
 		}
 		switch d.Op {
 		case syntax.RdrIn:
-			if r.uses(r.at(name)); r.inside(r.at(name)) && slices.Contains(listFiles, extensionOf(name)) {
-				r.scanList(r.at(name), r.cwd)
+			if sh.Log.noteUse(sh.abs(name)); sh.inside(sh.abs(name)) && slices.Contains(listFiles, extensionOf(name)) {
+				sh.scanList(sh.abs(name), sh.cwd)
 			}
-			if filepath.IsAbs(r.expandHome(name)) && !r.inside(r.at(name)) && r.isFile(r.at(name)) {
-				r.Finder.outside(r.at(name), r.reads())
+			if filepath.IsAbs(sh.expandHome(name)) && !sh.inside(sh.abs(name)) && isFile(sh.abs(name)) {
+				sh.Log.addOutside(sh.abs(name), sh.readReason())
 			}
-			if r.why != "" || r.cwd != r.Base || computed(d.Word.Parts) {
-				r.addData(r.at(name), r.reads())
+			if sh.why != "" || sh.cwd != sh.Base || hasExpansion(d.Word.Parts) {
+				sh.Log.addData(sh.abs(name), sh.readReason())
 			}
 		case syntax.AppOut, syntax.AppAll:
-			if r.InPlace { // else each task adds to the file as it was
-				r.writes(r.at(name))
+			if sh.InPlace { // otherwise each task appends to its own copy
+				sh.Log.noteWrite(sh.abs(name))
 			} else {
-				r.place(filepath.Dir(r.at(name)), writtenInto)
+				sh.Log.addEmptyDir(filepath.Dir(sh.abs(name)), writtenInto)
 			}
 		case syntax.RdrOut, syntax.RdrClob, syntax.RdrAll, syntax.RdrInOut:
-			r.writes(r.at(name))
+			sh.Log.noteWrite(sh.abs(name))
 		}
 	}
 }
 
-func (r *shellRun) reads() string {
-	if r.path == "" {
+func (sh *shellScanner) readReason() string {
+	if sh.path == "" {
 		return "read by the command"
 	}
-	return "read by " + r.name(r.path)
+	return "read by " + sh.displayName(sh.path)
 }
 
-func (r *shellRun) at(name string) string {
-	name = r.expandHome(name)
+func (sh *shellScanner) abs(name string) string {
+	name = sh.expandHome(name)
 	if !filepath.IsAbs(name) {
-		name = filepath.Join(r.cwd, name)
+		name = filepath.Join(sh.cwd, name)
 	}
 	return filepath.Clean(name)
 }
 
-func (r *shellRun) call(c *syntax.CallExpr) {
+func (sh *shellScanner) scanCall(c *syntax.CallExpr) {
 	env := map[string]string{}
 	for _, name := range searchVariables {
-		if value, ok := r.vars[name]; ok {
+		if value, ok := sh.vars[name]; ok {
 			env[name] = value
 		}
 	}
 	for _, a := range c.Assigns {
-		if value, ok := r.value(a); ok && a.Value != nil {
+		if value, ok := sh.assignedValue(a); ok && a.Value != nil {
 			env[a.Name.Value] = value
 		}
 	}
 	if len(c.Args) == 0 {
-		r.assign(c.Assigns)
+		sh.assign(c.Assigns)
 		return
 	}
 	var words []string
-	matched := map[string]bool{}   // by patterns and variables: the job file does not name them
+	matched := map[string]bool{}   // results of patterns and variables, which the job file does not name
 	submitted := map[string]bool{} // begin with $VOLLEY_SUBMIT_DIR
 	for _, a := range c.Args {
-		braces := alternatives(a)
+		braces := expandBraces(a)
 		for _, a := range braces {
-			files, pattern := r.matches(a)
+			files, pattern := sh.globMatches(a)
 			for _, file := range files {
 				if matched[file] = true; pattern && len(words) > 0 && slices.Contains([]string{"echo", "printf", "set"}, words[0]) {
-					r.addData(r.at(file), r.reads())
+					sh.Log.addData(sh.abs(file), sh.readReason())
 				}
 			}
 			if len(files) > 0 {
 				words = append(words, files...)
 				continue
 			}
-			word, ok := r.word(a)
+			word, ok := sh.word(a)
 			if !ok {
-				r.mention(r.known(a), r.cwd, "named by "+r.who())
-				r.noteUnknownWord(a, words)
+				sh.Log.mention(sh.knownPrefix(a), sh.cwd, "named by "+sh.scriptName())
+				sh.noteUnknownWord(a, words)
 			}
 			if pattern {
 				word = ""
 			}
-			if ok && word != "" && (len(braces) > 1 || computed(a.Parts)) {
+			if ok && word != "" && (len(braces) > 1 || hasExpansion(a.Parts)) {
 				matched[word] = true
-				submitted[word] = submitDir(a)
+				submitted[word] = usesSubmitDir(a)
 			}
 			words = append(words, word)
 		}
 	}
-	if body := r.functions[words[0]]; body != nil {
-		delete(r.functions, words[0])
-		cwd, why := r.cwd, r.why
-		r.why = "sourced"
-		r.walk(body)
-		r.cwd, r.why = cwd, why
+	if body := sh.functions[words[0]]; body != nil {
+		delete(sh.functions, words[0])
+		cwd, why := sh.cwd, sh.why
+		sh.why = "sourced"
+		sh.walk(body)
+		sh.cwd, sh.why = cwd, why
 	}
 	switch words[0] {
 	case "cd", "pushd":
 		if len(words) > 1 && words[1] != "" {
-			if dir, absolute := r.resolve(words[1], r.cwd); absolute && !isBelow(dir, systemDirs) {
-				r.searchOutside(dir, true)
+			if dir, absolute := sh.resolve(words[1], sh.cwd); absolute && !isBelow(dir, systemDirs) {
+				sh.searchOutside(dir, true)
 			}
-			r.cwd = r.at(words[1])
-			r.vars["PWD"] = r.cwd
-			r.place(r.cwd, "entered by "+r.who())
+			sh.cwd = sh.abs(words[1])
+			sh.vars["PWD"] = sh.cwd
+			sh.Log.addEmptyDir(sh.cwd, "entered by "+sh.scriptName())
 		}
 	case ".", "source":
 		if len(words) < 2 || words[1] == "" {
 			return
 		}
-		path, absolute := r.resolve(words[1], r.cwd)
+		path, absolute := sh.resolve(words[1], sh.cwd)
 		src := readSource(path)
 		if src == nil {
 			return
 		}
-		if r.addEnvironmentOf(path, "sourced by "+r.who(), false) && !r.inside(path) { // activate
-			r.vars["PATH"] = filepath.Dir(path) + string(filepath.ListSeparator) + r.vars["PATH"]
+		if sh.addEnvironmentOf(path, "sourced by "+sh.scriptName(), false) && !sh.inside(path) { // activate
+			sh.vars["PATH"] = filepath.Dir(path) + string(filepath.ListSeparator) + sh.vars["PATH"]
 			return
 		}
-		if !r.followsFile(path, absolute) {
+		if !sh.followFile(path, absolute) {
 			return
 		}
-		r.addSource(path, "sourced by "+r.who())
-		if key := "source\x00" + r.cwd + "\x00" + path; !r.scripts[key] {
-			r.scripts[key] = true
-			r.sourced(string(src), path)
+		sh.Log.addSource(path, "sourced by "+sh.scriptName())
+		if key := "source\x00" + sh.cwd + "\x00" + path; !sh.scanned[key] {
+			sh.scanned[key] = true
+			sh.scanSourced(string(src), path)
 		}
 	case "echo", "printf", "test", "[", "export", "exit", "return", "true", "false", "set", "shift", "mkdir", "rm", "touch", "chmod", "tee", "rmdir", "dirname", "basename", "realpath", "readlink", "pwd":
 		for _, w := range words[1:] {
@@ -461,76 +457,76 @@ func (r *shellRun) call(c *syntax.CallExpr) {
 			case w == "" || strings.HasPrefix(w, "-"):
 			case words[0] == "mkdir":
 				if !slices.ContainsFunc(words, func(o string) bool { return o == "--parents" || parentsOption.MatchString(o) }) {
-					r.made[r.at(w)] = true
+					sh.Log.made[sh.abs(w)] = true
 				}
-				r.writes(r.at(w))
+				sh.Log.noteWrite(sh.abs(w))
 			case words[0] == "tee" || words[0] == "rm" || words[0] == "touch":
-				r.writes(r.at(w))
+				sh.Log.noteWrite(sh.abs(w))
 			case words[0] == "test" || words[0] == "[":
-				if strings.Contains(w, "/") || r.isDir(r.at(w)) {
-					r.asked[r.at(w)] = true
+				if strings.Contains(w, "/") || isDir(sh.abs(w)) {
+					sh.Log.tested[sh.abs(w)] = true
 				}
 			}
 		}
 	default:
 		why := ""
-		if r.why != "" || r.cwd != r.Base { // else the job file names it
-			why = r.reads()
+		if sh.why != "" || sh.cwd != sh.Base { // else the job file names it
+			why = sh.readReason()
 		}
-		written := outputs(words)
+		written := outputArgs(words)
 		reader := len(words) > 0 && (slices.Contains(readers, words[0]) || slices.Contains(copiers, words[0]))
 		for i, w := range words {
 			if !reader && !strings.ContainsAny(w, "/.") {
-				continue // a file by chance
+				continue // a bare word matches a file by chance
 			}
-			r.absolute = submitted[w]
-			if option, value, ok := strings.Cut(w, "="); ok && strings.HasPrefix(w, "-") && !writingOption(option) && matched[w] {
-				r.addData(r.at(value), r.reads())
-			} else if matched[w] && !written[i] && (i == 0 || !strings.HasPrefix(words[i-1], "-") || !writingOption(words[i-1])) {
-				r.addData(r.at(w), r.reads())
+			sh.Log.absolute = submitted[w]
+			if option, value, ok := strings.Cut(w, "="); ok && strings.HasPrefix(w, "-") && !isOutputOption(option) && matched[w] {
+				sh.Log.addData(sh.abs(value), sh.readReason())
+			} else if matched[w] && !written[i] && (i == 0 || !strings.HasPrefix(words[i-1], "-") || !isOutputOption(words[i-1])) {
+				sh.Log.addData(sh.abs(w), sh.readReason())
 			}
 		}
-		r.absolute = false
-		r.scanCommand(words, r.cwd, env, why)
+		sh.Log.absolute = false
+		sh.scanCommand(words, sh.cwd, env, why)
 	}
 }
 
-func (r *shellRun) who() string {
-	if r.path == "" {
+func (sh *shellScanner) scriptName() string {
+	if sh.path == "" {
 		return "the command"
 	}
-	return r.name(r.path)
+	return sh.displayName(sh.path)
 }
 
-// sourced runs a file in the same shell: what it sets stays.
-func (r *shellRun) sourced(src, path string) {
-	if r.nested++; r.nested <= maxNested {
+// scanSourced scans a file in the same shell, so that its variables stay set.
+func (sh *shellScanner) scanSourced(src, path string) {
+	if sh.nested++; sh.nested <= maxNested {
 		if file, err := syntax.NewParser(syntax.Variant(syntax.LangBash)).Parse(strings.NewReader(strings.ReplaceAll(src, "\r\n", "\n")), path); err == nil {
-			before, why, outside := r.vars["BASH_SOURCE"], r.why, r.outside
-			r.vars["BASH_SOURCE"], r.why, r.outside = path, "sourced", !r.inside(path)
-			r.walk(file)
-			r.vars["BASH_SOURCE"], r.why, r.outside = before, why, outside
+			before, why, outside := sh.vars["BASH_SOURCE"], sh.why, sh.isOutside
+			sh.vars["BASH_SOURCE"], sh.why, sh.isOutside = path, "sourced", !sh.inside(path)
+			sh.walk(file)
+			sh.vars["BASH_SOURCE"], sh.why, sh.isOutside = before, why, outside
 		}
 	}
-	r.nested--
+	sh.nested--
 }
 
-// noteUnknownWord notes what a command may read or write by a word that the text does not
-// decide, which follows the given ones.
-func (r *shellRun) noteUnknownWord(w *syntax.Word, before []string) {
+// noteUnknownWord records what a command may read or write through a word of
+// unknown value, which follows the words before.
+func (sh *shellScanner) noteUnknownWord(w *syntax.Word, before []string) {
 	if len(before) == 0 {
 		return
 	}
-	pattern, option := r.wildcard(w), before[len(before)-1]
-	if strings.HasPrefix(option, "-") && writingOption(option) || before[0] == "tee" || slices.Contains(copiers, before[0]) && len(before) > 1 {
-		r.hiddenWrites = !r.noteOutput(pattern, r.cwd) || r.hiddenWrites
+	pattern, option := sh.wildcard(w), before[len(before)-1]
+	if strings.HasPrefix(option, "-") && isOutputOption(option) || before[0] == "tee" || slices.Contains(copiers, before[0]) && len(before) > 1 {
+		sh.Log.hiddenWrites = !sh.Log.noteOutput(pattern, sh.cwd) || sh.Log.hiddenWrites
 	} else if m := endingPattern.FindStringSubmatch(pattern); m != nil && slices.Contains(readers, before[0]) {
-		r.endings[m[2]] = true
+		sh.Log.endings[m[2]] = true
 	}
 }
 
-// wildcard is a word with `*` for what the text does not decide.
-func (r *shellRun) wildcard(w *syntax.Word) string {
+// wildcard returns a word with `*` for its unknown parts.
+func (sh *shellScanner) wildcard(w *syntax.Word) string {
 	var b strings.Builder
 	for _, part := range w.Parts {
 		parts := []syntax.WordPart{part}
@@ -538,7 +534,7 @@ func (r *shellRun) wildcard(w *syntax.Word) string {
 			parts = q.Parts
 		}
 		for _, p := range parts {
-			s, ok := r.parts([]syntax.WordPart{p})
+			s, ok := sh.evalParts([]syntax.WordPart{p})
 			if !ok {
 				s = "*"
 			}
@@ -548,8 +544,9 @@ func (r *shellRun) wildcard(w *syntax.Word) string {
 	return placeholder.ReplaceAllString(b.String(), "*")
 }
 
-// known is a word up to what the text does not decide, which a { stands for.
-func (r *shellRun) known(w *syntax.Word) string {
+// knownPrefix returns a word up to its first unknown part, which is replaced by
+// {.
+func (sh *shellScanner) knownPrefix(w *syntax.Word) string {
 	var b strings.Builder
 	for _, part := range w.Parts {
 		parts := []syntax.WordPart{part}
@@ -557,7 +554,7 @@ func (r *shellRun) known(w *syntax.Word) string {
 			parts = q.Parts
 		}
 		for _, p := range parts {
-			s, ok := r.parts([]syntax.WordPart{p})
+			s, ok := sh.evalParts([]syntax.WordPart{p})
 			if !ok {
 				return b.String() + "{"
 			}
@@ -567,15 +564,15 @@ func (r *shellRun) known(w *syntax.Word) string {
 	return b.String()
 }
 
-// word is the value of a word, if the text decides it.
-func (r *shellRun) word(w *syntax.Word) (string, bool) {
+// word returns the value of a word, if the text determines it.
+func (sh *shellScanner) word(w *syntax.Word) (string, bool) {
 	if w == nil {
 		return "", false
 	}
-	return r.parts(w.Parts)
+	return sh.evalParts(w.Parts)
 }
 
-func (r *shellRun) parts(parts []syntax.WordPart) (string, bool) {
+func (sh *shellScanner) evalParts(parts []syntax.WordPart) (string, bool) {
 	var b strings.Builder
 	for _, part := range parts {
 		switch part := part.(type) {
@@ -584,19 +581,19 @@ func (r *shellRun) parts(parts []syntax.WordPart) (string, bool) {
 		case *syntax.SglQuoted:
 			b.WriteString(part.Value)
 		case *syntax.DblQuoted:
-			s, ok := r.parts(part.Parts)
+			s, ok := sh.evalParts(part.Parts)
 			if !ok {
 				return "", false
 			}
 			b.WriteString(s)
 		case *syntax.ParamExp:
-			s, ok := r.param(part)
+			s, ok := sh.evalParam(part)
 			if !ok {
 				return "", false
 			}
 			b.WriteString(s)
 		case *syntax.CmdSubst:
-			s, ok := r.output(part.Stmts)
+			s, ok := sh.commandOutput(part.Stmts)
 			if !ok {
 				return "", false
 			}
@@ -624,15 +621,15 @@ func unescape(s string) string {
 	return b.String()
 }
 
-func (r *shellRun) param(p *syntax.ParamExp) (string, bool) {
+func (sh *shellScanner) evalParam(p *syntax.ParamExp) (string, bool) {
 	name := p.Param.Value
-	value, ok := r.vars[name]
+	value, ok := sh.vars[name]
 	switch name {
 	case "0":
-		value, ok = r.path, r.path != ""
+		value, ok = sh.path, sh.path != ""
 	case "BASH_SOURCE":
 		if value == "" {
-			value, ok = r.path, r.path != ""
+			value, ok = sh.path, sh.path != ""
 		}
 	}
 	switch {
@@ -640,44 +637,45 @@ func (r *shellRun) param(p *syntax.ParamExp) (string, bool) {
 		return value, ok && p.Slice == nil && p.Repl == nil && !p.Length && !p.Excl
 	case p.Exp.Op == syntax.DefaultUnset, p.Exp.Op == syntax.DefaultUnsetOrNull:
 		if !ok {
-			return r.word(p.Exp.Word)
+			return sh.word(p.Exp.Word)
 		}
 		return value, true
 	case (p.Exp.Op == syntax.AlternateUnset || p.Exp.Op == syntax.AlternateUnsetOrNull) && ok:
 		if value == "" && p.Exp.Op == syntax.AlternateUnsetOrNull {
 			return "", true
 		}
-		return r.word(p.Exp.Word)
+		return sh.word(p.Exp.Word)
 	case p.Exp.Op == syntax.RemSmallSuffix && ok:
-		if pattern, known := r.word(p.Exp.Word); known && pattern == "/*" {
+		if pattern, known := sh.word(p.Exp.Word); known && pattern == "/*" {
 			return filepath.Dir(value), true
 		}
 	}
 	return "", false
 }
 
-// output is what $(…) stands for, of the forms that scripts find themselves with.
-func (r *shellRun) output(stmts []*syntax.Stmt) (string, bool) {
+// commandOutput returns the value of $(…), for the forms with which scripts
+// locate themselves.
+func (sh *shellScanner) commandOutput(stmts []*syntax.Stmt) (string, bool) {
 	if len(stmts) != 1 {
 		return "", false
 	}
 	switch c := stmts[0].Cmd.(type) {
 	case *syntax.BinaryCmd: // cd DIR && pwd
-		before := r.cwd
-		defer func() { r.cwd = before }()
-		if _, ok := r.output([]*syntax.Stmt{c.X}); !ok || c.Op != syntax.AndStmt {
+		before := sh.cwd
+		defer func() { sh.cwd = before }()
+		if _, ok := sh.commandOutput([]*syntax.Stmt{c.X}); !ok || c.Op != syntax.AndStmt {
 			return "", false
 		}
-		return r.output([]*syntax.Stmt{c.Y})
+		return sh.commandOutput([]*syntax.Stmt{c.Y})
 	case *syntax.CallExpr:
 		var words []string
 		for _, a := range c.Args {
-			w, ok := r.word(a)
+			w, ok := sh.word(a)
 			if !ok {
 				return "", false
 			}
 			if w == "--show-toplevel" && slices.Equal(words, []string{"git", "rev-parse"}) {
-				marker := findUpwards(r.cwd, ".git")
+				marker := findUpwards(sh.cwd, ".git")
 				return filepath.Dir(marker), marker != ""
 			}
 			if len(words) == 0 || !strings.HasPrefix(w, "-") {
@@ -692,14 +690,14 @@ func (r *shellRun) output(stmts []*syntax.Stmt) (string, bool) {
 		case "dirname":
 			return filepath.Dir(last), len(words) == 2
 		case "realpath", "readlink":
-			if path := r.at(last); path == r.path || path == r.vars["BASH_SOURCE"] {
-				return r.followLink(path), len(words) == 2
+			if path := sh.abs(last); path == sh.path || path == sh.vars["BASH_SOURCE"] {
+				return sh.followLink(path), len(words) == 2
 			}
-			return r.at(last), len(words) == 2
+			return sh.abs(last), len(words) == 2
 		case "pwd":
-			return r.cwd, true
+			return sh.cwd, true
 		case "cd":
-			r.cwd = r.at(last)
+			sh.cwd = sh.abs(last)
 			return "", len(words) == 2
 		}
 	}

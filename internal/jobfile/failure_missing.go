@@ -1,0 +1,182 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobfile
+
+import (
+	"cmp"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/volley-batch/volley/internal/environment"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+var (
+	// missingRE matches the messages of programs about a missing file or
+	// module.
+	missingRE = regexp.MustCompile(`(?i)no module named|no such file|not found|(cannot|can't|could not|unable to) (open|find|locate|load|read)|does ?n[o']t exist|enoent`)
+	moduleRE  = regexp.MustCompile(`No module named '?([\w.]+)`)
+)
+
+// messageWords are common in such messages, and seldom the missing name.
+var messageWords = strings.Fields("file directory module error open load read source")
+
+// missingInputHint suggests a change to the job file if a task failed for lack
+// of a file or Python package that the submitter has, or returns "". output is
+// the tail of the task's output. It reads the submit directory.
+func missingInputHint(spec *volleyv1.JobSpec, output string) string {
+	if spec.GetSubmitDir() == "" {
+		return ""
+	}
+	inPlace := spec.GetWorkdir() != "" // tasks see the directory itself
+	for line := range strings.Lines(output) {
+		if !missingRE.MatchString(line) {
+			continue
+		}
+		if m := moduleRE.FindStringSubmatch(line); m != nil {
+			hint := ""
+			if !inPlace {
+				hint = missingModuleHint(spec, m[1])
+			}
+			if hint == "" {
+				hint = unusedEnvironmentHint(spec, m[1])
+			}
+			if hint != "" {
+				return hint
+			}
+			continue
+		}
+		if hint := mistypedFileHint(spec, line); hint != "" {
+			return hint
+		}
+		if inPlace {
+			continue
+		}
+		bare := !strings.Contains(line, "not found") // else it is a program: `sh: 1: julia: not found`
+		for _, word := range strings.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(" \t\r\n'\"`‘’“”:;,()[]<>", r) }) {
+			if !strings.ContainsAny(word, "/.") && (!bare || slices.Contains(messageWords, word)) {
+				continue
+			}
+			if name := missingFile(spec, word); name != "" {
+				return addInputHint(name)
+			}
+			if strings.HasPrefix(word, "../") {
+				if _, err := os.Stat(filepath.Join(spec.GetSubmitDir(), word)); err == nil {
+					return word + " is outside the job file's directory, so tasks do not have it: write `workdir: .` to run them in that directory, or copy it beside the job file and name it in `inputs`"
+				}
+			}
+		}
+	}
+	return ""
+}
+
+// mistypedFileHint suggests a similar name for a file of the command that does
+// not exist and that the line of output mentions.
+func mistypedFileHint(spec *volleyv1.JobSpec, line string) string {
+	dir := cmp.Or(spec.GetWorkdir(), spec.GetSubmitDir())
+	for _, word := range append(shellWords(spec.GetRun()), spec.GetCommand()...) {
+		if path.Ext(word) == "" || !filepath.IsLocal(word) || !strings.Contains(line, path.Clean(word)) {
+			continue
+		}
+		file := filepath.Join(dir, word)
+		if _, err := os.Lstat(file); err == nil {
+			continue
+		}
+		if near := sharding.NearestFile(file, false); near != "" {
+			return fmt.Sprintf("%s: no such file in %s: did you mean %s?", word, dir, replaceBase(word, near))
+		}
+	}
+	return ""
+}
+
+func addInputHint(name string) string {
+	return fmt.Sprintf("%s is beside the job file, but tasks do not have it: write `inputs: [%s]`", name, flowWord(name))
+}
+
+// missingModuleHint looks for a Python module, and then for its parent
+// packages, in the submit directory.
+func missingModuleHint(spec *volleyv1.JobSpec, module string) string {
+	name := strings.ReplaceAll(module, ".", "/")
+	for below := name; below != "."; below = path.Dir(below) {
+		for _, file := range []string{below + ".py", below} {
+			if missingFile(spec, file) != "" {
+				return addInputHint(file)
+			}
+		}
+	}
+	top, _, _ := strings.Cut(name, "/")
+	for _, in := range spec.GetInputs() {
+		if file := in.GetExternal(); sharding.IsOutside(in) && (strings.HasSuffix(file, "/"+top+".py") || strings.HasSuffix(file, "/"+top+"/__init__.py")) {
+			return fmt.Sprintf("%s is used in place, but the node does not have %s; put it beside the job file, or on a file system that all nodes share", top, file)
+		}
+	}
+	for _, dir := range []string{"src", "lib", "python"} {
+		for _, file := range []string{top + ".py", top} {
+			if _, err := os.Stat(filepath.Join(spec.GetSubmitDir(), dir, file)); err == nil {
+				return fmt.Sprintf("%s is in %s, which is not on Python's search path: write `env: {PYTHONPATH: %s}`", top, dir, dir)
+			}
+		}
+	}
+	return ""
+}
+
+// unusedEnvironmentHint looks for a module in the Python environments beside the job file. Tasks use
+// one only if their command names it, or if it is on their PATH.
+func unusedEnvironmentHint(spec *volleyv1.JobSpec, module string) string {
+	top, _, _ := strings.Cut(module, ".")
+	found, _ := fs.Glob(os.DirFS(spec.GetSubmitDir()), "*/lib/python3*/site-packages/"+top+"*") // the pattern is valid
+	for _, at := range found {
+		if rest, _, _ := strings.Cut(path.Base(at)[len(top):], "."); rest != "" {
+			continue // another package with the same prefix
+		}
+		name, _, _ := strings.Cut(at, "/")
+		dir := filepath.Join(spec.GetSubmitDir(), name)
+		python := filepath.Join(dir, "bin", "python")
+		if _, err := os.Stat(python); err != nil || !environment.Is(dir) {
+			continue
+		}
+		if rel, err := filepath.Rel(cmp.Or(spec.GetWorkdir(), spec.GetSubmitDir()), python); err == nil {
+			python = rel
+		}
+		return fmt.Sprintf("%s is installed in %s, which the task did not use: write `%s` in place of `python`", top, name, python)
+	}
+	return ""
+}
+
+// missingFile returns the path, relative to the job file, of the file that a
+// word of a message names, if it exists there and is not an input. For an
+// absolute path it tries each suffix, since the path begins with the task's own
+// directory.
+func missingFile(spec *volleyv1.JobSpec, word string) string {
+	name := path.Clean(word)
+	for whole := path.IsAbs(name); ; {
+		if whole {
+			var ok bool
+			if _, name, ok = strings.Cut(name, "/"); !ok {
+				return ""
+			}
+		}
+		if name == "." || !filepath.IsLocal(name) {
+			return ""
+		}
+		if _, err := os.Stat(filepath.Join(spec.GetSubmitDir(), name)); err == nil {
+			break
+		}
+		if !whole {
+			return ""
+		}
+	}
+	for _, in := range spec.GetInputs() {
+		if in.GetPath() == name || strings.HasPrefix(name, in.GetPath()+"/") && !sharding.IsPlace(in) {
+			return ""
+		}
+	}
+	return name
+}

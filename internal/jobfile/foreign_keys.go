@@ -1,0 +1,97 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobfile
+
+import (
+	"regexp"
+	"strings"
+)
+
+// foreignKeyHint returns what to write instead of a key of another system
+// (Slurm, AWS Batch, Ray, Kubernetes) or a misplaced key, or "".
+func foreignKeyHint(key, path string) string {
+	key = strings.ToLower(strings.NewReplacer("-", "", "_", "").Replace(strings.TrimLeft(key, "-")))
+	return foreignKeyHints[indexRE.ReplaceAllString(path, "[]")][key]
+}
+
+var indexRE = regexp.MustCompile(`\[[0-9]+\]`)
+
+// foreignKeyHints is indexed by the path of the mapping, then by the key in
+// lower case without '-' and '_'.
+var foreignKeyHints = map[string]map[string]string{
+	"": {
+		"script":     "write `run:` for a shell line",
+		"program":    "write `command: [program, argument, …]`",
+		"cmd":        "write `command: [program, argument, …]`",
+		"parameters": "write `sweep: {params: {…}}`",
+		"params":     "write `sweep: {params: {…}}`",
+		"matrix":     "write `sweep: {params: {…}}`",
+		"attempts":   "write `retry: {attempts: 3}`",
+		"retries":    "write `retry: {attempts: 3}`",
+		"needs":      "write `dependsOn: [{job: name}]`",
+		"parallel":   "write `concurrency:`",
+		"cwd":        "write `workdir:`",
+		"files":      "write `inputs:`",
+
+		"environment": "write `env: {NAME: value}`, or `passEnv: [NAME]` to pass on a variable",
+		"export":      "write `passEnv: [NAME]`", "envfrom": "write `passEnv: [NAME]`",
+		"secret": "write `secrets: [NAME]`",
+
+		"cpu": writeCPU, "cpus": writeCPU, "cpuspertask": writeCPU, "vcpus": writeCPU, "numcpus": writeCPU,
+		"gpu": writeGPU, "gpus": writeGPU, "gres": writeGPU, "gpuspernode": writeGPU, "gpuspertask": writeGPU, "numgpus": writeGPU,
+		"acceleratortype": writeModel, "gputype": writeModel,
+		"licenses": writeLimit, "ratelimit": writeLimit, "rate": writeLimit,
+		"memory": writeMemory, "mem": writeMemory, "mempercpu": writeMemory,
+		"exclusive":            "write `resources: {exclusive: true}`",
+		"resourcerequirements": "write `resources: {cpu: 1, memory: 1GiB, gpu: 1}`",
+
+		"nodes": writeNodes, "numnodes": writeNodes, "nnodes": writeNodes, "nodeproperties": writeNodes, "gang": writeNodes, "mpi": writeNodes,
+		"ntasks": writeRanks, "ntaskspernode": writeRanks, "ranks": writeRanks, "nprocpernode": writeRanks, "worldsize": writeRanks,
+		"mainnode":            "write `multiNode: {nodes: 4, main: 0}`",
+		"noderangeproperties": writeGroups, "groups": writeGroups,
+		"placementgroup": "write `multiNode: {nodes: 4}` for processes that start together, `placement: {strategy: pack}` for where they run",
+		"bundles":        "write `multiNode: {nodes: 4, ranksPerNode: 8}` with the `resources` of one rank",
+
+		"partition":  "write `queue:`, or `placement: {pool: …}` to select nodes",
+		"jobqueue":   "write `queue:`",
+		"pool":       "write `placement: {pool: …}`",
+		"zone":       "write `placement: {zone: …}`",
+		"constraint": "write `placement: {labels: {…}}`", "nodeselector": "write `placement: {labels: {…}}`",
+		"strategy":  "write `placement: {strategy: pack}`",
+		"timelimit": "write `timeout: 10m`", "walltime": "write `timeout: 10m`",
+		"time":          "write `timeout:` to limit an attempt, or `estimate:` for its expected duration",
+		"retrystrategy": "write `retry: {attempts: 3}`", "arrayproperties": "write `array: 1000`",
+	},
+	"resources": {
+		"numgpus": "write `gpu: 1`", "gres": "write `gpu: 1`", "accelerator": "write `gpu: 1`", "nvidia.com/gpu": "write `gpu: 1`",
+		"numcpus": "write `cpu: 1`", "vcpus": "write `cpu: 1`", "vcpu": "write `cpu: 1`",
+		"acceleratortype": "write `gpu: {model: H200}`", "gputype": "write `gpu: {model: H200}`", "model": "write `gpu: {model: H200}`",
+		"gpumemory": "write `gpu: {memory: 40GiB}`", "mig": "write `gpu: {mig: 1g.18gb}`", "share": "write `gpu: 0.25`",
+		"nodes": "write `multiNode: {nodes: 4}` at the top of the file", "pool": "write `placement: {pool: …}` at the top of the file",
+	},
+	"resources.gpu": {
+		"type": "write `model: H200`", "name": "write `model: H200`", "number": "write `count: 2`", "n": "write `count: 2`",
+		"fraction": "write `share: 0.25`", "part": "write `share: 0.25`", "profile": "write `mig: 1g.18gb`", "auto": "write `gpu: auto`, or `share: auto`",
+	},
+	"multiNode": {
+		"numnodes": "write `nodes: 4`", "nnodes": "write `nodes: 4`", "size": "write `nodes: 4`", "count": "write `nodes: 4`",
+		"min": "write `nodes: {min: 2, max: 4}`", "max": "write `nodes: {min: 2, max: 4}`", "minnodes": "write `nodes: {min: 2, max: 4}`", "maxnodes": "write `nodes: {min: 2, max: 4}`",
+		"ntasks": "write `ranksPerNode: 8`", "ntaskspernode": "write `ranksPerNode: 8`", "nprocpernode": "write `ranksPerNode: 8`", "ranks": "write `ranksPerNode: 8`", "slots": "write `ranksPerNode: 8`",
+		"mainnode": "write `main: 0`", "noderangeproperties": "write `groups: [{nodes: \"1:\", …}]`",
+		"resources": "write `resources:` at the top of the file: it is what one rank needs", "command": "write it at the top of the file, or within `groups`", "run": "write it at the top of the file, or within `groups`",
+	},
+	"multiNode.groups[]": {
+		"targetnodes": "write `nodes: \"1:\"`", "node": "write `nodes: \"1:\"`", "range": "write `nodes: \"1:\"`", "container": "write `command:`, `env:` and `resources:` here",
+	},
+}
+
+const (
+	writeLimit  = "write `limits: [name]`, and create the limit with `volley limit create`"
+	writeCPU    = "write `resources: {cpu: 1}`"
+	writeGPU    = "write `resources: {gpu: 1}`"
+	writeModel  = "write `resources: {gpu: {model: H200}}`"
+	writeMemory = "write `resources: {memory: 1GiB}`"
+	writeNodes  = "write `multiNode: {nodes: 4}`"
+	writeRanks  = "write `multiNode: {nodes: 4, ranksPerNode: 8}`"
+	writeGroups = "write `multiNode: {nodes: 4, groups: [{nodes: \"1:\", …}]}`"
+)

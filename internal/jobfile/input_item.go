@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobfile
+
+import (
+	"path/filepath"
+	"strings"
+
+	"github.com/volley-batch/volley/internal/environment"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+type inputKind byte
+
+const (
+	plainFile inputKind = iota
+	emptyDirectory
+	directoryLink
+	packageEnvironment // installed packages, sent as one archive
+	externalDirectory  // behind a link that leaves the project; used in place
+	outsideFile        // read by absolute path by tasks that have their own directory
+	linkedFile         // a file of the project that tasks get a link to
+	watchedDirectory   // used in place, needs no link; identity stands for its content
+	repository         // a link to .git
+)
+
+type inputItem struct {
+	abs, name string
+	// at is the YAML value that caused the item to be added, and path its key.
+	at    *node
+	path  string
+	size  int64 // in bytes, when it was found
+	input *volleyv1.Input
+	kind  inputKind
+	why   string
+	// link is the target of a symbolic link that is kept as a link.
+	link string
+	// opened marks an input for JobSpec.Opened: older clients did not list it,
+	// although their tasks read it.
+	opened  bool
+	listing *environment.Listing
+	// identity replaces the content in the job's identity, if set.
+	identity []byte
+	// incidental: see InputFile.Incidental.
+	incidental bool
+}
+
+// label is how messages name the item: by its absolute path if it lies outside of the project.
+func (it *inputItem) label() string {
+	if it.abs == "/"+it.name {
+		return it.abs
+	}
+	return it.name
+}
+
+// outsideName is the name of an input that lies outside of the project.
+func outsideName(abs string) string { return strings.TrimPrefix(filepath.ToSlash(abs), "/") }

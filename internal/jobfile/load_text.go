@@ -1,0 +1,113 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobfile
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/volley-batch/volley/sharding"
+)
+
+// stdinName is the file name in diagnostics of LoadText.
+const stdinName = "standard input"
+
+// LoadText is Load for a job file read from r, such as standard input. Paths in
+// it are relative to the current directory. If ctx ends, a blocked read is
+// abandoned.
+func LoadText(ctx context.Context, r io.Reader, o Options) (*Loaded, error) {
+	type result struct {
+		src []byte
+		err error
+	}
+	read := make(chan result, 1)
+	go func() {
+		src, err := io.ReadAll(io.LimitReader(r, MaxFileBytes+1))
+		read <- result{src, err}
+	}()
+	var got result
+	select {
+	case got = <-read:
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	if got.err != nil {
+		return nil, &Error{[]Diagnostic{{File: stdinName, Message: errorReason(got.err)}}}
+	}
+	dir, err := os.Getwd()
+	if err != nil {
+		return nil, fmt.Errorf("find the current directory: %w", err)
+	}
+	file, err := parse(stdinName, got.src, o)
+	if err != nil {
+		return nil, err
+	}
+	return file.load(ctx, filepath.Join(dir, "stdin"), o)
+}
+
+// LoadCommand makes a job of one command, like a job file with
+// `command: [addAll]` in the current directory. inPlace adds `workdir: .`.
+// Braces are literal unless o.Set makes the job an array, a sweep, a map or a
+// multi-node job. The job is named after its program.
+func LoadCommand(ctx context.Context, words []string, inPlace bool, o Options) (*Loaded, error) {
+	// Diagnostics show the command as one line, whatever the words contain.
+	src := newSource("command", strings.Map(func(r rune) rune {
+		if r < ' ' {
+			return ' '
+		}
+		return r
+	}, strings.Join(words, " ")))
+	root := &node{kind: kindMap, src: src, line: 1, col: 1}
+	add := func(key string, val *node) {
+		root.entries = append(root.entries, entry{&node{kind: kindString, src: src, line: 1, col: 1, text: key}, val})
+	}
+	list := &node{kind: kindList, src: src, line: 1, col: 1}
+	col := 1
+	for _, w := range words {
+		n := &node{kind: kindString, src: src, line: 1, col: col, text: w}
+		if !utf8.ValidString(w) {
+			return nil, &Error{[]Diagnostic{n.diag("command", "this word is not UTF-8", "put the command into a script, and run that")}}
+		}
+		list.items = append(list.items, n)
+		col += utf8.RuneCountInString(w) + 1
+	}
+	add("command", list)
+	if inPlace {
+		add("workdir", &node{kind: kindString, src: src, line: 1, col: 1, text: "."})
+	}
+	dir, err := os.Getwd()
+	if err != nil {
+		return nil, fmt.Errorf("find the current directory: %w", err)
+	}
+	if ds := o.applyOverrides(root); ds != nil {
+		return nil, &Error{sortDiagnostics(ds)}
+	}
+	if !hasManyTasks(root) {
+		for _, n := range list.items {
+			n.text = sharding.EscapeTemplate(n.text)
+		}
+	}
+	if e := root.entry("command"); o.Stdin != "" && e != nil && e.val == list { // redirection needs a shell
+		var line strings.Builder
+		for _, n := range list.items {
+			line.WriteString(sharding.ShellQuote(n.text) + " ")
+		}
+		line.WriteString("< " + sharding.ShellQuote(sharding.EscapeTemplate(o.Stdin)))
+		e.key.text, e.val = "run", &node{kind: kindString, src: src, line: 1, col: 1, text: line.String()}
+	}
+	file, err := decodeFile(src.name, root)
+	if err != nil {
+		return nil, err
+	}
+	name := "job"
+	if len(words) > 0 {
+		name = filepath.Base(words[0])
+	}
+	o.singleCommand = true
+	return file.load(ctx, filepath.Join(dir, name), o)
+}

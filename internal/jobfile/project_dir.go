@@ -1,0 +1,197 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobfile
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/volley-batch/volley/internal/environment"
+)
+
+// projectDir is the directory of the job file, and how the tasks see it. It
+// answers questions about paths for the types that collect inputs.
+type projectDir struct {
+	o Options
+	// dir holds the job file; realDir is dir with symbolic links resolved.
+	dir, realDir string
+	// base is the directory that paths in the command are relative to: the
+	// job's workdir, or else dir, whose inputs are copied to each task's own.
+	base string
+	// inPlace says that the job has a workdir, so that inputs are not copied.
+	inPlace bool
+	// jobFile is never an input. Otherwise every edit of it (more points, say)
+	// would rerun all tasks.
+	jobFile string
+
+	ignored          *ignoreRules      // see ignore
+	environmentCache map[string]string // of environmentOf, by directory
+}
+
+// rel returns p relative to the job file, for messages.
+func (pd *projectDir) rel(p string) string {
+	if r, err := filepath.Rel(pd.dir, p); err == nil {
+		return filepath.ToSlash(r)
+	}
+	return p
+}
+
+// isVolleyState reports whether a path is part of Volley's own state, which no
+// job may depend on. The outputs of earlier tasks are allowed.
+func (pd *projectDir) isVolleyState(abs string) bool {
+	_, below, ok := strings.Cut("/"+pd.rel(abs)+"/", "/.volley/")
+	return ok && !strings.HasPrefix(below, "worker/work/")
+}
+
+// inputName returns the name of the input at abs, or false if tasks cannot have
+// a file from there.
+func (pd *projectDir) inputName(abs string) (string, bool) {
+	name, ok := relWithin(pd.dir, abs)
+	if !ok && pd.inPlace {
+		if name, ok = relWithin(pd.base, abs); !ok { // ../src/m.py: used in place, watched under its absolute path
+			name, ok = outsideName(abs), true
+		}
+	}
+	return name, ok
+}
+
+// ignore returns the ignore rules, which are read on first use.
+func (pd *projectDir) ignore() *ignoreRules {
+	if pd.ignored == nil {
+		pd.ignored = newIgnoreRules(pd.dir, pd.jobFile, pd.o.Getenv)
+	}
+	return pd.ignored
+}
+
+// isOwnOutput reports whether this process writes its output to the file:
+// `volley run > run.log`.
+func (pd *projectDir) isOwnOutput(info fs.FileInfo) bool {
+	return slices.ContainsFunc(pd.o.Output, func(out fs.FileInfo) bool { return os.SameFile(out, info) })
+}
+
+// environmentOf returns the environment that contains dir, or "".
+func (pd *projectDir) environmentOf(dir string) string {
+	got, ok := pd.environmentCache[dir]
+	if !ok {
+		if pd.environmentCache == nil {
+			pd.environmentCache = map[string]string{}
+		}
+		got = environment.Around(pd.dir, dir)
+		pd.environmentCache[dir] = got
+	}
+	return got
+}
+
+// linkTarget returns the target of a symbolic link, and whether it is inside
+// the project.
+func (pd *projectDir) linkTarget(link string) (string, bool) {
+	to, err := os.Readlink(link)
+	if err != nil {
+		return "", false
+	}
+	if !filepath.IsAbs(to) {
+		to = filepath.Join(filepath.Dir(link), to)
+	}
+	return filepath.Clean(to), within(pd.dir, to)
+}
+
+// copiedBytes returns how many bytes of an item are sent to the nodes.
+func (pd *projectDir) copiedBytes(it *inputItem) int64 {
+	if pd.inPlace || it.kind != plainFile || it.size > pd.o.FileBytes {
+		return 0
+	}
+	return it.size
+}
+
+// skippedDirs are never inputs: they change whenever the job runs, or hold
+// every version of it.
+var skippedDirs = []string{".git", ".volley", "__pycache__"}
+
+// maxMeasured bounds the files counted in a directory that is too large to
+// copy.
+const maxMeasured = 200_000
+
+// dirSize is the size of a directory: all its bytes, the bytes that would be
+// copied, and the number of files.
+type dirSize struct {
+	bytes, copied int64
+	files         int
+}
+
+func (pd *projectDir) measureDir(ctx context.Context, top string) (dirSize, error) {
+	var m dirSize
+	err := filepath.WalkDir(top+string(filepath.Separator), func(p string, e fs.DirEntry, err error) error {
+		switch {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case err != nil:
+			return nil // reported by the walk that adds the directory
+		case filepath.Clean(p) == top:
+			return nil
+		case slices.Contains(skippedDirs, e.Name()), pd.ignore().match(p, e.IsDir(), top == pd.dir):
+			if e.IsDir() {
+				return fs.SkipDir
+			}
+			return nil
+		case e.IsDir():
+			if environment.Is(p) {
+				return fs.SkipDir // packed separately
+			}
+			return nil
+		}
+		info, err := e.Info()
+		if err != nil {
+			return nil //nolint:nilerr // it is gone
+		}
+		if m.bytes += info.Size(); info.Size() <= pd.o.FileBytes {
+			m.copied += info.Size()
+		}
+		if m.files++; m.files > maxMeasured {
+			return fs.SkipAll
+		}
+		return nil
+	})
+	return m, err
+}
+
+// escapes reports whether the relative path p leads out of its directory.
+func escapes(p string) bool {
+	p = path.Clean(filepath.ToSlash(p))
+	return p == ".." || strings.HasPrefix(p, "../")
+}
+
+// within reports whether the absolute path p is dir or below it.
+func within(dir, p string) bool {
+	_, ok := relWithin(dir, p)
+	return ok || p == dir
+}
+
+// relWithin is p relative to dir with forward slashes, if it is below it.
+func relWithin(dir, p string) (string, bool) {
+	rel, err := filepath.Rel(dir, p)
+	if err != nil || rel == "." || escapes(rel) {
+		return "", false
+	}
+	return filepath.ToSlash(rel), true
+}
+
+// errorReason returns the text of a file error without its path, which the
+// message already has.
+func errorReason(err error) string {
+	if pe, ok := errors.AsType[*fs.PathError](err); ok {
+		return pe.Err.Error()
+	}
+	return err.Error()
+}
+
+// replaceBase replaces the last element of p with name, without cleaning p.
+func replaceBase(p, name string) string {
+	i := strings.LastIndexByte(strings.TrimRight(p, "/"), '/')
+	return p[:i+1] + name
+}

@@ -1,0 +1,108 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobfile
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// checkSweep validates a sweep and the placeholders that refer to it, and
+// returns its size. If a sampler repeats points, it replaces sw with a list of
+// distinct ones.
+func checkSweep(r *report, spec *volleyv1.JobSpec, root *node, sw *volleyv1.Sweep) uint64 {
+	sc := sweepScope(sw)
+	templates := newTemplateChecker(r, spec, sc)
+	templates.checkAll(root)
+	templates.warnOfUnused(root, sw)
+	warnOfCaseClashes(r, root, sc.params)
+	space, err := sharding.NewSpace(sw)
+	if err != nil {
+		addShardingError(r, root, err, "sweep", sc.params)
+		return 0
+	}
+	rows, all := sharding.Distinct(sw, space)
+	if rows == nil {
+		return space.Len()
+	}
+	size := uint64(len(rows.GetCells()) / len(rows.GetColumns()))
+	if n := root.get("sweep").get("points"); all && n != nil {
+		r.warn(n.diag("sweep.points", fmt.Sprintf("there are only %d distinct points, and each runs once", size), "ask for fewer, or write `sampler: grid` without `points`, to run them all"))
+	}
+	proto.Reset(sw)
+	sw.Sampler, sw.Table = volleyv1.Sampler_SAMPLER_LIST, rows
+	return size
+}
+
+// addShardingError converts an error of package sharding, which names a key, to
+// a diagnostic with line and column. names are the parameters that an
+// expression may use.
+func addShardingError(r *report, root *node, err error, fallback string, names []string) {
+	var e *sharding.Error
+	if !errors.As(err, &e) {
+		r.errorf(root.find(fallback).node, fallback, "", "%s: %s", fallback, err)
+		return
+	}
+	if e.Path == "" {
+		e.Path = fallback
+	}
+	msg := e.Msg
+	if e.Err != nil {
+		msg = fmt.Sprintf("%s: %s", msg, e.Err)
+	}
+	at := root.find(e.Path)
+	path := e.Path
+	if at.exact {
+		path = at.path
+	}
+	if e.Offset >= 0 && at.isScalar() && at.text == e.Value {
+		word := leadingIdentifier(e.Value[min(e.Offset, len(e.Value)):])
+		hint := ""
+		if near := sharding.NearestWord(word, names); near != "" && near != word {
+			hint = fmt.Sprintf("did you mean %s?", near)
+		}
+		r.add(at.diagIn(e.Offset, e.Offset+max(len(word), 1), path, path+": "+msg, hint))
+		return
+	}
+	n := at.node
+	if !at.exact {
+		if at.key != nil {
+			n = at.key
+		}
+		if e.Value != "" {
+			msg = fmt.Sprintf("%q %s", clip(e.Value, 60), msg)
+		}
+	}
+	r.add(n.diag(path, path+": "+msg, ""))
+}
+
+// leadingIdentifier returns the name that s begins with, if any.
+func leadingIdentifier(s string) string {
+	rest := strings.TrimLeft(s, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ_0123456789")
+	return s[:len(s)-len(rest)]
+}
+
+// warnOfCaseClashes warns of parameters that share an environment variable.
+func warnOfCaseClashes(r *report, root *node, params []string) {
+	seen := make(map[string]string, len(params))
+	for _, p := range params {
+		up := strings.ToUpper(p)
+		if first, ok := seen[up]; ok {
+			path := keyPath("sweep.params", p)
+			at := root.find(path)
+			n := at.node
+			if at.key != nil {
+				n = at.key
+			}
+			r.warn(n.diag(path, fmt.Sprintf("parameters %q and %q differ only in case: both are VOLLEY_PARAM_%s", first, p, up), "rename one of them, or read VOLLEY_PARAMS"))
+			continue
+		}
+		seen[up] = p
+	}
+}
