@@ -870,7 +870,7 @@ func (w *worker) moment() clock.Moment {
 }
 
 // supervisorLease is the supervisor's view of the worker's lease, by the rules
-// of package core and worker/supervisor/lease.go. When the agent dies or is
+// of package core and worker/supervisor/server.go. When the agent dies or is
 // stopped, the supervisor pauses the tasks before they can be reassigned. A
 // worker that is only partitioned keeps its tasks running: there may be no
 // coordinator to reassign them.

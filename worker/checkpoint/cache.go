@@ -204,7 +204,7 @@ func (c *Cache) fetchAndCache(want block, to io.WriterAt, fetch func(io.WriterAt
 	return nil
 }
 
-// teeWriterAt writes to two places, and goes on when the second fails.
+// teeWriterAt writes to two places, and ignores failures of the second.
 type teeWriterAt struct {
 	to, also io.WriterAt
 	failed   error

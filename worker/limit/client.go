@@ -718,7 +718,7 @@ func (c *Client) wakeSender() {
 	}
 }
 
-// unlockAndNotify unlocks mu, and then calls nudge if wakeSender has asked for it.
+// unlockAndNotify unlocks mu, and then calls notify if wakeSender has asked for it.
 func (c *Client) unlockAndNotify() {
 	if c.wakeAt == 0 && c.needsHeartbeat() {
 		c.scheduleTick(c.now(), slotCheckEvery)

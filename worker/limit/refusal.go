@@ -157,7 +157,7 @@ func fieldReset(text string, now time.Time) (hold time.Duration, none bool) {
 	return hold, none
 }
 
-// maxRefusalBytes is how much of a refusal's body is looked at.
+// maxRefusalBytes is how much of a refusal's body is inspected.
 const maxRefusalBytes = 64 << 10
 
 var retryDelayRE = regexp.MustCompile(`"(?:retryDelay|retry_after)"\s*:\s*"?([0-9.]+)s?"?`)

@@ -107,8 +107,7 @@ func bit(set bool) byte {
 	return 0
 }
 
-// isIdle says whether the kind may be forgotten. Prefetched permits that nobody has come for are lost
-// with it.
+// isIdle says whether the kind may be forgotten. Unused prefetched permits are lost with it.
 func (k *requestKind) isIdle() bool {
 	return len(k.queue) == 0 && k.assigned == 0 && len(k.wants) == 0 && !k.dirty
 }

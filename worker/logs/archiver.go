@@ -94,7 +94,7 @@ func (a *Archiver) Run(ctx context.Context) {
 	}
 }
 
-// isReady says whether there is a store, and Run knows where the cluster's output lies in it.
+// isReady says whether there is a store, and Run has learned the cluster's ID.
 func (a *Archiver) isReady() bool { return a != nil && a.archive.Load() != nil }
 
 // UploadSoon starts the next upload now.

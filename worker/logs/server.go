@@ -30,7 +30,7 @@ const (
 type Source struct {
 	Store *output.Store
 	// Resolve returns the attempt under which the output of an attempt is stored: that of a fused process
-	// lies with its first index.
+	// is under its first index.
 	Resolve func(output.Ref) output.Ref
 	// Workdir returns the working directory of an attempt; empty: it has left none.
 	Workdir func(output.Ref) string

@@ -108,7 +108,7 @@ func (a *Archive) Delete(ctx context.Context, packs []Pack) error {
 	return a.store.Delete(ctx, keys...)
 }
 
-// packRange is where one stream of an attempt lies in a pack.
+// packRange is where one stream of an attempt is in a pack.
 type packRange struct {
 	key         string
 	off, length int64

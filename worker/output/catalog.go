@@ -67,7 +67,7 @@ func (c *catalog) forgetJob(id uint64) (empty []uint32) {
 	return empty
 }
 
-// entry is where an attempt's output lies: 32 bytes, one slice per job.
+// entry locates an attempt's output in a segment: 32 bytes, one slice per job.
 type entry struct {
 	index   uint64
 	attempt uint32
@@ -86,7 +86,7 @@ func (e *entry) compare(o *entry) int {
 // maxUnsorted bounds the entries that a lookup scans linearly.
 const maxUnsorted = 1024
 
-// jobIndex says where the output of each attempt of one job lies.
+// jobIndex locates the output of each attempt of one job.
 type jobIndex struct {
 	// entries[:sorted] is ordered by index and attempt, the rest by time of ending. Lookups sort, not
 	// End, so jobs whose output nobody reads cost nothing.

@@ -5,13 +5,11 @@
 //
 // # Segments
 //
-// A [Slot] runs one attempt at a time and owns one segment: two append-only
-// files, NNN.out and NNN.err, which it holds open. The attempt's process writes to
-// pipes, and package runner copies from them to the files; so a task can open,
-// truncate or keep what it writes to, and harm nobody's output. What lies between the
-// sizes at Begin and at End is the attempt's output. A segment that has grown over
-// Options.SegmentBytes is followed by a new one at the next Begin; an attempt never
-// spans two.
+// A [Slot] runs one attempt at a time and owns one segment: two append-only files, NNN.out and NNN.err,
+// which it holds open. The attempt's process writes to pipes, and package runner copies from them to the
+// files; so a task can open, truncate or keep what it writes to, without harming the output of others.
+// What is between the sizes at Begin and at End is the attempt's output. A segment that has grown over
+// Options.SegmentBytes is followed by a new one at the next Begin; an attempt never spans two.
 //
 // # Index
 //

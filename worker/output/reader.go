@@ -114,8 +114,7 @@ func (r *Reader) Read(ref Ref, stream Stream, from int64, fn func(b []byte, posi
 	return nil
 }
 
-// openSegmentFile returns a file that stays open, since the next attempt's output mostly lies there
-// too.
+// openSegmentFile returns a file that stays open, since the next attempt's output is usually in it too.
 func (r *Reader) openSegmentFile(ref Ref, k segmentFile) (*os.File, error) {
 	if f := r.files[k]; f != nil {
 		return f, nil

@@ -23,8 +23,8 @@ const (
 	kindOutput  recordKind = 1
 	kindSilent  recordKind = 2
 	kindRemoved recordKind = 3
-	// kindFused is in packs only: the output of count successive indexes, first
-	// attempts, lies with the first of them.
+	// kindFused is in packs only: the output of count successive indexes, first attempts, is stored under
+	// the first of them.
 	kindFused recordKind = 4
 )
 

@@ -123,8 +123,7 @@ func (s *Slot) rotateIfNeeded() error {
 	return nil
 }
 
-// leaveSegment closes the current segment and deletes it when nothing lies in
-// it. With Store.mu held.
+// leaveSegment closes the current segment and deletes it if it has no entries. With Store.mu held.
 func (s *Slot) leaveSegment() error {
 	if s.seg == 0 {
 		return nil

@@ -28,7 +28,7 @@ const (
 // Project is what a task finds in its working directory: the inputs of its job,
 // at their relative places. It is immutable.
 type Project struct {
-	entries   []entry // a directory before what lies in it
+	entries   []entry // a directory before its contents
 	index     map[string]int
 	createdAt time.Time // when it was laid out, in whole seconds
 }
@@ -104,7 +104,7 @@ func NewProject(inputs []*volleyv1.Input, files []string, excludeDir string) (*P
 	return p, nil
 }
 
-// isBelowAny says whether a path lies in one of the directories.
+// isBelowAny says whether a path is below one of the directories.
 func isBelowAny(path string, dirs map[string]bool) bool {
 	for dir := filepath.Dir(path); dir != "."; dir = filepath.Dir(dir) {
 		if dirs[dir] {

@@ -83,7 +83,7 @@ type server struct {
 	log      *slog.Logger
 	runner   *runner.Runner
 	listener *net.UnixListener
-	stop     chan struct{} // closed by end
+	stop     chan struct{} // closed by shutdown
 	// finished is closed when all tasks have ended and the spool is closed. The agent's control
 	// connection stays open until then.
 	finished     chan struct{}
@@ -95,7 +95,7 @@ type server struct {
 	attaching chan struct{}
 
 	mu sync.Mutex // guards the fields below, and those of the slots
-	// changed is signalled when suspended, generation, ending, a slot's pendingStop or its
+	// changed is signalled when suspended, generation, shuttingDown, a slot's pendingStop or its
 	// process may have changed.
 	changed        *sync.Cond
 	attached       bool
@@ -217,7 +217,7 @@ func (s *server) shutdown() {
 
 // serveConn serves a new connection according to its first frame.
 func (s *server) serveConn(conn *net.UnixConn) {
-	defer func() { _ = conn.Close() }() // a slot goes on with a copy of the descriptor
+	defer func() { _ = conn.Close() }() // a slot keeps a copy of the descriptor
 	in := bufio.NewReader(conn)
 	var first frame
 	err := conn.SetDeadline(time.Now().Add(handshakeTimeout))
@@ -282,7 +282,7 @@ func (s *server) serveControl(conn *net.UnixConn, in *bufio.Reader, h *hello) {
 
 // serveAgent serves the control connection of an agent from its hello to its end.
 func (s *server) serveAgent(conn *net.UnixConn, in *bufio.Reader, h *hello) {
-	// The deadline is cleared before end can set one to wake the reader.
+	// The deadline is cleared before shutdown can set one to wake the reader.
 	err := conn.SetDeadline(time.Time{})
 	s.mu.Lock()
 	if s.shuttingDown || err != nil {
@@ -376,7 +376,7 @@ func (s *server) handleControl(f frame) error {
 	case kindRenewPermits:
 		return handle(s, f, s.renewPermits)
 	case kindShutdown:
-		go s.shutdown() // this goroutine goes on reading until end wakes it
+		go s.shutdown() // this goroutine keeps reading until shutdown wakes it
 		return nil
 	default:
 		return fmt.Errorf("%w: kind %d", errMalformed, f.kind())
