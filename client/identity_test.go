@@ -202,7 +202,7 @@ func TestJoinErrors(t *testing.T) {
 		{"typo", s.addr, typo, "not copied as it was printed", Invalid},
 		{"no token", s.addr, "", "not a join token", Invalid},
 		{"unknown token", s.addr, pki.NewToken(s.token.CA).Text(), "the token is not known to this cluster", Unauthenticated},
-		{"somebody in between", other.addr, s.token.Text(), "somebody is in between", Unauthenticated},
+		{"somebody in between", other.addr, s.token.Text(), "the connection is intercepted", Unauthenticated},
 		{"nobody", "127.0.0.1:1", s.token.Text(), "no coordinator answers", Unreachable},
 		{"no address", "x", s.token.Text(), "want host:port", Invalid},
 	} {
@@ -244,7 +244,7 @@ func TestIdentityErrors(t *testing.T) {
 	t.Cleanup(g.Stop)
 	for _, tt := range []struct{ name, addr, dir, want string }{
 		{"ended", s.addr, "ended", "has ended on"},
-		{"another cluster", other.addr, "good", "somebody is in between"},
+		{"another cluster", other.addr, "good", "the connection is intercepted"},
 		{"no TLS", plain.Addr().String(), "good", "does not speak TLS"},
 		{"no identity", s.addr, "none", "no such file"},
 	} {

@@ -279,7 +279,7 @@ func (l *Log) catchUp() (err error) {
 	defer func() { l.failed = err }()
 	if l.torn {
 		if err := l.file.Truncate(l.size); err != nil {
-			return fmt.Errorf("the last line could not be taken back: %w", err)
+			return fmt.Errorf("remove a partial last line: %w", err)
 		}
 		l.torn = false
 	}

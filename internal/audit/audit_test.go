@@ -140,7 +140,7 @@ func TestBadLinesAreNamed(t *testing.T) {
 		{"changed", "changed", 3, func(s []string) []string { s[1] = strings.Replace(s[1], "ann", "eve", 1); return s }},
 		{"removed", "missing", 2, func(s []string) []string { return append(s[:1:1], s[2:]...) }},
 		{"first removed", "name says", 1, func(s []string) []string { return s[1:] }},
-		{"doubled", "put in", 3, func(s []string) []string { return append([]string{s[0], s[1], s[1]}, s[2:]...) }},
+		{"doubled", "inserted", 3, func(s []string) []string { return append([]string{s[0], s[1], s[1]}, s[2:]...) }},
 		{"swapped", "missing", 2, func(s []string) []string { s[1], s[2] = s[2], s[1]; return s }},
 		{"rubbish", "not a line", 2, func(s []string) []string { s[1] = "hello\n"; return s }},
 		{"torn in the middle", "not a line", 2, func(s []string) []string { s[1] = s[1][:20] + "\n"; return s }},

@@ -63,7 +63,7 @@ type ChainError struct {
 func (e *ChainError) Error() string { return fmt.Sprintf("%s:%d: %s", e.File, e.Line, e.Why) }
 
 // ErrAnchor: a line that was there is not there any more, or is another.
-var ErrAnchor = errors.New("the anchor is not in the chain: lines were removed or written anew")
+var ErrAnchor = errors.New("the anchor is not in the chain: lines were removed or rewritten")
 
 // logFile of a log.
 type logFile struct {
@@ -192,7 +192,7 @@ func Verify(dir string, anchors ...Anchor) (Report, error) {
 			case first && e.Seq == 1 && e.Prev != genesis:
 				return fail("the first line has something before it")
 			case !first && e.Seq != r.Head.Seq+1:
-				return fail("it is numbered %d, the line before %d: a line is missing or was put in", e.Seq, r.Head.Seq)
+				return fail("it is numbered %d, the line before %d: a line is missing or was inserted", e.Seq, r.Head.Seq)
 			case !first && e.Prev != r.Head.Hash:
 				return fail("the hash of the line before does not match: this line or the one before was changed")
 			case first:

@@ -149,7 +149,7 @@ func (c *Config) validate() error {
 		return invalid("--queued-on %q: want %s or %s", c.QueuedOn, QueuedOnMissing, QueuedOnBusy)
 	}
 	if c.QueuedOn == QueuedOnBusy && c.Coordinator != "" {
-		return invalid("--queued-on %s: needs a worker of known size, so it goes without --coordinator only", QueuedOnBusy)
+		return invalid("--queued-on %s: needs a worker of known size, so it cannot be used with --coordinator", QueuedOnBusy)
 	}
 	if c.Separate && c.Coordinator != "" {
 		return invalid("--separate: the coordinator at %s has a process of its own already", c.Coordinator)

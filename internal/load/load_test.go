@@ -231,7 +231,7 @@ func TestConfig(t *testing.T) {
 		{Config{Kind: Scale, Connections: -2}, "--connections -2"},
 		{Config{Kind: Latency, Samples: -1}, "--samples -1"},
 		{Config{Kind: Latency, QueuedOn: "moon"}, `--queued-on "moon"`},
-		{Config{Kind: Latency, Queued: 1, QueuedOn: QueuedOnBusy, Coordinator: "127.0.0.1:1"}, "without --coordinator"},
+		{Config{Kind: Latency, Queued: 1, QueuedOn: QueuedOnBusy, Coordinator: "127.0.0.1:1"}, "cannot be used with --coordinator"},
 		{Config{Kind: Dispatch, Duration: -1}, "--duration"},
 		{Config{Kind: Dispatch, Separate: true, Coordinator: "127.0.0.1:1"}, "--separate"},
 	} {

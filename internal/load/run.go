@@ -315,7 +315,7 @@ func (r *run) sampleLatency(ctx context.Context, pipe *fifo, n string, acked, st
 	if err != nil {
 		r.terminate(ctx, resp.GetJobId())
 		if ctx.Err() == nil {
-			err = fmt.Errorf("no process of job %s said within %v that it has started; do the workers run on this machine?", resp.GetJobId(), startTimeout)
+			err = fmt.Errorf("no process of job %s reported its start within %v; do the workers run on this machine?", resp.GetJobId(), startTimeout)
 		}
 		return err
 	}

@@ -28,11 +28,11 @@ func Serve(ctx context.Context, in io.Reader, out io.Writer, version string, log
 	r := bufio.NewReader(in)
 	line, err := r.ReadBytes('\n')
 	if err != nil {
-		return fmt.Errorf("read what to serve: %w", err)
+		return fmt.Errorf("read the configuration: %w", err)
 	}
 	var o serveConfig
 	if err := json.Unmarshal(line, &o); err != nil {
-		return fmt.Errorf("read what to serve: %w", err)
+		return fmt.Errorf("read the configuration: %w", err)
 	}
 	s, err := coordinator.Open(ctx, coordinator.Config{
 		DataDir: o.Dir, Listen: "127.0.0.1:0", Token: o.Token, Version: version, Logger: log,
@@ -42,7 +42,7 @@ func Serve(ctx context.Context, in io.Reader, out io.Writer, version string, log
 	}
 	defer func() { err = errors.Join(err, s.Close()) }()
 	if _, err := fmt.Fprintln(out, s.Addr()); err != nil {
-		return fmt.Errorf("say the address: %w", err)
+		return fmt.Errorf("write the address: %w", err)
 	}
 	gone := make(chan struct{})
 	go func() {

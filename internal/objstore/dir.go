@@ -64,7 +64,7 @@ func OpenDir(root string) (*Dir, error) {
 		return nil, d.wrapError("open", "", err)
 	}
 	if !info.IsDir() {
-		return nil, fmt.Errorf("open %s: %w: it is no directory", root, ErrNoBucket)
+		return nil, fmt.Errorf("open %s: %w: it is not a directory", root, ErrNoBucket)
 	}
 	d.removeStaleTemps()
 	return d, nil

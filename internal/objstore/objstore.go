@@ -94,7 +94,7 @@ func Refusal(err error) error {
 // Check rejects a contradictory condition.
 func (c Condition) Check() error {
 	if c.Absent && c.Tag != "" {
-		return errors.New("a condition demands both that there is no object and that it has a tag")
+		return errors.New("a condition cannot require both absence and a tag")
 	}
 	return nil
 }

@@ -173,11 +173,11 @@ func ParseRequest(der []byte) (crypto.PublicKey, error) {
 	switch k := r.PublicKey.(type) {
 	case *ecdsa.PublicKey:
 		if k.Curve != elliptic.P256() && k.Curve != elliptic.P384() {
-			return nil, fmt.Errorf("%w: keys on curve %s are not taken: want P-256", ErrRequest, k.Curve.Params().Name)
+			return nil, fmt.Errorf("%w: keys on curve %s are not accepted: want P-256", ErrRequest, k.Curve.Params().Name)
 		}
 	case ed25519.PublicKey:
 	default:
-		return nil, fmt.Errorf("%w: keys of type %T are not taken: want ECDSA P-256", ErrRequest, k)
+		return nil, fmt.Errorf("%w: keys of type %T are not accepted: want ECDSA P-256", ErrRequest, k)
 	}
 	if err := r.CheckSignature(); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrRequest, err)
@@ -214,7 +214,7 @@ func (ca *CA) sign(pub crypto.PublicKey, id Identity, ttl time.Duration) (*x509.
 		end = ca.cert.NotAfter
 	}
 	if !end.After(issued) {
-		return nil, fmt.Errorf("sign a certificate: the authority has ended on %s", ca.cert.NotAfter.Format(time.DateOnly))
+		return nil, fmt.Errorf("sign a certificate: the authority expired on %s", ca.cert.NotAfter.Format(time.DateOnly))
 	}
 	t := &x509.Certificate{
 		SerialNumber: newSerial(), Subject: pkix.Name{CommonName: id.String()}, URIs: []*url.URL{id.URI()},

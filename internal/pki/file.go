@@ -142,7 +142,7 @@ func readPrivateFile(path string) ([]byte, error) {
 		return nil, err
 	}
 	if perm := st.Mode().Perm(); !st.Mode().IsRegular() || perm&0o077 != 0 {
-		return nil, fmt.Errorf("%s holds a private key and others may read it (mode %v): chmod 600 it if nobody has, else make a new one", path, st.Mode())
+		return nil, fmt.Errorf("%s holds a private key and others may read it (mode %v): chmod 600 it, or make a new key if it may have leaked", path, st.Mode())
 	}
 	return readAll(f, path)
 }

@@ -112,7 +112,7 @@ func FromCertificate(c *x509.Certificate) (Identity, error) {
 		return Identity{}, fmt.Errorf("the certificate names %d identities, want one", len(c.URIs))
 	}
 	if c.IsCA {
-		return Identity{}, errors.New("the certificate is that of an authority, not of somebody")
+		return Identity{}, errors.New("the certificate is an authority's, not a member's")
 	}
 	id, err := ParseURI(c.URIs[0])
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 func PeerServerTLS(src Source, role Role, accept func(Identity) error, protos ...string) *tls.Config {
 	return serverTLS(src, tls.RequireAndVerifyClientCert, func(id Identity, err error) error {
 		if err == nil && id.Role != role {
-			err = fmt.Errorf("%s calls, and the members of role %s serve each other alone", id, role)
+			err = fmt.Errorf("%s may not connect: only members with role %s are served", id, role)
 		}
 		if err == nil {
 			err = accept(id)
@@ -42,14 +42,14 @@ func PeerClientTLS(src Source, role Role, name string, accept func(Identity) err
 func verifyPeer(cs tls.ConnectionState, roots *x509.CertPool, role Role, name string) (Identity, error) {
 	want := Identity{Role: role, Name: name}
 	if len(cs.PeerCertificates) == 0 {
-		return Identity{}, fmt.Errorf("what answers there is not %s of this cluster: it shows no certificate", want)
+		return Identity{}, fmt.Errorf("the server is not %s of this cluster: it shows no certificate", want)
 	}
 	id, err := verifyChain(cs.PeerCertificates, roots, x509.ExtKeyUsageClientAuth)
 	if err == nil && (id.Role != role || name != "" && id.Name != name) {
 		err = errors.New("it shows the certificate of " + id.String())
 	}
 	if err != nil {
-		return Identity{}, fmt.Errorf("what answers there is not %s of this cluster: %w", want, err)
+		return Identity{}, fmt.Errorf("the server is not %s of this cluster: %w", want, err)
 	}
 	return id, nil
 }

@@ -41,7 +41,7 @@ func PendingKey(dir string, token Token) (crypto.Signer, error) {
 		err = writeFile(path, pem.EncodeToMemory(&pem.Block{Type: pemKey, Headers: map[string]string{pendingToken: token.ID}, Bytes: der}), 0o600)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("keep the key with which to join: %w", err)
+		return nil, fmt.Errorf("save the join key: %w", err)
 	}
 	return key, nil
 }
@@ -71,7 +71,7 @@ func readPending(path, token string) (crypto.Signer, error) {
 // once the identity is written or the token has failed for good.
 func DropPending(dir string) error {
 	if err := os.Remove(filepath.Join(dir, pendingFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("forget the key with which to join: %w", err)
+		return fmt.Errorf("remove the join key: %w", err)
 	}
 	_ = os.Remove(dir) // it fails where something is in it, as meant
 	return nil

@@ -13,7 +13,7 @@ import (
 
 // ErrWrongCluster means that the server is not a coordinator of the expected cluster: the address
 // belongs to another one, or the connection is intercepted. No secret was sent.
-var ErrWrongCluster = errors.New("what answers there is not a coordinator of this cluster: the address is another's, or somebody is in between")
+var ErrWrongCluster = errors.New("the server is not a coordinator of this cluster: the address is wrong, or the connection is intercepted")
 
 // ServerTLS returns a coordinator's configuration. It accepts clients without a certificate, since
 // those who join have none; authorization is per call. An invalid certificate fails the handshake.

@@ -100,7 +100,7 @@ func ParseToken(text string) (Token, error) {
 	}
 	copy(t.CA[:], tail)
 	if t.Text() != strings.TrimSpace(text) {
-		return Token{}, fmt.Errorf("%w: its check does not match", ErrToken)
+		return Token{}, fmt.Errorf("%w: its checksum does not match", ErrToken)
 	}
 	return t, nil
 }

@@ -94,7 +94,7 @@ func (k *Keeper) Seal(name, value string) ([]byte, error) {
 func (k *Keeper) Open(name string, sealed []byte) (string, error) {
 	c, err := k.cipher(false)
 	if errors.Is(err, fs.ErrNotExist) {
-		return "", fmt.Errorf("secret %s: %w: that of this directory is gone", name, ErrKey)
+		return "", fmt.Errorf("secret %s: %w: this directory's key file is missing", name, ErrKey)
 	}
 	if err != nil {
 		return "", err

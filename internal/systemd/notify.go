@@ -29,7 +29,7 @@ func Stopping() error { return notify("STOPPING=1") }
 func Reloading() error {
 	var ts unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_MONOTONIC, &ts); err != nil {
-		return fmt.Errorf("tell the service manager: %w", err)
+		return fmt.Errorf("notify systemd: %w", err)
 	}
 	return notify(fmt.Sprintf("RELOADING=1\nMONOTONIC_USEC=%d", ts.Nano()/1000))
 }
@@ -45,14 +45,14 @@ func notify(state string) error {
 	}
 	c, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: path, Net: "unixgram"})
 	if err != nil {
-		return fmt.Errorf("tell the service manager: %w", err)
+		return fmt.Errorf("notify systemd: %w", err)
 	}
 	defer func() { _ = c.Close() }() // a datagram is sent or not
 	if err := c.SetWriteDeadline(time.Now().Add(writeTime)); err != nil {
-		return fmt.Errorf("tell the service manager: %w", err)
+		return fmt.Errorf("notify systemd: %w", err)
 	}
 	if _, err := c.Write([]byte(state)); err != nil {
-		return fmt.Errorf("tell the service manager: %w", err)
+		return fmt.Errorf("notify systemd: %w", err)
 	}
 	return nil
 }

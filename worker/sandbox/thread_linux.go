@@ -55,7 +55,7 @@ func haveScopes() error {
 	// Before the fix, a thread in a domain could not signal the others of its
 	// process, which the Go runtime does to preempt them.
 	if e != 0 || fixed&erratumSignals == 0 {
-		return errors.New("the kernel's Landlock confuses signals between threads (fixed in Linux 6.15 and stable releases)")
+		return errors.New("the kernel's Landlock blocks signals between threads (fixed in Linux 6.15 and stable releases)")
 	}
 	return nil
 }
