@@ -12,10 +12,11 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// axis is the values of one parameter: a list, or arithmetic.
+// axis holds the values of one parameter, as a list or as a formula.
 type axis struct {
 	shape axisShape
-	// n is the number of values; 0: continuous, sampled only.
+	// n is the number of values; 0 for a continuous axis, which can only be
+	// sampled.
 	n      uint64
 	values []Value // shapeList
 	log    bool    // shapeFloat, and continuous shapeInt
@@ -37,13 +38,13 @@ const (
 	shapeRepeat
 )
 
-// axisRules is what the sampler wants of its axes.
+// axisRules are the sampler's requirements for its axes.
 type axisRules struct {
 	sampled    bool // steps are optional
 	duplicates bool // choices may repeat (zip)
 }
 
-// value is value d, below n.
+// value returns value number d, which must be below n.
 func (a *axis) value(d uint64) Value {
 	switch a.shape {
 	case shapeList:
@@ -62,7 +63,7 @@ func (a *axis) value(d uint64) Value {
 	return IntValue(int64(d))
 }
 
-// draw is the value at the fraction x/2^64 of the axis.
+// draw returns the value at the fraction x/2^64 of the axis.
 func (a *axis) draw(x uint64) Value {
 	if a.n > 0 {
 		d, _ := bits.Mul64(x, a.n)
@@ -82,7 +83,7 @@ func (a *axis) draw(x uint64) Value {
 	return IntValue(int64(f))
 }
 
-// at is the number at t in [0, 1]. The weighted sum cannot overflow where
+// at returns the number at t in [0, 1]. The weighted sum cannot overflow where
 // max-min would.
 func (a *axis) at(t float64) float64 {
 	var f float64
@@ -137,7 +138,7 @@ func choicesAxis(path string, list []*volleyv1.Value, rules axisRules) (axis, er
 	return a, nil
 }
 
-// checkValue refuses what no task could be given.
+// checkValue refuses a value that cannot be passed to a task.
 func checkValue(path string, v Value) error {
 	const most = 64 << 10
 	switch v.kind {
@@ -163,7 +164,7 @@ func checkFinite(path string, f float64) error {
 	return nil
 }
 
-// rangePath is where the job file writes the bounds.
+// rangePath returns the key of the bounds in the job file.
 func rangePath(path string, log bool) string {
 	if log {
 		return path + ".log"
@@ -171,11 +172,11 @@ func rangePath(path string, log bool) string {
 	return path + ".range"
 }
 
-// checkScale refuses a scale of a later release: read as linear, it would be
-// another sweep.
+// checkScale refuses a scale from a later release, since reading it as linear
+// would run a different sweep.
 func checkScale(path string, s volleyv1.Scale) error {
 	if _, ok := volleyv1.Scale_name[int32(s)]; !ok {
-		return errAt(path, s.String(), "not a scale: linear or log")
+		return errAt(path, s.String(), "unknown scale; use linear or log")
 	}
 	return nil
 }
@@ -196,11 +197,11 @@ func floatAxis(path string, r *volleyv1.FloatRange, rules axisRules) (axis, erro
 	}
 	switch {
 	case lo > hi:
-		return axis{}, errAt(bounds, "", "the minimum %s is above the maximum %s", FloatValue(lo), FloatValue(hi))
+		return axis{}, errAt(bounds, "", "the minimum %s is greater than the maximum %s", FloatValue(lo), FloatValue(hi))
 	case log && lo <= 0:
-		return axis{}, errAt(bounds+"[0]", FloatValue(lo).String(), "a log scale starts above 0")
+		return axis{}, errAt(bounds+"[0]", FloatValue(lo).String(), "a log scale must start above 0")
 	case n == 0 && !rules.sampled:
-		return axis{}, errAt(path+".steps", "", "a range of numbers needs steps here: how many values, both ends included")
+		return axis{}, errAt(path+".steps", "", "a range of numbers needs steps with this sampler: the number of values, both ends included")
 	}
 	if err := checkSteps(path, n, lo == hi); err != nil {
 		return axis{}, err
@@ -208,7 +209,7 @@ func floatAxis(path string, r *volleyv1.FloatRange, rules axisRules) (axis, erro
 	if log {
 		a.logMin, a.logMax = deterministicLog(lo), deterministicLog(hi)
 		if n > 1 && (a.logMax-a.logMin)/float64(n-1) < 1e-11 {
-			return axis{}, errAt(path+".steps", utoa(n), "the range is too narrow for so many different numbers")
+			return axis{}, errAt(path+".steps", utoa(n), "the range is too narrow for this many distinct values")
 		}
 		return a, nil
 	}
@@ -219,9 +220,9 @@ func floatAxis(path string, r *volleyv1.FloatRange, rules axisRules) (axis, erro
 	if n > 1 {
 		spacing := hi/float64(n-1) - lo/float64(n-1)
 		if spacing < 4*(math.Nextafter(scale, math.Inf(1))-scale) {
-			return axis{}, errAt(path+".steps", utoa(n), "the range is too narrow for so many different numbers")
+			return axis{}, errAt(path+".steps", utoa(n), "the range is too narrow for this many distinct values")
 		}
-		// Fine steps would fall together when rounded to 15 digits.
+		// Fine steps would collide when rounded to 15 digits.
 		if spacing < scale*1e-13 {
 			a.decimals = -1
 		}
@@ -231,7 +232,7 @@ func floatAxis(path string, r *volleyv1.FloatRange, rules axisRules) (axis, erro
 	return a, nil
 }
 
-// checkSteps holds for every range with steps; n is 0 when there are none.
+// checkSteps checks the number of steps of a range; n is 0 if none were given.
 func checkSteps(path string, n uint64, single bool) error {
 	switch {
 	case n > MaxPoints:
@@ -254,11 +255,11 @@ func intAxis(path string, r *volleyv1.IntRange, rules axisRules) (axis, error) {
 	}
 	switch {
 	case lo > hi:
-		return axis{}, errAt(bounds, "", "the minimum %d is above the maximum %d", lo, hi)
+		return axis{}, errAt(bounds, "", "the minimum %d is greater than the maximum %d", lo, hi)
 	case step < 0:
-		return axis{}, errAt(path+".step", IntValue(step).String(), "a step is 1 or more")
+		return axis{}, errAt(path+".step", IntValue(step).String(), "step must be 1 or more")
 	case !log && n != 0:
-		return axis{}, errAt(path+".steps", utoa(n), "steps of whole numbers are for a log scale; use step")
+		return axis{}, errAt(path+".steps", utoa(n), "integers take steps only on a log scale; use step")
 	case !log:
 		if step > 0 {
 			a.step = uint64(step)
@@ -269,17 +270,17 @@ func intAxis(path string, r *volleyv1.IntRange, rules axisRules) (axis, error) {
 		}
 		return a, nil
 	case lo < 1:
-		return axis{}, errAt(bounds+"[0]", IntValue(lo).String(), "a log scale of whole numbers starts at 1 or more")
+		return axis{}, errAt(bounds+"[0]", IntValue(lo).String(), "a log scale of integers must start at 1 or more")
 	case step > 1:
 		return axis{}, errAt(path+".step", IntValue(step).String(), "a log scale takes steps (how many values), not step")
 	case n == 0 && !rules.sampled:
-		return axis{}, errAt(path+".steps", "", "a log scale needs steps here: how many values, both ends included")
+		return axis{}, errAt(path+".steps", "", "a log scale needs steps with this sampler: the number of values, both ends included")
 	}
 	if err := checkSteps(path, n, false); err != nil && lo != hi {
 		return axis{}, err
 	}
 	if n == 0 {
-		// Half a unit wider, or the ends would get half their share.
+		// Widen by half a unit, or each end would be drawn half as often.
 		a.min, a.max = float64(lo)-0.5, float64(hi)+0.5
 		a.logMin, a.logMax = deterministicLog(a.min), deterministicLog(a.max)
 		return a, nil
@@ -287,11 +288,11 @@ func intAxis(path string, r *volleyv1.IntRange, rules axisRules) (axis, error) {
 	return logInts(path, a, n)
 }
 
-// logInts lists n whole numbers, evenly spaced on the log scale, rounded,
-// without repetition.
+// logInts lists n integers, evenly spaced on the log scale, rounded, without
+// repetition.
 func logInts(path string, a axis, n uint64) (axis, error) {
 	if n > MaxCombinations {
-		return axis{}, errAt(path+".steps", utoa(n), "at most %d steps of whole numbers on a log scale", MaxCombinations)
+		return axis{}, errAt(path+".steps", utoa(n), "at most %d steps for integers on a log scale", MaxCombinations)
 	}
 	lo, hi := deterministicLog(float64(a.first)), deterministicLog(float64(a.last))
 	list := []Value{IntValue(a.first)}

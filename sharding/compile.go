@@ -39,9 +39,9 @@ func (c *compiler) compile(n ast.Node) (evalFunc, kindSet, error) {
 	case *ast.BoolNode:
 		return constant(BoolValue(n.Value))
 	case *ast.NilNode:
-		return nil, 0, c.fail(n, "nil is only compared with == and !=")
+		return nil, 0, c.fail(n, "nil can only be compared with == and !=")
 	case *ast.ArrayNode:
-		return nil, 0, c.fail(n, "a list only stands to the right of in")
+		return nil, 0, c.fail(n, "a list is only allowed after in")
 	case *ast.UnaryNode:
 		return c.compileUnary(n)
 	case *ast.BinaryNode:

@@ -37,7 +37,7 @@ func Distinct(sw *volleyv1.Sweep, s *Space) (rows *volleyv1.Table, all bool) {
 		want = min(want, every.Len())
 	}
 	more := proto.CloneOf(sw)
-	if more.Sampler == volleyv1.Sampler_SAMPLER_LHS { // more points of it are others
+	if more.Sampler == volleyv1.Sampler_SAMPLER_LHS { // a larger hypercube has entirely different points
 		more.Sampler = volleyv1.Sampler_SAMPLER_RANDOM
 	}
 	for range 3 {
@@ -48,7 +48,7 @@ func Distinct(sw *volleyv1.Sweep, s *Space) (rows *volleyv1.Table, all bool) {
 		}
 		d.add(next, want)
 	}
-	if every != nil { // the last ones would take many draws
+	if every != nil { // drawing the last few would take too long
 		d.add(every, want)
 	}
 	return d.rows, d.count() < s.Len()

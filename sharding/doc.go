@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package sharding says what the indexes of an array job mean: parameter
-// spaces for sweeps, shards of a data set for maps, and sets of indexes.
+// Package sharding defines the indexes of an array job: parameter spaces for
+// sweeps, shards of a data set for maps, and sets of indexes.
 //
 // # Contract
 //
@@ -16,7 +16,7 @@
 //
 // # Spaces
 //
-// NewSpace validates a sweep and answers Len and At. At costs O(parameters),
+// NewSpace validates a sweep; a Space has Len and At. At costs O(parameters),
 // whatever the size: a space of 10¹⁸ points is a few kilobytes. Only what
 // `when` and `exclude` tie together is enumerated, once, at most
 // MaxCombinations of them.
@@ -49,7 +49,7 @@
 //
 // In a command word, an environment value and a shell line `{name}` is the
 // value of a parameter, `{{name}}` the text {name}, and `${name}` is left to
-// who reads it; braces around anything but a name are text (Placeholders). A
+// the program; braces around anything but a name are text (Placeholders). A
 // shell line puts each value where it stands as data, in any of the shells that
 // /bin/sh may be: no value runs anything, ends a quote or a here-document, or
 // arrives changed. Where that cannot be had, ParseShellTemplate refuses the

@@ -12,12 +12,12 @@ import (
 // ErrIndex is wrapped where an index is not below the length.
 var ErrIndex = errors.New("index out of range")
 
-// Error is a mistake in a sweep or a map, with its place in the job file.
+// Error is an error in a sweep or a map, with its key in the job file.
 type Error struct {
 	// Path below the root of the job file, e.g. "sweep.params.lr.log[1]",
 	// "sweep.exclude", "map.over".
 	Path string
-	// Value is the offending text, empty where the absence is the mistake.
+	// Value is the offending text, empty if something is missing.
 	Value string
 	// Msg says what is wrong and what to do.
 	Msg string
@@ -28,7 +28,8 @@ type Error struct {
 	Offset int
 }
 
-// Error is one line: path, value, message, place inside an expression.
+// Error returns one line: path, value, message, and the position inside an
+// expression.
 func (e *Error) Error() string {
 	var b strings.Builder
 	if e.Path != "" {
@@ -54,8 +55,8 @@ func (e *Error) Error() string {
 // Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Err }
 
-// LineColumn is the place of Offset inside Value, both from 1, columns in
-// characters; 0, 0 without an offset.
+// LineColumn returns the position of Offset inside Value, both from 1 and the
+// column in characters; 0, 0 without an offset.
 func (e *Error) LineColumn() (line, column int) {
 	if e.Offset < 0 || e.Offset > len(e.Value) {
 		return 0, 0
@@ -66,7 +67,7 @@ func (e *Error) LineColumn() (line, column int) {
 	return line, 1 + len([]rune(before))
 }
 
-// clipText keeps an error readable when the value is hostile.
+// clipText shortens a value for an error message.
 func clipText(s string) string {
 	const most = 200
 	if len(s) <= most {

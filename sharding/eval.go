@@ -8,11 +8,10 @@ import (
 	"strings"
 )
 
-// The operators of expressions. Unknown, the absent Value, is what a
-// comparison with an absent parameter yields; and, or and not follow Kleene:
-// a result is known when no value in place of the unknown could change it.
-// Calling it false at once would make `not (x == 1)` true of points that
-// have no x.
+// The operators of expressions. Unknown, the absent Value, is what a comparison
+// with an absent parameter yields; and, or and not follow Kleene: a result is
+// known when no value in place of the unknown could change it. Treating it as
+// false right away would make `not (x == 1)` true of points that have no x.
 
 func kleeneAnd(l, r evalFunc, env []Value) Value {
 	a := l(env)
@@ -78,8 +77,9 @@ func stringTest(a, b Value, test func(s, part string) bool) Value {
 	return BoolValue(test(a.str, b.str))
 }
 
-// arithmetic stays in integers while they fit and goes on in floats;
-// unknown without two numbers, or where there is no result.
+// arithmetic computes in integers while the result fits, and otherwise in
+// floats. The result is unknown if an operand is not a number or the operation
+// is undefined.
 func arithmetic(op byte, a, b Value) Value {
 	if !a.isNumber() || !b.isNumber() {
 		return Value{}
@@ -114,7 +114,7 @@ func arithmetic(op byte, a, b Value) Value {
 	return FloatValue(z)
 }
 
-// intArithmetic is the exact result, when there is one.
+// intArithmetic returns the exact result, if there is one.
 func intArithmetic(op byte, x, y int64) (Value, bool) {
 	switch op {
 	case '+':

@@ -32,8 +32,8 @@ type expression struct {
 // the unknown truth value too.
 type evalFunc func(env []Value) Value
 
-// holds reports whether the expression is true; unknown counts as false.
-func (e *expression) holds(env []Value) bool { return e.eval(env).Bool() }
+// isTrue reports whether the expression is true; unknown counts as false.
+func (e *expression) isTrue(env []Value) bool { return e.eval(env).Bool() }
 
 // scope is the parameters that expressions may name.
 type scope struct {

@@ -83,7 +83,7 @@ func TestExpressionValues(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got := list[0].holds(env); got != want {
+			if got := list[0].isTrue(env); got != want {
 				t.Errorf("%s is %v, want %v", src, got, want)
 			}
 			// Alternatives together say the same.
@@ -93,7 +93,7 @@ func TestExpressionValues(t *testing.T) {
 			}
 			any := false
 			for _, e := range list {
-				any = any || e.holds(env)
+				any = any || e.isTrue(env)
 			}
 			if any != want {
 				t.Errorf("alternatives of %s are %v, want %v", src, any, want)
@@ -137,8 +137,8 @@ func TestExpressionErrors(t *testing.T) {
 		{`let z = 1; z == 1`, -2, "only parameters"},
 		{`n == 1; b`, -2, "only parameters"},
 		{`{"a": 1} == 1`, -2, "only parameters"},
-		{`n < nil`, -2, "nil is only compared"},
-		{`[1] == [1]`, -2, "only stands to the right of in"},
+		{`n < nil`, -2, "nil can only be compared"},
+		{`[1] == [1]`, -2, "is only allowed after in"},
 		{`   `, -1, "is empty"},
 		{`n == 99999999999999999999`, -2, "not an expression"},
 		{"n == 1 or " + strings.Repeat("n == 1 or ", 500) + "b", -1, "at most 4096"},

@@ -4,11 +4,9 @@ package sharding
 
 import (
 	"cmp"
-	"fmt"
 	"math/bits"
 	"slices"
 	"sort"
-	"strings"
 )
 
 // gridFactor is one factor of a grid: a single free parameter, or a group of
@@ -17,9 +15,9 @@ import (
 type gridFactor struct {
 	n      uint64
 	params []int // in the order of declaration
-	// Of groups only: combination d is words[d*stride:(d+1)*stride], and
-	// each parameter has a field in it: 0 absent, else 1 + its value number.
-	// Invariant: ascending, so that the order is the one of declaration.
+	// Groups only: combination d is words[d*stride:(d+1)*stride], with a bit
+	// field for each parameter: 0 if absent, else 1 + its value number.
+	// Invariant: ascending, which gives the order of declaration.
 	words  []uint64
 	stride int
 	fields []bitField
@@ -58,121 +56,19 @@ const maxWork = 1 << 28
 // many parameters takes more than one word.
 const maxWords = 4 * MaxCombinations
 
-// gridFactors splits the parameters into factors, ordered by their first member.
-func (b *spaceBuilder) gridFactors() ([]gridFactor, error) {
-	root := make([]int, len(b.axes))
-	for p := range root {
-		root[p] = p
-	}
-	var find func(p int) int
-	find = func(p int) int {
-		if root[p] != p {
-			root[p] = find(root[p])
-		}
-		return root[p]
-	}
-	tie := func(p, q int) {
-		p, q = find(p), find(q)
-		root[max(p, q)] = min(p, q) // the first member stands for the group
-	}
-	tied := make([]bool, len(b.axes))
-	for p, w := range b.whens {
-		if w == nil {
-			continue
-		}
-		tied[p] = true
-		for _, q := range w.vars {
-			tie(p, q)
-		}
-	}
-	for _, e := range b.excludes {
-		for _, q := range e.vars {
-			tied[q] = true
-			tie(e.vars[0], q)
-		}
-	}
-	members := make([][]int, len(b.axes))
-	for p := range b.axes {
-		members[find(p)] = append(members[find(p)], p)
-	}
-	var list []gridFactor
-	for p, group := range members {
-		switch {
-		case len(group) == 0:
-		case len(group) == 1 && !tied[p]:
-			list = append(list, gridFactor{n: b.axes[p].n, params: group})
-		default:
-			u, err := b.enumerate(group)
-			if err != nil {
-				return nil, err
-			}
-			list = append(list, u)
-		}
-	}
-	return list, nil
-}
-
 // enumerator lists the valid combinations of one group.
 type enumerator struct {
 	*spaceBuilder
 	factor gridFactor
-	order  []int // the group, conditions before what they decide
+	order  []int // the group, each parameter after those that its `when` uses
 	// checks[level] are the exclusions that are decided once order[level]
 	// has a value.
 	checks   [][]*expression
-	place    []int // place[p]: position of p in unit.params
+	position []int // position[p] is the index of p in factor.params
 	env      []Value
 	current  []uint64
 	listed   int
 	examined int
-}
-
-func (b *spaceBuilder) enumerate(group []int) (gridFactor, error) {
-	e := enumerator{
-		spaceBuilder: b,
-		factor:       gridFactor{params: group},
-		env:          make([]Value, len(b.axes)),
-		place:        make([]int, len(b.axes)),
-		checks:       make([][]*expression, len(group)),
-	}
-	if err := e.checkSize(); err != nil {
-		return gridFactor{}, err
-	}
-	level := make([]int, len(b.axes))
-	for _, p := range b.order {
-		if slices.Contains(group, p) {
-			level[p] = len(e.order)
-			e.order = append(e.order, p)
-		}
-	}
-	for i, p := range group {
-		e.place[p] = i
-	}
-	for _, x := range b.excludes {
-		if len(x.vars) == 0 || !slices.Contains(group, x.vars[0]) {
-			continue
-		}
-		last := 0
-		for _, p := range x.vars {
-			last = max(last, level[p])
-		}
-		e.checks[last] = append(e.checks[last], x)
-	}
-	e.assignBitFields()
-	if err := e.walk(0); err != nil {
-		return gridFactor{}, err
-	}
-	if e.listed == 0 {
-		return gridFactor{}, errAt("sweep.exclude", b.exclude, "excludes every combination of %s: the sweep is empty", e.paramNames())
-	}
-	e.factor.n = uint64(e.listed)
-	if w := e.factor.words; cap(w)-len(w) > len(w)/8 { // it lives as long as the job
-		e.factor.words = slices.Clone(w)
-	}
-	if !slices.IsSorted(e.order) {
-		e.sort()
-	}
-	return e.factor, nil
 }
 
 // checkSize refuses a group that is certainly too large. With conditions only the walk can
@@ -196,7 +92,7 @@ func (e *enumerator) checkSize() error {
 	return nil
 }
 
-// blamedExpression is the expression to blame for the group.
+// blamedExpression returns the expression that errors about the group point at.
 func (e *enumerator) blamedExpression() (path, src string) {
 	for _, p := range e.factor.params {
 		if e.exclude == "" && e.whens[p] != nil {
@@ -209,19 +105,7 @@ func (e *enumerator) blamedExpression() (path, src string) {
 func (e *enumerator) tooManyError() error {
 	path, src := e.blamedExpression()
 	return errAt(path, src, "the expressions tie together %s, which is more than %d combinations to examine; compare fewer parameters, or ones with fewer values",
-		e.paramNames(), MaxCombinations)
-}
-
-func (e *enumerator) paramNames() string {
-	var list []string
-	for _, p := range e.factor.params {
-		if len(list) == 8 {
-			list = append(list, "…")
-			break
-		}
-		list = append(list, fmt.Sprintf("%s (%d)", e.names[p], e.axes[p].n))
-	}
-	return strings.Join(list, " × ")
+		e.formatSizes(e.factor.params), MaxCombinations)
 }
 
 // assignBitFields gives every parameter its bits, the first declared the highest.
@@ -241,7 +125,7 @@ func (e *enumerator) assignBitFields() {
 }
 
 func (e *enumerator) setDigit(p int, digit uint64) {
-	f := e.factor.fields[e.place[p]]
+	f := e.factor.fields[e.position[p]]
 	e.current[f.word] = e.current[f.word]&^(f.mask<<f.shift) | digit<<f.shift
 }
 
@@ -257,7 +141,7 @@ func (e *enumerator) walk(level int) error {
 		if err := e.spendBudget(w.nodes); err != nil {
 			return err
 		}
-		if !w.holds(e.env) {
+		if !w.isTrue(e.env) {
 			e.setDigit(p, 0)
 			e.env[p] = Value{}
 			return e.walkUnlessExcluded(level)
@@ -274,7 +158,7 @@ func (e *enumerator) walk(level int) error {
 	return nil
 }
 
-// walkUnlessExcluded goes on with the next level unless an exclusion holds.
+// walkUnlessExcluded continues with the next level unless an exclusion holds.
 func (e *enumerator) walkUnlessExcluded(level int) error {
 	if err := e.spendBudget(4); err != nil {
 		return err
@@ -288,7 +172,7 @@ func (e *enumerator) walkUnlessExcluded(level int) error {
 		if err := e.spendBudget(x.nodes); err != nil {
 			return err
 		}
-		if x.holds(e.env) {
+		if x.isTrue(e.env) {
 			return nil
 		}
 	}
@@ -298,14 +182,14 @@ func (e *enumerator) walkUnlessExcluded(level int) error {
 func (e *enumerator) spendBudget(n int) error {
 	if e.budget -= n; e.budget < 0 {
 		path, src := e.blamedExpression()
-		return errAt(path, src, "is too costly for the combinations of %s; make it shorter, or compare fewer parameters", e.paramNames())
+		return errAt(path, src, "is too expensive to evaluate for the combinations of %s; make it shorter, or compare fewer parameters", e.formatSizes(e.factor.params))
 	}
 	return nil
 }
 
-// sort restores the order of declaration when conditions made the walk leave
-// it.
-func (e *enumerator) sort() {
+// sortCombinations restores the order of declaration after a walk in the order of the
+// conditions.
+func (e *enumerator) sortCombinations() {
 	if e.factor.stride == 1 {
 		slices.Sort(e.factor.words)
 		return

@@ -104,13 +104,13 @@ func bruteForce(t *rapid.T, sw *volleyv1.Sweep) map[string]bool {
 		for range axes {
 			next := slices.Clone(values)
 			for i, param := range sw.GetParams() {
-				if param.GetWhen() != "" && !compile(param.GetWhen()).holds(point) {
+				if param.GetWhen() != "" && !compile(param.GetWhen()).isTrue(point) {
 					next[i] = Value{}
 				}
 			}
 			point = next
 		}
-		if sw.GetExclude() == "" || !compile(sw.GetExclude()).holds(point) {
+		if sw.GetExclude() == "" || !compile(sw.GetExclude()).isTrue(point) {
 			set[Point{names: shared, values: point}.String()] = true
 		}
 	}

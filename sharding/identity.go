@@ -7,6 +7,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
+	"io/fs"
 	"slices"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -19,18 +20,18 @@ type ID [16]byte
 // String is 32 hexadecimal digits.
 func (id ID) String() string { return hex.EncodeToString(id[:]) }
 
-// The versions of the encodings. Change one, and every finished point runs
-// again: never without need.
+// The versions of the encodings. Changing one reruns every finished task of
+// every user.
 const (
 	identityVersion = "volley.identity.v1"
 	paramsVersion   = "volley.params.v1"
 )
 
-// JobIdentity covers what all tasks of a job share: the command words or the run
-// line as templates, the environment of the job, the working directory if the job
-// names one (its tasks leave their work there), the declared inputs by path and
-// content, the ranks, and the checkpoint of another job that it begins with. It does
-// not cover how tasks run: queue, resources, retries, limits.
+// JobIdentity covers what all tasks of a job share: the command words or the
+// run line as templates, the environment of the job, the working directory if
+// the job names one (its tasks leave their work there), the declared inputs by
+// path and content, the ranks, and the checkpoint of another job that it starts
+// from. It does not cover how tasks run: queue, resources, retries, limits.
 func JobIdentity(spec *volleyv1.JobSpec) ID {
 	b := appendField(nil, identityVersion)
 	b = append(b, 'c')
@@ -44,7 +45,7 @@ func JobIdentity(spec *volleyv1.JobSpec) ID {
 	b = appendField(b, spec.GetWorkdir())
 
 	b = appendEnv(append(b, 'e'), spec.GetEnv())
-	inputs := slices.DeleteFunc(slices.Clone(spec.GetInputs()), IsPlace)
+	inputs := slices.DeleteFunc(slices.Clone(spec.GetInputs()), IsEmptyDir)
 	slices.SortStableFunc(inputs, func(a, b *volleyv1.Input) int { return cmp.Compare(a.GetPath(), b.GetPath()) })
 	b = append(b, 'i')
 	b = binary.AppendUvarint(b, uint64(len(inputs)))
@@ -61,19 +62,20 @@ func JobIdentity(spec *volleyv1.JobSpec) ID {
 	return truncateToID(sha256.Sum256(b))
 }
 
-// IsPlace says whether an input is a directory with nothing in it: it is there for what
-// tasks put in it, and makes no difference to results.
-func IsPlace(in *volleyv1.Input) bool { return in.GetDirectory() && in.GetExternal() == "" }
+// IsEmptyDir reports whether an input is an empty directory. It only exists for
+// tasks to write to, and is not part of the job's identity.
+func IsEmptyDir(in *volleyv1.Input) bool { return in.GetDirectory() && in.GetExternal() == "" }
 
-// IsOutside says whether an input lies outside of the project, and has its absolute path without
-// the first slash. Tasks open it there. It is a file, or a directory with an identity: without
-// one it is data -> /data, which tasks need a link to.
+// IsOutside reports whether an input is outside the project, where tasks open
+// it by its absolute path. Its Path is that path without the first slash. It is
+// a file, or a directory with an identity; one without is a link such as data
+// -> /data, which tasks need in their directory.
 func IsOutside(in *volleyv1.Input) bool {
 	return (!in.GetDirectory() || len(in.GetIdentity()) > 0) && in.GetExternal() != "" && in.GetExternal() == "/"+in.GetPath()
 }
 
-// InputName is how people know an input: its path in the project, or the absolute path of a
-// file outside.
+// InputName returns the name of an input for messages: its path in the project,
+// or its absolute path if it is outside.
 func InputName(in *volleyv1.Input) string {
 	if IsOutside(in) {
 		return in.GetExternal()
@@ -81,7 +83,7 @@ func InputName(in *volleyv1.Input) string {
 	return in.GetPath()
 }
 
-// InputIdentity is what of an input makes a difference to results.
+// InputIdentity returns the bytes that stand for an input in JobIdentity.
 func InputIdentity(in *volleyv1.Input) []byte {
 	if id := in.GetIdentity(); len(id) > 0 {
 		return id
@@ -102,8 +104,8 @@ func appendEnv(b []byte, list []*volleyv1.EnvVar) []byte {
 	return b
 }
 
-// appendRanks encodes what the ranks of a multi-node job can tell: how many
-// there are, who decides, what each runs.
+// appendRanks encodes what the ranks of a multi-node job can observe: their
+// number, the main node, and what each runs.
 func appendRanks(b []byte, m *volleyv1.MultiNode) []byte {
 	b = append(b, 'n')
 	end := m.GetEnd()
@@ -137,9 +139,9 @@ func appendRanks(b []byte, m *volleyv1.MultiNode) []byte {
 	return b
 }
 
-// ParamsIdentity covers the parameters of a point. Tasks of jobs with one JobIdentity do
-// the same work where it is the same: a point whose parameters are known and whose job is
-// not has changed, it was not added.
+// ParamsIdentity covers the parameters of a point. Two tasks do the same work
+// if both JobIdentity and ParamsIdentity are equal. If only ParamsIdentity
+// matches an earlier task, the point counts as changed, not as added.
 func ParamsIdentity(p Point) ID {
 	var buf [512]byte
 	b := appendField(buf[:0], paramsVersion)
@@ -162,7 +164,7 @@ func appendParams(b []byte, p Point) []byte {
 			continue
 		}
 		b = appendField(b, p.names.list[i])
-		if v.kind != KindString && v.str != "" { // a task that gets 0.10 does not see what one with 0.1 does
+		if v.kind != KindString && v.str != "" { // a task can tell 0.10 from 0.1
 			b = appendField(append(b, 'w'), v.str)
 			continue
 		}
@@ -183,4 +185,44 @@ func appendParams(b []byte, p Point) []byte {
 func appendField[T string | []byte](b []byte, field T) []byte {
 	b = binary.AppendUvarint(b, uint64(len(field)))
 	return append(b, field...)
+}
+
+// Place is the position of a task among the tasks of its job.
+type Place struct {
+	// Index of the task, the number of tasks, and the number of its first record.
+	Index, Size, First uint64
+}
+
+// At returns id extended by the parts of the task's Place that use names, or id
+// itself if it names none.
+func (id ID) At(use *volleyv1.PlaceUse, at Place) ID {
+	if !use.GetIndex() && !use.GetSize() && !use.GetFirst() {
+		return id
+	}
+	var buf [64]byte
+	b := append(buf[:0], id[:]...)
+	for _, part := range []struct {
+		used  bool
+		kind  byte
+		value uint64
+	}{{use.GetIndex(), 'i', at.Index}, {use.GetSize(), 's', at.Size}, {use.GetFirst(), 'f', at.First}} {
+		if part.used {
+			b = binary.LittleEndian.AppendUint64(append(b, part.kind), part.value)
+		}
+	}
+	return truncateToID(sha256.Sum256(b))
+}
+
+// ChangedInput is part of a worker's remark on a task that succeeded although an input
+// differed from what was submitted. The result counts for this job, but no later job reuses
+// it.
+const ChangedInput = "the next run repeats this task"
+
+// LargeDigest returns the digest of an input that is too large to read: that of its name,
+// size and modification time.
+func LargeDigest(name string, info fs.FileInfo) []byte {
+	h := sha256.New()
+	h.Write([]byte("volley external 1\x00" + name + "\x00"))
+	_ = binary.Write(h, binary.BigEndian, [2]int64{info.Size(), info.ModTime().UnixNano()}) // a hash never fails
+	return h.Sum(nil)
 }

@@ -34,7 +34,7 @@ func (k kindSet) comparable(o kindSet) bool {
 	return k.widen()&o.widen() != 0
 }
 
-// widen makes the number kinds one.
+// widen treats integers and floats as one kind.
 func (k kindSet) widen() kindSet {
 	if k&kindNumber != 0 {
 		k |= kindNumber

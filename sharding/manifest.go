@@ -3,6 +3,8 @@
 package sharding
 
 import (
+	"errors"
+	"fmt"
 	"path/filepath"
 	"sort"
 
@@ -12,12 +14,12 @@ import (
 // maxPath bounds a path in a manifest.
 const maxPath = 4096
 
-// Manifest is the contents of a data set: which files, how many records, where
+// Manifest describes a data set: its files, the number of records, and where
 // they begin. It holds no data. It is immutable and safe for concurrent use.
 //
-// Files are known by size and modification time: a Reader refuses one that is
-// not what it was when the manifest was built, since its offsets would be cut
-// at arbitrary places.
+// Files are identified by size and modification time. A Reader refuses one that
+// has changed since the manifest was built, because its offsets would cut
+// records at arbitrary places.
 type Manifest struct {
 	format volleyv1.MapFormat // never UNSPECIFIED
 	// CSV only: the delimiter and the header as it stands in the first file.
@@ -28,7 +30,7 @@ type Manifest struct {
 	open   bool
 
 	files []manifestFile
-	// Record formats only: as long as files.
+	// Record formats only: one element for each file.
 	data    []fileRecords
 	index   offsetIndex
 	records uint64
@@ -44,9 +46,9 @@ type manifestFile struct {
 	mtime int64 // Unix nanoseconds
 }
 
-// fileRecords is the records of one file.
+// fileRecords locates the records of one file.
 type fileRecords struct {
-	first, n uint64 // of the whole data set
+	first, n uint64 // first is an index into the whole data set
 	// Offset of the first record: after a byte order mark and a CSV header.
 	start uint64
 }
@@ -79,7 +81,8 @@ func (m *Manifest) Params() (list []string, ok bool) {
 	return append([]string(nil), m.params.list...), true
 }
 
-// hasData reports whether the records are inside of files.
+// hasData reports whether records are stored inside the files, as opposed to
+// being the files.
 func (m *Manifest) hasData() bool { return m.format != volleyv1.MapFormat_MAP_FORMAT_FILES }
 
 // fileOf is the file that record i is in; i must be below Records.
@@ -89,7 +92,7 @@ func (m *Manifest) fileOf(i uint64) int {
 	return sort.Search(len(m.data), func(f int) bool { return m.data[f].first > i }) - 1
 }
 
-// resolve is the absolute path of file f.
+// resolve returns the absolute path of file f.
 func (m *Manifest) resolve(dir string, f int) string {
 	if p := m.files[f].path; filepath.IsAbs(p) {
 		return p
@@ -97,7 +100,7 @@ func (m *Manifest) resolve(dir string, f int) string {
 	return filepath.Join(dir, m.files[f].path)
 }
 
-// paramsOf are the names that a format itself gives.
+// paramsOf returns the fixed parameter names of a format.
 func paramsOf(format volleyv1.MapFormat) []string {
 	switch format {
 	case volleyv1.MapFormat_MAP_FORMAT_LINES:
@@ -106,4 +109,119 @@ func paramsOf(format volleyv1.MapFormat) []string {
 		return []string{"path", "file", "stem"}
 	}
 	return nil
+}
+
+// Open makes a Reader of the data set below dir, the directory that the
+// manifest was built in. It opens no file yet.
+func (m *Manifest) Open(dir string) (*Reader, error) {
+	dir, err := filepath.Abs(dir)
+	if err != nil {
+		return nil, fmt.Errorf("open data set: %w", err)
+	}
+	return &Reader{m: m, dir: dir, file: -1, scan: newRecordScanner(m.format, m.comma, fetchBuffer)}, nil
+}
+
+func (m *Manifest) checkRun(run Run) error {
+	if run.First > m.records || run.Count > m.records-run.First {
+		return fmt.Errorf("records %d+%d: the data set has %d", run.First, run.Count, m.records)
+	}
+	return nil
+}
+
+// jsonPoint parses a JSON line. All points share the manifest's names unless
+// there are too many to list.
+func (m *Manifest) jsonPoint(raw []byte) (Point, error) {
+	var list []string
+	var values []Value
+	if !m.open {
+		values = make([]Value, len(m.params.list))
+	}
+	column := 0
+	var err error
+	object, valid := jsonMembers(raw, func(key, value []byte) {
+		column++
+		name := paramName(jsonString(key), column)
+		if m.open {
+			list, values = append(list, name), append(values, jsonValue(value))
+			return
+		}
+		i, known := m.params.index[name]
+		if !known {
+			err = fmt.Errorf("key %q is not in the manifest", clipText(name))
+			return
+		}
+		values[i] = jsonValue(value)
+	})
+	if !object || !valid {
+		err = errors.New("not a JSON object")
+	}
+	if err != nil {
+		return Point{}, err
+	}
+	if m.open {
+		return NewPoint(list, values)
+	}
+	return Point{m.params, values}, nil
+}
+
+// Encode is the binary form: a version byte, then varints and strings.
+//
+//	format, delimiter, header, flags, parameter names (JSONL)
+//	number of files, for each: shared prefix with the path before, rest of
+//	    the path, size, difference of the times
+//	record formats: k, and for each file: records, start, its marks as
+//	    differences
+//	shards: bytes, number of runs, for each: records per shard, shards
+func (m *Manifest) Encode() []byte {
+	e := manifestEncoder{manifestVersion}
+	e.uint(uint64(m.format))
+	e.uint(uint64(m.comma))
+	e.bytes(m.header)
+	if m.open {
+		e.uint(1)
+	} else {
+		e.uint(0)
+	}
+	if m.format == volleyv1.MapFormat_MAP_FORMAT_JSONL {
+		e.uint(uint64(len(m.params.list)))
+		for _, name := range m.params.list {
+			e.bytes([]byte(name))
+		}
+	}
+	e.uint(uint64(len(m.files)))
+	var last manifestFile
+	for i, f := range m.files {
+		shared := 0
+		if i%pathRestart != 0 {
+			for shared < min(len(last.path), len(f.path)) && last.path[shared] == f.path[shared] {
+				shared++
+			}
+		}
+		e.uint(uint64(shared))
+		e.bytes([]byte(f.path[shared:]))
+		e.uint(uint64(f.size))
+		e.int(f.mtime - last.mtime)
+		last = f
+	}
+	if m.hasData() {
+		e.uint(m.index.every)
+		for i, d := range m.data {
+			e.uint(d.n)
+			e.uint(d.start)
+			at := d.start
+			for _, mark := range m.index.ofFile(i) {
+				e.uint(mark - at)
+				at = mark
+			}
+		}
+	}
+	e.uint(m.cuts.bytes)
+	if m.cuts.bytes > 0 {
+		e.uint(uint64(len(m.cuts.shard) - 1))
+		for r := range len(m.cuts.shard) - 1 {
+			e.uint(m.cuts.recordsPerShard(r))
+			e.uint(m.cuts.shard[r+1] - m.cuts.shard[r])
+		}
+	}
+	return e
 }

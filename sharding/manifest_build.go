@@ -19,15 +19,15 @@ import (
 
 // BuildManifest reads the data set that m.Over names, relative to dir, once and
 // without holding it in memory. It blocks on the file system until all is read,
-// and returns early with the context's cause when ctx ends. A mistake of the
-// user's is an *Error.
+// and returns early with the context's cause when ctx ends. A problem with the
+// data or the job file is an *Error.
 //
 // Without m.Format, a pattern is FILES, however many files it matches (a job
 // must not change its meaning when all but one file are gone); the name of one
 // file is JSONL (.jsonl, .ndjson, .json), CSV (.csv, .tsv, .tab) or LINES. With
 // a record format, a pattern is the records of all files in the order of their
-// paths. Records are checked here: what a worker could only find out in the
-// middle of the job is an error at submit, with file, line and column.
+// paths. Records are checked here: a bad record is an error at submit, not in
+// the middle of the job, with file, line and column.
 func BuildManifest(ctx context.Context, dir string, m *volleyv1.Map) (*Manifest, error) {
 	if err := checkShard(m.GetShard()); err != nil {
 		return nil, err
@@ -139,7 +139,7 @@ func emptyReason(m *Manifest) string {
 	return "the file is empty"
 }
 
-// fileError names the file in an error of its content.
+// fileError adds the file's name to an error about its content.
 func (b *manifestBuilder) fileError(i int, err error) error {
 	var user *Error
 	var line *lineError
@@ -208,7 +208,7 @@ func (b *manifestBuilder) read(scan *recordScanner, i int, found foundFile) erro
 	}
 	out.records += data.n
 	out.data = append(out.data, data)
-	// The file must be the one that was found, from beginning to end.
+	// The file must not have changed since it was listed.
 	return checkFile(f, out.files[i])
 }
 

@@ -15,82 +15,20 @@ import (
 // manifestVersion is the first byte of the encoding.
 const manifestVersion = 1
 
-// pathRestart is how often a path is written in full. It bounds what hostile
-// input can make of one long prefix.
+// pathRestart is the interval at which paths are written in full. It bounds how
+// much memory malicious input can claim by repeating one long prefix.
 const pathRestart = 16
 
-// Encode is the binary form: a version byte, then varints and strings.
-//
-//	format, delimiter, header, flags, parameter names (JSONL)
-//	number of files, for each: shared prefix with the path before, rest of
-//	    the path, size, difference of the times
-//	record formats: k, and for each file: records, start, its marks as
-//	    differences
-//	shards: bytes, number of runs, for each: records per shard, shards
-func (m *Manifest) Encode() []byte {
-	e := encoder{manifestVersion}
-	e.uint(uint64(m.format))
-	e.uint(uint64(m.comma))
-	e.bytes(m.header)
-	if m.open {
-		e.uint(1)
-	} else {
-		e.uint(0)
-	}
-	if m.format == volleyv1.MapFormat_MAP_FORMAT_JSONL {
-		e.uint(uint64(len(m.params.list)))
-		for _, name := range m.params.list {
-			e.bytes([]byte(name))
-		}
-	}
-	e.uint(uint64(len(m.files)))
-	var last manifestFile
-	for i, f := range m.files {
-		shared := 0
-		if i%pathRestart != 0 {
-			for shared < min(len(last.path), len(f.path)) && last.path[shared] == f.path[shared] {
-				shared++
-			}
-		}
-		e.uint(uint64(shared))
-		e.bytes([]byte(f.path[shared:]))
-		e.uint(uint64(f.size))
-		e.int(f.mtime - last.mtime)
-		last = f
-	}
-	if m.hasData() {
-		e.uint(m.index.every)
-		for i, d := range m.data {
-			e.uint(d.n)
-			e.uint(d.start)
-			at := d.start
-			for _, mark := range m.index.ofFile(i) {
-				e.uint(mark - at)
-				at = mark
-			}
-		}
-	}
-	e.uint(m.cuts.bytes)
-	if m.cuts.bytes > 0 {
-		e.uint(uint64(len(m.cuts.shard) - 1))
-		for r := range len(m.cuts.shard) - 1 {
-			e.uint(m.cuts.recordsPerShard(r))
-			e.uint(m.cuts.shard[r+1] - m.cuts.shard[r])
-		}
-	}
-	return e
-}
+type manifestEncoder []byte
 
-type encoder []byte
-
-func (e *encoder) uint(v uint64) { *e = binary.AppendUvarint(*e, v) }
-func (e *encoder) int(v int64)   { *e = binary.AppendVarint(*e, v) }
-func (e *encoder) bytes(b []byte) {
+func (e *manifestEncoder) uint(v uint64) { *e = binary.AppendUvarint(*e, v) }
+func (e *manifestEncoder) int(v int64)   { *e = binary.AppendVarint(*e, v) }
+func (e *manifestEncoder) bytes(b []byte) {
 	e.uint(uint64(len(b)))
 	*e = append(*e, b...)
 }
 
-// ErrManifest is what every error of ParseManifest wraps.
+// ErrManifest is wrapped by every error of ParseManifest.
 var ErrManifest = errors.New("manifest is malformed")
 
 // ParseManifest decodes what Encode made. Memory is bounded by a small multiple
@@ -102,7 +40,7 @@ func ParseManifest(data []byte) (*Manifest, error) {
 	if data[0] != manifestVersion {
 		return nil, fmt.Errorf("%w: version %d, this program reads %d", ErrManifest, data[0], manifestVersion)
 	}
-	d := &decoder{rest: data[1:]}
+	d := &manifestDecoder{rest: data[1:]}
 	m := new(Manifest)
 	for _, part := range []func(*Manifest){d.readHeader, d.readFiles, d.readRecords, d.readCuts} {
 		if part(m); d.err != nil {
@@ -115,20 +53,21 @@ func ParseManifest(data []byte) (*Manifest, error) {
 	return m, nil
 }
 
-// decoder reads values until the first mistake; after it all values are zero.
-type decoder struct {
+// manifestDecoder reads values until the first error; after that all values are
+// zero.
+type manifestDecoder struct {
 	rest []byte
 	err  error
 }
 
-func (d *decoder) fail(format string, args ...any) {
+func (d *manifestDecoder) fail(format string, args ...any) {
 	if d.err == nil {
 		d.err = fmt.Errorf(format, args...)
 	}
 	d.rest = nil
 }
 
-func (d *decoder) uint(what string) uint64 {
+func (d *manifestDecoder) uint(what string) uint64 {
 	v, n := binary.Uvarint(d.rest)
 	if n <= 0 {
 		d.fail("%s", what)
@@ -138,7 +77,7 @@ func (d *decoder) uint(what string) uint64 {
 	return v
 }
 
-func (d *decoder) int(what string) int64 {
+func (d *manifestDecoder) int(what string) int64 {
 	v, n := binary.Varint(d.rest)
 	if n <= 0 {
 		d.fail("%s", what)
@@ -149,7 +88,7 @@ func (d *decoder) int(what string) int64 {
 }
 
 // count reads the length of a list whose elements take at least size bytes.
-func (d *decoder) count(what string, size int) int {
+func (d *manifestDecoder) count(what string, size int) int {
 	n := d.uint(what)
 	if n > uint64(len(d.rest)/size) {
 		d.fail("%s: %d is more than the data holds", what, n)
@@ -158,14 +97,14 @@ func (d *decoder) count(what string, size int) int {
 	return int(n)
 }
 
-func (d *decoder) bytes(what string) []byte {
+func (d *manifestDecoder) bytes(what string) []byte {
 	n := d.count(what, 1)
 	b := d.rest[:n]
 	d.rest = d.rest[n:]
 	return b
 }
 
-func (d *decoder) readHeader(m *Manifest) {
+func (d *manifestDecoder) readHeader(m *Manifest) {
 	format, comma := d.uint("format"), d.uint("delimiter")
 	m.header = append(m.header, d.bytes("header")...)
 	open := d.uint("flags")
@@ -198,7 +137,7 @@ func (d *decoder) readHeader(m *Manifest) {
 		for range n {
 			list = append(list, string(d.bytes("parameter name")))
 		}
-		// Each name must be its own parameter name, once.
+		// Each name must be a valid, unique parameter name.
 		var again []string
 		again, err = columnNames(list, "parameter")
 		for i := range again {
@@ -214,7 +153,7 @@ func (d *decoder) readHeader(m *Manifest) {
 	m.params = newParamNameTable(list)
 }
 
-func (d *decoder) readFiles(m *Manifest) {
+func (d *manifestDecoder) readFiles(m *Manifest) {
 	n := d.count("files", 4)
 	if d.err == nil && (n == 0 || n > maxFiles) {
 		d.fail("%d files", n)
@@ -243,7 +182,7 @@ func (d *decoder) readFiles(m *Manifest) {
 	}
 }
 
-func (d *decoder) readRecords(m *Manifest) {
+func (d *manifestDecoder) readRecords(m *Manifest) {
 	if !m.hasData() {
 		m.records = uint64(len(m.files))
 		return
@@ -293,7 +232,7 @@ func (d *decoder) readRecords(m *Manifest) {
 	}
 }
 
-func (d *decoder) readCuts(m *Manifest) {
+func (d *manifestDecoder) readCuts(m *Manifest) {
 	m.cuts.bytes = d.uint("shard size")
 	if m.cuts.bytes == 0 {
 		return

@@ -13,9 +13,9 @@ var (
 	errOpenQuote = errors.New("a quoted field does not end")
 )
 
-// csvFieldError is a breach of RFC 4180 inside a record.
+// csvFieldError is a violation of RFC 4180 inside a record.
 type csvFieldError struct {
-	line   int // after the record's first
+	line   int // relative to the record's first line
 	column int // in bytes, from 1
 	msg    string
 }
@@ -66,8 +66,8 @@ func csvFields(dst [][]byte, rec []byte, comma byte) ([][]byte, error) {
 	}
 }
 
-// csvQuoted reads a quoted field whose content begins at from, and answers with
-// it and the position after the closing quote.
+// csvQuoted reads a quoted field whose content begins at from, and returns it
+// and the position after the closing quote.
 func csvQuoted(rec []byte, from int) (field []byte, next int, err error) {
 	start := from
 	copied := false

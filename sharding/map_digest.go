@@ -16,10 +16,10 @@ const (
 	MaxDigests = 1 << 20
 )
 
-// ShardDigests lists what makes each shard's records what they are (see
+// ShardDigests returns the identity of each shard's records (see
 // Reader.AppendIdentity), DigestSize bytes each, so that a later job can tell
-// which shards have changed after the files have. It reads the data set once;
-// nil above MaxDigests shards.
+// which shards have changed. It reads the data set once. It returns nil for
+// more than MaxDigests shards.
 func ShardDigests(ctx context.Context, m *Manifest, dir string, s *Shards) (digests []byte, err error) {
 	if s.Len() > MaxDigests {
 		return nil, nil

@@ -50,7 +50,7 @@ func findFiles(ctx context.Context, dir, over string) (files []foundFile, patter
 	info, err := os.Stat(name)
 	switch {
 	case err == nil && info.IsDir():
-		return bad("this is a directory; write %q for its files or %q for all below it",
+		return bad("this is a directory; write %q for its files or %q to include subdirectories",
 			path.Join(over, "*"), path.Join(over, "**"))
 	case err == nil && !info.Mode().IsRegular():
 		return bad("not a regular file (%s)", info.Mode().Type())

@@ -20,7 +20,7 @@ func jsonString(raw []byte) string {
 	}
 	var s string
 	if err := json.Unmarshal(raw, &s); err != nil {
-		return string(raw) // cannot be: the line was valid
+		return string(raw) // cannot happen: the line was valid
 	}
 	return s
 }
@@ -43,7 +43,7 @@ func jsonValue(raw []byte) Value {
 	case '{', '[':
 		var b bytes.Buffer
 		if err := json.Compact(&b, raw); err != nil {
-			return StringValue(string(raw)) // cannot be: the line was valid
+			return StringValue(string(raw)) // cannot happen: the line was valid
 		}
 		return StringValue(b.String())
 	}
@@ -66,7 +66,8 @@ type jsonKeys struct {
 	now   []byte
 	names []string
 	seen  nameSet
-	// More names than maxColumns: keys are data here, and no list is kept.
+	// open says that there are more than maxColumns names. The keys are data
+	// then, and are not listed.
 	open bool
 }
 
@@ -101,8 +102,8 @@ func (k *jsonKeys) add(rec rawRecord) error {
 		switch other, ok := k.seen.add(name); {
 		case !ok && other == name:
 		case !ok:
-			// Records that differ in case would share a variable too, one after
-			// the other, and a program would take them for one field.
+			// Keys of different records that differ only in case would share a
+			// variable too, and a program would mistake them for one field.
 			return &lineError{rec.line, 0, "the keys " + sameVariable(name, other)}
 		case len(k.names) == maxColumns:
 			k.open, k.names = true, nil
@@ -119,7 +120,7 @@ func jsonError(rec rawRecord) error {
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
 		column := int(syntax.Offset)
 		if strings.HasPrefix(syntax.Error(), "unexpected end") {
-			column++ // the mistake is what is not there
+			column++ // point at the missing byte
 		}
 		return &lineError{rec.line, max(column, 1), "invalid JSON: " + syntax.Error()}
 	}

@@ -6,10 +6,9 @@ package sharding
 const maxJSONDepth = 10_000
 
 // jsonMembers validates a JSON text and calls yield, which may be nil, with the
-// raw key and value of every member of the object that it is. Members are
-// yielded before the rest is known to be valid. encoding/json would need two
-// passes of a slower scanner for the same: every line of a data set comes
-// through here.
+// raw key and value of every member if it is an object. Members are yielded
+// before the rest is known to be valid. encoding/json would need two passes of
+// a slower scanner for the same: every line of a data set comes through here.
 func jsonMembers(text []byte, yield func(key, value []byte)) (object, valid bool) {
 	s := jsonScanner{text, 0}
 	s.skipSpace()
@@ -20,7 +19,7 @@ func jsonMembers(text []byte, yield func(key, value []byte)) (object, valid bool
 }
 
 // jsonScanner is a position in a JSON text. Its methods advance over what they
-// name, and answer false when it is not there.
+// name, and return false if it is not there.
 type jsonScanner struct {
 	b  []byte
 	at int

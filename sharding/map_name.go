@@ -74,8 +74,8 @@ func columnNames(raw []string, what string) ([]string, error) {
 	return out, nil
 }
 
-// missingHint is a hint for a file that does not exist: the most similar name in its
-// directory, or the part of the path that does not exist.
+// missingHint returns a hint for a file that does not exist: the most similar
+// name in its directory, or the first missing part of the path.
 func missingHint(name string) string {
 	name = filepath.Clean(name)
 	if near := NearestFile(name, false); near != "" {

@@ -11,8 +11,8 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// maxRecord bounds one record: more is a file that has no records, and would
-// be held in memory whole.
+// maxRecord bounds one record, in bytes. A longer one means that the file has
+// no line ends, and it would be read into memory whole.
 const maxRecord = 16 << 20
 
 // Sizes of the read buffer: large to stream, small to fetch one record.
@@ -21,7 +21,7 @@ const (
 	fetchBuffer  = 64 << 10
 )
 
-// rawRecord is one record as it stands in the file.
+// rawRecord is one record as it is in the file.
 type rawRecord struct {
 	raw  []byte // without the line end; valid until the next call of next
 	off  int64  // where it begins
@@ -30,7 +30,7 @@ type rawRecord struct {
 }
 
 // recordScanner cuts a stream into records: lines, or rows of CSV, which may
-// hold line ends in quotes. Empty lines are no records.
+// contain quoted line ends. It skips empty lines.
 type recordScanner struct {
 	r     io.Reader
 	csv   bool
@@ -54,7 +54,7 @@ func newRecordScanner(format volleyv1.MapFormat, comma byte, buffer int) *record
 	}
 }
 
-// reset begins anew with r, which stands at offset off of its file.
+// reset restarts the scan with r, which is at offset off of its file.
 func (s *recordScanner) reset(r io.Reader, off int64) {
 	s.r, s.base, s.pos, s.end, s.line, s.eof = r, off, 0, 0, 1, false
 }
@@ -62,7 +62,7 @@ func (s *recordScanner) reset(r io.Reader, off int64) {
 // offset is where the next record, or an empty line before it, begins.
 func (s *recordScanner) offset() int64 { return s.base + int64(s.pos) }
 
-// fill reads more behind buf[pos:end], moving or growing the buffer as needed.
+// fill reads more after buf[pos:end], moving or growing the buffer as needed.
 func (s *recordScanner) fill() error {
 	if s.pos > 0 {
 		copy(s.buf, s.buf[s.pos:s.end])
@@ -85,7 +85,7 @@ func (s *recordScanner) fill() error {
 	return err
 }
 
-// skipBOM drops a byte order mark at the beginning of a file. One of UTF-16 is
+// skipBOM drops a byte order mark at the beginning of a file. A UTF-16 mark is
 // an error.
 func (s *recordScanner) skipBOM() error {
 	for s.end < 3 && !s.eof {
@@ -103,7 +103,7 @@ func (s *recordScanner) skipBOM() error {
 	return nil
 }
 
-// lineError is a mistake in a record.
+// lineError is an error in a record.
 type lineError struct {
 	line   uint64 // from 1
 	column int    // in bytes, from 1; 0: the whole line
@@ -117,15 +117,15 @@ func (e *lineError) Error() string {
 	return fmt.Sprintf("line %d, column %d: %s", e.line, e.column, e.msg)
 }
 
-// next answers with the next record, or io.EOF. A mistake in the data is a
+// next returns the next record, or io.EOF. An error in the data is a
 // *lineError.
 func (s *recordScanner) next() (rawRecord, error) {
 	scanned, lines, open := 0, uint64(0), false // of buf[pos:], since pos
 	for {
 		nl := bytes.IndexByte(s.buf[s.pos+scanned:s.end], '\n')
 		if nl < 0 && !s.eof {
-			// Nothing is marked as scanned but whole lines: quotes are
-			// counted once per line.
+			// Only whole lines count as scanned, so that quotes are counted
+			// once.
 			if s.end-s.pos > maxRecord+2 {
 				return rawRecord{}, s.tooLong(open)
 			}
@@ -168,7 +168,7 @@ func (s *recordScanner) next() (rawRecord, error) {
 				continue
 			}
 			if open {
-				return rawRecord{}, &lineError{s.line, 0, "a quoted field begins here and never ends"}
+				return rawRecord{}, &lineError{s.line, 0, "a quoted field starts here and is never closed"}
 			}
 		}
 		if content > 0 && s.buf[s.pos+content-1] == '\r' {
@@ -194,12 +194,13 @@ func (s *recordScanner) next() (rawRecord, error) {
 func (s *recordScanner) tooLong(open bool) error {
 	msg := fmt.Sprintf("a record of more than %d MiB", maxRecord>>20)
 	if open {
-		msg += ": a quoted field begins here and does not end"
+		msg += ": a quoted field starts here and is never closed"
 	}
 	return &lineError{s.line, 0, msg}
 }
 
-// csvError places a mistake in the record that begins at the given line.
+// csvError adds the position to an error in the record that begins at the given
+// line.
 func csvError(line uint64, err error) error {
 	if bad, ok := errors.AsType[*csvFieldError](err); ok {
 		return &lineError{line + uint64(bad.line), bad.column, bad.msg}

@@ -73,7 +73,7 @@ func TestRecordScanner(t *testing.T) {
 		{"quoted crlf", formatCSV, "\"b\r\nc\"\r\nd\r\n", []string{"\"b\r\nc\"", "d"}, []uint64{1, 3}, ""},
 		{"escaped quote before newline", formatCSV, "\"b\"\"\nc\"\nd", []string{"\"b\"\"\nc\"", "d"}, []uint64{1, 3}, ""},
 		{"stray quote", formatCSV, "x\na,b\"c\nd,e\n", []string{"x"}, []uint64{1}, "line 2, column 4: a quote inside"},
-		{"open quote", formatCSV, "x\na,\"b\nc\nd\n", []string{"x"}, []uint64{1}, "line 2: a quoted field begins here and never ends"},
+		{"open quote", formatCSV, "x\na,\"b\nc\nd\n", []string{"x"}, []uint64{1}, "line 2: a quoted field starts here and is never closed"},
 	}
 	for _, tt := range tests {
 		for _, buffer := range []int{4, 7, 4096} {

@@ -9,17 +9,17 @@ import (
 
 // Limits of a parameter space. All are checked by NewSpace.
 const (
-	// MaxParams is the number of parameters of a sweep.
+	// MaxParams is the largest number of parameters of a sweep.
 	MaxParams = 256
-	// MaxPoints is the number of points of a space.
+	// MaxPoints is the largest number of points of a space.
 	MaxPoints = 1<<63 - 1
-	// MaxCombinations is how many combinations, rows or draws are listed
-	// because of `when` and `exclude`.
+	// MaxCombinations bounds the combinations, rows or draws that are
+	// enumerated because of `when` and `exclude`.
 	MaxCombinations = 4_194_304
-	// MaxExpression is the length of an expression in bytes.
+	// MaxExpression is the largest length of an expression in bytes.
 	MaxExpression = 4096
-	// MaxSequence is the number of points of SOBOL and LHS: float64 cannot
-	// tell more of them apart.
+	// MaxSequence is the largest number of points of SOBOL and LHS: float64
+	// cannot tell more of them apart.
 	MaxSequence = 1 << 53
 )
 
@@ -37,7 +37,7 @@ func ValidName(name string) bool {
 
 func isLetter(c byte) bool { return c == '_' || (c|0x20 >= 'a' && c|0x20 <= 'z') }
 
-// ReservedName reports whether templates give the name a meaning of its own.
+// ReservedName reports whether name is a built-in placeholder of templates.
 func ReservedName(name string) bool {
 	return name == "index" || name == "attempt" || name == "job"
 }
@@ -57,11 +57,11 @@ func checkName(path, name string) error {
 	return nil
 }
 
-// nameSet tells parameters apart.
+// nameSet detects duplicate parameter names, ignoring case.
 type nameSet map[string]string
 
-// add adds a name. It returns the name that is there already, which may differ
-// in case: tasks find both as VOLLEY_PARAM_<NAME> in capitals.
+// add adds a name, or returns the existing one. That may differ in case, but
+// both would be the same VOLLEY_PARAM_<NAME>.
 func (s nameSet) add(name string) (other string, ok bool) {
 	upper := strings.ToUpper(name)
 	if other, there := s[upper]; there {

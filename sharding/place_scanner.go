@@ -4,17 +4,15 @@ package sharding
 
 import (
 	"bytes"
-	"crypto/sha256"
-	"encoding/binary"
 	"slices"
 	"strings"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// PlaceUseOf says what the tasks of a job can learn of their place: from the
-// placeholders and variables that the job file names itself, and from what its
-// programs read by spec.PlaceUse. It is never nil.
+// PlaceUseOf returns which parts of their Place the tasks of a job can read:
+// through the placeholders and variables in the job file, or in their programs
+// according to spec.PlaceUse. It is never nil.
 func PlaceUseOf(spec *volleyv1.JobSpec) *volleyv1.PlaceUse {
 	use := &volleyv1.PlaceUse{
 		Index: spec.GetPlaceUse().GetIndex(), Size: spec.GetPlaceUse().GetSize(), First: spec.GetPlaceUse().GetFirst(),
@@ -37,33 +35,34 @@ func PlaceUseOf(spec *volleyv1.JobSpec) *volleyv1.PlaceUse {
 	}
 	for _, t := range append(templates, spec.GetRun()) {
 		scan := PlaceScanner{}
-		_, _ = scan.Write([]byte(t)) // it takes everything
+		_, _ = scan.Write([]byte(t)) // never fails
 		scan.AddTo(use)
 	}
 	if spec.GetSpace().GetArray() > 0 && !use.GetIndex() {
-		// Tasks of an array differ in their place alone. If nothing that is known of
-		// the job reads it, an installed program does, where nobody can look: it may
-		// divide its data by the size as well.
+		// Tasks of an array differ only in their index. If nothing known reads
+		// it, an installed program does, which cannot be scanned and may also
+		// divide its data by the size.
 		use.Size = true
 	}
 	return use
 }
 
-// PlaceScanner finds out which variables with the place of a task a program reads,
-// by the text of its source or binary. Write it the file.
+// PlaceScanner searches a source file or binary for the variables that hold a
+// task's Place. Write the file to it, then call AddTo.
 type PlaceScanner struct {
 	index, size bool
-	// binary: it has a NUL byte. There other text may follow a name without a gap.
+	// binary says that the file has a NUL byte. Other text may directly follow
+	// a name then.
 	binary bool
-	// tail may be the beginning of a name that the next Write ends.
+	// tail may hold the start of a name that the next Write completes.
 	tail []byte
 }
 
-// placePrefixes are what the names begin with that Volley and AWS Batch have for the
-// place of a task.
+// placePrefixes are the prefixes of Volley's and AWS Batch's variables for a
+// task's Place.
 var placePrefixes = []string{"VOLLEY_", "AWS_BATCH_JOB_ARRAY_"}
 
-// longestPlaceName bounds what is kept of a name that is not complete.
+// longestPlaceName bounds the length of tail.
 const longestPlaceName = len("AWS_BATCH_JOB_ARRAY_INDEX") + 1
 
 // Write never fails.
@@ -75,8 +74,8 @@ func (s *PlaceScanner) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// scan looks for the names in b. One that reaches its end may go on in the next
-// Write, unless this was the last.
+// scan looks for the names in b. One at its end may continue in the next Write,
+// unless last is set.
 func (s *PlaceScanner) scan(b []byte, last bool) {
 	for _, prefix := range placePrefixes {
 		for rest := b; ; {
@@ -92,14 +91,14 @@ func (s *PlaceScanner) scan(b []byte, last bool) {
 			if n < len(name) || last || n > len("INDEX") {
 				s.recordName(string(name[:n]))
 			}
-			rest = name // in a binary the next may follow at once
+			rest = name // in a binary the next name may follow directly
 		}
 	}
 }
 
 func (s *PlaceScanner) recordName(name string) {
 	is := func(known string) bool { return name == known || s.binary && strings.HasPrefix(name, known) }
-	composed := name == "" || s.binary && (name[0] < 'A' || name[0] > 'Z') // by the program: "VOLLEY_" + name
+	composed := name == "" || s.binary && (name[0] < 'A' || name[0] > 'Z') // built at run time: "VOLLEY_" + name
 	s.index = s.index || composed || is("INDEX")
 	s.size = s.size || composed || is("SIZE")
 }
@@ -108,40 +107,14 @@ func isNameByte(c byte) bool {
 	return c == '_' || '0' <= c && c <= '9' || 'A' <= c && c <= 'Z' || 'a' <= c && c <= 'z'
 }
 
-// AddTo adds what was found, once all is written.
+// AddTo adds what was found to use. Call it after the last Write.
 func (s *PlaceScanner) AddTo(use *volleyv1.PlaceUse) {
 	s.scan(s.tail, true)
 	use.Index = use.GetIndex() || s.index
 	use.Size = use.GetSize() || s.size
 }
 
-// Place is where a task stands among those of its job.
-type Place struct {
-	// Index of the task, the number of tasks, and the number of its first record.
-	Index, Size, First uint64
-}
-
-// At is the identity id of a task whose result also depends on what use says of
-// its place. Without such a use it is id.
-func (id ID) At(use *volleyv1.PlaceUse, at Place) ID {
-	if !use.GetIndex() && !use.GetSize() && !use.GetFirst() {
-		return id
-	}
-	var buf [64]byte
-	b := append(buf[:0], id[:]...)
-	for _, part := range []struct {
-		used  bool
-		kind  byte
-		value uint64
-	}{{use.GetIndex(), 'i', at.Index}, {use.GetSize(), 's', at.Size}, {use.GetFirst(), 'f', at.First}} {
-		if part.used {
-			b = binary.LittleEndian.AppendUint64(append(b, part.kind), part.value)
-		}
-	}
-	return truncateToID(sha256.Sum256(b))
-}
-
-// DescribePlaceUse names what use has, as the job file writes it: "{index} and {size}".
+// DescribePlaceUse formats use as placeholders: "{index} and {size}".
 func DescribePlaceUse(use *volleyv1.PlaceUse) string {
 	var names []string
 	for _, part := range []struct {

@@ -13,7 +13,7 @@ const (
 	// PlaceholderLiteral is `{{name}}`, which stands for `{name}`.
 	PlaceholderLiteral
 	// PlaceholderVariable is `${name}`, which belongs to whatever reads the
-	// text, such as a shell, and stays as it is.
+	// text, such as a shell, and is left unchanged.
 	PlaceholderVariable
 )
 
@@ -21,20 +21,20 @@ const (
 type Placeholder struct {
 	Kind PlaceholderKind
 	Name string
-	// From and To are the bytes from the first `{` to behind the last `}`,
-	// as many as belong to it.
+	// From and To are the byte range of the placeholder, with its paired
+	// braces.
 	From, To int
 }
 
-// Placeholders finds every name in braces, in order. A name is a letter or
-// '_', then letters, digits and '_'. Braces around anything else are text:
-// `${HOME:-none}`, `{ echo a; }`, `{a,b}`, `{"json": 1}`, `{}`. To demand
-// that they be doubled would break the shell lines and JSON that people have.
+// Placeholders finds every name in braces, in order. A name is a letter or '_',
+// then letters, digits and '_'. Braces around anything else are text:
+// `${HOME:-none}`, `{ echo a; }`, `{a,b}`, `{"json": 1}`, `{}`. Requiring them
+// to be doubled would break existing shell lines and JSON.
 //
-// Doubling works around a name alone, and as often as there are pairs: of k
-// pairs k/2 are text, and where k is odd the innermost one holds the value:
-// `{{name}}` is {name}, `{{{name}}}` is the value in braces. Braces without a
-// partner on the other side are text: `{"a": {x}}` ends with one.
+// Doubling only applies around a name, and can be repeated: of k pairs k/2 are
+// text, and where k is odd the innermost one holds the value: `{{name}}` is
+// {name}, `{{{name}}}` is the value in braces. Braces without a partner on the
+// other side are text: `{"a": {x}}` ends with one.
 func Placeholders(src string) []Placeholder {
 	var list []Placeholder
 	for i := 0; i < len(src); {

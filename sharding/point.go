@@ -16,10 +16,11 @@ type Point struct {
 	values []Value
 }
 
-// paramNameTable is what all points of a space share.
+// paramNameTable holds the parameter names, which all points of a space share.
 type paramNameTable struct {
 	list []string
-	// sorted holds positions in list by name: the order of identities.
+	// sorted holds the positions in list, sorted by name: the order used in
+	// identities.
 	sorted []int
 	index  map[string]int
 }
@@ -106,8 +107,8 @@ func (p Point) All() iter.Seq2[string, Value] {
 // declaration.
 func (p Point) AppendJSON(dst []byte) []byte { return p.appendObject(dst, Value.AppendJSON) }
 
-// AppendWritten is AppendJSON for people: a number that JSON cannot write as the job file
-// does is text, "007".
+// AppendWritten is AppendJSON for display: a number whose spelling JSON does
+// not allow becomes a string, "007".
 func (p Point) AppendWritten(dst []byte) []byte { return p.appendObject(dst, Value.appendWritten) }
 
 func (p Point) appendObject(dst []byte, appendValue func(Value, []byte) []byte) []byte {

@@ -8,9 +8,9 @@ import (
 	"math/bits"
 )
 
-// streamKey is the key of everything random about one parameter: a function
-// of the seed, the use and the name only, so that other parameters and more
-// points leave it alone.
+// streamKey returns the key of one parameter's random numbers. It depends only
+// on the seed, the use and the name, so that adding parameters or points does
+// not change it.
 func streamKey(seed uint64, use, name string) uint64 {
 	b := make([]byte, 0, 64)
 	b = append(b, "volley.sampler.v1\x00"...)
@@ -81,8 +81,16 @@ func (p *permutation) at(i uint64) uint64 {
 	}
 }
 
-// stratum is a place inside stratum k of n, as a fraction of 2^64.
+// stratum returns a position inside stratum k of n, as a fraction of 2^64.
 func stratum(k, n, jitter uint64) uint64 {
 	q, _ := bits.Div64(k, jitter, n)
 	return q
+}
+
+// randomStream is where the draws of one sampled parameter come from.
+type randomStream struct {
+	key   uint64           // RANDOM; jitter of LHS
+	shift uint64           // SOBOL: digital shift
+	sobol *sobolDirections // SOBOL
+	perm  permutation      // LHS
 }

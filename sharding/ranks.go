@@ -8,7 +8,7 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// Bounds of a multi-node job: job file, api and state have the same.
+// Limits of a multi-node job, shared by the job file, the API and the state.
 const (
 	MaxNodes        = 4096
 	MaxRanksPerNode = 1024
@@ -17,8 +17,9 @@ const (
 	MaxHoldMS       = 24 * 3600 * 1000
 )
 
-// LeastNodes is with how many nodes an attempt may begin.
-func LeastNodes(m *volleyv1.MultiNode) uint32 {
+// MinNodes returns the smallest number of nodes with which an attempt may
+// start.
+func MinNodes(m *volleyv1.MultiNode) uint32 {
 	if m.GetMinNodes() == 0 {
 		return m.GetNodes()
 	}
@@ -28,14 +29,15 @@ func LeastNodes(m *volleyv1.MultiNode) uint32 {
 // RanksPerNode is how many processes each node of a multi-node job has.
 func RanksPerNode(m *volleyv1.MultiNode) uint64 { return uint64(max(m.GetRanksPerNode(), 1)) }
 
-// Ranks is the size of a multi-node job: those of its most nodes.
+// Ranks returns the size of a multi-node job: its number of ranks with the
+// maximum of nodes.
 func Ranks(m *volleyv1.MultiNode) uint64 { return uint64(m.GetNodes()) * RanksPerNode(m) }
 
 // RankNode is the node that a rank runs on.
 func RankNode(m *volleyv1.MultiNode, rank uint64) uint32 { return uint32(rank / RanksPerNode(m)) }
 
-// GroupOf is the group that decides about a node, which is the last that names
-// it; nil: the job itself does.
+// GroupOf returns the last group that names a node, or nil if the job's own
+// settings apply.
 func GroupOf(m *volleyv1.MultiNode, node uint32) *volleyv1.NodeGroup {
 	if i := GroupIndex(m, node); i >= 0 {
 		return m.GetGroups()[i]
@@ -43,7 +45,7 @@ func GroupOf(m *volleyv1.MultiNode, node uint32) *volleyv1.NodeGroup {
 	return nil
 }
 
-// GroupIndex is the position of that group; -1: there is none.
+// GroupIndex returns the index of GroupOf's group, or -1.
 func GroupIndex(m *volleyv1.MultiNode, node uint32) int {
 	for i, g := range slices.Backward(m.GetGroups()) {
 		if node >= g.GetFirst() && uint64(node) < uint64(g.GetFirst())+uint64(g.GetCount()) {

@@ -8,12 +8,12 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// CheckRanks says what is wrong with a spec as that of a multi-node job, which it is.
-// The message begins with the name of the field, as in the API. It does not look at
-// what any job could have wrong.
+// CheckRanks validates the multi-node settings of a spec that has them. The
+// message begins with the field's name in the API. It does not check what all
+// jobs have in common.
 func CheckRanks(spec *volleyv1.JobSpec) error {
 	m := spec.GetMultiNode()
-	least := LeastNodes(m)
+	least := MinNodes(m)
 	switch {
 	case spec.GetSpace() != nil:
 		return fmt.Errorf("multi_node and space exclude each other: the tasks of a multi-node job are its ranks")
@@ -22,15 +22,15 @@ func CheckRanks(spec *volleyv1.JobSpec) error {
 	case m.GetNodes() == 0 || m.GetNodes() > MaxNodes:
 		return fmt.Errorf("multi_node.nodes %d must be from 1 to %d", m.GetNodes(), MaxNodes)
 	case m.GetMinNodes() > m.GetNodes():
-		return fmt.Errorf("multi_node.min_nodes %d is more than multi_node.nodes, which is %d", m.GetMinNodes(), m.GetNodes())
+		return fmt.Errorf("multi_node.min_nodes %d is greater than multi_node.nodes (%d)", m.GetMinNodes(), m.GetNodes())
 	case m.GetRanksPerNode() > MaxRanksPerNode:
 		return fmt.Errorf("multi_node.ranks_per_node %d is too large: at most %d", m.GetRanksPerNode(), MaxRanksPerNode)
 	case Ranks(m) > MaxRanks:
 		return fmt.Errorf("multi_node.nodes %d with %d ranks each are %d ranks, at most %d are allowed", m.GetNodes(), RanksPerNode(m), Ranks(m), MaxRanks)
 	case m.GetMainNode() >= m.GetNodes():
-		return fmt.Errorf("multi_node.main_node %d: the nodes have the numbers 0 to %d", m.GetMainNode(), m.GetNodes()-1)
+		return fmt.Errorf("multi_node.main_node %d: the nodes are numbered 0 to %d", m.GetMainNode(), m.GetNodes()-1)
 	case m.GetMainNode() >= least:
-		return fmt.Errorf("multi_node.main_node %d is not in every attempt: one may have the nodes 0 to %d alone", m.GetMainNode(), least-1)
+		return fmt.Errorf("multi_node.main_node %d is not in every attempt: an attempt may have only nodes 0 to %d", m.GetMainNode(), least-1)
 	case len(m.GetGroups()) > MaxNodeGroups:
 		return fmt.Errorf("multi_node.groups has %d entries, at most %d are allowed", len(m.GetGroups()), MaxNodeGroups)
 	case m.GetHoldMs() < 0 || m.GetHoldMs() > MaxHoldMS:
@@ -57,13 +57,13 @@ func CheckRanks(spec *volleyv1.JobSpec) error {
 	return checkEveryNode(spec)
 }
 
-// GroupField begins the names of the fields of group n.
+// GroupField returns the prefix of the field names of group n.
 func GroupField(n int) string { return fmt.Sprintf("multi_node.groups[%d].", n) }
 
-// checkEveryNode wants a program for each node, and one that ends the job.
+// checkEveryNode requires a program for each node, and one that ends the job.
 func checkEveryNode(spec *volleyv1.JobSpec) error {
 	m := spec.GetMultiNode()
-	idle, least := true, LeastNodes(m)
+	idle, least := true, MinNodes(m)
 	for node := range m.GetNodes() {
 		command, run, only := RankCommand(spec, node)
 		switch {
@@ -72,12 +72,12 @@ func checkEveryNode(spec *volleyv1.JobSpec) error {
 		case only:
 		case len(command) == 0 && run == "":
 			return fmt.Errorf("multi_node: node %d has neither command nor run: give one to the job or to a group of that node", node)
-		case node < least: // others are not in every attempt
+		case node < least: // the other nodes are not in every attempt
 			idle = false
 		}
 	}
 	if idle {
-		return fmt.Errorf("multi_node.groups: all nodes that every attempt has are host_only: nothing runs, and nothing ends the job")
+		return fmt.Errorf("multi_node.groups: all required nodes are host_only: nothing would run, and the job would never end")
 	}
 	return nil
 }

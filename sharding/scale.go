@@ -7,12 +7,12 @@ import (
 	"strconv"
 )
 
-// The math package may answer differently in the last bit on amd64, arm64
-// and s390x (assembly, fused multiply-add). A point would then have two
-// identities, and a worker would run another value than the client shows.
-// deterministicExp and deterministicLog use only operations that IEEE 754
-// defines exactly; the conversions to float64 around products forbid fusing
-// (Go specification, "Floating-point operators").
+// The math package may differ in the last bit on amd64, arm64 and s390x
+// (assembly, fused multiply-add). A point would then have two identities, and a
+// worker would run another value than the client shows. deterministicExp and
+// deterministicLog use only operations that IEEE 754 defines exactly; the
+// conversions to float64 around products forbid fusing (Go specification,
+// "Floating-point operators").
 
 const (
 	ln2Hi = 6.93147180369123816490e-01 // upper 33 bits of ln 2
@@ -89,7 +89,7 @@ func decimalExponent(x float64) int {
 	for i, c := range b {
 		if c == 'e' {
 			n, err := strconv.Atoi(string(b[i+1:]))
-			if err != nil { // cannot be: AppendFloat wrote it
+			if err != nil { // cannot happen: AppendFloat wrote it
 				panic("sharding: exponent of " + string(b))
 			}
 			return n
@@ -98,10 +98,10 @@ func decimalExponent(x float64) int {
 	return 0
 }
 
-// roundDecimals rounds to so many decimals after the point, so that
-// [0, 1] in 11 steps has 0.3 and not 0.30000000000000004. For 0 to 22
-// decimals the product is an integer below 2^53 and the power exact, so the
-// quotient is the float64 nearest to the decimal.
+// roundDecimals rounds to the given number of decimals, so that [0, 1] in 11
+// steps has 0.3 and not 0.30000000000000004. For 0 to 22 decimals the product
+// is an integer below 2^53 and the power exact, so the quotient is the float64
+// nearest to the decimal.
 func roundDecimals(x float64, decimals int) float64 {
 	if decimals >= 0 && decimals < len(tenTo) {
 		return math.Round(float64(x*tenTo[decimals])) / tenTo[decimals]
@@ -110,7 +110,7 @@ func roundDecimals(x float64, decimals int) float64 {
 		return x
 	}
 	y, err := strconv.ParseFloat(strconv.FormatFloat(x, 'f', decimals, 64), 64)
-	if err != nil { // cannot be: FormatFloat wrote it
+	if err != nil { // cannot happen: FormatFloat wrote it
 		return x
 	}
 	return y

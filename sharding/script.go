@@ -9,21 +9,21 @@ import (
 	"strings"
 )
 
-// Script says what runs a `run` text: the shell, or what its first line names behind
-// `#!`, as when the text is a file and is started by hand.
+// Script describes the interpreter of a `run` text: /bin/sh, or the program in
+// its `#!` line, as if the text were an executable file.
 type Script struct {
 	// Interpreter is the program with an absolute path and its first arguments; empty:
 	// there is no `#!`, and /bin/sh runs the text.
 	Interpreter []string
-	// Program is the name of what reads the text in the end: python3 of
-	// `#!/usr/bin/env -S python3 -u`.
+	// Program is the name of the program that finally reads the text: python3
+	// for `#!/usr/bin/env -S python3 -u`.
 	Program string
-	// Shell: the text follows the rules of sh. Only there values can be quoted for the place
-	// where they stand; for others braces are text.
+	// Shell says that the text has the syntax of sh. Only then can values be
+	// quoted for their position; for other programs braces are literal.
 	Shell bool
 }
 
-// posixShells read what ParseShellTemplate has quoted as it means it.
+// posixShells are the shells for which ParseShellTemplate's quoting is correct.
 var posixShells = regexp.MustCompile(`^(sh|bash|dash|ash|ksh|mksh)$`)
 
 // ScriptOf reads the first line of a `run` text.
@@ -34,8 +34,8 @@ func ScriptOf(run string) (Script, error) {
 	}
 	line, _, _ = strings.Cut(line, "\n")
 	line = strings.TrimSpace(line)
-	// The system would make one argument of all behind the program. Nobody means that:
-	// `bash -euo pipefail`, `env python3 -u`.
+	// The kernel would pass everything after the program as one argument, which
+	// nobody means: `bash -euo pipefail`, `env python3 -u`.
 	words := strings.Fields(line)
 	if len(words) == 0 {
 		return Script{}, errors.New("no program after `#!`: write #!/bin/bash, or remove the line")
@@ -57,7 +57,7 @@ func ScriptOf(run string) (Script, error) {
 		}
 		if len(words) > 2 && words[1] == "-S" {
 			if _, split, _ := strings.Cut(line, "-S"); strings.ContainsAny(split, `'"\$`) {
-				s.Interpreter = []string{words[0], "-S", strings.TrimSpace(split)} // it knows quotes
+				s.Interpreter = []string{words[0], "-S", strings.TrimSpace(split)} // env -S handles the quotes
 			} else {
 				s.Interpreter = append([]string{words[0]}, words[2:]...)
 			}
@@ -67,8 +67,8 @@ func ScriptOf(run string) (Script, error) {
 	return s, nil
 }
 
-// ParseRun parses a `run` text. That of a shell is ParseShellTemplate's; that of another
-// interpreter has no placeholders, and the template is the text.
+// ParseRun parses a `run` text: a shell script with ParseShellTemplate, any
+// other script as a literal without placeholders.
 func ParseRun(run string) (*Template, error) {
 	s, err := ScriptOf(run)
 	if err != nil {

@@ -3,6 +3,9 @@
 package sharding
 
 import (
+	"encoding/binary"
+	"errors"
+	"fmt"
 	"iter"
 	"slices"
 	"sort"
@@ -23,8 +26,8 @@ type Run struct{ First, Count uint64 }
 func (r Run) End() uint64 { return r.First + r.Count }
 
 // Set is a set of indexes kept as runs: a range costs 16 bytes however long it
-// is. The zero value is the empty set. Indexes are below 1<<63; what a range
-// has beyond is left out, because the packed forms could not carry it.
+// is. The zero value is the empty set. Indexes are below 1<<63; the rest of a
+// range is dropped, because the packed forms could not carry it.
 //
 // A Set is not safe for concurrent mutation, and must not be changed while it
 // is iterated. It must not be copied by value: the copies would share blocks.
@@ -67,7 +70,7 @@ func clampedEnd(first, count uint64) (end uint64) {
 	return first + count
 }
 
-// find answers with the first run that ends after i.
+// find returns the first run that ends after i.
 func (s *Set) find(i uint64) runPos {
 	// The first block that begins after i; the run is in the one before, or
 	// is the first of this one.
@@ -161,10 +164,10 @@ func (s *Set) RemoveRange(first, count uint64) {
 }
 
 // splice replaces the runs [from, to) by the first n of repl. It keeps the
-// invariants of blocks and s.runs; s.n is the caller's.
+// invariants of blocks and s.runs; the caller updates s.n.
 func (s *Set) splice(from, to runPos, repl [2]Run, n int) {
-	// Ends are brought into the block of what stands before them, so that an
-	// insertion after a block's last run extends this block.
+	// Move an end at the start of a block to the end of the previous one, so
+	// that an insertion after a block's last run extends that block.
 	if to.i == 0 && to.b > 0 && (from.b < to.b || to.b == len(s.blocks)) {
 		to = runPos{to.b - 1, len(s.blocks[to.b-1].runs)}
 		if from.b > to.b {
@@ -267,8 +270,8 @@ func (s *Set) Contains(i uint64) bool {
 	return s.valid(p) && s.at(p).First <= i
 }
 
-// ContainsRange reports whether all of [first, first+count) is in the set; of no
-// index that is true. It does not allocate.
+// ContainsRange reports whether all of [first, first+count) is in the set; an
+// empty range always is. It does not allocate.
 func (s *Set) ContainsRange(first, count uint64) bool {
 	if count == 0 {
 		return true
@@ -476,4 +479,106 @@ func (s *Set) Equal(o *Set) bool {
 		p, q = s.next(p), o.next(q)
 	}
 	return true
+}
+
+// setVersion is the first byte of the binary form.
+const setVersion = 1
+
+// AppendPacked appends the runs as flat pairs (first, count), the form of the
+// worker protocol.
+func (s *Set) AppendPacked(dst []uint64) []uint64 {
+	for r := range s.Ranges() {
+		dst = append(dst, r.First, r.Count)
+	}
+	return dst
+}
+
+// AddPacked adds flat pairs (first, count), in any order. On an error s is
+// unchanged.
+func (s *Set) AddPacked(flat []uint64) error {
+	if len(flat)%2 != 0 {
+		return fmt.Errorf("packed runs: odd length %d", len(flat))
+	}
+	for i := 0; i < len(flat); i += 2 {
+		first, count := flat[i], flat[i+1]
+		if count == 0 {
+			return fmt.Errorf("packed runs: run %d at index %d is empty", i/2, first)
+		}
+		if first >= maxIndex || count > maxIndex-first {
+			return fmt.Errorf("packed runs: run %d (first %d, count %d) goes beyond index %d", i/2, first, count, maxIndex-1)
+		}
+	}
+	for i := 0; i < len(flat); i += 2 {
+		s.AddRange(flat[i], flat[i+1])
+	}
+	return nil
+}
+
+// ParsePacked makes a set of flat pairs (first, count).
+func ParsePacked(flat []uint64) (*Set, error) {
+	s := new(Set)
+	if err := s.AddPacked(flat); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// AppendBinary appends the binary form: version, number of runs, and for each
+// run the gap to the one before and the count, as varints. Equal sets have
+// equal forms. The error is always nil.
+func (s *Set) AppendBinary(dst []byte) ([]byte, error) {
+	dst = append(dst, setVersion)
+	dst = binary.AppendUvarint(dst, uint64(s.runs))
+	end := uint64(0)
+	for r := range s.Ranges() {
+		dst = binary.AppendUvarint(dst, r.First-end)
+		dst = binary.AppendUvarint(dst, r.Count)
+		end = r.End()
+	}
+	return dst, nil
+}
+
+// MarshalBinary is AppendBinary into a new slice.
+func (s *Set) MarshalBinary() ([]byte, error) { return s.AppendBinary(nil) }
+
+var errSetForm = errors.New("index set: malformed")
+
+// UnmarshalBinary replaces s by the set that data encodes. Memory is bounded by
+// the length of data. On an error s is unchanged.
+func (s *Set) UnmarshalBinary(data []byte) error {
+	if len(data) == 0 {
+		return fmt.Errorf("%w: no data", errSetForm)
+	}
+	if data[0] != setVersion {
+		return fmt.Errorf("index set: version %d, this program reads %d", data[0], setVersion)
+	}
+	data = data[1:]
+	take := func() (uint64, bool) {
+		v, n := binary.Uvarint(data)
+		if n <= 0 || n > 1 && data[n-1] == 0 { // short, too long, or padded: not canonical
+			return 0, false
+		}
+		data = data[n:]
+		return v, true
+	}
+	runs, ok := take()
+	if !ok || runs > uint64(len(data)/2) {
+		return fmt.Errorf("%w: number of runs", errSetForm)
+	}
+	var out Set
+	end := uint64(0)
+	for k := range runs {
+		gap, ok1 := take()
+		count, ok2 := take()
+		if !ok1 || !ok2 || count == 0 || gap >= maxIndex-end || count > maxIndex-end-gap || k > 0 && gap == 0 {
+			return fmt.Errorf("%w: run %d", errSetForm, k)
+		}
+		out.appendRun(Run{end + gap, count})
+		end += gap + count
+	}
+	if len(data) != 0 {
+		return fmt.Errorf("%w: %d bytes after the last run", errSetForm, len(data))
+	}
+	*s = out
+	return nil
 }

@@ -13,15 +13,15 @@ import (
 // Space is a parameter space; immutable, safe for concurrent use. The order
 // of its points is described with the package.
 type Space struct {
-	sampler volleyv1.Sampler
-	names   *paramNameTable
-	axes    []axis
-	whens   []*expression
-	order   []int // parameters with a condition, topological
-	size    uint64
+	sampler     volleyv1.Sampler
+	names       *paramNameTable
+	axes        []axis
+	whens       []*expression
+	conditional []int // parameters with a `when`, in topological order
+	size        uint64
 
-	units []gridFactor // GRID
-	table []Value      // LIST, FILE: row-major
+	factors []gridFactor // GRID
+	table   []Value      // LIST, FILE: row-major
 
 	// RANDOM, SOBOL, LHS.
 	streams     []randomStream
@@ -36,8 +36,8 @@ type Space struct {
 // Len is the number of points, at least 1.
 func (s *Space) Len() uint64 { return s.size }
 
-// Names are the parameters in the order of declaration, those that not every
-// point has included.
+// Names returns all parameters in the order of declaration, including those
+// that some points lack.
 func (s *Space) Names() []string { return slices.Clone(s.names.list) }
 
 // At returns point i in O(parameters); an error when i >= Len.
@@ -47,9 +47,8 @@ func (s *Space) At(i uint64) (Point, error) {
 	return p, err
 }
 
-// Decode is At into a point that is used again: it writes over p's values
-// and allocates nothing when p came from the same space. Points of the same
-// p are then no longer valid.
+// Decode is At for a reused point. It overwrites p's values, which invalidates
+// copies of p, and does not allocate if p came from the same space.
 func (s *Space) Decode(i uint64, p *Point) error {
 	if i >= s.size {
 		return fmt.Errorf("point %d of %d: %w", i, s.size, ErrIndex)
@@ -57,9 +56,9 @@ func (s *Space) Decode(i uint64, p *Point) error {
 	if p.names != s.names {
 		p.names, p.values = s.names, make([]Value, len(s.names.list))
 	}
-	if s.units != nil {
-		for k := len(s.units) - 1; k >= 0; k-- {
-			u := &s.units[k]
+	if s.factors != nil {
+		for k := len(s.factors) - 1; k >= 0; k-- {
+			u := &s.factors[k]
 			q := i / u.n
 			u.decode(s.axes, i-q*u.n, p.values)
 			i = q
@@ -93,9 +92,59 @@ func (s *Space) Points(first uint64) iter.Seq2[uint64, Point] {
 
 // applyWhen removes the parameters whose condition does not hold.
 func (s *Space) applyWhen(values []Value) {
-	for _, p := range s.order {
-		if !s.whens[p].holds(values) {
+	for _, p := range s.conditional {
+		if !s.whens[p].isTrue(values) {
 			values[p] = Value{}
 		}
 	}
+}
+
+// writeRow writes the values of row i, before `when` is applied.
+func (s *Space) writeRow(i uint64, values []Value) {
+	if s.table != nil {
+		copy(values, s.table[int(i)*len(values):])
+		return
+	}
+	for p := range s.axes {
+		values[p] = s.axes[p].value(i)
+	}
+}
+
+// writeCandidate writes the values of candidate c, before `when` is applied.
+func (s *Space) writeCandidate(c uint64, values []Value) {
+	draw, rep := c, uint64(0)
+	if s.reps > 1 {
+		draw, rep = c/s.reps, c%s.reps
+	}
+	for p := range s.axes {
+		if s.axes[p].shape != shapeRepeat {
+			values[p] = s.drawnValue(p, draw)
+		}
+	}
+	s.writeRepetition(rep, values)
+}
+
+// writeRepetition writes the counters of repetition rep, the last one fastest.
+func (s *Space) writeRepetition(rep uint64, values []Value) {
+	for p := len(s.axes) - 1; p >= 0; p-- {
+		if a := &s.axes[p]; a.shape == shapeRepeat {
+			values[p] = IntValue(int64(rep % a.n))
+			rep /= a.n
+		}
+	}
+}
+
+// drawnValue is the value of a sampled parameter in one draw.
+func (s *Space) drawnValue(p int, draw uint64) Value {
+	st := &s.streams[p]
+	var x uint64
+	switch s.sampler {
+	case volleyv1.Sampler_SAMPLER_SOBOL:
+		x = st.sobol.at(draw) ^ st.shift
+	case volleyv1.Sampler_SAMPLER_LHS:
+		x = stratum(st.perm.at(draw), s.draws, philox(st.key, draw, 0))
+	default:
+		x = philox(st.key, draw, 0)
+	}
+	return s.axes[p].draw(x)
 }

@@ -13,16 +13,15 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// maxCuts bounds the list of boundaries of shards by bytes to 2 MiB or so in
-// the job's spec. Shards of so few records that the list would be longer are
-// better made by rows.
+// maxCuts bounds the boundaries of shards by bytes to about 2 MiB of the job's
+// spec. Shards small enough to need more are better defined by rows.
 const maxCuts = 1 << 20
 
-// errCuts is what cutBuilder answers with beyond maxCuts.
+// errCuts is cutBuilder's error beyond maxCuts.
 var errCuts = fmt.Errorf("more than %d different shards", maxCuts)
 
-// cutList is where shards by bytes begin, as runs of shards with the same
-// number of records. The zero value is no list.
+// cutList holds the boundaries of shards by bytes, as runs of shards with the
+// same number of records. The zero value is empty.
 type cutList struct {
 	bytes uint64 // the size that the shards were cut for
 	// Run r is the shards [shard[r], shard[r+1]), from record rec[r] on. The
@@ -67,7 +66,7 @@ type cutBuilder struct {
 	size, n uint64 // of the shard that is open
 }
 
-// add takes the size of the next record.
+// add records the size of the next record.
 func (b *cutBuilder) add(size uint64) error {
 	if b.bytes == 0 {
 		return nil
@@ -92,18 +91,19 @@ func (b *cutBuilder) finish() error {
 	return nil
 }
 
-// Shards says which records each index of a map gets. Shards are successive,
-// none is empty, and together they are every record once. It is immutable.
+// Shards says which records each index of a map gets. Shards are contiguous,
+// none is empty, and together they cover every record once. It is immutable.
 type Shards struct {
 	records uint64
 	rows    uint64 // records per shard; 0: cuts
 	cuts    *cutList
 }
 
-// Split says how the records of m are divided. Shards by bytes must be those
-// that the manifest was built for: finding other boundaries needs the data.
-// An unset shard is one record; so is a target duration, since the worker
-// decides how many successive records one process gets (FuseCount).
+// Split divides the records of m into shards. Shards by bytes must have the
+// size that the manifest was built for, since finding other boundaries needs
+// the data. Without a shard, and with a target duration, each shard is one
+// record; with a target the worker gives several consecutive ones to one
+// process (FuseCount).
 func Split(m *Manifest, shard *volleyv1.Shard) (*Shards, error) {
 	if err := checkShard(shard); err != nil {
 		return nil, err
@@ -127,15 +127,15 @@ func checkShard(shard *volleyv1.Shard) error {
 	switch by := shard.GetBy().(type) {
 	case *volleyv1.Shard_Rows:
 		if by.Rows == 0 || by.Rows > math.MaxInt64 {
-			return errAt("map.shard.rows", fmt.Sprint(by.Rows), "a shard has at least one row and fewer than 2^63")
+			return errAt("map.shard.rows", fmt.Sprint(by.Rows), "must be from 1 to 2^63-1")
 		}
 	case *volleyv1.Shard_Bytes:
 		if by.Bytes == 0 || by.Bytes > math.MaxInt64 {
-			return errAt("map.shard.bytes", fmt.Sprint(by.Bytes), "a shard has at least one byte and fewer than 2^63")
+			return errAt("map.shard.bytes", fmt.Sprint(by.Bytes), "must be from 1 to 2^63-1")
 		}
 	case *volleyv1.Shard_TargetMs:
 		if by.TargetMs <= 0 || by.TargetMs > math.MaxInt64/int64(time.Millisecond) {
-			return errAt("map.shard.target", fmt.Sprint(by.TargetMs), "the target is a positive duration")
+			return errAt("map.shard.target", fmt.Sprint(by.TargetMs), "must be a positive duration")
 		}
 	}
 	return nil
@@ -168,13 +168,14 @@ func (s *Shards) At(k uint64) Run {
 	return Run{s.cuts.rec[r] + (k-s.cuts.shard[r])*per, per}
 }
 
-// FuseCount is how many successive records the next process of a map with a
+// FuseCount is how many consecutive records the next process of a map with a
 // target duration gets: as many as fit the target by the measured time per
 // record (process start included, total time / records), but at most twice the
 // last count, since one short sample would otherwise hand the rest of the data
-// to one process. Shrinking is not damped: too long is the mistake to undo.
-// last is 0 before the first process, perRecord 0 or less before the first
-// measurement; the result is at least 1, and at most limit when that is not 0.
+// to one process. Shrinking is not damped: a process that runs too long is the
+// worse error. last is 0 before the first process, perRecord 0 or less before
+// the first measurement; the result is at least 1, and at most limit when that
+// is not 0.
 func FuseCount(target, perRecord time.Duration, last, limit uint64) uint64 {
 	most := uint64(1)
 	if last > 0 {
@@ -187,14 +188,14 @@ func FuseCount(target, perRecord time.Duration, last, limit uint64) uint64 {
 	case target <= 0:
 		return 1
 	case perRecord <= 0:
-		// Nothing measured: as before. Growing blindly would be a guess that
-		// nothing corrects until the process ends.
+		// Nothing measured yet: keep the count. A wrong guess could not be
+		// corrected until the process ends.
 		return max(min(last, most), 1)
 	}
 	return max(min(uint64(target/perRecord), most), 1)
 }
 
-// shardError puts an error of the cutting in terms of the job file.
+// shardError rephrases errCuts in terms of the job file.
 func shardError(err error, bytes uint64) error {
 	if !errors.Is(err, errCuts) {
 		return err

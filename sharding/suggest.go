@@ -41,7 +41,7 @@ func NearestFile(missing string, wantDir bool) string {
 		return ""
 	}
 	defer dir.Close()                 // opened for reading
-	entries, _ := dir.ReadDir(10_000) // what is there is enough for a suggestion
+	entries, _ := dir.ReadDir(10_000) // a partial listing is enough for a suggestion
 	names := make([]string, 0, len(entries))
 	for _, e := range entries {
 		if e.IsDir() == wantDir || !wantDir {

@@ -3,6 +3,7 @@
 package sharding
 
 import (
+	"bytes"
 	"slices"
 	"strings"
 )
@@ -24,16 +25,16 @@ type templatePart struct {
 	name    string
 	offset  int
 	quote   quoting
-	// guard keeps the line of a here-document from becoming its end.
+	// guard keeps the value's line from ending a here-document.
 	guard bool
 }
 
-// Lookup appends the text of a name; false when there is none such.
+// Lookup appends the value of a name, or returns false if it is unknown.
 type Lookup func(dst []byte, name string) ([]byte, bool)
 
-// ParseTemplate parses a template whose values are inserted as they are. The
-// one text that is refused holds a NUL byte, which no program can be given. An
-// error is an *Error with the byte offset and no Path.
+// ParseTemplate parses a template whose values are inserted as they are. It
+// refuses only NUL bytes, which cannot be passed to a program. An error is an
+// *Error with the byte offset and no Path.
 func ParseTemplate(src string) (*Template, error) {
 	if nul := strings.IndexByte(src, 0); nul >= 0 {
 		return nil, templateError(src, nul, "a command cannot contain a NUL byte; remove it")
@@ -76,9 +77,10 @@ func (t *Template) String() string { return t.src }
 // Names are the names used, each once, in the order of first use.
 func (t *Template) Names() []string { return slices.Clone(t.names) }
 
-// Append appends the text of the template to dst; it allocates nothing
-// beyond that (but for values in here-documents and quotes). A name that lookup does not know is an *Error, and so is a
-// value that cannot stand where a shell line has put it.
+// Append appends the text of the template to dst; it allocates nothing beyond
+// that (except for values in here-documents and quotes). A name that lookup
+// does not know is an *Error, and so is a value that cannot be quoted for its
+// position in a shell line.
 func (t *Template) Append(dst []byte, lookup Lookup) ([]byte, error) {
 	first := len(dst)
 	var at []int
@@ -100,7 +102,7 @@ func (t *Template) Append(dst []byte, lookup Lookup) ([]byte, error) {
 			continue
 		}
 		var wrong string
-		if dst, wrong = p.apply(dst, start); wrong != "" {
+		if dst, wrong = p.quoteValue(dst, start); wrong != "" {
 			return dst[:start], templateError(t.src, p.offset, "the value of "+p.name+" "+wrong)
 		}
 	}
@@ -148,7 +150,7 @@ func Expand(template string, lookup func(name string) (string, bool)) (string, e
 	return t.Execute(lookup)
 }
 
-// EscapeTemplate returns the template whose text is s, whatever the values are.
+// EscapeTemplate returns a template that expands to s.
 func EscapeTemplate(s string) string {
 	var b strings.Builder
 	done := 0
@@ -156,7 +158,7 @@ func EscapeTemplate(s string) string {
 		if p.Kind == PlaceholderVariable {
 			continue
 		}
-		// As many again on either side: half of them are taken away.
+		// Double the braces: expansion removes half of them.
 		pairs := (p.To - p.From - len(p.Name)) / 2
 		b.WriteString(s[done:p.From])
 		b.WriteString(strings.Repeat("{", pairs))
@@ -175,4 +177,78 @@ func TemplateNames(template string) ([]string, error) {
 		return nil, err
 	}
 	return t.names, nil
+}
+
+// checkDocuments refuses text in which a value has ended a here-document early.
+// at holds the offsets of the template's parts in out.
+func (t *Template) checkDocuments(out []byte, at []int) error {
+	for i := range t.docs {
+		d := &t.docs[i]
+		body := out[at[d.from.part]+d.from.offset : at[d.to.part]+d.to.offset]
+		for line := range bytes.Lines(body) {
+			msg := ""
+			switch line := bytes.TrimSuffix(line, []byte("\n")); {
+			case d.isEndLine(line):
+				msg = "would end the here-document"
+			case d.triggersDashBug(line):
+				msg = "goes on with a character that is not ASCII, of which dash drops a byte"
+			default:
+				continue
+			}
+			return templateError(t.src, t.parts[d.from.part].offset,
+				"a value makes a line that begins like "+clipText(d.delimiter)+" and "+msg+"; choose another delimiter, or do not quote it")
+		}
+	}
+	return nil
+}
+
+// quoteValue quotes the raw value dst[start:] for its position. The string says
+// why that is impossible, if it is.
+func (p *templatePart) quoteValue(dst []byte, start int) ([]byte, string) {
+	raw := dst[start:]
+	switch p.quote {
+	case bareWord:
+		if isPlainWord(raw) {
+			return dst, ""
+		}
+		value := string(raw)
+		dst = append(dst[:start], '\'')
+		dst = appendSingle(dst, value)
+		return append(dst, '\''), ""
+	case insideSingle:
+		return appendSingle(dst[:start], string(raw)), ""
+	case insideDouble:
+		return appendEscaped(dst[:start], string(raw), "\"\\$`"), ""
+	case insideHere:
+		value := string(raw)
+		dst = dst[:start]
+		if p.guard {
+			dst = append(dst, emptyExpansion...)
+		}
+		for i := 0; ; {
+			line, _, more := strings.Cut(value[i:], "\n")
+			dst = appendEscaped(dst, line, "\\$`")
+			if !more {
+				return dst, ""
+			}
+			dst = append(dst, '\n')
+			dst = append(dst, emptyExpansion...)
+			i += len(line) + 1
+		}
+	case insideComment:
+		// Comments are not read, but older shells look for quotes and
+		// parentheses in those inside $(…).
+		for i, c := range raw {
+			if c != ' ' && !isPlainByte(c) {
+				raw[i] = '_'
+			}
+		}
+	case insideMath:
+		return appendInteger(dst, start)
+	case insideTabbed:
+		if bytes.Contains(raw, []byte("\n\t")) || p.guard && bytes.HasPrefix(raw, []byte("\t")) {
+			return dst, "has a line that begins with a tab, which <<- would remove; use <<"
+		}
+	}
+	return dst, ""
 }

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"math"
 	"strconv"
+	"strings"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -31,7 +32,8 @@ type Value struct {
 	// Invariant: the bits of the int, float (never NaN from a Space, never
 	// -0) or bool; 0 for the other kinds.
 	bits uint64
-	// str of a number is how it was written, where that says more; else empty.
+	// str is the text of a string. For a number it is the original spelling if
+	// formatting would lose it (WrittenNumber), and otherwise empty.
 	str string
 }
 
@@ -63,9 +65,9 @@ func ValueOf(v *volleyv1.Value) Value {
 	case *volleyv1.Value_StringValue:
 		return StringValue(k.StringValue)
 	case *volleyv1.Value_IntValue:
-		return IntValue(k.IntValue).written(v.GetText())
+		return IntValue(k.IntValue).withSpelling(v.GetText())
 	case *volleyv1.Value_DoubleValue:
-		return FloatValue(k.DoubleValue).written(v.GetText())
+		return FloatValue(k.DoubleValue).withSpelling(v.GetText())
 	case *volleyv1.Value_BoolValue:
 		return BoolValue(k.BoolValue)
 	}
@@ -75,7 +77,7 @@ func ValueOf(v *volleyv1.Value) Value {
 // Kind is the type of v.
 func (v Value) Kind() Kind { return v.kind }
 
-// Present reports whether v is a value at all.
+// Present reports whether v is not the absent Value.
 func (v Value) Present() bool { return v.kind != KindNone }
 
 // Int is the integer of a KindInt value.
@@ -92,7 +94,7 @@ func (v Value) Float() float64 {
 // Bool is the truth of a KindBool value.
 func (v Value) Bool() bool { return v.kind == KindBool && v.bits != 0 }
 
-// String is the value as a command line wants it: 3, 0.001, 1e-05, true, the
+// String is the value as a command-line argument: 3, 0.001, 1e-05, true, the
 // string itself; empty when absent.
 func (v Value) String() string {
 	if v.str != "" {
@@ -147,7 +149,7 @@ func (v Value) AppendJSON(dst []byte) []byte {
 	return v.appendPlain(dst) // JSON has no 007
 }
 
-// appendWritten appends v as JSON that reads as the job file does.
+// appendWritten appends v as JSON, keeping the job file's spelling.
 func (v Value) appendWritten(dst []byte) []byte {
 	if v.kind != KindString && v.str != "" && hasLeadingZero(v.str) {
 		return appendJSONString(dst, v.str)
@@ -159,7 +161,7 @@ func appendJSONString(dst []byte, s string) []byte {
 	for i := range len(s) {
 		if c := s[i]; c < 0x20 || c == '"' || c == '\\' || c >= 0x7f || c == '<' || c == '>' || c == '&' {
 			b, err := json.Marshal(s)
-			if err != nil { // cannot be: strings always marshal
+			if err != nil { // cannot happen: strings always marshal
 				panic("sharding: marshal a string: " + err.Error())
 			}
 			return append(dst, b...)
@@ -170,9 +172,9 @@ func appendJSONString(dst []byte, s string) []byte {
 	return append(dst, '"')
 }
 
-// Canonical returns the value that stands for v in the test for duplicates: an integral
-// float is the integer, since 2.0 and 2 are one number to whoever reads numbers. What was
-// written as 3.10 or 007 is text: a version, a name.
+// Canonical returns the value that stands for v in the test for duplicates: an
+// integral float is the integer, since 2.0 and 2 are one number to a program. A
+// number written as 3.10 or 007 is a string: a version or a name.
 func (v Value) Canonical() Value {
 	if v.kind != KindString && v.str != "" {
 		if isVersion(v.str) {
@@ -242,4 +244,50 @@ func (v Value) Proto() *volleyv1.Value {
 		return &volleyv1.Value{Kind: &volleyv1.Value_BoolValue{BoolValue: v.Bool()}}
 	}
 	return &volleyv1.Value{}
+}
+
+// WrittenNumber returns text if it is a number that would lose digits when
+// parsed and formatted again: 3.10, 2.0, 007. Otherwise it returns "".
+func WrittenNumber(text string) string {
+	whole, frac, point := strings.Cut(strings.TrimPrefix(text, "-"), ".")
+	if len(text) > 64 || !allDigits(whole) || point && !allDigits(frac) {
+		return ""
+	}
+	if point && strings.HasSuffix(frac, "0") || hasLeadingZero(text) {
+		return text
+	}
+	return ""
+}
+
+// hasLeadingZero is true for 007 and -01.5, which JSON does not allow.
+func hasLeadingZero(text string) bool {
+	whole, _, _ := strings.Cut(strings.TrimPrefix(text, "-"), ".")
+	return len(whole) > 1 && whole[0] == '0'
+}
+
+func allDigits(s string) bool { return s != "" && strings.Trim(s, "0123456789") == "" }
+
+// withSpelling returns the number v with the spelling text, if text is the same
+// number.
+func (v Value) withSpelling(text string) Value {
+	if text == "" || WrittenNumber(text) == "" {
+		return v
+	}
+	if v.kind == KindInt {
+		if n, err := strconv.ParseInt(text, 10, 64); err != nil || n != v.Int() {
+			return v
+		}
+	} else if f, err := strconv.ParseFloat(text, 64); err != nil || f != v.Float() {
+		return v
+	}
+	v.str = text
+	return v
+}
+
+// isVersion reports whether a spelling is distinct from other spellings of the
+// same number: 3.10 is the version after 3.9, and 007 is a name. 0.10 and 1.0
+// count as numbers, so listing them with 0.1 and 1 is an error.
+func isVersion(text string) bool {
+	whole, frac, _ := strings.Cut(strings.TrimPrefix(text, "-"), ".")
+	return hasLeadingZero(text) || whole != "0" && len(frac) > 1
 }

@@ -458,12 +458,12 @@ func differences(now *volleyv1.JobSpec, before *earlierJob) []string {
 	}
 	inputs := map[string][]byte{}
 	for _, in := range before.spec.GetInputs() {
-		if !sharding.IsPlace(in) {
+		if !sharding.IsEmptyDir(in) {
 			inputs[in.GetPath()] = sharding.InputIdentity(in)
 		}
 	}
 	for _, in := range now.GetInputs() {
-		if sharding.IsPlace(in) {
+		if sharding.IsEmptyDir(in) {
 			continue
 		}
 		old, ok := inputs[in.GetPath()]

@@ -436,7 +436,7 @@ func checkCheckpoint(spec *volleyv1.JobSpec) error {
 		return invalid("checkpoint.every_ms and multi_node exclude each other: the ranks decide when to save")
 	case spec.GetMultiNode() != nil && c.GetSignal()+c.GetHook() != "":
 		return invalid("checkpoint.signal and checkpoint.hook exclude multi_node: the ranks decide when to save")
-	case c.GetOwnRanks() && (spec.GetMultiNode() == nil || sharding.LeastNodes(spec.GetMultiNode()) != spec.GetMultiNode().GetNodes()):
+	case c.GetOwnRanks() && (spec.GetMultiNode() == nil || sharding.MinNodes(spec.GetMultiNode()) != spec.GetMultiNode().GetNodes()):
 		return invalid("checkpoint.own_ranks is for multi-node jobs with a fixed number of nodes")
 	case spec.GetWorkdir() != "":
 		return invalid("checkpoint needs a separate working directory for each task, but workdir %q is shared", clip(spec.GetWorkdir()))

@@ -62,7 +62,7 @@ func dropNewerFields(j journal.Journal, e *journalv1.Entry) {
 	}
 	if s := e.GetSubmit(); len(s.GetSpec().GetInputs()) > 0 && mayWrite(j, state.FormatProjects) != nil {
 		s.Spec = proto.CloneOf(s.GetSpec())
-		s.Spec.Inputs = slices.DeleteFunc(s.Spec.Inputs, sharding.IsPlace) // tasks have to make these directories themselves
+		s.Spec.Inputs = slices.DeleteFunc(s.Spec.Inputs, sharding.IsEmptyDir) // tasks have to make these directories themselves
 		for _, in := range s.GetSpec().GetInputs() {
 			in.ModifiedMs = 0 // all copies get one time
 		}

@@ -105,7 +105,7 @@ func (d *devices) addMultiNodeRequest(spec *volleyv1.JobSpec) {
 		return
 	}
 	ranks := uint32(sharding.RanksPerNode(m))
-	all := sharding.LeastNodes(m) == 1
+	all := sharding.MinNodes(m) == 1
 	if !all && m.GetShareWorkers() {
 		all = true
 		ranks *= m.GetNodes()

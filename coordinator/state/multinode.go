@@ -156,7 +156,7 @@ func (m *MultiNode) LastEnd() (status, detail string, rank *uint64, exit *int32)
 }
 
 // LeastNodes is the smallest number of nodes that an attempt may have.
-func (m *MultiNode) LeastNodes() uint32 { return sharding.LeastNodes(m.spec) }
+func (m *MultiNode) LeastNodes() uint32 { return sharding.MinNodes(m.spec) }
 
 // snapshot returns nil for a job that is not a multi-node job.
 func (m *MultiNode) snapshot() *journalv1.SnapshotGang {
@@ -174,7 +174,7 @@ func (m *MultiNode) snapshot() *journalv1.SnapshotGang {
 func multiNodeKey(spec *volleyv1.JobSpec) string {
 	m := spec.GetMultiNode()
 	var b strings.Builder
-	fmt.Fprintf(&b, "%d-%d*%d %t", sharding.LeastNodes(m), m.GetNodes(), sharding.RanksPerNode(m), m.GetShareWorkers())
+	fmt.Fprintf(&b, "%d-%d*%d %t", sharding.MinNodes(m), m.GetNodes(), sharding.RanksPerNode(m), m.GetShareWorkers())
 	for _, g := range m.GetGroups() {
 		fmt.Fprintf(&b, " %d+%d", g.GetFirst(), g.GetCount())
 		if r := g.GetResources(); r != nil {

@@ -1,19 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package environment packs directories of installed packages: virtual environments and
-// conda prefixes of Python, and node_modules. Tasks read them and do not change them, and
-// they have ten thousand files and more, so each travels as one tar archive.
+// Package environment packs directories of installed packages: Python virtual
+// environments, conda prefixes and node_modules. Tasks only read them, and they
+// have ten thousand files and more, so each is sent as one tar archive.
 //
-// An archive is the same for the same files, whoever makes it and when. What holds the
-// place of the environment, or of the project that is installed in it to be edited
-// (`pip install -e .`), is written anew on the way, so that it works wherever the archive is
-// unpacked beside the project: the first lines of scripts in bin, activate, .pth files and
-// the finders of setuptools.
+// The same files give the same archive, whoever packs them and when. Files that
+// contain the absolute path of the environment, or of a project installed with
+// `pip install -e .`, are rewritten so that the environment works wherever it
+// is unpacked beside the project: the `#!` lines of scripts in bin, activate,
+// .pth files and setuptools' finders.
 //
-// A result belongs to the identity of an environment, not to its archive: compiled files
-// and times come and go with use.
+// A job's identity uses Summary.Identity, not the archive's digest, because
+// compiled files and times change with use.
 //
-// Sum remembers what it has computed in a file of the user's cache directory, under the
-// names, sizes, times and inodes of all files: the next call looks at those alone. Calls
-// block on the disk until their context ends, and may run at the same time.
+// Sum caches its result in the user's cache directory, keyed by the names,
+// sizes, times and inodes of all files, so that the next call reads no
+// contents. Calls block on the disk until their context ends, and may run
+// concurrently.
 package environment

@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// Is says whether a directory is an environment.
+// Is reports whether a directory is an environment.
 func Is(dir string) bool {
 	if filepath.Base(dir) == "node_modules" {
 		return true
@@ -27,8 +27,8 @@ func Is(dir string) bool {
 	return false
 }
 
-// Around is the environment that a path lies in, below top; empty: in none.
-func Around(top, path string) string {
+// Containing returns the environment below top that contains path, or "".
+func Containing(top, path string) string {
 	rel, err := filepath.Rel(top, path)
 	if err != nil || !filepath.IsLocal(rel) {
 		return ""
@@ -43,30 +43,31 @@ func Around(top, path string) string {
 	return ""
 }
 
-// entry is a file of an environment as it was seen.
+// entry is a file of an environment at the time of the listing.
 type entry struct {
 	rel  string
 	info fs.FileInfo
 }
 
-// compiled says whether a file is made by using the environment.
-func compiled(rel string) bool {
+// isBytecode reports whether a file is created by using the environment.
+func isBytecode(rel string) bool {
 	return strings.HasSuffix(rel, ".pyc") || strings.Contains(rel, "__pycache__")
 }
 
-// Listing is what an environment holds, by names, sizes and times alone.
+// Listing describes an environment by the names, sizes and times of its files.
 type Listing struct {
-	// Bytes are those of the files.
+	// Bytes is the total size of the files.
 	Bytes int64
 	// Files counts everything but directories.
 	Files int
-	// Mark stands for all that a result belongs to, as long as nobody sets back times.
-	Mark    [sha256.Size]byte
-	newest  time.Time
-	entries []entry
+	// Fingerprint changes whenever a file other than bytecode does, unless its
+	// times are set back.
+	Fingerprint [sha256.Size]byte
+	newest      time.Time
+	entries     []entry
 }
 
-// List looks at all files of an environment without reading them.
+// List lists all files of an environment without reading them.
 func List(ctx context.Context, dir string) (*Listing, error) {
 	l := &Listing{}
 	mark := sha256.New()
@@ -87,12 +88,12 @@ func List(ctx context.Context, dir string) (*Listing, error) {
 			return err
 		}
 		if t := info.Mode().Type(); t&^(fs.ModeDir|fs.ModeSymlink) != 0 {
-			return nil // a socket or a pipe is part of no copy
+			return nil // sockets and pipes are not copied
 		}
 		l.entries = append(l.entries, entry{rel, info})
 		buf = append(append(buf[:0], rel...), 0)
 		buf = binary.LittleEndian.AppendUint32(buf, uint32(info.Mode()))
-		if !info.IsDir() { // whose size and time change with what is compiled in it
+		if !info.IsDir() { // a directory's size and time change with its bytecode
 			l.Files++
 			l.Bytes += info.Size()
 			buf = binary.LittleEndian.AppendUint64(buf, uint64(info.Size()))
@@ -100,18 +101,18 @@ func List(ctx context.Context, dir string) (*Listing, error) {
 			inode, changed := FileTimes(info)
 			buf = binary.LittleEndian.AppendUint64(buf, inode)
 			buf = binary.LittleEndian.AppendUint64(buf, uint64(changed.UnixNano()))
-			if changed.After(l.newest) && !compiled(rel) {
+			if changed.After(l.newest) && !isBytecode(rel) {
 				l.newest = changed
 			}
 		}
-		if !compiled(rel) {
+		if !isBytecode(rel) {
 			mark.Write(buf)
 		}
 		return nil
 	})
 	if err != nil {
-		return nil, fmt.Errorf("look through %s: %w", dir, err)
+		return nil, fmt.Errorf("list %s: %w", dir, err)
 	}
-	l.Mark = [sha256.Size]byte(mark.Sum(nil))
+	l.Fingerprint = [sha256.Size]byte(mark.Sum(nil))
 	return l, nil
 }

@@ -17,8 +17,8 @@ import (
 	"time"
 )
 
-// ErrChanged: the environment was written to while it was read.
-var ErrChanged = errors.New("it is being changed")
+// ErrChanged means that the environment was modified while it was read.
+var ErrChanged = errors.New("it changed while being read")
 
 // Pack writes the archive of the environment in dir, which belongs to the project in
 // root. Names in it are relative to dir.
@@ -30,25 +30,26 @@ func Pack(ctx context.Context, root, dir string, w io.Writer) error {
 	return l.pack(ctx, root, dir, w, nil)
 }
 
-// pack writes the archive, and to identity what a result belongs to.
+// pack writes the archive to w and, if identity is not nil, the input of
+// Summary.Identity to it.
 func (l *Listing) pack(ctx context.Context, root, dir string, w io.Writer, identity hash.Hash) error {
 	t := tar.NewWriter(w)
 	for _, e := range l.entries {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if err := add(t, root, dir, e, identity); err != nil {
+		if err := addToArchive(t, root, dir, e, identity); err != nil {
 			return fmt.Errorf("pack %s: %w", filepath.Join(dir, e.rel), err)
 		}
 	}
 	return t.Close()
 }
 
-func add(t *tar.Writer, root, dir string, e entry, identity hash.Hash) error {
-	// Seconds: Python compares those of a source with its compiled file.
+func addToArchive(t *tar.Writer, root, dir string, e entry, identity hash.Hash) error {
+	// Whole seconds, which Python compares with those recorded in the bytecode.
 	h := &tar.Header{Name: filepath.ToSlash(e.rel), Mode: int64(e.info.Mode().Perm()), ModTime: e.info.ModTime().Truncate(time.Second)}
 	path := filepath.Join(dir, e.rel)
-	counts := identity != nil && !compiled(e.rel)
+	counts := identity != nil && !isBytecode(e.rel)
 	note := func(kind, value string) {
 		if counts {
 			fmt.Fprintf(identity, "%s %q %o %q\n", kind, h.Name, h.Mode&0o111, value)
@@ -104,7 +105,7 @@ func add(t *tar.Writer, root, dir string, e entry, identity hash.Hash) error {
 		return err
 	}
 	if filepath.Base(e.rel) == "pyvenv.cfg" {
-		counts = false // it says where and by whom the environment was made
+		counts = false // it records where and by whom the environment was made
 	}
 	note("file", string(sum.Sum(nil)))
 	return nil

@@ -11,11 +11,11 @@ import (
 	"strings"
 )
 
-// maxRewritten is the size of the largest file that may hold places.
+// maxRewritten is the size in bytes of the largest file that is rewritten.
 const maxRewritten = 1 << 20
 
-// rewriter is what takes the place of the environment out of a file; nil: the file holds
-// none. Only files of known kinds are touched.
+// rewriter returns the function that makes a file relocatable, or nil if it
+// needs none. Only files of known kinds are changed.
 func rewriter(root, dir, rel string, info fs.FileInfo) func(string) string {
 	if info.Size() > maxRewritten {
 		return nil
@@ -24,20 +24,21 @@ func rewriter(root, dir, rel string, info fs.FileInfo) func(string) string {
 	parent := filepath.Join(dir, filepath.Dir(rel))
 	switch {
 	case filepath.Dir(rel) == "bin" && name == "activate":
-		return func(s string) string { return activate(s, root, dir) }
+		return func(s string) string { return relocateActivate(s, root, dir) }
 	case filepath.Dir(rel) == "bin" && info.Mode()&0o111 != 0:
-		return func(s string) string { return firstLine(s, dir) }
+		return func(s string) string { return relocateShebang(s, dir) }
 	case strings.HasSuffix(name, ".pth") || strings.HasSuffix(name, ".egg-link"):
-		return func(s string) string { return pathFile(s, root, parent) }
+		return func(s string) string { return relocatePathFile(s, root, parent) }
 	case strings.HasPrefix(name, "__editable__") && strings.HasSuffix(name, ".py"):
-		return func(s string) string { return finder(s, root, parent) }
+		return func(s string) string { return relocateFinder(s, root, parent) }
 	}
 	return nil
 }
 
-// firstLine has a script start the interpreter beside it: `#!` takes absolute paths only.
-// The lines are a string for Python and a command for the shell.
-func firstLine(s, dir string) string {
+// relocateShebang makes a script start the interpreter beside it. `#!` only
+// takes absolute paths, so the new lines are a command to the shell and a
+// string to Python.
+func relocateShebang(s, dir string) string {
 	line, rest, ok := strings.Cut(s, "\n")
 	place, found := strings.CutPrefix(line, "#!")
 	if !ok || !found {
@@ -46,30 +47,32 @@ func firstLine(s, dir string) string {
 	program, arguments, _ := strings.Cut(strings.Trim(strings.TrimSpace(place), `"`), " ")
 	program, ok = strings.CutPrefix(program, dir+"/bin/")
 	if !ok {
-		// Longer than the system allows, or with a space in it: pip writes a shell line then.
+		// pip writes a shell line if the path is too long for the kernel or
+		// contains a space.
 		if second, more, _ := strings.Cut(rest, "\n"); strings.TrimSpace(line) == "#!/bin/sh" && strings.HasPrefix(second, "'''exec'") && strings.Contains(second, dir+"/bin/") {
 			third, more, _ := strings.Cut(more, "\n")
 			_, after, _ := strings.Cut(second, dir+"/bin/")
 			program, _, _ = strings.Cut(strings.TrimLeft(after, `"'`), " ")
 			if strings.TrimSpace(third) == "' '''" {
-				return beside(strings.Trim(program, `"'`), "") + more
+				return shellShebang(strings.Trim(program, `"'`), "") + more
 			}
 		}
 		return s
 	}
-	return beside(program, arguments) + rest
+	return shellShebang(program, arguments) + rest
 }
 
-func beside(program, arguments string) string {
+func shellShebang(program, arguments string) string {
 	if arguments != "" {
 		arguments += " "
 	}
 	return "#!/bin/sh\n'''exec' \"$(dirname -- \"$0\")/" + program + "\" " + arguments + "\"$0\" \"$@\"\n' '''\n"
 }
 
-// activate finds the environment by the place of the script, where the shell knows it, and
-// else from the directory that the task begins in.
-func activate(s, root, dir string) string {
+// relocateActivate makes the activate script find the environment by its own
+// path if the shell knows that, and otherwise from the task's initial
+// directory.
+func relocateActivate(s, root, dir string) string {
 	rel, err := filepath.Rel(root, dir)
 	if err != nil {
 		return s
@@ -78,8 +81,9 @@ func activate(s, root, dir string) string {
 	return strings.NewReplacer(`'`+dir+`'`, place, `"`+dir+`"`, place, "="+dir+"\n", "="+place+"\n").Replace(s)
 }
 
-// inProject gives the way from a directory of the environment to a path of the project.
-func inProject(path, root, from string) (string, bool) {
+// relativeInProject returns path relative to the directory from, if it is
+// inside the project root.
+func relativeInProject(path, root, from string) (string, bool) {
 	if path != root && !strings.HasPrefix(path, root+"/") {
 		return "", false
 	}
@@ -87,20 +91,20 @@ func inProject(path, root, from string) (string, bool) {
 	return filepath.ToSlash(rel), err == nil
 }
 
-// pathFile makes the lines of a .pth file relative to it, as Python reads them.
-func pathFile(s, root, parent string) string {
+// relocatePathFile makes the lines of a .pth file relative to it, as Python reads them.
+func relocatePathFile(s, root, parent string) string {
 	lines := strings.SplitAfter(s, "\n")
 	for i, line := range lines {
 		text := strings.TrimRight(line, "\r\n")
-		if rel, ok := inProject(strings.TrimRight(text, "/ "), root, parent); ok {
+		if rel, ok := relativeInProject(strings.TrimRight(text, "/ "), root, parent); ok {
 			lines[i] = rel + line[len(text):]
 		}
 	}
 	return strings.Join(lines, "")
 }
 
-// finder makes the paths in the table of setuptools' finder relative to it.
-func finder(s, root, parent string) string {
+// relocateFinder makes the paths in the table of setuptools' finder relative to it.
+func relocateFinder(s, root, parent string) string {
 	var b strings.Builder
 	for {
 		i := strings.Index(s, "'"+root)
@@ -113,7 +117,7 @@ func finder(s, root, parent string) string {
 		}
 		b.WriteString(s[:i])
 		path := s[i+1 : i+1+end]
-		if rel, ok := inProject(path, root, parent); ok && !strings.Contains(path, `\`) {
+		if rel, ok := relativeInProject(path, root, parent); ok && !strings.Contains(path, `\`) {
 			b.WriteString("__import__('os').path.abspath(__import__('os').path.join(__file__, '..', " + strconv.Quote(rel) + "))")
 		} else {
 			b.WriteString(s[i : i+2+end])
@@ -124,14 +128,14 @@ func finder(s, root, parent string) string {
 	return b.String()
 }
 
-// Library are the directories in which the environment finds modules because they are
-// installed in it to be edited: those of the project, and others such as ../lib.
-func Library(root, dir string) (project, outside []string) {
+// EditableDirs returns the module search paths of the environment's editable
+// installs: those inside the project, and others such as ../lib.
+func EditableDirs(root, dir string) (project, outside []string) {
 	add := func(module, from string) {
 		switch {
-		case inside(module, root):
+		case isInside(module, root):
 			project = append(project, from)
-		case !filepath.IsAbs(module) || filepath.Dir(from) == from || inside(from, dir) || strings.Contains(from, "-packages") || slices.Contains(outside, from):
+		case !filepath.IsAbs(module) || filepath.Dir(from) == from || isInside(from, dir) || strings.Contains(from, "-packages") || slices.Contains(outside, from):
 		default:
 			if info, err := os.Stat(from); err == nil && info.IsDir() {
 				outside = append(outside, from)
@@ -156,7 +160,7 @@ func Library(root, dir string) (project, outside []string) {
 	return project, outside
 }
 
-func inside(path, root string) bool {
-	_, ok := inProject(path, root, root)
+func isInside(path, root string) bool {
+	_, ok := relativeInProject(path, root, root)
 	return ok
 }

@@ -16,21 +16,21 @@ import (
 	"github.com/volley-batch/volley/internal/atomicfile"
 )
 
-// Summary is what a job says about an environment.
+// Summary describes an environment in a job's spec.
 type Summary struct {
 	// Digest and Size are those of the archive.
 	Digest []byte
 	Size   int64
-	// Identity is what results belong to.
+	// Identity stands for the environment in the job's identity.
 	Identity []byte
 }
 
-// settled is how old the newest file must be before a summary is remembered: on a file
-// system with coarse times, a change right after it could leave no trace.
-const settled = 2 * time.Second
+// minCachedAge is how old the newest file must be for a summary to be cached.
+// With coarse timestamps, a write right after the read could go unnoticed.
+const minCachedAge = 2 * time.Second
 
-// remembered is a file of the cache.
-type remembered struct {
+// cacheEntry is the JSON of a cache file.
+type cacheEntry struct {
 	Version  int
 	Mark     []byte
 	Identity []byte
@@ -41,25 +41,25 @@ type remembered struct {
 // packVersion changes when the same files give another archive.
 const packVersion = 1
 
-// Sum computes the summary of the environment in dir, or remembers it from cache, a
-// directory that may be empty or missing.
+// Sum computes the summary of the environment in dir, or reads it from the
+// directory cache, which need not exist. An empty cache disables caching.
 func Sum(ctx context.Context, root, dir, cache string, l *Listing) (*Summary, error) {
 	place := sha256.Sum256([]byte(root + "\x00" + dir))
 	file := filepath.Join(cache, hex.EncodeToString(place[:8])+".json")
 	if cache != "" {
-		var r remembered
-		if src, err := os.ReadFile(file); err == nil && json.Unmarshal(src, &r) == nil && r.Version == packVersion && bytes.Equal(r.Mark, l.Mark[:]) && len(r.Digest) == sha256.Size {
+		var r cacheEntry
+		if src, err := os.ReadFile(file); err == nil && json.Unmarshal(src, &r) == nil && r.Version == packVersion && bytes.Equal(r.Mark, l.Fingerprint[:]) && len(r.Digest) == sha256.Size {
 			return &Summary{Digest: r.Digest, Size: r.Size, Identity: r.Identity}, nil
 		}
 	}
 	begun := time.Now()
-	archive, identity := &counter{Writer: sha256.New()}, sha256.New()
+	archive, identity := &countingWriter{Writer: sha256.New()}, sha256.New()
 	if err := l.pack(ctx, root, dir, archive, identity); err != nil {
 		return nil, err
 	}
 	s := &Summary{Digest: archive.Writer.(interface{ Sum([]byte) []byte }).Sum(nil), Size: archive.n, Identity: identity.Sum(nil)}
-	if cache != "" && begun.Sub(l.newest) > settled {
-		src, err := json.Marshal(remembered{packVersion, l.Mark[:], s.Identity, s.Digest, s.Size})
+	if cache != "" && begun.Sub(l.newest) > minCachedAge {
+		src, err := json.Marshal(cacheEntry{packVersion, l.Fingerprint[:], s.Identity, s.Digest, s.Size})
 		if err == nil && os.MkdirAll(cache, 0o700) == nil {
 			_ = atomicfile.WriteNoSync(file, src, 0o600) // the next call computes it again
 		}
@@ -67,18 +67,12 @@ func Sum(ctx context.Context, root, dir, cache string, l *Listing) (*Summary, er
 	return s, nil
 }
 
-// Forget has the next Sum read the environment again.
-func Forget(root, dir, cache string) {
-	place := sha256.Sum256([]byte(root + "\x00" + dir))
-	_ = os.Remove(filepath.Join(cache, hex.EncodeToString(place[:8])+".json")) // it may not be there
-}
-
-type counter struct {
+type countingWriter struct {
 	io.Writer
 	n int64
 }
 
-func (c *counter) Write(b []byte) (int, error) {
+func (c *countingWriter) Write(b []byte) (int, error) {
 	c.n += int64(len(b))
 	return c.Writer.Write(b)
 }

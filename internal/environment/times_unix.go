@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// FileTimes gives the inode of a file, and when it was last changed in any way: nobody
-// can set that time.
+// FileTimes returns the inode of a file and its ctime, which no program can
+// set.
 func FileTimes(info fs.FileInfo) (inode uint64, changed time.Time) {
 	if s, ok := info.Sys().(*syscall.Stat_t); ok {
 		return s.Ino, ctime(s)

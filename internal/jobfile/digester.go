@@ -126,7 +126,7 @@ func (d *digester) nonFileInput(ctx context.Context, it *inputItem) (*volleyv1.I
 // again.
 func (d *digester) largeEnvironmentInput(it *inputItem) *volleyv1.Input {
 	l := it.listing
-	sum := sha256.Sum256(append([]byte("volley external environment 1\x00"+it.name+"\x00"), l.Mark[:]...))
+	sum := sha256.Sum256(append([]byte("volley external environment 1\x00"+it.name+"\x00"), l.Fingerprint[:]...))
 	return &volleyv1.Input{Path: it.name, Digest: sum[:], Size: l.Bytes, Directory: true, External: it.abs}
 }
 

@@ -174,7 +174,7 @@ func missingFile(spec *volleyv1.JobSpec, word string) string {
 		}
 	}
 	for _, in := range spec.GetInputs() {
-		if in.GetPath() == name || strings.HasPrefix(name, in.GetPath()+"/") && !sharding.IsPlace(in) {
+		if in.GetPath() == name || strings.HasPrefix(name, in.GetPath()+"/") && !sharding.IsEmptyDir(in) {
 			return ""
 		}
 	}

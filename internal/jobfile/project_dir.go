@@ -82,7 +82,7 @@ func (pd *projectDir) environmentOf(dir string) string {
 		if pd.environmentCache == nil {
 			pd.environmentCache = map[string]string{}
 		}
-		got = environment.Around(pd.dir, dir)
+		got = environment.Containing(pd.dir, dir)
 		pd.environmentCache[dir] = got
 	}
 	return got

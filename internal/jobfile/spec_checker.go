@@ -99,7 +99,7 @@ func (d *specChecker) checkCheckpoint() {
 		switch m := d.spec.GetMultiNode(); {
 		case m == nil:
 			d.errorf(r, "checkpoint.ranks", "remove it", "checkpoint.ranks applies only to multi-node jobs")
-		case d.spec.GetCheckpoint().GetOwnRanks() && sharding.LeastNodes(m) != m.GetNodes():
+		case d.spec.GetCheckpoint().GetOwnRanks() && sharding.MinNodes(m) != m.GetNodes():
 			d.errorf(r, "checkpoint.ranks", "use a fixed number of nodes, or `ranks: all`", "`ranks: own` needs a fixed number of nodes: a smaller attempt would lose the checkpoints of the missing ranks")
 		}
 	}

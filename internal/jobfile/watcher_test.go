@@ -72,7 +72,7 @@ func checkWatched(t *testing.T, more string, cases map[string]watchCase) {
 					got = append(got, ".."+strings.TrimPrefix(in.External, top))
 				case in.External != "" && l.Spec.Workdir == "":
 					got = append(got, in.Path+"@")
-				case !sharding.IsPlace(in):
+				case !sharding.IsEmptyDir(in):
 					got = append(got, in.Path)
 				}
 			}

@@ -202,7 +202,7 @@ func (l *AccessLog) addEmptyDir(path, why string) bool {
 			return false
 		}
 	}
-	if slices.ContainsFunc(l.Dirs, func(top string) bool { return environment.Around(top, path) != "" }) {
+	if slices.ContainsFunc(l.Dirs, func(top string) bool { return environment.Containing(top, path) != "" }) {
 		return false
 	}
 	l.emptyDirs[path] = why

@@ -93,7 +93,7 @@ func (f *Finder) SetVariable(name, value string) {
 // AddEditableInstalls adds the editable installs of the environment dir, in the
 // project top, to Python's search path.
 func (f *Finder) AddEditableInstalls(top, dir string) {
-	inside, outside := environment.Library(top, dir)
+	inside, outside := environment.EditableDirs(top, dir)
 	f.editableDirs = slices.Concat(f.editableDirs, inside, outside)
 	for _, dir := range outside {
 		f.searchOutside(dir, true)
@@ -404,7 +404,7 @@ func (f *Finder) addEnvironmentOf(file, why string, active bool) bool {
 	if f.inside(file) {
 		dir = ""
 		for _, top := range f.Dirs {
-			if around := environment.Around(top, filepath.Dir(file)); dir == "" && around != top {
+			if around := environment.Containing(top, filepath.Dir(file)); dir == "" && around != top {
 				dir = around
 			}
 		}

@@ -4,7 +4,11 @@ package results
 
 import (
 	"encoding/json"
+	"fmt"
+	"math"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -12,12 +16,12 @@ import (
 // were written: a map of float64 would change 2^53+1.
 type Object struct {
 	members []member
-	// index finds the members of a large object by their keys; nil: it is small.
+	// index maps keys to members; nil for a small object.
 	index map[string]int
 }
 
-// small is up to how many members are looked through one by one.
-const small = 32
+// maxUnindexed is the number of members up to which keys are searched linearly.
+const maxUnindexed = 32
 
 type member struct {
 	key   string
@@ -28,11 +32,11 @@ type member struct {
 type value struct {
 	object *Object
 	json   []byte
-	// lost says that it is null because what was there could not be kept.
+	// lost says that it is null because the original value could not be kept.
 	lost bool
 }
 
-// Empty says that nothing was reported.
+// Empty reports whether the object has no members.
 func (o *Object) Empty() bool { return o == nil || len(o.members) == 0 }
 
 func (o *Object) find(key string) *value {
@@ -59,7 +63,7 @@ func (o *Object) set(key string, v value) {
 	switch {
 	case o.index != nil:
 		o.index[key] = len(o.members) - 1
-	case len(o.members) > small:
+	case len(o.members) > maxUnindexed:
 		o.index = make(map[string]int, 2*len(o.members))
 		for i := range o.members {
 			o.index[o.members[i].key] = i
@@ -67,7 +71,7 @@ func (o *Object) set(key string, v value) {
 	}
 }
 
-// Member is the object of that name within o; nil: there is none.
+// Member returns the object under key, or nil.
 func (o *Object) Member(key string) *Object {
 	if v := o.find(key); v != nil {
 		return v.object
@@ -75,7 +79,7 @@ func (o *Object) Member(key string) *Object {
 	return nil
 }
 
-// Keys of the members, in order.
+// Keys returns the keys of the members, in order.
 func (o *Object) Keys() []string {
 	var keys []string
 	for i := range o.members {
@@ -84,8 +88,8 @@ func (o *Object) Keys() []string {
 	return keys
 }
 
-// Merge takes the members of p over: of the same name the later holds. Objects
-// are merged member by member, at any depth. replaced is the size of what was there before.
+// Merge adds the members of p, which replace those of the same name. Objects
+// are merged recursively. replaced is the size in bytes of what was replaced.
 func (o *Object) Merge(p *Object) (replaced int) {
 	for _, m := range p.members {
 		old := o.find(m.key)
@@ -102,7 +106,7 @@ func (o *Object) Merge(p *Object) (replaced int) {
 	return replaced
 }
 
-// Within is an object with o as its only member.
+// Within returns an object whose only member is o.
 func Within(key string, o *Object) *Object {
 	return &Object{members: []member{{key, value{object: o}}}}
 }
@@ -124,13 +128,13 @@ func (o *Object) Append(b []byte) []byte {
 	return append(b, '}')
 }
 
-// plain says that the key is its own JSON.
-func plain(key string) bool {
+// isPlainKey reports whether a key needs no escaping in JSON.
+func isPlainKey(key string) bool {
 	return !strings.ContainsFunc(key, func(r rune) bool { return r < ' ' || r == '"' || r == '\\' || r > '~' })
 }
 
 func appendKey(b []byte, key string) []byte {
-	if plain(key) {
+	if isPlainKey(key) {
 		return append(append(append(b, '"'), key...), '"')
 	}
 	quoted, err := json.Marshal(key)
@@ -140,7 +144,7 @@ func appendKey(b []byte, key string) []byte {
 	return append(b, quoted...)
 }
 
-// size of the value as JSON.
+// size is the length of the value as JSON, in bytes.
 func (v *value) size() int {
 	if v.object != nil {
 		return v.object.Size()
@@ -156,9 +160,9 @@ func (v *value) ownSize() int {
 	return len(v.json)
 }
 
-// keySize is that of the key, with its punctuation.
+// keySize is the length of the key with its punctuation.
 func (m *member) keySize() int {
-	if plain(m.key) {
+	if isPlainKey(m.key) {
 		return len(m.key) + len(`"":,`)
 	}
 	return len(appendKey(nil, m.key)) + len(`:,`)
@@ -166,7 +170,7 @@ func (m *member) keySize() int {
 
 func (m *member) size() int { return m.keySize() + m.value.size() }
 
-// Size is a bound of the length of the object as JSON.
+// Size is an upper bound of the object's length as JSON, in bytes.
 func (o *Object) Size() int {
 	n := 2
 	for i := range o.members {
@@ -175,12 +179,12 @@ func (o *Object) Size() int {
 	return n
 }
 
-// large is from where on a value is one to leave out first.
-const large = 512
+// largeValue is the size in bytes above which Shrink drops a value first.
+const largeValue = 512
 
-// Shrink leaves the largest values out until the object has at most so many bytes,
-// and answers with their names. Where it is not single values that are large, the
-// object with the most of them goes.
+// Shrink drops values until the object has at most the given number of bytes,
+// and returns their names: first large values, then the largest objects, then
+// the last members.
 func (o *Object) Shrink(most int) []string {
 	type spot struct {
 		in   *Object
@@ -207,7 +211,7 @@ func (o *Object) Shrink(most int) []string {
 			case m.value.object != nil:
 				objects = append(objects, s)
 				walk(m.value.object, s.name+".")
-			case s.size > large:
+			case s.size > largeValue:
 				values = append(values, s)
 			}
 		}
@@ -231,7 +235,7 @@ func (o *Object) Shrink(most int) []string {
 			return out
 		}
 		drop(s)
-		size = o.Size() // it may have been within another
+		size = o.Size() // it may have been inside another dropped object
 	}
 	if size > most {
 		n := len(o.members)
@@ -242,4 +246,114 @@ func (o *Object) Shrink(most int) []string {
 		o.members, o.index = o.members[:n], nil
 	}
 	return out
+}
+
+// metrics is the member whose members can be named without it.
+const metrics = "metrics"
+
+// Metric returns the number with that name, at the top or within "metrics"; ok
+// is false if there is none. A numeric string counts as its number, true as 1
+// and false as 0. An error says why the value is not a number. A lost value is
+// no error, since it already has a remark.
+func (o *Object) Metric(name string) (v float64, ok bool, err error) {
+	if o == nil {
+		return 0, false, nil
+	}
+	at := o.column("", name)
+	if at == nil {
+		at = o.column("", metrics+"."+name)
+	}
+	switch {
+	case at == nil || at.lost:
+		return 0, false, nil
+	case at.object != nil:
+		return 0, false, fmt.Errorf("metric %q is an object: name one of its values, as in %q", name, name+"."+at.object.exampleKey())
+	}
+	if v, ok = parseNumber(at.json); !ok {
+		return 0, false, fmt.Errorf("metric %q is %s", name, describeNonNumber(at.json))
+	}
+	return v, true, nil
+}
+
+// describeNonNumber says what a JSON value is instead of a number. It does not
+// quote the value, because tasks with the same remark are counted together.
+func describeNonNumber(b []byte) string {
+	switch {
+	case b[0] == '[':
+		return "a list, not a number"
+	case b[0] == 'n':
+		return "null"
+	case b[0] != '"':
+		return "too large for a 64-bit number"
+	case decimalComma.Match(b):
+		return "text with a decimal comma, not a number"
+	}
+	return "text, not a number"
+}
+
+var decimalComma = regexp.MustCompile(`^"\s*[-+]?\d*,\d+\s*"$`)
+
+func (o *Object) exampleKey() string {
+	for i := range o.members {
+		return o.members[i].key
+	}
+	return "loss"
+}
+
+// column returns the value with the given column name; the last if there are
+// several.
+func (o *Object) column(prefix, name string) (found *value) {
+	for i := range o.members {
+		m := &o.members[i]
+		full := prefix + m.key
+		if full == name {
+			found = &m.value
+			continue
+		}
+		if m.value.object != nil && strings.HasPrefix(name, full) && name[len(full)] == '.' {
+			if v := m.value.object.column(full+".", name); v != nil {
+				found = v
+			}
+		}
+	}
+	return found
+}
+
+// parseNumber reads a JSON value as a finite number.
+func parseNumber(b []byte) (float64, bool) {
+	s := string(b)
+	switch {
+	case s == "true":
+		return 1, true
+	case s == "false":
+		return 0, true
+	case strings.HasPrefix(s, `"`):
+		if json.Unmarshal(b, &s) != nil {
+			return 0, false
+		}
+		s = strings.TrimSpace(s)
+	}
+	f, err := strconv.ParseFloat(s, 64)
+	return f, err == nil && !math.IsInf(f, 0) && !math.IsNaN(f)
+}
+
+// Numbers returns the column names of the first numbers, up to most.
+func (o *Object) Numbers(most int) []string {
+	var names []string
+	var walk func(o *Object, prefix string)
+	walk = func(o *Object, prefix string) {
+		for i := range o.members {
+			m := &o.members[i]
+			if len(names) == most {
+				return
+			}
+			if m.value.object != nil {
+				walk(m.value.object, prefix+m.key+".")
+			} else if c := m.value.json[0]; c == '-' || c >= '0' && c <= '9' {
+				names = append(names, strings.TrimPrefix(prefix, metrics+".")+m.key)
+			}
+		}
+	}
+	walk(o, "")
+	return names
 }

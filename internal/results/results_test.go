@@ -115,7 +115,7 @@ func TestRows(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
 			o, remarks, err := results.Parse([]byte(tc.in))
-			if errors.Is(err, results.ErrCut) != tc.cut || err != nil && !tc.cut {
+			if errors.Is(err, results.ErrTruncated) != tc.cut || err != nil && !tc.cut {
 				t.Fatal(err)
 			}
 			if got := string(o.Append(nil)); got != tc.want || strings.Join(remarks, "; ") != tc.remarks {
@@ -215,7 +215,7 @@ func FuzzParse(f *testing.F) {
 			t.Fatalf("%q: read otherwise in parts: %v, %v", b, err, rerr)
 		}
 		if err != nil {
-			if o != nil && !errors.Is(err, results.ErrCut) {
+			if o != nil && !errors.Is(err, results.ErrTruncated) {
 				t.Fatal("an object with an error")
 			}
 			return

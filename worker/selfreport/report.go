@@ -113,7 +113,7 @@ func (m *Report) MergeFile(dir string, before Stamp) (whole bool) {
 		switch {
 		case errors.Is(err, fs.ErrNotExist), err == nil && o == nil:
 			return false
-		case errors.Is(err, results.ErrCut) && stamp != last && time.Since(began) < writerTime:
+		case errors.Is(err, results.ErrTruncated) && stamp != last && time.Since(began) < writerTime:
 			last = stamp
 			time.Sleep(writerPause)
 			continue

@@ -3,6 +3,10 @@
 package sharding
 
 import (
+	"bufio"
+	"bytes"
+	"crypto/sha256"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -17,10 +21,11 @@ import (
 // Record is one record of a data set.
 type Record struct {
 	Index uint64
-	// Absolute path of the file that it is in; for FILES, the record itself.
+	// File is the absolute path of the record's file; for FILES, the record
+	// itself.
 	File string
-	// The record as it stands in the file, without its line end; for FILES the
-	// absolute path. Valid until the Reader's next call.
+	// Raw is the record as it is in the file, without its line end; for FILES
+	// the absolute path. Valid until the Reader's next call.
 	Raw []byte
 	// LINES: line. CSV: the columns, as strings. JSONL: the top-level members;
 	// null is absent, objects and arrays are compact JSON text. FILES: path
@@ -29,9 +34,9 @@ type Record struct {
 	Point Point
 }
 
-// Reader reads the records of a data set, one file open at a time. Successive
-// records are read on; another one costs at most k records behind a mark of
-// the offset index. A Reader belongs to one goroutine.
+// Reader reads the records of a data set, one file open at a time. Consecutive
+// records are read sequentially; any other costs reading at most k records from
+// a mark of the offset index. A Reader belongs to one goroutine.
 type Reader struct {
 	m   *Manifest
 	dir string
@@ -47,16 +52,6 @@ type Reader struct {
 	fields [][]byte
 }
 
-// Open makes a Reader of the data set below dir, the directory that the
-// manifest was built in. It opens no file yet.
-func (m *Manifest) Open(dir string) (*Reader, error) {
-	dir, err := filepath.Abs(dir)
-	if err != nil {
-		return nil, fmt.Errorf("open data set: %w", err)
-	}
-	return &Reader{m: m, dir: dir, file: -1, scan: newRecordScanner(m.format, m.comma, fetchBuffer)}, nil
-}
-
 // Close closes the open file.
 func (r *Reader) Close() error {
 	f := r.f
@@ -67,7 +62,8 @@ func (r *Reader) Close() error {
 	return f.Close()
 }
 
-// File is the absolute path of the file that record i is; empty: records are in files.
+// File returns the absolute path of record i for FILES, and "" for the other
+// formats.
 func (r *Reader) File(i uint64) string {
 	if r.m.hasData() || i >= r.m.records {
 		return ""
@@ -78,8 +74,8 @@ func (r *Reader) File(i uint64) string {
 // Manifest is what the Reader was opened from.
 func (r *Reader) Manifest() *Manifest { return r.m }
 
-// Record reads record i. It blocks on the file system. A file that is not what
-// it was when the manifest was built is an *Error that says what differs.
+// Record reads record i. It blocks on the file system. A file that has changed
+// since the manifest was built is an *Error that says what differs.
 func (r *Reader) Record(i uint64) (Record, error) {
 	raw, f, err := r.readRaw(i)
 	if err != nil {
@@ -104,7 +100,7 @@ func (r *Reader) recordError(f int, i uint64, err error) error {
 	return &Error{Path: "map.over", Value: r.m.files[f].path, Msg: fmt.Sprintf("record %d", i), Err: err, Offset: -1}
 }
 
-// readRaw is the raw record i and the number of its file.
+// readRaw returns record i and the number of its file.
 func (r *Reader) readRaw(i uint64) ([]byte, int, error) {
 	if i >= r.m.records {
 		return nil, 0, fmt.Errorf("record %d: the data set has %d", i, r.m.records)
@@ -137,7 +133,7 @@ func (r *Reader) readRaw(i uint64) ([]byte, int, error) {
 		r.held = false
 		rec, err := r.scan.next()
 		if err != nil {
-			// The file is what it was, so this is not its content.
+			// The file is unchanged, so the error is not about its content.
 			if errors.Is(err, io.EOF) {
 				err = fmt.Errorf("the file ends after %d records, the manifest has %d", r.next, r.m.data[f].n)
 			}
@@ -151,7 +147,7 @@ func (r *Reader) readRaw(i uint64) ([]byte, int, error) {
 	}
 }
 
-// seek brings the scan to record n of file f or a little before it.
+// seek positions the scanner at record n of file f, or shortly before it.
 func (r *Reader) seek(f int, n uint64) error {
 	if r.file != f {
 		if err := r.Close(); err != nil {
@@ -165,7 +161,7 @@ func (r *Reader) seek(f int, n uint64) error {
 			}
 			return err
 		}
-		// Before it is opened: a named pipe in its place would block Open.
+		// Check before opening: a named pipe in its place would block Open.
 		if err := checkInfo(info, r.m.files[f]); err != nil {
 			return err
 		}
@@ -178,7 +174,7 @@ func (r *Reader) seek(f int, n uint64) error {
 		}
 		r.f, r.file = file, f
 	} else if r.next <= n && n-r.next <= n%r.m.index.every {
-		return nil // the mark is not nearer
+		return nil // reading on is no slower than seeking
 	}
 	off, first := r.m.data[f].start, uint64(0)
 	if k := n / r.m.index.every; k > 0 {
@@ -192,8 +188,8 @@ func (r *Reader) seek(f int, n uint64) error {
 	return nil
 }
 
-// notOnThisNode returns one and the same error for all records of a data set that this
-// machine lacks, or nil if it has it.
+// notOnThisNode returns an error if this machine lacks the data set. The error
+// is the same for all records.
 func notOnThisNode(path string) error {
 	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -271,38 +267,81 @@ func (r *Reader) parsePoint(raw []byte, f int) (Point, error) {
 	return Point{m.params, []Value{StringValue(string(raw))}}, nil
 }
 
-// jsonPoint parses a JSON line. All points share the manifest's names unless
-// there are too many to list.
-func (m *Manifest) jsonPoint(raw []byte) (Point, error) {
-	var list []string
-	var values []Value
-	if !m.open {
-		values = make([]Value, len(m.params.list))
+// WriteRecords writes the records of run as a file of the data set's format:
+// lines, JSON lines, CSV with the header, and for FILES the absolute paths, one
+// per line. Line ends are "\n".
+func WriteRecords(w io.Writer, r *Reader, run Run) error {
+	if err := r.m.checkRun(run); err != nil {
+		return err
 	}
-	column := 0
-	var err error
-	object, valid := jsonMembers(raw, func(key, value []byte) {
-		column++
-		name := paramName(jsonString(key), column)
-		if m.open {
-			list, values = append(list, name), append(values, jsonValue(value))
-			return
+	out := bufio.NewWriterSize(w, 64<<10)
+	line := func(b []byte) error {
+		if _, err := out.Write(b); err != nil {
+			return err
 		}
-		i, known := m.params.index[name]
-		if !known {
-			err = fmt.Errorf("key %q is not in the manifest", clipText(name))
-			return
+		return out.WriteByte('\n')
+	}
+	if r.m.format == volleyv1.MapFormat_MAP_FORMAT_CSV {
+		if err := line(r.m.header); err != nil {
+			return fmt.Errorf("write records: %w", err)
 		}
-		values[i] = jsonValue(value)
-	})
-	if !object || !valid {
-		err = errors.New("not a JSON object")
 	}
-	if err != nil {
-		return Point{}, err
+	for i := run.First; i < run.End(); i++ {
+		raw, f, err := r.readRaw(i)
+		if err != nil {
+			return err
+		}
+		if !r.m.hasData() && bytes.IndexByte(raw, '\n') >= 0 {
+			return errAt("map.over", r.m.files[f].path, "the name of this file has a line end: it cannot be one line of a list")
+		}
+		if err := line(raw); err != nil {
+			return fmt.Errorf("write records: %w", err)
+		}
 	}
-	if m.open {
-		return NewPoint(list, values)
+	if err := out.Flush(); err != nil {
+		return fmt.Errorf("write records: %w", err)
 	}
-	return Point{m.params, values}, nil
+	return nil
+}
+
+// The first byte of what AppendIdentity appends: version and kind.
+const (
+	identityRecords = 1
+	identityFiles   = 2
+)
+
+// AppendIdentity appends the identity of the records of run, 33 bytes: a kind
+// and a SHA-256. Records are identified by their content (and a CSV's header)
+// regardless of position, so that a growing data set keeps its earlier results.
+// Files are identified by relative path, size and modification time, since
+// hashing a terabyte of images at each submit is too slow.
+func (r *Reader) AppendIdentity(dst []byte, run Run) ([]byte, error) {
+	if err := r.m.checkRun(run); err != nil {
+		return dst, err
+	}
+	h := sha256.New()
+	var length, meta [2 * binary.MaxVarintLen64]byte
+	part := func(b []byte) {
+		h.Write(binary.AppendUvarint(length[:0], uint64(len(b))))
+		h.Write(b)
+	}
+	kind := byte(identityRecords)
+	h.Write([]byte{byte(r.m.format), r.m.comma})
+	part(r.m.header)
+	if r.m.hasData() {
+		for i := run.First; i < run.End(); i++ {
+			raw, _, err := r.readRaw(i)
+			if err != nil {
+				return dst, err
+			}
+			part(raw)
+		}
+	} else {
+		kind = identityFiles
+		for _, f := range r.m.files[run.First:run.End()] {
+			part([]byte(f.path))
+			part(binary.AppendVarint(binary.AppendUvarint(meta[:0], uint64(f.size)), f.mtime))
+		}
+	}
+	return h.Sum(append(dst, kind)), nil
 }

@@ -18,13 +18,13 @@ const (
 type offsetIndex struct {
 	every uint64 // k; a power of two when built here
 	// marks[j] of a file is the offset of its record (j+1)*every; record 0 is
-	// where the data begins. All files, one after the other.
+	// where the data begins. The marks of all files are concatenated.
 	marks []uint64
 	// first[f] is the position in marks of file f's first.
 	first []int
 }
 
-// ofFile are the marks of file f.
+// ofFile returns the marks of file f.
 func (x *offsetIndex) ofFile(f int) []uint64 {
 	if f+1 < len(x.first) {
 		return x.marks[x.first[f]:x.first[f+1]]
@@ -48,7 +48,7 @@ func (b *offsetBuilder) startFile() {
 	b.n = 0
 }
 
-// add takes the offset of the next record.
+// add records the offset of the next record.
 func (b *offsetBuilder) add(off uint64) {
 	if b.n > 0 && b.n&(b.every-1) == 0 {
 		b.marks = append(b.marks, off)
@@ -77,7 +77,7 @@ func (b *offsetBuilder) halveMarks() {
 	b.every *= 2
 }
 
-// finish frees what the builder allocated too much.
+// finish returns the index without spare capacity.
 func (b *offsetBuilder) finish() offsetIndex {
 	b.marks = slices.Clip(b.marks)
 	return b.offsetIndex
