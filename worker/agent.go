@@ -7,254 +7,312 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"runtime"
+	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
-	"github.com/volley-batch/volley/internal/clock"
-	"github.com/volley-batch/volley/internal/gossip"
 	"github.com/volley-batch/volley/internal/wire"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/checkpoint"
 	"github.com/volley-batch/volley/worker/core"
 	"github.com/volley-batch/volley/worker/devices"
-	"github.com/volley-batch/volley/worker/limit"
+	"github.com/volley-batch/volley/worker/executor"
+	"github.com/volley-batch/volley/worker/gpu"
 	"github.com/volley-batch/volley/worker/peer"
-	"github.com/volley-batch/volley/worker/spot"
-	"github.com/volley-batch/volley/worker/supervisor"
+	"github.com/volley-batch/volley/worker/saver"
 	"github.com/volley-batch/volley/worker/tasksample"
+	"github.com/volley-batch/volley/worker/tasksocket"
 )
 
-// Agent is one worker.
+const (
+	// byeTimeout limits how long a leaving worker waits for the coordinator to acknowledge its reports,
+	// and then its bye.
+	byeTimeout = 5 * time.Second
+	// killTimeout limits how long Kill waits: a process that the kernel cannot end must not keep a user
+	// from leaving.
+	killTimeout = 2 * time.Second
+	// lastOutputTimeout limits how long a leaving worker waits for the upload of the remaining output. The
+	// machine usually stays, and then the next agent uploads the rest.
+	lastOutputTimeout = 30 * time.Second
+	// byeMargin is the time reserved for the bye before the machine ends.
+	byeMargin = 3 * time.Second
+
+	// accountsName is the file in which the next agent finds the GPU usage of the tasks that it adopts.
+	accountsName = "gpu-accounts.json"
+)
+
+// Agent is one worker. It wires the parts that the package documentation lists, and starts and stops them.
 type Agent struct {
-	cfg     Config
-	log     *slog.Logger
-	guard   *wire.Guard
-	home    *home
-	exec    slotMaker
-	procs   *processes  // nil with an Executor of the caller
-	taker   limit.Taker // nil: tasks get no permits
-	total   resources
+	cfg  Config
+	log  *slog.Logger
+	dir  *dataDir
+	mu   *stateLock
+	core workerCore
+
 	devs    *devices.Manager
+	procs   *executor.Processes // nil with Config.Executor
 	sampler *tasksample.Sampler
-	// gossip is nil where the worker does not gossip. News of its hint are sent at once.
-	gossip      *gossip.Membership
-	hintNews    chan struct{}
-	peers       *peer.Server // nil: workers do not serve each other
-	peerSockets *socketDir   // of peers without a certificate; else nil
-	// limits has the permits of the cluster's limits for tasks.
-	limits  *limit.Client
-	permits permits
+	peers   peerServer
 
-	noticed     chan spot.Notice          // notices of the machine's end
-	machineEnd  atomic.Pointer[time.Time] // when the machine goes; nil: not soon
-	flusherWake chan struct{}             // wakes flushLoop
-	startedNews atomic.Bool               // a process has started since the last report
+	link      *link
+	connector *connector
+	sched     *scheduler
+	permits   *permits
+	reports   *reporter
+	machine   *machineWatcher
+	gossip    *gossiper
+	heartbeat *supervisorHeartbeat
+	metrics   *metricsServer
 
-	// flushMu is held while a report is cut, so that reports are numbered and
-	// spooled in one order. Taken before mu.
-	flushMu sync.Mutex
-	spool   *reportSpool
-
-	mu                  sync.Mutex
-	core                *core.Core[*lease] // leases and reports
-	machine             machine
-	machineLeaving      bool   // the machine is about to go: the worker takes no more work
-	machineWasLeaving   bool   // machineLeaving was true at some time
-	cluster             string // id of the cluster; empty until the first session
-	jobs                map[uint64]*job
-	free                resources
-	slots               []*slot
-	idle                []*slot
-	slotsWG             sync.WaitGroup
-	busy                int                    // number of slots that run a task
-	session             *session               // nil while there is no connection
-	supervisorAcks      []supervisor.ExitAck   // ends of tasks that the supervisor may forget after the next report
-	diskShortage        *volleyv1.DiskShortage // nothing starts while the disk is full; nil: it is not
-	drain               bool                   // Drain was called: the worker takes no more work
-	stopping            bool                   // the worker ends: no task starts
-	replacingSupervisor bool                   // no task starts until the new supervisor runs
-	startCheck          startCheck
-	closing             bool // the slots end when they are idle
-	// metricsAddr is where metrics are served; empty: nowhere.
-	metricsAddr          string
-	saidBye              bool // the coordinator was told that the worker leaves
-	multiNodeJobs        int  // number of leases that are of multi-node jobs
-	multiNodesUnreported bool // a multi-node job has news for the coordinator
-	usesUnreported       bool // so has the use of a lease
-	changed              chan struct{}
-	waiting              int // number of goroutines in await
-
-	detach     chan struct{} // closed by Detach: end without stopping the tasks
+	detach     chan struct{} // closed by Detach
 	detachOnce sync.Once
-	timeOver   chan struct{} // closed when the worker's limited time is over
-	overOnce   sync.Once
-
-	closeOnce sync.Once
-	closeErr  error
+	closeOnce  sync.Once
+	closeErr   error
 }
 
-// New prepares a worker: takes the data directory, kills what the tasks of a
-// killed process left running (up to two seconds), reads what it left in the
-// spool. It fails when another process has the directory.
-// It does not connect; Run does. An agent that is never run must be closed.
+// New prepares a worker: it locks the data directory, kills what the tasks of a crashed agent left running
+// (which takes up to two seconds), and reads the spool. It fails if another process has the directory. It
+// does not connect; Run does. An agent that is never run must be closed.
 func New(cfg Config) (_ *Agent, err error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
+	if err := cfg.setDefaults(); err != nil {
+		return nil, err
 	}
-	if cfg.MaxSlots == 0 {
-		cfg.MaxSlots = defaultMaxSlots
-	}
-	if cfg.MinFreeBytes == 0 {
-		cfg.MinFreeBytes = defaultMinFree
-	}
-	if cfg.StoreLag == 0 {
-		cfg.StoreLag = storeLag
-	}
-	if cfg.Retention == 0 {
-		cfg.Retention = defaultRetention
-	}
-	if cfg.boot == nil {
-		cfg.boot = clock.Now
-	}
-	if cfg.Name == "" {
-		name, err := os.Hostname()
-		if err != nil {
-			return nil, fmt.Errorf("worker: host name: %w; give the worker a name", err)
-		}
-		cfg.Name = name
-	}
-	cfg.Machine.Spot = cfg.Machine.Spot || labelledSpot(cfg.Labels)
-	h, err := openHome(cfg.DataDir)
+	dir, err := openDataDir(cfg.DataDir)
 	if err != nil {
 		return nil, err
 	}
-	a := &Agent{
-		cfg:         cfg,
-		log:         cfg.Logger.With("node", h.nodeID),
-		guard:       wire.NewGuard(cfg.Logger.With("node", h.nodeID)),
-		home:        h,
-		total:       detectCapacity(cfg.Capacity),
-		noticed:     make(chan spot.Notice, 1),
-		flusherWake: make(chan struct{}, 1),
-		jobs:        make(map[uint64]*job),
-		changed:     make(chan struct{}),
-		detach:      make(chan struct{}),
-		timeOver:    make(chan struct{}),
-
-		hintNews: make(chan struct{}, 1),
-	}
+	a := &Agent{cfg: cfg, log: cfg.Logger.With("node", dir.nodeID), dir: dir, mu: newStateLock(), detach: make(chan struct{})}
+	a.link = &link{mu: a.mu}
 	if err := a.openDevices(); err != nil {
-		return nil, errors.Join(err, h.close())
-	}
-	a.sampler = a.newSampler()
-	if cfg.Notices != nil {
-		a.machine.end = cfg.Notices.End // before the first task
+		return nil, errors.Join(err, dir.close())
 	}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, a.devs.Close())
 		}
 	}()
-	a.free = a.total
-	a.openLimits()
-	a.core = core.New(core.Config[*lease]{NewData: newLease, Wake: a.wakeFlusher})
-	if err := a.openSpool(); err != nil {
-		return nil, errors.Join(err, h.close())
+	a.wireParts()
+	if err := a.reports.openSpool(dir, a.connector.guard); err != nil {
+		return nil, errors.Join(err, dir.close())
 	}
 	if cfg.Peer != nil {
 		if err := a.openPeers(cfg.Peer); err != nil {
-			return nil, errors.Join(err, a.spool.Close(), h.close())
+			return nil, errors.Join(err, a.reports.close(), dir.close())
 		}
 	}
-	if cfg.Gossip != nil { // which says where the others reach this one
-		if err := a.openGossip(cfg.Gossip); err != nil {
-			a.closePeers()
-			return nil, errors.Join(err, a.spool.Close(), h.close())
+	if cfg.Gossip != nil { // after the peer server, whose address it announces
+		if err := a.gossip.open(dir); err != nil {
+			a.peers.close()
+			return nil, errors.Join(err, a.reports.close(), dir.close())
 		}
 	}
 	if cfg.Executor != nil {
-		a.exec = custom{cfg.Executor}
 		return a, nil
 	}
-	p, err := newProcesses(a)
-	if err != nil {
-		a.closePeers()
-		return nil, errors.Join(err, a.closeGossip(), a.spool.Close(), h.close())
+	if err := a.openProcesses(); err != nil {
+		a.peers.close()
+		a.gossip.close()
+		return nil, errors.Join(err, a.reports.close(), dir.close())
 	}
-	a.procs, a.exec = p, p
-	if p.sup != nil {
-		a.devs.KeepAccounts(a.home.path(accountsName))
-		if err := a.adopt(p.adopted); err != nil {
-			p.sup.Detach()
+	if sup := a.procs.Supervisor; sup != nil {
+		a.devs.KeepAccounts(dir.path(accountsName))
+		if err := a.sched.adopt(); err != nil {
+			sup.Detach()
 			return nil, errors.Join(err, a.Close())
 		}
-		p.adopted = nil
 	}
-	a.startRescues()
+	a.sched.startRescues()
 	return a, nil
 }
 
-// NodeID is the identity of the node, stable over restarts.
-func (a *Agent) NodeID() string { return a.home.nodeID }
+// openDevices finds the node's GPUs.
+func (a *Agent) openDevices() (err error) {
+	cfg := devices.Config{Source: gpu.None{}, Limit: int(a.cfg.Capacity.GetGpu()), Wake: a.link.wakeWriter, Logger: a.log}
+	if a.cfg.Devices != nil {
+		if cfg.Source, err = a.cfg.Devices(a.dir.nodeID, a.log); err != nil {
+			return fmt.Errorf("worker: %w", err)
+		}
+	}
+	a.devs = devices.New(cfg)
+	return nil
+}
 
-// Run works until ctx ends, or the time of Config.Notices.End comes, then hands back what has not started, stops what
-// runs (SIGTERM, the job's grace, SIGKILL) and reports it as preempted, says
-// bye and returns nil. While the coordinator cannot be reached it goes on with
-// what it holds and keeps trying. It returns an error when the coordinator
-// refuses the worker: then trying again would not help. Run is called once and
-// closes the agent.
+// wireParts creates the parts that open nothing. Those that need the processes get them from openProcesses.
+func (a *Agent) wireParts() {
+	cfg, mu, log, link := &a.cfg, a.mu, a.log, a.link
+	total := detectCapacity(cfg.Capacity)
+	if n := a.devs.Count(); n > 0 {
+		total.gpu = int64(n) * devices.Whole
+	}
+	a.reports = &reporter{mu: mu, log: log, link: link, wakeup: make(chan struct{}, 1)}
+	a.core = workerCore{core.New(core.Config[*lease]{NewData: newLease, Wake: a.reports.wake})}
+	sched := &scheduler{
+		cfg: cfg, mu: mu, log: log, core: a.core, link: link, devs: a.devs,
+		gate:  startGate{cfg: cfg, log: log, core: a.core, link: link},
+		total: total, free: total, jobs: make(map[uint64]*job),
+	}
+	sched.starts.Wake = a.reports.wake
+	sched.multiNode = &multiNodeJobs{mu: mu, log: log, core: a.core, link: link, mayStart: sched.mayStartRanks, onEnd: sched.forgetMultiNode}
+	a.permits = newPermits(mu, log, a.core, link, sched)
+	sched.permits = a.permits
+	a.sched, a.reports.sched, a.reports.core = sched, sched, a.core
+
+	a.sampler = tasksample.New(tasksample.Config{AppendTasks: sched.appendSampledTasks, GPUs: a.devs.Monitor(), Wake: link.wakeWriter})
+	a.machine = newMachineWatcher(cfg, mu, log, link, sched, a.reports.wake)
+	a.gossip = &gossiper{cfg: cfg, mu: mu, log: log, core: a.core, link: link, sched: sched, peers: &a.peers, hintNews: make(chan struct{}, 1)}
+	a.heartbeat = &supervisorHeartbeat{cfg: cfg, mu: mu, log: log, core: a.core, sched: sched, reports: a.reports, wakeup: make(chan struct{}, 1)}
+	a.metrics = &metricsServer{agent: a}
+	a.connector = &connector{
+		cfg: cfg, mu: mu, log: log, core: a.core, dir: a.dir, guard: wire.NewGuard(log), link: link,
+		sched: sched, reports: a.reports, permits: a.permits, machine: a.machine, gossip: a.gossip, heartbeat: a.heartbeat,
+		devs: a.devs, sampler: a.sampler, peers: &a.peers,
+	}
+}
+
+// openPeers starts the server for other workers.
+func (a *Agent) openPeers(c *Peer) (err error) {
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("worker: listen for other workers: %w; choose another address with --peer, or turn it off with --peer off", err)
+		}
+	}()
+	cfg := peer.Config{
+		Identity: c.Identity, Bind: c.Bind, Host: c.Host,
+		FindRank: a.sched.awaitHost, Cache: a.blockCache, BlockRate: a.cfg.BlockShare, Logger: a.log,
+	}
+	if c.Identity == nil {
+		if a.peers.sockets, err = tasksocket.OpenDir("", a.dir.path("peer")); err != nil {
+			return err
+		}
+		cfg.SocketDir = a.peers.sockets.Path
+	}
+	if a.peers.Server, err = peer.Listen(cfg); err != nil && a.peers.sockets != nil {
+		err = errors.Join(err, a.peers.sockets.Close())
+	}
+	return err
+}
+
+// blockCache returns the cache of restored checkpoint blocks; nil: there is none.
+func (a *Agent) blockCache() *checkpoint.Cache {
+	if a.procs == nil {
+		return nil
+	}
+	return a.procs.Savers.Cache()
+}
+
+// openProcesses sets up the running of tasks as processes.
+func (a *Agent) openProcesses() error {
+	c := &a.cfg
+	p, err := executor.Open(executor.Config{
+		DataDir: a.dir.root, NodeID: a.dir.nodeID, Epoch: a.dir.epoch, Name: c.Name, Version: c.Version,
+		SocketDir: c.SocketDir, RemoteShell: c.RemoteShell, UseBaseEnvOfJobs: c.UseBaseEnvOfJobs,
+		MaxOutputBytes: c.MaxOutputBytes, MinFreeBytes: c.MinFreeBytes, StatDisk: c.statDisk, Retention: c.Retention, Unneeded: c.Unneeded,
+		Supervisor: c.Supervisor, Apart: c.Apart, Orphan: c.Orphan, Sandbox: c.Sandbox,
+		Store: c.Store, StoreLag: c.StoreLag, BlockCache: c.BlockCache, BlockPeers: a.gossip.blockPeers(a.dir.nodeID), EndMargin: endMargin,
+		ArchiveOutput: c.OutputStore != "", ArchiveEvery: c.storeOutputEvery,
+		Devices: a.devs, Logger: a.log,
+		Agent: executor.Agent{
+			HasBacklog:        a.sched.hasBacklog,
+			JobID:             a.sched.jobID,
+			AwaitPrepared:     a.sched.awaitPrepared,
+			ReportCheckpoint:  a.sched.reportCheckpoint,
+			SetDiskShortage:   a.sched.setDiskShortage,
+			ClusterID:         a.link.clusterID,
+			AwaitClusterID:    a.link.awaitClusterID,
+			ReadBlob:          a.link.readBlob,
+			AskUnneeded:       a.link.askUnneeded,
+			MachineEnd:        a.machine.nearEnd.Load,
+			Exec:              a.execOnNode,
+			HostChanged:       a.mu.lockAndNotify,
+			SupervisorStarted: a.heartbeat.wake,
+		},
+	})
+	if err != nil {
+		return err
+	}
+	p.Permits = a.permits.client
+	if label := p.SandboxLabel(); label != nil {
+		c.Labels = append(slices.DeleteFunc(slices.Clone(c.Labels), func(l *volleyv1.Label) bool {
+			return l.GetKey() == label.GetKey() // a flag must not claim a sandbox
+		}), label)
+	}
+	a.procs, a.sched.procs, a.reports.procs, a.connector.procs = p, p, p, p
+	a.permits.supervisor, a.heartbeat.supervisor, a.machine.archiver = p.Supervisor, p.Supervisor, p.Archiver
+	return nil
+}
+
+// execOnNode starts a program on a node of a multi-node job, on this worker or another.
+func (a *Agent) execOnNode(ctx context.Context, to *volleyv1.GangNode, start *volleyv1.ExecStart) (*peer.Call, error) {
+	a.mu.Lock()
+	l := a.core.findLease(to.GetLeaseId())
+	a.mu.Unlock()
+	if l != nil && l.multiNode != nil {
+		return peer.ExecLocal(ctx, to, start, a.sched.awaitHost), nil
+	}
+	return a.peers.Exec(ctx, to, start)
+}
+
+// NodeID returns the identity of the node, which is stable over restarts.
+func (a *Agent) NodeID() string { return a.dir.nodeID }
+
+// Coordinators returns the addresses of the coordinators that gossip knows, best first. They are only hints.
+func (a *Agent) Coordinators() []string {
+	if a.gossip.Membership == nil {
+		return nil
+	}
+	return a.gossip.Coordinators()
+}
+
+// Run works until ctx ends or Config.Notices.End is reached. It then hands back the tasks that have not
+// started, stops the others (SIGTERM, the job's grace period, SIGKILL) and reports them as preempted, says
+// bye and returns nil. While the coordinator is unreachable, it continues with the leases that it holds
+// and keeps reconnecting. It returns an error if the coordinator refuses the worker, since retrying would
+// not help. Call Run once; it closes the agent.
 func (a *Agent) Run(ctx context.Context) error {
 	inner, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	var wg sync.WaitGroup
 	refused := make(chan error, 1)
-	wg.Go(func() { a.flushLoop(inner) })
-	wg.Go(func() { a.hintLoop(inner) })
+	wg.Go(func() { a.reports.flushLoop(inner) })
+	wg.Go(func() { a.gossip.hintLoop(inner) })
 	wg.Go(func() { a.devs.Run(inner) })
 	if a.cfg.HTTP != "" {
-		wg.Go(func() { a.serveMetrics(inner) })
+		wg.Go(func() { a.metrics.serve(inner) })
 	}
-	connector := make(chan struct{})
 	wg.Go(func() {
-		defer close(connector)
-		if err := a.connectLoop(inner); err != nil {
+		if err := a.connector.connectLoop(inner); err != nil {
 			refused <- err
 		}
 	})
-	wg.Go(func() { a.noticeLoop(inner) })
+	wg.Go(func() { a.machine.noticeLoop(inner) })
 	if a.cfg.Notices != nil {
-		wg.Go(func() { a.describeMachine(inner) })
+		wg.Go(func() { a.machine.queryCloud(inner) })
 	}
 	if a.procs != nil {
-		if a.procs.sup != nil {
-			wg.Go(func() { a.supervisorHeartbeatLoop(inner) })
+		if a.procs.Supervisor != nil {
+			wg.Go(func() { a.heartbeat.run(inner, a.procs.OutdatedSupervisor) })
 		}
-		wg.Go(func() { a.procs.cleaner.Run(inner) })
-		if a.procs.archiver != nil {
-			wg.Go(func() { a.procs.archiver.Run(inner) })
-		}
+		wg.Go(func() { a.procs.Run(inner) })
 		wg.Go(func() { a.sampler.Run(inner) })
-		wg.Go(func() { a.procs.watchDisk(inner) })
 	}
-	a.log.Info("worker started", "name", a.cfg.Name, "epoch", a.home.epoch,
-		"cpu_milli", a.total.cpu, "memory_bytes", a.total.memory, "gpu", a.total.gpu/whole,
+	a.log.Info("worker started", "name", a.cfg.Name, "epoch", a.dir.epoch,
+		"cpu_milli", a.sched.total.cpu, "memory_bytes", a.sched.total.memory, "gpu", a.sched.total.gpu/devices.Whole,
 		"platform", runtime.GOOS+"/"+runtime.GOARCH)
 	var err error
 	select {
 	case <-ctx.Done():
 		a.shutdown(true)
-	case <-a.timeOver:
+	case <-a.machine.timeOver:
 		a.log.Info("the worker leaves: its time is over")
 		a.shutdown(true)
 	case <-a.detach:
 		a.detachTasks()
 	case err = <-refused:
-		a.log.Error("coordinator refuses this worker", "error", reason(err))
+		a.log.Error("coordinator refuses this worker", "error", rpcErrorText(err))
 		a.shutdown(false)
 	}
 	cancel()
@@ -262,131 +320,39 @@ func (a *Agent) Run(ctx context.Context) error {
 	return errors.Join(err, a.Close())
 }
 
-// Detach makes Run return while tasks run on: the supervisor keeps them for the
-// next agent of the directory. It reports false, and does nothing, in an agent
-// without one. Tasks that run in this process (see Config.Apart) are stopped and handed back.
-func (a *Agent) Detach() bool {
-	if a.procs == nil || a.procs.sup == nil || !a.procs.sup.HasStarted() {
-		return false
-	}
-	a.detachOnce.Do(func() { close(a.detach) })
-	return true
-}
-
-// detachTasks is shutdown for an agent whose tasks go on under the supervisor. The coordinator is
-// told nothing: for it the worker is away for a moment, and the next Hello says what became of
-// the tasks.
-func (a *Agent) detachTasks() {
-	a.devs.Detach()
+// shutdown hands back the tasks that have not started, stops the others and waits for them. With deliver,
+// it also delivers their reports to the coordinator and says bye.
+func (a *Agent) shutdown(deliver bool) {
+	a.stopRescues()
 	a.mu.Lock()
-	a.stopping = true
-	for _, s := range a.slots {
-		if s.lease != nil && !s.task.supervised {
-			a.preemptSlot(s, "worker is leaving")
-		}
-		a.returnWaitingRanks(s, "worker is leaving") // no other process can wait in its place
+	a.sched.stopping = true
+	if a.procs != nil && a.procs.Supervisor != nil {
+		a.procs.Supervisor.StopWaiting()
+	}
+	a.sched.handBackAll()
+	for _, s := range a.sched.slots {
+		a.sched.preemptSlot(s, "worker is leaving")
 	}
 	a.mu.Unlock()
-	_ = a.await(context.Background(), func() bool { return a.busyHere() == 0 }) // SIGKILL follows the grace
-	a.flush()
-	a.procs.sup.Detach()
-}
-
-// Drain asks the coordinator for no more work and blocks until nothing is
-// held, or ctx ends. Work goes on meanwhile; so does the agent afterwards,
-// without work.
-func (a *Agent) Drain(ctx context.Context) error {
-	a.mu.Lock()
-	a.drain = true
-	if s := a.session; s != nil {
-		s.nudge()
-	}
-	a.mu.Unlock()
-	return a.await(ctx, func() bool { return len(a.core.Leases()) == 0 && a.busy == 0 })
-}
-
-// await blocks until cond, which is called under mu, returns true.
-func (a *Agent) await(ctx context.Context, cond func() bool) error {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.waiting++
-	defer func() { a.waiting-- }()
-	for !cond() {
-		changed := a.changed
-		a.mu.Unlock()
-		var err error
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			err = ctx.Err()
-		}
-		a.mu.Lock()
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// clusterID waits for the first session.
-func (a *Agent) clusterID(ctx context.Context) (string, error) {
-	id := ""
-	err := a.await(ctx, func() bool { id = a.cluster; return id != "" })
-	return id, err
-}
-
-// wakeWriter has the session, if there is one, send what is new.
-func (a *Agent) wakeWriter() {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if s := a.session; s != nil {
-		s.nudge()
-	}
-}
-
-// notify has every await check its condition again. Called under mu.
-func (a *Agent) notify() {
-	if a.waiting > 0 {
-		close(a.changed)
-		a.changed = make(chan struct{})
-	}
-}
-
-// shutdown hands back the tasks that have not started, stops the others and waits for them. With
-// tell, it also delivers their reports to the coordinator and says bye.
-func (a *Agent) shutdown(tell bool) {
-	a.leaveRescues()
-	a.mu.Lock()
-	a.stopping = true
-	if a.procs != nil && a.procs.sup != nil {
-		a.procs.sup.StopWaiting()
-	}
-	for l := range a.allLeases {
-		a.handBack(l, nil)
-	}
-	for _, s := range a.slots {
-		a.preemptSlot(s, "worker is leaving")
-	}
-	a.mu.Unlock()
-	a.wakeFlusher()
-	// The runner bounds this: SIGKILL follows SIGTERM after the grace.
-	_ = a.await(context.Background(), func() bool { return a.busy == 0 })
-	if tell {
+	a.reports.wake()
+	// The wait is bounded: SIGKILL follows SIGTERM after the grace period.
+	_ = a.mu.await(context.Background(), func() bool { return a.sched.busy == 0 })
+	if deliver {
 		ctx, cancel := context.WithTimeout(context.Background(), byeTimeout)
 		defer cancel()
-		a.flush()
-		if err := a.await(ctx, func() bool { return a.core.Pending() == 0 || a.session == nil }); err != nil {
+		a.reports.flush()
+		if err := a.mu.await(ctx, func() bool { return a.core.Pending() == 0 || a.link.session == nil }); err != nil {
 			a.log.Warn("coordinator did not acknowledge the last reports; they stay in the spool")
 		}
 	}
-	// Between results and good-bye: who hears that the worker is gone reads it there.
+	// Upload before the bye: once the worker is known to be gone, its output is read from the store.
 	a.storeLastOutput()
-	if tell {
+	if deliver {
 		ctx, cancel := context.WithTimeout(context.Background(), byeTimeout)
 		defer cancel()
 		a.mu.Lock()
-		s := a.session
-		a.saidBye = s != nil
+		s := a.link.session
+		a.link.saidBye = s != nil
 		a.mu.Unlock()
 		if s != nil {
 			s.sayBye(ctx)
@@ -394,28 +360,178 @@ func (a *Agent) shutdown(tell bool) {
 	}
 }
 
-// Close frees what New took. Run does it; a second call does nothing.
+// storeLastOutput uploads the remaining output, and waits for that as long as there is time.
+func (a *Agent) storeLastOutput() {
+	if a.procs == nil {
+		return
+	}
+	limit := lastOutputTimeout
+	if end := a.machine.nearEnd.Load(); end != nil {
+		limit = min(max(time.Until(*end)-byeMargin, byeMargin), saver.FinalCommitTimeout)
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	defer cancel()
+	a.procs.Archiver.Flush(ctx)
+}
+
+// stopRescues leaves the checkpoints that are not rescued yet to the next agent.
+func (a *Agent) stopRescues() {
+	if a.procs != nil {
+		a.procs.Savers.StopRescues()
+	}
+}
+
+// Detach makes Run return while the tasks keep running under the supervisor, for the next agent of the
+// data directory. Unsupervised tasks (see Config.Apart) are stopped and handed back. Without a supervisor,
+// Detach does nothing and returns false.
+func (a *Agent) Detach() bool {
+	if a.procs == nil || a.procs.Supervisor == nil || !a.procs.Supervisor.HasStarted() {
+		return false
+	}
+	a.detachOnce.Do(func() { close(a.detach) })
+	return true
+}
+
+// detachTasks is shutdown for an agent whose tasks keep running under the supervisor. The coordinator is
+// not told: it sees a short disconnect, and the next Hello says what became of the tasks.
+func (a *Agent) detachTasks() {
+	a.devs.Detach()
+	a.mu.Lock()
+	a.sched.stopping = true
+	for _, s := range a.sched.slots {
+		if s.lease != nil && !s.task.Supervised {
+			a.sched.preemptSlot(s, "worker is leaving")
+		}
+		s.returnWaitingRank("worker is leaving") // a rank that waits for the start has no process to adopt
+	}
+	a.mu.Unlock()
+	_ = a.mu.await(context.Background(), func() bool { return a.sched.busyUnsupervised() == 0 }) // SIGKILL follows the grace
+	a.reports.flush()
+	a.procs.Supervisor.Detach()
+}
+
+// Drain asks the coordinator for no more work, and blocks until the worker holds no leases or ctx ends.
+// Tasks keep running meanwhile, and the agent stays up afterwards.
+func (a *Agent) Drain(ctx context.Context) error {
+	a.mu.Lock()
+	a.link.drain = true
+	a.link.wakeWriterLocked()
+	a.mu.Unlock()
+	return a.mu.await(ctx, func() bool { return len(a.core.Leases()) == 0 && a.sched.busy == 0 })
+}
+
+// Deliver is Run for the reports that an earlier agent left in the spool: it connects, blocks until the
+// coordinator has recorded them, starts nothing and closes the agent. Call it before planning work after a
+// crash, or results in the spool would count as missing and be computed again.
+func (a *Agent) Deliver(ctx context.Context) error {
+	a.mu.Lock()
+	a.sched.stopping = true // new grants are handed back
+	a.mu.Unlock()
+	run, cancel := context.WithCancel(ctx)
+	defer cancel()
+	delivered := make(chan error, 1)
+	go func() {
+		err := a.mu.await(run, func() bool { return a.core.Pending() == 0 })
+		delivered <- err
+		if err != nil || !a.Detach() { // Detach leaves adopted tasks running
+			cancel()
+		}
+	}()
+	err := a.Run(run)
+	cancel()
+	if serr := <-delivered; err == nil {
+		err = serr
+	}
+	return err
+}
+
+// Leave prepares the agent to end without stopping a task. It blocks until no unsupervised task runs (with
+// all: no task at all), and from then on nothing starts. If it has to block, it calls wait once first. If
+// ctx ends, work continues.
+//
+// tasks reports whether supervised tasks (see Config.Apart) are running or were about to start. In that
+// case call Detach next, instead of ending the context of Run.
+func (a *Agent) Leave(ctx context.Context, all bool, wait func()) (tasks bool, err error) {
+	ready := func() bool {
+		if a.sched.busyUnsupervised() > 0 || a.sched.hasUnstartedUnsupervised() || all && (a.sched.busy > 0 || a.core.Unstarted() > 0) {
+			return false
+		}
+		a.sched.stopping = true
+		return true
+	}
+	a.mu.Lock()
+	done := ready()
+	a.mu.Unlock()
+	if !done {
+		wait()
+		err = a.mu.await(ctx, ready)
+	}
+	return a.HasApart(), err
+}
+
+// Kill kills the unsupervised tasks without their grace period, starts nothing more, and waits up to two
+// seconds for their processes to end. It returns the number of tasks killed. Run still has to be ended.
+func (a *Agent) Kill() int {
+	a.stopRescues()
+	a.mu.Lock()
+	a.sched.stopping = true
+	killed := 0
+	for _, s := range a.sched.slots {
+		if s.lease != nil && !s.task.Supervised {
+			killed++
+			s.stop(core.Preempted, "worker was told to leave at once")
+			s.task.Kill("worker was told to leave at once")
+		}
+	}
+	a.mu.Unlock()
+	ctx, cancel := context.WithTimeout(context.Background(), killTimeout)
+	defer cancel()
+	_ = a.mu.await(ctx, func() bool { return a.sched.busyUnsupervised() == 0 })
+	return killed
+}
+
+// Pending returns how many reports the coordinator has not acknowledged, including those of an earlier agent.
+func (a *Agent) Pending() int {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.core.Pending()
+}
+
+// HasApart reports whether supervised tasks are running or were about to start.
+func (a *Agent) HasApart() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for l := range a.core.allLeases {
+		if l.job != nil && l.job.ready && l.job.Supervised && (l.Running() > 0 || l.Unstarted() > 0) {
+			return true
+		}
+	}
+	return a.sched.busy > a.sched.busyUnsupervised()
+}
+
+// Busy reports whether any task is running, and whether any is waiting to start.
+func (a *Agent) Busy() (runs, waits bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.sched.busy > 0, a.core.Unstarted() > 0
+}
+
+// Close releases what New acquired. Run calls it; a second call does nothing.
 func (a *Agent) Close() error {
 	a.closeOnce.Do(func() {
-		a.closePeers()
-		a.leaveRescues()
-		a.mu.Lock()
-		a.stopping, a.closing = true, true
-		for _, s := range a.idle {
-			close(s.wake)
-		}
-		a.idle = nil
-		a.mu.Unlock()
-		a.closeLimits()
-		a.slotsWG.Wait()
-		a.flush() // what the last task left, for the next process
-		a.trimSpool()
-		errs := []error{a.closeGossip()}
+		a.peers.close()
+		a.stopRescues()
+		a.sched.closeSlots()
+		a.permits.close()
+		a.sched.slotsWG.Wait()
+		a.reports.flush() // spool the last results for the next agent
+		a.reports.trimSpool()
+		a.gossip.close()
+		var errs []error
 		if a.procs != nil {
-			a.procs.savers.Close()
-			errs = append(errs, a.procs.close())
+			errs = append(errs, a.procs.Close())
 		}
-		errs = append(errs, a.spool.Close(), a.home.close(), a.devs.Close())
+		errs = append(errs, a.reports.close(), a.dir.close(), a.devs.Close())
 		a.closeErr = errors.Join(errs...)
 	})
 	return a.closeErr

@@ -9,15 +9,15 @@ import (
 	"strings"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/devices"
 )
 
-// detectCapacity fills what the operator left open, but for GPUs: see
-// Agent.openDevices.
+// detectCapacity fills in the CPU and memory that the operator did not set.
 func detectCapacity(c *volleyv1.Resources) resources {
-	r := resources{c.GetCpuMilli(), c.GetMemoryBytes(), c.GetGpu() * whole}
+	r := resources{c.GetCpuMilli(), c.GetMemoryBytes(), c.GetGpu() * devices.Whole}
 	if r.cpu == 0 {
-		// NumCPU knows the affinity mask; the quota of a container is in its
-		// cgroup. GOMAXPROCS is not it: never below 2, and the user may set it.
+		// NumCPU respects the affinity mask; a container's quota is in its cgroup. GOMAXPROCS would be
+		// wrong: it is never below 2, and the user may set it.
 		r.cpu = int64(runtime.NumCPU()) * 1000
 		if q := systemLimits.cpuMilli(); q > 0 {
 			r.cpu = min(r.cpu, max(q, 1))
@@ -32,17 +32,15 @@ func detectCapacity(c *volleyv1.Resources) resources {
 	return r
 }
 
-// limits reads what cgroups allow this process.
-type limits struct {
-	read func(path string) string // "" when there is none
+// cgroupLimits reads the limits of this process's cgroups.
+type cgroupLimits struct {
+	read func(path string) string // returns "" if the file does not exist
 }
 
-// groups are the directories of the process's cgroup for a v1 controller (""
-// for v2), and of those above it: any of them may hold the limit. Inside a
-// container the mount often shows the own cgroup as its root although
-// /proc/self/cgroup names a path that is only valid outside, so the root of
-// the mount is always looked at too.
-func (l limits) groups(controller string) []string {
+// dirs returns the directories of the process's cgroup and its ancestors, any of which may hold the limit,
+// for a v1 controller or "" for v2. The root of the mount is always included: in a container it is often
+// the process's own cgroup, while /proc/self/cgroup names a path that is valid only outside.
+func (l cgroupLimits) dirs(controller string) []string {
 	mount := "/sys/fs/cgroup"
 	if controller != "" {
 		mount = filepath.Join(mount, controller)
@@ -67,7 +65,7 @@ func (l limits) groups(controller string) []string {
 	return dirs
 }
 
-func (l limits) number(path string) int64 {
+func (l cgroupLimits) readInt(path string) int64 {
 	n, err := strconv.ParseInt(strings.TrimSpace(l.read(path)), 10, 64)
 	if err != nil {
 		return 0
@@ -76,7 +74,7 @@ func (l limits) number(path string) int64 {
 }
 
 // cpuMilli is the smallest CPU quota; 0: none.
-func (l limits) cpuMilli() int64 {
+func (l cgroupLimits) cpuMilli() int64 {
 	var least int64
 	note := func(quota, period int64) {
 		if quota > 0 && period > 0 {
@@ -85,7 +83,7 @@ func (l limits) cpuMilli() int64 {
 			}
 		}
 	}
-	for _, dir := range l.groups("") {
+	for _, dir := range l.dirs("") {
 		if f := strings.Fields(l.read(filepath.Join(dir, "cpu.max"))); len(f) == 2 && f[0] != "max" {
 			quota, err := strconv.ParseInt(f[0], 10, 64)
 			period, perr := strconv.ParseInt(f[1], 10, 64)
@@ -94,26 +92,26 @@ func (l limits) cpuMilli() int64 {
 			}
 		}
 	}
-	for _, dir := range l.groups("cpu") {
-		note(l.number(filepath.Join(dir, "cpu.cfs_quota_us")), l.number(filepath.Join(dir, "cpu.cfs_period_us")))
+	for _, dir := range l.dirs("cpu") {
+		note(l.readInt(filepath.Join(dir, "cpu.cfs_quota_us")), l.readInt(filepath.Join(dir, "cpu.cfs_period_us")))
 	}
 	return least
 }
 
 // memoryBytes is the smallest memory limit; 0: none.
-func (l limits) memoryBytes() int64 {
+func (l cgroupLimits) memoryBytes() int64 {
 	var least int64
 	note := func(n int64) {
-		// v1 says "no limit" by a number near the top.
+		// For "no limit", v1 has a huge number.
 		if n > 0 && n < 1<<60 && (least == 0 || n < least) {
 			least = n
 		}
 	}
-	for _, dir := range l.groups("") {
-		note(l.number(filepath.Join(dir, "memory.max"))) // "max" is no number
+	for _, dir := range l.dirs("") {
+		note(l.readInt(filepath.Join(dir, "memory.max"))) // "max" is no number
 	}
-	for _, dir := range l.groups("memory") {
-		note(l.number(filepath.Join(dir, "memory.limit_in_bytes")))
+	for _, dir := range l.dirs("memory") {
+		note(l.readInt(filepath.Join(dir, "memory.limit_in_bytes")))
 	}
 	return least
 }

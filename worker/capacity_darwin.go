@@ -5,7 +5,7 @@ package worker
 import "golang.org/x/sys/unix"
 
 // There are no cgroups.
-var systemLimits = limits{read: func(string) string { return "" }}
+var systemLimits = cgroupLimits{read: func(string) string { return "" }}
 
 func physicalMemory() int64 {
 	n, err := unix.SysctlUint64("hw.memsize")

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-var systemLimits = limits{read: func(path string) string {
+var systemLimits = cgroupLimits{read: func(path string) string {
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return ""

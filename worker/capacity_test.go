@@ -38,7 +38,7 @@ func TestCgroupLimits(t *testing.T) {
 		}, 3000, 4096},
 		{"nonsense", map[string]string{"/proc/self/cgroup": "x\n:::\n0::/a\n", "/sys/fs/cgroup/a/cpu.max": "1 0\n", "/sys/fs/cgroup/cpu.max": "a b c\n"}, 0, 0},
 	} {
-		l := limits{read: func(path string) string { return tc.files[path] }}
+		l := cgroupLimits{read: func(path string) string { return tc.files[path] }}
 		if got := l.cpuMilli(); got != tc.cpu {
 			t.Errorf("%s: %d CPU milli, want %d", tc.name, got, tc.cpu)
 		}

@@ -9,145 +9,130 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net/netip"
+	"os"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc"
 
 	"github.com/volley-batch/volley/internal/clock"
 	"github.com/volley-batch/volley/internal/objstore"
+	"github.com/volley-batch/volley/internal/pki"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/diskspace"
+	"github.com/volley-batch/volley/worker/executor"
+	"github.com/volley-batch/volley/worker/gpu"
 	"github.com/volley-batch/volley/worker/sandbox"
 	"github.com/volley-batch/volley/worker/spot"
 )
 
-// Config of an Agent.
+// Config configures an Agent.
 type Config struct {
-	// DataDir keeps the spool, task output, work directories and the node's
-	// identity. One process at a time. Required.
+	// DataDir holds the spool, task output, working directories and the node's identity. Only one process
+	// can use it at a time. Required.
 	DataDir string
-	// Name of the node, for people. Default: the host name.
+	// Name is the node's display name. Default: the host name.
 	Name string
-	// Dial makes a fresh connection to the coordinator, which the agent closes
-	// with the Closer (which may be nil). It is called again after every loss.
-	// Messages must be serialised on the way, as gRPC does over any transport:
-	// the agent uses the memory of an acknowledged report again. Keepalive
-	// belongs to the connection: give DialOptions to grpc.NewClient. Required.
+	// Dial opens a new connection to the coordinator, at the start and after every disconnect. The agent
+	// closes it with the Closer, which may be nil. The connection must serialise messages, as gRPC does
+	// over any transport, because the agent reuses the memory of acknowledged reports. For keepalive, pass
+	// DialOptions to grpc.NewClient. Required.
 	Dial func(ctx context.Context) (grpc.ClientConnInterface, io.Closer, error)
-	// Capacity is what the coordinator may use of this machine. Default, for
-	// each field that is 0: all CPUs and memory that the process may use, and
-	// all Devices. A number of GPUs is the first so many of the Devices; where
-	// there are none, so many of which nothing is known.
+	// Capacity is what the coordinator may use of this machine. A field that is 0 defaults to all CPUs or
+	// memory available to the process, or to all Devices. A number of GPUs selects the first Devices;
+	// without Devices, it declares that many unnamed GPUs.
 	Capacity *volleyv1.Resources
 	// Devices finds the GPUs. Default: there are none.
 	Devices OpenDevices
-	// Pool and Zone of the node. A certificate that names a pool decides.
+	// Pool and Zone of the node. A pool in the worker's certificate takes precedence.
 	Pool, Zone string
-	// HTTP is the address of the metrics, see ServeMetrics. Empty: none.
+	// HTTP is the address on which metrics are served. Default: none.
 	HTTP   string
 	Labels []*volleyv1.Label
 	// Version of the program, as the coordinator shows it.
 	Version string
-	// Logger gets what the operator should know. Default: discarded.
+	// Logger gets messages for the operator. Default: they are discarded.
 	Logger *slog.Logger
-	// SocketDir is where the sockets of the tasks lie (VOLLEY_SOCKET).
-	// Default: below DataDir, or in a directory of its own in the system's
-	// place for temporary files when that path is too long for a socket.
+	// SocketDir holds the sockets of tasks (VOLLEY_SOCKET). Default: below DataDir, or a temporary
+	// directory if that path is too long for a socket.
 	SocketDir string
-	// Executor replaces processes: for benchmarks and simulations. Default:
-	// tasks are processes of this machine.
+	// Executor runs tasks instead of processes, for benchmarks and simulations. Default: tasks are processes.
 	Executor Executor
-	// MaxSlots bounds how many tasks run at once, whatever the capacity says.
-	// Default: 1024.
+	// MaxSlots limits how many tasks run at once, regardless of Capacity. Default: 1024.
 	MaxSlots int
-	// Retention is how long the output and the kept work directories of a job
-	// stay after the coordinator forgot the job. Default: 7 days; below 0: for
-	// ever.
+	// Retention is how long a job's output and working directories are kept after the coordinator has
+	// forgotten the job. Default: 7 days; negative: forever.
 	Retention time.Duration
-	// MaxOutputBytes is how much of one stream of an attempt (standard output,
-	// standard error) is kept: its beginning and its end. The task runs on.
-	// Default: 1 GiB, or as much as the job asks for; at most 2 GiB.
+	// MaxOutputBytes is how much is kept of an attempt's standard output, and of its standard error. Of a
+	// longer stream the beginning and the end are kept, and the task keeps running. Default: 1 GiB, or
+	// what the job asks for; at most 2 GiB.
 	MaxOutputBytes int64
-	// Unneeded answers which of the jobs are gone for good, and their output needed by no
-	// other. It is asked at the start and every hour of all jobs that have left something
-	// here. Default: what is forgotten while this worker is away stays.
+	// Unneeded returns those of the jobs that are gone for good and whose output no other job needs. It is
+	// called at the start and then hourly, with all jobs that have files here. Default: the files of jobs
+	// that are forgotten while this worker is offline stay.
 	Unneeded func(jobs []uint64) []uint64
-	// MinFreeBytes is how much has to be free on the disk of DataDir for tasks
-	// to start. Default: 64 MiB; below 0: nothing.
+	// MinFreeBytes must be free on the disk of DataDir for tasks to start. Default: 64 MiB; negative: no
+	// minimum.
 	MinFreeBytes int64
-	// Supervisor is the command line that starts a supervisor (see package
-	// supervisor), which then runs the processes: they outlive this one, and
-	// the next agent of the directory takes them over. Default: this process
-	// runs them, and they end with it.
+	// Supervisor is the command line that starts a supervisor (see executor.Supervise). Tasks then run
+	// under it, outlive this process, and are adopted by the next agent of the data directory. Default:
+	// tasks are children of this process and end with it.
 	Supervisor []string
-	// Apart, with Supervisor, says of a job whether its tasks run under the supervisor and
-	// outlive this process. The others run in this process and end with it, which costs a
-	// short task less, and a supervisor is started only when a job needs one. It is asked
-	// once for each job, on a goroutine of its own. Default: all of them do.
+	// Apart selects the jobs whose tasks run under the Supervisor. Other tasks are children of this
+	// process, which is cheaper for short tasks, and the supervisor is started only when a job needs it.
+	// Apart is called once per job, in a goroutine of its own. Default: all jobs.
 	Apart func(job uint64) bool
-	// Machine is what the operator says of the machine.
+	// Machine is the operator's description of the machine.
 	Machine Machine
-	// Notices says where to hear that the machine is about to go. Nil: nowhere.
+	// Notices configures the sources of notices that the machine is about to end. Default: none.
 	Notices *spot.Config
-	// Store has the checkpoints of tasks. Default: a directory below DataDir, from which
-	// only this worker can restore them.
+	// Store holds the checkpoints of tasks. Default: a directory below DataDir, from which only this
+	// worker can restore them.
 	Store objstore.Store
-	// StoreLag is how long a task waits for a Store that answers with older checkpoints than
-	// it has made, before it fails. Default: a minute.
+	// StoreLag is how long a task waits, before it fails, for a Store that lists only older checkpoints
+	// than its last one. Default: a minute.
 	StoreLag time.Duration
-	// OutputStore says that the output of tasks is kept in Store as well, where other workers
-	// of the cluster find it when this one is gone. It names the store: workers with the same
-	// name are taken to have the same. Default: output stays below DataDir.
+	// OutputStore, if set, has task output copied to Store, where other workers find it when this one is
+	// gone. It is the store's name: workers with the same name are assumed to share a store. Default:
+	// output stays below DataDir.
 	OutputStore string
-	// BlockCache is how many bytes of restored checkpoints are kept in DataDir, for other
-	// tasks that begin with the same files. Default: none.
+	// BlockCache is how many bytes of restored checkpoints are cached in DataDir, for other tasks that
+	// start from the same files. Default: none.
 	BlockCache int64
-	// BlockShare is how many bytes of it other workers get each second. Default: 512 MiB;
-	// below 0: none.
+	// BlockShare is how many bytes per second other workers may read from that cache. Default: 512 MiB;
+	// negative: none.
 	BlockShare int64
-	// Sandbox, if set, keeps tasks from the worker and from each other: see
-	// package sandbox. User, AllowMetadata and MaxProcesses count; the rest
-	// is filled in. Default: tasks are as the worker.
+	// Sandbox isolates tasks from the worker and from each other; see package sandbox. Only User,
+	// AllowMetadata and MaxProcesses are read. Default: tasks have the worker's privileges.
 	Sandbox *sandbox.Options
-	// Orphan is how long tasks run on when no agent comes back to their
-	// supervisor. Default: two minutes.
+	// Orphan is how long supervised tasks keep running without an agent. Default: two minutes.
 	Orphan time.Duration
-	// Peer says how the workers of a cluster serve each other. Nil: they do not.
+	// Peer configures the server for other workers. Default: none.
 	Peer *Peer
-	// RemoteShell is the program whose subcommand rsh runs programs on the other
-	// nodes of a multi-node job. Empty: ranks are told of none.
+	// RemoteShell is the program whose subcommand rsh runs programs on the other nodes of a multi-node
+	// job. Default: ranks have no remote shell.
 	RemoteShell string
-	// UseBaseEnvOfJobs gives tasks JobSpec.base_env, where their job has it, in place of [BaseEnv].
-	// It is for a worker that runs the jobs of one user on that user's machine.
+	// UseBaseEnvOfJobs gives tasks JobSpec.base_env, if their job has it, instead of [executor.BaseEnv].
+	// It is for a worker that runs one user's jobs on that user's machine.
 	UseBaseEnvOfJobs bool
-	// Gossip says how the worker gossips. Nil: it does not.
+	// Gossip configures the worker's membership in gossip. Default: it does not gossip.
 	Gossip *Gossip
 
-	// boot is the clock of the start lease. Default: clock.Now.
-	boot func() clock.Moment
-	// storeOutputEvery is for tests. Default: that of package logs.
-	storeOutputEvery time.Duration
+	// Set by tests.
+	boot             func() clock.Moment // clock of the start lease; default: clock.Now
+	storeOutputEvery time.Duration       // default: that of package logs
+	statDisk         func(dir string) (diskspace.Free, error)
 }
 
 const (
 	defaultMaxSlots  = 1024
-	defaultMaxOutput = 1 << 30
-	mostOutput       = 2 << 30
 	defaultRetention = 7 * 24 * time.Hour
-	// byeTimeout bounds how long a leaving worker waits for the coordinator to
-	// acknowledge what it has reported.
-	byeTimeout = 5 * time.Second
+	defaultMinFree   = 64 << 20
+	defaultStoreLag  = time.Minute
 )
 
-// keptOutput is how much is kept of each stream of the tasks of a job that asks for so
-// much; 0: it does not say.
-func (c *Config) keptOutput(wanted int64) int64 {
-	if wanted == 0 {
-		return cmp.Or(c.MaxOutputBytes, defaultMaxOutput)
-	}
-	return min(wanted, cmp.Or(c.MaxOutputBytes, mostOutput))
-}
-
-// Validate says which field is wrong.
+// Validate returns an error that names the first invalid field.
 func (c *Config) Validate() error {
 	switch {
 	case c.DataDir == "":
@@ -166,11 +151,81 @@ func (c *Config) Validate() error {
 		return fmt.Errorf("worker: orphan time %s is negative; use 0 for the default", c.Orphan)
 	case c.MaxSlots < 0:
 		return fmt.Errorf("worker: max slots %d is negative; use 0 for the default", c.MaxSlots)
-	case c.MaxOutputBytes < 0 || c.MaxOutputBytes > mostOutput:
-		return fmt.Errorf("worker: max output of %d bytes is not between 1 and %d; use 0 for the default", c.MaxOutputBytes, int64(mostOutput))
+	case c.MaxOutputBytes < 0 || c.MaxOutputBytes > executor.OutputLimit:
+		return fmt.Errorf("worker: max output of %d bytes is not between 1 and %d; use 0 for the default", c.MaxOutputBytes, int64(executor.OutputLimit))
 	}
 	if r := c.Capacity; r != nil && (r.GetCpuMilli() < 0 || r.GetMemoryBytes() < 0 || r.GetGpu() < 0) {
 		return fmt.Errorf("worker: capacity %v has a negative number; use 0 to detect it", r)
 	}
 	return nil
+}
+
+// setDefaults fills in the fields that are not set.
+func (c *Config) setDefaults() error {
+	if c.Logger == nil {
+		c.Logger = slog.New(slog.DiscardHandler)
+	}
+	c.MaxSlots = cmp.Or(c.MaxSlots, defaultMaxSlots)
+	c.MinFreeBytes = cmp.Or(c.MinFreeBytes, defaultMinFree)
+	c.StoreLag = cmp.Or(c.StoreLag, defaultStoreLag)
+	c.Retention = cmp.Or(c.Retention, defaultRetention)
+	if c.boot == nil {
+		c.boot = clock.Now
+	}
+	if c.Name == "" {
+		name, err := os.Hostname()
+		if err != nil {
+			return fmt.Errorf("worker: host name: %w; give the worker a name", err)
+		}
+		c.Name = name
+	}
+	c.Machine.Spot = c.Machine.Spot || hasSpotLabel(c.Labels)
+	return nil
+}
+
+// hasSpotLabel reports whether the worker has the label "spot", which marked such machines before there
+// was a flag.
+func hasSpotLabel(labels []*volleyv1.Label) bool {
+	return slices.ContainsFunc(labels, func(l *volleyv1.Label) bool { return l.GetKey() == "spot" && l.GetValue() != "false" })
+}
+
+// OpenDevices finds the GPUs of the node with the given id. The agent closes the source.
+type OpenDevices func(node string, log *slog.Logger) (gpu.Source, error)
+
+// MaxPrice is the highest Machine.Price.
+const MaxPrice = 1e9
+
+// Machine is the operator's description of the machine. The cloud's metadata is added to it.
+type Machine struct {
+	// Spot says that the cloud may reclaim the machine.
+	Spot bool
+	// Price is per hour, in any currency; 0: unknown. No metadata service has it, and a price list would
+	// need credentials and a network.
+	Price float64
+}
+
+// Peer configures the server for other workers; see package peer.
+type Peer struct {
+	// Identity is the worker's certificate. Workers without one, which serve a coordinator on their own
+	// machine, talk over unix sockets that only their user can open.
+	Identity pki.Source
+	// Bind is the address to listen on, with an Identity. Port 0 picks a free one.
+	Bind netip.AddrPort
+	// Host is the name under which other workers reach this one. Default: the address of Bind.
+	Host string
+}
+
+// Gossip configures a worker's membership in its cluster's gossip. It joins as soon as it has keys, from
+// its data directory or from the coordinator.
+type Gossip struct {
+	// Cluster is the id of the cluster. Required.
+	Cluster string
+	// Bind is the UDP and TCP address to listen on, Advertise the one that others are given. With AnyPort,
+	// a free port is used if that of Bind is taken. See internal/gossip.Config.
+	Bind, Advertise netip.AddrPort
+	AnyPort         bool
+	// Seeds are addresses of any members. Those from the coordinator and from the last run are added.
+	Seeds []string
+	// Pool is the pool in the worker's certificate.
+	Pool string
 }

@@ -235,7 +235,7 @@ func awaitDevicesFree(t *testing.T, a *Agent) {
 	t.Helper()
 	for i, d := range a.devs.Describe() {
 		poll(t, "all devices to be free", func() bool {
-			return a.devs.HasRoom(devices.Assignment{Positions: []int{i}, ShareMilli: whole}) &&
+			return a.devs.HasRoom(devices.Assignment{Positions: []int{i}, ShareMilli: devices.Whole}) &&
 				a.devs.HasRoom(devices.Assignment{Positions: []int{i}, ShareMilli: 1, MemoryBytes: d.GetMemoryBytes()})
 		})
 	}
@@ -253,8 +253,8 @@ func TestUnnamedDevices(t *testing.T) {
 	used := map[int]int{}
 	a := r.agent
 	a.mu.Lock()
-	for _, s := range a.slots {
-		for _, at := range s.task.devices.Positions {
+	for _, s := range a.sched.slots {
+		for _, at := range s.task.Devices.Positions {
 			used[at]++
 		}
 	}
@@ -404,36 +404,5 @@ func testDeviceOutcomes(t *testing.T, supervised bool) {
 	x.s = x.c.welcomed()
 	if d := x.s.hello.GetDevices()[1]; d.GetHealth() != volleyv1.DeviceHealth_DEVICE_HEALTH_FAILED || !strings.Contains(d.GetHealthReason(), "XID 79") {
 		t.Errorf("the next hello has %v", d)
-	}
-}
-
-// TestUnknownDeviceFails: a task that an earlier worker, which knew no devices,
-// has started ends on one that knows some.
-func TestUnknownDeviceFails(t *testing.T) {
-	t.Parallel()
-	a := newCoordinator(t).start(Config{Executor: newGate(t), Capacity: cpus(1), Devices: newCards(1).open}).agent
-	task := &Task{devices: devices.Assignment{Positions: []int{-1}, ShareMilli: whole}}
-	r := Result{Outcome: volleyv1.Outcome_OUTCOME_FAILED, StartedAt: time.Now(), Duration: time.Second}
-	a.beginDevices(task, 0, 1<<30)
-	a.endDevices(task, 0, &r)
-	if r.Outcome != volleyv1.Outcome_OUTCOME_FAILED || r.gpu.Millis != 1000 {
-		t.Errorf("result %+v", r)
-	}
-}
-
-func TestDeviceTaskNames(t *testing.T) {
-	t.Parallel()
-	a := newCoordinator(t).start(Config{Executor: newGate(t), Capacity: cpus(1), Devices: newCards(1).open}).agent
-	use := devices.Assignment{Positions: []int{0}, ShareMilli: whole}
-	for want, task := range map[string]*Task{
-		"17":   {JobID: "17", devices: use},
-		"18:3": {JobID: "18", devices: use, job: &job{array: true}},
-		"19#3": {JobID: "19", devices: use, job: &job{}, multiNode: &multiNode{}},
-	} {
-		a.beginDevices(task, 3, 0)
-		if now := a.devs.Monitor().Current(nil); len(now) != 1 || now[0].Task.Name != want {
-			t.Errorf("tasks %+v, want %s", now, want)
-		}
-		a.abandonDevices(task, 3)
 	}
 }

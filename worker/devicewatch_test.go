@@ -100,7 +100,7 @@ func TestMetrics(t *testing.T) {
 	poll(t, "an address", func() bool {
 		r.agent.mu.Lock()
 		defer r.agent.mu.Unlock()
-		addr = r.agent.metricsAddr
+		addr = r.agent.metrics.addr
 		return addr != ""
 	})
 	get := func(method, path string) (string, int) {

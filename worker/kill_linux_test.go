@@ -147,3 +147,9 @@ func TestKilledWorker(t *testing.T) {
 		t.Errorf("output after the restart: %q %s", out, problem)
 	}
 }
+
+// livesAsTask says whether the process is alive and was started by a worker.
+func livesAsTask(pid int) bool {
+	b, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/environ")
+	return err == nil && strings.Contains(string(b), "VOLLEY_WORKER=")
+}

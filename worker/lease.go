@@ -3,7 +3,7 @@
 package worker
 
 import (
-	"errors"
+	"slices"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -11,56 +11,64 @@ import (
 	"github.com/volley-batch/volley/worker/devices"
 )
 
-// resources is an amount of what a node has; gpu in thousandths, and of devices of
-// which nothing is known: others are counted each for itself, see devices.
-type resources struct{ cpu, memory, gpu int64 }
+// workerCore is the worker's state machine for leases and reports. Guarded by the state lock.
+type workerCore struct{ *core.Core[*lease] }
 
-// defaultCPU is what a task takes whose spec says nothing.
-const defaultCPU = 1000
-
-func need(r *volleyv1.Resources) resources {
-	n := resources{r.GetCpuMilli(), r.GetMemoryBytes(), r.GetGpu() * whole}
-	if n.cpu == 0 {
-		n.cpu = defaultCPU
+// findLease returns the lease with that id; nil: the worker does not hold it.
+func (c workerCore) findLease(id uint64) *lease {
+	if l := c.Lease(id); l != nil {
+		return l.Data
 	}
-	return n
+	return nil
 }
 
-func (r resources) fits(n resources) bool {
-	return n.cpu <= r.cpu && n.memory <= r.memory && n.gpu <= r.gpu
+// allLeases yields the leases that the worker holds.
+func (c workerCore) allLeases(yield func(*lease) bool) {
+	for _, l := range c.Leases() {
+		if !yield(l.Data) {
+			return
+		}
+	}
 }
 
-func (r *resources) take(n resources) { r.cpu -= n.cpu; r.memory -= n.memory; r.gpu -= n.gpu }
-func (r *resources) give(n resources) { r.cpu += n.cpu; r.memory += n.memory; r.gpu += n.gpu }
-
-// reserve takes what is there of n.
-func (r *resources) reserve(n resources) {
-	r.cpu = max(0, r.cpu-n.cpu)
-	r.memory = max(0, r.memory-n.memory)
-	r.gpu = max(0, r.gpu-n.gpu)
-}
-
-// lease is what the agent keeps with a lease of the core.
+// lease is a lease of the core with what the agent keeps about it. Guarded by the state lock.
 type lease struct {
 	*core.Lease[*lease]
-	job     *job // nil: only results that an earlier process left in the spool
+	job     *job // nil: the lease has only results that an earlier agent left
 	need    resources
 	devices devices.Assignment
-	// knownCheckpoints has the number of the checkpoint, by index, with which a task has to
-	// begin; nil: there are none.
+	// knownCheckpoints maps an index to the number of the checkpoint from which its task must resume.
 	knownCheckpoints map[uint64]uint64
 	multiNode        *multiNode   // nil: its tasks start one by one
-	permitQueue      *permitQueue // nil: nobody waits for a permit
+	permitQueue      *permitQueue // nil: no task waits for a permit
 	usage            leaseUse
 }
 
 func newLease(l *core.Lease[*lease]) *lease { return &lease{Lease: l} }
 
 func (l *lease) setJob(j *job) {
-	l.job, l.need, l.HasMetric = j, need(j.spec.GetResources()), j.metric
+	l.job, l.need, l.HasMetric = j, resourcesOf(j.Spec.GetResources()), j.metric
 }
 
-// needOf is what the task of an index takes.
+func (l *lease) setDevices(d devices.Assignment) {
+	l.devices = d
+	l.need = l.needs(l.job.Spec.GetResources())
+}
+
+// needs returns how much of the node's capacity a task with these resources takes. Named devices are not
+// included: package devices counts each of them.
+func (l *lease) needs(r *volleyv1.Resources) resources {
+	n := resourcesOf(r)
+	switch {
+	case l.devices.HasUnnamed():
+		n.gpu = n.gpu / devices.Whole * int64(l.devices.ShareMilli)
+	case !l.devices.IsEmpty():
+		n.gpu = 0
+	}
+	return n
+}
+
+// needOf returns how much of the node's capacity the task with that index takes.
 func (l *lease) needOf(index uint64) resources {
 	if l.multiNode == nil {
 		return l.need
@@ -68,12 +76,7 @@ func (l *lease) needOf(index uint64) resources {
 	return l.needs(l.rankResources(index))
 }
 
-// rankResources are those of one rank.
-func (l *lease) rankResources(rank uint64) *volleyv1.Resources {
-	return sharding.RankResources(l.job.spec, l.multiNode.NodeOf(rank))
-}
-
-// nextNeed is what the next task of a lease takes.
+// nextNeed is needOf for the next task.
 func (l *lease) nextNeed() resources {
 	if l.multiNode == nil {
 		return l.need
@@ -84,110 +87,86 @@ func (l *lease) nextNeed() resources {
 	return l.need
 }
 
-// atOnce is what the node must have for anything of the lease to start.
-func (l *lease) atOnce() resources {
+// minimumNeed returns what the node must have to start anything of the lease: one task, or all its ranks.
+func (l *lease) minimumNeed() resources {
 	if l.multiNode == nil {
 		return l.need
 	}
 	var sum resources
 	for position := range l.multiNode.RanksHere() {
-		sum.give(l.needOf(l.multiNode.RankAt(position)))
+		sum.add(l.needOf(l.multiNode.RankAt(position)))
 	}
 	return sum
 }
 
-// findLease returns the lease with a number; nil: it is not held. Called under mu.
-func (a *Agent) findLease(id uint64) *lease {
-	if l := a.core.Lease(id); l != nil {
-		return l.Data
-	}
-	return nil
+func (l *lease) rankResources(rank uint64) *volleyv1.Resources {
+	return sharding.RankResources(l.job.Spec, l.multiNode.NodeOf(rank))
 }
 
-// allLeases yields the leases that are held. Called under mu.
-func (a *Agent) allLeases(yield func(*lease) bool) {
-	for _, l := range a.core.Leases() {
-		if !yield(l.Data) {
-			return
+// devicesOf returns the devices of one task: all of its lease, except for the ranks of a multi-node
+// job, whose devices the lease lists rank by rank.
+func (l *lease) devicesOf(index uint64) devices.Assignment {
+	d := l.devices
+	if l.multiNode == nil {
+		return d
+	}
+	rest := d.Positions
+	d.Positions = nil
+	for place := range l.multiNode.RanksHere() {
+		rank := l.multiNode.RankAt(place)
+		n := min(int(l.rankResources(rank).GetGpu()), len(rest))
+		if rank == index {
+			d.Positions = rest[:n]
+			break
+		}
+		rest = rest[n:]
+	}
+	return d
+}
+
+// noteKnownCheckpoints records from which checkpoints the tasks of a grant must resume.
+func (l *lease) noteKnownCheckpoints(g *volleyv1.Grant) {
+	for p := range slices.Chunk(g.GetSaved(), 2) {
+		if l.knownCheckpoints == nil {
+			l.knownCheckpoints = map[uint64]uint64{}
+		}
+		if len(p) == 2 {
+			l.knownCheckpoints[p[0]] = p[1]
 		}
 	}
 }
 
-// grant adds indexes to a lease, and hands them back if this node cannot run them.
-func (a *Agent) grant(g *volleyv1.Grant) {
-	held, added, err := a.core.Grant(g)
-	if err != nil {
-		a.log.Error("ignored a malformed grant", "lease", g.GetLeaseId(), "job", g.GetJob(), "attempt", g.GetAttempt(), "error", err)
+// knownCheckpoint returns the number of the checkpoint from which an index must resume; 0: none.
+func (l *lease) knownCheckpoint(index uint64) uint64 {
+	if l.multiNode != nil {
+		index = 0
 	}
-	if held == nil {
+	return l.knownCheckpoints[index]
+}
+
+// lacksPermit reports whether the lease has to wait for a permit before it can start a task.
+func (l *lease) lacksPermit() bool {
+	return l.job.limited && (l.permitQueue == nil || len(l.permitQueue.granted) == 0 && l.permitQueue.denied == nil)
+}
+
+// closeUnneededPermitQueue calls closePermitQueue if no task of the lease is waiting any more.
+func (l *lease) closeUnneededPermitQueue() {
+	if l.Unstarted() == 0 {
+		l.closePermitQueue()
+	}
+}
+
+// closePermitQueue gives back the permits that no task has taken.
+func (l *lease) closePermitQueue() {
+	g := l.permitQueue
+	if g == nil {
 		return
 	}
-	l := held.Data
-	if err := a.acceptGrant(l, g); err != nil || a.stopping {
-		if err != nil {
-			a.log.Error("granted tasks that cannot run here; handed back", "lease", l.ID(), "job", g.GetJob(), "error", err)
-		}
-		a.handBack(l, added)
-		a.endMultiNode(l)
-		return
+	l.permitQueue = nil
+	g.timer.Stop()
+	g.cancel()
+	for _, p := range g.granted {
+		p.Release()
 	}
-	if !added.Empty() {
-		a.prepareAgain(l.job)
-	}
-}
-
-// acceptGrant notes the job, ranks, checkpoints and devices of a grant. An error says why its
-// tasks cannot run here.
-func (a *Agent) acceptGrant(l *lease, g *volleyv1.Grant) error {
-	if l.job == nil {
-		j := a.jobs[g.GetJob()]
-		if j == nil {
-			return errors.New("the job was never described")
-		}
-		l.setJob(j)
-	}
-	if g.GetGang() != nil && l.multiNode == nil {
-		a.setMultiNode(l, newMultiNode(l, g))
-	}
-	a.noteKnownCheckpoints(l, g)
-	if err := a.grantDevices(l, g); err != nil {
-		return err
-	}
-	if !a.total.fits(l.atOnce()) {
-		return errors.New("a task needs more than this node has")
-	}
-	return nil
-}
-
-// revoke takes indexes away, and stops their tasks if it says so. Those keep their share of the
-// node until they have ended.
-func (a *Agent) revoke(r *volleyv1.Revoke) {
-	revoked, err := a.core.Revoke(r)
-	if err != nil {
-		a.log.Error("ignored a malformed revoke", "error", err)
-	}
-	if revoked.Lease == nil {
-		return
-	}
-	l := revoked.Lease.Data
-	l.closeUnneededPermitQueue()
-	for _, s := range a.slots {
-		switch {
-		case s.lease != l || !revoked.Covers(&s.held):
-		case r.GetDrop():
-			// Without its grace: others have the work, and the two must not run
-			// beside each other for longer than need be.
-			a.stopSlot(s, core.Killed, "lease is no longer current")
-			s.task.kill("lease is no longer current")
-		case !a.returnWaitingRanks(s, "revoked by the coordinator") && r.GetKill():
-			a.stopSlot(s, core.Killed, "revoked by the coordinator")
-		}
-	}
-	a.endMultiNode(l)
-}
-
-// handBack reports the unstarted indexes of l (those in set; nil: all) as returned.
-func (a *Agent) handBack(l *lease, set *sharding.Set) {
-	a.core.HandBack(l.Lease, set)
-	l.closeUnneededPermitQueue()
+	g.granted = nil
 }

@@ -31,7 +31,7 @@ while [ ! -e ` + x.dir + `/go ]; do sleep 0.01; done`,
 	}
 	touchFile(t, filepath.Join(x.dir, "go"))
 	x.s.collect(x.led, true, "the result", func() bool { return x.led.finished(lease) == 1 })
-	if left, err := filepath.Glob(filepath.Join(x.dir, "sock", "*"+waysSuffix)); err != nil || len(left) > 0 {
+	if left, err := filepath.Glob(filepath.Join(x.dir, "sock", "*.ways")); err != nil || len(left) > 0 {
 		t.Errorf("files are left: %v %v", left, err)
 	}
 }

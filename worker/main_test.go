@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/volley-batch/volley/worker/executor"
 )
 
 // asSupervisor makes the test binary a supervisor.
@@ -17,7 +19,7 @@ const asSupervisor = "as-supervisor"
 
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == asSupervisor {
-		if err := Supervise(os.Args[2:], "test"); err != nil {
+		if err := executor.Supervise(os.Args[2:], "test"); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}

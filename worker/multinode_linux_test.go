@@ -44,7 +44,7 @@ func TestMultiNodeAdoption(t *testing.T) {
 	if r := x.s.awaitReady(5).GetStarted(); string(r.GetSecret()) != "secret" || r.GetMasterPort() != 4711 || r.GetMasterAddr() != "10.0.0.7" {
 		t.Errorf("started: %v", r)
 	}
-	kept := filepath.Join(x.dir, multiNodesDir, "5")
+	kept := filepath.Join(x.dir, "gangs", "5")
 	if _, err := os.Stat(kept); err != nil {
 		t.Error(err)
 	}

@@ -85,7 +85,7 @@ func TestNoWelcome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCoordinator(t)
 		c.start(Config{Executor: steady{}, Capacity: cpus(1)})
-		for waited := patienceMin; waited < 4*patienceMin; waited *= 2 {
+		for waited := welcomeTimeoutMin; waited < 4*welcomeTimeoutMin; waited *= 2 {
 			s := c.next()
 			begin := time.Now()
 			<-s.gone
@@ -94,7 +94,7 @@ func TestNoWelcome(t *testing.T) {
 			}
 		}
 		s := c.welcomed()
-		time.Sleep(2 * patienceMin) // shorter than its lease, longer than it waits now
+		time.Sleep(2 * welcomeTimeoutMin) // shorter than its lease, longer than it waits now
 		select {
 		case <-s.gone:
 			t.Error("left after the welcome")
@@ -104,8 +104,8 @@ func TestNoWelcome(t *testing.T) {
 		begin := time.Now()
 		s = c.next()
 		<-s.gone
-		if d := time.Since(begin); d > patienceMin+2*backoffMin {
-			t.Errorf("left after %v, want %v as in the beginning", d, patienceMin)
+		if d := time.Since(begin); d > welcomeTimeoutMin+2*backoffMin {
+			t.Errorf("left after %v, want %v as in the beginning", d, welcomeTimeoutMin)
 		}
 		c.welcomed()
 	})

@@ -32,7 +32,7 @@ esac`,
 	var logs [2]string
 	for i := range logs {
 		var b bytes.Buffer
-		if _, err := x.r.agent.procs.out.Read(output.Ref{Job: 1, Index: uint64(i), Attempt: 1}, output.Stdout, 0, &b); err != nil {
+		if _, err := x.r.agent.procs.Output.Read(output.Ref{Job: 1, Index: uint64(i), Attempt: 1}, output.Stdout, 0, &b); err != nil {
 			t.Fatal(err)
 		}
 		logs[i] = b.String()

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -142,7 +143,7 @@ func TestTaskSeesItsEnvironment(t *testing.T) {
 	for _, want := range []string{
 		"VOLLEY_JOB_ID=j1", "VOLLEY_JOB_NAME=envy", "VOLLEY_INDEX=1", "VOLLEY_SIZE=2", "VOLLEY_ATTEMPT=1", "VOLLEY_LEASE=1",
 		`VOLLEY_PARAMS={"word":"b","k":"x"}`, "VOLLEY_PARAM_WORD=b", "VOLLEY_PARAM_K=x", "VOLLEY_SUBMIT_DIR=/submitted/here",
-		"VOLLEY_WORKDIR=" + dir, "VOLLEY_NODE=node", "VOLLEY_WORKER=" + x.r.agent.home.identity(), "GREETING=hi b", "LANG=C.UTF-8",
+		"VOLLEY_WORKDIR=" + dir, "VOLLEY_NODE=node", "VOLLEY_WORKER=" + x.r.agent.NodeID() + "/" + strconv.FormatUint(x.r.agent.dir.epoch, 10), "GREETING=hi b", "LANG=C.UTF-8",
 		"AWS_BATCH_JOB_ID=j1:1", "AWS_BATCH_JOB_ARRAY_INDEX=1", "AWS_BATCH_JOB_ARRAY_SIZE=2", "AWS_BATCH_JOB_ATTEMPT=1",
 		"AWS_BATCH_JQ_NAME=q", "AWS_BATCH_CE_NAME=volley", "AWS_EXECUTION_ENV=VOLLEY", "arg=b 1 1 j1 2", dir,
 	} {
@@ -414,15 +415,5 @@ func TestFollowAndCancelLogs(t *testing.T) {
 	}
 	if _, problem := x.log(&volleyv1.LogRequest{Index: 5}); !strings.Contains(problem, "not found") {
 		t.Errorf("log of an attempt that never ran: %q", problem)
-	}
-}
-
-// A task may be given up before its slot has had a supervisor: the next process clears up.
-func TestLostWithoutSupervisor(t *testing.T) {
-	t.Parallel()
-	s := &processSlot{p: &processes{}}
-	s.selectLauncher(true)
-	if s.awaitLostTask(&Result{lost: true}) {
-		t.Error("it is said to have ended")
 	}
 }

@@ -16,12 +16,12 @@ import (
 	"github.com/volley-batch/volley/worker/spool"
 )
 
-// reportSpool keeps reports on disk until they are acknowledged. Guarded by Agent.flushMu.
+// reportSpool keeps reports on disk until they are acknowledged. Guarded by reporter.flushMu.
 type reportSpool struct {
 	files   *spool.Spool
 	guard   *wire.Guard
 	buf     []byte          // of the encoder
-	reports []spooledReport // by seq; one that the disk has refused is missing
+	reports []spooledReport // sorted by seq; one that could not be written is missing
 }
 
 type spooledReport struct {

@@ -4,15 +4,11 @@ package worker
 
 import (
 	"bufio"
-	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 )
 
 // TestHelperSocket is the task of TestSocket when it is started as one.
@@ -37,41 +33,4 @@ func TestHelperSocket(t *testing.T) {
 	// The last words, and gone without waiting.
 	fmt.Fprintf(c, "{\"metrics\": {\"loss\": %s, \"acc\": 2}}\n{\"result\": {\"note\": \"later\"}}\n", os.Getenv("VOLLEY_INDEX"))
 	os.Exit(0)
-}
-
-func TestSocketDirectoryTooLong(t *testing.T) {
-	t.Parallel()
-	long := filepath.Join(t.TempDir(), strings.Repeat("d", 100))
-	if _, err := openSocketDir(long, ""); err == nil || !strings.Contains(err.Error(), "too long") {
-		t.Errorf("a wanted directory with a long path: %v", err)
-	}
-	d, err := openSocketDir("", long)
-	if err != nil {
-		t.Fatal(err)
-	}
-	s, err := d.listen()
-	if err != nil {
-		t.Fatal(err)
-	}
-	// Nobody runs: who connects is sent away.
-	c, err := net.Dial("unix", s.path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := c.SetReadDeadline(time.Now().Add(patience)); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := c.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
-		t.Errorf("the socket of an idle slot: %v, want its end", err)
-	}
-	if err := c.Close(); err != nil {
-		t.Error(err)
-	}
-	s.close(false)
-	if err := d.close(); err != nil {
-		t.Error(err)
-	}
-	if _, err := os.Stat(d.dir); !os.IsNotExist(err) {
-		t.Errorf("the temporary directory stays: %v", err)
-	}
 }

@@ -104,12 +104,12 @@ func TestStoredOutputOfForgottenJobs(t *testing.T) {
 	p := x.r.agent.procs
 	x.s.send(&volleyv1.ConnectResponse{ForgetJobs: []uint64{1}})
 	awaitFile(t, filepath.Join(x.dir, "forgotten.json"))
-	p.archiver.RemoveJobs(t.Context(), []uint64{2}) // of which there is none
+	p.Archiver.RemoveJobs(t.Context(), []uint64{2}) // of which there is none
 	if len(packsOf(t, store, x)) == 0 {
 		t.Error("output went with another job")
 	}
-	removed := p.cleaner.RemoveForgotten(time.Now().Add(time.Hour))
-	p.archiver.RemoveJobs(t.Context(), removed)
+	removed := p.Cleaner.RemoveForgotten(time.Now().Add(time.Hour))
+	p.Archiver.RemoveJobs(t.Context(), removed)
 	if n := len(packsOf(t, store, x)); len(removed) != 1 || n != 0 {
 		t.Errorf("%v removed, %d objects left", removed, n)
 	}

@@ -22,7 +22,7 @@ import (
 	"github.com/volley-batch/volley/internal/tasklog"
 	"github.com/volley-batch/volley/internal/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
-	"github.com/volley-batch/volley/worker"
+	"github.com/volley-batch/volley/worker/executor"
 )
 
 // followOptions configure how a command follows jobs.
@@ -252,7 +252,7 @@ func isWithheldFromTasks(getenv func(string) string, name string) bool {
 	if name == "PWD" || strings.HasPrefix(name, "VOLLEY_") { // tasks have their own
 		return false
 	}
-	return getenv(name) != "" && !slices.ContainsFunc(worker.BaseEnv(), func(v string) bool { return strings.HasPrefix(v, name+"=") })
+	return getenv(name) != "" && !slices.ContainsFunc(executor.BaseEnv(), func(v string) bool { return strings.HasPrefix(v, name+"=") })
 }
 
 // reportedMetrics lists the metric names that the job's first tasks reported.

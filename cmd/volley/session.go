@@ -15,6 +15,7 @@ import (
 	"github.com/volley-batch/volley/internal/embedded"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker"
+	"github.com/volley-batch/volley/worker/executor"
 )
 
 // session is a connection to a coordinator, or an embedded instance.
@@ -100,7 +101,7 @@ func (s *session) logs(ctx context.Context, ref client.Ref, req *volleyv1.ReadLo
 // because a command in another terminal, with another environment, may run its tasks.
 func (s *session) Submit(ctx context.Context, sub client.Submission) (*volleyv1.SubmitJobResponse, error) {
 	// Protobuf strings must be valid UTF-8.
-	if env := worker.BaseEnv(); s.embedded != nil && utf8.ValidString(strings.Join(env, " ")) {
+	if env := executor.BaseEnv(); s.embedded != nil && utf8.ValidString(strings.Join(env, " ")) {
 		sub.Spec.BaseEnv = env
 	}
 	return s.Client.Submit(ctx, sub)

@@ -7,7 +7,7 @@ import (
 	"log/slog"
 	"os"
 
-	"github.com/volley-batch/volley/worker"
+	"github.com/volley-batch/volley/worker/executor"
 )
 
 // supervisorName is the first argument of the process that a worker starts for its tasks. It
@@ -16,7 +16,7 @@ const supervisorName = "supervisor"
 
 // supervisorMain runs a worker's supervisor, which logs to a file in its directory.
 func supervisorMain(args []string) int {
-	if err := worker.Supervise(args, version()); err != nil {
+	if err := executor.Supervise(args, version()); err != nil {
 		fmt.Fprintln(os.Stderr, "volley:", err)
 		return 1
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/volley-batch/volley/client"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker"
+	"github.com/volley-batch/volley/worker/executor"
 )
 
 // Instance is a coordinator in this process, or a connection to the one of another process.
@@ -187,7 +188,7 @@ func (in *Instance) FindWorkdirs(ref client.Ref, c *volleyv1.Child) {
 			continue // the job's shared workdir
 		}
 		at.NoWorkdir = ""
-		if at.Workdir = worker.FindWorkdir(in.dir.path("worker"), job, index, at.GetAttempt()); at.Workdir == "" {
+		if at.Workdir = executor.FindWorkdir(in.dir.path("worker"), job, index, at.GetAttempt()); at.Workdir == "" {
 			at.NoWorkdir = "it left no files"
 		}
 		c.Workdir = at.Workdir

@@ -7,7 +7,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/volley-batch/volley/worker"
+	"github.com/volley-batch/volley/worker/executor"
 )
 
 // asSupervisor makes this program the supervisor of a worker.
@@ -15,7 +15,7 @@ const asSupervisor = "supervisor"
 
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == asSupervisor {
-		if err := worker.Supervise(os.Args[2:], "test"); err != nil {
+		if err := executor.Supervise(os.Args[2:], "test"); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}

@@ -166,6 +166,21 @@ var layers = []layer{
 		folder: "worker/tasksample", allow: []string{"proto", "worker/gpu", "worker/saver", "worker/proctree"},
 		reason: "it measures the tasks that it is told of, and changes nothing",
 	},
+	{folder: "worker/diskspace", allow: []string{"proto"}, reason: "it measures disks; which task starts is the agent's business"},
+	{
+		folder: "worker/tasksocket", allow: []string{"proto", "internal", "worker/limit", "worker/saver", "worker/selfreport"},
+		reason: "it serves the lines of a task, and knows no process or job",
+	},
+	{
+		folder: "worker/executor",
+		allow: []string{
+			"proto", "sharding", "internal",
+			"worker/runner", "worker/sandbox", "worker/supervisor", "worker/proctree", "worker/output", "worker/logs", "worker/stage", "worker/workdir", "worker/script",
+			"worker/selfreport", "worker/inputcheck", "worker/retention", "worker/diskspace", "worker/tasksocket", "worker/tasksample", "worker/limit",
+			"worker/saver", "worker/checkpoint", "worker/multinode", "worker/peer", "worker/devices", "worker/gpu", "worker/core",
+		},
+		reason: "it runs the tasks that it is given; leases, sessions and reports are the agent's business",
+	},
 	{
 		folder: "worker",
 		allow: []string{
@@ -173,6 +188,7 @@ var layers = []layer{
 			"worker/runner", "worker/sandbox", "worker/output", "worker/spool", "worker/supervisor", "worker/stage", "worker/gpu", "worker/checkpoint", "worker/spot", "worker/limit",
 			"worker/multinode", "worker/selfreport", "worker/inputcheck", "worker/workdir", "worker/script", "worker/retention",
 			"worker/core", "worker/saver", "worker/peer", "worker/logs", "worker/devices", "worker/proctree", "worker/tasksample",
+			"worker/executor", "worker/tasksocket", "worker/diskspace",
 		},
 		reason: "a worker speaks the protocol; code shared with the coordinator would hide what is not in it",
 	},
@@ -215,7 +231,7 @@ var layers = []layer{
 	},
 	{
 		folder: "internal/embedded",
-		allow:  []string{"proto", "sharding", "internal", "client", "coordinator", "worker", "worker/output"},
+		allow:  []string{"proto", "sharding", "internal", "client", "coordinator", "worker", "worker/output", "worker/executor"},
 		reason: "coordinator and worker in one process are wired from their tops, as in two",
 	},
 	{

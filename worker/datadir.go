@@ -1,0 +1,129 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package worker
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/gofrs/flock"
+	"github.com/google/uuid"
+
+	"github.com/volley-batch/volley/internal/atomicfile"
+	"github.com/volley-batch/volley/worker/executor"
+)
+
+// ErrInUse is wrapped by the error of New if another worker has the data directory.
+var ErrInUse = errors.New("used by another worker")
+
+// dataDir is the locked data directory of a worker.
+type dataDir struct {
+	root   string // absolute
+	lock   *flock.Flock
+	nodeID string
+	epoch  uint64 // grows with every process that opens the directory
+}
+
+func openDataDir(dir string) (*dataDir, error) {
+	abs, err := filepath.Abs(dir)
+	if err != nil {
+		return nil, fmt.Errorf("worker: data directory %q: %w", dir, err)
+	}
+	if err := os.MkdirAll(abs, 0o755); err != nil {
+		return nil, fmt.Errorf("worker: data directory: %w", err)
+	}
+	d := &dataDir{root: abs, lock: flock.New(filepath.Join(abs, "lock"))}
+	ok, err := d.lock.TryLock()
+	if err != nil {
+		return nil, fmt.Errorf("worker: lock of data directory %s: %w", abs, err)
+	}
+	if !ok {
+		holder := ""
+		if pid := d.read("pid"); pid != "" {
+			holder = " (process " + pid + ")"
+		}
+		return nil, fmt.Errorf("%s is %w%s; stop it or name another directory", abs, ErrInUse, holder)
+	}
+	if err := errors.Join(atomicfile.RemoveLeftovers(abs), d.identify()); err != nil {
+		return nil, errors.Join(err, d.close())
+	}
+	return d, nil
+}
+
+// identify sets nodeID and epoch, and writes the pid file.
+func (d *dataDir) identify() error {
+	if d.nodeID = d.read("node-id"); d.nodeID == "" {
+		id, err := uuid.NewV7()
+		if err != nil {
+			return fmt.Errorf("worker: node id: %w", err)
+		}
+		d.nodeID = id.String()
+		if err := d.write("node-id", d.nodeID); err != nil {
+			return err
+		}
+	}
+	var last uint64
+	if text := d.read("epoch"); text != "" {
+		var err error
+		if last, err = strconv.ParseUint(text, 10, 64); err != nil {
+			return fmt.Errorf("worker: %s: %q is not a number; remove the file", d.path("epoch"), text)
+		}
+	}
+	// Use both: the clock may go back, and the file may be lost.
+	d.epoch = max(last+1, uint64(time.Now().UnixNano()))
+	if err := d.write("epoch", strconv.FormatUint(d.epoch, 10)); err != nil {
+		return err
+	}
+	if err := atomicfile.WriteNoSync(d.path("pid"), []byte(strconv.Itoa(os.Getpid())+"\n"), 0o644); err != nil {
+		return fmt.Errorf("worker: %w", err)
+	}
+	return nil
+}
+
+func (d *dataDir) path(elem ...string) string {
+	return filepath.Join(append([]string{d.root}, elem...)...)
+}
+
+func (d *dataDir) read(name string) string {
+	b, err := os.ReadFile(d.path(name))
+	if err != nil {
+		return ""
+	}
+	return strings.TrimSpace(string(b))
+}
+
+func (d *dataDir) write(name, text string) error {
+	if err := atomicfile.Write(d.path(name), []byte(text+"\n"), 0o644); err != nil {
+		return fmt.Errorf("worker: write %s: %w", d.path(name), err)
+	}
+	return nil
+}
+
+func (d *dataDir) close() error {
+	if err := d.lock.Unlock(); err != nil {
+		return fmt.Errorf("worker: unlock data directory: %w", err)
+	}
+	return nil
+}
+
+// Sweep removes the files of the jobs that unneeded returns from a data directory that is not in use. It
+// does nothing if tasks have outlived their worker or another worker has started; that one asks
+// Config.Unneeded.
+func Sweep(dir string, unneeded func(jobs []uint64) []uint64) error {
+	if !executor.HasOutput(dir) {
+		return nil
+	}
+	d, err := openDataDir(dir)
+	if errors.Is(err, ErrInUse) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return errors.Join(executor.RemoveUnneeded(d.root, unneeded), d.close())
+}

@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package executor
+
+import (
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/devices"
+	"github.com/volley-batch/volley/worker/limit"
+	"github.com/volley-batch/volley/worker/selfreport"
+	"github.com/volley-batch/volley/worker/supervisor"
+	"github.com/volley-batch/volley/worker/tasksocket"
+)
+
+// Adoption is what an earlier agent left under the supervisor.
+type Adoption struct {
+	// Tasks are sorted by slot, then by start.
+	Tasks []*Adopted
+	// Jobs are those of the tasks, as far as their specs can be read.
+	Jobs []*volleyv1.WorkerJob
+	// Acks are the exits of tasks whose records are damaged, to be acknowledged.
+	Acks []supervisor.ExitAck
+}
+
+// Adopted is a task that an earlier agent started under the supervisor.
+type Adopted struct {
+	supervisor.Task
+	taskRecord
+}
+
+// SameTask reports whether both are processes of one attempt, which was being bisected.
+func (x *Adopted) SameTask(o *Adopted) bool {
+	return x.Job == o.Job && x.Lease == o.Lease && x.TaskIndex == o.TaskIndex && x.Attempt == o.Attempt
+}
+
+// MayHaveUnsavedCheckpoint reports whether the earlier agent may have ended before it saved the task's
+// last checkpoint.
+func (x *Adopted) MayHaveUnsavedCheckpoint(spec *volleyv1.JobSpec) bool {
+	return spec.GetCheckpoint() != nil && x.ownDir && x.Result == nil
+}
+
+// Devices returns those of the task's devices that the node still has.
+func (x *Adopted) Devices(m *devices.Manager) devices.Assignment {
+	d := devices.Assignment{ShareMilli: x.share, MemoryBytes: x.memory}
+	d.Positions, _ = m.Positions(x.devices)
+	return d
+}
+
+// Permits returns the permits that the task holds; ok is false if it has none.
+func (x *Adopted) Permits(spec *volleyv1.JobSpec) (held limit.HeldSlot, ok bool) {
+	return limit.HeldSlot{
+		Limits: spec.GetLimits(), Job: x.Job, Tokens: x.tokens, TTL: x.ttl, Renewed: max(x.renewed, x.PermitsRenewed),
+	}, len(x.tokens) > 0
+}
+
+// collectResult is Slot.collectResult for a task that ended without a slot.
+func (x *Adopted) collectResult(t *Task, r *Result) {
+	if x.Result != nil {
+		applyTaskResult(x.Result, r)
+		return
+	}
+	if r.Outcome == volleyv1.Outcome_OUTCOME_NOT_STARTED {
+		return
+	}
+	var m selfreport.Report
+	if x.socket != "" {
+		m.MergeLineFile(x.socket + tasksocket.LinesSuffix)
+	}
+	if x.ownDir || t.Size == 1 {
+		m.MergeFile(x.dir, x.staleResults)
+	}
+	r.setSelfReport(&m, t)
+}
+
+func outputSegments(list []*Adopted) (ids []uint32) {
+	for _, x := range list {
+		ids = append(ids, x.place.Segment)
+	}
+	return ids
+}

@@ -1,0 +1,223 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package executor
+
+import (
+	"fmt"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/volley-batch/volley/sharding"
+	"github.com/volley-batch/volley/worker/multinode"
+	"github.com/volley-batch/volley/worker/runner"
+	"github.com/volley-batch/volley/worker/script"
+	"github.com/volley-batch/volley/worker/tasksocket"
+)
+
+const (
+	// maxVariable limits one environment variable, in bytes: with a string of 128 KiB or more, Linux would
+	// not start the task. Larger values are left out; the file of records has them.
+	maxVariable = 96 << 10
+
+	// checkpointVariable holds the path of the task's checkpoint directory.
+	checkpointVariable = "VOLLEY_CHECKPOINT_DIR"
+	// ranksVariable holds the path of the directory with the checkpoints of all ranks.
+	ranksVariable = "VOLLEY_CHECKPOINT_RANKS"
+	// requeueVariable holds the path of the file requeueName. A program that cannot choose its exit code
+	// creates that file to be queued again.
+	requeueVariable = "VOLLEY_REQUEUE"
+	requeueName     = ".volley-requeue"
+)
+
+// commandBuilder builds the command line and environment for the tasks of a slot, reusing its buffers.
+type commandBuilder struct {
+	prep *Prepared
+	env  *runner.EnvBuilder
+	args []string
+	buf  []byte
+}
+
+// setTaskEnv starts the environment anew with the variables that differ from task to task. sock and rank
+// may be nil.
+func (b *commandBuilder) setTaskEnv(c *execution, sock *tasksocket.Socket, rank *multinode.Rank) {
+	t := c.task
+	b.env.Reset()
+	index := strconv.FormatUint(c.index, 10)
+	attempt := strconv.FormatUint(uint64(t.Attempt), 10)
+	b.env.Add("VOLLEY_INDEX=" + index)
+	b.env.Add("VOLLEY_ATTEMPT=" + attempt)
+	b.env.Add("VOLLEY_LEASE=" + strconv.FormatUint(t.Lease, 10))
+	b.env.Add("VOLLEY_WORKDIR=" + c.dir)
+	b.env.Add("AWS_BATCH_JOB_ATTEMPT=" + attempt)
+	if t.job.isArray {
+		b.env.Add("AWS_BATCH_JOB_ID=" + t.JobID + ":" + index)
+		b.env.Add("AWS_BATCH_JOB_ARRAY_INDEX=" + index)
+	} else if t.MultiNode == nil {
+		b.env.Add("AWS_BATCH_JOB_ID=" + t.JobID)
+	}
+	if sock != nil {
+		b.env.Add(sock.Variable)
+	}
+	b.addLimitTokens(t)
+	if rank != nil {
+		rank.AddVariables(func(name, value string) { b.env.Add(name + "=" + value) })
+	}
+	if c.recordsPath != "" {
+		b.env.Add("VOLLEY_RECORDS=" + c.recordsPath)
+	}
+	if c.parameters.Len() == 0 {
+		b.env.Add("VOLLEY_PARAMS={}")
+		return
+	}
+	b.buf = append(b.buf[:0], "VOLLEY_PARAMS="...)
+	b.buf = c.parameters.AppendJSON(b.buf)
+	if len(b.buf) <= maxVariable {
+		b.env.Add(string(b.buf))
+	}
+	for name, value := range c.parameters.All() {
+		prefix, ok := b.prep.envPrefix[name]
+		if !ok {
+			prefix = paramVariable(name)
+		}
+		b.buf = append(b.buf[:0], prefix...)
+		b.buf = value.AppendText(b.buf)
+		if len(b.buf) <= maxVariable {
+			b.env.Add(string(b.buf))
+		}
+	}
+}
+
+// addLimitTokens adds the fencing tokens of the task's permits, with which a limited service can refuse an
+// earlier holder.
+func (b *commandBuilder) addLimitTokens(t *Task) {
+	if t.Permit == nil {
+		return
+	}
+	for i, token := range t.Permit.Tokens() {
+		if limits := t.Spec.GetLimits(); token != 0 && i < len(limits) {
+			name := strings.ToUpper(strings.ReplaceAll(limits[i].GetName(), "-", "_"))
+			b.env.Add("VOLLEY_LIMIT_TOKEN_" + name + "=" + strconv.FormatUint(token, 10))
+		}
+	}
+}
+
+// expandCommand builds the command line, and adds the job's own variables and its secrets.
+func (b *commandBuilder) expandCommand(c *execution) error {
+	p := b.prep
+	b.args = b.args[:0]
+	scriptFile := ""
+	if p.shell != nil {
+		line, err := b.expand(p.shell, c)
+		if err != nil {
+			return fmt.Errorf("run: %w", err)
+		}
+		scriptFile = b.scriptPath(c)
+		b.args = p.script.AppendArgs(b.args, line, scriptFile, c.dir)
+	} else {
+		for i, w := range p.words {
+			word, err := b.expand(w, c)
+			if err != nil {
+				return fmt.Errorf("command[%d]: %w", i, err)
+			}
+			b.args = append(b.args, word)
+		}
+	}
+	for _, e := range p.env {
+		v, err := b.expand(e.value, c)
+		if err != nil {
+			return fmt.Errorf("env %s: %w", e.name, err)
+		}
+		b.env.Set(e.name, v)
+	}
+	if err := c.task.job.addSecrets(b.env, c.task); err != nil {
+		return err
+	}
+	if p.script.IsPython() && filepath.Dir(scriptFile) != c.dir {
+		b.prependPythonPath(c.dir)
+	}
+	return nil
+}
+
+func (b *commandBuilder) expand(t *sharding.Template, c *execution) (string, error) {
+	var err error
+	b.buf, err = t.AppendPoint(b.buf[:0], c.parameters, func(dst []byte, name string) ([]byte, bool) {
+		switch name {
+		case nameIndex:
+			return strconv.AppendUint(dst, c.index, 10), true
+		case nameAttempt:
+			return strconv.AppendUint(dst, uint64(c.task.Attempt), 10), true
+		case nameJob:
+			return append(dst, c.task.JobID...), true
+		case nameSize:
+			return strconv.AppendUint(dst, c.task.Size, 10), true
+		case nameRecords:
+			return append(dst, c.recordsPath...), true
+		case nameFirst:
+			return strconv.AppendUint(dst, c.records.First, 10), true
+		case nameCount:
+			return strconv.AppendUint(dst, c.records.Count, 10), true
+		}
+		return dst, false
+	})
+	return string(b.buf), err
+}
+
+// scriptPath returns the file from which the interpreter reads the job's `run` text; empty: the text is an
+// argument.
+func (b *commandBuilder) scriptPath(c *execution) string {
+	switch {
+	case b.prep.script.File() == nil:
+		return ""
+	case c.ownDir:
+		return filepath.Join(c.dir, script.FileName)
+	default:
+		return b.prep.script.CopyTo(c.sharedScript())
+	}
+}
+
+// prependPythonPath makes Python look for modules in dir first.
+func (b *commandBuilder) prependPythonPath(dir string) {
+	const name = "PYTHONPATH"
+	for _, item := range b.env.Env() {
+		if v, ok := strings.CutPrefix(item, name+"="); ok && v != "" {
+			dir += string(filepath.ListSeparator) + v
+		}
+	}
+	b.env.Set(name, dir)
+}
+
+// searchPath returns the PATH of the environment, or fallback if it has none.
+func (b *commandBuilder) searchPath(fallback string) string {
+	path := fallback
+	for _, item := range b.env.Env() {
+		if v, ok := strings.CutPrefix(item, "PATH="); ok {
+			path = v
+		}
+	}
+	return path
+}
+
+// program returns the file to execute for the command line, in the working directory dir.
+func (b *commandBuilder) program(lookup *runner.Lookup, dir string) (string, error) {
+	if b.prep.program != "" {
+		return b.prep.program, nil
+	}
+	program, err := lookup.LookPath(b.args[0], dir, b.searchPath(b.prep.path))
+	if err == nil && strings.ContainsRune(b.args[0], '/') {
+		program = b.args[0] // as a shell would start it: the program and error messages see this name
+	}
+	return program, err
+}
+
+// words returns the words of the last command line.
+func (b *commandBuilder) words() []string {
+	if b.prep.shell != nil && len(b.args) > 0 {
+		line := len(b.args) - 1
+		if b.prep.script.HasName() {
+			line-- // $0 follows it
+		}
+		return strings.Fields(b.args[line])
+	}
+	return b.args
+}

@@ -1,0 +1,123 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package executor
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"path/filepath"
+	"time"
+
+	"github.com/volley-batch/volley/internal/objstore"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/checkpoint"
+	"github.com/volley-batch/volley/worker/core"
+	"github.com/volley-batch/volley/worker/devices"
+	"github.com/volley-batch/volley/worker/diskspace"
+	"github.com/volley-batch/volley/worker/peer"
+	"github.com/volley-batch/volley/worker/sandbox"
+	"github.com/volley-batch/volley/worker/stage"
+)
+
+// Names in the data directory.
+const (
+	workDir       = "work" // root of the working directories
+	outputDir     = "output"
+	blobsDir      = "blobs"
+	socketsDir    = "sock"
+	jobsDir       = "jobs"  // see specStore
+	multiNodeDir  = "gangs" // starts of multi-node jobs whose ranks may be adopted
+	supervisorDir = "supervisor"
+	// binDir holds the program with which ranks start programs on other nodes, and is in their PATH.
+	// mpirun passes the name of that program on to its daemons, so it must work on every node, and
+	// sandboxed tasks may be unable to see or execute the worker's own binary.
+	binDir = "bin"
+)
+
+const (
+	defaultMaxOutput = 1 << 30
+	// OutputLimit is the most that can be kept of one output stream of an attempt, in bytes.
+	OutputLimit = 2 << 30
+)
+
+// Config configures Processes.
+type Config struct {
+	// DataDir is the worker's data directory: absolute, and locked by the caller. NodeID and Epoch
+	// identify the node and this process.
+	DataDir, NodeID string
+	Epoch           uint64
+
+	// These are documented in worker.Config. Defaults for Retention, MinFreeBytes and StoreLag have been
+	// filled in.
+	Name, Version    string
+	SocketDir        string
+	RemoteShell      string
+	UseBaseEnvOfJobs bool
+	MaxOutputBytes   int64
+	MinFreeBytes     int64
+	Retention        time.Duration
+	Unneeded         func(jobs []uint64) []uint64
+	Supervisor       []string
+	Apart            func(job uint64) bool
+	Orphan           time.Duration
+	Sandbox          *sandbox.Options
+	Store            objstore.Store
+	StoreLag         time.Duration
+	BlockCache       int64
+
+	// ArchiveOutput copies the output of tasks to Store, once in ArchiveEvery (0: the default of package logs).
+	ArchiveOutput bool
+	ArchiveEvery  time.Duration
+	// StatDisk measures free disk space. Default: diskspace.Stat.
+	StatDisk func(dir string) (diskspace.Free, error)
+	// EndMargin is kept free of checkpoint work before the machine ends.
+	EndMargin time.Duration
+
+	Devices *devices.Manager
+	// BlockPeers are the workers that a restore may ask for blocks; nil: none.
+	BlockPeers checkpoint.Peers
+	Logger     *slog.Logger
+	Agent      Agent
+}
+
+// Agent is what running tasks need from the agent. All fields are required, and are called from many
+// goroutines.
+type Agent struct {
+	// HasBacklog reports whether tasks are waiting for a slot.
+	HasBacklog func() bool
+	// JobID returns the id of the job with that number.
+	JobID func(job uint64) string
+	// AwaitPrepared blocks until the job of an adopted task is prepared, and sets t.Prepared.
+	AwaitPrepared func(ctx context.Context, t *Task) error
+	// ClusterID is empty until the first session; AwaitClusterID waits for it.
+	ClusterID      func() string
+	AwaitClusterID func(context.Context) (string, error)
+	// ReadBlob reads an input file from the coordinator.
+	ReadBlob stage.Source
+	// AskUnneeded asks the coordinator which of the jobs it has forgotten.
+	AskUnneeded func(jobs []uint64)
+	// ReportCheckpoint adds a committed checkpoint to the next report of a lease.
+	ReportCheckpoint func(lease uint64, c core.Checkpoint)
+	// MachineEnd returns when the machine ends; nil: not soon.
+	MachineEnd func() *time.Time
+	// Exec starts a program on a node of a multi-node job.
+	Exec func(ctx context.Context, to *volleyv1.GangNode, start *volleyv1.ExecStart) (*peer.Call, error)
+	// HostChanged is called after the result of Task.Host has changed.
+	HostChanged func()
+	// SetDiskShortage stops the starting of tasks, or with nil resumes it.
+	SetDiskShortage func(*volleyv1.DiskShortage)
+	// SupervisorStarted is called when a job needs the on-demand supervisor and it is running.
+	SupervisorStarted func()
+}
+
+func (c *Config) path(name string) string { return filepath.Join(c.DataDir, name) }
+
+// keptOutput returns how many bytes are kept of each output stream for a job that asks for wanted (0: no
+// preference).
+func (c *Config) keptOutput(wanted int64) int64 {
+	if wanted == 0 {
+		return cmp.Or(c.MaxOutputBytes, defaultMaxOutput)
+	}
+	return min(wanted, cmp.Or(c.MaxOutputBytes, OutputLimit))
+}

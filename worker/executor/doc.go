@@ -1,0 +1,17 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Package executor runs a worker's tasks as processes. The agent (package worker) decides which task
+// starts and when, and reports the result; this package does everything in between.
+//
+// [Processes] holds what all tasks of a worker share: the runner or supervisor, the sandbox, and the
+// stores of output, inputs and checkpoints. [Processes.Prepare] turns a [Job] into a [Prepared] once per
+// job. A [Slot] runs one [Task] at a time: it creates the working directory, restores the checkpoint,
+// builds command line and environment, starts the process, and fills in a [Result]. Tasks that an earlier
+// agent left under the supervisor come back as [Adopted].
+//
+// The package reaches the agent only through the callbacks in [Agent] and [MultiNode]. These take the
+// agent's lock, so a method that calls them must not be called under it; methods that may be called under
+// it say so. The agent's lock is taken before that of a Task.
+//
+// What a task sees, and what becomes of fused processes, is described in package worker.
+package executor

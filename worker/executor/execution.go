@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package executor
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/volley-batch/volley/sharding"
+	"github.com/volley-batch/volley/worker/output"
+	"github.com/volley-batch/volley/worker/script"
+	"github.com/volley-batch/volley/worker/selfreport"
+)
+
+// execution is one run of a process: for a whole task, or for a part of a fused task that is bisected.
+type execution struct {
+	task         *Task
+	index, count uint64
+	records      sharding.Run // of a map
+	parameters   sharding.Point
+	dir          string
+	ownDir       bool             // dir was created for this task
+	recordsPath  string           // file with its records; empty: none
+	stragglers   bool             // other processes of the task outlived the first
+	staleResults selfreport.Stamp // of a results.json that existed before the start
+	changedInput string           // an input that differed from the submitted one at the start
+	socket       string           // path of the task's socket; empty: none
+	needsPID     bool             // the agent needs the pid, which costs a message under a supervisor
+}
+
+func (c *execution) outputRef() output.Ref {
+	return output.Ref{Job: c.task.Job, Index: c.index, Attempt: c.task.Attempt}
+}
+
+// sharedScript is the path of the job's `run` text in a directory that tasks share.
+func (c *execution) sharedScript() string {
+	return filepath.Join(c.dir, fmt.Sprintf("%s-%s-%d.%d", script.FileName, c.task.JobID, c.index, c.task.Lease))
+}
+
+// hostsPath is the path of a rank's hosts file.
+func (c *execution) hostsPath() string {
+	if c.ownDir {
+		return filepath.Join(c.dir, ".volley-hosts")
+	}
+	return filepath.Join(c.dir, fmt.Sprintf(".volley-hosts-%s-%d.%d", c.task.JobID, c.index, c.task.Lease))
+}
+
+// removeHostsFile must be called before checking which files a rank has left.
+func (c *execution) removeHostsFile() {
+	if c.task.MultiNode != nil && c.dir != "" {
+		_ = os.Remove(c.hostsPath()) // the rank may have removed it
+	}
+}

@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package executor
+
+import (
+	"cmp"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/runner"
+)
+
+// Job is a job as the coordinator describes it to a worker.
+type Job struct {
+	Number uint64
+	ID     string
+	Spec   *volleyv1.JobSpec
+	Size   uint64
+	// Supervised: its tasks run under the supervisor. Processes.Prepare sets it before it reports the job
+	// as ready.
+	Supervised bool
+	// IsShort: the job's last process ended before it could be sampled, so the supervisor need not send pids.
+	IsShort atomic.Bool
+
+	isArray bool
+	// The values of the job's secrets are kept in memory only. They are not in the spec on disk; the
+	// coordinator sends them to the next agent again.
+	secretsKnown chan struct{}     // closed when secrets is set
+	secrets      map[string]string // written once
+}
+
+// NewJob returns the job that m describes, without its secrets.
+func NewJob(m *volleyv1.WorkerJob) *Job {
+	return &Job{
+		Number: m.GetJob(), ID: m.GetJobId(), Spec: m.GetSpec(), Size: m.GetSize(),
+		isArray: m.GetSpec().GetSpace() != nil, secretsKnown: make(chan struct{}),
+	}
+}
+
+// SetSecrets stores the secrets of m. Only the first call counts; calls must not overlap.
+func (j *Job) SetSecrets(m *volleyv1.WorkerJob) {
+	select {
+	case <-j.secretsKnown:
+		return
+	default:
+	}
+	j.secrets = make(map[string]string, len(m.GetSecrets()))
+	for _, v := range m.GetSecrets() {
+		j.secrets[v.GetName()] = v.GetValue()
+	}
+	close(j.secretsKnown)
+}
+
+// addSecrets adds the secrets to the environment of t. After a restart of the agent it blocks until the
+// coordinator has sent them.
+func (j *Job) addSecrets(env *runner.EnvBuilder, t *Task) error {
+	list := t.Spec.GetSecrets()
+	if len(list) == 0 {
+		return nil
+	}
+	select {
+	case <-j.secretsKnown:
+	case <-t.Stopped():
+		return ErrStoppedBeforeStart
+	}
+	for _, v := range list {
+		value, ok := j.secrets[v.GetName()]
+		if !ok {
+			return fmt.Errorf("secret %s: the coordinator can no longer decrypt it; submit the job again", v.GetName())
+		}
+		env.Set(v.GetName(), value)
+	}
+	return nil
+}
+
+// Grace returns the time between SIGTERM and SIGKILL for the tasks of a job.
+func Grace(spec *volleyv1.JobSpec) time.Duration {
+	return cmp.Or(time.Duration(spec.GetGraceMs())*time.Millisecond, runner.DefaultGrace)
+}

@@ -1,0 +1,310 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package executor
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+	"github.com/volley-batch/volley/worker/inputcheck"
+	"github.com/volley-batch/volley/worker/runner"
+	"github.com/volley-batch/volley/worker/script"
+	"github.com/volley-batch/volley/worker/stage"
+)
+
+// Placeholders that templates have in addition to parameters.
+const (
+	nameIndex   = "index"
+	nameAttempt = "attempt"
+	nameJob     = "job"
+	nameSize    = "size"
+	nameRecords = "records"
+	nameFirst   = "first"
+	nameCount   = "count"
+)
+
+// defaultPath is the PATH of tasks if the worker has none.
+const defaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+
+// BaseEnv returns, as NAME=VALUE, the only variables of this process that a task gets without
+// asking for them: credentials must not leak into tasks. PATH is always among them.
+func BaseEnv() []string {
+	env := []string{"PATH=" + cmp.Or(os.Getenv("PATH"), defaultPath)}
+	for _, name := range []string{"HOME", "LANG", "LC_ALL", "TZ", "USER", "LOGNAME", "TMPDIR"} {
+		if value, ok := os.LookupEnv(name); ok {
+			env = append(env, name+"="+value)
+		}
+	}
+	return env
+}
+
+// Prepared is what the tasks of a job share, computed once. It is immutable.
+type Prepared struct {
+	err       error // every task fails with it
+	retryable bool  // preparing again may succeed
+
+	words   []*sharding.Template // of `command`; nil for a `run` text
+	shell   *sharding.Template   // of `run`
+	script  script.Script        // how shell is started
+	program string               // the resolved command; empty: it depends on the task
+
+	space    *sharding.Space // of a sweep
+	shards   *sharding.Shards
+	manifest *sharding.Manifest // of a map
+	dir      string             // base of the manifest's relative paths
+
+	baseEnv   []string          // variables that are the same for all tasks
+	env       []envTemplate     // variables with placeholders
+	upstreams []string          // names of the variables that hold the URL of a limited upstream
+	path      string            // PATH in baseEnv
+	envPrefix map[string]string // from the name of a parameter to "VOLLEY_PARAM_X="
+
+	inputs        []*volleyv1.Input
+	external      []string            // files and directories of the machine that tasks use in place
+	files         []string            // path of the content of each input
+	checkpointDir string              // left out of the project; empty: the job has no checkpoints
+	project       *stage.Project      // of the inputs
+	inputCheck    *inputcheck.Checker // of the inputs that tasks use in place
+	writeRecords  bool                // each task gets a file with its records
+	recordsName   string
+	fusable       bool
+	// bisectOnFailure: the coordinator would not retry some or all failures, so the worker bisects a
+	// failed fused task itself.
+	bisectOnFailure bool
+
+	limits         runner.Limits
+	maxOutput      int64 // bytes kept of each stream
+	timeout, grace time.Duration
+	// groups has one entry for each node group of a multi-node job.
+	groups []*Prepared
+}
+
+type envTemplate struct {
+	name  string
+	value *sharding.Template
+}
+
+// IsRetryable reports whether the preparation failed for a reason that may go away.
+func (p *Prepared) IsRetryable() bool { return p.retryable }
+
+// IsFusable reports whether one process may run several indexes.
+func (p *Prepared) IsFusable() bool { return p.fusable }
+
+// For returns the preparation that applies to t: that of its node group, if it has one. p may be nil.
+func (p *Prepared) For(t *Task) *Prepared {
+	if p == nil || p.err != nil || t.MultiNode == nil || len(p.groups) == 0 {
+		return p
+	}
+	if i := sharding.GroupIndex(t.Spec.GetMultiNode(), t.MultiNode.NodeOf(t.Index)); i >= 0 {
+		return p.groups[i]
+	}
+	return p
+}
+
+func (p *Prepared) parseCommand(spec *volleyv1.JobSpec) error {
+	if spec.GetRun() != "" {
+		t, err := sharding.ParseRun(spec.GetRun())
+		if err != nil {
+			return fmt.Errorf("run: %w", err)
+		}
+		p.shell = t
+		return nil
+	}
+	if len(spec.GetCommand()) == 0 {
+		return errors.New("the job has neither a command nor a run line")
+	}
+	for i, w := range spec.GetCommand() {
+		t, err := sharding.ParseTemplate(w)
+		if err != nil {
+			return fmt.Errorf("command[%d]: %w", i, err)
+		}
+		p.words = append(p.words, t)
+	}
+	return nil
+}
+
+// parseSpace parses the sweep or data set that maps an index to parameters.
+func (p *Prepared) parseSpace(spec *volleyv1.JobSpec) (err error) {
+	switch kind := spec.GetSpace().GetKind().(type) {
+	case *volleyv1.Space_Sweep:
+		p.space, err = sharding.NewSpace(kind.Sweep)
+		if err == nil {
+			p.setParamNames(p.space.Names())
+		}
+	case *volleyv1.Space_Map:
+		if p.manifest, err = sharding.ParseManifest(kind.Map.GetManifest()); err != nil {
+			return err
+		}
+		p.shards, err = sharding.Split(p.manifest, kind.Map.GetShard())
+		if names, ok := p.manifest.Params(); ok {
+			p.setParamNames(names)
+		}
+	}
+	return err
+}
+
+func (p *Prepared) setParamNames(names []string) {
+	p.envPrefix = make(map[string]string, len(names))
+	for _, n := range names {
+		p.envPrefix[n] = paramVariable(n)
+	}
+}
+
+// buildBaseEnv builds the variables that all tasks of the job have. identity is the value of
+// VOLLEY_WORKER.
+func (p *Prepared) buildBaseEnv(j *Job, spec *volleyv1.JobSpec, cfg *Config, identity string) error {
+	p.baseEnv = BaseEnv()
+	if cfg.UseBaseEnvOfJobs && len(spec.GetBaseEnv()) > 0 {
+		p.baseEnv = slices.Clone(spec.GetBaseEnv())
+	}
+	for _, v := range p.baseEnv {
+		if path, ok := strings.CutPrefix(v, "PATH="); ok {
+			p.path = path
+		}
+	}
+	for i, e := range spec.GetEnv() {
+		if (strings.HasPrefix(e.GetName(), upstreamVariable) || e.GetName() == crawlVariable) && !slices.Contains(p.upstreams, e.GetName()) {
+			p.upstreams = append(p.upstreams, e.GetName())
+		}
+		t, err := sharding.ParseTemplate(e.GetValue())
+		if err != nil {
+			return fmt.Errorf("env[%d] %s: %w", i, e.GetName(), err)
+		}
+		if len(t.Names()) > 0 {
+			p.env = append(p.env, envTemplate{e.GetName(), t})
+			continue
+		}
+		v, err := t.Execute(func(string) (string, bool) { return "", false })
+		if err != nil {
+			return fmt.Errorf("env[%d] %s: %w", i, e.GetName(), err)
+		}
+		p.baseEnv = append(p.baseEnv, e.GetName()+"="+v)
+		if e.GetName() == "PATH" {
+			p.path = v
+		}
+	}
+	size := strconv.FormatUint(j.Size, 10)
+	p.baseEnv = append(p.baseEnv,
+		"VOLLEY_JOB_ID="+j.ID,
+		"VOLLEY_JOB_NAME="+spec.GetName(),
+		"VOLLEY_SIZE="+size,
+		"VOLLEY_SUBMIT_DIR="+spec.GetSubmitDir(),
+		"VOLLEY_NODE="+cfg.Name,
+		workerVariable+"="+identity,
+		"AWS_BATCH_JQ_NAME="+cmp.Or(spec.GetQueue(), "default"),
+		"AWS_BATCH_CE_NAME=volley",
+		"AWS_EXECUTION_ENV=VOLLEY")
+	if j.isArray {
+		p.baseEnv = append(p.baseEnv, "AWS_BATCH_JOB_ARRAY_SIZE="+size)
+	}
+	return nil
+}
+
+// planRecords decides whether tasks get a file of records, and whether one process
+// may take several indexes.
+func (p *Prepared) planRecords(spec *volleyv1.JobSpec) {
+	if p.manifest == nil {
+		return
+	}
+	shard := spec.GetSpace().GetMap().GetShard()
+	p.writeRecords = shard.GetBy() != nil
+	p.recordsName = recordsName(p.manifest.Format())
+	// A template that names a parameter or the index needs one process per record.
+	p.fusable = shard.GetTargetMs() > 0 && spec.GetCheckpoint() == nil // a checkpoint directory belongs to one task
+	for _, t := range p.templates() {
+		for _, n := range t.Names() {
+			switch n {
+			case nameRecords:
+				p.writeRecords = true
+			case nameFirst, nameCount, nameJob, nameSize, nameAttempt:
+			default:
+				p.fusable = false
+			}
+		}
+	}
+}
+
+func (p *Prepared) templates() []*sharding.Template {
+	ts := slices.Clone(p.words)
+	if p.shell != nil {
+		ts = append(ts, p.shell)
+	}
+	for _, e := range p.env {
+		ts = append(ts, e.value)
+	}
+	return ts
+}
+
+// resolveProgram looks the program up once if it is the same for all tasks. After an error each task looks
+// again: the program may exist by then, and otherwise each task reports why it could not start.
+func (p *Prepared) resolveProgram(lookup *runner.Lookup, spec *volleyv1.JobSpec) {
+	if p.shell != nil {
+		p.program = p.script.Program()
+		return
+	}
+	if len(p.words[0].Names()) > 0 {
+		return
+	}
+	for _, e := range p.env {
+		if e.name == "PATH" {
+			return
+		}
+	}
+	word, err := p.words[0].Execute(func(string) (string, bool) { return "", false })
+	if err != nil {
+		return
+	}
+	dir := spec.GetWorkdir()
+	if strings.ContainsRune(word, '/') && !filepath.IsAbs(word) && dir == "" {
+		return // relative to each task's directory; usually an input
+	}
+	if found, err := lookup.LookPath(word, dir, p.path); err == nil {
+		p.program = found
+	}
+}
+
+// scripts returns the files that prepareScript created for the job and its groups.
+func (p *Prepared) scripts() (list []*volleyv1.Input) {
+	if p.script.File() != nil {
+		list = append(list, p.script.File())
+	}
+	for _, g := range p.groups {
+		list = append(list, g.scripts()...)
+	}
+	return list
+}
+
+// stagedFiles returns everything that the job holds in the store of inputs.
+func (p *Prepared) stagedFiles() []*volleyv1.Input {
+	return append(slices.Clone(p.inputs), p.scripts()...)
+}
+
+func paramVariable(name string) string { return "VOLLEY_PARAM_" + strings.ToUpper(name) + "=" }
+
+func recordsName(f volleyv1.MapFormat) string {
+	switch f {
+	case volleyv1.MapFormat_MAP_FORMAT_CSV:
+		return "records.csv"
+	case volleyv1.MapFormat_MAP_FORMAT_JSONL:
+		return "records.jsonl"
+	default:
+		return "records.txt"
+	}
+}
+
+// limitsOf returns the resource limits to enforce. CPU is limited only if the job asks for a number of CPUs.
+func limitsOf(spec *volleyv1.JobSpec) runner.Limits {
+	return runner.Limits{
+		CPUMilli:    spec.GetResources().GetCpuMilli(),
+		MemoryBytes: spec.GetResources().GetMemoryBytes(),
+	}
+}

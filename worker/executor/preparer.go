@@ -1,0 +1,262 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package executor
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+	"github.com/volley-batch/volley/worker/inputcheck"
+	"github.com/volley-batch/volley/worker/multinode"
+	"github.com/volley-batch/volley/worker/runner"
+	"github.com/volley-batch/volley/worker/saver"
+	"github.com/volley-batch/volley/worker/script"
+	"github.com/volley-batch/volley/worker/stage"
+)
+
+const (
+	fetchTries   = 6
+	fetchBackoff = 200 * time.Millisecond // before the second try; it doubles
+
+	remoteShellName    = "volley" // in binDir
+	remoteShellCommand = remoteShellName + " rsh"
+)
+
+var errFetch = errors.New("input files not available")
+
+// preparer builds the Prepared of a job, and fetches its files. It is safe for concurrent use.
+type preparer struct {
+	cfg    *Config
+	log    *slog.Logger
+	stage  *stage.Store
+	wg     *sync.WaitGroup // counts its background goroutines
+	lookup runner.Lookup
+
+	// shellDir holds the program with which ranks start programs on other nodes; empty: they cannot. It is
+	// set up for the first multi-node job.
+	shellOnce sync.Once
+	shellDir  string
+	shellErr  error
+}
+
+// prepareJob prepares j. identity is the value of VOLLEY_WORKER for its tasks. The inputs are checked for
+// changes until ctx ends.
+func (p *preparer) prepareJob(ctx context.Context, j *Job, identity string) (*Prepared, error) {
+	spec := j.Spec
+	prep := &Prepared{
+		timeout: time.Duration(spec.GetTimeoutMs()) * time.Millisecond,
+		grace:   time.Duration(spec.GetGraceMs()) * time.Millisecond,
+
+		maxOutput:       p.cfg.keptOutput(spec.GetMaxOutputBytes()),
+		limits:          limitsOf(spec),
+		bisectOnFailure: spec.GetRetry().GetAttempts() <= 1,
+		dir:             spec.GetSubmitDir(),
+	}
+	for _, r := range spec.GetRetry().GetRules() {
+		prep.bisectOnFailure = prep.bisectOnFailure || r.GetAction() == volleyv1.RetryAction_RETRY_ACTION_EXIT
+	}
+	if err := prep.parseCommand(spec); err != nil {
+		return nil, err
+	}
+	if err := prep.parseSpace(spec); err != nil {
+		return nil, err
+	}
+	if err := prep.buildBaseEnv(j, spec, p.cfg, identity); err != nil {
+		return nil, err
+	}
+	prep.planRecords(spec)
+	if err := p.prepareInputs(ctx, j, prep); err != nil {
+		return nil, err
+	}
+	err := p.prepareScript(ctx, spec, prep)
+	if err == nil {
+		prep.resolveProgram(&p.lookup, spec)
+		err = p.prepareGroups(ctx, j, prep, identity)
+	}
+	if err != nil {
+		return nil, errors.Join(err, p.stage.Release(prep.stagedFiles()))
+	}
+	return prep, nil
+}
+
+// prepareInputs fetches the input files of j and builds its project from them.
+func (p *preparer) prepareInputs(ctx context.Context, j *Job, prep *Prepared) error {
+	prep.inputs = j.Spec.GetInputs()
+	watched := prep.inputs
+	if j.Spec.GetSubmitDir() != "/" {
+		// Tasks open these by their absolute path, or do without them on a node that lacks them.
+		prep.inputs = slices.DeleteFunc(slices.Clone(prep.inputs), sharding.IsOutside)
+		watched = slices.DeleteFunc(slices.Clone(watched), func(in *volleyv1.Input) bool {
+			_, err := os.Stat(in.GetExternal())
+			return sharding.IsOutside(in) && errors.Is(err, fs.ErrNotExist)
+		})
+	}
+	for _, in := range watched {
+		if path := in.GetExternal(); path != "" {
+			prep.external = append(prep.external, path)
+		}
+	}
+	files, err := p.fetchInputs(ctx, prep.inputs, p.log.With("job", j.ID))
+	if err != nil {
+		return err
+	}
+	without := ""
+	if c := j.Spec.GetCheckpoint(); c != nil {
+		// That directory is filled from the task's last checkpoint, not with files from a run by hand.
+		without = filepath.Clean(cmp.Or(c.GetDir(), saver.DefaultDir))
+	}
+	prep.files, prep.checkpointDir = files, without
+	if prep.project, err = stage.NewProject(prep.inputs, files, without); err != nil {
+		return errors.Join(err, p.stage.Release(prep.inputs))
+	}
+	if checker := inputcheck.New(ctx, watched); checker != nil {
+		prep.inputCheck = checker
+		p.wg.Go(func() { checker.Changed() }) // the first check reads the files, and no task needs it before its end
+	}
+	return nil
+}
+
+// fetchInputs puts the inputs into the store and returns their paths. The caller releases them, unless
+// there is an error.
+func (p *preparer) fetchInputs(ctx context.Context, inputs []*volleyv1.Input, log *slog.Logger) ([]string, error) {
+	files := make([]string, 0, len(inputs))
+	for i, in := range inputs {
+		var target string
+		err := stage.ValidateInput(in)
+		pause := fetchBackoff
+		for try := 1; err == nil; try++ {
+			target, err = p.stage.Fetch(ctx, in, p.cfg.Agent.ReadBlob)
+			if err == nil || try == fetchTries || !isTransient(err) {
+				break
+			}
+			log.Warn("input not fetched; trying again", "input", in.GetPath(), "error", err)
+			select {
+			case <-time.After(pause):
+				err = nil
+			case <-ctx.Done():
+				err = ctx.Err()
+			}
+			pause *= 2
+		}
+		if err != nil {
+			return nil, errors.Join(fmt.Errorf("%w: %w", errFetch, err), p.stage.Release(inputs[:i]))
+		}
+		files = append(files, target)
+	}
+	return files, nil
+}
+
+// prepareScript prepares the `run` text of a job, if it has one. A text that is read from a file
+// becomes one of the job's files.
+func (p *preparer) prepareScript(ctx context.Context, spec *volleyv1.JobSpec, prep *Prepared) (err error) {
+	if prep.shell == nil {
+		return nil
+	}
+	if prep.script, err = script.New(ctx, spec, p.stage); err != nil {
+		return fmt.Errorf("run: %w", err)
+	}
+	if file := prep.script.File(); file != nil && spec.GetWorkdir() == "" { // for a shared directory see scriptPath
+		prep.project, err = stage.NewProject(append(slices.Clip(prep.inputs), file), append(slices.Clip(prep.files), prep.script.Path()), prep.checkpointDir)
+	}
+	return err
+}
+
+// prepareGroups installs the remote shell for a multi-node job, and prepares its node groups.
+func (p *preparer) prepareGroups(ctx context.Context, j *Job, whole *Prepared, identity string) error {
+	if j.Spec.GetMultiNode() == nil {
+		return nil
+	}
+	p.shellOnce.Do(func() { p.shellDir, p.shellErr = p.installRemoteShell() })
+	if p.shellErr != nil {
+		return p.shellErr
+	}
+	for i, g := range j.Spec.GetMultiNode().GetGroups() {
+		spec := multinode.GroupSpec(j.Spec, g)
+		prep := *whole
+		prep.words, prep.shell, prep.program, prep.script, prep.groups = nil, nil, "", script.Script{}, nil
+		prep.baseEnv, prep.env, prep.path, prep.upstreams = nil, nil, "", nil
+		prep.limits = limitsOf(spec)
+		err := prep.parseCommand(spec)
+		if err == nil {
+			err = prep.buildBaseEnv(j, spec, p.cfg, identity)
+		}
+		if err == nil {
+			err = p.prepareScript(ctx, spec, &prep)
+		}
+		if err != nil {
+			return fmt.Errorf("multi_node.groups[%d]: %w", i, err)
+		}
+		prep.resolveProgram(&p.lookup, spec)
+		whole.groups = append(whole.groups, &prep)
+	}
+	return nil
+}
+
+// installRemoteShell links or copies Config.RemoteShell into binDir and returns that directory; empty:
+// ranks have no remote shell.
+func (p *preparer) installRemoteShell() (string, error) {
+	program, dir := p.cfg.RemoteShell, p.cfg.path(binDir)
+	if program == "" {
+		return "", nil
+	}
+	if strings.ContainsRune(dir, filepath.ListSeparator) {
+		p.log.Warn("ranks of multi-node jobs cannot start programs on other nodes: the path of the data directory has a character that PATH is separated by", "path", dir)
+		return "", nil
+	}
+	at := filepath.Join(dir, remoteShellName)
+	err := os.MkdirAll(dir, 0o711)
+	if err == nil {
+		if err = os.Remove(at); errors.Is(err, fs.ErrNotExist) {
+			err = nil
+		}
+	}
+	if err == nil && os.Link(program, at) != nil { // another file system
+		err = copyProgram(program, at)
+	}
+	if err != nil {
+		return "", fmt.Errorf("worker: program for tasks: %w", err)
+	}
+	return dir, nil
+}
+
+func copyProgram(from, to string) error {
+	r, err := os.Open(from)
+	if err != nil {
+		return err
+	}
+	defer r.Close()
+	// The caller has removed the old file, so a running program is never overwritten.
+	w, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o755)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(w, r)
+	return errors.Join(err, w.Close())
+}
+
+func isTransient(err error) bool {
+	switch status.Code(err) {
+	case codes.Unavailable, codes.Aborted, codes.Internal, codes.ResourceExhausted, codes.Canceled, codes.DeadlineExceeded:
+		return true
+	case codes.Unknown:
+		return errors.Is(err, stage.ErrCorrupt) || errors.Is(err, io.ErrUnexpectedEOF)
+	default:
+		return false
+	}
+}

@@ -1,0 +1,607 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package executor
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"os"
+	"runtime"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"syscall"
+
+	"github.com/volley-batch/volley/internal/rsh"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/core"
+	"github.com/volley-batch/volley/worker/devices"
+	"github.com/volley-batch/volley/worker/diskspace"
+	"github.com/volley-batch/volley/worker/limit"
+	"github.com/volley-batch/volley/worker/logs"
+	"github.com/volley-batch/volley/worker/multinode"
+	"github.com/volley-batch/volley/worker/output"
+	"github.com/volley-batch/volley/worker/peer"
+	"github.com/volley-batch/volley/worker/retention"
+	"github.com/volley-batch/volley/worker/runner"
+	"github.com/volley-batch/volley/worker/saver"
+	"github.com/volley-batch/volley/worker/stage"
+	"github.com/volley-batch/volley/worker/supervisor"
+	"github.com/volley-batch/volley/worker/tasksocket"
+	"github.com/volley-batch/volley/worker/workdir"
+)
+
+// Processes holds what all slots of a worker share. The exported fields do not change while tasks run.
+type Processes struct {
+	Supervisor *supervisor.Keeper // nil: all tasks are children of this process
+	// OutdatedSupervisor was started by another version of the program; nil: there is none. The agent
+	// replaces it when it is idle.
+	OutdatedSupervisor *supervisor.Client
+	Output             *output.Store
+	Archiver           *logs.Archiver // nil: output stays on this machine
+	Cleaner            *retention.Cleaner
+	Savers             *saver.Manager
+	Disk               *diskspace.Watcher
+	// Permits serves the requests of running tasks for permits. The caller sets it before the first task runs.
+	Permits limit.Taker
+
+	cfg           *Config
+	log           *slog.Logger
+	identity      *identity
+	runner        *runner.Runner // nil: the supervisor runs all processes
+	sandbox       *taskSandbox   // nil: none
+	stage         *stage.Store
+	preparer      preparer
+	sockets       *tasksocket.Dir
+	proxy         *limit.Proxy
+	work          string // root of the working directories
+	specs         specStore
+	multiNodeJobs multinode.Store
+	watcher       stage.Watcher // of the projects in slots
+	fused         fusedRuns
+	nextSlot      atomic.Int64 // number of the next new slot
+
+	// Found by Open, until TakeAdoption.
+	adopted []*Adopted
+	acks    []supervisor.ExitAck
+
+	ctx    context.Context // of background work; ends with Close
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
+}
+
+// Open takes over the supervisor of an earlier agent, or kills what that agent's tasks left running (which
+// takes up to two seconds), and opens the stores.
+func Open(cfg Config) (p *Processes, err error) {
+	p = &Processes{
+		cfg: &cfg, log: cfg.Logger, identity: newIdentity(&cfg),
+		work: cfg.path(workDir), specs: specStore{cfg.path(jobsDir), cfg.Logger}, multiNodeJobs: multinode.Store{Dir: cfg.path(multiNodeDir)},
+		proxy: limit.NewProxy(cfg.Logger, forbiddenAddrs(cfg.Sandbox)),
+		Disk: diskspace.New(diskspace.Config{
+			Dirs: []string{cfg.DataDir, cfg.path(outputDir), cfg.path(workDir)}, MinBytes: cfg.MinFreeBytes,
+			OnChange: cfg.Agent.SetDiskShortage, Stat: cfg.StatDisk, Logger: cfg.Logger,
+		}),
+	}
+	addSpareProc()
+	p.ctx, p.cancel = context.WithCancel(context.Background())
+	// Deal with the tasks of an earlier process first: they may hold a socket or write to a working directory.
+	box, err := openTaskSandbox(p.cfg)
+	if err != nil {
+		return nil, err
+	}
+	p.sandbox = box
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, box.close())
+		}
+	}()
+	if len(p.cfg.Supervisor) > 0 {
+		p.Supervisor, err = openSupervisor(p.cfg, p.identity, p.sandbox)
+	} else {
+		err = endSupervisor(cfg.path(supervisorDir), p.log)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if err := p.identity.markRunning(p.log); err != nil {
+		return nil, err
+	}
+	stop, err := p.startRunner()
+	if err != nil {
+		return nil, errors.Join(err, p.identity.markStopped())
+	}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, stop())
+		}
+	}()
+	if p.Output, err = output.Open(p.cfg.path(outputDir), output.Options{Keep: outputSegments(p.adopted)}); err != nil {
+		return nil, err
+	}
+	p.Archiver = p.newArchiver()
+	p.stage, err = stage.Open(p.cfg.path(blobsDir))
+	p.preparer = preparer{cfg: p.cfg, log: p.log, stage: p.stage, wg: &p.wg}
+	if err == nil {
+		p.sockets, err = tasksocket.OpenDir(p.cfg.SocketDir, p.cfg.path(socketsDir))
+	}
+	if err == nil {
+		for _, x := range p.adopted {
+			p.sockets.Reserve(x.socket)
+		}
+		err = workdir.RemoveSpares(p.work)
+	}
+	if err == nil && p.identity.crashed {
+		workdir.StripAbandoned(p.work, func(dir string) bool {
+			return slices.ContainsFunc(p.adopted, func(x *Adopted) bool { return x.dir == dir })
+		})
+	}
+	if err == nil {
+		p.Cleaner, err = retention.Open(retention.Config{
+			Dir: p.cfg.DataDir, Work: p.work, Output: p.Output, Inputs: p.stage, KeepFor: p.cfg.Retention, Logger: p.log,
+			Unneeded: p.cfg.Unneeded, Ask: cfg.Agent.AskUnneeded, Removed: p.Archiver.RemoveJobs,
+		})
+	}
+	if err == nil {
+		p.Savers, err = p.openSavers()
+	}
+	if err != nil {
+		return nil, errors.Join(err, p.Output.Close())
+	}
+	return p, nil
+}
+
+// addSpareProc raises GOMAXPROCS by one, once per process. Slots wait for their tasks in system calls.
+// While all Ps are in system calls, the Go scheduler retakes one after about 20 µs and wakes a thread to
+// look for work; with a spare P it waits 10 ms, by which time many short tasks have ended. For /bin/true
+// on two CPUs this saves 5 to 8 % of the CPU time and two thirds of the idle time. A second spare P gained
+// nothing.
+var addSpareProc = sync.OnceFunc(func() {
+	if os.Getenv("GOMAXPROCS") == "" { // respect an explicit setting
+		runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + 1)
+	}
+})
+
+// startRunner starts a runner, a supervisor or both. stop undoes that.
+func (p *Processes) startRunner() (stop func() error, err error) {
+	if p.Supervisor == nil || p.identity.mixed {
+		if p.runner, err = runner.New(runner.Options{ID: p.cfg.NodeID, Logger: p.log}); err != nil {
+			return nil, err
+		}
+	}
+	if p.Supervisor == nil {
+		return func() error { return errors.Join(p.runner.Close(), p.identity.markStopped()) }, nil
+	}
+	if c := p.Supervisor.Client(); c != nil && c.IsOutdated(p.cfg.Version) {
+		p.OutdatedSupervisor = c
+	}
+	if !p.identity.mixed || p.Supervisor.HasTasks() {
+		if err := p.Supervisor.Start(); err != nil {
+			return nil, errors.Join(fmt.Errorf("worker: %w", err), p.closeRunner())
+		}
+		p.adopted = p.parseAdopted(p.Supervisor.Client().Tasks())
+	}
+	return func() error {
+		if len(p.adopted) > 0 {
+			p.Supervisor.Detach() // leave the tasks to the next agent
+			return p.closeRunner()
+		}
+		return errors.Join(p.closeRunner(), p.Supervisor.Shutdown(), p.identity.markStopped())
+	}, nil
+}
+
+// newArchiver returns nil if output stays on this machine.
+func (p *Processes) newArchiver() *logs.Archiver {
+	if !p.cfg.ArchiveOutput {
+		return nil
+	}
+	return logs.NewArchiver(logs.ArchiverConfig{
+		Output: p.Output, Store: p.cfg.Store, NodeID: p.cfg.NodeID, Epoch: p.cfg.Epoch,
+		Every: p.cfg.ArchiveEvery, ClusterID: p.cfg.Agent.AwaitClusterID, FusedRuns: p.fused.list, Logger: p.log,
+	})
+}
+
+// openSavers must be called after the adopted tasks are known.
+func (p *Processes) openSavers() (*saver.Manager, error) {
+	return saver.Open(saver.Config{
+		DataDir:    p.cfg.DataDir,
+		WorkRoot:   p.work,
+		Node:       p.cfg.Name,
+		Store:      p.cfg.Store,
+		StoreLag:   p.cfg.StoreLag,
+		CacheBytes: p.cfg.BlockCache,
+		Peers:      p.cfg.BlockPeers,
+		OtherUser:  p.sandbox != nil && !p.sandbox.opts.User.None,
+		Logger:     p.log,
+		ClusterID:  p.cfg.Agent.AwaitClusterID,
+		MachineEnd: p.cfg.Agent.MachineEnd,
+		EndMargin:  p.cfg.EndMargin,
+		IsAdopted: func(lease, index uint64) bool {
+			return slices.ContainsFunc(p.adopted, func(x *Adopted) bool { return x.Lease == lease && x.index == index })
+		},
+		Report: func(c saver.Committed) {
+			p.cfg.Agent.ReportCheckpoint(c.Lease, core.Checkpoint{Index: c.Index, Number: c.Number, Until: c.At, Took: c.Took})
+		},
+	})
+}
+
+// Run does the background work until ctx ends: it removes the files of forgotten jobs, archives output and
+// watches the disks.
+func (p *Processes) Run(ctx context.Context) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() { p.Cleaner.Run(ctx) })
+	if p.Archiver != nil {
+		wg.Go(func() { p.Archiver.Run(ctx) })
+	}
+	p.Disk.Run(ctx)
+}
+
+// Close releases everything, and ends the supervisor unless it was detached. All slots must be closed.
+func (p *Processes) Close() error {
+	p.Savers.Close()
+	p.cancel()
+	p.wg.Wait()
+	p.watcher.Close()
+	_ = p.proxy.Close() // only listeners that no task needs any more
+	// Every task has been waited for. Only processes that tasks were allowed to leave behind still run.
+	switch {
+	case p.Supervisor == nil:
+		return errors.Join(p.Output.Close(), p.runner.Close(), p.sandbox.close(), p.sockets.Close(), p.identity.markStopped())
+	case p.Supervisor.IsDetached():
+		return errors.Join(p.Output.Close(), p.closeRunner(), p.identity.markDetached())
+	default:
+		return errors.Join(p.Output.Close(), p.closeRunner(), p.Supervisor.Shutdown(), p.sockets.Close(), p.identity.markStopped())
+	}
+}
+
+func (p *Processes) closeRunner() error {
+	if p.runner == nil {
+		return nil
+	}
+	return p.runner.Close()
+}
+
+// SandboxLabel returns the node label that names the sandbox layers in effect; nil: there is no sandbox.
+func (p *Processes) SandboxLabel() *volleyv1.Label {
+	if p.sandbox == nil {
+		return nil
+	}
+	return p.sandbox.label
+}
+
+// ConfinesThreads reports whether the sandbox changes the threads of slots, which then must be started
+// with runner.Go.
+func (p *Processes) ConfinesThreads() bool { return p.sandbox != nil && p.sandbox.box != nil }
+
+// Prepare prepares j in a new goroutine, since a sweep may take seconds to enumerate and an input minutes
+// to arrive. It then calls ready, which returns false if the job was forgotten meanwhile. If the
+// preparation fails, each task fails with its error. Prepare may be called under the agent's lock.
+func (p *Processes) Prepare(j *Job, ready func(*Prepared) bool) {
+	p.wg.Go(func() {
+		var prep *Prepared
+		var err error
+		for {
+			if !p.Disk.AwaitSpace(p.ctx) {
+				return // the worker is shutting down
+			}
+			// If the disk filled up meanwhile, wait for space instead of failing all tasks.
+			if prep, err = p.prepareOnce(j); err == nil || !errors.Is(err, syscall.ENOSPC) || !p.Disk.IsFull() {
+				break
+			}
+		}
+		if err != nil {
+			p.log.Error("job cannot be prepared; its tasks fail", "job", j.ID, "error", err)
+			// Only a failed fetch may succeed next time.
+			prep = &Prepared{err: err, retryable: errors.Is(err, errFetch)}
+		}
+		p.Cleaner.Keep(j.Number)
+		if !ready(prep) && prep.err == nil {
+			// Forget was called before the inputs were known.
+			if err := p.stage.Release(prep.stagedFiles()); err != nil {
+				p.log.Warn("input files not removed", "job", j.ID, "error", err)
+			}
+		}
+	})
+}
+
+func (p *Processes) prepareOnce(j *Job) (*Prepared, error) {
+	identity := p.identity.local()
+	if j.Supervised = p.useSupervisor(j); j.Supervised {
+		if err := p.specs.save(j); err != nil {
+			return nil, err
+		}
+		identity = p.identity.supervised()
+	}
+	return p.preparer.prepareJob(p.ctx, j, identity)
+}
+
+// useSupervisor reports whether the job's tasks run under the supervisor, and starts one if necessary. If
+// that fails they run in this process.
+func (p *Processes) useSupervisor(j *Job) bool {
+	if p.Supervisor == nil || p.cfg.Apart == nil {
+		return p.Supervisor != nil
+	}
+	if !p.cfg.Apart(j.Number) {
+		return false
+	}
+	if err := p.Supervisor.Start(); err != nil {
+		if !errors.Is(err, supervisor.ErrLeaving) {
+			p.log.Error("no supervisor: the tasks of a job end with this process", "job", j.ID, "error", err)
+		}
+		return false
+	}
+	p.cfg.Agent.SupervisorStarted()
+	return true
+}
+
+// Forget releases, in the background, what only the job's tasks needed. prep is nil if the job is not
+// prepared yet. It may be called under the agent's lock.
+func (p *Processes) Forget(j *Job, prep *Prepared) {
+	inputs := j.Spec.GetInputs()
+	if prep == nil || prep.err != nil {
+		inputs = nil
+	} else {
+		inputs = append(slices.Clone(inputs), prep.scripts()...)
+	}
+	p.wg.Go(func() {
+		if err := p.stage.Release(inputs); err != nil {
+			p.log.Warn("input files not removed", "job", j.ID, "error", err)
+		}
+		if p.Supervisor != nil {
+			p.specs.remove(j.Number)
+		}
+		p.fused.forget(j.Number)
+		p.Cleaner.Forget(j.Number, j.ID)
+	})
+}
+
+// RemoveJobs removes the output and working directories of deleted jobs, in the background.
+func (p *Processes) RemoveJobs(jobs []uint64) {
+	p.wg.Go(func() { p.Cleaner.RemoveNow(p.ctx, jobs) })
+}
+
+// SetUnneeded passes the answer to Agent.AskUnneeded on to the cleaner, in the background.
+func (p *Processes) SetUnneeded(jobs []uint64) {
+	p.wg.Go(func() { p.Cleaner.SetUnneeded(jobs) })
+}
+
+// EndMultiNode removes the saved start of a multi-node job, in the background.
+func (p *Processes) EndMultiNode(lease uint64) {
+	if p.Supervisor == nil {
+		return
+	}
+	p.wg.Go(func() {
+		if err := p.multiNodeJobs.RemoveLeases(func(l uint64) bool { return l == lease }); err != nil {
+			p.log.Warn("start of a multi-node job not removed", "lease", lease, "error", err)
+		}
+	})
+}
+
+// NewSlot returns a slot for the calling goroutine.
+func (p *Processes) NewSlot() *Slot {
+	sock, err := p.sockets.Listen()
+	if err != nil {
+		p.log.Error("no socket for tasks; VOLLEY_SOCKET is not set", "error", err)
+	}
+	return newSlot(p, int(p.nextSlot.Add(1)-1), sock)
+}
+
+// FlushOutput writes the output index, so that the output of ended tasks can be found after a crash. Call
+// it before their results are spooled.
+func (p *Processes) FlushOutput() {
+	if err := p.Output.Flush(); err != nil && !errors.Is(err, output.ErrClosed) {
+		p.log.Error("output index not written; output of the last tasks may be lost", "error", err)
+	}
+}
+
+// LogSource returns where the output of this worker's tasks is read from.
+func (p *Processes) LogSource() *logs.Source {
+	return &logs.Source{Store: p.Output, Resolve: p.resolveOutputRef, Workdir: p.workdirOf, Archiver: p.Archiver}
+}
+
+// resolveOutputRef returns the reference under which the output of an attempt is stored.
+func (p *Processes) resolveOutputRef(ref output.Ref) output.Ref {
+	if _, err := p.Output.Lookup(ref); err != nil && ref.Attempt == 1 { // only first attempts are fused
+		ref.Index = p.fused.firstIndex(ref.Job, ref.Index)
+	}
+	return ref
+}
+
+// workdirOf returns the working directory of an attempt; empty: it does not exist.
+func (p *Processes) workdirOf(ref output.Ref) string {
+	return workdir.Find(p.work, p.cfg.Agent.JobID(ref.Job), ref.Index, ref.Attempt)
+}
+
+// runRemoteShell is the tasksocket.RemoteShell of the rank t.
+func (p *Processes) runRemoteShell(ctx context.Context, t *Task, conn net.Conn, line []byte) error {
+	req, err := rsh.Parse(line)
+	if err != nil {
+		return err
+	}
+	g := t.MultiNode
+	node, ok := multinode.NodeOfHost(t.Job, req.Host)
+	if !ok || node >= g.Nodes {
+		return fmt.Errorf("unknown host %q: the nodes of this job are %s to %s", req.Host, multinode.HostName(t.Job, 0), multinode.HostName(t.Job, int(g.Nodes)-1))
+	}
+	if int(node) >= len(g.Start.GetNodes()) {
+		return errors.New("this worker does not know the other nodes of the job: it was restarted, and could not read what it had kept of them")
+	}
+	x := &volleyv1.ExecStart{Job: t.Job, Attempt: t.Attempt, Node: node, Secret: g.Start.GetSecret(), Line: req.Line}
+	defer t.beginRemoteShell(func(running bool) { p.saveRemoteShells(t, running) })() // before the program can run
+	call, err := p.cfg.Agent.Exec(ctx, g.Start.GetNodes()[node], x)
+	if err != nil {
+		return err
+	}
+	defer call.Close()
+	err = call.Relay(conn)
+	if e, ok := errors.AsType[*peer.DisconnectError](err); ok && e.Interrupted {
+		t.noteShellCut("worker " + e.Worker + " was replaced, or has gone, while it ran programs there")
+	}
+	return err
+}
+
+// saveRemoteShells records whether the rank runs programs on other nodes, for an agent that adopts it.
+// After a detach the record stays, because the detach is what ends these programs.
+func (p *Processes) saveRemoteShells(t *Task, running bool) {
+	if p.Supervisor == nil || !t.Supervised || p.Supervisor.IsDetached() {
+		return
+	}
+	if err := p.multiNodeJobs.SetRemoteShells(t.Lease, t.Index, running); err != nil {
+		p.log.Warn("not noted whether a rank runs programs on other nodes", "job", t.JobID, "rank", t.Index, "error", err)
+	}
+}
+
+// detectGPUOutOfMemory searches the recorded output of a failed task for a message that a GPU ran out of
+// memory, and changes the outcome if there is one.
+func (p *Processes) detectGPUOutOfMemory(t *Task, ref output.Ref, r *Result) {
+	if t.Devices.IsEmpty() || r.Outcome != volleyv1.Outcome_OUTCOME_FAILED || r.ExitCode == 0 {
+		return
+	}
+	var tail bytes.Buffer
+	for _, stream := range []output.Stream{output.Stderr, output.Stdout} {
+		tail.Reset()
+		if _, err := p.Output.Read(ref, stream, -oomTailBytes, &tail); err != nil {
+			p.log.Debug("output of a failed task not searched", "attempt", ref.String(), "error", err)
+			return
+		}
+		if line := devices.OutOfMemoryLine(tail.Bytes()); line != "" {
+			r.Outcome = volleyv1.Outcome_OUTCOME_GPU_OUT_OF_MEMORY
+			r.addReason("out of GPU memory: " + line)
+			return
+		}
+	}
+}
+
+// parseAdopted returns the supervisor's tasks, sorted by slot and then by start, and keeps new slots from
+// using their slot numbers.
+func (p *Processes) parseAdopted(tasks []supervisor.Task) []*Adopted {
+	var list []*Adopted
+	for i := range tasks {
+		x := &Adopted{Task: tasks[i]}
+		p.nextSlot.Store(max(p.nextSlot.Load(), int64(x.Slot)+1))
+		var err error
+		if x.taskRecord, err = parseTaskRecord(x.Record); err != nil {
+			p.log.Error("the record of a task of an earlier process is damaged; the task is stopped and queued again", "slot", x.Slot, "error", err)
+			p.acks = p.Discard(x, p.acks)
+			continue
+		}
+		list = append(list, x)
+	}
+	slices.SortFunc(list, func(x, y *Adopted) int {
+		return cmp.Or(cmp.Compare(x.Slot, y.Slot), cmp.Compare(x.Seq, y.Seq))
+	})
+	return list
+}
+
+// TakeAdoption returns what an earlier agent left under the supervisor, and removes the files of its other
+// jobs. Call it once, and only with a supervisor. It and the other methods for adopted tasks may be called
+// under the agent's lock, except ResumeSlot.
+func (p *Processes) TakeAdoption() (Adoption, error) {
+	list := p.adopted
+	jobs, err := p.specs.load(func(job uint64) bool {
+		return slices.ContainsFunc(list, func(x *Adopted) bool { return x.Job == job })
+	})
+	if err != nil {
+		return Adoption{}, err
+	}
+	err = p.multiNodeJobs.RemoveLeases(func(lease uint64) bool {
+		return !slices.ContainsFunc(list, func(x *Adopted) bool { return x.Lease == lease })
+	})
+	if err != nil {
+		return Adoption{}, fmt.Errorf("worker: %w", err)
+	}
+	acks := p.acks
+	p.adopted, p.acks = nil, nil
+	return Adoption{Tasks: list, Jobs: jobs, Acks: acks}, nil
+}
+
+// Discard gets rid of a task that will not be reported: it kills the task, or if that has ended, appends
+// its exit to acks.
+func (p *Processes) Discard(x *Adopted, acks []supervisor.ExitAck) []supervisor.ExitAck {
+	if x.Exit != nil {
+		return append(acks, supervisor.ExitAck{Slot: x.Slot, Seq: x.Seq})
+	}
+	if err := p.Supervisor.Client().Stop(x.Slot, x.Seq, true, "not known to the worker"); err != nil {
+		p.log.Warn("task not stopped", "slot", x.Slot, "error", err)
+	}
+	return acks
+}
+
+// LoadMultiNode reads the grant and the start that an earlier agent saved for a lease of a multi-node job.
+func (p *Processes) LoadMultiNode(lease uint64) (*volleyv1.Grant, *volleyv1.GangStart, error) {
+	return p.multiNodeJobs.Load(lease)
+}
+
+// ResumeTask resumes the accounting for t, which is the adopted task x, after its devices are reserved.
+func (p *Processes) ResumeTask(t *Task, x *Adopted) {
+	p.adoptRemoteShells(t)
+	resumeDevices(p.cfg.Devices, t, x.index, x.PID)
+}
+
+// adoptRemoteShells notes if the change of agents has ended programs that the rank ran on other nodes.
+func (p *Processes) adoptRemoteShells(t *Task) {
+	if t.Spec.GetMultiNode() == nil {
+		return
+	}
+	if p.multiNodeJobs.HasRemoteShells(t.Lease, t.Index) {
+		t.noteShellCut("its worker was replaced while it ran programs on other nodes")
+	}
+}
+
+// ResumeSlot is NewSlot for an adopted task. It blocks until the task has ended, and stores how in r.
+func (p *Processes) ResumeSlot(t *Task, x *Adopted, r *Result) *Slot {
+	var sock *tasksocket.Socket
+	if x.socket != "" {
+		var err error
+		if sock, err = tasksocket.Resume(x.socket); err != nil {
+			p.log.Error("no socket for an adopted task; what it reports there is lost", "error", err)
+		}
+	}
+	s := newSlot(p, x.Slot, sock)
+	s.selectLauncher(true)
+	if err := s.out.Resume(x.outputRef(), x.place); err != nil {
+		p.log.Error("output of an adopted task is not followed", "error", err)
+	}
+	s.awaitAdopted(t, x, r)
+	return s
+}
+
+// RecoverResult stores in r the result of t, which is the adopted task x and has ended without being
+// reported. next is the adopted task after x; nil: none.
+func (p *Processes) RecoverResult(t *Task, x, next *Adopted, r *Result) {
+	if x.ownDir {
+		defer stage.StripAbandoned(x.dir)
+	}
+	p.adoptRemoteShells(t)
+	p.fused.add(t)
+	var end *[2]int64 // of its output
+	if next != nil && next.place.Segment == x.place.Segment {
+		end = &next.place.Start
+	}
+	if _, err := p.Output.Recover(x.outputRef(), x.place, end); err != nil {
+		p.log.Error("output not recorded", "job", t.JobID, "index", x.index, "attempt", x.Attempt, "error", err)
+		r.Reason = "output lost: " + err.Error()
+	}
+	r.setExit(&x.Exit.Result)
+	if x.Result == nil {
+		// What its devices did after the last agent ended is unknown.
+		p.detectGPUOutOfMemory(t, x.outputRef(), r)
+		if account, ok := p.cfg.Devices.InheritedAccount(deviceKey(t, x.index), t.Attempt); ok {
+			usage := account.Usage()
+			r.gpu = devices.ReportedUse(&usage)
+		}
+		r.gpu.Millis = t.Devices.DeviceMillis(r.Duration)
+	}
+	t.blameCutShells(r)
+	// One part of a bisected task says nothing about the whole, and neither does a failure that had yet to
+	// be bisected.
+	r.Lost = x.Exit.Lost || !x.isWholeTask() || x.count > 1 && r.mayBeOneRecord() || x.Result == nil && x.ownDir && requestsRequeue(t, x.dir, r)
+	if !r.Lost {
+		x.collectResult(t, r)
+	}
+}

@@ -1,0 +1,115 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package executor
+
+import (
+	"errors"
+	"time"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/core"
+	"github.com/volley-batch/volley/worker/limit"
+	"github.com/volley-batch/volley/worker/runner"
+	"github.com/volley-batch/volley/worker/selfreport"
+)
+
+// Result is how a task ended. The zero Result is a success.
+type Result struct {
+	Outcome   volleyv1.Outcome
+	ExitCode  int
+	StartedAt time.Time
+	Duration  time.Duration
+	PeakKiB   uint64
+	CPUMillis uint64
+	// Reason explains the outcome; it may be empty.
+	Reason string
+	// Output is the JSON object that the task reported. The agent takes ownership of it.
+	Output []byte
+	// Metric is valid if HasMetric is set.
+	Metric    float64
+	HasMetric bool
+	// Lost: the outcome is unknown, through no fault of the task.
+	Lost bool
+	// Abandoned: the task keeps running without this agent.
+	Abandoned bool
+	// Seq is the supervisor's number for the task's last process; 0: none.
+	Seq uint64
+
+	gpu core.GPUUse
+	// parts has the results of a fused task that failed and was bisected. If it is empty, all indexes have
+	// the same outcome.
+	parts []partResult
+	// requeueRequested: the task asked to be queued again, and Outcome is the answer.
+	requeueRequested bool
+	// signalled: a signal ended the process, and ExitCode says which.
+	signalled bool
+}
+
+// partResult is the result of some indexes of a fused task.
+type partResult struct {
+	first, count uint64
+	result       Result
+}
+
+// SetNotStarted makes r the result of a task that could not start because of err.
+func (r *Result) SetNotStarted(err error) {
+	*r = Result{Outcome: volleyv1.Outcome_OUTCOME_NOT_STARTED, StartedAt: time.Now(), Reason: err.Error()}
+	if _, refused := errors.AsType[*limit.RefusedError](err); refused {
+		r.Outcome = volleyv1.Outcome_OUTCOME_REFUSED
+	}
+}
+
+// ToReport fills in the part of the result that goes to the coordinator. to must be zero.
+func (r *Result) ToReport(to *core.Result) {
+	to.Outcome, to.ExitCode, to.Reason, to.Lost = r.Outcome, uint32(r.ExitCode), r.Reason, r.Lost
+	to.StartedAt, to.Duration, to.CPUMillis, to.PeakKiB, to.GPU = r.StartedAt, r.Duration, r.CPUMillis, r.PeakKiB, r.gpu
+	to.Output, to.Metric, to.HasMetric = r.Output, r.Metric, r.HasMetric
+	if len(r.parts) > 0 {
+		to.Parts = make([]core.PartResult, len(r.parts))
+		for i := range r.parts {
+			p := &r.parts[i]
+			to.Parts[i].First, to.Parts[i].Count = p.first, p.count
+			p.result.ToReport(&to.Parts[i].Result)
+		}
+	}
+}
+
+// setExit copies how the process ended.
+func (r *Result) setExit(res *runner.Result) {
+	r.Outcome, r.ExitCode, r.signalled = res.Outcome, res.ExitCode, res.Signal != 0
+	r.StartedAt, r.Duration = res.StartedAt, res.Duration
+	r.PeakKiB, r.CPUMillis = uint64(res.PeakMemoryBytes)>>10, uint64(res.CPUTime.Milliseconds())
+	if res.Reason != "" {
+		r.Reason = res.Reason
+	}
+}
+
+// setSelfReport adds what the task reported about itself.
+func (r *Result) setSelfReport(m *selfreport.Report, t *Task) {
+	sum := m.Finish(t.Spec.GetMetric().GetName())
+	r.Output, r.Metric, r.HasMetric = sum.Output, sum.Metric, sum.HasMetric
+	if r.Reason != "" && sum.Remarks != "" {
+		r.Reason += "; "
+	}
+	r.Reason += sum.Remarks
+}
+
+func (r *Result) addReason(text string) {
+	if r.Reason != "" {
+		r.Reason += "; "
+	}
+	r.Reason += text
+}
+
+// mayBeOneRecord reports whether a single bad record could have caused the outcome.
+func (r *Result) mayBeOneRecord() bool {
+	if r.Lost || r.Abandoned {
+		return false
+	}
+	switch r.Outcome {
+	case volleyv1.Outcome_OUTCOME_FAILED, volleyv1.Outcome_OUTCOME_TIMED_OUT, volleyv1.Outcome_OUTCOME_OUT_OF_MEMORY:
+		return true
+	default:
+		return false
+	}
+}

@@ -1,0 +1,922 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package executor
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+	"github.com/volley-batch/volley/worker/inputcheck"
+	"github.com/volley-batch/volley/worker/limit"
+	"github.com/volley-batch/volley/worker/multinode"
+	"github.com/volley-batch/volley/worker/output"
+	"github.com/volley-batch/volley/worker/peer"
+	"github.com/volley-batch/volley/worker/runner"
+	"github.com/volley-batch/volley/worker/sandbox"
+	"github.com/volley-batch/volley/worker/saver"
+	"github.com/volley-batch/volley/worker/selfreport"
+	"github.com/volley-batch/volley/worker/supervisor"
+	"github.com/volley-batch/volley/worker/tasksocket"
+	"github.com/volley-batch/volley/worker/workdir"
+)
+
+// Exit codes of shells and of env, which start programs for tasks.
+const (
+	exitSyntax    = 2
+	exitNoProgram = 126 // the file exists and cannot be executed
+	exitNotFound  = 127
+)
+
+// sharedResults is the remark on a results.json in a directory that tasks share.
+const sharedResults = `results.json is not read in a workdir that tasks share: write a line {"result": {…}} to the socket VOLLEY_SOCKET`
+
+// Slot runs one task after the other as processes. It belongs to one goroutine, which it pins to its thread.
+type Slot struct {
+	p          *Processes
+	number     int
+	launcher   launcher            // of the current task: local or supervised
+	local      *localLauncher      // nil until a task needs it
+	supervised *supervisedLauncher // nil until a task needs it
+	onPID      func(pid int)       // records the pid of the current process; a field, to save an allocation per task
+	out        *output.Slot
+	workdir    *workdir.Slot
+	sock       *tasksocket.Socket // nil: none
+	limitURLs  limitURLs
+
+	// Of the last job, since tasks of one job tend to come in a row.
+	prep    *Prepared
+	command commandBuilder
+	point   sharding.Point
+	reader  *sharding.Reader
+
+	// Of the current process.
+	current execution
+	spec    runner.Spec
+	saver   *saver.Saver // nil: the task has no checkpoints
+	errPath string       // file of its standard error, if it has a checkpoint hook
+}
+
+func newSlot(p *Processes, number int, sock *tasksocket.Socket) *Slot {
+	s := &Slot{
+		p: p, number: number, sock: sock,
+		out:       p.Output.Slot(number),
+		workdir:   workdir.NewSlot(p.work, number, &p.watcher, p.cfg.Agent.HasBacklog),
+		limitURLs: limitURLs{proxy: p.proxy, version: p.cfg.Version, log: p.log},
+	}
+	if sock != nil && p.Supervisor != nil {
+		s.limitURLs.file = sock.Path + routesSuffix
+	}
+	s.onPID = func(pid int) { beginDevices(p.cfg.Devices, s.current.task, s.current.index, pid) }
+	return s
+}
+
+// Number identifies the slot to the supervisor.
+func (s *Slot) Number() int { return s.number }
+
+// Run runs the task and stores in r, which must be zero, how it ended.
+func (s *Slot) Run(t *Task, r *Result) {
+	s.workdir.Busy()
+	if err := s.prepareForJob(t); err != nil {
+		r.SetNotStarted(err)
+		return
+	}
+	s.p.fused.add(t)
+	s.runProcess(t, t.Index, t.Count, r)
+	if t.Prepared.bisectOnFailure {
+		s.bisectFailure(t, r)
+	}
+}
+
+// Idle is called when no task follows the last one.
+func (s *Slot) Idle() {
+	s.workdir.Idle()
+	if s.local != nil {
+		s.local.sandbox.clean()
+	}
+}
+
+// Close releases the slot.
+func (s *Slot) Close() {
+	s.closeReader()
+	s.workdir.Close()
+	if s.local != nil {
+		s.local.close(s.p.log)
+	}
+	if s.supervised != nil {
+		s.supervised.close()
+	}
+	if s.sock != nil {
+		s.sock.Close(s.isSupervised() && s.p.Supervisor.IsDetached())
+	}
+}
+
+func (s *Slot) closeReader() {
+	if s.reader != nil {
+		// It was only read from, so the error does not matter.
+		_ = s.reader.Close()
+		s.reader = nil
+	}
+}
+
+// prepareForJob sets the slot up for t's job, unless the last task was of the same job.
+func (s *Slot) prepareForJob(t *Task) error {
+	if t.Prepared.err != nil {
+		return t.Prepared.err
+	}
+	s.selectLauncher(t.Supervised)
+	if s.prep == t.Prepared {
+		return nil
+	}
+	s.closeReader()
+	s.prep = nil
+	s.workdir.SwitchJob(t.Prepared.project)
+	s.command.prep, s.command.env = t.Prepared, runner.NewEnvBuilder(t.Prepared.baseEnv)
+	s.point = sharding.Point{}
+	if t.Prepared.manifest != nil {
+		reader, err := t.Prepared.manifest.Open(t.Prepared.dir)
+		if err != nil {
+			return err
+		}
+		s.reader = reader
+	}
+	s.prep = t.Prepared
+	return nil
+}
+
+// selectLauncher selects what starts the processes of the next task.
+func (s *Slot) selectLauncher(supervised bool) {
+	p := s.p
+	if supervised {
+		if s.supervised == nil {
+			s.supervised = &supervisedLauncher{sup: p.Supervisor, devices: p.cfg.Devices, slot: s.number}
+		}
+		s.launcher = s.supervised
+		return
+	}
+	if s.local == nil {
+		s.local = &localLauncher{runner: p.runner, slot: p.runner.NewSlot(), sandbox: p.sandbox.newSlotSandbox(s.number, p.log), besides: &p.wg}
+	}
+	s.launcher = s.local
+}
+
+// isSupervised reports whether the current or last task runs under the supervisor.
+func (s *Slot) isSupervised() bool { return s.launcher == launcher(s.supervised) }
+
+// runProcess runs one process for count consecutive indexes: working directory, checkpoint, environment,
+// process, results.
+func (s *Slot) runProcess(t *Task, index, count uint64, r *Result) {
+	s.current = execution{task: t, index: index, count: count}
+	c := &s.current
+	err := s.computeParameters(c)
+	if err == nil {
+		err = s.enterDir(c)
+	}
+	if err == nil && t.MultiNode != nil {
+		err = s.prepareRank(c)
+	}
+	if err == nil {
+		err = s.restoreCheckpoint(c)
+	}
+	if err == nil {
+		err = s.buildCommand(c)
+	}
+	if err != nil {
+		r.SetNotStarted(err)
+		s.endSaving(c, r)
+	} else {
+		c.changedInput = s.prep.inputCheck.ChangedRecently()
+		s.execute(c, r)
+		saved := s.endSaving(c, r)
+		if r.Abandoned {
+			s.workdir.Abandon()
+			return // the next agent does the rest
+		}
+		s.collectResult(c, r, saved)
+	}
+	s.limitURLs.close()
+	s.leaveDir(c)
+}
+
+// computeParameters computes the point, or the records, of the task.
+func (s *Slot) computeParameters(c *execution) error {
+	p := s.prep
+	c.records = sharding.Run{First: c.index, Count: c.count}
+	switch {
+	case p.space != nil:
+		if err := p.space.Decode(c.index, &s.point); err != nil {
+			return err
+		}
+		c.parameters = s.point
+	case p.shards != nil:
+		first := p.shards.At(c.index)
+		c.records = first
+		if c.count > 1 {
+			last := p.shards.At(c.index + c.count - 1)
+			c.records.Count = last.End() - first.First
+		}
+		if c.records.Count == 0 {
+			return fmt.Errorf("index %d: the data set has %d shards", c.index, p.shards.Len())
+		}
+		if c.records.Count == 1 {
+			rec, err := s.reader.Record(c.records.First)
+			if err != nil {
+				return err
+			}
+			c.parameters = rec.Point
+		}
+	}
+	return nil
+}
+
+// enterDir creates the task's working directory, with its inputs and records.
+func (s *Slot) enterDir(c *execution) error {
+	t := c.task
+	if c.dir = t.Spec.GetWorkdir(); c.dir == "" {
+		var err error
+		if c.dir, err = s.workdir.Make(t.JobID, t.Size, c.index, t.Attempt); err != nil {
+			return err
+		}
+		c.ownDir = true
+		if err := s.workdir.PutProject(c.dir, s.prep.project); err != nil {
+			return err
+		}
+	}
+	if !c.ownDir || s.prep.project.Has(selfreport.FileName) { // left by a manual run, for example
+		c.staleResults = selfreport.StampIn(c.dir)
+	}
+	if !s.prep.writeRecords {
+		return nil
+	}
+	name := s.prep.recordsName
+	if s.prep.project.Has(name) { // the project has the whole data set under that name
+		name = ".volley-" + name
+	}
+	c.recordsPath = filepath.Join(c.dir, name)
+	if !c.ownDir {
+		// Tasks share the directory, so the name must be unique.
+		ext := filepath.Ext(s.prep.recordsName)
+		c.recordsPath = filepath.Join(c.dir, fmt.Sprintf(".volley-records-%s-%d.%d%s", c.task.JobID, c.index, c.task.Lease, ext))
+	}
+	// Never follow a link: in a shared directory a task may have planted one, to make the worker write
+	// where the task may not.
+	_ = os.Remove(c.recordsPath)
+	f, err := os.OpenFile(c.recordsPath, os.O_CREATE|os.O_WRONLY|os.O_EXCL, 0o644)
+	if err != nil {
+		return fmt.Errorf("records: %w", err)
+	}
+	err = sharding.WriteRecords(f, s.reader, c.records)
+	if err == nil && c.ownDir {
+		err = chownLikeDir(f, c.dir)
+	}
+	return errors.Join(err, f.Close())
+}
+
+// prepareRank prepares a rank of a multi-node job and blocks until all ranks start.
+func (s *Slot) prepareRank(c *execution) error {
+	t := c.task
+	if t.Supervised {
+		// Connect now: setting up the supervisor's thread and sandbox is the slowest part of a start.
+		if err := s.supervised.connect(); err != nil && !errors.Is(err, supervisor.ErrLeaving) {
+			s.p.log.Warn("the supervisor was not reached ahead of a start", "job", t.JobID, "rank", c.index, "error", err)
+		}
+	}
+	if err := t.MultiNode.AwaitStart(t); err != nil {
+		return err
+	}
+	g := t.MultiNode
+	if t.Supervised {
+		g.saveOnce.Do(func() {
+			if err := s.p.multiNodeJobs.Save(t.Job, t.Lease, &g.Layout, g.Start); err != nil {
+				s.p.log.Warn("start of a multi-node job not kept; after a restart of the worker its ranks can start nothing on other nodes", "job", t.JobID, "error", err)
+			}
+		})
+	}
+	if err := s.rankOf(c).WriteHostsFile(); err != nil {
+		return fmt.Errorf("file of hosts: %w", err)
+	}
+	return nil
+}
+
+// rankOf describes the rank of an execution, after the start of its multi-node job.
+func (s *Slot) rankOf(c *execution) *multinode.Rank {
+	t := c.task
+	r := &multinode.Rank{Layout: &t.MultiNode.Layout, Start: t.MultiNode.Start, Index: c.index, Job: t.Job, JobID: t.JobID, Spec: t.Spec, HostsFile: c.hostsPath()}
+	if s.p.preparer.shellDir != "" {
+		r.RemoteShell = remoteShellCommand
+	}
+	return r
+}
+
+// buildCommand fills s.spec with command line and environment.
+func (s *Slot) buildCommand(c *execution) error {
+	p, t, b := s.prep, c.task, &s.command
+	var rank *multinode.Rank
+	if t.MultiNode != nil {
+		rank = s.rankOf(c)
+	}
+	b.setTaskEnv(c, s.sock, rank)
+	if err := b.expandCommand(c); err != nil {
+		return err
+	}
+	if s.saver != nil {
+		b.env.Set(checkpointVariable, s.saver.Dir())
+		if dir := s.saver.RanksDir(); dir != "" {
+			b.env.Set(ranksVariable, dir)
+		} else {
+			b.env.Set(requeueVariable, filepath.Join(c.dir, requeueName))
+		}
+	}
+	s.p.cfg.Devices.SetEnv(t.Devices, b.env)
+	if rank != nil && rank.RemoteShell != "" { // after the job has set its own PATH
+		b.env.Add("PATH=" + s.p.preparer.shellDir + ":" + b.searchPath(defaultPath))
+	}
+	if len(p.upstreams) > 0 {
+		if err := s.limitURLs.open(t, s.asker(t), p.upstreams, b.env); err != nil {
+			return err
+		}
+	}
+	program, err := b.program(&s.p.preparer.lookup, c.dir)
+	if err != nil {
+		return err
+	}
+	limits := p.limits
+	limits.Hidden = runner.HideNodes(s.p.cfg.Devices.HiddenNodes(t.Devices))
+	s.spec = runner.Spec{
+		Path:    program,
+		Args:    b.args,
+		Env:     b.env.Env(),
+		Dir:     c.dir,
+		Limits:  limits,
+		Timeout: p.timeout,
+
+		MaxOutput: p.maxOutput,
+		Host:      t.allowsBeside(),
+		Grace:     p.grace,
+		Shown:     s.hiddenFiles(c),
+	}
+	return nil
+}
+
+// asker identifies the task in its requests for permits.
+func (s *Slot) asker(t *Task) limit.Requester {
+	return limit.Requester{Taker: s.p.Permits, Job: t.Job, Priority: t.Spec.GetPriority()}
+}
+
+// setSocketTask lets the task take permits on its socket and, if it is a rank, start programs on other nodes.
+func (s *Slot) setSocketTask(t *Task) {
+	var shell tasksocket.RemoteShell
+	if t.MultiNode != nil {
+		shell = func(ctx context.Context, conn net.Conn, line []byte) error {
+			return s.p.runRemoteShell(ctx, t, conn, line)
+		}
+	}
+	s.sock.SetTask(s.asker(t), shell)
+}
+
+// externalFiles yields the files and directories of the machine that the task uses in place.
+func (s *Slot) externalFiles(c *execution) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for _, path := range s.prep.external {
+			if !yield(path) {
+				return
+			}
+		}
+		if s.reader == nil {
+			return
+		}
+		for i := c.records.First; i < c.records.End(); i++ {
+			if path := s.reader.File(i); path == "" || !yield(path) {
+				return
+			}
+		}
+	}
+}
+
+// hiddenFiles returns those of externalFiles that the sandbox would hide unless they are in runner.Spec.Shown.
+func (s *Slot) hiddenFiles(c *execution) (list []string) {
+	if s.p.sandbox == nil {
+		return nil
+	}
+	for path := range s.externalFiles(c) {
+		if path = sandbox.PathToShow(path, s.p.cfg.DataDir); path != "" {
+			list = append(list, path)
+		}
+	}
+	slices.Sort(list)
+	return slices.Compact(list)
+}
+
+// execute starts the process and waits for its end, with or without a supervisor.
+func (s *Slot) execute(c *execution, r *Result) {
+	t := c.task
+	c.needsPID = !t.Devices.IsEmpty() || !t.job.IsShort.Load() || s.saver != nil
+	if s.sock != nil {
+		c.socket = s.sock.Path
+	}
+	if err := s.prepareLaunch(c); err != nil {
+		r.SetNotStarted(err)
+		return
+	}
+	if s.sock != nil {
+		s.sock.Begin(t.Supervised)
+		s.setSocketTask(t)
+	}
+	var proc process
+	err := t.AwaitPermit()
+	if err == nil {
+		proc, err = s.launcher.start()
+	}
+	if err != nil {
+		s.closeOutput(c, r, false)
+		if r.Lost = errors.Is(err, supervisor.ErrLeaving); !r.Lost {
+			r.SetNotStarted(err)
+		}
+		return
+	}
+	t.MarkStarted()
+	s.onPID(proc.pid())
+	s.awaitExit(c, proc, time.Now(), r)
+}
+
+// prepareLaunch has the launcher prepare the process. It blocks while an earlier run of the same attempt
+// still writes to the output; that run has lost its lease and is being stopped.
+func (s *Slot) prepareLaunch(c *execution) error {
+	for {
+		err := s.launcher.prepare(c, &s.spec, s.out)
+		if !errors.Is(err, output.ErrRunning) {
+			return err
+		}
+		select {
+		case <-c.task.Stopped():
+			return ErrStoppedBeforeStart
+		case <-time.After(20 * time.Millisecond):
+		}
+	}
+}
+
+// awaitExit waits for a process that started at began, and stores how it ended in r. Meanwhile the task
+// can be stopped, and programs can run beside it.
+func (s *Slot) awaitExit(c *execution, proc process, began time.Time, r *Result) {
+	t := c.task
+	t.setOnStop(s.saveBeforeStop(proc.stop), proc.kill)
+	defer s.saveBeforeTimeout(began)()
+	s.setHost(t, proc)
+	exit, err := proc.wait(s.onPID)
+	s.setHost(t, nil)
+	t.setOnStop(nil, nil)
+	if err != nil {
+		abandonDevices(s.p.cfg.Devices, t, c.index)
+		if r.Abandoned = errors.Is(err, errLeftToSupervisor); !r.Abandoned {
+			s.closeOutput(c, r, true)
+			r.Lost, r.StartedAt = true, time.Now()
+		}
+		return
+	}
+	r.Seq, r.Lost, c.stragglers = exit.seq, exit.lost, exit.Stragglers
+	s.closeOutput(c, r, false) // an escaped process holds only a pipe that nobody reads
+	r.setExit(&exit.Result)
+	s.p.detectGPUOutOfMemory(t, c.outputRef(), r)
+	endDevices(s.p.cfg.Devices, t, c.index, r)
+	t.blameCutShells(r)
+}
+
+// setHost sets what runs programs beside the task, if the task allows that; nil: its process has ended.
+func (s *Slot) setHost(t *Task, h peer.Rank) {
+	if !t.allowsBeside() {
+		return
+	}
+	if h != nil && t.Spec.GetCheckpoint().GetHook() != "" {
+		s.errPath = s.out.Path(output.Stderr)
+	}
+	t.setHost(h)
+	s.p.cfg.Agent.HostChanged()
+}
+
+// closeOutput ends the output of an execution and records its location. With stillWritten, an unreachable
+// supervisor may append more.
+func (s *Slot) closeOutput(c *execution, r *Result, stillWritten bool) {
+	if _, err := s.out.End(stillWritten); err != nil {
+		s.p.log.Error("output not recorded", "job", c.task.JobID, "index", c.index, "attempt", c.task.Attempt, "error", err)
+		r.Reason = "output lost: " + err.Error()
+	}
+}
+
+// collectResult reads what the task reported about itself: lines on its socket and results.json.
+func (s *Slot) collectResult(c *execution, r *Result, checkpointRemark string) {
+	c.removeHostsFile()
+	var merged selfreport.Report
+	if s.sock != nil {
+		s.sock.End(&merged)
+	}
+	if r.Outcome == volleyv1.Outcome_OUTCOME_NOT_STARTED {
+		if text := s.unreachableProgramRemark(c, r.Reason); text != "" {
+			r.Reason += ": " + text
+		}
+	}
+	if r.Outcome == volleyv1.Outcome_OUTCOME_NOT_STARTED || r.Outcome == volleyv1.Outcome_OUTCOME_REFUSED || r.Lost {
+		return
+	}
+	if r.ExitCode == exitNoProgram || r.ExitCode == exitNotFound || r.ExitCode == exitSyntax {
+		merged.Remark(runner.WindowsScript(c.dir, s.command.words()))
+	}
+	if r.Outcome == volleyv1.Outcome_OUTCOME_FAILED {
+		merged.Remark(s.unreadableFileRemark(c))
+	}
+	if r.Outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED {
+		if path := cmp.Or(s.prep.inputCheck.Changed(), c.changedInput); path != "" {
+			r.Reason = strings.TrimPrefix(r.Reason+"; "+inputcheck.Remark(path), "; ") // first, so that it is never truncated
+		}
+	}
+	removable := s.readResultsFile(c, r, &merged)
+	merged.Remark(s.p.Disk.Remark(r.Outcome != volleyv1.Outcome_OUTCOME_UNSPECIFIED))
+	merged.Remark(checkpointRemark)
+	r.setSelfReport(&merged, c.task)
+	s.saveResult(r)
+	if removable && !merged.IsTruncated() {
+		_ = os.Remove(filepath.Join(c.dir, selfreport.FileName))
+	}
+}
+
+// readResultsFile merges results.json into m, and reports whether the file may be removed once its content
+// is recorded. In a shared directory it is read only if the job has one task.
+func (s *Slot) readResultsFile(c *execution, r *Result, m *selfreport.Report) (removable bool) {
+	var none selfreport.Stamp
+	switch {
+	case c.ownDir && c.staleResults == none && s.workdir.Recycle(c.dir, c.stragglers):
+		c.ownDir = false // the task left nothing, as most do
+		return false
+	case !c.ownDir && c.task.Size > 1:
+		if now := selfreport.StampIn(c.dir); now != none && now != c.staleResults && r.Outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED && c.task.Spec.GetMetric() == nil {
+			m.Remark(sharedResults) // with a metric, the job's summary says this
+		}
+		return false
+	}
+	// A million points must not leave a million directories that hold nothing else.
+	return m.MergeFile(c.dir, c.staleResults) && c.ownDir && s.leftOnlyResults(c)
+}
+
+// saveResult gives what the task reported about itself to the supervisor, for the next agent.
+func (s *Slot) saveResult(r *Result) {
+	if !s.isSupervised() {
+		return
+	}
+	if err := s.supervised.saveResult(r); err != nil {
+		s.p.log.Warn("results of a task are not with the supervisor; they are lost if this process is killed now", "error", err)
+	}
+}
+
+// leftOnlyResults reports whether the task has left nothing but results.json.
+func (s *Slot) leftOnlyResults(c *execution) bool {
+	if changes, ok := s.workdir.Changes(c.dir); ok {
+		return !slices.ContainsFunc(changes, func(path string) bool {
+			return path != selfreport.FileName && filepath.Join(c.dir, path) != c.recordsPath
+		})
+	}
+	only, err := holdsOnly(c.dir, selfreport.FileName, s.prep.inputs)
+	return err == nil && only
+}
+
+// leaveDir removes the worker's files from the directory, and the directory itself if the task has left
+// nothing in it.
+func (s *Slot) leaveDir(c *execution) {
+	if c.recordsPath != "" {
+		// The task may have removed it.
+		_ = os.Remove(c.recordsPath)
+	}
+	if !c.ownDir {
+		if s.prep != nil && s.prep.script.File() != nil {
+			_ = os.Remove(c.sharedScript())
+		}
+		return
+	}
+	if err := s.workdir.Release(c.dir, s.prep.project, c.stragglers); err != nil {
+		s.p.log.Warn("the files of a job are copied again for its next task", "job", c.task.JobID, "index", c.index, "error", err)
+	}
+}
+
+// unreadableFileRemark names an external file that the user of a failed task cannot read; empty: there is none.
+func (s *Slot) unreadableFileRemark(c *execution) string {
+	if s.p.sandbox == nil {
+		return ""
+	}
+	info, err := os.Stat(c.dir)
+	if err != nil || !c.ownDir {
+		return "" // the task's user is not known
+	}
+	for path := range s.externalFiles(c) {
+		if why := s.p.sandbox.opts.Unreadable(path, info); why != "" {
+			return why
+		}
+	}
+	return ""
+}
+
+// unreachableProgramRemark names the directory that keeps the task's user from its program, such as /root
+// for a virtual environment that links to a Python there; empty: there is none.
+func (s *Slot) unreachableProgramRemark(c *execution, reason string) string {
+	denied := strings.Contains(reason, "permission denied") || strings.Contains(reason, "no such file")
+	if s.p.sandbox == nil || !c.ownDir || !denied {
+		return ""
+	}
+	info, err := os.Stat(c.dir)
+	if err != nil {
+		return ""
+	}
+	path := s.spec.Path
+	if !filepath.IsAbs(path) {
+		path = filepath.Join(s.spec.Dir, path)
+	}
+	real, err := filepath.EvalSymlinks(path)
+	if err != nil {
+		return ""
+	}
+	return s.p.sandbox.opts.Unreadable(real, info)
+}
+
+// bisectFailure reruns a failed fused task in halves, without telling the coordinator, until the records
+// that fail on their own are found. Each of them costs at most 2*log2(Count) more processes; the other
+// records succeed.
+func (s *Slot) bisectFailure(t *Task, r *Result) {
+	if t.Count == 1 || !r.mayBeOneRecord() || t.IsStopped() {
+		return
+	}
+	var parts []partResult
+	parts = s.runHalves(t, t.Index, t.Count, parts)
+	r.parts = parts
+	for i := range parts {
+		p := &parts[i].result
+		r.Seq = max(r.Seq, p.Seq)
+		r.Lost, r.Abandoned = r.Lost || p.Lost, r.Abandoned || p.Abandoned
+	}
+}
+
+// runHalves runs both halves of a failed range, recursively, and appends their results to parts.
+func (s *Slot) runHalves(t *Task, first, count uint64, parts []partResult) []partResult {
+	half := count / 2
+	for _, run := range [2]sharding.Run{{First: first, Count: half}, {First: first + half, Count: count - half}} {
+		var r Result
+		s.runProcess(t, run.First, run.Count, &r)
+		if r.Lost || r.Abandoned {
+			return append(parts, partResult{run.First, run.Count, r})
+		}
+		if run.Count > 1 && r.mayBeOneRecord() && !t.IsStopped() {
+			parts = s.runHalves(t, run.First, run.Count, parts)
+			continue
+		}
+		parts = append(parts, partResult{run.First, run.Count, r})
+	}
+	return parts
+}
+
+// newSaver returns nil if the task has no checkpoints.
+func (s *Slot) newSaver(c *execution) *saver.Saver {
+	t := c.task
+	if t.Spec.GetCheckpoint() == nil || !c.ownDir || t.Spec.GetMultiNode() != nil && t.MultiNode == nil {
+		return nil
+	}
+	task := saver.Task{
+		ClusterID: s.p.cfg.Agent.ClusterID(), JobID: t.JobID, Index: c.index, Attempt: t.Attempt, Lease: t.Lease, Spec: t.Spec,
+		WorkDir: c.dir, Grace: Grace(t.Spec), KnownCheckpoint: t.KnownCheckpoint,
+		Signal:  t.signal,
+		RunHook: func(ctx context.Context, command string) error { return s.runHook(ctx, t, command) },
+	}
+	if g := t.MultiNode; g != nil {
+		task.MultiNode = &saver.MultiNode{Ranks: g.WorldSize(), Fence: multinode.Fence(g.Start), AllHere: len(g.NodesHere) >= int(g.Nodes)}
+	}
+	sv := s.p.Savers.NewSaver(task)
+	t.saver.Store(sv)
+	return sv
+}
+
+// setSaver sets the saver of the current task, also for its socket; nil: the task has ended.
+func (s *Slot) setSaver(sv *saver.Saver) {
+	s.saver = sv
+	if s.sock != nil {
+		s.sock.SetSaver(sv)
+	}
+}
+
+// restoreCheckpoint restores the last checkpoint of the task's earlier attempts and starts its saver. It
+// waits for the store until the task is stopped.
+func (s *Slot) restoreCheckpoint(c *execution) error {
+	sv := s.newSaver(c)
+	if sv == nil {
+		return nil
+	}
+	if c.task.MultiNode != nil {
+		// The coordinator takes the nodes back from ranks that do not start soon after the others, so
+		// a rank counts as running while it is restored.
+		c.task.MarkStarted()
+	}
+	ctx, cancel := context.WithCancel(s.p.ctx)
+	defer cancel()
+	stopped := c.task.Stopped()
+	go func() {
+		select {
+		case <-stopped:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	err := sv.Restore(ctx)
+	switch {
+	case err == nil:
+		s.setSaver(sv)
+	case errors.Is(err, saver.ErrNoSharedStore):
+		return &limit.RefusedError{Reason: err.Error()}
+	}
+	return err
+}
+
+// resumeSaver starts the saver of an adopted task, and returns when the task started; zero: it has no
+// checkpoints.
+func (s *Slot) resumeSaver(c *execution) time.Time {
+	sv := s.newSaver(c)
+	if sv == nil {
+		return time.Time{}
+	}
+	startedAt := sv.Resume()
+	s.setSaver(sv)
+	return startedAt
+}
+
+// saveBeforeStop wraps a task's stop function so that the task can save first. The wrapper does not block.
+func (s *Slot) saveBeforeStop(stop func(reason string)) func(reason string) {
+	sv := s.saver
+	if sv == nil {
+		return stop
+	}
+	return func(reason string) { sv.BeforeStop(func() { stop(reason) }) }
+}
+
+// saveBeforeTimeout has the task save shortly before its timeout. The returned function cancels that.
+func (s *Slot) saveBeforeTimeout(startedAt time.Time) (cancel func() bool) {
+	if s.saver == nil {
+		return func() bool { return false }
+	}
+	return s.saver.BeforeTimeout(startedAt)
+}
+
+// runHook runs a shell line beside the task and returns nil if it exits with 0. Its output goes to the
+// task's standard error.
+func (s *Slot) runHook(ctx context.Context, t *Task, line string) error {
+	h := t.Host()
+	if h == nil {
+		return errors.New("the task does not run yet")
+	}
+	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	defer null.Close()
+	out, err := os.OpenFile(s.errPath, os.O_WRONLY|os.O_APPEND, 0)
+	if err != nil {
+		return err
+	}
+	// Close it as soon as the hook has its own descriptor: the output stays open while any descriptor does.
+	closeOut := sync.OnceFunc(func() { _ = out.Close() })
+	defer closeOut()
+	b := &runner.Beside{Line: line, Env: []string{"VOLLEY_PID=" + strconv.FormatInt(t.pid.Load(), 10)}}
+	run, err := h.RunBeside(ctx, b, [3]*os.File{null, out, out})
+	if err != nil {
+		return err
+	}
+	closeOut()
+	defer context.AfterFunc(ctx, run.Stop)()
+	res, err := run.Wait()
+	switch {
+	case err != nil:
+		return err
+	case res.Reason != "":
+		return errors.New(res.Reason)
+	case res.ExitCode != 0:
+		return fmt.Errorf("exit code %d", res.ExitCode)
+	}
+	return nil
+}
+
+// endSaving makes the last checkpoint of a task that has ended and removes its checkpoint directory.
+// It returns a warning for the user; empty: none.
+func (s *Slot) endSaving(c *execution, r *Result) string {
+	sv := s.saver
+	if sv == nil {
+		return ""
+	}
+	sv.Stop()
+	s.setSaver(nil)
+	warning := sv.Finish(saver.End{
+		ExitCode:    r.ExitCode,
+		Signalled:   r.signalled,
+		Completed:   r.Outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED && !c.task.IsStopped(),
+		NotStarted:  r.Outcome == volleyv1.Outcome_OUTCOME_NOT_STARTED,
+		Lost:        r.Lost,
+		MayStillRun: r.Abandoned || r.Lost && !s.awaitLostTask(r),
+	})
+	s.answerRequeue(c, sv, r)
+	return warning
+}
+
+// answerRequeue decides, after its last checkpoint, the outcome of a task that asked to be queued again.
+// The attempt is free only if it stored a checkpoint; otherwise a program that asks at once would loop
+// forever.
+func (s *Slot) answerRequeue(c *execution, sv *saver.Saver, r *Result) {
+	if r.Lost || r.Abandoned {
+		return
+	}
+	if r.requeueRequested = requestsRequeue(c.task, c.dir, r); r.requeueRequested {
+		r.Outcome = volleyv1.Outcome_OUTCOME_REQUEUED
+		if !sv.HasCommitted() {
+			r.Outcome = volleyv1.Outcome_OUTCOME_FAILED
+			r.Reason = "asked to be queued again, and has stored no new checkpoint since it was started"
+		}
+		// Save before the file is removed, or the next agent would take the exit for a success.
+		s.saveResult(r)
+	}
+	_ = os.Remove(filepath.Join(c.dir, requeueName)) // usually there is none
+}
+
+// awaitLostTask blocks until no process of a lost task runs any more. It returns false if the worker
+// leaves before that is known.
+func (s *Slot) awaitLostTask(r *Result) bool {
+	if r.Seq != 0 || !s.isSupervised() {
+		return true // its exit is known
+	}
+	// Without a client, the worker is leaving before the slot ever had a supervisor.
+	return s.supervised.client != nil && s.p.Supervisor.AwaitLeftoversKilled(s.supervised.client)
+}
+
+// awaitAdopted waits for the end of t, which is the adopted task x.
+func (s *Slot) awaitAdopted(t *Task, x *Adopted, r *Result) {
+	proc, err := s.supervised.adopt(x.Seq)
+	if err != nil {
+		// If this agent is detaching already, the task runs on.
+		r.Abandoned = s.p.Supervisor.IsDetached()
+		r.Lost = !r.Abandoned
+		return
+	}
+	s.p.fused.add(t)
+	s.current = execution{task: t, index: x.index, count: x.count, dir: x.dir, ownDir: x.ownDir, recordsPath: x.records, staleResults: x.staleResults}
+	c := &s.current
+	if s.sock != nil {
+		s.setSocketTask(t)
+		s.limitURLs.reopen(t, s.asker(t))
+	}
+	if !x.isWholeTask() {
+		// The results of the earlier parts are unknown.
+		proc.kill("its worker was restarted while it took records apart")
+	}
+	s.awaitExit(c, proc, s.resumeSaver(c), r)
+	saved := s.endSaving(c, r)
+	if r.Lost = r.Lost || !x.isWholeTask(); r.Lost || r.Abandoned {
+		return
+	}
+	// The task has run, so its inputs are here and this does not wait for the coordinator.
+	if err := s.p.cfg.Agent.AwaitPrepared(s.p.ctx, t); err != nil {
+		r.Abandoned = true
+		return
+	}
+	if err := s.prepareForJob(t); err != nil {
+		s.p.log.Warn("job of an adopted task cannot be prepared", "job", t.JobID, "error", err)
+		s.prep = &Prepared{}
+		s.command.prep = s.prep
+	}
+	s.collectResult(c, r, saved)
+	s.limitURLs.close()
+	s.leaveDir(c)
+	if !t.Prepared.bisectOnFailure || t.Prepared.err != nil {
+		return
+	}
+	s.bisectFailure(t, r)
+}
+
+// requestsRequeue reports whether an ended task of a job with checkpoints wants to continue in another
+// attempt. A task that was stopped or timed out cannot ask.
+func requestsRequeue(t *Task, dir string, r *Result) bool {
+	if t.Spec.GetCheckpoint() == nil || t.MultiNode != nil {
+		return false
+	}
+	switch r.Outcome {
+	case volleyv1.Outcome_OUTCOME_FAILED:
+		if r.ExitCode == saver.ExitRequeue {
+			return true
+		}
+	case volleyv1.Outcome_OUTCOME_UNSPECIFIED:
+	default:
+		return false
+	}
+	_, err := os.Lstat(filepath.Join(dir, requeueName))
+	return err == nil
+}

@@ -1,0 +1,288 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package executor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+
+	"golang.org/x/sys/unix"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/devices"
+	"github.com/volley-batch/volley/worker/limit"
+	"github.com/volley-batch/volley/worker/multinode"
+	"github.com/volley-batch/volley/worker/peer"
+	"github.com/volley-batch/volley/worker/proctree"
+	"github.com/volley-batch/volley/worker/saver"
+	"github.com/volley-batch/volley/worker/tasksample"
+)
+
+// ErrStoppedBeforeStart is the error of a task that was stopped while it waited to start.
+var ErrStoppedBeforeStart = errors.New("stopped before it was started")
+
+// Task is one attempt at one index, or at Count consecutive indexes that share a process. A slot of the
+// agent reuses its Task: the agent sets the exported fields under its lock before the task runs.
+type Task struct {
+	Job     uint64
+	JobID   string
+	Spec    *volleyv1.JobSpec
+	Size    uint64
+	Index   uint64
+	Count   uint64
+	Attempt uint32
+	Lease   uint64
+
+	Supervised bool // it runs under the supervisor and can outlive this process
+	Prepared   *Prepared
+	MultiNode  *MultiNode // nil: it is not a rank
+	Devices    devices.Assignment
+	// KnownCheckpoint is the number of the checkpoint from which the task must resume; 0: none.
+	KnownCheckpoint uint64
+	// Permit is held while a task of a job with limits runs. PermitDenied says why there will be none.
+	Permit       *limit.Reservation
+	PermitDenied error
+	// PermitMissed is set by AwaitPermit: the permit expired before the task could start.
+	PermitMissed bool
+	// Starts is notified by MarkStarted; it may be nil.
+	Starts *StartSignal
+
+	job     *Job
+	started atomic.Bool
+	pid     atomic.Int64                // of the first process; 0: unknown, or there is none
+	saver   atomic.Pointer[saver.Saver] // nil: the task has no checkpoints
+
+	mu      sync.Mutex
+	stopped bool
+	killed  bool
+	reason  string
+	stopC   chan struct{}
+	// onStop is called once by Stop, and onKill by Kill. Both run under mu and must not block.
+	onStop, onKill func(reason string)
+	// host runs programs beside the task's process; nil: that is not allowed, or the process is not running.
+	host peer.Rank
+	// remoteShells counts the programs that the rank runs on other nodes. shellsCut says why a worker
+	// ended some of them.
+	remoteShells int
+	shellsCut    string
+}
+
+// Reset prepares the task for reuse. The agent calls it under the same lock as Stop.
+func (t *Task) Reset() {
+	t.started.Store(false)
+	t.pid.Store(0)
+	t.saver.Store(nil)
+	t.PermitDenied, t.PermitMissed = nil, false
+	t.mu.Lock()
+	t.stopped, t.killed, t.reason, t.onStop, t.onKill, t.stopC = false, false, "", nil, nil, nil
+	t.remoteShells, t.shellsCut = 0, ""
+	t.mu.Unlock()
+}
+
+// SetJob sets the fields that describe the job.
+func (t *Task) SetJob(j *Job) {
+	t.job, t.Job, t.JobID, t.Spec, t.Size = j, j.Number, j.ID, j.Spec, j.Size
+}
+
+// MarkStarted records that the process is running. Without it, only the task's result is reported.
+func (t *Task) MarkStarted() {
+	t.started.Store(true)
+	if s := t.Starts; s != nil && !s.Pending.Load() && s.Pending.CompareAndSwap(false, true) {
+		s.Wake()
+	}
+}
+
+// HasStarted reports whether MarkStarted was called.
+func (t *Task) HasStarted() bool { return t.started.Load() }
+
+// Sample describes the task to the sampler of resource usage.
+func (t *Task) Sample() tasksample.Task {
+	return tasksample.Task{Key: deviceKey(t, t.Index), PID: int(t.pid.Load()), Saving: t.saver.Load().Status()}
+}
+
+// Stop asks the task to stop within the job's grace period. It does not block, and only the first call counts.
+func (t *Task) Stop(reason string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.stopped {
+		return
+	}
+	t.stopped, t.reason = true, reason
+	if t.stopC != nil {
+		close(t.stopC)
+	}
+	if t.onStop != nil {
+		t.onStop(reason)
+	}
+}
+
+// Kill ends a stopped task without the rest of its grace period. It does not block.
+func (t *Task) Kill(reason string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.killed = true
+	if t.onKill != nil {
+		t.onKill(reason)
+	}
+}
+
+// Stopped returns a channel that is closed by Stop.
+func (t *Task) Stopped() <-chan struct{} {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.stopC == nil {
+		t.stopC = make(chan struct{})
+		if t.stopped {
+			close(t.stopC)
+		}
+	}
+	return t.stopC
+}
+
+// IsStopped reports whether Stop was called.
+func (t *Task) IsStopped() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.stopped
+}
+
+// setOnStop sets onStop and onKill, and calls them at once if Stop or Kill came first.
+func (t *Task) setOnStop(stop, kill func(reason string)) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.onStop, t.onKill = stop, kill
+	if t.stopped && stop != nil {
+		stop(t.reason)
+	}
+	if t.killed && kill != nil {
+		kill(t.reason)
+	}
+}
+
+// AwaitPermit blocks until the time of the task's permit. Call it right before the process starts, and do
+// not start it after an error.
+func (t *Task) AwaitPermit() error {
+	if t.PermitDenied != nil {
+		return t.PermitDenied
+	}
+	p := t.Permit
+	if p == nil {
+		return nil
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	t.setOnStop(func(string) { cancel() }, nil)
+	err := p.Wait(ctx)
+	t.setOnStop(nil, nil)
+	if err == nil {
+		err = p.Use()
+	}
+	// ErrClosed: the agent is detaching, and no process has been started for this task.
+	t.PermitMissed = errors.Is(err, limit.ErrLate) || errors.Is(err, limit.ErrClosed)
+	if ctx.Err() != nil {
+		return ErrStoppedBeforeStart
+	}
+	return err
+}
+
+// signal sends a signal to those processes of the task that handle it.
+func (t *Task) signal(name string) error {
+	pid := int(t.pid.Load())
+	if pid == 0 {
+		return errors.New("the task's process is not known yet")
+	}
+	if proctree.SignalHandlers(pid, unix.SignalNum(name)) == 0 {
+		return fmt.Errorf("no process of the task catches %s", name)
+	}
+	return nil
+}
+
+// allowsBeside reports whether programs may run beside the task: those of other ranks, or a checkpoint hook.
+func (t *Task) allowsBeside() bool {
+	return t.MultiNode != nil || t.Spec.GetCheckpoint().GetHook() != ""
+}
+
+// Host returns what runs programs beside the task's process; nil: nothing does now.
+func (t *Task) Host() peer.Rank {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.host
+}
+
+func (t *Task) setHost(h peer.Rank) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.host = h
+}
+
+// beginRemoteShell counts a program that the rank runs on another node until end is called. persist is
+// called under mu when the first begins and the last ends, unless one was cut.
+func (t *Task) beginRemoteShell(persist func(running bool)) (end func()) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.remoteShells++; t.remoteShells == 1 && t.shellsCut == "" {
+		persist(true)
+	}
+	return func() {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		if t.remoteShells--; t.remoteShells == 0 && t.shellsCut == "" {
+			persist(false)
+		}
+	}
+}
+
+// noteShellCut records that a worker ended one of the rank's programs on other nodes.
+func (t *Task) noteShellCut(why string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.shellsCut == "" {
+		t.shellsCut = why
+	}
+}
+
+// blameCutShells turns the failure of a rank into a kill by its worker if one of its programs on other
+// nodes was cut. Such a program ends with the connection between the two workers, when either is replaced
+// or leaves. That is not the job's fault, so it is not charged.
+func (t *Task) blameCutShells(r *Result) {
+	t.mu.Lock()
+	cut, stopped := t.shellsCut, t.stopped
+	t.mu.Unlock()
+	m := t.Spec.GetMultiNode()
+	if cut == "" || stopped || r.Outcome != volleyv1.Outcome_OUTCOME_FAILED {
+		return
+	}
+	if m.GetEnd() == volleyv1.GangEnd_GANG_END_MAIN && uint32(t.Index/uint64(max(1, m.GetRanksPerNode()))) != m.GetMainNode() {
+		return // only the main node decides the job's outcome
+	}
+	r.Outcome = volleyv1.Outcome_OUTCOME_KILLED
+	if r.ExitCode != 0 {
+		r.addReason(fmt.Sprintf("exit code %d", r.ExitCode))
+	}
+	r.addReason(cut)
+}
+
+// StartSignal tells the agent that tasks have started, with one call of Wake for any number of them.
+type StartSignal struct {
+	// Pending is set by Task.MarkStarted and cleared by the agent.
+	Pending atomic.Bool
+	// Wake must not block.
+	Wake func()
+}
+
+// MultiNode is what the ranks of one lease of a multi-node job share.
+type MultiNode struct {
+	multinode.Layout
+	// Start is the coordinator's message to start. The agent sets it before AwaitStart returns nil.
+	Start *volleyv1.GangStart
+	// AwaitStart blocks until all ranks start. After an error, t must not start.
+	AwaitStart func(t *Task) error
+
+	saveOnce sync.Once // writes Start to disk, for an agent that adopts the ranks
+}
+
+// MarkSaved records that an earlier agent has already written Start to disk.
+func (g *MultiNode) MarkSaved() { g.saveOnce.Do(func() {}) }

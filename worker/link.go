@@ -1,0 +1,112 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package worker
+
+import (
+	"context"
+	"errors"
+	"io"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// link is the worker's connection to the coordinator as the other parts see it. The connector keeps it up.
+type link struct {
+	mu *stateLock
+
+	// Guarded by mu.
+	session *session // nil while there is no connection
+	cluster string   // id of the cluster; empty until the first session
+	drain   bool     // Agent.Drain was called
+	saidBye bool     // the coordinator was told that the worker leaves
+}
+
+// currentSession returns nil while there is no connection.
+func (k *link) currentSession() *session {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.session
+}
+
+// wakeWriter makes the session, if there is one, send what is new.
+func (k *link) wakeWriter() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.wakeWriterLocked()
+}
+
+// wakeWriterLocked is wakeWriter under mu.
+func (k *link) wakeWriterLocked() {
+	if k.session != nil {
+		k.session.wakeWriter()
+	}
+}
+
+// hasSaidBye reports whether the worker has said bye. The end of that stream is expected, and a new one
+// would register the worker again.
+func (k *link) hasSaidBye() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.saidBye
+}
+
+// clusterID returns the id of the cluster; empty: there has been no session yet.
+func (k *link) clusterID() string {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.cluster
+}
+
+// awaitClusterID is clusterID, but waits for the first session.
+func (k *link) awaitClusterID(ctx context.Context) (string, error) {
+	id := ""
+	err := k.mu.await(ctx, func() bool { id = k.cluster; return id != "" })
+	return id, err
+}
+
+// readBlob reads a blob from the coordinator; it waits for a connection.
+func (k *link) readBlob(ctx context.Context, digest []byte, write func([]byte) error) error {
+	var blobs volleyv1.BlobServiceClient
+	err := k.mu.await(ctx, func() bool {
+		if k.session == nil {
+			return false
+		}
+		blobs = k.session.blobs
+		return true
+	})
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream, err := blobs.GetBlob(ctx, &volleyv1.GetBlobRequest{Digest: digest})
+	if err != nil {
+		return err
+	}
+	for {
+		m, err := stream.Recv()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		if err := write(m.GetData()); err != nil {
+			return err
+		}
+	}
+}
+
+// askUnneeded asks the coordinator which of the jobs it has forgotten. It does nothing without a session,
+// or while the previous question is still unsent.
+func (k *link) askUnneeded(jobs []uint64) {
+	s := k.currentSession()
+	if s == nil {
+		return
+	}
+	select {
+	case s.leftJobs <- &volleyv1.JobList{Jobs: jobs}:
+		s.wakeWriter()
+	default:
+	}
+}

@@ -1,0 +1,731 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package worker
+
+import (
+	"cmp"
+	"context"
+	"crypto/subtle"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+	"github.com/volley-batch/volley/worker/core"
+	"github.com/volley-batch/volley/worker/devices"
+	"github.com/volley-batch/volley/worker/executor"
+	"github.com/volley-batch/volley/worker/peer"
+	"github.com/volley-batch/volley/worker/runner"
+	"github.com/volley-batch/volley/worker/supervisor"
+	"github.com/volley-batch/volley/worker/tasksample"
+)
+
+// execWait limits how long a program from another node waits for the rank beside which it is to run. All
+// ranks start at the same time, but one may be faster.
+const execWait = 30 * time.Second
+
+var (
+	errNodeEnded = errors.New("this node of the job has ended")
+	errNotTheJob = errors.New("no such node of the job is here, or the caller is none of the job's")
+)
+
+// scheduler holds the worker's jobs and leases, and assigns their tasks to slots within the node's
+// capacity. Its methods are called under mu, except those that take it.
+type scheduler struct {
+	cfg       *Config
+	log       *slog.Logger
+	mu        *stateLock
+	core      workerCore
+	link      *link
+	devs      *devices.Manager
+	procs     *executor.Processes // nil with Config.Executor
+	permits   *permits
+	multiNode *multiNodeJobs
+	total     resources
+	starts    executor.StartSignal // a task has started since the last report
+	slotsWG   sync.WaitGroup
+
+	// Guarded by mu.
+	gate           startGate
+	jobs           map[uint64]*job
+	free           resources
+	slots          []*slot
+	idle           []*slot
+	busy           int                  // number of slots that run a task
+	supervisorAcks []supervisor.ExitAck // exits that the supervisor may forget after the next report
+	closing        bool                 // slots end when they become idle
+	// No task starts while one of these is set.
+	stopping            bool                   // the worker is shutting down
+	diskShortage        *volleyv1.DiskShortage // a disk is nearly full
+	replacingSupervisor bool
+}
+
+// addJob records a job and starts to prepare it. Its spec is sent again after a reconnect, and never changes.
+func (sc *scheduler) addJob(m *volleyv1.WorkerJob) {
+	if sc.jobs[m.GetJob()] == nil {
+		j := newJob(m)
+		sc.jobs[j.Number] = j
+		sc.prepareJob(j)
+	}
+}
+
+// prepareJob does not block; jobReady follows.
+func (sc *scheduler) prepareJob(j *job) {
+	if j.ready = sc.procs == nil; !j.ready {
+		sc.procs.Prepare(j.Job, func(p *executor.Prepared) bool { return sc.jobReady(j, p) })
+	}
+}
+
+// jobReady lets the tasks of j start. It returns false if the job has been forgotten.
+func (sc *scheduler) jobReady(j *job, p *executor.Prepared) bool {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	j.prep = p
+	if p.IsFusable() && !j.limited { // a permit is for one task
+		j.target = time.Duration(j.Spec.GetSpace().GetMap().GetShard().GetTargetMs()) * time.Millisecond
+	}
+	j.ready = true
+	sc.startTasks()
+	sc.mu.notify() // an adopted task may wait for it
+	return sc.jobs[j.Number] == j
+}
+
+// awaitPrepared blocks until the job of t is prepared, and sets t.Prepared.
+func (sc *scheduler) awaitPrepared(ctx context.Context, t *Task) error {
+	return sc.mu.await(ctx, func() bool {
+		// Only adopted tasks get here, once each. Their job may have been forgotten, but their slot has it.
+		i := slices.IndexFunc(sc.slots, func(s *slot) bool { return &s.task == t })
+		j := sc.slots[i].lease.job
+		if j.ready {
+			t.Prepared = j.prep.For(t)
+		}
+		return j.ready
+	})
+}
+
+func (sc *scheduler) forgetJob(number uint64) {
+	if j := sc.jobs[number]; j != nil {
+		delete(sc.jobs, number)
+		if sc.procs != nil {
+			sc.procs.Forget(j.Job, j.prep)
+		}
+	}
+}
+
+// jobID returns the id of a job, or its number as text if the job is not known.
+func (sc *scheduler) jobID(number uint64) string {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	if j := sc.jobs[number]; j != nil {
+		return j.ID
+	}
+	return strconv.FormatUint(number, 10)
+}
+
+// grant adds indexes to a lease, and hands them back if this node cannot run them.
+func (sc *scheduler) grant(g *volleyv1.Grant) {
+	held, added, err := sc.core.Grant(g)
+	if err != nil {
+		sc.log.Error("ignored a malformed grant", "lease", g.GetLeaseId(), "job", g.GetJob(), "attempt", g.GetAttempt(), "error", err)
+	}
+	if held == nil {
+		return
+	}
+	l := held.Data
+	if err := sc.acceptGrant(l, g); err != nil || sc.stopping {
+		if err != nil {
+			sc.log.Error("granted tasks that cannot run here; handed back", "lease", l.ID(), "job", g.GetJob(), "error", err)
+		}
+		sc.handBack(l, added)
+		sc.multiNode.end(l)
+		return
+	}
+	if j := l.job; !added.Empty() && j.ready && j.prep != nil && j.prep.IsRetryable() {
+		sc.prepareJob(j) // its inputs may be available now
+	}
+}
+
+// acceptGrant records the job, ranks, checkpoints and devices of a grant. An error says why its tasks
+// cannot run here.
+func (sc *scheduler) acceptGrant(l *lease, g *volleyv1.Grant) error {
+	if l.job == nil {
+		j := sc.jobs[g.GetJob()]
+		if j == nil {
+			return errors.New("the job was never described")
+		}
+		l.setJob(j)
+	}
+	if g.GetGang() != nil && l.multiNode == nil {
+		sc.multiNode.add(l, g)
+	}
+	if sc.cfg.Store != nil { // a local store has only the checkpoints that were made here
+		l.noteKnownCheckpoints(g)
+	}
+	if err := sc.grantDevices(l, g); err != nil {
+		return err
+	}
+	if !sc.total.fits(l.minimumNeed()) {
+		return errors.New("a task needs more than this node has")
+	}
+	return nil
+}
+
+// grantDevices gives the lease the devices that its first grant names.
+func (sc *scheduler) grantDevices(l *lease, g *volleyv1.Grant) error {
+	if !l.devices.IsEmpty() || len(g.GetDevices()) == 0 {
+		return nil
+	}
+	positions, missing := sc.devs.Positions(g.GetDevices())
+	if len(missing) > 0 {
+		return fmt.Errorf("the device %s is not one of this node", missing[0])
+	}
+	share := g.GetShareMilli()
+	if share == 0 || share > devices.Whole {
+		share = devices.Whole
+	}
+	l.setDevices(devices.Assignment{Positions: positions, ShareMilli: share, MemoryBytes: g.GetDeviceMemoryBytes()})
+	return nil
+}
+
+// revoke removes indexes from a lease, and stops their tasks if r says so. These keep their resources
+// until they have ended.
+func (sc *scheduler) revoke(r *volleyv1.Revoke) {
+	revoked, err := sc.core.Revoke(r)
+	if err != nil {
+		sc.log.Error("ignored a malformed revoke", "error", err)
+	}
+	if revoked.Lease == nil {
+		return
+	}
+	l := revoked.Lease.Data
+	l.closeUnneededPermitQueue()
+	for _, s := range sc.slots {
+		switch {
+		case s.lease != l || !revoked.Covers(&s.held):
+		case r.GetDrop():
+			// No grace period: other workers have the tasks now, and the attempts should overlap as little
+			// as possible.
+			s.stop(core.Killed, "lease is no longer current")
+			s.task.Kill("lease is no longer current")
+		case !s.returnWaitingRank("revoked by the coordinator") && r.GetKill():
+			s.stop(core.Killed, "revoked by the coordinator")
+		}
+	}
+	sc.multiNode.end(l)
+}
+
+// handBack reports the unstarted indexes of l (those in set; nil: all) as returned.
+func (sc *scheduler) handBack(l *lease, set *sharding.Set) {
+	sc.core.HandBack(l.Lease, set)
+	l.closeUnneededPermitQueue()
+}
+
+// handBackAll hands back all tasks that have not started.
+func (sc *scheduler) handBackAll() {
+	for l := range sc.core.allLeases {
+		sc.handBack(l, nil)
+	}
+}
+
+// startTasks starts tasks, in idle slots and in new ones, until no more may start.
+func (sc *scheduler) startTasks() {
+	sc.multiNode.tryStartAll()
+	for sc.core.Unstarted() > 0 && sc.free.cpu > 0 && !sc.stopping && sc.diskShortage == nil && !sc.replacingSupervisor {
+		var s *slot
+		if n := len(sc.idle); n > 0 {
+			s = sc.idle[n-1]
+			if !sc.pickTask(s) {
+				return
+			}
+			sc.idle = sc.idle[:n-1]
+			s.wake <- struct{}{} // buffered; the slot is waiting or about to
+			continue
+		}
+		if len(sc.slots) >= sc.cfg.MaxSlots || sc.closing {
+			return
+		}
+		s = sc.newSlot()
+		if !sc.pickTask(s) {
+			return
+		}
+		sc.startSlot(s)
+	}
+}
+
+// pickTask assigns the next task to the idle slot s. It returns false if none may start.
+//
+// Leases are served by priority, then age. A lease whose task does not fit reserves its share of the free
+// capacity, so smaller tasks behind it can use the rest but cannot starve it. Blocking everything behind
+// it instead would leave the CPUs idle while a task waits for a GPU.
+func (sc *scheduler) pickTask(s *slot) bool {
+	if sc.stopping || sc.diskShortage != nil || sc.replacingSupervisor {
+		return false
+	}
+	free := sc.free
+	for _, ready := range sc.core.Ready() {
+		l := ready.Data
+		if !ready.HasFreeSlot() || !l.job.ready {
+			continue
+		}
+		n := l.nextNeed()
+		waits := l.lacksPermit()
+		if !free.fits(n) {
+			if waits {
+				continue // it reserves nothing while it waits for a permit
+			}
+			if free.reserve(n); free.cpu == 0 {
+				return false // every task needs some CPU
+			}
+			continue
+		}
+		if !sc.devicesHaveRoom(l) {
+			continue // a revoked task still runs on its devices
+		}
+		if !sc.gate.mayStart() {
+			return false
+		}
+		if waits {
+			sc.permits.request(l, free, sc.cfg.MaxSlots-sc.busy)
+			continue
+		}
+		sc.assignTask(s, l)
+		return true
+	}
+	return false
+}
+
+// devicesHaveRoom reports whether the next task of the lease fits on its devices.
+func (sc *scheduler) devicesHaveRoom(l *lease) bool {
+	if sc.devs.Count() == 0 || l.devices.IsEmpty() && l.need.gpu == 0 {
+		return true
+	}
+	if l.devices.IsEmpty() {
+		return sc.devs.HasUnused(int(l.need.gpu / devices.Whole))
+	}
+	if l.multiNode != nil {
+		if first, _, ok := l.Next(); ok {
+			return sc.devs.HasRoom(l.devicesOf(first)) // of this rank; the others have their own
+		}
+	}
+	return sc.devs.HasRoom(l.devices)
+}
+
+// assignTask gives the slot the smallest unstarted index of l, or several for a fused process.
+func (sc *scheduler) assignTask(s *slot, l *lease) {
+	s.task.Reset()
+	if l.job.limited {
+		sc.permits.assign(s, l)
+	}
+	sc.core.Start(l.Lease, &s.held, l.job.fuseCount(l))
+	l.closeUnneededPermitQueue()
+	first := s.held.First
+	sc.permits.noteTaskStarted(l)
+	s.reserved = l.needOf(first)
+	sc.free.subtract(s.reserved)
+	sc.busy++
+	s.lease = l
+	t := &s.task
+	s.setTaskOf(l)
+	t.Index, t.Count, t.Attempt, t.Lease = first, s.held.Count, s.held.Attempt, l.ID()
+	t.Prepared, t.Supervised = l.job.prep.For(t), l.job.Supervised
+	t.KnownCheckpoint = l.knownCheckpoint(first)
+	sc.reserveDevices(l, t)
+}
+
+// reserveDevices reserves the devices of t, after devicesHaveRoom.
+func (sc *scheduler) reserveDevices(l *lease, t *Task) {
+	t.Devices = devices.Assignment{}
+	switch {
+	case !l.devices.IsEmpty():
+		t.Devices = l.devicesOf(t.Index)
+	case l.need.gpu > 0 && sc.devs.Count() > 0:
+		t.Devices = sc.devs.ChooseUnused(int(l.need.gpu / devices.Whole))
+	default:
+		return
+	}
+	sc.devs.Reserve(t.Devices)
+}
+
+// finishTask records how the slot's task ended and assigns the next one. It returns false
+// if there is none: the slot is idle then.
+func (sc *scheduler) finishTask(s *slot, r *Result) bool {
+	sc.mu.Lock()
+	l, t := s.lease, &s.task
+	s.lease = nil
+	sc.free.add(s.reserved)
+	if !t.Devices.IsEmpty() {
+		sc.devs.Release(t.Devices)
+	}
+	sc.busy--
+	s.releasePermit()
+	if t.PermitMissed && !s.held.Stopping() {
+		sc.core.Requeue(l.Lease, &s.held) // its lease asks for another permit
+	} else {
+		sc.recordResult(l, s, r)
+	}
+	sc.multiNode.end(l)
+	s.recordedSeq = max(s.recordedSeq, r.Seq)
+	more := sc.pickTask(s)
+	if !more {
+		if sc.closing {
+			close(s.wake)
+		} else {
+			sc.idle = append(sc.idle, s)
+		}
+		sc.mu.notify()
+	}
+	// The task that ended may have been larger than what took its place.
+	sc.startTasks()
+	sc.mu.Unlock()
+	return more
+}
+
+// recordResult adds the result of the slot's task to the next report of its lease.
+func (sc *scheduler) recordResult(l *lease, s *slot, r *Result) {
+	t := &s.task
+	if r.Lost && r.Reason != "" && !l.Dropped() {
+		sc.log.Warn("task is queued again", "job", t.JobID, "index", t.Index, "attempt", t.Attempt, "reason", r.Reason)
+	}
+	var result core.Result
+	r.ToReport(&result)
+	if (r.Lost || s.held.Stopping()) && r.Duration > 0 {
+		result.EndedAgo = time.Since(r.StartedAt.Add(r.Duration))
+	}
+	if sc.core.Finish(l.Lease, &s.held, &result) {
+		l.job.noteDuration(r.Duration, t.Count)
+	}
+}
+
+// abandonTask frees the slot of a task that keeps running under the supervisor, without this agent.
+func (sc *scheduler) abandonTask() {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	sc.busy--
+	sc.mu.notify()
+}
+
+// preemptSlot stops the slot's task so that it runs elsewhere, without using up an attempt. A rank that
+// still waits for the others is handed back as not started.
+func (sc *scheduler) preemptSlot(s *slot, reason string) {
+	if s.lease == nil || s.returnWaitingRank(reason) {
+		return
+	}
+	if g := s.lease.multiNode; g != nil {
+		sc.multiNode.leave(g)
+	}
+	s.stop(core.Moved, reason)
+}
+
+func (sc *scheduler) newSlot() *slot {
+	s := &slot{sched: sc, wake: make(chan struct{}, 1)}
+	s.task.Starts = &sc.starts
+	return s
+}
+
+// startSlot adds a slot that has a task, and starts its goroutine.
+func (sc *scheduler) startSlot(s *slot) {
+	sc.slots = append(sc.slots, s)
+	if sc.procs == nil || !sc.procs.ConfinesThreads() {
+		sc.slotsWG.Go(s.loop)
+		return
+	}
+	sc.slotsWG.Add(1)
+	runner.Go(func() {
+		defer sc.slotsWG.Done()
+		s.loop()
+	})
+}
+
+// closeSlots makes every slot end as soon as it is idle.
+func (sc *scheduler) closeSlots() {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	sc.stopping, sc.closing = true, true
+	for _, s := range sc.idle {
+		close(s.wake)
+	}
+	sc.idle = nil
+}
+
+// adopt takes over the tasks that an earlier agent left running, and reports those that have ended since.
+// It is called before the first session, so that the first Hello lists them all.
+func (sc *scheduler) adopt() error {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	found, err := sc.procs.TakeAdoption()
+	if err != nil {
+		return err
+	}
+	sc.supervisorAcks = found.Acks
+	for _, m := range found.Jobs {
+		sc.addJob(m)
+	}
+	running, ended := 0, 0
+	for i, x := range found.Tasks {
+		var next *executor.Adopted
+		if i+1 < len(found.Tasks) {
+			next = found.Tasks[i+1]
+		}
+		j := sc.jobs[x.Job]
+		// An exit is not reported if it already was and only the Ack was lost, or if it is of one part of
+		// a bisected task and another part follows.
+		if j == nil || x.Exit != nil && (sc.core.Holds(x.Lease, x.TaskIndex) || next != nil && next.SameTask(x)) {
+			sc.supervisorAcks = sc.procs.Discard(x, sc.supervisorAcks)
+			continue
+		}
+		s := sc.newSlot()
+		l := sc.core.Adopt(x.Lease, &s.held, x.TaskIndex, x.TaskCount, x.Attempt).Data
+		l.setJob(j)
+		sc.adoptMultiNode(l)
+		t := &s.task
+		t.SetJob(j.Job)
+		t.Index, t.Count, t.Attempt, t.Lease = x.TaskIndex, x.TaskCount, x.Attempt, x.Lease
+		t.Supervised, t.Devices = true, x.Devices(sc.devs)
+		if !t.Devices.IsEmpty() && l.devices.IsEmpty() {
+			l.setDevices(t.Devices)
+		}
+		// Saving a last checkpoint takes time, so such a task gets a slot as if it had just ended.
+		lastOfSlot := next == nil || next.Slot != x.Slot
+		if x.Exit == nil || lastOfSlot && x.MayHaveUnsavedCheckpoint(j.Spec) {
+			sc.resumeTask(s, l, x)
+			running++
+			continue
+		}
+		sc.supervisorAcks = append(sc.supervisorAcks, supervisor.ExitAck{Slot: x.Slot, Seq: x.Seq})
+		var r Result
+		sc.procs.RecoverResult(t, x, next, &r)
+		sc.recordResult(l, s, &r)
+		ended++
+	}
+	for l := range sc.core.allLeases {
+		sc.multiNode.end(l)
+	}
+	if len(found.Tasks) > 0 {
+		sc.log.Info("took over the tasks of an earlier process", "running", running, "ended", ended)
+	}
+	return nil
+}
+
+// adoptMultiNode restores the multi-node job of an adopted lease. If its start was not saved, the ranks
+// run as independent tasks.
+func (sc *scheduler) adoptMultiNode(l *lease) {
+	if l.multiNode != nil || l.job.Spec.GetMultiNode() == nil {
+		return
+	}
+	grant, start, err := sc.procs.LoadMultiNode(l.ID())
+	if err != nil {
+		sc.log.Warn("start of a multi-node job cannot be read; its ranks can start nothing on other nodes", "job", l.job.ID, "lease", l.ID(), "error", err)
+		return
+	}
+	g := sc.multiNode.add(l, grant)
+	g.Start, g.started = start, true
+	if g.HasNode(g.MainNode) {
+		g.port = g.Start.GetMasterPort()
+	}
+	close(g.startC)
+	g.MarkSaved()
+}
+
+// resumeTask starts a slot that waits for the end of its task, the adopted task x.
+func (sc *scheduler) resumeTask(s *slot, l *lease, x *executor.Adopted) {
+	t := &s.task
+	s.lease, s.adopted = l, x
+	s.setTaskOf(l)
+	t.MarkStarted()
+	s.reserved = l.needOf(t.Index)
+	sc.free.subtract(s.reserved)
+	sc.devs.Reserve(t.Devices)
+	sc.procs.ResumeTask(t, x)
+	sc.busy++
+	sc.permits.adopt(s, x)
+	sc.startSlot(s)
+}
+
+// startRescues saves the checkpoint directories that the tasks of a killed agent left behind. Meanwhile a
+// slot holds each task as running. Otherwise the coordinator would give it to another node at once, whose
+// attempt would fence off the checkpoint that is being saved here.
+func (sc *scheduler) startRescues() {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	for _, rescue := range sc.procs.Savers.StartRescues() {
+		x := &rescue.Task
+		if sc.core.Holds(x.Lease, x.Index) {
+			continue // its result is reported already
+		}
+		s := sc.newSlot()
+		s.rescue = rescue
+		s.lease = sc.core.Adopt(x.Lease, &s.held, x.Index, 1, x.Attempt).Data
+		sc.busy++
+		t := &s.task
+		t.JobID, t.Spec, t.Index, t.Count, t.Attempt, t.Lease = x.JobID, x.Spec, x.Index, 1, x.Attempt, x.Lease
+		sc.startSlot(s)
+	}
+}
+
+// noteStartedTasks adds the tasks whose processes have started to the next report.
+func (sc *scheduler) noteStartedTasks() {
+	sc.starts.Pending.Store(false)
+	for _, s := range sc.slots {
+		if s.lease != nil && s.task.HasStarted() {
+			sc.core.NoteStarted(s.lease.Lease, &s.held)
+		}
+	}
+}
+
+// takeSupervisorAcks returns the exits that the supervisor may forget once their results are in the spool.
+func (sc *scheduler) takeSupervisorAcks() []supervisor.ExitAck {
+	if sc.procs == nil || sc.procs.Supervisor == nil {
+		return nil
+	}
+	marks := sc.supervisorAcks
+	sc.supervisorAcks = nil
+	for _, s := range sc.slots {
+		if s.recordedSeq > s.ackedSeq {
+			s.ackedSeq = s.recordedSeq
+			marks = append(marks, supervisor.ExitAck{Slot: s.number, Seq: s.recordedSeq})
+		}
+	}
+	return marks
+}
+
+// reportCheckpoint adds a checkpoint to the next report of a lease.
+func (sc *scheduler) reportCheckpoint(lease uint64, c core.Checkpoint) {
+	c.Local = sc.cfg.Store == nil
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	sc.core.NoteCheckpoint(lease, c)
+}
+
+// setDiskShortage stops the starting of tasks, or with nil resumes it, and has the coordinator told.
+func (sc *scheduler) setDiskShortage(shortage *volleyv1.DiskShortage) {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	sc.diskShortage = shortage
+	sc.link.wakeWriterLocked()
+	if shortage == nil {
+		sc.startTasks()
+	}
+}
+
+// diskNews returns what to send to a coordinator that last got sent; nil: nothing has changed.
+func (sc *scheduler) diskNews(sent *volleyv1.DiskShortage) *volleyv1.DiskShortage {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	if sc.diskShortage == sent {
+		return nil
+	}
+	return cmp.Or(sc.diskShortage, &volleyv1.DiskShortage{})
+}
+
+// hasBacklog reports whether tasks are waiting, so that a slot is unlikely to become idle.
+func (sc *scheduler) hasBacklog() bool {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	return sc.core.Unstarted() > 0 && !sc.stopping
+}
+
+// hasRoomFor reports whether the node could start a task of l now.
+func (sc *scheduler) hasRoomFor(l *lease) bool { return sc.free.fits(l.need) && l.HasFreeSlot() }
+
+// busyUnsupervised returns how many tasks run as children of this process.
+func (sc *scheduler) busyUnsupervised() int {
+	if sc.procs == nil || sc.procs.Supervisor == nil {
+		return sc.busy
+	}
+	n := 0
+	for _, s := range sc.slots {
+		if s.lease != nil && !s.task.Supervised {
+			n++
+		}
+	}
+	return n
+}
+
+// hasUnstartedUnsupervised reports whether a task is about to start as a child of this process.
+func (sc *scheduler) hasUnstartedUnsupervised() bool {
+	for l := range sc.core.allLeases {
+		if l.Unstarted() > 0 && l.job != nil && l.job.ready && !l.job.Supervised {
+			return true
+		}
+	}
+	return false
+}
+
+// appendSampledTasks appends the tasks that the coordinator counts as running here.
+func (sc *scheduler) appendSampledTasks(tasks []tasksample.Task) []tasksample.Task {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	for _, s := range sc.slots {
+		if s.lease != nil && !s.lease.Dropped() {
+			tasks = append(tasks, s.task.Sample())
+		}
+	}
+	return tasks
+}
+
+// mayStartRanks reports whether ranks that are prepared may start now.
+func (sc *scheduler) mayStartRanks() bool { return !sc.stopping && sc.gate.mayStart() }
+
+// forgetMultiNode removes what was saved for a lease of a multi-node job.
+func (sc *scheduler) forgetMultiNode(lease uint64) {
+	if sc.procs != nil {
+		sc.procs.EndMultiNode(lease)
+	}
+}
+
+// awaitHost returns the rank beside which a program from another node is to run, and waits for its start
+// if necessary.
+func (sc *scheduler) awaitHost(ctx context.Context, x *volleyv1.ExecStart) (h peer.Rank, err error) {
+	ctx, cancel := context.WithTimeout(ctx, execWait)
+	defer cancel()
+	cond := func() bool {
+		h, err = sc.findHost(x)
+		return h != nil || err != nil
+	}
+	if werr := sc.mu.await(ctx, cond); werr != nil {
+		return nil, fmt.Errorf("node %d has not started: %w", x.GetNode(), werr)
+	}
+	return h, err
+}
+
+// findHost is awaitHost without waiting. If it returns neither a rank nor an error, the rank is about to start.
+func (sc *scheduler) findHost(x *volleyv1.ExecStart) (peer.Rank, error) {
+	for l := range sc.core.allLeases {
+		g := l.multiNode
+		if g == nil || l.job == nil || l.job.Number != x.GetJob() || g.Attempt != x.GetAttempt() || !g.HasNode(x.GetNode()) {
+			continue
+		}
+		if g.Start == nil || subtle.ConstantTimeCompare(g.Start.GetSecret(), x.GetSecret()) != 1 {
+			continue // only the workers of this attempt know the secret
+		}
+		if g.over {
+			return nil, errNodeEnded
+		}
+		var best *slot
+		waits := false
+		for _, s := range sc.slots {
+			if s.lease != l || g.NodeOf(s.task.Index) != x.GetNode() {
+				continue
+			}
+			if s.task.Host() == nil {
+				waits = waits || !s.task.IsStopped()
+			} else if best == nil || s.task.Index < best.task.Index {
+				best = s
+			}
+		}
+		switch {
+		case best != nil:
+			return best.task.Host(), nil
+		case waits:
+			return nil, nil //nolint:nilnil // it is about to start
+		default:
+			return nil, errNodeEnded
+		}
+	}
+	return nil, errNotTheJob
+}

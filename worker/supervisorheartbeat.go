@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package worker
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"time"
+
+	"github.com/volley-batch/volley/worker/supervisor"
+)
+
+// supervisorHeartbeat tells the supervisor that this process is in touch with the coordinator. If the
+// heartbeats stop, because the process is dead or suspended, the supervisor suspends the tasks before the
+// coordinator can give them to other workers.
+type supervisorHeartbeat struct {
+	cfg        *Config
+	log        *slog.Logger
+	mu         *stateLock
+	core       workerCore
+	sched      *scheduler
+	reports    *reporter
+	supervisor *supervisor.Keeper
+	wakeup     chan struct{}
+}
+
+// run sends heartbeats until ctx ends. It also replaces outdated, which may be nil, as soon as that is idle.
+func (hb *supervisorHeartbeat) run(ctx context.Context, outdated *supervisor.Client) {
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for {
+		select {
+		case <-timer.C:
+		case <-hb.wakeup:
+		case <-ctx.Done():
+			return
+		}
+		timer.Reset(hb.send())
+		if outdated != nil && outdated.IsAttached() {
+			hb.replaceIfIdle(ctx, outdated)
+		}
+	}
+}
+
+// wake has a heartbeat sent now, without blocking. It is called when a supervisor starts and when a
+// session begins or ends, so that the supervisor knows even if this process dies right after.
+func (hb *supervisorHeartbeat) wake() {
+	select {
+	case hb.wakeup <- struct{}{}:
+	default:
+	}
+}
+
+// send tells the supervisor how long tasks may run without another heartbeat, and returns the time until
+// the next one.
+func (hb *supervisorHeartbeat) send() time.Duration {
+	hb.mu.Lock()
+	now := hb.cfg.boot()
+	renewal := hb.core.RenewSupervisor(now)
+	hb.sched.gate.sendWantedHeartbeat()
+	hb.mu.Unlock()
+	if c := hb.supervisor.Client(); c != nil && renewal.Send {
+		if err := c.RenewLease(now, renewal.EarliestLoss); err != nil && !errors.Is(err, supervisor.ErrGone) {
+			hb.log.Warn("supervisor not told that the worker is in touch with its coordinator", "error", err)
+		}
+	}
+	return renewal.Next
+}
+
+// replaceIfIdle replaces c, the supervisor of another version, unless a task is running.
+func (hb *supervisorHeartbeat) replaceIfIdle(ctx context.Context, c *supervisor.Client) {
+	hb.mu.Lock()
+	if hb.sched.busy > 0 || hb.sched.stopping {
+		hb.mu.Unlock()
+		return
+	}
+	hb.sched.replacingSupervisor = true
+	hb.mu.Unlock()
+	hb.reports.flush() // moves the exits that it holds into the spool
+	hb.log.Info("the supervisor of an earlier program has nothing left to run; another is started", "pid", c.PID(), "version", c.Program())
+	if err := hb.supervisor.Replace(ctx); err != nil {
+		hb.log.Warn("the supervisor of an earlier program has not ended cleanly", "error", err)
+	}
+	hb.mu.Lock()
+	defer hb.mu.Unlock()
+	hb.sched.replacingSupervisor = false
+	hb.sched.startTasks()
+}
