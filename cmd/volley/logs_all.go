@@ -16,7 +16,7 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// printJobLogs prints the output of the tasks of a job, one after the other.
+// jobLogPrinter prints the output of a job's tasks, one after another.
 type jobLogPrinter struct {
 	s      *session
 	job    *volleyv1.Job

@@ -222,7 +222,7 @@ func TestDamageIsFound(t *testing.T) {
 		}, Warn, "identity", "new node"},
 		"epoch": {func(t *testing.T, d string) {
 			rewrite(t, one(t, d, "worker/epoch"), func([]byte) []byte { return []byte("soon") })
-		}, Fail, "identity", "no number"},
+		}, Fail, "identity", "not a number"},
 		"writable by others": {func(t *testing.T, d string) { chmod(t, one(t, d, "worker/output/index"), 0o666) }, Fail, "files", "others may write to it (mode 0666)"},
 		"secret": {func(t *testing.T, d string) {
 			path := filepath.Join(d, "endpoint.json")

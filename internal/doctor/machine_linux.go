@@ -92,8 +92,7 @@ func checkCgroups(r *Report, mountinfo, self []byte) {
 	}
 }
 
-// cgroup2 is the directory of this process in the unified hierarchy; empty:
-// there is none.
+// cgroup2 returns this process's directory in the unified hierarchy, or is empty if there is none.
 func cgroup2(mountinfo, self []byte) string {
 	mount := ""
 	for s := bufio.NewScanner(bytes.NewReader(mountinfo)); s.Scan(); {
@@ -113,8 +112,8 @@ func cgroup2(mountinfo, self []byte) string {
 	return ""
 }
 
-// cgroup1 is the directory of this process in the memory hierarchy of version
-// 1, which workers use where version 2 does not have that; empty: there is none.
+// cgroup1 returns this process's directory in the version 1 memory hierarchy, or is empty if there
+// is none. Workers use it if version 2 lacks the memory controller.
 func cgroup1(mountinfo, self []byte) string {
 	mount := ""
 	for s := bufio.NewScanner(bytes.NewReader(mountinfo)); s.Scan(); {

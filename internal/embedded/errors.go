@@ -10,8 +10,8 @@ import (
 	"github.com/volley-batch/volley/client"
 )
 
-// Error says that the coordinator or the worker of this process could not start
-// or had to stop: the disk is full, the state is damaged.
+// Error reports that the coordinator or the worker of this process could not start or had to stop:
+// the disk is full, the state is damaged.
 type Error struct {
 	// What names the part that failed. It may be empty.
 	What string

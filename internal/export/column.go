@@ -313,7 +313,7 @@ func failureReason(c *volleyv1.Child) value {
 	}
 	if n := len(c.Attempts); n > 0 {
 		a := c.Attempts[n-1]
-		if strings.HasPrefix(a.Reason, why.Revoked) { // the status reason says what for
+		if strings.HasPrefix(a.Reason, why.Revoked) { // the status reason has the cause
 			return why.Full(nil, a.Reason, a.StatusReason)
 		}
 		if a.Reason != "" || a.StatusReason != "" {

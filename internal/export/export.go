@@ -56,7 +56,7 @@ type Options struct {
 	spool int
 }
 
-// Info says what was written.
+// Info counts the rows of a Write.
 type Info struct {
 	// Rows counts the rows read, and Omitted those that a table left out.
 	Rows, Omitted uint64
@@ -204,7 +204,7 @@ func (e *tableEncoder) row(cells []value) error {
 	return nil
 }
 
-// tableText is for people: units, and no more digits than they read.
+// tableText formats a cell for a table, with units and rounded numbers.
 func tableText(c *column, v value) string {
 	if v == nil {
 		return "-"

@@ -18,7 +18,7 @@ func Money(v float64) string {
 	return strconv.FormatFloat(v, 'f', 2, 64)
 }
 
-// Price writes what an hour of a node costs; empty: it is not known.
+// Price formats a node's price per hour, or is empty if it is unknown.
 func Price(n *volleyv1.Node) string {
 	if n.GetPricePerHour() == 0 {
 		return ""
@@ -27,7 +27,7 @@ func Price(n *volleyv1.Node) string {
 }
 
 // ReclaimRate formats how often the cloud reclaims Spot machines of a pool: "none in 31h", "2 in
-// 31h", "0.40/h (12 in 30h)"; empty: nothing was seen.
+// 31h", "0.40/h (12 in 30h)". It is empty without observations.
 func ReclaimRate(p *volleyv1.SpotPool) string {
 	if p.GetObservedMs() == 0 && p.GetTaken() == 0 {
 		return ""

@@ -14,7 +14,7 @@ type Table struct {
 	// Right aligns the columns of these positions to the right: numbers.
 	Right []bool
 	Style Style
-	// MaxWidth cuts lines to so many cells. 0: no limit, as for pipes.
+	// MaxWidth cuts lines to this many cells. 0: no limit, as for pipes.
 	MaxWidth int
 
 	rows [][]cell

@@ -81,8 +81,7 @@ func hostAndLine(args []string, stdin bool) (*Request, bool, error) {
 // dialTimeout is how long the worker may take to accept the connection: mpirun opens many at once.
 const dialTimeout = 20 * time.Second
 
-// Dial asks the worker of this task, and waits until the program is about to
-// be started.
+// Dial sends the request to the task's worker, and waits until the program is about to start.
 func Dial(path string, req *Request) (net.Conn, error) {
 	line, err := req.Append(nil)
 	if err != nil {
@@ -132,7 +131,7 @@ func Relay(conn net.Conn, stdin bool, in io.Reader, out, errs io.Writer) (int, e
 	go func() {
 		for s := range signals {
 			if n, ok := s.(syscall.Signal); ok {
-				_ = send(Signal, []byte{byte(n)}) // Read says that it has gone
+				_ = send(Signal, []byte{byte(n)}) // the read loop reports a closed connection
 			}
 		}
 	}()
@@ -176,7 +175,7 @@ func Relay(conn net.Conn, stdin bool, in io.Reader, out, errs io.Writer) (int, e
 		case StdinAck:
 			var more uint32
 			if more, err = ParseStdinAck(data); err == nil {
-				select { // whoever receives it takes all there is
+				select { // add to the credit that the sender has not taken yet
 				case free <- int(more):
 				case room := <-free:
 					free <- room + int(more)
@@ -190,7 +189,7 @@ func Relay(conn net.Conn, stdin bool, in io.Reader, out, errs io.Writer) (int, e
 			return 0, errors.New(string(data))
 		}
 		if err != nil {
-			return 0, err // nobody reads any more: the end of the connection is that of the program
+			return 0, err // output is closed; closing the connection ends the program
 		}
 	}
 }

@@ -20,7 +20,7 @@ type Snapshot struct {
 	Tasks   []*volleyv1.RunningTask
 	// Running is how many tasks run; Tasks may be fewer.
 	Running uint64
-	// Note says what is missing, for people. Empty: nothing.
+	// Note tells the user what is missing from the snapshot. It may be empty.
 	Note string
 }
 

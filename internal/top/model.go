@@ -399,7 +399,7 @@ func (m *model) cycleSortKey(step int) {
 // Lines that are always there: title, gauges, status, the head of a list, help.
 const fixedLines = 5
 
-// Below this the view says only that it has no room.
+// In a smaller terminal the view shows only "too small".
 const minWidth, minHeight = 20, 6
 
 // heights are how many rows each list shows. In a small terminal only the focused list is shown.

@@ -13,7 +13,7 @@ import (
 )
 
 // Once prints a snapshot as tables: nodes, devices and tasks, the latter two only if there are any.
-// maxWidth cuts lines to so many cells; 0: it does not.
+// maxWidth cuts lines to that many cells, unless it is 0.
 func Once(w io.Writer, s *Snapshot, style render.Style, maxWidth int, now time.Time) error {
 	d := digestOf(s)
 	tables := []*render.Table{nodeTable(d, now), deviceTable(d, now), taskTable(d, now)}

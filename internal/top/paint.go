@@ -58,7 +58,7 @@ func (p *painter) put(text string, c colour) {
 	p.used += render.Width(text)
 }
 
-// cut shortens a text to so many cells.
+// cut truncates text to n cells.
 func (p *painter) cut(text string, n int) string {
 	short := render.Truncate(text, n)
 	if p.ascii {
@@ -76,7 +76,7 @@ func (p *painter) blanks(n int) {
 	}
 }
 
-// cell writes text into so many cells.
+// cell writes text, truncated or padded to width cells.
 func (p *painter) cell(text string, width int, right bool, c colour) {
 	text = p.cut(text, width)
 	pad := width - render.Width(text)
