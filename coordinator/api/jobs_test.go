@@ -250,7 +250,7 @@ func TestTasks(t *testing.T) {
 		{&volleyv1.ListChildrenRequest{JobId: "1:250"}, codes.NotFound, "no index 250"},
 		{&volleyv1.ListChildrenRequest{JobId: "1", PageSize: 5000}, codes.InvalidArgument, "page_size 5000"},
 		{&volleyv1.ListChildrenRequest{JobId: "1", PageToken: "x"}, codes.InvalidArgument, "page_token"},
-		{&volleyv1.ListChildrenRequest{JobId: "1", PageToken: cursor{"children", 2, 0}.token()}, codes.InvalidArgument, "of job 2"},
+		{&volleyv1.ListChildrenRequest{JobId: "1", PageToken: cursor{"children", 2, 0}.token()}, codes.InvalidArgument, "belongs to job 2"},
 	} {
 		_, err := c.ListChildren(c.Ctx, tc.req)
 		wantStatus(t, err, tc.code, tc.text)
