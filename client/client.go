@@ -4,87 +4,90 @@ package client
 
 import (
 	"context"
+	"crypto/rand"
+	"crypto/sha256"
 	"errors"
 	"fmt"
-	"io/fs"
-	"net"
+	"io"
+	"iter"
+	"os"
 	"strings"
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/backoff"
-	"google.golang.org/grpc/credentials"
-	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/internal/credential"
+	"github.com/volley-batch/volley/internal/environment"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// maxMessage bounds one message. The largest is a JobSpec with a table of a
-// million rows.
-const maxMessage = 64 << 20 // also what the coordinator takes
+// maxMessage bounds one message, in bytes. The largest is a JobSpec with a
+// table of a million rows.
+const maxMessage = 64 << 20 // the coordinator's limit, too
 
 // Options says how to reach a coordinator.
 type Options struct {
 	// Addr is host:port, or "unix:" and the absolute path of a socket. Without an
-	// Identity the host must be loopback: the token would travel readable.
-	// Several coordinators of one cluster are separated by commas: each of them
-	// takes every call, and the next one is asked when one is not available.
+	// Identity the host must be loopback, since the token is sent in the clear.
+	// Separate several coordinators of one cluster with commas: each accepts
+	// every call, and the next is tried when one is unavailable.
 	Addr string
 
-	// Identity is the directory of key and certificate that Join has written.
-	// With it the connection is TLS: the certificate says who calls, and the
-	// coordinator is known by the cluster's authority, whatever its host.
-	// Default: none.
+	// Identity is the directory with the key and certificate that Join wrote.
+	// With it the connection uses TLS: the certificate identifies the caller, and
+	// the coordinator is verified against the cluster's CA, whatever its host
+	// name. Default: none.
 	Identity string
 
-	// Token opens a coordinator on loopback, where there is no Identity.
-	// Default: the user's credential for Addr.
+	// Token authenticates to a coordinator on loopback if there is no Identity.
+	// Default: the user's stored credential for Addr.
 	Token string
 
-	// RetryFor is how long a call that may be repeated waits for a coordinator
-	// that has gone away after Dial. Too short, and a restart of the
-	// coordinator breaks a watch. Negative: not at all. Default: 30 s.
+	// RetryFor is how long an idempotent call waits for a coordinator that became
+	// unavailable after Dial. If it is too short, a restart of the coordinator
+	// breaks a watch. Negative: no retries. Default: 30 s.
 	RetryFor time.Duration
 
-	// DialFor is how long Dial waits for a coordinator that does not answer, as one that is
-	// just restarted. A mistake is told at once: a host that nobody knows, a wrong token, a
-	// certificate that is refused. Default: not at all.
+	// DialFor is how long Dial waits for a coordinator that does not answer, for
+	// example during a restart. Permanent errors are returned at once: an unknown
+	// host, a wrong token, a rejected certificate. Default: no wait.
 	DialFor time.Duration
 
-	// Waiting is called when a call, or Dial, has waited for the coordinator for a second and
-	// a half, once each time, with the reason and how long it goes on to wait. It may be
-	// called by several goroutines. Default: nothing.
+	// Waiting is called once per outage, when a call or Dial has waited for the
+	// coordinator for 1.5 s, with the reason and the time left. It may be called
+	// from several goroutines. May be nil.
 	Waiting func(why error, left time.Duration)
 
-	// Also are more addresses for KeepRenewed, which goes on while coordinators
-	// move. Default: none.
+	// Also returns more addresses for KeepRenewed, which keeps running while
+	// coordinators change their addresses. May be nil.
 	Also func() []string
 }
 
-// Client calls one coordinator.
+// Client calls the coordinators of one cluster.
 type Client struct {
-	jobs    volleyv1.JobServiceClient
-	cluster volleyv1.ClusterServiceClient
-	blobs   volleyv1.BlobServiceClient
-	nodes   volleyv1.NodeServiceClient
-	queues  volleyv1.QueueServiceClient
-	limits  volleyv1.LimitServiceClient
-	access  volleyv1.AuthServiceClient
-	// coordinators is about the coordinators themselves.
+	jobs         volleyv1.JobServiceClient
+	cluster      volleyv1.ClusterServiceClient
+	blobs        volleyv1.BlobServiceClient
+	nodes        volleyv1.NodeServiceClient
+	queues       volleyv1.QueueServiceClient
+	limits       volleyv1.LimitServiceClient
+	access       volleyv1.AuthServiceClient
 	coordinators volleyv1.CoordinatorServiceClient
-	// secure: the connection is TLS.
+	// secure is set if the connection uses TLS.
 	secure   bool
 	addr     string
 	retryFor time.Duration
 	waiting  func(why error, left time.Duration)
 	close    func() error
-	// known coordinators of the cluster, as told at Dial.
+	// known are the addresses of the cluster's coordinators, as reported at Dial.
 	known []string
 }
 
-// New makes a client of a connection that the caller owns. It does not block
-// and never retries.
+// New returns a client for a connection that the caller owns. It does not
+// block, and the client never retries.
 func New(conn grpc.ClientConnInterface) *Client {
 	c := &Client{}
 	conn = retryConn{conn, c}
@@ -99,13 +102,13 @@ func New(conn grpc.ClientConnInterface) *Client {
 	return c
 }
 
-// Dial connects, and asks the coordinator for its version to know that it is
-// there and lets us in.
+// Dial connects, and calls GetServerInfo to check that the coordinator is up
+// and accepts the credential.
 func Dial(ctx context.Context, o Options) (*Client, error) {
 	p := retryWait{limit: o.DialFor, onWait: o.Waiting}
 	for waited := false; ; {
-		// Anew each time: a coordinator that starts has a new token, which it saves before
-		// it listens. So one that was read before is no wrong one yet.
+		// Reload the credential each time. A starting coordinator saves a new token
+		// before it listens, so a token that was read earlier may merely be stale.
 		c, err := dialOnce(ctx, o)
 		switch {
 		case err == nil:
@@ -153,83 +156,14 @@ func dialOnce(ctx context.Context, o Options) (*Client, error) {
 	return c, nil
 }
 
-// Connect makes the connection that Dial uses, without trying it. Workers take
-// it for their own service, with options of their own.
-func Connect(o Options, extra ...grpc.DialOption) (*grpc.ClientConn, error) {
-	if o.Identity != "" {
-		return connectTLS(o, extra)
-	}
-	target, err := target(o.Addr, false)
-	if err != nil {
-		return nil, &Error{Kind: Invalid, Msg: err.Error(), Err: err}
-	}
-	token := o.Token
-	if token == "" && !strings.HasPrefix(o.Addr, "unix:") {
-		token, err = credential.Load(o.Addr)
-		// Without a credential the call is made all the same: when nothing
-		// listens there, that is what the user has to hear.
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, &Error{Kind: Unauthenticated, Msg: err.Error(), Err: err}
-		}
-	}
-	if token != "" {
-		extra = append(extra, grpc.WithPerRPCCredentials(credential.PerRPC(token)))
-	}
-	return connect(o.Addr, target, insecure.NewCredentials(), extra)
-}
-
-// connect makes a connection.
-func connect(addr, target string, creds credentials.TransportCredentials, extra []grpc.DialOption) (*grpc.ClientConn, error) {
-	opts := []grpc.DialOption{
-		grpc.WithTransportCredentials(creds),
-		grpc.WithNoProxy(), // a proxy must not see loopback traffic
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage), grpc.MaxCallSendMsgSize(maxMessage)),
-		grpc.WithConnectParams(grpc.ConnectParams{
-			// The default begins at a second: a coordinator restarts faster.
-			Backoff:           backoff.Config{BaseDelay: 20 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second},
-			MinConnectTimeout: 2 * time.Second,
-		}),
-	}
-	conn, err := grpc.NewClient(target, append(opts, extra...)...)
-	if err != nil {
-		return nil, &Error{Kind: Invalid, Msg: fmt.Sprintf("coordinator address %q: %v", addr, err), Err: err}
-	}
-	return conn, nil
-}
-
-// target checks an address and turns it into a gRPC target. secure: it may be
-// on the network.
-func target(addr string, secure bool) (string, error) {
-	if path, ok := strings.CutPrefix(addr, "unix:"); ok {
-		if !strings.HasPrefix(path, "/") {
-			return "", fmt.Errorf("coordinator address %q: the path of a socket must be absolute", addr)
-		}
-		return "unix://" + path, nil
-	}
-	host, port, err := net.SplitHostPort(addr)
-	if err != nil || port == "" {
-		return "", fmt.Errorf("coordinator address %q: want host:port, for example 127.0.0.1:7480", addr)
-	}
-	if n, err := net.LookupPort("tcp", port); err != nil || n == 0 {
-		return "", fmt.Errorf("coordinator address %q: port %q: want a number from 1 to 65535", addr, port)
-	}
-	if host == "" || strings.EqualFold(host, "localhost") {
-		host = "127.0.0.1" // what credentials are kept under
-	}
-	if ip := net.ParseIP(host); !secure && (ip == nil || !ip.IsLoopback()) {
-		return "", fmt.Errorf("coordinator address %q: a coordinator on the network wants a certificate: ask its admin for a token and log in with `volley login %s --token TOKEN`", addr, addr)
-	}
-	return "passthrough:///" + net.JoinHostPort(host, port), nil
-}
-
 // Addr is the address given to Dial; empty for a client from New.
 func (c *Client) Addr() string { return c.addr }
 
-// Known are the addresses of all coordinators of the cluster, as they were at
-// Dial. Empty: the coordinator is alone, or too old to say.
+// Known returns the addresses of all coordinators of the cluster at the time of
+// Dial. It is empty if the coordinator is standalone or too old to report them.
 func (c *Client) Known() []string { return c.known }
 
-// Close ends the connection of a client from Dial. Calls under way fail.
+// Close closes the connection of a client from Dial. Calls in progress fail.
 func (c *Client) Close() error {
 	if c.close == nil {
 		return nil
@@ -237,7 +171,751 @@ func (c *Client) Close() error {
 	return c.close()
 }
 
-// ServerInfo says what the coordinator is.
+// ServerInfo returns the coordinator's version and statistics.
 func (c *Client) ServerInfo(ctx context.Context) (*volleyv1.GetServerInfoResponse, error) {
 	return call(ctx, c, "", c.cluster.GetServerInfo, &volleyv1.GetServerInfoRequest{})
+}
+
+// Submit stores the files that the coordinator does not have, then submits.
+// The job is durable when it returns without error.
+func (c *Client) Submit(ctx context.Context, s Submission) (*volleyv1.SubmitJobResponse, error) {
+	if s.Spec == nil {
+		return nil, invalid("submit job", "there is no spec")
+	}
+	if err := c.upload(ctx, s.Spec.Inputs, s.Files); err != nil {
+		return nil, err
+	}
+	if s.Key == "" {
+		s.Key = rand.Text()
+	}
+	r, err := call(credential.WithUser(ctx), c, "submit job", c.jobs.SubmitJob, &volleyv1.SubmitJobRequest{Spec: s.Spec, IdempotencyKey: s.Key, Reuse: s.Reuse, KeepDone: s.KeepDone})
+	return r, explainInvalidUTF8("submit job", s.Spec, err)
+}
+
+// upload stores the inputs that the coordinator lacks. Equal contents are sent
+// once.
+func (c *Client) upload(ctx context.Context, inputs []*volleyv1.Input, files []string) error {
+	paths := map[[sha256.Size]byte]string{}
+	archives := map[[sha256.Size]byte]*volleyv1.Input{}
+	var digests [][]byte
+	for i, in := range inputs {
+		if in.External != "" || in.Link != "" || in.Directory {
+			continue
+		}
+		if len(in.Digest) != sha256.Size {
+			return invalid("submit job", "input %s: the digest has %d bytes, not %d", in.Path, len(in.Digest), sha256.Size)
+		}
+		if i >= len(files) {
+			return invalid("submit job", "input %s: no file was given for it", in.Path)
+		}
+		d := [sha256.Size]byte(in.Digest)
+		if in.Archive {
+			archives[d] = in
+		}
+		if _, ok := paths[d]; !ok {
+			paths[d] = files[i]
+			digests = append(digests, in.Digest)
+		}
+	}
+	for len(digests) > 0 {
+		batch := digests[:min(len(digests), findBatch)]
+		digests = digests[len(batch):]
+		r, err := call(ctx, c, "find missing files", c.blobs.FindMissingBlobs, &volleyv1.FindMissingBlobsRequest{Digests: batch})
+		if err != nil {
+			return err
+		}
+		for _, d := range r.Digests {
+			if len(d) != sha256.Size {
+				return &Error{Kind: Internal, Op: "find missing files", Msg: "the coordinator asks for an invalid digest"}
+			}
+			path, ok := paths[[sha256.Size]byte(d)]
+			if !ok {
+				return &Error{Kind: Internal, Op: "find missing files", Msg: fmt.Sprintf("the coordinator asks for %x, which the job does not have", d)}
+			}
+			if in := archives[[sha256.Size]byte(d)]; in != nil {
+				err = c.putArchive(ctx, path, in)
+			} else {
+				err = c.PutFile(ctx, path, d)
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// PutFile stores a file under the digest of its content. The error is Refused
+// if the file has changed since the digest was computed.
+func (c *Client) PutFile(ctx context.Context, path string, digest []byte) error {
+	return c.putBlob(ctx, path, digest, func(context.Context) (io.ReadCloser, error) { return os.Open(path) })
+}
+
+// putArchive stores the archive of an environment. It includes files that were
+// compiled since its digest was computed, so the input gets the current digest.
+func (c *Client) putArchive(ctx context.Context, dir string, in *volleyv1.Input) error {
+	root := strings.TrimSuffix(dir, "/"+in.Path)
+	sum, size := sha256.New(), int64(0)
+	if err := environment.Pack(ctx, root, dir, io.MultiWriter(sum, sizeWriter{&size})); err != nil {
+		return &Error{Kind: Invalid, Op: "store " + dir, Msg: err.Error(), Err: err}
+	}
+	in.Digest, in.Size = sum.Sum(nil), size
+	return c.putBlob(ctx, dir, in.Digest, func(ctx context.Context) (io.ReadCloser, error) {
+		r, w := io.Pipe()
+		go func() { w.CloseWithError(environment.Pack(ctx, root, dir, w)) }()
+		return r, nil
+	})
+}
+
+func (c *Client) putBlob(ctx context.Context, path string, digest []byte, open func(context.Context) (io.ReadCloser, error)) error {
+	op := "store file " + path
+	return c.wrap(ctx, op, c.retry(ctx, func() error { return c.putBlobOnce(ctx, op, digest, open) }))
+}
+
+func (c *Client) putBlobOnce(ctx context.Context, op string, digest []byte, open func(context.Context) (io.ReadCloser, error)) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel() // aborts the stream on an early return
+	f, err := open(ctx)
+	if err != nil {
+		return &Error{Kind: Invalid, Op: op, Msg: err.Error(), Err: err}
+	}
+	defer f.Close()
+	s, err := c.blobs.PutBlob(ctx)
+	if err != nil {
+		return err
+	}
+	h := sha256.New()
+	m := &volleyv1.PutBlobRequest{Digest: digest}
+	buf := make([]byte, blobChunk)
+	// Even an empty file needs a first message, which carries the digest.
+	for first := true; ; first = false {
+		n, err := io.ReadFull(f, buf)
+		end := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+		if err != nil && !end {
+			return &Error{Kind: Invalid, Op: op, Msg: err.Error(), Err: err}
+		}
+		h.Write(buf[:n])
+		if n > 0 || first {
+			m.Data = buf[:n]
+			if s.Send(m) != nil {
+				_, err := s.CloseAndRecv() // reports the error
+				return err
+			}
+			m = &volleyv1.PutBlobRequest{}
+		}
+		if end {
+			break
+		}
+	}
+	// The coordinator checks this too, but could only report a wrong digest, not
+	// that the file is being written to.
+	if string(h.Sum(nil)) != string(digest) {
+		return &Error{Kind: Refused, Op: op, Msg: "the file changed while the job was prepared: submit again"}
+	}
+	_, err = s.CloseAndRecv()
+	return err
+}
+
+// Plan reports what submitting the spec with Reuse would do.
+func (c *Client) Plan(ctx context.Context, spec *volleyv1.JobSpec) (*volleyv1.PlanJobResponse, error) {
+	return c.PlanSubmission(ctx, Submission{Spec: spec})
+}
+
+// PlanSubmission reports what the submission would do with Reuse, honouring its
+// KeepDone.
+func (c *Client) PlanSubmission(ctx context.Context, s Submission) (*volleyv1.PlanJobResponse, error) {
+	r, err := call(ctx, c, "plan job", c.jobs.PlanJob, &volleyv1.PlanJobRequest{Spec: s.Spec, KeepDone: s.KeepDone})
+	return r, explainInvalidUTF8("plan job", s.Spec, err)
+}
+
+// Resolve finds the job that a user means: an id, "id:index" or "id#rank". A
+// name in place of the id means the newest job of that name. An id wins over a
+// name that looks like one.
+func (c *Client) Resolve(ctx context.Context, s string) (Ref, error) {
+	ref, err := parseRef(s)
+	if err != nil {
+		return Ref{}, err
+	}
+	if isID(ref.ID) {
+		jobs, err := c.Describe(ctx, false, ref.ID)
+		if err != nil {
+			return Ref{}, err
+		}
+		if len(jobs) > 0 {
+			return ref, nil
+		}
+	}
+	for j, err := range c.List(ctx, &volleyv1.ListJobsRequest{Name: ref.ID, PageSize: 1}) {
+		if err != nil {
+			return Ref{}, err
+		}
+		ref.ID = j.Id
+		return ref, nil
+	}
+	return Ref{}, &Error{Kind: NotFound, Msg: fmt.Sprintf("there is no job %q: `volley ls` lists them", ref.ID)}
+}
+
+// Describe returns jobs and tasks by id, in the order of the ids. Unknown ids
+// are left out.
+func (c *Client) Describe(ctx context.Context, withSpec bool, ids ...string) ([]*volleyv1.JobDetail, error) {
+	r, err := call(ctx, c, "describe job", c.jobs.DescribeJobs, &volleyv1.DescribeJobsRequest{JobIds: ids, WithSpec: withSpec})
+	if half := len(ids) / 2; half > 0 && status.Code(err) == codes.ResourceExhausted {
+		// Too large for one message: each job may have a manifest of megabytes.
+		first, err := c.Describe(ctx, withSpec, ids[:half]...)
+		if err != nil {
+			return nil, err
+		}
+		second, err := c.Describe(ctx, withSpec, ids[half:]...)
+		return append(first, second...), err
+	}
+	return r.GetJobs(), err
+}
+
+// Job returns one job, or a NotFound error. The task is set if ref names one,
+// and for single jobs.
+func (c *Client) Job(ctx context.Context, ref Ref) (*volleyv1.JobDetail, error) {
+	jobs, err := c.Describe(ctx, true, ref.String())
+	if err != nil {
+		return nil, err
+	}
+	if len(jobs) > 0 {
+		return jobs[0], nil
+	}
+	if ref.Child {
+		if jobs, err = c.Describe(ctx, false, ref.ID); err != nil {
+			return nil, err
+		}
+	}
+	if len(jobs) == 0 {
+		return nil, &Error{Kind: NotFound, Msg: "there is no job " + ref.String()}
+	}
+	return nil, &Error{Kind: NotFound, Msg: noSuchTask(jobs[0].GetJob(), ref)}
+}
+
+// noSuchTask returns the message for a ref to a task that the job does not
+// have.
+func noSuchTask(j *volleyv1.Job, ref Ref) string {
+	switch n := j.GetSize(); {
+	case j.GetMultiNode():
+		return fmt.Sprintf("there is no %s: job %s has the ranks 0 to %d", ref, j.GetId(), n-1)
+	case ref.Rank:
+		return fmt.Sprintf("there is no %s: job %s is not a multi-node job, its tasks are written %s", ref, j.GetId(), Ref{ID: ref.ID, Index: 0, Child: true})
+	default:
+		return fmt.Sprintf("there is no %s: job %s has the indexes 0 to %d", ref, j.GetId(), n-1)
+	}
+}
+
+// pageSize is the default page size for ListJobs and ListChildren.
+const pageSize = 1000
+
+// List lists jobs, page after page. It changes the request's page token.
+func (c *Client) List(ctx context.Context, req *volleyv1.ListJobsRequest) iter.Seq2[*volleyv1.Job, error] {
+	if req.PageSize == 0 {
+		req.PageSize = pageSize
+	}
+	return pages(func() ([]*volleyv1.Job, string, error) {
+		r, err := call(credential.WithUser(ctx), c, "list jobs", c.jobs.ListJobs, req)
+		req.PageToken = r.GetNextPageToken()
+		return r.GetJobs(), req.PageToken, err
+	})
+}
+
+// Children lists the tasks of a job by index, page after page. It changes
+// the request's page token.
+func (c *Client) Children(ctx context.Context, req *volleyv1.ListChildrenRequest) iter.Seq2[*volleyv1.Child, error] {
+	if req.PageSize == 0 {
+		req.PageSize = pageSize
+	}
+	return pages(func() ([]*volleyv1.Child, string, error) {
+		r, err := call(ctx, c, "list tasks of job "+req.JobId, c.jobs.ListChildren, req)
+		req.PageToken = r.GetNextPageToken()
+		return r.GetChildren(), req.PageToken, err
+	})
+}
+
+// Cancel fails all tasks of a job that have not started.
+func (c *Client) Cancel(ctx context.Context, id, reason string) error {
+	_, err := call(ctx, c, "cancel job "+id, c.jobs.CancelJob, &volleyv1.CancelJobRequest{JobId: id, Reason: reason})
+	return err
+}
+
+// Terminate cancels a job and stops its running tasks. It does not wait for
+// them to end.
+func (c *Client) Terminate(ctx context.Context, id, reason string) error {
+	_, err := call(ctx, c, "terminate job "+id, c.jobs.TerminateJob, &volleyv1.TerminateJobRequest{JobId: id, Reason: reason})
+	return err
+}
+
+// Delete deletes ended jobs and their files on nodes; all of them or none. It
+// is never retried.
+func (c *Client) Delete(ctx context.Context, ids ...string) error {
+	_, err := call(ctx, c, "", c.jobs.DeleteJobs, &volleyv1.DeleteJobsRequest{JobIds: ids})
+	return err
+}
+
+// Rerun makes the failed tasks of an ended job runnable again, or all of its
+// tasks, and returns their number. It is never retried.
+func (c *Client) Rerun(ctx context.Context, id string, failedOnly bool) (uint64, error) {
+	r, err := call(ctx, c, "rerun job "+id, c.jobs.RerunJob, &volleyv1.RerunJobRequest{JobId: id, FailedOnly: failedOnly})
+	return r.GetChildren(), err
+}
+
+// Explain says why a job or task waits or failed.
+func (c *Client) Explain(ctx context.Context, ref Ref) (*volleyv1.ExplainJobResponse, error) {
+	return call(ctx, c, fmt.Sprintf("explain job %s", ref), c.jobs.ExplainJob, &volleyv1.ExplainJobRequest{JobId: ref.String()})
+}
+
+// Watch yields the job at once and after changes, at most once per interval (0:
+// the coordinator's default), and ends after the terminal state. It survives a
+// restart of the coordinator. An error is the last element.
+func (c *Client) Watch(ctx context.Context, id string, interval time.Duration) iter.Seq2[*volleyv1.Job, error] {
+	return func(yield func(*volleyv1.Job, error) bool) {
+		req := &volleyv1.WatchJobRequest{JobId: id, MinIntervalMs: int32(min(interval.Milliseconds(), 1<<30))}
+		p := c.newRetryWait()
+		for {
+			done, err := c.watchOnce(ctx, req, &p, yield)
+			if done {
+				return
+			}
+			err = c.wrap(ctx, "watch job "+id, err)
+			if !isTemporary(err) || !p.wait(ctx, err) {
+				yield(nil, c.wrap(ctx, "watch job "+id, err)) // ctx may have ended meanwhile
+				return
+			}
+		}
+	}
+}
+
+// watchOnce follows one stream. done is set if the caller has stopped iterating
+// or the job has ended.
+func (c *Client) watchOnce(ctx context.Context, req *volleyv1.WatchJobRequest, p *retryWait, yield func(*volleyv1.Job, error) bool) (done bool, err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	s, err := c.jobs.WatchJob(ctx, req)
+	if err != nil {
+		return false, err
+	}
+	for {
+		m, err := s.Recv()
+		if errors.Is(err, io.EOF) {
+			if cause := contextError(ctx); cause != nil {
+				return false, cause
+			}
+			// The stream ended before the job did: the coordinator is shutting down.
+			return false, &Error{Kind: Unreachable, Msg: "the coordinator" + c.atAddr() + " has stopped"}
+		}
+		if err != nil {
+			return false, err
+		}
+		if m.Job == nil {
+			continue
+		}
+		p.reset()
+		if !yield(m.Job, nil) || Terminal(m.Job.State) {
+			return true, nil
+		}
+	}
+}
+
+// Terminal reports whether a job or task in this state has ended.
+func Terminal(s volleyv1.JobState) bool {
+	return s == volleyv1.JobState_JOB_STATE_SUCCEEDED || s == volleyv1.JobState_JOB_STATE_FAILED
+}
+
+// Results yields one row per index. It survives a restart of the coordinator.
+// An error is the last element.
+func (c *Client) Results(ctx context.Context, req *volleyv1.ListResultsRequest) iter.Seq2[*volleyv1.Child, error] {
+	op := "list results of job " + req.JobId
+	ranked := req.Order == volleyv1.ResultOrder_RESULT_ORDER_METRIC
+	return func(yield func(*volleyv1.Child, error) bool) {
+		req := proto.CloneOf(req)
+		limit := req.Limit
+		var rows, last uint64 // the number of rows yielded, and the index of the last
+		repeated := false     // the list restarted: skip up to the last row yielded
+		for m, err := range resumableStream(ctx, c, op, func(ctx context.Context) (grpc.ServerStreamingClient[volleyv1.ListResultsResponse], error) {
+			if repeated = ranked && rows > 0; repeated {
+				req.Limit = 0 // better rows may have been added, and are skipped
+			}
+			return c.jobs.ListResults(ctx, req)
+		}, func(*volleyv1.ListResultsResponse) bool { return true }) {
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			for _, row := range m.Rows {
+				if repeated || !ranked && rows > 0 && row.Index <= last {
+					repeated = repeated && row.Index != last
+					continue
+				}
+				last = row.Index
+				rows++
+				if !yield(row, nil) || rows == limit {
+					return
+				}
+			}
+		}
+		if repeated {
+			yield(nil, &Error{Kind: Unreachable, Op: op, Msg: fmt.Sprintf("the connection was interrupted, and task %d, the last one listed, no longer has a result: list them again", last)})
+		}
+	}
+}
+
+// Best returns at most limit tasks of a job, the best by its metric, and the
+// number of tasks with a metric value. That is 0 if the coordinator is too old
+// to report it.
+func (c *Client) Best(ctx context.Context, job string, limit uint64) (rows []*volleyv1.Child, ranked uint64, err error) {
+	req := &volleyv1.ListResultsRequest{JobId: job, Order: volleyv1.ResultOrder_RESULT_ORDER_METRIC, Limit: limit}
+	err = c.retry(ctx, func() error {
+		s, err := c.jobs.ListResults(ctx, req)
+		for rows, ranked = nil, 0; err == nil; {
+			var m *volleyv1.ListResultsResponse
+			if m, err = s.Recv(); err == nil {
+				rows = append(rows, m.Rows...)
+				ranked += m.Ranked // set in the first message only
+			}
+		}
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		return err
+	})
+	if err != nil {
+		return nil, 0, c.wrap(ctx, "list results of job "+job, err)
+	}
+	return rows, ranked, nil
+}
+
+// Logs yields the output of one attempt in chunks. With follow it ends when the
+// attempt does. It survives a restart of the coordinator, except for requests
+// with TailBytes. An error is the last element.
+func (c *Client) Logs(ctx context.Context, req *volleyv1.ReadLogsRequest) iter.Seq2[*volleyv1.ReadLogsResponse, error] {
+	req = proto.CloneOf(req)
+	return resumableStream(ctx, c, "read logs", func(ctx context.Context) (grpc.ServerStreamingClient[volleyv1.ReadLogsResponse], error) {
+		return c.jobs.ReadLogs(ctx, req)
+	}, func(m *volleyv1.ReadLogsResponse) bool {
+		ContinueLogs(req, m)
+		return req.TailBytes == 0 && m.Attempt > 0
+	})
+}
+
+// JobLogs yields the output of a job's tasks in chunks, by index, and stdout
+// before stderr. It survives a restart of the coordinator. An error is the last
+// element. An older coordinator that reads only one task at a time fails with
+// the gRPC code Unimplemented.
+func (c *Client) JobLogs(ctx context.Context, req *volleyv1.ReadJobLogsRequest) iter.Seq2[TaskLog, error] {
+	return func(yield func(TaskLog, error) bool) {
+		req := proto.CloneOf(req)
+		var read, repeated taskPosition
+		for m, err := range resumableStream(ctx, c, "read logs", func(ctx context.Context) (grpc.ServerStreamingClient[volleyv1.ReadJobLogsResponse], error) {
+			req.FirstIndex = max(req.FirstIndex, read.index)
+			repeated = read
+			return c.jobs.ReadJobLogs(ctx, req)
+		}, func(*volleyv1.ReadJobLogsResponse) bool { return true }) {
+			if err != nil {
+				yield(TaskLog{}, err)
+				return
+			}
+			for _, l := range m.Logs {
+				data := repeated.skip(l)
+				read.add(l, len(data))
+				t := TaskLog{Index: l.Index, Stream: l.Stream, Data: data}
+				if l.Error != "" {
+					t.Err = c.wrap(ctx, "read logs", status.Error(codes.Code(l.ErrorCode), l.Error))
+				}
+				if (len(data) > 0 || t.Err != nil) && !yield(t, nil) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// Nodes lists the nodes of the cluster.
+func (c *Client) Nodes(ctx context.Context) ([]*volleyv1.Node, error) {
+	r, err := c.NodeList(ctx)
+	return r.GetNodes(), err
+}
+
+// NodeList is Nodes plus the workers that gossip sees but that have no session.
+func (c *Client) NodeList(ctx context.Context) (*volleyv1.ListNodesResponse, error) {
+	return call(ctx, c, "list nodes", c.cluster.ListNodes, &volleyv1.ListNodesRequest{})
+}
+
+// Drain takes a node out of use, see NodeService.DrainNode. It does not wait
+// for running tasks.
+func (c *Client) Drain(ctx context.Context, req *volleyv1.DrainNodeRequest) (*volleyv1.Node, error) {
+	r, err := call(ctx, c, "drain node "+req.GetNode(), c.nodes.DrainNode, req)
+	return r.GetNode(), err
+}
+
+// Resume ends the drain of a node. A node that is not draining is no error.
+func (c *Client) Resume(ctx context.Context, node string) (*volleyv1.Node, error) {
+	r, err := call(ctx, c, "resume node "+node, c.nodes.ResumeNode, &volleyv1.ResumeNodeRequest{Node: node})
+	return r.GetNode(), err
+}
+
+// Preempt tells a node's worker that its machine will be reclaimed, see
+// NodeService.PreemptNode.
+func (c *Client) Preempt(ctx context.Context, node string, in time.Duration) (*volleyv1.Node, error) {
+	r, err := call(ctx, c, "preempt node "+node, c.nodes.PreemptNode, &volleyv1.PreemptNodeRequest{Node: node, InMs: in.Milliseconds()})
+	return r.GetNode(), err
+}
+
+// RemoveNode forgets a node that is lost or has left. It is never retried: a
+// second call would not find the node.
+func (c *Client) RemoveNode(ctx context.Context, node string) (*volleyv1.Node, error) {
+	r, err := call(ctx, c, "remove node "+node, c.nodes.RemoveNode, &volleyv1.RemoveNodeRequest{Node: node})
+	return r.GetNode(), err
+}
+
+// Devices lists the devices of a node, given by name or id, or of all nodes if
+// node is empty, with their activity in the last second.
+func (c *Client) Devices(ctx context.Context, node string) ([]*volleyv1.DeviceInfo, error) {
+	r, err := call(ctx, c, "list devices", c.cluster.ListDevices, &volleyv1.ListDevicesRequest{Node: node})
+	return r.GetDevices(), err
+}
+
+// RunningTasks lists running tasks, see ClusterService.ListTasks.
+func (c *Client) RunningTasks(ctx context.Context, req *volleyv1.ListTasksRequest) (*volleyv1.ListTasksResponse, error) {
+	return call(ctx, c, "list tasks", c.cluster.ListTasks, req)
+}
+
+// CordonDevice takes a device out of use, given its UUID or a prefix of it.
+func (c *Client) CordonDevice(ctx context.Context, device, reason string) (*volleyv1.DeviceInfo, error) {
+	r, err := call(ctx, c, "cordon "+device, c.nodes.CordonDevice, &volleyv1.CordonDeviceRequest{Device: device, Reason: reason})
+	return r.GetDevice(), err
+}
+
+// UncordonDevice puts a device back into use.
+func (c *Client) UncordonDevice(ctx context.Context, device string) (*volleyv1.DeviceInfo, error) {
+	r, err := call(ctx, c, "uncordon "+device, c.nodes.UncordonDevice, &volleyv1.UncordonDeviceRequest{Device: device})
+	return r.GetDevice(), err
+}
+
+// Queues lists the queues that have settings or unfinished jobs.
+func (c *Client) Queues(ctx context.Context) ([]*volleyv1.QueueInfo, error) {
+	r, err := call(ctx, c, "list queues", c.queues.ListQueues, &volleyv1.ListQueuesRequest{})
+	return r.GetQueues(), err
+}
+
+// PutQueue creates or replaces the settings of a queue.
+func (c *Client) PutQueue(ctx context.Context, q *volleyv1.Queue) (*volleyv1.Queue, error) {
+	r, err := call(ctx, c, "set queue "+q.GetName(), c.queues.PutQueue, &volleyv1.PutQueueRequest{Queue: q})
+	return r.GetQueue(), err
+}
+
+// DeleteQueue resets a queue to its defaults. It is never retried: a second
+// call would not find the settings.
+func (c *Client) DeleteQueue(ctx context.Context, name string) error {
+	_, err := call(ctx, c, "remove queue "+name, c.queues.DeleteQueue, &volleyv1.DeleteQueueRequest{Name: name})
+	return err
+}
+
+// Limits lists the named limits that exist, or all limits, sorted by name.
+func (c *Client) Limits(ctx context.Context, names ...string) ([]*volleyv1.LimitInfo, error) {
+	r, err := call(ctx, c, "list limits", c.limits.ListLimits, &volleyv1.ListLimitsRequest{Names: names})
+	return r.GetLimits(), err
+}
+
+// CreateLimit creates a limit, and fails if the name is taken. It is never
+// retried: a second call would conflict with the first.
+func (c *Client) CreateLimit(ctx context.Context, l *volleyv1.Limit) (*volleyv1.Limit, error) {
+	r, err := call(ctx, c, "create limit "+l.GetName(), c.limits.PutLimit, &volleyv1.PutLimitRequest{Limit: l, Create: true})
+	return r.GetLimit(), err
+}
+
+// ChangeLimit replaces the settings of an existing limit. Its usage so far
+// still counts.
+func (c *Client) ChangeLimit(ctx context.Context, l *volleyv1.Limit) (*volleyv1.Limit, error) {
+	r, err := call(ctx, c, "change limit "+l.GetName(), c.limits.PutLimit, &volleyv1.PutLimitRequest{Limit: l, Change: true})
+	return r.GetLimit(), err
+}
+
+// ResumeLimit is ChangeLimit, and also ends a pause that the upstream server
+// asked for.
+func (c *Client) ResumeLimit(ctx context.Context, l *volleyv1.Limit) (*volleyv1.Limit, error) {
+	r, err := call(ctx, c, "resume limit "+l.GetName(), c.limits.PutLimit, &volleyv1.PutLimitRequest{Limit: l, Change: true, Resume: true})
+	return r.GetLimit(), err
+}
+
+// DeleteLimit deletes a limit. Without force it fails while unfinished jobs use
+// the limit. It is never retried: a second call would not find it.
+func (c *Client) DeleteLimit(ctx context.Context, name string, force bool) error {
+	_, err := call(ctx, c, "delete limit "+name, c.limits.DeleteLimit, &volleyv1.DeleteLimitRequest{Name: name, Force: force})
+	return err
+}
+
+// Permits opens the stream on which a program outside any job requests permits;
+// package worker/limit implements its protocol. It ends with ctx, or when its
+// coordinator stops.
+func (c *Client) Permits(ctx context.Context) (grpc.BidiStreamingClient[volleyv1.PermitRequest, volleyv1.PermitResponse], error) {
+	return c.limits.Permit(credential.WithUser(ctx))
+}
+
+// CreateToken creates a join token. It is never retried, which could leave a
+// valid token that nobody knows of.
+func (c *Client) CreateToken(ctx context.Context, req *volleyv1.CreateTokenRequest) (*volleyv1.CreateTokenResponse, error) {
+	return call(ctx, c, "create token", c.access.CreateToken, req)
+}
+
+// Tokens lists the join tokens, oldest first.
+func (c *Client) Tokens(ctx context.Context) ([]*volleyv1.JoinToken, error) {
+	r, err := call(ctx, c, "list tokens", c.access.ListTokens, &volleyv1.ListTokensRequest{})
+	return r.GetTokens(), err
+}
+
+// RevokeToken invalidates a join token.
+func (c *Client) RevokeToken(ctx context.Context, id string) (*volleyv1.JoinToken, error) {
+	r, err := call(ctx, c, "revoke token "+id, c.access.RevokeToken, &volleyv1.RevokeTokenRequest{Id: id})
+	return r.GetToken(), err
+}
+
+// Revoke revokes certificates, see AuthService.Revoke.
+func (c *Client) Revoke(ctx context.Context, req *volleyv1.RevokeRequest) (*volleyv1.RevokeResponse, error) {
+	return call(ctx, c, "revoke", c.access.Revoke, req)
+}
+
+// WhoAmI returns the caller's identity as the coordinator sees it.
+func (c *Client) WhoAmI(ctx context.Context) (*volleyv1.WhoAmIResponse, error) {
+	return call(ctx, c, "", c.access.WhoAmI, &volleyv1.WhoAmIRequest{})
+}
+
+// Identities lists the holders of certificates.
+func (c *Client) Identities(ctx context.Context, req *volleyv1.ListIdentitiesRequest) ([]*volleyv1.Identity, error) {
+	r, err := call(ctx, c, "list identities", c.access.ListIdentities, req)
+	return r.GetIdentities(), err
+}
+
+// Coordinators lists the coordinators of the cluster as the leader knows them,
+// each with its own status.
+func (c *Client) Coordinators(ctx context.Context) (*volleyv1.ListCoordinatorsResponse, error) {
+	return call(ctx, c, "list coordinators", c.coordinators.ListCoordinators, &volleyv1.ListCoordinatorsRequest{})
+}
+
+// RemoveCoordinator removes a coordinator from the cluster; with force even if
+// the others have no majority. If it was the leader, the new leader is
+// returned. It is never retried.
+func (c *Client) RemoveCoordinator(ctx context.Context, id string, force bool) (leads string, err error) {
+	r, err := call(ctx, c, "remove coordinator "+id, c.coordinators.RemoveCoordinator, &volleyv1.RemoveCoordinatorRequest{Id: id, Force: force})
+	return r.GetLeader(), err
+}
+
+// TransferLeadership makes another coordinator the leader. It is never retried.
+func (c *Client) TransferLeadership(ctx context.Context) error {
+	_, err := call(ctx, c, "hand over leadership", c.coordinators.TransferLeadership, &volleyv1.TransferLeadershipRequest{})
+	return err
+}
+
+// Backup writes all committed state to w, except the input files of jobs. It is
+// never retried, since what was written cannot be taken back.
+func (c *Client) Backup(ctx context.Context, w io.Writer) error {
+	const op = "back up the cluster"
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	s, err := c.coordinators.BackupCoordinator(ctx, &volleyv1.BackupCoordinatorRequest{})
+	for err == nil {
+		var m *volleyv1.BackupCoordinatorResponse
+		if m, err = s.Recv(); err == nil {
+			if _, werr := w.Write(m.GetData()); werr != nil {
+				return &Error{Kind: Invalid, Op: op, Msg: werr.Error(), Err: werr}
+			}
+		}
+	}
+	if errors.Is(err, io.EOF) {
+		return nil
+	}
+	return c.wrap(ctx, op, err)
+}
+
+// GossipKeys lists the cluster's gossip keys, and the members that lack each.
+func (c *Client) GossipKeys(ctx context.Context) (*volleyv1.ListGossipKeysResponse, error) {
+	return call(ctx, c, "list the gossip keys", c.coordinators.ListGossipKeys, &volleyv1.ListGossipKeysRequest{})
+}
+
+// ChangeGossipKeys performs one step of a key rotation, see CoordinatorService.
+// It is never retried: list the keys again and perform the next step.
+func (c *Client) ChangeGossipKeys(ctx context.Context, req *volleyv1.ChangeGossipKeysRequest) error {
+	_, err := call(ctx, c, "change the gossip keys", c.coordinators.ChangeGossipKeys, req)
+	return err
+}
+
+func (c *Client) newRetryWait() retryWait { return retryWait{limit: c.retryFor, onWait: c.waiting} }
+
+// retry repeats an idempotent call while no coordinator answers, and returns
+// the last error.
+func (c *Client) retry(ctx context.Context, call func() error) error {
+	p := c.newRetryWait()
+	for {
+		err := call()
+		if told := c.wrap(ctx, "", err); !isTemporary(told) || !p.wait(ctx, told) {
+			return err
+		}
+	}
+}
+
+// wrap converts the error of a call to an *Error.
+func (c *Client) wrap(ctx context.Context, op string, err error) error {
+	if err == nil {
+		return nil
+	}
+	// Check the context first: a call whose deadline has passed may fail with any
+	// code, depending on how far it got.
+	if cause := contextError(ctx); cause != nil {
+		return &Error{Kind: Canceled, Op: op, Msg: cause.Error(), Err: cause}
+	}
+	if e, ok := errors.AsType[*Error](err); ok {
+		return e
+	}
+	e := &Error{Op: op, Err: err}
+	st, ok := status.FromError(err)
+	if !ok {
+		e.Msg = err.Error()
+		return e
+	}
+	e.Msg = st.Message()
+	switch st.Code() {
+	case codes.Unavailable:
+		e.Kind, e.Op, e.Msg = Unreachable, "", c.unreachable(st.Message())
+		if why := explainTLSFailure(st.Message()); why != "" {
+			e.Kind, e.Msg = Unauthenticated, fmt.Sprintf("the coordinator%s: %s", c.atAddr(), why)
+		}
+	case codes.NotFound:
+		e.Kind = NotFound
+	case codes.InvalidArgument, codes.OutOfRange:
+		e.Kind = Invalid
+	case codes.FailedPrecondition, codes.AlreadyExists, codes.PermissionDenied, codes.ResourceExhausted, codes.Aborted:
+		e.Kind = Refused
+	case codes.Unauthenticated:
+		e.Kind, e.Op = Unauthenticated, ""
+		e.Msg = fmt.Sprintf("the coordinator%s does not let you in: %s", c.atAddr(), st.Message())
+		if !c.secure {
+			e.Msg += " (only the user who started it may use it)"
+		}
+	case codes.Unimplemented:
+		e.Kind = Refused
+		e.Msg = fmt.Sprintf("the coordinator%s does not support this call in its version: %s", c.atAddr(), st.Message())
+	case codes.Canceled, codes.DeadlineExceeded:
+		// Our context is still live, so the server gave up.
+		e.Kind, e.Op, e.Msg = Unreachable, "", fmt.Sprintf("the coordinator%s ended the call: %s", c.atAddr(), st.Message())
+	}
+	return e
+}
+
+func (c *Client) atAddr() string {
+	if c.addr == "" {
+		return ""
+	}
+	return " at " + c.addr
+}
+
+// unreachable turns the message of an UNAVAILABLE into a sentence. Transport
+// errors are cut down to their last clause ("connection refused"); the
+// coordinator's own messages are kept.
+func (c *Client) unreachable(msg string) string {
+	for _, own := range []string{"connection error", "error reading", "transport", "the connection", "last connection error", "closing transport", "keepalive", "name resolver"} {
+		if strings.HasPrefix(msg, own) {
+			return fmt.Sprintf("no coordinator answers%s: %s", c.atAddr(), lastClause(msg))
+		}
+	}
+	return fmt.Sprintf("the coordinator%s is not available: %s", c.atAddr(), msg)
 }

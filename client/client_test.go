@@ -479,7 +479,7 @@ func TestRankedResultsSurviveRestart(t *testing.T) {
 		"as before":   {0, []uint64{5, 2, 7, 1}, "[5 2 7 1] <nil>"},
 		"better ones": {3, []uint64{9, 5, 8, 2, 7, 1}, "[5 2 7] <nil>"},
 		"no more":     {0, []uint64{5, 2}, "[5 2] <nil>"},
-		"it is gone":  {0, []uint64{5, 7}, "[5 2] list results of job 1: the coordinator was away, and task 2, the last that was listed, has no result any more: list them again"},
+		"it is gone":  {0, []uint64{5, 7}, "[5 2] list results of job 1: the connection was interrupted, and task 2, the last one listed, no longer has a result: list them again"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -8,33 +8,32 @@
 //	job, err := c.Submit(ctx, client.Submission{Spec: spec})
 //	for j, err := range c.Watch(ctx, job.JobId, 0) { … }
 //
-// It is thin: messages are those of the generated package
-// proto/volley/v1, and nothing is cached. What it adds is the order of calls
-// (the files of a job are stored before the job is submitted), iterators in
-// place of streams and pages, names in place of ids, and errors of which
-// [Kind] says what to do.
+// It is thin: messages are those of the generated package proto/volley/v1, and
+// nothing is cached. It adds the order of calls (a job's files are uploaded before
+// the job is submitted), iterators in place of streams and pages, names in place
+// of ids, and errors whose [Kind] says what to do. Where a name says Child, the
+// documentation says task.
 //
 // # Blocking
 //
-// Every method blocks until it has an answer or the context ends; give it a
-// context with a deadline to wait no longer than that. Dial blocks until the
-// coordinator has answered or refused the first connection and waits for one that
-// is not there for Options.DialFor: by default not at all.
+// Every method blocks until it has a response or its context ends; use a deadline
+// to bound the wait. Dial blocks until the coordinator has accepted or refused the
+// first connection. It waits for an unreachable coordinator for Options.DialFor,
+// by default not at all.
 //
 // # Retries
 //
-// A client from Dial that loses its coordinator waits for it, for
-// Options.RetryFor, in calls that may be made twice: reading, watching,
-// storing files, cancelling, and submitting, which always carries an
-// idempotency key. The methods say so by their idempotency_level in
-// proto/volley/v1. Rerun is never repeated: a second one would run a third
-// time what failed between the two. Streams of results and logs go on where they
-// were. With Options.DialFor Dial waits as well. A client from New never
-// retries: the one who made the connection knows whether it can come back.
+// A client from Dial that loses its coordinator retries idempotent calls for
+// Options.RetryFor: reading, watching, uploading files, cancelling, and
+// submitting, which always carries an idempotency key. The idempotency_level of
+// the methods in proto/volley/v1 says which calls these are. Rerun is never
+// retried: a second call would run again whatever failed between the two. Streams
+// of results and logs resume where they were. A client from New never retries:
+// only the owner of the connection knows whether it can come back.
 //
 // # Durability
 //
-// A job that Submit answered for survives a power cut of the coordinator.
+// A job for which Submit has returned survives a power cut of the coordinator.
 //
 // A Client is safe for concurrent use.
 package client

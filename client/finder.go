@@ -17,12 +17,11 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// Finder makes connections to the coordinator that leads, for workers: their
-// sessions are with the leader itself and are not forwarded. It asks the
-// addresses that it was given, and those of Also, in turn, the one that has
-// answered last first, and goes where it is sent.
+// Finder connects workers to the leader: their sessions are not forwarded. It
+// tries the given addresses and those from Also in turn, starting with the one
+// that answered last, and follows redirects.
 //
-// It is safe for concurrent use. It does not block but in connect.
+// It is safe for concurrent use, and blocks only in connect.
 type Finder struct {
 	addrs   []string
 	connect func(ctx context.Context, addr string) (*grpc.ClientConn, error)
@@ -34,12 +33,13 @@ type Finder struct {
 	// attempts counts the connections to an address since it last answered.
 	attempts map[string]int
 	turn     int
-	// redirect is the leader's address that the last coordinator answered with. It is
-	// tried once: the others go on naming a leader that died until there is a new one.
+	// redirect is the leader's address according to the last coordinator. It is
+	// tried only once, because followers keep naming a dead leader until there is
+	// a new one.
 	redirect string
 }
 
-// NewFinder makes a finder. connect makes the connection to one address.
+// NewFinder returns a finder. connect creates the connection to one address.
 func NewFinder(addrs []string, connect func(ctx context.Context, addr string) (*grpc.ClientConn, error)) (*Finder, error) {
 	if len(addrs) == 0 {
 		return nil, errors.New("no coordinator address is given")
@@ -47,13 +47,13 @@ func NewFinder(addrs []string, connect func(ctx context.Context, addr string) (*
 	return &Finder{addrs: addrs, connect: connect, attempts: map[string]int{}}, nil
 }
 
-// maxAlso is how many more addresses count: they are hints, and one who forges
-// them must not keep the finder from those that it was given.
-const maxAlso = 8
+// maxHints bounds the addresses taken from Also. They are only hints, and
+// forged ones must not keep the finder from the configured addresses.
+const maxHints = 8
 
-// Also gives the finder a source of more addresses, the likeliest first, as of
-// gossip. What answers there has to show the certificate of a coordinator, as
-// anywhere. Call it before Dial.
+// Also adds a source of more addresses, such as gossip, likeliest first.
+// Whoever answers there must still present a coordinator's certificate. Call it
+// before Dial.
 func (f *Finder) Also(also func() []string) { f.extraAddrs = also }
 
 func (f *Finder) hints() []string {
@@ -61,12 +61,13 @@ func (f *Finder) hints() []string {
 	if f.extraAddrs != nil {
 		hints = f.extraAddrs()
 	}
-	return hints[:min(len(hints), maxAlso)]
+	return hints[:min(len(hints), maxHints)]
 }
 
-// choose is the address to try. Hints and what was given take turns, so that
-// whoever forges hints, ever new ones, cannot keep the finder from the rest. Of
-// each, the one is taken that was tried least since it has answered.
+// choose returns the next address to try. Hints and configured addresses
+// alternate, so that a stream of forged hints cannot starve the latter. Within
+// each list it picks the address with the fewest attempts since it last
+// answered.
 func (f *Finder) choose() string {
 	hints := f.hints()
 	f.mu.Lock()
@@ -88,8 +89,8 @@ func (f *Finder) choose() string {
 	return addr
 }
 
-// Dial makes a connection to where the leader is believed to be. The caller
-// closes it when it was told otherwise, or it broke, and calls again.
+// Dial connects to the presumed leader. After a redirect or a broken connection
+// the caller closes the connection and calls Dial again.
 func (f *Finder) Dial(ctx context.Context) (*Found, error) {
 	addr := f.choose()
 	c, err := f.connect(ctx, addr)
@@ -101,19 +102,19 @@ func (f *Finder) Dial(ctx context.Context) (*Found, error) {
 
 // Found is a connection of a Finder.
 type Found struct {
-	// Addr is where it leads to.
+	// Addr is the address that it is connected to.
 	Addr   string
 	conn   *grpc.ClientConn
 	finder *Finder
-	// answered: it was, once.
+	// answered fires at the first successful call.
 	answered sync.Once
 }
 
 // Close closes the connection.
 func (c *Found) Close() error { return c.conn.Close() }
 
-// noteOutcome learns from the outcome of a call, which it returns. If the coordinator does
-// not lead and names the one that does, the next Dial goes there.
+// noteOutcome records the outcome of a call and returns err. If the coordinator
+// names another one as the leader, the next Dial goes there.
 func (c *Found) noteOutcome(err error) error {
 	if err == nil {
 		c.answered.Do(func() {

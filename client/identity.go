@@ -12,42 +12,21 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
 	"github.com/volley-batch/volley/internal/pki"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// connectTLS is Connect with an identity.
-func connectTLS(o Options, extra []grpc.DialOption) (*grpc.ClientConn, error) {
-	target, err := target(o.Addr, true)
-	if err != nil {
-		return nil, &Error{Kind: Invalid, Msg: err.Error(), Err: err}
-	}
-	src, err := pki.OpenDir(o.Identity)
-	if err != nil {
-		return nil, &Error{Kind: Unauthenticated, Msg: err.Error(), Err: err}
-	}
-	c, err := src.Current()
-	if err != nil {
-		return nil, &Error{Kind: Unauthenticated, Msg: err.Error(), Err: err}
-	}
-	// The coordinator would say no more than "bad certificate".
-	if end := c.Identity.NotAfter; time.Now().After(end) {
-		return nil, &Error{Kind: Unauthenticated, Msg: fmt.Sprintf("the certificate of %s in %s has ended on %s: ask an admin for a token and join again", c.Identity, o.Identity, end.Local().Format(time.DateTime))}
-	}
-	return connect(o.Addr, target, credentials.NewTLS(pki.ClientTLS(src, "h2")), extra)
-}
-
-// handshake is why TLS was not agreed on; empty: that was not it.
-func handshake(msg string) string {
+// explainTLSFailure explains a failed TLS handshake, or returns "" if msg is
+// about something else.
+func explainTLSFailure(msg string) string {
 	if strings.Contains(msg, pki.ErrWrongCluster.Error()) {
-		// From there on: what is before is the transport's.
+		// Drop the transport's prefix.
 		return strings.TrimRight(msg[strings.Index(msg, pki.ErrWrongCluster.Error()):], `"`)
 	}
 	if _, alert, ok := strings.Cut(msg, "remote error: tls: "); ok {
-		return fmt.Sprintf("it does not take the certificate (%s): it is of another cluster, or has ended; compare the clocks, or join again", strings.TrimRight(alert, `"`))
+		return fmt.Sprintf("it rejects the certificate (%s): that is from another cluster, or has expired; compare the clocks, or join again", strings.TrimRight(alert, `"`))
 	}
 	if strings.Contains(msg, "tls: first record does not look like a TLS handshake") {
 		return "it does not speak TLS: it serves its own machine only"
@@ -55,42 +34,43 @@ func handshake(msg string) string {
 	return ""
 }
 
-// JoinOptions say how to come by an identity.
+// JoinOptions configure Join.
 type JoinOptions struct {
 	// Addr of a coordinator, or of several, separated by commas.
 	Addr string
-	// Token as `volley token create` has printed it.
+	// Token as printed by `volley token create`.
 	Token string
-	// Name to join under. Default: that in the token.
+	// Name to join under. Default: the name in the token.
 	Name string
-	// Roles that the caller can use. A token of another is refused, and not
-	// spent. Default: any.
+	// Roles that the caller accepts. A token for another role is refused and
+	// stays unused. Default: any.
 	Roles []string
-	// Dir is where key and certificate are written, and the authorities to
-	// trust; it is made. What it holds is replaced once the cluster has agreed,
-	// and not before. A Join that ended without an answer leaves its key there: with
-	// the same token and directory it is made again as if it were the first.
+	// Dir receives the key, the certificate and the trusted CAs, and is created
+	// if necessary. Its content is replaced only after the cluster has agreed. A
+	// Join that got no response leaves its key there, so it can be repeated with
+	// the same token and directory.
 	Dir string
 }
 
-// Joined is what a cluster has given. Key and certificate are in the directory.
+// Joined is the result of Join. The key and certificate are in the directory.
 type Joined struct {
 	ClusterID        string
 	Role, Name, Pool string
 	Serial           string
 	Expires          time.Time
-	// GossipKeys are those of machines, the one to send with first.
+	// GossipKeys are given to machines only. The first is the one to send with.
 	GossipKeys [][]byte
-	// Authority is the cluster's own key and certificate, PEM, for coordinators.
+	// Authority is the key and certificate of the cluster's CA, in PEM, for
+	// coordinators only.
 	Authority []byte
 }
 
-// joinTries is how often Join repeats itself when nobody answers or an answer
-// is lost. With the same key it can: the token is not spent twice.
+// joinTries is how often Join tries when nobody answers or a response is lost.
+// That is safe: a used token stays valid for the same key.
 const joinTries = 3
 
-// Join exchanges a token for an identity. The secret of the token is sent to
-// nobody but a coordinator of the cluster that the token is of.
+// Join exchanges a token for an identity. The token's secret is sent only to a
+// coordinator of the token's cluster.
 func Join(ctx context.Context, o JoinOptions) (*Joined, error) {
 	token, err := pki.ParseToken(o.Token)
 	if err != nil {
@@ -109,14 +89,14 @@ func Join(ctx context.Context, o JoinOptions) (*Joined, error) {
 	if err != nil {
 		switch Kind(err) {
 		case Refused, Unauthenticated, Invalid, NotFound:
-			// The answer will not change.
+			// A retry would fail again.
 			if derr := pki.DropPending(o.Dir); derr != nil {
 				return nil, errors.Join(err, derr)
 			}
 		}
 		return nil, err
 	}
-	chain, roots, err := certificates(r.GetCertificates(), r.GetAuthorities())
+	chain, roots, err := parseCertificates(r.GetCertificates(), r.GetAuthorities())
 	if err == nil && pki.FingerprintOf(roots[0]) != token.CA {
 		err = errors.New("the authority is not the one in the token")
 	}
@@ -153,7 +133,7 @@ func joinAny(ctx context.Context, addrs string, pin pki.Fingerprint, req *volley
 }
 
 func joinOne(ctx context.Context, addr string, pin pki.Fingerprint, req *volleyv1.JoinRequest) (*volleyv1.JoinResponse, error) {
-	target, err := target(addr, true)
+	target, err := grpcTarget(addr, true)
 	if err != nil {
 		return nil, &Error{Kind: Invalid, Msg: err.Error(), Err: err}
 	}
@@ -168,7 +148,7 @@ func joinOne(ctx context.Context, addr string, pin pki.Fingerprint, req *volleyv
 	return r, c.wrap(ctx, "join", err)
 }
 
-func certificates(chainDER, rootsDER [][]byte) (chain, roots []*x509.Certificate, err error) {
+func parseCertificates(chainDER, rootsDER [][]byte) (chain, roots []*x509.Certificate, err error) {
 	for _, l := range []struct {
 		from [][]byte
 		to   *[]*x509.Certificate
@@ -187,19 +167,20 @@ func certificates(chainDER, rootsDER [][]byte) (chain, roots []*x509.Certificate
 	return chain, roots, nil
 }
 
-// Renew replaces the certificate in a directory by a new one for the same
-// identity, whatever is left of its time.
+// Renew replaces the certificate in a directory with a new one for the same
+// identity, however long the old one is still valid.
 func Renew(ctx context.Context, o Options) error {
-	r, err := renewer(o, nil)
+	r, err := newRenewer(o, nil)
 	if err != nil {
 		return err
 	}
 	return r.RenewNow(ctx)
 }
 
-// RenewIfDue is Renew once two thirds of the certificate's time are over.
+// RenewIfDue is Renew once two thirds of the certificate's lifetime have
+// passed.
 func RenewIfDue(ctx context.Context, o Options) error {
-	r, err := renewer(o, nil)
+	r, err := newRenewer(o, nil)
 	if err != nil {
 		return err
 	}
@@ -210,17 +191,17 @@ func RenewIfDue(ctx context.Context, o Options) error {
 	return r.RenewNow(ctx)
 }
 
-// KeepRenewed blocks until ctx ends, and renews the certificate meanwhile, at
-// two thirds of its time. Connections that are made afterwards use the new one.
+// KeepRenewed renews the certificate at two thirds of its lifetime, until ctx
+// ends. New connections use the new certificate.
 func KeepRenewed(ctx context.Context, o Options, log *slog.Logger) error {
-	r, err := renewer(o, log)
+	r, err := newRenewer(o, log)
 	if err != nil {
 		return err
 	}
 	return r.Run(ctx)
 }
 
-func renewer(o Options, log *slog.Logger) (*pki.Renewer, error) {
+func newRenewer(o Options, log *slog.Logger) (*pki.Renewer, error) {
 	dir, err := pki.OpenDir(o.Identity)
 	if err != nil {
 		kind := Invalid
@@ -249,6 +230,6 @@ func renewer(o Options, log *slog.Logger) (*pki.Renewer, error) {
 		if err := conn.firstReachable(ask); err != nil {
 			return nil, nil, err
 		}
-		return certificates(r.GetCertificates(), r.GetAuthorities())
+		return parseCertificates(r.GetCertificates(), r.GetAuthorities())
 	}}, nil
 }

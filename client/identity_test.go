@@ -243,7 +243,7 @@ func TestIdentityErrors(t *testing.T) {
 	go func() { _ = g.Serve(plain) }()
 	t.Cleanup(g.Stop)
 	for _, tt := range []struct{ name, addr, dir, want string }{
-		{"ended", s.addr, "ended", "has ended on"},
+		{"ended", s.addr, "ended", "expired on"},
 		{"another cluster", other.addr, "good", "the connection is intercepted"},
 		{"no TLS", plain.Addr().String(), "good", "does not speak TLS"},
 		{"no identity", s.addr, "none", "no such file"},

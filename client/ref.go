@@ -3,8 +3,6 @@
 package client
 
 import (
-	"context"
-	"fmt"
 	"strconv"
 	"strings"
 
@@ -18,7 +16,7 @@ type Ref struct {
 	// Index of the task, when Child is set.
 	Index uint64
 	Child bool
-	// Rank: the task is a rank of a multi-node job.
+	// Rank is set if the task is a rank of a multi-node job.
 	Rank bool
 }
 
@@ -33,37 +31,10 @@ func (r Ref) String() string {
 	return r.ID + ":" + strconv.FormatUint(r.Index, 10)
 }
 
-// ChildRef names what has the index in a job: a task, a rank, or the one task
-// that a single job is.
+// ChildRef returns the reference to an index of a job: a task, a rank, or the
+// job itself if it is a single job.
 func ChildRef(j *volleyv1.Job, index uint64) Ref {
 	return Ref{ID: j.GetId(), Index: index, Child: j.GetArray() || j.GetMultiNode(), Rank: j.GetMultiNode()}
-}
-
-// Resolve finds the job that a user means: an id, "id:index", "id#rank", or a
-// name in place of the id, which means the newest job of that name. An id goes before
-// a name that looks like one.
-func (c *Client) Resolve(ctx context.Context, s string) (Ref, error) {
-	ref, err := parseRef(s)
-	if err != nil {
-		return Ref{}, err
-	}
-	if isID(ref.ID) {
-		jobs, err := c.Describe(ctx, false, ref.ID)
-		if err != nil {
-			return Ref{}, err
-		}
-		if len(jobs) > 0 {
-			return ref, nil
-		}
-	}
-	for j, err := range c.List(ctx, &volleyv1.ListJobsRequest{Name: ref.ID, PageSize: 1}) {
-		if err != nil {
-			return Ref{}, err
-		}
-		ref.ID = j.Id
-		return ref, nil
-	}
-	return Ref{}, &Error{Kind: NotFound, Msg: fmt.Sprintf("there is no job %q: `volley ls` lists them", ref.ID)}
 }
 
 func parseRef(s string) (Ref, error) {

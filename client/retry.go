@@ -13,8 +13,8 @@ import (
 	"github.com/volley-batch/volley/internal/idempotency"
 )
 
-// quiet is how long a coordinator is waited for without a word (Options.Waiting).
-const quiet = 1500 * time.Millisecond
+// waitNoticeDelay is how long a call waits before Options.Waiting is called.
+const waitNoticeDelay = 1500 * time.Millisecond
 
 // retryWait paces the retries of a call while no coordinator answers: with full jitter, from
 // 20 ms up to a second, until limit has passed since the last answer.
@@ -22,15 +22,14 @@ type retryWait struct {
 	limit time.Duration
 	since time.Time
 	next  time.Duration
-	// onWait is called once in each outage that takes longer than quiet; may be nil.
-	onWait func(why error, left time.Duration)
-	told   bool
+	// onWait is called once in each outage that lasts longer than
+	// waitNoticeDelay; may be nil.
+	onWait   func(why error, left time.Duration)
+	notified bool
 }
 
-func (c *Client) newRetryWait() retryWait { return retryWait{limit: c.retryFor, onWait: c.waiting} }
-
-// reset starts anew after an answer.
-func (p *retryWait) reset() { p.since, p.next, p.told = time.Time{}, 0, false }
+// reset starts over after a response.
+func (p *retryWait) reset() { p.since, p.next, p.notified = time.Time{}, 0, false }
 
 // wait blocks until the next try after an error. It returns false if there should be none.
 func (p *retryWait) wait(ctx context.Context, why error) bool {
@@ -42,8 +41,8 @@ func (p *retryWait) wait(ctx context.Context, why error) bool {
 	if waited >= p.limit || ctx.Err() != nil {
 		return false
 	}
-	if waited >= min(quiet, p.limit/2) && !p.told && p.onWait != nil {
-		p.told = true
+	if waited >= min(waitNoticeDelay, p.limit/2) && !p.notified && p.onWait != nil {
+		p.notified = true
 		p.onWait(why, p.limit-waited)
 	}
 	t := time.NewTimer(min(time.Duration(rand.Int64N(int64(p.next))+1), p.limit-waited))
@@ -57,19 +56,7 @@ func (p *retryWait) wait(ctx context.Context, why error) bool {
 	}
 }
 
-// retry makes a call that may be made twice, until it succeeds or fails for
-// another reason than that nobody answers. It returns the error of the last one.
-func (c *Client) retry(ctx context.Context, call func() error) error {
-	p := c.newRetryWait()
-	for {
-		err := call()
-		if told := c.wrap(ctx, "", err); !isTemporary(told) || !p.wait(ctx, told) {
-			return err
-		}
-	}
-}
-
-// retryConn makes calls again that may be made twice, all but streams.
+// retryConn retries idempotent unary calls.
 type retryConn struct {
 	grpc.ClientConnInterface
 	client *Client
@@ -84,14 +71,16 @@ func (r retryConn) Invoke(ctx context.Context, method string, req, reply any, op
 	return r.client.retry(ctx, invoke)
 }
 
-// call makes a call with one answer, and words its error. Op is what was asked, for example "list jobs".
+// call makes a unary call and wraps its error. op is the operation, for example
+// "list jobs".
 func call[Req, Resp any](ctx context.Context, c *Client, op string, method func(context.Context, *Req, ...grpc.CallOption) (*Resp, error), req *Req) (*Resp, error) {
 	r, err := method(ctx, req)
 	return r, c.wrap(ctx, op, err)
 }
 
-// isTemporary says that no coordinator answered, and may soon. An unknown host name or a
-// server with another protocol is a wrong address: trying again does not help.
+// isTemporary reports whether no coordinator answered but one may soon. An
+// unknown host name, or a server with another protocol, means a wrong address,
+// and retrying does not help.
 func isTemporary(err error) bool {
 	if Kind(err) != Unreachable {
 		return false

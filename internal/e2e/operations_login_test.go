@@ -137,7 +137,7 @@ func TestLogin(t *testing.T) {
 	if _, err := ca.Issue(over, pki.Identity{Role: pki.Viewer, Name: "viewer-1", Issued: time.Now().Add(-2 * pki.UserTTL)}, 0); err != nil {
 		t.Fatal(err)
 	}
-	if _, errs, code := c.runAs(nil, "viewer", "--context", "lab", "ls"); code != 5 || !strings.Contains(errs, "has ended on") || !strings.Contains(errs, "ask an admin for a token") {
+	if _, errs, code := c.runAs(nil, "viewer", "--context", "lab", "ls"); code != 5 || !strings.Contains(errs, "expired on") || !strings.Contains(errs, "ask an admin for a token") {
 		t.Errorf("a certificate that has ended: exit %d\n%s", code, errs)
 	}
 

@@ -16,8 +16,8 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// Addrs splits a list of addresses, separated by commas. The path of a socket may
-// have one, and is a list of one.
+// Addrs splits a comma-separated list of addresses. A socket path may contain
+// commas and is never split.
 func Addrs(list string) []string {
 	if strings.HasPrefix(list, "unix:") {
 		return []string{list}
@@ -29,9 +29,10 @@ func Addrs(list string) []string {
 	return parts
 }
 
-// multiConn uses the coordinators of a cluster as one connection. Each of them accepts every
-// call, so it uses one until that is UNAVAILABLE, and then the next. It repeats no call:
-// the caller knows which may be.
+// multiConn uses the coordinators of a cluster as one connection. Each accepts
+// every call, so it stays with one until that is UNAVAILABLE, and then moves to
+// the next. It retries nothing: only the caller knows which calls are
+// idempotent.
 type multiConn struct {
 	conns []*grpc.ClientConn
 
@@ -78,7 +79,7 @@ func (s *multiConn) noteOutcome(at int, err error) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	// Calls that failed together go on once.
+	// Calls that failed together advance only once.
 	if s.at == at {
 		s.at = (at + 1) % len(s.conns)
 	}
@@ -109,7 +110,7 @@ type notedStream struct {
 
 func (n *notedStream) RecvMsg(m any) error { return n.note(n.ClientStream.RecvMsg(m)) }
 
-// firstReachable calls ask for one coordinator after the other until one answers.
+// firstReachable calls ask for one coordinator after another until one answers.
 func (s *multiConn) firstReachable(ask func() error) error {
 	var errs []string
 	for range s.conns {
