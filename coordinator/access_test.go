@@ -362,13 +362,13 @@ func TestRevokedCoordinator(t *testing.T) {
 func (g *guarded) door(i int) *portMux { return g.server(i).portMux }
 
 // await waits until so many journals of a name are met.
-func (d *portMux) await(t *testing.T, n int, name string) {
+func (m *portMux) await(t *testing.T, n int, name string) {
 	t.Helper()
 	waittest.Until(t, fmt.Sprintf("%d connections of %s", n, name), func() bool {
-		d.mu.Lock()
-		defer d.mu.Unlock()
+		m.mu.Lock()
+		defer m.mu.Unlock()
 		got := 0
-		for c := range d.journals {
+		for c := range m.journals {
 			if c.id.Name == name {
 				got++
 			}

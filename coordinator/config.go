@@ -3,47 +3,58 @@
 package coordinator
 
 import (
+	"crypto/hkdf"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/backoff"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/keepalive"
+
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/journal"
 	"github.com/volley-batch/volley/internal/audit"
+	"github.com/volley-batch/volley/internal/credential"
 	"github.com/volley-batch/volley/internal/pki"
+	"github.com/volley-batch/volley/internal/secret"
 )
 
-// Config of a Server. DataDir is required, and so is a Token where there is a
-// Listen address or a Socket.
+// Config configures a Server. DataDir is required. Without TLS, a Listen
+// address or a Socket also requires a Token.
 type Config struct {
-	// DataDir holds the journal and the blobs. One process at a time.
+	// DataDir holds the journal and the blobs. Only one process may use it at a
+	// time.
 	DataDir string
 	// Listen is a host:port; port 0 picks a free one. Without TLS it must be
 	// loopback. Empty: none.
 	Listen string
 	// Socket is the path of a unix socket. Empty: none.
 	Socket string
-	// HTTP is the host:port of the metrics, GET /metrics for Prometheus. It has no
-	// login. Empty: none.
+	// HTTP is the host:port that serves GET /metrics for Prometheus, without
+	// authentication. Empty: none.
 	HTTP string
-	// Token that callers must present. Calls through Conn need none. Not with
-	// TLS.
+	// Token is what callers must present, except through Conn. Not with TLS.
 	Token string
-	// TLS is the identity with which the coordinator serves and meets others, and
-	// CA the authority of their cluster. Both or neither, and not with a Socket.
+	// TLS is the coordinator's identity, as server and as client, and CA the
+	// cluster's certificate authority. Set both or neither, and not with a
+	// Socket.
 	TLS pki.Source
 	CA  *pki.CA
-	// GossipKeys are given to machines that join, and Audit is told who has done
-	// what; with TLS. Both may be nil.
+	// GossipKeys returns the keys for machines that join, and Audit records who
+	// did what. Both are used with TLS only, and may be nil.
 	GossipKeys func() [][]byte
 	Audit      *audit.Log
 	Version    string
 	Logger     *slog.Logger
-	// Gossip is how it gossips; with TLS and a Cluster. Nil: it does not.
+	// Gossip enables gossip. It requires TLS and a Cluster.
 	Gossip *Gossip
-	// Cluster makes it one of several. Nil: it is alone.
+	// Cluster makes this one of several coordinators. Nil: it runs standalone.
 	Cluster *Cluster
 	// WorkerLease, ReconnectGrace, ProbeGrace, ReturnGrace, KeepAge and KeepJobs:
 	// see engine.Options.
@@ -53,32 +64,32 @@ type Config struct {
 	ReturnGrace    time.Duration
 	KeepAge        time.Duration
 	KeepJobs       int
-	// EndFull: a full disk ends the server, see journal.RaftConfig.
+	// EndFull makes a full disk stop the server, see journal.RaftConfig.
 	EndFull bool
-	// Moving is called while Open moves results of tasks out of the journal, where earlier
-	// versions have kept them: so many bytes of total are moved. May be nil.
+	// Moving reports progress, in bytes, while Open moves task results from the
+	// journal, where earlier versions kept them, into blobs. May be nil.
 	Moving func(moved, total uint64)
 }
 
-// Cluster is what one of several coordinators knows of itself and the others.
-// Without TLS they share the Token.
+// Cluster configures one of several coordinators. Without TLS they share the
+// Token.
 type Cluster struct {
-	// NodeID names this coordinator, the same at every start. Required.
+	// NodeID names this coordinator and must not change between starts. Required.
 	NodeID string
-	// Advertise is the host:port by which the others, and workers, reach this
-	// one. Default: the address that it listens on.
+	// Advertise is the host:port at which workers and other coordinators reach
+	// this one. Default: the listen address.
 	Advertise string
-	// Peers are all coordinators of a new cluster, this one included; all of them
-	// are started with the same list. It counts only when DataDir is new.
+	// Peers are all coordinators of a new cluster, including this one. All must
+	// start with the same list. It is used only if DataDir is new.
 	Peers []journal.Peer
-	// Join: in a new DataDir, wait to be taken in by the leader of a cluster that
-	// is there. Not with Peers.
+	// Join makes a coordinator with a new DataDir wait for admission by the
+	// leader of an existing cluster. Not with Peers.
 	Join bool
-	// Seeds are addresses of other coordinators, by which one that joins, or has
-	// moved, is taken in. Those that it knows as members are asked as well.
+	// Seeds are addresses of other coordinators, which are asked for admission
+	// after a join or a change of address. Known members are asked too.
 	Seeds []string
-	// Founders are those who had a certificate before there was a journal: the
-	// first admin. They are listed as everybody else is.
+	// Founders are the identities that got a certificate before the journal
+	// existed, such as the first admin. They are added to the list of identities.
 	Founders []pki.Identity
 	// Heartbeat: see journal.RaftConfig.
 	Heartbeat time.Duration
@@ -90,7 +101,7 @@ func (c *Config) check() error {
 	}
 	switch {
 	case (c.TLS == nil) != (c.CA == nil):
-		return errors.New("open the coordinator: TLS and CA go together")
+		return errors.New("open the coordinator: TLS and CA must be set together")
 	case c.TLS != nil && (c.Socket != "" || c.Token != ""):
 		return errors.New("open the coordinator: with TLS there is neither a socket nor a token")
 	case c.Gossip != nil && (c.TLS == nil || c.Cluster == nil):
@@ -99,7 +110,7 @@ func (c *Config) check() error {
 		return errors.New("open the coordinator: a listener needs a token or TLS")
 	}
 	if c.Cluster != nil && (c.Cluster.NodeID == "" || c.Listen == "") {
-		return errors.New("open the coordinator: one of several needs a NodeID and a Listen address")
+		return errors.New("open the coordinator: a Cluster needs a NodeID and a Listen address")
 	}
 	if c.Listen == "" {
 		return nil
@@ -114,9 +125,50 @@ func (c *Config) check() error {
 	return nil
 }
 
-// What is waited for workers unless a Config says otherwise.
+// Default timeouts for workers.
 const (
 	DefaultWorkerLease    = engine.DefaultWorkerLease
 	DefaultReconnectGrace = engine.DefaultReconnectGrace
 	DefaultReturnGrace    = engine.DefaultReturnGrace
 )
+
+// secretsPurpose separates the key for secrets from other derived keys.
+const secretsPurpose = "volley secrets of jobs v1"
+
+// secretKeeper returns what encrypts the secrets of jobs. Every coordinator of
+// a cluster must be able to decrypt what any other has encrypted. See package
+// secret for where the key is stored.
+func (c *Config) secretKeeper() (*secret.Keeper, error) {
+	var key []byte
+	var err error
+	switch {
+	case c.CA != nil:
+		key, err = c.CA.DeriveKey(secretsPurpose)
+	case c.Cluster != nil: // the token is all that they share
+		key, err = hkdf.Key(sha256.New, []byte(c.Token), nil, secretsPurpose, secret.KeySize)
+	default:
+		return secret.InDir(c.DataDir), nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return secret.WithKey(key), nil
+}
+
+// dialPeer creates a connection to another coordinator.
+func (c *Config) dialPeer(addr string) (*grpc.ClientConn, error) {
+	as := []grpc.DialOption{grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithPerRPCCredentials(credential.PerRPC(c.Token))}
+	if c.TLS != nil {
+		as = []grpc.DialOption{grpc.WithTransportCredentials(credentials.NewTLS(pki.ClientTLS(c.TLS, protoAPI)))}
+	}
+	return grpc.NewClient("passthrough:///"+addr, append(as,
+		grpc.WithNoProxy(),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage), grpc.MaxCallSendMsgSize(maxMessage)),
+		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 5 * time.Second}),
+		grpc.WithConnectParams(grpc.ConnectParams{
+			// Elections take a second or two.
+			Backoff:           backoff.Config{BaseDelay: 20 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second},
+			MinConnectTimeout: time.Second,
+		}),
+	)...)
+}

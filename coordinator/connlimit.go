@@ -11,10 +11,10 @@ import (
 	"time"
 )
 
-// Limits for callers that are not identified, all of them together: connections whose
-// handshake is not over, and connections without a client certificate, each of which
-// ends after anonymousTimeout or anonymousBytes. A machine that joins the cluster needs
-// one connection, for some kilobytes and a fraction of a second.
+// Limits for all unidentified callers together: connections in their handshake,
+// and connections without a client certificate. The latter end after
+// anonymousTimeout or anonymousBytes. A machine that joins the cluster needs
+// one connection, for a few kilobytes and a fraction of a second.
 const (
 	maxHandshakes    = 1024
 	maxAnonymous     = 128
@@ -22,11 +22,11 @@ const (
 	anonymousBytes   = 256 << 10
 )
 
-var errAnonymousBytes = errors.New("a connection without a certificate has sent more than anybody needs who joins")
+var errAnonymousBytes = errors.New("a connection without a certificate has sent more than a join needs")
 
-// connLimiter bounds the number of connections. When it is full, it closes the oldest
-// connection of the address that has most: a client that opens many loses its own, and
-// others can still connect.
+// connLimiter bounds the number of connections. When full, it closes the oldest
+// connection of the address with the most, so a client that opens many loses
+// its own and others can still connect.
 type connLimiter struct {
 	limit   int
 	timeout time.Duration // of an anonymous connection
@@ -64,7 +64,7 @@ func (c *connLimiter) add(conn net.Conn) *limitedConn {
 	c.n++
 	c.mu.Unlock()
 	if out != nil {
-		_ = out.conn.Close() // nothing that was sent on it counts
+		_ = out.conn.Close() // no data on it matters
 	}
 	return p
 }
@@ -115,20 +115,20 @@ func newAnonymousConn(c, raw net.Conn, in *connLimiter) *anonymousConn {
 	g := &anonymousConn{Conn: c}
 	g.bytesLeft.Store(anonymousBytes)
 	g.slot = in.add(raw)
-	g.timer = time.AfterFunc(in.timeout, func() { _ = raw.Close() }) // its reader sees it
+	g.timer = time.AfterFunc(in.timeout, func() { _ = raw.Close() }) // unblocks the reader
 	return g
 }
 
-func (g *anonymousConn) Read(b []byte) (int, error) {
-	n, err := g.Conn.Read(b)
-	if g.bytesLeft.Add(-int64(n)) < 0 {
+func (a *anonymousConn) Read(b []byte) (int, error) {
+	n, err := a.Conn.Read(b)
+	if a.bytesLeft.Add(-int64(n)) < 0 {
 		return 0, errAnonymousBytes
 	}
 	return n, err
 }
 
-func (g *anonymousConn) Close() error {
-	g.timer.Stop()
-	g.slot.release()
-	return g.Conn.Close()
+func (a *anonymousConn) Close() error {
+	a.timer.Stop()
+	a.slot.release()
+	return a.Conn.Close()
 }

@@ -3,11 +3,13 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,65 +18,67 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/volley-batch/volley/coordinator/forward"
+	"github.com/volley-batch/volley/coordinator/dispatch"
+	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/journal"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/gossip"
+	"github.com/volley-batch/volley/internal/pki"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// Gossip says how a coordinator of a cluster gossips, once there are keys.
+// Gossip configures the gossip of a coordinator, which starts once it has keys.
 type Gossip struct {
-	// Bind is where, UDP and TCP. AnyPort: where its port is taken, on a free
-	// one. Advertise is what others are told. See gossip.Config.
+	// Bind is the UDP and TCP address. With AnyPort a free port is used if that
+	// one is taken. Advertise is the address given to other members. See
+	// gossip.Config.
 	Bind, Advertise netip.AddrPort
 	AnyPort         bool
 	Zone            string
 }
 
 const (
-	// gossipTick is how often the keys of the state are looked at, on those that
-	// do not lead, and the hint is brought up to date.
+	// gossipTick is how often followers check the keys in the state, and how
+	// often the leader hint is refreshed.
 	gossipTick = 250 * time.Millisecond
-	// gossipMeet is how often a coordinator asks others where they gossip that
-	// gossip does not see.
-	gossipMeet = 3 * time.Second
-	// maxDoubts is how many suspicions wait to be looked into. When more members
-	// than that fall silent at once it is the network, and the lease decides.
-	maxDoubts = 1024
+	// joinPeersInterval is how often a coordinator asks those that gossip does
+	// not see for their gossip address.
+	joinPeersInterval = 3 * time.Second
+	// maxSuspects bounds the suspected workers that wait for a probe. If more
+	// fall silent at once the network is at fault, and their leases decide.
+	maxSuspects = 1024
 )
 
-// gossiper is what a coordinator has to do with gossip. What it hears are hints:
-// it has workers asked over their sessions, and tries addresses, at which a
-// certificate has to be shown.
+// gossiper is the coordinator's part in gossip. It treats what it hears as
+// hints only: it probes suspected workers over their sessions, and tries
+// addresses, where a certificate must be shown. It also distributes and rotates
+// the keys.
 type gossiper struct {
-	s      *Server
-	member *gossip.Membership // nil: this coordinator does not gossip
-	// doubts are nodes that gossip suspects.
-	doubts chan string
-	// news wakes the loop: the keys have changed, or who leads.
-	news chan struct{}
-	// revision of the keys that this coordinator has taken.
+	cfg      Config
+	engine   *engine.Engine
+	dispatch *dispatch.Dispatcher
+	peers    *peerGroup
+	member   *gossip.Membership // nil if this coordinator does not gossip
+	// suspects are the ids of nodes that gossip suspects.
+	suspects chan string
+	// wakeup wakes the loop after the keys have changed.
+	wakeup chan struct{}
+	// revision is that of the keys which this coordinator has applied.
 	revision atomic.Uint64
 
 	mu sync.Mutex
-	// moved are addresses of coordinators that are not those of the journal's
-	// list, and at which the coordinator has answered.
-	moved map[string]string
-	// said is what workers were told last.
-	said *volleyv1.GossipSettings
+	// sent are the settings last sent to workers.
+	sent *volleyv1.GossipSettings
 }
 
-func newGossiper(s *Server) *gossiper {
-	return &gossiper{
-		s: s, doubts: make(chan string, maxDoubts), news: make(chan struct{}, 1), moved: map[string]string{},
-	}
+func newGossiper(c Config, eng *engine.Engine, d *dispatch.Dispatcher, peers *peerGroup) *gossiper {
+	return &gossiper{cfg: c, engine: eng, dispatch: d, peers: peers, suspects: make(chan string, maxSuspects), wakeup: make(chan struct{}, 1)}
 }
 
-// open opens the port, if there are keys.
+// open starts gossip, if it is configured. The port opens once there are keys.
 func (g *gossiper) open(ctx context.Context) error {
-	c := g.s.cfg
+	c := g.cfg
 	if c.Gossip == nil {
 		return nil
 	}
@@ -82,7 +86,7 @@ func (g *gossiper) open(ctx context.Context) error {
 		ID: c.Cluster.NodeID, Label: c.CA.Cluster(), Logger: c.Logger,
 		Bind: c.Gossip.Bind, Advertise: c.Gossip.Advertise, AnyPort: c.Gossip.AnyPort,
 		Meta: gossip.Meta{
-			Role: gossip.Coordinator, Name: c.Cluster.NodeID, GRPC: g.s.advertised(), Zone: c.Gossip.Zone, Version: c.Version,
+			Role: gossip.Coordinator, Name: c.Cluster.NodeID, GRPC: g.peers.addr, Zone: c.Gossip.Zone, Version: c.Version,
 		},
 		Events: g.onEvent,
 	})
@@ -97,37 +101,39 @@ func (g *gossiper) close() error {
 	if g.member == nil {
 		return nil
 	}
-	// Without a word it would be missed for a while, and its workers asked.
-	// The others find out by themselves: that is no failure of a clean end.
+	// Announce the leave, or the others would suspect this member for a while.
+	// They find out by themselves too, so a failure is not an error of Close.
 	if err := g.member.Close(true); err != nil {
-		g.s.cfg.Logger.Info("gossip was left without a word", "error", err)
+		g.cfg.Logger.Info("could not announce leaving gossip", "error", err)
 	}
 	return nil
 }
 
-// onEvent is called by gossip. A leader has workers probed that gossip suspects.
+// onEvent is called by gossip. On the leader it queues suspected workers for a
+// probe.
 func (g *gossiper) onEvent(e gossip.Event) {
 	switch {
 	case e.Member.Meta.Role != gossip.Worker || e.Kind != gossip.Suspected && e.Kind != gossip.Died:
-	case !g.s.engine.Leading():
+	case !g.engine.Leading():
 	default:
 		select {
-		case g.doubts <- e.Member.ID:
-		default: // the lease will tell
+		case g.suspects <- e.Member.ID:
+		default: // the lease decides
 		}
 	}
 }
 
-// ask has suspected workers asked over their sessions, until ctx ends.
-func (g *gossiper) ask(ctx context.Context) {
+// probeSuspectsLoop probes suspected workers over their sessions, until ctx
+// ends.
+func (g *gossiper) probeSuspectsLoop(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case node := <-g.doubts:
-			// An error means that this coordinator leads no longer.
-			if asked, _ := g.s.dispatch.Suspect(ctx, node); asked {
-				g.s.cfg.Logger.Info("gossip suspects a worker: it is asked for a sign of life", "node", node)
+		case node := <-g.suspects:
+			// An error means that this coordinator has lost the leadership.
+			if asked, _ := g.dispatch.Suspect(ctx, node); asked {
+				g.cfg.Logger.Info("gossip suspects a worker; probing it", "node", node)
 			}
 		}
 	}
@@ -135,37 +141,37 @@ func (g *gossiper) ask(ctx context.Context) {
 
 func (g *gossiper) wake() {
 	select {
-	case g.news <- struct{}{}:
+	case g.wakeup <- struct{}{}:
 	default:
 	}
 }
 
-// run keeps the keys those of the state, the hint that of the moment, and the
-// coordinators in touch, until ctx ends.
+// run keeps the keys, the leader hint and the contact with other coordinators
+// up to date, until ctx ends.
 func (g *gossiper) run(ctx context.Context) {
 	tick := time.NewTicker(gossipTick)
 	defer tick.Stop()
 	var met time.Time
 	for {
 		g.syncKeys(ctx)
-		g.hint()
-		if g.member != nil && time.Since(met) >= gossipMeet {
+		g.publishHint()
+		if g.member != nil && time.Since(met) >= joinPeersInterval {
 			g.joinPeers(ctx)
 			met = time.Now()
 		}
 		g.updateWorkers()
 		select {
 		case <-tick.C:
-		case <-g.news:
+		case <-g.wakeup:
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// keys of the state, as far as they are durable.
-func (g *gossiper) keys(ctx context.Context) (revision uint64, keys []*journalv1.GossipKey, err error) {
-	err = g.s.engine.ViewLocal(ctx, func(st *state.State) { revision, keys = st.Access().GossipKeys() })
+// storedKeys returns the durable gossip keys of the state.
+func (g *gossiper) storedKeys(ctx context.Context) (revision uint64, keys []*journalv1.GossipKey, err error) {
+	err = g.engine.ViewLocal(ctx, func(st *state.State) { revision, keys = st.Access().GossipKeys() })
 	return revision, keys, err
 }
 
@@ -177,21 +183,21 @@ func rawKeys(keys []*journalv1.GossipKey) [][]byte {
 	return out
 }
 
-// syncKeys applies the gossip keys of the state. If the state has none yet, the leader
-// stores those of its directory there.
+// syncKeys applies the gossip keys of the state. If the state has none yet, the
+// leader stores the keys from its data directory there.
 func (g *gossiper) syncKeys(ctx context.Context) {
-	revision, keys, err := g.keys(ctx)
+	revision, keys, err := g.storedKeys(ctx)
 	if err != nil {
-		return // the journal is opened again
+		return // the journal is being reopened
 	}
 	if revision == 0 {
-		if own := g.own(); len(own) > 0 && g.s.engine.Leading() {
+		if own := g.localKeys(); len(own) > 0 && g.engine.Leading() {
 			now := time.Now().UnixMilli()
 			for _, k := range own {
 				keys = append(keys, &journalv1.GossipKey{Key: k, CreatedAt: now})
 			}
-			if _, err := g.set(ctx, 1, keys); err != nil {
-				g.s.cfg.Logger.Debug("the first keys of gossip were not recorded", "error", err)
+			if _, err := g.storeKeys(ctx, 1, keys); err != nil {
+				g.cfg.Logger.Debug("could not store the initial gossip keys", "error", err)
 			}
 		}
 		return
@@ -201,55 +207,56 @@ func (g *gossiper) syncKeys(ctx context.Context) {
 	}
 	if g.member != nil {
 		if err := g.member.SetKeys(rawKeys(keys)); err != nil {
-			g.s.cfg.Logger.Warn("the keys of gossip were not taken", "revision", revision, "error", err)
+			g.cfg.Logger.Warn("could not apply the gossip keys", "revision", revision, "error", err)
 			return
 		}
 	}
 	g.revision.Store(revision)
 }
 
-// own are the keys of the directory.
-func (g *gossiper) own() [][]byte {
+// localKeys returns the keys in the data directory.
+func (g *gossiper) localKeys() [][]byte {
 	if g.member != nil {
 		return g.member.Keys()
 	}
-	if g.s.cfg.GossipKeys != nil {
-		return g.s.cfg.GossipKeys()
+	if g.cfg.GossipKeys != nil {
+		return g.cfg.GossipKeys()
 	}
 	return nil
 }
 
-// forJoin are the keys for a machine that joins.
-func (g *gossiper) forJoin() [][]byte {
-	ctx, cancel := context.WithTimeout(context.Background(), askTimeout)
+// keysForJoin returns the keys for a machine that joins.
+func (g *gossiper) keysForJoin() [][]byte {
+	ctx, cancel := context.WithTimeout(context.Background(), peerTimeout)
 	defer cancel()
-	if revision, keys, err := g.keys(ctx); err == nil && revision > 0 {
+	if revision, keys, err := g.storedKeys(ctx); err == nil && revision > 0 {
 		return rawKeys(keys)
 	}
-	return g.own()
+	return g.localKeys()
 }
 
-func (g *gossiper) set(ctx context.Context, revision uint64, keys []*journalv1.GossipKey) (state.Result, error) {
-	return g.s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_Access{Access: &journalv1.Access{
+func (g *gossiper) storeKeys(ctx context.Context, revision uint64, keys []*journalv1.GossipKey) (state.Result, error) {
+	return g.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_Access{Access: &journalv1.Access{
 		Op: &journalv1.Access_GossipKeys{GossipKeys: &journalv1.GossipKeysSet{Revision: revision, Keys: keys}},
 	}}})
 }
 
-// hint says whether this coordinator leads. The term comes from the journal, so
-// the later of two that say so counts.
-func (g *gossiper) hint() {
+// publishHint gossips whether this coordinator leads. The term comes from the
+// journal, so the later of two claims wins.
+func (g *gossiper) publishHint() {
 	if g.member == nil {
 		return
 	}
-	h := gossip.Hint{Leads: g.s.engine.Leading()}
+	h := gossip.Hint{Leads: g.engine.Leading()}
 	if h.Leads {
-		h.Term = g.s.engine.Journal().Stats().Term
+		h.Term = g.engine.Journal().Stats().Term
 	}
-	_ = g.member.Hint(h) // nothing in it can be too long, and closed is closed
+	_ = g.member.Hint(h) // it cannot be too long, and a closed member needs none
 }
 
-// joinPeers asks coordinators that gossip does not see for their gossip address, and
-// confirms the new address of those that gossip sees elsewhere than the journal.
+// joinPeers asks the coordinators that gossip does not see for their gossip
+// address. It also verifies the new address of those that gossip sees elsewhere
+// than the journal does.
 func (g *gossiper) joinPeers(ctx context.Context) {
 	seen := map[string]gossip.Member{}
 	for _, m := range g.member.Members() {
@@ -257,7 +264,7 @@ func (g *gossiper) joinPeers(ctx context.Context) {
 			seen[m.ID] = m
 		}
 	}
-	r := g.s.raft()
+	r := g.peers.raft()
 	if r == nil {
 		return
 	}
@@ -271,19 +278,19 @@ func (g *gossiper) joinPeers(ctx context.Context) {
 			continue
 		}
 		wg.Go(func() {
-			if c, err := g.hello(ctx, p.Addr); err == nil && c.GetGossipAddr() != "" {
+			if c, err := g.peers.status(ctx, p.Addr); err == nil && c.GetGossipAddr() != "" {
 				mu.Lock()
 				defer mu.Unlock()
 				seeds = append(seeds, c.GetGossipAddr())
 			}
 		})
 	}
-	for _, addr := range g.s.cfg.Cluster.Seeds {
+	for _, addr := range g.cfg.Cluster.Seeds {
 		if slices.ContainsFunc(r.Members(), func(p journal.Member) bool { return p.Addr == addr }) || len(seen) > 1 {
 			continue
 		}
 		wg.Go(func() {
-			if c, err := g.hello(ctx, addr); err == nil && c.GetGossipAddr() != "" {
+			if c, err := g.peers.status(ctx, addr); err == nil && c.GetGossipAddr() != "" {
 				mu.Lock()
 				defer mu.Unlock()
 				seeds = append(seeds, c.GetGossipAddr())
@@ -294,8 +301,9 @@ func (g *gossiper) joinPeers(ctx context.Context) {
 	for id, m := range seen {
 		if at := m.Meta.GRPC; !m.Self && at != "" && known[id] != "" && known[id] != at {
 			wg.Go(func() {
-				// Its certificate says that it is a coordinator, and it says which.
-				if c, err := g.hello(ctx, at); err == nil && c.GetId() == id {
+				// The certificate proves that it is a coordinator, and the response
+				// says which.
+				if c, err := g.peers.status(ctx, at); err == nil && c.GetId() == id {
 					mu.Lock()
 					defer mu.Unlock()
 					moved[id] = at
@@ -304,35 +312,13 @@ func (g *gossiper) joinPeers(ctx context.Context) {
 		}
 	}
 	wg.Wait()
-	g.mu.Lock()
-	g.moved = moved
-	g.mu.Unlock()
+	g.peers.setMoved(moved)
 	if n := g.member.Node(); n != nil && len(seeds) > 0 {
 		n.Join(seeds...)
 	}
 }
 
-// hello asks a coordinator what it is.
-func (g *gossiper) hello(ctx context.Context, addr string) (*volleyv1.Coordinator, error) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
-	conn, err := g.s.forward.Conn(addr)
-	if err != nil {
-		return nil, err
-	}
-	r, err := volleyv1.NewCoordinatorServiceClient(conn).GetCoordinator(forward.Here(ctx), &volleyv1.GetCoordinatorRequest{})
-	return r.GetCoordinator(), err
-}
-
-// resolve is where a coordinator has moved to, for the journal.
-func (g *gossiper) resolve(id string) (addr string, ok bool) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	addr, ok = g.moved[id]
-	return addr, ok
-}
-
-// coordinators are addresses of others that gossip knows, to ask for admission.
+// coordinators returns the addresses of the coordinators that gossip knows.
 func (g *gossiper) coordinators() []string {
 	if g.member == nil {
 		return nil
@@ -342,12 +328,12 @@ func (g *gossiper) coordinators() []string {
 
 // updateWorkers sends workers the settings that they need for gossip.
 func (g *gossiper) updateWorkers() {
-	if !g.s.engine.Leading() {
+	if !g.engine.Leading() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), askTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), peerTimeout)
 	defer cancel()
-	revision, keys, err := g.keys(ctx)
+	revision, keys, err := g.storedKeys(ctx)
 	if err != nil || revision == 0 {
 		return
 	}
@@ -360,32 +346,232 @@ func (g *gossiper) updateWorkers() {
 		}
 	}
 	g.mu.Lock()
-	same := proto.Equal(g.said, now)
-	g.said = now
+	same := proto.Equal(g.sent, now)
+	g.sent = now
 	g.mu.Unlock()
 	if !same {
-		g.s.dispatch.SetGossip(now)
+		g.dispatch.SetGossip(now)
 	}
 }
 
-var errNoGossip = errors.New("this coordinator, which leads, does not gossip: it cannot see who has which key; start it without `--gossip off`, or have another one lead")
+var errNoGossip = errors.New("the leader does not gossip, so it cannot see who has which key; start it without `--gossip off`, or transfer the leadership")
 
-// members is who is there, nil while this coordinator does not gossip.
+// node returns the gossip node, or an error if this coordinator does not
+// gossip.
 func (g *gossiper) node() (*gossip.Node, error) {
 	if g.member == nil {
 		return nil, status.Error(codes.FailedPrecondition, errNoGossip.Error())
 	}
 	n := g.member.Node()
 	if n == nil {
-		return nil, status.Error(codes.FailedPrecondition, fmt.Sprintf("the gossip of coordinator %s is not open yet", g.s.cfg.Cluster.NodeID))
+		return nil, status.Error(codes.FailedPrecondition, fmt.Sprintf("the gossip of coordinator %s is not open yet", g.cfg.Cluster.NodeID))
 	}
 	return n, nil
 }
 
-// keysForJoin is what auth gives to machines that join.
-func (s *Server) keysForJoin() func() [][]byte {
-	if s.gossip == nil {
-		return s.cfg.GossipKeys
+// rotateKeys returns the keys after one step of a rotation. No member is cut
+// off, because the steps come in order and each checks that all members have
+// completed the one before.
+func (g *gossiper) rotateKeys(ctx context.Context, req *volleyv1.ChangeGossipKeysRequest, keys []*journalv1.GossipKey) ([]*journalv1.GossipKey, error) {
+	refuse := func(format string, args ...any) error {
+		return status.Errorf(codes.FailedPrecondition, format, args...)
 	}
-	return s.gossip.forJoin
+	fresh := &journalv1.GossipKey{Key: gossip.NewKey(), CreatedAt: time.Now().UnixMilli()}
+	if len(keys) > 0 {
+		// The new key is recognised by its time.
+		newest := slices.MaxFunc(keys, byAge)
+		fresh.CreatedAt = max(fresh.CreatedAt, newest.GetCreatedAt()+1)
+	}
+	switch req.GetStep() {
+	case volleyv1.GossipKeyStep_GOSSIP_KEY_STEP_INSTALL:
+		if len(keys) > 1 {
+			return nil, refuse("a rotation is under way, there are %d keys: finish it first", len(keys))
+		}
+		return append(slices.Clone(keys), fresh), nil
+	case volleyv1.GossipKeyStep_GOSSIP_KEY_STEP_USE:
+		if len(keys) < 2 {
+			return nil, refuse("there is no new key to use: install one first")
+		}
+		newest := slices.MaxFunc(keys, byAge)
+		if newest == keys[0] {
+			return nil, refuse("the newest key is in use already")
+		}
+		if err := g.checkNoneBehind(ctx, req.GetForce(), newest, (*gossip.Node).Lacking, "do not have the new key yet"); err != nil {
+			return nil, err
+		}
+		rest := slices.DeleteFunc(slices.Clone(keys), func(k *journalv1.GossipKey) bool { return k == newest })
+		return append([]*journalv1.GossipKey{newest}, rest...), nil
+	case volleyv1.GossipKeyStep_GOSSIP_KEY_STEP_REMOVE:
+		switch {
+		case len(keys) < 2:
+			return nil, refuse("there is no old key to remove")
+		case slices.MaxFunc(keys, byAge) != keys[0]:
+			return nil, refuse("the newest key is not in use yet: use it first")
+		}
+		if err := g.checkNoneBehind(ctx, req.GetForce(), keys[0], (*gossip.Node).NotUsing, "still send with the old key"); err != nil {
+			return nil, err
+		}
+		return keys[:1:1], nil
+	default:
+		return nil, status.Errorf(codes.InvalidArgument, "step %d: want install, use or remove", int32(req.GetStep()))
+	}
+}
+
+func byAge(a, b *journalv1.GossipKey) int { return cmp.Compare(a.GetCreatedAt(), b.GetCreatedAt()) }
+
+// checkNoneBehind rejects a step that would cut off members.
+func (g *gossiper) checkNoneBehind(ctx context.Context, force bool, key *journalv1.GossipKey, lack func(*gossip.Node, []byte) []string, what string) error {
+	if force {
+		return nil
+	}
+	n, err := g.node()
+	if err != nil {
+		return err
+	}
+	who, err := g.awaitedNames(ctx, lack(n, key.GetKey()))
+	if err != nil {
+		return memberError(err)
+	}
+	if len(who) == 0 {
+		return nil
+	}
+	more := ""
+	if n := len(who) - maxNamed; n > 0 {
+		who, more = who[:maxNamed], fmt.Sprintf(" and %d more", n)
+	}
+	return status.Errorf(codes.FailedPrecondition, "%s%s %s: they get the keys over their sessions within seconds; try again, or stop them", strings.Join(who, ", "), more, what)
+}
+
+// maxNamed is how many members an error lists.
+const maxNamed = 10
+
+// awaitedNames returns the names of the members, among ids, that a rotation
+// waits for. It skips a worker without a session whose certificate is revoked
+// or expired: cutting it off may be the purpose of the rotation.
+func (g *gossiper) awaitedNames(ctx context.Context, ids []string) ([]string, error) {
+	if len(ids) == 0 {
+		return nil, nil
+	}
+	var names []string
+	err := g.engine.ViewLocal(ctx, func(st *state.State) {
+		names = names[:0]
+		for _, id := range ids {
+			w := st.WorkerByNode(id)
+			if w == nil {
+				names = append(names, id)
+				continue
+			}
+			m := st.Access().Identity(state.IdentityName{Role: string(pki.Worker), Name: w.Name()})
+			if connected, _ := g.dispatch.LastHeard(w.Num); connected || m == nil || st.Access().Valid(m, st.Now()) {
+				names = append(names, w.Name())
+			}
+		}
+	})
+	return names, err
+}
+
+// annotateNodes adds the gossip view to a list of nodes.
+func (g *gossiper) annotateNodes(r *volleyv1.ListNodesResponse) {
+	if g.member == nil || g.member.Node() == nil {
+		return
+	}
+	at := g.dispatch.GossipAddrs()
+	members := map[string]gossip.Member{}
+	for _, m := range g.member.Members() {
+		if m.Meta.Role == gossip.Worker {
+			members[m.ID] = m
+		}
+	}
+	now := time.Now()
+	for _, n := range r.GetNodes() {
+		m, seen := members[n.GetId()]
+		delete(members, n.GetId())
+		addr, connected := at[n.GetId()]
+		if seen {
+			n.Gossip = nodeGossip(m)
+		}
+		n.Note = g.explainMismatch(n, m, seen, connected, addr, now)
+	}
+	for _, m := range g.member.Members() { // sorted by id
+		if _, ok := members[m.ID]; !ok || m.State == gossip.Dead || m.State == gossip.Left {
+			continue
+		}
+		name := m.Meta.Name
+		if name == "" {
+			name = m.ID
+		}
+		r.Others = append(r.Others, &volleyv1.Node{
+			Id: m.ID, Name: name, State: volleyv1.NodeState_NODE_STATE_NO_SESSION, Version: m.Meta.Version, Gossip: nodeGossip(m),
+			Note: fmt.Sprintf("gossip sees it at %s, and it has no session: it does not reach this coordinator at %s, or is refused; its log says which", m.Addr, g.peers.addr),
+		})
+	}
+}
+
+// discoveryGrace is how long a newly connected node may be unknown to gossip.
+const discoveryGrace = 15 * time.Second
+
+// explainMismatch says why session and gossip disagree about a node, or returns
+// "".
+func (g *gossiper) explainMismatch(n *volleyv1.Node, m gossip.Member, seen, connected bool, addr string, now time.Time) string {
+	gone := n.GetState() == volleyv1.NodeState_NODE_STATE_LOST || n.GetState() == volleyv1.NodeState_NODE_STATE_LEFT
+	since := func() string { return now.Sub(m.Since).Round(time.Second).String() }
+	present := seen && (m.State == gossip.Alive || m.State == gossip.Suspect)
+	var parts []string
+	switch {
+	case connected && !seen && now.Sub(time.UnixMilli(n.GetConnectedAt())) < discoveryGrace:
+		parts = append(parts, "gossip does not see it yet: it has just connected")
+	case connected && addr == "" && !present:
+		parts = append(parts, "it does not gossip: it was started with `--gossip off`, or could not open its port; its log says which")
+	case connected && !seen:
+		parts = append(parts, fmt.Sprintf("gossip does not see it at %s yet: it has just started, or the port is not open both ways, for UDP and TCP", addr))
+	case connected && m.State == gossip.Dead:
+		parts = append(parts, fmt.Sprintf("gossip has had no answer from %s for %s; it was probed over its session: if it answers there, check that the port is open both ways, for UDP and TCP", m.Addr, since()))
+	case connected && m.State == gossip.Left:
+		parts = append(parts, fmt.Sprintf("it has left gossip %s ago, and its session is still open: it is stopping", since()))
+	case connected && m.State == gossip.Suspect:
+		parts = append(parts, fmt.Sprintf("%s got no answer from it; it was probed over its session", g.nameOf(m.SuspectedBy)))
+	case !connected && gone && present:
+		parts = append(parts, fmt.Sprintf("gossip still sees it at %s: it does not reach this coordinator at %s, or is refused", m.Addr, g.peers.addr))
+	case !connected && !gone && present:
+		parts = append(parts, fmt.Sprintf("gossip sees it, but its session is down: it is reconnecting, or does not reach %s", g.peers.addr))
+	}
+	if m.Rival.IsValid() && m.Rival != m.Addr && present && now.Sub(m.Since) > time.Minute {
+		parts = append(parts, fmt.Sprintf("another process gossips under its id, at %s: two machines have one data directory", m.Rival))
+	}
+	return strings.Join(parts, "; ")
+}
+
+// nameOf returns the display name of a member.
+func (g *gossiper) nameOf(id string) string {
+	for _, m := range g.member.Members() {
+		if m.ID == id && m.Meta.Name != "" {
+			return m.Meta.Name
+		}
+	}
+	if id == "" {
+		return "somebody"
+	}
+	return id
+}
+
+func nodeGossip(m gossip.Member) *volleyv1.NodeGossip {
+	n := &volleyv1.NodeGossip{
+		Since: m.Since.UnixMilli(), Addr: m.Addr.String(),
+		Pool: m.Meta.Pool, Zone: m.Meta.Zone, Spot: m.Meta.Spot, Devices: m.Meta.Devices, Version: m.Meta.Version,
+		Slots: m.Hint.Slots, Running: m.Hint.Running, Queued: m.Hint.Queued, Load: m.Hint.Load, MemoryFree: m.Hint.MemoryFree,
+	}
+	switch m.State {
+	case gossip.Alive:
+		n.State = volleyv1.GossipState_GOSSIP_STATE_ALIVE
+	case gossip.Suspect:
+		n.State, n.SuspectedBy = volleyv1.GossipState_GOSSIP_STATE_SUSPECT, m.SuspectedBy
+	case gossip.Dead:
+		n.State = volleyv1.GossipState_GOSSIP_STATE_DEAD
+	case gossip.Left:
+		n.State = volleyv1.GossipState_GOSSIP_STATE_LEFT
+	}
+	if !m.HintAt.IsZero() {
+		n.HintAt = m.HintAt.UnixMilli()
+	}
+	return n
 }

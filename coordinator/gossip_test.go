@@ -311,7 +311,7 @@ func TestForgedAddress(t *testing.T) {
 		return ok && m.ID == c.conf[other].Cluster.NodeID && m.Meta.GRPC == c.addrs[lead]
 	})
 	g.joinPeers(limit(t))
-	if at, ok := g.resolve(c.conf[other].Cluster.NodeID); ok {
+	if at, ok := g.peers.resolve(c.conf[other].Cluster.NodeID); ok {
 		t.Errorf("its journal is looked for at %s", at)
 	}
 	if now := c.leader(); now != lead {

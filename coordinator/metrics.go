@@ -5,6 +5,7 @@ package coordinator
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net"
 	"slices"
 	"strings"
@@ -12,6 +13,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/volley-batch/volley/coordinator/dispatch"
+	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/scrape"
 	"github.com/volley-batch/volley/internal/usage"
@@ -19,33 +22,35 @@ import (
 )
 
 const (
-	// collectWithin is how long a scrape waits for the engine.
-	collectWithin = 2 * time.Second
-	// maxSeries bounds the queues and the pools that have figures of their own:
-	// anybody may invent names of queues. The rest is counted as otherSeries.
+	// scrapeTimeout is how long a scrape waits for the engine.
+	scrapeTimeout = 2 * time.Second
+	// maxSeries bounds the queues and pools with series of their own, since any
+	// user can invent queue names. The rest is summed up as otherSeries.
 	maxSeries   = 100
 	otherSeries = "(other)"
 )
 
-// ErrMetrics is wrapped by the error of Open when the address of the metrics cannot
-// be had.
+// ErrMetrics is wrapped by the error of Open if it cannot listen on the metrics
+// address.
 var ErrMetrics = errors.New("listen for metrics")
 
 // serveMetrics answers scrapes on the listener until ctx ends.
-func (s *Server) serveMetrics(ctx context.Context, l net.Listener) {
-	s.cfg.Logger.Info("serving metrics", "address", l.Addr().String())
-	if err := scrape.Serve(ctx, l, scrape.New(s.cfg.Logger, &collector{s})); err != nil {
-		s.cfg.Logger.Warn("metrics are served no more", "error", err)
+func serveMetrics(ctx context.Context, l net.Listener, c *collector) {
+	c.log.Info("serving metrics", "address", l.Addr().String())
+	if err := scrape.Serve(ctx, l, scrape.New(c.log, c)); err != nil {
+		c.log.Warn("metrics server failed", "error", err)
 	}
 }
 
-// MetricsAddr is the address of the metrics; "": there are none.
-func (s *Server) MetricsAddr() string { return s.metricsAddr }
-
-// collector has the figures of one coordinator. Those of the cluster are the ones
-// that it has applied: all coordinators have them, and a follower may be behind.
-// Sessions are the leader's alone.
-type collector struct{ s *Server }
+// collector exports the metrics of one coordinator. Cluster metrics come from
+// its applied state: every coordinator has them, and a follower may lag. Only
+// the leader has sessions.
+type collector struct {
+	engine   *engine.Engine
+	dispatch *dispatch.Dispatcher
+	version  string
+	log      *slog.Logger
+}
 
 func desc(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc("volley_"+name, help, labels, nil)
@@ -54,7 +59,7 @@ func desc(name, help string, labels ...string) *prometheus.Desc {
 var (
 	coordinatorInfoDesc = desc("coordinator_info", "The coordinator; always 1.", "id", "version", "cluster")
 	leaderDesc          = desc("coordinator_leader", "1 while this coordinator leads.")
-	termDesc            = desc("coordinator_term", "Term of the journal: it grows with every election.")
+	termDesc            = desc("coordinator_term", "Raft term; it grows with every election.")
 	sessionsDesc        = desc("coordinator_sessions", "Workers that are connected to this coordinator.")
 	cpuDesc             = desc("coordinator_cpu_seconds_total", "CPU time of the process.")
 	rssDesc             = desc("coordinator_resident_bytes", "Memory of the process.")
@@ -63,12 +68,12 @@ var (
 	syncsDesc           = desc("journal_syncs_total", "Writes to the log since the start that waited for the disk.")
 	logBytesDesc        = desc("journal_log_bytes", "Size of the log.")
 	replayDesc          = desc("journal_records_since_snapshot", "Records that a restart replays.")
-	freeDesc            = desc("journal_free_bytes", "Room in the file system of the journal; 0: not known.")
-	lowSpaceDesc        = desc("journal_low_space", "1 while new jobs are refused for want of room.")
-	gaveUpDesc          = desc("gang_searches_given_up_total", "Searches for room for a multi-node job that came to no end within their steps.")
+	freeDesc            = desc("journal_free_bytes", "Free space in the file system of the journal; 0 if unknown.")
+	lowSpaceDesc        = desc("journal_low_space", "1 while new jobs are refused for lack of disk space.")
+	gaveUpDesc          = desc("gang_searches_given_up_total", "Placement searches for a multi-node job that hit their step limit.")
 	nodesDesc           = desc("nodes", "Nodes by state.", "state")
-	devicesDesc         = desc("devices", "GPUs by pool and state; of nodes that are there.", "pool", "state")
-	givenDesc           = desc("devices_given", "GPUs that tasks have, parts of them counted as parts.", "pool")
+	devicesDesc         = desc("devices", "GPUs by pool and state, without those of lost or departed nodes.", "pool", "state")
+	allocatedDesc       = desc("devices_given", "GPUs allocated to tasks; shares count as fractions.", "pool")
 	jobsDesc            = desc("jobs", "Jobs that have not ended.", "queue")
 	tasksDesc           = desc("tasks", "Tasks of jobs that have not ended, by state.", "queue", "state")
 )
@@ -76,7 +81,7 @@ var (
 func (c *collector) Describe(to chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
 		coordinatorInfoDesc, leaderDesc, termDesc, sessionsDesc, cpuDesc, rssDesc, batchesDesc, bytesDesc, syncsDesc, logBytesDesc, replayDesc, freeDesc,
-		lowSpaceDesc, gaveUpDesc, nodesDesc, devicesDesc, givenDesc, jobsDesc, tasksDesc,
+		lowSpaceDesc, gaveUpDesc, nodesDesc, devicesDesc, allocatedDesc, jobsDesc, tasksDesc,
 	} {
 		to <- d
 	}
@@ -89,42 +94,41 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	counter := func(d *prometheus.Desc, v float64) {
 		to <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, v)
 	}
-	s := c.s
-	st := s.engine.Journal().Stats()
-	gauge(leaderDesc, boolMetric(s.engine.Leading()))
+	st := c.engine.Journal().Stats()
+	gauge(leaderDesc, boolMetric(c.engine.Leading()))
 	gauge(termDesc, float64(st.Term))
-	gauge(sessionsDesc, float64(len(s.dispatch.GossipAddrs())))
+	gauge(sessionsDesc, float64(len(c.dispatch.GossipAddrs())))
 	u := usage.Self()
 	counter(cpuDesc, (u.User + u.System).Seconds())
 	gauge(rssDesc, float64(u.RSS))
-	batches, bytes := s.engine.Proposed()
+	batches, bytes := c.engine.Proposed()
 	counter(batchesDesc, float64(batches))
 	counter(bytesDesc, float64(bytes))
-	counter(gaveUpDesc, float64(s.engine.MultiNodeSearchesGivenUp()))
+	counter(gaveUpDesc, float64(c.engine.MultiNodeSearchesGivenUp()))
 	counter(syncsDesc, float64(st.Syncs))
 	gauge(logBytesDesc, float64(st.LogBytes))
 	gauge(replayDesc, float64(st.RecordsSinceSnapshot))
 	gauge(freeDesc, float64(st.FreeBytes))
 	gauge(lowSpaceDesc, boolMetric(st.LowSpace))
 
-	ctx, cancel := context.WithTimeout(context.Background(), collectWithin)
+	ctx, cancel := context.WithTimeout(context.Background(), scrapeTimeout)
 	defer cancel()
 	t := newStateMetrics()
-	if err := s.engine.ViewLocal(ctx, t.collect); err != nil {
-		s.cfg.Logger.Debug("metrics without the state", "error", err)
+	if err := c.engine.ViewLocal(ctx, t.collect); err != nil {
+		c.log.Debug("metrics without the state", "error", err)
 		return
 	}
-	gauge(coordinatorInfoDesc, 1, st.NodeID, s.cfg.Version, t.cluster)
+	gauge(coordinatorInfoDesc, 1, st.NodeID, c.version, t.cluster)
 	for name, n := range t.nodes {
 		gauge(nodesDesc, float64(n), name)
 	}
-	for pool, p := range bounded(t.pools, (*poolTally).add) {
+	for pool, p := range capSeries(t.pools, (*poolTally).add) {
 		for name, n := range p.states {
 			gauge(devicesDesc, float64(n), pool, name)
 		}
-		gauge(givenDesc, float64(p.given)/1000, pool)
+		gauge(allocatedDesc, float64(p.allocatedMilli)/1000, pool)
 	}
-	for queue, q := range bounded(t.queues, (*queueTally).add) {
+	for queue, q := range capSeries(t.queues, (*queueTally).add) {
 		gauge(jobsDesc, float64(q.jobs), queue)
 		for _, part := range []struct {
 			state string
@@ -142,7 +146,7 @@ func boolMetric(yes bool) float64 {
 	return 0
 }
 
-// stateMetrics of what the state has.
+// stateMetrics are the counts taken from the state.
 type stateMetrics struct {
 	cluster string
 	nodes   map[string]int
@@ -151,15 +155,15 @@ type stateMetrics struct {
 }
 
 type poolTally struct {
-	states map[string]int
-	given  uint64 // thousandths
+	states         map[string]int
+	allocatedMilli uint64 // allocated thousandths of a GPU
 }
 
 func (p *poolTally) add(o *poolTally) {
 	for name, n := range o.states {
 		p.states[name] += n
 	}
-	p.given += o.given
+	p.allocatedMilli += o.allocatedMilli
 }
 
 type queueTally struct{ jobs, pending, runnable, starting, running uint64 }
@@ -174,7 +178,7 @@ func (q *queueTally) add(o *queueTally) {
 
 func newStateMetrics() *stateMetrics {
 	t := &stateMetrics{nodes: map[string]int{}, pools: map[string]*poolTally{}, queues: map[string]*queueTally{}}
-	// All states are always there: a series that comes and goes cannot be summed.
+	// Export all states always: a series that comes and goes cannot be summed.
 	for _, name := range []string{"ready", "draining", "drained", "lost", "left"} {
 		t.nodes[name] = 0
 	}
@@ -185,7 +189,8 @@ func deviceStateLabel(d volleyv1.DeviceState) string {
 	return strings.ToLower(strings.TrimPrefix(d.String(), "DEVICE_STATE_"))
 }
 
-// nodeStatusLabel is the state of a node as ListNodes has it, without its session.
+// nodeStatusLabel returns the state of a node as in ListNodes, ignoring its
+// session.
 func nodeStatusLabel(w *state.Worker) string {
 	switch {
 	case w.Status == state.NodeReady:
@@ -222,7 +227,7 @@ func (t *stateMetrics) collect(st *state.State) {
 		for i := range w.Devices() {
 			d := &w.Devices()[i]
 			p.states[deviceStateLabel(d.State())]++
-			p.given += uint64(d.UsedMilli)
+			p.allocatedMilli += uint64(d.UsedMilli)
 		}
 	}
 	for _, id := range st.JobIDs() {
@@ -240,9 +245,9 @@ func (t *stateMetrics) collect(st *state.State) {
 	}
 }
 
-// bounded is what of a table has figures of its own: the first names, and one row
-// for the others.
-func bounded[T any](table map[string]*T, add func(*T, *T)) map[string]*T {
+// capSeries keeps the first names of a table and merges the rest into one row,
+// so that at most maxSeries remain.
+func capSeries[T any](table map[string]*T, add func(*T, *T)) map[string]*T {
 	if len(table) <= maxSeries {
 		return table
 	}

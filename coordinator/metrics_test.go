@@ -101,12 +101,12 @@ func TestMetricsAreBounded(t *testing.T) {
 	for n := range 3 * maxSeries {
 		table[fmt.Sprintf("q%03d", n)] = &queueTally{jobs: 1, runnable: 2}
 	}
-	got := bounded(table, (*queueTally).add)
+	got := capSeries(table, (*queueTally).add)
 	if len(got) != maxSeries || got["q000"].jobs != 1 || *got[otherSeries] != (queueTally{jobs: 2*maxSeries + 1, runnable: 2 * (2*maxSeries + 1)}) {
 		t.Errorf("%d rows, %+v", len(got), got[otherSeries])
 	}
 	few := map[string]*queueTally{"a": {}}
-	if got := bounded(few, (*queueTally).add); len(got) != 1 || got["a"] == nil {
+	if got := capSeries(few, (*queueTally).add); len(got) != 1 || got["a"] == nil {
 		t.Errorf("%v", got)
 	}
 }

@@ -20,6 +20,8 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/volley-batch/volley/coordinator/auth"
+	"github.com/volley-batch/volley/coordinator/engine"
+	"github.com/volley-batch/volley/internal/clock"
 	"github.com/volley-batch/volley/internal/pki"
 )
 
@@ -36,22 +38,22 @@ type portMux struct {
 	// server and client are nil without TLS.
 	server, client *tls.Config
 
-	// handshakeLimit is how long a TLS handshake may take, in nanoseconds.
+	// handshakeLimit is the timeout of a TLS handshake, in nanoseconds.
 	handshakeLimit atomic.Int64
-	// handshakes limits connections whose other end is not known yet, anonymous those with TLS
-	// and without a certificate.
+	// handshakes limits connections whose peer is not identified yet, and
+	// anonymous limits TLS connections without a client certificate.
 	handshakes, anonymous *connLimiter
-	// auth says whose certificate is revoked; nil: none is.
-	auth atomic.Pointer[auth.Authority]
+	// revocations is nil without TLS, and until the server has set it.
+	revocations atomic.Pointer[auth.Revocations]
 
 	mu       sync.Mutex
-	listener *journalListener // nil: no journal is open
+	listener *journalListener // nil while no journal is open
 	// journals are the open connections of journals with TLS.
 	journals map[*journalConn]struct{}
 }
 
-// journalConn is a connection of journals, of either direction, and who is at the
-// other end.
+// journalConn is an incoming or outgoing Raft connection, with the identity of
+// its peer.
 type journalConn struct {
 	*tls.Conn
 	mux *portMux
@@ -67,12 +69,12 @@ func (c *journalConn) Close() error {
 
 const (
 	preamblePrefix = "VOLLEY-RAFT/1 "
-	// protoRaft and protoAPI are names of ALPN.
+	// protoRaft and protoAPI are ALPN protocol names.
 	protoRaft = "volley-raft/1"
 	protoAPI  = "h2"
 )
 
-// handshakeTimeout bounds what comes before the first useful byte.
+// handshakeTimeout bounds the TLS handshake or the preamble.
 const handshakeTimeout = 5 * time.Second
 
 func newPortMux(self, token string) *portMux {
@@ -95,49 +97,49 @@ func newTLSPortMux(self string, src pki.Source) *portMux {
 }
 
 // closeRevoked closes the connections of journals whose certificate has been revoked.
-func (d *portMux) closeRevoked() {
-	d.mu.Lock()
+func (m *portMux) closeRevoked() {
+	m.mu.Lock()
 	var out []*journalConn
-	for c := range d.journals {
-		if d.isRevoked(c.id) {
+	for c := range m.journals {
+		if m.isRevoked(c.id) {
 			out = append(out, c)
 		}
 	}
-	d.mu.Unlock()
+	m.mu.Unlock()
 	for _, c := range out {
-		_ = c.NetConn().Close() // below TLS, which would wait to say good-bye
+		_ = c.NetConn().Close() // below TLS, whose Close could block on sending an alert
 	}
 }
 
-func (d *portMux) isRevoked(id pki.Identity) bool {
-	a := d.auth.Load()
+func (m *portMux) isRevoked(id pki.Identity) bool {
+	a := m.revocations.Load()
 	return a != nil && a.Revoked(id)
 }
 
 // trackJournal registers a connection of a journal for closeRevoked. It fails if the
 // certificate of the other end is revoked.
-func (d *portMux) trackJournal(c *tls.Conn, id pki.Identity) (net.Conn, error) {
-	j := &journalConn{Conn: c, mux: d, id: id}
-	d.mu.Lock()
-	d.journals[j] = struct{}{}
-	d.mu.Unlock()
-	// After it is registered: it may be revoked at this moment.
-	if d.isRevoked(id) {
+func (m *portMux) trackJournal(c *tls.Conn, id pki.Identity) (net.Conn, error) {
+	j := &journalConn{Conn: c, mux: m, id: id}
+	m.mu.Lock()
+	m.journals[j] = struct{}{}
+	m.mu.Unlock()
+	// Check after registering, so that a concurrent revocation is not missed.
+	if m.isRevoked(id) {
 		return nil, errors.Join(fmt.Errorf("the certificate of %s was revoked", id), j.Close())
 	}
 	return j, nil
 }
 
-// Clone implements credentials.TransportCredentials. The server's copy must be
-// this one: it hands connections over.
-func (d *portMux) Clone() credentials.TransportCredentials { return d }
+// Clone implements credentials.TransportCredentials. It returns the receiver,
+// because the server's copy must hand connections to the same journal.
+func (m *portMux) Clone() credentials.TransportCredentials { return m }
 
 // ServerHandshake implements credentials.TransportCredentials. gRPC has set a
 // deadline.
-func (d *portMux) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	defer d.handshakes.add(raw).release()
-	if d.server != nil {
-		return d.handshake(raw)
+func (m *portMux) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	defer m.handshakes.add(raw).release()
+	if m.server != nil {
+		return m.handshake(raw)
 	}
 	c := &prefixedConn{Conn: raw, in: bufio.NewReaderSize(raw, 4<<10)}
 	head, err := c.in.Peek(len("PRI "))
@@ -145,24 +147,24 @@ func (d *portMux) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo,
 		return nil, nil, fmt.Errorf("first bytes: %w", err)
 	}
 	if string(head) != preamblePrefix[:len(head)] {
-		return d.TransportCredentials.ServerHandshake(c)
+		return m.TransportCredentials.ServerHandshake(c)
 	}
-	line := make([]byte, len(d.preamble))
+	line := make([]byte, len(m.preamble))
 	if _, err := io.ReadFull(c.in, line); err != nil {
 		return nil, nil, fmt.Errorf("first line of a journal: %w", err)
 	}
-	got, want := sha256.Sum256(line), sha256.Sum256(d.preamble)
+	got, want := sha256.Sum256(line), sha256.Sum256(m.preamble)
 	if subtle.ConstantTimeCompare(got[:], want[:]) != 1 {
-		return nil, nil, errors.New("a journal came with another token")
+		return nil, nil, errors.New("a journal connected with the wrong token")
 	}
-	return nil, nil, d.handToJournal(c)
+	return nil, nil, m.handToJournal(c)
 }
 
 // handshake is ServerHandshake with TLS.
-func (d *portMux) handshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Duration(d.handshakeLimit.Load()))
+func (m *portMux) handshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Duration(m.handshakeLimit.Load()))
 	defer cancel()
-	c := tls.Server(raw, d.server)
+	c := tls.Server(raw, m.server)
 	if err := c.HandshakeContext(ctx); err != nil {
 		_ = c.Close()
 		return nil, nil, err
@@ -172,25 +174,25 @@ func (d *portMux) handshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error
 	case protoAPI:
 		conn := net.Conn(c)
 		if len(cs.PeerCertificates) == 0 {
-			conn = newAnonymousConn(c, raw, d.anonymous)
+			conn = newAnonymousConn(c, raw, m.anonymous)
 		}
 		return conn, credentials.TLSInfo{State: cs, CommonAuthInfo: credentials.CommonAuthInfo{SecurityLevel: credentials.PrivacyAndIntegrity}}, nil
 	case protoRaft:
 		id, err := pki.FromState(cs)
 		if err == nil && id.Role != pki.Coordinator {
-			err = fmt.Errorf("%s is no coordinator", id)
+			err = fmt.Errorf("%s is not a coordinator", id)
 		}
 		var met net.Conn = c
 		if err == nil {
-			met, err = d.trackJournal(c, id)
+			met, err = m.trackJournal(c, id)
 		}
 		if err == nil {
-			err = d.handToJournal(met)
+			err = m.handToJournal(met)
 		}
 		if !errors.Is(err, credentials.ErrConnDispatched) {
 			_ = c.Close()
 			if met != nil {
-				_ = met.Close() // of the same one
+				_ = met.Close() // the same connection
 			}
 		}
 		return nil, nil, err
@@ -202,37 +204,37 @@ func (d *portMux) handshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error
 
 // handToJournal passes a connection to the open journal. On success it returns
 // credentials.ErrConnDispatched, which tells gRPC to leave the connection alone.
-func (d *portMux) handToJournal(c net.Conn) error {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.listener == nil {
+func (m *portMux) handToJournal(c net.Conn) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.listener == nil {
 		return errNoRaft
 	}
 	select {
-	case d.listener.conns <- c:
+	case m.listener.conns <- c:
 		return credentials.ErrConnDispatched
 	default:
-		return errors.New("too many journals come at once")
+		return errors.New("too many journal connections are waiting to be accepted")
 	}
 }
 
 // dial connects to another coordinator's journal.
-func (d *portMux) dial(addr string, timeout time.Duration) (net.Conn, error) {
+func (m *portMux) dial(addr string, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	if d.client != nil {
-		td := tls.Dialer{Config: d.client}
+	if m.client != nil {
+		td := tls.Dialer{Config: m.client}
 		c, err := td.DialContext(ctx, "tcp", addr)
 		if err != nil {
 			return nil, err
 		}
 		secure := c.(*tls.Conn)
-		// It was verified: the handshake would have failed.
+		// The handshake has verified the certificate.
 		id, err := pki.FromCertificate(secure.ConnectionState().PeerCertificates[0])
 		if err != nil {
 			return nil, errors.Join(err, c.Close())
 		}
-		return d.trackJournal(secure, id)
+		return m.trackJournal(secure, id)
 	}
 	var nd net.Dialer
 	c, err := nd.DialContext(ctx, "tcp", addr)
@@ -240,7 +242,7 @@ func (d *portMux) dial(addr string, timeout time.Duration) (net.Conn, error) {
 		return nil, err
 	}
 	if err := c.SetWriteDeadline(time.Now().Add(min(timeout, handshakeTimeout))); err == nil {
-		_, err = c.Write(d.preamble)
+		_, err = c.Write(m.preamble)
 		if err == nil {
 			err = c.SetWriteDeadline(time.Time{})
 		}
@@ -249,7 +251,7 @@ func (d *portMux) dial(addr string, timeout time.Duration) (net.Conn, error) {
 		}
 	}
 	_ = c.Close()
-	return nil, fmt.Errorf("knock at %s: %w", addr, err)
+	return nil, fmt.Errorf("send the preamble to %s: %w", addr, err)
 }
 
 // prefixedConn is a connection whose first bytes were read into a buffer already.
@@ -260,17 +262,18 @@ type prefixedConn struct {
 
 func (p *prefixedConn) Read(b []byte) (int, error) { return p.in.Read(b) }
 
-// listenJournal is the listener for the next journal to open. There is one at a time.
-func (d *portMux) listenJournal() *journalListener {
-	s := &journalListener{mux: d, conns: make(chan net.Conn, 64), done: make(chan struct{})}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.listener = s
+// listenJournal returns the listener for the next journal to open. There is one
+// at a time.
+func (m *portMux) listenJournal() *journalListener {
+	s := &journalListener{mux: m, conns: make(chan net.Conn, 64), done: make(chan struct{})}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.listener = s
 	return s
 }
 
-// journalListener accepts and dials connections for a journal, until that closes it. It
-// is a raft.StreamLayer.
+// journalListener accepts and dials connections for a journal until the journal
+// closes it. It is a raft.StreamLayer.
 type journalListener struct {
 	mux   *portMux
 	conns chan net.Conn
@@ -279,27 +282,27 @@ type journalListener struct {
 }
 
 // Accept returns the next connection of another journal.
-func (s *journalListener) Accept() (net.Conn, error) {
+func (l *journalListener) Accept() (net.Conn, error) {
 	select {
-	case c := <-s.conns:
+	case c := <-l.conns:
 		return c, nil
-	case <-s.done:
+	case <-l.done:
 		return nil, net.ErrClosed
 	}
 }
 
-// Close ends Accept. Connections that nobody has taken are closed.
-func (s *journalListener) Close() error {
-	s.once.Do(func() {
-		s.mux.mu.Lock()
-		if s.mux.listener == s {
-			s.mux.listener = nil
+// Close ends Accept and closes the connections that were not accepted yet.
+func (l *journalListener) Close() error {
+	l.once.Do(func() {
+		l.mux.mu.Lock()
+		if l.mux.listener == l {
+			l.mux.listener = nil
 		}
-		s.mux.mu.Unlock()
-		close(s.done)
+		l.mux.mu.Unlock()
+		close(l.done)
 		for {
 			select {
-			case c := <-s.conns:
+			case c := <-l.conns:
 				_ = c.Close() // nothing was sent on it
 			default:
 				return
@@ -310,9 +313,37 @@ func (s *journalListener) Close() error {
 }
 
 // Addr is where other journals reach this one.
-func (s *journalListener) Addr() net.Addr { return s.mux.self }
+func (l *journalListener) Addr() net.Addr { return l.mux.self }
 
 // Dial connects to another journal.
-func (s *journalListener) Dial(addr string, timeout time.Duration) (net.Conn, error) {
-	return s.mux.dial(addr, timeout)
+func (l *journalListener) Dial(addr string, timeout time.Duration) (net.Conn, error) {
+	return l.mux.dial(addr, timeout)
+}
+
+// address is a net.Addr made from a string.
+type address string
+
+func (address) Network() string { return "tcp" }
+
+func (a address) String() string { return string(a) }
+
+var errNoRaft = errors.New("the coordinator is opening its journal")
+
+// revocationInterval is how often syncRevocationsLoop runs. The leader applies
+// revocations at once. Followers accept connections too, and must lag by less
+// than a second.
+const revocationInterval = 250 * time.Millisecond
+
+// syncRevocationsLoop loads revoked certificates from the state and closes
+// their connections, until ctx ends.
+func syncRevocationsLoop(ctx context.Context, eng *engine.Engine, revocations *auth.Revocations, mux *portMux) {
+	for {
+		// This fails while the journal is reopened, when there is nothing new
+		// anyway.
+		_ = eng.ViewLocal(ctx, revocations.Load)
+		mux.closeRevoked()
+		if clock.Sleep(ctx, revocationInterval) != nil {
+			return
+		}
+	}
 }

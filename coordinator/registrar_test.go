@@ -56,7 +56,7 @@ func TestEnlist(t *testing.T) {
 		}
 		before[cur.Identity.String()] = cur.Identity.Serial
 		dir, _ := c.conf[i].TLS.(*pki.Dir)
-		if err := c.server(i).registerMissing(limit(t), dir); err != nil {
+		if err := c.server(i).registrar.registerMissing(limit(t), dir); err != nil {
 			t.Error(err)
 		}
 		cur, err = c.conf[i].TLS.Current()

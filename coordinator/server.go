@@ -3,6 +3,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -27,65 +28,73 @@ import (
 	"github.com/volley-batch/volley/coordinator/dispatch"
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/forward"
+	"github.com/volley-batch/volley/coordinator/journal"
 	"github.com/volley-batch/volley/coordinator/state"
-	"github.com/volley-batch/volley/internal/clock"
 	"github.com/volley-batch/volley/internal/credential"
+	"github.com/volley-batch/volley/internal/usage"
 	"github.com/volley-batch/volley/internal/wire"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // Server is a running coordinator.
 type Server struct {
-	cfg      Config
-	engine   *engine.Engine
-	dispatch *dispatch.Dispatcher
-	api      *api.Server
-	guard    *wire.Guard
-	auth     *auth.Authority // nil without TLS
-	servers  []*grpc.Server
-	addr     string
-	// metricsAddr is where metrics are served; empty: nowhere.
-	metricsAddr string
-	portMux     *portMux // nil when it is alone and without TLS
-	forward     *forward.Forwarder
-	// moving is held while leadership is handed over.
-	moving   sync.Mutex
-	pauses   pauseDetector
-	started  time.Time
-	blobs    *blob.Replicator
-	store    *blob.Store
-	gossip   *gossiper // nil when it is alone or without TLS
-	inner    *bufconn.Listener
-	conn     *grpc.ClientConn
+	cfg Config
+	// addr and metricsAddr are the listen addresses; empty if there is none.
+	addr, metricsAddr string
+
+	engine       *engine.Engine
+	dispatch     *dispatch.Dispatcher
+	api          *api.Server
+	peers        *peerGroup
+	coordinators *coordinatorService
+	pauses       pauseDetector
+
+	// Nil without TLS.
+	auth        *auth.Authorizer
+	authService *auth.Service
+	registrar   *certRegistrar
+
+	blobs   *blob.Replicator // nil when standalone
+	gossip  *gossiper        // nil when standalone or without TLS
+	portMux *portMux         // nil when standalone and without TLS
+
+	guard   *wire.Guard
+	servers []*grpc.Server
+	// probe is the package's probe, except in tests, which cannot wait that long.
+	probe keepalive.ServerParameters
+	// inner and conn are the two ends of the connection within the process.
+	inner *bufconn.Listener
+	conn  *grpc.ClientConn
+
+	// stop ends the goroutines that running counts.
 	stop     context.CancelFunc
-	errs     chan error
 	running  sync.WaitGroup
+	errs     chan error
 	once     sync.Once
 	closeErr error
-	// probe is the package's, but in tests, which cannot wait so long.
-	probe keepalive.ServerParameters
 }
 
-// Limits of the gRPC server. They bound what one caller can make it hold.
+// Limits of the gRPC server. They bound the memory that one caller can tie up.
 const (
 	maxMessage = 64 << 20
 	maxStreams = 10_000
 	maxHeaders = 64 << 10
 	innerBuf   = 1 << 20
-	// connectTime is how long a new connection may take to say what it is.
+	// connectTime is how long a new connection may take for its handshake.
 	connectTime = 10 * time.Second
 )
 
-// probe finds connections whose other end has vanished without a word: after
-// Time of silence it is asked for a sign of life, and cut off after Timeout
-// without. Connections that are merely idle stay.
+// probe detects connections whose peer has vanished silently: it pings after
+// Time of silence, and closes the connection after Timeout without a reply.
+// Idle connections stay open.
 var probe = keepalive.ServerParameters{Time: 20 * time.Second, Timeout: 20 * time.Second}
 
-// minPing is how often a client may ask the same; workers do every 10 s.
+// minPing is the shortest interval at which clients may ping. Workers ping
+// every 10 s.
 const minPing = 5 * time.Second
 
-// Open starts a coordinator and blocks until it serves, and if it is alone, until
-// it leads; or until ctx ends. The server lives until Close, not until ctx ends.
+// Open starts a coordinator and blocks until it serves and, if standalone,
+// leads, or until ctx ends. The server runs until Close, regardless of ctx.
 func Open(ctx context.Context, c Config) (*Server, error) { return open(ctx, c, probe) }
 
 func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *Server, err error) {
@@ -95,14 +104,15 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 	if err := c.check(); err != nil {
 		return nil, err
 	}
-	s := &Server{cfg: c, guard: wire.NewGuard(c.Logger), errs: make(chan error, 4), probe: probe, started: time.Now()}
+	s := &Server{cfg: c, guard: wire.NewGuard(c.Logger), errs: make(chan error, 4), probe: probe}
+	started := time.Now()
 	defer func() {
 		if err != nil {
 			_ = s.Close()
 		}
 	}()
-	// Listening comes before the journal: a taken port is found in a
-	// millisecond, and must not cost an election first.
+	// Listen before opening the journal: a port in use is detected in a
+	// millisecond, and should not cost an election first.
 	var lc net.ListenConfig
 	var outer []net.Listener
 	defer func() {
@@ -132,21 +142,23 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 		}()
 		s.metricsAddr = metrics.Addr().String()
 	}
+	s.peers = &peerGroup{addr: s.addr, log: c.Logger}
+	if c.Cluster != nil {
+		s.peers.id, s.peers.addr = c.Cluster.NodeID, cmp.Or(c.Cluster.Advertise, s.addr)
+	}
 	switch {
 	case c.TLS != nil:
-		s.portMux = newTLSPortMux(s.advertised(), c.TLS)
+		s.portMux = newTLSPortMux(s.peers.addr, c.TLS)
 	case c.Cluster != nil:
-		s.portMux = newPortMux(s.advertised(), c.Token)
-	}
-	if c.TLS != nil && c.Cluster != nil {
-		s.gossip = newGossiper(s)
+		s.portMux = newPortMux(s.peers.addr, c.Token)
 	}
 	log, err := s.openJournal()
 	if err != nil {
 		return nil, err
 	}
-	// After the journal, whose lock says that no other process lives here:
-	// opening removes half-written blobs, and they might be another's.
+	// After the journal, whose lock proves that no other process uses the
+	// directory. Opening removes half-written blobs, which might be another
+	// process's.
 	blobs, err := blob.Open(filepath.Join(c.DataDir, "blobs"))
 	if err == nil && c.Socket != "" {
 		var l net.Listener
@@ -159,9 +171,8 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open the coordinator: %w", err), log.Close())
 	}
-	s.store = blobs
 	blobs.OnDamage(func(path string) {
-		c.Logger.Error("a file of a job was damaged and is removed; another coordinator that has it is asked for it, else submit the job again", "path", path)
+		c.Logger.Error("a file of a job was damaged and is removed; it is fetched from another coordinator if one has it, otherwise submit the job again", "path", path)
 	})
 	s.dispatch = dispatch.New(c.Logger)
 	s.dispatch.SetMalformedReportDir(filepath.Join(c.DataDir, "refused"))
@@ -176,30 +187,38 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 		},
 		Journal: log, ClusterID: cluster, Release: s.release,
 	}
-	secrets, err := c.keeper()
+	secrets, err := c.secretKeeper()
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open the coordinator: %w", err), log.Close())
 	}
 	s.dispatch.SetSecrets(secrets)
-	a := api.Config{Secrets: secrets, Workers: s.dispatch, Permits: s.dispatch, Blobs: blobs, Version: c.Version, Info: s.info}
+	a := api.Config{Secrets: secrets, Workers: s.dispatch, Permits: s.dispatch, Blobs: blobs, Version: c.Version, Info: s.addServerInfo}
 	if c.Cluster != nil {
-		e.Reopen, e.Role, e.ConfirmReads = s.reopen, s.leadershipChanged, s.pauses.pausedLately
-		s.forward = s.newForwarder()
-		s.blobs = &blob.Replicator{Store: blobs, Peers: s.blobPeers}
+		e.Reopen, e.Role, e.ConfirmReads = s.reopenJournal, s.leadershipChanged, s.pauses.pausedLately
+		s.peers.forward = s.newForwarder()
+		s.blobs = &blob.Replicator{Store: blobs, Peers: s.peers.blobPeers}
 		a.Peers = peerBlobs{s.blobs}
-		s.dispatch.SetRedirect(func() error { return forward.Elsewhere(s.leader()) })
+		s.dispatch.SetRedirect(func() error { return forward.Redirect(s.peers.leader()) })
 	}
 	s.engine = engine.New(e)
+	s.peers.engine = s.engine
 	if c.TLS != nil {
-		s.auth = auth.New(auth.Config{Engine: s.engine, CA: c.CA, GossipKeys: s.keysForJoin(), Audit: c.Audit, Logger: c.Logger})
-		s.portMux.auth.Store(s.auth)
+		access := auth.Config{Engine: s.engine, CA: c.CA, GossipKeys: c.GossipKeys, Audit: c.Audit, Logger: c.Logger}
+		s.registrar = &certRegistrar{engine: s.engine, peers: s.peers, tls: c.TLS, log: c.Logger}
+		if c.Cluster != nil {
+			s.gossip = newGossiper(c, s.engine, s.dispatch, s.peers)
+			access.GossipKeys, a.Gossip = s.gossip.keysForJoin, s.gossip.annotateNodes
+			s.registrar.founders = c.Cluster.Founders
+		}
+		s.auth, s.authService = auth.New(access), auth.NewService(access)
+		s.portMux.revocations.Store(s.auth.Revocations)
 	}
-	a.User = s.defaultUser
-	if s.gossip != nil {
-		a.Gossip = s.gossip.annotate
-	}
-	a.Engine = s.engine
+	a.Engine, a.User = s.engine, callerName
 	s.api = api.New(a)
+	s.coordinators = &coordinatorService{
+		engine: s.engine, peers: s.peers, gossip: s.gossip, log: c.Logger, outputs: s.api.Outputs, store: blobs,
+		version: c.Version, started: started, tls: c.TLS, audit: c.Audit,
+	}
 	s.dispatch.Bind(s.engine)
 	run, stop := context.WithCancel(context.WithoutCancel(ctx))
 	s.stop = stop
@@ -207,7 +226,8 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 		if err := s.engine.Run(run); err != nil && !errors.Is(err, context.Canceled) {
 			c.Logger.Error("the coordinator has stopped", "error", err)
 			s.errs <- fmt.Errorf("coordinator: %w", err)
-			// Nothing will change any more: whoever waits must not wait for it.
+			// The state will not change any more, so release everyone who waits for
+			// it.
 			s.api.Close()
 			s.dispatch.Close()
 		}
@@ -226,11 +246,12 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 			return nil, err
 		}
 		s.running.Go(func() { s.gossip.run(run) })
-		s.running.Go(func() { s.gossip.ask(run) })
+		s.running.Go(func() { s.gossip.probeSuspectsLoop(run) })
 	}
+	packer := &outputPacker{engine: s.engine, outputs: s.api.Outputs, log: c.Logger}
 	if c.Cluster == nil {
-		// What a start has read is put away before anybody waits for more of it.
-		n, _ := s.packOutputs(ctx, c.Moving) // what is left is tried again
+		// Move the outputs that were just replayed out of the state before serving.
+		n, _ := packer.pack(ctx, c.Moving) // the loop retries what is left
 		if ctx.Err() != nil {
 			return nil, fmt.Errorf("open the coordinator: %w", ctx.Err())
 		}
@@ -240,26 +261,33 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 			}
 		}
 	}
-	s.running.Go(func() { s.packOutputsLoop(run) })
-	s.running.Go(func() { s.collect(run) })
+	s.running.Go(func() { packer.run(run) })
+	s.running.Go(func() { collectBlobsLoop(run, s.api.Blobs, c.Logger) })
 	s.running.Go(func() {
 		if _, err := blobs.Scrub(run); err != nil && run.Err() == nil {
 			c.Logger.Warn("files of jobs could not all be verified", "error", err)
 		}
 	})
 	if s.auth != nil {
-		s.running.Go(func() { s.syncRevocations(run) })
-		s.running.Go(func() { s.registerCertificates(run) })
+		s.running.Go(func() { syncRevocationsLoop(run, s.engine, s.auth.Revocations, s.portMux) })
+		s.running.Go(func() { s.registrar.run(run) })
 	}
 	if c.Cluster != nil {
 		s.running.Go(func() { s.pauses.watch(run) })
-		s.running.Go(func() { s.handOverWhenFull(run) })
-		s.running.Go(func() { s.fetchMissingBlobs(run) })
-		s.running.Go(func() { s.joinCluster(run) })
+		s.running.Go(func() { s.peers.handOverWhenFullLoop(run) })
+		s.running.Go(func() { fetchMissingBlobsLoop(run, s.api.Blobs, s.blobs, c.Logger) })
+		s.running.Go(func() {
+			a := &admission{peers: s.peers, seeds: c.Cluster.Seeds, gossip: s.gossip, log: c.Logger}
+			if err := a.run(run); err != nil {
+				c.Logger.Error("coordinator is stopping", "error", err)
+				s.errs <- err
+			}
+		})
 	}
 	s.serve(outer)
 	if metrics != nil {
-		s.running.Go(func() { s.serveMetrics(run, metrics) })
+		source := &collector{engine: s.engine, dispatch: s.dispatch, version: c.Version, log: c.Logger}
+		s.running.Go(func() { serveMetrics(run, metrics, source) })
 	}
 	if s.conn, err = s.connect(); err != nil {
 		return nil, fmt.Errorf("open the coordinator: %w", err)
@@ -267,7 +295,8 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 	return s, nil
 }
 
-// rootCause is what the system says. Around it stands the address, again.
+// rootCause returns the errno in err, if any. The wrapping text repeats the
+// address.
 func rootCause(err error) error {
 	if errno, ok := errors.AsType[syscall.Errno](err); ok {
 		return errno
@@ -275,15 +304,15 @@ func rootCause(err error) error {
 	return err
 }
 
-// listenSocket takes the place of a socket that was left behind, but of nothing
-// else: a path given by mistake must not cost a file.
+// listenSocket replaces a stale socket, but no other kind of file: a mistyped
+// path must not delete anything.
 func listenSocket(ctx context.Context, path string) (net.Listener, error) {
 	switch info, err := os.Lstat(path); {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
 		return nil, err
 	case info.Mode().Type() != fs.ModeSocket:
-		return nil, errors.New("there is a file of this name that is no socket: choose another path or remove it")
+		return nil, errors.New("the file exists and is not a socket: choose another path or remove it")
 	default:
 		if err := os.Remove(path); err != nil {
 			return nil, err
@@ -301,52 +330,28 @@ func listenSocket(ctx context.Context, path string) (net.Listener, error) {
 	return l, nil
 }
 
-// defaultUser says who calls. What a caller says counts for the local credential only, which is
-// the same for all who have it.
-func (s *Server) defaultUser(ctx context.Context) (string, error) {
+// callerName identifies the caller. The name that a caller claims counts only
+// with the local credential, which all its holders share.
+func callerName(ctx context.Context) (string, error) {
 	if c, known := auth.FromContext(ctx); known && !c.Local {
 		return c.Name, nil
 	}
 	return credential.User(ctx)
 }
 
-// Blobs that no job names are looked for when the coordinator starts and at
-// intervals after. blobGrace is the time between storing a file and submitting
-// the job that names it; a client that takes longer is told to store it again.
-const (
-	blobInterval = time.Hour
-	blobGrace    = 6 * time.Hour
-)
-
-func (s *Server) collect(ctx context.Context) {
-	for {
-		n, err := s.api.Blobs.Collect(ctx, time.Now().Add(-blobGrace))
-		switch {
-		case ctx.Err() != nil:
-			return
-		case err != nil:
-			s.cfg.Logger.Warn("files of forgotten jobs were not removed", "error", err)
-		case n > 0:
-			s.cfg.Logger.Info("removed files of forgotten jobs", "blobs", n)
-		}
-		if clock.Sleep(ctx, blobInterval) != nil {
-			return
-		}
-	}
-}
-
-// release hands effects to those who act on them: sessions first, so that a
-// watcher which hears of a change finds the worker told.
+// release passes effects to their consumers. Sessions come before watchers, so
+// that a watcher that sees a change can rely on the worker having been
+// notified.
 func (s *Server) release(st *state.State, effects []state.Effect) {
 	if s.auth != nil {
-		s.auth.Release(effects)
+		s.auth.Revocations.Release(effects)
 	}
 	s.dispatch.Release(st, effects)
 	s.api.Release(st, effects)
 }
 
-// serve starts the gRPC servers: one for callers with the token, one without
-// for this process.
+// serve starts two gRPC servers: one that authenticates callers, and one for
+// this process that does not.
 func (s *Server) serve(outer []net.Listener) {
 	s.inner = bufconn.Listen(innerBuf)
 	var unary grpc.UnaryServerInterceptor
@@ -379,34 +384,34 @@ func (s *Server) serve(outer []net.Listener) {
 	}
 }
 
-// newGRPC makes a server. What is not for this coordinator goes on to the leader
-// after the caller was let in.
+// newGRPC creates a server. Calls for the leader are forwarded after
+// authentication.
 func (s *Server) newGRPC(unary grpc.UnaryServerInterceptor, stream grpc.StreamServerInterceptor, more ...grpc.ServerOption) *grpc.Server {
 	if unary != nil {
 		more = append(more, grpc.ChainUnaryInterceptor(unary), grpc.ChainStreamInterceptor(stream))
 	}
-	if s.forward != nil {
-		more = append(more, grpc.ChainUnaryInterceptor(s.forward.Unary()), grpc.ChainStreamInterceptor(s.forward.Stream()))
+	if s.peers.forward != nil {
+		more = append(more, grpc.ChainUnaryInterceptor(s.peers.forward.Unary()), grpc.ChainStreamInterceptor(s.peers.forward.Stream()))
 	}
 	keep := s.probe
 	if s.auth != nil {
 		keep.MaxConnectionAge = auth.MaxConnectionAge
-		// Last: what goes on to the leader is recorded there.
-		more = append(more, grpc.ChainUnaryInterceptor(s.auth.GuardUnary), grpc.ChainStreamInterceptor(s.auth.GuardStream))
+		// Last, because forwarded calls are audited by the leader.
+		more = append(more, grpc.ChainUnaryInterceptor(s.auth.Auditor.GuardUnary), grpc.ChainStreamInterceptor(s.auth.Auditor.GuardStream))
 	}
 	g := grpc.NewServer(append([]grpc.ServerOption{
 		grpc.ForceServerCodecV2(s.guard.Codec()),
 		grpc.MaxRecvMsgSize(maxMessage), grpc.MaxSendMsgSize(maxMessage), grpc.MaxConcurrentStreams(maxStreams), grpc.MaxHeaderListSize(maxHeaders),
 		grpc.KeepaliveParams(keep), grpc.ConnectionTimeout(connectTime),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minPing, PermitWithoutStream: true}),
-		// Stop waits for the calls: they use what Close takes down next.
+		// Stop waits for the handlers, which use what Close shuts down next.
 		grpc.WaitForHandlers(true),
 	}, more...)...)
 	s.api.Register(g)
 	volleyv1.RegisterWorkerServiceServer(g, s.dispatch)
-	volleyv1.RegisterCoordinatorServiceServer(g, &members{s: s})
+	volleyv1.RegisterCoordinatorServiceServer(g, s.coordinators)
 	if s.auth != nil {
-		volleyv1.RegisterAuthServiceServer(g, s.auth)
+		volleyv1.RegisterAuthServiceServer(g, s.authService)
 	}
 	s.servers = append(s.servers, g)
 	return g
@@ -415,7 +420,7 @@ func (s *Server) newGRPC(unary grpc.UnaryServerInterceptor, stream grpc.StreamSe
 // Addr is the address that the server listens on; "" if it has none.
 func (s *Server) Addr() string { return s.addr }
 
-// Err receives at most a few errors, after which the server is of no use.
+// Err delivers fatal errors of the server, a few at most.
 func (s *Server) Err() <-chan error { return s.errs }
 
 // Conn is a connection within this process, which needs no token. It is closed
@@ -431,15 +436,16 @@ func (s *Server) connect() (*grpc.ClientConn, error) {
 	)
 }
 
-// Collect removes the files of deleted jobs now, and not a while later. It leaves those that were
-// stored or asked for within the last minute: their job may be about to be submitted.
+// Collect removes the files of deleted jobs now instead of at the next
+// interval. It keeps those that were stored or asked for within the last
+// minute, whose job may be about to be submitted.
 func (s *Server) Collect(ctx context.Context) error {
 	_, err := s.api.Blobs.Collect(ctx, time.Now().Add(-time.Minute))
 	return err
 }
 
-// Unneeded answers which of the jobs are gone, and their output needed by no other job. On an
-// error it answers none.
+// Unneeded returns those of the jobs that were deleted and whose output no
+// other job needs. On an error it returns none.
 func (s *Server) Unneeded(ctx context.Context, jobs []uint64) (gone []uint64) {
 	if len(jobs) == 0 || s.engine.View(ctx, func(st *state.State) { gone = st.Unneeded(jobs) }) != nil {
 		return nil
@@ -447,25 +453,25 @@ func (s *Server) Unneeded(ctx context.Context, jobs []uint64) (gone []uint64) {
 	return gone
 }
 
-// Followed says whether somebody follows the job or a task of it.
+// Followed reports whether a client follows the job or one of its tasks.
 func (s *Server) Followed(job uint64) bool { return s.api != nil && s.api.Watches.Followed(job) }
 
-// AwaitFollowers lets those who follow jobs that have ended have the end, before the
-// worker goes that has the output and Close ends their calls. It blocks until
-// ctx ends at most.
+// AwaitFollowers blocks until clients that follow ended jobs have received the
+// end, or ctx ends. Call it before stopping the worker that has the output, and
+// before Close.
 func (s *Server) AwaitFollowers(ctx context.Context) {
 	if s.api != nil {
 		s.api.Watches.AwaitFollowers(ctx)
 	}
 }
 
-// flushTime is how long a connection has for the last answers. Whoever reads them
-// needs a fraction of it.
+// flushTime is how long connections get to deliver their last responses. A
+// client that reads needs a fraction of it.
 const flushTime = 500 * time.Millisecond
 
-// endServer ends a server whose streams have been told to end. What they were answered
-// last reaches the callers: GRPC's Stop would cut connections with it in a buffer.
-func endServer(g *grpc.Server) {
+// stopGRPC stops a server whose streams were already told to end. It lets their
+// last responses reach the callers, which a plain Stop would cut off.
+func stopGRPC(g *grpc.Server) {
 	cut := time.AfterFunc(flushTime, g.Stop)
 	defer cut.Stop()
 	g.GracefulStop()
@@ -478,13 +484,13 @@ func (s *Server) Close() error {
 			s.api.Close()
 			s.dispatch.Close()
 		}
-		if s.forward != nil {
-			s.forward.Close()
+		if s.peers != nil && s.peers.forward != nil {
+			s.peers.forward.Close()
 		}
-		// Callers within the process hear why, as others do, before their
-		// connection goes.
+		// Stop the servers first, so that in-process callers also get the reason
+		// before their connection closes.
 		for _, g := range s.servers {
-			endServer(g)
+			stopGRPC(g)
 		}
 		if s.conn != nil {
 			_ = s.conn.Close()
@@ -501,4 +507,90 @@ func (s *Server) Close() error {
 		}
 	})
 	return s.closeErr
+}
+
+// MetricsAddr returns the address of the metrics, or "" if they are not served.
+func (s *Server) MetricsAddr() string { return s.metricsAddr }
+
+// Leads reports whether this coordinator is the leader.
+func (s *Server) Leads() bool { return s.engine.Leading() }
+
+// openJournal opens or reopens the journal.
+func (s *Server) openJournal() (journal.Journal, error) {
+	c := journal.RaftConfig{Dir: filepath.Join(s.cfg.DataDir, "journal"), Logger: s.cfg.Logger, FailWhenFull: s.cfg.EndFull}
+	c.Formats = journal.Formats{Min: state.MinStamp, Max: state.MaxFormat()}
+	if cl := s.cfg.Cluster; cl != nil {
+		c.NodeID, c.Peers, c.Join, c.Heartbeat, c.Stream = cl.NodeID, cl.Peers, cl.Join, cl.Heartbeat, s.portMux.listenJournal()
+		if s.cfg.TLS != nil {
+			c.Resolve = s.peers.resolve
+		}
+	}
+	j, err := journal.OpenRaft(c)
+	if err != nil {
+		return nil, err // not j: an interface that holds a nil pointer is not nil
+	}
+	return j, nil
+}
+
+// reopenJournal closes and reopens the journal for the engine after a loss of
+// leadership. It waits for a leadership transfer in progress, which needs the
+// open journal to finish.
+func (s *Server) reopenJournal(ctx context.Context, old journal.Journal) (journal.Journal, error) {
+	s.peers.transferMu.Lock()
+	defer s.peers.transferMu.Unlock()
+	if err := old.Close(); err != nil {
+		return nil, fmt.Errorf("close the journal of a lost leadership: %w", err)
+	}
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	s.cfg.Logger.Info("coordinator lost the leadership; reopening its journal")
+	return s.openJournal()
+}
+
+// leadershipChanged is called by the engine when this coordinator gains or
+// loses the leadership.
+func (s *Server) leadershipChanged(leads bool) {
+	if leads {
+		s.cfg.Logger.Info("coordinator leads", "id", s.cfg.Cluster.NodeID)
+		return
+	}
+	s.dispatch.Reset()
+	s.api.Reset()
+}
+
+// localMethods are served by every coordinator itself. A worker is redirected
+// to the leader instead of being forwarded, which would route all its reports
+// through this process for nothing.
+var localMethods = []string{
+	volleyv1.WorkerService_Connect_FullMethodName,
+	volleyv1.CoordinatorService_GetCoordinator_FullMethodName,
+}
+
+func (s *Server) newForwarder() *forward.Forwarder {
+	c := forward.Config{Self: s.cfg.Cluster.NodeID, Leader: s.peers.leader, Dial: s.cfg.dialPeer, Local: localMethods, Trouble: func() error { return s.engine.CheckSpace() }}
+	if s.cfg.TLS != nil {
+		c.Identity = auth.Vouch
+	}
+	return forward.New(c)
+}
+
+// addServerInfo adds the resource usage of the process and the journal to
+// GetServerInfo.
+func (s *Server) addServerInfo(out *volleyv1.GetServerInfoResponse) {
+	u := usage.Self()
+	out.Process = &volleyv1.ProcessUsage{
+		Pid: int64(os.Getpid()), CpuUserUs: u.User.Microseconds(), CpuSystemUs: u.System.Microseconds(),
+		RssBytes: u.RSS, PeakRssBytes: u.PeakRSS, WrittenBytes: u.Written,
+	}
+	batches, bytes := s.engine.Proposed()
+	st := s.engine.Journal().Stats()
+	out.Journal = &volleyv1.JournalInfo{
+		Batches: batches, Bytes: bytes, Syncs: st.Syncs, LogBytes: st.LogBytes, FileSystem: usage.FileSystem(s.cfg.DataDir),
+	}
+	if r := s.peers.raft(); s.cfg.Cluster != nil && r != nil {
+		for _, m := range r.Members() {
+			out.Coordinators = append(out.Coordinators, m.Addr)
+		}
+	}
 }

@@ -211,7 +211,7 @@ func TestOpenRefuses(t *testing.T) {
 		"host name":    {Config{Listen: "example.org:1", Token: token}, "loopback", true},
 		"no port":      {Config{Listen: "127.0.0.1", Token: token}, "host:port", true},
 		"port taken":   {Config{Listen: taken.Addr().String(), Token: token}, "address already in use", true},
-		"not a socket": {Config{Socket: file, Token: token}, "no socket", false},
+		"not a socket": {Config{Socket: file, Token: token}, "is not a socket", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			tc.c.DataDir = t.TempDir()
@@ -472,5 +472,29 @@ func TestBlobsOfForgottenJobs(t *testing.T) {
 		if _, err := os.Stat(p); err != nil {
 			t.Error(err)
 		}
+	}
+}
+
+// TestInfoCounts: what the answer says of process and journal is real, and
+// grows with work.
+func TestInfoCounts(t *testing.T) {
+	t.Parallel()
+	s := start(t, Config{DataDir: t.TempDir()})
+	cl, ctx := client.New(s.Conn()), limit(t)
+	before, err := cl.ServerInfo(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	submit(t, s, 8)
+	after, err := cl.ServerInfo(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if p := after.GetProcess(); p.GetPid() != int64(os.Getpid()) || p.GetPeakRssBytes() == 0 || p.GetCpuUserUs() == 0 {
+		t.Errorf("process is %v", p)
+	}
+	a, b := after.GetJournal(), before.GetJournal()
+	if a.GetBatches() <= b.GetBatches() || a.GetBytes() <= b.GetBytes() || a.GetSyncs() <= b.GetSyncs() || a.GetLogBytes() == 0 || a.GetFileSystem() == "" {
+		t.Errorf("journal is %v after a submit, was %v", a, b)
 	}
 }

@@ -78,7 +78,7 @@ func FuzzJoin(f *testing.F) {
 	f.Add("", []byte(nil), []byte(nil), "", "")
 	f.Fuzz(func(t *testing.T, id string, secret, csr []byte, name, role string) {
 		e := &fakeEngine{t: t, now: time.Now, st: state.New(), release: func([]state.Effect) {}}
-		a := New(Config{Engine: e, CA: ca, GossipKeys: func() [][]byte { return [][]byte{gossipKey} }})
+		a := NewService(Config{Engine: e, CA: ca, GossipKeys: func() [][]byte { return [][]byte{gossipKey} }})
 		admin := context.WithValue(t.Context(), contextKey{}, &callState{caller: inProcessCaller})
 		r, err := a.CreateToken(admin, &volleyv1.CreateTokenRequest{Role: "worker", Pool: "p"})
 		if err != nil {

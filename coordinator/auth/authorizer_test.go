@@ -109,7 +109,7 @@ func TestStreamEndsWithItsCertificate(t *testing.T) {
 	s := connect(t, conn, hello("w1", "n1"))
 	<-workers.hellos
 	_, err := s.Recv()
-	wantCode(t, err, codes.Unavailable, "the certificate has ended: connect again with a new one")
+	wantCode(t, err, codes.Unavailable, "the certificate has expired: reconnect with a new one")
 }
 
 // inPool is a hello that says the pool where it belongs, beside the labels.

@@ -4,18 +4,11 @@ package auth
 
 import (
 	"context"
-	"crypto/sha256"
-	"crypto/subtle"
-	"errors"
-	"net"
-	"strings"
 	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
@@ -23,14 +16,14 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// Caller is who calls. The zero value is nobody.
+// Caller identifies the caller of an RPC. The zero value is anonymous.
 type Caller struct {
 	pki.Identity
-	// Local: it has the local credential of this coordinator.
+	// Local is set if the caller has this coordinator's local credential.
 	Local bool
-	// From is the address that it calls from.
+	// From is the caller's address.
 	From string
-	// Via is the coordinator that has handed the call on. Empty: none.
+	// Via names the coordinator that forwarded the call, if any.
 	Via string
 	// via is the identity of that coordinator.
 	via pki.Identity
@@ -59,7 +52,7 @@ const (
 	authorization   = "authorization"
 	bearer          = "Bearer "
 	forwardedHeader = "volley-forwarded-bin"
-	// maxForwarded bounds what a coordinator may say of a caller.
+	// maxForwarded bounds the header of a forwarded call, in bytes.
 	maxForwarded = 4096
 )
 
@@ -78,7 +71,7 @@ func Vouch(ctx, outgoing context.Context) context.Context {
 	}
 	data, err := proto.Marshal(f)
 	if err != nil {
-		data = nil // nobody
+		data = nil // anonymous
 	}
 	md, _ := metadata.FromOutgoingContext(outgoing)
 	md = md.Copy()
@@ -97,81 +90,14 @@ func permissionDenied(format string, args ...any) error {
 	return status.Errorf(codes.PermissionDenied, format, args...)
 }
 
-// identify authenticates the caller. With an error it returns as much of the caller as is
-// known, for the audit log.
-func (a *Authority) identify(ctx context.Context) (Caller, error) {
-	var c Caller
-	p, ok := peer.FromContext(ctx)
-	if !ok {
-		return c, unauthenticated("the connection has no address")
-	}
-	if p.Addr != nil {
-		c.From = p.Addr.String()
-	}
-	md, _ := metadata.FromIncomingContext(ctx)
-	if info, ok := p.AuthInfo.(credentials.TLSInfo); ok {
-		id, err := pki.FromState(info.State)
-		switch {
-		case errors.Is(err, pki.ErrNoCertificate):
-		case err != nil:
-			return c, unauthenticated("%v", err)
-		case a.ca != nil && id.Cluster != a.ca.Cluster():
-			return c, unauthenticated("the certificate is of cluster %s, this is %s", id.Cluster, a.ca.Cluster())
-		default:
-			c.Identity = id
-		}
-	}
-	if values := md.Get(authorization); len(values) > 0 {
-		if err := a.checkLocalCredential(p.Addr, values); err != nil {
-			return c, err
-		}
-		if c.Role == "" {
-			c.Identity, c.Local = pki.Identity{Role: pki.Admin, Name: localName}, true
-		}
-	}
-	if values := md.Get(forwardedHeader); len(values) > 0 {
-		return forwardedCaller(c, values)
-	}
-	return c, nil
-}
-
-// localName is what the local credential is called in the audit log.
-const localName = "local"
-
-// checkLocalCredential accepts the local credential from this machine only. It is one secret
-// with all rights that never expires, so it must not cross a network.
-func (a *Authority) checkLocalCredential(from net.Addr, values []string) error {
-	token, ok := strings.CutPrefix(values[0], bearer)
-	got := sha256.Sum256([]byte(token))
-	if len(values) != 1 || !ok || a.noToken || subtle.ConstantTimeCompare(got[:], a.token[:]) != 1 {
-		return unauthenticated("the credential is not the one of this coordinator")
-	}
-	if !isLocalAddr(from) {
-		return unauthenticated("the local credential is for this machine only: join with a token (volley login)")
-	}
-	return nil
-}
-
-func isLocalAddr(addr net.Addr) bool {
-	switch addr := addr.(type) {
-	case *net.TCPAddr:
-		return addr.IP.IsLoopback()
-	case *net.UnixAddr:
-		return true
-	case nil:
-		return false
-	}
-	return addr.Network() == "bufconn"
-}
-
 // forwardedCaller returns the original caller of a call that coordinator c has forwarded.
 func forwardedCaller(c Caller, values []string) (Caller, error) {
 	if c.Role != pki.Coordinator {
-		return c, permissionDenied("%s may not call in the name of others", c.Identity)
+		return c, permissionDenied("%s may not call on behalf of others", c.Identity)
 	}
 	var f volleyv1.Forwarded
 	if len(values) != 1 || len(values[0]) > maxForwarded || proto.Unmarshal([]byte(values[0]), &f) != nil {
-		return c, status.Errorf(codes.InvalidArgument, "what %s says of the caller cannot be read", c.Identity)
+		return c, status.Errorf(codes.InvalidArgument, "the caller forwarded by %s cannot be decoded", c.Identity)
 	}
 	on := Caller{Local: f.GetLocal(), From: f.GetFrom(), Via: c.Name, via: c.Identity}
 	if f.GetRole() == "" {
@@ -184,7 +110,7 @@ func forwardedCaller(c Caller, values []string) (Caller, error) {
 		on.Issued, on.NotAfter = time.UnixMilli(f.GetIssuedAt()), time.UnixMilli(f.GetExpiresAt())
 	}
 	if err := on.Check(); err != nil {
-		return c, status.Errorf(codes.InvalidArgument, "what %s says of the caller: %v", c.Identity, err)
+		return c, status.Errorf(codes.InvalidArgument, "the caller forwarded by %s: %v", c.Identity, err)
 	}
 	return on, nil
 }

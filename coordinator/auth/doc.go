@@ -1,63 +1,65 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package auth says who calls a coordinator, what they may, and gives them
-// their certificates.
+// Package auth authenticates and authorizes the callers of a coordinator, and
+// issues their certificates. [Authorizer] has the interceptors, [Revocations]
+// the revoked certificates, [Auditor] the audit log, and [Service] implements
+// AuthService.
 //
-// # Who calls
+// # Authentication
 //
-// The identity of a call comes from one of three:
+// A caller's identity comes from one of three sources:
 //
 //   - the client certificate of its connection, which TLS has verified against
-//     the cluster's authority (see internal/pki);
+//     the cluster's CA (see internal/pki);
 //   - the local credential, a random token that stands for the admin of this
-//     coordinator, taken from loopback addresses and unix sockets only;
-//   - another coordinator, which hands on the call of somebody it has
-//     identified. What it says is taken from callers with the role coordinator
-//     only; the same words from anybody else refuse the call.
+//     coordinator, accepted from loopback addresses and unix sockets only;
+//   - the header of a call that another coordinator forwards. It is accepted
+//     from callers with the role coordinator only; from anyone else it makes
+//     the call fail.
 //
-// A caller with none of these is nobody, and may call Join.
+// A caller with none of these is anonymous, and may only call Join.
 //
-// # What they may
+// # Authorization
 //
-// The table says for every RPC what is the least role of people for it, and
-// whether machines may call it. What is not in the table is refused, so a new
-// RPC is closed until somebody has decided. A worker may speak for its own node
-// and pool only: its Hello is held against its certificate.
+// The table in table.go has, for every RPC, the lowest user role that may call
+// it, and whether machines may. An RPC that is not in the table is refused, so a
+// new one is closed until somebody has decided. A worker may act for its own node
+// and pool only: its Hello is checked against its certificate.
 //
 // # Revocation
 //
-// Every call is checked against the revocations, and those of this moment are
-// known without asking the engine: Load takes them from the state when a
-// coordinator begins to lead, Release adds to them when a revocation is
-// durable. Before the first Load nobody with a certificate is let in, because
-// it may be a revoked one. Open streams of a revoked identity are cut at once,
-// those of a certificate when it ends: a worker connects again with the one
-// that it has renewed.
+// Every call is checked against the current revocations, without asking the
+// engine: Load reads them from the state when a coordinator becomes leader, and
+// Release adds each revocation once it is durable. Before the first Load every
+// certificate is refused, because it may be revoked. Open streams end at once
+// when their identity is revoked, and when their certificate expires; a worker
+// then reconnects with its renewed one.
 //
 // # Wiring
 //
-//	a := auth.New(auth.Config{…})
-//	grpc.NewServer(grpc.InTapHandle(a.Tap), grpc.ChainUnaryInterceptor(a.Unary, …, a.GuardUnary), grpc.ChainStreamInterceptor(…), …)
-//	volleyv1.RegisterAuthServiceServer(g, a)
-//	engine.Config{Release: func(st, effects) { a.Release(effects); … }}
-//	engine.View(ctx, a.Load) // when it leads; on a follower when it has applied entries
+//	a := auth.New(config)
+//	grpc.NewServer(grpc.InTapHandle(a.Tap), grpc.ChainUnaryInterceptor(a.Unary, …, a.Auditor.GuardUnary), grpc.ChainStreamInterceptor(…), …)
+//	volleyv1.RegisterAuthServiceServer(g, auth.NewService(config))
+//	engine.Config{Release: func(st, effects) { a.Revocations.Release(effects); … }}
+//	engine.View(ctx, a.Revocations.Load) // when it leads; on a follower when it has applied entries
 //
 // A server for callers in this process uses TrustedUnary and TrustedStream.
-// Interceptors that hand calls on come behind these and add the caller with
-// Vouch. A TLS server should set keepalive MaxConnectionAge to MaxConnectionAge:
-// a connection keeps the certificate that it was made with.
+// Forwarding interceptors come after these and add the caller with Vouch. A TLS
+// server should set keepalive MaxConnectionAge to [MaxConnectionAge], because a
+// connection keeps the certificate that it was made with.
 //
 // # Order and durability
 //
-// What this package changes are entries of the journal: a token is spent, and
-// the certificate recorded, before the certificate leaves. Calls that change
-// something, and all refusals, are written to the audit log before the answer
-// goes out; a call that was handed on is written by whoever executes it. While
-// the log cannot be written, GuardUnary and GuardStream refuse what people would
-// change, and whatever concerns who may do what, with UNAVAILABLE; what was under
-// way when it failed waits in memory for it. Reading goes on, and so do sessions
-// of workers, renewals of machines and copies of files between coordinators:
-// running work does not stop because a disk is full.
+// Every change is a journal entry: a token is spent, and the certificate
+// recorded, before the certificate is returned. Calls that change something, and
+// all refusals, are written to the audit log before the response is sent. A
+// forwarded call is audited by the coordinator that executes it.
 //
-// An Authority is safe for concurrent use.
+// While the audit log cannot be written, GuardUnary and GuardStream refuse
+// changes by users, and all changes of access, with UNAVAILABLE. Entries of calls
+// that were in progress wait in memory. Reads continue, and so do worker
+// sessions, certificate renewals of machines and blob replication: a full disk
+// does not stop running work.
+//
+// All types are safe for concurrent use.
 package auth

@@ -74,7 +74,8 @@ type cell struct {
 	t        *testing.T
 	ca       *pki.CA
 	dir      string
-	auth     *Authority
+	auth     *Authorizer
+	service  *Service
 	engine   *fakeEngine
 	audit    *audit.Log
 	auditDir string
@@ -109,12 +110,13 @@ func newCell(t *testing.T, register func(*grpc.Server)) *cell {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { c.audit.Close() })
-	c.engine = &fakeEngine{t: t, now: c.now, st: state.New(), release: func(e []state.Effect) { c.auth.Release(e) }}
-	c.auth = New(Config{
+	c.engine = &fakeEngine{t: t, now: c.now, st: state.New(), release: func(e []state.Effect) { c.auth.Revocations.Release(e) }}
+	config := Config{
 		Engine: c.engine, CA: c.ca, Token: localToken, Audit: c.audit, Now: c.now,
 		GossipKeys: func() [][]byte { return [][]byte{gossipKey} },
-	})
-	if err := c.engine.View(t.Context(), c.auth.Load); err != nil {
+	}
+	c.auth, c.service = New(config), NewService(config)
+	if err := c.engine.View(t.Context(), c.auth.Revocations.Load); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := c.ca.Issue(filepath.Join(c.dir, "server"), pki.Identity{Role: pki.Coordinator, Name: "c1"}, 0); err != nil {
@@ -126,8 +128,8 @@ func newCell(t *testing.T, register func(*grpc.Server)) *cell {
 	}
 	serve := func(l net.Listener, o ...grpc.ServerOption) {
 		g := grpc.NewServer(append(o, grpc.InTapHandle(c.auth.Tap),
-			grpc.ChainUnaryInterceptor(c.auth.Unary, c.auth.GuardUnary), grpc.ChainStreamInterceptor(c.auth.Stream, c.auth.GuardStream))...)
-		volleyv1.RegisterAuthServiceServer(g, c.auth)
+			grpc.ChainUnaryInterceptor(c.auth.Unary, c.auth.Auditor.GuardUnary), grpc.ChainStreamInterceptor(c.auth.Stream, c.auth.Auditor.GuardStream))...)
+		volleyv1.RegisterAuthServiceServer(g, c.service)
 		if register != nil {
 			register(g)
 		}

@@ -4,7 +4,14 @@ package auth
 
 import (
 	"context"
+	"crypto"
+	"crypto/sha256"
+	"crypto/x509"
 	"errors"
+	"log/slog"
+	"regexp"
+	"slices"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -17,14 +24,36 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
+// Service implements AuthService: join tokens, and the issue, renewal and
+// revocation of certificates.
+type Service struct {
+	volleyv1.UnimplementedAuthServiceServer
+
+	engine     Engine
+	ca         *pki.CA
+	gossipKeys func() [][]byte
+	log        *slog.Logger
+	now        func() time.Time
+
+	mu       sync.Mutex
+	purgedAt time.Time
+}
+
+// NewService returns the AuthService. Serve it behind the interceptors of an
+// Authorizer.
+func NewService(c Config) *Service {
+	c.setDefaults()
+	return &Service{engine: c.Engine, ca: c.CA, gossipKeys: c.GossipKeys, log: c.Logger, now: c.Now}
+}
+
 // Lifetimes of tokens.
 const (
 	defaultTokenTTL = 15 * time.Minute
 	maxTokenTTL     = 30 * 24 * time.Hour
 )
 
-// keepRevoked is how long a revocation is kept: no certificate that it
-// concerns lives longer.
+// keepRevoked is how long a revocation is kept. No affected certificate lives
+// longer.
 const keepRevoked = pki.UserTTL + pki.Backdate
 
 func invalidArgument(format string, args ...any) error {
@@ -58,41 +87,41 @@ func toStatus(err error) error {
 func requireCaller(ctx context.Context) (Caller, error) {
 	c, ok := FromContext(ctx)
 	if !ok {
-		return Caller{}, status.Error(codes.Internal, "the call came past the check of its caller")
+		return Caller{}, status.Error(codes.Internal, "the call bypassed authentication")
 	}
 	return c, nil
 }
 
-func (a *Authority) commitAccess(ctx context.Context, op *journalv1.Access) error {
-	if a.engine == nil {
+func (s *Service) commitAccess(ctx context.Context, op *journalv1.Access) error {
+	if s.engine == nil {
 		return status.Error(codes.Internal, "the coordinator has no journal for this")
 	}
-	_, err := a.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_Access{Access: op}})
+	_, err := s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_Access{Access: op}})
 	return toStatus(err)
 }
 
-func (a *Authority) view(ctx context.Context, f func(*state.State)) error {
-	if a.engine == nil {
+func (s *Service) view(ctx context.Context, f func(*state.State)) error {
+	if s.engine == nil {
 		return status.Error(codes.Internal, "the coordinator has no state for this")
 	}
-	return toStatus(a.engine.View(ctx, f))
+	return toStatus(s.engine.View(ctx, f))
 }
 
 // requireCA returns the certificate authority, or an error if this coordinator has none.
-func (a *Authority) requireCA() (*pki.CA, error) {
-	if a.ca == nil {
-		return nil, status.Error(codes.FailedPrecondition, "this coordinator has no certificate authority: it serves its own machine only; `volley coordinator init` begins a cluster")
+func (s *Service) requireCA() (*pki.CA, error) {
+	if s.ca == nil {
+		return nil, status.Error(codes.FailedPrecondition, "this coordinator has no certificate authority: it serves its own machine only; `volley coordinator init` creates a cluster")
 	}
-	return a.ca, nil
+	return s.ca, nil
 }
 
 // CreateToken implements AuthService.
-func (a *Authority) CreateToken(ctx context.Context, req *volleyv1.CreateTokenRequest) (*volleyv1.CreateTokenResponse, error) {
+func (s *Service) CreateToken(ctx context.Context, req *volleyv1.CreateTokenRequest) (*volleyv1.CreateTokenResponse, error) {
 	c, err := requireCaller(ctx)
 	if err != nil {
 		return nil, err
 	}
-	ca, err := a.requireCA()
+	ca, err := s.requireCA()
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +136,7 @@ func (a *Authority) CreateToken(ctx context.Context, req *volleyv1.CreateTokenRe
 	case req.GetTtlMs() < 0 || req.GetTtlMs() > maxTokenTTL.Milliseconds():
 		return nil, invalidArgument("ttl_ms %d: want at most %d, which is 30 days", req.GetTtlMs(), maxTokenTTL.Milliseconds())
 	}
-	// A name that is not given is decided by who joins: checked then.
+	// Without a name, whoever joins chooses one, and it is checked then.
 	sample := pki.Identity{Cluster: ca.Cluster(), Role: role, Name: req.GetName(), Pool: req.GetPool()}
 	if sample.Name == "" {
 		sample.Name = "x"
@@ -116,23 +145,23 @@ func (a *Authority) CreateToken(ctx context.Context, req *volleyv1.CreateTokenRe
 		return nil, invalidArgument("%v", err)
 	}
 	t := pki.NewToken(ca.Fingerprint())
-	err = a.commitAccess(ctx, &journalv1.Access{Op: &journalv1.Access_TokenCreate{TokenCreate: &journalv1.TokenCreate{
+	err = s.commitAccess(ctx, &journalv1.Access{Op: &journalv1.Access_TokenCreate{TokenCreate: &journalv1.TokenCreate{
 		Id: t.ID, SecretHash: t.Hash(), Role: string(role), Pool: req.GetPool(), Name: req.GetName(),
-		ExpiresAt: a.now().Add(ttl).UnixMilli(), CreatedBy: c.Identity.String(),
+		ExpiresAt: s.now().Add(ttl).UnixMilli(), CreatedBy: c.Identity.String(),
 	}}})
 	if err != nil {
 		return nil, err
 	}
-	a.purgeExpired(ctx)
-	p, err := a.tokenProto(ctx, t.ID)
+	s.purgeExpired(ctx)
+	p, err := s.tokenProto(ctx, t.ID)
 	if err != nil {
 		return nil, err
 	}
 	return &volleyv1.CreateTokenResponse{Secret: t.Text(), Token: p}, nil
 }
 
-func (a *Authority) tokenProto(ctx context.Context, id string) (p *volleyv1.JoinToken, err error) {
-	err = a.view(ctx, func(st *state.State) {
+func (s *Service) tokenProto(ctx context.Context, id string) (p *volleyv1.JoinToken, err error) {
+	err = s.view(ctx, func(st *state.State) {
 		if t := st.Access().Token(id); t != nil {
 			p = tokenProto(t)
 		}
@@ -151,12 +180,12 @@ func tokenProto(t *state.Token) *volleyv1.JoinToken {
 }
 
 // ListTokens implements AuthService.
-func (a *Authority) ListTokens(ctx context.Context, _ *volleyv1.ListTokensRequest) (*volleyv1.ListTokensResponse, error) {
+func (s *Service) ListTokens(ctx context.Context, _ *volleyv1.ListTokensRequest) (*volleyv1.ListTokensResponse, error) {
 	if _, err := requireCaller(ctx); err != nil {
 		return nil, err
 	}
 	r := &volleyv1.ListTokensResponse{}
-	err := a.view(ctx, func(st *state.State) {
+	err := s.view(ctx, func(st *state.State) {
 		for _, t := range st.Access().Tokens() {
 			r.Tokens = append(r.Tokens, tokenProto(t))
 		}
@@ -168,17 +197,17 @@ func (a *Authority) ListTokens(ctx context.Context, _ *volleyv1.ListTokensReques
 }
 
 // RevokeToken implements AuthService.
-func (a *Authority) RevokeToken(ctx context.Context, req *volleyv1.RevokeTokenRequest) (*volleyv1.RevokeTokenResponse, error) {
+func (s *Service) RevokeToken(ctx context.Context, req *volleyv1.RevokeTokenRequest) (*volleyv1.RevokeTokenResponse, error) {
 	if _, err := requireCaller(ctx); err != nil {
 		return nil, err
 	}
-	if _, err := a.tokenProto(ctx, req.GetId()); err != nil {
+	if _, err := s.tokenProto(ctx, req.GetId()); err != nil {
 		return nil, err
 	}
-	if err := a.commitAccess(ctx, &journalv1.Access{Op: &journalv1.Access_TokenRevoke{TokenRevoke: &journalv1.TokenRevoke{Id: req.GetId()}}}); err != nil {
+	if err := s.commitAccess(ctx, &journalv1.Access{Op: &journalv1.Access_TokenRevoke{TokenRevoke: &journalv1.TokenRevoke{Id: req.GetId()}}}); err != nil {
 		return nil, err
 	}
-	p, err := a.tokenProto(ctx, req.GetId())
+	p, err := s.tokenProto(ctx, req.GetId())
 	if err != nil {
 		return nil, err
 	}
@@ -186,13 +215,13 @@ func (a *Authority) RevokeToken(ctx context.Context, req *volleyv1.RevokeTokenRe
 }
 
 // Revoke implements AuthService.
-func (a *Authority) Revoke(ctx context.Context, req *volleyv1.RevokeRequest) (*volleyv1.RevokeResponse, error) {
+func (s *Service) Revoke(ctx context.Context, req *volleyv1.RevokeRequest) (*volleyv1.RevokeResponse, error) {
 	c, err := requireCaller(ctx)
 	if err != nil {
 		return nil, err
 	}
 	r := &volleyv1.RevokeResponse{}
-	op := &journalv1.IdentityRevoke{KeepUntil: a.now().Add(keepRevoked).UnixMilli(), RevokedBy: c.Identity.String()}
+	op := &journalv1.IdentityRevoke{KeepUntil: s.now().Add(keepRevoked).UnixMilli(), RevokedBy: c.Identity.String()}
 	switch {
 	case req.GetSerial() != "" && req.GetRole()+req.GetName() != "":
 		return nil, invalidArgument("serial %q and role %q, name %q: give a serial, or role and name", truncate(req.GetSerial()), truncate(req.GetRole()), truncate(req.GetName()))
@@ -200,9 +229,10 @@ func (a *Authority) Revoke(ctx context.Context, req *volleyv1.RevokeRequest) (*v
 		if !serialRE.MatchString(req.GetSerial()) {
 			return nil, invalidArgument("serial %q: want 32 hexadecimal digits", truncate(req.GetSerial()))
 		}
-		// Whose newest it is means the name: a certificate that is renewed in this
-		// moment, or was since the serial number was read from a list, would go on.
-		m, err := a.identityBySerial(ctx, req.GetSerial())
+		// The newest serial of an identity revokes its name. Otherwise a
+		// certificate that is being renewed, or was renewed since the serial was
+		// listed, would stay valid.
+		m, err := s.identityBySerial(ctx, req.GetSerial())
 		if err != nil {
 			return nil, err
 		}
@@ -223,7 +253,7 @@ func (a *Authority) Revoke(ctx context.Context, req *volleyv1.RevokeRequest) (*v
 		op.Role, op.Name = string(role), req.GetName()
 		r.Identity = &volleyv1.Identity{Role: op.GetRole(), Name: op.GetName(), Revoked: true}
 	}
-	if err := a.commitAccess(ctx, &journalv1.Access{Op: &journalv1.Access_IdentityRevoke{IdentityRevoke: op}}); err != nil {
+	if err := s.commitAccess(ctx, &journalv1.Access{Op: &journalv1.Access_IdentityRevoke{IdentityRevoke: op}}); err != nil {
 		return nil, err
 	}
 	return r, nil
@@ -231,8 +261,8 @@ func (a *Authority) Revoke(ctx context.Context, req *volleyv1.RevokeRequest) (*v
 
 // identityBySerial returns the member whose newest certificate has the serial number, or
 // nil.
-func (a *Authority) identityBySerial(ctx context.Context, serial string) (m *state.Identity, err error) {
-	err = a.view(ctx, func(st *state.State) {
+func (s *Service) identityBySerial(ctx context.Context, serial string) (m *state.Identity, err error) {
+	err = s.view(ctx, func(st *state.State) {
 		for _, o := range st.Access().Identities() {
 			if o.Serial == serial {
 				m = o
@@ -243,14 +273,14 @@ func (a *Authority) identityBySerial(ctx context.Context, serial string) (m *sta
 }
 
 // WhoAmI implements AuthService.
-func (a *Authority) WhoAmI(ctx context.Context, _ *volleyv1.WhoAmIRequest) (*volleyv1.WhoAmIResponse, error) {
+func (s *Service) WhoAmI(ctx context.Context, _ *volleyv1.WhoAmIRequest) (*volleyv1.WhoAmIResponse, error) {
 	c, err := requireCaller(ctx)
 	if err != nil {
 		return nil, err
 	}
 	r := &volleyv1.WhoAmIResponse{Identity: identityProto(c.Identity), Local: c.Local, Via: c.Via}
-	if a.ca != nil {
-		r.ClusterId = a.ca.Cluster()
+	if s.ca != nil {
+		r.ClusterId = s.ca.Cluster()
 	}
 	return r, nil
 }
@@ -264,7 +294,7 @@ func identityProto(id pki.Identity) *volleyv1.Identity {
 }
 
 // ListIdentities implements AuthService.
-func (a *Authority) ListIdentities(ctx context.Context, req *volleyv1.ListIdentitiesRequest) (*volleyv1.ListIdentitiesResponse, error) {
+func (s *Service) ListIdentities(ctx context.Context, req *volleyv1.ListIdentitiesRequest) (*volleyv1.ListIdentitiesResponse, error) {
 	if _, err := requireCaller(ctx); err != nil {
 		return nil, err
 	}
@@ -274,8 +304,8 @@ func (a *Authority) ListIdentities(ctx context.Context, req *volleyv1.ListIdenti
 		}
 	}
 	r := &volleyv1.ListIdentitiesResponse{}
-	now := a.now().UnixMilli()
-	err := a.view(ctx, func(st *state.State) {
+	now := s.now().UnixMilli()
+	err := s.view(ctx, func(st *state.State) {
 		for _, m := range st.Access().Identities() {
 			p := &volleyv1.Identity{
 				Role: m.Role, Name: m.Name, Pool: m.Pool, Serial: m.Serial, IssuedAt: m.Issued, ExpiresAt: m.Expires,
@@ -293,28 +323,208 @@ func (a *Authority) ListIdentities(ctx context.Context, req *volleyv1.ListIdenti
 	return r, nil
 }
 
-// purgeEvery is how often what has ended is looked for.
+// purgeEvery is how often expired tokens and certificates are purged.
 const purgeEvery = time.Hour
 
 // purgeExpired drops expired entries from the state, at most once per purgeEvery. It is run
 // by the calls that add entries, which do not fail if it does.
-func (a *Authority) purgeExpired(ctx context.Context) {
-	now := a.now()
-	a.mu.Lock()
-	due := now.Sub(a.purgedAt) >= purgeEvery
+func (s *Service) purgeExpired(ctx context.Context) {
+	now := s.now()
+	s.mu.Lock()
+	due := now.Sub(s.purgedAt) >= purgeEvery
 	if due {
-		a.purgedAt = now
+		s.purgedAt = now
 	}
-	a.mu.Unlock()
+	s.mu.Unlock()
 	if !due {
 		return
 	}
 	n := 0
-	err := a.view(ctx, func(st *state.State) { n = st.Access().CountEnded(now.UnixMilli()) })
+	err := s.view(ctx, func(st *state.State) { n = st.Access().CountEnded(now.UnixMilli()) })
 	if err == nil && n > 0 {
-		err = a.commitAccess(ctx, &journalv1.Access{Op: &journalv1.Access_Purge{Purge: &journalv1.AccessPurge{}}})
+		err = s.commitAccess(ctx, &journalv1.Access{Op: &journalv1.Access_Purge{Purge: &journalv1.AccessPurge{}}})
 	}
 	if err != nil {
-		a.log.Warn("ended tokens and certificates were not forgotten", "error", err)
+		s.log.Warn("could not purge expired tokens and certificates", "error", err)
 	}
+}
+
+var serialRE = regexp.MustCompile(`^[0-9a-f]{32}$`)
+
+// maxSecret bounds the bytes that are hashed for an anonymous caller. It is far
+// above the size of any token.
+const maxSecret = 256
+
+// Join implements AuthService. Callers are unauthenticated until their token is found, so
+// that cheap check comes first.
+func (s *Service) Join(ctx context.Context, req *volleyv1.JoinRequest) (*volleyv1.JoinResponse, error) {
+	if _, err := requireCaller(ctx); err != nil {
+		return nil, err
+	}
+	ca, err := s.requireCA()
+	if err != nil {
+		return nil, err
+	}
+	if len(req.GetTokenSecret()) > maxSecret || len(req.GetTokenId()) > maxSecret {
+		return nil, toStatus(state.ErrTokenUnknown)
+	}
+	secret := pki.HashSecret(req.GetTokenSecret())
+	_, _, err = s.findToken(ctx, req.GetTokenId(), secret, nil, "")
+	switch status.Code(err) {
+	case codes.OK, codes.PermissionDenied: // the secret is right; a used token is valid for one key, checked below
+	default:
+		return nil, err
+	}
+	pub, err := pki.ParseRequest(req.GetCsr())
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	key, err := keyHash(pub)
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	token, member, err := s.findToken(ctx, req.GetTokenId(), secret, key, req.GetName())
+	if err != nil {
+		return nil, err
+	}
+	if len(req.GetRoles()) > 0 && !slices.Contains(req.GetRoles(), token.GetRole()) {
+		return nil, permissionDenied("the token is for the role %s%s", token.GetRole(), howToJoin(pki.Role(token.GetRole())))
+	}
+	id := pki.Identity{Cluster: ca.Cluster(), Role: pki.Role(token.GetRole()), Name: req.GetName(), Pool: token.GetPool()}
+	switch {
+	case id.Name == "":
+		id.Name = token.GetName()
+	case token.GetName() != "" && token.GetName() != id.Name:
+		return nil, permissionDenied("the token is for the name %q, not %q", token.GetName(), truncate(id.Name))
+	}
+	if err := id.Check(); err != nil {
+		return nil, invalidArgument("%v", err)
+	}
+	cert, err := s.issueCertificate(ca, req.GetCsr(), &id, member)
+	if err != nil {
+		return nil, err
+	}
+	err = s.commitAccess(ctx, &journalv1.Access{Op: &journalv1.Access_TokenUse{TokenUse: &journalv1.TokenUse{
+		Id: req.GetTokenId(), SecretHash: secret, KeyHash: key, Name: id.Name,
+		Serial: id.Serial, IssuedAt: id.Issued.UnixMilli(), ExpiresAt: id.NotAfter.UnixMilli(),
+	}}})
+	if err != nil {
+		return nil, err
+	}
+	r := &volleyv1.JoinResponse{
+		Certificates: [][]byte{cert.Raw}, Authorities: [][]byte{ca.Certificate().Raw},
+		Identity: identityProto(id), ClusterId: ca.Cluster(),
+	}
+	if !id.Role.IsUser() && s.gossipKeys != nil {
+		r.GossipKeys = s.gossipKeys()
+	}
+	if id.Role == pki.Coordinator {
+		if r.Authority, err = ca.Export(); err != nil {
+			return nil, toStatus(err)
+		}
+	}
+	s.log.Info("joined", "who", id.String(), "pool", id.Pool, "token", token.GetId(), "serial", id.Serial)
+	s.purgeExpired(ctx)
+	return r, nil
+}
+
+// findToken checks a token for a key, and looks up the identity that it would
+// grant: the name in the token, or else the requested name.
+func (s *Service) findToken(ctx context.Context, id string, secret, key []byte, name string) (t *state.Token, m *state.Identity, err error) {
+	now := s.now().UnixMilli()
+	var why error
+	err = s.view(ctx, func(st *state.State) {
+		if t, why = st.Access().CheckToken(id, secret, key, now); why != nil {
+			return
+		}
+		if t.GetName() != "" {
+			name = t.GetName()
+		}
+		m = st.Access().Identity(state.IdentityName{Role: t.GetRole(), Name: name})
+	})
+	if err == nil {
+		err = toStatus(why)
+	}
+	return t, m, err
+}
+
+// issueCertificate signs a certificate and fills in id from it. member is the
+// known state of the identity, or nil.
+func (s *Service) issueCertificate(ca *pki.CA, csr []byte, id *pki.Identity, member *state.Identity) (*x509.Certificate, error) {
+	issued := s.now().Truncate(time.Second)
+	if member != nil && issued.UnixMilli() <= member.Revoked {
+		// The name was revoked within this second. Date the certificate after the
+		// revocation.
+		issued = time.UnixMilli(member.Revoked).Add(time.Second)
+	}
+	asked := *id
+	asked.Issued = issued
+	cert, err := ca.Sign(csr, asked, 0)
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	*id, err = pki.FromCertificate(cert)
+	return cert, toStatus(err)
+}
+
+// howToJoin names the command that takes a token of the role.
+func howToJoin(r pki.Role) string {
+	switch r {
+	case pki.Worker:
+		return ": use it with `volley worker --join`; it is not spent"
+	case pki.Coordinator:
+		return ": use it with `volley coordinator join`; it is not spent"
+	}
+	return ": use it with `volley login`; it is not spent"
+}
+
+func keyHash(pub crypto.PublicKey) ([]byte, error) {
+	der, err := x509.MarshalPKIXPublicKey(pub)
+	if err != nil {
+		return nil, err
+	}
+	sum := sha256.Sum256(der)
+	return sum[:], nil
+}
+
+// Renew implements AuthService.
+func (s *Service) Renew(ctx context.Context, req *volleyv1.RenewRequest) (*volleyv1.RenewResponse, error) {
+	c, err := requireCaller(ctx)
+	if err != nil {
+		return nil, err
+	}
+	ca, err := s.requireCA()
+	if err != nil {
+		return nil, err
+	}
+	if c.Serial == "" {
+		return nil, status.Error(codes.FailedPrecondition, "the caller has no certificate to renew")
+	}
+	id := pki.Identity{Cluster: ca.Cluster(), Role: c.Role, Name: c.Name, Pool: c.Pool}
+	var member *state.Identity
+	if err := s.view(ctx, func(st *state.State) {
+		member = st.Access().Identity(state.IdentityName{Role: string(id.Role), Name: id.Name})
+	}); err != nil {
+		return nil, err
+	}
+	if member != nil && c.Issued.UnixMilli() <= member.Revoked {
+		return nil, unauthenticated("the certificate of %s was revoked", id)
+	}
+	// Unlike Join, do not date it after a revocation: a caller revoked within
+	// this second would escape with a new certificate.
+	cert, err := s.issueCertificate(ca, req.GetCsr(), &id, nil)
+	if err != nil {
+		return nil, err
+	}
+	err = s.commitAccess(ctx, &journalv1.Access{Op: &journalv1.Access_IdentityIssue{IdentityIssue: &journalv1.IdentityIssue{
+		Role: string(id.Role), Name: id.Name, Pool: id.Pool, Serial: id.Serial, FromSerial: c.Serial,
+		IssuedAt: id.Issued.UnixMilli(), ExpiresAt: id.NotAfter.UnixMilli(),
+	}}})
+	if err != nil {
+		return nil, err
+	}
+	s.purgeExpired(ctx)
+	return &volleyv1.RenewResponse{
+		Certificates: [][]byte{cert.Raw}, Authorities: [][]byte{ca.Certificate().Raw}, Identity: identityProto(id),
+	}, nil
 }

@@ -199,7 +199,7 @@ func TestRevokedAreRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := parse(t, r.GetCertificates()[0]); c.auth.revoked.Load().isRevoked(got) {
+	if got := parse(t, r.GetCertificates()[0]); c.auth.Revocations.current.Load().isRevoked(got) {
 		t.Errorf("the new certificate of %v is revoked from the start", got.Issued)
 	}
 	list, err := local.ListIdentities(t.Context(), &volleyv1.ListIdentitiesRequest{Role: "viewer"})
@@ -209,8 +209,8 @@ func TestRevokedAreRefused(t *testing.T) {
 
 	// The next leader learns it from the state.
 	next := New(Config{CA: c.ca})
-	next.Load(c.engine.st)
-	if !next.revoked.Load().isRevoked(id) {
+	next.Revocations.Load(c.engine.st)
+	if !next.Revocations.current.Load().isRevoked(id) {
 		t.Error("the next leader takes a revoked certificate")
 	}
 	for _, req := range []*volleyv1.RevokeRequest{{}, {Serial: "x"}, {Role: "viewer"}, {Role: "root", Name: "x"}, {Serial: id.Serial, Role: "viewer", Name: "vic"}} {
@@ -232,7 +232,7 @@ func TestRevokeBySerial(t *testing.T) {
 		t.Fatal(err)
 	}
 	second := parse(t, renewed.GetCertificates()[0])
-	refused := func(id pki.Identity) bool { return c.auth.revoked.Load().isRevoked(id) }
+	refused := func(id pki.Identity) bool { return c.auth.Revocations.current.Load().isRevoked(id) }
 	r, err := admin.Revoke(t.Context(), &volleyv1.RevokeRequest{Serial: first.Serial})
 	if err != nil || r.GetIdentity() != nil || !refused(first) || refused(second) {
 		t.Errorf("the old one: %v, %v; refused are %v and %v", r, err, refused(first), refused(second))
@@ -253,7 +253,7 @@ func TestRevokeBySerial(t *testing.T) {
 func TestUnloadedAuthorityIsClosed(t *testing.T) {
 	t.Parallel()
 	c := newCell(t, nil)
-	c.auth.revoked.Store(nil)
+	c.auth.Revocations.current.Store(nil)
 	_, err := volleyv1.NewAuthServiceClient(c.asRole(pki.Admin)).WhoAmI(t.Context(), &volleyv1.WhoAmIRequest{})
 	wantCode(t, err, codes.Unavailable, "")
 	// A revocation that comes before the rest does not open it.
@@ -273,11 +273,11 @@ func TestWithoutLeaderOrAuthority(t *testing.T) {
 	c.engine.mu.Unlock()
 	_, err := local.ListTokens(t.Context(), &volleyv1.ListTokensRequest{})
 	wantCode(t, err, codes.Unavailable, "")
-	c.auth.ca = nil
+	c.service.ca = nil
 	_, err = local.CreateToken(t.Context(), &volleyv1.CreateTokenRequest{Role: "worker"})
 	wantCode(t, err, codes.FailedPrecondition, "")
-	_, err = c.auth.ListTokens(t.Context(), &volleyv1.ListTokensRequest{})
-	wantCode(t, err, codes.Internal, "the call came past the check of its caller")
+	_, err = c.service.ListTokens(t.Context(), &volleyv1.ListTokensRequest{})
+	wantCode(t, err, codes.Internal, "the call bypassed authentication")
 }
 
 func TestPurge(t *testing.T) {

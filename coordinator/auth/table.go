@@ -7,14 +7,14 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// accessRule says who may call an RPC. The zero value is nobody.
+// accessRule says who may call an RPC. The zero value allows nobody.
 type accessRule struct {
-	// minRole is the lowest role of people that may call; empty if none may.
+	// minRole is the lowest user role that may call; empty if no user may.
 	minRole pki.Role
-	// Machines. local is the local credential where admins may not: workers
-	// on loopback have no other.
+	// Machines that may call. local allows the local credential where admins may
+	// not, since workers on loopback have no other.
 	worker, coordinator, local bool
-	// anyone: callers without an identity, too.
+	// anyone also allows anonymous callers.
 	anyone bool
 	// writes marks a call that changes something and is audited. With sync the entry is on disk
 	// before the response is sent.
@@ -32,7 +32,7 @@ const (
 	tokens       = "/volley.v1.AuthService/"
 )
 
-// accessRules of all RPCs. One that is missing is refused.
+// accessRules has a rule for every RPC. An RPC without one is refused.
 var accessRules = map[string]accessRule{
 	jobs + "SubmitJob":    {minRole: pki.Submitter, writes: true},
 	jobs + "PlanJob":      {minRole: pki.Submitter},
@@ -52,8 +52,8 @@ var accessRules = map[string]accessRule{
 	cluster + "ListNodes":     {minRole: pki.Viewer},
 	cluster + "GetServerInfo": {minRole: pki.Viewer, worker: true, coordinator: true},
 
-	// Files of jobs may hold what viewers are not meant to see, such as keys in
-	// a script: they see what tasks say, not what they are.
+	// Input files may hold secrets, such as keys in a script. Viewers see the
+	// output of tasks, not their files.
 	blobs + "FindMissingBlobs": {minRole: pki.Submitter, coordinator: true},
 	blobs + "PutBlob":          {minRole: pki.Submitter, coordinator: true, writes: true},
 	blobs + "GetBlob":          {minRole: pki.Submitter, worker: true, coordinator: true},
@@ -77,10 +77,10 @@ var accessRules = map[string]accessRule{
 	limits + "ListLimits":  {minRole: pki.Viewer},
 	limits + "PutLimit":    {minRole: pki.Operator, writes: true},
 	limits + "DeleteLimit": {minRole: pki.Operator, writes: true},
-	// Who may use a limit by a job may do so without one.
+	// Whoever may use a limit through a job may also use it directly.
 	limits + "Permit": {minRole: pki.Submitter},
 
-	// Workers serve it to each other, and no coordinator does.
+	// Served by workers to each other, never by a coordinator.
 	volleyv1.PeerService_Exec_FullMethodName:     {worker: true},
 	volleyv1.PeerService_GetBlock_FullMethodName: {worker: true},
 
@@ -90,7 +90,7 @@ var accessRules = map[string]accessRule{
 	coordinators + "AddCoordinator":     {minRole: pki.Admin, coordinator: true, writes: true, sync: true},
 	coordinators + "RemoveCoordinator":  {minRole: pki.Admin, coordinator: true, writes: true, sync: true},
 	coordinators + "TransferLeadership": {minRole: pki.Operator, coordinator: true, writes: true},
-	// A backup has everything, token hashes among it.
+	// A backup contains everything, including token hashes.
 	coordinators + "BackupCoordinator": {minRole: pki.Admin, writes: true},
 	// Names and fingerprints, no keys.
 	coordinators + "ListGossipKeys":   {minRole: pki.Operator},
@@ -106,7 +106,7 @@ var accessRules = map[string]accessRule{
 	tokens + "WhoAmI":         {minRole: pki.Viewer, worker: true, coordinator: true},
 }
 
-// allows says whether a caller may.
+// allows reports whether the rule admits the caller.
 func (r accessRule) allows(c Caller) bool {
 	switch {
 	case r.anyone:
@@ -123,7 +123,7 @@ func (r accessRule) allows(c Caller) bool {
 	return c.Role.Rank() > 0 && c.Role.Rank() >= r.minRole.Rank()
 }
 
-// refusalReason is for the text of a refusal.
+// refusalReason explains the rule in an error message.
 func (r accessRule) refusalReason() string {
 	switch {
 	case r.minRole != "":

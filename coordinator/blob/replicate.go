@@ -18,26 +18,26 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// ErrPeers: too few of the other coordinators could be asked.
+// ErrPeers means that too few of the other coordinators could be reached.
 var ErrPeers = errors.New("too few coordinators have the files of the job")
 
-// Peer is another coordinator. Its blob service must answer of what it has
-// itself.
+// Peer is another coordinator. Its blob service must answer from its own store,
+// without forwarding.
 type Peer struct {
 	Name string
 	Conn grpc.ClientConnInterface
 }
 
-// Replicator keeps the stores of several coordinators alike, as far as jobs
-// need it. Safe for concurrent use.
+// Replicator copies blobs between the stores of several coordinators, as far as
+// jobs need them. It is safe for concurrent use.
 type Replicator struct {
 	Store *Store
-	// Peers are the other coordinators as of now.
+	// Peers returns the other coordinators at this moment.
 	Peers func() []Peer
 
 	mu sync.Mutex
-	// fetching has the transfers under way, so that a thousand workers which ask
-	// a new leader for one blob cost one.
+	// fetching has the downloads in progress, so that a thousand workers that ask
+	// a new leader for the same blob cause one download.
 	fetching map[string]*fetch
 }
 
@@ -47,15 +47,14 @@ type fetch struct {
 }
 
 const (
-	// chunk is how much of a blob goes in one message.
-	chunk = 256 << 10
-	// batch is how many digests go in one question.
-	batch = 10_000
+	// chunkSize is the bytes of a blob per message.
+	chunkSize = 256 << 10
+	// digestsPerRequest is the most digests in one FindMissingBlobs.
+	digestsPerRequest = 10_000
 )
 
-// Fetch gets a blob from whichever peer has it; its digest is verified on the
-// way. When no peer that answered has it the error is ErrNotFound; when some did
-// not answer, ErrPeers.
+// Fetch downloads and verifies a blob from any peer that has it. It returns
+// ErrNotFound if no peer has it, and ErrPeers if some did not answer.
 func (r *Replicator) Fetch(ctx context.Context, digest []byte) error {
 	key := string(digest)
 	for {
@@ -78,7 +77,8 @@ func (r *Replicator) Fetch(ctx context.Context, digest []byte) error {
 		r.mu.Unlock()
 		select {
 		case <-other.done:
-			// The other's caller may have gone away, which says nothing.
+			// Retry after other errors: the other caller may just have been
+			// cancelled.
 			if other.err == nil || errors.Is(other.err, ErrNotFound) {
 				return other.err
 			}
@@ -97,7 +97,7 @@ func (r *Replicator) fetch(ctx context.Context, digest []byte) error {
 	}
 	var failed []string
 	for _, p := range r.Peers() {
-		err := r.get(ctx, p, digest)
+		err := r.download(ctx, p, digest)
 		switch {
 		case err == nil:
 			return nil
@@ -105,7 +105,7 @@ func (r *Replicator) fetch(ctx context.Context, digest []byte) error {
 			return ctx.Err()
 		case status.Code(err) == codes.NotFound:
 		default:
-			failed = append(failed, p.Name+": "+text(err))
+			failed = append(failed, p.Name+": "+errorText(err))
 		}
 	}
 	if len(failed) > 0 {
@@ -114,14 +114,15 @@ func (r *Replicator) fetch(ctx context.Context, digest []byte) error {
 	return fmt.Errorf("%w: %x", ErrNotFound, digest)
 }
 
-func (r *Replicator) get(ctx context.Context, p Peer, digest []byte) error {
+func (r *Replicator) download(ctx context.Context, p Peer, digest []byte) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	s, err := volleyv1.NewBlobServiceClient(p.Conn).GetBlob(ctx, &volleyv1.GetBlobRequest{Digest: digest})
 	if err != nil {
 		return err
 	}
-	// The first message before the file: most often there is none.
+	// Receive the first message before creating the file: mostly the peer does
+	// not have the blob.
 	m, err := s.Recv()
 	if err != nil && !errors.Is(err, io.EOF) {
 		return err
@@ -144,9 +145,9 @@ func (r *Replicator) get(ctx context.Context, p Peer, digest []byte) error {
 	return w.Commit()
 }
 
-// Replicate returns when a majority of all coordinators, this one included, has
-// each of the blobs. It gives them to all peers and does not wait for the
-// slowest: those go on until ctx ends.
+// Replicate returns once a majority of the coordinators, including this one,
+// has each of the blobs. It uploads to all peers, and the slower uploads
+// continue until ctx ends.
 func (r *Replicator) Replicate(ctx context.Context, digests [][]byte) error {
 	peers := r.Peers()
 	need := (len(peers) + 1) / 2 // besides this one
@@ -160,7 +161,7 @@ func (r *Replicator) Replicate(ctx context.Context, digests [][]byte) error {
 	}
 	done := make(chan outcome, len(peers))
 	for _, p := range peers {
-		go func() { done <- outcome{p.Name, r.offer(ctx, p, digests)} }()
+		go func() { done <- outcome{p.Name, r.uploadMissing(ctx, p, digests)} }()
 	}
 	var failed []string
 	for range peers {
@@ -171,7 +172,7 @@ func (r *Replicator) Replicate(ctx context.Context, digests [][]byte) error {
 			}
 			continue
 		}
-		failed = append(failed, o.name+": "+text(o.err))
+		failed = append(failed, o.name+": "+errorText(o.err))
 	}
 	if err := ctx.Err(); err != nil {
 		return err
@@ -180,16 +181,16 @@ func (r *Replicator) Replicate(ctx context.Context, digests [][]byte) error {
 	return fmt.Errorf("%w, and the job was not submitted: %s", ErrPeers, strings.Join(failed, "; "))
 }
 
-// offer stores on a peer what it lacks.
-func (r *Replicator) offer(ctx context.Context, p Peer, digests [][]byte) error {
+// uploadMissing uploads the blobs that a peer lacks.
+func (r *Replicator) uploadMissing(ctx context.Context, p Peer, digests [][]byte) error {
 	c := volleyv1.NewBlobServiceClient(p.Conn)
-	for part := range slices.Chunk(digests, batch) {
+	for part := range slices.Chunk(digests, digestsPerRequest) {
 		out, err := c.FindMissingBlobs(ctx, &volleyv1.FindMissingBlobsRequest{Digests: part})
 		if err != nil {
 			return err
 		}
 		for _, d := range out.GetDigests() {
-			if err := r.put(ctx, c, d); err != nil {
+			if err := r.upload(ctx, c, d); err != nil {
 				return err
 			}
 		}
@@ -197,7 +198,7 @@ func (r *Replicator) offer(ctx context.Context, p Peer, digests [][]byte) error 
 	return nil
 }
 
-func (r *Replicator) put(ctx context.Context, c volleyv1.BlobServiceClient, digest []byte) error {
+func (r *Replicator) upload(ctx context.Context, c volleyv1.BlobServiceClient, digest []byte) error {
 	f, err := r.Store.Open(digest)
 	if err != nil {
 		return err
@@ -210,8 +211,8 @@ func (r *Replicator) put(ctx context.Context, c volleyv1.BlobServiceClient, dige
 		return err
 	}
 	m := &volleyv1.PutBlobRequest{Digest: digest}
-	buf := make([]byte, chunk)
-	// The first message goes also for an empty blob: it carries the digest.
+	buf := make([]byte, chunkSize)
+	// Even an empty blob needs a first message, which carries the digest.
 	for first := true; ; first = false {
 		n, err := io.ReadFull(f, buf)
 		end := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
@@ -221,7 +222,7 @@ func (r *Replicator) put(ctx context.Context, c volleyv1.BlobServiceClient, dige
 		if n > 0 || first {
 			m.Data = buf[:n]
 			if s.Send(m) != nil {
-				break // CloseAndRecv knows why
+				break // CloseAndRecv reports the error
 			}
 			m = &volleyv1.PutBlobRequest{}
 		}
@@ -233,9 +234,9 @@ func (r *Replicator) put(ctx context.Context, c volleyv1.BlobServiceClient, dige
 	return err
 }
 
-// FetchMissing fetches what of the named blobs is missing here, one after the other,
-// and says how many it has got. What no peer has is passed over: it comes with
-// the next submit that names it, or never.
+// FetchMissing fetches, one by one, the named blobs that this store lacks, and
+// returns how many it got. Blobs that no peer has are skipped: they arrive with
+// the next submit that uses them, or never.
 func (r *Replicator) FetchMissing(ctx context.Context, named map[string]bool) (int, error) {
 	got := 0
 	var errs []error
@@ -252,15 +253,15 @@ func (r *Replicator) FetchMissing(ctx context.Context, named map[string]bool) (i
 		if err != nil && !errors.Is(err, ErrNotFound) {
 			errs = append(errs, err)
 		}
-		if len(errs) == maxFillErrors {
-			break // they do not answer: the next round will tell
+		if len(errs) == maxFetchErrors {
+			break // the peers are unreachable; try again in the next round
 		}
 	}
 	return got, errors.Join(errs...)
 }
 
-// maxFillErrors ends a round of Fill.
-const maxFillErrors = 3
+// maxFetchErrors is the number of errors after which FetchMissing gives up.
+const maxFetchErrors = 3
 
 func unique(digests [][]byte) [][]byte {
 	seen := make(map[string]bool, len(digests))
@@ -271,7 +272,7 @@ func unique(digests [][]byte) [][]byte {
 	})
 }
 
-func text(err error) string {
+func errorText(err error) string {
 	if s, ok := status.FromError(err); ok {
 		return s.Message()
 	}

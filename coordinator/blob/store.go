@@ -3,8 +3,10 @@
 package blob
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
+	"encoding/binary"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -20,36 +22,37 @@ import (
 	"github.com/volley-batch/volley/internal/atomicfile"
 )
 
-// MaxSize is the largest blob: the archive of an environment that clients pack, with
-// its headers.
+// MaxSize is the size in bytes of the largest blob: the archive of a packed
+// environment, with its headers.
 const MaxSize = 1536 << 20
 
 var (
-	// ErrDigest: the content does not have the digest that was announced.
+	// ErrDigest means that the content does not have the announced digest.
 	ErrDigest = errors.New("the content does not match its digest")
-	// ErrTooLarge: the content is above MaxSize.
+	// ErrTooLarge means that the content exceeds MaxSize.
 	ErrTooLarge = fmt.Errorf("a blob is larger than %d MiB", MaxSize>>20)
-	// ErrNotFound: there is no blob of this digest.
+	// ErrNotFound means that there is no blob with the digest.
 	ErrNotFound = errors.New("there is no such blob")
 )
 
-// partial begins the names of files that are not complete: those of atomicfile, and ".partial-" of the first release.
-const partial = ".part"
+// partialPrefix starts the names of incomplete files: those of atomicfile, and
+// ".partial-" of the first release.
+const partialPrefix = ".part"
 
-// Store is a directory of blobs. The time of a file says when it was last
-// stored or asked for with Keep.
+// Store is a directory of blobs. A file's modification time is when it was last
+// stored or passed to Keep.
 type Store struct {
 	dir string
-	// mu makes looking at a blob's age and acting on it one step: RemoveBefore
-	// must not remove what Keep has just promised.
+	// mu makes checking a blob's age and acting on it atomic: RemoveBefore must
+	// not remove what Keep has just promised.
 	mu sync.Mutex
-	// sound are the digests whose files were hashed since Open.
-	sound map[string]bool
-	// damaged is told of files that were removed.
-	damaged func(path string)
+	// verified are the digests whose files were hashed since Open.
+	verified map[string]bool
+	// onDamage is called for each damaged file that is removed.
+	onDamage func(path string)
 }
 
-// Open makes the directory and removes what a crash left half-written.
+// Open creates the directory and removes files that a crash left half-written.
 func Open(dir string) (*Store, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("open blobs: %w", err)
@@ -59,26 +62,26 @@ func Open(dir string) (*Store, error) {
 		return nil, fmt.Errorf("open blobs: %w", err)
 	}
 	for _, e := range old {
-		if strings.HasPrefix(e.Name(), partial) {
+		if strings.HasPrefix(e.Name(), partialPrefix) {
 			if err := os.Remove(filepath.Join(dir, e.Name())); err != nil {
 				return nil, fmt.Errorf("open blobs: %w", err)
 			}
 		}
 	}
-	return &Store{dir: dir, sound: map[string]bool{}, damaged: func(string) {}}, nil
+	return &Store{dir: dir, verified: map[string]bool{}, onDamage: func(string) {}}, nil
 }
 
-// OnDamage has f called with each file that was damaged and is removed. Call it
-// before anything else is done with the store.
-func (s *Store) OnDamage(f func(path string)) { s.damaged = f }
+// OnDamage sets a function that is called for each damaged file that is
+// removed. Call it before any other method.
+func (s *Store) OnDamage(f func(path string)) { s.onDamage = f }
 
-// check hashes a blob the first time that this process has to do with it. One that
-// does not have its digest is removed, and is fs.ErrNotExist like one that was never
-// there: it is stored or fetched again then. To answer for a job whose files are
-// damaged would only tell the workers later.
-func (s *Store) check(digest []byte, path string, reading bool) error {
+// verify hashes a blob the first time that this process uses it. A blob that
+// does not match its digest is removed and reported as fs.ErrNotExist, so that
+// it is uploaded or fetched again. Otherwise a job with damaged files would be
+// accepted and fail later on the workers.
+func (s *Store) verify(digest []byte, path string, reading bool) error {
 	s.mu.Lock()
-	sound := s.sound[string(digest)]
+	sound := s.verified[string(digest)]
 	s.mu.Unlock()
 	if sound || !reading && s.wasVerified(digest, path) {
 		return nil
@@ -99,8 +102,8 @@ func (s *Store) check(digest []byte, path string, reading bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if string(h.Sum(nil)) == string(digest) {
-		s.sound[string(digest)] = true
-		s.noteVerified(digest, read)
+		s.verified[string(digest)] = true
+		s.markVerified(digest, read)
 		return nil
 	}
 	now, err := os.Stat(path)
@@ -108,17 +111,17 @@ func (s *Store) check(digest []byte, path string, reading bool) error {
 		return err
 	}
 	if !os.SameFile(read, now) {
-		return nil // a sound one was stored in its place meanwhile
+		return nil // it was replaced by a good copy meanwhile
 	}
 	if err := os.Remove(path); err != nil {
 		return fmt.Errorf("remove a damaged blob: %w", err)
 	}
-	s.damaged(path)
+	s.onDamage(path)
 	return fmt.Errorf("%s was damaged and is removed: %w", path, fs.ErrNotExist)
 }
 
-// Scrub hashes every blob that was not used yet since Open, and says how many were
-// damaged. It is for the start, in the background.
+// Scrub hashes every blob that was not used since Open, and returns how many
+// were damaged. Run it in the background at the start.
 func (s *Store) Scrub(ctx context.Context) (damaged int, err error) {
 	all, err := s.All()
 	if err != nil {
@@ -146,13 +149,13 @@ func (s *Store) path(digest []byte) (string, error) {
 	return filepath.Join(s.dir, hex.EncodeToString(digest)), nil
 }
 
-// Has says whether the blob is there.
+// Has reports whether the blob exists.
 func (s *Store) Has(digest []byte) (bool, error) {
 	p, err := s.path(digest)
 	if err != nil {
 		return false, err
 	}
-	if err = s.check(digest, p, false); err == nil {
+	if err = s.verify(digest, p, false); err == nil {
 		_, err = os.Stat(p)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
@@ -161,13 +164,13 @@ func (s *Store) Has(digest []byte) (bool, error) {
 	return err == nil, err
 }
 
-// Keep says whether the blob is there, and if so, renews its age.
+// Keep reports whether the blob exists, and resets its age.
 func (s *Store) Keep(digest []byte) (bool, error) {
 	p, err := s.path(digest)
 	if err != nil {
 		return false, err
 	}
-	if err := s.check(digest, p, false); errors.Is(err, fs.ErrNotExist) {
+	if err := s.verify(digest, p, false); errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	} else if err != nil {
 		return false, err
@@ -182,8 +185,8 @@ func (s *Store) Keep(digest []byte) (bool, error) {
 	return err == nil, err
 }
 
-// RemoveBefore forgets a blob that was neither stored nor kept since t, and
-// says whether it did.
+// RemoveBefore removes a blob that was neither stored nor kept since t, and
+// reports whether it did.
 func (s *Store) RemoveBefore(digest []byte, t time.Time) (bool, error) {
 	p, err := s.path(digest)
 	if err != nil {
@@ -198,7 +201,7 @@ func (s *Store) RemoveBefore(digest []byte, t time.Time) (bool, error) {
 	if err != nil || !info.ModTime().Before(t) {
 		return false, err
 	}
-	_ = os.Remove(s.note(digest)) // only large ones have one
+	_ = os.Remove(s.markerPath(digest)) // only large blobs have a marker
 	return true, os.Remove(p)
 }
 
@@ -209,7 +212,7 @@ func (s *Store) Open(digest []byte) (*os.File, error) {
 		return nil, err
 	}
 	var f *os.File
-	if err = s.check(digest, p, true); err == nil {
+	if err = s.verify(digest, p, true); err == nil {
 		f, err = os.Open(p)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
@@ -218,13 +221,13 @@ func (s *Store) Open(digest []byte) (*os.File, error) {
 	return f, err
 }
 
-// Remove forgets a blob. One that is not there is no error.
+// Remove removes a blob. A missing blob is not an error.
 func (s *Store) Remove(digest []byte) error {
 	p, err := s.path(digest)
 	if err != nil {
 		return err
 	}
-	_ = os.Remove(s.note(digest)) // only large ones have one
+	_ = os.Remove(s.markerPath(digest)) // only large blobs have a marker
 	if err := os.Remove(p); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -246,7 +249,7 @@ func (s *Store) All() ([][]byte, error) {
 	return all, nil
 }
 
-// Writer takes in one blob.
+// Writer writes one blob.
 type Writer struct {
 	store  *Store
 	digest []byte
@@ -256,7 +259,7 @@ type Writer struct {
 	size   int64
 }
 
-// Create begins to store a blob. Call Commit or Abort.
+// Create starts storing a blob. The caller must call Commit or Abort.
 func (s *Store) Create(digest []byte) (*Writer, error) {
 	p, err := s.path(digest)
 	if err != nil {
@@ -288,16 +291,17 @@ func (w *Writer) Commit() error {
 	err := w.file.Sync()
 	if err == nil {
 		w.store.mu.Lock()
-		if err = w.file.CommitNoSync(); err == nil { // it was synced without the lock
-			w.store.sound[string(w.digest)] = true // it was hashed on the way
+		if err = w.file.CommitNoSync(); err == nil { // synced above, outside the lock
+			w.store.verified[string(w.digest)] = true // hashed while it was written
 			if info, serr := os.Stat(w.path); serr == nil {
-				w.store.noteVerified(w.digest, info)
+				w.store.markVerified(w.digest, info)
 			}
 		}
 		w.store.mu.Unlock()
 	}
 	if err == nil {
-		// A job is answered for when its files are stored, so they must be no less durable than the job.
+		// A job is acknowledged once its files are stored, so they must be as
+		// durable as the job.
 		err = atomicfile.SyncPath(w.store.dir)
 	}
 	if err != nil {
@@ -306,5 +310,128 @@ func (w *Writer) Commit() error {
 	return nil
 }
 
-// Abort gives up. After Commit it does nothing.
+// Abort discards the blob. After Commit it does nothing.
 func (w *Writer) Abort() { w.file.Discard() }
+
+const (
+	// A blob of largeBytes or more is hashed once per verifyEvery instead of once
+	// per process. The archive of an environment has 300 MiB, and hashing it
+	// would dominate the time of `volley run`.
+	largeBytes   = 64 << 20
+	verifyEvery  = 24 * time.Hour
+	markerPrefix = ".verified-"
+)
+
+func (s *Store) markerPath(digest []byte) string {
+	return filepath.Join(s.dir, markerPrefix+hex.EncodeToString(digest))
+}
+
+// markerText ties a marker file to the size of the blob, so that a truncated
+// blob is hashed again.
+func markerText(info os.FileInfo) string { return fmt.Sprintf("%d bytes were right\n", info.Size()) }
+
+// wasVerified reports whether a large blob was hashed within verifyEvery.
+func (s *Store) wasVerified(digest []byte, path string) bool {
+	info, err := os.Stat(path)
+	if err != nil || info.Size() < largeBytes {
+		return false
+	}
+	text, err := os.ReadFile(s.markerPath(digest))
+	if err != nil || string(text) != markerText(info) {
+		return false
+	}
+	at, err := os.Stat(s.markerPath(digest))
+	if err != nil {
+		return false
+	}
+	age := time.Since(at.ModTime())
+	return age >= 0 && age < verifyEvery
+}
+
+// markVerified writes a marker file that lets later processes trust a large
+// blob for a while. Errors are ignored: without the marker the blob is hashed
+// again.
+func (s *Store) markVerified(digest []byte, info os.FileInfo) {
+	if info != nil && info.Size() >= largeBytes {
+		_ = os.WriteFile(s.markerPath(digest), []byte(markerText(info)), 0o600)
+	}
+}
+
+// An archive is the blob section of a backup: this header, then for each blob
+// its digest, its length (8 bytes, little-endian) and its content, and finally
+// a digest of zeros.
+const archiveHead = "volley blobs 1\n"
+
+// WriteArchive writes the given blobs to w. Blobs that were removed meanwhile,
+// with their jobs, are skipped.
+func (s *Store) WriteArchive(w io.Writer, digests [][]byte) error {
+	if _, err := io.WriteString(w, archiveHead); err != nil {
+		return err
+	}
+	for _, d := range digests {
+		if err := s.writeArchived(w, d); err != nil && !errors.Is(err, ErrNotFound) {
+			return fmt.Errorf("back up a blob: %w", err)
+		}
+	}
+	_, err := w.Write(make([]byte, sha256.Size))
+	return err
+}
+
+func (s *Store) writeArchived(w io.Writer, digest []byte) error {
+	f, err := s.Open(digest)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	if _, err := w.Write(binary.LittleEndian.AppendUint64(bytes.Clone(digest), uint64(info.Size()))); err != nil {
+		return err
+	}
+	_, err = io.CopyN(w, f, info.Size())
+	return err
+}
+
+// ReadArchive verifies and stores the blobs that WriteArchive wrote. An empty
+// reader, as in backups of earlier versions, has none.
+func (s *Store) ReadArchive(r io.Reader) (blobs int, err error) {
+	head := make([]byte, len(archiveHead))
+	switch _, err := io.ReadFull(r, head); {
+	case errors.Is(err, io.EOF):
+		return 0, nil
+	case err != nil:
+		return 0, fmt.Errorf("restore blobs: %w", err)
+	case string(head) != archiveHead:
+		return 0, errors.New("restore blobs: unknown data, maybe of a newer version")
+	}
+	for ; ; blobs++ {
+		digest := make([]byte, sha256.Size)
+		if _, err := io.ReadFull(r, digest); err != nil {
+			return blobs, fmt.Errorf("restore blobs: the backup is truncated: %w", err)
+		}
+		if bytes.Equal(digest, make([]byte, sha256.Size)) {
+			return blobs, nil
+		}
+		var size [8]byte
+		if _, err := io.ReadFull(r, size[:]); err != nil {
+			return blobs, fmt.Errorf("restore blobs: the backup is truncated: %w", err)
+		}
+		n := binary.LittleEndian.Uint64(size[:])
+		if n > MaxSize {
+			return blobs, fmt.Errorf("restore blobs: %w", ErrTooLarge)
+		}
+		w, err := s.Create(digest)
+		if err != nil {
+			return blobs, err
+		}
+		if _, err := io.CopyN(w, r, int64(n)); err != nil {
+			w.Abort()
+			return blobs, fmt.Errorf("restore blobs: the backup is truncated: %w", err)
+		}
+		if err := w.Commit(); err != nil {
+			return blobs, err
+		}
+	}
+}

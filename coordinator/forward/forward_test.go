@@ -179,7 +179,7 @@ func TestUnaryGoesToTheLeader(t *testing.T) {
 	g := newGroup(t, "a", "b")
 	a, b := g.nodes["a"], g.nodes["b"]
 	g.elect("b")
-	ctx := metadata.AppendToOutgoingContext(limit(t), "x-mine", "kept", "authorization", "Bearer secret", here+"-not", "dropped")
+	ctx := metadata.AppendToOutgoingContext(limit(t), "x-mine", "kept", "authorization", "Bearer secret", hereKey+"-not", "dropped")
 	var header metadata.MD
 	r, err := a.jobs().SubmitJob(ctx, &volleyv1.SubmitJobRequest{}, grpc.Header(&header))
 	if err != nil || r.GetJobId() != "b" {
@@ -188,7 +188,7 @@ func TestUnaryGoesToTheLeader(t *testing.T) {
 	if got := header.Get("x-served-by"); len(got) != 1 || got[0] != "b" {
 		t.Errorf("header is %v", header)
 	}
-	if b.md.Get("x-mine")[0] != "kept" || len(b.md.Get("authorization")) > 0 || len(b.md.Get(here+"-not")) > 0 || b.md.Get(forwardedBy)[0] != "a" || !b.expires {
+	if b.md.Get("x-mine")[0] != "kept" || len(b.md.Get("authorization")) > 0 || len(b.md.Get(hereKey+"-not")) > 0 || b.md.Get(forwardedByKey)[0] != "a" || !b.expires {
 		t.Errorf("the leader sees %v, deadline %v", b.md, b.expires)
 	}
 	if l, err := a.jobs().ListJobs(ctx, &volleyv1.ListJobsRequest{}); err != nil || l.GetNextPageToken() != "a" {
@@ -205,7 +205,7 @@ func TestNoLoop(t *testing.T) {
 	g := newGroup(t, "a", "b")
 	believe := func(n *node, id string) {
 		n.forward.cfg.Leader = func() Leader { return Leader{ID: id, Addr: id} }
-		n.forward.leaders.cfg.Leader = n.forward.cfg.Leader
+		n.forward.pool.cfg.Leader = n.forward.cfg.Leader
 	}
 	believe(g.nodes["a"], "b")
 	believe(g.nodes["b"], "a")

@@ -22,30 +22,30 @@ import (
 type Leader struct {
 	// ID and Addr are empty while none is known.
 	ID, Addr string
-	// Here: this coordinator leads and accepts commands.
+	// Here is set if this coordinator leads and accepts commands.
 	Here bool
 }
 
-// look is how often the leader is looked at while somebody waits for it. There
-// is nothing to be told by: the journal knows of a leader when it hears one.
-const look = 10 * time.Millisecond
+// pollInterval is how often the leader is polled while a call waits for one.
+// The journal has no notification for it.
+const pollInterval = 10 * time.Millisecond
 
-// remote is the leader, elsewhere, as long as it leads.
+// remote is another coordinator, for as long as it leads.
 type remote struct {
 	Leader
 	conn *grpc.ClientConn
-	// ctx ends when another one leads, or nobody.
+	// ctx ends when another coordinator becomes leader.
 	ctx  context.Context
 	stop context.CancelFunc
 }
 
-// leaders keeps the connection to the leader. Its watch runs while calls are
-// under way elsewhere.
-type leaders struct {
+// connPool holds the connections to other coordinators and tracks the remote
+// leader. Its watch goroutine runs while forwarded calls are in progress.
+type connPool struct {
 	cfg Config
 
 	mu       sync.Mutex
-	now      *remote
+	leader   *remote
 	users    int
 	watched  bool
 	conns    map[string]*grpc.ClientConn
@@ -54,11 +54,11 @@ type leaders struct {
 	watching sync.WaitGroup
 }
 
-func newLeaders(c Config) *leaders {
-	return &leaders{cfg: c, conns: map[string]*grpc.ClientConn{}, quit: make(chan struct{})}
+func newConnPool(c Config) *connPool {
+	return &connPool{cfg: c, conns: map[string]*grpc.ClientConn{}, quit: make(chan struct{})}
 }
 
-func (l *leaders) close() {
+func (l *connPool) close() {
 	l.mu.Lock()
 	if !l.closed {
 		l.closed = true
@@ -66,7 +66,7 @@ func (l *leaders) close() {
 	}
 	l.disconnect()
 	for _, c := range l.conns {
-		_ = c.Close() // it has no other errors than that it is closed
+		_ = c.Close() // fails only if already closed
 	}
 	clear(l.conns)
 	l.mu.Unlock()
@@ -74,15 +74,15 @@ func (l *leaders) close() {
 }
 
 // disconnect ends the calls to the previous leader. Called with mu held.
-func (l *leaders) disconnect() {
-	if l.now != nil {
-		l.now.stop()
-		l.now = nil
+func (l *connPool) disconnect() {
+	if l.leader != nil {
+		l.leader.stop()
+		l.leader = nil
 	}
 }
 
-// conn is the connection to an address. Called with mu held.
-func (l *leaders) conn(addr string) (*grpc.ClientConn, error) {
+// conn returns the connection to an address. Called with mu held.
+func (l *connPool) conn(addr string) (*grpc.ClientConn, error) {
 	if c := l.conns[addr]; c != nil {
 		return c, nil
 	}
@@ -93,21 +93,22 @@ func (l *leaders) conn(addr string) (*grpc.ClientConn, error) {
 	return c, err
 }
 
-// get makes the connection to the leader that is known now. Call release.
-func (l *leaders) get(leader Leader) (*remote, error) {
+// acquire returns the connection to the given leader. The caller must call
+// release.
+func (l *connPool) acquire(leader Leader) (*remote, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {
 		return nil, errStopping
 	}
-	if l.now == nil || l.now.Leader != leader {
+	if l.leader == nil || l.leader.Leader != leader {
 		l.disconnect()
 		conn, err := l.conn(leader.Addr)
 		if err != nil {
 			return nil, status.Errorf(codes.Unavailable, "connect to the leader %s at %s: %v", leader.ID, leader.Addr, err)
 		}
 		ctx, stop := context.WithCancel(context.Background())
-		l.now = &remote{Leader: leader, conn: conn, ctx: ctx, stop: stop}
+		l.leader = &remote{Leader: leader, conn: conn, ctx: ctx, stop: stop}
 	}
 	l.users++
 	if !l.watched {
@@ -115,20 +116,20 @@ func (l *leaders) get(leader Leader) (*remote, error) {
 		l.watching.Add(1)
 		go l.watch()
 	}
-	return l.now, nil
+	return l.leader, nil
 }
 
-func (l *leaders) release() {
+func (l *connPool) release() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.users--
 }
 
-// watch ends calls to a leader that leads no longer: it may be stopped or cut
-// off, and its connection will not say so for a long time.
-func (l *leaders) watch() {
+// watch cancels the calls to a deposed leader. It may be stopped or
+// partitioned, and its connection would not fail for a long time.
+func (l *connPool) watch() {
 	defer l.watching.Done()
-	tick := time.NewTicker(look)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -143,18 +144,18 @@ func (l *leaders) watch() {
 			l.mu.Unlock()
 			return
 		}
-		// Nobody leads for a moment of every election, also of one that the old
-		// leader wins. Calls to it end when another one leads.
-		if l.now != nil && (leader.Here || leader.ID != "" && leader != l.now.Leader) {
+		// Every election has a moment without a leader, even one that the old
+		// leader wins. So calls are cancelled only once another coordinator leads.
+		if l.leader != nil && (leader.Here || leader.ID != "" && leader != l.leader.Leader) {
 			l.disconnect()
 		}
 		l.mu.Unlock()
 	}
 }
 
-// ready waits until the connection stands. It answers false when it does not in
-// time: then nothing was sent.
-func ready(ctx context.Context, c *grpc.ClientConn) bool {
+// awaitReady waits until the connection is ready. If it returns false, nothing
+// was sent.
+func awaitReady(ctx context.Context, c *grpc.ClientConn) bool {
 	for {
 		s := c.GetState()
 		switch s {
@@ -171,23 +172,23 @@ func ready(ctx context.Context, c *grpc.ClientConn) bool {
 	}
 }
 
-// triedLeaders remembers who was asked, for the error.
+// triedLeaders records the failed attempts, for the error message.
 type triedLeaders struct{ list []string }
 
-func (a *triedLeaders) add(l Leader, why string) {
-	if a == nil {
+func (t *triedLeaders) add(l Leader, why string) {
+	if t == nil {
 		return
 	}
 	text := fmt.Sprintf("%s at %s: %s", l.ID, l.Addr, why)
-	if !slices.Contains(a.list, text) {
-		a.list = append(a.list, text)
+	if !slices.Contains(t.list, text) {
+		t.list = append(t.list, text)
 	}
 }
 
-func (a *triedLeaders) err(c *Config, leader Leader) error {
+func (t *triedLeaders) err(c *Config, leader Leader) error {
 	text := "no coordinator leads: fewer than half of them may be up; " + c.Self + " was asked"
-	if len(a.list) > 0 {
-		text = "no coordinator that leads could be reached: " + c.Self + " asked " + strings.Join(a.list, "; ")
+	if len(t.list) > 0 {
+		text = "the leader could not be reached: " + c.Self + " asked " + strings.Join(t.list, "; ")
 	}
 	if c.Trouble != nil {
 		if err := c.Trouble(); err != nil {
@@ -197,7 +198,7 @@ func (a *triedLeaders) err(c *Config, leader Leader) error {
 	return notLeader(text, leader)
 }
 
-// notLeader is the status of a call that nobody has taken.
+// notLeader is the status of a call that no coordinator has executed.
 func notLeader(text string, l Leader) error {
 	return withDetail(status.New(codes.Unavailable, text), &volleyv1.NotLeader{LeaderId: l.ID, LeaderAddr: l.Addr, Untouched: true})
 }
@@ -210,10 +211,10 @@ func withDetail(s *status.Status, d *volleyv1.NotLeader) error {
 	return s.Err()
 }
 
-// Elsewhere is what a coordinator answers that was asked for what only the
-// leader does, and which is not forwarded.
-func Elsewhere(l Leader) error {
-	text := "this coordinator does not lead, and no other is known to"
+// Redirect returns the error with which a follower answers a call that only the
+// leader serves and that is not forwarded.
+func Redirect(l Leader) error {
+	text := "this coordinator does not lead, and knows of no leader"
 	if l.ID != "" && !l.Here {
 		text = fmt.Sprintf("this coordinator does not lead: %s at %s does", l.ID, l.Addr)
 	}
@@ -223,7 +224,7 @@ func Elsewhere(l Leader) error {
 	return withDetail(status.New(codes.Unavailable, text), &volleyv1.NotLeader{LeaderId: l.ID, LeaderAddr: l.Addr})
 }
 
-// Detail finds what an error says of the leader; nil: nothing.
+// Detail returns the NotLeader detail of an error, or nil.
 func Detail(err error) *volleyv1.NotLeader {
 	s, ok := status.FromError(err)
 	if !ok || s.Code() != codes.Unavailable {

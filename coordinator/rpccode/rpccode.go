@@ -14,10 +14,10 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 )
 
-// Of returns the code of an error: its own where it is a status, Internal where
-// nothing is known of it, and OK for nil.
+// Of returns the gRPC code of an error: its own if it is a status, OK for nil,
+// and Internal if it is unknown.
 func Of(err error) codes.Code {
-	if s, ok := status.FromError(err); ok { // of nil too
+	if s, ok := status.FromError(err); ok { // includes nil
 		return s.Code()
 	}
 	switch {
@@ -25,7 +25,7 @@ func Of(err error) codes.Code {
 		return codes.NotFound
 	case errors.Is(err, state.ErrInvalid):
 		return codes.InvalidArgument
-	case errors.Is(err, state.ErrExists): // a conflict, too
+	case errors.Is(err, state.ErrExists): // before ErrConflict, which it also matches
 		return codes.AlreadyExists
 	case errors.Is(err, state.ErrConflict), errors.Is(err, engine.ErrFormat):
 		return codes.FailedPrecondition

@@ -56,7 +56,7 @@ func TestFullDisks(t *testing.T) {
 		}
 	}
 	const (
-		handing = "handing over to a coordinator with room"
+		handing = "transferring the leadership to a coordinator with free space"
 		stalled = "the disk is full; writes are stalled"
 	)
 

@@ -7,8 +7,10 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
+	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/clock"
 	"github.com/volley-batch/volley/internal/pki"
@@ -16,20 +18,30 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// registerInterval is how often registerCertificates checks.
+// certRegistrar adds certificates to the cluster's list of identities that were
+// not issued through it: those that the cluster was created with, and one that
+// this coordinator signed for itself while there was no leader. A certificate
+// that is not in the list cannot be revoked.
+type certRegistrar struct {
+	engine *engine.Engine
+	peers  *peerGroup
+	tls    pki.Source
+	// founders is set on the coordinator that created the cluster.
+	founders []pki.Identity
+	log      *slog.Logger
+}
+
+// registerInterval is how often certRegistrar checks.
 const registerInterval = 2 * time.Second
 
-// registerCertificates adds certificates to the cluster's list of identities that were not
-// issued through it: those that the cluster was created with, and one that this
-// coordinator signed for itself while no leader could be asked. A certificate that is not
-// in the list cannot be revoked. It runs until ctx ends.
-func (s *Server) registerCertificates(ctx context.Context) {
-	dir, _ := s.cfg.TLS.(*pki.Dir)
+// run registers missing certificates until ctx ends.
+func (cr *certRegistrar) run(ctx context.Context) {
+	dir, _ := cr.tls.(*pki.Dir)
 	told := ""
 	for {
-		if err := s.registerMissing(ctx, dir); err != nil && ctx.Err() == nil && told != err.Error() {
+		if err := cr.registerMissing(ctx, dir); err != nil && ctx.Err() == nil && told != err.Error() {
 			told = err.Error()
-			s.cfg.Logger.Warn("the certificate of this coordinator is not listed yet; trying again", "error", err)
+			cr.log.Warn("this coordinator's certificate is not registered yet; retrying", "error", err)
 		}
 		if clock.Sleep(ctx, registerInterval) != nil {
 			return
@@ -38,8 +50,8 @@ func (s *Server) registerCertificates(ctx context.Context) {
 }
 
 // registerMissing checks the list once.
-func (s *Server) registerMissing(ctx context.Context, dir *pki.Dir) error {
-	c, err := s.cfg.TLS.Current()
+func (cr *certRegistrar) registerMissing(ctx context.Context, dir *pki.Dir) error {
+	c, err := cr.tls.Current()
 	if err != nil {
 		return err
 	}
@@ -48,7 +60,7 @@ func (s *Server) registerMissing(ctx context.Context, dir *pki.Dir) error {
 	now := time.Now()
 	look := func(st *state.State) {
 		missing, own = nil, false
-		for _, id := range s.founders() {
+		for _, id := range cr.founders {
 			if st.Access().Identity(state.IdentityName{Role: string(id.Role), Name: id.Name}) == nil && now.Before(id.NotAfter) {
 				missing = append(missing, id)
 			}
@@ -56,18 +68,18 @@ func (s *Server) registerMissing(ctx context.Context, dir *pki.Dir) error {
 		m := st.Access().Identity(state.IdentityName{Role: string(c.Identity.Role), Name: c.Identity.Name})
 		own = m == nil || m.Serial != c.Identity.Serial && m.Issued <= c.Identity.Issued.UnixMilli()
 	}
-	if err := s.engine.ViewLocal(ctx, look); err != nil {
-		return nil // the journal is being opened again
+	if err := cr.engine.ViewLocal(ctx, look); err != nil {
+		return nil // the journal is being reopened
 	}
 	switch {
 	case !own && len(missing) == 0:
 		return nil
-	case s.engine.Leading():
+	case cr.engine.Leading():
 		if own {
 			missing = append(missing, c.Identity)
 		}
 		for _, id := range missing {
-			_, err := s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_Access{Access: &journalv1.Access{Op: &journalv1.Access_IdentityIssue{IdentityIssue: &journalv1.IdentityIssue{
+			_, err := cr.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_Access{Access: &journalv1.Access{Op: &journalv1.Access_IdentityIssue{IdentityIssue: &journalv1.IdentityIssue{
 				Role: string(id.Role), Name: id.Name, Pool: id.Pool, Serial: id.Serial,
 				IssuedAt: id.Issued.UnixMilli(), ExpiresAt: id.NotAfter.UnixMilli(),
 			}}}}})
@@ -76,28 +88,20 @@ func (s *Server) registerMissing(ctx context.Context, dir *pki.Dir) error {
 			}
 		}
 		return nil
-	case !own || dir == nil, s.leader().Addr == "":
-		return nil // the founders are the leader's affair, and there is none at first
+	case !own || dir == nil, cr.peers.leader().Addr == "":
+		return nil // only the leader registers founders, and at first there is no leader
 	}
-	// From the leader, which lists what it signs.
-	return (&pki.Renewer{Dir: dir, Sign: s.askLeader}).RenewNow(ctx)
+	// Renew through the leader, which registers what it signs.
+	return (&pki.Renewer{Dir: dir, Sign: cr.renewAtLeader}).RenewNow(ctx)
 }
 
-// founders are listed by the coordinator that was made with them.
-func (s *Server) founders() []pki.Identity {
-	if s.cfg.Cluster == nil {
-		return nil
-	}
-	return s.cfg.Cluster.Founders
-}
-
-// askLeader renews a certificate.
-func (s *Server) askLeader(ctx context.Context, csr []byte) (chain, roots []*x509.Certificate, err error) {
-	l := s.leader()
+// renewAtLeader asks the leader for a new certificate.
+func (cr *certRegistrar) renewAtLeader(ctx context.Context, csr []byte) (chain, roots []*x509.Certificate, err error) {
+	l := cr.peers.leader()
 	if l.Here || l.Addr == "" {
 		return nil, nil, errors.New("no other coordinator leads")
 	}
-	conn, err := s.forward.Conn(l.Addr)
+	conn, err := cr.peers.forward.Conn(l.Addr)
 	if err != nil {
 		return nil, nil, err
 	}

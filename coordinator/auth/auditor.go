@@ -1,0 +1,130 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package auth
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/volley-batch/volley/internal/audit"
+	"github.com/volley-batch/volley/internal/pki"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// Auditor writes calls to the audit log, and refuses changes while it cannot.
+type Auditor struct {
+	audit *audit.Log // nil if there is none
+	log   *slog.Logger
+	now   func() time.Time
+}
+
+// GuardUnary refuses a change that could not be audited. It goes after the forwarding
+// interceptors, because the coordinator that executes a call audits it.
+func (a *Auditor) GuardUnary(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
+	if err := a.checkAuditable(ctx, info.FullMethod); err != nil {
+		return nil, err
+	}
+	return next(ctx, req)
+}
+
+// GuardStream is GuardUnary for streams.
+func (a *Auditor) GuardStream(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) error {
+	if err := a.checkAuditable(ss.Context(), info.FullMethod); err != nil {
+		return err
+	}
+	return next(srv, ss)
+}
+
+// checkAuditable refuses changes by people, and all changes of access, while the audit log
+// cannot be written. Other calls of workers and coordinators pass, so that a full disk does
+// not stop running work; their entries wait in memory.
+func (a *Auditor) checkAuditable(ctx context.Context, method string) error {
+	r := accessRules[method]
+	c, _ := FromContext(ctx)
+	machine := c.Role == pki.Worker || c.Role == pki.Coordinator || c.Local && r.local
+	if a.audit == nil || !r.writes || machine && !r.sync {
+		return nil
+	}
+	if err := a.audit.Ready(); err != nil {
+		return status.Errorf(codes.Unavailable, "the change is refused because it could not be recorded in the audit log: %v; check the disk of this coordinator's data directory", err)
+	}
+	return nil
+}
+
+// record appends a call to the audit log, and logs an error if that fails.
+func (a *Auditor) record(method string, c Caller, object string, err error) {
+	// A call rejected for lack of disk space changed nothing and is no access
+	// event. A line for each retry would use up the space reserved for running
+	// work.
+	if a.audit == nil || status.Code(err) == codes.ResourceExhausted {
+		return
+	}
+	e := audit.Entry{
+		Time: a.now(), Who: c.Identity.String(), Serial: c.Serial, From: c.From, Via: c.Via,
+		Method: method, Object: object, Code: status.Code(err).String(), Sync: accessRules[method].sync && !isAuthError(err),
+	}
+	if err != nil {
+		e.Detail = status.Convert(err).Message()
+	}
+	if werr := a.audit.Append(e); werr != nil {
+		a.log.Error("a call is not in the audit log yet", "who", e.Who, "method", method, "object", object, "code", e.Code, "error", werr)
+	}
+}
+
+func isAuthError(err error) bool {
+	code := status.Code(err)
+	return code == codes.Unauthenticated || code == codes.PermissionDenied
+}
+
+// auditObject names the subject of a request or response for the audit log.
+func auditObject(m any) string {
+	switch m := m.(type) {
+	case *volleyv1.SubmitJobRequest:
+		return "job " + m.GetSpec().GetName()
+	case *volleyv1.CreateTokenRequest:
+		return describeToken(m.GetRole(), m.GetName(), m.GetPool())
+	case *volleyv1.CreateTokenResponse:
+		return "token " + m.GetToken().GetId()
+	case *volleyv1.RevokeTokenRequest:
+		return "token " + m.GetId()
+	case *volleyv1.JoinRequest:
+		return "token " + m.GetTokenId()
+	case *volleyv1.JoinResponse:
+		return m.GetIdentity().GetRole() + "/" + m.GetIdentity().GetName() + " " + m.GetIdentity().GetSerial()
+	case *volleyv1.RenewResponse:
+		return "serial " + m.GetIdentity().GetSerial()
+	case *volleyv1.RevokeRequest:
+		if m.GetSerial() != "" {
+			return "serial " + m.GetSerial()
+		}
+		return m.GetRole() + "/" + m.GetName()
+	case interface{ GetJobId() string }:
+		return "job " + m.GetJobId()
+	case interface{ GetNode() string }:
+		return "node " + m.GetNode()
+	case interface {
+		GetId() string
+		GetAddr() string
+	}:
+		return "coordinator " + m.GetId() + " " + m.GetAddr()
+	case interface{ GetId() string }:
+		return m.GetId()
+	}
+	return ""
+}
+
+func describeToken(role, name, pool string) string {
+	text := "token for " + role
+	if name != "" {
+		text += "/" + name
+	}
+	if pool != "" {
+		text += " of pool " + pool
+	}
+	return text
+}

@@ -1,0 +1,94 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package coordinator
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/volley-batch/volley/coordinator/api"
+	"github.com/volley-batch/volley/coordinator/blob"
+	"github.com/volley-batch/volley/coordinator/forward"
+	"github.com/volley-batch/volley/internal/clock"
+)
+
+// Unreferenced blobs are collected at the start and every blobInterval.
+// blobGrace is the time allowed between uploading a file and submitting its
+// job. A slower client is told to upload again.
+const (
+	blobInterval = time.Hour
+	blobGrace    = 6 * time.Hour
+)
+
+func collectBlobsLoop(ctx context.Context, blobs *api.BlobService, log *slog.Logger) {
+	for {
+		n, err := blobs.Collect(ctx, time.Now().Add(-blobGrace))
+		switch {
+		case ctx.Err() != nil:
+			return
+		case err != nil:
+			log.Warn("could not remove files of deleted jobs", "error", err)
+		case n > 0:
+			log.Info("removed files of deleted jobs", "blobs", n)
+		}
+		if clock.Sleep(ctx, blobInterval) != nil {
+			return
+		}
+	}
+}
+
+// missingBlobsInterval is how often fetchMissingBlobsLoop runs.
+const missingBlobsInterval = 30 * time.Second
+
+// fetchMissingBlobsLoop fetches blobs that were stored while this coordinator
+// was disconnected, until ctx ends.
+func fetchMissingBlobsLoop(ctx context.Context, blobs *api.BlobService, replicator *blob.Replicator, log *slog.Logger) {
+	for {
+		named, err := blobs.Referenced(ctx)
+		n := 0
+		if err == nil {
+			n, err = replicator.FetchMissing(ctx, named)
+		}
+		switch {
+		case ctx.Err() != nil:
+			return
+		case n > 0:
+			log.Info("fetched files of jobs from other coordinators", "blobs", n)
+		}
+		if err != nil {
+			log.Warn("files of jobs could not be fetched from other coordinators", "error", err)
+		}
+		if clock.Sleep(ctx, missingBlobsInterval) != nil {
+			return
+		}
+	}
+}
+
+// peerBlobs adapts the replicator to api.Peers.
+type peerBlobs struct{ *blob.Replicator }
+
+// Fetch does not ask peers on behalf of another coordinator, which asks them
+// itself. Otherwise two coordinators that lack a blob would ask each other for
+// ever.
+func (p peerBlobs) Fetch(ctx context.Context, digest []byte) error {
+	if forward.IsHere(ctx) {
+		return fmt.Errorf("%w: %x", blob.ErrNotFound, digest)
+	}
+	return p.Replicator.Fetch(ctx, digest)
+}
+
+// unforwardedConn marks its calls to be served by the coordinator that receives
+// them.
+type unforwardedConn struct{ grpc.ClientConnInterface }
+
+func (c unforwardedConn) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
+	return c.ClientConnInterface.Invoke(forward.Here(ctx), method, args, reply, opts...)
+}
+
+func (c unforwardedConn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+	return c.ClientConnInterface.NewStream(forward.Here(ctx), desc, method, opts...)
+}

@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package coordinator
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/volley-batch/volley/coordinator/api"
+	"github.com/volley-batch/volley/coordinator/engine"
+	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/clock"
+)
+
+// outputPacker moves the outputs of tasks from the state, which is in memory,
+// into blobs.
+type outputPacker struct {
+	engine  *engine.Engine
+	outputs *api.OutputStore
+	log     *slog.Logger
+}
+
+// packInterval is how often outputPacker checks for new outputs.
+const packInterval = 250 * time.Millisecond
+
+// packPause is how long it waits after a failure.
+const packPause = 10 * time.Second
+
+// run packs outputs after each MiB of new journal entries, until ctx ends.
+func (o *outputPacker) run(ctx context.Context) {
+	const worth = 1 << 20
+	led := false
+	var pause time.Time // after a failure
+	for last := uint64(0); clock.Sleep(ctx, packInterval) == nil; {
+		if time.Now().Before(pause) {
+			continue
+		}
+		// Results arrive through the journal. A new leader inherits those of the
+		// previous one.
+		leads := o.mayPack()
+		if _, bytes := o.engine.Proposed(); bytes-last >= worth || leads && !led {
+			last = bytes
+			if _, err := o.pack(ctx, nil); err != nil {
+				last, pause = 0, time.Now().Add(packPause)
+				continue
+			}
+		}
+		led = leads
+	}
+}
+
+// mayPack reports whether this coordinator leads and all others can read the
+// entry that packing writes.
+func (o *outputPacker) mayPack() bool {
+	return o.engine.Leading() && o.engine.Writes(state.FormatStored)
+}
+
+// pack moves outputs to blobs once and returns their bytes.
+func (o *outputPacker) pack(ctx context.Context, progress func(moved, total uint64)) (uint64, error) {
+	if !o.mayPack() {
+		return 0, nil
+	}
+	n, err := o.outputs.Pack(ctx, progress)
+	if err != nil && ctx.Err() == nil {
+		o.log.Warn("could not move task results out of memory", "error", err)
+	}
+	return n, err
+}
