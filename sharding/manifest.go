@@ -22,7 +22,7 @@ const maxPath = 4096
 // records at arbitrary places.
 type Manifest struct {
 	format volleyv1.MapFormat // never UNSPECIFIED
-	// CSV only: the delimiter and the header as it stands in the first file.
+	// CSV only: the delimiter and the header as it is in the first file.
 	comma  byte
 	header []byte
 	// Parameter names; see Params.

@@ -52,7 +52,7 @@ func deterministicExp(x float64) float64 {
 	return math.Ldexp(sum, int(k))
 }
 
-// deterministicPow is x^y; ok is false where the result is no real number.
+// deterministicPow is x^y; ok is false where the result is not a real number.
 func deterministicPow(x, y float64) (z float64, ok bool) {
 	if y == math.Trunc(y) && math.Abs(y) <= 1<<20 {
 		z = 1

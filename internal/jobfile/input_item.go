@@ -45,7 +45,13 @@ type inputItem struct {
 	incidental bool
 }
 
-// label is how messages name the item: by its absolute path if it lies outside of the project.
+// declaredPrefix begins the reason of the items that `inputs` names.
+const declaredPrefix = "in inputs: "
+
+func (it *inputItem) isDeclared() bool { return strings.HasPrefix(it.why, declaredPrefix) }
+
+// label returns the item's name for messages: its absolute path if it is
+// outside the project.
 func (it *inputItem) label() string {
 	if it.abs == "/"+it.name {
 		return it.abs
@@ -53,5 +59,5 @@ func (it *inputItem) label() string {
 	return it.name
 }
 
-// outsideName is the name of an input that lies outside of the project.
+// outsideName is the name of an input that is outside the project.
 func outsideName(abs string) string { return strings.TrimPrefix(filepath.ToSlash(abs), "/") }

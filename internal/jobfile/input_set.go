@@ -50,7 +50,7 @@ type inputSet struct {
 // addAllDeclared adds the elements of `inputs`; list may be nil.
 func (s *inputSet) addAllDeclared(ctx context.Context, list *node) error {
 	for i, it := range listItems(list) {
-		s.why = "in inputs: " + clip(it.text, 60)
+		s.why = declaredPrefix + clip(it.text, 60)
 		if err := s.addDeclared(ctx, it, indexPath("inputs", i)); err != nil {
 			return err
 		}
@@ -278,7 +278,7 @@ func (s *inputSet) addFile(abs string, n *node, path string, named bool) {
 	s.items[abs] = &inputItem{abs: abs, name: name, at: n, path: path, size: info.Size(), why: s.currentReason(), opened: s.opened}
 }
 
-// markIncidental notes that the file that was just added came with its directory.
+// markIncidental records that the file just added came with its directory.
 func (s *inputSet) markIncidental(abs string) {
 	if it := s.items[abs]; it != nil && it.why == s.currentReason() {
 		it.incidental = true

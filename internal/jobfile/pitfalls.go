@@ -74,7 +74,7 @@ func warnOfLineEnds(r *report, command string, inputs []*inputItem) {
 	for _, it := range inputs {
 		named, shell := strings.Contains(command, it.name), slices.Contains(shellExtensions, path.Ext(it.name))
 		// A script that only `inputs` names may never be run.
-		if !named && (!shell || strings.HasPrefix(it.why, "in inputs")) {
+		if !named && (!shell || it.isDeclared()) {
 			continue
 		}
 		line, _, _ := bytes.Cut(readPrefix(it.abs, 1<<10), []byte("\n"))

@@ -363,7 +363,7 @@ func (pi *programInputs) addFoundDirectory(ctx context.Context, dir string, n *n
 	}
 	name, ok := relWithin(pi.dir, dir)
 	for abs, it := range pi.inputs.items {
-		ok = ok && (!within(dir, abs) || !strings.HasPrefix(it.why, "in inputs"))
+		ok = ok && (!within(dir, abs) || !it.isDeclared())
 	}
 	if !ok {
 		pi.report.warn(n.diag(path, what+", too much to copy: only the files named in `inputs` are included", tooLargeHint))

@@ -22,29 +22,29 @@ type specChecker struct {
 }
 
 // check reports keys that exclude or require each other.
-func (d *specChecker) check() {
-	checkOneProgram(d.report, d.root, "")
-	d.checkVariablesUnique("env", "passEnv", "secrets")
-	d.checkCheckpoint()
-	if d.root.entry("run") == nil && d.root.entry("command") == nil && d.root.entry("multiNode") == nil && !d.hasUnknownKeys {
-		d.errorf(d.root, "", "add `command: [program, argument, …]` or `run: a shell line`", "the job file has neither command nor run")
+func (c *specChecker) check() {
+	checkOneProgram(c.report, c.root, "")
+	c.checkVariablesUnique("env", "passEnv", "secrets")
+	c.checkCheckpoint()
+	if c.root.entry("run") == nil && c.root.entry("command") == nil && c.root.entry("multiNode") == nil && !c.hasUnknownKeys {
+		c.errorf(c.root, "", "add `command: [program, argument, …]` or `run: a shell line`", "the job file has neither command nor run")
 	}
 	var first *entry
-	for i, e := range d.root.entries {
+	for i, e := range c.root.entries {
 		switch e.key.text {
 		case "sweep", "map", "array", "multiNode":
 			if first != nil {
-				d.errorf(e.key, e.key.text, "keep one of them", "%s and %s are mutually exclusive", first.key.text, e.key.text)
+				c.errorf(e.key, e.key.text, "keep one of them", "%s and %s are mutually exclusive", first.key.text, e.key.text)
 			}
-			first = &d.root.entries[i]
+			first = &c.root.entries[i]
 		}
 	}
 	array := first != nil && first.key.text != "multiNode"
 	if !array {
-		d.checkNotArray(first != nil)
+		c.checkNotArray(first != nil)
 	}
 	if first != nil && !array {
-		d.checkMultiNode(first.val)
+		c.checkMultiNode(first.val)
 	}
 }
 
@@ -63,10 +63,10 @@ func checkOneProgram(r *report, n *node, path string) {
 
 // checkVariablesUnique reports a variable that is defined twice under the given
 // keys.
-func (d *specChecker) checkVariablesUnique(keys ...string) {
+func (c *specChecker) checkVariablesUnique(keys ...string) {
 	seen := map[string]string{}
 	for _, key := range keys {
-		v := d.root.get(key)
+		v := c.root.get(key)
 		names := listItems(v)
 		if v != nil && v.kind == kindMap {
 			for _, e := range v.entries {
@@ -78,7 +78,7 @@ func (d *specChecker) checkVariablesUnique(keys ...string) {
 				continue
 			}
 			if first := seen[n.text]; first != "" {
-				d.errorf(n, indexPath(key, i), "remove one of them", "%s is already defined in %s", clip(n.text, 60), first)
+				c.errorf(n, indexPath(key, i), "remove one of them", "%s is already defined in %s", clip(n.text, 60), first)
 				continue
 			}
 			seen[n.text] = key
@@ -87,128 +87,128 @@ func (d *specChecker) checkVariablesUnique(keys ...string) {
 }
 
 // checkCheckpoint checks `checkpoint` against the other keys of the file.
-func (d *specChecker) checkCheckpoint() {
-	c := d.root.entry("checkpoint")
-	if c == nil {
+func (c *specChecker) checkCheckpoint() {
+	ckpt := c.root.entry("checkpoint")
+	if ckpt == nil {
 		return
 	}
-	if d.root.get("workdir") != nil {
-		d.errorf(c.key, "checkpoint", "remove `workdir:`", "checkpoint cannot be used with workdir: each task needs its own working directory")
+	if c.root.get("workdir") != nil {
+		c.errorf(ckpt.key, "checkpoint", "remove `workdir:`", "checkpoint cannot be used with workdir: each task needs its own working directory")
 	}
-	if r := c.val.get("ranks"); r != nil {
-		switch m := d.spec.GetMultiNode(); {
+	if r := ckpt.val.get("ranks"); r != nil {
+		switch m := c.spec.GetMultiNode(); {
 		case m == nil:
-			d.errorf(r, "checkpoint.ranks", "remove it", "checkpoint.ranks applies only to multi-node jobs")
-		case d.spec.GetCheckpoint().GetOwnRanks() && sharding.MinNodes(m) != m.GetNodes():
-			d.errorf(r, "checkpoint.ranks", "use a fixed number of nodes, or `ranks: all`", "`ranks: own` needs a fixed number of nodes: a smaller attempt would lose the checkpoints of the missing ranks")
+			c.errorf(r, "checkpoint.ranks", "remove it", "checkpoint.ranks applies only to multi-node jobs")
+		case c.spec.GetCheckpoint().GetOwnRanks() && sharding.MinNodes(m) != m.GetNodes():
+			c.errorf(r, "checkpoint.ranks", "use a fixed number of nodes, or `ranks: all`", "`ranks: own` needs a fixed number of nodes: a smaller attempt would lose the checkpoints of the missing ranks")
 		}
 	}
-	if b := c.val.get("keep").get("best"); b != nil && d.root.get("metric") == nil {
-		d.errorf(b, "checkpoint.keep.best", "add `metric: {name: val_loss, goal: min}`", "checkpoint.keep.best needs a metric to rank checkpoints by")
+	if b := ckpt.val.get("keep").get("best"); b != nil && c.root.get("metric") == nil {
+		c.errorf(b, "checkpoint.keep.best", "add `metric: {name: val_loss, goal: min}`", "checkpoint.keep.best needs a metric to rank checkpoints by")
 	}
-	mode := c.val.get("mode")
-	if e := c.val.entry("hook"); e != nil && mode == nil && c.val.entry("signal") != nil {
-		d.errorf(e.key, "checkpoint.hook", "keep one of them", "checkpoint.signal and checkpoint.hook are mutually exclusive")
+	mode := ckpt.val.get("mode")
+	if e := ckpt.val.entry("hook"); e != nil && mode == nil && ckpt.val.entry("signal") != nil {
+		c.errorf(e.key, "checkpoint.hook", "keep one of them", "checkpoint.signal and checkpoint.hook are mutually exclusive")
 	}
 	for _, key := range []string{"signal", "hook"} {
-		switch e := c.val.entry(key); {
+		switch e := ckpt.val.entry(key); {
 		case e != nil && mode != nil && !strings.EqualFold(mode.text, key):
-			d.errorf(e.key, "checkpoint."+key, "write `mode: "+key+"`", "checkpoint.%s has no effect with `mode: %s`", key, mode.text)
+			c.errorf(e.key, "checkpoint."+key, "write `mode: "+key+"`", "checkpoint.%s has no effect with `mode: %s`", key, mode.text)
 		case e == nil && key == "hook" && mode != nil && strings.EqualFold(mode.text, key):
-			d.errorf(mode, "checkpoint.mode", "add `hook: ./save`, a command that writes the directory", "checkpoint.mode is hook, but checkpoint.hook is not set")
+			c.errorf(mode, "checkpoint.mode", "add `hook: ./save`, a command that writes the directory", "checkpoint.mode is hook, but checkpoint.hook is not set")
 		}
 	}
 }
 
 // checkNotArray reports keys that only apply to array jobs.
-func (d *specChecker) checkNotArray(multiNode bool) {
+func (c *specChecker) checkNotArray(multiNode bool) {
 	what, hint := "a single job", "it needs `array:`, `sweep:` or `map:`"
 	if multiNode {
 		what, hint = "a multi-node job", "remove it: its ranks start together"
 	}
-	for i, it := range listItems(d.root.get("dependsOn")) {
+	for i, it := range listItems(c.root.get("dependsOn")) {
 		if t := it.get("type"); t != nil && t.isScalar() && !strings.EqualFold(t.text, "WHOLE") {
-			d.errorf(t, indexPath("dependsOn", i)+".type", hint, "%s applies only to array jobs, but this is %s", fmt.Sprintf("%q", t.text), what)
+			c.errorf(t, indexPath("dependsOn", i)+".type", hint, "%s applies only to array jobs, but this is %s", fmt.Sprintf("%q", t.text), what)
 		}
 	}
-	if g := d.spec.GetResources().GetGpuRequest(); g.GetAuto() {
-		n := d.root.get("resources").get("gpu")
+	if g := c.spec.GetResources().GetGpuRequest(); g.GetAuto() {
+		n := c.root.get("resources").get("gpu")
 		if share := n.get("share"); share != nil {
 			n = share
 		}
-		d.errorf(n, "resources.gpu", "write a share such as `gpu: 0.25`; `auto` learns it from the first tasks of an array", "`gpu: auto` applies only to array jobs, but this is %s", what)
+		c.errorf(n, "resources.gpu", "write a share such as `gpu: 0.25`; `auto` learns it from the first tasks of an array", "`gpu: auto` applies only to array jobs, but this is %s", what)
 	}
-	if c := d.root.entry("concurrency"); c != nil && multiNode {
-		d.errorf(c.key, "concurrency", "remove it", "concurrency applies only to array jobs: the ranks of a multi-node job start together")
+	if limit := c.root.entry("concurrency"); limit != nil && multiNode {
+		c.errorf(limit.key, "concurrency", "remove it", "concurrency applies only to array jobs: the ranks of a multi-node job start together")
 	}
-	if e := d.root.get("checkpoint").entry("every"); e != nil && multiNode {
-		d.errorf(e.key, "checkpoint.every", "remove it, and have all ranks run `volley checkpoint commit --step N`", "checkpoint.every does not apply to multi-node jobs: only the ranks know when their files are consistent")
+	if e := c.root.get("checkpoint").entry("every"); e != nil && multiNode {
+		c.errorf(e.key, "checkpoint.every", "remove it, and have all ranks run `volley checkpoint commit --step N`", "checkpoint.every does not apply to multi-node jobs: only the ranks know when their files are consistent")
 	}
 	for _, key := range []string{"mode", "signal", "hook"} {
-		if e := d.root.get("checkpoint").entry(key); e != nil && multiNode {
-			d.errorf(e.key, "checkpoint."+key, "remove it, and call `volley checkpoint commit` in each rank", "checkpoint.%s does not apply to multi-node jobs: their ranks decide when to save", key)
+		if e := c.root.get("checkpoint").entry(key); e != nil && multiNode {
+			c.errorf(e.key, "checkpoint."+key, "remove it, and call `volley checkpoint commit` in each rank", "checkpoint.%s does not apply to multi-node jobs: their ranks decide when to save", key)
 		}
 	}
-	if l := d.root.entry("limits"); l != nil && multiNode {
-		d.errorf(l.key, "limits", "remove it, and take permits in the program", "limits does not apply to multi-node jobs: their ranks start together")
+	if l := c.root.entry("limits"); l != nil && multiNode {
+		c.errorf(l.key, "limits", "remove it, and take permits in the program", "limits does not apply to multi-node jobs: their ranks start together")
 	}
 }
 
 // checkMultiNode checks the keys of a multi-node job against each other.
-func (d *specChecker) checkMultiNode(n *node) {
+func (c *specChecker) checkMultiNode(n *node) {
 	const path = "multiNode"
-	m := d.spec.GetMultiNode()
+	m := c.spec.GetMultiNode()
 	if m.GetNodes() == 0 {
 		return // already reported
 	}
 	groups := listItems(n.get("groups"))
 	for i, it := range groups {
-		if i >= len(m.Groups) || it.get("nodes") == nil || !d.readGroupRange(it.get("nodes"), indexPath(path+".groups", i)+".nodes", m.Nodes, m.Groups[i]) {
+		if i >= len(m.Groups) || it.get("nodes") == nil || !c.readGroupRange(it.get("nodes"), indexPath(path+".groups", i)+".nodes", m.Nodes, m.Groups[i]) {
 			return
 		}
 		if m.Groups[i].GetResources().GetGpuRequest().GetAuto() {
-			d.errorf(it.get("resources").get("gpu"), indexPath(path+".groups", i)+".resources.gpu", "write a share such as `gpu: 0.25`", "`gpu: auto` applies only to array jobs, but this is a multi-node job")
+			c.errorf(it.get("resources").get("gpu"), indexPath(path+".groups", i)+".resources.gpu", "write a share such as `gpu: 0.25`", "`gpu: auto` applies only to array jobs, but this is a multi-node job")
 		}
 	}
 	if total := sharding.Ranks(m); total > sharding.MaxRanks {
-		d.errorf(n, path, "", "%s has %d ranks; the maximum is %d", path, total, sharding.MaxRanks)
+		c.errorf(n, path, "", "%s has %d ranks; the maximum is %d", path, total, sharding.MaxRanks)
 		return
 	}
 	switch least := max(m.MinNodes, 1); {
 	case m.MainNode >= m.Nodes:
-		d.errorf(n.get("main"), path+".main", fmt.Sprintf("the nodes of this job are numbered 0 to %d", m.Nodes-1), "%s.main: there is no node %d", path, m.MainNode)
+		c.errorf(n.get("main"), path+".main", fmt.Sprintf("the nodes of this job are numbered 0 to %d", m.Nodes-1), "%s.main: there is no node %d", path, m.MainNode)
 		return
 	case m.MinNodes > 0 && m.MainNode >= least:
-		d.errorf(n.get("main"), path+".main", fmt.Sprintf("an attempt may have only %d nodes: choose 0 to %d", least, least-1), "%s.main: node %d is not in every attempt", path, m.MainNode)
+		c.errorf(n.get("main"), path+".main", fmt.Sprintf("an attempt may have only %d nodes: choose 0 to %d", least, least-1), "%s.main: node %d is not in every attempt", path, m.MainNode)
 		return
 	}
-	if d.hasUnknownKeys {
+	if c.hasUnknownKeys {
 		return
 	}
-	d.checkNodePrograms(n, groups, m)
+	c.checkNodePrograms(n, groups, m)
 }
 
 // readGroupRange reads the node range of a group, in a job with the given
 // number of nodes.
-func (d *specChecker) readGroupRange(n *node, path string, nodes uint32, g *volleyv1.NodeGroup) bool {
+func (c *specChecker) readGroupRange(n *node, path string, nodes uint32, g *volleyv1.NodeGroup) bool {
 	const want = `a range such as "0", "1:", ":3" or "0:3"`
 	last := int64(nodes) - 1
 	if n.kind == kindMap && len(n.entries) == 1 && n.entries[0].val.kind == kindNull {
-		d.errorf(n, path, fmt.Sprintf("a colon at the end makes a mapping in YAML: write \"%s:\" in quotes", clip(n.entries[0].key.text, 20)), "%s must be %s, not a mapping", path, want)
+		c.errorf(n, path, fmt.Sprintf("a colon at the end makes a mapping in YAML: write \"%s:\" in quotes", clip(n.entries[0].key.text, 20)), "%s must be %s, not a mapping", path, want)
 		return false
 	}
 	if !n.isScalar() {
-		d.errorf(n, path, "", "%s must be %s, not %s", path, want, n.describe())
+		c.errorf(n, path, "", "%s must be %s, not %s", path, want, n.describe())
 		return false
 	}
 	a, b, ok := parseNodeRange(n.text, last)
 	switch {
 	case !ok:
-		d.errorf(n, path, "", "%s must be %s, not %s", path, want, n.describe())
+		c.errorf(n, path, "", "%s must be %s, not %s", path, want, n.describe())
 	case a > b && a <= last:
-		d.errorf(n, path, fmt.Sprintf("write \"%d:%d\"", b, a), "%s: %s ends before it begins", path, n.describe())
+		c.errorf(n, path, fmt.Sprintf("write \"%d:%d\"", b, a), "%s: %s ends before it begins", path, n.describe())
 	case a > last || b > last:
-		d.errorf(n, path, fmt.Sprintf("the nodes of this job are numbered 0 to %d", last), "%s: there is no node %d", path, max(min(b, math.MaxInt32), a))
+		c.errorf(n, path, fmt.Sprintf("the nodes of this job are numbered 0 to %d", last), "%s: there is no node %d", path, max(min(b, math.MaxInt32), a))
 	default:
 		g.First, g.Count = uint32(a), uint32(b-a+1)
 		return true
@@ -218,34 +218,34 @@ func (d *specChecker) readGroupRange(n *node, path string, nodes uint32, g *voll
 
 // checkNodePrograms reports nodes without a program, and jobs that would never
 // end.
-func (d *specChecker) checkNodePrograms(n *node, groups []*node, m multiNode) {
+func (c *specChecker) checkNodePrograms(n *node, groups []*node, m multiNode) {
 	idle, least := true, m.MinNodes
 	if least == 0 {
 		least = m.Nodes
 	}
 	for i := range m.GetNodes() {
-		command, run, only := sharding.RankCommand(d.spec, i)
+		command, run, only := sharding.RankCommand(c.spec, i)
 		switch {
 		case only && i == m.MainNode && m.End == volleyv1.GangEnd_GANG_END_MAIN:
 			for k, g := range m.Groups {
 				if g == sharding.GroupOf(m, i) {
-					d.errorf(groups[k].entry("hostOnly").key, indexPath("multiNode.groups", k)+".hostOnly", "give the main node a command", "the job ends with its main node, and node %d runs nothing", i)
+					c.errorf(groups[k].entry("hostOnly").key, indexPath("multiNode.groups", k)+".hostOnly", "give the main node a command", "the job ends with its main node, and node %d runs nothing", i)
 				}
 			}
 			return
 		case only:
 		case len(command) == 0 && run == "":
-			where, what := d.root, "the job file"
+			where, what := c.root, "the job file"
 			if len(m.Groups) > 0 {
 				where, what = n.get("groups"), fmt.Sprintf("node %d", i)
 			}
-			d.errorf(where, "multiNode.groups", "add `command: [program, argument, …]` or `run: a shell line` to the job, or to a group of that node", "%s has neither command nor run", what)
+			c.errorf(where, "multiNode.groups", "add `command: [program, argument, …]` or `run: a shell line` to the job, or to a group of that node", "%s has neither command nor run", what)
 			return
 		case i < least: // the other nodes are not in every attempt
 			idle = false
 		}
 	}
 	if idle {
-		d.errorf(n.get("groups"), "multiNode.groups", "give a node a command, such as mpirun", "all required nodes are hostOnly: nothing would run, and the job would never end")
+		c.errorf(n.get("groups"), "multiNode.groups", "give a node a command, such as mpirun", "all required nodes are hostOnly: nothing would run, and the job would never end")
 	}
 }

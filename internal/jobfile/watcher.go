@@ -117,7 +117,7 @@ func (w *watcher) isCovered(path string, dir bool) bool {
 func (w *watcher) warnUnwatched(ctx context.Context, list []project.Found, n *node, path string) {
 	declared := map[string]bool{} // directories for which `inputs` says what matters
 	for abs, it := range w.inputs.items {
-		for dir := filepath.Dir(abs); strings.HasPrefix(it.why, "in inputs") && !declared[dir]; dir = filepath.Dir(dir) {
+		for dir := filepath.Dir(abs); it.isDeclared() && !declared[dir]; dir = filepath.Dir(dir) {
 			declared[dir] = true
 		}
 	}

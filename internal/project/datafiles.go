@@ -19,7 +19,7 @@ var (
 )
 
 const (
-	// listSample ends the scan of a list when fewer than one in so many lines
+	// listSample ends the scan of a list when fewer than one in this many lines
 	// name a file.
 	listSample = 5
 	// pickleHead is how many bytes of a pickle are searched for classes.
