@@ -3,14 +3,12 @@
 // Package jobfile reads the strict YAML job file and makes a [volleyv1.JobSpec]
 // of it: one form for one task and for 10^8.
 //
-// [Parse] is pure: it looks at the text only, and checks everything that does
-// not depend on other files (keys, types, ranges, the parameter space, the
-// placeholders of a sweep). [Load] reads the file, parses it, and then looks at
-// the disk around it: the inputs that the job names, the table of a
-// `sampler: file`, the data set of a map, the working directory, and what the
-// programs need beside them (package project). Load reads each of those files
-// once, and blocks until it is done or its context ends. It writes only a cache
-// of the digests of large files and environments, in the user's cache
+// [Load] first checks everything that does not depend on other files (keys,
+// types, ranges, the parameter space, the placeholders of a sweep). Then it
+// reads the inputs that the job names, the table of a `sampler: file`, the data
+// set of a map, and what the programs need (package project). It reads each
+// file once, and blocks until it is done or its context ends. It writes only a
+// cache of the digests of large files and environments, in the user's cache
 // directory.
 //
 // Structure. The text becomes a tree of nodes (yaml.go). A decoder fills the
@@ -19,7 +17,7 @@
 // fills an inputSet, with the help of commandInputs, programInputs and watcher,
 // and a digester hashes the inputs.
 //
-// Errors. Both return an [*Error]: a list of [Diagnostic], in the order of the
+// Errors. Load returns an [*Error]: a list of [Diagnostic], in the order of the
 // file, each with file, line, column, the source line with a caret, the path of
 // the key, and what to do. Checks come in stages (syntax, keys and types,
 // meaning, disk) and a stage with errors is the last, because follow-up errors

@@ -90,7 +90,7 @@ type InputFile struct {
 // File is a job file whose text is valid. Load checks the files and data sets
 // that it names.
 type File struct {
-	// Name is the name that Parse was given.
+	// Name is the file's name in diagnostics.
 	Name string
 	// Spec is what the text says: no inputs, no table of a `sampler: file`,
 	// no manifest, directories as written.

@@ -17,12 +17,8 @@ type document struct {
 	size uint64
 }
 
-// Parse checks the text of a job file without reading other files. name is used
+// parse checks the text of a job file without reading other files. name is used
 // in diagnostics. The error is an *Error.
-func Parse(name string, src []byte) (*File, error) {
-	return parse(name, src, Options{})
-}
-
 func parse(name string, src []byte, o Options) (*File, error) {
 	text, ds := normalise(name, src)
 	var root *node

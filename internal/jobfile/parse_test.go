@@ -316,3 +316,8 @@ func TestFormat(t *testing.T) {
 		t.Errorf("Error is %q", got)
 	}
 }
+
+// Parse checks a text without overrides.
+func Parse(name string, src []byte) (*File, error) {
+	return parse(name, src, Options{})
+}
