@@ -79,7 +79,7 @@ func TestLeaderLeaves(t *testing.T) {
 			if now == old {
 				t.Fatalf("%s leads in its own place", id)
 			}
-			if err := endsItself(t, c.server(old)); !errors.Is(err, ErrRemoved) || !strings.Contains(err.Error(), "to take "+id+" in again, join with a new directory") {
+			if err := endsItself(t, c.server(old)); !errors.Is(err, ErrRemoved) || !strings.Contains(err.Error(), "to add "+id+" again, join with a new directory") {
 				t.Errorf("the one that left says %v", err)
 			}
 			list, err := volleyv1.NewCoordinatorServiceClient(c.server(now).Conn()).ListCoordinators(ctx, &volleyv1.ListCoordinatorsRequest{})

@@ -255,7 +255,7 @@ func TestUnknownOutcome(t *testing.T) {
 		if key != "" && (err != nil || r.GetJobId() != "c" || c.count() != 1) {
 			t.Errorf("with a key: %v, %v", r, err)
 		}
-		if key == "" && (status.Code(err) != codes.Unavailable || c.count() != 0 || !strings.Contains(err.Error(), "is not known")) {
+		if key == "" && (status.Code(err) != codes.Unavailable || c.count() != 0 || !strings.Contains(err.Error(), "is unknown")) {
 			t.Errorf("without a key: %v, c served %d", err, c.count())
 		}
 	}
