@@ -176,7 +176,7 @@ type WaitTier int32
 
 const (
 	WaitTier_WAIT_TIER_UNSPECIFIED WaitTier = 0
-	// It does not wait: it runs, or has ended.
+	// It is not waiting: it is running or has ended.
 	WaitTier_WAIT_TIER_NONE WaitTier = 1
 	// No node of the cluster could ever run it.
 	WaitTier_WAIT_TIER_MISCONFIGURED WaitTier = 2
@@ -254,13 +254,14 @@ type NodeState int32
 const (
 	NodeState_NODE_STATE_UNSPECIFIED NodeState = 0
 	NodeState_NODE_STATE_READY       NodeState = 1
-	// The session is cut, its lease has not run out: its tasks may still run.
+	// The session is down but its lease has not expired: its tasks may still be
+	// running.
 	NodeState_NODE_STATE_DISCONNECTED NodeState = 2
-	// Takes no new work; some that it has goes on.
+	// Takes no new work, and still has some.
 	NodeState_NODE_STATE_DRAINING NodeState = 3
-	// Nothing was heard of it for longer than its lease.
+	// It was silent for longer than its lease.
 	NodeState_NODE_STATE_LOST NodeState = 4
-	// Its worker has said goodbye.
+	// Its worker has shut down cleanly.
 	NodeState_NODE_STATE_LEFT NodeState = 5
 	// Takes no new work and has none.
 	NodeState_NODE_STATE_DRAINED NodeState = 6
@@ -330,10 +331,10 @@ const (
 	DeviceState_DEVICE_STATE_CORDONED DeviceState = 2
 	// It has failed, and was taken out of use.
 	DeviceState_DEVICE_STATE_FAILED DeviceState = 3
-	// It has failed, and is given last: too many of its pool are out of use to take
-	// it out by itself.
+	// It has failed, but too many devices of its pool are out of use to cordon it
+	// automatically. It is used last.
 	DeviceState_DEVICE_STATE_SUSPECT DeviceState = 4
-	// Its node does not see it any more.
+	// Its node no longer sees it.
 	DeviceState_DEVICE_STATE_GONE DeviceState = 5
 )
 
@@ -390,11 +391,11 @@ const (
 	GossipState_GOSSIP_STATE_UNSPECIFIED GossipState = 0
 	// It answers some member.
 	GossipState_GOSSIP_STATE_ALIVE GossipState = 1
-	// Some member had no answer twice, and it has not refuted that yet.
+	// A member got no answer twice, and the node has not refuted that yet.
 	GossipState_GOSSIP_STATE_SUSPECT GossipState = 2
-	// Nobody had an answer for long enough.
+	// No member has had an answer for too long.
 	GossipState_GOSSIP_STATE_DEAD GossipState = 3
-	// It said that it goes.
+	// It announced that it is leaving.
 	GossipState_GOSSIP_STATE_LEFT GossipState = 4
 )
 
@@ -446,14 +447,14 @@ func (GossipState) EnumDescriptor() ([]byte, []int) {
 type SubmitJobRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Spec  *JobSpec               `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
-	// A repeated submit with the same key answers with the first one's job.
-	// Kept as long as the job. Empty: none.
+	// A repeated submit with the same key returns the first job. The key is kept
+	// as long as the job. Empty: none.
 	IdempotencyKey string `protobuf:"bytes,2,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
-	// Take over the results of points that succeeded in earlier jobs of the
-	// same name, by point identity.
+	// Reuse the results of points that succeeded in earlier jobs of the same
+	// name, by point identity.
 	Reuse bool `protobuf:"varint,3,opt,name=reuse,proto3" json:"reuse,omitempty"`
-	// With `reuse`: also results that another command, program or environment has
-	// made, for the same parameters or records.
+	// With `reuse`: also reuse results that another command, program or
+	// environment produced for the same parameters or records.
 	KeepDone      bool `protobuf:"varint,4,opt,name=keep_done,json=keepDone,proto3" json:"keep_done,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -639,22 +640,22 @@ type PlanJobResponse struct {
 	Reused uint64 `protobuf:"varint,2,opt,name=reused,proto3" json:"reused,omitempty"`
 	// Points no earlier job of the name had.
 	NewPoints uint64 `protobuf:"varint,3,opt,name=new_points,json=newPoints,proto3" json:"new_points,omitempty"`
-	// The parameters existed before, command or inputs differ.
+	// An earlier job had the parameters, but the command or inputs differ.
 	Changed uint64 `protobuf:"varint,4,opt,name=changed,proto3" json:"changed,omitempty"`
 	// The same identity existed and failed or was never finished.
 	Failed uint64 `protobuf:"varint,5,opt,name=failed,proto3" json:"failed,omitempty"`
-	// For people: which input or part of the command differs, e.g.
-	// "train.py changed since job 4".
+	// For users: which input or part of the command differs, e.g. "train.py
+	// changed since job 4".
 	Reasons []string `protobuf:"bytes,6,rep,name=reasons,proto3" json:"reasons,omitempty"`
 	// Newest earlier job of the name. Empty: none.
 	PreviousJobId string `protobuf:"bytes,7,opt,name=previous_job_id,json=previousJobId,proto3" json:"previous_job_id,omitempty"`
 	// Newest job of the name that has neither ended nor been cancelled. Empty:
 	// none.
 	LiveJobId string `protobuf:"bytes,8,opt,name=live_job_id,json=liveJobId,proto3" json:"live_job_id,omitempty"`
-	// The live job does all of it: the same points, command and inputs.
+	// The live job does the same work: the same points, command and inputs.
 	SameWork bool `protobuf:"varint,9,opt,name=same_work,json=sameWork,proto3" json:"same_work,omitempty"`
-	// The same identity waits or runs in a live job. A submit does not wait for
-	// it: the point runs in both.
+	// The same identity is waiting or running in a live job. A submit does not
+	// wait for it: the point runs in both jobs.
 	InProgress    uint64 `protobuf:"varint,10,opt,name=in_progress,json=inProgress,proto3" json:"in_progress,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -763,7 +764,7 @@ func (x *PlanJobResponse) GetInProgress() uint64 {
 type DescribeJobsRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	JobIds []string               `protobuf:"bytes,1,rep,name=job_ids,json=jobIds,proto3" json:"job_ids,omitempty"`
-	// Answer with the specs too.
+	// Include the specs.
 	WithSpec      bool `protobuf:"varint,2,opt,name=with_spec,json=withSpec,proto3" json:"with_spec,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -860,12 +861,12 @@ func (x *DescribeJobsResponse) GetJobs() []*JobDetail {
 type JobDetail struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Job   *Job                   `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
-	// Set when the id named a task, or the job is a single one.
+	// The task. Set if the id named one, or the job is a single job.
 	Child *Child   `protobuf:"bytes,2,opt,name=child,proto3" json:"child,omitempty"`
 	Spec  *JobSpec `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
 	// Ids resolved at submit.
 	DependsOn []*Dependency `protobuf:"bytes,4,rep,name=depends_on,json=dependsOn,proto3" json:"depends_on,omitempty"`
-	// Not set: nothing is worth saying, or too little is known to say it.
+	// Not set: there is little to gain, or too little was measured.
 	SpotAdvice    *SpotAdvice `protobuf:"bytes,20,opt,name=spot_advice,json=spotAdvice,proto3" json:"spot_advice,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -936,20 +937,20 @@ func (x *JobDetail) GetSpotAdvice() *SpotAdvice {
 	return nil
 }
 
-// SpotAdvice says how a job would lose less by Spot machines that are taken away.
+// SpotAdvice says how a job could lose less work to preempted Spot machines.
 type SpotAdvice struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// How often that is for a machine and hour where its tasks may run, and of how many it
-	// was measured.
+	// Preemptions per machine and hour where its tasks may run, and the number of
+	// preemptions that this is based on.
 	TakenPerHour float64 `protobuf:"fixed64,1,opt,name=taken_per_hour,json=takenPerHour,proto3" json:"taken_per_hour,omitempty"`
 	Taken        uint64  `protobuf:"varint,2,opt,name=taken,proto3" json:"taken,omitempty"`
 	// How long a task takes, on average.
 	TaskMs int64 `protobuf:"varint,3,opt,name=task_ms,json=taskMs,proto3" json:"task_ms,omitempty"`
-	// Without checkpoints: how much work is done again, as a part of all that is of use, and
-	// how long tasks could be for a twentieth.
+	// Without checkpoints: the repeated work as a fraction of the useful work,
+	// and the task length at which that would be 5 %.
 	Repeated float64 `protobuf:"fixed64,4,opt,name=repeated,proto3" json:"repeated,omitempty"`
 	LengthMs int64   `protobuf:"varint,5,opt,name=length_ms,json=lengthMs,proto3" json:"length_ms,omitempty"`
-	// With checkpoints: how long one takes, and how often to make one.
+	// With checkpoints: how long one takes, and the advised interval.
 	CheckpointMs  int64 `protobuf:"varint,6,opt,name=checkpoint_ms,json=checkpointMs,proto3" json:"checkpoint_ms,omitempty"`
 	EveryMs       int64 `protobuf:"varint,7,opt,name=every_ms,json=everyMs,proto3" json:"every_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1040,7 +1041,7 @@ type ListJobsRequest struct {
 	// Empty: all.
 	States []JobState `protobuf:"varint,1,rep,packed,name=states,proto3,enum=volley.v1.JobState" json:"states,omitempty"`
 	Queue  string     `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
-	// Name; a final '*' matches any rest.
+	// Name; a final '*' matches any suffix.
 	Name   string   `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
 	Labels []*Label `protobuf:"bytes,4,rep,name=labels,proto3" json:"labels,omitempty"`
 	// Unix milliseconds, on the sort time; 0: open.
@@ -1053,7 +1054,7 @@ type ListJobsRequest struct {
 	PageToken string `protobuf:"bytes,10,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// Who submitted it.
 	User string `protobuf:"bytes,11,opt,name=user,proto3" json:"user,omitempty"`
-	// Only those of who calls. Exclusive with `user`.
+	// Only the caller's jobs. Exclusive with `user`.
 	Mine          bool `protobuf:"varint,12,opt,name=mine,proto3" json:"mine,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1623,8 +1624,7 @@ func (*TerminateJobResponse) Descriptor() ([]byte, []int) {
 type RerunJobRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	JobId string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
-	// Failed tasks only; else all. Tasks that were cancelled count as
-	// failed.
+	// Only failed tasks, which includes cancelled ones; otherwise all.
 	FailedOnly    bool `protobuf:"varint,2,opt,name=failed_only,json=failedOnly,proto3" json:"failed_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1808,12 +1808,12 @@ type ReadLogsRequest struct {
 	Attempt uint32 `protobuf:"varint,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	// Empty: both.
 	Streams []LogStream `protobuf:"varint,3,rep,packed,name=streams,proto3,enum=volley.v1.LogStream" json:"streams,omitempty"`
-	// Go on until the attempt has ended.
+	// Keep streaming until the attempt has ended.
 	Follow bool `protobuf:"varint,4,opt,name=follow,proto3" json:"follow,omitempty"`
-	// Only the last so many bytes of each stream; 0: all.
+	// Only this many bytes from the end of each stream; 0: all.
 	TailBytes int64 `protobuf:"varint,5,opt,name=tail_bytes,json=tailBytes,proto3" json:"tail_bytes,omitempty"`
-	// What was read before. The answer goes on behind it, for a client whose coordinator went
-	// away in the middle. Not with `tail_bytes`.
+	// What the client has already read. The response resumes after it, for a
+	// client that lost its coordinator midway. Not with `tail_bytes`.
 	After         []*LogPosition `protobuf:"bytes,6,rep,name=after,proto3" json:"after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1897,7 +1897,7 @@ type LogPosition struct {
 	Stream  LogStream              `protobuf:"varint,1,opt,name=stream,proto3,enum=volley.v1.LogStream" json:"stream,omitempty"`
 	Attempt uint32                 `protobuf:"varint,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	Bytes   int64                  `protobuf:"varint,3,opt,name=bytes,proto3" json:"bytes,omitempty"`
-	// Which rank wrote it, where all ranks of a multi-node job are asked for.
+	// The rank that wrote it, if all ranks of a multi-node job are requested.
 	Index         uint64 `protobuf:"varint,4,opt,name=index,proto3" json:"index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1965,13 +1965,14 @@ type ReadLogsResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Stream LogStream              `protobuf:"varint,1,opt,name=stream,proto3,enum=volley.v1.LogStream" json:"stream,omitempty"`
 	Data   []byte                 `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
-	// Which rank said it, when the output of all ranks of a multi-node job was asked
-	// for: whole lines of one rank each.
+	// The rank that wrote it, if all ranks of a multi-node job were requested.
+	// Each message then has whole lines of one rank.
 	Index uint64 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
-	// Which attempt of the task said it; 0 of a coordinator that does not know `after`.
+	// The attempt that wrote it; 0 from a coordinator that does not support
+	// `after`.
 	Attempt uint32 `protobuf:"varint,4,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	// Where `data` ends in the stream, in bytes from its beginning: a request with `after` goes
-	// on there. Set for ranks, and with `tail_bytes` where `follow` is not set. 0: not known.
+	// The offset in the stream at which `data` ends, in bytes, for `after`. Set
+	// for ranks, and with `tail_bytes` unless `follow` is set. 0: not known.
 	Position      int64 `protobuf:"varint,5,opt,name=position,proto3" json:"position,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2048,11 +2049,12 @@ type ReadJobLogsRequest struct {
 	JobId string `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	// Empty: all.
 	States []JobState `protobuf:"varint,2,rep,packed,name=states,proto3,enum=volley.v1.JobState" json:"states,omitempty"`
-	// Of each task; 0: its last. Tasks without it are left out.
+	// The attempt of each task; 0: its last. Tasks without that attempt are left
+	// out.
 	Attempt uint32 `protobuf:"varint,3,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	// Empty: both.
 	Streams []LogStream `protobuf:"varint,4,rep,packed,name=streams,proto3,enum=volley.v1.LogStream" json:"streams,omitempty"`
-	// Only the last so many bytes of each stream; 0: all.
+	// Only this many bytes from the end of each stream; 0: all.
 	TailBytes int64 `protobuf:"varint,5,opt,name=tail_bytes,json=tailBytes,proto3" json:"tail_bytes,omitempty"`
 	// Tasks before this one are left out.
 	FirstIndex    uint64 `protobuf:"varint,6,opt,name=first_index,json=firstIndex,proto3" json:"first_index,omitempty"`
@@ -2183,9 +2185,9 @@ type TaskLog struct {
 	Attempt uint32                 `protobuf:"varint,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	Stream  LogStream              `protobuf:"varint,3,opt,name=stream,proto3,enum=volley.v1.LogStream" json:"stream,omitempty"`
 	Data    []byte                 `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`
-	// Why the output of the task, or the rest of it, cannot be read: the gRPC code and text that
-	// ReadLogs would answer with. NOT_FOUND is only said of results that were taken over from
-	// another job. Other tasks follow.
+	// Why the task's output, or the rest of it, cannot be read: the gRPC code and
+	// message that ReadLogs would return. NOT_FOUND is reported only for results
+	// reused from another job. Other tasks still follow.
 	ErrorCode     int32  `protobuf:"varint,5,opt,name=error_code,json=errorCode,proto3" json:"error_code,omitempty"`
 	Error         string `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2337,8 +2339,8 @@ func (x *ListResultsRequest) GetLimit() uint64 {
 type ListResultsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Rows  []*Child               `protobuf:"bytes,1,rep,name=rows,proto3" json:"rows,omitempty"`
-	// Sorted by the metric: how many tasks have a value of it, whatever `limit` says. Only in
-	// the first message.
+	// When sorted by the metric: the number of tasks with a value, regardless of
+	// `limit`. Only in the first message.
 	Ranked        uint64 `protobuf:"varint,2,opt,name=ranked,proto3" json:"ranked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2436,14 +2438,15 @@ type ExplainJobResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	State JobState               `protobuf:"varint,1,opt,name=state,proto3,enum=volley.v1.JobState" json:"state,omitempty"`
 	Tier  WaitTier               `protobuf:"varint,2,opt,name=tier,proto3,enum=volley.v1.WaitTier" json:"tier,omitempty"`
-	// The one true reason, one sentence with numbers.
+	// The main reason, in one sentence with numbers.
 	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	// What would change it, one sentence. Empty: nothing to do.
 	Remedy string `protobuf:"bytes,4,opt,name=remedy,proto3" json:"remedy,omitempty"`
-	// Failed jobs: failures grouped by reason and exit code, most first.
+	// For failed jobs: failures grouped by reason and exit code, most frequent
+	// first.
 	Failures []*FailureGroup `protobuf:"bytes,5,rep,name=failures,proto3" json:"failures,omitempty"`
-	// What workers remark on tasks that succeeded, for instance that their
-	// results.json could not be read: grouped by text, most first.
+	// Workers' remarks on tasks that succeeded, for example that results.json
+	// could not be read. Grouped by text, most frequent first.
 	Remarks       []*FailureGroup `protobuf:"bytes,6,rep,name=remarks,proto3" json:"remarks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2637,8 +2640,8 @@ func (*ListNodesRequest) Descriptor() ([]byte, []int) {
 type ListNodesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Nodes []*Node                `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
-	// Workers that gossip sees and that have never had a session, or are
-	// forgotten. Their state is NODE_STATE_NO_SESSION.
+	// Workers that gossip sees but that never had a session or were removed.
+	// Their state is NODE_STATE_NO_SESSION.
 	Others        []*Node `protobuf:"bytes,2,rep,name=others,proto3" json:"others,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2703,36 +2706,37 @@ type Node struct {
 	ConnectedAt int64    `protobuf:"varint,10,opt,name=connected_at,json=connectedAt,proto3" json:"connected_at,omitempty"`
 	LastSeenAt  int64    `protobuf:"varint,11,opt,name=last_seen_at,json=lastSeenAt,proto3" json:"last_seen_at,omitempty"`
 	Labels      []*Label `protobuf:"bytes,12,rep,name=labels,proto3" json:"labels,omitempty"`
-	// Unix milliseconds since when it is drained on request; 0: it is not.
+	// When the drain was requested, in Unix milliseconds; 0: no drain.
 	DrainSince int64 `protobuf:"varint,20,opt,name=drain_since,json=drainSince,proto3" json:"drain_since,omitempty"`
-	// Unix milliseconds at which what still runs is stopped; 0: it may end.
+	// When tasks that still run are stopped, in Unix milliseconds; 0: no
+	// deadline.
 	DrainDeadlineAt int64  `protobuf:"varint,21,opt,name=drain_deadline_at,json=drainDeadlineAt,proto3" json:"drain_deadline_at,omitempty"`
 	DrainReason     string `protobuf:"bytes,22,opt,name=drain_reason,json=drainReason,proto3" json:"drain_reason,omitempty"`
-	// The deadline has come: what runs was told to stop.
+	// The deadline has passed, and running tasks were told to stop.
 	DrainStopping bool `protobuf:"varint,23,opt,name=drain_stopping,json=drainStopping,proto3" json:"drain_stopping,omitempty"`
-	// Unix milliseconds since when it is lost, or has left; 0: it is neither.
+	// When it was lost or left, in Unix milliseconds; 0: neither.
 	GoneAt int64 `protobuf:"varint,24,opt,name=gone_at,json=goneAt,proto3" json:"gone_at,omitempty"`
-	// What gossip says of it: a hint, which decides nothing. Not set: the
-	// coordinator does not gossip, or has not heard of the node.
+	// The gossip view of the node, which is only a hint. Not set: the coordinator
+	// does not gossip, or has not heard of the node.
 	Gossip *NodeGossip `protobuf:"bytes,40,opt,name=gossip,proto3" json:"gossip,omitempty"`
-	// Why session and gossip say different things of it, in words. Empty: they
-	// agree.
+	// Why session and gossip disagree about it, for users. Empty: they agree.
 	Note string `protobuf:"bytes,41,opt,name=note,proto3" json:"note,omitempty"`
 	Pool string `protobuf:"bytes,50,opt,name=pool,proto3" json:"pool,omitempty"`
 	Zone string `protobuf:"bytes,51,opt,name=zone,proto3" json:"zone,omitempty"`
-	// Of its devices in `capacity`, how many tasks do not get: cordoned or failed.
+	// How many of the devices in `capacity` are cordoned or failed.
 	DevicesOut uint32 `protobuf:"varint,52,opt,name=devices_out,json=devicesOut,proto3" json:"devices_out,omitempty"`
-	// Its cloud may take it away at any time: a Spot or preemptible instance.
+	// The cloud may reclaim it at any time: a Spot or preemptible instance.
 	Spot bool `protobuf:"varint,60,opt,name=spot,proto3" json:"spot,omitempty"`
-	// As its cloud calls it; empty: not known.
+	// As the cloud names it; empty: not known.
 	InstanceType string `protobuf:"bytes,61,opt,name=instance_type,json=instanceType,proto3" json:"instance_type,omitempty"`
-	// Money for an hour, in the currency that its operator counts in; 0: not known.
+	// Price per hour, in the operator's currency; 0: not known.
 	PricePerHour float64 `protobuf:"fixed64,62,opt,name=price_per_hour,json=pricePerHour,proto3" json:"price_per_hour,omitempty"`
-	// Unix milliseconds when its machine goes; 0: nobody knows of an end. Tasks are stopped before.
+	// When the machine is reclaimed, in Unix milliseconds; 0: no end is known.
+	// Tasks are stopped earlier.
 	EndsAt int64 `protobuf:"varint,63,opt,name=ends_at,json=endsAt,proto3" json:"ends_at,omitempty"`
-	// Of a Spot machine: what was seen of those like it.
+	// For a Spot machine: the statistics of similar machines.
 	SpotPool *SpotPool `protobuf:"bytes,64,opt,name=spot_pool,json=spotPool,proto3" json:"spot_pool,omitempty"`
-	// Why no task starts on it; unset: there is room.
+	// The disk shortage that keeps tasks from starting; unset: none.
 	Disk          *DiskShortage `protobuf:"bytes,65,opt,name=disk,proto3" json:"disk,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2964,12 +2968,12 @@ func (x *Node) GetDisk() *DiskShortage {
 	return nil
 }
 
-// DiskShortage is a file system on which too little is free.
+// DiskShortage describes a file system with too little free space.
 type DiskShortage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A directory that lies on it.
+	// A directory on it.
 	Path string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
-	// What is free and what has to be: bytes, or with `inodes` files that can be made.
+	// The free and the required amount: bytes or, with `inodes`, inodes.
 	Free          int64 `protobuf:"varint,2,opt,name=free,proto3" json:"free,omitempty"`
 	Needed        int64 `protobuf:"varint,3,opt,name=needed,proto3" json:"needed,omitempty"`
 	Inodes        bool  `protobuf:"varint,4,opt,name=inodes,proto3" json:"inodes,omitempty"`
@@ -3035,8 +3039,8 @@ func (x *DiskShortage) GetInodes() bool {
 	return false
 }
 
-// SpotPool is what was seen of Spot machines of one pool, zone and instance type in the
-// last thirty to sixty days.
+// SpotPool has the statistics of the Spot machines of one pool, zone and
+// instance type over the last thirty to sixty days.
 type SpotPool struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	Pool         string                 `protobuf:"bytes,1,opt,name=pool,proto3" json:"pool,omitempty"`
@@ -3044,9 +3048,9 @@ type SpotPool struct {
 	InstanceType string                 `protobuf:"bytes,3,opt,name=instance_type,json=instanceType,proto3" json:"instance_type,omitempty"`
 	// Machine time.
 	ObservedMs int64 `protobuf:"varint,4,opt,name=observed_ms,json=observedMs,proto3" json:"observed_ms,omitempty"`
-	// How many of them went after a notice of their cloud.
+	// How many of them were reclaimed after a notice from their cloud.
 	Taken uint64 `protobuf:"varint,5,opt,name=taken,proto3" json:"taken,omitempty"`
-	// How often that is for a machine and hour; not set: too little was seen to say it.
+	// Preemptions per machine and hour; not set: too little was observed.
 	TakenPerHour  *float64 `protobuf:"fixed64,6,opt,name=taken_per_hour,json=takenPerHour,proto3,oneof" json:"taken_per_hour,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3229,7 +3233,7 @@ type DeviceInfo struct {
 	Xid         uint32                 `protobuf:"varint,11,opt,name=xid,proto3" json:"xid,omitempty"`
 	// Unix milliseconds of the last change of its state; 0: none.
 	Since int64 `protobuf:"varint,12,opt,name=since,proto3" json:"since,omitempty"`
-	// What leases have of it, in thousandths and bytes.
+	// How much of it is allocated to leases, in thousandths and bytes.
 	UsedMilli       uint32        `protobuf:"varint,13,opt,name=used_milli,json=usedMilli,proto3" json:"used_milli,omitempty"`
 	UsedMemoryBytes int64         `protobuf:"varint,14,opt,name=used_memory_bytes,json=usedMemoryBytes,proto3" json:"used_memory_bytes,omitempty"`
 	Sample          *DeviceSample `protobuf:"bytes,15,opt,name=sample,proto3" json:"sample,omitempty"`
@@ -3388,7 +3392,7 @@ func (x *DeviceInfo) GetPool() string {
 	return ""
 }
 
-// DeviceSample is the last one; not set: none has come.
+// DeviceSample is the latest sample of a device; not set: none has arrived.
 type DeviceSample struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Unix milliseconds of its arrival.
@@ -3519,8 +3523,8 @@ type ListTasksRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name or id; empty: all nodes.
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// At most so many, 1 to 10,000; 0: 1000. Those with devices come before the
-	// others.
+	// The most tasks to return, 1 to 10,000; 0: 1000. Tasks with devices come
+	// first.
 	Limit         uint32 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3573,7 +3577,7 @@ func (x *ListTasksRequest) GetLimit() uint32 {
 type ListTasksResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Tasks []*RunningTask         `protobuf:"bytes,1,rep,name=tasks,proto3" json:"tasks,omitempty"`
-	// How many run in all, of the node or of all nodes.
+	// The total number of running tasks, on the node or on all nodes.
 	Running       uint64 `protobuf:"varint,2,opt,name=running,proto3" json:"running,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3623,7 +3627,7 @@ func (x *ListTasksResponse) GetRunning() uint64 {
 	return 0
 }
 
-// RunningTask is one task that runs.
+// RunningTask is one running task.
 type RunningTask struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// "17", "17:3", "17#1".
@@ -3635,22 +3639,22 @@ type RunningTask struct {
 	Attempt uint32 `protobuf:"varint,6,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	// Unix milliseconds.
 	StartedAt int64 `protobuf:"varint,7,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
-	// What it has of the node.
+	// The resources allocated to it.
 	Resources *Resources `protobuf:"bytes,8,opt,name=resources,proto3" json:"resources,omitempty"`
 	// UUIDs of its devices, and its share of each, in thousandths.
 	Devices    []string `protobuf:"bytes,9,rep,name=devices,proto3" json:"devices,omitempty"`
 	ShareMilli uint32   `protobuf:"varint,10,opt,name=share_milli,json=shareMilli,proto3" json:"share_milli,omitempty"`
-	// Holds devices and has done nothing with them for so long; 0: it works.
+	// How long its devices have been idle; 0: they are in use.
 	IdleMs int64 `protobuf:"varint,11,opt,name=idle_ms,json=idleMs,proto3" json:"idle_ms,omitempty"`
-	// What it does now, as its worker has last said; not set: not known. Thousandths
-	// of a CPU, and the memory of its processes.
+	// Its current usage, as last reported by its worker: thousandths of a CPU,
+	// and the memory of its processes. Not set: not known.
 	CpuUsedMilli    *uint32 `protobuf:"varint,12,opt,name=cpu_used_milli,json=cpuUsedMilli,proto3,oneof" json:"cpu_used_milli,omitempty"`
 	MemoryUsedBytes *int64  `protobuf:"varint,13,opt,name=memory_used_bytes,json=memoryUsedBytes,proto3,oneof" json:"memory_used_bytes,omitempty"`
-	// Of devices that it shares, its own part: the mean over them, and the sum of
-	// their memory. Not set: not known, or it has its devices to itself.
+	// Its part of the devices that it shares: the mean utilization and the total
+	// memory. Not set: not known, or it has its devices to itself.
 	GpuUtilizationMilli *uint32 `protobuf:"varint,14,opt,name=gpu_utilization_milli,json=gpuUtilizationMilli,proto3,oneof" json:"gpu_utilization_milli,omitempty"`
 	GpuMemoryUsedBytes  *int64  `protobuf:"varint,15,opt,name=gpu_memory_used_bytes,json=gpuMemoryUsedBytes,proto3,oneof" json:"gpu_memory_used_bytes,omitempty"`
-	// Of a task with checkpoints; not set: not known.
+	// For a task with checkpoints; not set: not known.
 	Saving        *Saving `protobuf:"bytes,16,opt,name=saving,proto3" json:"saving,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3805,7 +3809,7 @@ type DeviceTask struct {
 	JobName    string `protobuf:"bytes,2,opt,name=job_name,json=jobName,proto3" json:"job_name,omitempty"`
 	ShareMilli uint32 `protobuf:"varint,3,opt,name=share_milli,json=shareMilli,proto3" json:"share_milli,omitempty"`
 	StartedAt  int64  `protobuf:"varint,4,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
-	// Holds the device and has done nothing with it for so long; 0: it works.
+	// How long the task has left the device idle; 0: it is in use.
 	IdleMs        int64 `protobuf:"varint,5,opt,name=idle_ms,json=idleMs,proto3" json:"idle_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3879,19 +3883,19 @@ func (x *DeviceTask) GetIdleMs() int64 {
 type NodeGossip struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	State GossipState            `protobuf:"varint,1,opt,name=state,proto3,enum=volley.v1.GossipState" json:"state,omitempty"`
-	// Unix milliseconds since when this coordinator thinks so.
+	// When this coordinator entered that state for it, in Unix milliseconds.
 	Since int64 `protobuf:"varint,2,opt,name=since,proto3" json:"since,omitempty"`
-	// Which member had no answer, of a suspect.
+	// For a suspect: the member that got no answer.
 	SuspectedBy string `protobuf:"bytes,3,opt,name=suspected_by,json=suspectedBy,proto3" json:"suspected_by,omitempty"`
 	// host:port.
 	Addr string `protobuf:"bytes,4,opt,name=addr,proto3" json:"addr,omitempty"`
-	// What the member says of itself. Its certificate does not vouch for it.
+	// As the member reports them; not backed by its certificate.
 	Pool    string `protobuf:"bytes,5,opt,name=pool,proto3" json:"pool,omitempty"`
 	Zone    string `protobuf:"bytes,6,opt,name=zone,proto3" json:"zone,omitempty"`
 	Spot    bool   `protobuf:"varint,7,opt,name=spot,proto3" json:"spot,omitempty"`
 	Devices uint32 `protobuf:"varint,8,opt,name=devices,proto3" json:"devices,omitempty"`
 	Version string `protobuf:"bytes,9,opt,name=version,proto3" json:"version,omitempty"`
-	// Its last hint. hint_at is Unix milliseconds; 0: none has come.
+	// Its last hint. hint_at is in Unix milliseconds; 0: none has arrived.
 	HintAt  int64  `protobuf:"varint,10,opt,name=hint_at,json=hintAt,proto3" json:"hint_at,omitempty"`
 	Slots   uint32 `protobuf:"varint,11,opt,name=slots,proto3" json:"slots,omitempty"`
 	Running uint32 `protobuf:"varint,12,opt,name=running,proto3" json:"running,omitempty"`
@@ -4084,9 +4088,10 @@ type GetServerInfoResponse struct {
 	Nodes     uint64        `protobuf:"varint,5,opt,name=nodes,proto3" json:"nodes,omitempty"`
 	Process   *ProcessUsage `protobuf:"bytes,6,opt,name=process,proto3" json:"process,omitempty"`
 	Journal   *JournalInfo  `protobuf:"bytes,7,opt,name=journal,proto3" json:"journal,omitempty"`
-	// Unix milliseconds, when it answered; for the comparison of clocks.
+	// The coordinator's clock when it answered, in Unix milliseconds.
 	TimeMs int64 `protobuf:"varint,20,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`
-	// Addresses of all coordinators of the cluster, host:port. Empty: it is alone.
+	// Addresses of all coordinators of the cluster, host:port. Empty: it is
+	// standalone.
 	Coordinators  []string `protobuf:"bytes,21,rep,name=coordinators,proto3" json:"coordinators,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4185,12 +4190,12 @@ func (x *GetServerInfoResponse) GetCoordinators() []string {
 	return nil
 }
 
-// ProcessUsage is what the process of the coordinator has used since it began;
-// in an embedded server that is the worker's share as well. Zero where the
-// system does not tell.
+// ProcessUsage is what the coordinator's process has used since it started. In
+// an embedded server that includes the worker. Zero where the system does not
+// report it.
 type ProcessUsage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// With two answers of one pid a difference means something.
+	// Differences between two responses are meaningful only for the same pid.
 	Pid          int64 `protobuf:"varint,1,opt,name=pid,proto3" json:"pid,omitempty"`
 	CpuUserUs    int64 `protobuf:"varint,2,opt,name=cpu_user_us,json=cpuUserUs,proto3" json:"cpu_user_us,omitempty"`
 	CpuSystemUs  int64 `protobuf:"varint,3,opt,name=cpu_system_us,json=cpuSystemUs,proto3" json:"cpu_system_us,omitempty"`
@@ -4274,7 +4279,7 @@ func (x *ProcessUsage) GetWrittenBytes() int64 {
 	return 0
 }
 
-// JournalInfo is what the journal has done since the coordinator began.
+// JournalInfo is the journal's activity since the coordinator started.
 type JournalInfo struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Batches of entries, and their bytes as encoded.
@@ -4284,7 +4289,7 @@ type JournalInfo struct {
 	Syncs uint64 `protobuf:"varint,3,opt,name=syncs,proto3" json:"syncs,omitempty"`
 	// Size of the log on disk.
 	LogBytes int64 `protobuf:"varint,4,opt,name=log_bytes,json=logBytes,proto3" json:"log_bytes,omitempty"`
-	// Of the disk that it lies on, e.g. ext4; empty: not known.
+	// The type of its file system, e.g. ext4; empty: not known.
 	FileSystem    string `protobuf:"bytes,5,opt,name=file_system,json=fileSystem,proto3" json:"file_system,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -43,40 +43,41 @@ const (
 // INVALID_ARGUMENT (the text names field and value), FAILED_PRECONDITION and
 // ALREADY_EXISTS for refusals, UNAUTHENTICATED, UNAVAILABLE.
 type JobServiceClient interface {
-	// Submits one job. Answers once the job is durable; a job that was answered
-	// for survives a power cut. It is the caller's: of who the client certificate
-	// names, or, where callers have a token, of who the metadata "user-bin" says.
+	// Submits one job, and returns once it is durable: the job then survives a
+	// power cut. Its owner is the name in the client certificate or, for callers
+	// with a token, in the metadata "user-bin".
 	SubmitJob(ctx context.Context, in *SubmitJobRequest, opts ...grpc.CallOption) (*SubmitJobResponse, error)
 	// Describes jobs and tasks ("17", "17:3"). Unknown ids are left out;
 	// order is that of the request.
 	DescribeJobs(ctx context.Context, in *DescribeJobsRequest, opts ...grpc.CallOption) (*DescribeJobsResponse, error)
 	// Lists jobs, newest first by default.
 	ListJobs(ctx context.Context, in *ListJobsRequest, opts ...grpc.CallOption) (*ListJobsResponse, error)
-	// Lists tasks of one job by index.
+	// Lists the tasks (children) of one job by index.
 	ListChildren(ctx context.Context, in *ListChildrenRequest, opts ...grpc.CallOption) (*ListChildrenResponse, error)
-	// Streams the job: once at once, then after changes (coalesced to
-	// min_interval_ms), and ends after the terminal state was sent.
+	// Streams the job: immediately, then after changes (coalesced to
+	// min_interval_ms). The stream ends after the terminal state.
 	WatchJob(ctx context.Context, in *WatchJobRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchJobResponse], error)
-	// Fails everything that has not started. Running tasks go on.
+	// Fails all tasks that have not started. Running tasks continue.
 	CancelJob(ctx context.Context, in *CancelJobRequest, opts ...grpc.CallOption) (*CancelJobResponse, error)
 	// Cancels, and stops running tasks: SIGTERM, grace, SIGKILL.
 	TerminateJob(ctx context.Context, in *TerminateJobRequest, opts ...grpc.CallOption) (*TerminateJobResponse, error)
-	// Makes failed (or all) tasks of a terminal job runnable again, with a
-	// fresh budget of attempts; attempt numbers go on.
+	// Makes failed (or all) tasks of a terminal job runnable again, with a fresh
+	// budget of attempts. Attempt numbers continue.
 	RerunJob(ctx context.Context, in *RerunJobRequest, opts ...grpc.CallOption) (*RerunJobResponse, error)
-	// Deletes jobs that have ended, with all that they have left on connected nodes. What other
-	// jobs have taken over from them stays, with its output, for as long as those. All or none.
+	// Deletes ended jobs and their files on connected nodes; all of them or none.
+	// Results that other jobs have reused are kept, with their output, as long as
+	// those jobs.
 	DeleteJobs(ctx context.Context, in *DeleteJobsRequest, opts ...grpc.CallOption) (*DeleteJobsResponse, error)
 	// Streams the output of one task's attempt.
 	ReadLogs(ctx context.Context, in *ReadLogsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadLogsResponse], error)
-	// Streams the output of all tasks of a job that have run, task after task by index.
-	// What tasks write after they were read is not waited for.
+	// Streams the output of all tasks of a job that have run, task by task in
+	// order of index. It does not wait for further output.
 	ReadJobLogs(ctx context.Context, in *ReadJobLogsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadJobLogsResponse], error)
 	// Streams one row per index, in batches.
 	ListResults(ctx context.Context, in *ListResultsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ListResultsResponse], error)
 	// Says why a job or task waits, or why it failed.
 	ExplainJob(ctx context.Context, in *ExplainJobRequest, opts ...grpc.CallOption) (*ExplainJobResponse, error)
-	// Says which of the planned points an earlier job has done already.
+	// Reports which points of a spec an earlier job has already done.
 	PlanJob(ctx context.Context, in *PlanJobRequest, opts ...grpc.CallOption) (*PlanJobResponse, error)
 }
 
@@ -272,40 +273,41 @@ func (c *jobServiceClient) PlanJob(ctx context.Context, in *PlanJobRequest, opts
 // INVALID_ARGUMENT (the text names field and value), FAILED_PRECONDITION and
 // ALREADY_EXISTS for refusals, UNAUTHENTICATED, UNAVAILABLE.
 type JobServiceServer interface {
-	// Submits one job. Answers once the job is durable; a job that was answered
-	// for survives a power cut. It is the caller's: of who the client certificate
-	// names, or, where callers have a token, of who the metadata "user-bin" says.
+	// Submits one job, and returns once it is durable: the job then survives a
+	// power cut. Its owner is the name in the client certificate or, for callers
+	// with a token, in the metadata "user-bin".
 	SubmitJob(context.Context, *SubmitJobRequest) (*SubmitJobResponse, error)
 	// Describes jobs and tasks ("17", "17:3"). Unknown ids are left out;
 	// order is that of the request.
 	DescribeJobs(context.Context, *DescribeJobsRequest) (*DescribeJobsResponse, error)
 	// Lists jobs, newest first by default.
 	ListJobs(context.Context, *ListJobsRequest) (*ListJobsResponse, error)
-	// Lists tasks of one job by index.
+	// Lists the tasks (children) of one job by index.
 	ListChildren(context.Context, *ListChildrenRequest) (*ListChildrenResponse, error)
-	// Streams the job: once at once, then after changes (coalesced to
-	// min_interval_ms), and ends after the terminal state was sent.
+	// Streams the job: immediately, then after changes (coalesced to
+	// min_interval_ms). The stream ends after the terminal state.
 	WatchJob(*WatchJobRequest, grpc.ServerStreamingServer[WatchJobResponse]) error
-	// Fails everything that has not started. Running tasks go on.
+	// Fails all tasks that have not started. Running tasks continue.
 	CancelJob(context.Context, *CancelJobRequest) (*CancelJobResponse, error)
 	// Cancels, and stops running tasks: SIGTERM, grace, SIGKILL.
 	TerminateJob(context.Context, *TerminateJobRequest) (*TerminateJobResponse, error)
-	// Makes failed (or all) tasks of a terminal job runnable again, with a
-	// fresh budget of attempts; attempt numbers go on.
+	// Makes failed (or all) tasks of a terminal job runnable again, with a fresh
+	// budget of attempts. Attempt numbers continue.
 	RerunJob(context.Context, *RerunJobRequest) (*RerunJobResponse, error)
-	// Deletes jobs that have ended, with all that they have left on connected nodes. What other
-	// jobs have taken over from them stays, with its output, for as long as those. All or none.
+	// Deletes ended jobs and their files on connected nodes; all of them or none.
+	// Results that other jobs have reused are kept, with their output, as long as
+	// those jobs.
 	DeleteJobs(context.Context, *DeleteJobsRequest) (*DeleteJobsResponse, error)
 	// Streams the output of one task's attempt.
 	ReadLogs(*ReadLogsRequest, grpc.ServerStreamingServer[ReadLogsResponse]) error
-	// Streams the output of all tasks of a job that have run, task after task by index.
-	// What tasks write after they were read is not waited for.
+	// Streams the output of all tasks of a job that have run, task by task in
+	// order of index. It does not wait for further output.
 	ReadJobLogs(*ReadJobLogsRequest, grpc.ServerStreamingServer[ReadJobLogsResponse]) error
 	// Streams one row per index, in batches.
 	ListResults(*ListResultsRequest, grpc.ServerStreamingServer[ListResultsResponse]) error
 	// Says why a job or task waits, or why it failed.
 	ExplainJob(context.Context, *ExplainJobRequest) (*ExplainJobResponse, error)
-	// Says which of the planned points an earlier job has done already.
+	// Reports which points of a spec an earlier job has already done.
 	PlanJob(context.Context, *PlanJobRequest) (*PlanJobResponse, error)
 	mustEmbedUnimplementedJobServiceServer()
 }
@@ -688,12 +690,14 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// ClusterService says what the cluster is made of.
+// ClusterService reports on the nodes, devices and running tasks of the
+// cluster.
 type ClusterServiceClient interface {
 	ListNodes(ctx context.Context, in *ListNodesRequest, opts ...grpc.CallOption) (*ListNodesResponse, error)
-	// Devices with what they did in the last second, and the tasks that have them.
+	// Lists devices, with their activity in the last second and the tasks that
+	// hold them.
 	ListDevices(ctx context.Context, in *ListDevicesRequest, opts ...grpc.CallOption) (*ListDevicesResponse, error)
-	// Tasks that run now, by node, with their devices.
+	// Lists running tasks, by node, with their devices.
 	ListTasks(ctx context.Context, in *ListTasksRequest, opts ...grpc.CallOption) (*ListTasksResponse, error)
 	GetServerInfo(ctx context.Context, in *GetServerInfoRequest, opts ...grpc.CallOption) (*GetServerInfoResponse, error)
 }
@@ -750,12 +754,14 @@ func (c *clusterServiceClient) GetServerInfo(ctx context.Context, in *GetServerI
 // All implementations must embed UnimplementedClusterServiceServer
 // for forward compatibility.
 //
-// ClusterService says what the cluster is made of.
+// ClusterService reports on the nodes, devices and running tasks of the
+// cluster.
 type ClusterServiceServer interface {
 	ListNodes(context.Context, *ListNodesRequest) (*ListNodesResponse, error)
-	// Devices with what they did in the last second, and the tasks that have them.
+	// Lists devices, with their activity in the last second and the tasks that
+	// hold them.
 	ListDevices(context.Context, *ListDevicesRequest) (*ListDevicesResponse, error)
-	// Tasks that run now, by node, with their devices.
+	// Lists running tasks, by node, with their devices.
 	ListTasks(context.Context, *ListTasksRequest) (*ListTasksResponse, error)
 	GetServerInfo(context.Context, *GetServerInfoRequest) (*GetServerInfoResponse, error)
 	mustEmbedUnimplementedClusterServiceServer()
@@ -911,10 +917,10 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// BlobService keeps the snapshots of the files that jobs name, by the
-// SHA-256 of their content.
+// BlobService stores the snapshots of jobs' input files, by the SHA-256 of
+// their content.
 type BlobServiceClient interface {
-	// Answers which of the digests are not there yet.
+	// Returns the digests that are not stored yet.
 	FindMissingBlobs(ctx context.Context, in *FindMissingBlobsRequest, opts ...grpc.CallOption) (*FindMissingBlobsResponse, error)
 	// Stores one blob; the digest is verified. Storing twice is no error.
 	PutBlob(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[PutBlobRequest, PutBlobResponse], error)
@@ -975,10 +981,10 @@ type BlobService_GetBlobClient = grpc.ServerStreamingClient[GetBlobResponse]
 // All implementations must embed UnimplementedBlobServiceServer
 // for forward compatibility.
 //
-// BlobService keeps the snapshots of the files that jobs name, by the
-// SHA-256 of their content.
+// BlobService stores the snapshots of jobs' input files, by the SHA-256 of
+// their content.
 type BlobServiceServer interface {
-	// Answers which of the digests are not there yet.
+	// Returns the digests that are not stored yet.
 	FindMissingBlobs(context.Context, *FindMissingBlobsRequest) (*FindMissingBlobsResponse, error)
 	// Stores one blob; the digest is verified. Storing twice is no error.
 	PutBlob(grpc.ClientStreamingServer[PutBlobRequest, PutBlobResponse]) error

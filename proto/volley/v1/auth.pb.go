@@ -21,25 +21,25 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// JoinToken is what is known of a join token, which is not its secret.
+// JoinToken describes a join token, without its secret.
 type JoinToken struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// viewer, submitter, operator, admin, worker or coordinator.
 	Role string `protobuf:"bytes,2,opt,name=role,proto3" json:"role,omitempty"`
-	// The only name it can be used for. Empty: any that is free.
+	// The only name that it can be used for. Empty: any free name.
 	Name string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
-	// Of workers. Empty: none.
+	// For workers. Empty: none.
 	Pool string `protobuf:"bytes,4,opt,name=pool,proto3" json:"pool,omitempty"`
 	// Unix milliseconds.
 	CreatedAt int64 `protobuf:"varint,5,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	ExpiresAt int64 `protobuf:"varint,6,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
-	// Who made it, role/name.
+	// Who created it, as role/name.
 	CreatedBy string `protobuf:"bytes,7,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"`
-	// 0: not.
+	// 0: not used, or not revoked.
 	UsedAt    int64 `protobuf:"varint,8,opt,name=used_at,json=usedAt,proto3" json:"used_at,omitempty"`
 	RevokedAt int64 `protobuf:"varint,9,opt,name=revoked_at,json=revokedAt,proto3" json:"revoked_at,omitempty"`
-	// By whom it was used.
+	// Who used it.
 	UsedBy        string `protobuf:"bytes,10,opt,name=used_by,json=usedBy,proto3" json:"used_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -153,14 +153,14 @@ type Identity struct {
 	Pool  string                 `protobuf:"bytes,3,opt,name=pool,proto3" json:"pool,omitempty"`
 	// Serial of the newest certificate, in hexadecimal digits.
 	Serial string `protobuf:"bytes,4,opt,name=serial,proto3" json:"serial,omitempty"`
-	// Unix milliseconds of the newest certificate.
+	// Validity of the newest certificate, in Unix milliseconds.
 	IssuedAt  int64 `protobuf:"varint,5,opt,name=issued_at,json=issuedAt,proto3" json:"issued_at,omitempty"`
 	ExpiresAt int64 `protobuf:"varint,6,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
-	// Certificates that were issued before are refused. 0: none is.
+	// Certificates issued before this time are revoked. 0: none is.
 	RevokedAt int64 `protobuf:"varint,7,opt,name=revoked_at,json=revokedAt,proto3" json:"revoked_at,omitempty"`
-	// The newest certificate is refused.
+	// The newest certificate is revoked.
 	Revoked bool `protobuf:"varint,8,opt,name=revoked,proto3" json:"revoked,omitempty"`
-	// The join token by which it came. Empty: made where the cluster was.
+	// The token with which it joined. Empty: it was created with the cluster.
 	TokenId       string `protobuf:"bytes,9,opt,name=token_id,json=tokenId,proto3" json:"token_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -419,7 +419,7 @@ func (*ListTokensRequest) Descriptor() ([]byte, []int) {
 
 type ListTokensResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// By time of making.
+	// Oldest first.
 	Tokens        []*JoinToken `protobuf:"bytes,1,rep,name=tokens,proto3" json:"tokens,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -554,12 +554,12 @@ type JoinRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	TokenId     string                 `protobuf:"bytes,1,opt,name=token_id,json=tokenId,proto3" json:"token_id,omitempty"`
 	TokenSecret []byte                 `protobuf:"bytes,2,opt,name=token_secret,json=tokenSecret,proto3" json:"token_secret,omitempty"`
-	// PKCS #10, DER. Only its key is looked at.
+	// PKCS #10, DER. Only its key is used.
 	Csr []byte `protobuf:"bytes,3,opt,name=csr,proto3" json:"csr,omitempty"`
-	// Under which name to join. Empty: that of the token.
+	// The name to join under. Empty: the token's.
 	Name string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
-	// What the caller could be. A token of another role is refused and not
-	// spent. Empty: anything.
+	// The roles that the caller accepts. A token for another role is refused and
+	// stays unused. Empty: any.
 	Roles         []string `protobuf:"bytes,5,rep,name=roles,proto3" json:"roles,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -632,15 +632,16 @@ func (x *JoinRequest) GetRoles() []string {
 
 type JoinResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// DER. The certificate, then what stands between it and the authority.
+	// DER. The certificate, followed by any intermediates.
 	Certificates [][]byte `protobuf:"bytes,1,rep,name=certificates,proto3" json:"certificates,omitempty"`
 	// DER. The authorities to trust.
 	Authorities [][]byte  `protobuf:"bytes,2,rep,name=authorities,proto3" json:"authorities,omitempty"`
 	Identity    *Identity `protobuf:"bytes,3,opt,name=identity,proto3" json:"identity,omitempty"`
 	ClusterId   string    `protobuf:"bytes,4,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	// Workers and coordinators: keys of the gossip, the one to send with first.
+	// For workers and coordinators: the gossip keys, the one to encrypt with
+	// first.
 	GossipKeys [][]byte `protobuf:"bytes,5,rep,name=gossip_keys,json=gossipKeys,proto3" json:"gossip_keys,omitempty"`
-	// Coordinators: key and certificate of the authority, PEM.
+	// For coordinators: key and certificate of the CA, PEM.
 	Authority     []byte `protobuf:"bytes,6,opt,name=authority,proto3" json:"authority,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -720,7 +721,7 @@ func (x *JoinResponse) GetAuthority() []byte {
 
 type RenewRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// PKCS #10, DER. Only its key is looked at.
+	// PKCS #10, DER. Only its key is used.
 	Csr           []byte `protobuf:"bytes,1,opt,name=csr,proto3" json:"csr,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -826,11 +827,11 @@ func (x *RenewResponse) GetIdentity() *Identity {
 
 type RevokeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A certificate. If it is somebody's newest, it means their name: what it may
-	// have been renewed to meanwhile is refused as well.
+	// One certificate. If it is the newest of an identity, the whole name is
+	// revoked, including any renewal made meanwhile.
 	Serial string `protobuf:"bytes,1,opt,name=serial,proto3" json:"serial,omitempty"`
-	// Or every certificate of a name that was issued so far. A new token can
-	// give the name again.
+	// Or all certificates issued so far for a name. A new token can grant the
+	// name again.
 	Role          string `protobuf:"bytes,2,opt,name=role,proto3" json:"role,omitempty"`
 	Name          string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -890,9 +891,9 @@ func (x *RevokeRequest) GetName() string {
 
 type RevokeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Whose certificates are refused from now on. Not set: only the one serial
-	// number is, which is nobody's newest certificate; what it was renewed to is
-	// still good.
+	// The identity whose certificates are now revoked. Not set: only the serial
+	// number was revoked, because it is no identity's newest; its renewals stay
+	// valid.
 	Identity      *Identity `protobuf:"bytes,1,opt,name=identity,proto3" json:"identity,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -973,13 +974,12 @@ func (*WhoAmIRequest) Descriptor() ([]byte, []int) {
 
 type WhoAmIResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The role is that of the caller; "admin" for a caller with the local
-	// credential of the coordinator.
+	// The role is "admin" for a caller with the coordinator's local credential.
 	Identity  *Identity `protobuf:"bytes,1,opt,name=identity,proto3" json:"identity,omitempty"`
 	ClusterId string    `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	// The caller has the coordinator's local credential, not a certificate.
 	Local bool `protobuf:"varint,3,opt,name=local,proto3" json:"local,omitempty"`
-	// Through which coordinator the call came. Empty: directly.
+	// The coordinator that forwarded the call. Empty: none.
 	Via           string `protobuf:"bytes,4,opt,name=via,proto3" json:"via,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1047,7 +1047,7 @@ type ListIdentitiesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Empty: all.
 	Role string `protobuf:"bytes,1,opt,name=role,proto3" json:"role,omitempty"`
-	// Also those whose certificates have all ended or are revoked.
+	// Include identities whose certificates have all expired or are revoked.
 	All           bool `protobuf:"varint,2,opt,name=all,proto3" json:"all,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1099,7 +1099,7 @@ func (x *ListIdentitiesRequest) GetAll() bool {
 
 type ListIdentitiesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// By role and name.
+	// Sorted by role and name.
 	Identities    []*Identity `protobuf:"bytes,1,rep,name=identities,proto3" json:"identities,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1142,8 +1142,9 @@ func (x *ListIdentitiesResponse) GetIdentities() []*Identity {
 	return nil
 }
 
-// Forwarded is what a coordinator says of the caller whose call it hands on,
-// in the metadata volley-forwarded-bin. Taken from coordinators only.
+// Forwarded identifies the original caller of a call that a coordinator
+// forwards, in the metadata volley-forwarded-bin. It is accepted from
+// coordinators only.
 type Forwarded struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Empty: a caller without an identity.

@@ -33,31 +33,30 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// AuthService says who may call: join tokens, certificates, revocation. Who is
-// refused for want of an identity hears UNAUTHENTICATED, who may not do what it
-// asks for PERMISSION_DENIED.
+// AuthService manages access: join tokens, certificates and revocation. A
+// caller without an identity gets UNAUTHENTICATED, and one without the
+// necessary role PERMISSION_DENIED.
 type AuthServiceClient interface {
-	// Makes a join token. The answer is the only place that ever has its secret.
+	// Creates a join token. Its secret appears only in this response.
 	CreateToken(ctx context.Context, in *CreateTokenRequest, opts ...grpc.CallOption) (*CreateTokenResponse, error)
-	// Lists tokens, those that are used, revoked or have expired for a day after
-	// their end.
+	// Lists tokens. Used, revoked and expired ones are listed for another day.
 	ListTokens(ctx context.Context, in *ListTokensRequest, opts ...grpc.CallOption) (*ListTokensResponse, error)
-	// Makes a token useless. A token that was used is refused: what it gave is
-	// taken back with Revoke.
+	// Invalidates a token. A used token is refused: revoke its certificate with
+	// Revoke.
 	RevokeToken(ctx context.Context, in *RevokeTokenRequest, opts ...grpc.CallOption) (*RevokeTokenResponse, error)
-	// Exchanges a join token for a certificate. The only call that is open to
-	// callers without an identity. Works once for each token; with the same key
-	// it may be repeated until the token's end, so that a lost answer does not
-	// cost the token.
+	// Exchanges a join token for a certificate. It is the only call open to
+	// callers without an identity. A token works once, but the call may be
+	// repeated with the same key until the token expires, so that a lost response
+	// does not waste the token.
 	Join(ctx context.Context, in *JoinRequest, opts ...grpc.CallOption) (*JoinResponse, error)
 	// Gives the caller a new certificate for the same identity.
 	Renew(ctx context.Context, in *RenewRequest, opts ...grpc.CallOption) (*RenewResponse, error)
-	// Refuses an identity, or one certificate of it, from now on. Calls are
-	// refused and streams cut within a second.
+	// Revokes an identity, or one of its certificates. Its calls are refused and
+	// its streams closed within a second.
 	Revoke(ctx context.Context, in *RevokeRequest, opts ...grpc.CallOption) (*RevokeResponse, error)
-	// Says who the coordinator takes the caller for.
+	// Returns the caller's identity as the coordinator sees it.
 	WhoAmI(ctx context.Context, in *WhoAmIRequest, opts ...grpc.CallOption) (*WhoAmIResponse, error)
-	// Lists who has a certificate.
+	// Lists the holders of certificates.
 	ListIdentities(ctx context.Context, in *ListIdentitiesRequest, opts ...grpc.CallOption) (*ListIdentitiesResponse, error)
 }
 
@@ -153,31 +152,30 @@ func (c *authServiceClient) ListIdentities(ctx context.Context, in *ListIdentiti
 // All implementations must embed UnimplementedAuthServiceServer
 // for forward compatibility.
 //
-// AuthService says who may call: join tokens, certificates, revocation. Who is
-// refused for want of an identity hears UNAUTHENTICATED, who may not do what it
-// asks for PERMISSION_DENIED.
+// AuthService manages access: join tokens, certificates and revocation. A
+// caller without an identity gets UNAUTHENTICATED, and one without the
+// necessary role PERMISSION_DENIED.
 type AuthServiceServer interface {
-	// Makes a join token. The answer is the only place that ever has its secret.
+	// Creates a join token. Its secret appears only in this response.
 	CreateToken(context.Context, *CreateTokenRequest) (*CreateTokenResponse, error)
-	// Lists tokens, those that are used, revoked or have expired for a day after
-	// their end.
+	// Lists tokens. Used, revoked and expired ones are listed for another day.
 	ListTokens(context.Context, *ListTokensRequest) (*ListTokensResponse, error)
-	// Makes a token useless. A token that was used is refused: what it gave is
-	// taken back with Revoke.
+	// Invalidates a token. A used token is refused: revoke its certificate with
+	// Revoke.
 	RevokeToken(context.Context, *RevokeTokenRequest) (*RevokeTokenResponse, error)
-	// Exchanges a join token for a certificate. The only call that is open to
-	// callers without an identity. Works once for each token; with the same key
-	// it may be repeated until the token's end, so that a lost answer does not
-	// cost the token.
+	// Exchanges a join token for a certificate. It is the only call open to
+	// callers without an identity. A token works once, but the call may be
+	// repeated with the same key until the token expires, so that a lost response
+	// does not waste the token.
 	Join(context.Context, *JoinRequest) (*JoinResponse, error)
 	// Gives the caller a new certificate for the same identity.
 	Renew(context.Context, *RenewRequest) (*RenewResponse, error)
-	// Refuses an identity, or one certificate of it, from now on. Calls are
-	// refused and streams cut within a second.
+	// Revokes an identity, or one of its certificates. Its calls are refused and
+	// its streams closed within a second.
 	Revoke(context.Context, *RevokeRequest) (*RevokeResponse, error)
-	// Says who the coordinator takes the caller for.
+	// Returns the caller's identity as the coordinator sees it.
 	WhoAmI(context.Context, *WhoAmIRequest) (*WhoAmIResponse, error)
-	// Lists who has a certificate.
+	// Lists the holders of certificates.
 	ListIdentities(context.Context, *ListIdentitiesRequest) (*ListIdentitiesResponse, error)
 	mustEmbedUnimplementedAuthServiceServer()
 }

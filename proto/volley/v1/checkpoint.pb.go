@@ -24,24 +24,25 @@ const (
 // CheckpointInfo is one checkpoint of a task, as `volley checkpoint ls` prints it.
 type CheckpointInfo struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The task: "17", or "17:3" of an array.
+	// The task: "17", or "17:3" in an array.
 	Task string `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
 	// From 1 for each task.
 	Number uint64 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
 	// Unix milliseconds.
 	TimeMs int64 `protobuf:"varint,3,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`
-	// What the task has said of it.
+	// The step and metrics that the task reported with it.
 	Step    *uint64            `protobuf:"varint,4,opt,name=step,proto3,oneof" json:"step,omitempty"`
 	Metrics map[string]float64 `protobuf:"bytes,5,rep,name=metrics,proto3" json:"metrics,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
 	Files   uint64             `protobuf:"varint,6,opt,name=files,proto3" json:"files,omitempty"`
 	Bytes   uint64             `protobuf:"varint,7,opt,name=bytes,proto3" json:"bytes,omitempty"`
-	// Of them, what was sent for it: the rest was in the store.
+	// The bytes that were uploaded for it; the rest was already in the store.
 	SentBytes uint64 `protobuf:"varint,8,opt,name=sent_bytes,json=sentBytes,proto3" json:"sent_bytes,omitempty"`
-	// The node whose task made it; of ranks, that of the last to come.
+	// The node of the task that saved it; for a multi-node job, that of the last
+	// rank to finish.
 	Node string `protobuf:"bytes,9,opt,name=node,proto3" json:"node,omitempty"`
-	// Kept whatever the job's `keep` says.
+	// Kept regardless of the job's `keep`.
 	Pinned bool `protobuf:"varint,10,opt,name=pinned,proto3" json:"pinned,omitempty"`
-	// How many ranks of a multi-node job have made it together.
+	// The number of ranks of a multi-node job that saved it together.
 	Ranks         uint32 `protobuf:"varint,11,opt,name=ranks,proto3" json:"ranks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -25,10 +25,10 @@ type GossipKeyStep int32
 
 const (
 	GossipKeyStep_GOSSIP_KEY_STEP_UNSPECIFIED GossipKeyStep = 0
-	// Make a key that is understood and not used yet. Where there is none: that
-	// is used at once.
+	// Create a key that is accepted but not used yet. The very first key is used
+	// at once.
 	GossipKeyStep_GOSSIP_KEY_STEP_INSTALL GossipKeyStep = 1
-	// Have everybody send with the newest key.
+	// Make all members encrypt with the newest key.
 	GossipKeyStep_GOSSIP_KEY_STEP_USE GossipKeyStep = 2
 	// Drop all keys but the one in use.
 	GossipKeyStep_GOSSIP_KEY_STEP_REMOVE GossipKeyStep = 3
@@ -77,14 +77,15 @@ func (GossipKeyStep) EnumDescriptor() ([]byte, []int) {
 	return file_volley_v1_cluster_proto_rawDescGZIP(), []int{0}
 }
 
-// NotLeader is a detail of UNAVAILABLE: who was asked does not lead.
+// NotLeader is a detail of UNAVAILABLE: the coordinator that was called is not
+// the leader.
 type NotLeader struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Who leads, as far as it is known; empty: nobody does.
+	// The leader, as far as known; empty: there is none.
 	LeaderId string `protobuf:"bytes,1,opt,name=leader_id,json=leaderId,proto3" json:"leader_id,omitempty"`
 	// host:port.
 	LeaderAddr string `protobuf:"bytes,2,opt,name=leader_addr,json=leaderAddr,proto3" json:"leader_addr,omitempty"`
-	// Nothing was done: to ask again cannot do it twice.
+	// The call was not executed, so it is safe to repeat.
 	Untouched     bool `protobuf:"varint,3,opt,name=untouched,proto3" json:"untouched,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -150,41 +151,42 @@ type Coordinator struct {
 	Leader  bool   `protobuf:"varint,4,opt,name=leader,proto3" json:"leader,omitempty"`
 	Version string `protobuf:"bytes,5,opt,name=version,proto3" json:"version,omitempty"`
 	Term    uint64 `protobuf:"varint,6,opt,name=term,proto3" json:"term,omitempty"`
-	// The last record that it has applied, and how many of the leader's are not.
+	// The last record that it has applied, and how many records it is behind the
+	// leader.
 	AppliedIndex  uint64 `protobuf:"varint,7,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
 	Lag           uint64 `protobuf:"varint,8,opt,name=lag,proto3" json:"lag,omitempty"`
 	SnapshotIndex uint64 `protobuf:"varint,9,opt,name=snapshot_index,json=snapshotIndex,proto3" json:"snapshot_index,omitempty"`
 	LogBytes      int64  `protobuf:"varint,10,opt,name=log_bytes,json=logBytes,proto3" json:"log_bytes,omitempty"`
 	// Free bytes of the file system of its data directory.
 	DiskFreeBytes int64 `protobuf:"varint,11,opt,name=disk_free_bytes,json=diskFreeBytes,proto3" json:"disk_free_bytes,omitempty"`
-	// Why it could not be asked. Empty: the above is its own word.
+	// Why it could not be reached. Empty: it reported the fields above itself.
 	Unreachable string `protobuf:"bytes,12,opt,name=unreachable,proto3" json:"unreachable,omitempty"`
 	// Unix milliseconds, by the leader's clock; 0: not known.
 	LastContactAt int64 `protobuf:"varint,13,opt,name=last_contact_at,json=lastContactAt,proto3" json:"last_contact_at,omitempty"`
 	// Milliseconds since the process started.
 	UptimeMs int64 `protobuf:"varint,14,opt,name=uptime_ms,json=uptimeMs,proto3" json:"uptime_ms,omitempty"`
-	// Why its audit log cannot be written. While it is so, calls that change
-	// something are refused there. Empty: it can.
+	// Why its audit log cannot be written; empty: it can. Meanwhile it refuses
+	// calls that change something.
 	AuditError string `protobuf:"bytes,15,opt,name=audit_error,json=auditError,proto3" json:"audit_error,omitempty"`
-	// Where it gossips, host:port. Empty: it does not.
+	// Its gossip address, host:port. Empty: it does not gossip.
 	GossipAddr string `protobuf:"bytes,20,opt,name=gossip_addr,json=gossipAddr,proto3" json:"gossip_addr,omitempty"`
 	// Unix milliseconds by its own clock when it answered.
 	TimeMs int64 `protobuf:"varint,21,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`
-	// How far its clock is ahead of that of the coordinator that lists it; negative:
-	// behind. The truth is within clock_error_ms of it; that is 0 where the clocks
-	// were not compared, as with itself.
+	// How far its clock is ahead of the listing coordinator's; negative: behind.
+	// clock_error_ms bounds the error, and is 0 if the clocks were not compared,
+	// as for the listing coordinator itself.
 	ClockAheadMs int64 `protobuf:"varint,22,opt,name=clock_ahead_ms,json=clockAheadMs,proto3" json:"clock_ahead_ms,omitempty"`
 	ClockErrorMs int64 `protobuf:"varint,23,opt,name=clock_error_ms,json=clockErrorMs,proto3" json:"clock_error_ms,omitempty"`
-	// Unix milliseconds from and until which its certificate is valid; 0: it has
-	// none.
+	// Validity of its certificate, in Unix milliseconds; 0: it has none.
 	CertificateIssuedAt int64 `protobuf:"varint,24,opt,name=certificate_issued_at,json=certificateIssuedAt,proto3" json:"certificate_issued_at,omitempty"`
 	CertificateEndsAt   int64 `protobuf:"varint,25,opt,name=certificate_ends_at,json=certificateEndsAt,proto3" json:"certificate_ends_at,omitempty"`
-	// How much of the disk is kept for the work in progress. disk_low: less is free,
-	// and it takes no new work, nor the lead where another one can.
+	// Disk space reserved for work in progress. disk_low: less than that is free,
+	// so it accepts no new work and leaves the leadership to another coordinator
+	// if it can.
 	DiskKeptBytes int64 `protobuf:"varint,30,opt,name=disk_kept_bytes,json=diskKeptBytes,proto3" json:"disk_kept_bytes,omitempty"`
 	DiskLow       bool  `protobuf:"varint,31,opt,name=disk_low,json=diskLow,proto3" json:"disk_low,omitempty"`
-	// The format in which the cluster writes its journal, and the highest that this
-	// one's program reads.
+	// The format in which the cluster writes its journal, and the highest format
+	// that this coordinator can read.
 	Format        uint32 `protobuf:"varint,32,opt,name=format,proto3" json:"format,omitempty"`
 	ReadsFormat   uint32 `protobuf:"varint,33,opt,name=reads_format,json=readsFormat,proto3" json:"reads_format,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -568,14 +570,15 @@ type AddCoordinatorRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Addr  string                 `protobuf:"bytes,2,opt,name=addr,proto3" json:"addr,omitempty"`
-	// It has no log: if it is a member already, it has lost it, and is taken in
-	// anew, since it may not vote on what it has forgotten.
+	// It has no log. If it is already a member it has lost its log, and is
+	// admitted again as a new one, since it must not vote on what it has
+	// forgotten.
 	Empty bool `protobuf:"varint,3,opt,name=empty,proto3" json:"empty,omitempty"`
-	// It has been a member, and asks whether it is one still: NOT_FOUND when it was
-	// taken out. It is never taken in by this.
+	// It was a member and asks whether it still is: NOT_FOUND if it was removed.
+	// Such a request never admits it.
 	Member bool `protobuf:"varint,4,opt,name=member,proto3" json:"member,omitempty"`
-	// With member: the last record that it has. A leader that has less is none to
-	// say so.
+	// With member: its last record. A leader with fewer records cannot declare it
+	// removed.
 	LastIndex     uint64 `protobuf:"varint,5,opt,name=last_index,json=lastIndex,proto3" json:"last_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -685,7 +688,7 @@ func (*AddCoordinatorResponse) Descriptor() ([]byte, []int) {
 type RemoveCoordinatorRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// Also when the others have no majority without it.
+	// Remove it even if the others have no majority without it.
 	Force         bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -737,7 +740,7 @@ func (x *RemoveCoordinatorRequest) GetForce() bool {
 
 type RemoveCoordinatorResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// It led, and this one leads in its place. Empty: it did not.
+	// The new leader, if the removed coordinator was the leader; otherwise empty.
 	Leader        string `protobuf:"bytes,1,opt,name=leader,proto3" json:"leader,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -782,7 +785,7 @@ func (x *RemoveCoordinatorResponse) GetLeader() string {
 
 type TransferLeadershipRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty: to the one that is best up to date.
+	// Empty: the most up-to-date member.
 	Id            string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -941,18 +944,18 @@ func (x *BackupCoordinatorResponse) GetData() []byte {
 	return nil
 }
 
-// GossipKeyInfo is what is told of a key of gossip, which is not the key.
+// GossipKeyInfo describes a gossip key without revealing it.
 type GossipKeyInfo struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The beginning of its SHA-256, 8 hexadecimal digits.
+	// The first 8 hexadecimal digits of its SHA-256.
 	Fingerprint string `protobuf:"bytes,1,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"`
-	// Members send with it; all keys are understood.
+	// Members encrypt with this key. All keys are accepted for decryption.
 	InUse bool `protobuf:"varint,2,opt,name=in_use,json=inUse,proto3" json:"in_use,omitempty"`
 	// Unix milliseconds.
 	CreatedAt int64 `protobuf:"varint,3,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	// Members that are there and do not have it yet.
+	// Live members that do not have it yet.
 	Lacking []string `protobuf:"bytes,4,rep,name=lacking,proto3" json:"lacking,omitempty"`
-	// Members that are there and send with another one.
+	// Live members that encrypt with another key.
 	NotUsing      []string `protobuf:"bytes,5,rep,name=not_using,json=notUsing,proto3" json:"not_using,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1062,9 +1065,9 @@ func (*ListGossipKeysRequest) Descriptor() ([]byte, []int) {
 type ListGossipKeysResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Revision uint64                 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
-	// The one in use first. Empty: there are none yet, and no gossip.
+	// The key in use comes first. Empty: there are no keys yet, and no gossip.
 	Keys []*GossipKeyInfo `protobuf:"bytes,2,rep,name=keys,proto3" json:"keys,omitempty"`
-	// How many members are there, this coordinator included.
+	// The number of live members, including this coordinator.
 	Members       uint32 `protobuf:"varint,3,opt,name=members,proto3" json:"members,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1124,11 +1127,11 @@ func (x *ListGossipKeysResponse) GetMembers() uint32 {
 type ChangeGossipKeysRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Step  GossipKeyStep          `protobuf:"varint,1,opt,name=step,proto3,enum=volley.v1.GossipKeyStep" json:"step,omitempty"`
-	// The revision that the caller has seen: a step that was taken meanwhile is
-	// not taken twice.
+	// The revision that the caller has seen, so that a step is not performed
+	// twice.
 	Revision uint64 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
-	// Also when members are cut off by it, until they have heard of the new key
-	// over their sessions.
+	// Proceed even if members are cut off until they get the new key over their
+	// sessions.
 	Force         bool `protobuf:"varint,3,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -33,29 +33,30 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// CoordinatorService is about the coordinators of the cluster themselves.
+// CoordinatorService manages the coordinators of the cluster.
 type CoordinatorServiceClient interface {
-	// Lists the coordinators as the leader knows them, with what each says of
-	// itself.
+	// Lists the coordinators as the leader knows them, each with its own status.
 	ListCoordinators(ctx context.Context, in *ListCoordinatorsRequest, opts ...grpc.CallOption) (*ListCoordinatorsResponse, error)
-	// What the coordinator that is asked says of itself. Never forwarded.
+	// Returns the status of the coordinator that receives the call. Never
+	// forwarded.
 	GetCoordinator(ctx context.Context, in *GetCoordinatorRequest, opts ...grpc.CallOption) (*GetCoordinatorResponse, error)
-	// Takes a coordinator that runs already into the cluster. It gets a vote when
-	// it has caught up. Doing it again is no error; a new address replaces the
-	// old one.
+	// Adds a running coordinator to the cluster. It becomes a voter once it has
+	// caught up. Repeating the call is no error; a new address replaces the old
+	// one.
 	AddCoordinator(ctx context.Context, in *AddCoordinatorRequest, opts ...grpc.CallOption) (*AddCoordinatorResponse, error)
-	// Takes a coordinator out. FAILED_PRECONDITION when the others would have no
-	// majority. The leader hands over first, and the next one takes it out.
+	// Removes a coordinator. FAILED_PRECONDITION if the others would have no
+	// majority. The leader first transfers the leadership, and the next leader
+	// removes it.
 	RemoveCoordinator(ctx context.Context, in *RemoveCoordinatorRequest, opts ...grpc.CallOption) (*RemoveCoordinatorResponse, error)
-	// Has another coordinator lead: before maintenance of the leader.
+	// Makes another coordinator the leader, for example before maintenance.
 	TransferLeadership(ctx context.Context, in *TransferLeadershipRequest, opts ...grpc.CallOption) (*TransferLeadershipResponse, error)
-	// Streams a snapshot of everything that is committed, for
-	// `volley coordinator restore`; without the files of jobs.
+	// Streams a snapshot of all committed state, for `volley coordinator
+	// restore`. The input files of jobs are not included.
 	BackupCoordinator(ctx context.Context, in *BackupCoordinatorRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BackupCoordinatorResponse], error)
-	// Says what keys the gossip has, and who does not have them yet.
+	// Lists the gossip keys, and the members that do not have them yet.
 	ListGossipKeys(ctx context.Context, in *ListGossipKeysRequest, opts ...grpc.CallOption) (*ListGossipKeysResponse, error)
-	// Takes one step of a rotation. FAILED_PRECONDITION while a member would be
-	// cut off by it.
+	// Performs one step of a key rotation. FAILED_PRECONDITION if it would cut
+	// off a member.
 	ChangeGossipKeys(ctx context.Context, in *ChangeGossipKeysRequest, opts ...grpc.CallOption) (*ChangeGossipKeysResponse, error)
 }
 
@@ -160,29 +161,30 @@ func (c *coordinatorServiceClient) ChangeGossipKeys(ctx context.Context, in *Cha
 // All implementations must embed UnimplementedCoordinatorServiceServer
 // for forward compatibility.
 //
-// CoordinatorService is about the coordinators of the cluster themselves.
+// CoordinatorService manages the coordinators of the cluster.
 type CoordinatorServiceServer interface {
-	// Lists the coordinators as the leader knows them, with what each says of
-	// itself.
+	// Lists the coordinators as the leader knows them, each with its own status.
 	ListCoordinators(context.Context, *ListCoordinatorsRequest) (*ListCoordinatorsResponse, error)
-	// What the coordinator that is asked says of itself. Never forwarded.
+	// Returns the status of the coordinator that receives the call. Never
+	// forwarded.
 	GetCoordinator(context.Context, *GetCoordinatorRequest) (*GetCoordinatorResponse, error)
-	// Takes a coordinator that runs already into the cluster. It gets a vote when
-	// it has caught up. Doing it again is no error; a new address replaces the
-	// old one.
+	// Adds a running coordinator to the cluster. It becomes a voter once it has
+	// caught up. Repeating the call is no error; a new address replaces the old
+	// one.
 	AddCoordinator(context.Context, *AddCoordinatorRequest) (*AddCoordinatorResponse, error)
-	// Takes a coordinator out. FAILED_PRECONDITION when the others would have no
-	// majority. The leader hands over first, and the next one takes it out.
+	// Removes a coordinator. FAILED_PRECONDITION if the others would have no
+	// majority. The leader first transfers the leadership, and the next leader
+	// removes it.
 	RemoveCoordinator(context.Context, *RemoveCoordinatorRequest) (*RemoveCoordinatorResponse, error)
-	// Has another coordinator lead: before maintenance of the leader.
+	// Makes another coordinator the leader, for example before maintenance.
 	TransferLeadership(context.Context, *TransferLeadershipRequest) (*TransferLeadershipResponse, error)
-	// Streams a snapshot of everything that is committed, for
-	// `volley coordinator restore`; without the files of jobs.
+	// Streams a snapshot of all committed state, for `volley coordinator
+	// restore`. The input files of jobs are not included.
 	BackupCoordinator(*BackupCoordinatorRequest, grpc.ServerStreamingServer[BackupCoordinatorResponse]) error
-	// Says what keys the gossip has, and who does not have them yet.
+	// Lists the gossip keys, and the members that do not have them yet.
 	ListGossipKeys(context.Context, *ListGossipKeysRequest) (*ListGossipKeysResponse, error)
-	// Takes one step of a rotation. FAILED_PRECONDITION while a member would be
-	// cut off by it.
+	// Performs one step of a key rotation. FAILED_PRECONDITION if it would cut
+	// off a member.
 	ChangeGossipKeys(context.Context, *ChangeGossipKeysRequest) (*ChangeGossipKeysResponse, error)
 	mustEmbedUnimplementedCoordinatorServiceServer()
 }

@@ -4,8 +4,8 @@
 // 	protoc        (unknown)
 // source: volley/v1/format.proto
 
-// What is written into the journal is read by other coordinators, also by those
-// whose program is older, until they are replaced.
+// Journal entries are read by other coordinators, which may run an older
+// version during an upgrade.
 
 package volleyv1
 

@@ -4,8 +4,9 @@
 // 	protoc        (unknown)
 // source: volley/v1/job.proto
 
-// The public API of Volley. One vocabulary with the README, the CLI and the
-// Go types; field names are what `-o json` prints.
+// The public API of Volley. Field names are what `-o json` prints. Where a name
+// differs from the glossary (docs/concepts.md), its comment gives the term: a
+// child is a task, and a gang is a multi-node job.
 
 package volleyv1
 
@@ -24,12 +25,12 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// JobState is the state of a job or of one child, in AWS Batch's words.
+// JobState is the state of a job or of one task, in AWS Batch's words.
 type JobState int32
 
 const (
 	JobState_JOB_STATE_UNSPECIFIED JobState = 0
-	// Accepted and durable, not yet looked at.
+	// Accepted and durable, not yet evaluated.
 	JobState_JOB_STATE_SUBMITTED JobState = 1
 	// Waits for a dependency.
 	JobState_JOB_STATE_PENDING JobState = 2
@@ -101,8 +102,8 @@ type PlacementStrategy int32
 const (
 	// PACK.
 	PlacementStrategy_PLACEMENT_STRATEGY_UNSPECIFIED PlacementStrategy = 0
-	// The fullest node that has room first: what is left stays usable for large
-	// tasks.
+	// Prefer the fullest node that has room, which keeps the others free for
+	// large tasks.
 	PlacementStrategy_PLACEMENT_STRATEGY_PACK PlacementStrategy = 1
 	// The emptiest node first.
 	PlacementStrategy_PLACEMENT_STRATEGY_SPREAD PlacementStrategy = 2
@@ -149,16 +150,16 @@ func (PlacementStrategy) EnumDescriptor() ([]byte, []int) {
 	return file_volley_v1_job_proto_rawDescGZIP(), []int{1}
 }
 
-// GangEnd says whose end is that of a multi-node job.
+// GangEnd says which ranks decide the outcome of a multi-node job (a gang).
 type GangEnd int32
 
 const (
 	// END_ALL.
 	GangEnd_GANG_END_UNSPECIFIED GangEnd = 0
-	// It has succeeded when every rank has; the first failure ends the attempt.
+	// It succeeds when every rank has; the first failure ends the attempt.
 	GangEnd_GANG_END_ALL GangEnd = 1
-	// It ends as the ranks of the main node do, which is AWS Batch's rule: the
-	// others are stopped then, and what becomes of them before changes nothing.
+	// The ranks of the main node decide, as in AWS Batch. The other ranks are
+	// stopped when those end, and their own outcome is ignored.
 	GangEnd_GANG_END_MAIN GangEnd = 2
 )
 
@@ -536,21 +537,22 @@ func (Goal) EnumDescriptor() ([]byte, []int) {
 	return file_volley_v1_job_proto_rawDescGZIP(), []int{8}
 }
 
-// StoreTrouble is why a store takes no checkpoints.
+// StoreTrouble is why a store accepts no checkpoints. Apart from AWAY, it lasts
+// until somebody fixes it.
 type StoreTrouble int32
 
 const (
-	// It does.
+	// The store works.
 	StoreTrouble_STORE_TROUBLE_UNSPECIFIED StoreTrouble = 0
-	// It does not answer. It is tried again.
+	// It does not respond. The worker keeps retrying.
 	StoreTrouble_STORE_TROUBLE_AWAY StoreTrouble = 1
-	// It refuses, and will until somebody changes something: the credentials of the worker,
+	// It rejects the worker's credentials.
 	StoreTrouble_STORE_TROUBLE_DENIED StoreTrouble = 2
-	// the bucket, which is not there,
+	// The bucket does not exist.
 	StoreTrouble_STORE_TROUBLE_NO_BUCKET StoreTrouble = 3
-	// its room,
+	// It is out of space.
 	StoreTrouble_STORE_TROUBLE_FULL StoreTrouble = 4
-	// or the store itself, which cannot do what is needed.
+	// It lacks a required feature.
 	StoreTrouble_STORE_TROUBLE_UNSUPPORTED StoreTrouble = 5
 )
 
@@ -611,16 +613,16 @@ type JobSpec struct {
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Queue name. Empty: "default".
 	Queue string `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
-	// Program and arguments. `{param}` is replaced by the parameter of the
-	// point; `{{param}}` stands for the text `{param}`, and `${param}` and all
-	// other braces for themselves. Exclusive with `run`.
+	// Program and arguments. `{param}` is replaced by the parameter of the point;
+	// `{{param}}` stands for the text `{param}`, and `${param}` and all other
+	// braces for themselves. Exclusive with `run`.
 	Command []string `protobuf:"bytes,3,rep,name=command,proto3" json:"command,omitempty"`
 	// A shell line, run by `/bin/sh -c`; parameters are replaced as in
 	// `command`, each quoted for the place where it stands. Exclusive with
 	// `command`.
 	Run string `protobuf:"bytes,4,opt,name=run,proto3" json:"run,omitempty"`
-	// Environment of the task beside the VOLLEY_* names. `{param}` is
-	// replaced in values.
+	// Environment of the task, in addition to the VOLLEY_* variables. `{param}`
+	// is replaced in values.
 	Env []*EnvVar `protobuf:"bytes,5,rep,name=env,proto3" json:"env,omitempty"`
 	// What the indexes are. Unset: a single job with one task.
 	Space     *Space     `protobuf:"bytes,6,opt,name=space,proto3" json:"space,omitempty"`
@@ -637,53 +639,54 @@ type JobSpec struct {
 	Metric    *Metric       `protobuf:"bytes,13,opt,name=metric,proto3" json:"metric,omitempty"`
 	// Higher goes first within a queue. 0 to 9999, default 0.
 	Priority int32 `protobuf:"varint,14,opt,name=priority,proto3" json:"priority,omitempty"`
-	// Absolute working directory of all tasks; part of the identity of every
-	// point, because the tasks leave their work there. Empty: every attempt has a
-	// directory of its own, kept when the task leaves files in it.
+	// Absolute working directory of all tasks. It is part of the identity of
+	// every point, because the tasks leave their work there. Empty: every attempt
+	// has its own directory, which is kept if the task leaves files in it.
 	Workdir string `protobuf:"bytes,15,opt,name=workdir,proto3" json:"workdir,omitempty"`
-	// Absolute directory that the job file lay in (VOLLEY_SUBMIT_DIR).
+	// Absolute directory of the job file (VOLLEY_SUBMIT_DIR).
 	SubmitDir string `protobuf:"bytes,16,opt,name=submit_dir,json=submitDir,proto3" json:"submit_dir,omitempty"`
 	// Files that the job names: snapshotted at submit, visible in the task's
 	// own working directory under the same relative path, part of the
 	// identity of every point.
 	Inputs []*Input `protobuf:"bytes,17,rep,name=inputs,proto3" json:"inputs,omitempty"`
-	// Free labels, for filters.
+	// Arbitrary labels, for filters.
 	Labels []*Label `protobuf:"bytes,18,rep,name=labels,proto3" json:"labels,omitempty"`
 	// Which nodes may run it, and how it is laid out over them.
 	Placement *Placement `protobuf:"bytes,19,opt,name=placement,proto3" json:"placement,omitempty"`
 	// Several processes on several nodes that start together and end together.
 	// Exclusive with `space`: the indexes are its ranks.
 	MultiNode *MultiNode `protobuf:"bytes,20,opt,name=multi_node,json=multiNode,proto3" json:"multi_node,omitempty"`
-	// How long one attempt takes, in milliseconds, as its user thinks: what may
-	// run in the gaps before a large job is decided by it. 0: `timeout_ms`, or
-	// what was measured. Nothing is stopped by it.
+	// The user's estimate of the duration of one attempt, in milliseconds, for
+	// backfilling ahead of a large job. 0: `timeout_ms`, or the measured
+	// duration. It never stops a task.
 	EstimateMs int64 `protobuf:"varint,21,opt,name=estimate_ms,json=estimateMs,proto3" json:"estimate_ms,omitempty"`
-	// A task starts with a permit under all of these, at most 8, and holds it until it
-	// has ended. Exclusive with `multi_node`.
+	// A task needs a permit under all of these limits, at most 8, to start, and
+	// holds it until it ends. Exclusive with `multi_node`.
 	Limits []*LimitUse `protobuf:"bytes,22,rep,name=limits,proto3" json:"limits,omitempty"`
-	// A directory of each task that is kept, for its next attempt to go on from.
-	// Exclusive with `multi_node` and `workdir`. Unset: none is.
+	// A directory of each task that is saved, so that its next attempt can
+	// continue from it. Exclusive with `workdir`. Unset: no checkpoints.
 	Checkpoint *Checkpoint `protobuf:"bytes,23,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
-	// Variables of the tasks that nobody is shown, at most 64. Not part of the identity of
-	// a point: a new value runs nothing again.
+	// Environment variables whose values are never shown, at most 64. Not part of
+	// the identity of a point: a new value reruns nothing.
 	Secrets []*Secret `protobuf:"bytes,24,rep,name=secrets,proto3" json:"secrets,omitempty"`
-	// What the files of the job read of a task's place among the others. What `command`,
-	// `run` and `env` have of it need not be said here.
+	// What the job's files read of a task's position in the job. Uses in
+	// `command`, `run` and `env` need not be listed.
 	PlaceUse *PlaceUse `protobuf:"bytes,26,opt,name=place_use,json=placeUse,proto3" json:"place_use,omitempty"`
-	// Paths of inputs that tasks open where they lie, in `workdir`, although the job file
-	// does not name them.
+	// Paths of inputs that tasks open in place, in `workdir`, although the job
+	// file does not name them.
 	Opened []string `protobuf:"bytes,31,rep,name=opened,proto3" json:"opened,omitempty"`
-	// The client has looked for `opened`. Jobs of clients that did not are taken to have
-	// opened the same as later ones: their results stay. Such clients have not told numbers
-	// as they were written either: see Value.text.
+	// The client has looked for `opened`. Jobs of older clients are assumed to
+	// have opened the same files as later jobs, so that their results stay valid.
+	// Those clients did not record the spelling of numbers either, see
+	// Value.text.
 	FindsOpened bool `protobuf:"varint,32,opt,name=finds_opened,json=findsOpened,proto3" json:"finds_opened,omitempty"`
-	// How much is kept of the standard output of an attempt, and of its standard error, in
-	// bytes: of more, the beginning and the end. At most 2 GiB, and what the worker keeps.
-	// 0: that, or 1 GiB.
+	// The bytes kept of each of an attempt's standard output and standard error;
+	// of longer output, the beginning and the end are kept. At most 2 GiB, and at
+	// most the worker's limit. 0: the worker's limit, or 1 GiB.
 	MaxOutputBytes int64 `protobuf:"varint,28,opt,name=max_output_bytes,json=maxOutputBytes,proto3" json:"max_output_bytes,omitempty"`
-	// PATH, HOME and the other variables that every task has, as NAME=VALUE, from the shell
-	// of the submitter. Only the worker of a directory .volley uses them, in place of its own.
-	// Not part of the identity of a point. Empty: those of the worker.
+	// PATH, HOME and the other basic variables, as NAME=VALUE, from the
+	// submitter's shell. Only the worker of a .volley directory uses them, in
+	// place of its own. Not part of the identity of a point. Empty: the worker's.
 	BaseEnv       []string `protobuf:"bytes,33,rep,name=base_env,json=baseEnv,proto3" json:"base_env,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -922,14 +925,15 @@ func (x *JobSpec) GetBaseEnv() []string {
 	return nil
 }
 
-// Secret is an environment variable whose value only tasks get. No answer has it.
+// Secret is an environment variable whose value only tasks get. No response
+// contains the value.
 type Secret struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// As that of an EnvVar, and not the name of one.
+	// Follows the rules for the name of an EnvVar, and must differ from those.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// At most 96 KiB, inserted as it is. Only in SubmitJob.
+	// At most 96 KiB, used verbatim. Only in SubmitJob.
 	Value string `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
-	// The value as the coordinator keeps it, encrypted. It sets it.
+	// The encrypted value. Set by the coordinator only.
 	Sealed        []byte `protobuf:"bytes,3,opt,name=sealed,proto3" json:"sealed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -986,9 +990,9 @@ func (x *Secret) GetSealed() []byte {
 	return nil
 }
 
-// PlaceUse says what a task can learn of its place among the tasks of its job, and
-// so give another result at another place: a result is taken over from an earlier
-// job only where all of these are what they were.
+// PlaceUse says what a task reads of its position in its job, and so may make
+// its result depend on. A result is reused from an earlier job only if all of
+// these are unchanged.
 type PlaceUse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The index of the task: {index}, VOLLEY_INDEX, AWS_BATCH_JOB_ARRAY_INDEX.
@@ -1052,33 +1056,35 @@ func (x *PlaceUse) GetFirst() bool {
 	return false
 }
 
-// Checkpoint says what directory of a task is kept, how often, and how much of it.
+// Checkpoint says which directory of a task is saved, how often, and how many
+// checkpoints are kept.
 type Checkpoint struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Below the task's working directory. Empty: "checkpoint".
 	Dir string `protobuf:"bytes,1,opt,name=dir,proto3" json:"dir,omitempty"`
 	// Milliseconds from one checkpoint to the next. 0: 60 s.
 	EveryMs int64 `protobuf:"varint,2,opt,name=every_ms,json=everyMs,proto3" json:"every_ms,omitempty"`
-	// How many of the newest stay. 0: 1.
+	// How many of the newest checkpoints are kept. 0: 1.
 	KeepLast uint32 `protobuf:"varint,3,opt,name=keep_last,json=keepLast,proto3" json:"keep_last,omitempty"`
-	// How many of the best stay, by the job's metric.
+	// How many of the best are kept, by the job's metric.
 	KeepBest uint32 `protobuf:"varint,4,opt,name=keep_best,json=keepBest,proto3" json:"keep_best,omitempty"`
-	// Those whose number is a multiple of it stay. 0: none for that.
+	// Checkpoints whose number is a multiple of this are kept. 0: none.
 	KeepEvery uint64 `protobuf:"varint,5,opt,name=keep_every,json=keepEvery,proto3" json:"keep_every,omitempty"`
-	// Of which task all begin with the checkpoint, or of which array each with that of the
-	// task of its index: "17:3", "17" or a name in place of the id. "17:3@4": checkpoint 4 of
-	// it, not the newest.
+	// Where tasks start from. A task ("17:3"): all start from its checkpoint. An
+	// array ("17"): each starts from that of the task with its index. A name may
+	// replace the id. "17:3@4" means checkpoint 4 instead of the newest.
 	From string `protobuf:"bytes,6,opt,name=from,proto3" json:"from,omitempty"`
-	// What tasks begin with that have no checkpoint of their own: the first of these that there
-	// is. The coordinator says so: what earlier jobs have of the same points, and what is
-	// meant by from.
+	// Where tasks without a checkpoint of their own start from: the first of
+	// these that exists. Set by the coordinator, from earlier jobs with the same
+	// points and from `from`.
 	Sources []*CheckpointSource `protobuf:"bytes,7,rep,name=sources,proto3" json:"sources,omitempty"`
-	// What has the task write the directory: a signal, by its name ("SIGUSR1"), or a line
-	// for /bin/sh -c that is run beside it. At most one of them; none: it does so by itself.
+	// What asks the task to write the directory: a signal, by name ("SIGUSR1"),
+	// or a line for /bin/sh -c that runs beside it. At most one of them. With
+	// neither, the task writes on its own.
 	Signal string `protobuf:"bytes,8,opt,name=signal,proto3" json:"signal,omitempty"`
 	Hook   string `protobuf:"bytes,9,opt,name=hook,proto3" json:"hook,omitempty"`
-	// Each rank of a multi-node job finds its own files only, and not those of all. Its number
-	// of nodes is fixed then.
+	// Each rank of a multi-node job restores only its own files instead of those
+	// of all ranks. The number of nodes must then be fixed.
 	OwnRanks      bool `protobuf:"varint,10,opt,name=own_ranks,json=ownRanks,proto3" json:"own_ranks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1184,20 +1190,23 @@ func (x *Checkpoint) GetOwnRanks() bool {
 	return false
 }
 
-// CheckpointSource is what other tasks have saved, for some successive ones of a job.
+// CheckpointSource maps a range of a job's tasks to the checkpoints of other
+// tasks.
 type CheckpointSource struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The first of them, and how many.
+	// The first index of the range, and its length.
 	First uint64 `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"`
 	Count uint64 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
-	// The other job, and its task for the first of them. The next ones have the next ones.
+	// The other job, and its task that corresponds to `first`. The following
+	// indexes correspond in order.
 	JobId     string `protobuf:"bytes,3,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	FromFirst uint64 `protobuf:"varint,4,opt,name=from_first,json=fromFirst,proto3" json:"from_first,omitempty"`
-	// All of them have the same one.
+	// All tasks of the range use the task `from_first`.
 	Shared bool `protobuf:"varint,5,opt,name=shared,proto3" json:"shared,omitempty"`
-	// Of the checkpoint. 0: the newest.
+	// The checkpoint's number. 0: the newest.
 	Number uint64 `protobuf:"varint,6,opt,name=number,proto3" json:"number,omitempty"`
-	// A task fails if it is not there; else it looks at the next one.
+	// A task fails if the checkpoint does not exist. Otherwise it tries the next
+	// source.
 	Required      bool `protobuf:"varint,7,opt,name=required,proto3" json:"required,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1355,31 +1364,32 @@ func (x *Placement) GetStrategy() PlacementStrategy {
 	return PlacementStrategy_PLACEMENT_STRATEGY_UNSPECIFIED
 }
 
-// MultiNode is AWS Batch's multi-node parallel job, and what training needs
-// beside it. Rank r runs on node r / ranks_per_node; the ranks of a node run on
-// one worker. All are granted at once or not at all, start after all are ready,
-// and are retried, cancelled and preempted together: an attempt is one of all.
+// MultiNode is AWS Batch's multi-node parallel job, extended for training. Rank
+// r runs on node r / ranks_per_node; the ranks of a node run on one worker. All
+// ranks are granted at once or not at all, start once all are ready, and are
+// retried, cancelled and preempted together: an attempt covers all of them.
 type MultiNode struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 1 to 4096. With min_nodes the most.
+	// 1 to 4096. With min_nodes this is the maximum.
 	Nodes uint32 `protobuf:"varint,1,opt,name=nodes,proto3" json:"nodes,omitempty"`
-	// Elastic: an attempt starts with so many nodes, or more up to `nodes`, as
-	// there is room. 0: exactly `nodes`.
+	// Elastic: an attempt starts with at least this many nodes, and up to `nodes`
+	// if there is room. 0: exactly `nodes`.
 	MinNodes uint32 `protobuf:"varint,2,opt,name=min_nodes,json=minNodes,proto3" json:"min_nodes,omitempty"`
 	// Processes on each node. 0: 1.
 	RanksPerNode uint32 `protobuf:"varint,3,opt,name=ranks_per_node,json=ranksPerNode,proto3" json:"ranks_per_node,omitempty"`
-	// The node that others meet at (MASTER_ADDR), and that decides with END_MAIN.
+	// The rendezvous node (MASTER_ADDR), which also decides the outcome with
+	// END_MAIN.
 	MainNode uint32  `protobuf:"varint,4,opt,name=main_node,json=mainNode,proto3" json:"main_node,omitempty"`
 	End      GangEnd `protobuf:"varint,5,opt,name=end,proto3,enum=volley.v1.GangEnd" json:"end,omitempty"`
-	// Node groups; a later one overrides an earlier one for the nodes that both
-	// name. Nodes that none names are as the job itself says.
+	// Node groups. A later group overrides an earlier one for the nodes in both.
+	// Nodes in no group use the job's settings.
 	Groups []*NodeGroup `protobuf:"bytes,6,rep,name=groups,proto3" json:"groups,omitempty"`
 	// Set SLURM_* variables too.
 	SlurmEnv bool `protobuf:"varint,7,opt,name=slurm_env,json=slurmEnv,proto3" json:"slurm_env,omitempty"`
 	// Several nodes of the job may share a worker.
 	ShareWorkers bool `protobuf:"varint,8,opt,name=share_workers,json=shareWorkers,proto3" json:"share_workers,omitempty"`
-	// How long its workers may be held for it before all ranks are ready, in
-	// milliseconds; then all are given back and it waits anew. 0: 30 s.
+	// How long its workers may be held until all ranks are ready, in
+	// milliseconds. After that all are released and the job waits again. 0: 30 s.
 	HoldMs        int64 `protobuf:"varint,9,opt,name=hold_ms,json=holdMs,proto3" json:"hold_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1478,7 +1488,7 @@ func (x *MultiNode) GetHoldMs() int64 {
 	return 0
 }
 
-// NodeGroup is how some nodes of a multi-node job differ from the job.
+// NodeGroup overrides the job's settings for some nodes of a multi-node job.
 type NodeGroup struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Nodes first to first + count - 1.
@@ -1487,12 +1497,12 @@ type NodeGroup struct {
 	// Instead of the job's, if either is set.
 	Command []string `protobuf:"bytes,3,rep,name=command,proto3" json:"command,omitempty"`
 	Run     string   `protobuf:"bytes,4,opt,name=run,proto3" json:"run,omitempty"`
-	// Beside the job's.
+	// In addition to the job's.
 	Env []*EnvVar `protobuf:"bytes,5,rep,name=env,proto3" json:"env,omitempty"`
-	// Of one rank, instead of the job's.
+	// Per rank, instead of the job's.
 	Resources *Resources `protobuf:"bytes,6,opt,name=resources,proto3" json:"resources,omitempty"`
-	// It runs nothing by itself: its nodes are there for what others start on them
-	// (`volley rsh`, as mpirun does). It ends with the job, and well.
+	// The group runs no command. Its nodes host what other ranks start on them
+	// (`volley rsh`, as mpirun does). It ends successfully with the job.
 	HostOnly      bool `protobuf:"varint,7,opt,name=host_only,json=hostOnly,proto3" json:"host_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1763,7 +1773,7 @@ type isSpace_Kind interface {
 }
 
 type Space_Array struct {
-	// A plain array of so many indexes, with no parameters.
+	// A plain array of this many tasks, with no parameters.
 	Array uint64 `protobuf:"varint,1,opt,name=array,proto3,oneof"`
 }
 
@@ -1935,8 +1945,9 @@ type Value struct {
 	//	*Value_DoubleValue
 	//	*Value_BoolValue
 	Kind isValue_Kind `protobuf_oneof:"kind"`
-	// A number as it was written, where it would lose digits: 3.10, 007. Commands get
-	// it in place of the number, which it has to be. Empty: as the number prints.
+	// The original spelling of a number that would otherwise lose digits: 3.10,
+	// 007. Commands get it in place of the number, which it must equal. Empty:
+	// the number's default format.
 	Text          string `protobuf:"bytes,5,opt,name=text,proto3" json:"text,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2234,8 +2245,8 @@ type FloatRange struct {
 	Min   float64                `protobuf:"fixed64,1,opt,name=min,proto3" json:"min,omitempty"`
 	Max   float64                `protobuf:"fixed64,2,opt,name=max,proto3" json:"max,omitempty"`
 	Scale Scale                  `protobuf:"varint,3,opt,name=scale,proto3,enum=volley.v1.Scale" json:"scale,omitempty"`
-	// Grid and zip: so many values, evenly spaced on the scale. Other samplers
-	// ignore 0 and quantise to the steps otherwise.
+	// Grid and zip: the number of values, evenly spaced on the scale. Other
+	// samplers quantise to the steps, unless this is 0.
 	Steps         uint64 `protobuf:"varint,4,opt,name=steps,proto3" json:"steps,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2299,7 +2310,7 @@ func (x *FloatRange) GetSteps() uint64 {
 	return 0
 }
 
-// IntRange is min, min+step, … up to and with max.
+// IntRange is min, min+step, … up to and including max.
 type IntRange struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Min   int64                  `protobuf:"varint,1,opt,name=min,proto3" json:"min,omitempty"`
@@ -2307,7 +2318,7 @@ type IntRange struct {
 	// 0: 1.
 	Step  int64 `protobuf:"varint,3,opt,name=step,proto3" json:"step,omitempty"`
 	Scale Scale `protobuf:"varint,4,opt,name=scale,proto3,enum=volley.v1.Scale" json:"scale,omitempty"`
-	// Grid and zip on a log scale: so many values, evenly spaced, rounded,
+	// Grid and zip on a log scale: the number of values, evenly spaced, rounded,
 	// without repetition.
 	Steps         uint64 `protobuf:"varint,5,opt,name=steps,proto3" json:"steps,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2382,7 +2393,7 @@ func (x *IntRange) GetSteps() uint64 {
 // Map runs the command over the records of a data set.
 type Map struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// As the job file says, for people.
+	// As written in the job file, for display.
 	Over   string    `protobuf:"bytes,1,opt,name=over,proto3" json:"over,omitempty"`
 	Format MapFormat `protobuf:"varint,2,opt,name=format,proto3,enum=volley.v1.MapFormat" json:"format,omitempty"`
 	Shard  *Shard    `protobuf:"bytes,3,opt,name=shard,proto3" json:"shard,omitempty"`
@@ -2547,13 +2558,13 @@ type Shard_Rows struct {
 }
 
 type Shard_Bytes struct {
-	// A shard ends with the record that reaches so many bytes.
+	// A shard ends with the record that reaches this many bytes.
 	Bytes uint64 `protobuf:"varint,2,opt,name=bytes,proto3,oneof"`
 }
 
 type Shard_TargetMs struct {
-	// Index = record; the worker gives one process as many successive
-	// records as fit the duration by what it has measured.
+	// Each record is an index. The worker gives one process as many successive
+	// records as fit into this duration, by its measurements.
 	TargetMs int64 `protobuf:"varint,3,opt,name=target_ms,json=targetMs,proto3,oneof"`
 }
 
@@ -2567,13 +2578,14 @@ type Resources struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// In thousandths of a CPU. 0: 1000.
 	CpuMilli int64 `protobuf:"varint,1,opt,name=cpu_milli,json=cpuMilli,proto3" json:"cpu_milli,omitempty"`
-	// Bytes; 0: no limit asked and none enforced.
+	// Bytes; 0: none requested and no limit enforced.
 	MemoryBytes int64 `protobuf:"varint,2,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
-	// Devices of each task.
+	// Devices per task.
 	Gpu int64 `protobuf:"varint,3,opt,name=gpu,proto3" json:"gpu,omitempty"`
-	// What each of them must be. Unset: whole, of any kind, no MIG instance.
+	// Requirements for each device. Unset: a whole GPU of any model, not a MIG
+	// instance.
 	GpuRequest *GpuRequest `protobuf:"bytes,4,opt,name=gpu_request,json=gpuRequest,proto3" json:"gpu_request,omitempty"`
-	// The node to itself.
+	// The task gets the node to itself.
 	Exclusive     bool `protobuf:"varint,5,opt,name=exclusive,proto3" json:"exclusive,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2647,19 +2659,19 @@ func (x *Resources) GetExclusive() bool {
 // GpuRequest says what each device of a task must be.
 type GpuRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Thousandths of the device that the task takes: 1 to 1000. 0: 1000, the
-	// device to itself.
+	// The task's share of the device in thousandths: 1 to 1000. 0: 1000, the
+	// whole device.
 	ShareMilli uint32 `protobuf:"varint,1,opt,name=share_milli,json=shareMilli,proto3" json:"share_milli,omitempty"`
-	// Of a shared device, how much of its memory the task takes; 0: its share of
-	// the memory. Of a whole one, how much it must have at least.
+	// For a shared device, the memory that the task takes; 0: its share of the
+	// memory. For a whole device, the minimum memory.
 	MemoryBytes int64 `protobuf:"varint,2,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
-	// Words of the device's name, in order and without case: "H200",
-	// "A100 80GB". Empty: any.
+	// Words of the device's name, in order, ignoring case: "H200", "A100 80GB".
+	// Empty: any.
 	Model string `protobuf:"bytes,3,opt,name=model,proto3" json:"model,omitempty"`
 	// A MIG instance of this profile, as in "1g.18gb". Empty: no MIG instance.
 	MigProfile string `protobuf:"bytes,4,opt,name=mig_profile,json=migProfile,proto3" json:"mig_profile,omitempty"`
-	// Take as little of a device as the first tasks of the job turn out to need.
-	// Arrays only; with gpu = 1 and no share.
+	// Size the share by what the first tasks of the job turn out to need. Arrays
+	// only; with gpu = 1 and no share.
 	Auto          bool `protobuf:"varint,5,opt,name=auto,proto3" json:"auto,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2732,7 +2744,7 @@ func (x *GpuRequest) GetAuto() bool {
 
 type Retry struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Executions at most, the first included: 1 to 100. 0: 1.
+	// The most attempts, including the first: 1 to 100. 0: 1.
 	Attempts int32 `protobuf:"varint,1,opt,name=attempts,proto3" json:"attempts,omitempty"`
 	// The first rule that matches decides; no match: retry.
 	Rules         []*RetryRule `protobuf:"bytes,2,rep,name=rules,proto3" json:"rules,omitempty"`
@@ -2856,8 +2868,8 @@ func (x *RetryRule) GetAction() RetryAction {
 
 type Dependency struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Job id, `id:index`, or the name of a job (the newest of that name) in
-	// SubmitJob; always an id in answers.
+	// In SubmitJob: a job id, `id:index`, or a job name (the newest of that
+	// name). In responses always an id.
 	JobId         string         `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	Type          DependencyType `protobuf:"varint,2,opt,name=type,proto3,enum=volley.v1.DependencyType" json:"type,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2965,7 +2977,8 @@ func (x *Metric) GetGoal() Goal {
 // Input is a file that the job names.
 type Input struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Relative to the job file, with forward slashes, never leading out.
+	// Relative to the job file, with forward slashes, and never outside its
+	// directory.
 	Path string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
 	// SHA-256 of the content, raw 32 bytes. For a file above the snapshot
 	// limit: of path, size and modification time, and `external` is set.
@@ -2975,21 +2988,23 @@ type Input struct {
 	Mode uint32 `protobuf:"varint,4,opt,name=mode,proto3" json:"mode,omitempty"`
 	// Absolute path of a file that is too large to snapshot: linked, not copied.
 	External string `protobuf:"bytes,5,opt,name=external,proto3" json:"external,omitempty"`
-	// A symbolic link with this target: relative, and not leading out of the
-	// project. `digest` is that of the target.
+	// A symbolic link with this target, which is relative and inside the project.
+	// `digest` is that of the target.
 	Link string `protobuf:"bytes,6,opt,name=link,proto3" json:"link,omitempty"`
-	// A directory, also when nothing is in it; `digest` is that of no content.
+	// A directory, even an empty one. `digest` is that of empty content.
 	Directory bool `protobuf:"varint,7,opt,name=directory,proto3" json:"directory,omitempty"`
-	// The content is a tar archive of a whole directory whose files tasks read and do
-	// not change, such as a virtual environment: unpacked once on a node and shared
-	// by its tasks. `path` is the directory. One that is too large for that is a
-	// `directory` with `external`: linked where it lies.
+	// The content is a tar archive of a directory that tasks only read, such as a
+	// virtual environment. It is unpacked once per node and shared by its tasks.
+	// `path` is the directory. One that is too large is instead a `directory`
+	// with `external`, and is linked in place.
 	Archive bool `protobuf:"varint,8,opt,name=archive,proto3" json:"archive,omitempty"`
-	// What results belong to, in place of `digest`, where that is less than all of the
-	// content: an environment is the same after its files were compiled. Empty: digest.
+	// Replaces `digest` in the identity of points if not all of the content
+	// matters: an environment is the same after its files were compiled. Empty:
+	// digest.
 	Identity []byte `protobuf:"bytes,9,opt,name=identity,proto3" json:"identity,omitempty"`
-	// When the file was modified, in Unix milliseconds; 0: not known. Copies get this time, so
-	// that make and its like see which file is newer. Results do not belong to it.
+	// The file's modification time, in Unix milliseconds; 0: not known. Copies
+	// get this time, so that tools like make see which file is newer. Not part of
+	// the identity of points.
 	ModifiedMs    int64 `protobuf:"varint,10,opt,name=modified_ms,json=modifiedMs,proto3" json:"modified_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3105,8 +3120,8 @@ type Counts struct {
 	Running   uint64                 `protobuf:"varint,5,opt,name=running,proto3" json:"running,omitempty"`
 	Succeeded uint64                 `protobuf:"varint,6,opt,name=succeeded,proto3" json:"succeeded,omitempty"`
 	Failed    uint64                 `protobuf:"varint,7,opt,name=failed,proto3" json:"failed,omitempty"`
-	// Succeeded without running: taken from an earlier job with the same
-	// point identity. Included in `succeeded`.
+	// Succeeded without running: reused from an earlier job with the same point
+	// identity. Included in `succeeded`.
 	Skipped       uint64 `protobuf:"varint,8,opt,name=skipped,proto3" json:"skipped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3229,10 +3244,10 @@ type Job struct {
 	// Sum of the durations of recorded attempts, in milliseconds.
 	TaskMs    uint64 `protobuf:"varint,18,opt,name=task_ms,json=taskMs,proto3" json:"task_ms,omitempty"`
 	Cancelled bool   `protobuf:"varint,19,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
-	// Executions ended so far, retries included.
+	// Attempts ended so far, including retries.
 	FinishedAttempts uint64 `protobuf:"varint,20,opt,name=finished_attempts,json=finishedAttempts,proto3" json:"finished_attempts,omitempty"`
-	// Of a multi-node job: how many nodes its present or last attempt has, ranks
-	// on each, and the number of that attempt. 0: it has not started.
+	// For a multi-node job: the nodes of its current or last attempt, the ranks
+	// per node, and the number of that attempt. 0: it has not started.
 	Nodes        uint32 `protobuf:"varint,21,opt,name=nodes,proto3" json:"nodes,omitempty"`
 	RanksPerNode uint32 `protobuf:"varint,22,opt,name=ranks_per_node,json=ranksPerNode,proto3" json:"ranks_per_node,omitempty"`
 	GangAttempt  uint32 `protobuf:"varint,23,opt,name=gang_attempt,json=gangAttempt,proto3" json:"gang_attempt,omitempty"`
@@ -3240,11 +3255,12 @@ type Job struct {
 	MultiNode bool `protobuf:"varint,24,opt,name=multi_node,json=multiNode,proto3" json:"multi_node,omitempty"`
 	// Who submitted it, see JobService.SubmitJob; empty: not known.
 	User string `protobuf:"bytes,25,opt,name=user,proto3" json:"user,omitempty"`
-	// What machines have cost it that went; not set: none has.
+	// Work lost to interruptions of machines; not set: none.
 	Interruptions *Interruptions `protobuf:"bytes,26,opt,name=interruptions,proto3" json:"interruptions,omitempty"`
 	// Not set: it has run on no node whose price is known.
 	Cost *Money `protobuf:"bytes,27,opt,name=cost,proto3" json:"cost,omitempty"`
-	// It was submitted with keep_done: results that it has taken over may be of another program.
+	// It was submitted with keep_done: its reused results may come from another
+	// program.
 	KeptDone      bool `protobuf:"varint,28,opt,name=kept_done,json=keptDone,proto3" json:"kept_done,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3476,14 +3492,16 @@ func (x *Job) GetKeptDone() bool {
 	return false
 }
 
-// Money is what a job has cost, in the currency of the prices that operators have given. A task pays for
-// its part of a node: the largest of those of CPUs, memory and GPUs.
+// Money is the cost of a job, in the currency of the operators' prices. A task
+// pays for its fraction of a node: the largest of its fractions of CPUs, memory
+// and GPUs.
 type Money struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Total float64                `protobuf:"fixed64,1,opt,name=total,proto3" json:"total,omitempty"`
-	// Of that, for work that was done again because machines went.
+	// The part of the total for work that was repeated after interruptions.
 	Repeated float64 `protobuf:"fixed64,2,opt,name=repeated,proto3" json:"repeated,omitempty"`
-	// Of how much task time, in milliseconds: for nodes without a price nothing is counted.
+	// The task time that has a price, in milliseconds. Time on nodes without a
+	// price is not counted.
 	PricedMs      int64 `protobuf:"varint,3,opt,name=priced_ms,json=pricedMs,proto3" json:"priced_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3540,14 +3558,14 @@ func (x *Money) GetPricedMs() int64 {
 	return 0
 }
 
-// Interruptions are attempts that ended because their machine was lost, went, or was
-// drained, and were not the last: what they had not saved was done again.
+// Interruptions are attempts, other than the last, that ended because their
+// machine was lost, reclaimed or drained. Their unsaved work was repeated.
 type Interruptions struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Attempts; of a multi-node job those of all ranks together are one.
+	// Attempts. All ranks of a multi-node job count as one.
 	Count uint64 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
-	// Task time from the last checkpoint of each, or from its start if it had made none, to
-	// its end, in milliseconds. Of a multi-node job that of all ranks.
+	// Task time from each attempt's last checkpoint, or its start if it had none,
+	// to its end, in milliseconds. For a multi-node job, summed over all ranks.
 	RepeatedMs    uint64 `protobuf:"varint,2,opt,name=repeated_ms,json=repeatedMs,proto3" json:"repeated_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3668,8 +3686,8 @@ type Attempt struct {
 	CpuMs           int64  `protobuf:"varint,9,opt,name=cpu_ms,json=cpuMs,proto3" json:"cpu_ms,omitempty"`
 	// Set when the attempt had devices.
 	Gpu *GpuUsage `protobuf:"bytes,10,opt,name=gpu,proto3" json:"gpu,omitempty"`
-	// Absolute path on its node of the directory that it works in, or in which it has
-	// left files. Only in DescribeJobs of one task, as the next.
+	// Absolute path, on its node, of the directory that it works in or has left
+	// files in. This and `no_workdir` are set only in DescribeJobs of one task.
 	Workdir string `protobuf:"bytes,11,opt,name=workdir,proto3" json:"workdir,omitempty"`
 	// Why `workdir` is not set: "it left no files", "node gpu-1 is not connected".
 	NoWorkdir     string `protobuf:"bytes,12,opt,name=no_workdir,json=noWorkdir,proto3" json:"no_workdir,omitempty"`
@@ -3791,34 +3809,34 @@ func (x *Attempt) GetNoWorkdir() string {
 	return ""
 }
 
-// GpuUsage is what an attempt made of its devices, as sampled once a second.
+// GpuUsage is an attempt's use of its devices, sampled once a second.
 type GpuUsage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// UUIDs of its devices, as far as the coordinator still knows them.
 	Devices []string `protobuf:"bytes,1,rep,name=devices,proto3" json:"devices,omitempty"`
-	// Largest sum, over its devices, of the memory that its processes had.
+	// The peak memory of its processes, summed over its devices.
 	PeakMemoryBytes int64 `protobuf:"varint,2,opt,name=peak_memory_bytes,json=peakMemoryBytes,proto3" json:"peak_memory_bytes,omitempty"`
-	// Mean over time and devices, in thousandths: of the time that some kernel of
-	// it ran, and of the multiprocessors that its kernels kept busy (0: not
+	// Means over time and devices, in thousandths: the time in which one of its
+	// kernels ran, and the multiprocessors that its kernels kept busy (0: not
 	// measured, on devices before Hopper).
 	UtilizationMilli uint32 `protobuf:"varint,3,opt,name=utilization_milli,json=utilizationMilli,proto3" json:"utilization_milli,omitempty"`
 	SmActiveMilli    uint32 `protobuf:"varint,4,opt,name=sm_active_milli,json=smActiveMilli,proto3" json:"sm_active_milli,omitempty"`
-	// Share of a device times time, in milliseconds.
+	// Device share multiplied by time, in milliseconds.
 	GpuMs int64 `protobuf:"varint,5,opt,name=gpu_ms,json=gpuMs,proto3" json:"gpu_ms,omitempty"`
-	// Its part of the energy that its devices took, in millijoules.
+	// Its part of the energy that its devices used, in millijoules.
 	EnergyMj int64 `protobuf:"varint,6,opt,name=energy_mj,json=energyMj,proto3" json:"energy_mj,omitempty"`
-	// Means over time and devices, in thousandths, of devices that measure them
-	// (GPM, Hopper and newer): of the bandwidth of memory that was used, and of the
-	// cycles in which tensor cores worked. Of a device with others, its part.
+	// Means over time and devices, in thousandths, on devices that measure them
+	// (GPM, Hopper and newer): the memory bandwidth used, and the cycles in which
+	// tensor cores were active. On a shared device, its part.
 	DramMilli   *uint32 `protobuf:"varint,7,opt,name=dram_milli,json=dramMilli,proto3,oneof" json:"dram_milli,omitempty"`
 	TensorMilli *uint32 `protobuf:"varint,8,opt,name=tensor_milli,json=tensorMilli,proto3,oneof" json:"tensor_milli,omitempty"`
-	// On older devices, in place of dram_milli: of the time in which memory was read
-	// or written at all.
+	// On older devices, in place of dram_milli: the thousandths of time in which
+	// memory was read or written.
 	MemoryBusyMilli *uint32 `protobuf:"varint,9,opt,name=memory_busy_milli,json=memoryBusyMilli,proto3,oneof" json:"memory_busy_milli,omitempty"`
-	// The driver does not say what each process did: utilization_milli and those like
-	// it are an equal part of what the tasks on the device did together.
+	// The driver has no figures per process: utilization_milli and similar fields
+	// are an equal part of the total of all tasks on the device.
 	Split bool `protobuf:"varint,10,opt,name=split,proto3" json:"split,omitempty"`
-	// It was over before anybody had looked at its devices: memory and utilization are
+	// It ended before its devices were first sampled: memory and utilization are
 	// not known.
 	Unmeasured    bool `protobuf:"varint,11,opt,name=unmeasured,proto3" json:"unmeasured,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -3948,14 +3966,16 @@ type Child struct {
 	// Succeeded without running (see Counts.skipped); the id of the job that ran it.
 	ReusedFrom   string `protobuf:"bytes,7,opt,name=reused_from,json=reusedFrom,proto3" json:"reused_from,omitempty"`
 	StatusReason string `protobuf:"bytes,8,opt,name=status_reason,json=statusReason,proto3" json:"status_reason,omitempty"`
-	// That of the last attempt. Only in DescribeJobs of one task.
+	// The working directory of the last attempt. Only in DescribeJobs of one
+	// task.
 	Workdir string `protobuf:"bytes,9,opt,name=workdir,proto3" json:"workdir,omitempty"`
-	// Of one that runs and has checkpoints. Only in DescribeJobs of one task.
+	// For a running task with checkpoints. Only in DescribeJobs of one task.
 	Saving *Saving `protobuf:"bytes,10,opt,name=saving,proto3" json:"saving,omitempty"`
-	// The newest checkpoint that the journal knows of; of a rank that of all ranks.
+	// The newest checkpoint recorded in the journal; for a rank, that of all
+	// ranks.
 	Saved *Saved `protobuf:"bytes,11,opt,name=saved,proto3" json:"saved,omitempty"`
-	// With reused_from: its index in that job. Unset: not known, of jobs that an older
-	// coordinator has taken.
+	// With reused_from: its index in that job. Unset: not known, for jobs
+	// submitted to an older coordinator.
 	ReusedIndex   *uint64 `protobuf:"varint,12,opt,name=reused_index,json=reusedIndex,proto3,oneof" json:"reused_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4079,9 +4099,9 @@ func (x *Child) GetReusedIndex() uint64 {
 type Saved struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Number uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
-	// Up to when work is in it, in Unix milliseconds.
+	// The time up to which it contains the task's work, in Unix milliseconds.
 	At int64 `protobuf:"varint,2,opt,name=at,proto3" json:"at,omitempty"`
-	// Which attempt has made it.
+	// The attempt that saved it.
 	Attempt       uint32 `protobuf:"varint,3,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4138,16 +4158,17 @@ func (x *Saved) GetAttempt() uint32 {
 	return 0
 }
 
-// Saving is what a task would lose if its machine went now.
+// Saving is what a task would lose if its machine were lost now.
 type Saving struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Of the last checkpoint, in Unix milliseconds. 0: there is none.
+	// Time of the last checkpoint, in Unix milliseconds. 0: there is none.
 	SavedAt int64 `protobuf:"varint,1,opt,name=saved_at,json=savedAt,proto3" json:"saved_at,omitempty"`
-	// Of its directory the store does not have so much yet.
+	// Bytes of its directory that are not in the store yet.
 	UnsavedBytes int64 `protobuf:"varint,2,opt,name=unsaved_bytes,json=unsavedBytes,proto3" json:"unsaved_bytes,omitempty"`
-	// How long it takes to send that. Not set: no such task has sent enough to tell.
+	// The time needed to upload them. Not set: no such task has uploaded enough
+	// to tell.
 	NeedMs *int64 `protobuf:"varint,3,opt,name=need_ms,json=needMs,proto3,oneof" json:"need_ms,omitempty"`
-	// Why nothing is saved now.
+	// Why nothing can be saved now.
 	Trouble       StoreTrouble `protobuf:"varint,4,opt,name=trouble,proto3,enum=volley.v1.StoreTrouble" json:"trouble,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

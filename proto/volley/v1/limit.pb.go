@@ -24,7 +24,7 @@ const (
 type Calendar int32
 
 const (
-	// No: any interval of the length.
+	// A sliding window.
 	Calendar_CALENDAR_UNSPECIFIED Calendar = 0
 	Calendar_CALENDAR_DAY         Calendar = 1
 	Calendar_CALENDAR_MONTH       Calendar = 2
@@ -71,35 +71,37 @@ func (Calendar) EnumDescriptor() ([]byte, []int) {
 	return file_volley_v1_limit_proto_rawDescGZIP(), []int{0}
 }
 
-// Limit bounds the use of something by the whole cluster. It has rates, or a
-// concurrency, or both; a permit is given when all of them allow it.
+// Limit bounds the use of a resource by the whole cluster. It has rates, a
+// concurrency, or both; a permit is granted when all of them allow it.
 type Limit struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 1 to 63 lower-case letters, digits and '-', the first a letter.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// At most 8, and of one dimension no two with the same window.
+	// At most 8. Rates of one dimension must have different windows.
 	Rates []*Rate `protobuf:"bytes,2,rep,name=rates,proto3" json:"rates,omitempty"`
-	// At most so many permits held at once, from their start until they are
-	// released. 0: any number.
+	// The most permits held at once, each from its start until its release. 0:
+	// unlimited.
 	Concurrency uint32 `protobuf:"varint,3,opt,name=concurrency,proto3" json:"concurrency,omitempty"`
-	// Nothing is permitted.
+	// No permits are granted.
 	Paused bool `protobuf:"varint,4,opt,name=paused,proto3" json:"paused,omitempty"`
-	// Permits are given at once whatever the rates say, and what would have waited is
-	// counted: to try a limit before it holds anybody up. A concurrency holds.
+	// Permits are granted at once regardless of the rates, and those that would
+	// have waited are counted. Use it to try a limit before enforcing it. A
+	// concurrency is still enforced.
 	Shadow bool `protobuf:"varint,5,opt,name=shadow,proto3" json:"shadow,omitempty"`
-	// The rates are the most that is tried: it begins with a tenth of them, goes up
-	// while the other side refuses nothing, and down when it does.
+	// The rates are upper bounds. The limit starts at a tenth of them, speeds up
+	// while the upstream server refuses nothing, and slows down when it does.
 	Adaptive bool `protobuf:"varint,6,opt,name=adaptive,proto3" json:"adaptive,omitempty"`
-	// Each key of LimitUse has the rates for itself, as each domain of a crawler. Rates
-	// are spread evenly then, without a burst, and there is no concurrency.
+	// The rates apply to each LimitUse.key separately, such as each domain of a
+	// crawler. They are then spread evenly, without a burst, and there is no
+	// concurrency.
 	Keyed bool `protobuf:"varint,7,opt,name=keyed,proto3" json:"keyed,omitempty"`
-	// What a permit has cost less than it was asked for with can be used again within
-	// the same window. For an other side that counts what was really used, not what was
-	// asked for. Windows of the calendar do so in any case.
+	// If a permit costs less than was requested, the difference can be used again
+	// within the same window. For upstream servers that count actual use rather
+	// than the request. Calendar windows always work this way.
 	Credit bool `protobuf:"varint,8,opt,name=credit,proto3" json:"credit,omitempty"`
-	// Of limits that are adaptive: so many requests are to be under way at once, on
-	// average: the longer answers take, the fewer are sent. 0: 1 for each key of a limit
-	// that is keyed, and for others any number.
+	// For adaptive limits: the average number of requests in flight to aim for,
+	// so that slower responses mean fewer requests. 0: 1 per key for a keyed
+	// limit, otherwise unlimited.
 	Target        uint32 `protobuf:"varint,9,opt,name=target,proto3" json:"target,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -198,22 +200,23 @@ func (x *Limit) GetTarget() uint32 {
 	return 0
 }
 
-// Rate bounds what is used in any interval of the length of its window, however the
-// interval lies.
+// Rate bounds the use in every interval of the window's length (a sliding
+// window).
 type Rate struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What is counted. Every permit costs 1 of "requests", the default; of any other,
-	// for instance "tokens", what its request says, and 0 if it says nothing.
+	// What is counted. Every permit costs 1 of "requests", the default. Of any
+	// other dimension, such as "tokens", it costs what its request says, or 0.
 	Dimension string `protobuf:"bytes,1,opt,name=dimension,proto3" json:"dimension,omitempty"`
 	// 1 to 10^12.
 	Amount uint64 `protobuf:"varint,2,opt,name=amount,proto3" json:"amount,omitempty"`
 	// Milliseconds: 100 to 366 days.
 	WindowMs int64 `protobuf:"varint,3,opt,name=window_ms,json=windowMs,proto3" json:"window_ms,omitempty"`
-	// What may be used at once after a pause; beyond that, permits are spread evenly
-	// over the window. At most `amount`. 0: 1 for the shortest window of a dimension,
-	// and for longer ones all of `amount`, as the shortest spreads already.
+	// What may be used at once after a pause; beyond that, permits are spread
+	// evenly over the window. At most `amount`. 0: 1 for the shortest window of a
+	// dimension, and all of `amount` for longer ones, since the shortest already
+	// spreads them.
 	Burst uint64 `protobuf:"varint,4,opt,name=burst,proto3" json:"burst,omitempty"`
-	// The window is a day or a month of the calendar, in UTC, and window_ms is 0. All of
+	// The window is a calendar day or month in UTC, and window_ms is 0. All of
 	// `amount` may be used at once.
 	Calendar      Calendar `protobuf:"varint,5,opt,name=calendar,proto3,enum=volley.v1.Calendar" json:"calendar,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -343,10 +346,10 @@ type LimitUse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Costs []*Cost                `protobuf:"bytes,2,rep,name=costs,proto3" json:"costs,omitempty"`
-	// Of limits that are keyed: for whom, 1 to 253 characters.
+	// For keyed limits: the key, 1 to 253 characters.
 	Key string `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
-	// Of limits that are keyed: the next use of the key comes so much later at the
-	// earliest, in milliseconds, where that is longer than the rates say.
+	// For keyed limits: the minimum time until the next use of the key, in
+	// milliseconds, if that is longer than the rates require.
 	SpacingMs     int64 `protobuf:"varint,4,opt,name=spacing_ms,json=spacingMs,proto3" json:"spacing_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -410,48 +413,48 @@ func (x *LimitUse) GetSpacingMs() int64 {
 	return 0
 }
 
-// LimitInfo is a limit and what happens under it. All but `limit` is as the
-// coordinator that leads has seen it since it began to.
+// LimitInfo is a limit and its usage. Except for `limit`, it covers the time
+// since the current leader was elected.
 type LimitInfo struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Limit *Limit                 `protobuf:"bytes,1,opt,name=limit,proto3" json:"limit,omitempty"`
-	// Permits given.
+	// Permits granted.
 	Granted uint64 `protobuf:"varint,2,opt,name=granted,proto3" json:"granted,omitempty"`
-	// Permits that are asked for and not given yet.
+	// Permits requested and not granted yet.
 	Waiting uint64 `protobuf:"varint,3,opt,name=waiting,proto3" json:"waiting,omitempty"`
-	// Held at once now, of limits with a concurrency.
+	// Permits held now, for limits with a concurrency.
 	Held uint32 `protobuf:"varint,4,opt,name=held,proto3" json:"held,omitempty"`
-	// Used of each rate in its last window, in their order.
+	// The usage of each rate in its last window, in the order of the rates.
 	Used []uint64 `protobuf:"varint,5,rep,packed,name=used,proto3" json:"used,omitempty"`
-	// Milliseconds until the next permit can be given; 0: now.
+	// Milliseconds until the next permit can be granted; 0: now.
 	NextMs int64 `protobuf:"varint,6,opt,name=next_ms,json=nextMs,proto3" json:"next_ms,omitempty"`
-	// Nothing is permitted for so long, because the other side has asked for it: in
-	// milliseconds; 0: it has not.
+	// Milliseconds left of a pause that the upstream server asked for; 0: none.
 	HoldMs int64 `protobuf:"varint,7,opt,name=hold_ms,json=holdMs,proto3" json:"hold_ms,omitempty"`
-	// How often it has said that there were too many (429 or 503), and when it did so
-	// last, in Unix milliseconds.
+	// How often the upstream server has refused requests (429 or 503), and when
+	// it last did, in Unix milliseconds.
 	Refusals    uint64 `protobuf:"varint,8,opt,name=refusals,proto3" json:"refusals,omitempty"`
 	RefusedAtMs int64  `protobuf:"varint,9,opt,name=refused_at_ms,json=refusedAtMs,proto3" json:"refused_at_ms,omitempty"`
-	// Permits that were used later than they were good for. The guard of every window
-	// is there to absorb them.
+	// Permits that were used after their validity. Every window has a guard
+	// interval to absorb them.
 	Late uint64 `protobuf:"varint,10,opt,name=late,proto3" json:"late,omitempty"`
-	// Who has asked for permits in the last minute or holds some, most first, at most
-	// 100.
+	// Clients that hold permits or requested some in the last minute, busiest
+	// first, at most 100.
 	Clients []*LimitClient `protobuf:"bytes,11,rep,name=clients,proto3" json:"clients,omitempty"`
-	// Jobs that have not ended and name it in their files, by `limits` or in a variable for
-	// its requests.
+	// Unfinished jobs that use the limit, through `limits` or through a variable
+	// for their requests.
 	Jobs uint64 `protobuf:"varint,12,opt,name=jobs,proto3" json:"jobs,omitempty"`
-	// Permits that a shadow limit would have had wait.
+	// Permits that would have waited if the limit were not in shadow mode.
 	WouldWait uint64 `protobuf:"varint,13,opt,name=would_wait,json=wouldWait,proto3" json:"would_wait,omitempty"`
-	// How much of the rates is given now, in thousandths: less after refusals.
+	// The fraction of the rates that is granted now, in thousandths. It drops
+	// after refusals.
 	PaceMilli uint32 `protobuf:"varint,14,opt,name=pace_milli,json=paceMilli,proto3" json:"pace_milli,omitempty"`
-	// Keys in use, of limits that are keyed.
+	// Keys in use, for keyed limits.
 	Keys uint32 `protobuf:"varint,15,opt,name=keys,proto3" json:"keys,omitempty"`
-	// So long is between two permits at least, because answers take long: see
-	// Limit.target. Microseconds; 0 for limits that are keyed.
+	// The minimum time between two permits because of slow responses, see
+	// Limit.target. Microseconds; 0 for keyed limits.
 	SpacingUs int64 `protobuf:"varint,16,opt,name=spacing_us,json=spacingUs,proto3" json:"spacing_us,omitempty"`
-	// What was used today, in UTC, most first, at most 1000. It outlives jobs and
-	// coordinators; after a crash the last seconds may be missing.
+	// Today's usage (UTC), largest first, at most 1000 entries. It outlives jobs
+	// and coordinators; after a crash the last seconds may be missing.
 	Today         []*LimitUsage `protobuf:"bytes,17,rep,name=today,proto3" json:"today,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -611,10 +614,10 @@ type LimitUsage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Who submitted it, or ran the program. Empty: not known.
 	User string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
-	// 0: programs outside of jobs, and jobs beyond the first thousand of a day.
+	// 0: programs outside jobs, and jobs beyond the first thousand of a day.
 	Job     uint64 `protobuf:"varint,2,opt,name=job,proto3" json:"job,omitempty"`
 	Permits uint64 `protobuf:"varint,3,opt,name=permits,proto3" json:"permits,omitempty"`
-	// What they have really cost of what the limit counts, as far as it is known.
+	// Their actual cost in the limit's dimensions, as far as known.
 	Costs         []*Cost `protobuf:"bytes,4,rep,name=costs,proto3" json:"costs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -682,13 +685,12 @@ func (x *LimitUsage) GetCosts() []*Cost {
 type LimitClient struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// Empty: programs outside of jobs.
+	// Empty: programs outside jobs.
 	JobId   string `protobuf:"bytes,2,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	Granted uint64 `protobuf:"varint,3,opt,name=granted,proto3" json:"granted,omitempty"`
 	Waiting uint64 `protobuf:"varint,4,opt,name=waiting,proto3" json:"waiting,omitempty"`
 	Held    uint32 `protobuf:"varint,5,opt,name=held,proto3" json:"held,omitempty"`
-	// Whose permits they are: of who submitted the job, or runs the program. Empty: not
-	// known.
+	// The user who submitted the job or runs the program. Empty: not known.
 	User          string `protobuf:"bytes,6,opt,name=user,proto3" json:"user,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -769,12 +771,12 @@ func (x *LimitClient) GetUser() string {
 type PutLimitRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Limit *Limit                 `protobuf:"bytes,1,opt,name=limit,proto3" json:"limit,omitempty"`
-	// ALREADY_EXISTS if there is one of the name.
+	// ALREADY_EXISTS if a limit of that name exists.
 	Create bool `protobuf:"varint,2,opt,name=create,proto3" json:"create,omitempty"`
-	// NOT_FOUND if there is none. Exclusive with `create`.
+	// NOT_FOUND if it does not exist. Exclusive with `create`.
 	Change bool `protobuf:"varint,3,opt,name=change,proto3" json:"change,omitempty"`
-	// Ends what its other side has asked for, too: a pause, and that less is permitted since
-	// it has refused requests.
+	// Also end a pause that the upstream server asked for, and the slowdown after
+	// its refusals.
 	Resume        bool `protobuf:"varint,4,opt,name=resume,proto3" json:"resume,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -974,7 +976,8 @@ func (x *ListLimitsResponse) GetLimits() []*LimitInfo {
 type DeleteLimitRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Also while jobs name it: their tasks that wait for permits fail, and say why.
+	// Delete it even while jobs use it. Their tasks that wait for permits fail
+	// with that reason.
 	Force         bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1060,25 +1063,26 @@ func (*DeleteLimitResponse) Descriptor() ([]byte, []int) {
 	return file_volley_v1_limit_proto_rawDescGZIP(), []int{12}
 }
 
-// PermitRequest is what a worker says of permits. A stream that is new begins with
-// everything that is wanted and held.
+// PermitRequest is a worker's message about permits. A new stream starts with
+// everything that it wants and holds.
 type PermitRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The worker's clock when this was sent, in nanoseconds. The answer repeats it, so
-	// that the worker learns what the coordinator's clock says: neither is the time of
-	// day.
+	// The worker's clock when this was sent, in nanoseconds. The response echoes
+	// it, so that the worker can estimate the coordinator's clock. Neither clock
+	// is the time of day.
 	Sent  int64         `protobuf:"varint,1,opt,name=sent,proto3" json:"sent,omitempty"`
 	Wants []*PermitWant `protobuf:"bytes,2,rep,name=wants,proto3" json:"wants,omitempty"`
-	// Wants that are none any more. What was given for them is lost.
+	// Ids of cancelled wants. Permits already granted for them are lost.
 	Cancelled []uint64 `protobuf:"varint,3,rep,packed,name=cancelled,proto3" json:"cancelled,omitempty"`
 	// Tokens of all slots that the worker holds: each message renews them.
 	Held []*HeldSlot `protobuf:"bytes,4,rep,name=held,proto3" json:"held,omitempty"`
-	// What the other side of a limit has answered.
+	// Feedback from the upstream servers of limits.
 	Signals []*LimitSignal `protobuf:"bytes,5,rep,name=signals,proto3" json:"signals,omitempty"`
-	// `now` of the last PermitResponse that was taken in: slots that it gave, or one
-	// before it, and that are not in `held`, are free.
+	// `now` of the last PermitResponse that the worker has processed. Slots
+	// granted up to that response that are not in `held` are free.
 	Heard int64 `protobuf:"varint,6,opt,name=heard,proto3" json:"heard,omitempty"`
-	// The coordinator's clock that times in `signals` are by, see PermitResponse.epoch.
+	// The coordinator's clock that the times in `signals` refer to, see
+	// PermitResponse.epoch.
 	Epoch         uint64 `protobuf:"varint,7,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1163,23 +1167,26 @@ func (x *PermitRequest) GetEpoch() uint64 {
 	return 0
 }
 
-// PermitWant asks for permits that are good under all of its limits at once.
+// PermitWant requests permits that are valid under all of its limits at once.
 type PermitWant struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Grows with every want of the worker process.
 	Id     uint64      `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	Limits []*LimitUse `protobuf:"bytes,2,rep,name=limits,proto3" json:"limits,omitempty"`
-	// How many, each at the cost that `limits` says. 1 if a limit has a concurrency.
+	// The number of permits, each at the cost given in `limits`. 1 if a limit has
+	// a concurrency.
 	Count uint32 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
-	// For whom; 0: nobody's job. Those of a higher priority go first. Users of the same
-	// share a limit evenly, the jobs of a user what that has, and the workers of a job
-	// what it has. A program outside of jobs counts as its user's.
+	// The job that they are for; 0: none. Higher priorities go first. Within a
+	// priority a limit is shared evenly among users, a user's share among their
+	// jobs, and a job's share among its workers. A program outside jobs counts
+	// towards its user.
 	Job      uint64 `protobuf:"varint,4,opt,name=job,proto3" json:"job,omitempty"`
 	Priority int32  `protobuf:"varint,5,opt,name=priority,proto3" json:"priority,omitempty"`
-	// Costs are as somebody has written them: one of what a limit does not count is refused
-	// as a mistake, but for "tokens".
+	// The costs were written by a user: a dimension that the limit does not count
+	// is refused as a mistake, except for "tokens".
 	Named bool `protobuf:"varint,6,opt,name=named,proto3" json:"named,omitempty"`
-	// Costs are a guess. Where less is left of a budget, that is enough.
+	// The costs are an estimate. If less than that is left of a budget, the rest
+	// suffices.
 	Guessed       bool `protobuf:"varint,7,opt,name=guessed,proto3" json:"guessed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1325,28 +1332,29 @@ func (x *HeldSlot) GetJob() uint64 {
 	return 0
 }
 
-// LimitSignal is news from the other side of a limit.
+// LimitSignal is feedback from the upstream server of a limit.
 type LimitSignal struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Limit string                 `protobuf:"bytes,1,opt,name=limit,proto3" json:"limit,omitempty"`
-	// It has refused requests because there were too many.
+	// Requests that it refused as too many.
 	Refusals uint32 `protobuf:"varint,2,opt,name=refusals,proto3" json:"refusals,omitempty"`
-	// For so long nothing is wanted, in milliseconds; 0: it did not say.
+	// The pause that it asked for, in milliseconds; 0: none.
 	HoldMs int64 `protobuf:"varint,3,opt,name=hold_ms,json=holdMs,proto3" json:"hold_ms,omitempty"`
 	// Permits that were used late.
 	Late uint32 `protobuf:"varint,4,opt,name=late,proto3" json:"late,omitempty"`
-	// What permits have cost beyond what they were asked for with. Only of dimensions
-	// other than "requests".
+	// What permits cost beyond what was requested, in dimensions other than
+	// "requests".
 	More []*Cost `protobuf:"bytes,5,rep,name=more,proto3" json:"more,omitempty"`
-	// Of limits that are keyed: the key that all of this is about.
+	// For keyed limits: the key that the signal is about.
 	Key string `protobuf:"bytes,6,opt,name=key,proto3" json:"key,omitempty"`
-	// What permits have cost less than that. It is said once, and lost with the message:
-	// heard twice, it would free what was used.
+	// What permits cost less than was requested. It is sent once and lost with
+	// the message: applied twice, it would free what was used.
 	Less []*Credit `protobuf:"bytes,7,rep,name=less,proto3" json:"less,omitempty"`
-	// Answers to requests with permits that are `timed`: those that were well, and errors.
+	// Response times of requests with `timed` permits: successful ones, and
+	// errors.
 	Answers *Answers `protobuf:"bytes,8,opt,name=answers,proto3" json:"answers,omitempty"`
 	Errors  *Answers `protobuf:"bytes,9,opt,name=errors,proto3" json:"errors,omitempty"`
-	// Whose permits `more` and `less` are of; 0: nobody's job, or it is not said.
+	// The job that `more` and `less` belong to; 0: none, or not given.
 	Job           uint64 `protobuf:"varint,10,opt,name=job,proto3" json:"job,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1452,11 +1460,11 @@ func (x *LimitSignal) GetJob() uint64 {
 	return 0
 }
 
-// Answers is how long some took to begin, from the request on.
+// Answers sums up the time from request to first byte of some responses.
 type Answers struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Count uint32                 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
-	// All of them together, in microseconds.
+	// The total, in microseconds.
 	TookUs        int64 `protobuf:"varint,2,opt,name=took_us,json=tookUs,proto3" json:"took_us,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1506,14 +1514,15 @@ func (x *Answers) GetTookUs() int64 {
 	return 0
 }
 
-// Credit is what was not used of a permit.
+// Credit is the unused part of a permit.
 type Credit struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Dimension string                 `protobuf:"bytes,1,opt,name=dimension,proto3" json:"dimension,omitempty"`
 	Amount    uint64                 `protobuf:"varint,2,opt,name=amount,proto3" json:"amount,omitempty"`
-	// From when on the permit was good, by the clock of PermitRequest.epoch.
+	// When the permit became valid, by the clock of PermitRequest.epoch.
 	At int64 `protobuf:"varint,3,opt,name=at,proto3" json:"at,omitempty"`
-	// It was asked for by a guess, which the other side has not counted.
+	// The requested cost was an estimate, which the upstream server has not
+	// counted.
 	Guessed       bool `protobuf:"varint,4,opt,name=guessed,proto3" json:"guessed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1577,19 +1586,19 @@ func (x *Credit) GetGuessed() bool {
 	return false
 }
 
-// PermitResponse is what the coordinator says of permits.
+// PermitResponse is the coordinator's message about permits.
 type PermitResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Of the request that this answers; 0: of none.
+	// PermitRequest.sent of the request that this answers; 0: none.
 	Sent int64 `protobuf:"varint,1,opt,name=sent,proto3" json:"sent,omitempty"`
 	// The coordinator's clock, in nanoseconds, when this was sent.
 	Now int64 `protobuf:"varint,2,opt,name=now,proto3" json:"now,omitempty"`
-	// Another clock than before if it is another number.
+	// Identifies the coordinator's clock. A new number means a different clock.
 	Epoch   uint64           `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	Blocks  []*PermitBlock   `protobuf:"bytes,4,rep,name=blocks,proto3" json:"blocks,omitempty"`
 	Refused []*PermitRefusal `protobuf:"bytes,5,rep,name=refused,proto3" json:"refused,omitempty"`
-	// The slots of PermitRequest.held of the request with this `sent` that the worker
-	// does not hold any more.
+	// The slots that the worker has lost, out of PermitRequest.held of the
+	// request with this `sent`.
 	Lost          []uint64 `protobuf:"varint,6,rep,packed,name=lost,proto3" json:"lost,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1667,26 +1676,27 @@ func (x *PermitResponse) GetLost() []uint64 {
 	return nil
 }
 
-// PermitBlock is permits for one want.
+// PermitBlock is a series of permits for one want.
 type PermitBlock struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	// The first one is good from `at` on, by the coordinator's clock, each further one
-	// `every` later, all for `good` nanoseconds. Their number is `count`.
+	// `count` permits. The first is valid from `at`, by the coordinator's clock,
+	// and each further one `every` later. Each is valid for `good`. All in
+	// nanoseconds.
 	At    int64  `protobuf:"varint,2,opt,name=at,proto3" json:"at,omitempty"`
 	Every int64  `protobuf:"varint,3,opt,name=every,proto3" json:"every,omitempty"`
 	Count uint32 `protobuf:"varint,4,opt,name=count,proto3" json:"count,omitempty"`
 	Good  int64  `protobuf:"varint,5,opt,name=good,proto3" json:"good,omitempty"`
-	// By how much the worker may be wrong about the coordinator's clock, in
-	// nanoseconds: it uses no permit while that may be more.
+	// The allowed error of the worker's estimate of the coordinator's clock, in
+	// nanoseconds. It uses no permit while the error may be larger.
 	Error int64 `protobuf:"varint,6,opt,name=error,proto3" json:"error,omitempty"`
-	// Of limits with a concurrency, in the order of the want's limits; 0: it has none.
-	// Tokens of one limit only grow.
+	// The slot tokens, in the order of the want's limits; 0 for a limit without a
+	// concurrency. The tokens of one limit only grow.
 	Tokens []uint64 `protobuf:"varint,7,rep,packed,name=tokens,proto3" json:"tokens,omitempty"`
-	// The worker must have given up a slot that it could not renew for so long, in
+	// The worker must give up a slot that it could not renew for this long, in
 	// nanoseconds.
 	SlotTtl int64 `protobuf:"varint,8,opt,name=slot_ttl,json=slotTtl,proto3" json:"slot_ttl,omitempty"`
-	// LimitSignal is to say how long answers take.
+	// The worker should report response times in LimitSignal.
 	Timed         bool `protobuf:"varint,9,opt,name=timed,proto3" json:"timed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1785,15 +1795,15 @@ func (x *PermitBlock) GetTimed() bool {
 	return false
 }
 
-// PermitRefusal ends a want that will not be given.
+// PermitRefusal ends a want that will never be granted.
 type PermitRefusal struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	// In words.
+	// For users.
 	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
-	// What was asked for is a mistake of who asks, see PermitWant.named.
+	// The request is the caller's mistake, see PermitWant.named.
 	Mistake bool `protobuf:"varint,3,opt,name=mistake,proto3" json:"mistake,omitempty"`
-	// Of a guess that is more than the limit ever allows: what it does.
+	// For an estimate above what the limit ever allows: the most that it allows.
 	Most          uint64 `protobuf:"varint,4,opt,name=most,proto3" json:"most,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

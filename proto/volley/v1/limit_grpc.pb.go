@@ -29,17 +29,18 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// LimitService keeps the limits of the cluster: how often, and by how many at once,
-// something outside may be used by all tasks together.
+// LimitService manages the cluster's limits: how often, and by how many at
+// once, an external resource may be used by all tasks together.
 type LimitServiceClient interface {
-	// Makes a limit, or replaces the settings of the one that has the name. What was
-	// used under it counts on.
+	// Creates a limit, or replaces the settings of the limit with that name. Its
+	// usage so far still counts.
 	PutLimit(ctx context.Context, in *PutLimitRequest, opts ...grpc.CallOption) (*PutLimitResponse, error)
-	// By name.
+	// Lists limits, sorted by name.
 	ListLimits(ctx context.Context, in *ListLimitsRequest, opts ...grpc.CallOption) (*ListLimitsResponse, error)
-	// FAILED_PRECONDITION while jobs that have not ended name it, unless forced.
+	// FAILED_PRECONDITION while unfinished jobs use the limit, unless forced.
 	DeleteLimit(ctx context.Context, in *DeleteLimitRequest, opts ...grpc.CallOption) (*DeleteLimitResponse, error)
-	// Permits for a program that is no task. What it holds is lost with the stream.
+	// Grants permits to a program outside any job. It loses what it holds when
+	// the stream ends.
 	Permit(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[PermitRequest, PermitResponse], error)
 }
 
@@ -98,17 +99,18 @@ type LimitService_PermitClient = grpc.BidiStreamingClient[PermitRequest, PermitR
 // All implementations must embed UnimplementedLimitServiceServer
 // for forward compatibility.
 //
-// LimitService keeps the limits of the cluster: how often, and by how many at once,
-// something outside may be used by all tasks together.
+// LimitService manages the cluster's limits: how often, and by how many at
+// once, an external resource may be used by all tasks together.
 type LimitServiceServer interface {
-	// Makes a limit, or replaces the settings of the one that has the name. What was
-	// used under it counts on.
+	// Creates a limit, or replaces the settings of the limit with that name. Its
+	// usage so far still counts.
 	PutLimit(context.Context, *PutLimitRequest) (*PutLimitResponse, error)
-	// By name.
+	// Lists limits, sorted by name.
 	ListLimits(context.Context, *ListLimitsRequest) (*ListLimitsResponse, error)
-	// FAILED_PRECONDITION while jobs that have not ended name it, unless forced.
+	// FAILED_PRECONDITION while unfinished jobs use the limit, unless forced.
 	DeleteLimit(context.Context, *DeleteLimitRequest) (*DeleteLimitResponse, error)
-	// Permits for a program that is no task. What it holds is lost with the stream.
+	// Grants permits to a program outside any job. It loses what it holds when
+	// the stream ends.
 	Permit(grpc.BidiStreamingServer[PermitRequest, PermitResponse]) error
 	mustEmbedUnimplementedLimitServiceServer()
 }

@@ -24,7 +24,7 @@ const (
 type PreemptNodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// How long it has left; 0 to an hour.
+	// Milliseconds until the preemption, from 0 to an hour.
 	InMs          int64 `protobuf:"varint,2,opt,name=in_ms,json=inMs,proto3" json:"in_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -121,7 +121,7 @@ func (x *PreemptNodeResponse) GetNode() *Node {
 type CordonDeviceRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Device string                 `protobuf:"bytes,1,opt,name=device,proto3" json:"device,omitempty"`
-	// For people; at most 1024 characters.
+	// Shown to users; at most 1024 characters.
 	Reason        string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -306,10 +306,10 @@ func (x *UncordonDeviceResponse) GetDevice() *DeviceInfo {
 type DrainNodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// How long running tasks may go on, from when the coordinator takes this in.
-	// 0: not at all. Not set: to their ends. At most 366 days.
+	// How long running tasks may continue, from when the coordinator accepts the
+	// call. 0: not at all. Not set: until they end. At most 366 days.
 	DeadlineMs *int64 `protobuf:"varint,2,opt,name=deadline_ms,json=deadlineMs,proto3,oneof" json:"deadline_ms,omitempty"`
-	// For people; at most 1024 characters.
+	// Shown to users; at most 1024 characters.
 	Reason        string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -544,7 +544,7 @@ func (x *RemoveNodeRequest) GetNode() string {
 
 type RemoveNodeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// As it was.
+	// The node before its removal.
 	Node          *Node `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -31,33 +31,34 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// NodeService takes nodes out of use and back. A node is named by its name or
-// its id; a name that several nodes have is refused with FAILED_PRECONDITION
-// and a text that lists them.
+// NodeService takes nodes out of use and back into use. A node is given by name
+// or id. An ambiguous name is refused with FAILED_PRECONDITION and a message
+// that lists the nodes.
 type NodeServiceClient interface {
-	// Gives the node no more work. What it has not started comes back at once;
-	// what runs may end, until the deadline if there is one: then it is stopped
-	// (SIGTERM, the job's grace, SIGKILL) and queued again, uncharged. Holds over
-	// restarts of worker and coordinator, until ResumeNode. A node that is lost
-	// or has left can be drained too: it is drained when it comes back.
+	// Gives the node no more work. Tasks that have not started are returned at
+	// once. Running tasks continue until the deadline, if any; then they are
+	// stopped (SIGTERM, the job's grace, SIGKILL) and requeued without using up
+	// an attempt. The drain survives restarts of worker and coordinator, until
+	// ResumeNode. A node that is lost or has left can be drained too, and is
+	// drained when it returns.
 	//
-	// The same call again changes nothing, so that it may be repeated when its
-	// answer was lost; one with another deadline or reason takes its place, and
-	// the deadline counts from then.
+	// Repeating the same call changes nothing, so it may be retried. A call with
+	// another deadline or reason replaces the drain, and the deadline counts from
+	// then.
 	DrainNode(ctx context.Context, in *DrainNodeRequest, opts ...grpc.CallOption) (*DrainNodeResponse, error)
-	// Ends a drain. No error where there is none.
+	// Ends a drain. No error if there is none.
 	ResumeNode(ctx context.Context, in *ResumeNodeRequest, opts ...grpc.CallOption) (*ResumeNodeResponse, error)
-	// Forgets a node that is lost or has left. It is known again when a worker
-	// connects under its id.
+	// Forgets a node that is lost or has left. It reappears when a worker
+	// connects with its id.
 	RemoveNode(ctx context.Context, in *RemoveNodeRequest, opts ...grpc.CallOption) (*RemoveNodeResponse, error)
-	// Tells the worker of a node that its machine goes, as a cloud does, to try out what
-	// happens then. The machine stays, and takes work again when the time is over.
-	// Refused with FAILED_PRECONDITION when the worker is not connected.
+	// Sends a node's worker a preemption notice, as a cloud would, to test what
+	// happens. The machine stays, and takes work again when the time is over.
+	// FAILED_PRECONDITION if the worker is not connected.
 	PreemptNode(ctx context.Context, in *PreemptNodeRequest, opts ...grpc.CallOption) (*PreemptNodeResponse, error)
-	// Gives no task a device any more; what runs on it goes on. A device is named
-	// by its UUID or the beginning of it, where only one has that.
+	// Gives the device to no more tasks; running tasks continue. A device is
+	// given by its UUID or a unique prefix of it.
 	CordonDevice(ctx context.Context, in *CordonDeviceRequest, opts ...grpc.CallOption) (*CordonDeviceResponse, error)
-	// Takes a device back, also one that was taken out of use by itself.
+	// Puts a device back into use, also one that was cordoned automatically.
 	UncordonDevice(ctx context.Context, in *UncordonDeviceRequest, opts ...grpc.CallOption) (*UncordonDeviceResponse, error)
 }
 
@@ -133,33 +134,34 @@ func (c *nodeServiceClient) UncordonDevice(ctx context.Context, in *UncordonDevi
 // All implementations must embed UnimplementedNodeServiceServer
 // for forward compatibility.
 //
-// NodeService takes nodes out of use and back. A node is named by its name or
-// its id; a name that several nodes have is refused with FAILED_PRECONDITION
-// and a text that lists them.
+// NodeService takes nodes out of use and back into use. A node is given by name
+// or id. An ambiguous name is refused with FAILED_PRECONDITION and a message
+// that lists the nodes.
 type NodeServiceServer interface {
-	// Gives the node no more work. What it has not started comes back at once;
-	// what runs may end, until the deadline if there is one: then it is stopped
-	// (SIGTERM, the job's grace, SIGKILL) and queued again, uncharged. Holds over
-	// restarts of worker and coordinator, until ResumeNode. A node that is lost
-	// or has left can be drained too: it is drained when it comes back.
+	// Gives the node no more work. Tasks that have not started are returned at
+	// once. Running tasks continue until the deadline, if any; then they are
+	// stopped (SIGTERM, the job's grace, SIGKILL) and requeued without using up
+	// an attempt. The drain survives restarts of worker and coordinator, until
+	// ResumeNode. A node that is lost or has left can be drained too, and is
+	// drained when it returns.
 	//
-	// The same call again changes nothing, so that it may be repeated when its
-	// answer was lost; one with another deadline or reason takes its place, and
-	// the deadline counts from then.
+	// Repeating the same call changes nothing, so it may be retried. A call with
+	// another deadline or reason replaces the drain, and the deadline counts from
+	// then.
 	DrainNode(context.Context, *DrainNodeRequest) (*DrainNodeResponse, error)
-	// Ends a drain. No error where there is none.
+	// Ends a drain. No error if there is none.
 	ResumeNode(context.Context, *ResumeNodeRequest) (*ResumeNodeResponse, error)
-	// Forgets a node that is lost or has left. It is known again when a worker
-	// connects under its id.
+	// Forgets a node that is lost or has left. It reappears when a worker
+	// connects with its id.
 	RemoveNode(context.Context, *RemoveNodeRequest) (*RemoveNodeResponse, error)
-	// Tells the worker of a node that its machine goes, as a cloud does, to try out what
-	// happens then. The machine stays, and takes work again when the time is over.
-	// Refused with FAILED_PRECONDITION when the worker is not connected.
+	// Sends a node's worker a preemption notice, as a cloud would, to test what
+	// happens. The machine stays, and takes work again when the time is over.
+	// FAILED_PRECONDITION if the worker is not connected.
 	PreemptNode(context.Context, *PreemptNodeRequest) (*PreemptNodeResponse, error)
-	// Gives no task a device any more; what runs on it goes on. A device is named
-	// by its UUID or the beginning of it, where only one has that.
+	// Gives the device to no more tasks; running tasks continue. A device is
+	// given by its UUID or a unique prefix of it.
 	CordonDevice(context.Context, *CordonDeviceRequest) (*CordonDeviceResponse, error)
-	// Takes a device back, also one that was taken out of use by itself.
+	// Puts a device back into use, also one that was cordoned automatically.
 	UncordonDevice(context.Context, *UncordonDeviceRequest) (*UncordonDeviceResponse, error)
 	mustEmbedUnimplementedNodeServiceServer()
 }

@@ -21,15 +21,15 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Queue is what was set for a queue.
+// Queue is the settings of a queue.
 type Queue struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Tasks without devices may run on nodes that have some. Else they do only
-	// where no other node could ever hold them.
+	// Tasks without GPUs may run on GPU nodes. Otherwise they do so only if no
+	// other node could ever hold them.
 	CpuOnGpuNodes bool `protobuf:"varint,2,opt,name=cpu_on_gpu_nodes,json=cpuOnGpuNodes,proto3" json:"cpu_on_gpu_nodes,omitempty"`
-	// A task that holds devices and has done nothing with them for so long is
-	// stopped and queued again, uncharged, once; the second time it fails. In
+	// A task whose GPUs have been idle for this long is stopped. The first time
+	// it is requeued without using up an attempt; the second time it fails. In
 	// milliseconds; 0: never.
 	GpuIdleReclaimMs int64 `protobuf:"varint,3,opt,name=gpu_idle_reclaim_ms,json=gpuIdleReclaimMs,proto3" json:"gpu_idle_reclaim_ms,omitempty"`
 	unknownFields    protoimpl.UnknownFields
@@ -258,7 +258,7 @@ func (x *ListQueuesResponse) GetQueues() []*QueueInfo {
 type QueueInfo struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Queue *Queue                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
-	// Jobs that have not ended, and their tasks.
+	// Unfinished jobs, and their tasks.
 	Jobs          uint64 `protobuf:"varint,2,opt,name=jobs,proto3" json:"jobs,omitempty"`
 	Runnable      uint64 `protobuf:"varint,3,opt,name=runnable,proto3" json:"runnable,omitempty"`
 	Running       uint64 `protobuf:"varint,4,opt,name=running,proto3" json:"running,omitempty"`

@@ -28,14 +28,14 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// QueueService sets what holds for all jobs of a queue. A queue that nothing was
-// set for is there all the same, with the defaults.
+// QueueService manages the settings that apply to all jobs of a queue. A queue
+// without settings exists too, with the defaults.
 type QueueServiceClient interface {
-	// Makes or replaces the settings of a queue.
+	// Creates or replaces the settings of a queue.
 	PutQueue(ctx context.Context, in *PutQueueRequest, opts ...grpc.CallOption) (*PutQueueResponse, error)
-	// All that have settings, or jobs that have not ended, by name.
+	// Lists the queues that have settings or unfinished jobs, sorted by name.
 	ListQueues(ctx context.Context, in *ListQueuesRequest, opts ...grpc.CallOption) (*ListQueuesResponse, error)
-	// Back to the defaults. NOT_FOUND where nothing was set.
+	// Resets a queue to the defaults. NOT_FOUND if it has no settings.
 	DeleteQueue(ctx context.Context, in *DeleteQueueRequest, opts ...grpc.CallOption) (*DeleteQueueResponse, error)
 }
 
@@ -81,14 +81,14 @@ func (c *queueServiceClient) DeleteQueue(ctx context.Context, in *DeleteQueueReq
 // All implementations must embed UnimplementedQueueServiceServer
 // for forward compatibility.
 //
-// QueueService sets what holds for all jobs of a queue. A queue that nothing was
-// set for is there all the same, with the defaults.
+// QueueService manages the settings that apply to all jobs of a queue. A queue
+// without settings exists too, with the defaults.
 type QueueServiceServer interface {
-	// Makes or replaces the settings of a queue.
+	// Creates or replaces the settings of a queue.
 	PutQueue(context.Context, *PutQueueRequest) (*PutQueueResponse, error)
-	// All that have settings, or jobs that have not ended, by name.
+	// Lists the queues that have settings or unfinished jobs, sorted by name.
 	ListQueues(context.Context, *ListQueuesRequest) (*ListQueuesResponse, error)
-	// Back to the defaults. NOT_FOUND where nothing was set.
+	// Resets a queue to the defaults. NOT_FOUND if it has no settings.
 	DeleteQueue(context.Context, *DeleteQueueRequest) (*DeleteQueueResponse, error)
 	mustEmbedUnimplementedQueueServiceServer()
 }

@@ -26,9 +26,10 @@ type DeviceHealth int32
 const (
 	// Healthy.
 	DeviceHealth_DEVICE_HEALTH_UNSPECIFIED DeviceHealth = 0
-	// It has failed, or the driver asks for a reset or more: no task should get it.
+	// It has failed, or the driver asks for a reset or more. No task should get
+	// it.
 	DeviceHealth_DEVICE_HEALTH_FAILED DeviceHealth = 1
-	// It is there no more.
+	// It is no longer present.
 	DeviceHealth_DEVICE_HEALTH_GONE DeviceHealth = 2
 )
 
@@ -77,8 +78,8 @@ func (DeviceHealth) EnumDescriptor() ([]byte, []int) {
 type Outcome int32
 
 const (
-	// The process ended with code 0. (Zero on purpose: the column of an all-well
-	// report is empty.)
+	// The process exited with code 0. (Zero on purpose: the column of a report
+	// without failures is empty.)
 	Outcome_OUTCOME_UNSPECIFIED Outcome = 0
 	// The process ended with another code or by a signal.
 	Outcome_OUTCOME_FAILED Outcome = 1
@@ -88,15 +89,15 @@ const (
 	Outcome_OUTCOME_OUT_OF_MEMORY Outcome = 4
 	// Stopped because the coordinator revoked it.
 	Outcome_OUTCOME_KILLED Outcome = 5
-	// Failed, and said that its device had no memory left.
+	// Failed, and reported that its GPU was out of memory.
 	Outcome_OUTCOME_GPU_OUT_OF_MEMORY Outcome = 6
-	// Failed, or was stopped, because a device of it failed: not charged.
+	// Failed or was stopped because one of its devices failed. Not charged.
 	Outcome_OUTCOME_DEVICE_FAILED Outcome = 7
-	// Not started, and never will be: a limit gives it no permit. `reason` says why. It
-	// is not tried again, whatever the job says of retries.
+	// Not started, because a limit will never grant it a permit; `reason` says
+	// why. It is not retried, whatever the job's retry policy.
 	Outcome_OUTCOME_REFUSED Outcome = 8
-	// It has asked to be queued again, and has stored a checkpoint since it was started:
-	// not charged.
+	// It asked to be requeued, and has stored a checkpoint since it started. Not
+	// charged.
 	Outcome_OUTCOME_REQUEUED Outcome = 9
 )
 
@@ -155,53 +156,57 @@ func (Outcome) EnumDescriptor() ([]byte, []int) {
 	return file_volley_v1_worker_proto_rawDescGZIP(), []int{1}
 }
 
-// ConnectRequest is what a worker says. The first message has `hello` and
-// nothing else.
+// ConnectRequest is a message from a worker. The first has `hello` and nothing
+// else.
 type ConnectRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Hello  *Hello                 `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
 	Report *Report                `protobuf:"bytes,2,opt,name=report,proto3" json:"report,omitempty"`
 	// Output that a LogRequest asked for.
 	Logs []*LogChunk `protobuf:"bytes,3,rep,name=logs,proto3" json:"logs,omitempty"`
-	// No content: proof of life. Any message renews the worker's lease.
+	// Keeps the session alive. Any message renews the worker's lease.
 	Heartbeat bool `protobuf:"varint,4,opt,name=heartbeat,proto3" json:"heartbeat,omitempty"`
-	// The worker goes: it has stopped its tasks and returned what it held. The
-	// coordinator answers nothing and closes the stream.
+	// The worker is leaving: it has stopped its tasks and returned what it held.
+	// The coordinator closes the stream without a response.
 	Bye bool `protobuf:"varint,5,opt,name=bye,proto3" json:"bye,omitempty"`
-	// Take no new work from now on, finish what is held.
+	// The worker takes no new work from now on, and finishes what it holds.
 	Drain bool `protobuf:"varint,6,opt,name=drain,proto3" json:"drain,omitempty"`
-	// What the devices do, about once a second. Not journaled, never repeated.
+	// Device activity, about once a second. Not journaled, never repeated.
 	Samples *DeviceSamples `protobuf:"bytes,7,opt,name=samples,proto3" json:"samples,omitempty"`
-	// Health of devices that has changed; repeated with every Hello as part of
+	// Changes of device health. Every Hello repeats the current health in
 	// Hello.devices.
 	DeviceEvents []*DeviceEvent `protobuf:"bytes,8,rep,name=device_events,json=deviceEvents,proto3" json:"device_events,omitempty"`
-	// Leases of multi-node jobs all of whose ranks could start now, or have. Repeated after
-	// every Hello.
+	// Leases of multi-node jobs whose ranks are all ready to start, or have
+	// started. Repeated after every Hello.
 	GangReady []*GangReady `protobuf:"bytes,9,rep,name=gang_ready,json=gangReady,proto3" json:"gang_ready,omitempty"`
-	// What tasks do, about once a second. Not journaled, never repeated.
+	// Resource usage of tasks, about once a second. Not journaled, never
+	// repeated.
 	TaskSamples *TaskSamples `protobuf:"bytes,10,opt,name=task_samples,json=taskSamples,proto3" json:"task_samples,omitempty"`
-	// What is wanted and held under limits. Not journaled, repeated after every Hello.
+	// The permits that the worker wants and holds. Not journaled, repeated after
+	// every Hello.
 	Permits *PermitRequest `protobuf:"bytes,11,opt,name=permits,proto3" json:"permits,omitempty"`
-	// Leases of which less is used than was given, or more again.
+	// Leases that use fewer slots than were granted, or more again.
 	LeaseUses []*LeaseUse `protobuf:"bytes,12,rep,name=lease_uses,json=leaseUses,proto3" json:"lease_uses,omitempty"`
-	// Take new work again, after `drain`.
+	// The worker takes new work again, after `drain`.
 	Ready bool `protobuf:"varint,13,opt,name=ready,proto3" json:"ready,omitempty"`
-	// Leases of multi-node jobs whose ranks here are being stopped, because the machine goes. The others
-	// are stopped at once, while all can still save what they have together, and the attempt
-	// is not charged.
+	// Leases of multi-node jobs whose ranks on this node are being stopped
+	// because the machine is reclaimed. The other ranks are stopped at once,
+	// while all can still save a checkpoint together, and the attempt is not
+	// charged.
 	LeavingGangs []uint64 `protobuf:"varint,14,rep,packed,name=leaving_gangs,json=leavingGangs,proto3" json:"leaving_gangs,omitempty"`
-	// Names the store in which the worker keeps the output of its tasks, and finds that
-	// of others: workers with the same name can answer for each other. Not journaled,
-	// said once after every Hello. Empty: it has none.
+	// Names the object store in which the worker keeps the output of its tasks.
+	// Workers with the same name can serve each other's output. Not journaled,
+	// sent once after every Hello. Empty: it has none.
 	OutputStore string `protobuf:"bytes,15,opt,name=output_store,json=outputStore,proto3" json:"output_store,omitempty"`
-	// The machine, in place of what Hello said of it: what its cloud says of it is not known
-	// at the start, and its end may come nearer.
+	// Replaces Hello.machine: the cloud's metadata is not known at the start, and
+	// the machine's end may move closer.
 	Machine *Machine `protobuf:"bytes,17,opt,name=machine,proto3" json:"machine,omitempty"`
-	// Why no task starts here. Not journaled; said after a Hello and when it changes. Without
-	// a path: there is room again.
+	// The disk shortage that keeps tasks from starting. Not journaled; sent after
+	// a Hello and when it changes. Without a path: there is enough space again.
 	Disk *DiskShortage `protobuf:"bytes,18,opt,name=disk,proto3" json:"disk,omitempty"`
-	// Jobs that have left output or working directories here. Not journaled; said after every
-	// Hello and every hour. ConnectResponse.unneeded_jobs answers.
+	// Jobs that have left output or working directories on this node. Not
+	// journaled; sent after every Hello and every hour. The response is
+	// ConnectResponse.unneeded_jobs.
 	LeftJobs      *JobList `protobuf:"bytes,19,opt,name=left_jobs,json=leftJobs,proto3" json:"left_jobs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -407,23 +412,23 @@ func (x *JobList) GetJobs() []uint64 {
 	return nil
 }
 
-// Machine is what a worker knows of its machine beside its capacity.
+// Machine describes a worker's machine, apart from its capacity.
 type Machine struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Its cloud may take it away at any time: a Spot or preemptible instance.
+	// The cloud may reclaim it at any time: a Spot or preemptible instance.
 	Spot bool `protobuf:"varint,1,opt,name=spot,proto3" json:"spot,omitempty"`
-	// As the cloud calls them. Empty: not known.
+	// As the cloud names them. Empty: not known.
 	InstanceType string `protobuf:"bytes,2,opt,name=instance_type,json=instanceType,proto3" json:"instance_type,omitempty"`
 	Zone         string `protobuf:"bytes,3,opt,name=zone,proto3" json:"zone,omitempty"`
-	// Money for an hour of it, in the currency that its operator counts in; 0: not known.
+	// Price per hour, in the operator's currency; 0: not known.
 	PricePerHour float64 `protobuf:"fixed64,4,opt,name=price_per_hour,json=pricePerHour,proto3" json:"price_per_hour,omitempty"`
-	// For how long tasks may run on from now, in milliseconds, plus 1. 0: nobody knows of
-	// an end.
+	// How much longer tasks may run, in milliseconds, plus 1. 0: no end is known.
 	LeftMs int64 `protobuf:"varint,5,opt,name=left_ms,json=leftMs,proto3" json:"left_ms,omitempty"`
-	// Its cloud has said that it takes it away now. An operator who says so does not count.
+	// The cloud has sent a preemption notice. A notice from an operator does not
+	// count.
 	Going bool `protobuf:"varint,6,opt,name=going,proto3" json:"going,omitempty"`
-	// For how long it is there after left_ms, in milliseconds: tasks are stopped before it goes.
-	// 0 of older workers.
+	// How long the machine remains after left_ms, in milliseconds: the time for
+	// stopping tasks. Older workers send 0.
 	StoppingMs    int64 `protobuf:"varint,7,opt,name=stopping_ms,json=stoppingMs,proto3" json:"stopping_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -508,12 +513,13 @@ func (x *Machine) GetStoppingMs() int64 {
 	return 0
 }
 
-// LeaseUse says how much of a lease is used whose tasks wait for permits: the room for
-// the others is free. With each Hello all of it counts as used again.
+// LeaseUse says how many slots are used by a lease whose tasks wait for
+// permits. The rest is free for other work. Each Hello resets the lease to
+// fully used.
 type LeaseUse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	LeaseId uint64                 `protobuf:"varint,1,opt,name=lease_id,json=leaseId,proto3" json:"lease_id,omitempty"`
-	// How many of its tasks ran at once lately, at most.
+	// The recent maximum of its tasks running at once.
 	Slots         uint32 `protobuf:"varint,2,opt,name=slots,proto3" json:"slots,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -576,13 +582,13 @@ type Device struct {
 	PciBusId   string `protobuf:"bytes,6,opt,name=pci_bus_id,json=pciBusId,proto3" json:"pci_bus_id,omitempty"`
 	// -1: not known.
 	NumaNode int32 `protobuf:"varint,7,opt,name=numa_node,json=numaNode,proto3" json:"numa_node,omitempty"`
-	// How far it is from each device of the Hello, by position; 0 is itself.
-	// Smaller is nearer: 1 NVLink (all to all), 2 fewer links, 3 one PCIe switch,
-	// 4 several, 5 one host bridge, 6 one NUMA node, 7 across NUMA nodes. Empty:
+	// Its distance to each device of the Hello, by position; 0 is itself. Smaller
+	// is nearer: 1 NVLink (all to all), 2 fewer links, 3 one PCIe switch, 4
+	// several, 5 one host bridge, 6 one NUMA node, 7 across NUMA nodes. Empty:
 	// not known.
 	Distance []uint32     `protobuf:"varint,8,rep,packed,name=distance,proto3" json:"distance,omitempty"`
 	Health   DeviceHealth `protobuf:"varint,9,opt,name=health,proto3,enum=volley.v1.DeviceHealth" json:"health,omitempty"`
-	// Why, if not healthy, in words.
+	// Why it is not healthy, for users.
 	HealthReason string `protobuf:"bytes,10,opt,name=health_reason,json=healthReason,proto3" json:"health_reason,omitempty"`
 	// Multiprocessors; 0: not known.
 	Multiprocessors uint32 `protobuf:"varint,11,opt,name=multiprocessors,proto3" json:"multiprocessors,omitempty"`
@@ -697,14 +703,14 @@ func (x *Device) GetMultiprocessors() uint32 {
 	return 0
 }
 
-// DeviceEvent says that something has happened to a device.
+// DeviceEvent reports a change or an error of a device.
 type DeviceEvent struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Uuid   string                 `protobuf:"bytes,1,opt,name=uuid,proto3" json:"uuid,omitempty"`
 	Health DeviceHealth           `protobuf:"varint,2,opt,name=health,proto3,enum=volley.v1.DeviceHealth" json:"health,omitempty"`
-	// NVIDIA's code; 0: it was none.
+	// NVIDIA's XID code; 0: none.
 	Xid uint32 `protobuf:"varint,3,opt,name=xid,proto3" json:"xid,omitempty"`
-	// In words, for people.
+	// For users.
 	Reason string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Unix milliseconds.
 	AtMs          int64 `protobuf:"varint,5,opt,name=at_ms,json=atMs,proto3" json:"at_ms,omitempty"`
@@ -777,19 +783,20 @@ func (x *DeviceEvent) GetAtMs() int64 {
 	return 0
 }
 
-// DeviceSamples has one element of each column for each device of the Hello, in
-// its order; an empty column was not measured. What has not changed since the
-// message before is left out together with its device in `positions`.
+// DeviceSamples has, in each column, one element for each device of the Hello,
+// in that order. An empty column was not measured. A device that has not
+// changed since the previous message is left out of the columns and of
+// `positions`.
 type DeviceSamples struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Positions in Hello.devices of the elements. Empty: all, in order.
+	// The position in Hello.devices of each element. Empty: all, in order.
 	Positions []uint32 `protobuf:"varint,1,rep,packed,name=positions,proto3" json:"positions,omitempty"`
 	// Thousandths of the time in which some kernel ran.
 	UtilizationMilli []uint32 `protobuf:"varint,2,rep,packed,name=utilization_milli,json=utilizationMilli,proto3" json:"utilization_milli,omitempty"`
 	MemoryMib        []uint32 `protobuf:"varint,3,rep,packed,name=memory_mib,json=memoryMib,proto3" json:"memory_mib,omitempty"`
 	PowerMw          []uint32 `protobuf:"varint,4,rep,packed,name=power_mw,json=powerMw,proto3" json:"power_mw,omitempty"`
 	TemperatureC     []uint32 `protobuf:"varint,5,rep,packed,name=temperature_c,json=temperatureC,proto3" json:"temperature_c,omitempty"`
-	// GPM, of Hopper and newer, in thousandths.
+	// GPM metrics, on Hopper and newer, in thousandths.
 	SmActiveMilli    []uint32 `protobuf:"varint,6,rep,packed,name=sm_active_milli,json=smActiveMilli,proto3" json:"sm_active_milli,omitempty"`
 	SmOccupancyMilli []uint32 `protobuf:"varint,7,rep,packed,name=sm_occupancy_milli,json=smOccupancyMilli,proto3" json:"sm_occupancy_milli,omitempty"`
 	TensorMilli      []uint32 `protobuf:"varint,8,rep,packed,name=tensor_milli,json=tensorMilli,proto3" json:"tensor_milli,omitempty"`
@@ -917,12 +924,12 @@ func (x *DeviceSamples) GetIdle() []*IdleTask {
 	return nil
 }
 
-// IdleTask holds a device and does nothing with it.
+// IdleTask is a task that holds a device without using it.
 type IdleTask struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	LeaseId uint64                 `protobuf:"varint,1,opt,name=lease_id,json=leaseId,proto3" json:"lease_id,omitempty"`
 	Index   uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
-	// For so long, in milliseconds.
+	// In milliseconds.
 	IdleMs        int64 `protobuf:"varint,3,opt,name=idle_ms,json=idleMs,proto3" json:"idle_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -979,32 +986,33 @@ func (x *IdleTask) GetIdleMs() int64 {
 	return 0
 }
 
-// TaskSamples has one element of each column for each task that it tells of; an
-// empty column was not measured. It names some of the tasks that run, in turn: those
-// whose figures have changed. A task that is not named for TaskSamples.keep_ms is
-// forgotten.
+// TaskSamples has, in each column, one element for each task that it reports.
+// An empty column was not measured. Successive messages take turns over the
+// running tasks whose figures have changed. A task that is not reported for
+// TaskSamples.keep_ms is forgotten.
 type TaskSamples struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	LeaseId []uint64               `protobuf:"varint,1,rep,packed,name=lease_id,json=leaseId,proto3" json:"lease_id,omitempty"`
 	Index   []uint64               `protobuf:"varint,2,rep,packed,name=index,proto3" json:"index,omitempty"`
-	// Thousandths of a CPU since the look before, plus 1; 0: not measured.
+	// Thousandths of a CPU since the previous sample, plus 1; 0: not measured.
 	CpuMilli []uint32 `protobuf:"varint,3,rep,packed,name=cpu_milli,json=cpuMilli,proto3" json:"cpu_milli,omitempty"`
-	// Of its processes, in MiB plus 1; 0: not measured.
+	// Memory of its processes, in MiB plus 1; 0: not measured.
 	MemoryMib []uint32 `protobuf:"varint,4,rep,packed,name=memory_mib,json=memoryMib,proto3" json:"memory_mib,omitempty"`
-	// Of what its devices did, its own: the mean over them in thousandths, plus 1, and
-	// the sum of their memory in MiB, plus 1; 0: not measured, or all that they do is
-	// its own.
+	// The task's part of its devices' activity: the mean utilization in
+	// thousandths, plus 1, and the total memory in MiB, plus 1. 0: not measured,
+	// or it has the devices to itself.
 	GpuUtilizationMilli []uint32 `protobuf:"varint,5,rep,packed,name=gpu_utilization_milli,json=gpuUtilizationMilli,proto3" json:"gpu_utilization_milli,omitempty"`
 	GpuMemoryMib        []uint32 `protobuf:"varint,6,rep,packed,name=gpu_memory_mib,json=gpuMemoryMib,proto3" json:"gpu_memory_mib,omitempty"`
 	// Milliseconds.
 	KeepMs uint32 `protobuf:"varint,7,opt,name=keep_ms,json=keepMs,proto3" json:"keep_ms,omitempty"`
-	// Of tasks with checkpoints: when the last one was made, in seconds since 1970, plus 1;
-	// 0: there is none. How much of the directory is not in the store, in MiB plus 1; 0: not
-	// known. How many seconds it takes to send that, plus 1; 0: not measured.
+	// For tasks with checkpoints. saved_at: the time of the last one in Unix
+	// seconds, plus 1; 0: none. unsaved_mib: how much of the directory is not in
+	// the store, plus 1; 0: not known. save_seconds: the time to upload that,
+	// plus 1; 0: not measured.
 	SavedAt     []uint32 `protobuf:"varint,8,rep,packed,name=saved_at,json=savedAt,proto3" json:"saved_at,omitempty"`
 	UnsavedMib  []uint32 `protobuf:"varint,9,rep,packed,name=unsaved_mib,json=unsavedMib,proto3" json:"unsaved_mib,omitempty"`
 	SaveSeconds []uint32 `protobuf:"varint,10,rep,packed,name=save_seconds,json=saveSeconds,proto3" json:"save_seconds,omitempty"`
-	// StoreTrouble, since the store last did what it should.
+	// The StoreTrouble since the store last worked.
 	StoreTrouble  []uint32 `protobuf:"varint,11,rep,packed,name=store_trouble,json=storeTrouble,proto3" json:"store_trouble,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1117,14 +1125,15 @@ func (x *TaskSamples) GetStoreTrouble() []uint32 {
 	return nil
 }
 
-// GangReady says that all ranks of one lease of a multi-node job could start now.
+// GangReady says that all ranks of one lease of a multi-node job (a gang) are
+// ready to start.
 type GangReady struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	LeaseId uint64                 `protobuf:"varint,1,opt,name=lease_id,json=leaseId,proto3" json:"lease_id,omitempty"`
 	// A TCP port of this node that was free a moment ago, for MASTER_PORT.
 	Port uint32 `protobuf:"varint,2,opt,name=port,proto3" json:"port,omitempty"`
-	// The start that they have had, without its nodes: its ranks run, or have run. A
-	// new leader starts the rest of the multi-node job in the same way.
+	// Set if its ranks run or have run: the start that they got, without its
+	// nodes. A new leader starts the remaining ranks in the same way.
 	Started       *GangStart `protobuf:"bytes,3,opt,name=started,proto3" json:"started,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1197,24 +1206,25 @@ type Hello struct {
 	Labels   []*Label     `protobuf:"bytes,7,rep,name=labels,proto3" json:"labels,omitempty"`
 	Held     []*HeldLease `protobuf:"bytes,8,rep,name=held,proto3" json:"held,omitempty"`
 	// Reports up to this seq were made before this Hello. When they are repeated
-	// only their results count: what they say of starts and returns is older
-	// than `held`.
+	// only their results count: their starts and returns are older than `held`.
 	LastSeq uint64 `protobuf:"varint,9,opt,name=last_seq,json=lastSeq,proto3" json:"last_seq,omitempty"`
-	// Grows with every Hello of one epoch. One that is not above the last is
-	// refused: its stream was given up, and a later Hello has overtaken it. 0:
-	// not numbered, always taken.
+	// Grows with every Hello of one epoch. A Hello whose number is not above the
+	// last one is refused: its stream was abandoned, and a later Hello has
+	// overtaken it. 0: not numbered, always accepted.
 	Number uint64 `protobuf:"varint,15,opt,name=number,proto3" json:"number,omitempty"`
-	// Where it gossips, host:port. Empty: it does not.
+	// Its gossip address, host:port. Empty: it does not gossip.
 	GossipAddr string `protobuf:"bytes,16,opt,name=gossip_addr,json=gossipAddr,proto3" json:"gossip_addr,omitempty"`
-	// If empty and capacity.gpu is not 0: so many devices that nothing is known of.
+	// If this is empty and capacity.gpu is not 0, the node has that many devices
+	// without details.
 	Devices []*Device `protobuf:"bytes,17,rep,name=devices,proto3" json:"devices,omitempty"`
-	// Which pool and zone the node is of. A certificate that names a pool decides.
+	// The node's pool and zone. A pool in the certificate takes precedence.
 	Pool string `protobuf:"bytes,18,opt,name=pool,proto3" json:"pool,omitempty"`
 	Zone string `protobuf:"bytes,19,opt,name=zone,proto3" json:"zone,omitempty"`
-	// Where its PeerService listens: host:port, or unix:PATH of a worker that has no
-	// certificate, for those on its machine. Empty: it has none.
+	// The address of its PeerService: host:port, or unix:PATH for a worker
+	// without a certificate, which only workers on its machine can reach. Empty:
+	// it has none.
 	PeerAddr string `protobuf:"bytes,20,opt,name=peer_addr,json=peerAddr,proto3" json:"peer_addr,omitempty"`
-	// Not set: there is nothing to say of it.
+	// Not set: nothing is known about it.
 	Machine       *Machine `protobuf:"bytes,21,opt,name=machine,proto3" json:"machine,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1362,7 +1372,7 @@ func (x *Hello) GetMachine() *Machine {
 	return nil
 }
 
-// HeldLease is what the worker has of one lease.
+// HeldLease is the worker's state of one lease.
 type HeldLease struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	LeaseId uint64                 `protobuf:"varint,1,opt,name=lease_id,json=leaseId,proto3" json:"lease_id,omitempty"`
@@ -1489,9 +1499,9 @@ func (x *Report) GetLeases() []*LeaseReport {
 	return nil
 }
 
-// LeaseReport is news about the indexes of one lease. The result columns have
-// one element per finished index, in the order of `finished`, or are empty,
-// which means all zero.
+// LeaseReport reports on the tasks of one lease. The result columns have one
+// element per finished index, in the order of `finished`, or are empty, which
+// means all zero.
 type LeaseReport struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	LeaseId uint64                 `protobuf:"varint,1,opt,name=lease_id,json=leaseId,proto3" json:"lease_id,omitempty"`
@@ -1510,20 +1520,19 @@ type LeaseReport struct {
 	// 0: none; else 1 + position in `reasons`.
 	Reason  []uint32 `protobuf:"varint,9,rep,packed,name=reason,proto3" json:"reason,omitempty"`
 	Reasons []string `protobuf:"bytes,10,rep,name=reasons,proto3" json:"reasons,omitempty"`
-	// Value of the job's metric; NaN: the task reported none. Empty: none of
-	// them did.
+	// Value of the job's metric; NaN: the task reported none. Empty: no task did.
 	Metric []float64 `protobuf:"fixed64,11,rep,packed,name=metric,proto3" json:"metric,omitempty"`
 	// What tasks reported, a JSON object each; empty: nothing.
 	Output [][]byte `protobuf:"bytes,12,rep,name=output,proto3" json:"output,omitempty"`
 	// Runs: processes that have started and not finished.
 	Started []uint64 `protobuf:"varint,13,rep,packed,name=started,proto3" json:"started,omitempty"`
-	// Runs: handed back unstarted, because the coordinator asked or the worker
-	// drains.
+	// Runs: returned unstarted, because the coordinator asked or the worker is
+	// draining.
 	Returned []uint64 `protobuf:"varint,14,rep,packed,name=returned,proto3" json:"returned,omitempty"`
-	// Runs: the task was stopped by a notice or a leaving worker; it is queued
-	// again and the attempt is not charged.
+	// Runs: stopped by a preemption notice or because the worker is leaving. The
+	// task is requeued and the attempt is not charged.
 	Preempted []uint64 `protobuf:"varint,15,rep,packed,name=preempted,proto3" json:"preempted,omitempty"`
-	// Of leases with devices, see GpuUsage.
+	// For leases with devices, see GpuUsage.
 	GpuPeakMib          []uint64 `protobuf:"varint,16,rep,packed,name=gpu_peak_mib,json=gpuPeakMib,proto3" json:"gpu_peak_mib,omitempty"`
 	GpuUtilizationMilli []uint32 `protobuf:"varint,17,rep,packed,name=gpu_utilization_milli,json=gpuUtilizationMilli,proto3" json:"gpu_utilization_milli,omitempty"`
 	GpuSmMilli          []uint32 `protobuf:"varint,18,rep,packed,name=gpu_sm_milli,json=gpuSmMilli,proto3" json:"gpu_sm_milli,omitempty"`
@@ -1532,28 +1541,33 @@ type LeaseReport struct {
 	// Thousandths plus 1; 0: not measured.
 	GpuDramMilli   []uint32 `protobuf:"varint,21,rep,packed,name=gpu_dram_milli,json=gpuDramMilli,proto3" json:"gpu_dram_milli,omitempty"`
 	GpuTensorMilli []uint32 `protobuf:"varint,22,rep,packed,name=gpu_tensor_milli,json=gpuTensorMilli,proto3" json:"gpu_tensor_milli,omitempty"`
-	// Sums of: 1 gpu_dram_milli is GpuUsage.memory_busy_milli, 2 GpuUsage.split,
-	// 4 GpuUsage.unmeasured.
+	// Bit flags. 1: gpu_dram_milli is GpuUsage.memory_busy_milli; 2:
+	// GpuUsage.split; 4: GpuUsage.unmeasured.
 	GpuFlags []uint32 `protobuf:"varint,23,rep,packed,name=gpu_flags,json=gpuFlags,proto3" json:"gpu_flags,omitempty"`
-	// Runs, also in `preempted`: stopped because the machine goes or the worker leaves, and
-	// not lost for a reason that nobody knows. They are queued again as often as it happens.
+	// Runs, a subset of `preempted`: stopped because the machine is reclaimed or
+	// the worker is leaving, not lost for an unknown reason. They are requeued
+	// however often that happens.
 	Moved []uint64 `protobuf:"varint,24,rep,packed,name=moved,proto3" json:"moved,omitempty"`
-	// Runs, one element of the two columns below for each index: the newest checkpoint that
-	// the task has made under this lease, since the last report. It is told with the end of
-	// the attempt at the latest. Of a multi-node job each worker tells the one that all ranks have.
+	// Runs, with one element in the two columns below for each index: the newest
+	// checkpoint that the task has saved under this lease since the last report.
+	// It is reported with the end of the attempt at the latest. For a multi-node
+	// job each worker reports the checkpoint that all ranks have.
 	Saved []uint64 `protobuf:"varint,25,rep,packed,name=saved,proto3" json:"saved,omitempty"`
-	// Its number: from 1 for each task, growing from attempt to attempt.
+	// The checkpoint's number: from 1 for each task, growing across attempts.
 	SavedNumber []uint64 `protobuf:"varint,26,rep,packed,name=saved_number,json=savedNumber,proto3" json:"saved_number,omitempty"`
-	// Up to when work is in it, in Unix milliseconds: the first element absolute, the others
-	// as differences to the one before.
+	// The time up to which it contains the task's work, in Unix milliseconds: the
+	// first element absolute, the others as differences to the one before.
 	SavedMs []int64 `protobuf:"zigzag64,27,rep,packed,name=saved_ms,json=savedMs,proto3" json:"saved_ms,omitempty"`
-	// They lie in a store of this node's own: on another one the task begins anew.
+	// The checkpoints are in a store local to this node: on another node the task
+	// starts from scratch.
 	SavedHere bool `protobuf:"varint,28,opt,name=saved_here,json=savedHere,proto3" json:"saved_here,omitempty"`
-	// How long it took, in milliseconds: from when the task was called to write it, or said that
-	// it is there, until it was stored; 0: not known. Empty: of none.
+	// How long saving took, in milliseconds: from when the task was asked to
+	// write the checkpoint, or committed it, until it was stored. 0, or an empty
+	// column: not known.
 	SavedTookMs []uint32 `protobuf:"varint,29,rep,packed,name=saved_took_ms,json=savedTookMs,proto3" json:"saved_took_ms,omitempty"`
-	// For each run in `preempted`, how long before it was given back the process had ended, in
-	// milliseconds: its files were stored meanwhile, which is no work. Empty: 0 for all.
+	// For each run in `preempted`, the milliseconds between the end of the
+	// process and this report. Its files were uploaded in that time, which does
+	// not count as work. Empty: 0 for all.
 	PreemptedAgoMs []uint64 `protobuf:"varint,30,rep,packed,name=preempted_ago_ms,json=preemptedAgoMs,proto3" json:"preempted_ago_ms,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -1799,8 +1813,8 @@ func (x *LeaseReport) GetPreemptedAgoMs() []uint64 {
 	return nil
 }
 
-// ConnectResponse is what the coordinator says. Everything that is ready
-// travels together. Order of handling: welcome, acked_seq, specs, grants,
+// ConnectResponse is a message from the coordinator. Everything that is ready
+// is sent together. Order of handling: welcome, acked_seq, specs, grants,
 // revokes, the rest. (An acknowledged return and a new grant of the same index
 // may share a message.)
 type ConnectResponse struct {
@@ -1816,29 +1830,29 @@ type ConnectResponse struct {
 	ForgetJobs []uint64 `protobuf:"varint,7,rep,packed,name=forget_jobs,json=forgetJobs,proto3" json:"forget_jobs,omitempty"`
 	// Empty answer to a heartbeat.
 	Heartbeat bool `protobuf:"varint,8,opt,name=heartbeat,proto3" json:"heartbeat,omitempty"`
-	// For how long a worker that has other work should gather results before it
-	// reports them; it grows with the cluster. 0: as said before, at first 10 ms.
-	// Comes with a welcome and with every acknowledgement.
+	// How long a busy worker should batch results before it reports them; it
+	// grows with the cluster. 0: unchanged, initially 10 ms. Sent with a welcome
+	// and with every acknowledgement.
 	ReportEveryMs uint32 `protobuf:"varint,9,opt,name=report_every_ms,json=reportEveryMs,proto3" json:"report_every_ms,omitempty"`
-	// The coordinator wants a sign of life now: the worker answers with anything, a
-	// heartbeat if it has nothing else to say. One that does not is given up before
-	// its lease ends.
+	// A liveness probe: the worker must send any message now, a heartbeat if it
+	// has nothing else. A worker that does not is declared lost before its lease
+	// expires.
 	Probe bool `protobuf:"varint,10,opt,name=probe,proto3" json:"probe,omitempty"`
-	// With a welcome, and again when something of it has changed. Not set: this
-	// cluster does not gossip.
+	// Sent with a welcome, and whenever it changes. Not set: this cluster does
+	// not gossip.
 	Gossip *GossipSettings `protobuf:"bytes,11,opt,name=gossip,proto3" json:"gossip,omitempty"`
-	// Gangs that start now.
+	// Multi-node jobs that start now.
 	GangStarts []*GangStart `protobuf:"bytes,12,rep,name=gang_starts,json=gangStarts,proto3" json:"gang_starts,omitempty"`
-	// With a welcome, in place of what was said before; and those that are new, as
-	// soon as they are.
+	// With a welcome: the complete list, which replaces the previous one. Later:
+	// new revocations, as they happen.
 	Revoked *Revocations    `protobuf:"bytes,13,opt,name=revoked,proto3" json:"revoked,omitempty"`
 	Permits *PermitResponse `protobuf:"bytes,14,opt,name=permits,proto3" json:"permits,omitempty"`
-	// The machine goes, says an operator.
+	// A preemption notice from an operator.
 	Preemption *Preemption `protobuf:"bytes,15,opt,name=preemption,proto3" json:"preemption,omitempty"`
 	// Jobs that were deleted: the worker deletes their output and working directories.
 	DeleteJobs []uint64 `protobuf:"varint,16,rep,packed,name=delete_jobs,json=deleteJobs,proto3" json:"delete_jobs,omitempty"`
-	// Those of ConnectRequest.left_jobs that exist no more, and of which no other job has taken
-	// results over. The worker deletes what they have left after a while.
+	// The jobs of ConnectRequest.left_jobs that no longer exist and whose results
+	// no other job has reused. The worker deletes their files after a while.
 	UnneededJobs  *JobList `protobuf:"bytes,17,opt,name=unneeded_jobs,json=unneededJobs,proto3" json:"unneeded_jobs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1993,10 +2007,11 @@ func (x *ConnectResponse) GetUnneededJobs() *JobList {
 	return nil
 }
 
-// Preemption is a notice that comes from an operator and not from the cloud.
+// Preemption is a preemption notice from an operator rather than the cloud.
 type Preemption struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// More than an hour takes back an earlier one.
+	// Milliseconds until the machine is reclaimed. More than an hour cancels an
+	// earlier notice.
 	InMs          int64 `protobuf:"varint,1,opt,name=in_ms,json=inMs,proto3" json:"in_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2039,12 +2054,12 @@ func (x *Preemption) GetInMs() int64 {
 	return 0
 }
 
-// Revocations are the certificates that workers refuse of each other although
-// they have not ended.
+// Revocations are the unexpired certificates that workers must refuse from each
+// other.
 type Revocations struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Serials []string               `protobuf:"bytes,1,rep,name=serials,proto3" json:"serials,omitempty"`
-	// Those of workers by name, as of a time.
+	// Revoked worker names, each with a time.
 	Names         []*RevokedName `protobuf:"bytes,2,rep,name=names,proto3" json:"names,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2097,7 +2112,7 @@ func (x *Revocations) GetNames() []*RevokedName {
 type RevokedName struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// What was issued then or before is refused: Unix milliseconds.
+	// Certificates issued at or before this time are refused. Unix milliseconds.
 	AtMs          int64 `protobuf:"varint,2,opt,name=at_ms,json=atMs,proto3" json:"at_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2152,14 +2167,13 @@ func (x *RevokedName) GetAtMs() int64 {
 type GangStart struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	LeaseId uint64                 `protobuf:"varint,1,opt,name=lease_id,json=leaseId,proto3" json:"lease_id,omitempty"`
-	// By number, of the nodes that this attempt has.
+	// The nodes of this attempt, by number.
 	Nodes []*GangNode `protobuf:"bytes,2,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	// MASTER_ADDR and MASTER_PORT: the main node's.
 	MasterAddr string `protobuf:"bytes,3,opt,name=master_addr,json=masterAddr,proto3" json:"master_addr,omitempty"`
 	MasterPort uint32 `protobuf:"varint,4,opt,name=master_port,json=masterPort,proto3" json:"master_port,omitempty"`
-	// Whoever knows it may run programs beside the ranks of this attempt, see
-	// PeerService. Known to the workers of the multi-node job alone; a new one for each
-	// start.
+	// Authorizes running programs beside the ranks of this attempt, see
+	// PeerService. Only the job's workers know it, and each start has a new one.
 	Secret        []byte `protobuf:"bytes,5,opt,name=secret,proto3" json:"secret,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2233,7 +2247,7 @@ func (x *GangStart) GetSecret() []byte {
 // GangNode is one node of a multi-node job.
 type GangNode struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Name and address of its worker; peer_addr is of its Hello.
+	// Name and address of its worker; peer_addr is from its Hello.
 	Worker        string `protobuf:"bytes,1,opt,name=worker,proto3" json:"worker,omitempty"`
 	Addr          string `protobuf:"bytes,2,opt,name=addr,proto3" json:"addr,omitempty"`
 	PeerAddr      string `protobuf:"bytes,3,opt,name=peer_addr,json=peerAddr,proto3" json:"peer_addr,omitempty"`
@@ -2302,7 +2316,7 @@ func (x *GangNode) GetLeaseId() uint64 {
 
 type GetBlockRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Its name.
+	// The block's digest.
 	Sha256        []byte `protobuf:"bytes,1,opt,name=sha256,proto3" json:"sha256,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2347,7 +2361,7 @@ func (x *GetBlockRequest) GetSha256() []byte {
 
 type GetBlockResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 256 KiB at most. The parts follow each other.
+	// The next part of the block, at most 256 KiB.
 	Data          []byte `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2465,11 +2479,11 @@ type ExecStart struct {
 	Job     uint64                 `protobuf:"varint,1,opt,name=job,proto3" json:"job,omitempty"`
 	Attempt uint32                 `protobuf:"varint,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	Node    uint32                 `protobuf:"varint,3,opt,name=node,proto3" json:"node,omitempty"`
-	// Of GangStart.
+	// From GangStart.
 	Secret []byte `protobuf:"bytes,4,opt,name=secret,proto3" json:"secret,omitempty"`
 	// A line for /bin/sh -c, as ssh takes it.
 	Line string `protobuf:"bytes,5,opt,name=line,proto3" json:"line,omitempty"`
-	// Program and arguments instead.
+	// Program and arguments, instead of `line`.
 	Argv          []string  `protobuf:"bytes,6,rep,name=argv,proto3" json:"argv,omitempty"`
 	Env           []*EnvVar `protobuf:"bytes,7,rep,name=env,proto3" json:"env,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2561,10 +2575,10 @@ type ExecResponse struct {
 	Stderr []byte                 `protobuf:"bytes,2,opt,name=stderr,proto3" json:"stderr,omitempty"`
 	// The end: nothing follows.
 	End *ExecEnd `protobuf:"bytes,3,opt,name=end,proto3" json:"end,omitempty"`
-	// The program has taken so many bytes more of stdin. No more than 256 KiB are
-	// sent ahead of it, so that signals do not wait behind them.
+	// The program has consumed this many more bytes of stdin. The caller sends at
+	// most 256 KiB ahead, so that signals do not wait behind the data.
 	StdinTaken uint32 `protobuf:"varint,4,opt,name=stdin_taken,json=stdinTaken,proto3" json:"stdin_taken,omitempty"`
-	// It is about to be started there.
+	// The program is about to start.
 	Begun         bool `protobuf:"varint,5,opt,name=begun,proto3" json:"begun,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2639,7 +2653,7 @@ type ExecEnd struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 128+n when signal n ended it.
 	ExitCode uint32 `protobuf:"varint,1,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
-	// It could not be started. In words.
+	// Why it could not be started.
 	Error         string `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2689,15 +2703,15 @@ func (x *ExecEnd) GetError() string {
 	return ""
 }
 
-// GossipSettings is what a worker needs to gossip. It replaces what was said
-// before.
+// GossipSettings is what a worker needs to gossip. It replaces earlier
+// settings.
 type GossipSettings struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Grows with every change of the keys.
 	Revision uint64 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
-	// The one to send with first.
+	// The key to encrypt with comes first.
 	Keys [][]byte `protobuf:"bytes,2,rep,name=keys,proto3" json:"keys,omitempty"`
-	// Where coordinators gossip, host:port. May be empty.
+	// Gossip addresses of coordinators, host:port. May be empty.
 	Members       []string `protobuf:"bytes,3,rep,name=members,proto3" json:"members,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2758,13 +2772,13 @@ func (x *GossipSettings) GetMembers() []string {
 type Welcome struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	// The worker is lost when nothing was heard of it for so long. It should
-	// speak at least every third of it.
+	// The worker is declared lost after this long without a message. It should
+	// send one at least every third of that.
 	LeaseTtlMs int64 `protobuf:"varint,2,opt,name=lease_ttl_ms,json=leaseTtlMs,proto3" json:"lease_ttl_ms,omitempty"`
-	// The coordinator gives the worker up at the earliest so long after it has
-	// last heard of it, whatever happens to the connection. Longer after such a
-	// moment the worker starts nothing until the coordinator has answered again.
-	// 0: lease_ttl_ms.
+	// The minimum time from the worker's last message until the coordinator
+	// declares it lost, whatever happens to the connection. Once that has passed,
+	// the worker starts no task until the coordinator has answered again. 0:
+	// lease_ttl_ms.
 	EarliestLossMs int64 `protobuf:"varint,3,opt,name=earliest_loss_ms,json=earliestLossMs,proto3" json:"earliest_loss_ms,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -2828,8 +2842,8 @@ type WorkerJob struct {
 	JobId string                 `protobuf:"bytes,2,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	Spec  *JobSpec               `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
 	Size  uint64                 `protobuf:"varint,4,opt,name=size,proto3" json:"size,omitempty"`
-	// The values of spec.secrets. The worker keeps them in memory only; they come again
-	// with every Hello that holds leases of the job.
+	// The values of spec.secrets. The worker keeps them in memory only; they are
+	// sent again after every Hello that holds leases of the job.
 	Secrets       []*EnvVar `protobuf:"bytes,5,rep,name=secrets,proto3" json:"secrets,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2900,36 +2914,37 @@ func (x *WorkerJob) GetSecrets() []*EnvVar {
 	return nil
 }
 
-// Grant gives indexes under a lease. A grant with a lease_id that the worker
-// holds already adds to it. Every execution of one index happens under a lease
-// with a larger number than the one before: lease_id is the fencing token.
+// Grant assigns tasks to a worker under a lease. A grant with a lease_id that
+// the worker already holds adds to it. Every attempt of a task runs under a
+// lease with a larger number than the one before: lease_id is the fencing
+// token.
 type Grant struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	LeaseId uint64                 `protobuf:"varint,1,opt,name=lease_id,json=leaseId,proto3" json:"lease_id,omitempty"`
 	Job     uint64                 `protobuf:"varint,2,opt,name=job,proto3" json:"job,omitempty"`
 	// Number of the attempt, from 1, the same for all indexes of this grant.
 	Attempt uint32 `protobuf:"varint,3,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	// The worker runs at most so many tasks of this lease at once. A later
-	// grant for the lease replaces the number.
+	// The most tasks of this lease that may run at once. A later grant for the
+	// lease replaces the number.
 	Parallel uint32 `protobuf:"varint,4,opt,name=parallel,proto3" json:"parallel,omitempty"`
 	// Runs.
 	Runs []uint64 `protobuf:"varint,5,rep,packed,name=runs,proto3" json:"runs,omitempty"`
 	// Higher first among the leases of a worker.
 	Priority int32 `protobuf:"varint,6,opt,name=priority,proto3" json:"priority,omitempty"`
-	// UUIDs of the devices: as many for each task as the job asks for, and for a
-	// multi-node job those of its first rank here first. A lease with devices that is none of
-	// a multi-node job runs one task at a time. They are the lease's until it ends, and do
-	// not change.
+	// UUIDs of the devices: as many per task as the job asks for; for a
+	// multi-node job, in the order of its ranks on this node. Other leases with
+	// devices run one task at a time. The devices belong to the lease until it
+	// ends, and do not change.
 	Devices []string `protobuf:"bytes,7,rep,name=devices,proto3" json:"devices,omitempty"`
-	// What the lease has of each of them: thousandths, and bytes of memory (0: all
+	// The lease's share of each device: thousandths, and bytes of memory (0: all
 	// that is left).
 	ShareMilli        uint32 `protobuf:"varint,8,opt,name=share_milli,json=shareMilli,proto3" json:"share_milli,omitempty"`
 	DeviceMemoryBytes int64  `protobuf:"varint,9,opt,name=device_memory_bytes,json=deviceMemoryBytes,proto3" json:"device_memory_bytes,omitempty"`
 	// Set: the ranks of the lease start together, at a GangStart.
 	Gang *Gang `protobuf:"bytes,10,opt,name=gang,proto3" json:"gang,omitempty"`
-	// Pairs (index, number): a checkpoint that the task is known to have, in a store that all
-	// workers have. It must not begin with an older one, or with none. Of a multi-node job one pair,
-	// of index 0, for all ranks.
+	// Pairs (index, number): a checkpoint that the task is known to have in a
+	// store shared by all workers. The task must not start from an older one, or
+	// from scratch. A multi-node job has one pair, with index 0, for all ranks.
 	Saved         []uint64 `protobuf:"varint,11,rep,packed,name=saved,proto3" json:"saved,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3042,12 +3057,13 @@ func (x *Grant) GetSaved() []uint64 {
 	return nil
 }
 
-// Gang says what attempt of a multi-node job a lease belongs to.
+// Gang identifies the attempt of a multi-node job that a lease belongs to.
 type Gang struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Of this attempt.
+	// The number of nodes of this attempt.
 	Nodes uint32 `protobuf:"varint,1,opt,name=nodes,proto3" json:"nodes,omitempty"`
-	// Nodes of the multi-node job that this lease is, in order; each has ranks_per_node ranks.
+	// The node numbers that this lease covers, in order; each has ranks_per_node
+	// ranks.
 	Numbers       []uint32 `protobuf:"varint,2,rep,packed,name=numbers,proto3" json:"numbers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3097,14 +3113,14 @@ func (x *Gang) GetNumbers() []uint32 {
 	return nil
 }
 
-// Revoke takes indexes away.
+// Revoke takes tasks of a lease away from a worker.
 type Revoke struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	LeaseId uint64                 `protobuf:"varint,1,opt,name=lease_id,json=leaseId,proto3" json:"lease_id,omitempty"`
 	// Runs; empty: the whole lease.
 	Runs []uint64 `protobuf:"varint,2,rep,packed,name=runs,proto3" json:"runs,omitempty"`
-	// Also stop running tasks, and report them as OUTCOME_KILLED. Else only
-	// what has not started is handed back (`returned`).
+	// Also stop running tasks, and report them as OUTCOME_KILLED. Otherwise only
+	// tasks that have not started are returned (`returned`).
 	Kill bool `protobuf:"varint,3,opt,name=kill,proto3" json:"kill,omitempty"`
 	// The lease is not current: drop everything and report nothing.
 	Drop          bool `protobuf:"varint,4,opt,name=drop,proto3" json:"drop,omitempty"`
@@ -3182,25 +3198,28 @@ type LogRequest struct {
 	TailBytes int64                  `protobuf:"varint,7,opt,name=tail_bytes,json=tailBytes,proto3" json:"tail_bytes,omitempty"`
 	// Stop an earlier request of this id; nothing else is set.
 	Cancel bool `protobuf:"varint,8,opt,name=cancel,proto3" json:"cancel,omitempty"`
-	// The worker may send so many bytes more. A later LogRequest with the same
-	// id and only this set adds to it: a slow reader must not hold up the
-	// stream that reports travel on.
+	// Flow control: the worker may send this many more bytes. A later LogRequest
+	// with the same id and only this field adds to it. A slow reader must not
+	// block the stream that also carries reports.
 	Credit int64 `protobuf:"varint,9,opt,name=credit,proto3" json:"credit,omitempty"`
-	// Not its own output but what this node has left in the store that they share, see
-	// ConnectRequest.output_store. `follow` has no meaning then.
+	// Read the output that this other node has uploaded to the shared store, see
+	// ConnectRequest.output_store. `follow` is then ignored.
 	NodeId string `protobuf:"bytes,10,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	// Not its output but where its files are: the data is the absolute path of the
-	// directory that it works in or has left something in; none: nothing is there.
-	// `stream` is not set then, which earlier workers refuse.
+	// Ask for the attempt's working directory instead of its output. The data is
+	// the absolute path of the directory that it works in or has left files in;
+	// no data: there is none. `stream` is not set then, so older workers refuse
+	// the request.
 	Workdir bool `protobuf:"varint,11,opt,name=workdir,proto3" json:"workdir,omitempty"`
-	// Several attempts: job, index and attempt of each. The data is a sequence of TaskOutput,
-	// each behind its length as a varint, in the order of the attempts. `job` is set to any
-	// job, and `stream` is not, which earlier workers refuse.
+	// Several attempts: job, index and attempt of each. The data is a sequence of
+	// TaskOutput, each preceded by its length as a varint, in the order of the
+	// attempts. `job` is set to any job. `stream` is not set, so older workers
+	// refuse the request.
 	Attempts []uint64 `protobuf:"varint,12,rep,packed,name=attempts,proto3" json:"attempts,omitempty"`
-	// Of `attempts`; they are answered in this order.
+	// The streams to send for each of `attempts`, in this order.
 	Streams []LogStream `protobuf:"varint,13,rep,packed,name=streams,proto3,enum=volley.v1.LogStream" json:"streams,omitempty"`
-	// Of one attempt: the first so many bytes are left out. The stream is the one of `streams`
-	// then, and `stream` is not set: earlier workers refuse that, and would send all.
+	// For a single attempt: skip this many bytes. The stream is then given in
+	// `streams`, and `stream` is not set, so that older workers refuse the
+	// request instead of sending everything.
 	SkipBytes     int64 `protobuf:"varint,14,opt,name=skip_bytes,json=skipBytes,proto3" json:"skip_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3339,9 +3358,9 @@ type TaskOutput struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Stream LogStream              `protobuf:"varint,1,opt,name=stream,proto3,enum=volley.v1.LogStream" json:"stream,omitempty"`
 	Data   []byte                 `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
-	// Where `data` ends in the stream, in bytes from its beginning; 0: it is not known.
+	// The offset in the stream at which `data` ends, in bytes; 0: not known.
 	Position int64 `protobuf:"varint,3,opt,name=position,proto3" json:"position,omitempty"`
-	// The last of this attempt. It has no data.
+	// The last message of this attempt. It has no data.
 	End bool `protobuf:"varint,4,opt,name=end,proto3" json:"end,omitempty"`
 	// With `end`: why the output, or the rest of it, could not be read.
 	Error         string `protobuf:"bytes,5,opt,name=error,proto3" json:"error,omitempty"`

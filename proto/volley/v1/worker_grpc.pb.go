@@ -28,11 +28,11 @@ const (
 //
 // WorkerService is what workers call.
 //
-// The protocol is level-triggered and idempotent. After any loss of the
-// stream the worker connects again, states in Hello what it is and everything
-// that it holds, and repeats every report that was not acknowledged. The
-// coordinator answers with what the worker should hold: it revokes what is no
-// longer current, and puts what the worker does not have back in the queue.
+// The protocol is level-triggered and idempotent. After any loss of the stream
+// the worker reconnects, states in Hello what it is and everything that it
+// holds, and repeats every unacknowledged report. The coordinator answers with
+// what the worker should hold: it revokes what is no longer current, and
+// requeues what the worker does not have.
 //
 // Sets of indexes travel as runs: pairs (first, count), flat in one packed
 // field, ascending and not touching unless a message says otherwise. Hot
@@ -68,11 +68,11 @@ type WorkerService_ConnectClient = grpc.BidiStreamingClient[ConnectRequest, Conn
 //
 // WorkerService is what workers call.
 //
-// The protocol is level-triggered and idempotent. After any loss of the
-// stream the worker connects again, states in Hello what it is and everything
-// that it holds, and repeats every report that was not acknowledged. The
-// coordinator answers with what the worker should hold: it revokes what is no
-// longer current, and puts what the worker does not have back in the queue.
+// The protocol is level-triggered and idempotent. After any loss of the stream
+// the worker reconnects, states in Hello what it is and everything that it
+// holds, and repeats every unacknowledged report. The coordinator answers with
+// what the worker should hold: it revokes what is no longer current, and
+// requeues what the worker does not have.
 //
 // Sets of indexes travel as runs: pairs (first, count), flat in one packed
 // field, ascending and not touching unless a message says otherwise. Hot
@@ -147,19 +147,19 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// PeerService is what workers call of each other: for the programs of
-// multi-node jobs that start others on the job's other nodes, as mpirun does, and
-// for blocks of checkpoints. Both sides have certificates of the cluster, or neither
+// PeerService is what workers call on each other: to start programs on the
+// other nodes of a multi-node job, as mpirun does, and to fetch blocks of
+// checkpoints. Either both sides have certificates of the cluster, or neither
 // has and they are on one machine.
 type PeerServiceClient interface {
-	// Runs a program beside the ranks of a node: as their user, in their sandbox,
-	// counted to their resources, and stopped with them. It is stopped also when
+	// Runs a program beside the ranks of a node: as their user, in their sandbox
+	// and counted against their resources. It is stopped with the ranks, or when
 	// the stream ends.
 	Exec(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ExecRequest, ExecResponse], error)
-	// A block that the worker has in its cache, or is just getting from the store. NOT_FOUND:
-	// neither; RESOURCE_EXHAUSTED: it gives as much as it may; DATA_LOSS, behind the
-	// bytes: they are damaged. Whoever knows the name of a block may read it; no call
-	// says which there are.
+	// Returns a block that the worker has cached or is downloading from the
+	// store. NOT_FOUND: neither. RESOURCE_EXHAUSTED: it is serving as much as it
+	// may. DATA_LOSS, after the data: the block is damaged. Anyone who knows a
+	// block's digest may read it; no call lists them.
 	GetBlock(ctx context.Context, in *GetBlockRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[GetBlockResponse], error)
 }
 
@@ -207,19 +207,19 @@ type PeerService_GetBlockClient = grpc.ServerStreamingClient[GetBlockResponse]
 // All implementations must embed UnimplementedPeerServiceServer
 // for forward compatibility.
 //
-// PeerService is what workers call of each other: for the programs of
-// multi-node jobs that start others on the job's other nodes, as mpirun does, and
-// for blocks of checkpoints. Both sides have certificates of the cluster, or neither
+// PeerService is what workers call on each other: to start programs on the
+// other nodes of a multi-node job, as mpirun does, and to fetch blocks of
+// checkpoints. Either both sides have certificates of the cluster, or neither
 // has and they are on one machine.
 type PeerServiceServer interface {
-	// Runs a program beside the ranks of a node: as their user, in their sandbox,
-	// counted to their resources, and stopped with them. It is stopped also when
+	// Runs a program beside the ranks of a node: as their user, in their sandbox
+	// and counted against their resources. It is stopped with the ranks, or when
 	// the stream ends.
 	Exec(grpc.BidiStreamingServer[ExecRequest, ExecResponse]) error
-	// A block that the worker has in its cache, or is just getting from the store. NOT_FOUND:
-	// neither; RESOURCE_EXHAUSTED: it gives as much as it may; DATA_LOSS, behind the
-	// bytes: they are damaged. Whoever knows the name of a block may read it; no call
-	// says which there are.
+	// Returns a block that the worker has cached or is downloading from the
+	// store. NOT_FOUND: neither. RESOURCE_EXHAUSTED: it is serving as much as it
+	// may. DATA_LOSS, after the data: the block is damaged. Anyone who knows a
+	// block's digest may read it; no call lists them.
 	GetBlock(*GetBlockRequest, grpc.ServerStreamingServer[GetBlockResponse]) error
 	mustEmbedUnimplementedPeerServiceServer()
 }

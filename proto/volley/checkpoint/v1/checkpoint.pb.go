@@ -4,8 +4,8 @@
 // 	protoc        (unknown)
 // source: volley/checkpoint/v1/checkpoint.proto
 
-// What lies in an object store beside the blocks of checkpoints. Later versions of the
-// program read it: fields are added, never changed.
+// The metadata of checkpoints in an object store. Later versions of the program
+// read it: fields are added, never changed.
 
 package checkpointv1
 
@@ -24,11 +24,12 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Head is what a line of checkpoints has, a line being all attempts of one task. It is
-// moved by compare-and-set.
+// Head lists the checkpoints of one history, which spans all attempts of one
+// task. It is updated by compare-and-set.
 type Head struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The lease of the attempt that may add to it. They grow from attempt to attempt.
+	// The lease of the attempt that may add to it. Lease numbers grow from
+	// attempt to attempt.
 	Lease uint64 `protobuf:"varint,1,opt,name=lease,proto3" json:"lease,omitempty"`
 	// Oldest first.
 	Commits       []*Commit `protobuf:"bytes,2,rep,name=commits,proto3" json:"commits,omitempty"`
@@ -80,34 +81,34 @@ func (x *Head) GetCommits() []*Commit {
 	return nil
 }
 
-// Commit is one checkpoint as its head knows it.
+// Commit is one checkpoint in a Head.
 type Commit struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// From 1 in each line, without a gap.
+	// From 1 in each history, without gaps.
 	Number uint64 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
-	// Key of its manifest, below the line.
+	// Key of its manifest, relative to the history.
 	Manifest string `protobuf:"bytes,2,opt,name=manifest,proto3" json:"manifest,omitempty"`
 	TimeMs   int64  `protobuf:"varint,3,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`
 	Lease    uint64 `protobuf:"varint,4,opt,name=lease,proto3" json:"lease,omitempty"`
 	Node     string `protobuf:"bytes,5,opt,name=node,proto3" json:"node,omitempty"`
-	// What the task said of it.
+	// What the task reported with it.
 	Note  *Note  `protobuf:"bytes,6,opt,name=note,proto3" json:"note,omitempty"`
 	Files uint64 `protobuf:"varint,7,opt,name=files,proto3" json:"files,omitempty"`
 	Bytes uint64 `protobuf:"varint,8,opt,name=bytes,proto3" json:"bytes,omitempty"`
-	// Of them, what was sent for it.
+	// The bytes that were uploaded for it.
 	Sent uint64 `protobuf:"varint,9,opt,name=sent,proto3" json:"sent,omitempty"`
-	// Kept whatever the rules say.
+	// Kept regardless of the retention rules.
 	Pinned bool `protobuf:"varint,10,opt,name=pinned,proto3" json:"pinned,omitempty"`
-	// Of a multi-node job: how many ranks have made it. The files of each are below a folder
-	// with its number.
+	// For a multi-node job: the number of ranks that saved it. Each rank's files
+	// are in a folder named after its number.
 	Ranks uint32 `protobuf:"varint,12,opt,name=ranks,proto3" json:"ranks,omitempty"`
-	// Then also the step that all of them have saved; the largest number: it is what they
-	// had when they had ended.
+	// For a multi-node job: the step that all ranks saved. The largest uint64
+	// means their state when they ended.
 	Of uint64 `protobuf:"varint,13,opt,name=of,proto3" json:"of,omitempty"`
-	// The line that it was copied from; empty: the task has made it.
+	// The history that it was copied from; empty: the task saved it itself.
 	Source string `protobuf:"bytes,11,opt,name=source,proto3" json:"source,omitempty"`
-	// Up to when the task's work is in it: when it said so, or had last written. 0: an older
-	// version has not noted it.
+	// The time up to which it contains the task's work: when the task committed
+	// it, or last wrote. 0: written by an older version.
 	UntilMs       int64 `protobuf:"varint,14,opt,name=until_ms,json=untilMs,proto3" json:"until_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -241,7 +242,7 @@ func (x *Commit) GetUntilMs() int64 {
 	return 0
 }
 
-// Note is what a task says of a checkpoint.
+// Note is what a task reports with a checkpoint.
 type Note struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Step          *uint64                `protobuf:"varint,1,opt,name=step,proto3,oneof" json:"step,omitempty"`
@@ -294,15 +295,16 @@ func (x *Note) GetMetrics() map[string]float64 {
 	return nil
 }
 
-// Manifest is the tree of one checkpoint. It names blocks by their place in `blocks`.
+// Manifest is the file tree of one checkpoint. It refers to blocks by their
+// position in `blocks`.
 type Manifest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 1. A program that reads a larger one refuses it.
 	Version uint32   `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
 	Blocks  []*Block `protobuf:"bytes,2,rep,name=blocks,proto3" json:"blocks,omitempty"`
-	// In the order of their paths, folders before what is in them.
+	// Sorted by path, folders before their content.
 	Files []*File `protobuf:"bytes,3,rep,name=files,proto3" json:"files,omitempty"`
-	// Set: it is what one rank of a multi-node job has for a checkpoint of all of them.
+	// Set: this is one rank's part of a checkpoint of a multi-node job.
 	Share         *Share `protobuf:"bytes,4,opt,name=share,proto3" json:"share,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -366,13 +368,13 @@ func (x *Manifest) GetShare() *Share {
 	return nil
 }
 
-// Share is one rank's part in a checkpoint of a multi-node job. There is a checkpoint when
-// all ranks have one for the same step.
+// Share is one rank's part of a checkpoint of a multi-node job. The checkpoint
+// exists once all ranks have a share for the same step.
 type Share struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Counts, and what the rank says. Its number and manifest are not set.
+	// The counts, and the rank's note. Its number and manifest are not set.
 	Commit *Commit `protobuf:"bytes,1,opt,name=commit,proto3" json:"commit,omitempty"`
-	// This rank has none for the step, and why: no rank has to wait for it.
+	// Why this rank has no share for the step. Other ranks need not wait for it.
 	Failed        string `protobuf:"bytes,2,opt,name=failed,proto3" json:"failed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -422,12 +424,12 @@ func (x *Share) GetFailed() string {
 	return ""
 }
 
-// Block is an object with bytes of files.
+// Block is an object that holds file content.
 type Block struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Sha256 []byte                 `protobuf:"bytes,1,opt,name=sha256,proto3" json:"sha256,omitempty"`
 	Size   uint32                 `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`
-	// The name that it has: see Condemned.
+	// Part of the object's name, see Condemned.
 	Generation    uint32 `protobuf:"varint,3,opt,name=generation,proto3" json:"generation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -493,10 +495,10 @@ type File struct {
 	Mode       uint32 `protobuf:"varint,2,opt,name=mode,proto3" json:"mode,omitempty"`
 	ModifiedNs int64  `protobuf:"varint,3,opt,name=modified_ns,json=modifiedNs,proto3" json:"modified_ns,omitempty"`
 	Size       uint64 `protobuf:"varint,4,opt,name=size,proto3" json:"size,omitempty"`
-	// Of a symbolic link.
+	// For a symbolic link.
 	Target []byte `protobuf:"bytes,5,opt,name=target,proto3" json:"target,omitempty"`
-	// A file of its own has all of some blocks, one after the other, from this one on. A
-	// small one lies within one, from an offset on.
+	// A large file consists of successive whole blocks, starting at this one. A
+	// small file lies within one block, at an offset.
 	Block         uint32 `protobuf:"varint,6,opt,name=block,proto3" json:"block,omitempty"`
 	Offset        uint32 `protobuf:"varint,7,opt,name=offset,proto3" json:"offset,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -582,8 +584,9 @@ func (x *File) GetOffset() uint32 {
 	return 0
 }
 
-// Condemned are names of blocks that nobody may use any more, because they are about to
-// be deleted. The same bytes get the name of the next generation.
+// Condemned lists block names that must no longer be used, because they are
+// about to be deleted. The same content is stored again under the next
+// generation.
 type Condemned struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Sentences     []*Sentence            `protobuf:"bytes,1,rep,name=sentences,proto3" json:"sentences,omitempty"`
@@ -628,7 +631,7 @@ func (x *Condemned) GetSentences() []*Sentence {
 	return nil
 }
 
-// Sentence is of blocks that were found to be unused at one time.
+// Sentence lists the blocks that one collection found unused.
 type Sentence struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	TimeMs int64                  `protobuf:"varint,1,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`

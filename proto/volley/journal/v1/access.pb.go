@@ -23,7 +23,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Access is one change of who may call.
+// Access is one change to tokens, identities or keys.
 type Access struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Op:
@@ -165,7 +165,7 @@ type Access_IdentityRevoke struct {
 }
 
 type Access_Purge struct {
-	// Forgets what has ended before this entry's time.
+	// Forgets what expired before this entry's time.
 	Purge *AccessPurge `protobuf:"bytes,6,opt,name=purge,proto3,oneof"`
 }
 
@@ -190,7 +190,7 @@ func (*Access_GossipKeys) isAccess_Op() {}
 type TokenCreate struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// SHA-256; the secret itself is nowhere.
+	// SHA-256; the secret itself is not stored.
 	SecretHash []byte `protobuf:"bytes,2,opt,name=secret_hash,json=secretHash,proto3" json:"secret_hash,omitempty"`
 	Role       string `protobuf:"bytes,3,opt,name=role,proto3" json:"role,omitempty"`
 	Pool       string `protobuf:"bytes,4,opt,name=pool,proto3" json:"pool,omitempty"`
@@ -281,14 +281,14 @@ func (x *TokenCreate) GetCreatedBy() string {
 	return ""
 }
 
-// TokenUse spends a token for a certificate. Refused when it is unknown, used
-// for another key, revoked or past its end.
+// TokenUse spends a token for a certificate. It is refused if the token is
+// unknown, used for another key, revoked or expired.
 type TokenUse struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Id         string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	SecretHash []byte                 `protobuf:"bytes,2,opt,name=secret_hash,json=secretHash,proto3" json:"secret_hash,omitempty"`
-	// SHA-256 of the public key that was certified. The use may be repeated with
-	// the same one.
+	// SHA-256 of the certified public key. The use may be repeated with the same
+	// key.
 	KeyHash       []byte `protobuf:"bytes,3,opt,name=key_hash,json=keyHash,proto3" json:"key_hash,omitempty"`
 	Name          string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
 	Serial        string `protobuf:"bytes,5,opt,name=serial,proto3" json:"serial,omitempty"`
@@ -430,7 +430,7 @@ type IdentityIssue struct {
 	Serial    string                 `protobuf:"bytes,4,opt,name=serial,proto3" json:"serial,omitempty"`
 	IssuedAt  int64                  `protobuf:"varint,5,opt,name=issued_at,json=issuedAt,proto3" json:"issued_at,omitempty"`
 	ExpiresAt int64                  `protobuf:"varint,6,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
-	// Of the certificate in whose place it comes. Refused when that is revoked.
+	// The certificate that it replaces. The entry is refused if that is revoked.
 	FromSerial    string `protobuf:"bytes,7,opt,name=from_serial,json=fromSerial,proto3" json:"from_serial,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -515,14 +515,14 @@ func (x *IdentityIssue) GetFromSerial() string {
 	return ""
 }
 
-// IdentityRevoke refuses one serial, or all of a name that were issued until
+// IdentityRevoke revokes one serial, or all certificates of a name issued up to
 // this entry's time.
 type IdentityRevoke struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Serial string                 `protobuf:"bytes,1,opt,name=serial,proto3" json:"serial,omitempty"`
 	Role   string                 `protobuf:"bytes,2,opt,name=role,proto3" json:"role,omitempty"`
 	Name   string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
-	// When the last certificate that it concerns has ended, and it can be
+	// When the last affected certificate expires, and the revocation can be
 	// forgotten.
 	KeepUntil     int64  `protobuf:"varint,4,opt,name=keep_until,json=keepUntil,proto3" json:"keep_until,omitempty"`
 	RevokedBy     string `protobuf:"bytes,5,opt,name=revoked_by,json=revokedBy,proto3" json:"revoked_by,omitempty"`
@@ -631,14 +631,14 @@ func (*AccessPurge) Descriptor() ([]byte, []int) {
 	return file_volley_journal_v1_access_proto_rawDescGZIP(), []int{6}
 }
 
-// GossipKeysSet replaces the keys of gossip. They are in the journal, so that
-// whoever leads has them, and a member that was away hears of them.
+// GossipKeysSet replaces the gossip keys. They are in the journal so that every
+// leader has them and can pass them to a member that was away.
 type GossipKeysSet struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// One more than that of the keys which it replaces. Refused otherwise: two
-	// changes at once would undo each other.
+	// Must be one more than the current revision, so that concurrent changes do
+	// not undo each other.
 	Revision uint64 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
-	// 1 to 4; the one to send with first.
+	// 1 to 4; the key to encrypt with comes first.
 	Keys          []*GossipKey `protobuf:"bytes,2,rep,name=keys,proto3" json:"keys,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -742,7 +742,8 @@ func (x *GossipKey) GetCreatedAt() int64 {
 	return 0
 }
 
-// SnapshotAccess is all of it. Left out of a snapshot where there is nothing.
+// SnapshotAccess is the complete access state. It is omitted from a snapshot if
+// empty.
 type SnapshotAccess struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Tokens     []*SnapshotToken       `protobuf:"bytes,1,rep,name=tokens,proto3" json:"tokens,omitempty"`
@@ -904,11 +905,11 @@ type SnapshotIdentity struct {
 	Serial    string                 `protobuf:"bytes,4,opt,name=serial,proto3" json:"serial,omitempty"`
 	IssuedAt  int64                  `protobuf:"varint,5,opt,name=issued_at,json=issuedAt,proto3" json:"issued_at,omitempty"`
 	ExpiresAt int64                  `protobuf:"varint,6,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
-	// Certificates that were issued until then are refused, until keep_until.
+	// Certificates issued up to this time are revoked, until keep_until.
 	RevokedAt int64  `protobuf:"varint,7,opt,name=revoked_at,json=revokedAt,proto3" json:"revoked_at,omitempty"`
 	KeepUntil int64  `protobuf:"varint,8,opt,name=keep_until,json=keepUntil,proto3" json:"keep_until,omitempty"`
 	TokenId   string `protobuf:"bytes,9,opt,name=token_id,json=tokenId,proto3" json:"token_id,omitempty"`
-	// Of the key that the token's certificate is for.
+	// Hash of the key that the token's certificate was issued for.
 	KeyHash       []byte `protobuf:"bytes,10,opt,name=key_hash,json=keyHash,proto3" json:"key_hash,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1014,7 +1015,7 @@ func (x *SnapshotIdentity) GetKeyHash() []byte {
 	return nil
 }
 
-// SnapshotSerial is one certificate that is refused.
+// SnapshotSerial is one revoked certificate.
 type SnapshotSerial struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Serial        string                 `protobuf:"bytes,1,opt,name=serial,proto3" json:"serial,omitempty"`

@@ -621,14 +621,15 @@ func (*Entry_StoreOutputs) isEntry_Op() {}
 
 func (*Entry_Access) isEntry_Op() {}
 
-// StoreOutputs puts what tasks have reported out of the state into a blob: it holds
-// megabytes that are seldom read. Those that are not what the entry says any more stay.
+// StoreOutputs moves task outputs, which are megabytes that are seldom read,
+// from the state into a blob. An output that no longer matches the entry stays
+// in the state.
 type StoreOutputs struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// SHA-256 of the blob.
 	Digest []byte `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`
-	// Five numbers for each, by job and index: job, index, where it begins in the blob, how
-	// many bytes it has, and their CRC-32C.
+	// Five numbers per output, sorted by job and index: job, index, offset in the
+	// blob, length in bytes, and CRC-32C.
 	Outputs       []uint64 `protobuf:"varint,2,rep,packed,name=outputs,proto3" json:"outputs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -732,19 +733,20 @@ type Submit struct {
 	// Dependencies with ids resolved.
 	DependsOn []*Depend `protobuf:"bytes,5,rep,name=depends_on,json=dependsOn,proto3" json:"depends_on,omitempty"`
 	Reuse     []*Reuse  `protobuf:"bytes,6,rep,name=reuse,proto3" json:"reuse,omitempty"`
-	// Who submits it; empty: not known.
+	// The submitting user; empty: not known.
 	User string `protobuf:"bytes,7,opt,name=user,proto3" json:"user,omitempty"`
-	// What machines cost it that go is counted. Not of older jobs: part of it would be
-	// missing, and nobody had told what they had saved.
+	// Count the work lost to interruptions. Not set for older jobs: their count
+	// would be incomplete, and their checkpoints were not reported.
 	Tally bool `protobuf:"varint,8,opt,name=tally,proto3" json:"tally,omitempty"`
-	// It is noted which task has made each result that is taken over. Not of older jobs,
-	// whose journals replay to the state that they had.
+	// Record which task produced each reused result. Not set for older jobs,
+	// whose journals must replay to the same state.
 	Origins bool `protobuf:"varint,9,opt,name=origins,proto3" json:"origins,omitempty"`
-	// Its retry rules match reasons as people are shown them too, and not only the texts of
-	// AWS Batch. Not of older jobs, whose journals replay to the state that they had.
+	// Retry rules also match reasons as shown to users, not only AWS Batch's
+	// texts. Not set for older jobs, whose journals must replay to the same
+	// state.
 	ShownReasons bool `protobuf:"varint,10,opt,name=shown_reasons,json=shownReasons,proto3" json:"shown_reasons,omitempty"`
-	// What it takes over may be of another program: it counts as done for a submit that
-	// keeps such results too, and for no other.
+	// Its reused results may come from another program. They count as done only
+	// for a later submit with keep_done.
 	KeptDone      bool `protobuf:"varint,11,opt,name=kept_done,json=keptDone,proto3" json:"kept_done,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -925,8 +927,8 @@ type Reuse struct {
 	Count     uint64                 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
 	FromJob   uint64                 `protobuf:"varint,3,opt,name=from_job,json=fromJob,proto3" json:"from_job,omitempty"`
 	FromFirst uint64                 `protobuf:"varint,4,opt,name=from_first,json=fromFirst,proto3" json:"from_first,omitempty"`
-	// What they have reported for the metric of the new job, one for each of `count`; NaN:
-	// nothing. Empty: the same as for the earlier job's.
+	// The values of the new job's metric, one for each of `count`; NaN: none.
+	// Empty: the same as in the earlier job.
 	Metric        []float64 `protobuf:"fixed64,5,rep,packed,name=metric,proto3" json:"metric,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1168,8 +1170,8 @@ type WorkerReport struct {
 	NodeId string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	Epoch  uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	Report *v1.Report             `protobuf:"bytes,3,opt,name=report,proto3" json:"report,omitempty"`
-	// Which of the worker's sessions it came in, counted by its Hellos. One that
-	// arrives after a later Hello is refused: the worker repeats it.
+	// The worker's session that it arrived in, counted by Hellos. A report that
+	// arrives after a later Hello is refused, and the worker repeats it.
 	Session       uint64 `protobuf:"varint,4,opt,name=session,proto3" json:"session,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1237,9 +1239,10 @@ type WorkerLost struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	NodeId string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	Epoch  uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// Unix milliseconds. 0: an older version, which did not say.
+	// Unix milliseconds. 0: written by an older version.
 	AtMs int64 `protobuf:"varint,3,opt,name=at_ms,json=atMs,proto3" json:"at_ms,omitempty"`
-	// For how long nothing had been heard of it, in milliseconds: no work is known of that time.
+	// How long it had been silent, in milliseconds. No work is known for that
+	// time.
 	SilentMs      int64 `protobuf:"varint,4,opt,name=silent_ms,json=silentMs,proto3" json:"silent_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1364,12 +1367,13 @@ func (x *WorkerLeft) GetAtMs() int64 {
 	return 0
 }
 
-// WorkerDrain is what a worker says of itself. It holds for this process.
+// WorkerDrain is a drain requested by the worker itself. It lasts as long as
+// that process.
 type WorkerDrain struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	NodeId string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	Drain  bool                   `protobuf:"varint,2,opt,name=drain,proto3" json:"drain,omitempty"`
-	// Refused for another. 0: that of an older version, which did not say.
+	// The entry is refused for another epoch. 0: written by an older version.
 	Epoch         uint64 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1426,7 +1430,7 @@ func (x *WorkerDrain) GetEpoch() uint64 {
 	return 0
 }
 
-// WorkerMachine is what a worker says of its machine after its Hello.
+// WorkerMachine updates a worker's machine after its Hello.
 type WorkerMachine struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	NodeId        string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
@@ -1499,13 +1503,13 @@ func (x *WorkerMachine) GetMachine() *v1.Machine {
 type NodeDrain struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	NodeId string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	// How long what runs may go on, from this entry's time. 0: not at all. Not
-	// set: to its end.
+	// How long running tasks may continue, from this entry's time. 0: not at all.
+	// Not set: until they end.
 	DeadlineMs *int64 `protobuf:"varint,2,opt,name=deadline_ms,json=deadlineMs,proto3,oneof" json:"deadline_ms,omitempty"`
 	Reason     string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
-	// How much of deadline_ms has passed by the clock of the leaders. Such an entry
-	// repeats the drain and only notes that; it is refused where there is no such
-	// drain. 0: it is a drain.
+	// How much of deadline_ms has passed by the leaders' clocks. If set, the
+	// entry repeats an existing drain only to record this, and is refused if
+	// there is no such drain. 0: the entry starts a drain.
 	PassedMs      int64 `protobuf:"varint,4,opt,name=passed_ms,json=passedMs,proto3" json:"passed_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1613,11 +1617,11 @@ func (x *NodeResume) GetNodeId() string {
 	return ""
 }
 
-// NodeStop: the deadline of a drain has come.
+// NodeStop says that the deadline of a drain has passed.
 type NodeStop struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	NodeId string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	// Which deadline. Refused when the drain has another by now.
+	// The deadline. The entry is refused if the drain has another one by now.
 	DeadlineAt    int64 `protobuf:"varint,2,opt,name=deadline_at,json=deadlineAt,proto3" json:"deadline_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1715,15 +1719,15 @@ func (x *NodeForget) GetNodeIds() []string {
 // Grant is a decision of the scheduler.
 type Grant struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 0: a new lease; its number is given when the entry is applied.
+	// 0: a new lease, which gets its number when the entry is applied.
 	LeaseId  uint64   `protobuf:"varint,1,opt,name=lease_id,json=leaseId,proto3" json:"lease_id,omitempty"`
 	NodeId   string   `protobuf:"bytes,2,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	Job      uint64   `protobuf:"varint,3,opt,name=job,proto3" json:"job,omitempty"`
 	Attempt  uint32   `protobuf:"varint,4,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	Parallel uint32   `protobuf:"varint,5,opt,name=parallel,proto3" json:"parallel,omitempty"`
 	Runs     []uint64 `protobuf:"varint,6,rep,packed,name=runs,proto3" json:"runs,omitempty"`
-	// Of a new lease of a job with devices: positions in the worker's table of
-	// devices. Parallel is 1 then.
+	// For a new lease of a job with devices: positions in the worker's table of
+	// devices. Parallel is then 1.
 	Devices       []uint32 `protobuf:"varint,7,rep,packed,name=devices,proto3" json:"devices,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1808,7 +1812,7 @@ func (x *Grant) GetDevices() []uint32 {
 	return nil
 }
 
-// DeviceChange is what a worker says of the health of its devices.
+// DeviceChange is a worker's report on the health of its devices.
 type DeviceChange struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	NodeId        string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
@@ -1869,7 +1873,7 @@ func (x *DeviceChange) GetEvents() []*v1.DeviceEvent {
 	return nil
 }
 
-// DeviceCordon takes a device out of use, or back, at the wish of an operator.
+// DeviceCordon is an operator's cordon or uncordon of a device.
 type DeviceCordon struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	NodeId        string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
@@ -1938,8 +1942,9 @@ func (x *DeviceCordon) GetReason() string {
 	return ""
 }
 
-// GangGrant gives all ranks of a multi-node job to workers at once: one new lease
-// for each of `members`, numbered in order. It is applied whole or refused.
+// GangGrant assigns all ranks of a multi-node job to workers at once: one new
+// lease for each of `members`, numbered in order. It is applied completely or
+// refused.
 type GangGrant struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Job     uint64                 `protobuf:"varint,1,opt,name=job,proto3" json:"job,omitempty"`
@@ -2012,7 +2017,7 @@ func (x *GangGrant) GetMembers() []*GangMember {
 type GangMember struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	NodeId string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	// Which nodes of the multi-node job this worker is, ascending.
+	// The node numbers that this worker runs, ascending.
 	Numbers []uint32 `protobuf:"varint,2,rep,packed,name=numbers,proto3" json:"numbers,omitempty"`
 	// Positions in the worker's table of devices, rank by rank.
 	Devices       []uint32 `protobuf:"varint,3,rep,packed,name=devices,proto3" json:"devices,omitempty"`
@@ -2071,15 +2076,15 @@ func (x *GangMember) GetDevices() []uint32 {
 	return nil
 }
 
-// GangRelease takes a multi-node job's leases back that did not start within their hold. It
-// goes on waiting; the attempt is not charged.
+// GangRelease releases the leases of a multi-node job that did not start within
+// its hold time. The job waits again; the attempt is not charged.
 type GangRelease struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Job     uint64                 `protobuf:"varint,1,opt,name=job,proto3" json:"job,omitempty"`
 	Attempt uint32                 `protobuf:"varint,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	Reason  string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
-	// How much of its hold has passed by the clock of the leaders. Such an entry only
-	// notes that. 0: it is a release.
+	// How much of the hold time has passed by the leaders' clocks. If set, the
+	// entry only records this. 0: the entry is a release.
 	PassedMs      int64 `protobuf:"varint,4,opt,name=passed_ms,json=passedMs,proto3" json:"passed_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2143,17 +2148,18 @@ func (x *GangRelease) GetPassedMs() int64 {
 	return 0
 }
 
-// Preempt stops a task and queues it again, uncharged: of a multi-node job all ranks.
+// Preempt stops a task, or all ranks of a multi-node job, and requeues it
+// without charging the attempt.
 type Preempt struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	LeaseId uint64                 `protobuf:"varint,1,opt,name=lease_id,json=leaseId,proto3" json:"lease_id,omitempty"`
 	// One index; not set: all of the lease.
 	Index  *uint64 `protobuf:"varint,2,opt,name=index,proto3,oneof" json:"index,omitempty"`
 	Reason string  `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
-	// It did nothing with its devices: the first time it is queued again, the
-	// second time it has failed.
+	// Its devices were idle: the first time it is requeued, the second time it
+	// fails.
 	Idle bool `protobuf:"varint,4,opt,name=idle,proto3" json:"idle,omitempty"`
-	// The machine of the lease goes: the reason is that of a lost host.
+	// The lease's machine is being reclaimed: the reason is that of a lost host.
 	Host          bool `protobuf:"varint,5,opt,name=host,proto3" json:"host,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2315,7 +2321,7 @@ func (x *QueueDelete) GetName() string {
 type LimitPut struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Limit *v1.Limit              `protobuf:"bytes,1,opt,name=limit,proto3" json:"limit,omitempty"`
-	// Refused if there is one of the name; if there is none.
+	// create: refused if the name exists. change: refused if it does not.
 	Create        bool `protobuf:"varint,2,opt,name=create,proto3" json:"create,omitempty"`
 	Change        bool `protobuf:"varint,3,opt,name=change,proto3" json:"change,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2425,8 +2431,8 @@ func (x *LimitDelete) GetForce() bool {
 	return false
 }
 
-// LimitReserve is written before permits are given: what its ledgers say may be used
-// until their end, and a leader that comes after counts it as used.
+// LimitReserve is written before permits are granted. The amounts in its
+// ledgers may be used until their end, and a later leader counts them as used.
 type LimitReserve struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ledgers       []*LimitLedger         `protobuf:"bytes,1,rep,name=ledgers,proto3" json:"ledgers,omitempty"`
@@ -2479,13 +2485,14 @@ func (x *LimitReserve) GetTallies() []*LimitTally {
 	return nil
 }
 
-// LimitTally is for people: who has used how much of a limit in a day.
+// LimitTally is the usage of a limit in one day, by user and job, for display.
 type LimitTally struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Limit string                 `protobuf:"bytes,1,opt,name=limit,proto3" json:"limit,omitempty"`
-	// Its beginning in UTC, in Unix milliseconds. A later day forgets the one before.
+	// The start of the day in UTC, in Unix milliseconds. A later day replaces the
+	// one before.
 	Day int64 `protobuf:"varint,2,opt,name=day,proto3" json:"day,omitempty"`
-	// Each replaces the one of its user and job.
+	// Each replaces the entry of its user and job.
 	Usage         []*v1.LimitUsage `protobuf:"bytes,3,rep,name=usage,proto3" json:"usage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2542,27 +2549,30 @@ func (x *LimitTally) GetUsage() []*v1.LimitUsage {
 	return nil
 }
 
-// LimitLedger replaces the one that the limit had.
+// LimitLedger replaces the limit's previous ledger.
 type LimitLedger struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Limit string                 `protobuf:"bytes,1,opt,name=limit,proto3" json:"limit,omitempty"`
-	// Which clock the times are of, in nanoseconds: the boot of a machine.
+	// Identifies the clock of the times, which are in nanoseconds: one boot of a
+	// machine.
 	Clock string `protobuf:"bytes,2,opt,name=clock,proto3" json:"clock,omitempty"`
-	// No permit is good after it that was given under this ledger, and no slot was
-	// renewed after it.
+	// No permit granted under this ledger is valid after this time, and no slot
+	// was renewed after it.
 	Until int64         `protobuf:"varint,3,opt,name=until,proto3" json:"until,omitempty"`
 	Rates []*RateLedger `protobuf:"bytes,4,rep,name=rates,proto3" json:"rates,omitempty"`
 	// Slots that may be held.
 	Held uint32 `protobuf:"varint,5,opt,name=held,proto3" json:"held,omitempty"`
-	// Tokens of slots are below it.
+	// All slot tokens are below this.
 	NextToken uint64 `protobuf:"varint,6,opt,name=next_token,json=nextToken,proto3" json:"next_token,omitempty"`
-	// When it was made. The same as `until`: nothing may be given under it.
+	// When the ledger was created. If it equals `until`, nothing may be granted
+	// under it.
 	Cut int64 `protobuf:"varint,7,opt,name=cut,proto3" json:"cut,omitempty"`
-	// Nothing may be given under it either, but slots are renewed until its end. A
-	// program that does not know this waits for the end before it gives anything.
+	// Nothing may be granted under it, but slots are renewed until its end. An
+	// older version that ignores this waits for the end before it grants
+	// anything.
 	RenewsOnly bool `protobuf:"varint,8,opt,name=renews_only,json=renewsOnly,proto3" json:"renews_only,omitempty"`
-	// The other side wants nothing before it; 0: it has not asked for that. `next` of rates
-	// knows nothing of it.
+	// The end of a pause that the upstream server asked for; 0: none. `next` of
+	// the rates does not include it.
 	Hold          int64 `protobuf:"varint,9,opt,name=hold,proto3" json:"hold,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2661,20 +2671,20 @@ func (x *LimitLedger) GetHold() int64 {
 	return 0
 }
 
-// RateLedger is what was used of one rate, as an upper bound.
+// RateLedger is an upper bound on the usage of one rate.
 type RateLedger struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Of Rate, by which it is found again.
+	// Identify the Rate.
 	Dimension string `protobuf:"bytes,1,opt,name=dimension,proto3" json:"dimension,omitempty"`
 	WindowMs  int64  `protobuf:"varint,2,opt,name=window_ms,json=windowMs,proto3" json:"window_ms,omitempty"`
-	// The next permit that is spread evenly is not before it.
+	// The earliest time of the next evenly spread permit.
 	Next int64 `protobuf:"varint,3,opt,name=next,proto3" json:"next,omitempty"`
 	// Amounts and when they were used, ascending, each time the difference to the one
 	// before.
 	At     []int64  `protobuf:"varint,4,rep,packed,name=at,proto3" json:"at,omitempty"`
 	Amount []uint64 `protobuf:"varint,5,rep,packed,name=amount,proto3" json:"amount,omitempty"`
-	// Of calendars: the period, by its beginning in Unix milliseconds, and all that was
-	// used in it.
+	// For calendar rates: the start of the period in Unix milliseconds, and the
+	// total used in it.
 	Period        int64  `protobuf:"varint,6,opt,name=period,proto3" json:"period,omitempty"`
 	Spent         uint64 `protobuf:"varint,7,opt,name=spent,proto3" json:"spent,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2760,7 +2770,7 @@ func (x *RateLedger) GetSpent() uint64 {
 	return 0
 }
 
-// LeaseUses is what a worker says of leases whose tasks wait for permits.
+// LeaseUses is a worker's report on leases whose tasks wait for permits.
 type LeaseUses struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	NodeId        string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
@@ -2829,11 +2839,11 @@ func (x *LeaseUses) GetLeases() []*v1.LeaseUse {
 	return nil
 }
 
-// TakeBack asks a worker to hand back unstarted indexes of a lease.
+// TakeBack asks a worker to return unstarted tasks of a lease.
 type TakeBack struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	LeaseId uint64                 `protobuf:"varint,1,opt,name=lease_id,json=leaseId,proto3" json:"lease_id,omitempty"`
-	// Runs: what to hand back. The worker keeps those that have started.
+	// Runs: the tasks to return. The worker keeps those that have started.
 	Runs          []uint64 `protobuf:"varint,2,rep,packed,name=runs,proto3" json:"runs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2887,8 +2897,8 @@ func (x *TakeBack) GetRuns() []uint64 {
 type Purge struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Jobs  []uint64               `protobuf:"varint,1,rep,packed,name=jobs,proto3" json:"jobs,omitempty"`
-	// Somebody wants them deleted: what they have left on nodes goes at once, and not a week
-	// later. A program that does not know this leaves it there for that week.
+	// A user deleted them: their files on nodes are removed at once instead of
+	// after a week. An older version that ignores this keeps them for the week.
 	Delete        bool `protobuf:"varint,2,opt,name=delete,proto3" json:"delete,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2938,9 +2948,9 @@ func (x *Purge) GetDelete() bool {
 	return false
 }
 
-// SnapshotFrame is one piece of a snapshot: a stream of frames, each preceded
-// by its length as a varint. The first is a header, the last an end; a stream
-// without an end was cut off.
+// SnapshotFrame is one piece of a snapshot, which is a stream of frames, each
+// preceded by its length as a varint. The first is a header and the last an
+// end; a stream without an end was truncated.
 type SnapshotFrame struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Frame:
@@ -3246,7 +3256,8 @@ func (x *SnapshotHeader) GetRetired() []uint64 {
 	return nil
 }
 
-// SnapshotWorker are numbered from 1 in the order of the stream.
+// SnapshotWorker is one worker. Workers are numbered from 1 in the order of the
+// stream.
 type SnapshotWorker struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Hello     *v1.Hello              `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
@@ -3261,11 +3272,11 @@ type SnapshotWorker struct {
 	Gone int64 `protobuf:"varint,12,opt,name=gone,proto3" json:"gone,omitempty"`
 	// Its table of devices; positions never change.
 	Devices []*SnapshotDevice `protobuf:"bytes,13,rep,name=devices,proto3" json:"devices,omitempty"`
-	// Unix milliseconds until when tasks may run there; 0: nobody knows of an end.
+	// Until when tasks may run there, in Unix milliseconds; 0: no end is known.
 	Ends int64 `protobuf:"varint,20,opt,name=ends,proto3" json:"ends,omitempty"`
-	// Of a Spot machine that is there: since when its time is not yet counted with its pool.
+	// For a live Spot machine: the time up to which it is counted in its pool.
 	Counted int64 `protobuf:"varint,21,opt,name=counted,proto3" json:"counted,omitempty"`
-	// It went after a notice of its cloud, and was counted as taken away.
+	// It was reclaimed after a notice from its cloud, and counted as preempted.
 	Taken         bool `protobuf:"varint,22,opt,name=taken,proto3" json:"taken,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3385,8 +3396,8 @@ func (x *SnapshotWorker) GetTaken() bool {
 	return false
 }
 
-// SnapshotSpotPool is what was seen of Spot machines that are alike: within the present
-// period, and within the one before.
+// SnapshotSpotPool has the statistics of similar Spot machines, for the current
+// and the previous period.
 type SnapshotSpotPool struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	Pool         string                 `protobuf:"bytes,1,opt,name=pool,proto3" json:"pool,omitempty"`
@@ -3395,7 +3406,7 @@ type SnapshotSpotPool struct {
 	// Unix milliseconds of the beginning of the period, and of the last change.
 	Since int64 `protobuf:"varint,4,opt,name=since,proto3" json:"since,omitempty"`
 	Last  int64 `protobuf:"varint,5,opt,name=last,proto3" json:"last,omitempty"`
-	// Machine time, and how many were taken away.
+	// Machine time, and the number of preemptions.
 	ObservedMs       int64  `protobuf:"varint,6,opt,name=observed_ms,json=observedMs,proto3" json:"observed_ms,omitempty"`
 	Taken            uint64 `protobuf:"varint,7,opt,name=taken,proto3" json:"taken,omitempty"`
 	ObservedBeforeMs int64  `protobuf:"varint,8,opt,name=observed_before_ms,json=observedBeforeMs,proto3" json:"observed_before_ms,omitempty"`
@@ -3500,7 +3511,7 @@ func (x *SnapshotSpotPool) GetTakenBefore() uint64 {
 type SnapshotDevice struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Device *v1.Device             `protobuf:"bytes,1,opt,name=device,proto3" json:"device,omitempty"`
-	// Of an operator, and why; or by itself after an event.
+	// Cordoned by an operator, or automatically after an event, and why.
 	Cordoned     bool   `protobuf:"varint,2,opt,name=cordoned,proto3" json:"cordoned,omitempty"`
 	AutoCordoned bool   `protobuf:"varint,3,opt,name=auto_cordoned,json=autoCordoned,proto3" json:"auto_cordoned,omitempty"`
 	Reason       string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
@@ -3691,7 +3702,7 @@ func (x *SnapshotLimit) GetTally() *LimitTally {
 type SnapshotDrain struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Since int64                  `protobuf:"varint,1,opt,name=since,proto3" json:"since,omitempty"`
-	// As asked for.
+	// As requested.
 	DeadlineMs    *int64 `protobuf:"varint,2,opt,name=deadline_ms,json=deadlineMs,proto3,oneof" json:"deadline_ms,omitempty"`
 	Reason        string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	Stopping      bool   `protobuf:"varint,4,opt,name=stopping,proto3" json:"stopping,omitempty"`
@@ -3796,33 +3807,33 @@ type SnapshotJob struct {
 	Attempts  uint64   `protobuf:"varint,25,opt,name=attempts,proto3" json:"attempts,omitempty"`
 	Stale     uint64   `protobuf:"varint,26,opt,name=stale,proto3" json:"stale,omitempty"`
 	LostRuns  uint64   `protobuf:"varint,27,opt,name=lost_runs,json=lostRuns,proto3" json:"lost_runs,omitempty"`
-	// Leases with a smaller number are not added to.
+	// Leases with a smaller number get no further tasks.
 	Fence uint64 `protobuf:"varint,28,opt,name=fence,proto3" json:"fence,omitempty"`
-	// Runs: the part of killing that is to be stopped although it runs.
+	// Runs: the part of killing that must be stopped even if it is running.
 	Stopping []uint64         `protobuf:"varint,29,rep,packed,name=stopping,proto3" json:"stopping,omitempty"`
 	Gang     *SnapshotGang    `protobuf:"bytes,30,opt,name=gang,proto3" json:"gang,omitempty"`
 	Packing  *SnapshotPacking `protobuf:"bytes,31,opt,name=packing,proto3" json:"packing,omitempty"`
-	// Runs: tasks that were stopped once because they did nothing with their
-	// devices.
+	// Runs: tasks that were stopped once because their devices were idle.
 	Reclaimed []uint64 `protobuf:"varint,32,rep,packed,name=reclaimed,proto3" json:"reclaimed,omitempty"`
 	User      string   `protobuf:"bytes,33,opt,name=user,proto3" json:"user,omitempty"`
-	// Of Submit. What machines have cost it that went: attempts, and microseconds that were
-	// done again.
+	// From Submit. The work lost to interruptions: attempts, and microseconds
+	// that were repeated.
 	Tally       bool   `protobuf:"varint,36,opt,name=tally,proto3" json:"tally,omitempty"`
 	Interrupted uint64 `protobuf:"varint,34,opt,name=interrupted,proto3" json:"interrupted,omitempty"`
 	RepeatedUs  uint64 `protobuf:"varint,35,opt,name=repeated_us,json=repeatedUs,proto3" json:"repeated_us,omitempty"`
-	// What it has cost on nodes whose price is known, of that what was done again because
-	// machines went, and of how much task time that is.
+	// The cost on nodes with a known price, the part of it for work repeated
+	// after interruptions, and the task time that has a price.
 	Cost      float64 `protobuf:"fixed64,40,opt,name=cost,proto3" json:"cost,omitempty"`
 	CostAgain float64 `protobuf:"fixed64,41,opt,name=cost_again,json=costAgain,proto3" json:"cost_again,omitempty"`
 	PricedUs  uint64  `protobuf:"varint,42,opt,name=priced_us,json=pricedUs,proto3" json:"priced_us,omitempty"`
-	// Checkpoints of which it is known how long they took, and the sum of it.
+	// The number of checkpoints whose duration is known, and their total
+	// duration.
 	TimedSaves uint64 `protobuf:"varint,43,opt,name=timed_saves,json=timedSaves,proto3" json:"timed_saves,omitempty"`
 	SavingMs   uint64 `protobuf:"varint,44,opt,name=saving_ms,json=savingMs,proto3" json:"saving_ms,omitempty"`
-	// Where results that were taken over come from, four numbers for each run of them: the
-	// first index here, how many, the job that ran them, and the first index there.
+	// The origins of reused results, four numbers per run: the first index in
+	// this job, the count, the job that ran them, and the first index there.
 	Taken []uint64 `protobuf:"varint,45,rep,packed,name=taken,proto3" json:"taken,omitempty"`
-	// Of Submit.
+	// From Submit.
 	ShownReasons  bool `protobuf:"varint,46,opt,name=shown_reasons,json=shownReasons,proto3" json:"shown_reasons,omitempty"`
 	KeptDone      bool `protobuf:"varint,47,opt,name=kept_done,json=keptDone,proto3" json:"kept_done,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -4167,14 +4178,14 @@ func (x *SnapshotJob) GetKeptDone() bool {
 	return false
 }
 
-// SnapshotGang is the present attempt of a multi-node job.
+// SnapshotGang is the current attempt of a multi-node job.
 type SnapshotGang struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Attempt uint32                 `protobuf:"varint,1,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	Nodes   uint32                 `protobuf:"varint,2,opt,name=nodes,proto3" json:"nodes,omitempty"`
 	// As in coordinator/state.
 	Phase uint32 `protobuf:"varint,3,opt,name=phase,proto3" json:"phase,omitempty"`
-	// Why it ends.
+	// Why it is ending.
 	Status    string `protobuf:"bytes,4,opt,name=status,proto3" json:"status,omitempty"`
 	Reason    string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
 	Uncharged bool   `protobuf:"varint,6,opt,name=uncharged,proto3" json:"uncharged,omitempty"`
@@ -4183,14 +4194,14 @@ type SnapshotGang struct {
 	Lost uint32 `protobuf:"varint,8,opt,name=lost,proto3" json:"lost,omitempty"`
 	// Unix milliseconds of its grant.
 	Since int64 `protobuf:"varint,9,opt,name=since,proto3" json:"since,omitempty"`
-	// What the first failure left: exit code (65535: none) and rank.
+	// The first failure: its exit code (65535: none) and rank.
 	Exit uint32 `protobuf:"varint,10,opt,name=exit,proto3" json:"exit,omitempty"`
 	Rank uint64 `protobuf:"varint,11,opt,name=rank,proto3" json:"rank,omitempty"`
-	// There is no other attempt.
+	// No further attempt follows.
 	Final bool `protobuf:"varint,12,opt,name=final,proto3" json:"final,omitempty"`
-	// How much of its hold was noted to have passed, in milliseconds.
+	// The recorded elapsed part of its hold time, in milliseconds.
 	Passed int64 `protobuf:"varint,13,opt,name=passed,proto3" json:"passed,omitempty"`
-	// It ends because a machine went.
+	// It is ending because a machine was lost or reclaimed.
 	Host          bool `protobuf:"varint,14,opt,name=host,proto3" json:"host,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4324,7 +4335,7 @@ func (x *SnapshotGang) GetHost() bool {
 	return false
 }
 
-// SnapshotPacking is what was learned of a job with `gpu: auto`.
+// SnapshotPacking has the measurements of a job with `gpu: auto`.
 type SnapshotPacking struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Measured    uint32                 `protobuf:"varint,1,opt,name=measured,proto3" json:"measured,omitempty"`
@@ -4332,10 +4343,11 @@ type SnapshotPacking struct {
 	SmMilli     uint32                 `protobuf:"varint,3,opt,name=sm_milli,json=smMilli,proto3" json:"sm_milli,omitempty"`
 	ShareMilli  uint32                 `protobuf:"varint,4,opt,name=share_milli,json=shareMilli,proto3" json:"share_milli,omitempty"`
 	MemoryBytes uint64                 `protobuf:"varint,5,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
-	// Runs: tasks that run alone, because their device had no memory left.
+	// Runs: tasks that get a device to themselves, because they ran out of GPU
+	// memory.
 	Alone []uint64 `protobuf:"varint,6,rep,packed,name=alone,proto3" json:"alone,omitempty"`
 	Oom   uint32   `protobuf:"varint,7,opt,name=oom,proto3" json:"oom,omitempty"`
-	// Tasks that were over before anybody had looked at their devices.
+	// Tasks that ended before their devices were first sampled.
 	Unmeasured    uint64 `protobuf:"varint,8,opt,name=unmeasured,proto3" json:"unmeasured,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4439,14 +4451,13 @@ type SnapshotChunk struct {
 	// Empty, or one for each record.
 	Output [][]byte  `protobuf:"bytes,5,rep,name=output,proto3" json:"output,omitempty"`
 	Metric []float64 `protobuf:"fixed64,6,rep,packed,name=metric,proto3" json:"metric,omitempty"`
-	// Pairs of position and a record of what was made of devices, see
-	// coordinator/state.
+	// Positions and their records of GPU usage, see coordinator/state.
 	GpuPositions []uint32 `protobuf:"varint,7,rep,packed,name=gpu_positions,json=gpuPositions,proto3" json:"gpu_positions,omitempty"`
 	GpuRecords   []byte   `protobuf:"bytes,8,opt,name=gpu_records,json=gpuRecords,proto3" json:"gpu_records,omitempty"`
-	// Of tasks with checkpoints, ascending by position: see coordinator/state.
+	// For tasks with checkpoints, ascending by position, see coordinator/state.
 	Saved []uint64 `protobuf:"varint,9,rep,packed,name=saved,proto3" json:"saved,omitempty"`
-	// Outputs that are in blobs, ascending by position, four numbers for each: position,
-	// which of the digests, where it begins, and how many bytes it has.
+	// Outputs that are in blobs, ascending by position, four numbers each:
+	// position, index into stored_in, offset, and length in bytes.
 	Stored        []uint64 `protobuf:"varint,10,rep,packed,name=stored,proto3" json:"stored,omitempty"`
 	StoredIn      [][]byte `protobuf:"bytes,11,rep,name=stored_in,json=storedIn,proto3" json:"stored_in,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -4623,15 +4634,14 @@ type SnapshotLease struct {
 	Remaining []uint64 `protobuf:"varint,6,rep,packed,name=remaining,proto3" json:"remaining,omitempty"`
 	Running   []uint64 `protobuf:"varint,7,rep,packed,name=running,proto3" json:"running,omitempty"`
 	Asked     []uint64 `protobuf:"varint,8,rep,packed,name=asked,proto3" json:"asked,omitempty"`
-	// Positions in the worker's table of devices, what it has of each, and whether
-	// its node is its own.
+	// Positions in the worker's table of devices, and the lease's share of each.
 	Devices      []uint32 `protobuf:"varint,9,rep,packed,name=devices,proto3" json:"devices,omitempty"`
 	ShareMilli   uint32   `protobuf:"varint,10,opt,name=share_milli,json=shareMilli,proto3" json:"share_milli,omitempty"`
 	DeviceMemory int64    `protobuf:"varint,11,opt,name=device_memory,json=deviceMemory,proto3" json:"device_memory,omitempty"`
-	// Of a multi-node job: its nodes here.
+	// For a multi-node job: the node numbers of this lease.
 	GangNumbers []uint32      `protobuf:"varint,12,rep,packed,name=gang_numbers,json=gangNumbers,proto3" json:"gang_numbers,omitempty"`
 	Halt        *SnapshotHalt `protobuf:"bytes,13,opt,name=halt,proto3" json:"halt,omitempty"`
-	// Of parallel, what is not used.
+	// The unused part of parallel.
 	Spare         uint64 `protobuf:"varint,14,opt,name=spare,proto3" json:"spare,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4765,14 +4775,14 @@ func (x *SnapshotLease) GetSpare() uint64 {
 	return 0
 }
 
-// SnapshotHalt is why tasks of a lease were told to stop that their user wants to
-// go on.
+// SnapshotHalt is why tasks of a lease were told to stop although their user
+// wants them to continue.
 type SnapshotHalt struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// As in coordinator/state.
 	Cause  uint32 `protobuf:"varint,1,opt,name=cause,proto3" json:"cause,omitempty"`
 	Status string `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"`
-	// Runs: which. Empty: all of the lease.
+	// Runs: the tasks. Empty: the whole lease.
 	Runs          []uint64 `protobuf:"varint,3,rep,packed,name=runs,proto3" json:"runs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -41,7 +41,8 @@ type Welcome struct {
 	Identity string `protobuf:"bytes,4,opt,name=identity" json:"identity,omitempty"`
 	// The version of the program that it runs.
 	Program string `protobuf:"bytes,5,opt,name=program" json:"program,omitempty"`
-	// On the control connection: what runs, and what has ended and is not acknowledged.
+	// On the control connection: the running tasks, and the ended ones that are
+	// not acknowledged.
 	Tasks         []*Task `protobuf:"bytes,6,rep,name=tasks" json:"tasks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -247,7 +248,7 @@ type Spawn struct {
 	GraceNs int64 `protobuf:"varint,14,opt,name=grace_ns,json=graceNs" json:"grace_ns,omitempty"`
 	// Device nodes that the process cannot open, see runner.HideNodes.
 	HiddenDevices string `protobuf:"bytes,15,opt,name=hidden_devices,json=hiddenDevices" json:"hidden_devices,omitempty"`
-	// Files of the machine that the process may read although its sandbox would hide them.
+	// Host files that the process may read although its sandbox would hide them.
 	ShownPaths []string `protobuf:"bytes,16,rep,name=shown_paths,json=shownPaths" json:"shown_paths,omitempty"`
 	WantPid    bool     `protobuf:"varint,17,opt,name=want_pid,json=wantPid" json:"want_pid,omitempty"`
 	// Programs may be run beside the process, see RunBeside.
@@ -430,7 +431,7 @@ func (x *Spawn) GetPermitTtlNs() int64 {
 	return 0
 }
 
-// Started says which process a Spawn has become.
+// Started reports the process of a Spawn.
 type Started struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Seq           uint64                 `protobuf:"varint,1,opt,name=seq" json:"seq,omitempty"`
@@ -800,7 +801,7 @@ func (x *Ack) GetSeqs() []uint64 {
 // RenewLease is the agent's heartbeat.
 type RenewLease struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The moment at which the worker was last in touch with its coordinator.
+	// The moment of the worker's last contact with its coordinator.
 	At int64 `protobuf:"varint,1,opt,name=at" json:"at,omitempty"`
 	// How long after that other workers may get its tasks; 0: never.
 	EarliestLossNs int64 `protobuf:"varint,2,opt,name=earliest_loss_ns,json=earliestLossNs" json:"earliest_loss_ns,omitempty"`
@@ -1070,8 +1071,8 @@ func (x *Signal) GetNumber() uint32 {
 	return 0
 }
 
-// TaskRecord is what the next agent needs to take a process over, beside the spec of its job. The
-// supervisor only keeps it.
+// TaskRecord is what the next agent needs, besides the job's spec, to adopt a
+// process. The supervisor only stores it.
 type TaskRecord struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Job     uint64                 `protobuf:"varint,1,opt,name=job" json:"job,omitempty"`
@@ -1080,7 +1081,8 @@ type TaskRecord struct {
 	// The indexes that the process runs.
 	Index uint64 `protobuf:"varint,4,opt,name=index" json:"index,omitempty"`
 	Count uint64 `protobuf:"varint,5,opt,name=count" json:"count,omitempty"`
-	// The indexes of its task: more, while a fused task that has failed is run again in parts.
+	// The indexes of the whole fused task. They are more than the above while a
+	// failed fused task is rerun in parts.
 	TaskIndex uint64 `protobuf:"varint,6,opt,name=task_index,json=taskIndex" json:"task_index,omitempty"`
 	TaskCount uint64 `protobuf:"varint,7,opt,name=task_count,json=taskCount" json:"task_count,omitempty"`
 	// Where its output begins: the segment, and offsets in bytes.
@@ -1093,11 +1095,12 @@ type TaskRecord struct {
 	// The file with its records, and its VOLLEY_SOCKET; empty: none.
 	RecordsPath string `protobuf:"bytes,13,opt,name=records_path,json=recordsPath" json:"records_path,omitempty"`
 	SocketPath  string `protobuf:"bytes,14,opt,name=socket_path,json=socketPath" json:"socket_path,omitempty"`
-	// Of a results.json that was there before it started; all 0: there was none.
+	// Identifies a results.json that existed before the task started; all 0:
+	// there was none.
 	StaleResultsInode          uint64 `protobuf:"varint,15,opt,name=stale_results_inode,json=staleResultsInode" json:"stale_results_inode,omitempty"`
 	StaleResultsSize           uint64 `protobuf:"varint,16,opt,name=stale_results_size,json=staleResultsSize" json:"stale_results_size,omitempty"`
 	StaleResultsModifiedUnixNs int64  `protobuf:"varint,17,opt,name=stale_results_modified_unix_ns,json=staleResultsModifiedUnixNs" json:"stale_results_modified_unix_ns,omitempty"`
-	// The UUIDs of its GPUs, empty for one that is not known, and what it has of each.
+	// The UUIDs of its GPUs, empty where not known, and its share of each.
 	Devices           []string `protobuf:"bytes,18,rep,name=devices" json:"devices,omitempty"`
 	DeviceShareMilli  uint32   `protobuf:"varint,19,opt,name=device_share_milli,json=deviceShareMilli" json:"device_share_milli,omitempty"`
 	DeviceMemoryBytes int64    `protobuf:"varint,20,opt,name=device_memory_bytes,json=deviceMemoryBytes" json:"device_memory_bytes,omitempty"`
@@ -1300,8 +1303,8 @@ func (x *TaskRecord) GetPermitsRenewed() int64 {
 	return 0
 }
 
-// TaskResult is the part of a result that an agent has read from files which it removes
-// afterwards, or has measured. The supervisor only keeps it.
+// TaskResult is the part of a result that an agent has measured, or has read
+// from files that it removes afterwards. The supervisor only stores it.
 type TaskResult struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Reason string                 `protobuf:"bytes,1,opt,name=reason" json:"reason,omitempty"`
@@ -1309,7 +1312,8 @@ type TaskResult struct {
 	Output    []byte  `protobuf:"bytes,2,opt,name=output" json:"output,omitempty"`
 	HasMetric bool    `protobuf:"varint,3,opt,name=has_metric,json=hasMetric" json:"has_metric,omitempty"`
 	Metric    float64 `protobuf:"fixed64,4,opt,name=metric" json:"metric,omitempty"`
-	// Replaces that of the Exit. Set for a task that used GPUs or asked to be queued again.
+	// Replaces the outcome of the Exit. Set for a task that used GPUs or asked to
+	// be requeued.
 	Outcome *v1.Outcome `protobuf:"varint,5,opt,name=outcome,enum=volley.v1.Outcome" json:"outcome,omitempty"`
 	// As the columns of these names in volley.v1.LeaseReport.
 	GpuPeakMib          uint64 `protobuf:"varint,6,opt,name=gpu_peak_mib,json=gpuPeakMib" json:"gpu_peak_mib,omitempty"`
