@@ -285,6 +285,7 @@ func (s *server) serveAgent(conn *net.UnixConn, in *bufio.Reader, h *hello) {
 	// The deadline is cleared before shutdown can set one to wake the reader.
 	err := conn.SetDeadline(time.Time{})
 	s.mu.Lock()
+	s.awaitStarts()
 	if s.shuttingDown || err != nil {
 		s.mu.Unlock()
 		return
@@ -306,6 +307,25 @@ func (s *server) serveAgent(conn *net.UnixConn, in *bufio.Reader, h *hello) {
 		}
 	}
 	s.detach(err)
+}
+
+// awaitStarts waits until the tasks that are being started have a pid or have ended, because an agent
+// learns the pid of an adopted task only from the Welcome. A start that hangs, on a dead file server
+// for example, must not keep the agent out, so the wait is limited. Called under mu.
+func (s *server) awaitStarts() {
+	expired := false
+	timer := time.AfterFunc(handshakeTimeout/4, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		expired = true
+		s.changed.Broadcast()
+	})
+	defer timer.Stop()
+	for _, sl := range s.slots {
+		for sl.running != nil && sl.process == nil && !expired {
+			s.changed.Wait()
+		}
+	}
 }
 
 // detach notes that the agent has gone, and spools the exits that it has not acknowledged.

@@ -3,6 +3,8 @@
 package supervisor
 
 import (
+	"path/filepath"
+	"os"
 	"context"
 	"errors"
 	"syscall"
@@ -52,6 +54,40 @@ func TestProcessIsTold(t *testing.T) {
 	}
 	if e := h.wait(h.openSlot(0, s.Seq)); e.ExitCode != 137 {
 		t.Errorf("exit %+v", e)
+	}
+}
+
+// TestAttachDuringStart: an agent that attaches while a task is being started learns its pid.
+func TestAttachDuringStart(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t, time.Minute)
+	fifo := filepath.Join(t.TempDir(), "fifo")
+	if err := syscall.Mkfifo(fifo, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for len(h.c.Tasks()) == 0 { // a Spawn that is read after the agent has gone is dropped
+		s := h.spawn("sleep 1000")
+		s.Stdout = fifo // the start blocks until there is a reader
+		h.start(h.openSlot(0, 0), s)
+		time.Sleep(20 * time.Millisecond)
+		h.close()
+		reader := make(chan *os.File, 1)
+		time.AfterFunc(100*time.Millisecond, func() {
+			f, err := os.OpenFile(fifo, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+			if err != nil {
+				t.Error(err)
+			}
+			reader <- f
+		})
+		h.attach()
+		if f := <-reader; len(h.c.Tasks()) == 0 {
+			f.Close()
+		} else {
+			t.Cleanup(func() { f.Close() })
+		}
+	}
+	if task := h.c.Tasks()[0]; task.PID == 0 {
+		t.Errorf("the next agent is told %+v", task)
 	}
 }
 
