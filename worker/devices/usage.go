@@ -78,7 +78,13 @@ var outOfMemoryPhrases = [][]byte{
 // OutOfMemoryLine finds the line in the output of a task that says that a device has no memory left;
 // empty: there is none.
 func OutOfMemoryLine(tail []byte) string {
-	lower := bytes.ToLower(tail)
+	// Not bytes.ToLower: it changes the length of invalid UTF-8, and positions must be those of tail.
+	lower := bytes.Clone(tail)
+	for i, c := range lower {
+		if 'A' <= c && c <= 'Z' {
+			lower[i] += 'a' - 'A'
+		}
+	}
 	for _, w := range outOfMemoryPhrases {
 		i := bytes.LastIndex(lower, w)
 		if i < 0 {
