@@ -307,7 +307,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	case <-ctx.Done():
 		a.shutdown(true)
 	case <-a.machine.timeOver:
-		a.log.Info("the worker leaves: its time is over")
+		a.log.Info("time limit reached; shutting down")
 		a.shutdown(true)
 	case <-a.detach:
 		a.detachTasks()

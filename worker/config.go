@@ -140,9 +140,9 @@ func (c *Config) Validate() error {
 	case c.Dial == nil:
 		return errors.New("worker: dial function is missing")
 	case c.Gossip != nil && c.Gossip.Cluster == "":
-		return errors.New("worker: gossip without the id of the cluster; name it")
+		return errors.New("worker: gossip needs the id of the cluster")
 	case c.Apart != nil && (len(c.Supervisor) == 0 || c.Sandbox != nil):
-		return errors.New("worker: tasks can run apart from others with a supervisor only, and without a sandbox")
+		return errors.New("worker: supervising only some jobs needs a supervisor and cannot be combined with a sandbox")
 	case c.OutputStore != "" && c.Store == nil:
 		return fmt.Errorf("worker: output store %q is named and there is no store", c.OutputStore)
 	case !(c.Machine.Price >= 0 && c.Machine.Price <= MaxPrice):

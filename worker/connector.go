@@ -40,7 +40,7 @@ const (
 	welcomeTimeoutMax = 30 * time.Second
 )
 
-var errNoWelcome = errors.New("it took the call and did not welcome this worker")
+var errNoWelcome = errors.New("the coordinator accepted the connection but did not answer in time")
 
 // DialOptions returns the options for a worker's connection: a keepalive that detects a coordinator that
 // has vanished.
@@ -101,7 +101,7 @@ func (c *connector) connectLoop(ctx context.Context) error {
 			timeout = min(2*timeout, welcomeTimeoutMax)
 		}
 		if !down {
-			c.log.Warn("no connection to the coordinator; tasks go on, results are kept; trying again", "error", rpcErrorText(err))
+			c.log.Warn("no connection to the coordinator; tasks keep running and results are kept; trying again", "error", rpcErrorText(err))
 			down = true
 		}
 		// Full jitter: a thousand workers that lost their coordinator must not reconnect in step.
@@ -124,7 +124,7 @@ func (c *connector) runSession(ctx context.Context, timeout time.Duration) (welc
 	if closer != nil {
 		defer func() {
 			if cerr := closer.Close(); cerr != nil {
-				c.log.Debug("connection not closed", "error", cerr)
+				c.log.Debug("cannot close the connection", "error", cerr)
 			}
 		}()
 	}
@@ -147,7 +147,7 @@ func (c *connector) runSession(ctx context.Context, timeout time.Duration) (welc
 		return false, err
 	}
 	if first.GetWelcome() == nil {
-		return false, errors.New("the first message of the coordinator was no welcome")
+		return false, errors.New("the coordinator's first message is not a Welcome")
 	}
 	s := newSession(conn, stream, cancel)
 	var source *logs.Source // nil: the tasks of an Executor have no output

@@ -67,7 +67,7 @@ func (gs *gossiper) close() {
 		return
 	}
 	if err := gs.Membership.Close(gs.link.hasSaidBye()); err != nil {
-		gs.log.Debug("gossip not closed", "error", err)
+		gs.log.Debug("cannot close gossip", "error", err)
 	}
 }
 
@@ -85,7 +85,7 @@ func (gs *gossiper) applySettings(g *volleyv1.GossipSettings) {
 		return
 	}
 	if err := gs.Membership.SetKeys(g.GetKeys()); err != nil {
-		gs.log.Warn("the keys of gossip were not taken", "revision", g.GetRevision(), "error", err)
+		gs.log.Warn("cannot apply the gossip keys", "revision", g.GetRevision(), "error", err)
 	}
 	gs.Membership.SetSeeds(g.GetMembers())
 }

@@ -74,7 +74,7 @@ func (w *machineWatcher) queryCloud(ctx context.Context) {
 	if !ok {
 		return
 	}
-	w.log.Info("the cloud has said what machine this is", "spot", m.Spot, "type", m.InstanceType, "zone", m.Zone)
+	w.log.Info("read the machine's cloud metadata", "spot", m.Spot, "type", m.InstanceType, "zone", m.Zone)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.machine.Machine = m
@@ -103,7 +103,7 @@ func (w *machineWatcher) noticeLoop(ctx context.Context) {
 				case <-ctx.Done():
 				}
 			}); err != nil {
-				w.log.Error("no notices of the machine's end are read", "error", err)
+				w.log.Error("cannot watch for termination notices", "error", err)
 			}
 		})
 	}
@@ -118,9 +118,9 @@ func (w *machineWatcher) noticeLoop(ctx context.Context) {
 			}
 			n.update(m)
 			if m.Withdrawn {
-				w.log.Info("the machine stays after all", "kind", m.Kind, "source", m.Source)
+				w.log.Info("termination notice withdrawn", "kind", m.Kind, "source", m.Source)
 			} else {
-				w.log.Warn("the machine may go", "kind", m.Kind, "at", m.At, "source", m.Source, "reason", m.Reason)
+				w.log.Warn("received a termination notice", "kind", m.Kind, "at", m.At, "source", m.Source, "reason", m.Reason)
 			}
 		case <-timer.C:
 		case <-ctx.Done():

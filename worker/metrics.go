@@ -37,7 +37,7 @@ func (c *metricsServer) serve(ctx context.Context) {
 	a := c.agent
 	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", a.cfg.HTTP)
 	if err != nil {
-		a.log.Warn("no metrics: their address cannot be had; another one is set by --http", "address", a.cfg.HTTP, "error", err)
+		a.log.Warn("cannot listen for metrics; choose another address with --http", "address", a.cfg.HTTP, "error", err)
 		return
 	}
 	a.log.Info("serving metrics", "address", l.Addr().String())
@@ -45,7 +45,7 @@ func (c *metricsServer) serve(ctx context.Context) {
 	c.addr = l.Addr().String()
 	a.mu.Unlock()
 	if err := scrape.Serve(ctx, l, c.newPage()); err != nil {
-		a.log.Warn("metrics are served no more", "error", err)
+		a.log.Warn("metrics server stopped", "error", err)
 	}
 }
 

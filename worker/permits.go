@@ -159,7 +159,7 @@ func (pm *permits) awaitPermit(l *lease, g *permitQueue, r limit.Request) {
 	g.requested--
 	if err != nil {
 		if refused := (*limit.RefusedError)(nil); errors.As(err, &refused) && l.permitQueue == g {
-			pm.log.Warn("tasks fail: their limits will give no permit", "job", l.job.ID, "lease", l.ID(), "reason", refused.Reason)
+			pm.log.Warn("permits were refused; the tasks fail", "job", l.job.ID, "lease", l.ID(), "reason", refused.Reason)
 			g.denied = err
 			pm.sched.startTasks()
 		}

@@ -107,7 +107,7 @@ func (rp *reporter) cutReports() {
 		r.Seal()
 		if err := rp.spool.append(r); err != nil {
 			allSpooled = false
-			rp.log.Error("report not spooled; it is lost if the worker is killed before the coordinator has it", "error", err)
+			rp.log.Error("cannot spool a report; it is lost if the worker is killed before the coordinator has it", "error", err)
 		} else if inFlight+i >= maxReportsInMemory {
 			r.Evict()
 		}
@@ -136,7 +136,7 @@ func (rp *reporter) trimSpool() {
 	acked := rp.core.Acknowledged()
 	rp.mu.Unlock()
 	if err := rp.spool.trim(acked); err != nil {
-		rp.log.Error("spool not trimmed; its results will be sent again after a restart", "error", err)
+		rp.log.Error("cannot trim the spool; its results will be sent again after a restart", "error", err)
 	}
 }
 

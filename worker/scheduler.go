@@ -139,7 +139,7 @@ func (sc *scheduler) grant(g *volleyv1.Grant) {
 	l := held.Data
 	if err := sc.acceptGrant(l, g); err != nil || sc.stopping {
 		if err != nil {
-			sc.log.Error("granted tasks that cannot run here; handed back", "lease", l.ID(), "job", g.GetJob(), "error", err)
+			sc.log.Error("handing back tasks that cannot run on this node", "lease", l.ID(), "job", g.GetJob(), "error", err)
 		}
 		sc.handBack(l, added)
 		sc.multiNode.end(l)
@@ -156,7 +156,7 @@ func (sc *scheduler) acceptGrant(l *lease, g *volleyv1.Grant) error {
 	if l.job == nil {
 		j := sc.jobs[g.GetJob()]
 		if j == nil {
-			return errors.New("the job was never described")
+			return errors.New("the coordinator has not sent the job's spec")
 		}
 		l.setJob(j)
 	}
@@ -182,7 +182,7 @@ func (sc *scheduler) grantDevices(l *lease, g *volleyv1.Grant) error {
 	}
 	positions, missing := sc.devs.Positions(g.GetDevices())
 	if len(missing) > 0 {
-		return fmt.Errorf("the device %s is not one of this node", missing[0])
+		return fmt.Errorf("this node has no device %s", missing[0])
 	}
 	share := g.GetShareMilli()
 	if share == 0 || share > devices.Whole {
@@ -519,7 +519,7 @@ func (sc *scheduler) adoptMultiNode(l *lease) {
 	}
 	grant, start, err := sc.procs.LoadMultiNode(l.ID())
 	if err != nil {
-		sc.log.Warn("start of a multi-node job cannot be read; its ranks can start nothing on other nodes", "job", l.job.ID, "lease", l.ID(), "error", err)
+		sc.log.Warn("cannot read the saved start of a multi-node job; its ranks cannot start programs on other nodes", "job", l.job.ID, "lease", l.ID(), "error", err)
 		return
 	}
 	g := sc.multiNode.add(l, grant)

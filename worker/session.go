@@ -27,7 +27,7 @@ const (
 	checkTimeout = 3 * time.Second
 )
 
-var errSilent = errors.New("it is longer than the lease")
+var errSilent = errors.New("the lease has expired")
 
 // session is one stream to the coordinator.
 type session struct {
@@ -78,7 +78,7 @@ func (s *session) noteHeard() { s.heard.Store(int64(clock.Now())) }
 // could time out.
 func (s *session) checkSilence() error {
 	if silent := clock.Since(clock.Moment(s.heard.Load())); silent > s.ttl {
-		return fmt.Errorf("nothing was heard of the coordinator for %s: %w", silent.Round(time.Millisecond), errSilent)
+		return fmt.Errorf("no message from the coordinator for %s: %w", silent.Round(time.Millisecond), errSilent)
 	}
 	return nil
 }
@@ -126,7 +126,7 @@ func (s *session) checkLoop(ctx context.Context, log *slog.Logger) {
 			return
 		}
 		if clock.Moment(s.heard.Load()) < asked {
-			log.Warn("gossip doubts the coordinator, and it does not answer; connecting anew", "waited", checkTimeout)
+			log.Warn("gossip suspects the coordinator and it does not answer; reconnecting", "waited", checkTimeout)
 			s.cancel()
 			return
 		}

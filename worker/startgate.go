@@ -32,14 +32,14 @@ func (sg *startGate) mayStart() bool {
 	if now := time.Now(); sg.core.MayStart(sg.cfg.boot()) {
 		if sg.allowedAt = now; sg.blocked {
 			sg.blocked = false
-			sg.log.Info("in touch with the coordinator again; tasks start")
+			sg.log.Info("coordinator is reachable again; starting tasks")
 		}
 		return true
 	}
 	sg.sendWantedHeartbeat()
 	if sg.link.session == nil && !sg.blocked {
 		sg.blocked = true
-		sg.log.Warn("cut off from the coordinator: what runs goes on, and nothing is started until it answers")
+		sg.log.Warn("coordinator is unreachable; running tasks continue, and no task starts until it answers")
 	}
 	return false
 }

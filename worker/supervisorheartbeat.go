@@ -62,7 +62,7 @@ func (hb *supervisorHeartbeat) send() time.Duration {
 	hb.mu.Unlock()
 	if c := hb.supervisor.Client(); c != nil && renewal.Send {
 		if err := c.RenewLease(now, renewal.EarliestLoss); err != nil && !errors.Is(err, supervisor.ErrGone) {
-			hb.log.Warn("supervisor not told that the worker is in touch with its coordinator", "error", err)
+			hb.log.Warn("cannot send a heartbeat to the supervisor", "error", err)
 		}
 	}
 	return renewal.Next
@@ -78,9 +78,9 @@ func (hb *supervisorHeartbeat) replaceIfIdle(ctx context.Context, c *supervisor.
 	hb.sched.replacingSupervisor = true
 	hb.mu.Unlock()
 	hb.reports.flush() // moves the exits that it holds into the spool
-	hb.log.Info("the supervisor of an earlier program has nothing left to run; another is started", "pid", c.PID(), "version", c.Program())
+	hb.log.Info("replacing the idle supervisor of an earlier version", "pid", c.PID(), "version", c.Program())
 	if err := hb.supervisor.Replace(ctx); err != nil {
-		hb.log.Warn("the supervisor of an earlier program has not ended cleanly", "error", err)
+		hb.log.Warn("the supervisor of an earlier version did not exit cleanly", "error", err)
 	}
 	hb.mu.Lock()
 	defer hb.mu.Unlock()

@@ -50,7 +50,7 @@ func openAccountFile(path string, monitor *gpu.Monitor, log *slog.Logger) *accou
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		f.inherited = nil
-		log.Warn("earlier GPU usage of adopted tasks is not known", "error", err)
+		log.Warn("cannot read the earlier GPU usage of adopted tasks", "error", err)
 	}
 	f.hasTasks = len(f.inherited) > 0
 	return f
@@ -104,7 +104,7 @@ func (f *accountFile) write(last bool) {
 		err = atomicfile.WriteNoSync(f.path, b, 0o600)
 	}
 	if err != nil && !f.failed {
-		f.log.Warn("GPU usage of tasks is not kept for the next worker process", "error", err)
+		f.log.Warn("cannot save the GPU usage of tasks for the next worker process", "error", err)
 	}
 	f.failed = err != nil
 }

@@ -108,9 +108,9 @@ func (w *Watcher) Check() {
 	}
 	switch {
 	case now != nil && w.shortage == nil:
-		w.cfg.Logger.Error("a disk is nearly full; no task starts until there is room", "path", now.Path, "free", now.Free, "wanted", now.Needed, "inodes", now.Inodes)
+		w.cfg.Logger.Error("a disk is nearly full; no task starts until space is freed", "path", now.Path, "free", now.Free, "wanted", now.Needed, "inodes", now.Inodes)
 	case now == nil && w.shortage != nil:
-		w.cfg.Logger.Info("there is room on the disk again; tasks start")
+		w.cfg.Logger.Info("the disk has free space again; starting tasks")
 	case now == nil:
 		return
 	}
@@ -143,7 +143,7 @@ func (w *Watcher) findShortage(percent int64) *volleyv1.DiskShortage {
 	for i, dir := range w.cfg.Dirs {
 		r, err := w.cfg.Stat(dir)
 		if err != nil {
-			w.cfg.Logger.Debug("free space not known", "error", err)
+			w.cfg.Logger.Debug("cannot measure free space", "error", err)
 			continue
 		}
 		if i == 0 {

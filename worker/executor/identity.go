@@ -74,7 +74,7 @@ func (id *identity) supervised() string {
 func (id *identity) markRunning(log *slog.Logger) error {
 	dead, err := id.readRunning()
 	if err != nil {
-		log.Warn("what an earlier process of the worker left behind is not known", "error", err)
+		log.Warn("cannot tell which processes an earlier worker process left running", "error", err)
 	}
 	id.crashed = len(dead) > 0
 	dead = slices.DeleteFunc(dead, func(other string) bool { return other == id.adopted })
@@ -166,14 +166,14 @@ func killLeftovers(log *slog.Logger, dead []string) (survived []string) {
 	found, err := runner.KillStrays(ctx, marks)
 	switch {
 	case errors.Is(err, errors.ErrUnsupported):
-		log.Warn("the last process of this worker was killed; what its tasks have started may still run, and is not looked for on this system")
+		log.Warn("the previous worker process was killed; processes of its tasks may still be running, and cannot be found on this system")
 		return nil
 	case err != nil:
 		log.Error("processes of killed tasks may still run", "error", err)
 		return dead
 	}
 	if found.Killed > 0 {
-		log.Warn("killed what the tasks of a killed worker process had left running", "processes", found.Killed)
+		log.Warn("killed leftover processes of the previous worker process", "processes", found.Killed)
 	}
 	for _, p := range found.Left {
 		log.Error("a process of a killed task cannot be killed", "pid", p.PID)

@@ -82,7 +82,7 @@ func (u *limitURLs) open(t *Task, asker limit.Requester, upstreams []string, env
 			err = os.WriteFile(u.file, b, 0o600)
 		}
 		if err != nil {
-			u.log.Warn("the requests of a task will not outlive this process", "job", t.JobID, "error", err)
+			u.log.Warn("cannot save the limit URLs of a task; they stop working if the worker restarts", "job", t.JobID, "error", err)
 		}
 	}
 	return nil
@@ -99,7 +99,7 @@ func (u *limitURLs) reopen(t *Task, asker limit.Requester) {
 		_, u.end, err = u.proxy.Open(asker, routes)
 	}
 	if err != nil {
-		u.log.Error("an adopted task cannot make requests under its limits any more", "job", t.JobID, "error", err)
+		u.log.Error("cannot reopen the limit URLs of an adopted task", "job", t.JobID, "error", err)
 	}
 }
 

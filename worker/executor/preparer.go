@@ -145,7 +145,7 @@ func (p *preparer) fetchInputs(ctx context.Context, inputs []*volleyv1.Input, lo
 			if err == nil || try == fetchTries || !isTransient(err) {
 				break
 			}
-			log.Warn("input not fetched; trying again", "input", in.GetPath(), "error", err)
+			log.Warn("cannot fetch an input; trying again", "input", in.GetPath(), "error", err)
 			select {
 			case <-time.After(pause):
 				err = nil
@@ -216,7 +216,7 @@ func (p *preparer) installRemoteShell() (string, error) {
 		return "", nil
 	}
 	if strings.ContainsRune(dir, filepath.ListSeparator) {
-		p.log.Warn("ranks of multi-node jobs cannot start programs on other nodes: the path of the data directory has a character that PATH is separated by", "path", dir)
+		p.log.Warn("ranks of multi-node jobs cannot start programs on other nodes: the path of the data directory contains the separator of PATH", "path", dir)
 		return "", nil
 	}
 	at := filepath.Join(dir, remoteShellName)

@@ -303,7 +303,7 @@ func (p *Processes) Prepare(j *Job, ready func(*Prepared) bool) {
 		if !ready(prep) && prep.err == nil {
 			// Forget was called before the inputs were known.
 			if err := p.stage.Release(prep.stagedFiles()); err != nil {
-				p.log.Warn("input files not removed", "job", j.ID, "error", err)
+				p.log.Warn("cannot remove input files", "job", j.ID, "error", err)
 			}
 		}
 	})
@@ -350,7 +350,7 @@ func (p *Processes) Forget(j *Job, prep *Prepared) {
 	}
 	p.wg.Go(func() {
 		if err := p.stage.Release(inputs); err != nil {
-			p.log.Warn("input files not removed", "job", j.ID, "error", err)
+			p.log.Warn("cannot remove input files", "job", j.ID, "error", err)
 		}
 		if p.Supervisor != nil {
 			p.specs.remove(j.Number)
@@ -377,7 +377,7 @@ func (p *Processes) EndMultiNode(lease uint64) {
 	}
 	p.wg.Go(func() {
 		if err := p.multiNodeJobs.RemoveLeases(func(l uint64) bool { return l == lease }); err != nil {
-			p.log.Warn("start of a multi-node job not removed", "lease", lease, "error", err)
+			p.log.Warn("cannot remove the saved start of a multi-node job", "lease", lease, "error", err)
 		}
 	})
 }
@@ -395,7 +395,7 @@ func (p *Processes) NewSlot() *Slot {
 // it before their results are spooled.
 func (p *Processes) FlushOutput() {
 	if err := p.Output.Flush(); err != nil && !errors.Is(err, output.ErrClosed) {
-		p.log.Error("output index not written; output of the last tasks may be lost", "error", err)
+		p.log.Error("cannot write the output index; output of the last tasks may be lost", "error", err)
 	}
 }
 
@@ -429,7 +429,7 @@ func (p *Processes) runRemoteShell(ctx context.Context, t *Task, conn net.Conn, 
 		return fmt.Errorf("unknown host %q: the nodes of this job are %s to %s", req.Host, multinode.HostName(t.Job, 0), multinode.HostName(t.Job, int(g.Nodes)-1))
 	}
 	if int(node) >= len(g.Start.GetNodes()) {
-		return errors.New("this worker does not know the other nodes of the job: it was restarted, and could not read what it had kept of them")
+		return errors.New("this worker does not know the other nodes of the job: it was restarted and could not read their saved addresses")
 	}
 	x := &volleyv1.ExecStart{Job: t.Job, Attempt: t.Attempt, Node: node, Secret: g.Start.GetSecret(), Line: req.Line}
 	defer t.beginRemoteShell(func(running bool) { p.saveRemoteShells(t, running) })() // before the program can run
@@ -452,7 +452,7 @@ func (p *Processes) saveRemoteShells(t *Task, running bool) {
 		return
 	}
 	if err := p.multiNodeJobs.SetRemoteShells(t.Lease, t.Index, running); err != nil {
-		p.log.Warn("not noted whether a rank runs programs on other nodes", "job", t.JobID, "rank", t.Index, "error", err)
+		p.log.Warn("cannot record whether a rank runs programs on other nodes", "job", t.JobID, "rank", t.Index, "error", err)
 	}
 }
 
@@ -466,7 +466,7 @@ func (p *Processes) detectGPUOutOfMemory(t *Task, ref output.Ref, r *Result) {
 	for _, stream := range []output.Stream{output.Stderr, output.Stdout} {
 		tail.Reset()
 		if _, err := p.Output.Read(ref, stream, -oomTailBytes, &tail); err != nil {
-			p.log.Debug("output of a failed task not searched", "attempt", ref.String(), "error", err)
+			p.log.Debug("cannot search the output of a failed task", "attempt", ref.String(), "error", err)
 			return
 		}
 		if line := devices.OutOfMemoryLine(tail.Bytes()); line != "" {
@@ -527,7 +527,7 @@ func (p *Processes) Discard(x *Adopted, acks []supervisor.ExitAck) []supervisor.
 		return append(acks, supervisor.ExitAck{Slot: x.Slot, Seq: x.Seq})
 	}
 	if err := p.Supervisor.Client().Stop(x.Slot, x.Seq, true, "not known to the worker"); err != nil {
-		p.log.Warn("task not stopped", "slot", x.Slot, "error", err)
+		p.log.Warn("cannot stop a task", "slot", x.Slot, "error", err)
 	}
 	return acks
 }
@@ -565,7 +565,7 @@ func (p *Processes) ResumeSlot(t *Task, x *Adopted, r *Result) *Slot {
 	s := newSlot(p, x.Slot, sock)
 	s.selectLauncher(true)
 	if err := s.out.Resume(x.outputRef(), x.place); err != nil {
-		p.log.Error("output of an adopted task is not followed", "error", err)
+		p.log.Error("cannot resume the output of an adopted task", "error", err)
 	}
 	s.awaitAdopted(t, x, r)
 	return s
@@ -584,7 +584,7 @@ func (p *Processes) RecoverResult(t *Task, x, next *Adopted, r *Result) {
 		end = &next.place.Start
 	}
 	if _, err := p.Output.Recover(x.outputRef(), x.place, end); err != nil {
-		p.log.Error("output not recorded", "job", t.JobID, "index", x.index, "attempt", x.Attempt, "error", err)
+		p.log.Error("cannot record output", "job", t.JobID, "index", x.index, "attempt", x.Attempt, "error", err)
 		r.Reason = "output lost: " + err.Error()
 	}
 	r.setExit(&x.Exit.Result)

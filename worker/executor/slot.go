@@ -290,7 +290,7 @@ func (s *Slot) prepareRank(c *execution) error {
 	if t.Supervised {
 		// Connect now: setting up the supervisor's thread and sandbox is the slowest part of a start.
 		if err := s.supervised.connect(); err != nil && !errors.Is(err, supervisor.ErrLeaving) {
-			s.p.log.Warn("the supervisor was not reached ahead of a start", "job", t.JobID, "rank", c.index, "error", err)
+			s.p.log.Warn("cannot connect to the supervisor before the start of a rank", "job", t.JobID, "rank", c.index, "error", err)
 		}
 	}
 	if err := t.MultiNode.AwaitStart(t); err != nil {
@@ -300,7 +300,7 @@ func (s *Slot) prepareRank(c *execution) error {
 	if t.Supervised {
 		g.saveOnce.Do(func() {
 			if err := s.p.multiNodeJobs.Save(t.Job, t.Lease, &g.Layout, g.Start); err != nil {
-				s.p.log.Warn("start of a multi-node job not kept; after a restart of the worker its ranks can start nothing on other nodes", "job", t.JobID, "error", err)
+				s.p.log.Warn("cannot save the start of a multi-node job; after a restart of the worker its ranks cannot start programs on other nodes", "job", t.JobID, "error", err)
 			}
 		})
 	}
@@ -509,7 +509,7 @@ func (s *Slot) setHost(t *Task, h peer.Rank) {
 // supervisor may append more.
 func (s *Slot) closeOutput(c *execution, r *Result, stillWritten bool) {
 	if _, err := s.out.End(stillWritten); err != nil {
-		s.p.log.Error("output not recorded", "job", c.task.JobID, "index", c.index, "attempt", c.task.Attempt, "error", err)
+		s.p.log.Error("cannot record output", "job", c.task.JobID, "index", c.index, "attempt", c.task.Attempt, "error", err)
 		r.Reason = "output lost: " + err.Error()
 	}
 }
@@ -574,7 +574,7 @@ func (s *Slot) saveResult(r *Result) {
 		return
 	}
 	if err := s.supervised.saveResult(r); err != nil {
-		s.p.log.Warn("results of a task are not with the supervisor; they are lost if this process is killed now", "error", err)
+		s.p.log.Warn("cannot save a task's results with the supervisor; they are lost if this process is killed now", "error", err)
 	}
 }
 
@@ -603,7 +603,7 @@ func (s *Slot) leaveDir(c *execution) {
 		return
 	}
 	if err := s.workdir.Release(c.dir, s.prep.project, c.stragglers); err != nil {
-		s.p.log.Warn("the files of a job are copied again for its next task", "job", c.task.JobID, "index", c.index, "error", err)
+		s.p.log.Warn("cannot reuse the files of a job; they are copied again for its next task", "job", c.task.JobID, "index", c.index, "error", err)
 	}
 }
 

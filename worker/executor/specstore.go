@@ -43,7 +43,7 @@ func (s specStore) save(j *Job) error {
 
 func (s specStore) remove(job uint64) {
 	if err := os.Remove(s.path(job)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		s.log.Warn("spec of a job not removed", "job", job, "error", err)
+		s.log.Warn("cannot remove the spec of a job", "job", job, "error", err)
 	}
 }
 

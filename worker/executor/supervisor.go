@@ -92,7 +92,7 @@ func attachSupervisor(config supervisor.Config, onDemand bool, box *taskSandbox,
 		return nil, box.saveOptions(config.Dir)
 	}
 	if otherSandbox {
-		log.Warn("tasks run on, and are started, in the sandbox of an earlier process, which differs; it changes when the worker starts while none runs", "tasks", len(c.Tasks()))
+		log.Warn("sandbox options have changed, but running and new tasks use the old ones; restart the worker while no task runs to apply them", "tasks", len(c.Tasks()))
 	}
 	log.Info("found the supervisor of an earlier process", "pid", c.PID(), "version", c.Program(), "tasks", len(c.Tasks()))
 	return c, nil

@@ -54,7 +54,7 @@ func (s Store) Load(lease uint64) (*volleyv1.Grant, *volleyv1.GangStart, error) 
 		return nil, nil, err
 	}
 	if len(m.GetGrants()) != 1 || len(m.GetGangStarts()) != 1 || m.GetGrants()[0].GetLeaseId() != lease {
-		return nil, nil, errors.New("it is damaged")
+		return nil, nil, errors.New("the file is damaged")
 	}
 	return m.GetGrants()[0], m.GetGangStarts()[0], nil
 }

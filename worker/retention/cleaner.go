@@ -112,7 +112,7 @@ func (c *Cleaner) Run(ctx context.Context) {
 			c.cfg.Removed(ctx, removed)
 		}
 		if err := c.cfg.Inputs.Sweep(before); err != nil {
-			c.cfg.Logger.Warn("old input files not removed", "error", err)
+			c.cfg.Logger.Warn("cannot remove old input files", "error", err)
 		}
 		select {
 		case <-tick.C:
@@ -139,7 +139,7 @@ func (c *Cleaner) SetCluster(cluster string) {
 	}
 	c.origin = origin{cluster, jobsWithFiles(c.cfg.Output, c.cfg.Work)}
 	if err := c.writeJSON(originName, c.origin); err != nil {
-		c.cfg.Logger.Warn("cluster not noted; the files of jobs that start from now on may stay for ever", "error", err)
+		c.cfg.Logger.Warn("cannot record the cluster id; the files of new jobs may never be removed", "error", err)
 	}
 }
 
@@ -226,7 +226,7 @@ func (c *Cleaner) RemoveForgotten(before time.Time) (removed []uint64) {
 			return false
 		}
 		if err := removeJob(c.cfg.Output, c.cfg.Work, j.Number, j.ID); err != nil {
-			c.cfg.Logger.Warn("output of a forgotten job not removed", "job", j.ID, "error", err)
+			c.cfg.Logger.Warn("cannot remove the output of a forgotten job", "job", j.ID, "error", err)
 			return false
 		}
 		removed = append(removed, j.Number)
@@ -242,7 +242,7 @@ func (c *Cleaner) RemoveForgotten(before time.Time) (removed []uint64) {
 func (c *Cleaner) RemoveNow(ctx context.Context, jobs []uint64) {
 	for _, n := range jobs {
 		if err := removeJob(c.cfg.Output, c.cfg.Work, n, strconv.FormatUint(n, 10)); err != nil {
-			c.cfg.Logger.Warn("files of a deleted job not removed", "job", n, "error", err)
+			c.cfg.Logger.Warn("cannot remove the files of a deleted job", "job", n, "error", err)
 			continue
 		}
 		c.Keep(n) // off the list
@@ -253,7 +253,7 @@ func (c *Cleaner) RemoveNow(ctx context.Context, jobs []uint64) {
 // saveForgotten is called under mu.
 func (c *Cleaner) saveForgotten() {
 	if err := c.writeJSON(forgottenName, c.forgotten); err != nil {
-		c.cfg.Logger.Warn("list of forgotten jobs not written; their output stays", "error", err)
+		c.cfg.Logger.Warn("cannot write the list of forgotten jobs; their output stays", "error", err)
 	}
 }
 
