@@ -96,7 +96,7 @@ func (rp *reporter) cutReports() {
 	rp.sched.noteStartedTasks()
 	reports := rp.core.Cut()
 	rp.core.NoteCut(time.Now(), len(rp.sched.slots))
-	marks := rp.sched.takeSupervisorAcks()
+	acks := rp.sched.takeSupervisorAcks()
 	inFlight := rp.core.Pending()
 	rp.mu.Unlock()
 	if rp.procs != nil && len(reports) > 0 {
@@ -114,12 +114,12 @@ func (rp *reporter) cutReports() {
 	}
 	// Acknowledge to the supervisor before the reports can be sent. Otherwise it could repeat an exit that
 	// the coordinator has recorded and the spool has dropped.
-	if allSpooled && len(marks) > 0 {
-		rp.procs.Supervisor.Ack(marks)
+	if allSpooled && len(acks) > 0 {
+		rp.procs.Supervisor.Ack(acks)
 	}
 	rp.mu.Lock()
 	if !allSpooled { // the supervisor keeps the exits for the next agent
-		rp.sched.supervisorAcks = append(rp.sched.supervisorAcks, marks...)
+		rp.sched.supervisorAcks = append(rp.sched.supervisorAcks, acks...)
 	}
 	for _, r := range reports {
 		rp.core.Enqueue(r)

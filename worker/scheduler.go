@@ -582,15 +582,15 @@ func (sc *scheduler) takeSupervisorAcks() []supervisor.ExitAck {
 	if sc.procs == nil || sc.procs.Supervisor == nil {
 		return nil
 	}
-	marks := sc.supervisorAcks
+	acks := sc.supervisorAcks
 	sc.supervisorAcks = nil
 	for _, s := range sc.slots {
 		if s.recordedSeq > s.ackedSeq {
 			s.ackedSeq = s.recordedSeq
-			marks = append(marks, supervisor.ExitAck{Slot: s.number, Seq: s.recordedSeq})
+			acks = append(acks, supervisor.ExitAck{Slot: s.number, Seq: s.recordedSeq})
 		}
 	}
-	return marks
+	return acks
 }
 
 // reportCheckpoint adds a checkpoint to the next report of a lease.
@@ -601,7 +601,7 @@ func (sc *scheduler) reportCheckpoint(lease uint64, c core.Checkpoint) {
 	sc.core.NoteCheckpoint(lease, c)
 }
 
-// setDiskShortage stops the starting of tasks, or with nil resumes it, and has the coordinator told.
+// setDiskShortage stops the starting of tasks, or with nil resumes it, and tells the coordinator.
 func (sc *scheduler) setDiskShortage(shortage *volleyv1.DiskShortage) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
@@ -612,7 +612,7 @@ func (sc *scheduler) setDiskShortage(shortage *volleyv1.DiskShortage) {
 	}
 }
 
-// diskNews returns what to send to a coordinator that last got sent; nil: nothing has changed.
+// diskNews returns the disk shortage to send, given the last one that was sent; nil: nothing has changed.
 func (sc *scheduler) diskNews(sent *volleyv1.DiskShortage) *volleyv1.DiskShortage {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()

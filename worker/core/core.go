@@ -22,12 +22,12 @@ const (
 	maxSpare = 64
 )
 
-// Config of a Core. T is what the driver keeps with each lease. The functions may be nil, and must
-// not call the Core.
+// Config configures a Core. T is the driver's data for each lease. The functions may be nil, and must not
+// call the Core.
 type Config[T any] struct {
-	// NewData makes Lease.Data of a new lease.
+	// NewData returns the Data of a new lease.
 	NewData func(*Lease[T]) T
-	// Wake is called when ReportDue has an earlier answer than before.
+	// Wake is called when a report is due earlier than ReportDue last said.
 	Wake func()
 }
 
@@ -35,18 +35,18 @@ type Config[T any] struct {
 type Core[T any] struct {
 	cfg Config[T]
 
-	leases    []*Lease[T] // by number
-	ready     []*Lease[T] // those with unstarted indexes, in the order in which they start
-	unstarted uint64      // indexes of all leases
-	finished  uint64      // indexes with a result, since New
+	leases    []*Lease[T] // sorted by id
+	ready     []*Lease[T] // leases with unstarted indexes, in start order
+	unstarted uint64      // number of unstarted indexes in all leases
+	finished  uint64      // number of indexes with a result since New
 	runs      []sharding.Run
 
-	news     []*leaseNews // that are in no report yet
+	news     []*leaseNews // not in a report yet
 	spare    []*leaseNews
 	pace     pace
 	lastSeq  uint64 // of the last report that was cut
 	ackedSeq uint64
-	pending  []*Report // not acknowledged, with successive numbers
+	pending  []*Report // unacknowledged, with consecutive numbers
 
 	hellos    uint64
 	helloSent clock.Moment
@@ -57,7 +57,7 @@ type Core[T any] struct {
 	supervisorLease supervisorLease
 }
 
-// New makes the state of a worker that holds nothing.
+// New returns the state of a worker that holds no leases.
 func New[T any](cfg Config[T]) *Core[T] {
 	if cfg.Wake == nil {
 		cfg.Wake = func() {}
@@ -65,7 +65,7 @@ func New[T any](cfg Config[T]) *Core[T] {
 	return &Core[T]{cfg: cfg, pace: pace{interval: defaultInterval}}
 }
 
-// Lease returns the lease with a number; nil: it is not held.
+// Lease returns the lease with that id; nil: the worker does not hold it.
 func (c *Core[T]) Lease(id uint64) *Lease[T] {
 	if i, ok := c.findLease(id); ok {
 		return c.leases[i]
@@ -73,38 +73,38 @@ func (c *Core[T]) Lease(id uint64) *Lease[T] {
 	return nil
 }
 
-// Leases are all that are held, by number. The slice is the Core's: read it before the next
+// Leases returns all leases, sorted by id. The slice belongs to the Core, and is valid until the next
 // Grant, Revoke, Receive or Hello.
 func (c *Core[T]) Leases() []*Lease[T] { return c.leases }
 
-// Ready are the leases with unstarted indexes, in the order in which they start. The slice is the
-// Core's, and changes when a lease gets its first such index or loses its last.
+// Ready returns the leases with unstarted indexes, in start order. The slice belongs to the Core, and
+// changes when a lease gets its first such index or loses its last.
 func (c *Core[T]) Ready() []*Lease[T] { return c.ready }
 
-// Unstarted is how many indexes of all leases wait.
+// Unstarted returns how many indexes are waiting to start, in all leases.
 func (c *Core[T]) Unstarted() uint64 { return c.unstarted }
 
-// Finished is how many indexes have had a result since New.
+// Finished returns how many indexes have finished since New.
 func (c *Core[T]) Finished() uint64 { return c.finished }
 
-// Pending is how many reports are not acknowledged.
+// Pending returns how many reports are unacknowledged.
 func (c *Core[T]) Pending() int { return len(c.pending) }
 
-// Acknowledged is the number of the last report that is acknowledged; 0: none.
+// Acknowledged returns the number of the last acknowledged report; 0: none.
 func (c *Core[T]) Acknowledged() uint64 { return c.ackedSeq }
 
-// Connected says whether there is a session: a Welcome has come, and no Disconnect since.
+// Connected reports whether there is a session: a Welcome has arrived, and no Disconnect since.
 func (c *Core[T]) Connected() bool { return c.connected }
 
-// TTL is how long a lease lasts, by the last Welcome; 0: there was none.
+// TTL returns the lifetime of a lease, from the last Welcome; 0: there has been none.
 func (c *Core[T]) TTL() time.Duration { return c.startLease.ttl }
 
-// ReportInterval is how long results wait for others under load.
+// ReportInterval returns how long results are batched under load.
 func (c *Core[T]) ReportInterval() time.Duration { return c.pace.interval }
 
-// Restore takes over a report that an earlier process could not deliver, before the first Hello.
-// It gets a new number, since numbers belong to an epoch, and goes through DropStarted. The result
-// is nil if nothing is left of it.
+// Restore takes over a report that an earlier process could not deliver. Call it before the first Hello.
+// The report goes through DropStarted and gets a new number, since numbers belong to an epoch. Restore
+// returns nil if nothing is left of it.
 func (c *Core[T]) Restore(m *volleyv1.Report) (*Report, error) {
 	if DropStarted(m); len(m.GetLeases()) == 0 {
 		return nil, nil
@@ -124,9 +124,9 @@ func (c *Core[T]) Restore(m *volleyv1.Report) (*Report, error) {
 	return r, nil
 }
 
-// Adopt takes over a task that an earlier process has started, before the first Hello, which says
-// that it runs. If it has ended meanwhile, Finish follows. The driver first asks Holds whether its
-// end is in a restored report.
+// Adopt takes over a task that an earlier process started. Call it before the first Hello, which lists the
+// task as running; if it has ended meanwhile, call Finish next. The driver first checks with Holds whether
+// its result is in a restored report.
 func (c *Core[T]) Adopt(lease uint64, t *Task, first, count uint64, attempt uint32) *Lease[T] {
 	l := c.ensureLease(lease)
 	l.held.AddRange(first, count)
@@ -135,14 +135,14 @@ func (c *Core[T]) Adopt(lease uint64, t *Task, first, count uint64, attempt uint
 	return l
 }
 
-// Holds says whether an index of a lease waits, runs, or has an end that is not acknowledged.
+// Holds reports whether an index of a lease is waiting, running, or has an unacknowledged result.
 func (c *Core[T]) Holds(lease, index uint64) bool {
 	l := c.Lease(lease)
 	return l != nil && l.Holds(index)
 }
 
-// Hello fills in what the worker holds, for a Hello that is sent at now or later. The driver
-// flushes first, and has no report between Cut and Enqueue.
+// Hello fills in what the worker holds, for a Hello that is sent at now or later. The driver must flush
+// first, and have no report between Cut and Enqueue.
 func (c *Core[T]) Hello(h *volleyv1.Hello, now clock.Moment) {
 	c.hellos++
 	c.helloSent = now
@@ -184,10 +184,10 @@ func (c *Core[T]) Hello(h *volleyv1.Hello, now clock.Moment) {
 	}
 }
 
-// Receive applies what a message says of the session: welcome, report interval, answer to a
-// heartbeat, acknowledgement. Its grants and then its revokes follow, in this order: a grant may
-// give again what a report handed back that the same message acknowledges. No task starts in
-// between, or a welcomed worker would start what is revoked.
+// Receive applies the parts of a message that concern the session: Welcome, report interval, answer to a
+// heartbeat, acknowledgement. The driver then applies its grants and then its revokes, in this order,
+// because a grant may repeat indexes that were handed back in a report that the same message acknowledges.
+// It must start no task in between, or after a Welcome it could start one that is revoked.
 func (c *Core[T]) Receive(m *volleyv1.ConnectResponse, now clock.Moment) {
 	if w := m.GetWelcome(); w != nil {
 		c.connected, c.sentSeq = true, 0
@@ -206,7 +206,7 @@ func (c *Core[T]) Receive(m *volleyv1.ConnectResponse, now clock.Moment) {
 	c.acknowledge(m.GetAckedSeq())
 }
 
-// Disconnect notes the end of the session. What is held stays, and what runs goes on.
+// Disconnect records the end of the session. The worker keeps its leases, and its tasks keep running.
 func (c *Core[T]) Disconnect() { c.connected = false }
 
 // acknowledge forgets the reports up to seq.
@@ -229,8 +229,8 @@ func (c *Core[T]) acknowledge(seq uint64) {
 	}
 }
 
-// Grant adds the indexes of a grant to its lease, and returns those that are no repetition. A
-// driver that cannot run them hands them back. The lease is nil if the grant is malformed or empty.
+// Grant adds the indexes of a grant to its lease, and returns the new ones. A driver that cannot run them
+// hands them back. The lease is nil if the grant is malformed or empty.
 func (c *Core[T]) Grant(g *volleyv1.Grant) (*Lease[T], *sharding.Set, error) {
 	added, err := sharding.ParsePacked(g.GetRuns())
 	switch {
@@ -259,13 +259,13 @@ func (c *Core[T]) Grant(g *volleyv1.Grant) (*Lease[T], *sharding.Set, error) {
 	return l, added, nil
 }
 
-// Revoke hands back the unstarted indexes that r names or, with r.Drop, forgets the lease. The
-// driver then stops the tasks that the result covers: with r.Kill as Killed, with r.Drop without
-// their grace, since others have them. It calls Finish for them as for any other.
+// Revoke hands back the unstarted indexes that r names or, with r.Drop, forgets the lease. The driver then
+// stops the tasks that the result covers: with r.Kill as Killed, with r.Drop without their grace period,
+// since other workers have them. It calls Finish for them as usual.
 func (c *Core[T]) Revoke(r *volleyv1.Revoke) (Revocation[T], error) {
 	v := Revocation[T]{Lease: c.Lease(r.GetLeaseId())}
 	switch {
-	case v.Lease == nil: // its end is on the way, or it was never here
+	case v.Lease == nil: // its last report is in flight, or it was never here
 		return v, nil
 	case r.GetDrop():
 		c.dropLease(v.Lease)
@@ -307,8 +307,8 @@ func (c *Core[T]) dropLease(l *Lease[T]) {
 	c.removeLease(l.id)
 }
 
-// MayStart says whether a task may start now. If not, HeartbeatWanted may have become true: the
-// answer to the heartbeat allows it again.
+// MayStart reports whether a task may start now. If not, HeartbeatWanted may have become true: the answer
+// to a heartbeat allows starts again.
 func (c *Core[T]) MayStart(now clock.Moment) bool {
 	if c.startLease.valid(now) {
 		return true
@@ -319,21 +319,20 @@ func (c *Core[T]) MayStart(now clock.Moment) bool {
 	return false
 }
 
-// HeartbeatWanted says whether the driver should send a heartbeat at once, beside those that it
-// sends three times in a TTL.
+// HeartbeatWanted reports whether the driver should send a heartbeat now, in addition to the three per TTL.
 func (c *Core[T]) HeartbeatWanted() bool { return c.startLease.heartbeatWanted }
 
 // NoteHeartbeat is called before any heartbeat is sent.
 func (c *Core[T]) NoteHeartbeat(now clock.Moment) { c.startLease.noteHeartbeat(now) }
 
-// RenewSupervisor says what to tell the supervisor. It is called after Renewal.Next, and when a
-// session has begun or ended. HeartbeatWanted may have become true.
+// RenewSupervisor returns what to tell the supervisor. Call it after Renewal.Next, and when a session
+// begins or ends. HeartbeatWanted may have become true.
 func (c *Core[T]) RenewSupervisor(now clock.Moment) Renewal {
 	return c.supervisorLease.renew(&c.startLease, c.connected, now)
 }
 
-// Start makes t the task of the next index of l, which is ready, and of up to most-1 that follow
-// it. The driver has asked MayStart and l.HasFreeSlot.
+// Start assigns to t the next index of the ready lease l, and up to most-1 that follow it. The driver has
+// checked MayStart and l.HasFreeSlot.
 func (c *Core[T]) Start(l *Lease[T], t *Task, most uint64) {
 	q, first := l.nextQueue()
 	count := uint64(1)
@@ -346,8 +345,8 @@ func (c *Core[T]) Start(l *Lease[T], t *Task, most uint64) {
 	c.setUnstarted(l, l.unstarted-count)
 }
 
-// NoteStarted has the next report say that the process of t runs, unless one has. Drivers call it
-// right before they cut a report, so that short tasks are reported by their results alone.
+// NoteStarted adds to the next report that the process of t is running, unless that was reported before.
+// Drivers call it right before they cut a report, so that short tasks are reported only by their results.
 func (c *Core[T]) NoteStarted(l *Lease[T], t *Task) {
 	if t.startReported || l.dropped {
 		return
@@ -357,15 +356,15 @@ func (c *Core[T]) NoteStarted(l *Lease[T], t *Task) {
 	rep.Started = append(rep.Started, t.First, t.Count)
 }
 
-// NoteCheckpoint has the next report tell of a checkpoint. It does nothing if the lease is not
-// current: the next attempt has taken over.
+// NoteCheckpoint adds a checkpoint to the next report. It does nothing if the lease is no longer current:
+// the next attempt has taken over.
 func (c *Core[T]) NoteCheckpoint(lease uint64, checkpoint Checkpoint) {
 	if l := c.Lease(lease); l != nil {
 		c.newsOf(l).addCheckpoint(checkpoint)
 	}
 }
 
-// Requeue has a task wait again whose process was never started.
+// Requeue puts a task whose process never started back into its lease's queue.
 func (c *Core[T]) Requeue(l *Lease[T], t *Task) {
 	l.removeTask(t)
 	if !l.dropped {
@@ -374,8 +373,8 @@ func (c *Core[T]) Requeue(l *Lease[T], t *Task) {
 	}
 }
 
-// Finish puts the end of a task into the next report, as its StopCause says, and returns whether
-// all its indexes are reported as succeeded.
+// Finish adds the end of a task to the next report, according to its StopCause. It returns whether all its
+// indexes are reported as succeeded.
 func (c *Core[T]) Finish(l *Lease[T], t *Task, r *Result) (succeeded bool) {
 	l.removeTask(t)
 	if l.dropped {
@@ -383,7 +382,7 @@ func (c *Core[T]) Finish(l *Lease[T], t *Task, r *Result) (succeeded bool) {
 	}
 	n := c.newsOf(l)
 	if n.bytes >= maxReportBytes {
-		l.news = nil // the next report takes it as it is
+		l.news = nil // full: start another
 		n = c.newsOf(l)
 		c.setUrgent()
 	}
@@ -417,8 +416,8 @@ func (c *Core[T]) Finish(l *Lease[T], t *Task, r *Result) (succeeded bool) {
 	return succeeded
 }
 
-// ReportDue is how long the driver should wait before it cuts a report; zero or less: not at all.
-// started: a process has started since the last one. A driver may cut earlier.
+// ReportDue returns how long the driver should wait before it cuts a report; zero or less: not at all.
+// started says that a process has started since the last report. A driver may cut earlier.
 func (c *Core[T]) ReportDue(now time.Time, started bool) time.Duration {
 	if len(c.news) == 0 && !started {
 		c.pace.newsSince = time.Time{}
@@ -427,7 +426,7 @@ func (c *Core[T]) ReportDue(now time.Time, started bool) time.Duration {
 	return c.pace.due(now, c.connected, len(c.pending), len(c.news) == 0)
 }
 
-// NoteCut is called with each Cut by a driver that follows ReportDue, on a worker with so many slots.
+// NoteCut is called with each Cut by a driver that follows ReportDue. slots is the worker's number of slots.
 func (c *Core[T]) NoteCut(now time.Time, slots int) { c.pace.noteCut(now, c.finished, slots) }
 
 // Cut takes all news and divides it into reports. The driver seals each, writes it to its disk and
@@ -451,10 +450,10 @@ func (c *Core[T]) Cut() []*Report {
 	return reports
 }
 
-// Enqueue has a sealed report sent.
+// Enqueue queues a sealed report for sending.
 func (c *Core[T]) Enqueue(r *Report) { c.pending = append(c.pending, r) }
 
-// Flush is Cut, Seal and Enqueue, for a driver that need not let go of a lock between them.
+// Flush is Cut, Seal and Enqueue, for a driver that need not release a lock between them.
 func (c *Core[T]) Flush() []*Report {
 	reports := c.Cut()
 	for _, r := range reports {
@@ -464,8 +463,8 @@ func (c *Core[T]) Flush() []*Report {
 	return reports
 }
 
-// NextReport returns the next report that this session has not carried, to be sent at now or later;
-// nil: there is none, or no session.
+// NextReport returns the next report that was not sent in this session, to be sent at now or later; nil:
+// there is none, or no session.
 func (c *Core[T]) NextReport(now clock.Moment) *Report {
 	if !c.connected || len(c.pending) == 0 {
 		return nil
@@ -510,7 +509,7 @@ func (c *Core[T]) removeLease(id uint64) {
 	}
 }
 
-// release stops holding indexes of a lease, and forgets a lease of which nothing is left.
+// release removes indexes from a lease, and forgets the lease if it is then empty.
 func (c *Core[T]) release(id uint64, indexes *sharding.Set) {
 	l := c.Lease(id)
 	if l == nil {
@@ -521,7 +520,7 @@ func (c *Core[T]) release(id uint64, indexes *sharding.Set) {
 	}
 }
 
-// setUnstarted keeps Core.ready and the sums right when the queues of l have changed.
+// setUnstarted updates Core.ready and the counts after the queues of l have changed.
 func (c *Core[T]) setUnstarted(l *Lease[T], n uint64) {
 	was := l.unstarted
 	l.unstarted = n
@@ -546,7 +545,7 @@ func (c *Core[T]) removeReady(l *Lease[T]) {
 	}
 }
 
-// newsOf returns what has happened under l and is in no report yet.
+// newsOf returns the unreported news of l.
 func (c *Core[T]) newsOf(l *Lease[T]) *leaseNews {
 	if l.news != nil {
 		return l.news

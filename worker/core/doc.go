@@ -31,8 +31,8 @@
 //  1. An index starts at most once under a lease, and its end is reported once: as finished,
 //     returned or preempted. A grant that names it again changes nothing until that report is
 //     acknowledged or, if it was returned or preempted, until a Hello no longer holds it.
-//  2. Reports have successive numbers and are sent in that order, in every session, until they
-//     are acknowledged. The coordinator takes a repetition as such.
+//  2. Reports have consecutive numbers and are sent in that order, in every session, until they
+//     are acknowledged. The coordinator ignores duplicates.
 //  3. A Hello lists every index in one set only: unfinished, or finished with a report to follow.
 //  4. Leases are ready by priority, then by the smaller number; within a lease the smaller index
 //     starts first.
@@ -41,7 +41,7 @@
 // # When a report is due
 //
 // A report costs the coordinator a durable batch. One is due at once when a task has failed, a
-// lease is done, indexes were handed back, or the tasks that wait last less than 20 ms (a quarter
+// lease is done, indexes were handed back, or the waiting tasks will last less than 20 ms (a quarter
 // of the interval, if that is more). Otherwise it is due when none is unacknowledged and the last
 // one is as old as the interval, or when the oldest news is. The coordinator sets the interval,
 // see scheduler.ReportEvery; until then it is 10 ms. Without a session reports are due ten times

@@ -9,9 +9,9 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
-// Lease is what the worker holds of one lease.
+// Lease is the worker's state of one lease.
 type Lease[T any] struct {
-	// Data is the driver's: see Config.NewData.
+	// Data belongs to the driver; see Config.NewData.
 	Data T
 	// HasMetric is set by the driver if the job has a metric: results then carry that column.
 	HasMetric bool
@@ -23,9 +23,9 @@ type Lease[T any] struct {
 	// exactly when that is not 0.
 	queues    []attemptQueue
 	unstarted uint64
-	tasks     []*Task // that have started and not finished, in no order
-	// held is every index that was granted and whose end the coordinator is not known to have:
-	// what a repeated grant must not start again.
+	tasks     []*Task // started and not finished, in no order
+	// held has every granted index whose end the coordinator has not acknowledged. A repeated grant must
+	// not start these again.
 	held    sharding.Set
 	news    *leaseNews // nil: nothing has happened since the last report
 	dropped bool
@@ -38,31 +38,31 @@ type attemptQueue struct {
 	indexes sharding.Set
 }
 
-// ID is the number of the lease, which is the fencing token.
+// ID returns the number of the lease, which is the fencing token.
 func (l *Lease[T]) ID() uint64 { return l.id }
 
-// Priority is that of the last grant.
+// Priority returns the priority of the last grant.
 func (l *Lease[T]) Priority() int32 { return l.priority }
 
-// Parallel is how many tasks may run at once.
+// Parallel returns how many tasks may run at once.
 func (l *Lease[T]) Parallel() int { return l.parallel }
 
-// Running is how many tasks have started and not finished.
+// Running returns how many tasks have started and not finished.
 func (l *Lease[T]) Running() int { return len(l.tasks) }
 
-// Unstarted is how many indexes wait.
+// Unstarted returns how many indexes are waiting to start.
 func (l *Lease[T]) Unstarted() uint64 { return l.unstarted }
 
-// HasFreeSlot says whether fewer tasks run than the lease allows.
+// HasFreeSlot reports whether fewer tasks are running than the lease allows.
 func (l *Lease[T]) HasFreeSlot() bool { return len(l.tasks) < l.parallel }
 
-// Holds says whether the index waits, runs, or has an end that is not acknowledged.
+// Holds reports whether the index is waiting, running, or has an unacknowledged result.
 func (l *Lease[T]) Holds(index uint64) bool { return l.held.Contains(index) }
 
-// Dropped says whether the lease is no longer current. Nothing of it is reported.
+// Dropped reports whether the lease is no longer current. Nothing is reported for it.
 func (l *Lease[T]) Dropped() bool { return l.dropped }
 
-// Next is the index that starts next, and its attempt; ok is false if none waits.
+// Next returns the index that starts next, and its attempt; ok is false if none is waiting.
 func (l *Lease[T]) Next() (index uint64, attempt uint32, ok bool) {
 	q, index := l.nextQueue()
 	if q == nil {
@@ -116,8 +116,8 @@ type Revocation[T any] struct {
 	indexes *sharding.Set // nil: all
 }
 
-// Covers says whether the revoke names a task of the lease. A task with several indexes is covered
-// if one of them is: the others are reported as killed too, and the coordinator runs them again.
+// Covers reports whether the revoke applies to a task of the lease. A fused task is covered if one of its
+// indexes is: the others are reported as killed too, and the coordinator runs them again.
 func (r Revocation[T]) Covers(t *Task) bool {
 	if r.indexes == nil {
 		return true

@@ -13,8 +13,7 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
-// leaseNews gathers what happens under one lease, in the columns of its report, until the next
-// report is cut.
+// leaseNews collects the events of one lease, in the columns of its report, until the next report is cut.
 type leaseNews struct {
 	report      *volleyv1.LeaseReport
 	results     int   // rows of the columns
@@ -28,7 +27,7 @@ type leaseNews struct {
 // maxReason bounds a reason, in bytes, so that a task cannot make a report large with it.
 const maxReason = 1024
 
-// addResult appends the result of count successive indexes. Columns that have been all zero stay
+// addResult appends the result of count consecutive indexes. Columns that have been all zero stay
 // empty.
 func (n *leaseNews) addResult(first, count uint64, r *Result, withMetric bool) {
 	rep, rows, more := n.report, n.results, int(count)
@@ -82,7 +81,7 @@ func (n *leaseNews) addPreempted(t *Task, endedAgo time.Duration, moved bool) {
 	}
 }
 
-// addCheckpoint notes a checkpoint in place of an earlier one of the same task.
+// addCheckpoint adds a checkpoint, replacing an earlier one of the same task.
 func (n *leaseNews) addCheckpoint(c Checkpoint) {
 	n.bytes += 28
 	if i := slices.IndexFunc(n.checkpoints, func(o Checkpoint) bool { return o.Index == c.Index }); i >= 0 {
@@ -92,7 +91,7 @@ func (n *leaseNews) addCheckpoint(c Checkpoint) {
 	n.checkpoints = append(n.checkpoints, c)
 }
 
-// reasonNumber is the value of the column reason for a text.
+// reasonNumber returns the value that stands for a text in the reason column.
 func (n *leaseNews) reasonNumber(reason string) uint32 {
 	if reason == "" {
 		return 0
@@ -131,7 +130,7 @@ func (n *leaseNews) seal() {
 	}
 }
 
-// reusable says whether keeping the memory is worth it: one burst must not pin its peak for ever.
+// reusable reports whether the memory is small enough to keep: one burst must not pin its peak forever.
 func (n *leaseNews) reusable() bool { return cap(n.report.StartMs) <= 1<<17 }
 
 // reset empties the columns and keeps their memory.
@@ -171,7 +170,7 @@ func appendSparse[V uint32 | uint64](column []V, rows int, v V, copies int) []V 
 	return appendCopies(appendCopies(column, 0, rows-len(column)), v, copies)
 }
 
-// appendRun appends to runs of (first, count), and joins the last one if it touches.
+// appendRun appends to a list of (first, count) pairs, and extends the last pair if it is adjacent.
 func appendRun(runs []uint64, first, count uint64) []uint64 {
 	if n := len(runs); n > 0 && runs[n-2]+runs[n-1] == first {
 		runs[n-1] += count

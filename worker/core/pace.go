@@ -5,21 +5,21 @@ package core
 import "time"
 
 const (
-	// defaultInterval is how long results wait for others under load, until the coordinator says
-	// otherwise: each report costs it a message and an answer, and it knows how many workers
-	// there are. No coordinator can ask for more than maxInterval.
+	// defaultInterval is how long results are batched under load, until the coordinator sets an interval.
+	// Each report costs the coordinator a message and an answer, and it knows how many workers there are.
+	// It cannot ask for more than maxInterval.
 	defaultInterval = 10 * time.Millisecond
 	maxInterval     = 10 * time.Second
-	// offlineInterval is the interval when nobody listens.
+	// offlineInterval is the interval without a session.
 	offlineInterval = 100 * time.Millisecond
 	// MaxInFlight is how many reports may be unacknowledged before new ones are due at
 	// offlineInterval only.
 	MaxInFlight = 32
-	// maxUrgentInFlight is how many may be before an urgent one waits too.
+	// maxUrgentInFlight is how many reports may be unacknowledged before an urgent one has to wait too.
 	maxUrgentInFlight = 2
-	// lowWaterSpan is how long the waiting tasks must last for a report not to be urgent: report,
-	// decision and grant have to fit into it. A coordinator that wants rare reports is a busy one:
-	// then a quarter of the interval, if that is more.
+	// lowWaterSpan is how long the waiting tasks must keep the slots busy for a report not to be urgent:
+	// the round trip of report, decision and grant has to fit into it. A coordinator that asks for a long
+	// interval is busy, so a quarter of the interval applies if that is more.
 	lowWaterSpan = 20 * time.Millisecond
 )
 
@@ -42,8 +42,8 @@ type pace struct {
 	measuredCount uint64
 }
 
-// due is how long news should wait, with so many reports unacknowledged. Zero or less: not at all.
-// onlyStarts: nothing but starts waits, which the next Hello tells as well.
+// due returns how long news should wait while inFlight reports are unacknowledged; zero or less: not at
+// all. onlyStarts says that the only news are starts, which the next Hello carries as well.
 func (p *pace) due(now time.Time, connected bool, inFlight int, onlyStarts bool) time.Duration {
 	if p.newsSince.IsZero() {
 		p.newsSince = now
@@ -63,8 +63,8 @@ func (p *pace) due(now time.Time, connected bool, inFlight int, onlyStarts bool)
 	}
 }
 
-// noteCut notes that a report is cut, when so many indexes have finished in all on a worker with
-// so many slots.
+// noteCut records that a report is cut. finished is the total number of finished indexes, slots the
+// worker's number of slots.
 func (p *pace) noteCut(now time.Time, finished uint64, slots int) {
 	p.newsSince, p.lastCut = time.Time{}, now
 	if d := now.Sub(p.measuredAt); d >= time.Millisecond {

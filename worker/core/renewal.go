@@ -8,11 +8,11 @@ import (
 	"github.com/volley-batch/volley/internal/clock"
 )
 
-// Renewal is what to tell the supervisor, which suspends the tasks of an agent that has died or
-// stands still before the coordinator may give them to others.
+// Renewal is what to tell the supervisor. If the agent dies or stalls, the supervisor suspends its tasks
+// before the coordinator can give them to other workers.
 type Renewal struct {
-	// Send: tell it that the worker is in touch with its coordinator now, and that others may have
-	// its tasks after EarliestLoss; 0: nobody is there to give them away.
+	// Send says to tell the supervisor that the worker is alive now, and that its tasks may be given to
+	// other workers after EarliestLoss; 0: there is no coordinator that could do so.
 	Send         bool
 	EarliestLoss time.Duration
 	// Next is the time until RenewSupervisor has to be called again.
@@ -21,8 +21,8 @@ type Renewal struct {
 
 // supervisorLease is the agent's side of the supervisor's lease.
 type supervisorLease struct {
-	// lastLook is when renew was last called; 0: never.
-	lastLook clock.Moment
+	// lastRenew is when renew was last called; 0: never.
+	lastRenew clock.Moment
 	// wokeAt is when this process found that it had been suspended for so long that the
 	// coordinator may have given its tasks to others; 0: the coordinator has answered since.
 	wokeAt clock.Moment
@@ -30,18 +30,18 @@ type supervisorLease struct {
 
 // renew decides what the supervisor is told.
 //
-// In a session: tasks may run until the coordinator may give them to others. After a session has
-// ended: without limit, since a coordinator that is dead cannot be told from one that is out of
-// reach. Before the first session of this process, and after it was suspended for long, nothing is
-// sent until the coordinator has answered: it may have given the tasks to others already.
+// In a session, tasks may run until the coordinator could give them to other workers. After a session has
+// ended they run without limit, since a dead coordinator cannot be told from an unreachable one. Before
+// the first session of this process, and after a long suspension, nothing is sent until the coordinator
+// has answered: it may have given the tasks away already.
 func (v *supervisorLease) renew(s *startLease, connected bool, now clock.Moment) Renewal {
 	if s.ttl == 0 {
 		return Renewal{Next: time.Second}
 	}
-	if v.lastLook != 0 && now.Sub(v.lastLook) >= safePart(s.earliestLoss) {
+	if v.lastRenew != 0 && now.Sub(v.lastRenew) >= safePart(s.earliestLoss) {
 		v.wokeAt = now
 	}
-	v.lastLook = now
+	v.lastRenew = now
 	if s.heardAt >= v.wokeAt {
 		v.wokeAt = 0
 	}

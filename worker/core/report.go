@@ -19,7 +19,8 @@ type Report struct {
 	message *volleyv1.Report // nil: evicted
 	news    []*leaseNews     // whose memory the message uses
 	ends    []leaseEnds
-	// firstSent is when it was first sent, in any session: an answer may be to that. 0: never.
+	// firstSent is when it was first sent, in any session, since an acknowledgement may answer that send;
+	// 0: never.
 	firstSent clock.Moment
 	// sent: the driver is done with the message in this session.
 	sent bool
@@ -33,14 +34,14 @@ type leaseEnds struct {
 	requeued sharding.Set // returned and preempted
 }
 
-// Seq is the number of the report in this process.
+// Seq returns the number of the report in this process.
 func (r *Report) Seq() uint64 { return r.seq }
 
-// Message is what to send; nil after Evict. It must not be changed, or used after NoteSent.
+// Message returns the message to send; nil after Evict. It must not be changed, or used after NoteSent.
 func (r *Report) Message() *volleyv1.Report { return r.message }
 
-// Seal completes a report that Cut has returned. It touches nothing but the report, so a driver
-// with a lock calls it without.
+// Seal completes a report that Cut has returned. It touches only the report, so the driver can call it
+// without its lock.
 func (r *Report) Seal() {
 	r.message = &volleyv1.Report{Seq: r.seq, Leases: make([]*volleyv1.LeaseReport, len(r.news))}
 	for i, n := range r.news {
@@ -68,11 +69,11 @@ func (r *Report) readEnds() error {
 	return nil
 }
 
-// noExitCode is what the coordinator takes for none.
+// noExitCode is the value that the coordinator reads as "no exit code".
 const noExitCode = 1<<16 - 1
 
-// AsFailed is the message to send for an evicted report that cannot be read back: its finished
-// tasks have failed for the reason, and the others are queued again.
+// AsFailed returns the message to send for an evicted report that cannot be read back: its finished tasks
+// fail with reason, and the others are queued again.
 func (r *Report) AsFailed(reason string, now time.Time) *volleyv1.Report {
 	m := &volleyv1.Report{Seq: r.seq}
 	failure := &Result{Outcome: volleyv1.Outcome_OUTCOME_FAILED, ExitCode: noExitCode, StartedAt: now, Reason: reason}
@@ -87,8 +88,8 @@ func (r *Report) AsFailed(reason string, now time.Time) *volleyv1.Report {
 	return m
 }
 
-// DropStarted takes out of a report what an earlier process has started: the next Hello says what
-// still runs.
+// DropStarted removes the started tasks from a report of an earlier process. The next Hello lists those
+// that are still running.
 func DropStarted(m *volleyv1.Report) {
 	m.Leases = slices.DeleteFunc(m.Leases, func(l *volleyv1.LeaseReport) bool {
 		l.Started = nil

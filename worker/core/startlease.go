@@ -11,27 +11,26 @@ import (
 // defaultTTL is taken when a Welcome names no lease time.
 const defaultTTL = 30 * time.Second
 
-// startLease is a worker's right to start tasks, which ends unless the coordinator answers.
+// startLease is a worker's right to start tasks. It expires unless the coordinator keeps answering.
 //
-// The coordinator gives a worker up at the earliest some time after it has last heard of it
-// (Welcome.earliest_loss_ms), and has its tasks started elsewhere. So a worker starts a task only
-// within a part of that time after a moment at which the coordinator is known to have heard of
-// it: when a message was sent that has been answered since. Whatever cuts it off, a network, a
-// stopped process, a suspended machine, it has stopped starting by the time another one begins.
-// What runs goes on.
+// The coordinator declares a worker lost, and starts its tasks elsewhere, no earlier than
+// Welcome.earliest_loss_ms after it last heard from it. So a worker starts tasks only within a part of
+// that time after a moment at which the coordinator certainly heard from it: when it sent a message that
+// has been answered since. Whether a network, a stopped process or a suspended machine cuts it off, it has
+// stopped starting tasks by the time another worker begins. Running tasks continue.
 //
-// Under load the answers to reports renew it all the time. A worker whose last answer is older
-// sends a heartbeat when there is something to start, which costs a round trip.
+// Under load, the answers to reports renew the lease all the time. A worker whose last answer is too old
+// sends a heartbeat when it has something to start, which costs a round trip.
 //
-// The end of the connection is no measure: the two sides see it at different times, and one that
-// is cut in one direction only is not seen to end at all.
+// The end of the connection cannot serve as the signal: the two sides see it at different times, and a
+// connection that is cut in one direction does not end at all.
 type startLease struct {
 	// heardAt is the latest moment since which the coordinator has certainly heard from this
 	// worker; 0: none.
 	heardAt clock.Moment
 	// heartbeatSent is when the heartbeat was sent that has no answer yet; 0: none.
 	heartbeatSent clock.Moment
-	// heartbeatWanted: something waits for an answer, and no heartbeat is on its way.
+	// heartbeatWanted: an answer is needed, and no heartbeat is in flight.
 	heartbeatWanted bool
 	// answeredLate: the last answer to a heartbeat came too late to start anything.
 	answeredLate bool
@@ -41,11 +40,11 @@ type startLease struct {
 	ttl, earliestLoss, window time.Duration
 }
 
-// safePart is the part of a time limit that is used. The rest is for a process that is suspended
-// for a moment after it has looked at the clock.
+// safePart returns the part of a time limit that is used. The rest is a margin for a process that is
+// briefly suspended after it has read the clock.
 func safePart(d time.Duration) time.Duration { return d / 4 * 3 }
 
-// beginSession renews the lease by the Welcome to a Hello that was sent at that moment.
+// beginSession renews the lease after a Welcome. sent is when its Hello was sent.
 func (s *startLease) beginSession(sent clock.Moment, ttl, loss time.Duration) {
 	if ttl <= 0 {
 		ttl = defaultTTL
@@ -56,7 +55,7 @@ func (s *startLease) beginSession(sent clock.Moment, ttl, loss time.Duration) {
 	*s = startLease{heardAt: max(s.heardAt, sent), ttl: ttl, earliestLoss: loss, window: safePart(loss)}
 }
 
-// askForHeartbeat has a heartbeat sent unless one is on its way.
+// askForHeartbeat requests a heartbeat unless one is in flight.
 func (s *startLease) askForHeartbeat() { s.heartbeatWanted = s.heartbeatSent == 0 }
 
 // noteHeartbeat notes that a heartbeat is about to be sent. Of several without an answer the
@@ -78,9 +77,9 @@ func (s *startLease) heartbeatAnswered(now clock.Moment) {
 	case !late:
 		s.window = safePart(s.earliestLoss)
 	case s.answeredLate:
-		// A coordinator that takes longer for an answer than it gives would keep the worker from
-		// ever starting anything. One late answer does not show that: this process may have been
-		// suspended while the answer waited for it, and given up meanwhile.
+		// If the coordinator's answers always took longer than the window, the worker would never start
+		// anything. One late answer does not prove that: this process may have been suspended while the
+		// answer waited, and declared lost meanwhile.
 		s.window = min(2*s.window, safePart(s.ttl))
 	}
 	s.heartbeatSent, s.answeredLate = 0, late
@@ -89,7 +88,7 @@ func (s *startLease) heartbeatAnswered(now clock.Moment) {
 // renew notes that the coordinator has heard from this worker at m or later.
 func (s *startLease) renew(m clock.Moment) { s.heardAt = max(s.heardAt, m) }
 
-// valid says whether a task may be started now.
+// valid reports whether a task may be started now.
 func (s *startLease) valid(now clock.Moment) bool {
 	return s.heardAt != 0 && now.Sub(s.heardAt) < s.window
 }

@@ -8,8 +8,8 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// Task is one execution: of one index, or of Count successive ones in one process. The driver
-// owns its memory, which Start and Adopt fill in, and may use it again after Finish or Requeue.
+// Task is one attempt at one index, or at Count consecutive indexes in one process. The driver owns its
+// memory, which Start and Adopt fill in, and may reuse it after Finish or Requeue.
 type Task struct {
 	First, Count uint64
 	Attempt      uint32
@@ -29,10 +29,10 @@ const (
 	Killed
 	// Preempted tasks are queued again without using up an attempt, unless they succeed first.
 	Preempted
-	// Moved is Preempted because the machine goes or the worker leaves. The coordinator does
-	// not limit how often that happens to a task.
+	// Moved is Preempted because the machine ends or the worker leaves. The coordinator does not limit how
+	// often that happens to a task.
 	Moved
-	// Returned tasks were to start with others and have not: they are handed back as not started.
+	// Returned tasks are ranks that were still waiting to start. They are handed back as not started.
 	Returned
 )
 
@@ -44,7 +44,7 @@ func (t *Task) Stop(cause StopCause) {
 	}
 }
 
-// Stopping says whether Stop was called.
+// Stopping reports whether Stop was called.
 func (t *Task) Stopping() bool { return t.stopCause != NotStopped }
 
 // Result is how a task ended. The zero Result is a success.
@@ -62,23 +62,22 @@ type Result struct {
 	Metric    float64
 	HasMetric bool
 	GPU       GPUUse
-	// Parts, if any, are reported in place of this result: the indexes of one process whose
-	// failure was narrowed down by running them apart.
+	// Parts, if any, are reported instead of this result. They come from bisecting a fused task that failed.
 	Parts []PartResult
-	// Lost: nobody knows how it ended, through no fault of its own. It is reported as preempted.
+	// Lost: the outcome is unknown, through no fault of the task. It is reported as preempted.
 	Lost bool
-	// EndedAgo is for preempted tasks: how long ago the process ended. Its files were stored
-	// meanwhile, which is no work.
+	// EndedAgo is how long ago the process of a preempted task ended. The time since was spent storing its
+	// files, and does not count as work.
 	EndedAgo time.Duration
 }
 
-// PartResult is the result of some successive indexes of a task.
+// PartResult is the result of some consecutive indexes of a task.
 type PartResult struct {
 	First, Count uint64
 	Result       Result
 }
 
-// GPUUse is what an attempt made of its devices, in the units of the columns gpu_* of LeaseReport.
+// GPUUse is an attempt's usage of its devices, in the units of the gpu_* columns of LeaseReport.
 type GPUUse struct {
 	PeakMiB, Millis, Millijoules                      uint64
 	UtilizationMilli, SMMilli, DRAMMilli, TensorMilli uint32
@@ -88,10 +87,10 @@ type GPUUse struct {
 // Checkpoint is the newest checkpoint that a task has made.
 type Checkpoint struct {
 	Index, Number uint64
-	// Until is up to when work is in it.
+	// Until is the time up to which it contains the task's work.
 	Until time.Time
 	// Took is how long it took to store; 0: not known.
 	Took time.Duration
-	// Local: it is in a store of this node's own.
+	// Local: it is in a store that only this node has.
 	Local bool
 }

@@ -32,7 +32,7 @@ type accountFile struct {
 	inherited []gpu.SavedAccount // from the process before, until the first write
 	hasTasks  bool               // the file is not empty
 	detached  bool               // the file belongs to the next process
-	failed    bool               // the last write has failed, and the log says so
+	failed    bool               // the last write failed, and that has been logged
 }
 
 func openAccountFile(path string, monitor *gpu.Monitor, log *slog.Logger) *accountFile {
@@ -85,8 +85,8 @@ func (f *accountFile) writeLoop(ctx context.Context) {
 	}
 }
 
-// write replaces the file. After a last write it does nothing: the monitor then forgets, one by one, the
-// tasks that run on.
+// write replaces the file. After a write with last it does nothing, because the monitor then forgets the
+// tasks that keep running, one by one.
 func (f *accountFile) write(last bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -10,7 +10,7 @@ import (
 const (
 	// Whole is all of a device, in thousandths.
 	Whole = 1000
-	// Unnamed is the position of a device that the worker only counts, and knows nothing of.
+	// Unnamed is the position of a device that the worker only counts and cannot identify.
 	Unnamed = -1
 )
 
@@ -24,18 +24,18 @@ type Assignment struct {
 	MemoryBytes int64
 }
 
-// IsEmpty says that there are no devices.
+// IsEmpty reports whether there are no devices.
 func (a Assignment) IsEmpty() bool { return len(a.Positions) == 0 }
 
-// HasUnnamed says whether a position is Unnamed.
+// HasUnnamed reports whether a position is Unnamed.
 func (a Assignment) HasUnnamed() bool { return slices.Contains(a.Positions, Unnamed) }
 
-// DeviceMillis is what holding the devices for d amounts to, in milliseconds of one whole device.
+// DeviceMillis returns the GPU time of holding the devices for d, in milliseconds of one whole device.
 func (a Assignment) DeviceMillis(d time.Duration) uint64 {
 	return uint64(max(0, d.Milliseconds())) * uint64(a.ShareMilli) * uint64(len(a.Positions)) / Whole
 }
 
-// countsMemory says whether its memory is counted on d. That of a task with a whole device is not.
+// countsMemory reports whether the assignment's memory is counted on d. It is not for a whole device.
 func (a Assignment) countsMemory(d *device) bool {
 	return a.ShareMilli < Whole && a.MemoryBytes > 0 && d.Memory > 0
 }

@@ -5,10 +5,10 @@
 //
 // # Assignment
 //
-// Which task gets which device is the coordinator's decision, lease by lease. The worker counts as
-// well, because a task that was taken away may still be dying on its device: a task starts when the
-// devices of its [Assignment] have room. It is told their UUIDs in CUDA_VISIBLE_DEVICES (empty: it has
-// none), and cannot open the device nodes of others where cgroups can forbid that.
+// The coordinator decides which devices a lease gets. The worker counts too, because a revoked task may
+// still be dying on its device: a task starts when the devices of its [Assignment] have room. It finds
+// their UUIDs in CUDA_VISIBLE_DEVICES (empty: it has none), and cannot open other device nodes where
+// cgroups can enforce that.
 //
 // # News for the coordinator
 //
@@ -25,6 +25,7 @@
 //
 // # Concurrency
 //
-// Any goroutine may call a [Manager], which calls nobody while it holds its lock. The caller sees to it
-// that nothing else is reserved between HasRoom and Reserve. Only Run, AwaitFailure and Detach block.
+// A [Manager] is safe for concurrent use, and makes no callback while it holds its lock. The caller must
+// ensure that nothing else is reserved between HasRoom and Reserve. Only Run, AwaitFailure and Detach
+// block.
 package devices

@@ -13,7 +13,7 @@ const (
 	// repeatAfter is the least time between two reports of the same harmless event of a device: a program
 	// that fails in a loop causes thousands of them, and each is written to the journal.
 	repeatAfter = 30 * time.Second
-	// maxQueuedEvents is the length of the queue from which on harmless events are dropped.
+	// maxQueuedEvents is the queue length at which harmless events are dropped.
 	maxQueuedEvents = 256
 )
 

@@ -16,15 +16,15 @@ import (
 )
 
 const (
-	// idleAfter is how long a task has to leave its devices unused to be reported as idle: one that
-	// loads its data first is not.
+	// idleAfter is how long a task must leave its devices unused to be reported as idle. The delay spares
+	// a task that loads its data first.
 	idleAfter = 5 * time.Second
 	// failureWait is how long a failed task waits for an event of its devices. The event comes from the
 	// driver's interrupt, and a program whose device fails mostly dies before it arrives.
 	failureWait = 300 * time.Millisecond
 )
 
-// Variables by which a task knows its devices.
+// Variables from which a task learns its devices.
 const (
 	cudaVariable   = "CUDA_VISIBLE_DEVICES"
 	nvidiaVariable = "NVIDIA_VISIBLE_DEVICES"
@@ -32,7 +32,7 @@ const (
 	memoryVariable = "VOLLEY_GPU_MEMORY"
 )
 
-// Config of a Manager.
+// Config configures a Manager.
 type Config struct {
 	// Source has the devices; gpu.None if there are none. The Manager closes it.
 	Source gpu.Source
@@ -43,7 +43,7 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-// Manager has the devices of one worker.
+// Manager keeps track of the devices of one worker.
 type Manager struct {
 	cfg      Config
 	all      []gpu.Device // of the source, offered or not
@@ -51,7 +51,7 @@ type Manager struct {
 	accounts *accountFile // nil: no task outlives this process
 
 	mu      sync.Mutex
-	offered []device // the first ones of all; their number and UUIDs never change
+	offered []device // a prefix of all; their number and UUIDs never change
 	events  eventQueue
 	// eventSeen is closed and replaced at every event.
 	eventSeen    chan struct{}
@@ -127,8 +127,8 @@ func (m *Manager) Describe() []*volleyv1.Device {
 	return list
 }
 
-// Positions finds devices by their UUIDs, of which an empty one is Unnamed. Those that are not offered
-// here are left out, and returned as missing.
+// Positions looks devices up by UUID; an empty UUID is Unnamed. UUIDs that are not offered here are
+// returned as missing.
 func (m *Manager) Positions(uuids []string) (positions []int, missing []string) {
 	for _, uuid := range uuids {
 		if uuid == "" {
@@ -169,7 +169,7 @@ func (m *Manager) forEachDevice(a Assignment, do func(*device)) {
 	}
 }
 
-// HasRoom says whether a can be reserved now.
+// HasRoom reports whether a can be reserved now.
 func (m *Manager) HasRoom(a Assignment) bool {
 	room := true
 	m.forEachDevice(a, func(d *device) {
@@ -200,7 +200,7 @@ func (m *Manager) Release(a Assignment) {
 	})
 }
 
-// HasUnused says whether n devices are healthy and unused.
+// HasUnused reports whether n devices are healthy and unused.
 func (m *Manager) HasUnused(n int) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -212,8 +212,8 @@ func (m *Manager) HasUnused(n int) bool {
 	return n <= 0
 }
 
-// ChooseUnused picks n whole devices, after HasUnused, for a lease that names none. If one has failed
-// in between it is still picked when there is no other, as it would have been a moment earlier.
+// ChooseUnused picks n whole devices for a lease that names none, after HasUnused. A device that has
+// failed in between is still picked if there is no other, as it would have been a moment earlier.
 func (m *Manager) ChooseUnused(n int) Assignment {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -228,9 +228,9 @@ func (m *Manager) ChooseUnused(n int) Assignment {
 	return a
 }
 
-// SetEnv tells a task its devices by their UUIDs, since their numbers depend on an order that programs
-// can change. On a node whose devices are known, a task without any is told that it has none. This
-// overrides what the job has set.
+// SetEnv sets the variables that name a task's devices, overriding the job's. They hold UUIDs, since
+// device numbers depend on an order that programs can change. On a node whose devices are known, a task
+// without any is told that it has none.
 func (m *Manager) SetEnv(a Assignment, env interface{ Set(name, value string) }) {
 	if !a.IsEmpty() && a.ShareMilli < Whole {
 		env.Set(shareVariable, strconv.FormatFloat(float64(a.ShareMilli)/Whole, 'f', -1, 64))
@@ -250,8 +250,7 @@ func (m *Manager) SetEnv(a Assignment, env interface{ Set(name, value string) })
 	}
 }
 
-// HiddenNodes are the device nodes that a task must not open: those of all devices that it does not
-// have, offered or not.
+// HiddenNodes returns the device nodes that a task must not open: those of all other devices, offered or not.
 func (m *Manager) HiddenNodes(a Assignment) []string {
 	var own, others []string
 	for i := range m.all {
@@ -265,8 +264,8 @@ func (m *Manager) HiddenNodes(a Assignment) []string {
 	return slices.DeleteFunc(others, func(path string) bool { return slices.Contains(own, path) })
 }
 
-// KeepAccounts reads the accounts that an earlier process has left in the file, and has Run write those
-// of this process there. It is called before Run and before tasks are adopted.
+// KeepAccounts reads the accounts that an earlier process left in the file at path, and makes Run write
+// this process's accounts there. Call it before Run and before tasks are adopted.
 func (m *Manager) KeepAccounts(path string) {
 	if m.monitor != nil {
 		m.accounts = openAccountFile(path, m.monitor, m.cfg.Logger)
@@ -281,7 +280,7 @@ func (m *Manager) InheritedAccount(key gpu.Key, attempt uint32) (gpu.SavedAccoun
 	return m.accounts.findInherited(key, attempt)
 }
 
-// Detach writes the accounts for the last time, before the worker lets go of tasks that run on.
+// Detach writes the accounts for the last time, before the agent detaches from its running tasks.
 func (m *Manager) Detach() {
 	if m.accounts != nil {
 		m.accounts.write(true)
@@ -311,8 +310,8 @@ func (m *Manager) AwaitFailure(a Assignment, since time.Time, stop <-chan struct
 	}
 }
 
-// TakeNews puts into req the events that wait and what has changed since the last sample of the session
-// that diff belongs to. It returns false if there is neither.
+// TakeNews adds to req the queued events, and the changes since the last sample of diff's session. It
+// returns false if there are neither.
 func (m *Manager) TakeNews(diff *SampleDiff, req *volleyv1.ConnectRequest) bool {
 	if m.monitor == nil {
 		return false

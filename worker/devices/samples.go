@@ -10,8 +10,8 @@ import (
 	"github.com/volley-batch/volley/worker/gpu"
 )
 
-// columns are the fields that the coordinator is sent, in the order in which next fills them, each with
-// the divisor for its unit in DeviceSamples.
+// columns are the fields sent to the coordinator, in the order in which next fills them, each with the
+// divisor for its unit in DeviceSamples.
 var columns = [...]struct {
 	field gpu.Field
 	unit  uint64
@@ -89,8 +89,8 @@ func (d *SampleDiff) next(readings []gpu.Reading, idle []gpu.Idle) *volleyv1.Dev
 	return m
 }
 
-// sameIdle says whether the same tasks are idle as in the last message. The coordinator counts for how
-// long.
+// sameIdle reports whether the same tasks are idle as in the last message. The coordinator keeps track of
+// the duration itself.
 func (d *SampleDiff) sameIdle(idle []*volleyv1.IdleTask) bool {
 	return slices.EqualFunc(d.idle, idle, func(x, y *volleyv1.IdleTask) bool {
 		return x.GetLeaseId() == y.GetLeaseId() && x.GetIndex() == y.GetIndex()

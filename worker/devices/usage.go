@@ -45,8 +45,7 @@ func plusOne(p gpu.Mean) uint32 {
 	return p.Milli + 1
 }
 
-// EventReason words an event as the reason of a task: "GPU-…: XID 79: GPU has fallen off
-// the bus".
+// EventReason formats an event as the reason of an attempt: "GPU-…: XID 79: GPU has fallen off the bus".
 func EventReason(e gpu.Event) string {
 	text := e.Reason
 	if xid := fmt.Sprintf("XID %d", e.XID); e.XID != 0 && !strings.HasPrefix(text, xid) {

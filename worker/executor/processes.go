@@ -158,8 +158,8 @@ func Open(cfg Config) (p *Processes, err error) {
 // addSpareProc raises GOMAXPROCS by one, once per process. Slots wait for their tasks in system calls.
 // While all Ps are in system calls, the Go scheduler retakes one after about 20 µs and wakes a thread to
 // look for work; with a spare P it waits 10 ms, by which time many short tasks have ended. For /bin/true
-// on two CPUs this saves 5 to 8 % of the CPU time and two thirds of the idle time. A second spare P gained
-// nothing.
+// on two CPUs this saves 5 to 8 % of the CPU time and leaves a third of the idle time. A second spare P
+// gained nothing.
 var addSpareProc = sync.OnceFunc(func() {
 	if os.Getenv("GOMAXPROCS") == "" { // respect an explicit setting
 		runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + 1)

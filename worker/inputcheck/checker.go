@@ -20,10 +20,10 @@ import (
 )
 
 const (
-	// maxRead is the size of the largest input whose digest is that of its content. Clients
-	// read none that are larger.
+	// maxRead is the size, in bytes, of the largest input whose digest covers its content. Clients do not
+	// read larger ones.
 	maxRead = 64 << 20
-	// maxAge is how old the check may be that ChangedRecently answers from.
+	// maxAge is how old an answer of ChangedRecently may be.
 	maxAge = time.Second
 )
 
@@ -39,7 +39,7 @@ type Checker struct {
 	changed   string // name of the input that the last check found changed; empty: none
 }
 
-// New returns a Checker for those of the inputs that are files used in place; nil: there are none.
+// New returns a Checker for the inputs that are files used in place; nil: there are none.
 func New(ctx context.Context, inputs []*volleyv1.Input) *Checker {
 	c := &Checker{ctx: ctx}
 	for _, in := range inputs {
@@ -53,8 +53,8 @@ func New(ctx context.Context, inputs []*volleyv1.Input) *Checker {
 	return c
 }
 
-// ChangedRecently is Changed for the start of a task: the answer may be a second old. It does not
-// wait for a check that another goroutine makes; what that finds is seen at the end of the task.
+// ChangedRecently is Changed for the start of a task: the answer may be a second old. It does not wait for
+// a check in another goroutine; a change that this finds is noticed at the end of the task.
 func (c *Checker) ChangedRecently() string {
 	if c == nil || !c.mu.TryLock() {
 		return ""
@@ -66,8 +66,8 @@ func (c *Checker) ChangedRecently() string {
 	return c.changed
 }
 
-// Changed returns the name of an input that is not as it was submitted; empty: all are. The answer
-// is of a check that began after the call.
+// Changed returns the name of an input that differs from the submitted one; empty: none does. The answer
+// comes from a check that began after the call.
 func (c *Checker) Changed() string {
 	if c == nil {
 		return ""
@@ -101,7 +101,7 @@ type file struct {
 	same bool        // its content was as submitted then
 }
 
-// isUnchanged says whether the file is as it was submitted. One that cannot be read counts as that.
+// isUnchanged reports whether the file is as it was submitted. An unreadable file counts as unchanged.
 func (f *file) isUnchanged() bool {
 	info, err := os.Stat(f.in.GetExternal())
 	if err != nil {
@@ -130,7 +130,7 @@ func (f *file) matchesDigest(info fs.FileInfo) bool {
 	return err != nil || bytes.Equal(h.Sum(nil), f.in.GetDigest()) || bytes.Equal(sharding.LargeDigest(f.in.GetPath(), info), f.in.GetDigest())
 }
 
-// Remark is the remark on a task that has found the input changed, or has left it so.
+// Remark returns the remark for a task at whose start or end the input at path had changed.
 func Remark(path string) string {
 	return "input " + text.Clip(path, 200) + " has changed since it was submitted: " + sharding.ChangedInput
 }

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package multinode is what a worker knows and tells of the ranks of a multi-node job: which are
-// here ([Layout]), the variables and the file of hosts from which torchrun, MPI and programs for Slurm
-// and AWS Batch learn their place ([Rank]), the port at which they meet, and what the next worker
-// process needs to take them over ([Store]). When ranks start is the agent's business.
+// Package multinode describes the ranks of a multi-node job on a worker: which of them run here
+// ([Layout]), the variables and the hosts file from which torchrun, MPI and programs written for Slurm or
+// AWS Batch learn their place ([Rank]), the rendezvous port, and what the next agent needs to adopt them
+// ([Store]). The agent decides when ranks start.
 //
-// The API and the journal call an attempt of a multi-node job a multi-node job. Nothing here blocks but on the
-// disk, nothing is synced, and all values may be used by several goroutines.
+// The API and the journal call an attempt of a multi-node job a gang. Nothing here blocks except on the
+// disk, nothing is synced, and all values are safe for concurrent use.
 package multinode

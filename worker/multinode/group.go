@@ -9,17 +9,17 @@ import (
 	"github.com/volley-batch/volley/worker/script"
 )
 
-// idleScript is what runs on a node that runs nothing by itself: it keeps the rank's
-// sandbox for what others start there, and ends when it is told to. It kills the sleep itself:
-// one that is just being started may miss the signal to the group.
+// idleScript runs on a host-only node. It keeps the rank's sandbox alive for programs that other nodes
+// start there, until it is stopped. It kills the sleep itself, because one that is just starting may miss
+// the signal to the process group.
 const idleScript = `exec 2>/dev/null; trap 'kill -9 "$!"; exit 0' TERM INT; while :; do sleep 86400 & wait "$!"; done`
 
-// GroupSpec is the job as the nodes of a group see it.
+// GroupSpec returns the job's spec with the overrides of a node group applied.
 func GroupSpec(spec *volleyv1.JobSpec, g *volleyv1.NodeGroup) *volleyv1.JobSpec {
 	s := proto.CloneOf(spec)
 	switch {
 	case g.GetHostOnly():
-		// What the job's own variables may hold is not for the shell to expand.
+		// A command, not a `run` text: the shell must not expand what the job's variables hold.
 		s.Command, s.Run = []string{script.Shell, "-c", idleScript}, ""
 	case len(g.GetCommand()) > 0 || g.GetRun() != "":
 		s.Command, s.Run = g.GetCommand(), g.GetRun()

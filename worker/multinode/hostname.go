@@ -8,15 +8,14 @@ import (
 	"strings"
 )
 
-// HostName is what a node of a job is called in its file of hosts. Open MPI asks
-// no agent for a name that it takes for that of its own machine
-// (open-mpi/ompi#13154), so it is the name of none. It has no dot, behind which
-// Open MPI cuts names off.
+// HostName returns the name of a job's node in its hosts file. It is never a real host name, because Open
+// MPI bypasses the remote shell for a name that it takes for its own machine (open-mpi/ompi#13154). It has
+// no dot, at which Open MPI would truncate it.
 func HostName(job uint64, node int) string {
 	return fmt.Sprintf("job%d-node%d", job, node)
 }
 
-// NodeOfHost is the node of that name.
+// NodeOfHost is the inverse of HostName.
 func NodeOfHost(job uint64, host string) (uint32, bool) {
 	digits, ok := strings.CutPrefix(host, fmt.Sprintf("job%d-node", job))
 	n, err := strconv.ParseUint(digits, 10, 32)

@@ -14,12 +14,12 @@ import (
 type Layout struct {
 	Attempt      uint32
 	Nodes        uint32   // of the whole attempt
-	NodesHere    []uint32 // numbers of those of the lease
+	NodesHere    []uint32 // numbers of the lease's nodes
 	RanksPerNode uint32
 	MainNode     uint32
 }
 
-// NewLayout is the layout that a grant of a job describes.
+// NewLayout returns the layout that a grant describes.
 func NewLayout(spec *volleyv1.JobSpec, g *volleyv1.Grant) Layout {
 	return Layout{
 		Attempt: g.GetAttempt(), Nodes: g.GetGang().GetNodes(), NodesHere: g.GetGang().GetNumbers(),
@@ -36,17 +36,17 @@ func (l *Layout) WorldSize() uint32 { return l.Nodes * l.RanksPerNode }
 // NodeOf is the number of a rank's node.
 func (l *Layout) NodeOf(rank uint64) uint32 { return uint32(rank / uint64(l.RanksPerNode)) }
 
-// RankAt is the rank at a position, from 0 to RanksHere, among those of the lease.
+// RankAt returns the lease's rank at a position from 0 to RanksHere-1.
 func (l *Layout) RankAt(position int) uint64 {
 	perNode := int(l.RanksPerNode)
 	return uint64(l.NodesHere[position/perNode])*uint64(perNode) + uint64(position%perNode)
 }
 
-// HasNode says whether a node is one of the lease.
+// HasNode reports whether the node belongs to the lease.
 func (l *Layout) HasNode(node uint32) bool { return slices.Contains(l.NodesHere, node) }
 
-// Fence is the smallest lease of an attempt: the same for all its ranks, and larger than those of
-// earlier attempts.
+// Fence returns the smallest lease id of an attempt. It is the same for all ranks, and larger than that of
+// any earlier attempt.
 func Fence(start *volleyv1.GangStart) uint64 {
 	first := uint64(math.MaxUint64)
 	for _, n := range start.GetNodes() {

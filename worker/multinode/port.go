@@ -9,16 +9,16 @@ import (
 	"strconv"
 )
 
-// The ports at which ranks meet are below the range from which the system takes ports by itself:
-// between the start and the rank's own bind, nobody is given it.
+// Rendezvous ports are below the ephemeral range, so the kernel gives none of them to another socket
+// between the start and the rank's own bind.
 const (
 	firstPort = 20000
 	lastPort  = 29999
 	portTries = 200
 )
 
-// ReservePort finds a free port for ranks to meet at, of which isTaken says no. The listener keeps it
-// free, and is closed right before the ranks start.
+// ReservePort finds a free rendezvous port for which isTaken returns false. The listener reserves it;
+// close it right before the ranks start.
 func ReservePort(isTaken func(port uint32) bool) (net.Listener, uint32, error) {
 	for try := range portTries {
 		port := uint32(0) // the last try takes any

@@ -21,7 +21,7 @@ type Rank struct {
 	Job   uint64
 	JobID string
 	Spec  *volleyv1.JobSpec
-	// HostsFile is the path of its file of hosts.
+	// HostsFile is the path of its hosts file.
 	HostsFile string
 	// RemoteShell is the command by which MPI starts programs on other nodes; empty: there is none.
 	RemoteShell string
@@ -43,8 +43,8 @@ func (r *Rank) WriteHostsFile() error {
 	return errors.Join(err, f.Close())
 }
 
-// AddVariables tells the rank its place, by the environment variables of each system that programs
-// for several nodes are written for.
+// AddVariables adds the environment variables from which the rank learns its place, under the names of
+// Volley, torchrun, AWS Batch, Open MPI and, if the job asks, Slurm.
 func (r *Rank) AddVariables(add func(name, value string)) {
 	rank, node, local := r.Index, r.NodeOf(r.Index), r.Index%uint64(r.RanksPerNode)
 	world, nodes, per := r.WorldSize(), r.Nodes, r.RanksPerNode
@@ -58,8 +58,7 @@ func (r *Rank) AddVariables(add func(name, value string)) {
 	add("VOLLEY_SIZE", number(world)) // of this attempt
 	add("VOLLEY_HOSTFILE", r.HostsFile)
 
-	// torchrun, of which no rendezvous is left: ranks do not change within an
-	// attempt.
+	// torchrun's variables. Its rendezvous is not needed, since ranks do not change within an attempt.
 	add("MASTER_ADDR", r.Start.GetMasterAddr())
 	add("MASTER_PORT", number(r.Start.GetMasterPort()))
 	add("RANK", number(rank))
@@ -82,7 +81,7 @@ func (r *Rank) AddVariables(add func(name, value string)) {
 	add("AWS_BATCH_JOB_MAIN_NODE_INDEX", number(r.MainNode))
 	add("AWS_BATCH_JOB_NUM_NODES", number(nodes))
 	if node != r.MainNode {
-		// Programs tell by its absence that they are the main node.
+		// Programs recognise the main node by the absence of this variable.
 		add("AWS_BATCH_JOB_MAIN_NODE_PRIVATE_IPV4_ADDRESS", r.Start.GetMasterAddr())
 	}
 
@@ -91,16 +90,15 @@ func (r *Rank) AddVariables(add func(name, value string)) {
 		add("PRTE_MCA_plm_ssh_agent", r.RemoteShell)
 		add("OMPI_MCA_orte_default_hostfile", r.HostsFile)
 		add("PRTE_MCA_prte_default_hostfile", r.HostsFile)
-		// Nodes have as many slots as the job has asked for CPUs; more processes
-		// than that are the user's wish.
+		// A node has as many slots as the job has CPUs there, but the user may want more processes.
 		add("OMPI_MCA_rmaps_base_oversubscribe", "1")
 		if sharesMachines(r.Start) {
-			// Its shared memory is named by host and rank on the node, and several nodes
-			// of the job are on one host.
+			// Open MPI names its shared memory by host and local rank, which collides if several nodes are
+			// on one host.
 			add("OMPI_MCA_btl", "^vader,sm")
 		}
 		if slurm {
-			// It would believe the variables below, and look for srun.
+			// Open MPI would see the Slurm variables and look for srun.
 			add("OMPI_MCA_plm", "rsh")
 			add("OMPI_MCA_ras", "^slurm")
 			add("PRTE_MCA_plm", "ssh")
@@ -153,7 +151,7 @@ func (r *Rank) addSlurmVariables(add func(name, value string)) {
 
 func number[T int32 | uint32 | uint64](n T) string { return strconv.FormatUint(uint64(n), 10) }
 
-// sharesMachines says whether several nodes of the attempt are on one machine.
+// sharesMachines reports whether several nodes of the attempt are on one machine.
 func sharesMachines(start *volleyv1.GangStart) bool {
 	seen := make(map[string]bool, len(start.GetNodes()))
 	for _, n := range start.GetNodes() {

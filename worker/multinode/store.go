@@ -17,9 +17,9 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// Store is a directory with what the next worker process needs to take over running ranks. The file
-// LEASE has the grant and the start, as a ConnectResponse; LEASE.RANK exists while that rank runs
-// programs on other nodes. Nothing is synced: it is of use only while the ranks run.
+// Store is a directory with what the next agent needs to adopt running ranks. The file LEASE holds the
+// grant and the start, as a ConnectResponse; LEASE.RANK exists while that rank runs programs on other
+// nodes. Nothing is synced: the files are useful only while the ranks run.
 type Store struct{ Dir string }
 
 func (s Store) startPath(lease uint64) string { return filepath.Join(s.Dir, number(lease)) }
@@ -73,7 +73,7 @@ func (s Store) HasRemoteShells(lease, rank uint64) bool {
 	return err == nil
 }
 
-// RemoveLeases removes all of the leases that unneeded names, and files that are of no lease (0).
+// RemoveLeases removes the files of the leases for which unneeded returns true. Other files count as lease 0.
 func (s Store) RemoveLeases(unneeded func(lease uint64) bool) error {
 	entries, err := os.ReadDir(s.Dir)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -23,7 +23,7 @@ import (
 const (
 	// sweepEvery is how often old files are looked for.
 	sweepEvery = time.Hour
-	// maxAsked is the most jobs in one question.
+	// maxAsked limits the number of jobs in one call of Config.Ask.
 	maxAsked = 100_000
 
 	forgottenName = "forgotten.json"
@@ -37,9 +37,9 @@ type Config struct {
 	// Work is the root of the working directories.
 	Work   string
 	Output *output.Store
-	// Inputs loses the files that no job has used for KeepFor.
+	// Inputs is swept of the files that no job has used for KeepFor.
 	Inputs *stage.Store
-	// KeepFor is how long the files of a forgotten job stay; negative: for ever.
+	// KeepFor is how long the files of a forgotten job stay; negative: forever.
 	KeepFor time.Duration
 	// Ask asks the coordinator which of the jobs it has forgotten, without blocking. The answer,
 	// if one comes, goes to SetUnneeded.
@@ -47,7 +47,7 @@ type Config struct {
 	// Unneeded, if set, is called in place of Ask. The files of the jobs that it returns are
 	// removed at once.
 	Unneeded func(jobs []uint64) []uint64
-	// Removed is told of the jobs whose files Run or RemoveNow has removed.
+	// Removed is called with the jobs whose files Run or RemoveNow has removed.
 	Removed func(ctx context.Context, jobs []uint64)
 	Logger  *slog.Logger
 }
@@ -94,7 +94,7 @@ func Open(cfg Config) (*Cleaner, error) {
 	return c, nil
 }
 
-// Run asks and removes, at once and then every hour, until ctx ends.
+// Run looks for forgotten jobs and removes old files, at once and then every hour, until ctx ends.
 func (c *Cleaner) Run(ctx context.Context) {
 	if c.cfg.KeepFor < 0 {
 		return
@@ -123,7 +123,7 @@ func (c *Cleaner) Run(ctx context.Context) {
 	}
 }
 
-// SetCluster notes to which cluster the jobs belong that start from now on.
+// SetCluster records the cluster to which jobs belong from now on.
 func (c *Cleaner) SetCluster(cluster string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -169,8 +169,8 @@ func (c *Cleaner) ask() {
 	}
 }
 
-// SetUnneeded takes the answer to Config.Ask, sorted. These jobs are forgotten; the others of the
-// question are kept.
+// SetUnneeded applies the answer to Config.Ask, which must be sorted. These jobs count as forgotten; the
+// others that were asked about are kept.
 func (c *Cleaner) SetUnneeded(unneeded []uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -194,7 +194,7 @@ func (c *Cleaner) SetUnneeded(unneeded []uint64) {
 	}
 }
 
-// Forget notes that the coordinator has forgotten a job. The first time counts.
+// Forget records that the coordinator has forgotten a job. KeepFor counts from the first call.
 func (c *Cleaner) Forget(number uint64, id string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -280,7 +280,7 @@ func removeJob(out *output.Store, work string, number uint64, id string) error {
 	return errors.Join(out.RemoveJob(number), os.RemoveAll(filepath.Join(work, id)))
 }
 
-// jobsWithFiles are the jobs that have output or working directories here, sorted.
+// jobsWithFiles returns the jobs that have output or working directories here, sorted.
 func jobsWithFiles(out *output.Store, work string) []uint64 {
 	jobs := out.Jobs()
 	entries, _ := os.ReadDir(work) // none: no task has run

@@ -22,8 +22,7 @@ const (
 	Shell = "/bin/sh"
 	// FileName is the name of the text in the working directory of a task.
 	FileName = ".volley-run"
-	// shellName is what a shell gets as the name of its script, $0, in that directory. There is no
-	// such file.
+	// shellName is the base name of a shell's $0, in that directory. No such file exists.
 	shellName = "run"
 )
 
@@ -40,7 +39,7 @@ type Script struct {
 	path    string
 }
 
-// New parses the text of the job. A text that is read from a file is put into the store, where
+// New parses the job's text. If the interpreter reads it from a file, New puts that into the store, and
 // the caller has to release File.
 func New(ctx context.Context, spec *volleyv1.JobSpec, store *stage.Store) (Script, error) {
 	run := spec.GetRun()
@@ -62,23 +61,23 @@ func New(ctx context.Context, spec *volleyv1.JobSpec, store *stage.Store) (Scrip
 	return s, nil
 }
 
-// File is the text as an input of the job; nil: a shell gets it as an argument.
+// File returns the text as an input of the job; nil: a shell gets it as an argument.
 func (s *Script) File() *volleyv1.Input { return s.file }
 
-// Path is where File lies in the store. Tasks can read it.
+// Path returns the path of File in the store, where tasks can read it.
 func (s *Script) Path() string { return s.path }
 
-// HasName says that AppendArgs puts $0 after the text.
+// HasName reports whether AppendArgs puts $0 after the text.
 func (s *Script) HasName() bool { return s.hasName }
 
-// CopyTo copies File to path, in a directory that tasks share, and returns where the interpreter is
-// to read it: Path if the copy fails.
+// CopyTo copies File to path, in a directory that tasks share. It returns the file that the interpreter
+// should read: path, or Path if the copy fails.
 func (s *Script) CopyTo(path string) string {
 	text, err := os.ReadFile(s.path)
 	if err != nil {
 		return s.path
 	}
-	// Never through a link, by which a task could have the worker write what it may not itself.
+	// Never follow a link: a task could plant one to make the worker write where the task may not.
 	_ = os.Remove(path)
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_EXCL, 0o755)
 	if err != nil {
@@ -117,18 +116,18 @@ func (s *Script) Program() string {
 	return s.shell
 }
 
-// IsPython says whether the interpreter looks for modules beside the script, which may not be in
-// the working directory: see CopyTo.
+// IsPython reports whether the interpreter is a Python. It looks for modules beside the script, which is
+// not always in the working directory; see CopyTo.
 func (s *Script) IsPython() bool {
 	name := s.parsed.Program
 	return s.file != nil && (strings.HasPrefix(name, "python") || strings.HasPrefix(name, "pypy") || name == "uv")
 }
 
-// portable are the names of variables that every shell passes on.
+// portable matches the variable names that every shell passes on.
 var portable = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
 
-// shellFor is /bin/sh, or bash where that would lose variables of the job: dash passes on
-// none with a dot or a dash in its name. Called as sh, bash follows the same rules.
+// shellFor returns /bin/sh, or bash if sh would lose variables of the job: dash drops those with a dot or
+// hyphen in their name. Invoked as sh, bash otherwise follows the same rules.
 func shellFor(spec *volleyv1.JobSpec) string {
 	odd := false
 	for _, v := range spec.GetEnv() {

@@ -17,24 +17,23 @@ import (
 const (
 	// FileName is the file that a task writes into its working directory.
 	FileName = "results.json"
-	// maxFileSize is the largest results.json that is read, in bytes: of a large one
-	// the small values count.
+	// maxFileSize is the largest results.json that is read, in bytes. It is far above MaxOutput so that
+	// the small values of a large file still count.
 	maxFileSize = 256 << 20
-	// largeFile is the size in bytes above which few files are read at a time: each takes up to 16 MiB.
+	// largeFile is the size, in bytes, above which only two files are read at a time, since each takes up
+	// to 16 MiB.
 	largeFile = 1 << 20
-	// writerTime is how long a results.json is waited for that ends too early while
-	// another process writes to it, on a shared file system for instance: it is read
-	// again for as long as it changes within a pause.
-	writerTime  = time.Second
-	writerPause = 20 * time.Millisecond
+	// writerTimeout limits the wait for a truncated results.json that another process is still writing, on
+	// a shared file system for example. It is read again after each writerPause in which it has changed.
+	writerTimeout = time.Second
+	writerPause   = 20 * time.Millisecond
 )
 
 // largeFiles is a semaphore for the large files that are being read.
 var largeFiles = make(chan struct{}, 2)
 
-// readObject reads the object of a file; nil without an error: the file was there
-// before. A pipe or a link that a task has put there must not block the worker or make
-// it read another file.
+// readObject reads the JSON object in a file. It returns nil without an error if the file has the stamp
+// before. A pipe or link that a task has put there must not block the worker or make it read another file.
 func readObject(path string, before Stamp) (*results.Object, []string, Stamp, error) {
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_NOFOLLOW, 0)
 	if err != nil {
@@ -64,8 +63,8 @@ func readObject(path string, before Stamp) (*results.Object, []string, Stamp, er
 	return o, remarks, stamp, err
 }
 
-// Stamp tells a file from the one that was there before. It is compared with another stamp and
-// never with the clock, which may have been set meanwhile. The zero Stamp is that of no file.
+// Stamp identifies a version of a file. It is compared only with another stamp, never with the clock,
+// which may have been set meanwhile. The zero Stamp means no file.
 type Stamp struct {
 	Inode, Size uint64
 	Modified    int64 // Unix time in nanoseconds

@@ -19,9 +19,9 @@ import (
 )
 
 const (
-	// MaxOutput is the most bytes of a finished report.
+	// MaxOutput limits a finished report, in bytes.
 	MaxOutput = 64 << 10
-	// MaxMerged is the most bytes of a report while its task runs.
+	// MaxMerged limits a report while its task runs, in bytes.
 	MaxMerged = 16 * MaxOutput
 )
 
@@ -93,18 +93,18 @@ func (m *Report) MergeLineFile(path string) {
 	b, _ := os.ReadFile(path) // an error: the task has reported nothing
 	for line := range bytes.Lines(b) {
 		if bytes.HasSuffix(line, []byte("\n")) {
-			_ = m.MergeLine(bytes.TrimSpace(line)) // the task has had the answer
+			_ = m.MergeLine(bytes.TrimSpace(line)) // the task got the error from the earlier agent
 		}
 	}
 }
 
-// AsLine returns one line for MergeLine, with its end, that has all values of the report.
+// AsLine returns all values of the report as one line for MergeLine, with its newline.
 func (m *Report) AsLine() []byte {
 	return slices.Concat([]byte(`{"result":`), m.object.Append(nil), []byte("}\n"))
 }
 
-// MergeFile merges results.json of dir, and says whether all of it counts. A file with the stamp
-// before is not the task's, and is ignored.
+// MergeFile merges the results.json in dir, and reports whether all of it was accepted. A file with the
+// stamp before is not the task's, and is ignored.
 func (m *Report) MergeFile(dir string, before Stamp) (whole bool) {
 	path := filepath.Join(dir, FileName)
 	var last Stamp
@@ -113,13 +113,13 @@ func (m *Report) MergeFile(dir string, before Stamp) (whole bool) {
 		switch {
 		case errors.Is(err, fs.ErrNotExist), err == nil && o == nil:
 			return false
-		case errors.Is(err, results.ErrTruncated) && stamp != last && time.Since(began) < writerTime:
+		case errors.Is(err, results.ErrTruncated) && stamp != last && time.Since(began) < writerTimeout:
 			last = stamp
 			time.Sleep(writerPause)
 			continue
 		case err != nil:
 			m.Remark(FileName + ": " + err.Error())
-			if o != nil { // what was whole of it
+			if o != nil { // the part before the error
 				m.merge(o)
 			}
 			return false
@@ -135,8 +135,8 @@ func (m *Report) MergeFile(dir string, before Stamp) (whole bool) {
 // socketName is how remarks name the socket.
 const socketName = "VOLLEY_SOCKET"
 
-// MergeLine merges one line of the socket: {"metrics": {…}} or {"result": {…}}. The error, which
-// is also added as a remark, says what of the line does not count; all else does.
+// MergeLine merges one line from the socket: {"metrics": {…}} or {"result": {…}}. The error, which is also
+// added as a remark, says which part was rejected; the rest is merged.
 func (m *Report) MergeLine(line []byte) error {
 	err := m.mergeLine(line)
 	if err != nil {
@@ -148,17 +148,18 @@ func (m *Report) MergeLine(line []byte) error {
 // maxRemarks bounds the remarks on one task.
 const maxRemarks = 3
 
-// Remark adds a text to the reason of the attempt, unless it is empty, a repetition, or one too many.
+// Remark adds a text to the reason of the attempt, unless it is empty or a duplicate, or there are
+// maxRemarks already.
 func (m *Report) Remark(text string) {
 	if text != "" && len(m.remarks) < maxRemarks && !slices.Contains(m.remarks, text) {
 		m.remarks = append(m.remarks, text)
 	}
 }
 
-// IsTruncated says whether values were left out to make room.
+// IsTruncated reports whether values were left out to make room.
 func (m *Report) IsTruncated() bool { return len(m.dropped) > 0 }
 
-// Finish reads the metric of that name, unless it is empty, and then cuts the report to MaxOutput.
+// Finish extracts the named metric, if any, and then truncates the report to MaxOutput.
 func (m *Report) Finish(metric string) (r Summary) {
 	if !m.object.Empty() {
 		if metric != "" {

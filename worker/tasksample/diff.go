@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// maxRows bounds the tasks in a message, and so what a node sends to about a kilobyte a second.
+	// maxRows limits the tasks in one message, and with that a node's traffic to about a kilobyte per second.
 	maxRows = 40
 	// validFor is how long the coordinator shows the figures of a task. They are sent again after half
 	// of that, if there is room.
@@ -31,8 +31,8 @@ type sentSample struct {
 	running bool      // the task is in the current samples
 }
 
-// next returns the message about the tasks that are due, of which those that have waited longest come
-// first; nil: none is.
+// next returns a message with the tasks that are due, preferring those that have waited longest; nil: none
+// is due.
 func (d *Diff) next(samples []sample, now time.Time) *volleyv1.TaskSamples {
 	if d.sent == nil {
 		d.sent = make(map[gpu.Key]*sentSample)

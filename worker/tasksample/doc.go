@@ -8,5 +8,5 @@
 // [Diff] belongs to one session with the coordinator and sends only the tasks whose figures have visibly
 // changed, at most 40 in a message and all in turn.
 //
-// Any goroutine may call a Sampler; a Diff is for one.
+// A Sampler is safe for concurrent use; a Diff is not.
 package tasksample

@@ -44,8 +44,8 @@ func (f *figures) setSaving(s *saver.Status) {
 	f.storeTrouble = s.Trouble
 }
 
-// setGPU sets the figures of a task that shares its devices. Those of a task with whole devices are the
-// figures of the devices.
+// setGPU sets the figures of a task that shares its devices. For a task with whole devices, the samples of
+// the devices serve.
 func (f *figures) setGPU(c *gpu.Current) {
 	const whole = 1000
 	if c.Task.ShareMilli == 0 || c.Task.ShareMilli >= whole {
@@ -59,8 +59,8 @@ func (f *figures) setGPU(c *gpu.Current) {
 	}
 }
 
-// differsVisibly says whether a figure has appeared, has gone, or has changed by at least 2 percent and
-// by its own least step.
+// differsVisibly reports whether a figure has appeared or disappeared, or has changed by at least 2
+// percent and by at least its own minimum step.
 func (f *figures) differsVisibly(now *figures) bool {
 	if f.savedAt != now.savedAt || f.storeTrouble != now.storeTrouble {
 		return true

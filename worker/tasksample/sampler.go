@@ -18,7 +18,7 @@ import (
 const (
 	// Interval is the shortest time between two measurements.
 	Interval = time.Second
-	// costFactor is how many times longer than a measurement the pause after it is, at least.
+	// costFactor is the minimum ratio of the pause after a measurement to the time that it took.
 	costFactor = 400
 )
 
@@ -34,7 +34,7 @@ type Task struct {
 // waitsForStore says that the task cannot start because the store of its checkpoints does not work.
 func (t Task) waitsForStore() bool { return t.PID == 0 && t.Saving != nil && t.Saving.Trouble != 0 }
 
-// Config of a Sampler.
+// Config configures a Sampler.
 type Config struct {
 	// AppendTasks appends the tasks of the worker.
 	AppendTasks func([]Task) []Task
@@ -58,7 +58,7 @@ type Sampler struct {
 	unsent  bool
 }
 
-// taskProcess has the PID too: a task may run several processes one after the other.
+// taskProcess includes the pid because a task may run several processes, one after the other.
 type taskProcess struct {
 	key gpu.Key
 	pid int
@@ -104,8 +104,8 @@ func (s *Sampler) TakeNews(diff *Diff) *volleyv1.TaskSamples {
 	return diff.next(s.samples, time.Now())
 }
 
-// measure returns what the tasks have used since its last call. It leaves out processes that were not
-// there then: most of them will be gone at the next call.
+// measure returns what the tasks have used since its last call. It leaves out processes that are new since
+// then: most of them will be gone by the next call.
 func (s *Sampler) measure(tasks []Task, at time.Time) (samples []sample) {
 	var running []Task
 	var pids []int
@@ -142,7 +142,7 @@ func (s *Sampler) measure(tasks []Task, at time.Time) (samples []sample) {
 		if !known || seconds <= 0 {
 			continue
 		}
-		// The sum shrinks when a process ends that nobody of the task waits for.
+		// The sum shrinks when a process exits and no process of the task reaps it.
 		used := sum.ticks - min(before, sum.ticks)
 		f := figures{
 			cpuMilli:  uint64(float64(used)*1000/proctree.TicksPerSecond/seconds+0.5) + 1,

@@ -7,13 +7,12 @@ import (
 	"os"
 )
 
-// canRename: renameNoReplace may work.
+// canRename says whether renameNoReplace can work on this system.
 const canRename = false
 
 func renameNoReplace(string, string) error { return errors.ErrUnsupported }
 
-// dirStamp would tell that a directory has not changed. There is none to be
-// looked at, since none is renamed.
+// dirStamp is empty here: no directory is renamed, so none is checked for changes.
 type dirStamp struct{}
 
 func newDirStamp(*os.File) dirStamp { return dirStamp{} }

@@ -9,24 +9,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// canRename: renameNoReplace may work.
+// canRename says whether renameNoReplace can work on this system.
 const canRename = true
 
-// renameNoReplace renames, and fails when something is at the new path. Not
-// every file system can; the caller then goes without.
+// renameNoReplace renames, but fails if the new path exists. Not every file system supports that; the
+// caller then creates a new directory.
 func renameNoReplace(from, to string) error {
 	return unix.Renameat2(unix.AT_FDCWD, from, unix.AT_FDCWD, to, unix.RENAME_NOREPLACE)
 }
 
-// dirStamp tells by one look that nothing was put into a directory or taken
-// out of it.
+// dirStamp detects with one fstat whether entries were added to a directory or removed from it.
 //
-// That changes the modification time, but a clock that ticks every few
-// milliseconds may show the time of the last change once more; so the time is
-// set back, where no change can bring it. A task that sets it itself, to the
-// same nanosecond, changes the time of the change of attributes, which is
-// compared as well; as is the number of links, which counts subdirectories and
-// is 0 when the directory was removed.
+// Such a change sets the modification time, but a clock that ticks only every few milliseconds may set the
+// same time again. So the stamp moves the time into the past, where no change can put it. A task that sets
+// that same time itself changes the ctime, which is compared too. So is the link count, which counts
+// subdirectories and is 0 if the directory was removed.
 type dirStamp struct {
 	known bool
 	was   unix.Stat_t
@@ -39,12 +36,12 @@ const dirAge = time.Minute
 // newDirStamp stamps an empty directory.
 func newDirStamp(f *os.File) (s dirStamp) {
 	mod := unix.NsecToTimeval(time.Now().Add(-dirAge).UnixNano())
-	// Where it fails, the directory is looked into each time.
+	// If this fails, the directory is listed after every task.
 	s.known = unix.Futimes(int(f.Fd()), []unix.Timeval{mod, mod}) == nil && unix.Fstat(int(f.Fd()), &s.was) == nil
 	return s
 }
 
-// renew follows a rename.
+// renew updates the stamp after a rename.
 func (s *dirStamp) renew(f *os.File) error {
 	if !s.known {
 		return nil

@@ -14,7 +14,7 @@ import (
 	"github.com/volley-batch/volley/worker/stage"
 )
 
-// sparePrefix begins the name of a slot's directory while no task has it.
+// sparePrefix is the prefix of the name of a slot's directory while no task uses it.
 const sparePrefix = ".slot-"
 
 // RemoveSpares removes the directories that the slots of an earlier process kept for their next
@@ -32,8 +32,8 @@ func RemoveSpares(root string) error {
 	return nil
 }
 
-// StripAbandoned takes the files of jobs out of the directories in which the tasks of a killed
-// process ran, but for those that are still in use.
+// StripAbandoned removes the job's files from the working directories that a killed agent left, except
+// those that are still in use.
 func StripAbandoned(root string, inUse func(dir string) bool) {
 	for _, pattern := range []string{"*/*.*", "*/*/*.*"} {
 		dirs, _ := filepath.Glob(filepath.Join(root, pattern)) // the pattern is right
@@ -48,8 +48,8 @@ func StripAbandoned(root string, inUse func(dir string) bool) {
 	}
 }
 
-// Find returns the directory in which an attempt works, or has left something; empty: there is
-// none. Of an attempt that has run several times it is the last.
+// Find returns the directory in which an attempt is running or has left files; empty: there is none. If
+// the attempt ran several times, it is that of the last run.
 func Find(root, job string, index uint64, attempt uint32) string {
 	dir, name := filepath.Join(root, job), attemptName(index, attempt)
 	for _, parent := range []string{filepath.Join(dir, bucketName(index)), dir} {

@@ -34,7 +34,7 @@ type Slot struct {
 }
 
 // NewSlot returns the slot with that number. The watcher notices changes to the files of jobs.
-// hasBacklog says whether tasks wait, so that the next one follows at once.
+// hasBacklog reports whether tasks wait, so that the next one follows at once.
 func NewSlot(root string, number int, watcher *stage.Watcher, hasBacklog func() bool) *Slot {
 	return &Slot{
 		root: root, watcher: watcher, hasBacklog: hasBacklog,
@@ -91,16 +91,16 @@ func (s *Slot) SwitchJob(project *stage.Project) {
 	}
 }
 
-// Make returns a directory for an attempt of a job with size tasks. It holds nothing, or the
-// job's files. Release or Abandon must follow, unless Recycle succeeds.
+// Make returns a directory for an attempt of a job with size tasks. It is empty or holds the job's files.
+// Release or Abandon must follow, unless Recycle succeeds.
 func (s *Slot) Make(job string, size, index uint64, attempt uint32) (string, error) {
 	parent := filepath.Join(s.root, job)
 	if size > bucketSize {
 		parent = filepath.Join(parent, bucketName(index))
 	}
 	if s.parent != parent {
-		// Before the old one is left, so that the job's directory is never empty in between.
-		if err := makeAll(parent); err != nil {
+		// Create it before leaving the old one, so that the job's directory is never empty in between.
+		if err := mkdirAll(parent); err != nil {
 			return "", fmt.Errorf("working directory: %w", err)
 		}
 		s.leaveParent()
@@ -127,7 +127,7 @@ func (s *Slot) Make(job string, size, index uint64, attempt uint32) (string, err
 func (s *Slot) makeAt(dir string) error {
 	err := s.spare.moveTo(dir)
 	for n := 0; s.spare.tree != nil && errors.Is(err, fs.ErrNotExist) && n < 10; n++ {
-		if err = makeAll(s.parent); err == nil {
+		if err = mkdirAll(s.parent); err == nil {
 			err = s.spare.moveTo(dir)
 		}
 	}
@@ -136,7 +136,7 @@ func (s *Slot) makeAt(dir string) error {
 		err = os.Mkdir(dir, 0o755)
 	}
 	for n := 0; errors.Is(err, fs.ErrNotExist) && n < maxRaces; n++ {
-		if err = makeAll(s.parent); err == nil {
+		if err = mkdirAll(s.parent); err == nil {
 			err = os.Mkdir(dir, 0o755)
 		}
 	}
@@ -174,8 +174,8 @@ func (s *Slot) PutProject(dir string, project *stage.Project) error {
 	return nil
 }
 
-// Changes returns the relative paths of what the task has made or changed among the files of its
-// job. ok is false if that is not known.
+// Changes returns the relative paths that the task has created or changed among its job's files. ok is
+// false if they are not known.
 func (s *Slot) Changes(dir string) (paths []string, ok bool) {
 	if s.spare.tree == nil || s.spare.at != dir {
 		return nil, false
@@ -184,8 +184,8 @@ func (s *Slot) Changes(dir string) (paths []string, ok bool) {
 	return paths, err == nil
 }
 
-// Recycle keeps dir for the next task, or removes it, if the task has left it unchanged, and says
-// whether it did. stragglers: a process of the task may still run.
+// Recycle keeps dir for the next task, or removes it, if the task has left it unchanged, and reports
+// whether it did. stragglers says that a process of the task may still be running.
 func (s *Slot) Recycle(dir string, stragglers bool) bool {
 	// A straggler may have dir as its current directory, and would then be in the next task's.
 	if stragglers {
@@ -201,8 +201,8 @@ func (s *Slot) Recycle(dir string, stragglers bool) bool {
 	return s.spare.tree == nil && os.Remove(dir) == nil
 }
 
-// Release takes the files of the job out of dir. What the task has made or changed stays; without
-// any, dir goes. An error says that the next task gets a new copy of the job's files.
+// Release removes the job's files from dir. What the task has created or changed stays; if there is
+// nothing, dir is removed. An error means that the next task gets a new copy of the job's files.
 func (s *Slot) Release(dir string, project *stage.Project, stragglers bool) error {
 	if d := &s.spare; d.tree != nil && d.at == dir {
 		if s.Recycle(dir, stragglers) {
@@ -220,16 +220,16 @@ func (s *Slot) Release(dir string, project *stage.Project, stragglers bool) erro
 	return nil
 }
 
-// Abandon leaves the directory to a task that runs on without this process.
+// Abandon leaves the directory to a task that keeps running without this process.
 func (s *Slot) Abandon() { s.spare.forget() }
 
-// maxRaces bounds how often slots may be in each other's way. Twice in a row is
-// rare; a file system that errs must not hang the slot.
+// maxRaces limits the retries after a race with another slot. Two in a row are rare, but a misbehaving
+// file system must not hang the slot.
 const maxRaces = 1000
 
-// makeAll is os.MkdirAll beside slots that remove what they find empty: those
-// above the path may go before the next one is made in them.
-func makeAll(path string) (err error) {
+// mkdirAll is os.MkdirAll with retries: other slots remove empty directories, so a parent may vanish before
+// its child is created.
+func mkdirAll(path string) (err error) {
 	for range maxRaces {
 		err = os.MkdirAll(path, 0o755)
 		if !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrExist) {

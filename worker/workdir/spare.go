@@ -16,7 +16,7 @@ import (
 // and rmdir on ext4 (7 µs against 65 to 260), which would otherwise be most of what a
 // short task costs.
 type spareDir struct {
-	path string      // where it waits, hidden from people
+	path string      // its hidden path between tasks
 	at   string      // where it is now
 	file *os.File    // nil: there is none
 	tree *stage.Tree // nil: it is empty
@@ -25,8 +25,7 @@ type spareDir struct {
 	stamp dirStamp
 }
 
-// moveTo makes the spare directory the one at path, or says why not; it never
-// takes the place of what is there.
+// moveTo renames the spare directory to path. It never replaces what is there.
 func (d *spareDir) moveTo(path string) error {
 	if d.file == nil {
 		return fs.ErrInvalid
@@ -38,7 +37,7 @@ func (d *spareDir) moveTo(path string) error {
 		return err
 	}
 	d.at = path
-	// The rename has changed the stamp; only the task's changes are to count.
+	// The rename has changed the ctime, and only the task's changes should count.
 	return d.stamp.renew(d.file)
 }
 
@@ -60,9 +59,8 @@ func (d *spareDir) adopt(path string) bool {
 	return true
 }
 
-// takeBack reports whether the directory at path could become the spare one
-// again: it is the same, and as it was made. It stays where it is, for
-// moveTo or hide.
+// takeBack reports whether the directory at path can be the spare one again: it is the same directory, and
+// unchanged. It stays where it is until moveTo or hide.
 func (d *spareDir) takeBack(path string) bool {
 	switch {
 	case d.tree != nil:
@@ -82,8 +80,7 @@ func (d *spareDir) takeBack(path string) bool {
 	return false
 }
 
-// isEmpty says whether the directory is the one that was given away, and has
-// nothing in it.
+// isEmpty reports whether the directory is empty, has its old mode and is still in place.
 func (d *spareDir) isEmpty() bool {
 	if _, err := d.file.Seek(0, io.SeekStart); err != nil {
 		return false
@@ -95,8 +92,7 @@ func (d *spareDir) isEmpty() bool {
 	return err == nil && info.Mode() == d.mode && d.isInPlace()
 }
 
-// isInPlace says whether it is where the task got it, which may have put another one
-// there.
+// isInPlace reports whether the directory is still at its path. The task may have replaced it.
 func (d *spareDir) isInPlace() bool {
 	info, err := d.file.Stat()
 	if err != nil {
@@ -115,7 +111,7 @@ func (d *spareDir) hide() {
 		d.at = d.path
 		return
 	}
-	d.destroy() // of an ended task
+	d.destroy() // its task has ended
 }
 
 // forget gives the directory up, and leaves it where it is.
@@ -133,7 +129,7 @@ func (d *spareDir) forget() {
 // remove deletes the directory. No task uses it.
 func (d *spareDir) remove() {
 	if d.tree != nil {
-		d.hide() // first, so that nobody takes the project for what the task has left
+		d.hide() // first, so that the project is not mistaken for files that the task has left
 	}
 	if d.file != nil {
 		d.destroy()
@@ -142,15 +138,15 @@ func (d *spareDir) remove() {
 
 func (d *spareDir) destroy() {
 	if d.tree == nil {
-		_ = os.Remove(d.at) // what stays is hidden, and swept by the next process
+		_ = os.Remove(d.at) // a leftover is hidden, and the next process removes it
 	} else {
 		_ = stage.RemoveAll(d.at)
 	}
 	d.forget()
 }
 
-// leaveChanges takes the project away from where a task had it, and leaves there what the task
-// has made or changed.
+// leaveChanges moves the project out of the task's directory, and leaves there what the task has created
+// or changed.
 func (d *spareDir) leaveChanges() error {
 	if _, err := d.tree.ChangedPaths(); err != nil {
 		return err
@@ -162,7 +158,7 @@ func (d *spareDir) leaveChanges() error {
 	d.at = d.path
 	err := d.tree.Restore(d.path, place)
 	if err != nil {
-		// What the task has left is there, but for what could not be moved.
+		// The task's files are in place, except those that could not be moved.
 		d.tree.Strip()
 		if os.Remove(d.path) != nil {
 			err = errors.Join(err, renameNoReplace(d.path, place+".rest"))
