@@ -83,18 +83,29 @@ deps: ## Install system packages that the tests need
 	elif [ "$$(id -u)" = 0 ] && command -v apt-get >/dev/null; then apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $$missing; \
 	else echo "missing, and the tests that need them say so:$$missing"; fi
 
-# Tests run in three groups, side by side, and each package is in one of them.
+# Tests run in four groups, side by side, and each test is in one of them. Only the race
+# detector and NVML need cgo. All else is built without it, tests and linter alike, so that it is compiled once.
 #
 # These start the program, which is built without the race detector, and mostly wait for it.
-PROCESS_TESTS := ./internal/e2e/... ./internal/nemesis/survive ./internal/compat ./bench/...
+PROCESS_TESTS := ./internal/e2e/... ./cmd/volley ./internal/nemesis/survive ./internal/compat ./bench/...
 
-# These only compute, and have no race to find: simulations, pure functions, checks of the sources.
-SERIAL_TESTS := ./coordinator/sim/... ./internal/treetest ./coordinator/state ./coordinator/scheduler ./coordinator/permit \
-	./sharding ./internal/project ./examples ./examples/digits ./examples/images
+# These have no race to find: simulations, code without goroutines, checks of the sources.
+SERIAL_TESTS := ./coordinator/sim/... ./internal/treetest ./sharding ./examples ./examples/digits ./examples/images \
+	$(addprefix ./coordinator/,state scheduler permit rpccode) \
+	$(addprefix ./worker/,core multinode proctree script selfreport spool) \
+	$(addprefix ./internal/,clock doctor export idempotency jobfile project ratespec render results robots spacing systemd text usage)
 
 # All others, the longest first so that none of them runs alone at the end.
-CONCURRENT_TESTS = ./worker ./coordinator ./cmd/volley ./internal/nemesis \
+CONCURRENT_TESTS = ./coordinator ./worker ./internal/nemesis ./worker/checkpoint ./coordinator/journal ./coordinator/dispatch \
 	$$($(GO) list ./... | grep -vxF "$$($(GO) list $(PROCESS_TESTS) $(SERIAL_TESTS))")
+
+# Tests of concurrent packages that count allocations, or repeat with much data what others do
+# with little. The race detector would take ten times as long, so they run without it.
+BULK_TESTS := TestKilledWhileMoving TestAllMoved TestLargeMessages TestNoAllocationPerTask TestBadPeers TestBitFlips \
+	TestReportCodecAllocs TestLargeSpecs TestResultsInBoundedBatches TestReuseAgainstOracle TestPackOutputs \
+	TestAnswersAreBounded TestLossIsNoDeath TestMassRestart TestScale TestScalePaced TestFake
+BULK_PATTERN = ^($(subst $() ,|,$(BULK_TESTS)))$$
+BULK_PACKAGES = $$(grep -rlE '^func ($(subst $() ,|,$(BULK_TESTS)))\(' --include='*_test.go' . | xargs -n 1 dirname | sort -u)
 
 # The race detector needs a C compiler. RACE=0 leaves it out.
 RACE ?= $(shell { command -v gcc || command -v clang; } >/dev/null 2>&1 && echo 1 || echo 0)
@@ -113,21 +124,29 @@ go-test = mkdir -p '$(RERUNS)' && rm -f '$(RERUNS)/$@' && MAKEFLAGS= $(3) $(GOTE
 .PHONY: test
 test: ## Run all tests once, those of concurrent code under the race detector
 	@rm -rf '$(RERUNS)'; code=0; \
-	$(MAKE) --no-print-directory -k -j 3 test-processes test-concurrent test-serial || code=$$?; \
+	$(MAKE) --no-print-directory -k -j 3 test-processes test-concurrent test-serial test-bulk || code=$$?; \
 	$(MAKE) --no-print-directory flaky; exit $$code
 
 .PHONY: test-processes
 test-processes: test-programs ## Run only the tests that start the program
-	@$(call go-test,$(PROCESS_TESTS))
+	@$(call go-test,$(PROCESS_TESTS),,CGO_ENABLED=0)
 
 .PHONY: test-concurrent
 test-concurrent: test-programs ## Run only the tests of concurrent code, in random order
-	@$(call go-test,$(CONCURRENT_TESTS),$(RACE_FLAG) -shuffle=on,$(if $(RACE_FLAG),CGO_ENABLED=1))
+	@$(call go-test,$(CONCURRENT_TESTS),$(RACE_FLAG) -shuffle=on -skip '$(BULK_PATTERN)',$(if $(RACE_FLAG),CGO_ENABLED=1))
 
 # With nice, they use the CPU time that tests with leases and elections leave.
 .PHONY: test-serial
 test-serial: test-programs ## Run only the simulations and the tests of pure code
-	@$(call go-test,$(SERIAL_TESTS),,nice)
+	@$(call go-test,$(SERIAL_TESTS),,CGO_ENABLED=0 nice)
+
+.PHONY: test-bulk
+test-bulk: test-programs ## Run only the tests with much data that test-concurrent leaves out
+	@$(call go-test,$(BULK_PACKAGES),-run '$(BULK_PATTERN)',CGO_ENABLED=0)
+
+.PHONY: race
+race: test-programs ## Run the tests of concurrent code, bulk tests and the commands' scripts too, under the race detector
+	@$(call go-test,./cmd/volley $(CONCURRENT_TESTS),-race -shuffle=on,CGO_ENABLED=1)
 
 .PHONY: flaky
 flaky: ## List the tests that failed and ran again in the last make test
@@ -143,8 +162,9 @@ test-programs: deps $(GOTESTSUM)
 
 .PHONY: lint
 lint: $(GOLANGCI_LINT) $(BUF) $(GOFUMPT) ## Vet and lint Go and protobuf
-	$(GOLANGCI_LINT) run ./...
-	cd bench/limits && $(GO) vet .
+	CGO_ENABLED=0 GOGC=300 $(GOLANGCI_LINT) run ./...
+	if [ $(CGO) = 1 ]; then CGO_ENABLED=1 $(GOLANGCI_LINT) run ./worker/gpu ./bench/gpu; fi
+	cd bench/limits && CGO_ENABLED=0 $(GO) vet .
 	$(BUF) lint
 	@set -e; out=$$($(GOFUMPT) -l .); \
 	if [ -n "$$out" ]; then echo "not formatted (make fmt):"; echo "$$out"; exit 1; fi
@@ -203,11 +223,13 @@ bench-compare: $(BENCHSTAT) ## Run benchmarks and compare with bench/baseline.tx
 	$(BENCHMARKS) >"$$out" || { cat "$$out"; exit 1; }; \
 	$(BENCHSTAT) bench/baseline.txt "$$out"
 
+BENCH_ONCE = $(GO) test -short -vet=off -run '^$$' -bench . -benchtime 1x -timeout 15m
+
 .PHONY: bench-once
 bench-once: ## Run every benchmark once with small inputs, so that none rots
 	@# Of the packages that have some: to link the tests of all others takes a minute.
-	$(GO) test -short -vet=off -run '^$$' -bench . -benchtime 1x -timeout 15m \
-		$$(grep -rl '^func Benchmark' --include='*_test.go' . | grep -v '^./bench/limits/' | xargs -n 1 dirname | sort -u)
+	CGO_ENABLED=0 $(BENCH_ONCE) $$(grep -rl '^func Benchmark' --include='*_test.go' . | grep -v '^./bench/limits/' | xargs -n 1 dirname | sort -u)
+	CGO_ENABLED=$(CGO) $(BENCH_ONCE) ./worker/gpu
 
 .PHONY: bench-peers
 bench-peers: build ## Compare with xargs, make, parallel, Slurm, Dask, Ray, HyperQueue (Linux, root)

@@ -31,6 +31,7 @@ import (
 	"github.com/volley-batch/volley/internal/hostile"
 	"github.com/volley-batch/volley/internal/pki"
 	"github.com/volley-batch/volley/internal/porttest"
+	"github.com/volley-batch/volley/internal/waittest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -113,6 +114,9 @@ func (b *besieged) works() {
 // knows is all that a caller could have changed.
 func (b *besieged) knows() string {
 	b.t.Helper()
+	// On a busy machine a good handshake takes longer than the limit for bad ones.
+	short := b.portMux.handshakeLimit.Swap(int64(waittest.Patience))
+	defer b.portMux.handshakeLimit.Store(short)
 	conn := dialTLS(b.t, b.addr, b.as(pki.Admin, "h2"))
 	defer conn.Close()
 	ctx := limit(b.t)

@@ -60,7 +60,7 @@ func TestDamagedMember(t *testing.T) {
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	// A snapshot every MiB: the files of each start are a 64th of what they would be.
-	often := program(t, "often", []change{{source(t, "coordinator/engine/core.go"), "setDefault(&o.SnapshotBytes, 64<<20)", "setDefault(&o.SnapshotBytes, 1<<20)"}}, nil)
+	often := variant(t, "often", constants{snapshotBytes: 1 << 20})
 	c := newThree(ctx, t, map[string]string{"c1": often, "c2": often, "c3": often}, nil)
 	c.worker("w1", volley)
 

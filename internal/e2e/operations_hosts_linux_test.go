@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -197,17 +198,15 @@ func removeGroup(group string) error {
 
 func (o *machine) until(what string, ok func() bool) {
 	o.t.Helper()
-	deadline := time.After(5 * time.Minute)
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-deadline:
+	reached := false
+	defer func() {
+		if !reached {
 			console, _ := os.ReadFile(filepath.Join(o.dir, "console"))
-			o.t.Fatalf("host %s: no %s within two minutes\n%s", o.node.Name(), what, console)
+			o.t.Logf("console of host %s:\n%s", o.node.Name(), console)
 		}
-	}
+	}()
+	waittest.UntilContext(context.Background(), o.t, what, ok)
+	reached = true
 }
 
 // errStatus is the exit status of a command that failed.

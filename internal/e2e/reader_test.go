@@ -5,7 +5,6 @@ package e2e
 import (
 	"bufio"
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -17,11 +16,11 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/volley-batch/volley/internal/porttest"
+	"github.com/volley-batch/volley/internal/waittest"
 )
 
 // block is one fenced block of a document.
@@ -218,20 +217,16 @@ func (r *reader) serve(at, command string) {
 // until repeats a command until it prints what is wanted, whatever its status.
 func (r *reader) until(at, want, command string) {
 	r.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
-	defer cancel()
 	var out []byte
-	for ctx.Err() == nil {
+	defer func() {
+		if !strings.Contains(string(out), want) {
+			r.t.Logf("the last output is %q", out)
+		}
+	}()
+	waittest.Until(r.t, fmt.Sprintf("%q at %s", want, at), func() bool {
 		out, _ = r.command(command).Output()
-		if strings.Contains(string(out), want) {
-			return
-		}
-		select {
-		case <-time.After(20 * time.Millisecond):
-		case <-ctx.Done():
-		}
-	}
-	r.t.Fatalf("%s: no %q within five minutes, the last output is %q", at, want, out)
+		return strings.Contains(string(out), want)
+	})
 }
 
 var (

@@ -27,7 +27,7 @@ func TestSurviveClockSteps(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	stepped := program(t, "stepped", nil, files)
+	stepped := program(t, "stepped", files)
 	f := newField(bounded(t), t)
 	set := func(name string, by time.Duration) {
 		t.Helper()

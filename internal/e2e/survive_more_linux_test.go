@@ -14,7 +14,7 @@ import (
 // there, and the next ones are those of a new supervisor.
 func TestSurviveUpgrade(t *testing.T) {
 	f := newField(surviving(t), t, "--worker-reconnect", "30s")
-	old := program(t, "v0.0.1", []change{{source(t, "worker/supervisor/wire.go"), "	maxVersion = 4\n", "	maxVersion = 3\n"}}, nil)
+	old := variant(t, "v0.0.1", constants{maxSupervisorVersion: 3})
 	install := func(from string) {
 		t.Helper()
 		b, err := os.ReadFile(from)
@@ -68,9 +68,7 @@ func TestSurviveUpgrade(t *testing.T) {
 // others may have them, and go on with the program that they were started by.
 func TestSurviveDowngrade(t *testing.T) {
 	f := newField(surviving(t), t, "--worker-reconnect", "60s")
-	next := program(t, "v9.0.0", []change{
-		{source(t, "worker/supervisor/wire.go"), "	minVersion = legacyVersion\n	maxVersion = 4\n", "	minVersion = 9\n	maxVersion = 9\n"},
-	}, nil)
+	next := variant(t, "v9.0.0", constants{minSupervisorVersion: 9, maxSupervisorVersion: 9})
 	f.coordinator()
 	f.hosts["w1"].program = next
 	f.worker("w1", "--cpus", "8")

@@ -7,6 +7,7 @@ import (
 	"go/parser"
 	"go/token"
 	"os"
+	"runtime/debug"
 	"strings"
 	"testing"
 
@@ -18,8 +19,8 @@ import (
 // platform takes twenty times as long, and finds nothing more in code without assembly.
 func TestPlatforms(t *testing.T) {
 	t.Parallel()
-	// The machine's own is built anyway.
-	for _, p := range []string{"linux/arm64", "darwin/arm64", "darwin/amd64"} {
+	// The machine's own is built anyway, and no file is for darwin/amd64 alone. `make cross` builds all.
+	for _, p := range []string{"linux/arm64", "darwin/arm64"} {
 		for _, err := range typeErrors(t, p, nil, "./...") {
 			t.Errorf("%s: %v", p, err)
 		}
@@ -39,6 +40,8 @@ func TestPlatformsFindsErrors(t *testing.T) {
 // typeErrors are those of our packages on a platform.
 func typeErrors(t *testing.T, target string, overlay map[string][]byte, patterns ...string) (errs []packages.Error) {
 	t.Helper()
+	// Nearly all that is allocated stays in use, so collecting it often is wasted.
+	debug.SetGCPercent(400)
 	goos, goarch, _ := strings.Cut(target, "/")
 	dir := root(t)
 	all, err := packages.Load(&packages.Config{
