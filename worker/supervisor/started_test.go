@@ -3,10 +3,10 @@
 package supervisor
 
 import (
-	"path/filepath"
-	"os"
 	"context"
 	"errors"
+	"os"
+	"path/filepath"
 	"syscall"
 	"testing"
 	"time"
