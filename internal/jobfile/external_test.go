@@ -155,3 +155,18 @@ func TestEditablePackage(t *testing.T) {
 		}
 	}
 }
+
+// TestEnvironmentBehindLink: an environment in a directory that is used in place is no input of its own.
+func TestEnvironmentBehindLink(t *testing.T) {
+	t.Parallel()
+	store := tree(t, map[string]string{"env/pyvenv.cfg": "", "env/bin/python": "", "a.csv": ""})
+	dir := tree(t, map[string]string{"data -> " + store: ""})
+	for _, job := range []string{
+		"command: [/bin/true]\ninputs: [data/env, data]",
+		"command: [/bin/true]\ninputs: [data, data/env]",
+	} {
+		if diff := cmp.Diff([]string{"data"}, names(loadIn(t, dir, job, Options{}))); diff != "" {
+			t.Errorf("%s: (-want +got)\n%s", job, diff)
+		}
+	}
+}

@@ -490,6 +490,9 @@ func (s *inputSet) addPrivateDirectories() {
 func (s *inputSet) listEnvironments(ctx context.Context) error {
 	for _, dir := range s.environments {
 		it := s.items[dir]
+		if it == nil {
+			continue // below an external directory, see dropBelowExternal
+		}
 		l, err := environment.List(ctx, dir)
 		switch {
 		case ctx.Err() != nil:
