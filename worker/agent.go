@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/volley-batch/volley/internal/wire"
@@ -54,6 +55,8 @@ type Agent struct {
 	procs   *executor.Processes // nil with Config.Executor
 	sampler *tasksample.Sampler
 	peers   peerServer
+	// savers is that of procs, for the peer server, which answers before procs is set.
+	savers atomic.Pointer[saver.Manager]
 
 	link      *link
 	connector *connector
@@ -198,10 +201,10 @@ func (a *Agent) openPeers(c *Peer) (err error) {
 
 // blockCache returns the cache of restored checkpoint blocks; nil: there is none.
 func (a *Agent) blockCache() *checkpoint.Cache {
-	if a.procs == nil {
-		return nil
+	if savers := a.savers.Load(); savers != nil {
+		return savers.Cache()
 	}
-	return a.procs.Savers.Cache()
+	return nil
 }
 
 // openProcesses sets up the running of tasks as processes.
@@ -235,6 +238,7 @@ func (a *Agent) openProcesses() error {
 		return err
 	}
 	p.Permits = a.permits.client
+	a.savers.Store(p.Savers)
 	if label := p.SandboxLabel(); label != nil {
 		c.Labels = append(slices.DeleteFunc(slices.Clone(c.Labels), func(l *volleyv1.Label) bool {
 			return l.GetKey() == label.GetKey() // a flag must not claim a sandbox
