@@ -636,6 +636,7 @@ func (j *Raft) openTransport() (err error) {
 	if j.dir.joining {
 		j.store.onAppend = j.admission.inspectAppended
 	}
+	j.transport.start()
 	return nil
 }
 

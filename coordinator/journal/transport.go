@@ -64,10 +64,16 @@ func newTransport(t raft.Transport, joining bool, onConfiguration func(raft.Conf
 	if joining {
 		w.joining.Store(true)
 		w.inbox = make(chan raft.RPC)
+	}
+	return w, nil
+}
+
+// start lets the transport of a joining node read requests. From here on it calls onConfiguration.
+func (w *transport) start() {
+	if w.inbox != nil {
 		w.wg.Add(1)
 		go w.filterRequests()
 	}
-	return w, nil
 }
 
 // newNetworkTransport returns raft's transport over l. It dials by node name
