@@ -93,6 +93,11 @@ func TestHelpIsComplete(t *testing.T) {
 	root := newRootCommand(&app{out: io.Discard, err: io.Discard, getenv: func(string) string { return "" }})
 	n := 0
 	for _, c := range root.Commands() {
+		for _, sub := range c.Commands() {
+			if strings.Contains(sub.Long, "EXIT STATUS") && !strings.Contains(sub.Long, "EXIT STATUS\n  0 ") {
+				t.Errorf("%s: EXIT STATUS is empty", sub.CommandPath())
+			}
+		}
 		if c.Name() == "jobfile" {
 			continue
 		}

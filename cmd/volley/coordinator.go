@@ -156,7 +156,8 @@ func serveCluster(ctx context.Context, c coordinator.Config) (err error) {
 }
 
 func serveUntilSignal(ctx context.Context, s *coordinator.Server, c coordinator.Config) error {
-	c.Logger.Info("coordinator started", "address", s.Addr(), "data", c.DataDir, "version", version())
+	// Scripts wait for this line, so its text stays.
+	c.Logger.Info("coordinator serves", "address", s.Addr(), "data", c.DataDir, "version", version())
 	notifyServiceManager(c.Logger, systemd.Ready)
 	select {
 	case <-ctx.Done():

@@ -52,7 +52,7 @@ var exitStatuses = func() map[string][]int {
 		"queue": ofJob, "queue ls": asks, "queue show": asks, "queue set": asks, "queue rm": ofJob,
 		"limit": ofJob, "limit create": asks, "limit ls": asks, "limit show": ofJob, "limit set": ofJob, "limit pause": ofJob, "limit resume": ofJob, "limit delete": ofJob,
 		"limit acquire": {exitOK, exitUsage, exitUnreachable, exitRefused, exitInterrupted}, "limit run": {exitOK, exitUsage, exitUnreachable, exitRefused, exitInterrupted},
-		"checkpoint": ofJob, "checkpoint ls": ofJob, "checkpoint get": ofJob, "checkpoint pin": ofJob, "checkpoint rm": ofJob, "checkpoint gc": asks,
+		"checkpoint": ofJob, "checkpoint ls": ofJob, "checkpoint get": ofJob, "checkpoint pin": ofJob, "checkpoint rm": ofJob, "checkpoint fork": ofJob, "checkpoint gc": asks,
 		"checkpoint commit": {exitOK, exitUsage, exitUnreachable, exitRefused, exitInterrupted},
 		"login":             asks, "context": {exitOK, exitUsage, exitNotFound}, "context ls": {exitOK, exitUsage}, "context use": {exitOK, exitUsage, exitNotFound}, "context rm": {exitOK, exitUsage, exitNotFound},
 		"token": ofJob, "token create": asks, "token ls": asks, "token revoke": ofJob, "identity": asks, "identity ls": asks, "identity revoke": asks,

@@ -223,7 +223,8 @@ func runWorker(ctx context.Context, a *app, o workerOptions) error {
 		again := client.Options{Addr: addr, Identity: identity, Also: agent.Coordinators}
 		go func() { _ = client.KeepRenewed(renewing, again, c.Logger) }() // it ends with its context
 	}
-	c.Logger.Info("worker started", "coordinator", addr, "data", c.DataDir)
+	// Scripts wait for this line, so its text stays.
+	c.Logger.Info("worker begins", "coordinator", addr, "data", c.DataDir)
 	restart.setAgent(agent)
 	notifyServiceManager(c.Logger, systemd.Ready)
 	defer context.AfterFunc(ctx, func() { notifyServiceManager(c.Logger, systemd.Stopping) })()

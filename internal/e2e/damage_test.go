@@ -212,7 +212,7 @@ func TestDamagedMember(t *testing.T) {
 					ended = true
 					return true
 				default:
-					return strings.Contains(c.running[member].log.String(), "coordinator started")
+					return strings.Contains(c.running[member].log.String(), "coordinator serves")
 				}
 			})
 			text := c.running[member].log.String()

@@ -355,7 +355,7 @@ func (f *follower) background(r *reader, l pageLine, command string) error {
 	deadline := time.After(5 * time.Minute)
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	for !strings.Contains(log.String(), "coordinator started") && !strings.Contains(log.String(), "worker started") {
+	for !strings.Contains(log.String(), "coordinator serves") && !strings.Contains(log.String(), "worker begins") {
 		select {
 		case <-tick.C:
 		case <-done:
