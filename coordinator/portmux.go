@@ -241,17 +241,18 @@ func (m *portMux) dial(addr string, timeout time.Duration) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := c.SetWriteDeadline(time.Now().Add(min(timeout, handshakeTimeout))); err == nil {
+	err = c.SetWriteDeadline(time.Now().Add(min(timeout, handshakeTimeout)))
+	if err == nil {
 		_, err = c.Write(m.preamble)
-		if err == nil {
-			err = c.SetWriteDeadline(time.Time{})
-		}
-		if err == nil {
-			return c, nil
-		}
 	}
-	_ = c.Close()
-	return nil, fmt.Errorf("send the preamble to %s: %w", addr, err)
+	if err == nil {
+		err = c.SetWriteDeadline(time.Time{})
+	}
+	if err != nil {
+		_ = c.Close()
+		return nil, fmt.Errorf("send the preamble to %s: %w", addr, err)
+	}
+	return c, nil
 }
 
 // prefixedConn is a connection whose first bytes were read into a buffer already.

@@ -370,12 +370,11 @@ func (l *Log) rotate() error {
 		return err
 	}
 	old := l.file
-	if err := l.createFile(); err != nil {
-		if l.file == old {
-			return err
-		}
+	err := l.createFile()
+	if l.file == old {
+		return err
 	}
-	return old.Close()
+	return errors.Join(err, old.Close())
 }
 
 func (l *Log) sync() error {

@@ -195,7 +195,7 @@ func (c *cluster) bootWorkers(ctx context.Context) error {
 			return err
 		}
 		m := c.machines[name]
-		m.args = []string{"worker", "--data", nodePath("data", name), "--cpus", fmt.Sprint(c.opts.CPUs)}
+		m.args = []string{"worker", "--data", nodePath("data", name), "--cpus", fmt.Sprint(c.opts.CPUs), "--notices", "none"}
 		if os.Geteuid() != 0 {
 			m.args = append(m.args, "--task-user", "none") // a node of an ordinary user has one user id
 		}

@@ -785,7 +785,7 @@ func (x *RemoveCoordinatorResponse) GetLeader() string {
 
 type TransferLeadershipRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty: the most up-to-date member.
+	// Must be empty: leadership goes to the most up-to-date member.
 	Id            string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
