@@ -239,7 +239,7 @@ func TestSubmitUnderLimits(t *testing.T) {
 		"too dear":       {cost("tokens", 501), []string{"limits[0]", "501 tokens", "500 in 1 s", "never start"}},
 		"dimension":      {cost("bytes", 1), []string{"limits[0]", "does not count bytes"}},
 		"spelling":       {cost("a b", 1), []string{"limits[0]", `"a b"`}},
-		"no key":         {[]*volleyv1.LimitUse{{Name: "web"}}, []string{`limits[0]: limit "web" is for each key`, "{name: web, key: example.com}"}},
+		"no key":         {[]*volleyv1.LimitUse{{Name: "web"}}, []string{`limits[0]: limit "web" is per key`, "{name: web, key: example.com}"}},
 		"no keys":        {[]*volleyv1.LimitUse{{Name: "llm", Key: "a.com"}}, []string{`limits[0]: limit "llm" has no keys`, `"a.com"`}},
 		"long key":       {[]*volleyv1.LimitUse{{Name: "web", Key: strings.Repeat("a", 254)}}, []string{"limits[0].key has 254 bytes"}},
 		"unseen key":     {[]*volleyv1.LimitUse{{Name: "web", Key: "a\n"}}, []string{`limits[0].key "a\n"`}},

@@ -4,4 +4,4 @@ package clock
 
 import "golang.org/x/sys/unix"
 
-const suspendable = unix.CLOCK_MONOTONIC
+const clockID = unix.CLOCK_MONOTONIC

@@ -142,7 +142,7 @@ func TestFullDisks(t *testing.T) {
 	if e, ok := errors.AsType[*client.Error](refused); !ok || status.Code(e.Err) != codes.ResourceExhausted {
 		t.Errorf("the error has another code than RESOURCE_EXHAUSTED: %v", refused)
 	}
-	if lead == "" || !strings.Contains(refused.Error(), "KiB free") || !strings.Contains(refused.Error(), "remove what is not needed") {
+	if lead == "" || !strings.Contains(refused.Error(), "KiB free") || !strings.Contains(refused.Error(), "free some space") {
 		t.Errorf("the error does not say whose disk, how much and what to do: %v", refused)
 	}
 	t.Logf("all run low: %v", refused)

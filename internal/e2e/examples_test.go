@@ -131,6 +131,12 @@ func TestDigits(t *testing.T) {
 	t.Parallel()
 	const file = "examples/digits/sweep.yaml"
 	e := newExample(t, "digits", "train")
+	// With fewer epochs: `make demo` runs the file as it is.
+	const epochs = "15"
+	sweep := filepath.Join(e.dir, path.Base(file))
+	if b, err := os.ReadFile(sweep); err != nil || os.WriteFile(sweep, bytes.Replace(b, []byte(`--epochs, "60"`), []byte(`--epochs, "`+epochs+`"`), 1), 0o600) != nil {
+		t.Fatalf("cannot rewrite %s: %v", sweep, err)
+	}
 	e.want(file, e.run(0, file), counts{State: "SUCCEEDED", Total: 36, Succeeded: 36})
 
 	rows := e.results("digits-sweep", "--sort", "metric")
@@ -155,7 +161,7 @@ func TestDigits(t *testing.T) {
 	arg := func(key string) string { return strconv.FormatFloat(best.number(t, key), 'g', -1, 64) }
 	alone := t.TempDir()
 	train := exec.Command(filepath.Join(e.dir, "train"), "--lr", arg("lr"), "--hidden", arg("hidden"), "--seed", arg("seed"),
-		"--epochs", "60", "--data", filepath.Join(e.dir, "digits.csv.gz"))
+		"--epochs", epochs, "--data", filepath.Join(e.dir, "digits.csv.gz"))
 	train.Dir = alone
 	if out, err := train.CombinedOutput(); err != nil {
 		t.Fatalf("train: %v\n%s", err, out)

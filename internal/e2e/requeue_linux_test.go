@@ -58,11 +58,11 @@ func TestRequeue(t *testing.T) {
 func (f *field) task(id string) *volleyv1.Child {
 	f.t.Helper()
 	text := f.volley("show", id+":0", "-o", "json")
-	var whole struct{ Task json.RawMessage }
+	var whole struct{ Child json.RawMessage }
 	c := &volleyv1.Child{}
 	err := json.Unmarshal([]byte(text), &whole)
 	if err == nil {
-		err = (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(whole.Task, c)
+		err = (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(whole.Child, c)
 	}
 	if err != nil {
 		f.t.Fatalf("%v: %s", err, text)

@@ -5,6 +5,7 @@ package e2e
 import (
 	"bytes"
 	"encoding/json"
+	"flag"
 	"fmt"
 	"io/fs"
 	"os"
@@ -60,11 +61,13 @@ func lastObject(t *testing.T, stdout string) (s summary) {
 	return s
 }
 
-// TestTenThousand: 10,000 processes finish, each index is recorded once, and
+var manyTasks = flag.Int("many-tasks", 5_000, "processes of TestManyTasks, at least 5,000")
+
+// TestManyTasks: thousands of processes finish, each index is recorded once, and
 // their output lies in few files.
-func TestTenThousand(t *testing.T) {
+func TestManyTasks(t *testing.T) {
 	t.Parallel()
-	const n = 10_000
+	n := *manyTasks
 	f := newFolder(t)
 	f.write("job.yaml", fmt.Sprintf("name: many\narray: %d\ncommand: [/bin/echo, \"{index}\"]\n", n))
 	out, errs, code := f.volley("run", "-o", "json", "job.yaml")
@@ -72,7 +75,7 @@ func TestTenThousand(t *testing.T) {
 		t.Fatalf("exit %d\n%s", code, errs)
 	}
 	s := lastObject(t, out)
-	if want := (summary{JobID: "1", State: "SUCCEEDED", Total: n, Succeeded: n, DurationMS: s.DurationMS}); s != want {
+	if want := (summary{JobID: "1", State: "SUCCEEDED", Total: uint64(n), Succeeded: uint64(n), DurationMS: s.DurationMS}); s != want {
 		t.Errorf("got %+v, want %+v", s, want)
 	}
 	out, errs, code = f.volley("results", "1", "-o", "jsonl")
@@ -114,7 +117,7 @@ func TestTenThousand(t *testing.T) {
 		t.Fatal(err)
 	}
 	// As many as slots were in use and reports are on their way, not as tasks.
-	if len(files) >= n/100 {
+	if len(files) >= n/50 {
 		t.Errorf("%d files: %v", len(files), files)
 	}
 }

@@ -35,6 +35,7 @@ var layers = []layer{
 		folder: "internal/jobfile", allow: []string{"proto", "sharding", "internal"},
 		reason: "the job file becomes a JobSpec; what happens to it then is the coordinator's business",
 	},
+	{folder: "internal/ratespec", allow: []string{"proto", "internal", "internal/jobfile"}, reason: "a window is written like a duration of a job file"},
 	{
 		folder: "worker/core", allow: []string{"proto", "sharding", "internal"},
 		reason: "the worker's rules are pure, so that the agent, the simulator, the load driver and the test worker can share them",
@@ -95,10 +96,6 @@ var layers = []layer{
 		reason: "it reads output through the client, as any other program would",
 	},
 	{
-		folder: "internal/taskclient", allow: []string{"client", "worker/limit"},
-		reason: "it runs inside a task, and knows only the worker's line protocol",
-	},
-	{
 		folder: "internal/progress", allow: []string{"proto", "internal", "client"},
 		reason: "the live view watches a job through the client, as any other program would",
 	},
@@ -120,6 +117,7 @@ var layers = []layer{
 		tests:  []string{"coordinator/journal", "client"},
 		reason: "services turn requests into commands; they do not reach around the engine to the journal",
 	},
+	{folder: "worker/proctree", reason: "it reads /proc, and knows a task only by its first process"},
 	{folder: "worker/runner", allow: []string{"proto", "internal", "worker/proctree"}, apart: true, reason: "one concern each: the agent wires them"},
 	{
 		folder: "worker/sandbox", allow: []string{"proto", "internal"}, tests: []string{"worker/runner"}, apart: true,
@@ -132,6 +130,10 @@ var layers = []layer{
 	{folder: "worker/checkpoint", allow: []string{"proto", "internal"}, apart: true, reason: "one concern each: the agent wires them"},
 	{folder: "worker/spot", allow: []string{"proto", "internal"}, apart: true, reason: "one concern each: the agent wires them"},
 	{folder: "worker/limit", allow: []string{"proto", "internal"}, apart: true, reason: "one concern each: the agent wires them"},
+	{
+		folder: "internal/taskclient", allow: []string{"client", "worker/limit"},
+		reason: "it runs inside a task, and knows only the worker's line protocol",
+	},
 	{folder: "worker/selfreport", allow: []string{"internal"}, apart: true, reason: "one concern each: the agent wires them"},
 	{folder: "worker/inputcheck", allow: []string{"proto", "sharding", "internal"}, apart: true, reason: "one concern each: the agent wires them"},
 	{folder: "worker/workdir", allow: []string{"worker/stage"}, reason: "directories with the files of a job; it knows no process"},
@@ -161,7 +163,6 @@ var layers = []layer{
 		folder: "worker/multinode", allow: []string{"proto", "sharding", "internal", "worker/script"},
 		reason: "it describes ranks; when they start is the agent's business",
 	},
-	{folder: "worker/proctree", reason: "it reads /proc, and knows a task only by its first process"},
 	{
 		folder: "worker/tasksample", allow: []string{"proto", "worker/gpu", "worker/saver", "worker/proctree"},
 		reason: "it measures the tasks that it is told of, and changes nothing",

@@ -30,9 +30,10 @@ const minDoc = 150
 // sleepers are test files that may call time.Sleep outside a synctest bubble,
 // with the reason. In a bubble time is virtual and sleeping is exact.
 var sleepers = map[string]string{
-	"internal/gossip/cluster_test.go": "its helpers are called in the bubbles of the tests",
-	"worker/limit/fake_test.go":       "its helpers are called in the bubbles of the tests",
-	"worker/limit/model_test.go":      "its helpers are called in the bubbles of the tests",
+	"worker/supervisor/started_test.go": "it aims at a window that no event shows, and tries again when it has missed",
+	"internal/gossip/cluster_test.go":   "its helpers are called in the bubbles of the tests",
+	"worker/limit/fake_test.go":         "its helpers are called in the bubbles of the tests",
+	"worker/limit/model_test.go":        "its helpers are called in the bubbles of the tests",
 }
 
 // source is one Go file of the tree, generated ones left out.

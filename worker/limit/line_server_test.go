@@ -169,7 +169,7 @@ func TestLinesReport(t *testing.T) {
 	}
 }
 
-// TestLinesKey: of a limit that is for each key by itself a permit is for one of them,
+// TestLinesKey: of a limit that is per key, a permit is for one of them,
 // and what is reported of it too.
 func TestLinesKey(t *testing.T) {
 	t.Parallel()
