@@ -54,13 +54,13 @@ func (f flipped) turn(t *testing.T) {
 func TestDamagedMember(t *testing.T) {
 	t.Parallel()
 	const size = 500
-	ctx, cancel := context.WithTimeout(context.Background(), 9*time.Minute)
-	defer cancel()
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	// A snapshot every MiB: the files of each start are a 64th of what they would be.
 	often := variant(t, "often", constants{snapshotBytes: 1 << 20})
+	ctx, cancel := context.WithTimeout(context.Background(), 9*time.Minute)
+	defer cancel()
 	c := newThree(ctx, t, map[string]string{"c1": often, "c2": often, "c3": often}, nil)
 	c.worker("w1", volley)
 

@@ -13,8 +13,9 @@ import (
 // under a supervisor that speaks an older version of its protocol. The tasks end
 // there, and the next ones are those of a new supervisor.
 func TestSurviveUpgrade(t *testing.T) {
-	f := newField(surviving(t), t, "--worker-reconnect", "30s")
+	t.Parallel()
 	old := variant(t, "v0.0.1", constants{maxSupervisorVersion: 3})
+	f := newField(bounded(t), t, "--worker-reconnect", "30s")
 	install := func(from string) {
 		t.Helper()
 		b, err := os.ReadFile(from)
@@ -67,8 +68,9 @@ func TestSurviveUpgrade(t *testing.T) {
 // supervisor says so and what to do, and harms nothing: the tasks are held while
 // others may have them, and go on with the program that they were started by.
 func TestSurviveDowngrade(t *testing.T) {
-	f := newField(surviving(t), t, "--worker-reconnect", "60s")
+	t.Parallel()
 	next := variant(t, "v9.0.0", constants{minSupervisorVersion: 9, maxSupervisorVersion: 9})
+	f := newField(bounded(t), t, "--worker-reconnect", "60s")
 	f.coordinator()
 	f.hosts["w1"].program = next
 	f.worker("w1", "--cpus", "8")

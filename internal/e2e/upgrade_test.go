@@ -36,9 +36,9 @@ func buildBefore(t *testing.T) string {
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
 	const size = 1500
+	before := buildBefore(t)
 	ctx, cancel := context.WithTimeout(context.Background(), 8*time.Minute)
 	defer cancel()
-	before := buildBefore(t)
 	programs := map[string]string{"c1": before, "c2": before, "c3": before}
 	c := newThree(ctx, t, programs, nil)
 	c.worker("w-before", before)
