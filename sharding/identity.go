@@ -226,3 +226,19 @@ func LargeDigest(name string, info fs.FileInfo) []byte {
 	_ = binary.Write(h, binary.BigEndian, [2]int64{info.Size(), info.ModTime().UnixNano()}) // a hash never fails
 	return h.Sum(nil)
 }
+
+// TracksRecords reports whether the records of a map with Map.data succeed, fail and are reused one by one,
+// even in shards. If not, a shard stays whole and in its place: the job reads its position, which may name the
+// files that it writes; or a checkpoint or a dependency belongs to it.
+func TracksRecords(spec *volleyv1.JobSpec) bool {
+	use := PlaceUseOf(spec)
+	if spec.GetSpace().GetMap().GetData() == nil || use.GetIndex() || use.GetSize() || use.GetFirst() || spec.GetCheckpoint() != nil {
+		return false
+	}
+	for _, d := range spec.GetDependsOn() {
+		if t := d.GetType(); t == volleyv1.DependencyType_DEPENDENCY_TYPE_N_TO_N || t == volleyv1.DependencyType_DEPENDENCY_TYPE_SEQUENTIAL {
+			return false
+		}
+	}
+	return true
+}

@@ -2273,7 +2273,11 @@ type ListResultsRequest struct {
 	States []JobState  `protobuf:"varint,2,rep,packed,name=states,proto3,enum=volley.v1.JobState" json:"states,omitempty"`
 	Order  ResultOrder `protobuf:"varint,3,opt,name=order,proto3,enum=volley.v1.ResultOrder" json:"order,omitempty"`
 	// 0: all.
-	Limit         uint64 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
+	Limit uint64 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
+	// Of a map with Map.data: a row for each record instead of each task. Its
+	// index is the record's number, its params are the record's fields, and its
+	// output is the row that was reported for it.
+	Records       bool `protobuf:"varint,5,opt,name=records,proto3" json:"records,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2334,6 +2338,13 @@ func (x *ListResultsRequest) GetLimit() uint64 {
 		return x.Limit
 	}
 	return 0
+}
+
+func (x *ListResultsRequest) GetRecords() bool {
+	if x != nil {
+		return x.Records
+	}
+	return false
 }
 
 type ListResultsResponse struct {
@@ -4765,12 +4776,13 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x04data\x18\x04 \x01(\fR\x04data\x12\x1d\n" +
 	"\n" +
 	"error_code\x18\x05 \x01(\x05R\terrorCode\x12\x14\n" +
-	"\x05error\x18\x06 \x01(\tR\x05error\"\x9c\x01\n" +
+	"\x05error\x18\x06 \x01(\tR\x05error\"\xb6\x01\n" +
 	"\x12ListResultsRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12+\n" +
 	"\x06states\x18\x02 \x03(\x0e2\x13.volley.v1.JobStateR\x06states\x12,\n" +
 	"\x05order\x18\x03 \x01(\x0e2\x16.volley.v1.ResultOrderR\x05order\x12\x14\n" +
-	"\x05limit\x18\x04 \x01(\x04R\x05limit\"S\n" +
+	"\x05limit\x18\x04 \x01(\x04R\x05limit\x12\x18\n" +
+	"\arecords\x18\x05 \x01(\bR\arecords\"S\n" +
 	"\x13ListResultsResponse\x12$\n" +
 	"\x04rows\x18\x01 \x03(\v2\x10.volley.v1.ChildR\x04rows\x12\x16\n" +
 	"\x06ranked\x18\x02 \x01(\x04R\x06ranked\"*\n" +

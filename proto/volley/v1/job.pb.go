@@ -337,6 +337,12 @@ const (
 	// Every file that the glob matches is a record; parameters `path`
 	// (absolute), `file`, `stem`.
 	MapFormat_MAP_FORMAT_FILES MapFormat = 4
+	// CSV with tabs, in which a quote never joins lines that are rows. Only with
+	// Map.data, as the next two.
+	MapFormat_MAP_FORMAT_TSV MapFormat = 5
+	// A JSON list of objects, each a record.
+	MapFormat_MAP_FORMAT_JSON    MapFormat = 6
+	MapFormat_MAP_FORMAT_PARQUET MapFormat = 7
 )
 
 // Enum value maps for MapFormat.
@@ -347,6 +353,9 @@ var (
 		2: "MAP_FORMAT_CSV",
 		3: "MAP_FORMAT_JSONL",
 		4: "MAP_FORMAT_FILES",
+		5: "MAP_FORMAT_TSV",
+		6: "MAP_FORMAT_JSON",
+		7: "MAP_FORMAT_PARQUET",
 	}
 	MapFormat_value = map[string]int32{
 		"MAP_FORMAT_UNSPECIFIED": 0,
@@ -354,6 +363,9 @@ var (
 		"MAP_FORMAT_CSV":         2,
 		"MAP_FORMAT_JSONL":       3,
 		"MAP_FORMAT_FILES":       4,
+		"MAP_FORMAT_TSV":         5,
+		"MAP_FORMAT_JSON":        6,
+		"MAP_FORMAT_PARQUET":     7,
 	}
 )
 
@@ -382,6 +394,59 @@ func (x MapFormat) Number() protoreflect.EnumNumber {
 // Deprecated: Use MapFormat.Descriptor instead.
 func (MapFormat) EnumDescriptor() ([]byte, []int) {
 	return file_volley_v1_job_proto_rawDescGZIP(), []int{5}
+}
+
+// OnError says what a record that fails does to its job.
+type OnError int32
+
+const (
+	// FAIL, but the key "error" of a row in results.jsonl is a column like others.
+	OnError_ON_ERROR_UNSPECIFIED OnError = 0
+	// The other records are done, then its task fails.
+	OnError_ON_ERROR_FAIL OnError = 1
+	// It is left out when its task has no attempt left, and the task succeeds.
+	OnError_ON_ERROR_SKIP OnError = 2
+)
+
+// Enum value maps for OnError.
+var (
+	OnError_name = map[int32]string{
+		0: "ON_ERROR_UNSPECIFIED",
+		1: "ON_ERROR_FAIL",
+		2: "ON_ERROR_SKIP",
+	}
+	OnError_value = map[string]int32{
+		"ON_ERROR_UNSPECIFIED": 0,
+		"ON_ERROR_FAIL":        1,
+		"ON_ERROR_SKIP":        2,
+	}
+)
+
+func (x OnError) Enum() *OnError {
+	p := new(OnError)
+	*p = x
+	return p
+}
+
+func (x OnError) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (OnError) Descriptor() protoreflect.EnumDescriptor {
+	return file_volley_v1_job_proto_enumTypes[6].Descriptor()
+}
+
+func (OnError) Type() protoreflect.EnumType {
+	return &file_volley_v1_job_proto_enumTypes[6]
+}
+
+func (x OnError) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use OnError.Descriptor instead.
+func (OnError) EnumDescriptor() ([]byte, []int) {
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{6}
 }
 
 type RetryAction int32
@@ -417,11 +482,11 @@ func (x RetryAction) String() string {
 }
 
 func (RetryAction) Descriptor() protoreflect.EnumDescriptor {
-	return file_volley_v1_job_proto_enumTypes[6].Descriptor()
+	return file_volley_v1_job_proto_enumTypes[7].Descriptor()
 }
 
 func (RetryAction) Type() protoreflect.EnumType {
-	return &file_volley_v1_job_proto_enumTypes[6]
+	return &file_volley_v1_job_proto_enumTypes[7]
 }
 
 func (x RetryAction) Number() protoreflect.EnumNumber {
@@ -430,7 +495,7 @@ func (x RetryAction) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RetryAction.Descriptor instead.
 func (RetryAction) EnumDescriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{6}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{7}
 }
 
 type DependencyType int32
@@ -472,11 +537,11 @@ func (x DependencyType) String() string {
 }
 
 func (DependencyType) Descriptor() protoreflect.EnumDescriptor {
-	return file_volley_v1_job_proto_enumTypes[7].Descriptor()
+	return file_volley_v1_job_proto_enumTypes[8].Descriptor()
 }
 
 func (DependencyType) Type() protoreflect.EnumType {
-	return &file_volley_v1_job_proto_enumTypes[7]
+	return &file_volley_v1_job_proto_enumTypes[8]
 }
 
 func (x DependencyType) Number() protoreflect.EnumNumber {
@@ -485,7 +550,7 @@ func (x DependencyType) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use DependencyType.Descriptor instead.
 func (DependencyType) EnumDescriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{7}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{8}
 }
 
 type Goal int32
@@ -521,11 +586,11 @@ func (x Goal) String() string {
 }
 
 func (Goal) Descriptor() protoreflect.EnumDescriptor {
-	return file_volley_v1_job_proto_enumTypes[8].Descriptor()
+	return file_volley_v1_job_proto_enumTypes[9].Descriptor()
 }
 
 func (Goal) Type() protoreflect.EnumType {
-	return &file_volley_v1_job_proto_enumTypes[8]
+	return &file_volley_v1_job_proto_enumTypes[9]
 }
 
 func (x Goal) Number() protoreflect.EnumNumber {
@@ -534,7 +599,7 @@ func (x Goal) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Goal.Descriptor instead.
 func (Goal) EnumDescriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{8}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{9}
 }
 
 // StoreTrouble is why a store accepts no checkpoints. Apart from AWAY, it lasts
@@ -587,11 +652,11 @@ func (x StoreTrouble) String() string {
 }
 
 func (StoreTrouble) Descriptor() protoreflect.EnumDescriptor {
-	return file_volley_v1_job_proto_enumTypes[9].Descriptor()
+	return file_volley_v1_job_proto_enumTypes[10].Descriptor()
 }
 
 func (StoreTrouble) Type() protoreflect.EnumType {
-	return &file_volley_v1_job_proto_enumTypes[9]
+	return &file_volley_v1_job_proto_enumTypes[10]
 }
 
 func (x StoreTrouble) Number() protoreflect.EnumNumber {
@@ -600,7 +665,7 @@ func (x StoreTrouble) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use StoreTrouble.Descriptor instead.
 func (StoreTrouble) EnumDescriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{9}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{10}
 }
 
 // JobSpec is everything that a job is, as the job file states it. It never
@@ -1948,7 +2013,10 @@ type Value struct {
 	// The original spelling of a number that would otherwise lose digits: 3.10,
 	// 007. Commands get it in place of the number, which it must equal. Empty:
 	// the number's default format.
-	Text          string `protobuf:"bytes,5,opt,name=text,proto3" json:"text,omitempty"`
+	Text string `protobuf:"bytes,5,opt,name=text,proto3" json:"text,omitempty"`
+	// With string_value: that is a JSON list or object, and stays one in
+	// VOLLEY_PARAMS.
+	Json          bool `protobuf:"varint,6,opt,name=json,proto3" json:"json,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2031,6 +2099,13 @@ func (x *Value) GetText() string {
 		return x.Text
 	}
 	return ""
+}
+
+func (x *Value) GetJson() bool {
+	if x != nil {
+		return x.Json
+	}
+	return false
 }
 
 type isValue_Kind interface {
@@ -2398,11 +2473,21 @@ type Map struct {
 	Format MapFormat `protobuf:"varint,2,opt,name=format,proto3,enum=volley.v1.MapFormat" json:"format,omitempty"`
 	Shard  *Shard    `protobuf:"bytes,3,opt,name=shard,proto3" json:"shard,omitempty"`
 	// The manifest: which files, how many records, where they begin. Encoded
-	// and versioned by package sharding.
+	// and versioned by package sharding. Exclusive with `data`, which job files
+	// use; a map with a manifest knows shards only, not records.
 	Manifest []byte `protobuf:"bytes,4,opt,name=manifest,proto3" json:"manifest,omitempty"`
 	// The identity of the records of each shard, 8 bytes each, for reuse. Empty
 	// above 1,048,576 shards: then the manifest as a whole is the identity.
-	ShardDigests  []byte `protobuf:"bytes,5,opt,name=shard_digests,json=shardDigests,proto3" json:"shard_digests,omitempty"`
+	ShardDigests []byte `protobuf:"bytes,5,opt,name=shard_digests,json=shardDigests,proto3" json:"shard_digests,omitempty"`
+	// The records. Exclusive with `manifest`; the fields below need it.
+	Data *DataSet `protobuf:"bytes,6,opt,name=data,proto3" json:"data,omitempty"`
+	// The command is a warm program: it is started once for each slot, and takes
+	// records on VOLLEY_SOCKET.
+	Serve   bool    `protobuf:"varint,7,opt,name=serve,proto3" json:"serve,omitempty"`
+	OnError OnError `protobuf:"varint,8,opt,name=on_error,json=onError,proto3,enum=volley.v1.OnError" json:"on_error,omitempty"`
+	// As written in the job file. Empty: detected.
+	Delimiter     string `protobuf:"bytes,9,opt,name=delimiter,proto3" json:"delimiter,omitempty"`
+	Encoding      string `protobuf:"bytes,10,opt,name=encoding,proto3" json:"encoding,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2472,6 +2557,302 @@ func (x *Map) GetShardDigests() []byte {
 	return nil
 }
 
+func (x *Map) GetData() *DataSet {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+func (x *Map) GetServe() bool {
+	if x != nil {
+		return x.Serve
+	}
+	return false
+}
+
+func (x *Map) GetOnError() OnError {
+	if x != nil {
+		return x.OnError
+	}
+	return OnError_ON_ERROR_UNSPECIFIED
+}
+
+func (x *Map) GetDelimiter() string {
+	if x != nil {
+		return x.Delimiter
+	}
+	return ""
+}
+
+func (x *Map) GetEncoding() string {
+	if x != nil {
+		return x.Encoding
+	}
+	return ""
+}
+
+// DataSet describes the records of a map. What grows with them is in blobs,
+// named by their SHA-256, so that it is stored once for all jobs that have it.
+// Records are numbered from 0, in the order of the files and within each file.
+type DataSet struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// At least 1.
+	Records uint64 `protobuf:"varint,1,opt,name=records,proto3" json:"records,omitempty"`
+	// The blob that lists the files and says where records begin.
+	Index []byte `protobuf:"bytes,2,opt,name=index,proto3" json:"index,omitempty"`
+	// The identities of all records, by content, in order. Empty for files that
+	// are too large to read at each submit.
+	Identities []*IdentityPiece `protobuf:"bytes,3,rep,name=identities,proto3" json:"identities,omitempty"`
+	// For files only: identities by path, size and modification time.
+	StatIdentities []*IdentityPiece `protobuf:"bytes,4,rep,name=stat_identities,json=statIdentities,proto3" json:"stat_identities,omitempty"`
+	// Blobs that are copies of the files of a small table.
+	Copies [][]byte `protobuf:"bytes,5,rep,name=copies,proto3" json:"copies,omitempty"`
+	// The names of the parameters of a record.
+	Columns []string `protobuf:"bytes,6,rep,name=columns,proto3" json:"columns,omitempty"`
+	// Records may have further parameters: there were too many keys to list.
+	OpenColumns bool `protobuf:"varint,7,opt,name=open_columns,json=openColumns,proto3" json:"open_columns,omitempty"`
+	// The number of tasks, and the blob that says which records each has
+	// (sharding.Layout). No blob: task i has record i. With reuse the coordinator
+	// replaces both, and forms shards from the records that are left to do.
+	Tasks  uint64 `protobuf:"varint,8,opt,name=tasks,proto3" json:"tasks,omitempty"`
+	Layout []byte `protobuf:"bytes,9,opt,name=layout,proto3" json:"layout,omitempty"`
+	// Rows that earlier jobs reported for these records, the oldest first. Set by
+	// the coordinator.
+	EarlierRows []*EarlierRows `protobuf:"bytes,10,rep,name=earlier_rows,json=earlierRows,proto3" json:"earlier_rows,omitempty"`
+	// One file that workers have to read at the submitter's path, to check that
+	// they can. Empty: there is none.
+	SharedPath    string `protobuf:"bytes,11,opt,name=shared_path,json=sharedPath,proto3" json:"shared_path,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DataSet) Reset() {
+	*x = DataSet{}
+	mi := &file_volley_v1_job_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DataSet) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DataSet) ProtoMessage() {}
+
+func (x *DataSet) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_job_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DataSet.ProtoReflect.Descriptor instead.
+func (*DataSet) Descriptor() ([]byte, []int) {
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *DataSet) GetRecords() uint64 {
+	if x != nil {
+		return x.Records
+	}
+	return 0
+}
+
+func (x *DataSet) GetIndex() []byte {
+	if x != nil {
+		return x.Index
+	}
+	return nil
+}
+
+func (x *DataSet) GetIdentities() []*IdentityPiece {
+	if x != nil {
+		return x.Identities
+	}
+	return nil
+}
+
+func (x *DataSet) GetStatIdentities() []*IdentityPiece {
+	if x != nil {
+		return x.StatIdentities
+	}
+	return nil
+}
+
+func (x *DataSet) GetCopies() [][]byte {
+	if x != nil {
+		return x.Copies
+	}
+	return nil
+}
+
+func (x *DataSet) GetColumns() []string {
+	if x != nil {
+		return x.Columns
+	}
+	return nil
+}
+
+func (x *DataSet) GetOpenColumns() bool {
+	if x != nil {
+		return x.OpenColumns
+	}
+	return false
+}
+
+func (x *DataSet) GetTasks() uint64 {
+	if x != nil {
+		return x.Tasks
+	}
+	return 0
+}
+
+func (x *DataSet) GetLayout() []byte {
+	if x != nil {
+		return x.Layout
+	}
+	return nil
+}
+
+func (x *DataSet) GetEarlierRows() []*EarlierRows {
+	if x != nil {
+		return x.EarlierRows
+	}
+	return nil
+}
+
+func (x *DataSet) GetSharedPath() string {
+	if x != nil {
+		return x.SharedPath
+	}
+	return ""
+}
+
+// IdentityPiece is a blob with 12 bytes for each of some successive records: 8
+// of its identity and 4 of its size in bytes, little endian. Where a piece ends
+// depends on the records, so versions of a data set share most pieces.
+type IdentityPiece struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Digest        []byte                 `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`
+	Records       uint32                 `protobuf:"varint,2,opt,name=records,proto3" json:"records,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *IdentityPiece) Reset() {
+	*x = IdentityPiece{}
+	mi := &file_volley_v1_job_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *IdentityPiece) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*IdentityPiece) ProtoMessage() {}
+
+func (x *IdentityPiece) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_job_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use IdentityPiece.ProtoReflect.Descriptor instead.
+func (*IdentityPiece) Descriptor() ([]byte, []int) {
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *IdentityPiece) GetDigest() []byte {
+	if x != nil {
+		return x.Digest
+	}
+	return nil
+}
+
+func (x *IdentityPiece) GetRecords() uint32 {
+	if x != nil {
+		return x.Records
+	}
+	return 0
+}
+
+// EarlierRows are the rows that one earlier job reported.
+type EarlierRows struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Job   uint64                 `protobuf:"varint,1,opt,name=job,proto3" json:"job,omitempty"`
+	// Blobs in the format of package rows, with the record numbers of that job.
+	Blobs [][]byte `protobuf:"bytes,2,rep,name=blobs,proto3" json:"blobs,omitempty"`
+	// The blob that maps those numbers to this job's (sharding.Renumbering). Rows
+	// of records that are not in it do not count.
+	Renumbering   []byte `protobuf:"bytes,3,opt,name=renumbering,proto3" json:"renumbering,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EarlierRows) Reset() {
+	*x = EarlierRows{}
+	mi := &file_volley_v1_job_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EarlierRows) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EarlierRows) ProtoMessage() {}
+
+func (x *EarlierRows) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_job_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EarlierRows.ProtoReflect.Descriptor instead.
+func (*EarlierRows) Descriptor() ([]byte, []int) {
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *EarlierRows) GetJob() uint64 {
+	if x != nil {
+		return x.Job
+	}
+	return 0
+}
+
+func (x *EarlierRows) GetBlobs() [][]byte {
+	if x != nil {
+		return x.Blobs
+	}
+	return nil
+}
+
+func (x *EarlierRows) GetRenumbering() []byte {
+	if x != nil {
+		return x.Renumbering
+	}
+	return nil
+}
+
 // Shard says how many records one task gets. Unset: one.
 type Shard struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2487,7 +2868,7 @@ type Shard struct {
 
 func (x *Shard) Reset() {
 	*x = Shard{}
-	mi := &file_volley_v1_job_proto_msgTypes[19]
+	mi := &file_volley_v1_job_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2499,7 +2880,7 @@ func (x *Shard) String() string {
 func (*Shard) ProtoMessage() {}
 
 func (x *Shard) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[19]
+	mi := &file_volley_v1_job_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2512,7 +2893,7 @@ func (x *Shard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shard.ProtoReflect.Descriptor instead.
 func (*Shard) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{19}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Shard) GetBy() isShard_By {
@@ -2593,7 +2974,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_volley_v1_job_proto_msgTypes[20]
+	mi := &file_volley_v1_job_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2605,7 +2986,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[20]
+	mi := &file_volley_v1_job_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2618,7 +2999,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{20}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Resources) GetCpuMilli() int64 {
@@ -2679,7 +3060,7 @@ type GpuRequest struct {
 
 func (x *GpuRequest) Reset() {
 	*x = GpuRequest{}
-	mi := &file_volley_v1_job_proto_msgTypes[21]
+	mi := &file_volley_v1_job_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2691,7 +3072,7 @@ func (x *GpuRequest) String() string {
 func (*GpuRequest) ProtoMessage() {}
 
 func (x *GpuRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[21]
+	mi := &file_volley_v1_job_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2704,7 +3085,7 @@ func (x *GpuRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GpuRequest.ProtoReflect.Descriptor instead.
 func (*GpuRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{21}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GpuRequest) GetShareMilli() uint32 {
@@ -2754,7 +3135,7 @@ type Retry struct {
 
 func (x *Retry) Reset() {
 	*x = Retry{}
-	mi := &file_volley_v1_job_proto_msgTypes[22]
+	mi := &file_volley_v1_job_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2766,7 +3147,7 @@ func (x *Retry) String() string {
 func (*Retry) ProtoMessage() {}
 
 func (x *Retry) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[22]
+	mi := &file_volley_v1_job_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2779,7 +3160,7 @@ func (x *Retry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retry.ProtoReflect.Descriptor instead.
 func (*Retry) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{22}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Retry) GetAttempts() int32 {
@@ -2810,7 +3191,7 @@ type RetryRule struct {
 
 func (x *RetryRule) Reset() {
 	*x = RetryRule{}
-	mi := &file_volley_v1_job_proto_msgTypes[23]
+	mi := &file_volley_v1_job_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2822,7 +3203,7 @@ func (x *RetryRule) String() string {
 func (*RetryRule) ProtoMessage() {}
 
 func (x *RetryRule) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[23]
+	mi := &file_volley_v1_job_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2835,7 +3216,7 @@ func (x *RetryRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryRule.ProtoReflect.Descriptor instead.
 func (*RetryRule) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{23}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RetryRule) GetOnExitCode() string {
@@ -2878,7 +3259,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_volley_v1_job_proto_msgTypes[24]
+	mi := &file_volley_v1_job_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2890,7 +3271,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[24]
+	mi := &file_volley_v1_job_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2903,7 +3284,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{24}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Dependency) GetJobId() string {
@@ -2932,7 +3313,7 @@ type Metric struct {
 
 func (x *Metric) Reset() {
 	*x = Metric{}
-	mi := &file_volley_v1_job_proto_msgTypes[25]
+	mi := &file_volley_v1_job_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2944,7 +3325,7 @@ func (x *Metric) String() string {
 func (*Metric) ProtoMessage() {}
 
 func (x *Metric) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[25]
+	mi := &file_volley_v1_job_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2957,7 +3338,7 @@ func (x *Metric) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Metric.ProtoReflect.Descriptor instead.
 func (*Metric) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{25}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Metric) GetName() string {
@@ -3012,7 +3393,7 @@ type Input struct {
 
 func (x *Input) Reset() {
 	*x = Input{}
-	mi := &file_volley_v1_job_proto_msgTypes[26]
+	mi := &file_volley_v1_job_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3024,7 +3405,7 @@ func (x *Input) String() string {
 func (*Input) ProtoMessage() {}
 
 func (x *Input) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[26]
+	mi := &file_volley_v1_job_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3037,7 +3418,7 @@ func (x *Input) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Input.ProtoReflect.Descriptor instead.
 func (*Input) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{26}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Input) GetPath() string {
@@ -3129,7 +3510,7 @@ type Counts struct {
 
 func (x *Counts) Reset() {
 	*x = Counts{}
-	mi := &file_volley_v1_job_proto_msgTypes[27]
+	mi := &file_volley_v1_job_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3141,7 +3522,7 @@ func (x *Counts) String() string {
 func (*Counts) ProtoMessage() {}
 
 func (x *Counts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[27]
+	mi := &file_volley_v1_job_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3154,7 +3535,7 @@ func (x *Counts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counts.ProtoReflect.Descriptor instead.
 func (*Counts) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{27}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Counts) GetSubmitted() uint64 {
@@ -3261,14 +3642,16 @@ type Job struct {
 	Cost *Money `protobuf:"bytes,27,opt,name=cost,proto3" json:"cost,omitempty"`
 	// It was submitted with keep_done: its reused results may come from another
 	// program.
-	KeptDone      bool `protobuf:"varint,28,opt,name=kept_done,json=keptDone,proto3" json:"kept_done,omitempty"`
+	KeptDone bool `protobuf:"varint,28,opt,name=kept_done,json=keptDone,proto3" json:"kept_done,omitempty"`
+	// Of a map with Map.data.
+	Records       *RecordCounts `protobuf:"bytes,29,opt,name=records,proto3" json:"records,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_volley_v1_job_proto_msgTypes[28]
+	mi := &file_volley_v1_job_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3280,7 +3663,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[28]
+	mi := &file_volley_v1_job_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3293,7 +3676,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{28}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Job) GetId() string {
@@ -3492,6 +3875,94 @@ func (x *Job) GetKeptDone() bool {
 	return false
 }
 
+func (x *Job) GetRecords() *RecordCounts {
+	if x != nil {
+		return x.Records
+	}
+	return nil
+}
+
+// RecordCounts counts the records of a map.
+type RecordCounts struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Total uint64                 `protobuf:"varint,1,opt,name=total,proto3" json:"total,omitempty"`
+	// Done by earlier jobs.
+	Reused uint64 `protobuf:"varint,2,opt,name=reused,proto3" json:"reused,omitempty"`
+	// Done by this job.
+	Done uint64 `protobuf:"varint,3,opt,name=done,proto3" json:"done,omitempty"`
+	// Failed by themselves, at their last attempt so far.
+	Failed uint64 `protobuf:"varint,4,opt,name=failed,proto3" json:"failed,omitempty"`
+	// This job or an earlier one has reported rows or errors of its records.
+	HasRows       bool `protobuf:"varint,5,opt,name=has_rows,json=hasRows,proto3" json:"has_rows,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordCounts) Reset() {
+	*x = RecordCounts{}
+	mi := &file_volley_v1_job_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordCounts) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordCounts) ProtoMessage() {}
+
+func (x *RecordCounts) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_job_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordCounts.ProtoReflect.Descriptor instead.
+func (*RecordCounts) Descriptor() ([]byte, []int) {
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *RecordCounts) GetTotal() uint64 {
+	if x != nil {
+		return x.Total
+	}
+	return 0
+}
+
+func (x *RecordCounts) GetReused() uint64 {
+	if x != nil {
+		return x.Reused
+	}
+	return 0
+}
+
+func (x *RecordCounts) GetDone() uint64 {
+	if x != nil {
+		return x.Done
+	}
+	return 0
+}
+
+func (x *RecordCounts) GetFailed() uint64 {
+	if x != nil {
+		return x.Failed
+	}
+	return 0
+}
+
+func (x *RecordCounts) GetHasRows() bool {
+	if x != nil {
+		return x.HasRows
+	}
+	return false
+}
+
 // Money is the cost of a job, in the currency of the operators' prices. A task
 // pays for its fraction of a node: the largest of its fractions of CPUs, memory
 // and GPUs.
@@ -3509,7 +3980,7 @@ type Money struct {
 
 func (x *Money) Reset() {
 	*x = Money{}
-	mi := &file_volley_v1_job_proto_msgTypes[29]
+	mi := &file_volley_v1_job_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3521,7 +3992,7 @@ func (x *Money) String() string {
 func (*Money) ProtoMessage() {}
 
 func (x *Money) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[29]
+	mi := &file_volley_v1_job_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3534,7 +4005,7 @@ func (x *Money) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Money.ProtoReflect.Descriptor instead.
 func (*Money) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{29}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Money) GetTotal() float64 {
@@ -3573,7 +4044,7 @@ type Interruptions struct {
 
 func (x *Interruptions) Reset() {
 	*x = Interruptions{}
-	mi := &file_volley_v1_job_proto_msgTypes[30]
+	mi := &file_volley_v1_job_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3585,7 +4056,7 @@ func (x *Interruptions) String() string {
 func (*Interruptions) ProtoMessage() {}
 
 func (x *Interruptions) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[30]
+	mi := &file_volley_v1_job_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3598,7 +4069,7 @@ func (x *Interruptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Interruptions.ProtoReflect.Descriptor instead.
 func (*Interruptions) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{30}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Interruptions) GetCount() uint64 {
@@ -3625,7 +4096,7 @@ type Best struct {
 
 func (x *Best) Reset() {
 	*x = Best{}
-	mi := &file_volley_v1_job_proto_msgTypes[31]
+	mi := &file_volley_v1_job_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3637,7 +4108,7 @@ func (x *Best) String() string {
 func (*Best) ProtoMessage() {}
 
 func (x *Best) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[31]
+	mi := &file_volley_v1_job_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3650,7 +4121,7 @@ func (x *Best) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Best.ProtoReflect.Descriptor instead.
 func (*Best) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{31}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Best) GetIndex() uint64 {
@@ -3697,7 +4168,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_volley_v1_job_proto_msgTypes[32]
+	mi := &file_volley_v1_job_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3709,7 +4180,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[32]
+	mi := &file_volley_v1_job_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3722,7 +4193,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{32}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Attempt) GetAttempt() uint32 {
@@ -3845,7 +4316,7 @@ type GpuUsage struct {
 
 func (x *GpuUsage) Reset() {
 	*x = GpuUsage{}
-	mi := &file_volley_v1_job_proto_msgTypes[33]
+	mi := &file_volley_v1_job_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3857,7 +4328,7 @@ func (x *GpuUsage) String() string {
 func (*GpuUsage) ProtoMessage() {}
 
 func (x *GpuUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[33]
+	mi := &file_volley_v1_job_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3870,7 +4341,7 @@ func (x *GpuUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GpuUsage.ProtoReflect.Descriptor instead.
 func (*GpuUsage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{33}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *GpuUsage) GetDevices() []string {
@@ -3983,7 +4454,7 @@ type Child struct {
 
 func (x *Child) Reset() {
 	*x = Child{}
-	mi := &file_volley_v1_job_proto_msgTypes[34]
+	mi := &file_volley_v1_job_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3995,7 +4466,7 @@ func (x *Child) String() string {
 func (*Child) ProtoMessage() {}
 
 func (x *Child) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[34]
+	mi := &file_volley_v1_job_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4008,7 +4479,7 @@ func (x *Child) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Child.ProtoReflect.Descriptor instead.
 func (*Child) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{34}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Child) GetIndex() uint64 {
@@ -4109,7 +4580,7 @@ type Saved struct {
 
 func (x *Saved) Reset() {
 	*x = Saved{}
-	mi := &file_volley_v1_job_proto_msgTypes[35]
+	mi := &file_volley_v1_job_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4121,7 +4592,7 @@ func (x *Saved) String() string {
 func (*Saved) ProtoMessage() {}
 
 func (x *Saved) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[35]
+	mi := &file_volley_v1_job_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4134,7 +4605,7 @@ func (x *Saved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saved.ProtoReflect.Descriptor instead.
 func (*Saved) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{35}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Saved) GetNumber() uint64 {
@@ -4176,7 +4647,7 @@ type Saving struct {
 
 func (x *Saving) Reset() {
 	*x = Saving{}
-	mi := &file_volley_v1_job_proto_msgTypes[36]
+	mi := &file_volley_v1_job_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4188,7 +4659,7 @@ func (x *Saving) String() string {
 func (*Saving) ProtoMessage() {}
 
 func (x *Saving) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[36]
+	mi := &file_volley_v1_job_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4201,7 +4672,7 @@ func (x *Saving) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saving.ProtoReflect.Descriptor instead.
 func (*Saving) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{36}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Saving) GetSavedAt() int64 {
@@ -4349,14 +4820,15 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x05table\x18\x06 \x01(\v2\x10.volley.v1.TableR\x05table\"I\n" +
 	"\x05Table\x12\x18\n" +
 	"\acolumns\x18\x01 \x03(\tR\acolumns\x12&\n" +
-	"\x05cells\x18\x02 \x03(\v2\x10.volley.v1.ValueR\x05cells\"\xad\x01\n" +
+	"\x05cells\x18\x02 \x03(\v2\x10.volley.v1.ValueR\x05cells\"\xc7\x01\n" +
 	"\x05Value\x12#\n" +
 	"\fstring_value\x18\x01 \x01(\tH\x00R\vstringValue\x12\x1d\n" +
 	"\tint_value\x18\x02 \x01(\x03H\x00R\bintValue\x12#\n" +
 	"\fdouble_value\x18\x03 \x01(\x01H\x00R\vdoubleValue\x12\x1f\n" +
 	"\n" +
 	"bool_value\x18\x04 \x01(\bH\x00R\tboolValue\x12\x12\n" +
-	"\x04text\x18\x05 \x01(\tR\x04textB\x06\n" +
+	"\x04text\x18\x05 \x01(\tR\x04text\x12\x18\n" +
+	"\x04json\x18\x06 \x01(\bB\x04\x80\xd3\x18\aR\x04jsonB\x06\n" +
 	"\x04kind\"\xef\x01\n" +
 	"\x05Param\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12.\n" +
@@ -4380,13 +4852,42 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x03max\x18\x02 \x01(\x03R\x03max\x12\x12\n" +
 	"\x04step\x18\x03 \x01(\x03R\x04step\x12&\n" +
 	"\x05scale\x18\x04 \x01(\x0e2\x10.volley.v1.ScaleR\x05scale\x12\x14\n" +
-	"\x05steps\x18\x05 \x01(\x04R\x05steps\"\xb0\x01\n" +
+	"\x05steps\x18\x05 \x01(\x04R\x05steps\"\xf5\x02\n" +
 	"\x03Map\x12\x12\n" +
 	"\x04over\x18\x01 \x01(\tR\x04over\x12,\n" +
 	"\x06format\x18\x02 \x01(\x0e2\x14.volley.v1.MapFormatR\x06format\x12&\n" +
 	"\x05shard\x18\x03 \x01(\v2\x10.volley.v1.ShardR\x05shard\x12\x1a\n" +
 	"\bmanifest\x18\x04 \x01(\fR\bmanifest\x12#\n" +
-	"\rshard_digests\x18\x05 \x01(\fR\fshardDigests\"Z\n" +
+	"\rshard_digests\x18\x05 \x01(\fR\fshardDigests\x12,\n" +
+	"\x04data\x18\x06 \x01(\v2\x12.volley.v1.DataSetB\x04\x80\xd3\x18\aR\x04data\x12\x1a\n" +
+	"\x05serve\x18\a \x01(\bB\x04\x80\xd3\x18\aR\x05serve\x123\n" +
+	"\bon_error\x18\b \x01(\x0e2\x12.volley.v1.OnErrorB\x04\x80\xd3\x18\aR\aonError\x12\"\n" +
+	"\tdelimiter\x18\t \x01(\tB\x04\x80\xd3\x18\aR\tdelimiter\x12 \n" +
+	"\bencoding\x18\n" +
+	" \x01(\tB\x04\x80\xd3\x18\aR\bencoding\"\xd7\x03\n" +
+	"\aDataSet\x12\x1e\n" +
+	"\arecords\x18\x01 \x01(\x04B\x04\x80\xd3\x18\aR\arecords\x12\x1a\n" +
+	"\x05index\x18\x02 \x01(\fB\x04\x80\xd3\x18\aR\x05index\x12>\n" +
+	"\n" +
+	"identities\x18\x03 \x03(\v2\x18.volley.v1.IdentityPieceB\x04\x80\xd3\x18\aR\n" +
+	"identities\x12G\n" +
+	"\x0fstat_identities\x18\x04 \x03(\v2\x18.volley.v1.IdentityPieceB\x04\x80\xd3\x18\aR\x0estatIdentities\x12\x1c\n" +
+	"\x06copies\x18\x05 \x03(\fB\x04\x80\xd3\x18\aR\x06copies\x12\x1e\n" +
+	"\acolumns\x18\x06 \x03(\tB\x04\x80\xd3\x18\aR\acolumns\x12'\n" +
+	"\fopen_columns\x18\a \x01(\bB\x04\x80\xd3\x18\aR\vopenColumns\x12\x1a\n" +
+	"\x05tasks\x18\b \x01(\x04B\x04\x80\xd3\x18\aR\x05tasks\x12\x1c\n" +
+	"\x06layout\x18\t \x01(\fB\x04\x80\xd3\x18\aR\x06layout\x12?\n" +
+	"\fearlier_rows\x18\n" +
+	" \x03(\v2\x16.volley.v1.EarlierRowsB\x04\x80\xd3\x18\aR\vearlierRows\x12%\n" +
+	"\vshared_path\x18\v \x01(\tB\x04\x80\xd3\x18\aR\n" +
+	"sharedPath\"M\n" +
+	"\rIdentityPiece\x12\x1c\n" +
+	"\x06digest\x18\x01 \x01(\fB\x04\x80\xd3\x18\aR\x06digest\x12\x1e\n" +
+	"\arecords\x18\x02 \x01(\rB\x04\x80\xd3\x18\aR\arecords\"i\n" +
+	"\vEarlierRows\x12\x16\n" +
+	"\x03job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\aR\x03job\x12\x1a\n" +
+	"\x05blobs\x18\x02 \x03(\fB\x04\x80\xd3\x18\aR\x05blobs\x12&\n" +
+	"\vrenumbering\x18\x03 \x01(\fB\x04\x80\xd3\x18\aR\vrenumbering\"Z\n" +
 	"\x05Shard\x12\x14\n" +
 	"\x04rows\x18\x01 \x01(\x04H\x00R\x04rows\x12\x16\n" +
 	"\x05bytes\x18\x02 \x01(\x04H\x00R\x05bytes\x12\x1d\n" +
@@ -4445,7 +4946,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\arunning\x18\x05 \x01(\x04R\arunning\x12\x1c\n" +
 	"\tsucceeded\x18\x06 \x01(\x04R\tsucceeded\x12\x16\n" +
 	"\x06failed\x18\a \x01(\x04R\x06failed\x12\x18\n" +
-	"\askipped\x18\b \x01(\x04R\askipped\"\x9a\a\n" +
+	"\askipped\x18\b \x01(\x04R\askipped\"\xcd\a\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -4479,7 +4980,14 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x04user\x18\x19 \x01(\tR\x04user\x12>\n" +
 	"\rinterruptions\x18\x1a \x01(\v2\x18.volley.v1.InterruptionsR\rinterruptions\x12$\n" +
 	"\x04cost\x18\x1b \x01(\v2\x10.volley.v1.MoneyR\x04cost\x12\x1b\n" +
-	"\tkept_done\x18\x1c \x01(\bR\bkeptDone\"V\n" +
+	"\tkept_done\x18\x1c \x01(\bR\bkeptDone\x121\n" +
+	"\arecords\x18\x1d \x01(\v2\x17.volley.v1.RecordCountsR\arecords\"\x83\x01\n" +
+	"\fRecordCounts\x12\x14\n" +
+	"\x05total\x18\x01 \x01(\x04R\x05total\x12\x16\n" +
+	"\x06reused\x18\x02 \x01(\x04R\x06reused\x12\x12\n" +
+	"\x04done\x18\x03 \x01(\x04R\x04done\x12\x16\n" +
+	"\x06failed\x18\x04 \x01(\x04R\x06failed\x12\x19\n" +
+	"\bhas_rows\x18\x05 \x01(\bR\ahasRows\"V\n" +
 	"\x05Money\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\x01R\x05total\x12\x1a\n" +
 	"\brepeated\x18\x02 \x01(\x01R\brepeated\x12\x1b\n" +
@@ -4586,13 +5094,20 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x05Scale\x12\x15\n" +
 	"\x11SCALE_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fSCALE_LINEAR\x10\x01\x12\r\n" +
-	"\tSCALE_LOG\x10\x02*}\n" +
+	"\tSCALE_LOG\x10\x02*\xbe\x01\n" +
 	"\tMapFormat\x12\x1a\n" +
 	"\x16MAP_FORMAT_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10MAP_FORMAT_LINES\x10\x01\x12\x12\n" +
 	"\x0eMAP_FORMAT_CSV\x10\x02\x12\x14\n" +
 	"\x10MAP_FORMAT_JSONL\x10\x03\x12\x14\n" +
-	"\x10MAP_FORMAT_FILES\x10\x04*Z\n" +
+	"\x10MAP_FORMAT_FILES\x10\x04\x12\x12\n" +
+	"\x0eMAP_FORMAT_TSV\x10\x05\x12\x13\n" +
+	"\x0fMAP_FORMAT_JSON\x10\x06\x12\x16\n" +
+	"\x12MAP_FORMAT_PARQUET\x10\a*I\n" +
+	"\aOnError\x12\x18\n" +
+	"\x14ON_ERROR_UNSPECIFIED\x10\x00\x12\x11\n" +
+	"\rON_ERROR_FAIL\x10\x01\x12\x11\n" +
+	"\rON_ERROR_SKIP\x10\x02*Z\n" +
 	"\vRetryAction\x12\x1c\n" +
 	"\x18RETRY_ACTION_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12RETRY_ACTION_RETRY\x10\x01\x12\x15\n" +
@@ -4626,8 +5141,8 @@ func file_volley_v1_job_proto_rawDescGZIP() []byte {
 	return file_volley_v1_job_proto_rawDescData
 }
 
-var file_volley_v1_job_proto_enumTypes = make([]protoimpl.EnumInfo, 10)
-var file_volley_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
+var file_volley_v1_job_proto_enumTypes = make([]protoimpl.EnumInfo, 11)
+var file_volley_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
 var file_volley_v1_job_proto_goTypes = []any{
 	(JobState)(0),            // 0: volley.v1.JobState
 	(PlacementStrategy)(0),   // 1: volley.v1.PlacementStrategy
@@ -4635,108 +5150,119 @@ var file_volley_v1_job_proto_goTypes = []any{
 	(Sampler)(0),             // 3: volley.v1.Sampler
 	(Scale)(0),               // 4: volley.v1.Scale
 	(MapFormat)(0),           // 5: volley.v1.MapFormat
-	(RetryAction)(0),         // 6: volley.v1.RetryAction
-	(DependencyType)(0),      // 7: volley.v1.DependencyType
-	(Goal)(0),                // 8: volley.v1.Goal
-	(StoreTrouble)(0),        // 9: volley.v1.StoreTrouble
-	(*JobSpec)(nil),          // 10: volley.v1.JobSpec
-	(*Secret)(nil),           // 11: volley.v1.Secret
-	(*PlaceUse)(nil),         // 12: volley.v1.PlaceUse
-	(*Checkpoint)(nil),       // 13: volley.v1.Checkpoint
-	(*CheckpointSource)(nil), // 14: volley.v1.CheckpointSource
-	(*Placement)(nil),        // 15: volley.v1.Placement
-	(*MultiNode)(nil),        // 16: volley.v1.MultiNode
-	(*NodeGroup)(nil),        // 17: volley.v1.NodeGroup
-	(*EnvVar)(nil),           // 18: volley.v1.EnvVar
-	(*Label)(nil),            // 19: volley.v1.Label
-	(*Space)(nil),            // 20: volley.v1.Space
-	(*Sweep)(nil),            // 21: volley.v1.Sweep
-	(*Table)(nil),            // 22: volley.v1.Table
-	(*Value)(nil),            // 23: volley.v1.Value
-	(*Param)(nil),            // 24: volley.v1.Param
-	(*Choices)(nil),          // 25: volley.v1.Choices
-	(*FloatRange)(nil),       // 26: volley.v1.FloatRange
-	(*IntRange)(nil),         // 27: volley.v1.IntRange
-	(*Map)(nil),              // 28: volley.v1.Map
-	(*Shard)(nil),            // 29: volley.v1.Shard
-	(*Resources)(nil),        // 30: volley.v1.Resources
-	(*GpuRequest)(nil),       // 31: volley.v1.GpuRequest
-	(*Retry)(nil),            // 32: volley.v1.Retry
-	(*RetryRule)(nil),        // 33: volley.v1.RetryRule
-	(*Dependency)(nil),       // 34: volley.v1.Dependency
-	(*Metric)(nil),           // 35: volley.v1.Metric
-	(*Input)(nil),            // 36: volley.v1.Input
-	(*Counts)(nil),           // 37: volley.v1.Counts
-	(*Job)(nil),              // 38: volley.v1.Job
-	(*Money)(nil),            // 39: volley.v1.Money
-	(*Interruptions)(nil),    // 40: volley.v1.Interruptions
-	(*Best)(nil),             // 41: volley.v1.Best
-	(*Attempt)(nil),          // 42: volley.v1.Attempt
-	(*GpuUsage)(nil),         // 43: volley.v1.GpuUsage
-	(*Child)(nil),            // 44: volley.v1.Child
-	(*Saved)(nil),            // 45: volley.v1.Saved
-	(*Saving)(nil),           // 46: volley.v1.Saving
-	(*LimitUse)(nil),         // 47: volley.v1.LimitUse
+	(OnError)(0),             // 6: volley.v1.OnError
+	(RetryAction)(0),         // 7: volley.v1.RetryAction
+	(DependencyType)(0),      // 8: volley.v1.DependencyType
+	(Goal)(0),                // 9: volley.v1.Goal
+	(StoreTrouble)(0),        // 10: volley.v1.StoreTrouble
+	(*JobSpec)(nil),          // 11: volley.v1.JobSpec
+	(*Secret)(nil),           // 12: volley.v1.Secret
+	(*PlaceUse)(nil),         // 13: volley.v1.PlaceUse
+	(*Checkpoint)(nil),       // 14: volley.v1.Checkpoint
+	(*CheckpointSource)(nil), // 15: volley.v1.CheckpointSource
+	(*Placement)(nil),        // 16: volley.v1.Placement
+	(*MultiNode)(nil),        // 17: volley.v1.MultiNode
+	(*NodeGroup)(nil),        // 18: volley.v1.NodeGroup
+	(*EnvVar)(nil),           // 19: volley.v1.EnvVar
+	(*Label)(nil),            // 20: volley.v1.Label
+	(*Space)(nil),            // 21: volley.v1.Space
+	(*Sweep)(nil),            // 22: volley.v1.Sweep
+	(*Table)(nil),            // 23: volley.v1.Table
+	(*Value)(nil),            // 24: volley.v1.Value
+	(*Param)(nil),            // 25: volley.v1.Param
+	(*Choices)(nil),          // 26: volley.v1.Choices
+	(*FloatRange)(nil),       // 27: volley.v1.FloatRange
+	(*IntRange)(nil),         // 28: volley.v1.IntRange
+	(*Map)(nil),              // 29: volley.v1.Map
+	(*DataSet)(nil),          // 30: volley.v1.DataSet
+	(*IdentityPiece)(nil),    // 31: volley.v1.IdentityPiece
+	(*EarlierRows)(nil),      // 32: volley.v1.EarlierRows
+	(*Shard)(nil),            // 33: volley.v1.Shard
+	(*Resources)(nil),        // 34: volley.v1.Resources
+	(*GpuRequest)(nil),       // 35: volley.v1.GpuRequest
+	(*Retry)(nil),            // 36: volley.v1.Retry
+	(*RetryRule)(nil),        // 37: volley.v1.RetryRule
+	(*Dependency)(nil),       // 38: volley.v1.Dependency
+	(*Metric)(nil),           // 39: volley.v1.Metric
+	(*Input)(nil),            // 40: volley.v1.Input
+	(*Counts)(nil),           // 41: volley.v1.Counts
+	(*Job)(nil),              // 42: volley.v1.Job
+	(*RecordCounts)(nil),     // 43: volley.v1.RecordCounts
+	(*Money)(nil),            // 44: volley.v1.Money
+	(*Interruptions)(nil),    // 45: volley.v1.Interruptions
+	(*Best)(nil),             // 46: volley.v1.Best
+	(*Attempt)(nil),          // 47: volley.v1.Attempt
+	(*GpuUsage)(nil),         // 48: volley.v1.GpuUsage
+	(*Child)(nil),            // 49: volley.v1.Child
+	(*Saved)(nil),            // 50: volley.v1.Saved
+	(*Saving)(nil),           // 51: volley.v1.Saving
+	(*LimitUse)(nil),         // 52: volley.v1.LimitUse
 }
 var file_volley_v1_job_proto_depIdxs = []int32{
-	18, // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
-	20, // 1: volley.v1.JobSpec.space:type_name -> volley.v1.Space
-	30, // 2: volley.v1.JobSpec.resources:type_name -> volley.v1.Resources
-	32, // 3: volley.v1.JobSpec.retry:type_name -> volley.v1.Retry
-	34, // 4: volley.v1.JobSpec.depends_on:type_name -> volley.v1.Dependency
-	35, // 5: volley.v1.JobSpec.metric:type_name -> volley.v1.Metric
-	36, // 6: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
-	19, // 7: volley.v1.JobSpec.labels:type_name -> volley.v1.Label
-	15, // 8: volley.v1.JobSpec.placement:type_name -> volley.v1.Placement
-	16, // 9: volley.v1.JobSpec.multi_node:type_name -> volley.v1.MultiNode
-	47, // 10: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
-	13, // 11: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
-	11, // 12: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
-	12, // 13: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
-	14, // 14: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
-	19, // 15: volley.v1.Placement.labels:type_name -> volley.v1.Label
+	19, // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
+	21, // 1: volley.v1.JobSpec.space:type_name -> volley.v1.Space
+	34, // 2: volley.v1.JobSpec.resources:type_name -> volley.v1.Resources
+	36, // 3: volley.v1.JobSpec.retry:type_name -> volley.v1.Retry
+	38, // 4: volley.v1.JobSpec.depends_on:type_name -> volley.v1.Dependency
+	39, // 5: volley.v1.JobSpec.metric:type_name -> volley.v1.Metric
+	40, // 6: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
+	20, // 7: volley.v1.JobSpec.labels:type_name -> volley.v1.Label
+	16, // 8: volley.v1.JobSpec.placement:type_name -> volley.v1.Placement
+	17, // 9: volley.v1.JobSpec.multi_node:type_name -> volley.v1.MultiNode
+	52, // 10: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
+	14, // 11: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
+	12, // 12: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
+	13, // 13: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
+	15, // 14: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
+	20, // 15: volley.v1.Placement.labels:type_name -> volley.v1.Label
 	1,  // 16: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
 	2,  // 17: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
-	17, // 18: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
-	18, // 19: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
-	30, // 20: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
-	21, // 21: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
-	28, // 22: volley.v1.Space.map:type_name -> volley.v1.Map
+	18, // 18: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
+	19, // 19: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
+	34, // 20: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
+	22, // 21: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
+	29, // 22: volley.v1.Space.map:type_name -> volley.v1.Map
 	3,  // 23: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
-	24, // 24: volley.v1.Sweep.params:type_name -> volley.v1.Param
-	22, // 25: volley.v1.Sweep.table:type_name -> volley.v1.Table
-	23, // 26: volley.v1.Table.cells:type_name -> volley.v1.Value
-	25, // 27: volley.v1.Param.choices:type_name -> volley.v1.Choices
-	26, // 28: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
-	27, // 29: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
-	23, // 30: volley.v1.Choices.values:type_name -> volley.v1.Value
+	25, // 24: volley.v1.Sweep.params:type_name -> volley.v1.Param
+	23, // 25: volley.v1.Sweep.table:type_name -> volley.v1.Table
+	24, // 26: volley.v1.Table.cells:type_name -> volley.v1.Value
+	26, // 27: volley.v1.Param.choices:type_name -> volley.v1.Choices
+	27, // 28: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
+	28, // 29: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
+	24, // 30: volley.v1.Choices.values:type_name -> volley.v1.Value
 	4,  // 31: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
 	4,  // 32: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
 	5,  // 33: volley.v1.Map.format:type_name -> volley.v1.MapFormat
-	29, // 34: volley.v1.Map.shard:type_name -> volley.v1.Shard
-	31, // 35: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
-	33, // 36: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
-	6,  // 37: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
-	7,  // 38: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
-	8,  // 39: volley.v1.Metric.goal:type_name -> volley.v1.Goal
-	0,  // 40: volley.v1.Job.state:type_name -> volley.v1.JobState
-	37, // 41: volley.v1.Job.counts:type_name -> volley.v1.Counts
-	19, // 42: volley.v1.Job.labels:type_name -> volley.v1.Label
-	41, // 43: volley.v1.Job.best:type_name -> volley.v1.Best
-	35, // 44: volley.v1.Job.metric:type_name -> volley.v1.Metric
-	40, // 45: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
-	39, // 46: volley.v1.Job.cost:type_name -> volley.v1.Money
-	43, // 47: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
-	0,  // 48: volley.v1.Child.state:type_name -> volley.v1.JobState
-	42, // 49: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
-	46, // 50: volley.v1.Child.saving:type_name -> volley.v1.Saving
-	45, // 51: volley.v1.Child.saved:type_name -> volley.v1.Saved
-	9,  // 52: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	53, // [53:53] is the sub-list for method output_type
-	53, // [53:53] is the sub-list for method input_type
-	53, // [53:53] is the sub-list for extension type_name
-	53, // [53:53] is the sub-list for extension extendee
-	0,  // [0:53] is the sub-list for field type_name
+	33, // 34: volley.v1.Map.shard:type_name -> volley.v1.Shard
+	30, // 35: volley.v1.Map.data:type_name -> volley.v1.DataSet
+	6,  // 36: volley.v1.Map.on_error:type_name -> volley.v1.OnError
+	31, // 37: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
+	31, // 38: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
+	32, // 39: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
+	35, // 40: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
+	37, // 41: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
+	7,  // 42: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
+	8,  // 43: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
+	9,  // 44: volley.v1.Metric.goal:type_name -> volley.v1.Goal
+	0,  // 45: volley.v1.Job.state:type_name -> volley.v1.JobState
+	41, // 46: volley.v1.Job.counts:type_name -> volley.v1.Counts
+	20, // 47: volley.v1.Job.labels:type_name -> volley.v1.Label
+	46, // 48: volley.v1.Job.best:type_name -> volley.v1.Best
+	39, // 49: volley.v1.Job.metric:type_name -> volley.v1.Metric
+	45, // 50: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
+	44, // 51: volley.v1.Job.cost:type_name -> volley.v1.Money
+	43, // 52: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
+	48, // 53: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
+	0,  // 54: volley.v1.Child.state:type_name -> volley.v1.JobState
+	47, // 55: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
+	51, // 56: volley.v1.Child.saving:type_name -> volley.v1.Saving
+	50, // 57: volley.v1.Child.saved:type_name -> volley.v1.Saved
+	10, // 58: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	59, // [59:59] is the sub-list for method output_type
+	59, // [59:59] is the sub-list for method input_type
+	59, // [59:59] is the sub-list for extension type_name
+	59, // [59:59] is the sub-list for extension extendee
+	0,  // [0:59] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }
@@ -4763,22 +5289,22 @@ func file_volley_v1_job_proto_init() {
 		(*Param_IntRange)(nil),
 		(*Param_Repeat)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[19].OneofWrappers = []any{
+	file_volley_v1_job_proto_msgTypes[22].OneofWrappers = []any{
 		(*Shard_Rows)(nil),
 		(*Shard_Bytes)(nil),
 		(*Shard_TargetMs)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[32].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[33].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[34].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[36].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[37].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[38].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[40].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_job_proto_rawDesc), len(file_volley_v1_job_proto_rawDesc)),
-			NumEnums:      10,
-			NumMessages:   37,
+			NumEnums:      11,
+			NumMessages:   41,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1569,8 +1569,10 @@ type LeaseReport struct {
 	// process and this report. Its files were uploaded in that time, which does
 	// not count as work. Empty: 0 for all.
 	PreemptedAgoMs []uint64 `protobuf:"varint,30,rep,packed,name=preempted_ago_ms,json=preemptedAgoMs,proto3" json:"preempted_ago_ms,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// What became of single records of a map. Applied before `finished`.
+	Records       []*RecordReport `protobuf:"bytes,31,rep,name=records,proto3" json:"records,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LeaseReport) Reset() {
@@ -1813,6 +1815,86 @@ func (x *LeaseReport) GetPreemptedAgoMs() []uint64 {
 	return nil
 }
 
+func (x *LeaseReport) GetRecords() []*RecordReport {
+	if x != nil {
+		return x.Records
+	}
+	return nil
+}
+
+// RecordReport says which records of a task are done or have failed, since the
+// last report. A record is named by its offset among the records of the task.
+// Where each task has one record, offset k is that of task index + k.
+type RecordReport struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Index uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	// Runs of offsets.
+	Done   []uint64 `protobuf:"varint,2,rep,packed,name=done,proto3" json:"done,omitempty"`
+	Failed []uint64 `protobuf:"varint,3,rep,packed,name=failed,proto3" json:"failed,omitempty"`
+	// Their rows and errors, in the format of package rows. At most 2 MiB.
+	Rows          []byte `protobuf:"bytes,4,opt,name=rows,proto3" json:"rows,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordReport) Reset() {
+	*x = RecordReport{}
+	mi := &file_volley_v1_worker_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordReport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordReport) ProtoMessage() {}
+
+func (x *RecordReport) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_worker_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordReport.ProtoReflect.Descriptor instead.
+func (*RecordReport) Descriptor() ([]byte, []int) {
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *RecordReport) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *RecordReport) GetDone() []uint64 {
+	if x != nil {
+		return x.Done
+	}
+	return nil
+}
+
+func (x *RecordReport) GetFailed() []uint64 {
+	if x != nil {
+		return x.Failed
+	}
+	return nil
+}
+
+func (x *RecordReport) GetRows() []byte {
+	if x != nil {
+		return x.Rows
+	}
+	return nil
+}
+
 // ConnectResponse is a message from the coordinator. Everything that is ready
 // is sent together. Order of handling: welcome, acked_seq, specs, grants,
 // revokes, the rest. (An acknowledged return and a new grant of the same index
@@ -1860,7 +1942,7 @@ type ConnectResponse struct {
 
 func (x *ConnectResponse) Reset() {
 	*x = ConnectResponse{}
-	mi := &file_volley_v1_worker_proto_msgTypes[14]
+	mi := &file_volley_v1_worker_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1872,7 +1954,7 @@ func (x *ConnectResponse) String() string {
 func (*ConnectResponse) ProtoMessage() {}
 
 func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[14]
+	mi := &file_volley_v1_worker_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1885,7 +1967,7 @@ func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectResponse.ProtoReflect.Descriptor instead.
 func (*ConnectResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{14}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ConnectResponse) GetWelcome() *Welcome {
@@ -2019,7 +2101,7 @@ type Preemption struct {
 
 func (x *Preemption) Reset() {
 	*x = Preemption{}
-	mi := &file_volley_v1_worker_proto_msgTypes[15]
+	mi := &file_volley_v1_worker_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2031,7 +2113,7 @@ func (x *Preemption) String() string {
 func (*Preemption) ProtoMessage() {}
 
 func (x *Preemption) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[15]
+	mi := &file_volley_v1_worker_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2044,7 +2126,7 @@ func (x *Preemption) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preemption.ProtoReflect.Descriptor instead.
 func (*Preemption) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{15}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Preemption) GetInMs() int64 {
@@ -2067,7 +2149,7 @@ type Revocations struct {
 
 func (x *Revocations) Reset() {
 	*x = Revocations{}
-	mi := &file_volley_v1_worker_proto_msgTypes[16]
+	mi := &file_volley_v1_worker_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2079,7 +2161,7 @@ func (x *Revocations) String() string {
 func (*Revocations) ProtoMessage() {}
 
 func (x *Revocations) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[16]
+	mi := &file_volley_v1_worker_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2092,7 +2174,7 @@ func (x *Revocations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revocations.ProtoReflect.Descriptor instead.
 func (*Revocations) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{16}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Revocations) GetSerials() []string {
@@ -2120,7 +2202,7 @@ type RevokedName struct {
 
 func (x *RevokedName) Reset() {
 	*x = RevokedName{}
-	mi := &file_volley_v1_worker_proto_msgTypes[17]
+	mi := &file_volley_v1_worker_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2132,7 +2214,7 @@ func (x *RevokedName) String() string {
 func (*RevokedName) ProtoMessage() {}
 
 func (x *RevokedName) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[17]
+	mi := &file_volley_v1_worker_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2145,7 +2227,7 @@ func (x *RevokedName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedName.ProtoReflect.Descriptor instead.
 func (*RevokedName) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{17}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RevokedName) GetName() string {
@@ -2181,7 +2263,7 @@ type GangStart struct {
 
 func (x *GangStart) Reset() {
 	*x = GangStart{}
-	mi := &file_volley_v1_worker_proto_msgTypes[18]
+	mi := &file_volley_v1_worker_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2193,7 +2275,7 @@ func (x *GangStart) String() string {
 func (*GangStart) ProtoMessage() {}
 
 func (x *GangStart) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[18]
+	mi := &file_volley_v1_worker_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2206,7 +2288,7 @@ func (x *GangStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GangStart.ProtoReflect.Descriptor instead.
 func (*GangStart) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{18}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GangStart) GetLeaseId() uint64 {
@@ -2258,7 +2340,7 @@ type GangNode struct {
 
 func (x *GangNode) Reset() {
 	*x = GangNode{}
-	mi := &file_volley_v1_worker_proto_msgTypes[19]
+	mi := &file_volley_v1_worker_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2270,7 +2352,7 @@ func (x *GangNode) String() string {
 func (*GangNode) ProtoMessage() {}
 
 func (x *GangNode) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[19]
+	mi := &file_volley_v1_worker_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2283,7 +2365,7 @@ func (x *GangNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GangNode.ProtoReflect.Descriptor instead.
 func (*GangNode) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{19}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GangNode) GetWorker() string {
@@ -2324,7 +2406,7 @@ type GetBlockRequest struct {
 
 func (x *GetBlockRequest) Reset() {
 	*x = GetBlockRequest{}
-	mi := &file_volley_v1_worker_proto_msgTypes[20]
+	mi := &file_volley_v1_worker_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2336,7 +2418,7 @@ func (x *GetBlockRequest) String() string {
 func (*GetBlockRequest) ProtoMessage() {}
 
 func (x *GetBlockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[20]
+	mi := &file_volley_v1_worker_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2349,7 +2431,7 @@ func (x *GetBlockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlockRequest.ProtoReflect.Descriptor instead.
 func (*GetBlockRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{20}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GetBlockRequest) GetSha256() []byte {
@@ -2369,7 +2451,7 @@ type GetBlockResponse struct {
 
 func (x *GetBlockResponse) Reset() {
 	*x = GetBlockResponse{}
-	mi := &file_volley_v1_worker_proto_msgTypes[21]
+	mi := &file_volley_v1_worker_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2381,7 +2463,7 @@ func (x *GetBlockResponse) String() string {
 func (*GetBlockResponse) ProtoMessage() {}
 
 func (x *GetBlockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[21]
+	mi := &file_volley_v1_worker_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2394,7 +2476,7 @@ func (x *GetBlockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlockResponse.ProtoReflect.Descriptor instead.
 func (*GetBlockResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{21}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *GetBlockResponse) GetData() []byte {
@@ -2418,7 +2500,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_volley_v1_worker_proto_msgTypes[22]
+	mi := &file_volley_v1_worker_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2430,7 +2512,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[22]
+	mi := &file_volley_v1_worker_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2443,7 +2525,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{22}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ExecRequest) GetStart() *ExecStart {
@@ -2492,7 +2574,7 @@ type ExecStart struct {
 
 func (x *ExecStart) Reset() {
 	*x = ExecStart{}
-	mi := &file_volley_v1_worker_proto_msgTypes[23]
+	mi := &file_volley_v1_worker_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2504,7 +2586,7 @@ func (x *ExecStart) String() string {
 func (*ExecStart) ProtoMessage() {}
 
 func (x *ExecStart) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[23]
+	mi := &file_volley_v1_worker_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2517,7 +2599,7 @@ func (x *ExecStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecStart.ProtoReflect.Descriptor instead.
 func (*ExecStart) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{23}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ExecStart) GetJob() uint64 {
@@ -2586,7 +2668,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_volley_v1_worker_proto_msgTypes[24]
+	mi := &file_volley_v1_worker_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2598,7 +2680,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[24]
+	mi := &file_volley_v1_worker_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2611,7 +2693,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{24}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ExecResponse) GetStdout() []byte {
@@ -2661,7 +2743,7 @@ type ExecEnd struct {
 
 func (x *ExecEnd) Reset() {
 	*x = ExecEnd{}
-	mi := &file_volley_v1_worker_proto_msgTypes[25]
+	mi := &file_volley_v1_worker_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2673,7 +2755,7 @@ func (x *ExecEnd) String() string {
 func (*ExecEnd) ProtoMessage() {}
 
 func (x *ExecEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[25]
+	mi := &file_volley_v1_worker_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2686,7 +2768,7 @@ func (x *ExecEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecEnd.ProtoReflect.Descriptor instead.
 func (*ExecEnd) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{25}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ExecEnd) GetExitCode() uint32 {
@@ -2719,7 +2801,7 @@ type GossipSettings struct {
 
 func (x *GossipSettings) Reset() {
 	*x = GossipSettings{}
-	mi := &file_volley_v1_worker_proto_msgTypes[26]
+	mi := &file_volley_v1_worker_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2731,7 +2813,7 @@ func (x *GossipSettings) String() string {
 func (*GossipSettings) ProtoMessage() {}
 
 func (x *GossipSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[26]
+	mi := &file_volley_v1_worker_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2744,7 +2826,7 @@ func (x *GossipSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipSettings.ProtoReflect.Descriptor instead.
 func (*GossipSettings) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{26}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *GossipSettings) GetRevision() uint64 {
@@ -2786,7 +2868,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_volley_v1_worker_proto_msgTypes[27]
+	mi := &file_volley_v1_worker_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2798,7 +2880,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[27]
+	mi := &file_volley_v1_worker_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2811,7 +2893,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{27}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Welcome) GetClusterId() string {
@@ -2851,7 +2933,7 @@ type WorkerJob struct {
 
 func (x *WorkerJob) Reset() {
 	*x = WorkerJob{}
-	mi := &file_volley_v1_worker_proto_msgTypes[28]
+	mi := &file_volley_v1_worker_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2863,7 +2945,7 @@ func (x *WorkerJob) String() string {
 func (*WorkerJob) ProtoMessage() {}
 
 func (x *WorkerJob) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[28]
+	mi := &file_volley_v1_worker_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2876,7 +2958,7 @@ func (x *WorkerJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerJob.ProtoReflect.Descriptor instead.
 func (*WorkerJob) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{28}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *WorkerJob) GetJob() uint64 {
@@ -2945,14 +3027,17 @@ type Grant struct {
 	// Pairs (index, number): a checkpoint that the task is known to have in a
 	// store shared by all workers. The task must not start from an older one, or
 	// from scratch. A multi-node job has one pair, with index 0, for all ranks.
-	Saved         []uint64 `protobuf:"varint,11,rep,packed,name=saved,proto3" json:"saved,omitempty"`
+	Saved []uint64 `protobuf:"varint,11,rep,packed,name=saved,proto3" json:"saved,omitempty"`
+	// Records of these tasks that are done already, and do not run again. Only
+	// `index` and `done` are set.
+	DoneRecords   []*RecordReport `protobuf:"bytes,12,rep,name=done_records,json=doneRecords,proto3" json:"done_records,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_volley_v1_worker_proto_msgTypes[29]
+	mi := &file_volley_v1_worker_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2964,7 +3049,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[29]
+	mi := &file_volley_v1_worker_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2977,7 +3062,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{29}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Grant) GetLeaseId() uint64 {
@@ -3057,6 +3142,13 @@ func (x *Grant) GetSaved() []uint64 {
 	return nil
 }
 
+func (x *Grant) GetDoneRecords() []*RecordReport {
+	if x != nil {
+		return x.DoneRecords
+	}
+	return nil
+}
+
 // Gang identifies the attempt of a multi-node job that a lease belongs to.
 type Gang struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3071,7 +3163,7 @@ type Gang struct {
 
 func (x *Gang) Reset() {
 	*x = Gang{}
-	mi := &file_volley_v1_worker_proto_msgTypes[30]
+	mi := &file_volley_v1_worker_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3083,7 +3175,7 @@ func (x *Gang) String() string {
 func (*Gang) ProtoMessage() {}
 
 func (x *Gang) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[30]
+	mi := &file_volley_v1_worker_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3096,7 +3188,7 @@ func (x *Gang) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gang.ProtoReflect.Descriptor instead.
 func (*Gang) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{30}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Gang) GetNodes() uint32 {
@@ -3130,7 +3222,7 @@ type Revoke struct {
 
 func (x *Revoke) Reset() {
 	*x = Revoke{}
-	mi := &file_volley_v1_worker_proto_msgTypes[31]
+	mi := &file_volley_v1_worker_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3142,7 +3234,7 @@ func (x *Revoke) String() string {
 func (*Revoke) ProtoMessage() {}
 
 func (x *Revoke) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[31]
+	mi := &file_volley_v1_worker_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3155,7 +3247,7 @@ func (x *Revoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revoke.ProtoReflect.Descriptor instead.
 func (*Revoke) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{31}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Revoke) GetLeaseId() uint64 {
@@ -3227,7 +3319,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_volley_v1_worker_proto_msgTypes[32]
+	mi := &file_volley_v1_worker_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3239,7 +3331,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[32]
+	mi := &file_volley_v1_worker_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3252,7 +3344,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{32}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *LogRequest) GetRequestId() uint64 {
@@ -3370,7 +3462,7 @@ type TaskOutput struct {
 
 func (x *TaskOutput) Reset() {
 	*x = TaskOutput{}
-	mi := &file_volley_v1_worker_proto_msgTypes[33]
+	mi := &file_volley_v1_worker_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3382,7 +3474,7 @@ func (x *TaskOutput) String() string {
 func (*TaskOutput) ProtoMessage() {}
 
 func (x *TaskOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[33]
+	mi := &file_volley_v1_worker_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3395,7 +3487,7 @@ func (x *TaskOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskOutput.ProtoReflect.Descriptor instead.
 func (*TaskOutput) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{33}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *TaskOutput) GetStream() LogStream {
@@ -3447,7 +3539,7 @@ type LogChunk struct {
 
 func (x *LogChunk) Reset() {
 	*x = LogChunk{}
-	mi := &file_volley_v1_worker_proto_msgTypes[34]
+	mi := &file_volley_v1_worker_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3459,7 +3551,7 @@ func (x *LogChunk) String() string {
 func (*LogChunk) ProtoMessage() {}
 
 func (x *LogChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_worker_proto_msgTypes[34]
+	mi := &file_volley_v1_worker_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3472,7 +3564,7 @@ func (x *LogChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogChunk.ProtoReflect.Descriptor instead.
 func (*LogChunk) Descriptor() ([]byte, []int) {
-	return file_volley_v1_worker_proto_rawDescGZIP(), []int{34}
+	return file_volley_v1_worker_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *LogChunk) GetRequestId() uint64 {
@@ -3633,7 +3725,7 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\bfinished\x18\x04 \x03(\x04R\bfinished\"J\n" +
 	"\x06Report\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12.\n" +
-	"\x06leases\x18\x02 \x03(\v2\x16.volley.v1.LeaseReportR\x06leases\"\x8f\a\n" +
+	"\x06leases\x18\x02 \x03(\v2\x16.volley.v1.LeaseReportR\x06leases\"\xc8\a\n" +
 	"\vLeaseReport\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x1a\n" +
 	"\bfinished\x18\x02 \x03(\x04R\bfinished\x12\x19\n" +
@@ -3669,7 +3761,13 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\n" +
 	"saved_here\x18\x1c \x01(\bR\tsavedHere\x12\"\n" +
 	"\rsaved_took_ms\x18\x1d \x03(\rR\vsavedTookMs\x12.\n" +
-	"\x10preempted_ago_ms\x18\x1e \x03(\x04B\x04\x80\xd3\x18\aR\x0epreemptedAgoMs\"\xf6\x05\n" +
+	"\x10preempted_ago_ms\x18\x1e \x03(\x04B\x04\x80\xd3\x18\aR\x0epreemptedAgoMs\x127\n" +
+	"\arecords\x18\x1f \x03(\v2\x17.volley.v1.RecordReportB\x04\x80\xd3\x18\aR\arecords\"|\n" +
+	"\fRecordReport\x12\x1a\n" +
+	"\x05index\x18\x01 \x01(\x04B\x04\x80\xd3\x18\aR\x05index\x12\x18\n" +
+	"\x04done\x18\x02 \x03(\x04B\x04\x80\xd3\x18\aR\x04done\x12\x1c\n" +
+	"\x06failed\x18\x03 \x03(\x04B\x04\x80\xd3\x18\aR\x06failed\x12\x18\n" +
+	"\x04rows\x18\x04 \x01(\fB\x04\x80\xd3\x18\aR\x04rows\"\xf6\x05\n" +
 	"\x0fConnectResponse\x12,\n" +
 	"\awelcome\x18\x01 \x01(\v2\x12.volley.v1.WelcomeR\awelcome\x12(\n" +
 	"\x04jobs\x18\x02 \x03(\v2\x14.volley.v1.WorkerJobR\x04jobs\x12(\n" +
@@ -3758,7 +3856,7 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x06job_id\x18\x02 \x01(\tR\x05jobId\x12&\n" +
 	"\x04spec\x18\x03 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12\x12\n" +
 	"\x04size\x18\x04 \x01(\x04R\x04size\x120\n" +
-	"\asecrets\x18\x05 \x03(\v2\x11.volley.v1.EnvVarB\x03\x80\x01\x01R\asecrets\"\xc0\x02\n" +
+	"\asecrets\x18\x05 \x03(\v2\x11.volley.v1.EnvVarB\x03\x80\x01\x01R\asecrets\"\xfc\x02\n" +
 	"\x05Grant\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x10\n" +
 	"\x03job\x18\x02 \x01(\x04R\x03job\x12\x18\n" +
@@ -3772,7 +3870,8 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x13device_memory_bytes\x18\t \x01(\x03R\x11deviceMemoryBytes\x12#\n" +
 	"\x04gang\x18\n" +
 	" \x01(\v2\x0f.volley.v1.GangR\x04gang\x12\x14\n" +
-	"\x05saved\x18\v \x03(\x04R\x05saved\"6\n" +
+	"\x05saved\x18\v \x03(\x04R\x05saved\x12:\n" +
+	"\fdone_records\x18\f \x03(\v2\x17.volley.v1.RecordReportR\vdoneRecords\"6\n" +
 	"\x04Gang\x12\x14\n" +
 	"\x05nodes\x18\x01 \x01(\rR\x05nodes\x12\x18\n" +
 	"\anumbers\x18\x02 \x03(\rR\anumbers\"_\n" +
@@ -3848,7 +3947,7 @@ func file_volley_v1_worker_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_worker_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_volley_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+var file_volley_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_volley_v1_worker_proto_goTypes = []any{
 	(DeviceHealth)(0),        // 0: volley.v1.DeviceHealth
 	(Outcome)(0),             // 1: volley.v1.Outcome
@@ -3866,92 +3965,95 @@ var file_volley_v1_worker_proto_goTypes = []any{
 	(*HeldLease)(nil),        // 13: volley.v1.HeldLease
 	(*Report)(nil),           // 14: volley.v1.Report
 	(*LeaseReport)(nil),      // 15: volley.v1.LeaseReport
-	(*ConnectResponse)(nil),  // 16: volley.v1.ConnectResponse
-	(*Preemption)(nil),       // 17: volley.v1.Preemption
-	(*Revocations)(nil),      // 18: volley.v1.Revocations
-	(*RevokedName)(nil),      // 19: volley.v1.RevokedName
-	(*GangStart)(nil),        // 20: volley.v1.GangStart
-	(*GangNode)(nil),         // 21: volley.v1.GangNode
-	(*GetBlockRequest)(nil),  // 22: volley.v1.GetBlockRequest
-	(*GetBlockResponse)(nil), // 23: volley.v1.GetBlockResponse
-	(*ExecRequest)(nil),      // 24: volley.v1.ExecRequest
-	(*ExecStart)(nil),        // 25: volley.v1.ExecStart
-	(*ExecResponse)(nil),     // 26: volley.v1.ExecResponse
-	(*ExecEnd)(nil),          // 27: volley.v1.ExecEnd
-	(*GossipSettings)(nil),   // 28: volley.v1.GossipSettings
-	(*Welcome)(nil),          // 29: volley.v1.Welcome
-	(*WorkerJob)(nil),        // 30: volley.v1.WorkerJob
-	(*Grant)(nil),            // 31: volley.v1.Grant
-	(*Gang)(nil),             // 32: volley.v1.Gang
-	(*Revoke)(nil),           // 33: volley.v1.Revoke
-	(*LogRequest)(nil),       // 34: volley.v1.LogRequest
-	(*TaskOutput)(nil),       // 35: volley.v1.TaskOutput
-	(*LogChunk)(nil),         // 36: volley.v1.LogChunk
-	(*PermitRequest)(nil),    // 37: volley.v1.PermitRequest
-	(*DiskShortage)(nil),     // 38: volley.v1.DiskShortage
-	(*Resources)(nil),        // 39: volley.v1.Resources
-	(*Label)(nil),            // 40: volley.v1.Label
-	(*PermitResponse)(nil),   // 41: volley.v1.PermitResponse
-	(*EnvVar)(nil),           // 42: volley.v1.EnvVar
-	(*JobSpec)(nil),          // 43: volley.v1.JobSpec
-	(LogStream)(0),           // 44: volley.v1.LogStream
+	(*RecordReport)(nil),     // 16: volley.v1.RecordReport
+	(*ConnectResponse)(nil),  // 17: volley.v1.ConnectResponse
+	(*Preemption)(nil),       // 18: volley.v1.Preemption
+	(*Revocations)(nil),      // 19: volley.v1.Revocations
+	(*RevokedName)(nil),      // 20: volley.v1.RevokedName
+	(*GangStart)(nil),        // 21: volley.v1.GangStart
+	(*GangNode)(nil),         // 22: volley.v1.GangNode
+	(*GetBlockRequest)(nil),  // 23: volley.v1.GetBlockRequest
+	(*GetBlockResponse)(nil), // 24: volley.v1.GetBlockResponse
+	(*ExecRequest)(nil),      // 25: volley.v1.ExecRequest
+	(*ExecStart)(nil),        // 26: volley.v1.ExecStart
+	(*ExecResponse)(nil),     // 27: volley.v1.ExecResponse
+	(*ExecEnd)(nil),          // 28: volley.v1.ExecEnd
+	(*GossipSettings)(nil),   // 29: volley.v1.GossipSettings
+	(*Welcome)(nil),          // 30: volley.v1.Welcome
+	(*WorkerJob)(nil),        // 31: volley.v1.WorkerJob
+	(*Grant)(nil),            // 32: volley.v1.Grant
+	(*Gang)(nil),             // 33: volley.v1.Gang
+	(*Revoke)(nil),           // 34: volley.v1.Revoke
+	(*LogRequest)(nil),       // 35: volley.v1.LogRequest
+	(*TaskOutput)(nil),       // 36: volley.v1.TaskOutput
+	(*LogChunk)(nil),         // 37: volley.v1.LogChunk
+	(*PermitRequest)(nil),    // 38: volley.v1.PermitRequest
+	(*DiskShortage)(nil),     // 39: volley.v1.DiskShortage
+	(*Resources)(nil),        // 40: volley.v1.Resources
+	(*Label)(nil),            // 41: volley.v1.Label
+	(*PermitResponse)(nil),   // 42: volley.v1.PermitResponse
+	(*EnvVar)(nil),           // 43: volley.v1.EnvVar
+	(*JobSpec)(nil),          // 44: volley.v1.JobSpec
+	(LogStream)(0),           // 45: volley.v1.LogStream
 }
 var file_volley_v1_worker_proto_depIdxs = []int32{
 	12, // 0: volley.v1.ConnectRequest.hello:type_name -> volley.v1.Hello
 	14, // 1: volley.v1.ConnectRequest.report:type_name -> volley.v1.Report
-	36, // 2: volley.v1.ConnectRequest.logs:type_name -> volley.v1.LogChunk
+	37, // 2: volley.v1.ConnectRequest.logs:type_name -> volley.v1.LogChunk
 	8,  // 3: volley.v1.ConnectRequest.samples:type_name -> volley.v1.DeviceSamples
 	7,  // 4: volley.v1.ConnectRequest.device_events:type_name -> volley.v1.DeviceEvent
 	11, // 5: volley.v1.ConnectRequest.gang_ready:type_name -> volley.v1.GangReady
 	10, // 6: volley.v1.ConnectRequest.task_samples:type_name -> volley.v1.TaskSamples
-	37, // 7: volley.v1.ConnectRequest.permits:type_name -> volley.v1.PermitRequest
+	38, // 7: volley.v1.ConnectRequest.permits:type_name -> volley.v1.PermitRequest
 	5,  // 8: volley.v1.ConnectRequest.lease_uses:type_name -> volley.v1.LeaseUse
 	4,  // 9: volley.v1.ConnectRequest.machine:type_name -> volley.v1.Machine
-	38, // 10: volley.v1.ConnectRequest.disk:type_name -> volley.v1.DiskShortage
+	39, // 10: volley.v1.ConnectRequest.disk:type_name -> volley.v1.DiskShortage
 	3,  // 11: volley.v1.ConnectRequest.left_jobs:type_name -> volley.v1.JobList
 	0,  // 12: volley.v1.Device.health:type_name -> volley.v1.DeviceHealth
 	0,  // 13: volley.v1.DeviceEvent.health:type_name -> volley.v1.DeviceHealth
 	9,  // 14: volley.v1.DeviceSamples.idle:type_name -> volley.v1.IdleTask
-	20, // 15: volley.v1.GangReady.started:type_name -> volley.v1.GangStart
-	39, // 16: volley.v1.Hello.capacity:type_name -> volley.v1.Resources
-	40, // 17: volley.v1.Hello.labels:type_name -> volley.v1.Label
+	21, // 15: volley.v1.GangReady.started:type_name -> volley.v1.GangStart
+	40, // 16: volley.v1.Hello.capacity:type_name -> volley.v1.Resources
+	41, // 17: volley.v1.Hello.labels:type_name -> volley.v1.Label
 	13, // 18: volley.v1.Hello.held:type_name -> volley.v1.HeldLease
 	6,  // 19: volley.v1.Hello.devices:type_name -> volley.v1.Device
 	4,  // 20: volley.v1.Hello.machine:type_name -> volley.v1.Machine
 	15, // 21: volley.v1.Report.leases:type_name -> volley.v1.LeaseReport
-	29, // 22: volley.v1.ConnectResponse.welcome:type_name -> volley.v1.Welcome
-	30, // 23: volley.v1.ConnectResponse.jobs:type_name -> volley.v1.WorkerJob
-	31, // 24: volley.v1.ConnectResponse.grants:type_name -> volley.v1.Grant
-	33, // 25: volley.v1.ConnectResponse.revokes:type_name -> volley.v1.Revoke
-	34, // 26: volley.v1.ConnectResponse.log_requests:type_name -> volley.v1.LogRequest
-	28, // 27: volley.v1.ConnectResponse.gossip:type_name -> volley.v1.GossipSettings
-	20, // 28: volley.v1.ConnectResponse.gang_starts:type_name -> volley.v1.GangStart
-	18, // 29: volley.v1.ConnectResponse.revoked:type_name -> volley.v1.Revocations
-	41, // 30: volley.v1.ConnectResponse.permits:type_name -> volley.v1.PermitResponse
-	17, // 31: volley.v1.ConnectResponse.preemption:type_name -> volley.v1.Preemption
-	3,  // 32: volley.v1.ConnectResponse.unneeded_jobs:type_name -> volley.v1.JobList
-	19, // 33: volley.v1.Revocations.names:type_name -> volley.v1.RevokedName
-	21, // 34: volley.v1.GangStart.nodes:type_name -> volley.v1.GangNode
-	25, // 35: volley.v1.ExecRequest.start:type_name -> volley.v1.ExecStart
-	42, // 36: volley.v1.ExecStart.env:type_name -> volley.v1.EnvVar
-	27, // 37: volley.v1.ExecResponse.end:type_name -> volley.v1.ExecEnd
-	43, // 38: volley.v1.WorkerJob.spec:type_name -> volley.v1.JobSpec
-	42, // 39: volley.v1.WorkerJob.secrets:type_name -> volley.v1.EnvVar
-	32, // 40: volley.v1.Grant.gang:type_name -> volley.v1.Gang
-	44, // 41: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
-	44, // 42: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
-	44, // 43: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
-	2,  // 44: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
-	24, // 45: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
-	22, // 46: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
-	16, // 47: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
-	26, // 48: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
-	23, // 49: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
-	47, // [47:50] is the sub-list for method output_type
-	44, // [44:47] is the sub-list for method input_type
-	44, // [44:44] is the sub-list for extension type_name
-	44, // [44:44] is the sub-list for extension extendee
-	0,  // [0:44] is the sub-list for field type_name
+	16, // 22: volley.v1.LeaseReport.records:type_name -> volley.v1.RecordReport
+	30, // 23: volley.v1.ConnectResponse.welcome:type_name -> volley.v1.Welcome
+	31, // 24: volley.v1.ConnectResponse.jobs:type_name -> volley.v1.WorkerJob
+	32, // 25: volley.v1.ConnectResponse.grants:type_name -> volley.v1.Grant
+	34, // 26: volley.v1.ConnectResponse.revokes:type_name -> volley.v1.Revoke
+	35, // 27: volley.v1.ConnectResponse.log_requests:type_name -> volley.v1.LogRequest
+	29, // 28: volley.v1.ConnectResponse.gossip:type_name -> volley.v1.GossipSettings
+	21, // 29: volley.v1.ConnectResponse.gang_starts:type_name -> volley.v1.GangStart
+	19, // 30: volley.v1.ConnectResponse.revoked:type_name -> volley.v1.Revocations
+	42, // 31: volley.v1.ConnectResponse.permits:type_name -> volley.v1.PermitResponse
+	18, // 32: volley.v1.ConnectResponse.preemption:type_name -> volley.v1.Preemption
+	3,  // 33: volley.v1.ConnectResponse.unneeded_jobs:type_name -> volley.v1.JobList
+	20, // 34: volley.v1.Revocations.names:type_name -> volley.v1.RevokedName
+	22, // 35: volley.v1.GangStart.nodes:type_name -> volley.v1.GangNode
+	26, // 36: volley.v1.ExecRequest.start:type_name -> volley.v1.ExecStart
+	43, // 37: volley.v1.ExecStart.env:type_name -> volley.v1.EnvVar
+	28, // 38: volley.v1.ExecResponse.end:type_name -> volley.v1.ExecEnd
+	44, // 39: volley.v1.WorkerJob.spec:type_name -> volley.v1.JobSpec
+	43, // 40: volley.v1.WorkerJob.secrets:type_name -> volley.v1.EnvVar
+	33, // 41: volley.v1.Grant.gang:type_name -> volley.v1.Gang
+	16, // 42: volley.v1.Grant.done_records:type_name -> volley.v1.RecordReport
+	45, // 43: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
+	45, // 44: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
+	45, // 45: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
+	2,  // 46: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
+	25, // 47: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
+	23, // 48: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
+	17, // 49: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
+	27, // 50: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
+	24, // 51: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
+	49, // [49:52] is the sub-list for method output_type
+	46, // [46:49] is the sub-list for method input_type
+	46, // [46:46] is the sub-list for extension type_name
+	46, // [46:46] is the sub-list for extension extendee
+	0,  // [0:46] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_worker_proto_init() }
@@ -3969,7 +4071,7 @@ func file_volley_v1_worker_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_worker_proto_rawDesc), len(file_volley_v1_worker_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   35,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

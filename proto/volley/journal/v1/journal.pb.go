@@ -747,7 +747,12 @@ type Submit struct {
 	ShownReasons bool `protobuf:"varint,10,opt,name=shown_reasons,json=shownReasons,proto3" json:"shown_reasons,omitempty"`
 	// Its reused results may come from another program. They count as done only
 	// for a later submit with keep_done.
-	KeptDone      bool `protobuf:"varint,11,opt,name=kept_done,json=keptDone,proto3" json:"kept_done,omitempty"`
+	KeptDone bool `protobuf:"varint,11,opt,name=kept_done,json=keptDone,proto3" json:"kept_done,omitempty"`
+	// Of a map: records that earlier jobs have done, in tasks that are not reused.
+	// Only `index` and `done` are set.
+	DoneRecords []*v1.RecordReport `protobuf:"bytes,12,rep,name=done_records,json=doneRecords,proto3" json:"done_records,omitempty"`
+	// Of a map: how many records earlier jobs have done, in all tasks.
+	ReusedRecords uint64 `protobuf:"varint,13,opt,name=reused_records,json=reusedRecords,proto3" json:"reused_records,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -857,6 +862,20 @@ func (x *Submit) GetKeptDone() bool {
 		return x.KeptDone
 	}
 	return false
+}
+
+func (x *Submit) GetDoneRecords() []*v1.RecordReport {
+	if x != nil {
+		return x.DoneRecords
+	}
+	return nil
+}
+
+func (x *Submit) GetReusedRecords() uint64 {
+	if x != nil {
+		return x.ReusedRecords
+	}
+	return 0
 }
 
 type Depend struct {
@@ -4938,7 +4957,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\aoutputs\x18\x02 \x03(\x04R\aoutputs\"%\n" +
 	"\x04Init\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\x85\x03\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\xf4\x03\n" +
 	"\x06Submit\x12&\n" +
 	"\x04spec\x18\x01 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x04R\x04size\x12\x14\n" +
@@ -4952,7 +4971,9 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\aorigins\x18\t \x01(\bB\x04\x80\xd3\x18\aR\aorigins\x12)\n" +
 	"\rshown_reasons\x18\n" +
 	" \x01(\bB\x04\x80\xd3\x18\aR\fshownReasons\x12!\n" +
-	"\tkept_done\x18\v \x01(\bB\x04\x80\xd3\x18\aR\bkeptDone\"n\n" +
+	"\tkept_done\x18\v \x01(\bB\x04\x80\xd3\x18\aR\bkeptDone\x12@\n" +
+	"\fdone_records\x18\f \x03(\v2\x17.volley.v1.RecordReportB\x04\x80\xd3\x18\aR\vdoneRecords\x12+\n" +
+	"\x0ereused_records\x18\r \x01(\x04B\x04\x80\xd3\x18\aR\rreusedRecords\"n\n" +
 	"\x06Depend\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\x04R\x03job\x12\x19\n" +
 	"\x05index\x18\x02 \x01(\x04H\x00R\x05index\x88\x01\x01\x12-\n" +
@@ -5370,17 +5391,18 @@ var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(*SnapshotEnd)(nil),      // 52: volley.journal.v1.SnapshotEnd
 	(*Access)(nil),           // 53: volley.journal.v1.Access
 	(*v1.JobSpec)(nil),       // 54: volley.v1.JobSpec
-	(v1.DependencyType)(0),   // 55: volley.v1.DependencyType
-	(*v1.Hello)(nil),         // 56: volley.v1.Hello
-	(*v1.Report)(nil),        // 57: volley.v1.Report
-	(*v1.Machine)(nil),       // 58: volley.v1.Machine
-	(*v1.DeviceEvent)(nil),   // 59: volley.v1.DeviceEvent
-	(*v1.Queue)(nil),         // 60: volley.v1.Queue
-	(*v1.Limit)(nil),         // 61: volley.v1.Limit
-	(*v1.LimitUsage)(nil),    // 62: volley.v1.LimitUsage
-	(*v1.LeaseUse)(nil),      // 63: volley.v1.LeaseUse
-	(*SnapshotAccess)(nil),   // 64: volley.journal.v1.SnapshotAccess
-	(*v1.Device)(nil),        // 65: volley.v1.Device
+	(*v1.RecordReport)(nil),  // 55: volley.v1.RecordReport
+	(v1.DependencyType)(0),   // 56: volley.v1.DependencyType
+	(*v1.Hello)(nil),         // 57: volley.v1.Hello
+	(*v1.Report)(nil),        // 58: volley.v1.Report
+	(*v1.Machine)(nil),       // 59: volley.v1.Machine
+	(*v1.DeviceEvent)(nil),   // 60: volley.v1.DeviceEvent
+	(*v1.Queue)(nil),         // 61: volley.v1.Queue
+	(*v1.Limit)(nil),         // 62: volley.v1.Limit
+	(*v1.LimitUsage)(nil),    // 63: volley.v1.LimitUsage
+	(*v1.LeaseUse)(nil),      // 64: volley.v1.LeaseUse
+	(*SnapshotAccess)(nil),   // 65: volley.journal.v1.SnapshotAccess
+	(*v1.Device)(nil),        // 66: volley.v1.Device
 }
 var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	1,  // 0: volley.journal.v1.Batch.entries:type_name -> volley.journal.v1.Entry
@@ -5417,48 +5439,49 @@ var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	54, // 31: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
 	5,  // 32: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
 	6,  // 33: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
-	55, // 34: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
-	56, // 35: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
-	57, // 36: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
-	58, // 37: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
-	59, // 38: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
-	23, // 39: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
-	60, // 40: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
-	61, // 41: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
-	32, // 42: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
-	31, // 43: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
-	62, // 44: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
-	33, // 45: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
-	63, // 46: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
-	38, // 47: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
-	39, // 48: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
-	45, // 49: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
-	48, // 50: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
-	50, // 51: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
-	52, // 52: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
-	42, // 53: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
-	43, // 54: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
-	40, // 55: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
-	64, // 56: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
-	56, // 57: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
-	44, // 58: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
-	41, // 59: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
-	65, // 60: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
-	60, // 61: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
-	61, // 62: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
-	32, // 63: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
-	31, // 64: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
-	54, // 65: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
-	5,  // 66: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
-	46, // 67: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
-	47, // 68: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
-	49, // 69: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
-	51, // 70: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
-	71, // [71:71] is the sub-list for method output_type
-	71, // [71:71] is the sub-list for method input_type
-	71, // [71:71] is the sub-list for extension type_name
-	71, // [71:71] is the sub-list for extension extendee
-	0,  // [0:71] is the sub-list for field type_name
+	55, // 34: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
+	56, // 35: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
+	57, // 36: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
+	58, // 37: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
+	59, // 38: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
+	60, // 39: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
+	23, // 40: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
+	61, // 41: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
+	62, // 42: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
+	32, // 43: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
+	31, // 44: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
+	63, // 45: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
+	33, // 46: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
+	64, // 47: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
+	38, // 48: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
+	39, // 49: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
+	45, // 50: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
+	48, // 51: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
+	50, // 52: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
+	52, // 53: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
+	42, // 54: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
+	43, // 55: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
+	40, // 56: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
+	65, // 57: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
+	57, // 58: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
+	44, // 59: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
+	41, // 60: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
+	66, // 61: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
+	61, // 62: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
+	62, // 63: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
+	32, // 64: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
+	31, // 65: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
+	54, // 66: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
+	5,  // 67: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
+	46, // 68: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
+	47, // 69: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
+	49, // 70: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
+	51, // 71: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
+	72, // [72:72] is the sub-list for method output_type
+	72, // [72:72] is the sub-list for method input_type
+	72, // [72:72] is the sub-list for extension type_name
+	72, // [72:72] is the sub-list for extension extendee
+	0,  // [0:72] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_journal_proto_init() }

@@ -1,0 +1,170 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package sharding
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"sort"
+)
+
+// MaxRecords is the largest number of records of a data set.
+const MaxRecords = 1<<32 - 1
+
+// layoutVersion is the first byte of an encoded Layout.
+const layoutVersion = 1
+
+// Layout says which records each task of a map has. Every record belongs to one task, and no task is
+// empty. The records of all tasks, one task after the other, form a sequence; a position is an index into it.
+// Its size grows with the number of runs of successive records, and of tasks of different sizes.
+//
+// It is immutable and safe for concurrent use.
+type Layout struct {
+	// cuts are the boundaries of the tasks, as positions.
+	cuts cutList
+	// Run r of the sequence begins at position start[r] with record first[r]. start has one more
+	// element, the number of records.
+	start, first []uint32
+}
+
+// OneRecordEach returns the layout in which task i has record i. records is from 1 to MaxRecords.
+func OneRecordEach(records uint64) *Layout {
+	l := &Layout{start: []uint32{0, uint32(records)}, first: []uint32{0}}
+	l.cuts.add(1, records)
+	return l
+}
+
+// Tasks is the number of tasks.
+func (l *Layout) Tasks() uint64 { return l.cuts.len() }
+
+// Records is the number of records.
+func (l *Layout) Records() uint64 { return uint64(l.start[len(l.start)-1]) }
+
+// Positions returns the positions of the records of count tasks from task on, which must exist.
+func (l *Layout) Positions(task, count uint64) Run {
+	first := l.taskStart(task)
+	return Run{first, l.taskStart(task+count) - first}
+}
+
+// taskStart is the position of a task's first record, or for Tasks the number of records.
+func (l *Layout) taskStart(task uint64) uint64 {
+	c := &l.cuts
+	r := sort.Search(len(c.shard), func(r int) bool { return c.shard[r] > task }) - 1
+	if r == len(c.shard)-1 {
+		return c.rec[r]
+	}
+	return c.rec[r] + (task-c.shard[r])*c.recordsPerShard(r)
+}
+
+// TaskAt returns the task that has a position, which must be below Records.
+func (l *Layout) TaskAt(position uint64) uint64 {
+	c := &l.cuts
+	r := sort.Search(len(c.rec), func(r int) bool { return c.rec[r] > position }) - 1
+	return c.shard[r] + (position-c.rec[r])/c.recordsPerShard(r)
+}
+
+// AppendRecords appends the runs of records at some positions, which must exist.
+func (l *Layout) AppendRecords(dst []Run, positions Run) []Run {
+	r := sort.Search(len(l.start), func(r int) bool { return uint64(l.start[r]) > positions.First }) - 1
+	for at := positions.First; at < positions.End(); r++ {
+		end := min(positions.End(), uint64(l.start[r+1]))
+		dst = append(dst, Run{uint64(l.first[r]) + at - uint64(l.start[r]), end - at})
+		at = end
+	}
+	return dst
+}
+
+// Encode is the binary form: a version byte, then varints. The number of runs of equal tasks and for each
+// its records per task and its tasks; the number of runs of records and for each its first and its count.
+func (l *Layout) Encode() []byte {
+	b := binary.AppendUvarint([]byte{layoutVersion}, uint64(len(l.cuts.shard)-1))
+	for r := range len(l.cuts.shard) - 1 {
+		b = binary.AppendUvarint(binary.AppendUvarint(b, l.cuts.recordsPerShard(r)), l.cuts.shard[r+1]-l.cuts.shard[r])
+	}
+	b = binary.AppendUvarint(b, uint64(len(l.first)))
+	for r, first := range l.first {
+		b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(first)), uint64(l.start[r+1]-l.start[r]))
+	}
+	return b
+}
+
+var errLayout = errors.New("the layout of the map's tasks is damaged")
+
+// ParseLayout is the inverse of Encode. It checks that all records exist, but not that each occurs once.
+func ParseLayout(b []byte) (*Layout, error) {
+	if len(b) == 0 {
+		return nil, errLayout
+	}
+	if b[0] != layoutVersion {
+		return nil, fmt.Errorf("the layout of the map's tasks has version %d; this program reads %d", b[0], layoutVersion)
+	}
+	b = b[1:]
+	ok := true
+	next := func() uint64 {
+		v, n := binary.Uvarint(b)
+		if ok = ok && n > 0 && v <= MaxRecords; !ok {
+			return 0
+		}
+		b = b[n:]
+		return v
+	}
+	l := &Layout{start: []uint32{0}}
+	for n := next(); n > 0 && ok; n-- {
+		per, tasks := next(), next()
+		ok = ok && l.cuts.add(per, tasks)
+	}
+	if !ok || l.cuts.len() == 0 || l.taskStart(l.Tasks()) > MaxRecords {
+		return nil, errLayout
+	}
+	records := l.taskStart(l.Tasks())
+	for n := next(); n > 0 && ok; n-- {
+		first, count := next(), next()
+		ok = ok && count > 0 && first+count <= records && l.Records()+count <= records
+		l.first, l.start = append(l.first, uint32(first)), append(l.start, uint32(l.Records()+count))
+	}
+	if !ok || len(b) > 0 || l.Records() != records {
+		return nil, errLayout
+	}
+	return l, nil
+}
+
+// LayoutBuilder makes a Layout, task by task. The zero value is ready to use.
+type LayoutBuilder struct {
+	layout Layout
+	open   uint64 // records of the task that is not ended
+}
+
+// Add gives records to the current task. All tasks together have at most MaxRecords.
+func (b *LayoutBuilder) Add(records Run) {
+	l := &b.layout
+	if l.start == nil {
+		l.start = []uint32{0}
+	}
+	if records.Count == 0 {
+		return
+	}
+	b.open += records.Count
+	if n := len(l.first); n > 0 && uint64(l.first[n-1])+uint64(l.start[n]-l.start[n-1]) == records.First {
+		l.start[n] += uint32(records.Count)
+		return
+	}
+	l.first, l.start = append(l.first, uint32(records.First)), append(l.start, uint32(l.Records()+records.Count))
+}
+
+// EndTask ends the current task, unless it has no record.
+func (b *LayoutBuilder) EndTask() {
+	if b.open > 0 {
+		b.layout.cuts.add(b.open, 1)
+		b.open = 0
+	}
+}
+
+// Tasks is the number of tasks that are ended, and so the index of the current one.
+func (b *LayoutBuilder) Tasks() uint64 { return b.layout.Tasks() }
+
+// Layout ends the current task and returns the layout, which must have a record. The builder is not used afterwards.
+func (b *LayoutBuilder) Layout() *Layout {
+	b.EndTask()
+	return &b.layout
+}
