@@ -2486,8 +2486,11 @@ type Map struct {
 	Serve   bool    `protobuf:"varint,7,opt,name=serve,proto3" json:"serve,omitempty"`
 	OnError OnError `protobuf:"varint,8,opt,name=on_error,json=onError,proto3,enum=volley.v1.OnError" json:"on_error,omitempty"`
 	// As written in the job file. Empty: detected.
-	Delimiter     string `protobuf:"bytes,9,opt,name=delimiter,proto3" json:"delimiter,omitempty"`
-	Encoding      string `protobuf:"bytes,10,opt,name=encoding,proto3" json:"encoding,omitempty"`
+	Delimiter string `protobuf:"bytes,9,opt,name=delimiter,proto3" json:"delimiter,omitempty"`
+	Encoding  string `protobuf:"bytes,10,opt,name=encoding,proto3" json:"encoding,omitempty"`
+	// With `serve`: the program reads records from its standard input instead, one
+	// JSON object a line, and prints one row a line, in the same order.
+	ServeLines    bool `protobuf:"varint,11,opt,name=serve_lines,json=serveLines,proto3" json:"serve_lines,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2590,6 +2593,13 @@ func (x *Map) GetEncoding() string {
 		return x.Encoding
 	}
 	return ""
+}
+
+func (x *Map) GetServeLines() bool {
+	if x != nil {
+		return x.ServeLines
+	}
+	return false
 }
 
 // DataSet describes the records of a map. What grows with them is in blobs,
@@ -4852,7 +4862,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x03max\x18\x02 \x01(\x03R\x03max\x12\x12\n" +
 	"\x04step\x18\x03 \x01(\x03R\x04step\x12&\n" +
 	"\x05scale\x18\x04 \x01(\x0e2\x10.volley.v1.ScaleR\x05scale\x12\x14\n" +
-	"\x05steps\x18\x05 \x01(\x04R\x05steps\"\xf5\x02\n" +
+	"\x05steps\x18\x05 \x01(\x04R\x05steps\"\x9c\x03\n" +
 	"\x03Map\x12\x12\n" +
 	"\x04over\x18\x01 \x01(\tR\x04over\x12,\n" +
 	"\x06format\x18\x02 \x01(\x0e2\x14.volley.v1.MapFormatR\x06format\x12&\n" +
@@ -4864,7 +4874,9 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\bon_error\x18\b \x01(\x0e2\x12.volley.v1.OnErrorB\x04\x80\xd3\x18\aR\aonError\x12\"\n" +
 	"\tdelimiter\x18\t \x01(\tB\x04\x80\xd3\x18\aR\tdelimiter\x12 \n" +
 	"\bencoding\x18\n" +
-	" \x01(\tB\x04\x80\xd3\x18\aR\bencoding\"\xd7\x03\n" +
+	" \x01(\tB\x04\x80\xd3\x18\aR\bencoding\x12%\n" +
+	"\vserve_lines\x18\v \x01(\bB\x04\x80\xd3\x18\aR\n" +
+	"serveLines\"\xd7\x03\n" +
 	"\aDataSet\x12\x1e\n" +
 	"\arecords\x18\x01 \x01(\x04B\x04\x80\xd3\x18\aR\arecords\x12\x1a\n" +
 	"\x05index\x18\x02 \x01(\fB\x04\x80\xd3\x18\aR\x05index\x12>\n" +
