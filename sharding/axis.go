@@ -141,17 +141,14 @@ func choicesAxis(path string, list []*volleyv1.Value, rules axisRules) (axis, er
 // checkValue refuses a value that cannot be passed to a task.
 func checkValue(path string, v Value) error {
 	const most = 64 << 10
-	switch v.kind {
-	case KindString:
-		switch {
-		case len(v.str) > most:
-			return errAt(path, clipText(v.str), "has %d bytes; a value has at most %d", len(v.str), most)
-		case !utf8.ValidString(v.str):
-			return errAt(path, strconv.QuoteToASCII(clipText(v.str)), "is not valid UTF-8")
-		case strings.IndexByte(v.str, 0) >= 0:
-			return errAt(path, v.str, "has a NUL byte, which no command line can carry")
-		}
-	case KindFloat:
+	switch {
+	case len(v.str) > most:
+		return errAt(path, clipText(v.str), "has %d bytes; a value has at most %d", len(v.str), most)
+	case !utf8.ValidString(v.str):
+		return errAt(path, strconv.QuoteToASCII(clipText(v.str)), "is not valid UTF-8")
+	case strings.IndexByte(v.str, 0) >= 0:
+		return errAt(path, v.str, "has a NUL byte, which no command line can carry")
+	case v.kind == KindFloat:
 		return checkFinite(path, v.Float())
 	}
 	return nil

@@ -43,14 +43,17 @@ func equal(a, b Value, negate bool) Value {
 		return Value{}
 	}
 	same := false
-	if a.isNumber() && b.isNumber() {
+	switch {
+	case a.isNumber() && b.isNumber():
 		c, ok := compareNumbers(a, b)
 		if !ok {
 			return Value{}
 		}
 		same = c == 0
-	} else {
-		same = a == b
+	case a.kind == KindBool && b.kind == KindBool:
+		same = a.bits == b.bits
+	case a.isText() && b.isText():
+		same = a.String() == b.String()
 	}
 	return BoolValue(same != negate)
 }
@@ -64,17 +67,17 @@ func compareOrdered(a, b Value, test func(int) bool) Value {
 			return Value{}
 		}
 		return BoolValue(test(c))
-	case a.kind == KindString && b.kind == KindString:
-		return BoolValue(test(strings.Compare(a.str, b.str)))
+	case a.isText() && b.isText():
+		return BoolValue(test(strings.Compare(a.String(), b.String())))
 	}
 	return Value{}
 }
 
 func stringTest(a, b Value, test func(s, part string) bool) Value {
-	if a.kind != KindString || b.kind != KindString {
+	if !a.isText() || !b.isText() {
 		return Value{}
 	}
-	return BoolValue(test(a.str, b.str))
+	return BoolValue(test(a.String(), b.String()))
 }
 
 // arithmetic computes in integers while the result fits, and otherwise in

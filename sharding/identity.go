@@ -163,9 +163,13 @@ func appendParams(b []byte, p Point) []byte {
 		if !v.Present() {
 			continue
 		}
-		b = appendField(b, p.names.list[i])
+		b = appendField(b, p.names.written(i))
 		if v.kind != KindString && v.str != "" { // a task can tell 0.10 from 0.1
 			b = appendField(append(b, 'w'), v.str)
+			continue
+		}
+		if v.isJSON {
+			b = appendField(append(b, 'j'), v.str)
 			continue
 		}
 		switch v = v.Canonical(); v.kind {

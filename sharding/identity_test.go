@@ -136,7 +136,7 @@ func TestIdentityOfValues(t *testing.T) {
 	different := []Value{
 		{},
 		IntValue(0), IntValue(1), StringValue("1"), BoolValue(true), StringValue("true"), FloatValue(1.5), StringValue("1.5"),
-		FloatValue(2).withSpelling("2.0"), StringValue("2.0"), IntValue(7).withSpelling("007"), IntValue(7), StringValue("007"),
+		FloatValue(2).asWritten(&volleyv1.Value{Text: "2.0"}), StringValue("2.0"), IntValue(7).asWritten(&volleyv1.Value{Text: "007"}), IntValue(7), StringValue("007"),
 		StringValue(""), IntValue(1 << 53), IntValue(1<<53 + 1), BoolValue(false),
 	}
 	seen := map[ID]Value{}

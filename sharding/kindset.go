@@ -16,6 +16,9 @@ const (
 )
 
 func kindSetOf(v Value) kindSet {
+	if v.inText {
+		return kindString | kindSetOf(Value{kind: v.kind})
+	}
 	switch v.kind {
 	case KindString:
 		return kindString

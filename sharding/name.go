@@ -42,13 +42,20 @@ func ReservedName(name string) bool {
 	return name == "index" || name == "attempt" || name == "job"
 }
 
+// BuiltinName reports whether name is a built-in placeholder of any kind of job.
+// Those that are no ReservedName give way to a parameter of their name.
+func BuiltinName(name string) bool {
+	return ReservedName(name) || name == "size" || name == "count" || name == "first" || name == "records"
+}
+
+const maxNameBytes = 128
+
 func checkName(path, name string) error {
-	const most = 128
 	switch {
 	case name == "":
 		return errAt(path, "", "a parameter has an empty name")
-	case len(name) > most:
-		return errAt(path, clipText(name), "a parameter name has %d bytes; at most %d", len(name), most)
+	case len(name) > maxNameBytes:
+		return errAt(path, clipText(name), "a parameter name has %d bytes; at most %d", len(name), maxNameBytes)
 	case !ValidName(name):
 		return errAt(path, name, "not a parameter name: a letter or '_', then letters, digits and '_'")
 	case ReservedName(name):

@@ -23,6 +23,24 @@ type paramNameTable struct {
 	// identities.
 	sorted []int
 	index  map[string]int
+	// headers is nil unless list has aliases of a table's columns, and some differ.
+	headers []headerName
+}
+
+// headerName is the name of a parameter in the header of its table.
+type headerName struct {
+	name string
+	// Programs rely on the alias first_name as a key of VOLLEY_PARAMS, and on the
+	// variable VOLLEY_PARAM_SIZE although the alias is size_.
+	aliasIsKey, isVariable bool
+}
+
+// written returns the name of parameter i as its user wrote it.
+func (n *paramNameTable) written(i int) string {
+	if n.headers != nil {
+		return n.headers[i].name
+	}
+	return n.list[i]
 }
 
 func newParamNameTable(list []string) *paramNameTable {
@@ -60,13 +78,17 @@ func NewPoint(nameList []string, values []Value) (Point, error) {
 	return Point{names: newParamNameTable(slices.Clone(nameList)), values: slices.Clone(values)}, nil
 }
 
-// Get returns the value of a parameter; false when the point has none.
+// Get returns the value of a parameter, by its alias or its name in the header;
+// false when the point has none.
 func (p Point) Get(name string) (Value, bool) {
 	if p.names == nil {
 		return Value{}, false
 	}
 	i, ok := p.names.index[name]
-	if !ok || !p.values[i].Present() {
+	if !ok {
+		i = slices.IndexFunc(p.names.headers, func(h headerName) bool { return h.name == name })
+	}
+	if i < 0 || !p.values[i].Present() {
 		return Value{}, false
 	}
 	return p.values[i], true
@@ -92,11 +114,18 @@ func (p Point) Names() []string {
 	return list
 }
 
-// All iterates over name and value in the order of declaration.
+// All iterates over name and value in the order of declaration. The names are
+// those of environment variables: aliases, and beside size_ also size.
 func (p Point) All() iter.Seq2[string, Value] {
 	return func(yield func(string, Value) bool) {
 		for i, v := range p.values {
-			if v.Present() && !yield(p.names.list[i], v) {
+			if !v.Present() {
+				continue
+			}
+			if !yield(p.names.list[i], v) {
+				return
+			}
+			if h := p.names.headers; h != nil && h[i].isVariable && !yield(h[i].name, v) {
 				return
 			}
 		}
@@ -104,27 +133,52 @@ func (p Point) All() iter.Seq2[string, Value] {
 }
 
 // AppendJSON appends the point as one JSON object in the order of
-// declaration.
-func (p Point) AppendJSON(dst []byte) []byte { return p.appendObject(dst, Value.AppendJSON) }
+// declaration. A column such as "first name" is there as first_name too.
+func (p Point) AppendJSON(dst []byte) []byte {
+	return p.appendObject(dst, Value.AppendJSON, bothNames)
+}
+
+// AppendShortJSON is AppendJSON with one key for each column, first_name, for a
+// point that is too large otherwise.
+func (p Point) AppendShortJSON(dst []byte) []byte {
+	return p.appendObject(dst, Value.AppendJSON, aliasOnly)
+}
 
 // AppendWritten is AppendJSON for display: a number whose spelling JSON does
-// not allow becomes a string, "007".
-func (p Point) AppendWritten(dst []byte) []byte { return p.appendObject(dst, Value.appendWritten) }
+// not allow becomes a string, "007", and columns are named as in the header only.
+func (p Point) AppendWritten(dst []byte) []byte {
+	return p.appendObject(dst, Value.appendWritten, headerOnly)
+}
 
-func (p Point) appendObject(dst []byte, appendValue func(Value, []byte) []byte) []byte {
+// keyChoice selects the keys of a column that has two.
+type keyChoice uint8
+
+const (
+	bothNames keyChoice = iota
+	headerOnly
+	aliasOnly
+)
+
+func (p Point) appendObject(dst []byte, appendValue func(Value, []byte) []byte, keys keyChoice) []byte {
 	dst = append(dst, '{')
-	first := true
+	start := len(dst)
+	member := func(name string, v Value) {
+		if len(dst) > start {
+			dst = append(dst, ',')
+		}
+		dst = appendValue(v, append(appendJSONString(dst, name), ':'))
+	}
 	for i, v := range p.values {
 		if !v.Present() {
 			continue
 		}
-		if !first {
-			dst = append(dst, ',')
+		two := p.names.headers != nil && p.names.headers[i].aliasIsKey
+		if !two || keys != aliasOnly {
+			member(p.names.written(i), v)
 		}
-		first = false
-		dst = appendJSONString(dst, p.names.list[i])
-		dst = append(dst, ':')
-		dst = appendValue(v, dst)
+		if two && keys != headerOnly {
+			member(p.names.list[i], v)
+		}
 	}
 	return append(dst, '}')
 }

@@ -62,6 +62,9 @@ func newSpace(sw *volleyv1.Sweep, budget int) (*Space, error) {
 		return nil, err
 	}
 	s.names, s.axes, s.whens, s.conditional = newParamNameTable(b.names), b.axes, b.whens, b.conditionalParams()
+	if headers := sw.GetTable().GetHeaders(); len(headers) > 0 {
+		s.names = newRecordNameTable(headers, b.names)
+	}
 	switch {
 	case s.sampler == volleyv1.Sampler_SAMPLER_GRID:
 		err = b.buildGrid(s)
@@ -373,6 +376,11 @@ func (b *spaceBuilder) readTable(s *Space, sw *volleyv1.Sweep) error {
 			return errAt(root, name, "two columns have this name")
 		case !ok:
 			return errAt(root, name, "%s", sameVariable(name, other))
+		}
+	}
+	if headers := sw.GetTable().GetHeaders(); len(headers) > 0 {
+		if aliases, err := ColumnAliases(headers); err != nil || !slices.Equal(aliases, columns) {
+			return errAt(root, "", "the columns of the table are not the aliases of its headers")
 		}
 	}
 	b.names = append(b.names, columns...)

@@ -29,16 +29,23 @@ const (
 // compare as identities do.
 type Value struct {
 	kind Kind
+	// isJSON marks a string that is JSON; inText marks a number or bool in a
+	// column of text.
+	isJSON, inText bool
 	// Invariant: the bits of the int, float (never NaN from a Space, never
 	// -0) or bool; 0 for the other kinds.
 	bits uint64
-	// str is the text of a string. For a number it is the original spelling if
-	// formatting would lose it (WrittenNumber), and otherwise empty.
+	// str is the text of a string. For a number or bool it is the original
+	// spelling if formatting would lose it, and otherwise empty.
 	str string
 }
 
 // StringValue returns s as a Value.
 func StringValue(s string) Value { return Value{kind: KindString, str: s} }
+
+// JSONValue returns a list or object, given as valid JSON on one line. It stays
+// JSON in VOLLEY_PARAMS and results, and is a KindString elsewhere.
+func JSONValue(compact string) Value { return Value{kind: KindString, isJSON: true, str: compact} }
 
 // IntValue returns n as a Value.
 func IntValue(n int64) Value { return Value{kind: KindInt, bits: uint64(n)} }
@@ -63,13 +70,16 @@ func BoolValue(b bool) Value {
 func ValueOf(v *volleyv1.Value) Value {
 	switch k := v.GetKind().(type) {
 	case *volleyv1.Value_StringValue:
+		if v.GetJson() && json.Valid([]byte(k.StringValue)) && !strings.ContainsAny(k.StringValue, "\r\n") {
+			return JSONValue(k.StringValue)
+		}
 		return StringValue(k.StringValue)
 	case *volleyv1.Value_IntValue:
-		return IntValue(k.IntValue).withSpelling(v.GetText())
+		return IntValue(k.IntValue).asWritten(v)
 	case *volleyv1.Value_DoubleValue:
-		return FloatValue(k.DoubleValue).withSpelling(v.GetText())
+		return FloatValue(k.DoubleValue).asWritten(v)
 	case *volleyv1.Value_BoolValue:
-		return BoolValue(k.BoolValue)
+		return BoolValue(k.BoolValue).asWritten(v)
 	}
 	return Value{}
 }
@@ -136,6 +146,12 @@ func appendFloat(dst []byte, f float64) []byte {
 
 // AppendJSON appends v as JSON; null when absent.
 func (v Value) AppendJSON(dst []byte) []byte {
+	if v.isJSON {
+		return append(dst, v.str...)
+	}
+	if v.inText {
+		return appendJSONString(dst, v.String())
+	}
 	switch v.kind {
 	case KindString:
 		return appendJSONString(dst, v.str)
@@ -176,8 +192,9 @@ func appendJSONString(dst []byte, s string) []byte {
 // integral float is the integer, since 2.0 and 2 are one number to a program. A
 // number written as 3.10 or 007 is a string: a version or a name.
 func (v Value) Canonical() Value {
+	v.inText = false
 	if v.kind != KindString && v.str != "" {
-		if isVersion(v.str) {
+		if IsVersion(v.str) {
 			return StringValue(v.str)
 		}
 		v.str = ""
@@ -235,13 +252,13 @@ func compareIntFloat(n int64, f float64) (c int, ok bool) {
 func (v Value) Proto() *volleyv1.Value {
 	switch v.kind {
 	case KindString:
-		return &volleyv1.Value{Kind: &volleyv1.Value_StringValue{StringValue: v.str}}
+		return &volleyv1.Value{Kind: &volleyv1.Value_StringValue{StringValue: v.str}, Json: v.isJSON}
 	case KindInt:
-		return &volleyv1.Value{Kind: &volleyv1.Value_IntValue{IntValue: v.Int()}, Text: v.str}
+		return &volleyv1.Value{Kind: &volleyv1.Value_IntValue{IntValue: v.Int()}, Text: v.str, InTextColumn: v.inText}
 	case KindFloat:
-		return &volleyv1.Value{Kind: &volleyv1.Value_DoubleValue{DoubleValue: v.Float()}, Text: v.str}
+		return &volleyv1.Value{Kind: &volleyv1.Value_DoubleValue{DoubleValue: v.Float()}, Text: v.str, InTextColumn: v.inText}
 	case KindBool:
-		return &volleyv1.Value{Kind: &volleyv1.Value_BoolValue{BoolValue: v.Bool()}}
+		return &volleyv1.Value{Kind: &volleyv1.Value_BoolValue{BoolValue: v.Bool()}, Text: v.str, InTextColumn: v.inText}
 	}
 	return &volleyv1.Value{}
 }
@@ -267,27 +284,37 @@ func hasLeadingZero(text string) bool {
 
 func allDigits(s string) bool { return s != "" && strings.Trim(s, "0123456789") == "" }
 
-// withSpelling returns the number v with the spelling text, if text is the same
-// number.
-func (v Value) withSpelling(text string) Value {
-	if text == "" || WrittenNumber(text) == "" {
-		return v
+// asWritten returns the number or bool v with the spelling that p has for it.
+func (v Value) asWritten(p *volleyv1.Value) Value {
+	v.inText = p.GetInTextColumn()
+	if text := p.GetText(); text != "" && (v.inText || v.isSpelled(text)) && text != v.String() {
+		v.str = text
 	}
-	if v.kind == KindInt {
-		if n, err := strconv.ParseInt(text, 10, 64); err != nil || n != v.Int() {
-			return v
-		}
-	} else if f, err := strconv.ParseFloat(text, 64); err != nil || f != v.Float() {
-		return v
-	}
-	v.str = text
 	return v
 }
 
-// isVersion reports whether a spelling is distinct from other spellings of the
+// isSpelled reports whether text is a way to write the number or bool v.
+func (v Value) isSpelled(text string) bool {
+	switch {
+	case v.kind == KindBool:
+		return strings.EqualFold(text, v.String())
+	case WrittenNumber(text) == "" && !json.Valid([]byte(text)):
+		return false
+	case v.kind == KindInt:
+		n, err := strconv.ParseInt(text, 10, 64)
+		return err == nil && n == v.Int()
+	}
+	f, err := strconv.ParseFloat(text, 64)
+	return err == nil && f == v.Float()
+}
+
+// isText reports whether expressions can use v as a string.
+func (v Value) isText() bool { return v.kind == KindString || v.inText }
+
+// IsVersion reports whether a spelling is distinct from other spellings of the
 // same number: 3.10 is the version after 3.9, and 007 is a name. 0.10 and 1.0
 // count as numbers, so listing them with 0.1 and 1 is an error.
-func isVersion(text string) bool {
+func IsVersion(text string) bool {
 	whole, frac, _ := strings.Cut(strings.TrimPrefix(text, "-"), ".")
-	return hasLeadingZero(text) || whole != "0" && len(frac) > 1
+	return WrittenNumber(text) != "" && (hasLeadingZero(text) || whole != "0" && len(frac) > 1)
 }

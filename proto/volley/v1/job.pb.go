@@ -1950,9 +1950,13 @@ func (x *Sweep) GetTable() *Table {
 // Table is rows of values, row-major; an absent cell is a Value with no
 // kind set.
 type Table struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Columns       []string               `protobuf:"bytes,1,rep,name=columns,proto3" json:"columns,omitempty"`
-	Cells         []*Value               `protobuf:"bytes,2,rep,name=cells,proto3" json:"cells,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Columns []string               `protobuf:"bytes,1,rep,name=columns,proto3" json:"columns,omitempty"`
+	Cells   []*Value               `protobuf:"bytes,2,rep,name=cells,proto3" json:"cells,omitempty"`
+	// The name of each column in the header of its file, which may be any text.
+	// VOLLEY_PARAMS and results have it; templates and expressions have the name
+	// in `columns`. Empty: they are the same.
+	Headers       []string `protobuf:"bytes,3,rep,name=headers,proto3" json:"headers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2001,6 +2005,13 @@ func (x *Table) GetCells() []*Value {
 	return nil
 }
 
+func (x *Table) GetHeaders() []string {
+	if x != nil {
+		return x.Headers
+	}
+	return nil
+}
+
 type Value struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Kind:
@@ -2011,12 +2022,15 @@ type Value struct {
 	//	*Value_BoolValue
 	Kind isValue_Kind `protobuf_oneof:"kind"`
 	// The original spelling of a number that would otherwise lose digits: 3.10,
-	// 007. Commands get it in place of the number, which it must equal. Empty:
-	// the number's default format.
+	// 007; in a table also 1e-4 and True. Commands get it in place of the value,
+	// which it must equal. Empty: the default format.
 	Text string `protobuf:"bytes,5,opt,name=text,proto3" json:"text,omitempty"`
 	// With string_value: that is a JSON list or object, and stays one in
 	// VOLLEY_PARAMS.
-	Json          bool `protobuf:"varint,6,opt,name=json,proto3" json:"json,omitempty"`
+	Json bool `protobuf:"varint,6,opt,name=json,proto3" json:"json,omitempty"`
+	// With a number or boolean: it is a cell in a column of text, such as 007.
+	// Tasks and results get it as a string; expressions can compare it as either.
+	InTextColumn  bool `protobuf:"varint,7,opt,name=in_text_column,json=inTextColumn,proto3" json:"in_text_column,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2104,6 +2118,13 @@ func (x *Value) GetText() string {
 func (x *Value) GetJson() bool {
 	if x != nil {
 		return x.Json
+	}
+	return false
+}
+
+func (x *Value) GetInTextColumn() bool {
+	if x != nil {
+		return x.InTextColumn
 	}
 	return false
 }
@@ -4827,10 +4848,11 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x04seed\x18\x03 \x01(\x04R\x04seed\x12(\n" +
 	"\x06params\x18\x04 \x03(\v2\x10.volley.v1.ParamR\x06params\x12\x18\n" +
 	"\aexclude\x18\x05 \x01(\tR\aexclude\x12&\n" +
-	"\x05table\x18\x06 \x01(\v2\x10.volley.v1.TableR\x05table\"I\n" +
+	"\x05table\x18\x06 \x01(\v2\x10.volley.v1.TableR\x05table\"i\n" +
 	"\x05Table\x12\x18\n" +
 	"\acolumns\x18\x01 \x03(\tR\acolumns\x12&\n" +
-	"\x05cells\x18\x02 \x03(\v2\x10.volley.v1.ValueR\x05cells\"\xc7\x01\n" +
+	"\x05cells\x18\x02 \x03(\v2\x10.volley.v1.ValueR\x05cells\x12\x1e\n" +
+	"\aheaders\x18\x03 \x03(\tB\x04\x80\xd3\x18\aR\aheaders\"\xf3\x01\n" +
 	"\x05Value\x12#\n" +
 	"\fstring_value\x18\x01 \x01(\tH\x00R\vstringValue\x12\x1d\n" +
 	"\tint_value\x18\x02 \x01(\x03H\x00R\bintValue\x12#\n" +
@@ -4838,7 +4860,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"bool_value\x18\x04 \x01(\bH\x00R\tboolValue\x12\x12\n" +
 	"\x04text\x18\x05 \x01(\tR\x04text\x12\x18\n" +
-	"\x04json\x18\x06 \x01(\bB\x04\x80\xd3\x18\aR\x04jsonB\x06\n" +
+	"\x04json\x18\x06 \x01(\bB\x04\x80\xd3\x18\aR\x04json\x12*\n" +
+	"\x0ein_text_column\x18\a \x01(\bB\x04\x80\xd3\x18\aR\finTextColumnB\x06\n" +
 	"\x04kind\"\xef\x01\n" +
 	"\x05Param\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12.\n" +
