@@ -656,7 +656,10 @@ type PlanJobResponse struct {
 	SameWork bool `protobuf:"varint,9,opt,name=same_work,json=sameWork,proto3" json:"same_work,omitempty"`
 	// The same identity is waiting or running in a live job. A submit does not
 	// wait for it: the point runs in both jobs.
-	InProgress    uint64 `protobuf:"varint,10,opt,name=in_progress,json=inProgress,proto3" json:"in_progress,omitempty"`
+	InProgress uint64 `protobuf:"varint,10,opt,name=in_progress,json=inProgress,proto3" json:"in_progress,omitempty"`
+	// Of a map with Map.data, whose blobs must be stored. The fields above count
+	// its tasks.
+	Records       *RecordPlan `protobuf:"bytes,11,opt,name=records,proto3" json:"records,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -761,6 +764,99 @@ func (x *PlanJobResponse) GetInProgress() uint64 {
 	return 0
 }
 
+func (x *PlanJobResponse) GetRecords() *RecordPlan {
+	if x != nil {
+		return x.Records
+	}
+	return nil
+}
+
+// RecordPlan counts records as PlanJobResponse counts tasks.
+type RecordPlan struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Total      uint64                 `protobuf:"varint,1,opt,name=total,proto3" json:"total,omitempty"`
+	Reused     uint64                 `protobuf:"varint,2,opt,name=reused,proto3" json:"reused,omitempty"`
+	NewRecords uint64                 `protobuf:"varint,3,opt,name=new_records,json=newRecords,proto3" json:"new_records,omitempty"`
+	Changed    uint64                 `protobuf:"varint,4,opt,name=changed,proto3" json:"changed,omitempty"`
+	// Failed, skipped or never finished.
+	Failed        uint64 `protobuf:"varint,5,opt,name=failed,proto3" json:"failed,omitempty"`
+	InProgress    uint64 `protobuf:"varint,6,opt,name=in_progress,json=inProgress,proto3" json:"in_progress,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordPlan) Reset() {
+	*x = RecordPlan{}
+	mi := &file_volley_v1_api_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordPlan) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordPlan) ProtoMessage() {}
+
+func (x *RecordPlan) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_api_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordPlan.ProtoReflect.Descriptor instead.
+func (*RecordPlan) Descriptor() ([]byte, []int) {
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *RecordPlan) GetTotal() uint64 {
+	if x != nil {
+		return x.Total
+	}
+	return 0
+}
+
+func (x *RecordPlan) GetReused() uint64 {
+	if x != nil {
+		return x.Reused
+	}
+	return 0
+}
+
+func (x *RecordPlan) GetNewRecords() uint64 {
+	if x != nil {
+		return x.NewRecords
+	}
+	return 0
+}
+
+func (x *RecordPlan) GetChanged() uint64 {
+	if x != nil {
+		return x.Changed
+	}
+	return 0
+}
+
+func (x *RecordPlan) GetFailed() uint64 {
+	if x != nil {
+		return x.Failed
+	}
+	return 0
+}
+
+func (x *RecordPlan) GetInProgress() uint64 {
+	if x != nil {
+		return x.InProgress
+	}
+	return 0
+}
+
 type DescribeJobsRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	JobIds []string               `protobuf:"bytes,1,rep,name=job_ids,json=jobIds,proto3" json:"job_ids,omitempty"`
@@ -772,7 +868,7 @@ type DescribeJobsRequest struct {
 
 func (x *DescribeJobsRequest) Reset() {
 	*x = DescribeJobsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[4]
+	mi := &file_volley_v1_api_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -784,7 +880,7 @@ func (x *DescribeJobsRequest) String() string {
 func (*DescribeJobsRequest) ProtoMessage() {}
 
 func (x *DescribeJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[4]
+	mi := &file_volley_v1_api_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -797,7 +893,7 @@ func (x *DescribeJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeJobsRequest.ProtoReflect.Descriptor instead.
 func (*DescribeJobsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{4}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *DescribeJobsRequest) GetJobIds() []string {
@@ -823,7 +919,7 @@ type DescribeJobsResponse struct {
 
 func (x *DescribeJobsResponse) Reset() {
 	*x = DescribeJobsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[5]
+	mi := &file_volley_v1_api_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -835,7 +931,7 @@ func (x *DescribeJobsResponse) String() string {
 func (*DescribeJobsResponse) ProtoMessage() {}
 
 func (x *DescribeJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[5]
+	mi := &file_volley_v1_api_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -848,7 +944,7 @@ func (x *DescribeJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeJobsResponse.ProtoReflect.Descriptor instead.
 func (*DescribeJobsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{5}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *DescribeJobsResponse) GetJobs() []*JobDetail {
@@ -874,7 +970,7 @@ type JobDetail struct {
 
 func (x *JobDetail) Reset() {
 	*x = JobDetail{}
-	mi := &file_volley_v1_api_proto_msgTypes[6]
+	mi := &file_volley_v1_api_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -886,7 +982,7 @@ func (x *JobDetail) String() string {
 func (*JobDetail) ProtoMessage() {}
 
 func (x *JobDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[6]
+	mi := &file_volley_v1_api_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -899,7 +995,7 @@ func (x *JobDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobDetail.ProtoReflect.Descriptor instead.
 func (*JobDetail) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{6}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *JobDetail) GetJob() *Job {
@@ -959,7 +1055,7 @@ type SpotAdvice struct {
 
 func (x *SpotAdvice) Reset() {
 	*x = SpotAdvice{}
-	mi := &file_volley_v1_api_proto_msgTypes[7]
+	mi := &file_volley_v1_api_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -971,7 +1067,7 @@ func (x *SpotAdvice) String() string {
 func (*SpotAdvice) ProtoMessage() {}
 
 func (x *SpotAdvice) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[7]
+	mi := &file_volley_v1_api_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -984,7 +1080,7 @@ func (x *SpotAdvice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpotAdvice.ProtoReflect.Descriptor instead.
 func (*SpotAdvice) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{7}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *SpotAdvice) GetTakenPerHour() float64 {
@@ -1062,7 +1158,7 @@ type ListJobsRequest struct {
 
 func (x *ListJobsRequest) Reset() {
 	*x = ListJobsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[8]
+	mi := &file_volley_v1_api_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1074,7 +1170,7 @@ func (x *ListJobsRequest) String() string {
 func (*ListJobsRequest) ProtoMessage() {}
 
 func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[8]
+	mi := &file_volley_v1_api_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1087,7 +1183,7 @@ func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsRequest.ProtoReflect.Descriptor instead.
 func (*ListJobsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{8}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListJobsRequest) GetStates() []JobState {
@@ -1185,7 +1281,7 @@ type ListJobsResponse struct {
 
 func (x *ListJobsResponse) Reset() {
 	*x = ListJobsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[9]
+	mi := &file_volley_v1_api_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1197,7 +1293,7 @@ func (x *ListJobsResponse) String() string {
 func (*ListJobsResponse) ProtoMessage() {}
 
 func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[9]
+	mi := &file_volley_v1_api_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1210,7 +1306,7 @@ func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsResponse.ProtoReflect.Descriptor instead.
 func (*ListJobsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{9}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ListJobsResponse) GetJobs() []*Job {
@@ -1239,7 +1335,7 @@ type ListChildrenRequest struct {
 
 func (x *ListChildrenRequest) Reset() {
 	*x = ListChildrenRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[10]
+	mi := &file_volley_v1_api_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1251,7 +1347,7 @@ func (x *ListChildrenRequest) String() string {
 func (*ListChildrenRequest) ProtoMessage() {}
 
 func (x *ListChildrenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[10]
+	mi := &file_volley_v1_api_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1264,7 +1360,7 @@ func (x *ListChildrenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChildrenRequest.ProtoReflect.Descriptor instead.
 func (*ListChildrenRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{10}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ListChildrenRequest) GetJobId() string {
@@ -1305,7 +1401,7 @@ type ListChildrenResponse struct {
 
 func (x *ListChildrenResponse) Reset() {
 	*x = ListChildrenResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[11]
+	mi := &file_volley_v1_api_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1317,7 +1413,7 @@ func (x *ListChildrenResponse) String() string {
 func (*ListChildrenResponse) ProtoMessage() {}
 
 func (x *ListChildrenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[11]
+	mi := &file_volley_v1_api_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1330,7 +1426,7 @@ func (x *ListChildrenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChildrenResponse.ProtoReflect.Descriptor instead.
 func (*ListChildrenResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{11}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListChildrenResponse) GetChildren() []*Child {
@@ -1358,7 +1454,7 @@ type WatchJobRequest struct {
 
 func (x *WatchJobRequest) Reset() {
 	*x = WatchJobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[12]
+	mi := &file_volley_v1_api_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1370,7 +1466,7 @@ func (x *WatchJobRequest) String() string {
 func (*WatchJobRequest) ProtoMessage() {}
 
 func (x *WatchJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[12]
+	mi := &file_volley_v1_api_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1383,7 +1479,7 @@ func (x *WatchJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchJobRequest.ProtoReflect.Descriptor instead.
 func (*WatchJobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{12}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *WatchJobRequest) GetJobId() string {
@@ -1409,7 +1505,7 @@ type WatchJobResponse struct {
 
 func (x *WatchJobResponse) Reset() {
 	*x = WatchJobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[13]
+	mi := &file_volley_v1_api_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1421,7 +1517,7 @@ func (x *WatchJobResponse) String() string {
 func (*WatchJobResponse) ProtoMessage() {}
 
 func (x *WatchJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[13]
+	mi := &file_volley_v1_api_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1434,7 +1530,7 @@ func (x *WatchJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchJobResponse.ProtoReflect.Descriptor instead.
 func (*WatchJobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{13}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *WatchJobResponse) GetJob() *Job {
@@ -1455,7 +1551,7 @@ type CancelJobRequest struct {
 
 func (x *CancelJobRequest) Reset() {
 	*x = CancelJobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[14]
+	mi := &file_volley_v1_api_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1467,7 +1563,7 @@ func (x *CancelJobRequest) String() string {
 func (*CancelJobRequest) ProtoMessage() {}
 
 func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[14]
+	mi := &file_volley_v1_api_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1480,7 +1576,7 @@ func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobRequest.ProtoReflect.Descriptor instead.
 func (*CancelJobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{14}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *CancelJobRequest) GetJobId() string {
@@ -1505,7 +1601,7 @@ type CancelJobResponse struct {
 
 func (x *CancelJobResponse) Reset() {
 	*x = CancelJobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[15]
+	mi := &file_volley_v1_api_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1517,7 +1613,7 @@ func (x *CancelJobResponse) String() string {
 func (*CancelJobResponse) ProtoMessage() {}
 
 func (x *CancelJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[15]
+	mi := &file_volley_v1_api_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1530,7 +1626,7 @@ func (x *CancelJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobResponse.ProtoReflect.Descriptor instead.
 func (*CancelJobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{15}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{16}
 }
 
 type TerminateJobRequest struct {
@@ -1543,7 +1639,7 @@ type TerminateJobRequest struct {
 
 func (x *TerminateJobRequest) Reset() {
 	*x = TerminateJobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[16]
+	mi := &file_volley_v1_api_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1555,7 +1651,7 @@ func (x *TerminateJobRequest) String() string {
 func (*TerminateJobRequest) ProtoMessage() {}
 
 func (x *TerminateJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[16]
+	mi := &file_volley_v1_api_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1568,7 +1664,7 @@ func (x *TerminateJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TerminateJobRequest.ProtoReflect.Descriptor instead.
 func (*TerminateJobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{16}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *TerminateJobRequest) GetJobId() string {
@@ -1593,7 +1689,7 @@ type TerminateJobResponse struct {
 
 func (x *TerminateJobResponse) Reset() {
 	*x = TerminateJobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[17]
+	mi := &file_volley_v1_api_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1605,7 +1701,7 @@ func (x *TerminateJobResponse) String() string {
 func (*TerminateJobResponse) ProtoMessage() {}
 
 func (x *TerminateJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[17]
+	mi := &file_volley_v1_api_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1618,7 +1714,7 @@ func (x *TerminateJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TerminateJobResponse.ProtoReflect.Descriptor instead.
 func (*TerminateJobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{17}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{18}
 }
 
 type RerunJobRequest struct {
@@ -1632,7 +1728,7 @@ type RerunJobRequest struct {
 
 func (x *RerunJobRequest) Reset() {
 	*x = RerunJobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[18]
+	mi := &file_volley_v1_api_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1644,7 +1740,7 @@ func (x *RerunJobRequest) String() string {
 func (*RerunJobRequest) ProtoMessage() {}
 
 func (x *RerunJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[18]
+	mi := &file_volley_v1_api_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1657,7 +1753,7 @@ func (x *RerunJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunJobRequest.ProtoReflect.Descriptor instead.
 func (*RerunJobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{18}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RerunJobRequest) GetJobId() string {
@@ -1683,7 +1779,7 @@ type RerunJobResponse struct {
 
 func (x *RerunJobResponse) Reset() {
 	*x = RerunJobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[19]
+	mi := &file_volley_v1_api_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1695,7 +1791,7 @@ func (x *RerunJobResponse) String() string {
 func (*RerunJobResponse) ProtoMessage() {}
 
 func (x *RerunJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[19]
+	mi := &file_volley_v1_api_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1708,7 +1804,7 @@ func (x *RerunJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunJobResponse.ProtoReflect.Descriptor instead.
 func (*RerunJobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{19}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RerunJobResponse) GetChildren() uint64 {
@@ -1728,7 +1824,7 @@ type DeleteJobsRequest struct {
 
 func (x *DeleteJobsRequest) Reset() {
 	*x = DeleteJobsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[20]
+	mi := &file_volley_v1_api_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1740,7 +1836,7 @@ func (x *DeleteJobsRequest) String() string {
 func (*DeleteJobsRequest) ProtoMessage() {}
 
 func (x *DeleteJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[20]
+	mi := &file_volley_v1_api_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1753,7 +1849,7 @@ func (x *DeleteJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteJobsRequest.ProtoReflect.Descriptor instead.
 func (*DeleteJobsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{20}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *DeleteJobsRequest) GetJobIds() []string {
@@ -1771,7 +1867,7 @@ type DeleteJobsResponse struct {
 
 func (x *DeleteJobsResponse) Reset() {
 	*x = DeleteJobsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[21]
+	mi := &file_volley_v1_api_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1783,7 +1879,7 @@ func (x *DeleteJobsResponse) String() string {
 func (*DeleteJobsResponse) ProtoMessage() {}
 
 func (x *DeleteJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[21]
+	mi := &file_volley_v1_api_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1796,7 +1892,7 @@ func (x *DeleteJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteJobsResponse.ProtoReflect.Descriptor instead.
 func (*DeleteJobsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{21}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{22}
 }
 
 type ReadLogsRequest struct {
@@ -1821,7 +1917,7 @@ type ReadLogsRequest struct {
 
 func (x *ReadLogsRequest) Reset() {
 	*x = ReadLogsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[22]
+	mi := &file_volley_v1_api_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1833,7 +1929,7 @@ func (x *ReadLogsRequest) String() string {
 func (*ReadLogsRequest) ProtoMessage() {}
 
 func (x *ReadLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[22]
+	mi := &file_volley_v1_api_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1846,7 +1942,7 @@ func (x *ReadLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogsRequest.ProtoReflect.Descriptor instead.
 func (*ReadLogsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{22}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ReadLogsRequest) GetJobId() string {
@@ -1905,7 +2001,7 @@ type LogPosition struct {
 
 func (x *LogPosition) Reset() {
 	*x = LogPosition{}
-	mi := &file_volley_v1_api_proto_msgTypes[23]
+	mi := &file_volley_v1_api_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1917,7 +2013,7 @@ func (x *LogPosition) String() string {
 func (*LogPosition) ProtoMessage() {}
 
 func (x *LogPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[23]
+	mi := &file_volley_v1_api_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1930,7 +2026,7 @@ func (x *LogPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogPosition.ProtoReflect.Descriptor instead.
 func (*LogPosition) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{23}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *LogPosition) GetStream() LogStream {
@@ -1980,7 +2076,7 @@ type ReadLogsResponse struct {
 
 func (x *ReadLogsResponse) Reset() {
 	*x = ReadLogsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[24]
+	mi := &file_volley_v1_api_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1992,7 +2088,7 @@ func (x *ReadLogsResponse) String() string {
 func (*ReadLogsResponse) ProtoMessage() {}
 
 func (x *ReadLogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[24]
+	mi := &file_volley_v1_api_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2005,7 +2101,7 @@ func (x *ReadLogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogsResponse.ProtoReflect.Descriptor instead.
 func (*ReadLogsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{24}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ReadLogsResponse) GetStream() LogStream {
@@ -2064,7 +2160,7 @@ type ReadJobLogsRequest struct {
 
 func (x *ReadJobLogsRequest) Reset() {
 	*x = ReadJobLogsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[25]
+	mi := &file_volley_v1_api_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2076,7 +2172,7 @@ func (x *ReadJobLogsRequest) String() string {
 func (*ReadJobLogsRequest) ProtoMessage() {}
 
 func (x *ReadJobLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[25]
+	mi := &file_volley_v1_api_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2089,7 +2185,7 @@ func (x *ReadJobLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadJobLogsRequest.ProtoReflect.Descriptor instead.
 func (*ReadJobLogsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{25}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ReadJobLogsRequest) GetJobId() string {
@@ -2143,7 +2239,7 @@ type ReadJobLogsResponse struct {
 
 func (x *ReadJobLogsResponse) Reset() {
 	*x = ReadJobLogsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[26]
+	mi := &file_volley_v1_api_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2155,7 +2251,7 @@ func (x *ReadJobLogsResponse) String() string {
 func (*ReadJobLogsResponse) ProtoMessage() {}
 
 func (x *ReadJobLogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[26]
+	mi := &file_volley_v1_api_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2168,7 +2264,7 @@ func (x *ReadJobLogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadJobLogsResponse.ProtoReflect.Descriptor instead.
 func (*ReadJobLogsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{26}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ReadJobLogsResponse) GetLogs() []*TaskLog {
@@ -2196,7 +2292,7 @@ type TaskLog struct {
 
 func (x *TaskLog) Reset() {
 	*x = TaskLog{}
-	mi := &file_volley_v1_api_proto_msgTypes[27]
+	mi := &file_volley_v1_api_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2208,7 +2304,7 @@ func (x *TaskLog) String() string {
 func (*TaskLog) ProtoMessage() {}
 
 func (x *TaskLog) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[27]
+	mi := &file_volley_v1_api_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2221,7 +2317,7 @@ func (x *TaskLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskLog.ProtoReflect.Descriptor instead.
 func (*TaskLog) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{27}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *TaskLog) GetIndex() uint64 {
@@ -2277,14 +2373,18 @@ type ListResultsRequest struct {
 	// Of a map with Map.data: a row for each record instead of each task. Its
 	// index is the record's number, its params are the record's fields, and its
 	// output is the row that was reported for it.
-	Records       bool `protobuf:"varint,5,opt,name=records,proto3" json:"records,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// The status reason of a failed record is its error.
+	Records bool `protobuf:"varint,5,opt,name=records,proto3" json:"records,omitempty"`
+	// With `records`: only those that failed by themselves or were skipped, not
+	// those of a shard that failed as a whole or was cancelled.
+	OnlyRecordErrors bool `protobuf:"varint,6,opt,name=only_record_errors,json=onlyRecordErrors,proto3" json:"only_record_errors,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *ListResultsRequest) Reset() {
 	*x = ListResultsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[28]
+	mi := &file_volley_v1_api_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2296,7 +2396,7 @@ func (x *ListResultsRequest) String() string {
 func (*ListResultsRequest) ProtoMessage() {}
 
 func (x *ListResultsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[28]
+	mi := &file_volley_v1_api_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2309,7 +2409,7 @@ func (x *ListResultsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResultsRequest.ProtoReflect.Descriptor instead.
 func (*ListResultsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{28}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ListResultsRequest) GetJobId() string {
@@ -2347,6 +2447,13 @@ func (x *ListResultsRequest) GetRecords() bool {
 	return false
 }
 
+func (x *ListResultsRequest) GetOnlyRecordErrors() bool {
+	if x != nil {
+		return x.OnlyRecordErrors
+	}
+	return false
+}
+
 type ListResultsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Rows  []*Child               `protobuf:"bytes,1,rep,name=rows,proto3" json:"rows,omitempty"`
@@ -2359,7 +2466,7 @@ type ListResultsResponse struct {
 
 func (x *ListResultsResponse) Reset() {
 	*x = ListResultsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[29]
+	mi := &file_volley_v1_api_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2371,7 +2478,7 @@ func (x *ListResultsResponse) String() string {
 func (*ListResultsResponse) ProtoMessage() {}
 
 func (x *ListResultsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[29]
+	mi := &file_volley_v1_api_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2384,7 +2491,7 @@ func (x *ListResultsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResultsResponse.ProtoReflect.Descriptor instead.
 func (*ListResultsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{29}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ListResultsResponse) GetRows() []*Child {
@@ -2410,7 +2517,7 @@ type ExplainJobRequest struct {
 
 func (x *ExplainJobRequest) Reset() {
 	*x = ExplainJobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[30]
+	mi := &file_volley_v1_api_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2422,7 +2529,7 @@ func (x *ExplainJobRequest) String() string {
 func (*ExplainJobRequest) ProtoMessage() {}
 
 func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[30]
+	mi := &file_volley_v1_api_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2435,7 +2542,7 @@ func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobRequest.ProtoReflect.Descriptor instead.
 func (*ExplainJobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{30}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ExplainJobRequest) GetJobId() string {
@@ -2465,7 +2572,7 @@ type ExplainJobResponse struct {
 
 func (x *ExplainJobResponse) Reset() {
 	*x = ExplainJobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[31]
+	mi := &file_volley_v1_api_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2477,7 +2584,7 @@ func (x *ExplainJobResponse) String() string {
 func (*ExplainJobResponse) ProtoMessage() {}
 
 func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[31]
+	mi := &file_volley_v1_api_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2490,7 +2597,7 @@ func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobResponse.ProtoReflect.Descriptor instead.
 func (*ExplainJobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{31}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ExplainJobResponse) GetState() JobState {
@@ -2549,7 +2656,7 @@ type FailureGroup struct {
 
 func (x *FailureGroup) Reset() {
 	*x = FailureGroup{}
-	mi := &file_volley_v1_api_proto_msgTypes[32]
+	mi := &file_volley_v1_api_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2561,7 +2668,7 @@ func (x *FailureGroup) String() string {
 func (*FailureGroup) ProtoMessage() {}
 
 func (x *FailureGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[32]
+	mi := &file_volley_v1_api_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2574,7 +2681,7 @@ func (x *FailureGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureGroup.ProtoReflect.Descriptor instead.
 func (*FailureGroup) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{32}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *FailureGroup) GetCount() uint64 {
@@ -2620,7 +2727,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[33]
+	mi := &file_volley_v1_api_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2632,7 +2739,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[33]
+	mi := &file_volley_v1_api_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2645,7 +2752,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{33}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{34}
 }
 
 type ListNodesResponse struct {
@@ -2660,7 +2767,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[34]
+	mi := &file_volley_v1_api_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2672,7 +2779,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[34]
+	mi := &file_volley_v1_api_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2685,7 +2792,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{34}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ListNodesResponse) GetNodes() []*Node {
@@ -2755,7 +2862,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_volley_v1_api_proto_msgTypes[35]
+	mi := &file_volley_v1_api_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2767,7 +2874,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[35]
+	mi := &file_volley_v1_api_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2780,7 +2887,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{35}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Node) GetId() string {
@@ -2994,7 +3101,7 @@ type DiskShortage struct {
 
 func (x *DiskShortage) Reset() {
 	*x = DiskShortage{}
-	mi := &file_volley_v1_api_proto_msgTypes[36]
+	mi := &file_volley_v1_api_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3006,7 +3113,7 @@ func (x *DiskShortage) String() string {
 func (*DiskShortage) ProtoMessage() {}
 
 func (x *DiskShortage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[36]
+	mi := &file_volley_v1_api_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3019,7 +3126,7 @@ func (x *DiskShortage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskShortage.ProtoReflect.Descriptor instead.
 func (*DiskShortage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{36}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *DiskShortage) GetPath() string {
@@ -3069,7 +3176,7 @@ type SpotPool struct {
 
 func (x *SpotPool) Reset() {
 	*x = SpotPool{}
-	mi := &file_volley_v1_api_proto_msgTypes[37]
+	mi := &file_volley_v1_api_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3081,7 +3188,7 @@ func (x *SpotPool) String() string {
 func (*SpotPool) ProtoMessage() {}
 
 func (x *SpotPool) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[37]
+	mi := &file_volley_v1_api_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3094,7 +3201,7 @@ func (x *SpotPool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpotPool.ProtoReflect.Descriptor instead.
 func (*SpotPool) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{37}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SpotPool) GetPool() string {
@@ -3149,7 +3256,7 @@ type ListDevicesRequest struct {
 
 func (x *ListDevicesRequest) Reset() {
 	*x = ListDevicesRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[38]
+	mi := &file_volley_v1_api_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3161,7 +3268,7 @@ func (x *ListDevicesRequest) String() string {
 func (*ListDevicesRequest) ProtoMessage() {}
 
 func (x *ListDevicesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[38]
+	mi := &file_volley_v1_api_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3174,7 +3281,7 @@ func (x *ListDevicesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDevicesRequest.ProtoReflect.Descriptor instead.
 func (*ListDevicesRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{38}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ListDevicesRequest) GetNode() string {
@@ -3194,7 +3301,7 @@ type ListDevicesResponse struct {
 
 func (x *ListDevicesResponse) Reset() {
 	*x = ListDevicesResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[39]
+	mi := &file_volley_v1_api_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3206,7 +3313,7 @@ func (x *ListDevicesResponse) String() string {
 func (*ListDevicesResponse) ProtoMessage() {}
 
 func (x *ListDevicesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[39]
+	mi := &file_volley_v1_api_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3219,7 +3326,7 @@ func (x *ListDevicesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDevicesResponse.ProtoReflect.Descriptor instead.
 func (*ListDevicesResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{39}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ListDevicesResponse) GetDevices() []*DeviceInfo {
@@ -3256,7 +3363,7 @@ type DeviceInfo struct {
 
 func (x *DeviceInfo) Reset() {
 	*x = DeviceInfo{}
-	mi := &file_volley_v1_api_proto_msgTypes[40]
+	mi := &file_volley_v1_api_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3268,7 +3375,7 @@ func (x *DeviceInfo) String() string {
 func (*DeviceInfo) ProtoMessage() {}
 
 func (x *DeviceInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[40]
+	mi := &file_volley_v1_api_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3281,7 +3388,7 @@ func (x *DeviceInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceInfo.ProtoReflect.Descriptor instead.
 func (*DeviceInfo) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{40}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DeviceInfo) GetUuid() string {
@@ -3425,7 +3532,7 @@ type DeviceSample struct {
 
 func (x *DeviceSample) Reset() {
 	*x = DeviceSample{}
-	mi := &file_volley_v1_api_proto_msgTypes[41]
+	mi := &file_volley_v1_api_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3437,7 +3544,7 @@ func (x *DeviceSample) String() string {
 func (*DeviceSample) ProtoMessage() {}
 
 func (x *DeviceSample) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[41]
+	mi := &file_volley_v1_api_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3450,7 +3557,7 @@ func (x *DeviceSample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceSample.ProtoReflect.Descriptor instead.
 func (*DeviceSample) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{41}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *DeviceSample) GetAt() int64 {
@@ -3543,7 +3650,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[42]
+	mi := &file_volley_v1_api_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3555,7 +3662,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[42]
+	mi := &file_volley_v1_api_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3568,7 +3675,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{42}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ListTasksRequest) GetNode() string {
@@ -3596,7 +3703,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[43]
+	mi := &file_volley_v1_api_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3608,7 +3715,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[43]
+	mi := &file_volley_v1_api_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3621,7 +3728,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{43}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ListTasksResponse) GetTasks() []*RunningTask {
@@ -3673,7 +3780,7 @@ type RunningTask struct {
 
 func (x *RunningTask) Reset() {
 	*x = RunningTask{}
-	mi := &file_volley_v1_api_proto_msgTypes[44]
+	mi := &file_volley_v1_api_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3685,7 +3792,7 @@ func (x *RunningTask) String() string {
 func (*RunningTask) ProtoMessage() {}
 
 func (x *RunningTask) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[44]
+	mi := &file_volley_v1_api_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3698,7 +3805,7 @@ func (x *RunningTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunningTask.ProtoReflect.Descriptor instead.
 func (*RunningTask) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{44}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RunningTask) GetTask() string {
@@ -3828,7 +3935,7 @@ type DeviceTask struct {
 
 func (x *DeviceTask) Reset() {
 	*x = DeviceTask{}
-	mi := &file_volley_v1_api_proto_msgTypes[45]
+	mi := &file_volley_v1_api_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3840,7 +3947,7 @@ func (x *DeviceTask) String() string {
 func (*DeviceTask) ProtoMessage() {}
 
 func (x *DeviceTask) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[45]
+	mi := &file_volley_v1_api_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3853,7 +3960,7 @@ func (x *DeviceTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceTask.ProtoReflect.Descriptor instead.
 func (*DeviceTask) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{45}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *DeviceTask) GetTask() string {
@@ -3920,7 +4027,7 @@ type NodeGossip struct {
 
 func (x *NodeGossip) Reset() {
 	*x = NodeGossip{}
-	mi := &file_volley_v1_api_proto_msgTypes[46]
+	mi := &file_volley_v1_api_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3932,7 +4039,7 @@ func (x *NodeGossip) String() string {
 func (*NodeGossip) ProtoMessage() {}
 
 func (x *NodeGossip) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[46]
+	mi := &file_volley_v1_api_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3945,7 +4052,7 @@ func (x *NodeGossip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeGossip.ProtoReflect.Descriptor instead.
 func (*NodeGossip) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{46}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *NodeGossip) GetState() GossipState {
@@ -4061,7 +4168,7 @@ type GetServerInfoRequest struct {
 
 func (x *GetServerInfoRequest) Reset() {
 	*x = GetServerInfoRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[47]
+	mi := &file_volley_v1_api_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4073,7 +4180,7 @@ func (x *GetServerInfoRequest) String() string {
 func (*GetServerInfoRequest) ProtoMessage() {}
 
 func (x *GetServerInfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[47]
+	mi := &file_volley_v1_api_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4086,7 +4193,7 @@ func (x *GetServerInfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerInfoRequest.ProtoReflect.Descriptor instead.
 func (*GetServerInfoRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{47}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{48}
 }
 
 type GetServerInfoResponse struct {
@@ -4110,7 +4217,7 @@ type GetServerInfoResponse struct {
 
 func (x *GetServerInfoResponse) Reset() {
 	*x = GetServerInfoResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[48]
+	mi := &file_volley_v1_api_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4122,7 +4229,7 @@ func (x *GetServerInfoResponse) String() string {
 func (*GetServerInfoResponse) ProtoMessage() {}
 
 func (x *GetServerInfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[48]
+	mi := &file_volley_v1_api_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4135,7 +4242,7 @@ func (x *GetServerInfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerInfoResponse.ProtoReflect.Descriptor instead.
 func (*GetServerInfoResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{48}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *GetServerInfoResponse) GetVersion() string {
@@ -4220,7 +4327,7 @@ type ProcessUsage struct {
 
 func (x *ProcessUsage) Reset() {
 	*x = ProcessUsage{}
-	mi := &file_volley_v1_api_proto_msgTypes[49]
+	mi := &file_volley_v1_api_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4232,7 +4339,7 @@ func (x *ProcessUsage) String() string {
 func (*ProcessUsage) ProtoMessage() {}
 
 func (x *ProcessUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[49]
+	mi := &file_volley_v1_api_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4245,7 +4352,7 @@ func (x *ProcessUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessUsage.ProtoReflect.Descriptor instead.
 func (*ProcessUsage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{49}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ProcessUsage) GetPid() int64 {
@@ -4308,7 +4415,7 @@ type JournalInfo struct {
 
 func (x *JournalInfo) Reset() {
 	*x = JournalInfo{}
-	mi := &file_volley_v1_api_proto_msgTypes[50]
+	mi := &file_volley_v1_api_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4320,7 +4427,7 @@ func (x *JournalInfo) String() string {
 func (*JournalInfo) ProtoMessage() {}
 
 func (x *JournalInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[50]
+	mi := &file_volley_v1_api_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4333,7 +4440,7 @@ func (x *JournalInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalInfo.ProtoReflect.Descriptor instead.
 func (*JournalInfo) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{50}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *JournalInfo) GetBatches() uint64 {
@@ -4381,7 +4488,7 @@ type FindMissingBlobsRequest struct {
 
 func (x *FindMissingBlobsRequest) Reset() {
 	*x = FindMissingBlobsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[51]
+	mi := &file_volley_v1_api_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4393,7 +4500,7 @@ func (x *FindMissingBlobsRequest) String() string {
 func (*FindMissingBlobsRequest) ProtoMessage() {}
 
 func (x *FindMissingBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[51]
+	mi := &file_volley_v1_api_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4406,7 +4513,7 @@ func (x *FindMissingBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindMissingBlobsRequest.ProtoReflect.Descriptor instead.
 func (*FindMissingBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{51}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *FindMissingBlobsRequest) GetDigests() [][]byte {
@@ -4425,7 +4532,7 @@ type FindMissingBlobsResponse struct {
 
 func (x *FindMissingBlobsResponse) Reset() {
 	*x = FindMissingBlobsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[52]
+	mi := &file_volley_v1_api_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4437,7 +4544,7 @@ func (x *FindMissingBlobsResponse) String() string {
 func (*FindMissingBlobsResponse) ProtoMessage() {}
 
 func (x *FindMissingBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[52]
+	mi := &file_volley_v1_api_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4450,7 +4557,7 @@ func (x *FindMissingBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindMissingBlobsResponse.ProtoReflect.Descriptor instead.
 func (*FindMissingBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{52}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *FindMissingBlobsResponse) GetDigests() [][]byte {
@@ -4471,7 +4578,7 @@ type PutBlobRequest struct {
 
 func (x *PutBlobRequest) Reset() {
 	*x = PutBlobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[53]
+	mi := &file_volley_v1_api_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4483,7 +4590,7 @@ func (x *PutBlobRequest) String() string {
 func (*PutBlobRequest) ProtoMessage() {}
 
 func (x *PutBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[53]
+	mi := &file_volley_v1_api_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4496,7 +4603,7 @@ func (x *PutBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBlobRequest.ProtoReflect.Descriptor instead.
 func (*PutBlobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{53}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *PutBlobRequest) GetDigest() []byte {
@@ -4521,7 +4628,7 @@ type PutBlobResponse struct {
 
 func (x *PutBlobResponse) Reset() {
 	*x = PutBlobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[54]
+	mi := &file_volley_v1_api_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4533,7 +4640,7 @@ func (x *PutBlobResponse) String() string {
 func (*PutBlobResponse) ProtoMessage() {}
 
 func (x *PutBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[54]
+	mi := &file_volley_v1_api_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4546,7 +4653,7 @@ func (x *PutBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBlobResponse.ProtoReflect.Descriptor instead.
 func (*PutBlobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{54}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{55}
 }
 
 type GetBlobRequest struct {
@@ -4558,7 +4665,7 @@ type GetBlobRequest struct {
 
 func (x *GetBlobRequest) Reset() {
 	*x = GetBlobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[55]
+	mi := &file_volley_v1_api_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4570,7 +4677,7 @@ func (x *GetBlobRequest) String() string {
 func (*GetBlobRequest) ProtoMessage() {}
 
 func (x *GetBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[55]
+	mi := &file_volley_v1_api_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4583,7 +4690,7 @@ func (x *GetBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlobRequest.ProtoReflect.Descriptor instead.
 func (*GetBlobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{55}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *GetBlobRequest) GetDigest() []byte {
@@ -4602,7 +4709,7 @@ type GetBlobResponse struct {
 
 func (x *GetBlobResponse) Reset() {
 	*x = GetBlobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[56]
+	mi := &file_volley_v1_api_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4614,7 +4721,7 @@ func (x *GetBlobResponse) String() string {
 func (*GetBlobResponse) ProtoMessage() {}
 
 func (x *GetBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[56]
+	mi := &file_volley_v1_api_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4627,7 +4734,7 @@ func (x *GetBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlobResponse.ProtoReflect.Descriptor instead.
 func (*GetBlobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{56}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *GetBlobResponse) GetData() []byte {
@@ -4653,7 +4760,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x03job\x18\x03 \x01(\v2\x0e.volley.v1.JobR\x03job\"U\n" +
 	"\x0ePlanJobRequest\x12&\n" +
 	"\x04spec\x18\x01 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12\x1b\n" +
-	"\tkeep_done\x18\x02 \x01(\bR\bkeepDone\"\xb0\x02\n" +
+	"\tkeep_done\x18\x02 \x01(\bR\bkeepDone\"\xe1\x02\n" +
 	"\x0fPlanJobResponse\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\x04R\x05total\x12\x16\n" +
 	"\x06reused\x18\x02 \x01(\x04R\x06reused\x12\x1d\n" +
@@ -4667,6 +4774,17 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\tsame_work\x18\t \x01(\bR\bsameWork\x12\x1f\n" +
 	"\vin_progress\x18\n" +
 	" \x01(\x04R\n" +
+	"inProgress\x12/\n" +
+	"\arecords\x18\v \x01(\v2\x15.volley.v1.RecordPlanR\arecords\"\xae\x01\n" +
+	"\n" +
+	"RecordPlan\x12\x14\n" +
+	"\x05total\x18\x01 \x01(\x04R\x05total\x12\x16\n" +
+	"\x06reused\x18\x02 \x01(\x04R\x06reused\x12\x1f\n" +
+	"\vnew_records\x18\x03 \x01(\x04R\n" +
+	"newRecords\x12\x18\n" +
+	"\achanged\x18\x04 \x01(\x04R\achanged\x12\x16\n" +
+	"\x06failed\x18\x05 \x01(\x04R\x06failed\x12\x1f\n" +
+	"\vin_progress\x18\x06 \x01(\x04R\n" +
 	"inProgress\"K\n" +
 	"\x13DescribeJobsRequest\x12\x17\n" +
 	"\ajob_ids\x18\x01 \x03(\tR\x06jobIds\x12\x1b\n" +
@@ -4776,13 +4894,14 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x04data\x18\x04 \x01(\fR\x04data\x12\x1d\n" +
 	"\n" +
 	"error_code\x18\x05 \x01(\x05R\terrorCode\x12\x14\n" +
-	"\x05error\x18\x06 \x01(\tR\x05error\"\xb6\x01\n" +
+	"\x05error\x18\x06 \x01(\tR\x05error\"\xe4\x01\n" +
 	"\x12ListResultsRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12+\n" +
 	"\x06states\x18\x02 \x03(\x0e2\x13.volley.v1.JobStateR\x06states\x12,\n" +
 	"\x05order\x18\x03 \x01(\x0e2\x16.volley.v1.ResultOrderR\x05order\x12\x14\n" +
 	"\x05limit\x18\x04 \x01(\x04R\x05limit\x12\x18\n" +
-	"\arecords\x18\x05 \x01(\bR\arecords\"S\n" +
+	"\arecords\x18\x05 \x01(\bR\arecords\x12,\n" +
+	"\x12only_record_errors\x18\x06 \x01(\bR\x10onlyRecordErrors\"S\n" +
 	"\x13ListResultsResponse\x12$\n" +
 	"\x04rows\x18\x01 \x03(\v2\x10.volley.v1.ChildR\x04rows\x12\x16\n" +
 	"\x06ranked\x18\x02 \x01(\x04R\x06ranked\"*\n" +
@@ -5084,7 +5203,7 @@ func file_volley_v1_api_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_api_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_volley_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
+var file_volley_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
 var file_volley_v1_api_proto_goTypes = []any{
 	(JobSort)(0),                     // 0: volley.v1.JobSort
 	(LogStream)(0),                   // 1: volley.v1.LogStream
@@ -5097,166 +5216,168 @@ var file_volley_v1_api_proto_goTypes = []any{
 	(*SubmitJobResponse)(nil),        // 8: volley.v1.SubmitJobResponse
 	(*PlanJobRequest)(nil),           // 9: volley.v1.PlanJobRequest
 	(*PlanJobResponse)(nil),          // 10: volley.v1.PlanJobResponse
-	(*DescribeJobsRequest)(nil),      // 11: volley.v1.DescribeJobsRequest
-	(*DescribeJobsResponse)(nil),     // 12: volley.v1.DescribeJobsResponse
-	(*JobDetail)(nil),                // 13: volley.v1.JobDetail
-	(*SpotAdvice)(nil),               // 14: volley.v1.SpotAdvice
-	(*ListJobsRequest)(nil),          // 15: volley.v1.ListJobsRequest
-	(*ListJobsResponse)(nil),         // 16: volley.v1.ListJobsResponse
-	(*ListChildrenRequest)(nil),      // 17: volley.v1.ListChildrenRequest
-	(*ListChildrenResponse)(nil),     // 18: volley.v1.ListChildrenResponse
-	(*WatchJobRequest)(nil),          // 19: volley.v1.WatchJobRequest
-	(*WatchJobResponse)(nil),         // 20: volley.v1.WatchJobResponse
-	(*CancelJobRequest)(nil),         // 21: volley.v1.CancelJobRequest
-	(*CancelJobResponse)(nil),        // 22: volley.v1.CancelJobResponse
-	(*TerminateJobRequest)(nil),      // 23: volley.v1.TerminateJobRequest
-	(*TerminateJobResponse)(nil),     // 24: volley.v1.TerminateJobResponse
-	(*RerunJobRequest)(nil),          // 25: volley.v1.RerunJobRequest
-	(*RerunJobResponse)(nil),         // 26: volley.v1.RerunJobResponse
-	(*DeleteJobsRequest)(nil),        // 27: volley.v1.DeleteJobsRequest
-	(*DeleteJobsResponse)(nil),       // 28: volley.v1.DeleteJobsResponse
-	(*ReadLogsRequest)(nil),          // 29: volley.v1.ReadLogsRequest
-	(*LogPosition)(nil),              // 30: volley.v1.LogPosition
-	(*ReadLogsResponse)(nil),         // 31: volley.v1.ReadLogsResponse
-	(*ReadJobLogsRequest)(nil),       // 32: volley.v1.ReadJobLogsRequest
-	(*ReadJobLogsResponse)(nil),      // 33: volley.v1.ReadJobLogsResponse
-	(*TaskLog)(nil),                  // 34: volley.v1.TaskLog
-	(*ListResultsRequest)(nil),       // 35: volley.v1.ListResultsRequest
-	(*ListResultsResponse)(nil),      // 36: volley.v1.ListResultsResponse
-	(*ExplainJobRequest)(nil),        // 37: volley.v1.ExplainJobRequest
-	(*ExplainJobResponse)(nil),       // 38: volley.v1.ExplainJobResponse
-	(*FailureGroup)(nil),             // 39: volley.v1.FailureGroup
-	(*ListNodesRequest)(nil),         // 40: volley.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),        // 41: volley.v1.ListNodesResponse
-	(*Node)(nil),                     // 42: volley.v1.Node
-	(*DiskShortage)(nil),             // 43: volley.v1.DiskShortage
-	(*SpotPool)(nil),                 // 44: volley.v1.SpotPool
-	(*ListDevicesRequest)(nil),       // 45: volley.v1.ListDevicesRequest
-	(*ListDevicesResponse)(nil),      // 46: volley.v1.ListDevicesResponse
-	(*DeviceInfo)(nil),               // 47: volley.v1.DeviceInfo
-	(*DeviceSample)(nil),             // 48: volley.v1.DeviceSample
-	(*ListTasksRequest)(nil),         // 49: volley.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),        // 50: volley.v1.ListTasksResponse
-	(*RunningTask)(nil),              // 51: volley.v1.RunningTask
-	(*DeviceTask)(nil),               // 52: volley.v1.DeviceTask
-	(*NodeGossip)(nil),               // 53: volley.v1.NodeGossip
-	(*GetServerInfoRequest)(nil),     // 54: volley.v1.GetServerInfoRequest
-	(*GetServerInfoResponse)(nil),    // 55: volley.v1.GetServerInfoResponse
-	(*ProcessUsage)(nil),             // 56: volley.v1.ProcessUsage
-	(*JournalInfo)(nil),              // 57: volley.v1.JournalInfo
-	(*FindMissingBlobsRequest)(nil),  // 58: volley.v1.FindMissingBlobsRequest
-	(*FindMissingBlobsResponse)(nil), // 59: volley.v1.FindMissingBlobsResponse
-	(*PutBlobRequest)(nil),           // 60: volley.v1.PutBlobRequest
-	(*PutBlobResponse)(nil),          // 61: volley.v1.PutBlobResponse
-	(*GetBlobRequest)(nil),           // 62: volley.v1.GetBlobRequest
-	(*GetBlobResponse)(nil),          // 63: volley.v1.GetBlobResponse
-	(*JobSpec)(nil),                  // 64: volley.v1.JobSpec
-	(*Job)(nil),                      // 65: volley.v1.Job
-	(*Child)(nil),                    // 66: volley.v1.Child
-	(*Dependency)(nil),               // 67: volley.v1.Dependency
-	(JobState)(0),                    // 68: volley.v1.JobState
-	(*Label)(nil),                    // 69: volley.v1.Label
-	(*Resources)(nil),                // 70: volley.v1.Resources
-	(*Saving)(nil),                   // 71: volley.v1.Saving
+	(*RecordPlan)(nil),               // 11: volley.v1.RecordPlan
+	(*DescribeJobsRequest)(nil),      // 12: volley.v1.DescribeJobsRequest
+	(*DescribeJobsResponse)(nil),     // 13: volley.v1.DescribeJobsResponse
+	(*JobDetail)(nil),                // 14: volley.v1.JobDetail
+	(*SpotAdvice)(nil),               // 15: volley.v1.SpotAdvice
+	(*ListJobsRequest)(nil),          // 16: volley.v1.ListJobsRequest
+	(*ListJobsResponse)(nil),         // 17: volley.v1.ListJobsResponse
+	(*ListChildrenRequest)(nil),      // 18: volley.v1.ListChildrenRequest
+	(*ListChildrenResponse)(nil),     // 19: volley.v1.ListChildrenResponse
+	(*WatchJobRequest)(nil),          // 20: volley.v1.WatchJobRequest
+	(*WatchJobResponse)(nil),         // 21: volley.v1.WatchJobResponse
+	(*CancelJobRequest)(nil),         // 22: volley.v1.CancelJobRequest
+	(*CancelJobResponse)(nil),        // 23: volley.v1.CancelJobResponse
+	(*TerminateJobRequest)(nil),      // 24: volley.v1.TerminateJobRequest
+	(*TerminateJobResponse)(nil),     // 25: volley.v1.TerminateJobResponse
+	(*RerunJobRequest)(nil),          // 26: volley.v1.RerunJobRequest
+	(*RerunJobResponse)(nil),         // 27: volley.v1.RerunJobResponse
+	(*DeleteJobsRequest)(nil),        // 28: volley.v1.DeleteJobsRequest
+	(*DeleteJobsResponse)(nil),       // 29: volley.v1.DeleteJobsResponse
+	(*ReadLogsRequest)(nil),          // 30: volley.v1.ReadLogsRequest
+	(*LogPosition)(nil),              // 31: volley.v1.LogPosition
+	(*ReadLogsResponse)(nil),         // 32: volley.v1.ReadLogsResponse
+	(*ReadJobLogsRequest)(nil),       // 33: volley.v1.ReadJobLogsRequest
+	(*ReadJobLogsResponse)(nil),      // 34: volley.v1.ReadJobLogsResponse
+	(*TaskLog)(nil),                  // 35: volley.v1.TaskLog
+	(*ListResultsRequest)(nil),       // 36: volley.v1.ListResultsRequest
+	(*ListResultsResponse)(nil),      // 37: volley.v1.ListResultsResponse
+	(*ExplainJobRequest)(nil),        // 38: volley.v1.ExplainJobRequest
+	(*ExplainJobResponse)(nil),       // 39: volley.v1.ExplainJobResponse
+	(*FailureGroup)(nil),             // 40: volley.v1.FailureGroup
+	(*ListNodesRequest)(nil),         // 41: volley.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),        // 42: volley.v1.ListNodesResponse
+	(*Node)(nil),                     // 43: volley.v1.Node
+	(*DiskShortage)(nil),             // 44: volley.v1.DiskShortage
+	(*SpotPool)(nil),                 // 45: volley.v1.SpotPool
+	(*ListDevicesRequest)(nil),       // 46: volley.v1.ListDevicesRequest
+	(*ListDevicesResponse)(nil),      // 47: volley.v1.ListDevicesResponse
+	(*DeviceInfo)(nil),               // 48: volley.v1.DeviceInfo
+	(*DeviceSample)(nil),             // 49: volley.v1.DeviceSample
+	(*ListTasksRequest)(nil),         // 50: volley.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),        // 51: volley.v1.ListTasksResponse
+	(*RunningTask)(nil),              // 52: volley.v1.RunningTask
+	(*DeviceTask)(nil),               // 53: volley.v1.DeviceTask
+	(*NodeGossip)(nil),               // 54: volley.v1.NodeGossip
+	(*GetServerInfoRequest)(nil),     // 55: volley.v1.GetServerInfoRequest
+	(*GetServerInfoResponse)(nil),    // 56: volley.v1.GetServerInfoResponse
+	(*ProcessUsage)(nil),             // 57: volley.v1.ProcessUsage
+	(*JournalInfo)(nil),              // 58: volley.v1.JournalInfo
+	(*FindMissingBlobsRequest)(nil),  // 59: volley.v1.FindMissingBlobsRequest
+	(*FindMissingBlobsResponse)(nil), // 60: volley.v1.FindMissingBlobsResponse
+	(*PutBlobRequest)(nil),           // 61: volley.v1.PutBlobRequest
+	(*PutBlobResponse)(nil),          // 62: volley.v1.PutBlobResponse
+	(*GetBlobRequest)(nil),           // 63: volley.v1.GetBlobRequest
+	(*GetBlobResponse)(nil),          // 64: volley.v1.GetBlobResponse
+	(*JobSpec)(nil),                  // 65: volley.v1.JobSpec
+	(*Job)(nil),                      // 66: volley.v1.Job
+	(*Child)(nil),                    // 67: volley.v1.Child
+	(*Dependency)(nil),               // 68: volley.v1.Dependency
+	(JobState)(0),                    // 69: volley.v1.JobState
+	(*Label)(nil),                    // 70: volley.v1.Label
+	(*Resources)(nil),                // 71: volley.v1.Resources
+	(*Saving)(nil),                   // 72: volley.v1.Saving
 }
 var file_volley_v1_api_proto_depIdxs = []int32{
-	64, // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
-	65, // 1: volley.v1.SubmitJobResponse.job:type_name -> volley.v1.Job
-	64, // 2: volley.v1.PlanJobRequest.spec:type_name -> volley.v1.JobSpec
-	13, // 3: volley.v1.DescribeJobsResponse.jobs:type_name -> volley.v1.JobDetail
-	65, // 4: volley.v1.JobDetail.job:type_name -> volley.v1.Job
-	66, // 5: volley.v1.JobDetail.child:type_name -> volley.v1.Child
-	64, // 6: volley.v1.JobDetail.spec:type_name -> volley.v1.JobSpec
-	67, // 7: volley.v1.JobDetail.depends_on:type_name -> volley.v1.Dependency
-	14, // 8: volley.v1.JobDetail.spot_advice:type_name -> volley.v1.SpotAdvice
-	68, // 9: volley.v1.ListJobsRequest.states:type_name -> volley.v1.JobState
-	69, // 10: volley.v1.ListJobsRequest.labels:type_name -> volley.v1.Label
-	0,  // 11: volley.v1.ListJobsRequest.sort:type_name -> volley.v1.JobSort
-	65, // 12: volley.v1.ListJobsResponse.jobs:type_name -> volley.v1.Job
-	68, // 13: volley.v1.ListChildrenRequest.states:type_name -> volley.v1.JobState
-	66, // 14: volley.v1.ListChildrenResponse.children:type_name -> volley.v1.Child
-	65, // 15: volley.v1.WatchJobResponse.job:type_name -> volley.v1.Job
-	1,  // 16: volley.v1.ReadLogsRequest.streams:type_name -> volley.v1.LogStream
-	30, // 17: volley.v1.ReadLogsRequest.after:type_name -> volley.v1.LogPosition
-	1,  // 18: volley.v1.LogPosition.stream:type_name -> volley.v1.LogStream
-	1,  // 19: volley.v1.ReadLogsResponse.stream:type_name -> volley.v1.LogStream
-	68, // 20: volley.v1.ReadJobLogsRequest.states:type_name -> volley.v1.JobState
-	1,  // 21: volley.v1.ReadJobLogsRequest.streams:type_name -> volley.v1.LogStream
-	34, // 22: volley.v1.ReadJobLogsResponse.logs:type_name -> volley.v1.TaskLog
-	1,  // 23: volley.v1.TaskLog.stream:type_name -> volley.v1.LogStream
-	68, // 24: volley.v1.ListResultsRequest.states:type_name -> volley.v1.JobState
-	2,  // 25: volley.v1.ListResultsRequest.order:type_name -> volley.v1.ResultOrder
-	66, // 26: volley.v1.ListResultsResponse.rows:type_name -> volley.v1.Child
-	68, // 27: volley.v1.ExplainJobResponse.state:type_name -> volley.v1.JobState
-	3,  // 28: volley.v1.ExplainJobResponse.tier:type_name -> volley.v1.WaitTier
-	39, // 29: volley.v1.ExplainJobResponse.failures:type_name -> volley.v1.FailureGroup
-	39, // 30: volley.v1.ExplainJobResponse.remarks:type_name -> volley.v1.FailureGroup
-	42, // 31: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
-	42, // 32: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
-	4,  // 33: volley.v1.Node.state:type_name -> volley.v1.NodeState
-	70, // 34: volley.v1.Node.capacity:type_name -> volley.v1.Resources
-	70, // 35: volley.v1.Node.used:type_name -> volley.v1.Resources
-	69, // 36: volley.v1.Node.labels:type_name -> volley.v1.Label
-	53, // 37: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
-	44, // 38: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
-	43, // 39: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
-	47, // 40: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
-	5,  // 41: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
-	48, // 42: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
-	52, // 43: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
-	51, // 44: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
-	70, // 45: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
-	71, // 46: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
-	6,  // 47: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
-	56, // 48: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
-	57, // 49: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
-	7,  // 50: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
-	11, // 51: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
-	15, // 52: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
-	17, // 53: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
-	19, // 54: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
-	21, // 55: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
-	23, // 56: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
-	25, // 57: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
-	27, // 58: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
-	29, // 59: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
-	32, // 60: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
-	35, // 61: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
-	37, // 62: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
-	9,  // 63: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
-	40, // 64: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
-	45, // 65: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
-	49, // 66: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
-	54, // 67: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
-	58, // 68: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
-	60, // 69: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
-	62, // 70: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
-	8,  // 71: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
-	12, // 72: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
-	16, // 73: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
-	18, // 74: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
-	20, // 75: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
-	22, // 76: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
-	24, // 77: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
-	26, // 78: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
-	28, // 79: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
-	31, // 80: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
-	33, // 81: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
-	36, // 82: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
-	38, // 83: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
-	10, // 84: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
-	41, // 85: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
-	46, // 86: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
-	50, // 87: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
-	55, // 88: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
-	59, // 89: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
-	61, // 90: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
-	63, // 91: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
-	71, // [71:92] is the sub-list for method output_type
-	50, // [50:71] is the sub-list for method input_type
-	50, // [50:50] is the sub-list for extension type_name
-	50, // [50:50] is the sub-list for extension extendee
-	0,  // [0:50] is the sub-list for field type_name
+	65, // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
+	66, // 1: volley.v1.SubmitJobResponse.job:type_name -> volley.v1.Job
+	65, // 2: volley.v1.PlanJobRequest.spec:type_name -> volley.v1.JobSpec
+	11, // 3: volley.v1.PlanJobResponse.records:type_name -> volley.v1.RecordPlan
+	14, // 4: volley.v1.DescribeJobsResponse.jobs:type_name -> volley.v1.JobDetail
+	66, // 5: volley.v1.JobDetail.job:type_name -> volley.v1.Job
+	67, // 6: volley.v1.JobDetail.child:type_name -> volley.v1.Child
+	65, // 7: volley.v1.JobDetail.spec:type_name -> volley.v1.JobSpec
+	68, // 8: volley.v1.JobDetail.depends_on:type_name -> volley.v1.Dependency
+	15, // 9: volley.v1.JobDetail.spot_advice:type_name -> volley.v1.SpotAdvice
+	69, // 10: volley.v1.ListJobsRequest.states:type_name -> volley.v1.JobState
+	70, // 11: volley.v1.ListJobsRequest.labels:type_name -> volley.v1.Label
+	0,  // 12: volley.v1.ListJobsRequest.sort:type_name -> volley.v1.JobSort
+	66, // 13: volley.v1.ListJobsResponse.jobs:type_name -> volley.v1.Job
+	69, // 14: volley.v1.ListChildrenRequest.states:type_name -> volley.v1.JobState
+	67, // 15: volley.v1.ListChildrenResponse.children:type_name -> volley.v1.Child
+	66, // 16: volley.v1.WatchJobResponse.job:type_name -> volley.v1.Job
+	1,  // 17: volley.v1.ReadLogsRequest.streams:type_name -> volley.v1.LogStream
+	31, // 18: volley.v1.ReadLogsRequest.after:type_name -> volley.v1.LogPosition
+	1,  // 19: volley.v1.LogPosition.stream:type_name -> volley.v1.LogStream
+	1,  // 20: volley.v1.ReadLogsResponse.stream:type_name -> volley.v1.LogStream
+	69, // 21: volley.v1.ReadJobLogsRequest.states:type_name -> volley.v1.JobState
+	1,  // 22: volley.v1.ReadJobLogsRequest.streams:type_name -> volley.v1.LogStream
+	35, // 23: volley.v1.ReadJobLogsResponse.logs:type_name -> volley.v1.TaskLog
+	1,  // 24: volley.v1.TaskLog.stream:type_name -> volley.v1.LogStream
+	69, // 25: volley.v1.ListResultsRequest.states:type_name -> volley.v1.JobState
+	2,  // 26: volley.v1.ListResultsRequest.order:type_name -> volley.v1.ResultOrder
+	67, // 27: volley.v1.ListResultsResponse.rows:type_name -> volley.v1.Child
+	69, // 28: volley.v1.ExplainJobResponse.state:type_name -> volley.v1.JobState
+	3,  // 29: volley.v1.ExplainJobResponse.tier:type_name -> volley.v1.WaitTier
+	40, // 30: volley.v1.ExplainJobResponse.failures:type_name -> volley.v1.FailureGroup
+	40, // 31: volley.v1.ExplainJobResponse.remarks:type_name -> volley.v1.FailureGroup
+	43, // 32: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
+	43, // 33: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
+	4,  // 34: volley.v1.Node.state:type_name -> volley.v1.NodeState
+	71, // 35: volley.v1.Node.capacity:type_name -> volley.v1.Resources
+	71, // 36: volley.v1.Node.used:type_name -> volley.v1.Resources
+	70, // 37: volley.v1.Node.labels:type_name -> volley.v1.Label
+	54, // 38: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
+	45, // 39: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
+	44, // 40: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
+	48, // 41: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
+	5,  // 42: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
+	49, // 43: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
+	53, // 44: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
+	52, // 45: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
+	71, // 46: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
+	72, // 47: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
+	6,  // 48: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
+	57, // 49: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
+	58, // 50: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
+	7,  // 51: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
+	12, // 52: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
+	16, // 53: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
+	18, // 54: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
+	20, // 55: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
+	22, // 56: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
+	24, // 57: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
+	26, // 58: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
+	28, // 59: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
+	30, // 60: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
+	33, // 61: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
+	36, // 62: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
+	38, // 63: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
+	9,  // 64: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
+	41, // 65: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
+	46, // 66: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
+	50, // 67: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
+	55, // 68: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
+	59, // 69: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
+	61, // 70: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
+	63, // 71: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
+	8,  // 72: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
+	13, // 73: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
+	17, // 74: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
+	19, // 75: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
+	21, // 76: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
+	23, // 77: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
+	25, // 78: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
+	27, // 79: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
+	29, // 80: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
+	32, // 81: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
+	34, // 82: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
+	37, // 83: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
+	39, // 84: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
+	10, // 85: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
+	42, // 86: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
+	47, // 87: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
+	51, // 88: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
+	56, // 89: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
+	60, // 90: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
+	62, // 91: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
+	64, // 92: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
+	72, // [72:93] is the sub-list for method output_type
+	51, // [51:72] is the sub-list for method input_type
+	51, // [51:51] is the sub-list for extension type_name
+	51, // [51:51] is the sub-list for extension extendee
+	0,  // [0:51] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_api_proto_init() }
@@ -5265,17 +5386,17 @@ func file_volley_v1_api_proto_init() {
 		return
 	}
 	file_volley_v1_job_proto_init()
-	file_volley_v1_api_proto_msgTypes[32].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[37].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[41].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[44].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[33].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[38].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[42].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[45].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_api_proto_rawDesc), len(file_volley_v1_api_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   57,
+			NumMessages:   58,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -4478,7 +4478,11 @@ type Child struct {
 	Saved *Saved `protobuf:"bytes,11,opt,name=saved,proto3" json:"saved,omitempty"`
 	// With reused_from: its index in that job. Unset: not known, for jobs
 	// submitted to an older coordinator.
-	ReusedIndex   *uint64 `protobuf:"varint,12,opt,name=reused_index,json=reusedIndex,proto3,oneof" json:"reused_index,omitempty"`
+	ReusedIndex *uint64 `protobuf:"varint,12,opt,name=reused_index,json=reusedIndex,proto3,oneof" json:"reused_index,omitempty"`
+	// Only for a failed record, in ListResults with `records`: a short name such
+	// as "img/x.jpg" or "d.csv:17", and the index of its task.
+	RecordName    string `protobuf:"bytes,13,opt,name=record_name,json=recordName,proto3" json:"record_name,omitempty"`
+	RecordTask    uint64 `protobuf:"varint,14,opt,name=record_task,json=recordTask,proto3" json:"record_task,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4593,6 +4597,20 @@ func (x *Child) GetSaved() *Saved {
 func (x *Child) GetReusedIndex() uint64 {
 	if x != nil && x.ReusedIndex != nil {
 		return *x.ReusedIndex
+	}
+	return 0
+}
+
+func (x *Child) GetRecordName() string {
+	if x != nil {
+		return x.RecordName
+	}
+	return ""
+}
+
+func (x *Child) GetRecordTask() uint64 {
+	if x != nil {
+		return x.RecordTask
 	}
 	return 0
 }
@@ -5071,7 +5089,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"unmeasuredB\r\n" +
 	"\v_dram_milliB\x0f\n" +
 	"\r_tensor_milliB\x14\n" +
-	"\x12_memory_busy_milli\"\xbc\x03\n" +
+	"\x12_memory_busy_milli\"\xfe\x03\n" +
 	"\x05Child\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12)\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x13.volley.v1.JobStateR\x05state\x12.\n" +
@@ -5086,7 +5104,11 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x06saving\x18\n" +
 	" \x01(\v2\x11.volley.v1.SavingR\x06saving\x12&\n" +
 	"\x05saved\x18\v \x01(\v2\x10.volley.v1.SavedR\x05saved\x12&\n" +
-	"\freused_index\x18\f \x01(\x04H\x01R\vreusedIndex\x88\x01\x01B\t\n" +
+	"\freused_index\x18\f \x01(\x04H\x01R\vreusedIndex\x88\x01\x01\x12\x1f\n" +
+	"\vrecord_name\x18\r \x01(\tR\n" +
+	"recordName\x12\x1f\n" +
+	"\vrecord_task\x18\x0e \x01(\x04R\n" +
+	"recordTaskB\t\n" +
 	"\a_metricB\x0f\n" +
 	"\r_reused_index\"I\n" +
 	"\x05Saved\x12\x16\n" +
