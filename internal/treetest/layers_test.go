@@ -30,6 +30,7 @@ type layer struct {
 var layers = []layer{
 	{folder: "proto", reason: "the contract; generated code depends on nothing of ours"},
 	{folder: "internal", allow: []string{"proto"}, reason: "plumbing that every layer may use cannot know a layer"},
+	{folder: "internal/dataset/remote", allow: []string{"internal"}, reason: "it knows buckets and objects, and no job"},
 	{folder: "sharding", allow: []string{"proto"}, reason: "pure arithmetic, used by worker, coordinator and CLI alike"},
 	{
 		folder: "internal/jobfile", allow: []string{"proto", "sharding", "internal"},

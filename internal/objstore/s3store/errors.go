@@ -4,7 +4,10 @@ package s3store
 
 import (
 	"errors"
+	"fmt"
 	"net/http"
+
+	"github.com/aws/smithy-go"
 
 	"github.com/volley-batch/volley/internal/objstore"
 )
@@ -54,4 +57,31 @@ func httpStatus(err error) int {
 		return answer.HTTPStatusCode()
 	}
 	return 0
+}
+
+// WrapError shortens an error of the SDK, puts where before it, and wraps the error of package objstore
+// that stands for the server's answer.
+func WrapError(where string, err error) error {
+	var api smithy.APIError
+	if !errors.As(err, &api) {
+		return fmt.Errorf("%s: %w", where, err)
+	}
+	// The SDK's text names the call, the status, two ids and the code, in a line of 200
+	// characters. The code and the id are what somebody would look for.
+	text := api.ErrorCode()
+	if m := api.ErrorMessage(); m != "" && m != text {
+		text += ": " + m
+	}
+	var answer interface{ ServiceRequestID() string }
+	if errors.As(err, &answer) && answer.ServiceRequestID() != "" {
+		text += ", request " + answer.ServiceRequestID()
+	}
+	kind := kinds[api.ErrorCode()]
+	if kind == nil {
+		kind = statuses[httpStatus(err)]
+	}
+	if kind == nil {
+		return fmt.Errorf("%s: %s", where, text)
+	}
+	return fmt.Errorf("%s: %w (%s)", where, kind, text)
 }

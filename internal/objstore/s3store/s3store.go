@@ -54,10 +54,7 @@ type Store struct {
 
 // Open finds credentials. It does not ask the server anything: see objstore.Probe.
 func Open(ctx context.Context, c Config) (*Store, error) {
-	options := []func(*config.LoadOptions) error{
-		config.WithHTTPClient(newHTTPClient(c.Stall)),
-		config.WithRetryer(newRetryer),
-	}
+	options := LoadOptions(c.Stall)
 	if c.Region != "" {
 		options = append(options, config.WithRegion(c.Region))
 	}
@@ -90,6 +87,14 @@ func Open(ctx context.Context, c Config) (*Store, error) {
 		s.tls = !strings.HasPrefix(aws.ToString(o.BaseEndpoint), "http:")
 	})
 	return s, nil
+}
+
+// LoadOptions give a client of the SDK the retries and timeouts of a Store. For stall see Config.
+func LoadOptions(stall time.Duration) []func(*config.LoadOptions) error {
+	return []func(*config.LoadOptions) error{
+		config.WithHTTPClient(newHTTPClient(stall)),
+		config.WithRetryer(newRetryer),
+	}
 }
 
 // newRetryer tries often enough to outlast a restart, and a conflict: S3 answers 409 when
@@ -356,27 +361,5 @@ func (s *Store) deleteEach(ctx context.Context, keys []string) error {
 
 // wrapError wraps an error with the operation, the object and the kind of error.
 func (s *Store) wrapError(op, key string, err error) error {
-	where := fmt.Sprintf("%s s3://%s/%s%s", op, s.bucket, s.prefix, key)
-	var api smithy.APIError
-	if !errors.As(err, &api) {
-		return fmt.Errorf("%s: %w", where, err)
-	}
-	// The SDK's text names the call, the status, two ids and the code, in a line of 200
-	// characters. The code and the id are what somebody would look for.
-	text := api.ErrorCode()
-	if m := api.ErrorMessage(); m != "" && m != text {
-		text += ": " + m
-	}
-	var answer interface{ ServiceRequestID() string }
-	if errors.As(err, &answer) && answer.ServiceRequestID() != "" {
-		text += ", request " + answer.ServiceRequestID()
-	}
-	kind := kinds[api.ErrorCode()]
-	if kind == nil {
-		kind = statuses[httpStatus(err)]
-	}
-	if kind == nil {
-		return fmt.Errorf("%s: %s", where, text)
-	}
-	return fmt.Errorf("%s: %w (%s)", where, kind, text)
+	return WrapError(fmt.Sprintf("%s s3://%s/%s%s", op, s.bucket, s.prefix, key), err)
 }

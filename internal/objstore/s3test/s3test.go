@@ -17,6 +17,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/credentials"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+
 	"github.com/volley-batch/volley/internal/porttest"
 )
 
@@ -90,6 +94,32 @@ func (s *Server) Remove(name string) {
 // URL is that of a bucket, whether there is one or not.
 func (s *Server) URL(name string) string {
 	return "s3://" + name + "?region=us-east-1&endpoint=" + url.QueryEscape("http://"+s.addr)
+}
+
+// Env is an AWS environment, as NAME=VALUE, that reaches this server and nothing else.
+func (s *Server) Env() []string {
+	return []string{
+		"AWS_ENDPOINT_URL=http://" + s.addr, "AWS_ENDPOINT_URL_S3=http://" + s.addr, "AWS_REGION=us-east-1",
+		"AWS_ACCESS_KEY_ID=" + AccessKey, "AWS_SECRET_ACCESS_KEY=" + SecretKey, "AWS_SESSION_TOKEN=",
+		"AWS_PROFILE=", "AWS_CONFIG_FILE=" + os.DevNull, "AWS_SHARED_CREDENTIALS_FILE=" + os.DevNull,
+		"AWS_EC2_METADATA_DISABLED=true",
+	}
+}
+
+// Setenv gives the test process the variables of Env, until the test ends.
+func (s *Server) Setenv() {
+	for _, v := range s.Env() {
+		name, value, _ := strings.Cut(v, "=")
+		s.tb.Setenv(name, value)
+	}
+}
+
+// Client returns a client with which a test puts and deletes objects.
+func (s *Server) Client() *s3.Client {
+	return s3.New(s3.Options{
+		BaseEndpoint: aws.String("http://" + s.addr), UsePathStyle: true, Region: "us-east-1",
+		Credentials: credentials.NewStaticCredentialsProvider(AccessKey, SecretKey, ""),
+	})
 }
 
 // Kill ends the server as a crash would.

@@ -1,0 +1,234 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package remote
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/config"
+	"github.com/aws/aws-sdk-go-v2/credentials"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+	smithyhttp "github.com/aws/smithy-go/transport/http"
+
+	"github.com/volley-batch/volley/internal/objstore"
+	"github.com/volley-batch/volley/internal/objstore/s3store"
+)
+
+// reloadAfter is the least time between two searches for credentials, which may take seconds.
+const reloadAfter = 10 * time.Second
+
+// exported is what ExportCredentials encodes. Without a key, requests are not signed.
+type exported struct {
+	AccessKeyID     string `json:"accessKeyId,omitempty"`
+	SecretAccessKey string `json:"secretAccessKey,omitempty"`
+	SessionToken    string `json:"sessionToken,omitempty"`
+	Region          string `json:"region,omitempty"`
+	Endpoint        string `json:"endpoint,omitempty"`
+}
+
+// Client reaches one server with one set of credentials.
+type Client struct {
+	given *exported // nil: those of this process
+
+	mu      sync.Mutex
+	session *session // nil: to be loaded
+
+	regions sync.Map // bucket to region, where the server has named one
+}
+
+// session is a client of the SDK with the credentials that were found at one time.
+type session struct {
+	api    *s3.Client
+	loaded time.Time
+	// credentials says which are used, for errors.
+	credentials string
+	signed      bool
+}
+
+// NewClient returns a client that uses the result of ExportCredentials, and neither the credentials nor the
+// endpoint of this process.
+func NewClient(exportedCredentials string) (*Client, error) {
+	given := new(exported)
+	if json.Unmarshal([]byte(exportedCredentials), given) != nil {
+		return nil, errors.New("the submitter's credentials for S3 are malformed") // the cause would quote them
+	}
+	return &Client{given: given}, nil
+}
+
+// ExportCredentials returns the credentials, region and endpoint of this process, for NewClient in
+// another. The result is a secret. expires is zero for credentials that do not.
+func ExportCredentials(ctx context.Context) (secret string, expires time.Time, err error) {
+	s, err := ownClient().load(ctx)
+	if err != nil {
+		return "", time.Time{}, err
+	}
+	o := s.api.Options()
+	out := exported{Region: o.Region, Endpoint: aws.ToString(o.BaseEndpoint)}
+	if s.signed {
+		c, err := o.Credentials.Retrieve(ctx)
+		if err != nil {
+			return "", time.Time{}, fmt.Errorf("get credentials for S3: %w", err)
+		}
+		out.AccessKeyID, out.SecretAccessKey, out.SessionToken = c.AccessKeyID, c.SecretAccessKey, c.SessionToken
+		if c.CanExpire {
+			expires = c.Expires
+		}
+	}
+	data, err := json.Marshal(out) //nolint:gosec // the caller stores it as a secret
+	return string(data), expires, err
+}
+
+type clientKey struct{}
+
+// WithClient returns a context in which this package uses c instead of the AWS environment of the process.
+func WithClient(ctx context.Context, c *Client) context.Context {
+	return context.WithValue(ctx, clientKey{}, c)
+}
+
+func clientOf(ctx context.Context) *Client {
+	if c, ok := ctx.Value(clientKey{}).(*Client); ok && c != nil {
+		return c
+	}
+	return ownClient()
+}
+
+// ownClients has a client for each AWS environment that the process has had: one, except in tests.
+var ownClients sync.Map
+
+func ownClient() *Client {
+	env := slices.DeleteFunc(os.Environ(), func(v string) bool { return !strings.HasPrefix(v, "AWS_") })
+	c, _ := ownClients.LoadOrStore(strings.Join(env, "\x00"), new(Client))
+	return c.(*Client)
+}
+
+// load returns the session, and makes one if there is none.
+func (c *Client) load(ctx context.Context) (*session, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.session != nil {
+		return c.session, nil
+	}
+	// Other servers than AWS take this for "no region", and AWS answers with the right one.
+	options := append(s3store.LoadOptions(0), config.WithDefaultRegion("us-east-1"))
+	if g := c.given; g != nil {
+		options = append(options, config.WithRegion(g.Region),
+			config.WithCredentialsProvider(credentials.NewStaticCredentialsProvider(g.AccessKeyID, g.SecretAccessKey, g.SessionToken)))
+	}
+	loaded, err := config.LoadDefaultConfig(ctx, options...)
+	if err != nil {
+		return nil, fmt.Errorf("read the AWS configuration: %w", err)
+	}
+	s := &session{loaded: time.Now()}
+	found, err := loaded.Credentials.Retrieve(ctx)
+	switch {
+	case ctx.Err() != nil:
+		return nil, context.Cause(ctx)
+	case err == nil && c.given != nil:
+		s.signed, s.credentials = true, "the submitter's access key "+found.AccessKeyID+" was used"
+	case err == nil:
+		s.signed, s.credentials = true, "the access key "+found.AccessKeyID+" was used"
+	case c.given != nil:
+		s.credentials = "the submitter had no credentials"
+	case strings.Contains(err.Error(), "EC2 IMDS"): // the last place where the SDK looks
+		s.credentials = "no credentials were found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE"
+	default:
+		s.credentials = "no credentials were found: " + err.Error()
+	}
+	s.api = s3.NewFromConfig(loaded, func(o *s3.Options) {
+		if !s.signed {
+			o.Credentials = aws.AnonymousCredentials{}
+		}
+		if c.given != nil {
+			if o.BaseEndpoint = nil; c.given.Endpoint != "" {
+				o.BaseEndpoint = &c.given.Endpoint
+			}
+		}
+		// Few servers other than AWS have a name for every bucket.
+		o.UsePathStyle = o.BaseEndpoint != nil
+		// It would be a line on stderr for every object.
+		o.DisableLogOutputChecksumValidationSkipped = true
+	})
+	c.session = s
+	return s, nil
+}
+
+// call makes a request in the region of the bucket. Its error begins with where.
+func (c *Client) call(ctx context.Context, where, bucket string, request func(api *s3.Client, inRegion func(*s3.Options)) error) error {
+	s, err := c.load(ctx)
+	if err != nil {
+		return fmt.Errorf("%s: %w", where, err)
+	}
+	var used string
+	inRegion := func(o *s3.Options) {
+		if region, ok := c.regions.Load(bucket); ok {
+			o.Region = region.(string)
+		}
+		used = o.Region
+	}
+	err = request(s.api, inRegion)
+	if region := regionNamedBy(err); region != "" && region != used {
+		c.regions.Store(bucket, region)
+		err = request(s.api, inRegion)
+	}
+	if err == nil {
+		return nil
+	}
+	return c.explain(ctx, s, where, bucket, err)
+}
+
+// explain says which server or credentials an error is about.
+func (c *Client) explain(ctx context.Context, s *session, where, bucket string, err error) error {
+	if ctx.Err() != nil {
+		return fmt.Errorf("%s: %w", where, context.Cause(ctx))
+	}
+	server := cmp.Or(aws.ToString(s.api.Options().BaseEndpoint), "AWS")
+	if u, err := url.Parse(server); err == nil {
+		server = u.Redacted()
+	}
+	if failed, ok := errors.AsType[*url.Error](err); ok {
+		return fmt.Errorf("%s: no answer from %s: %w", where, server, failed.Err)
+	}
+	if errorCode(err) == "InvalidObjectState" {
+		return fmt.Errorf("%s: %w", where, ErrArchived)
+	}
+	switch err = s3store.WrapError(where, err); {
+	case errors.Is(err, objstore.ErrNoBucket):
+		return fmt.Errorf("%w; bucket %q was looked for at %s", err, bucket, server)
+	case errors.Is(err, objstore.ErrDenied):
+		// The user may log in again, or replace ~/.aws/credentials, while a worker runs.
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if c.session == s && time.Since(s.loaded) > reloadAfter {
+			c.session = nil
+		}
+		return fmt.Errorf("%w at %s; %s", err, server, s.credentials)
+	}
+	return err
+}
+
+// regionNamedBy returns the region of the bucket if the server has named it in a refusal.
+func regionNamedBy(err error) string {
+	if answer, ok := errors.AsType[*smithyhttp.ResponseError](err); ok && answer.Response != nil && answer.Response.Response != nil {
+		return answer.Response.Header.Get("X-Amz-Bucket-Region")
+	}
+	return ""
+}
+
+func errorCode(err error) string {
+	var api interface{ ErrorCode() string }
+	if errors.As(err, &api) {
+		return api.ErrorCode()
+	}
+	return ""
+}

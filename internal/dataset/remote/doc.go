@@ -1,0 +1,16 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Package remote lists and reads the data of maps in S3 and compatible servers.
+//
+// Credentials, region and endpoint come from where the AWS command line has them: the environment,
+// ~/.aws, the machine's role. Without any, requests are not signed, which is enough for a public bucket.
+// A URL names only a bucket and a key, so nothing in a job can send a request that is signed with this
+// process's credentials to another server. A job brings an endpoint only together with credentials of
+// its own: see [ExportCredentials] and [NewClient].
+//
+// An object is read only if it still has the ETag that it was listed with. So a task never gets other
+// data than its record stands for, and to have a worker read an object one must know its ETag.
+//
+// Calls block on the network, with the retries and timeouts of package s3store. Everything is safe for
+// concurrent use.
+package remote

@@ -1,0 +1,107 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package remote
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"sync"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+
+	"github.com/volley-batch/volley/internal/objstore"
+)
+
+// maxResumes is how often a download continues after its connection has broken.
+const maxResumes = 5
+
+var copyBuffers = sync.Pool{New: func() any { return new([128 << 10]byte) }}
+
+// Download writes exactly o.Size bytes to w, or fails.
+func Download(ctx context.Context, o Object, w io.Writer) error {
+	return copyRange(ctx, clientOf(ctx), o, 0, o.Size, w)
+}
+
+// copyRange writes the bytes of o from offset up to end.
+func copyRange(ctx context.Context, c *Client, o Object, offset, end int64, w io.Writer) error {
+	buf := copyBuffers.Get().(*[128 << 10]byte)
+	defer copyBuffers.Put(buf)
+	for resumes := 0; ; resumes++ {
+		body, err := getRange(ctx, c, o, offset, end)
+		if err != nil {
+			return err
+		}
+		var readErr, writeErr error
+		for readErr == nil && writeErr == nil {
+			var n int
+			n, readErr = body.Read(buf[:])
+			if offset += int64(n); n > 0 {
+				_, writeErr = w.Write(buf[:n])
+			}
+		}
+		body.Close()
+		switch {
+		case writeErr != nil:
+			return fmt.Errorf("store %s: %w", o.URL, writeErr)
+		case offset == end && errors.Is(readErr, io.EOF):
+			return nil
+		case offset == end || resumes == maxResumes || ctx.Err() != nil: // at the end: a wrong checksum
+			return fmt.Errorf("read %s at byte %d: %w", o.URL, offset, readErr)
+		}
+	}
+}
+
+// getRange requests a range of the listed version, and checks that the answer is that: not every server
+// honours conditions and ranges. The body has no more than the range.
+func getRange(ctx context.Context, c *Client, o Object, offset, end int64) (io.ReadCloser, error) {
+	bucket, key, err := splitURL(o.URL)
+	if err != nil {
+		return nil, err
+	}
+	if !singleETag.MatchString(o.ETag) {
+		return nil, fmt.Errorf("read %s: %q is not the ETag of an object", o.URL, o.ETag)
+	}
+	in := &s3.GetObjectInput{Bucket: &bucket, Key: &key, IfMatch: aws.String(`"` + o.ETag + `"`)}
+	wantRange := ""
+	if offset > 0 || end < o.Size {
+		in.Range = aws.String(fmt.Sprintf("bytes=%d-%d", offset, end-1))
+		wantRange = fmt.Sprintf("bytes %d-%d/", offset, end-1)
+	}
+	var out *s3.GetObjectOutput
+	err = c.call(ctx, "read "+o.URL, bucket, func(api *s3.Client, inRegion func(*s3.Options)) (err error) {
+		out, err = api.GetObject(ctx, in, inRegion, func(o *s3.Options) {
+			if in.Range != nil {
+				// Some servers send the checksum of the whole object with a part of it.
+				o.ResponseChecksumValidation = aws.ResponseChecksumValidationWhenRequired
+			}
+		})
+		return err
+	})
+	switch {
+	case errors.Is(err, objstore.ErrNotFound):
+		return nil, fmt.Errorf("read %s: %w", o.URL, ErrVanished)
+	case errors.Is(err, objstore.ErrCondition):
+		return nil, fmt.Errorf("read %s: %w", o.URL, ErrChanged)
+	case err != nil:
+		return nil, err
+	case unquoteETag(aws.ToString(out.ETag)) != o.ETag:
+		err = ErrChanged
+	case !strings.HasPrefix(aws.ToString(out.ContentRange), wantRange):
+		err = errors.New("the server does not send parts of objects")
+	case out.ContentLength == nil:
+		return struct {
+			io.Reader
+			io.Closer
+		}{io.LimitReader(out.Body, end-offset), out.Body}, nil
+	case *out.ContentLength != end-offset:
+		err = fmt.Errorf("the server sends %d bytes instead of %d", *out.ContentLength, end-offset)
+	default:
+		return out.Body, nil
+	}
+	out.Body.Close()
+	return nil, fmt.Errorf("read %s: %w", o.URL, err)
+}

@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package remote
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+	"time"
+)
+
+const scheme = "s3://"
+
+// Errors of single objects. Any other error is likely to hit all objects of the bucket.
+var (
+	ErrVanished = errors.New("the object was deleted after the job was submitted")
+	ErrChanged  = errors.New("the object has changed since the job was submitted")
+	ErrArchived = errors.New("the object is archived, and must be restored before it can be read")
+)
+
+// Object is one version of an object.
+type Object struct {
+	// URL is s3://BUCKET/KEY, with the key as it is: nothing is escaped. Reading needs URL, ETag and Size.
+	URL, Key string
+	// ETag is without quotes.
+	ETag     string
+	Size     int64
+	Modified time.Time
+}
+
+// IsURL reports whether over names objects in S3 rather than files.
+func IsURL(over string) bool { return strings.HasPrefix(over, scheme) }
+
+var (
+	// bucketName is wider than the rules of AWS, since old buckets and other servers have more.
+	bucketName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{1,254}$`)
+	// singleETag excludes * and lists, with which If-Match would accept objects that were not listed.
+	singleETag = regexp.MustCompile(`^[^\x00-\x20\x7f"*,]+$`)
+)
+
+func splitURL(url string) (bucket, key string, err error) {
+	rest, ok := strings.CutPrefix(url, scheme)
+	if !ok {
+		return "", "", errors.New("the URL of objects begins with s3://")
+	}
+	bucket, key, _ = strings.Cut(rest, "/")
+	switch {
+	case strings.ContainsAny(bucket, "@:"):
+		// Without the text: it may hold a password.
+		return "", "", errors.New("an s3:// URL begins with the bucket: the server comes from AWS_ENDPOINT_URL, and credentials from the environment or ~/.aws")
+	case !bucketName.MatchString(bucket):
+		return "", "", fmt.Errorf("%q is not the name of a bucket; write s3://BUCKET/PREFIX/*.jpg", bucket)
+	}
+	return bucket, key, nil
+}
+
+func unquoteETag(tag string) string { return strings.Trim(tag, `"`) }

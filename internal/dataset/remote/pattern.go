@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package remote
+
+import (
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+)
+
+const (
+	wildcards = `*?[\`
+	// maxAlternatives bounds what the braces of one pattern expand to.
+	maxAlternatives = 1024
+)
+
+// keyPattern matches keys as a glob matches paths: `*`, `?` and `[a-z]` within an element, `**` for any
+// number of elements, `{a,b}` for either. Wildcards match no leading dot.
+type keyPattern struct {
+	// prefix is what all matching keys begin with.
+	prefix string
+	// flat: no matching key has a slash after the prefix.
+	flat bool
+	// alternatives are the elements of each pattern that the braces expand to.
+	alternatives [][]string
+}
+
+func parsePattern(text string) (*keyPattern, error) {
+	expanded, err := expandBraces(nil, text)
+	if err != nil {
+		return nil, err
+	}
+	p := &keyPattern{prefix: text}
+	if i := strings.IndexAny(text, wildcards+"{"); i >= 0 {
+		p.prefix = text[:i]
+	}
+	rest := text[len(p.prefix):]
+	p.flat = !strings.Contains(rest, "/")
+	for _, one := range expanded {
+		elements := strings.Split(one, "/")
+		for _, e := range elements {
+			if e == "**" {
+				p.flat = false
+			} else if strings.Contains(e, "**") {
+				return nil, errors.New("** must be a whole path element, as in **/*.jpg")
+			}
+			if _, err := path.Match(e, ""); err != nil {
+				return nil, fmt.Errorf("unclosed or empty [ in %q", e)
+			}
+		}
+		p.alternatives = append(p.alternatives, elements)
+	}
+	return p, nil
+}
+
+func (p *keyPattern) match(key string) bool {
+	names := strings.Split(key, "/")
+	return slices.ContainsFunc(p.alternatives, func(elements []string) bool { return matchElements(elements, names) })
+}
+
+// matchElements keeps the set of positions in the pattern that the names so far lead to. Backtracking
+// would take exponential time for `**/a/**/a/**`.
+func matchElements(elements, names []string) bool {
+	at, next := make([]bool, len(elements)+1), make([]bool, len(elements)+1)
+	at[0] = true
+	for _, name := range names {
+		clear(next)
+		hidden := strings.HasPrefix(name, ".")
+		for i, e := range elements {
+			switch {
+			case !at[i]:
+			case e == "**":
+				at[i+1] = true
+				if !hidden {
+					next[i], next[i+1] = true, next[i+1] || i == len(elements)-1
+				}
+			case !hidden || strings.HasPrefix(e, "."):
+				if ok, _ := path.Match(e, name); ok { // validated before
+					next[i+1] = true
+				}
+			}
+		}
+		at, next = next, at
+	}
+	return at[len(elements)]
+}
+
+// expandBraces appends the patterns that text stands for. Braces without a comma are text, as in a shell.
+func expandBraces(dst []string, text string) ([]string, error) {
+	var open [][]int // for each unclosed brace its position and those of its commas
+	for i := 0; i < len(text); i++ {
+		switch last := len(open) - 1; {
+		case text[i] == '\\':
+			i++
+		case text[i] == '{':
+			open = append(open, []int{i})
+		case last < 0:
+		case text[i] == ',':
+			open[last] = append(open[last], i)
+		case text[i] == '}' && len(open[last]) == 1:
+			open = open[:last]
+		case text[i] == '}':
+			cuts := append(slices.Clone(open[last]), i)
+			for n := range len(cuts) - 1 {
+				var err error
+				if dst, err = expandBraces(dst, text[:cuts[0]]+text[cuts[n]+1:cuts[n+1]]+text[i+1:]); err != nil {
+					return nil, err
+				}
+			}
+			return dst, nil
+		}
+	}
+	if len(dst) == maxAlternatives {
+		return nil, fmt.Errorf("the braces stand for more than %d patterns", maxAlternatives)
+	}
+	return append(dst, text), nil
+}
