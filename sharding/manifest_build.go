@@ -29,7 +29,7 @@ import (
 // paths. Records are checked here: a bad record is an error at submit, not in
 // the middle of the job, with file, line and column.
 func BuildManifest(ctx context.Context, dir string, m *volleyv1.Map) (*Manifest, error) {
-	if err := checkShard(m.GetShard()); err != nil {
+	if err := CheckShard(m.GetShard()); err != nil {
 		return nil, err
 	}
 	format := m.GetFormat()

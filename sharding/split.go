@@ -105,7 +105,7 @@ type Shards struct {
 // record; with a target the worker gives several consecutive ones to one
 // process (FuseCount).
 func Split(m *Manifest, shard *volleyv1.Shard) (*Shards, error) {
-	if err := checkShard(shard); err != nil {
+	if err := CheckShard(shard); err != nil {
 		return nil, err
 	}
 	s := &Shards{records: m.records, rows: 1}
@@ -122,8 +122,8 @@ func Split(m *Manifest, shard *volleyv1.Shard) (*Shards, error) {
 	return s, nil
 }
 
-// checkShard validates a shard without the data.
-func checkShard(shard *volleyv1.Shard) error {
+// CheckShard validates a shard without the data.
+func CheckShard(shard *volleyv1.Shard) error {
 	switch by := shard.GetBy().(type) {
 	case *volleyv1.Shard_Rows:
 		if by.Rows == 0 || by.Rows > math.MaxInt64 {

@@ -51,7 +51,7 @@ func (pl *planner) planJob(ctx context.Context, p *points, keepDone bool) (*plan
 	if err != nil {
 		return nil, err
 	}
-	if newest == nil {
+	if newest == nil || dataOf(p.spec) != nil {
 		out.response.NewPoints = p.size()
 		return out, nil
 	}

@@ -50,6 +50,9 @@ func newPoints(spec *volleyv1.JobSpec) (*points, error) {
 }
 
 func (p *points) readMap(m *volleyv1.Map) error {
+	if m.GetData() != nil {
+		return nil // its records are in blobs
+	}
 	var err error
 	if p.manifest, err = sharding.ParseManifest(m.GetManifest()); err != nil {
 		return err
@@ -107,6 +110,9 @@ func (p *points) size() uint64 {
 	case *volleyv1.Space_Sweep:
 		return p.space.Len()
 	case *volleyv1.Space_Map:
+		if d := kind.Map.GetData(); d != nil {
+			return d.GetTasks()
+		}
 		return p.shards.Len()
 	case *volleyv1.Space_Array:
 		return kind.Array

@@ -66,7 +66,7 @@ func checkSpec(spec *volleyv1.JobSpec) (*points, error) {
 		return nil, invalid("spec is missing")
 	}
 	for _, check := range []func(*volleyv1.JobSpec) error{
-		checkSize, checkCommand, checkSecrets, checkBounds, checkTaskResources, checkPlacement, checkMultiNode, checkRetry, checkDepends, checkInputs, checkLabels, checkLimitUses, checkCheckpoint,
+		checkSize, checkCommand, checkSecrets, checkBounds, checkTaskResources, checkPlacement, checkMultiNode, checkRetry, checkDepends, checkInputs, checkLabels, checkLimitUses, checkCheckpoint, checkMap,
 	} {
 		if err := check(spec); err != nil {
 			return nil, err

@@ -36,12 +36,16 @@ func templateNamesOf(spec *volleyv1.JobSpec, p *points) templateNames {
 		}
 		n.params = append(n.params, sw.GetTable().GetColumns()...)
 	}
-	if p.shards == nil {
+	m := spec.GetSpace().GetMap()
+	if m == nil {
 		return n
 	}
 	n.isMap = true
-	shard := spec.GetSpace().GetMap().GetShard()
-	n.shared = hasManyRecords(shard) || shard.GetTargetMs() > 0
+	n.shared = hasManyRecords(m.GetShard()) || m.GetShard().GetTargetMs() > 0 || m.GetServe()
+	if d := m.GetData(); d != nil {
+		n.params, n.open = d.GetColumns(), d.GetOpenColumns()
+		return n
+	}
 	list, closed := p.manifest.Params()
 	n.params, n.open = list, !closed
 	return n
@@ -54,7 +58,8 @@ func checkPlaceholders(spec *volleyv1.JobSpec, p *points) error {
 	upper := map[string]string{}
 	for _, name := range known.params {
 		u := strings.ToUpper(name)
-		if other, ok := upper[u]; ok {
+		// Keys of JSON records that differ in case may be those of different records.
+		if other, ok := upper[u]; ok && dataOf(spec) == nil {
 			return invalid("the parameters %q and %q differ only in case: both would be VOLLEY_PARAM_%s; rename one of them", clip(other), clip(name), clip(u))
 		}
 		upper[u] = name

@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package api
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"path"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// dataOf returns the data set of a map that knows its records, or nil.
+func dataOf(spec *volleyv1.JobSpec) *volleyv1.DataSet { return spec.GetSpace().GetMap().GetData() }
+
+func hasShards(m *volleyv1.Map) bool {
+	return hasManyRecords(m.GetShard()) || m.GetServe()
+}
+
+// checkMap validates what a client says of a map's records, as far as that needs no blob.
+func checkMap(spec *volleyv1.JobSpec) error {
+	m, d := spec.GetSpace().GetMap(), dataOf(spec)
+	if d == nil {
+		if m.GetServe() || m.GetServeLines() || m.GetOnError() != 0 || m.GetDelimiter() != "" || m.GetEncoding() != "" {
+			return invalid("map.serve, map.onError, map.delimiter and map.encoding need map.data, and this map has a manifest")
+		}
+		return nil
+	}
+	if err := sharding.CheckShard(m.GetShard()); err != nil {
+		return invalid("%v", err)
+	}
+	_, knownFormat := volleyv1.MapFormat_name[int32(m.GetFormat())]
+	_, knownOnError := volleyv1.OnError_name[int32(m.GetOnError())]
+	switch {
+	case len(m.GetManifest()) > 0 || len(m.GetShardDigests()) > 0:
+		return invalid("map.data excludes map.manifest and map.shard_digests")
+	case !knownFormat:
+		return invalid("map.format %d is not known", m.GetFormat())
+	case !knownOnError:
+		return invalid("map.onError %d is not known", m.GetOnError())
+	case m.GetServeLines() && !m.GetServe():
+		return invalid("map.serve_lines needs map.serve")
+	case len(d.GetEarlierRows()) > 0:
+		return invalid("map.data.earlier_rows is set by the coordinator: leave it empty, and submit with reuse")
+	case d.GetRecords() == 0 || d.GetRecords() > sharding.MaxRecords:
+		return invalid("map.data.records is %d: 1 to %d are possible", d.GetRecords(), uint64(sharding.MaxRecords))
+	case d.GetTasks() == 0 || d.GetTasks() > d.GetRecords():
+		return invalid("map.data.tasks is %d: 1 to %d, the number of records, are possible", d.GetTasks(), d.GetRecords())
+	case len(d.GetLayout()) == 0 && d.GetTasks() != d.GetRecords():
+		return invalid("map.data.tasks is %d: without a layout each of the %d records is a task", d.GetTasks(), d.GetRecords())
+	case len(d.GetLayout()) > 0 && !hasShards(m):
+		return invalid("map.data.layout is set, but each record of this map is a task")
+	case len(d.GetIdentities()) == 0 && len(d.GetStatIdentities()) == 0:
+		return invalid("map.data has neither identities nor stat_identities")
+	case d.GetSharedPath() != "" && !path.IsAbs(d.GetSharedPath()):
+		return invalid("map.data.shared_path %q must be an absolute path", clip(d.GetSharedPath()))
+	}
+	return checkDataDigests(d)
+}
+
+func checkDataDigests(d *volleyv1.DataSet) error {
+	var err error
+	check := func(field string, digest []byte) {
+		if err == nil && len(digest) != sha256.Size {
+			err = invalid("map.data.%s has %d bytes: want a SHA-256 of %d", field, len(digest), sha256.Size)
+		}
+	}
+	checkPieces := func(field string, pieces []*volleyv1.IdentityPiece) {
+		records := uint64(0)
+		for n, p := range pieces {
+			check(fmt.Sprintf("%s[%d].digest", field, n), p.GetDigest())
+			records += uint64(p.GetRecords())
+		}
+		if err == nil && len(pieces) > 0 && records != d.GetRecords() {
+			err = invalid("map.data.%s cover %d records, and the data set has %d", field, records, d.GetRecords())
+		}
+	}
+	check("index", d.GetIndex())
+	if len(d.GetLayout()) > 0 {
+		check("layout", d.GetLayout())
+	}
+	for n, digest := range d.GetCopies() {
+		check(fmt.Sprintf("copies[%d]", n), digest)
+	}
+	checkPieces("identities", d.GetIdentities())
+	checkPieces("stat_identities", d.GetStatIdentities())
+	return err
+}
