@@ -3312,7 +3312,11 @@ type LogRequest struct {
 	// For a single attempt: skip this many bytes. The stream is then given in
 	// `streams`, and `stream` is not set, so that older workers refuse the
 	// request instead of sending everything.
-	SkipBytes     int64 `protobuf:"varint,14,opt,name=skip_bytes,json=skipBytes,proto3" json:"skip_bytes,omitempty"`
+	SkipBytes int64 `protobuf:"varint,14,opt,name=skip_bytes,json=skipBytes,proto3" json:"skip_bytes,omitempty"`
+	// Ask whether the worker can read this file, DataSet.shared_path, instead of
+	// for output. The data says why not; no data: it can. `job` is set to any
+	// number. `stream` is not set, so older workers refuse the request.
+	SharedPath    string `protobuf:"bytes,15,opt,name=shared_path,json=sharedPath,proto3" json:"shared_path,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3443,6 +3447,13 @@ func (x *LogRequest) GetSkipBytes() int64 {
 		return x.SkipBytes
 	}
 	return 0
+}
+
+func (x *LogRequest) GetSharedPath() string {
+	if x != nil {
+		return x.SharedPath
+	}
+	return ""
 }
 
 // TaskOutput is a part of the output of one of several attempts.
@@ -3879,7 +3890,7 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x12\n" +
 	"\x04runs\x18\x02 \x03(\x04R\x04runs\x12\x12\n" +
 	"\x04kill\x18\x03 \x01(\bR\x04kill\x12\x12\n" +
-	"\x04drop\x18\x04 \x01(\bR\x04drop\"\xa0\x03\n" +
+	"\x04drop\x18\x04 \x01(\bR\x04drop\"\xc1\x03\n" +
 	"\n" +
 	"LogRequest\x12\x1d\n" +
 	"\n" +
@@ -3899,7 +3910,9 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\battempts\x18\f \x03(\x04R\battempts\x12.\n" +
 	"\astreams\x18\r \x03(\x0e2\x14.volley.v1.LogStreamR\astreams\x12\x1d\n" +
 	"\n" +
-	"skip_bytes\x18\x0e \x01(\x03R\tskipBytes\"\x92\x01\n" +
+	"skip_bytes\x18\x0e \x01(\x03R\tskipBytes\x12\x1f\n" +
+	"\vshared_path\x18\x0f \x01(\tR\n" +
+	"sharedPath\"\x92\x01\n" +
 	"\n" +
 	"TaskOutput\x12,\n" +
 	"\x06stream\x18\x01 \x01(\x0e2\x14.volley.v1.LogStreamR\x06stream\x12\x12\n" +
