@@ -168,6 +168,7 @@ var layers = []layer{
 		folder: "worker/tasksample", allow: []string{"proto", "worker/gpu", "worker/saver", "worker/proctree"},
 		reason: "it measures the tasks that it is told of, and changes nothing",
 	},
+	{folder: "worker/records", allow: []string{"proto", "sharding", "internal"}, reason: "it follows the records of a task, and starts no process"},
 	{folder: "worker/diskspace", allow: []string{"proto"}, reason: "it measures disks; which task starts is the agent's business"},
 	{
 		folder: "worker/tasksocket", allow: []string{"proto", "internal", "worker/limit", "worker/saver", "worker/selfreport"},
@@ -179,7 +180,7 @@ var layers = []layer{
 			"proto", "sharding", "internal",
 			"worker/runner", "worker/sandbox", "worker/supervisor", "worker/proctree", "worker/output", "worker/logs", "worker/stage", "worker/workdir", "worker/script",
 			"worker/selfreport", "worker/inputcheck", "worker/retention", "worker/diskspace", "worker/tasksocket", "worker/tasksample", "worker/limit",
-			"worker/saver", "worker/checkpoint", "worker/multinode", "worker/peer", "worker/devices", "worker/gpu", "worker/core",
+			"worker/saver", "worker/checkpoint", "worker/multinode", "worker/peer", "worker/devices", "worker/gpu", "worker/core", "worker/records",
 		},
 		reason: "it runs the tasks that it is given; leases, sessions and reports are the agent's business",
 	},

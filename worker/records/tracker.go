@@ -1,0 +1,268 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package records
+
+import (
+	"encoding/json"
+	"fmt"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/volley-batch/volley/internal/rows"
+	"github.com/volley-batch/volley/internal/text"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+const (
+	// A report is sent reportDelay after its first answer, or when it has reportBytes of rows or reportRuns
+	// runs. With one more row it stays below the 2 MiB that a RecordReport may have.
+	reportDelay = 5 * time.Millisecond
+	reportBytes = 1<<20 - 64
+	reportRuns  = 1 << 14
+
+	// maxMessage limits the error of a record, in bytes.
+	maxMessage = 4 << 10
+	// maxNamed is how many failures a Tracker keeps for the reason of its task.
+	maxNamed = 3
+)
+
+// Task describes the task of a Tracker.
+type Task struct {
+	Job, Lease, Index uint64
+	// Records are the numbers of its records in the data set, in the order of their offsets.
+	Records []sharding.Run
+	// Done are the offsets that earlier attempts have done.
+	Done []sharding.Run `json:",omitempty"`
+	// Retried: an earlier attempt may have reported errors, which a record without a row has to withdraw.
+	Retried bool `json:",omitempty"`
+	// Whole: it succeeds or fails as a whole, so reports have only rows until ReportAll.
+	Whole bool `json:",omitempty"`
+}
+
+// Failure is a record that has failed.
+type Failure struct {
+	Offset  uint64
+	Message string
+}
+
+// Tracker is what became of the records of one task. It is safe for concurrent use.
+type Tracker struct {
+	task    Task
+	records sequence
+	report  func(*volleyv1.RecordReport)
+
+	mu                 sync.Mutex
+	done, failed       bitSet
+	numDone, numFailed uint64
+	failures           []Failure // the first maxNamed
+	log                writeAhead
+	scratch            []byte
+	// Offsets that were answered since the last report, and those of them that are not in log yet.
+	unreported, unwritten []sharding.Run
+	rows                  []byte // the entries of unreported
+	rowsWritten           int    // bytes of rows that are in log
+	timer                 *time.Timer
+	timerSet, closed      bool
+}
+
+// NewTracker returns the tracker of a task. path is its write-ahead file, which is created when there is
+// something to write. report takes ownership of its argument, and may block; calls do not overlap.
+func NewTracker(task Task, path string, report func(*volleyv1.RecordReport)) *Tracker {
+	t := &Tracker{task: task, records: newSequence(task.Records), report: report, log: writeAhead{path: path}}
+	t.done, t.failed = newBitSet(t.Len()), newBitSet(t.Len())
+	for _, run := range task.Done {
+		for offset := run.First; offset < min(run.End(), t.Len()); offset++ {
+			t.markDone(offset)
+		}
+	}
+	return t
+}
+
+// Len is the number of the task's records.
+func (t *Tracker) Len() uint64 { return t.records.len() }
+
+// Record returns the number in the data set of the record at an offset.
+func (t *Tracker) Record(offset uint64) uint64 { return t.records.at(offset) }
+
+// Records returns the numbers in the data set of the records at some offsets.
+func (t *Tracker) Records(offsets []sharding.Run) (records []sharding.Run) {
+	for _, run := range offsets {
+		records = t.records.appendRange(records, run)
+	}
+	return records
+}
+
+// Pending returns the offsets without an answer, in order.
+func (t *Tracker) Pending() []sharding.Run {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	all := []sharding.Run{{Count: t.Len()}}
+	if t.numDone+t.numFailed == 0 {
+		return all
+	}
+	return filter(all, func(offset uint64) bool { return !t.done.has(offset) && !t.failed.has(offset) })
+}
+
+// Counts returns how many records are done, also by earlier attempts, and how many have failed.
+func (t *Tracker) Counts() (done, failed uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.numDone, t.numFailed
+}
+
+// Done records that a record is done. row is a JSON object on one line, or nil; it is copied. A row above
+// rows.MaxRow makes the record fail.
+func (t *Tracker) Done(offset uint64, row []byte) {
+	if len(row) > rows.MaxRow {
+		t.Fail(offset, fmt.Sprintf("its row is larger than %d MiB: write large values to a separate file", rows.MaxRow>>20))
+		return
+	}
+	t.mu.Lock()
+	if len(row) > 0 || t.task.Retried || t.failed.has(offset) {
+		t.rows = rows.Append(t.rows, rows.Entry{Record: t.Record(offset), Text: row})
+	}
+	t.markDone(offset)
+	t.noteAnswer(offset)
+	t.mu.Unlock()
+}
+
+// Fail records that a record has failed, unless it is done.
+func (t *Tracker) Fail(offset uint64, message string) {
+	message = text.Clip(text.Valid(message), maxMessage)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.done.has(offset) {
+		return
+	}
+	t.rows = rows.Append(t.rows, rows.Entry{Record: t.Record(offset), Failed: true, Text: []byte(message)})
+	t.markFailed(offset, message)
+	t.noteAnswer(offset)
+}
+
+// Flush writes all answers to the write-ahead file with one system call. After an error they are still reported.
+func (t *Tracker) Flush() error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.flush()
+}
+
+// ReportAll reports which records are done and which have failed, for a task that is Whole and succeeds.
+func (t *Tracker) ReportAll() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.task.Whole = false
+	t.unreported = append(t.unreported[:0], sharding.Run{Count: t.Len()})
+	t.unwritten = append(t.unwritten[:0], t.unreported...)
+}
+
+// Close reports the last answers. It returns the path of the write-ahead file, which the caller removes
+// when the reports are safe; empty: there is none.
+func (t *Tracker) Close() (path string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.timer != nil {
+		t.timer.Stop()
+	}
+	t.send()
+	t.closed = true
+	if t.log.close(); t.log.file == nil {
+		return ""
+	}
+	return t.log.path
+}
+
+// The methods below are called under mu.
+
+func (t *Tracker) markDone(offset uint64) {
+	if t.failed.has(offset) {
+		t.failed.remove(offset)
+		t.numFailed--
+	}
+	if !t.done.has(offset) {
+		t.done.add(offset)
+		t.numDone++
+	}
+}
+
+func (t *Tracker) markFailed(offset uint64, message string) {
+	if t.done.has(offset) || t.failed.has(offset) {
+		return
+	}
+	t.failed.add(offset)
+	t.numFailed++
+	if len(t.failures) < maxNamed {
+		t.failures = append(t.failures, Failure{offset, message})
+	}
+}
+
+// noteAnswer adds an offset to the next report.
+func (t *Tracker) noteAnswer(offset uint64) {
+	t.unreported, t.unwritten = appendNumber(t.unreported, offset), appendNumber(t.unwritten, offset)
+	switch {
+	case len(t.rows) >= reportBytes || len(t.unreported) >= reportRuns:
+		t.send()
+	case t.timerSet:
+	case t.timer == nil:
+		t.timer, t.timerSet = time.AfterFunc(reportDelay, t.sendLate), true
+	default:
+		t.timer.Reset(reportDelay)
+		t.timerSet = true
+	}
+}
+
+// sendLate is the function of the timer, and takes mu.
+func (t *Tracker) sendLate() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.timerSet = false
+	t.send()
+}
+
+func (t *Tracker) send() {
+	if len(t.unreported) == 0 || t.closed {
+		return
+	}
+	_ = t.flush() // the file is only for the case that this process is killed
+	r := t.newReport(t.unreported, t.rows)
+	t.unreported, t.rows, t.rowsWritten = t.unreported[:0], nil, 0
+	if len(r.GetDone())+len(r.GetFailed())+len(r.GetRows()) > 0 {
+		t.report(r)
+	}
+}
+
+func (t *Tracker) flush() error {
+	if len(t.unwritten) > 0 {
+		var err error
+		if t.scratch, err = (proto.MarshalOptions{}).MarshalAppend(t.scratch[:0], t.newReport(t.unwritten, t.rows[t.rowsWritten:])); err != nil {
+			return err
+		}
+		t.addFrame(frameReport, t.scratch)
+		t.unwritten, t.rowsWritten = t.unwritten[:0], len(t.rows)
+	}
+	return t.log.flush()
+}
+
+// addFrame adds a frame to the write-ahead file, after the description of the task.
+func (t *Tracker) addFrame(kind frameKind, payload []byte) {
+	if t.log.size() == 0 {
+		head, _ := json.Marshal(t.task) //nolint:errchkjson // numbers and lists of them
+		t.log.add(frameTask, head)
+	}
+	t.log.add(kind, payload)
+}
+
+// newReport returns the report about some offsets, with their entries.
+func (t *Tracker) newReport(offsets []sharding.Run, entries []byte) *volleyv1.RecordReport {
+	r := &volleyv1.RecordReport{Index: t.task.Index, Rows: entries}
+	if t.task.Whole {
+		return r
+	}
+	r.Done = sharding.NewSet(filter(offsets, t.done.has)...).AppendPacked(nil)
+	if t.numFailed > 0 {
+		r.Failed = sharding.NewSet(filter(offsets, t.failed.has)...).AppendPacked(nil)
+	}
+	return r
+}
