@@ -28,8 +28,8 @@ func PlaceUseOf(spec *volleyv1.JobSpec) *volleyv1.PlaceUse {
 		for _, p := range Placeholders(t) {
 			if p.Kind == PlaceholderValue {
 				use.Index = use.Index || p.Name == "index"
-				use.Size = use.Size || p.Name == "size"
-				use.First = use.First || p.Name == "first"
+				use.Size = use.Size || p.Name == "size" && !hidesBuiltin(spec.GetSpace(), p.Name)
+				use.First = use.First || p.Name == "first" && !hidesBuiltin(spec.GetSpace(), p.Name)
 			}
 		}
 	}
@@ -45,6 +45,23 @@ func PlaceUseOf(spec *volleyv1.JobSpec) *volleyv1.PlaceUse {
 		use.Size = true
 	}
 	return use
+}
+
+// hidesBuiltin reports whether {name} is a parameter in all tasks, although there is a
+// built-in of that name. In a map with Map.data it never is: columns have aliases.
+func hidesBuiltin(space *volleyv1.Space, name string) bool {
+	if m := space.GetMap(); len(m.GetManifest()) > 0 && !HasManyRecords(m.GetShard()) {
+		manifest, err := ParseManifest(m.GetManifest())
+		return err == nil && !manifest.open && slices.Contains(manifest.params.list, name)
+	}
+	return slices.Contains(space.GetSweep().GetTable().GetColumns(), name) ||
+		slices.ContainsFunc(space.GetSweep().GetParams(), func(p *volleyv1.Param) bool { return p.GetName() == name })
+}
+
+// HasManyRecords reports whether a process may get several records. No column takes the
+// place of a built-in placeholder then, not even in a shard that happens to have one record.
+func HasManyRecords(shard *volleyv1.Shard) bool {
+	return shard.GetRows() > 1 || shard.GetBytes() > 0 || shard.GetTargetMs() > 0
 }
 
 // PlaceScanner searches a source file or binary for the variables that hold a

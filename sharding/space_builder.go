@@ -15,6 +15,7 @@ import (
 // sweep and builds its Space.
 type spaceBuilder struct {
 	names       []string
+	headers     []string // of a table; see volleyv1.Table
 	axes        []axis
 	whens       []*expression // by parameter, nil without a condition
 	whenSources []string
@@ -62,8 +63,8 @@ func newSpace(sw *volleyv1.Sweep, budget int) (*Space, error) {
 		return nil, err
 	}
 	s.names, s.axes, s.whens, s.conditional = newParamNameTable(b.names), b.axes, b.whens, b.conditionalParams()
-	if headers := sw.GetTable().GetHeaders(); len(headers) > 0 {
-		s.names = newRecordNameTable(headers, b.names)
+	if len(b.headers) > 0 {
+		s.names = newRecordNameTable(b.headers, b.names)
 	}
 	switch {
 	case s.sampler == volleyv1.Sampler_SAMPLER_GRID:
@@ -145,6 +146,9 @@ func (b *spaceBuilder) scope() scope {
 	for i, name := range b.names {
 		sc.index[name] = i
 		sc.kinds[i] = b.axes[i].kinds
+	}
+	for i, name := range b.headers { // expressions have no built-ins: size is the column
+		sc.index[name] = i
 	}
 	return sc
 }
@@ -378,8 +382,8 @@ func (b *spaceBuilder) readTable(s *Space, sw *volleyv1.Sweep) error {
 			return errAt(root, name, "%s", sameVariable(name, other))
 		}
 	}
-	if headers := sw.GetTable().GetHeaders(); len(headers) > 0 {
-		if aliases, err := ColumnAliases(headers); err != nil || !slices.Equal(aliases, columns) {
+	if b.headers = sw.GetTable().GetHeaders(); len(b.headers) > 0 {
+		if aliases, err := ColumnAliases(b.headers); err != nil || !slices.Equal(aliases, columns) {
 			return errAt(root, "", "the columns of the table are not the aliases of its headers")
 		}
 	}

@@ -3,6 +3,7 @@
 package sharding
 
 import (
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,6 +12,11 @@ import (
 // NearestWord returns the candidate that word was probably meant to be, or "".
 // It compares without case, since `dependson` and `Name` are typos as well.
 func NearestWord(word string, candidates []string) string {
+	return NearestWordWithin(word, candidates, math.MaxInt)
+}
+
+// NearestWordWithin is NearestWord for at most so many typos.
+func NearestWordWithin(word string, candidates []string, typos int) string {
 	best, bestDist := "", 0
 	w := []rune(strings.ToLower(word))
 	if len(w) > 64 {
@@ -18,7 +24,7 @@ func NearestWord(word string, candidates []string) string {
 	}
 	for _, c := range candidates {
 		r := []rune(strings.ToLower(c))
-		limit := max(1, min(len(w), len(r))/3)
+		limit := min(typos, max(1, min(len(w), len(r))/3))
 		if min(len(w), len(r)) < 2 {
 			limit = 0 // every single letter is one step from every other
 		}

@@ -129,6 +129,22 @@ func (t *Template) AppendPoint(dst []byte, p Point, extra Lookup) ([]byte, error
 	})
 }
 
+// AppendBuiltinsFirst is AppendPoint for a job whose parameters do not hide the
+// names that builtin knows.
+func (t *Template) AppendBuiltinsFirst(dst []byte, p Point, builtin Lookup) ([]byte, error) {
+	return t.Append(dst, func(dst []byte, name string) ([]byte, bool) {
+		if dst, ok := builtin(dst, name); ok {
+			return dst, true
+		}
+		if p.names != nil {
+			if i, ok := p.names.index[name]; ok {
+				return p.values[i].AppendText(dst), true
+			}
+		}
+		return dst, false
+	})
+}
+
 // Execute returns the text of the template.
 func (t *Template) Execute(lookup func(name string) (string, bool)) (string, error) {
 	out, err := t.Append(make([]byte, 0, t.size+16*len(t.parts)), func(dst []byte, name string) ([]byte, bool) {

@@ -85,7 +85,7 @@ func checkSpace(r *report, spec *volleyv1.JobSpec, root *node) (size uint64) {
 // parameter names come from a table or data set.
 func checkTemplateSyntax(r *report, spec *volleyv1.JobSpec, root *node) {
 	seen := len(r.warnings)
-	newTemplateChecker(r, spec, scope{isMap: root.get("map") != nil, open: true}).checkAll(root)
+	newTemplateChecker(r, spec, scope{isMap: true, open: true}).checkAll(root)
 	r.warnings = r.warnings[:seen]
 }
 

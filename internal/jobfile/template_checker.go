@@ -3,6 +3,7 @@
 package jobfile
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -20,17 +21,73 @@ type templateChecker struct {
 	scope scope
 	// used are the names that placeholders have referred to so far.
 	used map[string]bool
+	// translated has the new text of each value that names a column.
+	translated map[*node]string
 }
 
 func newTemplateChecker(r *report, spec *volleyv1.JobSpec, sc scope) *templateChecker {
-	return &templateChecker{report: r, spec: spec, scope: sc, used: map[string]bool{}}
+	return &templateChecker{report: r, spec: spec, scope: sc, used: map[string]bool{}, translated: map[*node]string{}}
 }
 
-// checkAll checks every value that may have placeholders.
+// checkAll checks every value that may have placeholders. Where those name
+// columns, it replaces them by aliases, in root and in the spec.
 func (c *templateChecker) checkAll(root *node) {
 	c.checkMapping(root, "")
 	for i, g := range listItems(root.get("multiNode").get("groups")) {
 		c.checkMapping(g, indexPath("multiNode.groups", i))
+	}
+	if len(c.translated) > 0 {
+		c.applyTranslations(root)
+	}
+}
+
+// applyTranslations leaves out multiNode.groups: a job with ranks has no table.
+func (c *templateChecker) applyTranslations(root *node) {
+	apply := func(n *node, inSpec *string) {
+		if text, ok := c.translated[n]; ok {
+			n.text, *inSpec = text, text
+		}
+	}
+	for i, n := range listItems(root.get("command")) {
+		apply(n, &c.spec.Command[i])
+	}
+	apply(root.get("run"), &c.spec.Run)
+	for _, v := range c.spec.GetEnv() {
+		apply(root.get("env").get(v.GetName()), &v.Value)
+	}
+}
+
+// checkColumnBraces reports text in braces that is not replaced by a column, but
+// was probably meant to be.
+func (c *templateChecker) checkColumnBraces(n *node, path string) {
+	columns := c.scope.columns
+	if len(columns.labels) == 0 {
+		return
+	}
+	for _, b := range bracedTexts(n.text) {
+		alias, isColumn := columns.aliasOf(b.name)
+		name := clip(b.name, 60)
+		diag := func(msg, hint string) Diagnostic { return n.diagIn(b.from, b.to, path, msg, hint) }
+		switch {
+		case !b.isValue():
+		case isColumn:
+			if !columns.keepsMeaning(b.name) || c.scope.manyRecords != "" {
+				continue
+			}
+			hint := fmt.Sprintf("write {%s} for the column", alias)
+			if !sharding.BuiltinName(b.name) {
+				c.warn(diag(fmt.Sprintf("{%s} is plain text, as in a regular expression, not the column %s", name, name), hint))
+			} else if msg, _ := c.scope.checkName(b.name); msg == "" {
+				c.warn(diag(fmt.Sprintf("{%s} is Volley's own placeholder, not the column %s", name, name), hint))
+			}
+		case sharding.ValidName(b.name), c.scope.open: // see checkName
+		default:
+			if near := columns.nearest(b.name); near != "" {
+				c.add(diag(fmt.Sprintf("{%s} is not defined", name), fmt.Sprintf("did you mean {%s}? For a literal {%s} write {{%s}}", near, name, name)))
+			} else if looksLikeName(b.name) && !strings.ContainsAny(b.name, " \t([/") {
+				c.warn(diag(fmt.Sprintf("{%s} is plain text: no column has this name", name), c.scope.listParams()))
+			}
+		}
 	}
 }
 
@@ -52,7 +109,15 @@ func (c *templateChecker) checkTemplate(n *node, path string, shell bool) {
 	if !n.isScalar() {
 		return
 	}
-	list := sharding.Placeholders(n.text)
+	c.checkColumnBraces(n, path)
+	text, shifts := c.scope.columns.translate(n.text)
+	if text != n.text {
+		c.translated[n] = text
+	}
+	diagIn := func(from, to int, msg, hint string) Diagnostic {
+		return n.diagIn(originalOffset(from, shifts), originalOffset(to, shifts), path, msg, hint)
+	}
+	list := sharding.Placeholders(text)
 	wrong := false
 	for _, p := range list {
 		switch p.Kind {
@@ -61,7 +126,7 @@ func (c *templateChecker) checkTemplate(n *node, path string, shell bool) {
 		case sharding.PlaceholderVariable:
 			if msg, hint := c.scope.checkShellVariable(n.text, p.Name, shell); msg != "" {
 				c.used[p.Name] = true // one warning is enough
-				c.warn(n.diagIn(p.From-1, p.To, path, msg, hint))
+				c.warn(diagIn(p.From-1, p.To, msg, hint))
 			}
 			continue
 		case sharding.PlaceholderValue:
@@ -71,7 +136,7 @@ func (c *templateChecker) checkTemplate(n *node, path string, shell bool) {
 		if msg == "" {
 			continue
 		}
-		diag := n.diagIn(p.From, p.To, path, msg, hint)
+		diag := diagIn(p.From, p.To, msg, hint)
 		if c.scope.open && !slices.Contains(mapPlaceholders, p.Name) {
 			c.warn(diag)
 			continue
@@ -87,14 +152,14 @@ func (c *templateChecker) checkTemplate(n *node, path string, shell bool) {
 		parse = sharding.ParseShellTemplate
 	}
 	var e *sharding.Error
-	if _, err := parse(n.text); errors.As(err, &e) && e.Offset >= 0 {
+	if _, err := parse(text); errors.As(err, &e) && e.Offset >= 0 {
 		end := e.Offset + 1
 		for _, p := range list {
 			if p.From == e.Offset {
 				end = p.To
 			}
 		}
-		c.add(n.diagIn(e.Offset, end, path, e.Msg, ""))
+		c.add(diagIn(e.Offset, end, e.Msg, ""))
 	}
 }
 
@@ -113,6 +178,11 @@ func (c *templateChecker) checkShebang(n *node, path string) bool {
 	}
 	if strings.Contains(n.text, "VOLLEY_PARAM") {
 		return true
+	}
+	for _, b := range bracedTexts(n.text) {
+		if _, ok := c.scope.columns.aliasOf(b.name); ok && b.isValue() && !sharding.ValidName(b.name) && !c.scope.columns.keepsMeaning(b.name) {
+			c.warn(n.diagIn(b.from, b.to, path, fmt.Sprintf("{%s} is plain text in a script for %s", b.name, s.Program), "read the variable VOLLEY_PARAMS there, which has all parameters as JSON"))
+		}
 	}
 	array := c.spec.GetSpace().GetArray() > 0 && !strings.Contains(n.text, "VOLLEY_") && !strings.Contains(n.text, "AWS_BATCH_")
 	for _, p := range sharding.Placeholders(n.text) {
@@ -156,15 +226,16 @@ func (c *templateChecker) warnOfUnused(root *node, sw *volleyv1.Sweep) {
 
 // scope is what placeholders may name.
 type scope struct {
-	// params of the sweep or columns of the map, in order.
-	params []string
+	// params of the sweep or aliases of the table's columns, in order.
+	params  []string
+	columns columnNames
 	// noun is what messages call them.
 	noun string
 	// isMap admits {records}, {first} and {count}.
 	isMap bool
-	// multiRecordShard is the value of `shard`, for messages, if a task gets
+	// manyRecords is the key and value, for messages, by which a process gets
 	// several records. Their fields cannot be placeholders then.
-	multiRecordShard string
+	manyRecords string
 	// open says that the parameters cannot be listed (JSON records with varying
 	// keys), so an unknown name is only a warning.
 	open bool
@@ -178,7 +249,7 @@ var (
 // checkShellVariable returns a warning if `${name}` was probably meant as
 // `{name}`: a parameter has that name, and the text sets no such variable.
 func (sc scope) checkShellVariable(text, name string, shell bool) (msg, hint string) {
-	if !slices.Contains(sc.params, name) || sc.multiRecordShard != "" || setsVariable(text, name) {
+	if !slices.Contains(sc.params, name) || sc.manyRecords != "" || setsVariable(text, name) {
 		return "", ""
 	}
 	if shell {
@@ -217,27 +288,44 @@ func (sc scope) checkName(name string) (msg, hint string) {
 		if sc.isMap {
 			return "", ""
 		}
-		return fmt.Sprintf("{%s} is only defined in a job with `map`", name), literalHint(name)
+		hint = literalHint(name)
+		if alias, ok := sc.columns.aliasOf(name); ok {
+			hint = fmt.Sprintf("write {%s} for the column", alias)
+		}
+		return fmt.Sprintf("{%s} is only defined in a job with `map`", name), hint
 	}
 	if slices.Contains(sc.params, name) {
-		if sc.multiRecordShard == "" {
+		if sc.manyRecords == "" {
 			return "", ""
 		}
-		return fmt.Sprintf("{%s} is a field of one record, but with `shard: %s` a task gets several", name, sc.multiRecordShard), "let the program read the file {records}, or remove `shard`"
+		hint = "let the program read the file {records}, or remove `shard`"
+		if sc.manyRecords == servesRecords {
+			hint = "the program gets the fields of each record on VOLLEY_SOCKET"
+		}
+		return fmt.Sprintf("{%s} is a field of one record, but with `%s` a task gets several", sc.columns.labelOf(name), sc.manyRecords), hint
 	}
-	candidates := append(append([]string{}, sc.params...), builtinPlaceholders...)
+	candidates := slices.Concat(sc.params, builtinPlaceholders)
 	if sc.isMap {
 		candidates = append(candidates, mapPlaceholders...)
 	}
-	switch near := sharding.NearestWord(name, candidates); {
+	switch near := cmp.Or(sc.columns.nearest(name), sc.columns.labelOf(sharding.NearestWord(name, candidates))); {
 	case near != "":
 		hint = fmt.Sprintf("did you mean {%s}? F", near)
 	case len(sc.params) > 0:
-		hint = fmt.Sprintf("the %s: %s; f", sc.noun, clip(strings.Join(sc.params, ", "), 200))
+		hint = sc.listParams() + "; f"
 	default:
 		hint = fmt.Sprintf("this job has no parameters; add `sweep: {params: {%s: […]}}`; f", clip(name, 60))
 	}
 	return fmt.Sprintf("{%s} is not defined", clip(name, 60)), hint + literalHint(name)[1:]
+}
+
+// listParams is a hint that names what placeholders may name.
+func (sc scope) listParams() string {
+	names := sc.params
+	if len(sc.columns.labels) > 0 {
+		names = sc.columns.labels
+	}
+	return fmt.Sprintf("the %s: %s", sc.noun, clip(strings.Join(names, ", "), 200))
 }
 
 // literalHint says how to write braces that are not a placeholder.
@@ -263,21 +351,36 @@ func sweepScope(sw *volleyv1.Sweep) scope {
 		sc.params = append(sc.params, p.GetName())
 	}
 	sc.params = append(sc.params, sw.GetTable().GetColumns()...)
+	if sw.GetSampler() == volleyv1.Sampler_SAMPLER_FILE {
+		headers := sw.GetTable().GetHeaders()
+		if len(headers) == 0 {
+			headers = sc.params
+		}
+		sc.columns = newColumnNames(headers, sc.params, false)
+	}
 	return sc
 }
 
-// mapScope is the scope of a map with these columns.
+const servesRecords = "serve: true"
+
+// mapScope is the scope of a map with these columns, named as in the header.
 func mapScope(m *volleyv1.Map, columns []string, open bool) scope {
-	sc := scope{params: columns, noun: "fields of a record", isMap: true, open: open}
+	sc := scope{noun: "fields of a record", isMap: true, open: open}
+	if aliases, err := sharding.ColumnAliases(columns); err == nil { // else reading the data has failed
+		sc.params, sc.columns = aliases, newColumnNames(columns, aliases, m.GetShard() == nil && !m.GetServe())
+	}
 	switch by := m.GetShard().GetBy().(type) {
 	case *volleyv1.Shard_Rows:
 		if by.Rows > 1 {
-			sc.multiRecordShard = fmt.Sprintf("{rows: %d}", by.Rows)
+			sc.manyRecords = fmt.Sprintf("shard: {rows: %d}", by.Rows)
 		}
 	case *volleyv1.Shard_Bytes:
-		sc.multiRecordShard = "{bytes: …}"
+		sc.manyRecords = "shard: {bytes: …}"
 	case *volleyv1.Shard_TargetMs:
-		sc.multiRecordShard = "{target: …}"
+		sc.manyRecords = "shard: {target: …}"
+	}
+	if m.GetServe() {
+		sc.manyRecords = servesRecords
 	}
 	return sc
 }

@@ -72,6 +72,9 @@ func (b *commandBuilder) setTaskEnv(c *execution, sock *tasksocket.Socket, rank 
 	}
 	b.buf = append(b.buf[:0], "VOLLEY_PARAMS="...)
 	b.buf = c.parameters.AppendJSON(b.buf)
+	if len(b.buf) > maxVariable {
+		b.buf = c.parameters.AppendShortJSON(b.buf[:len("VOLLEY_PARAMS=")])
+	}
 	if len(b.buf) <= maxVariable {
 		b.env.Add(string(b.buf))
 	}
@@ -141,7 +144,7 @@ func (b *commandBuilder) expandCommand(c *execution) error {
 
 func (b *commandBuilder) expand(t *sharding.Template, c *execution) (string, error) {
 	var err error
-	b.buf, err = t.AppendPoint(b.buf[:0], c.parameters, func(dst []byte, name string) ([]byte, bool) {
+	builtin := func(dst []byte, name string) ([]byte, bool) {
 		switch name {
 		case nameIndex:
 			return strconv.AppendUint(dst, c.index, 10), true
@@ -159,7 +162,12 @@ func (b *commandBuilder) expand(t *sharding.Template, c *execution) (string, err
 			return strconv.AppendUint(dst, c.records.Count, 10), true
 		}
 		return dst, false
-	})
+	}
+	if sharding.HasManyRecords(c.task.Spec.GetSpace().GetMap().GetShard()) {
+		b.buf, err = t.AppendBuiltinsFirst(b.buf[:0], c.parameters, builtin)
+	} else {
+		b.buf, err = t.AppendPoint(b.buf[:0], c.parameters, builtin)
+	}
 	return string(b.buf), err
 }
 
