@@ -385,6 +385,18 @@ func (s *Set) Ranges() iter.Seq[Run] {
 	}
 }
 
+// RangesIn iterates over the parts of the set's runs that lie in a window, ascending.
+func (s *Set) RangesIn(window Run) iter.Seq[Run] {
+	return func(yield func(Run) bool) {
+		for p := s.find(window.First); s.valid(p) && s.at(p).First < window.End(); p = s.next(p) {
+			first, end := max(s.at(p).First, window.First), min(s.at(p).End(), window.End())
+			if first < end && !yield(Run{first, end - first}) {
+				return
+			}
+		}
+	}
+}
+
 // Reset empties the set.
 func (s *Set) Reset() { *s = Set{} }
 

@@ -39,9 +39,11 @@ type lease struct {
 	devices devices.Assignment
 	// knownCheckpoints maps an index to the number of the checkpoint from which its task must resume.
 	knownCheckpoints map[uint64]uint64
-	multiNode        *multiNode   // nil: its tasks start one by one
-	permitQueue      *permitQueue // nil: no task waits for a permit
-	usage            leaseUse
+	// doneRecords are the records of a map that its tasks must not do again; nil: there are none.
+	doneRecords *sharding.RecordSet
+	multiNode   *multiNode   // nil: its tasks start one by one
+	permitQueue *permitQueue // nil: no task waits for a permit
+	usage       leaseUse
 }
 
 func newLease(l *core.Lease[*lease]) *lease { return &lease{Lease: l} }
@@ -142,6 +144,29 @@ func (l *lease) knownCheckpoint(index uint64) uint64 {
 		index = 0
 	}
 	return l.knownCheckpoints[index]
+}
+
+// noteDoneRecords records which records of the tasks of a grant are done.
+func (l *lease) noteDoneRecords(g *volleyv1.Grant) {
+	for _, r := range g.GetDoneRecords() {
+		if l.doneRecords == nil {
+			set := sharding.NewRecordSet(l.job.Spec.GetSpace().GetMap().GetData())
+			l.doneRecords = &set
+		}
+		for p := range slices.Chunk(r.GetDone(), 2) {
+			if len(p) == 2 {
+				l.doneRecords.Add(r.GetIndex(), sharding.Run{First: p[0], Count: p[1]})
+			}
+		}
+	}
+}
+
+// doneRecordsOf returns the offsets of the records of a task that are done.
+func (l *lease) doneRecordsOf(t *Task) []sharding.Run {
+	if l.doneRecords == nil {
+		return nil
+	}
+	return l.doneRecords.Offsets(sharding.Run{First: t.Index, Count: t.Count})
 }
 
 // lacksPermit reports whether the lease has to wait for a permit before it can start a task.

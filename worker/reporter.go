@@ -94,10 +94,14 @@ func (rp *reporter) flush() {
 func (rp *reporter) cutReports() {
 	rp.mu.Lock()
 	rp.sched.noteStartedTasks()
+	hadRoom := rp.core.HasRoomForRecords()
 	reports := rp.core.Cut()
 	rp.core.NoteCut(time.Now(), len(rp.sched.slots))
-	acks := rp.sched.takeSupervisorAcks()
+	acks, afterSpooled := rp.sched.takeSupervisorAcks(), rp.sched.takeAfterSpooled()
 	inFlight := rp.core.Pending()
+	if !hadRoom {
+		rp.mu.notify() // tasks wait to report records
+	}
 	rp.mu.Unlock()
 	if rp.procs != nil && len(reports) > 0 {
 		rp.procs.FlushOutput()
@@ -126,6 +130,11 @@ func (rp *reporter) cutReports() {
 	}
 	rp.link.wakeWriterLocked()
 	rp.mu.Unlock()
+	if allSpooled {
+		for _, f := range afterSpooled {
+			f()
+		}
+	}
 }
 
 // trimSpool removes acknowledged reports from the spool.

@@ -58,6 +58,7 @@ type scheduler struct {
 	idle           []*slot
 	busy           int                  // number of slots that run a task
 	supervisorAcks []supervisor.ExitAck // exits that the supervisor may forget after the next report
+	afterSpooled   []func()             // to call when the next report is in the spool
 	closing        bool                 // slots end when they become idle
 	// No task starts while one of these is set.
 	stopping            bool                   // the worker is shutting down
@@ -166,6 +167,7 @@ func (sc *scheduler) acceptGrant(l *lease, g *volleyv1.Grant) error {
 	if sc.cfg.Store != nil { // a local store has only the checkpoints that were made here
 		l.noteKnownCheckpoints(g)
 	}
+	l.noteDoneRecords(g)
 	if err := sc.grantDevices(l, g); err != nil {
 		return err
 	}
@@ -333,7 +335,7 @@ func (sc *scheduler) assignTask(s *slot, l *lease) {
 	s.setTaskOf(l)
 	t.Index, t.Count, t.Attempt, t.Lease = first, s.held.Count, s.held.Attempt, l.ID()
 	t.Prepared, t.Supervised = l.job.prep.For(t), l.job.Supervised
-	t.KnownCheckpoint = l.knownCheckpoint(first)
+	t.KnownCheckpoint, t.DoneRecords = l.knownCheckpoint(first), l.doneRecordsOf(t)
 	sc.reserveDevices(l, t)
 }
 
@@ -423,7 +425,7 @@ func (sc *scheduler) preemptSlot(s *slot, reason string) {
 
 func (sc *scheduler) newSlot() *slot {
 	s := &slot{sched: sc, wake: make(chan struct{}, 1)}
-	s.task.Starts = &sc.starts
+	s.task.Starts, s.task.Records = &sc.starts, s
 	return s
 }
 
@@ -450,6 +452,7 @@ func (sc *scheduler) closeSlots() {
 		close(s.wake)
 	}
 	sc.idle = nil
+	sc.mu.notify() // a task may wait to report records
 }
 
 // adopt takes over the tasks that an earlier agent left running, and reports those that have ended since.
@@ -498,6 +501,7 @@ func (sc *scheduler) adopt() error {
 		}
 		sc.supervisorAcks = append(sc.supervisorAcks, supervisor.ExitAck{Slot: x.Slot, Seq: x.Seq})
 		var r Result
+		t.Records = adoptionSink{sc, l}
 		sc.procs.RecoverResult(t, x, next, &r)
 		sc.recordResult(l, s, &r)
 		ended++
@@ -599,6 +603,13 @@ func (sc *scheduler) reportCheckpoint(lease uint64, c core.Checkpoint) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
 	sc.core.NoteCheckpoint(lease, c)
+}
+
+// takeAfterSpooled returns the functions to call when all that has happened so far is in the spool.
+func (sc *scheduler) takeAfterSpooled() []func() {
+	list := sc.afterSpooled
+	sc.afterSpooled = nil
+	return list
 }
 
 // setDiskShortage stops the starting of tasks, or with nil resumes it, and tells the coordinator.

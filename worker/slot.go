@@ -3,8 +3,10 @@
 package worker
 
 import (
+	"context"
 	"time"
 
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/core"
 	"github.com/volley-batch/volley/worker/executor"
 	"github.com/volley-batch/volley/worker/saver"
@@ -78,6 +80,30 @@ func (s *slot) newRunner(r *Result) taskRunner {
 	return runner
 }
 
+// ReportRecords implements executor.RecordSink.
+func (s *slot) ReportRecords(r *volleyv1.RecordReport) {
+	sc := s.sched
+	for _, part := range core.SplitRecords(r) {
+		_ = sc.mu.await(context.Background(), func() bool { // it ends without an error
+			if s.lease == nil {
+				return true
+			}
+			if !sc.core.HasRoomForRecords() && !s.held.Stopping() && !sc.closing {
+				return false
+			}
+			sc.core.NoteRecords(s.lease.Lease, part)
+			return true
+		})
+	}
+}
+
+// AfterSpooled implements executor.RecordSink.
+func (s *slot) AfterSpooled(f func()) {
+	s.sched.mu.Lock()
+	defer s.sched.mu.Unlock()
+	s.sched.afterSpooled = append(s.sched.afterSpooled, f)
+}
+
 // setTaskOf sets the fields of the task that are the same for all tasks of l. Like the methods below, it
 // is called under the state lock.
 func (s *slot) setTaskOf(l *lease) {
@@ -91,6 +117,7 @@ func (s *slot) setTaskOf(l *lease) {
 func (s *slot) stop(cause core.StopCause, reason string) {
 	s.held.Stop(cause)
 	s.task.Stop(reason)
+	s.sched.mu.notify() // it may wait to report records
 }
 
 // returnWaitingRank hands the slot's task back as not started, and returns true, if it is a rank that

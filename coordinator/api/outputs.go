@@ -38,9 +38,14 @@ const (
 	// packSize is the approximate size of one blob. The whole blob is hashed at
 	// its first read after a start.
 	packSize = 8 << 20
+	// rowsThreshold is the bytes of rows from which a map that runs gets a blob
+	// for them. The rows of maps that have ended move when they add up to it.
+	rowsThreshold = 1 << 20
+	// minPackedRows is the least bytes of rows that are worth a file.
+	minPackedRows = 4 << 10
 )
 
-// Pack moves task outputs from the state into blobs if there are enough of
+// Pack moves task outputs and rows from the state into blobs if there are enough of
 // them, and returns the bytes moved. progress, if not nil, is called after each
 // blob. Calls must not overlap.
 //
@@ -56,12 +61,15 @@ func (s *OutputStore) Pack(ctx context.Context, progress func(moved, total uint6
 		return 0, err
 	}
 	var held []state.HeldOutput
-	var size, moved uint64
+	var rows []heldRows
 	for len(ids) > 0 { // several jobs per view, or one with a million tasks
 		if err := s.engine.ViewLocal(ctx, func(st *state.State) {
 			for walked := uint64(0); len(ids) > 0 && walked < blocksPerView; ids = ids[1:] {
 				if j := st.Job(ids[0]); j != nil {
 					held = j.AppendHeld(held, minPackedOutput)
+					if b := j.HeldRows(); len(b) >= rowsThreshold || j.Terminal() && len(b) >= minPackedRows {
+						rows = append(rows, heldRows{j.ID, b})
+					}
 					walked += 1 + j.Size/blockSize
 				}
 			}
@@ -69,6 +77,91 @@ func (s *OutputStore) Pack(ctx context.Context, progress func(moved, total uint6
 			return 0, err
 		}
 	}
+	moved, err := s.packRows(ctx, rows)
+	if err != nil {
+		return moved, fmt.Errorf("store the rows of maps: %w", err)
+	}
+	n, err := s.packOutputs(ctx, held, progress)
+	return moved + n, err
+}
+
+// heldRows are the rows of a job that are in the state.
+type heldRows struct {
+	job  uint64
+	rows []byte
+}
+
+// packRows moves the rows of each job into a blob, if there are enough in all.
+func (s *OutputStore) packRows(ctx context.Context, held []heldRows) (moved uint64, err error) {
+	size := 0
+	for _, h := range held {
+		size += len(h.rows)
+	}
+	if size < rowsThreshold {
+		return 0, nil
+	}
+	for _, h := range held {
+		op := &journalv1.StoreRows{Job: h.job, Length: uint64(len(h.rows)), Sum: state.OutputSum(h.rows)}
+		if op.Digest, err = s.PutBlob(ctx, h.rows); err != nil {
+			return moved, err
+		}
+		if _, err := s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_StoreRows{StoreRows: op}}); err != nil {
+			return moved, err
+		}
+		moved += op.GetLength()
+	}
+	return moved, nil
+}
+
+// RowBlobs returns the digests of blobs that have the rows of a job, in order.
+// It writes one for the rows that are held, which stay in the state as well.
+func (s *OutputStore) RowBlobs(ctx context.Context, chunks []state.RowChunk) ([][]byte, error) {
+	digests := make([][]byte, len(chunks))
+	for i, c := range chunks {
+		if digests[i] = []byte(c.Digest); c.Digest != "" {
+			continue
+		}
+		var err error
+		if digests[i], err = s.PutBlob(ctx, c.Held); err != nil {
+			return nil, fmt.Errorf("store the rows of a map: %w", err)
+		}
+	}
+	return digests, nil
+}
+
+// PutBlob stores the parts as one blob and returns its digest. The blob is
+// durable, in a cluster on a majority. It is collected like an upload unless a
+// job refers to it.
+func (s *OutputStore) PutBlob(ctx context.Context, parts ...[]byte) ([]byte, error) {
+	h := sha256.New()
+	for _, b := range parts {
+		h.Write(b)
+	}
+	digest := h.Sum(nil)
+	w, err := s.blobs.store.Create(digest)
+	if err != nil {
+		return nil, err
+	}
+	for _, b := range parts {
+		if _, err := w.Write(b); err != nil {
+			w.Abort()
+			return nil, err
+		}
+	}
+	if err := w.Commit(); err != nil {
+		return nil, err
+	}
+	if s.blobs.peers != nil {
+		if err := s.blobs.peers.Replicate(ctx, [][]byte{digest}); err != nil {
+			return nil, err
+		}
+	}
+	return digest, nil
+}
+
+// packOutputs moves outputs into blobs, if there are enough.
+func (s *OutputStore) packOutputs(ctx context.Context, held []state.HeldOutput, progress func(moved, total uint64)) (uint64, error) {
+	var size, moved uint64
 	for i := range held {
 		size += uint64(len(held[i].Output))
 	}
@@ -95,33 +188,16 @@ func (s *OutputStore) Pack(ctx context.Context, progress func(moved, total uint6
 }
 
 // packBlob writes outputs into one blob and then removes them from the state.
-func (s *OutputStore) packBlob(ctx context.Context, held []state.HeldOutput) error {
-	h := sha256.New()
+func (s *OutputStore) packBlob(ctx context.Context, held []state.HeldOutput) (err error) {
 	op := &journalv1.StoreOutputs{Outputs: make([]uint64, 0, 5*len(held))}
-	at := uint64(0)
-	for _, o := range held {
-		h.Write(o.Output)
+	parts, at := make([][]byte, len(held)), uint64(0)
+	for i, o := range held {
+		parts[i] = o.Output
 		op.Outputs = append(op.Outputs, o.Job, o.Index, at, uint64(len(o.Output)), state.OutputSum(o.Output))
 		at += uint64(len(o.Output))
 	}
-	op.Digest = h.Sum(nil)
-	w, err := s.blobs.store.Create(op.GetDigest())
-	if err != nil {
+	if op.Digest, err = s.PutBlob(ctx, parts...); err != nil {
 		return err
-	}
-	for _, o := range held {
-		if _, err := w.Write(o.Output); err != nil {
-			w.Abort()
-			return err
-		}
-	}
-	if err := w.Commit(); err != nil {
-		return err
-	}
-	if s.blobs.peers != nil {
-		if err := s.blobs.peers.Replicate(ctx, [][]byte{op.GetDigest()}); err != nil {
-			return err
-		}
 	}
 	_, err = s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_StoreOutputs{StoreOutputs: op}})
 	return err
@@ -151,7 +227,7 @@ func (s *OutputStore) fill(ctx context.Context, rows storedOutputs) {
 	}
 }
 
-// Digests returns the digests of the blobs that hold task outputs. Blobs that
+// Digests returns the digests of the blobs that hold outputs and rows. Blobs that
 // only another coordinator has are fetched.
 func (s *OutputStore) Digests(ctx context.Context) ([][]byte, error) {
 	named := map[string]bool{}

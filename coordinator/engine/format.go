@@ -43,6 +43,9 @@ func dropNewerFields(j journal.Journal, e *journalv1.Entry) {
 	if r := e.GetWorkerReport(); state.HasPreemptedAgo(r) && mayWrite(j, state.FormatAgo) != nil {
 		state.DropPreemptedAgo(r)
 	}
+	if r := e.GetWorkerReport(); state.HasRecords(r) && mayWrite(j, state.FormatRecords) != nil {
+		state.DropRecords(r)
+	}
 	if l := e.GetWorkerLost(); l.GetSilentMs() != 0 && mayWrite(j, state.FormatAgo) != nil {
 		l.SilentMs = 0
 	}

@@ -23,6 +23,8 @@ type nodeSurvey struct {
 	// them that stays longest.
 	endingSoon int
 	lastToEnd  *state.Worker
+	// tooOld nodes would match with a newer program.
+	tooOld int
 	// keptForGPU nodes are large enough but kept for tasks with GPUs.
 	keptForGPU int
 	// matchingDevices counts devices of the kind that the job asks for, unusableDevices those of
@@ -47,6 +49,9 @@ func surveyNodes(s *state.State, j *state.Job) (n nodeSurvey) {
 		}
 		n.ready++
 		if !j.Place.Matches(w) {
+			if j.Place.NeedsUpgrade(w) {
+				n.tooOld++
+			}
 			continue
 		}
 		n.matching++
@@ -101,6 +106,10 @@ func (n *nodeSurvey) explainNoFit(s *state.State, j *state.Job, what, waits stri
 		r.Tier = volleyv1.WaitTier_WAIT_TIER_CAPACITY
 		r.Reason = fmt.Sprintf("%s %s: each task needs %s; %s could hold one, and is lost", what, waits, formatNeeds(j), n.lost.Name())
 		r.Remedy = "bring it back, or add such a node"
+	case n.matching == 0 && n.tooOld > 0:
+		r.Tier = volleyv1.WaitTier_WAIT_TIER_MISCONFIGURED
+		r.Reason = fmt.Sprintf("%s %s: %s", what, waits, n.tooOldText())
+		r.Remedy = "upgrade volley on the workers"
 	case n.matching == 0:
 		r.Tier = volleyv1.WaitTier_WAIT_TIER_MISCONFIGURED
 		r.Reason = fmt.Sprintf("%s %s: of %s, none is %s", what, waits, plural(uint64(n.ready), "connected node"), j.Place.String())
@@ -212,6 +221,10 @@ func (n *nodeSurvey) formatNextRoom(s *state.State, j *state.Job) string {
 	return ""
 }
 
+func (n *nodeSurvey) tooOldText() string {
+	return fmt.Sprintf("%s %s a version of volley that is too old for this map", plural(uint64(n.tooOld), "node"), verb(uint64(n.tooOld), "runs", "run"))
+}
+
 // explainExcluded adds which nodes and devices the job cannot use.
 func (n *nodeSurvey) explainExcluded(s *state.State, j *state.Job, r *volleyv1.ExplainJobResponse) {
 	if n.keptForGPU > 0 {
@@ -221,7 +234,11 @@ func (n *nodeSurvey) explainExcluded(s *state.State, j *state.Job, r *volleyv1.E
 	if n.unusableDevices > 0 {
 		r.Reason += fmt.Sprintf("; %s of this kind %s out of use", plural(uint64(n.unusableDevices), "device"), verb(uint64(n.unusableDevices), "is", "are"))
 	}
-	if !j.Place.Any() && n.matching < n.ready {
+	if n.tooOld > 0 {
+		r.Reason += "; " + n.tooOldText()
+		r.Remedy += ", or upgrade volley there"
+	}
+	if !j.Place.Any() && n.matching+n.tooOld < n.ready {
 		r.Reason += fmt.Sprintf("; %d of %s %s %s", n.matching, plural(uint64(n.ready), "node"), verb(uint64(n.matching), "is", "are"), j.Place.String())
 	}
 }

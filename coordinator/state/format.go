@@ -48,6 +48,8 @@ const (
 	FormatRanked = 7
 	// FormatStored adds task outputs that are stored in blobs.
 	FormatStored = 7
+	// FormatRecords adds maps that know their records.
+	FormatRecords = 7
 )
 
 // ceiling, if set, makes a program that reads and writes no newer format, like an earlier release:
@@ -76,6 +78,9 @@ func FormatOf(e *journalv1.Entry) uint32 {
 		if HasPreemptedAgo(r) {
 			return FormatAgo
 		}
+		if HasRecords(r) {
+			return FormatRecords
+		}
 		return BaseFormat
 	}
 	m := e.ProtoReflect()
@@ -101,6 +106,19 @@ func HasPreemptedAgo(r *journalv1.WorkerReport) bool {
 func DropPreemptedAgo(r *journalv1.WorkerReport) {
 	for _, l := range r.GetReport().GetLeases() {
 		l.PreemptedAgoMs = nil
+	}
+}
+
+// HasRecords reports whether the report says what has become of records of a map.
+func HasRecords(r *journalv1.WorkerReport) bool {
+	return slices.ContainsFunc(r.GetReport().GetLeases(), func(l *volleyv1.LeaseReport) bool { return len(l.GetRecords()) > 0 })
+}
+
+// DropRecords removes the records from a report, which may be nil. Nothing is lost where FormatRecords
+// cannot be written: no job there has records.
+func DropRecords(r *journalv1.WorkerReport) {
+	for _, l := range r.GetReport().GetLeases() {
+		l.Records = nil
 	}
 }
 

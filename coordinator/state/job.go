@@ -78,6 +78,8 @@ type Job struct {
 
 	// multiNode is set for multi-node jobs, whose tasks are ranks.
 	multiNode *MultiNode
+	// records is set for maps with Map.data.
+	records *mapRecords
 
 	best Best
 	// shownReasons: retry rules match the reasons that users are shown, too.
@@ -98,7 +100,7 @@ func newJob(op *journalv1.Submit, id, epoch uint64, now int64) *Job {
 	spec := op.GetSpec()
 	j := &Job{
 		epoch: epoch, ID: id, Spec: spec, Size: op.GetSize(), Array: op.GetArray(), Key: op.GetIdempotencyKey(), User: op.GetUser(),
-		Shape: ShapeOf(spec.GetResources()), Place: placeOf(spec.GetPlacement()), Created: now,
+		Shape: ShapeOf(spec.GetResources()), Place: placeOf(spec), Created: now, records: newMapRecords(spec),
 		ready: new(sharding.Set), cancelled: new(sharding.Set), depFailed: new(sharding.Set), killing: new(sharding.Set), stopping: new(sharding.Set),
 		packing: newPacking(spec), depends: op.GetDependsOn(), shownReasons: op.GetShownReasons(), KeptDone: op.GetKeptDone(),
 		taskRecords: taskRecords{chunks: map[uint64]*chunk{}, reasons: []reason{{}}},
@@ -127,7 +129,7 @@ func (j *Job) State() volleyv1.JobState {
 	switch {
 	case j.multiNode != nil:
 		return multiNodeState(j)
-	case j.terminal && j.failed > 0:
+	case j.terminal && !j.allSucceeded():
 		return volleyv1.JobState_JOB_STATE_FAILED
 	case j.terminal:
 		return volleyv1.JobState_JOB_STATE_SUCCEEDED
@@ -147,7 +149,7 @@ func (j *Job) allSucceeded() bool {
 	if j.multiNode != nil {
 		return j.multiNode.Phase == MultiNodeSucceeded
 	}
-	return j.terminal && j.failed == 0
+	return j.terminal && j.failed == 0 && !j.records.allFailed()
 }
 
 // Counts of the tasks by state.
@@ -478,6 +480,107 @@ func (j *Job) AppendHeld(list []HeldOutput, least int) []HeldOutput {
 	return list
 }
 
+// RecordCounts counts the records of a map with Map.data; nil for other jobs.
+func (j *Job) RecordCounts() *volleyv1.RecordCounts { return j.records.counts(j.succeeded == j.Size) }
+
+// DoneRecords returns the offsets of the done records of a task that has not succeeded. Of a task that has,
+// all are done but its FailedRecords.
+func (j *Job) DoneRecords(index uint64) []sharding.Run {
+	if j.records == nil {
+		return nil
+	}
+	return j.records.done.Offsets(sharding.Run{First: index, Count: 1})
+}
+
+// FailedRecords returns the offsets of the records of a task that failed at their last attempt so far. With
+// `onError: skip` the task may have succeeded. A task that is one record has no error among the rows if it
+// failed without a report.
+func (j *Job) FailedRecords(index uint64) []sharding.Run {
+	if j.records == nil {
+		return nil
+	}
+	return j.records.failed.Offsets(sharding.Run{First: index, Count: 1})
+}
+
+// PartlyDone iterates over the tasks that have DoneRecords, ascending.
+func (j *Job) PartlyDone() iter.Seq[uint64] {
+	if j.records == nil {
+		return slices.Values([]uint64(nil))
+	}
+	return j.records.done.Tasks()
+}
+
+// WithFailedRecords iterates over the tasks that have FailedRecords, ascending.
+func (j *Job) WithFailedRecords() iter.Seq[uint64] {
+	if j.records == nil {
+		return slices.Values([]uint64(nil))
+	}
+	return j.records.failed.Tasks()
+}
+
+// RowChunks returns the rows that this job's tasks have reported, in the order of arrival. Only the last
+// chunk can be held.
+func (j *Job) RowChunks() (chunks []RowChunk) {
+	if j.records == nil {
+		return nil
+	}
+	for _, digest := range j.records.rowBlobs {
+		chunks = append(chunks, RowChunk{Digest: digest})
+	}
+	if held := j.HeldRows(); len(held) > 0 {
+		chunks = append(chunks, RowChunk{Held: held})
+	}
+	return chunks
+}
+
+// HeldRows returns the rows that are in the state and not in a blob. They must not be written to, and may
+// be kept.
+func (j *Job) HeldRows() []byte {
+	if j.records == nil {
+		return nil
+	}
+	return slices.Clip(j.records.heldRows)
+}
+
+// EarlierRows returns the rows of earlier jobs that count for this one: those of its data set, until all
+// of the job is run again.
+func (j *Job) EarlierRows() []*volleyv1.EarlierRows {
+	if j.records == nil {
+		return nil
+	}
+	return j.records.earlierRows()
+}
+
+// StoredIn adds the digests of the blobs that have results of the job: outputs of tasks, and rows.
+func (j *Job) StoredIn(named map[string]bool) {
+	j.outputsStoredIn(named)
+	if j.records == nil {
+		return
+	}
+	for _, digest := range j.records.rowBlobs {
+		named[digest] = true
+	}
+	for _, earlier := range j.records.data.GetEarlierRows() {
+		for _, digest := range earlier.GetBlobs() {
+			named[string(digest)] = true
+		}
+		if digest := earlier.GetRenumbering(); len(digest) > 0 {
+			named[string(digest)] = true
+		}
+	}
+}
+
+// grantedDoneRecords returns the done records of some tasks, for their grant.
+func (j *Job) grantedDoneRecords(tasks *sharding.Set) (list []*volleyv1.RecordReport) {
+	if j.records == nil || j.records.done.Len() == 0 {
+		return nil
+	}
+	for run := range tasks.Ranges() {
+		list = j.records.done.AppendAsDone(list, run)
+	}
+	return list
+}
+
 // Best task by the job's metric.
 func (j *Job) Best() Best { return j.best }
 
@@ -633,7 +736,7 @@ func (j *Job) Proto() *volleyv1.Job {
 		CreatedAt: j.Created, StartedAt: j.Started, StoppedAt: j.Stopped,
 		Priority: j.Spec.GetPriority(), StaleResults: j.stale, LostAttempts: j.lostRuns,
 		Labels: j.Spec.GetLabels(), Metric: j.Spec.GetMetric(), TaskMs: j.taskUS / 1000, Cancelled: j.cancel,
-		FinishedAttempts: j.attempts, KeptDone: j.KeptDone,
+		FinishedAttempts: j.attempts, KeptDone: j.KeptDone, Records: j.RecordCounts(),
 	}
 	if multi := j.multiNode; multi != nil {
 		p.MultiNode, p.Nodes, p.GangAttempt, p.RanksPerNode = true, multi.Nodes, multi.Attempt, uint32(multi.RanksPerNode())
@@ -661,6 +764,8 @@ func (j *Job) statusReason() string {
 		return reasonDependency
 	case j.Array && j.failed > 0:
 		return reasonTask
+	case j.failed == 0 && j.records.allFailed():
+		return reasonAllRecords
 	case j.Array:
 		return ""
 	case !j.cancelled.Empty():
@@ -705,7 +810,7 @@ func (j *Job) clone(epoch uint64) *Job {
 	if j.reclaimed != nil {
 		n.reclaimed = j.reclaimed.Clone()
 	}
-	n.packing = j.packing.clone()
+	n.packing, n.records = j.packing.clone(), j.records.clone()
 	n.leases = j.leases.clone()
 	if j.multiNode != nil {
 		multi := *j.multiNode
@@ -734,7 +839,7 @@ func (j *Job) snapshot() *journalv1.SnapshotJob {
 	if j.reclaimed != nil && !j.reclaimed.Empty() {
 		m.Reclaimed = j.reclaimed.AppendPacked(nil)
 	}
-	m.Packing = j.packing.snapshot()
+	m.Packing, m.Records = j.packing.snapshot(), j.records.snapshot()
 	for _, r := range j.reasons {
 		m.Reasons = append(m.Reasons, r.status, r.detail)
 	}
@@ -745,7 +850,7 @@ func (j *Job) snapshot() *journalv1.SnapshotJob {
 func readJob(m *journalv1.SnapshotJob, epoch uint64) (*Job, error) {
 	j := &Job{
 		epoch: epoch, ID: m.GetId(), Spec: m.GetSpec(), Size: m.GetSize(), Array: m.GetArray(), Key: m.GetIdempotencyKey(), User: m.GetUser(),
-		Shape: ShapeOf(m.GetSpec().GetResources()), Place: placeOf(m.GetSpec().GetPlacement()), Created: m.GetCreated(), Started: m.GetStarted(), Stopped: m.GetStopped(), terminal: m.GetTerminal(),
+		Shape: ShapeOf(m.GetSpec().GetResources()), Place: placeOf(m.GetSpec()), Created: m.GetCreated(), Started: m.GetStarted(), Stopped: m.GetStopped(), terminal: m.GetTerminal(),
 		cancel: m.GetCancel(), terminate: m.GetTerminate(), cancelReason: m.GetCancelReason(),
 		depends: m.GetDepends(), satisfied: m.GetSatisfied(), dependents: m.GetDependents(),
 		best:         Best{OK: m.GetHasBest(), Index: m.GetBestIndex(), Value: m.GetBestValue()},
@@ -773,6 +878,10 @@ func readJob(m *journalv1.SnapshotJob, epoch uint64) (*Job, error) {
 	}
 	if err := j.readPacking(m.GetPacking()); err != nil {
 		return nil, fmt.Errorf("job %d: %w", j.ID, err)
+	}
+	j.records = newMapRecords(j.Spec)
+	if err := j.records.restore(m.GetRecords()); err != nil {
+		return nil, fmt.Errorf("job %d: records: %w", j.ID, err)
 	}
 	if len(m.GetReclaimed()) > 0 {
 		var err error

@@ -3,6 +3,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -69,6 +70,9 @@ func (lc *jobLifecycle) submit(op *journalv1.Submit) (Result, error) {
 	lc.countLive(j, 1)
 	for _, r := range op.GetReuse() {
 		reuseResults(j, lc.jobs.byID[r.GetFromJob()], r, op.GetOrigins())
+	}
+	if j.records != nil {
+		j.records.seed(j, op)
 	}
 	lc.registerDependencies(j)
 	lc.releaseReady(j)
@@ -274,7 +278,11 @@ func (lc *jobLifecycle) rerun(op *journalv1.Rerun) (Result, error) {
 		count = j.Size
 		lc.multiNode.rerun(j)
 	} else {
-		count = rerunTasks(j, op.GetFailedOnly())
+		// A map whose records were all skipped has failed without a failed task.
+		failedOnly := op.GetFailedOnly() && j.failed > 0
+		if count = rerunTasks(j, failedOnly); !failedOnly {
+			j.records = newMapRecords(j.Spec)
+		}
 	}
 	j.terminal, j.cancel, j.terminate = false, false, false
 	j.Stopped = 0
@@ -675,7 +683,7 @@ func (lc *jobLifecycle) checkJob(j *Job) error {
 			return err
 		}
 	}
-	if err := j.checkCheckpoints(); err != nil {
+	if err := cmp.Or(j.checkCheckpoints(), j.records.check(j)); err != nil {
 		return err
 	}
 	var succeeded, failed, skipped uint64

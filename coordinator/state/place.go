@@ -18,13 +18,16 @@ type Place struct {
 	pool   string
 	zone   string
 	labels []*volleyv1.Label
+	// records: only workers that can run maps with Map.data.
+	records bool
 	// Spread: the emptiest worker first.
 	Spread bool
 }
 
-func placeOf(p *volleyv1.Placement) Place {
+func placeOf(spec *volleyv1.JobSpec) Place {
+	p := spec.GetPlacement()
 	place := Place{
-		pool: p.GetPool(), zone: p.GetZone(), labels: slices.Clone(p.GetLabels()),
+		pool: p.GetPool(), zone: p.GetZone(), labels: slices.Clone(p.GetLabels()), records: spec.GetSpace().GetMap().GetData() != nil,
 		Spread: p.GetStrategy() == volleyv1.PlacementStrategy_PLACEMENT_STRATEGY_SPREAD,
 	}
 	slices.SortFunc(place.labels, func(a, b *volleyv1.Label) int {
@@ -43,15 +46,26 @@ func placeOf(p *volleyv1.Placement) Place {
 	for _, l := range place.labels {
 		parts = append(parts, "label "+l.GetKey()+"="+l.GetValue())
 	}
+	if place.records {
+		parts = append(parts, "records")
+	}
 	place.key = strings.Join(parts, "\x00")
 	return place
 }
 
-// Any reports whether every worker may run the tasks.
+// Any reports whether the job names no pool, zone or label.
 func (p *Place) Any() bool { return p.pool == "" && p.zone == "" && len(p.labels) == 0 }
 
 // Matches reports whether the worker may run the tasks.
-func (p *Place) Matches(w *Worker) bool {
+func (p *Place) Matches(w *Worker) bool { return p.names(w) && !p.isTooOld(w) }
+
+// NeedsUpgrade reports whether only the version of its program keeps the worker from running the tasks.
+func (p *Place) NeedsUpgrade(w *Worker) bool { return p.names(w) && p.isTooOld(w) }
+
+func (p *Place) isTooOld(w *Worker) bool { return p.records && !w.Hello.GetKnowsRecords() }
+
+// names reports whether the worker has the pool, the zone and the labels.
+func (p *Place) names(w *Worker) bool {
 	if p.pool != "" && w.Pool() != p.pool || p.zone != "" && w.Zone() != p.zone {
 		return false
 	}

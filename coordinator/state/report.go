@@ -168,6 +168,11 @@ func checkColumns(lr *volleyv1.LeaseReport) error {
 	if n := len(lr.GetPreemptedAgoMs()); n > 0 && n != len(lr.GetPreempted())/2 {
 		return fmt.Errorf("column preempted_ago_ms has %d elements for %d runs", n, len(lr.GetPreempted())/2)
 	}
+	for n, r := range lr.GetRecords() {
+		if err := checkRecordReport(r); err != nil {
+			return fmt.Errorf("records[%d]: %w", n, err)
+		}
+	}
 	return checkCheckpointColumns(lr)
 }
 

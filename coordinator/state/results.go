@@ -22,7 +22,7 @@ type resultRecorder struct {
 	// retired maps the leases that were lost with their worker to their jobs. Late results under
 	// them are refused, and counted for the job.
 	retired map[uint64]uint64
-	// outputsMoved is how many bytes of outputs have moved to blobs since the last snapshot.
+	// outputsMoved is how many bytes of outputs and rows have moved to blobs since the last snapshot.
 	outputsMoved uint64
 
 	step      *step
@@ -56,6 +56,7 @@ func (rr *resultRecorder) recordReport(op *journalv1.WorkerReport) (Result, erro
 		}
 		j := rr.jobs.writable(l.Job)
 		recordCheckpoints(j, l, lr, rr.step.now) // first: the end of an attempt needs its checkpoints
+		recordRecords(j, l, lr, repeated)
 		rr.recordResults(j, l, w, lr)
 		if !repeated {
 			// Most reports have results only: skipping empty sets saves three
@@ -88,6 +89,19 @@ func (rr *resultRecorder) refuseStale(w *Worker, lr *volleyv1.LeaseReport) {
 		}
 		j.stale += uint64(len(lr.GetSavedNumber()))
 		rr.step.faultinject.staleReport(j, w, lr)
+	}
+}
+
+// recordRecords records what has become of the records of a map. It skips reports about tasks that the
+// lease does not hold: another attempt may have been told already which records are left.
+func recordRecords(j *Job, l *Lease, lr *volleyv1.LeaseReport, repeated bool) {
+	if j.records == nil {
+		return
+	}
+	for _, r := range lr.GetRecords() {
+		if tasks, ok := j.records.tasksOf(r, j.Size); ok && l.remaining.ContainsRange(tasks.First, tasks.Count) {
+			j.records.record(r, repeated)
+		}
 	}
 }
 
@@ -158,6 +172,9 @@ func (rr *resultRecorder) finishAttempt(j *Job, l *Lease, w *Worker, i uint64, e
 		r.setPhase(phaseSucceeded)
 		j.succeeded++
 		j.updateBest(i, e.metric)
+		if j.records != nil {
+			j.records.taskSucceeded(i, j.Spec.GetSpace().GetMap().GetOnError() == volleyv1.OnError_ON_ERROR_SKIP)
+		}
 		j.clearTaskMarks(i)
 		rr.lifecycle.taskEnded(j, i)
 		return
@@ -175,6 +192,9 @@ func (rr *resultRecorder) finishAttempt(j *Job, l *Lease, w *Worker, i uint64, e
 	}
 	r.setPhase(phaseFailed)
 	j.failed++
+	if j.records != nil && e.outcome != volleyv1.Outcome_OUTCOME_KILLED && !e.uncharged {
+		j.records.taskFailed(i)
+	}
 	j.clearTaskMarks(i)
 	rr.lifecycle.taskEnded(j, i)
 }
@@ -514,6 +534,18 @@ func (rr *resultRecorder) storeOutputs(op *journalv1.StoreOutputs) (Result, erro
 		r.Count++
 	}
 	return r, nil
+}
+
+// storeRows replaces rows of a map in the state with the blob that has them.
+func (rr *resultRecorder) storeRows(op *journalv1.StoreRows) (Result, error) {
+	if len(op.GetDigest()) != sha256.Size {
+		return Result{}, fmt.Errorf("store rows: %w: a digest of %d bytes", ErrInvalid, len(op.GetDigest()))
+	}
+	if j := rr.jobs.writable(op.GetJob()); j == nil || j.records == nil || !j.records.storeRows(op) {
+		return Result{}, nil // purged or run again meanwhile
+	}
+	rr.outputsMoved += op.GetLength()
+	return Result{Count: 1}, nil
 }
 
 // forgetPurged drops the retired leases of jobs that were purged.

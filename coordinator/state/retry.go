@@ -18,6 +18,7 @@ const (
 	reasonNotStarted = why.NotStarted
 	reasonTimedOut   = why.TimedOut
 	reasonDependency = why.Dependency
+	reasonAllRecords = "All records failed"
 	reasonTask       = why.TasksFailed
 	reasonCancelled  = "Cancelled by user"
 	reasonTerminated = "Terminated by user"

@@ -119,6 +119,9 @@ func (s *State) Replay(e *journalv1.Entry, stamp uint32) error {
 	if stamp < FormatAgo {
 		DropPreemptedAgo(e.GetWorkerReport())
 	}
+	if stamp < FormatRecords {
+		DropRecords(e.GetWorkerReport())
+	}
 	format := max(s.format, stamp)
 	if _, _, err := s.Apply(e); err != nil {
 		return err
@@ -195,6 +198,8 @@ func (s *State) apply(e *journalv1.Entry) (Result, error) {
 		return s.leaseUses(op.LeaseUses)
 	case *journalv1.Entry_StoreOutputs:
 		return s.results.storeOutputs(op.StoreOutputs)
+	case *journalv1.Entry_StoreRows:
+		return s.results.storeRows(op.StoreRows)
 	case *journalv1.Entry_Access:
 		return Result{}, s.access.apply(op.Access, s.step.now, s.step.emit)
 	default:
@@ -259,7 +264,7 @@ func (s *State) grant(op *journalv1.Grant) (Result, error) {
 	s.lifecycle.jobChanged(j)
 	g := &volleyv1.Grant{
 		LeaseId: l.ID, Job: j.ID, Attempt: l.Attempt, Parallel: op.GetParallel(), Runs: op.GetRuns(), Priority: j.Spec.GetPriority(),
-		Saved: j.requiredCheckpoints(set, l.Attempt),
+		Saved: j.requiredCheckpoints(set, l.Attempt), DoneRecords: j.grantedDoneRecords(set),
 	}
 	l.nameDevices(w, g)
 	s.step.emit(GrantEffect{Worker: w.Num, Grant: g})
@@ -476,7 +481,7 @@ func (s *State) Classes() []*Class { return s.lifecycle.classes.sorted }
 // ascending.
 func (s *State) HeldMultiNodeJobs() []uint64 { return slices.Sorted(maps.Keys(s.multiNode.held)) }
 
-// OutputsMoved is how many bytes of outputs have left the state since the last snapshot.
+// OutputsMoved is how many bytes of outputs and rows have left the state since the last snapshot.
 func (s *State) OutputsMoved() uint64 { return s.results.outputsMoved }
 
 // Task renders one index for the public API, without its parameters.

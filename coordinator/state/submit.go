@@ -55,6 +55,9 @@ func checkSubmit(jobs *jobTable, limits *Limits, op *journalv1.Submit) error {
 	if err := checkMultiNodeSubmit(jobs, op); err != nil {
 		return err
 	}
+	if err := checkRecordsSubmit(op); err != nil {
+		return err
+	}
 	if err := limits.checkUses(op.GetSpec().GetLimits()); err != nil {
 		return err
 	}

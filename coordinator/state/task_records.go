@@ -222,8 +222,8 @@ func (t *taskRecords) StoredOutput(i uint64) (StoredOutput, bool) {
 	return StoredOutput{}, false
 }
 
-// StoredIn adds the digests of the blobs that have outputs of the job.
-func (t *taskRecords) StoredIn(named map[string]bool) {
+// outputsStoredIn adds the digests of the blobs that have outputs of the job.
+func (t *taskRecords) outputsStoredIn(named map[string]bool) {
 	for _, c := range t.chunks {
 		for _, at := range c.stored {
 			named[at.Digest] = true

@@ -47,6 +47,8 @@ type Core[T any] struct {
 	lastSeq  uint64 // of the last report that was cut
 	ackedSeq uint64
 	pending  []*Report // unacknowledged, with consecutive numbers
+	// uncutRecords and unackedRecords are the rough bytes of the record reports in news and in pending.
+	uncutRecords, unackedRecords int
 
 	hellos    uint64
 	helloSent clock.Moment
@@ -142,7 +144,7 @@ func (c *Core[T]) Holds(lease, index uint64) bool {
 }
 
 // Hello fills in what the worker holds, for a Hello that is sent at now or later. The driver must flush
-// first, and have no report between Cut and Enqueue.
+// first, and have no report between Cut and Enqueue. Hello may add news.
 func (c *Core[T]) Hello(h *volleyv1.Hello, now clock.Moment) {
 	c.hellos++
 	c.helloSent = now
@@ -166,6 +168,7 @@ func (c *Core[T]) Hello(h *volleyv1.Hello, now clock.Moment) {
 	for _, n := range c.news { // since the flush
 		_ = finishedOf(n.report.GetLeaseId()).AddPacked(n.report.GetFinished()) // addResult wrote them
 	}
+	c.holdForRecords(finishedOf)
 	h.Number, h.LastSeq, h.Held = c.hellos, c.lastSeq, make([]*volleyv1.HeldLease, len(c.leases))
 	for i, l := range c.leases {
 		var unfinished, running sharding.Set
@@ -181,6 +184,41 @@ func (c *Core[T]) Hello(h *volleyv1.Hello, now clock.Moment) {
 		h.Held[i] = &volleyv1.HeldLease{
 			LeaseId: l.id, Unfinished: unfinished.AppendPacked(nil), Running: running.AppendPacked(nil), Finished: finishedOf(l.id).AppendPacked(nil),
 		}
+	}
+}
+
+// holdForRecords keeps the tasks that were interrupted, or died with an earlier process, while reports about
+// their records are unacknowledged. A Hello without them would give them to others at once, and their records
+// would be refused. So it lists them as finished, and a report after it says that they were preempted.
+func (c *Core[T]) holdForRecords(finishedOf func(lease uint64) *sharding.Set) {
+	hold := func(lease uint64, recorded *sharding.Set) {
+		if recorded.Empty() {
+			return
+		}
+		l, interrupted := c.ensureLease(lease), recorded.Clone()
+		interrupted.Subtract(finishedOf(lease))
+		for _, t := range l.tasks {
+			interrupted.RemoveRange(t.First, t.Count)
+		}
+		for i := range l.queues {
+			interrupted.Subtract(&l.queues[i].indexes)
+		}
+		l.held.Union(recorded)
+		finishedOf(lease).Union(interrupted)
+		for run := range interrupted.Ranges() {
+			c.newsOf(l).addPreempted(&Task{First: run.First, Count: run.Count}, 0, false)
+			c.setUrgent()
+		}
+	}
+	for _, r := range c.pending {
+		for i := range r.ends {
+			hold(r.ends[i].lease, &r.ends[i].recorded)
+		}
+	}
+	for _, n := range slices.Clone(c.news) {
+		var recorded sharding.Set
+		addRecordTasks(&recorded, n.report)
+		hold(n.report.GetLeaseId(), &recorded)
 	}
 }
 
@@ -215,6 +253,7 @@ func (c *Core[T]) acknowledge(seq uint64) {
 		r := c.pending[0]
 		c.pending[0], c.pending = nil, c.pending[1:]
 		c.ackedSeq = r.seq
+		c.unackedRecords -= r.recordBytes
 		c.startLease.renew(r.firstSent)
 		for i := range r.ends {
 			c.release(r.ends[i].lease, &r.ends[i].finished)
@@ -364,6 +403,29 @@ func (c *Core[T]) NoteCheckpoint(lease uint64, checkpoint Checkpoint) {
 	}
 }
 
+// NoteRecords adds a part of SplitRecords to the next report, which keeps it. The task that it is about has
+// not finished.
+func (c *Core[T]) NoteRecords(l *Lease[T], r *volleyv1.RecordReport) {
+	if l.dropped {
+		return
+	}
+	n, size := c.newsOf(l), recordsSize(r)
+	if n.bytes > 0 && n.bytes+size > maxReportBytes {
+		l.news = nil // full: start another
+		n = c.newsOf(l)
+		c.setUrgent()
+	}
+	n.report.Records = append(n.report.Records, r)
+	n.bytes += size
+	c.uncutRecords += size
+}
+
+// HasRoomForRecords reports whether tasks may go on reporting records. It becomes true again with a Cut, an
+// acknowledgement, or Disconnect.
+func (c *Core[T]) HasRoomForRecords() bool {
+	return (c.uncutRecords < maxUncutRecords || len(c.news) == 0) && (c.unackedRecords < maxUnackedRecords || !c.connected)
+}
+
 // Requeue puts a task whose process never started back into its lease's queue.
 func (c *Core[T]) Requeue(l *Lease[T], t *Task) {
 	l.removeTask(t)
@@ -433,7 +495,7 @@ func (c *Core[T]) NoteCut(now time.Time, slots int) { c.pace.noteCut(now, c.fini
 // enqueues it, in order and before the next Cut or Hello. It may call other methods meanwhile.
 func (c *Core[T]) Cut() []*Report {
 	news := c.news
-	c.news, c.pace.urgent = nil, false
+	c.news, c.pace.urgent, c.uncutRecords = nil, false, 0
 	var reports []*Report
 	for len(news) > 0 {
 		n, size := 0, 0
@@ -451,7 +513,10 @@ func (c *Core[T]) Cut() []*Report {
 }
 
 // Enqueue queues a sealed report for sending.
-func (c *Core[T]) Enqueue(r *Report) { c.pending = append(c.pending, r) }
+func (c *Core[T]) Enqueue(r *Report) {
+	c.pending = append(c.pending, r)
+	c.unackedRecords += r.recordBytes
+}
 
 // Flush is Cut, Seal and Enqueue, for a driver that need not release a lock between them.
 func (c *Core[T]) Flush() []*Report {

@@ -19,6 +19,8 @@ type Report struct {
 	message *volleyv1.Report // nil: evicted
 	news    []*leaseNews     // whose memory the message uses
 	ends    []leaseEnds
+	// recordBytes is the rough size of its record reports.
+	recordBytes int
 	// firstSent is when it was first sent, in any session, since an acknowledgement may answer that send;
 	// 0: never.
 	firstSent clock.Moment
@@ -32,6 +34,8 @@ type leaseEnds struct {
 	lease    uint64
 	finished sharding.Set
 	requeued sharding.Set // returned and preempted
+	// recorded are the tasks whose records the report is about. They need not have ended.
+	recorded sharding.Set
 }
 
 // Seq returns the number of the report in this process.
@@ -62,6 +66,7 @@ func (r *Report) readEnds() error {
 	for i, l := range r.message.GetLeases() {
 		e := &r.ends[i]
 		e.lease = l.GetLeaseId()
+		r.recordBytes += addRecordTasks(&e.recorded, l)
 		if err := errors.Join(e.finished.AddPacked(l.GetFinished()), e.requeued.AddPacked(l.GetReturned()), e.requeued.AddPacked(l.GetPreempted())); err != nil {
 			return fmt.Errorf("lease %d: %w", e.lease, err)
 		}
@@ -93,6 +98,6 @@ func (r *Report) AsFailed(reason string, now time.Time) *volleyv1.Report {
 func DropStarted(m *volleyv1.Report) {
 	m.Leases = slices.DeleteFunc(m.Leases, func(l *volleyv1.LeaseReport) bool {
 		l.Started = nil
-		return len(l.GetFinished())+len(l.GetReturned())+len(l.GetPreempted())+len(l.GetSaved()) == 0
+		return len(l.GetFinished())+len(l.GetReturned())+len(l.GetPreempted())+len(l.GetSaved())+len(l.GetRecords()) == 0
 	})
 }

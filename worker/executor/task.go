@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/devices"
 	"github.com/volley-batch/volley/worker/limit"
 	"github.com/volley-batch/volley/worker/multinode"
@@ -42,6 +43,11 @@ type Task struct {
 	Devices    devices.Assignment
 	// KnownCheckpoint is the number of the checkpoint from which the task must resume; 0: none.
 	KnownCheckpoint uint64
+	// DoneRecords are the offsets of the records of a map that earlier attempts or jobs have done, ascending.
+	// For a fused task they count from Index.
+	DoneRecords []sharding.Run
+	// Records takes what ReportRecords is given; nil: nothing does.
+	Records RecordSink
 	// Permit is held while a task of a job with limits runs. PermitDenied says why there will be none.
 	Permit       *limit.Reservation
 	PermitDenied error
@@ -93,6 +99,28 @@ func (t *Task) MarkStarted() {
 	if s := t.Starts; s != nil && !s.Pending.Load() && s.Pending.CompareAndSwap(false, true) {
 		s.Wake()
 	}
+}
+
+// ReportRecords reports what has become of records of the task, before or with its end, however it ends. It
+// sets the report's index and keeps the report, which may have any size. Any goroutine may call it until Run
+// returns. It blocks only while the spool or the coordinator is far behind, and not once the task is stopped.
+func (t *Task) ReportRecords(r *volleyv1.RecordReport) {
+	if r.Index = t.Index; t.Count > 1 {
+		r.Tasks = t.Count
+	}
+	if t.Records != nil {
+		t.Records.ReportRecords(r)
+	}
+}
+
+// AfterSpooled has f called, in another goroutine, once all that was given to ReportRecords would survive the
+// death of the worker. If the spool cannot be written, f is not called. It may be called until Run returns.
+func (t *Task) AfterSpooled(f func()) {
+	if t.Records == nil {
+		f()
+		return
+	}
+	t.Records.AfterSpooled(f)
 }
 
 // HasStarted reports whether MarkStarted was called.

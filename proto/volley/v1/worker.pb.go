@@ -1225,7 +1225,10 @@ type Hello struct {
 	// it has none.
 	PeerAddr string `protobuf:"bytes,20,opt,name=peer_addr,json=peerAddr,proto3" json:"peer_addr,omitempty"`
 	// Not set: nothing is known about it.
-	Machine       *Machine `protobuf:"bytes,21,opt,name=machine,proto3" json:"machine,omitempty"`
+	Machine *Machine `protobuf:"bytes,21,opt,name=machine,proto3" json:"machine,omitempty"`
+	// It can run maps with Map.data. Other workers get none of their tasks. A
+	// coordinator that does not know this field has no such maps, and keeps it.
+	KnowsRecords  bool `protobuf:"varint,22,opt,name=knows_records,json=knowsRecords,proto3" json:"knows_records,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1370,6 +1373,13 @@ func (x *Hello) GetMachine() *Machine {
 		return x.Machine
 	}
 	return nil
+}
+
+func (x *Hello) GetKnowsRecords() bool {
+	if x != nil {
+		return x.KnowsRecords
+	}
+	return false
 }
 
 // HeldLease is the worker's state of one lease.
@@ -1832,7 +1842,10 @@ type RecordReport struct {
 	Done   []uint64 `protobuf:"varint,2,rep,packed,name=done,proto3" json:"done,omitempty"`
 	Failed []uint64 `protobuf:"varint,3,rep,packed,name=failed,proto3" json:"failed,omitempty"`
 	// Their rows and errors, in the format of package rows. At most 2 MiB.
-	Rows          []byte `protobuf:"bytes,4,opt,name=rows,proto3" json:"rows,omitempty"`
+	Rows []byte `protobuf:"bytes,4,opt,name=rows,proto3" json:"rows,omitempty"`
+	// How many tasks from `index` on share the process; 0: one. The worker holds
+	// them until the report is acknowledged, also after a restart.
+	Tasks         uint64 `protobuf:"varint,5,opt,name=tasks,proto3" json:"tasks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1893,6 +1906,13 @@ func (x *RecordReport) GetRows() []byte {
 		return x.Rows
 	}
 	return nil
+}
+
+func (x *RecordReport) GetTasks() uint64 {
+	if x != nil {
+		return x.Tasks
+	}
+	return 0
 }
 
 // ConnectResponse is a message from the coordinator. Everything that is ready
@@ -3708,7 +3728,7 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\tGangReady\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\rR\x04port\x12.\n" +
-	"\astarted\x18\x03 \x01(\v2\x14.volley.v1.GangStartR\astarted\"\xfa\x03\n" +
+	"\astarted\x18\x03 \x01(\v2\x14.volley.v1.GangStartR\astarted\"\x9f\x04\n" +
 	"\x05Hello\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -3726,7 +3746,8 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x04pool\x18\x12 \x01(\tR\x04pool\x12\x12\n" +
 	"\x04zone\x18\x13 \x01(\tR\x04zone\x12\x1b\n" +
 	"\tpeer_addr\x18\x14 \x01(\tR\bpeerAddr\x12,\n" +
-	"\amachine\x18\x15 \x01(\v2\x12.volley.v1.MachineR\amachine\"|\n" +
+	"\amachine\x18\x15 \x01(\v2\x12.volley.v1.MachineR\amachine\x12#\n" +
+	"\rknows_records\x18\x16 \x01(\bR\fknowsRecords\"|\n" +
 	"\tHeldLease\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x1e\n" +
 	"\n" +
@@ -3773,12 +3794,13 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"saved_here\x18\x1c \x01(\bR\tsavedHere\x12\"\n" +
 	"\rsaved_took_ms\x18\x1d \x03(\rR\vsavedTookMs\x12.\n" +
 	"\x10preempted_ago_ms\x18\x1e \x03(\x04B\x04\x80\xd3\x18\aR\x0epreemptedAgoMs\x127\n" +
-	"\arecords\x18\x1f \x03(\v2\x17.volley.v1.RecordReportB\x04\x80\xd3\x18\aR\arecords\"|\n" +
+	"\arecords\x18\x1f \x03(\v2\x17.volley.v1.RecordReportB\x04\x80\xd3\x18\aR\arecords\"\x98\x01\n" +
 	"\fRecordReport\x12\x1a\n" +
 	"\x05index\x18\x01 \x01(\x04B\x04\x80\xd3\x18\aR\x05index\x12\x18\n" +
 	"\x04done\x18\x02 \x03(\x04B\x04\x80\xd3\x18\aR\x04done\x12\x1c\n" +
 	"\x06failed\x18\x03 \x03(\x04B\x04\x80\xd3\x18\aR\x06failed\x12\x18\n" +
-	"\x04rows\x18\x04 \x01(\fB\x04\x80\xd3\x18\aR\x04rows\"\xf6\x05\n" +
+	"\x04rows\x18\x04 \x01(\fB\x04\x80\xd3\x18\aR\x04rows\x12\x1a\n" +
+	"\x05tasks\x18\x05 \x01(\x04B\x04\x80\xd3\x18\aR\x05tasks\"\xf6\x05\n" +
 	"\x0fConnectResponse\x12,\n" +
 	"\awelcome\x18\x01 \x01(\v2\x12.volley.v1.WelcomeR\awelcome\x12(\n" +
 	"\x04jobs\x18\x02 \x03(\v2\x14.volley.v1.WorkerJobR\x04jobs\x12(\n" +

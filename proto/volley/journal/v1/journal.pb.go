@@ -117,6 +117,7 @@ type Entry struct {
 	//	*Entry_LeaseUses
 	//	*Entry_WorkerMachine
 	//	*Entry_StoreOutputs
+	//	*Entry_StoreRows
 	//	*Entry_Access
 	Op            isEntry_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
@@ -428,6 +429,15 @@ func (x *Entry) GetStoreOutputs() *StoreOutputs {
 	return nil
 }
 
+func (x *Entry) GetStoreRows() *StoreRows {
+	if x != nil {
+		if x, ok := x.Op.(*Entry_StoreRows); ok {
+			return x.StoreRows
+		}
+	}
+	return nil
+}
+
 func (x *Entry) GetAccess() *Access {
 	if x != nil {
 		if x, ok := x.Op.(*Entry_Access); ok {
@@ -557,6 +567,10 @@ type Entry_StoreOutputs struct {
 	StoreOutputs *StoreOutputs `protobuf:"bytes,38,opt,name=store_outputs,json=storeOutputs,proto3,oneof"`
 }
 
+type Entry_StoreRows struct {
+	StoreRows *StoreRows `protobuf:"bytes,39,opt,name=store_rows,json=storeRows,proto3,oneof"`
+}
+
 type Entry_Access struct {
 	Access *Access `protobuf:"bytes,40,opt,name=access,proto3,oneof"`
 }
@@ -619,7 +633,81 @@ func (*Entry_WorkerMachine) isEntry_Op() {}
 
 func (*Entry_StoreOutputs) isEntry_Op() {}
 
+func (*Entry_StoreRows) isEntry_Op() {}
+
 func (*Entry_Access) isEntry_Op() {}
+
+// StoreRows moves the first rows that a map holds in the state into a blob. It
+// changes nothing if they no longer match the entry.
+type StoreRows struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Job   uint64                 `protobuf:"varint,1,opt,name=job,proto3" json:"job,omitempty"`
+	// SHA-256 of the blob, which has these rows and nothing else.
+	Digest []byte `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"`
+	// Their length in bytes, and their CRC-32C.
+	Length        uint64 `protobuf:"varint,3,opt,name=length,proto3" json:"length,omitempty"`
+	Sum           uint64 `protobuf:"varint,4,opt,name=sum,proto3" json:"sum,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StoreRows) Reset() {
+	*x = StoreRows{}
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StoreRows) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StoreRows) ProtoMessage() {}
+
+func (x *StoreRows) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StoreRows.ProtoReflect.Descriptor instead.
+func (*StoreRows) Descriptor() ([]byte, []int) {
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *StoreRows) GetJob() uint64 {
+	if x != nil {
+		return x.Job
+	}
+	return 0
+}
+
+func (x *StoreRows) GetDigest() []byte {
+	if x != nil {
+		return x.Digest
+	}
+	return nil
+}
+
+func (x *StoreRows) GetLength() uint64 {
+	if x != nil {
+		return x.Length
+	}
+	return 0
+}
+
+func (x *StoreRows) GetSum() uint64 {
+	if x != nil {
+		return x.Sum
+	}
+	return 0
+}
 
 // StoreOutputs moves task outputs, which are megabytes that are seldom read,
 // from the state into a blob. An output that no longer matches the entry stays
@@ -637,7 +725,7 @@ type StoreOutputs struct {
 
 func (x *StoreOutputs) Reset() {
 	*x = StoreOutputs{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[2]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -649,7 +737,7 @@ func (x *StoreOutputs) String() string {
 func (*StoreOutputs) ProtoMessage() {}
 
 func (x *StoreOutputs) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[2]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -662,7 +750,7 @@ func (x *StoreOutputs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreOutputs.ProtoReflect.Descriptor instead.
 func (*StoreOutputs) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{2}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *StoreOutputs) GetDigest() []byte {
@@ -689,7 +777,7 @@ type Init struct {
 
 func (x *Init) Reset() {
 	*x = Init{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[3]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -701,7 +789,7 @@ func (x *Init) String() string {
 func (*Init) ProtoMessage() {}
 
 func (x *Init) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[3]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -714,7 +802,7 @@ func (x *Init) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Init.ProtoReflect.Descriptor instead.
 func (*Init) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{3}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Init) GetClusterId() string {
@@ -759,7 +847,7 @@ type Submit struct {
 
 func (x *Submit) Reset() {
 	*x = Submit{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[4]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -771,7 +859,7 @@ func (x *Submit) String() string {
 func (*Submit) ProtoMessage() {}
 
 func (x *Submit) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[4]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -784,7 +872,7 @@ func (x *Submit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Submit.ProtoReflect.Descriptor instead.
 func (*Submit) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{4}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Submit) GetSpec() *v1.JobSpec {
@@ -890,7 +978,7 @@ type Depend struct {
 
 func (x *Depend) Reset() {
 	*x = Depend{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[5]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -902,7 +990,7 @@ func (x *Depend) String() string {
 func (*Depend) ProtoMessage() {}
 
 func (x *Depend) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[5]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -915,7 +1003,7 @@ func (x *Depend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Depend.ProtoReflect.Descriptor instead.
 func (*Depend) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{5}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Depend) GetJob() uint64 {
@@ -955,7 +1043,7 @@ type Reuse struct {
 
 func (x *Reuse) Reset() {
 	*x = Reuse{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[6]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -967,7 +1055,7 @@ func (x *Reuse) String() string {
 func (*Reuse) ProtoMessage() {}
 
 func (x *Reuse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[6]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -980,7 +1068,7 @@ func (x *Reuse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reuse.ProtoReflect.Descriptor instead.
 func (*Reuse) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{6}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Reuse) GetFirst() uint64 {
@@ -1032,7 +1120,7 @@ type Cancel struct {
 
 func (x *Cancel) Reset() {
 	*x = Cancel{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[7]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1044,7 +1132,7 @@ func (x *Cancel) String() string {
 func (*Cancel) ProtoMessage() {}
 
 func (x *Cancel) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[7]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1057,7 +1145,7 @@ func (x *Cancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancel.ProtoReflect.Descriptor instead.
 func (*Cancel) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{7}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Cancel) GetJob() uint64 {
@@ -1098,7 +1186,7 @@ type Rerun struct {
 
 func (x *Rerun) Reset() {
 	*x = Rerun{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[8]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1110,7 +1198,7 @@ func (x *Rerun) String() string {
 func (*Rerun) ProtoMessage() {}
 
 func (x *Rerun) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[8]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1123,7 +1211,7 @@ func (x *Rerun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rerun.ProtoReflect.Descriptor instead.
 func (*Rerun) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{8}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Rerun) GetJob() uint64 {
@@ -1149,7 +1237,7 @@ type WorkerHello struct {
 
 func (x *WorkerHello) Reset() {
 	*x = WorkerHello{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[9]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1161,7 +1249,7 @@ func (x *WorkerHello) String() string {
 func (*WorkerHello) ProtoMessage() {}
 
 func (x *WorkerHello) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[9]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1174,7 +1262,7 @@ func (x *WorkerHello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerHello.ProtoReflect.Descriptor instead.
 func (*WorkerHello) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{9}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *WorkerHello) GetHello() *v1.Hello {
@@ -1198,7 +1286,7 @@ type WorkerReport struct {
 
 func (x *WorkerReport) Reset() {
 	*x = WorkerReport{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[10]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1210,7 +1298,7 @@ func (x *WorkerReport) String() string {
 func (*WorkerReport) ProtoMessage() {}
 
 func (x *WorkerReport) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[10]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1223,7 +1311,7 @@ func (x *WorkerReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerReport.ProtoReflect.Descriptor instead.
 func (*WorkerReport) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{10}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *WorkerReport) GetNodeId() string {
@@ -1269,7 +1357,7 @@ type WorkerLost struct {
 
 func (x *WorkerLost) Reset() {
 	*x = WorkerLost{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[11]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1281,7 +1369,7 @@ func (x *WorkerLost) String() string {
 func (*WorkerLost) ProtoMessage() {}
 
 func (x *WorkerLost) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[11]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1294,7 +1382,7 @@ func (x *WorkerLost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerLost.ProtoReflect.Descriptor instead.
 func (*WorkerLost) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{11}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *WorkerLost) GetNodeId() string {
@@ -1337,7 +1425,7 @@ type WorkerLeft struct {
 
 func (x *WorkerLeft) Reset() {
 	*x = WorkerLeft{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[12]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1349,7 +1437,7 @@ func (x *WorkerLeft) String() string {
 func (*WorkerLeft) ProtoMessage() {}
 
 func (x *WorkerLeft) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[12]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1362,7 +1450,7 @@ func (x *WorkerLeft) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerLeft.ProtoReflect.Descriptor instead.
 func (*WorkerLeft) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{12}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *WorkerLeft) GetNodeId() string {
@@ -1400,7 +1488,7 @@ type WorkerDrain struct {
 
 func (x *WorkerDrain) Reset() {
 	*x = WorkerDrain{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[13]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1412,7 +1500,7 @@ func (x *WorkerDrain) String() string {
 func (*WorkerDrain) ProtoMessage() {}
 
 func (x *WorkerDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[13]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1425,7 +1513,7 @@ func (x *WorkerDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerDrain.ProtoReflect.Descriptor instead.
 func (*WorkerDrain) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{13}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *WorkerDrain) GetNodeId() string {
@@ -1462,7 +1550,7 @@ type WorkerMachine struct {
 
 func (x *WorkerMachine) Reset() {
 	*x = WorkerMachine{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[14]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1474,7 +1562,7 @@ func (x *WorkerMachine) String() string {
 func (*WorkerMachine) ProtoMessage() {}
 
 func (x *WorkerMachine) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[14]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1487,7 +1575,7 @@ func (x *WorkerMachine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerMachine.ProtoReflect.Descriptor instead.
 func (*WorkerMachine) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{14}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *WorkerMachine) GetNodeId() string {
@@ -1536,7 +1624,7 @@ type NodeDrain struct {
 
 func (x *NodeDrain) Reset() {
 	*x = NodeDrain{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[15]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1548,7 +1636,7 @@ func (x *NodeDrain) String() string {
 func (*NodeDrain) ProtoMessage() {}
 
 func (x *NodeDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[15]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1561,7 +1649,7 @@ func (x *NodeDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeDrain.ProtoReflect.Descriptor instead.
 func (*NodeDrain) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{15}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *NodeDrain) GetNodeId() string {
@@ -1601,7 +1689,7 @@ type NodeResume struct {
 
 func (x *NodeResume) Reset() {
 	*x = NodeResume{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[16]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1613,7 +1701,7 @@ func (x *NodeResume) String() string {
 func (*NodeResume) ProtoMessage() {}
 
 func (x *NodeResume) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[16]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1626,7 +1714,7 @@ func (x *NodeResume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeResume.ProtoReflect.Descriptor instead.
 func (*NodeResume) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{16}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *NodeResume) GetNodeId() string {
@@ -1648,7 +1736,7 @@ type NodeStop struct {
 
 func (x *NodeStop) Reset() {
 	*x = NodeStop{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[17]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1660,7 +1748,7 @@ func (x *NodeStop) String() string {
 func (*NodeStop) ProtoMessage() {}
 
 func (x *NodeStop) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[17]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1673,7 +1761,7 @@ func (x *NodeStop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStop.ProtoReflect.Descriptor instead.
 func (*NodeStop) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{17}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *NodeStop) GetNodeId() string {
@@ -1700,7 +1788,7 @@ type NodeForget struct {
 
 func (x *NodeForget) Reset() {
 	*x = NodeForget{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[18]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1712,7 +1800,7 @@ func (x *NodeForget) String() string {
 func (*NodeForget) ProtoMessage() {}
 
 func (x *NodeForget) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[18]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1725,7 +1813,7 @@ func (x *NodeForget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeForget.ProtoReflect.Descriptor instead.
 func (*NodeForget) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{18}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *NodeForget) GetNodeIds() []string {
@@ -1754,7 +1842,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[19]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1766,7 +1854,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[19]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1779,7 +1867,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{19}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Grant) GetLeaseId() uint64 {
@@ -1843,7 +1931,7 @@ type DeviceChange struct {
 
 func (x *DeviceChange) Reset() {
 	*x = DeviceChange{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[20]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1855,7 +1943,7 @@ func (x *DeviceChange) String() string {
 func (*DeviceChange) ProtoMessage() {}
 
 func (x *DeviceChange) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[20]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1868,7 +1956,7 @@ func (x *DeviceChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceChange.ProtoReflect.Descriptor instead.
 func (*DeviceChange) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{20}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *DeviceChange) GetNodeId() string {
@@ -1905,7 +1993,7 @@ type DeviceCordon struct {
 
 func (x *DeviceCordon) Reset() {
 	*x = DeviceCordon{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[21]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1917,7 +2005,7 @@ func (x *DeviceCordon) String() string {
 func (*DeviceCordon) ProtoMessage() {}
 
 func (x *DeviceCordon) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[21]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1930,7 +2018,7 @@ func (x *DeviceCordon) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceCordon.ProtoReflect.Descriptor instead.
 func (*DeviceCordon) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{21}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DeviceCordon) GetNodeId() string {
@@ -1977,7 +2065,7 @@ type GangGrant struct {
 
 func (x *GangGrant) Reset() {
 	*x = GangGrant{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[22]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1989,7 +2077,7 @@ func (x *GangGrant) String() string {
 func (*GangGrant) ProtoMessage() {}
 
 func (x *GangGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[22]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2002,7 +2090,7 @@ func (x *GangGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GangGrant.ProtoReflect.Descriptor instead.
 func (*GangGrant) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{22}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GangGrant) GetJob() uint64 {
@@ -2046,7 +2134,7 @@ type GangMember struct {
 
 func (x *GangMember) Reset() {
 	*x = GangMember{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[23]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2058,7 +2146,7 @@ func (x *GangMember) String() string {
 func (*GangMember) ProtoMessage() {}
 
 func (x *GangMember) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[23]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2071,7 +2159,7 @@ func (x *GangMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GangMember.ProtoReflect.Descriptor instead.
 func (*GangMember) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{23}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GangMember) GetNodeId() string {
@@ -2111,7 +2199,7 @@ type GangRelease struct {
 
 func (x *GangRelease) Reset() {
 	*x = GangRelease{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[24]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2123,7 +2211,7 @@ func (x *GangRelease) String() string {
 func (*GangRelease) ProtoMessage() {}
 
 func (x *GangRelease) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[24]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2136,7 +2224,7 @@ func (x *GangRelease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GangRelease.ProtoReflect.Descriptor instead.
 func (*GangRelease) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{24}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GangRelease) GetJob() uint64 {
@@ -2186,7 +2274,7 @@ type Preempt struct {
 
 func (x *Preempt) Reset() {
 	*x = Preempt{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[25]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2198,7 +2286,7 @@ func (x *Preempt) String() string {
 func (*Preempt) ProtoMessage() {}
 
 func (x *Preempt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[25]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2211,7 +2299,7 @@ func (x *Preempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preempt.ProtoReflect.Descriptor instead.
 func (*Preempt) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{25}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Preempt) GetLeaseId() uint64 {
@@ -2258,7 +2346,7 @@ type QueuePut struct {
 
 func (x *QueuePut) Reset() {
 	*x = QueuePut{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[26]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2270,7 +2358,7 @@ func (x *QueuePut) String() string {
 func (*QueuePut) ProtoMessage() {}
 
 func (x *QueuePut) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[26]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2283,7 +2371,7 @@ func (x *QueuePut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueuePut.ProtoReflect.Descriptor instead.
 func (*QueuePut) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{26}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *QueuePut) GetQueue() *v1.Queue {
@@ -2302,7 +2390,7 @@ type QueueDelete struct {
 
 func (x *QueueDelete) Reset() {
 	*x = QueueDelete{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[27]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2314,7 +2402,7 @@ func (x *QueueDelete) String() string {
 func (*QueueDelete) ProtoMessage() {}
 
 func (x *QueueDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[27]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2327,7 +2415,7 @@ func (x *QueueDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueDelete.ProtoReflect.Descriptor instead.
 func (*QueueDelete) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{27}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *QueueDelete) GetName() string {
@@ -2349,7 +2437,7 @@ type LimitPut struct {
 
 func (x *LimitPut) Reset() {
 	*x = LimitPut{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[28]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2361,7 +2449,7 @@ func (x *LimitPut) String() string {
 func (*LimitPut) ProtoMessage() {}
 
 func (x *LimitPut) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[28]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2374,7 +2462,7 @@ func (x *LimitPut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitPut.ProtoReflect.Descriptor instead.
 func (*LimitPut) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{28}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *LimitPut) GetLimit() *v1.Limit {
@@ -2408,7 +2496,7 @@ type LimitDelete struct {
 
 func (x *LimitDelete) Reset() {
 	*x = LimitDelete{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[29]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2420,7 +2508,7 @@ func (x *LimitDelete) String() string {
 func (*LimitDelete) ProtoMessage() {}
 
 func (x *LimitDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[29]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2433,7 +2521,7 @@ func (x *LimitDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitDelete.ProtoReflect.Descriptor instead.
 func (*LimitDelete) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{29}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *LimitDelete) GetName() string {
@@ -2462,7 +2550,7 @@ type LimitReserve struct {
 
 func (x *LimitReserve) Reset() {
 	*x = LimitReserve{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[30]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2474,7 +2562,7 @@ func (x *LimitReserve) String() string {
 func (*LimitReserve) ProtoMessage() {}
 
 func (x *LimitReserve) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[30]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2487,7 +2575,7 @@ func (x *LimitReserve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitReserve.ProtoReflect.Descriptor instead.
 func (*LimitReserve) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{30}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *LimitReserve) GetLedgers() []*LimitLedger {
@@ -2519,7 +2607,7 @@ type LimitTally struct {
 
 func (x *LimitTally) Reset() {
 	*x = LimitTally{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[31]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2531,7 +2619,7 @@ func (x *LimitTally) String() string {
 func (*LimitTally) ProtoMessage() {}
 
 func (x *LimitTally) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[31]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2544,7 +2632,7 @@ func (x *LimitTally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitTally.ProtoReflect.Descriptor instead.
 func (*LimitTally) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{31}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *LimitTally) GetLimit() string {
@@ -2599,7 +2687,7 @@ type LimitLedger struct {
 
 func (x *LimitLedger) Reset() {
 	*x = LimitLedger{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[32]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2611,7 +2699,7 @@ func (x *LimitLedger) String() string {
 func (*LimitLedger) ProtoMessage() {}
 
 func (x *LimitLedger) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[32]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2624,7 +2712,7 @@ func (x *LimitLedger) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitLedger.ProtoReflect.Descriptor instead.
 func (*LimitLedger) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{32}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *LimitLedger) GetLimit() string {
@@ -2712,7 +2800,7 @@ type RateLedger struct {
 
 func (x *RateLedger) Reset() {
 	*x = RateLedger{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[33]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2724,7 +2812,7 @@ func (x *RateLedger) String() string {
 func (*RateLedger) ProtoMessage() {}
 
 func (x *RateLedger) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[33]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2737,7 +2825,7 @@ func (x *RateLedger) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RateLedger.ProtoReflect.Descriptor instead.
 func (*RateLedger) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{33}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RateLedger) GetDimension() string {
@@ -2802,7 +2890,7 @@ type LeaseUses struct {
 
 func (x *LeaseUses) Reset() {
 	*x = LeaseUses{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[34]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2814,7 +2902,7 @@ func (x *LeaseUses) String() string {
 func (*LeaseUses) ProtoMessage() {}
 
 func (x *LeaseUses) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[34]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2827,7 +2915,7 @@ func (x *LeaseUses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseUses.ProtoReflect.Descriptor instead.
 func (*LeaseUses) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{34}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *LeaseUses) GetNodeId() string {
@@ -2870,7 +2958,7 @@ type TakeBack struct {
 
 func (x *TakeBack) Reset() {
 	*x = TakeBack{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[35]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2882,7 +2970,7 @@ func (x *TakeBack) String() string {
 func (*TakeBack) ProtoMessage() {}
 
 func (x *TakeBack) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[35]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2895,7 +2983,7 @@ func (x *TakeBack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeBack.ProtoReflect.Descriptor instead.
 func (*TakeBack) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{35}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *TakeBack) GetLeaseId() uint64 {
@@ -2925,7 +3013,7 @@ type Purge struct {
 
 func (x *Purge) Reset() {
 	*x = Purge{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[36]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2937,7 +3025,7 @@ func (x *Purge) String() string {
 func (*Purge) ProtoMessage() {}
 
 func (x *Purge) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[36]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2950,7 +3038,7 @@ func (x *Purge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Purge.ProtoReflect.Descriptor instead.
 func (*Purge) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{36}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Purge) GetJobs() []uint64 {
@@ -2991,7 +3079,7 @@ type SnapshotFrame struct {
 
 func (x *SnapshotFrame) Reset() {
 	*x = SnapshotFrame{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[37]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3003,7 +3091,7 @@ func (x *SnapshotFrame) String() string {
 func (*SnapshotFrame) ProtoMessage() {}
 
 func (x *SnapshotFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[37]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3016,7 +3104,7 @@ func (x *SnapshotFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotFrame.ProtoReflect.Descriptor instead.
 func (*SnapshotFrame) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{37}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SnapshotFrame) GetFrame() isSnapshotFrame_Frame {
@@ -3198,7 +3286,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[38]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3210,7 +3298,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[38]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3223,7 +3311,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{38}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SnapshotHeader) GetVersion() uint32 {
@@ -3303,7 +3391,7 @@ type SnapshotWorker struct {
 
 func (x *SnapshotWorker) Reset() {
 	*x = SnapshotWorker{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[39]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3315,7 +3403,7 @@ func (x *SnapshotWorker) String() string {
 func (*SnapshotWorker) ProtoMessage() {}
 
 func (x *SnapshotWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[39]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3328,7 +3416,7 @@ func (x *SnapshotWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotWorker.ProtoReflect.Descriptor instead.
 func (*SnapshotWorker) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{39}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SnapshotWorker) GetHello() *v1.Hello {
@@ -3436,7 +3524,7 @@ type SnapshotSpotPool struct {
 
 func (x *SnapshotSpotPool) Reset() {
 	*x = SnapshotSpotPool{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[40]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3448,7 +3536,7 @@ func (x *SnapshotSpotPool) String() string {
 func (*SnapshotSpotPool) ProtoMessage() {}
 
 func (x *SnapshotSpotPool) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[40]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3461,7 +3549,7 @@ func (x *SnapshotSpotPool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotSpotPool.ProtoReflect.Descriptor instead.
 func (*SnapshotSpotPool) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{40}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SnapshotSpotPool) GetPool() string {
@@ -3544,7 +3632,7 @@ type SnapshotDevice struct {
 
 func (x *SnapshotDevice) Reset() {
 	*x = SnapshotDevice{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[41]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3556,7 +3644,7 @@ func (x *SnapshotDevice) String() string {
 func (*SnapshotDevice) ProtoMessage() {}
 
 func (x *SnapshotDevice) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[41]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3569,7 +3657,7 @@ func (x *SnapshotDevice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotDevice.ProtoReflect.Descriptor instead.
 func (*SnapshotDevice) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{41}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SnapshotDevice) GetDevice() *v1.Device {
@@ -3623,7 +3711,7 @@ type SnapshotQueue struct {
 
 func (x *SnapshotQueue) Reset() {
 	*x = SnapshotQueue{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[42]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3635,7 +3723,7 @@ func (x *SnapshotQueue) String() string {
 func (*SnapshotQueue) ProtoMessage() {}
 
 func (x *SnapshotQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[42]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3648,7 +3736,7 @@ func (x *SnapshotQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotQueue.ProtoReflect.Descriptor instead.
 func (*SnapshotQueue) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{42}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SnapshotQueue) GetQueue() *v1.Queue {
@@ -3669,7 +3757,7 @@ type SnapshotLimit struct {
 
 func (x *SnapshotLimit) Reset() {
 	*x = SnapshotLimit{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[43]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3681,7 +3769,7 @@ func (x *SnapshotLimit) String() string {
 func (*SnapshotLimit) ProtoMessage() {}
 
 func (x *SnapshotLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[43]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3694,7 +3782,7 @@ func (x *SnapshotLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotLimit.ProtoReflect.Descriptor instead.
 func (*SnapshotLimit) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{43}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SnapshotLimit) GetLimit() *v1.Limit {
@@ -3732,7 +3820,7 @@ type SnapshotDrain struct {
 
 func (x *SnapshotDrain) Reset() {
 	*x = SnapshotDrain{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3744,7 +3832,7 @@ func (x *SnapshotDrain) String() string {
 func (*SnapshotDrain) ProtoMessage() {}
 
 func (x *SnapshotDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3757,7 +3845,7 @@ func (x *SnapshotDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotDrain.ProtoReflect.Descriptor instead.
 func (*SnapshotDrain) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{44}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SnapshotDrain) GetSince() int64 {
@@ -3853,15 +3941,17 @@ type SnapshotJob struct {
 	// this job, the count, the job that ran them, and the first index there.
 	Taken []uint64 `protobuf:"varint,45,rep,packed,name=taken,proto3" json:"taken,omitempty"`
 	// From Submit.
-	ShownReasons  bool `protobuf:"varint,46,opt,name=shown_reasons,json=shownReasons,proto3" json:"shown_reasons,omitempty"`
-	KeptDone      bool `protobuf:"varint,47,opt,name=kept_done,json=keptDone,proto3" json:"kept_done,omitempty"`
+	ShownReasons bool `protobuf:"varint,46,opt,name=shown_reasons,json=shownReasons,proto3" json:"shown_reasons,omitempty"`
+	KeptDone     bool `protobuf:"varint,47,opt,name=kept_done,json=keptDone,proto3" json:"kept_done,omitempty"`
+	// Of a map with Map.data.
+	Records       *SnapshotRecords `protobuf:"bytes,48,opt,name=records,proto3" json:"records,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SnapshotJob) Reset() {
 	*x = SnapshotJob{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3873,7 +3963,7 @@ func (x *SnapshotJob) String() string {
 func (*SnapshotJob) ProtoMessage() {}
 
 func (x *SnapshotJob) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3886,7 +3976,7 @@ func (x *SnapshotJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotJob.ProtoReflect.Descriptor instead.
 func (*SnapshotJob) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{45}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *SnapshotJob) GetId() uint64 {
@@ -4197,6 +4287,102 @@ func (x *SnapshotJob) GetKeptDone() bool {
 	return false
 }
 
+func (x *SnapshotJob) GetRecords() *SnapshotRecords {
+	if x != nil {
+		return x.Records
+	}
+	return nil
+}
+
+// SnapshotRecords is what has become of the records of a map.
+type SnapshotRecords struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// How many were done by earlier jobs, and by this one.
+	ReusedCount uint64 `protobuf:"varint,1,opt,name=reused_count,json=reusedCount,proto3" json:"reused_count,omitempty"`
+	DoneCount   uint64 `protobuf:"varint,2,opt,name=done_count,json=doneCount,proto3" json:"done_count,omitempty"`
+	// Runs of a sharding.RecordSet: the done records of tasks that have not
+	// succeeded, and the failed records of all tasks.
+	Done   []uint64 `protobuf:"varint,3,rep,packed,name=done,proto3" json:"done,omitempty"`
+	Failed []uint64 `protobuf:"varint,4,rep,packed,name=failed,proto3" json:"failed,omitempty"`
+	// Rows in the order of arrival: first those in blobs, then the held ones.
+	RowBlobs      [][]byte `protobuf:"bytes,5,rep,name=row_blobs,json=rowBlobs,proto3" json:"row_blobs,omitempty"`
+	HeldRows      []byte   `protobuf:"bytes,6,opt,name=held_rows,json=heldRows,proto3" json:"held_rows,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SnapshotRecords) Reset() {
+	*x = SnapshotRecords{}
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SnapshotRecords) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SnapshotRecords) ProtoMessage() {}
+
+func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SnapshotRecords.ProtoReflect.Descriptor instead.
+func (*SnapshotRecords) Descriptor() ([]byte, []int) {
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{47}
+}
+
+func (x *SnapshotRecords) GetReusedCount() uint64 {
+	if x != nil {
+		return x.ReusedCount
+	}
+	return 0
+}
+
+func (x *SnapshotRecords) GetDoneCount() uint64 {
+	if x != nil {
+		return x.DoneCount
+	}
+	return 0
+}
+
+func (x *SnapshotRecords) GetDone() []uint64 {
+	if x != nil {
+		return x.Done
+	}
+	return nil
+}
+
+func (x *SnapshotRecords) GetFailed() []uint64 {
+	if x != nil {
+		return x.Failed
+	}
+	return nil
+}
+
+func (x *SnapshotRecords) GetRowBlobs() [][]byte {
+	if x != nil {
+		return x.RowBlobs
+	}
+	return nil
+}
+
+func (x *SnapshotRecords) GetHeldRows() []byte {
+	if x != nil {
+		return x.HeldRows
+	}
+	return nil
+}
+
 // SnapshotGang is the current attempt of a multi-node job.
 type SnapshotGang struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -4228,7 +4414,7 @@ type SnapshotGang struct {
 
 func (x *SnapshotGang) Reset() {
 	*x = SnapshotGang{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4240,7 +4426,7 @@ func (x *SnapshotGang) String() string {
 func (*SnapshotGang) ProtoMessage() {}
 
 func (x *SnapshotGang) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4253,7 +4439,7 @@ func (x *SnapshotGang) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotGang.ProtoReflect.Descriptor instead.
 func (*SnapshotGang) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{46}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SnapshotGang) GetAttempt() uint32 {
@@ -4374,7 +4560,7 @@ type SnapshotPacking struct {
 
 func (x *SnapshotPacking) Reset() {
 	*x = SnapshotPacking{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4386,7 +4572,7 @@ func (x *SnapshotPacking) String() string {
 func (*SnapshotPacking) ProtoMessage() {}
 
 func (x *SnapshotPacking) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4399,7 +4585,7 @@ func (x *SnapshotPacking) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotPacking.ProtoReflect.Descriptor instead.
 func (*SnapshotPacking) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{47}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SnapshotPacking) GetMeasured() uint32 {
@@ -4485,7 +4671,7 @@ type SnapshotChunk struct {
 
 func (x *SnapshotChunk) Reset() {
 	*x = SnapshotChunk{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4497,7 +4683,7 @@ func (x *SnapshotChunk) String() string {
 func (*SnapshotChunk) ProtoMessage() {}
 
 func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4510,7 +4696,7 @@ func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotChunk.ProtoReflect.Descriptor instead.
 func (*SnapshotChunk) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{48}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SnapshotChunk) GetBase() uint64 {
@@ -4600,7 +4786,7 @@ type SnapshotHistory struct {
 
 func (x *SnapshotHistory) Reset() {
 	*x = SnapshotHistory{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4612,7 +4798,7 @@ func (x *SnapshotHistory) String() string {
 func (*SnapshotHistory) ProtoMessage() {}
 
 func (x *SnapshotHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4625,7 +4811,7 @@ func (x *SnapshotHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHistory.ProtoReflect.Descriptor instead.
 func (*SnapshotHistory) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{49}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SnapshotHistory) GetPosition() uint32 {
@@ -4668,7 +4854,7 @@ type SnapshotLease struct {
 
 func (x *SnapshotLease) Reset() {
 	*x = SnapshotLease{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4680,7 +4866,7 @@ func (x *SnapshotLease) String() string {
 func (*SnapshotLease) ProtoMessage() {}
 
 func (x *SnapshotLease) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4693,7 +4879,7 @@ func (x *SnapshotLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotLease.ProtoReflect.Descriptor instead.
 func (*SnapshotLease) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{50}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SnapshotLease) GetId() uint64 {
@@ -4809,7 +4995,7 @@ type SnapshotHalt struct {
 
 func (x *SnapshotHalt) Reset() {
 	*x = SnapshotHalt{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4821,7 +5007,7 @@ func (x *SnapshotHalt) String() string {
 func (*SnapshotHalt) ProtoMessage() {}
 
 func (x *SnapshotHalt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4834,7 +5020,7 @@ func (x *SnapshotHalt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHalt.ProtoReflect.Descriptor instead.
 func (*SnapshotHalt) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{51}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SnapshotHalt) GetCause() uint32 {
@@ -4868,7 +5054,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4880,7 +5066,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4893,7 +5079,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{52}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SnapshotEnd) GetFrames() uint64 {
@@ -4910,7 +5096,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x15volley/v1/queue.proto\x1a\x16volley/v1/worker.proto\"U\n" +
 	"\x05Batch\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x122\n" +
-	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\x89\x0f\n" +
+	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\xce\x0f\n" +
 	"\x05Entry\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x123\n" +
 	"\x06submit\x18\x02 \x01(\v2\x19.volley.journal.v1.SubmitH\x00R\x06submit\x123\n" +
@@ -4949,9 +5135,16 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\n" +
 	"lease_uses\x18# \x01(\v2\x1c.volley.journal.v1.LeaseUsesH\x00R\tleaseUses\x12I\n" +
 	"\x0eworker_machine\x18% \x01(\v2 .volley.journal.v1.WorkerMachineH\x00R\rworkerMachine\x12L\n" +
-	"\rstore_outputs\x18& \x01(\v2\x1f.volley.journal.v1.StoreOutputsB\x04\x80\xd3\x18\aH\x00R\fstoreOutputs\x123\n" +
+	"\rstore_outputs\x18& \x01(\v2\x1f.volley.journal.v1.StoreOutputsB\x04\x80\xd3\x18\aH\x00R\fstoreOutputs\x12C\n" +
+	"\n" +
+	"store_rows\x18' \x01(\v2\x1c.volley.journal.v1.StoreRowsB\x04\x80\xd3\x18\aH\x00R\tstoreRows\x123\n" +
 	"\x06access\x18( \x01(\v2\x19.volley.journal.v1.AccessH\x00R\x06accessB\x04\n" +
-	"\x02op\"@\n" +
+	"\x02op\"w\n" +
+	"\tStoreRows\x12\x16\n" +
+	"\x03job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\aR\x03job\x12\x1c\n" +
+	"\x06digest\x18\x02 \x01(\fB\x04\x80\xd3\x18\aR\x06digest\x12\x1c\n" +
+	"\x06length\x18\x03 \x01(\x04B\x04\x80\xd3\x18\aR\x06length\x12\x16\n" +
+	"\x03sum\x18\x04 \x01(\x04B\x04\x80\xd3\x18\aR\x03sum\"@\n" +
 	"\fStoreOutputs\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\fR\x06digest\x12\x18\n" +
 	"\aoutputs\x18\x02 \x03(\x04R\aoutputs\"%\n" +
@@ -5197,8 +5390,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x1a\n" +
 	"\bstopping\x18\x04 \x01(\bR\bstopping\x12\x1b\n" +
 	"\tpassed_ms\x18\x05 \x01(\x03R\bpassedMsB\x0e\n" +
-	"\f_deadline_ms\"\xc0\n" +
-	"\n" +
+	"\f_deadline_ms\"\x84\v\n" +
 	"\vSnapshotJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12&\n" +
 	"\x04spec\x18\x02 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12\x12\n" +
@@ -5252,7 +5444,16 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\tsaving_ms\x18, \x01(\x04R\bsavingMs\x12\x1a\n" +
 	"\x05taken\x18- \x03(\x04B\x04\x80\xd3\x18\aR\x05taken\x12)\n" +
 	"\rshown_reasons\x18. \x01(\bB\x04\x80\xd3\x18\aR\fshownReasons\x12!\n" +
-	"\tkept_done\x18/ \x01(\bB\x04\x80\xd3\x18\aR\bkeptDone\"\xca\x02\n" +
+	"\tkept_done\x18/ \x01(\bB\x04\x80\xd3\x18\aR\bkeptDone\x12B\n" +
+	"\arecords\x180 \x01(\v2\".volley.journal.v1.SnapshotRecordsB\x04\x80\xd3\x18\aR\arecords\"\xdd\x01\n" +
+	"\x0fSnapshotRecords\x12'\n" +
+	"\freused_count\x18\x01 \x01(\x04B\x04\x80\xd3\x18\aR\vreusedCount\x12#\n" +
+	"\n" +
+	"done_count\x18\x02 \x01(\x04B\x04\x80\xd3\x18\aR\tdoneCount\x12\x18\n" +
+	"\x04done\x18\x03 \x03(\x04B\x04\x80\xd3\x18\aR\x04done\x12\x1c\n" +
+	"\x06failed\x18\x04 \x03(\x04B\x04\x80\xd3\x18\aR\x06failed\x12!\n" +
+	"\trow_blobs\x18\x05 \x03(\fB\x04\x80\xd3\x18\aR\browBlobs\x12!\n" +
+	"\theld_rows\x18\x06 \x01(\fB\x04\x80\xd3\x18\aR\bheldRows\"\xca\x02\n" +
 	"\fSnapshotGang\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\rR\aattempt\x12\x14\n" +
 	"\x05nodes\x18\x02 \x01(\rR\x05nodes\x12\x14\n" +
@@ -5334,154 +5535,158 @@ func file_volley_journal_v1_journal_proto_rawDescGZIP() []byte {
 	return file_volley_journal_v1_journal_proto_rawDescData
 }
 
-var file_volley_journal_v1_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
+var file_volley_journal_v1_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
 var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(*Batch)(nil),            // 0: volley.journal.v1.Batch
 	(*Entry)(nil),            // 1: volley.journal.v1.Entry
-	(*StoreOutputs)(nil),     // 2: volley.journal.v1.StoreOutputs
-	(*Init)(nil),             // 3: volley.journal.v1.Init
-	(*Submit)(nil),           // 4: volley.journal.v1.Submit
-	(*Depend)(nil),           // 5: volley.journal.v1.Depend
-	(*Reuse)(nil),            // 6: volley.journal.v1.Reuse
-	(*Cancel)(nil),           // 7: volley.journal.v1.Cancel
-	(*Rerun)(nil),            // 8: volley.journal.v1.Rerun
-	(*WorkerHello)(nil),      // 9: volley.journal.v1.WorkerHello
-	(*WorkerReport)(nil),     // 10: volley.journal.v1.WorkerReport
-	(*WorkerLost)(nil),       // 11: volley.journal.v1.WorkerLost
-	(*WorkerLeft)(nil),       // 12: volley.journal.v1.WorkerLeft
-	(*WorkerDrain)(nil),      // 13: volley.journal.v1.WorkerDrain
-	(*WorkerMachine)(nil),    // 14: volley.journal.v1.WorkerMachine
-	(*NodeDrain)(nil),        // 15: volley.journal.v1.NodeDrain
-	(*NodeResume)(nil),       // 16: volley.journal.v1.NodeResume
-	(*NodeStop)(nil),         // 17: volley.journal.v1.NodeStop
-	(*NodeForget)(nil),       // 18: volley.journal.v1.NodeForget
-	(*Grant)(nil),            // 19: volley.journal.v1.Grant
-	(*DeviceChange)(nil),     // 20: volley.journal.v1.DeviceChange
-	(*DeviceCordon)(nil),     // 21: volley.journal.v1.DeviceCordon
-	(*GangGrant)(nil),        // 22: volley.journal.v1.GangGrant
-	(*GangMember)(nil),       // 23: volley.journal.v1.GangMember
-	(*GangRelease)(nil),      // 24: volley.journal.v1.GangRelease
-	(*Preempt)(nil),          // 25: volley.journal.v1.Preempt
-	(*QueuePut)(nil),         // 26: volley.journal.v1.QueuePut
-	(*QueueDelete)(nil),      // 27: volley.journal.v1.QueueDelete
-	(*LimitPut)(nil),         // 28: volley.journal.v1.LimitPut
-	(*LimitDelete)(nil),      // 29: volley.journal.v1.LimitDelete
-	(*LimitReserve)(nil),     // 30: volley.journal.v1.LimitReserve
-	(*LimitTally)(nil),       // 31: volley.journal.v1.LimitTally
-	(*LimitLedger)(nil),      // 32: volley.journal.v1.LimitLedger
-	(*RateLedger)(nil),       // 33: volley.journal.v1.RateLedger
-	(*LeaseUses)(nil),        // 34: volley.journal.v1.LeaseUses
-	(*TakeBack)(nil),         // 35: volley.journal.v1.TakeBack
-	(*Purge)(nil),            // 36: volley.journal.v1.Purge
-	(*SnapshotFrame)(nil),    // 37: volley.journal.v1.SnapshotFrame
-	(*SnapshotHeader)(nil),   // 38: volley.journal.v1.SnapshotHeader
-	(*SnapshotWorker)(nil),   // 39: volley.journal.v1.SnapshotWorker
-	(*SnapshotSpotPool)(nil), // 40: volley.journal.v1.SnapshotSpotPool
-	(*SnapshotDevice)(nil),   // 41: volley.journal.v1.SnapshotDevice
-	(*SnapshotQueue)(nil),    // 42: volley.journal.v1.SnapshotQueue
-	(*SnapshotLimit)(nil),    // 43: volley.journal.v1.SnapshotLimit
-	(*SnapshotDrain)(nil),    // 44: volley.journal.v1.SnapshotDrain
-	(*SnapshotJob)(nil),      // 45: volley.journal.v1.SnapshotJob
-	(*SnapshotGang)(nil),     // 46: volley.journal.v1.SnapshotGang
-	(*SnapshotPacking)(nil),  // 47: volley.journal.v1.SnapshotPacking
-	(*SnapshotChunk)(nil),    // 48: volley.journal.v1.SnapshotChunk
-	(*SnapshotHistory)(nil),  // 49: volley.journal.v1.SnapshotHistory
-	(*SnapshotLease)(nil),    // 50: volley.journal.v1.SnapshotLease
-	(*SnapshotHalt)(nil),     // 51: volley.journal.v1.SnapshotHalt
-	(*SnapshotEnd)(nil),      // 52: volley.journal.v1.SnapshotEnd
-	(*Access)(nil),           // 53: volley.journal.v1.Access
-	(*v1.JobSpec)(nil),       // 54: volley.v1.JobSpec
-	(*v1.RecordReport)(nil),  // 55: volley.v1.RecordReport
-	(v1.DependencyType)(0),   // 56: volley.v1.DependencyType
-	(*v1.Hello)(nil),         // 57: volley.v1.Hello
-	(*v1.Report)(nil),        // 58: volley.v1.Report
-	(*v1.Machine)(nil),       // 59: volley.v1.Machine
-	(*v1.DeviceEvent)(nil),   // 60: volley.v1.DeviceEvent
-	(*v1.Queue)(nil),         // 61: volley.v1.Queue
-	(*v1.Limit)(nil),         // 62: volley.v1.Limit
-	(*v1.LimitUsage)(nil),    // 63: volley.v1.LimitUsage
-	(*v1.LeaseUse)(nil),      // 64: volley.v1.LeaseUse
-	(*SnapshotAccess)(nil),   // 65: volley.journal.v1.SnapshotAccess
-	(*v1.Device)(nil),        // 66: volley.v1.Device
+	(*StoreRows)(nil),        // 2: volley.journal.v1.StoreRows
+	(*StoreOutputs)(nil),     // 3: volley.journal.v1.StoreOutputs
+	(*Init)(nil),             // 4: volley.journal.v1.Init
+	(*Submit)(nil),           // 5: volley.journal.v1.Submit
+	(*Depend)(nil),           // 6: volley.journal.v1.Depend
+	(*Reuse)(nil),            // 7: volley.journal.v1.Reuse
+	(*Cancel)(nil),           // 8: volley.journal.v1.Cancel
+	(*Rerun)(nil),            // 9: volley.journal.v1.Rerun
+	(*WorkerHello)(nil),      // 10: volley.journal.v1.WorkerHello
+	(*WorkerReport)(nil),     // 11: volley.journal.v1.WorkerReport
+	(*WorkerLost)(nil),       // 12: volley.journal.v1.WorkerLost
+	(*WorkerLeft)(nil),       // 13: volley.journal.v1.WorkerLeft
+	(*WorkerDrain)(nil),      // 14: volley.journal.v1.WorkerDrain
+	(*WorkerMachine)(nil),    // 15: volley.journal.v1.WorkerMachine
+	(*NodeDrain)(nil),        // 16: volley.journal.v1.NodeDrain
+	(*NodeResume)(nil),       // 17: volley.journal.v1.NodeResume
+	(*NodeStop)(nil),         // 18: volley.journal.v1.NodeStop
+	(*NodeForget)(nil),       // 19: volley.journal.v1.NodeForget
+	(*Grant)(nil),            // 20: volley.journal.v1.Grant
+	(*DeviceChange)(nil),     // 21: volley.journal.v1.DeviceChange
+	(*DeviceCordon)(nil),     // 22: volley.journal.v1.DeviceCordon
+	(*GangGrant)(nil),        // 23: volley.journal.v1.GangGrant
+	(*GangMember)(nil),       // 24: volley.journal.v1.GangMember
+	(*GangRelease)(nil),      // 25: volley.journal.v1.GangRelease
+	(*Preempt)(nil),          // 26: volley.journal.v1.Preempt
+	(*QueuePut)(nil),         // 27: volley.journal.v1.QueuePut
+	(*QueueDelete)(nil),      // 28: volley.journal.v1.QueueDelete
+	(*LimitPut)(nil),         // 29: volley.journal.v1.LimitPut
+	(*LimitDelete)(nil),      // 30: volley.journal.v1.LimitDelete
+	(*LimitReserve)(nil),     // 31: volley.journal.v1.LimitReserve
+	(*LimitTally)(nil),       // 32: volley.journal.v1.LimitTally
+	(*LimitLedger)(nil),      // 33: volley.journal.v1.LimitLedger
+	(*RateLedger)(nil),       // 34: volley.journal.v1.RateLedger
+	(*LeaseUses)(nil),        // 35: volley.journal.v1.LeaseUses
+	(*TakeBack)(nil),         // 36: volley.journal.v1.TakeBack
+	(*Purge)(nil),            // 37: volley.journal.v1.Purge
+	(*SnapshotFrame)(nil),    // 38: volley.journal.v1.SnapshotFrame
+	(*SnapshotHeader)(nil),   // 39: volley.journal.v1.SnapshotHeader
+	(*SnapshotWorker)(nil),   // 40: volley.journal.v1.SnapshotWorker
+	(*SnapshotSpotPool)(nil), // 41: volley.journal.v1.SnapshotSpotPool
+	(*SnapshotDevice)(nil),   // 42: volley.journal.v1.SnapshotDevice
+	(*SnapshotQueue)(nil),    // 43: volley.journal.v1.SnapshotQueue
+	(*SnapshotLimit)(nil),    // 44: volley.journal.v1.SnapshotLimit
+	(*SnapshotDrain)(nil),    // 45: volley.journal.v1.SnapshotDrain
+	(*SnapshotJob)(nil),      // 46: volley.journal.v1.SnapshotJob
+	(*SnapshotRecords)(nil),  // 47: volley.journal.v1.SnapshotRecords
+	(*SnapshotGang)(nil),     // 48: volley.journal.v1.SnapshotGang
+	(*SnapshotPacking)(nil),  // 49: volley.journal.v1.SnapshotPacking
+	(*SnapshotChunk)(nil),    // 50: volley.journal.v1.SnapshotChunk
+	(*SnapshotHistory)(nil),  // 51: volley.journal.v1.SnapshotHistory
+	(*SnapshotLease)(nil),    // 52: volley.journal.v1.SnapshotLease
+	(*SnapshotHalt)(nil),     // 53: volley.journal.v1.SnapshotHalt
+	(*SnapshotEnd)(nil),      // 54: volley.journal.v1.SnapshotEnd
+	(*Access)(nil),           // 55: volley.journal.v1.Access
+	(*v1.JobSpec)(nil),       // 56: volley.v1.JobSpec
+	(*v1.RecordReport)(nil),  // 57: volley.v1.RecordReport
+	(v1.DependencyType)(0),   // 58: volley.v1.DependencyType
+	(*v1.Hello)(nil),         // 59: volley.v1.Hello
+	(*v1.Report)(nil),        // 60: volley.v1.Report
+	(*v1.Machine)(nil),       // 61: volley.v1.Machine
+	(*v1.DeviceEvent)(nil),   // 62: volley.v1.DeviceEvent
+	(*v1.Queue)(nil),         // 63: volley.v1.Queue
+	(*v1.Limit)(nil),         // 64: volley.v1.Limit
+	(*v1.LimitUsage)(nil),    // 65: volley.v1.LimitUsage
+	(*v1.LeaseUse)(nil),      // 66: volley.v1.LeaseUse
+	(*SnapshotAccess)(nil),   // 67: volley.journal.v1.SnapshotAccess
+	(*v1.Device)(nil),        // 68: volley.v1.Device
 }
 var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	1,  // 0: volley.journal.v1.Batch.entries:type_name -> volley.journal.v1.Entry
-	4,  // 1: volley.journal.v1.Entry.submit:type_name -> volley.journal.v1.Submit
-	7,  // 2: volley.journal.v1.Entry.cancel:type_name -> volley.journal.v1.Cancel
-	8,  // 3: volley.journal.v1.Entry.rerun:type_name -> volley.journal.v1.Rerun
-	9,  // 4: volley.journal.v1.Entry.worker_hello:type_name -> volley.journal.v1.WorkerHello
-	10, // 5: volley.journal.v1.Entry.worker_report:type_name -> volley.journal.v1.WorkerReport
-	11, // 6: volley.journal.v1.Entry.worker_lost:type_name -> volley.journal.v1.WorkerLost
-	12, // 7: volley.journal.v1.Entry.worker_left:type_name -> volley.journal.v1.WorkerLeft
-	19, // 8: volley.journal.v1.Entry.grant:type_name -> volley.journal.v1.Grant
-	35, // 9: volley.journal.v1.Entry.take_back:type_name -> volley.journal.v1.TakeBack
-	36, // 10: volley.journal.v1.Entry.purge:type_name -> volley.journal.v1.Purge
-	13, // 11: volley.journal.v1.Entry.worker_drain:type_name -> volley.journal.v1.WorkerDrain
-	3,  // 12: volley.journal.v1.Entry.init:type_name -> volley.journal.v1.Init
-	15, // 13: volley.journal.v1.Entry.node_drain:type_name -> volley.journal.v1.NodeDrain
-	16, // 14: volley.journal.v1.Entry.node_resume:type_name -> volley.journal.v1.NodeResume
-	17, // 15: volley.journal.v1.Entry.node_stop:type_name -> volley.journal.v1.NodeStop
-	18, // 16: volley.journal.v1.Entry.node_forget:type_name -> volley.journal.v1.NodeForget
-	20, // 17: volley.journal.v1.Entry.device_change:type_name -> volley.journal.v1.DeviceChange
-	21, // 18: volley.journal.v1.Entry.device_cordon:type_name -> volley.journal.v1.DeviceCordon
-	22, // 19: volley.journal.v1.Entry.gang_grant:type_name -> volley.journal.v1.GangGrant
-	24, // 20: volley.journal.v1.Entry.gang_release:type_name -> volley.journal.v1.GangRelease
-	25, // 21: volley.journal.v1.Entry.preempt:type_name -> volley.journal.v1.Preempt
-	26, // 22: volley.journal.v1.Entry.queue_put:type_name -> volley.journal.v1.QueuePut
-	27, // 23: volley.journal.v1.Entry.queue_delete:type_name -> volley.journal.v1.QueueDelete
-	28, // 24: volley.journal.v1.Entry.limit_put:type_name -> volley.journal.v1.LimitPut
-	29, // 25: volley.journal.v1.Entry.limit_delete:type_name -> volley.journal.v1.LimitDelete
-	30, // 26: volley.journal.v1.Entry.limit_reserve:type_name -> volley.journal.v1.LimitReserve
-	34, // 27: volley.journal.v1.Entry.lease_uses:type_name -> volley.journal.v1.LeaseUses
-	14, // 28: volley.journal.v1.Entry.worker_machine:type_name -> volley.journal.v1.WorkerMachine
-	2,  // 29: volley.journal.v1.Entry.store_outputs:type_name -> volley.journal.v1.StoreOutputs
-	53, // 30: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
-	54, // 31: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
-	5,  // 32: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
-	6,  // 33: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
-	55, // 34: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
-	56, // 35: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
-	57, // 36: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
-	58, // 37: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
-	59, // 38: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
-	60, // 39: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
-	23, // 40: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
-	61, // 41: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
-	62, // 42: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
-	32, // 43: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
-	31, // 44: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
-	63, // 45: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
-	33, // 46: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
-	64, // 47: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
-	38, // 48: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
-	39, // 49: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
-	45, // 50: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
-	48, // 51: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
-	50, // 52: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
-	52, // 53: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
-	42, // 54: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
-	43, // 55: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
-	40, // 56: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
-	65, // 57: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
-	57, // 58: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
-	44, // 59: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
-	41, // 60: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
-	66, // 61: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
-	61, // 62: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
-	62, // 63: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
-	32, // 64: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
-	31, // 65: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
-	54, // 66: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
-	5,  // 67: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
-	46, // 68: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
-	47, // 69: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
-	49, // 70: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
-	51, // 71: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
-	72, // [72:72] is the sub-list for method output_type
-	72, // [72:72] is the sub-list for method input_type
-	72, // [72:72] is the sub-list for extension type_name
-	72, // [72:72] is the sub-list for extension extendee
-	0,  // [0:72] is the sub-list for field type_name
+	5,  // 1: volley.journal.v1.Entry.submit:type_name -> volley.journal.v1.Submit
+	8,  // 2: volley.journal.v1.Entry.cancel:type_name -> volley.journal.v1.Cancel
+	9,  // 3: volley.journal.v1.Entry.rerun:type_name -> volley.journal.v1.Rerun
+	10, // 4: volley.journal.v1.Entry.worker_hello:type_name -> volley.journal.v1.WorkerHello
+	11, // 5: volley.journal.v1.Entry.worker_report:type_name -> volley.journal.v1.WorkerReport
+	12, // 6: volley.journal.v1.Entry.worker_lost:type_name -> volley.journal.v1.WorkerLost
+	13, // 7: volley.journal.v1.Entry.worker_left:type_name -> volley.journal.v1.WorkerLeft
+	20, // 8: volley.journal.v1.Entry.grant:type_name -> volley.journal.v1.Grant
+	36, // 9: volley.journal.v1.Entry.take_back:type_name -> volley.journal.v1.TakeBack
+	37, // 10: volley.journal.v1.Entry.purge:type_name -> volley.journal.v1.Purge
+	14, // 11: volley.journal.v1.Entry.worker_drain:type_name -> volley.journal.v1.WorkerDrain
+	4,  // 12: volley.journal.v1.Entry.init:type_name -> volley.journal.v1.Init
+	16, // 13: volley.journal.v1.Entry.node_drain:type_name -> volley.journal.v1.NodeDrain
+	17, // 14: volley.journal.v1.Entry.node_resume:type_name -> volley.journal.v1.NodeResume
+	18, // 15: volley.journal.v1.Entry.node_stop:type_name -> volley.journal.v1.NodeStop
+	19, // 16: volley.journal.v1.Entry.node_forget:type_name -> volley.journal.v1.NodeForget
+	21, // 17: volley.journal.v1.Entry.device_change:type_name -> volley.journal.v1.DeviceChange
+	22, // 18: volley.journal.v1.Entry.device_cordon:type_name -> volley.journal.v1.DeviceCordon
+	23, // 19: volley.journal.v1.Entry.gang_grant:type_name -> volley.journal.v1.GangGrant
+	25, // 20: volley.journal.v1.Entry.gang_release:type_name -> volley.journal.v1.GangRelease
+	26, // 21: volley.journal.v1.Entry.preempt:type_name -> volley.journal.v1.Preempt
+	27, // 22: volley.journal.v1.Entry.queue_put:type_name -> volley.journal.v1.QueuePut
+	28, // 23: volley.journal.v1.Entry.queue_delete:type_name -> volley.journal.v1.QueueDelete
+	29, // 24: volley.journal.v1.Entry.limit_put:type_name -> volley.journal.v1.LimitPut
+	30, // 25: volley.journal.v1.Entry.limit_delete:type_name -> volley.journal.v1.LimitDelete
+	31, // 26: volley.journal.v1.Entry.limit_reserve:type_name -> volley.journal.v1.LimitReserve
+	35, // 27: volley.journal.v1.Entry.lease_uses:type_name -> volley.journal.v1.LeaseUses
+	15, // 28: volley.journal.v1.Entry.worker_machine:type_name -> volley.journal.v1.WorkerMachine
+	3,  // 29: volley.journal.v1.Entry.store_outputs:type_name -> volley.journal.v1.StoreOutputs
+	2,  // 30: volley.journal.v1.Entry.store_rows:type_name -> volley.journal.v1.StoreRows
+	55, // 31: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
+	56, // 32: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
+	6,  // 33: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
+	7,  // 34: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
+	57, // 35: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
+	58, // 36: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
+	59, // 37: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
+	60, // 38: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
+	61, // 39: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
+	62, // 40: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
+	24, // 41: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
+	63, // 42: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
+	64, // 43: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
+	33, // 44: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
+	32, // 45: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
+	65, // 46: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
+	34, // 47: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
+	66, // 48: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
+	39, // 49: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
+	40, // 50: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
+	46, // 51: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
+	50, // 52: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
+	52, // 53: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
+	54, // 54: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
+	43, // 55: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
+	44, // 56: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
+	41, // 57: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
+	67, // 58: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
+	59, // 59: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
+	45, // 60: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
+	42, // 61: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
+	68, // 62: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
+	63, // 63: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
+	64, // 64: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
+	33, // 65: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
+	32, // 66: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
+	56, // 67: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
+	6,  // 68: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
+	48, // 69: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
+	49, // 70: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
+	47, // 71: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
+	51, // 72: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
+	53, // 73: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
+	74, // [74:74] is the sub-list for method output_type
+	74, // [74:74] is the sub-list for method input_type
+	74, // [74:74] is the sub-list for extension type_name
+	74, // [74:74] is the sub-list for extension extendee
+	0,  // [0:74] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_journal_proto_init() }
@@ -5520,13 +5725,14 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*Entry_LeaseUses)(nil),
 		(*Entry_WorkerMachine)(nil),
 		(*Entry_StoreOutputs)(nil),
+		(*Entry_StoreRows)(nil),
 		(*Entry_Access)(nil),
 	}
-	file_volley_journal_v1_journal_proto_msgTypes[5].OneofWrappers = []any{}
-	file_volley_journal_v1_journal_proto_msgTypes[7].OneofWrappers = []any{}
-	file_volley_journal_v1_journal_proto_msgTypes[15].OneofWrappers = []any{}
-	file_volley_journal_v1_journal_proto_msgTypes[25].OneofWrappers = []any{}
-	file_volley_journal_v1_journal_proto_msgTypes[37].OneofWrappers = []any{
+	file_volley_journal_v1_journal_proto_msgTypes[6].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[8].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[16].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[26].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[38].OneofWrappers = []any{
 		(*SnapshotFrame_Header)(nil),
 		(*SnapshotFrame_Worker)(nil),
 		(*SnapshotFrame_Job)(nil),
@@ -5538,14 +5744,14 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*SnapshotFrame_SpotPool)(nil),
 		(*SnapshotFrame_Access)(nil),
 	}
-	file_volley_journal_v1_journal_proto_msgTypes[44].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[45].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_journal_v1_journal_proto_rawDesc), len(file_volley_journal_v1_journal_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   53,
+			NumMessages:   55,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
