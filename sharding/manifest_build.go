@@ -41,7 +41,7 @@ func BuildManifest(ctx context.Context, dir string, m *volleyv1.Map) (*Manifest,
 		return nil, fmt.Errorf("build manifest: %w", err)
 	}
 	over := m.GetOver()
-	found, pattern, err := findFiles(ctx, dir, over)
+	found, pattern, err := FindFiles(ctx, dir, over)
 	if err != nil {
 		return nil, err
 	}
@@ -54,11 +54,7 @@ func BuildManifest(ctx context.Context, dir string, m *volleyv1.Map) (*Manifest,
 		cuts: cutBuilder{cutList: cutList{bytes: m.GetShard().GetBytes()}},
 	}
 	for i, f := range found {
-		path := f.path
-		if rel, err := filepath.Rel(dir, path); err == nil && filepath.IsLocal(rel) {
-			path = rel
-		}
-		b.out.files[i] = manifestFile{path, f.size, f.mtime}
+		b.out.files[i] = manifestFile{f.Name(dir), f.Size, f.ModTime}
 	}
 	if err := b.build(found); err != nil {
 		return nil, shardError(err, b.cuts.bytes)
@@ -90,12 +86,12 @@ type manifestBuilder struct {
 	columns [][]byte // fields of the header
 }
 
-func (b *manifestBuilder) build(found []foundFile) error {
+func (b *manifestBuilder) build(found []FoundFile) error {
 	out := b.out
 	if !out.hasData() {
 		out.records = uint64(len(found))
 		for _, f := range found {
-			if err := b.cuts.add(uint64(f.size)); err != nil {
+			if err := b.cuts.add(uint64(f.Size)); err != nil {
 				return err
 			}
 		}
@@ -165,8 +161,8 @@ func (r ctxReader) Read(p []byte) (int, error) {
 	return r.r.Read(p)
 }
 
-func (b *manifestBuilder) read(scan *recordScanner, i int, found foundFile) error {
-	f, err := os.Open(found.path)
+func (b *manifestBuilder) read(scan *recordScanner, i int, found FoundFile) error {
+	f, err := os.Open(found.Path)
 	if err != nil {
 		return err
 	}

@@ -17,22 +17,35 @@ import (
 // maxFiles bounds the files of one map.
 const maxFiles = 1 << 24
 
-// foundFile is a regular file that `over` names.
-type foundFile struct {
-	path  string // absolute
-	size  int64
-	mtime int64 // Unix nanoseconds
+// FoundFile is a regular file that `over` names.
+type FoundFile struct {
+	Path    string // absolute
+	Size    int64
+	ModTime int64 // Unix nanoseconds
 }
 
-// findFiles resolves `over`, relative to the absolute directory dir, to regular
+// Name is the path relative to dir if the file is below it, so that a data set
+// that moves with its job file keeps its identity; else the absolute path.
+func (f FoundFile) Name(dir string) string {
+	if rest, ok := strings.CutPrefix(f.Path, dir); ok && len(rest) > 1 && rest[0] == filepath.Separator && !strings.Contains(rest, "/.") && !strings.Contains(rest, "//") {
+		return rest[1:] // the common case, without an allocation
+	}
+	if rel, err := filepath.Rel(dir, f.Path); err == nil && filepath.IsLocal(rel) {
+		return rel
+	}
+	return f.Path
+}
+
+// FindFiles resolves `over`, relative to the absolute directory dir, to regular
 // files in the order of their paths. pattern is false when over is the name of
 // one file: a name that exists wins over its reading as a pattern.
 //
 // Patterns are the shell's: `*`, `?` and `[a-z]` within a path element, `**`
-// for any number of directories. Wildcards match no leading dot; `**` follows
-// no symbolic link to a directory, since that may be a cycle.
-func findFiles(ctx context.Context, dir, over string) (files []foundFile, pattern bool, err error) {
-	bad := func(format string, args ...any) ([]foundFile, bool, error) {
+// for any number of directories, `{jpg,png}` for alternatives. Wildcards match
+// no leading dot; `**` follows no symbolic link to a directory, since that may
+// be a cycle. Braces are text if files match that way.
+func FindFiles(ctx context.Context, dir, over string) (files []FoundFile, pattern bool, err error) {
+	bad := func(format string, args ...any) ([]FoundFile, bool, error) {
 		return nil, false, errAt("map.over", over, format, args...)
 	}
 	switch {
@@ -55,39 +68,35 @@ func findFiles(ctx context.Context, dir, over string) (files []foundFile, patter
 	case err == nil && !info.Mode().IsRegular():
 		return bad("not a regular file (%s)", info.Mode().Type())
 	case err == nil:
-		return []foundFile{{name, info.Size(), info.ModTime().UnixNano()}}, false, nil
-	case !strings.ContainsAny(over, `*?[\`):
-		if errors.Is(err, fs.ErrNotExist) {
-			return bad("no such file in %s%s", dir, missingHint(name))
-		}
+		return []FoundFile{{name, info.Size(), info.ModTime().UnixNano()}}, false, nil
+	}
+	patterns, braceErr := ExpandBraces(over)
+	switch {
+	case braceErr != nil:
+		return bad("%v", braceErr)
+	case len(patterns) > 1 || hasWildcard(over):
+	case errors.Is(err, fs.ErrNotExist):
+		return bad("no such file in %s%s", dir, missingHint(name))
+	default:
 		return nil, false, &Error{Path: "map.over", Value: over, Msg: "cannot be read", Err: err, Offset: -1}
 	}
-
-	root, elements := splitPattern(dir, over)
-	for _, e := range elements {
-		if e != "**" && strings.Contains(e, "**") {
-			return bad("** must be a whole path element, as in **/*.jpg")
-		}
-		if _, err := path.Match(e, ""); err != nil {
-			return bad("unclosed or empty [ in %q", e)
+	if len(patterns) > 1 {
+		w := globWalk{ctx: ctx}
+		if err := w.find(dir, over, []string{over}); err == nil && len(w.files) > 0 {
+			return w.files, true, nil
 		}
 	}
-	w := globWalk{ctx: ctx, elements: elements}
-	if err := w.visitDir(root, w.addPosition(nil, 0)); err != nil {
-		if ctx.Err() != nil {
-			return nil, true, fmt.Errorf("list files: %w", context.Cause(ctx))
-		}
-		if root == w.failed && errors.Is(err, fs.ErrNotExist) {
-			return bad("no such directory: %s%s", root, missingHint(root))
-		}
-		return nil, true, &Error{Path: "map.over", Value: over, Msg: "cannot be listed", Err: err, Offset: -1}
+	w := globWalk{ctx: ctx}
+	if err := w.find(dir, over, patterns); err != nil {
+		return nil, true, err
 	}
 	if len(w.files) == 0 {
 		return bad("no file matches this pattern in %s", dir)
 	}
-	slices.SortFunc(w.files, func(a, b foundFile) int { return strings.Compare(a.path, b.path) })
 	return w.files, true, nil
 }
+
+func hasWildcard(s string) bool { return strings.ContainsAny(s, `*?[\`) }
 
 // splitPattern separates the directory before the first wildcard, which is
 // taken literally, from the pattern's elements. dir may hold wildcard
@@ -98,7 +107,7 @@ func splitPattern(dir, over string) (root string, elements []string) {
 		root = "/"
 	}
 	elements = strings.Split(strings.Trim(filepath.ToSlash(filepath.Clean(over)), "/"), "/")
-	for len(elements) > 1 && !strings.ContainsAny(elements[0], `*?[\`) {
+	for len(elements) > 1 && !hasWildcard(elements[0]) {
 		root = filepath.Join(root, elements[0])
 		elements = elements[1:]
 	}
@@ -110,15 +119,64 @@ func splitPattern(dir, over string) (root string, elements []string) {
 // its path may stand at. Trying the positions one after the other instead would
 // visit a deep tree exponentially often for `**/a/**/a/**`.
 type globWalk struct {
-	ctx      context.Context // lives for one call of findFiles
+	ctx      context.Context // lives for one call of FindFiles
+	// elements are those of all patterns that start in the same directory, each
+	// pattern followed by an empty one.
 	elements []string
-	files    []foundFile
+	files    []FoundFile
 	failed   string // the directory that could not be read
+}
+
+// find sets files to those that match one of the patterns, in the order of their paths.
+func (w *globWalk) find(dir, over string, patterns []string) error {
+	var roots []string
+	byRoot := map[string][]string{}
+	for _, pattern := range patterns {
+		root, elements := splitPattern(dir, pattern)
+		for _, e := range elements {
+			if e != "**" && strings.Contains(e, "**") {
+				return errAt("map.over", over, "** must be a whole path element, as in **/*.jpg")
+			}
+			if _, err := path.Match(e, ""); err != nil {
+				return errAt("map.over", over, "unclosed or empty [ in %q", e)
+			}
+		}
+		if name := filepath.Join(root, elements[0]); !hasWildcard(pattern) {
+			if _, err := os.Stat(name); errors.Is(err, fs.ErrNotExist) {
+				return errAt("map.over", over, "no such file: %s%s", name, missingHint(name))
+			}
+		}
+		if byRoot[root] == nil {
+			roots = append(roots, root)
+		}
+		byRoot[root] = append(append(byRoot[root], elements...), "")
+	}
+	for _, root := range roots {
+		w.elements = byRoot[root]
+		var start []int
+		for p := range w.elements {
+			if p == 0 || w.elements[p-1] == "" {
+				start = w.addPosition(start, p)
+			}
+		}
+		switch err := w.visitDir(root, start); {
+		case err == nil:
+		case w.ctx.Err() != nil:
+			return fmt.Errorf("list files: %w", context.Cause(w.ctx))
+		case root == w.failed && errors.Is(err, fs.ErrNotExist):
+			return errAt("map.over", over, "no such directory: %s%s", root, missingHint(root))
+		default:
+			return &Error{Path: "map.over", Value: over, Msg: "cannot be listed", Err: err, Offset: -1}
+		}
+	}
+	slices.SortFunc(w.files, func(a, b FoundFile) int { return strings.Compare(a.Path, b.Path) })
+	w.files = slices.CompactFunc(w.files, func(a, b FoundFile) bool { return a.Path == b.Path })
+	return nil
 }
 
 // addPosition adds position p, and the one after a `**`, which may match nothing.
 func (w *globWalk) addPosition(at []int, p int) []int {
-	for ; p < len(w.elements); p++ {
+	for ; w.elements[p] != ""; p++ {
 		if !slices.Contains(at, p) {
 			at = append(at, p)
 		}
@@ -152,7 +210,7 @@ func (w *globWalk) visitEntry(full string, e fs.DirEntry, at []int) error {
 	accept := false
 	for _, p := range at {
 		pattern := w.elements[p]
-		last := p == len(w.elements)-1
+		last := w.elements[p+1] == ""
 		if pattern == "**" {
 			if !hidden {
 				belowReal = w.addPosition(belowReal, p)
@@ -206,6 +264,6 @@ func (w *globWalk) visitEntry(full string, e fs.DirEntry, at []int) error {
 	case len(w.files) == maxFiles:
 		return fmt.Errorf("more than %d files", maxFiles)
 	}
-	w.files = append(w.files, foundFile{full, info.Size(), info.ModTime().UnixNano()})
+	w.files = append(w.files, FoundFile{full, info.Size(), info.ModTime().UnixNano()})
 	return nil
 }

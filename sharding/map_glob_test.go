@@ -79,13 +79,13 @@ func TestFindFiles(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.over, func(t *testing.T) {
 			t.Parallel()
-			files, _, err := findFiles(context.Background(), dir, tt.over)
+			files, _, err := FindFiles(context.Background(), dir, tt.over)
 			if err != nil {
 				t.Fatal(err)
 			}
 			var got []string
 			for _, f := range files {
-				rel, err := filepath.Rel(dir, f.path)
+				rel, err := filepath.Rel(dir, f.Path)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -98,7 +98,7 @@ func TestFindFiles(t *testing.T) {
 	}
 	t.Run("directory named like a pattern", func(t *testing.T) {
 		t.Parallel()
-		files, _, err := findFiles(context.Background(), filepath.Join(dir, "[odd]"), "*.txt")
+		files, _, err := FindFiles(context.Background(), filepath.Join(dir, "[odd]"), "*.txt")
 		if err != nil || len(files) != 1 {
 			t.Errorf("%v, %v", files, err)
 		}
@@ -128,7 +128,7 @@ func TestFindFilesErrors(t *testing.T) {
 		strings.Repeat("x/", maxPath): "not a path",
 	}
 	for over, want := range tests {
-		_, _, err := findFiles(context.Background(), dir, over)
+		_, _, err := FindFiles(context.Background(), dir, over)
 		var e *Error
 		if !errors.As(err, &e) || e.Path != "map.over" || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want an *Error with %q", clipText(over), err, want)
@@ -136,7 +136,7 @@ func TestFindFilesErrors(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
-	if _, _, err := findFiles(ctx, dir, "**/*.jpg"); !errors.Is(err, context.Canceled) {
+	if _, _, err := FindFiles(ctx, dir, "**/*.jpg"); !errors.Is(err, context.Canceled) {
 		t.Errorf("cancelled: %v", err)
 	}
 }

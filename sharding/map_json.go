@@ -26,9 +26,7 @@ func jsonString(raw []byte) string {
 }
 
 // jsonValue is the parameter value of a raw JSON value: strings and booleans
-// as they are; null is absent; objects and arrays are their compact text. A
-// number is an integer when it is one that fits, else a float; an integer too
-// large for both keeps its text, because ids must not lose digits.
+// as they are; null is absent; objects and arrays are their compact text.
 func jsonValue(raw []byte) Value {
 	if len(raw) == 0 {
 		return Value{}
@@ -47,7 +45,13 @@ func jsonValue(raw []byte) Value {
 		}
 		return StringValue(b.String())
 	}
-	text := string(raw)
+	return NumberValue(string(raw))
+}
+
+// NumberValue is the value of a number in JSON: an integer when it is one that
+// fits, else a float. An integer too large for both keeps its text, because ids
+// must not lose digits.
+func NumberValue(text string) Value {
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
 		return IntValue(n)
 	}

@@ -110,7 +110,7 @@ func (r *Reader) readRaw(i uint64) ([]byte, int, error) {
 		name := r.m.resolve(r.dir, f)
 		info, err := os.Stat(name)
 		if err != nil {
-			if elsewhere := notOnThisNode(filepath.Dir(name)); elsewhere != nil {
+			if elsewhere := NotOnThisNode(filepath.Dir(name)); elsewhere != nil {
 				return nil, 0, elsewhere
 			}
 			return nil, 0, &Error{Path: "map.over", Value: r.m.files[f].path, Msg: "cannot be read any more", Err: err, Offset: -1}
@@ -156,7 +156,7 @@ func (r *Reader) seek(f int, n uint64) error {
 		name := r.m.resolve(r.dir, f)
 		info, err := os.Stat(name)
 		if err != nil {
-			if elsewhere := notOnThisNode(name); elsewhere != nil {
+			if elsewhere := NotOnThisNode(name); elsewhere != nil {
 				return elsewhere
 			}
 			return err
@@ -188,9 +188,9 @@ func (r *Reader) seek(f int, n uint64) error {
 	return nil
 }
 
-// notOnThisNode returns an error if this machine lacks the data set. The error
+// NotOnThisNode returns an error if this machine lacks the data set. The error
 // is the same for all records.
-func notOnThisNode(path string) error {
+func NotOnThisNode(path string) error {
 	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -218,6 +218,12 @@ func checkFile(f *os.File, want manifestFile) error {
 		return err
 	}
 	return checkInfo(info, want)
+}
+
+// CheckUnchanged returns an *Error that says what differs if a file of a data set is
+// not as it was listed. modTime is in Unix nanoseconds.
+func CheckUnchanged(info os.FileInfo, name string, size, modTime int64) error {
+	return checkInfo(info, manifestFile{name, size, modTime})
 }
 
 func checkInfo(info os.FileInfo, want manifestFile) error {

@@ -8,13 +8,11 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/volley-batch/volley/sharding"
 )
 
-const (
-	wildcards = `*?[\`
-	// maxAlternatives bounds what the braces of one pattern expand to.
-	maxAlternatives = 1024
-)
+const wildcards = `*?[\`
 
 // keyPattern matches keys as a glob matches paths: `*`, `?` and `[a-z]` within an element, `**` for any
 // number of elements, `{a,b}` for either. Wildcards match no leading dot.
@@ -28,7 +26,7 @@ type keyPattern struct {
 }
 
 func parsePattern(text string) (*keyPattern, error) {
-	expanded, err := expandBraces(nil, text)
+	expanded, err := sharding.ExpandBraces(text)
 	if err != nil {
 		return nil, err
 	}
@@ -85,35 +83,4 @@ func matchElements(elements, names []string) bool {
 		at, next = next, at
 	}
 	return at[len(elements)]
-}
-
-// expandBraces appends the patterns that text stands for. Braces without a comma are text, as in a shell.
-func expandBraces(dst []string, text string) ([]string, error) {
-	var open [][]int // for each unclosed brace its position and those of its commas
-	for i := 0; i < len(text); i++ {
-		switch last := len(open) - 1; {
-		case text[i] == '\\':
-			i++
-		case text[i] == '{':
-			open = append(open, []int{i})
-		case last < 0:
-		case text[i] == ',':
-			open[last] = append(open[last], i)
-		case text[i] == '}' && len(open[last]) == 1:
-			open = open[:last]
-		case text[i] == '}':
-			cuts := append(slices.Clone(open[last]), i)
-			for n := range len(cuts) - 1 {
-				var err error
-				if dst, err = expandBraces(dst, text[:cuts[0]]+text[cuts[n]+1:cuts[n+1]]+text[i+1:]); err != nil {
-					return nil, err
-				}
-			}
-			return dst, nil
-		}
-	}
-	if len(dst) == maxAlternatives {
-		return nil, fmt.Errorf("the braces stand for more than %d patterns", maxAlternatives)
-	}
-	return append(dst, text), nil
 }

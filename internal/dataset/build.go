@@ -1,0 +1,236 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package dataset
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/volley-batch/volley/internal/dataset/remote"
+	"github.com/volley-batch/volley/internal/table"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// Limits of BuildOptions, and their defaults.
+const (
+	maxCopyBytes   = 64 << 20
+	maxHashedBytes = 1 << 30
+	maxHashedFiles = 200_000
+)
+
+// maxShardSizes bounds how often the number of records changes from one shard to the next, and so the
+// layout to a few MiB. Shards small enough to need more are better defined by rows.
+const maxShardSizes = 1 << 20
+
+// BuildOptions lowers limits. Zero is the default; with a negative value nothing is within the limit.
+type BuildOptions struct {
+	// CopyBytes is the size of all files of a table up to which they are copied to blobs. Default: 64 MiB.
+	CopyBytes int64
+	// HashBytes and HashFiles bound all files of a map over files that are identified by their content.
+	// Default: 1 GiB and 200,000.
+	HashBytes, HashFiles int64
+}
+
+func limitOr(value, limit int64) int64 {
+	if value == 0 {
+		return limit
+	}
+	return min(value, limit)
+}
+
+// Build reads the data set that m.Over names, relative to dir, and sets m.Data and m.Format. It blocks
+// until all is read or ctx ends. The caller closes the result.
+//
+// Without m.Format a pattern is FILES, however many files it matches: a job must not change its meaning
+// when all but one are gone. One file is a table, of lines unless its name or m.Delimiter says otherwise.
+// With the format of a table, a pattern is the records of all its files. A bad record is an error here,
+// with file and line, not in the middle of the job.
+func Build(ctx context.Context, dir string, m *volleyv1.Map, o BuildOptions) (_ *Built, err error) {
+	if err := sharding.CheckShard(m.GetShard()); err != nil {
+		return nil, err
+	}
+	if dir, err = filepath.Abs(dir); err != nil {
+		return nil, fmt.Errorf("build the data set: %w", err)
+	}
+	b := &builder{ctx: ctx, m: m, o: o, at: location{dir: dir}, data: &volleyv1.DataSet{}}
+	pattern, err := b.list()
+	if err != nil {
+		return nil, err
+	}
+	format, err := chooseFormat(m, pattern)
+	if err != nil {
+		return nil, err
+	}
+	if b.blobs, err = newBlobFile(); err != nil {
+		return nil, err
+	}
+	if err := b.build(format); err != nil {
+		if ctx.Err() != nil {
+			err = fmt.Errorf("read %s: %w", m.GetOver(), context.Cause(ctx))
+		}
+		return nil, errors.Join(err, b.blobs.f.Close())
+	}
+	m.Data, m.Format = b.data, volleyv1.MapFormat_MAP_FORMAT_FILES
+	if format != table.Auto {
+		m.Format = mapFormats[b.index.dialects[0].Format]
+	}
+	return &Built{data: b.data, blobs: b.blobs}, nil
+}
+
+// chooseFormat returns the format of the tables, or table.Auto if the files are the records.
+func chooseFormat(m *volleyv1.Map, pattern bool) (table.Format, error) {
+	said := table.Format(slices.Index(mapFormats[:], m.GetFormat()))
+	switch named := table.DetectFormat(m.GetOver()); {
+	case m.GetFormat() == volleyv1.MapFormat_MAP_FORMAT_FILES, said == table.Auto && pattern:
+		for _, key := range [...][2]string{{"map.delimiter", m.GetDelimiter()}, {"map.encoding", m.GetEncoding()}} {
+			if key[1] != "" {
+				return 0, &sharding.Error{Path: key[0], Value: key[1], Msg: "each file is a record, and is not read as a table; add `format: csv` for the rows of all files", Offset: -1}
+			}
+		}
+		return table.Auto, nil
+	case said < 0:
+		return 0, &sharding.Error{Path: "map.format", Value: strconv.Itoa(int(m.GetFormat())), Msg: "unknown format; use lines, csv, tsv, jsonl, json, parquet or files", Offset: -1}
+	case said != table.Auto:
+		return said, nil
+	case named != table.Auto:
+		return named, nil
+	case m.GetDelimiter() != "":
+		return table.CSV, nil
+	}
+	return table.Lines, nil
+}
+
+// builder holds what one call of Build has found so far.
+type builder struct {
+	ctx context.Context // lives for one call of Build
+	m   *volleyv1.Map
+	o   BuildOptions
+
+	at    location
+	found fileList
+	bytes int64 // of all files
+
+	blobs  *blobFile
+	index  index
+	data   *volleyv1.DataSet
+	layout sharding.LayoutBuilder
+	// bySize cuts shards while records are read. nil: shards do not depend on sizes.
+	bySize *ShardCutter
+}
+
+// list finds the files. pattern is false if `over` is the name of one.
+func (b *builder) list() (pattern bool, err error) {
+	over := b.m.GetOver()
+	add := func(f listedFile) {
+		b.found.add(f)
+		b.bytes += f.size
+	}
+	if remote.IsURL(over) {
+		objects, err := remote.List(b.ctx, over)
+		if err != nil {
+			return false, overError(over, "%v", err)
+		}
+		for _, o := range objects {
+			add(listedFile{name: o.Key, size: o.Size, modTime: o.Modified.UnixNano(), etag: o.ETag})
+		}
+		b.at.bucketURL = strings.TrimSuffix(objects[0].URL, objects[0].Key)
+		return objects[0].URL != over, nil
+	}
+	files, pattern, err := sharding.FindFiles(b.ctx, b.at.dir, over)
+	for _, f := range files {
+		add(listedFile{name: f.Name(b.at.dir), size: f.Size, modTime: f.ModTime})
+	}
+	return pattern, err
+}
+
+func (b *builder) build(format table.Format) (err error) {
+	b.index.bucketURL = b.at.bucketURL
+	if b.m.GetShard().GetBytes() > 0 {
+		b.bySize = NewShardCutter(b.m, 0, &b.layout)
+	}
+	if format == table.Auto {
+		err = b.addFiles()
+	} else {
+		err = (&tableScanner{builder: b, format: format}).scanAll()
+	}
+	if err != nil {
+		return err
+	}
+	if len(b.index.files.data) > maxBlobInMemory/2 {
+		return overError(b.m.GetOver(), "the names of %d files take more than %d MiB; map over a part of them", b.index.files.n, maxBlobInMemory/2>>20)
+	}
+	if b.data.Index, err = b.blobs.put(b.index.encode()...); err != nil {
+		return err
+	}
+	if b.at.bucketURL == "" && len(b.data.GetCopies()) == 0 {
+		b.data.SharedPath = b.at.path(b.index.files.at(0))
+		for !utf8.ValidString(b.data.GetSharedPath()) { // a string of the API cannot hold it
+			b.data.SharedPath = filepath.Dir(b.data.GetSharedPath())
+		}
+	}
+	b.data.Tasks = b.data.GetRecords()
+	if !HasShards(b.m) {
+		return nil
+	}
+	if b.bySize == nil {
+		NewShardCutter(b.m, b.data.GetRecords(), &b.layout).AddRun(sharding.Run{Count: b.data.GetRecords()})
+	}
+	layout := b.layout.Layout()
+	b.data.Tasks = layout.Tasks()
+	b.data.Layout, err = b.blobs.put(layout.Encode())
+	return err
+}
+
+// countRecord adds the next record to the total and to the shards.
+func (b *builder) countRecord(size uint32) error {
+	if b.data.Records == sharding.MaxRecords {
+		return overError(b.m.GetOver(), "more than %d records", uint64(sharding.MaxRecords))
+	}
+	if b.data.Records++; b.bySize == nil {
+		return nil
+	}
+	if b.bySize.Add(b.data.Records-1, size); b.bySize.changes > maxShardSizes {
+		return &sharding.Error{
+			Path: "map.shard.bytes", Value: strconv.FormatUint(b.bySize.bytes, 10), Offset: -1,
+			Msg: fmt.Sprintf("gives more than %d different shards; make the shards larger, or use rows", maxShardSizes),
+		}
+	}
+	return nil
+}
+
+// addFiles makes each file a record.
+func (b *builder) addFiles() error {
+	b.index.files, b.data.Columns = b.found, slices.Clone(fileColumns)
+	var contents []uint64
+	if b.at.bucketURL == "" && b.bytes <= limitOr(b.o.HashBytes, maxHashedBytes) && int64(b.found.n) <= limitOr(b.o.HashFiles, maxHashedFiles) {
+		var err error
+		if contents, err = hashFiles(b.ctx, b.at, &b.found); err != nil {
+			return err
+		}
+	}
+	byContent, byStat := pieceWriter{blobs: b.blobs}, pieceWriter{blobs: b.blobs}
+	for i := range b.found.n {
+		f := b.found.at(i)
+		size := packSize(f.size)
+		err := errors.Join(b.countRecord(size), byStat.add(statIdentity(b.at, f), size))
+		if err == nil && contents != nil {
+			err = byContent.add(contents[i], size)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	err := errors.Join(byContent.endPiece(), byStat.endPiece())
+	b.data.Identities, b.data.StatIdentities = byContent.pieces, byStat.pieces
+	if b.at.bucketURL != "" { // an ETag stands for the content
+		b.data.Identities, b.data.StatIdentities = byStat.pieces, nil
+	}
+	return err
+}

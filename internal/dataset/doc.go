@@ -1,0 +1,14 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Package dataset describes the records of a map (Map.data), and reads them.
+//
+// Build reads the data once, where the job is submitted, and makes blobs: the index of files and
+// positions, the identities of the records, the layout of the tasks, and copies of a small table. Its
+// memory grows with the number of files, not with the rows of tables. Open makes a Set of those blobs,
+// on a worker or in the coordinator. A Set is immutable; each goroutine reads records with a Reader of
+// its own, which blocks on the file system or on S3.
+//
+// Files and large tables are read in place. One whose size or modification time is not as listed is an
+// error: its identities, and the positions of its records, would be wrong. Errors about the data or the
+// job file are *sharding.Error or *table.Error.
+package dataset

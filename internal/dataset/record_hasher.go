@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package dataset
+
+import (
+	"bytes"
+	"crypto/sha256"
+
+	"github.com/volley-batch/volley/internal/table"
+)
+
+// What is hashed begins with one of these. Changing them, or anything that follows, reruns every
+// record of every user.
+const (
+	hashedLine   = 'l'
+	hashedRow    = 'r'
+	hashedObject = 'o'
+	hashedFile   = 'f'
+	hashedStat   = 's'
+	hashedS3     = '3'
+	hashedExtra  = 'x'
+)
+
+// recordHasher computes the identities of the records of one table. They depend on the names and
+// values of the fields, not on how the file writes them.
+//
+// A row is hashed as a digest of the header and the row as appendRow writes it with commas. Most rows
+// are written that way already, and need not be split.
+type recordHasher struct {
+	dialect   table.Dialect
+	delimiter byte
+	buf       []byte
+	prefix    int // bytes of buf that all records share
+	// fields are those of the last record, if it was an object.
+	fields []table.Field
+}
+
+// reset prepares for the records of another file.
+func (h *recordHasher) reset(d table.Dialect, columns []string) {
+	h.dialect, h.delimiter = d, d.Delimiter()
+	switch {
+	case isDelimited(d.Format):
+		var header []byte
+		for _, name := range columns {
+			header = appendText(header, name)
+		}
+		sum := sha256.Sum256(header)
+		h.buf = append(append(h.buf[:0], hashedRow), sum[:8]...)
+	case hasObjects(d.Format):
+		h.buf = append(h.buf[:0], hashedObject)
+	default:
+		h.buf = append(h.buf[:0], hashedLine)
+	}
+	h.prefix = len(h.buf)
+}
+
+func (h *recordHasher) identity(record []byte) (id uint64, err error) {
+	b := h.buf[:h.prefix]
+	switch {
+	case b[0] == hashedLine:
+		b = append(b, record...)
+	case b[0] == hashedRow && bytes.IndexByte(record, '"') < 0 && (h.delimiter == ',' || bytes.IndexByte(record, ',') < 0):
+		b = append(b, record...)
+		if row, delimiter := b[h.prefix:], h.delimiter; delimiter != ',' {
+			for i, c := range row {
+				if c == delimiter {
+					row[i] = ','
+				}
+			}
+		}
+	default:
+		if h.fields, err = h.dialect.Fields(h.fields[:0], record); err != nil {
+			return 0, err
+		}
+		if b[0] == hashedRow {
+			b = appendRow(b, h.fields, ',')
+			break
+		}
+		for _, f := range h.fields {
+			b = appendText(append(appendText(b, f.Name), byte(f.Kind)), f.Value)
+		}
+	}
+	h.buf = b
+	return identityOf(b), nil
+}

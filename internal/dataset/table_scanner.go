@@ -1,0 +1,199 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package dataset
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/volley-batch/volley/internal/table"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// maxCopies bounds DataSet.copies. With more files, several share a blob.
+const maxCopies = 64
+
+// tableScanner reads all records of the tables of a data set, for Build.
+type tableScanner struct {
+	*builder
+	format table.Format
+
+	pieces pieceWriter
+	marks  markList
+	hasher recordHasher
+	keys   keySet
+	// dialects are the numbers of those in the index, by their encoded form.
+	dialects map[string]int
+	// headerFrom is the first file with a header, which gave data.Columns.
+	headerFrom string
+}
+
+// copiedFile is a file in a blob.
+type copiedFile struct {
+	copy   int // see tableFile
+	offset int64
+}
+
+func (s *tableScanner) scanAll() error {
+	s.pieces.blobs, s.dialects = s.blobs, map[string]int{}
+	copies, err := s.copyFiles()
+	if err != nil {
+		return err
+	}
+	for i := range s.found.n {
+		var copied copiedFile
+		if copies != nil {
+			copied = copies[i]
+		}
+		f := s.found.at(i)
+		if err := s.scanFile(f, copied); err != nil {
+			return fileError(s.at.label(f), err)
+		}
+	}
+	switch over := s.m.GetOver(); {
+	case s.data.GetRecords() > 0:
+	case s.found.n > 1:
+		return overError(over, "no records: all %d files are empty", s.found.n)
+	case s.headerFrom != "" && isDelimited(s.format):
+		return overError(over, "no records: the file has a header and no rows")
+	default:
+		return overError(over, "no records: the file is empty")
+	}
+	if hasObjects(s.format) {
+		s.data.Columns, s.data.OpenColumns = s.keys.names, s.keys.open
+	}
+	if _, err := sharding.ColumnAliases(s.data.GetColumns()); err != nil {
+		return overError(s.m.GetOver(), "%v", err)
+	}
+	err = s.pieces.endPiece()
+	s.data.Identities, s.index.marks = s.pieces.pieces, s.marks.marks
+	return err
+}
+
+// copyFiles copies the files of a small table to blobs; for a large one it returns nil. Records are then
+// read from the copies, which so cannot differ from what was indexed.
+func (s *tableScanner) copyFiles() ([]copiedFile, error) {
+	if s.bytes > limitOr(s.o.CopyBytes, maxCopyBytes) {
+		return nil, nil
+	}
+	copies := make([]copiedFile, s.found.n)
+	perBlob := (len(copies) + maxCopies - 1) / maxCopies
+	buf := make([]byte, min(s.bytes+1, 1<<20))
+	for i := range copies {
+		f := s.found.at(i)
+		copies[i] = copiedFile{copy: len(s.data.GetCopies()) + 1, offset: s.blobs.size - s.blobs.from}
+		content, err := s.at.open(s.ctx, f)
+		if err == nil {
+			_, err = io.CopyBuffer(s.blobs, io.NewSectionReader(content, 0, f.size), buf)
+			_ = content.Close() // opened for reading
+		}
+		if err != nil {
+			return nil, fileError(s.at.label(f), err)
+		}
+		if (i+1)%perBlob == 0 || i+1 == len(copies) {
+			s.data.Copies = append(s.data.Copies, s.blobs.endBlob())
+		}
+	}
+	return copies, nil
+}
+
+// scanFile adds the records of a file, and the file to the index if it has any.
+func (s *tableScanner) scanFile(f listedFile, copied copiedFile) error {
+	src := table.Source{Name: s.at.label(f), Size: f.size}
+	if copied.copy > 0 {
+		src.Data = io.NewSectionReader(s.blobs.byDigest[string(s.data.GetCopies()[copied.copy-1])], copied.offset, f.size)
+		f.modTime, f.etag = 0, "" // the same content gives the same index
+	} else {
+		content, err := s.at.open(s.ctx, f)
+		if err != nil {
+			return err
+		}
+		defer func() { _ = content.Close() }() // opened for reading
+		src.Data = content
+	}
+	r, err := table.Open(src, table.Options{Format: s.format, Delimiter: s.m.GetDelimiter(), Encoding: s.m.GetEncoding()})
+	if err != nil {
+		return err
+	}
+	defer func() { _ = r.Close() }() // opened for reading
+	if err := s.checkHeader(src.Name, r.Columns()); err != nil {
+		return err
+	}
+	t := tableFile{first: s.data.GetRecords(), copy: copied.copy, offset: copied.offset}
+	if err := s.scanRecords(src.Name, r); err != nil {
+		return err
+	}
+	if t.records = s.data.GetRecords() - t.first; t.records == 0 {
+		return nil
+	}
+	encoded := string(r.Dialect().Append(nil))
+	var known bool
+	if t.dialect, known = s.dialects[encoded]; !known {
+		t.dialect = len(s.index.dialects)
+		s.dialects[encoded], s.index.dialects = t.dialect, append(s.index.dialects, r.Dialect())
+	}
+	s.index.files.add(f)
+	s.index.tables = append(s.index.tables, t)
+	return nil
+}
+
+// checkHeader compares the columns of a file with those of the first. An empty file has none.
+func (s *tableScanner) checkHeader(name string, columns []string) error {
+	want := s.data.GetColumns()
+	switch {
+	case hasObjects(s.format), len(columns) == 0, slices.Equal(columns, want):
+		return nil
+	case s.headerFrom == "":
+		s.headerFrom, s.data.Columns = name, slices.Clone(columns)
+		return nil
+	case len(columns) != len(want):
+		return &table.Error{Name: name, Line: 1, Msg: fmt.Sprintf("%d columns, %s has %d", len(columns), s.headerFrom, len(want))}
+	}
+	c := 0
+	for columns[c] == want[c] {
+		c++
+	}
+	return &table.Error{Name: name, Line: 1, Msg: fmt.Sprintf("column %d is %.200q, in %s it is %.200q", c+1, columns[c], s.headerFrom, want[c])}
+}
+
+func (s *tableScanner) scanRecords(name string, r *table.Reader) error {
+	s.hasher.reset(r.Dialect(), r.Columns())
+	s.marks.restart()
+	objects, canSeek := hasObjects(s.format), r.CanSeek()
+	for {
+		position, marked := uint64(0), canSeek && s.marks.due()
+		if marked {
+			position = r.Mark()
+		}
+		record, err := r.Next()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		if marked {
+			s.marks.add(mark{record: s.data.GetRecords(), position: position, line: r.Line()})
+		}
+		s.marks.passed(len(record))
+		id, err := s.hasher.identity(record)
+		if err == nil && objects {
+			err = s.keys.add(s.hasher.fields)
+		}
+		if err != nil {
+			return &table.Error{Name: name, Line: r.Line(), Msg: err.Error()}
+		}
+		size := uint32(len(record) + 1) // with a line end
+		if err := s.countRecord(size); err != nil {
+			return err
+		}
+		if err := s.pieces.add(id, size); err != nil {
+			return err
+		}
+		if s.data.GetRecords()%1024 == 0 && s.ctx.Err() != nil {
+			return s.ctx.Err()
+		}
+	}
+}
