@@ -41,7 +41,8 @@
 // gets more than its share of half of what is left (guided self-scheduling,
 // Polychronopoulos and Kuck, 1987), down to one report interval of work. What an idle
 // worker could run is taken back from the backlog of others. A lease with devices runs one
-// task at a time; a worker has one for each set of devices, each with its own backlog.
+// task at a time; a worker has one for each set of devices, each with its own backlog. A map over objects in S3
+// has a backlog of one task for each slot however long they take, as long as there are enough for all workers.
 //
 // A job whose tasks wait for permits under a limit has leases all the same: tasks that
 // were held back until there are permits would arrive too late to use them. Workers report

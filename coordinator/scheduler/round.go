@@ -5,9 +5,11 @@ package scheduler
 import (
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/volley-batch/volley/coordinator/state"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // round is one call of Plan. It gives the classes their turns, emits the grants, and decides what
@@ -364,7 +366,17 @@ func (r *round) leaseSize(j *state.Job, slots, leases uint64) uint64 {
 	// last quarter of an array of short tasks takes longer than the rest. The imbalance
 	// that remains is one interval at most, and takeBack evens it out.
 	share := max(j.Ready()/(2*uint64(workers)*leases), slots*(uint64(pace.Microseconds())/mean))
-	return max(min(want, share, r.p.opts.MaxLease), slots)
+	least := slots
+	if fetchesObjects(j) && j.Ready() >= slots*uint64(workers)*leases {
+		least = 2 * slots // the worker fetches the objects of a slot's next task meanwhile
+	}
+	return max(min(want, share, r.p.opts.MaxLease), least)
+}
+
+// fetchesObjects reports whether the job's records are objects in S3, which a task needs before it starts.
+func fetchesObjects(j *state.Job) bool {
+	m := j.Spec.GetSpace().GetMap()
+	return m.GetFormat() == volleyv1.MapFormat_MAP_FORMAT_FILES && strings.HasPrefix(m.GetOver(), "s3://")
 }
 
 // emitGrant emits a grant of the job's next tasks, at most give of them, to a lease that

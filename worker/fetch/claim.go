@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package fetch
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/volley-batch/volley/sharding"
+)
+
+// ErrStopped is the error of an Await that was given up.
+var ErrStopped = errors.New("stopped while its objects were fetched")
+
+// Claim is the records of one task.
+type Claim struct {
+	job *Job
+	// Guarded by Store.mu.
+	records sharding.Set
+	missing sharding.Set // of records, those to be fetched ahead
+}
+
+// Await blocks until the files of some of the claim's records are there, or stop is closed. It calls fail for
+// each record whose object cannot be had any more, in order. Any other error ends it.
+func (c *Claim) Await(records []sharding.Run, stop <-chan struct{}, fail func(record uint64, err error)) error {
+	s := c.job.store
+	var files []*file
+	s.mu.Lock()
+	if s.closed || !slices.Contains(s.jobs, c.job) {
+		s.mu.Unlock()
+		return ErrStopped
+	}
+	for _, run := range records {
+		c.records.AddRange(run.First, run.Count)
+		c.missing.RemoveRange(run.First, run.Count)
+		for record := run.First; record < run.End(); record++ {
+			files = append(files, c.job.need(record))
+		}
+	}
+	s.startDownloads()
+	s.mu.Unlock()
+	for _, f := range files {
+		select {
+		case <-f.done:
+		case <-stop:
+			return ErrStopped
+		}
+		if IsObjectError(f.err) {
+			fail(f.record, f.err)
+		} else if f.err != nil {
+			return f.err
+		}
+	}
+	return nil
+}
+
+// Release gives up records that the task has done.
+func (c *Claim) Release(records []sharding.Run) {
+	s := c.job.store
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var released sharding.Set
+	for _, run := range records {
+		c.records.RemoveRange(run.First, run.Count)
+		c.missing.RemoveRange(run.First, run.Count)
+		released.AddRange(run.First, run.Count)
+	}
+	c.job.discardUnwanted(&released)
+	s.startDownloads()
+}
+
+// Close gives up all records.
+func (c *Claim) Close() {
+	j := c.job
+	j.store.mu.Lock()
+	defer j.store.mu.Unlock()
+	j.claims = slices.DeleteFunc(j.claims, func(other *Claim) bool { return other == c })
+	c.set(nil)
+}
+
+// set replaces the records. The caller holds Store.mu.
+func (c *Claim) set(records []sharding.Run) {
+	before := c.records
+	c.records, c.missing = sharding.Set{}, sharding.Set{}
+	for _, run := range records {
+		c.records.AddRange(run.First, run.Count)
+		c.missing.AddRange(run.First, run.Count)
+	}
+	c.missing.Subtract(&c.job.present)
+	before.Subtract(&c.records)
+	c.job.discardUnwanted(&before)
+	c.job.store.startDownloads()
+}

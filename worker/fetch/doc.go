@@ -1,0 +1,18 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Package fetch gives the tasks of a map over objects in S3 local files.
+//
+// A task has a [Claim] on its records. It waits for those that it needs now, and releases those that it has
+// done. Meanwhile the rest of the claim, and the records of tasks that start next ([Job.Expect]), are
+// downloaded ahead of use. A file is removed when nobody claims or expects its record.
+//
+// The disk holds what tasks are waiting for or working on, and beyond that at most [Limits] for all jobs
+// together.
+//
+// A file has the base name of its object, in a directory of its own below that of the [Store]. Tasks of
+// all users can read it, but cannot list those directories or guess their names. The names are the same for
+// the next agent, as long as it adopts a task; otherwise [Open] removes what a crash has left.
+//
+// Everything is safe for concurrent use. Only Open, Claim.Await and the Close methods of Store and Job block;
+// the others may be called under the agent's lock.
+package fetch

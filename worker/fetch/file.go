@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package fetch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/volley-batch/volley/internal/dataset/remote"
+	"github.com/volley-batch/volley/worker/stage"
+)
+
+// file is the local copy of one object. Store.mu guards the fields that change.
+type file struct {
+	job    *Job
+	record uint64
+	object remote.Object
+	// after is closed when an earlier copy at the same path is gone; nil: there is none.
+	after <-chan struct{}
+
+	ctx    context.Context // of the download; nil: it has not begun
+	cancel context.CancelFunc
+	// done is closed when the download has ended, with err.
+	done chan struct{}
+	err  error
+	// ahead: it counts against the store's limits.
+	ahead bool
+	// gone is made when nobody wants the file any more, and closed when it is removed.
+	gone chan struct{}
+}
+
+func (f *file) begin() { f.ctx, f.cancel = context.WithCancel(context.Background()) }
+
+func (f *file) isDone() bool {
+	select {
+	case <-f.done:
+		return true
+	default:
+		return false
+	}
+}
+
+func (f *file) download() error {
+	defer f.cancel()
+	if f.after != nil {
+		<-f.after
+	}
+	out, err := create(f.job.Path(f.record))
+	if err != nil {
+		return fmt.Errorf("store %s: %w", f.object.URL, err)
+	}
+	err = f.job.source.Download(f.ctx, f.object, out)
+	return errors.Join(err, out.Close())
+}
+
+// create makes a file that all users can read, and its directory. It follows no link: without a sandbox, tasks
+// can write there.
+func create(path string) (*os.File, error) {
+	dir := filepath.Dir(path)
+	err := os.Mkdir(dir, dirMode)
+	if errors.Is(err, fs.ErrExist) { // an earlier agent has left it
+		if err = stage.RemoveAll(dir); err == nil {
+			err = os.Mkdir(dir, dirMode)
+		}
+	}
+	if err == nil {
+		err = os.Chmod(dir, 0o755) // whatever the umask is
+	}
+	if err != nil {
+		return nil, err
+	}
+	// Not os.OpenFile, which makes five more system calls to find out that the file cannot be polled.
+	fd, err := unix.Open(path, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL|unix.O_CLOEXEC, 0o644)
+	if err != nil {
+		return nil, &fs.PathError{Op: "create", Path: path, Err: err}
+	}
+	out := os.NewFile(uintptr(fd), path)
+	if err := out.Chmod(0o644); err != nil {
+		return nil, errors.Join(err, out.Close())
+	}
+	return out, nil
+}
+
+// remove removes the file's directory, with whatever a task has put beside the file.
+func (f *file) remove() error {
+	path := f.job.Path(f.record)
+	dir := filepath.Dir(path)
+	if unix.Unlink(path) == nil && unix.Rmdir(dir) == nil {
+		return nil
+	}
+	return stage.RemoveAll(dir)
+}

@@ -1,0 +1,219 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package fetch
+
+import (
+	"context"
+	"errors"
+	"io"
+	"slices"
+
+	"github.com/volley-batch/volley/internal/dataset/remote"
+	"github.com/volley-batch/volley/sharding"
+	"github.com/volley-batch/volley/worker/stage"
+)
+
+// Source is where the objects of a job come from.
+type Source struct {
+	// Object returns the object of a record. It must not block.
+	Object func(record uint64) remote.Object
+	// Download is remote.Download with the job's credentials.
+	Download func(ctx context.Context, o remote.Object, w io.Writer) error
+}
+
+// Job has the files of one job. Store.mu guards the fields that change, and is held for unexported methods.
+type Job struct {
+	store  *Store
+	number uint64
+	dir    string
+	key    *nameKey
+	source Source
+
+	claims   []*Claim         // of running tasks, the one that was served longest ago first
+	expected Claim            // the records of tasks that have not started
+	files    map[uint64]*file // by record: waiting, on their way or here
+	present  sharding.Set     // the keys of files
+	needed   []*file          // that tasks wait for, in order; some may have been discarded
+	leaving  map[uint64]*file // by record: begun, discarded and not removed yet
+	// failing: the last download failed for a reason that is not its object's. Nothing is fetched ahead
+	// until one succeeds.
+	failing bool
+}
+
+// Path is where the file of a record is after Claim.Await.
+func (j *Job) Path(record uint64) string {
+	return j.dir + "/" + j.key.dirName(j.number, record) + "/" + fileName(j.source.Object(record).URL)
+}
+
+// Claim keeps the files of a task's records, and has them fetched ahead of use. The caller closes it.
+func (j *Job) Claim(records []sharding.Run) *Claim {
+	j.store.mu.Lock()
+	defer j.store.mu.Unlock()
+	c := &Claim{job: j}
+	j.claims = append(j.claims, c)
+	c.set(records)
+	return c
+}
+
+// Expect names the records of the tasks that start next, in place of those of the last call. A task that
+// starts must claim its records before they are left out here.
+func (j *Job) Expect(records []sharding.Run) {
+	j.store.mu.Lock()
+	defer j.store.mu.Unlock()
+	j.expected.set(records)
+}
+
+// Close removes all files of the job, also those that an earlier agent has left.
+func (j *Job) Close() error {
+	s := j.store
+	s.mu.Lock()
+	s.jobs = slices.DeleteFunc(s.jobs, func(other *Job) bool { return other == j })
+	j.cancelDownloads()
+	var busy []*file
+	for _, f := range j.files {
+		j.discard(f)
+	}
+	for _, f := range j.leaving {
+		busy = append(busy, f)
+	}
+	s.startDownloads()
+	s.mu.Unlock()
+	for _, f := range busy {
+		<-f.done
+	}
+	return stage.RemoveAll(j.dir)
+}
+
+// cancelDownloads ends those that run or wait.
+func (j *Job) cancelDownloads() {
+	for _, f := range j.files {
+		if f.ctx != nil {
+			f.cancel()
+		} else if !f.isDone() {
+			f.err = ErrStopped
+			close(f.done)
+		}
+	}
+}
+
+func (j *Job) addFile(record uint64, o remote.Object) *file {
+	f := &file{job: j, record: record, object: o, done: make(chan struct{})}
+	if old := j.leaving[record]; old != nil {
+		f.after = old.gone
+	}
+	j.files[record] = f
+	j.present.Add(record)
+	return f
+}
+
+// need returns the file of a record, which is fetched before those that nobody waits for.
+func (j *Job) need(record uint64) *file {
+	f := j.files[record]
+	if f != nil && f.err != nil && !IsObjectError(f.err) {
+		j.discard(f) // the cause may be gone
+		f = nil
+	}
+	if f == nil {
+		f = j.addFile(record, j.source.Object(record))
+		j.needed = append(j.needed, f)
+	}
+	j.store.releaseAhead(f)
+	return f
+}
+
+func (j *Job) nextNeeded() *file {
+	for len(j.needed) > 0 {
+		f := j.needed[0]
+		j.needed[0], j.needed = nil, j.needed[1:]
+		if !f.isDone() {
+			return f
+		}
+	}
+	return nil
+}
+
+// nextAhead returns the next file of a running task, or else of one that has not started, if it is within
+// the limits.
+func (j *Job) nextAhead() *file {
+	if j.failing {
+		return nil
+	}
+	c := &j.expected
+	i := slices.IndexFunc(j.claims, func(c *Claim) bool { return !c.missing.Empty() })
+	if i >= 0 {
+		c = j.claims[i]
+		j.claims = append(slices.Delete(j.claims, i, i+1), c)
+	}
+	for {
+		record, ok := c.missing.Min()
+		switch {
+		case !ok && i >= 0:
+			return j.nextAhead()
+		case !ok:
+			return nil
+		case j.files[record] != nil:
+			c.missing.Remove(record)
+			continue
+		}
+		o := j.source.Object(record)
+		if !j.store.reserveAhead(o.Size) {
+			return nil
+		}
+		c.missing.Remove(record)
+		f := j.addFile(record, o)
+		f.ahead = true
+		return f
+	}
+}
+
+func (j *Job) finishDownload(f *file, err error) {
+	f.err = err
+	close(f.done)
+	if f.gone != nil {
+		j.store.remove(f)
+		return
+	}
+	j.failing = err != nil && !IsObjectError(err)
+}
+
+// discardUnwanted discards the files of those records that nobody claims or expects.
+func (j *Job) discardUnwanted(records *sharding.Set) {
+	records.Intersect(&j.present)
+	for record := range records.All() {
+		if !j.expected.records.Contains(record) && !slices.ContainsFunc(j.claims, func(c *Claim) bool { return c.records.Contains(record) }) {
+			j.discard(j.files[record])
+		}
+	}
+}
+
+func (j *Job) discard(f *file) {
+	delete(j.files, f.record)
+	j.present.Remove(f.record)
+	j.store.releaseAhead(f)
+	if f.ctx == nil {
+		if !f.isDone() {
+			f.err = ErrStopped
+			close(f.done)
+		}
+		return
+	}
+	f.gone = make(chan struct{})
+	j.leaving[f.record] = f
+	if f.isDone() {
+		j.store.remove(f)
+	} else {
+		f.cancel() // finishDownload has it removed
+	}
+}
+
+func (j *Job) finishRemoval(f *file) {
+	close(f.gone)
+	if j.leaving[f.record] == f {
+		delete(j.leaving, f.record)
+	}
+}
+
+// IsObjectError reports whether err concerns one object only, so that other records can be done.
+func IsObjectError(err error) bool {
+	return errors.Is(err, remote.ErrVanished) || errors.Is(err, remote.ErrChanged) || errors.Is(err, remote.ErrArchived)
+}

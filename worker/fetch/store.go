@@ -1,0 +1,235 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package fetch
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"sync"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/volley-batch/volley/worker/stage"
+)
+
+const (
+	// keyName is the file with the nameKey.
+	keyName = "key"
+	// dirMode lets tasks through a directory without showing what it has.
+	dirMode = 0o711
+
+	// maxDownloads is how many run at once. Those ahead of use get half, so that a task that waits never
+	// waits for them.
+	maxDownloads = 64
+
+	defaultAheadBytes   = 4 << 30
+	defaultAheadObjects = 4096
+)
+
+// Limits bound the files that no task needs yet.
+type Limits struct {
+	// Bytes is by default a tenth of the free disk space, and at most 4 GiB.
+	Bytes int64
+	// Objects is 4096 by default.
+	Objects int
+}
+
+// Store is the directory of a worker's fetched files, and decides what is downloaded next.
+type Store struct {
+	dir    string
+	limits Limits
+	log    *slog.Logger
+	wg     sync.WaitGroup // counts downloaders and the remover
+
+	// mu also guards the store's jobs, claims and files.
+	mu        sync.Mutex
+	key       *nameKey // nil until the first job, so that other workers have no directory
+	jobs      []*Job   // the one that was served longest ago first
+	maxAhead  Limits   // limits with its defaults
+	ahead     Limits   // in use
+	downloads int      // goroutines that download
+	trash     []*file  // to be removed
+	removing  bool     // a goroutine empties trash
+	closed    bool
+}
+
+// Open removes what an earlier agent has left in dir, except the files of the jobs whose tasks still run.
+func Open(dir string, running []uint64, limits Limits, log *slog.Logger) (*Store, error) {
+	s := &Store{dir: dir, limits: limits, log: log}
+	entries, err := os.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return s, nil
+	}
+	for _, e := range entries {
+		job, parseErr := strconv.ParseUint(e.Name(), 10, 64)
+		if parseErr == nil && slices.Contains(running, job) || e.Name() == keyName && len(running) > 0 {
+			continue
+		}
+		err = errors.Join(err, stage.RemoveAll(filepath.Join(dir, e.Name())))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("remove fetched files: %w", err)
+	}
+	return s, nil
+}
+
+// NewJob returns the files of a job. The caller closes it.
+func (s *Store) NewJob(number uint64, source Source) (*Job, error) {
+	dir := filepath.Join(s.dir, strconv.FormatUint(number, 10))
+	var disk unix.Statfs_t
+	err := os.MkdirAll(dir, dirMode)
+	if err == nil {
+		// The umask may have closed them.
+		err = errors.Join(os.Chmod(s.dir, dirMode), os.Chmod(dir, dirMode), unix.Statfs(dir, &disk))
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err == nil && s.key == nil {
+		s.key, err = loadKey(filepath.Join(s.dir, keyName))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("directory for fetched files: %w", err)
+	}
+	if s.maxAhead = s.limits; s.maxAhead.Bytes == 0 {
+		s.maxAhead.Bytes = min(defaultAheadBytes, int64(disk.Bavail)*int64(disk.Bsize)/10) //nolint:unconvert // the types differ between systems
+	}
+	if s.maxAhead.Objects == 0 {
+		s.maxAhead.Objects = defaultAheadObjects
+	}
+	j := &Job{store: s, number: number, dir: dir, key: s.key, source: source, files: map[uint64]*file{}, leaving: map[uint64]*file{}}
+	j.expected.job = j
+	s.jobs = append(s.jobs, j)
+	return j, nil
+}
+
+// loadKey reads the key of an earlier agent, or makes one.
+func loadKey(path string) (*nameKey, error) {
+	key := new(nameKey)
+	if b, err := os.ReadFile(path); err == nil && copy(key[:], b) == len(key) {
+		return key, nil
+	}
+	_, _ = rand.Read(key[:]) // it never fails
+	return key, os.WriteFile(path, key[:], 0o600)
+}
+
+// Close ends all downloads. With keepFiles it leaves the files to tasks that outlive this process.
+func (s *Store) Close(keepFiles bool) error {
+	s.mu.Lock()
+	s.closed = true
+	for _, j := range s.jobs {
+		j.cancelDownloads()
+	}
+	s.mu.Unlock()
+	s.wg.Wait()
+	if keepFiles {
+		return nil
+	}
+	return stage.RemoveAll(s.dir)
+}
+
+// startDownloads starts as many as may run. The caller holds mu.
+func (s *Store) startDownloads() {
+	for s.downloads < maxDownloads {
+		f := s.nextDownload(s.downloads)
+		if f == nil {
+			return
+		}
+		s.downloads++
+		s.wg.Go(func() { s.downloadFrom(f) })
+	}
+}
+
+// downloadFrom downloads f, and then others as long as there are any.
+func (s *Store) downloadFrom(f *file) {
+	for f != nil {
+		err := f.download()
+		s.mu.Lock()
+		f.job.finishDownload(f, err)
+		if f = s.nextDownload(s.downloads - 1); f == nil {
+			s.downloads--
+		} else {
+			s.startDownloads()
+		}
+		s.mu.Unlock()
+	}
+}
+
+// nextDownload returns a file that a task waits for, or else one that is needed later; nil: none may
+// start beside the running ones. Jobs take turns. The caller holds mu.
+func (s *Store) nextDownload(running int) *file {
+	if s.closed {
+		return nil
+	}
+	for _, next := range [...]func(*Job) *file{(*Job).nextNeeded, (*Job).nextAhead} {
+		for i, j := range s.jobs {
+			if f := next(j); f != nil {
+				s.jobs = append(slices.Delete(s.jobs, i, i+1), j)
+				f.begin()
+				return f
+			}
+		}
+		if running >= maxDownloads/2 {
+			break
+		}
+	}
+	return nil
+}
+
+// reserveAhead counts a file against the limits, if it fits. The caller holds mu.
+func (s *Store) reserveAhead(size int64) bool {
+	if s.ahead.Objects >= s.maxAhead.Objects || size > s.maxAhead.Bytes-s.ahead.Bytes {
+		return false
+	}
+	s.ahead.Objects++
+	s.ahead.Bytes += size
+	return true
+}
+
+// releaseAhead undoes reserveAhead, if f still counts. The caller holds mu.
+func (s *Store) releaseAhead(f *file) {
+	if f.ahead {
+		f.ahead = false
+		s.ahead.Objects--
+		s.ahead.Bytes -= f.object.Size
+	}
+}
+
+// remove removes f in the background. The caller holds mu.
+func (s *Store) remove(f *file) {
+	if s.closed {
+		f.job.finishRemoval(f) // Close removes all or nothing
+		return
+	}
+	s.trash = append(s.trash, f)
+	if !s.removing {
+		s.removing = true
+		s.wg.Go(s.emptyTrash)
+	}
+}
+
+func (s *Store) emptyTrash() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for len(s.trash) > 0 {
+		files := s.trash
+		s.trash = nil
+		s.mu.Unlock()
+		for _, f := range files {
+			if err := f.remove(); err != nil {
+				s.log.Warn("cannot remove a fetched file", "object", f.object.URL, "error", err)
+			}
+		}
+		s.mu.Lock()
+		for _, f := range files {
+			f.job.finishRemoval(f)
+		}
+	}
+	s.removing = false
+}
