@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/volley-batch/volley/internal/dataset/remote"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -482,7 +483,8 @@ func checkSecrets(spec *volleyv1.JobSpec) error {
 		names[e.GetName()] = "env"
 	}
 	for n, v := range spec.GetSecrets() {
-		if err := checkVariable(fmt.Sprintf("secrets[%d]", n), v.GetName()); err != nil {
+		forWorker := v.GetName() == remote.CredentialsSecret && remote.IsURL(spec.GetSpace().GetMap().GetOver())
+		if err := checkVariable(fmt.Sprintf("secrets[%d]", n), v.GetName()); err != nil && !forWorker {
 			return err
 		}
 		switch other := names[v.GetName()]; {

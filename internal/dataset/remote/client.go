@@ -28,6 +28,10 @@ import (
 // reloadAfter is the least time between two searches for credentials, which may take seconds.
 const reloadAfter = 10 * time.Second
 
+// CredentialsSecret is the name of the secret of a job that holds the result of ExportCredentials. It is
+// for workers and coordinators, and no task gets it.
+const CredentialsSecret = "VOLLEY_S3_CREDENTIALS" //nolint:gosec // a name
+
 // exported is what ExportCredentials encodes. Without a key, requests are not signed.
 type exported struct {
 	AccessKeyID     string `json:"accessKeyId,omitempty"`
@@ -39,7 +43,7 @@ type exported struct {
 
 // Client reaches one server with one set of credentials.
 type Client struct {
-	given *exported // nil: those of this process
+	secret func(context.Context) (string, error) // nil: the credentials of this process
 
 	mu      sync.Mutex
 	session *session // nil: to be loaded
@@ -56,15 +60,9 @@ type session struct {
 	signed      bool
 }
 
-// NewClient returns a client that uses the result of ExportCredentials, and neither the credentials nor the
-// endpoint of this process.
-func NewClient(exportedCredentials string) (*Client, error) {
-	given := new(exported)
-	if json.Unmarshal([]byte(exportedCredentials), given) != nil {
-		return nil, errors.New("the submitter's credentials for S3 are malformed") // the cause would quote them
-	}
-	return &Client{given: given}, nil
-}
+// NewClient returns a client that uses neither the credentials nor the endpoint of this process. When it
+// first needs them it calls secret, for a result of ExportCredentials.
+func NewClient(secret func(context.Context) (string, error)) *Client { return &Client{secret: secret} }
 
 // ExportCredentials returns the credentials, region and endpoint of this process, for NewClient in
 // another. The result is a secret. expires is zero for credentials that do not.
@@ -121,9 +119,17 @@ func (c *Client) load(ctx context.Context) (*session, error) {
 	}
 	// Other servers than AWS take this for "no region", and AWS answers with the right one.
 	options := append(s3store.LoadOptions(0), config.WithDefaultRegion("us-east-1"))
-	if g := c.given; g != nil {
-		options = append(options, config.WithRegion(g.Region),
-			config.WithCredentialsProvider(credentials.NewStaticCredentialsProvider(g.AccessKeyID, g.SecretAccessKey, g.SessionToken)))
+	var given exported
+	if c.secret != nil {
+		text, err := c.secret(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if json.Unmarshal([]byte(text), &given) != nil {
+			return nil, errors.New("the submitter's credentials for S3 are malformed") // the cause would quote them
+		}
+		options = append(options, config.WithRegion(given.Region),
+			config.WithCredentialsProvider(credentials.NewStaticCredentialsProvider(given.AccessKeyID, given.SecretAccessKey, given.SessionToken)))
 	}
 	loaded, err := config.LoadDefaultConfig(ctx, options...)
 	if err != nil {
@@ -134,11 +140,11 @@ func (c *Client) load(ctx context.Context) (*session, error) {
 	switch {
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)
-	case err == nil && c.given != nil:
+	case err == nil && c.secret != nil:
 		s.signed, s.credentials = true, "the submitter's access key "+found.AccessKeyID+" was used"
 	case err == nil:
 		s.signed, s.credentials = true, "the access key "+found.AccessKeyID+" was used"
-	case c.given != nil:
+	case c.secret != nil:
 		s.credentials = "the submitter had no credentials"
 	case strings.Contains(err.Error(), "EC2 IMDS"): // the last place where the SDK looks
 		s.credentials = "no credentials were found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE"
@@ -149,9 +155,9 @@ func (c *Client) load(ctx context.Context) (*session, error) {
 		if !s.signed {
 			o.Credentials = aws.AnonymousCredentials{}
 		}
-		if c.given != nil {
-			if o.BaseEndpoint = nil; c.given.Endpoint != "" {
-				o.BaseEndpoint = &c.given.Endpoint
+		if c.secret != nil {
+			if o.BaseEndpoint = nil; given.Endpoint != "" {
+				o.BaseEndpoint = &given.Endpoint
 			}
 		}
 		// Few servers other than AWS have a name for every bucket.
