@@ -132,7 +132,7 @@ func New(c Config) *Server {
 	return &Server{
 		Blobs: blobs, Outputs: outputs, Watches: watches, hub: hub, points: points,
 		jobs: jobService{
-			submitter:     &submitter{engine: c.Engine, planner: planner, blobs: blobs, outputs: outputs, secrets: c.Secrets, user: c.User},
+			submitter:     &submitter{engine: c.Engine, workers: c.Workers, planner: planner, blobs: blobs, outputs: outputs, secrets: c.Secrets, user: c.User},
 			jobController: &jobController{engine: c.Engine},
 			jobDescriber:  &jobDescriber{engine: c.Engine, workers: c.Workers, points: points, outputs: outputs, logs: fetcher},
 			jobLister:     &jobLister{engine: c.Engine, user: c.User},

@@ -28,6 +28,7 @@ import (
 // submitter validates new jobs and writes them to the journal.
 type submitter struct {
 	engine  Engine
+	workers Workers
 	planner *planner
 	blobs   *BlobService
 	outputs *OutputStore
@@ -64,6 +65,9 @@ func (s *submitter) SubmitJob(ctx context.Context, req *volleyv1.SubmitJobReques
 		return nil, err
 	}
 	if err := s.checkRequestLimits(ctx, spec); err != nil {
+		return nil, err
+	}
+	if err := checkSharedPath(ctx, s.engine, s.workers, spec); err != nil {
 		return nil, err
 	}
 	op := &journalv1.Submit{

@@ -100,7 +100,7 @@ func newJob(op *journalv1.Submit, id, epoch uint64, now int64) *Job {
 	spec := op.GetSpec()
 	j := &Job{
 		epoch: epoch, ID: id, Spec: spec, Size: op.GetSize(), Array: op.GetArray(), Key: op.GetIdempotencyKey(), User: op.GetUser(),
-		Shape: ShapeOf(spec.GetResources()), Place: placeOf(spec), Created: now, records: newMapRecords(spec),
+		Shape: ShapeOf(spec.GetResources()), Place: NewPlace(spec), Created: now, records: newMapRecords(spec),
 		ready: new(sharding.Set), cancelled: new(sharding.Set), depFailed: new(sharding.Set), killing: new(sharding.Set), stopping: new(sharding.Set),
 		packing: newPacking(spec), depends: op.GetDependsOn(), shownReasons: op.GetShownReasons(), KeptDone: op.GetKeptDone(),
 		taskRecords: taskRecords{chunks: map[uint64]*chunk{}, reasons: []reason{{}}},
@@ -850,7 +850,7 @@ func (j *Job) snapshot() *journalv1.SnapshotJob {
 func readJob(m *journalv1.SnapshotJob, epoch uint64) (*Job, error) {
 	j := &Job{
 		epoch: epoch, ID: m.GetId(), Spec: m.GetSpec(), Size: m.GetSize(), Array: m.GetArray(), Key: m.GetIdempotencyKey(), User: m.GetUser(),
-		Shape: ShapeOf(m.GetSpec().GetResources()), Place: placeOf(m.GetSpec()), Created: m.GetCreated(), Started: m.GetStarted(), Stopped: m.GetStopped(), terminal: m.GetTerminal(),
+		Shape: ShapeOf(m.GetSpec().GetResources()), Place: NewPlace(m.GetSpec()), Created: m.GetCreated(), Started: m.GetStarted(), Stopped: m.GetStopped(), terminal: m.GetTerminal(),
 		cancel: m.GetCancel(), terminate: m.GetTerminate(), cancelReason: m.GetCancelReason(),
 		depends: m.GetDepends(), satisfied: m.GetSatisfied(), dependents: m.GetDependents(),
 		best:         Best{OK: m.GetHasBest(), Index: m.GetBestIndex(), Value: m.GetBestValue()},

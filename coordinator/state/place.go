@@ -24,7 +24,8 @@ type Place struct {
 	Spread bool
 }
 
-func placeOf(spec *volleyv1.JobSpec) Place {
+// NewPlace returns the place that a job asks for.
+func NewPlace(spec *volleyv1.JobSpec) Place {
 	p := spec.GetPlacement()
 	place := Place{
 		pool: p.GetPool(), zone: p.GetZone(), labels: slices.Clone(p.GetLabels()), records: spec.GetSpace().GetMap().GetData() != nil,

@@ -145,6 +145,12 @@ func (s *Server) spendCredit(ctx context.Context, req *request, n int) (int, err
 
 // serve streams the output of one attempt, or of several.
 func (s *Server) serve(ctx context.Context, r *volleyv1.LogRequest, req *request) error {
+	if path := r.GetSharedPath(); path != "" {
+		if why := whyUnreadable(ctx, path); why != "" {
+			return s.send(ctx, &volleyv1.LogChunk{RequestId: r.GetRequestId(), Data: []byte(why)})
+		}
+		return nil
+	}
 	ref := output.Ref{Job: r.GetJob(), Index: r.GetIndex(), Attempt: r.GetAttempt()}
 	node := r.GetNodeId()
 	if node == "" {
