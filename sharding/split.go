@@ -103,7 +103,7 @@ type Shards struct {
 // size that the manifest was built for, since finding other boundaries needs
 // the data. Without a shard, and with a target duration, each shard is one
 // record; with a target the worker gives several consecutive ones to one
-// process (FuseCount).
+// process (Fuser).
 func Split(m *Manifest, shard *volleyv1.Shard) (*Shards, error) {
 	if err := CheckShard(shard); err != nil {
 		return nil, err
@@ -166,33 +166,6 @@ func (s *Shards) At(k uint64) Run {
 	r := sort.Search(len(s.cuts.shard), func(r int) bool { return s.cuts.shard[r] > k }) - 1
 	per := s.cuts.recordsPerShard(r)
 	return Run{s.cuts.rec[r] + (k-s.cuts.shard[r])*per, per}
-}
-
-// FuseCount is how many consecutive records the next process of a map with a
-// target duration gets: as many as fit the target by the measured time per
-// record (process start included, total time / records), but at most twice the
-// last count, since one short sample would otherwise hand the rest of the data
-// to one process. Shrinking is not damped: a process that runs too long is the
-// worse error. last is 0 before the first process, perRecord 0 or less before
-// the first measurement; the result is at least 1, and at most limit when that
-// is not 0.
-func FuseCount(target, perRecord time.Duration, last, limit uint64) uint64 {
-	most := uint64(1)
-	if last > 0 {
-		most = min(last, math.MaxUint64/2) * 2
-	}
-	if limit > 0 {
-		most = min(most, limit)
-	}
-	switch {
-	case target <= 0:
-		return 1
-	case perRecord <= 0:
-		// Nothing measured yet: keep the count. A wrong guess could not be
-		// corrected until the process ends.
-		return max(min(last, most), 1)
-	}
-	return max(min(uint64(target/perRecord), most), 1)
 }
 
 // shardError rephrases errCuts in terms of the job file.

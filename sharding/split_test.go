@@ -7,7 +7,6 @@ import (
 	"math"
 	"strings"
 	"testing"
-	"time"
 
 	"pgregory.net/rapid"
 
@@ -192,43 +191,5 @@ func TestCutBuilder(t *testing.T) {
 	var c cutList
 	if c.add(math.MaxUint64, 3) || c.add(0, 1) || c.add(1, 0) || c.add(1<<63, 1<<62) {
 		t.Error("add takes runs that overflow")
-	}
-}
-
-func TestFuseCount(t *testing.T) {
-	t.Parallel()
-	for _, tt := range []struct {
-		target, per time.Duration
-		last, limit uint64
-		want        uint64
-	}{
-		{time.Minute, 0, 0, 0, 1},                            // nothing known
-		{time.Minute, time.Millisecond, 0, 0, 1},             // nothing run: grow from one
-		{time.Minute, time.Millisecond, 1, 0, 2},             // doubles
-		{time.Minute, time.Millisecond, 1 << 20, 0, 60_000},  // at once down
-		{time.Minute, time.Second, 50, 0, 60},                // reaches the target
-		{time.Minute, time.Hour, 50, 0, 1},                   // never below one
-		{time.Minute, time.Second, 50, 20, 20},               // limit
-		{time.Minute, 0, 8, 0, 8},                            // no new measurement
-		{time.Minute, -time.Second, 8, 4, 4},                 // clock went back
-		{0, time.Second, 8, 0, 1},                            // no target
-		{math.MaxInt64, 1, math.MaxUint64, 0, math.MaxInt64}, // no overflow
-	} {
-		if got := FuseCount(tt.target, tt.per, tt.last, tt.limit); got != tt.want {
-			t.Errorf("FuseCount(%v, %v, %d, %d) = %d, want %d", tt.target, tt.per, tt.last, tt.limit, got, tt.want)
-		}
-	}
-	// A process start of 5 s and 1 ms a record: the count settles where the
-	// process takes the target.
-	count := uint64(0)
-	var took time.Duration
-	per := time.Duration(0)
-	for range 40 {
-		count = FuseCount(time.Minute, per, count, 0)
-		took = 5*time.Second + time.Duration(count)*time.Millisecond
-		per = took / time.Duration(count)
-	}
-	if took < 50*time.Second || took > 61*time.Second {
-		t.Errorf("settles at %d records, %v", count, took)
 	}
 }

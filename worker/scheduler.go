@@ -87,8 +87,8 @@ func (sc *scheduler) jobReady(j *job, p *executor.Prepared) bool {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
 	j.prep = p
-	if p.IsFusable() && !j.limited { // a permit is for one task
-		j.target = time.Duration(j.Spec.GetSpace().GetMap().GetShard().GetTargetMs()) * time.Millisecond
+	if p.IsFusable() {
+		j.fuser.Target = sharding.FuseTarget(j.Spec)
 	}
 	j.ready = true
 	sc.startTasks()
@@ -399,7 +399,7 @@ func (sc *scheduler) recordResult(l *lease, s *slot, r *Result) {
 		result.EndedAgo = time.Since(r.StartedAt.Add(r.Duration))
 	}
 	if sc.core.Finish(l.Lease, &s.held, &result) {
-		l.job.noteDuration(r.Duration, t.Count)
+		l.job.noteDuration(r.Duration, t)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // round is one call of Plan. It gives the classes their turns, emits the grants, and decides what
@@ -262,9 +263,9 @@ func (r *round) grantJob(j *state.Job, w *state.Worker) bool {
 	parallel := slots + min(fit, j.Ready())
 	want := parallel
 	if backlog {
-		want = r.leaseSize(j, parallel, 1)
+		want = r.leaseSize(j, attempt, parallel, 1)
 	}
-	if fit == 0 && have > parallel+(want-parallel)/2 {
+	if fit == 0 && have > topUpLevel(j, parallel, want) {
 		return false
 	}
 	give := max(want, have) - have
@@ -306,7 +307,7 @@ func (r *round) grantDevices(j *state.Job, w *state.Worker, attempt uint32, back
 		if devices, ok := room.Take(j.Shape); ok && (!r.skipSuspect || !w.Suspect(devices)) {
 			give := uint64(1)
 			if backlog {
-				give = r.leaseSize(j, 1, leasesOn(w, j))
+				give = r.leaseSize(j, attempt, 1, leasesOn(w, j))
 			}
 			r.reserved.consumeSpareRoom(j, w, 1)
 			r.emitGrant(j, w, &journalv1.Grant{Parallel: 1, Devices: devices}, 0, give)
@@ -326,8 +327,8 @@ func (r *round) grantDevices(j *state.Job, w *state.Worker, attempt uint32, back
 	if least == nil {
 		return false
 	}
-	have, want := least.Remaining(), r.leaseSize(j, 1, leasesOn(w, j))
-	if have > 1+(want-1)/2 || want <= have {
+	have, want := least.Remaining(), r.leaseSize(j, attempt, 1, leasesOn(w, j))
+	if have > topUpLevel(j, 1, want) || want <= have {
 		return false
 	}
 	r.emitGrant(j, w, &journalv1.Grant{LeaseId: least.ID, Parallel: 1}, have, want-have)
@@ -352,12 +353,48 @@ func (r *round) hasOlderClaim(w *state.Worker) bool {
 
 // leaseSize is how many tasks a lease should hold, backlog included. slots is how many of
 // them run at once, leases how many leases of the job the worker has.
-func (r *round) leaseSize(j *state.Job, slots, leases uint64) uint64 {
-	mean := j.MeanDuration()
-	if mean == 0 || j.MeasuringGPUUse() {
+func (r *round) leaseSize(j *state.Job, attempt uint32, slots, leases uint64) uint64 {
+	if j.MeanDuration() == 0 || j.MeasuringGPUUse() {
 		return slots
 	}
-	workers := max(r.s.ReadyWorkers(), 1)
+	size := r.sizeForTasks(j, slots, leases)
+	if attempt == 1 { // later attempts are not fused
+		size = max(size, sizeForFusedTasks(j, slots, leases))
+	}
+	return size
+}
+
+// fusedProcesses is for how many processes of each slot a lease has tasks, where a process runs several:
+// the one that runs, the next, and one that is used up before the lease is topped up.
+const fusedProcesses = 3
+
+// sizeForFusedTasks is leaseSize for a map with a target duration, and 0 for other jobs. A process gets no
+// more tasks than its lease has, so a short backlog would keep it from the target. The mean duration of a
+// task includes its part of a start-up, and falls as processes grow.
+func sizeForFusedTasks(j *state.Job, slots, leases uint64) uint64 {
+	target := sharding.FuseTarget(j.Spec)
+	if target == 0 {
+		return 0
+	}
+	perProcess := min(uint64(target.Microseconds())/j.MeanDuration(), sharding.MaxFuse)
+	// No more than its share of what is left, so that the slots of other workers get work too.
+	allSlots := max(j.Slots(), slots*leases, 1)
+	share := (j.Ready() + j.Leased() + allSlots - 1) / allSlots
+	return slots * min(fusedProcesses*perProcess, share)
+}
+
+// topUpLevel is the number of tasks at which a lease that should hold want is topped up: when half of its
+// backlog is used, and sooner where tasks are fused, since a process takes many at once.
+func topUpLevel(j *state.Job, slots, want uint64) uint64 {
+	if sharding.FuseTarget(j.Spec) > 0 {
+		return want - (want-slots)/4
+	}
+	return slots + (want-slots)/2
+}
+
+// sizeForTasks is leaseSize for tasks that have a process each, and a known duration.
+func (r *round) sizeForTasks(j *state.Job, slots, leases uint64) uint64 {
+	mean, workers := j.MeanDuration(), max(r.s.ReadyWorkers(), 1)
 	pace := ReportEvery(workers)
 	target := max(r.p.opts.Target, backlogIntervals*pace)
 	want := slots * max(uint64(target.Microseconds())/mean, 1)

@@ -174,6 +174,9 @@ func (j *Job) pending() uint64 {
 // Ready is the number of tasks that may be leased now.
 func (j *Job) Ready() uint64 { return j.ready.Len() }
 
+// Leased is the number of tasks that leases hold.
+func (j *Job) Leased() uint64 { return j.leased }
+
 // NextReady returns the first ready tasks, at most limit, that would all run as the same attempt,
 // and the number of that attempt. A grant carries only one attempt number.
 func (j *Job) NextReady(limit uint64) (runs []sharding.Run, attempt uint32) {
