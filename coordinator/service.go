@@ -356,7 +356,7 @@ func (m *coordinatorService) BackupCoordinator(_ *volleyv1.BackupCoordinatorRequ
 	if _, err := r.Backup(stream.Context(), w); err != nil {
 		return memberError(err)
 	}
-	// Task results exist nowhere else. Input files can be uploaded again.
+	// Task results exist nowhere else, and those of a map need its data set. Input files can be uploaded again.
 	outputs, err := m.outputs.Digests(stream.Context())
 	if err == nil {
 		err = m.store.WriteArchive(w, outputs)

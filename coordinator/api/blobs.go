@@ -17,6 +17,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/blob"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/dataset"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -83,30 +84,20 @@ func (s *BlobService) PutBlob(stream grpc.ClientStreamingServer[volleyv1.PutBlob
 	return stream.SendAndClose(&volleyv1.PutBlobResponse{})
 }
 
-// checkInputsStored rejects a job whose files were not uploaded, since its
-// tasks could not start. It returns once the files are replicated to a
+// checkInputsStored rejects a job whose files or data set were not uploaded,
+// since its tasks could not start. It returns once they are replicated to a
 // majority, as the job will be.
 func (s *BlobService) checkInputsStored(ctx context.Context, spec *volleyv1.JobSpec) error {
-	if spec.GetWorkdir() != "" {
-		return nil // inputs are used in place
+	digests, err := s.checkDataStored(ctx, spec)
+	if err != nil {
+		return err
 	}
-	var digests [][]byte
 	for n, in := range spec.GetInputs() {
-		if in.GetExternal() != "" || in.GetLink() != "" || in.GetDirectory() {
-			continue // these have no blob
+		if spec.GetWorkdir() != "" || in.GetExternal() != "" || in.GetLink() != "" || in.GetDirectory() {
+			continue // these are used in place, or have no blob
 		}
-		has, err := s.store.Keep(in.GetDigest())
-		if err == nil && !has && s.peers != nil {
-			err = s.peers.Fetch(ctx, in.GetDigest())
-			if has = err == nil; errors.Is(err, blob.ErrNotFound) {
-				err = nil
-			}
-		}
-		if err != nil {
-			return toStatus(fmt.Errorf("inputs[%d] %s: %w", n, clip(in.GetPath()), err))
-		}
-		if !has {
-			return status.Errorf(codes.FailedPrecondition, "inputs[%d] %s: its content %x was not stored: call PutBlob first", n, clip(in.GetPath()), in.GetDigest())
+		if err := s.checkStored(ctx, in.GetDigest(), fmt.Sprintf("inputs[%d] %s", n, clip(in.GetPath()))); err != nil {
+			return err
 		}
 		digests = append(digests, in.GetDigest())
 	}
@@ -114,6 +105,47 @@ func (s *BlobService) checkInputsStored(ctx context.Context, spec *volleyv1.JobS
 		return nil
 	}
 	return toStatus(s.peers.Replicate(ctx, digests))
+}
+
+// checkDataStored rejects a map whose data set was not uploaded. It returns the
+// digests of its blobs.
+func (s *BlobService) checkDataStored(ctx context.Context, spec *volleyv1.JobSpec) ([][]byte, error) {
+	_, digests := dataset.BlobsOf(dataOf(spec))
+	for _, digest := range digests {
+		if err := s.checkStored(ctx, digest, "map.data"); err != nil {
+			return nil, err
+		}
+	}
+	return digests, nil
+}
+
+// checkStored makes sure that this coordinator has a blob, and protects it from
+// collection. field names it in the error.
+func (s *BlobService) checkStored(ctx context.Context, digest []byte, field string) error {
+	has, err := s.store.Keep(digest)
+	if err == nil && !has && s.peers != nil {
+		err = s.peers.Fetch(ctx, digest)
+		if has = err == nil; errors.Is(err, blob.ErrNotFound) {
+			err = nil
+		}
+	}
+	if err != nil {
+		return toStatus(fmt.Errorf("%s: %w", field, err))
+	}
+	if !has {
+		return status.Errorf(codes.FailedPrecondition, "%s: its content %x was not stored: call PutBlob first", field, digest)
+	}
+	return nil
+}
+
+// addResultBlobs adds the digests of the blobs that are needed to read the
+// results of a job: its outputs and rows, and the data set of a map.
+func addResultBlobs(named map[string]bool, j *state.Job) {
+	j.StoredIn(named)
+	_, digests := dataset.BlobsOf(dataOf(j.Spec))
+	for _, digest := range digests {
+		named[string(digest)] = true
+	}
 }
 
 // GetBlob implements BlobService.
@@ -190,7 +222,7 @@ func (s *BlobService) Referenced(ctx context.Context) (map[string]bool, error) {
 					for _, in := range j.Spec.GetInputs() {
 						named[string(in.GetDigest())] = true
 					}
-					j.StoredIn(named)
+					addResultBlobs(named, j)
 				}
 			}
 		}); err != nil {

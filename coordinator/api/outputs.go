@@ -227,13 +227,13 @@ func (s *OutputStore) fill(ctx context.Context, rows storedOutputs) {
 	}
 }
 
-// Digests returns the digests of the blobs that hold outputs and rows. Blobs that
-// only another coordinator has are fetched.
+// Digests returns the digests of the blobs that hold outputs, rows and the data
+// sets of maps. Blobs that only another coordinator has are fetched.
 func (s *OutputStore) Digests(ctx context.Context) ([][]byte, error) {
 	named := map[string]bool{}
 	if err := s.engine.ViewLocal(ctx, func(st *state.State) {
 		for _, id := range st.JobIDs() {
-			st.Job(id).StoredIn(named)
+			addResultBlobs(named, st.Job(id))
 		}
 	}); err != nil {
 		return nil, err

@@ -188,6 +188,9 @@ func (s *submitter) PlanJob(ctx context.Context, req *volleyv1.PlanJobRequest) (
 		return nil, err
 	}
 	defer p.close()
+	if _, err := s.blobs.checkDataStored(ctx, req.GetSpec()); err != nil {
+		return nil, err
+	}
 	out, err := s.planner.planJob(ctx, p, req.GetKeepDone())
 	if err != nil {
 		return nil, toStatus(err)
