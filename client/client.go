@@ -11,6 +11,7 @@ import (
 	"io"
 	"iter"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -185,6 +186,9 @@ func (c *Client) Submit(ctx context.Context, s Submission) (*volleyv1.SubmitJobR
 	if err := c.upload(ctx, s.Spec.Inputs, s.Files); err != nil {
 		return nil, err
 	}
+	if err := c.uploadBlobs(ctx, s.Blobs); err != nil {
+		return nil, err
+	}
 	if s.Key == "" {
 		s.Key = rand.Text()
 	}
@@ -192,12 +196,9 @@ func (c *Client) Submit(ctx context.Context, s Submission) (*volleyv1.SubmitJobR
 	return r, explainInvalidUTF8("submit job", s.Spec, err)
 }
 
-// upload stores the inputs that the coordinator lacks. Equal contents are sent
-// once.
+// upload stores the inputs that the coordinator lacks.
 func (c *Client) upload(ctx context.Context, inputs []*volleyv1.Input, files []string) error {
-	paths := map[[sha256.Size]byte]string{}
-	archives := map[[sha256.Size]byte]*volleyv1.Input{}
-	var digests [][]byte
+	var uploads []upload
 	for i, in := range inputs {
 		if in.External != "" || in.Link != "" || in.Directory {
 			continue
@@ -208,18 +209,43 @@ func (c *Client) upload(ctx context.Context, inputs []*volleyv1.Input, files []s
 		if i >= len(files) {
 			return invalid("submit job", "input %s: no file was given for it", in.Path)
 		}
-		d := [sha256.Size]byte(in.Digest)
-		if in.Archive {
-			archives[d] = in
+		uploads = append(uploads, upload{in.Digest, func() error {
+			if in.Archive {
+				return c.putArchive(ctx, files[i], in)
+			}
+			return c.PutFile(ctx, files[i], in.Digest)
+		}})
+	}
+	return c.uploadMissing(ctx, uploads)
+}
+
+// uploadBlobs stores the blobs that the coordinator lacks.
+func (c *Client) uploadBlobs(ctx context.Context, blobs []Blob) error {
+	uploads := make([]upload, len(blobs))
+	for i, b := range blobs {
+		if len(b.Digest) != sha256.Size || b.Content == nil {
+			return invalid("store the data set", "blob %d needs a digest of %d bytes and content", i, sha256.Size)
 		}
-		if _, ok := paths[d]; !ok {
-			paths[d] = files[i]
-			digests = append(digests, in.Digest)
+		uploads[i] = upload{b.Digest, func() error {
+			return c.putBlob(ctx, "of the data set", b.Digest, func(context.Context) (io.ReadCloser, error) {
+				return io.NopCloser(io.NewSectionReader(b.Content, 0, b.Content.Size())), nil
+			})
+		}}
+	}
+	return c.uploadMissing(ctx, uploads)
+}
+
+// uploadMissing sends what the coordinator lacks. Equal contents are sent once.
+func (c *Client) uploadMissing(ctx context.Context, uploads []upload) error {
+	senders := map[string]func() error{}
+	var digests [][]byte
+	for _, u := range uploads {
+		if senders[string(u.digest)] == nil {
+			senders[string(u.digest)] = u.send
+			digests = append(digests, u.digest)
 		}
 	}
-	for len(digests) > 0 {
-		batch := digests[:min(len(digests), findBatch)]
-		digests = digests[len(batch):]
+	for batch := range slices.Chunk(digests, findBatch) {
 		r, err := call(ctx, c, "find missing files", c.blobs.FindMissingBlobs, &volleyv1.FindMissingBlobsRequest{Digests: batch})
 		if err != nil {
 			return err
@@ -228,16 +254,11 @@ func (c *Client) upload(ctx context.Context, inputs []*volleyv1.Input, files []s
 			if len(d) != sha256.Size {
 				return &Error{Kind: Internal, Op: "find missing files", Msg: "the coordinator asks for an invalid digest"}
 			}
-			path, ok := paths[[sha256.Size]byte(d)]
-			if !ok {
+			send := senders[string(d)]
+			if send == nil {
 				return &Error{Kind: Internal, Op: "find missing files", Msg: fmt.Sprintf("the coordinator asks for %x, which the job does not have", d)}
 			}
-			if in := archives[[sha256.Size]byte(d)]; in != nil {
-				err = c.putArchive(ctx, path, in)
-			} else {
-				err = c.PutFile(ctx, path, d)
-			}
-			if err != nil {
+			if err := send(); err != nil {
 				return err
 			}
 		}
@@ -322,8 +343,12 @@ func (c *Client) Plan(ctx context.Context, spec *volleyv1.JobSpec) (*volleyv1.Pl
 }
 
 // PlanSubmission reports what the submission would do with Reuse, honouring its
-// KeepDone.
+// KeepDone. It stores the submission's Blobs, which the coordinator compares with
+// those of earlier jobs.
 func (c *Client) PlanSubmission(ctx context.Context, s Submission) (*volleyv1.PlanJobResponse, error) {
+	if err := c.uploadBlobs(ctx, s.Blobs); err != nil {
+		return nil, err
+	}
 	r, err := call(ctx, c, "plan job", c.jobs.PlanJob, &volleyv1.PlanJobRequest{Spec: s.Spec, KeepDone: s.KeepDone})
 	return r, explainInvalidUTF8("plan job", s.Spec, err)
 }

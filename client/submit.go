@@ -3,6 +3,7 @@
 package client
 
 import (
+	"io"
 	"strings"
 
 	"github.com/volley-batch/volley/internal/wire"
@@ -24,6 +25,10 @@ type Submission struct {
 	// it is the directory. External inputs are not read.
 	Files []string
 
+	// Blobs are those that the data set of a map names (Map.data). They are stored
+	// before the job is planned or submitted.
+	Blobs []Blob
+
 	// Key is the idempotency key: submitting again with the same key returns the
 	// first job. Default: a random key, so that a retry inside Submit creates no
 	// second job.
@@ -35,6 +40,20 @@ type Submission struct {
 	// KeepDone, with Reuse, also reuses results that another command, program or
 	// environment produced for the same parameters or records.
 	KeepDone bool
+}
+
+// Blob is content that is stored under its digest.
+type Blob struct {
+	// Digest is the SHA-256 of Content.
+	Digest []byte
+	// Content is read with ReadAt only, so it can be sent again.
+	Content *io.SectionReader
+}
+
+// upload is content that the coordinator may lack, and how to send it.
+type upload struct {
+	digest []byte
+	send   func() error
 }
 
 // explainInvalidUTF8 names the fields that kept a job from being sent. They are
