@@ -119,7 +119,7 @@ func splitPattern(dir, over string) (root string, elements []string) {
 // its path may stand at. Trying the positions one after the other instead would
 // visit a deep tree exponentially often for `**/a/**/a/**`.
 type globWalk struct {
-	ctx      context.Context // lives for one call of FindFiles
+	ctx context.Context // lives for one call of FindFiles
 	// elements are those of all patterns that start in the same directory, each
 	// pattern followed by an empty one.
 	elements []string

@@ -14,6 +14,9 @@ import (
 // through the placeholders and variables in the job file, or in their programs
 // according to spec.PlaceUse. It is never nil.
 func PlaceUseOf(spec *volleyv1.JobSpec) *volleyv1.PlaceUse {
+	if spec.GetSpace().GetMap().GetServe() {
+		return &volleyv1.PlaceUse{} // a warm program works for many tasks, and has no place
+	}
 	use := &volleyv1.PlaceUse{
 		Index: spec.GetPlaceUse().GetIndex(), Size: spec.GetPlaceUse().GetSize(), First: spec.GetPlaceUse().GetFirst(),
 	}

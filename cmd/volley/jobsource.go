@@ -79,7 +79,7 @@ func isJobFile(path string) bool {
 	return (ext == ".yaml" || ext == ".yml" || ext == ".json") && err == nil && info.Mode().IsRegular() && info.Mode().Perm()&0o111 == 0
 }
 
-// loadJob reads a job and prints its warnings.
+// loadJob reads a job and prints its warnings. The caller closes l.Data.
 func loadJob(ctx context.Context, a *app, from *jobSource) (l *jobfile.Loaded, _ client.Submission, err error) {
 	o := jobfile.Options{Set: from.set, Env: from.env, Secrets: from.secrets}
 	to, terr := a.resolveTarget()
@@ -119,6 +119,9 @@ func loadJob(ctx context.Context, a *app, from *jobSource) (l *jobfile.Loaded, _
 	sub := client.Submission{Spec: l.Spec, Files: make([]string, len(l.Inputs))}
 	for i, in := range l.Inputs {
 		sub.Files[i] = in.Path
+	}
+	for _, b := range l.Data.Blobs() {
+		sub.Blobs = append(sub.Blobs, client.Blob(b))
 	}
 	return l, sub, nil
 }

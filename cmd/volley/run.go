@@ -144,6 +144,7 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 	if err != nil {
 		return err
 	}
+	defer func() { _ = l.Data.Close() }() // a temporary file
 	r.file, r.noun = l, progress.Noun(sub.Spec)
 	forPeople := r.format == render.FormatTable || r.format == render.FormatWide
 	if !o.logsGiven {

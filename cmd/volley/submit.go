@@ -52,6 +52,7 @@ func runSubmit(ctx context.Context, a *app, o submitOptions) (err error) {
 	if err != nil {
 		return err
 	}
+	defer func() { _ = l.Data.Close() }() // a temporary file
 	s, err := a.openSession(ctx, sessionOptions{create: true})
 	if err != nil {
 		return err

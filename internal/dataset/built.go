@@ -27,8 +27,11 @@ type Blob struct {
 	Content *io.SectionReader
 }
 
-// Blobs returns the blobs that the data set names.
+// Blobs returns the blobs that the data set names. b may be nil.
 func (b *Built) Blobs() []Blob {
+	if b == nil {
+		return nil
+	}
 	_, digests := BlobsOf(b.data)
 	list := make([]Blob, 0, len(digests))
 	for _, digest := range digests {

@@ -184,8 +184,8 @@ func (s *inputSet) addTree(ctx context.Context, top string, n *node, path string
 		if rel == "." {
 			return nil
 		}
-		if e.Name() == ".volleyignore" || whole && rel == "results.json" {
-			return nil // results.json is left from an earlier run
+		if e.Name() == ".volleyignore" || whole && (rel == "results.json" || rel == "results.jsonl" && s.isMap) {
+			return nil // results are left from an earlier run
 		}
 		if !slices.Contains(skippedDirs, e.Name()) && s.ignore().match(p, e.IsDir(), whole) {
 			if s.leftOut = append(s.leftOut, s.rel(p)); e.IsDir() {

@@ -5,6 +5,7 @@ package jobfile
 import (
 	"io/fs"
 
+	"github.com/volley-batch/volley/internal/dataset"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -55,12 +56,15 @@ type Options struct {
 // Loaded is a job, ready to be submitted.
 type Loaded struct {
 	// Spec is complete: it has absolute directories, inputs with digests, the
-	// table or manifest, and the values of secrets.
+	// table or data set, and the values of secrets.
 	Spec *volleyv1.JobSpec
 	// Size is the number of tasks.
 	Size uint64
 	// Array says that the job is an array job, even of size 1.
 	Array bool
+	// Data has the blobs of a map's data set, which the coordinator needs before
+	// the job is planned; nil for other jobs. The caller closes it.
+	Data *dataset.Built
 	// Inputs are the files behind Spec.Inputs, in the same order.
 	Inputs []InputFile
 	// LeftOut are files and directories in the directories of `inputs` that .gitignore
@@ -93,7 +97,7 @@ type File struct {
 	// Name is the file's name in diagnostics.
 	Name string
 	// Spec is what the text says: no inputs, no table of a `sampler: file`,
-	// no manifest, directories as written.
+	// no data set, directories as written.
 	Spec *volleyv1.JobSpec
 	// Warnings in the order of the file.
 	Warnings []Diagnostic

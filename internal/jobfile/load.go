@@ -15,6 +15,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/internal/dataset"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -74,7 +75,13 @@ func (f *File) load(ctx context.Context, abs string, o Options) (*Loaded, error)
 		}
 	}
 	l := &loader{File: f, o: o, abs: abs, dir: filepath.Dir(abs), report: f.doc.report}
-	return l.load(ctx)
+	out, err := l.load(ctx)
+	if l.data != nil && err != nil {
+		_ = l.data.built.Close() // a temporary file
+	} else if l.data != nil {
+		out.Data = l.data.built
+	}
+	return out, err
 }
 
 func readJobFile(path string) ([]byte, error) {
@@ -119,6 +126,7 @@ type loader struct {
 	abs, dir string
 	size     uint64   // number of tasks
 	leftOut  []string // see Loaded.LeftOut
+	data     *mapData // nil unless the job is a map, and its data could be read
 }
 
 func (l *loader) load(ctx context.Context) (*Loaded, error) {
@@ -143,6 +151,7 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	if l.report.failed() {
 		return nil, l.report.error()
 	}
+	warnOfWholeShards(l.report, spec, root)
 	warnOfPitfalls(l.report, spec, l.size, root, inputs)
 	out := &Loaded{Spec: spec, Size: l.size, Array: spec.Space != nil, Warnings: sortDiagnostics(l.report.warnings), LeftOut: l.leftOut, doc: l.doc}
 	spec.FindsOpened = true
@@ -204,32 +213,26 @@ func (l *loader) loadSpace(ctx context.Context, root *node) error {
 		k.Sweep.Table = table
 		l.size = checkSweep(l.report, l.Spec, root, k.Sweep)
 	case *volleyv1.Space_Map:
-		m, err := sharding.BuildManifest(ctx, l.dir, k.Map)
-		if err != nil {
-			if ctx.Err() != nil {
-				return ctx.Err()
-			}
-			addShardingError(l.report, root, err, "map.over", nil)
-			return nil
-		}
-		k.Map.Manifest = m.Encode()
-		k.Map.Format = m.Format()
-		columns, all := m.Params()
-		newTemplateChecker(l.report, l.Spec, mapScope(k.Map, columns, !all)).checkAll(root)
-		shards, err := sharding.Split(m, k.Map.GetShard())
-		if err != nil {
-			addShardingError(l.report, root, err, "map.shard", nil)
-			return nil
-		}
-		l.size = shards.Len()
-		if k.Map.ShardDigests, err = sharding.ShardDigests(ctx, m, l.dir, shards); err != nil {
-			if ctx.Err() != nil {
-				return ctx.Err()
-			}
-			addShardingError(l.report, root, err, "map.over", nil)
-		}
+		return l.loadMap(ctx, root, k.Map)
 	}
 	return nil
+}
+
+// loadMap reads the data set of a map, and checks the placeholders against its
+// columns.
+func (l *loader) loadMap(ctx context.Context, root *node, m *volleyv1.Map) error {
+	built, err := dataset.Build(ctx, l.dir, m, dataset.BuildOptions{})
+	if err != nil {
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		addDataError(l.report, root, err)
+		return nil
+	}
+	l.data, l.size = &mapData{built: built}, m.GetData().GetTasks()
+	newTemplateChecker(l.report, l.Spec, mapScope(m, m.GetData().GetColumns(), m.GetData().GetOpenColumns())).checkAll(root)
+	l.data.set, err = dataset.Open(ctx, l.Spec, built)
+	return err
 }
 
 // loadInputs finds and hashes the inputs, and returns them sorted by name.
@@ -239,14 +242,14 @@ func (l *loader) loadInputs(ctx context.Context, root *node, base string) ([]*in
 	if err != nil {
 		return nil, fmt.Errorf("find the directory of %s: %w", l.Name, err)
 	}
-	dir := &projectDir{o: l.o, dir: l.dir, realDir: realDir, base: base, jobFile: l.abs, inPlace: l.Spec.Workdir != ""}
+	dir := &projectDir{o: l.o, dir: l.dir, realDir: realDir, base: base, jobFile: l.abs, inPlace: l.Spec.Workdir != "", isMap: l.Spec.GetSpace().GetMap() != nil}
 	inputs := &inputSet{projectDir: dir, report: l.report, items: map[string]*inputItem{}}
 	if err := inputs.addAllDeclared(ctx, root.get("inputs")); err != nil {
 		return nil, err
 	}
 	commands := commandInputs{projectDir: dir, report: l.report, inputs: inputs}
 	commands.addAll(root)
-	if err := newProgramInputs(inputs, l.Spec).addAll(ctx, root); err != nil {
+	if err := newProgramInputs(inputs, l.Spec, l.data).addAll(ctx, root); err != nil {
 		return nil, err
 	}
 	list, err := inputs.finish(ctx, l.Spec)

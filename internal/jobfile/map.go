@@ -6,13 +6,14 @@ import (
 	"math"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/dataset/remote"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 var mapFields = []field[*volleyv1.Map]{
 	{
 		key: "over", typ: "path or glob", def: "required",
-		doc:     "The data set, relative to the job file: a file of records (.jsonl, .csv, .tsv, or lines of text) or a glob of files (`**` crosses directories).",
+		doc:     "The data set: a table (.csv, .tsv, .jsonl, .json, .parquet, or lines of text; also with .gz or .zst) or a glob of files (`**` crosses directories, `{jpg,png}` is either). Relative to the job file, or `s3://bucket/…`.",
 		example: "over: data/*.jpg",
 		read: func(d *decoder, n *node, path string, m *volleyv1.Map) {
 			s, ok := d.text(n, path)
@@ -22,20 +23,45 @@ var mapFields = []field[*volleyv1.Map]{
 			if s == "" {
 				d.errorf(n, path, "name a file or a glob such as data/*.jpg", "%s is empty", path)
 			}
-			if scheme, _, remote := strings.Cut(s, "://"); remote {
-				d.errorf(n, path, "copy the data to a directory that the workers can read, and name that", "%s: %s:// is not supported yet", path, clip(scheme, 20))
+			if scheme, _, isURL := strings.Cut(s, "://"); isURL && !remote.IsURL(s) {
+				d.errorf(n, path, "copy the data to s3:// or to a directory that the workers can read, and name that", "%s: %s:// is not supported", path, clip(scheme, 20))
 			}
 			m.Over = s
 		},
 	},
 	{
-		key: "format", typ: "auto | lines | csv | jsonl | files", def: "auto",
-		doc: "What a record is, and so which parameters a task has. lines: `line`. csv: the columns. jsonl: the top-level keys. files: `path`, `file` and `stem`. auto decides by the file name.", example: "format: lines",
+		key: "format", typ: "auto | lines | csv | tsv | jsonl | json | parquet | files", def: "auto",
+		doc: "What a record is, and so which parameters a task has. lines: `line`. csv, tsv, parquet: the columns. jsonl, json (a list of objects): the top-level keys. files: `path`, `file` and `stem`. auto: files for a glob, else by the file's name. A glob with the format of a table is the rows of all its files.", example: "format: lines",
 		read: func(d *decoder, n *node, path string, m *volleyv1.Map) {
-			m.Format, _ = oneOf(d, n, path, false, []string{"auto", "lines", "csv", "jsonl", "files"}, []volleyv1.MapFormat{
-				volleyv1.MapFormat_MAP_FORMAT_UNSPECIFIED, volleyv1.MapFormat_MAP_FORMAT_LINES, volleyv1.MapFormat_MAP_FORMAT_CSV,
-				volleyv1.MapFormat_MAP_FORMAT_JSONL, volleyv1.MapFormat_MAP_FORMAT_FILES,
+			m.Format, _ = oneOf(d, n, path, false, []string{"auto", "lines", "csv", "tsv", "jsonl", "json", "parquet", "files"}, []volleyv1.MapFormat{
+				volleyv1.MapFormat_MAP_FORMAT_UNSPECIFIED, volleyv1.MapFormat_MAP_FORMAT_LINES, volleyv1.MapFormat_MAP_FORMAT_CSV, volleyv1.MapFormat_MAP_FORMAT_TSV,
+				volleyv1.MapFormat_MAP_FORMAT_JSONL, volleyv1.MapFormat_MAP_FORMAT_JSON, volleyv1.MapFormat_MAP_FORMAT_PARQUET, volleyv1.MapFormat_MAP_FORMAT_FILES,
 			})
+		},
+	},
+	{
+		key: "delimiter", typ: "character", def: "detected",
+		doc: "What separates the cells of a CSV file. `tab` is a tab.", example: `delimiter: ";"`,
+		read: func(d *decoder, n *node, path string, m *volleyv1.Map) { m.Delimiter, _ = d.text(n, path) },
+	},
+	{
+		key: "encoding", typ: "name", def: "detected",
+		doc: "The encoding of a table that is not UTF-8, such as windows-1252, shift_jis or utf-16. Tasks always get UTF-8.", example: "encoding: windows-1252",
+		read: func(d *decoder, n *node, path string, m *volleyv1.Map) { m.Encoding, _ = d.text(n, path) },
+	},
+	{
+		key: "serve", typ: "true | false | lines", def: "false",
+		doc: "The command is a warm program: it is started once for each slot, and handles many records. true: it takes records and gives rows on `VOLLEY_SOCKET`. lines: it reads one JSON object a line from standard input, and prints one for each.", example: "serve: true",
+		read: func(d *decoder, n *node, path string, m *volleyv1.Map) {
+			mode, _ := oneOf(d, n, path, true, []string{"true", "false", "lines"}, []int{1, 0, 2})
+			m.Serve, m.ServeLines = mode > 0, mode == 2
+		},
+	},
+	{
+		key: "onError", typ: "fail | skip", def: "fail",
+		doc: "What a record that fails does to its job; the other records are done either way. skip: it is left out after its last attempt, and the job succeeds. If this key is set, a row of results.jsonl with an `error` marks its record as failed.", example: "onError: skip",
+		read: func(d *decoder, n *node, path string, m *volleyv1.Map) {
+			m.OnError, _ = oneOf(d, n, path, false, []string{"fail", "skip"}, []volleyv1.OnError{volleyv1.OnError_ON_ERROR_FAIL, volleyv1.OnError_ON_ERROR_SKIP})
 		},
 	},
 	{

@@ -25,7 +25,7 @@ type programInputs struct {
 	inputs  *inputSet
 	watcher *watcher
 	spec    *volleyv1.JobSpec
-	over    *volleyv1.Map // nil unless the job is a map
+	data    *mapData // nil unless the job is a map
 
 	outsideWarnings int // about files outside the project, so far
 	// inferredBytes is the size of the copied files that no program names
@@ -33,11 +33,11 @@ type programInputs struct {
 	inferredBytes int64
 }
 
-func newProgramInputs(inputs *inputSet, spec *volleyv1.JobSpec) *programInputs {
-	dir, over := inputs.projectDir, spec.GetSpace().GetMap()
+func newProgramInputs(inputs *inputSet, spec *volleyv1.JobSpec, data *mapData) *programInputs {
+	dir := inputs.projectDir
 	return &programInputs{
-		projectDir: dir, report: inputs.report, inputs: inputs, spec: spec, over: over,
-		watcher: &watcher{projectDir: dir, report: inputs.report, inputs: inputs, over: over},
+		projectDir: dir, report: inputs.report, inputs: inputs, spec: spec, data: data,
+		watcher: &watcher{projectDir: dir, report: inputs.report, inputs: inputs, data: data},
 	}
 }
 
@@ -102,8 +102,10 @@ func (pi *programInputs) addProgram(ctx context.Context, root *node, path string
 	} else {
 		f.Script(run.text)
 	}
-	pi.scanVariants(f, listItems(command), run, at, keyPath(path, key))
-	pi.watcher.watchSidecars(f.Log.Endings())
+	pi.scanVariants(ctx, f, listItems(command), run, at, keyPath(path, key))
+	if err := pi.watcher.watchSidecars(ctx, f.Log.Endings()); err != nil {
+		return err
+	}
 	return pi.addFound(ctx, f.Log, at, keyPath(path, key))
 }
 
@@ -111,7 +113,7 @@ func (pi *programInputs) addProgram(ctx context.Context, root *node, path string
 const maxVariants = 256
 
 // scanVariants looks for files that parameters name: conf/{model}.yaml.
-func (pi *programInputs) scanVariants(f *project.Finder, command []*node, run, at *node, path string) {
+func (pi *programInputs) scanVariants(ctx context.Context, f *project.Finder, command []*node, run, at *node, path string) {
 	text := ""
 	if run != nil {
 		text = run.text
@@ -143,8 +145,8 @@ func (pi *programInputs) scanVariants(f *project.Finder, command []*node, run, a
 			variants = next
 		}
 	}
-	if pi.over != nil {
-		variants = pi.recordVariants(text, at, path)
+	if pi.data != nil {
+		variants = pi.recordVariants(ctx, text, at, path)
 	}
 	for _, with := range variants {
 		if len(with) == 0 {
@@ -177,27 +179,21 @@ func (pi *programInputs) scanVariants(f *project.Finder, command []*node, run, a
 // command, to find the files that they name: `cat {file}`. For more than
 // maxVariants records it returns nil, and warns if the first record names a
 // file that is not an input.
-func (pi *programInputs) recordVariants(text string, n *node, path string) []map[string]string {
-	if pi.over.GetShard() != nil || len(pi.over.GetManifest()) == 0 || pi.over.GetFormat() == volleyv1.MapFormat_MAP_FORMAT_FILES {
-		return nil // the command gets a file of records, or the files are the data set
+func (pi *programInputs) recordVariants(ctx context.Context, text string, n *node, path string) []map[string]string {
+	if m := pi.spec.GetSpace().GetMap(); m.GetShard() != nil || m.GetServe() || m.GetFormat() == volleyv1.MapFormat_MAP_FORMAT_FILES {
+		return nil // the command gets no field of a record, or the files are the data set
 	}
-	m, err := sharding.ParseManifest(pi.over.GetManifest())
-	if err != nil {
-		return nil // cannot happen: it was just encoded
-	}
-	r, err := m.Open(pi.dir)
-	if err != nil {
-		return nil // the data set is changing: the tasks will report it
-	}
+	m := pi.data.set
+	r := m.NewReader(ctx)
 	defer func() { _ = r.Close() }() // opened for reading
 	var list []map[string]string
 	for i := range min(m.Records(), maxVariants) {
-		record, err := r.Record(i)
+		point, err := r.Point(i)
 		if err != nil {
 			return list
 		}
 		with := map[string]string{}
-		for name, v := range record.Point.All() {
+		for name, v := range point.All() {
 			word := v.String()
 			if !strings.Contains(text, "{"+name+"}") || !mayBePath(word) {
 				continue

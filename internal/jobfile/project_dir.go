@@ -26,6 +26,8 @@ type projectDir struct {
 	base string
 	// inPlace says that the job has a workdir, so that inputs are not copied.
 	inPlace bool
+	// isMap says that tasks report rows in results.jsonl.
+	isMap bool
 	// jobFile is never an input. Otherwise every edit of it (more points, say)
 	// would rerun all tasks.
 	jobFile string

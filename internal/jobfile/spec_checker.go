@@ -26,6 +26,7 @@ func (c *specChecker) check() {
 	checkOneProgram(c.report, c.root, "")
 	c.checkVariablesUnique("env", "passEnv", "secrets")
 	c.checkCheckpoint()
+	c.checkServe()
 	if c.root.entry("run") == nil && c.root.entry("command") == nil && c.root.entry("multiNode") == nil && !c.hasUnknownKeys {
 		c.errorf(c.root, "", "add `command: [program, argument, …]` or `run: a shell line`", "the job file has neither command nor run")
 	}
@@ -116,6 +117,24 @@ func (c *specChecker) checkCheckpoint() {
 			c.errorf(e.key, "checkpoint."+key, "write `mode: "+key+"`", "checkpoint.%s has no effect with `mode: %s`", key, mode.text)
 		case e == nil && key == "hook" && mode != nil && strings.EqualFold(mode.text, key):
 			c.errorf(mode, "checkpoint.mode", "add `hook: ./save`, a command that writes the directory", "checkpoint.mode is hook, but checkpoint.hook is not set")
+		}
+	}
+}
+
+// checkServe checks `map.serve` against the keys that need a process for each task.
+func (c *specChecker) checkServe() {
+	if !c.spec.GetSpace().GetMap().GetServe() {
+		return
+	}
+	if e := c.root.entry("checkpoint"); e != nil {
+		c.errorf(e.key, "checkpoint", "remove it: each finished record is kept anyway", "checkpoint cannot be used with map.serve: it belongs to one task, and a warm program works for many")
+	}
+	if e := c.root.get("map").get("shard").entry("target"); e != nil {
+		c.errorf(e.key, "map.shard.target", "remove `shard`, or write `shard: {rows: 256}`", "map.shard.target cannot be used with map.serve: it sets how long a process runs, and a warm program runs until the job ends")
+	}
+	for i, it := range listItems(c.root.get("dependsOn")) {
+		if t := it.get("type"); t != nil && t.isScalar() && !strings.EqualFold(t.text, "WHOLE") {
+			c.errorf(t, indexPath("dependsOn", i)+".type", "depend on the whole job; for one record at a time write `concurrency: 1`", "%q cannot be used with map.serve: its tasks are formed from the records that are left to do", t.text)
 		}
 	}
 }

@@ -13,10 +13,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/dataset"
 	"github.com/volley-batch/volley/internal/environment"
 	"github.com/volley-batch/volley/internal/project"
-	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
-	"github.com/volley-batch/volley/sharding"
 )
 
 // watcher handles files that tasks read in place. It makes them part of the
@@ -26,10 +25,10 @@ type watcher struct {
 	*projectDir
 	report *report
 	inputs *inputSet
-	over   *volleyv1.Map // nil unless the job is a map
-	// mapped are the records of a map over files, and their sidecars. They are
-	// covered by the digests of the shards.
-	mapped map[string]bool
+	data   *mapData // nil unless the job is a map
+	// sidecars are those of the records of a map over files. Like the records,
+	// they are covered by the records' identities.
+	sidecars map[string]bool
 }
 
 const (
@@ -109,7 +108,7 @@ func (w *watcher) eachUnwatched(ctx context.Context, top string, visit func(file
 // isCovered reports whether a path needs no further watching: it is an input,
 // belongs to the records of a map, or is ignored.
 func (w *watcher) isCovered(path string, dir bool) bool {
-	return w.inputs.items[path] != nil || path == w.jobFile || w.mapped[path] || w.ignore().match(path, dir, false)
+	return w.inputs.items[path] != nil || path == w.jobFile || w.sidecars[path] || w.data != nil && w.data.set.HasFile(path) || w.ignore().match(path, dir, false)
 }
 
 // warnUnwatched warns of files that tasks may read in place and whose changes
@@ -158,65 +157,59 @@ func (w *watcher) warnUnwatched(ctx context.Context, list []project.Found, n *no
 	w.report.warn(n.diag(path, message, "name what tasks read in `inputs`, as in `inputs: ["+strconv.Quote(names[0])+"]`, and what they write in .volleyignore"))
 }
 
-// watchSidecars mixes the sidecar files of a map over files into the digests of
-// their shards. A sidecar has the record's name with one of endings, like the
+// watchSidecars mixes the sidecar files of a map over files into the identities of
+// their records. A sidecar has the record's name with one of endings, like the
 // label of an image, or is a companion (project.Companions). Tasks read
 // sidecars in place, like the records.
-func (w *watcher) watchSidecars(endings []string) {
-	if w.over.GetFormat() != volleyv1.MapFormat_MAP_FORMAT_FILES {
-		return
+func (w *watcher) watchSidecars(ctx context.Context, endings []string) error {
+	if w.data == nil {
+		return nil
 	}
-	m, err := sharding.ParseManifest(w.over.GetManifest())
-	if err != nil {
-		return // cannot happen: it was just encoded
+	set := w.data.set
+	others, err := filesBesideRecords(ctx, set)
+	if err != nil || len(others) == 0 {
+		return err
 	}
-	shards, err := sharding.Split(m, w.over.GetShard())
-	if err != nil || uint64(len(w.over.GetShardDigests())) != shards.Len()*sharding.DigestSize {
-		return // already reported, or too many shards for digests
-	}
-	r, err := m.Open(w.dir)
-	if err != nil {
-		return // the data set is changing: the tasks will report it
-	}
-	defer func() { _ = r.Close() }() // opened for reading
-	w.mapped = map[string]bool{}
-	for i := range m.Records() {
-		w.mapped[r.File(i)] = true
-	}
-	others, listed := map[string]bool{}, map[string]bool{} // files that are not records; directories already read
-	for k := range shards.Len() {
-		var marks []byte
-		for i, run := uint64(0), shards.At(k); run.First+i < run.End(); i++ {
-			record := r.File(run.First + i)
-			if dir := filepath.Dir(record); !listed[dir] {
-				listed[dir] = true
-				entries, _ := os.ReadDir(dir) // it was read a moment ago
-				for _, e := range entries {
-					if file := filepath.Join(dir, e.Name()); !w.mapped[file] {
-						others[file] = true
-					}
-				}
-			}
-			if len(others) == 0 {
+	w.sidecars = map[string]bool{}
+	marks := map[uint64][]byte{}
+	for i := range set.Records() {
+		record, _ := set.File(i)
+		files := project.Companions(record.Path)
+		for _, ending := range endings {
+			files = append(files, record.Path+ending, strings.TrimSuffix(record.Path, filepath.Ext(record.Path))+ending)
+		}
+		for _, file := range files {
+			if !others[file] {
 				continue
 			}
-			files := project.Companions(record)
-			for _, ending := range endings {
-				files = append(files, record+ending, strings.TrimSuffix(record, filepath.Ext(record))+ending)
+			if info, err := os.Stat(file); err == nil && info.Size() > 0 {
+				w.sidecars[file] = true
+				marks[i] = fmt.Appendf(marks[i], "%q %d %d\n", filepath.Base(file), info.Size(), info.ModTime().UnixNano())
 			}
-			for _, file := range files {
-				if !others[file] {
-					continue
-				}
-				if info, err := os.Stat(file); err == nil && info.Size() > 0 {
-					w.mapped[file] = true
-					marks = fmt.Appendf(marks, "%q %d %d\n", filepath.Base(file), info.Size(), info.ModTime().UnixNano())
-				}
-			}
-		}
-		if digest := w.over.ShardDigests[k*sharding.DigestSize:][:sharding.DigestSize]; marks != nil {
-			sum := sha256.Sum256(append(marks, digest...))
-			copy(digest, sum[:])
 		}
 	}
+	return w.data.built.AddToIdentities(ctx, marks)
+}
+
+// filesBesideRecords returns what else is in the directories of a map over local files.
+func filesBesideRecords(ctx context.Context, set *dataset.Set) (map[string]bool, error) {
+	others, listed := map[string]bool{}, map[string]bool{}
+	for i := range set.Records() {
+		record, _ := set.File(i)
+		if record.Path == "" {
+			break // a table, or objects
+		}
+		if dir := filepath.Dir(record.Path); !listed[dir] {
+			if ctx.Err() != nil {
+				return nil, ctx.Err()
+			}
+			listed[dir] = true
+			entries, _ := os.ReadDir(dir) // it was read a moment ago
+			for _, e := range entries {
+				others[filepath.Join(dir, e.Name())] = true
+			}
+		}
+		delete(others, record.Path)
+	}
+	return others, nil
 }

@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package jobfile
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/volley-batch/volley/internal/dataset"
+	"github.com/volley-batch/volley/internal/table"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// mapData is the data set of a map that is being loaded.
+type mapData struct {
+	built *dataset.Built
+	set   *dataset.Set
+}
+
+// addDataError reports why the data of a map cannot be read.
+func addDataError(r *report, root *node, err error) {
+	const path = "map.over"
+	at := root.find(path).node
+	if e, ok := errors.AsType[*table.Error](err); ok {
+		r.errorf(at, path, e.Hint, "%s: %s", path, &table.Error{Name: e.Name, Line: e.Line, Msg: e.Msg})
+		return
+	}
+	if e, ok := errors.AsType[*sharding.Error](err); ok && e.Path == path && e.Value != at.text {
+		r.errorf(at, path, "", "%s", e) // it names one of the files
+		return
+	}
+	addShardingError(r, root, err, path, nil)
+}
+
+// warnOfWholeShards warns if a job asks for something of single records, but its
+// shards fail and run again as a whole (sharding.TracksRecords).
+func warnOfWholeShards(r *report, spec *volleyv1.JobSpec, root *node) {
+	m := spec.GetSpace().GetMap()
+	if m.GetOnError() == volleyv1.OnError_ON_ERROR_UNSPECIFIED || !sharding.HasManyRecords(m.GetShard()) || sharding.TracksRecords(spec) {
+		return
+	}
+	why, hint := "each task depends on another", "remove `shard`"
+	if use := sharding.DescribePlaceUse(sharding.PlaceUseOf(spec)); use != "" {
+		why = fmt.Sprintf("the job or its program reads %s, and may name files after that", use)
+		hint = "name files after the records, and remove {index}, {size}, {first}, VOLLEY_INDEX and VOLLEY_SIZE from the job and its program"
+	} else if spec.GetCheckpoint() != nil {
+		why, hint = "a checkpoint belongs to a shard", "remove `checkpoint`, and report a row for each finished record"
+	}
+	r.warn(root.get("map").entry("onError").key.diag("map.onError", "a process that fails costs its whole shard, since "+why, hint))
+}
