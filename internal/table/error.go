@@ -7,11 +7,11 @@ import "fmt"
 // Error is a fault in a file, or in the options for it.
 type Error struct {
 	Name string // of the file
-	// Line counts from 1; in Parquet it is the row. 0: the file as a whole, or
-	// not known after a Seek.
+	// Line counts from 1; in Parquet it is the row. 0: the file as a whole.
 	Line int64
 	Msg  string
 	Hint string // what to do; may be empty
+	Err  error  // the cause, if reading failed; Msg has its text
 }
 
 func (e *Error) Error() string {
@@ -24,3 +24,8 @@ func (e *Error) Error() string {
 	}
 	return text
 }
+
+func (e *Error) Unwrap() error { return e.Err }
+
+// clip shortens a user's text for a message.
+func clip(text string) string { return fmt.Sprintf("%.60q", text) }

@@ -9,44 +9,143 @@ import (
 
 // Limits of a file.
 const (
-	MaxRecord  = 16 << 20 // bytes
+	// MaxRecord is in bytes. A longer record usually means that the file has no
+	// line ends, and it would be read into memory whole.
+	MaxRecord = 16 << 20
+	// MaxColumns also bounds the keys of a JSON record.
 	MaxColumns = 4096
 )
 
 // Options are what a user says about a file. Zero: detect.
 type Options struct {
-	Format              Format
-	Delimiter, Encoding string
+	Format Format
+	// Delimiter is an ASCII character, or tab, comma, semicolon, pipe or space.
+	Delimiter string
+	// Encoding is a name at IANA or in Python, such as windows-1252.
+	Encoding string
 }
 
-// Source is a file.
-type Source struct {
-	Name string
-	Data io.ReaderAt
-	Size int64
+// records is what the readers of text and of Parquet have in common.
+type records interface {
+	next() ([]byte, error)
+	line() int64
+	mark() uint64
+	seek(mark uint64) error
+	canSeek() bool
+	close()
 }
-
-// Dialect is how a file is written.
-type Dialect struct{ Format Format }
-
-func ParseDialect(b []byte) (Dialect, error)                         { return Dialect{}, errors.ErrUnsupported }
-func (d Dialect) Append(dst []byte) []byte                           { return dst }
-func (d Dialect) Header() []byte                                     { return nil }
-func (d Dialect) Columns() []string                                  { return nil }
-func (d Dialect) Delimiter() byte                                    { return 0 }
-func (d Dialect) Fields(dst []Field, record []byte) ([]Field, error) { return dst, nil }
-func (d Dialect) AppendJSON(dst, record []byte) ([]byte, error)      { return dst, nil }
 
 // Reader reads the records of a file.
-type Reader struct{}
+type Reader struct {
+	dialect *Dialect // shared with records, which may find more columns
+	keys    *keySet
+	records records
+	err     error // the first fault; it stays until Seek
+}
 
-func Open(src Source, o Options) (*Reader, error)   { return nil, errors.ErrUnsupported }
-func Reopen(src Source, d Dialect) (*Reader, error) { return nil, errors.ErrUnsupported }
-func (r *Reader) Dialect() Dialect                  { return Dialect{} }
-func (r *Reader) Columns() []string                 { return nil }
-func (r *Reader) Next() ([]byte, error)             { return nil, io.EOF }
-func (r *Reader) Line() int64                       { return 0 }
-func (r *Reader) Mark() uint64                      { return 0 }
-func (r *Reader) CanSeek() bool                     { return false }
-func (r *Reader) Seek(mark uint64) error            { return nil }
-func (r *Reader) Close() error                      { return nil }
+// Open reads the head of a file. Its format is that of the options, else of its
+// name, else Lines; but Parquet is known by its content, and so is whether JSON
+// is a list or lines.
+func Open(src Source, o Options) (*Reader, error) {
+	d := &Dialect{Format: o.Format}
+	if d.Format == Auto {
+		d.Format = DetectFormat(src.Name)
+	}
+	raw := input{src: src}
+	head, err := raw.head()
+	if err != nil {
+		return nil, err
+	}
+	if isParquet(src, head) {
+		return openParquetReader(src, &Dialect{Format: Parquet})
+	}
+	d.compression = detectCompression(head)
+	if d.Format == Parquet && d.compression == uncompressed {
+		if err := refuseForeign(src.Name, head); err != nil && string(head[:4]) != parquetMagic {
+			return nil, err
+		}
+		return nil, notParquet(src.Name, head)
+	}
+	t := &textReader{d: d, in: raw}
+	if err := readHead(t, o); err != nil {
+		t.close()
+		return nil, err
+	}
+	return &Reader{dialect: d, keys: &t.keys, records: t}, nil
+}
+
+// Reopen opens a file whose dialect is known, at its first record. It reads
+// nothing of a text file that allows [Reader.Seek].
+func Reopen(src Source, d Dialect) (*Reader, error) {
+	if d.Format == Parquet {
+		return openParquetReader(src, &d)
+	}
+	t := &textReader{d: &d, in: input{src: src, compression: d.compression, encoding: d.encoding}}
+	if err := t.seek(uint64(d.start)); err != nil {
+		t.close()
+		return nil, err
+	}
+	return &Reader{dialect: &d, keys: &t.keys, records: t}, nil
+}
+
+func openParquetReader(src Source, d *Dialect) (*Reader, error) {
+	p, err := openParquet(src)
+	if err != nil {
+		return nil, err
+	}
+	d.names, d.columns = p.names, len(p.names)
+	return &Reader{dialect: d, keys: &keySet{}, records: p}, nil
+}
+
+// Dialect is final once the file is read to its end. Before, it may lack columns
+// at the end of the header that have no name, and had no value so far.
+func (r *Reader) Dialect() Dialect { return *r.dialect }
+
+// Columns is [Dialect.Columns].
+func (r *Reader) Columns() []string { return r.dialect.Columns() }
+
+// Keys returns the keys of the JSON records read so far, in the order in which
+// they came. If there are more than MaxColumns, they are data and not names:
+// then there are none, and all is false.
+func (r *Reader) Keys() (keys []string, all bool) { return r.keys.names, !r.keys.overflow }
+
+// Next returns the next record in UTF-8 and without line end, or io.EOF: a line,
+// a row as it is written, or a JSON object on one line, which may have NaN and
+// Infinity as Python writes them. It is valid until the next call. Empty lines
+// and rows of empty cells are no records.
+func (r *Reader) Next() ([]byte, error) {
+	if r.err != nil {
+		return nil, r.err
+	}
+	record, err := r.records.next()
+	if err != nil && !errors.Is(err, io.EOF) {
+		r.err = err
+	}
+	return record, err
+}
+
+// Line returns the line in which the last record begins, from 1; in Parquet the
+// row. The first call after a Seek in text reads the file up to there, and
+// returns 0 if that fails.
+func (r *Reader) Line() int64 { return r.records.line() }
+
+// Mark returns the position of the next record. Marks ascend.
+func (r *Reader) Mark() uint64 { return r.records.mark() }
+
+// CanSeek says that the cost of a Seek does not grow with the file: it is
+// uncompressed UTF-8, or Parquet, where at most a row group is passed over.
+func (r *Reader) CanSeek() bool { return r.records.canSeek() }
+
+// Seek moves to a mark of this file. Without CanSeek it reads on, or from the
+// start.
+func (r *Reader) Seek(mark uint64) error {
+	r.err = r.records.seek(mark)
+	return r.err
+}
+
+// Close frees the reader's memory. It does not close the source.
+func (r *Reader) Close() error {
+	r.records.close()
+	r.err = errors.New("the table is closed")
+	return nil
+}

@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package table
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+)
+
+// likelyDelimiters are those that are detected, the likeliest first.
+const likelyDelimiters = ",\t;| "
+
+// ParseDelimiter reads [Options.Delimiter]. "" gives 0.
+func ParseDelimiter(text string) (byte, error) {
+	switch strings.ToLower(text) {
+	case "":
+		return noDelimiter, nil
+	case "tab", `\t`, "\t":
+		return '\t', nil
+	case "comma":
+		return ',', nil
+	case "semicolon":
+		return ';', nil
+	case "pipe":
+		return '|', nil
+	case "space":
+		return ' ', nil
+	}
+	if c := text[0]; len(text) == 1 && c > 0 && c < 0x80 && c != '"' && c != '\r' && c != '\n' {
+		return c, nil
+	}
+	return 0, fmt.Errorf("the delimiter %s is not one ASCII character other than a quote, nor tab, comma, semicolon, pipe or space", clip(text))
+}
+
+// detectDelimiter returns the sample that the rows fit best. If they fit none,
+// it is the one whose error will help most.
+func detectDelimiter(take func(delimiter byte) sample) sample {
+	var best sample
+	var single []sample // in which the header is one cell
+	for _, c := range []byte(likelyDelimiters) {
+		s := take(c)
+		switch {
+		case s.header.cells < 2:
+			single = append(single, s)
+		case c == ' ' && !bytes.Contains(s.header.text, []byte(`" "`)): // only as R's write.table has it
+		case c == '|' && 2*s.misfits() > len(s.rows):
+		case best.header.cells == 0 || better(s, best):
+			best = s
+		}
+	}
+	if best.header.cells > 0 {
+		return best
+	}
+	for _, s := range single {
+		if s.hidesTable() {
+			return s
+		}
+	}
+	return take(noDelimiter)
+}
+
+// better compares the sample of a less likely delimiter with the best so far.
+func better(s, best sample) bool {
+	if a, b := s.misfits(), best.misfits(); a != b {
+		return a < b
+	}
+	// Both fit, as in "Article;Price, EUR" above "A1;12,50".
+	switch {
+	case best.syntax.delimiter != ',':
+		return false
+	case s.syntax.delimiter == '\t':
+		return true
+	case bytes.Contains(s.header.text, []byte{s.syntax.delimiter, ' '}):
+		return false
+	}
+	return best.delimiterIsPunctuation() || s.syntax.delimiter == ';' && s.header.cells > best.header.cells
+}

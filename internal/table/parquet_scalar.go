@@ -1,0 +1,233 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package table
+
+import (
+	"bytes"
+	"encoding/base64"
+	"errors"
+	"math"
+	"math/big"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/google/uuid"
+	"github.com/parquet-go/parquet-go"
+	"github.com/parquet-go/parquet-go/deprecated"
+	"github.com/parquet-go/parquet-go/format"
+)
+
+// scalarWriter appends a value that is not null as JSON.
+type scalarWriter func(dst []byte, v *parquet.Value) ([]byte, error)
+
+// newScalarWriter chooses by a column's logical type, then by the converted type
+// of older files, then by the physical type.
+func newScalarWriter(e *format.SchemaElement) scalarWriter {
+	switch t := e.LogicalType.Value.(type) {
+	case *format.StringType, *format.EnumType:
+		return writeText
+	case *format.JsonType:
+		return writeJSON
+	case *format.UUIDType:
+		return writeUUID
+	case *format.Float16Type:
+		return writeFloat16
+	case *format.DateType:
+		return writeDate
+	case *format.DecimalType:
+		return decimalWriter(int(t.Scale))
+	case *format.TimeType:
+		return timeWriter(t.Unit.Value.Duration(), time.TimeOnly, false)
+	case *format.TimestampType:
+		return timeWriter(t.Unit.Value.Duration(), dateAndTime, t.IsAdjustedToUTC)
+	case *format.IntType:
+		if !t.IsSigned {
+			return writeUnsigned
+		}
+	}
+	if !e.ConvertedType.Valid {
+		return writePhysical
+	}
+	switch e.ConvertedType.V {
+	case deprecated.UTF8, deprecated.Enum:
+		return writeText
+	case deprecated.Json:
+		return writeJSON
+	case deprecated.Date:
+		return writeDate
+	case deprecated.Decimal:
+		return decimalWriter(int(e.Scale.V))
+	case deprecated.TimeMillis:
+		return timeWriter(time.Millisecond, time.TimeOnly, false)
+	case deprecated.TimeMicros:
+		return timeWriter(time.Microsecond, time.TimeOnly, false)
+	case deprecated.TimestampMillis:
+		return timeWriter(time.Millisecond, dateAndTime, true)
+	case deprecated.TimestampMicros:
+		return timeWriter(time.Microsecond, dateAndTime, true)
+	case deprecated.Uint8, deprecated.Uint16, deprecated.Uint32, deprecated.Uint64:
+		return writeUnsigned
+	}
+	return writePhysical
+}
+
+func writePhysical(dst []byte, v *parquet.Value) ([]byte, error) {
+	switch v.Kind() {
+	case parquet.Boolean:
+		return strconv.AppendBool(dst, v.Boolean()), nil
+	case parquet.Int32, parquet.Int64:
+		return strconv.AppendInt(dst, integer(v), 10), nil
+	case parquet.Float:
+		return appendFloat(dst, float64(v.Float()), 32), nil
+	case parquet.Double:
+		return appendFloat(dst, v.Double(), 64), nil
+	case parquet.Int96: // a timestamp of Spark or Impala: nanoseconds, and the Julian day
+		const unixEpochDay = 2440588
+		i := v.Int96()
+		return appendTime(dst, time.Unix((int64(i[2])-unixEpochDay)*86400, int64(i[1])<<32|int64(i[0])), dateAndTime, false), nil
+	}
+	return append(base64.StdEncoding.AppendEncode(append(dst, '"'), v.ByteArray()), '"'), nil
+}
+
+func integer(v *parquet.Value) int64 {
+	if v.Kind() == parquet.Int32 {
+		return int64(v.Int32())
+	}
+	return v.Int64()
+}
+
+// bytesOf is nil for a number, whatever a damaged schema says of its column.
+func bytesOf(v *parquet.Value) []byte {
+	if k := v.Kind(); k != parquet.ByteArray && k != parquet.FixedLenByteArray {
+		return nil
+	}
+	return v.ByteArray()
+}
+
+func writeUnsigned(dst []byte, v *parquet.Value) ([]byte, error) {
+	if v.Kind() == parquet.Int32 {
+		return strconv.AppendUint(dst, uint64(v.Uint32()), 10), nil
+	}
+	return strconv.AppendUint(dst, v.Uint64(), 10), nil
+}
+
+func writeText(dst []byte, v *parquet.Value) ([]byte, error) {
+	if !utf8.Valid(bytesOf(v)) {
+		return dst, errors.New("the text is not UTF-8")
+	}
+	return appendString(dst, bytesOf(v)), nil
+}
+
+func writeJSON(dst []byte, v *parquet.Value) ([]byte, error) {
+	s := jsonScanner{text: bytesOf(v)}
+	if s.skipSpace(); !s.value(maxParquetDepth+1) || !s.end() || !utf8.Valid(s.text) {
+		return writeText(dst, v)
+	}
+	return appendCompact(dst, s.text, true), nil
+}
+
+func writeUUID(dst []byte, v *parquet.Value) ([]byte, error) {
+	id, err := uuid.FromBytes(bytesOf(v))
+	return appendString(dst, id.String()), err
+}
+
+func writeFloat16(dst []byte, v *parquet.Value) ([]byte, error) {
+	b := bytesOf(v)
+	if len(b) != 2 {
+		return dst, errors.New("a FLOAT16 does not have two bytes")
+	}
+	exponent, fraction := int(b[1]>>2&31), float64(int(b[1]&3)<<8|int(b[0]))
+	var f float64
+	switch {
+	case exponent == 0:
+		f = math.Ldexp(fraction, -24)
+	case exponent < 31:
+		f = math.Ldexp(1024+fraction, exponent-25)
+	case fraction == 0:
+		f = math.Inf(1)
+	default:
+		f = math.NaN()
+	}
+	if b[1]&0x80 != 0 {
+		f = -f
+	}
+	return appendFloat(dst, f, 32), nil
+}
+
+// appendFloat writes 1.0 and not 1: readers type a value by its looks.
+func appendFloat(dst []byte, f float64, bits int) []byte {
+	switch abs := math.Abs(f); {
+	case math.IsNaN(f):
+		return append(dst, `"NaN"`...)
+	case math.IsInf(f, 1):
+		return append(dst, `"Infinity"`...)
+	case math.IsInf(f, -1):
+		return append(dst, `"-Infinity"`...)
+	case abs != 0 && (abs < 1e-6 || abs >= 1e21):
+		return strconv.AppendFloat(dst, f, 'e', -1, bits)
+	}
+	from := len(dst)
+	if dst = strconv.AppendFloat(dst, f, 'f', -1, bits); bytes.IndexByte(dst[from:], '.') < 0 {
+		dst = append(dst, ".0"...)
+	}
+	return dst
+}
+
+// decimalWriter writes numbers with all their digits.
+func decimalWriter(scale int) scalarWriter {
+	const maxDigits = 1000 // far more than any writer has
+	var n, wrap big.Int
+	return func(dst []byte, v *parquet.Value) ([]byte, error) {
+		b := bytesOf(v)
+		if scale < 0 || scale > maxDigits || len(b) > maxDigits {
+			return dst, errors.New("a DECIMAL has too many digits")
+		}
+		if k := v.Kind(); k == parquet.Int32 || k == parquet.Int64 {
+			n.SetInt64(integer(v))
+		} else if n.SetBytes(b); len(b) > 0 && b[0]&0x80 != 0 { // two's complement
+			n.Sub(&n, wrap.Lsh(wrap.SetInt64(1), uint(8*len(b))))
+		}
+		if n.Sign() < 0 {
+			dst = append(dst, '-')
+		}
+		digits := n.Abs(&n).Text(10)
+		if scale == 0 {
+			return append(dst, digits...), nil
+		}
+		digits = strings.Repeat("0", max(0, scale+1-len(digits))) + digits
+		point := len(digits) - scale
+		return append(append(append(dst, digits[:point]...), '.'), digits[point:]...), nil
+	}
+}
+
+const dateAndTime = "2006-01-02T15:04:05"
+
+func writeDate(dst []byte, v *parquet.Value) ([]byte, error) {
+	return appendTime(dst, time.Unix(integer(v)*86400, 0), time.DateOnly, false), nil
+}
+
+func timeWriter(unit time.Duration, layout string, utc bool) scalarWriter {
+	perSecond := int64(time.Second / unit)
+	return func(dst []byte, v *parquet.Value) ([]byte, error) {
+		n := integer(v)
+		return appendTime(dst, time.Unix(n/perSecond, n%perSecond*int64(unit)), layout, utc), nil
+	}
+}
+
+// appendTime writes ISO 8601, with 0, 3, 6 or 9 digits for a second's fraction.
+func appendTime(dst []byte, t time.Time, layout string, utc bool) []byte {
+	t = t.UTC()
+	dst = t.AppendFormat(append(dst, '"'), layout)
+	if t.Nanosecond() != 0 {
+		dst = t.AppendFormat(dst, ".000000000")
+		for bytes.HasSuffix(dst, []byte("000")) {
+			dst = dst[:len(dst)-3]
+		}
+	}
+	if utc {
+		dst = append(dst, 'Z')
+	}
+	return append(dst, '"')
+}

@@ -1,0 +1,336 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package table
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"unicode/utf8"
+)
+
+// textReader cuts the text of a file into records, and checks them.
+type textReader struct {
+	d  *Dialect
+	in input
+
+	// Line ends are counted from the last seek, which went to origin.
+	origin  int64
+	before  int64 // line ends before origin; -1: not counted yet
+	passed  int64 // from origin to the next record
+	current int64 // from origin to the last record
+
+	keys    keySet
+	compact []byte // the last element of a JSON list
+}
+
+func (t *textReader) mark() uint64  { return uint64(t.in.offset()) }
+func (t *textReader) canSeek() bool { return t.in.direct() }
+func (t *textReader) close()        { t.in.close() }
+
+func (t *textReader) seek(mark uint64) error {
+	offset := max(int64(mark), t.d.start)
+	if offset == t.in.offset() && offset != t.d.start && !t.in.failed() {
+		return nil
+	}
+	t.origin, t.before, t.passed, t.current = offset, -1, 0, 0
+	if offset == t.d.start {
+		t.before = t.d.startLine
+	}
+	err := t.in.seek(offset)
+	if errors.Is(err, io.EOF) {
+		return &Error{Name: t.in.src.Name, Msg: errShrunk.Error()}
+	}
+	return err
+}
+
+func (t *textReader) line() int64 {
+	if t.before < 0 {
+		n, err := t.in.linesBefore(t.origin, t.d.loneCR)
+		if err != nil {
+			return 0
+		}
+		t.before = n
+	}
+	return t.before + t.current + 1
+}
+
+// fault is an error in the current record, after the given text of it.
+func (t *textReader) fault(after []byte, msg, hint string) error {
+	line := t.line()
+	if line > 0 {
+		line += t.lineEnds(after)
+	}
+	return &Error{Name: t.in.src.Name, Line: line, Msg: msg, Hint: hint}
+}
+
+func (t *textReader) lineEnds(text []byte) int64 {
+	n := bytes.Count(text, []byte{'\n'})
+	if t.d.loneCR {
+		n += bytes.Count(text, []byte{'\r'}) - bytes.Count(text, []byte("\r\n"))
+	}
+	return int64(n)
+}
+
+// readError gives errTooLong its place.
+func (t *textReader) readError(err error) error {
+	if !errors.Is(err, errTooLong) {
+		return err
+	}
+	if rest := t.in.rest(); bytes.IndexByte(rest, 0) >= 0 {
+		return t.checkText(rest)
+	}
+	return t.fault(nil, fmt.Sprintf("a record of more than %d MiB", MaxRecord>>20), "")
+}
+
+// checkText refuses a record that is not UTF-8, or has a NUL.
+func (t *textReader) checkText(record []byte) error {
+	if i := bytes.IndexByte(record, 0); i >= 0 {
+		return t.fault(record[:i], "a NUL byte: this is a binary file, or UTF-16 without a byte order mark",
+			"if it is UTF-16, write `encoding: utf-16le`")
+	}
+	if utf8.Valid(record) {
+		return nil
+	}
+	at := 0
+	for {
+		c, size := utf8.DecodeRune(record[at:])
+		if c == utf8.RuneError && size == 1 {
+			break
+		}
+		at += size
+	}
+	if t.d.encoding != "" {
+		return t.fault(record[:at], "the text is not "+t.d.encoding, "check `encoding`")
+	}
+	return t.fault(record[:at], fmt.Sprintf("the text is not UTF-8 (byte 0x%02X)", record[at]),
+		"name its encoding: for Excel in Western Europe and America write `encoding: windows-1252`")
+}
+
+// take consumes a record of so many lines that ends at rest()[end].
+func (t *textReader) take(end, next int, lines int64) []byte {
+	record := t.in.rest()[:end:end]
+	t.in.pos += next
+	t.passed += lines
+	return record
+}
+
+func (t *textReader) next() ([]byte, error) {
+	switch t.d.Format {
+	case CSV, TSV:
+		return t.nextRow()
+	case JSON:
+		return t.nextElement()
+	}
+	for {
+		t.current = t.passed
+		end, next, err := t.in.line(0, t.d.loneCR)
+		if err != nil {
+			return nil, t.readError(err)
+		}
+		record := t.take(end, next, 1)
+		if len(record) == 0 {
+			continue
+		}
+		if err := t.checkText(record); err != nil {
+			return nil, err
+		}
+		if t.d.Format == Lines {
+			return record, nil
+		}
+		s := jsonScanner{text: record}
+		if s.end() {
+			continue
+		}
+		if t.keys.begin(); !s.record(t.keys.add) {
+			return nil, t.fault(nil, s.fault(), `write one object in each line, as in {"a": 1}, or a list of objects`)
+		}
+		if err := t.keys.end(); err != nil {
+			return nil, t.fault(nil, err.Error(), "")
+		}
+		return record, nil
+	}
+}
+
+// nextRow returns the next row that has a value, if it fits the header.
+func (t *textReader) nextRow() ([]byte, error) {
+	d := t.d
+	for {
+		row, cells, err := t.cutRow()
+		if err != nil {
+			return nil, err
+		}
+		if d.syntax.blank(row) && (len(d.names) != 1 || cells > 1) {
+			continue
+		}
+		if err := t.checkText(row); err != nil {
+			return nil, err
+		}
+		if cells == d.columns && d.fits(cells) {
+			return row, nil
+		}
+		cells, filled := d.syntax.measure(row, d.literal(row))
+		if !d.fits(cells) || filled > len(d.names) {
+			return nil, t.fault(nil, d.misfit(cells), misfitHint(d, cells))
+		}
+		d.columns = max(d.columns, filled)
+		return row, nil
+	}
+}
+
+func misfitHint(d *Dialect, cells int) string {
+	switch {
+	case len(d.names) == 1:
+		return "the header must be the first line; if there is one column only, set `delimiter` to a character that the file does not have"
+	case cells < len(d.names):
+		return fmt.Sprintf("every row needs all its fields, divided by %q, even if they are empty", d.syntax.delimiter)
+	}
+	return fmt.Sprintf("put a cell that contains %q in quotes; the header must be the first line", d.syntax.delimiter)
+}
+
+// cutRow returns the next row that is not an empty line, and its number of cells.
+func (t *textReader) cutRow() (row []byte, cells int, err error) {
+	var end, next int
+	for end == 0 {
+		t.current = t.passed
+		if end, next, err = t.in.line(0, t.d.loneCR); err != nil {
+			return nil, 0, t.readError(err)
+		}
+		if end == 0 {
+			t.take(0, next, 1)
+		}
+	}
+	var (
+		d                   = t.d
+		p                   rowScan
+		firstEnd, firstNext = end, next
+		lines               = int64(1)
+		state               = d.syntax.scan(t.in.rest()[:end], &p)
+	)
+	for state == quoteOpen {
+		if end, next, err = t.in.line(next, d.loneCR); err != nil {
+			if !errors.Is(err, io.EOF) && !errors.Is(err, errTooLong) {
+				return nil, 0, err
+			}
+			break
+		}
+		lines++
+		state = d.syntax.scan(t.in.rest()[:end], &p)
+	}
+	rest := t.in.rest()
+	switch cells = p.delimiters + 1; {
+	case state == quotesClosed && (!d.syntax.strayQuotes || lines == 1 || t.isOneRow(rest[:end], cells)):
+		return t.take(end, next, lines), cells, nil
+	case d.syntax.strayQuotes:
+		cells, _ = d.syntax.measure(rest[:firstEnd], false)
+		return t.take(firstEnd, firstNext, 1), cells, nil
+	}
+	if err := t.checkText(rest[:max(firstEnd, end)]); err != nil {
+		return nil, 0, err
+	}
+	const hint = `put the whole cell in quotes, and write each quote in it as ""`
+	switch {
+	case state == textAfterQuote && lines == 1:
+		return nil, 0, t.fault(nil, fmt.Sprintf("field %d has text after its closing quote", cells), hint)
+	case state == textAfterQuote:
+		return nil, 0, t.fault(nil, fmt.Sprintf("a quoted field starts here, and has text after its closing quote in line %d", t.line()+lines-1), hint)
+	case errors.Is(err, errTooLong):
+		return nil, 0, t.fault(nil, fmt.Sprintf("a record of more than %d MiB: a quoted field starts here and is never closed", MaxRecord>>20), hint)
+	}
+	return nil, 0, t.fault(nil, "a quoted field starts here and is never closed", hint)
+}
+
+// isOneRow decides whether lines of TSV that quotes would join are a row with
+// line ends in a cell. They are not if each is a row by itself.
+func (t *textReader) isOneRow(text []byte, cells int) bool {
+	d := t.d
+	switch {
+	case d.names == nil: // detection
+		return true
+	case !d.fits(cells):
+		return false
+	case len(d.names) == 1:
+		return true
+	}
+	for line := range bytes.FieldsFuncSeq(text, func(c rune) bool { return c == '\n' || c == '\r' }) {
+		if !d.fits(d.syntax.delimiters(line) + 1) {
+			return true
+		}
+	}
+	return false
+}
+
+// peek returns the first byte from rest()[at] on that is not white space, and
+// its place.
+func (t *textReader) peek(at int) (c byte, place int, err error) {
+	for {
+		s := jsonScanner{text: t.in.rest(), at: at}
+		if !s.end() {
+			return s.peek(), s.at, nil
+		}
+		if at = s.at; at > MaxRecord {
+			return 0, at, t.readError(errTooLong)
+		}
+		if err := t.in.fill(); err != nil {
+			return 0, at, t.readError(err)
+		}
+	}
+}
+
+// nextElement returns the next object of a JSON list. The input stands after the
+// opening bracket or after an element, also at the end.
+func (t *textReader) nextElement() ([]byte, error) {
+	t.current = t.passed
+	c, at, err := t.peek(0)
+	if err == nil && c == ']' {
+		if _, at, err = t.peek(at + 1); err != nil {
+			return nil, err
+		}
+		return nil, t.fault(t.in.rest()[:at], "text after the end of the JSON list", `write one list, or one object in each line, as in {"a": 1}`)
+	}
+	if err == nil && t.in.offset() > t.d.start {
+		if c != ',' {
+			return nil, t.fault(t.in.rest()[:at], "invalid JSON: a comma or ] is missing", "")
+		}
+		c, at, err = t.peek(at + 1)
+	}
+	switch {
+	case errors.Is(err, io.EOF):
+		return nil, t.fault(nil, "invalid JSON: the list is never closed", "was the file copied whole?")
+	case err != nil:
+		return nil, err
+	case c == ']':
+		return nil, t.fault(t.in.rest()[:at], "invalid JSON: a comma before the end of the list", "")
+	case c != '{':
+		return nil, t.fault(t.in.rest()[:at], "an element of the list is not a JSON object", `every record must be one, as in {"a": 1}`)
+	}
+	t.take(0, at, t.lineEnds(t.in.rest()[:at]))
+	t.current = t.passed
+	for {
+		s := jsonScanner{text: t.in.rest()}
+		if t.keys.begin(); s.object(0, t.keys.add) {
+			if s.at > MaxRecord {
+				return nil, t.readError(errTooLong)
+			}
+			record := t.take(s.at, s.at, t.lineEnds(s.text[:s.at]))
+			if err := t.checkText(record); err != nil {
+				return nil, err
+			}
+			if err := t.keys.end(); err != nil {
+				return nil, t.fault(nil, err.Error(), "")
+			}
+			t.compact = appendCompact(t.compact[:0], record, false)
+			return t.compact, nil
+		}
+		if s.at == len(s.text) { // the buffer may end inside of the element
+			if err := t.in.fill(); err == nil {
+				continue
+			} else if !errors.Is(err, io.EOF) {
+				return nil, t.readError(err)
+			}
+			s.text = t.in.rest()
+		}
+		return nil, t.fault(s.text[:s.at], "invalid JSON: "+s.unexpected(), "")
+	}
+}
