@@ -1,0 +1,214 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package fetch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+
+	"github.com/volley-batch/volley/internal/dataset/remote"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// bucket has for each record an object of 10 bytes.
+type bucket struct {
+	mu        sync.Mutex
+	downloads int
+	errs      map[uint64]error
+	hangs     uint64 // the record whose download does not end; 0: none
+}
+
+func (b *bucket) source() Source {
+	return Source{
+		Object: func(record uint64) remote.Object {
+			return remote.Object{URL: fmt.Sprintf("s3://data/%d/a b.jpg", record), Key: strconv.FormatUint(record, 10), Size: 10}
+		},
+		Download: func(ctx context.Context, o remote.Object, w io.Writer) error {
+			record, _ := strconv.ParseUint(o.Key, 10, 64)
+			b.mu.Lock()
+			b.downloads++
+			err := b.errs[record]
+			b.mu.Unlock()
+			if record != 0 && record == b.hangs {
+				<-ctx.Done()
+				return ctx.Err()
+			}
+			if err == nil {
+				_, err = fmt.Fprintf(w, "%10d", record)
+			}
+			return err
+		},
+	}
+}
+
+func open(t *testing.T, dir string, running []uint64, limits Limits, b *bucket) (*Store, *Job) {
+	t.Helper()
+	s, err := Open(dir, running, limits, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = s.Close(true) })
+	j, err := s.NewJob(7, b.source())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s, j
+}
+
+func run(first, count uint64) []sharding.Run { return []sharding.Run{{First: first, Count: count}} }
+
+func await(t *testing.T, c *Claim, records []sharding.Run) {
+	t.Helper()
+	if err := c.Await(records, nil, func(record uint64, err error) { t.Errorf("record %d: %v", record, err) }); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// wantOnDisk checks which records have a directory when all is at rest, and their files.
+func wantOnDisk(t *testing.T, j *Job, want ...uint64) {
+	t.Helper()
+	synctest.Wait()
+	entries, _ := os.ReadDir(j.dir)
+	var got []uint64
+	for _, e := range entries {
+		number, _, _ := strings.Cut(e.Name(), "-")
+		record, _ := strconv.ParseUint(number, 10, 64)
+		got = append(got, record)
+		if content, err := os.ReadFile(j.Path(record)); err != nil || strings.TrimSpace(string(content)) != number {
+			t.Errorf("record %d has %q, %v", record, content, err)
+		}
+	}
+	if slices.Sort(got); !slices.Equal(got, want) {
+		t.Errorf("on disk are %v, want %v", got, want)
+	}
+}
+
+func TestAheadWithinLimits(t *testing.T) {
+	t.Parallel()
+	for _, limits := range []Limits{{Bytes: 35}, {Objects: 3}} {
+		synctest.Test(t, func(t *testing.T) {
+			b := &bucket{}
+			_, j := open(t, t.TempDir(), nil, limits, b)
+			c := j.Claim(run(0, 7))
+			j.Expect(run(7, 3))
+			wantOnDisk(t, j, 0, 1, 2)
+			await(t, c, run(0, 2))
+			wantOnDisk(t, j, 0, 1, 2, 3, 4)
+			c.Release(run(0, 2))
+			await(t, c, run(2, 4)) // more than the limit
+			wantOnDisk(t, j, 2, 3, 4, 5, 6, 7, 8)
+			c.Close()
+			wantOnDisk(t, j, 7, 8, 9)
+			c = j.Claim(run(7, 1))
+			j.Expect(run(8, 1)) // another worker has got record 9
+			wantOnDisk(t, j, 7, 8)
+			c.Close()
+			j.Expect(nil)
+			if wantOnDisk(t, j); b.downloads != 10 {
+				t.Errorf("%d downloads of 10 objects", b.downloads)
+			}
+		})
+	}
+}
+
+func TestRecordComesBack(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		_, j := open(t, t.TempDir(), nil, Limits{}, &bucket{})
+		for range 50 {
+			j.Claim(run(0, 2)).Close()
+		}
+		first, second := j.Claim(run(0, 2)), j.Claim(run(1, 1))
+		await(t, first, run(0, 2))
+		if err := os.WriteFile(j.Path(0)+".out", nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		first.Close()
+		wantOnDisk(t, j, 1)
+		second.Close()
+		wantOnDisk(t, j)
+	})
+}
+
+func TestErrors(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		denied := errors.New("access denied")
+		b := &bucket{errs: map[uint64]error{1: remote.ErrVanished, 2: remote.ErrChanged, 4: denied}, hangs: 5}
+		_, j := open(t, t.TempDir(), nil, Limits{}, b)
+		c := j.Claim(run(0, 6))
+		var failed []uint64
+		fail := func(record uint64, _ error) { failed = append(failed, record) }
+		if err := c.Await(run(0, 4), nil, fail); err != nil || !slices.Equal(failed, []uint64{1, 2}) {
+			t.Errorf("failed: %v, %v", failed, err)
+		}
+		if err := c.Await(run(4, 1), nil, fail); !errors.Is(err, denied) {
+			t.Errorf("got %v", err)
+		}
+		b.mu.Lock()
+		clear(b.errs)
+		b.mu.Unlock()
+		await(t, c, run(4, 1))
+		stop := make(chan struct{})
+		close(stop)
+		if err := c.Await(run(5, 1), stop, fail); !errors.Is(err, ErrStopped) {
+			t.Errorf("got %v", err)
+		}
+		if err := j.Close(); err != nil {
+			t.Error(err)
+		}
+		c.Close()
+		wantOnDisk(t, j)
+	})
+}
+
+func TestAfterACrash(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		s, j := open(t, dir, nil, Limits{}, &bucket{})
+		await(t, j.Claim(run(0, 2)), run(0, 2))
+		path := j.Path(0)
+		if err := s.Close(true); err != nil {
+			t.Fatal(err)
+		}
+		s, j = open(t, dir, []uint64{7}, Limits{}, &bucket{}) // its task still runs
+		if wantOnDisk(t, j, 0, 1); j.Path(0) != path {
+			t.Errorf("%s has become %s", path, j.Path(0))
+		}
+		await(t, j.Claim(run(1, 1)), run(1, 1))
+		if err := s.Close(true); err != nil {
+			t.Fatal(err)
+		}
+		_, j = open(t, dir, nil, Limits{}, &bucket{})
+		if wantOnDisk(t, j); j.Path(0) == path || filepath.Base(path) != "a b.jpg" {
+			t.Errorf("the paths are %s and %s", path, j.Path(0))
+		}
+	})
+}
+
+func TestFileName(t *testing.T) {
+	t.Parallel()
+	for key, want := range map[string]string{
+		"a/../../猫 1.tar.gz":              "猫 1.tar.gz",
+		"a/..":                            "_..",
+		"a/":                              "_",
+		"a\nb\x00.jpg":                    "a_b_.jpg",
+		strings.Repeat("é", 200) + ".jpg": strings.Repeat("é", 125) + ".jpg",
+	} {
+		if got := fileName("s3://data/" + key); got != want {
+			t.Errorf("%q: got %q, want %q", key, got, want)
+		}
+	}
+}
