@@ -45,7 +45,7 @@ func List(ctx context.Context, pattern string) ([]Object, error) {
 	}
 	c := clientOf(ctx)
 	var objects []Object
-	if strings.ContainsAny(key, wildcards+"{") {
+	if strings.ContainsAny(key, wildcards) {
 		objects, err = findMatches(ctx, c, bucket, key)
 	} else {
 		objects, err = findKey(ctx, c, bucket, key)
@@ -110,21 +110,26 @@ func findMatches(ctx context.Context, c *Client, bucket, text string) ([]Object,
 		}
 		return nil, err
 	}
-	var objects []Object
+	var objects, withBraces []Object
 	var other string // a key that does not match
 	err = listPrefix(ctx, c, bucket, p.prefix, p.flat, func(o Object) bool {
-		switch {
+		switch expanded, verbatim := p.match(o.Key); {
 		case o.Key == text:
-			objects = []Object{o}
+			objects, withBraces = []Object{o}, nil
 			return false
 		case o.Size == 0 && strings.HasSuffix(o.Key, "_$folder$"), strings.HasSuffix(o.Key, "/"):
-		case p.match(o.Key):
+		case verbatim:
+			withBraces = append(withBraces, o)
+		case expanded:
 			objects = append(objects, o)
 		case other == "":
 			other = o.Key
 		}
-		return len(objects) <= maxObjects
+		return max(len(objects), len(withBraces)) <= maxObjects
 	})
+	if len(withBraces) > 0 && len(objects) <= maxObjects {
+		objects = withBraces // as for files, braces are text if something matches that way
+	}
 	switch {
 	case err != nil:
 		return nil, err

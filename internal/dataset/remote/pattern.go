@@ -12,7 +12,7 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
-const wildcards = `*?[\`
+const wildcards = `*?[\{`
 
 // keyPattern matches keys as a glob matches paths: `*`, `?` and `[a-z]` within an element, `**` for any
 // number of elements, `{a,b}` for either. Wildcards match no leading dot.
@@ -23,6 +23,8 @@ type keyPattern struct {
 	flat bool
 	// alternatives are the elements of each pattern that the braces expand to.
 	alternatives [][]string
+	// verbatim are the elements with braces as text; nil: there are no braces to expand.
+	verbatim []string
 }
 
 func parsePattern(text string) (*keyPattern, error) {
@@ -31,7 +33,7 @@ func parsePattern(text string) (*keyPattern, error) {
 		return nil, err
 	}
 	p := &keyPattern{prefix: text}
-	if i := strings.IndexAny(text, wildcards+"{"); i >= 0 {
+	if i := strings.IndexAny(text, wildcards); i >= 0 {
 		p.prefix = text[:i]
 	}
 	rest := text[len(p.prefix):]
@@ -50,12 +52,17 @@ func parsePattern(text string) (*keyPattern, error) {
 		}
 		p.alternatives = append(p.alternatives, elements)
 	}
+	if len(expanded) > 1 {
+		p.verbatim = strings.Split(text, "/")
+	}
 	return p, nil
 }
 
-func (p *keyPattern) match(key string) bool {
+// match reports whether a key matches with the braces expanded, and with them as text.
+func (p *keyPattern) match(key string) (expanded, verbatim bool) {
 	names := strings.Split(key, "/")
-	return slices.ContainsFunc(p.alternatives, func(elements []string) bool { return matchElements(elements, names) })
+	return slices.ContainsFunc(p.alternatives, func(elements []string) bool { return matchElements(elements, names) }),
+		p.verbatim != nil && matchElements(p.verbatim, names)
 }
 
 // matchElements keeps the set of positions in the pattern that the names so far lead to. Backtracking
