@@ -201,6 +201,25 @@ func TestPlanLeaseSize(t *testing.T) {
 	}
 }
 
+// TestPlanLeaseSizeForObjects: a worker knows each slot's next task, whose objects it fetches meanwhile, but
+// does not hold one of the last.
+func TestPlanLeaseSizeForObjects(t *testing.T) {
+	t.Parallel()
+	for size, want := range map[uint64]uint64{100: 4, 3: 1} {
+		c := newCluster(t, Options{})
+		c.node("a", 2)
+		c.job(size, &volleyv1.JobSpec{
+			Space: &volleyv1.Space{Kind: &volleyv1.Space_Map{Map: &volleyv1.Map{Over: "s3://bucket/*", Format: volleyv1.MapFormat_MAP_FORMAT_FILES}}},
+		})
+		c.plan(false)
+		c.finish("a", 1, 0, 2, time.Minute)
+		c.plan(false)
+		if l := c.st.Lease(c.st.Job(1).Leases()[0]); l.Remaining() != want || l.Slots() > 2 {
+			t.Errorf("of %d tasks a lease has %d in %d slots, want %d in at most 2", size, l.Remaining(), l.Slots(), want)
+		}
+	}
+}
+
 // TestPlanTopUp: a lease is added to when half of its backlog is used, not
 // before.
 func TestPlanTopUp(t *testing.T) {
