@@ -12,10 +12,12 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/internal/dataset"
+	"github.com/volley-batch/volley/internal/dataset/remote"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -148,6 +150,7 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 			return nil, err
 		}
 	}
+	l.loadCredentials(ctx, root)
 	if l.report.failed() {
 		return nil, l.report.error()
 	}
@@ -289,6 +292,25 @@ func (l *loader) loadVariables(root *node) {
 	for i, s := range l.Spec.GetSecrets() {
 		s.Value, _ = l.lookupVariable(root.get("secrets").items[i], indexPath("secrets", i), "or read it without echo: read -rs "+s.Name+" && export "+s.Name)
 	}
+}
+
+// loadCredentials adds the secret for `map.credentials: submitter`.
+func (l *loader) loadCredentials(ctx context.Context, root *node) {
+	const path = "map.credentials"
+	n := root.get("map").get("credentials")
+	if n == nil || n.text != "submitter" || !remote.IsURL(l.Spec.GetSpace().GetMap().GetOver()) || l.report.failed() {
+		return
+	}
+	value, expires, err := remote.ExportCredentials(ctx)
+	if err != nil {
+		l.report.errorf(n, path, "", "%s: %v", path, err)
+		return
+	}
+	if !expires.IsZero() {
+		l.report.warn(n.diag(path, "your credentials expire at "+expires.Local().Format(time.DateTime)+", and tasks after that fail",
+			"submit the job again then, or give the workers credentials of their own"))
+	}
+	l.Spec.Secrets = append(l.Spec.Secrets, &volleyv1.Secret{Name: remote.CredentialsSecret, Value: value})
 }
 
 func (l *loader) lookupVariable(n *node, path, or string) (string, bool) {

@@ -50,6 +50,13 @@ var mapFields = []field[*volleyv1.Map]{
 		read: func(d *decoder, n *node, path string, m *volleyv1.Map) { m.Encoding, _ = d.text(n, path) },
 	},
 	{
+		key: "credentials", typ: "worker | submitter", def: "worker",
+		doc: "Whose AWS credentials and endpoint a worker reads `s3://` data with. submitter: those of this shell, stored encrypted like `secrets`. Tasks get neither.", example: "credentials: worker",
+		read: func(d *decoder, n *node, path string, _ *volleyv1.Map) {
+			oneOf(d, n, path, false, []string{"worker", "submitter"}, []bool{false, true}) // see loadCredentials
+		},
+	},
+	{
 		key: "serve", typ: "true | false | lines", def: "false",
 		doc: "The command is a warm program: it is started once for each slot, and handles many records. true: it takes records and gives rows on `VOLLEY_SOCKET`. lines: it reads one JSON object a line from standard input, and prints one for each.", example: "serve: true",
 		read: func(d *decoder, n *node, path string, m *volleyv1.Map) {

@@ -4,10 +4,14 @@ package executor
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
+	"github.com/volley-batch/volley/internal/dataset/remote"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/runner"
 )
@@ -29,14 +33,19 @@ type Job struct {
 	// coordinator sends them to the next agent again.
 	secretsKnown chan struct{}     // closed when secrets is set
 	secrets      map[string]string // written once
+	s3           *remote.Client    // has the submitter's credentials; nil: the job has none
 }
 
 // NewJob returns the job that m describes, without its secrets.
 func NewJob(m *volleyv1.WorkerJob) *Job {
-	return &Job{
+	j := &Job{
 		Number: m.GetJob(), ID: m.GetJobId(), Spec: m.GetSpec(), Size: m.GetSize(),
 		isArray: m.GetSpec().GetSpace() != nil, secretsKnown: make(chan struct{}),
 	}
+	if slices.ContainsFunc(j.Spec.GetSecrets(), func(v *volleyv1.Secret) bool { return v.GetName() == remote.CredentialsSecret }) {
+		j.s3 = remote.NewClient(j.s3Credentials)
+	}
+	return j
 }
 
 // SetSecrets stores the secrets of m. Only the first call counts; calls must not overlap.
@@ -66,6 +75,9 @@ func (j *Job) addSecrets(env *runner.EnvBuilder, t *Task) error {
 		return ErrStoppedBeforeStart
 	}
 	for _, v := range list {
+		if v.GetName() == remote.CredentialsSecret {
+			continue
+		}
 		value, ok := j.secrets[v.GetName()]
 		if !ok {
 			return fmt.Errorf("secret %s: the coordinator can no longer decrypt it; submit the job again", v.GetName())
@@ -73,6 +85,29 @@ func (j *Job) addSecrets(env *runner.EnvBuilder, t *Task) error {
 		env.Set(v.GetName(), value)
 	}
 	return nil
+}
+
+// withCredentials returns a context in which S3 is read with the submitter's credentials, if the job has
+// them, and else with the worker's.
+func (j *Job) withCredentials(ctx context.Context) context.Context {
+	if j.s3 == nil {
+		return ctx
+	}
+	return remote.WithClient(ctx, j.s3)
+}
+
+// s3Credentials returns the submitter's credentials. It blocks as addSecrets does.
+func (j *Job) s3Credentials(ctx context.Context) (string, error) {
+	select {
+	case <-j.secretsKnown:
+	case <-ctx.Done():
+		return "", ctx.Err()
+	}
+	value, ok := j.secrets[remote.CredentialsSecret]
+	if !ok {
+		return "", errors.New("the coordinator can no longer decrypt the submitter's credentials; submit the job again")
+	}
+	return value, nil
 }
 
 // Grace returns the time between SIGTERM and SIGKILL for the tasks of a job.
