@@ -55,6 +55,10 @@
 // arrives changed. Where that cannot be had, ParseShellTemplate refuses the
 // place, or Append the value.
 //
+// The columns of a table may have any names. Templates and variables know them
+// by their aliases (ColumnAliases), which package jobfile puts into the braces;
+// a Point has both.
+//
 // # Expressions
 //
 // `exclude` and `when` compare parameters: == != < <= > >=, in and not in

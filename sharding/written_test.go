@@ -29,11 +29,12 @@ func TestWrittenNumbers(t *testing.T) {
 		{number(-1.5, "-1.50"), "-1.50", "-1.50", StringValue("-1.50")},
 		{integer(7, "007"), "007", "7", StringValue("007")},
 		{integer(7, "7"), "7", "7", IntValue(7)},
+		{number(1500, "1.5e3"), "1.5e3", "1.5e3", IntValue(1500)},
 		// Not the number, or no number at all.
 		{number(3.1, "3.20"), "3.1", "3.1", FloatValue(3.1)},
 		{integer(1, "$(id)"), "1", "1", IntValue(1)},
 		{number(1.5, "01.5"), "01.5", "1.5", StringValue("01.5")},
-		{number(1000, "1e3"), "1000", "1000", IntValue(1000)},
+		{number(1000, "1_000"), "1000", "1000", IntValue(1000)},
 	} {
 		if got := tt.v.String(); got != tt.text || string(tt.v.AppendText(nil)) != tt.text {
 			t.Errorf("%s is %q", tt.text, got)

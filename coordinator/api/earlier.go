@@ -177,6 +177,32 @@ func withWritten(spec *volleyv1.JobSpec, texts map[paramNumber]*volleyv1.Value) 
 	return spec, changed
 }
 
+// withCellsAsWritten gives the cells of an earlier sweep from a file the spelling
+// that the same cells have in the next. Older clients sent 2, 0.0001 and true for
+// 2.0, 1e-4 and True, and those points of an unchanged file would run again.
+func withCellsAsWritten(spec, next *volleyv1.JobSpec) (*volleyv1.JobSpec, bool) {
+	before, now := spec.GetSpace().GetSweep(), next.GetSpace().GetSweep()
+	if before.GetSampler() != volleyv1.Sampler_SAMPLER_FILE || now.GetSampler() != volleyv1.Sampler_SAMPLER_FILE ||
+		!slices.Equal(before.GetTable().GetColumns(), now.GetTable().GetColumns()) {
+		return spec, false
+	}
+	changed, cells := false, before.GetTable().GetCells()
+	for i, cell := range now.GetTable().GetCells() {
+		if i == len(cells) {
+			break
+		}
+		if cell.GetText() == "" || cell.GetInTextColumn() || cells[i].GetText() != "" || cells[i].GetInTextColumn() ||
+			sharding.ValueOf(cells[i]).Canonical() != sharding.ValueOf(cell).Canonical() {
+			continue
+		}
+		if !changed {
+			spec, changed = proto.CloneOf(spec), true
+		}
+		spec.GetSpace().GetSweep().GetTable().Cells[i] = cell
+	}
+	return spec, changed
+}
+
 // eachValue calls f with all values that a sweep lists.
 func eachValue(s *volleyv1.Sweep, f func(param string, v **volleyv1.Value)) {
 	for _, p := range s.GetParams() {

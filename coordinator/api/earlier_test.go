@@ -3,6 +3,7 @@
 package api
 
 import (
+	"slices"
 	"testing"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -83,5 +84,33 @@ func TestWithWritten(t *testing.T) {
 		if c.was.GetSpace().GetSweep().GetParams()[0].GetChoices().GetValues()[0].GetText() != text {
 			t.Errorf("%s: the stored spec was changed", name)
 		}
+	}
+}
+
+func TestWithCellsAsWritten(t *testing.T) {
+	t.Parallel()
+	file := func(cells ...*volleyv1.Value) *volleyv1.JobSpec {
+		sweep := &volleyv1.Sweep{Sampler: volleyv1.Sampler_SAMPLER_FILE, Table: &volleyv1.Table{Columns: []string{"x"}, Cells: cells}}
+		return &volleyv1.JobSpec{Space: &volleyv1.Space{Kind: &volleyv1.Space_Sweep{Sweep: sweep}}}
+	}
+	cell := func(v sharding.Value, text string, inText bool) *volleyv1.Value {
+		p := v.Proto()
+		p.Text, p.InTextColumn = text, inText
+		return p
+	}
+	small, yes, phone := sharding.FloatValue(1e-4), sharding.BoolValue(true), sharding.IntValue(49)
+	before := file(small.Proto(), yes.Proto(), phone.Proto(), small.Proto())
+	next := file(cell(small, "1e-4", false), cell(yes, "True", false), cell(phone, "+49", true), cell(sharding.FloatValue(2), "2.0", false), yes.Proto())
+	spec, changed := withCellsAsWritten(before, next)
+	var got []string
+	for _, v := range spec.GetSpace().GetSweep().GetTable().GetCells() {
+		got = append(got, sharding.ValueOf(v).String())
+	}
+	// 49 was a misreading of +49, and the last cell has changed.
+	if want := []string{"1e-4", "True", "49", "0.0001"}; !changed || !slices.Equal(got, want) {
+		t.Errorf("%q, %v; want %q", got, changed, want)
+	}
+	if text := before.GetSpace().GetSweep().GetTable().GetCells()[0].GetText(); text != "" {
+		t.Errorf("the stored spec has changed to %q", text)
 	}
 }

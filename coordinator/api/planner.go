@@ -103,8 +103,9 @@ func (pl *planner) loadEarlierWork(ctx context.Context, now *comparison, out *pl
 			next = j.spec
 		}
 		spec, written := withWritten(j.spec, texts)
+		spec, cells := withCellsAsWritten(spec, now.spec)
 		j.spec, j.adjusted = withOpened(spec, next)
-		j.adjusted = j.adjusted || written
+		j.adjusted = j.adjusted || written || cells
 	}
 	out.response.PreviousJobId = formatID(jobs[0].id)
 	if i := slices.IndexFunc(jobs, func(j *earlierJob) bool { return j.live }); i >= 0 {

@@ -41,9 +41,11 @@ func templateNamesOf(spec *volleyv1.JobSpec, p *points) templateNames {
 		return n
 	}
 	n.isMap = true
-	n.shared = hasManyRecords(m.GetShard()) || m.GetShard().GetTargetMs() > 0 || m.GetServe()
+	n.shared = sharding.HasManyRecords(m.GetShard()) || m.GetServe()
 	if d := m.GetData(); d != nil {
-		n.params, n.open = d.GetColumns(), d.GetOpenColumns()
+		// Templates name columns by their aliases. Columns that have none cannot be used.
+		n.params, _ = sharding.ColumnAliases(d.GetColumns())
+		n.open = d.GetOpenColumns()
 		return n
 	}
 	list, closed := p.manifest.Params()
@@ -58,8 +60,7 @@ func checkPlaceholders(spec *volleyv1.JobSpec, p *points) error {
 	upper := map[string]string{}
 	for _, name := range known.params {
 		u := strings.ToUpper(name)
-		// Keys of JSON records that differ in case may be those of different records.
-		if other, ok := upper[u]; ok && dataOf(spec) == nil {
+		if other, ok := upper[u]; ok {
 			return invalid("the parameters %q and %q differ only in case: both would be VOLLEY_PARAM_%s; rename one of them", clip(other), clip(name), clip(u))
 		}
 		upper[u] = name

@@ -17,10 +17,11 @@ type Diagnostic struct {
 	// names (a table of points, an input).
 	File string
 	// Line and Column count from 1, Column in characters. Line 0: the
-	// diagnostic is about the file as a whole.
+	// diagnostic is about the file as a whole. Column 0: about a row of a table,
+	// without Length and Source.
 	Line, Column int
 	// Length is the number of characters marked from Column on, at least 1 when
-	// Line is set.
+	// Column is set.
 	Length int
 	// Path is the key, such as `sweep.params.lr.log[1]`. Empty for syntax
 	// errors.
@@ -29,7 +30,7 @@ type Diagnostic struct {
 	Message string
 	// Hint says what to do. May be empty.
 	Hint string
-	// Source is the text of the line without its newline, if Line is set.
+	// Source is the text of the line without its newline, if Column is set.
 	Source string
 }
 
@@ -39,6 +40,9 @@ func (d Diagnostic) String() string {
 	if d.Line == 0 {
 		return fmt.Sprintf("%s: %s", d.File, d.Message)
 	}
+	if d.Column == 0 {
+		return fmt.Sprintf("%s:%d: %s", d.File, d.Line, d.Message)
+	}
 	return fmt.Sprintf("%s:%d:%d: %s", d.File, d.Line, d.Column, d.Message)
 }
 
@@ -47,7 +51,7 @@ func (d Diagnostic) String() string {
 func (d Diagnostic) Format(colour bool) string {
 	var b strings.Builder
 	b.WriteString(paint(colour, bold, d.String()))
-	if d.Line > 0 {
+	if d.Column > 0 {
 		src, pad, mark := excerpt(d.Source, d.Column, d.Length)
 		num := fmt.Sprintf("%4d", d.Line)
 		fmt.Fprintf(&b, "\n%s | %s", num, src)

@@ -3,6 +3,7 @@
 package jobfile
 
 import (
+	"bytes"
 	"errors"
 	"os"
 	"path/filepath"
@@ -10,6 +11,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
+	"github.com/volley-batch/volley/internal/table"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -75,22 +77,19 @@ func FuzzTable(f *testing.F) {
 	f.Add([]byte(`{"lr": 1, "opt": null}`), true)
 	f.Add([]byte("{\"lr\": 1\n}"), true)
 	f.Fuzz(func(t *testing.T, text []byte, jsonl bool) {
-		tf := newTableFile(t.Context(), "t", text)
-		var d *Diagnostic
+		name := "t.csv"
 		if jsonl {
-			d = tf.readJSONL()
-		} else {
-			d = tf.readCSV(',')
+			name = "t.jsonl"
 		}
-		if d != nil {
-			if d.Message == "" || !utf8.ValidString(d.Format(false)) {
-				t.Errorf("%+v", d)
+		points, err := readPointsFile(t.Context(), table.Source{Name: name, Data: bytes.NewReader(text), Size: int64(len(text))}, table.Options{})
+		if err != nil {
+			if err.Error() == "" || !utf8.ValidString(err.Error()) {
+				t.Errorf("%q", err)
 			}
 			return
 		}
-		table := tf.build.table()
-		if n := len(tf.build.rows) * len(table.Columns); len(table.Cells) != n {
-			t.Errorf("%d cells in %d rows of %d columns", len(table.Cells), len(tf.build.rows), len(table.Columns))
+		if len(points.Cells)%max(len(points.Columns), 1) != 0 {
+			t.Errorf("%d cells in rows of %d columns", len(points.Cells), len(points.Columns))
 		}
 	})
 }

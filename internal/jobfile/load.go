@@ -18,6 +18,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/dataset"
 	"github.com/volley-batch/volley/internal/dataset/remote"
+	"github.com/volley-batch/volley/internal/table"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -209,11 +210,11 @@ func (l *loader) loadSpace(ctx context.Context, root *node) error {
 		if k.Sweep.GetSampler() != volleyv1.Sampler_SAMPLER_FILE {
 			return nil
 		}
-		table, err := l.readTable(ctx, root)
-		if err != nil || table == nil {
+		points, err := l.readTable(ctx, root)
+		if err != nil || points == nil {
 			return err
 		}
-		k.Sweep.Table = table
+		k.Sweep.Table = points
 		l.size = checkSweep(l.report, l.Spec, root, k.Sweep)
 	case *volleyv1.Space_Map:
 		return l.loadMap(ctx, root, k.Map)
@@ -336,17 +337,9 @@ func (l *loader) readTable(ctx context.Context, root *node) (*volleyv1.Table, er
 	if !filepath.IsAbs(file) {
 		abs, name = filepath.Join(l.dir, file), filepath.Join(filepath.Dir(l.Name), file)
 	}
-	t := newTableFile(ctx, name, nil)
-	var read func() *Diagnostic
-	switch ext := strings.ToLower(filepath.Ext(abs)); ext {
-	case ".csv":
-		read = func() *Diagnostic { return t.readCSV(',') }
-	case ".tsv", ".tab":
-		read = func() *Diagnostic { return t.readCSV('\t') }
-	case ".jsonl", ".ndjson":
-		read = t.readJSONL
-	default:
-		l.report.errorf(n, path, "use .csv, .tsv, .jsonl or .ndjson", "%s: %s has an unsupported table format", path, n.describe())
+	options := tableOptions(root.get("sweep"))
+	if options.Format == table.Auto && options.Delimiter == "" && table.DetectFormat(abs) == table.Auto {
+		l.report.errorf(n, path, "call it .csv, .tsv, .jsonl, .json or .parquet, or add `format: csv`", "%s: the name %s does not say its format", path, n.describe())
 		return nil, nil
 	}
 	info, err := os.Stat(abs)
@@ -365,31 +358,25 @@ func (l *loader) readTable(ctx context.Context, root *node) (*volleyv1.Table, er
 		l.report.errorf(n, path, "", "%s: %s is not a regular file", path, clip(n.text, 200))
 		return nil, nil
 	case info.Size() > maxTableBytes:
-		l.report.errorf(n, path, "use `map: {over: …}` for data sets", "%s: %s has %d MiB; a table of points may have at most %d MiB", path, clip(n.text, 200), info.Size()>>20, maxTableBytes>>20)
+		l.report.errorf(n, path, useMap, "%s: %s has %d MiB; a table of points may have at most %d MiB", path, clip(n.text, 200), info.Size()>>20, maxTableBytes>>20)
 		return nil, nil
 	}
-	if t.text, err = os.ReadFile(abs); err != nil {
+	data, err := os.ReadFile(abs)
+	var points *volleyv1.Table
+	if err == nil {
+		points, err = readPointsFile(ctx, table.Source{Name: name, Data: bytes.NewReader(data), Size: int64(len(data))}, options)
+	}
+	switch e, inTable := errors.AsType[*table.Error](err); {
+	case ctx.Err() != nil:
+		return nil, ctx.Err()
+	case inTable:
+		l.report.add(Diagnostic{File: name, Line: int(e.Line), Path: path, Message: e.Msg, Hint: e.Hint})
+	case err != nil:
 		l.report.errorf(n, path, "", "%s: %s: %s", path, clip(n.text, 200), errorReason(err))
-		return nil, nil
-	}
-	t.text = bytes.TrimPrefix(t.text, []byte("\uFEFF"))
-	diag := read()
-	if err := ctx.Err(); err != nil {
-		return nil, err
-	}
-	if diag == nil && len(t.build.rows) == 0 {
+	case len(points.GetCells()) == 0:
 		l.report.errorf(n, path, "", "%s: %s has no rows: an empty sweep does nothing", path, clip(n.text, 200))
-		return nil, nil
+	default:
+		return points, nil
 	}
-	if diag == nil {
-		if msg, bad := tooManyCells(len(t.build.rows), len(t.build.columns)); bad {
-			diag = t.diag(0, 0, msg, "")
-		}
-	}
-	if diag != nil {
-		diag.Path = path
-		l.report.add(*diag)
-		return nil, nil
-	}
-	return t.build.table(), nil
+	return nil, nil
 }

@@ -4,7 +4,10 @@ package jobfile
 
 import (
 	"math"
+	"slices"
+	"strings"
 
+	"github.com/volley-batch/volley/internal/table"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -49,13 +52,48 @@ var sweepFields = []field[*volleyv1.Sweep]{
 		read: func(d *decoder, n *node, path string, s *volleyv1.Sweep) { s.Exclude = d.expression(n, path) },
 	},
 	{
-		key: "file", typ: "path", doc: "For file: a table in CSV (.csv, .tsv) or JSON lines (.jsonl, .ndjson), one point in each row, at most 1,000,000 rows. It is read at submit.", example: "file: points.csv",
+		key: "file", typ: "path", doc: "For file: a table (.csv, .tsv, .jsonl, .json or .parquet, also with .gz or .zst), one point in each row, at most 1,000,000 rows and 256 columns. It is read at submit.", example: "file: points.csv",
 		read: func(d *decoder, n *node, path string, _ *volleyv1.Sweep) {
 			if s, ok := d.text(n, path); ok && s == "" {
 				d.errorf(n, path, "", "%s is empty", path)
 			}
 		},
 	},
+	{
+		key: "format", typ: strings.Join(tableFormatWords, " | "), def: "auto", doc: "For file: its format. auto decides by the file name.", example: "format: csv",
+		read: func(d *decoder, n *node, path string, _ *volleyv1.Sweep) {
+			oneOf(d, n, path, false, tableFormatWords, tableFormats)
+		},
+	},
+	{
+		key: "delimiter", typ: "character", def: "detected", doc: "For file: what separates the cells of a CSV file.", example: `delimiter: ";"`,
+		read: func(d *decoder, n *node, path string, _ *volleyv1.Sweep) { d.text(n, path) },
+	},
+	{
+		key: "encoding", typ: "name", def: "detected", doc: "For file: the encoding of its text, if that is not UTF-8.", example: "encoding: windows-1252",
+		read: func(d *decoder, n *node, path string, _ *volleyv1.Sweep) { d.text(n, path) },
+	},
+}
+
+var (
+	tableFormatWords = []string{"auto", "lines", "csv", "tsv", "jsonl", "json", "parquet"}
+	tableFormats     = []table.Format{table.Auto, table.Lines, table.CSV, table.TSV, table.JSONLines, table.JSON, table.Parquet}
+)
+
+// tableOptions returns what a valid `sweep` says about its file. The spec has
+// the rows only.
+func tableOptions(sweep *node) table.Options {
+	var o table.Options
+	if n := sweep.get("format"); n != nil {
+		o.Format = tableFormats[slices.Index(tableFormatWords, n.text)]
+	}
+	if n := sweep.get("delimiter"); n != nil {
+		o.Delimiter = n.text
+	}
+	if n := sweep.get("encoding"); n != nil {
+		o.Encoding = n.text
+	}
+	return o
 }
 
 func readSweep(d *decoder, n *node, path string, s jobSpec) {
@@ -79,6 +117,11 @@ func readSweep(d *decoder, n *node, path string, s jobSpec) {
 	need := func(key, hint string) {
 		if n.entry(key) == nil {
 			d.errorf(n, path, hint, "%s has no %s, which `sampler: %s` needs", path, key, word)
+		}
+	}
+	if sw.Sampler != volleyv1.Sampler_SAMPLER_FILE && n.get("file") == nil {
+		for _, key := range []string{"format", "delimiter", "encoding"} {
+			refuse(key, "it describes the table of `sampler: file`; a parameter belongs under `params`")
 		}
 	}
 	points := n.get("points")

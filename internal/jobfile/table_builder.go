@@ -39,16 +39,19 @@ func (t *tableBuilder) column(name string) (int, bool) {
 
 func (t *tableBuilder) set(row int, name string, v *volleyv1.Value) bool {
 	c, ok := t.column(name)
-	if !ok {
-		return false
+	if ok {
+		t.setCell(row, c, v)
 	}
+	return ok
+}
+
+func (t *tableBuilder) setCell(row, c int, v *volleyv1.Value) {
 	r := t.rows[row]
 	for len(r) <= c {
 		r = append(r, nil)
 	}
 	r[c] = v
 	t.rows[row] = r
-	return true
 }
 
 func (t *tableBuilder) table() *volleyv1.Table {

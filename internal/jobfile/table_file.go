@@ -5,295 +5,212 @@ package jobfile
 import (
 	"bytes"
 	"context"
-	"encoding/csv"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"slices"
+	"strconv"
 	"strings"
-	"unicode/utf8"
 
+	"github.com/volley-batch/volley/internal/table"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
 
 const (
 	// MaxTableRows is the largest number of points of a `sampler: file`.
-	MaxTableRows  = 1_000_000
+	MaxTableRows = 1_000_000
+	// maxTableBytes bounds the file, and its values after decompression.
 	maxTableBytes = 64 << 20
+	// maxInterned bounds the cells that are remembered, in all columns.
+	maxInterned = 1 << 16
+
+	useMap = "use `map: {over: …}` for data sets"
 )
 
 // tableFile reads the points of a `sampler: file`. It stops at the first error,
 // because a generated file often repeats it in every row.
 type tableFile struct {
-	ctx   context.Context //nolint:containedctx // lives for one file
-	name  string
-	text  []byte
-	build tableBuilder
-	// values interns cells, so that a million rows of three choices do not
-	// allocate three million protobuf messages.
-	values map[string]*volleyv1.Value
+	name   string
+	reader *table.Reader
+	build  tableBuilder
+	bytes  int // of all values so far
+	// interned shares the values of equal cells, so that a million rows of three
+	// choices do not allocate three million protobuf messages.
+	interned map[columnCell]*volleyv1.Value
+	kinds    [sharding.MaxParams]cellKinds // of a CSV file, by column
+	// lastRow is the last row, from 1, that has the column.
+	lastRow [sharding.MaxParams]int
 }
 
-func newTableFile(ctx context.Context, name string, text []byte) *tableFile {
-	return &tableFile{ctx: ctx, name: name, text: text, values: map[string]*volleyv1.Value{}}
+type columnCell struct {
+	column int
+	kind   table.Kind
+	text   string
 }
 
-// diag is a diagnostic in the table; col counts bytes from 1.
-func (t *tableFile) diag(line, col int, msg, hint string) *Diagnostic {
-	if line == 0 {
-		return &Diagnostic{File: t.name, Message: msg, Hint: hint}
+// readPointsFile returns the rows of a file, which may be none. An error is a
+// *table.Error or that of ctx.
+func readPointsFile(ctx context.Context, src table.Source, o table.Options) (*volleyv1.Table, error) {
+	r, err := table.Open(src, o)
+	if err != nil {
+		return nil, err
 	}
-	text := ""
-	for i, l := 1, t.text; ; i++ {
-		head, tail, more := bytes.Cut(l, []byte("\n"))
-		if i == line {
-			text = strings.ToValidUTF8(strings.TrimSuffix(string(head), "\r"), "\uFFFD")
-			break
-		}
-		if !more {
-			break
-		}
-		l = tail
+	defer func() { _ = r.Close() }() // opened for reading
+	t := &tableFile{name: src.Name, reader: r, interned: map[columnCell]*volleyv1.Value{}}
+	if err := t.addHeader(); err != nil {
+		return nil, err
 	}
-	col = min(max(col, 1), len(text)+1)
-	d := newSource(t.name, text).diag(1, utf8.RuneCountInString(text[:col-1])+1, 1, "", msg, hint)
-	d.Line = line
-	return &d
-}
-
-func (t *tableFile) full() bool { return len(t.build.rows) >= MaxTableRows }
-
-var tooManyRows = fmt.Sprintf("more than %d rows", MaxTableRows)
-
-func (t *tableFile) readCSV(comma rune) *Diagnostic {
-	r := csv.NewReader(bytes.NewReader(t.text))
-	r.Comma = comma
-	r.ReuseRecord = true
-	r.FieldsPerRecord = -1 // counted here, for a better message
-	var header []string
+	var fields []table.Field
 	for {
-		rec, err := r.Read()
+		record, err := r.Next()
 		if errors.Is(err, io.EOF) {
-			if header == nil {
-				return t.diag(0, 0, "the table is empty", "its first line names the parameters")
-			}
-			return nil
+			return t.finish()
 		}
 		if err != nil {
-			if pe, ok := errors.AsType[*csv.ParseError](err); ok {
-				return t.diag(pe.Line, pe.Column, pe.Err.Error(), "put a field that contains quotes in quotes, and double each quote in it")
-			}
-			return t.diag(0, 0, err.Error(), "")
+			return nil, err
 		}
-		if header == nil {
-			header = append([]string{}, rec...)
-			for i, name := range header {
-				line, col := r.FieldPos(i)
-				header[i] = strings.TrimSpace(name)
-				if d := t.addColumn(header[i], line, col); d != nil {
-					return d
-				}
-				if len(t.build.columns) != i+1 {
-					return t.diag(line, col, fmt.Sprintf("duplicate column %q", clip(header[i], 60)), "")
-				}
-			}
-			continue
+		if len(t.build.rows)%1024 == 0 && ctx.Err() != nil {
+			return nil, ctx.Err()
 		}
-		line, col := r.FieldPos(0)
-		if len(rec) != len(header) {
-			return t.diag(line, col, fmt.Sprintf("this row has %d fields, the header has %d", len(rec), len(header)), "")
+		if fields, err = r.Dialect().Fields(fields[:0], record); err != nil {
+			return nil, t.errorf("", "%s", err)
 		}
-		if t.full() {
-			return t.diag(line, col, tooManyRows, "use `map: {over: …}` for data sets")
-		}
-		if len(t.build.rows)%1024 == 0 && t.ctx.Err() != nil {
-			return nil
-		}
-		row := t.build.addRow()
-		for i, cell := range rec {
-			v, msg := t.cell(cell)
-			if msg != "" {
-				line, col := r.FieldPos(i)
-				return t.diag(line, col, fmt.Sprintf("%s: %s", header[i], msg), "")
-			}
-			if v != nil {
-				t.build.set(row, header[i], v)
-			}
+		if err := t.addRow(fields); err != nil {
+			return nil, err
 		}
 	}
 }
 
-// cell reads a field of a CSV as the same text in a job file would be read;
-// an empty one is absent.
-func (t *tableFile) cell(s string) (v *volleyv1.Value, msg string) {
-	if v, ok := t.values[s]; ok {
-		return v, ""
-	}
-	if !utf8.ValidString(s) || strings.IndexByte(s, 0) >= 0 {
-		return nil, "invalid UTF-8"
-	}
-	var n node
-	n.resolve(strings.TrimSpace(s))
-	if n.kind == kindString {
-		n.text = s
-	} else if n.kind != kindNull {
-		n.text = strings.TrimSpace(s)
-	}
-	if v, msg = plainValue(&n); msg == "" {
-		if v != nil {
-			v.Text = tableNumber(v.Text)
-		}
-		t.intern(s, v)
-	}
-	return v, msg
+// errorf returns an error in the line that was read last.
+func (t *tableFile) errorf(hint, format string, args ...any) error {
+	return &table.Error{Name: t.name, Line: t.reader.Line(), Msg: fmt.Sprintf(format, args...), Hint: hint}
 }
 
-// tableNumber drops the spelling of 2.0, so that it is passed as 2: programs
-// write integer columns that way when a cell is missing.
-func tableNumber(written string) string {
-	if _, frac, _ := strings.Cut(written, "."); frac != "" && strings.Trim(frac, "0") == "" {
-		return ""
-	}
-	return written
+// isDelimited reports whether the file is CSV or TSV, whose cells have no types.
+func (t *tableFile) isDelimited() bool {
+	f := t.reader.Dialect().Format
+	return f == table.CSV || f == table.TSV
 }
 
-func (t *tableFile) intern(s string, v *volleyv1.Value) {
-	const most = 1 << 16
-	if len(t.values) < most {
-		t.values[strings.Clone(s)] = v
+// addHeader adds the columns of a CSV or TSV file, in which several may have no name.
+func (t *tableFile) addHeader() error {
+	if !t.isDelimited() {
+		return nil
 	}
-}
-
-// plainValue converts a scalar that does not come from YAML. The string is an
-// error message.
-func plainValue(n *node) (*volleyv1.Value, string) {
-	if n.kind == kindNull {
-		return nil, ""
+	for _, name := range t.reader.Columns() {
+		t.build.columns = append(t.build.columns, strings.TrimSpace(name))
 	}
-	n.src = newSource("", "")
-	var d decoder
-	v, ok := d.value(n, "")
-	if !ok {
-		return nil, strings.TrimPrefix(d.errors[0].Message, ": ")
+	if len(t.build.columns) > sharding.MaxParams {
+		return t.errorf(useMap, "more than %d columns", sharding.MaxParams)
 	}
-	return v, ""
-}
-
-func (t *tableFile) addColumn(name string, line, col int) *Diagnostic {
-	switch {
-	case !sharding.ValidName(name) || len(name) > maxName:
-		return t.diag(line, col, fmt.Sprintf("%q is not a valid parameter name", clip(name, 60)), "use a letter or '_', then letters, digits and '_'")
-	case slices.Contains(reservedNames, name):
-		return t.diag(line, col, fmt.Sprintf("{%s} is reserved and cannot be a parameter", name), "choose another name")
-	}
-	if _, ok := t.build.column(name); !ok {
-		return t.diag(line, col, fmt.Sprintf("more than %d columns", sharding.MaxParams), "")
+	if _, err := sharding.ColumnAliases(t.build.columns); err != nil {
+		return t.errorf("", "%s", err)
 	}
 	return nil
 }
 
-// readJSONL reads one JSON object in each line; its keys are the parameters.
-func (t *tableFile) readJSONL() *Diagnostic {
-	rest := t.text
-	for line := 1; len(rest) > 0; line++ {
-		var text []byte
-		text, rest, _ = bytes.Cut(rest, []byte("\n"))
-		if len(bytes.TrimSpace(text)) == 0 {
-			continue
+func (t *tableFile) addRow(fields []table.Field) error {
+	if len(t.build.rows) == MaxTableRows {
+		return t.errorf(useMap, "more than %d rows", MaxTableRows)
+	}
+	row, delimited := t.build.addRow(), t.isDelimited()
+	for column, f := range fields {
+		if !delimited {
+			var ok bool
+			if column, ok = t.build.column(f.Name); !ok {
+				return t.errorf(useMap, "more than %d columns", sharding.MaxParams)
+			}
+			if t.lastRow[column] == row+1 {
+				return t.errorf("", "duplicate key %q", clip(f.Name, 60))
+			}
+			t.lastRow[column] = row + 1
 		}
-		if t.full() {
-			return t.diag(line, 1, tooManyRows, "use `map: {over: …}` for data sets")
+		if t.bytes += len(f.Value); t.bytes > maxTableBytes {
+			return t.errorf(useMap, "the values have more than %d MiB", maxTableBytes>>20)
 		}
-		if line%1024 == 1 && t.ctx.Err() != nil {
-			return nil
+		if bytes.IndexByte(f.Value, 0) >= 0 {
+			return t.errorf("arguments and variables cannot contain one", "%s: text contains a NUL byte", clip(f.Name, 60))
 		}
-		if d := t.readObject(text, line); d != nil {
-			return d
-		}
+		t.build.setCell(row, column, t.value(column, f, delimited))
+	}
+	if msg, bad := tooManyCells(len(t.build.rows), len(t.build.columns)); bad {
+		return t.errorf(useMap, "%s", msg)
 	}
 	return nil
 }
 
-func (t *tableFile) readObject(text []byte, line int) *Diagnostic {
-	const want = `write one object per line, such as {"lr": 0.1}`
-	if !utf8.Valid(text) {
-		return t.diag(line, 1, "invalid UTF-8", "")
+// value converts a field; nil is an absent cell.
+func (t *tableFile) value(column int, f table.Field, delimited bool) *volleyv1.Value {
+	if v, ok := t.interned[columnCell{column, f.Kind, string(f.Value)}]; ok {
+		return v
 	}
-	// Validate the whole line first: the offsets in the token reader's errors
-	// are not relative to the line.
-	if err := json.Unmarshal(text, new(json.RawMessage)); err != nil {
-		col := len(text)
-		if se, ok := errors.AsType[*json.SyntaxError](err); ok {
-			col = int(se.Offset)
-		}
-		return t.diag(line, col, "invalid JSON: "+err.Error(), want)
+	text := string(f.Value)
+	var v *volleyv1.Value
+	if delimited {
+		var kind cellKinds
+		v, kind = cellValue(text)
+		t.kinds[column] |= kind
+	} else {
+		v = typedValue(f.Kind, text)
 	}
-	dec := json.NewDecoder(bytes.NewReader(text))
-	dec.UseNumber()
-	if start, err := dec.Token(); err != nil || start != json.Delim('{') {
-		return t.diag(line, 1, "this is not a JSON object", want)
+	if len(t.interned) < maxInterned {
+		t.interned[columnCell{column, f.Kind, text}] = v
 	}
-	row, seen := t.build.addRow(), map[string]bool{}
-	for dec.More() {
-		keyAt := nextToken(text, int(dec.InputOffset()))
-		tok, err := dec.Token()
-		if err != nil {
-			return t.diag(line, keyAt+1, err.Error(), want)
-		}
-		key, _ := tok.(string) // keys are always strings
-		if d := t.addColumn(key, line, keyAt+1); d != nil {
-			return d
-		}
-		if seen[key] {
-			return t.diag(line, keyAt+1, fmt.Sprintf("duplicate key %q", clip(key, 60)), "")
-		}
-		seen[key] = true
-		valueAt := nextToken(text, int(dec.InputOffset()))
-		if tok, err = dec.Token(); err != nil {
-			return t.diag(line, valueAt+1, err.Error(), want)
-		}
-		v, msg := jsonValue(tok)
-		if msg != "" {
-			return t.diag(line, valueAt+1, fmt.Sprintf("%s: %s", key, msg), "")
-		}
-		if v != nil {
-			t.build.set(row, key, v)
-		}
-	}
-	return nil
+	return v
 }
 
-// nextToken skips the white space and punctuation between two tokens.
-func nextToken(text []byte, at int) int {
-	for at < len(text) && bytes.IndexByte([]byte(" \t\r,:"), text[at]) >= 0 {
-		at++
+func (t *tableFile) finish() (*volleyv1.Table, error) {
+	if t.isDelimited() {
+		for _, row := range t.build.rows {
+			for column, v := range row {
+				row[column] = t.kinds[column].inColumn(v)
+			}
+		}
 	}
-	return at
+	out := t.build.table()
+	aliases, err := sharding.ColumnAliases(out.Columns)
+	if err != nil {
+		return nil, &table.Error{Name: t.name, Msg: err.Error()}
+	}
+	if !slices.Equal(aliases, out.Columns) {
+		out.Headers, out.Columns = out.Columns, aliases
+	}
+	return out, nil
 }
 
-func jsonValue(tok json.Token) (*volleyv1.Value, string) {
-	switch v := tok.(type) {
-	case nil:
-		return nil, ""
-	case bool:
-		return &volleyv1.Value{Kind: &volleyv1.Value_BoolValue{BoolValue: v}}, ""
-	case string:
-		if strings.IndexByte(v, 0) >= 0 {
-			return nil, "text contains a NUL byte"
-		}
-		return &volleyv1.Value{Kind: &volleyv1.Value_StringValue{StringValue: v}}, ""
-	case json.Number:
-		if n, err := v.Int64(); err == nil {
-			return &volleyv1.Value{Kind: &volleyv1.Value_IntValue{IntValue: n}}, "" // JSON has no 007
-		}
-		f, err := v.Float64()
-		if err != nil || math.IsInf(f, 0) || isInteger(strings.TrimPrefix(v.String(), "-"), 10) {
-			return nil, fmt.Sprintf("%s does not fit in 64 bits", clip(v.String(), 60))
-		}
-		return &volleyv1.Value{Kind: &volleyv1.Value_DoubleValue{DoubleValue: f}, Text: tableNumber(sharding.WrittenNumber(v.String()))}, ""
+// typedValue converts a field of JSON or Parquet; nil for null.
+func typedValue(kind table.Kind, text string) *volleyv1.Value {
+	switch kind {
+	case table.Null:
+		return nil
+	case table.Bool:
+		return sharding.BoolValue(text == "true").Proto()
+	case table.Nested:
+		return sharding.JSONValue(text).Proto()
+	case table.Number:
+		return jsonNumber(text)
+	case table.Text:
 	}
-	return nil, "a value must be a number, text, true or false, not a list or an object"
+	return sharding.StringValue(text).Proto()
+}
+
+func jsonNumber(text string) *volleyv1.Value {
+	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
+		return sharding.IntValue(n).Proto()
+	}
+	digits := strings.TrimPrefix(text, "-")
+	if !isFloat(digits) && !isInteger(digits, 10) {
+		return sharding.StringValue(text).Proto() // NaN or Infinity
+	}
+	f, err := strconv.ParseFloat(text, 64)
+	if err != nil || isInteger(digits, 10) {
+		return sharding.JSONValue(text).Proto() // beyond 64 bits: no digit is lost
+	}
+	v := sharding.FloatValue(f).Proto()
+	// 2.0 is passed as 2: programs write integer columns that way when a cell is missing.
+	if _, fraction, _ := strings.Cut(text, "."); strings.Trim(fraction, "0") != "" {
+		v.Text = sharding.WrittenNumber(text)
+	}
+	return v
 }

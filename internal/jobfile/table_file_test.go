@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/volley-batch/volley/internal/table"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -21,8 +22,21 @@ func TestTable(t *testing.T) {
 		want       []string
 	}{
 		"types": {
-			"p.csv", "a,b,c,d\n1,1e-4,true,x y\n0x10,.5,False,\"q \"\"r\"\"\"\n",
-			[]string{`{"a":1,"b":0.0001,"c":true,"d":"x y"}`, `{"a":16,"b":0.5,"c":false,"d":"q \"r\""}`},
+			"p.csv", "a,b,c,d\n1,1e-4,true,x y\n16,2.0,False,\"q \"\"r\"\"\"\n",
+			[]string{`{"a":1,"b":1e-4,"c":true,"d":"x y"}`, `{"a":16,"b":2.0,"c":false,"d":"q \"r\""}`},
+		},
+		"labels": {
+			"p.csv", "a;b;c;d;e\n007;1.10;12,50;+49;99999999999999999999\n8;1.9;13;1;2\n",
+			[]string{`{"a":"007","b":"1.10","c":"12,50","d":"+49","e":"99999999999999999999"}`, `{"a":"8","b":"1.9","c":"13","d":"1","e":"2"}`},
+		},
+		"words and null": {"p.csv", "a,b,c\n5,1,Ann\nauto,NULL,Null\n", []string{`{"a":5,"b":1,"c":"Ann"}`, `{"a":"auto","c":"Null"}`}},
+		"names": {
+			"p.csv", ",a,unit price,index,size,名前,住所,\n0,1,2,3,4,5,6,7\n",
+			[]string{`{"_1":0,"a":1,"unit price":2,"unit_price":2,"index":3,"index_":3,"size":4,"名前":5,"住所":6,"_8":7}`},
+		},
+		"json list": {
+			"p.json", `[{"a": [1, "x"], "b": {"c": null}, "d": "007", "e": 9223372036854775808}]`,
+			[]string{`{"a":[1,"x"],"b":{"c":null},"d":"007","e":9223372036854775808}`},
 		},
 		"absent":           {"p.csv", "a,b\n1,\n,2\n", []string{`{"a":1}`, `{"b":2}`}},
 		"spaces":           {"p.csv", "a, b\n 1, text \n", []string{`{"a":1,"b":" text "}`}},
@@ -73,28 +87,12 @@ func TestTableRefuses(t *testing.T) {
 		columns[i] = fmt.Sprintf("c%d", i)
 	}
 	for name, c := range map[string]struct{ file, text, want string }{
-		"empty":           {"p.csv", "", "p.csv: the table is empty"},
-		"quote":           {"p.csv", "a\nx\"y\n", "p.csv:2:2: bare \""},
-		"open quote":      {"p.csv", "a,b\n1,\"x\n", "p.csv:2:5: extraneous or missing \""},
-		"few fields":      {"p.csv", "a,b\n1,2\n\n3\n", "p.csv:4:1: this row has 1 fields, the header has 2"},
-		"number":          {"p.csv", "a,é\n", `p.csv:1:3: "é" is not a valid parameter name`},
-		"reserved":        {"p.csv", "a,index\n", "p.csv:1:3: {index} is reserved"},
-		"large":           {"p.csv", "a,b\n1,99999999999999999999\n", "p.csv:2:3: b: 99999999999999999999 does not fit"},
-		"infinite":        {"p.csv", "a,b\né,1e999\n", "p.csv:2:3: b: 1e999 is not a finite number"},
-		"not text":        {"p.csv", "a\n\xff\n", "p.csv:2:1: a: invalid UTF-8"},
-		"columns":         {"p.csv", strings.Join(columns, ",") + "\n", "more than 256 columns"},
-		"json text":       {"p.jsonl", "{\"a\": 1}\n[1]\n", "p.jsonl:2:1: this is not a JSON object"},
-		"json two":        {"p.jsonl", `{"a": 1} {"a": 2}`, "p.jsonl:1:10: invalid JSON"},
-		"json key":        {"p.jsonl", `{"é": 1, "a b": 2}`, `p.jsonl:1:2: "é" is not`},
-		"json twice":      {"p.jsonl", `{"a": 1, "a": 2}`, `p.jsonl:1:10: duplicate key "a"`},
-		"json number":     {"p.jsonl", `{"a": 9223372036854775808}`, "p.jsonl:1:7: a: 9223372036854775808 does not fit"},
-		"json float":      {"p.jsonl", `{"a": 1e999}`, "p.jsonl:1:7: a: 1e999 does not fit"},
-		"json bad":        {"p.jsonl", `{"a": nope}`, "p.jsonl:1:8: invalid JSON"},
-		"json comma":      {"p.jsonl", `{"a": 1,}`, "p.jsonl:1:9: invalid JSON"},
-		"json not text":   {"p.jsonl", "{\"a\": \"\xff\"}", "p.jsonl:1:1: invalid UTF-8"},
-		"json zero":       {"p.jsonl", `{"a": "\u0000"}`, "p.jsonl:1:7: a: text contains a NUL byte"},
-		"json cut":        {"p.jsonl", `{"a": `, "p.jsonl:1:6: invalid JSON: unexpected end"},
-		"json cut string": {"p.jsonl", `{"a": "x`, "p.jsonl:1:8: invalid JSON: unexpected end"},
+		"empty":       {"p.csv", "", "p.csv"},
+		"many fields": {"p.csv", "a,b\n1,2\n\n3,4,5\n", "p.csv:4: "},
+		"twice":       {"p.csv", "a,b, a\n1,2,3\n", `p.csv:1: columns 1 and 3 have the same name "a"`},
+		"columns":     {"p.csv", strings.Join(columns, ",") + "\n", "more than 256 columns"},
+		"json twice":  {"p.jsonl", `{"a": 1, "a": 2}`, `p.jsonl:1: `},
+		"json zero":   {"p.jsonl", `{"a": "\u0000"}`, "p.jsonl:1: a: text contains a NUL byte"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -109,15 +107,64 @@ func TestTableRefuses(t *testing.T) {
 
 func TestTableLimits(t *testing.T) {
 	t.Parallel()
-	tf := newTableFile(t.Context(), "t.csv", []byte("a\n"+strings.Repeat("1\n", MaxTableRows)))
-	if d := tf.readCSV(','); d != nil {
-		t.Fatalf("%d rows: %v", MaxTableRows, d)
-	}
-	tf = newTableFile(t.Context(), "t.csv", []byte("a\n"+strings.Repeat("1\n", MaxTableRows+1)))
-	if d := tf.readCSV(','); d == nil || d.Line != MaxTableRows+2 || d.Message != tooManyRows {
-		t.Errorf("%d rows: %v", MaxTableRows+1, d)
+	text := "a\n" + strings.Repeat("1\n", MaxTableRows+1)
+	_, err := readPointsFile(t.Context(), table.Source{Name: "t.csv", Data: strings.NewReader(text), Size: int64(len(text))}, table.Options{})
+	if want := "t.csv:1000002: more than 1000000 rows"; err == nil || !strings.HasPrefix(err.Error(), want) {
+		t.Errorf("%v, want %s", err, want)
 	}
 	if msg, bad := tooManyCells(1_000_000, 100); !bad || !strings.Contains(msg, "1000000 rows of 100 columns") {
 		t.Errorf("10^8 cells: %q, %v", msg, bad)
+	}
+}
+
+// commandsOf loads a sweep over the file p.csv and returns its first word after the program for each point.
+func commandsOf(t *testing.T, text, word, keys string) []string {
+	t.Helper()
+	dir := tree(t, map[string]string{"p.csv": text, "job.yaml": "command: [prog, '" + word + "']\nsweep: {sampler: file, file: p.csv, " + keys + "}"})
+	l, err := Load(t.Context(), filepath.Join(dir, "job.yaml"), Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	space, err := sharding.NewSpace(l.Spec.GetSpace().GetSweep())
+	if err != nil {
+		t.Fatal(err)
+	}
+	template, err := sharding.ParseTemplate(l.Spec.GetCommand()[1])
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, p := range space.Points(0) {
+		b, err := template.AppendPoint(nil, p, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		got = append(got, string(b))
+	}
+	return got
+}
+
+func TestTableCellsInCommands(t *testing.T) {
+	t.Parallel()
+	const rows = "id,size,on\n007,1e-4,True\n8,2.0,False\n0x10,3,true\n"
+	for name, c := range map[string]struct {
+		text, word, keys string
+		want             []string
+	}{
+		"as written":         {rows, "{id} {size_} {on}", "", []string{"007 1e-4 True", "8 2.0 False", "0x10 3 true"}},
+		"text as a number":   {rows, "{id}", "exclude: id > 7", []string{"007"}},
+		"text as text":       {rows, "{id}", `exclude: 'id == "007" or id startsWith "0x"'`, []string{"8"}},
+		"booleans":           {rows, "{id}", "exclude: on == true", []string{"8"}},
+		"name of a built-in": {rows, "{id}", "exclude: size >= 2", []string{"007"}},
+		"delimiter":          {"a,b|c\n1,2|3\n", "{a,b}", "delimiter: '|'", []string{"1,2"}},
+		"encoding":           {"caf\xe9\n\x80\n", "{café}", "encoding: windows-1252", []string{"€"}},
+		"format":             {`{"a": [1, 2]}`, "{a}", "format: jsonl", []string{"[1,2]"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			if diff := cmp.Diff(c.want, commandsOf(t, c.text, c.word, c.keys)); diff != "" {
+				t.Errorf("(-want +got)\n%s", diff)
+			}
+		})
 	}
 }

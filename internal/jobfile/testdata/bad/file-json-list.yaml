@@ -1,4 +1,0 @@
-command: [prog, "{lr}"]
-sweep:
-  sampler: file
-  file: points.jsonl
