@@ -44,7 +44,7 @@ func TestFindFiles(t *testing.T) {
 		"a.jpg": "", "b.jpg": "", "c.png": "", ".hidden.jpg": "",
 		"x/d.jpg": "", "x/y/e.jpg": "", "x/y/x/f.jpg": "", ".git/g.jpg": "",
 		"[odd]/h[1].txt": "", "sub.jpg/inner.txt": "",
-		"q1.csv": "", "q2.csv": "", "qa.csv": "",
+		"q1.csv": "", "q2.csv": "", "qa.csv": "", "{x,y}/i.txt": "",
 	})
 	must := func(err error) {
 		if err != nil {
@@ -75,6 +75,11 @@ func TestFindFiles(t *testing.T) {
 		{"x/../c.p*", []string{"c.png"}},
 		{filepath.Join(dir, "c.*"), []string{"c.png"}},
 		{"c.png", []string{"c.png"}},
+		{"*.{png,jpg,gif}", []string{"a.jpg", "b.jpg", "c.png"}},
+		{"{x/y,x}/{*,d*}.jpg", []string{"x/d.jpg", "x/link.jpg", "x/y/e.jpg"}},
+		{"{**/f,q{1,a}}.*", []string{"q1.csv", "qa.csv", "x/y/x/f.jpg"}},
+		{"q{1,2}.csv", []string{"q1.csv", "q2.csv"}},
+		{"{x,y}/*.txt", []string{"{x,y}/i.txt"}}, // files match with the braces as text
 	}
 	for _, tt := range tests {
 		t.Run(tt.over, func(t *testing.T) {
@@ -120,6 +125,9 @@ func TestFindFilesErrors(t *testing.T) {
 		"images":                      `write "images/*" for its files`,
 		"images/*.png":                "dead.png",
 		"**.jpg":                      "whole path element",
+		"{images,other}/*.jpg":        "no such directory: " + dir + "/other",
+		"images/{cat,dog}.jpg":        "no such file: " + dir + "/images/dog.jpg",
+		strings.Repeat("{a,b}", 60):   "more than 1024 patterns",
 		"[a":                          "unclosed",
 		"s3://bucket/x/":              "object stores",
 		"a\x00b":                      "not a path",

@@ -64,47 +64,39 @@ func Build(ctx context.Context, dir string, m *volleyv1.Map, o BuildOptions) (_ 
 	if err != nil {
 		return nil, err
 	}
-	format, err := chooseFormat(m, pattern)
+	options, isTable, err := tableOptions(m, pattern)
 	if err != nil {
 		return nil, err
 	}
 	if b.blobs, err = newBlobFile(); err != nil {
 		return nil, err
 	}
-	if err := b.build(format); err != nil {
+	if err := b.build(options, isTable); err != nil {
 		if ctx.Err() != nil {
 			err = fmt.Errorf("read %s: %w", m.GetOver(), context.Cause(ctx))
 		}
 		return nil, errors.Join(err, b.blobs.f.Close())
 	}
 	m.Data, m.Format = b.data, volleyv1.MapFormat_MAP_FORMAT_FILES
-	if format != table.Auto {
+	if isTable {
 		m.Format = mapFormats[b.index.dialects[0].Format]
 	}
 	return &Built{data: b.data, blobs: b.blobs}, nil
 }
 
-// chooseFormat returns the format of the tables, or table.Auto if the files are the records.
-func chooseFormat(m *volleyv1.Map, pattern bool) (table.Format, error) {
-	said := table.Format(slices.Index(mapFormats[:], m.GetFormat()))
-	switch named := table.DetectFormat(m.GetOver()); {
-	case m.GetFormat() == volleyv1.MapFormat_MAP_FORMAT_FILES, said == table.Auto && pattern:
-		for _, key := range [...][2]string{{"map.delimiter", m.GetDelimiter()}, {"map.encoding", m.GetEncoding()}} {
-			if key[1] != "" {
-				return 0, &sharding.Error{Path: key[0], Value: key[1], Msg: "each file is a record, and is not read as a table; add `format: csv` for the rows of all files", Offset: -1}
-			}
-		}
-		return table.Auto, nil
-	case said < 0:
-		return 0, &sharding.Error{Path: "map.format", Value: strconv.Itoa(int(m.GetFormat())), Msg: "unknown format; use lines, csv, tsv, jsonl, json, parquet or files", Offset: -1}
-	case said != table.Auto:
-		return said, nil
-	case named != table.Auto:
-		return named, nil
-	case m.GetDelimiter() != "":
-		return table.CSV, nil
+// tableOptions says how the files are read. isTable is false if they are the records.
+func tableOptions(m *volleyv1.Map, pattern bool) (o table.Options, isTable bool, err error) {
+	o = table.Options{Format: table.Format(slices.Index(mapFormats[:], m.GetFormat())), Delimiter: m.GetDelimiter(), Encoding: m.GetEncoding()}
+	const noTable = "each file is a record, and is not read as a table; write `format: csv` for the rows of all files"
+	switch isTable = m.GetFormat() != volleyv1.MapFormat_MAP_FORMAT_FILES && (o.Format != table.Auto || !pattern); {
+	case isTable && o.Format < 0:
+		err = &sharding.Error{Path: "map.format", Value: strconv.Itoa(int(m.GetFormat())), Msg: "unknown format; use lines, csv, tsv, jsonl, json, parquet or files", Offset: -1}
+	case !isTable && o.Delimiter != "":
+		err = &sharding.Error{Path: "map.delimiter", Value: o.Delimiter, Msg: noTable, Offset: -1}
+	case !isTable && o.Encoding != "":
+		err = &sharding.Error{Path: "map.encoding", Value: o.Encoding, Msg: noTable, Offset: -1}
 	}
-	return table.Lines, nil
+	return o, isTable, err
 }
 
 // builder holds what one call of Build has found so far.
@@ -150,15 +142,15 @@ func (b *builder) list() (pattern bool, err error) {
 	return pattern, err
 }
 
-func (b *builder) build(format table.Format) (err error) {
+func (b *builder) build(options table.Options, isTable bool) (err error) {
 	b.index.bucketURL = b.at.bucketURL
 	if b.m.GetShard().GetBytes() > 0 {
 		b.bySize = NewShardCutter(b.m, 0, &b.layout)
 	}
-	if format == table.Auto {
-		err = b.addFiles()
+	if isTable {
+		err = (&tableScanner{builder: b, options: options}).scanAll()
 	} else {
-		err = (&tableScanner{builder: b, format: format}).scanAll()
+		err = b.addFiles()
 	}
 	if err != nil {
 		return err

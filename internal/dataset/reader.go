@@ -209,8 +209,8 @@ func (r *Reader) Describe(record uint64) string {
 	case s.isFiles():
 		return s.at.label(s.index.files.at(int(record)))
 	}
-	if _, err := r.cursor.read(record); err == nil && r.cursor.line() > 0 {
-		return fmt.Sprintf("%s:%d", r.cursor.label, r.cursor.line())
+	if _, err := r.cursor.read(record); err == nil {
+		return fmt.Sprintf("%s:%d", r.cursor.label, r.cursor.r.Line())
 	}
 	file := s.index.fileOf(record)
 	return fmt.Sprintf("%s, record %d", s.at.label(s.index.files.at(file)), record-s.index.tables[file].first+1)

@@ -30,9 +30,8 @@ type recordHasher struct {
 	dialect   table.Dialect
 	delimiter byte
 	buf       []byte
-	prefix    int // bytes of buf that all records share
-	// fields are those of the last record, if it was an object.
-	fields []table.Field
+	prefix    int           // bytes of buf that all records share
+	fields    []table.Field // scratch
 }
 
 // reset prepares for the records of another file.
@@ -79,6 +78,9 @@ func (h *recordHasher) identity(record []byte) (id uint64, err error) {
 		for _, f := range h.fields {
 			b = appendText(append(appendText(b, f.Name), byte(f.Kind)), f.Value)
 		}
+	}
+	for b[0] == hashedRow && len(b) > h.prefix && b[len(b)-1] == ',' { // spreadsheets pad rows with empty cells
+		b = b[:len(b)-1]
 	}
 	h.buf = b
 	return identityOf(b), nil

@@ -3,6 +3,7 @@
 package dataset
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -56,7 +57,7 @@ func (l location) open(ctx context.Context, f listedFile) (remote.ReaderAtCloser
 		return remote.OpenObject(ctx, remote.Object{URL: l.label(f), Key: f.name, ETag: f.etag, Size: f.size, Modified: time.Unix(0, f.modTime)})
 	}
 	if err := l.check(f); err != nil { // first: a named pipe in its place would block Open
-		return nil, err
+		return nil, cmp.Or(sharding.NotOnThisNode(l.path(f)), err)
 	}
 	file, err := os.Open(l.path(f))
 	if err != nil {

@@ -26,8 +26,6 @@ type tableCursor struct {
 
 	next uint64 // the record that r reads next
 	last []byte // record next-1, or nil
-	// lineShift, added to r.Line, is the line of last.
-	lineShift int64
 }
 
 func (c *tableCursor) close() error {
@@ -87,7 +85,7 @@ func (c *tableCursor) seek(record uint64) error {
 	}
 	c.next = m.record
 	err := c.advance()
-	c.lineShift = m.line - c.r.Line()
+	c.r.SetLine(m.line)
 	return err
 }
 
@@ -96,7 +94,7 @@ func (c *tableCursor) open(file int) error {
 	s := c.set
 	f := s.index.files.at(file)
 	c.file, c.label = s.index.tables[file], s.at.label(f)
-	c.dialect, c.next, c.lineShift = s.index.dialects[c.file.dialect], c.file.first, 0
+	c.dialect, c.next = s.index.dialects[c.file.dialect], c.file.first
 	src := table.Source{Name: c.label, Size: f.size}
 	if c.file.copy > 0 {
 		blob, closeBlob, err := openBlob(c.ctx, s.blobs, s.data.GetCopies()[c.file.copy-1])
@@ -118,12 +116,4 @@ func (c *tableCursor) open(file int) error {
 	}
 	c.r = r
 	return nil
-}
-
-// line is that of the record that was read last; 0 if it is not known.
-func (c *tableCursor) line() int64 {
-	if c.r.Line() == 0 {
-		return 0
-	}
-	return c.r.Line() + c.lineShift
 }

@@ -3,6 +3,7 @@
 package dataset
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -18,7 +19,7 @@ const maxCopies = 64
 // tableScanner reads all records of the tables of a data set, for Build.
 type tableScanner struct {
 	*builder
-	format table.Format
+	options table.Options
 
 	pieces pieceWriter
 	marks  markList
@@ -26,7 +27,11 @@ type tableScanner struct {
 	keys   keySet
 	// dialects are the numbers of those in the index, by their encoded form.
 	dialects map[string]int
-	// headerFrom is the first file with a header, which gave data.Columns.
+	// The name and the format of the first file with records.
+	first  string
+	format table.Format
+	// header is the first row of the first file that has one. It gave data.Columns.
+	header     []byte
 	headerFrom string
 }
 
@@ -56,7 +61,7 @@ func (s *tableScanner) scanAll() error {
 	case s.data.GetRecords() > 0:
 	case s.found.n > 1:
 		return overError(over, "no records: all %d files are empty", s.found.n)
-	case s.headerFrom != "" && isDelimited(s.format):
+	case s.header != nil:
 		return overError(over, "no records: the file has a header and no rows")
 	default:
 		return overError(over, "no records: the file is empty")
@@ -113,20 +118,26 @@ func (s *tableScanner) scanFile(f listedFile, copied copiedFile) error {
 		defer func() { _ = content.Close() }() // opened for reading
 		src.Data = content
 	}
-	r, err := table.Open(src, table.Options{Format: s.format, Delimiter: s.m.GetDelimiter(), Encoding: s.m.GetEncoding()})
+	r, err := table.Open(src, s.options)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = r.Close() }() // opened for reading
-	if err := s.checkHeader(src.Name, r.Columns()); err != nil {
-		return err
-	}
 	t := tableFile{first: s.data.GetRecords(), copy: copied.copy, offset: copied.offset}
 	if err := s.scanRecords(src.Name, r); err != nil {
 		return err
 	}
+	if err := s.addColumns(src.Name, r); err != nil {
+		return err
+	}
 	if t.records = s.data.GetRecords() - t.first; t.records == 0 {
 		return nil
+	}
+	switch format := r.Dialect().Format; {
+	case s.first == "":
+		s.first, s.format = src.Name, format
+	case hasObjects(format) != hasObjects(s.format):
+		return &table.Error{Name: src.Name, Msg: fmt.Sprintf("its format is %s, and that of %s is %s", format, s.first, s.format)}
 	}
 	encoded := string(r.Dialect().Append(nil))
 	var known bool
@@ -139,29 +150,41 @@ func (s *tableScanner) scanFile(f listedFile, copied copiedFile) error {
 	return nil
 }
 
-// checkHeader compares the columns of a file with those of the first. An empty file has none.
-func (s *tableScanner) checkHeader(name string, columns []string) error {
-	want := s.data.GetColumns()
+// addColumns adds the keys of a file that is read to its end, or compares its columns with those of the
+// first. An empty file has none.
+func (s *tableScanner) addColumns(name string, r *table.Reader) error {
+	d, columns, want := r.Dialect(), r.Columns(), s.data.GetColumns()
 	switch {
-	case hasObjects(s.format), len(columns) == 0, slices.Equal(columns, want):
+	case d.Format == table.Parquet:
+		s.keys.add(columns, true)
+		return nil
+	case hasObjects(d.Format):
+		s.keys.add(r.Keys())
+		return nil
+	case len(columns) == 0, slices.Equal(columns, want):
 		return nil
 	case s.headerFrom == "":
-		s.headerFrom, s.data.Columns = name, slices.Clone(columns)
+		s.header, s.headerFrom, s.data.Columns = d.Header(), name, slices.Clone(columns)
 		return nil
-	case len(columns) != len(want):
+	}
+	for c := range min(len(columns), len(want)) {
+		if columns[c] != want[c] {
+			return &table.Error{Name: name, Line: 1, Msg: fmt.Sprintf("column %d is %.200q, in %s it is %.200q", c+1, columns[c], s.headerFrom, want[c])}
+		}
+	}
+	if !bytes.Equal(d.Header(), s.header) {
 		return &table.Error{Name: name, Line: 1, Msg: fmt.Sprintf("%d columns, %s has %d", len(columns), s.headerFrom, len(want))}
 	}
-	c := 0
-	for columns[c] == want[c] {
-		c++
+	if len(columns) > len(want) { // one without a name has values in this file
+		s.data.Columns = slices.Clone(columns)
 	}
-	return &table.Error{Name: name, Line: 1, Msg: fmt.Sprintf("column %d is %.200q, in %s it is %.200q", c+1, columns[c], s.headerFrom, want[c])}
+	return nil
 }
 
 func (s *tableScanner) scanRecords(name string, r *table.Reader) error {
 	s.hasher.reset(r.Dialect(), r.Columns())
 	s.marks.restart()
-	objects, canSeek := hasObjects(s.format), r.CanSeek()
+	canSeek := r.CanSeek()
 	for {
 		position, marked := uint64(0), canSeek && s.marks.due()
 		if marked {
@@ -179,9 +202,6 @@ func (s *tableScanner) scanRecords(name string, r *table.Reader) error {
 		}
 		s.marks.passed(len(record))
 		id, err := s.hasher.identity(record)
-		if err == nil && objects {
-			err = s.keys.add(s.hasher.fields)
-		}
 		if err != nil {
 			return &table.Error{Name: name, Line: r.Line(), Msg: err.Error()}
 		}

@@ -16,8 +16,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/testing/protocmp"
 
+	"github.com/volley-batch/volley/internal/dataset"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
-	"github.com/volley-batch/volley/sharding"
 )
 
 var update = flag.Bool("update", false, "rewrite the .want files of testdata")
@@ -127,8 +127,10 @@ func TestGood(t *testing.T) {
 					in.ModifiedMs = 0
 				}
 			}
-			if m := spec.GetSpace().GetMap(); m != nil {
-				m.Manifest, m.ShardDigests = nil, nil // hold modification times
+			if d := spec.GetSpace().GetMap().GetData(); d != nil {
+				if d.SharedPath = strings.ReplaceAll(d.SharedPath, cwd, "$DIR"); d.SharedPath != "" {
+					d.Index, d.StatIdentities = nil, nil // hold modification times
+				}
 			}
 			head := fmt.Sprintf("# size %d, array %v\n", l.Size, l.Array)
 			for _, w := range l.Warnings {
@@ -193,8 +195,9 @@ func checkLoaded(t *testing.T, l *Loaded) {
 		t.Errorf("size %d, array %v", l.Size, l.Array)
 	}
 	if m := l.Spec.GetSpace().GetMap(); m != nil {
-		if _, err := sharding.ParseManifest(m.GetManifest()); err != nil {
-			t.Errorf("the manifest does not parse: %v", err)
+		_, named := dataset.BlobsOf(m.GetData())
+		if _, err := dataset.Open(t.Context(), l.Spec, l.Data); err != nil || len(l.Data.Blobs()) != len(named) {
+			t.Errorf("the data set has %d of %d blobs, and opens with %v", len(l.Data.Blobs()), len(named), err)
 		}
 	}
 }

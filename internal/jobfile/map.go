@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/internal/dataset/remote"
+	"github.com/volley-batch/volley/internal/table"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -42,12 +43,22 @@ var mapFields = []field[*volleyv1.Map]{
 	{
 		key: "delimiter", typ: "character", def: "detected",
 		doc: "What separates the cells of a CSV file. `tab` is a tab.", example: `delimiter: ";"`,
-		read: func(d *decoder, n *node, path string, m *volleyv1.Map) { m.Delimiter, _ = d.text(n, path) },
+		read: func(d *decoder, n *node, path string, m *volleyv1.Map) {
+			m.Delimiter, _ = d.text(n, path)
+			if _, err := table.ParseDelimiter(m.Delimiter); err != nil {
+				d.errorf(n, path, "", "%s: %v", path, err)
+			}
+		},
 	},
 	{
 		key: "encoding", typ: "name", def: "detected",
 		doc: "The encoding of a table that is not UTF-8, such as windows-1252, shift_jis or utf-16. Tasks always get UTF-8.", example: "encoding: windows-1252",
-		read: func(d *decoder, n *node, path string, m *volleyv1.Map) { m.Encoding, _ = d.text(n, path) },
+		read: func(d *decoder, n *node, path string, m *volleyv1.Map) {
+			m.Encoding, _ = d.text(n, path)
+			if err := table.CheckEncoding(m.Encoding); err != nil {
+				d.errorf(n, path, "", "%s: %v", path, err)
+			}
+		},
 	},
 	{
 		key: "credentials", typ: "worker | submitter", def: "worker",

@@ -3,7 +3,6 @@
 package jobfile
 
 import (
-	"bytes"
 	"fmt"
 	"io/fs"
 	"os"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/volley-batch/volley/internal/dataset"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -265,11 +265,18 @@ func TestSidecars(t *testing.T) {
 			files: files{"p/t.py": program, "p/in/a.jpg": "", "p/in/b.jpg": "", "p/in/a.txt": "cat", "p/in/b.txt": "cat"},
 			job:   "command: [python3, t.py, '{path}']\nmap: {over: in/*.jpg}",
 		}.make(t)
-		before := load().Spec.GetSpace().GetMap().GetShardDigests()
+		identities := func() []uint64 {
+			l := load()
+			ids, _, err := dataset.ReadPiece(t.Context(), l.Data, l.Spec.GetSpace().GetMap().GetData().GetIdentities()[0])
+			if err != nil {
+				t.Fatal(err)
+			}
+			return ids
+		}
+		before := identities()
 		writeFile(t, filepath.Join(top, "p/in/a.txt"), "horse")
-		after, n := load().Spec.GetSpace().GetMap().GetShardDigests(), sharding.DigestSize
-		if bytes.Equal(before[:n], after[:n]) == counts || !bytes.Equal(before[n:], after[n:]) {
-			t.Errorf("%s: digests %x, then %x; want the first to change: %v", program, before, after, counts)
+		if after := identities(); (before[0] == after[0]) == counts || before[1] != after[1] {
+			t.Errorf("%s: identities %x, then %x; want the first to change: %v", program, before, after, counts)
 		}
 	}
 }

@@ -129,6 +129,13 @@ func (r *Reader) Next() ([]byte, error) {
 // returns 0 if that fails.
 func (r *Reader) Line() int64 { return r.records.line() }
 
+// SetLine tells the reader what Line is, which spares it the counting after a Seek.
+func (r *Reader) SetLine(line int64) {
+	if t, ok := r.records.(*textReader); ok {
+		t.before = line - t.current - 1
+	}
+}
+
 // Mark returns the position of the next record. Marks ascend.
 func (r *Reader) Mark() uint64 { return r.records.mark() }
 

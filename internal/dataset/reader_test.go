@@ -1,0 +1,226 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package dataset
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+func newReader(t *testing.T, l loaded) *Reader {
+	t.Helper()
+	r := l.NewReader(t.Context())
+	t.Cleanup(func() { _ = r.Close() })
+	return r
+}
+
+func TestReader(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		name   string
+		files  files
+		format volleyv1.MapFormat
+		// For each record its description, point and JSON; then the name and content of a file of all.
+		want string
+	}{
+		{name: "d.txt", files: files{"d.txt": "a \"b\"\r\n\nc"}, want: `
+d.txt:1 {"line":"a \"b\""} {"line":"a \"b\""}
+d.txt:3 {"line":"c"} {"line":"c"}
+records.txt
+a "b"
+c
+`},
+		{name: "*.csv*", format: csv, files: files{"a.csv": "first name,n\n\"x\ny\",007\n", "b.csv": "", "c.csv.gz": gzipped("first name;n\n\nu,v;2\n")}, want: `
+a.csv:2 {"first name":"x\ny","n":"007"} {"first name":"x\ny","n":"007"}
+c.csv.gz:3 {"first name":"u,v","n":"2"} {"first name":"u,v","n":"2"}
+records.csv
+first name,n
+"x
+y",007
+"u,v",2
+`},
+		{name: "*.json*", format: jsonl, files: files{"a.jsonl": `{"id":1,"tags":["x"]}`, "b.json": "[\n{\"ok\": true, \"id\": null},\n{\"id\": 123456789012345678901234}]"}, want: `
+a.jsonl:1 {"id":1,"tags":["x"]} {"id":1,"tags":["x"]}
+b.json:2 {"ok":true} {"ok":true,"id":null}
+b.json:3 {"id":"123456789012345678901234"} {"id":123456789012345678901234}
+records.jsonl
+{"id":1,"tags":["x"]}
+{"ok":true,"id":null}
+{"id":123456789012345678901234}
+`},
+		{name: "in/*.{jpg,png}", files: files{"in/b.x.jpg": "", "in/a.png": "", "in/.c.jpg": "", "in/d.txt": ""}, want: `
+in/a.png {"path":"DIR/in/a.png","file":"in/a.png","stem":"a"} {"path":"DIR/in/a.png","file":"in/a.png","stem":"a"}
+in/b.x.jpg {"path":"DIR/in/b.x.jpg","file":"in/b.x.jpg","stem":"b.x"} {"path":"DIR/in/b.x.jpg","file":"in/b.x.jpg","stem":"b.x"}
+records.txt
+DIR/in/a.png
+DIR/in/b.x.jpg
+`},
+	} {
+		dir := write(t, t.TempDir(), tt.files)
+		for _, o := range []BuildOptions{{}, inPlace} {
+			l := load(t, dir, &volleyv1.Map{Over: tt.name, Format: tt.format}, o)
+			r, got := newReader(t, l), &strings.Builder{}
+			for i := range l.Records() {
+				point, err := r.Point(i)
+				must(t, err)
+				object, err := r.AppendJSON(nil, i)
+				must(t, err)
+				fmt.Fprintf(got, "\n%s %s %s", r.Describe(i), point.AppendWritten(nil), object)
+			}
+			fmt.Fprintf(got, "\n%s\n", l.RecordsName())
+			must(t, r.WriteRecords(got, []sharding.Run{{Count: 1}, {First: 1, Count: l.Records() - 1}}))
+			if diff := cmp.Diff(tt.want, strings.ReplaceAll(got.String(), dir, "DIR")); diff != "" {
+				t.Errorf("%s, %+v (-want +got)\n%s", tt.name, o, diff)
+			}
+			if _, err := r.Point(l.Records()); err == nil {
+				t.Errorf("%s: a record after the last one", tt.name)
+			}
+		}
+	}
+}
+
+func TestReaderJumps(t *testing.T) {
+	t.Parallel()
+	const perFile = 200
+	content := files{}
+	for f, name := range []string{"0.csv", "1.csv.gz", "2.csv"} {
+		text := "n,text\n"
+		for i := range perFile {
+			text += fmt.Sprintf("%d,\"two\nlines\"\n\n", f*perFile+i)
+		}
+		if content[name] = text; f == 1 {
+			content[name] = gzipped(text)
+		}
+	}
+	r := newReader(t, load(t, write(t, t.TempDir(), content), &volleyv1.Map{Over: "*", Format: csv}, inPlace))
+	for _, record := range []uint64{599, 0, 0, 199, 200, 33, 32, 31, 64, 100, 96, 399, 250, 400, 432, 598, 1} {
+		point, err := r.Point(record)
+		must(t, err)
+		n, _ := point.Get("n")
+		_, line, _ := strings.Cut(r.Describe(record), ":")
+		if n.String() != fmt.Sprint(record) || line != fmt.Sprint(2+record%perFile*3) {
+			t.Errorf("record %d is %s in line %s", record, point, line)
+		}
+	}
+}
+
+func TestMarksAreBounded(t *testing.T) {
+	t.Parallel()
+	var l markList
+	const records = 2 * maxMarks * markRecords
+	for record := range uint64(records) {
+		if l.due() {
+			l.add(mark{record: record})
+		}
+		l.passed(1)
+	}
+	last := uint64(0)
+	for _, m := range append(l.marks, mark{record: records}) {
+		if gap := m.record - last; gap > 4*markRecords || len(l.marks) >= maxMarks {
+			t.Fatalf("%d marks, with %d records before the one at %d", len(l.marks), gap, m.record)
+		}
+		last = m.record
+	}
+}
+
+func TestManyFiles(t *testing.T) {
+	t.Parallel()
+	content := files{}
+	for i := range 2*maxCopies + 1 {
+		content[fmt.Sprintf("in/%d/%03d.txt", i/50, i)] = fmt.Sprintln(i)
+	}
+	dir := write(t, t.TempDir(), content)
+	asFiles := load(t, dir, &volleyv1.Map{Over: "**/*.txt"}, BuildOptions{})
+	asLines := load(t, dir, &volleyv1.Map{Over: "**/*.txt", Format: volleyv1.MapFormat_MAP_FORMAT_LINES}, BuildOptions{})
+	if n := len(asLines.data.GetCopies()); n > maxCopies || asLines.data.GetSharedPath() != "" {
+		t.Errorf("%d copies and the shared path %q", n, asLines.data.GetSharedPath())
+	}
+	must(t, os.RemoveAll(filepath.Join(dir, "in"))) // the copies are enough
+	r := newReader(t, asLines)
+	for i := range uint64(len(content)) {
+		name := fmt.Sprintf("in/%d/%03d.txt", i/50, i)
+		want := File{Name: name, Path: filepath.Join(dir, name), Size: int64(len(content[name]))}
+		if got, _ := asFiles.File(i); got != want || !asFiles.HasFile(want.Path) || asFiles.HasFile(want.Path+"x") {
+			t.Errorf("file %d is %+v, want %+v", i, got, want)
+		}
+		if got, err := r.AppendJSON(nil, i); string(got) != fmt.Sprintf(`{"line":"%d"}`, i) {
+			t.Errorf("record %d is %s, %v", i, got, err)
+		}
+	}
+}
+
+func TestKeysThatAreData(t *testing.T) {
+	t.Parallel()
+	var text []byte
+	for i := range 5000 {
+		text = fmt.Appendf(text, "{\"id\":%d,\"key %[1]d\":true}\n", i)
+	}
+	l := load(t, write(t, t.TempDir(), files{"d.jsonl": string(text)}), &volleyv1.Map{Over: "d.jsonl"}, BuildOptions{})
+	point, err := newReader(t, l).Point(4999)
+	must(t, err)
+	if v, _ := point.Get("key_4999"); !l.data.GetOpenColumns() || l.data.GetColumns() != nil || !v.Bool() {
+		t.Errorf("open %v with %d columns, last record %s", l.data.GetOpenColumns(), len(l.data.GetColumns()), point)
+	}
+}
+
+func TestChangedLater(t *testing.T) {
+	t.Parallel()
+	dir := write(t, t.TempDir(), files{"d.txt": strings.Repeat(strings.Repeat("x", 999)+"\n", 200), "in/a": "", "in/b": "", "in/c": ""})
+	lines := load(t, dir, &volleyv1.Map{Over: "d.txt"}, inPlace)
+	opened, images := newReader(t, lines), newReader(t, load(t, dir, &volleyv1.Map{Over: "in/*"}, BuildOptions{}))
+	check := func(r *Reader, record uint64, want string) {
+		t.Helper()
+		if _, err := r.Point(record); (err == nil) != (want == "") || !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("record %d: %v, want %q", record, err, want)
+		}
+	}
+	check(opened, 0, "")
+	write(t, dir, files{"d.txt": "short\n", "in/a": "longer"})
+	must(t, os.Remove(filepath.Join(dir, "in/b")))
+	check(opened, 199, `"d.txt": the file has changed since it was listed for this job: size 6, was 200000`)
+	check(newReader(t, lines), 0, "has changed")
+	check(images, 0, `"in/a": the file has changed`)
+	check(images, 1, `"in/b": cannot be read any more`)
+	check(images, 2, "")
+	must(t, os.RemoveAll(filepath.Join(dir, "in")))
+	check(images, 2, "this node does not have the data")
+	images.SkipFileChecks()
+	check(images, 1, "")
+	must(t, os.Remove(filepath.Join(dir, "d.txt")))
+	check(newReader(t, lines), 0, "this node does not have the data")
+}
+
+// FuzzIndex: whatever parses can be used.
+func FuzzIndex(f *testing.F) {
+	dir := write(f, f.TempDir(), files{"a.csv": "x\n" + strings.Repeat("1\n", 70), "b.csv": "x\n2\n"})
+	for _, m := range []*volleyv1.Map{{Over: "*"}, {Over: "*", Format: csv}} {
+		b, err := readBlob(f.Context(), load(f, dir, m, BuildOptions{}).built, m.GetData().GetIndex(), "index")
+		must(f, err)
+		for n := range b {
+			if _, err := parseIndex(b[:n], 2); err == nil {
+				f.Errorf("%d of %d bytes are an index", n, len(b))
+			}
+		}
+		f.Add(b)
+	}
+	f.Fuzz(func(_ *testing.T, b []byte) {
+		x, err := parseIndex(b, 2)
+		if err != nil {
+			return
+		}
+		for i := range x.files.n {
+			x.files.at(i)
+		}
+		if last := x.records() - 1; len(x.tables) > 0 {
+			x.markBefore(x.fileOf(last), last)
+		}
+	})
+}
