@@ -2,10 +2,7 @@
 
 package worker
 
-import (
-	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
-	"github.com/volley-batch/volley/worker/core"
-)
+import volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 
 // adoptionSink takes the records of a task that ended while no agent ran. It is used under the state lock,
 // before anything is sent, so it never waits.
@@ -16,9 +13,7 @@ type adoptionSink struct {
 
 // ReportRecords implements executor.RecordSink.
 func (a adoptionSink) ReportRecords(r *volleyv1.RecordReport) {
-	for _, part := range core.SplitRecords(r) {
-		a.sched.core.NoteRecords(a.lease.Lease, part)
-	}
+	a.sched.core.AdoptRecords(a.lease.ID(), r)
 }
 
 // AfterSpooled implements executor.RecordSink.

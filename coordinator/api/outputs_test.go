@@ -3,7 +3,10 @@
 package api
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -14,6 +17,8 @@ import (
 	"github.com/volley-batch/volley/coordinator/dispatch/workertest"
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/rows"
+	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -31,11 +36,11 @@ func TestPackOutputs(t *testing.T) {
 	}})
 	first := c.submit(array("s", tasks))
 	c.ended(first)
-	rows := func(job string) []*volleyv1.Child {
+	results := func(job string) []*volleyv1.Child {
 		list, _ := c.results(&volleyv1.ListResultsRequest{JobId: job})
 		return list
 	}
-	before := rows(first)
+	before := results(first)
 	n, err := c.api.Outputs.Pack(c.Ctx, nil)
 	if err != nil || n < packThreshold {
 		t.Fatalf("%d bytes were moved: %v", n, err)
@@ -57,7 +62,7 @@ func TestPackOutputs(t *testing.T) {
 	if _, err := c.api.Blobs.Collect(c.Ctx, time.Now().Add(time.Hour)); err != nil {
 		t.Fatal(err)
 	}
-	if d := cmp.Diff(before, rows(first), protocmp.Transform()); d != "" {
+	if d := cmp.Diff(before, results(first), protocmp.Transform()); d != "" {
 		t.Errorf("results (-before +after):\n%.2000s", d)
 	}
 	one, err := c.DescribeJobs(c.Ctx, &volleyv1.DescribeJobsRequest{JobIds: []string{first + ":1"}})
@@ -73,7 +78,7 @@ func TestPackOutputs(t *testing.T) {
 	if r.GetJob().GetBest().GetValue() != tasks-1 {
 		t.Errorf("the best of those taken over is %v", r.GetJob().GetBest())
 	}
-	if got := rows(r.GetJobId()); len(got) != tasks || got[1].GetOutput() != before[1].GetOutput() {
+	if got := results(r.GetJobId()); len(got) != tasks || got[1].GetOutput() != before[1].GetOutput() {
 		t.Errorf("%d results were taken over, %.100v", len(got), got[1])
 	}
 
@@ -87,7 +92,7 @@ func TestPackOutputs(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	after := rows(first)
+	after := results(first)
 	if len(after) != tasks || after[0].GetOutput() != before[0].GetOutput() || after[1].GetOutput() != "" ||
 		!strings.Contains(after[1].GetAttempts()[0].GetReason(), "cannot be read") {
 		t.Errorf("without the blob: %d rows, %.300v", len(after), after[1])
@@ -95,5 +100,63 @@ func TestPackOutputs(t *testing.T) {
 	spec.Metric.Name = "text"
 	if _, err := c.SubmitJob(c.Ctx, &volleyv1.SubmitJobRequest{Spec: spec, Reuse: true}); err != nil {
 		t.Errorf("without the blob nothing can be submitted: %v", err)
+	}
+}
+
+// TestPackRows: the rows of a map leave the state while it runs, in their order, and are kept.
+func TestPackRows(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, engine.Options{})
+	c.Worker(workertest.Options{NodeID: "n", Run: func(workertest.Task) workertest.Result { return workertest.Result{Hold: true} }})
+	do := func(e *journalv1.Entry) {
+		t.Helper()
+		if _, err := c.engine.Do(c.Ctx, e); err != nil {
+			t.Fatal(err)
+		}
+	}
+	space := &volleyv1.Space{Kind: &volleyv1.Space_Map{Map: &volleyv1.Map{Data: &volleyv1.DataSet{Records: 1}}}}
+	do(&journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{Size: 1, Spec: &volleyv1.JobSpec{Name: "m", Space: space}}}})
+	c.running("1", 1)
+	var want []byte
+	report := func(size int, wantMoved bool) {
+		t.Helper()
+		r := &volleyv1.RecordReport{Rows: rows.Append(nil, rows.Entry{Text: make([]byte, size)})}
+		want = append(want, r.GetRows()...)
+		op := &journalv1.WorkerReport{NodeId: "n", Epoch: 1, Session: 1, Report: &volleyv1.Report{Leases: []*volleyv1.LeaseReport{{LeaseId: 1, Records: []*volleyv1.RecordReport{r}}}}}
+		do(&journalv1.Entry{Op: &journalv1.Entry_WorkerReport{WorkerReport: op}})
+		if n, err := c.api.Outputs.Pack(c.Ctx, nil); err != nil || n > 0 != wantMoved {
+			t.Fatalf("%d bytes were moved after a row of %d: %v", n, size, err)
+		}
+	}
+	report(rowsThreshold/2, false)
+	report(rowsThreshold/2, true)
+	report(10, false)
+	if _, err := c.api.Blobs.Collect(c.Ctx, time.Now().Add(time.Hour)); err != nil {
+		t.Fatal(err)
+	}
+	var chunks []state.RowChunk
+	c.View(func(s *state.State) { chunks = s.Job(1).RowChunks() })
+	if len(chunks) != 2 || len(chunks[1].Held) != 12 {
+		t.Fatalf("%d chunks, want a blob and the last row", len(chunks))
+	}
+	if backup, err := c.api.Outputs.Digests(c.Ctx); err != nil || !slices.ContainsFunc(backup, func(d []byte) bool { return string(d) == chunks[0].Digest }) {
+		t.Errorf("a backup has the blobs %x, not that of the rows: %v", backup, err)
+	}
+	digests, err := c.api.Outputs.RowBlobs(c.Ctx, chunks)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got bytes.Buffer
+	for _, d := range digests {
+		f, err := c.blobs.Open(d)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := got.ReadFrom(f); errors.Join(err, f.Close()) != nil {
+			t.Fatal(err)
+		}
+	}
+	if !bytes.Equal(got.Bytes(), want) {
+		t.Errorf("the blobs have %d bytes, want the %d that were reported", got.Len(), len(want))
 	}
 }

@@ -128,6 +128,10 @@ func explainFailure(s *state.State, j *state.Job, task *uint64, what string, r *
 		if !j.Array {
 			r.Reason = what + " has failed"
 		}
+		if c := j.RecordCounts(); c != nil && j.Counts().GetFailed() == 0 {
+			r.Reason = fmt.Sprintf("%s has failed: %d of %d records failed", what, c.GetFailed(), c.GetTotal())
+			again = fmt.Sprintf("see their errors with `volley results %s`; then %s", j.IDString(), again)
+		}
 		if len(r.Failures) == 0 {
 			r.Remedy = again
 			return

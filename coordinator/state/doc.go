@@ -61,6 +61,13 @@
 // outputs, metrics, GPU use, checkpoints) is kept beside the records of the chunk. Outputs
 // stay there until a StoreOutputs entry moves them to a blob: see package api.
 //
+// # Records of maps
+//
+// A map with Map.data has a mapRecords. It knows records by task and offset, as runs, and not by
+// the layout, which is in a blob: the done ones of tasks that have not succeeded, which grants
+// repeat, and the failed ones. Reports about records are fenced by the lease like results.
+// Their rows are appended unread to one buffer, until a StoreRows entry moves them to a blob.
+//
 // # Devices
 //
 // Each worker has a table of devices. Positions in it do not change, and leases,

@@ -97,6 +97,8 @@ func TestFormatOf(t *testing.T) {
 		{&journalv1.Entry{}, 6},
 		{hostPreempt(1), 6},
 		{savedReport(1), 6},
+		{recordsHello(), 6},
+		{recordsReport(&volleyv1.LeaseReport{Records: []*volleyv1.RecordReport{{}}}), 7},
 		{submit(&journalv1.Submit{Spec: &volleyv1.JobSpec{Name: "a", Inputs: []*volleyv1.Input{{Path: "a"}}}, User: "ann"}), 6},
 		{submit(&journalv1.Submit{Spec: &volleyv1.JobSpec{Name: "a"}, Origins: true}), 7},
 		{submit(&journalv1.Submit{Spec: &volleyv1.JobSpec{Name: "a", Inputs: []*volleyv1.Input{{Path: "a"}, {Path: "b", Directory: true}}}}), 7},
@@ -369,7 +371,7 @@ func TestFormatOfReport(t *testing.T) {
 	}
 	report := &journalv1.WorkerReport{Report: &volleyv1.Report{Leases: []*volleyv1.LeaseReport{{}, {PreemptedAgoMs: []uint64{1}}}}}
 	walk(report.ProtoReflect().Descriptor())
-	if !slices.Equal(newer, []protoreflect.Name{"preempted_ago_ms"}) {
+	if !slices.Equal(newer, []protoreflect.Name{"preempted_ago_ms", "records", "index", "done", "failed", "rows", "tasks"}) {
 		t.Errorf("the newer fields of a report are %v: teach FormatOf, and this test", newer)
 	}
 	if got, want := FormatOf(&journalv1.Entry{Op: &journalv1.Entry_WorkerReport{WorkerReport: report}}), messageFormat(report.ProtoReflect()); got != want {

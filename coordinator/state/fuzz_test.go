@@ -48,6 +48,15 @@ func FuzzApply(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Add(saved)
+	s, err := Read(bytes.NewReader(golden(f, "snapshot.v1")))
+	if err != nil {
+		f.Fatal(err)
+	}
+	records, err := proto.Marshal(&journalv1.Batch{Version: newestFormat, Entries: recordEntries(s.jobs.nextID, s.leases.nextID)})
+	if err != nil {
+		f.Fatal(err)
+	}
+	f.Add(records)
 	f.Fuzz(func(t *testing.T, data []byte) {
 		for _, from := range []string{"snapshot.v1", "cluster-snapshot.v6"} {
 			// Apply keeps parts of entries.

@@ -133,6 +133,8 @@ func (a args) entry(s *script, cmd string) *journalv1.Entry {
 		}}}
 	case "report":
 		return &journalv1.Entry{Op: &journalv1.Entry_WorkerReport{WorkerReport: a.report(s)}}
+	case "storerows":
+		return &journalv1.Entry{Op: &journalv1.Entry_StoreRows{StoreRows: a.storeRows(s)}}
 	case "lost":
 		return &journalv1.Entry{Op: &journalv1.Entry_WorkerLost{WorkerLost: &journalv1.WorkerLost{NodeId: a.pos[0], Epoch: a.numOf("epoch", a.epoch(s)), SilentMs: int64(a.numOf("silent", 0))}}}
 	case "left":
@@ -202,6 +204,7 @@ func (a args) submit() *journalv1.Submit {
 	_, op.Array = a.get("size")
 	op.Tally = a.flag("tally")
 	a.multiNode(op)
+	a.mapOfSubmit(op)
 	if v, ok := a.get("deps"); ok {
 		for p := range strings.SplitSeq(v, ",") {
 			d := &journalv1.Depend{Type: volleyv1.DependencyType_DEPENDENCY_TYPE_WHOLE}
@@ -251,7 +254,7 @@ func (a args) hello(s *script) *volleyv1.Hello {
 		Capacity: &volleyv1.Resources{CpuMilli: int64(a.numOf("cpu", 4)) * 1000, MemoryBytes: 1 << 30},
 	}
 	a.devices(h)
-	h.Machine = a.machine()
+	h.Machine, h.KnowsRecords = a.machine(), a.flag("records")
 	for _, w := range a.pos {
 		v, ok := strings.CutPrefix(w, "held=")
 		if !ok {
@@ -343,6 +346,7 @@ func (a args) report(s *script) *journalv1.WorkerReport {
 		}
 	}
 	a.savedColumns(s, lr)
+	lr.Records = a.recordsOfReport()
 	session := uint64(0)
 	if w := s.st.WorkerByNode(node); w != nil {
 		session = w.Session

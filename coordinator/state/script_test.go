@@ -58,6 +58,8 @@ func (s *script) line(d *datadriven.TestData, line string) {
 		s.jobs()
 	case "tasks":
 		s.tasks(a.num(0), a.some(1))
+	case "records":
+		s.records(a.num(0))
 	case "leases":
 		s.leases()
 	case "devices":
@@ -136,6 +138,9 @@ func (s *script) effect(e Effect) string {
 		}
 		for i := 0; i < len(g.GetSaved()); i += 2 {
 			text += fmt.Sprintf("; %d has checkpoint %d", g.GetSaved()[i], g.GetSaved()[i+1])
+		}
+		for _, r := range g.GetDoneRecords() {
+			text += fmt.Sprintf("; done of %d: %s", r.GetIndex(), runs(r.GetDone()))
 		}
 		return text
 	case RevokeEffect:

@@ -215,6 +215,9 @@ func (s *State) grant(op *journalv1.Grant) (Result, error) {
 	if w == nil || j == nil || j.terminal || j.multiNode != nil || w.Status != NodeReady {
 		return Result{}, fmt.Errorf("grant of job %d to %q: %w", op.GetJob(), op.GetNodeId(), ErrConflict)
 	}
+	if j.Place.NeedsUpgrade(w) {
+		return Result{}, fmt.Errorf("grant of job %d to %q: %w: its program is too old for the job", j.ID, op.GetNodeId(), ErrConflict)
+	}
 	if !j.Place.Matches(w) {
 		return Result{}, fmt.Errorf("grant of job %d to %q: %w: it is for nodes %s", j.ID, op.GetNodeId(), ErrConflict, j.Place.String())
 	}

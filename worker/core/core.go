@@ -137,6 +137,14 @@ func (c *Core[T]) Adopt(lease uint64, t *Task, first, count uint64, attempt uint
 	return l
 }
 
+// AdoptRecords takes over a report about records that an earlier process wrote down and did not spool. Call
+// it before the first Hello, and before Finish of its task.
+func (c *Core[T]) AdoptRecords(lease uint64, r *volleyv1.RecordReport) {
+	for _, part := range SplitRecords(r) {
+		c.NoteRecords(c.ensureLease(lease), part)
+	}
+}
+
 // Holds reports whether an index of a lease is waiting, running, or has an unacknowledged result.
 func (c *Core[T]) Holds(lease, index uint64) bool {
 	l := c.Lease(lease)
