@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"iter"
 	"sort"
 )
 
@@ -66,14 +67,28 @@ func (l *Layout) TaskAt(position uint64) uint64 {
 
 // AppendRecords appends the runs of records at some positions, which must exist.
 func (l *Layout) AppendRecords(dst []Run, positions Run) []Run {
-	r := sort.Search(len(l.start), func(r int) bool { return uint64(l.start[r]) > positions.First }) - 1
-	for at := positions.First; at < positions.End(); r++ {
-		end := min(positions.End(), uint64(l.start[r+1]))
-		dst = append(dst, Run{uint64(l.first[r]) + at - uint64(l.start[r]), end - at})
-		at = end
+	for r := range l.RecordsAt(positions) {
+		dst = append(dst, r)
 	}
 	return dst
 }
+
+// RecordsAt iterates over the runs of records at some positions, which must exist.
+func (l *Layout) RecordsAt(positions Run) iter.Seq[Run] {
+	return func(yield func(Run) bool) {
+		r := sort.Search(len(l.start), func(r int) bool { return uint64(l.start[r]) > positions.First }) - 1
+		for at := positions.First; at < positions.End(); r++ {
+			end := min(positions.End(), uint64(l.start[r+1]))
+			if !yield(Run{uint64(l.first[r]) + at - uint64(l.start[r]), end - at}) {
+				return
+			}
+			at = end
+		}
+	}
+}
+
+// InOrder reports whether each record is at the position of its number.
+func (l *Layout) InOrder() bool { return len(l.first) == 1 }
 
 // Encode is the binary form: a version byte, then varints. The number of runs of equal tasks and for each
 // its records per task and its tasks; the number of runs of records and for each its first and its count.
