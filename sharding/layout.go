@@ -3,9 +3,11 @@
 package sharding
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"iter"
 	"sort"
 )
@@ -93,6 +95,13 @@ func (l *Layout) InOrder() bool { return len(l.first) == 1 }
 // Encode is the binary form: a version byte, then varints. The number of runs of equal tasks and for each
 // its records per task and its tasks; the number of runs of records and for each its first and its count.
 func (l *Layout) Encode() []byte {
+	var b bytes.Buffer
+	_ = l.EncodeTo(&b) // a Buffer does not fail
+	return b.Bytes()
+}
+
+// EncodeTo writes what Encode returns.
+func (l *Layout) EncodeTo(w io.Writer) error {
 	b := binary.AppendUvarint([]byte{layoutVersion}, uint64(len(l.cuts.shard)-1))
 	for r := range len(l.cuts.shard) - 1 {
 		b = binary.AppendUvarint(binary.AppendUvarint(b, l.cuts.recordsPerShard(r)), l.cuts.shard[r+1]-l.cuts.shard[r])
@@ -100,8 +109,15 @@ func (l *Layout) Encode() []byte {
 	b = binary.AppendUvarint(b, uint64(len(l.first)))
 	for r, first := range l.first {
 		b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(first)), uint64(l.start[r+1]-l.start[r]))
+		if len(b) >= 64<<10 {
+			if _, err := w.Write(b); err != nil {
+				return err
+			}
+			b = b[:0]
+		}
 	}
-	return b
+	_, err := w.Write(b)
+	return err
 }
 
 var errLayout = errors.New("the layout of the map's tasks is damaged")

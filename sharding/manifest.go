@@ -62,6 +62,16 @@ func (m *Manifest) Records() uint64 { return m.records }
 // Files is the number of files.
 func (m *Manifest) Files() int { return len(m.files) }
 
+// EachFile calls f with the files that have records, in order: the path, which may be relative to the job
+// file, the size, and the modification time in Unix nanoseconds.
+func (m *Manifest) EachFile(f func(path string, size, modTime int64)) {
+	for n, file := range m.files {
+		if !m.hasData() || m.data[n].n > 0 {
+			f(file.path, file.size, file.mtime)
+		}
+	}
+}
+
 // Bytes is the size of all files.
 func (m *Manifest) Bytes() uint64 {
 	n := uint64(0)

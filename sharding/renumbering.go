@@ -15,6 +15,12 @@ import (
 // another data set.
 type Move struct{ From, To, Count uint64 }
 
+// Old returns the numbers that the records had.
+func (m Move) Old() Run { return Run{m.From, m.Count} }
+
+// New returns the numbers that the records have.
+func (m Move) New() Run { return Run{m.To, m.Count} }
+
 // Renumbering maps the numbers that some records have in one data set to those in another. It takes
 // a few bytes for a thousand records that moved together, and 4 bytes for each record of a shuffle.
 // The zero value is empty. Reading is safe for concurrent use.

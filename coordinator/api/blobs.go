@@ -150,7 +150,7 @@ func addResultBlobs(named map[string]bool, j *state.Job) {
 
 // GetBlob implements BlobService.
 func (s *BlobService) GetBlob(req *volleyv1.GetBlobRequest, stream grpc.ServerStreamingServer[volleyv1.GetBlobResponse]) error {
-	f, err := s.open(stream.Context(), req.GetDigest())
+	f, err := s.Open(stream.Context(), req.GetDigest())
 	if err != nil {
 		return toStatus(err)
 	}
@@ -232,8 +232,8 @@ func (s *BlobService) Referenced(ctx context.Context) (map[string]bool, error) {
 	return named, nil
 }
 
-// open opens a blob, fetching it from another coordinator if necessary.
-func (s *BlobService) open(ctx context.Context, digest []byte) (*os.File, error) {
+// Open opens a blob, fetching it from another coordinator if necessary.
+func (s *BlobService) Open(ctx context.Context, digest []byte) (*os.File, error) {
 	f, err := s.store.Open(digest)
 	if errors.Is(err, blob.ErrNotFound) && s.peers != nil {
 		if ferr := s.peers.Fetch(ctx, digest); ferr == nil {

@@ -22,10 +22,12 @@ type comparison struct {
 	// jobs, because a job that reads something else has another program identity.
 	use      *volleyv1.PlaceUse
 	keepDone bool
+	// kind is how the shards of a map with Map.data are compared as a whole.
+	kind identityKind
 }
 
 func (c *comparison) workKeyOf(j *earlierJob) (workKey, error) {
-	space, err := proto.MarshalOptions{Deterministic: true}.Marshal(j.spec.GetSpace())
+	space, err := proto.MarshalOptions{Deterministic: true}.Marshal(spaceWithoutRows(j.spec))
 	if err != nil {
 		return workKey{}, fmt.Errorf("points of job %d: %w", j.id, err)
 	}
@@ -53,7 +55,7 @@ func (c *comparison) workIdentity(p *points, i uint64, id sharding.ID) sharding.
 
 // isWorkOf reports whether every index means the same in e as in the new job.
 func (c *comparison) isWorkOf(e *earlierWork) bool {
-	return c.size() == e.size && c.program == e.program && proto.Equal(c.spec.GetSpace(), e.spec.GetSpace())
+	return c.size() == e.size && c.program == e.program && proto.Equal(c.spec.GetSpace(), spaceWithoutRows(e.spec))
 }
 
 // each calls f with the identities of all points of p, until ctx ends.

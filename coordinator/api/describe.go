@@ -94,6 +94,7 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 			continue
 		}
 		if p, err := jd.points.get(jobs[n], specs[n]); err == nil {
+			_ = p.openData(ctx, jd.outputs.blobs) // without it the task has no parameters
 			d.Child.Params = p.params(d.Child.GetIndex())
 			p.close()
 		}

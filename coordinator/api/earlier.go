@@ -3,10 +3,13 @@
 package api
 
 import (
+	"context"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/dataset"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -47,6 +50,33 @@ type earlierWork struct {
 	saved []uint64
 }
 
+func newEarlierWork(program sharding.ID, spec *volleyv1.JobSpec, size uint64) *earlierWork {
+	return &earlierWork{
+		program: program, spec: spec, size: size,
+		done: new(sharding.Set), inProgress: new(sharding.Set), repeated: new(sharding.Set), kept: new(sharding.Set), failed: new(sharding.Set),
+	}
+}
+
+// addPart merges those tasks of older work that are the same in both.
+func (e *earlierWork) addPart(older *earlierWork, same *sharding.Set) {
+	part := func(s *sharding.Set) *sharding.Set {
+		s = s.Clone()
+		s.Intersect(same)
+		return s
+	}
+	for _, r := range older.runs {
+		done := part(r.set)
+		done.Subtract(e.done)
+		done.Subtract(e.failed)
+		e.done.Union(done)
+		e.runs = append(e.runs, doneRun{r.job, done})
+	}
+	e.inProgress.Union(part(older.inProgress))
+	e.repeated.Union(part(older.repeated))
+	e.kept.Union(part(older.kept))
+	e.failed.Union(part(older.failed))
+}
+
 // doneRun is the tasks that a job finished and no newer job did.
 type doneRun struct {
 	job uint64
@@ -69,6 +99,13 @@ type earlierJob struct {
 	spec   *volleyv1.JobSpec
 	blocks []uint64
 	live   bool
+	// summary changes whenever the results of the job do. It is nil unless the
+	// job has ended and the new one is a map with Map.data.
+	summary *volleyv1.Job
+	// layout is set for a map with a manifest, see adoptManifests.
+	layout *sharding.Layout
+	// hasFailedRecords is set if tasks may have succeeded without some records.
+	hasFailedRecords bool
 	// adjusted is set if spec was modified, see withOpened and withWritten.
 	adjusted bool
 	// succeeded is set if the job succeeded as a whole.
@@ -89,6 +126,14 @@ type earlierJob struct {
 	kept *sharding.Set
 	// failed are the tasks that have run and failed; only read with keepDone.
 	failed *sharding.Set
+}
+
+// readLayout returns which records each task of a map has.
+func (j *earlierJob) readLayout(ctx context.Context, blobs dataset.Blobs) (*sharding.Layout, error) {
+	if j.layout != nil {
+		return j.layout, nil
+	}
+	return dataset.ReadLayout(ctx, dataOf(j.spec), blobs)
 }
 
 // add merges a job that is older than all jobs added so far. With keepDone a
@@ -217,4 +262,87 @@ func eachValue(s *volleyv1.Sweep, f func(param string, v **volleyv1.Value)) {
 			f(columns[i%len(columns)], &cells[i])
 		}
 	}
+}
+
+// readProgress reads which tasks of the jobs have succeeded and, for live jobs,
+// which have not ended. The ranks of a multi-node job count all or none. Each
+// view walks at most blocksPerView blocks. Results that a rerun discards
+// meanwhile are checked again when the submit is applied.
+func readProgress(ctx context.Context, eng Engine, jobs []*earlierJob, keepDone bool) error {
+	type part struct {
+		job    *earlierJob
+		blocks []uint64
+	}
+	var parts []part
+	walked := 0
+	ended := map[*earlierJob]*sharding.Set{}
+	view := func() error {
+		err := eng.View(ctx, func(st *state.State) {
+			for _, p := range parts {
+				job := st.Job(p.job.id)
+				if job == nil {
+					continue
+				}
+				for _, b := range p.blocks {
+					job.AddSucceeded(p.job.done, b, !p.job.foreign)
+					job.AddChangedInput(p.job.repeated, b)
+					if keepDone {
+						job.AddFailed(p.job.failed, b)
+					}
+					if p.job.foreign {
+						job.AddSucceeded(p.job.kept, b, true)
+					}
+					if p.job.live {
+						job.AddEnded(ended[p.job], b)
+					}
+				}
+			}
+		})
+		parts, walked = parts[:0], 0
+		return err
+	}
+	for _, j := range jobs {
+		j.done, j.inProgress, j.repeated, j.kept, j.failed = new(sharding.Set), new(sharding.Set), new(sharding.Set), new(sharding.Set), new(sharding.Set)
+		if j.spec.GetMultiNode() != nil {
+			switch {
+			case j.succeeded && j.foreign:
+				j.kept.AddRange(0, j.size)
+			case j.succeeded:
+				j.done.AddRange(0, j.size)
+				if j.inputsChanged {
+					j.repeated.AddRange(0, j.size)
+				}
+			case j.live:
+				j.inProgress.AddRange(0, j.size)
+			}
+			continue
+		}
+		if j.live {
+			ended[j] = new(sharding.Set)
+		}
+		slices.Sort(j.blocks)
+		for blocks := range slices.Chunk(j.blocks, blocksPerView) {
+			if walked += len(blocks); walked > blocksPerView {
+				if err := view(); err != nil {
+					return err
+				}
+				walked = len(blocks)
+			}
+			parts = append(parts, part{j, blocks})
+		}
+	}
+	if err := view(); err != nil || len(ended) == 0 {
+		return err
+	}
+	// After the blocks, so that a task that started meanwhile in another block
+	// does not count as ended.
+	return eng.View(ctx, func(st *state.State) {
+		for j, set := range ended {
+			if job := st.Job(j.id); job != nil {
+				job.AddNeverRun(set)
+			}
+			j.inProgress.AddRange(0, j.size)
+			j.inProgress.Subtract(set)
+		}
+	})
 }

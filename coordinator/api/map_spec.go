@@ -3,20 +3,18 @@
 package api
 
 import (
+	"context"
 	"crypto/sha256"
 	"fmt"
 	"path"
 
+	"github.com/volley-batch/volley/internal/dataset"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
 
 // dataOf returns the data set of a map that knows its records, or nil.
 func dataOf(spec *volleyv1.JobSpec) *volleyv1.DataSet { return spec.GetSpace().GetMap().GetData() }
-
-func hasShards(m *volleyv1.Map) bool {
-	return hasManyRecords(m.GetShard()) || m.GetServe()
-}
 
 // checkMap validates what a client says of a map's records, as far as that needs no blob.
 func checkMap(spec *volleyv1.JobSpec) error {
@@ -49,7 +47,7 @@ func checkMap(spec *volleyv1.JobSpec) error {
 		return invalid("map.data.tasks is %d: 1 to %d, the number of records, are possible", d.GetTasks(), d.GetRecords())
 	case len(d.GetLayout()) == 0 && d.GetTasks() != d.GetRecords():
 		return invalid("map.data.tasks is %d: without a layout each of the %d records is a task", d.GetTasks(), d.GetRecords())
-	case len(d.GetLayout()) > 0 && !hasShards(m):
+	case len(d.GetLayout()) > 0 && !dataset.HasShards(m):
 		return invalid("map.data.layout is set, but each record of this map is a task")
 	case len(d.GetIdentities()) == 0 && len(d.GetStatIdentities()) == 0:
 		return invalid("map.data has neither identities nor stat_identities")
@@ -86,4 +84,16 @@ func checkDataDigests(d *volleyv1.DataSet) error {
 	checkPieces("identities", d.GetIdentities())
 	checkPieces("stat_identities", d.GetStatIdentities())
 	return err
+}
+
+// openSubmitted opens the data set of a new map, whose blobs are stored, and
+// validates what they say.
+func openSubmitted(ctx context.Context, p *points, blobs dataset.Blobs) error {
+	if err := p.openData(ctx, blobs); err != nil {
+		return invalid("map.data: %v", err)
+	}
+	if p.set != nil && !p.set.Layout().InOrder() {
+		return invalid("map.data.layout: the tasks must have the records in their order")
+	}
+	return nil
 }

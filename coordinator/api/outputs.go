@@ -133,20 +133,30 @@ func (s *OutputStore) RowBlobs(ctx context.Context, chunks []state.RowChunk) ([]
 // durable, in a cluster on a majority. It is collected like an upload unless a
 // job refers to it.
 func (s *OutputStore) PutBlob(ctx context.Context, parts ...[]byte) ([]byte, error) {
+	return s.writeBlob(ctx, func(w io.Writer) error {
+		for _, b := range parts {
+			if _, err := w.Write(b); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// writeBlob is PutBlob for content that is not in memory. It calls write twice.
+func (s *OutputStore) writeBlob(ctx context.Context, write func(io.Writer) error) ([]byte, error) {
 	h := sha256.New()
-	for _, b := range parts {
-		h.Write(b)
+	if err := write(h); err != nil {
+		return nil, err
 	}
 	digest := h.Sum(nil)
 	w, err := s.blobs.store.Create(digest)
 	if err != nil {
 		return nil, err
 	}
-	for _, b := range parts {
-		if _, err := w.Write(b); err != nil {
-			w.Abort()
-			return nil, err
-		}
+	if err := write(w); err != nil {
+		w.Abort()
+		return nil, err
 	}
 	if err := w.Commit(); err != nil {
 		return nil, err
@@ -240,7 +250,7 @@ func (s *OutputStore) Digests(ctx context.Context) ([][]byte, error) {
 	}
 	var list [][]byte
 	for _, d := range slices.Sorted(maps.Keys(named)) {
-		f, err := s.blobs.open(ctx, []byte(d))
+		f, err := s.blobs.Open(ctx, []byte(d))
 		if err == nil {
 			err = f.Close()
 		}
@@ -285,7 +295,7 @@ func (f *outputReader) read(ctx context.Context, at state.StoredOutput) ([]byte,
 	if f.digest != at.Digest {
 		f.close()
 		f.digest = at.Digest
-		f.file, f.err = f.blobs.open(ctx, []byte(at.Digest))
+		f.file, f.err = f.blobs.Open(ctx, []byte(at.Digest))
 	}
 	if f.err != nil {
 		return nil, f.err

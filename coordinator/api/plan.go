@@ -20,6 +20,8 @@ type plan struct {
 	// sources are checkpoints from which tasks without a reused result may continue.
 	sources        []*volleyv1.CheckpointSource
 	sourcesOmitted bool // more than maxSourceRuns were found
+	// records is set for a map with Map.data that reuses some.
+	records *recordReuse
 }
 
 // reuseAll reuses all results of jobs whose index i means the same as in the new job.
@@ -61,14 +63,19 @@ func (p *plan) countRepeated(n uint64) {
 // reuseOne reuses the result of task fromFirst of an earlier job as that of task first.
 func (p *plan) reuseOne(first, job, fromFirst uint64) {
 	p.response.Reused++
-	if n := len(p.reuse); n > 0 {
-		l := p.reuse[n-1]
+	p.reuse = appendReuse(p.reuse, first, job, fromFirst)
+}
+
+// appendReuse appends one task to a list, or extends the list's last run.
+func appendReuse(list []*journalv1.Reuse, first, job, fromFirst uint64) []*journalv1.Reuse {
+	if n := len(list); n > 0 {
+		l := list[n-1]
 		if l.FromJob == job && l.First+l.Count == first && l.FromFirst+l.Count == fromFirst {
 			l.Count++
-			return
+			return list
 		}
 	}
-	p.reuse = append(p.reuse, &journalv1.Reuse{First: first, Count: 1, FromJob: job, FromFirst: fromFirst})
+	return append(list, &journalv1.Reuse{First: first, Count: 1, FromJob: job, FromFirst: fromFirst})
 }
 
 // addCheckpointSource lets count tasks from first on continue from checkpoints of an earlier

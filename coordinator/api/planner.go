@@ -4,7 +4,9 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -32,13 +34,17 @@ const (
 type planner struct {
 	engine Engine
 	points *pointCache
+	maps   *mapPlanner
+	// last is the plan that a submit is expected for.
+	last planCache
 	// slots is a semaphore for the comparisons in progress.
 	slots chan struct{}
 }
 
 // planJob compares a spec with the earlier jobs of its name. With keepDone a
-// result counts whatever command, program and environment produced it.
-func (pl *planner) planJob(ctx context.Context, p *points, keepDone bool) (*plan, error) {
+// result counts whatever command, program and environment produced it. Unless
+// forSubmit is set, the caller may use only the plan's response.
+func (pl *planner) planJob(ctx context.Context, p *points, keepDone, forSubmit bool) (*plan, error) {
 	select {
 	case pl.slots <- struct{}{}:
 		defer func() { <-pl.slots }()
@@ -47,54 +53,105 @@ func (pl *planner) planJob(ctx context.Context, p *points, keepDone bool) (*plan
 	}
 	out := &plan{response: &volleyv1.PlanJobResponse{Total: p.size()}}
 	now := &comparison{points: p, program: sharding.JobIdentity(p.spec), use: sharding.PlaceUseOf(p.spec), keepDone: keepDone}
-	before, newest, err := pl.loadEarlierWork(ctx, now, out)
+	jobs, err := pl.listEarlierJobs(ctx, now, out)
 	if err != nil {
 		return nil, err
 	}
-	if newest == nil || dataOf(p.spec) != nil {
+	if len(jobs) == 0 {
 		out.response.NewPoints = p.size()
+		if n := dataOf(p.spec).GetRecords(); sharding.TracksRecords(p.spec) || n == p.size() {
+			out.response.Records = &volleyv1.RecordPlan{Total: n, NewRecords: n}
+		}
 		return out, nil
 	}
-	out.response.Reasons = append(differences(p.spec, newest), out.response.Reasons...)
-	if newest.foreign {
-		out.response.Reasons = append(out.response.Reasons, fmt.Sprintf("job %d has kept results of an earlier program", newest.id))
+	out.response.Reasons = differences(p.spec, jobs[0])
+	if jobs[0].foreign {
+		out.response.Reasons = append(out.response.Reasons, fmt.Sprintf("job %d has kept results of an earlier program", jobs[0].id))
 	}
-	same := slices.IndexFunc(before, now.isWorkOf)
-	switch {
-	case p.spec.GetMultiNode() != nil: // done as a whole or not at all
-		if same < 0 {
-			out.response.Changed = p.size()
-			return out, nil
-		}
-		out.reuseAll(before[same])
-	case same >= 0 && (len(before) == 1 || before[same].done.Len() == p.size() || p.size() > maxReuse):
-		out.reuseAll(before[same])
-	case p.size() > maxReuse:
-		out.response.NewPoints = p.size()
-		out.response.Reasons = append(out.response.Reasons,
-			fmt.Sprintf("%d points are too many to compare one by one (%d at most): all of them run", p.size(), maxReuse))
-	default:
-		if err := pl.compare(ctx, out, now, before); err != nil {
-			return nil, err
+	if dataOf(p.spec) == nil {
+		return out, pl.planPoints(ctx, out, now, jobs)
+	}
+	key, cacheable := planKeyOf(now, jobs)
+	if cacheable && forSubmit {
+		if cached := pl.last.take(key); cached != nil {
+			return cached, nil
 		}
 	}
-	return out, pl.dropOverwritten(ctx, out, now, before)
+	if err := pl.planMap(ctx, out, now, jobs); err != nil {
+		return nil, err
+	}
+	if cacheable && !forSubmit {
+		pl.last.put(key, out)
+	}
+	return out, nil
 }
 
-// loadEarlierWork collects the work of the jobs with the same name, newest
-// first.
-func (pl *planner) loadEarlierWork(ctx context.Context, now *comparison, out *plan) (list []*earlierWork, newest *earlierJob, err error) {
-	var jobs []*earlierJob
+// planMap plans a map with Map.data.
+func (pl *planner) planMap(ctx context.Context, out *plan, now *comparison, jobs []*earlierJob) error {
+	out.response.Reasons = append(out.response.Reasons, adoptManifests(now, jobs)...)
+	if sharding.TracksRecords(now.spec) {
+		return pl.maps.planRecords(ctx, out, now, jobs)
+	}
+	data := dataOf(now.spec)
+	now.kind = commonIdentities(data, data)
+	if newest := dataOf(jobs[0].spec); newest != nil && len(byStat.of(data)) > 0 {
+		now.kind = commonIdentities(data, newest)
+	}
+	now.identities = newIdentityReader(ctx, pl.maps.blobs, now.kind.of(data))
+	if err := pl.planPoints(ctx, out, now, jobs); err != nil {
+		return err
+	}
+	return pl.maps.carryWholeShards(ctx, out, now, jobs)
+}
+
+// planPoints plans a job whose tasks are reused as a whole.
+func (pl *planner) planPoints(ctx context.Context, out *plan, now *comparison, jobs []*earlierJob) error {
+	before, err := pl.loadEarlierWork(ctx, now, jobs)
+	if err != nil {
+		return err
+	}
+	same, size := slices.IndexFunc(before, now.isWorkOf), now.size()
+	switch {
+	case now.spec.GetMultiNode() != nil: // done as a whole or not at all
+		if same < 0 {
+			out.response.Changed = size
+			return nil
+		}
+		out.reuseAll(before[same])
+	case same >= 0 && (len(before) == 1 || before[same].done.Len() == size || size > maxReuse && now.set == nil):
+		out.reuseAll(before[same])
+	case size > maxReuse && now.set != nil:
+		err = pl.compareByIndex(ctx, out, now, before)
+	case size > maxReuse:
+		out.response.NewPoints = size
+		out.response.Reasons = append(out.response.Reasons,
+			fmt.Sprintf("%d points are too many to compare one by one (%d at most): all of them run", size, maxReuse))
+	default:
+		err = pl.compare(ctx, out, now, before)
+	}
+	if err != nil {
+		return err
+	}
+	return pl.dropOverwritten(ctx, out, now, before)
+}
+
+// listEarlierJobs returns the jobs with the same name, newest first, and says
+// in the plan which of them is live.
+func (pl *planner) listEarlierJobs(ctx context.Context, now *comparison, out *plan) (jobs []*earlierJob, err error) {
 	if err := pl.engine.View(ctx, func(st *state.State) {
 		for _, id := range slices.Backward(st.JobsNamed(now.spec.GetName())) {
 			j := st.Job(id)
-			jobs = append(jobs, &earlierJob{id: id, size: j.Size, spec: j.Spec, blocks: j.Blocks(), live: j.Live(), succeeded: j.State() == succeeded, foreign: j.KeptDone && !now.keepDone, inputsChanged: j.HasChangedInput()})
+			e := &earlierJob{
+				id: id, size: j.Size, spec: j.Spec, blocks: j.Blocks(), live: j.Live(), succeeded: j.State() == succeeded,
+				foreign: j.KeptDone && !now.keepDone, inputsChanged: j.HasChangedInput(), hasFailedRecords: j.RecordCounts().GetFailed() > 0,
+			}
+			if now.set != nil && j.Terminal() {
+				e.summary = j.Proto()
+			}
+			jobs = append(jobs, e)
 		}
-	}); err != nil {
-		return nil, nil, err
-	}
-	if len(jobs) == 0 {
-		return nil, nil, nil
+	}); err != nil || len(jobs) == 0 {
+		return nil, err
 	}
 	next := now.spec // the next newer job whose client detected the files that tasks open
 	texts := writtenNumbers(now.spec)
@@ -111,21 +168,31 @@ func (pl *planner) loadEarlierWork(ctx context.Context, now *comparison, out *pl
 	if i := slices.IndexFunc(jobs, func(j *earlierJob) bool { return j.live }); i >= 0 {
 		j := jobs[i]
 		out.response.LiveJobId = formatID(j.id)
-		out.response.SameWork = sharding.JobIdentity(j.spec) == now.program && j.size == now.size() && proto.Equal(j.spec.GetSpace(), now.spec.GetSpace())
+		out.response.SameWork = sharding.JobIdentity(j.spec) == now.program && (j.size == now.size() || now.set != nil) &&
+			proto.Equal(submittedSpace(j.spec), submittedSpace(now.spec))
 	}
+	return jobs, nil
+}
+
+// loadEarlierWork collects the work of the jobs, newest first.
+func (pl *planner) loadEarlierWork(ctx context.Context, now *comparison, jobs []*earlierJob) (list []*earlierWork, err error) {
 	kinds := map[workKey]*earlierWork{}
 	for _, part := range [][]*earlierJob{jobs[:1], jobs[1:]} {
-		if err := pl.readProgress(ctx, part, now.keepDone); err != nil {
-			return nil, nil, err
+		if err := readProgress(ctx, pl.engine, part, now.keepDone); err != nil {
+			return nil, err
 		}
 		for _, j := range part {
+			if err := pl.dropSkipped(ctx, j); err != nil {
+				return nil, err
+			}
 			k, err := now.workKeyOf(j)
 			if err != nil {
-				return nil, nil, err
+				return nil, err
 			}
 			e := kinds[k]
 			if e == nil {
-				e = &earlierWork{program: k.program, spec: j.spec, size: j.size, adjusted: j.adjusted, done: new(sharding.Set), inProgress: new(sharding.Set), repeated: new(sharding.Set), kept: new(sharding.Set), failed: new(sharding.Set)}
+				e = newEarlierWork(k.program, j.spec, j.size)
+				e.adjusted = j.adjusted
 				kinds[k], list = e, append(list, e)
 			}
 			e.add(j, now.keepDone)
@@ -134,99 +201,93 @@ func (pl *planner) loadEarlierWork(ctx context.Context, now *comparison, out *pl
 			break // the usual case: the newest job has all results, so older ones do not matter
 		}
 	}
-	return list, jobs[0], nil
+	return list, nil
 }
 
-// readProgress reads which tasks of the jobs have succeeded and, for live jobs,
-// which have not ended. The ranks of a multi-node job count all or none. Each
-// view walks at most blocksPerView blocks. Results that a rerun discards
-// meanwhile are checked again when the submit is applied.
-func (pl *planner) readProgress(ctx context.Context, jobs []*earlierJob, keepDone bool) error {
-	type part struct {
-		job    *earlierJob
-		blocks []uint64
+// dropSkipped counts the tasks of a map as not done that succeeded without some
+// of their records.
+func (pl *planner) dropSkipped(ctx context.Context, j *earlierJob) error {
+	if !j.hasFailedRecords {
+		return nil
 	}
-	var parts []part
-	walked := 0
-	ended := map[*earlierJob]*sharding.Set{}
-	view := func() error {
-		err := pl.engine.View(ctx, func(st *state.State) {
-			for _, p := range parts {
-				job := st.Job(p.job.id)
-				if job == nil {
-					continue
-				}
-				for _, b := range p.blocks {
-					job.AddSucceeded(p.job.done, b, !p.job.foreign)
-					job.AddChangedInput(p.job.repeated, b)
-					if keepDone {
-						job.AddFailed(p.job.failed, b)
-					}
-					if p.job.foreign {
-						job.AddSucceeded(p.job.kept, b, true)
-					}
-					if p.job.live {
-						job.AddEnded(ended[p.job], b)
-					}
-				}
-			}
-		})
-		parts, walked = parts[:0], 0
-		return err
-	}
-	for _, j := range jobs {
-		j.done, j.inProgress, j.repeated, j.kept, j.failed = new(sharding.Set), new(sharding.Set), new(sharding.Set), new(sharding.Set), new(sharding.Set)
-		if j.spec.GetMultiNode() != nil {
-			switch {
-			case j.succeeded && j.foreign:
-				j.kept.AddRange(0, j.size)
-			case j.succeeded:
-				j.done.AddRange(0, j.size)
-				if j.inputsChanged {
-					j.repeated.AddRange(0, j.size)
-				}
-			case j.live:
-				j.inProgress.AddRange(0, j.size)
-			}
-			continue
-		}
-		if j.live {
-			ended[j] = new(sharding.Set)
-		}
-		slices.Sort(j.blocks)
-		for blocks := range slices.Chunk(j.blocks, blocksPerView) {
-			if walked += len(blocks); walked > blocksPerView {
-				if err := view(); err != nil {
-					return err
-				}
-				walked = len(blocks)
-			}
-			parts = append(parts, part{j, blocks})
-		}
-	}
-	if err := view(); err != nil || len(ended) == 0 {
-		return err
-	}
-	// After the blocks, so that a task that started meanwhile in another block
-	// does not count as ended.
-	return pl.engine.View(ctx, func(st *state.State) {
-		for j, set := range ended {
-			if job := st.Job(j.id); job != nil {
-				job.AddNeverRun(set)
-			}
-			j.inProgress.AddRange(0, j.size)
-			j.inProgress.Subtract(set)
+	return viewEarlierJob(ctx, pl.engine, j.id, func(job *state.Job) {
+		for task := range job.WithFailedRecords() {
+			j.done.Remove(task)
 		}
 	})
 }
 
-// pointsOf returns the points of earlier work, from the cache unless the spec
-// was adjusted.
-func (pl *planner) pointsOf(e *earlierWork) (*points, error) {
+// pointsOf returns the points of earlier work for a comparison, from the cache
+// unless the spec was adjusted.
+func (pl *planner) pointsOf(ctx context.Context, now *comparison, e *earlierWork) (p *points, err error) {
 	if e.adjusted {
-		return newPoints(e.spec)
+		p, err = newPoints(e.spec)
+	} else {
+		p, err = pl.points.get(e.runs[0].job, e.spec)
 	}
-	return pl.points.get(e.runs[0].job, e.spec)
+	if err != nil || dataOf(e.spec) == nil {
+		return p, err
+	}
+	pieces := now.kind.of(dataOf(e.spec))
+	if now.set == nil || len(pieces) == 0 {
+		return nil, errNotComparable
+	}
+	if err := p.openData(ctx, pl.maps.blobs); err != nil {
+		return nil, err
+	}
+	if !p.set.Layout().InOrder() {
+		return nil, errNotComparable
+	}
+	p.identities = newIdentityReader(ctx, pl.maps.blobs, pieces)
+	return p, nil
+}
+
+// errNotComparable is for a map whose shards cannot be those of the new job.
+var errNotComparable = errors.New("the jobs cannot be compared")
+
+// maxByIndex bounds the different data sets that compareByIndex reads.
+const maxByIndex = 8
+
+// compareByIndex is compare for a map with too many tasks to keep in memory. A
+// task is compared with those of the same index only.
+func (pl *planner) compareByIndex(ctx context.Context, p *plan, now *comparison, before []*earlierWork) error {
+	all := newEarlierWork(now.program, now.spec, now.size())
+	known, changed := new(sharding.Set), new(sharding.Set)
+	for _, e := range before[:min(len(before), maxByIndex)] {
+		points, err := pl.pointsOf(ctx, now, e)
+		if err != nil {
+			continue
+		}
+		points.close()
+		same := new(sharding.Set)
+		for i := range min(e.size, now.size()) {
+			is, err := now.identity(i)
+			was, errWas := points.identity(i)
+			if err := cmp.Or(err, errWas); err != nil {
+				return err
+			}
+			if e.program == now.program && now.workIdentity(now.points, i, is) == now.workIdentity(points, i, was) {
+				same.Add(i)
+			} else {
+				changed.Add(i)
+			}
+		}
+		known.Union(same)
+		for _, job := range e.saved {
+			for r := range same.Ranges() {
+				if e.repeated.Empty() && !all.done.ContainsRange(r.First, r.Count) {
+					p.addCheckpointSource(job, r.First, r.First, r.Count)
+				}
+			}
+		}
+		all.addPart(e, same)
+	}
+	p.reuseAll(all)
+	changed.Subtract(known)
+	p.response.Changed += changed.Len()
+	p.response.NewPoints = now.size() - known.Len() - changed.Len()
+	p.response.Failed -= now.size() - known.Len()
+	return nil
 }
 
 // earlierResult is what earlier jobs of the same program did for a point. job is 0 if none
@@ -284,7 +345,7 @@ func (pl *planner) compare(ctx context.Context, p *plan, now *comparison, before
 			continue
 		}
 		left -= e.size
-		points, err := pl.pointsOf(e)
+		points, err := pl.pointsOf(ctx, now, e)
 		if err != nil {
 			continue // written by another version; cannot be compared
 		}
@@ -387,7 +448,7 @@ func (pl *planner) dropOverwritten(ctx context.Context, p *plan, now *comparison
 			continue
 		}
 		left -= e.size
-		points, err := pl.pointsOf(e)
+		points, err := pl.pointsOf(ctx, now, e)
 		if err != nil {
 			continue // written by another version; cannot be compared
 		}
@@ -406,10 +467,13 @@ func (pl *planner) dropOverwritten(ctx context.Context, p *plan, now *comparison
 		}
 	}
 	if len(p.reuse) > 0 && oldestJob(p.reuse) < newest {
-		p.response.Reasons = append(p.response.Reasons,
-			fmt.Sprintf("job %d has since run another program in the workdir, and may have overwritten the files of earlier results: --fresh runs all again", newest))
+		p.response.Reasons = append(p.response.Reasons, mayBeOverwritten(newest))
 	}
 	return nil
+}
+
+func mayBeOverwritten(job uint64) string {
+	return fmt.Sprintf("job %d has since run another program in the workdir, and may have overwritten the files of earlier results: --fresh runs all again", job)
 }
 
 // oldestJob returns the oldest job whose results are reused. reuse must not be
@@ -481,7 +545,7 @@ func differences(now *volleyv1.JobSpec, before *earlierJob) []string {
 			out = append(out, fmt.Sprintf("%s is no longer an input %s", sharding.InputName(in), since))
 		}
 	}
-	if a, b := now.GetSpace().GetMap(), before.spec.GetSpace().GetMap(); a != nil && b != nil && !proto.Equal(a.GetShard(), b.GetShard()) {
+	if a, b := now.GetSpace().GetMap(), before.spec.GetSpace().GetMap(); a != nil && b != nil && !proto.Equal(a.GetShard(), b.GetShard()) && !sharding.TracksRecords(now) {
 		out = append(out, "the shards of the map changed "+since)
 	}
 	if multiNodeIdentity(now) != multiNodeIdentity(before.spec) {

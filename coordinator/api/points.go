@@ -4,13 +4,15 @@ package api
 
 import (
 	"container/list"
+	"context"
 	"crypto/sha256"
 	"encoding/binary"
-	"encoding/json"
+	"fmt"
 	"sync"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/internal/dataset"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -27,6 +29,37 @@ type points struct {
 	// whole is the digest of the data set and its sharding, used when there are
 	// no digests per shard.
 	whole [sha256.Size]byte
+
+	// For a map with Map.data. openData sets set and records, and identities is
+	// set for a comparison.
+	shared     *sharedSet
+	set        *dataset.Set
+	records    *dataset.Reader
+	identities *identityReader
+}
+
+// sharedSet is the data set of a job, which the forks of its points open once.
+type sharedSet struct {
+	mu  sync.Mutex
+	set *dataset.Set
+}
+
+// openData opens the data set, if the job has one. The points may then be used
+// until ctx ends.
+func (p *points) openData(ctx context.Context, blobs dataset.Blobs) (err error) {
+	if p.shared == nil {
+		return nil
+	}
+	p.shared.mu.Lock()
+	defer p.shared.mu.Unlock()
+	if p.shared.set == nil {
+		if p.shared.set, err = dataset.Open(ctx, p.spec, blobs); err != nil {
+			return err
+		}
+	}
+	p.set, p.records = p.shared.set, p.shared.set.NewReader(ctx)
+	p.records.SkipFileChecks()
+	return nil
 }
 
 // digestSize is the length of one element of Map.shard_digests.
@@ -51,7 +84,8 @@ func newPoints(spec *volleyv1.JobSpec) (*points, error) {
 
 func (p *points) readMap(m *volleyv1.Map) error {
 	if m.GetData() != nil {
-		return nil // its records are in blobs
+		p.shared = new(sharedSet)
+		return nil
 	}
 	var err error
 	if p.manifest, err = sharding.ParseManifest(m.GetManifest()); err != nil {
@@ -81,7 +115,7 @@ func (p *points) readMap(m *volleyv1.Map) error {
 // fork returns a copy that shares everything but the open file.
 func (p *points) fork() *points {
 	n := *p
-	n.reader = nil
+	n.reader, n.records, n.identities = nil, nil, nil
 	if p.manifest != nil {
 		// If the coordinator cannot read the data set, rows name their records by
 		// number only.
@@ -96,6 +130,10 @@ func (p *points) close() {
 	if p.reader != nil {
 		_ = p.reader.Close()
 		p.reader = nil
+	}
+	if p.records != nil {
+		_ = p.records.Close()
+		p.records = nil
 	}
 }
 
@@ -137,15 +175,31 @@ func (p *points) params(i uint64) string {
 				return string(rec.Point.AppendWritten(nil))
 			}
 		}
-		b, err := json.Marshal(struct {
-			First uint64 `json:"first"`
-			Count uint64 `json:"count"`
-		}{run.First, run.Count})
-		if err == nil {
-			return string(b)
+		return shardParams(run)
+	case p.records != nil && i < p.size():
+		run := p.recordsOf(i)
+		if !dataset.HasShards(p.spec.GetSpace().GetMap()) {
+			if pt, err := p.records.Point(run.First); err == nil {
+				return string(pt.AppendWritten(nil))
+			}
 		}
+		return shardParams(run)
 	}
 	return ""
+}
+
+func shardParams(records sharding.Run) string {
+	return fmt.Sprintf(`{"first":%d,"count":%d}`, records.First, records.Count)
+}
+
+// recordsOf returns the first record of a task and the number of its records,
+// which are successive if the layout is in order. The data set must be open.
+func (p *points) recordsOf(i uint64) sharding.Run {
+	run := p.set.Layout().Positions(i, 1)
+	for r := range p.set.Layout().RecordsAt(run) {
+		return sharding.Run{First: r.First, Count: run.Count}
+	}
+	return run
 }
 
 // hasManyRecords reports whether a task may get several records.
@@ -169,6 +223,11 @@ func (p *points) identity(i uint64) (id sharding.ID, err error) {
 			copy(id[:], sum[:])
 		}
 		return id, nil
+	case p.shared != nil:
+		if p.identities == nil || i >= p.size() {
+			return id, errNoPoint
+		}
+		return p.identities.ofShard(p.recordsOf(i))
 	case p.spec.GetSpace() != nil:
 		binary.LittleEndian.PutUint64(id[:], i)
 		return id, nil
@@ -182,6 +241,8 @@ func (p *points) place(i uint64) sharding.Place {
 	at := sharding.Place{Index: i, Size: p.size()}
 	if p.shards != nil && i < p.shards.Len() {
 		at.First = p.shards.At(i).First
+	} else if p.set != nil && i < at.Size {
+		at.First = p.recordsOf(i).First
 	}
 	return at
 }

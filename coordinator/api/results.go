@@ -5,6 +5,7 @@ package api
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"math"
 	"slices"
 
@@ -69,6 +70,17 @@ func (l *resultLister) ListResults(req *volleyv1.ListResultsRequest, stream grpc
 		return err
 	}
 	defer r.points.close()
+	switch {
+	case !req.GetRecords() && req.GetOnlyRecordErrors():
+		return invalid("only_record_errors needs records")
+	case !req.GetRecords():
+	case dataOf(r.points.spec) == nil:
+		return invalid("job %d has no records to list: it is not a map, or an older volley submitted it", r.job)
+	case r.dataErr != nil:
+		return toStatus(fmt.Errorf("list the records of job %d: %w", r.job, r.dataErr))
+	default:
+		return toStatus((&recordLister{engine: l.engine, outputs: l.outputs, req: req, job: r.job, points: r.points}).list(stream))
+	}
 	left := req.GetLimit()
 	if left == 0 {
 		left = math.MaxUint64
@@ -137,7 +149,9 @@ func (l *resultLister) newReader(ctx context.Context, id string, job uint64, sta
 		return nil, err
 	}
 	var err error
-	r.points, err = l.points.get(r.job, spec)
+	if r.points, err = l.points.get(r.job, spec); err == nil {
+		r.dataErr = r.points.openData(ctx, l.outputs.blobs)
+	}
 	return r, toStatus(err)
 }
 
@@ -160,6 +174,8 @@ type rowReader struct {
 	outputs *OutputStore
 	job     uint64
 	points  *points
+	// dataErr is why the data set of a map is not open. Its tasks are still listed.
+	dataErr error
 	states  []volleyv1.JobState
 	// touched is set if only running or ended tasks are requested. Ranges in
 	// which no task has started are then skipped.
@@ -207,7 +223,7 @@ func (r *rowReader) renderParams(tasks []*volleyv1.Child) {
 // ranked returns a reader of the rows by the job's metric, the best first.
 func (r *rowReader) ranked(ctx context.Context, limit uint64) (func(context.Context, int) ([]*volleyv1.Child, error), error) {
 	if r.points.spec.GetMetric().GetName() == "" {
-		return nil, invalid("job %d has no metric to sort by: give it one under `metric` in the job file", r.job)
+		return nil, noMetric(r.job)
 	}
 	best, err := r.rankByMetric(ctx, limit)
 	r.more = err == nil && len(best) > 0
@@ -231,6 +247,10 @@ func (r *rowReader) ranked(ctx context.Context, limit uint64) (func(context.Cont
 		r.outputs.fill(ctx, stored)
 		return out, err
 	}, err
+}
+
+func noMetric(job uint64) error {
+	return invalid("job %d has no metric to sort by: give it one under `metric` in the job file", job)
 }
 
 // rankByMetric sorts the tasks that have a value, and keeps the best of them. The

@@ -127,7 +127,7 @@ func New(c Config) *Server {
 		outputs   = &OutputStore{engine: c.Engine, blobs: blobs}
 		watches   = &WatchService{engine: c.Engine, hub: hub, followers: followers}
 		fetcher   = &logFetcher{workers: c.Workers, started: started}
-		planner   = &planner{engine: c.Engine, points: points, slots: make(chan struct{}, maxPlanning)}
+		planner   = &planner{engine: c.Engine, points: points, maps: &mapPlanner{engine: c.Engine, blobs: blobs, maxGroups: maxTaskGroups}, slots: make(chan struct{}, maxPlanning)}
 	)
 	return &Server{
 		Blobs: blobs, Outputs: outputs, Watches: watches, hub: hub, points: points,
@@ -168,7 +168,11 @@ func (s *Server) Release(_ *state.State, effects []state.Effect) { s.hub.release
 func (s *Server) Reset() {
 	s.hub.reset(toStatus(engine.ErrNotLeader))
 	s.points.clear()
+	s.jobs.planner.last.clear()
 }
 
 // Close ends all watches. It does not wait for their calls to return.
-func (s *Server) Close() { s.hub.close() }
+func (s *Server) Close() {
+	s.hub.close()
+	s.jobs.planner.last.clear()
+}

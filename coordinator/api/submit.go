@@ -64,6 +64,9 @@ func (s *submitter) SubmitJob(ctx context.Context, req *volleyv1.SubmitJobReques
 	if err := s.blobs.checkInputsStored(ctx, spec); err != nil {
 		return nil, err
 	}
+	if err := openSubmitted(ctx, p, s.blobs); err != nil {
+		return nil, err
+	}
 	if err := s.checkRequestLimits(ctx, spec); err != nil {
 		return nil, err
 	}
@@ -80,11 +83,14 @@ func (s *submitter) SubmitJob(ctx context.Context, req *volleyv1.SubmitJobReques
 		return nil, err
 	}
 	if req.GetReuse() {
-		plan, err := s.planner.planJob(ctx, p, req.GetKeepDone())
+		plan, err := s.planner.planJob(ctx, p, req.GetKeepDone(), true)
 		if err != nil {
 			return nil, toStatus(err)
 		}
 		op.Reuse = plan.reuse
+		if err := s.reuseRecords(ctx, op, plan.records); err != nil {
+			return nil, toStatus(fmt.Errorf("reuse the records of earlier jobs: %w", err))
+		}
 		if err := s.recomputeReusedMetrics(ctx, spec.GetMetric().GetName(), op.Reuse); err != nil {
 			return nil, toStatus(err)
 		}
@@ -117,6 +123,30 @@ func (s *submitter) SubmitJob(ctx context.Context, req *volleyv1.SubmitJobReques
 		return nil, toStatus(err)
 	}
 	return out, nil
+}
+
+// reuseRecords stores the layout and the rows that a map takes from earlier
+// jobs, and enters them in its spec. r may be nil.
+func (s *submitter) reuseRecords(ctx context.Context, op *journalv1.Submit, r *recordReuse) (err error) {
+	if r == nil {
+		return nil
+	}
+	data := dataOf(op.GetSpec())
+	op.DoneRecords, op.ReusedRecords = r.seeds, r.done
+	if r.layout != nil {
+		data.Tasks, op.Size = r.layout.Tasks(), r.layout.Tasks()
+		if data.Layout, err = s.outputs.writeBlob(ctx, r.layout.EncodeTo); err != nil {
+			return err
+		}
+	}
+	carrier := &rowCarrier{outputs: s.outputs, records: data.GetRecords()}
+	for _, source := range r.rows {
+		if err := carrier.carry(ctx, source, op.GetKeptDone() && len(r.seeds) > 0); err != nil {
+			return err
+		}
+	}
+	data.EarlierRows, err = carrier.finish(ctx)
+	return err
 }
 
 // findSubmitted returns the job that was submitted with the idempotency key, or
@@ -191,7 +221,10 @@ func (s *submitter) PlanJob(ctx context.Context, req *volleyv1.PlanJobRequest) (
 	if _, err := s.blobs.checkDataStored(ctx, req.GetSpec()); err != nil {
 		return nil, err
 	}
-	out, err := s.planner.planJob(ctx, p, req.GetKeepDone())
+	if err := openSubmitted(ctx, p, s.blobs); err != nil {
+		return nil, err
+	}
+	out, err := s.planner.planJob(ctx, p, req.GetKeepDone(), false)
 	if err != nil {
 		return nil, toStatus(err)
 	}

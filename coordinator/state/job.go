@@ -348,6 +348,23 @@ func (j *Job) taskFailed(i uint64) bool {
 	return r.phase() == phaseFailed || j.cancelled.Contains(i) || j.depFailed.Contains(i)
 }
 
+// succeededIn returns the tasks of a run that have succeeded. A short run costs little in a large job,
+// whose results may be reused in very many runs.
+func (j *Job) succeededIn(run sharding.Run) *sharding.Set {
+	if run.Count > uint64(len(j.chunks))*chunkLen {
+		done, _ := j.outcomes()
+		done.Intersect(sharding.NewSet(run))
+		return done
+	}
+	done := new(sharding.Set)
+	for i := run.First; i < run.End(); i++ {
+		if j.taskSucceeded(i) {
+			done.Add(i)
+		}
+	}
+	return done
+}
+
 // outcomes are the tasks that have succeeded and those that have failed.
 func (j *Job) outcomes() (done, failed *sharding.Set) {
 	done, failed = new(sharding.Set), j.cancelled.Clone()

@@ -146,7 +146,8 @@ func (m *mapRecords) counts(whole bool) *volleyv1.RecordCounts {
 		return nil
 	}
 	// The sizes of shards are not known here, so reports could name more records than there are.
-	c := &volleyv1.RecordCounts{Total: m.data.GetRecords(), HasRows: len(m.heldRows)+len(m.rowBlobs)+len(m.earlierRows()) > 0}
+	c := &volleyv1.RecordCounts{Total: m.data.GetRecords(), HasRows: len(m.heldRows)+len(m.rowBlobs) > 0}
+	c.HasRows = c.HasRows || slices.ContainsFunc(m.earlierRows(), func(e *volleyv1.EarlierRows) bool { return len(e.GetBlobs()) > 0 })
 	c.Failed = min(m.failed.Len(), c.Total)
 	c.Reused = min(m.reusedCount, c.Total-c.Failed)
 	if c.Done = c.Total - c.Failed - c.Reused; !whole {

@@ -110,12 +110,11 @@ func reuseResults(j, from *Job, r *journalv1.Reuse, origins bool) {
 	if !mayReuse(j, from, r) {
 		return
 	}
-	done, _ := from.outcomes()
+	done := from.succeededIn(sharding.Run{First: r.GetFromFirst(), Count: r.GetCount()})
 	if j.multiNode != nil {
 		// All ranks: some were not part of the last attempt, or were stopped at its end.
 		done.AddRange(0, from.Size)
 	}
-	done.Intersect(sharding.NewSet(sharding.Run{First: r.GetFromFirst(), Count: r.GetCount()}))
 	for o := range done.All() {
 		src, old := from.recordOf(o)
 		i := r.GetFirst() + o - r.GetFromFirst()

@@ -46,7 +46,7 @@ func Open(ctx context.Context, spec *volleyv1.JobSpec, blobs Blobs) (*Set, error
 		return nil, fmt.Errorf("the data set has %d records, and its index %d", data.GetRecords(), s.index.records())
 	}
 	s.at = location{dir: spec.GetSubmitDir(), bucketURL: s.index.bucketURL}
-	if err := s.readLayout(ctx); err != nil {
+	if s.layout, err = ReadLayout(ctx, data, blobs); err != nil {
 		return nil, err
 	}
 	if data.GetOpenColumns() && !s.isFiles() {
@@ -65,22 +65,23 @@ func Open(ctx context.Context, spec *volleyv1.JobSpec, blobs Blobs) (*Set, error
 	return s, nil
 }
 
-func (s *Set) readLayout(ctx context.Context) error {
-	s.layout = sharding.OneRecordEach(s.data.GetRecords())
-	if len(s.data.GetLayout()) > 0 {
-		b, err := readBlob(ctx, s.blobs, s.data.GetLayout(), "layout")
+// ReadLayout reads which records each task of a data set has.
+func ReadLayout(ctx context.Context, data *volleyv1.DataSet, blobs Blobs) (*sharding.Layout, error) {
+	layout := sharding.OneRecordEach(data.GetRecords())
+	if len(data.GetLayout()) > 0 {
+		b, err := readBlob(ctx, blobs, data.GetLayout(), "layout")
 		if err != nil {
-			return err
+			return nil, err
 		}
-		if s.layout, err = sharding.ParseLayout(b); err != nil {
-			return err
+		if layout, err = sharding.ParseLayout(b); err != nil {
+			return nil, err
 		}
 	}
-	if s.layout.Records() != s.data.GetRecords() || s.layout.Tasks() != s.data.GetTasks() {
-		return fmt.Errorf("the data set has %d records in %d tasks, and its layout %d in %d",
-			s.data.GetRecords(), s.data.GetTasks(), s.layout.Records(), s.layout.Tasks())
+	if layout.Records() != data.GetRecords() || layout.Tasks() != data.GetTasks() {
+		return nil, fmt.Errorf("the data set has %d records in %d tasks, and its layout %d in %d",
+			data.GetRecords(), data.GetTasks(), layout.Records(), layout.Tasks())
 	}
-	return nil
+	return layout, nil
 }
 
 func (s *Set) isFiles() bool { return len(s.index.tables) == 0 }
@@ -143,4 +144,18 @@ func (s *Set) HasFile(path string) bool {
 	pathOf := func(i int) string { return s.at.path(s.index.files.at(i)) }
 	i := sort.Search(s.index.files.n, func(i int) bool { return pathOf(i) >= path })
 	return i < s.index.files.n && pathOf(i) == path
+}
+
+// HasFilesOf reports whether a manifest has the same files, unchanged, and as many records in them.
+func (s *Set) HasFilesOf(m *sharding.Manifest) bool {
+	same := m.Records() == s.Records() && s.isFiles() == (m.Format() == volleyv1.MapFormat_MAP_FORMAT_FILES)
+	n := 0
+	m.EachFile(func(path string, size, modTime int64) {
+		if same = same && n < s.index.files.n; same {
+			f := s.index.files.at(n)
+			same = f.name == path && f.size == size && f.modTime == modTime
+		}
+		n++
+	})
+	return same && n == s.index.files.n
 }

@@ -1,0 +1,112 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package api
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"sort"
+
+	"github.com/volley-batch/volley/internal/dataset"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// identityKind says what the identities of records are made from.
+type identityKind bool
+
+const (
+	byContent identityKind = false
+	byStat    identityKind = true // path, size and modification time
+)
+
+// commonIdentities returns the kind by which two data sets are compared: by
+// content if both have it.
+func commonIdentities(a, b *volleyv1.DataSet) identityKind {
+	return len(a.GetIdentities()) == 0 || len(b.GetIdentities()) == 0
+}
+
+// of returns the pieces of this kind, which a data set may lack.
+func (k identityKind) of(d *volleyv1.DataSet) []*volleyv1.IdentityPiece {
+	if k == byContent {
+		return d.GetIdentities()
+	}
+	return d.GetStatIdentities()
+}
+
+// identityReader reads the identities and sizes of records. It keeps one piece,
+// so it is fast in ascending order. It is not safe for concurrent use.
+type identityReader struct {
+	ctx    context.Context // of the plan that it is made for
+	blobs  dataset.Blobs
+	pieces []*volleyv1.IdentityPiece
+	// ends has for each piece the number of the record after it.
+	ends []uint64
+	// Of the piece that was read last.
+	first uint64
+	ids   []uint64
+	sizes []uint32
+	// recordsRead counts the records of all pieces that were read.
+	recordsRead uint64
+}
+
+func newIdentityReader(ctx context.Context, blobs dataset.Blobs, pieces []*volleyv1.IdentityPiece) *identityReader {
+	r := &identityReader{ctx: ctx, blobs: blobs, pieces: pieces, ends: make([]uint64, len(pieces))}
+	end := uint64(0)
+	for n, p := range pieces {
+		end += uint64(p.GetRecords())
+		r.ends[n] = end
+	}
+	return r
+}
+
+func (r *identityReader) readPiece(n int) (_ []uint64, err error) {
+	if err := r.ctx.Err(); err != nil {
+		return nil, err
+	}
+	r.ids, r.sizes, err = dataset.ReadPiece(r.ctx, r.blobs, r.pieces[n])
+	r.first = r.ends[n] - uint64(r.pieces[n].GetRecords())
+	r.recordsRead += uint64(len(r.ids))
+	return r.ids, err
+}
+
+// at returns the identity and the size of a record, which must exist.
+func (r *identityReader) at(record uint64) (id uint64, size uint32, err error) {
+	if record < r.first || record-r.first >= uint64(len(r.ids)) {
+		if _, err := r.readPiece(sort.Search(len(r.ends), func(n int) bool { return r.ends[n] > record })); err != nil {
+			return 0, 0, err
+		}
+	}
+	return r.ids[record-r.first], r.sizes[record-r.first], nil
+}
+
+// ofShard returns the identity of successive records as a whole.
+func (r *identityReader) ofShard(records sharding.Run) (id sharding.ID, err error) {
+	var buf [sha256.Size + 64*8]byte
+	b := buf[:0]
+	for record := records.First; record < records.End(); record++ {
+		if len(b) == len(buf) {
+			sum := sha256.Sum256(b)
+			b = append(b[:0], sum[:]...)
+		}
+		one, _, err := r.at(record)
+		if err != nil {
+			return id, err
+		}
+		b = binary.LittleEndian.AppendUint64(b, one)
+	}
+	sum := sha256.Sum256(b)
+	copy(id[:], sum[:])
+	return id, nil
+}
+
+// candidates offers some of the records for a match, which removes those that
+// it pairs from free.
+func (r *identityReader) candidates(free *sharding.Bitmap) sharding.Candidates {
+	c := sharding.Candidates{Pieces: make([]sharding.Piece, len(r.pieces)), Read: r.readPiece, Free: free}
+	for n, p := range r.pieces {
+		c.Pieces[n] = sharding.Piece{Key: string(p.GetDigest()), Records: p.GetRecords()}
+	}
+	return c
+}

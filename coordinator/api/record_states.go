@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package api
+
+import (
+	"context"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/volley-batch/volley/coordinator/state"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// recordStates is what has become of the records of one map, by their numbers.
+type recordStates struct {
+	// done includes the records of tasks that have not succeeded. failed are
+	// those that failed by themselves, also if they were skipped.
+	done, failed *sharding.Bitmap
+	// The rows of all done and failed records are in earlier and then in chunks.
+	// If the job is live, later ones may be there too.
+	earlier []*volleyv1.EarlierRows
+	chunks  []state.RowChunk
+}
+
+// readRecordStates reads the progress of a map into j, and returns that of its
+// records. A record that ends meanwhile may be missing, but none is done that
+// has failed.
+func readRecordStates(ctx context.Context, eng Engine, j *earlierJob, layout *sharding.Layout, withFailedTasks bool) (*recordStates, error) {
+	s := &recordStates{done: sharding.NewBitmap(layout.Records()), failed: sharding.NewBitmap(layout.Records())}
+	add := func(to *sharding.Bitmap, task uint64, offsets []sharding.Run) {
+		all := layout.Positions(task, 1)
+		for _, r := range offsets {
+			if r.First < all.Count { // the state does not know the sizes of shards
+				addPositions(to, layout, sharding.Run{First: all.First + r.First, Count: min(r.Count, all.Count-r.First)})
+			}
+		}
+	}
+	// First, because the state forgets them when their task succeeds.
+	if err := viewEarlierJob(ctx, eng, j.id, func(job *state.Job) {
+		for task := range job.PartlyDone() {
+			add(s.done, task, job.DoneRecords(task))
+		}
+	}); err != nil {
+		return nil, err
+	}
+	if err := readProgress(ctx, eng, []*earlierJob{j}, withFailedTasks); err != nil {
+		return nil, err
+	}
+	s.done.Union(recordsOfTasks(layout, j.done))
+	if err := viewEarlierJob(ctx, eng, j.id, func(job *state.Job) {
+		for task := range job.WithFailedRecords() {
+			add(s.failed, task, job.FailedRecords(task))
+		}
+		s.earlier, s.chunks = job.EarlierRows(), job.RowChunks()
+	}); err != nil {
+		return nil, err
+	}
+	s.done.Subtract(s.failed)
+	return s, nil
+}
+
+// viewEarlierJob runs f in a view, with a job that an earlier view has found.
+func viewEarlierJob(ctx context.Context, eng Engine, id uint64, f func(*state.Job)) error {
+	var gone error
+	if err := eng.View(ctx, func(st *state.State) {
+		if job := st.Job(id); job != nil {
+			f(job)
+		} else {
+			gone = status.Errorf(codes.Aborted, "job %d was removed meanwhile: try again", id)
+		}
+	}); err != nil {
+		return err
+	}
+	return gone
+}
+
+// recordsOfTasks returns all records of some tasks.
+func recordsOfTasks(layout *sharding.Layout, tasks *sharding.Set) *sharding.Bitmap {
+	records := sharding.NewBitmap(layout.Records())
+	for r := range tasks.Ranges() {
+		addPositions(records, layout, layout.Positions(r.First, r.Count))
+	}
+	return records
+}
+
+func addPositions(to *sharding.Bitmap, layout *sharding.Layout, positions sharding.Run) {
+	for r := range layout.RecordsAt(positions) {
+		to.Add(r)
+	}
+}
