@@ -128,9 +128,9 @@ func TestGood(t *testing.T) {
 				}
 			}
 			if d := spec.GetSpace().GetMap().GetData(); d != nil {
-				if d.SharedPath = strings.ReplaceAll(d.SharedPath, cwd, "$DIR"); d.SharedPath != "" {
-					d.Index, d.StatIdentities = nil, nil // hold modification times
-				}
+				// Package dataset tests what is in the blobs.
+				d.Index, d.Identities, d.StatIdentities, d.Copies, d.Layout = nil, nil, nil, nil, nil
+				d.SharedPath = strings.ReplaceAll(d.SharedPath, cwd, "$DIR")
 			}
 			head := fmt.Sprintf("# size %d, array %v\n", l.Size, l.Array)
 			for _, w := range l.Warnings {

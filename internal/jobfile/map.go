@@ -41,6 +41,23 @@ var mapFields = []field[*volleyv1.Map]{
 		},
 	},
 	{
+		key: "shard", typ: "mapping", def: "one record", doc: "How many records one task gets, by one of the keys below. `{records}` is a file that holds them.", example: "shard: {rows: 256}",
+		read: func(d *decoder, n *node, path string, m *volleyv1.Map) {
+			s := &volleyv1.Shard{}
+			if !readFields(d, n, path, shardFields, s) || d.unknownKeys > 0 {
+				return
+			}
+			switch len(n.entries) {
+			case 0:
+				d.errorf(n, path, "such as {rows: 256}", "%s is empty: give rows, bytes or target", path)
+			case 1:
+				m.Shard = s
+			default:
+				d.errorf(n.entries[1].key, keyPath(path, n.entries[1].key.text), "keep one of them", "%s: %s and %s are mutually exclusive", path, n.entries[0].key.text, n.entries[1].key.text)
+			}
+		},
+	},
+	{
 		key: "delimiter", typ: "character", def: "detected",
 		doc: "What separates the cells of a CSV file. `tab` is a tab.", example: `delimiter: ";"`,
 		read: func(d *decoder, n *node, path string, m *volleyv1.Map) {
@@ -80,23 +97,6 @@ var mapFields = []field[*volleyv1.Map]{
 		doc: "What a record that fails does to its job; the other records are done either way. skip: it is left out after its last attempt, and the job succeeds. If this key is set, a row of results.jsonl with an `error` marks its record as failed.", example: "onError: skip",
 		read: func(d *decoder, n *node, path string, m *volleyv1.Map) {
 			m.OnError, _ = oneOf(d, n, path, false, []string{"fail", "skip"}, []volleyv1.OnError{volleyv1.OnError_ON_ERROR_FAIL, volleyv1.OnError_ON_ERROR_SKIP})
-		},
-	},
-	{
-		key: "shard", typ: "mapping", def: "one record", doc: "How many records one task gets, by one of the keys below. `{records}` is a file that holds them.", example: "shard: {rows: 256}",
-		read: func(d *decoder, n *node, path string, m *volleyv1.Map) {
-			s := &volleyv1.Shard{}
-			if !readFields(d, n, path, shardFields, s) || d.unknownKeys > 0 {
-				return
-			}
-			switch len(n.entries) {
-			case 0:
-				d.errorf(n, path, "such as {rows: 256}", "%s is empty: give rows, bytes or target", path)
-			case 1:
-				m.Shard = s
-			default:
-				d.errorf(n.entries[1].key, keyPath(path, n.entries[1].key.text), "keep one of them", "%s: %s and %s are mutually exclusive", path, n.entries[0].key.text, n.entries[1].key.text)
-			}
 		},
 	},
 }

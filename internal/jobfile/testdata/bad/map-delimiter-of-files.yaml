@@ -1,0 +1,2 @@
+command: [prog]
+map: {over: data/*.csv, delimiter: ";"}

@@ -1,0 +1,2 @@
+command: [prog, "{line}", "{records}", "{index}", "{job}"]
+map: {over: data/a.csv, format: lines, serve: true}

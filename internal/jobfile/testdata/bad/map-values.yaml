@@ -1,0 +1,7 @@
+command: [prog]
+map:
+  over: data/a.csv
+  delimiter: ";;"
+  encoding: klingon
+  serve: yes
+  onError: ignore
