@@ -46,12 +46,16 @@ func (s RecordSet) Add(task uint64, offsets Run) uint64 {
 	return s.keys.Len() - before
 }
 
-// AddExcept adds those of some records of a task that are not in another set of the same data set.
-func (s RecordSet) AddExcept(task uint64, offsets Run, except RecordSet) {
+// AddExcept adds those of some records of a task that are not in another set of the same data set. It
+// returns their number.
+func (s RecordSet) AddExcept(task uint64, offsets Run, except RecordSet) uint64 {
 	s.Add(task, offsets)
+	n := offsets.Count
 	for r := range except.keys.RangesIn(Run{task<<s.shift + offsets.First, offsets.Count}) {
 		s.keys.RemoveRange(r.First, r.Count)
+		n -= r.Count
 	}
+	return n
 }
 
 // Remove removes records of a task.

@@ -88,10 +88,13 @@ func (m *mapRecords) record(r *volleyv1.RecordReport, repeated bool) {
 	}
 	m.doneCount += news
 	for run := range runsOf(r.GetFailed()) {
-		m.failed.AddExcept(task, run, m.done)
+		news += m.failed.AddExcept(task, run, m.done)
 	}
-	if repeated && news == 0 && len(r.GetDone()) > 0 && len(r.GetFailed()) == 0 {
-		return // its rows are here already
+	if repeated && news == 0 && len(r.GetDone())+len(r.GetFailed()) > 0 {
+		return // all its records were done, and have their rows
+	}
+	if n := len(m.heldRows) + len(r.GetRows()); n > cap(m.heldRows) {
+		m.heldRows = append(make([]byte, 0, 2*n), m.heldRows...) // append grows by a quarter, and would copy each row five times
 	}
 	m.heldRows = append(m.heldRows, r.GetRows()...)
 }
