@@ -589,7 +589,15 @@ func (c *Client) Results(ctx context.Context, req *volleyv1.ListResultsRequest) 
 // number of tasks with a metric value. That is 0 if the coordinator is too old
 // to report it.
 func (c *Client) Best(ctx context.Context, job string, limit uint64) (rows []*volleyv1.Child, ranked uint64, err error) {
-	req := &volleyv1.ListResultsRequest{JobId: job, Order: volleyv1.ResultOrder_RESULT_ORDER_METRIC, Limit: limit}
+	return c.best(ctx, &volleyv1.ListResultsRequest{JobId: job, Order: volleyv1.ResultOrder_RESULT_ORDER_METRIC, Limit: limit})
+}
+
+// BestRecords is Best for the records of a map, by the values in their rows.
+func (c *Client) BestRecords(ctx context.Context, job string, limit uint64) (rows []*volleyv1.Child, ranked uint64, err error) {
+	return c.best(ctx, &volleyv1.ListResultsRequest{JobId: job, Order: volleyv1.ResultOrder_RESULT_ORDER_METRIC, Limit: limit, Records: true})
+}
+
+func (c *Client) best(ctx context.Context, req *volleyv1.ListResultsRequest) (rows []*volleyv1.Child, ranked uint64, err error) {
 	err = c.retry(ctx, func() error {
 		s, err := c.jobs.ListResults(ctx, req)
 		for rows, ranked = nil, 0; err == nil; {
@@ -605,7 +613,7 @@ func (c *Client) Best(ctx context.Context, job string, limit uint64) (rows []*vo
 		return err
 	})
 	if err != nil {
-		return nil, 0, c.wrap(ctx, "list results of job "+job, err)
+		return nil, 0, c.wrap(ctx, "list results of job "+req.GetJobId(), err)
 	}
 	return rows, ranked, nil
 }

@@ -162,14 +162,38 @@ func buildReport(ctx context.Context, a *app, s *session, job *volleyv1.Job, spe
 		r.Failures, r.Remarks = e.Failures, e.Remarks
 		r.Hint = failureHint(ctx, a.getenv, s, job, spec, e.Failures)
 	}
+	addFailedRecords(ctx, s, &r, spec)
+	const most = 10
+	if r.RanksRecords = job.GetMetric().GetName() != "" && job.GetBest() == nil && job.GetRecords().GetHasRows(); r.RanksRecords {
+		r.Top, r.Ranked, _ = s.BestRecords(ctx, job.Id, most)
+	}
 	if job.GetMetric().GetName() != "" && job.GetBest() != nil {
-		const most = 10
 		r.Top, r.Ranked, _ = s.Best(ctx, job.Id, most) // a partial ranking is still shown
 	}
-	if job.GetMetric().GetName() != "" && job.GetBest() == nil && job.GetCounts().GetSucceeded() > 0 {
-		r.Reported = reportedMetrics(ctx, s, job.Id)
+	if job.GetMetric().GetName() != "" && job.GetBest() == nil && len(r.Top) == 0 && job.GetCounts().GetSucceeded() > 0 {
+		r.Reported = reportedMetrics(ctx, s, job.Id, r.RanksRecords)
 	}
 	return r
+}
+
+// addFailedRecords adds the first records of a map that failed or were skipped.
+func addFailedRecords(ctx context.Context, s *session, r *progress.Report, spec *volleyv1.JobSpec) {
+	r.SkipsRecords = spec.GetSpace().GetMap().GetOnError() == volleyv1.OnError_ON_ERROR_SKIP
+	r.FailedRecords = firstFailedRecords(ctx, s, r.Job)
+}
+
+// firstFailedRecords returns the few records that a summary names, or those of them that can be listed.
+func firstFailedRecords(ctx context.Context, s *session, job *volleyv1.Job) (list []*volleyv1.Child) {
+	const most = 5
+	if job.GetRecords().GetFailed() == 0 {
+		return nil
+	}
+	for c, err := range s.Results(ctx, &volleyv1.ListResultsRequest{JobId: job.Id, Records: true, OnlyRecordErrors: true, Limit: most}) {
+		if err == nil {
+			list = append(list, c)
+		}
+	}
+	return list
 }
 
 // taskFiles describes where a job's tasks have left files, or is empty if there are none.
@@ -256,10 +280,10 @@ func isWithheldFromTasks(getenv func(string) string, name string) bool {
 }
 
 // reportedMetrics lists the metric names that the job's first tasks reported.
-func reportedMetrics(ctx context.Context, s *session, id string) []string {
+func reportedMetrics(ctx context.Context, s *session, id string, records bool) []string {
 	const tasks, most = 20, 8
 	var names []string
-	req := &volleyv1.ListResultsRequest{JobId: id, Limit: tasks, States: []volleyv1.JobState{volleyv1.JobState_JOB_STATE_SUCCEEDED}}
+	req := &volleyv1.ListResultsRequest{JobId: id, Limit: tasks, Records: records, States: []volleyv1.JobState{volleyv1.JobState_JOB_STATE_SUCCEEDED}}
 	for c, err := range s.Results(ctx, req) {
 		if err != nil {
 			break
@@ -279,5 +303,5 @@ func reportedMetrics(ctx context.Context, s *session, id string) []string {
 
 // doneText describes the progress of an interrupted job.
 func doneText(j *volleyv1.Job) string {
-	return fmt.Sprintf("%s of %s done", render.Count(j.GetCounts().GetSucceeded()), render.Count(j.GetSize()))
+	return progress.Succeeded(j)
 }

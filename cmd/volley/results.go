@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/dataset"
 	"github.com/volley-batch/volley/internal/export"
 	"github.com/volley-batch/volley/internal/outfile"
 	"github.com/volley-batch/volley/internal/render"
@@ -26,6 +27,8 @@ type resultsOptions struct {
 	limit  uint64
 	failed bool
 	dirs   bool
+	// At most one of these is set.
+	records, tasks bool
 }
 
 func newResultsCommand(a *app) *cobra.Command {
@@ -37,12 +40,16 @@ func newResultsCommand(a *app) *cobra.Command {
 duration, peak memory, start time, node, reason, and the origin of a reused result.
 If the job has not ended, it writes the results so far and says so on stderr.
 
+A map whose tasks have reported rows, or errors of records, gets one row per record
+instead: its fields, its row, state and error, also for records that earlier jobs did.
+--records and --tasks choose. A record that was skipped has the state FAILED.
+
 A column's type is inferred from all its values. Parameters and outputs keep their
 names, with the prefix "param." or "output." if the name is taken.
 
 CSV cells are not escaped for spreadsheets, which treat a leading = as a formula:
 import such columns as text.`,
-		Example:           "  volley results digits-sweep --sort metric --limit 20\n  volley results 3 -o parquet --file sweep.parquet",
+		Example:           "  volley results digits-sweep --sort metric --limit 20\n  volley results 3 -o parquet --file sweep.parquet\n  volley results label --records --failed",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: completeJob(a, 1),
 		RunE:              func(cmd *cobra.Command, args []string) error { return runResults(cmd.Context(), a, args[0], o) },
@@ -52,9 +59,28 @@ import such columns as text.`,
 	f.StringVarP(&o.file, "file", "f", "", "write to this `file` instead of stdout")
 	f.StringVar(&o.sort, "sort", "index", "sort `order`: index, or metric (best first; omits tasks without a value)")
 	f.Uint64VarP(&o.limit, "limit", "n", 0, "write at most this many rows; 0: all")
-	f.BoolVar(&o.failed, "failed", false, "write only failed tasks")
+	f.BoolVar(&o.failed, "failed", false, "write only failed tasks, or failed and skipped records")
+	f.BoolVar(&o.records, "records", false, "write a row for each record of a map")
+	f.BoolVar(&o.tasks, "tasks", false, "write a row for each task, also for a map with rows")
 	f.BoolVar(&o.dirs, "dirs", false, "add a column dir: where on its node each task left files")
+	c.MarkFlagsMutuallyExclusive("records", "tasks")
+	c.MarkFlagsMutuallyExclusive("records", "dirs")
 	return c
+}
+
+// rowKind decides whether the rows are tasks or records.
+func rowKind(o resultsOptions, d *volleyv1.JobDetail) (export.RowKind, error) {
+	switch {
+	case o.records && d.Job.GetRecords() == nil: // checked here, since an older coordinator would list tasks
+		return 0, usagef("--records: job %s is not a map, or an older volley submitted it", d.Job.Id)
+	case !o.records && (o.tasks || o.dirs || !d.Job.GetRecords().GetHasRows()):
+		return export.Tasks, nil
+	case !dataset.HasShards(d.Spec.GetSpace().GetMap()):
+		return export.RecordTasks, nil
+	case !o.records && o.sort == "metric" && d.Job.GetBest() != nil: // the shards report the metric
+		return export.Tasks, nil
+	}
+	return export.Records, nil
 }
 
 // toTerminal reports whether the stream is a terminal, even with TERM=dumb.
@@ -106,9 +132,14 @@ func runResults(ctx context.Context, a *app, name string, o resultsOptions) erro
 		if err != nil {
 			return err
 		}
+		kind, err := rowKind(o, d)
+		if err != nil {
+			return err
+		}
+		req.Records = kind != export.Tasks
 		var info export.Info
 		write := func(w io.Writer) error {
-			opts := export.Options{Dirs: o.dirs}
+			opts := export.Options{Rows: kind, Dirs: o.dirs}
 			if o.file == "" {
 				opts.Style, opts.Width = a.outStyle(), a.width(a.out)
 			}
@@ -131,12 +162,11 @@ func runResults(ctx context.Context, a *app, name string, o resultsOptions) erro
 			return err
 		}
 		if j := d.Job; !client.Terminal(j.State) {
-			c := j.GetCounts()
-			fmt.Fprintf(a.err, "job %s has not ended: these are results of %s of %s so far\n",
-				j.Id, render.Count(c.GetSucceeded()+c.GetFailed()), render.Plural(j.Size, "task"))
+			ended, total, noun := countEnded(j, req.Records)
+			fmt.Fprintf(a.err, "job %s has not ended: these are results of %s of %s so far\n", j.Id, render.Count(ended), render.Plural(total, noun))
 		}
 		if o.sort == "metric" && !o.failed {
-			warnUnranked(ctx, a.err, s, d.Job)
+			warnUnranked(ctx, a.err, s, d.Job, req.Records)
 		}
 		if info.Omitted > 0 {
 			fmt.Fprintf(a.err, "a table ends after %d rows: use -o csv, jsonl or parquet\n", export.MaxTableRows)
@@ -148,13 +178,25 @@ func runResults(ctx context.Context, a *app, name string, o resultsOptions) erro
 	})
 }
 
-// warnUnranked reports how many ended tasks --sort metric leaves out.
-func warnUnranked(ctx context.Context, stderr io.Writer, s *session, j *volleyv1.Job) {
-	_, ranked, err := s.Best(ctx, j.Id, 1)
+// countEnded counts the tasks of a job, or its records.
+func countEnded(j *volleyv1.Job, records bool) (ended, total uint64, noun string) {
+	if r := j.GetRecords(); records {
+		return r.GetReused() + r.GetDone() + r.GetFailed(), r.GetTotal(), "record"
+	}
+	return j.GetCounts().GetSucceeded() + j.GetCounts().GetFailed(), j.GetSize(), "task"
+}
+
+// warnUnranked reports how many ended tasks or records --sort metric leaves out.
+func warnUnranked(ctx context.Context, stderr io.Writer, s *session, j *volleyv1.Job, records bool) {
+	best := s.Best
+	if records {
+		best = s.BestRecords
+	}
+	_, ranked, err := best(ctx, j.Id, 1)
 	// In a multi-node job one rank reports for all.
-	if ended := j.GetCounts().GetSucceeded() + j.GetCounts().GetFailed(); err == nil && ended > ranked && !j.MultiNode {
+	if ended, _, noun := countEnded(j, records); err == nil && ended > ranked && !j.MultiNode {
 		fmt.Fprintf(stderr, "left out: %s without a number for %s (failed, NaN or not reported); --sort index lists all\n",
-			render.Plural(ended-ranked, "task"), render.Clean(j.GetMetric().GetName()))
+			render.Plural(ended-ranked, noun), render.Clean(j.GetMetric().GetName()))
 	}
 }
 

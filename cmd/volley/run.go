@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/embedded"
@@ -23,6 +24,7 @@ import (
 	"github.com/volley-batch/volley/internal/render"
 	"github.com/volley-batch/volley/internal/tasklog"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 type runOptions struct {
@@ -74,7 +76,8 @@ from there, or after --fresh the one that is printed. A second Ctrl-C kills the 
 With -o json the last line on stdout is one JSON object: jobId, name, state,
 total, succeeded, failed, skipped, durationMs, taskMs, best for a job with a
 metric, and nodes, ranksPerNode, attempt of a multi-node job. succeeded includes
-skipped, the points that were done before.`,
+skipped, the points that were done before. These count tasks; a map has records
+too: total, reused, done, failed, and errors with the first that failed or were skipped.`,
 		Example:           "  volley run sweep.yaml\n  volley run sweep.yaml --set sweep.points=64 -o json\n  volley run --secret HF_TOKEN -- python3 train.py --epochs 10\n  volley run --set array=10 -- ./simulate --seed {index}\n  cat words | volley run --stdin -- ./count",
 		Args:              o.from.parseArgs,
 		ValidArgsFunction: completeFile,
@@ -231,7 +234,7 @@ func terminatedByOwnCommand(j *volleyv1.Job) bool {
 func (r *runner) submitOrJoin(ctx context.Context, sub client.Submission) (id string, err error) {
 	if r.options.fresh {
 		if r.output == nil || r.file.Size > 1 {
-			fmt.Fprintln(r.messages, render.Plural(r.file.Size, r.noun))
+			fmt.Fprintln(r.messages, sizeText(sub.Spec, r.file.Size))
 		}
 	} else {
 		if r.session.embedded != nil && !r.options.dryRun {
@@ -382,12 +385,24 @@ func (r *runner) printPlan(ctx context.Context, sub client.Submission) (*volleyv
 	return p, nil
 }
 
+// sizeText is the size of a job with this many tasks, in the unit of planText.
+func sizeText(spec *volleyv1.JobSpec, tasks uint64) string {
+	if sharding.TracksRecords(spec) {
+		return render.Plural(spec.GetSpace().GetMap().GetData().GetRecords(), "record")
+	}
+	return render.Plural(tasks, progress.Noun(spec))
+}
+
 // maxReasons bounds the changes listed in the plan's line.
 const maxReasons = 6
 
 // planText is "24 points: 20 done before, 3 new, 1 failed before; train.py
 // changed since job 4".
 func planText(p *volleyv1.PlanJobResponse, noun string) string {
+	if r := p.GetRecords(); r != nil {
+		p, noun = proto.CloneOf(p), "record"
+		p.Total, p.Reused, p.NewPoints, p.Changed, p.Failed, p.InProgress = r.Total, r.Reused, r.NewRecords, r.Changed, r.Failed, r.InProgress
+	}
 	var parts []string
 	add := func(n uint64, what string) {
 		if n > 0 {
@@ -464,9 +479,9 @@ func (r *runner) printResult(ctx context.Context, job *volleyv1.Job) error {
 		_, err := fmt.Fprintln(r.out, job.Id)
 		return err
 	case render.FormatYAML:
-		return render.One(r.out, r.format, outcomeObject(job))
+		return render.One(r.out, r.format, r.outcome(ctx, job))
 	case render.FormatJSON:
-		b, err := outcomeObject(job).Compact()
+		b, err := r.outcome(ctx, job).Compact()
 		if err == nil {
 			_, err = fmt.Fprintf(r.out, "%s\n", b)
 		}
@@ -497,7 +512,24 @@ func nextCommands(r progress.Report) []string {
 	return list
 }
 
-// outcomeObject is the object that -o json prints.
+// outcome is the object that -o json prints.
+func (r *runner) outcome(ctx context.Context, j *volleyv1.Job) render.Object {
+	c := j.GetRecords()
+	if c == nil {
+		return outcomeObject(j)
+	}
+	failures := []any{}
+	for _, f := range firstFailedRecords(ctx, r.session, j) {
+		failures = append(failures, render.Object{
+			{Name: "index", Value: f.Index}, {Name: "name", Value: f.RecordName}, {Name: "task", Value: f.RecordTask}, {Name: "error", Value: f.StatusReason},
+		})
+	}
+	return append(outcomeObject(j), render.Field{Name: "records", Value: render.Object{
+		{Name: "total", Value: c.Total}, {Name: "reused", Value: c.Reused}, {Name: "done", Value: c.Done}, {Name: "failed", Value: c.Failed}, {Name: "errors", Value: failures},
+	}})
+}
+
+// outcomeObject is the part of outcome that every job has.
 func outcomeObject(j *volleyv1.Job) render.Object {
 	c := j.GetCounts()
 	o := render.Object{

@@ -53,11 +53,16 @@ func runWhy(ctx context.Context, a *app, name string) error {
 		if err != nil {
 			return err
 		}
-		return printExplanation(a, ref, d.Job, e, failureHint(ctx, a.getenv, s, d.Job, d.Spec, e.Failures))
+		r := progress.Report{Job: d.Job, Hint: failureHint(ctx, a.getenv, s, d.Job, d.Spec, e.Failures)}
+		if ref.String() == ref.ID { // the whole job
+			addFailedRecords(ctx, s, &r, d.Spec)
+		}
+		return printExplanation(a, ref, e, r)
 	})
 }
 
-func printExplanation(a *app, ref client.Ref, job *volleyv1.Job, e *volleyv1.ExplainJobResponse, hint string) error {
+// printExplanation prints e, and what r has of the job beside it.
+func printExplanation(a *app, ref client.Ref, e *volleyv1.ExplainJobResponse, r progress.Report) error {
 	st := a.outStyle()
 	head := fmt.Sprintf("job %s  %s", ref, st.State(e.State))
 	if e.Tier != volleyv1.WaitTier_WAIT_TIER_UNSPECIFIED && e.Tier != volleyv1.WaitTier_WAIT_TIER_NONE {
@@ -70,9 +75,15 @@ func printExplanation(a *app, ref client.Ref, job *volleyv1.Job, e *volleyv1.Exp
 	if e.Remedy != "" {
 		fmt.Fprintf(a.out, "  %s\n", render.Clean(e.Remedy))
 	}
-	r := progress.Report{Job: job, Failures: e.Failures, Hint: hint, Remarks: e.Remarks, All: true, Style: st}
+	if text := progress.RecordsText(r); text != "" && ref.String() == ref.ID {
+		fmt.Fprintf(a.out, "  %s\n", text)
+	}
+	r.Failures, r.Remarks, r.All, r.Style = e.Failures, e.Remarks, true, st
 	if err := progress.Remarks(a.out, r); err != nil {
 		return err
 	}
-	return progress.Failures(a.out, r)
+	if err := progress.Failures(a.out, r); err != nil {
+		return err
+	}
+	return progress.FailedRecords(a.out, r)
 }

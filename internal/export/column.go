@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/render"
+	"github.com/volley-batch/volley/internal/rows"
 	"github.com/volley-batch/volley/internal/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -102,8 +103,11 @@ type schema struct {
 	byParam, byOut  map[string]int
 	// gpu is set if some row had GPUs.
 	gpu bool
-	// dirs is Options.Dirs.
+	// rows and dirs are those of Options.
+	rows RowKind
 	dirs bool
+	// members is a buffer.
+	members []rows.Member
 }
 
 func newSchema() *schema { return &schema{byParam: map[string]int{}, byOut: map[string]int{}} }
@@ -118,6 +122,7 @@ func (s *schema) observe(c *volleyv1.Child) error {
 					return
 				}
 				i = len(*list)
+				name = strings.Clone(name) // or it keeps its whole row
 				by[name] = i
 				*list = append(*list, &column{name: name})
 			}
@@ -125,12 +130,21 @@ func (s *schema) observe(c *volleyv1.Child) error {
 		}
 	}
 	s.gpu = s.gpu || lastGPU(c) != nil
-	flatten("", c.Params, see(&s.params, s.byParam, (*column).widenParam))
-	flatten("", c.Output, literalsAsFloats(see(&s.outputs, s.byOut, (*column).widen)))
+	s.flatten(c.Params, see(&s.params, s.byParam, (*column).widenParam))
+	s.flatten(c.Output, literalsAsFloats(see(&s.outputs, s.byOut, (*column).widen)))
 	if len(s.params)+len(s.outputs) >= maxColumns {
 		return fmt.Errorf("the tasks report more than %d different names, too many for a table; `volley show JOB:INDEX` prints what one task reported", maxColumns)
 	}
 	return nil
+}
+
+// fixedName is the name of a column that every task may have, and empty for a parameter or an output,
+// which has that name if the table lacks the other.
+func (c *column) fixedName() string {
+	if slices.Contains(fixedAfter, c) || slices.Contains(gpuColumns, c) {
+		return c.name
+	}
+	return ""
 }
 
 // widen widens the type so that it holds the value.
@@ -194,6 +208,12 @@ func (s *schema) finish() []*column {
 	if s.gpu {
 		after = append(append([]*column{}, fixedAfter...), gpuColumns...)
 	}
+	if s.rows == Records {
+		after = fixedAfter[:1]
+	}
+	if s.rows != Tasks {
+		after = append(slices.Clip(after), &column{name: "error", kind: kindText})
+	}
 	if s.dirs {
 		after = append(slices.Clip(after), &column{name: "dir", kind: kindText})
 	}
@@ -236,12 +256,18 @@ func (s *schema) row(cells []value, c *volleyv1.Child, own bool) {
 		}
 	}
 	at := 1
-	flatten("", c.Params, fill(cells[at:], s.params, s.byParam))
+	s.flatten(c.Params, fill(cells[at:], s.params, s.byParam))
 	at += len(s.params)
-	flatten("", c.Output, literalsAsFloats(fill(cells[at:], s.outputs, s.byOut)))
+	s.flatten(c.Output, literalsAsFloats(fill(cells[at:], s.outputs, s.byOut)))
 	at += len(s.outputs)
 	f := cells[at:]
 	f[0] = render.Enum(c.State)
+	if s.rows != Tasks {
+		f[len(f)-1] = textOrNull(c.StatusReason)
+	}
+	if s.rows == Records {
+		return
+	}
 	f[2] = int64(0)
 	if n := len(c.Attempts); n > 0 {
 		a := c.Attempts[n-1]
@@ -372,16 +398,36 @@ func formatFloat(f float64) string { return strconv.FormatFloat(f, 'g', -1, 64) 
 
 // flatten emits the scalars of a JSON object under dotted names. Any other document is emitted
 // whole, under the empty name.
-func flatten(prefix, doc string, emit func(string, value)) {
+func (s *schema) flatten(doc string, emit func(string, value)) {
 	if doc == "" {
 		return
 	}
-	v, err := render.ParseJSON([]byte(doc))
-	if err != nil {
-		emit(prefix, doc)
+	var isObject bool
+	if s.members, isObject = rows.AppendMembers(s.members[:0], doc); !isObject || !json.Valid([]byte(doc)) {
+		flattenDocument("", doc, emit)
 		return
 	}
-	flattenValue(prefix, v, emit)
+	for _, m := range s.members { // most are strings and numbers, which need no decoder
+		switch name, c := rows.Text(m.Key), m.Value[0]; {
+		case c == '"':
+			emit(name, strings.ToValidUTF8(rows.Text(m.Value), "\ufffd"))
+		case c == '-' || c >= '0' && c <= '9':
+			emit(name, parseNumber(json.Number(m.Value)))
+		case c == 't' || c == 'f':
+			emit(name, c == 't')
+		default:
+			flattenDocument(name, m.Value, emit)
+		}
+	}
+}
+
+func flattenDocument(name, doc string, emit func(string, value)) {
+	v, err := render.ParseJSON([]byte(doc))
+	if err != nil {
+		emit(name, doc)
+		return
+	}
+	flattenValue(name, v, emit)
 }
 
 func flattenValue(name string, v any, emit func(string, value)) {
@@ -409,11 +455,14 @@ func flattenValue(name string, v any, emit func(string, value)) {
 // parseNumber keeps integers exact, and keeps the text of numbers that do not fit in 64 bits.
 func parseNumber(n json.Number) value {
 	s := n.String()
-	if i, err := strconv.ParseInt(s, 10, 64); err == nil {
-		return i
+	if !strings.ContainsAny(s, ".eE") {
+		if i, err := strconv.ParseInt(s, 10, 64); err == nil {
+			return i
+		}
+		return n
 	}
 	f, err := strconv.ParseFloat(s, 64)
-	if err != nil || !strings.ContainsAny(s, ".eE") {
+	if err != nil {
 		return n
 	}
 	// Keep the text that the task got: 3.10 and 2.0 would lose their last digit.

@@ -11,6 +11,9 @@
 //	gpus gpuUtilization gpuSmActive gpuTensor gpuDram gpuMemoryBusy
 //	gpuPeakMemory gpuMs gpuEnergyJ
 //
+// The records of a map have their fields as parameters and their rows as outputs, then state and
+// error. Only where a task is one record do they have its columns too, before error.
+//
 // The gpu columns appear if the last attempt of some task had GPUs. They hold the UUIDs; mean
 // fractions from 0 to 1 for time with a running kernel, busy multiprocessors, busy tensor cores,
 // used memory bandwidth and, if that is not measured, time with memory access (empty if not

@@ -45,8 +45,21 @@ func ParseFormat(s string) (Format, error) {
 // maxCell is the width of the widest cell of a table whose lines are cut.
 const maxCell = 60
 
+// RowKind says what the rows are.
+type RowKind uint8
+
+// The kinds of rows.
+const (
+	Tasks RowKind = iota
+	// Records of a map, which have a state and an error.
+	Records
+	// RecordTasks are records that are a task each, and have the columns of both.
+	RecordTasks
+)
+
 // Options say what is written beside the usual columns, and how tables look.
 type Options struct {
+	Rows RowKind
 	// Dirs adds a last column "dir" with Child.Workdir.
 	Dirs  bool
 	Style render.Style
@@ -76,7 +89,7 @@ func Write(w io.Writer, f Format, rows iter.Seq2[*volleyv1.Child, error], o Opti
 	sp := &spool{limit: o.spool}
 	defer sp.close()
 	s := newSchema()
-	s.dirs = o.Dirs
+	s.rows, s.dirs = o.Rows, o.Dirs
 	for c, err := range rows {
 		if err != nil {
 			return Info{}, err
@@ -196,7 +209,7 @@ func (e *tableEncoder) row(cells []value) error {
 	for i, v := range cells {
 		e.used[i] = e.used[i] || v != nil
 		r[i] = tableText(e.cols[i], v)
-		if e.t.MaxWidth > 0 && e.cols[i].name != "reason" { // one long value would hide the columns behind it
+		if e.t.MaxWidth > 0 && e.cols[i].name != "reason" && e.cols[i].name != "error" { // one long value would hide the columns behind it
 			r[i] = render.Truncate(r[i], maxCell)
 		}
 	}
@@ -209,7 +222,7 @@ func tableText(c *column, v value) string {
 	if v == nil {
 		return "-"
 	}
-	switch c.name {
+	switch c.fixedName() {
 	case "gpus":
 		return render.Devices(strings.Fields(v.(string)))
 	case "gpuUtilization", "gpuSmActive", "gpuTensor", "gpuDram", "gpuMemoryBusy":
@@ -247,7 +260,7 @@ func (e *tableEncoder) close() error {
 		}
 		keep = append(keep, i)
 		name := c.name
-		if h, ok := headers[name]; ok {
+		if h, ok := headers[c.fixedName()]; ok {
 			name = h
 		}
 		e.t.Header = append(e.t.Header, render.Clean(name))

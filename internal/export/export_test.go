@@ -39,7 +39,7 @@ func tasks() []*volleyv1.Child {
 	}
 }
 
-func rows(list []*volleyv1.Child) iter.Seq2[*volleyv1.Child, error] {
+func rowsOf(list []*volleyv1.Child) iter.Seq2[*volleyv1.Child, error] {
 	return func(yield func(*volleyv1.Child, error) bool) {
 		for _, c := range list {
 			if !yield(c, nil) {
@@ -57,7 +57,7 @@ var header = []string{
 func write(t *testing.T, f Format, list []*volleyv1.Child, o Options) []byte {
 	t.Helper()
 	var b bytes.Buffer
-	info, err := Write(&b, f, rows(list), o)
+	info, err := Write(&b, f, rowsOf(list), o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -298,7 +298,7 @@ func TestErrors(t *testing.T) {
 		t.Errorf("stream: %v", err)
 	}
 	for _, f := range []Format{Table, JSON, YAML, CSV, JSONL, Parquet} {
-		if _, err := Write(full{}, f, rows(tasks()), Options{}); !errors.Is(err, errFull) {
+		if _, err := Write(full{}, f, rowsOf(tasks()), Options{}); !errors.Is(err, errFull) {
 			t.Errorf("%s on a full disk: %v", f, err)
 		}
 	}
@@ -369,7 +369,7 @@ func FuzzFlatten(f *testing.F) {
 		}
 		for _, format := range []Format{JSON, YAML, CSV, JSONL, Parquet} {
 			var b bytes.Buffer
-			if _, err := Write(&b, format, rows(list), Options{}); err != nil {
+			if _, err := Write(&b, format, rowsOf(list), Options{}); err != nil {
 				t.Fatalf("%s: %v", format, err)
 			}
 		}

@@ -30,7 +30,8 @@ type Live struct {
 
 // Update draws the state.
 func (l *Live) Update(s State, now time.Time) {
-	l.meter.Observe(now, s.Job.GetCounts())
+	work, _ := workCounts(s.Job)
+	l.meter.Observe(now, work)
 	width := max(l.Width()-1, 20)
 	var b strings.Builder
 	l.writeTitle(&b, s, now, width)
@@ -66,7 +67,11 @@ func (l *Live) writeTitle(b *strings.Builder, s State, now time.Time, width int)
 
 // writeBar draws succeeded, failed and running parts, and the percentage.
 func (l *Live) writeBar(b *strings.Builder, s State, width int) {
-	c, size := s.Job.GetCounts(), float64(max(expectedTasks(s.Job), 1))
+	c, total := workCounts(s.Job)
+	if s.Job.GetMultiNode() {
+		total = expectedTasks(s.Job)
+	}
+	size := float64(max(total, 1))
 	cells := min(width-8, 50)
 	part := func(n uint64) int { return int(float64(n) / size * float64(cells)) }
 	ok := part(c.GetSucceeded())

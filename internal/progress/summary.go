@@ -27,6 +27,12 @@ type Report struct {
 	Shared bool
 	// Failures, most first.
 	Failures []*volleyv1.FailureGroup
+	// FailedRecords are the first records of a map that failed by themselves. SkipsRecords is set if the
+	// job leaves them out.
+	FailedRecords []*volleyv1.Child
+	SkipsRecords  bool
+	// RanksRecords is set if Top and Ranked are about records instead of tasks.
+	RanksRecords bool
 	// Hint suggests a change to the job file that would fix the failures.
 	Hint string
 	// Files describes where the tasks have left files. If it is empty, no line is printed.
@@ -71,6 +77,11 @@ func Summary(w io.Writer, r Report) error {
 		}
 	}
 	b.WriteByte('\n')
+	if text := RecordsText(r); text != "" {
+		if fmt.Fprintf(&b, "  %s\n", text); r.Noun == "record" {
+			r.Noun = "task"
+		}
+	}
 	fmt.Fprintf(&b, "  %s: %s\n", render.Plural(j.Size, r.Noun), countsText(c))
 	if text := Nodes(j); text != "" {
 		fmt.Fprintf(&b, "  %s\n", text)
@@ -105,6 +116,9 @@ func Summary(w io.Writer, r Report) error {
 		return err
 	}
 	if err := Failures(w, r); err != nil {
+		return err
+	}
+	if err := FailedRecords(w, r); err != nil {
 		return err
 	}
 	return Ranking(w, r)
@@ -192,6 +206,8 @@ func missingMetricHint(r Report) string {
 	text := fmt.Sprintf("no task reported %s: write {%s: …} to results.json in the task's directory", name, key)
 	if len(r.Reported) > 0 {
 		text = fmt.Sprintf("no task reported %s: set `metric` to a value that they did report: %s", name, strings.Join(r.Reported, ", "))
+	} else if r.RanksRecords {
+		text = fmt.Sprintf("no record has a number for %s in its row", name)
 	} else if r.Shared {
 		text = fmt.Sprintf(`no task reported %s: write a line {"metrics": {%s: …}} to the socket VOLLEY_SOCKET (results.json is not read in a workdir that tasks share)`, name, key)
 	}
@@ -380,8 +396,12 @@ func rankingFooter(r Report) string {
 		text = fmt.Sprintf("and %s more: volley results %s --sort metric\n", render.Count(more), r.Job.Id)
 	}
 	// In a multi-node job one rank reports for all.
-	if none := int64(r.Job.GetCounts().GetSucceeded()) - int64(r.Ranked); none > 0 && r.Ranked > 0 && !r.Job.GetMultiNode() {
-		text += r.Style.Yellow(fmt.Sprintf("%s reported no number for %s", render.Plural(none, "task"), render.Clean(r.Job.GetMetric().GetName()))) + "\n"
+	succeeded, noun := r.Job.GetCounts().GetSucceeded(), "task"
+	if r.RanksRecords {
+		succeeded, noun = r.Job.GetRecords().GetReused()+r.Job.GetRecords().GetDone(), "record"
+	}
+	if none := int64(succeeded) - int64(r.Ranked); none > 0 && r.Ranked > 0 && !r.Job.GetMultiNode() {
+		text += r.Style.Yellow(fmt.Sprintf("%s reported no number for %s", render.Plural(none, noun), render.Clean(r.Job.GetMetric().GetName()))) + "\n"
 	}
 	return text
 }
@@ -410,6 +430,9 @@ func Noun(spec *volleyv1.JobSpec) string {
 	case *volleyv1.Space_Sweep:
 		return "point"
 	case *volleyv1.Space_Map:
+		if k.Map.GetServe() {
+			return "shard"
+		}
 		if k.Map.GetShard().GetBy() != nil {
 			if _, ok := k.Map.Shard.By.(*volleyv1.Shard_TargetMs); !ok {
 				return "shard"

@@ -58,8 +58,9 @@ type Plain struct {
 // Update prints a line when a tenth of the job or ten seconds have passed
 // since the last one and there is something new to say.
 func (p *Plain) Update(s State, now time.Time) {
-	p.meter.Observe(now, s.Job.GetCounts())
-	done, size := finished(s.Job.GetCounts()), max(s.Job.GetSize(), 1)
+	work, total := workCounts(s.Job)
+	p.meter.Observe(now, work)
+	done, size := finished(work), max(total, 1)
 	tenth := uint64(float64(done) / float64(size) * 10)
 	if !p.started && !s.Stopping {
 		// Tasks that ended before the first update are not progress.
@@ -159,30 +160,37 @@ type segment struct {
 
 // statusLine is the line of counts that both views share.
 func statusLine(s State, m *Meter) []segment {
-	c := s.Job.GetCounts()
+	c, total := workCounts(s.Job)
 	if s.Stopping {
 		// Counts would show everything that is cancelled as failed.
-		return []segment{{text: fmt.Sprintf("%s of %s done  ", render.Count(c.GetSucceeded()), render.Count(s.Job.GetSize()))}, {text: "stopping running tasks", paint: render.Style{Color: true}.Yellow}}
+		return []segment{{text: Succeeded(s.Job) + "  "}, {text: "stopping running tasks", paint: render.Style{Color: true}.Yellow}}
 	}
 	if s.Job.GetMultiNode() {
 		return rankStatus(s.Job)
 	}
-	done := fmt.Sprintf("%s of %s done", render.Count(finished(c)), render.Count(s.Job.GetSize()))
+	done := doneOf(s.Job, finished(c))
 	if c.GetSkipped() > 0 {
 		done += fmt.Sprintf(" (%s before)", render.Count(c.GetSkipped()))
 	}
 	line := []segment{{text: done}}
 	// Starting tasks are leased to a worker but not running yet.
-	if n := c.GetRunning(); n > 0 {
-		line = append(line, segment{text: fmt.Sprintf("  %s running", render.Count(n))})
+	tasks, countTasks := s.Job.GetCounts(), render.Count[uint64]
+	if CountsRecords(s.Job) {
+		countTasks = func(n uint64) string { return render.Plural(n, "task") }
+	}
+	if n := tasks.GetRunning(); n > 0 {
+		line = append(line, segment{text: fmt.Sprintf("  %s running", countTasks(n))})
 	}
 	if c.GetFailed() > 0 {
 		line = append(line, segment{text: fmt.Sprintf("  %s failed", render.Count(c.GetFailed())), paint: render.Style{Color: true}.Red})
 	}
+	if tasks.GetFailed() > c.GetFailed() { // shards that failed as a whole
+		line = append(line, segment{text: fmt.Sprintf("  %s failed", countTasks(tasks.GetFailed())), paint: render.Style{Color: true}.Red})
+	}
 	if r := m.Rate(); r > 0 {
 		line = append(line, segment{text: "  " + rateText(r)})
 	}
-	if left := m.Left(s.Job.GetSize() - min(finished(c), s.Job.GetSize())); left > 0 && s.Wait == nil {
+	if left := m.Left(total - min(finished(c), total)); left > 0 && s.Wait == nil {
 		line = append(line, segment{text: "  about " + render.Duration(left.Round(time.Second)) + " left"})
 	}
 	return line

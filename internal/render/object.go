@@ -222,6 +222,15 @@ func appendJSON(b []byte, v any) ([]byte, error) {
 		if math.IsNaN(v) || math.IsInf(v, 0) {
 			return appendJSON(b, nonFinite(v)) // as protojson does
 		}
+	// The next cases only spare millions of rows an encoder for each value.
+	case nil:
+		return append(b, "null"...), nil
+	case int64:
+		return strconv.AppendInt(b, v, 10), nil
+	case string:
+		if !strings.ContainsFunc(v, func(r rune) bool { return r < ' ' || r > '~' || r == '"' || r == '\\' }) {
+			return append(append(append(b, '"'), v...), '"'), nil
+		}
 	}
 	var buf bytes.Buffer
 	e := json.NewEncoder(&buf)

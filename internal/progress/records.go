@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package progress
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// CountsRecords reports whether the records of a map say more than its tasks: a task has several, or has
+// succeeded without its record.
+func CountsRecords(j *volleyv1.Job) bool {
+	r := j.GetRecords()
+	return r != nil && (r.GetTotal() != j.GetSize() || r.GetFailed() > j.GetCounts().GetFailed())
+}
+
+// workCounts returns the counts that measure the progress of a job, and their total: those of its records
+// if CountsRecords, else of its tasks.
+func workCounts(j *volleyv1.Job) (_ *volleyv1.Counts, total uint64) {
+	if !CountsRecords(j) {
+		return j.GetCounts(), j.GetSize()
+	}
+	r := j.GetRecords()
+	return &volleyv1.Counts{Succeeded: r.GetReused() + r.GetDone(), Skipped: r.GetReused(), Failed: r.GetFailed()}, r.GetTotal()
+}
+
+// Succeeded says how much of a job has succeeded: "3 of 10 done", "120 of 5,300 records done".
+func Succeeded(j *volleyv1.Job) string {
+	c, _ := workCounts(j)
+	return doneOf(j, c.GetSucceeded())
+}
+
+func doneOf(j *volleyv1.Job, done uint64) string {
+	if CountsRecords(j) {
+		return fmt.Sprintf("%s of %s done", render.Count(done), render.Plural(j.GetRecords().GetTotal(), "record"))
+	}
+	return fmt.Sprintf("%s of %s done", render.Count(done), render.Count(j.GetSize()))
+}
+
+// RecordsText is "5,300 records: 5,299 done (4,999 before), 1 skipped". It is empty unless CountsRecords.
+func RecordsText(r Report) string {
+	if !CountsRecords(r.Job) {
+		return ""
+	}
+	c, total := workCounts(r.Job)
+	text := fmt.Sprintf("%s: %s done", render.Plural(total, "record"), render.Count(c.GetSucceeded()))
+	if c.GetSkipped() > 0 {
+		text += fmt.Sprintf(" (%s before)", render.Count(c.GetSkipped()))
+	}
+	if c.GetFailed() > 0 {
+		text += fmt.Sprintf(", %s %s", render.Count(c.GetFailed()), failedWord(r))
+	}
+	if left := total - min(finished(c), total); left > 0 {
+		text += fmt.Sprintf(", %s not done", render.Count(left))
+	}
+	return text
+}
+
+// failedWord is what has become of the records that failed. While the job runs they may be tried again.
+func failedWord(r Report) string {
+	if r.SkipsRecords && r.Job.GetState() == volleyv1.JobState_JOB_STATE_SUCCEEDED {
+		return "skipped"
+	}
+	return "failed"
+}
+
+// FailedRecords names the first records that failed or were skipped, with their errors.
+func FailedRecords(w io.Writer, r Report) error {
+	if len(r.FailedRecords) == 0 {
+		return nil
+	}
+	total := max(r.Job.GetRecords().GetFailed(), uint64(len(r.FailedRecords)))
+	var b strings.Builder
+	fmt.Fprintf(&b, "\n%s\n", r.Style.Red(render.Plural(total, "record")+" "+failedWord(r)+":"))
+	for _, c := range r.FailedRecords {
+		const most = 200 // cells; `volley results` has all of it
+		fmt.Fprintf(&b, "  %s: %s %s\n", render.Clean(c.GetRecordName()), render.Truncate(render.Clean(c.GetStatusReason()), most),
+			r.Style.Dim("(task "+client.ChildRef(r.Job, c.GetRecordTask()).String()+")"))
+	}
+	more := "with their fields"
+	if n := total - uint64(len(r.FailedRecords)); n > 0 {
+		more = "and " + render.Count(n) + " more"
+	}
+	fmt.Fprintf(&b, "  %s: volley results %s --records --failed\n", more, r.Job.GetId())
+	_, err := io.WriteString(w, b.String())
+	return err
+}
