@@ -492,9 +492,9 @@ func (sc *scheduler) adopt() error {
 		if !t.Devices.IsEmpty() && l.devices.IsEmpty() {
 			l.setDevices(t.Devices)
 		}
-		// Saving a last checkpoint takes time, so such a task gets a slot as if it had just ended.
+		// Saving a last checkpoint or reading rows takes time, so such a task gets a slot as if it had just ended.
 		lastOfSlot := next == nil || next.Slot != x.Slot
-		if x.Exit == nil || lastOfSlot && x.MayHaveUnsavedCheckpoint(j.Spec) {
+		if x.Exit == nil || lastOfSlot && x.NeedsSlot(j.Spec) {
 			sc.resumeTask(s, l, x)
 			running++
 			continue

@@ -32,10 +32,10 @@ func (x *Adopted) SameTask(o *Adopted) bool {
 	return x.Job == o.Job && x.Lease == o.Lease && x.TaskIndex == o.TaskIndex && x.Attempt == o.Attempt
 }
 
-// MayHaveUnsavedCheckpoint reports whether the earlier agent may have ended before it saved the task's
-// last checkpoint.
-func (x *Adopted) MayHaveUnsavedCheckpoint(spec *volleyv1.JobSpec) bool {
-	return spec.GetCheckpoint() != nil && x.ownDir && x.Result == nil
+// NeedsSlot reports whether there may be more to do for a process that has ended than to report it: saving its
+// last checkpoint, or reading its rows and running the other records of its task.
+func (x *Adopted) NeedsSlot(spec *volleyv1.JobSpec) bool {
+	return spec.GetCheckpoint() != nil && x.ownDir && x.Result == nil || spec.GetSpace().GetMap().GetData() != nil
 }
 
 // Devices returns those of the task's devices that the node still has.

@@ -43,7 +43,7 @@ type commandBuilder struct {
 func (b *commandBuilder) setTaskEnv(c *execution, sock *tasksocket.Socket, rank *multinode.Rank) {
 	t := c.task
 	b.env.Reset()
-	index := strconv.FormatUint(c.index, 10)
+	index := strconv.FormatUint(c.index+c.indexOffset, 10)
 	attempt := strconv.FormatUint(uint64(t.Attempt), 10)
 	b.env.Add("VOLLEY_INDEX=" + index)
 	b.env.Add("VOLLEY_ATTEMPT=" + attempt)
@@ -65,6 +65,9 @@ func (b *commandBuilder) setTaskEnv(c *execution, sock *tasksocket.Socket, rank 
 	}
 	if c.recordsPath != "" {
 		b.env.Add("VOLLEY_RECORDS=" + c.recordsPath)
+	}
+	if c.resultsPath != "" {
+		b.env.Add("VOLLEY_RESULTS=" + c.resultsPath)
 	}
 	if c.parameters.Len() == 0 {
 		b.env.Add("VOLLEY_PARAMS={}")

@@ -26,8 +26,9 @@ const (
 	outputDir     = "output"
 	blobsDir      = "blobs"
 	socketsDir    = "sock"
-	jobsDir       = "jobs"  // see specStore
-	multiNodeDir  = "gangs" // starts of multi-node jobs whose ranks may be adopted
+	jobsDir       = "jobs"    // see specStore
+	multiNodeDir  = "gangs"   // starts of multi-node jobs whose ranks may be adopted
+	recordsDir    = "records" // see recordLogs
 	supervisorDir = "supervisor"
 	// binDir holds the program with which ranks start programs on other nodes, and is in their PATH.
 	// mpirun passes the name of that program on to its daemons, so it must work on every node, and

@@ -9,15 +9,17 @@ import (
 
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/output"
+	"github.com/volley-batch/volley/worker/records"
 	"github.com/volley-batch/volley/worker/script"
 	"github.com/volley-batch/volley/worker/selfreport"
 )
 
-// execution is one run of a process: for a whole task, or for a part of a fused task that is bisected.
+// execution is one run of a process: for a whole task, or for a part of its records.
 type execution struct {
 	task         *Task
 	index, count uint64
-	records      sharding.Run // of a map
+	records      sharding.Run   // of a map: the first, and how many
+	runs         []sharding.Run // the records of a map
 	parameters   sharding.Point
 	dir          string
 	ownDir       bool             // dir was created for this task
@@ -27,10 +29,25 @@ type execution struct {
 	changedInput string           // an input that differed from the submitted one at the start
 	socket       string           // path of the task's socket; empty: none
 	needsPID     bool             // the agent needs the pid, which costs a message under a supervisor
+
+	// Of a map with Map.data, whose processes all have the index and count of their task.
+	mapTask      *mapTask
+	indexOffset  uint64 // of its first record in a fused task, added to the index that the process is told
+	resultsPath  string // file for its rows
+	rowsRecorded bool   // nothing in that file is lost if it is removed
+	hasPermit    bool   // an earlier process of the task has waited for it
 }
 
 func (c *execution) outputRef() output.Ref {
 	return output.Ref{Job: c.task.Job, Index: c.index, Attempt: c.task.Attempt}
+}
+
+// resultsPathFor returns the path of the file for its rows, once dir is set.
+func (c *execution) resultsPathFor() string {
+	if c.ownDir {
+		return c.dir + "/" + records.FileName
+	}
+	return filepath.Join(c.dir, fmt.Sprintf(".volley-results-%s-%d.%d.jsonl", c.task.JobID, c.index, c.task.Lease))
 }
 
 // sharedScript is the path of the job's `run` text in a directory that tasks share.

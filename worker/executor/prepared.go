@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -47,7 +48,7 @@ func BaseEnv() []string {
 	return env
 }
 
-// Prepared is what the tasks of a job share, computed once. It is immutable.
+// Prepared is what the tasks of a job share, computed once. It is immutable, except for orderRefuted.
 type Prepared struct {
 	err       error // every task fails with it
 	retryable bool  // preparing again may succeed
@@ -57,10 +58,16 @@ type Prepared struct {
 	script  script.Script        // how shell is started
 	program string               // the resolved command; empty: it depends on the task
 
-	space    *sharding.Space // of a sweep
-	shards   *sharding.Shards
-	manifest *sharding.Manifest // of a map
-	dir      string             // base of the manifest's relative paths
+	space   *sharding.Space // of a sweep
+	records recordSet       // of a map
+
+	// Of a map with Map.data.
+	data          dataSet
+	dataBlobs     []*volleyv1.Input // what data has in the store of inputs
+	encodedData   []byte            // see encodeDataSet
+	tracksRecords bool              // see sharding.TracksRecords
+	// orderRefuted: a task has shown that the program does not write one row for each record.
+	orderRefuted *atomic.Bool
 
 	baseEnv   []string          // variables that are the same for all tasks
 	env       []envTemplate     // variables with placeholders
@@ -132,7 +139,7 @@ func (p *Prepared) parseCommand(spec *volleyv1.JobSpec) error {
 	return nil
 }
 
-// parseSpace parses the sweep or data set that maps an index to parameters.
+// parseSpace parses the sweep or manifest that maps an index to parameters.
 func (p *Prepared) parseSpace(spec *volleyv1.JobSpec) (err error) {
 	switch kind := spec.GetSpace().GetKind().(type) {
 	case *volleyv1.Space_Sweep:
@@ -141,11 +148,16 @@ func (p *Prepared) parseSpace(spec *volleyv1.JobSpec) (err error) {
 			p.setParamNames(p.space.Names())
 		}
 	case *volleyv1.Space_Map:
-		if p.manifest, err = sharding.ParseManifest(kind.Map.GetManifest()); err != nil {
+		if kind.Map.GetData() != nil {
+			return nil // see preparer.prepareData
+		}
+		m := manifestSet{dir: spec.GetSubmitDir()}
+		if m.manifest, err = sharding.ParseManifest(kind.Map.GetManifest()); err != nil {
 			return err
 		}
-		p.shards, err = sharding.Split(p.manifest, kind.Map.GetShard())
-		if names, ok := p.manifest.Params(); ok {
+		m.shards, err = sharding.Split(m.manifest, kind.Map.GetShard())
+		p.records = m
+		if names, ok := m.manifest.Params(); ok {
 			p.setParamNames(names)
 		}
 	}
@@ -212,12 +224,12 @@ func (p *Prepared) buildBaseEnv(j *Job, spec *volleyv1.JobSpec, cfg *Config, ide
 // planRecords decides whether tasks get a file of records, and whether one process
 // may take several indexes.
 func (p *Prepared) planRecords(spec *volleyv1.JobSpec) {
-	if p.manifest == nil {
+	if p.records == nil {
 		return
 	}
 	shard := spec.GetSpace().GetMap().GetShard()
 	p.writeRecords = shard.GetBy() != nil
-	p.recordsName = recordsName(p.manifest.Format())
+	p.recordsName = p.records.fileName()
 	// A template that names a parameter or the index needs one process per record.
 	p.fusable = shard.GetTargetMs() > 0 && spec.GetCheckpoint() == nil // a checkpoint directory belongs to one task
 	for _, t := range p.templates() {
@@ -285,21 +297,10 @@ func (p *Prepared) scripts() (list []*volleyv1.Input) {
 
 // stagedFiles returns everything that the job holds in the store of inputs.
 func (p *Prepared) stagedFiles() []*volleyv1.Input {
-	return append(slices.Clone(p.inputs), p.scripts()...)
+	return slices.Concat(p.inputs, p.scripts(), p.dataBlobs)
 }
 
 func paramVariable(name string) string { return "VOLLEY_PARAM_" + strings.ToUpper(name) + "=" }
-
-func recordsName(f volleyv1.MapFormat) string {
-	switch f {
-	case volleyv1.MapFormat_MAP_FORMAT_CSV:
-		return "records.csv"
-	case volleyv1.MapFormat_MAP_FORMAT_JSONL:
-		return "records.jsonl"
-	default:
-		return "records.txt"
-	}
-}
 
 // limitsOf returns the resource limits to enforce. CPU is limited only if the job asks for a number of CPUs.
 func limitsOf(spec *volleyv1.JobSpec) runner.Limits {

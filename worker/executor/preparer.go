@@ -15,11 +15,13 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/volley-batch/volley/internal/dataset"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/inputcheck"
@@ -66,7 +68,6 @@ func (p *preparer) prepareJob(ctx context.Context, j *Job, identity string) (*Pr
 		maxOutput:       p.cfg.keptOutput(spec.GetMaxOutputBytes()),
 		limits:          limitsOf(spec),
 		bisectOnFailure: spec.GetRetry().GetAttempts() <= 1,
-		dir:             spec.GetSubmitDir(),
 	}
 	for _, r := range spec.GetRetry().GetRules() {
 		prep.bisectOnFailure = prep.bisectOnFailure || r.GetAction() == volleyv1.RetryAction_RETRY_ACTION_EXIT
@@ -80,11 +81,14 @@ func (p *preparer) prepareJob(ctx context.Context, j *Job, identity string) (*Pr
 	if err := prep.buildBaseEnv(j, spec, p.cfg, identity); err != nil {
 		return nil, err
 	}
-	prep.planRecords(spec)
 	if err := p.prepareInputs(ctx, j, prep); err != nil {
 		return nil, err
 	}
-	err := p.prepareScript(ctx, spec, prep)
+	err := p.prepareData(ctx, j, prep)
+	if err == nil {
+		prep.planRecords(spec)
+		err = p.prepareScript(ctx, spec, prep)
+	}
 	if err == nil {
 		prep.resolveProgram(&p.lookup, spec)
 		err = p.prepareGroups(ctx, j, prep, identity)
@@ -93,6 +97,31 @@ func (p *preparer) prepareJob(ctx context.Context, j *Job, identity string) (*Pr
 		return nil, errors.Join(err, p.stage.Release(prep.stagedFiles()))
 	}
 	return prep, nil
+}
+
+// prepareData fetches and opens the data set of a map with Map.data.
+func (p *preparer) prepareData(ctx context.Context, j *Job, prep *Prepared) (err error) {
+	data := j.Spec.GetSpace().GetMap().GetData()
+	if data == nil {
+		return nil
+	}
+	digests, _ := dataset.BlobsOf(data)
+	blobs := make([]*volleyv1.Input, len(digests))
+	for i, digest := range digests {
+		blobs[i] = blobInput(digest)
+	}
+	if _, err := p.fetchInputs(ctx, blobs, p.log.With("job", j.ID)); err != nil {
+		return err
+	}
+	prep.dataBlobs = blobs
+	if prep.data.Set, err = dataset.Open(ctx, j.Spec, stagedBlobs{p.stage}); err != nil {
+		return err
+	}
+	_, prep.data.files = prep.data.File(0)
+	prep.records, prep.tracksRecords, prep.orderRefuted = prep.data, sharding.TracksRecords(j.Spec), new(atomic.Bool)
+	prep.setParamNames(data.GetColumns())
+	prep.encodedData, err = encodeDataSet(j.Spec)
+	return err
 }
 
 // prepareInputs fetches the input files of j and builds its project from them.

@@ -61,6 +61,7 @@ type Processes struct {
 	proxy         *limit.Proxy
 	work          string // root of the working directories
 	specs         specStore
+	recordLogs    *recordLogs
 	multiNodeJobs multinode.Store
 	watcher       stage.Watcher // of the projects in slots
 	fused         fusedRuns
@@ -126,6 +127,9 @@ func Open(cfg Config) (p *Processes, err error) {
 	p.Archiver = p.newArchiver()
 	p.stage, err = stage.Open(p.cfg.path(blobsDir))
 	p.preparer = preparer{cfg: p.cfg, log: p.log, stage: p.stage, wg: &p.wg}
+	if err == nil {
+		p.recordLogs, err = openRecordLogs(p.cfg.path(recordsDir), cfg.Epoch, p.adopted)
+	}
 	if err == nil {
 		p.sockets, err = tasksocket.OpenDir(p.cfg.SocketDir, p.cfg.path(socketsDir))
 	}
@@ -346,7 +350,7 @@ func (p *Processes) Forget(j *Job, prep *Prepared) {
 	if prep == nil || prep.err != nil {
 		inputs = nil
 	} else {
-		inputs = append(slices.Clone(inputs), prep.scripts()...)
+		inputs = slices.Concat(inputs, prep.scripts(), prep.dataBlobs)
 	}
 	p.wg.Go(func() {
 		if err := p.stage.Release(inputs); err != nil {
@@ -520,6 +524,28 @@ func (p *Processes) TakeAdoption() (Adoption, error) {
 	return Adoption{Tasks: list, Jobs: jobs, Acks: acks}, nil
 }
 
+// LeftoverRecords returns what the tasks of maps had reported about their records when an earlier agent was
+// killed, except for tasks that are resumed. Some of it may have been reported before. It needs no coordinator.
+// Call it once, before Run, and remove when the list is in the spool.
+func (p *Processes) LeftoverRecords() (list []Leftover, remove func()) {
+	var paths []string
+	for _, f := range p.recordLogs.found {
+		if f.resumed {
+			continue
+		}
+		more, err := readLeftovers(p.ctx, f.path, stagedBlobs{p.stage})
+		if err != nil {
+			p.log.Warn("cannot read all rows that a task of an earlier process reported; those records run again", "lease", f.lease, "index", f.index, "error", err)
+		}
+		list, paths = append(list, more...), append(paths, f.path)
+	}
+	return list, func() {
+		for _, path := range paths {
+			_ = os.Remove(path) // if it stays, its reports are repeated
+		}
+	}
+}
+
 // Discard gets rid of a task that will not be reported: it kills the task, or if that has ended, appends
 // its exit to acks.
 func (p *Processes) Discard(x *Adopted, acks []supervisor.ExitAck) []supervisor.ExitAck {
@@ -558,7 +584,7 @@ func (p *Processes) ResumeSlot(t *Task, x *Adopted, r *Result) *Slot {
 	var sock *tasksocket.Socket
 	if x.socket != "" {
 		var err error
-		if sock, err = tasksocket.Resume(x.socket); err != nil {
+		if sock, err = tasksocket.Resume(x.socket, t.Spec.GetSpace().GetMap().GetData() != nil); err != nil {
 			p.log.Error("no socket for an adopted task; what it reports there is lost", "error", err)
 		}
 	}
@@ -601,6 +627,8 @@ func (p *Processes) RecoverResult(t *Task, x, next *Adopted, r *Result) {
 	// One part of a bisected task says nothing about the whole, and neither does a failure that had yet to
 	// be bisected.
 	r.Lost = x.Exit.Lost || !x.isWholeTask() || x.count > 1 && r.mayBeOneRecord() || x.Result == nil && x.ownDir && requestsRequeue(t, x.dir, r)
+	// The last process of a task that has written records ahead does not tell its outcome. They are leftovers.
+	r.Lost = r.Lost || p.recordLogs.of(x) != nil
 	if !r.Lost {
 		x.collectResult(t, r)
 	}

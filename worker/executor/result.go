@@ -101,6 +101,21 @@ func (r *Result) addReason(text string) {
 	r.Reason += text
 }
 
+func (r *Result) succeeded() bool {
+	return r.Outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED && !r.Lost && !r.Abandoned
+}
+
+// takeEnd makes r end as one of its processes did.
+func (r *Result) takeEnd(p *Result) {
+	r.Outcome, r.ExitCode, r.signalled, r.Reason = p.Outcome, p.ExitCode, p.signalled, p.Reason
+	r.Output, r.Metric, r.HasMetric = p.Output, p.Metric, p.HasMetric
+}
+
+// hasOwnResult reports whether the process has reported something that speaks for all its records.
+func (r *Result) hasOwnResult() bool {
+	return r.HasMetric || len(r.Output) > 0 && !isOnlyMetrics(r.Output)
+}
+
 // mayBeOneRecord reports whether a single bad record could have caused the outcome.
 func (r *Result) mayBeOneRecord() bool {
 	if r.Lost || r.Abandoned {

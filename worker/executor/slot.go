@@ -17,6 +17,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/volley-batch/volley/internal/dataset"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/inputcheck"
@@ -24,6 +25,7 @@ import (
 	"github.com/volley-batch/volley/worker/multinode"
 	"github.com/volley-batch/volley/worker/output"
 	"github.com/volley-batch/volley/worker/peer"
+	"github.com/volley-batch/volley/worker/records"
 	"github.com/volley-batch/volley/worker/runner"
 	"github.com/volley-batch/volley/worker/sandbox"
 	"github.com/volley-batch/volley/worker/saver"
@@ -57,10 +59,11 @@ type Slot struct {
 	limitURLs  limitURLs
 
 	// Of the last job, since tasks of one job tend to come in a row.
-	prep    *Prepared
-	command commandBuilder
-	point   sharding.Point
-	reader  *sharding.Reader
+	prep     *Prepared
+	command  commandBuilder
+	point    sharding.Point
+	reader   recordReader    // nil: it is not a map
+	matching *dataset.Reader // see matchingReader
 
 	// Of the current process.
 	current execution
@@ -94,6 +97,10 @@ func (s *Slot) Run(t *Task, r *Result) {
 		return
 	}
 	s.p.fused.add(t)
+	if t.Prepared.data.Set != nil {
+		newMapTask(s, t).run(r)
+		return
+	}
 	s.runProcess(t, t.Index, t.Count, r)
 	if t.Prepared.bisectOnFailure {
 		s.bisectFailure(t, r)
@@ -129,6 +136,28 @@ func (s *Slot) closeReader() {
 		_ = s.reader.Close()
 		s.reader = nil
 	}
+	if s.matching != nil {
+		_ = s.matching.Close()
+		s.matching = nil
+	}
+}
+
+// dataReader returns the slot's reader of a map with Map.data.
+func (s *Slot) dataReader() *dataset.Reader {
+	if r, ok := s.reader.(*dataReader); ok {
+		return r.Reader
+	}
+	return nil
+}
+
+// matchingReader returns a second reader, for matching rows with records. It does not check files, which
+// the task may have moved by then, and in a compressed table it does not send the first one back to the start.
+func (s *Slot) matchingReader() *dataset.Reader {
+	if s.matching == nil {
+		s.matching = s.prep.data.NewReader(s.p.ctx)
+		s.matching.SkipFileChecks()
+	}
+	return s.matching
 }
 
 // prepareForJob sets the slot up for t's job, unless the last task was of the same job.
@@ -145,8 +174,8 @@ func (s *Slot) prepareForJob(t *Task) error {
 	s.workdir.SwitchJob(t.Prepared.project)
 	s.command.prep, s.command.env = t.Prepared, runner.NewEnvBuilder(t.Prepared.baseEnv)
 	s.point = sharding.Point{}
-	if t.Prepared.manifest != nil {
-		reader, err := t.Prepared.manifest.Open(t.Prepared.dir)
+	if t.Prepared.records != nil {
+		reader, err := t.Prepared.records.newReader(s.p.ctx)
 		if err != nil {
 			return err
 		}
@@ -175,16 +204,20 @@ func (s *Slot) selectLauncher(supervised bool) {
 // isSupervised reports whether the current or last task runs under the supervisor.
 func (s *Slot) isSupervised() bool { return s.launcher == launcher(s.supervised) }
 
-// runProcess runs one process for count consecutive indexes: working directory, checkpoint, environment,
-// process, results.
+// runProcess runs one process for count consecutive indexes.
 func (s *Slot) runProcess(t *Task, index, count uint64, r *Result) {
 	s.current = execution{task: t, index: index, count: count}
+	s.runCurrent(r)
+}
+
+// runCurrent runs the process of s.current: working directory, checkpoint, environment, process, results.
+func (s *Slot) runCurrent(r *Result) {
 	c := &s.current
 	err := s.computeParameters(c)
 	if err == nil {
 		err = s.enterDir(c)
 	}
-	if err == nil && t.MultiNode != nil {
+	if err == nil && c.task.MultiNode != nil {
 		err = s.prepareRank(c)
 	}
 	if err == nil {
@@ -211,7 +244,7 @@ func (s *Slot) runProcess(t *Task, index, count uint64, r *Result) {
 }
 
 // computeParameters computes the point, or the records, of the task.
-func (s *Slot) computeParameters(c *execution) error {
+func (s *Slot) computeParameters(c *execution) (err error) {
 	p := s.prep
 	c.records = sharding.Run{First: c.index, Count: c.count}
 	switch {
@@ -220,25 +253,17 @@ func (s *Slot) computeParameters(c *execution) error {
 			return err
 		}
 		c.parameters = s.point
-	case p.shards != nil:
-		first := p.shards.At(c.index)
-		c.records = first
-		if c.count > 1 {
-			last := p.shards.At(c.index + c.count - 1)
-			c.records.Count = last.End() - first.First
-		}
-		if c.records.Count == 0 {
-			return fmt.Errorf("index %d: the data set has %d shards", c.index, p.shards.Len())
-		}
-		if c.records.Count == 1 {
-			rec, err := s.reader.Record(c.records.First)
-			if err != nil {
+	case p.records != nil:
+		if c.runs == nil {
+			if c.runs, err = p.records.recordsOf(c.index, c.count); err != nil {
 				return err
 			}
-			c.parameters = rec.Point
+		}
+		if c.records = (sharding.Run{First: c.runs[0].First, Count: records.Count(c.runs)}); c.records.Count == 1 {
+			c.parameters, err = s.reader.Point(c.records.First)
 		}
 	}
-	return nil
+	return err
 }
 
 // enterDir creates the task's working directory, with its inputs and records.
@@ -256,6 +281,9 @@ func (s *Slot) enterDir(c *execution) error {
 	}
 	if !c.ownDir || s.prep.project.Has(selfreport.FileName) { // left by a manual run, for example
 		c.staleResults = selfreport.StampIn(c.dir)
+	}
+	if c.mapTask != nil {
+		c.resultsPath = c.resultsPathFor()
 	}
 	if !s.prep.writeRecords {
 		return nil
@@ -277,7 +305,7 @@ func (s *Slot) enterDir(c *execution) error {
 	if err != nil {
 		return fmt.Errorf("records: %w", err)
 	}
-	err = sharding.WriteRecords(f, s.reader, c.records)
+	err = s.reader.WriteRecords(f, c.runs)
 	if err == nil && c.ownDir {
 		err = chownLikeDir(f, c.dir)
 	}
@@ -397,8 +425,8 @@ func (s *Slot) externalFiles(c *execution) iter.Seq[string] {
 		if s.reader == nil {
 			return
 		}
-		for i := c.records.First; i < c.records.End(); i++ {
-			if path := s.reader.File(i); path == "" || !yield(path) {
+		for i := range records.All(c.runs) {
+			if path := s.reader.file(i); path == "" || !yield(path) {
 				return
 			}
 		}
@@ -435,8 +463,14 @@ func (s *Slot) execute(c *execution, r *Result) {
 		s.setSocketTask(t)
 	}
 	var proc process
-	err := t.AwaitPermit()
+	var err error
+	if !c.hasPermit {
+		err = t.AwaitPermit()
+	}
 	if err == nil {
+		if c.mapTask != nil {
+			c.mapTask.beginRows(c, s.processSeq())
+		}
 		proc, err = s.launcher.start()
 	}
 	if err != nil {
@@ -449,6 +483,14 @@ func (s *Slot) execute(c *execution, r *Result) {
 	t.MarkStarted()
 	s.onPID(proc.pid())
 	s.awaitExit(c, proc, time.Now(), r)
+}
+
+// processSeq returns the supervisor's number for the process that is prepared; 0: there is no supervisor.
+func (s *Slot) processSeq() uint64 {
+	if !s.isSupervised() {
+		return 0
+	}
+	return s.supervised.spawn.Seq
 }
 
 // prepareLaunch has the launcher prepare the process. It blocks while an earlier run of the same attempt
@@ -514,6 +556,17 @@ func (s *Slot) closeOutput(c *execution, r *Result, stillWritten bool) {
 	}
 }
 
+// endKeptOutput ends the output that all processes of a task have shared. A task that needed no process gets
+// an empty one.
+func (s *Slot) endKeptOutput(t *Task, r *Result) {
+	if !s.out.IsOpen() && r.succeeded() {
+		_, _, _ = s.out.Begin(t.outputRef()) // without it there is just nothing to show
+	}
+	if s.out.StopKeepingOpen(); s.out.IsOpen() {
+		s.closeOutput(&execution{task: t, index: t.Index}, r, false)
+	}
+}
+
 // collectResult reads what the task reported about itself: lines on its socket and results.json.
 func (s *Slot) collectResult(c *execution, r *Result, checkpointRemark string) {
 	c.removeHostsFile()
@@ -540,13 +593,21 @@ func (s *Slot) collectResult(c *execution, r *Result, checkpointRemark string) {
 			r.Reason = strings.TrimPrefix(r.Reason+"; "+inputcheck.Remark(path), "; ") // first, so that it is never truncated
 		}
 	}
-	removable := s.readResultsFile(c, r, &merged)
+	recycled := c.ownDir && c.staleResults == selfreport.Stamp{} && s.workdir.Recycle(c.dir, c.stragglers)
+	if recycled {
+		c.ownDir = false // the task left nothing, as most do
+	}
+	c.rowsRecorded = c.mapTask != nil && c.mapTask.collectRows(r, !recycled, &merged)
+	removable := !recycled && s.readResultsFile(c, r, &merged)
 	merged.Remark(s.p.Disk.Remark(r.Outcome != volleyv1.Outcome_OUTCOME_UNSPECIFIED))
 	merged.Remark(checkpointRemark)
 	r.setSelfReport(&merged, c.task)
 	s.saveResult(r)
-	if removable && !merged.IsTruncated() {
+	if removable = removable && !merged.IsTruncated(); removable {
 		_ = os.Remove(filepath.Join(c.dir, selfreport.FileName))
+	}
+	if c.rowsRecorded && (removable || !c.ownDir || s.leftOnly(c, records.FileName)) {
+		_ = os.Remove(c.resultsPath)
 	}
 }
 
@@ -554,18 +615,14 @@ func (s *Slot) collectResult(c *execution, r *Result, checkpointRemark string) {
 // is recorded. In a shared directory it is read only if the job has one task.
 func (s *Slot) readResultsFile(c *execution, r *Result, m *selfreport.Report) (removable bool) {
 	var none selfreport.Stamp
-	switch {
-	case c.ownDir && c.staleResults == none && s.workdir.Recycle(c.dir, c.stragglers):
-		c.ownDir = false // the task left nothing, as most do
-		return false
-	case !c.ownDir && c.task.Size > 1:
+	if !c.ownDir && c.task.Size > 1 {
 		if now := selfreport.StampIn(c.dir); now != none && now != c.staleResults && r.Outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED && c.task.Spec.GetMetric() == nil {
 			m.Remark(sharedResults) // with a metric, the job's summary says this
 		}
 		return false
 	}
 	// A million points must not leave a million directories that hold nothing else.
-	return m.MergeFile(c.dir, c.staleResults) && c.ownDir && s.leftOnlyResults(c)
+	return m.MergeFile(c.dir, c.staleResults) && c.ownDir && s.leftOnly(c, selfreport.FileName)
 }
 
 // saveResult gives what the task reported about itself to the supervisor, for the next agent.
@@ -578,14 +635,18 @@ func (s *Slot) saveResult(r *Result) {
 	}
 }
 
-// leftOnlyResults reports whether the task has left nothing but results.json.
-func (s *Slot) leftOnlyResults(c *execution) bool {
+// leftOnly reports whether the task has left nothing but one file, and rows that are recorded.
+func (s *Slot) leftOnly(c *execution, name string) bool {
+	names := [2]string{name, name}
+	if c.rowsRecorded {
+		names[1] = records.FileName
+	}
 	if changes, ok := s.workdir.Changes(c.dir); ok {
 		return !slices.ContainsFunc(changes, func(path string) bool {
-			return path != selfreport.FileName && filepath.Join(c.dir, path) != c.recordsPath
+			return !slices.Contains(names[:], path) && filepath.Join(c.dir, path) != c.recordsPath
 		})
 	}
-	only, err := holdsOnly(c.dir, selfreport.FileName, s.prep.inputs)
+	only, err := holdsOnly(c.dir, names[:], s.prep.inputs)
 	return err == nil && only
 }
 
@@ -868,12 +929,11 @@ func (s *Slot) awaitAdopted(t *Task, x *Adopted, r *Result) {
 		return
 	}
 	s.p.fused.add(t)
-	s.current = execution{task: t, index: x.index, count: x.count, dir: x.dir, ownDir: x.ownDir, recordsPath: x.records, staleResults: x.staleResults}
-	c := &s.current
-	if s.sock != nil {
-		s.setSocketTask(t)
-		s.limitURLs.reopen(t, s.asker(t))
+	if t.Spec.GetSpace().GetMap().GetData() != nil {
+		s.resumeMapTask(t, x, proc, r)
+		return
 	}
+	c := s.adoptExecution(t, x)
 	if !x.isWholeTask() {
 		// The results of the earlier parts are unknown.
 		proc.kill("its worker was restarted while it took records apart")
@@ -900,6 +960,42 @@ func (s *Slot) awaitAdopted(t *Task, x *Adopted, r *Result) {
 		return
 	}
 	s.bisectFailure(t, r)
+}
+
+// adoptExecution makes the process of x the current one.
+func (s *Slot) adoptExecution(t *Task, x *Adopted) *execution {
+	s.current = execution{task: t, index: x.index, count: x.count, dir: x.dir, ownDir: x.ownDir, recordsPath: x.records, staleResults: x.staleResults}
+	if s.sock != nil {
+		s.setSocketTask(t)
+		s.limitURLs.reopen(t, s.asker(t))
+	}
+	return &s.current
+}
+
+// resumeMapTask is awaitAdopted for a map with Map.data, whose rows cannot be read before its job is prepared.
+func (s *Slot) resumeMapTask(t *Task, x *Adopted, proc process, r *Result) {
+	if err := s.p.cfg.Agent.AwaitPrepared(s.p.ctx, t); err != nil {
+		r.Abandoned = true
+		return
+	}
+	if err := s.prepareForJob(t); err != nil {
+		s.p.log.Warn("job of an adopted task cannot be prepared", "job", t.JobID, "error", err)
+		s.dropAdopted(t, x, proc, r)
+		return
+	}
+	newMapTask(s, t).resume(x, proc, r)
+}
+
+// dropAdopted ends an adopted process whose result is of no use, so that its task is queued again.
+func (s *Slot) dropAdopted(t *Task, x *Adopted, proc process, r *Result) {
+	c := s.adoptExecution(t, x)
+	proc.kill("its worker was restarted")
+	s.awaitExit(c, proc, time.Time{}, r)
+	if r.Lost = !r.Abandoned; r.Lost && s.sock != nil {
+		s.sock.SetRows(nil)
+		s.sock.End(&selfreport.Report{})
+	}
+	s.limitURLs.close()
 }
 
 // requestsRequeue reports whether an ended task of a job with checkpoints wants to continue in another

@@ -16,6 +16,7 @@ import (
 	"github.com/volley-batch/volley/worker/devices"
 	"github.com/volley-batch/volley/worker/limit"
 	"github.com/volley-batch/volley/worker/multinode"
+	"github.com/volley-batch/volley/worker/output"
 	"github.com/volley-batch/volley/worker/peer"
 	"github.com/volley-batch/volley/worker/proctree"
 	"github.com/volley-batch/volley/worker/saver"
@@ -175,6 +176,17 @@ func (t *Task) IsStopped() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.stopped
+}
+
+// stopReason returns what Stop was given.
+func (t *Task) stopReason() string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.reason
+}
+
+func (t *Task) outputRef() output.Ref {
+	return output.Ref{Job: t.Job, Index: t.Index, Attempt: t.Attempt}
 }
 
 // setOnStop sets onStop and onKill, and calls them at once if Stop or Kill came first.

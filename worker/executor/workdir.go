@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -57,15 +58,15 @@ func chownLikeDir(f *os.File, dir string) error {
 	return f.Chown(int(st.Uid), int(st.Gid))
 }
 
-// holdsOnly reports whether dir holds nothing but name, links to inputs, and
+// holdsOnly reports whether dir holds nothing but some names, links to inputs, and
 // the file of records.
-func holdsOnly(dir, name string, inputs []*volleyv1.Input) (bool, error) {
+func holdsOnly(dir string, names []string, inputs []*volleyv1.Input) (bool, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return false, err
 	}
 	for _, e := range entries {
-		ours := e.Name() == name || e.Name() == script.FileName || strings.HasPrefix(e.Name(), "records.") && e.Type().IsRegular()
+		ours := slices.Contains(names, e.Name()) || e.Name() == script.FileName || strings.HasPrefix(e.Name(), "records.") && e.Type().IsRegular()
 		for _, in := range inputs {
 			top, _, _ := strings.Cut(filepath.ToSlash(filepath.Clean(in.GetPath())), "/")
 			ours = ours || e.Name() == top

@@ -28,6 +28,8 @@ type Slot struct {
 	running *liveAttempt
 	// spare is an ended attempt without followers, which the next Begin reuses.
 	spare *liveAttempt
+	// keepOpen: see KeepOpen.
+	keepOpen bool
 }
 
 // liveAttempt is a running execution. Fields but done and ended are written before
@@ -64,6 +66,16 @@ func (s *Slot) Begin(ref Ref) (stdout, stderr int, err error) {
 	}
 	return s.files[0], s.files[1], nil
 }
+
+// KeepOpen lets several processes share the output of one attempt: until StopKeepingOpen, End does not end it,
+// and Begin continues it.
+func (s *Slot) KeepOpen() { s.keepOpen = true }
+
+// StopKeepingOpen undoes KeepOpen. End must follow if IsOpen.
+func (s *Slot) StopKeepingOpen() { s.keepOpen = false }
+
+// IsOpen reports whether an attempt has begun and not ended.
+func (s *Slot) IsOpen() bool { return s.running != nil }
 
 // markRunning registers the attempt as the one that runs in this slot.
 func (s *Slot) markRunning(ref Ref) error {
@@ -149,6 +161,9 @@ func (s *Slot) End(stragglers bool) (Info, error) {
 	if a == nil {
 		return Info{}, fmt.Errorf("output: end: no attempt was begun in this slot")
 	}
+	if s.keepOpen && !stragglers {
+		return Info{}, nil
+	}
 	st := s.store
 	e := entry{index: a.ref.Index, attempt: a.ref.Attempt, segment: a.seg}
 	var statErr error
@@ -232,6 +247,9 @@ type Position struct {
 // BeginFiles is Begin for a process that opens the files itself, for appending. It returns their
 // paths.
 func (s *Slot) BeginFiles(ref Ref) (paths [2]string, at Position, err error) {
+	if s.keepOpen && s.running != nil && s.running.ref == ref {
+		return s.paths, Position{s.seg, s.size}, nil
+	}
 	if s.running != nil {
 		return paths, at, fmt.Errorf("output: begin %s: %s has not ended in this slot", ref, s.running.ref)
 	}

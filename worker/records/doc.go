@@ -4,5 +4,13 @@
 // records of its task.
 //
 // A [Tracker] knows which records are done, have failed or are unanswered. It reports that in batches, and
-// writes it ahead to a file, which is not synced: it survives the death of the worker process, not of the machine.
+// writes it ahead to a file, which is not synced: it survives the death of the worker process, not of the
+// machine. [Recover] reads that file.
+//
+// A [Collector] reads the rows of one process, from results.jsonl and from its socket. A row belongs to the
+// record that it numbers, else to the first unanswered one that has its values, else to the next in order.
+// Rows that are matched by order count only if the program writes one for each record: those of a process
+// that did not succeed are proposals, until the other processes of the task have had a chance to refute that.
+//
+// A [Search] decides which records each process of a task gets, until the bad ones have run alone.
 package records

@@ -5,6 +5,8 @@ package records
 import (
 	"encoding/json"
 	"fmt"
+	"io"
+	"slices"
 	"sync"
 	"time"
 
@@ -34,12 +36,16 @@ type Task struct {
 	Job, Lease, Index uint64
 	// Records are the numbers of its records in the data set, in the order of their offsets.
 	Records []sharding.Run
+	// DataSet is kept in the write-ahead file for whoever recovers it, and has to read the records.
+	DataSet []byte `json:",omitempty"`
 	// Done are the offsets that earlier attempts have done.
 	Done []sharding.Run `json:",omitempty"`
 	// Retried: an earlier attempt may have reported errors, which a record without a row has to withdraw.
 	Retried bool `json:",omitempty"`
 	// Whole: it succeeds or fails as a whole, so reports have only rows until ReportAll.
 	Whole bool `json:",omitempty"`
+	// Fused: each record is an index of the job, which needs its own error.
+	Fused bool `json:",omitempty"`
 }
 
 // Failure is a record that has failed.
@@ -57,7 +63,9 @@ type Tracker struct {
 	mu                 sync.Mutex
 	done, failed       bitSet
 	numDone, numFailed uint64
-	failures           []Failure // the first maxNamed
+	failures           []Failure // the first maxNamed; all if the task is fused
+	proposed           bitSet    // nil: there are no proposals
+	proposedFrom       int64     // position in log before the first
 	log                writeAhead
 	scratch            []byte
 	// Offsets that were answered since the last report, and those of them that are not in log yet.
@@ -65,6 +73,7 @@ type Tracker struct {
 	rows                  []byte // the entries of unreported
 	rowsWritten           int    // bytes of rows that are in log
 	timer                 *time.Timer
+	reportsAll            bool
 	timerSet, closed      bool
 }
 
@@ -80,6 +89,9 @@ func NewTracker(task Task, path string, report func(*volleyv1.RecordReport)) *Tr
 	}
 	return t
 }
+
+// Task describes the task.
+func (t *Tracker) Task() *Task { return &t.task }
 
 // Len is the number of the task's records.
 func (t *Tracker) Len() uint64 { return t.records.len() }
@@ -113,6 +125,13 @@ func (t *Tracker) Counts() (done, failed uint64) {
 	return t.numDone, t.numFailed
 }
 
+// Failures returns the first few records that have failed, or all of a fused task.
+func (t *Tracker) Failures() []Failure {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.Clone(t.failures)
+}
+
 // Done records that a record is done. row is a JSON object on one line, or nil; it is copied. A row above
 // rows.MaxRow makes the record fail.
 func (t *Tracker) Done(offset uint64, row []byte) {
@@ -131,7 +150,7 @@ func (t *Tracker) Done(offset uint64, row []byte) {
 
 // Fail records that a record has failed, unless it is done.
 func (t *Tracker) Fail(offset uint64, message string) {
-	message = text.Clip(text.Valid(message), maxMessage)
+	message = text.Clip(message, maxMessage)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.done.has(offset) {
@@ -153,7 +172,7 @@ func (t *Tracker) Flush() error {
 func (t *Tracker) ReportAll() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.task.Whole = false
+	t.reportsAll = true
 	t.unreported = append(t.unreported[:0], sharding.Run{Count: t.Len()})
 	t.unwritten = append(t.unwritten[:0], t.unreported...)
 }
@@ -174,12 +193,123 @@ func (t *Tracker) Close() (path string) {
 	return t.log.path
 }
 
+// answer records an entry whose Record is an offset.
+func (t *Tracker) answer(e rows.Entry) {
+	if e.Failed {
+		t.Fail(e.Record, string(e.Text))
+	} else {
+		t.Done(e.Record, e.Text)
+	}
+}
+
+// propose keeps an answer in the write-ahead file until settle.
+func (t *Tracker) propose(e rows.Entry) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.markProposed(e.Record, t.log.size())
+	t.scratch = rows.Append(t.scratch[:0], e)
+	t.addFrame(frameProposal, t.scratch)
+}
+
+// settle records all proposals as answers, or forgets them.
+func (t *Tracker) settle(accept bool) (err error) {
+	t.mu.Lock()
+	none, from := t.proposed == nil, t.proposedFrom
+	t.proposed = nil
+	t.mu.Unlock()
+	if none {
+		return nil
+	}
+	if accept {
+		_, err = readFrames(t.framesFrom(from), func(kind frameKind, payload []byte, _ int64) {
+			if kind != frameProposal {
+				return
+			}
+			if e, _, err := rows.Cut(payload); err == nil && e.Record < t.Len() {
+				t.answer(e)
+			}
+		})
+	}
+	t.writeFrame(frameSettled, nil, true)
+	return err
+}
+
+// unanswered returns those of some offsets that have neither an answer nor a proposal.
+func (t *Tracker) unanswered(offsets []sharding.Run) []sharding.Run {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return filter(offsets, func(i uint64) bool {
+		return !t.done.has(i) && !t.failed.has(i) && (t.proposed == nil || !t.proposed.has(i))
+	})
+}
+
+// notFailed returns those of some offsets that have not failed.
+func (t *Tracker) notFailed(offsets []sharding.Run) []sharding.Run {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return filter(offsets, func(i uint64) bool { return !t.failed.has(i) })
+}
+
+// writeFrame adds a frame after all answers so far, and returns the position after it. With flush it is written.
+func (t *Tracker) writeFrame(kind frameKind, payload []byte, flush bool) int64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.frameAnswers()
+	if t.addFrame(kind, payload); flush {
+		_ = t.log.flush() // the buffer keeps what cannot be written
+	}
+	return t.log.size()
+}
+
+// framesFrom returns the frames of the write-ahead file from a position on.
+func (t *Tracker) framesFrom(position int64) io.Reader {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.log.snapshot(position)
+}
+
 // The methods below are called under mu.
+
+func (t *Tracker) markProposed(offset uint64, position int64) {
+	if t.proposed == nil {
+		t.proposed, t.proposedFrom = newBitSet(t.Len()), position
+	}
+	t.proposed.add(offset)
+}
+
+// replay notes what a report in the write-ahead file says.
+func (t *Tracker) replay(r *volleyv1.RecordReport) {
+	offsetsOf := func(packed []uint64) []sharding.Run {
+		set, err := sharding.ParsePacked(packed)
+		if err != nil {
+			return nil
+		}
+		set.Intersect(sharding.NewSet(sharding.Run{Count: t.Len()}))
+		return slices.Collect(set.Ranges())
+	}
+	for offset := range All(offsetsOf(r.GetDone())) {
+		t.markDone(offset)
+	}
+	if len(r.GetFailed()) == 0 {
+		return
+	}
+	messages := make(map[uint64]string)
+	for rest := r.GetRows(); len(rest) > 0; {
+		var e rows.Entry
+		if e, rest, _ = rows.Cut(rest); e.Failed { // an error ends the loop
+			messages[e.Record] = string(e.Text)
+		}
+	}
+	for offset := range All(offsetsOf(r.GetFailed())) {
+		t.markFailed(offset, messages[t.Record(offset)])
+	}
+}
 
 func (t *Tracker) markDone(offset uint64) {
 	if t.failed.has(offset) {
 		t.failed.remove(offset)
 		t.numFailed--
+		t.failures = slices.DeleteFunc(t.failures, func(f Failure) bool { return f.Offset == offset })
 	}
 	if !t.done.has(offset) {
 		t.done.add(offset)
@@ -193,7 +323,7 @@ func (t *Tracker) markFailed(offset uint64, message string) {
 	}
 	t.failed.add(offset)
 	t.numFailed++
-	if len(t.failures) < maxNamed {
+	if len(t.failures) < maxNamed || t.task.Fused {
 		t.failures = append(t.failures, Failure{offset, message})
 	}
 }
@@ -234,15 +364,19 @@ func (t *Tracker) send() {
 }
 
 func (t *Tracker) flush() error {
-	if len(t.unwritten) > 0 {
-		var err error
-		if t.scratch, err = (proto.MarshalOptions{}).MarshalAppend(t.scratch[:0], t.newReport(t.unwritten, t.rows[t.rowsWritten:])); err != nil {
-			return err
-		}
-		t.addFrame(frameReport, t.scratch)
-		t.unwritten, t.rowsWritten = t.unwritten[:0], len(t.rows)
-	}
+	t.frameAnswers()
 	return t.log.flush()
+}
+
+// frameAnswers adds the new answers to the write-ahead file's buffer.
+func (t *Tracker) frameAnswers() {
+	if len(t.unwritten) == 0 {
+		return
+	}
+	// The message has no string, so it cannot be invalid.
+	t.scratch, _ = proto.MarshalOptions{}.MarshalAppend(t.scratch[:0], t.newReport(t.unwritten, t.rows[t.rowsWritten:]))
+	t.addFrame(frameReport, t.scratch)
+	t.unwritten, t.rowsWritten = t.unwritten[:0], len(t.rows)
 }
 
 // addFrame adds a frame to the write-ahead file, after the description of the task.
@@ -257,7 +391,10 @@ func (t *Tracker) addFrame(kind frameKind, payload []byte) {
 // newReport returns the report about some offsets, with their entries.
 func (t *Tracker) newReport(offsets []sharding.Run, entries []byte) *volleyv1.RecordReport {
 	r := &volleyv1.RecordReport{Index: t.task.Index, Rows: entries}
-	if t.task.Whole {
+	if t.task.Fused {
+		r.Tasks = t.Len()
+	}
+	if t.task.Whole && !t.reportsAll {
 		return r
 	}
 	r.Done = sharding.NewSet(filter(offsets, t.done.has)...).AppendPacked(nil)

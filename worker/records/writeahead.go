@@ -25,6 +25,7 @@ const (
 	frameProcess                         // a Process as JSON, before it starts
 	frameSocketRow                       // a row that the process wrote to its socket
 	frameProcessEnd                      // empty: the rows of the process are in earlier frames
+	frameResult                          // empty: a process has reported a result of its own
 )
 
 const (

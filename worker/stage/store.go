@@ -114,6 +114,34 @@ func hasStoredContent(in *volleyv1.Input) bool {
 	return in.GetExternal() == "" && in.GetLink() == "" && !in.GetDirectory()
 }
 
+// UnknownSize is the Input.Size of a blob that is known only by its digest.
+const UnknownSize = -1
+
+// PathOf returns where the content of a file is after Fetch, also that by an earlier process.
+func (s *Store) PathOf(in *volleyv1.Input) string {
+	file, _ := s.contentName(in)
+	return filepath.Join(s.dir, file)
+}
+
+// isWhole reports whether a file in the store has all the content of an input; a crash of the machine may have
+// cut it short. Called under mu.
+func (s *Store) isWhole(in *volleyv1.Input, file string, size int64) bool {
+	if in.GetSize() != UnknownSize {
+		return size == in.GetSize()
+	}
+	if s.refCounts[file] > 0 {
+		return true
+	}
+	f, err := os.Open(filepath.Join(s.dir, file))
+	if err != nil {
+		return false
+	}
+	defer f.Close() // only read
+	sum := sha256.New()
+	_, err = io.Copy(sum, f)
+	return err == nil && string(sum.Sum(nil)) == string(in.GetDigest())
+}
+
 // Fetch downloads an input unless it is in the store, and adds a reference to it. It returns the path of
 // its content, or the target of a symbolic link. It blocks for the transfer.
 func (s *Store) Fetch(ctx context.Context, in *volleyv1.Input, source Source) (string, error) {
@@ -137,7 +165,7 @@ func (s *Store) Fetch(ctx context.Context, in *volleyv1.Input, source Source) (s
 	path := filepath.Join(s.dir, file)
 	for {
 		s.mu.Lock()
-		if info, err := os.Stat(path); err == nil && (info.IsDir() || info.Size() == in.GetSize()) {
+		if info, err := os.Stat(path); err == nil && (info.IsDir() || s.isWhole(in, file, info.Size())) {
 			s.refCounts[file]++
 			s.mu.Unlock()
 			return filepath.Join(path, inner), nil
@@ -194,7 +222,7 @@ func copyAndVerify(ctx context.Context, in *volleyv1.Input, w io.Writer, source 
 	sum := sha256.New()
 	var size int64
 	err := source(ctx, in.GetDigest(), func(b []byte) error {
-		if size += int64(len(b)); size > in.GetSize() {
+		if size += int64(len(b)); size > in.GetSize() && in.GetSize() != UnknownSize {
 			return fmt.Errorf("%w: more than %d bytes", ErrCorrupt, in.GetSize())
 		}
 		_, err := io.MultiWriter(sum, w).Write(b)

@@ -81,14 +81,14 @@ func (d *Dir) Listen() (*Socket, error) {
 	n := d.next
 	d.next++
 	d.mu.Unlock()
-	return listenAt(filepath.Join(d.Path, strconv.Itoa(n)+".sock"), false)
+	return listenAt(filepath.Join(d.Path, strconv.Itoa(n)+".sock"), false, false)
 }
 
 // Resume takes over the socket of a task that an earlier agent started, with what the task has reported so
-// far. The socket is open, as after Begin.
-func Resume(path string) (*Socket, error) { return listenAt(path, true) }
+// far. The socket is open, as after Begin. With hasRows, rows wait for SetRows.
+func Resume(path string, hasRows bool) (*Socket, error) { return listenAt(path, true, hasRows) }
 
-func listenAt(path string, resume bool) (*Socket, error) {
+func listenAt(path string, resume, hasRows bool) (*Socket, error) {
 	l, err := replaceUnix(path, resume)
 	if err != nil {
 		return nil, fmt.Errorf("worker: task socket %s: %w", path, err)
@@ -99,7 +99,7 @@ func listenAt(path string, resume bool) (*Socket, error) {
 	}
 	s := &Socket{Variable: "VOLLEY_SOCKET=" + path, Path: path, linesPath: path + LinesSuffix, linesSize: -1, listener: l, raw: raw, conns: make(map[net.Conn]struct{})}
 	if resume {
-		s.open, s.persist = true, true
+		s.open, s.persist, s.rowsLate = true, true, hasRows
 		s.report.MergeLineFile(path + LinesSuffix)
 	}
 	s.idle = sync.NewCond(&s.mu)

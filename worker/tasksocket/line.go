@@ -4,6 +4,7 @@ package tasksocket
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -42,6 +43,18 @@ func (l *lineReader) next() ([]byte, error) {
 		return nil, errLongLine
 	}
 	return l.line, err
+}
+
+// cutRow returns what follows the key of a line {"row": …}, without the closing brace.
+func cutRow(line []byte) (row []byte, ok bool) {
+	for _, token := range [...]string{"{", `"row"`, ":"} {
+		if line, ok = bytes.CutPrefix(line, []byte(token)); !ok {
+			return nil, false
+		}
+		line = bytes.TrimSpace(line)
+	}
+	row, ok = bytes.CutSuffix(line, []byte("}"))
+	return bytes.TrimSpace(row), ok
 }
 
 // writeError answers with an error line. It gives up after a second, so that a task that does not read its

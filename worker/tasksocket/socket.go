@@ -44,8 +44,17 @@ const (
 	maxLinesSize = 4 * selfreport.MaxMerged
 )
 
+var errNoMap = errors.New(`"row" is for the records of a map; want "metrics" or "result"`)
+
 // checkpointKey occurs in every line that asks for a checkpoint: {"checkpoint": {"step": 5}}.
 var checkpointKey = []byte(`"checkpoint"`)
+
+// Rows takes the rows that a task of a map reports for its records.
+type Rows interface {
+	// AddSocketRow takes the value of a line {"row": …}, which may be invalid, and does not keep the slice.
+	// The error is sent to the task.
+	AddSocketRow(row []byte) error
+}
 
 // RemoteShell runs the program that line asks for on another node, and relays its input and output on
 // conn. The error is shown to the user.
@@ -68,6 +77,8 @@ type Socket struct {
 	linesSize int             // bytes in linesPath; negative: unknown
 	asker     limit.Requester // of the current or last task
 	saver     *saver.Saver    // of the current task; nil: it has no checkpoints
+	rows      Rows            // of the current task; nil: it is not of a map
+	rowsLate  bool            // the task was running before SetRows could be called
 	report    selfreport.Report
 	conns     map[net.Conn]struct{}
 	idle      *sync.Cond // signalled when a connection ends
@@ -87,7 +98,7 @@ type remoteShells struct {
 func (s *Socket) Begin(outlives bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.open = true
+	s.open, s.rows = true, nil
 	s.report = selfreport.Report{}
 	if s.persist = outlives; s.persist && s.linesSize != 0 {
 		_ = os.Remove(s.linesPath) // the previous task's
@@ -112,6 +123,14 @@ func (s *Socket) SetSaver(sv *saver.Saver) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.saver = sv
+}
+
+// SetRows sets what takes the rows of the current task. Call it after Begin.
+func (s *Socket) SetRows(rows Rows) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.rows, s.rowsLate = rows, false
+	s.idle.Broadcast()
 }
 
 // End closes the socket to the current task, whose processes have ended, and stores everything that it
@@ -143,6 +162,7 @@ func (s *Socket) End(r *selfreport.Report) {
 		}
 		timer.Stop()
 	}
+	s.rows = nil
 	*r = s.report
 	s.report = selfreport.Report{}
 }
@@ -150,6 +170,7 @@ func (s *Socket) End(r *selfreport.Report) {
 // Close stops serving. With keep the file stays for the next agent, because a task that uses it may still
 // be running.
 func (s *Socket) Close(keep bool) {
+	s.SetRows(nil)
 	s.mu.Lock()
 	for c := range s.conns {
 		_ = c.Close() // wakes its reader
@@ -234,6 +255,12 @@ func (s *Socket) serve(conn net.Conn) {
 		if s.serveRemoteShell(conn, line) {
 			return
 		}
+		if row, ok := cutRow(line); ok {
+			if err := s.addRow(conn, row); err != nil {
+				reject(err)
+			}
+			continue
+		}
 		if limit.IsPermitLine(line) {
 			if permits == nil {
 				permits = s.newPermitLines(conn)
@@ -254,6 +281,27 @@ func (s *Socket) serve(conn net.Conn) {
 	s.idle.Broadcast()
 	s.mu.Unlock()
 	_ = conn.Close()
+}
+
+// addRow passes a row on. The error says what is wrong with it.
+func (s *Socket) addRow(conn net.Conn, row []byte) error {
+	s.mu.Lock()
+	for s.rowsLate {
+		s.idle.Wait()
+	}
+	_, ours := s.conns[conn]
+	rows := s.rows
+	if ours && rows == nil {
+		s.report.Remark("VOLLEY_SOCKET: " + errNoMap.Error())
+	}
+	s.mu.Unlock()
+	switch {
+	case !ours:
+		return errors.New("the task has ended")
+	case rows == nil:
+		return errNoMap
+	}
+	return rows.AddSocketRow(row)
 }
 
 // mergeLine merges a line into the task's report. The error says what is wrong with the line.

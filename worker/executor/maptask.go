@@ -1,0 +1,508 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package executor
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/volley-batch/volley/internal/dataset"
+	"github.com/volley-batch/volley/internal/text"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+	"github.com/volley-batch/volley/worker/output"
+	"github.com/volley-batch/volley/worker/records"
+	"github.com/volley-batch/volley/worker/selfreport"
+)
+
+const (
+	// stderrTail is how many bytes at the end of a process's standard error are searched for its last line.
+	stderrTail = 4 << 10
+	// maxErrorLine limits that line in the error of a record, and maxNamedError an error in a reason, in bytes.
+	maxErrorLine  = 1000
+	maxNamedError = 200
+	// exitSignalBase plus the number of a signal is the exit code of a process that it has ended.
+	exitSignalBase = 128
+	// maxNamedRecords is how many records a reason names.
+	maxNamedRecords = 3
+)
+
+// mapTask runs one task of a map with Map.data, in as many processes as it takes to find its bad records,
+// and derives the task's result from theirs. It belongs to the goroutine of its slot.
+type mapTask struct {
+	slot    *Slot
+	task    *Task
+	spec    *volleyv1.Map
+	reader  *dataset.Reader // the slot's
+	tracker *records.Tracker
+	search  records.Search
+
+	// adopted is the process that an earlier agent started, until it has been waited for.
+	adopted *adoptedProcess
+	ended   []endedProcess // only the last one, unless the task is fused
+	total   Result         // the times and sizes of all processes
+	// failure is the result of the last process that failed with one record.
+	failure *Result
+	// stderrFrom is the size of the attempt's standard error before the current process.
+	stderrFrom int64
+
+	// Of the current process.
+	offsets   []sharding.Run
+	collector *records.Collector // nil: it has not started, or its rows have been collected
+	rows      records.Summary
+}
+
+// endedProcess is a process of a mapTask.
+type endedProcess struct {
+	offsets []sharding.Run
+	result  Result
+}
+
+// adoptedProcess is the process of a mapTask that an earlier agent started.
+type adoptedProcess struct {
+	*Adopted
+	process process
+}
+
+func newMapTask(s *Slot, t *Task) *mapTask {
+	return &mapTask{slot: s, task: t, spec: t.Spec.GetSpace().GetMap(), reader: s.dataReader()}
+}
+
+// run runs the task and stores in r how it ended.
+func (m *mapTask) run(r *Result) {
+	if err := m.newTracker(); err != nil {
+		r.SetNotStarted(err)
+		return
+	}
+	defer m.close(r)
+	if !m.spec.GetServe() {
+		m.runProcesses(nil, r)
+		return
+	}
+	if len(m.tracker.Pending()) > 0 {
+		m.slot.runWarm(m.task, m.tracker, r)
+	}
+	if r.succeeded() {
+		m.judgeRecords(r)
+	}
+}
+
+// resume is run for a task whose current process an earlier agent has started.
+func (m *mapTask) resume(x *Adopted, proc process, r *Result) {
+	t, s := m.task, m.slot
+	m.adopted = &adoptedProcess{x, proc}
+	var err error
+	if log := s.p.recordLogs.of(x); log != nil {
+		var found *records.Recovered
+		if found, err = records.Recover(log.path, t.ReportRecords); err == nil {
+			m.tracker, m.collector = found.Tracker, found.Collector(m.source())
+		}
+	} else {
+		err = m.newTracker()
+	}
+	if err == nil {
+		defer m.close(r)
+	}
+	if err == nil && m.collector == nil && m.tracker.Len() == 1 && !m.spec.GetServe() { // such a process is not written ahead
+		c := execution{task: t, index: t.Index, dir: x.dir, ownDir: x.ownDir}
+		m.offsets, c.resultsPath = []sharding.Run{{Count: 1}}, c.resultsPathFor()
+		m.collector = records.NewCollector(m.tracker, m.describe(&c, x.Seq), m.source())
+	}
+	// The earlier agent may have ended between two processes, and x is then the first of them.
+	if m.collector == nil || m.collector.Process().Seq != x.Seq {
+		s.p.log.Warn("the records of an adopted task are not known; it is queued again", "job", t.JobID, "index", t.Index, "error", err)
+		s.dropAdopted(t, x, proc, r)
+		return
+	}
+	m.runProcesses(m.collector.Process().Offsets, r)
+}
+
+func (m *mapTask) newTracker() error {
+	t, prep := m.task, m.slot.prep
+	runs, err := prep.records.recordsOf(t.Index, t.Count)
+	if err != nil {
+		return err
+	}
+	task := records.Task{
+		Job: t.Job, Lease: t.Lease, Index: t.Index, Records: runs, Done: t.DoneRecords, DataSet: prep.encodedData,
+		Retried: t.Attempt > 1, Fused: t.Count > 1,
+	}
+	if task.Whole = !prep.tracksRecords && !task.Fused && !m.spec.GetServe() && records.Count(runs) > 1; task.Whole {
+		task.Done = nil
+	}
+	m.tracker = records.NewTracker(task, m.slot.p.recordLogs.newPath(t), t.ReportRecords)
+	return nil
+}
+
+// close reports the last answers. The write-ahead file stays until they are in the spool.
+func (m *mapTask) close(r *Result) {
+	if r.succeeded() && m.tracker.Task().Whole {
+		m.tracker.ReportAll()
+	}
+	if path := m.tracker.Close(); path != "" && !r.Abandoned {
+		m.task.AfterSpooled(func() { _ = os.Remove(path) }) // if it stays, its reports are repeated
+	}
+}
+
+// runProcesses runs the pending records, beginning with those of the adopted process if there is one.
+func (m *mapTask) runProcesses(adopted []sharding.Run, r *Result) {
+	t, s := m.task, m.slot
+	m.search = records.Search{
+		Tracker: m.tracker, Run: m.runProcess, MayLeaveOut: m.mayLeaveOut,
+		Successive: !s.prep.tracksRecords, OneResult: t.Count == 1, Quiet: !dataset.HasShards(m.spec) && t.Attempt <= 1,
+	}
+	s.out.KeepOpen()
+	verdict, err := m.search.Do(adopted)
+	for err == nil && verdict == records.AsLastProcess && m.failUnreadableFiles() {
+		verdict, err = m.search.Do(nil)
+	}
+	m.conclude(verdict, r)
+	if err != nil && r.succeeded() {
+		r.Outcome = volleyv1.Outcome_OUTCOME_FAILED
+		r.addReason("its rows cannot be read back: " + err.Error())
+	}
+	if !r.Abandoned {
+		s.endKeptOutput(t, r)
+	}
+}
+
+// runProcess is the Run of the search.
+func (m *mapTask) runProcess(offsets []sharding.Run) records.Outcome {
+	t, s := m.task, m.slot
+	m.offsets, m.rows = offsets, records.Summary{}
+	var r Result
+	switch x := m.adopted; {
+	case x != nil:
+		m.adopted = nil
+		m.awaitAdopted(x, &r)
+	case len(m.ended) > 0 && t.IsStopped():
+		r = Result{Outcome: volleyv1.Outcome_OUTCOME_KILLED, Reason: t.stopReason()}
+	default:
+		s.current = execution{task: t, index: t.Index, count: t.Count, runs: m.tracker.Records(offsets), mapTask: m, hasPermit: !m.total.StartedAt.IsZero()}
+		if t.Count > 1 {
+			s.current.indexOffset = offsets[0].First
+		}
+		s.runCurrent(&r)
+	}
+	if m.collector != nil && r.Abandoned {
+		m.collector.Abandon()
+	} else if m.collector != nil { // it was lost, or did not start
+		m.rows = m.collector.End(records.Interrupted, true)
+	}
+	m.collector = nil
+
+	out := records.Outcome{Ending: m.endingOf(&r), Summary: m.rows, HasResult: r.hasOwnResult()}
+	alone := records.Count(offsets) == 1
+	if out.Ending == records.Failed {
+		line := m.lastErrorLine()
+		if out.Message = cmp.Or(m.rows.Error, describeFailure(&r, line)); alone {
+			m.failure = &r
+		}
+	} else if records.Count(offsets) < m.tracker.Len() {
+		m.stderrFrom = m.stderrSize()
+	}
+	m.noteEnded(offsets, &r)
+	return out
+}
+
+func (m *mapTask) awaitAdopted(x *adoptedProcess, r *Result) {
+	s := m.slot
+	c := s.adoptExecution(m.task, x.Adopted)
+	c.mapTask, c.runs, c.resultsPath = m, m.tracker.Records(m.offsets), m.collector.Process().Path
+	m.listen()
+	s.awaitExit(c, x.process, s.resumeSaver(c), r)
+	saved := s.endSaving(c, r)
+	if r.Abandoned {
+		return
+	}
+	s.collectResult(c, r, saved)
+	if x.Result != nil && !r.Lost { // the earlier agent had read its files
+		applyTaskResult(x.Result, r)
+	}
+	s.limitURLs.close()
+	s.leaveDir(c)
+}
+
+// beginRows is called right before the process of c starts. seq is its number at the supervisor; 0: none.
+func (m *mapTask) beginRows(c *execution, seq uint64) {
+	p := m.describe(c, seq)
+	if !c.ownDir {
+		_ = os.Remove(p.Path) // an earlier process of the task may have left it
+	} else if m.slot.prep.project.Has(records.FileName) {
+		p.Before = records.StampOf(p.Path)
+	}
+	m.collector = records.NewCollector(m.tracker, p, m.source())
+	m.listen()
+}
+
+func (m *mapTask) describe(c *execution, seq uint64) records.Process {
+	prep := m.slot.prep
+	return records.Process{
+		Seq: seq, Offsets: m.offsets, Path: c.resultsPath, Files: prep.data.files,
+		ErrorsInFile:  m.spec.GetOnError() != volleyv1.OnError_ON_ERROR_UNSPECIFIED,
+		AllOrNothing:  !prep.tracksRecords && m.task.Count > 1,
+		DistrustOrder: !prep.tracksRecords || m.search.DistrustsOrder() || prep.orderRefuted.Load(),
+	}
+}
+
+// source returns the records for matching. A task may well have moved or changed its files by then.
+func (m *mapTask) source() records.Source { return m.slot.matchingReader() }
+
+func (m *mapTask) listen() {
+	m.collector.Follow()
+	if sock := m.slot.sock; sock != nil {
+		sock.SetRows(m.collector)
+	}
+}
+
+// collectRows takes the rows of a process that has ended with r, and reports whether its results.jsonl is
+// recorded entirely.
+func (m *mapTask) collectRows(r *Result, mayHaveFile bool, remarks *selfreport.Report) bool {
+	if m.collector == nil {
+		return false
+	}
+	m.rows, m.collector = m.collector.End(m.endingOf(r), mayHaveFile), nil
+	if m.rows.OrderRefuted {
+		m.slot.prep.orderRefuted.Store(true)
+	}
+	for _, remark := range m.rows.Remarks {
+		remarks.Remark(remark)
+	}
+	return m.rows.FileRecorded
+}
+
+func (m *mapTask) endingOf(r *Result) records.Ending {
+	switch {
+	case r.succeeded():
+		return records.Succeeded
+	case r.mayBeOneRecord() && !r.requeueRequested && !m.task.IsStopped():
+		return records.Failed
+	}
+	return records.Interrupted
+}
+
+func (m *mapTask) noteEnded(offsets []sharding.Run, r *Result) {
+	if m.task.Count == 1 {
+		m.ended = m.ended[:0]
+	}
+	m.ended = append(m.ended, endedProcess{offsets, *r})
+	total := &m.total
+	if total.StartedAt.IsZero() && r.Outcome != volleyv1.Outcome_OUTCOME_NOT_STARTED {
+		total.StartedAt = r.StartedAt
+	}
+	total.Duration += r.Duration
+	total.CPUMillis += r.CPUMillis
+	total.PeakKiB, total.Seq = max(total.PeakKiB, r.PeakKiB), max(total.Seq, r.Seq)
+	millis, millijoules, peak := total.gpu.Millis+r.gpu.Millis, total.gpu.Millijoules+r.gpu.Millijoules, max(total.gpu.PeakMiB, r.gpu.PeakMiB)
+	total.gpu = r.gpu
+	total.gpu.Millis, total.gpu.Millijoules, total.gpu.PeakMiB = millis, millijoules, peak
+	if r.succeeded() {
+		total.Output, total.Metric, total.HasMetric = r.Output, r.Metric, r.HasMetric
+		total.Reason = cmp.Or(total.Reason, r.Reason)
+	}
+}
+
+// failUnreadableFiles is called when the search has ended early. If that was because files have changed or
+// gone since the submit, it makes them fail, and reports whether the others are to run.
+func (m *mapTask) failUnreadableFiles() (again bool) {
+	last := &m.ended[len(m.ended)-1]
+	if last.result.Outcome != volleyv1.Outcome_OUTCOME_NOT_STARTED || !m.slot.prep.data.files || m.tracker.Task().Whole || m.task.IsStopped() {
+		return false
+	}
+	_, before := m.tracker.Counts()
+	for offset := range records.All(last.offsets) {
+		if _, err := m.reader.Point(m.tracker.Record(offset)); err != nil {
+			m.tracker.Fail(offset, err.Error())
+		}
+	}
+	_, after := m.tracker.Counts()
+	if after > before && m.tracker.Len() == 1 {
+		m.failure = &last.result
+	}
+	return after > before
+}
+
+// conclude stores the result of the task in r.
+func (m *mapTask) conclude(verdict records.Verdict, r *Result) {
+	*r = m.total
+	if verdict == records.Answered {
+		m.judgeRecords(r)
+		return
+	}
+	last := &m.ended[len(m.ended)-1].result
+	r.takeEnd(last)
+	r.Lost, r.Abandoned, r.requeueRequested = last.Lost, last.Abandoned, last.requeueRequested
+	if verdict == records.Broken {
+		r.addReason(fmt.Sprintf("the program seems broken: no record has succeeded, and %d failed alone", records.BrokenAfter))
+	} else if m.rows.AnswersAll && last.mayBeOneRecord() && !m.tracker.Task().Whole {
+		r.addReason("it failed after it had reported a row for each record")
+	}
+	if r.StartedAt.IsZero() {
+		r.StartedAt = last.StartedAt
+	}
+}
+
+// judgeRecords makes r, a success so far, the result of a task whose records all have an answer.
+func (m *mapTask) judgeRecords(r *Result) {
+	_, failed := m.tracker.Counts()
+	leaveOut := failed > 0 && m.mayLeaveOut()
+	if m.task.Count > 1 && (failed > 0 || len(m.ended) > 1 && r.Output != nil) {
+		r.parts = m.partsOfFused(leaveOut)
+	}
+	if failed == 0 {
+		return
+	}
+	if leaveOut {
+		r.Reason = joinReasons(m.nameFailures("left out"), r.Reason)
+		return
+	}
+	if m.failure != nil {
+		r.takeEnd(m.failure)
+	} else {
+		r.Outcome = volleyv1.Outcome_OUTCOME_FAILED
+	}
+	// The reason of a task that is one process stays as it is, since retry rules match it.
+	if m.tracker.Len() > 1 || m.failure == nil {
+		r.Reason = joinReasons(r.Reason, m.nameFailures("failed"))
+	}
+}
+
+// nameFailures says which records have failed, and why.
+func (m *mapTask) nameFailures(verb string) string {
+	_, failed := m.tracker.Counts()
+	var names []string
+	for _, f := range m.tracker.Failures() {
+		if len(names) < maxNamedRecords {
+			names = append(names, m.nameFailure(f))
+		}
+	}
+	list := strings.Join(names, ", ")
+	if more := failed - uint64(len(names)); more > 0 {
+		list += fmt.Sprintf(" and %d more", more)
+	}
+	if m.tracker.Len() == 1 {
+		return verb + ": " + list
+	}
+	return fmt.Sprintf("%d of %d records %s: %s", failed, m.tracker.Len(), verb, list)
+}
+
+func (m *mapTask) nameFailure(f records.Failure) string {
+	message := strings.Join(strings.Fields(text.Clip(f.Message, maxNamedError)), " ")
+	return m.reader.Describe(m.tracker.Record(f.Offset)) + " (" + message + ")"
+}
+
+// partsOfFused returns the results of the indexes of a fused task.
+func (m *mapTask) partsOfFused(leaveOut bool) (parts []partResult) {
+	// Each index gets the result of the process that succeeded with it, or in which it failed alone.
+	results := make([]*Result, m.tracker.Len())
+	for i := range m.ended {
+		if p := &m.ended[i]; p.result.succeeded() || records.Count(p.offsets) == 1 {
+			for offset := range records.All(p.offsets) {
+				results[offset] = &p.result
+			}
+		}
+	}
+	for _, f := range m.tracker.Failures() {
+		r := Result{Outcome: volleyv1.Outcome_OUTCOME_FAILED, StartedAt: m.total.StartedAt, Reason: "failed: " + m.nameFailure(f)}
+		if alone := results[f.Offset]; alone != nil && !alone.succeeded() {
+			r = *alone
+		}
+		if leaveOut {
+			r.takeEnd(&Result{Reason: "left out: " + m.nameFailure(f)})
+		}
+		results[f.Offset] = &r
+	}
+	byRow := &Result{StartedAt: m.total.StartedAt} // done in a process that failed later
+	if byRow.StartedAt.IsZero() {
+		byRow.StartedAt = time.Now()
+	}
+	for offset, r := range results {
+		if offset > 0 && r == results[offset-1] {
+			parts[len(parts)-1].count++
+			continue
+		}
+		parts = append(parts, partResult{m.task.Index + uint64(offset), 1, *cmp.Or(r, byRow)})
+	}
+	return parts
+}
+
+// mayLeaveOut reports whether the task succeeds without its failed records: the job says so, and the task
+// would not be tried again.
+func (m *mapTask) mayLeaveOut() bool {
+	if m.spec.GetOnError() != volleyv1.OnError_ON_ERROR_SKIP {
+		return false
+	}
+	retry, code := m.task.Spec.GetRetry(), "0"
+	if m.failure != nil {
+		code = strconv.Itoa(m.failure.ExitCode)
+	}
+	for _, rule := range retry.GetRules() {
+		prefix, open := strings.CutSuffix(rule.GetOnExitCode(), "*")
+		if prefix != "" && prefix != code && (!open || !strings.HasPrefix(code, prefix)) {
+			continue
+		}
+		// Reasons are worded by the coordinator. In doubt a retry is missed, rather than the job failed.
+		if rule.GetAction() == volleyv1.RetryAction_RETRY_ACTION_EXIT {
+			return true
+		}
+		if rule.GetOnReason() == "" && rule.GetOnStatusReason() == "" {
+			break
+		}
+	}
+	return int64(m.task.Attempt) >= int64(retry.GetAttempts())
+}
+
+func (m *mapTask) stderrSize() int64 {
+	info, _ := m.slot.p.Output.Lookup(m.task.outputRef()) // after an error it is 0
+	return info.Bytes[output.Stderr]
+}
+
+// lastErrorLine returns the last line that the process wrote to its standard error.
+func (m *mapTask) lastErrorLine() string {
+	size := m.stderrSize()
+	from := max(m.stderrFrom, size-stderrTail)
+	m.stderrFrom = size
+	var tail bytes.Buffer
+	_, _ = m.slot.p.Output.Read(m.task.outputRef(), output.Stderr, from, &tail) // the error is then without it
+	line := bytes.TrimSpace(tail.Bytes())
+	return text.Clip(bytes.TrimSpace(line[bytes.LastIndexAny(line, "\r\n")+1:]), maxErrorLine)
+}
+
+// describeFailure is the error of a record whose process ended with r, and wrote line last to standard error.
+func describeFailure(r *Result, line string) string {
+	what := "exit code " + strconv.Itoa(r.ExitCode)
+	switch {
+	case r.Outcome == volleyv1.Outcome_OUTCOME_TIMED_OUT:
+		what = "timed out"
+	case r.Outcome == volleyv1.Outcome_OUTCOME_OUT_OF_MEMORY:
+		what = "out of memory"
+	case r.signalled:
+		what = "killed by " + unix.SignalName(syscall.Signal(r.ExitCode-exitSignalBase))
+	}
+	if line == "" {
+		return what
+	}
+	return what + ": " + line
+}
+
+func joinReasons(a, b string) string {
+	if a == "" || b == "" {
+		return a + b
+	}
+	return a + "; " + b
+}
+
+// isOnlyMetrics reports whether the output of a task has nothing but metrics, which say how it is getting on.
+func isOnlyMetrics(output []byte) bool {
+	var members map[string]json.RawMessage
+	return bytes.HasPrefix(output, []byte(`{"metrics":`)) && json.Unmarshal(output, &members) == nil && len(members) == 1
+}

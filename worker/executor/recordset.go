@@ -1,0 +1,128 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package executor
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/volley-batch/volley/internal/dataset"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+	"github.com/volley-batch/volley/worker/stage"
+)
+
+// recordSet is the data of a map, which has either Map.data or Map.manifest. It is immutable.
+type recordSet interface {
+	// recordsOf returns the records of count tasks from index on.
+	recordsOf(index, count uint64) ([]sharding.Run, error)
+	// fileName is the name for a file of records.
+	fileName() string
+	newReader(ctx context.Context) (recordReader, error)
+}
+
+// recordReader reads a recordSet. It belongs to one goroutine at a time.
+type recordReader interface {
+	Point(record uint64) (sharding.Point, error)
+	WriteRecords(w io.Writer, records []sharding.Run) error
+	// file returns the path of a record that tasks read in place; empty: the records are no such files.
+	file(record uint64) string
+	Close() error
+}
+
+// dataSet is the recordSet of Map.data.
+type dataSet struct {
+	*dataset.Set
+	files bool // the records are files
+}
+
+func (d dataSet) recordsOf(index, count uint64) ([]sharding.Run, error) {
+	l := d.Layout()
+	if index >= l.Tasks() || count > l.Tasks()-index {
+		return nil, fmt.Errorf("index %d: the data set has %d shards", index, l.Tasks())
+	}
+	return l.AppendRecords(nil, l.Positions(index, count)), nil
+}
+
+func (d dataSet) fileName() string { return d.RecordsName() }
+
+func (d dataSet) newReader(ctx context.Context) (recordReader, error) {
+	return &dataReader{d.NewReader(ctx), d.Set}, nil
+}
+
+// dataReader reads a dataSet.
+type dataReader struct {
+	*dataset.Reader
+	set *dataset.Set
+}
+
+func (r *dataReader) file(record uint64) string {
+	f, _ := r.set.File(record)
+	return f.Path
+}
+
+// manifestSet is the recordSet of Map.manifest.
+type manifestSet struct {
+	manifest *sharding.Manifest
+	shards   *sharding.Shards
+	dir      string // base of the manifest's relative paths
+}
+
+func (m manifestSet) recordsOf(index, count uint64) ([]sharding.Run, error) {
+	run := m.shards.At(index)
+	if count > 1 {
+		run.Count = m.shards.At(index+count-1).End() - run.First
+	}
+	if run.Count == 0 {
+		return nil, fmt.Errorf("index %d: the data set has %d shards", index, m.shards.Len())
+	}
+	return []sharding.Run{run}, nil
+}
+
+func (m manifestSet) fileName() string {
+	switch m.manifest.Format() {
+	case volleyv1.MapFormat_MAP_FORMAT_CSV:
+		return "records.csv"
+	case volleyv1.MapFormat_MAP_FORMAT_JSONL:
+		return "records.jsonl"
+	default:
+		return "records.txt"
+	}
+}
+
+func (m manifestSet) newReader(context.Context) (recordReader, error) {
+	r, err := m.manifest.Open(m.dir)
+	if err != nil {
+		return nil, err
+	}
+	return manifestReader{r}, nil
+}
+
+// manifestReader reads a manifestSet, whose tasks have one run of records.
+type manifestReader struct{ *sharding.Reader }
+
+func (r manifestReader) Point(record uint64) (sharding.Point, error) {
+	rec, err := r.Record(record)
+	return rec.Point, err
+}
+
+func (r manifestReader) WriteRecords(w io.Writer, records []sharding.Run) error {
+	return sharding.WriteRecords(w, r.Reader, records[0])
+}
+
+func (r manifestReader) file(record uint64) string { return r.File(record) }
+
+// stagedBlobs are the blobs of data sets in the store of inputs.
+type stagedBlobs struct{ store *stage.Store }
+
+// Open implements dataset.Blobs.
+func (b stagedBlobs) Open(_ context.Context, digest []byte) (*os.File, error) {
+	return os.Open(b.store.PathOf(blobInput(digest)))
+}
+
+// blobInput describes a blob of a data set as an input.
+func blobInput(digest []byte) *volleyv1.Input {
+	return &volleyv1.Input{Path: "the data of the map", Digest: digest, Size: stage.UnknownSize, Mode: 0o644}
+}

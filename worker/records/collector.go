@@ -1,0 +1,354 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package records
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"io/fs"
+	"sync"
+	"time"
+
+	"github.com/volley-batch/volley/internal/rows"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// pollEvery is how often the file of a running process is read.
+const pollEvery = 500 * time.Millisecond
+
+// socketName is how remarks name the socket.
+const socketName = "VOLLEY_SOCKET"
+
+// Process describes a process that gets some of the records of its task.
+type Process struct {
+	// Seq tells it from the other processes of the task.
+	Seq     uint64
+	Offsets []sharding.Run
+	// Path is its file of rows, and Before the stamp of what was there before it started.
+	Path   string
+	Before Stamp `json:",omitzero"`
+	// Files: the records are files.
+	Files bool `json:",omitempty"`
+	// ErrorsInFile: the key "error" makes a record fail in the file too, not only on the socket.
+	ErrorsInFile bool `json:",omitempty"`
+	// AllOrNothing: its rows count only if it succeeds. With one record that is always so: the file may be
+	// the log of a long computation.
+	AllOrNothing bool `json:",omitempty"`
+	// DistrustOrder: the program is known not to write one row for each record.
+	DistrustOrder bool `json:",omitempty"`
+}
+
+// Ending is how a process ended.
+type Ending uint8
+
+const (
+	// Succeeded is an exit with 0.
+	Succeeded Ending = iota
+	// Failed is an end that a record may have caused.
+	Failed
+	// Interrupted is any other end, such as a preemption.
+	Interrupted
+	running
+)
+
+// Summary is what a Collector has found.
+type Summary struct {
+	// Rows counts the rows that were read.
+	Rows uint64
+	// AnswersAll: each record has a row.
+	AnswersAll bool
+	// OrderRefuted: the program does not write one row for each record, and its rows do not name theirs.
+	OrderRefuted bool
+	// FileRecorded: there is a file, and all its lines are in the write-ahead file.
+	FileRecorded bool
+	// Error is that of the row of a single record, if the process has not succeeded.
+	Error string
+	// Remarks say what was left out, for the reason of the attempt.
+	Remarks []string
+}
+
+// Collector gives the rows of one process to a Tracker. It is safe for concurrent use.
+//
+// While the process runs, only rows that name their record are taken. At its end all rows are read again, so
+// it does not matter how the file came to be.
+type Collector struct {
+	tracker *Tracker
+	proc    Process
+	offsets sequence
+
+	mu        sync.Mutex
+	source    Source
+	ended     bool
+	announced bool     // the write-ahead file describes the process
+	taken     []uint32 // by position, the hash of the row that the tracker has; nil: it has none
+	// socketFrom is the position in the write-ahead file before the rows from the socket.
+	socketFrom    int64
+	hasSocketRows bool
+	socket, file  *pass // of the running process; nil: no row yet
+	read          Stamp // the part of the file that has been read
+	timer         *time.Timer
+}
+
+// NewCollector returns the collector of a process that is about to start. It uses source until End or
+// Abandon. A task with one record costs no system call until it has a row.
+func NewCollector(t *Tracker, p Process, source Source) *Collector {
+	c := resumeCollector(t, p, source)
+	if t.Len() > 1 || p.Before != (Stamp{}) {
+		c.announce()
+	}
+	return c
+}
+
+func resumeCollector(t *Tracker, p Process, source Source) *Collector {
+	c := &Collector{tracker: t, proc: p, offsets: newSequence(p.Offsets), source: source}
+	c.proc.AllOrNothing = p.AllOrNothing || c.offsets.len() == 1
+	return c
+}
+
+// Process describes the process.
+func (c *Collector) Process() *Process { return &c.proc }
+
+// Follow reads the file from time to time until the end.
+func (c *Collector) Follow() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.proc.AllOrNothing {
+		c.timer = time.AfterFunc(pollEvery, c.poll)
+	}
+}
+
+// AddSocketRow takes a row from the socket, and writes it ahead. The error says what is wrong with it.
+func (c *Collector) AddSocketRow(row []byte) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.ended {
+		return errors.New("the task has ended")
+	}
+	if !c.announced {
+		c.announce()
+	}
+	if c.socket == nil {
+		c.socket = c.newPass(true, running)
+		c.readSocketRows(c.socket) // those that an earlier agent got
+	}
+	if !c.socket.tooMany {
+		c.hasSocketRows = true
+		c.tracker.writeFrame(frameSocketRow, row, true)
+	}
+	err := c.socket.add(row, nil)
+	c.socket.finish(running)
+	if err != nil {
+		return fmt.Errorf("the row %w", err)
+	}
+	return nil
+}
+
+// poll reads the new lines of the file.
+func (c *Collector) poll() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.ended {
+		return
+	}
+	if c.timer != nil {
+		defer c.timer.Reset(pollEvery)
+	}
+	f, _ := c.openFile() // End reports errors
+	if f == nil {
+		return
+	}
+	defer f.close()
+	if c.file == nil || !f.continues(c.read) {
+		c.file, c.read = c.newPass(c.proc.ErrorsInFile, running), Stamp{Inode: f.Inode, Size: c.oldSize(f)}
+	}
+	if !c.file.tooMany {
+		c.read.Size, _ = readFile(f, c.read.Size, c.file, running)
+		c.file.finish(running)
+	}
+	c.read.Tail = f.tailSum(c.read.Size)
+}
+
+// Abandon leaves the rows to the next agent.
+func (c *Collector) Abandon() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.stop()
+}
+
+// End takes the rows of a process that has ended. Without mayHaveFile it is known to have left no file.
+func (c *Collector) End(how Ending, mayHaveFile bool) (sum Summary) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.stop()
+	if mayHaveFile {
+		c.endFile(how, &sum)
+	}
+	if c.hasSocketRows {
+		c.takeRows(socketName, true, how, true, &sum, c.readSocketRows)
+	}
+	if c.announced {
+		c.tracker.writeFrame(frameProcessEnd, nil, false)
+	}
+	if sum.Rows > 0 {
+		sum.FileRecorded = c.tracker.Flush() == nil && sum.FileRecorded
+	}
+	return sum
+}
+
+// The methods below are called under mu.
+
+func (c *Collector) announce() {
+	head, _ := json.Marshal(c.proc) //nolint:errchkjson // numbers and text
+	c.announced, c.socketFrom = true, c.tracker.writeFrame(frameProcess, head, true)
+}
+
+func (c *Collector) stop() {
+	c.ended, c.file, c.socket = true, nil, nil
+	if c.timer != nil {
+		c.timer.Stop()
+	}
+}
+
+func (c *Collector) endFile(how Ending, sum *Summary) {
+	f, err := c.openFile()
+	if f != nil {
+		defer f.close()
+		// An old file that has grown may also have been written anew with the same beginning.
+		from := c.oldSize(f)
+		if from > 0 && how == Succeeded && countLines(f) == c.offsets.len() {
+			from = 0
+		}
+		all := c.takeRows(FileName, c.proc.ErrorsInFile, how, from == 0 || how == Succeeded, sum, func(p *pass) {
+			_, err = readFile(f, from, p, how)
+		})
+		sum.FileRecorded = all && err == nil && c.proc.Before == Stamp{}
+	}
+	if err != nil {
+		sum.Remarks = append(sum.Remarks, FileName+" "+err.Error())
+	}
+}
+
+// takeRows reads all rows of one origin, and again if their order turns out to count. It reports whether
+// all were recorded.
+func (c *Collector) takeRows(origin string, withErrors bool, how Ending, orderKnown bool, sum *Summary, read func(*pass)) bool {
+	p := c.newPass(withErrors, how)
+	read(p)
+	if how != Succeeded && c.offsets.len() == 1 && p.latest.Failed {
+		sum.Error = string(p.latest.Text)
+	}
+	p.finish(how)
+	sum.Rows += p.rows
+	if how != Succeeded && c.proc.AllOrNothing {
+		return false
+	}
+	refuted, remark := p.refutesOrder(how), p.remark(how)
+	sum.OrderRefuted = sum.OrderRefuted || refuted
+	if remark != "" {
+		sum.Remarks = append(sum.Remarks, origin+": "+remark)
+	}
+	// Without a count to check, a line that was left out may have shifted the rows after it.
+	useOrder := !refuted && orderKnown && (how == Succeeded || !c.proc.DistrustOrder && p.leftOut == 0)
+	sum.AnswersAll = sum.AnswersAll || p.answersAll() && (p.byOrder == 0 || useOrder)
+	if p.byOrder > 0 && useOrder {
+		again := c.newPass(withErrors, how)
+		if again.sure, again.ordered = nil, c.propose; how == Succeeded {
+			again.ordered = c.take
+		}
+		read(again)
+		again.finish(how)
+	}
+	return how == Succeeded && remark == ""
+}
+
+// newPass returns a pass that takes the rows that name their record, if they count.
+func (c *Collector) newPass(withErrors bool, how Ending) *pass {
+	p := &pass{matcher: newMatcher(c.offsets.len(), c.proc.Files, c.visitRecords), withErrors: withErrors}
+	if how == Succeeded || !c.proc.AllOrNothing {
+		p.sure = c.take
+	}
+	return p
+}
+
+func (c *Collector) visitRecords(visit func(*object)) (err error) {
+	var record object
+	var text []byte
+	for offset := range All(c.proc.Offsets) {
+		if text, err = c.source.AppendJSON(text[:0], c.tracker.Record(offset)); err != nil {
+			return fmt.Errorf("cannot be matched with its record: %w", err)
+		}
+		record.split(text)
+		visit(&record)
+	}
+	return nil
+}
+
+// take gives a row to the tracker, unless that has it from an earlier pass.
+func (c *Collector) take(e rows.Entry) {
+	if c.taken == nil {
+		c.taken = make([]uint32, c.offsets.len())
+	}
+	if sum := uint32(maphash.Bytes(hashSeed, e.Text)) | 1; c.taken[e.Record] != sum {
+		c.taken[e.Record], e.Record = sum, c.offsets.at(e.Record)
+		c.tracker.answer(e)
+	}
+}
+
+func (c *Collector) propose(e rows.Entry) {
+	e.Record = c.offsets.at(e.Record)
+	c.tracker.propose(e)
+}
+
+func (c *Collector) readSocketRows(p *pass) {
+	if !c.hasSocketRows {
+		return
+	}
+	_, err := readFrames(c.tracker.framesFrom(c.socketFrom), func(kind frameKind, row []byte, _ int64) {
+		if kind == frameSocketRow {
+			_ = p.add(row, nil) // the pass remembers it
+		}
+	})
+	if err != nil {
+		_ = p.add(nil, fmt.Errorf("cannot be read back: %w", err))
+	}
+}
+
+// openFile returns nil without an error if the process has written no file.
+func (c *Collector) openFile() (f *resultsFile, err error) {
+	if !c.proc.Before.describes(c.proc.Path) {
+		if f, err = openResults(c.proc.Path); errors.Is(err, fs.ErrNotExist) {
+			err = nil
+		}
+	}
+	return f, err
+}
+
+// oldSize returns how many bytes of the file were there before the process started.
+func (c *Collector) oldSize(f *resultsFile) int64 {
+	if f.continues(c.proc.Before) {
+		return c.proc.Before.Size
+	}
+	return 0
+}
+
+// readFile gives the lines of f to a pass, and returns the position after them.
+func readFile(f *resultsFile, from int64, p *pass, how Ending) (int64, error) {
+	return f.readLines(from, how != running, func(line []byte, ended bool, err error) bool {
+		// A process that was cut short may leave half a line.
+		if ended || how == Succeeded || err == nil && p.row.parse(line) == nil {
+			_ = p.add(line, err) // the pass remembers it
+		}
+		return !p.tooMany && !p.matcher.isBroken()
+	})
+}
+
+func countLines(f *resultsFile) (n uint64) {
+	_, _ = f.readLines(0, true, func(line []byte, _ bool, _ error) bool { // the next reading reports an error
+		if len(line) > 0 {
+			n++
+		}
+		return true
+	})
+	return n
+}

@@ -1,0 +1,155 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package records
+
+import (
+	"fmt"
+
+	"github.com/volley-batch/volley/internal/rows"
+)
+
+// pass is one reading of the rows in a file or on a socket. Its entries name records by their position.
+type pass struct {
+	matcher *matcher
+	// withErrors: the key "error" makes a record fail.
+	withErrors bool
+	// sure takes the rows that name their record, and ordered the others; nil: they are only counted.
+	sure, ordered func(rows.Entry)
+
+	lines                     int
+	rows, byOrder, repeated   uint64
+	errors                    uint64
+	leftOut                   int    // lines
+	firstLeftOut              string // says why
+	tooMany                   bool   // a row has found no record, so the rest was not read
+	latest                    rows.Entry
+	holdsLatest, latestIsSure bool // latest is held back, since the program may not be done with its record
+
+	row object
+	buf []byte
+}
+
+// add takes the next line, or the reason why it is left out. It returns why the line is left out.
+func (p *pass) add(line []byte, err error) error {
+	p.lines++
+	if err == nil && len(line) == 0 {
+		return nil
+	}
+	if err == nil {
+		err = p.row.parse(line)
+	}
+	var m match
+	if err == nil {
+		m, err = p.matcher.match(&p.row)
+	}
+	if err != nil {
+		if p.leftOut++; p.leftOut == 1 {
+			p.firstLeftOut = fmt.Sprintf("line %d %v", p.lines, err)
+		}
+		return err
+	}
+	p.rows++
+	switch {
+	case m.kind == unmatched:
+		p.tooMany = true
+		return nil
+	case m.kind == byOrder:
+		p.byOrder++
+	case m.repeated:
+		p.repeated++
+	}
+	if !m.repeated || p.latest.Record != m.position {
+		p.release()
+	}
+	p.hold(m)
+	return nil
+}
+
+// hold makes the current row the latest.
+func (p *pass) hold(m match) {
+	message := ""
+	if p.withErrors {
+		message = p.row.errorMessage()
+	}
+	switch {
+	case message != "":
+		p.buf = append(p.buf[:0], message...)
+		p.errors++
+	case m.kind == byNumber:
+		p.buf = p.row.appendWithout(p.buf[:0], numberKey) // the number means nothing outside the process
+	default:
+		p.buf = append(p.buf[:0], p.row.text...)
+	}
+	p.latest = rows.Entry{Record: m.position, Failed: message != "", Text: p.buf}
+	p.holdsLatest, p.latestIsSure = true, m.kind != byOrder
+}
+
+// release passes the latest row on.
+func (p *pass) release() {
+	take := p.ordered
+	if p.latestIsSure {
+		take = p.sure
+	}
+	if p.holdsLatest && take != nil {
+		take(p.latest)
+	}
+	p.holdsLatest = false
+}
+
+// finish releases the latest row if its record is known to be finished. A program that writes several rows
+// for a record may write more. And a process that fails after its last row has failed at something: if no
+// record were left, the next attempt would succeed without running.
+func (p *pass) finish(how Ending) {
+	switch {
+	case how == Succeeded, p.latest.Failed:
+	case p.repeated > 0:
+		return
+	case how != Interrupted && p.answersAll() && p.errors == 0:
+		return
+	}
+	p.release()
+}
+
+func (p *pass) answersAll() bool { return p.matcher.numAnswered == p.matcher.count }
+
+// hasOneRowEach reports whether there are as many rows as records.
+func (p *pass) hasOneRowEach() bool { return p.rows == p.matcher.count && p.answersAll() }
+
+// refutesOrder reports whether the rows show that their order does not say which record they belong to.
+func (p *pass) refutesOrder(how Ending) bool {
+	return p.tooMany || p.byOrder > 0 && (p.repeated > 0 || how == Succeeded && !p.hasOneRowEach())
+}
+
+// remark says what was not recorded; empty: every line was.
+func (p *pass) remark(how Ending) string {
+	var why string
+	switch {
+	case p.tooMany:
+		why = "more rows than the " + countOf(p.matcher.count, "record")
+	case p.refutesOrder(how):
+		why = countOf(p.rows, "row") + " for " + countOf(p.matcher.count, "record")
+	}
+	if why != "" {
+		why += `, so those that do not name their record are left out: give each a key of its record, or "record": N`
+	} else if p.repeated > 0 {
+		why = "several rows for one record; the last counts"
+	}
+	if p.leftOut == 0 {
+		return why
+	}
+	left := p.firstLeftOut + "; it is left out"
+	if p.leftOut > 1 {
+		left += " with " + countOf(uint64(p.leftOut-1), "other line")
+	}
+	if why == "" {
+		return left
+	}
+	return left + "; " + why
+}
+
+func countOf(n uint64, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}
