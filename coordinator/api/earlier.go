@@ -197,7 +197,7 @@ type paramNumber struct {
 func writtenNumbers(spec *volleyv1.JobSpec) map[paramNumber]*volleyv1.Value {
 	texts := map[paramNumber]*volleyv1.Value{}
 	eachValue(spec.GetSpace().GetSweep(), func(param string, v **volleyv1.Value) {
-		if (*v).GetText() != "" {
+		if (*v).GetText() != "" && !(*v).GetInTextColumn() { // 49 was a misreading of +49
 			texts[paramNumber{param, sharding.ValueOf(*v).Canonical()}] = *v
 		}
 	})
@@ -222,22 +222,24 @@ func withWritten(spec *volleyv1.JobSpec, texts map[paramNumber]*volleyv1.Value) 
 	return spec, changed
 }
 
-// withCellsAsWritten gives the cells of an earlier sweep from a file the spelling
-// that the same cells have in the next. Older clients sent 2, 0.0001 and true for
-// 2.0, 1e-4 and True, and those points of an unchanged file would run again.
-func withCellsAsWritten(spec, next *volleyv1.JobSpec) (*volleyv1.JobSpec, bool) {
+// withCellsAsWritten is withWritten for two sweeps from a file, in which one column
+// may have both 2 and 2.0, or true and True. A cell that equals the one in the same
+// place of the next sweep gets that one's spelling, so that an unchanged file runs
+// nothing again.
+func withCellsAsWritten(spec, next *volleyv1.JobSpec, texts map[paramNumber]*volleyv1.Value) (*volleyv1.JobSpec, bool) {
 	before, now := spec.GetSpace().GetSweep(), next.GetSpace().GetSweep()
+	spec, changed := withWritten(spec, texts)
 	if before.GetSampler() != volleyv1.Sampler_SAMPLER_FILE || now.GetSampler() != volleyv1.Sampler_SAMPLER_FILE ||
 		!slices.Equal(before.GetTable().GetColumns(), now.GetTable().GetColumns()) {
-		return spec, false
+		return spec, changed
 	}
-	changed, cells := false, before.GetTable().GetCells()
+	cells := before.GetTable().GetCells()
 	for i, cell := range now.GetTable().GetCells() {
 		if i == len(cells) {
 			break
 		}
-		if cell.GetText() == "" || cell.GetInTextColumn() || cells[i].GetText() != "" || cells[i].GetInTextColumn() ||
-			sharding.ValueOf(cells[i]).Canonical() != sharding.ValueOf(cell).Canonical() {
+		if cell.GetText() == spec.GetSpace().GetSweep().GetTable().GetCells()[i].GetText() || cells[i].GetText() != "" ||
+			cell.GetInTextColumn() || sharding.ValueOf(cells[i]).Canonical() != sharding.ValueOf(cell).Canonical() {
 			continue
 		}
 		if !changed {

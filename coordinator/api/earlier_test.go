@@ -99,15 +99,15 @@ func TestWithCellsAsWritten(t *testing.T) {
 		return p
 	}
 	small, yes, phone := sharding.FloatValue(1e-4), sharding.BoolValue(true), sharding.IntValue(49)
-	before := file(small.Proto(), yes.Proto(), phone.Proto(), small.Proto())
+	before := file(small.Proto(), yes.Proto(), phone.Proto(), sharding.IntValue(3).Proto(), yes.Proto())
 	next := file(cell(small, "1e-4", false), cell(yes, "True", false), cell(phone, "+49", true), cell(sharding.FloatValue(2), "2.0", false), yes.Proto())
-	spec, changed := withCellsAsWritten(before, next)
+	spec, changed := withCellsAsWritten(before, next, writtenNumbers(next))
 	var got []string
 	for _, v := range spec.GetSpace().GetSweep().GetTable().GetCells() {
 		got = append(got, sharding.ValueOf(v).String())
 	}
-	// 49 was a misreading of +49, and the last cell has changed.
-	if want := []string{"1e-4", "True", "49", "0.0001"}; !changed || !slices.Equal(got, want) {
+	// 49 was a misreading of +49, and 3 has changed.
+	if want := []string{"1e-4", "True", "49", "3", "true"}; !changed || !slices.Equal(got, want) {
 		t.Errorf("%q, %v; want %q", got, changed, want)
 	}
 	if text := before.GetSpace().GetSweep().GetTable().GetCells()[0].GetText(); text != "" {

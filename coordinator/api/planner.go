@@ -159,10 +159,9 @@ func (pl *planner) listEarlierJobs(ctx context.Context, now *comparison, out *pl
 		if j.spec.GetFindsOpened() && (j.spec.GetWorkdir() != "" || len(j.spec.GetOpened()) > 0) {
 			next = j.spec
 		}
-		spec, written := withWritten(j.spec, texts)
-		spec, cells := withCellsAsWritten(spec, now.spec)
+		spec, written := withCellsAsWritten(j.spec, now.spec, texts)
 		j.spec, j.adjusted = withOpened(spec, next)
-		j.adjusted = j.adjusted || written || cells
+		j.adjusted = j.adjusted || written
 	}
 	out.response.PreviousJobId = formatID(jobs[0].id)
 	if i := slices.IndexFunc(jobs, func(j *earlierJob) bool { return j.live }); i >= 0 {
