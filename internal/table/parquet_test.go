@@ -1,0 +1,70 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package table
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+func testdata(t testing.TB, name string) string {
+	t.Helper()
+	data, err := os.ReadFile("testdata/" + name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(data)
+}
+
+func TestParquetTypes(t *testing.T) {
+	t.Parallel()
+	got, err := readAll(t, source("known-by-content", testdata(t, "types.parquet")), Options{})
+	want := []string{
+		`{"u64":18446744073709551615,"f32":0.1,"f16":-1.5,"text":"é\"\n","bytes":"/wA=","decimal":-0.05,"date":"1969-12-31",` +
+			`"time":"01:02:03.004","local":"1969-01-01T01:01:01.000005","utc":"1970-01-01T00:00:00.000000001Z",` +
+			`"uuid":"00000000-0000-0000-0000-000000000005","json":{"a":1},"lists":[[1],[],null,[2,null]],` +
+			`"struct":{"a":1,"b":[{"c":"x"},null]},"map":{"1":"a","2":null}}`,
+		`{"u64":0,"f32":"NaN","f16":2.0,"text":"","bytes":"","decimal":12345678901234567890.10,"date":"2024-02-29",` +
+			`"time":"00:00:00","local":"2024-01-01T00:00:00","utc":"2001-09-09T01:46:40Z",` +
+			`"uuid":null,"json":2,"lists":[],"struct":{"a":null,"b":null},"map":{}}`,
+		`{"u64":null,"f32":null,"f16":null,"text":null,"bytes":null,"decimal":null,"date":null,` +
+			`"time":null,"local":null,"utc":null,"uuid":null,"json":null,"lists":null,"struct":null,"map":null}`,
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("%v\n%s", err, diff)
+	}
+}
+
+// TestParquetPages has several row groups and pages, and runs of booleans, which
+// parquet-go decoded wrongly before v0.32.1.
+func TestParquetPages(t *testing.T) {
+	t.Parallel()
+	var want []string
+	for i := range 300 {
+		list := strings.TrimSuffix(strings.Repeat(fmt.Sprint(i, ","), i%3), ",")
+		want = append(want, fmt.Sprintf(`{"i":%d,"b":%t,"l":[%s]}`, i, i%50 < 21, list))
+	}
+	got, err := readAll(t, source("d.parquet", testdata(t, "pages.parquet")), Options{})
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("%v\n%s", err, diff)
+	}
+}
+
+// TestParquetDamaged wants an error or valid records, and no panic.
+func TestParquetDamaged(t *testing.T) {
+	t.Parallel()
+	data := testdata(t, "types.parquet")
+	refused := 0
+	for at := 0; at < len(data); at += 29 {
+		if _, err := readAll(t, source("d.parquet", data[:at]+"\x07"+data[at+1:]), Options{}); err != nil {
+			refused++
+		}
+	}
+	if refused == 0 {
+		t.Error("no damage was noticed")
+	}
+}
