@@ -178,7 +178,7 @@ func readHeader(t *textReader, said Format, delimiter byte) error {
 		d.header = slices.Concat([]byte{'"', '"', d.syntax.delimiter}, header)
 	}
 	cells := d.syntax.split(d.header)
-	if s.hasTitle(cells) {
+	if s.hasTitle(cells) || s.hasGroups(cells) {
 		return t.fault(nil, "this line looks like a title above the table", "the header must be the first line, and name the columns")
 	}
 	if d.names, err = columnNames(cells); err != nil {

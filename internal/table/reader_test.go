@@ -155,11 +155,13 @@ var readCases = []struct {
 	{name: "title", file: "d.csv", data: "Report\na,b\nx,y\n", want: "d.csv:2: 2 fields, the header has 1"},
 	{name: "title above semicolons", file: "d.csv", data: "Report\na;b\nx;1\n", want: "d.csv:2: 2 fields, the header has 1"},
 	{name: "title in a sheet", file: "d.csv", data: "Report,,\na,b,c\n1,2,3\n", want: "d.csv:1: this line looks like a title"},
+	{name: "header of two rows", file: "d.csv", data: "Who,,Values\nid,name,price\n1,x,2\n3,y,4\n", want: "d.csv:1: this line looks like a title"},
 	{name: "write.table of R", file: "d.csv", data: "\"a\" \"b\"\n\"1\" 5 \"x y\"\n", want: `{'_1':'1','a':'5','b':'x y'}`},
 	{name: "row names without quotes", file: "d.tsv", data: "a\tb\ng1\t1\t2\ng2\t3\t4\n", want: `{'_1':'g1','a':'1','b':'2'} {'_1':'g2','a':'3','b':'4'}`},
 
 	{name: "quotes do not join rows", file: "d.tsv", data: "t\tl\n\"Hello\t0\nbye\"\t1\n", want: `{'t':'\'Hello','l':'0'} {'t':'bye\'','l':'1'}`},
 	{name: "as CSV they do", file: "d.tsv", data: "t\tl\n\"Hello\t0\nbye\"\t1\n", o: Options{Format: CSV}, want: `{'t':'Hello\t0\nbye','l':'1'}`},
+	{name: "and with a doubled quote", file: "d.tsv", data: "t\tl\n\"5\"\"\t0\nb\"\t1\n", want: `{'t':'5\'\t0\nb','l':'1'}`},
 	{name: "quotes do not join cells", file: "d.tsv", data: "t\tl\n\"a\tb\"\n\"No\" he said\t\"\n", want: `{'t':'\'a','l':'b\''} {'t':'\'No\' he said','l':'\''}`},
 	{name: "quoted cells of TSV", file: "D.TSV", data: "a\tb\n1\t\"x\ny\"\n\"p\tq\"\t\"5\"\" disc\"\n", want: `{'a':'1','b':'x\ny'} {'a':'p\tq','b':'5\' disc'}`},
 

@@ -127,6 +127,16 @@ func (s sample) hasTitle(header []string) bool {
 	return i >= 0 && i+1 < len(s.rows) && s.isWords(s.rows[i])
 }
 
+// hasGroups recognizes a spreadsheet whose first row has headings over groups of
+// columns: it has gaps, and a whole row of words stands between it and numbers.
+func (s sample) hasGroups(header []string) bool {
+	if len(s.rows) < 3 || s.header.filled < 2 || !slices.Contains(header[1:min(s.header.filled, len(header))], "") {
+		return false
+	}
+	return s.rows[0].filled == len(header) && s.isWords(s.rows[0]) &&
+		!slices.ContainsFunc(s.rows[1:], func(r sampleRow) bool { return !slices.ContainsFunc(s.syntax.split(r.text), isNumber) })
+}
+
 // isWords says that a row could be a header: it has no gap and no number.
 func (s sample) isWords(r sampleRow) bool {
 	cells := s.syntax.split(r.text)

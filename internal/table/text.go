@@ -242,7 +242,8 @@ func (t *textReader) cutRow() (row []byte, cells int, err error) {
 }
 
 // isOneRow decides whether lines of TSV that quotes would join are a row with
-// line ends in a cell. They are not if each is a row by itself.
+// line ends in a cell. They are not if each is a row by itself, unless a doubled
+// quote shows that the writer quotes.
 func (t *textReader) isOneRow(text []byte, cells int) bool {
 	d := t.d
 	switch {
@@ -250,7 +251,7 @@ func (t *textReader) isOneRow(text []byte, cells int) bool {
 		return true
 	case !d.fits(cells):
 		return false
-	case len(d.names) == 1:
+	case len(d.names) == 1, bytes.Contains(text, []byte(`""`)):
 		return true
 	}
 	for line := range bytes.FieldsFuncSeq(text, func(c rune) bool { return c == '\n' || c == '\r' }) {
