@@ -121,6 +121,7 @@ func New(cfg Config) (_ *Agent, err error) {
 		a.gossip.close()
 		return nil, errors.Join(err, a.reports.close(), dir.close())
 	}
+	a.reports.spoolLeftovers()
 	if sup := a.procs.Supervisor; sup != nil {
 		a.devs.KeepAccounts(dir.path(accountsName))
 		if err := a.sched.adopt(); err != nil {

@@ -88,6 +88,13 @@
 // at most 2·log2(k) processes for each. Otherwise the coordinator retries the indexes, and each runs
 // alone. If the agent is replaced during the bisection, the whole process runs again.
 //
+// # Records of maps
+//
+// What a task says about its records goes into the reports of its lease, at most about 1 MiB in each. A task
+// waits while 8 MiB of that are not in the spool, or 16 MiB are unacknowledged in a session. What a killed
+// worker had only written ahead is put into the spool by the next one. Its first Hello holds these tasks, so
+// that the records count, and then they are reported as preempted.
+//
 // # Checkpoints
 //
 // Package saver restores a task's checkpoint directory before its process starts, and saves it while it

@@ -47,6 +47,23 @@ func (rp *reporter) openSpool(dir *dataDir, guard *wire.Guard) error {
 	return nil
 }
 
+// spoolLeftovers puts into the spool what the tasks of maps had done when an earlier agent was killed. It is
+// called before the ends of any of these tasks are recorded.
+func (rp *reporter) spoolLeftovers() {
+	list, remove := rp.procs.LeftoverRecords()
+	if len(list) == 0 {
+		remove()
+		return
+	}
+	rp.mu.Lock()
+	for _, left := range list {
+		rp.core.AdoptRecords(left.Lease, left.Report)
+	}
+	rp.sched.afterSpooled = append(rp.sched.afterSpooled, remove)
+	rp.mu.Unlock()
+	rp.flush()
+}
+
 func (rp *reporter) close() error { return rp.spool.Close() }
 
 // flushLoop cuts reports when they are due.
