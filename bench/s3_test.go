@@ -1,0 +1,112 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package bench
+
+import (
+	"bytes"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/volley-batch/volley/internal/benchtest"
+	"github.com/volley-batch/volley/internal/buildtest"
+	"github.com/volley-batch/volley/internal/objstore/s3test"
+)
+
+var (
+	s3Objects = flag.Int("s3-objects", 2000, "`number` of images in BenchmarkMapOverS3")
+	s3Images  = flag.String("s3-images", "../examples/images/images/*/*", "`glob` of the images of which BenchmarkMapOverS3 makes copies")
+	s3Load    = flag.Duration("s3-load", 2*time.Second, "how long the model of BenchmarkMapOverS3 takes to load")
+)
+
+// BenchmarkMapOverS3 labels the same images from the local disk and from an S3 server on loopback, with the warm
+// program of examples/images. Each run is the whole command, listing included. The server shares the machine's
+// CPUs, so the ratio depends on how much work an image is.
+func BenchmarkMapOverS3(b *testing.B) {
+	n, load := benchtest.Size(*s3Objects), *s3Load
+	if testing.Short() {
+		load = 0
+	}
+	b.Run(fmt.Sprintf("objects=%d", n), func(b *testing.B) {
+		bin, server, data := volley(b), s3test.Start(b), b.TempDir()
+		classify := filepath.Join(b.TempDir(), "classify")
+		model, err := filepath.Abs("../examples/images/model.json")
+		if err == nil {
+			err = buildtest.Build(b.Context(), classify, "examples/images")
+		}
+		if err != nil {
+			b.Fatal(err)
+		}
+		putImages(b, server, data, n)
+		label := func(over string) (took, cpu time.Duration) {
+			dir := b.TempDir()
+			job := writeJob(b, dir, fmt.Sprintf("name: label\ncommand: [%q, -model, %q, -serve, -load, %v]\nmap: {over: %q, serve: true}\n", classify, model, load, over))
+			env := append(append(os.Environ(), server.Env()...), "XDG_CONFIG_HOME="+dir, "XDG_CACHE_HOME="+dir)
+			run, results := exec.Command(bin, "run", "-o", "json", job), exec.Command(bin, "results", "label", "-o", "csv")
+			var table bytes.Buffer
+			run.Env, results.Env, results.Stdout = env, env, &table
+			took = timedCommand(b, dir, run)
+			timedCommand(b, dir, results)
+			if rows := bytes.Count(table.Bytes(), []byte("\n")) - 1; rows != n {
+				b.Fatalf("%s: %d rows for %d images", over, rows, n)
+			}
+			return took, run.ProcessState.UserTime() + run.ProcessState.SystemTime()
+		}
+		var disk, remote, diskCPU, remoteCPU []time.Duration
+		for b.Loop() {
+			took, cpu := label(data + "/**")
+			disk, diskCPU = append(disk, took), append(diskCPU, cpu)
+			took, cpu = label("s3://images/**")
+			remote, remoteCPU = append(remote, took), append(remoteCPU, cpu)
+		}
+		b.ReportMetric(float64(n)/median(disk).Seconds(), "disk-images/s")
+		b.ReportMetric(float64(n)/median(remote).Seconds(), "s3-images/s")
+		b.ReportMetric(median(disk).Seconds()/median(remote).Seconds(), "s3/disk")
+		// Of volley and the program, without the server.
+		b.ReportMetric(ms(median(diskCPU))/float64(n), "disk-cpu-ms/image")
+		b.ReportMetric(ms(median(remoteCPU))/float64(n), "s3-cpu-ms/image")
+	})
+}
+
+// putImages writes n images, all different, below dir and into the bucket "images".
+func putImages(b *testing.B, server *s3test.Server, dir string, n int) {
+	b.Helper()
+	samples, err := filepath.Glob(*s3Images)
+	if err != nil || len(samples) == 0 {
+		b.Fatalf("no images in %s: %v", *s3Images, err)
+	}
+	server.Bucket("images")
+	api := server.Client()
+	var g errgroup.Group
+	g.SetLimit(8)
+	for i := range n {
+		g.Go(func() error {
+			sample := samples[i%len(samples)]
+			image, err := os.ReadFile(sample)
+			if err != nil {
+				return err
+			}
+			image = fmt.Append(image, i) // decoders stop before it
+			key := fmt.Sprintf("%03d/%06d%s", i/1000, i, filepath.Ext(sample))
+			if err := os.MkdirAll(filepath.Join(dir, filepath.Dir(key)), 0o755); err != nil {
+				return err
+			}
+			if err := os.WriteFile(filepath.Join(dir, key), image, 0o600); err != nil {
+				return err
+			}
+			_, err = api.PutObject(b.Context(), &s3.PutObjectInput{Bucket: aws.String("images"), Key: &key, Body: bytes.NewReader(image)})
+			return err
+		})
+	}
+	if err := g.Wait(); err != nil {
+		b.Fatal(err)
+	}
+}
