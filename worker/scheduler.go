@@ -29,6 +29,9 @@ import (
 // ranks start at the same time, but one may be faster.
 const execWait = 30 * time.Second
 
+// maxExpectedTasks is for how many tasks of a lease objects may be fetched ahead.
+const maxExpectedTasks = 4096
+
 var (
 	errNodeEnded = errors.New("this node of the job has ended")
 	errNotTheJob = errors.New("no such node of the job is here, or the caller is none of the job's")
@@ -149,6 +152,22 @@ func (sc *scheduler) grant(g *volleyv1.Grant) {
 	if j := l.job; !added.Empty() && j.ready && j.prep != nil && j.prep.IsRetryable() {
 		sc.prepareJob(j) // its inputs may be available now
 	}
+	sc.expectObjects(l.job)
+}
+
+// expectObjects has the objects of the job's next tasks fetched, if it is a map over objects in S3. Call it
+// when its unstarted indexes have changed. j may be nil.
+func (sc *scheduler) expectObjects(j *job) {
+	if j == nil || !j.prep.FetchesObjects() {
+		return
+	}
+	var tasks []sharding.Run
+	for _, l := range sc.core.Ready() {
+		if l.Data.job == j {
+			tasks = l.AppendUnstarted(tasks, maxExpectedTasks)
+		}
+	}
+	j.prep.ExpectTasks(tasks)
 }
 
 // acceptGrant records the job, ranks, checkpoints and devices of a grant. An error says why its tasks
@@ -206,6 +225,7 @@ func (sc *scheduler) revoke(r *volleyv1.Revoke) {
 	}
 	l := revoked.Lease.Data
 	l.closeUnneededPermitQueue()
+	sc.expectObjects(l.job)
 	for _, s := range sc.slots {
 		switch {
 		case s.lease != l || !revoked.Covers(&s.held):
@@ -224,6 +244,7 @@ func (sc *scheduler) revoke(r *volleyv1.Revoke) {
 // handBack reports the unstarted indexes of l (those in set; nil: all) as returned.
 func (sc *scheduler) handBack(l *lease, set *sharding.Set) {
 	sc.core.HandBack(l.Lease, set)
+	sc.expectObjects(l.job)
 	l.closeUnneededPermitQueue()
 }
 
@@ -336,6 +357,10 @@ func (sc *scheduler) assignTask(s *slot, l *lease) {
 	t.Index, t.Count, t.Attempt, t.Lease = first, s.held.Count, s.held.Attempt, l.ID()
 	t.Prepared, t.Supervised = l.job.prep.For(t), l.job.Supervised
 	t.KnownCheckpoint, t.DoneRecords = l.knownCheckpoint(first), l.doneRecordsOf(t)
+	if t.Prepared.FetchesObjects() {
+		t.Prepared.ClaimObjects(t)
+		sc.expectObjects(l.job)
+	}
 	sc.reserveDevices(l, t)
 }
 
@@ -369,6 +394,11 @@ func (sc *scheduler) finishTask(s *slot, r *Result) bool {
 		sc.core.Requeue(l.Lease, &s.held) // its lease asks for another permit
 	} else {
 		sc.recordResult(l, s, r)
+	}
+	if t.Objects != nil {
+		sc.expectObjects(l.job) // first, so that a task that was requeued keeps its files
+		t.Objects.Close()
+		t.Objects = nil
 	}
 	sc.multiNode.end(l)
 	s.recordedSeq = max(s.recordedSeq, r.Seq)

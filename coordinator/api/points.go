@@ -13,6 +13,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/internal/dataset"
+	"github.com/volley-batch/volley/internal/dataset/remote"
+	"github.com/volley-batch/volley/internal/secret"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -42,6 +44,7 @@ type points struct {
 type sharedSet struct {
 	mu  sync.Mutex
 	set *dataset.Set
+	s3  *remote.Client // see submittersClient
 }
 
 // openData opens the data set, if the job has one. The points may then be used
@@ -57,7 +60,7 @@ func (p *points) openData(ctx context.Context, blobs dataset.Blobs) (err error) 
 			return err
 		}
 	}
-	p.set, p.records = p.shared.set, p.shared.set.NewReader(ctx)
+	p.set, p.records = p.shared.set, p.shared.set.NewReader(remote.WithClient(ctx, p.shared.s3))
 	p.records.SkipFileChecks()
 	return nil
 }
@@ -84,7 +87,7 @@ func newPoints(spec *volleyv1.JobSpec) (*points, error) {
 
 func (p *points) readMap(m *volleyv1.Map) error {
 	if m.GetData() != nil {
-		p.shared = new(sharedSet)
+		p.shared = &sharedSet{s3: submittersClient(p.spec, nil)}
 		return nil
 	}
 	var err error
@@ -253,6 +256,8 @@ const cachedPoints = 8
 // pointCache is an LRU cache of the points of jobs. A space with conditions
 // takes up to seconds to enumerate, and every page of a task listing needs it.
 type pointCache struct {
+	secrets *secret.Keeper // may be nil
+
 	mu    sync.Mutex
 	jobs  map[uint64]*list.Element
 	order *list.List // of *pointEntry, most recently used first
@@ -265,8 +270,8 @@ type pointEntry struct {
 	err  error
 }
 
-func newPointCache() *pointCache {
-	return &pointCache{jobs: map[uint64]*list.Element{}, order: list.New()}
+func newPointCache(secrets *secret.Keeper) *pointCache {
+	return &pointCache{secrets: secrets, jobs: map[uint64]*list.Element{}, order: list.New()}
 }
 
 // clear forgets all jobs.
@@ -303,6 +308,9 @@ func (c *pointCache) get(job uint64, spec *volleyv1.JobSpec) (*points, error) {
 	e.once.Do(func() {
 		if e.p, e.err = newPoints(spec); e.err == nil {
 			e.p.close()
+			if e.p.shared != nil {
+				e.p.shared.s3 = submittersClient(spec, c.secrets)
+			}
 		}
 	})
 	if e.err != nil {

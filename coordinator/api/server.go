@@ -121,7 +121,7 @@ func New(c Config) *Server {
 	var (
 		started   = time.Now()
 		hub       = newHub(c.Engine)
-		points    = newPointCache()
+		points    = newPointCache(c.Secrets)
 		followers = newFollowers()
 		blobs     = &BlobService{engine: c.Engine, store: c.Blobs, peers: c.Peers}
 		outputs   = &OutputStore{engine: c.Engine, blobs: blobs}

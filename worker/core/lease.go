@@ -53,6 +53,14 @@ func (l *Lease[T]) Running() int { return len(l.tasks) }
 // Unstarted returns how many indexes are waiting to start.
 func (l *Lease[T]) Unstarted() uint64 { return l.unstarted }
 
+// AppendUnstarted appends the first indexes that are waiting to start, at most n of each attempt.
+func (l *Lease[T]) AppendUnstarted(dst []sharding.Run, n uint64) []sharding.Run {
+	for i := range l.queues {
+		dst = l.queues[i].indexes.AppendFront(dst, n)
+	}
+	return dst
+}
+
 // HasFreeSlot reports whether fewer tasks are running than the lease allows.
 func (l *Lease[T]) HasFreeSlot() bool { return len(l.tasks) < l.parallel }
 

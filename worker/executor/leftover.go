@@ -11,6 +11,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/dataset"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/fetch"
 	"github.com/volley-batch/volley/worker/records"
 )
 
@@ -22,7 +23,7 @@ type Leftover struct {
 
 // readLeftovers returns what the task of a write-ahead file has reported, also in the results.jsonl of its
 // last process. The list is valid despite an error.
-func readLeftovers(ctx context.Context, path string, blobs dataset.Blobs) ([]Leftover, error) {
+func readLeftovers(ctx context.Context, path string, blobs dataset.Blobs, fetched *fetch.Store) ([]Leftover, error) {
 	var list []Leftover
 	found, err := records.Recover(path, func(r *volleyv1.RecordReport) { list = append(list, Leftover{Report: r}) })
 	if err != nil {
@@ -40,6 +41,13 @@ func readLeftovers(ctx context.Context, path string, blobs dataset.Blobs) ([]Lef
 			reader := set.NewReader(ctx)
 			defer reader.Close() //nolint:errcheck // only read
 			reader.SkipFileChecks()
+			if set.IsRemote() {
+				pathOf := fetched.EarlierPaths(task.Job)
+				reader.SetLocalPath(func(record uint64) string {
+					f, _ := set.File(record)
+					return pathOf(record, f.URL)
+				})
+			}
 			source = reader
 		}
 	}

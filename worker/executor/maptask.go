@@ -85,6 +85,10 @@ func (m *mapTask) run(r *Result) {
 	}
 	defer m.close(r)
 	if !m.spec.GetServe() {
+		if err := m.awaitObjects(m.tracker.Pending(), !m.tracker.Task().Whole); err != nil {
+			r.SetNotStarted(err)
+			return
+		}
 		m.runProcesses(nil, r)
 		return
 	}
@@ -123,7 +127,35 @@ func (m *mapTask) resume(x *Adopted, proc process, r *Result) {
 		s.dropAdopted(t, x, proc, r)
 		return
 	}
+	if s.prep.FetchesObjects() {
+		t.Objects = s.prep.data.objects.Claim(m.tracker.Records(m.tracker.Pending()))
+	}
 	m.runProcesses(m.collector.Process().Offsets, r)
+}
+
+// awaitObjects blocks until the records at some offsets are local files, if they are objects in S3. With
+// failAlone, a record whose object cannot be had any more fails by itself, and is no error.
+func (m *mapTask) awaitObjects(offsets []sharding.Run, failAlone bool) error {
+	t := m.task
+	if t.Objects == nil {
+		return nil
+	}
+	failed := map[uint64]error{} // by record
+	err := t.Objects.Await(m.tracker.Records(offsets), t.Stopped(), func(record uint64, err error) { failed[record] = err })
+	if err != nil && t.IsStopped() {
+		return ErrStoppedBeforeStart
+	}
+	if err != nil || len(failed) == 0 {
+		return err
+	}
+	for offset := range records.All(offsets) {
+		if err := failed[m.tracker.Record(offset)]; err != nil && !failAlone {
+			return err
+		} else if err != nil {
+			m.tracker.Fail(offset, err.Error())
+		}
+	}
+	return nil
 }
 
 func (m *mapTask) newTracker() error {
@@ -190,6 +222,10 @@ func (m *mapTask) runProcess(offsets []sharding.Run) records.Outcome {
 		s.current = execution{task: t, index: t.Index, count: t.Count, runs: m.tracker.Records(offsets), mapTask: m, hasPermit: !m.total.StartedAt.IsZero()}
 		if t.Count > 1 {
 			s.current.indexOffset = offsets[0].First
+		}
+		if err := m.awaitObjects(offsets, false); err != nil { // they are here, unless the task was adopted
+			r.SetNotStarted(err)
+			break
 		}
 		s.runCurrent(&r)
 	}

@@ -106,6 +106,46 @@ func (p *Prepared) IsRetryable() bool { return p.retryable }
 // IsFusable reports whether one process may run several indexes.
 func (p *Prepared) IsFusable() bool { return p.fusable }
 
+// FetchesObjects reports whether the job's records are objects in S3. p may be nil.
+func (p *Prepared) FetchesObjects() bool { return p != nil && p.data.objects != nil }
+
+// ExpectTasks has the objects of the job's next tasks fetched ahead, in place of those of the last call. It
+// needs FetchesObjects, and may be called under the agent's lock.
+func (p *Prepared) ExpectTasks(tasks []sharding.Run) {
+	var records []sharding.Run
+	for _, run := range tasks {
+		more, _ := p.data.recordsOf(run.First, run.Count) // such a task fails when it starts
+		records = append(records, more...)
+	}
+	p.data.objects.Expect(records)
+}
+
+// ClaimObjects sets t.Objects to the records that t has to do. It needs FetchesObjects, and may be called
+// under the agent's lock.
+func (p *Prepared) ClaimObjects(t *Task) {
+	var records []sharding.Run
+	if layout := p.data.Layout(); t.Index < layout.Tasks() && t.Count <= layout.Tasks()-t.Index {
+		var positions sharding.Set
+		all := layout.Positions(t.Index, t.Count)
+		positions.AddRange(all.First, all.Count)
+		for _, done := range t.DoneRecords {
+			positions.RemoveRange(all.First+done.First, done.Count)
+		}
+		for run := range positions.Ranges() {
+			records = layout.AppendRecords(records, run)
+		}
+	}
+	t.Objects = p.data.objects.Claim(records)
+}
+
+// removeObjects removes the fetched objects of a job that has no tasks any more. p may be nil.
+func (p *Prepared) removeObjects() error {
+	if !p.FetchesObjects() {
+		return nil
+	}
+	return p.data.objects.Close()
+}
+
 // For returns the preparation that applies to t: that of its node group, if it has one. p may be nil.
 func (p *Prepared) For(t *Task) *Prepared {
 	if p == nil || p.err != nil || t.MultiNode == nil || len(p.groups) == 0 {

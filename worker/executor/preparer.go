@@ -24,6 +24,7 @@ import (
 	"github.com/volley-batch/volley/internal/dataset"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
+	"github.com/volley-batch/volley/worker/fetch"
 	"github.com/volley-batch/volley/worker/inputcheck"
 	"github.com/volley-batch/volley/worker/multinode"
 	"github.com/volley-batch/volley/worker/runner"
@@ -44,11 +45,12 @@ var errFetch = errors.New("input files not available")
 
 // preparer builds the Prepared of a job, and fetches its files. It is safe for concurrent use.
 type preparer struct {
-	cfg    *Config
-	log    *slog.Logger
-	stage  *stage.Store
-	wg     *sync.WaitGroup // counts its background goroutines
-	lookup runner.Lookup
+	cfg     *Config
+	log     *slog.Logger
+	stage   *stage.Store
+	fetched *fetch.Store
+	wg      *sync.WaitGroup // counts its background goroutines
+	lookup  runner.Lookup
 
 	// shellDir holds the program with which ranks start programs on other nodes; empty: they cannot. It is
 	// set up for the first multi-node job.
@@ -94,7 +96,7 @@ func (p *preparer) prepareJob(ctx context.Context, j *Job, identity string) (*Pr
 		err = p.prepareGroups(ctx, j, prep, identity)
 	}
 	if err != nil {
-		return nil, errors.Join(err, p.stage.Release(prep.stagedFiles()))
+		return nil, errors.Join(err, p.stage.Release(prep.stagedFiles()), prep.removeObjects())
 	}
 	return prep, nil
 }
@@ -118,6 +120,11 @@ func (p *preparer) prepareData(ctx context.Context, j *Job, prep *Prepared) (err
 		return err
 	}
 	_, prep.data.files = prep.data.File(0)
+	if prep.data.job = j; prep.data.IsRemote() {
+		if prep.data.objects, err = p.fetched.NewJob(j.Number, objectSource(j, prep.data.Set)); err != nil {
+			return err
+		}
+	}
 	prep.records, prep.tracksRecords, prep.orderRefuted = prep.data, sharding.TracksRecords(j.Spec), new(atomic.Bool)
 	prep.setParamNames(data.GetColumns())
 	prep.encodedData, err = encodeDataSet(j.Spec)

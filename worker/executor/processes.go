@@ -22,6 +22,7 @@ import (
 	"github.com/volley-batch/volley/worker/core"
 	"github.com/volley-batch/volley/worker/devices"
 	"github.com/volley-batch/volley/worker/diskspace"
+	"github.com/volley-batch/volley/worker/fetch"
 	"github.com/volley-batch/volley/worker/limit"
 	"github.com/volley-batch/volley/worker/logs"
 	"github.com/volley-batch/volley/worker/multinode"
@@ -56,6 +57,7 @@ type Processes struct {
 	runner        *runner.Runner // nil: the supervisor runs all processes
 	sandbox       *taskSandbox   // nil: none
 	stage         *stage.Store
+	fetched       *fetch.Store
 	preparer      preparer
 	sockets       *tasksocket.Dir
 	proxy         *limit.Proxy
@@ -126,7 +128,10 @@ func Open(cfg Config) (p *Processes, err error) {
 	}
 	p.Archiver = p.newArchiver()
 	p.stage, err = stage.Open(p.cfg.path(blobsDir))
-	p.preparer = preparer{cfg: p.cfg, log: p.log, stage: p.stage, wg: &p.wg}
+	if err == nil {
+		p.fetched, err = openFetched(p.cfg, p.adopted)
+	}
+	p.preparer = preparer{cfg: p.cfg, log: p.log, stage: p.stage, fetched: p.fetched, wg: &p.wg}
 	if err == nil {
 		p.recordLogs, err = openRecordLogs(p.cfg.path(recordsDir), cfg.Epoch, p.adopted)
 	}
@@ -251,6 +256,9 @@ func (p *Processes) Close() error {
 	p.cancel()
 	p.wg.Wait()
 	p.watcher.Close()
+	if err := p.fetched.Close(p.Supervisor != nil && p.Supervisor.IsDetached()); err != nil {
+		p.log.Warn("cannot remove fetched objects", "error", err)
+	}
 	_ = p.proxy.Close() // only listeners that no task needs any more
 	// Every task has been waited for. Only processes that tasks were allowed to leave behind still run.
 	switch {
@@ -306,7 +314,7 @@ func (p *Processes) Prepare(j *Job, ready func(*Prepared) bool) {
 		p.Cleaner.Keep(j.Number)
 		if !ready(prep) && prep.err == nil {
 			// Forget was called before the inputs were known.
-			if err := p.stage.Release(prep.stagedFiles()); err != nil {
+			if err := errors.Join(p.stage.Release(prep.stagedFiles()), prep.removeObjects()); err != nil {
 				p.log.Warn("cannot remove input files", "job", j.ID, "error", err)
 			}
 		}
@@ -353,7 +361,7 @@ func (p *Processes) Forget(j *Job, prep *Prepared) {
 		inputs = slices.Concat(inputs, prep.scripts(), prep.dataBlobs)
 	}
 	p.wg.Go(func() {
-		if err := p.stage.Release(inputs); err != nil {
+		if err := errors.Join(p.stage.Release(inputs), prep.removeObjects()); err != nil {
 			p.log.Warn("cannot remove input files", "job", j.ID, "error", err)
 		}
 		if p.Supervisor != nil {
@@ -533,7 +541,7 @@ func (p *Processes) LeftoverRecords() (list []Leftover, remove func()) {
 		if f.resumed {
 			continue
 		}
-		more, err := readLeftovers(p.ctx, f.path, stagedBlobs{p.stage})
+		more, err := readLeftovers(p.ctx, f.path, stagedBlobs{p.stage}, p.fetched)
 		if err != nil {
 			p.log.Warn("cannot read all rows that a task of an earlier process reported; those records run again", "lease", f.lease, "index", f.index, "error", err)
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/volley-batch/volley/internal/dataset"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
+	"github.com/volley-batch/volley/worker/fetch"
 	"github.com/volley-batch/volley/worker/stage"
 )
 
@@ -36,6 +37,18 @@ type recordReader interface {
 type dataSet struct {
 	*dataset.Set
 	files bool // the records are files
+	job   *Job
+	// objects has the local files of records that are objects in S3; nil: they are not.
+	objects *fetch.Job
+}
+
+// openReader returns a reader that has the job's credentials, and knows where objects are fetched to.
+func (d dataSet) openReader(ctx context.Context) *dataset.Reader {
+	r := d.NewReader(d.job.withCredentials(ctx))
+	if d.objects != nil {
+		r.SetLocalPath(d.objects.Path)
+	}
+	return r
 }
 
 func (d dataSet) recordsOf(index, count uint64) ([]sharding.Run, error) {
@@ -49,7 +62,7 @@ func (d dataSet) recordsOf(index, count uint64) ([]sharding.Run, error) {
 func (d dataSet) fileName() string { return d.RecordsName() }
 
 func (d dataSet) newReader(ctx context.Context) (recordReader, error) {
-	return &dataReader{d.NewReader(ctx), d.Set}, nil
+	return &dataReader{d.openReader(ctx), d.Set}, nil
 }
 
 // dataReader reads a dataSet.

@@ -154,7 +154,7 @@ func (s *Slot) dataReader() *dataset.Reader {
 // the task may have moved by then, and in a compressed table it does not send the first one back to the start.
 func (s *Slot) matchingReader() *dataset.Reader {
 	if s.matching == nil {
-		s.matching = s.prep.data.NewReader(s.p.ctx)
+		s.matching = s.prep.data.openReader(s.p.ctx)
 		s.matching.SkipFileChecks()
 	}
 	return s.matching

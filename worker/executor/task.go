@@ -14,6 +14,7 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/devices"
+	"github.com/volley-batch/volley/worker/fetch"
 	"github.com/volley-batch/volley/worker/limit"
 	"github.com/volley-batch/volley/worker/multinode"
 	"github.com/volley-batch/volley/worker/output"
@@ -54,6 +55,8 @@ type Task struct {
 	PermitDenied error
 	// PermitMissed is set by AwaitPermit: the permit expired before the task could start.
 	PermitMissed bool
+	// Objects keeps the local files of its records; nil: they are not objects in S3. The agent closes it.
+	Objects *fetch.Claim
 	// Starts is notified by MarkStarted; it may be nil.
 	Starts *StartSignal
 

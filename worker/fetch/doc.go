@@ -10,8 +10,8 @@
 // together.
 //
 // A file has the base name of its object, in a directory of its own below that of the [Store]. Tasks of
-// all users can read it, but cannot list those directories or guess their names. The names are the same for
-// the next agent, as long as it adopts a task; otherwise [Open] removes what a crash has left.
+// all users can read it, but cannot list those directories or guess their names. After a crash the names are
+// the same for the next agent. [Open] removes what was left, except for jobs whose tasks still run.
 //
 // Everything is safe for concurrent use. Only Open, Claim.Await and the Close methods of Store and Job block;
 // the others may be called under the agent's lock.

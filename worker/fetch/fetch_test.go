@@ -183,17 +183,22 @@ func TestAfterACrash(t *testing.T) {
 		if err := s.Close(true); err != nil {
 			t.Fatal(err)
 		}
-		s, j = open(t, dir, []uint64{7}, Limits{}, &bucket{}) // its task still runs
-		if wantOnDisk(t, j, 0, 1); j.Path(0) != path {
-			t.Errorf("%s has become %s", path, j.Path(0))
+		if err := os.Truncate(j.Path(1), 3); err != nil {
+			t.Fatal(err)
 		}
-		await(t, j.Claim(run(1, 1)), run(1, 1))
+		b := &bucket{}
+		s, j = open(t, dir, []uint64{7}, Limits{}, b) // its task still runs
+		await(t, j.Claim(run(0, 2)), run(0, 2))
+		if wantOnDisk(t, j, 0, 1); j.Path(0) != path || b.downloads != 1 {
+			t.Errorf("%s has become %s, with %d downloads for one incomplete file", path, j.Path(0), b.downloads)
+		}
 		if err := s.Close(true); err != nil {
 			t.Fatal(err)
 		}
-		_, j = open(t, dir, nil, Limits{}, &bucket{})
-		if wantOnDisk(t, j); j.Path(0) == path || filepath.Base(path) != "a b.jpg" {
-			t.Errorf("the paths are %s and %s", path, j.Path(0))
+		s, j = open(t, dir, nil, Limits{}, &bucket{})
+		wantOnDisk(t, j)
+		if earlier := s.EarlierPaths(7)(0, "s3://data/0/a b.jpg"); earlier != path || filepath.Base(path) != "a b.jpg" {
+			t.Errorf("the paths are %s and %s", path, earlier)
 		}
 	})
 }

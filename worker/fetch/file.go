@@ -51,11 +51,22 @@ func (f *file) download() error {
 	if f.after != nil {
 		<-f.after
 	}
-	out, err := create(f.job.Path(f.record))
+	path := f.job.Path(f.record)
+	out, err := create(path)
+	if errors.Is(err, fs.ErrExist) { // an earlier agent has left it, and an adopted task may be using it
+		if info, err := os.Lstat(path); err == nil && info.Mode().IsRegular() && info.Size() == f.object.Size {
+			return nil
+		}
+		if err = f.remove(); err == nil {
+			out, err = create(path)
+		}
+	}
 	if err != nil {
 		return fmt.Errorf("store %s: %w", f.object.URL, err)
 	}
-	err = f.job.source.Download(f.ctx, f.object, out)
+	if err = f.job.source.Download(f.ctx, f.object, out); err != nil {
+		_ = out.Truncate(0) // it may be whole and wrong, which its size would not tell the next agent
+	}
 	return errors.Join(err, out.Close())
 }
 
@@ -64,11 +75,6 @@ func (f *file) download() error {
 func create(path string) (*os.File, error) {
 	dir := filepath.Dir(path)
 	err := os.Mkdir(dir, dirMode)
-	if errors.Is(err, fs.ErrExist) { // an earlier agent has left it
-		if err = stage.RemoveAll(dir); err == nil {
-			err = os.Mkdir(dir, dirMode)
-		}
-	}
 	if err == nil {
 		err = os.Chmod(dir, 0o755) // whatever the umask is
 	}

@@ -42,7 +42,7 @@ type Job struct {
 
 // Path is where the file of a record is after Claim.Await.
 func (j *Job) Path(record uint64) string {
-	return j.dir + "/" + j.key.dirName(j.number, record) + "/" + fileName(j.source.Object(record).URL)
+	return j.key.path(j.dir, j.number, record, j.source.Object(record).URL)
 }
 
 // Claim keeps the files of a task's records, and has them fetched ahead of use. The caller closes it.
@@ -66,20 +66,26 @@ func (j *Job) Expect(records []sharding.Run) {
 // Close removes all files of the job, also those that an earlier agent has left.
 func (j *Job) Close() error {
 	s := j.store
+	s.jobDirs.Lock()
+	defer s.jobDirs.Unlock()
 	s.mu.Lock()
 	s.jobs = slices.DeleteFunc(s.jobs, func(other *Job) bool { return other == j })
+	isBack := slices.ContainsFunc(s.jobs, func(other *Job) bool { return other.number == j.number })
 	j.cancelDownloads()
-	var busy []*file
+	var gone []chan struct{}
 	for _, f := range j.files {
 		j.discard(f)
 	}
 	for _, f := range j.leaving {
-		busy = append(busy, f)
+		gone = append(gone, f.gone)
 	}
 	s.startDownloads()
 	s.mu.Unlock()
-	for _, f := range busy {
-		<-f.done
+	for _, c := range gone {
+		<-c
+	}
+	if isBack {
+		return nil
 	}
 	return stage.RemoveAll(j.dir)
 }

@@ -21,14 +21,14 @@ const (
 // nameKey is the secret from which the names of directories are derived.
 type nameKey [32]byte
 
-// dirName is the name of the directory of one record.
-func (k *nameKey) dirName(job, record uint64) string {
+// path is where the object of a record lies, below the directory of its job.
+func (k *nameKey) path(dir string, job, record uint64, url string) string {
 	var buf [len(k) + 16]byte
 	copy(buf[:], k[:])
 	binary.LittleEndian.PutUint64(buf[len(k):], job)
 	binary.LittleEndian.PutUint64(buf[len(k)+8:], record)
 	sum := sha256.Sum256(buf[:])
-	return strconv.FormatUint(record, 10) + "-" + hex.EncodeToString(sum[:10])
+	return dir + "/" + strconv.FormatUint(record, 10) + "-" + hex.EncodeToString(sum[:10]) + "/" + fileName(url)
 }
 
 // fileName is the base name of an object, changed only where it could not be that of a file. Control

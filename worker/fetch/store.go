@@ -48,6 +48,9 @@ type Store struct {
 	log    *slog.Logger
 	wg     sync.WaitGroup // counts downloaders and the remover
 
+	// jobDirs is held while the directory of a job is made or removed: a job may come back at once.
+	jobDirs sync.Mutex
+
 	// mu also guards the store's jobs, claims and files.
 	mu        sync.Mutex
 	key       *nameKey // nil until the first job, so that other workers have no directory
@@ -69,7 +72,7 @@ func Open(dir string, running []uint64, limits Limits, log *slog.Logger) (*Store
 	}
 	for _, e := range entries {
 		job, parseErr := strconv.ParseUint(e.Name(), 10, 64)
-		if parseErr == nil && slices.Contains(running, job) || e.Name() == keyName && len(running) > 0 {
+		if parseErr == nil && slices.Contains(running, job) || e.Name() == keyName {
 			continue
 		}
 		err = errors.Join(err, stage.RemoveAll(filepath.Join(dir, e.Name())))
@@ -82,7 +85,9 @@ func Open(dir string, running []uint64, limits Limits, log *slog.Logger) (*Store
 
 // NewJob returns the files of a job. The caller closes it.
 func (s *Store) NewJob(number uint64, source Source) (*Job, error) {
-	dir := filepath.Join(s.dir, strconv.FormatUint(number, 10))
+	s.jobDirs.Lock()
+	defer s.jobDirs.Unlock()
+	dir := s.dirOf(number)
 	var disk unix.Statfs_t
 	err := os.MkdirAll(dir, dirMode)
 	if err == nil {
@@ -107,6 +112,18 @@ func (s *Store) NewJob(number uint64, source Source) (*Job, error) {
 	j.expected.job = j
 	s.jobs = append(s.jobs, j)
 	return j, nil
+}
+
+func (s *Store) dirOf(job uint64) string { return filepath.Join(s.dir, strconv.FormatUint(job, 10)) }
+
+// EarlierPaths returns where an earlier agent had the objects of a job: the rows that its tasks have left may
+// name them so.
+func (s *Store) EarlierPaths(job uint64) func(record uint64, url string) string {
+	key := new(nameKey)
+	b, _ := os.ReadFile(filepath.Join(s.dir, keyName)) // without it there were no files
+	copy(key[:], b)
+	dir := s.dirOf(job)
+	return func(record uint64, url string) string { return key.path(dir, job, record, url) }
 }
 
 // loadKey reads the key of an earlier agent, or makes one.

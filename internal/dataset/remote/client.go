@@ -89,7 +89,8 @@ func ExportCredentials(ctx context.Context) (secret string, expires time.Time, e
 
 type clientKey struct{}
 
-// WithClient returns a context in which this package uses c instead of the AWS environment of the process.
+// WithClient returns a context in which this package uses c instead of the AWS environment of the process,
+// unless c is nil.
 func WithClient(ctx context.Context, c *Client) context.Context {
 	return context.WithValue(ctx, clientKey{}, c)
 }
