@@ -71,6 +71,7 @@ type Tracker struct {
 	// Offsets that were answered since the last report, and those of them that are not in log yet.
 	unreported, unwritten []sharding.Run
 	rows                  []byte // the entries of unreported
+	lastRows              int    // bytes of rows in the last report, as a guess for the next
 	rowsWritten           int    // bytes of rows that are in log
 	timer                 *time.Timer
 	reportsAll            bool
@@ -141,6 +142,9 @@ func (t *Tracker) Done(offset uint64, row []byte) {
 	}
 	t.mu.Lock()
 	if len(row) > 0 || t.task.Retried || t.failed.has(offset) {
+		if t.rows == nil {
+			t.rows = make([]byte, 0, t.lastRows+t.lastRows/8)
+		}
 		t.rows = rows.Append(t.rows, rows.Entry{Record: t.Record(offset), Text: row})
 	}
 	t.markDone(offset)
@@ -357,7 +361,7 @@ func (t *Tracker) send() {
 	}
 	_ = t.flush() // the file is only for the case that this process is killed
 	r := t.newReport(t.unreported, t.rows)
-	t.unreported, t.rows, t.rowsWritten = t.unreported[:0], nil, 0
+	t.unreported, t.rows, t.rowsWritten, t.lastRows = t.unreported[:0], nil, 0, len(t.rows)
 	if len(r.GetDone())+len(r.GetFailed())+len(r.GetRows()) > 0 {
 		t.report(r)
 	}

@@ -1,0 +1,205 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package records
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/volley-batch/volley/internal/rows"
+)
+
+func TestRowsOfAFile(t *testing.T) {
+	t.Parallel()
+	files := table{`{"path":"/d/a/x.jpg","file":"a/x.jpg"}`, `{"path":"/d/b/x.jpg","file":"b/x.jpg"}`, `{"path":"/d/y.jpg","file":"y.jpg"}`}
+	for _, tc := range []struct {
+		name       string
+		records    table // nil: three with an id
+		proc       Process
+		how        Ending
+		file, want string
+		remark     string // empty: none
+	}{
+		{name: "by order", file: `{"v":1}|{"v":2}|{"v":3}|`, want: `{"v":1} {"v":2} {"v":3}`},
+		{name: "by key", file: `{"id":2}|{"id":"0"}|`, want: `{"id":"0"} - {"id":2}`},
+		{name: "by number", file: `{"record":2,"v":1}|{"v":2,"record":0}|`, want: `{"v":2} - {"v":1}`},
+		{name: "number out of range", file: `{"record":3}|`, want: `- - -`, remark: `line 1 has "record": 3, but its process has the records 0 to 2`},
+		{name: "record is a column", records: table{`{"record":"1"}`, `{"record":"0"}`}, file: `{"record":0}|`, want: `- {"record":0}`},
+		{name: "equal keys", records: table{`{"k":"a"}`, `{"k":"b"}`, `{"k":"a"}`}, file: `{"k":"a","v":1}|{"k":"a","v":2}|`, want: `{"k":"a","v":1} - {"k":"a","v":2}`},
+		{name: "spellings of numbers", records: table{`{"k":"7"}`, `{"k":"007"}`, `{"k":"1.50"}`}, file: `{"k":1.5}|{"k":"007"}|`, want: `- {"k":"007"} {"k":1.5}`},
+		{name: "long ids", records: table{`{"k":9007199254740992}`, `{"k":9007199254740993}`}, file: `{"k":9007199254740993}|`, want: `- {"k":9007199254740993}`},
+		{name: "escapes", records: table{`{"名":"é"}`, `{"名":"ü"}`}, file: `{"\u540d":"\u00fc"}|`, want: `- {"\u540d":"\u00fc"}`},
+		{name: "a key that some records lack", records: table{`{"id":0,"v":1}`, `{"id":1}`}, file: `{"id":1,"v":5}|`, want: `- {"id":1,"v":5}`},
+		{name: "changed values", records: table{`{"t":"A"}`, `{"t":"b"}`, `{"t":"C"}`}, file: `{"t":"a"}|{"t":"b"}|{"t":"c"}|`, want: `{"t":"a"} {"t":"b"} {"t":"c"}`},
+		{name: "files", records: files, proc: Process{Files: true}, file: `{"file":"./y.jpg"}|{"path":"b/x.jpg"}|{"file":"/d/a/x.jpg"}|`, want: `{"file":"/d/a/x.jpg"} {"path":"b/x.jpg"} {"file":"./y.jpg"}`},
+		{name: "too few", file: `{"v":1}|{"v":2}|`, want: `- - -`, remark: "2 rows for 3 records"},
+		{name: "too many", file: `{}|{}|{}|{}|{}|`, want: `- - -`, remark: "more rows than the 3 records"},
+		{name: "several for one record", file: `{"id":0,"v":1}|{"id":0,"v":2}|{"id":1}|`, want: `{"id":0,"v":2} {"id":1} -`, remark: "the last counts"},
+		{name: "BOM, CRLF, blank lines, no last newline", file: "\ufeff{\"v\":1}\r|\r| {\"v\":2}\r||{\"v\":3}", want: `{"v":1} {"v":2} {"v":3}`},
+		{name: "NaN and Latin-1", file: `{"id":0,"v":[NaN,-Infinity,"NaN"]}|{"id":1,"v":"` + "\xe9" + `"}|`, want: `{"id":0,"v":[null,null,"NaN"]} {"id":1,"v":"` + "\ufffd" + `"} -`},
+		{name: "invalid lines", file: `{"id":0}|[1]|{"id":1}{"id":2}|{"id":2}|`, want: `{"id":0} - {"id":2}`, remark: "line 2 is not a JSON object; it is left out with 1 other line"},
+		{name: "large row", file: `{"id":0,"v":"` + strings.Repeat("x", rows.MaxRow+100) + `"}|{"id":1}|`, want: `- {"id":1} -`, remark: "line 1 is larger than 1 MiB"},
+		{name: "error is a column", file: `{"id":0,"error":"x"}|`, want: `{"id":0,"error":"x"} - -`},
+		{name: "errors", proc: Process{ErrorsInFile: true}, file: `{"error":"x"}|{"error":{"type":"KeyError","message":"k"}}|{"error":""}|`, want: `!x !KeyError: k {"error":""}`},
+		{name: "half a line", how: Failed, file: `{"v":1}|{"v":`, want: `{"v":1} - -`},
+		{name: "order after an invalid line", how: Failed, file: `{"v":|{"v":2}|`, want: `- - -`, remark: "line 1"},
+		{name: "order is distrusted", how: Interrupted, proc: Process{DistrustOrder: true}, file: `{"v":1}|{"id":2}|`, want: `- - {"id":2}`},
+		{name: "failure after the last row", how: Failed, file: `{"id":0}|{"id":1}|{"id":2}|`, want: `{"id":0} {"id":1} -`},
+		{name: "stop after the last row", how: Interrupted, file: `{"id":0}|{"id":1}|{"id":2}|`, want: `{"id":0} {"id":1} {"id":2}`},
+		{name: "stop in the log of a record", how: Interrupted, file: `{"id":0}|{"id":0}|{"id":1}|`, want: `{"id":0} - -`, remark: "the last counts"},
+		{name: "stop of a single record", records: numbered(1), how: Interrupted, file: `{"epoch":1}|`, want: `-`},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			t.Parallel()
+			if tc.records == nil {
+				tc.records = numbered(3)
+			}
+			f := newFixture(t, tc.records, Task{})
+			c := f.start(tc.proc)
+			f.write(strings.ReplaceAll(tc.file, "|", "\n"))
+			c.poll() // must change nothing
+			sum := c.End(tc.how, true)
+			f.expect(tc.want)
+			if got := strings.Join(sum.Remarks, "; "); !strings.Contains(got, tc.remark) || tc.remark == "" && got != "" {
+				t.Errorf("remarks %q, want %q", got, tc.remark)
+			}
+			if want := tc.how == Succeeded && tc.remark == ""; sum.FileRecorded != want {
+				t.Errorf("FileRecorded is %v", sum.FileRecorded)
+			}
+		})
+	}
+}
+
+func TestFileIsReadWhileItChanges(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, numbered(4), Task{})
+	c := f.start(Process{})
+	step := func(text string, want uint64) {
+		t.Helper()
+		f.write(text)
+		c.poll()
+		if done, _ := f.tracker.Counts(); done != want {
+			t.Errorf("after %q: %d done, want %d", text, done, want)
+		}
+	}
+	step(`{"id":0}`+"\n"+`{"id"`, 1)
+	step(`{"id":0}`+"\n"+`{"id":1}`+"\n", 2)
+	step(`{"id":2}`+"\n"+`{"id":1}`+"\n"+`{"id":0}`+"\n", 3)
+	if err := os.WriteFile(f.file+".tmp", []byte(`{"id":3}`+"\n"+`{"id":0,"v":1}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Rename(f.file+".tmp", f.file); err != nil {
+		t.Fatal(err)
+	}
+	c.End(Succeeded, true)
+	f.expect(`{"id":0,"v":1} {"id":1} {"id":2} {"id":3}`)
+}
+
+func TestFileThatCameWithTheProject(t *testing.T) {
+	t.Parallel()
+	const old = `{"v":0}` + "\n"
+	for name, tc := range map[string]struct{ file, want string }{
+		"untouched":          {"", `- -`},
+		"appended":           {old + `{"v":1}` + "\n" + `{"v":2}`, `{"v":1} {"v":2}`},
+		"rewritten":          {`{"v":1}` + "\n" + `{"v":2}`, `{"v":1} {"v":2}`},
+		"rewritten the same": {old + `{"v":2}`, `{"v":0} {"v":2}`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := newFixture(t, numbered(2), Task{})
+			f.write(old)
+			c := f.start(Process{Before: StampOf(f.file)})
+			if tc.file != "" {
+				f.write(tc.file)
+			}
+			if sum := c.End(Succeeded, true); sum.FileRecorded || len(sum.Remarks) > 0 {
+				t.Errorf("%+v", sum)
+			}
+			f.expect(tc.want)
+		})
+	}
+}
+
+func TestOtherThingsInPlaceOfTheFile(t *testing.T) {
+	t.Parallel()
+	for remark, create := range map[string]func(path string) error{
+		"results.jsonl is a symbolic link":    func(path string) error { return os.Symlink("log", path) },
+		"results.jsonl is not a regular file": func(path string) error { return syscall.Mkfifo(path, 0o600) },
+	} {
+		f := newFixture(t, numbered(2), Task{})
+		c := f.start(Process{})
+		if err := create(f.file); err != nil {
+			t.Fatal(err)
+		}
+		c.poll()
+		if sum := c.End(Succeeded, true); sum.FileRecorded || fmt.Sprint(sum.Remarks) != "["+remark+"]" {
+			t.Errorf("%+v, want %q", sum, remark)
+		}
+	}
+}
+
+func TestRowsOnTheSocket(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, numbered(3), Task{})
+	c := f.start(Process{})
+	for _, row := range []string{`{"v":1}`, `5`, `{"error":"x"}`, `{"id":2}`} {
+		if err := c.AddSocketRow([]byte(row)); (err != nil) != (row == "5") {
+			t.Errorf("%s: %v", row, err)
+		}
+	}
+	c.End(Succeeded, false)
+	f.expect(`{"v":1} !x {"id":2}`)
+}
+
+func TestSingleRecordWithoutRowWritesNothing(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, numbered(1), Task{})
+	f.start(Process{}).End(Succeeded, false)
+	if path := f.tracker.Close(); path != "" {
+		t.Errorf("it wrote %s", path)
+	}
+}
+
+func FuzzObject(f *testing.F) {
+	f.Add([]byte(`{"a\"":[NaN,{"b":"}"}] , "record":1,"error":{"message":1}}`))
+	f.Fuzz(func(t *testing.T, line []byte) {
+		var o object
+		if o.parse(line) != nil {
+			return
+		}
+		o.errorMessage()
+		if text := o.appendWithout(nil, numberKey); !json.Valid(text) {
+			t.Errorf("%q became %q", line, text)
+		}
+	})
+}
+
+// BenchmarkMatch has the rows in reverse order.
+func BenchmarkMatch(b *testing.B) {
+	for _, n := range []int{1000, 100_000} {
+		b.Run(fmt.Sprintf("records=%d", n), func(b *testing.B) {
+			records := numbered(n)
+			b.ReportAllocs()
+			for b.Loop() {
+				p := pass{matcher: newMatcher(uint64(n), false, func(visit func(*object)) error {
+					var o object
+					for _, text := range records {
+						o.split([]byte(text))
+						visit(&o)
+					}
+					return nil
+				})}
+				for i := range n {
+					_ = p.add([]byte(records[n-1-i]), nil)
+				}
+				if p.byOrder > 0 || !p.hasOneRowEach() {
+					b.Fatal(p.remark(Succeeded))
+				}
+			}
+		})
+	}
+}
