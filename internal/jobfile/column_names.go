@@ -3,6 +3,7 @@
 package jobfile
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"unicode"
@@ -171,6 +172,9 @@ func withoutSeparators(name string) string {
 		return r
 	}, norm.NFKC.String(name))
 }
+
+// awkAction matches the actions of awk that consist of words: {print n}, {f(x)}.
+var awkAction = regexp.MustCompile(`^(printf?|exit|getline|delete|return|if)\b|\w[(\[]`)
 
 // looksLikeName is true for words, and false for the code that shells, jq, awk
 // and JSON have in braces.

@@ -32,6 +32,7 @@ func TestColumnsInBraces(t *testing.T) {
 		"code":             {code, code, ""},
 		"repetition":       {"[0-9]{4}", "[0-9]{4}", "write {_4} for the column"},
 		"reserved":         {"{index}", "{index}", "write {index_} for the column"},
+		"missing":          {"{unit price}", "{unit price}", "first name, learning-rate"},
 		"unknown":          {"{住所}", "{住所}", "first name, learning-rate"},
 	} {
 		for kind, space := range map[string]string{"map": "map: {over: d.csv}", "sweep": "sweep: {sampler: file, file: d.csv}"} {

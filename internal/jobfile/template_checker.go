@@ -84,7 +84,7 @@ func (c *templateChecker) checkColumnBraces(n *node, path string) {
 		default:
 			if near := columns.nearest(b.name); near != "" {
 				c.add(diag(fmt.Sprintf("{%s} is not defined", name), fmt.Sprintf("did you mean {%s}? For a literal {%s} write {{%s}}", near, name, name)))
-			} else if looksLikeName(b.name) && !strings.ContainsAny(b.name, " \t([/") {
+			} else if looksLikeName(b.name) && !awkAction.MatchString(b.name) {
 				c.warn(diag(fmt.Sprintf("{%s} is plain text: no column has this name", name), c.scope.listParams()))
 			}
 		}
