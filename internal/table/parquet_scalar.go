@@ -175,9 +175,11 @@ func appendFloat(dst []byte, f float64, bits int) []byte {
 	return dst
 }
 
-// decimalWriter writes numbers with all their digits.
+// decimalWriter writes numbers with all their digits. A fraction that readers of
+// JSON would round is a string.
 func decimalWriter(scale int) scalarWriter {
 	const maxDigits = 1000 // far more than any writer has
+	const floatDigits = 15 // that a float64 always keeps
 	var n, wrap big.Int
 	return func(dst []byte, v *parquet.Value) ([]byte, error) {
 		b := bytesOf(v)
@@ -189,16 +191,21 @@ func decimalWriter(scale int) scalarWriter {
 		} else if n.SetBytes(b); len(b) > 0 && b[0]&0x80 != 0 { // two's complement
 			n.Sub(&n, wrap.Lsh(wrap.SetInt64(1), uint(8*len(b))))
 		}
+		sign := ""
 		if n.Sign() < 0 {
-			dst = append(dst, '-')
+			sign = "-"
 		}
 		digits := n.Abs(&n).Text(10)
 		if scale == 0 {
-			return append(dst, digits...), nil
+			return append(append(dst, sign...), digits...), nil
 		}
 		digits = strings.Repeat("0", max(0, scale+1-len(digits))) + digits
 		point := len(digits) - scale
-		return append(append(append(dst, digits[:point]...), '.'), digits[point:]...), nil
+		text := sign + digits[:point] + "." + digits[point:]
+		if len(strings.Trim(digits, "0")) > floatDigits {
+			return appendString(dst, text), nil
+		}
+		return append(dst, text...), nil
 	}
 }
 

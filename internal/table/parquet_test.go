@@ -28,7 +28,7 @@ func TestParquetTypes(t *testing.T) {
 			`"time":"01:02:03.004","local":"1969-01-01T01:01:01.000005","utc":"1970-01-01T00:00:00.000000001Z",` +
 			`"uuid":"00000000-0000-0000-0000-000000000005","json":{"a":1},"lists":[[1],[],null,[2,null]],` +
 			`"struct":{"a":1,"b":[{"c":"x"},null]},"map":{"1":"a","2":null}}`,
-		`{"u64":0,"f32":"NaN","f16":2.0,"text":"","bytes":"","decimal":12345678901234567890.10,"date":"2024-02-29",` +
+		`{"u64":0,"f32":"NaN","f16":2.0,"text":"","bytes":"","decimal":"12345678901234567890.10","date":"2024-02-29",` +
 			`"time":"00:00:00","local":"2024-01-01T00:00:00","utc":"2001-09-09T01:46:40Z",` +
 			`"uuid":null,"json":2,"lists":[],"struct":{"a":null,"b":null},"map":{}}`,
 		`{"u64":null,"f32":null,"f16":null,"text":null,"bytes":null,"decimal":null,"date":null,` +
