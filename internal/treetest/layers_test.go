@@ -174,9 +174,10 @@ var layers = []layer{
 		reason: "it measures the tasks that it is told of, and changes nothing",
 	},
 	{folder: "worker/records", allow: []string{"proto", "sharding", "internal"}, reason: "it follows the records of a task, and starts no process"},
+	{folder: "worker/warm", allow: []string{"sharding", "internal"}, reason: "the protocol of warm programs; it knows no process and no job"},
 	{folder: "worker/diskspace", allow: []string{"proto"}, reason: "it measures disks; which task starts is the agent's business"},
 	{
-		folder: "worker/tasksocket", allow: []string{"proto", "internal", "worker/limit", "worker/saver", "worker/selfreport"},
+		folder: "worker/tasksocket", allow: []string{"proto", "internal", "worker/limit", "worker/saver", "worker/selfreport", "worker/warm"},
 		reason: "it serves the lines of a task, and knows no process or job",
 	},
 	{
@@ -185,7 +186,7 @@ var layers = []layer{
 			"proto", "sharding", "internal",
 			"worker/runner", "worker/sandbox", "worker/supervisor", "worker/proctree", "worker/output", "worker/logs", "worker/stage", "worker/workdir", "worker/script",
 			"worker/selfreport", "worker/inputcheck", "worker/retention", "worker/diskspace", "worker/tasksocket", "worker/tasksample", "worker/limit",
-			"worker/saver", "worker/checkpoint", "worker/multinode", "worker/peer", "worker/devices", "worker/gpu", "worker/core", "worker/records",
+			"worker/warm", "worker/saver", "worker/checkpoint", "worker/multinode", "worker/peer", "worker/devices", "worker/gpu", "worker/core", "worker/records",
 		},
 		reason: "it runs the tasks that it is given; leases, sessions and reports are the agent's business",
 	},

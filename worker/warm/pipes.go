@@ -1,0 +1,165 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package warm
+
+import (
+	"bufio"
+	"bytes"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// pipesVariable holds the path of the named pipes, without their suffix, until the program starts.
+	pipesVariable = "VOLLEY_PIPES"
+	// Shell connects the pipes to the program, and is replaced by it.
+	Shell       = "/bin/sh"
+	shellScript = `exec <"$VOLLEY_PIPES.in" >"$VOLLEY_PIPES.out"; unset VOLLEY_PIPES; exec "$@"`
+
+	// readPoll is how often it is checked whether a program that starts has read its first record.
+	readPoll = 10 * time.Millisecond
+	// drainTimeout limits the wait for the last rows of a process that has ended, in case one escaped.
+	drainTimeout = time.Second
+)
+
+var errExtraLine = errors.New("it printed more than one line for a record; print other things to standard error")
+
+// Pipes serve a program that reads one record a line from its standard input, and prints one row a line. It
+// gets a record when it has answered the last, so a missing row cannot shift the later ones to other records.
+//
+// The pipes have names, because the process may be started by the supervisor and run as another user. The
+// names cannot be guessed, and are removed when the program has opened them.
+type Pipes struct {
+	session *Session
+	path    string
+	// The worker writes to input and reads from output. It holds the other ends too until the process has
+	// ended, so that no open blocks.
+	input, output           *os.File
+	otherInput, otherOutput *os.File
+	closed                  chan struct{}
+	wg                      sync.WaitGroup
+}
+
+// OpenPipes creates the pipes in dir, and begins to serve them.
+func OpenPipes(s *Session, dir string) (_ *Pipes, err error) {
+	p := &Pipes{session: s, path: filepath.Join(dir, "pipe-"+rand.Text()), closed: make(chan struct{})}
+	if p.input, p.otherInput, err = openPipe(p.path+".in", os.O_WRONLY); err == nil {
+		p.output, p.otherOutput, err = openPipe(p.path+".out", os.O_RDONLY)
+	}
+	if err != nil {
+		p.Close()
+		return nil, fmt.Errorf("pipes for the program: %w", err)
+	}
+	p.wg.Go(p.writeRecords)
+	p.wg.Go(p.readRows)
+	return p, nil
+}
+
+func openPipe(path string, flag int) (ours, other *os.File, err error) {
+	if err := unix.Mkfifo(path, 0o600); err != nil {
+		return nil, nil, &os.PathError{Op: "mkfifo", Path: path, Err: err}
+	}
+	if other, err = os.OpenFile(path, os.O_RDWR, 0); err != nil {
+		return nil, nil, err
+	}
+	if err = other.Chmod(0o666); err == nil {
+		ours, err = os.OpenFile(path, flag, 0)
+	}
+	return ours, other, err
+}
+
+// Command returns the arguments for Shell that start a program with args on the pipes, and a variable that
+// it needs.
+func (p *Pipes) Command(program string, args []string) (shellArgs []string, variable string) {
+	return append([]string{"sh", "-c", shellScript, "volley", program}, args...), pipesVariable + "=" + p.path
+}
+
+// Close takes the last rows of a process that has ended.
+func (p *Pipes) Close() {
+	close(p.closed)
+	p.session.End()
+	p.removeNames()
+	// Close and SetDeadline fail for nil files only.
+	_, _ = p.otherInput.Close(), p.otherOutput.Close()
+	deadline := time.Now().Add(drainTimeout)
+	_, _ = p.input.SetDeadline(deadline), p.output.SetDeadline(deadline)
+	p.wg.Wait()
+	_, _ = p.input.Close(), p.output.Close()
+}
+
+func (p *Pipes) removeNames() {
+	_, _ = os.Remove(p.path+".in"), os.Remove(p.path+".out") // they may be gone already
+}
+
+func (p *Pipes) writeRecords() {
+	defer p.input.Close()
+	var line []byte
+	for first := true; ; first = false {
+		var ok bool
+		if line, ok = p.session.awaitRecord(line[:0]); !ok {
+			return
+		}
+		if _, err := p.input.Write(line); err != nil {
+			return // the process has ended
+		}
+		if first {
+			p.wg.Go(p.awaitReading)
+		}
+	}
+}
+
+// awaitReading notes when the program has read its first record: loading is over then.
+func (p *Pipes) awaitReading() {
+	raw, err := p.otherInput.SyscallConn()
+	for unread := true; err == nil && unread; {
+		select {
+		case <-p.closed:
+			return
+		case <-time.After(readPoll):
+		}
+		err = raw.Control(func(fd uintptr) {
+			n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0)
+			unread = n > 0 || err != nil
+		})
+	}
+	if err == nil {
+		p.removeNames()
+		p.session.noteReading()
+	}
+}
+
+func (p *Pipes) readRows() {
+	var scan scanner
+	more := false // a further line has come with the last
+	lines := bufio.NewScanner(p.output)
+	lines.Buffer(nil, MaxLine)
+	lines.Split(func(data []byte, atEOF bool) (int, []byte, error) {
+		n, line, err := bufio.ScanLines(data, atEOF)
+		more = len(bytes.TrimSpace(data[n:])) > 0
+		return n, line, err
+	})
+	for lines.Scan() {
+		if scan.reset(lines.Bytes()); len(bytes.TrimSpace(scan.text)) == 0 {
+			continue
+		}
+		var a answer
+		switch {
+		case !a.parseRow(&scan) || !scan.end():
+			p.session.reject(nil, scan.err())
+		case more:
+			p.session.reject(nil, errExtraLine)
+		default:
+			p.session.serveRow(&a)
+		}
+	}
+	if errors.Is(lines.Err(), bufio.ErrTooLong) {
+		p.session.reject(nil, errLongLine)
+	}
+}

@@ -1,0 +1,264 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package warm
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/volley-batch/volley/sharding"
+)
+
+const (
+	// maxBatchBytes ends a batch, however many records were asked for.
+	maxBatchBytes = 8 << 20
+	// A program is broken when this many records in a row have crashed it, each by itself: brokenAfter if
+	// it has never done a record, and brokenLaterAfter otherwise.
+	brokenAfter      = 3
+	brokenLaterAfter = 50
+)
+
+// Records are the records of one task, by their offsets. The calls never overlap.
+type Records interface {
+	// AppendRecord appends a record as a JSON object on one line. It may block, to fetch a file. A
+	// *RecordError fails the record, and any other error the task.
+	AppendRecord(dst []byte, offset uint64) ([]byte, error)
+	// Done must copy the row, which may be nil.
+	Done(offset uint64, row []byte)
+	Fail(offset uint64, message string)
+	// Flush makes the calls of Done and Fail so far outlive this process.
+	Flush() error
+}
+
+// RecordError says why one record cannot be given to the program.
+type RecordError struct{ Err error }
+
+func (e *RecordError) Error() string { return e.Err.Error() }
+
+func (e *RecordError) Unwrap() error { return e.Err }
+
+// crash is a record on which a process ended, also when it had no other.
+type crash struct {
+	offset uint64
+	cause  string
+}
+
+// item is a record that is ready to be handed out.
+type item struct {
+	offset uint64
+	// Its text in Queue.text is ",[id,record]": it begins at start, the record at record, and it ends at end.
+	start, record, end int
+}
+
+// Queue decides which records of a task the program gets next. Between Session.Begin and Session.Finish it
+// belongs to the session.
+//
+// When a process ends, the records that it held are suspects. The next process gets them one at a time, so
+// that a record which ends that one too is known. A bad record thus costs two starts, whatever the batch.
+type Queue struct {
+	records Records
+	firstID uint64 // the id of offset 0
+	size    uint64 // offsets are less than this
+
+	todo     []sharding.Run // not read yet
+	ready    []item         // read ahead; those from taken on are not handed out
+	taken    int
+	text     []byte
+	suspects []uint64
+	held     []uint64 // a bit for each offset that the program has and has not answered
+	holds    int      // bits in held
+	alone    bool     // it holds one suspect, and gets nothing else
+	left     uint64   // records without an answer
+
+	hasWorked bool    // the program has done a record, of this task or another
+	crashes   int     // records in a row that have crashed it
+	unproven  []crash // not recorded yet, since the program may be at fault
+	dirty     bool    // there is something to flush
+	err       error   // the task cannot go on
+}
+
+// NewQueue returns a queue of the pending offsets, which are sorted. Their ids begin at firstID. hasWorked
+// says that the program has done records before.
+func NewQueue(records Records, pending []sharding.Run, firstID uint64, hasWorked bool) *Queue {
+	q := &Queue{records: records, todo: slices.Clone(pending), firstID: firstID, hasWorked: hasWorked}
+	for _, run := range pending {
+		q.left += run.Count
+		q.size = run.End()
+	}
+	q.held = make([]uint64, (q.size+63)/64)
+	return q
+}
+
+// NextID returns the first id that the queue does not use.
+func (q *Queue) NextID() uint64 { return q.firstID + q.size }
+
+// IsComplete reports whether every record is done or has failed.
+func (q *Queue) IsComplete() bool { return q.left == 0 }
+
+// HasWorked reports whether the program has ever done a record.
+func (q *Queue) HasWorked() bool { return q.hasWorked }
+
+// Err returns why records cannot be read.
+func (q *Queue) Err() error { return q.err }
+
+// TakeBack takes back the records of a process that has ended. If it held one suspect and blame is set, that
+// record fails with the cause. If the program appears to fail for every record, it is broken: the last
+// records on which it did are not marked as failed, and the task should end.
+func (q *Queue) TakeBack(cause string, blame bool) (broken bool) {
+	var held []uint64
+	for word, bits := range q.held {
+		for bit := uint64(0); bits != 0; bit, bits = bit+1, bits>>1 {
+			if bits&1 != 0 {
+				held = append(held, uint64(word)*64+bit)
+			}
+		}
+	}
+	blame = blame && q.alone
+	clear(q.held)
+	q.holds, q.alone = 0, false
+	if !blame {
+		q.suspects = append(held, q.suspects...)
+		return false
+	}
+	q.unproven = append(q.unproven, crash{held[0], cause})
+	if q.crashes++; q.crashes >= brokenLaterAfter || q.crashes >= brokenAfter && !q.hasWorked {
+		return true
+	}
+	if q.left--; q.hasWorked {
+		q.recordCrashes()
+	}
+	q.flush()
+	return false
+}
+
+func (q *Queue) recordCrashes() {
+	for _, c := range q.unproven {
+		q.records.Fail(c.offset, c.cause)
+		q.dirty = true
+	}
+	q.unproven = nil
+}
+
+func (q *Queue) flush() {
+	if q.left == 0 {
+		q.recordCrashes()
+	}
+	if q.dirty {
+		q.dirty = false
+		_ = q.records.Flush() // the rows are reported all the same
+	}
+}
+
+// take hands out up to n records. They and their text are valid until the next call of take or readAhead.
+func (q *Queue) take(n uint64) []item {
+	if q.alone || q.err != nil {
+		return nil
+	}
+	for len(q.suspects) > 0 {
+		// They come before what was read ahead, and are removed from it at once.
+		count, size := len(q.ready), len(q.text)
+		offset := q.suspects[0]
+		q.suspects = q.suspects[1:]
+		if q.read(offset); q.err != nil {
+			return nil
+		}
+		if one := q.ready[count:]; len(one) > 0 {
+			q.ready, q.text, q.alone = q.ready[:count], q.text[:size], true
+			return q.hold(one)
+		}
+	}
+	q.readAhead(n)
+	items := q.ready[q.taken:]
+	items = items[:min(n, uint64(len(items)))]
+	q.taken += len(items)
+	return q.hold(items)
+}
+
+func (q *Queue) hold(items []item) []item {
+	for i := range items {
+		q.held[items[i].offset/64] |= 1 << (items[i].offset % 64)
+	}
+	q.holds += len(items)
+	return items
+}
+
+// readAhead reads records until n are ready.
+func (q *Queue) readAhead(n uint64) {
+	if uint64(len(q.ready)-q.taken) >= n || len(q.todo) == 0 {
+		return
+	}
+	q.dropTaken()
+	for uint64(len(q.ready)) < n && len(q.todo) > 0 && len(q.text) < maxBatchBytes && q.err == nil {
+		run := &q.todo[0]
+		q.read(run.First)
+		if run.First, run.Count = run.First+1, run.Count-1; run.Count == 0 {
+			q.todo = q.todo[1:]
+		}
+	}
+}
+
+func (q *Queue) dropTaken() {
+	if q.taken == 0 {
+		return
+	}
+	shift := q.ready[q.taken-1].end
+	q.text = q.text[:copy(q.text, q.text[shift:])]
+	q.ready, q.taken = q.ready[:copy(q.ready, q.ready[q.taken:])], 0
+	for i := range q.ready {
+		it := &q.ready[i]
+		it.start, it.record, it.end = it.start-shift, it.record-shift, it.end-shift
+	}
+}
+
+// read appends a record to ready, unless it cannot be read.
+func (q *Queue) read(offset uint64) {
+	text := append(strconv.AppendUint(append(q.text, ",["...), q.firstID+offset, 10), ',')
+	record := len(text)
+	text, err := q.records.AppendRecord(text, offset)
+	if err == nil {
+		text = append(text, ']')
+		q.ready = append(q.ready, item{offset, len(q.text), record, len(text)})
+		q.text = text
+	} else if _, ok := errors.AsType[*RecordError](err); ok {
+		q.records.Fail(offset, err.Error())
+		q.left--
+		q.dirty = true
+	} else {
+		q.err = err
+	}
+}
+
+// appendItems appends the line that hands out items.
+func (q *Queue) appendItems(dst []byte, items []item) []byte {
+	dst = append(dst, `{"items":[`...)
+	dst = append(dst, q.text[items[0].start+1:items[len(items)-1].end]...)
+	return append(dst, "]}\n"...)
+}
+
+// accept records an answer.
+func (q *Queue) accept(a *answer) error {
+	offset := a.id - q.firstID
+	if offset >= q.size || q.held[offset/64]&(1<<(offset%64)) == 0 {
+		return errNotHeld(a.id)
+	}
+	q.held[offset/64] &^= 1 << (offset % 64)
+	q.holds--
+	q.left--
+	q.alone, q.dirty, q.crashes = false, true, 0
+	if a.failure != nil {
+		q.records.Fail(offset, a.message())
+	} else {
+		q.records.Done(offset, a.row)
+		q.hasWorked = true
+	}
+	if q.unproven != nil {
+		q.recordCrashes()
+	}
+	return nil
+}
+
+func errNotHeld(id uint64) error {
+	return fmt.Errorf(`the program does not hold a record with the id %d: answer each once, with its id from "items"`, id)
+}

@@ -1,0 +1,164 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package warm
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/volley-batch/volley/internal/text"
+)
+
+// answer is what a program says about one record.
+type answer struct {
+	id  uint64
+	row []byte // a JSON object; nil: none
+	// failure is the JSON value that says why the record failed; nil: it is done.
+	failure []byte
+}
+
+// parseRow reads an object or null. A row whose "error" is an object, or a string that is not empty, says
+// that its record failed.
+func (a *answer) parseRow(s *scanner) bool {
+	if s.peek() != '{' {
+		return s.skipWord("null") || s.fail("a row, which is an object or null,")
+	}
+	row, e, ok := s.row()
+	if a.row = row; len(e) > 0 && (e[0] == '{' || e[0] == '"' && len(e) > 2) {
+		a.failure = e
+	}
+	return ok
+}
+
+// message returns the failure as text: a string as it is, and an object by its "type" and "message".
+func (a *answer) message() string {
+	var s string
+	if json.Unmarshal(a.failure, &s) == nil {
+		return cmp.Or(s, "failed")
+	}
+	var e struct{ Type, Message string }
+	switch {
+	case json.Unmarshal(a.failure, &e) != nil || e.Type == "" && e.Message == "":
+		return string(a.failure)
+	case e.Type == "" || e.Message == "":
+		return e.Type + e.Message
+	}
+	return e.Type + ": " + e.Message
+}
+
+// request is a line of the protocol. It points into the line, and reuses its memory from line to line.
+type request struct {
+	answers []answer
+	next    uint64 // how many records the program asks for; 0: it does not ask
+	scan    scanner
+}
+
+// parse reads a line. ours is false if its first key is neither "done" nor "next".
+func (r *request) parse(line []byte) (ours bool, err error) {
+	s := &r.scan
+	s.reset(line)
+	r.answers, r.next = r.answers[:0], 0
+	if !s.skip('{') {
+		return false, nil
+	}
+	for {
+		key, ok := s.key()
+		switch {
+		case ok && string(key) == "done":
+			ok = r.parseAnswers()
+		case ok && string(key) == "next":
+			const want = `the number of records for "next", 1 or more,`
+			if s.peek() == '0' {
+				ok = s.fail(want)
+			} else {
+				r.next, ok = s.wholeNumber(want)
+			}
+		case !ours:
+			return false, nil
+		case ok:
+			return true, fmt.Errorf(`unknown key %q beside "done" and "next"`, text.Clip(string(key), 60))
+		}
+		ours = true
+		if !ok || !s.skip(',') {
+			_ = ok && (s.skip('}') || s.fail("',' or '}'")) && s.end()
+			return true, s.err()
+		}
+	}
+}
+
+func (r *request) parseAnswers() bool {
+	s := &r.scan
+	if !s.skip('[') {
+		return s.fail(`a list for "done", like [[id, row], …],`)
+	}
+	if s.skip(']') {
+		return true
+	}
+	for r.parseAnswer() {
+		if !s.skip(',') {
+			return s.skip(']') || s.fail("',' or ']'")
+		}
+	}
+	return false
+}
+
+func (r *request) parseAnswer() bool {
+	s := &r.scan
+	if !s.skip('[') {
+		return s.fail("[id, row] or [id, null, error]")
+	}
+	var a answer
+	var ok bool
+	if a.id, ok = s.wholeNumber("the id of a record"); !ok {
+		return false
+	}
+	if !s.skip(',') {
+		return s.fail("',' and a row")
+	}
+	if !a.parseRow(s) {
+		return false
+	}
+	if s.skip(',') {
+		failure, ok := s.value(0)
+		if !ok {
+			return false
+		}
+		if string(failure) != "null" {
+			a.failure = failure
+		}
+	}
+	r.answers = append(r.answers, a)
+	return s.skip(']') || s.fail("']'")
+}
+
+// checkOtherLine says what is wrong with a line that nobody has accepted. It returns nil for one that only
+// reports results or metrics: the program does not wait for an answer to that.
+func checkOtherLine(line []byte) error {
+	var s scanner
+	s.reset(line)
+	if !s.skip('{') {
+		s.fail("a JSON object")
+		return s.err()
+	}
+	if s.skip('}') {
+		return errors.New(`an empty object; want "next" or "done"`)
+	}
+	for more := true; more; more = s.skip(',') {
+		key, ok := s.key()
+		if ok {
+			_, ok = s.value(0)
+		}
+		switch name := string(key); {
+		case !ok:
+			return s.err()
+		case name == "done" || name == "next":
+			return fmt.Errorf(`%q shares its line only with "done" or "next"`, name)
+		case name != "metrics" && name != "result":
+			return fmt.Errorf(`unknown key %q; want "next" or "done"`, text.Clip(name, 60))
+		}
+	}
+	_ = (s.skip('}') || s.fail("',' or '}'")) && s.end()
+	return s.err()
+}

@@ -1,0 +1,290 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package warm
+
+import (
+	"encoding/json"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"time"
+)
+
+// maxAsks limits how often a program may ask ahead.
+const maxAsks = 1 << 16
+
+var endLine = []byte(`{"end":true}` + "\n")
+
+// ask is a "next" that is not answered yet.
+type ask struct {
+	conn *Conn
+	n    uint64
+}
+
+// Status is what a process has done so far.
+type Status struct {
+	// Ended: the queue is complete, or has an error.
+	Ended bool
+	// Wrong is the first wrong line of the program. It gets no more records, and must be stopped.
+	Wrong error
+	// HasAsked and HasAnswered say whether it ever did.
+	HasAsked, HasAnswered bool
+	// Holds is how many records it has not answered.
+	Holds int
+	// Since is when the worker began to wait for it: for an answer, or else for it to ask.
+	Since time.Time
+}
+
+// Session is the worker's side of the protocol with one process. It is safe for concurrent use.
+type Session struct {
+	changed chan struct{}
+
+	mu                    sync.Mutex
+	wake                  sync.Cond // for the goroutine that feeds a program on its standard input
+	queue                 *Queue    // nil: between tasks
+	asks                  []ask
+	unsent                []*Conn // with lines that dispatch has to send
+	wrong                 error
+	halted, ended         bool
+	hasAsked, hasAnswered bool
+	since                 time.Time
+	progressed            bool   // since is out of date
+	lineID                uint64 // of the last record on the program's standard input
+}
+
+// NewSession returns the session of a process that is about to start.
+func NewSession() *Session {
+	s := &Session{changed: make(chan struct{}, 1)}
+	s.wake.L = &s.mu
+	return s
+}
+
+// Changed gets a value when Status may have changed in a way that needs action.
+func (s *Session) Changed() <-chan struct{} { return s.changed }
+
+// Begin hands out the records of q, at once if the program has asked.
+func (s *Session) Begin(q *Queue) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.queue, s.progressed = q, true
+	s.dispatch()
+}
+
+// Finish gives the queue back to the caller, with its rows flushed.
+func (s *Session) Finish() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.queue.flush()
+	s.queue = nil
+}
+
+// Status may block while a record is fetched.
+func (s *Session) Status() Status {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	st := Status{Wrong: s.wrong, HasAsked: s.hasAsked, HasAnswered: s.hasAnswered, Since: s.since}
+	if q := s.queue; q != nil {
+		st.Ended, st.Holds = q.IsComplete() || q.err != nil, q.holds
+	}
+	return st
+}
+
+// Halt stops handing out records, to a process that is being stopped. Its answers still count.
+func (s *Session) Halt() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.halted = true
+}
+
+// End tells the program that no more records will come.
+func (s *Session) End() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.ended = true
+	s.dispatch()
+}
+
+// Accept returns the connection to use in place of one that the program has opened.
+func (s *Session) Accept(conn net.Conn) *Conn { return newConn(s, conn) }
+
+// serve applies a request. Its rows are flushed, and it is answered, by the next dispatch.
+func (s *Session) serve(c *Conn, r *request) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i := range r.answers {
+		if err := s.accept(&r.answers[i]); err != nil {
+			s.rejectLocked(c, err)
+			return
+		}
+	}
+	switch {
+	case r.next == 0:
+	case len(s.asks) == maxAsks:
+		s.rejectLocked(c, fmt.Errorf(`"next" was sent %d times without waiting for "items"`, maxAsks))
+	default:
+		if !s.hasAsked {
+			s.hasAsked = true
+			s.notify() // the timeout for records begins
+		}
+		s.asks = append(s.asks, ask{c, r.next})
+	}
+}
+
+// accept is called under mu.
+func (s *Session) accept(a *answer) error {
+	if s.queue == nil {
+		return errNotHeld(a.id)
+	}
+	err := s.queue.accept(a)
+	if err == nil {
+		s.hasAsked, s.hasAnswered, s.progressed = true, true, true
+	}
+	return err
+}
+
+// reject notes a wrong line, and tells the program on c, which may be nil.
+func (s *Session) reject(c *Conn, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.rejectLocked(c, err)
+}
+
+func (s *Session) rejectLocked(c *Conn, err error) {
+	if c != nil {
+		if line, err := json.Marshal(map[string]string{"error": err.Error()}); err == nil {
+			_, _ = c.Write(append(line, '\n')) // the program may be gone
+		}
+	}
+	if s.wrong == nil {
+		s.wrong = err
+	}
+	s.notify()
+}
+
+func (s *Session) notify() {
+	select {
+	case s.changed <- struct{}{}:
+	default:
+	}
+}
+
+// catchUp is called when all lines that have arrived on a connection are served. So the lines of a program
+// that asks ahead share their system calls.
+func (s *Session) catchUp() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.dispatch()
+}
+
+// forget drops the asks of a connection that is closed.
+func (s *Session) forget(c *Conn) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.asks = slices.DeleteFunc(s.asks, func(a ask) bool { return a.conn == c })
+	s.dispatch()
+}
+
+// mayHandOut is called under mu.
+func (s *Session) mayHandOut() bool { return s.queue != nil && !s.halted && !s.ended && s.wrong == nil }
+
+// take hands out up to n records. Called under mu.
+func (s *Session) take(n uint64) []item {
+	// While the program holds records, only an answer shows that it is alive.
+	waits := s.queue.holds > 0
+	items := s.queue.take(n)
+	s.progressed = s.progressed || !waits && len(items) > 0
+	return items
+}
+
+// dispatch flushes the rows, and then answers as many asks as it can. Called under mu.
+func (s *Session) dispatch() {
+	q := s.queue
+	if q != nil {
+		q.flush()
+	}
+	answered := s.answerAsks()
+	for _, c := range s.unsent {
+		_, _ = c.Write(c.batch) // the end of the process is noticed elsewhere
+		c.batch = c.batch[:0]
+	}
+	s.unsent = s.unsent[:0]
+	if answered > 0 && s.mayHandOut() {
+		q.readAhead(answered) // while the program works
+	}
+	s.noteProgress()
+	s.wake.Signal()
+}
+
+// noteProgress is called under mu after the queue has changed.
+func (s *Session) noteProgress() {
+	if s.progressed {
+		s.since, s.progressed = time.Now(), false
+	}
+	if q := s.queue; q != nil && (q.IsComplete() || q.err != nil) {
+		s.notify()
+	}
+}
+
+// answerAsks adds the answers to the batches of their connections. It returns for how many records the last
+// answered ask was.
+func (s *Session) answerAsks() (last uint64) {
+	answered := 0
+	for _, a := range s.asks {
+		c := a.conn
+		was := len(c.batch)
+		if s.ended {
+			c.batch = append(c.batch, endLine...)
+		} else if s.mayHandOut() && was < maxBatchBytes && !c.isBehind() {
+			if items := s.take(a.n); len(items) > 0 {
+				c.batch, last = s.queue.appendItems(c.batch, items), a.n
+			}
+		}
+		if len(c.batch) == was {
+			break
+		}
+		if answered++; was == 0 {
+			s.unsent = append(s.unsent, c)
+		}
+	}
+	s.asks = slices.Delete(s.asks, 0, answered)
+	return last
+}
+
+// awaitRecord blocks until the program holds no record and there is one for it, and appends that as a line. ok
+// is false after End.
+func (s *Session) awaitRecord(dst []byte) (_ []byte, ok bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for ; !s.ended; s.wake.Wait() {
+		if !s.mayHandOut() || s.queue.holds > 0 {
+			continue
+		}
+		q := s.queue
+		items := s.take(1)
+		s.noteProgress()
+		if len(items) == 1 {
+			s.lineID = q.firstID + items[0].offset
+			return append(append(dst, q.text[items[0].record:items[0].end-1]...), '\n'), true
+		}
+	}
+	return dst, false
+}
+
+// noteReading records that the program has begun to read its standard input.
+func (s *Session) noteReading() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.hasAsked, s.since = true, time.Now()
+	s.notify()
+}
+
+// serveRow takes a row for the record of the last awaitRecord.
+func (s *Session) serveRow(a *answer) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if a.id = s.lineID; s.wrong == nil && s.accept(a) != nil {
+		s.rejectLocked(nil, errExtraLine)
+	}
+	s.dispatch()
+}

@@ -1,0 +1,332 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package warm
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/volley-batch/volley/sharding"
+)
+
+// fakeRecords are {"n":offset}, and note what becomes of them.
+type fakeRecords struct {
+	padding    string
+	unreadable map[uint64]error
+	unflushed  []string
+	flushed    []string
+}
+
+func (f *fakeRecords) AppendRecord(dst []byte, offset uint64) ([]byte, error) {
+	return fmt.Appendf(dst, `{"n":%d%s}`, offset, f.padding), f.unreadable[offset]
+}
+
+func (f *fakeRecords) Done(offset uint64, row []byte) {
+	f.unflushed = append(f.unflushed, fmt.Sprintf("%d %.30s", offset, row))
+}
+
+func (f *fakeRecords) Fail(offset uint64, message string) {
+	f.unflushed = append(f.unflushed, fmt.Sprintf("%d failed: %s", offset, message))
+}
+
+func (f *fakeRecords) Flush() error {
+	f.flushed, f.unflushed = append(f.flushed, f.unflushed...), nil
+	return nil
+}
+
+// program is the other end of a connection.
+type program struct {
+	t       testing.TB
+	session *Session
+	conn    net.Conn
+	lines   *bufio.Reader
+}
+
+func connect(t testing.TB, s *Session) *program {
+	t.Helper()
+	fds, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var ends [2]net.Conn
+	for i, fd := range fds {
+		f := os.NewFile(uintptr(fd), "")
+		if ends[i], err = net.FileConn(f); err != nil {
+			t.Fatal(err)
+		}
+		f.Close()
+	}
+	c, served := s.Accept(ends[0]), make(chan struct{})
+	go func() {
+		defer close(served)
+		defer c.Close()
+		lines := bufio.NewScanner(c)
+		for lines.Buffer(nil, MaxLine); lines.Scan(); {
+			_ = c.Serve(lines.Bytes()) || c.Reject(lines.Bytes())
+		}
+	}()
+	t.Cleanup(func() {
+		ends[1].Close()
+		<-served
+	})
+	return &program{t, s, ends[1], bufio.NewReader(ends[1])}
+}
+
+// begin gives a queue to a new process.
+func begin(t *testing.T, q *Queue) *program {
+	t.Helper()
+	s := NewSession()
+	s.Begin(q)
+	return connect(t, s)
+}
+
+func (p *program) say(line string) {
+	p.t.Helper()
+	if _, err := io.WriteString(p.conn, line+"\n"); err != nil {
+		p.t.Fatal(err)
+	}
+}
+
+func (p *program) read() string {
+	p.t.Helper()
+	line, err := p.lines.ReadString('\n')
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	return strings.TrimSpace(line)
+}
+
+func (p *program) want(line string) {
+	p.t.Helper()
+	if got := p.read(); got != line {
+		p.t.Fatalf("the worker says %s, want %s", got, line)
+	}
+}
+
+// finish waits until the queue has ended.
+func (p *program) finish() {
+	for !p.session.Status().Ended {
+		<-p.session.Changed()
+	}
+	p.session.Finish()
+}
+
+func wantFlushed(t *testing.T, s *Session, f *fakeRecords, want ...string) {
+	t.Helper()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if diff := cmp.Diff(want, f.flushed); diff != "" {
+		t.Errorf("flushed (-want +got):\n%s", diff)
+	}
+}
+
+func TestProgramServesTwoTasks(t *testing.T) {
+	t.Parallel()
+	f := &fakeRecords{unreadable: map[uint64]error{6: &RecordError{errors.New("it has vanished")}}}
+	q := NewQueue(f, []sharding.Run{{First: 0, Count: 2}, {First: 4, Count: 4}}, 10, false)
+	p := begin(t, q)
+	p.say(`{"next": 3}`)
+	p.want(`{"items":[[10,{"n":0}],[11,{"n":1}],[14,{"n":4}]]}`)
+	p.say(`{"next": 1, "done": [[14, {"loss": NaN, "s": "NaN"}], [10, null]]}`)
+	p.want(`{"items":[[15,{"n":5}]]}`)
+	wantFlushed(t, p.session, f, "6 failed: it has vanished", `4 {"loss": null, "s": "NaN"}`, "0 ")
+
+	other := connect(t, p.session)
+	other.say(`{"next": 9}` + "\n" + `{"next": 1}`)
+	other.want(`{"items":[[17,{"n":7}]]}`)
+	other.say(`{"done": [[11, null, {"type": "KeyError", "message": "x", "trace": "…"}], [15, {"error": "bad"}], [17, {"error": ""}, null]]}`)
+	p.finish()
+	if diff := cmp.Diff([]string{"1 failed: KeyError: x", "5 failed: bad", `7 {"error": ""}`}, f.flushed[3:]); diff != "" {
+		t.Errorf("flushed (-want +got):\n%s", diff)
+	}
+
+	p.session.Begin(NewQueue(&fakeRecords{}, []sharding.Run{{Count: 1}}, q.NextID(), true))
+	other.want(`{"items":[[18,{"n":0}]]}`)
+	other.say(`{"done": [[18, {}]], "next": 1}`)
+	p.finish()
+	p.session.End()
+	other.want(`{"end":true}`)
+}
+
+// Both sides write more than the socket holds before they read.
+func TestLongLinesInBothDirections(t *testing.T) {
+	t.Parallel()
+	padding := `,"text":"` + strings.Repeat("x", 600<<10) + `"`
+	f := &fakeRecords{padding: padding}
+	p := begin(t, NewQueue(f, []sharding.Run{{Count: 4}}, 0, false))
+	p.say(`{"next": 2}` + "\n" + `{"next": 2}`)
+	for id := 0; id < 4; id += 2 {
+		p.want(fmt.Sprintf(`{"items":[[%d,{"n":%[1]d%[3]s}],[%[2]d,{"n":%[2]d%[3]s}]]}`, id, id+1, padding))
+		p.say(fmt.Sprintf(`{"done": [[%d, {"a":1%[3]s}], [%[2]d, {"a":2%[3]s}]]}`, id, id+1, padding))
+	}
+	if p.finish(); len(f.flushed) != 4 {
+		t.Errorf("flushed: %q", f.flushed)
+	}
+}
+
+func TestWrongLines(t *testing.T) {
+	t.Parallel()
+	for line, want := range map[string]string{
+		`{"next": 0}`:                      `want the number of records for "next", 1 or more, at byte 10`,
+		`{"next": "5"}`:                    `want the number of records`,
+		`{"next": 1.5}`:                    `want the number of records`,
+		`{"next": 1} {"next": 1}`:          `want the end of the line at byte 13`,
+		`{"Next": 1}`:                      `unknown key "Next"; want "next" or "done"`,
+		`{"next": 1, "rows": []}`:          `unknown key "rows" beside`,
+		`{"metrics": {}, "next": 1}`:       `"next" shares its line only with`,
+		`{'next': 1}`:                      `want a key in double quotes at byte 2`,
+		`next`:                             `want a JSON object at byte 1`,
+		`{}`:                               `an empty object`,
+		`{"done": {"0": {}}}`:              `want a list for "done"`,
+		`{"done": [0, {}]}`:                `want [id, row] or [id, null, error] at byte 11`,
+		`{"done": [["0", {}]]}`:            `want the id of a record`,
+		`{"done": [[0, "cat"]]}`:           `want a row, which is an object or null, at byte 15`,
+		`{"done": [[0, {"a": True}]]}`:     `want a value of JSON at byte 21`,
+		`{"done": [[0, {"a": 1`:            `but the line ends after 21 bytes`,
+		"{\"done\": [[0, {\"\xe9\": 1}]]}": `want UTF-8 at byte 17`,
+		`{"done": [[1, {}]]}`:              `does not hold a record with the id 1`,
+		`{"done": [[0, {}], [0, {}]]}`:     `does not hold a record with the id 0`,
+	} {
+		t.Run(line, func(t *testing.T) {
+			p := begin(t, NewQueue(&fakeRecords{}, []sharding.Run{{Count: 2}}, 0, false))
+			p.say(`{"next": 1}`)
+			p.read()
+			p.say(line)
+			var got struct{ Error string }
+			if err := json.Unmarshal([]byte(p.read()), &got); err != nil || !strings.Contains(got.Error, want) {
+				t.Errorf("the error is %q, want one with %q (%v)", got.Error, want, err)
+			}
+			if p.session.Status().Wrong == nil {
+				t.Error("the program is not to be stopped")
+			}
+		})
+	}
+}
+
+// runCrashing serves a queue with processes that take batches of 4, and crash before they answer one with a bad
+// record. It returns the batches of each process.
+func runCrashing(t *testing.T, q *Queue, isBad func(id uint64) bool) (processes []string, broken bool) {
+	t.Helper()
+	for !q.IsComplete() && !broken {
+		var batches [][]uint64
+		for crashed := false; !crashed && !q.IsComplete(); {
+			var ids []uint64
+			for _, it := range q.take(4) {
+				ids, crashed = append(ids, it.offset), crashed || isBad(it.offset)
+			}
+			batches = append(batches, ids)
+			for i := 0; i < len(ids) && !crashed; i++ {
+				if err := q.accept(&answer{id: ids[i]}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			q.readAhead(4)
+			q.flush()
+		}
+		processes, broken = append(processes, fmt.Sprint(batches)), q.TakeBack("exit code 9", true)
+	}
+	return processes, broken
+}
+
+func TestBadRecordCostsTwoStarts(t *testing.T) {
+	t.Parallel()
+	f := &fakeRecords{}
+	processes, broken := runCrashing(t, NewQueue(f, []sharding.Run{{Count: 10}}, 0, false), func(id uint64) bool { return id == 6 })
+	if diff := cmp.Diff([]string{"[[0 1 2 3] [4 5 6 7]]", "[[4] [5] [6]]", "[[7] [8 9]]"}, processes); diff != "" || broken {
+		t.Errorf("broken: %v; batches (-want +got):\n%s", broken, diff)
+	}
+	if got, want := strings.Join(f.flushed, ","), "0 ,1 ,2 ,3 ,4 ,5 ,6 failed: exit code 9,7 ,8 ,9 "; got != want {
+		t.Errorf("flushed %q, want %q", got, want)
+	}
+}
+
+func TestBrokenProgram(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		records        uint64
+		hasWorked      bool
+		starts, failed int
+		broken         bool
+	}{
+		{records: 1000, starts: 4, broken: true},
+		{records: 2, starts: 3, failed: 2},
+		{records: 5, hasWorked: true, starts: 7, failed: 5},
+		{records: 1000, hasWorked: true, starts: 63, failed: 49, broken: true},
+	} {
+		f := &fakeRecords{}
+		processes, broken := runCrashing(t, NewQueue(f, []sharding.Run{{Count: tt.records}}, 0, tt.hasWorked), func(uint64) bool { return true })
+		if len(processes) != tt.starts || len(f.flushed) != tt.failed || broken != tt.broken {
+			t.Errorf("%+v: %d starts, %d failed, broken: %v", tt, len(processes), len(f.flushed), broken)
+		}
+	}
+}
+
+// FuzzRow: the scanner accepts what encoding/json does, and what it passes on is valid.
+func FuzzRow(f *testing.F) {
+	for _, seed := range []string{`{}`, `{"a": [1, -0.5e+3, "\u00e9\n", null, true, {"é": {}}]}`, `{"a": 01}`, `{"a": [NaN, -Infinity]}`, `{"a": "\x"}`, `{"a": 1,}`, `{"a": -}`} {
+		f.Add([]byte(seed))
+	}
+	f.Fuzz(func(t *testing.T, line []byte) {
+		var s scanner
+		if s.reset(line); s.peek() != '{' {
+			return
+		}
+		row, _, ok := s.row()
+		switch ok = ok && s.end(); {
+		case ok && !json.Valid(row):
+			t.Errorf("%q is passed on as %q", line, row)
+		case !ok && json.Valid(line) && s.want != "UTF-8" && s.want != "less nesting":
+			t.Errorf("%q is refused: %v", line, s.err())
+		}
+	})
+}
+
+// sameRecords cost next to nothing.
+type sameRecords []byte
+
+func (r sameRecords) AppendRecord(dst []byte, _ uint64) ([]byte, error) {
+	return append(dst, r...), nil
+}
+func (sameRecords) Done(uint64, []byte) {}
+func (sameRecords) Fail(uint64, string) {}
+func (sameRecords) Flush() error        { return nil }
+
+// BenchmarkBatch is the worker's time for a batch of 256 records, without system calls.
+func BenchmarkBatch(b *testing.B) {
+	const n = 256
+	done := []byte(`{"done": [`)
+	for i := range n {
+		done = fmt.Appendf(done, `[%d, {"label": "cat", "score": 0.93}], `, 1_000_000+i)
+	}
+	done = append(bytes.TrimSuffix(done, []byte(", ")), `], "next": 256}`...)
+	all := []sharding.Run{{Count: n}}
+	q := NewQueue(sameRecords(`{"text":"`+strings.Repeat("x", 100)+`"}`), all, 1_000_000, false)
+	var r request
+	var batch []byte
+	b.ReportAllocs()
+	for b.Loop() {
+		all[0] = sharding.Run{Count: n}
+		q.todo = all
+		batch = q.appendItems(batch[:0], q.take(n))
+		if _, err := r.parse(done); err != nil {
+			b.Fatal(err)
+		}
+		for i := range r.answers {
+			if err := q.accept(&r.answers[i]); err != nil {
+				b.Fatal(err)
+			}
+		}
+	}
+	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*n), "ns/record")
+}
