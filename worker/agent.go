@@ -404,13 +404,17 @@ func (a *Agent) detachTasks() {
 	a.mu.Lock()
 	a.sched.stopping = true
 	for _, s := range a.sched.slots {
-		if s.lease != nil && !s.task.Supervised {
+		if s.lease != nil && (!s.task.Supervised || s.lease.isWarm()) { // a warm program needs its connection
 			a.sched.preemptSlot(s, "worker is leaving")
 		}
 		s.returnWaitingRank("worker is leaving") // a rank that waits for the start has no process to adopt
 	}
 	a.mu.Unlock()
-	_ = a.mu.await(context.Background(), func() bool { return a.sched.busyUnsupervised() == 0 }) // SIGKILL follows the grace
+	_ = a.mu.await(context.Background(), func() bool { return a.sched.busyUnsupervised() == 0 && !a.sched.hasBusyProgram() }) // SIGKILL follows the grace
+	a.mu.Lock()
+	awaitPrograms := a.sched.programs.dismissAll()
+	a.mu.Unlock()
+	awaitPrograms()
 	a.reports.flush()
 	a.procs.Supervisor.Detach()
 }

@@ -21,7 +21,9 @@ type (
 // taskRunner runs the tasks of one slot: an executor.Slot or a customRunner.
 type taskRunner interface {
 	Run(t *Task, r *Result)
-	// Idle is called when no task follows the last one.
+	// Warm returns the warm program that the last task has left; nil: none.
+	Warm() *executor.WarmProgram
+	// Idle is called when no task follows the last one. It ends a warm program.
 	Idle()
 	Close()
 }
@@ -42,6 +44,8 @@ func (c customRunner) Run(t *Task, r *Result) {
 	}
 	c.Execute(t, r)
 }
+
+func (c customRunner) Warm() *executor.WarmProgram { return nil }
 
 func (c customRunner) Idle()  {}
 func (c customRunner) Close() {}

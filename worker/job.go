@@ -15,6 +15,7 @@ import (
 type job struct {
 	*executor.Job
 	limited bool // its tasks start with permits
+	warm    bool // its command is a warm program
 	metric  bool // its reports have the metric column
 
 	// Guarded by the state lock.
@@ -29,6 +30,7 @@ func newJob(m *volleyv1.WorkerJob) *job {
 	return &job{
 		Job:     executor.NewJob(m),
 		limited: len(spec.GetLimits()) > 0 && spec.GetMultiNode() == nil, // ranks start together
+		warm:    spec.GetSpace().GetMap().GetServe(),
 		metric:  spec.GetMetric().GetName() != "",
 	}
 }

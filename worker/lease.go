@@ -169,6 +169,9 @@ func (l *lease) doneRecordsOf(t *Task) []sharding.Run {
 	return l.doneRecords.Offsets(sharding.Run{First: t.Index, Count: t.Count})
 }
 
+// isWarm reports whether its tasks run on warm programs.
+func (l *lease) isWarm() bool { return l.job != nil && l.job.warm }
+
 // lacksPermit reports whether the lease has to wait for a permit before it can start a task.
 func (l *lease) lacksPermit() bool {
 	return l.job.limited && (l.permitQueue == nil || len(l.permitQueue.granted) == 0 && l.permitQueue.denied == nil)

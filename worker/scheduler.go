@@ -58,7 +58,8 @@ type scheduler struct {
 	jobs           map[uint64]*job
 	free           resources
 	slots          []*slot
-	idle           []*slot
+	idle           []*slot // the last is used first
+	programs       idlePrograms
 	busy           int                  // number of slots that run a task
 	supervisorAcks []supervisor.ExitAck // exits that the supervisor may forget after the next report
 	afterSpooled   []func()             // to call when the next report is in the spool
@@ -115,6 +116,7 @@ func (sc *scheduler) awaitPrepared(ctx context.Context, t *Task) error {
 func (sc *scheduler) forgetJob(number uint64) {
 	if j := sc.jobs[number]; j != nil {
 		delete(sc.jobs, number)
+		sc.programs.dismissJob(number)
 		if sc.procs != nil {
 			sc.procs.Forget(j.Job, j.prep)
 		}
@@ -261,11 +263,11 @@ func (sc *scheduler) startTasks() {
 	for sc.core.Unstarted() > 0 && sc.free.cpu > 0 && !sc.stopping && sc.diskShortage == nil && !sc.replacingSupervisor {
 		var s *slot
 		if n := len(sc.idle); n > 0 {
-			s = sc.idle[n-1]
+			s, sc.idle = sc.idle[n-1], sc.idle[:n-1]
 			if !sc.pickTask(s) {
+				sc.idle = append(sc.idle, s)
 				return
 			}
-			sc.idle = sc.idle[:n-1]
 			s.wake <- struct{}{} // buffered; the slot is waiting or about to
 			continue
 		}
@@ -280,14 +282,39 @@ func (sc *scheduler) startTasks() {
 	}
 }
 
-// pickTask assigns the next task to the idle slot s. It returns false if none may start.
+// pickTask assigns the next task to s, which has none and is not in sc.idle. It returns false if none may
+// start. A task for which another slot has a warm program goes there instead.
+func (sc *scheduler) pickTask(s *slot) bool {
+	for {
+		l := sc.pickLease()
+		if l == nil {
+			return false
+		}
+		i := sc.programs.find(l, s, sc.devs)
+		if i < 0 {
+			sc.assignTask(s, l, nil)
+			if len(sc.programs) > 0 {
+				sc.programs.displace(s, sc.free)
+			}
+			return true
+		}
+		p := sc.programs.take(i)
+		if sc.assignTask(p.slot, l, p.WarmProgram); p.slot == s {
+			return true
+		}
+		sc.idle = slices.DeleteFunc(sc.idle, func(other *slot) bool { return other == p.slot })
+		p.slot.wake <- struct{}{}
+	}
+}
+
+// pickLease returns the lease whose task starts next; nil: none may start.
 //
 // Leases are served by priority, then age. A lease whose task does not fit reserves its share of the free
 // capacity, so smaller tasks behind it can use the rest but cannot starve it. Blocking everything behind
 // it instead would leave the CPUs idle while a task waits for a GPU.
-func (sc *scheduler) pickTask(s *slot) bool {
+func (sc *scheduler) pickLease() *lease {
 	if sc.stopping || sc.diskShortage != nil || sc.replacingSupervisor {
-		return false
+		return nil
 	}
 	free := sc.free
 	for _, ready := range sc.core.Ready() {
@@ -302,7 +329,7 @@ func (sc *scheduler) pickTask(s *slot) bool {
 				continue // it reserves nothing while it waits for a permit
 			}
 			if free.reserve(n); free.cpu == 0 {
-				return false // every task needs some CPU
+				return nil // every task needs some CPU
 			}
 			continue
 		}
@@ -310,16 +337,15 @@ func (sc *scheduler) pickTask(s *slot) bool {
 			continue // a revoked task still runs on its devices
 		}
 		if !sc.gate.mayStart() {
-			return false
+			return nil
 		}
 		if waits {
 			sc.permits.request(l, free, sc.cfg.MaxSlots-sc.busy)
 			continue
 		}
-		sc.assignTask(s, l)
-		return true
+		return l
 	}
-	return false
+	return nil
 }
 
 // devicesHaveRoom reports whether the next task of the lease fits on its devices.
@@ -338,8 +364,9 @@ func (sc *scheduler) devicesHaveRoom(l *lease) bool {
 	return sc.devs.HasRoom(l.devices)
 }
 
-// assignTask gives the slot the smallest unstarted index of l, or several for a fused process.
-func (sc *scheduler) assignTask(s *slot, l *lease) {
+// assignTask gives the slot the smallest unstarted index of l, or several for a fused process. warm is the
+// slot's program that will serve it; nil: none.
+func (sc *scheduler) assignTask(s *slot, l *lease, warm *executor.WarmProgram) {
 	s.task.Reset()
 	if l.job.limited {
 		sc.permits.assign(s, l)
@@ -361,15 +388,17 @@ func (sc *scheduler) assignTask(s *slot, l *lease) {
 		t.Prepared.ClaimObjects(t)
 		sc.expectObjects(l.job)
 	}
-	sc.reserveDevices(l, t)
+	sc.reserveDevices(l, t, warm)
 }
 
 // reserveDevices reserves the devices of t, after devicesHaveRoom.
-func (sc *scheduler) reserveDevices(l *lease, t *Task) {
+func (sc *scheduler) reserveDevices(l *lease, t *Task, warm *executor.WarmProgram) {
 	t.Devices = devices.Assignment{}
 	switch {
 	case !l.devices.IsEmpty():
 		t.Devices = l.devicesOf(t.Index)
+	case warm != nil && !warm.Devices().IsEmpty():
+		t.Devices = warm.Devices()
 	case l.need.gpu > 0 && sc.devs.Count() > 0:
 		t.Devices = sc.devs.ChooseUnused(int(l.need.gpu / devices.Whole))
 	default:
@@ -379,8 +408,8 @@ func (sc *scheduler) reserveDevices(l *lease, t *Task) {
 }
 
 // finishTask records how the slot's task ended and assigns the next one. It returns false
-// if there is none: the slot is idle then.
-func (sc *scheduler) finishTask(s *slot, r *Result) bool {
+// if there is none: the slot is idle then. warm is the program that the task has left; nil: none.
+func (sc *scheduler) finishTask(s *slot, r *Result, warm *executor.WarmProgram) bool {
 	sc.mu.Lock()
 	l, t := s.lease, &s.task
 	s.lease = nil
@@ -402,11 +431,17 @@ func (sc *scheduler) finishTask(s *slot, r *Result) bool {
 	}
 	sc.multiNode.end(l)
 	s.recordedSeq = max(s.recordedSeq, r.Seq)
+	if warm != nil {
+		sc.programs.add(warm, s)
+	}
 	more := sc.pickTask(s)
 	if !more {
-		if sc.closing {
+		switch {
+		case sc.closing:
 			close(s.wake)
-		} else {
+		case warm != nil:
+			sc.idle = slices.Insert(sc.idle, 0, s) // other jobs take the other slots first
+		default:
 			sc.idle = append(sc.idle, s)
 		}
 		sc.mu.notify()
@@ -507,7 +542,8 @@ func (sc *scheduler) adopt() error {
 		j := sc.jobs[x.Job]
 		// An exit is not reported if it already was and only the Ack was lost, or if it is of one part of
 		// a bisected task and another part follows.
-		if j == nil || x.Exit != nil && (sc.core.Holds(x.Lease, x.TaskIndex) || next != nil && next.SameTask(x)) {
+		// A warm program has lost its connection with the earlier agent.
+		if j == nil || j.warm || x.Exit != nil && (sc.core.Holds(x.Lease, x.TaskIndex) || next != nil && next.SameTask(x)) {
 			sc.supervisorAcks = sc.procs.Discard(x, sc.supervisorAcks)
 			continue
 		}
@@ -672,6 +708,11 @@ func (sc *scheduler) hasBacklog() bool {
 
 // hasRoomFor reports whether the node could start a task of l now.
 func (sc *scheduler) hasRoomFor(l *lease) bool { return sc.free.fits(l.need) && l.HasFreeSlot() }
+
+// hasBusyProgram reports whether a warm program has a task.
+func (sc *scheduler) hasBusyProgram() bool {
+	return slices.ContainsFunc(sc.slots, func(s *slot) bool { return s.lease != nil && s.lease.isWarm() })
+}
 
 // busyUnsupervised returns how many tasks run as children of this process.
 func (sc *scheduler) busyUnsupervised() int {

@@ -50,14 +50,28 @@ func (s *slot) loop() {
 		if r.StartedAt.IsZero() {
 			r.StartedAt = time.Now().Add(-r.Duration)
 		}
-		if s.sched.finishTask(s, &r) {
-			continue
-		}
-		runner.Idle()
-		if _, ok := <-s.wake; !ok {
+		if !s.sched.finishTask(s, &r, runner.Warm()) && !s.awaitTask(runner) {
 			return
 		}
 	}
+}
+
+// awaitTask blocks until the slot has a task, and returns false if it is to end instead. A warm program stays
+// for a while.
+func (s *slot) awaitTask(runner taskRunner) bool {
+	if w := runner.Warm(); w != nil {
+		timer := time.NewTimer(warmIdle)
+		defer timer.Stop()
+		select {
+		case _, ok := <-s.wake:
+			return ok
+		case <-w.Dismissed():
+		case <-timer.C:
+		}
+	}
+	runner.Idle()
+	_, ok := <-s.wake
+	return ok
 }
 
 // newRunner returns what runs the slot's tasks. If the first task is adopted or rescued, it waits for its

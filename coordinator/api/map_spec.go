@@ -39,6 +39,8 @@ func checkMap(spec *volleyv1.JobSpec) error {
 		return invalid("map.onError %d is not known", m.GetOnError())
 	case m.GetServeLines() && !m.GetServe():
 		return invalid("map.serve_lines needs map.serve")
+	case m.GetServe() && (len(spec.GetLimits()) > 0 || spec.GetCheckpoint() != nil):
+		return invalid("map.serve excludes limits and checkpoint: they are for one task, and a warm program works for many")
 	case len(d.GetEarlierRows()) > 0:
 		return invalid("map.data.earlier_rows is set by the coordinator: leave it empty, and submit with reuse")
 	case d.GetRecords() == 0 || d.GetRecords() > sharding.MaxRecords:

@@ -129,6 +129,10 @@ func (c *specChecker) checkServe() {
 	if e := c.root.entry("checkpoint"); e != nil {
 		c.errorf(e.key, "checkpoint", "remove it: each finished record is kept anyway", "checkpoint cannot be used with map.serve: it belongs to one task, and a warm program works for many")
 	}
+	if e := c.root.entry("limits"); e != nil && len(c.spec.GetLimits()) > 0 {
+		c.errorf(e.key, "limits", `limit each request instead: set VOLLEY_UPSTREAM_<NAME> in env, or write {"acquire": {"limit": "NAME"}} to VOLLEY_SOCKET`,
+			"limits cannot be used with map.serve: a permit is for one task, and a task of a warm program has many records")
+	}
 	if e := c.root.get("map").get("shard").entry("target"); e != nil {
 		c.errorf(e.key, "map.shard.target", "remove `shard`, or write `shard: {rows: 256}`", "map.shard.target cannot be used with map.serve: it sets how long a process runs, and a warm program runs until the job ends")
 	}

@@ -9,6 +9,9 @@
 // builds command line and environment, starts the process, and fills in a [Result]. Tasks that an earlier
 // agent left under the supervisor come back as [Adopted].
 //
+// The process of a map with `serve` is a [WarmProgram]. It stays in its slot after a task, until the slot gets a
+// task that it cannot serve, becomes idle or is closed.
+//
 // The package reaches the agent only through the callbacks in [Agent] and [MultiNode]. These take the
 // agent's lock, so a method that calls them must not be called under it; methods that may be called under
 // it say so. The agent's lock is taken before that of a Task.

@@ -28,7 +28,8 @@ type Job struct {
 	// IsShort: the job's last process ended before it could be sampled, so the supervisor need not send pids.
 	IsShort atomic.Bool
 
-	isArray bool
+	isArray     bool
+	warmHistory warmHistory
 	// The values of the job's secrets are kept in memory only. They are not in the spec on disk; the
 	// coordinator sends them to the next agent again.
 	secretsKnown chan struct{}     // closed when secrets is set

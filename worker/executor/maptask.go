@@ -92,9 +92,7 @@ func (m *mapTask) run(r *Result) {
 		m.runProcesses(nil, r)
 		return
 	}
-	if len(m.tracker.Pending()) > 0 {
-		m.slot.runWarm(m.task, m.tracker, r)
-	}
+	newWarmTask(m).run(r)
 	if r.succeeded() {
 		m.judgeRecords(r)
 	}

@@ -268,7 +268,7 @@ func (p *Prepared) planRecords(spec *volleyv1.JobSpec) {
 		return
 	}
 	shard := spec.GetSpace().GetMap().GetShard()
-	p.writeRecords = shard.GetBy() != nil
+	p.writeRecords = shard.GetBy() != nil && !spec.GetSpace().GetMap().GetServe()
 	p.recordsName = p.records.fileName()
 	// A template that names a parameter or the index needs one process per record.
 	p.fusable = shard.GetTargetMs() > 0 && spec.GetCheckpoint() == nil // a checkpoint directory belongs to one task

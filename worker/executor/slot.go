@@ -65,6 +65,9 @@ type Slot struct {
 	reader   recordReader    // nil: it is not a map
 	matching *dataset.Reader // see matchingReader
 
+	warm       *WarmProgram // nil: none runs
+	nextWarmID uint64       // the first id of the records of the next task of a warm program
+
 	// Of the current process.
 	current execution
 	spec    runner.Spec
@@ -91,6 +94,9 @@ func (s *Slot) Number() int { return s.number }
 
 // Run runs the task and stores in r, which must be zero, how it ended.
 func (s *Slot) Run(t *Task, r *Result) {
+	if s.warm != nil || len(t.Displaced) > 0 {
+		s.makeRoom(t)
+	}
 	s.workdir.Busy()
 	if err := s.prepareForJob(t); err != nil {
 		r.SetNotStarted(err)
@@ -107,8 +113,9 @@ func (s *Slot) Run(t *Task, r *Result) {
 	}
 }
 
-// Idle is called when no task follows the last one.
+// Idle is called when no task follows the last one. It ends a warm program.
 func (s *Slot) Idle() {
+	s.endWarm()
 	s.workdir.Idle()
 	if s.local != nil {
 		s.local.sandbox.clean()
@@ -117,6 +124,7 @@ func (s *Slot) Idle() {
 
 // Close releases the slot.
 func (s *Slot) Close() {
+	s.endWarm()
 	s.closeReader()
 	s.workdir.Close()
 	if s.local != nil {
@@ -127,6 +135,50 @@ func (s *Slot) Close() {
 	}
 	if s.sock != nil {
 		s.sock.Close(s.isSupervised() && s.p.Supervisor.IsDetached())
+	}
+}
+
+// Warm returns the warm program that the slot's last task has left; nil: none.
+func (s *Slot) Warm() *WarmProgram { return s.warm }
+
+// endWarm ends the slot's warm program, if it has one, and blocks until that is gone.
+func (s *Slot) endWarm() {
+	w := s.warm
+	if w == nil {
+		return
+	}
+	w.end()
+	s.cleanUpWarm(w, new(selfreport.Report))
+	if err := s.out.ExtendLast(); err != nil {
+		s.p.log.Error("cannot record the last output of a warm program", "job", w.exec.task.JobID, "error", err)
+	}
+}
+
+// cleanUpWarm reads the last lines of a process that has ended or could not start, adds its results to report,
+// and removes what it needed.
+func (s *Slot) cleanUpWarm(w *WarmProgram, report *selfreport.Report) {
+	if w.pipes != nil {
+		w.pipes.Close()
+	}
+	s.sock.End(report)
+	s.sock.SetSession(nil)
+	s.limitURLs.close()
+	w.exec.stragglers = w.exit.Stragglers || w.waitErr != nil
+	s.leaveDir(&w.exec)
+	s.warm = nil
+	close(w.gone)
+}
+
+// makeRoom ends the warm programs that are in the way of t.
+func (s *Slot) makeRoom(t *Task) {
+	if s.warm != nil && !s.warm.Serves(t.Prepared, t.Devices) {
+		s.endWarm()
+	}
+	for _, w := range t.Displaced {
+		select {
+		case <-w.Gone():
+		case <-t.Stopped():
+		}
 	}
 }
 
@@ -439,7 +491,7 @@ func (s *Slot) hiddenFiles(c *execution) (list []string) {
 		return nil
 	}
 	for path := range s.externalFiles(c) {
-		if path = sandbox.PathToShow(path, s.p.cfg.DataDir); path != "" {
+		if path = sandbox.PathToShow(path, s.p.cfg.DataDir); path != "" && (len(list) == 0 || path != list[len(list)-1]) {
 			list = append(list, path)
 		}
 	}

@@ -57,6 +57,8 @@ type Task struct {
 	PermitMissed bool
 	// Objects keeps the local files of its records; nil: they are not objects in S3. The agent closes it.
 	Objects *fetch.Claim
+	// Displaced are warm programs that have its resources, and are ending. It starts when they are gone.
+	Displaced []*WarmProgram
 	// Starts is notified by MarkStarted; it may be nil.
 	Starts *StartSignal
 
@@ -85,7 +87,7 @@ func (t *Task) Reset() {
 	t.started.Store(false)
 	t.pid.Store(0)
 	t.saver.Store(nil)
-	t.PermitDenied, t.PermitMissed = nil, false
+	t.PermitDenied, t.PermitMissed, t.Displaced = nil, false, nil
 	t.mu.Lock()
 	t.stopped, t.killed, t.reason, t.onStop, t.onKill, t.stopC = false, false, "", nil, nil, nil
 	t.remoteShells, t.shellsCut = 0, ""

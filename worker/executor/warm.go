@@ -3,13 +3,364 @@
 package executor
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"time"
 
-	"github.com/volley-batch/volley/worker/records"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+	"github.com/volley-batch/volley/worker/selfreport"
+	"github.com/volley-batch/volley/worker/supervisor"
+	"github.com/volley-batch/volley/worker/warm"
 )
 
-// runWarm has the slot's warm program answer the pending records of t. It sets a failure in r only if
-// the task fails whole.
-func (s *Slot) runWarm(_ *Task, _ *records.Tracker, r *Result) {
-	r.SetNotStarted(errors.New("this worker cannot run warm programs"))
+// askTimeout is how long a warm program may take to ask for records, which includes loading its model, unless
+// the job's timeout is longer.
+const askTimeout = 10 * time.Minute
+
+// A program that buffers its output would never answer its first record on standard output. So its input is
+// closed after flushProbes[0]. If the row then comes within flushTime, and again in a second process after
+// flushProbes[1], it buffers. Otherwise it is only slow.
+var flushProbes = [...]time.Duration{2 * time.Second, 6 * time.Second}
+
+const flushTime = time.Second
+
+// Hints for programs that do not follow the protocol.
+const (
+	socketHint = `with "serve: true" the program connects to the unix socket VOLLEY_SOCKET, writes the line {"next": 16}, ` +
+		`reads {"items": [[id, record], …]} and answers {"done": [[id, row], …], "next": 16}`
+	linesHint = `with "serve: lines" the program reads a record as a line of JSON from its standard input, ` +
+		`prints its row as one line of JSON, and flushes its output`
+	flushHint = "the program prints its rows only when its input ends; flush after each row: " +
+		"fflush() in awk, mawk -W interactive, jq --unbuffered, python -u, sed -u"
+)
+
+// warmHistory is what the processes of a warm program have shown on this worker.
+type warmHistory struct {
+	hasWorked atomic.Bool  // one has done a record
+	flushes   atomic.Bool  // one has printed a row while its input was open, or is slow
+	lateRows  atomic.Int32 // how many flushProbes have found a row waiting
+}
+
+// warmTask runs one task of a map with `serve` on the warm program of its slot. It starts that if there is none,
+// and again after each crash.
+type warmTask struct {
+	*mapTask
+	queue   *warm.Queue
+	history *warmHistory
+	lines   bool // the program uses standard input and output
+	report  selfreport.Report
+}
+
+// processEnd is why a process ended during a task.
+type processEnd struct {
+	Result
+	status warm.Status
+}
+
+// describe is the error of a record on which the process ended. line is the last of its standard error.
+func (e *processEnd) describe(line string) string {
+	switch {
+	case e.Outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED:
+		return strings.TrimSuffix("exit code 0 without an answer: "+line, ": ")
+	case e.status.Wrong != nil || e.Outcome == volleyv1.Outcome_OUTCOME_TIMED_OUT || e.Outcome == volleyv1.Outcome_OUTCOME_GPU_OUT_OF_MEMORY:
+		return e.Reason
+	}
+	return describeFailure(&e.Result, line)
+}
+
+func newWarmTask(m *mapTask) *warmTask {
+	s, history := m.slot, &m.task.job.warmHistory
+	done, _ := m.tracker.Counts()
+	hasWorked := history.hasWorked.Load() || done > 0 || len(m.spec.GetData().GetEarlierRows()) > 0
+	source := &warmRecords{Tracker: m.tracker, reader: m.reader, files: s.prep.data.files, objects: m.task.Objects, stopped: m.task.Stopped()}
+	queue := warm.NewQueue(source, m.tracker.Pending(), s.nextWarmID, hasWorked)
+	s.nextWarmID = queue.NextID()
+	return &warmTask{mapTask: m, queue: queue, history: history, lines: m.spec.GetServeLines()}
+}
+
+// run fills in r only if the task fails as a whole. What became of single records is in the tracker.
+func (x *warmTask) run(r *Result) {
+	s, t := x.slot, x.task
+	began := time.Now()
+	if s.warm != nil && s.out.Continue(t.outputRef()) != nil {
+		s.endWarm() // the next process waits until the output can begin
+	}
+	s.out.KeepOpen()
+	x.serve(r)
+	if s.warm != nil {
+		s.sock.TakeReport(&x.report)
+	}
+	if x.queue.HasWorked() {
+		x.history.hasWorked.Store(true)
+	}
+	if s.out.StopKeepingOpen(); r.Lost && s.out.IsOpen() {
+		s.closeOutput(&execution{task: t, index: t.Index}, r, true)
+	}
+	s.endKeptOutput(t, r)
+	r.StartedAt, r.Duration = began, time.Since(began)
+	if r.Outcome != volleyv1.Outcome_OUTCOME_DEVICE_FAILED {
+		var usage Result
+		usage.Duration = r.Duration
+		endDevices(s.p.cfg.Devices, t, t.Index, &usage)
+		r.gpu = usage.gpu
+	}
+	r.setSelfReport(&x.report, t)
+}
+
+// serve returns when all records are answered, or r says why not.
+func (x *warmTask) serve(r *Result) {
+	s, t := x.slot, x.task
+	for !x.queue.IsComplete() {
+		isNew := s.warm == nil
+		if isNew {
+			if err := x.start(); err != nil {
+				if r.Lost = errors.Is(err, supervisor.ErrLeaving); !r.Lost {
+					r.SetNotStarted(err)
+				}
+				return
+			}
+		}
+		t.MarkStarted()
+		end := x.attend(s.warm)
+		if err := x.queue.Err(); err != nil {
+			s.endWarm() // it may hold records
+			r.Outcome, r.Reason = volleyv1.Outcome_OUTCOME_FAILED, err.Error()
+			if t.IsStopped() {
+				r.Outcome = volleyv1.Outcome_OUTCOME_KILLED
+			}
+			return
+		}
+		if end == nil {
+			return
+		}
+		r.Seq = max(r.Seq, end.Seq)
+		if x.queue.IsComplete() && end.status.Wrong == nil {
+			return
+		}
+		if x.giveUp(end, isNew) {
+			end.Seq = r.Seq
+			*r = end.Result
+			return
+		}
+	}
+}
+
+// start starts the program in the slot.
+func (x *warmTask) start() (err error) {
+	s, t := x.slot, x.task
+	if s.sock == nil {
+		return errors.New("this worker has no socket for its tasks")
+	}
+	w := newWarmProgram(t)
+	w.exec = execution{task: t, index: t.Index, count: t.Count, socket: s.sock.Path, needsPID: true}
+	c := &w.exec
+	defer func() {
+		if err != nil {
+			s.cleanUpWarm(w, &x.report)
+		}
+	}()
+	s.sock.Begin(false)
+	s.setSocketTask(t)
+	if err := s.enterDir(c); err != nil {
+		return err
+	}
+	if s.prep.data.files && !s.prep.FetchesObjects() {
+		c.runs = []sharding.Run{{Count: x.spec.GetData().GetRecords()}} // its sandbox must show those of later tasks too
+	}
+	if err := s.buildCommand(c); err != nil {
+		return err
+	}
+	s.spec.Timeout = 0 // it is for each record
+	if !x.lines {
+		s.sock.SetSession(w.session)
+	} else if err := x.usePipes(w); err != nil {
+		return err
+	}
+	if err := s.prepareLaunch(c); err != nil {
+		return err
+	}
+	if w.proc, err = s.launcher.start(); err != nil {
+		return err
+	}
+	c.task = &Task{JobID: t.JobID, Lease: t.Lease} // t is reused; these name the files of the process
+	w.pid.Store(int64(w.proc.pid()))
+	s.p.wg.Go(w.wait)
+	s.warm = w
+	return nil
+}
+
+// usePipes changes the command so that records come on its standard input.
+func (x *warmTask) usePipes(w *WarmProgram) (err error) {
+	spec := &x.slot.spec
+	if w.pipes, err = warm.OpenPipes(w.session, filepath.Dir(x.slot.sock.Path)); err != nil {
+		return err
+	}
+	args, variable := w.pipes.Command(spec.Path, spec.Args[1:])
+	spec.Path, spec.Args, spec.Env = warm.Shell, args, append(spec.Env[:len(spec.Env):len(spec.Env)], variable)
+	return nil
+}
+
+// attend gives the records to w until the queue has ended, and returns nil, or until the process has ended.
+func (x *warmTask) attend(w *WarmProgram) *processEnd {
+	s, t := x.slot, x.task
+	beginDevices(s.p.cfg.Devices, t, t.Index, int(w.pid.Load()))
+	t.setOnStop(w.proc.stop, w.proc.kill)
+	defer t.setOnStop(nil, nil)
+	w.session.Begin(x.queue)
+	var (
+		timedOut time.Duration
+		probedAt time.Time
+		stopping bool
+		stopped  = t.Stopped()
+		timer    = time.NewTimer(time.Hour)
+	)
+	defer timer.Stop()
+	for {
+		st := w.session.Status()
+		if x.lines && st.HasAnswered && probedAt.IsZero() {
+			x.history.flushes.Store(true)
+		}
+		limit, probe := x.patience(st, !probedAt.IsZero())
+		switch left := limit - time.Since(st.Since); {
+		case stopping:
+		case st.Wrong != nil || t.IsStopped():
+			stopping = true
+			w.session.Halt()
+			w.proc.stop("it does not follow the protocol") // a stopped task has given its reason first
+		case st.Ended && probedAt.IsZero():
+			w.session.Finish()
+			return nil
+		case st.Ended:
+			stopping = true
+			w.end()
+		case left > 0:
+			// Without records it may get some at any time, and then has the job's timeout.
+			timer.Reset(min(left, cmp.Or(s.prep.timeout, left)))
+		case probe:
+			probedAt = time.Now()
+			w.session.End()
+			continue
+		default:
+			stopping, timedOut = true, limit
+			w.session.Halt()
+			w.proc.stop("timeout")
+		}
+		select {
+		case <-w.session.Changed():
+		case <-timer.C:
+		case <-stopped:
+			stopped = nil
+		case <-w.hasPID:
+			beginDevices(s.p.cfg.Devices, t, t.Index, int(w.pid.Load()))
+		case <-w.exited:
+			return x.collectEnd(w, timedOut, probedAt)
+		}
+	}
+}
+
+// patience returns how long the program may stay as it is. With probe, its input is closed after that time.
+func (x *warmTask) patience(st warm.Status, probed bool) (limit time.Duration, probe bool) {
+	timeout := x.slot.prep.timeout
+	switch {
+	case st.Holds == 0 || !st.HasAsked:
+		return max(timeout, askTimeout), false
+	case !x.lines:
+		return cmp.Or(timeout, forever), false
+	}
+	timeout = cmp.Or(timeout, askTimeout) // a filter may print nothing for a record
+	if n := int(x.history.lateRows.Load()); !probed && !st.HasAnswered && !x.history.flushes.Load() {
+		if wait := flushProbes[min(n, len(flushProbes)-1)]; wait < timeout {
+			return wait, true
+		}
+	}
+	return timeout, false
+}
+
+// forever is a time that no program takes.
+const forever = 100 * 365 * 24 * time.Hour
+
+// collectEnd takes the last answers of a process that has ended, and says how it ended. timedOut is the limit
+// that it has exceeded; 0: none.
+func (x *warmTask) collectEnd(w *WarmProgram, timedOut time.Duration, probedAt time.Time) *processEnd {
+	s, t := x.slot, x.task
+	w.session.Halt()
+	s.cleanUpWarm(w, &x.report)
+	end := &processEnd{status: w.session.Status()}
+	w.session.Finish()
+	end.setExit(&w.exit.Result)
+	end.Seq, end.Lost = w.exit.seq, w.exit.lost || w.waitErr != nil
+	switch {
+	case end.Lost || t.IsStopped():
+		end.Outcome = volleyv1.Outcome_OUTCOME_KILLED
+		return end
+	case end.status.Wrong != nil:
+		end.Outcome, end.Reason = volleyv1.Outcome_OUTCOME_FAILED, "wrong line from the program: "+end.status.Wrong.Error()
+		return end
+	case timedOut > 0 && end.status.Holds > 0 && end.status.HasAsked:
+		end.Outcome, end.Reason = volleyv1.Outcome_OUTCOME_TIMED_OUT, fmt.Sprintf("no answer within the timeout of %v", timedOut)
+		return end
+	case timedOut > 0:
+		end.Outcome, end.Reason = volleyv1.Outcome_OUTCOME_TIMED_OUT, fmt.Sprintf("the program has not asked for records in %v", timedOut)
+		return end
+	case !probedAt.IsZero() && end.status.HasAnswered && end.status.Since.Sub(probedAt) < flushTime:
+		x.history.lateRows.Add(1)
+	case !probedAt.IsZero() && end.status.HasAnswered:
+		x.history.flushes.Store(true)
+	}
+	s.p.detectGPUOutOfMemory(t, t.outputRef(), &end.Result)
+	if end.Outcome == volleyv1.Outcome_OUTCOME_FAILED || end.Outcome == volleyv1.Outcome_OUTCOME_GPU_OUT_OF_MEMORY {
+		endDevices(s.p.cfg.Devices, t, t.Index, &end.Result)
+	}
+	return end
+}
+
+// giveUp takes the records back from a process that has ended, and reports whether the task ends with it. Then
+// end is the task's result. isNew says that the process was started for this task.
+func (x *warmTask) giveUp(end *processEnd, isNew bool) bool {
+	st := &end.status
+	if end.Lost || end.Outcome == volleyv1.Outcome_OUTCOME_KILLED || end.Outcome == volleyv1.Outcome_OUTCOME_NOT_STARTED ||
+		end.Outcome == volleyv1.Outcome_OUTCOME_DEVICE_FAILED {
+		return true
+	}
+	clean := end.Outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED
+	line := x.lastErrorLine()
+	// The reason of a task is shown with its exit code, and retry rules match its beginning.
+	reason := func(what string) string {
+		if end.Reason != "" && !clean {
+			return end.Reason + "; " + what
+		}
+		return strings.TrimSuffix(what+": "+line, ": ")
+	}
+	hint := socketHint
+	if x.lines {
+		hint = linesHint
+	}
+	switch {
+	case int(x.history.lateRows.Load()) >= len(flushProbes) && !x.history.flushes.Load():
+		end.Reason = flushHint
+	case st.Wrong != nil && st.Holds == 0, end.Outcome == volleyv1.Outcome_OUTCOME_TIMED_OUT && (st.Holds == 0 || !st.HasAsked):
+		end.Reason += "; " + hint
+	case isNew && !st.HasAnswered && (st.Holds == 0 || !st.HasAsked):
+		if end.Reason = reason("the program ended before it took a record"); clean {
+			end.Reason += "; " + hint
+		}
+	default:
+		// One that exits in order after some records has not failed on the next.
+		if broken := x.queue.TakeBack(end.describe(line), !clean || !st.HasAnswered); !broken {
+			return false
+		}
+		end.Reason = reason("the program fails for every record")
+		if clean || st.Wrong != nil {
+			end.Reason += "; " + hint
+		}
+	}
+	if clean {
+		end.Outcome = volleyv1.Outcome_OUTCOME_FAILED
+	}
+	return true
 }

@@ -30,6 +30,10 @@ type Slot struct {
 	spare *liveAttempt
 	// keepOpen: see KeepOpen.
 	keepOpen bool
+	// last is the attempt that ended last, and lastStart where its output begins. Only if hasLast.
+	last      Ref
+	lastStart [2]int64
+	hasLast   bool
 }
 
 // liveAttempt is a running execution. Fields but done and ended are written before
@@ -76,6 +80,39 @@ func (s *Slot) StopKeepingOpen() { s.keepOpen = false }
 
 // IsOpen reports whether an attempt has begun and not ended.
 func (s *Slot) IsOpen() bool { return s.running != nil }
+
+// Continue begins an attempt for a process that has written the output of the last one, and goes on. It gets
+// all that was written since that ended.
+func (s *Slot) Continue(ref Ref) error {
+	if s.running != nil || !s.hasLast {
+		return fmt.Errorf("output: continue with %s: no attempt has just ended in this slot", ref)
+	}
+	return s.markRunning(ref)
+}
+
+// ExtendLast adds what was written since the last attempt ended to that. It does nothing while one runs.
+func (s *Slot) ExtendLast() error {
+	if s.running != nil || !s.hasLast || !s.hasGrown() {
+		return nil
+	}
+	s.size = s.lastStart
+	if err := s.markRunning(s.last); err != nil {
+		s.rotate = true
+		return err
+	}
+	_, err := s.End(false)
+	return err
+}
+
+func (s *Slot) hasGrown() bool {
+	for i, fd := range s.files {
+		var stat syscall.Stat_t
+		if syscall.Fstat(fd, &stat) == nil && stat.Size > s.size[i] {
+			return true
+		}
+	}
+	return false
+}
 
 // markRunning registers the attempt as the one that runs in this slot.
 func (s *Slot) markRunning(ref Ref) error {
@@ -144,7 +181,7 @@ func (s *Slot) leaveSegment() error {
 		_ = syscall.Close(fd) // write errors were reported by the writes
 	}
 	id := s.seg
-	s.seg = 0
+	s.seg, s.hasLast = 0, false
 	seg := s.store.segments[id]
 	seg.current = false
 	if seg.entries > 0 {
@@ -179,6 +216,7 @@ func (s *Slot) End(stragglers bool) (Info, error) {
 		size = a.start
 	}
 	s.rotate = stragglers
+	s.last, s.lastStart, s.hasLast = a.ref, a.start, !stragglers
 	s.size = size
 	e.off = [2]uint32{uint32(a.start[0]), uint32(a.start[1])}
 	e.length = [2]uint32{

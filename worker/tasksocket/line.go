@@ -18,9 +18,10 @@ const maxLine = 1 << 20
 
 var errLongLine = fmt.Errorf("a line is longer than %d KiB and is left out; write large values to a separate file", maxLine>>10)
 
-// lineReader reads lines and skips those that are longer than maxLine.
+// lineReader reads lines and skips those that are longer than max.
 type lineReader struct {
 	r    *bufio.Reader
+	max  int
 	line []byte // buffer for a line that does not fit into r
 }
 
@@ -34,7 +35,7 @@ func (l *lineReader) next() ([]byte, error) {
 	long := false
 	for errors.Is(err, bufio.ErrBufferFull) {
 		part, err = l.r.ReadSlice('\n')
-		if long = long || len(l.line)+len(part) > maxLine; !long {
+		if long = long || len(l.line)+len(part) > l.max; !long {
 			l.line = append(l.line, part...)
 		}
 	}

@@ -23,6 +23,7 @@ import (
 	"github.com/volley-batch/volley/worker/limit"
 	"github.com/volley-batch/volley/worker/saver"
 	"github.com/volley-batch/volley/worker/selfreport"
+	"github.com/volley-batch/volley/worker/warm"
 )
 
 const (
@@ -79,6 +80,7 @@ type Socket struct {
 	saver     *saver.Saver    // of the current task; nil: it has no checkpoints
 	rows      Rows            // of the current task; nil: it is not of a map
 	rowsLate  bool            // the task was running before SetRows could be called
+	session   *warm.Session   // of the current process; nil: it is not a warm program
 	report    selfreport.Report
 	conns     map[net.Conn]struct{}
 	idle      *sync.Cond // signalled when a connection ends
@@ -131,6 +133,20 @@ func (s *Socket) SetRows(rows Rows) {
 	defer s.mu.Unlock()
 	s.rows, s.rowsLate = rows, false
 	s.idle.Broadcast()
+}
+
+// SetSession has session serve the records of the current process, a warm program; nil: that has ended.
+func (s *Socket) SetSession(session *warm.Session) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.session = session
+}
+
+// TakeReport is End for a warm program, which goes on to the next task.
+func (s *Socket) TakeReport(r *selfreport.Report) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	*r, s.report = s.report, selfreport.Report{}
 }
 
 // End closes the socket to the current task, whose processes have ended, and stores everything that it
@@ -217,6 +233,9 @@ func (s *Socket) acceptPending(fd int) {
 			_ = conn.Close() // no task, or too many connections
 			continue
 		}
+		if s.session != nil {
+			conn = s.session.Accept(conn)
+		}
 		s.conns[conn] = struct{}{}
 		s.loop.Go(func() { s.serve(conn) })
 	}
@@ -233,12 +252,20 @@ func (s *Socket) connLimit() int {
 // serve reads lines and answers invalid ones with an error. All valid lines count, even if the task hangs
 // up or does not read the answers.
 func (s *Socket) serve(conn net.Conn) {
-	in := lineReader{r: bufio.NewReaderSize(conn, 1024)}
+	in := lineReader{r: bufio.NewReaderSize(conn, 1024), max: maxLine}
+	program, isWarm := conn.(*warm.Conn)
+	if isWarm {
+		in = lineReader{r: bufio.NewReaderSize(conn, 128<<10), max: warm.MaxLine}
+	}
 	var permits *limit.LineServer
 	mute := false
 	reject := func(err error) { mute = mute || !writeError(conn, err) }
 	for {
 		line, err := in.next()
+		if isWarm && errors.Is(err, errLongLine) {
+			program.RejectLong()
+			continue
+		}
 		if errors.Is(err, errLongLine) {
 			s.mu.Lock()
 			s.report.Remark("VOLLEY_SOCKET: " + err.Error())
@@ -246,16 +273,22 @@ func (s *Socket) serve(conn net.Conn) {
 			reject(err)
 			continue
 		}
+		if isWarm && err != nil && !json.Valid(line) {
+			break // it was cut off by a crash, which is the cause to report
+		}
 		if line = bytes.TrimSpace(line); len(line) == 0 {
 			if err != nil {
 				break
 			}
 			continue
 		}
+		if isWarm && program.Serve(line) {
+			continue
+		}
 		if s.serveRemoteShell(conn, line) {
 			return
 		}
-		if row, ok := cutRow(line); ok {
+		if row, ok := cutRow(line); ok && !isWarm {
 			if err := s.addRow(conn, row); err != nil {
 				reject(err)
 			}
@@ -272,7 +305,7 @@ func (s *Socket) serve(conn net.Conn) {
 		if bytes.Contains(line, checkpointKey) && s.serveCheckpoint(conn, line) {
 			continue
 		}
-		if err := s.mergeLine(conn, line); err != nil {
+		if err := s.mergeLine(conn, line); err != nil && (!isWarm || !program.Reject(line)) {
 			reject(err)
 		}
 	}
