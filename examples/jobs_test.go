@@ -158,6 +158,7 @@ func TestJobFiles(t *testing.T) {
 	}{
 		{"digits/sweep.yaml", "train", "digits-sweep", 36, []string{"digits.csv.gz", "train"}},
 		{"images/label.yaml", "classify", "label-images", 30, []string{"classify", "model.json"}},
+		{"images/sizes.yaml", "", "image-sizes", 30, []string{"sizes.py"}},
 		{"images/corrupt.yaml", "classify", "label-corrupt", 3, []string{"classify", "model.json"}},
 		{"allreduce/allreduce.yaml", "allreduce", "allreduce", 4, []string{"allreduce"}},
 		{"crawler/crawl.yaml", "crawler", "crawl", 20, []string{"crawler"}},
@@ -201,26 +202,6 @@ func TestDigits(t *testing.T) {
 	accuracy, _ := o.results["val_accuracy"].(float64)
 	if !(loss > 0 && loss < 0.6) || !(accuracy > 0.85 && accuracy <= 1) {
 		t.Errorf("results %v", o.results)
-	}
-}
-
-func TestImages(t *testing.T) {
-	t.Parallel()
-	j := stage(t, "images/label.yaml", "classify")
-	files, err := filepath.Glob(filepath.Join(j.dir, j.Map.Over))
-	if err != nil || len(files) != 30 {
-		t.Fatalf("map over %q: %d files, %v", j.Map.Over, len(files), err)
-	}
-	labels := make(map[string]int)
-	for i, file := range files {
-		o := j.run(t, i, map[string]string{"path": file})
-		if o.code != 0 {
-			t.Fatalf("%s: exit code %d:\n%s", file, o.code, o.output)
-		}
-		labels[o.results["label"].(string)]++
-	}
-	if diff := cmp.Diff(map[string]int{"brick": 6, "grass": 4, "gravel": 8, "retina": 6, "stars": 6}, labels); diff != "" {
-		t.Errorf("labels (-want +got):\n%s", diff)
 	}
 }
 

@@ -1,4 +1,4 @@
-# The same over a folder in which one file is cut off in the middle. Two tasks
+# One process for each image, in a folder in which one file is cut off. Two tasks
 # succeed, one fails, and `volley run` exits 1:
 #
 #   volley run examples/images/corrupt.yaml

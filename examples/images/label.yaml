@@ -1,17 +1,18 @@
-# Label every image of a folder: 30 photographs, one task each.
+# Label every image of a folder, with a model that is loaded once for each slot.
 #
 #   make examples
 #   volley run examples/images/label.yaml
 name: label-images
 
-# {path} is the image of the task. `classify` and the model lie beside this
-# file and are snapshotted with the job; the images stay where they are.
-command: [./classify, -model, model.json, "{path}"]
+# `classify` and the model lie beside this file and are snapshotted with the
+# job; the images stay where they are. -load stands in for a large model.
+command: [./classify, -model, model.json, -serve, -load, 2s]
 
-map: {over: "images/*/*"}
+# serve: the program stays, and asks for images. skip: a corrupt file is named
+# and left out.
+map: {over: "images/*/*", serve: true, onError: skip}
 
 resources: {cpu: 1, memory: 128MiB}
-timeout: 1m
 
-# `volley show` puts the surest label first.
-metric: {name: score, goal: max}
+# For each image, not for the job.
+timeout: 1m

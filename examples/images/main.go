@@ -8,7 +8,10 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"net"
 	"os"
+	"path/filepath"
+	"time"
 )
 
 // resultsFile is where volley looks for what a task reports.
@@ -60,6 +63,11 @@ func run(args []string, stdout, stderr io.Writer) error {
 	flags.SetOutput(stderr)
 	modelFile := flags.String("model", "model.json", "model, read to classify, written by -train")
 	folder := flags.String("train", "", "fit a model to the images in `DIR`/<label>/")
+	warm := flags.Bool("serve", false, "label the images that volley gives, or those that JSON lines on standard input name")
+	load := flags.Duration("load", 0, "with -serve: take this long to load the model, as a large one does")
+	logFile := flags.String("log", "", "with -serve: append the path of each image to `FILE` before it is labelled")
+	count := flags.Int("generate", 0, "write `N` images into the folder that follows, made from those in train/ beside the model")
+	corrupt := flags.Int("corrupt", 0, "with -generate: cut `N` of the files off")
 	if err := flags.Parse(args); err != nil {
 		if errors.Is(err, flag.ErrHelp) {
 			return err
@@ -71,6 +79,14 @@ func run(args []string, stdout, stderr io.Writer) error {
 		return fmt.Errorf("%w: -train takes no image, got %q", errUsage, flags.Arg(0))
 	case *folder != "":
 		return runTrain(*folder, *modelFile, stdout)
+	case *warm && flags.NArg() > 0:
+		return fmt.Errorf("%w: -serve takes no image, got %q", errUsage, flags.Arg(0))
+	case *warm:
+		return runServe(*modelFile, *logFile, *load, stdout, stderr)
+	case *count > 0 && flags.NArg() != 1:
+		return fmt.Errorf("%w: -generate wants one folder, got %d arguments", errUsage, flags.NArg())
+	case *count > 0:
+		return generate(filepath.Join(filepath.Dir(*modelFile), "train"), flags.Arg(0), *count, *corrupt)
 	case flags.NArg() != 1:
 		return fmt.Errorf("%w: want one image, got %d arguments", errUsage, flags.NArg())
 	}
@@ -95,26 +111,49 @@ func runTrain(folder, modelFile string, stdout io.Writer) error {
 	return nil
 }
 
+func runServe(modelFile, logFile string, load time.Duration, stdout, stderr io.Writer) error {
+	m, err := readModel(modelFile)
+	if err != nil {
+		return err
+	}
+	time.Sleep(load)
+	fmt.Fprintln(stderr, "the model is loaded")
+	path := os.Getenv("VOLLEY_SOCKET")
+	if path == "" {
+		return serveLines(os.Stdin, stdout, m.label)
+	}
+	conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: path})
+	if err != nil {
+		return fmt.Errorf("connect to the worker: %w", err)
+	}
+	defer conn.Close()
+	if logFile == "" {
+		return serve(conn, m.label)
+	}
+	log, err := os.OpenFile(logFile, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
+	if err != nil {
+		return fmt.Errorf("-log: %w", err)
+	}
+	defer log.Close()
+	return serve(conn, func(image string) (results, error) {
+		fmt.Fprintln(log, image)
+		return m.label(image)
+	})
+}
+
 func runClassify(modelFile, image string, stdout io.Writer) error {
 	m, err := readModel(modelFile)
 	if err != nil {
 		return err
 	}
-	p, err := readPicture(image)
+	r, err := m.label(image)
 	if err != nil {
 		return err
-	}
-	d := describe(p.pixels)
-	label, score := m.classify(d.features())
-	r := results{
-		Label: label, Score: score,
-		Width: p.width, Height: p.height, Format: p.format,
-		EdgeDensity: d.edgeDensity, Brightness: d.brightness,
 	}
 	if err := writeJSON(resultsFile, r, ""); err != nil {
 		return err
 	}
-	fmt.Fprintf(stdout, "%s: %s (score %.2f)\n", image, label, score)
+	fmt.Fprintf(stdout, "%s: %s (score %.2f)\n", image, r.Label, r.Score)
 	return nil
 }
 

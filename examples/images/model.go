@@ -134,6 +134,21 @@ func (m *model) classify(v []float64) (label string, score float64) {
 	return label, 1 - first/second
 }
 
+// label reads an image and classifies it.
+func (m *model) label(image string) (results, error) {
+	p, err := readPicture(image)
+	if err != nil {
+		return results{}, err
+	}
+	d := describe(p.pixels)
+	label, score := m.classify(d.features())
+	return results{
+		Label: label, Score: score,
+		Width: p.width, Height: p.height, Format: p.format,
+		EdgeDensity: d.edgeDensity, Brightness: d.brightness,
+	}, nil
+}
+
 func readModel(name string) (*model, error) {
 	text, err := os.ReadFile(name)
 	if err != nil {

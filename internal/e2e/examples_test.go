@@ -183,7 +183,7 @@ func TestDigits(t *testing.T) {
 // TestImages labels all images; the folder of an image says what it shows.
 func TestImages(t *testing.T) {
 	t.Parallel()
-	e := newExample(t, "images", "classify")
+	e := newImagesExample(t, 0)
 	const file = "examples/images/label.yaml"
 	e.want(file, e.run(0, file), counts{State: "SUCCEEDED", Total: 30, Succeeded: 30})
 	rows := e.results("label-images")
@@ -199,6 +199,13 @@ func TestImages(t *testing.T) {
 	// The README of the example says 28.
 	if len(rows) != 30 || right != 28 {
 		t.Errorf("%d of %d labels are right, want 28 of 30", right, len(rows))
+	}
+
+	const sizes = "examples/images/sizes.yaml"
+	e.want(sizes, e.run(0, sizes), counts{State: "SUCCEEDED", Total: 30, Succeeded: 30})
+	first := e.results("image-sizes")[0]
+	if info, err := os.Stat(filepath.Join(e.dir, fmt.Sprint(first["file"]))); err != nil || first.number(t, "bytes") != float64(info.Size()) {
+		t.Errorf("the first row of %s is %v (%v)", sizes, first, err)
 	}
 
 	const broken = "examples/images/corrupt.yaml"

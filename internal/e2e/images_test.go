@@ -1,0 +1,209 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package e2e
+
+import (
+	"bytes"
+	"encoding/csv"
+	"flag"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/volley-batch/volley/internal/waittest"
+)
+
+var (
+	bulkImages = flag.Int("images", 50, "how many images TestBulkLabelling begins with; the README of the example has 5000")
+	modelLoad  = flag.Duration("model-load", 0, "how long its model takes to load; the example has 2s")
+)
+
+// newImagesExample returns the example with another time to load its model. The program notes each image in
+// the file "labelled".
+func newImagesExample(t *testing.T, load time.Duration) *example {
+	t.Helper()
+	e := newExample(t, "images", "classify")
+	bulkLabelling{e}.editJob("-load, 2s", fmt.Sprintf("-load, %v, -log=%s/labelled", load, e.dir))
+	for _, generated := range []string{"images/added", "images/many"} { // by a user of this working copy
+		if err := os.RemoveAll(filepath.Join(e.dir, generated)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return e
+}
+
+// bulkLabelling is the example over generated images.
+type bulkLabelling struct{ *example }
+
+func (b bulkLabelling) editJob(old, with string) {
+	b.t.Helper()
+	file := filepath.Join(b.dir, "label.yaml")
+	text, err := os.ReadFile(file)
+	if err != nil || !bytes.Contains(text, []byte(old)) {
+		b.t.Fatalf("%s lacks %q: %v", file, old, err)
+	}
+	if err := os.WriteFile(file, bytes.Replace(text, []byte(old), []byte(with), 1), 0o600); err != nil {
+		b.t.Fatal(err)
+	}
+}
+
+func (b bulkLabelling) command(program string, args ...string) *exec.Cmd {
+	cmd := exec.Command(program, args...)
+	cmd.Dir = b.dir
+	cmd.Env = append(os.Environ(), "XDG_CONFIG_HOME="+filepath.Join(b.dir, "config"), "VOLLEY_ADDR=", "VOLLEY_SOCKET=")
+	return cmd
+}
+
+func (b bulkLabelling) generate(n, corrupt int, dir string) {
+	b.t.Helper()
+	if out, err := b.command("./classify", "-generate", strconv.Itoa(n), "-corrupt", strconv.Itoa(corrupt), dir).CombinedOutput(); err != nil {
+		b.t.Fatalf("%v: %s", err, out)
+	}
+}
+
+// labelled returns the files that the program has begun to label since the last forget.
+func (b bulkLabelling) labelled() []string {
+	text, _ := os.ReadFile(filepath.Join(b.dir, "labelled")) // there is none at first
+	files := strings.Fields(string(text))
+	for i, path := range files {
+		files[i] = path[strings.LastIndex(path, "images/"):]
+	}
+	slices.Sort(files)
+	return files
+}
+
+func (b bulkLabelling) forget() { _ = os.Remove(filepath.Join(b.dir, "labelled")) }
+
+// table returns the files that have a label in the CSV of results.
+func (b bulkLabelling) table() (files []string) {
+	b.t.Helper()
+	rows, err := csv.NewReader(strings.NewReader(b.volley(0, "results", "label-images", "-o", "csv"))).ReadAll()
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	for i := 1; i < len(rows); i++ {
+		if label := slices.Index(rows[0], "label"); label < 0 || rows[i][label] == "" {
+			b.t.Fatalf("a row without a label: %q, %q", rows[0], rows[i])
+		}
+		files = append(files, rows[i][slices.Index(rows[0], "file")])
+	}
+	return files
+}
+
+// pureWork returns how long two processes take to load the model and label half of the files each.
+func (b bulkLabelling) pureWork(dir string, n int) time.Duration {
+	b.t.Helper()
+	var halves [2]bytes.Buffer
+	for i := range n {
+		fmt.Fprintf(&halves[i%2], `{"path": "%s/%05d.jpg"}`+"\n", dir, i)
+	}
+	began := time.Now()
+	var cmds []*exec.Cmd
+	for i := range halves {
+		cmd := b.command("./classify", "-serve", "-load", modelLoad.String())
+		cmd.Stdin = &halves[i]
+		if err := cmd.Start(); err != nil {
+			b.t.Fatal(err)
+		}
+		cmds = append(cmds, cmd)
+	}
+	for _, cmd := range cmds {
+		if err := cmd.Wait(); err != nil {
+			b.t.Fatal(err)
+		}
+	}
+	return time.Since(began)
+}
+
+// TestBulkLabelling follows the README of the example. At its size, and with the time beside that of the work:
+//
+//	go test ./internal/e2e -run BulkLabelling -v -images 5000 -model-load 2s -timing
+func TestBulkLabelling(t *testing.T) {
+	t.Parallel()
+	b := bulkLabelling{newImagesExample(t, *modelLoad)}
+	if err := os.RemoveAll(filepath.Join(b.dir, "images")); err != nil {
+		t.Fatal(err)
+	}
+	n, added := *bulkImages, *bulkImages*6/100
+	corrupt := fmt.Sprintf("images/many/%05d.jpg", n/2)
+	b.generate(n, 1, "images/many")
+
+	began := time.Now()
+	out, errs := b.both(0, "run", "label.yaml", "-j", "2")
+	took, pure := time.Since(began), b.pureWork("images/many", n)
+	t.Logf("%d images took %v, which is %.3f times the %v of the work alone", n, took, took.Seconds()/pure.Seconds(), pure)
+	if *timing && took > pure*115/100 {
+		t.Error("want at most 1.15 times")
+	}
+	if !strings.Contains(out+errs, corrupt) || !strings.Contains(out+errs, "not a readable image") {
+		t.Errorf("%s is not named with its error:\n%s%s", corrupt, out, errs)
+	}
+	if files := b.labelled(); len(files) != n || len(slices.Compact(files)) != n {
+		t.Errorf("%d images were read, want each of the %d once", len(files), n)
+	}
+
+	// New images in front run alone, with the one that failed.
+	b.forget()
+	b.generate(added, 0, "images/added")
+	b.volley(0, "run", "label.yaml", "-j", "2")
+	if files := b.labelled(); len(files) != added+1 || files[added] != corrupt {
+		t.Errorf("the second run read %q", files)
+	}
+	if files := b.table(); len(files) != n+added-1 || slices.Contains(files, corrupt) {
+		t.Errorf("%d rows, want %d, and none for %s", len(files), n+added-1, corrupt)
+	}
+}
+
+// TestBulkLabellingIsKilled kills volley in the middle of a task, and goes on.
+func TestBulkLabellingIsKilled(t *testing.T) {
+	t.Parallel()
+	b := bulkLabelling{newImagesExample(t, *modelLoad)}
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	files, err := fs.Glob(os.DirFS(b.dir), "images/*/*")
+	must(err)
+	// The program waits at a gate, until the image in the middle is a pipe on which it will hang.
+	const reported = 13
+	middle, started, gate := filepath.Join(b.dir, files[reported]), filepath.Join(b.dir, "started"), filepath.Join(b.dir, "gate")
+	b.editJob("[./classify,", fmt.Sprintf(`[sh, -c, 'echo > %s; until test -e %s; do sleep 0.01; done; exec "$@"', sh, ./classify,`, started, gate))
+	b.editJob("onError: skip}", "onError: skip, shard: {rows: 8}}")
+	run := b.command(volley, "run", "label.yaml", "-j", "1")
+	must(run.Start())
+	kill := sync.OnceFunc(func() { _, _ = run.Process.Kill(), run.Wait() })
+	defer kill()
+	waittest.File(t, started)
+	must(os.Rename(middle, filepath.Join(b.dir, "aside")))
+	must(syscall.Mkfifo(middle, 0o600))
+	must(os.WriteFile(gate, nil, 0o600))
+	waittest.Until(t, "the program hangs", func() bool { return len(b.labelled()) > reported })
+	waittest.Until(t, "its rows are reported", func() bool {
+		out, _ := b.command(volley, "results", "label-images", "-o", "jsonl").Output() // there may be none yet
+		return bytes.Count(out, []byte(`"label"`)) == reported
+	})
+	kill()
+
+	must(os.Rename(filepath.Join(b.dir, "aside"), middle))
+	b.forget()
+	b.volley(0, "run", "label.yaml")
+	if diff := cmp.Diff(files[reported:], b.labelled()); diff != "" {
+		t.Errorf("labelled by the second run (-want +got):\n%s", diff)
+	}
+	if diff := cmp.Diff(files, b.table()); diff != "" {
+		t.Errorf("rows (-want +got):\n%s", diff)
+	}
+}
