@@ -16,6 +16,9 @@ TIMEOUT ?= 30m
 # Flags for `make bench-peers`, for instance PEERS='-rounds 5 -only "volley|make"'.
 PEERS ?=
 
+# Flags for `make bench-warm`, for instance WARM='--rounds 5 --only volley pool'.
+WARM ?=
+
 # Flags for `make bench-checkpoints`, for instance CHECKPOINTS='-size 256MiB -rounds 3'.
 CHECKPOINTS ?=
 
@@ -236,6 +239,12 @@ bench-peers: build ## Compare with xargs, make, parallel, Slurm, Dask, Ray, Hype
 	@mkdir -p .bench
 	CGO_ENABLED=0 $(GO) build -trimpath -o .bench/peers ./bench/peers
 	.bench/peers $(PEERS)
+
+.PHONY: bench-warm
+bench-warm: build ## Compare warm programs with multiprocessing.Pool and Dask, in records a second
+	@[ -x .bench/venv/bin/pip ] || python3 -m venv .bench/venv
+	@.bench/venv/bin/python -c 'import distributed' 2>/dev/null || .bench/venv/bin/pip install --quiet 'dask[distributed]'
+	.bench/venv/bin/python -B bench/warm/compare.py $(WARM)
 
 .PHONY: bench-limits
 bench-limits: ## Compare how limits are kept with Redis, gubernator and others; writes docs/performance.md (LIMITS='-rounds 1')
