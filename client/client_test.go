@@ -8,6 +8,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -264,6 +265,28 @@ func TestKinds(t *testing.T) {
 	}
 	if Kind(errors.New("x")) != Internal {
 		t.Error("foreign error is not Internal")
+	}
+}
+
+func TestSubmitStoresBlobsOnce(t *testing.T) {
+	t.Parallel()
+	f := &fake{submit: func(int) error { return nil }}
+	addr, _ := serve(t, f)
+	c := dial(t, addr)
+	data := bytes.Repeat([]byte("0123456789abcdef"), blobChunk/16+1)
+	sum := sha256.Sum256(data)
+	// The second time the coordinator has the blob, so its content is not read.
+	for _, content := range [][]byte{data, nil} {
+		blob := Blob{Digest: sum[:], Content: io.NewSectionReader(bytes.NewReader(content), 0, int64(len(content)))}
+		if _, err := c.Submit(t.Context(), Submission{Spec: &volleyv1.JobSpec{}, Blobs: []Blob{blob, blob}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if len(f.blobs) != 1 || !bytes.Equal(f.blobs[string(sum[:])], data) {
+		t.Errorf("%d blobs are stored, or not this one", len(f.blobs))
+	}
+	if _, err := c.PlanSubmission(t.Context(), Submission{Spec: &volleyv1.JobSpec{}, Blobs: []Blob{{Digest: sum[:]}}}); Kind(err) != Invalid {
+		t.Errorf("a blob without content: %v", err)
 	}
 }
 

@@ -3,6 +3,8 @@
 package dataset
 
 import (
+	"bytes"
+
 	"github.com/volley-batch/volley/internal/table"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -32,21 +34,18 @@ func appendRow(dst []byte, fields []table.Field, delimiter byte) []byte {
 		if i > 0 {
 			dst = append(dst, delimiter)
 		}
-		plain := len(f.Value) > 0 || len(fields) > 1 // an empty line would be no row
-		for _, c := range f.Value {
-			plain = plain && c != delimiter && c != '"' && c != '\n' && c != '\r'
-		}
-		if plain {
-			dst = append(dst, f.Value...)
-			continue
-		}
-		dst = append(dst, '"')
-		for _, c := range f.Value {
-			if dst = append(dst, c); c == '"' {
-				dst = append(dst, c)
+		has := func(c byte) bool { return bytes.IndexByte(f.Value, c) >= 0 }
+		switch {
+		case has('"'):
+			dst = append(dst, '"')
+			for part := range bytes.SplitAfterSeq(f.Value, []byte{'"'}) {
+				dst = append(append(dst, part...), '"') // doubles a quote, or ends the cell
 			}
+		case has(delimiter), has('\n'), has('\r'), len(f.Value) == 0 && len(fields) == 1: // an empty line would be no row
+			dst = append(append(append(dst, '"'), f.Value...), '"')
+		default:
+			dst = append(dst, f.Value...)
 		}
-		dst = append(dst, '"')
 	}
 	return dst
 }

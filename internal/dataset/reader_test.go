@@ -38,14 +38,14 @@ records.txt
 a "b"
 c
 `},
-		{name: "*.csv*", format: csv, files: files{"a.csv": "first name,n\n\"x\ny\",007\n", "b.csv": "", "c.csv.gz": gzipped("first name;n\n\nu,v;2\n")}, want: `
+		{name: "*.csv*", format: csv, files: files{"a.csv": "first name,n\n\"x\ny\",007\n", "b.csv": "", "c.csv.gz": gzipped("first name;n\n\nu,v;2\"\n")}, want: `
 a.csv:2 {"first name":"x\ny","n":"007"} {"first name":"x\ny","n":"007"}
-c.csv.gz:3 {"first name":"u,v","n":"2"} {"first name":"u,v","n":"2"}
+c.csv.gz:3 {"first name":"u,v","n":"2\""} {"first name":"u,v","n":"2\""}
 records.csv
 first name,n
 "x
 y",007
-"u,v",2
+"u,v","2"""
 `},
 		{name: "*.json*", format: jsonl, files: files{"a.jsonl": `{"id":1,"tags":["x"]}`, "b.json": "[\n{\"ok\": true, \"id\": null},\n{\"id\": 123456789012345678901234}]"}, want: `
 a.jsonl:1 {"id":1,"tags":["x"]} {"id":1,"tags":["x"]}

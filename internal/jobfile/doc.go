@@ -9,7 +9,8 @@
 // set of a map, and what the programs need (package project). It reads each
 // file once, and blocks until it is done or its context ends. It writes only a
 // cache of the digests of large files and environments, in the user's cache
-// directory.
+// directory, and for a map a temporary file that lasts until Loaded.Data is
+// closed.
 //
 // Structure. The text becomes a tree of nodes (yaml.go). A decoder fills the
 // spec from the tables of keys (keys.go and a file for each mapping);

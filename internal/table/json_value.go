@@ -9,11 +9,13 @@ import (
 
 // unquote returns the text of a valid JSON string.
 func unquote(quoted []byte) []byte {
-	var text string
-	if bytes.IndexByte(quoted, '\\') < 0 || json.Unmarshal(quoted, &text) != nil {
-		return quoted[1 : len(quoted)-1 : len(quoted)-1]
+	if bytes.IndexByte(quoted, '\\') >= 0 {
+		var text string // it is allocated, so not outside of this block
+		if json.Unmarshal(quoted, &text) == nil {
+			return []byte(text)
+		}
 	}
-	return []byte(text)
+	return quoted[1 : len(quoted)-1 : len(quoted)-1]
 }
 
 // appendMember appends the field for a valid key and value as written.
