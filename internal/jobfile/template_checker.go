@@ -61,7 +61,7 @@ func (c *templateChecker) applyTranslations(root *node) {
 // was probably meant to be.
 func (c *templateChecker) checkColumnBraces(n *node, path string) {
 	columns := c.scope.columns
-	if len(columns.labels) == 0 {
+	if len(columns.labels) == 0 && !c.scope.open {
 		return
 	}
 	for _, b := range bracedTexts(n.text) {
@@ -80,7 +80,12 @@ func (c *templateChecker) checkColumnBraces(n *node, path string) {
 			} else if msg, _ := c.scope.checkName(b.name); msg == "" {
 				c.warn(diag(fmt.Sprintf("{%s} is Volley's own placeholder, not the column %s", name, name), hint))
 			}
-		case sharding.ValidName(b.name), c.scope.open: // see checkName
+		case c.scope.open:
+			if aliases, err := sharding.ColumnAliases([]string{b.name}); err == nil && aliases[0] != b.name &&
+				!columns.keepsMeaning(b.name) && looksLikeName(b.name) && !awkAction.MatchString(b.name) {
+				c.warn(diag(fmt.Sprintf("{%s} is not replaced by a field: the records have too many different keys to list", name), fmt.Sprintf("write {%s} for the field", aliases[0])))
+			}
+		case sharding.ValidName(b.name): // see checkName
 		default:
 			if near := columns.nearest(b.name); near != "" {
 				c.add(diag(fmt.Sprintf("{%s} is not defined", name), fmt.Sprintf("did you mean {%s}? For a literal {%s} write {{%s}}", near, name, name)))
