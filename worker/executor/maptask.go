@@ -436,13 +436,15 @@ func (m *mapTask) nameFailure(f records.Failure) string {
 
 // partsOfFused returns the results of the indexes of a fused task.
 func (m *mapTask) partsOfFused(leaveOut bool) (parts []partResult) {
-	// Each index gets the result of the process that succeeded with it, or in which it failed alone.
+	// Each index gets the result of the last process that had it.
 	results := make([]*Result, m.tracker.Len())
 	for i := range m.ended {
-		if p := &m.ended[i]; p.result.succeeded() || records.Count(p.offsets) == 1 {
-			for offset := range records.All(p.offsets) {
-				results[offset] = &p.result
-			}
+		r := m.ended[i].result
+		if !r.succeeded() && records.Count(m.ended[i].offsets) > 1 {
+			r.takeEnd(&Result{}) // it stays with the records for which it reported a row
+		}
+		for offset := range records.All(m.ended[i].offsets) {
+			results[offset] = &r
 		}
 	}
 	for _, f := range m.tracker.Failures() {
@@ -455,16 +457,13 @@ func (m *mapTask) partsOfFused(leaveOut bool) (parts []partResult) {
 		}
 		results[f.Offset] = &r
 	}
-	byRow := &Result{StartedAt: m.total.StartedAt} // done in a process that failed later
-	if byRow.StartedAt.IsZero() {
-		byRow.StartedAt = time.Now()
-	}
+	earlier := &Result{StartedAt: cmp.Or(m.total.StartedAt, time.Now())} // of records that were done before
 	for offset, r := range results {
 		if offset > 0 && r == results[offset-1] {
 			parts[len(parts)-1].count++
 			continue
 		}
-		parts = append(parts, partResult{m.task.Index + uint64(offset), 1, *cmp.Or(r, byRow)})
+		parts = append(parts, partResult{m.task.Index + uint64(offset), 1, *cmp.Or(r, earlier)})
 	}
 	return parts
 }
