@@ -11,6 +11,8 @@
 //
 // The process of a map with `serve` is a [WarmProgram]. It stays in its slot after a task, until the slot gets a
 // task that it cannot serve, becomes idle or is closed.
+// A task of a map with Map.data may take several processes, which share its output: see mapTask and package
+// records. What such tasks had reported when an agent was killed comes back as [Leftover].
 //
 // The package reaches the agent only through the callbacks in [Agent] and [MultiNode]. These take the
 // agent's lock, so a method that calls them must not be called under it; methods that may be called under
