@@ -193,7 +193,7 @@ func (c *Client) Submit(ctx context.Context, s Submission) (*volleyv1.SubmitJobR
 		s.Key = rand.Text()
 	}
 	r, err := call(credential.WithUser(ctx), c, "submit job", c.jobs.SubmitJob, &volleyv1.SubmitJobRequest{Spec: s.Spec, IdempotencyKey: s.Key, Reuse: s.Reuse, KeepDone: s.KeepDone})
-	return r, explainInvalidUTF8("submit job", s.Spec, err)
+	return r, explainRefusedSpec("submit job", s.Spec, err)
 }
 
 // upload stores the inputs that the coordinator lacks.
@@ -350,7 +350,7 @@ func (c *Client) PlanSubmission(ctx context.Context, s Submission) (*volleyv1.Pl
 		return nil, err
 	}
 	r, err := call(ctx, c, "plan job", c.jobs.PlanJob, &volleyv1.PlanJobRequest{Spec: s.Spec, KeepDone: s.KeepDone})
-	return r, explainInvalidUTF8("plan job", s.Spec, err)
+	return r, explainRefusedSpec("plan job", s.Spec, err)
 }
 
 // Resolve finds the job that a user means: an id, "id:index" or "id#rank". A

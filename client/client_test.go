@@ -290,6 +290,15 @@ func TestSubmitStoresBlobsOnce(t *testing.T) {
 	}
 }
 
+func TestMapNeedsNewerCoordinator(t *testing.T) {
+	t.Parallel()
+	addr, _ := serve(t, &fake{submit: func(int) error { return status.Error(codes.InvalidArgument, "manifest is malformed: no data") }})
+	spec := &volleyv1.JobSpec{Space: &volleyv1.Space{Kind: &volleyv1.Space_Map{Map: &volleyv1.Map{Data: &volleyv1.DataSet{}}}}}
+	if _, err := dial(t, addr).Submit(t.Context(), Submission{Spec: spec}); Kind(err) != Refused || !strings.Contains(err.Error(), "upgrade it") {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestSubmitStoresMissingFilesOnce(t *testing.T) {
 	t.Parallel()
 	f := &fake{submit: func(n int) error {

@@ -3,6 +3,7 @@
 package client
 
 import (
+	"errors"
 	"io"
 	"strings"
 
@@ -54,6 +55,15 @@ type Blob struct {
 type upload struct {
 	digest []byte
 	send   func() error
+}
+
+// explainRefusedSpec rephrases errors about a job that do not name their cause.
+func explainRefusedSpec(op string, spec *volleyv1.JobSpec, err error) error {
+	// A coordinator that does not know Map.data misses the manifest.
+	if e, ok := errors.AsType[*Error](err); ok && spec.GetSpace().GetMap().GetData() != nil && strings.Contains(e.Msg, "manifest is malformed") {
+		return &Error{Kind: Refused, Op: op, Msg: "the coordinator is too old for the maps of this program: upgrade it, or submit with the program that it runs", Err: err}
+	}
+	return explainInvalidUTF8(op, spec, err)
 }
 
 // explainInvalidUTF8 names the fields that kept a job from being sent. They are
