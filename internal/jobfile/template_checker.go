@@ -288,7 +288,7 @@ func setsVariable(text, name string) bool {
 func (sc scope) checkName(name string) (msg, hint string) {
 	if sc.manyRecords == servesRecords && name != "job" && sharding.BuiltinName(name) {
 		return fmt.Sprintf("{%s} belongs to one task, but with `%s` the command is started once for many", name, servesRecords),
-			"remove it: the program gets its records on VOLLEY_SOCKET, or with `serve: lines` on standard input"
+			"remove it: the program gets its records on VOLLEY_SOCKET or on standard input"
 	}
 	if slices.Contains(builtinPlaceholders, name) {
 		return "", ""

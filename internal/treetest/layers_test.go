@@ -116,7 +116,7 @@ var layers = []layer{
 	{
 		folder: "coordinator/api",
 		allow: []string{
-			"proto", "sharding", "internal", "coordinator/blob",
+			"proto", "sharding", "internal", "internal/dataset", "internal/dataset/remote", "coordinator/blob",
 			"coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/engine", "coordinator/rpccode", "coordinator/dispatch",
 		},
 		tests:  []string{"coordinator/journal", "client"},
@@ -183,7 +183,7 @@ var layers = []layer{
 	{
 		folder: "worker/executor",
 		allow: []string{
-			"proto", "sharding", "internal",
+			"proto", "sharding", "internal", "internal/dataset", "internal/dataset/remote", "worker/fetch",
 			"worker/runner", "worker/sandbox", "worker/supervisor", "worker/proctree", "worker/output", "worker/logs", "worker/stage", "worker/workdir", "worker/script",
 			"worker/selfreport", "worker/inputcheck", "worker/retention", "worker/diskspace", "worker/tasksocket", "worker/tasksample", "worker/limit",
 			"worker/warm", "worker/saver", "worker/checkpoint", "worker/multinode", "worker/peer", "worker/devices", "worker/gpu", "worker/core", "worker/records",
@@ -199,6 +199,7 @@ var layers = []layer{
 			"worker/core", "worker/saver", "worker/peer", "worker/logs", "worker/devices", "worker/proctree", "worker/tasksample",
 			"worker/executor", "worker/tasksocket", "worker/diskspace",
 		},
+		tests:  []string{"internal/dataset"},
 		reason: "a worker speaks the protocol; code shared with the coordinator would hide what is not in it",
 	},
 	{
