@@ -24,6 +24,8 @@ type Task struct {
 	Job, Index, Lease uint64
 	Attempt           uint32
 	Spec              *volleyv1.JobSpec
+	// DoneRecords are those of the whole grant.
+	DoneRecords []*volleyv1.RecordReport
 }
 
 // Result is how a task ended. The zero value is success.
@@ -37,6 +39,8 @@ type Result struct {
 	Output  string
 	// DurationUS defaults to 1000.
 	DurationUS uint64
+	// Records is reported before the task's end, unless it is nil.
+	Records *volleyv1.RecordReport
 }
 
 // Failed is the result of a task that exits with a code.
@@ -76,6 +80,7 @@ type Options struct {
 type lease struct {
 	job       uint64
 	running   []*core.Task
+	done      []*volleyv1.RecordReport
 	multiNode *multiNode // nil unless the job is multi-node
 }
 
@@ -280,6 +285,7 @@ func (w *Worker) grant(g *volleyv1.Grant) {
 	if l == nil {
 		return
 	}
+	l.Data.done = append(l.Data.done, g.GetDoneRecords()...)
 	if l.Data.job = g.GetJob(); g.GetGang() != nil && l.Data.multiNode == nil {
 		l.Data.multiNode = &multiNode{}
 	}
@@ -311,7 +317,7 @@ func (w *Worker) startTasks() {
 			t := new(core.Task)
 			w.core.Start(l, t, 1)
 			w.runs[fmt.Sprintf("%d:%d", job, t.First)]++
-			res := w.o.Run(Task{Job: job, Index: t.First, Lease: l.ID(), Attempt: t.Attempt, Spec: w.jobs[job].GetSpec()})
+			res := w.o.Run(Task{Job: job, Index: t.First, Lease: l.ID(), Attempt: t.Attempt, Spec: w.jobs[job].GetSpec(), DoneRecords: l.Data.done})
 			if !res.Hold {
 				w.finish(l, t, res)
 				continue
@@ -330,6 +336,9 @@ func (w *Worker) finish(l *core.Lease[*lease], t *core.Task, r Result) {
 	}
 	if r.Metric != nil {
 		result.Metric, result.HasMetric = *r.Metric, true
+	}
+	if r.Records != nil {
+		w.core.NoteRecords(l, r.Records)
 	}
 	w.core.Finish(l, t, result)
 }
