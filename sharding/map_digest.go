@@ -3,8 +3,10 @@
 package sharding
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"io"
 )
 
 const (
@@ -46,4 +48,28 @@ func ShardDigests(ctx context.Context, m *Manifest, dir string, s *Shards) (dige
 		digests = append(digests, id[1:1+DigestSize]...)
 	}
 	return digests, nil
+}
+
+// MatchesCopies reports whether files with this content have the header of m and the ShardDigests
+// digests. copies has all files of m that have records, by their paths.
+func MatchesCopies(m *Manifest, s *Shards, digests []byte, copies map[string]io.ReaderAt) bool {
+	if uint64(len(digests)) != s.Len()*DigestSize {
+		return false
+	}
+	// The digests cover the header of the manifest, not that of the copy.
+	if first := m.fileOf(0); len(m.header) > 0 {
+		head, err := io.ReadAll(io.NewSectionReader(copies[m.files[first].path], 0, int64(m.data[first].start)))
+		if err != nil || !bytes.Contains(head, m.header) {
+			return false
+		}
+	}
+	r := &Reader{m: m, copies: copies, file: -1, scan: newRecordScanner(m.format, m.comma, fetchBuffer)}
+	var id []byte
+	for k := range s.Len() {
+		var err error
+		if id, err = r.AppendIdentity(id[:0], s.At(k)); err != nil || !bytes.Equal(id[1:1+DigestSize], digests[k*DigestSize:][:DigestSize]) {
+			return false
+		}
+	}
+	return true
 }

@@ -40,6 +40,8 @@ type Record struct {
 type Reader struct {
 	m   *Manifest
 	dir string
+	// copies, if set, is read in place of the files; see MatchesCopies.
+	copies map[string]io.ReaderAt
 
 	file int // the open file; -1: none
 	f    *os.File
@@ -149,7 +151,7 @@ func (r *Reader) readRaw(i uint64) ([]byte, int, error) {
 
 // seek positions the scanner at record n of file f, or shortly before it.
 func (r *Reader) seek(f int, n uint64) error {
-	if r.file != f {
+	if r.file != f && r.copies == nil {
 		if err := r.Close(); err != nil {
 			return err
 		}
@@ -173,18 +175,23 @@ func (r *Reader) seek(f int, n uint64) error {
 			return errors.Join(err, file.Close())
 		}
 		r.f, r.file = file, f
-	} else if r.next <= n && n-r.next <= n%r.m.index.every {
+	} else if r.file == f && r.next <= n && n-r.next <= n%r.m.index.every {
 		return nil // reading on is no slower than seeking
 	}
 	off, first := r.m.data[f].start, uint64(0)
 	if k := n / r.m.index.every; k > 0 {
 		off, first = r.m.index.ofFile(f)[k-1], k*r.m.index.every
 	}
+	r.next, r.held = first, false
+	if file := r.m.files[f]; r.copies != nil {
+		r.file = f
+		r.scan.reset(io.NewSectionReader(r.copies[file.path], int64(off), file.size-int64(off)), int64(off))
+		return nil
+	}
 	if _, err := r.f.Seek(int64(off), io.SeekStart); err != nil {
 		return errors.Join(err, r.Close())
 	}
 	r.scan.reset(&unchangedReader{r.f, r.m.files[f]}, int64(off))
-	r.next, r.held = first, false
 	return nil
 }
 

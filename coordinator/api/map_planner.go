@@ -184,13 +184,17 @@ func (mp *mapPlanner) carryWholeShards(ctx context.Context, out *plan, now *comp
 // adoptManifests lets earlier jobs with a manifest stand for jobs over the new
 // job's data set, if their files are unchanged: then record i is the same in
 // both. It returns a reason if that fails for the newest job.
-func adoptManifests(now *comparison, jobs []*earlierJob) (reasons []string) {
+func adoptManifests(ctx context.Context, now *comparison, jobs []*earlierJob) (reasons []string) {
+	var last *volleyv1.Map
+	var layout *sharding.Layout
 	for n, j := range jobs {
 		m := j.spec.GetSpace().GetMap()
 		if len(m.GetManifest()) == 0 {
 			continue
 		}
-		layout := layoutOfManifest(m, now.set)
+		if !proto.Equal(m, last) {
+			last, layout = m, layoutOfManifest(ctx, m, now.set)
+		}
 		if layout == nil || !sharding.TracksRecords(now.spec) && !bytes.Equal(layout.Encode(), now.set.Layout().Encode()) {
 			if n == 0 && layout == nil {
 				reasons = append(reasons, fmt.Sprintf("the data changed since job %d, which an older volley submitted without the identities of its records: all run once more", j.id))
@@ -207,13 +211,13 @@ func adoptManifests(now *comparison, jobs []*earlierJob) (reasons []string) {
 
 // layoutOfManifest returns the shards of a map with a manifest, or nil if that
 // is not of the same files as set.
-func layoutOfManifest(m *volleyv1.Map, set *dataset.Set) *sharding.Layout {
+func layoutOfManifest(ctx context.Context, m *volleyv1.Map, set *dataset.Set) *sharding.Layout {
 	manifest, err := sharding.ParseManifest(m.GetManifest())
-	if err != nil || !set.HasFilesOf(manifest) {
+	if err != nil {
 		return nil
 	}
 	shards, err := sharding.Split(manifest, m.GetShard())
-	if err != nil {
+	if err != nil || !set.HasFilesOf(ctx, manifest, shards, m.GetShardDigests()) {
 		return nil
 	}
 	var b sharding.LayoutBuilder

@@ -88,7 +88,7 @@ func (pl *planner) planJob(ctx context.Context, p *points, keepDone, forSubmit b
 
 // planMap plans a map with Map.data.
 func (pl *planner) planMap(ctx context.Context, out *plan, now *comparison, jobs []*earlierJob) error {
-	out.response.Reasons = append(out.response.Reasons, adoptManifests(now, jobs)...)
+	out.response.Reasons = append(out.response.Reasons, adoptManifests(ctx, now, jobs)...)
 	if sharding.TracksRecords(now.spec) {
 		return pl.maps.planRecords(ctx, out, now, jobs)
 	}

@@ -361,7 +361,7 @@ func TestShardWithItsOwnResultStaysWhole(t *testing.T) {
 	u := newMapUser(t, 2)
 	u.result = `{"sum":3}`
 	u.expect("a b c d", "a b c d", "")
-	u.change = func(s *volleyv1.JobSpec) { s.Metric = &volleyv1.Metric{Name: "sum"} }
+	u.change = func(s *volleyv1.JobSpec) { s.Metric = &volleyv1.Metric{Name: "sum", Goal: volleyv1.Goal_GOAL_MAX} }
 	if plan, job := u.expect("a c d", "a", "1 of them run again, because their shards cannot stay whole"); plan.GetRecords().GetChanged() != 1 || job.GetBest().GetValue() != 3 {
 		t.Errorf("plan %v, job %v", plan, job)
 	}
@@ -448,13 +448,29 @@ func TestCompareByIndex(t *testing.T) {
 func TestMapWithAManifestIsReused(t *testing.T) {
 	t.Parallel()
 	u := newMapUser(t, 2)
-	old := mapSpec(t, u.dir, "m", &volleyv1.Shard{By: &volleyv1.Shard_Rows{Rows: 3}}, "a", "b", "c", "d")
-	u.change = func(s *volleyv1.JobSpec) { s.Command = old.GetCommand() }
-	u.ended(u.submit(old))
+	runOld := func(lines ...string) {
+		old := mapSpec(t, u.dir, "m", &volleyv1.Shard{By: &volleyv1.Shard_Rows{Rows: 3}}, lines...)
+		m := old.GetSpace().GetMap()
+		manifest, err := sharding.ParseManifest(m.GetManifest())
+		u.must(err)
+		shards, err := sharding.Split(manifest, m.GetShard())
+		u.must(err)
+		m.ShardDigests, err = sharding.ShardDigests(u.Ctx, manifest, u.dir, shards)
+		u.must(err)
+		old.Command = []string{"f", "{records}"}
+		u.ended(u.submit(old))
+	}
+	touch := func() { u.must(os.Chtimes(filepath.Join(u.dir, "rows.txt"), time.Unix(1, 0), time.Unix(1, 0))) }
+	runOld("a", "b", "c", "d")
 	u.expect("", "", "")
 	u.expect("a b c d e", "e", "")
-	u.ended(u.submit(mapSpec(t, u.dir, "m", nil, "x", "y")))
-	u.expect("x y z", "x y z", "all run once more")
+	runOld("k", "l", "m", "n")
+	touch()
+	u.expect("", "", "")
+	runOld("x", "y")
+	u.spec("x", "z")
+	touch()
+	u.expect("", "x z", "all run once more")
 }
 
 func TestLiveMapWithReusedRecordsIsTheSameWork(t *testing.T) {
@@ -514,7 +530,9 @@ func TestListRecords(t *testing.T) {
 	u.bad, u.build.CopyBytes = []string{"x"}, -1
 	u.change = func(s *volleyv1.JobSpec) { s.Metric = &volleyv1.Metric{Name: "length", Goal: volleyv1.Goal_GOAL_MAX} }
 	u.expect("bb x a ccc dd", "a bb ccc dd x", "")
-	row := func(line string) string { return fmt.Sprintf(`{"line":%q}{"of":%[1]q,"length":%d,"job":1}`, line, len(line)) }
+	row := func(line string) string {
+		return fmt.Sprintf(`{"line":%q}{"of":%[1]q,"length":%d,"job":1}`, line, len(line))
+	}
 	const failed, byMetric = `{"line":"x"}bad x`, volleyv1.ResultOrder_RESULT_ORDER_METRIC
 	for _, c := range []struct {
 		req  *volleyv1.ListResultsRequest

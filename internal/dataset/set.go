@@ -3,9 +3,11 @@
 package dataset
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"path/filepath"
 	"sort"
 
@@ -147,15 +149,45 @@ func (s *Set) HasFile(path string) bool {
 }
 
 // HasFilesOf reports whether a manifest has the same files, unchanged, and as many records in them.
-func (s *Set) HasFilesOf(m *sharding.Manifest) bool {
+// digests are those of its shards, and may be empty.
+func (s *Set) HasFilesOf(ctx context.Context, m *sharding.Manifest, shards *sharding.Shards, digests []byte) bool {
 	same := m.Records() == s.Records() && s.isFiles() == (m.Format() == volleyv1.MapFormat_MAP_FORMAT_FILES)
-	n := 0
+	n, sameTimes := 0, true
 	m.EachFile(func(path string, size, modTime int64) {
 		if same = same && n < s.index.files.n; same {
 			f := s.index.files.at(n)
-			same = f.name == path && f.size == size && f.modTime == modTime
+			same = f.name == path && f.size == size
+			if len(s.data.GetCopies()) == 0 {
+				sameTimes = sameTimes && f.modTime == modTime
+			} else { // the index has no time for a copy, but this machine may have the file
+				f.modTime = modTime
+				sameTimes = sameTimes && s.at.check(f) == nil
+			}
 		}
 		n++
 	})
-	return same && n == s.index.files.n
+	if !same || n != s.index.files.n {
+		return false
+	}
+	return sameTimes || len(s.data.GetCopies()) > 0 && s.copiesMatch(ctx, m, shards, digests)
+}
+
+// copiesMatch reports whether the copies of a table have the content of a manifest's files.
+func (s *Set) copiesMatch(ctx context.Context, m *sharding.Manifest, shards *sharding.Shards, digests []byte) bool {
+	blobs := make([][]byte, len(s.data.GetCopies())) // at most maxCopyBytes in all
+	for n, digest := range s.data.GetCopies() {
+		var err error
+		if blobs[n], err = readBlob(ctx, s.blobs, digest, "copy"); err != nil {
+			return false
+		}
+	}
+	copies := map[string]io.ReaderAt{}
+	for n, t := range s.index.tables {
+		if t.copy == 0 {
+			return false
+		}
+		f := s.index.files.at(n)
+		copies[f.name] = io.NewSectionReader(bytes.NewReader(blobs[t.copy-1]), t.offset, f.size)
+	}
+	return sharding.MatchesCopies(m, shards, digests, copies)
 }
