@@ -19,6 +19,7 @@ import (
 	"github.com/volley-batch/volley/internal/text"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
+	"github.com/volley-batch/volley/worker/fetch"
 	"github.com/volley-batch/volley/worker/output"
 	"github.com/volley-batch/volley/worker/records"
 	"github.com/volley-batch/volley/worker/selfreport"
@@ -126,7 +127,7 @@ func (m *mapTask) resume(x *Adopted, proc process, r *Result) {
 		return
 	}
 	if s.prep.FetchesObjects() {
-		t.Objects = s.prep.data.objects.Claim(m.tracker.Records(m.tracker.Pending()))
+		t.Objects = s.prep.data.objects.Claim(m.tracker.Task().Records) // also those that are done, whose files are still there
 	}
 	m.runProcesses(m.collector.Process().Offsets, r)
 }
@@ -150,7 +151,7 @@ func (m *mapTask) awaitObjects(offsets []sharding.Run, failAlone bool) error {
 		if err := failed[m.tracker.Record(offset)]; err != nil && !failAlone {
 			return err
 		} else if err != nil {
-			m.tracker.Fail(offset, err.Error())
+			m.tracker.Fail(offset, fetch.ObjectError(err).Error())
 		}
 	}
 	return nil
@@ -165,6 +166,9 @@ func (m *mapTask) newTracker() error {
 	task := records.Task{
 		Job: t.Job, Lease: t.Lease, Index: t.Index, Records: runs, Done: t.DoneRecords, DataSet: prep.encodedData,
 		Retried: t.Attempt > 1, Fused: t.Count > 1,
+	}
+	if prep.FetchesObjects() {
+		task.FetchDir = fetchDirName
 	}
 	if task.Whole = !prep.tracksRecords && !task.Fused && !m.spec.GetServe() && records.Count(runs) > 1; task.Whole {
 		task.Done = nil

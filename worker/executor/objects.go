@@ -14,8 +14,11 @@ import (
 	"github.com/volley-batch/volley/worker/fetch"
 )
 
-// fetchDir holds the objects that tasks have as local files. It is below workDir, which a sandbox shows.
-const fetchDir = workDir + "/.fetched"
+const (
+	// fetchDir holds the objects that tasks have as local files. It is below workDir, which a sandbox shows.
+	fetchDir     = workDir + "/" + fetchDirName
+	fetchDirName = ".fetched"
+)
 
 // openFetched keeps the files of the jobs of adopted tasks, and removes all others.
 func openFetched(cfg *Config, adopted []*Adopted) (*fetch.Store, error) {

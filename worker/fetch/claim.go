@@ -45,7 +45,7 @@ func (c *Claim) Await(records []sharding.Run, stop <-chan struct{}, fail func(re
 		case <-stop:
 			return ErrStopped
 		}
-		if IsObjectError(f.err) {
+		if ObjectError(f.err) != nil {
 			fail(f.record, f.err)
 		} else if f.err != nil {
 			return f.err

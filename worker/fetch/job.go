@@ -115,7 +115,7 @@ func (j *Job) addFile(record uint64, o remote.Object) *file {
 // need returns the file of a record, which is fetched before those that nobody waits for.
 func (j *Job) need(record uint64) *file {
 	f := j.files[record]
-	if f != nil && f.err != nil && !IsObjectError(f.err) {
+	if f != nil && f.err != nil && ObjectError(f.err) == nil {
 		j.discard(f) // the cause may be gone
 		f = nil
 	}
@@ -179,7 +179,7 @@ func (j *Job) finishDownload(f *file, err error) {
 		j.store.remove(f)
 		return
 	}
-	j.failing = err != nil && !IsObjectError(err)
+	j.failing = err != nil && ObjectError(err) == nil
 }
 
 // discardUnwanted discards the files of those records that nobody claims or expects.
@@ -219,7 +219,13 @@ func (j *Job) finishRemoval(f *file) {
 	}
 }
 
-// IsObjectError reports whether err concerns one object only, so that other records can be done.
-func IsObjectError(err error) bool {
-	return errors.Is(err, remote.ErrVanished) || errors.Is(err, remote.ErrChanged) || errors.Is(err, remote.ErrArchived)
+// ObjectError returns the cause of err if that concerns one object only, so that other records can be done,
+// and else nil.
+func ObjectError(err error) error {
+	for _, cause := range [...]error{remote.ErrVanished, remote.ErrChanged, remote.ErrArchived} {
+		if errors.Is(err, cause) {
+			return cause
+		}
+	}
+	return nil
 }

@@ -3,6 +3,7 @@
 package records
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -46,6 +47,9 @@ type Task struct {
 	Whole bool `json:",omitempty"`
 	// Fused: each record is an index of the job, which needs its own error.
 	Fused bool `json:",omitempty"`
+	// FetchDir is the name of the directory with temporary copies of its records; empty: there are none. A
+	// row's "path" there only says which record is meant, and is left out.
+	FetchDir string `json:",omitempty"`
 }
 
 // Failure is a record that has failed.
@@ -136,6 +140,13 @@ func (t *Tracker) Failures() []Failure {
 // Done records that a record is done. row is a JSON object on one line, or nil; it is copied. A row above
 // rows.MaxRow makes the record fail.
 func (t *Tracker) Done(offset uint64, row []byte) {
+	if dir := t.task.FetchDir; dir != "" && bytes.Contains(row, []byte(dir)) {
+		var o object
+		o.split(row)
+		if path := o.find("path"); path != nil && bytes.Contains(path.value, []byte(dir)) {
+			row = o.appendWithout(nil, "path")
+		}
+	}
 	if len(row) > rows.MaxRow {
 		t.Fail(offset, fmt.Sprintf("its row is larger than %d MiB: write large values to a separate file", rows.MaxRow>>20))
 		return
