@@ -79,6 +79,7 @@ func newWarmTask(m *mapTask) *warmTask {
 	hasWorked := history.hasWorked.Load() || done > 0 || len(m.spec.GetData().GetEarlierRows()) > 0
 	source := &warmRecords{Tracker: m.tracker, reader: m.reader, files: s.prep.data.files, objects: m.task.Objects, stopped: m.task.Stopped()}
 	queue := warm.NewQueue(source, m.tracker.Pending(), s.nextWarmID, hasWorked)
+	queue.Fetches = source.objects != nil
 	s.nextWarmID = queue.NextID()
 	return &warmTask{mapTask: m, queue: queue, history: history, lines: m.spec.GetServeLines()}
 }

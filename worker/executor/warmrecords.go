@@ -44,7 +44,7 @@ func (w *warmRecords) Fail(offset uint64, message string) {
 }
 
 func (w *warmRecords) awaitObject(record uint64) (failure error) {
-	err := w.objects.Await([]sharding.Run{{First: record, Count: 1}}, w.stopped, func(_ uint64, err error) { failure = &warm.RecordError{Err: err} })
+	err := w.objects.Await([]sharding.Run{{First: record, Count: 1}}, w.stopped, func(_ uint64, err error) { failure = &warm.RecordError{Err: fetch.ObjectError(err)} })
 	if err != nil {
 		return err
 	}

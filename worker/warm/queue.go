@@ -58,6 +58,11 @@ type item struct {
 // When a process ends, the records that it held are suspects. The next process gets them one at a time, so
 // that a record which ends that one too is known. A bad record thus costs two starts, whatever the batch.
 type Queue struct {
+	// Fetches: reading a record may wait for a download. Answers are not read meanwhile, so that time does
+	// not count against the program.
+	Fetches    bool
+	hasFetched bool // since the session last looked
+
 	records Records
 	firstID uint64 // the id of offset 0
 	size    uint64 // offsets are less than this
@@ -217,6 +222,7 @@ func (q *Queue) read(offset uint64) {
 	text := append(strconv.AppendUint(append(q.text, ",["...), q.firstID+offset, 10), ',')
 	record := len(text)
 	text, err := q.records.AppendRecord(text, offset)
+	q.hasFetched = q.Fetches
 	if err == nil {
 		text = append(text, ']')
 		q.ready = append(q.ready, item{offset, len(q.text), record, len(text)})

@@ -218,6 +218,9 @@ func (s *Session) dispatch() {
 
 // noteProgress is called under mu after the queue has changed.
 func (s *Session) noteProgress() {
+	if q := s.queue; q != nil && q.hasFetched {
+		q.hasFetched, s.progressed = false, true
+	}
 	if s.progressed {
 		s.since, s.progressed = time.Now(), false
 	}
