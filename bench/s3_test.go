@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"testing"
 	"time"
 
@@ -22,8 +23,8 @@ import (
 )
 
 var (
-	s3Objects = flag.Int("s3-objects", 2000, "`number` of images in BenchmarkMapOverS3")
-	s3Images  = flag.String("s3-images", "../examples/images/images/*/*", "`glob` of the images of which BenchmarkMapOverS3 makes copies")
+	s3Objects = flag.Int("s3-objects", 1000, "`number` of images in BenchmarkMapOverS3")
+	s3Images  = flag.String("s3-images", "", "`glob` of the images of which BenchmarkMapOverS3 makes copies (default: those that examples/images generates)")
 	s3Load    = flag.Duration("s3-load", 2*time.Second, "how long the model of BenchmarkMapOverS3 takes to load")
 )
 
@@ -45,7 +46,13 @@ func BenchmarkMapOverS3(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		putImages(b, server, data, n)
+		samples := *s3Images
+		if samples == "" {
+			dir := b.TempDir()
+			timed(b, dir, "", classify, "-model", model, "-generate", strconv.Itoa(min(n, 100)), dir)
+			samples = dir + "/*.jpg"
+		}
+		putImages(b, server, data, samples, n)
 		label := func(over string) (took, cpu time.Duration) {
 			dir := b.TempDir()
 			job := writeJob(b, dir, fmt.Sprintf("name: label\ncommand: [%q, -model, %q, -serve, -load, %v]\nmap: {over: %q, serve: true}\n", classify, model, load, over))
@@ -76,12 +83,12 @@ func BenchmarkMapOverS3(b *testing.B) {
 	})
 }
 
-// putImages writes n images, all different, below dir and into the bucket "images".
-func putImages(b *testing.B, server *s3test.Server, dir string, n int) {
+// putImages writes n copies of the images of a glob, all different, below dir and into the bucket "images".
+func putImages(b *testing.B, server *s3test.Server, dir, glob string, n int) {
 	b.Helper()
-	samples, err := filepath.Glob(*s3Images)
+	samples, err := filepath.Glob(glob)
 	if err != nil || len(samples) == 0 {
-		b.Fatalf("no images in %s: %v", *s3Images, err)
+		b.Fatalf("no images in %s: %v", glob, err)
 	}
 	server.Bucket("images")
 	api := server.Client()
