@@ -44,7 +44,7 @@
 // task at a time; a worker has one for each set of devices, each with its own backlog. A map over objects in S3
 // has a backlog of one task for each slot however long they take, as long as there are enough for all workers.
 //
-// Workers run many tasks of a map with a target duration in one process. Its leases hold three
+// Workers run many tasks of a map with a target duration in one process. Its leases hold four
 // times that duration for each slot, or the slots' share of all that is left if that is less.
 //
 // A job whose tasks wait for permits under a limit has leases all the same: tasks that

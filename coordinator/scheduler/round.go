@@ -365,8 +365,8 @@ func (r *round) leaseSize(j *state.Job, attempt uint32, slots, leases uint64) ui
 }
 
 // fusedProcesses is for how many processes of each slot a lease has tasks, where a process runs several:
-// the one that runs, the next, and one that is used up before the lease is topped up.
-const fusedProcesses = 3
+// the one that runs and the next, twice over, because the mean duration lags behind growing processes.
+const fusedProcesses = 4
 
 // sizeForFusedTasks is leaseSize for a map with a target duration, and 0 for other jobs. A process gets no
 // more tasks than its lease has, so a short backlog would keep it from the target. The mean duration of a
@@ -384,10 +384,10 @@ func sizeForFusedTasks(j *state.Job, slots, leases uint64) uint64 {
 }
 
 // topUpLevel is the number of tasks at which a lease that should hold want is topped up: when half of its
-// backlog is used, and sooner where tasks are fused, since a process takes many at once.
+// backlog is used, and at once where tasks are fused, since a process takes many at once.
 func topUpLevel(j *state.Job, slots, want uint64) uint64 {
 	if sharding.FuseTarget(j.Spec) > 0 {
-		return want - (want-slots)/4
+		return want
 	}
 	return slots + (want-slots)/2
 }

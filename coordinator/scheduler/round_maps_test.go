@@ -14,12 +14,12 @@ func mapSpec(m *volleyv1.Map) *volleyv1.JobSpec {
 	return &volleyv1.JobSpec{Space: &volleyv1.Space{Kind: &volleyv1.Space_Map{Map: m}}}
 }
 
-// TestLeasesOfFusedTasks: a lease has tasks for three processes of the target duration for each slot, and
+// TestLeasesOfFusedTasks: a lease has tasks for four processes of the target duration for each slot, and
 // leaves other workers their share.
 func TestLeasesOfFusedTasks(t *testing.T) {
 	t.Parallel()
 	for size, want := range map[uint64]string{
-		10_000: "a: job 1 attempt 1 lease 1 parallel 2 [4 59]",
+		10_000: "a: job 1 attempt 1 lease 1 parallel 2 [4 79]",
 		41:     "a: job 1 attempt 1 lease 1 parallel 2 [4 27]",
 	} {
 		c := newCluster(t, Options{})
