@@ -11,6 +11,7 @@
 //
 // The process of a map with `serve` is a [WarmProgram]. It stays in its slot after a task, until the slot gets a
 // task that it cannot serve, becomes idle or is closed.
+//
 // A task of a map with Map.data may take several processes, which share its output: see mapTask and package
 // records. What such tasks had reported when an agent was killed comes back as [Leftover].
 //
