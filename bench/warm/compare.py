@@ -66,7 +66,7 @@ def run_volley(records: Records, batch: int, args: argparse.Namespace) -> Turn:
             "map": {"over": "texts.jsonl", "serve": True},
         }
         (folder / "job.yaml").write_text(json.dumps(job))
-        command = [volley, "run", "job.yaml", "--quiet", "-j", str(args.processes)]
+        command = [volley, "run", "job.yaml", "-j", str(args.processes)]
         cpu, began = cpu_seconds(), time.perf_counter()
         subprocess.run(command, cwd=folder, check=True, stdout=subprocess.DEVNULL)
         turn = Turn(len(records), time.perf_counter() - began, cpu_seconds() - cpu)

@@ -93,10 +93,9 @@ func (b bulkLabelling) table() (files []string) {
 		b.t.Fatal(err)
 	}
 	for i := 1; i < len(rows); i++ {
-		if label := slices.Index(rows[0], "label"); label < 0 || rows[i][label] == "" {
-			b.t.Fatalf("a row without a label: %q, %q", rows[0], rows[i])
+		if label := slices.Index(rows[0], "label"); label >= 0 && rows[i][label] != "" {
+			files = append(files, rows[i][slices.Index(rows[0], "file")])
 		}
-		files = append(files, rows[i][slices.Index(rows[0], "file")])
 	}
 	return files
 }

@@ -344,7 +344,8 @@ func (x *warmTask) giveUp(end *processEnd, isNew bool) bool {
 	switch {
 	case int(x.history.lateRows.Load()) >= len(flushProbes) && !x.history.flushes.Load():
 		end.Reason = flushHint
-	case st.Wrong != nil && st.Holds == 0, end.Outcome == volleyv1.Outcome_OUTCOME_TIMED_OUT && (st.Holds == 0 || !st.HasAsked):
+	case st.Wrong != nil && (st.Holds == 0 || !st.HasAsked), errors.Is(st.Wrong, warm.ErrExtraLine),
+		end.Outcome == volleyv1.Outcome_OUTCOME_TIMED_OUT && (st.Holds == 0 || !st.HasAsked):
 		end.Reason += "; " + hint
 	case isNew && !st.HasAnswered && (st.Holds == 0 || !st.HasAsked):
 		if end.Reason = reason("the program ended before it took a record"); clean {

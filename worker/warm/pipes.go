@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -29,7 +30,8 @@ const (
 	drainTimeout = time.Second
 )
 
-var errExtraLine = errors.New("it printed more than one line for a record; print other things to standard error")
+// ErrExtraLine is the Status.Wrong of a program whose rows cannot be matched with its records any more.
+var ErrExtraLine = errors.New("it printed more than one line for a record; print other things to standard error")
 
 // Pipes serve a program that reads one record a line from its standard input, and prints one row a line. It
 // gets a record when it has answered the last, so a missing row cannot shift the later ones to other records.
@@ -45,34 +47,42 @@ type Pipes struct {
 	otherInput, otherOutput *os.File
 	closed                  chan struct{}
 	wg                      sync.WaitGroup
+	watch                   sync.WaitGroup // of awaitReading
+	hasWritten              atomic.Bool
 }
 
 // OpenPipes creates the pipes in dir, and begins to serve them.
 func OpenPipes(s *Session, dir string) (_ *Pipes, err error) {
 	p := &Pipes{session: s, path: filepath.Join(dir, "pipe-"+rand.Text()), closed: make(chan struct{})}
-	if p.input, p.otherInput, err = openPipe(p.path+".in", os.O_WRONLY); err == nil {
-		p.output, p.otherOutput, err = openPipe(p.path+".out", os.O_RDONLY)
+	if p.otherInput, p.input, err = openPipe(p.path + ".in"); err == nil {
+		p.output, p.otherOutput, err = openPipe(p.path + ".out")
 	}
 	if err != nil {
 		p.Close()
 		return nil, fmt.Errorf("pipes for the program: %w", err)
 	}
+	p.watch.Go(p.awaitReading)
 	p.wg.Go(p.writeRecords)
 	p.wg.Go(p.readRows)
 	return p, nil
 }
 
-func openPipe(path string, flag int) (ours, other *os.File, err error) {
+func openPipe(path string) (r, w *os.File, err error) {
 	if err := unix.Mkfifo(path, 0o600); err != nil {
 		return nil, nil, &os.PathError{Op: "mkfifo", Path: path, Err: err}
 	}
-	if other, err = os.OpenFile(path, os.O_RDWR, 0); err != nil {
+	both, err := os.OpenFile(path, os.O_RDWR, 0) // without it, opening one end would wait for the other
+	if err != nil {
 		return nil, nil, err
 	}
-	if err = other.Chmod(0o666); err == nil {
-		ours, err = os.OpenFile(path, flag, 0)
+	defer both.Close()
+	if err = both.Chmod(0o666); err == nil {
+		r, err = os.OpenFile(path, os.O_RDONLY, 0)
 	}
-	return ours, other, err
+	if err == nil {
+		w, err = os.OpenFile(path, os.O_WRONLY, 0)
+	}
+	return r, w, err
 }
 
 // Command returns the arguments for Shell that start a program with args on the pipes, and a variable that
@@ -84,6 +94,10 @@ func (p *Pipes) Command(program string, args []string) (shellArgs []string, vari
 // Close takes the last rows of a process that has ended.
 func (p *Pipes) Close() {
 	close(p.closed)
+	p.watch.Wait()
+	if p.hasWritten.Load() && !p.hasUnread() {
+		p.session.noteReading()
+	}
 	p.session.End()
 	p.removeNames()
 	// Close and SetDeadline fail for nil files only.
@@ -101,7 +115,7 @@ func (p *Pipes) removeNames() {
 func (p *Pipes) writeRecords() {
 	defer p.input.Close()
 	var line []byte
-	for first := true; ; first = false {
+	for {
 		var ok bool
 		if line, ok = p.session.awaitRecord(line[:0]); !ok {
 			return
@@ -109,30 +123,37 @@ func (p *Pipes) writeRecords() {
 		if _, err := p.input.Write(line); err != nil {
 			return // the process has ended
 		}
-		if first {
-			p.wg.Go(p.awaitReading)
-		}
+		p.hasWritten.Store(true)
 	}
 }
 
 // awaitReading notes when the program has read its first record: loading is over then.
 func (p *Pipes) awaitReading() {
-	raw, err := p.otherInput.SyscallConn()
-	for unread := true; err == nil && unread; {
+	for !p.hasWritten.Load() || p.hasUnread() {
 		select {
 		case <-p.closed:
 			return
 		case <-time.After(readPoll):
 		}
-		err = raw.Control(func(fd uintptr) {
-			n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0)
-			unread = n > 0 || err != nil
-		})
 	}
-	if err == nil {
-		p.removeNames()
-		p.session.noteReading()
+	p.removeNames()
+	p.session.noteReading()
+}
+
+// hasUnread reports whether a record waits in the program's input.
+func (p *Pipes) hasUnread() (unread bool) {
+	raw, err := p.otherInput.SyscallConn()
+	if err != nil {
+		return false
 	}
+	_ = raw.Control(func(fd uintptr) { // it fails when the process has ended
+		fds := [1]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}
+		for _, err := unix.Poll(fds[:], 0); errors.Is(err, unix.EINTR); {
+			_, err = unix.Poll(fds[:], 0)
+		}
+		unread = fds[0].Revents&unix.POLLIN != 0
+	})
+	return unread
 }
 
 func (p *Pipes) readRows() {
@@ -153,8 +174,8 @@ func (p *Pipes) readRows() {
 		switch {
 		case !a.parseRow(&scan) || !scan.end():
 			p.session.reject(nil, scan.err())
-		case more:
-			p.session.reject(nil, errExtraLine)
+		case more || p.hasUnread():
+			p.session.reject(nil, ErrExtraLine)
 		default:
 			p.session.serveRow(&a)
 		}

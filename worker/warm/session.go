@@ -278,8 +278,10 @@ func (s *Session) awaitRecord(dst []byte) (_ []byte, ok bool) {
 func (s *Session) noteReading() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.hasAsked, s.since = true, time.Now()
-	s.notify()
+	if !s.hasAsked {
+		s.hasAsked, s.since = true, time.Now()
+		s.notify()
+	}
 }
 
 // serveRow takes a row for the record of the last awaitRecord.
@@ -287,7 +289,7 @@ func (s *Session) serveRow(a *answer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if a.id = s.lineID; s.wrong == nil && s.accept(a) != nil {
-		s.rejectLocked(nil, errExtraLine)
+		s.rejectLocked(nil, ErrExtraLine)
 	}
 	s.dispatch()
 }
