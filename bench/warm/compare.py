@@ -4,7 +4,7 @@
 All do the same trivial work in Python on texts of 100 bytes, and take turns in each round. Volley's time is
 all of `volley run`: it reads the records from a file, starts its processes, and has every row in its journal
 on disk. The pool and Dask are running and have the records in memory when their time begins, and keep the
-rows in memory.
+rows in memory. "pool-files" is a pool that does all that volley does, but syncs its rows only at the end.
 """
 
 import argparse
@@ -49,16 +49,20 @@ def check(rows: int, records: Records) -> None:
         sys.exit(f"{rows} rows for {len(records)} records")
 
 
+def write_records(path: pathlib.Path, records: Records) -> None:
+    with open(path, "w", encoding="ascii") as file:
+        file.writelines(json.dumps(record) + "\n" for record in records)
+        file.flush()
+        os.fsync(file.fileno())
+
+
 def run_volley(records: Records, batch: int, args: argparse.Namespace) -> Turn:
     volley = os.path.abspath(args.volley)
     # On the disk of the working copy: in a tmpfs, fsync would be free.
     with tempfile.TemporaryDirectory(dir=args.scratch) as name:
         folder = pathlib.Path(name).resolve()
         shutil.copy(program.__file__, folder)
-        with open(folder / "texts.jsonl", "w", encoding="ascii") as file:
-            file.writelines(json.dumps(record) + "\n" for record in records)
-            file.flush()
-            os.fsync(file.fileno())
+        write_records(folder / "texts.jsonl", records)
         under_way = 16 if batch == 1 else 2
         job = {
             "name": "lengths",
@@ -87,6 +91,22 @@ def run_pool(records: Records, batch: int, args: argparse.Namespace) -> Turn:
     return Turn(len(records), seconds, cpu_seconds() - cpu)
 
 
+def run_pool_on_files(records: Records, batch: int, args: argparse.Namespace) -> Turn:
+    with tempfile.TemporaryDirectory(dir=args.scratch) as name:
+        folder = pathlib.Path(name)
+        write_records(folder / "texts.jsonl", records)
+        cpu, began = cpu_seconds(), time.perf_counter()
+        with (
+            multiprocessing.get_context("spawn").Pool(args.processes) as pool,
+            open(folder / "texts.jsonl", encoding="ascii") as lines,
+            open(folder / "rows.jsonl", "w", encoding="ascii") as rows,
+        ):
+            rows.writelines(pool.imap(program.work_on_line, lines, batch))
+            rows.flush()
+            os.fsync(rows.fileno())
+        return Turn(len(records), time.perf_counter() - began, cpu_seconds() - cpu)
+
+
 def run_dask(records: Records, batch: int, args: argparse.Namespace) -> Turn:
     import distributed  # type: ignore[import-not-found,unused-ignore]  # only this contestant needs it
 
@@ -108,6 +128,7 @@ def run_dask(records: Records, batch: int, args: argparse.Namespace) -> Turn:
 CONTESTANTS: dict[str, Callable[[Records, int, argparse.Namespace], Turn]] = {
     "volley": run_volley,
     "pool": run_pool,
+    "pool-files": run_pool_on_files,
     "dask": run_dask,
 }
 

@@ -20,6 +20,10 @@ def work_on_all(records: list[dict[str, Any]]) -> list[dict[str, Any]]:
     return [work(record) for record in records]
 
 
+def work_on_line(line: str) -> str:
+    return json.dumps(work(json.loads(line))) + "\n"
+
+
 def main() -> None:
     batch, under_way = int(sys.argv[1]), int(sys.argv[2])
     encode = json.JSONEncoder(separators=(",", ":"), check_circular=False).encode
