@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"slices"
 	"sort"
 )
 
@@ -89,6 +90,11 @@ func (l *Layout) RecordsAt(positions Run) iter.Seq[Run] {
 	}
 }
 
+// grow makes room for more runs of records. Growing step by step would take several times the memory.
+func (l *Layout) grow(runs uint64) {
+	l.first, l.start = slices.Grow(l.first, int(runs)), slices.Grow(l.start, int(runs))
+}
+
 // InOrder reports whether each record is at the position of its number.
 func (l *Layout) InOrder() bool { return len(l.first) == 1 }
 
@@ -149,7 +155,9 @@ func ParseLayout(b []byte) (*Layout, error) {
 		return nil, errLayout
 	}
 	records := l.taskStart(l.Tasks())
-	for n := next(); n > 0 && ok; n-- {
+	runs := next()
+	l.grow(min(runs, uint64(len(b))/2))
+	for n := runs; n > 0 && ok; n-- {
 		first, count := next(), next()
 		ok = ok && count > 0 && first+count <= records && l.Records()+count <= records
 		l.first, l.start = append(l.first, uint32(first)), append(l.start, uint32(l.Records()+count))
@@ -181,6 +189,12 @@ func (b *LayoutBuilder) Add(records Run) {
 		return
 	}
 	l.first, l.start = append(l.first, uint32(records.First)), append(l.start, uint32(l.Records()+records.Count))
+}
+
+// Grow makes room for this many more runs of records.
+func (b *LayoutBuilder) Grow(runs uint64) {
+	b.Add(Run{})
+	b.layout.grow(runs)
 }
 
 // EndTask ends the current task, unless it has no record.

@@ -58,7 +58,11 @@ func TestMatchPairsEachRecordOnce(t *testing.T) {
 			used.Add(m.Old())
 			given.Add(m.New())
 		}
-		MatchPieces(from, to, paired)
+		if MatchPieces(from, to, paired); rapid.Bool().Draw(t, "in order") {
+			if err := matchInOrder(from, to, paired); err != nil {
+				t.Fatal(err)
+			}
+		}
 		if err := matchRecords(from, to, rapid.Uint64Range(10, 200).Draw(t, "limit"), paired); err != nil {
 			t.Fatal(err)
 		}
@@ -73,8 +77,8 @@ func TestMatchDoesNotReadEqualPieces(t *testing.T) {
 	reads := 0
 	var got []Move
 	err := Match(candidatesOf([]uint64{1, 2, 0, 3, 0, 4, 5}, &reads), candidatesOf([]uint64{3, 0, 1, 2, 0, 9, 5}, &reads), func(m Move) { got = append(got, m) })
-	if want := []Move{{3, 0, 2}, {0, 2, 3}, {6, 6, 1}}; err != nil || !slices.Equal(got, want) || reads != 2 {
-		t.Errorf("%v after %d reads, error %v; want %v after 2", got, reads, err, want)
+	if want := []Move{{3, 0, 2}, {0, 2, 3}, {6, 6, 1}}; err != nil || !slices.Equal(got, want) || reads != 4 {
+		t.Errorf("%v after %d reads, error %v; want %v after two passes over the last pieces", got, reads, err, want)
 	}
 }
 

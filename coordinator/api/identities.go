@@ -44,9 +44,10 @@ type identityReader struct {
 	// ends has for each piece the number of the record after it.
 	ends []uint64
 	// Of the piece that was read last.
-	first uint64
-	ids   []uint64
-	sizes []uint32
+	reader dataset.PieceReader
+	first  uint64
+	ids    []uint64
+	sizes  []uint32
 	// recordsRead counts the records of all pieces that were read.
 	recordsRead uint64
 }
@@ -65,7 +66,7 @@ func (r *identityReader) readPiece(n int) (_ []uint64, err error) {
 	if err := r.ctx.Err(); err != nil {
 		return nil, err
 	}
-	r.ids, r.sizes, err = dataset.ReadPiece(r.ctx, r.blobs, r.pieces[n])
+	r.ids, r.sizes, err = r.reader.Read(r.ctx, r.blobs, r.pieces[n])
 	r.first = r.ends[n] - uint64(r.pieces[n].GetRecords())
 	r.recordsRead += uint64(len(r.ids))
 	return r.ids, err

@@ -274,6 +274,13 @@ func (f *taskFormer) sortedGroups() (groups []taskGroup, complete bool) {
 func (f *taskFormer) buildLayout(groups []taskGroup) {
 	var b sharding.LayoutBuilder
 	var runs []sharding.Run
+	expected := uint64(0) // nearly all runs, if the data were shuffled
+	for _, s := range f.sources {
+		for range s.done.Moves() {
+			expected++
+		}
+	}
+	b.Grow(expected + expected/64)
 	reused := make([]uint64, len(f.sources))
 	for _, g := range groups {
 		for n := range g.count {

@@ -7,6 +7,8 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
+	"io"
+	"slices"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -50,19 +52,37 @@ func identityOf(b []byte) uint64 {
 // ReadPiece returns the identities of the records of a piece, and their sizes as ShardCutter.Add takes
 // them: in bytes, if below 2 GiB.
 func ReadPiece(ctx context.Context, blobs Blobs, p *volleyv1.IdentityPiece) (ids []uint64, sizes []uint32, err error) {
-	b, err := readBlob(ctx, blobs, p.GetDigest(), "identities")
+	return new(PieceReader).Read(ctx, blobs, p)
+}
+
+// PieceReader reads many pieces into the same memory. The zero value is ready to use.
+type PieceReader struct {
+	content []byte
+	ids     []uint64
+	sizes   []uint32
+}
+
+// Read is ReadPiece. Its results are valid until the next call.
+func (r *PieceReader) Read(ctx context.Context, blobs Blobs, p *volleyv1.IdentityPiece) (ids []uint64, sizes []uint32, err error) {
+	content, closeBlob, err := openBlob(ctx, blobs, p.GetDigest())
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, fmt.Errorf("open the identities of the data set: %w", err)
 	}
-	if uint64(len(b)) != uint64(p.GetRecords())*pieceEntry {
-		return nil, nil, fmt.Errorf("the identities of %d records have %d bytes in blob %x", p.GetRecords(), len(b), p.GetDigest())
+	defer func() { _ = closeBlob() }() // opened for reading
+	n := int(p.GetRecords())
+	if content.Size() != int64(n)*pieceEntry || content.Size() > maxBlobInMemory {
+		return nil, nil, fmt.Errorf("the identities of %d records have %d bytes in blob %x", n, content.Size(), p.GetDigest())
 	}
-	ids, sizes = make([]uint64, p.GetRecords()), make([]uint32, p.GetRecords())
-	for i := range ids {
-		entry := b[i*pieceEntry:]
-		ids[i], sizes[i] = binary.LittleEndian.Uint64(entry), binary.LittleEndian.Uint32(entry[8:])
+	r.content = slices.Grow(r.content[:0], n*pieceEntry)[:n*pieceEntry]
+	if _, err := io.ReadFull(content, r.content); err != nil {
+		return nil, nil, fmt.Errorf("read the identities of the data set: %w", err)
 	}
-	return ids, sizes, nil
+	r.ids, r.sizes = slices.Grow(r.ids[:0], n)[:n], slices.Grow(r.sizes[:0], n)[:n]
+	for i := range r.ids {
+		entry := r.content[i*pieceEntry:]
+		r.ids[i], r.sizes[i] = binary.LittleEndian.Uint64(entry), binary.LittleEndian.Uint32(entry[8:])
+	}
+	return r.ids, r.sizes, nil
 }
 
 // pieceWriter cuts a sequence of identities into pieces.

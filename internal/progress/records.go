@@ -82,7 +82,7 @@ func FailedRecords(w io.Writer, r Report) error {
 		fmt.Fprintf(&b, "  %s: %s %s\n", render.Clean(c.GetRecordName()), render.Truncate(render.Clean(c.GetStatusReason()), most),
 			r.Style.Dim("(task "+client.ChildRef(r.Job, c.GetRecordTask()).String()+")"))
 	}
-	more := "with their fields"
+	more := "as a table"
 	if n := total - uint64(len(r.FailedRecords)); n > 0 {
 		more = "and " + render.Count(n) + " more"
 	}

@@ -193,6 +193,8 @@ func (m *mapTask) runProcesses(adopted []sharding.Run, r *Result) {
 	m.search = records.Search{
 		Tracker: m.tracker, Run: m.runProcess, MayLeaveOut: m.mayLeaveOut,
 		Successive: !s.prep.tracksRecords, OneResult: t.Count == 1, Quiet: !dataset.HasShards(m.spec) && t.Attempt <= 1,
+		// The shards of a second run may have only the records that the first has skipped.
+		HasWorked: m.spec.GetOnError() == volleyv1.OnError_ON_ERROR_SKIP && len(m.spec.GetData().GetEarlierRows()) > 0,
 	}
 	s.out.KeepOpen()
 	verdict, err := m.search.Do(adopted)

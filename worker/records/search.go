@@ -46,6 +46,8 @@ type Search struct {
 	OneResult bool
 	// Quiet: if one process does all records without a row, there is nothing to report.
 	Quiet bool
+	// HasWorked: the program has done records in an earlier job, so it does not count as broken.
+	HasWorked bool
 	// MayLeaveOut reports whether the task succeeds although records have failed.
 	MayLeaveOut func() bool
 
@@ -226,7 +228,7 @@ func (s *Search) split(offsets []sharding.Run, out *Outcome) bool {
 // hasSucceeded reports whether the program is known to work for some record.
 func (s *Search) hasSucceeded() bool {
 	done, _ := s.Tracker.Counts()
-	return s.succeeded || done > 0
+	return s.HasWorked || s.succeeded || done > 0
 }
 
 func (s *Search) blameSuspects() {
