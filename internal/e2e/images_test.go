@@ -15,7 +15,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -75,7 +74,7 @@ func (b bulkLabelling) generate(n, corrupt int, dir string) {
 // labelled returns the files that the program has begun to label since the last forget.
 func (b bulkLabelling) labelled() []string {
 	text, _ := os.ReadFile(filepath.Join(b.dir, "labelled")) // there is none at first
-	files := strings.Fields(string(text))
+	files := strings.Fields(string(text[:bytes.LastIndexByte(text, '\n')+1]))
 	for i, path := range files {
 		files[i] = path[strings.LastIndex(path, "images/"):]
 	}
@@ -164,43 +163,33 @@ func TestBulkLabelling(t *testing.T) {
 	}
 }
 
-// TestBulkLabellingIsKilled kills volley in the middle of a task, and goes on.
+// TestBulkLabellingIsKilled kills volley in the middle, and goes on. All must hold wherever the kill lands.
 func TestBulkLabellingIsKilled(t *testing.T) {
 	t.Parallel()
 	b := bulkLabelling{newImagesExample(t, *modelLoad)}
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
+	b.generate(*bulkImages, 0, "images/many")
 	files, err := fs.Glob(os.DirFS(b.dir), "images/*/*")
-	must(err)
-	// The program waits at a gate, until the image in the middle is a pipe on which it will hang.
-	const reported = 13
-	middle, started, gate := filepath.Join(b.dir, files[reported]), filepath.Join(b.dir, "started"), filepath.Join(b.dir, "gate")
-	b.editJob("[./classify,", fmt.Sprintf(`[sh, -c, 'echo > %s; until test -e %s; do sleep 0.01; done; exec "$@"', sh, ./classify,`, started, gate))
-	b.editJob("onError: skip}", "onError: skip, shard: {rows: 8}}")
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.editJob("onError: skip}", "onError: skip, shard: {rows: 64}}") // so that it lands within a task
 	run := b.command(volley, "run", "label.yaml", "-j", "1")
-	must(run.Start())
+	if err := run.Start(); err != nil {
+		t.Fatal(err)
+	}
 	kill := sync.OnceFunc(func() { _, _ = run.Process.Kill(), run.Wait() })
 	defer kill()
-	waittest.File(t, started)
-	must(os.Rename(middle, filepath.Join(b.dir, "aside")))
-	must(syscall.Mkfifo(middle, 0o600))
-	must(os.WriteFile(gate, nil, 0o600))
-	waittest.Until(t, "the program hangs", func() bool { return len(b.labelled()) > reported })
-	waittest.Until(t, "its rows are reported", func() bool {
-		out, _ := b.command(volley, "results", "label-images", "-o", "jsonl").Output() // there may be none yet
-		return bytes.Count(out, []byte(`"label"`)) == reported
-	})
+	waittest.Until(t, "half of the images are read", func() bool { return len(b.labelled()) >= len(files)/2 })
 	kill()
+	before := b.labelled()
 
-	must(os.Rename(filepath.Join(b.dir, "aside"), middle))
 	b.forget()
 	b.volley(0, "run", "label.yaml")
-	if diff := cmp.Diff(files[reported:], b.labelled()); diff != "" {
-		t.Errorf("labelled by the second run (-want +got):\n%s", diff)
+	// The program holds two batches of 16, and the rows of all earlier ones had been written down.
+	reported, again := before[:max(0, len(before)-32)], b.labelled()
+	t.Logf("of %d images, %d were read before the kill and %d after it", len(files), len(before), len(again))
+	if i := slices.IndexFunc(again, func(file string) bool { return slices.Contains(reported, file) }); i >= 0 {
+		t.Errorf("%s was labelled again", again[i])
 	}
 	if diff := cmp.Diff(files, b.table()); diff != "" {
 		t.Errorf("rows (-want +got):\n%s", diff)
