@@ -155,7 +155,8 @@ func buildReport(ctx context.Context, a *app, s *session, job *volleyv1.Job, spe
 		Job: job, Noun: progress.Noun(spec), Shared: spec.GetWorkdir() != "" && job.GetSize() > 1,
 		Style: a.outStyle(), Width: a.width(a.out),
 	}
-	if client.Terminal(job.GetState()) && spec.GetWorkdir() == "" {
+	// A warm program may still run, so its directory exists even if it leaves nothing there.
+	if client.Terminal(job.GetState()) && spec.GetWorkdir() == "" && !spec.GetSpace().GetMap().GetServe() {
 		r.Files = taskFiles(ctx, s, job)
 	}
 	if e, err := s.Explain(ctx, client.Ref{ID: job.Id}); err == nil {

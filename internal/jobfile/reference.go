@@ -73,7 +73,7 @@ var taskVariables = []section{
 		{key: "VOLLEY_INDEX, VOLLEY_ATTEMPT", doc: "Index from 0, attempt from 1."},
 		{key: "VOLLEY_PARAMS, VOLLEY_PARAM_NAME", doc: "Parameters or fields of the record: all as a JSON object, and one by one."},
 		{key: "VOLLEY_SUBMIT_DIR, VOLLEY_WORKDIR", doc: "Directory of the job file, and of the task."},
-		{key: "VOLLEY_SOCKET", doc: "Unix socket for metrics, results, checkpoints and permits."},
+		{key: "VOLLEY_SOCKET", doc: "Unix socket for metrics, results, rows, checkpoints, permits and the records of a warm program."},
 		{key: "VOLLEY_NODE, VOLLEY_LEASE", doc: "Name of the node; number of the lease, which only grows and so works as a fencing token."},
 		{key: "VOLLEY_WORKER", doc: "The worker process that started the task. Processes that a killed worker has left are found by it."},
 		{key: "AWS_BATCH_JOB_ID, AWS_BATCH_JOB_ATTEMPT, AWS_BATCH_JOB_ARRAY_INDEX, AWS_BATCH_JOB_ARRAY_SIZE, AWS_BATCH_JQ_NAME, AWS_BATCH_CE_NAME, AWS_EXECUTION_ENV", doc: "As in AWS Batch; the two with ARRAY in arrays only."},

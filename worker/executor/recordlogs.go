@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync/atomic"
 )
 
@@ -29,7 +30,11 @@ type recordLog struct {
 	resumed bool
 }
 
-const recordLogName = "%d-%d-%d-%d"
+const (
+	recordLogName = "%d-%d-%d-%d"
+	// warmSuffix ends the name of the file of a warm program's task. Its process is never adopted.
+	warmSuffix = ".warm"
+)
 
 // openRecordLogs lists the files in dir. adopted is sorted by slot, then by start.
 func openRecordLogs(dir string, epoch uint64, adopted []*Adopted) (*recordLogs, error) {
@@ -52,7 +57,7 @@ func openRecordLogs(dir string, epoch uint64, adopted []*Adopted) (*recordLogs, 
 	})
 	for i, x := range adopted {
 		lastOfSlot := i+1 == len(adopted) || adopted[i+1].Slot != x.Slot
-		if f := l.of(x); f != nil && lastOfSlot {
+		if f := l.of(x); f != nil && lastOfSlot && !strings.HasSuffix(f.path, warmSuffix) {
 			f.resumed = true
 		}
 	}
@@ -61,7 +66,11 @@ func openRecordLogs(dir string, epoch uint64, adopted []*Adopted) (*recordLogs, 
 
 // newPath returns a path that no other run of the task has.
 func (l *recordLogs) newPath(t *Task) string {
-	return l.dir + "/" + fmt.Sprintf(recordLogName, t.Lease, t.Index, l.epoch, l.made.Add(1))
+	path := l.dir + "/" + fmt.Sprintf(recordLogName, t.Lease, t.Index, l.epoch, l.made.Add(1))
+	if t.Spec.GetSpace().GetMap().GetServe() {
+		path += warmSuffix
+	}
+	return path
 }
 
 // of returns the newest file of an adopted task; nil: it has none.
