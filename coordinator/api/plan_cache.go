@@ -20,9 +20,9 @@ type planKey [sha256.Size]byte
 
 // planKeyOf returns false if the plan depends on a job that has not ended.
 func planKeyOf(now *comparison, jobs []*earlierJob) (planKey, bool) {
-	// A submit fills in the queue and seals the secrets, and neither matters.
+	// These may be set for the submit only, and do not matter.
 	spec := proto.CloneOf(now.spec)
-	spec.Queue, spec.Secrets = "", nil
+	spec.Queue, spec.Secrets, spec.BaseEnv = "", nil, nil
 	parts := []proto.Message{&volleyv1.PlanJobRequest{Spec: spec, KeepDone: now.keepDone}}
 	for _, j := range jobs {
 		if j.summary == nil {

@@ -155,6 +155,7 @@ func (u *mapUser) run(lines ...string) (plan *volleyv1.PlanJobResponse, job *vol
 	u.mu.Lock()
 	u.ran = nil
 	u.mu.Unlock()
+	spec.BaseEnv = []string{"LANG=C"} // as the command line does, after the plan
 	r, err := u.SubmitJob(u.Ctx, &volleyv1.SubmitJobRequest{Spec: spec, Reuse: !u.fresh, KeepDone: u.keepDone})
 	u.must(err)
 	job = u.ended(r.GetJobId())
