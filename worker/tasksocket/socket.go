@@ -163,6 +163,54 @@ func (s *Socket) End(r *selfreport.Report) {
 	})
 	s.open = false
 	s.endRemoteShells()
+	s.awaitConns()
+	s.rows = nil
+	*r = s.report
+	s.report = selfreport.Report{}
+}
+
+// Close stops serving. With keep the file stays for the next agent, because a task that uses it may still
+// be running.
+func (s *Socket) Close(keep bool) {
+	if keep {
+		s.drain()
+	}
+	s.SetRows(nil)
+	s.mu.Lock()
+	for c := range s.conns {
+		_ = c.Close() // wakes its reader
+	}
+	s.endRemoteShells()
+	s.mu.Unlock()
+	// Both fail only if the data directory was removed.
+	_ = s.listener.Close()
+	if !keep {
+		_ = os.Remove(s.Path)
+	}
+	s.loop.Wait()
+}
+
+// drain reads the lines that the task has already sent, so that the next agent finds them. What the task
+// sends from now on fails, and it may send that again to the next agent. It blocks for up to drainTimeout.
+func (s *Socket) drain() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_ = s.raw.Control(func(fd uintptr) { // fails only if the listener is closed
+		// On Linux new connections are refused from here on, while those that wait can be accepted.
+		_ = unix.Shutdown(int(fd), unix.SHUT_RD)
+		s.acceptPending(int(fd))
+	})
+	for c := range s.conns {
+		if c, ok := c.(*net.UnixConn); ok {
+			_ = c.CloseRead() // its reader gets what is buffered, and then the end
+		}
+	}
+	s.awaitConns()
+}
+
+// awaitConns waits until all connections have ended, and closes those that are left after drainTimeout.
+// Called under mu, which it releases while it waits.
+func (s *Socket) awaitConns() {
 	if len(s.conns) > 0 {
 		timer := time.AfterFunc(drainTimeout, func() {
 			s.mu.Lock()
@@ -178,27 +226,6 @@ func (s *Socket) End(r *selfreport.Report) {
 		}
 		timer.Stop()
 	}
-	s.rows = nil
-	*r = s.report
-	s.report = selfreport.Report{}
-}
-
-// Close stops serving. With keep the file stays for the next agent, because a task that uses it may still
-// be running.
-func (s *Socket) Close(keep bool) {
-	s.SetRows(nil)
-	s.mu.Lock()
-	for c := range s.conns {
-		_ = c.Close() // wakes its reader
-	}
-	s.endRemoteShells()
-	s.mu.Unlock()
-	// Both fail only if the data directory was removed.
-	_ = s.listener.Close()
-	if !keep {
-		_ = os.Remove(s.Path)
-	}
-	s.loop.Wait()
 }
 
 // acceptLoop accepts connections until the listener is closed.
