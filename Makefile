@@ -96,7 +96,7 @@ PROCESS_TESTS := ./internal/e2e/... ./cmd/volley ./internal/nemesis/survive ./in
 SERIAL_TESTS := ./coordinator/sim/... ./internal/treetest ./sharding ./examples ./examples/digits ./examples/images \
 	$(addprefix ./coordinator/,state scheduler permit rpccode) \
 	$(addprefix ./worker/,core multinode proctree script selfreport spool) \
-	$(addprefix ./internal/,clock doctor export idempotency jobfile project ratespec render results robots spacing systemd text usage)
+	$(addprefix ./internal/,clock doctor export idempotency jobfile project ratespec rows table render results robots spacing systemd text usage)
 
 # All others, the longest first so that none of them runs alone at the end.
 CONCURRENT_TESTS = ./coordinator ./worker ./internal/nemesis ./worker/checkpoint ./coordinator/journal ./coordinator/dispatch \
@@ -243,7 +243,7 @@ bench-peers: build ## Compare with xargs, make, parallel, Slurm, Dask, Ray, Hype
 .PHONY: bench-warm
 bench-warm: build ## Compare warm programs with multiprocessing.Pool and Dask, in records a second
 	@[ -x .bench/venv/bin/pip ] || python3 -m venv .bench/venv
-	@.bench/venv/bin/python -c 'import distributed' 2>/dev/null || .bench/venv/bin/pip install --quiet 'dask[distributed]'
+	@.bench/venv/bin/python -c 'import distributed' 2>/dev/null || .bench/venv/bin/pip install --quiet 'dask[distributed]==2026.8.0'
 	.bench/venv/bin/python -B bench/warm/compare.py $(WARM)
 
 .PHONY: bench-limits

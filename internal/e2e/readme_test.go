@@ -26,7 +26,8 @@ func TestDocuments(t *testing.T) {
 	}{
 		{"README.md", 2, 2},
 		{"docs/tutorial.md", 10, 29},
-		{"docs/jobfile.md", 6, 8},
+		{"docs/jobfile.md", 4, 6},
+		{"docs/maps.md", 4, 6},
 		{"docs/limits.md", 1, 9},
 		{"docs/checkpoints.md", 1, 2},
 		{"docs/projects.md", 4, 4},
