@@ -521,7 +521,7 @@ func (r *runner) outcome(ctx context.Context, j *volleyv1.Job) render.Object {
 	failures := []any{}
 	for _, f := range firstFailedRecords(ctx, r.session, j) {
 		failures = append(failures, render.Object{
-			{Name: "index", Value: f.Index}, {Name: "name", Value: f.RecordName}, {Name: "task", Value: f.RecordTask}, {Name: "error", Value: f.StatusReason},
+			{Name: "index", Value: f.Index}, {Name: "name", Value: f.GetRecordName()}, {Name: "task", Value: f.GetRecordTask()}, {Name: "error", Value: f.StatusReason},
 		})
 	}
 	return append(outcomeObject(j), render.Field{Name: "records", Value: render.Object{

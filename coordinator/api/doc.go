@@ -16,6 +16,14 @@
 // comparing with earlier jobs, runs here and not in the engine's goroutine.
 // Views copy what is needed, a page at a time.
 //
+// # Maps
+//
+// A map with Map.data is planned by record. recordMatcher compares its records
+// with those of earlier jobs, taskFormer forms its tasks from theirs and from
+// what is left, and rowCarrier makes it refer to their rows. recordLister joins
+// the rows with the records' fields. A plan is kept for the submit that follows
+// it.
+//
 // # Blocking
 //
 // Every call blocks until the engine has answered or its context ends. Each

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"runtime/debug"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
@@ -44,6 +45,7 @@ func (mp *mapPlanner) planRecords(ctx context.Context, out *plan, now *compariso
 		return err
 	}
 	data, causes := dataOf(now.spec), m.causes()
+	collectGarbageOf(data)
 	counts := &volleyv1.RecordPlan{
 		Total: data.GetRecords(), Reused: m.done.Len(), InProgress: causes.inProgress.Len(), Changed: causes.changed.Len(), Failed: causes.failed.Len(),
 	}
@@ -67,6 +69,18 @@ func (mp *mapPlanner) planRecords(ctx context.Context, out *plan, now *compariso
 	}
 	countTasks(out, layout, m.done, causes)
 	return nil
+}
+
+// largeDataSet is the number of records from which a step of planning may take
+// tens of megabytes.
+const largeDataSet = 4 << 20
+
+// collectGarbageOf frees what a step of planning took for a large data set.
+// Otherwise the next step would take its memory in addition.
+func collectGarbageOf(d *volleyv1.DataSet) {
+	if d.GetRecords() >= largeDataSet {
+		debug.FreeOSMemory()
+	}
 }
 
 // match finds the done records.

@@ -235,7 +235,7 @@ func (l *recordLister) addTasks(ctx context.Context, batch []*volleyv1.Child) er
 			}
 		}
 		if c.State == volleyv1.JobState_JOB_STATE_FAILED {
-			c.RecordTask, c.StatusReason = task.GetIndex(), cmp.Or(c.GetStatusReason(), taskError(task))
+			c.RecordTask, c.StatusReason = new(task.GetIndex()), cmp.Or(c.GetStatusReason(), taskError(task))
 		}
 		if single {
 			c.Attempts, c.ReusedFrom, c.ReusedIndex = task.GetAttempts(), task.GetReusedFrom(), task.ReusedIndex
@@ -269,7 +269,7 @@ func (l *recordLister) addFields(batch []*volleyv1.Child) (err error) {
 		c.Params = text.Valid(string(fields))
 		c.Output = l.merger.merge(c.GetParams(), c.GetOutput(), "")
 		if c.GetState() == volleyv1.JobState_JOB_STATE_FAILED {
-			c.RecordName = text.Valid(l.points.records.Describe(c.GetIndex()))
+			c.RecordName = new(text.Valid(l.points.records.Describe(c.GetIndex())))
 		}
 	}
 	return nil

@@ -91,6 +91,8 @@ func (s *submitter) SubmitJob(ctx context.Context, req *volleyv1.SubmitJobReques
 		if err := s.reuseRecords(ctx, op, plan.records); err != nil {
 			return nil, toStatus(fmt.Errorf("reuse the records of earlier jobs: %w", err))
 		}
+		plan.records = nil
+		collectGarbageOf(dataOf(spec))
 		if err := s.recomputeReusedMetrics(ctx, spec.GetMetric().GetName(), op.Reuse); err != nil {
 			return nil, toStatus(err)
 		}

@@ -4481,8 +4481,8 @@ type Child struct {
 	ReusedIndex *uint64 `protobuf:"varint,12,opt,name=reused_index,json=reusedIndex,proto3,oneof" json:"reused_index,omitempty"`
 	// Only for a failed record, in ListResults with `records`: a short name such
 	// as "img/x.jpg" or "d.csv:17", and the index of its task.
-	RecordName    string `protobuf:"bytes,13,opt,name=record_name,json=recordName,proto3" json:"record_name,omitempty"`
-	RecordTask    uint64 `protobuf:"varint,14,opt,name=record_task,json=recordTask,proto3" json:"record_task,omitempty"`
+	RecordName    *string `protobuf:"bytes,13,opt,name=record_name,json=recordName,proto3,oneof" json:"record_name,omitempty"`
+	RecordTask    *uint64 `protobuf:"varint,14,opt,name=record_task,json=recordTask,proto3,oneof" json:"record_task,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4602,15 +4602,15 @@ func (x *Child) GetReusedIndex() uint64 {
 }
 
 func (x *Child) GetRecordName() string {
-	if x != nil {
-		return x.RecordName
+	if x != nil && x.RecordName != nil {
+		return *x.RecordName
 	}
 	return ""
 }
 
 func (x *Child) GetRecordTask() uint64 {
-	if x != nil {
-		return x.RecordTask
+	if x != nil && x.RecordTask != nil {
+		return *x.RecordTask
 	}
 	return 0
 }
@@ -5089,7 +5089,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"unmeasuredB\r\n" +
 	"\v_dram_milliB\x0f\n" +
 	"\r_tensor_milliB\x14\n" +
-	"\x12_memory_busy_milli\"\xfe\x03\n" +
+	"\x12_memory_busy_milli\"\xa8\x04\n" +
 	"\x05Child\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12)\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x13.volley.v1.JobStateR\x05state\x12.\n" +
@@ -5104,13 +5104,15 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x06saving\x18\n" +
 	" \x01(\v2\x11.volley.v1.SavingR\x06saving\x12&\n" +
 	"\x05saved\x18\v \x01(\v2\x10.volley.v1.SavedR\x05saved\x12&\n" +
-	"\freused_index\x18\f \x01(\x04H\x01R\vreusedIndex\x88\x01\x01\x12\x1f\n" +
-	"\vrecord_name\x18\r \x01(\tR\n" +
-	"recordName\x12\x1f\n" +
-	"\vrecord_task\x18\x0e \x01(\x04R\n" +
-	"recordTaskB\t\n" +
+	"\freused_index\x18\f \x01(\x04H\x01R\vreusedIndex\x88\x01\x01\x12$\n" +
+	"\vrecord_name\x18\r \x01(\tH\x02R\n" +
+	"recordName\x88\x01\x01\x12$\n" +
+	"\vrecord_task\x18\x0e \x01(\x04H\x03R\n" +
+	"recordTask\x88\x01\x01B\t\n" +
 	"\a_metricB\x0f\n" +
-	"\r_reused_index\"I\n" +
+	"\r_reused_indexB\x0e\n" +
+	"\f_record_nameB\x0e\n" +
+	"\f_record_task\"I\n" +
 	"\x05Saved\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x0e\n" +
 	"\x02at\x18\x02 \x01(\x03R\x02at\x12\x18\n" +
