@@ -113,9 +113,9 @@ type Found struct {
 // Close closes the connection.
 func (c *Found) Close() error { return c.conn.Close() }
 
-// noteOutcome records the outcome of a call and returns err. If the coordinator
+// noteLeaderRedirect records the outcome of a call and returns err. If the coordinator
 // names another one as the leader, the next Dial goes there.
-func (c *Found) noteOutcome(err error) error {
+func (c *Found) noteLeaderRedirect(err error) error {
 	if err == nil {
 		c.answered.Do(func() {
 			c.finder.mu.Lock()
@@ -141,14 +141,14 @@ func (c *Found) noteOutcome(err error) error {
 
 // Invoke implements grpc.ClientConnInterface.
 func (c *Found) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
-	return c.noteOutcome(c.conn.Invoke(ctx, method, args, reply, opts...))
+	return c.noteLeaderRedirect(c.conn.Invoke(ctx, method, args, reply, opts...))
 }
 
 // NewStream implements grpc.ClientConnInterface.
 func (c *Found) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 	cs, err := c.conn.NewStream(ctx, desc, method, opts...)
 	if err != nil {
-		return nil, c.noteOutcome(err)
+		return nil, c.noteLeaderRedirect(err)
 	}
-	return &notedStream{ClientStream: cs, note: c.noteOutcome}, nil
+	return &notedStream{ClientStream: cs, note: c.noteLeaderRedirect}, nil
 }

@@ -43,7 +43,7 @@ func TestFinderOrder(t *testing.T) {
 			if err != nil {
 				continue
 			}
-			_ = c.noteOutcome(answer)
+			_ = c.noteLeaderRedirect(answer)
 			if err := c.Close(); err != nil {
 				t.Error(err)
 			}

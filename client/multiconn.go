@@ -71,7 +71,7 @@ func (s *multiConn) current() (*grpc.ClientConn, int) {
 	return s.conns[s.at], s.at
 }
 
-// noteOutcome switches to the next coordinator if a call to number at was UNAVAILABLE. It
+// noteLeaderRedirect switches to the next coordinator if a call to number at was UNAVAILABLE. It
 // returns err.
 func (s *multiConn) noteOutcome(at int, err error) error {
 	if status.Code(err) != codes.Unavailable {
@@ -102,7 +102,7 @@ func (s *multiConn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method
 	return &notedStream{ClientStream: cs, note: func(err error) error { return s.noteOutcome(at, err) }}, nil
 }
 
-// notedStream is a stream that passes its errors to noteOutcome.
+// notedStream is a stream that passes its errors to noteLeaderRedirect.
 type notedStream struct {
 	grpc.ClientStream
 	note func(error) error

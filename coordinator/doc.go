@@ -51,6 +51,6 @@
 //
 // # Closing
 //
-// Close shuts down in reverse order: it stops accepting calls, ends streams, stops
-// the engine and closes the journal. Workers keep running and reconnect.
+// Close ends watches and sessions, stops the gRPC servers and the engine, leaves
+// gossip and closes the journal. Workers keep running and reconnect.
 package coordinator

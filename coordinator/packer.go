@@ -53,7 +53,7 @@ func (o *outputPacker) run(ctx context.Context) {
 // mayPack reports whether this coordinator leads and all others can read the
 // entry that packing writes.
 func (o *outputPacker) mayPack() bool {
-	return o.engine.Leading() && o.engine.Writes(state.FormatStored)
+	return o.engine.Leading() && o.engine.Writes(state.FormatBlobOutputs)
 }
 
 // pack moves outputs to blobs once and returns their bytes.

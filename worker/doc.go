@@ -9,7 +9,7 @@
 // # Parts
 //
 // Package core has the rules for leases, reports, the Hello and when a task may start. Package executor
-// runs a task. [Agent] wires the parts in between, each in the file of its name:
+// runs a task. [Agent] wires the parts in between, each in a file of its own:
 //
 //	connector            keeps a session with the coordinator, applies its messages, sends news
 //	link                 the current session, for the other parts

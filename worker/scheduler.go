@@ -29,8 +29,8 @@ import (
 // ranks start at the same time, but one may be faster.
 const execWait = 30 * time.Second
 
-// maxExpectedTasks is for how many tasks of a lease objects may be fetched ahead.
-const maxExpectedTasks = 4096
+// maxPrefetchTasks limits how many tasks of a lease have their S3 objects fetched ahead.
+const maxPrefetchTasks = 4096
 
 var (
 	errNodeEnded = errors.New("this node of the job has ended")
@@ -154,19 +154,19 @@ func (sc *scheduler) grant(g *volleyv1.Grant) {
 	if j := l.job; !added.Empty() && j.ready && j.prep != nil && j.prep.IsRetryable() {
 		sc.prepareJob(j) // its inputs may be available now
 	}
-	sc.expectObjects(l.job)
+	sc.prefetchObjects(l.job)
 }
 
-// expectObjects has the objects of the job's next tasks fetched, if it is a map over objects in S3. Call it
+// prefetchObjects has the objects of the job's next tasks fetched, if it is a map over objects in S3. Call it
 // when its unstarted indexes have changed. j may be nil.
-func (sc *scheduler) expectObjects(j *job) {
+func (sc *scheduler) prefetchObjects(j *job) {
 	if j == nil || !j.prep.FetchesObjects() {
 		return
 	}
 	var tasks []sharding.Run
 	for _, l := range sc.core.Ready() {
 		if l.Data.job == j {
-			tasks = l.AppendUnstarted(tasks, maxExpectedTasks)
+			tasks = l.AppendUnstarted(tasks, maxPrefetchTasks)
 		}
 	}
 	j.prep.ExpectTasks(tasks)
@@ -227,7 +227,7 @@ func (sc *scheduler) revoke(r *volleyv1.Revoke) {
 	}
 	l := revoked.Lease.Data
 	l.closeUnneededPermitQueue()
-	sc.expectObjects(l.job)
+	sc.prefetchObjects(l.job)
 	for _, s := range sc.slots {
 		switch {
 		case s.lease != l || !revoked.Covers(&s.held):
@@ -246,7 +246,7 @@ func (sc *scheduler) revoke(r *volleyv1.Revoke) {
 // handBack reports the unstarted indexes of l (those in set; nil: all) as returned.
 func (sc *scheduler) handBack(l *lease, set *sharding.Set) {
 	sc.core.HandBack(l.Lease, set)
-	sc.expectObjects(l.job)
+	sc.prefetchObjects(l.job)
 	l.closeUnneededPermitQueue()
 }
 
@@ -386,7 +386,7 @@ func (sc *scheduler) assignTask(s *slot, l *lease, warm *executor.WarmProgram) {
 	t.KnownCheckpoint, t.DoneRecords = l.knownCheckpoint(first), l.doneRecordsOf(t)
 	if t.Prepared.FetchesObjects() {
 		t.Prepared.ClaimObjects(t)
-		sc.expectObjects(l.job)
+		sc.prefetchObjects(l.job)
 	}
 	sc.reserveDevices(l, t, warm)
 }
@@ -422,10 +422,10 @@ func (sc *scheduler) finishTask(s *slot, r *Result, warm *executor.WarmProgram) 
 	if t.PermitMissed && !s.held.Stopping() {
 		sc.core.Requeue(l.Lease, &s.held) // its lease asks for another permit
 	} else {
-		sc.recordResult(l, s, r)
+		sc.addToReport(l, s, r)
 	}
 	if t.Objects != nil {
-		sc.expectObjects(l.job) // first, so that a task that was requeued keeps its files
+		sc.prefetchObjects(l.job) // first, so that a task that was requeued keeps its files
 		t.Objects.Close()
 		t.Objects = nil
 	}
@@ -452,8 +452,8 @@ func (sc *scheduler) finishTask(s *slot, r *Result, warm *executor.WarmProgram) 
 	return more
 }
 
-// recordResult adds the result of the slot's task to the next report of its lease.
-func (sc *scheduler) recordResult(l *lease, s *slot, r *Result) {
+// addToReport adds the result of the slot's task to the next report of its lease.
+func (sc *scheduler) addToReport(l *lease, s *slot, r *Result) {
 	t := &s.task
 	if r.Lost && r.Reason != "" && !l.Dropped() {
 		sc.log.Warn("task is queued again", "job", t.JobID, "index", t.Index, "attempt", t.Attempt, "reason", r.Reason)
@@ -569,7 +569,7 @@ func (sc *scheduler) adopt() error {
 		var r Result
 		t.Records = adoptionSink{sc, l}
 		sc.procs.RecoverResult(t, x, next, &r)
-		sc.recordResult(l, s, &r)
+		sc.addToReport(l, s, &r)
 		ended++
 	}
 	for l := range sc.core.allLeases {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package api implements the gRPC services for clients on top of the engine's
-// commands and views. It has no state of its own.
+// commands and views. It has no durable state, only caches of points and plans.
 //
 // [Server] assembles one type for each group of calls: submitter and planner,
 // jobController, jobDescriber, jobLister, resultLister, explainer, logService

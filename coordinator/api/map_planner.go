@@ -45,7 +45,7 @@ func (mp *mapPlanner) planRecords(ctx context.Context, out *plan, now *compariso
 		return err
 	}
 	data, causes := dataOf(now.spec), m.causes()
-	collectGarbageOf(data)
+	freeMemoryIfLarge(data)
 	counts := &volleyv1.RecordPlan{
 		Total: data.GetRecords(), Reused: m.done.Len(), InProgress: causes.inProgress.Len(), Changed: causes.changed.Len(), Failed: causes.failed.Len(),
 	}
@@ -75,9 +75,9 @@ func (mp *mapPlanner) planRecords(ctx context.Context, out *plan, now *compariso
 // tens of megabytes.
 const largeDataSet = 4 << 20
 
-// collectGarbageOf frees what a step of planning took for a large data set.
+// freeMemoryIfLarge frees what a step of planning took for a large data set.
 // Otherwise the next step would take its memory in addition.
-func collectGarbageOf(d *volleyv1.DataSet) {
+func freeMemoryIfLarge(d *volleyv1.DataSet) {
 	if d.GetRecords() >= largeDataSet {
 		debug.FreeOSMemory()
 	}

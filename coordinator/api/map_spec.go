@@ -88,9 +88,9 @@ func checkDataDigests(d *volleyv1.DataSet) error {
 	return err
 }
 
-// openSubmitted opens the data set of a new map, whose blobs are stored, and
+// openAndCheckDataSet opens the data set of a new map, whose blobs are stored, and
 // validates what they say.
-func openSubmitted(ctx context.Context, p *points, blobs dataset.Blobs) error {
+func openAndCheckDataSet(ctx context.Context, p *points, blobs dataset.Blobs) error {
 	if err := p.openData(ctx, blobs); err != nil {
 		return invalid("map.data: %v", err)
 	}

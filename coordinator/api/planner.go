@@ -29,9 +29,9 @@ const (
 	maxPlanning = 2
 )
 
-// planner compares a new job with the earlier jobs of its name, to reuse their
+// reusePlanner compares a new job with the earlier jobs of its name, to reuse their
 // results and checkpoints.
-type planner struct {
+type reusePlanner struct {
 	engine Engine
 	points *pointCache
 	maps   *mapPlanner
@@ -41,10 +41,10 @@ type planner struct {
 	slots chan struct{}
 }
 
-// planJob compares a spec with the earlier jobs of its name. With keepDone a
+// planReuse compares a spec with the earlier jobs of its name. With keepDone a
 // result counts whatever command, program and environment produced it. Unless
 // forSubmit is set, the caller may use only the plan's response.
-func (pl *planner) planJob(ctx context.Context, p *points, keepDone, forSubmit bool) (*plan, error) {
+func (pl *reusePlanner) planReuse(ctx context.Context, p *points, keepDone, forSubmit bool) (*plan, error) {
 	select {
 	case pl.slots <- struct{}{}:
 		defer func() { <-pl.slots }()
@@ -87,7 +87,7 @@ func (pl *planner) planJob(ctx context.Context, p *points, keepDone, forSubmit b
 }
 
 // planMap plans a map with Map.data.
-func (pl *planner) planMap(ctx context.Context, out *plan, now *comparison, jobs []*earlierJob) error {
+func (pl *reusePlanner) planMap(ctx context.Context, out *plan, now *comparison, jobs []*earlierJob) error {
 	out.response.Reasons = append(out.response.Reasons, adoptManifests(ctx, now, jobs)...)
 	if sharding.TracksRecords(now.spec) {
 		return pl.maps.planRecords(ctx, out, now, jobs)
@@ -105,7 +105,7 @@ func (pl *planner) planMap(ctx context.Context, out *plan, now *comparison, jobs
 }
 
 // planPoints plans a job whose tasks are reused as a whole.
-func (pl *planner) planPoints(ctx context.Context, out *plan, now *comparison, jobs []*earlierJob) error {
+func (pl *reusePlanner) planPoints(ctx context.Context, out *plan, now *comparison, jobs []*earlierJob) error {
 	before, err := pl.loadEarlierWork(ctx, now, jobs)
 	if err != nil {
 		return err
@@ -137,7 +137,7 @@ func (pl *planner) planPoints(ctx context.Context, out *plan, now *comparison, j
 
 // listEarlierJobs returns the jobs with the same name, newest first, and says
 // in the plan which of them is live.
-func (pl *planner) listEarlierJobs(ctx context.Context, now *comparison, out *plan) (jobs []*earlierJob, err error) {
+func (pl *reusePlanner) listEarlierJobs(ctx context.Context, now *comparison, out *plan) (jobs []*earlierJob, err error) {
 	if err := pl.engine.View(ctx, func(st *state.State) {
 		for _, id := range slices.Backward(st.JobsNamed(now.spec.GetName())) {
 			j := st.Job(id)
@@ -174,7 +174,7 @@ func (pl *planner) listEarlierJobs(ctx context.Context, now *comparison, out *pl
 }
 
 // loadEarlierWork collects the work of the jobs, newest first.
-func (pl *planner) loadEarlierWork(ctx context.Context, now *comparison, jobs []*earlierJob) (list []*earlierWork, err error) {
+func (pl *reusePlanner) loadEarlierWork(ctx context.Context, now *comparison, jobs []*earlierJob) (list []*earlierWork, err error) {
 	kinds := map[workKey]*earlierWork{}
 	for _, part := range [][]*earlierJob{jobs[:1], jobs[1:]} {
 		if err := readProgress(ctx, pl.engine, part, now.keepDone); err != nil {
@@ -205,7 +205,7 @@ func (pl *planner) loadEarlierWork(ctx context.Context, now *comparison, jobs []
 
 // dropSkipped counts the tasks of a map as not done that succeeded without some
 // of their records.
-func (pl *planner) dropSkipped(ctx context.Context, j *earlierJob) error {
+func (pl *reusePlanner) dropSkipped(ctx context.Context, j *earlierJob) error {
 	if !j.hasFailedRecords {
 		return nil
 	}
@@ -218,7 +218,7 @@ func (pl *planner) dropSkipped(ctx context.Context, j *earlierJob) error {
 
 // pointsOf returns the points of earlier work for a comparison, from the cache
 // unless the spec was adjusted.
-func (pl *planner) pointsOf(ctx context.Context, now *comparison, e *earlierWork) (p *points, err error) {
+func (pl *reusePlanner) pointsOf(ctx context.Context, now *comparison, e *earlierWork) (p *points, err error) {
 	if e.adjusted {
 		p, err = newPoints(e.spec)
 	} else {
@@ -249,7 +249,7 @@ const maxByIndex = 8
 
 // compareByIndex is compare for a map with too many tasks to keep in memory. A
 // task is compared with those of the same index only.
-func (pl *planner) compareByIndex(ctx context.Context, p *plan, now *comparison, before []*earlierWork) error {
+func (pl *reusePlanner) compareByIndex(ctx context.Context, p *plan, now *comparison, before []*earlierWork) error {
 	all := newEarlierWork(now.program, now.spec, now.size())
 	known, changed := new(sharding.Set), new(sharding.Set)
 	for _, e := range before[:min(len(before), maxByIndex)] {
@@ -311,7 +311,7 @@ type earlierParams struct {
 
 // compare finds for each point of the new job a result or checkpoints of earlier jobs, the
 // newest first. Only the new job's points are kept in memory.
-func (pl *planner) compare(ctx context.Context, p *plan, now *comparison, before []*earlierWork) error {
+func (pl *reusePlanner) compare(ctx context.Context, p *plan, now *comparison, before []*earlierWork) error {
 	size := now.size()
 	params := make([]sharding.ID, size)
 	work := params // includes the position, if the tasks read it
@@ -430,7 +430,7 @@ func (pl *planner) compare(ctx context.Context, p *plan, now *comparison, before
 // if the same command has finished it with other inputs, as when a program was
 // changed and then changed back. A different command may write different files,
 // and a failed one none, so for those the plan only warns.
-func (pl *planner) dropOverwritten(ctx context.Context, p *plan, now *comparison, before []*earlierWork) error {
+func (pl *reusePlanner) dropOverwritten(ctx context.Context, p *plan, now *comparison, before []*earlierWork) error {
 	if now.spec.GetWorkdir() == "" || len(p.reuse) == 0 {
 		return nil
 	}

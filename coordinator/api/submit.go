@@ -29,7 +29,7 @@ import (
 type submitter struct {
 	engine  Engine
 	workers Workers
-	planner *planner
+	planner *reusePlanner
 	blobs   *BlobService
 	outputs *OutputStore
 	secrets *secret.Keeper // may be nil
@@ -64,7 +64,7 @@ func (s *submitter) SubmitJob(ctx context.Context, req *volleyv1.SubmitJobReques
 	if err := s.blobs.checkInputsStored(ctx, spec); err != nil {
 		return nil, err
 	}
-	if err := openSubmitted(ctx, p, s.blobs); err != nil {
+	if err := openAndCheckDataSet(ctx, p, s.blobs); err != nil {
 		return nil, err
 	}
 	if err := s.checkRequestLimits(ctx, spec); err != nil {
@@ -74,7 +74,12 @@ func (s *submitter) SubmitJob(ctx context.Context, req *volleyv1.SubmitJobReques
 		return nil, err
 	}
 	op := &journalv1.Submit{
-		Spec: spec, Size: p.size(), Array: spec.GetSpace() != nil, IdempotencyKey: req.GetIdempotencyKey(), Tally: true, Origins: true, KeptDone: req.GetReuse() && req.GetKeepDone(), ShownReasons: len(spec.GetRetry().GetRules()) > 0,
+		Spec: spec, Size: p.size(), Array: spec.GetSpace() != nil, IdempotencyKey: req.GetIdempotencyKey(),
+		KeptDone: req.GetReuse() && req.GetKeepDone(),
+		// These switch on newer rules. Older jobs lack them, since their journals must replay unchanged.
+		Tally:        true,
+		Origins:      true,
+		ShownReasons: len(spec.GetRetry().GetRules()) > 0,
 	}
 	if op.User, err = s.user(ctx); err != nil {
 		return nil, err
@@ -83,7 +88,7 @@ func (s *submitter) SubmitJob(ctx context.Context, req *volleyv1.SubmitJobReques
 		return nil, err
 	}
 	if req.GetReuse() {
-		plan, err := s.planner.planJob(ctx, p, req.GetKeepDone(), true)
+		plan, err := s.planner.planReuse(ctx, p, req.GetKeepDone(), true)
 		if err != nil {
 			return nil, toStatus(err)
 		}
@@ -92,7 +97,7 @@ func (s *submitter) SubmitJob(ctx context.Context, req *volleyv1.SubmitJobReques
 			return nil, toStatus(fmt.Errorf("reuse the records of earlier jobs: %w", err))
 		}
 		plan.records = nil
-		collectGarbageOf(dataOf(spec))
+		freeMemoryIfLarge(dataOf(spec))
 		if err := s.recomputeReusedMetrics(ctx, spec.GetMetric().GetName(), op.Reuse); err != nil {
 			return nil, toStatus(err)
 		}
@@ -223,10 +228,10 @@ func (s *submitter) PlanJob(ctx context.Context, req *volleyv1.PlanJobRequest) (
 	if _, err := s.blobs.checkDataStored(ctx, req.GetSpec()); err != nil {
 		return nil, err
 	}
-	if err := openSubmitted(ctx, p, s.blobs); err != nil {
+	if err := openAndCheckDataSet(ctx, p, s.blobs); err != nil {
 		return nil, err
 	}
-	out, err := s.planner.planJob(ctx, p, req.GetKeepDone(), false)
+	out, err := s.planner.planReuse(ctx, p, req.GetKeepDone(), false)
 	if err != nil {
 		return nil, toStatus(err)
 	}

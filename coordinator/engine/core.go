@@ -187,8 +187,8 @@ func (c *Core) Leading() bool { return c.leading }
 // Options with the defaults filled in.
 func (c *Core) Options() Options { return c.opts }
 
-// Event handles the next event of the journal. An error is final.
-func (c *Core) Event(now time.Time, e journal.Event) error {
+// HandleJournalEvent handles the next event of the journal. An error is final.
+func (c *Core) HandleJournalEvent(now time.Time, e journal.Event) error {
 	switch e.Kind {
 	case journal.EventRestore:
 		count := byteCounter{Reader: e.Snapshot}

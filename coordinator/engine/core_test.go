@@ -79,7 +79,7 @@ func (r *rig) tryPump() error {
 		if !ok {
 			return r.core.Flush(r.wall())
 		}
-		if err := r.core.Event(r.wall(), ev); err != nil {
+		if err := r.core.HandleJournalEvent(r.wall(), ev); err != nil {
 			return err
 		}
 	}
@@ -345,12 +345,12 @@ func TestNewerFormatIsRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		c := NewCore(nil, "x", Options{}, nil)
-		if err := c.Event(begin, journal.Event{Kind: journal.EventCommitted, Records: []journal.Record{{Index: 1, Data: data}}}); err == nil {
+		if err := c.HandleJournalEvent(begin, journal.Event{Kind: journal.EventCommitted, Records: []journal.Record{{Index: 1, Data: data}}}); err == nil {
 			t.Errorf("%s: taken", name)
 		}
 	}
 	c := NewCore(nil, "x", Options{}, nil)
-	if err := c.Event(begin, journal.Event{Kind: journal.EventCommitted, Records: []journal.Record{{Index: 1, Data: []byte{0xff}}}}); err == nil {
+	if err := c.HandleJournalEvent(begin, journal.Event{Kind: journal.EventCommitted, Records: []journal.Record{{Index: 1, Data: []byte{0xff}}}}); err == nil {
 		t.Error("garbage: taken")
 	}
 }

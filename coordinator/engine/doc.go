@@ -47,7 +47,7 @@
 // that it may be dead shortens nothing by itself. It triggers a probe over the worker's
 // session, and the worker is lost if it then stays silent for ProbeGrace, which is
 // shorter than the lease. So a wrong or forged hint costs one message, and an attacker
-// who can only forge hints can move no work. While more than half of the workers are
+// who can only forge hints can move no work. While at least three workers, and more than half, are
 // away, probes shorten nothing either: this machine's network is the likelier cause.
 //
 // A worker that is declared lost may still be alive. The engine cannot tell, and need

@@ -180,7 +180,7 @@ func (e *Engine) runCore(ctx context.Context) error {
 			if !ok {
 				break
 			}
-			if err := core.Event(time.Now(), ev); err != nil {
+			if err := core.HandleJournalEvent(time.Now(), ev); err != nil {
 				return err
 			}
 		}

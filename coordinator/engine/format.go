@@ -40,13 +40,13 @@ func mayWrite(j journal.Journal, format uint32) error {
 // dropNewerFields removes the fields that an older coordinator could not read, where the entry
 // still works without them. So reports and ordinary jobs are accepted during an upgrade.
 func dropNewerFields(j journal.Journal, e *journalv1.Entry) {
-	if r := e.GetWorkerReport(); state.HasPreemptedAgo(r) && mayWrite(j, state.FormatAgo) != nil {
+	if r := e.GetWorkerReport(); state.HasPreemptedAgo(r) && mayWrite(j, state.FormatInterruptionTimes) != nil {
 		state.DropPreemptedAgo(r)
 	}
 	if r := e.GetWorkerReport(); state.HasRecords(r) && mayWrite(j, state.FormatRecords) != nil {
 		state.DropRecords(r)
 	}
-	if l := e.GetWorkerLost(); l.GetSilentMs() != 0 && mayWrite(j, state.FormatAgo) != nil {
+	if l := e.GetWorkerLost(); l.GetSilentMs() != 0 && mayWrite(j, state.FormatInterruptionTimes) != nil {
 		l.SilentMs = 0
 	}
 	if r := e.GetLimitReserve(); len(r.GetTallies()) > 0 && mayWrite(j, state.FormatLimitTally) != nil {
@@ -58,7 +58,7 @@ func dropNewerFields(j journal.Journal, e *journalv1.Entry) {
 	if s := e.GetSubmit(); s.GetShownReasons() && mayWrite(j, state.FormatShownReasons) != nil {
 		s.ShownReasons = false
 	}
-	if s := e.GetSubmit(); slices.ContainsFunc(s.GetReuse(), hasMetric) && mayWrite(j, state.FormatRanked) != nil {
+	if s := e.GetSubmit(); slices.ContainsFunc(s.GetReuse(), hasMetric) && mayWrite(j, state.FormatRerankedReuse) != nil {
 		for _, r := range s.GetReuse() {
 			r.Metric = nil // they keep the values of the earlier job's metric
 		}

@@ -37,7 +37,7 @@ func BenchmarkReopen(b *testing.B) {
 		for !until() {
 			<-j.Ready()
 			for ev, ok := j.Next(); ok; ev, ok = j.Next() {
-				if err := c.Event(time.Now(), ev); err != nil {
+				if err := c.HandleJournalEvent(time.Now(), ev); err != nil {
 					b.Fatal(err)
 				}
 			}

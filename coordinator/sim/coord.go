@@ -172,7 +172,7 @@ func (c *coord) pump() {
 		if !ok {
 			break
 		}
-		if err := c.core.Event(c.wall(), ev); err != nil {
+		if err := c.core.HandleJournalEvent(c.wall(), ev); err != nil {
 			c.handleEngineError(err)
 			return
 		}
@@ -320,7 +320,7 @@ func (t *tap) Propose(data []byte) error {
 	if t.c.releasesEarly() {
 		t.c.later(0, func() {
 			ev := journal.Event{Kind: journal.EventCommitted, Own: true, Records: []journal.Record{{Data: data}}}
-			_ = t.c.core.Event(t.c.wall(), ev)
+			_ = t.c.core.HandleJournalEvent(t.c.wall(), ev)
 			t.c.wake = true
 		})
 	}

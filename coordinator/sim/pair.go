@@ -351,7 +351,7 @@ func (p *pair) pump() {
 			return
 		}
 		for ; ok; ev, ok = p.mem.Next() {
-			if err := p.core.Event(p.wall(), ev); err != nil {
+			if err := p.core.HandleJournalEvent(p.wall(), ev); err != nil {
 				p.failf("the engine has stopped: %w", err)
 				return
 			}

@@ -162,7 +162,7 @@ func readChunk(j *Job, m *journalv1.SnapshotChunk) error {
 	}
 	decode := func(b []byte) (record, error) {
 		r := decodeRecord(b)
-		if int(r.reason) >= len(j.reasons) || r.phase() > phaseSkipped {
+		if int(r.reason) >= len(j.reasons) || r.phase() > phaseReused {
 			return r, fmt.Errorf("job %d: chunk %d: bad record", j.ID, m.GetBase())
 		}
 		return r, nil
@@ -173,7 +173,7 @@ func readChunk(j *Job, m *journalv1.SnapshotChunk) error {
 			return err
 		}
 		switch c.recs[i].phase() {
-		case phaseSkipped:
+		case phaseReused:
 			j.skipped++
 			j.succeeded++
 		case phaseSucceeded:

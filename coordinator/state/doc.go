@@ -23,7 +23,8 @@
 //
 // # Parts
 //
-// State routes each entry to the part that owns it. Each part is a type in a file of its own, with
+// State applies grants itself, and routes other entries to the part that owns them.
+// Each part is a type in a file of its own, with
 // its snapshot and its invariants, and uses only parts that are listed before it:
 //
 //	Access          join tokens, identities, revocations, gossip keys

@@ -90,8 +90,8 @@ func (JobEffect) effect() {}
 
 func (ForgetEffect) effect() {}
 
-// step is what all parts of the state share while an entry is applied.
-type step struct {
+// applyContext is what all parts of the state share while an entry is applied.
+type applyContext struct {
 	// now is the time of the entry in Unix milliseconds; between entries, that of the last one.
 	now int64
 	// effects are those of the entry so far.
@@ -100,4 +100,4 @@ type step struct {
 	faultinject faultHooks
 }
 
-func (s *step) emit(e Effect) { s.effects = append(s.effects, e) }
+func (s *applyContext) emit(e Effect) { s.effects = append(s.effects, e) }

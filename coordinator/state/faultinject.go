@@ -179,7 +179,7 @@ func (f *plantedFault) staleReport(j *Job, w *Worker, lr *volleyv1.LeaseReport) 
 		}
 		recordCheckpoints(j, l, lr, f.state.step.now)
 	case FaultUnfenced: // of indexes that wait to run again
-		l := &Lease{ID: lr.GetLeaseId(), Job: j.ID, Worker: w.Num, Attempt: 1, remaining: new(sharding.Set), running: new(sharding.Set), asked: new(sharding.Set)}
+		l := &Lease{ID: lr.GetLeaseId(), Job: j.ID, Worker: w.Num, Attempt: 1, remaining: new(sharding.Set), running: new(sharding.Set), returnRequested: new(sharding.Set)}
 		for r := range runsOf(lr.GetFinished()) {
 			l.remaining.AddRange(r.First, r.Count)
 		}

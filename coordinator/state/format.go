@@ -42,12 +42,12 @@ const (
 	FormatLimitTally = 7
 	// FormatShownReasons adds retry rules that match reasons as users see them.
 	FormatShownReasons = 7
-	// FormatAgo adds how long ago preempted tasks ended, and how long lost workers were silent.
-	FormatAgo = 7
-	// FormatRanked adds reused results that are ranked by another metric than the earlier job's.
-	FormatRanked = 7
-	// FormatStored adds task outputs that are stored in blobs.
-	FormatStored = 7
+	// FormatInterruptionTimes adds how long ago preempted tasks ended, and how long lost workers were silent.
+	FormatInterruptionTimes = 7
+	// FormatRerankedReuse adds reused results that are ranked by another metric than the earlier job's.
+	FormatRerankedReuse = 7
+	// FormatBlobOutputs adds task outputs that are stored in blobs.
+	FormatBlobOutputs = 7
 	// FormatRecords adds maps that know their records.
 	FormatRecords = 7
 )
@@ -76,7 +76,7 @@ func FormatOf(e *journalv1.Entry) uint32 {
 	if r := e.GetWorkerReport(); r != nil {
 		// Reports come many times a second, and are too large to walk by reflection.
 		if HasPreemptedAgo(r) {
-			return FormatAgo
+			return FormatInterruptionTimes
 		}
 		if HasRecords(r) {
 			return FormatRecords

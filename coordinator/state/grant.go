@@ -102,7 +102,7 @@ func multiNodeLease(j *Job, w *Worker, m *journalv1.GangMember, need Shape) *Lea
 	per := j.multiNode.RanksPerNode()
 	l := &Lease{
 		Job: j.ID, Worker: w.Num, Numbers: m.GetNumbers(), devices: m.GetDevices(), need: need,
-		Parallel: uint64(len(m.GetNumbers())) * per, remaining: new(sharding.Set), running: new(sharding.Set), asked: new(sharding.Set),
+		Parallel: uint64(len(m.GetNumbers())) * per, remaining: new(sharding.Set), running: new(sharding.Set), returnRequested: new(sharding.Set),
 	}
 	for _, n := range m.GetNumbers() {
 		l.remaining.AddRange(uint64(n)*per, per)

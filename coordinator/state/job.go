@@ -372,7 +372,7 @@ func (j *Job) outcomes() (done, failed *sharding.Set) {
 	for _, base := range slices.Sorted(maps.Keys(j.chunks)) {
 		for k := range j.chunks[base].recs {
 			switch i := base<<chunkBits + uint64(k); j.chunks[base].recs[k].phase() {
-			case phaseSucceeded, phaseSkipped:
+			case phaseSucceeded, phaseReused:
 				done.Add(i)
 			case phaseFailed:
 				failed.Add(i)
@@ -394,7 +394,7 @@ func (j *Job) endedTasks() *sharding.Set {
 func (j *Job) TaskState(s *State, i uint64) volleyv1.JobState {
 	_, r := j.recordOf(i)
 	switch {
-	case r.phase() == phaseSucceeded, r.phase() == phaseSkipped:
+	case r.phase() == phaseSucceeded, r.phase() == phaseReused:
 		return volleyv1.JobState_JOB_STATE_SUCCEEDED
 	case r.phase() == phaseFailed, j.cancelled.Contains(i), j.depFailed.Contains(i):
 		return volleyv1.JobState_JOB_STATE_FAILED
@@ -479,7 +479,7 @@ func (j *Job) AppendReported(list []Reported, run sharding.Run, metric string) (
 			continue
 		}
 		r.OfMetric = same && !math.IsNaN(r.Value)
-		if r.OfMetric && c.recs[k].phase() == phaseSkipped {
+		if r.OfMetric && c.recs[k].phase() == phaseReused {
 			// Earlier versions copied the value even if it belonged to another metric.
 			_, r.OfMetric = j.RanBy(i)
 		}

@@ -22,7 +22,7 @@ type jobLifecycle struct {
 	// classes has the jobs with tasks that may be granted now.
 	classes classList
 
-	step      *step
+	step      *applyContext
 	limits    *Limits
 	jobs      *jobTable
 	workers   *workerTable
@@ -210,9 +210,9 @@ func (lc *jobLifecycle) haltLease(l *Lease, h halt) {
 		h.set.Union(l.halt.set)
 	}
 	l.halt = &h
-	l.asked.Union(l.Unstarted(l.remaining.Len()))
+	l.returnRequested.Union(l.Unstarted(l.remaining.Len()))
 	if h.set != nil {
-		l.asked.Intersect(h.set)
+		l.returnRequested.Intersect(h.set)
 	}
 	lc.leases.updateBacklog(l)
 }
@@ -318,7 +318,7 @@ func rerunTasks(j *Job, failedOnly bool) uint64 {
 			if !again {
 				count++
 			}
-			if p == phaseSkipped {
+			if p == phaseReused {
 				j.skipped--
 				*r = record{}
 				c.setOutput(k, nil)
@@ -695,7 +695,7 @@ func (lc *jobLifecycle) checkJob(j *Job) error {
 				return fmt.Errorf("index %d has ended and is in a set as well", i)
 			}
 			switch p {
-			case phaseSkipped:
+			case phaseReused:
 				skipped++
 				succeeded++
 			case phaseSucceeded:

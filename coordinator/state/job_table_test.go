@@ -16,7 +16,7 @@ func TestRanAt(t *testing.T) {
 	j := &Job{ID: 2, Size: 4, Created: 9000, taskRecords: taskRecords{chunks: map[uint64]*chunk{}, origins: []originRun{{0, 1, 1, 2}, {1, 1, 7, 0}}}}
 	r := *ran
 	r.setStart(0)
-	r.setPhase(phaseSkipped)
+	r.setPhase(phaseReused)
 	if got := jobs.ranAt(j, 0, &r); got != 1050 {
 		t.Errorf("it ran at %d, want 1050", got)
 	}

@@ -21,7 +21,7 @@ type Lease struct {
 	// remaining are the granted tasks without a result. running is the subset that the worker
 	// reported as started; asked is the subset that it was asked to return and has not answered
 	// for.
-	remaining, running, asked *sharding.Set
+	remaining, running, returnRequested *sharding.Set
 	// slots is how many of its tasks may run at once, see runnable.
 	slots uint64
 	// waitingForPermits is how many of Parallel are unused because tasks wait for permits. charged
@@ -54,7 +54,7 @@ func (l *Lease) Running() uint64 { return l.running.Len() }
 
 // AskedBack is the number of tasks that the worker was asked to return and has not answered
 // for.
-func (l *Lease) AskedBack() uint64 { return l.asked.Len() }
+func (l *Lease) AskedBack() uint64 { return l.returnRequested.Len() }
 
 // Holds reports whether task i is granted under the lease and has no result yet.
 func (l *Lease) Holds(i uint64) bool { return l.remaining.Contains(i) }
@@ -89,7 +89,7 @@ func (l *Lease) hasDevice(i int) bool { return slices.Contains(l.devices, uint32
 func (l *Lease) Unstarted(n uint64) *sharding.Set {
 	idle := l.remaining.Clone()
 	idle.Subtract(l.running)
-	idle.Subtract(l.asked)
+	idle.Subtract(l.returnRequested)
 	if idle.Len() > n {
 		idle.PopFront(idle.Len() - n)
 	}
@@ -123,7 +123,7 @@ func (l *Lease) chargedSlots() uint64 {
 // hasBacklog reports whether the lease holds tasks that wait for others of it, so that
 // another worker could run them now. Ranks of a multi-node job cannot move.
 func (l *Lease) hasBacklog() bool {
-	return len(l.Numbers) == 0 && l.remaining.Len() > l.slots+l.asked.Len()
+	return len(l.Numbers) == 0 && l.remaining.Len() > l.slots+l.returnRequested.Len()
 }
 
 // nameDevices adds the devices of the lease to a grant.

@@ -23,7 +23,7 @@ type leaseTable struct {
 	// could run those tasks when the job has no others ready.
 	backlog map[uint64]map[uint64]struct{}
 
-	step    *step
+	step    *applyContext
 	jobs    *jobTable
 	workers *workerTable
 }
@@ -125,7 +125,7 @@ func (t *leaseTable) takeBack(op *journalv1.TakeBack) (Result, error) {
 		return Result{}, fmt.Errorf("take back from lease %d: %w: %w", op.GetLeaseId(), ErrInvalid, err)
 	}
 	set.Intersect(l.remaining)
-	l.asked.Union(set)
+	l.returnRequested.Union(set)
 	t.updateBacklog(l)
 	if !set.Empty() {
 		t.step.emit(RevokeEffect{Worker: l.Worker, Revoke: &volleyv1.Revoke{LeaseId: l.ID, Runs: set.AppendPacked(nil)}})
@@ -145,7 +145,7 @@ func (t *leaseTable) recall(w *Worker, l *Lease) {
 		return
 	}
 	idle := l.Unstarted(math.MaxUint64)
-	l.asked.Union(idle)
+	l.returnRequested.Union(idle)
 	t.updateBacklog(l)
 	switch {
 	case w.stopping():
@@ -212,7 +212,7 @@ func (t *leaseTable) snapshot() (list []*journalv1.SnapshotLease) {
 		l := t.byID[id]
 		m := &journalv1.SnapshotLease{
 			Id: l.ID, Job: l.Job, Worker: l.Worker, Attempt: l.Attempt, Parallel: l.Parallel,
-			Remaining: l.remaining.AppendPacked(nil), Running: l.running.AppendPacked(nil), Asked: l.asked.AppendPacked(nil),
+			Remaining: l.remaining.AppendPacked(nil), Running: l.running.AppendPacked(nil), Asked: l.returnRequested.AppendPacked(nil),
 		}
 		m.GangNumbers, m.Spare = l.Numbers, l.waitingForPermits
 		if len(l.devices) > 0 {
@@ -236,7 +236,7 @@ func (t *leaseTable) restore(m *journalv1.SnapshotLease) error {
 	var errs [3]error
 	l.remaining, errs[0] = sharding.ParsePacked(m.GetRemaining())
 	l.running, errs[1] = sharding.ParsePacked(m.GetRunning())
-	l.asked, errs[2] = sharding.ParsePacked(m.GetAsked())
+	l.returnRequested, errs[2] = sharding.ParsePacked(m.GetAsked())
 	if err := errors.Join(errs[:]...); err != nil {
 		return fmt.Errorf("lease %d: %w", l.ID, err)
 	}
@@ -308,7 +308,7 @@ func (t *leaseTable) check() error {
 			return fmt.Errorf("lease %d: %d slots, parallel %d, remaining %d", id, l.slots, l.Parallel, l.remaining.Len())
 		case l.charged != l.chargedSlots() || l.waitingForPermits > l.Parallel:
 			return fmt.Errorf("lease %d: charged with %d of %d slots, %d to spare of %d", id, l.charged, l.slots, l.waitingForPermits, l.Parallel)
-		case !subset(l.running, l.remaining) || !subset(l.asked, l.remaining):
+		case !subset(l.running, l.remaining) || !subset(l.returnRequested, l.remaining):
 			return fmt.Errorf("lease %d: running or asked is not within remaining", id)
 		case (len(l.Numbers) > 0) != (j.multiNode != nil):
 			return fmt.Errorf("lease %d has %d nodes of a multi-node job", id, len(l.Numbers))
@@ -316,7 +316,7 @@ func (t *leaseTable) check() error {
 			return fmt.Errorf("lease %d is not listed with its job and worker", id)
 		}
 		if _, in := t.backlog[l.Job][id]; in != l.hasBacklog() {
-			return fmt.Errorf("lease %d: backlog is %v with remaining %d, slots %d, asked %d", id, in, l.remaining.Len(), l.slots, l.asked.Len())
+			return fmt.Errorf("lease %d: backlog is %v with remaining %d, slots %d, asked %d", id, in, l.remaining.Len(), l.slots, l.returnRequested.Len())
 		}
 		count[w.Num].addUsage(l, int64(l.charged))
 		count[w.Num].deviceTable.charge(l, 1)

@@ -18,7 +18,7 @@ type multiNodeJobs struct {
 	// held has the jobs in phase MultiNodeHeld.
 	held map[uint64]struct{}
 
-	step   *step
+	step   *applyContext
 	leases *leaseTable
 }
 
@@ -162,7 +162,7 @@ func (mn *multiNodeJobs) requeue(j *Job) {
 				continue
 			}
 			c, n, r := j.writableRecord(base<<chunkBits + uint64(k))
-			if r.phase() == phaseSkipped { // the result of another job
+			if r.phase() == phaseReused { // the result of another job
 				*r = record{}
 				c.setOutput(n, nil)
 				continue

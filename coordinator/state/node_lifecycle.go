@@ -20,7 +20,7 @@ type nodeLifecycle struct {
 	ending int
 	spot   spotAccount
 
-	step      *step
+	step      *applyContext
 	jobs      *jobTable
 	workers   *workerTable
 	leases    *leaseTable
@@ -127,7 +127,7 @@ func parseHeld(h *volleyv1.HeldLease) (*heldLease, error) {
 // reconcile makes a lease agree with what its worker says it holds.
 func (nl *nodeLifecycle) reconcile(w *Worker, l *Lease, h *heldLease) {
 	j := nl.jobs.writable(l.Job)
-	l.asked.Reset()
+	l.returnRequested.Reset()
 	j.setWaitingForPermits(l, 0) // the worker reports it again
 	nl.step.faultinject.hello(h)
 

@@ -20,8 +20,8 @@ const (
 	phaseRunning
 	phaseSucceeded
 	phaseFailed
-	// phaseSkipped: succeeded by reusing the result of an earlier job.
-	phaseSkipped
+	// phaseReused: succeeded by reusing the result of an earlier job.
+	phaseReused
 )
 
 func (p phase) terminal() bool { return p >= phaseSucceeded }

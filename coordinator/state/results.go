@@ -19,13 +19,13 @@ import (
 // resultRecorder records how attempts start and end, exactly once each, and decides whether a
 // task runs again. Ends come from the reports of workers, or from the loss of a worker.
 type resultRecorder struct {
-	// retired maps the leases that were lost with their worker to their jobs. Late results under
+	// lostLeaseJobs maps the leases that were lost with their worker to their jobs. Late results under
 	// them are refused, and counted for the job.
-	retired map[uint64]uint64
+	lostLeaseJobs map[uint64]uint64
 	// outputsMoved is how many bytes of outputs and rows have moved to blobs since the last snapshot.
 	outputsMoved uint64
 
-	step      *step
+	step      *applyContext
 	jobs      *jobTable
 	workers   *workerTable
 	leases    *leaseTable
@@ -56,7 +56,7 @@ func (rr *resultRecorder) recordReport(op *journalv1.WorkerReport) (Result, erro
 		}
 		j := rr.jobs.writable(l.Job)
 		recordCheckpoints(j, l, lr, rr.step.now) // first: the end of an attempt needs its checkpoints
-		recordRecords(j, l, lr, repeated)
+		applyRecordReports(j, l, lr, repeated)
 		rr.recordResults(j, l, w, lr)
 		if !repeated {
 			// Most reports have results only: skipping empty sets saves three
@@ -83,7 +83,7 @@ func (rr *resultRecorder) recordReport(op *journalv1.WorkerReport) (Result, erro
 
 // refuseStale counts the results and checkpoints of a lease whose worker was declared lost.
 func (rr *resultRecorder) refuseStale(w *Worker, lr *volleyv1.LeaseReport) {
-	if j := rr.jobs.writable(rr.retired[lr.GetLeaseId()]); j != nil {
+	if j := rr.jobs.writable(rr.lostLeaseJobs[lr.GetLeaseId()]); j != nil {
 		for r := range runsOf(lr.GetFinished()) {
 			j.stale += r.Count
 		}
@@ -92,9 +92,9 @@ func (rr *resultRecorder) refuseStale(w *Worker, lr *volleyv1.LeaseReport) {
 	}
 }
 
-// recordRecords records what has become of the records of a map. It skips reports about tasks that the
+// applyRecordReports records what has become of the records of a map. It skips reports about tasks that the
 // lease does not hold: another attempt may have been told already which records are left.
-func recordRecords(j *Job, l *Lease, lr *volleyv1.LeaseReport, repeated bool) {
+func applyRecordReports(j *Job, l *Lease, lr *volleyv1.LeaseReport, repeated bool) {
 	if j.records == nil {
 		return
 	}
@@ -140,8 +140,8 @@ func removeEnded(j *Job, l *Lease, r sharding.Run) {
 		l.running.RemoveRange(r.First, r.Count)
 		j.running -= before - l.running.Len()
 	}
-	if !l.asked.Empty() {
-		l.asked.RemoveRange(r.First, r.Count)
+	if !l.returnRequested.Empty() {
+		l.returnRequested.RemoveRange(r.First, r.Count)
 	}
 	j.leased -= r.Count
 }
@@ -430,7 +430,7 @@ func (rr *resultRecorder) recordPreempted(j *Job, l *Lease, w *Worker, lr *volle
 func (rr *resultRecorder) returnUnstarted(j *Job, l *Lease, runs *sharding.Set) {
 	l.remaining.Subtract(runs)
 	l.running.Subtract(runs)
-	l.asked.Subtract(runs)
+	l.returnRequested.Subtract(runs)
 	j.leased -= runs.Len()
 	if j.multiNode != nil {
 		rr.returnRanks(j, l, runs)
@@ -461,7 +461,7 @@ func (rr *resultRecorder) returnRanks(j *Job, l *Lease, runs *sharding.Set) {
 // milliseconds nothing had been heard from the worker.
 func (rr *resultRecorder) loseLease(w *Worker, l *Lease, silent int64) {
 	j := rr.jobs.writable(l.Job)
-	rr.retired[l.ID] = l.Job
+	rr.lostLeaseJobs[l.ID] = l.Job
 	rr.loseTasks(j, l, w, l.remaining.Clone(), silent)
 	rr.leases.changed(j, l)
 	rr.lifecycle.jobChanged(j)
@@ -498,7 +498,7 @@ func (rr *resultRecorder) endInterrupted(j *Job, l *Lease, w *Worker, started *s
 	for i := range started.All() {
 		l.remaining.Remove(i)
 		l.running.Remove(i)
-		l.asked.Remove(i)
+		l.returnRequested.Remove(i)
 		j.leased--
 		j.running--
 		j.lostRuns++
@@ -550,13 +550,13 @@ func (rr *resultRecorder) storeRows(op *journalv1.StoreRows) (Result, error) {
 
 // forgetPurged drops the retired leases of jobs that were purged.
 func (rr *resultRecorder) forgetPurged() {
-	maps.DeleteFunc(rr.retired, func(_, job uint64) bool { return rr.jobs.byID[job] == nil })
+	maps.DeleteFunc(rr.lostLeaseJobs, func(_, job uint64) bool { return rr.jobs.byID[job] == nil })
 }
 
 // snapshot returns the retired leases as pairs of lease and job.
 func (rr *resultRecorder) snapshot() (pairs []uint64) {
-	for _, id := range slices.Sorted(maps.Keys(rr.retired)) {
-		pairs = append(pairs, id, rr.retired[id])
+	for _, id := range slices.Sorted(maps.Keys(rr.lostLeaseJobs)) {
+		pairs = append(pairs, id, rr.lostLeaseJobs[id])
 	}
 	return pairs
 }
@@ -567,7 +567,7 @@ func (rr *resultRecorder) restore(pairs []uint64) error {
 		return errors.New("retired leases do not come in pairs")
 	}
 	for pair := range slices.Chunk(pairs, 2) {
-		rr.retired[pair[0]] = pair[1]
+		rr.lostLeaseJobs[pair[0]] = pair[1]
 	}
 	return nil
 }

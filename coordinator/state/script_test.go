@@ -270,7 +270,7 @@ func (s *script) leases() {
 			for _, p := range []struct {
 				name string
 				set  *sharding.Set
-			}{{"running", l.running}, {"asked", l.asked}} {
+			}{{"running", l.running}, {"asked", l.returnRequested}} {
 				if !p.set.Empty() {
 					fmt.Fprintf(&s.out, " %s %s", p.name, runs(p.set.AppendPacked(nil)))
 				}

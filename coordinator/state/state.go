@@ -56,7 +56,7 @@ type Result struct {
 type State struct {
 	clusterID string
 	format    uint32
-	step      step
+	step      applyContext
 
 	access Access
 	limits Limits
@@ -80,7 +80,7 @@ func New() *State {
 	}
 	s.multiNode = multiNodeJobs{held: map[uint64]struct{}{}, step: &s.step, leases: &s.leases}
 	s.lifecycle = jobLifecycle{step: &s.step, limits: &s.limits, jobs: &s.jobs, workers: &s.workers, leases: &s.leases, multiNode: &s.multiNode}
-	s.results = resultRecorder{retired: map[uint64]uint64{}, step: &s.step, jobs: &s.jobs, workers: &s.workers, leases: &s.leases, lifecycle: &s.lifecycle}
+	s.results = resultRecorder{lostLeaseJobs: map[uint64]uint64{}, step: &s.step, jobs: &s.jobs, workers: &s.workers, leases: &s.leases, lifecycle: &s.lifecycle}
 	s.nodes = nodeLifecycle{step: &s.step, jobs: &s.jobs, workers: &s.workers, leases: &s.leases, lifecycle: &s.lifecycle, results: &s.results}
 	return s
 }
@@ -116,7 +116,7 @@ func (s *State) Apply(e *journalv1.Entry) (Result, []Effect, error) {
 // the leader ignored them. In a job's spec they are only carried along, and must not raise the
 // format of the state, or the leader's program could not read this coordinator's snapshots.
 func (s *State) Replay(e *journalv1.Entry, stamp uint32) error {
-	if stamp < FormatAgo {
+	if stamp < FormatInterruptionTimes {
 		DropPreemptedAgo(e.GetWorkerReport())
 	}
 	if stamp < FormatRecords {
@@ -241,7 +241,7 @@ func (s *State) grant(op *journalv1.Grant) (Result, error) {
 	case op.GetLeaseId() == 0:
 		l = &Lease{
 			ID: s.leases.nextID, Job: j.ID, Worker: w.Num, Attempt: op.GetAttempt(), need: j.Shape, devices: op.GetDevices(),
-			remaining: new(sharding.Set), running: new(sharding.Set), asked: new(sharding.Set),
+			remaining: new(sharding.Set), running: new(sharding.Set), returnRequested: new(sharding.Set),
 		}
 	case l == nil || l.Worker != w.Num || !j.MayExtend(l) || op.GetAttempt() != 1:
 		return Result{}, fmt.Errorf("grant to lease %d: %w: it cannot be extended", op.GetLeaseId(), ErrConflict)
@@ -506,7 +506,7 @@ func (s *State) Task(j *Job, i uint64) *volleyv1.Child {
 		return p
 	}
 	k := i & (chunkLen - 1)
-	if r.phase() == phaseSkipped {
+	if r.phase() == phaseReused {
 		p.ReusedFrom = j.reasons[r.reason].detail
 		if made, ok := j.RanBy(i); ok {
 			p.ReusedIndex = &made.Index
@@ -519,7 +519,7 @@ func (s *State) Task(j *Job, i uint64) *volleyv1.Child {
 	if r.phase() == phaseRunning {
 		last.Gpu = s.leases.devicesInUse(j, s.workers.byNum[r.worker], i)
 	}
-	if r.phase() == phaseSkipped {
+	if r.phase() == phaseReused {
 		last.Reason = "" // it holds the id of the job that ran it
 		last.StartedAt = s.jobs.ranAt(j, i, &r)
 	}

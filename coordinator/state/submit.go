@@ -121,14 +121,14 @@ func reuseResults(j, from *Job, r *journalv1.Reuse, origins bool) {
 		c, n, rec := j.writableRecord(i)
 		*rec = old
 		rec.setStart(old.start() + from.Created - j.Created) // 0: see ranAt
-		rec.setPhase(phaseSkipped)
+		rec.setPhase(phaseReused)
 		why := from.reasons[old.reason]
-		if old.phase() != phaseSkipped {
+		if old.phase() != phaseReused {
 			why = reason{status: "Done before by job " + from.IDString(), detail: from.IDString()}
 		}
 		rec.reason = j.internReason(why.status, why.detail)
 		if origins {
-			j.addOrigin(i, from, o, old.phase() != phaseSkipped)
+			j.addOrigin(i, from, o, old.phase() != phaseReused)
 		}
 		if src != nil && src.output != nil {
 			c.setOutput(n, src.output[o&(chunkLen-1)])

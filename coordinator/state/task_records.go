@@ -87,7 +87,7 @@ func (t *taskRecords) allAtAttempt(set *sharding.Set, attempt uint32) bool {
 // taskSucceeded says whether task i has succeeded.
 func (t *taskRecords) taskSucceeded(i uint64) bool {
 	_, r := t.recordOf(i)
-	return r.phase() == phaseSucceeded || r.phase() == phaseSkipped
+	return r.phase() == phaseSucceeded || r.phase() == phaseReused
 }
 
 // maxReasons bounds the table of different reasons; the last entry stands for
@@ -190,7 +190,7 @@ func (t *taskRecords) RanBy(i uint64) (TaskRef, bool) {
 // TakenOver reports whether task i reuses a result of another job.
 func (t *taskRecords) TakenOver(i uint64) bool {
 	_, r := t.recordOf(i)
-	return r.phase() == phaseSkipped
+	return r.phase() == phaseReused
 }
 
 // addOrigin records that task i reuses the result of task index of from. Call it with ascending i.
@@ -248,7 +248,7 @@ func (t *taskRecords) Succeeded() iter.Seq[uint64] {
 	return func(yield func(uint64) bool) {
 		for _, base := range slices.Sorted(maps.Keys(t.chunks)) {
 			for k := range t.chunks[base].recs {
-				if p := t.chunks[base].recs[k].phase(); p == phaseSucceeded || p == phaseSkipped {
+				if p := t.chunks[base].recs[k].phase(); p == phaseSucceeded || p == phaseReused {
 					if !yield(base<<chunkBits + uint64(k)) {
 						return
 					}
@@ -266,7 +266,7 @@ func (t *taskRecords) AddSucceeded(set *sharding.Set, block uint64, takenOver bo
 		return
 	}
 	for k := range c.recs {
-		if p := c.recs[k].phase(); p == phaseSucceeded || p == phaseSkipped && takenOver {
+		if p := c.recs[k].phase(); p == phaseSucceeded || p == phaseReused && takenOver {
 			set.Add(block<<chunkBits + uint64(k))
 		}
 	}
@@ -325,7 +325,7 @@ func (t *taskRecords) AppendRanked(list []Best, block uint64) []Best {
 		return list
 	}
 	for k, v := range c.metric {
-		if p := c.recs[k].phase(); !math.IsNaN(v) && (p == phaseSucceeded || p == phaseSkipped) {
+		if p := c.recs[k].phase(); !math.IsNaN(v) && (p == phaseSucceeded || p == phaseReused) {
 			list = append(list, Best{OK: true, Index: block<<chunkBits + uint64(k), Value: v})
 		}
 	}

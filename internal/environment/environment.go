@@ -3,10 +3,13 @@
 package environment
 
 import (
+	"archive/tar"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
+	"hash"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -115,4 +118,19 @@ func List(ctx context.Context, dir string) (*Listing, error) {
 	}
 	l.Fingerprint = [sha256.Size]byte(mark.Sum(nil))
 	return l, nil
+}
+
+// pack writes the archive to w and, if identity is not nil, the input of
+// Summary.Identity to it.
+func (l *Listing) pack(ctx context.Context, root, dir string, w io.Writer, identity hash.Hash) error {
+	t := tar.NewWriter(w)
+	for _, e := range l.entries {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		if err := addToArchive(t, root, dir, e, identity); err != nil {
+			return fmt.Errorf("pack %s: %w", filepath.Join(dir, e.rel), err)
+		}
+	}
+	return t.Close()
 }

@@ -30,21 +30,6 @@ func Pack(ctx context.Context, root, dir string, w io.Writer) error {
 	return l.pack(ctx, root, dir, w, nil)
 }
 
-// pack writes the archive to w and, if identity is not nil, the input of
-// Summary.Identity to it.
-func (l *Listing) pack(ctx context.Context, root, dir string, w io.Writer, identity hash.Hash) error {
-	t := tar.NewWriter(w)
-	for _, e := range l.entries {
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		if err := addToArchive(t, root, dir, e, identity); err != nil {
-			return fmt.Errorf("pack %s: %w", filepath.Join(dir, e.rel), err)
-		}
-	}
-	return t.Close()
-}
-
 func addToArchive(t *tar.Writer, root, dir string, e entry, identity hash.Hash) error {
 	// Whole seconds, which Python compares with those recorded in the bytecode.
 	h := &tar.Header{Name: filepath.ToSlash(e.rel), Mode: int64(e.info.Mode().Perm()), ModTime: e.info.ModTime().Truncate(time.Second)}

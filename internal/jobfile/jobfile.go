@@ -3,10 +3,16 @@
 package jobfile
 
 import (
+	"context"
 	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"unicode/utf8"
 
 	"github.com/volley-batch/volley/internal/dataset"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // MaxFileBytes is the size of the largest job file. Longer lists of points
@@ -103,4 +109,88 @@ type File struct {
 	Warnings []Diagnostic
 
 	doc *document
+}
+
+// load completes the spec from the files beside the job file at abs.
+func (f *File) load(ctx context.Context, abs string, o Options) (*Loaded, error) {
+	if o.FileBytes <= 0 {
+		o.FileBytes = defaultFileBytes
+	}
+	if o.SnapshotBytes <= 0 {
+		o.SnapshotBytes = defaultSnapshotBytes
+	}
+	if o.SnapshotFiles <= 0 {
+		o.SnapshotFiles = defaultSnapshotFiles
+	}
+	if o.ArchiveBytes <= 0 {
+		o.ArchiveBytes = defaultArchiveBytes
+	}
+	if o.CacheDir == "" {
+		o.CacheDir = defaultCacheDir()
+	}
+	if o.Getenv == nil {
+		o.Getenv = os.LookupEnv
+	}
+	if o.Output == nil {
+		for _, out := range []*os.File{os.Stdout, os.Stderr} {
+			if info, err := out.Stat(); err == nil && info.Mode().IsRegular() {
+				o.Output = append(o.Output, info)
+			}
+		}
+	}
+	l := &loader{File: f, o: o, abs: abs, dir: filepath.Dir(abs), report: f.doc.report}
+	out, err := l.load(ctx)
+	if l.data != nil && err != nil {
+		_ = l.data.built.Close() // a temporary file
+	} else if l.data != nil {
+		out.Data = l.data.built
+	}
+	return out, err
+}
+
+// Locate finds the position in the job file that a coordinator's error message
+// refers to. The message must begin with the path of a field, spelled as in the
+// job file or the proto; hint may be empty. It returns false if the file does
+// not have that field.
+func (l *Loaded) Locate(message, hint string) (*Error, bool) {
+	path := protoToKey.Replace(fieldPath.FindString(message))
+	if l.doc == nil || path == "" {
+		return nil, false
+	}
+	at := l.doc.root.find(path)
+	// Not even the first key matches: the message is about a default, or not
+	// about a field.
+	if at.path == "" {
+		return nil, false
+	}
+	n := at.node
+	if !at.exact && at.key != nil {
+		n = at.key
+	}
+	return &Error{[]Diagnostic{n.diag(at.path, message, hint)}}, true
+}
+
+// applyOverrides applies Set, Env and Secrets to a parsed file.
+func (o *Options) applyOverrides(root *node) []Diagnostic {
+	if ds := applySettings(root, o.Set); ds != nil {
+		return ds
+	}
+	for _, v := range o.Env {
+		name, value, given := strings.Cut(v, "=")
+		key := &node{kind: kindString, src: newSource("--env", v), line: 1, col: 1, text: name}
+		if given {
+			val := *key
+			val.text, val.col = value, utf8.RuneCountInString(name)+2
+			if !hasManyTasks(root) {
+				val.text = sharding.EscapeTemplate(value)
+			}
+			root.setVariable("env", key, &val)
+			continue
+		}
+		root.setVariable("passEnv", key, nil)
+	}
+	for _, name := range o.Secrets {
+		root.setVariable("secrets", &node{kind: kindString, src: newSource("--secret", name), line: 1, col: 1, text: name}, nil)
+	}
+	return nil
 }

@@ -50,43 +50,6 @@ func Load(ctx context.Context, path string, o Options) (*Loaded, error) {
 	return file.load(ctx, abs, o)
 }
 
-// load completes the spec from the files beside the job file at abs.
-func (f *File) load(ctx context.Context, abs string, o Options) (*Loaded, error) {
-	if o.FileBytes <= 0 {
-		o.FileBytes = defaultFileBytes
-	}
-	if o.SnapshotBytes <= 0 {
-		o.SnapshotBytes = defaultSnapshotBytes
-	}
-	if o.SnapshotFiles <= 0 {
-		o.SnapshotFiles = defaultSnapshotFiles
-	}
-	if o.ArchiveBytes <= 0 {
-		o.ArchiveBytes = defaultArchiveBytes
-	}
-	if o.CacheDir == "" {
-		o.CacheDir = defaultCacheDir()
-	}
-	if o.Getenv == nil {
-		o.Getenv = os.LookupEnv
-	}
-	if o.Output == nil {
-		for _, out := range []*os.File{os.Stdout, os.Stderr} {
-			if info, err := out.Stat(); err == nil && info.Mode().IsRegular() {
-				o.Output = append(o.Output, info)
-			}
-		}
-	}
-	l := &loader{File: f, o: o, abs: abs, dir: filepath.Dir(abs), report: f.doc.report}
-	out, err := l.load(ctx)
-	if l.data != nil && err != nil {
-		_ = l.data.built.Close() // a temporary file
-	} else if l.data != nil {
-		out.Data = l.data.built
-	}
-	return out, err
-}
-
 func readJobFile(path string) ([]byte, error) {
 	fail := func(msg, hint string) ([]byte, error) {
 		return nil, &Error{[]Diagnostic{{File: path, Message: msg, Hint: hint}}}

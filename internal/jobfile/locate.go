@@ -19,25 +19,3 @@ var protoToKey = strings.NewReplacer(
 	"multi_node", "multiNode", "min_nodes", "nodes.min", "ranks_per_node", "ranksPerNode", "main_node", "main", "host_only", "hostOnly",
 	"on_exit_code", "onExitCode", "on_status_reason", "onStatusReason", "on_reason", "onReason",
 )
-
-// Locate finds the position in the job file that a coordinator's error message
-// refers to. The message must begin with the path of a field, spelled as in the
-// job file or the proto; hint may be empty. It returns false if the file does
-// not have that field.
-func (l *Loaded) Locate(message, hint string) (*Error, bool) {
-	path := protoToKey.Replace(fieldPath.FindString(message))
-	if l.doc == nil || path == "" {
-		return nil, false
-	}
-	at := l.doc.root.find(path)
-	// Not even the first key matches: the message is about a default, or not
-	// about a field.
-	if at.path == "" {
-		return nil, false
-	}
-	n := at.node
-	if !at.exact && at.key != nil {
-		n = at.key
-	}
-	return &Error{[]Diagnostic{n.diag(at.path, message, hint)}}, true
-}

@@ -6,9 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"unicode/utf8"
-
-	"github.com/volley-batch/volley/sharding"
 )
 
 // applySettings applies `key.path=value` settings to the tree, so that they are
@@ -84,29 +81,4 @@ func parseSettingValue(src *source, s string, from int) (*node, []Diagnostic) {
 // multi-node job. Only then are braces on the command line placeholders.
 func hasManyTasks(root *node) bool {
 	return slices.ContainsFunc(root.entries, func(e entry) bool { return slices.Contains([]string{"array", "sweep", "map", "multiNode"}, e.key.text) })
-}
-
-// applyOverrides applies Set, Env and Secrets to a parsed file.
-func (o *Options) applyOverrides(root *node) []Diagnostic {
-	if ds := applySettings(root, o.Set); ds != nil {
-		return ds
-	}
-	for _, v := range o.Env {
-		name, value, given := strings.Cut(v, "=")
-		key := &node{kind: kindString, src: newSource("--env", v), line: 1, col: 1, text: name}
-		if given {
-			val := *key
-			val.text, val.col = value, utf8.RuneCountInString(name)+2
-			if !hasManyTasks(root) {
-				val.text = sharding.EscapeTemplate(value)
-			}
-			root.setVariable("env", key, &val)
-			continue
-		}
-		root.setVariable("passEnv", key, nil)
-	}
-	for _, name := range o.Secrets {
-		root.setVariable("secrets", &node{kind: kindString, src: newSource("--secret", name), line: 1, col: 1, text: name}, nil)
-	}
-	return nil
 }

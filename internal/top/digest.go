@@ -370,3 +370,53 @@ func tilde(yes bool) string {
 	}
 	return ""
 }
+
+// rows returns the rows of the upper list.
+func (d *digest) rows(sel selection, s sorting) []row {
+	nodes := d.nodes
+	if s.key != byName || s.reverse {
+		nodes = slices.Clone(nodes)
+		slices.SortStableFunc(nodes, func(a, b *node) int { return s.nodes(a, b) })
+	}
+	var out []row
+	for _, n := range nodes {
+		if sel.node != "" && n.GetId() != sel.node {
+			continue
+		}
+		whole := sel.matchesFilter(&n.words, n.allWords)
+		at := len(out)
+		if sel.mode != flat {
+			out = append(out, row{n: n})
+		}
+		shown := whole
+		for _, dev := range n.devices {
+			if !whole && !sel.matchesFilter(&dev.words, dev.allWords) {
+				continue
+			}
+			shown = true
+			if sel.mode == bare {
+				break
+			}
+			out = append(out, row{n: n, d: dev})
+		}
+		if !shown {
+			out = out[:at]
+		}
+	}
+	if sel.mode == flat && s.key != byName {
+		slices.SortStableFunc(out, func(a, b row) int { return s.devices(a.d, b.d) })
+	}
+	return out
+}
+
+// visibleTasks are the tasks of the lower list.
+func (d *digest) visibleTasks(sel selection, s sorting) []*task {
+	var out []*task
+	for _, t := range d.tasks {
+		if (sel.node == "" || t.GetNodeId() == sel.node) && sel.matchesFilter(&t.words, t.allWords) {
+			out = append(out, t)
+		}
+	}
+	slices.SortStableFunc(out, func(a, b *task) int { return s.tasks(a, b) })
+	return out
+}

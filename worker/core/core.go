@@ -55,7 +55,7 @@ type Core[T any] struct {
 	connected bool
 	sentSeq   uint64 // of the last report that NextReport has returned in this session
 
-	startLease      startLease
+	startDeadline   startDeadline
 	supervisorLease supervisorLease
 }
 
@@ -99,7 +99,7 @@ func (c *Core[T]) Acknowledged() uint64 { return c.ackedSeq }
 func (c *Core[T]) Connected() bool { return c.connected }
 
 // TTL returns the lifetime of a lease, from the last Welcome; 0: there has been none.
-func (c *Core[T]) TTL() time.Duration { return c.startLease.ttl }
+func (c *Core[T]) TTL() time.Duration { return c.startDeadline.ttl }
 
 // ReportInterval returns how long results are batched under load.
 func (c *Core[T]) ReportInterval() time.Duration { return c.pace.interval }
@@ -237,7 +237,7 @@ func (c *Core[T]) holdForRecords(finishedOf func(lease uint64) *sharding.Set) {
 func (c *Core[T]) Receive(m *volleyv1.ConnectResponse, now clock.Moment) {
 	if w := m.GetWelcome(); w != nil {
 		c.connected, c.sentSeq = true, 0
-		c.startLease.beginSession(c.helloSent, time.Duration(w.GetLeaseTtlMs())*time.Millisecond, time.Duration(w.GetEarliestLossMs())*time.Millisecond)
+		c.startDeadline.beginSession(c.helloSent, time.Duration(w.GetLeaseTtlMs())*time.Millisecond, time.Duration(w.GetEarliestLossMs())*time.Millisecond)
 		for _, r := range c.pending {
 			r.sent = false // all are sent again
 		}
@@ -247,7 +247,7 @@ func (c *Core[T]) Receive(m *volleyv1.ConnectResponse, now clock.Moment) {
 		c.pace.interval = min(time.Duration(every)*time.Millisecond, maxInterval)
 	}
 	if m.GetHeartbeat() {
-		c.startLease.heartbeatAnswered(now)
+		c.startDeadline.heartbeatAnswered(now)
 	}
 	c.acknowledge(m.GetAckedSeq())
 }
@@ -262,7 +262,7 @@ func (c *Core[T]) acknowledge(seq uint64) {
 		c.pending[0], c.pending = nil, c.pending[1:]
 		c.ackedSeq = r.seq
 		c.unackedRecords -= r.recordBytes
-		c.startLease.renew(r.firstSent)
+		c.startDeadline.renew(r.firstSent)
 		for i := range r.ends {
 			c.release(r.ends[i].lease, &r.ends[i].finished)
 			c.release(r.ends[i].lease, &r.ends[i].requeued)
@@ -357,25 +357,25 @@ func (c *Core[T]) dropLease(l *Lease[T]) {
 // MayStart reports whether a task may start now. If not, HeartbeatWanted may have become true: the answer
 // to a heartbeat allows starts again.
 func (c *Core[T]) MayStart(now clock.Moment) bool {
-	if c.startLease.valid(now) {
+	if c.startDeadline.valid(now) {
 		return true
 	}
 	if c.connected {
-		c.startLease.askForHeartbeat()
+		c.startDeadline.askForHeartbeat()
 	}
 	return false
 }
 
 // HeartbeatWanted reports whether the driver should send a heartbeat now, in addition to the three per TTL.
-func (c *Core[T]) HeartbeatWanted() bool { return c.startLease.heartbeatWanted }
+func (c *Core[T]) HeartbeatWanted() bool { return c.startDeadline.heartbeatWanted }
 
 // NoteHeartbeat is called before any heartbeat is sent.
-func (c *Core[T]) NoteHeartbeat(now clock.Moment) { c.startLease.noteHeartbeat(now) }
+func (c *Core[T]) NoteHeartbeat(now clock.Moment) { c.startDeadline.noteHeartbeat(now) }
 
 // RenewSupervisor returns what to tell the supervisor. Call it after Renewal.Next, and when a session
 // begins or ends. HeartbeatWanted may have become true.
 func (c *Core[T]) RenewSupervisor(now clock.Moment) Renewal {
-	return c.supervisorLease.renew(&c.startLease, c.connected, now)
+	return c.supervisorLease.renew(&c.startDeadline, c.connected, now)
 }
 
 // Start assigns to t the next index of the ready lease l, and up to most-1 that follow it. The driver has

@@ -34,7 +34,7 @@ type supervisorLease struct {
 // ended they run without limit, since a dead coordinator cannot be told from an unreachable one. Before
 // the first session of this process, and after a long suspension, nothing is sent until the coordinator
 // has answered: it may have given the tasks away already.
-func (v *supervisorLease) renew(s *startLease, connected bool, now clock.Moment) Renewal {
+func (v *supervisorLease) renew(s *startDeadline, connected bool, now clock.Moment) Renewal {
 	if s.ttl == 0 {
 		return Renewal{Next: time.Second}
 	}

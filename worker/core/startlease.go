@@ -11,7 +11,7 @@ import (
 // defaultTTL is taken when a Welcome names no lease time.
 const defaultTTL = 30 * time.Second
 
-// startLease is a worker's right to start tasks. It expires unless the coordinator keeps answering.
+// startDeadline is a worker's right to start tasks. It expires unless the coordinator keeps answering.
 //
 // The coordinator declares a worker lost, and starts its tasks elsewhere, no earlier than
 // Welcome.earliest_loss_ms after it last heard from it. So a worker starts tasks only within a part of
@@ -24,7 +24,7 @@ const defaultTTL = 30 * time.Second
 //
 // The end of the connection cannot serve as the signal: the two sides see it at different times, and a
 // connection that is cut in one direction does not end at all.
-type startLease struct {
+type startDeadline struct {
 	// heardAt is the latest moment since which the coordinator has certainly heard from this
 	// worker; 0: none.
 	heardAt clock.Moment
@@ -45,29 +45,29 @@ type startLease struct {
 func safePart(d time.Duration) time.Duration { return d / 4 * 3 }
 
 // beginSession renews the lease after a Welcome. sent is when its Hello was sent.
-func (s *startLease) beginSession(sent clock.Moment, ttl, loss time.Duration) {
+func (s *startDeadline) beginSession(sent clock.Moment, ttl, loss time.Duration) {
 	if ttl <= 0 {
 		ttl = defaultTTL
 	}
 	if loss <= 0 || loss > ttl {
 		loss = ttl
 	}
-	*s = startLease{heardAt: max(s.heardAt, sent), ttl: ttl, earliestLoss: loss, window: safePart(loss)}
+	*s = startDeadline{heardAt: max(s.heardAt, sent), ttl: ttl, earliestLoss: loss, window: safePart(loss)}
 }
 
 // askForHeartbeat requests a heartbeat unless one is in flight.
-func (s *startLease) askForHeartbeat() { s.heartbeatWanted = s.heartbeatSent == 0 }
+func (s *startDeadline) askForHeartbeat() { s.heartbeatWanted = s.heartbeatSent == 0 }
 
 // noteHeartbeat notes that a heartbeat is about to be sent. Of several without an answer the
 // first counts, since answers are not numbered.
-func (s *startLease) noteHeartbeat(now clock.Moment) {
+func (s *startDeadline) noteHeartbeat(now clock.Moment) {
 	if s.heartbeatWanted = false; s.heartbeatSent == 0 {
 		s.heartbeatSent = now
 	}
 }
 
 // heartbeatAnswered renews the lease by the answer to a heartbeat.
-func (s *startLease) heartbeatAnswered(now clock.Moment) {
+func (s *startDeadline) heartbeatAnswered(now clock.Moment) {
 	if s.heartbeatSent == 0 {
 		return
 	}
@@ -86,9 +86,9 @@ func (s *startLease) heartbeatAnswered(now clock.Moment) {
 }
 
 // renew notes that the coordinator has heard from this worker at m or later.
-func (s *startLease) renew(m clock.Moment) { s.heardAt = max(s.heardAt, m) }
+func (s *startDeadline) renew(m clock.Moment) { s.heardAt = max(s.heardAt, m) }
 
 // valid reports whether a task may be started now.
-func (s *startLease) valid(now clock.Moment) bool {
+func (s *startDeadline) valid(now clock.Moment) bool {
 	return s.heardAt != 0 && now.Sub(s.heardAt) < s.window
 }

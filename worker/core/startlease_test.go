@@ -16,51 +16,51 @@ func at(d time.Duration) clock.Moment { return clock.Moment(time.Hour + d) }
 func TestStartLease(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
-		do   func(s *startLease)
+		do   func(s *startDeadline)
 		want time.Duration // until when it holds; 0: it does not
 	}{
-		"no session yet":             {func(*startLease) {}, 0},
-		"a Hello proves its sending": {func(s *startLease) { s.beginSession(at(0), ttl, loss) }, 3 * time.Second},
-		"an answer proves the question": {func(s *startLease) {
+		"no session yet":             {func(*startDeadline) {}, 0},
+		"a Hello proves its sending": {func(s *startDeadline) { s.beginSession(at(0), ttl, loss) }, 3 * time.Second},
+		"an answer proves the question": {func(s *startDeadline) {
 			s.beginSession(at(0), ttl, loss)
 			s.noteHeartbeat(at(10 * time.Second))
 			s.heartbeatAnswered(at(11 * time.Second))
 		}, 13 * time.Second},
-		"of two questions the first": {func(s *startLease) {
+		"of two questions the first": {func(s *startDeadline) {
 			s.beginSession(at(0), ttl, loss)
 			s.noteHeartbeat(at(10 * time.Second))
 			s.noteHeartbeat(at(11 * time.Second))
 			s.heartbeatAnswered(at(11 * time.Second))
 			s.heartbeatAnswered(at(11 * time.Second)) // proves nothing more
 		}, 13 * time.Second},
-		"an answer of an earlier session": {func(s *startLease) {
+		"an answer of an earlier session": {func(s *startDeadline) {
 			s.beginSession(at(0), ttl, loss)
 			s.noteHeartbeat(at(0))
 			s.beginSession(at(time.Second), ttl, loss)
 			s.heartbeatAnswered(at(2 * time.Second))
 		}, 4 * time.Second},
-		"an acknowledged report": {func(s *startLease) {
+		"an acknowledged report": {func(s *startDeadline) {
 			s.beginSession(at(0), ttl, loss)
 			s.renew(at(time.Second))
 			s.renew(at(500 * time.Millisecond))
 		}, 4 * time.Second},
-		"an answer that has waited for a suspended process": {func(s *startLease) {
+		"an answer that has waited for a suspended process": {func(s *startDeadline) {
 			s.beginSession(at(0), ttl, loss)
 			s.noteHeartbeat(at(0))
 			s.heartbeatAnswered(at(5 * time.Second))
 		}, 3 * time.Second},
-		"answers that are always late": {func(s *startLease) {
+		"answers that are always late": {func(s *startDeadline) {
 			s.beginSession(at(0), ttl, loss)
 			for n := range time.Duration(10) {
 				s.noteHeartbeat(at(n * 20 * time.Second))
 				s.heartbeatAnswered(at(n*20*time.Second + 19*time.Second))
 			}
 		}, 180*time.Second + 30*time.Second}, // three quarters of the lease
-		"a coordinator that says nothing of it": {func(s *startLease) { s.beginSession(at(0), ttl, 0) }, 30 * time.Second},
+		"a coordinator that says nothing of it": {func(s *startDeadline) { s.beginSession(at(0), ttl, 0) }, 30 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			var s startLease
+			var s startDeadline
 			tt.do(&s)
 			if s.valid(at(tt.want)) {
 				t.Errorf("a task starts at %s", tt.want)
@@ -75,7 +75,7 @@ func TestStartLease(t *testing.T) {
 // TestSupervisorLease follows one agent from its start through a suspension to the end of its session.
 func TestSupervisorLease(t *testing.T) {
 	t.Parallel()
-	var s startLease
+	var s startDeadline
 	var v supervisorLease
 	expect := func(when string, connected bool, now time.Duration, send bool, loss time.Duration) {
 		t.Helper()

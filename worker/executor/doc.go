@@ -15,7 +15,7 @@
 // A task of a map with Map.data may take several processes, which share its output: see mapTask and package
 // records. What such tasks had reported when an agent was killed comes back as [Leftover].
 //
-// The package reaches the agent only through the callbacks in [Agent] and [MultiNode]. These take the
+// The package reaches the agent only through the callbacks in [Agent], [MultiNode] and [RecordSink]. These take the
 // agent's lock, so a method that calls them must not be called under it; methods that may be called under
 // it say so. The agent's lock is taken before that of a Task.
 //

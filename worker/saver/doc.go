@@ -16,7 +16,7 @@
 // checkpoint
 //
 //   - when the task asks for one ([Saver.RequestCommit]); from then on only the task knows when its
-//     files belong together, and nothing is committed unasked while it runs;
+//     files belong together, and no checkpoint is made by the clock alone while it runs;
 //   - with checkpoint.signal or checkpoint.hook, after it has told the task to write its directory;
 //   - otherwise when checkpoint.every has passed and the directory is quiet;
 //   - when the task has ended ([Saver.Finish]). Of a task that may have been killed while it wrote,
