@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"syscall"
@@ -51,6 +52,7 @@ type mapTask struct {
 	adopted *adoptedProcess
 	ended   []endedProcess // only the last one, unless the task is fused
 	total   Result         // the times and sizes of all processes
+	first   Result         // of the first process
 	// failure is the result of the last process that failed with one record.
 	failure *Result
 	// stderrFrom is the size of the attempt's standard error before the current process.
@@ -60,6 +62,10 @@ type mapTask struct {
 	offsets   []sharding.Run
 	collector *records.Collector // nil: it has not started, or its rows have been collected
 	rows      records.Summary
+	// sharedRows is the path of results.jsonl in a directory that tasks share, and sharedBefore its stamp at
+	// the start. Empty: the task has a directory of its own.
+	sharedRows   string
+	sharedBefore records.Stamp
 }
 
 // endedProcess is a process of a mapTask.
@@ -191,8 +197,9 @@ func (m *mapTask) close(r *Result) {
 func (m *mapTask) runProcesses(adopted []sharding.Run, r *Result) {
 	t, s := m.task, m.slot
 	m.search = records.Search{
-		Tracker: m.tracker, Run: m.runProcess, MayLeaveOut: m.mayLeaveOut,
+		Tracker: m.tracker, Run: m.runProcess, MayDivide: m.mayDivide, MayLeaveOut: m.mayLeaveOut,
 		Successive: !s.prep.tracksRecords, OneResult: t.Count == 1, Quiet: !dataset.HasShards(m.spec) && t.Attempt <= 1,
+		RowsRequired: m.spec.GetOnError() != volleyv1.OnError_ON_ERROR_UNSPECIFIED && !m.tracker.Task().Whole,
 		// The shards of a second run may have only the records that the first has skipped.
 		HasWorked: m.spec.GetOnError() == volleyv1.OnError_ON_ERROR_SKIP && len(m.spec.GetData().GetEarlierRows()) > 0,
 	}
@@ -202,6 +209,9 @@ func (m *mapTask) runProcesses(adopted []sharding.Run, r *Result) {
 		verdict, err = m.search.Do(nil)
 	}
 	m.conclude(verdict, r)
+	if n := m.search.WithoutRow(); n > 0 && m.tracker.Len() > 1 {
+		r.addReason(fmt.Sprintf("%d of %d records have no row, and count as done; with `onError` in the job file they would fail", n, m.tracker.Len()))
+	}
 	if err != nil && r.succeeded() {
 		r.Outcome = volleyv1.Outcome_OUTCOME_FAILED
 		r.addReason("its rows cannot be read back: " + err.Error())
@@ -277,6 +287,8 @@ func (m *mapTask) beginRows(c *execution, seq uint64) {
 	p := m.describe(c, seq)
 	if !c.ownDir {
 		_ = os.Remove(p.Path) // an earlier process of the task may have left it
+		m.sharedRows = filepath.Join(c.dir, records.FileName)
+		m.sharedBefore = records.StampOf(m.sharedRows)
 	} else if m.slot.prep.project.Has(records.FileName) {
 		p.Before = records.StampOf(p.Path)
 	}
@@ -311,11 +323,17 @@ func (m *mapTask) collectRows(r *Result, mayHaveFile bool, remarks *selfreport.R
 		return false
 	}
 	m.rows, m.collector = m.collector.End(m.endingOf(r), mayHaveFile), nil
+	if m.rows.Rows > 0 {
+		m.slot.prep.reportsRows.Store(true)
+	}
 	if m.rows.OrderRefuted {
 		m.slot.prep.orderRefuted.Store(true)
 	}
 	for _, remark := range m.rows.Remarks {
 		remarks.Remark(remark)
+	}
+	if m.sharedRows != "" && m.rows.Rows == 0 && records.StampOf(m.sharedRows) != m.sharedBefore {
+		remarks.Remark("results.jsonl is not read in a workdir that tasks share, where they may overwrite it: write rows to the file $VOLLEY_RESULTS")
 	}
 	return m.rows.FileRecorded
 }
@@ -331,6 +349,9 @@ func (m *mapTask) endingOf(r *Result) records.Ending {
 }
 
 func (m *mapTask) noteEnded(offsets []sharding.Run, r *Result) {
+	if len(m.ended) == 0 {
+		m.first = *r
+	}
 	if m.task.Count == 1 {
 		m.ended = m.ended[:0]
 	}
@@ -349,6 +370,26 @@ func (m *mapTask) noteEnded(offsets []sharding.Run, r *Result) {
 		total.Output, total.Metric, total.HasMetric = r.Output, r.Metric, r.HasMetric
 		total.Reason = cmp.Or(total.Reason, r.Reason)
 	}
+}
+
+// isPlainShard reports whether the task is a shard of a job that does not ask for records to fail one by one.
+func (m *mapTask) isPlainShard() bool {
+	return m.task.Count == 1 && m.tracker.Len() > 1 && m.spec.GetOnError() == volleyv1.OnError_ON_ERROR_UNSPECIFIED
+}
+
+// hasPrinted reports whether a process of the task has written to its standard output.
+func (m *mapTask) hasPrinted() bool {
+	info, _ := m.slot.p.Output.Lookup(m.task.outputRef()) // after an error it is 0
+	return info.Bytes[output.Stdout] > 0
+}
+
+// mayDivide is the MayDivide of the search. What a plain shard prints or reports is one result, such as a sum,
+// which the results of parts must not replace. And a retry rule may say that a failure is final.
+func (m *mapTask) mayDivide(out *records.Outcome) bool {
+	if out.HasFile || m.slot.prep.reportsRows.Load() {
+		return true // it has failed before its first row
+	}
+	return !m.isPlainShard() || !out.HasResult && !m.hasPrinted() && !m.mayBeFinal(m.first.ExitCode)
 }
 
 // failUnreadableFiles is called when the search has ended early. If that was because files have changed or
@@ -376,9 +417,15 @@ func (m *mapTask) conclude(verdict records.Verdict, r *Result) {
 	*r = m.total
 	if verdict == records.Answered {
 		m.judgeRecords(r)
+		if r.succeeded() && len(r.Output) == 0 && m.isPlainShard() && m.rows.Rows == 0 && m.hasPrinted() {
+			r.Output = []byte("{}") // a result of its own: a later job runs the shard again if it has lost a record
+		}
 		return
 	}
 	last := &m.ended[len(m.ended)-1].result
+	if verdict == records.AsFirstProcess {
+		last = &m.first
+	}
 	r.takeEnd(last)
 	r.Lost, r.Abandoned, r.requeueRequested = last.Lost, last.Abandoned, last.requeueRequested
 	if verdict == records.Broken {
@@ -480,11 +527,17 @@ func (m *mapTask) mayLeaveOut() bool {
 	if m.spec.GetOnError() != volleyv1.OnError_ON_ERROR_SKIP {
 		return false
 	}
-	retry, code := m.task.Spec.GetRetry(), "0"
+	exitCode := 0
 	if m.failure != nil {
-		code = strconv.Itoa(m.failure.ExitCode)
+		exitCode = m.failure.ExitCode
 	}
-	for _, rule := range retry.GetRules() {
+	return m.mayBeFinal(exitCode) || int64(m.task.Attempt) >= int64(m.task.Spec.GetRetry().GetAttempts())
+}
+
+// mayBeFinal reports whether a retry rule may end the task after an exit code.
+func (m *mapTask) mayBeFinal(exitCode int) bool {
+	code := strconv.Itoa(exitCode)
+	for _, rule := range m.task.Spec.GetRetry().GetRules() {
 		prefix, open := strings.CutSuffix(rule.GetOnExitCode(), "*")
 		if prefix != "" && prefix != code && (!open || !strings.HasPrefix(code, prefix)) {
 			continue
@@ -497,7 +550,7 @@ func (m *mapTask) mayLeaveOut() bool {
 			break
 		}
 	}
-	return int64(m.task.Attempt) >= int64(retry.GetAttempts())
+	return false
 }
 
 func (m *mapTask) stderrSize() int64 {

@@ -48,7 +48,7 @@ func BaseEnv() []string {
 	return env
 }
 
-// Prepared is what the tasks of a job share, computed once. It is immutable, except for orderRefuted.
+// Prepared is what the tasks of a job share, computed once. It is immutable, except for its atomic fields.
 type Prepared struct {
 	err       error // every task fails with it
 	retryable bool  // preparing again may succeed
@@ -68,6 +68,8 @@ type Prepared struct {
 	tracksRecords bool              // see sharding.TracksRecords
 	// orderRefuted: a task has shown that the program does not write one row for each record.
 	orderRefuted *atomic.Bool
+	// reportsRows: a task has reported a row.
+	reportsRows *atomic.Bool
 
 	baseEnv   []string          // variables that are the same for all tasks
 	env       []envTemplate     // variables with placeholders

@@ -125,7 +125,8 @@ func (p *preparer) prepareData(ctx context.Context, j *Job, prep *Prepared) (err
 			return err
 		}
 	}
-	prep.records, prep.tracksRecords, prep.orderRefuted = prep.data, sharding.TracksRecords(j.Spec), new(atomic.Bool)
+	prep.records, prep.tracksRecords = prep.data, sharding.TracksRecords(j.Spec)
+	prep.orderRefuted, prep.reportsRows = new(atomic.Bool), new(atomic.Bool)
 	prep.setParamNames(data.GetColumns())
 	prep.encodedData, err = encodeDataSet(j.Spec)
 	return err

@@ -61,6 +61,10 @@ type Summary struct {
 	AnswersAll bool
 	// OrderRefuted: the program does not write one row for each record, and its rows do not name theirs.
 	OrderRefuted bool
+	// Proposed: the process has not succeeded, and rows were matched by their order.
+	Proposed bool
+	// HasFile: the process has made a file for rows, even if that is empty.
+	HasFile bool
 	// FileRecorded: there is a file, and all its lines are in the write-ahead file.
 	FileRecorded bool
 	// Error is that of the row of a single record, if the process has not succeeded.
@@ -130,7 +134,7 @@ func (c *Collector) AddSocketRow(row []byte) error {
 		c.announce()
 	}
 	if c.socket == nil {
-		c.socket = c.newPass(true, running)
+		c.socket = c.newPass(true, running, reading{})
 		c.readSocketRows(c.socket) // those that an earlier agent got
 	}
 	if !c.socket.tooMany {
@@ -161,7 +165,7 @@ func (c *Collector) poll() {
 	}
 	defer f.close()
 	if c.file == nil || !f.continues(c.read) {
-		c.file, c.read = c.newPass(c.proc.ErrorsInFile, running), Stamp{Inode: f.Inode, Size: c.oldSize(f)}
+		c.file, c.read = c.newPass(c.proc.ErrorsInFile, running, reading{}), Stamp{Inode: f.Inode, Size: c.oldSize(f)}
 	}
 	if !c.file.tooMany {
 		c.read.Size, _ = readFile(f, c.read.Size, c.file, running)
@@ -215,6 +219,7 @@ func (c *Collector) endFile(how Ending, sum *Summary) {
 	f, err := c.openFile()
 	if f != nil {
 		defer f.close()
+		sum.HasFile = true
 		// An old file that has grown may also have been written anew with the same beginning.
 		from := c.oldSize(f)
 		if from > 0 && how == Succeeded && countLines(f) == c.offsets.len() {
@@ -233,8 +238,12 @@ func (c *Collector) endFile(how Ending, sum *Summary) {
 // takeRows reads all rows of one origin, and again if their order turns out to count. It reports whether
 // all were recorded.
 func (c *Collector) takeRows(origin string, withErrors bool, how Ending, orderKnown bool, sum *Summary, read func(*pass)) bool {
-	p := c.newPass(withErrors, how)
+	p := c.newPass(withErrors, how, reading{})
 	read(p)
+	if better, ok := p.matcher.betterReading(); ok {
+		p = c.newPass(withErrors, how, better)
+		read(p)
+	}
 	if how != Succeeded && c.offsets.len() == 1 && p.latest.Failed {
 		sum.Error = string(p.latest.Text)
 	}
@@ -249,12 +258,19 @@ func (c *Collector) takeRows(origin string, withErrors bool, how Ending, orderKn
 		sum.Remarks = append(sum.Remarks, origin+": "+remark)
 	}
 	// Without a count to check, a line that was left out may have shifted the rows after it.
-	useOrder := !refuted && orderKnown && (how == Succeeded || !c.proc.DistrustOrder && p.leftOut == 0)
-	sum.AnswersAll = sum.AnswersAll || p.answersAll() && (p.byOrder == 0 || useOrder)
-	if p.byOrder > 0 && useOrder {
-		again := c.newPass(withErrors, how)
-		if again.sure, again.ordered = nil, c.propose; how == Succeeded {
+	useOrder := !refuted && orderKnown && (how == Succeeded || !c.proc.DistrustOrder && p.leftOut == 0 && p.doubts == 0)
+	useDoubtful := how == Succeeded || p.matcher.sawZero || p.matcher.reading.fromOne
+	sum.AnswersAll = sum.AnswersAll || p.answersAll() && (p.byOrder == 0 || useOrder) && (p.doubts == 0 || useDoubtful)
+	useOrder, useDoubtful = useOrder && p.byOrder > 0, useDoubtful && p.doubts > 0
+	if useOrder || useDoubtful {
+		again := c.newPass(withErrors, how, p.matcher.reading)
+		if useDoubtful {
+			again.doubtful = c.take
+		}
+		if useOrder && how == Succeeded {
 			again.ordered = c.take
+		} else if useOrder {
+			again.ordered, sum.Proposed = c.propose, true
 		}
 		read(again)
 		again.finish(how)
@@ -263,8 +279,8 @@ func (c *Collector) takeRows(origin string, withErrors bool, how Ending, orderKn
 }
 
 // newPass returns a pass that takes the rows that name their record, if they count.
-func (c *Collector) newPass(withErrors bool, how Ending) *pass {
-	p := &pass{matcher: newMatcher(c.offsets.len(), c.proc.Files, c.visitRecords), withErrors: withErrors}
+func (c *Collector) newPass(withErrors bool, how Ending, r reading) *pass {
+	p := &pass{matcher: newMatcher(c.offsets.len(), c.proc.Files, r, c.visitRecords), withErrors: withErrors}
 	if how == Succeeded || !c.proc.AllOrNothing {
 		p.sure = c.take
 	}

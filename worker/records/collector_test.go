@@ -27,11 +27,23 @@ func TestRowsOfAFile(t *testing.T) {
 		{name: "by order", file: `{"v":1}|{"v":2}|{"v":3}|`, want: `{"v":1} {"v":2} {"v":3}`},
 		{name: "by key", file: `{"id":2}|{"id":"0"}|`, want: `{"id":"0"} - {"id":2}`},
 		{name: "by number", file: `{"record":2,"v":1}|{"v":2,"record":0}|`, want: `{"v":2} - {"v":1}`},
-		{name: "number out of range", file: `{"record":3}|`, want: `- - -`, remark: `line 1 has "record": 3, but its process has the records 0 to 2`},
-		{name: "record is a column", records: table{`{"record":"1"}`, `{"record":"0"}`}, file: `{"record":0}|`, want: `- {"record":0}`},
+		{name: "number out of range", file: `{"record":4}|`, want: `- - -`, remark: `line 1 has "record": 4, but its process has the records 0 to 2`},
+		{name: "numbers from 1", file: `{"record":1,"v":1}|{"record":2,"v":2}|{"record":3,"v":3}|`, want: `{"v":1} {"v":2} {"v":3}`},
+		{name: "numbers that may be from 1", how: Failed, file: `{"record":1,"v":1}|`, want: `- - -`},
+		{name: "a column is counted down", records: table{`{"t":"a","n":"10"}`, `{"t":"b","n":"9"}`, `{"t":"c","n":"8"}`}, file: `{"n":9}|{"n":8}|{"n":7}|`, want: `{"n":9} {"n":8} {"n":7}`},
+		{name: "the same, and a crash", how: Failed, records: table{`{"t":"a","n":"10"}`, `{"t":"b","n":"9"}`, `{"t":"c","n":"8"}`}, file: `{"n":9}|`, want: `- - -`},
+		{name: "a number as key, reordered", records: table{`{"n":"1"}`, `{"n":"2"}`}, file: `{"n":2}|{"n":1}|`, want: `{"n":1} {"n":2}`, remark: `by "n", not by their order`},
+		{name: "predicted labels", records: table{`{"t":"a","label":"cat"}`, `{"t":"b","label":"dog"}`}, file: `{"label":"dog"}|{"label":"cat"}|`, want: `{"label":"dog"} {"label":"cat"}`},
+		{name: "a column of few values", records: table{`{"t":"a","pet":"cat"}`, `{"t":"b","pet":"dog"}`, `{"t":"c","pet":"cat"}`}, file: `{"pet":"dog"}|{"pet":"cat"}|{"pet":"cat"}|`, want: `{"pet":"dog"} {"pet":"cat"} {"pet":"cat"}`},
+		{name: "a changed text hits another", records: table{`{"t":"B"}`, `{"t":"b"}`, `{"t":"C"}`, `{"t":"D"}`, `{"t":"E"}`}, file: `{"t":"b","v":0}|{"t":"b","v":1}|{"t":"c"}|{"t":"d"}|{"t":"e"}|`, want: `{"t":"b","v":0} {"t":"b","v":1} {"t":"c"} {"t":"d"} {"t":"e"}`},
+		{name: "an id beside a changed column", records: table{`{"id":"1","t":"A"}`, `{"id":"2","t":"B"}`}, file: `{"id":2,"t":"b"}|{"id":1,"t":"a"}|`, want: `{"id":1,"t":"a"} {"id":2,"t":"b"}`},
+		{name: "a name beside a rounded id", records: table{`{"id":9007199254740993,"t":"a"}`, `{"id":9007199254740995,"t":"b"}`}, file: `{"id":9007199254740996,"t":"b"}|`, want: `- {"id":9007199254740996,"t":"b"}`},
+		{name: "no order after reordered rows", file: `{"id":2}|{"v":1}|{"id":1}|`, want: `- {"id":1} {"id":2}`, remark: "in another order"},
+		{name: "records have the column error", proc: Process{ErrorsInFile: true}, records: table{`{"error":"x"}`, `{"error":"y"}`}, file: `{"error":"x"}|`, want: `{"error":"x"} -`},
+		{name: "record is a column", records: table{`{"record":"1"}`, `{"record":"0"}`}, file: `{"record":0}|`, want: `- {"record":0}`, remark: `by "record"`},
 		{name: "equal keys", records: table{`{"k":"a"}`, `{"k":"b"}`, `{"k":"a"}`}, file: `{"k":"a","v":1}|{"k":"a","v":2}|`, want: `{"k":"a","v":1} - {"k":"a","v":2}`},
-		{name: "spellings of numbers", records: table{`{"k":"7"}`, `{"k":"007"}`, `{"k":"1.50"}`}, file: `{"k":1.5}|{"k":"007"}|`, want: `- {"k":"007"} {"k":1.5}`},
-		{name: "long ids", records: table{`{"k":9007199254740992}`, `{"k":9007199254740993}`}, file: `{"k":9007199254740993}|`, want: `- {"k":9007199254740993}`},
+		{name: "spellings of numbers", records: table{`{"k":"7"}`, `{"k":"007"}`, `{"k":"1.50"}`}, file: `{"k":1.5}|{"k":"007"}|`, want: `- {"k":"007"} {"k":1.5}`, remark: `by "k"`},
+		{name: "long ids", records: table{`{"id":9007199254740992}`, `{"id":9007199254740993}`}, file: `{"id":9007199254740993}|`, want: `- {"id":9007199254740993}`},
 		{name: "escapes", records: table{`{"名":"é"}`, `{"名":"ü"}`}, file: `{"\u540d":"\u00fc"}|`, want: `- {"\u540d":"\u00fc"}`},
 		{name: "a key that some records lack", records: table{`{"id":0,"v":1}`, `{"id":1}`}, file: `{"id":1,"v":5}|`, want: `- {"id":1,"v":5}`},
 		{name: "changed values", records: table{`{"t":"A"}`, `{"t":"b"}`, `{"t":"C"}`}, file: `{"t":"a"}|{"t":"b"}|{"t":"c"}|`, want: `{"t":"a"} {"t":"b"} {"t":"c"}`},
@@ -47,7 +59,7 @@ func TestRowsOfAFile(t *testing.T) {
 		{name: "errors", proc: Process{ErrorsInFile: true}, file: `{"error":"x"}|{"error":{"type":"KeyError","message":"k"}}|{"error":""}|`, want: `!x !KeyError: k {"error":""}`},
 		{name: "half a line", how: Failed, file: `{"v":1}|{"v":`, want: `{"v":1} - -`},
 		{name: "order after an invalid line", how: Failed, file: `{"v":|{"v":2}|`, want: `- - -`, remark: "line 1"},
-		{name: "order is distrusted", how: Interrupted, proc: Process{DistrustOrder: true}, file: `{"v":1}|{"id":2}|`, want: `- - {"id":2}`},
+		{name: "order is distrusted", how: Interrupted, proc: Process{DistrustOrder: true}, file: `{"v":1}|{"id":1}|`, want: `- {"id":1} -`},
 		{name: "failure after the last row", how: Failed, file: `{"id":0}|{"id":1}|{"id":2}|`, want: `{"id":0} {"id":1} -`},
 		{name: "stop after the last row", how: Interrupted, file: `{"id":0}|{"id":1}|{"id":2}|`, want: `{"id":0} {"id":1} {"id":2}`},
 		{name: "stop in the log of a record", how: Interrupted, file: `{"id":0}|{"id":0}|{"id":1}|`, want: `{"id":0} - -`, remark: "the last counts"},
@@ -185,7 +197,7 @@ func BenchmarkMatch(b *testing.B) {
 			records := numbered(n)
 			b.ReportAllocs()
 			for b.Loop() {
-				p := pass{matcher: newMatcher(uint64(n), false, func(visit func(*object)) error {
+				p := pass{matcher: newMatcher(uint64(n), false, reading{}, func(visit func(*object)) error {
 					var o object
 					for _, text := range records {
 						o.split([]byte(text))

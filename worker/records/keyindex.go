@@ -71,6 +71,9 @@ func (x *keyIndex) add(record *object) {
 	x.chains[value] = chain{c.first, position}
 }
 
+// isSelective reports whether nearly all records have different values, as with a key that has some duplicates.
+func (x *keyIndex) isSelective() bool { return 5*len(x.chains) >= 4*len(x.next) }
+
 // hashMembers sets the values from an object, and returns which keys it has.
 func (x *keyIndex) hashMembers(o *object) (mask uint64) {
 	for k, key := range x.keys {

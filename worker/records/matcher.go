@@ -4,6 +4,7 @@ package records
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -40,6 +41,14 @@ type match struct {
 	kind     matchKind
 	position uint64
 	repeated bool // an earlier row has answered it
+	// doubtful: the row names the record, but perhaps by chance. That shows only when all rows are known.
+	doubtful bool
+}
+
+// reading is how the rows of a process are understood. The zero value is the documented way.
+type reading struct {
+	ignoreKeys bool // the program changes the columns that its rows share with the records
+	fromOne    bool // it numbers records from 1
 }
 
 // matcher finds the records of the rows in one file or on one socket, in time linear in both.
@@ -47,7 +56,8 @@ type matcher struct {
 	count uint64
 	files bool // the records are files
 	// visit calls a function for each record of the process.
-	visit func(func(record *object)) error
+	visit   func(func(record *object)) error
+	reading reading
 
 	answered    bitSet
 	numAnswered uint64
@@ -55,14 +65,20 @@ type matcher struct {
 	usedOrder   bool
 	err         error // the records cannot be read
 
+	// What the rows have shown so far.
+	hits, misses       uint64 // rows with columns whose values a record has, or none has
+	reordered          bool   // a row has named another record than the next
+	weakKey            string // the first such row had only this column, a number that the program may have computed
+	sawZero, sawBeyond bool   // a row had the number 0, or that after the last record
+
 	columns map[string]struct{} // nil: not read yet
 	indexes map[string]*keyIndex
 	shared  [][]byte // buffer for the keys of a row that are columns
 	name    []byte   // buffer for the name of an index
 }
 
-func newMatcher(count uint64, files bool, visit func(func(*object)) error) *matcher {
-	return &matcher{count: count, files: files, visit: visit, answered: newBitSet(count), indexes: make(map[string]*keyIndex)}
+func newMatcher(count uint64, files bool, r reading, visit func(func(*object)) error) *matcher {
+	return &matcher{count: count, files: files, reading: r, visit: visit, answered: newBitSet(count), indexes: make(map[string]*keyIndex)}
 }
 
 // match finds the record of the next row, and notes that it is answered.
@@ -80,6 +96,19 @@ func (m *matcher) match(row *object) (match, error) {
 	return found, nil
 }
 
+// betterReading returns another reading if the rows speak against this one.
+func (m *matcher) betterReading() (r reading, ok bool) {
+	r.fromOne = m.sawBeyond && !m.sawZero
+	r.ignoreKeys = m.reordered && !m.files && (m.weakKey != "" && m.misses > 0 || m.misses > m.hits)
+	return r, r != reading{}
+}
+
+// isColumn reports whether the records have a key.
+func (m *matcher) isColumn(key string) bool {
+	_, ok := m.columns[key]
+	return ok
+}
+
 // isBroken reports whether the records cannot be read, so that no row can be matched.
 func (m *matcher) isBroken() bool { return m.err != nil }
 
@@ -87,29 +116,67 @@ func (m *matcher) find(row *object) (match, error) {
 	if err := m.readColumns(); err != nil {
 		return match{}, err
 	}
-	if _, isColumn := m.columns[numberKey]; !isColumn {
-		if number := row.find(numberKey); number != nil {
-			if n, err := strconv.ParseInt(string(number.value), 10, 64); err == nil {
-				if n < 0 || uint64(n) >= m.count {
-					return match{}, fmt.Errorf(`has "record": %d, but its process has the records 0 to %d`, n, m.count-1)
-				}
-				return match{kind: byNumber, position: uint64(n)}, nil
-			}
+	if number := row.find(numberKey); number != nil && !m.isColumn(numberKey) {
+		if n, err := strconv.ParseInt(string(number.value), 10, 64); err == nil {
+			return m.findNumber(n)
 		}
 	}
+	if !m.reading.ignoreKeys {
+		if found, ok, err := m.findKeys(row); ok || err != nil {
+			return found, err
+		}
+	}
+	if m.numAnswered == m.count {
+		return match{kind: unmatched}, nil
+	}
+	return match{kind: byOrder, position: m.answered.nextAbsent(m.next, m.count)}, nil
+}
+
+func (m *matcher) findNumber(n int64) (match, error) {
+	position := n
+	if m.reading.fromOne {
+		position--
+	}
+	m.sawZero, m.sawBeyond = m.sawZero || n == 0, m.sawBeyond || uint64(n) == m.count
+	if position < 0 || uint64(position) >= m.count {
+		return match{}, fmt.Errorf(`has "record": %d, but its process has the records 0 to %d`, n, m.count-1)
+	}
+	return match{kind: byNumber, position: uint64(position), doubtful: !m.sawZero}, nil
+}
+
+func (m *matcher) findKeys(row *object) (found match, ok bool, err error) {
 	lookup := m.lookupColumns
 	if m.files {
 		lookup = m.lookupFile
 	}
 	position, ok, err := lookup(row)
 	// A program that changes the values may hit those of an earlier record by chance.
-	if err != nil || ok && (!m.usedOrder || !m.answered.has(position)) {
-		return match{kind: byKeys, position: position}, err
+	if err != nil || !ok || m.usedOrder && m.answered.has(position) {
+		if len(m.shared) > 0 {
+			m.misses++
+		}
+		return match{}, false, err
 	}
-	if m.numAnswered == m.count {
-		return match{kind: unmatched}, nil
+	m.hits++
+	if !m.reordered && !m.answered.has(position) && position != m.answered.nextAbsent(m.next, m.count) {
+		m.reordered = true
+		if len(m.shared) == 1 && !isStrongKey(row.find(string(m.shared[0]))) {
+			m.weakKey = string(m.shared[0])
+		}
 	}
-	return match{kind: byOrder, position: m.answered.nextAbsent(m.next, m.count)}, nil
+	return match{kind: byKeys, position: position, doubtful: m.weakKey != ""}, true, nil
+}
+
+// identifierName matches the names of columns that programs pass on, rather than compute.
+var identifierName = regexp.MustCompile(`(?i:(^|[^a-z])(id|uid|uuid|key|idx|index|seed|no|nr))$|[a-z]I[dD]$`)
+
+// predictionName matches the names of columns that programs compute anew, so that a row often has the value of
+// another record.
+var predictionName = regexp.MustCompile(`(?i)^(label|class|category|target|answer|prediction|score|rank|status|sentiment|lang|language)s?$`)
+
+// isStrongKey reports whether a member of a row is unlikely to have the value of another record by chance.
+func isStrongKey(m *member) bool {
+	return identifierName.Match(m.key) || m.value[0] == '"' && !predictionName.Match(m.key)
 }
 
 func (m *matcher) readColumns() error {
@@ -135,6 +202,9 @@ func (m *matcher) lookupColumns(row *object) (position uint64, ok bool, err erro
 			m.shared = append(m.shared, row.members[i].key)
 		}
 	}
+	if len(m.shared) == 1 && len(m.columns) > 1 && predictionName.Match(m.shared[0]) {
+		m.shared = m.shared[:0]
+	}
 	if len(m.shared) == 0 {
 		return 0, false, nil
 	}
@@ -147,9 +217,39 @@ func (m *matcher) lookupColumns(row *object) (position uint64, ok bool, err erro
 	if x == nil {
 		return 0, false, err
 	}
+	// Records that are equal in all columns can stand for each other. Otherwise the keys must tell them apart.
+	if len(m.shared) < len(m.columns) && !x.isSelective() && !slices.ContainsFunc(m.shared, identifierName.Match) {
+		m.shared = m.shared[:0]
+		return 0, false, nil
+	}
 	x.hashMembers(row)
-	position, ok = x.lookup(m.answered)
-	return position, ok, nil
+	if position, ok = x.lookup(m.answered); ok || len(m.shared) == 1 {
+		return position, ok, nil
+	}
+	return m.lookupOneColumn(row)
+}
+
+// lookupOneColumn finds the record of a row that has changed some columns, by another one that
+// tells records apart. It tries identifiers first.
+func (m *matcher) lookupOneColumn(row *object) (position uint64, ok bool, err error) {
+	for _, identifiers := range [...]bool{true, false} {
+		for _, key := range m.shared {
+			if identifierName.Match(key) != identifiers || !isStrongKey(row.find(string(key))) {
+				continue
+			}
+			m.name = append(append(m.name[:0], key...), 0)
+			x, err := m.index(m.name, false)
+			if x == nil {
+				return 0, false, err
+			}
+			if x.hashMembers(row); identifiers || x.isSelective() {
+				if position, ok = x.lookup(m.answered); ok {
+					return position, true, nil
+				}
+			}
+		}
+	}
+	return 0, false, nil
 }
 
 // lookupFile finds a file by the path or name in the row, whichever of the two keys the program gave it.

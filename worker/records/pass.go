@@ -13,17 +13,19 @@ type pass struct {
 	matcher *matcher
 	// withErrors: the key "error" makes a record fail.
 	withErrors bool
-	// sure takes the rows that name their record, and ordered the others; nil: they are only counted.
-	sure, ordered func(rows.Entry)
+	// sure takes the rows that name their record, doubtful those that may, and ordered the others; nil: they
+	// are only counted.
+	sure, doubtful, ordered func(rows.Entry)
 
-	lines                     int
-	rows, byOrder, repeated   uint64
-	errors                    uint64
-	leftOut                   int    // lines
-	firstLeftOut              string // says why
-	tooMany                   bool   // a row has found no record, so the rest was not read
-	latest                    rows.Entry
-	holdsLatest, latestIsSure bool // latest is held back, since the program may not be done with its record
+	lines                           int
+	rows, byOrder, repeated, doubts uint64
+	errors                          uint64
+	leftOut                         int    // lines
+	firstLeftOut                    string // says why
+	tooMany                         bool   // a row has found no record, so the rest was not read
+	// latest is held back, since the program may not be done with its record. takeLatest gets it; nil: nobody.
+	latest     rows.Entry
+	takeLatest func(rows.Entry)
 
 	row object
 	buf []byte
@@ -68,7 +70,7 @@ func (p *pass) add(line []byte, err error) error {
 // hold makes the current row the latest.
 func (p *pass) hold(m match) {
 	message := ""
-	if p.withErrors {
+	if p.withErrors && !p.matcher.isColumn("error") { // a column is only passed on
 		message = p.row.errorMessage()
 	}
 	switch {
@@ -81,19 +83,23 @@ func (p *pass) hold(m match) {
 		p.buf = append(p.buf[:0], p.row.text...)
 	}
 	p.latest = rows.Entry{Record: m.position, Failed: message != "", Text: p.buf}
-	p.holdsLatest, p.latestIsSure = true, m.kind != byOrder
+	switch {
+	case m.kind == byOrder:
+		p.takeLatest = p.ordered
+	case m.doubtful:
+		p.takeLatest = p.doubtful
+		p.doubts++
+	default:
+		p.takeLatest = p.sure
+	}
 }
 
 // release passes the latest row on.
 func (p *pass) release() {
-	take := p.ordered
-	if p.latestIsSure {
-		take = p.sure
+	if p.takeLatest != nil {
+		p.takeLatest(p.latest)
 	}
-	if p.holdsLatest && take != nil {
-		take(p.latest)
-	}
-	p.holdsLatest = false
+	p.takeLatest = nil
 }
 
 // finish releases the latest row if its record is known to be finished. A program that writes several rows
@@ -117,7 +123,7 @@ func (p *pass) hasOneRowEach() bool { return p.rows == p.matcher.count && p.answ
 
 // refutesOrder reports whether the rows show that their order does not say which record they belong to.
 func (p *pass) refutesOrder(how Ending) bool {
-	return p.tooMany || p.byOrder > 0 && (p.repeated > 0 || how == Succeeded && !p.hasOneRowEach())
+	return p.tooMany || p.byOrder > 0 && (p.repeated > 0 || p.matcher.reordered || how == Succeeded && !p.hasOneRowEach())
 }
 
 // remark says what was not recorded; empty: every line was.
@@ -126,13 +132,17 @@ func (p *pass) remark(how Ending) string {
 	switch {
 	case p.tooMany:
 		why = "more rows than the " + countOf(p.matcher.count, "record")
+	case p.refutesOrder(how) && p.hasOneRowEach():
+		why = "the rows are in another order than the records"
 	case p.refutesOrder(how):
 		why = countOf(p.rows, "row") + " for " + countOf(p.matcher.count, "record")
 	}
 	if why != "" {
 		why += `, so those that do not name their record are left out: give each a key of its record, or "record": N`
 	} else if p.repeated > 0 {
-		why = "several rows for one record; the last counts"
+		why = "several rows for one record; the last counts, so put several values into a list"
+	} else if key := p.matcher.weakKey; key != "" && how == Succeeded {
+		why = fmt.Sprintf("rows were matched with records by %q, not by their order: if the program computes that value, give it another name", key)
 	}
 	if p.leftOut == 0 {
 		return why

@@ -11,6 +11,9 @@ import (
 // BrokenAfter is how many records must fail alone, while none has succeeded, for the program to count as broken.
 const BrokenAfter = 3
 
+// noRow is the error of a record for which a process that succeeded has no row.
+const noRow = "the program exited with 0, but reported no row for this record"
+
 // Outcome is what a Search needs to know about a process that has ended.
 type Outcome struct {
 	Ending
@@ -31,6 +34,8 @@ const (
 	AsLastProcess
 	// Broken means that the first BrokenAfter records that ran alone failed, and none has succeeded.
 	Broken
+	// AsFirstProcess means that the task ends as its first process did: see Search.MayDivide.
+	AsFirstProcess
 )
 
 // Search runs the unanswered records of a task: in one process, and if that fails in more, until the
@@ -48,6 +53,11 @@ type Search struct {
 	Quiet bool
 	// HasWorked: the program has done records in an earlier job, so it does not count as broken.
 	HasWorked bool
+	// RowsRequired: if the program reports rows, a record without one has failed.
+	RowsRequired bool
+	// MayDivide reports whether the records of a process that has ended may run in other processes than all
+	// together. If not, the search ends at once. Nil: they may.
+	MayDivide func(*Outcome) bool
 	// MayLeaveOut reports whether the task succeeds although records have failed.
 	MayLeaveOut func() bool
 
@@ -56,8 +66,13 @@ type Search struct {
 	good        *sharding.Set // have succeeded in a process with a result, and are not done until the task is
 	covered     uint64        // records that the last result speaks for
 	succeeded   bool          // a process has
+	failed      bool          // a process has
 	reportsRows bool          // a process that failed had answered records
 	distrust    bool          // see Process.DistrustOrder
+	// checksOrder: the next process has the record at which the last one failed, if the order of its rows is right.
+	checksOrder bool
+	hasRows     bool   // a process has reported some
+	withoutRow  uint64 // records that are done without a row, although others have one
 }
 
 // part is a list of offsets that is yet to run.
@@ -69,6 +84,9 @@ type part struct {
 
 // DistrustsOrder reports whether a process has shown that the program does not write one row for each record.
 func (s *Search) DistrustsOrder() bool { return s.distrust }
+
+// WithoutRow counts the records that are done without a row, although the program reports rows.
+func (s *Search) WithoutRow() uint64 { return s.withoutRow }
 
 // Do runs the search. If adopted is not nil, these are the offsets of a process that runs already, and the
 // first call of Run waits for it.
@@ -91,6 +109,15 @@ func (s *Search) runParts() Verdict {
 	for len(s.todo) > 0 || s.planRest() {
 		offsets := s.pop()
 		out := s.Run(offsets)
+		s.hasRows = s.hasRows || out.Rows > 0
+		hadFailed := s.failed
+		s.failed = s.failed || out.Ending == Failed
+		if done, _ := s.Tracker.Counts(); s.failed && done == 0 && !s.hasRows && out.Ending != Interrupted && s.MayDivide != nil && !s.MayDivide(&out) {
+			if hadFailed {
+				return AsFirstProcess
+			}
+			return AsLastProcess
+		}
 		if s.checkOrder(offsets, &out); out.Ending == Succeeded {
 			if s.noteSuccess(offsets, &out) {
 				break
@@ -168,7 +195,10 @@ func (s *Search) push(offsets []sharding.Run, n uint64, failedBefore bool) {
 
 // checkOrder forgets the proposals of earlier processes if this one shows that they may be wrong.
 func (s *Search) checkOrder(offsets []sharding.Run, out *Outcome) {
-	if out.OrderRefuted || out.Ending == Succeeded && out.Rows != Count(offsets) {
+	// If that record is good, the program may have passed over another, and its later rows are shifted.
+	shifted := s.checksOrder && out.Ending == Succeeded
+	s.checksOrder = false
+	if shifted || out.OrderRefuted || out.Ending == Succeeded && out.Rows != Count(offsets) {
 		s.distrust = true
 		_ = s.Tracker.settle(false) // only accepting reads the file
 	}
@@ -201,6 +231,13 @@ func (s *Search) noteSuccess(offsets []sharding.Run, out *Outcome) bool {
 
 func (s *Search) markDone(offsets []sharding.Run) {
 	for offset := range All(s.Tracker.unanswered(offsets)) {
+		if s.hasRows && s.RowsRequired {
+			s.Tracker.Fail(offset, noRow)
+			continue
+		}
+		if s.hasRows {
+			s.withoutRow++
+		}
 		s.Tracker.Done(offset, nil)
 	}
 }
@@ -215,7 +252,7 @@ func (s *Search) split(offsets []sharding.Run, out *Outcome) bool {
 	case out.AnswersAll:
 		return false
 	case n < Count(offsets):
-		s.reportsRows = true
+		s.reportsRows, s.checksOrder = true, out.Proposed
 		s.push(rest, 1, false)
 	case s.reportsRows || !s.hasSucceeded():
 		s.push(rest, 1, true)

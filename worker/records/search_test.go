@@ -15,6 +15,7 @@ import (
 type program struct {
 	row       string   // written for each record, whose offset replaces #; empty: none
 	bad       []uint64 // it fails at these
+	passes    []uint64 // it writes no row for these
 	failsLast bool     // it fails after the last record
 	hasResult bool
 }
@@ -42,7 +43,9 @@ func (f *fixture) search(s *Search, p program) (Verdict, string) {
 				out.Ending = Failed
 				break
 			}
-			text.WriteString(strings.ReplaceAll(p.row, "#", fmt.Sprint(i)) + "\n")
+			if !slices.Contains(p.passes, i) {
+				text.WriteString(strings.ReplaceAll(p.row, "#", fmt.Sprint(i)) + "\n")
+			}
 		}
 		if p.failsLast {
 			out.Ending = Failed
@@ -66,6 +69,7 @@ func TestSearch(t *testing.T) {
 		task      Task
 		program   program
 		skip      bool
+		undivided bool // a result of its own ends the search
 		verdict   Verdict
 		processes string
 		records   string // a letter each: done, failed, unanswered
@@ -75,6 +79,10 @@ func TestSearch(t *testing.T) {
 		{name: "some left", task: Task{Done: []sharding.Run{{First: 1, Count: 5}}}, processes: "0,6-7", records: "d-----dd"},
 		{name: "keyed rows", program: program{row: keyed, bad: []uint64{3}}, processes: "0-7 3 4-7", records: "dddfdddd"},
 		{name: "rows in order", program: program{row: plain, bad: []uint64{3, 4}}, processes: "0-7 3 4-7 4 7 5-6", records: "dddffddd"},
+		{name: "a missing row", program: program{row: keyed, passes: []uint64{2}}, processes: "0-7", records: "dddddddd"},
+		{name: "a missing row with onError", program: program{row: keyed, passes: []uint64{2}}, skip: true, processes: "0-7", records: "ddfddddd"},
+		{name: "rows in order, shifted", program: program{row: plain, passes: []uint64{1}, bad: []uint64{3}}, skip: true, processes: "0-7 2 3-7 3 4-7 0-1", records: "ffdfdddd"},
+		{name: "an undivided result", program: program{hasResult: true, bad: []uint64{5}}, undivided: true, verdict: AsLastProcess, processes: "0-7", records: "--------"},
 		{name: "no rows", program: program{bad: []uint64{5}}, processes: "0-7 0 1-3 4-7 4-5 4 5 6-7", records: "dddddfdd"},
 		{name: "two rows for each record", program: program{row: plain + "\n" + plain, bad: []uint64{1}}, processes: "0-7 2 3-7 0-1 0 1", records: "dfdddddd"},
 		{name: "bad neighbours in front", program: program{bad: []uint64{0, 1, 2}}, processes: "0-7 0 1-7 1 7 2-6 2-3 2 3 4-6", records: "fffddddd"},
@@ -89,10 +97,13 @@ func TestSearch(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
 			f := newFixture(t, numbered(8), tc.task)
-			verdict, processes := f.search(&Search{OneResult: true, MayLeaveOut: func() bool { return tc.skip }}, tc.program)
+			verdict, processes := f.search(&Search{
+				OneResult: true, RowsRequired: tc.skip, MayLeaveOut: func() bool { return tc.skip },
+				MayDivide: func(out *Outcome) bool { return !tc.undivided || !out.HasResult },
+			}, tc.program)
 			f.tracker.Close()
 			var records strings.Builder
-			for i, word := range strings.Fields(f.show(8)) {
+			for i, word := range strings.Fields(strings.ReplaceAll(f.show(8), noRow, "missing")) {
 				records.WriteString(map[byte]string{'o': "d", '{': "d", '!': "f", '-': "-"}[word[0]])
 				if word[0] == '{' && !strings.HasSuffix(word, fmt.Sprintf(":%d}", i)) {
 					t.Errorf("record %d has the row %s", i, word)
