@@ -251,7 +251,11 @@ func (w *globWalk) visitEntry(full string, e fs.DirEntry, at []int) error {
 	}
 	info, err := os.Stat(full)
 	if err != nil {
-		return err // a dangling link: leaving it out would lose data silently
+		// Leaving a dangling link out would lose data silently.
+		if text := describeDeadLink(full); text != "" {
+			return errors.New(text + "; remove it, or restore its target")
+		}
+		return err
 	}
 	switch {
 	case info.IsDir():

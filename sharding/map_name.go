@@ -3,6 +3,7 @@
 package sharding
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -78,6 +79,9 @@ func columnNames(raw []string, what string) ([]string, error) {
 // name in its directory, or the first missing part of the path.
 func missingHint(name string) string {
 	name = filepath.Clean(name)
+	if text := describeDeadLink(name); text != "" {
+		return " (" + text + ")"
+	}
 	if near := NearestFile(name, false); near != "" {
 		return fmt.Sprintf(" (did you mean %s?)", near)
 	}
@@ -87,4 +91,16 @@ func missingHint(name string) string {
 		}
 	}
 	return ""
+}
+
+// describeDeadLink is empty unless name is a symbolic link whose target does not exist.
+func describeDeadLink(name string) string {
+	target, err := os.Readlink(name)
+	if err != nil {
+		return ""
+	}
+	if _, err := os.Stat(name); !errors.Is(err, os.ErrNotExist) {
+		return ""
+	}
+	return fmt.Sprintf("%s is a symbolic link to %s, which does not exist", name, target)
 }

@@ -319,6 +319,9 @@ func (a *app) openSession(ctx context.Context, n sessionOptions) (*session, erro
 	if err != nil {
 		return nil, err
 	}
+	if embedded.IsRootAsGuest(dir) {
+		surviveClosedPipes()
+	}
 	in, err := embedded.Open(ctx, embedded.Config{
 		Store: store, Supervisor: supervisor, Own: n.ownJobs, KeepAge: n.keep.age, KeepJobs: n.keep.jobs,
 		Dir: dir, Worker: n.worker, Capacity: n.capacity, MaxOutput: n.maxOutput, Devices: n.devices, Before: n.before, OnUnresponsive: warnOwnerUnresponsive(a.err, dir), OnMigration: printMigrationProgress(a.err),
@@ -328,7 +331,7 @@ func (a *app) openSession(ctx context.Context, n sessionOptions) (*session, erro
 		if temporary != "" {
 			_ = os.RemoveAll(temporary)
 		}
-		return nil, err
+		return nil, embedded.ExplainPermission(dir, err)
 	}
 	if in.RunsTasks() {
 		a.signals.working.Store(&localWorker{in, n})

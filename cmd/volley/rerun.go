@@ -10,6 +10,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 func newRerunCommand(a *app) *cobra.Command {
@@ -18,7 +19,8 @@ func newRerunCommand(a *app) *cobra.Command {
 		Use:   "rerun JOB",
 		Short: "Run tasks of an ended job again",
 		Long: `Run the failed tasks of an ended job again, or all tasks with --all. Each gets its
-full number of attempts.`,
+full number of attempts. Records of a map that were skipped are tried again by
+running the job file again.`,
 		Example:           "  volley rerun 3 && volley wait 3",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: completeJob(a, 1),
@@ -47,6 +49,14 @@ func runRerun(ctx context.Context, a *app, name string, all bool) error {
 		if err != nil {
 			return err
 		}
+		var job *volleyv1.Job // nil: the details that it would add are not printed
+		skips := false
+		if d, err := s.Job(ctx, client.Ref{ID: ids[0]}); err == nil {
+			job, skips = d.Job, d.Spec.GetSpace().GetMap().GetOnError() == volleyv1.OnError_ON_ERROR_SKIP
+		}
+		if skips && !all && job.GetRecords().GetFailed() > 0 {
+			defer fmt.Fprintln(a.out, "to try skipped records again, run the job file again")
+		}
 		if n == 0 {
 			text := "job %s: no task failed, nothing to run again; --all runs them all\n"
 			if all {
@@ -56,7 +66,7 @@ func runRerun(ctx context.Context, a *app, name string, all bool) error {
 			return nil
 		}
 		noun := "task"
-		if d, err := s.Job(ctx, client.Ref{ID: ids[0]}); err == nil && d.Job.MultiNode {
+		if job.GetMultiNode() {
 			noun = "rank"
 		}
 		fmt.Fprintf(a.out, "job %s: %s queued again\n", ids[0], render.Plural(n, noun))

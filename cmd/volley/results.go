@@ -83,6 +83,12 @@ func rowKind(o resultsOptions, d *volleyv1.JobDetail) (export.RowKind, error) {
 	return export.Records, nil
 }
 
+// hasShardsWithoutRows reports whether shards of a map have succeeded, and none has reported a row.
+func hasShardsWithoutRows(d *volleyv1.JobDetail) bool {
+	r, m := d.Job.GetRecords(), d.Spec.GetSpace().GetMap()
+	return r != nil && !r.GetHasRows() && dataset.HasShards(m) && !m.GetServe() && d.Job.GetCounts().GetSucceeded() > 0
+}
+
 // toTerminal reports whether the stream is a terminal, even with TERM=dumb.
 func toTerminal(out io.Writer, path string) bool {
 	f, _ := out.(*os.File)
@@ -167,6 +173,9 @@ func runResults(ctx context.Context, a *app, name string, o resultsOptions) erro
 		}
 		if o.sort == "metric" && !o.failed {
 			warnUnranked(ctx, a.err, s, d.Job, req.Records)
+		}
+		if format == export.Table && !o.records && !o.tasks && !o.dirs && hasShardsWithoutRows(d) {
+			fmt.Fprintln(a.err, "these are shards: no task has reported rows, which are lines of JSON in results.jsonl; --records lists the records")
 		}
 		if info.Omitted > 0 {
 			fmt.Fprintf(a.err, "a table ends after %d rows: use -o csv, jsonl or parquet\n", export.MaxTableRows)

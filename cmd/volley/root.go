@@ -44,7 +44,7 @@ func execute(ctx context.Context, a *app, args []string) int {
 		e.command = cmd.CommandPath()
 	}
 	status := exitStatus(ctx, err)
-	if _, told := errors.AsType[*reportedError](err); err != nil && !told {
+	if _, told := errors.AsType[*reportedError](err); err != nil && !told && !isClosedStdout(err) {
 		a.printError(a.err, status, err)
 	}
 	return status

@@ -9,9 +9,7 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/signal"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -57,9 +55,10 @@ does the same work (the same points, command and inputs), run follows that job, 
 runs the rest itself if the other command is interrupted.
 
 ` + sourceHelp + `
-A COMMAND runs every time; with --keep-done only if it has not succeeded before, with the
-same files unless --set name=NAME gives the job a name of its own. If it fails, its exit
-status is that of volley run: 128 and more after a signal, 127 if it could not be started.
+A COMMAND runs every time. With --keep-done it does not run again if it has succeeded
+before with the same files; add --set name=NAME to keep that result even if they have
+changed. If it fails, its exit status is that of volley run: 128 and more after a signal,
+127 if it could not be started.
 With several tasks, and for job files, the status is 1.
 
 With --logs, stdout and stderr are those of the tasks, as they write; with several tasks,
@@ -70,8 +69,9 @@ With .volley, one process at a time runs the tasks of all commands in the direct
 returns when its own job has ended; another command then runs the remaining tasks, or a
 background process does (.volley/background.log).
 
-Ctrl-C terminates the job; finished points are kept, and the same command continues
-from there, or after --fresh the one that is printed. A second Ctrl-C kills the tasks that run here and exits at once.
+Ctrl-C terminates the job and keeps what is finished. Run the same command to resume.
+With --fresh that would start over, so run prints another command that resumes.
+A second Ctrl-C kills the tasks that run here and exits at once.
 
 With -o json the last line on stdout is one JSON object: jobId, name, state,
 total, succeeded, failed, skipped, durationMs, taskMs, best for a job with a
@@ -427,6 +427,9 @@ func planText(p *volleyv1.PlanJobResponse, noun string) string {
 		text += ": " + strings.Join(parts, ", ")
 	}
 	said := []string{text}
+	if p.GetRecords().GetChanged() > 0 && len(p.Reasons) == 0 {
+		said = append(said, "the program or its data differed when they were done")
+	}
 	for i, reason := range p.Reasons {
 		if more := len(p.Reasons) - maxReasons; i == maxReasons && more > 1 {
 			said = append(said, fmt.Sprintf("and %d more changes (--dry-run -o json lists all)", more))
@@ -555,8 +558,7 @@ func outcomeObject(j *volleyv1.Job) render.Object {
 
 // newOutputFollower returns the printer of --logs. onWriteError is called when its pipe is closed.
 func newOutputFollower(a *app, tasks uint64, onWriteError func()) *tasklog.Follower {
-	// Otherwise SIGPIPE would kill the process before it has stopped its tasks.
-	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
+	surviveClosedPipes() // to stop the tasks
 	var prefix func(*volleyv1.Job, uint64) string
 	if tasks > 1 {
 		style := a.outStyle()

@@ -67,7 +67,7 @@ type localWorker struct {
 // of closing if it is nil.
 func (s *session) closeWithError(err *error) {
 	if s.embedded != nil {
-		*err = s.embedded.RootCause(*err)
+		*err = embedded.ExplainPermission(s.embedded.Dir(), s.embedded.RootCause(*err))
 	}
 	if cerr := s.close(); *err == nil {
 		*err = cerr

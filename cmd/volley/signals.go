@@ -188,3 +188,13 @@ func hasTerminal() bool {
 	_ = f.Close()
 	return true
 }
+
+// surviveClosedPipes makes a write to a closed stdout or stderr fail, where SIGPIPE would kill the
+// process before it has cleaned up. signal.Ignore would be inherited by tasks.
+func surviveClosedPipes() { signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) }
+
+// isClosedStdout reports whether err is that of a write to stdout after its reader, such as head, has gone.
+func isClosedStdout(err error) bool {
+	e, ok := errors.AsType[*os.PathError](err)
+	return ok && e.Path == os.Stdout.Name() && errors.Is(e.Err, syscall.EPIPE)
+}

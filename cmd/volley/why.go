@@ -53,7 +53,7 @@ func runWhy(ctx context.Context, a *app, name string) error {
 		if err != nil {
 			return err
 		}
-		r := progress.Report{Job: d.Job, Hint: failureHint(ctx, a.getenv, s, d.Job, d.Spec, e.Failures)}
+		r := progress.Report{Job: d.Job, Noun: progress.Noun(d.Spec), Hint: failureHint(ctx, a.getenv, s, d.Job, d.Spec, e.Failures)}
 		if ref.String() == ref.ID { // the whole job
 			addFailedRecords(ctx, s, &r, d.Spec)
 		}

@@ -66,7 +66,7 @@ func (pl *reusePlanner) planReuse(ctx context.Context, p *points, keepDone, forS
 	}
 	out.response.Reasons = differences(p.spec, jobs[0])
 	if jobs[0].foreign {
-		out.response.Reasons = append(out.response.Reasons, fmt.Sprintf("job %d has kept results of an earlier program", jobs[0].id))
+		out.response.Reasons = append(out.response.Reasons, fmt.Sprintf("results that job %d took over with --keep-done came from an earlier program, and are not reused", jobs[0].id))
 	}
 	if dataOf(p.spec) == nil {
 		return out, pl.planPoints(ctx, out, now, jobs)

@@ -326,8 +326,8 @@ func TestPlanCountsRecords(t *testing.T) {
 	want := &volleyv1.PlanJobResponse{
 		Total: 4, Reused: 2, NewPoints: 1, Failed: 1, PreviousJobId: "1", Records: &volleyv1.RecordPlan{Total: 6, Reused: 4, NewRecords: 1, Failed: 1},
 		Reasons: []string{
-			"reused logs still have the output of 1 record since changed or removed",
-			"the output of 1 record done before is in the logs of job 1 or an earlier one",
+			"the logs will include old output of 1 record that changed or left the data",
+			"for the logs of 1 record done before, see job 1",
 		},
 	}
 	if !proto.Equal(plan, want) {
@@ -381,7 +381,7 @@ func TestRecordsOfAnotherProgram(t *testing.T) {
 	u.change, u.bad, u.keepDone = program(2), nil, true
 	u.expect("a b c d e f", "e", "f changed since job 1")
 	u.keepDone = false
-	if plan, _ := u.expect("a b d e", "a b d", "job 2 has kept results"); plan.GetRecords().GetChanged() != 3 {
+	if plan, _ := u.expect("a b d e", "a b d", "results that job 2 took over"); plan.GetRecords().GetChanged() != 3 {
 		t.Errorf("plan %v, want 3 changed", plan)
 	}
 	u.change = program(1)

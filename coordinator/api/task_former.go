@@ -321,10 +321,14 @@ func (f *taskFormer) countElsewhere(reused []uint64) {
 // remarks say where the logs of the new job differ from those of a fresh run.
 func (f *taskFormer) remarks() (list []string) {
 	if f.stale > 0 {
-		list = append(list, fmt.Sprintf("reused logs still have the output of %s since changed or removed", countRecords(f.stale)))
+		list = append(list, fmt.Sprintf("the logs will include old output of %s that changed or left the data", countRecords(f.stale)))
 	}
 	if f.elsewhere > 0 {
-		list = append(list, fmt.Sprintf("the output of %s done before is in the logs of job %d or an earlier one", countRecords(f.elsewhere), f.elsewhereJob))
+		where := fmt.Sprintf("job %d", f.elsewhereJob)
+		if f.elsewhereJob > 1 {
+			where += " or an earlier one"
+		}
+		list = append(list, fmt.Sprintf("for the logs of %s done before, see %s", countRecords(f.elsewhere), where))
 	}
 	return list
 }

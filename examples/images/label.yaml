@@ -9,7 +9,7 @@ name: label-images
 command: [./classify, -model, model.json, -serve, -load, 2s]
 
 # serve: the program stays, and asks for images. skip: a corrupt file is named
-# and left out.
+# and skipped.
 map: {over: "images/*/*", serve: true, onError: skip}
 
 resources: {cpu: 1, memory: 128MiB}

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 )
@@ -57,5 +58,29 @@ func TestRootInDirectoryOfAnotherUser(t *testing.T) {
 	}
 	if files < 10 {
 		t.Errorf("%d files: nothing was made", files)
+	}
+}
+
+func TestExplainPermission(t *testing.T) {
+	t.Parallel()
+	if os.Geteuid() != 0 {
+		t.Skip("only root can give files away")
+	}
+	const user = 65534
+	dir := t.TempDir()
+	if err := os.Chown(dir, user, user); err != nil {
+		t.Fatal(err)
+	}
+	explains := func(err error) bool {
+		return strings.Contains(explainPermission(dir, user, err).Error(), "sudo chown -R 65534 '"+dir+"'")
+	}
+	if explains(syscall.EPERM) {
+		t.Error("root is blamed although it has no file there")
+	}
+	if err := os.WriteFile(filepath.Join(dir, "journal"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if !IsRootAsGuest(dir) || !explains(syscall.EPERM) || explains(syscall.ENOSPC) {
+		t.Errorf("guest %t, EPERM %t, ENOSPC %t", IsRootAsGuest(dir), explains(syscall.EPERM), explains(syscall.ENOSPC))
 	}
 }

@@ -271,7 +271,9 @@ func (s *schema) row(cells []value, c *volleyv1.Child, own bool) {
 	f[2] = int64(0)
 	if n := len(c.Attempts); n > 0 {
 		a := c.Attempts[n-1]
-		if a.ExitCode != nil {
+		// The task of a skipped record succeeds, so its 0 is not the exit code of the record's process.
+		skipped := s.rows == RecordTasks && c.State == volleyv1.JobState_JOB_STATE_FAILED && a.GetExitCode() == 0
+		if a.ExitCode != nil && !skipped {
 			f[1] = int64(*a.ExitCode)
 		}
 		f[2] = int64(a.Attempt)

@@ -196,6 +196,7 @@ func (l *loader) loadMap(ctx context.Context, root *node, m *volleyv1.Map) error
 		addDataError(l.report, root, err)
 		return nil
 	}
+	warnOfNumericHeader(l.report, root, m)
 	l.data, l.size = &mapData{built: built}, m.GetData().GetTasks()
 	newTemplateChecker(l.report, l.Spec, mapScope(m, m.GetData().GetColumns(), m.GetData().GetOpenColumns())).checkAll(root)
 	l.data.set, err = dataset.Open(ctx, l.Spec, built)

@@ -94,7 +94,7 @@ var mapFields = []field[*volleyv1.Map]{
 	},
 	{
 		key: "onError", typ: "fail | skip", def: "fail",
-		doc: "What a record that fails does to its job; the other records are done either way. skip: it is left out after its last attempt, and the job succeeds. If this key is set, a row of results.jsonl with an `error` marks its record as failed.", example: "onError: skip",
+		doc: "What a record that fails does to its job; the other records are done either way. skip: it is skipped after its last attempt, and the job succeeds. If this key is set, a row of results.jsonl with an `error` marks its record as failed.", example: "onError: skip",
 		read: func(d *decoder, n *node, path string, m *volleyv1.Map) {
 			m.OnError, _ = oneOf(d, n, path, false, []string{"fail", "skip"}, []volleyv1.OnError{volleyv1.OnError_ON_ERROR_FAIL, volleyv1.OnError_ON_ERROR_SKIP})
 		},

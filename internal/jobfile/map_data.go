@@ -5,6 +5,8 @@ package jobfile
 import (
 	"errors"
 	"fmt"
+	"strconv"
+	"strings"
 
 	"github.com/volley-batch/volley/internal/dataset"
 	"github.com/volley-batch/volley/internal/table"
@@ -48,4 +50,21 @@ func warnOfWholeShards(r *report, spec *volleyv1.JobSpec, root *node) {
 		why, hint = "a checkpoint belongs to a shard", "remove `checkpoint`, and report a row for each finished record"
 	}
 	r.warn(root.get("map").entry("onError").key.diag("map.onError", "a process that fails costs its whole shard, since "+why, hint))
+}
+
+// warnOfNumericHeader warns if a table seems to have no header, so that its first record would not run.
+func warnOfNumericHeader(r *report, root *node, m *volleyv1.Map) {
+	columns := m.GetData().GetColumns()
+	if f := m.GetFormat(); len(columns) == 0 || f != volleyv1.MapFormat_MAP_FORMAT_CSV && f != volleyv1.MapFormat_MAP_FORMAT_TSV {
+		return
+	}
+	for _, name := range columns {
+		// ParseFloat also takes "inf" and "nan". The comma is that of decimals.
+		if _, err := strconv.ParseFloat(strings.Replace(strings.TrimSpace(name), ",", ".", 1), 64); err != nil || !strings.ContainsAny(name, "0123456789") {
+			return
+		}
+	}
+	const path = "map.over"
+	r.warn(root.find(path).node.diag(path, "the first row of the table is all numbers, but is read as its header and does not run",
+		"if it is a record, add a row of column names above it"))
 }

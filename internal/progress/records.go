@@ -5,6 +5,7 @@ package progress
 import (
 	"fmt"
 	"io"
+	"regexp"
 	"strings"
 
 	"github.com/volley-batch/volley/client"
@@ -25,6 +26,10 @@ func workCounts(j *volleyv1.Job) (_ *volleyv1.Counts, total uint64) {
 	if !CountsRecords(j) {
 		return j.GetCounts(), j.GetSize()
 	}
+	return recordCounts(j)
+}
+
+func recordCounts(j *volleyv1.Job) (_ *volleyv1.Counts, total uint64) {
 	r := j.GetRecords()
 	return &volleyv1.Counts{Succeeded: r.GetReused() + r.GetDone(), Skipped: r.GetReused(), Failed: r.GetFailed()}, r.GetTotal()
 }
@@ -42,12 +47,13 @@ func doneOf(j *volleyv1.Job, done uint64) string {
 	return fmt.Sprintf("%s of %s done", render.Count(done), render.Count(j.GetSize()))
 }
 
-// RecordsText is "5,300 records: 5,299 done (4,999 before), 1 skipped". It is empty unless CountsRecords.
+// RecordsText is "5,300 records: 5,299 done (4,999 before), 1 skipped". It is empty if the counts of the
+// tasks say the same. Those of shards never do: one can fail as a whole, without an answer for its records.
 func RecordsText(r Report) string {
-	if !CountsRecords(r.Job) {
+	if !CountsRecords(r.Job) && (r.Job.GetRecords() == nil || r.Noun != "shard") {
 		return ""
 	}
-	c, total := workCounts(r.Job)
+	c, total := recordCounts(r.Job)
 	text := fmt.Sprintf("%s: %s done", render.Plural(total, "record"), render.Count(c.GetSucceeded()))
 	if c.GetSkipped() > 0 {
 		text += fmt.Sprintf(" (%s before)", render.Count(c.GetSkipped()))
@@ -89,4 +95,15 @@ func FailedRecords(w io.Writer, r Report) error {
 	fmt.Fprintf(&b, "  %s: volley results %s --records --failed\n", more, r.Job.GetId())
 	_, err := io.WriteString(w, b.String())
 	return err
+}
+
+// A worker's remark on a task begins with skippedRemark if records were skipped, and nextRemark ends their list.
+var (
+	skippedRemark = regexp.MustCompile(`^(\d+ of \d+ records )?(skipped|left out): `)
+	nextRemark    = regexp.MustCompile(`\)( and \d+ more)?; `)
+)
+
+// onlyNamesSkippedRecords reports whether a remark says nothing that FailedRecords does not.
+func onlyNamesSkippedRecords(g *volleyv1.FailureGroup) bool {
+	return skippedRemark.MatchString(g.GetReason()) && !nextRemark.MatchString(g.GetReason())
 }

@@ -28,7 +28,7 @@ type Report struct {
 	// Failures, most first.
 	Failures []*volleyv1.FailureGroup
 	// FailedRecords are the first records of a map that failed by themselves. SkipsRecords is set if the
-	// job leaves them out.
+	// job skips them.
 	FailedRecords []*volleyv1.Child
 	SkipsRecords  bool
 	// RanksRecords is set if Top and Ranked are about records instead of tasks.
@@ -111,6 +111,9 @@ func Summary(w io.Writer, r Report) error {
 	}
 	if _, err := io.WriteString(w, b.String()); err != nil {
 		return err
+	}
+	if len(r.FailedRecords) > 0 {
+		r.Remarks = slices.DeleteFunc(slices.Clone(r.Remarks), onlyNamesSkippedRecords)
 	}
 	if err := Remarks(w, r); err != nil {
 		return err

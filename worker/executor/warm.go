@@ -35,8 +35,10 @@ const (
 		`reads {"items": [[id, record], …]} and answers {"done": [[id, row], …], "next": 16}`
 	linesHint = `with "serve: lines" the program reads a record as a line of JSON from its standard input, ` +
 		`prints its row as one line of JSON, and flushes its output`
-	flushHint = "the program prints its rows only when its input ends; flush after each row: " +
-		"fflush() in awk, mawk -W interactive, jq --unbuffered, python -u, sed -u"
+	flushHint   = "the program prints its rows only when its input ends; flush after each row: " + flushWays
+	lateRowHint = "a row came only after the program's input was closed, which costs seconds; " +
+		"if it buffers its output, flush after each row: " + flushWays
+	flushWays = "print(…, flush=True) or python -u, fflush() in awk, mawk -W interactive, jq --unbuffered, sed -u"
 )
 
 // warmHistory is what the processes of a warm program have shown on this worker.
@@ -54,6 +56,8 @@ type warmTask struct {
 	history *warmHistory
 	lines   bool // the program uses standard input and output
 	report  selfreport.Report
+	// hadLateRow is set if one of flushProbes has found a row waiting during this task.
+	hadLateRow bool
 }
 
 // processEnd is why a process ended during a task.
@@ -109,6 +113,9 @@ func (x *warmTask) run(r *Result) {
 		usage.Duration = r.Duration
 		endDevices(s.p.cfg.Devices, t, t.Index, &usage)
 		r.gpu = usage.gpu
+	}
+	if x.hadLateRow && r.succeeded() && !x.history.flushes.Load() {
+		r.addReason(lateRowHint)
 	}
 	r.setSelfReport(&x.report, t)
 }
@@ -310,6 +317,7 @@ func (x *warmTask) collectEnd(w *WarmProgram, timedOut time.Duration, probedAt t
 		return end
 	case !probedAt.IsZero() && end.status.HasAnswered && end.status.Since.Sub(probedAt) < flushTime:
 		x.history.lateRows.Add(1)
+		x.hadLateRow = true
 	case !probedAt.IsZero() && end.status.HasAnswered:
 		x.history.flushes.Store(true)
 	}

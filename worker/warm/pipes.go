@@ -173,7 +173,7 @@ func (p *Pipes) readRows() {
 		var a answer
 		switch {
 		case !a.parseRow(&scan) || !scan.end():
-			p.session.reject(nil, scan.err())
+			p.session.reject(nil, fmt.Errorf("%w; print other things to standard error", scan.err()))
 		case more || p.hasUnread():
 			p.session.reject(nil, ErrExtraLine)
 		default:

@@ -25,7 +25,7 @@ func TestPipes(t *testing.T) {
 		{name: "it crashes on a record", script: `read -r record; exit 3`, hasRead: true},
 		{name: "it never reads", script: `exit 3`},
 		{name: "two rows for a record", script: `read -r record; printf '{}\n{}\n'`, wrong: ErrExtraLine.Error(), hasRead: true},
-		{name: "text", script: `read -r record; echo cat`, wrong: "want a row, which is an object or null, at byte 1, not `cat`", hasRead: true},
+		{name: "text", script: `read -r record; echo cat`, wrong: "want a row, which is an object or null, at byte 1, not `cat`; print other things to standard error", hasRead: true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()

@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package progress
+
+import (
+	"strings"
+	"testing"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+func TestSummaryOfShardsThatFailedWhole(t *testing.T) {
+	t.Parallel()
+	r := Report{
+		Noun: "shard", FailedRecords: []*volleyv1.Child{{RecordName: new("d.csv:7")}},
+		Job: &volleyv1.Job{Id: "1", Size: 6, Counts: &volleyv1.Counts{Succeeded: 1, Failed: 5}, Records: &volleyv1.RecordCounts{Total: 6, Failed: 1}},
+		Remarks: []*volleyv1.FailureGroup{
+			{Count: 1, Reason: "1 of 3 records skipped: d.csv:7 (repeated)"},
+			{Count: 1, Reason: "skipped: d.csv:8 (why); results.json is not JSON"},
+		},
+	}
+	var b strings.Builder
+	if err := Summary(&b, r); err != nil {
+		t.Fatal(err)
+	}
+	for text, want := range map[string]bool{"6 records: 0 done, 1 failed, 5 not done\n": true, "repeated": false, "results.json is not JSON": true} {
+		if strings.Contains(b.String(), text) != want {
+			t.Errorf("has %q: want %t\n%s", text, want, &b)
+		}
+	}
+}
