@@ -6,8 +6,7 @@
 //	classify -model model.json IMAGE     label one image, write results.json
 //	classify -model model.json -train DIR
 //	                                     fit a model to DIR/<label>/<image>
-//	classify -model model.json -generate N DIR
-//	                                     write N images to try it on
+//	classify -generate N FROM TO         write N images, made from FROM/<label>/<image>
 //
 // It is the program of a map. With -serve volley starts it once for each slot, and gives it images on a socket:
 // see serve.go. An image is described by its colours and its edges, and takes the label of the nearest class

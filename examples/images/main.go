@@ -10,7 +10,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"path/filepath"
 	"time"
 )
 
@@ -66,7 +65,7 @@ func run(args []string, stdout, stderr io.Writer) error {
 	warm := flags.Bool("serve", false, "label the images that volley gives, or those that JSON lines on standard input name")
 	load := flags.Duration("load", 0, "with -serve: take this long to load the model, as a large one does")
 	logFile := flags.String("log", "", "with -serve: append the path of each image to `FILE` before it is labelled")
-	count := flags.Int("generate", 0, "write `N` images into the folder that follows, made from those in train/ beside the model")
+	count := flags.Int("generate", 0, "write `N` images, made from those in the first folder that follows, into the second")
 	corrupt := flags.Int("corrupt", 0, "with -generate: cut `N` of the files off")
 	if err := flags.Parse(args); err != nil {
 		if errors.Is(err, flag.ErrHelp) {
@@ -83,10 +82,10 @@ func run(args []string, stdout, stderr io.Writer) error {
 		return fmt.Errorf("%w: -serve takes no image, got %q", errUsage, flags.Arg(0))
 	case *warm:
 		return runServe(*modelFile, *logFile, *load, stdout, stderr)
-	case *count > 0 && flags.NArg() != 1:
-		return fmt.Errorf("%w: -generate wants one folder, got %d arguments", errUsage, flags.NArg())
+	case *count > 0 && flags.NArg() != 2:
+		return fmt.Errorf("%w: -generate wants two folders, got %d arguments", errUsage, flags.NArg())
 	case *count > 0:
-		return generate(filepath.Join(filepath.Dir(*modelFile), "train"), flags.Arg(0), *count, *corrupt)
+		return generate(flags.Arg(0), flags.Arg(1), *count, *corrupt)
 	case flags.NArg() != 1:
 		return fmt.Errorf("%w: want one image, got %d arguments", errUsage, flags.NArg())
 	}

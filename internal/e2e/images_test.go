@@ -66,7 +66,7 @@ func (b bulkLabelling) command(program string, args ...string) *exec.Cmd {
 
 func (b bulkLabelling) generate(n, corrupt int, dir string) {
 	b.t.Helper()
-	if out, err := b.command("./classify", "-generate", strconv.Itoa(n), "-corrupt", strconv.Itoa(corrupt), dir).CombinedOutput(); err != nil {
+	if out, err := b.command("./classify", "-generate", strconv.Itoa(n), "-corrupt", strconv.Itoa(corrupt), "train", dir).CombinedOutput(); err != nil {
 		b.t.Fatalf("%v: %s", err, out)
 	}
 }
