@@ -22,7 +22,7 @@ import (
 const (
 	// A report is sent reportDelay after its first answer, or when it has reportBytes of rows or reportRuns
 	// runs. With one more row it stays below the 2 MiB that a RecordReport may have.
-	reportDelay = 5 * time.Millisecond
+	reportDelay = 50 * time.Millisecond
 	reportBytes = 1<<20 - 64
 	reportRuns  = 1 << 14
 
