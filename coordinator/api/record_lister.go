@@ -239,7 +239,7 @@ func (l *recordLister) addTasks(ctx context.Context, batch []*volleyv1.Child) er
 		}
 		if single {
 			c.Attempts, c.ReusedFrom, c.ReusedIndex = task.GetAttempts(), task.GetReusedFrom(), task.ReusedIndex
-			c.Output = l.merger.merge("", c.GetOutput(), task.GetOutput())
+			c.Output = l.merger.merge(c.GetOutput(), task.GetOutput())
 		}
 	}
 	return nil
@@ -267,7 +267,6 @@ func (l *recordLister) addFields(batch []*volleyv1.Child) (err error) {
 			c.Metric = &v
 		}
 		c.Params = text.Valid(string(fields))
-		c.Output = l.merger.merge(c.GetParams(), c.GetOutput(), "")
 		if c.GetState() == volleyv1.JobState_JOB_STATE_FAILED {
 			c.RecordName = new(text.Valid(l.points.records.Describe(c.GetIndex())))
 		}

@@ -106,11 +106,15 @@ type schema struct {
 	// rows and dirs are those of Options.
 	rows RowKind
 	dirs bool
-	// members is a buffer.
-	members []rows.Member
+	// ownKeys are the keys of rows that, in some row, do not repeat a field of the record.
+	ownKeys map[string]bool
+	// members and fields are buffers.
+	members, fields []rows.Member
 }
 
-func newSchema() *schema { return &schema{byParam: map[string]int{}, byOut: map[string]int{}} }
+func newSchema() *schema {
+	return &schema{byParam: map[string]int{}, byOut: map[string]int{}, ownKeys: map[string]bool{}}
+}
 
 // observe adds the columns and types of a row.
 func (s *schema) observe(c *volleyv1.Child) error {
@@ -130,12 +134,47 @@ func (s *schema) observe(c *volleyv1.Child) error {
 		}
 	}
 	s.gpu = s.gpu || lastGPU(c) != nil
+	if s.rows != Tasks {
+		s.noteOwnKeys(c)
+	}
 	s.flatten(c.Params, see(&s.params, s.byParam, (*column).widenParam))
 	s.flatten(c.Output, literalsAsFloats(see(&s.outputs, s.byOut, (*column).widen)))
 	if len(s.params)+len(s.outputs) >= maxColumns {
 		return fmt.Errorf("the tasks report more than %d different names, too many for a table; `volley show JOB:INDEX` prints what one task reported", maxColumns)
 	}
 	return nil
+}
+
+// noteOwnKeys adds the keys of a record's row that say more than its fields.
+func (s *schema) noteOwnKeys(c *volleyv1.Child) {
+	s.fields, _ = rows.AppendMembers(s.fields[:0], c.Params)
+	s.members, _ = rows.AppendMembers(s.members[:0], c.Output)
+	for _, m := range s.members {
+		key := rows.Text(m.Key)
+		repeats := func(f rows.Member) bool { return rows.Text(f.Key) == key && rows.SameValue(f.Value, m.Value) }
+		if !s.ownKeys[key] && !slices.ContainsFunc(s.fields, repeats) {
+			s.ownKeys[strings.Clone(key)] = true
+		}
+	}
+}
+
+// dropRepeatedOutputs removes the outputs that repeat a field in every row. One that differs in some row stays
+// in all: an empty cell would hide that the program has confirmed the field.
+func (s *schema) dropRepeatedOutputs() {
+	s.outputs = slices.DeleteFunc(s.outputs, func(c *column) bool {
+		for name := c.name; !s.ownKeys[name]; { // a nested value has its key before a dot
+			dot := strings.LastIndexByte(name, '.')
+			if dot < 0 {
+				return true
+			}
+			name = name[:dot]
+		}
+		return false
+	})
+	clear(s.byOut)
+	for i, c := range s.outputs {
+		s.byOut[c.name] = i
+	}
 }
 
 // fixedName is the name of a column that every task may have, and empty for a parameter or an output,
@@ -200,6 +239,9 @@ func (c *column) widenParam(v value) {
 
 // finish fixes types and names, and returns all columns in order.
 func (s *schema) finish() []*column {
+	if s.rows != Tasks {
+		s.dropRepeatedOutputs()
+	}
 	taken := map[string]bool{}
 	for _, c := range fixedBefore {
 		taken[c.name] = true

@@ -383,3 +383,17 @@ func TestReasonOfAnInterruptedTask(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+// TestRepeatedFields: what every row repeats of its record appears once; what some row changes, in full.
+func TestRepeatedFields(t *testing.T) {
+	t.Parallel()
+	const done = volleyv1.JobState_JOB_STATE_SUCCEEDED
+	got := write(t, CSV, []*volleyv1.Child{
+		{Index: 0, State: done, Params: `{"id":"7","x":"1.50","l":[1,2],"label":"cat"}`, Output: `{"id": 7, "x": 1.5, "l": [1, 2], "label": "cat", "p": {"a": 1}}`},
+		{Index: 1, State: done, Params: `{"id":"8","x":"2","l":[],"label":"cat"}`, Output: `{"id": "8", "label": "dog"}`},
+	}, Options{Rows: Records})
+	want := "index,id,x,l,label,output.label,p.a,state,error\n0,7,1.50,\"[1,2]\",cat,cat,1,SUCCEEDED,\n1,8,2,[],cat,dog,,SUCCEEDED,\n"
+	if diff := cmp.Diff(want, string(got)); diff != "" {
+		t.Errorf("(-want +got)\n%s", diff)
+	}
+}

@@ -99,7 +99,7 @@ func FailedRecords(w io.Writer, r Report) error {
 
 // A worker's remark on a task begins with skippedRemark if records were skipped, and nextRemark ends their list.
 var (
-	skippedRemark = regexp.MustCompile(`^(\d+ of \d+ records )?(skipped|left out): `)
+	skippedRemark = regexp.MustCompile(`^(\d+ of \d+ records )?skipped: `)
 	nextRemark    = regexp.MustCompile(`\)( and \d+ more)?; `)
 )
 

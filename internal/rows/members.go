@@ -3,7 +3,9 @@
 package rows
 
 import (
+	"bytes"
 	"encoding/json"
+	"strconv"
 	"strings"
 )
 
@@ -68,4 +70,24 @@ func Text(value string) string {
 		return value
 	}
 	return s
+}
+
+// SameValue reports whether a program that got one JSON value may have written
+// it back as the other. Cells of CSV are text, so "7" and 7 are the same.
+func SameValue(field, reported string) bool {
+	a, b := Text(field), Text(reported)
+	switch {
+	case a == b:
+		return true
+	case field[0] == '"' && reported[0] == '"':
+		return false
+	case field[0] == '{' || field[0] == '[':
+		var x, y bytes.Buffer
+		return json.Compact(&x, []byte(field)) == nil && json.Compact(&y, []byte(reported)) == nil && bytes.Equal(x.Bytes(), y.Bytes())
+	case !strings.ContainsAny(a+b, ".eE"):
+		return false // as floats, large integers that differ would be equal
+	}
+	x, errX := strconv.ParseFloat(a, 64)
+	y, errY := strconv.ParseFloat(b, 64)
+	return errX == nil && errY == nil && x == y
 }

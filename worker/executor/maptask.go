@@ -449,7 +449,7 @@ func (m *mapTask) judgeRecords(r *Result) {
 		return
 	}
 	if leaveOut {
-		r.Reason = joinReasons(m.nameFailures("left out"), r.Reason)
+		r.Reason = joinReasons(m.nameFailures("skipped"), r.Reason)
 		return
 	}
 	if m.failure != nil {
@@ -506,7 +506,7 @@ func (m *mapTask) partsOfFused(leaveOut bool) (parts []partResult) {
 			r = *alone
 		}
 		if leaveOut {
-			r.takeEnd(&Result{Reason: "left out: " + m.nameFailure(f)})
+			r.takeEnd(&Result{Reason: "skipped: " + m.nameFailure(f)})
 		}
 		results[f.Offset] = &r
 	}
