@@ -22,6 +22,8 @@ type comparison struct {
 	// jobs, because a job that reads something else has another program identity.
 	use      *volleyv1.PlaceUse
 	keepDone bool
+	// byRecord is set for a map whose records are reused one by one, in tasks that are formed anew.
+	byRecord bool
 	// kind is how the shards of a map with Map.data are compared as a whole.
 	kind identityKind
 }

@@ -209,7 +209,7 @@ func adoptManifests(ctx context.Context, now *comparison, jobs []*earlierJob) (r
 		if !proto.Equal(m, last) {
 			last, layout = m, layoutOfManifest(ctx, m, now.set)
 		}
-		if layout == nil || !sharding.TracksRecords(now.spec) && !bytes.Equal(layout.Encode(), now.set.Layout().Encode()) {
+		if layout == nil || !now.byRecord && !bytes.Equal(layout.Encode(), now.set.Layout().Encode()) {
 			if n == 0 && layout == nil {
 				reasons = append(reasons, fmt.Sprintf("the data changed since job %d, which an older volley submitted without the identities of its records: all run once more", j.id))
 			}

@@ -31,6 +31,9 @@ func planKeyOf(now *comparison, jobs []*earlierJob) (planKey, bool) {
 		parts = append(parts, j.summary)
 	}
 	h := sha256.New()
+	if now.byRecord { // jobs of other names decide that
+		h.Write([]byte{1})
+	}
 	for _, m := range parts {
 		b, err := proto.MarshalOptions{Deterministic: true}.Marshal(m)
 		if err != nil {

@@ -59,12 +59,12 @@ func (pl *reusePlanner) planReuse(ctx context.Context, p *points, keepDone, forS
 	}
 	if len(jobs) == 0 {
 		out.response.NewPoints = p.size()
-		if n := dataOf(p.spec).GetRecords(); sharding.TracksRecords(p.spec) || n == p.size() {
+		if n := dataOf(p.spec).GetRecords(); now.byRecord || n == p.size() {
 			out.response.Records = &volleyv1.RecordPlan{Total: n, NewRecords: n}
 		}
 		return out, nil
 	}
-	out.response.Reasons = differences(p.spec, jobs[0])
+	out.response.Reasons = differences(p.spec, jobs[0], now.byRecord)
 	if jobs[0].foreign {
 		out.response.Reasons = append(out.response.Reasons, fmt.Sprintf("results that job %d took over with --keep-done came from an earlier program, and are not reused", jobs[0].id))
 	}
@@ -89,7 +89,7 @@ func (pl *reusePlanner) planReuse(ctx context.Context, p *points, keepDone, forS
 // planMap plans a map with Map.data.
 func (pl *reusePlanner) planMap(ctx context.Context, out *plan, now *comparison, jobs []*earlierJob) error {
 	out.response.Reasons = append(out.response.Reasons, adoptManifests(ctx, now, jobs)...)
-	if sharding.TracksRecords(now.spec) {
+	if now.byRecord {
 		return pl.maps.planRecords(ctx, out, now, jobs)
 	}
 	data := dataOf(now.spec)
@@ -136,9 +136,10 @@ func (pl *reusePlanner) planPoints(ctx context.Context, out *plan, now *comparis
 }
 
 // listEarlierJobs returns the jobs with the same name, newest first, and says
-// in the plan which of them is live.
+// in the plan which of them is live. It sets now.byRecord.
 func (pl *reusePlanner) listEarlierJobs(ctx context.Context, now *comparison, out *plan) (jobs []*earlierJob, err error) {
 	if err := pl.engine.View(ctx, func(st *state.State) {
+		now.byRecord = sharding.TracksRecords(now.spec) && !hasTaskDependents(st, now.spec.GetName())
 		for _, id := range slices.Backward(st.JobsNamed(now.spec.GetName())) {
 			j := st.Job(id)
 			e := &earlierJob{
@@ -493,7 +494,7 @@ func sameCommand(a, b *volleyv1.JobSpec) bool {
 
 // differences describes what has changed in the job since an earlier one, apart
 // from its points.
-func differences(now *volleyv1.JobSpec, before *earlierJob) []string {
+func differences(now *volleyv1.JobSpec, before *earlierJob, byRecord bool) []string {
 	var out []string
 	since := fmt.Sprintf("since job %d", before.id)
 	if !slices.Equal(now.GetCommand(), before.spec.GetCommand()) || now.GetRun() != before.spec.GetRun() {
@@ -544,7 +545,7 @@ func differences(now *volleyv1.JobSpec, before *earlierJob) []string {
 			out = append(out, fmt.Sprintf("%s is no longer an input %s", sharding.InputName(in), since))
 		}
 	}
-	if a, b := now.GetSpace().GetMap(), before.spec.GetSpace().GetMap(); a != nil && b != nil && !proto.Equal(a.GetShard(), b.GetShard()) && !sharding.TracksRecords(now) {
+	if a, b := now.GetSpace().GetMap(), before.spec.GetSpace().GetMap(); a != nil && b != nil && !proto.Equal(a.GetShard(), b.GetShard()) && !byRecord {
 		out = append(out, "the shards of the map changed "+since)
 	}
 	if multiNodeIdentity(now) != multiNodeIdentity(before.spec) {

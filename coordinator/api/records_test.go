@@ -424,6 +424,40 @@ func TestShardsThatReadTheirIndexAreComparedWhole(t *testing.T) {
 	}
 }
 
+func TestMapKeepsItsShardsForTaskDependents(t *testing.T) {
+	t.Parallel()
+	for _, dep := range []*volleyv1.Dependency{{JobId: "m", Type: volleyv1.DependencyType_DEPENDENCY_TYPE_N_TO_N}, {JobId: "1:2"}} {
+		u := newMapUser(t, 2)
+		after := func() {
+			spec := array("after", 3)
+			spec.DependsOn = []*volleyv1.Dependency{dep}
+			u.ended(u.submit(spec))
+		}
+		u.expect("a b c d e f", "a b c d e f", "")
+		after()
+		u.expect("x b c d e f", "b x", "")
+		after()
+		checkTable(t, u, strings.Fields("x b c d e f"), countLines(strings.Fields("x b c d e f")), map[string][]string{"1": {"c", "d", "e", "f"}, "3": {"x", "b"}})
+	}
+}
+
+func TestNToNOnRegroupedShardsIsRefused(t *testing.T) {
+	t.Parallel()
+	for _, shard := range []*volleyv1.Shard{{By: &volleyv1.Shard_Rows{Rows: 2}}, {By: &volleyv1.Shard_Bytes{Bytes: 4}}} {
+		u := newMapUser(t, 0)
+		u.change = func(s *volleyv1.JobSpec) { s.GetSpace().GetMap().Shard = shard }
+		u.expect("a b c d", "a b c d", "")
+		u.expect("n a b c d", "n", "") // as many tasks as a first run has
+		spec := array("after", 3)
+		spec.DependsOn = []*volleyv1.Dependency{{JobId: "m", Type: volleyv1.DependencyType_DEPENDENCY_TYPE_N_TO_N}}
+		_, err := u.SubmitJob(u.Ctx, &volleyv1.SubmitJobRequest{Spec: spec})
+		wantStatus(t, err, codes.InvalidArgument, "run that map with --fresh")
+		u.fresh = true
+		u.expect("", "a b c d n", "")
+		u.submit(spec)
+	}
+}
+
 func TestCompareByIndex(t *testing.T) {
 	t.Parallel()
 	u := newMapUser(t, 0)

@@ -87,6 +87,9 @@ func (s *submitter) SubmitJob(ctx context.Context, req *volleyv1.SubmitJobReques
 	if op.DependsOn, err = s.resolveDependencies(ctx, spec); err != nil {
 		return nil, err
 	}
+	if err := checkPairedMaps(ctx, s.engine, s.blobs, op.GetDependsOn()); err != nil {
+		return nil, toStatus(err)
+	}
 	if req.GetReuse() {
 		plan, err := s.planner.planReuse(ctx, p, req.GetKeepDone(), true)
 		if err != nil {
