@@ -165,7 +165,7 @@ func buildReport(ctx context.Context, a *app, s *session, job *volleyv1.Job, spe
 	}
 	addFailedRecords(ctx, s, &r, spec)
 	const most = 10
-	if r.RanksRecords = job.GetMetric().GetName() != "" && job.GetBest() == nil && job.GetRecords().GetHasRows(); r.RanksRecords {
+	if r.RanksRecords = job.GetMetric().GetName() != "" && job.GetBest() == nil && hasRows(ctx, s, job); r.RanksRecords {
 		r.Top, r.Ranked, _ = s.BestRecords(ctx, job.Id, most)
 	}
 	if job.GetMetric().GetName() != "" && job.GetBest() != nil {
@@ -175,6 +175,16 @@ func buildReport(ctx context.Context, a *app, s *session, job *volleyv1.Job, spe
 		r.Reported = reportedMetrics(ctx, s, job.Id, r.RanksRecords)
 	}
 	return r
+}
+
+// hasRows reports whether the results of a job are those of records. Only the job's description tells
+// rows from mere errors.
+func hasRows(ctx context.Context, s *session, job *volleyv1.Job) bool {
+	if !job.GetRecords().GetHasRows() {
+		return false
+	}
+	d, err := s.Job(ctx, client.Ref{ID: job.Id})
+	return err != nil || d.GetJob().GetRecords().GetHasRows()
 }
 
 // addFailedRecords adds the first records of a map that failed or were skipped.

@@ -40,8 +40,9 @@ func newResultsCommand(a *app) *cobra.Command {
 duration, peak memory, start time, node, reason, and the origin of a reused result.
 If the job has not ended, it writes the results so far and says so on stderr.
 
-A map whose tasks have reported rows, or errors of records, gets one row per record
-instead: its fields, its row, state and error, also for records that earlier jobs did.
+A map whose tasks have reported rows gets one row per record instead: its fields, its
+row, state and error, also for records that earlier jobs did. With onError or serve in
+the job file, so does a map with failed records.
 --records and --tasks choose. A record that was skipped has the state FAILED.
 
 A column's type is inferred from all its values. Parameters and outputs keep their

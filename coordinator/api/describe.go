@@ -4,6 +4,7 @@ package api
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -15,6 +16,8 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/dispatch"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/dataset"
+	"github.com/volley-batch/volley/internal/rows"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -45,6 +48,7 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 	saving := map[*volleyv1.Child]leasedTask{}
 	var places []attemptLocation // of the attempts of a single task
 	var stored storedOutputs
+	mayLackRows := map[*volleyv1.RecordCounts][]state.RowChunk{}
 	err := jd.engine.View(ctx, func(st *state.State) {
 		var pools state.SpotPools
 		if len(req.GetJobIds()) <= maxAdvised { // advice scans all nodes for each job
@@ -72,6 +76,9 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 			if d.Child != nil && len(req.GetJobIds()) == 1 && j.Spec.GetWorkdir() == "" {
 				places = locateAttempts(st, j, d.Child)
 			}
+			if m := j.Spec.GetSpace().GetMap(); d.Job.GetRecords().GetHasRows() && m.GetOnError() == volleyv1.OnError_ON_ERROR_UNSPECIFIED && !m.GetServe() {
+				mayLackRows[d.Job.GetRecords()] = allRowChunks(j)
+			}
 			if req.GetWithSpec() {
 				d.Spec = withoutSecrets(j.Spec)
 			}
@@ -83,6 +90,11 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 		return nil, toStatus(err)
 	}
 	jd.outputs.fill(ctx, stored)
+	// The state does not tell rows from the errors that workers write. In a map that has asked for
+	// nothing by record, errors alone must not turn the table of its tasks into one of records.
+	for counts, chunks := range mayLackRows {
+		counts.HasRows = containsRow(ctx, jd.outputs.blobs, chunks)
+	}
 	for c, h := range saving {
 		c.Saving = jd.workers.Task(h.worker, h.ref).Saving
 	}
@@ -106,6 +118,29 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 			len(req.GetJobIds()), size>>20, maxResponseBytes>>20)
 	}
 	return out, nil
+}
+
+// allRowChunks returns the rows of a map, and those that it has from earlier jobs.
+func allRowChunks(j *state.Job) []state.RowChunk {
+	chunks := j.RowChunks()
+	for _, e := range j.EarlierRows() {
+		for _, digest := range e.GetBlobs() {
+			chunks = append(chunks, state.RowChunk{Digest: string(digest)})
+		}
+	}
+	return chunks
+}
+
+// containsRow reports whether the chunks have a row, and not only errors and records without one. It reads
+// up to the first row. What cannot be read counts as a row, so that listing the records reports the cause.
+func containsRow(ctx context.Context, blobs dataset.Blobs, chunks []state.RowChunk) bool {
+	found := errors.New("found a row")
+	return eachRow(ctx, blobs, chunks, func(e rows.Entry) error {
+		if !e.Failed && len(e.Text) > 0 {
+			return found
+		}
+		return nil
+	}) != nil
 }
 
 // maxResponseBytes bounds one message, safely below the transport's limit.

@@ -345,7 +345,7 @@ func TestPlanCountsRecords(t *testing.T) {
 
 func TestSubsetBetweenTwoRunsOfAllData(t *testing.T) {
 	t.Parallel()
-	for result, again := range map[string]string{"": "", `{"sum":1}`: "b c"} {
+	for result, again := range map[string]string{"": "", "{}": "b c", `{"sum":1}`: "b c"} {
 		u := newMapUser(t, 2)
 		u.result = result
 		u.expect("a b c d", "a b c d", "")
