@@ -29,6 +29,10 @@ var flushProbes = [...]time.Duration{2 * time.Second, 6 * time.Second}
 
 const flushTime = time.Second
 
+// lastRowTimeout is how long a program whose rows are in doubt may take to exit after its input has ended, unless
+// the job has a timeout.
+const lastRowTimeout = time.Minute
+
 // Hints for programs that do not follow the protocol.
 const (
 	socketHint = `with "serve: true" the program connects to the unix socket VOLLEY_SOCKET, writes the line {"next": 16}, ` +
@@ -46,6 +50,7 @@ type warmHistory struct {
 	hasWorked atomic.Bool  // one has done a record
 	flushes   atomic.Bool  // one has printed a row while its input was open, or is slow
 	lateRows  atomic.Int32 // how many flushProbes have found a row waiting
+	shapes    warm.RowShapes
 }
 
 // warmTask runs one task of a map with `serve` on the warm program of its slot. It starts that if there is none,
@@ -205,6 +210,7 @@ func (x *warmTask) start() (err error) {
 // usePipes changes the command so that records come on its standard input.
 func (x *warmTask) usePipes(w *WarmProgram) (err error) {
 	spec := &x.slot.spec
+	w.session.ShareShapes(&x.history.shapes)
 	if w.pipes, err = warm.OpenPipes(w.session, filepath.Dir(x.slot.sock.Path)); err != nil {
 		return err
 	}
@@ -224,6 +230,7 @@ func (x *warmTask) attend(w *WarmProgram) *processEnd {
 		timedOut time.Duration
 		probedAt time.Time
 		stopping bool
+		checking bool // its input is closed, to see whether a line too many comes
 		stopped  = t.Stopped()
 		timer    = time.NewTimer(time.Hour)
 	)
@@ -240,7 +247,12 @@ func (x *warmTask) attend(w *WarmProgram) *processEnd {
 			stopping = true
 			w.session.Halt()
 			w.proc.stop("it does not follow the protocol") // a stopped task has given its reason first
-		case st.Ended && probedAt.IsZero():
+		case st.Ended && (st.InDoubt || checking) && left > 0:
+			if timer.Reset(left); !checking {
+				checking = true
+				w.session.End()
+			}
+		case st.Ended && probedAt.IsZero() && !checking && !st.InDoubt:
 			w.session.Finish()
 			return nil
 		case st.Ended:
@@ -275,6 +287,8 @@ func (x *warmTask) attend(w *WarmProgram) *processEnd {
 func (x *warmTask) patience(st warm.Status, probed bool) (limit time.Duration, probe bool) {
 	timeout := x.slot.prep.timeout
 	switch {
+	case st.Ended && st.InDoubt: // it may still be working on the last record
+		return cmp.Or(timeout, lastRowTimeout), false
 	case st.Holds == 0 || !st.HasAsked:
 		return max(timeout, askTimeout), false
 	case !x.lines:
@@ -299,6 +313,9 @@ func (x *warmTask) collectEnd(w *WarmProgram, timedOut time.Duration, probedAt t
 	w.session.Halt()
 	s.cleanUpWarm(w, &x.report)
 	end := &processEnd{status: w.session.Status()}
+	if t.IsStopped() && !x.queue.IsComplete() {
+		w.session.DropDoubtful()
+	}
 	w.session.Finish()
 	end.setExit(&w.exit.Result)
 	end.Seq, end.Lost = w.exit.seq, w.exit.lost || w.waitErr != nil

@@ -35,6 +35,7 @@ var ErrExtraLine = errors.New("it printed more than one line for a record; print
 
 // Pipes serve a program that reads one record a line from its standard input, and prints one row a line. It
 // gets a record when it has answered the last, so a missing row cannot shift the later ones to other records.
+// For a line too many, see lineOrder.
 //
 // The pipes have names, because the process may be started by the supervisor and run as another user. The
 // names cannot be guessed, and are removed when the program has opened them.

@@ -3,6 +3,7 @@
 package warm
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -60,5 +61,43 @@ func TestPipes(t *testing.T) {
 				t.Errorf("left: %v", left)
 			}
 		})
+	}
+}
+
+func TestLinesStayInStep(t *testing.T) {
+	t.Parallel()
+	const log = `{"level":30}`
+	for _, tt := range []struct {
+		name, id string // all records have the id, or none
+		lines    []string
+		done     int
+		wrong    bool
+	}{
+		{"a log line", "", []string{`{"a":0}`, `{"a":1}`, log, `{"a":2}`, `{"a":3}`}, 2, true},
+		{"a log line first", "", []string{log, `{"a":0}`, `{"a":1}`, `{"a":2}`, `{"a":3}`}, 0, true},
+		{"rows that differ", "", []string{`{"a":0}`, `null`, `{"b":2}`, `{"a":3}`}, 4, false},
+		{"another id", `"07"`, []string{`{"id":7}`, `{"id":"07"}`, `{"id":8}`}, 2, true},
+		{"no id any more", `"x"`, []string{`{"id":"x"}`, `{"id":"\u0078"}`, `{"error":"bad"}`, log}, 3, true},
+	} {
+		s, f := NewSession(), &fakeRecords{}
+		if tt.id != "" {
+			f.padding = `,"id":` + tt.id
+		}
+		s.Begin(NewQueue(f, []sharding.Run{{Count: 4}}, 0, false))
+		for i, line := range tt.lines {
+			if i < 4 {
+				s.awaitRecord(nil)
+			} else if !s.Status().InDoubt {
+				t.Errorf("%s: the task would end before the last line", tt.name)
+			}
+			var a answer
+			a.parseRow(&scanner{text: []byte(line)})
+			s.serveRow(&a)
+		}
+		s.End()
+		s.Finish()
+		if wrong := s.Status().Wrong; len(f.flushed) != tt.done || errors.Is(wrong, ErrExtraLine) != tt.wrong {
+			t.Errorf("%s: rows %q, error %v", tt.name, f.flushed, wrong)
+		}
 	}
 }

@@ -146,6 +146,29 @@ func (q *Queue) recordCrashes() {
 	q.unproven = nil
 }
 
+// withhold keeps further answers from the records, until endWithholding.
+func (q *Queue) withhold() {
+	if w, ok := q.records.(*withheld); ok && w.bytes < maxWithheldBytes {
+		return
+	}
+	q.endWithholding(true)
+	q.records = &withheld{Records: q.records}
+}
+
+// endWithholding records the withheld answers if they count, and otherwise drops them.
+func (q *Queue) endWithholding(count bool) {
+	w, ok := q.records.(*withheld)
+	if !ok {
+		return
+	}
+	if q.records = w.Records; count {
+		for _, call := range w.calls {
+			call()
+		}
+		q.dirty = true
+	}
+}
+
 func (q *Queue) flush() {
 	if q.left == 0 {
 		q.recordCrashes()

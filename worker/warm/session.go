@@ -4,6 +4,7 @@ package warm
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -30,6 +31,8 @@ type Status struct {
 	Wrong error
 	// HasAsked and HasAnswered say whether it ever did.
 	HasAsked, HasAnswered bool
+	// InDoubt: a line of the program may have been no row. Only the end of the process can tell.
+	InDoubt bool
 	// Holds is how many records it has not answered.
 	Holds int
 	// Since is when the worker began to wait for it: for an answer, or else for it to ask.
@@ -51,14 +54,18 @@ type Session struct {
 	since                 time.Time
 	progressed            bool   // since is out of date
 	lineID                uint64 // of the last record on the program's standard input
+	order                 lineOrder
 }
 
 // NewSession returns the session of a process that is about to start.
 func NewSession() *Session {
 	s := &Session{changed: make(chan struct{}, 1)}
-	s.wake.L = &s.mu
+	s.wake.L, s.order.known = &s.mu, new(RowShapes)
 	return s
 }
+
+// ShareShapes is called before OpenPipes, with what other processes of the program have shown.
+func (s *Session) ShareShapes(known *RowShapes) { s.order.known = known }
 
 // Changed gets a value when Status may have changed in a way that needs action.
 func (s *Session) Changed() <-chan struct{} { return s.changed }
@@ -71,19 +78,34 @@ func (s *Session) Begin(q *Queue) {
 	s.dispatch()
 }
 
-// Finish gives the queue back to the caller, with its rows flushed.
+// Finish gives the queue back to the caller, with its rows flushed. After ErrExtraLine those that were in
+// doubt are dropped, and the queue cannot be used again.
 func (s *Session) Finish() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.queue.endWithholding(!errors.Is(s.wrong, ErrExtraLine))
+	if s.ended && s.wrong == nil && s.queue.holds == 0 {
+		s.order.trust() // as many lines as records
+	}
 	s.queue.flush()
 	s.queue = nil
+}
+
+// DropDoubtful forgets the rows that are in doubt, before the Finish of a task that ends unfinished.
+func (s *Session) DropDoubtful() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.order.inDoubt() {
+		s.queue.endWithholding(false)
+		s.order.novel = nil
+	}
 }
 
 // Status may block while a record is fetched.
 func (s *Session) Status() Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	st := Status{Wrong: s.wrong, HasAsked: s.hasAsked, HasAnswered: s.hasAnswered, Since: s.since}
+	st := Status{Wrong: s.wrong, HasAsked: s.hasAsked, HasAnswered: s.hasAnswered, Since: s.since, InDoubt: s.order.inDoubt()}
 	if q := s.queue; q != nil {
 		st.Ended, st.Holds = q.IsComplete() || q.err != nil, q.holds
 	}
@@ -268,7 +290,9 @@ func (s *Session) awaitRecord(dst []byte) (_ []byte, ok bool) {
 		s.noteProgress()
 		if len(items) == 1 {
 			s.lineID = q.firstID + items[0].offset
-			return append(append(dst, q.text[items[0].record:items[0].end-1]...), '\n'), true
+			record := q.text[items[0].record : items[0].end-1]
+			s.order.expect(record)
+			return append(append(dst, record...), '\n'), true
 		}
 	}
 	return dst, false
@@ -288,8 +312,30 @@ func (s *Session) noteReading() {
 func (s *Session) serveRow(a *answer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if a.id = s.lineID; s.wrong == nil && s.accept(a) != nil {
-		s.rejectLocked(nil, ErrExtraLine)
+	if s.wrong == nil {
+		if err := s.acceptRow(a); err != nil {
+			s.rejectLocked(nil, err)
+		}
 	}
 	s.dispatch()
+}
+
+// acceptRow is called under mu.
+func (s *Session) acceptRow(a *answer) error {
+	q := s.queue
+	if q == nil || q.holds == 0 {
+		return ErrExtraLine
+	}
+	proven, err := s.order.check(a)
+	if err != nil {
+		return err
+	}
+	if proven || len(s.order.novel) == 0 {
+		q.endWithholding(true)
+	}
+	if len(s.order.novel) > 0 {
+		q.withhold()
+	}
+	a.id = s.lineID
+	return s.accept(a)
 }
