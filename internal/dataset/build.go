@@ -64,6 +64,9 @@ func Build(ctx context.Context, dir string, m *volleyv1.Map, o BuildOptions) (_ 
 	if err != nil {
 		return nil, err
 	}
+	if b.found.n == 0 {
+		return nil, overError(m.GetOver(), "only names that begin with _ match, which are left out of a table unless the pattern has the _ too")
+	}
 	options, isTable, err := tableOptions(m, pattern)
 	if err != nil {
 		return nil, err
@@ -120,7 +123,12 @@ type builder struct {
 // list finds the files. pattern is false if `over` is the name of one.
 func (b *builder) list() (pattern bool, err error) {
 	over := b.m.GetOver()
+	format, isMarker := b.m.GetFormat(), markerFilter(b.at.dir, over)
+	hasRows := format != volleyv1.MapFormat_MAP_FORMAT_UNSPECIFIED && format != volleyv1.MapFormat_MAP_FORMAT_FILES
 	add := func(f listedFile) {
+		if hasRows && isMarker(f.name) {
+			return
+		}
 		b.found.add(f)
 		b.bytes += f.size
 	}

@@ -328,3 +328,41 @@ func BenchmarkBuild(b *testing.B) {
 		})
 	}
 }
+
+func TestIdentitiesIgnoreOrderOfFields(t *testing.T) {
+	t.Parallel()
+	const long = "more than sixteen bytes"
+	for name, texts := range map[string][]string{
+		"d.csv":   {"a,b,c\n1,é,\n," + long + ",3\n", "c,a,b\n,1,é\n3,," + long + "\n", "b;c;a;\né;;1;\n" + long + ";3;;\n", "c,b,a\n,é,\"1\"\n\"3\"," + long + ",\n"},
+		"d.jsonl": {`{"a":1,"b":2}` + "\n" + `{"a":3,"c":4}`, `{"b":2,"a":1}` + "\n" + `{"a":3,"c":4}`},
+	} {
+		want := identitiesOf(t, name, texts[0], &volleyv1.Map{})
+		for _, text := range texts[1:] {
+			if got := identitiesOf(t, name, text, &volleyv1.Map{}); !slices.Equal(got, want) {
+				t.Errorf("%q: identities %x, want %x", text, got, want)
+			}
+		}
+	}
+}
+
+func TestMarkersAreNoPartOfTables(t *testing.T) {
+	t.Parallel()
+	dir := write(t, t.TempDir(), files{"_d/a": "{}", "_d/_committed": "{}\n{}", "_d/_temporary/a": "{}"})
+	for over, want := range map[string]uint64{"_d/**": 1, "_d/_c*": 2, "_d/{a,_committed}": 3} {
+		if got := load(t, dir, &volleyv1.Map{Over: over, Format: jsonl}, BuildOptions{}).Records(); got != want {
+			t.Errorf("%s: %d records, want %d", over, got, want)
+		}
+	}
+}
+
+func BenchmarkColumnOrder(b *testing.B) {
+	rows := strings.Repeat("1234567,Ann Example,2024-01-02,0.12345,some words of text in a cell\n", 200_000)
+	for _, header := range []string{"a,b,c,d,e", "c,e,a,d,b"} {
+		dir := write(b, b.TempDir(), files{"d.csv": header + "\n" + rows})
+		b.Run(header, func(b *testing.B) {
+			for b.Loop() {
+				load(b, dir, &volleyv1.Map{Over: "d.csv"}, inPlace)
+			}
+		})
+	}
+}

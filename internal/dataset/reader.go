@@ -5,6 +5,7 @@ package dataset
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"fmt"
 	"io"
 	"path"
@@ -158,7 +159,7 @@ func (r *Reader) WriteRecords(w io.Writer, records []sharding.Run) error {
 	}
 	var err error
 	if d := r.set.index.dialects; !r.set.isFiles() && isDelimited(d[0].Format) {
-		err = writeLine(d[0].Header())
+		err = writeLine(d[0].AppendStandard(nil, d[0].Header()))
 	}
 	for _, run := range records {
 		for record := run.First; record < run.End() && err == nil; record++ {
@@ -189,14 +190,18 @@ func (r *Reader) lineOf(record uint64) ([]byte, error) {
 	}
 	raw, err := r.cursor.read(record)
 	first := &r.set.index.dialects[0]
-	if err != nil || r.cursor.file.dialect == 0 || !isDelimited(first.Format) || r.cursor.dialect.Delimiter() == first.Delimiter() {
+	if err != nil || !isDelimited(first.Format) {
 		return raw, err
+	}
+	if d := &r.set.index.dialects[r.cursor.file.dialect]; d.Delimiter() == first.Delimiter() {
+		r.line = d.AppendStandard(r.line[:0], raw)
+		return r.line, nil
 	}
 	// The header is the first file's, so its delimiter counts.
 	if err := r.readFields(record); err != nil {
 		return nil, err
 	}
-	r.line = appendRow(r.line[:0], r.fields, first.Delimiter())
+	r.line = appendRow(r.line[:0], r.fields, cmp.Or(first.Delimiter(), ','))
 	return r.line, nil
 }
 

@@ -224,3 +224,18 @@ func FuzzIndex(f *testing.F) {
 		}
 	})
 }
+
+func TestRecordsSuitStandardReaders(t *testing.T) {
+	t.Parallel()
+	for name, texts := range map[string][2]string{
+		"d.tsv": {"id\tt\n1\t\"Open\n2\t12\"\n3\t\"A\" b\n4\t\"q\"\n", "id\tt\n1\t\"\"\"Open\"\n2\t12\"\n3\t\"A\" b\n4\t\"q\"\n"},
+		"d.csv": {"note\nred, green\nblue\n\"a,b\"\n", "note\n\"red, green\"\nblue\n\"a,b\"\n"},
+	} {
+		l := load(t, write(t, t.TempDir(), files{name: texts[0]}), &volleyv1.Map{Over: name}, BuildOptions{})
+		var got strings.Builder
+		must(t, newReader(t, l).WriteRecords(&got, []sharding.Run{{Count: l.Records()}}))
+		if got.String() != texts[1] {
+			t.Errorf("%s: %q, want %q", name, got.String(), texts[1])
+		}
+	}
+}

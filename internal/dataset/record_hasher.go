@@ -22,16 +22,17 @@ const (
 )
 
 // recordHasher computes the identities of the records of one table. They depend on the names and
-// values of the fields, not on how the file writes them.
+// values of the fields, not on their order or on how the file writes them.
 //
-// A row is hashed as a digest of the header and the row as appendRow writes it with commas. Most rows
-// are written that way already, and need not be split.
+// A row is hashed as a digest of the header and the row as appendRow writes it with commas, both
+// sorted by column name. Most rows have no quotes, and need not be parsed.
 type recordHasher struct {
 	dialect   table.Dialect
 	delimiter byte
 	buf       []byte
 	prefix    int           // bytes of buf that all records share
 	fields    []table.Field // scratch
+	order     fieldOrder
 }
 
 // reset prepares for the records of another file.
@@ -40,8 +41,9 @@ func (h *recordHasher) reset(d table.Dialect, columns []string) {
 	switch {
 	case isDelimited(d.Format):
 		var header []byte
-		for _, name := range columns {
-			header = appendText(header, name)
+		h.order.setNames(columns)
+		for _, i := range h.order.order {
+			header = appendText(header, columns[i])
 		}
 		sum := sha256.Sum256(header)
 		h.buf = append(append(h.buf[:0], hashedRow), sum[:8]...)
@@ -59,6 +61,10 @@ func (h *recordHasher) identity(record []byte) (id uint64, err error) {
 	case b[0] == hashedLine:
 		b = append(b, record...)
 	case b[0] == hashedRow && bytes.IndexByte(record, '"') < 0 && (h.delimiter == ',' || bytes.IndexByte(record, ',') < 0):
+		if !h.order.sorted {
+			b = h.order.appendCells(b, record, h.delimiter)
+			break
+		}
 		b = append(b, record...)
 		if row, delimiter := b[h.prefix:], h.delimiter; delimiter != ',' {
 			for i, c := range row {
@@ -72,10 +78,12 @@ func (h *recordHasher) identity(record []byte) (id uint64, err error) {
 			return 0, err
 		}
 		if b[0] == hashedRow {
-			b = appendRow(b, h.fields, ',')
+			b = appendRow(b, h.order.sort(h.fields), ',')
 			break
 		}
-		for _, f := range h.fields {
+		h.order.adapt(h.fields)
+		for _, i := range h.order.order {
+			f := &h.fields[i]
 			b = appendText(append(appendText(b, f.Name), byte(f.Kind)), f.Value)
 		}
 	}

@@ -9,7 +9,9 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
 	"sort"
+	"strings"
 
 	"github.com/volley-batch/volley/internal/table"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -87,6 +89,23 @@ func ReadLayout(ctx context.Context, data *volleyv1.DataSet, blobs Blobs) (*shar
 }
 
 func (s *Set) isFiles() bool { return len(s.index.tables) == 0 }
+
+// MissingPartition returns a directory of a table's files that has the form key=value, as in Hive, although no
+// column has that name; "" if there is none.
+func (s *Set) MissingPartition() string {
+	if s.isFiles() || s.data.GetOpenColumns() {
+		return ""
+	}
+	for i := range s.index.files.n {
+		elements := strings.Split(s.index.files.at(i).name, "/")
+		for _, dir := range elements[:len(elements)-1] {
+			if key, _, ok := strings.Cut(dir, "="); ok && key != "" && !slices.Contains(s.data.GetColumns(), key) {
+				return dir
+			}
+		}
+	}
+	return ""
+}
 
 // Layout says which records each task has.
 func (s *Set) Layout() *sharding.Layout { return s.layout }

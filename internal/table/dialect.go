@@ -131,6 +131,37 @@ func (d Dialect) AppendJSON(dst, record []byte) ([]byte, error) {
 	return append(dst, record...), nil
 }
 
+// AppendStandard appends a row of CSV or TSV as it is written, but with quotes around the cells that a standard
+// reader of CSV would join with what follows, or split: one that begins with a quote and does not close it, and
+// one with commas in a CSV file of one column.
+func (d Dialect) AppendStandard(dst, row []byte) []byte {
+	commas := d.Format == CSV && d.syntax.delimiter == noDelimiter
+	if !commas && (!d.syntax.strayQuotes || bytes.IndexByte(row, '"') < 0) {
+		return append(dst, row...)
+	}
+	literal := d.literal(row)
+	for at := 0; at <= len(row); {
+		text, _, next := d.syntax.cell(row, at, literal)
+		written := row[at : next-1]
+		if at > 0 {
+			dst = append(dst, d.syntax.delimiter)
+		}
+		at = next
+		bare := len(text) == len(written)
+		misread := bare && commas && bytes.IndexByte(text, ',') >= 0
+		if bare && len(text) > 0 && text[0] == '"' {
+			end, _ := closingQuote(text, 1)
+			misread = misread || end < 0
+		}
+		if misread {
+			dst = append(append(append(dst, '"'), bytes.ReplaceAll(text, []byte(`"`), []byte(`""`))...), '"')
+		} else {
+			dst = append(dst, written...)
+		}
+	}
+	return dst
+}
+
 const dialectVersion = 1
 
 // Append appends the form that [ParseDialect] reads. It may be stored.
