@@ -199,8 +199,11 @@ func (l *loader) loadMap(ctx context.Context, root *node, m *volleyv1.Map) error
 	warnOfNumericHeader(l.report, root, m)
 	l.data, l.size = &mapData{built: built}, m.GetData().GetTasks()
 	newTemplateChecker(l.report, l.Spec, mapScope(m, m.GetData().GetColumns(), m.GetData().GetOpenColumns())).checkAll(root)
-	l.data.set, err = dataset.Open(ctx, l.Spec, built)
-	return err
+	if l.data.set, err = dataset.Open(ctx, l.Spec, built); err != nil {
+		return err
+	}
+	warnOfPartitions(l.report, l.data.set, root)
+	return nil
 }
 
 // loadInputs finds and hashes the inputs, and returns them sorted by name.

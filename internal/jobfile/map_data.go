@@ -68,3 +68,13 @@ func warnOfNumericHeader(r *report, root *node, m *volleyv1.Map) {
 	r.warn(root.find(path).node.diag(path, "the first row of the table is all numbers, but is read as its header and does not run",
 		"if it is a record, add a row of column names above it"))
 }
+
+// warnOfPartitions warns if a value is only in the names of the directories of a table.
+func warnOfPartitions(r *report, set *dataset.Set, root *node) {
+	if dir := set.MissingPartition(); dir != "" {
+		key, _, _ := strings.Cut(dir, "=")
+		r.warn(root.find("map.over").node.diag("map.over",
+			fmt.Sprintf("%s is not a field of the records: it is only in the names of directories, such as %s", clip(key, 60), clip(dir, 100)),
+			"if tasks need it, write it into the files, or remove `format` to map over the files, and read it from {path}"))
+	}
+}

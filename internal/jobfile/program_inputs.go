@@ -51,6 +51,7 @@ func (pi *programInputs) addAll(ctx context.Context, root *node) error {
 			return err
 		}
 	}
+	warnOfNamedFiles(ctx, pi.inputs, pi.data, pi.spec.GetSpace().GetMap(), root)
 	return nil
 }
 
@@ -102,7 +103,7 @@ func (pi *programInputs) addProgram(ctx context.Context, root *node, path string
 	} else {
 		f.Script(run.text)
 	}
-	pi.scanVariants(ctx, f, listItems(command), run, at, keyPath(path, key))
+	pi.scanVariants(ctx, f, listItems(command), run)
 	if err := pi.watcher.watchSidecars(ctx, f.Log.Endings()); err != nil {
 		return err
 	}
@@ -113,7 +114,7 @@ func (pi *programInputs) addProgram(ctx context.Context, root *node, path string
 const maxVariants = 256
 
 // scanVariants looks for files that parameters name: conf/{model}.yaml.
-func (pi *programInputs) scanVariants(ctx context.Context, f *project.Finder, command []*node, run, at *node, path string) {
+func (pi *programInputs) scanVariants(ctx context.Context, f *project.Finder, command []*node, run *node) {
 	text := ""
 	if run != nil {
 		text = run.text
@@ -146,7 +147,7 @@ func (pi *programInputs) scanVariants(ctx context.Context, f *project.Finder, co
 		}
 	}
 	if pi.data != nil {
-		variants = pi.recordVariants(ctx, text, at, path)
+		variants = pi.recordVariants(ctx, text)
 	}
 	for _, with := range variants {
 		if len(with) == 0 {
@@ -177,17 +178,19 @@ func (pi *programInputs) scanVariants(ctx context.Context, f *project.Finder, co
 
 // recordVariants returns the values that each record of a map puts into the
 // command, to find the files that they name: `cat {file}`. For more than
-// maxVariants records it returns nil, and warns if the first record names a
-// file that is not an input.
-func (pi *programInputs) recordVariants(ctx context.Context, text string, n *node, path string) []map[string]string {
+// maxVariants records it returns nil: see warnOfNamedFiles.
+func (pi *programInputs) recordVariants(ctx context.Context, text string) []map[string]string {
 	if m := pi.spec.GetSpace().GetMap(); m.GetShard() != nil || m.GetServe() || m.GetFormat() == volleyv1.MapFormat_MAP_FORMAT_FILES {
 		return nil // the command gets no field of a record, or the files are the data set
 	}
 	m := pi.data.set
+	if m.Records() > maxVariants {
+		return nil
+	}
 	r := m.NewReader(ctx)
 	defer func() { _ = r.Close() }() // opened for reading
 	var list []map[string]string
-	for i := range min(m.Records(), maxVariants) {
+	for i := range m.Records() {
 		point, err := r.Point(i)
 		if err != nil {
 			return list
@@ -199,19 +202,6 @@ func (pi *programInputs) recordVariants(ctx context.Context, text string, n *nod
 				continue
 			}
 			with[name] = word
-			file := filepath.Join(pi.base, word)
-			if info, err := os.Stat(file); m.Records() > maxVariants && err == nil && info.Mode().IsRegular() && pi.inputs.items[file] == nil {
-				without := "tasks do not have them"
-				if pi.inPlace {
-					without = "changing them does not rerun tasks"
-				}
-				pi.report.warn(n.diag(path, fmt.Sprintf("{%s} names files, such as %s, and there are more than %d records, too many to check: %s", name, clip(word, 60), maxVariants, without),
-					fmt.Sprintf("name them in `inputs`: [%q]", filepath.ToSlash(filepath.Join(filepath.Dir(pi.rel(file)), "*"+filepath.Ext(file))))))
-				return nil
-			}
-		}
-		if m.Records() > maxVariants {
-			return nil
 		}
 		if len(with) > 0 {
 			list = append(list, with)

@@ -312,3 +312,23 @@ func TestLongList(t *testing.T) {
 		t.Errorf("%+v, want a.x copied and b.x linked", l.Inputs)
 	}
 }
+
+// TestWarningsOfTables: what records depend on, but is not in their cells.
+func TestWarningsOfTables(t *testing.T) {
+	t.Parallel()
+	const shards, unwatched = "command: [cat, '{records}']\nmap: {over: t.csv, shard: {rows: 9}}", `the column "f" names files`
+	for job, want := range map[string]string{
+		"command: [cat, '{f}']\nmap: {over: t.csv}": "",
+		shards:                         unwatched,
+		shards + "\ninputs: ['*.dat']": "",
+		"command: [cat]\nmap: {over: abs.csv, serve: lines}":              unwatched,
+		"command: [cat]\nmap: {over: 'd/*/*', format: csv, serve: lines}": "year is not a field",
+	} {
+		_, load := watchCase{job: job, files: files{
+			"p/t.csv": "id,f\n1,a.dat\n", "p/abs.csv": "id,f\n1,TOP/b.dat\n", "p/a.dat": "a", "b.dat": "b", "p/d/year=2024/x.csv": "shop\nnorth\n",
+		}}.make(t)
+		if got := load().Warnings; (len(got) == 0) != (want == "") || !strings.Contains(fmt.Sprint(got), want) {
+			t.Errorf("%s: warnings %v, want %q", job, got, want)
+		}
+	}
+}
