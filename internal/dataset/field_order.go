@@ -21,8 +21,7 @@ type fieldOrder struct {
 	sorted bool     // order changes nothing
 	// Scratch.
 	fields []table.Field
-	row    []byte
-	starts []int
+	ends   []int
 }
 
 // setNames sorts once for all records with these names.
@@ -33,6 +32,7 @@ func (o *fieldOrder) setNames(names []string) {
 	}
 	slices.SortStableFunc(o.order, func(a, b int) int { return strings.Compare(o.names[a], o.names[b]) })
 	o.sorted = slices.IsSorted(o.order)
+	o.ends = append(append(o.ends[:0], -1), o.order...) // only the first value stays
 }
 
 // adapt is setNames for the keys of an object, unless they are those of the last.
@@ -60,43 +60,43 @@ func (o *fieldOrder) sort(fields []table.Field) []table.Field {
 	return o.fields
 }
 
-// appendCells appends the cells of a row without quotes in order, each followed by a comma. It runs for each row
-// of a large table, and so looks for delimiters in 8 bytes at once. The delimiter is not NUL.
+// appendCells appends the cells of a row without quotes in order, with commas. It runs for each row
+// of a large table, and so looks for delimiters in 8 bytes at once.
 func (o *fieldOrder) appendCells(dst, row []byte, delimiter byte) []byte {
 	const ones, low = 0x0101010101010101, 0x7f7f7f7f7f7f7f7f
-	if size := len(row) + 1 + shortCell; len(o.row) < size {
-		o.row, o.starts = make([]byte, 2*size), make([]int, len(o.order)+1)
-	} else if len(o.starts) != len(o.order)+1 {
-		o.starts = make([]int, len(o.order)+1)
-	}
-	padded, starts := o.row, o.starts
-	copy(padded, row)
-	binary.LittleEndian.PutUint64(padded[len(row):], uint64(delimiter)) // ends the last cell
-	cells, pattern := 1, ones*uint64(delimiter)
-	for at := 0; at <= len(row); at += 8 {
-		x := binary.LittleEndian.Uint64(padded[at:]) ^ pattern
-		for found := ^((x&low + low) | x | low); found != 0 && cells < len(starts); found &= found - 1 {
-			starts[cells] = at + bits.TrailingZeros64(found)/8 + 1
+	ends, cells, at := o.ends, 1, 0 // cell i is between ends[i] and ends[i+1]
+	for pattern := ones * uint64(delimiter); at+8 <= len(row); at += 8 {
+		x := binary.LittleEndian.Uint64(row[at:]) ^ pattern
+		for found := ^((x&low + low) | x | low); found != 0 && cells < len(ends); found &= found - 1 {
+			ends[cells] = at + bits.TrailingZeros64(found)>>3
 			cells++
 		}
 	}
+	for ; at < len(row) && cells < len(ends); at++ {
+		if row[at] == delimiter {
+			ends[cells] = at
+			cells++
+		}
+	}
+	for ; cells < len(ends); cells++ {
+		ends[cells] = len(row)
+	}
 	n := len(dst)
-	dst = slices.Grow(dst, len(row)+len(starts)+shortCell)
+	dst = slices.Grow(dst, len(row)+len(ends)+shortCell)
 	dst = dst[:cap(dst)]
 	for _, i := range o.order {
-		if i+1 < cells { // else the row is short, and the cell empty
-			from, size := starts[i], starts[i+1]-starts[i]-1
-			if size <= shortCell {
-				*(*[shortCell]byte)(dst[n:]) = [shortCell]byte(padded[from:])
-			} else {
-				copy(dst[n:], padded[from:from+size])
-			}
-			n += size
+		switch from, to := ends[i]+1, ends[i+1]; {
+		case to-from <= shortCell && from+shortCell <= len(row):
+			*(*[shortCell]byte)(dst[n:]) = [shortCell]byte(row[from:])
+			n += to - from
+		case from < to:
+			n += copy(dst[n:], row[from:to])
 		}
 		dst[n] = ','
 		n++
 	}
-	for _, c := range row[min(starts[cells-1], len(row)):] { // cells without a name
+	n--                                         // the last comma
+	for _, c := range row[ends[len(ends)-1]:] { // the rest: cells without a name
 		if c == delimiter {
 			c = ','
 		}
