@@ -125,7 +125,7 @@ func runServe(modelFile, logFile string, load time.Duration, stdout, stderr io.W
 	if err != nil {
 		return fmt.Errorf("connect to the worker: %w", err)
 	}
-	defer conn.Close()
+	defer func() { _ = conn.Close() }() // the worker has all rows by then
 	if logFile == "" {
 		return serve(conn, m.label)
 	}

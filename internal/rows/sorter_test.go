@@ -17,7 +17,7 @@ func TestSorterIsStable(t *testing.T) {
 	t.Parallel()
 	for _, memory := range []int{300, SorterMemory} {
 		s := NewSorter(memory)
-		defer s.Close()
+		t.Cleanup(s.Close)
 		var want []Entry
 		for n := range 200 {
 			e := Entry{Record: uint64(n*7%31) << 58, Failed: n%3 == 0, Text: []byte(strconv.Itoa(n))}

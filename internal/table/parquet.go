@@ -81,7 +81,7 @@ func openParquet(src Source) (p *parquetReader, err error) {
 
 // recoverTo turns a panic into an error: the library has some for damaged files.
 func (p *parquetReader) recoverTo(err *error) {
-	if cause := recover(); cause != nil { //nolint:revive // this method is what is deferred
+	if cause := recover(); cause != nil {
 		*err = p.fault(0, fmt.Errorf("the file is damaged: %v", cause))
 	}
 }

@@ -86,8 +86,8 @@ func (t *textReader) readError(err error) error {
 
 // checkText refuses a record that is not UTF-8, or has a NUL.
 func (t *textReader) checkText(record []byte) error {
-	if i := bytes.IndexByte(record, 0); i >= 0 {
-		return t.fault(record[:i], "a NUL byte: this is a binary file, or UTF-16 without a byte order mark",
+	if before, _, found := bytes.Cut(record, []byte{0}); found {
+		return t.fault(before, "a NUL byte: this is a binary file, or UTF-16 without a byte order mark",
 			"if it is UTF-16, write `encoding: utf-16le`")
 	}
 	if utf8.Valid(record) {

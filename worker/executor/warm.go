@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -215,7 +216,7 @@ func (x *warmTask) usePipes(w *WarmProgram) (err error) {
 		return err
 	}
 	args, variable := w.pipes.Command(spec.Path, spec.Args[1:])
-	spec.Path, spec.Args, spec.Env = warm.Shell, args, append(spec.Env[:len(spec.Env):len(spec.Env)], variable)
+	spec.Path, spec.Args, spec.Env = warm.Shell, args, append(slices.Clip(spec.Env), variable)
 	return nil
 }
 
