@@ -49,7 +49,7 @@ func BenchmarkMapOverS3(b *testing.B) {
 		samples := *s3Images
 		if samples == "" {
 			dir := b.TempDir()
-			timed(b, dir, "", classify, "-model", model, "-generate", strconv.Itoa(min(n, 100)), dir)
+			timed(b, dir, "", classify, "-model", model, "-generate", strconv.Itoa(min(n, 100)), filepath.Join(filepath.Dir(model), "train"), dir)
 			samples = dir + "/*.jpg"
 		}
 		putImages(b, server, data, samples, n)

@@ -126,7 +126,7 @@ func (b bulkLabelling) pureWork(dir string, n int) time.Duration {
 
 // TestBulkLabelling follows the README of the example. At its size, and with the time beside that of the work:
 //
-//	go test ./internal/e2e -run BulkLabelling -v -images 5000 -model-load 2s -timing
+//	go test ./internal/e2e -run 'BulkLabelling$' -v -images 5000 -model-load 2s -timing
 func TestBulkLabelling(t *testing.T) {
 	t.Parallel()
 	b := bulkLabelling{newImagesExample(t, *modelLoad)}
