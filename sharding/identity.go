@@ -30,8 +30,8 @@ const (
 // JobIdentity covers what all tasks of a job share: the command words or the
 // run line as templates, the environment of the job, the working directory if
 // the job names one (its tasks leave their work there), the declared inputs by
-// path and content, the ranks, and the checkpoint of another job that it starts
-// from. It does not cover how tasks run: queue, resources, retries, limits.
+// path and content, the ranks, whether it is a warm program, and the checkpoint of
+// another job that it starts from. It does not cover how tasks run: queue, resources, retries, limits.
 func JobIdentity(spec *volleyv1.JobSpec) ID {
 	b := appendField(nil, identityVersion)
 	b = append(b, 'c')
@@ -55,6 +55,11 @@ func JobIdentity(spec *volleyv1.JobSpec) ID {
 	}
 	if m := spec.GetMultiNode(); m != nil {
 		b = appendRanks(b, m)
+	}
+	if m := spec.GetSpace().GetMap(); m.GetServeLines() { // the program gets its records another way
+		b = append(b, 'l')
+	} else if m.GetServe() {
+		b = append(b, 's')
 	}
 	if from := spec.GetCheckpoint().GetFrom(); from != "" {
 		b = appendField(append(b, 'k'), from)

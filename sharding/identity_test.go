@@ -174,3 +174,15 @@ func TestIdentityAllocations(t *testing.T) {
 		t.Errorf("identity %s", got)
 	}
 }
+
+// TestIdentityOfWarmPrograms: a program that was not given its records has not done them.
+func TestIdentityOfWarmPrograms(t *testing.T) {
+	t.Parallel()
+	seen := map[ID]bool{}
+	for _, m := range []*volleyv1.Map{{}, {Serve: true}, {Serve: true, ServeLines: true}} {
+		seen[JobIdentity(&volleyv1.JobSpec{Run: "x", Space: &volleyv1.Space{Kind: &volleyv1.Space_Map{Map: m}}})] = true
+	}
+	if len(seen) != 3 {
+		t.Errorf("%d identities for 3 ways of getting records", len(seen))
+	}
+}

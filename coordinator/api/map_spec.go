@@ -13,6 +13,9 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
+// maxMapRecords bounds the memory of a plan, which takes some bytes for each record.
+const maxMapRecords = 1 << 28
+
 // dataOf returns the data set of a map that knows its records, or nil.
 func dataOf(spec *volleyv1.JobSpec) *volleyv1.DataSet { return spec.GetSpace().GetMap().GetData() }
 
@@ -43,8 +46,8 @@ func checkMap(spec *volleyv1.JobSpec) error {
 		return invalid("map.serve excludes limits and checkpoint: they are for one task, and a warm program works for many")
 	case len(d.GetEarlierRows()) > 0:
 		return invalid("map.data.earlier_rows is set by the coordinator: leave it empty, and submit with reuse")
-	case d.GetRecords() == 0 || d.GetRecords() > sharding.MaxRecords:
-		return invalid("map.data.records is %d: 1 to %d are possible", d.GetRecords(), uint64(sharding.MaxRecords))
+	case d.GetRecords() == 0 || d.GetRecords() > maxMapRecords:
+		return invalid("map.data.records is %d: 1 to %d are possible", d.GetRecords(), maxMapRecords)
 	case d.GetTasks() == 0 || d.GetTasks() > d.GetRecords():
 		return invalid("map.data.tasks is %d: 1 to %d, the number of records, are possible", d.GetTasks(), d.GetRecords())
 	case len(d.GetLayout()) == 0 && d.GetTasks() != d.GetRecords():

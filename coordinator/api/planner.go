@@ -397,6 +397,9 @@ func (pl *reusePlanner) compare(ctx context.Context, p *plan, now *comparison, b
 		switch at := known[work[i]]; {
 		case at.job != 0:
 			p.reuseOne(i, at.job, at.index)
+			if now.set != nil { // rows are carried to one record only, so a duplicate runs again
+				known[work[i]] = earlierResult{}
+			}
 		case at.inProgress:
 			p.response.InProgress++
 			saved.addTo(p, i, work[i])

@@ -10,6 +10,7 @@ import (
 	"iter"
 	"math"
 	"slices"
+	"strings"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -260,8 +261,10 @@ func (l *recordLister) addFields(batch []*volleyv1.Child) (err error) {
 	var fields []byte
 	for _, c := range batch {
 		if fields, err = l.points.records.AppendJSON(fields[:0], c.GetIndex()); err != nil {
+			// Without the file's size and time: whoever knows them can have the coordinator read it.
+			cause, _, _ := strings.Cut(err.Error(), " since it was listed for this job")
 			return status.Errorf(codes.FailedPrecondition,
-				"the fields of the records of job %d cannot be read: %v; the rows are kept, and a new run over the present data lists those of unchanged records", l.job, err)
+				"the fields of the records of job %d cannot be read: %s; the rows are kept, and a new run over the present data lists those of unchanged records", l.job, cause)
 		}
 		if v, ok := l.metric(c); ok {
 			c.Metric = &v

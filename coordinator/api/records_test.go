@@ -424,6 +424,17 @@ func TestShardsThatReadTheirIndexAreComparedWhole(t *testing.T) {
 	}
 }
 
+func TestEqualWholeShardsEachKeepTheirRows(t *testing.T) {
+	t.Parallel()
+	u := newMapUser(t, 2)
+	u.change = func(s *volleyv1.JobSpec) { s.Command = append(s.Command, "{size}") }
+	u.expect("a b a b c d", "a a b b c d", "")
+	u.run("a", "b", "a", "b", "c", "x")
+	if got := u.table(&volleyv1.ListResultsRequest{}); strings.Count(got, `"of":`) != 6 {
+		t.Errorf("a record has no row: %s", got)
+	}
+}
+
 func TestMapKeepsItsShardsForTaskDependents(t *testing.T) {
 	t.Parallel()
 	for _, dep := range []*volleyv1.Dependency{{JobId: "m", Type: volleyv1.DependencyType_DEPENDENCY_TYPE_N_TO_N}, {JobId: "1:2"}} {

@@ -237,8 +237,13 @@ func failedReport(lr *volleyv1.LeaseReport, nowMS int64, reason string) *volleyv
 	if checkColumns(ends) == nil {
 		return ends
 	}
+	// Tasks whose records are dropped fail too, or they would succeed later without these rows.
+	failed := validRuns(lr.GetFinished(), maxFinished)
+	for _, r := range lr.GetRecords() {
+		failed = append(failed, r.GetIndex(), max(r.GetTasks(), 1))
+	}
 	out := &volleyv1.LeaseReport{
-		LeaseId: lr.GetLeaseId(), Finished: validRuns(lr.GetFinished(), maxFinished), Started: validRuns(lr.GetStarted(), maxSize),
+		LeaseId: lr.GetLeaseId(), Finished: validRuns(failed, maxFinished), Started: validRuns(lr.GetStarted(), maxSize),
 		Returned: validRuns(lr.GetReturned(), maxSize), Preempted: validRuns(lr.GetPreempted(), maxSize), Reasons: []string{reason},
 	}
 	for r := range runsOf(out.GetFinished()) {

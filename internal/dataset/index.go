@@ -119,7 +119,7 @@ func parseIndex(b []byte, copies int) (*index, error) {
 		records += t.records
 	}
 	var m mark
-	for n := d.count(); n > 0 && !d.failed; n-- {
+	for n := d.upTo(maxMarks); n > 0 && !d.failed; n-- {
 		m = mark{m.record + d.upTo(records-m.record), m.position + uint64(d.int()), m.line + d.int()}
 		x.marks = append(x.marks, m)
 	}

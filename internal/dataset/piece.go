@@ -70,7 +70,7 @@ func (r *PieceReader) Read(ctx context.Context, blobs Blobs, p *volleyv1.Identit
 	}
 	defer func() { _ = closeBlob() }() // opened for reading
 	n := int(p.GetRecords())
-	if content.Size() != int64(n)*pieceEntry || content.Size() > maxBlobInMemory {
+	if content.Size() != int64(n)*pieceEntry || n > maxPieceRecords {
 		return nil, nil, fmt.Errorf("the identities of %d records have %d bytes in blob %x", n, content.Size(), p.GetDigest())
 	}
 	r.content = slices.Grow(r.content[:0], n*pieceEntry)[:n*pieceEntry]

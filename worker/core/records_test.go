@@ -109,3 +109,15 @@ func TestHelloHoldsTasksForTheirRecords(t *testing.T) {
 		expect(t, "reports", 1, len(w.send()))
 	})
 }
+
+// TestLostRowsFailTheirTask: a running task whose rows cannot be read back must not succeed without them.
+func TestLostRowsFailTheirTask(t *testing.T) {
+	t.Parallel()
+	w := newWorker(t)
+	l := w.grant(1, 0, 0, 1)
+	w.start(l, 1)
+	w.NoteRecords(l, &volleyv1.RecordReport{Done: []uint64{0, 1}, Rows: rows.Append(nil, rows.Entry{Text: []byte("{}")})})
+	got := w.Flush()[0].AsFailed("gone", began).GetLeases()[0]
+	expect(t, "finished", []uint64{0, 1}, got.GetFinished())
+	expect(t, "outcome", []uint32{uint32(failed)}, got.GetOutcome())
+}

@@ -85,7 +85,10 @@ func (r *Report) AsFailed(reason string, now time.Time) *volleyv1.Report {
 	for i := range r.ends {
 		e := &r.ends[i]
 		n := leaseNews{report: &volleyv1.LeaseReport{LeaseId: e.lease, Preempted: e.requeued.AppendPacked(nil)}}
-		for run := range e.finished.Ranges() {
+		failed := e.recorded.Clone() // their rows are lost, so they must not succeed later
+		failed.Subtract(&e.requeued)
+		failed.Union(&e.finished)
+		for run := range failed.Ranges() {
 			n.addResult(run.First, run.Count, failure, false)
 		}
 		m.Leases = append(m.Leases, n.report)

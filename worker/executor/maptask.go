@@ -52,7 +52,7 @@ type mapTask struct {
 	adopted *adoptedProcess
 	ended   []endedProcess // only the last one, unless the task is fused
 	total   Result         // the times and sizes of all processes
-	first   Result         // of the first process
+	first   Result         // of the first process that did not succeed
 	// failure is the result of the last process that failed with one record.
 	failure *Result
 	// stderrFrom is the size of the attempt's standard error before the current process.
@@ -349,7 +349,7 @@ func (m *mapTask) endingOf(r *Result) records.Ending {
 }
 
 func (m *mapTask) noteEnded(offsets []sharding.Run, r *Result) {
-	if len(m.ended) == 0 {
+	if len(m.ended) == 0 || m.first.succeeded() { // an adopted part of a search may have succeeded
 		m.first = *r
 	}
 	if m.task.Count == 1 {

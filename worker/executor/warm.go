@@ -261,7 +261,7 @@ func (x *warmTask) attend(w *WarmProgram) *processEnd {
 			w.end()
 		case left > 0:
 			// Without records it may get some at any time, and then has the job's timeout.
-			timer.Reset(min(left, cmp.Or(s.prep.timeout, left)))
+			timer.Reset(min(left, cmp.Or(s.prep.timeout, askTimeout)))
 		case probe:
 			probedAt = time.Now()
 			w.session.End()
@@ -316,6 +316,9 @@ func (x *warmTask) collectEnd(w *WarmProgram, timedOut time.Duration, probedAt t
 	end := &processEnd{status: w.session.Status()}
 	if t.IsStopped() && !x.queue.IsComplete() {
 		w.session.DropDoubtful()
+	} else if st := &end.status; st.InDoubt && st.Holds > 0 && !errors.Is(st.Wrong, warm.ErrExtraLine) {
+		w.session.DropDoubtful() // nothing can confirm their order any more
+		st.Wrong = fmt.Errorf("it ended before its rows could be checked; perhaps %w", warm.ErrExtraLine)
 	}
 	w.session.Finish()
 	end.setExit(&w.exit.Result)
