@@ -301,7 +301,7 @@ func checkTable(t *testing.T, u *mapUser, lines []string, done map[string]int, r
 		ok := c.GetIndex() == uint64(n) && c.GetParams() == fmt.Sprintf(`{"line":%q}`, lines[n])
 		if c.GetState() == succeeded {
 			left[lines[n]]--
-			ok = ok && json.Unmarshal([]byte(c.GetOutput()), &row) == nil && row.Line == "" && row.Of == lines[n] && slices.Contains(ranIn[strconv.Itoa(row.Job)], row.Of)
+			ok = ok && json.Unmarshal([]byte(c.GetOutput()), &row) == nil && row.Line == lines[n] && row.Of == lines[n] && slices.Contains(ranIn[strconv.Itoa(row.Job)], row.Of)
 		} else {
 			ok = ok && c.GetOutput() == "" && slices.Contains([]string{"bad " + lines[n], "exit code 1"}, c.GetStatusReason())
 		}
@@ -419,7 +419,7 @@ func TestShardsThatReadTheirIndexAreComparedWhole(t *testing.T) {
 	u.expect("a b c x e f", "c e f x", "")
 	u.expect("", "", "")
 	u.expect("e f c x", "e f", "the job reads {index}")
-	if got, want := u.table(&volleyv1.ListResultsRequest{}), `{"line":"x"}{"of":"x","length":1,"job":2}`; !strings.HasSuffix(got, want) {
+	if got, want := u.table(&volleyv1.ListResultsRequest{}), `{"line":"x"}{"line":"x","of":"x","length":1,"job":2}`; !strings.HasSuffix(got, want) {
 		t.Errorf("table %s, want it to end with %s", got, want)
 	}
 }
@@ -577,7 +577,7 @@ func TestListRecords(t *testing.T) {
 	u.change = func(s *volleyv1.JobSpec) { s.Metric = &volleyv1.Metric{Name: "length", Goal: volleyv1.Goal_GOAL_MAX} }
 	u.expect("bb x a ccc dd", "a bb ccc dd x", "")
 	row := func(line string) string {
-		return fmt.Sprintf(`{"line":%q}{"of":%[1]q,"length":%d,"job":1}`, line, len(line))
+		return fmt.Sprintf(`{"line":%q}{"line":%[1]q,"of":%[1]q,"length":%d,"job":1}`, line, len(line))
 	}
 	const failed, byMetric = `{"line":"x"}bad x`, volleyv1.ResultOrder_RESULT_ORDER_METRIC
 	for _, c := range []struct {

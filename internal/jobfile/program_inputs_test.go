@@ -268,10 +268,10 @@ func TestRecordsNameFiles(t *testing.T) {
 		for job, want := range map[string]string{
 			"run: cat {file}\nmap: {over: l.csv}":                                      "data/a.txt data/b.txt",
 			"command: [python3, t.py, '{file}']\nmap: {over: l.csv}":                   "data/a.txt data/b.txt t.py",
-			"run: echo {id}\nmap: {over: l.csv}":                                       "",
+			"run: echo {id}\nmap: {over: l.csv}":                                       "!",
 			"run: cat {file}\nmap: {over: many.csv}":                                   "!",
 			"run: cat {file}\nmap: {over: many.csv}\ninputs: ['data/*.txt']":           "data/a.txt data/b.txt data/c.txt",
-			"run: cat {records}\nmap: {over: l.csv, shard: {rows: 2}}\ninputs: [t.py]": "t.py",
+			"run: cat {records}\nmap: {over: l.csv, shard: {rows: 2}}\ninputs: [t.py]": "t.py!",
 		} {
 			l := loadIn(t, dir, job+place, Options{})
 			got := []string{}
