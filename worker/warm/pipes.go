@@ -50,6 +50,7 @@ type Pipes struct {
 	wg                      sync.WaitGroup
 	watch                   sync.WaitGroup // of awaitReading
 	hasWritten              atomic.Bool
+	writing                 sync.Mutex // held from a write until hasWritten is set
 }
 
 // OpenPipes creates the pipes in dir, and begins to serve them.
@@ -96,7 +97,12 @@ func (p *Pipes) Command(program string, args []string) (shellArgs []string, vari
 func (p *Pipes) Close() {
 	close(p.closed)
 	p.watch.Wait()
-	if p.hasWritten.Load() && !p.hasUnread() {
+	// The program may have read its record and ended before the write has returned.
+	_ = p.input.SetWriteDeadline(time.Now())
+	p.writing.Lock()
+	hasRead := p.hasWritten.Load() && !p.hasUnread()
+	p.writing.Unlock()
+	if hasRead {
 		p.session.noteReading()
 	}
 	p.session.End()
@@ -121,10 +127,15 @@ func (p *Pipes) writeRecords() {
 		if line, ok = p.session.awaitRecord(line[:0]); !ok {
 			return
 		}
-		if _, err := p.input.Write(line); err != nil {
+		p.writing.Lock()
+		_, err := p.input.Write(line)
+		if err == nil {
+			p.hasWritten.Store(true)
+		}
+		p.writing.Unlock()
+		if err != nil {
 			return // the process has ended
 		}
-		p.hasWritten.Store(true)
 	}
 }
 
