@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"sync"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -84,11 +85,11 @@ func FormatOf(e *journalv1.Entry) uint32 {
 		return BaseFormat
 	}
 	m := e.ProtoReflect()
-	op := m.WhichOneof(entryOp)
+	op := m.WhichOneof(entryOp())
 	if op == nil {
 		return BaseFormat
 	}
-	formats := opFormats[op.Number()]
+	formats := opFormats()[op.Number()]
 	if formats.newest == BaseFormat {
 		return BaseFormat // nearly all
 	}
@@ -122,19 +123,23 @@ func DropRecords(r *journalv1.WorkerReport) {
 	}
 }
 
-var entryOp = (&journalv1.Entry{}).ProtoReflect().Descriptor().Oneofs().ByName("op")
+// entryOp, opFormats and baseMessages are made on first use: reading the descriptors takes
+// milliseconds, and most commands never see an entry.
+var entryOp = sync.OnceValue(func() protoreflect.OneofDescriptor {
+	return (&journalv1.Entry{}).ProtoReflect().Descriptor().Oneofs().ByName("op")
+})
 
 // opFormat is the format of a kind of entry, and that of the newest field in it.
 type opFormat struct{ since, newest uint32 }
 
-var opFormats = func() map[protoreflect.FieldNumber]opFormat {
+var opFormats = sync.OnceValue(func() map[protoreflect.FieldNumber]opFormat {
 	m := map[protoreflect.FieldNumber]opFormat{}
-	for i := range entryOp.Fields().Len() {
-		f := entryOp.Fields().Get(i)
+	for i := range entryOp().Fields().Len() {
+		f := entryOp().Fields().Get(i)
 		m[f.Number()] = opFormat{fieldFormat(f), max(fieldFormat(f), newestFieldFormat(f.Message(), map[protoreflect.FullName]bool{}))}
 	}
 	return m
-}()
+})
 
 func fieldFormat(f protoreflect.FieldDescriptor) uint32 {
 	n, _ := proto.GetExtension(f.Options(), volleyv1.E_SinceFormat).(uint32)
@@ -143,7 +148,7 @@ func fieldFormat(f protoreflect.FieldDescriptor) uint32 {
 
 // baseMessages are the messages of which no field, at any depth, is newer than BaseFormat: a
 // table of a million cells need not be walked to know its format.
-var baseMessages = func() map[protoreflect.FullName]bool {
+var baseMessages = sync.OnceValue(func() map[protoreflect.FullName]bool {
 	m, seen := map[protoreflect.FullName]bool{}, map[protoreflect.FullName]bool{}
 	var walk func(protoreflect.MessageDescriptor)
 	walk = func(d protoreflect.MessageDescriptor) {
@@ -158,11 +163,11 @@ var baseMessages = func() map[protoreflect.FullName]bool {
 			}
 		}
 	}
-	for i := range entryOp.Fields().Len() {
-		walk(entryOp.Fields().Get(i).Message())
+	for i := range entryOp().Fields().Len() {
+		walk(entryOp().Fields().Get(i).Message())
 	}
 	return m
-}()
+})
 
 // newestFieldFormat is the format of the newest field that a message can have, at any depth.
 func newestFieldFormat(d protoreflect.MessageDescriptor, seen map[protoreflect.FullName]bool) uint32 {
@@ -187,7 +192,7 @@ func messageFormat(m protoreflect.Message) uint32 {
 	m.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		n = max(n, fieldFormat(f))
 		switch {
-		case f.Message() == nil, baseMessages[f.Message().FullName()]:
+		case f.Message() == nil, baseMessages()[f.Message().FullName()]:
 		case f.IsList():
 			for i := range v.List().Len() {
 				n = max(n, messageFormat(v.List().Get(i).Message()))

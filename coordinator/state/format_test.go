@@ -289,7 +289,7 @@ func TestGoldenCluster(t *testing.T) {
 	note := func(b *journalv1.Batch) {
 		for _, e := range b.GetEntries() {
 			m := e.ProtoReflect()
-			kinds[m.WhichOneof(entryOp).Name()] = true
+			kinds[m.WhichOneof(entryOp()).Name()] = true
 			if a := e.GetAccess(); a != nil {
 				r := a.ProtoReflect()
 				kinds[r.WhichOneof(r.Descriptor().Oneofs().ByName("op")).Name()] = true
@@ -340,7 +340,7 @@ func TestGoldenCluster(t *testing.T) {
 		t.Error("the batch replays to another state than that of the snapshot")
 	}
 	var missing []string
-	for _, one := range []protoreflect.OneofDescriptor{entryOp, (&journalv1.Access{}).ProtoReflect().Descriptor().Oneofs().ByName("op")} {
+	for _, one := range []protoreflect.OneofDescriptor{entryOp(), (&journalv1.Access{}).ProtoReflect().Descriptor().Oneofs().ByName("op")} {
 		for i := range one.Fields().Len() {
 			if f := one.Fields().Get(i); !kinds[f.Name()] && fieldFormat(f) == BaseFormat {
 				missing = append(missing, string(f.FullName()))
