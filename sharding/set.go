@@ -186,8 +186,9 @@ func (s *Set) splice(from, to runPos, repl [2]Run, n int) {
 		s.runs += n - (to.i - from.i)
 		switch {
 		case from.b == len(s.blocks)-1 && from.i == len(b.runs) && len(b.runs) >= maxBlock:
-			// Ascending insertion: leave full blocks behind, not halves.
-			s.blocks = append(s.blocks, block{repl[0].First, slices.Clone(repl[:n])})
+			// Ascending insertion: leave full blocks behind, not halves. The new block is
+			// likely to fill too, and would be copied nine times on its way there.
+			s.blocks = append(s.blocks, block{repl[0].First, append(make([]Run, 0, maxBlock), repl[:n]...)})
 			return
 		case n == 0 && from.i == 0:
 			b.runs = b.runs[to.i:]
