@@ -10,7 +10,6 @@ import (
 	"io"
 	"net"
 	"os/user"
-	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/credential"
+	"github.com/volley-batch/volley/internal/lazyregexp"
 	"github.com/volley-batch/volley/internal/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -129,7 +129,7 @@ func userName() string {
 	return name[:min(len(name), 64)]
 }
 
-var notInName = regexp.MustCompile(`[^A-Za-z0-9._-]+`)
+var notInName = lazyregexp.New(`[^A-Za-z0-9._-]+`)
 
 // readToken reads one line.
 func readToken(r io.Reader) (string, error) {

@@ -5,7 +5,6 @@ package api
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/lazyregexp"
 	"github.com/volley-batch/volley/internal/render"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -188,8 +188,8 @@ const (
 )
 
 var (
-	limitRE     = regexp.MustCompile(`^[a-z][a-z0-9-]{0,62}$`)
-	dimensionRE = regexp.MustCompile(`^[a-z][a-z0-9_-]{0,62}$`)
+	limitRE     = lazyregexp.New(`^[a-z][a-z0-9-]{0,62}$`)
+	dimensionRE = lazyregexp.New(`^[a-z][a-z0-9_-]{0,62}$`)
 )
 
 const limitNames = "1 to 63 lower-case letters, digits and '-', beginning with a letter"

@@ -8,7 +8,6 @@ import (
 	"math"
 	"path"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -18,15 +17,16 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/volley-batch/volley/internal/dataset/remote"
+	"github.com/volley-batch/volley/internal/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
 
 var (
-	nameRE          = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,127}$`)
-	digitsRE        = regexp.MustCompile(`^[0-9]+$`)
-	limitVariableRE = regexp.MustCompile(`^VOLLEY_(UPSTREAM_[A-Z][A-Z0-9_]{0,62}|CRAWL|CRAWL_CONTACT)$`) // the VOLLEY_ variables that jobs may set, to route requests through limits
-	exitCodeRE      = regexp.MustCompile(`^([0-9]{1,10}\*?|\*)$`)
+	nameRE          = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,127}$`)
+	digitsRE        = lazyregexp.New(`^[0-9]+$`)
+	limitVariableRE = lazyregexp.New(`^VOLLEY_(UPSTREAM_[A-Z][A-Z0-9_]{0,62}|CRAWL|CRAWL_CONTACT)$`) // the VOLLEY_ variables that jobs may set, to route requests through limits
+	exitCodeRE      = lazyregexp.New(`^([0-9]{1,10}\*?|\*)$`)
 )
 
 // Bounds of a spec. They protect the journal and the workers; they are not

@@ -9,7 +9,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"log/slog"
-	"regexp"
 	"slices"
 	"sync"
 	"time"
@@ -19,6 +18,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/rpccode"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/lazyregexp"
 	"github.com/volley-batch/volley/internal/pki"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -349,7 +349,7 @@ func (s *Service) purgeExpired(ctx context.Context) {
 	}
 }
 
-var serialRE = regexp.MustCompile(`^[0-9a-f]{32}$`)
+var serialRE = lazyregexp.New(`^[0-9a-f]{32}$`)
 
 // maxSecret bounds the bytes that are hashed for an anonymous caller. It is far
 // above the size of any token.

@@ -13,10 +13,11 @@ import (
 	"iter"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/volley-batch/volley/internal/lazyregexp"
 )
 
 // Anchor is a line of the chain: its number and hash.
@@ -28,7 +29,7 @@ type Anchor struct {
 // String is NUMBER:HASH, as ParseAnchor reads it.
 func (a Anchor) String() string { return fmt.Sprintf("%d:%s", a.Seq, a.Hash) }
 
-var anchorRE = regexp.MustCompile(`^([0-9]{1,19}):([0-9a-f]{64})$`)
+var anchorRE = lazyregexp.New(`^([0-9]{1,19}):([0-9a-f]{64})$`)
 
 // ParseAnchor reads an anchor.
 func ParseAnchor(text string) (Anchor, error) {
@@ -73,7 +74,7 @@ type logFile struct {
 
 func fileName(first uint64) string { return fmt.Sprintf("audit-%020d.jsonl", first) }
 
-var fileRE = regexp.MustCompile(`^audit-([0-9]{20})\.jsonl$`)
+var fileRE = lazyregexp.New(`^audit-([0-9]{20})\.jsonl$`)
 
 // listFiles finds the files of a log, oldest first.
 func listFiles(dir string) ([]logFile, error) {

@@ -9,11 +9,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/volley-batch/volley/internal/atomicfile"
+	"github.com/volley-batch/volley/internal/lazyregexp"
 )
 
 // Context is a cluster that the user has logged in to.
@@ -53,7 +53,7 @@ const (
 	currentFile = ".current"
 )
 
-var contextRE = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
+var contextRE = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
 
 // CheckContext says what is wrong with the name of a context.
 func CheckContext(name string) error {

@@ -3,13 +3,13 @@
 package jobfile
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
 
 	"golang.org/x/text/unicode/norm"
 
+	"github.com/volley-batch/volley/internal/lazyregexp"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -174,7 +174,7 @@ func withoutSeparators(name string) string {
 }
 
 // awkAction matches the actions of awk that consist of words: {print n}, {f(x)}.
-var awkAction = regexp.MustCompile(`^(printf?|exit|getline|delete|return|if)\b|\w[(\[]`)
+var awkAction = lazyregexp.New(`^(printf?|exit|getline|delete|return|if)\b|\w[(\[]`)
 
 // looksLikeName is true for words, and false for the code that shells, jq, awk
 // and JSON have in braces.

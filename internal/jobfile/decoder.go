@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"math"
 	"math/big"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -487,7 +487,7 @@ func (d *decoder) variableNames(n *node, path string) (list []string) {
 
 // settableVariableRE matches the VOLLEY_ variables that a job may set: the
 // upstream URL of a limit, and a crawler's limit and contact.
-var settableVariableRE = regexp.MustCompile(`^VOLLEY_(UPSTREAM_[A-Z][A-Z0-9_]{0,62}|CRAWL|CRAWL_CONTACT)$`)
+var settableVariableRE = lazyregexp.New(`^VOLLEY_(UPSTREAM_[A-Z][A-Z0-9_]{0,62}|CRAWL|CRAWL_CONTACT)$`)
 
 // variableName accepts any name that the operating system does, because some
 // programs use names such as `discovery.type`.

@@ -6,11 +6,12 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"unicode"
 
 	"golang.org/x/text/unicode/norm"
+
+	"github.com/volley-batch/volley/internal/lazyregexp"
 )
 
 // defaultName derives a job name from a file name. Earlier results are found by
@@ -50,7 +51,7 @@ func asciiName(base string, limit int) string {
 	return strings.TrimRight(b.String(), "-")
 }
 
-var latinRE = regexp.MustCompile(`\p{Latin}+`)
+var latinRE = lazyregexp.New(`\p{Latin}+`)
 
 func isASCII(s string) bool {
 	return !strings.ContainsFunc(s, func(r rune) bool { return r > unicode.MaxASCII })

@@ -5,10 +5,10 @@ package jobfile
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -21,7 +21,7 @@ func FailureHint(spec *volleyv1.JobSpec, output string, unpassed func(name strin
 	return cmp.Or(bashismHint(spec, output), gpuNumberHint(spec, output), missingInputHint(spec, output), missingVariableHint(spec, output, unpassed))
 }
 
-var assignmentRE = regexp.MustCompile(`^([A-Za-z_]\w*)=\S*$`)
+var assignmentRE = lazyregexp.New(`^([A-Za-z_]\w*)=\S*$`)
 
 // NotStartedHint suggests a replacement for a command that needs a shell, or
 // returns "" for any other command.
@@ -41,7 +41,7 @@ func NotStartedHint(spec *volleyv1.JobSpec) string {
 
 // bashismRE matches dash's errors for bash syntax: "/bin/sh: 1: source: not
 // found".
-var bashismRE = regexp.MustCompile(`(?m)^(.+?): \d+: (?:(source|\[\[|shopt|declare|let|pushd|function|mapfile): not found|set: Illegal option -o pipefail|Bad substitution|Syntax error: (?:"\(" unexpected|redirection unexpected|Bad for loop variable))`)
+var bashismRE = lazyregexp.New(`(?m)^(.+?): \d+: (?:(source|\[\[|shopt|declare|let|pushd|function|mapfile): not found|set: Illegal option -o pipefail|Bad substitution|Syntax error: (?:"\(" unexpected|redirection unexpected|Bad for loop variable))`)
 
 // bashismHint recognizes a bash script that was run by /bin/sh.
 func bashismHint(spec *volleyv1.JobSpec, output string) string {
@@ -72,10 +72,10 @@ func gpuNumberHint(spec *volleyv1.JobSpec, output string) string {
 
 var (
 	// unsetRE matches the messages of programs about an unset variable.
-	unsetRE      = regexp.MustCompile(`(?i)keyerror|key not found|unbound variable|not (set|defined)|unset|undefined|environ|\benv\b|getenv|missing|required|must be set|^\S+: (line )?\d+: \w+: `)
-	identifierRE = regexp.MustCompile(`[A-Za-z_]\w+`)
+	unsetRE      = lazyregexp.New(`(?i)keyerror|key not found|unbound variable|not (set|defined)|unset|undefined|environ|\benv\b|getenv|missing|required|must be set|^\S+: (line )?\d+: \w+: `)
+	identifierRE = lazyregexp.New(`[A-Za-z_]\w+`)
 	// secretRE matches names of variables that probably hold secrets.
-	secretRE = regexp.MustCompile(`(?i)key|token|secret|passw|credential|auth`)
+	secretRE = lazyregexp.New(`(?i)key|token|secret|passw|credential|auth`)
 )
 
 // searchPaths maps error messages to the search path variables that may be

@@ -9,11 +9,11 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/volley-batch/volley/internal/environment"
+	"github.com/volley-batch/volley/internal/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -21,8 +21,8 @@ import (
 var (
 	// missingRE matches the messages of programs about a missing file or
 	// module.
-	missingRE = regexp.MustCompile(`(?i)no module named|no such file|not found|(cannot|can't|could not|unable to) (open|find|locate|load|read)|does ?n[o']t exist|enoent`)
-	moduleRE  = regexp.MustCompile(`No module named '?([\w.]+)`)
+	missingRE = lazyregexp.New(`(?i)no module named|no such file|not found|(cannot|can't|could not|unable to) (open|find|locate|load|read)|does ?n[o']t exist|enoent`)
+	moduleRE  = lazyregexp.New(`No module named '?([\w.]+)`)
 )
 
 // messageWords are common in such messages, and seldom the missing name.

@@ -3,8 +3,9 @@
 package jobfile
 
 import (
-	"regexp"
 	"strings"
+
+	"github.com/volley-batch/volley/internal/lazyregexp"
 )
 
 // foreignKeyHint returns what to write instead of a key of another system
@@ -14,7 +15,7 @@ func foreignKeyHint(key, path string) string {
 	return foreignKeyHints[indexRE.ReplaceAllString(path, "[]")][key]
 }
 
-var indexRE = regexp.MustCompile(`\[[0-9]+\]`)
+var indexRE = lazyregexp.New(`\[[0-9]+\]`)
 
 // foreignKeyHints is indexed by the path of the mapping, then by the key in
 // lower case without '-' and '_'.

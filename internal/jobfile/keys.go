@@ -4,9 +4,9 @@ package jobfile
 
 import (
 	"math"
-	"regexp"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -199,8 +199,8 @@ var metricFields = []field[*volleyv1.Metric]{
 }
 
 var (
-	nameRE   = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]*$`)
-	digitsRE = regexp.MustCompile(`^[0-9]+$`) // ids of jobs
+	nameRE   = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9_.-]*$`)
+	digitsRE = lazyregexp.New(`^[0-9]+$`) // ids of jobs
 )
 
 const maxName = 128

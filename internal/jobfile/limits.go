@@ -3,17 +3,17 @@
 package jobfile
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
 
+	"github.com/volley-batch/volley/internal/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 var (
-	limitRE     = regexp.MustCompile(`^[a-z][a-z0-9-]{0,62}$`)
-	dimensionRE = regexp.MustCompile(`^[a-z][a-z0-9_-]{0,62}$`)
+	limitRE     = lazyregexp.New(`^[a-z][a-z0-9-]{0,62}$`)
+	dimensionRE = lazyregexp.New(`^[a-z][a-z0-9_-]{0,62}$`)
 )
 
 const (

@@ -4,9 +4,9 @@ package jobfile
 
 import (
 	"fmt"
-	"regexp"
 	"strconv"
 
+	"github.com/volley-batch/volley/internal/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -170,7 +170,7 @@ func readGroups(d *decoder, n *node, path string, m multiNode) {
 	}
 }
 
-var rangeRE = regexp.MustCompile(`^([0-9]{1,9})?(:)?([0-9]{1,9})?$`)
+var rangeRE = lazyregexp.New(`^([0-9]{1,9})?(:)?([0-9]{1,9})?$`)
 
 // parseNodeRange parses a range as AWS Batch writes it: n, n:, :n or n:m. An
 // open range ends at last.

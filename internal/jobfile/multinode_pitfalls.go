@@ -4,18 +4,18 @@ package jobfile
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
 
 var (
-	mpirunRE = regexp.MustCompile(`(?m)^[^#\n]*\b(mpirun|mpiexec)(\s|$)`)
+	mpirunRE = lazyregexp.New(`(?m)^[^#\n]*\b(mpirun|mpiexec)(\s|$)`)
 	// ownRankRE finds a script that looks at its rank, and so may call mpirun in one only.
-	ownRankRE = regexp.MustCompile(`\$\{?((VOLLEY_)?(LOCAL_)?RANK|VOLLEY_INDEX|SLURM_(PROC|LOCAL)ID)\b|\{index\}`)
+	ownRankRE = lazyregexp.New(`\$\{?((VOLLEY_)?(LOCAL_)?RANK|VOLLEY_INDEX|SLURM_(PROC|LOCAL)ID)\b|\{index\}`)
 
 	// rendezvousVariables are set by the worker for each rank, whatever the job's env says.
 	rendezvousVariables = []string{"MASTER_ADDR", "MASTER_PORT", "RANK", "WORLD_SIZE", "LOCAL_RANK", "LOCAL_WORLD_SIZE", "NODE_RANK", "GROUP_RANK"}

@@ -6,11 +6,11 @@ import (
 	"bytes"
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/lazyregexp"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -85,20 +85,20 @@ const (
 // batchSystem is a scheduler whose scripts are recognized by their directives.
 type batchSystem struct {
 	name, prefix string
-	directive    *regexp.Regexp
+	directive    *lazyregexp.Regexp
 	// array matches the first index, the last and the step. variable holds a
 	// task's index.
-	array    *regexp.Regexp
+	array    *lazyregexp.Regexp
 	variable string
 }
 
 const arrayRange = `(\d+)-(\d+)(?::(\d+))?`
 
 var batchSystems = []batchSystem{
-	{"Slurm", "#SBATCH", regexp.MustCompile(`(?m)^#SBATCH\s`), regexp.MustCompile(`(?m)^#SBATCH\s.*(?:--array[= ]|-a\s*)` + arrayRange), "SLURM_ARRAY_TASK_ID"},
-	{"PBS", "#PBS", regexp.MustCompile(`(?m)^#PBS\s`), regexp.MustCompile(`(?m)^#PBS\s.*-J\s*` + arrayRange), "PBS_ARRAY_INDEX"},
-	{"Grid Engine", "#$", regexp.MustCompile(`(?m)^#\$ +-`), regexp.MustCompile(`(?m)^#\$ .*-t\s*` + arrayRange), "SGE_TASK_ID"},
-	{"LSF", "#BSUB", regexp.MustCompile(`(?m)^#BSUB\s`), regexp.MustCompile(`(?m)^#BSUB\s.*-J.*\[` + arrayRange), "LSB_JOBINDEX"},
+	{"Slurm", "#SBATCH", lazyregexp.New(`(?m)^#SBATCH\s`), lazyregexp.New(`(?m)^#SBATCH\s.*(?:--array[= ]|-a\s*)` + arrayRange), "SLURM_ARRAY_TASK_ID"},
+	{"PBS", "#PBS", lazyregexp.New(`(?m)^#PBS\s`), lazyregexp.New(`(?m)^#PBS\s.*-J\s*` + arrayRange), "PBS_ARRAY_INDEX"},
+	{"Grid Engine", "#$", lazyregexp.New(`(?m)^#\$ +-`), lazyregexp.New(`(?m)^#\$ .*-t\s*` + arrayRange), "SGE_TASK_ID"},
+	{"LSF", "#BSUB", lazyregexp.New(`(?m)^#BSUB\s`), lazyregexp.New(`(?m)^#BSUB\s.*-J.*\[` + arrayRange), "LSB_JOBINDEX"},
 }
 
 // arrayFlags returns the flags of `volley run` that give the tasks of an array
@@ -123,7 +123,7 @@ func (b *batchSystem) arrayFlags(script []byte) string {
 	return fmt.Sprintf("--set 'sweep.params.i.range=[%d, %d%s]' --env %s={i} ", first, last+1, step, b.variable)
 }
 
-var snakemakeRule = regexp.MustCompile(`(?m)^(?:rule|checkpoint) \w+:`)
+var snakemakeRule = lazyregexp.New(`(?m)^(?:rule|checkpoint) \w+:`)
 
 // hasJobFileKey reports whether a text has a top-level key of a job file.
 func hasJobFileKey(text string, root *node) bool {

@@ -9,12 +9,12 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"mvdan.cc/sh/v3/syntax"
 
+	"github.com/volley-batch/volley/internal/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -67,7 +67,7 @@ func warnOfBashisms(r *report, run *node) {
 
 var (
 	shellExtensions = []string{".sh", ".bash", ".sbatch", ".slurm", ".pbs"}
-	shellShebangRE  = regexp.MustCompile(`^#!.*\b(ba|da|k|z)?sh\b`)
+	shellShebangRE  = lazyregexp.New(`^#!.*\b(ba|da|k|z)?sh\b`)
 )
 
 // warnOfLineEnds finds shell scripts of the command with Windows line ends: `echo > out` writes
@@ -89,7 +89,7 @@ func warnOfLineEnds(r *report, command string, inputs []*inputItem) {
 
 // resultsFileRE matches results.json in the working directory, not in a
 // subdirectory.
-var resultsFileRE = regexp.MustCompile(`(^|[^\w/.}-])(\./)?results\.json\b`)
+var resultsFileRE = lazyregexp.New(`(^|[^\w/.}-])(\./)?results\.json\b`)
 
 // warnOfSharedResults warns that results.json will not be read if tasks share a
 // workdir.

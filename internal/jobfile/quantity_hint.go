@@ -4,16 +4,17 @@ package jobfile
 
 import (
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/volley-batch/volley/internal/lazyregexp"
 )
 
 // Every suggestion made here must be valid: TestHints tries them.
 
 // clockRE matches Slurm's times: minutes:seconds and hours:minutes:seconds,
 // optionally after days.
-var clockRE = regexp.MustCompile(`^(?:([0-9]{1,6})-)?([0-9]{1,6})(?::([0-9]{1,2}))?(?::([0-9]{1,2}))?$`)
+var clockRE = lazyregexp.New(`^(?:([0-9]{1,6})-)?([0-9]{1,6})(?::([0-9]{1,2}))?(?::([0-9]{1,2}))?$`)
 
 // durationWords are units as other programs write them.
 var durationWords = map[string]string{

@@ -5,9 +5,9 @@ package jobfile
 import (
 	"fmt"
 	"math"
-	"regexp"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -134,7 +134,7 @@ func readGPU(d *decoder, n *node, path string, r *volleyv1.Resources) {
 	}
 }
 
-var modelRE = regexp.MustCompile(`^(?:gpu:)?([A-Za-z][A-Za-z0-9_-]*)(?::([1-9][0-9]{0,3}))?$`)
+var modelRE = lazyregexp.New(`^(?:gpu:)?([A-Za-z][A-Za-z0-9_-]*)(?::([1-9][0-9]{0,3}))?$`)
 
 // gpuHint translates other ways to ask for GPUs: Slurm's "gpu:a100:2", a bare
 // model, a MIG profile.

@@ -4,9 +4,9 @@ package jobfile
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -75,7 +75,7 @@ var ruleFields = []field[*volleyv1.RetryRule]{
 	},
 }
 
-var exitCodeRE = regexp.MustCompile(`^[0-9]{1,10}\*?$|^\*$`)
+var exitCodeRE = lazyregexp.New(`^[0-9]{1,10}\*?$|^\*$`)
 
 var dependencyFields = []field[*volleyv1.Dependency]{
 	{
@@ -104,7 +104,7 @@ var dependencyFields = []field[*volleyv1.Dependency]{
 	},
 }
 
-var jobRefRE = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,127}(:[0-9]{1,19})?$`)
+var jobRefRE = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,127}(:[0-9]{1,19})?$`)
 
 func readDependencies(d *decoder, n *node, path string, s jobSpec) {
 	items, ok := d.list(n, path, "mappings")

@@ -5,9 +5,9 @@ package jobfile
 import (
 	"encoding/json"
 	"math"
-	"regexp"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -26,7 +26,7 @@ const (
 )
 
 // numberWithComma matches 12,50 and 1,234.5.
-var numberWithComma = regexp.MustCompile(`^[-+]?[0-9][0-9.]*,[0-9][0-9.,]*$`)
+var numberWithComma = lazyregexp.New(`^[-+]?[0-9][0-9.]*,[0-9][0-9.,]*$`)
 
 // cellValue reads a cell of a CSV file; nil if it is blank. Commands get it as
 // it is written, without spaces around a number or boolean. It has the type that

@@ -9,10 +9,10 @@ import (
 	"fmt"
 	"math/big"
 	"net/url"
-	"regexp"
 	"strings"
 	"time"
 
+	"github.com/volley-batch/volley/internal/lazyregexp"
 	"github.com/volley-batch/volley/internal/text"
 )
 
@@ -45,8 +45,8 @@ func (id Identity) String() string {
 }
 
 var (
-	nameRE    = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$`)
-	clusterRE = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9-]{0,62}$`)
+	nameRE    = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$`)
+	clusterRE = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9-]{0,62}$`)
 )
 
 // CheckName validates a name or a pool; what names it in the error.

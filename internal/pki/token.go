@@ -10,8 +10,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"regexp"
 	"strings"
+
+	"github.com/volley-batch/volley/internal/lazyregexp"
 )
 
 // Token is a join token: the right to one certificate, and the way to know the
@@ -34,7 +35,7 @@ const (
 )
 
 var (
-	tokenIDRE    = regexp.MustCompile(`^[a-z2-7]{10}$`)
+	tokenIDRE    = lazyregexp.New(`^[a-z2-7]{10}$`)
 	tokenIDCode  = base32.NewEncoding("abcdefghijklmnopqrstuvwxyz234567")
 	tokenEncoder = base64.RawURLEncoding.Strict()
 )

@@ -5,10 +5,10 @@ package progress
 import (
 	"fmt"
 	"io"
-	"regexp"
 	"strings"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/lazyregexp"
 	"github.com/volley-batch/volley/internal/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -99,8 +99,8 @@ func FailedRecords(w io.Writer, r Report) error {
 
 // A worker's remark on a task begins with skippedRemark if records were skipped, and nextRemark ends their list.
 var (
-	skippedRemark = regexp.MustCompile(`^(\d+ of \d+ records )?skipped: `)
-	nextRemark    = regexp.MustCompile(`\)( and \d+ more)?; `)
+	skippedRemark = lazyregexp.New(`^(\d+ of \d+ records )?skipped: `)
+	nextRemark    = lazyregexp.New(`\)( and \d+ more)?; `)
 )
 
 // onlyNamesSkippedRecords reports whether a remark says nothing that FailedRecords does not.

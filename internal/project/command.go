@@ -6,14 +6,15 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/volley-batch/volley/internal/lazyregexp"
 )
 
 var (
-	pythonName = regexp.MustCompile(`^(python|pypy|ipython)[0-9.]*$`)
-	moduleName = regexp.MustCompile(`^[A-Za-z_]\w*(\.[A-Za-z_]\w*)*$`)
+	pythonName = lazyregexp.New(`^(python|pypy|ipython)[0-9.]*$`)
+	moduleName = lazyregexp.New(`^[A-Za-z_]\w*(\.[A-Za-z_]\w*)*$`)
 	shells     = map[string]bool{"sh": true, "bash": true, "dash": true, "zsh": true, "ksh": true}
 )
 

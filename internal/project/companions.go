@@ -4,8 +4,9 @@ package project
 
 import (
 	"path/filepath"
-	"regexp"
 	"strings"
+
+	"github.com/volley-batch/volley/internal/lazyregexp"
 )
 
 // Libraries open companion files by deriving their names from a data file's. An
@@ -25,7 +26,7 @@ var (
 	}
 	// prefixEnding matches the endings of file sets that are opened by their
 	// common prefix: dbm, PLINK, Bowtie, HISAT, BWA, BLAST and TensorFlow.
-	prefixEnding = regexp.MustCompile(`^(db|dat|dir|pag|bak|bed|bim|fam|pgen|pvar|psam|(rev\.)?\d\.(bt2l?|ht2l?|ebwt)|amb|ann|bwt|pac|sa|[np](hr|in|sq|db|ot|tf|to)|index|data-\d+-of-\d+)$`)
+	prefixEnding = lazyregexp.New(`^(db|dat|dir|pag|bak|bed|bim|fam|pgen|pvar|psam|(rev\.)?\d\.(bt2l?|ht2l?|ebwt)|amb|ann|bwt|pac|sa|[np](hr|in|sq|db|ot|tf|to)|index|data-\d+-of-\d+)$`)
 )
 
 // Companions returns the paths of the files that may hold part of a file's
@@ -50,4 +51,4 @@ func companions(path string, table map[string]string) []string {
 
 // endingPattern matches a name derived from an unknown one, in any directory:
 // *.txt, */*_mask.png.
-var endingPattern = regexp.MustCompile(`^(\*/)?\*([^*/]*\.[^*/]+)$`)
+var endingPattern = lazyregexp.New(`^(\*/)?\*([^*/]*\.[^*/]+)$`)

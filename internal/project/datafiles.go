@@ -5,9 +5,10 @@ package project
 import (
 	"bytes"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/volley-batch/volley/internal/lazyregexp"
 )
 
 var (
@@ -67,19 +68,19 @@ var settingsFiles = []string{"json", "yaml", "yml", "toml", "ini", "cfg", "conf"
 const maxSettings = 256 << 10
 
 var (
-	settingsComment     = regexp.MustCompile(`(?m)(^|[ \t])[#;].*$`)
-	settingsCommentLine = regexp.MustCompile(`(?m)^[ \t]*[#;].*$`)
-	settingsWord        = regexp.MustCompile(`([^\s"',:=\[\]{}]+)["']?[ \t]*([:=]?)`)
+	settingsComment     = lazyregexp.New(`(?m)(^|[ \t])[#;].*$`)
+	settingsCommentLine = lazyregexp.New(`(?m)^[ \t]*[#;].*$`)
+	settingsWord        = lazyregexp.New(`([^\s"',:=\[\]{}]+)["']?[ \t]*([:=]?)`)
 	// settingsText matches values that may contain spaces: a quoted string with
 	// its following separator, a key with the rest of its line, or a list
 	// element.
-	settingsText = regexp.MustCompile(`(?m)("(?:[^"\\\n]|\\.)*"|'[^'\n]*')[ \t]*([:=]?)|([\w.-]+)[ \t]*[:=][ \t]*([^\s"'\[{][^"'\n#]*)?|^[ \t]*- ([^"'\n#:]+)$`)
+	settingsText = lazyregexp.New(`(?m)("(?:[^"\\\n]|\\.)*"|'[^'\n]*')[ \t]*([:=]?)|([\w.-]+)[ \t]*[:=][ \t]*([^\s"'\[{][^"'\n#]*)?|^[ \t]*- ([^"'\n#:]+)$`)
 	// pathWord matches words of keys whose values are paths, even without a
 	// slash.
-	pathWord = regexp.MustCompile(`^(dir|directory|folder|path|root|file)s?$`)
+	pathWord = lazyregexp.New(`^(dir|directory|folder|path|root|file)s?$`)
 )
 
-var hydraWord = regexp.MustCompile(`[\w.-]+`)
+var hydraWord = lazyregexp.New(`[\w.-]+`)
 
 // settingsBelow returns the configurations in a directory and in its groups.
 func settingsBelow(dir string) []string {

@@ -8,11 +8,11 @@ import (
 	"debug/elf"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/volley-batch/volley/internal/environment"
+	"github.com/volley-batch/volley/internal/lazyregexp"
 )
 
 // Options describes the project and the tasks to a Finder.
@@ -596,7 +596,7 @@ func (f *Finder) scanMakefile(path, cwd string, env map[string]string) {
 	}
 }
 
-var compilable = regexp.MustCompile(`[^/]\.(c|cc|cpp|cxx|cu|f|for|f90|f95|f03|f08)$`)
+var compilable = lazyregexp.New(`[^/]\.(c|cc|cpp|cxx|cu|f|for|f90|f95|f03|f08)$`)
 
 // addMakeWord adds the files that a word of a makefile stands for: the source
 // of main.o, all matches of src/%.c.
@@ -627,8 +627,8 @@ func (f *Finder) addMakeWord(word, makefile, cwd string, env map[string]string, 
 const maxRodata = 32 << 20
 
 var (
-	binaryPath = regexp.MustCompile(`[\w.%+/-]{3,}`)
-	formatVerb = regexp.MustCompile(`%[-+ #0-9.]*[a-z]{1,3}`)
+	binaryPath = lazyregexp.New(`[\w.%+/-]{3,}`)
+	formatVerb = lazyregexp.New(`%[-+ #0-9.]*[a-z]{1,3}`)
 )
 
 // scanBinary finds what a compiled program needs: libraries on its run path,

@@ -5,9 +5,10 @@ package project
 import (
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/volley-batch/volley/internal/lazyregexp"
 )
 
 // language describes how programs in it refer to other files: by string
@@ -45,16 +46,16 @@ func init() {
 var (
 	// writingCall matches functions that write the file that they are given:
 	// write.csv, saveRDS.
-	writingCall = regexp.MustCompile(`(?i)(^|[.:_])(write|save|ggsave|dump|export|sink|pdf|png|mkdir|dir\.create|unlink)`)
-	pathCall    = regexp.MustCompile(`(?i)(path|here|join|resolve|paste|^c$)`)
-	openingCall = regexp.MustCompile(`(?i)(open|file|^$)`)
-	writingMode = regexp.MustCompile(`^(\+?>>?|[wa][bt]?\+?)(:.*)?$`)
-	readingCall = regexp.MustCompile(`(?i)(read|load|open|scan)`)
-	listingCall = regexp.MustCompile(`(?i)(list|dir|glob|walk)`)
+	writingCall = lazyregexp.New(`(?i)(^|[.:_])(write|save|ggsave|dump|export|sink|pdf|png|mkdir|dir\.create|unlink)`)
+	pathCall    = lazyregexp.New(`(?i)(path|here|join|resolve|paste|^c$)`)
+	openingCall = lazyregexp.New(`(?i)(open|file|^$)`)
+	writingMode = lazyregexp.New(`^(\+?>>?|[wa][bt]?\+?)(:.*)?$`)
+	readingCall = lazyregexp.New(`(?i)(read|load|open|scan)`)
+	listingCall = lazyregexp.New(`(?i)(list|dir|glob|walk)`)
 	// ownDirPrefix matches the start of a path that is built from the source's
 	// directory: "$Bin/../lib".
-	ownDirPrefix = regexp.MustCompile(`^\$\{?[\w:]+\}?/|^/`)
-	angleHeader  = regexp.MustCompile(`(?m)^([ \t]*#[ \t]*include[ \t]*)<([^>\n]+)>`)
+	ownDirPrefix = lazyregexp.New(`^\$\{?[\w:]+\}?/|^/`)
+	angleHeader  = lazyregexp.New(`(?m)^([ \t]*#[ \t]*include[ \t]*)<([^>\n]+)>`)
 )
 
 // tokenize splits a source into names, strings and punctuation. Strings keep

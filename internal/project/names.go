@@ -4,28 +4,29 @@ package project
 
 import (
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/volley-batch/volley/internal/lazyregexp"
 )
 
 // Words that mark options for outputs, and files and directories with results.
 // Only whole words match, since `routes` contains "out" and `distances` "dist".
 var (
-	nameWord    = regexp.MustCompile(`[A-Z]?[a-z]+|[A-Z]+`)
-	writingWord = regexp.MustCompile(`^(out|outputs?|logs?|logging|save|dest|destination|results?|write|exports?|tmp|temp|cache)(dir|directory|file|folder|path|name|root|prefix)?$`)
+	nameWord    = lazyregexp.New(`[A-Z]?[a-z]+|[A-Z]+`)
+	writingWord = lazyregexp.New(`^(out|outputs?|logs?|logging|save|dest|destination|results?|write|exports?|tmp|temp|cache)(dir|directory|file|folder|path|name|root|prefix)?$`)
 	// readingWord overrides writingWord: --log-config is read.
-	readingWord = regexp.MustCompile(`^(in|input|conf|config|cfg|format|level|every|interval|freq)$`)
-	resultWord  = regexp.MustCompile(`^(runs|checkpoints?|ckpts?|wandb|build|dist)$`)
+	readingWord = lazyregexp.New(`^(in|input|conf|config|cfg|format|level|every|interval|freq)$`)
+	resultWord  = lazyregexp.New(`^(runs|checkpoints?|ckpts?|wandb|build|dist)$`)
 )
 
 var (
-	scratchWord = regexp.MustCompile(`^(cache|cached|tmp|temp|lock)$`)
-	inputWord   = regexp.MustCompile(`^(in|inputs?|raw|img|imgs)$`)
-	placeholder = regexp.MustCompile(`\{[^{}/]*\}`)
+	scratchWord = lazyregexp.New(`^(cache|cached|tmp|temp|lock)$`)
+	inputWord   = lazyregexp.New(`^(in|inputs?|raw|img|imgs)$`)
+	placeholder = lazyregexp.New(`\{[^{}/]*\}`)
 )
 
-func hasWord(name string, word *regexp.Regexp) bool {
+func hasWord(name string, word *lazyregexp.Regexp) bool {
 	return slices.ContainsFunc(nameWord.FindAllString(name, -1), func(w string) bool { return word.MatchString(strings.ToLower(w)) })
 }
 

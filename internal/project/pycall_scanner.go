@@ -4,9 +4,10 @@ package project
 
 import (
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/volley-batch/volley/internal/lazyregexp"
 )
 
 // pyCallScanner scans the calls and strings of one module for the files that
@@ -666,9 +667,9 @@ var (
 )
 
 var (
-	writingSQL = regexp.MustCompile(`(?i)^\s*(insert\s|update\s+\S+\s+set|delete\s+from|replace\s+into|(create|drop|alter)\s+(unique\s+)?(table|index|view))`)
+	writingSQL = lazyregexp.New(`(?i)^\s*(insert\s|update\s+\S+\s+set|delete\s+from|replace\s+into|(create|drop|alter)\s+(unique\s+)?(table|index|view))`)
 	// writingVerb is in the names of other calls that may write what they are given.
-	writingVerb = regexp.MustCompile(`^(save|imsave|write|writer|export|store|download|logger)$`)
+	writingVerb = lazyregexp.New(`^(save|imsave|write|writer|export|store|download|logger)$`)
 )
 
 type access byte

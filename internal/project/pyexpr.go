@@ -4,16 +4,17 @@ package project
 
 import (
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/volley-batch/volley/internal/lazyregexp"
 )
 
 // The placeholders of `%` and of str.format.
 var (
-	pyVerb  = regexp.MustCompile(`%[-+ #0-9.]*[a-z]`)
-	pyField = regexp.MustCompile(`\{[^{}]*\}`)
+	pyVerb  = lazyregexp.New(`%[-+ #0-9.]*[a-z]`)
+	pyField = lazyregexp.New(`\{[^{}]*\}`)
 )
 
 // pyExpr evaluates the tokens [i, to) of f by recursive descent.

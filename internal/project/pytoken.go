@@ -4,13 +4,14 @@ package project
 
 import (
 	"bytes"
-	"regexp"
 	"strconv"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
 	"golang.org/x/text/encoding/htmlindex"
+
+	"github.com/volley-batch/volley/internal/lazyregexp"
 )
 
 type pyKind byte
@@ -37,7 +38,7 @@ type pyToken struct {
 func (t pyToken) is(op string) bool    { return t.kind == pyOp && t.text == op }
 func (t pyToken) isName(s string) bool { return t.kind == pyName && t.text == s }
 
-var codingCookie = regexp.MustCompile(`^[ \t\f]*#.*?coding[:=][ \t]*([-\w.]+)`)
+var codingCookie = lazyregexp.New(`^[ \t\f]*#.*?coding[:=][ \t]*([-\w.]+)`)
 
 // pyText is the source as Python decodes it: a byte order mark, a coding cookie in
 // one of the first two lines, all line ends.

@@ -5,15 +5,16 @@ package project
 import (
 	"maps"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"mvdan.cc/sh/v3/expand"
 	"mvdan.cc/sh/v3/syntax"
+
+	"github.com/volley-batch/volley/internal/lazyregexp"
 )
 
-var parentsOption = regexp.MustCompile(`^-[a-z]*p`) // of mkdir
+var parentsOption = lazyregexp.New(`^-[a-z]*p`) // of mkdir
 
 // shellScanner interprets a shell script statically: it tracks the working
 // directory and the variables as far as the text determines them.

@@ -6,10 +6,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/volley-batch/volley/internal/lazyregexp"
 )
 
 // Object is a JSON object whose members keep their order and their numbers as they
@@ -296,7 +297,7 @@ func describeNonNumber(b []byte) string {
 	return "text, not a number"
 }
 
-var decimalComma = regexp.MustCompile(`^"\s*[-+]?\d*,\d+\s*"$`)
+var decimalComma = lazyregexp.New(`^"\s*[-+]?\d*,\d+\s*"$`)
 
 func (o *Object) exampleKey() string {
 	for i := range o.members {

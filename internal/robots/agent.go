@@ -3,16 +3,17 @@
 package robots
 
 import (
-	"regexp"
 	"strings"
+
+	"github.com/volley-batch/volley/internal/lazyregexp"
 )
 
 var (
-	compatibleRE = regexp.MustCompile(`(?i)\bcompatible; *([^/;) ]+)`)
-	commentRE    = regexp.MustCompile(`\([^)]*\)`)
+	compatibleRE = lazyregexp.New(`(?i)\bcompatible; *([^/;) ]+)`)
+	commentRE    = lazyregexp.New(`\([^)]*\)`)
 	// browserRE matches the products that browsers name (MDN, "User-Agent").
-	browserRE = regexp.MustCompile(`(?i)^(mozilla|applewebkit|chrome|chromium|headlesschrome|crios|edg|edge|firefox|gecko|like|mobile|msie|opr|safari|trident|ubuntu|version)(/|$)`)
-	productRE = regexp.MustCompile(`^[A-Za-z][\w.-]*(/|$)`)
+	browserRE = lazyregexp.New(`(?i)^(mozilla|applewebkit|chrome|chromium|headlesschrome|crios|edg|edge|firefox|gecko|like|mobile|msie|opr|safari|trident|ubuntu|version)(/|$)`)
+	productRE = lazyregexp.New(`^[A-Za-z][\w.-]*(/|$)`)
 )
 
 // CrawlerName returns the product in a User-Agent header by which robots.txt knows the crawler. That is the

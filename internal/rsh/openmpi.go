@@ -4,8 +4,9 @@ package rsh
 
 import (
 	"path/filepath"
-	"regexp"
 	"strings"
+
+	"github.com/volley-batch/volley/internal/lazyregexp"
 )
 
 // MPIAgentName is the name under which ranks find MPIAgent in their PATH.
@@ -52,11 +53,11 @@ fi
 
 var (
 	// daemonRE finds the start of the daemon of Open MPI 4 or 5 by an argument that only it has.
-	daemonRE = regexp.MustCompile(`-(prte)?mca ess_base_vpid `)
+	daemonRE = lazyregexp.New(`-(prte)?mca ess_base_vpid `)
 	// ownAgentRE finds the user's agent, which would take the place of MPIAgent.
-	ownAgentRE = regexp.MustCompile(`mca (orte_fork_agent|odls_base_exec_agent) `)
+	ownAgentRE = lazyregexp.New(`mca (orte_fork_agent|odls_base_exec_agent) `)
 	// forwardedAgentRE finds MPIAgent where a daemon passes it on to others, whose worker may not have it.
-	forwardedAgentRE = regexp.MustCompile(`--?(prte)?mca (orte_fork_agent|odls_base_exec_agent) "?` + MPIAgentName + `"?`)
+	forwardedAgentRE = lazyregexp.New(`--?(prte)?mca (orte_fork_agent|odls_base_exec_agent) "?` + MPIAgentName + `"?`)
 )
 
 // PrepareMPIDaemon returns line so that, if it starts Open MPI's daemon, the daemon's processes run through

@@ -5,9 +5,10 @@ package table
 import (
 	"bytes"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/volley-batch/volley/internal/lazyregexp"
 )
 
 // Warning is a firm sign that a file is not read as its author meant it.
@@ -20,10 +21,10 @@ type Warning struct {
 const headerHint = "if it is a record, write `header: false`; if not, `header: true`"
 
 var (
-	digitRun  = regexp.MustCompile(`[0-9]+`)
-	extension = regexp.MustCompile(`[^.]\.[a-zA-Z][a-zA-Z0-9]{1,4}$`)
+	digitRun  = lazyregexp.New(`[0-9]+`)
+	extension = lazyregexp.New(`[^.]\.[a-zA-Z][a-zA-Z0-9]{1,4}$`)
 	// pandasObject is how to_json begins with orient="split" and "table" (pandas 3.1).
-	pandasObject = regexp.MustCompile(`^\{"columns":\[.*?\],"(index|data)":\[|^\{"schema":\{"fields":\[`)
+	pandasObject = lazyregexp.New(`^\{"columns":\[.*?\],"(index|data)":\[|^\{"schema":\{"fields":\[`)
 )
 
 // warnOfHeader warns if the row that was just read, with these cells, seems to be no header.

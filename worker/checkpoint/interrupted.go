@@ -8,10 +8,11 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/volley-batch/volley/internal/lazyregexp"
 )
 
 // interruptedDir is the directory of a task that was killed, maybe while it saved.
@@ -273,7 +274,7 @@ func readPart(root *os.Root, name string, from int64, n int) []byte {
 	return b[:n]
 }
 
-var digits = regexp.MustCompile(`[0-9]+`)
+var digits = lazyregexp.New(`[0-9]+`)
 
 // patternOf returns a file's path with its numbers, usually steps and ranks, replaced by "#".
 func patternOf(f *file) string { return digits.ReplaceAllString(f.path, "#") }

@@ -11,7 +11,6 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,6 +20,8 @@ import (
 	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/token"
+
+	"github.com/volley-batch/volley/internal/lazyregexp"
 )
 
 // Bounds of a script.
@@ -204,7 +205,7 @@ func parseFraction(s string) (float64, bool) {
 	return v, err == nil && v >= 0 && v <= 1
 }
 
-var sizePattern = regexp.MustCompile(`^([0-9]+(?:\.[0-9]+)?) ?([kMGT]i?B|B)$`)
+var sizePattern = lazyregexp.New(`^([0-9]+(?:\.[0-9]+)?) ?([kMGT]i?B|B)$`)
 
 // Binary, and decimal where the unit says so.
 var sizeUnits = map[string]float64{
@@ -249,7 +250,7 @@ func (x *yamlDuration) UnmarshalYAML(n ast.Node) error {
 	return nil
 }
 
-var migPattern = regexp.MustCompile(`^([1-7])g\.([1-9][0-9]{0,3})gb([+-][a-z.]+)?$`)
+var migPattern = lazyregexp.New(`^([1-7])g\.([1-9][0-9]{0,3})gb([+-][a-z.]+)?$`)
 
 // UnmarshalYAML reads 1g.18gb.
 func (x *yamlMIG) UnmarshalYAML(n ast.Node) error {

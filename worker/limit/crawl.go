@@ -13,7 +13,6 @@ import (
 	"net/http/httputil"
 	"net/netip"
 	"net/url"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -21,6 +20,7 @@ import (
 	"golang.org/x/net/idna"
 	"golang.org/x/net/publicsuffix"
 
+	"github.com/volley-batch/volley/internal/lazyregexp"
 	"github.com/volley-batch/volley/internal/robots"
 )
 
@@ -36,7 +36,7 @@ const (
 )
 
 // libraryRE matches the default user agents of HTTP libraries, which do not identify the crawler.
-var libraryRE = regexp.MustCompile(`(?i)^(apache-httpclient|axios|bun|curl|deno|go-http-client|guzzlehttp|httpie|java|libcurl|libwww-perl|lwp-request|node|node-fetch|okhttp|pycurl|python|python-httpx|python-requests|python-urllib|python-urllib3|reqwest|ruby|scrapy|undici|wget)(/|$)`)
+var libraryRE = lazyregexp.New(`(?i)^(apache-httpclient|axios|bun|curl|deno|go-http-client|guzzlehttp|httpie|java|libcurl|libwww-perl|lwp-request|node|node-fetch|okhttp|pycurl|python|python-httpx|python-requests|python-urllib|python-urllib3|reqwest|ruby|scrapy|undici|wget)(/|$)`)
 
 // crawler fetches pages for a task. It paces each site separately and obeys robots.txt.
 type crawler struct {

@@ -7,10 +7,11 @@ import (
 	"cmp"
 	"io"
 	"net/http"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/volley-batch/volley/internal/lazyregexp"
 )
 
 // statusOverloaded is the status of Anthropic's API when it is overloaded.
@@ -160,7 +161,7 @@ func fieldReset(text string, now time.Time) (hold time.Duration, none bool) {
 // maxRefusalBytes is how much of a refusal's body is inspected.
 const maxRefusalBytes = 64 << 10
 
-var retryDelayRE = regexp.MustCompile(`"(?:retryDelay|retry_after)"\s*:\s*"?([0-9.]+)s?"?`)
+var retryDelayRE = lazyregexp.New(`"(?:retryDelay|retry_after)"\s*:\s*"?([0-9.]+)s?"?`)
 
 // bodyHold finds the pause where the headers have none: Google's APIs say it in the body,
 // {"error": {"details": [{"@type": "…/google.rpc.RetryInfo", "retryDelay": "34s"}]}}.

@@ -5,10 +5,11 @@ package limit
 import (
 	"math"
 	"net/http"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/volley-batch/volley/internal/lazyregexp"
 )
 
 const (
@@ -81,8 +82,8 @@ func clampHold(d time.Duration) (time.Duration, bool) {
 }
 
 var (
-	spanRE     = regexp.MustCompile(`^(?:\s*[0-9]+(?:\.[0-9]*)?\s*[a-zµμ]+)+$`)
-	spanPartRE = regexp.MustCompile(`([0-9]+(?:\.[0-9]*)?)\s*([a-zµμ]+)`)
+	spanRE     = lazyregexp.New(`^(?:\s*[0-9]+(?:\.[0-9]*)?\s*[a-zµμ]+)+$`)
+	spanPartRE = lazyregexp.New(`([0-9]+(?:\.[0-9]*)?)\s*([a-zµμ]+)`)
 	spanUnits  = map[string]time.Duration{
 		"ns": time.Nanosecond, "us": time.Microsecond, "µs": time.Microsecond, "μs": time.Microsecond, "ms": time.Millisecond,
 		"s": time.Second, "sec": time.Second, "secs": time.Second, "second": time.Second, "seconds": time.Second,

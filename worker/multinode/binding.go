@@ -3,14 +3,14 @@
 package multinode
 
 import (
-	"regexp"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // bindingRE finds the options by which mpirun is asked to pin its processes.
-var bindingRE = regexp.MustCompile(`(?i)-(bind-to|cpus-per-|cpu-(set|list)|rankfile)|:pe=|pe-list=|\brankfile:|\bmpi(run|exec)\b.* -rf `)
+var bindingRE = lazyregexp.New(`(?i)-(bind-to|cpus-per-|cpu-(set|list)|rankfile)|:pe=|pe-list=|\brankfile:|\bmpi(run|exec)\b.* -rf `)
 
 // BindingDefaults returns, as NAME=VALUE, the variables that keep Open MPI 4 and 5 from pinning processes to
 // cores, or nothing if the command asks for that. Each mpirun counts from core 0, so all tasks on a machine

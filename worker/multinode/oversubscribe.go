@@ -3,17 +3,17 @@
 package multinode
 
 import (
-	"regexp"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
 
 var (
-	mpirunRE = regexp.MustCompile(`\b(mpirun|mpiexec)\b`)
+	mpirunRE = lazyregexp.New(`\b(mpirun|mpiexec)\b`)
 	// placementRE finds the options by which mpirun is told where to put its processes.
-	placementRE = regexp.MustCompile(`-((map|rank)-?by|by(core|socket))\b`)
+	placementRE = lazyregexp.New(`-((map|rank)-?by|by(core|socket))\b`)
 )
 
 // allowOversubscription adds the variables with which mpirun on a node starts more processes than there

@@ -5,10 +5,11 @@ package records
 import (
 	"bytes"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/volley-batch/volley/internal/lazyregexp"
 )
 
 const (
@@ -204,11 +205,11 @@ func (m *matcher) findKeys(row *object) (found match, ok bool, err error) {
 }
 
 // identifierName matches the names of columns that programs pass on, rather than compute.
-var identifierName = regexp.MustCompile(`(?i:(^|[^a-z])(id|uid|uuid|key|idx|index|seed|no|nr))$|[a-z]I[dD]$`)
+var identifierName = lazyregexp.New(`(?i:(^|[^a-z])(id|uid|uuid|key|idx|index|seed|no|nr))$|[a-z]I[dD]$`)
 
 // predictionName matches the names of columns that programs compute anew, so that a row often has the value of
 // another record.
-var predictionName = regexp.MustCompile(`(?i)^(label|class|category|target|answer|prediction|score|rank|status|sentiment|lang|language)s?$`)
+var predictionName = lazyregexp.New(`(?i)^(label|class|category|target|answer|prediction|score|rank|status|sentiment|lang|language)s?$`)
 
 // isStrongKey reports whether a member of a row is unlikely to have the value of another record by chance.
 func isStrongKey(m *member) bool {

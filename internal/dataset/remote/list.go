@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -14,6 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
+	"github.com/volley-batch/volley/internal/lazyregexp"
 	"github.com/volley-batch/volley/internal/objstore"
 	"github.com/volley-batch/volley/internal/objstore/s3store"
 )
@@ -26,7 +26,7 @@ const (
 )
 
 // storeQuery is how the URL of a worker's --store names a server.
-var storeQuery = regexp.MustCompile(`\?(endpoint|region|path_style)=`)
+var storeQuery = lazyregexp.New(`\?(endpoint|region|path_style)=`)
 
 // List returns the objects that s3://BUCKET/PATTERN matches, at least one, in the order of their keys.
 // A key that exists wins over its reading as a pattern: then the one object has pattern as its URL.

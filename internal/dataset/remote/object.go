@@ -5,9 +5,10 @@ package remote
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 	"time"
+
+	"github.com/volley-batch/volley/internal/lazyregexp"
 )
 
 const scheme = "s3://"
@@ -34,9 +35,9 @@ func IsURL(over string) bool { return strings.HasPrefix(over, scheme) }
 
 var (
 	// bucketName is wider than the rules of AWS, since old buckets and other servers have more.
-	bucketName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{1,254}$`)
+	bucketName = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9._-]{1,254}$`)
 	// singleETag excludes * and lists, with which If-Match would accept objects that were not listed.
-	singleETag = regexp.MustCompile(`^[^\x00-\x20\x7f"*,]+$`)
+	singleETag = lazyregexp.New(`^[^\x00-\x20\x7f"*,]+$`)
 )
 
 func splitURL(url string) (bucket, key string, err error) {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 
+	"github.com/volley-batch/volley/internal/lazyregexp"
 	"github.com/volley-batch/volley/internal/objstore"
 )
 
@@ -38,7 +38,7 @@ type Config struct {
 const example = "s3://bucket/prefix?region=eu-central-1"
 
 // bucketName is what all kinds of buckets have in common, access points left out.
-var bucketName = regexp.MustCompile(`^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$`)
+var bucketName = lazyregexp.New(`^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$`)
 
 // ParseURL reads s3://BUCKET/PREFIX, with endpoint=URL, region=NAME and path_style=BOOL as
 // a query. With an endpoint the bucket is in the path unless the URL says otherwise: few
