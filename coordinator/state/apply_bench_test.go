@@ -93,7 +93,7 @@ func TestApplyAllocs(t *testing.T) {
 	for _, tt := range []struct {
 		results int
 		most    float64
-	}{{1, 3}, {64, 3}, {1024, 6}} {
+	}{{1, 2}, {64, 2}, {1024, 5}} {
 		r := newReporter(t, 1<<20, tt.results)
 		r.apply()
 		got := testing.AllocsPerRun(500, func() {

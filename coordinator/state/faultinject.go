@@ -46,7 +46,8 @@ type faultinjector interface {
 	grant(l *Lease)
 	snapshot(m *journalv1.SnapshotJob)
 	staleReport(j *Job, w *Worker, lr *volleyv1.LeaseReport)
-	repeatedResult(j *Job, l *Lease, w *Worker, i uint64, e *attemptEnd)
+	// e is a copy: a pointer that is passed to an interface would cost every report an allocation.
+	repeatedResult(j *Job, l *Lease, w *Worker, i uint64, e attemptEnd)
 	multiNodeGrant(leases []*Lease) []*Lease
 	rankFailed(j *Job, l *Lease, r *record, i uint64) bool
 	multiNodeSettled(j *Job)
@@ -75,7 +76,7 @@ func (f faultHooks) staleReport(j *Job, w *Worker, lr *volleyv1.LeaseReport) {
 
 func (f faultHooks) repeatedResult(j *Job, l *Lease, w *Worker, i uint64, e *attemptEnd) {
 	if f.planted != nil {
-		f.planted.repeatedResult(j, l, w, i, e)
+		f.planted.repeatedResult(j, l, w, i, *e)
 	}
 }
 
@@ -128,9 +129,9 @@ func (f *plantedFault) snapshot(m *journalv1.SnapshotJob) {
 	}
 }
 
-func (f *plantedFault) repeatedResult(j *Job, l *Lease, w *Worker, i uint64, e *attemptEnd) {
+func (f *plantedFault) repeatedResult(j *Job, l *Lease, w *Worker, i uint64, e attemptEnd) {
 	if f.fault == FaultDoubleRecord && i < j.Size {
-		f.state.results.finishAttempt(j, l, w, i, e)
+		f.state.results.finishAttempt(j, l, w, i, &e)
 	}
 }
 
