@@ -9,9 +9,9 @@ import (
 // joinColons turns `cuda:0` in a flow sequence into one scalar. YAML sees a
 // mapping there only if a space follows the colon, but the library always does.
 // Directly inside braces `{gpu:1}` stays a mapping, because existing job files
-// rely on it.
+// rely on it. The result overwrites toks.
 func joinColons(toks token.Tokens) token.Tokens {
-	var out token.Tokens
+	out := toks[:0]
 	var open []token.Type
 	for i := 0; i < len(toks); i++ {
 		t := toks[i]

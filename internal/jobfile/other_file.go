@@ -35,7 +35,7 @@ func describeOtherFile(name string, src []byte, root *node) (what, hint string) 
 			return k.what, strings.ReplaceAll(k.hint, "FILE", file)
 		}
 	}
-	if hasJobFileKey(string(src), root) {
+	if hasJobFileKey(src, root) {
 		return "", ""
 	}
 	program := interpreter(name, string(src))
@@ -126,14 +126,14 @@ func (b *batchSystem) arrayFlags(script []byte) string {
 var snakemakeRule = lazyregexp.New(`(?m)^(?:rule|checkpoint) \w+:`)
 
 // hasJobFileKey reports whether a text has a top-level key of a job file.
-func hasJobFileKey(text string, root *node) bool {
+func hasJobFileKey(src []byte, root *node) bool {
 	own := func(key string) bool {
 		return slices.ContainsFunc(jobFields, func(f field[jobSpec]) bool { return f.key == key })
 	}
 	if root != nil {
 		return slices.ContainsFunc(root.entries, func(e entry) bool { return own(e.key.text) })
 	}
-	for line := range strings.Lines(text) {
+	for line := range strings.Lines(string(src)) {
 		if key, _, ok := strings.Cut(line, ":"); ok && own(strings.Trim(key, "\"' ")) && line[0] != ' ' {
 			return true
 		}

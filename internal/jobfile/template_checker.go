@@ -26,7 +26,7 @@ type templateChecker struct {
 }
 
 func newTemplateChecker(r *report, spec *volleyv1.JobSpec, sc scope) *templateChecker {
-	return &templateChecker{report: r, spec: spec, scope: sc, used: map[string]bool{}, translated: map[*node]string{}}
+	return &templateChecker{report: r, spec: spec, scope: sc, used: map[string]bool{}}
 }
 
 // checkAll checks every value that may have placeholders. Where those name
@@ -117,6 +117,9 @@ func (c *templateChecker) checkTemplate(n *node, path string, shell bool) {
 	c.checkColumnBraces(n, path)
 	text, shifts := c.scope.columns.translate(n.text)
 	if text != n.text {
+		if c.translated == nil {
+			c.translated = map[*node]string{}
+		}
 		c.translated[n] = text
 	}
 	diagIn := func(from, to int, msg, hint string) Diagnostic {
