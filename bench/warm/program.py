@@ -32,11 +32,11 @@ def main() -> None:
         worker.connect(os.environ["VOLLEY_SOCKET"])
         worker.sendall(b'{"next":%d}\n' % batch * under_way)
         for line in worker.makefile("r", 1 << 18, encoding="utf-8"):
-            items = decode(line)[0].get("items")
-            if items is None:
+            message = decode(line)[0]
+            if "records" not in message:
                 break
-            done = [(number, work(record)) for number, record in items]
-            worker.sendall(b'{"done":%s,"next":%d}\n' % (encode(done).encode(), batch))
+            rows = encode(work_on_all(message["records"])).encode()
+            worker.sendall(b'{"first":%d,"rows":%s,"next":%d}\n' % (message["first"], rows, batch))
     with open(sys.argv[3], "a", encoding="ascii") as file:
         print(time.process_time(), file=file)
 

@@ -17,16 +17,6 @@ type record struct {
 	Path string `json:"path"`
 }
 
-// item is a record with its id: [17, {"path": "…"}].
-type item struct {
-	id     uint64
-	record record
-}
-
-func (it *item) UnmarshalJSON(text []byte) error {
-	return json.Unmarshal(text, &[]any{&it.id, &it.record})
-}
-
 // serve labels the images that the worker gives on conn, until it says that there are no more.
 func serve(conn io.ReadWriter, label func(image string) (results, error)) error {
 	in, out := json.NewDecoder(conn), json.NewEncoder(conn)
@@ -36,9 +26,10 @@ func serve(conn io.ReadWriter, label func(image string) (results, error)) error 
 	}
 	for {
 		var line struct {
-			Items []item
-			End   bool
-			Error string
+			First   int // the id of the first record
+			Records []record
+			End     bool
+			Error   string
 		}
 		switch err := in.Decode(&line); {
 		case err != nil:
@@ -52,15 +43,15 @@ func serve(conn io.ReadWriter, label func(image string) (results, error)) error 
 		if err := out.Encode(next); err != nil {
 			return fmt.Errorf("ask for images: %w", err)
 		}
-		for _, it := range line.Items {
-			row, err := label(it.record.Path)
-			answer := []any{it.id, row}
+		for i, r := range line.Records {
+			row, err := label(r.Path)
+			answer := []any{line.First + i, row}
 			if err != nil {
-				answer = []any{it.id, nil, err.Error()}
+				answer = []any{line.First + i, nil, err.Error()}
 			}
 			// Answer each image at once: what the worker has is never done again.
 			if err := out.Encode(map[string][][]any{"done": {answer}}); err != nil {
-				return fmt.Errorf("report %s: %w", it.record.Path, err)
+				return fmt.Errorf("report %s: %w", r.Path, err)
 			}
 		}
 	}

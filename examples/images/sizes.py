@@ -27,13 +27,13 @@ def main() -> None:
                 raise SystemExit(line["error"])
             if "end" in line:
                 break
-            done: list[list[Any]] = []
-            for number, record in line["items"]:
+            rows = []
+            for record in line["records"]:
                 try:
-                    done.append([number, work(record)])
+                    rows.append(work(record))
                 except OSError as error:
-                    done.append([number, None, str(error)])
-            send({"done": done, "next": BATCH})
+                    rows.append({"error": str(error)})
+            send({"first": line["first"], "rows": rows, "next": BATCH})
 
 
 if __name__ == "__main__":

@@ -45,7 +45,7 @@ const lastRowTimeout = time.Minute
 // Hints for programs that do not follow the protocol.
 const (
 	socketHint = `with "serve: true" the program connects to the unix socket VOLLEY_SOCKET, writes the line {"next": 16}, ` +
-		`reads {"items": [[id, record], …]} and answers {"done": [[id, row], …], "next": 16}`
+		`reads {"first": id, "records": [record, …]} and answers {"first": id, "rows": [row, …], "next": 16}`
 	linesHint = `with "serve: lines" the program reads a record as a line of JSON from its standard input, ` +
 		`prints its row as one line of JSON, and flushes its output`
 	flushHint   = "the program prints its rows only when its input ends; flush after each row: " + flushWays
@@ -116,7 +116,6 @@ func newWarmTask(m *mapTask) *warmTask {
 	source := &warmRecords{Tracker: m.tracker, reader: m.reader, files: s.prep.data.files, objects: m.task.Objects, stopped: m.task.Stopped()}
 	queue := warm.NewQueue(source, m.tracker.Pending(), s.nextWarmID, hasWorked)
 	queue.Fetches = source.objects != nil
-	s.nextWarmID = queue.NextID()
 	return &warmTask{mapTask: m, queue: queue, history: history, lines: m.spec.GetServeLines()}
 }
 
@@ -129,6 +128,7 @@ func (x *warmTask) run(r *Result) {
 	}
 	s.out.KeepOpen()
 	x.serve(r)
+	s.nextWarmID = x.queue.NextID()
 	if s.warm != nil {
 		s.sock.TakeReport(&x.report)
 		x.addUsage(s.warm.usage.measure(int(s.warm.pid.Load())))

@@ -7,9 +7,12 @@
 //
 // Lines of JSON on VOLLEY_SOCKET. The program asks, and the worker answers each "next" with one line:
 //
-//	program  {"next": 256}                           it is ready for up to 256 records
-//	worker   {"items": [[17, {"text": "…"}], …]}     at least one, each with an id; or {"end": true}
-//	program  {"done": [[17, {"label": "cat"}], [18, null, "why it failed"]], "next": 256}
+//	program  {"next": 256}                                    it is ready for up to 256 records
+//	worker   {"first": 17, "records": [{"text": "…"}, …]}     at least one, with the ids 17, 18 …; or {"end": true}
+//	program  {"first": 17, "rows": [{"label": "cat"}, …], "next": 256}      a row for each record of that batch
+//	program  {"done": [[17, {"label": "cat"}], [18, null, "why it failed"]]}      or some records, by their ids
+//
+// Batches have no id for each record: reading and writing those takes a third of the time of a fast program.
 //
 // A program may ask ahead, open several connections, and answer in any order or in part. It must answer
 // what it holds before it waits for more: the records of the next task come when this one is complete.

@@ -48,8 +48,8 @@ type crash struct {
 // item is a record that is ready to be handed out.
 type item struct {
 	offset uint64
-	// Its text in Queue.text is ",[id,record]": it begins at start, the record at record, and it ends at end.
-	start, record, end int
+	// Its text in Queue.text is a comma and the record.
+	start, end int
 }
 
 // Queue decides which records of a task the program gets next. Between Session.Begin and Session.Finish it
@@ -64,18 +64,15 @@ type Queue struct {
 	hasFetched bool // since the session last looked
 
 	records Records
-	firstID uint64 // the id of offset 0
-	size    uint64 // offsets are less than this
+	ids     idList
 
 	todo     []sharding.Run // not read yet
 	ready    []item         // read ahead; those from taken on are not handed out
 	taken    int
 	text     []byte
 	suspects []uint64
-	held     []uint64 // a bit for each offset that the program has and has not answered
-	holds    int      // bits in held
-	alone    bool     // it holds one suspect, and gets nothing else
-	left     uint64   // records without an answer
+	alone    bool   // the program holds one suspect, and gets nothing else
+	left     uint64 // records without an answer
 
 	hasWorked bool    // the program has done a record, of this task or another
 	crashes   int     // records in a row that have crashed it
@@ -87,17 +84,15 @@ type Queue struct {
 // NewQueue returns a queue of the pending offsets, which are sorted. Their ids begin at firstID. hasWorked
 // says that the program has done records before.
 func NewQueue(records Records, pending []sharding.Run, firstID uint64, hasWorked bool) *Queue {
-	q := &Queue{records: records, todo: slices.Clone(pending), firstID: firstID, hasWorked: hasWorked}
+	q := &Queue{records: records, todo: slices.Clone(pending), ids: idList{first: firstID, next: firstID}, hasWorked: hasWorked}
 	for _, run := range pending {
 		q.left += run.Count
-		q.size = run.End()
 	}
-	q.held = make([]uint64, (q.size+63)/64)
 	return q
 }
 
-// NextID returns the first id that the queue does not use.
-func (q *Queue) NextID() uint64 { return q.firstID + q.size }
+// NextID returns the first id that the queue has not used so far.
+func (q *Queue) NextID() uint64 { return q.ids.next }
 
 // IsComplete reports whether every record is done or has failed.
 func (q *Queue) IsComplete() bool { return q.left == 0 }
@@ -112,17 +107,10 @@ func (q *Queue) Err() error { return q.err }
 // record fails with the cause. If the program appears to fail for every record, it is broken: the last
 // records on which it did are not marked as failed, and the task should end.
 func (q *Queue) TakeBack(cause string, blame bool) (broken bool) {
-	var held []uint64
-	for word, bits := range q.held {
-		for bit := uint64(0); bits != 0; bit, bits = bit+1, bits>>1 {
-			if bits&1 != 0 {
-				held = append(held, uint64(word)*64+bit)
-			}
-		}
-	}
+	held := q.ids.heldOffsets()
 	blame = blame && q.alone
-	clear(q.held)
-	q.holds, q.alone = 0, false
+	q.ids.clear()
+	q.alone = false
 	if !blame {
 		q.suspects = append(held, q.suspects...)
 		return false
@@ -179,10 +167,11 @@ func (q *Queue) flush() {
 	}
 }
 
-// handOut returns up to n records. They and their text are valid until the next call of it or readAhead.
-func (q *Queue) handOut(n uint64) []item {
+// handOut returns up to n records, and the id of the first. They and their text are valid until the next call
+// of it or readAhead.
+func (q *Queue) handOut(n uint64) (items []item, firstID uint64) {
 	if q.alone || q.err != nil {
-		return nil
+		return nil, 0
 	}
 	for len(q.suspects) > 0 {
 		// They come before what was read ahead, and are removed from it at once.
@@ -190,26 +179,20 @@ func (q *Queue) handOut(n uint64) []item {
 		offset := q.suspects[0]
 		q.suspects = q.suspects[1:]
 		if q.readRecord(offset); q.err != nil {
-			return nil
+			return nil, 0
 		}
 		if one := q.ready[count:]; len(one) > 0 {
 			q.ready, q.text, q.alone = q.ready[:count], q.text[:size], true
-			return q.markHeld(one)
+			return one, q.ids.addBatch(one)
 		}
 	}
 	q.readAhead(n)
-	items := q.ready[q.taken:]
+	if items = q.ready[q.taken:]; len(items) == 0 {
+		return nil, 0
+	}
 	items = items[:min(n, uint64(len(items)))]
 	q.taken += len(items)
-	return q.markHeld(items)
-}
-
-func (q *Queue) markHeld(items []item) []item {
-	for i := range items {
-		q.held[items[i].offset/64] |= 1 << (items[i].offset % 64)
-	}
-	q.holds += len(items)
-	return items
+	return items, q.ids.addBatch(items)
 }
 
 // readAhead reads records until n are ready.
@@ -236,19 +219,16 @@ func (q *Queue) dropTaken() {
 	q.ready, q.taken = q.ready[:copy(q.ready, q.ready[q.taken:])], 0
 	for i := range q.ready {
 		it := &q.ready[i]
-		it.start, it.record, it.end = it.start-shift, it.record-shift, it.end-shift
+		it.start, it.end = it.start-shift, it.end-shift
 	}
 }
 
 // readRecord appends a record to ready, unless it cannot be read.
 func (q *Queue) readRecord(offset uint64) {
-	text := append(strconv.AppendUint(append(q.text, ",["...), q.firstID+offset, 10), ',')
-	record := len(text)
-	text, err := q.records.AppendRecord(text, offset)
+	text, err := q.records.AppendRecord(append(q.text, ','), offset)
 	q.hasFetched = q.Fetches
 	if err == nil {
-		text = append(text, ']')
-		q.ready = append(q.ready, item{offset, len(q.text), record, len(text)})
+		q.ready = append(q.ready, item{offset, len(q.text), len(text)})
 		q.text = text
 	} else if _, ok := errors.AsType[*RecordError](err); ok {
 		q.records.Fail(offset, err.Error())
@@ -260,20 +240,35 @@ func (q *Queue) readRecord(offset uint64) {
 }
 
 // appendItems appends the line that hands out items.
-func (q *Queue) appendItems(dst []byte, items []item) []byte {
-	dst = append(dst, `{"items":[`...)
+func (q *Queue) appendItems(dst []byte, items []item, firstID uint64) []byte {
+	dst = append(strconv.AppendUint(append(dst, `{"first":`...), firstID, 10), `,"records":[`...)
 	dst = append(dst, q.text[items[0].start+1:items[len(items)-1].end]...)
 	return append(dst, "]}\n"...)
 }
 
+// checkBatch returns an error unless a batch begins with the id first, and has so many records. Rows are matched
+// by their order, so with one too few or too many, none of them can be trusted.
+func (q *Queue) checkBatch(first uint64, rows int) error {
+	switch records := q.ids.batchSize(first); records {
+	case 0:
+		return errNoBatch(first)
+	case rows:
+		return nil
+	default:
+		return fmt.Errorf(`"rows" has %d for a batch of %d: give each record a row, null or {"error": "why"}`, rows, records)
+	}
+}
+
+func errNoBatch(first uint64) error {
+	return fmt.Errorf(`the program holds no batch whose "first" is %d: repeat the number that came with "records"`, first)
+}
+
 // acceptAnswer records an answer.
 func (q *Queue) acceptAnswer(a *answer) error {
-	offset := a.id - q.firstID
-	if offset >= q.size || q.held[offset/64]&(1<<(offset%64)) == 0 {
+	offset, ok := q.ids.release(a.id)
+	if !ok {
 		return errNotHeld(a.id)
 	}
-	q.held[offset/64] &^= 1 << (offset % 64)
-	q.holds--
 	q.left--
 	q.alone, q.dirty, q.crashes = false, true, 0
 	if a.failure != nil {
@@ -289,5 +284,5 @@ func (q *Queue) acceptAnswer(a *answer) error {
 }
 
 func errNotHeld(id uint64) error {
-	return fmt.Errorf(`the program does not hold a record with the id %d: answer each once, with its id from "items"`, id)
+	return fmt.Errorf(`the program does not hold a record with the id %d: answer each once; the ids of a batch count from its "first"`, id)
 }

@@ -11,6 +11,9 @@ import (
 	"github.com/volley-batch/volley/internal/text"
 )
 
+// protocolKeys are the keys of a request, for messages.
+const protocolKeys = `"next", "first", "rows" or "done"`
+
 // answer is what a program says about one record.
 type answer struct {
 	id  uint64
@@ -50,16 +53,20 @@ func (a *answer) message() string {
 
 // request is a line of the protocol. It points into the line, and reuses its memory from line to line.
 type request struct {
-	answers []answer
-	next    uint64 // how many records the program asks for; 0: it does not ask
-	scan    scanner
+	answers []answer // of "done"
+	// rows answer the batch that begins with the id first. They have no ids of their own.
+	rows              []answer
+	first             uint64
+	hasRows, hasFirst bool
+	next              uint64 // how many records the program asks for; 0: it does not ask
+	scan              scanner
 }
 
-// parse reads a line. ours is false if its first key is neither "done" nor "next".
+// parse reads a line. ours is false if its first key is none of protocolKeys.
 func (r *request) parse(line []byte) (ours bool, err error) {
 	s := &r.scan
 	s.reset(line)
-	r.answers, r.next = r.answers[:0], 0
+	r.answers, r.rows, r.hasRows, r.hasFirst, r.next = r.answers[:0], r.rows[:0], false, false, 0
 	if !s.consume('{') {
 		return false, nil
 	}
@@ -68,6 +75,11 @@ func (r *request) parse(line []byte) (ours bool, err error) {
 		switch {
 		case ok && string(key) == "done":
 			ok = r.parseAnswers()
+		case ok && string(key) == "rows":
+			r.hasRows, ok = true, r.parseRows()
+		case ok && string(key) == "first":
+			r.hasFirst = true
+			r.first, ok = s.wholeNumber(`the number that came as "first"`)
 		case ok && string(key) == "next":
 			const want = `the number of records for "next", 1 or more,`
 			if s.peek() == '0' {
@@ -78,12 +90,33 @@ func (r *request) parse(line []byte) (ours bool, err error) {
 		case !ours:
 			return false, nil
 		case ok:
-			return true, fmt.Errorf(`unknown key %q beside "done" and "next"`, text.Clip(string(key), 60))
+			return true, fmt.Errorf(`unknown key %q beside %s`, text.Clip(string(key), 60), protocolKeys)
 		}
 		ours = true
 		if !ok || !s.consume(',') {
 			_ = ok && (s.consume('}') || s.fail("',' or '}'")) && s.atEnd()
+			if s.want == "" && r.hasRows != r.hasFirst {
+				return true, errors.New(`"first" and "rows" belong on one line: {"first": 17, "rows": [row, …]}`)
+			}
 			return true, s.err()
+		}
+	}
+}
+
+func (r *request) parseRows() bool {
+	s := &r.scan
+	if !s.consume('[') {
+		return s.fail(`a list for "rows", like [row, …],`)
+	}
+	if s.consume(']') {
+		return true
+	}
+	for {
+		if r.rows = append(r.rows, answer{}); !r.rows[len(r.rows)-1].parseRow(s) {
+			return false
+		}
+		if !s.consume(',') {
+			return s.consume(']') || s.fail("',' or ']'")
 		}
 	}
 }
@@ -143,7 +176,7 @@ func checkOtherLine(line []byte) error {
 		return s.err()
 	}
 	if s.consume('}') {
-		return errors.New(`an empty object; want "next" or "done"`)
+		return errors.New("an empty object; want " + protocolKeys)
 	}
 	for more := true; more; more = s.consume(',') {
 		key, ok := s.key()
@@ -153,10 +186,10 @@ func checkOtherLine(line []byte) error {
 		switch name := string(key); {
 		case !ok:
 			return s.err()
-		case name == "done" || name == "next":
-			return fmt.Errorf(`%q shares its line only with "done" or "next"`, name)
+		case name == "next" || name == "first" || name == "rows" || name == "done":
+			return fmt.Errorf(`%q shares its line only with %s`, name, protocolKeys)
 		case name != "metrics" && name != "result":
-			return fmt.Errorf(`unknown key %q; want "next" or "done"`, text.Clip(name, 60))
+			return fmt.Errorf(`unknown key %q; want %s`, text.Clip(name, 60), protocolKeys)
 		}
 	}
 	_ = (s.consume('}') || s.fail("',' or '}'")) && s.atEnd()

@@ -86,7 +86,7 @@ func (s *Session) Finish() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.queue.endWithholding(!errors.Is(s.wrong, ErrExtraLine))
-	if s.ended && s.wrong == nil && s.queue.holds == 0 {
+	if s.ended && s.wrong == nil && s.queue.ids.holds == 0 {
 		s.order.confirmShapes() // as many lines as records
 	}
 	s.queue.flush()
@@ -109,7 +109,7 @@ func (s *Session) Status() Status {
 	defer s.mu.Unlock()
 	st := Status{Wrong: s.wrong, HasAsked: s.hasAsked, HasAnswered: s.hasAnswered, Since: s.since, InDoubt: s.order.inDoubt()}
 	if q := s.queue; q != nil {
-		st.Ended, st.Holds = q.IsComplete() || q.err != nil, q.holds
+		st.Ended, st.Holds = q.IsComplete() || q.err != nil, q.ids.holds
 	}
 	st.Unconfirmed = s.order.isUnconfirmed()
 	st.InDoubt = st.InDoubt || st.Ended && st.Unconfirmed // no second line will come
@@ -138,16 +138,14 @@ func (s *Session) Accept(conn net.Conn) *Conn { return newConn(s, conn) }
 func (s *Session) serveRequest(c *Conn, r *request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for i := range r.answers {
-		if err := s.acceptAnswer(&r.answers[i]); err != nil {
-			s.rejectLocked(c, err)
-			return
-		}
+	if err := s.acceptAnswers(r); err != nil {
+		s.rejectLocked(c, err)
+		return
 	}
 	switch {
 	case r.next == 0:
 	case len(s.asks) == maxAsks:
-		s.rejectLocked(c, fmt.Errorf(`"next" was sent %d times without waiting for "items"`, maxAsks))
+		s.rejectLocked(c, fmt.Errorf(`"next" was sent %d times without waiting for "records"`, maxAsks))
 	default:
 		if !s.hasAsked {
 			s.hasAsked = true
@@ -155,6 +153,30 @@ func (s *Session) serveRequest(c *Conn, r *request) {
 		}
 		s.asks = append(s.asks, ask{c, r.next})
 	}
+}
+
+// acceptAnswers is called under mu.
+func (s *Session) acceptAnswers(r *request) error {
+	if r.hasRows {
+		if s.queue == nil {
+			return errNoBatch(r.first)
+		}
+		if err := s.queue.checkBatch(r.first, len(r.rows)); err != nil {
+			return err
+		}
+	}
+	for i := range r.rows {
+		r.rows[i].id = r.first + uint64(i)
+		if err := s.acceptAnswer(&r.rows[i]); err != nil {
+			return err
+		}
+	}
+	for i := range r.answers {
+		if err := s.acceptAnswer(&r.answers[i]); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // acceptAnswer is called under mu.
@@ -215,12 +237,12 @@ func (s *Session) dropAsks(c *Conn) {
 func (s *Session) mayHandOut() bool { return s.queue != nil && !s.halted && !s.ended && s.wrong == nil }
 
 // handOut gives the program up to n records. Called under mu.
-func (s *Session) handOut(n uint64) []item {
+func (s *Session) handOut(n uint64) (items []item, firstID uint64) {
 	// While the program holds records, only an answer shows that it is alive.
-	waits := s.queue.holds > 0
-	items := s.queue.handOut(n)
+	waits := s.queue.ids.holds > 0
+	items, firstID = s.queue.handOut(n)
 	s.progressed = s.progressed || !waits && len(items) > 0
-	return items
+	return items, firstID
 }
 
 // dispatch flushes the rows, and then answers as many asks as it can. Called under mu.
@@ -265,8 +287,8 @@ func (s *Session) answerAsks() (last uint64) {
 		if s.ended {
 			c.batch = append(c.batch, endLine...)
 		} else if s.mayHandOut() && was < maxBatchBytes && !c.isBehind() {
-			if items := s.handOut(a.n); len(items) > 0 {
-				c.batch, last = s.queue.appendItems(c.batch, items), a.n
+			if items, firstID := s.handOut(a.n); len(items) > 0 {
+				c.batch, last = s.queue.appendItems(c.batch, items, firstID), a.n
 			}
 		}
 		if len(c.batch) == was {
@@ -286,15 +308,15 @@ func (s *Session) awaitRecord(dst []byte) (_ []byte, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for ; !s.ended; s.wake.Wait() {
-		if !s.mayHandOut() || s.queue.holds > 0 {
+		if !s.mayHandOut() || s.queue.ids.holds > 0 {
 			continue
 		}
 		q := s.queue
-		items := s.handOut(1)
+		items, id := s.handOut(1)
 		s.noteProgress()
 		if len(items) == 1 {
-			s.lineID = q.firstID + items[0].offset
-			record := q.text[items[0].record : items[0].end-1]
+			s.lineID = id
+			record := q.text[items[0].start+1 : items[0].end]
 			s.order.expectRowFor(record)
 			return append(append(dst, record...), '\n'), true
 		}
@@ -327,7 +349,7 @@ func (s *Session) serveRow(a *answer) {
 // acceptRow is called under mu.
 func (s *Session) acceptRow(a *answer) error {
 	q := s.queue
-	if q == nil || q.holds == 0 {
+	if q == nil || q.ids.holds == 0 {
 		return ErrExtraLine
 	}
 	proven, err := s.order.check(a)

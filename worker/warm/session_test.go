@@ -4,7 +4,6 @@ package warm
 
 import (
 	"bufio"
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -137,26 +136,61 @@ func TestProgramServesTwoTasks(t *testing.T) {
 	q := NewQueue(f, []sharding.Run{{First: 0, Count: 2}, {First: 4, Count: 4}}, 10, false)
 	p := begin(t, q)
 	p.say(`{"next": 3}`)
-	p.want(`{"items":[[10,{"n":0}],[11,{"n":1}],[14,{"n":4}]]}`)
-	p.say(`{"next": 1, "done": [[14, {"loss": NaN, "s": "NaN"}], [10, null]]}`)
-	p.want(`{"items":[[15,{"n":5}]]}`)
+	p.want(`{"first":10,"records":[{"n":0},{"n":1},{"n":4}]}`)
+	p.say(`{"next": 1, "done": [[12, {"loss": NaN, "s": "NaN"}], [10, null]]}`)
+	p.want(`{"first":13,"records":[{"n":5}]}`)
 	wantFlushed(t, p.session, f, "6 failed: it has vanished", `4 {"loss": null, "s": "NaN"}`, "0 ")
 
 	other := connect(t, p.session)
 	other.say(`{"next": 9}` + "\n" + `{"next": 1}`)
-	other.want(`{"items":[[17,{"n":7}]]}`)
-	other.say(`{"done": [[11, null, {"type": "KeyError", "message": "x", "trace": "…"}], [15, {"error": "bad"}], [17, {"error": ""}, null]]}`)
+	other.want(`{"first":14,"records":[{"n":7}]}`)
+	other.say(`{"done": [[11, null, {"type": "KeyError", "message": "x", "trace": "…"}], [13, {"error": "bad"}], [14, {"error": ""}, null]]}`)
 	p.finish()
 	if diff := cmp.Diff([]string{"1 failed: KeyError: x", "5 failed: bad", `7 {"error": ""}`}, f.flushed[3:]); diff != "" {
 		t.Errorf("flushed (-want +got):\n%s", diff)
 	}
 
 	p.session.Begin(NewQueue(&fakeRecords{}, []sharding.Run{{Count: 1}}, q.NextID(), true))
-	other.want(`{"items":[[18,{"n":0}]]}`)
-	other.say(`{"done": [[18, {}]], "next": 1}`)
+	other.want(`{"first":15,"records":[{"n":0}]}`)
+	other.say(`{"done": [[15, {}]], "next": 1}`)
 	p.finish()
 	p.session.End()
 	other.want(`{"end":true}`)
+}
+
+func TestRowsOfWholeBatches(t *testing.T) {
+	t.Parallel()
+	f := &fakeRecords{unreadable: map[uint64]error{4: &RecordError{errors.New("gone")}}}
+	p := begin(t, NewQueue(f, []sharding.Run{{First: 1, Count: 1}, {First: 3, Count: 3}, {First: 70, Count: 2}}, 63, false))
+	p.say(`{"next": 3}` + "\n" + `{"next": 3}`)
+	p.want(`{"first":63,"records":[{"n":1},{"n":3},{"n":5}]}`)
+	p.want(`{"first":66,"records":[{"n":70},{"n":71}]}`)
+	p.say(`{"rows": [{"a": NaN}, null], "first": 66}`)
+	p.say(`{"first": 63, "rows": [{"a": 1}, {"error": "why"}, {"a": 5}]}`)
+	p.finish()
+	wantFlushed(t, p.session, f, "4 failed: gone", `70 {"a": null}`, "71 ", `1 {"a": 1}`, "3 failed: why", `5 {"a": 5}`)
+}
+
+// A program that leaves a record out would give the later rows to the wrong records.
+func TestNoRowCountsUnlessTheBatchIsWhole(t *testing.T) {
+	t.Parallel()
+	for line, want := range map[string]string{
+		`{"first": 0, "rows": [{}, {}]}`:                 "has 2 for a batch of 3",
+		`{"first": 1, "rows": [{}, {}]}`:                 "holds no batch",
+		`{"first": 0, "rows": [{}, {}, {}, {}, {}, {}]}`: "has 6 for a batch of 3",
+	} {
+		f := &fakeRecords{}
+		p := begin(t, NewQueue(f, []sharding.Run{{Count: 6}}, 0, false))
+		p.say(`{"next": 3}` + "\n" + `{"next": 3}`)
+		p.read()
+		p.read()
+		p.say(line)
+		if got := p.read(); !strings.Contains(got, want) {
+			t.Errorf("%s: the worker says %s, want %q", line, got, want)
+		}
+		p.session.Finish()
+		wantFlushed(t, p.session, f)
+	}
 }
 
 // Both sides write more than the socket holds before they read.
@@ -167,7 +201,7 @@ func TestLongLinesInBothDirections(t *testing.T) {
 	p := begin(t, NewQueue(f, []sharding.Run{{Count: 4}}, 0, false))
 	p.say(`{"next": 2}` + "\n" + `{"next": 2}`)
 	for id := 0; id < 4; id += 2 {
-		p.want(fmt.Sprintf(`{"items":[[%d,{"n":%[1]d%[3]s}],[%[2]d,{"n":%[2]d%[3]s}]]}`, id, id+1, padding))
+		p.want(fmt.Sprintf(`{"first":%d,"records":[{"n":%[1]d%[3]s},{"n":%[2]d%[3]s}]}`, id, id+1, padding))
 		p.say(fmt.Sprintf(`{"done": [[%d, {"a":1%[3]s}], [%[2]d, {"a":2%[3]s}]]}`, id, id+1, padding))
 	}
 	if p.finish(); len(f.flushed) != 4 {
@@ -178,25 +212,34 @@ func TestLongLinesInBothDirections(t *testing.T) {
 func TestWrongLines(t *testing.T) {
 	t.Parallel()
 	for line, want := range map[string]string{
-		`{"next": 0}`:                      `want the number of records for "next", 1 or more, at byte 10`,
-		`{"next": "5"}`:                    `want the number of records`,
-		`{"next": 1.5}`:                    `want the number of records`,
-		`{"next": 1} {"next": 1}`:          `want the end of the line at byte 13`,
-		`{"Next": 1}`:                      `unknown key "Next"; want "next" or "done"`,
-		`{"next": 1, "rows": []}`:          `unknown key "rows" beside`,
-		`{"metrics": {}, "next": 1}`:       `"next" shares its line only with`,
-		`{'next': 1}`:                      `want a key in double quotes at byte 2`,
-		`next`:                             `want a JSON object at byte 1`,
-		`{}`:                               `an empty object`,
-		`{"done": {"0": {}}}`:              `want a list for "done"`,
-		`{"done": [0, {}]}`:                `want [id, row] or [id, null, error] at byte 11`,
-		`{"done": [["0", {}]]}`:            `want the id of a record`,
-		`{"done": [[0, "cat"]]}`:           `want a row, which is an object or null, at byte 15`,
-		`{"done": [[0, {"a": True}]]}`:     `want a value of JSON at byte 21`,
-		`{"done": [[0, {"a": 1`:            `but the line ends after 21 bytes`,
-		"{\"done\": [[0, {\"\xe9\": 1}]]}": `want UTF-8 at byte 17`,
-		`{"done": [[1, {}]]}`:              `does not hold a record with the id 1`,
-		`{"done": [[0, {}], [0, {}]]}`:     `does not hold a record with the id 0`,
+		`{"next": 0}`:                                   `want the number of records for "next", 1 or more, at byte 10`,
+		`{"next": "5"}`:                                 `want the number of records`,
+		`{"next": 1.5}`:                                 `want the number of records`,
+		`{"next": 1} {"next": 1}`:                       `want the end of the line at byte 13`,
+		`{"Next": 1}`:                                   `unknown key "Next"; want "next", "first", "rows" or "done"`,
+		`{"next": 1, "row": []}`:                        `unknown key "row" beside`,
+		`{"rows": [{}]}`:                                `"first" and "rows" belong on one line`,
+		`{"first": 0, "next": 1}`:                       `"first" and "rows" belong on one line`,
+		`{"first": "0", "rows": [{}]}`:                  `want the number that came as "first" at byte 11`,
+		`{"first": 0, "rows": {}}`:                      `want a list for "rows"`,
+		`{"first": 0, "rows": [[0, {}]]}`:               `want a row, which is an object or null, at byte 23`,
+		`{"first": 0, "rows": []}`:                      `"rows" has 0 for a batch of 1`,
+		`{"first": 0, "rows": [{}, {}]}`:                `"rows" has 2 for a batch of 1`,
+		`{"first": 1, "rows": [{}]}`:                    `holds no batch whose "first" is 1`,
+		`{"first": 0, "rows": [{}], "done": [[0, {}]]}`: `does not hold a record with the id 0`,
+		`{"metrics": {}, "next": 1}`:                    `"next" shares its line only with`,
+		`{'next': 1}`:                                   `want a key in double quotes at byte 2`,
+		`next`:                                          `want a JSON object at byte 1`,
+		`{}`:                                            `an empty object`,
+		`{"done": {"0": {}}}`:                           `want a list for "done"`,
+		`{"done": [0, {}]}`:                             `want [id, row] or [id, null, error] at byte 11`,
+		`{"done": [["0", {}]]}`:                         `want the id of a record`,
+		`{"done": [[0, "cat"]]}`:                        `want a row, which is an object or null, at byte 15`,
+		`{"done": [[0, {"a": True}]]}`:                  `want a value of JSON at byte 21`,
+		`{"done": [[0, {"a": 1`:                         `but the line ends after 21 bytes`,
+		"{\"done\": [[0, {\"\xe9\": 1}]]}":              `want UTF-8 at byte 17`,
+		`{"done": [[1, {}]]}`:                           `does not hold a record with the id 1`,
+		`{"done": [[0, {}], [0, {}]]}`:                  `does not hold a record with the id 0`,
 	} {
 		t.Run(line, func(t *testing.T) {
 			p := begin(t, NewQueue(&fakeRecords{}, []sharding.Run{{Count: 2}}, 0, false))
@@ -222,12 +265,13 @@ func runCrashing(t *testing.T, q *Queue, isBad func(id uint64) bool) (processes 
 		var batches [][]uint64
 		for crashed := false; !crashed && !q.IsComplete(); {
 			var ids []uint64
-			for _, it := range q.handOut(4) {
+			items, firstID := q.handOut(4)
+			for _, it := range items {
 				ids, crashed = append(ids, it.offset), crashed || isBad(it.offset)
 			}
 			batches = append(batches, ids)
 			for i := 0; i < len(ids) && !crashed; i++ {
-				if err := q.acceptAnswer(&answer{id: ids[i]}); err != nil {
+				if err := q.acceptAnswer(&answer{id: firstID + uint64(i)}); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -305,27 +349,24 @@ func (sameRecords) Flush() error        { return nil }
 // BenchmarkBatch is the worker's time for a batch of 256 records, without system calls.
 func BenchmarkBatch(b *testing.B) {
 	const n = 256
-	done := []byte(`{"done": [`)
-	for i := range n {
-		done = fmt.Appendf(done, `[%d, {"label": "cat", "score": 0.93}], `, 1_000_000+i)
-	}
-	done = append(bytes.TrimSuffix(done, []byte(", ")), `], "next": 256}`...)
+	done := []byte(`{"first": 0, "rows": [` + strings.Repeat(`{"label": "cat", "score": 0.93}, `, n-1) + `null], "next": 256}`)
 	all := []sharding.Run{{Count: n}}
-	q := NewQueue(sameRecords(`{"text":"`+strings.Repeat("x", 100)+`"}`), all, 1_000_000, false)
+	q := NewQueue(sameRecords(`{"text":"`+strings.Repeat("x", 100)+`"}`), all, 0, false)
+	s := &Session{queue: q}
 	var r request
 	var batch []byte
 	b.ReportAllocs()
 	for b.Loop() {
 		all[0] = sharding.Run{Count: n}
 		q.todo = all
-		batch = q.appendItems(batch[:0], q.handOut(n))
+		items, firstID := q.handOut(n)
+		batch = q.appendItems(batch[:0], items, firstID)
 		if _, err := r.parse(done); err != nil {
 			b.Fatal(err)
 		}
-		for i := range r.answers {
-			if err := q.acceptAnswer(&r.answers[i]); err != nil {
-				b.Fatal(err)
-			}
+		r.first = firstID
+		if err := s.acceptAnswers(&r); err != nil {
+			b.Fatal(err)
 		}
 	}
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*n), "ns/record")
