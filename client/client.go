@@ -13,8 +13,11 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -216,27 +219,32 @@ func (c *Client) upload(ctx context.Context, inputs []*volleyv1.Input, files []s
 			return c.PutFile(ctx, files[i], in.Digest)
 		}})
 	}
-	return c.uploadMissing(ctx, uploads)
+	return c.uploadMissing(ctx, uploads, 1)
 }
 
 // uploadBlobs stores the blobs that the coordinator lacks.
 func (c *Client) uploadBlobs(ctx context.Context, blobs []Blob) error {
+	sender := *c
+	if c.waiting != nil { // the blobs under way all wait for the same outage
+		var once sync.Once
+		sender.waiting = func(why error, left time.Duration) { once.Do(func() { c.waiting(why, left) }) }
+	}
 	uploads := make([]upload, len(blobs))
 	for i, b := range blobs {
 		if len(b.Digest) != sha256.Size || b.Content == nil {
 			return invalid("store the data set", "blob %d needs a digest of %d bytes and content", i, sha256.Size)
 		}
 		uploads[i] = upload{b.Digest, func() error {
-			return c.putBlob(ctx, "of the data set", b.Digest, func(context.Context) (io.ReadCloser, error) {
+			return sender.putBlob(ctx, "of the data set", b.Digest, func(context.Context) (io.ReadCloser, error) {
 				return io.NopCloser(io.NewSectionReader(b.Content, 0, b.Content.Size())), nil
 			})
 		}}
 	}
-	return c.uploadMissing(ctx, uploads)
+	return c.uploadMissing(ctx, uploads, blobsAtOnce)
 }
 
-// uploadMissing sends what the coordinator lacks. Equal contents are sent once.
-func (c *Client) uploadMissing(ctx context.Context, uploads []upload) error {
+// uploadMissing sends what the coordinator lacks, up to atOnce at a time. Equal contents are sent once.
+func (c *Client) uploadMissing(ctx context.Context, uploads []upload, atOnce int) error {
 	senders := map[string]func() error{}
 	var digests [][]byte
 	for _, u := range uploads {
@@ -250,6 +258,7 @@ func (c *Client) uploadMissing(ctx context.Context, uploads []upload) error {
 		if err != nil {
 			return err
 		}
+		var sends []func() error
 		for _, d := range r.Digests {
 			if len(d) != sha256.Size {
 				return &Error{Kind: Internal, Op: "find missing files", Msg: "the coordinator asks for an invalid digest"}
@@ -258,12 +267,33 @@ func (c *Client) uploadMissing(ctx context.Context, uploads []upload) error {
 			if send == nil {
 				return &Error{Kind: Internal, Op: "find missing files", Msg: fmt.Sprintf("the coordinator asks for %x, which the job does not have", d)}
 			}
-			if err := send(); err != nil {
-				return err
-			}
+			sends = append(sends, send)
+		}
+		if err := sendAll(sends, atOnce); err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+// sendAll calls up to atOnce functions at a time, and returns the first error. After that no further one begins.
+func sendAll(sends []func() error, atOnce int) error {
+	var group errgroup.Group
+	var failed atomic.Bool
+	group.SetLimit(atOnce)
+	for _, send := range sends {
+		group.Go(func() error {
+			if failed.Load() {
+				return nil
+			}
+			err := send()
+			if err != nil {
+				failed.Store(true)
+			}
+			return err
+		})
+	}
+	return group.Wait()
 }
 
 // PutFile stores a file under the digest of its content. The error is Refused

@@ -290,6 +290,33 @@ func TestSubmitStoresBlobsOnce(t *testing.T) {
 	}
 }
 
+func TestSubmitStoresManyBlobs(t *testing.T) {
+	t.Parallel()
+	f := &fake{submit: func(int) error { return nil }}
+	addr, _ := serve(t, f)
+	c := dial(t, addr)
+	var blobs []Blob
+	for i := range byte(3 * blobsAtOnce) {
+		sum := sha256.Sum256([]byte{i})
+		blobs = append(blobs, Blob{Digest: sum[:], Content: io.NewSectionReader(bytes.NewReader([]byte{i}), 0, 1)})
+	}
+	changed := slices.Clone(blobs)
+	changed[1].Content = blobs[0].Content
+	if _, err := c.Submit(t.Context(), Submission{Spec: &volleyv1.JobSpec{}, Blobs: changed}); Kind(err) != Refused {
+		t.Errorf("with a blob that has changed: %v", err)
+	}
+	if _, err := c.Submit(t.Context(), Submission{Spec: &volleyv1.JobSpec{}, Blobs: blobs}); err != nil {
+		t.Fatal(err)
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for i, b := range blobs {
+		if got := f.blobs[string(b.Digest)]; !bytes.Equal(got, []byte{byte(i)}) {
+			t.Errorf("blob %d is stored as %v", i, got)
+		}
+	}
+}
+
 func TestMapNeedsNewerCoordinator(t *testing.T) {
 	t.Parallel()
 	addr, _ := serve(t, &fake{submit: func(int) error { return status.Error(codes.InvalidArgument, "manifest is malformed: no data") }})

@@ -16,6 +16,9 @@ const (
 	findBatch = 10_000
 	// blobChunk is the bytes of a file per message.
 	blobChunk = 256 << 10
+	// blobsAtOnce is how many blobs of a data set are sent at a time. They are small and many, and each waits
+	// for the coordinator's disk.
+	blobsAtOnce = 4
 )
 
 // Submission is a job to submit.
