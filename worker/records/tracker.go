@@ -412,7 +412,11 @@ func (t *Tracker) newReport(offsets []sharding.Run, entries []byte) *volleyv1.Re
 	if t.task.Whole && !t.reportsAll {
 		return r
 	}
-	r.Done = sharding.NewSet(filter(offsets, t.done.has)...).AppendPacked(nil)
+	done := offsets
+	if t.numFailed > 0 || t.reportsAll { // otherwise all that is answered is done
+		done = filter(offsets, t.done.has)
+	}
+	r.Done = sharding.NewSet(done...).AppendPacked(nil)
 	if t.numFailed > 0 {
 		r.Failed = sharding.NewSet(filter(offsets, t.failed.has)...).AppendPacked(nil)
 	}
