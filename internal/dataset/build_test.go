@@ -141,6 +141,27 @@ func TestIdentitiesOfObjects(t *testing.T) {
 	}
 }
 
+// Records are hashed in chunks on several goroutines, across files, and one record is longer than a chunk.
+func TestIdentitiesKeepTheOrderOfRecords(t *testing.T) {
+	t.Parallel()
+	var texts [2][]byte
+	var want []uint64
+	for i := range 3 * queuedChunks * chunkBytes / 1000 {
+		width := 1000
+		if i == 700 {
+			width = 9 * chunkBytes
+		}
+		line := strings.Repeat("x", width) + fmt.Sprint(i)
+		texts[min(i/500, 1)] = fmt.Appendln(texts[min(i/500, 1)], line)
+		want = append(want, identityOf(append([]byte{hashedLine}, line...)))
+	}
+	dir := write(t, t.TempDir(), files{"a.txt": string(texts[0]), "b.txt": string(texts[1])})
+	l := load(t, dir, &volleyv1.Map{Over: "*.txt", Format: volleyv1.MapFormat_MAP_FORMAT_LINES}, inPlace)
+	if diff := cmp.Diff(want, l.read(t, l.data.GetIdentities())); diff != "" {
+		t.Errorf("(-want +got)\n%s", diff)
+	}
+}
+
 func TestIdentitiesOfFiles(t *testing.T) {
 	t.Parallel()
 	identities := func(dir string, o BuildOptions) (content, stat []uint64) {

@@ -148,6 +148,9 @@ func (r *Reader) AppendJSON(dst []byte, record uint64) ([]byte, error) {
 	if err != nil {
 		return dst, fmt.Errorf("%s: %w", r.Describe(record), err)
 	}
+	if len(r.cursor.partitions) == 0 {
+		return out, nil
+	}
 	return addMembers(out, len(dst), r.membersFor(raw)), nil
 }
 
@@ -160,7 +163,7 @@ func (r *Reader) membersFor(raw []byte) []byte {
 	if !hasObjects(c.dialect.Format) || !slices.ContainsFunc(c.partitions, mayHave) {
 		return c.members
 	}
-	r.fields, _ = c.dialect.Fields(r.fields[:0], raw) // the cursor has checked the record
+	r.fields, _ = c.dialect.Fields(r.fields[:0], raw) // Build has checked the record
 	own := len(r.fields)
 	r.fields = appendMissing(r.fields, c.partitions)
 	return appendMembers(nil, r.fields[own:])

@@ -27,7 +27,7 @@ const (
 	hashedPartition = 'p'
 )
 
-// recordHasher computes the identities of the records of one table. They depend on the names and
+// recordHasher writes the records of one table as they are hashed. Identities depend on the names and
 // values of the fields, not on their order or on how the file writes them.
 //
 // A row is hashed as a digest of the header and the row as appendRow writes it with commas, both
@@ -67,7 +67,8 @@ func (h *recordHasher) reset(d table.Dialect, columns []string, partitions []tab
 	h.prefix = len(h.buf)
 }
 
-func (h *recordHasher) identity(record []byte) (id uint64, err error) {
+// hashedText returns what is hashed for the record that r has just read. It is valid until the next call.
+func (h *recordHasher) hashedText(r *table.Reader, record []byte) (_ []byte, err error) {
 	b := h.buf[:h.prefix]
 	switch {
 	case b[0] == hashedLine:
@@ -85,13 +86,14 @@ func (h *recordHasher) identity(record []byte) (id uint64, err error) {
 				}
 			}
 		}
-	default:
+	case b[0] == hashedRow:
 		if h.fields, err = h.dialect.Fields(h.fields[:0], record); err != nil {
-			return 0, err
+			return nil, err
 		}
-		if b[0] == hashedRow {
-			b = appendRow(b, h.order.sort(h.fields), ',')
-			break
+		b = appendRow(b, h.order.sort(h.fields), ',')
+	default:
+		if h.fields, err = r.Fields(h.fields[:0], record); err != nil {
+			return nil, err
 		}
 		h.order.adapt(h.fields)
 		for _, i := range h.order.order {
@@ -103,5 +105,5 @@ func (h *recordHasher) identity(record []byte) (id uint64, err error) {
 		b = b[:len(b)-1]
 	}
 	h.buf = b
-	return identityOf(b), nil
+	return b, nil
 }

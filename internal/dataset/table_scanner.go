@@ -24,10 +24,10 @@ type tableScanner struct {
 	*builder
 	options table.Options
 
-	pieces pieceWriter
-	marks  markList
-	hasher recordHasher
-	keys   keySet
+	identities identityQueue
+	marks      markList
+	hasher     recordHasher
+	keys       keySet
 	// dialects are the numbers of those in the index, by their encoded form.
 	dialects map[string]int
 	// The name and the format of the first file with records.
@@ -45,7 +45,7 @@ type copiedFile struct {
 }
 
 func (s *tableScanner) scanAll() error {
-	s.pieces.blobs, s.dialects = s.blobs, map[string]int{}
+	s.identities.pieces.blobs, s.dialects = s.blobs, map[string]int{}
 	if s.o.Partitions {
 		var err error
 		if s.index.partitions, err = findPartitions(s.at, &s.found); err != nil {
@@ -84,8 +84,8 @@ func (s *tableScanner) scanAll() error {
 	if _, err := sharding.ColumnAliases(s.data.GetColumns()); err != nil {
 		return overError(s.m.GetOver(), "%v", err)
 	}
-	err = s.pieces.endPiece()
-	s.data.Identities, s.index.marks = s.pieces.pieces, s.marks.marks
+	err = s.identities.finish()
+	s.data.Identities, s.index.marks = s.identities.pieces.pieces, s.marks.marks
 	return err
 }
 
@@ -268,7 +268,7 @@ func (s *tableScanner) scanRecords(name string, r *table.Reader) error {
 			s.marks.add(mark{record: s.data.GetRecords(), position: position, line: r.Line()})
 		}
 		s.marks.passed(len(record))
-		id, err := s.hasher.identity(record)
+		text, err := s.hasher.hashedText(r, record)
 		if err != nil {
 			return &table.Error{Name: name, Line: r.Line(), Msg: err.Error()}
 		}
@@ -276,7 +276,7 @@ func (s *tableScanner) scanRecords(name string, r *table.Reader) error {
 		if err := s.countRecord(size); err != nil {
 			return err
 		}
-		if err := s.pieces.add(id, size); err != nil {
+		if err := s.identities.add(text, size); err != nil {
 			return err
 		}
 		if s.data.GetRecords()%1024 == 0 && s.ctx.Err() != nil {

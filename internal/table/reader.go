@@ -96,13 +96,14 @@ func Open(src Source, o Options) (*Reader, error) {
 	return &Reader{dialect: d, keys: &t.keys, records: t}, nil
 }
 
-// Reopen opens a file whose dialect is known, at its first record. It reads
-// nothing of a text file that allows [Reader.Seek].
+// Reopen opens a file that [Open] has read to its end, at its first record. It
+// reads nothing of a text file that allows [Reader.Seek]. The file must not have
+// changed: JSON lines are not checked again, and their keys are not collected.
 func Reopen(src Source, d Dialect) (*Reader, error) {
 	if d.Format == Parquet {
 		return openParquetReader(src, &d)
 	}
-	t := &textReader{d: &d, in: input{src: src, compression: d.compression, encoding: d.encoding}}
+	t := &textReader{d: &d, checked: true, in: input{src: src, compression: d.compression, encoding: d.encoding}}
 	if err := t.seek(uint64(d.start)); err != nil {
 		t.close()
 		return nil, err
@@ -147,6 +148,18 @@ func (r *Reader) Next() ([]byte, error) {
 		r.err = err
 	}
 	return record, err
+}
+
+// Fields is [Dialect.Fields] for the record that Next has just returned. It does
+// not scan a line of JSON that Next has scanned.
+func (r *Reader) Fields(dst []Field, record []byte) ([]Field, error) {
+	if t, ok := r.records.(*textReader); !ok || t.checked || r.dialect.Format != JSONLines {
+		return r.dialect.Fields(dst, record)
+	}
+	for _, m := range r.keys.members {
+		dst = appendMember(dst, m.key, m.value)
+	}
+	return dst, nil
 }
 
 // Line returns the line in which the last record begins, from 1; in Parquet the

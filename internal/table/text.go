@@ -25,6 +25,9 @@ type textReader struct {
 	// header is set until a row repeats it; nil after Reopen, when nobody asks for warnings.
 	header []byte
 
+	// checked: the file has been read whole before, without an error.
+	checked bool
+
 	keys    keySet
 	compact []byte // the last element of a JSON list
 }
@@ -143,6 +146,9 @@ func (t *textReader) next() ([]byte, error) {
 		record := t.consume(end, next, 1)
 		if len(record) == 0 {
 			continue
+		}
+		if t.checked && record[0] == '{' && record[len(record)-1] == '}' {
+			return record, nil
 		}
 		if err := t.checkText(record); err != nil {
 			return nil, err
