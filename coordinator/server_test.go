@@ -32,9 +32,6 @@ import (
 
 func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m,
-		// A transfer of the leadership that raft had taken when it was shut down: of
-		// what it waits in, the inliner decides the name.
-		goleak.IgnoreAnyFunction("github.com/volley-batch/volley/coordinator/journal.(*membership).awaitTransfer"),
 		// memberlist's probes end with their interval, after the node was closed.
 		goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).triggerFunc"),
 		goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).pushPullTrigger"),

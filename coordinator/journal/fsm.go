@@ -93,7 +93,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 			flush()
 			j.epoch = epoch{l.Index, l.Term}
 			if n == j.claim {
-				j.claim, j.leading, j.lead = 0, true, j.epoch
+				j.claim, j.leading, j.lead, j.submitted = 0, true, j.epoch, 0
 				j.queue.Push(Event{Kind: EventLeading, Term: l.Term, Index: l.Index})
 			}
 			continue
@@ -110,6 +110,9 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 		if n != j.epoch.index || l.Term != j.epoch.term {
 			j.cfg.Logger.Info("journal: skipping a record of a lost leadership", "index", l.Index, "term", l.Term)
 			continue
+		}
+		if n == j.lead.index {
+			j.submitted--
 		}
 		ev := Event{Kind: EventCommitted, Term: l.Term, Own: j.leading && n == j.lead.index}
 		if ev.Term != current.Term || ev.Own != current.Own {

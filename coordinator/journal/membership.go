@@ -58,7 +58,8 @@ var (
 	ErrUnsafe = errors.New("too few healthy voters would be left")
 	// ErrUnknownMember is wrapped by errors about a node that is not in the cluster.
 	ErrUnknownMember = errors.New("no such member")
-	// ErrNotReady is wrapped by the refusal to promote a member that lags.
+	// ErrNotReady is wrapped by the refusal to promote a member that lags, or to
+	// transfer the leadership to it.
 	ErrNotReady = errors.New("the member has not caught up")
 )
 
@@ -70,7 +71,7 @@ type membership struct {
 	transport *transport
 	journal   leadership
 	done      <-chan struct{} // closed when the journal's Close begins
-	// changing is a semaphore that is held during a change, see change.
+	// changing is a semaphore that is held during a change or a transfer.
 	changing chan struct{}
 }
 
@@ -78,8 +79,9 @@ type membership struct {
 type leadership interface {
 	checkUsable() error
 	isLeading() bool
-	stepDown()
-	retryLeadership()
+	resign(term uint64) bool
+	allCommitted() bool
+	retryLeadership(term uint64)
 }
 
 // Members lists the nodes of the cluster in the order in which they joined. It
@@ -350,12 +352,8 @@ func mayRemove(members []Member, id string) error {
 // removals, may be unsafe together. Raft could check the configuration's index
 // instead, but does not expose it (v1.8.0).
 func (c *membership) change(ctx context.Context, what, id string, decide func([]Member) (start func() raft.IndexFuture, err error)) error {
-	select {
-	case c.changing <- struct{}{}:
-	case <-ctx.Done():
-		return fmt.Errorf("%s %s: another membership change is in progress: %w", what, id, ctx.Err())
-	case <-c.done:
-		return ErrClosed
+	if err := c.beginChange(ctx); err != nil {
+		return fmt.Errorf("%s %s: %w", what, id, err)
 	}
 	members, err := c.leaderMembers()
 	var start func() raft.IndexFuture
@@ -376,6 +374,18 @@ func (c *membership) change(ctx context.Context, what, id string, decide func([]
 	return nil
 }
 
+// beginChange acquires c.changing.
+func (c *membership) beginChange(ctx context.Context) error {
+	select {
+	case c.changing <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return fmt.Errorf("another membership change is in progress: %w", ctx.Err())
+	case <-c.done:
+		return ErrClosed
+	}
+}
+
 // await waits for a future, which may take as long as there is no majority.
 // ended is called when the future completes, even if await has returned by
 // then.
@@ -391,7 +401,7 @@ func (c *membership) await(ctx context.Context, start func() raft.IndexFuture, e
 		switch {
 		case errors.Is(err, raft.ErrRaftShutdown):
 			return ErrClosed
-		case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipLost), errors.Is(err, raft.ErrLeadershipTransferInProgress):
+		case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipLost):
 			return c.notLeader()
 		}
 		return err
@@ -402,60 +412,38 @@ func (c *membership) await(ctx context.Context, start func() raft.IndexFuture, e
 	}
 }
 
-// TransferLeadership transfers leadership to the voter with the most complete
-// log, and returns when this node has lost it. EventFollowing comes first, and
-// proposals are refused meanwhile. If no voter takes over within an election
-// timeout, this node leads again, with a new EventLeading, and an error is
-// returned.
+// TransferLeadership transfers leadership to a voter that has the whole log,
+// and returns when this node has lost it. If none catches up within a heartbeat
+// timeout, it returns ErrNotReady and nothing changes. Otherwise EventFollowing
+// comes first, and proposals are refused from then on. If the voter does not
+// take over in time, this node leads again, with a new EventLeading, and an
+// error is returned.
 func (c *membership) TransferLeadership(ctx context.Context) error {
 	return c.transfer(ctx, "")
 }
 
 // transfer transfers leadership to the voter id, or to any if id is empty.
 func (c *membership) transfer(ctx context.Context, id string) error {
-	members, err := c.leaderMembers()
-	if err != nil {
+	// A change would add a record that the successor lacks.
+	if err := c.beginChange(ctx); err != nil {
 		return fmt.Errorf("transfer leadership: %w", err)
 	}
-	if !c.journal.isLeading() {
-		// Raft leads, but the claim is not committed yet. The transfer would refuse
-		// it, and nobody would lead if the transfer then failed.
-		return fmt.Errorf("transfer leadership: %w; it is being elected", ErrNotLeader)
-	}
-	// Raft refuses records during a transfer. Step down first, or a failed
-	// transfer would leave a gap in the caller's proposals.
-	c.journal.stepDown()
-	result := make(chan error, 1)
-	// Close does not wait for this goroutine: raft never answers a transfer that
-	// it accepted while shutting down (v1.8.0).
-	go c.awaitTransfer(members, id, result)
-	select {
-	case err = <-result:
-	case <-ctx.Done():
-		err = fmt.Errorf("outcome unknown: %w", ctx.Err())
-	case <-c.done:
-		err = ErrClosed
+	defer func() { <-c.changing }()
+	members, err := c.leaderMembers()
+	t := transfer{members: c, candidates: transferCandidates(members, id), term: c.raft.CurrentTerm()}
+	switch {
+	case err != nil:
+	case !c.journal.isLeading():
+		err = fmt.Errorf("%w; it is being elected", ErrNotLeader) // its claim is not committed yet
+	case len(t.candidates) == 0:
+		err = errors.New("no other member is a voter")
+	default:
+		err = t.run(ctx)
 	}
 	if err != nil {
 		return fmt.Errorf("transfer leadership: %w", err)
 	}
 	return nil
-}
-
-// awaitTransfer is a named function so that goroutine leak checks can ignore
-// it.
-func (c *membership) awaitTransfer(members []Member, id string, result chan<- error) {
-	start := c.raft.LeadershipTransfer
-	if m, ok := findMember(members, id); ok {
-		start = func() raft.Future {
-			return c.raft.LeadershipTransferToServer(raft.ServerID(id), raft.ServerAddress(m.Addr))
-		}
-	}
-	err := start().Error()
-	if err != nil {
-		c.journal.retryLeadership()
-	}
-	result <- err
 }
 
 func checkNode(id, addr string) error {

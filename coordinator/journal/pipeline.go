@@ -25,15 +25,16 @@ type pipeline struct {
 	ended   sync.WaitGroup
 }
 
-func newPipeline(p raft.AppendPipeline) *pipeline {
+// newPipeline calls onResponse with each response before raft sees it.
+func newPipeline(p raft.AppendPipeline, onResponse func(raft.AppendFuture)) *pipeline {
 	q := &pipeline{AppendPipeline: p, answers: make(chan raft.AppendFuture), done: make(chan struct{})}
-	q.ended.Go(q.forwardResponses)
+	q.ended.Go(func() { q.forwardResponses(onResponse) })
 	return q
 }
 
 // forwardResponses passes responses on in order. The backlog is bounded by what
 // raft sends without reading: one or two.
-func (q *pipeline) forwardResponses() {
+func (q *pipeline) forwardResponses(onResponse func(raft.AppendFuture)) {
 	var waiting []raft.AppendFuture
 	for {
 		var out chan<- raft.AppendFuture
@@ -43,6 +44,7 @@ func (q *pipeline) forwardResponses() {
 		}
 		select {
 		case f := <-q.AppendPipeline.Consumer():
+			onResponse(f)
 			waiting = append(waiting, f)
 		case out <- next:
 			waiting = waiting[1:]

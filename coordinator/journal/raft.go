@@ -10,7 +10,6 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -59,6 +58,7 @@ type Raft struct {
 	lead           epoch
 	deliveredEpoch uint64
 	proposed       int // own records accepted in deliveredEpoch and not delivered
+	submitted      int // records of lead that raft was given and has not committed
 
 	proposals []raft.Log
 	snap      *snapshotRequest
@@ -259,14 +259,14 @@ func (j *Raft) submitProposals() {
 			return
 		}
 		batch, j.proposals = j.proposals, batch[:0]
+		j.submitted += len(batch)
 		j.mu.Unlock()
 		for i := range batch {
 			// The future is not awaited: the FSM sees the commit, and watchLeadership
 			// sees a loss of leadership. raft must never refuse a single record
 			// within an epoch, which would leave a gap in the proposals. It refuses
-			// records during a transfer, but TransferLeadership ends the epoch first.
-			// It also refuses some at random while it shuts down; that begins after
-			// done is closed, so nothing is submitted after the first refusal.
+			// some at random while it shuts down; that begins after done is closed,
+			// so nothing is submitted after the first refusal.
 			select {
 			case <-j.done:
 				return
@@ -302,30 +302,51 @@ func (j *Raft) watchLeadership(notify <-chan bool) {
 	}
 }
 
-// retryLeadership starts a new epoch in the same term, after a transfer that failed.
-func (j *Raft) retryLeadership() {
+// resign ends this node's epoch for a transfer. It reports false, and does
+// nothing, unless this node leads in that term.
+func (j *Raft) resign(term uint64) bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if !j.leading || j.lead.term != term {
+		return false
+	}
+	j.endEpoch()
+	return true
+}
+
+// allCommitted reports whether raft has committed every record that it was
+// given in this node's last epoch.
+func (j *Raft) allCommitted() bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.submitted == 0
+}
+
+// retryLeadership starts a new epoch in the same term, after a transfer that
+// failed. In a later term watchLeadership does that.
+func (j *Raft) retryLeadership(term uint64) {
 	nonce := newNonce()
 	j.mu.Lock()
-	ok := j.raft.State() == raft.Leader && !j.leading && j.claim == 0 && j.failure == nil && !j.closed
+	ok := j.raft.State() == raft.Leader && j.raft.CurrentTerm() == term && j.failure == nil && !j.closed
 	if ok {
 		j.claim = nonce
 	}
 	j.mu.Unlock()
-	for ok {
-		err := j.raft.ApplyLog(raft.Log{Extensions: encodeExt(extClaim, nonce)}, 0).Error()
-		if !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
-			return // or the leadership is lost, and watchLeadership sees it
-		}
-		// raft completes a transfer's future just before it accepts records again,
-		// and does not signal when it does.
-		runtime.Gosched()
+	if ok {
+		j.raft.ApplyLog(raft.Log{Extensions: encodeExt(extClaim, nonce)}, 0)
 	}
 }
 
-// stepDown ends this node's epoch and queues EventFollowing.
+// stepDown ends this node's epoch after a loss of the leadership.
 func (j *Raft) stepDown() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
+	j.endEpoch()
+}
+
+// endEpoch drops what this node was about to write and queues EventFollowing.
+// Called under mu.
+func (j *Raft) endEpoch() {
 	j.claim = 0
 	j.proposals = nil
 	if j.leading && j.failure == nil && !j.closed {

@@ -151,7 +151,14 @@ func (n *node) start(join bool) *node {
 	n.t.Helper()
 	cfg := n.cfg
 	n.line = listen(n.t)
-	cfg.Dir, cfg.NodeID, cfg.Stream, cfg.Join = n.dir, n.id, n.line, join
+	cfg.Stream, cfg.Join = n.line, join
+	return n.open(cfg)
+}
+
+// open opens the node over the Stream or Transport of cfg.
+func (n *node) open(cfg journal.RaftConfig) *node {
+	n.t.Helper()
+	cfg.Dir, cfg.NodeID = n.dir, n.id
 	if cfg.Heartbeat == 0 {
 		cfg.Heartbeat = beat
 	}

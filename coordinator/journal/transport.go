@@ -53,6 +53,8 @@ type peer struct {
 	contact      time.Time // of its last answer to this node as the leader
 	last         uint64    // last record in its log as of contact
 	formats      Formats   // zero if unknown
+	// Its log equals that of this node, as the leader of matchTerm, up to matchIndex.
+	matchTerm, matchIndex uint64
 }
 
 func newTransport(t raft.Transport, joining bool, onConfiguration func(raft.Configuration)) (*transport, error) {
@@ -215,6 +217,19 @@ func (w *transport) noteContact(id raft.ServerID, last uint64) {
 	p.contact, p.last = time.Now(), last
 }
 
+// noteMatch records which records a node has accepted.
+func (w *transport) noteMatch(id raft.ServerID, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
+	if !resp.Success {
+		return
+	}
+	index := args.PrevLogEntry + uint64(len(args.Entries)) // 0 for a heartbeat
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if p := w.peer(string(id)); args.Term > p.matchTerm || (args.Term == p.matchTerm && index > p.matchIndex) {
+		p.matchTerm, p.matchIndex = args.Term, index
+	}
+}
+
 // AppendEntries implements raft.Transport. Heartbeats use it too, ten per
 // timeout, so the recorded contact is always recent.
 func (w *transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
@@ -223,6 +238,7 @@ func (w *transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, args 
 		return err
 	}
 	w.noteContact(id, resp.LastLog)
+	w.noteMatch(id, args, resp)
 	return nil
 }
 
@@ -232,7 +248,7 @@ func (w *transport) AppendEntriesPipeline(id raft.ServerID, to raft.ServerAddres
 	if err != nil {
 		return nil, err
 	}
-	return newPipeline(p), nil
+	return newPipeline(p, func(f raft.AppendFuture) { w.noteMatch(id, f.Request(), f.Response()) }), nil
 }
 
 // limitAppendSize drops the records that would make the message too large. raft
