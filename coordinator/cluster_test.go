@@ -23,7 +23,9 @@ import (
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/coordinator/blob"
+	"github.com/volley-batch/volley/coordinator/dispatch/workertest"
 	"github.com/volley-batch/volley/coordinator/journal"
+	"github.com/volley-batch/volley/internal/clock"
 	"github.com/volley-batch/volley/internal/porttest"
 	"github.com/volley-batch/volley/internal/waittest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -187,6 +189,32 @@ func (c *trio) run(name string, x worker.Executor, f *client.Finder) {
 	})
 }
 
+// keepConnected connects a fake worker to whichever coordinator leads, until the test ends. A busy
+// machine elects at any time, and the next leader leaves the tasks of a worker that does not come
+// back alone for DefaultReturnGrace. The sessions' ends are logged for a test that fails.
+func (c *trio) keepConnected(w *workertest.Worker) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var wg sync.WaitGroup
+	c.t.Cleanup(func() {
+		cancel()
+		wg.Wait()
+		w.Cut()
+	})
+	wg.Go(func() {
+		for i := 0; clock.Sleep(ctx, 5*time.Millisecond) == nil; i = (i + 1) % three {
+			s := c.server(i)
+			if s == nil || !s.Leads() {
+				continue
+			}
+			err := w.Connect(ctx, s.Conn())
+			if err == nil {
+				err = w.Ended(ctx)
+			}
+			c.t.Logf("session of worker %s with c%d: %v", w.Hello().GetName(), i+1, err)
+		}
+	})
+}
+
 func await(t testing.TB, cl *client.Client, id string, want func(*volleyv1.Job) bool) *volleyv1.Job {
 	t.Helper()
 	var last *volleyv1.Job
@@ -243,6 +271,35 @@ func TestFailover(t *testing.T) {
 		if n != 1 {
 			t.Errorf("%s was executed %d times", i, n)
 		}
+	}
+}
+
+// TestElectionAfterGrant: tasks that one leader has granted end under the next, and run once. A
+// watch that began under the first sees that.
+func TestElectionAfterGrant(t *testing.T) {
+	t.Parallel()
+	c := newTrio(t)
+	c.startAll()
+	old := c.server(c.leader())
+	cl := c.client(old.Addr())
+	r, err := cl.Submit(limit(t), client.Submission{Spec: array(2)})
+	must(t, err)
+	w := workertest.New(workertest.Options{NodeID: "n", Lazy: true})
+	c.keepConnected(w)
+	_, err = w.Until(limit(t), func(m *volleyv1.ConnectResponse) bool { return len(m.GetGrants()) > 0 })
+	must(t, err)
+	elect := sync.OnceFunc(func() {
+		waittest.Until(t, "another leader", func() bool {
+			return c.server(c.leader()) != old || cl.TransferLeadership(limit(t)) == nil
+		})
+	})
+	j := await(t, cl, r.GetJobId(), func(j *volleyv1.Job) bool {
+		elect()
+		w.Start()
+		return ended(j)
+	})
+	if j.GetCounts().GetSucceeded() != 2 || w.Runs(1, 0) != 1 || w.Runs(1, 1) != 1 {
+		t.Errorf("the tasks ran %d and %d times, and the job is %v", w.Runs(1, 0), w.Runs(1, 1), j)
 	}
 }
 

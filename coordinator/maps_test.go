@@ -35,9 +35,9 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// runMap runs a map over words, in shards of two, on a new worker of the leader. The row of a record
+// runMap runs a map over words, in shards of two, on a new worker. The row of a record
 // is its word and the job that did it. That of "big" is padded, so that it moves to a blob.
-func runMap(t *testing.T, cl *client.Client, leader *Server, words ...string) *volleyv1.DataSet {
+func runMap(t *testing.T, c *trio, cl *client.Client, words ...string) *volleyv1.DataSet {
 	t.Helper()
 	ctx, dir := limit(t), t.TempDir()
 	must(t, os.WriteFile(filepath.Join(dir, "words.txt"), []byte(strings.Join(words, "\n")), 0o600))
@@ -57,7 +57,7 @@ func runMap(t *testing.T, cl *client.Client, leader *Server, words ...string) *v
 	d, err := cl.Job(ctx, client.Ref{ID: r.GetJobId()})
 	must(t, err)
 	data := d.GetSpec().GetSpace().GetMap().GetData()
-	layout, err := dataset.ReadLayout(ctx, data, leader.api.Blobs)
+	layout, err := dataset.ReadLayout(ctx, data, c.server(c.leader()).api.Blobs)
 	must(t, err)
 	w := workertest.New(workertest.Options{NodeID: words[0], Pool: words[0], Run: func(task workertest.Task) workertest.Result {
 		positions := layout.Positions(task.Index, 1)
@@ -73,7 +73,7 @@ func runMap(t *testing.T, cl *client.Client, leader *Server, words ...string) *v
 		}
 		return workertest.Result{Records: report}
 	}})
-	must(t, w.Connect(ctx, leader.Conn()))
+	c.keepConnected(w)
 	await(t, cl, r.GetJobId(), ended)
 	return data
 }
@@ -144,18 +144,19 @@ func TestRowsOfMapsInCluster(t *testing.T) {
 	t.Parallel()
 	c, ctx := newTrio(t), limit(t)
 	c.startAll()
-	cl, lost := c.client(c.addrs...), c.leader()
-	waittest.Until(t, "the newest format", func() bool { return c.server(lost).engine.Writes(state.FormatRecords) })
+	cl := c.client(c.addrs...)
+	waittest.Until(t, "the newest format", func() bool { return c.server(c.leader()).engine.Writes(state.FormatRecords) })
 	if info, err := cl.ServerInfo(ctx); !info.GetKnowsRecords() {
 		t.Errorf("the cluster is too old for maps: %v, %v", info, err)
 	}
-	runMap(t, cl, c.server(lost), "a", "b", "c", "big")
+	runMap(t, c, cl, "a", "b", "c", "big")
 	waittest.Until(t, "rows in a blob", func() (packed bool) {
-		must(t, c.server(lost).engine.View(ctx, func(st *state.State) { packed = st.Job(1).RowChunks()[0].Digest != "" }))
-		return packed
+		err := c.server(c.leader()).engine.View(ctx, func(st *state.State) { packed = st.Job(1).RowChunks()[0].Digest != "" })
+		return err == nil && packed // on a busy machine another may lead by now
 	})
 
 	// The next leader is the one that need not have got the blobs.
+	lost := c.leader()
 	c.kill(lost)
 	at := c.leader()
 	leader, follower := c.server(at), c.server(three-lost-at)
@@ -166,7 +167,7 @@ func TestRowsOfMapsInCluster(t *testing.T) {
 		must(t, err)
 	}
 	cl = c.client(follower.Addr())
-	data := runMap(t, cl, leader, "new", "big", "a", "c")
+	data := runMap(t, c, cl, "new", "big", "a", "c")
 	const first, second = `{"a":1}{"b":1}{"c":1}{"big":1}`, `{"new":2}{"big":1}{"a":1}{"c":1}`
 	wantRows(t, cl, "2", second)
 	wantRows(t, cl, "1", first)
