@@ -97,6 +97,11 @@ const maxReasons = 4096
 
 func (t *taskRecords) internReason(status, detail string) uint16 {
 	r := reason{status, detail}
+	// Nearly all attempts end for one of a job's first reasons. Hashing theirs was a fifth of the
+	// cost of a result.
+	if i := slices.Index(t.reasons[:min(len(t.reasons), 4)], r); i >= 0 {
+		return uint16(i)
+	}
 	if t.reasonIdx == nil {
 		t.reasonIdx = make(map[reason]uint16)
 		for i, r := range t.reasons {
