@@ -105,6 +105,9 @@ func newCluster(t *testing.T, args ...string) *cluster {
 	t.Cleanup(func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
+		if c.coordinator != nil {
+			reportJobs(t, c.runForReport)
+		}
 		for name, p := range c.workers {
 			p.kill()
 			c.killSupervisor(name)
@@ -125,6 +128,14 @@ func (c *cluster) report(name string, p *process) {
 	}
 	b := p.log.String()
 	c.t.Logf("%s:\n%s", name, b[max(0, len(b)-4000):])
+}
+
+// runForReport runs a command for reportJobs.
+func (c *cluster) runForReport(ctx context.Context, args ...string) (string, bool) {
+	cmd := exec.CommandContext(ctx, volley, args...)
+	cmd.Env, cmd.Dir = c.env(), c.dir
+	out, err := cmd.CombinedOutput()
+	return string(out), err == nil
 }
 
 func (c *cluster) env() []string {

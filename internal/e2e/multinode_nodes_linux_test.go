@@ -178,8 +178,12 @@ func (g *rankNodes) file(name, text string) string {
 	return multiNodeShare + "/shared/" + name
 }
 
-// report prints what the servers have said.
+// report prints the jobs and what the servers have said.
 func (g *rankNodes) report() {
+	if c := g.all["c"]; c != nil {
+		program := netns.Proc{Args: []string{multiNodeShare + "/bin/volley"}, Env: g.env("c"), Log: multiNodeShare + "/log/report"}
+		reportNodeJobs(g.t, c, program, g.dir+"/log/report")
+	}
 	for name := range g.all {
 		b, err := os.ReadFile(filepath.Join(g.dir, "log", name))
 		if err != nil {

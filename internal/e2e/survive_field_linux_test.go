@@ -74,6 +74,9 @@ func newField(ctx context.Context, t *testing.T, flags ...string) *field {
 }
 
 func (f *field) close() {
+	if c := f.hosts["c"]; c != nil {
+		reportNodeJobs(f.t, c.Node, netns.Proc{Args: []string{volley}, Env: f.env, Dir: f.dir, Log: f.path("report")}, f.path("report"))
+	}
 	for name, h := range f.hosts {
 		if err := h.Close(); err != nil {
 			f.t.Logf("machine %s: %v", name, err)

@@ -50,6 +50,7 @@ func newThree(ctx context.Context, t *testing.T, programs map[string]string, mou
 		c.within = mount(dirs...)
 	}
 	t.Cleanup(func() {
+		reportJobs(t, c.runForReport)
 		for _, name := range threeNames {
 			if p := c.running[name]; p != nil {
 				p.kill()
