@@ -3,8 +3,8 @@
 package worker
 
 import (
+	"io"
 	"log/slog"
-	"net"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/executor"
@@ -19,9 +19,9 @@ type multiNode struct {
 	lease *lease
 
 	waiting int // number of ranks that are prepared
-	// portListener reserves the rendezvous port until the ranks start.
-	portListener net.Listener
-	port         uint32
+	// portReservation holds the rendezvous port until the ranks start.
+	portReservation io.Closer
+	port            uint32
 	// reported: the coordinator was told in this session that the ranks are ready or have started.
 	reported bool
 	started  bool
@@ -39,9 +39,9 @@ func (g *multiNode) ready() bool {
 
 // releasePort frees the rendezvous port.
 func (g *multiNode) releasePort() {
-	if g.portListener != nil {
-		_ = g.portListener.Close() // it never had a connection
-		g.portListener = nil
+	if g.portReservation != nil {
+		_ = g.portReservation.Close()
+		g.portReservation = nil
 	}
 }
 
@@ -77,9 +77,9 @@ func (mn *multiNodeJobs) awaitStart(g *multiNode, t *Task) error {
 		mn.mu.Unlock()
 		return nil
 	}
-	if g.HasNode(g.MainNode) && g.portListener == nil {
+	if g.HasNode(g.MainNode) && g.portReservation == nil {
 		var err error
-		if g.portListener, g.port, err = multinode.ReservePort(mn.isPortTaken); err != nil {
+		if g.portReservation, g.port, err = multinode.ReservePort(mn.isPortTaken); err != nil {
 			mn.mu.Unlock()
 			return err
 		}
