@@ -6,6 +6,7 @@ import (
 	"bufio"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime"
 	"strconv"
 	"strings"
@@ -13,7 +14,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sys/unix"
+
+	"github.com/volley-batch/volley/internal/waittest"
 )
 
 func count(t *testing.T, dir string) int {
@@ -140,5 +144,26 @@ func TestSignalsAreClean(t *testing.T) {
 		if err != nil || bits&^(3<<31) != 0 {
 			t.Errorf("a task's signals: %q; want nothing blocked or ignored", got)
 		}
+	}
+}
+
+// TestGraceEndsBeforeWait: the result says that the program of a script was killed, also if the worker
+// is so busy that it sees the end of the shell only after the grace.
+func TestGraceEndsBeforeWait(t *testing.T) {
+	t.Parallel()
+	slot := newRunner(t, Options{}).NewSlot()
+	defer slot.Close()
+	spec := shell("sh -c 'trap \"\" TERM; : >ready; exec sleep 1000'\necho the shell goes on")
+	spec.Dir, spec.Grace = t.TempDir(), time.Millisecond
+	task, err := slot.Start(spec)
+	if err != nil {
+		t.Fatal(err)
+	}
+	waittest.File(t, filepath.Join(spec.Dir, "ready"))
+	task.Stop("cancelled by user")
+	waittest.Until(t, "the end of the program", func() bool { return !othersRun(task.PID()) })
+	want := Result{Outcome: killed, ExitCode: 137, Signal: syscall.SIGKILL, Reason: "cancelled by user"}
+	if diff := cmp.Diff(want, task.Wait(), measured); diff != "" {
+		t.Errorf("result (-want +got):\n%s", diff)
 	}
 }

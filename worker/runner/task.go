@@ -37,6 +37,8 @@ type Task struct {
 	killed   bool // SIGKILL was sent
 	timeout  *time.Timer
 	escalate *time.Timer
+	// outlastedGrace: a process of the group still ran at the end of the grace.
+	outlastedGrace bool
 	// The peak memory in bytes that the sampler has seen, and when it reads it again.
 	sampledPeak int64
 	nextSample  time.Time
@@ -121,11 +123,16 @@ func (t *Task) stop(outcome volleyv1.Outcome, reason string) {
 	for b := range t.beside {
 		b.Stop(reason)
 	}
-	t.escalate = time.AfterFunc(t.grace, func() {
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		t.killLocked()
-	})
+	t.escalate = time.AfterFunc(t.grace, t.onGraceEnd)
+}
+
+func (t *Task) onGraceEnd() {
+	// Checked here, since on a busy machine Wait may see the first process exit only after the kill.
+	running := othersRun(t.pid)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.outlastedGrace = running
+	t.killLocked()
 }
 
 func (t *Task) killLocked() {
@@ -150,10 +157,11 @@ func (t *Task) awaitGroup() (killed bool) {
 	for pause := time.Millisecond; ; pause = min(2*pause, 50*time.Millisecond) {
 		t.mu.Lock()
 		graceful := t.stopOutcome != volleyv1.Outcome_OUTCOME_UNSPECIFIED && !t.killed
+		outlasted := t.outlastedGrace
 		t.mu.Unlock()
 		switch {
 		case !graceful:
-			return waited
+			return waited || outlasted
 		case !othersRun(t.pid):
 			return false
 		}
