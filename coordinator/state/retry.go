@@ -43,7 +43,7 @@ const maxLost = 5
 // retryPolicy is the retry settings of a job.
 type retryPolicy struct {
 	*volleyv1.Retry
-	// shown: the rules match reasons as users see them, too.
+	// shown: the rules match reasons as users see them, too, and without their remarks.
 	shown bool
 }
 
@@ -67,9 +67,13 @@ func (r retryPolicy) action(status, detail string, exit uint16) volleyv1.RetryAc
 	}
 	statuses, details := []string{status}, []string{detail}
 	if r.shown {
-		short, all := why.Short(number, detail, status), why.Full(number, detail, status)
-		statuses = append(statuses, why.Plain(status), short, all)
-		details = append(details, short, all)
+		statuses = append(statuses, why.Plain(status))
+		// A remark must not change which rule applies: newer workers add more of them.
+		for d := range why.WithFewerRemarks(detail) {
+			short, all := why.Short(number, d, status), why.Full(number, d, status)
+			statuses = append(statuses, short, all)
+			details = append(details, d, short, all)
+		}
 	}
 	for _, rule := range r.GetRules() {
 		if matches(rule.GetOnStatusReason(), statuses...) && matches(rule.GetOnReason(), details...) && matches(rule.GetOnExitCode(), code) {

@@ -55,3 +55,29 @@ func TestRulesMatchWhatIsShown(t *testing.T) {
 		}
 	}
 }
+
+// TestRulesIgnoreRemarks: a rule with an exact reason matches whatever remarks a worker has added.
+func TestRulesIgnoreRemarks(t *testing.T) {
+	t.Parallel()
+	const remark = "; " + why.NeverCommitted
+	for _, tc := range []struct {
+		pattern, detail string
+		want            bool
+	}{
+		{why.OutOfMemory, why.OutOfMemory + remark, true},
+		{why.OutOfMemory, why.OutOfMemory + "; another" + remark, true},
+		{why.OutOfMemory + "; another", why.OutOfMemory + "; another" + remark, true},
+		{why.OutOfMemory + remark, why.OutOfMemory + remark, true},
+		{"out of memory", why.OutOfMemory + remark, true},
+		{"exit code 3", why.NeverCommitted, true},
+		{"exit code 3", why.OutOfMemory + remark, false},
+		{"OutOfMemoryError", why.OutOfMemory + remark, false},
+		{"another", why.OutOfMemory + "; another", false},
+	} {
+		rule := &volleyv1.RetryRule{OnReason: tc.pattern, Action: volleyv1.RetryAction_RETRY_ACTION_EXIT}
+		policy := retryPolicy{&volleyv1.Retry{Attempts: 3, Rules: []*volleyv1.RetryRule{rule}}, true}
+		if got := !policy.shouldRetry(1, reasonExited, tc.detail, 3); got != tc.want {
+			t.Errorf("%q matches %q: %v, want %v", tc.pattern, tc.detail, got, tc.want)
+		}
+	}
+}

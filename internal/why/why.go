@@ -4,6 +4,7 @@ package why
 
 import (
 	"fmt"
+	"iter"
 	"strings"
 )
 
@@ -81,6 +82,23 @@ const Revoked = "revoked by the coordinator"
 // NeverCommitted is a remark in the detail of a rank whose checkpoint directory is discarded while its
 // job has no checkpoint.
 const NeverCommitted = "the ranks wrote files but never committed: they start over unless each calls `volley checkpoint commit --step N`"
+
+// WithFewerRemarks yields an attempt's detail, and then what is left as the remarks at its end are
+// dropped one by one.
+func WithFewerRemarks(detail string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for rest := detail; yield(rest); {
+			switch end := strings.LastIndex(rest, "; "); {
+			case end >= 0:
+				rest = rest[:end]
+			case rest == NeverCommitted: // the rank had no detail of its own
+				rest = ""
+			default:
+				return
+			}
+		}
+	}
+}
 
 // Short is why an attempt failed in few words: its detail, else the exit code, else the status
 // reason.
