@@ -51,6 +51,13 @@ fi
 fi
 `
 
+// sessionPreamble gives the daemon a session directory of its own if nodes share a machine, which the
+// worker says in VOLLEY_MPI_SHARED_HOST. Open MPI expects one daemon per host: each removes the job's empty
+// directories when it starts, and another that is making them fails with "File exists" (seen with 4.1.4,
+// orte/util/session_dir.c; github.com/open-mpi/ompi/issues/8510). The daemon makes and removes the directory.
+const sessionPreamble = `[ -z "$VOLLEY_MPI_SHARED_HOST" ] || export OMPI_MCA_orte_top_session_dir="${TMPDIR:-/tmp}/ompi.volley.$VOLLEY_JOB_ID.$VOLLEY_RANK.$$"
+`
+
 var (
 	// daemonRE finds the start of the daemon of Open MPI 4 or 5 by an argument that only it has.
 	daemonRE = lazyregexp.New(`-(prte)?mca ess_base_vpid `)
@@ -58,6 +65,10 @@ var (
 	ownAgentRE = lazyregexp.New(`mca (orte_fork_agent|odls_base_exec_agent) `)
 	// forwardedAgentRE finds MPIAgent where a daemon passes it on to others, whose worker may not have it.
 	forwardedAgentRE = lazyregexp.New(`--?(prte)?mca (orte_fork_agent|odls_base_exec_agent) "?` + MPIAgentName + `"?`)
+	// ownSessionRE finds the user's place for session directories.
+	ownSessionRE = lazyregexp.New(`mca orte_(\w*tmpdir_base|\w+_session_dir) `)
+	// forwardedSessionRE finds the directory of sessionPreamble where a daemon passes it on to others.
+	forwardedSessionRE = lazyregexp.New(`--?mca orte_top_session_dir "[^"]*/ompi\.volley\.[^"]*"`)
 )
 
 // PrepareMPIDaemon returns line so that, if it starts Open MPI's daemon, the daemon's processes run through
@@ -68,6 +79,10 @@ func PrepareMPIDaemon(line, dir, workdir string) string {
 		return line
 	}
 	line = forwardedAgentRE.ReplaceAllString(line, "")
+	line = forwardedSessionRE.ReplaceAllString(line, "")
+	if !ownSessionRE.MatchString(line) {
+		line = sessionPreamble + line
+	}
 	if ownAgentRE.MatchString(line) {
 		return line
 	}

@@ -52,3 +52,24 @@ func TestPrepareMPIDaemon(t *testing.T) {
 		t.Errorf("another command became %q", got)
 	}
 }
+
+// TestMPISessionDirectory: daemons of nodes that share a machine have a session directory each, unless
+// the user has chosen the place.
+func TestMPISessionDirectory(t *testing.T) {
+	t.Parallel()
+	const daemon = `sh -c 'echo "${OMPI_MCA_orte_top_session_dir%.*}" "$@"' -mca ess_base_vpid 1 `
+	for _, tt := range []struct{ name, shared, args, want string }{
+		{"shared machine", "1", "", "/my tmp/ompi.volley.7.2 ess_base_vpid 1"},
+		{"own machine", "", "", " ess_base_vpid 1"},
+		{"from a daemon", "1", `-mca orte_top_session_dir "/my tmp/ompi.volley.7.1.99"`, "/my tmp/ompi.volley.7.2 ess_base_vpid 1"},
+		{"own agent", "1", `-mca orte_fork_agent "gdb"`, "/my tmp/ompi.volley.7.2 ess_base_vpid 1 -mca orte_fork_agent gdb"},
+		{"own base", "1", `-mca orte_tmpdir_base "/a"`, " ess_base_vpid 1 -mca orte_tmpdir_base /a"},
+		{"own directory", "1", `-mca orte_top_session_dir "/a"`, " ess_base_vpid 1 -mca orte_top_session_dir /a"},
+	} {
+		cmd := exec.CommandContext(t.Context(), "/bin/sh", "-c", PrepareMPIDaemon(daemon+tt.args, "/", "/"))
+		cmd.Env = []string{"PATH=/usr/bin:/bin", "TMPDIR=/my tmp", "VOLLEY_JOB_ID=7", "VOLLEY_RANK=2", "VOLLEY_MPI_SHARED_HOST=" + tt.shared}
+		if out, err := cmd.CombinedOutput(); err != nil || string(out) != tt.want+"\n" {
+			t.Errorf("%s: got %q, %v; want %q", tt.name, out, err, tt.want)
+		}
+	}
+}

@@ -106,6 +106,7 @@ func (r *Rank) AddVariables(add func(name, value string)) {
 			// Open MPI names its shared memory by host and local rank, which collides if several nodes are
 			// on one host.
 			add("OMPI_MCA_btl", "^vader,sm")
+			add("VOLLEY_MPI_SHARED_HOST", "1") // for rsh.PrepareMPIDaemon
 		}
 		if slurm {
 			// Open MPI would see the Slurm variables and look for srun.
