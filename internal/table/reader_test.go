@@ -435,3 +435,19 @@ func FuzzWritten(f *testing.F) {
 		}
 	})
 }
+
+// Text is checked a buffer at a time. A bad byte is named with its line wherever it is in one.
+func TestBadTextInLongFile(t *testing.T) {
+	t.Parallel()
+	const line = `{"a":"éééééééééééééééééééééééééééééééééééééééééééééé"}` + "\n"
+	perBuffer := bufferSize / len(line)
+	for bad, want := range map[string]string{"\xfc": "the text is not UTF-8", "\x00": "a NUL byte"} {
+		for _, before := range []int{perBuffer, perBuffer + 1, perBuffer + 2, 2*perBuffer + 9} {
+			text := strings.Repeat(line, before) + strings.Replace(line, "é", bad, 1) + line
+			_, err := readAll(t, Source{Name: "d.jsonl", Data: strings.NewReader(text), Size: int64(len(text))}, Options{})
+			if want := fmt.Sprintf("d.jsonl:%d: %s", before+1, want); err == nil || !strings.HasPrefix(err.Error(), want) {
+				t.Errorf("got %v, want %s", err, want)
+			}
+		}
+	}
+}

@@ -27,6 +27,9 @@ type textReader struct {
 
 	// checked: the file has been read whole before, without an error.
 	checked bool
+	// The text up to the offset aheadEnd has been checked in one piece, and aheadOK is the result.
+	aheadEnd int64
+	aheadOK  bool
 
 	keys    keySet
 	compact []byte // the last element of a JSON list
@@ -41,7 +44,7 @@ func (t *textReader) seek(mark uint64) error {
 	if offset == t.in.offset() && offset != t.d.start && !t.in.failed() {
 		return nil
 	}
-	t.origin, t.before, t.passed, t.current = offset, -1, 0, 0
+	t.origin, t.before, t.passed, t.current, t.aheadEnd = offset, -1, 0, 0, 0
 	if offset == t.d.start {
 		t.before = t.d.startLine
 	}
@@ -98,6 +101,23 @@ func (t *textReader) readError(err error) error {
 	return t.errorAfter(nil, fmt.Sprintf("a record of more than %d MiB", MaxRecord>>20), "")
 }
 
+// checkConsumed is checkText for the record that was consumed last. Where the whole file is read, it checks the
+// lines that follow in the buffer too, which is several times faster than one by one.
+func (t *textReader) checkConsumed(record []byte) error {
+	switch offset := t.in.offset(); {
+	case offset <= t.aheadEnd && t.aheadOK:
+		return nil
+	case offset > t.aheadEnd && !t.checked:
+		lines := t.in.unread()
+		lines = lines[:bytes.LastIndexByte(lines, '\n')+1]
+		t.aheadEnd, t.aheadOK = offset+int64(len(lines)), bytes.IndexByte(lines, 0) < 0 && utf8.Valid(lines)
+		if len(lines) == 0 { // lines end with CR: do not search the buffer again for each
+			t.aheadEnd, t.aheadOK = offset+int64(len(t.in.unread())), false
+		}
+	}
+	return t.checkText(record)
+}
+
 // checkText refuses a record that is not UTF-8, or has a NUL.
 func (t *textReader) checkText(record []byte) error {
 	if before, _, found := bytes.Cut(record, []byte{0}); found {
@@ -150,7 +170,7 @@ func (t *textReader) next() ([]byte, error) {
 		if t.checked && record[0] == '{' && record[len(record)-1] == '}' {
 			return record, nil
 		}
-		if err := t.checkText(record); err != nil {
+		if err := t.checkConsumed(record); err != nil {
 			return nil, err
 		}
 		if t.d.Format == Lines {
@@ -181,7 +201,7 @@ func (t *textReader) nextRow() ([]byte, error) {
 		if d.syntax.isBlank(row) && (len(d.names) != 1 || cells > 1) {
 			continue
 		}
-		if err := t.checkText(row); err != nil {
+		if err := t.checkConsumed(row); err != nil {
 			return nil, err
 		}
 		if more := len(row) - len(t.header); t.header != nil && (more == 0 || more == len(utf8BOM) && string(row[:more]) == utf8BOM) && bytes.Equal(row[more:], t.header) {
