@@ -4,6 +4,7 @@ package records
 
 import (
 	"bytes"
+	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -25,6 +26,9 @@ const (
 	reportDelay = 50 * time.Millisecond
 	reportBytes = 1<<20 - 64
 	reportRuns  = 1 << 14
+
+	// entryHead is the most bytes that an entry of package rows has before its text.
+	entryHead = 2 * binary.MaxVarintLen64
 
 	// maxMessage limits the error of a record, in bytes.
 	maxMessage = 4 << 10
@@ -153,8 +157,8 @@ func (t *Tracker) Done(offset uint64, row []byte) {
 	}
 	t.mu.Lock()
 	if len(row) > 0 || t.task.Retried || t.failed.has(offset) {
-		if t.rows == nil {
-			t.rows = make([]byte, 0, t.lastRows+t.lastRows/8)
+		if cap(t.rows)-len(t.rows) < len(row)+entryHead { // append grows by a quarter, and would copy each row five times
+			t.rows = slices.Grow(t.rows, max(len(t.rows), t.lastRows+t.lastRows/8, len(row)+entryHead))
 		}
 		t.rows = rows.Append(t.rows, rows.Entry{Record: t.Record(offset), Text: row})
 	}
