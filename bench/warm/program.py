@@ -31,8 +31,8 @@ def main() -> None:
     with socket.socket(socket.AF_UNIX) as worker:
         worker.connect(os.environ["VOLLEY_SOCKET"])
         worker.sendall(b'{"next":%d}\n' % batch * under_way)
-        for line in worker.makefile("r", 1 << 18, encoding="utf-8"):
-            message = decode(line)[0]
+        for line in worker.makefile("rb", 1 << 18):
+            message = decode(line.decode())[0]
             if "records" not in message:
                 break
             rows = encode(work_on_all(message["records"])).encode()
