@@ -32,7 +32,16 @@ func Build(ctx context.Context, path, pkg string, flags ...string) error {
 	if _, err := run(ctx, cgo, args...); err != nil {
 		return err
 	}
+	if !resultIsCached() {
+		return nil
+	}
 	return read(ctx, cgo, module+pkg)
+}
+
+// resultIsCached reports whether the go command notes the files that this test opens. With -count=1
+// it does not. A TestMain may ask before the flags are parsed.
+func resultIsCached() bool {
+	return slices.ContainsFunc(os.Args[1:], func(arg string) bool { return strings.HasPrefix(arg, "-test.testlogfile=") })
 }
 
 // sources are what the programs were built from in this module.

@@ -19,7 +19,8 @@ import (
 func TestMock(t *testing.T) {
 	t.Parallel()
 	mock := filepath.Join(t.TempDir(), "ec2-metadata-mock")
-	build := exec.CommandContext(t.Context(), "go", "build", "-o", mock, "github.com/aws/amazon-ec2-metadata-mock/cmd")
+	// As in buildtest.Build, `go run` keeps the linked program in Go's cache.
+	build := exec.CommandContext(t.Context(), "go", "run", "-exec=cp", "github.com/aws/amazon-ec2-metadata-mock/cmd", mock)
 	build.Dir = filepath.Join("..", "..", "internal", "tools", "metadatamock")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build the mock: %v\n%s", err, out)
