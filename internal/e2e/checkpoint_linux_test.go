@@ -26,6 +26,12 @@ func (f *field) coordinatorAndStore() {
 // steps in count.steps, with the lease.
 func (f *field) counting(n int) string {
 	f.t.Helper()
+	return f.countingEvery(n, 100*time.Millisecond)
+}
+
+// countingEvery is counting with another pause between the steps.
+func (f *field) countingEvery(n int, pause time.Duration) string {
+	f.t.Helper()
 	return f.submit(fmt.Sprintf(`name: count
 run: |
   cd "$VOLLEY_CHECKPOINT_DIR"
@@ -33,10 +39,10 @@ run: |
   while [ $n -lt %d ]; do
     n=$((n+1)); echo $n > n
     %s checkpoint commit --step $n && echo "$n $VOLLEY_NODE $VOLLEY_LEASE" >> %s
-    sleep 0.1
+    sleep %v
   done
 checkpoint: {every: 1m}
-`, n, volley, f.path("count.steps")))
+`, n, volley, f.path("count.steps"), pause.Seconds()))
 }
 
 // steps are the numbers that were saved, in order, and by how many leases.

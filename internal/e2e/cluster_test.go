@@ -28,6 +28,16 @@ import (
 // volley is the path of the binary under test.
 var volley string
 
+var full = flag.Bool("full", false, "run tests that have two sizes at the large one")
+
+// sized returns short, or with -full large.
+func sized[T any](short, large T) T {
+	if *full {
+		return large
+	}
+	return short
+}
+
 // parallel is how many tests run at once for each CPU.
 const parallel = 3
 

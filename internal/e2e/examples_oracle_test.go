@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -25,12 +26,22 @@ import (
 // and by kill -9, which costs the answer that each of them was waiting for.
 func TestOracle(t *testing.T) {
 	t.Parallel()
-	const file, questions, kills, atOnce = "examples/oracle/oracle.yaml", 2000, 2, 4
+	const file, tasks, kills, atOnce = "examples/oracle/oracle.yaml", 20, 2, 4
+	// Each answer is a checkpoint. With fewer of them the model is slower, so that the job outlasts the faults.
+	questions, takes := sized(400, 2000), sized("60ms", "5ms")
 	ctx, cancel := context.WithTimeout(context.Background(), 15*time.Minute)
 	defer cancel()
 	e := newExample(t, "oracle", "oracle")
+	asked := filepath.Join(e.dir, "questions.txt")
+	text, err := os.ReadFile(asked)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(asked, bytes.Join(bytes.SplitAfter(text, []byte("\n"))[:questions], nil), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	address := porttest.Addr(t)
-	model := exec.CommandContext(ctx, filepath.Join(e.dir, "oracle"), "serve", "-listen", address, "-takes", "5ms")
+	model := exec.CommandContext(ctx, filepath.Join(e.dir, "oracle"), "serve", "-listen", address, "-takes", takes)
 	model.Stderr = os.Stderr
 	pipe, err := model.StdoutPipe()
 	if err != nil {
@@ -69,29 +80,30 @@ func TestOracle(t *testing.T) {
 	start("w1")
 	start("w2")
 	c.client(ctx)
-	out, errs, code := c.run(nil, "submit", filepath.Join(e.dir, path.Base(file)), "--set", "env.ORACLE_URL=http://"+address, "-o", "name")
+	out, errs, code := c.run(nil, "submit", filepath.Join(e.dir, path.Base(file)),
+		"--set", "env.ORACLE_URL=http://"+address, "--set", fmt.Sprint("map.shard.rows=", questions/tasks), "-o", "name")
 	if code != 0 {
 		t.Fatalf("submit: exit %d\n%s%s", code, out, errs)
 	}
 	id := strings.TrimSpace(out)
 
 	for i, node := range []string{"w1", "w2"} {
-		waittest.UntilContext(ctx, t, "answers before a notice", answered(200*(i+1)))
+		waittest.UntilContext(ctx, t, "answers before a notice", answered(questions*(i+1)/10))
 		if out, errs, code := c.run(nil, "node", "preempt", node, "--in", "1s"); code != 0 {
 			t.Fatalf("preempt: exit %d\n%s%s", code, out, errs)
 		}
 	}
-	waittest.UntilContext(ctx, t, "answers after the notices", answered(700))
+	waittest.UntilContext(ctx, t, "answers after the notices", answered(questions*35/100))
 	if _, again := paid(); again > 0 {
 		t.Errorf("%d answers were paid again for a notice", again)
 	}
 	for i, node := range []string{"w1", "w2"} {
-		waittest.UntilContext(ctx, t, "answers before a kill", answered(700+400*i))
+		waittest.UntilContext(ctx, t, "answers before a kill", answered(questions*(35+20*i)/100))
 		c.killWorker(node)
 		c.killSupervisor(node)
 		start(node)
 	}
-	if job := c.waitFor(ctx, id, terminal); job.GetCounts().GetSucceeded() != questions/100 {
+	if job := c.waitFor(ctx, id, terminal); job.GetCounts().GetSucceeded() != tasks {
 		t.Fatalf("%v", job)
 	}
 	answers, again := paid()

@@ -51,6 +51,14 @@ var gpuShapes = []gpuShape{
 	{name: "quarter", tasks: 200, gpus: 1, share: 250},
 }
 
+// count is how many tasks the shape has in this run. A quarter of them fill all devices several times.
+func (s gpuShape) count() int {
+	if *full || *timing {
+		return s.tasks
+	}
+	return s.tasks / 4
+}
+
 // sleep is how long a task takes: its index decides.
 func (gpuShape) sleep(index int) time.Duration {
 	return time.Duration(6+index%7) * 100 * time.Millisecond
@@ -64,7 +72,7 @@ func (s gpuShape) spec(record string) *volleyv1.JobSpec {
 			line, record, line, record),
 		// A whole CPU: with less its limit would hold the shell up for a tenth of a second.
 		Resources: &volleyv1.Resources{CpuMilli: 1000, Gpu: int64(s.gpus), GpuRequest: &volleyv1.GpuRequest{MemoryBytes: s.memory, Model: s.model, MigProfile: s.mig}},
-		Space:     &volleyv1.Space{Kind: &volleyv1.Space_Array{Array: uint64(s.tasks)}},
+		Space:     &volleyv1.Space{Kind: &volleyv1.Space_Array{Array: uint64(s.count())}},
 	}
 	if s.share < 1000 {
 		spec.Resources.GpuRequest.ShareMilli = s.share
@@ -192,7 +200,7 @@ func TestGPUScheduling(t *testing.T) {
 	had := c.explainTime(ctx, cl, jobs)
 	ideal := listSchedule(t, devices, func(s gpuShape, i int) time.Duration { return s.sleep(i) })
 	slow := listSchedule(t, devices, func(s gpuShape, i int) time.Duration { return had[s.name][i] })
-	t.Logf("1000 tasks on %d devices: %.2f s; a list scheduler without any overhead takes %.2f s: %.1f %%; for tasks as slow as they were here %.2f s: %.1f %%",
+	t.Logf("%d devices: %.2f s; a list scheduler without any overhead takes %.2f s: %.1f %%; for tasks as slow as they were here %.2f s: %.1f %%",
 		len(devices), took.Seconds(), ideal.Seconds(), 100*ideal.Seconds()/took.Seconds(), slow.Seconds(), 100*slow.Seconds()/took.Seconds())
 	if *timing && float64(took) > float64(ideal)/0.95 {
 		t.Errorf("%v for what takes %v", took, ideal)
@@ -210,7 +218,7 @@ func (c *cluster) explainTime(ctx context.Context, cl *client.Client, jobs map[s
 	type span struct{ from, to time.Time }
 	on := map[string][]span{}
 	for _, s := range gpuShapes {
-		had[s.name] = make([]time.Duration, s.tasks)
+		had[s.name] = make([]time.Duration, s.count())
 		for task, err := range cl.Children(ctx, &volleyv1.ListChildrenRequest{JobId: jobs[s.name]}) {
 			if err != nil {
 				c.t.Fatal(err)
@@ -250,7 +258,7 @@ func checkCapacity(t *testing.T, records []gpuRecord, devices map[string]*volley
 	shapes := map[string]gpuShape{}
 	total := 0
 	for _, s := range gpuShapes {
-		shapes[s.name], total = s, total+s.tasks
+		shapes[s.name], total = s, total+s.count()
 	}
 	share, memory := map[string]int{}, map[string]int64{}
 	open := map[string]bool{}
@@ -313,11 +321,11 @@ func listSchedule(t *testing.T, devices map[string]*volleyv1.DeviceInfo, takes f
 	var running []idealTask
 	now, left := time.Duration(0), 0
 	for _, s := range gpuShapes {
-		left += s.tasks
+		left += s.count()
 	}
 	for left > 0 || len(running) > 0 {
 		for i, s := range gpuShapes {
-			for next[i] < s.tasks {
+			for next[i] < s.count() {
 				on := tightest(nodes, s)
 				if on == nil {
 					break

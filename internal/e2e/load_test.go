@@ -20,6 +20,8 @@ type load struct {
 	t    *testing.T
 	cl   *client.Client
 	file string
+	// between is the pause after each job.
+	between time.Duration
 
 	stop  context.CancelFunc
 	done  sync.WaitGroup
@@ -32,8 +34,8 @@ type load struct {
 
 const loadTasks = 3 // of each job
 
-func newLoad(ctx context.Context, t *testing.T, cl *client.Client, file string) *load {
-	l := &load{t: t, cl: cl, file: file}
+func newLoad(ctx context.Context, t *testing.T, cl *client.Client, file string, between time.Duration) *load {
+	l := &load{t: t, cl: cl, file: file, between: between}
 	ctx, l.stop = context.WithCancel(ctx)
 	l.done.Go(func() { l.run(ctx) })
 	t.Cleanup(l.end)
@@ -69,7 +71,7 @@ func (l *load) run(ctx context.Context) {
 			}
 			pause(ctx, 250*time.Millisecond)
 		}
-		pause(ctx, 20*time.Millisecond)
+		pause(ctx, l.between)
 	}
 }
 

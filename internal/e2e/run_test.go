@@ -61,7 +61,7 @@ func lastObject(t *testing.T, stdout string) (s summary) {
 	return s
 }
 
-var manyTasks = flag.Int("many-tasks", 5_000, "processes of TestManyTasks, at least 5,000")
+var manyTasks = flag.Int("many-tasks", 2_000, "processes of TestManyTasks, at least 2,000")
 
 // TestManyTasks: thousands of processes finish, each index is recorded once, and
 // their output lies in few files.
@@ -102,7 +102,7 @@ func TestManyTasks(t *testing.T) {
 			t.Errorf("index %d has %d rows", i, seen[i])
 		}
 	}
-	for _, i := range []int{0, 1, 4_999, n - 1} {
+	for _, i := range []int{0, 1, n / 2, n - 1} {
 		if out, errs, code = f.volley("logs", fmt.Sprintf("1:%d", i)); out != fmt.Sprintf("%d\n", i) || code != 0 {
 			t.Errorf("logs 1:%d: exit %d, %q, %q", i, code, out, errs)
 		}
@@ -117,7 +117,7 @@ func TestManyTasks(t *testing.T) {
 		t.Fatal(err)
 	}
 	// As many as slots were in use and reports are on their way, not as tasks.
-	if len(files) >= n/50 {
+	if len(files) >= max(100, n/50) {
 		t.Errorf("%d files: %v", len(files), files)
 	}
 }

@@ -18,13 +18,14 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// TestStorm has eight programs submit a million tasks in a thousand arrays, read
+// TestStorm has eight programs submit a million tasks in hundreds of arrays, read
 // what they have submitted and end it again, while a worker takes what it gets of
 // it. No call fails, everything has ended afterwards, nothing runs, and the
 // coordinator's memory does not follow the number of tasks.
 func TestStorm(t *testing.T) {
 	t.Parallel()
-	const programs, jobs, size = 8, 1000, 1000
+	const programs = 8
+	jobs, size := sized(200, 1000), sized[uint64](5000, 1000)
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
 	defer cancel()
 	c := newCluster(t)
@@ -76,7 +77,7 @@ func TestStorm(t *testing.T) {
 	after, wall := c.memory(), time.Since(begin)
 	slices.Sort(took)
 	t.Logf("%d tasks in %s: %d calls, p50 %s, p99 %s, at most %s; memory of the coordinator %d MiB, then %d MiB",
-		jobs*size, wall.Round(time.Millisecond), len(took), took[len(took)/2].Round(time.Microsecond), took[len(took)*99/100].Round(time.Microsecond),
+		uint64(jobs)*size, wall.Round(time.Millisecond), len(took), took[len(took)/2].Round(time.Microsecond), took[len(took)*99/100].Round(time.Microsecond),
 		took[len(took)-1].Round(time.Microsecond), before>>20, after>>20)
 	// Records of a million tasks would be 28 MB, and a list of them many times that.
 	if runtime.GOOS == "linux" && after > before+128<<20 {

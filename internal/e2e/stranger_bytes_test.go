@@ -58,7 +58,7 @@ const (
 	strangeSeed = 20261121
 )
 
-// bytes sends noise and floods, and messages of 60 MiB, to all coordinators.
+// bytes sends noise and floods, and messages of 60 MiB, to a follower, which passes calls on to the leader.
 func (c *strangers) bytes(t *testing.T) {
 	if _, err := os.Stat("/proc/self/status"); err != nil {
 		t.Skip("no /proc: the memory of another process cannot be read on this system")
@@ -77,7 +77,7 @@ func (c *strangers) bytes(t *testing.T) {
 	big := make([]byte, 60<<20)
 	worker := issue(t, c.ca, pki.Identity{Role: pki.Worker, Name: "mallory"}, 0)
 	viewer := issue(t, c.ca, pki.Identity{Role: pki.Viewer, Name: "mallory"}, 0)
-	for name, addr := range c.listens {
+	for name, addr := range c.ports(false) {
 		nobody := pki.PinnedTLS(c.ca.Fingerprint(), "h2")
 		// Some at once: the server waits for the end of a few.
 		var all sync.WaitGroup

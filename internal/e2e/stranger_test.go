@@ -51,6 +51,32 @@ func newStrangers(t *testing.T) *strangers {
 	return c
 }
 
+// ports returns the addresses, by name, of a follower and if asked for of the leader. With -full
+// they are those of all coordinators.
+func (c *strangers) ports(withLeader bool) map[string]string {
+	c.t.Helper()
+	if *full {
+		return c.listens
+	}
+	var leader, follower string
+	c.until("a leader", func() bool {
+		r, err := c.admin.Coordinators(c.ctx)
+		for _, m := range r.GetCoordinators() {
+			if m.GetLeader() {
+				leader = m.GetId()
+			} else {
+				follower = m.GetId()
+			}
+		}
+		return err == nil && leader != "" && leader != follower
+	})
+	ports := map[string]string{follower: c.listens[follower]}
+	if withLeader {
+		ports[leader] = c.listens[leader]
+	}
+	return ports
+}
+
 // issue makes an identity by an authority, valid for ttl from a moment on.
 func issue(t *testing.T, ca *pki.CA, id pki.Identity, ttl time.Duration) *pki.Dir {
 	t.Helper()
@@ -199,7 +225,7 @@ func (c *strangers) calls(t *testing.T) {
 	}
 	known := c.knows()
 	refused := 0
-	for name, addr := range c.listens {
+	for name, addr := range c.ports(true) {
 		for who, caller := range callers {
 			conn := c.conn(addr, caller.conf)
 			check := func(path string, err error) {
@@ -262,7 +288,7 @@ func (c *strangers) roles(t *testing.T) {
 	}
 	known := c.knows()
 	denied := 0
-	for name, addr := range c.listens {
+	for name, addr := range c.ports(true) {
 		for _, role := range pki.Roles() {
 			conn := c.conn(addr, pki.ClientTLS(issue(t, c.ca, pki.Identity{Role: role, Name: "some-" + string(role)}, 0), "h2"))
 			for _, m := range hostile.Methods() {
@@ -296,7 +322,7 @@ func (c *strangers) protocols(t *testing.T) {
 	for _, m := range hostile.Methods() {
 		paths = append(paths, m.Path)
 	}
-	for name, addr := range c.listens {
+	for name, addr := range c.ports(false) {
 		for proto, answers := range map[string]bool{"h2": true, protoRaft: false, "http/1.1": false, "h2c": false, "": false} {
 			for who, caller := range c.callers(proto) {
 				if proto == "" {

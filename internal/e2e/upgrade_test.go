@@ -35,7 +35,7 @@ func buildBefore(t *testing.T) string {
 // and no task runs twice.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	const size = 1500
+	size, seconds := sized[uint64](300, 1500), sized(1, 0.2) // of the array, and of each task
 	before := buildBefore(t)
 	ctx, cancel := context.WithTimeout(context.Background(), 8*time.Minute)
 	defer cancel()
@@ -43,9 +43,9 @@ func TestRollingUpgrade(t *testing.T) {
 	c := newThree(ctx, t, programs, nil)
 	c.worker("w-before", before)
 	c.worker("w-after", volley)
-	l := newLoad(ctx, t, c.dial(threeNames...), c.data("load.txt"))
+	l := newLoad(ctx, t, c.dial(threeNames...), c.data("load.txt"), sized(150*time.Millisecond, 20*time.Millisecond))
 	r, err := c.admin.Submit(ctx, client.Submission{Spec: &volleyv1.JobSpec{
-		Name: "array", Command: []string{"sh", "-c", fmt.Sprintf("echo $VOLLEY_INDEX $VOLLEY_NODE >> %s; sleep 0.2", c.data("array.txt"))},
+		Name: "array", Command: []string{"sh", "-c", fmt.Sprintf("echo $VOLLEY_INDEX $VOLLEY_NODE >> %s; sleep %v", c.data("array.txt"), seconds)},
 		Resources: &volleyv1.Resources{CpuMilli: 1000},
 		Space:     &volleyv1.Space{Kind: &volleyv1.Space_Array{Array: size}},
 	}})
@@ -134,7 +134,7 @@ func TestRollingUpgrade(t *testing.T) {
 		_, node, _ := strings.Cut(line, " ")
 		nodes[node]++
 	}
-	if len(lines) != size || nodes["w-before"] == 0 || nodes["w-after"] == 0 {
+	if uint64(len(lines)) != size || nodes["w-before"] == 0 || nodes["w-after"] == 0 {
 		t.Errorf("%d executions of %d, by %v", len(lines), size, nodes)
 	}
 	c.eachOnce(r.GetJobId(), size)
