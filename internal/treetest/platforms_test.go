@@ -47,7 +47,7 @@ func typeErrors(t *testing.T, target string, overlay map[string][]byte, patterns
 	all, err := packages.Load(&packages.Config{
 		Dir: dir, Tests: true, Overlay: overlay,
 		Env:  append(os.Environ(), "CGO_ENABLED=0", "GOOS="+goos, "GOARCH="+goarch),
-		Mode: packages.NeedName | packages.NeedFiles | packages.NeedCompiledGoFiles | packages.NeedImports | packages.NeedDeps | packages.NeedTypes | packages.NeedSyntax | packages.NeedTypesInfo | packages.NeedTypesSizes,
+		Mode: packages.NeedName | packages.NeedFiles | packages.NeedCompiledGoFiles | packages.NeedImports | packages.NeedDeps | packages.NeedTypes | packages.NeedSyntax | packages.NeedTypesSizes,
 		ParseFile: func(set *token.FileSet, name string, src []byte) (*ast.File, error) {
 			if strings.HasPrefix(name, dir) {
 				return parser.ParseFile(set, name, src, parser.SkipObjectResolution)
