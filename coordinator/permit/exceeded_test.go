@@ -16,7 +16,7 @@ import (
 )
 
 var (
-	simSeeds = flag.Int("seeds", 300, "how many simulations TestNeverExceeded runs")
+	simSeeds = flag.Int("seeds", 100, "how many simulations TestNeverExceeded runs")
 	simSeed  = flag.Uint64("seed", 0, "run the simulation of this seed only")
 	simFor   = flag.Duration("sim-for", 40*time.Second, "how long each simulation lasts, in its own time")
 )

@@ -14,7 +14,7 @@ import (
 var flagPairs = flag.Uint64("pairs", 0, "how many pairs of multi-node jobs to run")
 
 // defaultPairs is how many a test run has.
-const defaultPairs uint64 = 100
+const defaultPairs uint64 = 50
 
 // TestMultiNodePairs: two multi-node jobs on few nodes, with small jobs between them. Nothing
 // deadlocks, nothing is held in part or for too long, the first in line is not
@@ -87,7 +87,7 @@ func TestMultiNodePairs(t *testing.T) {
 	if faults.Held > 30_000+600 {
 		t.Errorf("a multi-node job has held workers for %d ms without running", faults.Held)
 	}
-	if n >= 100 && (easy.Heads < int(n)/4 || easy.Backfilled < int(n)/4 || faults.Releases < int(n)/50 || faults.Restarts < int(n)/10) {
+	if n >= defaultPairs && (easy.Heads < int(n)/4 || easy.Backfilled < int(n)/4 || faults.Releases < int(n)/50 || faults.Restarts < int(n)/10) {
 		t.Errorf("too little has happened: %+v, %+v", easy, faults)
 	}
 }

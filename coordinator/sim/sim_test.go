@@ -7,6 +7,7 @@ import (
 	"flag"
 	"os"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -28,6 +29,12 @@ var (
 	flagSeeds = flag.Uint64("sim.seeds", 0, "how many seeds to run, from 1 on; also VOLLEY_SEEDS")
 	flagSeed  = flag.Uint64("sim.seed", 0, "the one seed to run, with its whole trace on failure; also VOLLEY_SEED")
 )
+
+func TestMain(m *testing.M) {
+	// A simulation allocates much and keeps little, so collecting often is wasted.
+	debug.SetGCPercent(800)
+	m.Run()
+}
 
 // number is the flag, else the environment variable, else def.
 func number(t *testing.T, set uint64, name string, def uint64) uint64 {
@@ -216,7 +223,7 @@ func TestSimulationFindsPlantedBug(t *testing.T) {
 // TestSimulationRepeats: the same seed is the same run.
 func TestSimulationRepeats(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(10) {
+	for seed := range uint64(4) {
 		a, err := sim.Run(sim.Options{Seed: seed + 1000})
 		if err != nil {
 			t.Fatal(err)

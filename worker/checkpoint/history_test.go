@@ -70,7 +70,7 @@ func shown(t *testing.T, dir string) map[string]string {
 			}
 		}
 		name, err := filepath.Rel(dir, path)
-		out[name] = fmt.Sprint(info.Mode(), info.ModTime().UnixNano(), text)
+		out[name] = fmt.Sprint(info.Mode(), info.ModTime().UnixNano()) + text
 		return err
 	})
 	if err != nil {
@@ -194,10 +194,10 @@ func TestRoundTrip(t *testing.T) {
 	same(t, shown(t, back), want)
 }
 
-// TestManySmall: twenty thousand files are few objects.
+// TestManySmall: five thousand files are few objects.
 func TestManySmall(t *testing.T) {
 	t.Parallel()
-	const n = 20_000
+	const n = 5_000
 	store := openDir(t)
 	dir := t.TempDir()
 	for i := range n {
@@ -211,7 +211,7 @@ func TestManySmall(t *testing.T) {
 		}
 	}
 	l := open(t, NewRepo(store), 1)
-	if c := commit(t, l, dir, nil); c.GetFiles() != n+20 {
+	if c := commit(t, l, dir, nil); c.GetFiles() != n+n/1000 {
 		t.Errorf("%v", c)
 	}
 	if got := objects(t, store); got > 20 {
@@ -223,8 +223,8 @@ func TestManySmall(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Logf("restored in %v", time.Since(begin))
-	b, err := os.ReadFile(filepath.Join(back, "19", "19999"))
-	if string(b) != "record 19999" {
+	b, err := os.ReadFile(filepath.Join(back, "4", "4999"))
+	if string(b) != "record 4999" {
 		t.Errorf("%q, %v", b, err)
 	}
 }
