@@ -16,6 +16,9 @@ FUZZTIME ?= 10s
 # Of one package's tests: they must not be cut short on a busy machine.
 TIMEOUT ?= 30m
 
+# Flags for the `volley run` of `make demo`.
+DEMO ?=
+
 # Flags for `make bench-peers`, for instance PEERS='-rounds 5 -only "volley|make"'.
 PEERS ?=
 
@@ -74,7 +77,7 @@ demo: build examples ## Run the digits sweep, embedded, and rank its result
 	trap 'rm -rf "$$dir"' EXIT; trap 'exit 130' INT; trap 'exit 143' TERM; \
 	cd "$$dir"; \
 	echo '$$ volley run examples/digits/sweep.yaml'; \
-	'$(CURDIR)/bin/volley' run '$(CURDIR)/examples/digits/sweep.yaml'
+	'$(CURDIR)/bin/volley' run '$(CURDIR)/examples/digits/sweep.yaml' $(DEMO)
 
 .PHONY: deps
 deps: ## Install system packages that the tests need
@@ -109,7 +112,8 @@ CONCURRENT_TESTS = ./coordinator ./worker ./internal/nemesis ./worker/checkpoint
 # with little. The race detector would take ten times as long, so they run without it.
 BULK_TESTS := TestKilledWhileMoving TestAllMoved TestLargeMessages TestNoAllocationPerTask TestBadPeers TestBitFlips \
 	TestReportCodecAllocs TestLargeSpecs TestResultsInBoundedBatches TestReuseAgainstOracle TestPackOutputs \
-	TestAnswersAreBounded TestLossIsNoDeath TestMassRestart TestScale TestScalePaced TestFake
+	TestAnswersAreBounded TestLossIsNoDeath TestMassRestart TestScale TestScalePaced TestFake TestLimitsKept \
+	TestHundredBegin TestNobodyGives TestManySmall TestMomentOfMany
 BULK_PATTERN = ^($(subst $() ,|,$(BULK_TESTS)))$$
 BULK_PACKAGES = $$(grep -rlE '^func ($(subst $() ,|,$(BULK_TESTS)))\(' --include='*_test.go' . | xargs -n 1 dirname | sort -u)
 
@@ -153,6 +157,15 @@ test-bulk: test-programs ## Run only the tests with much data that test-concurre
 .PHONY: race
 race: test-programs ## Run the tests of concurrent code, bulk tests and the commands' scripts too, under the race detector
 	@$(call go-test,./cmd/volley $(CONCURRENT_TESTS),-race -shuffle=on,CGO_ENABLED=1)
+
+LONG_TEST = CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout $(TIMEOUT)
+
+.PHONY: test-long
+test-long: test-programs ## Run the tests that make test keeps short with all their seeds and at full size
+	$(LONG_TEST) ./internal/e2e -args -full -many-tasks 10000
+	$(LONG_TEST) ./coordinator/sim -run 'TestSimulation$$|TestOnlyCoordinatorsFail|TestMultiNodePairs$$|TestNobodyStarves' -args -sim.seeds 200 -pairs 200
+	$(LONG_TEST) ./coordinator/sim -run TestFaults -args -sim.seeds 10
+	$(LONG_TEST) ./coordinator/permit ./worker/checkpoint ./worker/output -args -seeds 300
 
 .PHONY: flaky
 flaky: ## List the tests that failed and ran again in the last make test
@@ -281,7 +294,7 @@ nemesis: ## Faults on a cluster in network namespaces (NEMESIS='-seed 7 -duratio
 .PHONY: nemesis-limits
 nemesis-limits: ## Limits of a cluster while leaders and workers die (NEMESIS='-duration 20m -amount 60000')
 	@mkdir -p .nemesis
-	$(GO) test -count=1 -timeout 60m -v -run '^TestLimits$$' ./internal/nemesis -args -duration 5m -result $(CURDIR)/.nemesis/limits.json $(NEMESIS)
+	$(GO) test -count=1 -timeout 60m -v -run '^TestLimitsKept$$' ./internal/nemesis -args -duration 5m -result $(CURDIR)/.nemesis/limits.json $(NEMESIS)
 
 .PHONY: nemesis-checkpoints
 nemesis-checkpoints: ## Machines that go, crashes at every point, no store (NEMESIS='-notices 1000 -points 2000 -away 10m')
@@ -319,20 +332,24 @@ fuzz: ## Run every fuzz target for a short time (FUZZTIME=10s)
 .PHONY: tools
 tools: $(BUF) $(GOFUMPT) $(BENCHSTAT) $(GOTESTSUM) $(GOLANGCI_LINT) ## Build the pinned tools into .bin
 
+# build-tool builds a package ($2) of a module file ($1). Unlike `go build`, `go run` keeps what it has
+# linked in Go's cache, so that a new clone only copies it.
+build-tool = mkdir -p '$(@D)' && CGO_ENABLED=0 $(GO) run -modfile=$(1) -exec=cp $(2) '$@.new' && mv '$@.new' '$@'
+
 $(BUF):
-	CGO_ENABLED=0 $(GO) build -modfile=internal/tools/go.mod -o $@ github.com/bufbuild/buf/cmd/buf
+	$(call build-tool,internal/tools/go.mod,github.com/bufbuild/buf/cmd/buf)
 
 $(GOFUMPT):
-	CGO_ENABLED=0 $(GO) build -modfile=internal/tools/go.mod -o $@ mvdan.cc/gofumpt
+	$(call build-tool,internal/tools/go.mod,mvdan.cc/gofumpt)
 
 $(GOTESTSUM):
-	CGO_ENABLED=0 $(GO) build -modfile=internal/tools/go.mod -o $@ gotest.tools/gotestsum
+	$(call build-tool,internal/tools/go.mod,gotest.tools/gotestsum)
 
 $(BENCHSTAT):
-	CGO_ENABLED=0 $(GO) build -modfile=internal/tools/go.mod -o $@ golang.org/x/perf/cmd/benchstat
+	$(call build-tool,internal/tools/go.mod,golang.org/x/perf/cmd/benchstat)
 
 $(GOLANGCI_LINT):
-	CGO_ENABLED=0 $(GO) build -modfile=internal/tools/lint/go.mod -o $@ github.com/golangci/golangci-lint/v2/cmd/golangci-lint
+	$(call build-tool,internal/tools/lint/go.mod,github.com/golangci/golangci-lint/v2/cmd/golangci-lint)
 
 .PHONY: clean
 clean: ## Remove everything that make built

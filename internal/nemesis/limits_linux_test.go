@@ -16,14 +16,14 @@ var (
 	stepped = flag.Bool("stepped", true, "in a long life under limits, each process has a wall clock that steps by up to an hour (amd64 only)")
 )
 
-// TestLimits: tasks use a server by requests, with permits that they ask for, by their
+// TestLimitsKept: tasks use a server by requests, with permits that they ask for, by their
 // starts and by connections that they hold, each under a limit of the cluster, while leaders are killed and cut off and the
 // agents of workers are away. The server never sees more than the limits say.
 //
 //	make nemesis-limits NEMESIS='-duration 20m -amount 60000'
 //
 // In the short life every process has the clock of the machine.
-func TestLimits(t *testing.T) {
+func TestLimitsKept(t *testing.T) {
 	t.Parallel()
 	o := options(t)
 	o.Mode, o.Settle = LimitsKept, 3*time.Minute
