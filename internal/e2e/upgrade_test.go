@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -93,8 +94,13 @@ func TestRollingUpgrade(t *testing.T) {
 	yield("c2")
 	change("c2", volley)
 	yield("c3") // a new program leads, and c3 is behind
-	if f := fmt.Sprint(formats()); f != "[6 6 6]" {
-		t.Errorf("formats %s while c3 reads 6 only", f)
+	var written []uint32
+	c.until("all have caught up", func() bool {
+		written = formats()
+		return len(written) == len(threeNames) && slices.Min(written) >= 6
+	})
+	if slices.Max(written) != 6 {
+		t.Errorf("formats %v while c3 reads 6 only", written)
 	}
 	callsDuringUpgrade(ctx, t, c.admin, "mixed", "write 6: c3 reads up to format 6")
 
