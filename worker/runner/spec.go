@@ -82,6 +82,9 @@ type Spec struct {
 	Shown []string
 	// Sharing, if set, makes the task share its sandbox with tasks of other slots, where Confine is a Sharer.
 	Sharing Sharing
+	// Container, if set, is the image in which the task runs. Path is then a path in the image, or a bare
+	// name to look for in the PATH of Env. Dir and Shown keep their paths there.
+	Container *Container
 }
 
 // Sharing identifies tasks that run in one sandbox: the ranks of a multi-node job on this worker. The zero

@@ -2865,7 +2865,9 @@ type Node struct {
 	// For a Spot machine: the statistics of similar machines.
 	SpotPool *SpotPool `protobuf:"bytes,64,opt,name=spot_pool,json=spotPool,proto3" json:"spot_pool,omitempty"`
 	// The disk shortage that keeps tasks from starting; unset: none.
-	Disk          *DiskShortage `protobuf:"bytes,65,opt,name=disk,proto3" json:"disk,omitempty"`
+	Disk *DiskShortage `protobuf:"bytes,65,opt,name=disk,proto3" json:"disk,omitempty"`
+	// Unset: its worker is too old for images.
+	Images        *ImageSupport `protobuf:"bytes,66,opt,name=images,proto3" json:"images,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3092,6 +3094,13 @@ func (x *Node) GetSpotPool() *SpotPool {
 func (x *Node) GetDisk() *DiskShortage {
 	if x != nil {
 		return x.Disk
+	}
+	return nil
+}
+
+func (x *Node) GetImages() *ImageSupport {
+	if x != nil {
+		return x.Images
 	}
 	return nil
 }
@@ -4768,7 +4777,7 @@ var File_volley_v1_api_proto protoreflect.FileDescriptor
 
 const file_volley_v1_api_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/api.proto\x12\tvolley.v1\x1a\x13volley/v1/job.proto\"\x96\x01\n" +
+	"\x13volley/v1/api.proto\x12\tvolley.v1\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\"\x96\x01\n" +
 	"\x10SubmitJobRequest\x12&\n" +
 	"\x04spec\x18\x01 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12'\n" +
 	"\x0fidempotency_key\x18\x02 \x01(\tR\x0eidempotencyKey\x12\x14\n" +
@@ -4947,7 +4956,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x10ListNodesRequest\"c\n" +
 	"\x11ListNodesResponse\x12%\n" +
 	"\x05nodes\x18\x01 \x03(\v2\x0f.volley.v1.NodeR\x05nodes\x12'\n" +
-	"\x06others\x18\x02 \x03(\v2\x0f.volley.v1.NodeR\x06others\"\x9c\a\n" +
+	"\x06others\x18\x02 \x03(\v2\x0f.volley.v1.NodeR\x06others\"\xcd\a\n" +
 	"\x04Node\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12*\n" +
@@ -4980,7 +4989,8 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x0eprice_per_hour\x18> \x01(\x01R\fpricePerHour\x12\x17\n" +
 	"\aends_at\x18? \x01(\x03R\x06endsAt\x120\n" +
 	"\tspot_pool\x18@ \x01(\v2\x13.volley.v1.SpotPoolR\bspotPool\x12+\n" +
-	"\x04disk\x18A \x01(\v2\x17.volley.v1.DiskShortageR\x04disk\"f\n" +
+	"\x04disk\x18A \x01(\v2\x17.volley.v1.DiskShortageR\x04disk\x12/\n" +
+	"\x06images\x18B \x01(\v2\x17.volley.v1.ImageSupportR\x06images\"f\n" +
 	"\fDiskShortage\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x12\n" +
 	"\x04free\x18\x02 \x01(\x03R\x04free\x12\x16\n" +
@@ -5300,7 +5310,8 @@ var file_volley_v1_api_proto_goTypes = []any{
 	(JobState)(0),                    // 69: volley.v1.JobState
 	(*Label)(nil),                    // 70: volley.v1.Label
 	(*Resources)(nil),                // 71: volley.v1.Resources
-	(*Saving)(nil),                   // 72: volley.v1.Saving
+	(*ImageSupport)(nil),             // 72: volley.v1.ImageSupport
+	(*Saving)(nil),                   // 73: volley.v1.Saving
 }
 var file_volley_v1_api_proto_depIdxs = []int32{
 	65, // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
@@ -5344,63 +5355,64 @@ var file_volley_v1_api_proto_depIdxs = []int32{
 	54, // 38: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
 	45, // 39: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
 	44, // 40: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
-	48, // 41: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
-	5,  // 42: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
-	49, // 43: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
-	53, // 44: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
-	52, // 45: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
-	71, // 46: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
-	72, // 47: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
-	6,  // 48: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
-	57, // 49: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
-	58, // 50: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
-	7,  // 51: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
-	12, // 52: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
-	16, // 53: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
-	18, // 54: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
-	20, // 55: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
-	22, // 56: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
-	24, // 57: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
-	26, // 58: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
-	28, // 59: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
-	30, // 60: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
-	33, // 61: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
-	36, // 62: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
-	38, // 63: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
-	9,  // 64: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
-	41, // 65: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
-	46, // 66: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
-	50, // 67: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
-	55, // 68: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
-	59, // 69: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
-	61, // 70: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
-	63, // 71: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
-	8,  // 72: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
-	13, // 73: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
-	17, // 74: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
-	19, // 75: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
-	21, // 76: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
-	23, // 77: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
-	25, // 78: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
-	27, // 79: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
-	29, // 80: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
-	32, // 81: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
-	34, // 82: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
-	37, // 83: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
-	39, // 84: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
-	10, // 85: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
-	42, // 86: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
-	47, // 87: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
-	51, // 88: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
-	56, // 89: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
-	60, // 90: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
-	62, // 91: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
-	64, // 92: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
-	72, // [72:93] is the sub-list for method output_type
-	51, // [51:72] is the sub-list for method input_type
-	51, // [51:51] is the sub-list for extension type_name
-	51, // [51:51] is the sub-list for extension extendee
-	0,  // [0:51] is the sub-list for field type_name
+	72, // 41: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
+	48, // 42: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
+	5,  // 43: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
+	49, // 44: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
+	53, // 45: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
+	52, // 46: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
+	71, // 47: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
+	73, // 48: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
+	6,  // 49: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
+	57, // 50: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
+	58, // 51: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
+	7,  // 52: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
+	12, // 53: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
+	16, // 54: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
+	18, // 55: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
+	20, // 56: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
+	22, // 57: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
+	24, // 58: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
+	26, // 59: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
+	28, // 60: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
+	30, // 61: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
+	33, // 62: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
+	36, // 63: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
+	38, // 64: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
+	9,  // 65: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
+	41, // 66: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
+	46, // 67: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
+	50, // 68: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
+	55, // 69: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
+	59, // 70: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
+	61, // 71: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
+	63, // 72: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
+	8,  // 73: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
+	13, // 74: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
+	17, // 75: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
+	19, // 76: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
+	21, // 77: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
+	23, // 78: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
+	25, // 79: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
+	27, // 80: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
+	29, // 81: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
+	32, // 82: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
+	34, // 83: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
+	37, // 84: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
+	39, // 85: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
+	10, // 86: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
+	42, // 87: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
+	47, // 88: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
+	51, // 89: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
+	56, // 90: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
+	60, // 91: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
+	62, // 92: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
+	64, // 93: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
+	73, // [73:94] is the sub-list for method output_type
+	52, // [52:73] is the sub-list for method input_type
+	52, // [52:52] is the sub-list for extension type_name
+	52, // [52:52] is the sub-list for extension extendee
+	0,  // [0:52] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_api_proto_init() }
@@ -5408,6 +5420,7 @@ func file_volley_v1_api_proto_init() {
 	if File_volley_v1_api_proto != nil {
 		return
 	}
+	file_volley_v1_image_proto_init()
 	file_volley_v1_job_proto_init()
 	file_volley_v1_api_proto_msgTypes[33].OneofWrappers = []any{}
 	file_volley_v1_api_proto_msgTypes[38].OneofWrappers = []any{}

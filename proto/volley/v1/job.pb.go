@@ -752,7 +752,9 @@ type JobSpec struct {
 	// PATH, HOME and the other basic variables, as NAME=VALUE, from the
 	// submitter's shell. Only the worker of a .volley directory uses them, in
 	// place of its own. Not part of the identity of a point. Empty: the worker's.
-	BaseEnv       []string `protobuf:"bytes,33,rep,name=base_env,json=baseEnv,proto3" json:"base_env,omitempty"`
+	BaseEnv []string `protobuf:"bytes,33,rep,name=base_env,json=baseEnv,proto3" json:"base_env,omitempty"`
+	// Tasks run in an image. Unset: with the files of their node.
+	Container     *Container `protobuf:"bytes,34,opt,name=container,proto3" json:"container,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -986,6 +988,13 @@ func (x *JobSpec) GetMaxOutputBytes() int64 {
 func (x *JobSpec) GetBaseEnv() []string {
 	if x != nil {
 		return x.BaseEnv
+	}
+	return nil
+}
+
+func (x *JobSpec) GetContainer() *Container {
+	if x != nil {
+		return x.Container
 	}
 	return nil
 }
@@ -3685,7 +3694,9 @@ type Job struct {
 	// program.
 	KeptDone bool `protobuf:"varint,28,opt,name=kept_done,json=keptDone,proto3" json:"kept_done,omitempty"`
 	// Of a map with Map.data.
-	Records       *RecordCounts `protobuf:"bytes,29,opt,name=records,proto3" json:"records,omitempty"`
+	Records *RecordCounts `protobuf:"bytes,29,opt,name=records,proto3" json:"records,omitempty"`
+	// Set while tasks wait for the job's image.
+	ImageWait     *ImageWait `protobuf:"bytes,30,opt,name=image_wait,json=imageWait,proto3" json:"image_wait,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3919,6 +3930,13 @@ func (x *Job) GetKeptDone() bool {
 func (x *Job) GetRecords() *RecordCounts {
 	if x != nil {
 		return x.Records
+	}
+	return nil
+}
+
+func (x *Job) GetImageWait() *ImageWait {
+	if x != nil {
+		return x.ImageWait
 	}
 	return nil
 }
@@ -4766,7 +4784,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x15volley/v1/limit.proto\"\xcd\b\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x15volley/v1/image.proto\x1a\x15volley/v1/limit.proto\"\x87\t\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x18\n" +
@@ -4804,7 +4822,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x06opened\x18\x1f \x03(\tR\x06opened\x12!\n" +
 	"\ffinds_opened\x18  \x01(\bR\vfindsOpened\x12.\n" +
 	"\x10max_output_bytes\x18\x1c \x01(\x03B\x04\x80\xd3\x18\aR\x0emaxOutputBytes\x12\x1f\n" +
-	"\bbase_env\x18! \x03(\tB\x04\x80\xd3\x18\aR\abaseEnv\"T\n" +
+	"\bbase_env\x18! \x03(\tB\x04\x80\xd3\x18\aR\abaseEnv\x128\n" +
+	"\tcontainer\x18\" \x01(\v2\x14.volley.v1.ContainerB\x04\x80\xd3\x18\aR\tcontainer\"T\n" +
 	"\x06Secret\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
 	"\x05value\x18\x02 \x01(\tB\x03\x80\x01\x01R\x05value\x12\x1b\n" +
@@ -5010,7 +5029,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\arunning\x18\x05 \x01(\x04R\arunning\x12\x1c\n" +
 	"\tsucceeded\x18\x06 \x01(\x04R\tsucceeded\x12\x16\n" +
 	"\x06failed\x18\a \x01(\x04R\x06failed\x12\x18\n" +
-	"\askipped\x18\b \x01(\x04R\askipped\"\xcd\a\n" +
+	"\askipped\x18\b \x01(\x04R\askipped\"\x82\b\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -5045,7 +5064,9 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\rinterruptions\x18\x1a \x01(\v2\x18.volley.v1.InterruptionsR\rinterruptions\x12$\n" +
 	"\x04cost\x18\x1b \x01(\v2\x10.volley.v1.MoneyR\x04cost\x12\x1b\n" +
 	"\tkept_done\x18\x1c \x01(\bR\bkeptDone\x121\n" +
-	"\arecords\x18\x1d \x01(\v2\x17.volley.v1.RecordCountsR\arecords\"\x83\x01\n" +
+	"\arecords\x18\x1d \x01(\v2\x17.volley.v1.RecordCountsR\arecords\x123\n" +
+	"\n" +
+	"image_wait\x18\x1e \x01(\v2\x14.volley.v1.ImageWaitR\timageWait\"\x83\x01\n" +
 	"\fRecordCounts\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\x04R\x05total\x12\x16\n" +
 	"\x06reused\x18\x02 \x01(\x04R\x06reused\x12\x12\n" +
@@ -5267,6 +5288,8 @@ var file_volley_v1_job_proto_goTypes = []any{
 	(*Saved)(nil),            // 50: volley.v1.Saved
 	(*Saving)(nil),           // 51: volley.v1.Saving
 	(*LimitUse)(nil),         // 52: volley.v1.LimitUse
+	(*Container)(nil),        // 53: volley.v1.Container
+	(*ImageWait)(nil),        // 54: volley.v1.ImageWait
 }
 var file_volley_v1_job_proto_depIdxs = []int32{
 	19, // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
@@ -5283,56 +5306,58 @@ var file_volley_v1_job_proto_depIdxs = []int32{
 	14, // 11: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
 	12, // 12: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
 	13, // 13: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
-	15, // 14: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
-	20, // 15: volley.v1.Placement.labels:type_name -> volley.v1.Label
-	1,  // 16: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
-	2,  // 17: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
-	18, // 18: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
-	19, // 19: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
-	34, // 20: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
-	22, // 21: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
-	29, // 22: volley.v1.Space.map:type_name -> volley.v1.Map
-	3,  // 23: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
-	25, // 24: volley.v1.Sweep.params:type_name -> volley.v1.Param
-	23, // 25: volley.v1.Sweep.table:type_name -> volley.v1.Table
-	24, // 26: volley.v1.Table.cells:type_name -> volley.v1.Value
-	26, // 27: volley.v1.Param.choices:type_name -> volley.v1.Choices
-	27, // 28: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
-	28, // 29: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
-	24, // 30: volley.v1.Choices.values:type_name -> volley.v1.Value
-	4,  // 31: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
-	4,  // 32: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
-	5,  // 33: volley.v1.Map.format:type_name -> volley.v1.MapFormat
-	33, // 34: volley.v1.Map.shard:type_name -> volley.v1.Shard
-	30, // 35: volley.v1.Map.data:type_name -> volley.v1.DataSet
-	6,  // 36: volley.v1.Map.on_error:type_name -> volley.v1.OnError
-	31, // 37: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
-	31, // 38: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
-	32, // 39: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
-	35, // 40: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
-	37, // 41: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
-	7,  // 42: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
-	8,  // 43: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
-	9,  // 44: volley.v1.Metric.goal:type_name -> volley.v1.Goal
-	0,  // 45: volley.v1.Job.state:type_name -> volley.v1.JobState
-	41, // 46: volley.v1.Job.counts:type_name -> volley.v1.Counts
-	20, // 47: volley.v1.Job.labels:type_name -> volley.v1.Label
-	46, // 48: volley.v1.Job.best:type_name -> volley.v1.Best
-	39, // 49: volley.v1.Job.metric:type_name -> volley.v1.Metric
-	45, // 50: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
-	44, // 51: volley.v1.Job.cost:type_name -> volley.v1.Money
-	43, // 52: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
-	48, // 53: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
-	0,  // 54: volley.v1.Child.state:type_name -> volley.v1.JobState
-	47, // 55: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
-	51, // 56: volley.v1.Child.saving:type_name -> volley.v1.Saving
-	50, // 57: volley.v1.Child.saved:type_name -> volley.v1.Saved
-	10, // 58: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	59, // [59:59] is the sub-list for method output_type
-	59, // [59:59] is the sub-list for method input_type
-	59, // [59:59] is the sub-list for extension type_name
-	59, // [59:59] is the sub-list for extension extendee
-	0,  // [0:59] is the sub-list for field type_name
+	53, // 14: volley.v1.JobSpec.container:type_name -> volley.v1.Container
+	15, // 15: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
+	20, // 16: volley.v1.Placement.labels:type_name -> volley.v1.Label
+	1,  // 17: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
+	2,  // 18: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
+	18, // 19: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
+	19, // 20: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
+	34, // 21: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
+	22, // 22: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
+	29, // 23: volley.v1.Space.map:type_name -> volley.v1.Map
+	3,  // 24: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
+	25, // 25: volley.v1.Sweep.params:type_name -> volley.v1.Param
+	23, // 26: volley.v1.Sweep.table:type_name -> volley.v1.Table
+	24, // 27: volley.v1.Table.cells:type_name -> volley.v1.Value
+	26, // 28: volley.v1.Param.choices:type_name -> volley.v1.Choices
+	27, // 29: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
+	28, // 30: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
+	24, // 31: volley.v1.Choices.values:type_name -> volley.v1.Value
+	4,  // 32: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
+	4,  // 33: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
+	5,  // 34: volley.v1.Map.format:type_name -> volley.v1.MapFormat
+	33, // 35: volley.v1.Map.shard:type_name -> volley.v1.Shard
+	30, // 36: volley.v1.Map.data:type_name -> volley.v1.DataSet
+	6,  // 37: volley.v1.Map.on_error:type_name -> volley.v1.OnError
+	31, // 38: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
+	31, // 39: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
+	32, // 40: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
+	35, // 41: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
+	37, // 42: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
+	7,  // 43: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
+	8,  // 44: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
+	9,  // 45: volley.v1.Metric.goal:type_name -> volley.v1.Goal
+	0,  // 46: volley.v1.Job.state:type_name -> volley.v1.JobState
+	41, // 47: volley.v1.Job.counts:type_name -> volley.v1.Counts
+	20, // 48: volley.v1.Job.labels:type_name -> volley.v1.Label
+	46, // 49: volley.v1.Job.best:type_name -> volley.v1.Best
+	39, // 50: volley.v1.Job.metric:type_name -> volley.v1.Metric
+	45, // 51: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
+	44, // 52: volley.v1.Job.cost:type_name -> volley.v1.Money
+	43, // 53: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
+	54, // 54: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
+	48, // 55: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
+	0,  // 56: volley.v1.Child.state:type_name -> volley.v1.JobState
+	47, // 57: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
+	51, // 58: volley.v1.Child.saving:type_name -> volley.v1.Saving
+	50, // 59: volley.v1.Child.saved:type_name -> volley.v1.Saved
+	10, // 60: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	61, // [61:61] is the sub-list for method output_type
+	61, // [61:61] is the sub-list for method input_type
+	61, // [61:61] is the sub-list for extension type_name
+	61, // [61:61] is the sub-list for extension extendee
+	0,  // [0:61] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }
@@ -5341,6 +5366,7 @@ func file_volley_v1_job_proto_init() {
 		return
 	}
 	file_volley_v1_format_proto_init()
+	file_volley_v1_image_proto_init()
 	file_volley_v1_limit_proto_init()
 	file_volley_v1_job_proto_msgTypes[10].OneofWrappers = []any{
 		(*Space_Array)(nil),

@@ -207,7 +207,10 @@ type ConnectRequest struct {
 	// Jobs that have left output or working directories on this node. Not
 	// journaled; sent after every Hello and every hour. The response is
 	// ConnectResponse.unneeded_jobs.
-	LeftJobs      *JobList `protobuf:"bytes,19,opt,name=left_jobs,json=leftJobs,proto3" json:"left_jobs,omitempty"`
+	LeftJobs *JobList `protobuf:"bytes,19,opt,name=left_jobs,json=leftJobs,proto3" json:"left_jobs,omitempty"`
+	// Replaces what the coordinator knows of this node's images. Not journaled;
+	// sent after a Hello, when it changes, and once a second during a pull.
+	Images        *NodeImages `protobuf:"bytes,20,opt,name=images,proto3" json:"images,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -364,6 +367,13 @@ func (x *ConnectRequest) GetDisk() *DiskShortage {
 func (x *ConnectRequest) GetLeftJobs() *JobList {
 	if x != nil {
 		return x.LeftJobs
+	}
+	return nil
+}
+
+func (x *ConnectRequest) GetImages() *NodeImages {
+	if x != nil {
+		return x.Images
 	}
 	return nil
 }
@@ -1232,8 +1242,11 @@ type Hello struct {
 	// It knows GpuRequest.by_number. Other workers get no tasks of such jobs. A
 	// coordinator that does not know this field keeps it.
 	KnowsGpuNumbers bool `protobuf:"varint,23,opt,name=knows_gpu_numbers,json=knowsGpuNumbers,proto3" json:"knows_gpu_numbers,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Unset: an older worker, which gets no tasks with an image. A coordinator
+	// that does not know this field keeps it.
+	Images        *ImageSupport `protobuf:"bytes,24,opt,name=images,proto3" json:"images,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Hello) Reset() {
@@ -1390,6 +1403,13 @@ func (x *Hello) GetKnowsGpuNumbers() bool {
 		return x.KnowsGpuNumbers
 	}
 	return false
+}
+
+func (x *Hello) GetImages() *ImageSupport {
+	if x != nil {
+		return x.Images
+	}
+	return nil
 }
 
 // HeldLease is the worker's state of one lease.
@@ -1965,7 +1985,12 @@ type ConnectResponse struct {
 	DeleteJobs []uint64 `protobuf:"varint,16,rep,packed,name=delete_jobs,json=deleteJobs,proto3" json:"delete_jobs,omitempty"`
 	// The jobs of ConnectRequest.left_jobs that no longer exist and whose results
 	// no other job has reused. The worker deletes their files after a while.
-	UnneededJobs  *JobList `protobuf:"bytes,17,opt,name=unneeded_jobs,json=unneededJobs,proto3" json:"unneeded_jobs,omitempty"`
+	UnneededJobs *JobList `protobuf:"bytes,17,opt,name=unneeded_jobs,json=unneededJobs,proto3" json:"unneeded_jobs,omitempty"`
+	// Answers to images that are NODE_IMAGE_STATE_WAITING.
+	ImageSources []*ImageSource `protobuf:"bytes,18,rep,name=image_sources,json=imageSources,proto3" json:"image_sources,omitempty"`
+	ImagePulls   []*ImagePull   `protobuf:"bytes,19,rep,name=image_pulls,json=imagePulls,proto3" json:"image_pulls,omitempty"`
+	// NodeImage.id of images to delete, unless a job holds them.
+	RemoveImages  []string `protobuf:"bytes,20,rep,name=remove_images,json=removeImages,proto3" json:"remove_images,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2115,6 +2140,27 @@ func (x *ConnectResponse) GetDeleteJobs() []uint64 {
 func (x *ConnectResponse) GetUnneededJobs() *JobList {
 	if x != nil {
 		return x.UnneededJobs
+	}
+	return nil
+}
+
+func (x *ConnectResponse) GetImageSources() []*ImageSource {
+	if x != nil {
+		return x.ImageSources
+	}
+	return nil
+}
+
+func (x *ConnectResponse) GetImagePulls() []*ImagePull {
+	if x != nil {
+		return x.ImagePulls
+	}
+	return nil
+}
+
+func (x *ConnectResponse) GetRemoveImages() []string {
+	if x != nil {
+		return x.RemoveImages
 	}
 	return nil
 }
@@ -3640,7 +3686,7 @@ var File_volley_v1_worker_proto protoreflect.FileDescriptor
 
 const file_volley_v1_worker_proto_rawDesc = "" +
 	"\n" +
-	"\x16volley/v1/worker.proto\x12\tvolley.v1\x1a\x13volley/v1/api.proto\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\"\x85\x06\n" +
+	"\x16volley/v1/worker.proto\x12\tvolley.v1\x1a\x13volley/v1/api.proto\x1a\x16volley/v1/format.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\"\xb4\x06\n" +
 	"\x0eConnectRequest\x12&\n" +
 	"\x05hello\x18\x01 \x01(\v2\x10.volley.v1.HelloR\x05hello\x12)\n" +
 	"\x06report\x18\x02 \x01(\v2\x11.volley.v1.ReportR\x06report\x12'\n" +
@@ -3662,7 +3708,8 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\foutput_store\x18\x0f \x01(\tR\voutputStore\x12,\n" +
 	"\amachine\x18\x11 \x01(\v2\x12.volley.v1.MachineR\amachine\x12+\n" +
 	"\x04disk\x18\x12 \x01(\v2\x17.volley.v1.DiskShortageR\x04disk\x12/\n" +
-	"\tleft_jobs\x18\x13 \x01(\v2\x12.volley.v1.JobListR\bleftJobs\"\x1d\n" +
+	"\tleft_jobs\x18\x13 \x01(\v2\x12.volley.v1.JobListR\bleftJobs\x12-\n" +
+	"\x06images\x18\x14 \x01(\v2\x15.volley.v1.NodeImagesR\x06images\"\x1d\n" +
 	"\aJobList\x12\x12\n" +
 	"\x04jobs\x18\x01 \x03(\x04R\x04jobs\"\xcc\x01\n" +
 	"\aMachine\x12\x12\n" +
@@ -3738,7 +3785,7 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\tGangReady\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\rR\x04port\x12.\n" +
-	"\astarted\x18\x03 \x01(\v2\x14.volley.v1.GangStartR\astarted\"\xcb\x04\n" +
+	"\astarted\x18\x03 \x01(\v2\x14.volley.v1.GangStartR\astarted\"\xfc\x04\n" +
 	"\x05Hello\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -3758,7 +3805,8 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\tpeer_addr\x18\x14 \x01(\tR\bpeerAddr\x12,\n" +
 	"\amachine\x18\x15 \x01(\v2\x12.volley.v1.MachineR\amachine\x12#\n" +
 	"\rknows_records\x18\x16 \x01(\bR\fknowsRecords\x12*\n" +
-	"\x11knows_gpu_numbers\x18\x17 \x01(\bR\x0fknowsGpuNumbers\"|\n" +
+	"\x11knows_gpu_numbers\x18\x17 \x01(\bR\x0fknowsGpuNumbers\x12/\n" +
+	"\x06images\x18\x18 \x01(\v2\x17.volley.v1.ImageSupportR\x06images\"|\n" +
 	"\tHeldLease\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x1e\n" +
 	"\n" +
@@ -3811,7 +3859,7 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x04done\x18\x02 \x03(\x04B\x04\x80\xd3\x18\aR\x04done\x12\x1c\n" +
 	"\x06failed\x18\x03 \x03(\x04B\x04\x80\xd3\x18\aR\x06failed\x12\x18\n" +
 	"\x04rows\x18\x04 \x01(\fB\x04\x80\xd3\x18\aR\x04rows\x12\x1a\n" +
-	"\x05tasks\x18\x05 \x01(\x04B\x04\x80\xd3\x18\aR\x05tasks\"\xf6\x05\n" +
+	"\x05tasks\x18\x05 \x01(\x04B\x04\x80\xd3\x18\aR\x05tasks\"\x8f\a\n" +
 	"\x0fConnectResponse\x12,\n" +
 	"\awelcome\x18\x01 \x01(\v2\x12.volley.v1.WelcomeR\awelcome\x12(\n" +
 	"\x04jobs\x18\x02 \x03(\v2\x14.volley.v1.WorkerJobR\x04jobs\x12(\n" +
@@ -3835,7 +3883,11 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"preemption\x12\x1f\n" +
 	"\vdelete_jobs\x18\x10 \x03(\x04R\n" +
 	"deleteJobs\x127\n" +
-	"\runneeded_jobs\x18\x11 \x01(\v2\x12.volley.v1.JobListR\funneededJobs\"!\n" +
+	"\runneeded_jobs\x18\x11 \x01(\v2\x12.volley.v1.JobListR\funneededJobs\x12;\n" +
+	"\rimage_sources\x18\x12 \x03(\v2\x16.volley.v1.ImageSourceR\fimageSources\x125\n" +
+	"\vimage_pulls\x18\x13 \x03(\v2\x14.volley.v1.ImagePullR\n" +
+	"imagePulls\x12#\n" +
+	"\rremove_images\x18\x14 \x03(\tR\fremoveImages\"!\n" +
 	"\n" +
 	"Preemption\x12\x13\n" +
 	"\x05in_ms\x18\x01 \x01(\x03R\x04inMs\"U\n" +
@@ -4035,12 +4087,16 @@ var file_volley_v1_worker_proto_goTypes = []any{
 	(*LogChunk)(nil),         // 37: volley.v1.LogChunk
 	(*PermitRequest)(nil),    // 38: volley.v1.PermitRequest
 	(*DiskShortage)(nil),     // 39: volley.v1.DiskShortage
-	(*Resources)(nil),        // 40: volley.v1.Resources
-	(*Label)(nil),            // 41: volley.v1.Label
-	(*PermitResponse)(nil),   // 42: volley.v1.PermitResponse
-	(*EnvVar)(nil),           // 43: volley.v1.EnvVar
-	(*JobSpec)(nil),          // 44: volley.v1.JobSpec
-	(LogStream)(0),           // 45: volley.v1.LogStream
+	(*NodeImages)(nil),       // 40: volley.v1.NodeImages
+	(*Resources)(nil),        // 41: volley.v1.Resources
+	(*Label)(nil),            // 42: volley.v1.Label
+	(*ImageSupport)(nil),     // 43: volley.v1.ImageSupport
+	(*PermitResponse)(nil),   // 44: volley.v1.PermitResponse
+	(*ImageSource)(nil),      // 45: volley.v1.ImageSource
+	(*ImagePull)(nil),        // 46: volley.v1.ImagePull
+	(*EnvVar)(nil),           // 47: volley.v1.EnvVar
+	(*JobSpec)(nil),          // 48: volley.v1.JobSpec
+	(LogStream)(0),           // 49: volley.v1.LogStream
 }
 var file_volley_v1_worker_proto_depIdxs = []int32{
 	12, // 0: volley.v1.ConnectRequest.hello:type_name -> volley.v1.Hello
@@ -4055,51 +4111,55 @@ var file_volley_v1_worker_proto_depIdxs = []int32{
 	4,  // 9: volley.v1.ConnectRequest.machine:type_name -> volley.v1.Machine
 	39, // 10: volley.v1.ConnectRequest.disk:type_name -> volley.v1.DiskShortage
 	3,  // 11: volley.v1.ConnectRequest.left_jobs:type_name -> volley.v1.JobList
-	0,  // 12: volley.v1.Device.health:type_name -> volley.v1.DeviceHealth
-	0,  // 13: volley.v1.DeviceEvent.health:type_name -> volley.v1.DeviceHealth
-	9,  // 14: volley.v1.DeviceSamples.idle:type_name -> volley.v1.IdleTask
-	21, // 15: volley.v1.GangReady.started:type_name -> volley.v1.GangStart
-	40, // 16: volley.v1.Hello.capacity:type_name -> volley.v1.Resources
-	41, // 17: volley.v1.Hello.labels:type_name -> volley.v1.Label
-	13, // 18: volley.v1.Hello.held:type_name -> volley.v1.HeldLease
-	6,  // 19: volley.v1.Hello.devices:type_name -> volley.v1.Device
-	4,  // 20: volley.v1.Hello.machine:type_name -> volley.v1.Machine
-	15, // 21: volley.v1.Report.leases:type_name -> volley.v1.LeaseReport
-	16, // 22: volley.v1.LeaseReport.records:type_name -> volley.v1.RecordReport
-	30, // 23: volley.v1.ConnectResponse.welcome:type_name -> volley.v1.Welcome
-	31, // 24: volley.v1.ConnectResponse.jobs:type_name -> volley.v1.WorkerJob
-	32, // 25: volley.v1.ConnectResponse.grants:type_name -> volley.v1.Grant
-	34, // 26: volley.v1.ConnectResponse.revokes:type_name -> volley.v1.Revoke
-	35, // 27: volley.v1.ConnectResponse.log_requests:type_name -> volley.v1.LogRequest
-	29, // 28: volley.v1.ConnectResponse.gossip:type_name -> volley.v1.GossipSettings
-	21, // 29: volley.v1.ConnectResponse.gang_starts:type_name -> volley.v1.GangStart
-	19, // 30: volley.v1.ConnectResponse.revoked:type_name -> volley.v1.Revocations
-	42, // 31: volley.v1.ConnectResponse.permits:type_name -> volley.v1.PermitResponse
-	18, // 32: volley.v1.ConnectResponse.preemption:type_name -> volley.v1.Preemption
-	3,  // 33: volley.v1.ConnectResponse.unneeded_jobs:type_name -> volley.v1.JobList
-	20, // 34: volley.v1.Revocations.names:type_name -> volley.v1.RevokedName
-	22, // 35: volley.v1.GangStart.nodes:type_name -> volley.v1.GangNode
-	26, // 36: volley.v1.ExecRequest.start:type_name -> volley.v1.ExecStart
-	43, // 37: volley.v1.ExecStart.env:type_name -> volley.v1.EnvVar
-	28, // 38: volley.v1.ExecResponse.end:type_name -> volley.v1.ExecEnd
-	44, // 39: volley.v1.WorkerJob.spec:type_name -> volley.v1.JobSpec
-	43, // 40: volley.v1.WorkerJob.secrets:type_name -> volley.v1.EnvVar
-	33, // 41: volley.v1.Grant.gang:type_name -> volley.v1.Gang
-	16, // 42: volley.v1.Grant.done_records:type_name -> volley.v1.RecordReport
-	45, // 43: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
-	45, // 44: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
-	45, // 45: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
-	2,  // 46: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
-	25, // 47: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
-	23, // 48: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
-	17, // 49: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
-	27, // 50: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
-	24, // 51: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
-	49, // [49:52] is the sub-list for method output_type
-	46, // [46:49] is the sub-list for method input_type
-	46, // [46:46] is the sub-list for extension type_name
-	46, // [46:46] is the sub-list for extension extendee
-	0,  // [0:46] is the sub-list for field type_name
+	40, // 12: volley.v1.ConnectRequest.images:type_name -> volley.v1.NodeImages
+	0,  // 13: volley.v1.Device.health:type_name -> volley.v1.DeviceHealth
+	0,  // 14: volley.v1.DeviceEvent.health:type_name -> volley.v1.DeviceHealth
+	9,  // 15: volley.v1.DeviceSamples.idle:type_name -> volley.v1.IdleTask
+	21, // 16: volley.v1.GangReady.started:type_name -> volley.v1.GangStart
+	41, // 17: volley.v1.Hello.capacity:type_name -> volley.v1.Resources
+	42, // 18: volley.v1.Hello.labels:type_name -> volley.v1.Label
+	13, // 19: volley.v1.Hello.held:type_name -> volley.v1.HeldLease
+	6,  // 20: volley.v1.Hello.devices:type_name -> volley.v1.Device
+	4,  // 21: volley.v1.Hello.machine:type_name -> volley.v1.Machine
+	43, // 22: volley.v1.Hello.images:type_name -> volley.v1.ImageSupport
+	15, // 23: volley.v1.Report.leases:type_name -> volley.v1.LeaseReport
+	16, // 24: volley.v1.LeaseReport.records:type_name -> volley.v1.RecordReport
+	30, // 25: volley.v1.ConnectResponse.welcome:type_name -> volley.v1.Welcome
+	31, // 26: volley.v1.ConnectResponse.jobs:type_name -> volley.v1.WorkerJob
+	32, // 27: volley.v1.ConnectResponse.grants:type_name -> volley.v1.Grant
+	34, // 28: volley.v1.ConnectResponse.revokes:type_name -> volley.v1.Revoke
+	35, // 29: volley.v1.ConnectResponse.log_requests:type_name -> volley.v1.LogRequest
+	29, // 30: volley.v1.ConnectResponse.gossip:type_name -> volley.v1.GossipSettings
+	21, // 31: volley.v1.ConnectResponse.gang_starts:type_name -> volley.v1.GangStart
+	19, // 32: volley.v1.ConnectResponse.revoked:type_name -> volley.v1.Revocations
+	44, // 33: volley.v1.ConnectResponse.permits:type_name -> volley.v1.PermitResponse
+	18, // 34: volley.v1.ConnectResponse.preemption:type_name -> volley.v1.Preemption
+	3,  // 35: volley.v1.ConnectResponse.unneeded_jobs:type_name -> volley.v1.JobList
+	45, // 36: volley.v1.ConnectResponse.image_sources:type_name -> volley.v1.ImageSource
+	46, // 37: volley.v1.ConnectResponse.image_pulls:type_name -> volley.v1.ImagePull
+	20, // 38: volley.v1.Revocations.names:type_name -> volley.v1.RevokedName
+	22, // 39: volley.v1.GangStart.nodes:type_name -> volley.v1.GangNode
+	26, // 40: volley.v1.ExecRequest.start:type_name -> volley.v1.ExecStart
+	47, // 41: volley.v1.ExecStart.env:type_name -> volley.v1.EnvVar
+	28, // 42: volley.v1.ExecResponse.end:type_name -> volley.v1.ExecEnd
+	48, // 43: volley.v1.WorkerJob.spec:type_name -> volley.v1.JobSpec
+	47, // 44: volley.v1.WorkerJob.secrets:type_name -> volley.v1.EnvVar
+	33, // 45: volley.v1.Grant.gang:type_name -> volley.v1.Gang
+	16, // 46: volley.v1.Grant.done_records:type_name -> volley.v1.RecordReport
+	49, // 47: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
+	49, // 48: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
+	49, // 49: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
+	2,  // 50: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
+	25, // 51: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
+	23, // 52: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
+	17, // 53: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
+	27, // 54: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
+	24, // 55: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
+	53, // [53:56] is the sub-list for method output_type
+	50, // [50:53] is the sub-list for method input_type
+	50, // [50:50] is the sub-list for extension type_name
+	50, // [50:50] is the sub-list for extension extendee
+	0,  // [0:50] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_worker_proto_init() }
@@ -4109,6 +4169,7 @@ func file_volley_v1_worker_proto_init() {
 	}
 	file_volley_v1_api_proto_init()
 	file_volley_v1_format_proto_init()
+	file_volley_v1_image_proto_init()
 	file_volley_v1_job_proto_init()
 	file_volley_v1_limit_proto_init()
 	type x struct{}

@@ -119,6 +119,8 @@ type Entry struct {
 	//	*Entry_StoreOutputs
 	//	*Entry_StoreRows
 	//	*Entry_Access
+	//	*Entry_ImagePut
+	//	*Entry_ImageDelete
 	Op            isEntry_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -447,6 +449,24 @@ func (x *Entry) GetAccess() *Access {
 	return nil
 }
 
+func (x *Entry) GetImagePut() *v1.Image {
+	if x != nil {
+		if x, ok := x.Op.(*Entry_ImagePut); ok {
+			return x.ImagePut
+		}
+	}
+	return nil
+}
+
+func (x *Entry) GetImageDelete() *ImageDelete {
+	if x != nil {
+		if x, ok := x.Op.(*Entry_ImageDelete); ok {
+			return x.ImageDelete
+		}
+	}
+	return nil
+}
+
 type isEntry_Op interface {
 	isEntry_Op()
 }
@@ -575,6 +595,15 @@ type Entry_Access struct {
 	Access *Access `protobuf:"bytes,40,opt,name=access,proto3,oneof"`
 }
 
+type Entry_ImagePut struct {
+	// Keeps a loaded image under its name.
+	ImagePut *v1.Image `protobuf:"bytes,41,opt,name=image_put,json=imagePut,proto3,oneof"`
+}
+
+type Entry_ImageDelete struct {
+	ImageDelete *ImageDelete `protobuf:"bytes,42,opt,name=image_delete,json=imageDelete,proto3,oneof"`
+}
+
 func (*Entry_Submit) isEntry_Op() {}
 
 func (*Entry_Cancel) isEntry_Op() {}
@@ -636,6 +665,10 @@ func (*Entry_StoreOutputs) isEntry_Op() {}
 func (*Entry_StoreRows) isEntry_Op() {}
 
 func (*Entry_Access) isEntry_Op() {}
+
+func (*Entry_ImagePut) isEntry_Op() {}
+
+func (*Entry_ImageDelete) isEntry_Op() {}
 
 // StoreRows moves the first rows that a map holds in the state into a blob. It
 // changes nothing if they no longer match the entry.
@@ -3073,6 +3106,7 @@ type SnapshotFrame struct {
 	//	*SnapshotFrame_SpotPool
 	//	*SnapshotFrame_HeldRows
 	//	*SnapshotFrame_Access
+	//	*SnapshotFrame_Image
 	Frame         isSnapshotFrame_Frame `protobuf_oneof:"frame"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3214,6 +3248,15 @@ func (x *SnapshotFrame) GetAccess() *SnapshotAccess {
 	return nil
 }
 
+func (x *SnapshotFrame) GetImage() *v1.Image {
+	if x != nil {
+		if x, ok := x.Frame.(*SnapshotFrame_Image); ok {
+			return x.Image
+		}
+	}
+	return nil
+}
+
 type isSnapshotFrame_Frame interface {
 	isSnapshotFrame_Frame()
 }
@@ -3265,6 +3308,11 @@ type SnapshotFrame_Access struct {
 	Access *SnapshotAccess `protobuf:"bytes,40,opt,name=access,proto3,oneof"`
 }
 
+type SnapshotFrame_Image struct {
+	// A loaded image.
+	Image *v1.Image `protobuf:"bytes,41,opt,name=image,proto3,oneof"`
+}
+
 func (*SnapshotFrame_Header) isSnapshotFrame_Frame() {}
 
 func (*SnapshotFrame_Worker) isSnapshotFrame_Frame() {}
@@ -3286,6 +3334,8 @@ func (*SnapshotFrame_SpotPool) isSnapshotFrame_Frame() {}
 func (*SnapshotFrame_HeldRows) isSnapshotFrame_Frame() {}
 
 func (*SnapshotFrame_Access) isSnapshotFrame_Frame() {}
+
+func (*SnapshotFrame_Image) isSnapshotFrame_Frame() {}
 
 type SnapshotHeader struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -5108,14 +5158,59 @@ func (x *SnapshotEnd) GetFrames() uint64 {
 	return 0
 }
 
+// ImageDelete forgets a loaded image.
+type ImageDelete struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ImageDelete) Reset() {
+	*x = ImageDelete{}
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ImageDelete) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ImageDelete) ProtoMessage() {}
+
+func (x *ImageDelete) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ImageDelete.ProtoReflect.Descriptor instead.
+func (*ImageDelete) Descriptor() ([]byte, []int) {
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{55}
+}
+
+func (x *ImageDelete) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
 var File_volley_journal_v1_journal_proto protoreflect.FileDescriptor
 
 const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\n" +
-	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x15volley/v1/queue.proto\x1a\x16volley/v1/worker.proto\"U\n" +
+	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\x16volley/v1/format.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x15volley/v1/queue.proto\x1a\x16volley/v1/worker.proto\"U\n" +
 	"\x05Batch\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x122\n" +
-	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\xce\x0f\n" +
+	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\xd0\x10\n" +
 	"\x05Entry\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x123\n" +
 	"\x06submit\x18\x02 \x01(\v2\x19.volley.journal.v1.SubmitH\x00R\x06submit\x123\n" +
@@ -5157,7 +5252,9 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\rstore_outputs\x18& \x01(\v2\x1f.volley.journal.v1.StoreOutputsB\x04\x80\xd3\x18\aH\x00R\fstoreOutputs\x12C\n" +
 	"\n" +
 	"store_rows\x18' \x01(\v2\x1c.volley.journal.v1.StoreRowsB\x04\x80\xd3\x18\aH\x00R\tstoreRows\x123\n" +
-	"\x06access\x18( \x01(\v2\x19.volley.journal.v1.AccessH\x00R\x06accessB\x04\n" +
+	"\x06access\x18( \x01(\v2\x19.volley.journal.v1.AccessH\x00R\x06access\x125\n" +
+	"\timage_put\x18) \x01(\v2\x10.volley.v1.ImageB\x04\x80\xd3\x18\aH\x00R\bimagePut\x12I\n" +
+	"\fimage_delete\x18* \x01(\v2\x1e.volley.journal.v1.ImageDeleteB\x04\x80\xd3\x18\aH\x00R\vimageDeleteB\x04\n" +
 	"\x02op\"w\n" +
 	"\tStoreRows\x12\x16\n" +
 	"\x03job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\aR\x03job\x12\x1c\n" +
@@ -5341,7 +5438,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x04runs\x18\x02 \x03(\x04R\x04runs\"3\n" +
 	"\x05Purge\x12\x12\n" +
 	"\x04jobs\x18\x01 \x03(\x04R\x04jobs\x12\x16\n" +
-	"\x06delete\x18\x02 \x01(\bR\x06delete\"\x88\x05\n" +
+	"\x06delete\x18\x02 \x01(\bR\x06delete\"\xb8\x05\n" +
 	"\rSnapshotFrame\x12;\n" +
 	"\x06header\x18\x01 \x01(\v2!.volley.journal.v1.SnapshotHeaderH\x00R\x06header\x12;\n" +
 	"\x06worker\x18\x02 \x01(\v2!.volley.journal.v1.SnapshotWorkerH\x00R\x06worker\x122\n" +
@@ -5353,7 +5450,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x05limit\x18\b \x01(\v2 .volley.journal.v1.SnapshotLimitH\x00R\x05limit\x12B\n" +
 	"\tspot_pool\x18\f \x01(\v2#.volley.journal.v1.SnapshotSpotPoolH\x00R\bspotPool\x12#\n" +
 	"\theld_rows\x18\r \x01(\fB\x04\x80\xd3\x18\aH\x00R\bheldRows\x12;\n" +
-	"\x06access\x18( \x01(\v2!.volley.journal.v1.SnapshotAccessH\x00R\x06accessB\a\n" +
+	"\x06access\x18( \x01(\v2!.volley.journal.v1.SnapshotAccessH\x00R\x06access\x12.\n" +
+	"\x05image\x18) \x01(\v2\x10.volley.v1.ImageB\x04\x80\xd3\x18\aH\x00R\x05imageB\a\n" +
 	"\x05frame\"\xca\x01\n" +
 	"\x0eSnapshotHeader\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x1d\n" +
@@ -5541,7 +5639,9 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x06status\x18\x02 \x01(\tR\x06status\x12\x12\n" +
 	"\x04runs\x18\x03 \x03(\x04R\x04runs\"%\n" +
 	"\vSnapshotEnd\x12\x16\n" +
-	"\x06frames\x18\x01 \x01(\x04R\x06framesBBZ@github.com/volley-batch/volley/proto/volley/journal/v1;journalv1b\x06proto3"
+	"\x06frames\x18\x01 \x01(\x04R\x06frames\"'\n" +
+	"\vImageDelete\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\x80\xd3\x18\aR\x04nameBBZ@github.com/volley-batch/volley/proto/volley/journal/v1;journalv1b\x06proto3"
 
 var (
 	file_volley_journal_v1_journal_proto_rawDescOnce sync.Once
@@ -5555,7 +5655,7 @@ func file_volley_journal_v1_journal_proto_rawDescGZIP() []byte {
 	return file_volley_journal_v1_journal_proto_rawDescData
 }
 
-var file_volley_journal_v1_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
+var file_volley_journal_v1_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 56)
 var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(*Batch)(nil),            // 0: volley.journal.v1.Batch
 	(*Entry)(nil),            // 1: volley.journal.v1.Entry
@@ -5612,20 +5712,22 @@ var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(*SnapshotLease)(nil),    // 52: volley.journal.v1.SnapshotLease
 	(*SnapshotHalt)(nil),     // 53: volley.journal.v1.SnapshotHalt
 	(*SnapshotEnd)(nil),      // 54: volley.journal.v1.SnapshotEnd
-	(*Access)(nil),           // 55: volley.journal.v1.Access
-	(*v1.JobSpec)(nil),       // 56: volley.v1.JobSpec
-	(*v1.RecordReport)(nil),  // 57: volley.v1.RecordReport
-	(v1.DependencyType)(0),   // 58: volley.v1.DependencyType
-	(*v1.Hello)(nil),         // 59: volley.v1.Hello
-	(*v1.Report)(nil),        // 60: volley.v1.Report
-	(*v1.Machine)(nil),       // 61: volley.v1.Machine
-	(*v1.DeviceEvent)(nil),   // 62: volley.v1.DeviceEvent
-	(*v1.Queue)(nil),         // 63: volley.v1.Queue
-	(*v1.Limit)(nil),         // 64: volley.v1.Limit
-	(*v1.LimitUsage)(nil),    // 65: volley.v1.LimitUsage
-	(*v1.LeaseUse)(nil),      // 66: volley.v1.LeaseUse
-	(*SnapshotAccess)(nil),   // 67: volley.journal.v1.SnapshotAccess
-	(*v1.Device)(nil),        // 68: volley.v1.Device
+	(*ImageDelete)(nil),      // 55: volley.journal.v1.ImageDelete
+	(*Access)(nil),           // 56: volley.journal.v1.Access
+	(*v1.Image)(nil),         // 57: volley.v1.Image
+	(*v1.JobSpec)(nil),       // 58: volley.v1.JobSpec
+	(*v1.RecordReport)(nil),  // 59: volley.v1.RecordReport
+	(v1.DependencyType)(0),   // 60: volley.v1.DependencyType
+	(*v1.Hello)(nil),         // 61: volley.v1.Hello
+	(*v1.Report)(nil),        // 62: volley.v1.Report
+	(*v1.Machine)(nil),       // 63: volley.v1.Machine
+	(*v1.DeviceEvent)(nil),   // 64: volley.v1.DeviceEvent
+	(*v1.Queue)(nil),         // 65: volley.v1.Queue
+	(*v1.Limit)(nil),         // 66: volley.v1.Limit
+	(*v1.LimitUsage)(nil),    // 67: volley.v1.LimitUsage
+	(*v1.LeaseUse)(nil),      // 68: volley.v1.LeaseUse
+	(*SnapshotAccess)(nil),   // 69: volley.journal.v1.SnapshotAccess
+	(*v1.Device)(nil),        // 70: volley.v1.Device
 }
 var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	1,  // 0: volley.journal.v1.Batch.entries:type_name -> volley.journal.v1.Entry
@@ -5659,54 +5761,57 @@ var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	15, // 28: volley.journal.v1.Entry.worker_machine:type_name -> volley.journal.v1.WorkerMachine
 	3,  // 29: volley.journal.v1.Entry.store_outputs:type_name -> volley.journal.v1.StoreOutputs
 	2,  // 30: volley.journal.v1.Entry.store_rows:type_name -> volley.journal.v1.StoreRows
-	55, // 31: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
-	56, // 32: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
-	6,  // 33: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
-	7,  // 34: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
-	57, // 35: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
-	58, // 36: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
-	59, // 37: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
-	60, // 38: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
-	61, // 39: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
-	62, // 40: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
-	24, // 41: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
-	63, // 42: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
-	64, // 43: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
-	33, // 44: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
-	32, // 45: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
-	65, // 46: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
-	34, // 47: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
-	66, // 48: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
-	39, // 49: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
-	40, // 50: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
-	46, // 51: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
-	50, // 52: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
-	52, // 53: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
-	54, // 54: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
-	43, // 55: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
-	44, // 56: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
-	41, // 57: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
-	67, // 58: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
-	59, // 59: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
-	45, // 60: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
-	42, // 61: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
-	68, // 62: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
-	63, // 63: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
-	64, // 64: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
-	33, // 65: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
-	32, // 66: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
-	56, // 67: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
-	6,  // 68: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
-	48, // 69: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
-	49, // 70: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
-	47, // 71: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
-	51, // 72: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
-	53, // 73: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
-	74, // [74:74] is the sub-list for method output_type
-	74, // [74:74] is the sub-list for method input_type
-	74, // [74:74] is the sub-list for extension type_name
-	74, // [74:74] is the sub-list for extension extendee
-	0,  // [0:74] is the sub-list for field type_name
+	56, // 31: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
+	57, // 32: volley.journal.v1.Entry.image_put:type_name -> volley.v1.Image
+	55, // 33: volley.journal.v1.Entry.image_delete:type_name -> volley.journal.v1.ImageDelete
+	58, // 34: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
+	6,  // 35: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
+	7,  // 36: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
+	59, // 37: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
+	60, // 38: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
+	61, // 39: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
+	62, // 40: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
+	63, // 41: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
+	64, // 42: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
+	24, // 43: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
+	65, // 44: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
+	66, // 45: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
+	33, // 46: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
+	32, // 47: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
+	67, // 48: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
+	34, // 49: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
+	68, // 50: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
+	39, // 51: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
+	40, // 52: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
+	46, // 53: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
+	50, // 54: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
+	52, // 55: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
+	54, // 56: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
+	43, // 57: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
+	44, // 58: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
+	41, // 59: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
+	69, // 60: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
+	57, // 61: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
+	61, // 62: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
+	45, // 63: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
+	42, // 64: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
+	70, // 65: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
+	65, // 66: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
+	66, // 67: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
+	33, // 68: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
+	32, // 69: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
+	58, // 70: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
+	6,  // 71: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
+	48, // 72: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
+	49, // 73: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
+	47, // 74: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
+	51, // 75: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
+	53, // 76: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
+	77, // [77:77] is the sub-list for method output_type
+	77, // [77:77] is the sub-list for method input_type
+	77, // [77:77] is the sub-list for extension type_name
+	77, // [77:77] is the sub-list for extension extendee
+	0,  // [0:77] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_journal_proto_init() }
@@ -5747,6 +5852,8 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*Entry_StoreOutputs)(nil),
 		(*Entry_StoreRows)(nil),
 		(*Entry_Access)(nil),
+		(*Entry_ImagePut)(nil),
+		(*Entry_ImageDelete)(nil),
 	}
 	file_volley_journal_v1_journal_proto_msgTypes[6].OneofWrappers = []any{}
 	file_volley_journal_v1_journal_proto_msgTypes[8].OneofWrappers = []any{}
@@ -5764,6 +5871,7 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*SnapshotFrame_SpotPool)(nil),
 		(*SnapshotFrame_HeldRows)(nil),
 		(*SnapshotFrame_Access)(nil),
+		(*SnapshotFrame_Image)(nil),
 	}
 	file_volley_journal_v1_journal_proto_msgTypes[45].OneofWrappers = []any{}
 	type x struct{}
@@ -5772,7 +5880,7 @@ func file_volley_journal_v1_journal_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_journal_v1_journal_proto_rawDesc), len(file_volley_journal_v1_journal_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   55,
+			NumMessages:   56,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

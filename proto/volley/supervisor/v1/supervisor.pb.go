@@ -45,7 +45,9 @@ type Welcome struct {
 	// not acknowledged.
 	Tasks []*Task `protobuf:"bytes,6,rep,name=tasks" json:"tasks,omitempty"`
 	// Whether it enforces Spawn.hidden_devices. Unset: an older supervisor, which does not say.
-	HidesDevices  *bool `protobuf:"varint,7,opt,name=hides_devices,json=hidesDevices" json:"hides_devices,omitempty"`
+	HidesDevices *bool `protobuf:"varint,7,opt,name=hides_devices,json=hidesDevices" json:"hides_devices,omitempty"`
+	// Whether it can start processes in images. Unset: an older supervisor, which cannot.
+	Images        *v1.ImageSupport `protobuf:"bytes,8,opt,name=images" json:"images,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -127,6 +129,13 @@ func (x *Welcome) GetHidesDevices() bool {
 		return *x.HidesDevices
 	}
 	return false
+}
+
+func (x *Welcome) GetImages() *v1.ImageSupport {
+	if x != nil {
+		return x.Images
+	}
+	return nil
 }
 
 // Task is a process that runs, or whose exit is not acknowledged. It is also an entry of the
@@ -270,8 +279,10 @@ type Spawn struct {
 	// Empty: it has that of its slot. See runner.Sharing.
 	SharedSandbox  string `protobuf:"bytes,21,opt,name=shared_sandbox,json=sharedSandbox" json:"shared_sandbox,omitempty"`
 	SandboxSharers uint32 `protobuf:"varint,22,opt,name=sandbox_sharers,json=sandboxSharers" json:"sandbox_sharers,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Unset: the process sees the files of the node. Only for a supervisor that has Welcome.images.
+	Container     *Container `protobuf:"bytes,23,opt,name=container" json:"container,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Spawn) Reset() {
@@ -458,6 +469,114 @@ func (x *Spawn) GetSandboxSharers() uint32 {
 	return 0
 }
 
+func (x *Spawn) GetContainer() *Container {
+	if x != nil {
+		return x.Container
+	}
+	return nil
+}
+
+// Container is runner.Container, where its fields are described.
+type Container struct {
+	state             protoimpl.MessageState `protogen:"open.v1"`
+	Key               string                 `protobuf:"bytes,1,opt,name=key" json:"key,omitempty"`
+	Root              string                 `protobuf:"bytes,2,opt,name=root" json:"root,omitempty"`
+	User              string                 `protobuf:"bytes,3,opt,name=user" json:"user,omitempty"`
+	Mounts            []*v1.Mount            `protobuf:"bytes,4,rep,name=mounts" json:"mounts,omitempty"`
+	SharedMemoryBytes int64                  `protobuf:"varint,5,opt,name=shared_memory_bytes,json=sharedMemoryBytes" json:"shared_memory_bytes,omitempty"`
+	ReadOnly          bool                   `protobuf:"varint,6,opt,name=read_only,json=readOnly" json:"read_only,omitempty"`
+	Directory         string                 `protobuf:"bytes,7,opt,name=directory" json:"directory,omitempty"`
+	Gpus              []string               `protobuf:"bytes,8,rep,name=gpus" json:"gpus,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
+}
+
+func (x *Container) Reset() {
+	*x = Container{}
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Container) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Container) ProtoMessage() {}
+
+func (x *Container) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Container.ProtoReflect.Descriptor instead.
+func (*Container) Descriptor() ([]byte, []int) {
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Container) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *Container) GetRoot() string {
+	if x != nil {
+		return x.Root
+	}
+	return ""
+}
+
+func (x *Container) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *Container) GetMounts() []*v1.Mount {
+	if x != nil {
+		return x.Mounts
+	}
+	return nil
+}
+
+func (x *Container) GetSharedMemoryBytes() int64 {
+	if x != nil {
+		return x.SharedMemoryBytes
+	}
+	return 0
+}
+
+func (x *Container) GetReadOnly() bool {
+	if x != nil {
+		return x.ReadOnly
+	}
+	return false
+}
+
+func (x *Container) GetDirectory() string {
+	if x != nil {
+		return x.Directory
+	}
+	return ""
+}
+
+func (x *Container) GetGpus() []string {
+	if x != nil {
+		return x.Gpus
+	}
+	return nil
+}
+
 // Started reports the process of a Spawn.
 type Started struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -469,7 +588,7 @@ type Started struct {
 
 func (x *Started) Reset() {
 	*x = Started{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[3]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -481,7 +600,7 @@ func (x *Started) String() string {
 func (*Started) ProtoMessage() {}
 
 func (x *Started) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[3]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -494,7 +613,7 @@ func (x *Started) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Started.ProtoReflect.Descriptor instead.
 func (*Started) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{3}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Started) GetSeq() uint64 {
@@ -536,7 +655,7 @@ type Exit struct {
 
 func (x *Exit) Reset() {
 	*x = Exit{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[4]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -548,7 +667,7 @@ func (x *Exit) String() string {
 func (*Exit) ProtoMessage() {}
 
 func (x *Exit) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[4]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -561,7 +680,7 @@ func (x *Exit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Exit.ProtoReflect.Descriptor instead.
 func (*Exit) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{4}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Exit) GetSeq() uint64 {
@@ -655,7 +774,7 @@ type Stop struct {
 
 func (x *Stop) Reset() {
 	*x = Stop{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[5]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -667,7 +786,7 @@ func (x *Stop) String() string {
 func (*Stop) ProtoMessage() {}
 
 func (x *Stop) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[5]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -680,7 +799,7 @@ func (x *Stop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stop.ProtoReflect.Descriptor instead.
 func (*Stop) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{5}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Stop) GetSlot() uint32 {
@@ -723,7 +842,7 @@ type SaveResult struct {
 
 func (x *SaveResult) Reset() {
 	*x = SaveResult{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[6]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -735,7 +854,7 @@ func (x *SaveResult) String() string {
 func (*SaveResult) ProtoMessage() {}
 
 func (x *SaveResult) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[6]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -748,7 +867,7 @@ func (x *SaveResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveResult.ProtoReflect.Descriptor instead.
 func (*SaveResult) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{6}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *SaveResult) GetSlot() uint32 {
@@ -783,7 +902,7 @@ type Ack struct {
 
 func (x *Ack) Reset() {
 	*x = Ack{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[7]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -795,7 +914,7 @@ func (x *Ack) String() string {
 func (*Ack) ProtoMessage() {}
 
 func (x *Ack) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[7]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -808,7 +927,7 @@ func (x *Ack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ack.ProtoReflect.Descriptor instead.
 func (*Ack) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{7}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Ack) GetSlots() []uint32 {
@@ -838,7 +957,7 @@ type RenewLease struct {
 
 func (x *RenewLease) Reset() {
 	*x = RenewLease{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[8]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -850,7 +969,7 @@ func (x *RenewLease) String() string {
 func (*RenewLease) ProtoMessage() {}
 
 func (x *RenewLease) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[8]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -863,7 +982,7 @@ func (x *RenewLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLease.ProtoReflect.Descriptor instead.
 func (*RenewLease) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{8}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RenewLease) GetAt() int64 {
@@ -891,7 +1010,7 @@ type RenewPermits struct {
 
 func (x *RenewPermits) Reset() {
 	*x = RenewPermits{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[9]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -903,7 +1022,7 @@ func (x *RenewPermits) String() string {
 func (*RenewPermits) ProtoMessage() {}
 
 func (x *RenewPermits) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[9]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -916,7 +1035,7 @@ func (x *RenewPermits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewPermits.ProtoReflect.Descriptor instead.
 func (*RenewPermits) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{9}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RenewPermits) GetAt() int64 {
@@ -935,7 +1054,7 @@ type Shutdown struct {
 
 func (x *Shutdown) Reset() {
 	*x = Shutdown{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[10]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -947,7 +1066,7 @@ func (x *Shutdown) String() string {
 func (*Shutdown) ProtoMessage() {}
 
 func (x *Shutdown) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[10]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -960,7 +1079,7 @@ func (x *Shutdown) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shutdown.ProtoReflect.Descriptor instead.
 func (*Shutdown) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{10}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{11}
 }
 
 // RunBeside asks for a program beside a running process. It is the first message of a connection
@@ -983,7 +1102,7 @@ type RunBeside struct {
 
 func (x *RunBeside) Reset() {
 	*x = RunBeside{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[11]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -995,7 +1114,7 @@ func (x *RunBeside) String() string {
 func (*RunBeside) ProtoMessage() {}
 
 func (x *RunBeside) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[11]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1008,7 +1127,7 @@ func (x *RunBeside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunBeside.ProtoReflect.Descriptor instead.
 func (*RunBeside) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{11}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RunBeside) GetGeneration() uint64 {
@@ -1063,7 +1182,7 @@ type Signal struct {
 
 func (x *Signal) Reset() {
 	*x = Signal{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[12]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1075,7 +1194,7 @@ func (x *Signal) String() string {
 func (*Signal) ProtoMessage() {}
 
 func (x *Signal) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[12]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1088,7 +1207,7 @@ func (x *Signal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Signal.ProtoReflect.Descriptor instead.
 func (*Signal) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{12}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Signal) GetNumber() uint32 {
@@ -1141,7 +1260,7 @@ type TaskRecord struct {
 
 func (x *TaskRecord) Reset() {
 	*x = TaskRecord{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[13]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1153,7 +1272,7 @@ func (x *TaskRecord) String() string {
 func (*TaskRecord) ProtoMessage() {}
 
 func (x *TaskRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[13]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1166,7 +1285,7 @@ func (x *TaskRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskRecord.ProtoReflect.Descriptor instead.
 func (*TaskRecord) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{13}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *TaskRecord) GetJob() uint64 {
@@ -1357,7 +1476,7 @@ type TaskResult struct {
 
 func (x *TaskResult) Reset() {
 	*x = TaskResult{}
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[14]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1369,7 +1488,7 @@ func (x *TaskResult) String() string {
 func (*TaskResult) ProtoMessage() {}
 
 func (x *TaskResult) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[14]
+	mi := &file_volley_supervisor_v1_supervisor_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1382,7 +1501,7 @@ func (x *TaskResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskResult.ProtoReflect.Descriptor instead.
 func (*TaskResult) Descriptor() ([]byte, []int) {
-	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{14}
+	return file_volley_supervisor_v1_supervisor_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *TaskResult) GetReason() string {
@@ -1480,7 +1599,7 @@ var File_volley_supervisor_v1_supervisor_proto protoreflect.FileDescriptor
 
 const file_volley_supervisor_v1_supervisor_proto_rawDesc = "" +
 	"\n" +
-	"%volley/supervisor/v1/supervisor.proto\x12\x14volley.supervisor.v1\x1a\x16volley/v1/worker.proto\"\xe9\x01\n" +
+	"%volley/supervisor/v1/supervisor.proto\x12\x14volley.supervisor.v1\x1a\x15volley/v1/image.proto\x1a\x16volley/v1/worker.proto\"\x9a\x02\n" +
 	"\aWelcome\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x1e\n" +
 	"\n" +
@@ -1490,7 +1609,8 @@ const file_volley_supervisor_v1_supervisor_proto_rawDesc = "" +
 	"\bidentity\x18\x04 \x01(\tR\bidentity\x12\x18\n" +
 	"\aprogram\x18\x05 \x01(\tR\aprogram\x120\n" +
 	"\x05tasks\x18\x06 \x03(\v2\x1a.volley.supervisor.v1.TaskR\x05tasks\x12*\n" +
-	"\rhides_devices\x18\a \x01(\bB\x05\xaa\x01\x02\b\x01R\fhidesDevices\"\x8b\x02\n" +
+	"\rhides_devices\x18\a \x01(\bB\x05\xaa\x01\x02\b\x01R\fhidesDevices\x12/\n" +
+	"\x06images\x18\b \x01(\v2\x17.volley.v1.ImageSupportR\x06images\"\x8b\x02\n" +
 	"\x04Task\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x128\n" +
@@ -1498,7 +1618,7 @@ const file_volley_supervisor_v1_supervisor_proto_rawDesc = "" +
 	"\x06result\x18\x04 \x01(\v2 .volley.supervisor.v1.TaskResultR\x06result\x12.\n" +
 	"\x04exit\x18\x05 \x01(\v2\x1a.volley.supervisor.v1.ExitR\x04exit\x12\x10\n" +
 	"\x03pid\x18\x06 \x01(\rR\x03pid\x12'\n" +
-	"\x0fpermits_renewed\x18\a \x01(\x03R\x0epermitsRenewed\"\xe2\x05\n" +
+	"\x0fpermits_renewed\x18\a \x01(\x03R\x0epermitsRenewed\"\xa1\x06\n" +
 	"\x05Spawn\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x128\n" +
 	"\x06record\x18\x02 \x01(\v2 .volley.supervisor.v1.TaskRecordR\x06record\x12\x16\n" +
@@ -1527,7 +1647,17 @@ const file_volley_supervisor_v1_supervisor_proto_rawDesc = "" +
 	"\x0fpermits_renewed\x18\x13 \x01(\x03R\x0epermitsRenewed\x12\"\n" +
 	"\rpermit_ttl_ns\x18\x14 \x01(\x03R\vpermitTtlNs\x12%\n" +
 	"\x0eshared_sandbox\x18\x15 \x01(\tR\rsharedSandbox\x12'\n" +
-	"\x0fsandbox_sharers\x18\x16 \x01(\rR\x0esandboxSharers\"-\n" +
+	"\x0fsandbox_sharers\x18\x16 \x01(\rR\x0esandboxSharers\x12=\n" +
+	"\tcontainer\x18\x17 \x01(\v2\x1f.volley.supervisor.v1.ContainerR\tcontainer\"\xee\x01\n" +
+	"\tContainer\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x12\n" +
+	"\x04root\x18\x02 \x01(\tR\x04root\x12\x12\n" +
+	"\x04user\x18\x03 \x01(\tR\x04user\x12(\n" +
+	"\x06mounts\x18\x04 \x03(\v2\x10.volley.v1.MountR\x06mounts\x12.\n" +
+	"\x13shared_memory_bytes\x18\x05 \x01(\x03R\x11sharedMemoryBytes\x12\x1b\n" +
+	"\tread_only\x18\x06 \x01(\bR\breadOnly\x12\x1c\n" +
+	"\tdirectory\x18\a \x01(\tR\tdirectory\x12\x12\n" +
+	"\x04gpus\x18\b \x03(\tR\x04gpus\"-\n" +
 	"\aStarted\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x10\n" +
 	"\x03pid\x18\x02 \x01(\rR\x03pid\"\xdc\x02\n" +
@@ -1640,39 +1770,45 @@ func file_volley_supervisor_v1_supervisor_proto_rawDescGZIP() []byte {
 	return file_volley_supervisor_v1_supervisor_proto_rawDescData
 }
 
-var file_volley_supervisor_v1_supervisor_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_volley_supervisor_v1_supervisor_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_volley_supervisor_v1_supervisor_proto_goTypes = []any{
-	(*Welcome)(nil),      // 0: volley.supervisor.v1.Welcome
-	(*Task)(nil),         // 1: volley.supervisor.v1.Task
-	(*Spawn)(nil),        // 2: volley.supervisor.v1.Spawn
-	(*Started)(nil),      // 3: volley.supervisor.v1.Started
-	(*Exit)(nil),         // 4: volley.supervisor.v1.Exit
-	(*Stop)(nil),         // 5: volley.supervisor.v1.Stop
-	(*SaveResult)(nil),   // 6: volley.supervisor.v1.SaveResult
-	(*Ack)(nil),          // 7: volley.supervisor.v1.Ack
-	(*RenewLease)(nil),   // 8: volley.supervisor.v1.RenewLease
-	(*RenewPermits)(nil), // 9: volley.supervisor.v1.RenewPermits
-	(*Shutdown)(nil),     // 10: volley.supervisor.v1.Shutdown
-	(*RunBeside)(nil),    // 11: volley.supervisor.v1.RunBeside
-	(*Signal)(nil),       // 12: volley.supervisor.v1.Signal
-	(*TaskRecord)(nil),   // 13: volley.supervisor.v1.TaskRecord
-	(*TaskResult)(nil),   // 14: volley.supervisor.v1.TaskResult
-	(v1.Outcome)(0),      // 15: volley.v1.Outcome
+	(*Welcome)(nil),         // 0: volley.supervisor.v1.Welcome
+	(*Task)(nil),            // 1: volley.supervisor.v1.Task
+	(*Spawn)(nil),           // 2: volley.supervisor.v1.Spawn
+	(*Container)(nil),       // 3: volley.supervisor.v1.Container
+	(*Started)(nil),         // 4: volley.supervisor.v1.Started
+	(*Exit)(nil),            // 5: volley.supervisor.v1.Exit
+	(*Stop)(nil),            // 6: volley.supervisor.v1.Stop
+	(*SaveResult)(nil),      // 7: volley.supervisor.v1.SaveResult
+	(*Ack)(nil),             // 8: volley.supervisor.v1.Ack
+	(*RenewLease)(nil),      // 9: volley.supervisor.v1.RenewLease
+	(*RenewPermits)(nil),    // 10: volley.supervisor.v1.RenewPermits
+	(*Shutdown)(nil),        // 11: volley.supervisor.v1.Shutdown
+	(*RunBeside)(nil),       // 12: volley.supervisor.v1.RunBeside
+	(*Signal)(nil),          // 13: volley.supervisor.v1.Signal
+	(*TaskRecord)(nil),      // 14: volley.supervisor.v1.TaskRecord
+	(*TaskResult)(nil),      // 15: volley.supervisor.v1.TaskResult
+	(*v1.ImageSupport)(nil), // 16: volley.v1.ImageSupport
+	(*v1.Mount)(nil),        // 17: volley.v1.Mount
+	(v1.Outcome)(0),         // 18: volley.v1.Outcome
 }
 var file_volley_supervisor_v1_supervisor_proto_depIdxs = []int32{
 	1,  // 0: volley.supervisor.v1.Welcome.tasks:type_name -> volley.supervisor.v1.Task
-	13, // 1: volley.supervisor.v1.Task.record:type_name -> volley.supervisor.v1.TaskRecord
-	14, // 2: volley.supervisor.v1.Task.result:type_name -> volley.supervisor.v1.TaskResult
-	4,  // 3: volley.supervisor.v1.Task.exit:type_name -> volley.supervisor.v1.Exit
-	13, // 4: volley.supervisor.v1.Spawn.record:type_name -> volley.supervisor.v1.TaskRecord
-	15, // 5: volley.supervisor.v1.Exit.outcome:type_name -> volley.v1.Outcome
-	14, // 6: volley.supervisor.v1.SaveResult.result:type_name -> volley.supervisor.v1.TaskResult
-	15, // 7: volley.supervisor.v1.TaskResult.outcome:type_name -> volley.v1.Outcome
-	8,  // [8:8] is the sub-list for method output_type
-	8,  // [8:8] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	16, // 1: volley.supervisor.v1.Welcome.images:type_name -> volley.v1.ImageSupport
+	14, // 2: volley.supervisor.v1.Task.record:type_name -> volley.supervisor.v1.TaskRecord
+	15, // 3: volley.supervisor.v1.Task.result:type_name -> volley.supervisor.v1.TaskResult
+	5,  // 4: volley.supervisor.v1.Task.exit:type_name -> volley.supervisor.v1.Exit
+	14, // 5: volley.supervisor.v1.Spawn.record:type_name -> volley.supervisor.v1.TaskRecord
+	3,  // 6: volley.supervisor.v1.Spawn.container:type_name -> volley.supervisor.v1.Container
+	17, // 7: volley.supervisor.v1.Container.mounts:type_name -> volley.v1.Mount
+	18, // 8: volley.supervisor.v1.Exit.outcome:type_name -> volley.v1.Outcome
+	15, // 9: volley.supervisor.v1.SaveResult.result:type_name -> volley.supervisor.v1.TaskResult
+	18, // 10: volley.supervisor.v1.TaskResult.outcome:type_name -> volley.v1.Outcome
+	11, // [11:11] is the sub-list for method output_type
+	11, // [11:11] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_volley_supervisor_v1_supervisor_proto_init() }
@@ -1686,7 +1822,7 @@ func file_volley_supervisor_v1_supervisor_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_supervisor_v1_supervisor_proto_rawDesc), len(file_volley_supervisor_v1_supervisor_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   15,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

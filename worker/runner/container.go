@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package runner
+
+// Container describes the files that a task sees in place of the node's. It is not changed once a Spec has it.
+type Container struct {
+	// Key is equal for containers whose other fields are, and differs between jobs. A slot keeps its
+	// mounts for the next task with the same key.
+	Key string
+	// Root is the directory with the unpacked image. Its files belong to the worker's user, and never change.
+	Root string
+	// User is whom the task sees itself as: a name from the image's /etc/passwd, UID or UID:GID. Empty: the
+	// user of its slot.
+	User string
+	// Mounts are made in this order, after those that every task has.
+	Mounts []Mount
+	// SharedMemoryBytes is the size of /dev/shm. 0: as without an image.
+	SharedMemoryBytes int64
+	// ReadOnly keeps the task from changing the files of the image.
+	ReadOnly bool
+	// Directory is where the process starts, in the image. Empty: in Spec.Dir.
+	Directory string
+	// GPUs are the UUIDs of the devices that are added by CDI.
+	GPUs []string
+}
+
+// Mount shows a path of the node in a container.
+type Mount struct {
+	// Source is a file or directory of the node. Empty: a directory in memory, empty for each task.
+	Source string
+	// Target is absolute, in the container. It is created if the image lacks it.
+	Target   string
+	ReadOnly bool
+	// SizeBytes bounds a directory in memory. 0: half of the node's memory.
+	SizeBytes int64
+}
