@@ -30,8 +30,8 @@ const (
 // JobIdentity covers what all tasks of a job share: the command words or the
 // run line as templates, the environment of the job, the working directory if
 // the job names one (its tasks leave their work there), the declared inputs by
-// path and content, the ranks, whether it is a warm program, and the checkpoint of
-// another job that it starts from. It does not cover how tasks run: queue, resources, retries, limits.
+// path and content, the ranks, whether it is a warm program, the checkpoint of
+// another job that it starts from, and its container image. It does not cover how tasks run: queue, resources, retries, limits.
 func JobIdentity(spec *volleyv1.JobSpec) ID {
 	b := appendField(nil, identityVersion)
 	b = append(b, 'c')
@@ -64,7 +64,30 @@ func JobIdentity(spec *volleyv1.JobSpec) ID {
 	if from := spec.GetCheckpoint().GetFrom(); from != "" {
 		b = appendField(append(b, 'k'), from)
 	}
+	if c := spec.GetContainer(); c != nil {
+		b = appendContainer(append(b, 'o'), c)
+	}
 	return truncateToID(sha256.Sum256(b))
+}
+
+// appendContainer encodes the files that tasks see, and how they are started there. It leaves out the
+// image's name, which may change for the same content, and sizes, which are resources.
+func appendContainer(b []byte, c *volleyv1.Container) []byte {
+	b = appendField(b, c.GetImage().GetDigest())
+	b = binary.AppendUvarint(b, uint64(len(c.GetEntrypoint())))
+	for _, word := range c.GetEntrypoint() {
+		b = appendField(b, word)
+	}
+	b = appendField(appendField(b, c.GetUser()), c.GetDirectory())
+	b = binary.AppendUvarint(b, uint64(len(c.GetMounts())))
+	for _, m := range c.GetMounts() {
+		access := byte('w')
+		if m.GetReadOnly() {
+			access = 'r'
+		}
+		b = append(appendField(appendField(b, m.GetSource()), m.GetTarget()), access)
+	}
+	return b
 }
 
 // IsEmptyDir reports whether an input is an empty directory. It only exists for
