@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -78,6 +79,7 @@ type Client struct {
 	nodes        volleyv1.NodeServiceClient
 	queues       volleyv1.QueueServiceClient
 	limits       volleyv1.LimitServiceClient
+	images       volleyv1.ImageServiceClient
 	access       volleyv1.AuthServiceClient
 	coordinators volleyv1.CoordinatorServiceClient
 	// secure is set if the connection uses TLS.
@@ -101,6 +103,7 @@ func New(conn grpc.ClientConnInterface) *Client {
 	c.nodes = volleyv1.NewNodeServiceClient(conn)
 	c.queues = volleyv1.NewQueueServiceClient(conn)
 	c.limits = volleyv1.NewLimitServiceClient(conn)
+	c.images = volleyv1.NewImageServiceClient(conn)
 	c.access = volleyv1.NewAuthServiceClient(conn)
 	c.coordinators = volleyv1.NewCoordinatorServiceClient(conn)
 	return c
@@ -186,6 +189,9 @@ func (c *Client) Submit(ctx context.Context, s Submission) (*volleyv1.SubmitJobR
 	if s.Spec == nil {
 		return nil, invalid("submit job", "there is no spec")
 	}
+	if err := c.checkKnowsImages(ctx, "submit job", s.Spec.GetContainer() != nil); err != nil {
+		return nil, err
+	}
 	if err := c.upload(ctx, s.Spec.Inputs, s.Files); err != nil {
 		return nil, err
 	}
@@ -239,6 +245,49 @@ func (c *Client) uploadBlobs(ctx context.Context, blobs []Blob) error {
 				return io.NopCloser(io.NewSectionReader(b.Content, 0, b.Content.Size())), nil
 			})
 		}}
+	}
+	return c.uploadMissing(ctx, uploads, blobsAtOnce)
+}
+
+// checkKnowsImages refuses a coordinator that would ignore the image of a job. It asks only if hasImage.
+func (c *Client) checkKnowsImages(ctx context.Context, op string, hasImage bool) error {
+	if !hasImage {
+		return nil
+	}
+	info, err := c.ServerInfo(ctx)
+	if err == nil && !info.GetKnowsImages() {
+		return &Error{Kind: Refused, Op: op, Msg: "the coordinator is too old for container images: upgrade it"}
+	}
+	return err
+}
+
+// LoadedImages returns the images that were loaded into the cluster under a name.
+func (c *Client) LoadedImages(ctx context.Context) ([]*volleyv1.Image, error) {
+	r, err := call(ctx, c, "list images", c.images.ListImages, &volleyv1.ListImagesRequest{LoadedOnly: true})
+	if status.Code(err) == codes.Unimplemented {
+		return nil, nil
+	}
+	return r.GetLoaded(), err
+}
+
+// StoreImage stores the layers that the coordinator lacks of an image without a repository. A job with
+// such an image needs them before Submit. open returns the content of a layer, again for each retry.
+func (c *Client) StoreImage(ctx context.Context, img *volleyv1.Image, open func(*volleyv1.ImageLayer) (io.ReadCloser, error)) error {
+	op := "store image " + img.GetName()
+	if err := c.checkKnowsImages(ctx, op, true); err != nil {
+		return err
+	}
+	var uploads []upload
+	for _, v := range img.GetVariants() {
+		for _, layer := range v.GetLayers() {
+			digest, err := hex.DecodeString(strings.TrimPrefix(layer.GetDigest(), "sha256:"))
+			if err != nil || len(digest) != sha256.Size {
+				return invalid(op, "the digest %q of a layer is not a SHA-256", layer.GetDigest())
+			}
+			uploads = append(uploads, upload{digest, func() error {
+				return c.putBlob(ctx, img.GetName(), digest, func(context.Context) (io.ReadCloser, error) { return open(layer) })
+			}})
+		}
 	}
 	return c.uploadMissing(ctx, uploads, blobsAtOnce)
 }
@@ -376,6 +425,9 @@ func (c *Client) Plan(ctx context.Context, spec *volleyv1.JobSpec) (*volleyv1.Pl
 // KeepDone. It stores the submission's Blobs, which the coordinator compares with
 // those of earlier jobs.
 func (c *Client) PlanSubmission(ctx context.Context, s Submission) (*volleyv1.PlanJobResponse, error) {
+	if err := c.checkKnowsImages(ctx, "plan job", s.Spec.GetContainer() != nil); err != nil {
+		return nil, err
+	}
 	if err := c.uploadBlobs(ctx, s.Blobs); err != nil {
 		return nil, err
 	}

@@ -51,6 +51,8 @@ const (
 	FormatBlobOutputs = 7
 	// FormatRecords adds maps that know their records.
 	FormatRecords = 7
+	// FormatImages adds jobs that run in a container image.
+	FormatImages = 7
 )
 
 // ceiling, if set, makes a program that reads and writes no newer format, like an earlier release:

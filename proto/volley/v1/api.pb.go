@@ -4232,7 +4232,10 @@ type GetServerInfoResponse struct {
 	Coordinators []string `protobuf:"bytes,21,rep,name=coordinators,proto3" json:"coordinators,omitempty"`
 	// Maps with Map.data can run. False: a coordinator, or every connected worker,
 	// is of a version that knows only Map.manifest.
-	KnowsRecords  bool `protobuf:"varint,22,opt,name=knows_records,json=knowsRecords,proto3" json:"knows_records,omitempty"`
+	KnowsRecords bool `protobuf:"varint,22,opt,name=knows_records,json=knowsRecords,proto3" json:"knows_records,omitempty"`
+	// It knows JobSpec.container. An older coordinator accepts such a job and
+	// runs it without its image, so clients must ask first.
+	KnowsImages   bool `protobuf:"varint,23,opt,name=knows_images,json=knowsImages,proto3" json:"knows_images,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4333,6 +4336,13 @@ func (x *GetServerInfoResponse) GetCoordinators() []string {
 func (x *GetServerInfoResponse) GetKnowsRecords() bool {
 	if x != nil {
 		return x.KnowsRecords
+	}
+	return false
+}
+
+func (x *GetServerInfoResponse) GetKnowsImages() bool {
+	if x != nil {
+		return x.KnowsImages
 	}
 	return false
 }
@@ -5109,7 +5119,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x04load\x18\x0e \x01(\rR\x04load\x12\x1f\n" +
 	"\vmemory_free\x18\x0f \x01(\x04R\n" +
 	"memoryFree\"\x16\n" +
-	"\x14GetServerInfoRequest\"\xe0\x02\n" +
+	"\x14GetServerInfoRequest\"\x83\x03\n" +
 	"\x15GetServerInfoResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x1d\n" +
 	"\n" +
@@ -5122,7 +5132,8 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\ajournal\x18\a \x01(\v2\x16.volley.v1.JournalInfoR\ajournal\x12\x17\n" +
 	"\atime_ms\x18\x14 \x01(\x03R\x06timeMs\x12\"\n" +
 	"\fcoordinators\x18\x15 \x03(\tR\fcoordinators\x12#\n" +
-	"\rknows_records\x18\x16 \x01(\bR\fknowsRecords\"\xcc\x01\n" +
+	"\rknows_records\x18\x16 \x01(\bR\fknowsRecords\x12!\n" +
+	"\fknows_images\x18\x17 \x01(\bR\vknowsImages\"\xcc\x01\n" +
 	"\fProcessUsage\x12\x10\n" +
 	"\x03pid\x18\x01 \x01(\x03R\x03pid\x12\x1e\n" +
 	"\vcpu_user_us\x18\x02 \x01(\x03R\tcpuUserUs\x12\"\n" +
