@@ -103,6 +103,11 @@ type Config struct {
 	// BlockShare is how many bytes per second other workers may read from that cache. Default: 512 MiB;
 	// negative: none.
 	BlockShare int64
+	// ImageBytes is the space above which container images that no job holds are deleted. Default: see
+	// package imagestore.
+	ImageBytes int64
+	// MountRoots are the absolute directories below which jobs may mount paths in their images. Default: none.
+	MountRoots []string
 	// Sandbox isolates tasks from the worker and from each other; see package sandbox. Only User,
 	// AllowMetadata and MaxProcesses are read. Default: tasks have the worker's privileges.
 	Sandbox *sandbox.Options

@@ -21,6 +21,9 @@ type job struct {
 	// Guarded by the state lock.
 	ready bool               // it is prepared, so its tasks can start
 	prep  *executor.Prepared // set with ready; nil with Config.Executor
+	// image is nil if the job has none, awaits it, or has had no task here for a while; see imageKeeper.
+	image       *executor.Image
+	awaitsImage bool
 	// fuser has no target if each index needs a process of its own.
 	fuser sharding.Fuser
 }
@@ -55,3 +58,6 @@ func (j *job) noteDuration(d time.Duration, t *Task) {
 		j.fuser.Note(t.Count, d)
 	}
 }
+
+// canStart reports whether all that its tasks need is here.
+func (j *job) canStart() bool { return j.ready && !j.awaitsImage }

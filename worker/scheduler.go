@@ -106,10 +106,10 @@ func (sc *scheduler) awaitPrepared(ctx context.Context, t *Task) error {
 		// Only adopted tasks get here, once each. Their job may have been forgotten, but their slot has it.
 		i := slices.IndexFunc(sc.slots, func(s *slot) bool { return &s.task == t })
 		j := sc.slots[i].lease.job
-		if j.ready {
-			t.Prepared = j.prep.For(t)
+		if j.canStart() {
+			t.Prepared, t.Image = j.prep.For(t), j.image
 		}
-		return j.ready
+		return j.canStart()
 	})
 }
 
@@ -153,6 +153,9 @@ func (sc *scheduler) grant(g *volleyv1.Grant) {
 	}
 	if j := l.job; !added.Empty() && j.ready && j.prep != nil && j.prep.IsRetryable() {
 		sc.prepareJob(j) // its inputs may be available now
+	}
+	if !added.Empty() {
+		imageKeeper{sc}.hold(l.job)
 	}
 	sc.prefetchObjects(l.job)
 }
@@ -319,7 +322,7 @@ func (sc *scheduler) pickLease() *lease {
 	free := sc.free
 	for _, ready := range sc.core.Ready() {
 		l := ready.Data
-		if !ready.HasFreeSlot() || !l.job.ready {
+		if !ready.HasFreeSlot() || !l.job.canStart() {
 			continue
 		}
 		n := l.nextNeed()
@@ -382,7 +385,7 @@ func (sc *scheduler) assignTask(s *slot, l *lease, warm *executor.WarmProgram) {
 	t := &s.task
 	s.setTaskOf(l)
 	t.Index, t.Count, t.Attempt, t.Lease = first, s.held.Count, s.held.Attempt, l.ID()
-	t.Prepared, t.Supervised = l.job.prep.For(t), l.job.Supervised
+	t.Prepared, t.Image, t.Supervised = l.job.prep.For(t), l.job.image, l.job.Supervised
 	t.KnownCheckpoint, t.DoneRecords = l.knownCheckpoint(first), l.doneRecordsOf(t)
 	if t.Prepared.FetchesObjects() {
 		t.Prepared.ClaimObjects(t)
@@ -561,6 +564,7 @@ func (sc *scheduler) adopt() error {
 		// Saving a last checkpoint or reading rows takes time, so such a task gets a slot as if it had just ended.
 		lastOfSlot := next == nil || next.Slot != x.Slot
 		if x.Exit == nil || lastOfSlot && x.NeedsSlot(j.Spec) {
+			imageKeeper{sc}.hold(j)
 			sc.resumeTask(s, l, x)
 			running++
 			continue

@@ -42,6 +42,8 @@ type workerOptions struct {
 	store       string
 	blockCache  string
 	blockShare  string
+	imageSpace  string
+	mountRoots  []string
 	notices     spot.Config
 	maxRuntime  duration
 	machine     worker.Machine
@@ -99,6 +101,8 @@ through this worker restart, without using up an attempt.
 	f.BoolVar(&o.machine.Spot, "spot", false, "mark the node as a Spot machine (default: from the cloud's metadata service)")
 	f.Float64Var(&o.machine.Price, "price", 0, "`price` of the machine per hour, in any currency, as in 0.41; used to report the cost of interruptions")
 	f.StringVar(&o.store, "store", "", "`directory` or s3://BUCKET/PREFIX for the checkpoints and the output of tasks, the same for all workers: tasks can then continue on any of them, and volley logs works without the node (default: $VOLLEY_STORE, or a directory below --data)")
+	f.StringVar(&o.imageSpace, "image-space", "", "`size` above which container images that no job uses are deleted from --data, as in 200GiB (default: a fifth of the disk)")
+	f.StringArrayVar(&o.mountRoots, "allow-mount", nil, "`directory` of this node that jobs may mount in their images, with all below it; repeatable (default: none)")
 	f.StringVar(&o.blockCache, "checkpoint-cache", "", "`size` of the cache of restored checkpoints in --data, as in 50GiB; serves this worker and its peers (default: none)")
 	f.StringVar(&o.blockShare, "checkpoint-share", "512MiB", "maximum `size` per second to send to other workers from the checkpoint cache, or off")
 	f.DurationVar(&o.orphan, "orphan", 2*time.Minute, "stop running tasks if no worker process has adopted them for this `time`")
@@ -323,6 +327,17 @@ func (o *workerOptions) config() (*worker.Config, error) {
 		if c.BlockCache, err = parseSize(o.blockCache); err != nil {
 			return nil, usagef("--checkpoint-cache %q: %w", o.blockCache, err)
 		}
+	}
+	if o.imageSpace != "" {
+		if c.ImageBytes, err = parseSize(o.imageSpace); err != nil {
+			return nil, usagef("--image-space %q: %w", o.imageSpace, err)
+		}
+	}
+	for _, dir := range o.mountRoots {
+		if !filepath.IsAbs(dir) {
+			return nil, usagef("--allow-mount %q: want an absolute path", dir)
+		}
+		c.MountRoots = append(c.MountRoots, filepath.Clean(dir))
 	}
 	if o.blockShare == shareOff {
 		c.BlockShare = -1

@@ -24,7 +24,7 @@ type localWorker struct {
 
 func workerConfig(d directory, c Config, dial func(context.Context) (grpc.ClientConnInterface, io.Closer, error)) worker.Config {
 	w := worker.Config{DataDir: d.path("worker"), Dial: dial, Capacity: c.Capacity, MaxOutputBytes: c.MaxOutput, Devices: c.Devices, RemoteShell: c.RemoteShell, Store: c.Store, Peer: &worker.Peer{}, Version: c.Version, Logger: c.Logger}
-	w.UseBaseEnvOfJobs = true
+	w.UseBaseEnvOfJobs, w.MountRoots = true, []string{"/"} // its tasks can open all that their user can anyway
 	if len(c.Supervisor) > 0 {
 		w.Supervisor, w.Apart = c.Supervisor, c.Own.runsApart
 	}

@@ -20,6 +20,7 @@ const (
 	// not start the task. Larger values are left out; the file of records has them.
 	maxVariable = 96 << 10
 
+	submitDirVariable = "VOLLEY_SUBMIT_DIR"
 	// checkpointVariable holds the path of the task's checkpoint directory.
 	checkpointVariable = "VOLLEY_CHECKPOINT_DIR"
 	// ranksVariable holds the path of the directory with the checkpoints of all ranks.
@@ -58,6 +59,9 @@ func (b *commandBuilder) setTaskEnv(c *execution, sock *tasksocket.Socket, rank 
 	}
 	if sock != nil {
 		b.env.Add(sock.Variable)
+	}
+	if t.Image != nil && t.Image.submitDir != "" {
+		b.env.Add(t.Image.submitDir)
 	}
 	b.addLimitTokens(t)
 	if rank != nil {
@@ -111,7 +115,7 @@ func (b *commandBuilder) addLimitTokens(t *Task) {
 // expandCommand builds the command line, and adds the job's own variables and its secrets.
 func (b *commandBuilder) expandCommand(c *execution) error {
 	p := b.prep
-	b.args = b.args[:0]
+	b.args = append(b.args[:0], p.entrypoint...)
 	scriptFile := ""
 	if p.shell != nil {
 		line, err := b.expand(p.shell, c)
@@ -209,10 +213,26 @@ func (b *commandBuilder) searchPath(fallback string) string {
 	return path
 }
 
+// addToolsDir puts the directory with `volley` into PATH: first for a rank, since mpirun must find no other
+// there, and otherwise last. Call it after the job has set its own PATH.
+func (b *commandBuilder) addToolsDir(isRank bool) {
+	dir := b.prep.toolsDir
+	switch {
+	case dir == "":
+	case isRank:
+		b.env.Set("PATH", dir+":"+b.searchPath(defaultPath))
+	default:
+		b.env.Set("PATH", b.searchPath(defaultPath)+":"+dir)
+	}
+}
+
 // program returns the file to execute for the command line, in the working directory dir.
 func (b *commandBuilder) program(lookup *runner.Lookup, dir string) (string, error) {
 	if b.prep.program != "" {
 		return b.prep.program, nil
+	}
+	if b.prep.inImage {
+		return b.args[0], nil
 	}
 	program, err := lookup.LookPath(b.args[0], dir, b.searchPath(b.prep.path))
 	if err == nil && strings.ContainsRune(b.args[0], '/') {

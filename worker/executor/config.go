@@ -15,6 +15,7 @@ import (
 	"github.com/volley-batch/volley/worker/core"
 	"github.com/volley-batch/volley/worker/devices"
 	"github.com/volley-batch/volley/worker/diskspace"
+	"github.com/volley-batch/volley/worker/imagestore"
 	"github.com/volley-batch/volley/worker/peer"
 	"github.com/volley-batch/volley/worker/sandbox"
 	"github.com/volley-batch/volley/worker/stage"
@@ -25,6 +26,7 @@ const (
 	workDir       = "work" // root of the working directories
 	outputDir     = "output"
 	blobsDir      = "blobs"
+	imagesDir     = "images"
 	socketsDir    = "sock"
 	jobsDir       = "jobs"    // see specStore
 	multiNodeDir  = "gangs"   // starts of multi-node jobs whose ranks may be adopted
@@ -66,6 +68,8 @@ type Config struct {
 	Store            objstore.Store
 	StoreLag         time.Duration
 	BlockCache       int64
+	ImageBytes       int64
+	MountRoots       []string
 
 	// ArchiveOutput copies the output of tasks to Store, once in ArchiveEvery (0: the default of package logs).
 	ArchiveOutput bool
@@ -110,6 +114,9 @@ type Agent struct {
 	SetDiskShortage func(*volleyv1.DiskShortage)
 	// SupervisorStarted is called when a job needs the on-demand supervisor and it is running.
 	SupervisorStarted func()
+	// LocateImage and ImagesChanged are Locate and OnChange of imagestore.Options. They may be nil.
+	LocateImage   imagestore.Locator
+	ImagesChanged func()
 }
 
 func (c *Config) path(name string) string { return filepath.Join(c.DataDir, name) }

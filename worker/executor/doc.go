@@ -15,6 +15,10 @@
 // A task of a map with Map.data may take several processes, which share its output: see mapTask and package
 // records. What such tasks had reported when an agent was killed comes back as [Leftover].
 //
+// A job's container [Image] is loaded apart from its Prepared, because it is held only while the job has tasks
+// here. Its tasks get the image's variables in place of the worker's, and `volley` in their PATH: see
+// installPortable.
+//
 // The package reaches the agent only through the callbacks in [Agent], [MultiNode] and [RecordSink]. These take the
 // agent's lock, so a method that calls them must not be called under it; methods that may be called under
 // it say so. The agent's lock is taken before that of a Task.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/internal/dataset/remote"
+	"github.com/volley-batch/volley/internal/image/imagespec"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/runner"
 )
@@ -45,7 +46,7 @@ func NewJob(m *volleyv1.WorkerJob) *Job {
 		Number: m.GetJob(), ID: m.GetJobId(), Spec: m.GetSpec(), Size: m.GetSize(),
 		isArray: m.GetSpec().GetSpace() != nil, secretsKnown: make(chan struct{}),
 	}
-	if slices.ContainsFunc(j.Spec.GetSecrets(), func(v *volleyv1.Secret) bool { return v.GetName() == remote.CredentialsSecret }) {
+	if j.hasSecret(remote.CredentialsSecret) {
 		j.s3 = remote.NewClient(j.s3Credentials)
 	}
 	return j
@@ -78,7 +79,7 @@ func (j *Job) addSecrets(env *runner.EnvBuilder, t *Task) error {
 		return ErrStoppedBeforeStart
 	}
 	for _, v := range list {
-		if v.GetName() == remote.CredentialsSecret {
+		if v.GetName() == remote.CredentialsSecret || v.GetName() == imagespec.LoginSecret {
 			continue
 		}
 		value, ok := j.secrets[v.GetName()]
@@ -101,12 +102,29 @@ func (j *Job) withCredentials(ctx context.Context) context.Context {
 
 // s3Credentials returns the submitter's credentials. It blocks as addSecrets does.
 func (j *Job) s3Credentials(ctx context.Context) (string, error) {
+	return j.awaitCredentials(ctx, remote.CredentialsSecret)
+}
+
+// registryLogin returns the submitter's login for the registry of the job's image; empty: the worker's own
+// is used. It blocks as addSecrets does.
+func (j *Job) registryLogin(ctx context.Context) (string, error) {
+	if !j.hasSecret(imagespec.LoginSecret) {
+		return "", nil
+	}
+	return j.awaitCredentials(ctx, imagespec.LoginSecret)
+}
+
+func (j *Job) hasSecret(name string) bool {
+	return slices.ContainsFunc(j.Spec.GetSecrets(), func(v *volleyv1.Secret) bool { return v.GetName() == name })
+}
+
+func (j *Job) awaitCredentials(ctx context.Context, secret string) (string, error) {
 	select {
 	case <-j.secretsKnown:
 	case <-ctx.Done():
 		return "", ctx.Err()
 	}
-	value, ok := j.secrets[remote.CredentialsSecret]
+	value, ok := j.secrets[secret]
 	if !ok {
 		return "", errors.New("the coordinator can no longer decrypt the submitter's credentials; submit the job again")
 	}

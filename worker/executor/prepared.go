@@ -8,12 +8,14 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
 
+	"github.com/volley-batch/volley/internal/image/imagespec"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/inputcheck"
@@ -58,6 +60,12 @@ type Prepared struct {
 	shell   *sharding.Template   // of `run`
 	script  script.Script        // how shell is started
 	program string               // the resolved command; empty: it depends on the task
+
+	// Of a job with an image.
+	inImage    bool
+	entrypoint []string
+	// toolsDir has `volley` for ranks and for tasks in an image; empty: they have none.
+	toolsDir string
 
 	space   *sharding.Space // of a sweep
 	records recordSet       // of a map
@@ -225,6 +233,11 @@ func (p *Prepared) buildBaseEnv(j *Job, spec *volleyv1.JobSpec, cfg *Config, ide
 	if cfg.UseBaseEnvOfJobs && len(spec.GetBaseEnv()) > 0 {
 		p.baseEnv = slices.Clone(spec.GetBaseEnv())
 	}
+	if c := spec.GetContainer(); c != nil {
+		// Later entries win.
+		p.baseEnv = slices.Concat([]string{"PATH=" + defaultPath}, imagespec.Variant(c.GetImage(), runtime.GOOS+"/"+runtime.GOARCH).GetEnv())
+		p.inImage, p.entrypoint = true, c.GetEntrypoint()
+	}
 	p.baseEnv = append(p.baseEnv, multinode.BindingDefaults(spec)...)
 	for _, v := range p.baseEnv {
 		if path, ok := strings.CutPrefix(v, "PATH="); ok {
@@ -257,12 +270,14 @@ func (p *Prepared) buildBaseEnv(j *Job, spec *volleyv1.JobSpec, cfg *Config, ide
 		"VOLLEY_JOB_ID="+j.ID,
 		"VOLLEY_JOB_NAME="+spec.GetName(),
 		"VOLLEY_SIZE="+size,
-		"VOLLEY_SUBMIT_DIR="+spec.GetSubmitDir(),
 		"VOLLEY_NODE="+cfg.Name,
 		workerVariable+"="+identity,
 		"AWS_BATCH_JQ_NAME="+cmp.Or(spec.GetQueue(), "default"),
 		"AWS_BATCH_CE_NAME=volley",
 		"AWS_EXECUTION_ENV=VOLLEY")
+	if !p.inImage { // see Image.submitDir
+		p.baseEnv = append(p.baseEnv, submitDirVariable+"="+spec.GetSubmitDir())
+	}
 	if j.isArray {
 		p.baseEnv = append(p.baseEnv, "AWS_BATCH_JOB_ARRAY_SIZE="+size)
 	}
@@ -307,6 +322,9 @@ func (p *Prepared) templates() []*sharding.Template {
 // resolveProgram looks the program up once if it is the same for all tasks. After an error each task looks
 // again: the program may exist by then, and otherwise each task reports why it could not start.
 func (p *Prepared) resolveProgram(lookup *runner.Lookup, spec *volleyv1.JobSpec) {
+	if len(p.entrypoint) > 0 || p.inImage && p.shell == nil {
+		return // the sandbox looks in the image
+	}
 	if p.shell != nil {
 		p.program = p.script.Program()
 		return

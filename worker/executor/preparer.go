@@ -54,10 +54,10 @@ type preparer struct {
 	lookup  runner.Lookup
 
 	// shellDir holds the program with which ranks start programs on other nodes; empty: they cannot. It is
-	// set up for the first multi-node job.
-	shellOnce sync.Once
-	shellDir  string
-	shellErr  error
+	// set up for the first job that needs it. portableDir is the same for tasks in images.
+	shellOnce, portableOnce sync.Once
+	shellDir, portableDir   string
+	shellErr, portableErr   error
 }
 
 // prepareJob prepares j. identity is the value of VOLLEY_WORKER for its tasks. The inputs are checked for
@@ -82,6 +82,9 @@ func (p *preparer) prepareJob(ctx context.Context, j *Job, identity string) (*Pr
 		return nil, err
 	}
 	if err := prep.buildBaseEnv(j, spec, p.cfg, identity); err != nil {
+		return nil, err
+	}
+	if err := p.prepareTools(spec, prep); err != nil {
 		return nil, err
 	}
 	if err := p.prepareInputs(ctx, j, prep); err != nil {
@@ -215,15 +218,24 @@ func (p *preparer) prepareScript(ctx context.Context, spec *volleyv1.JobSpec, pr
 	return err
 }
 
-// prepareGroups installs the remote shell for a multi-node job, and prepares its node groups.
-func (p *preparer) prepareGroups(ctx context.Context, j *Job, whole *Prepared, identity string) error {
-	if j.Spec.GetMultiNode() == nil {
+// prepareTools installs `volley` for ranks, and for tasks in an image, which do not see the node's.
+func (p *preparer) prepareTools(spec *volleyv1.JobSpec, prep *Prepared) error {
+	if spec.GetMultiNode() == nil && !prep.inImage {
 		return nil
 	}
 	p.shellOnce.Do(func() { p.shellDir, p.shellErr = p.installRemoteShell() })
-	if p.shellErr != nil {
+	if prep.toolsDir = p.shellDir; !prep.inImage || p.shellDir == "" {
 		return p.shellErr
 	}
+	p.portableOnce.Do(func() { p.portableDir, p.portableErr = installPortable(p.shellDir) })
+	if prep.toolsDir = p.portableDir; p.portableErr != nil {
+		return fmt.Errorf("worker: program for tasks in images: %w", p.portableErr)
+	}
+	return nil
+}
+
+// prepareGroups prepares the node groups of a multi-node job.
+func (p *preparer) prepareGroups(ctx context.Context, j *Job, whole *Prepared, identity string) error {
 	for i, g := range j.Spec.GetMultiNode().GetGroups() {
 		spec := multinode.GroupSpec(j.Spec, g)
 		prep := *whole
@@ -278,14 +290,7 @@ func (p *preparer) installRemoteShell() (string, error) {
 
 // installMPIAgent writes rsh.MPIAgent into dir. Adopted ranks may be running the old one, so that is replaced whole.
 func installMPIAgent(dir string) error {
-	at := filepath.Join(dir, rsh.MPIAgentName)
-	if err := os.WriteFile(at+".new", []byte(rsh.MPIAgent), 0o755); err != nil {
-		return err
-	}
-	if err := os.Chmod(at+".new", 0o755); err != nil { // whatever the umask, tasks' users run it
-		return err
-	}
-	return os.Rename(at+".new", at)
+	return writeProgram(filepath.Join(dir, rsh.MPIAgentName), []byte(rsh.MPIAgent))
 }
 
 func copyProgram(from, to string) error {

@@ -23,6 +23,7 @@ import (
 	"github.com/volley-batch/volley/worker/devices"
 	"github.com/volley-batch/volley/worker/diskspace"
 	"github.com/volley-batch/volley/worker/fetch"
+	"github.com/volley-batch/volley/worker/imagestore"
 	"github.com/volley-batch/volley/worker/limit"
 	"github.com/volley-batch/volley/worker/logs"
 	"github.com/volley-batch/volley/worker/multinode"
@@ -58,6 +59,7 @@ type Processes struct {
 	sandbox       *taskSandbox   // nil: none
 	stage         *stage.Store
 	fetched       *fetch.Store
+	images        *imageLoader
 	preparer      preparer
 	sockets       *tasksocket.Dir
 	proxy         *limit.Proxy
@@ -130,6 +132,9 @@ func Open(cfg Config) (p *Processes, err error) {
 	p.stage, err = stage.Open(p.cfg.path(blobsDir))
 	if err == nil {
 		p.fetched, err = openFetched(p.cfg, p.adopted)
+	}
+	if err == nil {
+		p.images, err = openImageLoader(p.cfg)
 	}
 	p.preparer = preparer{cfg: p.cfg, log: p.log, stage: p.stage, fetched: p.fetched, wg: &p.wg}
 	if err == nil {
@@ -256,6 +261,7 @@ func (p *Processes) Close() error {
 	p.cancel()
 	p.wg.Wait()
 	p.watcher.Close()
+	p.images.store.Close()
 	if err := p.fetched.Close(p.Supervisor != nil && p.Supervisor.IsDetached()); err != nil {
 		p.log.Warn("cannot remove fetched objects", "error", err)
 	}
@@ -331,6 +337,26 @@ func (p *Processes) prepareOnce(j *Job) (*Prepared, error) {
 	}
 	return p.preparer.prepareJob(p.ctx, j, identity)
 }
+
+// LoadImage gets the container image of j in a new goroutine, and calls ready with it. If that fails, each
+// task fails with the error. It may be called under the agent's lock.
+func (p *Processes) LoadImage(j *Job, ready func(*Image)) {
+	p.wg.Go(func() {
+		im, err := p.images.load(p.ctx, j)
+		if p.ctx.Err() != nil {
+			im.Release()
+			return // the worker is shutting down
+		}
+		if err != nil {
+			p.log.Error("the image of a job is not available; its tasks fail", "job", j.ID, "error", err)
+			im = &Image{err: err}
+		}
+		ready(im)
+	})
+}
+
+// ImageStore returns the container images of this node.
+func (p *Processes) ImageStore() *imagestore.Store { return p.images.store }
 
 // useSupervisor reports whether the job's tasks run under the supervisor, and starts one if necessary. If
 // that fails they run in this process.

@@ -217,6 +217,9 @@ func (s *Slot) prepareForJob(t *Task) error {
 	if t.Prepared.err != nil {
 		return t.Prepared.err
 	}
+	if t.Image != nil && t.Image.err != nil {
+		return t.Image.err
+	}
 	s.selectLauncher(t.Supervised)
 	if s.prep == t.Prepared {
 		return nil
@@ -396,7 +399,7 @@ func (s *Slot) prepareRank(c *execution) error {
 func (s *Slot) rankOf(c *execution) *multinode.Rank {
 	t := c.task
 	r := &multinode.Rank{Layout: &t.MultiNode.Layout, Start: t.MultiNode.Start, Index: c.index, Job: t.Job, JobID: t.JobID, Spec: t.Spec, HostsFile: c.hostsPath()}
-	if s.p.preparer.shellDir != "" {
+	if s.prep.toolsDir != "" {
 		r.RemoteShell = remoteShellCommand
 	}
 	return r
@@ -430,9 +433,7 @@ func (s *Slot) buildCommand(c *execution) error {
 	if err := s.setDeviceEnv(t, visible, limits.Hidden != ""); err != nil {
 		return err
 	}
-	if rank != nil && rank.RemoteShell != "" { // after the job has set its own PATH
-		b.env.Add("PATH=" + s.p.preparer.shellDir + ":" + b.searchPath(defaultPath))
-	}
+	b.addToolsDir(rank != nil)
 	if len(p.upstreams) > 0 {
 		if err := s.limitURLs.open(t, s.p.asker(t), p.upstreams, b.env); err != nil {
 			return err
@@ -454,6 +455,12 @@ func (s *Slot) buildCommand(c *execution) error {
 		Host:      t.allowsBeside(),
 		Grace:     p.grace,
 		Shown:     s.hiddenFiles(c),
+	}
+	if p.inImage {
+		if t.Image == nil { // rather than run it on the node's files
+			return errors.New("this worker does not hold the image of the job")
+		}
+		s.spec.Container = t.Image.containerWith(s.p.cfg.Devices.UUIDs(visible))
 	}
 	if t.MultiNode != nil {
 		// Also the ranks of several nodes of the job, if they share this worker: NCCL goes by the machine.
@@ -517,13 +524,20 @@ func (s *Slot) externalFiles(c *execution) iter.Seq[string] {
 	}
 }
 
-// hiddenFiles returns those of externalFiles that the sandbox would hide unless they are in runner.Spec.Shown.
+// hiddenFiles returns those of externalFiles that the sandbox or an image would hide unless they are in runner.Spec.Shown.
 func (s *Slot) hiddenFiles(c *execution) (list []string) {
-	if s.p.sandbox == nil {
+	im := c.task.Image
+	if s.p.sandbox == nil && im == nil {
 		return nil
 	}
+	secret := ""
+	if s.p.sandbox != nil {
+		secret = s.p.cfg.DataDir
+	}
 	for path := range s.externalFiles(c) {
-		if path = sandbox.PathToShow(path, s.p.cfg.DataDir); path != "" && (len(list) == 0 || path != list[len(list)-1]) {
+		if im != nil {
+			list = im.appendShown(list, path, secret)
+		} else if path = sandbox.PathToShow(path, secret); path != "" && (len(list) == 0 || path != list[len(list)-1]) {
 			list = append(list, path)
 		}
 	}
@@ -775,7 +789,7 @@ func (s *Slot) unreadableFileRemark(c *execution) string {
 // for a virtual environment that links to a Python there; empty: there is none.
 func (s *Slot) unreachableProgramRemark(c *execution, reason string) string {
 	denied := strings.Contains(reason, "permission denied") || strings.Contains(reason, "no such file")
-	if s.p.sandbox == nil || !c.ownDir || !denied {
+	if s.p.sandbox == nil || !c.ownDir || !denied || c.task.Image != nil {
 		return ""
 	}
 	info, err := os.Stat(c.dir)

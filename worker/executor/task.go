@@ -40,6 +40,7 @@ type Task struct {
 
 	Supervised bool // it runs under the supervisor and can outlive this process
 	Prepared   *Prepared
+	Image      *Image     // nil: its job has none
 	MultiNode  *MultiNode // nil: it is not a rank
 	Devices    devices.Assignment
 	// KnownCheckpoint is the number of the checkpoint from which the task must resume; 0: none.

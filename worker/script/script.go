@@ -129,6 +129,9 @@ var portable = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
 // shellFor returns /bin/sh, or bash if sh would lose variables of the job: dash drops those with a dot or
 // hyphen in their name. Invoked as sh, bash otherwise follows the same rules.
 func shellFor(spec *volleyv1.JobSpec) string {
+	if spec.GetContainer() != nil {
+		return Shell // the image may have no other
+	}
 	odd := false
 	for _, v := range spec.GetEnv() {
 		odd = odd || !portable.MatchString(v.GetName())

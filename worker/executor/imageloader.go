@@ -1,0 +1,120 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package executor
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/imagestore"
+	"github.com/volley-batch/volley/worker/runner"
+)
+
+// imageLoader gets the images of jobs, and decides what is mounted in them. It is safe for concurrent use.
+type imageLoader struct {
+	cfg    *Config
+	store  *imagestore.Store
+	loaded atomic.Uint64 // makes keys unique: the files of an image may be deleted and unpacked again
+}
+
+func openImageLoader(cfg *Config) (*imageLoader, error) {
+	store, err := imagestore.Open(imagestore.Options{
+		Dir: cfg.path(imagesDir), MaxBytes: cfg.ImageBytes, MinFreeBytes: max(cfg.MinFreeBytes, 0), Logger: cfg.Logger,
+		Locate: cfg.Agent.LocateImage, OnChange: cfg.Agent.ImagesChanged,
+		OpenBlob: func(ctx context.Context, digest []byte) (io.ReadCloser, error) {
+			r, w := io.Pipe()
+			go func() { // ends with the blob, with ctx, or when r is closed
+				w.CloseWithError(cfg.Agent.ReadBlob(ctx, digest, func(b []byte) error {
+					_, err := w.Write(b)
+					return err
+				}))
+			}()
+			return r, nil
+		},
+	})
+	return &imageLoader{cfg: cfg, store: store}, err
+}
+
+// load blocks until the image of j is on this node.
+func (l *imageLoader) load(ctx context.Context, j *Job) (*Image, error) {
+	spec := j.Spec.GetContainer()
+	mounts, err := l.resolveMounts(spec.GetMounts())
+	if err != nil {
+		return nil, err
+	}
+	// With a context that has ended, the store gives only what it has. The image of an adopted task must be
+	// held before the coordinator sends the login again.
+	ended, cancel := context.WithCancel(ctx)
+	cancel()
+	held, err := l.store.Acquire(ended, spec.GetImage(), "")
+	if err != nil {
+		var login string
+		if login, err = j.registryLogin(ctx); err == nil {
+			held, err = l.store.Acquire(ctx, spec.GetImage(), login)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	im := &Image{held: held}
+	if dir := j.Spec.GetWorkdir(); dir != "" {
+		im.samePaths = append(im.samePaths, dir)
+	}
+	for _, m := range spec.GetMounts() {
+		if m.GetSource() == m.GetTarget() {
+			im.samePaths = append(im.samePaths, m.GetTarget())
+		}
+	}
+	if dir := j.Spec.GetSubmitDir(); filepath.IsAbs(dir) {
+		if !im.shows(dir) && hasRoomAt(held.Root, dir) {
+			if source, err := l.resolveSource(dir); err == nil {
+				mounts, im.samePaths = slices.Insert(mounts, 0, runner.Mount{Source: source, Target: dir}), append(im.samePaths, dir)
+			}
+		}
+		if im.shows(dir) {
+			im.submitDir = submitDirVariable + "=" + dir
+		}
+	}
+	im.container = runner.Container{
+		Key:  fmt.Sprintf("%d.%d", l.cfg.Epoch, l.loaded.Add(1)),
+		Root: held.Root, User: spec.GetUser(), Mounts: mounts,
+		SharedMemoryBytes: spec.GetSharedMemoryBytes(), ReadOnly: spec.GetReadOnly(), Directory: spec.GetDirectory(),
+	}
+	return im, nil
+}
+
+func (l *imageLoader) resolveMounts(list []*volleyv1.Mount) (mounts []runner.Mount, err error) {
+	for _, m := range list {
+		mount := runner.Mount{Target: m.GetTarget(), ReadOnly: m.GetReadOnly(), SizeBytes: m.GetSizeBytes()}
+		if m.GetSource() != "" {
+			if mount.Source, err = l.resolveSource(m.GetSource()); err != nil {
+				return nil, fmt.Errorf("cannot mount %s in the image: %w", m.GetSource(), err)
+			}
+		}
+		mounts = append(mounts, mount)
+	}
+	return mounts, nil
+}
+
+// resolveSource returns the path without symbolic links, if that may be mounted.
+func (l *imageLoader) resolveSource(path string) (string, error) {
+	resolved, err := filepath.EvalSymlinks(path)
+	if err != nil {
+		return "", fmt.Errorf("on node %s: %w", l.cfg.Name, err)
+	}
+	for _, root := range l.cfg.MountRoots {
+		if root, err := filepath.EvalSymlinks(root); err == nil && isWithin(resolved, root) {
+			return resolved, nil
+		}
+	}
+	if len(l.cfg.MountRoots) == 0 {
+		return "", fmt.Errorf("node %s allows no mounts; start its worker with --allow-mount DIR", l.cfg.Name)
+	}
+	return "", fmt.Errorf("it leads to %s, and node %s allows mounts only below %s (--allow-mount)", resolved, l.cfg.Name, strings.Join(l.cfg.MountRoots, ", "))
+}

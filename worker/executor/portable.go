@@ -1,0 +1,101 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package executor
+
+import (
+	"debug/elf"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/volley-batch/volley/internal/atomicfile"
+)
+
+// portableDir, in binDir, holds the program for tasks in images if it is linked dynamically.
+const portableDir = "portable"
+
+// installPortable returns a directory from which tasks in any image can run the program that is installed in
+// dir. A build with cgo needs the C library of the node, which an image may lack or have in an older version:
+// so it gets copies of the libraries and the loader that this process uses, and a script that starts it with
+// them.
+func installPortable(dir string) (string, error) {
+	program := filepath.Join(dir, remoteShellName)
+	loader, libraries, err := librariesOf(program)
+	if err != nil || loader == "" {
+		return dir, err
+	}
+	portable := filepath.Join(dir, portableDir)
+	lib := filepath.Join(portable, "lib")
+	if err := os.MkdirAll(lib, 0o755); err != nil {
+		return "", err
+	}
+	libraries[filepath.Base(loader)] = loader
+	for name, from := range libraries {
+		content, err := os.ReadFile(from)
+		if err == nil {
+			err = writeProgram(filepath.Join(lib, name), content)
+		}
+		if err != nil {
+			return "", err
+		}
+	}
+	quote := func(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
+	script := fmt.Sprintf("#!/bin/sh\nexec %s --library-path %s %s \"$@\"\n", quote(filepath.Join(lib, filepath.Base(loader))), quote(lib), quote(program))
+	return portable, errors.Join(
+		writeProgram(filepath.Join(portable, remoteShellName), []byte(script)), installMPIAgent(portable),
+		os.Chmod(portable, 0o755), os.Chmod(lib, 0o755)) // whatever the umask
+}
+
+// writeProgram replaces a file that adopted tasks may be running.
+func writeProgram(path string, content []byte) error {
+	return errors.Join(atomicfile.WriteNoSync(path, content, 0o755), os.Chmod(path, 0o755))
+}
+
+// librariesOf returns the loader of a program, empty if it needs none, and the paths of the libraries that
+// it imports, by name. It finds them among those that this process has loaded.
+func librariesOf(program string) (loader string, libraries map[string]string, err error) {
+	f, err := elf.Open(program)
+	if _, ok := errors.AsType[*elf.FormatError](err); ok {
+		return "", nil, nil // a script
+	}
+	if err != nil {
+		return "", nil, err
+	}
+	defer f.Close()
+	i := slices.IndexFunc(f.Progs, func(p *elf.Prog) bool { return p.Type == elf.PT_INTERP })
+	if i < 0 {
+		return "", nil, nil
+	}
+	interp, err := io.ReadAll(f.Progs[i].Open())
+	if err != nil {
+		return "", nil, err
+	}
+	names, err := f.ImportedLibraries()
+	if err != nil {
+		return "", nil, err
+	}
+	maps, err := os.ReadFile("/proc/self/maps")
+	if err != nil {
+		return "", nil, err
+	}
+	libraries = map[string]string{}
+	for line := range strings.Lines(string(maps)) {
+		at := strings.IndexByte(line, '/')
+		if at < 0 || !strings.Contains(line, ".so") {
+			continue
+		}
+		// The file may have another name than the library: libc-2.31.so.
+		dir := filepath.Dir(strings.TrimSpace(line[at:]))
+		for _, name := range names {
+			if _, err := os.Stat(filepath.Join(dir, name)); libraries[name] == "" && !errors.Is(err, fs.ErrNotExist) {
+				libraries[name] = filepath.Join(dir, name)
+			}
+		}
+	}
+	return strings.TrimRight(string(interp), "\x00"), libraries, nil
+}
