@@ -190,7 +190,6 @@ var layers = []layer{
 			"worker/selfreport", "worker/inputcheck", "worker/retention", "worker/diskspace", "worker/tasksocket", "worker/tasksample", "worker/limit",
 			"worker/warm", "worker/saver", "worker/checkpoint", "worker/multinode", "worker/peer", "worker/devices", "worker/gpu", "worker/core", "worker/records",
 			"worker/imagestore",
-			"worker/imagestore",
 		},
 		reason: "it runs the tasks that it is given; leases, sessions and reports are the agent's business",
 	},
