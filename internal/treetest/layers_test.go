@@ -126,8 +126,8 @@ var layers = []layer{
 	{folder: "worker/proctree", reason: "it reads /proc, and knows a task only by its first process"},
 	{folder: "worker/runner", allow: []string{"proto", "internal", "worker/proctree"}, apart: true, reason: "one concern each: the agent wires them"},
 	{
-		folder: "worker/sandbox", allow: []string{"proto", "internal"}, tests: []string{"worker/runner"}, apart: true,
-		reason: "one concern each: the agent wires them; its tests are tasks that try to escape",
+		folder: "worker/sandbox", allow: []string{"proto", "internal", "worker/runner"},
+		reason: "it confines the runner's tasks, and starts them in images",
 	},
 	{folder: "worker/output", allow: []string{"proto", "sharding", "internal"}, apart: true, reason: "one concern each: the agent wires them"},
 	{folder: "worker/spool", allow: []string{"proto", "internal"}, apart: true, reason: "one concern each: the agent wires them"},

@@ -17,6 +17,8 @@ import (
 	"sync/atomic"
 	"syscall"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/volley-batch/volley/internal/rsh"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/core"
@@ -31,6 +33,7 @@ import (
 	"github.com/volley-batch/volley/worker/peer"
 	"github.com/volley-batch/volley/worker/retention"
 	"github.com/volley-batch/volley/worker/runner"
+	"github.com/volley-batch/volley/worker/sandbox"
 	"github.com/volley-batch/volley/worker/saver"
 	"github.com/volley-batch/volley/worker/stage"
 	"github.com/volley-batch/volley/worker/supervisor"
@@ -55,8 +58,9 @@ type Processes struct {
 	cfg           *Config
 	log           *slog.Logger
 	identity      *identity
-	runner        *runner.Runner // nil: the supervisor runs all processes
-	sandbox       *taskSandbox   // nil: none
+	runner        *runner.Runner   // nil: the supervisor runs all processes
+	sandbox       *taskSandbox     // nil: none
+	localSandbox  *sandbox.Sandbox // of the runner's tasks: that of sandbox, or an unconfined one
 	stage         *stage.Store
 	fetched       *fetch.Store
 	images        *imageLoader
@@ -99,7 +103,11 @@ func Open(cfg Config) (p *Processes, err error) {
 	if err != nil {
 		return nil, err
 	}
-	p.sandbox = box
+	if p.sandbox = box; box != nil {
+		p.localSandbox = box.box
+	} else {
+		p.localSandbox = sandbox.Unconfined(withDirectories(sandbox.Options{}, p.cfg))
+	}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, box.close())
@@ -269,7 +277,7 @@ func (p *Processes) Close() error {
 	// Every task has been waited for. Only processes that tasks were allowed to leave behind still run.
 	switch {
 	case p.Supervisor == nil:
-		return errors.Join(p.Output.Close(), p.runner.Close(), p.sandbox.close(), p.sockets.Close(), p.identity.markStopped())
+		return errors.Join(p.Output.Close(), p.closeRunner(), p.sockets.Close(), p.identity.markStopped())
 	case p.Supervisor.IsDetached():
 		return errors.Join(p.Output.Close(), p.closeRunner(), p.identity.markDetached())
 	default:
@@ -281,7 +289,16 @@ func (p *Processes) closeRunner() error {
 	if p.runner == nil {
 		return nil
 	}
-	return p.runner.Close()
+	return errors.Join(p.runner.Close(), p.localSandbox.Close())
+}
+
+// ImageSupport says whether tasks can run in images. The answer may change when the supervisor is replaced.
+// The caller may change it.
+func (p *Processes) ImageSupport() *volleyv1.ImageSupport {
+	if p.runner != nil {
+		return p.localSandbox.Images()
+	}
+	return proto.CloneOf(p.Supervisor.Client().Images())
 }
 
 // SandboxLabel returns the node label that names the sandbox layers in effect; nil: there is no sandbox.

@@ -21,6 +21,8 @@ import (
 const (
 	// sandboxFlag precedes the sandbox options on the command line of a supervisor.
 	sandboxFlag = "--sandbox"
+	// unconfinedFlag takes its place where tasks have no sandbox. Those in images need the directories.
+	unconfinedFlag = "--unconfined"
 	// sandboxName is the file with the sandbox options of the running supervisor.
 	sandboxName = "sandbox"
 	// sandboxLabel is the key of the node label that names the layers in effect.
@@ -54,12 +56,7 @@ func openTaskSandbox(cfg *Config) (*taskSandbox, error) {
 			cfg.SocketDir = sockets
 		}
 	}
-	c := &taskSandbox{opts: *cfg.Sandbox}
-	c.opts.Home, c.opts.Work, c.opts.Logger = cfg.DataDir, cfg.path(workDir), cfg.Logger
-	c.opts.Visible, c.opts.ReadOnly = []string{c.opts.Work}, []string{cfg.path(blobsDir)}
-	if cfg.RemoteShell != "" {
-		c.opts.ReadOnly = append(c.opts.ReadOnly, cfg.path(binDir))
-	}
+	c := &taskSandbox{opts: withDirectories(*cfg.Sandbox, cfg)}
 	if tasksocket.Fits(sockets) {
 		c.opts.Visible = append(c.opts.Visible, sockets)
 	}
@@ -85,12 +82,22 @@ func openTaskSandbox(cfg *Config) (*taskSandbox, error) {
 	return c, nil
 }
 
-// supervisorCommand adds the sandbox options to the command line of a supervisor.
-func (c *taskSandbox) supervisorCommand(command []string) []string {
-	if c == nil || len(command) == 0 {
-		return command
+// withDirectories adds the worker's directories to opts, except that of the sockets.
+func withDirectories(opts sandbox.Options, cfg *Config) sandbox.Options {
+	opts.Home, opts.Work, opts.Logger = cfg.DataDir, cfg.path(workDir), cfg.Logger
+	opts.Visible, opts.ReadOnly = []string{opts.Work}, []string{cfg.path(blobsDir)}
+	if cfg.RemoteShell != "" {
+		opts.ReadOnly = append(opts.ReadOnly, cfg.path(binDir))
 	}
-	return append(slices.Clip(command), sandboxFlag, c.opts.String())
+	return opts
+}
+
+// supervisorCommand returns the command line of a supervisor, with the sandbox options.
+func (c *taskSandbox) supervisorCommand(cfg *Config) []string {
+	if c == nil {
+		return append(slices.Clip(cfg.Supervisor), unconfinedFlag, withDirectories(sandbox.Options{}, cfg).String())
+	}
+	return append(slices.Clip(cfg.Supervisor), sandboxFlag, c.opts.String())
 }
 
 // saveOptions records the options with which a supervisor is started.
@@ -122,19 +129,6 @@ func (c *taskSandbox) optionsDiffer(dir string) bool {
 	return err != nil || string(b) != want
 }
 
-// newSlotSandbox is called in the goroutine of the slot.
-func (c *taskSandbox) newSlotSandbox(n int, log *slog.Logger) slotSandbox {
-	if c == nil || c.box == nil {
-		return slotSandbox{}
-	}
-	s, err := c.box.Slot(n)
-	if err != nil {
-		log.Error("no sandbox for a slot; its tasks do not start", "slot", n, "error", err)
-		return slotSandbox{err: err}
-	}
-	return slotSandbox{slot: s, confine: s}
-}
-
 func (c *taskSandbox) close() error {
 	if c == nil || c.box == nil {
 		return nil
@@ -162,9 +156,19 @@ func labelOfLayers(states sandbox.States) *volleyv1.Label {
 
 // slotSandbox is the sandbox of one slot whose tasks are children of this process.
 type slotSandbox struct {
-	slot    *sandbox.Slot // nil: none
+	slot    *sandbox.Slot // nil after err
 	confine runner.Confinement
 	err     error // if set, the slot's tasks do not start
+}
+
+// newSlotSandbox is called in the goroutine of the slot.
+func newSlotSandbox(box *sandbox.Sandbox, n int, log *slog.Logger) slotSandbox {
+	s, err := box.Slot(n)
+	if err != nil {
+		log.Error("no sandbox for a slot; its tasks do not start", "slot", n, "error", err)
+		return slotSandbox{err: err}
+	}
+	return slotSandbox{slot: s, confine: s}
 }
 
 // clean removes what the last task left in its private directories.

@@ -251,7 +251,7 @@ func (s *Slot) selectLauncher(supervised bool) {
 		return
 	}
 	if s.local == nil {
-		s.local = &localLauncher{runner: p.runner, slot: p.runner.NewSlot(), sandbox: p.sandbox.newSlotSandbox(s.number, p.log), besides: &p.wg}
+		s.local = &localLauncher{runner: p.runner, slot: p.runner.NewSlot(), sandbox: newSlotSandbox(p.localSandbox, s.number, p.log), besides: &p.wg}
 	}
 	s.launcher = s.local
 }

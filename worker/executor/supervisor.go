@@ -10,6 +10,7 @@ import (
 	"os"
 	"time"
 
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/runner"
 	"github.com/volley-batch/volley/worker/sandbox"
 	"github.com/volley-batch/volley/worker/supervisor"
@@ -20,22 +21,27 @@ import (
 func Supervise(args []string, program string) error {
 	var confine func(int) (runner.Confinement, error)
 	var beside func(runner.Confinement) (runner.Confinement, error)
-	if len(args) > 1 && args[0] == sandboxFlag {
+	var images *volleyv1.ImageSupport
+	if len(args) > 1 && (args[0] == sandboxFlag || args[0] == unconfinedFlag) {
 		opts, err := sandbox.ParseOptions(args[1])
 		if err != nil {
 			return err
 		}
 		opts.Logger = slog.New(slog.NewTextHandler(os.Stderr, nil))
-		box, err := openWhenUIDsFree(opts)
-		if err != nil {
+		var box *sandbox.Sandbox
+		if args[0] == unconfinedFlag {
+			box = sandbox.Unconfined(opts)
+		} else if box, err = openWhenUIDsFree(opts); err != nil {
 			return err
 		}
 		defer box.Close() //nolint:errcheck // the end of the process releases it anyway
 		confine = func(n int) (runner.Confinement, error) { return box.Slot(n) }
-		beside = besideSlot
+		beside, images = besideSlot, box.Images()
 		args = args[2:]
 	}
-	return supervisor.Main(args, func(c *supervisor.Config) { c.Program, c.Confine, c.ConfineBeside = program, confine, beside })
+	return supervisor.Main(args, func(c *supervisor.Config) {
+		c.Program, c.Confine, c.ConfineBeside, c.Images = program, confine, beside, images
+	})
 }
 
 // openWhenUIDsFree is sandbox.Open for a supervisor whose predecessor may still be exiting: that one closes
@@ -76,7 +82,7 @@ func openSupervisor(cfg *Config, id *identity, box *taskSandbox) (*supervisor.Ke
 	}
 	config.Identity = id.supervised()
 	return supervisor.NewKeeper(supervisor.KeeperConfig{
-		Command: box.supervisorCommand(cfg.Supervisor), Config: config, Attached: attached, LastSeq: cfg.Epoch, Logger: log,
+		Command: box.supervisorCommand(cfg), Config: config, Attached: attached, LastSeq: cfg.Epoch, Logger: log,
 		KillLeftovers: func() { killLeftovers(log, []string{config.Identity}) },
 	}), nil
 }

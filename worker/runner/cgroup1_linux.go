@@ -151,18 +151,21 @@ func (c *cgroup1) makeDir(dir, base string, values [][2]string) error {
 // thread that forks it. Writing "0" moves the calling thread.
 func (c *cgroup1) start(s *Slot, spec *Spec) (pid int, err error) {
 	files := c.owner.files
-	moved := 0
+	moved, thread := 0, "0"
+	if s.starter != nil {
+		thread = strconv.Itoa(s.starter.HelperThread())
+	}
 	for _, dir := range c.dirs {
-		if err = files.write(filepath.Join(dir, "tasks"), "0"); err != nil {
+		if err = files.write(filepath.Join(dir, "tasks"), thread); err != nil {
 			break
 		}
 		moved++
 	}
 	if err == nil {
-		pid, err = forkExec(spec.Path, spec.Args, &s.attr)
+		pid, err = s.fork(spec, 0)
 	}
 	for _, base := range c.bases[:moved] {
-		if berr := files.write(filepath.Join(base, "tasks"), "0"); berr != nil {
+		if berr := files.write(filepath.Join(base, "tasks"), thread); berr != nil {
 			// The thread would count against the limits of this task and keep its cgroup from being
 			// removed; the next start moves it away.
 			s.r.log.Error("thread could not leave a task's cgroup", "cgroup", base, "err", berr)

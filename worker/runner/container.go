@@ -12,7 +12,7 @@ type Container struct {
 	// User is whom the task sees itself as: a name from the image's /etc/passwd, UID or UID:GID. Empty: the
 	// user of its slot.
 	User string
-	// Mounts are made in this order, after those that every task has.
+	// Mounts are made from the shortest target to the longest, so that none hides another below it.
 	Mounts []Mount
 	// SharedMemoryBytes is the size of /dev/shm. 0: as without an image.
 	SharedMemoryBytes int64
@@ -26,7 +26,8 @@ type Container struct {
 
 // Mount shows a path of the node in a container.
 type Mount struct {
-	// Source is a file or directory of the node. Empty: a directory in memory, empty for each task.
+	// Source is a file or directory of the node. Empty: a directory in memory, empty for each task. In a
+	// sandbox it has no symbolic links in it, so that no task can redirect a path that was checked.
 	Source string
 	// Target is absolute, in the container. It is created if the image lacks it.
 	Target   string

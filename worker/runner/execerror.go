@@ -16,6 +16,9 @@ import (
 )
 
 func readHead(path string) []byte {
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
+		return nil // opening a named pipe would block
+	}
 	f, err := os.Open(path)
 	if err != nil {
 		return nil
@@ -68,21 +71,21 @@ func shebang(path string) (interpreter, rest string) {
 const crlfAdvice = "convert it with dos2unix, or sed -i 's/\\r$//'"
 
 // explainExecError says why an executable file could not be started. The text follows the
-// name of the program.
-func explainExecError(path string, err error) string {
+// name of the program; where ends a sentence about a missing file.
+func explainExecError(path, where string, err error) string {
 	interpreter, _ := shebang(path)
 	switch {
 	case strings.HasSuffix(interpreter, "\r"):
 		return fmt.Sprintf(" has Windows line ends (CRLF), so the system looks for a program called %q: %s", interpreter, crlfAdvice)
 	case interpreter == "" && errors.Is(err, syscall.ENOENT):
 		if loader := loaderOf(path); loader != "" {
-			return fmt.Sprintf(": it was built for another system: its loader %q does not exist on this node", loader)
+			return fmt.Sprintf(": it was built for another system: its loader %q does not exist%s", loader, where)
 		}
 	case interpreter != "":
 		ierr := checkExecutable(interpreter)
 		switch {
 		case errors.Is(ierr, os.ErrNotExist):
-			return fmt.Sprintf(": its interpreter %q does not exist on this node", interpreter)
+			return fmt.Sprintf(": its interpreter %q does not exist%s", interpreter, where)
 		case ierr != nil:
 			return fmt.Sprintf(": its interpreter %q %s", interpreter, withoutPath(ierr))
 		}

@@ -121,6 +121,8 @@ func lookupError(name string, err error) error {
 	return &StartError{Reason: reason, Err: err}
 }
 
+const inImage = " in the image"
+
 // startError turns the error of fork and exec into a line for the user. Exec
 // says ENOENT for a missing program, a missing interpreter and a missing
 // working directory alike, so it looks which of them it was.
@@ -129,10 +131,15 @@ func startError(spec *Spec, err error) error {
 		return se
 	}
 	name := spec.Path
+	// where follows a name, and missing says where something does not exist.
+	where, missing := "", " on this node"
+	if spec.Container != nil {
+		where, missing = inImage, inImage
+	}
 	var reason string
 	switch {
 	case errors.Is(err, syscall.ENOEXEC):
-		reason = fmt.Sprintf("command %q: exec format error: %s", name, formatHint(spec.programPath()))
+		reason = fmt.Sprintf("command %q%s: exec format error: %s", name, where, formatHint(spec.programPath()))
 	case errors.Is(err, syscall.E2BIG):
 		reason = fmt.Sprintf("command %q: arguments and environment are too long for the system", name)
 	case errors.Is(err, syscall.EAGAIN), errors.Is(err, syscall.ENOMEM):
@@ -145,14 +152,17 @@ func startError(spec *Spec, err error) error {
 				if derr == nil {
 					derr = syscall.ENOTDIR
 				}
-				return &StartError{Reason: fmt.Sprintf("working directory %q: %s", spec.Dir, withoutPath(derr)), Err: err}
+				return &StartError{Reason: fmt.Sprintf("working directory %q%s: %s", spec.Dir, where, withoutPath(derr)), Err: err}
 			}
 		}
 		path := spec.programPath()
-		if ferr := checkExecutable(path); ferr != nil {
+		switch ferr := checkExecutable(path); {
+		case errors.Is(ferr, os.ErrNotExist):
+			return &StartError{Reason: fmt.Sprintf("command %q not found%s", name, where), Err: ferr}
+		case ferr != nil:
 			return lookupError(name, ferr)
 		}
-		reason = fmt.Sprintf("command %q%s", name, explainExecError(path, err))
+		reason = fmt.Sprintf("command %q%s", name, explainExecError(path, missing, err))
 	}
 	return &StartError{Reason: reason, Err: err}
 }

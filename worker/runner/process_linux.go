@@ -71,20 +71,20 @@ func onlyZombies(pgid int) bool {
 // othersRun reports whether the group has a live process besides its exited, unreaped leader.
 func othersRun(pgid int) bool { return !onlyZombies(pgid) }
 
-// startWithRlimit starts the program stopped at its first instruction, sets
-// the limit, and lets it go. Setting it after an ordinary start would leave a
+// forkWithRlimit starts the program stopped at its first instruction, sets
+// RLIMIT_DATA, and lets it go. Setting it after an ordinary start would leave a
 // moment in which the program could fork a child without it; setting it on
 // the worker before the fork would limit the worker.
-func (s *Slot) startWithRlimit(spec *Spec) (int, error) {
-	s.sys.Ptrace = true
-	pid, err := forkExec(spec.Path, spec.Args, &s.attr)
-	s.sys.Ptrace = false
+func forkWithRlimit(path string, args []string, attr *syscall.ProcAttr, dataBytes int64) (int, error) {
+	attr.Sys.Ptrace = true
+	pid, err := forkExec(path, args, attr)
+	attr.Sys.Ptrace = false
 	if errors.Is(err, syscall.EPERM) {
 		// Tracing is forbidden (Yama, seccomp): accept the short window without a limit.
-		if pid, err = forkExec(spec.Path, spec.Args, &s.attr); err != nil {
+		if pid, err = forkExec(path, args, attr); err != nil {
 			return 0, err
 		}
-		return pid, s.limitOrKill(pid, spec)
+		return pid, limitOrKill(pid, dataBytes)
 	}
 	if err != nil {
 		return 0, err
@@ -100,29 +100,46 @@ func (s *Slot) startWithRlimit(spec *Spec) (int, error) {
 		// Killed before its first instruction and reaped by the wait above.
 		return 0, &StartError{Reason: "process was killed while it started"}
 	}
-	if err := s.limitOrKill(pid, spec); err != nil {
+	if err := limitOrKill(pid, dataBytes); err != nil {
 		return 0, err
 	}
 	if err := syscall.PtraceDetach(pid); err != nil {
-		s.killAndReap(pid)
+		killAndReap(pid)
 		return 0, os.NewSyscallError("ptrace detach", err)
 	}
 	return pid, nil
 }
 
-func (s *Slot) limitOrKill(pid int, spec *Spec) error {
-	limit := unix.Rlimit{Cur: uint64(spec.Limits.MemoryBytes), Max: uint64(spec.Limits.MemoryBytes)}
+func limitOrKill(pid int, dataBytes int64) error {
+	limit := unix.Rlimit{Cur: uint64(dataBytes), Max: uint64(dataBytes)}
 	if err := unix.Prlimit(pid, unix.RLIMIT_DATA, &limit, nil); err != nil {
-		s.killAndReap(pid)
+		killAndReap(pid)
 		return os.NewSyscallError("prlimit", err)
 	}
 	return nil
 }
 
 // killAndReap ends a process that was started and must not run.
-func (s *Slot) killAndReap(pid int) {
+func killAndReap(pid int) {
 	_ = syscall.Kill(-pid, syscall.SIGKILL)
 	var ws syscall.WaitStatus
 	var ru syscall.Rusage
 	_ = reap(pid, &ws, &ru)
+}
+
+// awaitExitOfOther is waitExited for the child of another process, which does not reap it meanwhile.
+func awaitExitOfOther(pid int) error {
+	fd, err := unix.PidfdOpen(pid, 0)
+	if errors.Is(err, unix.ESRCH) {
+		return nil // its parent has died, which Starter.Reap reports
+	}
+	if err != nil {
+		return os.NewSyscallError("pidfd_open", err)
+	}
+	defer unix.Close(fd) //nolint:errcheck // holds no data
+	for {
+		if _, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, -1); !errors.Is(err, unix.EINTR) {
+			return os.NewSyscallError("poll", err)
+		}
+	}
 }

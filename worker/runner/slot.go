@@ -3,6 +3,7 @@
 package runner
 
 import (
+	"cmp"
 	"os"
 	"runtime"
 	"slices"
@@ -25,6 +26,9 @@ type Slot struct {
 	pipes pipes // of the task that runs
 	// current is the task that the sampler looks at.
 	current atomic.Pointer[Task]
+	// starter is set while a process is being started in an image, and beside is its Program.Beside.
+	starter Starter
+	beside  int
 }
 
 // Close unpins the goroutine. No task of the slot may be running.
@@ -94,31 +98,28 @@ func (s *Slot) start(spec *Spec, sharer Sharer) (*Task, error) {
 		s.requestPidFD(&t.pipes.pidFD)
 		defer s.requestPidFD(nil)
 	}
-	if spec.Confine != nil {
-		if err := spec.Confine.Enter(&s.attr, spec.Shown); err != nil {
-			t.pipes.close()
-			return nil, &StartError{Reason: "sandbox: " + err.Error(), Err: err}
-		}
+	if err := s.enter(spec); err != nil {
+		t.pipes.close()
+		return nil, err
 	}
+	t.starter = s.starter
 	if err := t.pipes.chown(s.sys.Credential); err != nil {
-		spec.Confine.Leave(&s.attr)
+		s.leave(spec)
 		t.pipes.close()
 		return nil, &StartError{Reason: "output: " + err.Error(), Err: err}
 	}
 	limits := spec.Limits
 	if spec.Host {
 		limits.Group = s.r.groups != nil
-		t.env, t.dir = slices.Clone(s.attr.Env), spec.Dir
+		t.env, t.dir = slices.Clone(s.attr.Env), s.attr.Dir
 	}
 	if limits == (Limits{}) {
 		t.startedAt = time.Now()
-		t.pid, err = forkExec(spec.Path, spec.Args, &s.attr)
+		t.pid, err = s.fork(spec, 0)
 	} else {
 		err = s.startLimited(t, spec, limits)
 	}
-	if spec.Confine != nil {
-		spec.Confine.Leave(&s.attr)
-	}
+	s.leave(spec)
 	s.attr.Env = nil
 	if err != nil {
 		t.pipes.close()
@@ -141,6 +142,53 @@ func (s *Slot) start(spec *Spec, sharer Sharer) (*Task, error) {
 	return t, nil
 }
 
+// enter prepares the fork of a task. Unless it fails, leave must follow.
+func (s *Slot) enter(spec *Spec) (err error) {
+	switch {
+	case spec.Container != nil:
+		images, ok := spec.Confine.(ImageConfinement)
+		if !ok {
+			return &StartError{Reason: "this worker cannot run tasks in images"}
+		}
+		s.attr.Dir = cmp.Or(spec.Container.Directory, spec.Dir)
+		if s.starter, err = images.EnterImage(&s.attr, spec); err != nil {
+			s.starter = nil
+			return &StartError{Reason: err.Error(), Err: err}
+		}
+	case spec.Confine != nil:
+		if err := spec.Confine.Enter(&s.attr, spec.Shown); err != nil {
+			return &StartError{Reason: "sandbox: " + err.Error(), Err: err}
+		}
+	}
+	return nil
+}
+
+func (s *Slot) leave(spec *Spec) {
+	switch {
+	case s.starter != nil:
+		s.starter, s.beside, s.sys.Credential = nil, 0, nil
+	case spec.Confine != nil:
+		spec.Confine.Leave(&s.attr)
+	}
+}
+
+// fork starts the process, with dataLimit bytes as its RLIMIT_DATA unless that is 0.
+func (s *Slot) fork(spec *Spec, dataLimit int64) (int, error) {
+	switch {
+	case s.starter != nil:
+		pid, err := s.starter.Start(&Program{Path: spec.Path, Args: spec.Args, Attr: &s.attr, DataLimit: dataLimit, Beside: s.beside})
+		if err != nil {
+			// As a StartError, it is not explained again with the files of the node.
+			return 0, &StartError{Reason: err.Error(), Err: err}
+		}
+		return pid, nil
+	case dataLimit > 0:
+		return forkWithRlimit(spec.Path, spec.Args, &s.attr, dataLimit)
+	default:
+		return forkExec(spec.Path, spec.Args, &s.attr)
+	}
+}
+
 func (s *Slot) startLimited(t *Task, spec *Spec, limits Limits) error {
 	if s.r.groups != nil {
 		g, err := s.r.groups.create(limits)
@@ -159,9 +207,9 @@ func (s *Slot) startLimited(t *Task, spec *Spec, limits Limits) error {
 	t.startedAt = time.Now()
 	var err error
 	if spec.Limits.MemoryBytes > 0 && s.r.rlimits {
-		t.pid, err = s.startWithRlimit(spec)
+		t.pid, err = s.fork(spec, spec.Limits.MemoryBytes)
 	} else {
-		t.pid, err = forkExec(spec.Path, spec.Args, &s.attr)
+		t.pid, err = s.fork(spec, 0)
 	}
 	return err
 }
@@ -229,18 +277,18 @@ func (s *Slot) startBeside(of *Task, spec *Spec) (t *Task, err error) {
 func (s *Slot) forkBeside(of *Task, spec *Spec) (t *Task, err error) {
 	s.files[0], s.files[1], s.files[2] = s.descriptor(spec.Stdin), s.descriptor(spec.Stdout), s.descriptor(spec.Stderr)
 	s.attr.Dir, s.attr.Env = spec.Dir, spec.Env
-	if spec.Confine != nil {
-		if err := spec.Confine.Enter(&s.attr, nil); err != nil {
-			return nil, &StartError{Reason: "sandbox: " + err.Error(), Err: err}
-		}
-		defer spec.Confine.Leave(&s.attr)
+	if of.starter != nil {
+		s.starter, s.beside = of.starter, of.pid
+	} else if err := s.enter(spec); err != nil {
+		return nil, err
 	}
-	t = &Task{grace: spec.Grace}
+	defer s.leave(spec)
+	t = &Task{grace: spec.Grace, starter: of.starter}
 	t.startedAt = time.Now()
 	if of.group != nil {
 		t.pid, err = of.group.start(s, spec)
 	} else {
-		t.pid, err = forkExec(spec.Path, spec.Args, &s.attr)
+		t.pid, err = s.fork(spec, 0)
 	}
 	if err != nil {
 		return nil, startError(spec, err)

@@ -5,7 +5,6 @@ package runner
 import (
 	"errors"
 	"strconv"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -20,7 +19,8 @@ type Task struct {
 	group     cgroup // nil: none
 	pipes     *pipes // nil: none
 	orphans   *orphans
-	sharer    Sharer // nil: it does not share its sandbox
+	sharer    Sharer  // nil: it does not share its sandbox
+	starter   Starter // nil: it runs in no image
 	startedAt time.Time
 	grace     time.Duration
 
@@ -186,7 +186,7 @@ func (t *Task) wait() Result {
 	if t.pipes != nil {
 		t.pipes.copyUntilExit(t.pid)
 	}
-	err := waitExited(t.pid)
+	err := t.awaitExit()
 	killed := t.awaitGroup()
 	ended := time.Now()
 	if t.slot != nil {
@@ -209,7 +209,7 @@ func (t *Task) wait() Result {
 	var ru syscall.Rusage
 	if err == nil {
 		_ = syscall.Kill(-t.pid, syscall.SIGKILL)
-		err = reap(t.pid, &ws, &ru)
+		err = t.reap(&ws, &ru)
 	}
 
 	res := Result{StartedAt: t.startedAt, Duration: ended.Sub(t.startedAt)}
@@ -268,6 +268,26 @@ func (t *Task) wait() Result {
 	return res
 }
 
+// awaitExit blocks until the first process is a zombie.
+func (t *Task) awaitExit() error {
+	if t.starter != nil && t.starter.HelperThread() != 0 {
+		return awaitExitOfOther(t.pid)
+	}
+	return waitExited(t.pid)
+}
+
+func (t *Task) reap(ws *syscall.WaitStatus, ru *syscall.Rusage) error {
+	if t.starter == nil {
+		return reap(t.pid, ws, ru)
+	}
+	// Copies, so that the caller's stay on its stack for tasks without an image.
+	var status syscall.WaitStatus
+	var usage syscall.Rusage
+	err := t.starter.Reap(t.pid, &status, &usage)
+	*ws, *ru = status, usage
+	return err
+}
+
 // sampleMemory samples the task's memory when it is time to.
 func (t *Task) sampleMemory(now time.Time) {
 	t.mu.Lock()
@@ -298,15 +318,13 @@ func (t *Task) besideSpec(b *Beside) (*Spec, string, error) {
 	if len(b.Args) == 0 {
 		return nil, "", errors.New("there is no program to run")
 	}
-	path := ""
-	for _, item := range spec.Env {
-		if v, ok := strings.CutPrefix(item, "PATH="); ok {
-			path = v
-		}
+	if t.starter != nil {
+		spec.Path = b.Args[0] // looked for in the image
+		return spec, mark, nil
 	}
 	var look Lookup
 	var err error
-	spec.Path, err = look.LookPath(b.Args[0], dir, path)
+	spec.Path, err = look.LookPath(b.Args[0], dir, pathVariable(spec.Env))
 	return spec, mark, err
 }
 

@@ -13,6 +13,8 @@ import (
 	"slices"
 
 	"golang.org/x/sys/unix"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // Sandbox isolates the tasks of one worker. It is safe for concurrent use.
@@ -46,15 +48,9 @@ func Open(opts Options) (_ *Sandbox, err error) {
 	if err := opts.Validate(); err != nil {
 		return nil, err
 	}
-	s := &Sandbox{opts: opts, log: loggerOrDiscard(opts.Logger), vars: inheritedVariables()}
-	s.own = identity{uid: uint32(os.Geteuid()), gid: uint32(os.Getegid())}
-	s.forks.log, s.registry = s.log, newRegistry(s)
+	s := newSandbox(opts)
 	st := make(states)
 	if opts.User.None {
-		for _, l := range allLayers {
-			st.off(l, "switched off")
-		}
-		s.states = st.list()
 		s.log.Warn("tasks run without a sandbox: they are not isolated from the worker or from each other")
 		return s, nil
 	}
@@ -93,6 +89,33 @@ func Open(opts Options) (_ *Sandbox, err error) {
 	s.states = st.list()
 	s.states.log(s.log)
 	return s, nil
+}
+
+func newSandbox(opts Options) *Sandbox {
+	s := &Sandbox{opts: opts, log: loggerOrDiscard(opts.Logger), vars: inheritedVariables()}
+	s.own = identity{uid: uint32(os.Geteuid()), gid: uint32(os.Getegid())}
+	s.forks.log, s.registry = s.log, newRegistry(s)
+	st := make(states)
+	for _, l := range allLayers {
+		st.off(l, "switched off")
+	}
+	s.states = st.list()
+	return s
+}
+
+// Unconfined returns a sandbox without layers, for a program that runs its user's own tasks. It changes
+// nothing for tasks without an image, and prepares nothing before the first with one.
+func Unconfined(opts Options) *Sandbox {
+	opts.User = User{None: true}
+	return newSandbox(opts)
+}
+
+// Images says whether tasks can run in images.
+func (s *Sandbox) Images() *volleyv1.ImageSupport { return ProbeImages(s.opts.Home) }
+
+// ProbeImages says whether this process could run tasks in images, with its files in the directory dir.
+func ProbeImages(string) *volleyv1.ImageSupport {
+	return &volleyv1.ImageSupport{Refusal: "this version cannot mount images"}
 }
 
 // Inspect returns the layers of a sandbox that another process has open with these options. It takes no

@@ -9,6 +9,8 @@ import (
 	"os"
 	"runtime"
 	"syscall"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // Sandbox does nothing on this system.
@@ -36,6 +38,17 @@ func Inspect(opts Options) (States, error) {
 		return nil, err
 	}
 	return s.states, nil
+}
+
+// Unconfined returns a sandbox without layers.
+func Unconfined(Options) *Sandbox { return &Sandbox{states: make(states).list()} }
+
+// Images says that images need Linux.
+func (s *Sandbox) Images() *volleyv1.ImageSupport { return ProbeImages("") }
+
+// ProbeImages says that images need Linux.
+func ProbeImages(string) *volleyv1.ImageSupport {
+	return &volleyv1.ImageSupport{Refusal: "images need Linux, and this is " + runtime.GOOS + ": run volley in a Linux virtual machine, or submit the job to a cluster with Linux workers"}
 }
 
 // States says which layers are in effect.

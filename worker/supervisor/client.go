@@ -21,6 +21,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/clock"
 	supervisorv1 "github.com/volley-batch/volley/proto/volley/supervisor/v1"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/runner"
 )
 
@@ -33,6 +34,8 @@ var (
 	// ErrVersion is wrapped by the error of Attach when the two have no version
 	// of the protocol in common.
 	ErrVersion = errors.New("the supervisor that runs speaks another protocol")
+
+	errNoImages = errors.New("the node still runs the supervisor of an older version of volley, which knows no images and is replaced when it has no tasks: drain the node once")
 )
 
 // Client is the agent's connection to a supervisor. Its methods may be called concurrently and do
@@ -191,6 +194,14 @@ func (c *Client) Identity() string { return c.welcome.GetIdentity() }
 // false.
 func (c *Client) HidesNodes() (hides, known bool) {
 	return c.welcome.GetHidesDevices(), c.welcome != nil && c.welcome.HidesDevices != nil
+}
+
+// Images says whether the supervisor can run tasks in images.
+func (c *Client) Images() *volleyv1.ImageSupport {
+	if images := c.welcome.GetImages(); images != nil {
+		return images
+	}
+	return &volleyv1.ImageSupport{Refusal: errNoImages.Error()}
 }
 
 // PID returns the supervisor's process ID.
@@ -389,6 +400,9 @@ type SlotClient struct {
 
 // Start sends the task. Wait returns how it ended, also that it could not be started.
 func (c *SlotClient) Start(s *Spawn) (err error) {
+	if s.Spec.Container != nil && c.client.welcome.GetImages() == nil {
+		return errNoImages // it would ignore the field, and run the task on the node
+	}
 	s.toProto(&c.spawnMessage)
 	if c.out, err = encodeFrame(c.out, c.client.welcome.GetVersion(), kindSpawn, &c.spawnMessage); err != nil {
 		return err

@@ -12,6 +12,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/clock"
 	supervisorv1 "github.com/volley-batch/volley/proto/volley/supervisor/v1"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/runner"
 )
 
@@ -52,6 +53,7 @@ func (s *Spawn) toProto(m *supervisorv1.Spawn) {
 	m.CpuMilli, m.MemoryBytes, m.HiddenDevices = p.Limits.CPUMilli, p.Limits.MemoryBytes, p.Limits.Hidden
 	m.TimeoutNs, m.GraceNs, m.MaxOutputBytes = int64(p.Timeout), int64(p.Grace), p.MaxOutput
 	m.SharedSandbox, m.SandboxSharers = p.Sharing.Name, uint32(p.Sharing.Tasks)
+	m.Container = containerToProto(p.Container)
 	packArgsAndEnv(m, p.Args, p.Env)
 }
 
@@ -68,10 +70,38 @@ func (s *Spawn) fromProto(m *supervisorv1.Spawn) error {
 			Path: m.GetPath(), Args: args, Env: env, Dir: m.GetDir(), Shown: m.GetShownPaths(), Host: m.GetAllowBeside(),
 			Limits:  runner.Limits{CPUMilli: m.GetCpuMilli(), MemoryBytes: m.GetMemoryBytes(), Hidden: m.GetHiddenDevices()},
 			Timeout: time.Duration(m.GetTimeoutNs()), Grace: time.Duration(m.GetGraceNs()), MaxOutput: m.GetMaxOutputBytes(),
-			Sharing: runner.Sharing{Name: m.GetSharedSandbox(), Tasks: int(m.GetSandboxSharers())},
+			Sharing:   runner.Sharing{Name: m.GetSharedSandbox(), Tasks: int(m.GetSandboxSharers())},
+			Container: containerFromProto(m.GetContainer()),
 		},
 	}
 	return nil
+}
+
+func containerToProto(c *runner.Container) *supervisorv1.Container {
+	if c == nil {
+		return nil
+	}
+	m := &supervisorv1.Container{
+		Key: c.Key, Root: c.Root, User: c.User, SharedMemoryBytes: c.SharedMemoryBytes, ReadOnly: c.ReadOnly, Directory: c.Directory, Gpus: c.GPUs,
+	}
+	for _, x := range c.Mounts {
+		m.Mounts = append(m.Mounts, &volleyv1.Mount{Source: x.Source, Target: x.Target, ReadOnly: x.ReadOnly, SizeBytes: x.SizeBytes})
+	}
+	return m
+}
+
+func containerFromProto(m *supervisorv1.Container) *runner.Container {
+	if m == nil {
+		return nil
+	}
+	c := &runner.Container{
+		Key: m.GetKey(), Root: m.GetRoot(), User: m.GetUser(), SharedMemoryBytes: m.GetSharedMemoryBytes(), ReadOnly: m.GetReadOnly(),
+		Directory: m.GetDirectory(), GPUs: m.GetGpus(),
+	}
+	for _, x := range m.GetMounts() {
+		c.Mounts = append(c.Mounts, runner.Mount{Source: x.GetSource(), Target: x.GetTarget(), ReadOnly: x.GetReadOnly(), SizeBytes: x.GetSizeBytes()})
+	}
+	return c
 }
 
 // packArgsAndEnv puts both lists into m, which has neither yet.

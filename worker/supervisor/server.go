@@ -20,6 +20,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/clock"
 	supervisorv1 "github.com/volley-batch/volley/proto/volley/supervisor/v1"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/runner"
 	"github.com/volley-batch/volley/worker/spool"
 )
@@ -45,6 +46,8 @@ type Config struct {
 	// ConfineBeside derives the sandbox of a program beside a task from that of its slot, and is called
 	// on the thread that starts the program. Default: no sandbox.
 	ConfineBeside func(of runner.Confinement) (runner.Confinement, error)
+	// Images says whether what Confine creates can run tasks in images, and is sent to agents. Default: it cannot.
+	Images *volleyv1.ImageSupport
 
 	// checkEvery is how often the timeouts are checked; tests shorten it.
 	checkEvery time.Duration
@@ -265,7 +268,7 @@ func (s *server) refuse(conn net.Conn, reason string) {
 func (s *server) newWelcome(h *hello) *supervisorv1.Welcome {
 	return &supervisorv1.Welcome{
 		Version: h.version(), Generation: s.generation, Pid: uint32(os.Getpid()), Identity: s.cfg.Identity, Program: s.cfg.Program,
-		HidesDevices: new(s.runner.HidesNodes()),
+		HidesDevices: new(s.runner.HidesNodes()), Images: s.cfg.Images,
 	}
 }
 
