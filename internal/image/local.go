@@ -1,0 +1,208 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package image
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/volley-batch/volley/internal/environment"
+	"github.com/volley-batch/volley/internal/image/imagespec"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// settleTime is how long files must be unchanged before their description is
+// cached: a second change within one tick of the file system's clock would not show.
+const settleTime = 2 * time.Second
+
+// wholePath stands for the file of a layer where the path itself is the layer.
+const wholePath = ""
+
+// Local is an image in a file or directory. It is safe for concurrent use.
+type Local struct {
+	// Image has no repository. Its name is the path as it was given.
+	Image *volleyv1.Image
+	// Tags are the names that the file has for the image.
+	Tags []string
+
+	path   string
+	isDir  bool
+	cache  cache
+	layers map[string]string // as description.Layers
+
+	// ctx ends with Close.
+	ctx    context.Context
+	cancel context.CancelFunc
+
+	mu    sync.Mutex
+	files *files // nil until they are needed
+}
+
+// Open describes an image in a file or directory: what `docker save` or `podman
+// save` writes, an OCI layout, or a root directory; each also as a tar archive,
+// plain, gzip or zstd. PATH:NAME chooses one of several images. cacheDir need not
+// exist; empty means no cache. The caller closes the result.
+func Open(ctx context.Context, path, cacheDir string) (*Local, error) {
+	return open(ctx, path, newCache(cacheDir), time.Now().Add(-settleTime))
+}
+
+// open caches the description if no file has changed since settled.
+func open(ctx context.Context, path string, c cache, settled time.Time) (*Local, error) {
+	file, choice := splitChoice(path)
+	l := &Local{cache: c}
+	l.ctx, l.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	d, err := l.describe(ctx, file, choice, settled)
+	if err == nil {
+		l.Image, l.Tags, l.layers = d.Image, d.Tags, d.Layers
+		l.Image.Name = path
+		err = imagespec.Validate(l.Image)
+	}
+	if err != nil {
+		_ = l.Close() // only read
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return l, nil
+}
+
+// splitChoice splits PATH:NAME. Both may contain colons; the longest path that exists counts.
+func splitChoice(path string) (file, choice string) {
+	for end := len(path); end > 0; end-- {
+		if end < len(path) && path[end] != ':' {
+			continue
+		}
+		if _, err := os.Stat(path[:end]); err == nil {
+			return path[:end], path[min(end+1, len(path)):]
+		}
+	}
+	return path, ""
+}
+
+func (l *Local) describe(ctx context.Context, file, choice string, settled time.Time) (*description, error) {
+	info, err := os.Stat(file)
+	if err != nil {
+		return nil, errors.Unwrap(err) // without the path
+	}
+	if l.isDir = info.IsDir(); !l.isDir && !info.Mode().IsRegular() {
+		return nil, errors.New("it is neither a regular file nor a directory: save the image to a file")
+	}
+	if l.path, err = filepath.Abs(file); err != nil {
+		return nil, err
+	}
+	version, changed, err := fingerprint(ctx, l.path, info)
+	if err != nil {
+		return nil, err
+	}
+	key := l.path + "\x00" + choice
+	if d := l.cache.get(key); d != nil && d.Version == version {
+		return d, nil
+	}
+	f, err := l.openFiles(ctx)
+	if err != nil {
+		return nil, err
+	}
+	d, err := describeFiles(ctx, f, choice, func() io.ReadCloser { return l.openWhole(ctx) })
+	if err != nil {
+		return nil, err
+	}
+	if d.Version, d.Image.Name = version, file; changed.Before(settled) {
+		l.cache.put(key, d)
+	}
+	return d, nil
+}
+
+// fingerprint returns what changes with any file at or below path, and the time of the last change.
+func fingerprint(ctx context.Context, path string, info fs.FileInfo) (version string, changed time.Time, err error) {
+	h := sha256.New()
+	add := func(name string, info fs.FileInfo) error {
+		inode, ctime := environment.FileTimes(info)
+		if ctime.After(changed) {
+			changed = ctime
+		}
+		fmt.Fprintf(h, "%q %o %d %d %d %d\n", name, info.Mode(), info.Size(), info.ModTime().UnixNano(), ctime.UnixNano(), inode)
+		return nil
+	}
+	if err = add(".", info); info.IsDir() {
+		err = walk(ctx, path, kernelDirs, add)
+	}
+	return imagespec.FormatDigest(h.Sum(nil)), changed, err
+}
+
+func (l *Local) openFiles(ctx context.Context) (f *files, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.ctx.Err() != nil {
+		return nil, fs.ErrClosed
+	}
+	if l.files == nil {
+		l.files, err = openFiles(ctx, l.path, l.isDir, l.cache)
+	}
+	return l.files, err
+}
+
+// openWhole reads the path as one layer.
+func (l *Local) openWhole(ctx context.Context) io.ReadCloser {
+	r, w := io.Pipe()
+	go func() {
+		if l.isDir {
+			w.CloseWithError(pack(ctx, l.path, kernelDirs, w))
+			return
+		}
+		f, err := os.Open(l.path)
+		if err == nil {
+			defer f.Close()
+			_, err = io.Copy(w, contextReader{ctx, f})
+		}
+		w.CloseWithError(err)
+	}()
+	return r
+}
+
+// OpenLayer reads a layer of the image, as it is stored. The reader fails with
+// ErrWrongDigest if the files have changed since Open.
+func (l *Local) OpenLayer(digest string) (io.ReadCloser, error) {
+	for _, v := range l.Image.GetVariants() {
+		for _, layer := range v.GetLayers() {
+			if layer.GetDigest() == digest {
+				return l.openLayer(layer)
+			}
+		}
+	}
+	return nil, fmt.Errorf("%s has no layer %s", l.path, digest)
+}
+
+func (l *Local) openLayer(layer *volleyv1.ImageLayer) (io.ReadCloser, error) {
+	name := l.layers[layer.GetDigest()]
+	if name == wholePath {
+		return Verify(l.openWhole(l.ctx), layer), nil
+	}
+	f, err := l.openFiles(l.ctx)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", l.path, err)
+	}
+	r, err := f.open(name)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", l.path, err)
+	}
+	return Verify(r, layer), nil
+}
+
+// Close releases the files, and ends the reading of layers.
+func (l *Local) Close() error {
+	l.cancel()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	f := l.files
+	if f == nil {
+		return nil
+	}
+	l.files = nil
+	return f.close()
+}

@@ -1,0 +1,255 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package image
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/google/go-containerregistry/pkg/authn"
+	"github.com/google/go-containerregistry/pkg/name"
+	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
+
+	"github.com/volley-batch/volley/internal/text"
+)
+
+// StallTimeout is how long a transfer may bring nothing.
+const StallTimeout = 30 * time.Second
+
+var errNoRegistry = errors.New("it does not answer as a registry does")
+
+// network is how registries are reached. Tests have their own.
+type network struct {
+	transport    http.RoundTripper
+	stallTimeout time.Duration
+	// pauses come before the second try of a request, the third, and so on.
+	pauses []time.Duration
+}
+
+// registry makes the requests for one repository. After connect it is safe for concurrent use.
+type registry struct {
+	network
+	repo  name.Repository
+	guard *guard
+	// login is nil if there is none; loginErr says why, if there should be one.
+	login          *authn.AuthConfig
+	loginErr       error
+	submitterLogin bool
+	client         *http.Client
+}
+
+// connect finds the login, unless it is given, and gets a token if the registry wants one.
+func connect(ctx context.Context, n network, repository, login string) (*registry, error) {
+	host, _, _ := strings.Cut(repository, "/")
+	r := &registry{network: n, guard: newGuard(host, n), submitterLogin: login != ""}
+	var options []name.Option
+	if r.guard.loopback || r.guard.listed {
+		options = append(options, name.Insecure)
+	}
+	var err error
+	if r.repo, err = name.NewRepository(repository, options...); err != nil {
+		return nil, err
+	}
+	if login == "" {
+		// A broken credential helper must not keep anybody from public images.
+		r.login, r.loginErr = findLogin(ctx, r.repo)
+	} else if r.login, err = decodeLogin(login); err != nil {
+		return nil, err
+	}
+	auth := authn.Anonymous
+	if r.login != nil {
+		auth = authn.FromConfig(*r.login)
+	}
+	return r, r.retry(ctx, func() error {
+		t, err := transport.NewWithContext(ctx, r.repo.Registry, auth, r.guard, []string{r.repo.Scope(transport.PullScope)})
+		r.client = &http.Client{Transport: t}
+		if statusOf(err) == http.StatusNotFound {
+			return errNoRegistry
+		}
+		return err
+	})
+}
+
+// manifestTypes has the retired schema 1 too, so that its error can name it.
+const manifestTypes = "application/vnd.oci.image.index.v1+json, application/vnd.oci.image.manifest.v1+json, " +
+	"application/vnd.docker.distribution.manifest.list.v2+json, application/vnd.docker.distribution.manifest.v2+json, " +
+	"application/vnd.docker.distribution.manifest.v1+prettyjws"
+
+// request makes one request below the repository (OCI distribution-spec 1.1, "Pull").
+// byteRange is empty, or FIRST-LAST.
+func (r *registry) request(ctx context.Context, method, path, byteRange string) (*http.Response, error) {
+	// The transport puts in the scheme that it has found to work.
+	u := url.URL{Scheme: "https", Host: r.repo.RegistryStr(), Path: "/v2/" + r.repo.RepositoryStr() + "/" + path}
+	if r.guard.loopback || r.guard.listed {
+		u.Scheme = "http"
+	}
+	req, err := http.NewRequestWithContext(ctx, method, u.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+	// Go would otherwise undo a Content-Encoding that some stores give to gzipped layers.
+	req.Header.Set("Accept-Encoding", "identity")
+	if strings.HasPrefix(path, "manifests/") {
+		req.Header.Set("Accept", manifestTypes)
+	}
+	if byteRange != "" {
+		req.Header.Set("Range", "bytes="+byteRange)
+	}
+	resp, err := r.client.Do(req)
+	if err != nil {
+		return nil, err
+	}
+	if err := transport.CheckError(resp, http.StatusOK, http.StatusPartialContent); err != nil {
+		_ = resp.Body.Close() // only read
+		return nil, err
+	}
+	return resp, nil
+}
+
+// get reads a manifest or a configuration.
+func (r *registry) get(ctx context.Context, path string) (data []byte, err error) {
+	err = r.retry(ctx, func() error {
+		resp, err := r.request(ctx, http.MethodGet, path, "")
+		if err != nil {
+			return err
+		}
+		defer resp.Body.Close() //nolint:errcheck // only read
+		data, err = readDocument(resp.Body)
+		return err
+	})
+	return data, err
+}
+
+func (r *registry) readManifest(ctx context.Context, digest string) ([]byte, error) {
+	return r.get(ctx, "manifests/"+digest)
+}
+
+func (r *registry) readConfig(ctx context.Context, digest string) ([]byte, error) {
+	return r.get(ctx, "blobs/"+digest)
+}
+
+// hasLayer does not ask: a registry accepts no manifest without its layers.
+func (r *registry) hasLayer(string) bool { return true }
+
+// retry calls try until it succeeds, fails for good, or the pauses are used up.
+// Its error is for users.
+func (r *registry) retry(ctx context.Context, try func() error) error {
+	for failures := 0; ; failures++ {
+		err := try()
+		if err == nil {
+			return nil
+		}
+		if err := r.pauseAfter(ctx, failures, err); err != nil {
+			return err
+		}
+	}
+}
+
+// pauseAfter waits for the next try, or returns the error for users if there is none.
+func (r *registry) pauseAfter(ctx context.Context, earlierFailures int, err error) error {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	if earlierFailures >= len(r.pauses) || !mayPass(err) {
+		return r.explain(err)
+	}
+	select {
+	case <-time.After(r.pauses[earlierFailures]):
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// statusOf returns the HTTP status in an error, or 0.
+func statusOf(err error) int {
+	if e, ok := errors.AsType[*transport.Error](err); ok {
+		return e.StatusCode
+	}
+	return 0
+}
+
+func isUntrusted(err error) bool {
+	_, ok := errors.AsType[*tls.CertificateVerificationError](err)
+	return ok
+}
+
+func lacksTLS(err error) bool {
+	_, ok := errors.AsType[tls.RecordHeaderError](err)
+	return ok || errors.Is(err, http.ErrSchemeMismatch)
+}
+
+// mayPass reports whether another try can succeed.
+func mayPass(err error) bool {
+	if status := statusOf(err); status != 0 {
+		return status >= 500 || status == http.StatusRequestTimeout || status == http.StatusTooManyRequests
+	}
+	if dns, ok := errors.AsType[*net.DNSError](err); ok && dns.IsNotFound {
+		return false
+	}
+	return !isUntrusted(err) && !errors.Is(err, errRefusedAddress) && !errors.Is(err, errNoRegistry) && !errors.Is(err, errTooLarge)
+}
+
+func (r *registry) explain(err error) error {
+	host := loginHost(r.repo)
+	switch status := statusOf(err); {
+	case status == http.StatusUnauthorized || status == http.StatusForbidden:
+		return r.explainDenial(status)
+	case status == http.StatusNotFound:
+		return &notFoundError{fmt.Sprintf("%s does not have it", host)}
+	case status == http.StatusTooManyRequests && r.login == nil:
+		return fmt.Errorf("the rate limit of %s is reached (HTTP 429): wait, or %s, which may raise it", host, loginAdvice(r.repo))
+	case status == http.StatusTooManyRequests:
+		return fmt.Errorf("the rate limit of %s is reached (HTTP 429): wait, or copy the image to another registry", host)
+	case status != 0:
+		e, _ := errors.AsType[*transport.Error](err)
+		if len(e.Errors) > 0 {
+			return fmt.Errorf("%s answers with HTTP %d: %q", host, status, text.Clip(e.Errors[0].Message, 200))
+		}
+		return fmt.Errorf("%s answers with HTTP %d %s", host, status, http.StatusText(status))
+	case isUntrusted(err):
+		e, _ := errors.AsType[*tls.CertificateVerificationError](err)
+		return fmt.Errorf("the certificate of %s is not trusted: %w; if it has its own authority, name that in SSL_CERT_FILE", host, e.Err)
+	case lacksTLS(err) && !r.guard.loopback && !r.guard.listed:
+		return fmt.Errorf("%s has no TLS: to use plain HTTP, set %s=%[1]s for the client and the workers", host, PlainHTTPVariable)
+	}
+	// A URL can hold the signature of a redirect.
+	if e, ok := errors.AsType[*url.Error](err); ok {
+		err = e.Err
+	}
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		return fmt.Errorf("%s closed the connection", host)
+	}
+	return fmt.Errorf("%s: %w", host, err)
+}
+
+// explainDenial allows for registries, Docker Hub among them, that do not tell
+// whether a repository is missing or private.
+func (r *registry) explainDenial(status int) error {
+	denied := fmt.Sprintf("%s denies access (HTTP %d)", loginHost(r.repo), status)
+	switch {
+	case r.submitterLogin:
+		return fmt.Errorf("%s with the submitter's login: it may have expired; log in and submit again", denied)
+	case r.login != nil:
+		return fmt.Errorf("%s: the login is wrong or has expired, or it has no repository %s; %s", denied, r.repo.RepositoryStr(), loginAdvice(r.repo))
+	case r.loginErr != nil:
+		return fmt.Errorf("%s, and the login cannot be read: %w", denied, r.loginErr)
+	}
+	return fmt.Errorf("%s: the repository %s does not exist, or needs a login; %s", denied, r.repo.RepositoryStr(), loginAdvice(r.repo))
+}
+
+// notFoundError is fs.ErrNotExist with a text of its own.
+type notFoundError struct{ text string }
+
+func (e *notFoundError) Error() string { return e.text }
+
+func (e *notFoundError) Unwrap() error { return fs.ErrNotExist }
