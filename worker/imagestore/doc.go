@@ -17,7 +17,7 @@
 //
 // Images that nobody holds are deleted, least recently used first, when the
 // store is above Options.MaxBytes or a new image does not fit on the disk. Nothing
-// is deleted before this process has fetched an image, because tasks of the
+// is deleted before this process fetches an image, because tasks of the
 // previous one may still run in it: the caller acquires theirs first.
 //
 // A Store is safe for concurrent use. One process at a time may open a directory.
