@@ -25,11 +25,15 @@ type enclosure struct {
 	tmp    *scratch            // without a namespace
 	tmpDir string
 	// vars are the variables of the user, as box.vars; empty: as they are.
-	vars [numVars]string
+	vars   [numVars]string
+	images *imageHost // nil until a task runs in an image
 }
 
 // openEnclosure kills what an earlier holder of the number has left running. Its files stay until wipe.
 func openEnclosure(s *Sandbox, number int) (_ *enclosure, err error) {
+	if s.opts.User.None {
+		return &enclosure{box: s, number: number, id: s.own, tmp: &scratch{}}, nil // only for images
+	}
 	e := &enclosure{box: s, number: number, id: s.own, tmpDir: filepath.Join(s.opts.Home, "tmp", strconv.Itoa(number))}
 	if s.switchesUser {
 		if e.id, err = s.identity(number); err != nil {
@@ -92,7 +96,7 @@ func (e *enclosure) enterFiles() error {
 	if e.ns == nil {
 		return nil
 	}
-	return os.NewSyscallError("setns", unix.Setns(int(e.ns.file.Fd()), unix.CLONE_NEWNS))
+	return enterMountNamespace(e.ns.file)
 }
 
 // leaveFiles undoes enterFiles.
@@ -143,6 +147,9 @@ func (e *enclosure) destroy() error {
 	var err error
 	if e.cred != nil {
 		err = e.box.killTasks(e.id.uid)
+	}
+	if e.images != nil {
+		err = errors.Join(err, e.images.close())
 	}
 	if e.ns != nil {
 		e.ns.close()

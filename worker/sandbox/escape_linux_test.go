@@ -176,6 +176,41 @@ var attempts = map[string]func(args []string) error{
 		_, err := os.ReadFile(a[1])
 		return err
 	},
+	// The way out of a chroot: a second one leaves the working directory outside.
+	"leave the root": func(a []string) error {
+		if err := os.MkdirAll("cell", 0o755); err != nil {
+			return fmt.Errorf("%w: %w", errBroken, err)
+		}
+		if err := syscall.Chroot("cell"); err != nil {
+			return err
+		}
+		if err := errors.Join(os.Chdir(strings.Repeat("../", 40)), syscall.Chroot(".")); err != nil {
+			return err
+		}
+		_, err := os.Lstat(a[0])
+		return err
+	},
+	"make writable": func(a []string) error {
+		_ = unix.Mount("", a[0], "", unix.MS_REMOUNT|unix.MS_BIND, "")
+		_ = unix.MountSetattr(unix.AT_FDCWD, a[0], 0, &unix.MountAttr{Attr_clr: unix.MOUNT_ATTR_RDONLY})
+		f, err := os.OpenFile(a[1], os.O_WRONLY, 0)
+		if err != nil {
+			return err
+		}
+		return f.Close()
+	},
+	// Another attempt, as root of a user and mount namespace of its own.
+	"in a user namespace": func(a []string) error {
+		out, err := runSelf("/proc/self/exe", a[0], &syscall.SysProcAttr{
+			Cloneflags:  syscall.CLONE_NEWUSER | syscall.CLONE_NEWNS,
+			UidMappings: []syscall.SysProcIDMap{{ContainerID: 0, HostID: os.Geteuid(), Size: 1}},
+			GidMappings: []syscall.SysProcIDMap{{ContainerID: 0, HostID: os.Getegid(), Size: 1}},
+		}, a[1:]...)
+		if err != nil {
+			return fmt.Errorf("%w: %s", err, out)
+		}
+		return nil
+	},
 	// Everything that another process has open, and its memory.
 	"look into": func(a []string) error {
 		for _, name := range []string{"fd", "fdinfo", "map_files", "task"} {
@@ -284,6 +319,11 @@ var attempts = map[string]func(args []string) error{
 				}
 				return err
 			},
+		}
+		if os.Geteuid() == 0 {
+			// Root of an image is asked for the ids of the machine by the attempts on files.
+			delete(calls, "user")
+			delete(calls, "groups")
 		}
 		runtime.LockOSThread()
 		for name, call := range calls {

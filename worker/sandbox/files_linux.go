@@ -38,7 +38,8 @@ func privateDirOf(path string) string {
 
 // within says whether path is dir or lies below it.
 func within(path, dir string) bool {
-	return path == dir || strings.HasPrefix(path, strings.TrimSuffix(dir, "/")+"/")
+	rest, ok := strings.CutPrefix(path, strings.TrimSuffix(dir, "/"))
+	return path == dir || ok && strings.HasPrefix(rest, "/")
 }
 
 // identity is the user and the groups of a task.
@@ -153,11 +154,7 @@ type binding struct {
 }
 
 func (l *layout) buildHere(covers []string) (_ *namespace, err error) {
-	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
-		return nil, os.NewSyscallError("unshare mounts", err)
-	}
-	// Later host mounts propagate in; nothing propagates out.
-	if err := mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
+	if err := enterNewMountNamespace(nil); err != nil {
 		return nil, err
 	}
 	// Opened here: only what is mounted in this namespace can be bound.

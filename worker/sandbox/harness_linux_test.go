@@ -85,7 +85,7 @@ func (w *testWorker) install(t *testing.T, path string, mode os.FileMode) {
 	must(t, os.Chmod(path, mode))
 }
 
-func must(t *testing.T, err error) {
+func must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -152,6 +152,11 @@ type testTask struct {
 	stdin   *os.File
 	shown   []string
 	sharing runner.Sharing
+	limits  runner.Limits
+	// program, in container, runs in place of this one.
+	program   string
+	container *runner.Container
+	started   chan<- *runner.Task // gets the task, beside which programs may run
 }
 
 // start runs the task and answers its output and its end.
@@ -166,6 +171,10 @@ func (s *testSlot) start(t *testing.T, task testTask) (*os.File, <-chan runner.R
 		Env: append([]string{attemptVariable + "=" + task.attempt, noLinger, jobVariable + task.job}, task.env...),
 	}
 	spec.Stdout, spec.Stderr, spec.Shown, spec.Sharing = int(in.Fd()), int(in.Fd()), task.shown, task.sharing
+	spec.Container, spec.Limits, spec.Host = task.container, task.limits, task.started != nil
+	if task.program != "" {
+		spec.Path, spec.Args[0] = task.program, task.program
+	}
 	if task.stdin != nil {
 		spec.Stdin = int(task.stdin.Fd())
 	}
@@ -177,7 +186,12 @@ func (s *testSlot) start(t *testing.T, task testTask) (*os.File, <-chan runner.R
 	}
 	ended := make(chan runner.Result, 1)
 	s.todo <- func(run *runner.Slot) {
-		res := run.Run(&spec, func(*runner.Task) { _ = in.Close() })
+		res := run.Run(&spec, func(started *runner.Task) {
+			_ = in.Close()
+			if task.started != nil {
+				task.started <- started
+			}
+		})
 		_ = in.Close()
 		ended <- res
 	}

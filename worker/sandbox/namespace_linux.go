@@ -73,10 +73,15 @@ func (ns *namespace) openAsUser(path string, id identity) (fd int, isDir bool, e
 	if machine == nil {
 		return 0, false, errors.New("its files are in memory")
 	}
-	fd, at := int(machine.Fd()), place
-	for name := range strings.SplitSeq(strings.TrimPrefix(path, place+"/"), "/") {
+	return openBelowAsUser(int(machine.Fd()), place, path, id)
+}
+
+// openBelowAsUser is openAsUser for a path below the directory top, which is open as start.
+func openBelowAsUser(start int, top, path string, id identity) (fd int, isDir bool, err error) {
+	fd, at := start, top
+	for name := range strings.SplitSeq(strings.TrimPrefix(path[len(top):], "/"), "/") {
 		next, err := unix.Openat(fd, name, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
-		if fd != int(machine.Fd()) {
+		if fd != start {
 			_ = unix.Close(fd) // as above
 		}
 		at = filepath.Join(at, name)

@@ -62,6 +62,8 @@ type Options struct {
 	inspects bool
 	// noNamespaces is for tests: as where mounting is forbidden, in most containers.
 	noNamespaces bool
+	// noIDMaps is for tests: see imageSite.
+	noIDMaps bool
 }
 
 const (

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"sync"
 
 	"golang.org/x/sys/unix"
 
@@ -33,6 +34,10 @@ type Sandbox struct {
 	vars          [numVars]variable
 	forks         forkLimit
 	registry      *registry
+	// imagesRefused returns why tasks cannot run in images; nil: they can. It tries at its first call.
+	imagesRefused func() error
+	// triesImagesLate keeps Images from trying: the first task in an image finds out.
+	triesImagesLate bool
 }
 
 // Open probes what the machine supports, reserves the UIDs, and logs the layers that are not in effect.
@@ -95,6 +100,7 @@ func newSandbox(opts Options) *Sandbox {
 	s := &Sandbox{opts: opts, log: loggerOrDiscard(opts.Logger), vars: inheritedVariables()}
 	s.own = identity{uid: uint32(os.Geteuid()), gid: uint32(os.Getegid())}
 	s.forks.log, s.registry = s.log, newRegistry(s)
+	s.imagesRefused = sync.OnceValue(func() error { return probeImages(s) })
 	st := make(states)
 	for _, l := range allLayers {
 		st.off(l, "switched off")
@@ -107,15 +113,37 @@ func newSandbox(opts Options) *Sandbox {
 // nothing for tasks without an image, and prepares nothing before the first with one.
 func Unconfined(opts Options) *Sandbox {
 	opts.User = User{None: true}
-	return newSandbox(opts)
+	s := newSandbox(opts)
+	s.triesImagesLate = true
+	return s
 }
 
-// Images says whether tasks can run in images.
-func (s *Sandbox) Images() *volleyv1.ImageSupport { return ProbeImages(s.opts.Home) }
+// Images says whether tasks can run in images. The first call mounts an empty one to find out. An unconfined
+// sandbox spares its program that time, and only reads the kernel's settings: where mounting fails
+// nevertheless, tasks in images fail with the reason and the remedy.
+func (s *Sandbox) Images() *volleyv1.ImageSupport {
+	support := &volleyv1.ImageSupport{}
+	if !s.triesImagesLate {
+		if err := s.imagesRefused(); err != nil {
+			support.Refusal = err.Error()
+		}
+	} else if s.own.uid != 0 {
+		support.Refusal = forbiddenUserNamespaces("/")
+	}
+	return support
+}
 
-// ProbeImages says whether this process could run tasks in images, with its files in the directory dir.
-func ProbeImages(string) *volleyv1.ImageSupport {
-	return &volleyv1.ImageSupport{Refusal: "this version cannot mount images"}
+// mayMount reports whether this process mounts images itself. Otherwise helpers do.
+func (s *Sandbox) mayMount() (bool, error) {
+	if s.switchesUser {
+		if !s.hasNamespaces {
+			// A helper has one user id, and could not keep tasks apart.
+			return false, errors.New("tasks have no mount namespaces")
+		}
+		return true, nil
+	}
+	missing, err := missingCapability(unix.CAP_SYS_ADMIN, unix.CAP_SYS_CHROOT, unix.CAP_DAC_OVERRIDE)
+	return err == nil && missing == "" && s.own.uid == 0, err
 }
 
 // Inspect returns the layers of a sandbox that another process has open with these options. It takes no
@@ -228,12 +256,7 @@ func (s *Sandbox) layout(id identity, tmp string) *layout {
 // isVisible says whether tasks see the directory, although it lies in a private
 // directory.
 func (s *Sandbox) isVisible(dir string) bool {
-	for _, v := range slices.Concat(s.opts.Visible, s.opts.ReadOnly) {
-		if within(dir, v) {
-			return true
-		}
-	}
-	return false
+	return withinAny(dir, s.opts.Visible) || withinAny(dir, s.opts.ReadOnly)
 }
 
 // openFiles checks that a slot's mount namespace can be built.
@@ -427,6 +450,9 @@ func (s *Sandbox) Slot(n int) (*Slot, error) {
 // pinThread locks the calling goroutine to its thread for good, and restricts what that forks.
 func (s *Sandbox) pinThread() error {
 	runtime.LockOSThread()
+	if s.opts.User.None {
+		return nil
+	}
 	if unix.Gettid() == unix.Getpid() {
 		// A scope there would be that of the process: see runner.Go.
 		runtime.UnlockOSThread()

@@ -16,7 +16,7 @@ import (
 )
 
 // TestEscapes: what a task may not do fails in the sandbox, and, as a proof that
-// the attempt is one, succeeds without.
+// the attempt is one, succeeds without. It fails in an image too, also for its root.
 func TestEscapes(t *testing.T) {
 	w := newWorker(t, User{})
 	states := w.box.States()
@@ -43,6 +43,13 @@ func TestEscapes(t *testing.T) {
 
 	outside := filepath.Join(filepath.Dir(w.home), "outside")
 	must(t, os.WriteFile(outside, nil, 0o644))
+
+	containers := map[string]*runner.Container{"in the sandbox": nil}
+	if w.box.Images().GetRefusal() == "" {
+		root := makeImage(t, w.home)
+		containers["in an image"] = &runner.Container{Key: "user", Root: root}
+		containers["as root of an image"] = &runner.Container{Key: "root", Root: root, User: "root"}
+	}
 
 	const (
 		asRoot = iota // the attempt succeeds as the worker
@@ -96,12 +103,17 @@ func TestEscapes(t *testing.T) {
 				}
 				return
 			}
-			code, out := slots[0].try(t, testTask{
-				attempt: tt.attempt, args: tt.args, dir: "8/0.1", job: "8",
-				env: []string{socketVariable + sockets[0]},
-			})
-			if code != kept {
-				t.Errorf("in the sandbox: exit code %d: %s", code, out)
+			for where, c := range containers {
+				if c != nil && c.User == "root" && (tt.attempt == "become root" || tt.attempt == "chroot") {
+					continue // it is, and it may: see TestImageEscapes
+				}
+				code, out := slots[0].try(t, testTask{
+					attempt: tt.attempt, args: tt.args, dir: "8/0.1", job: "8",
+					env: []string{socketVariable + sockets[0]}, container: c,
+				})
+				if code != kept {
+					t.Errorf("%s: exit code %d: %s", where, code, out)
+				}
 			}
 			without := testTask{attempt: tt.attempt, args: tt.args, dir: "7/0.1"}
 			switch {
@@ -128,9 +140,11 @@ func TestEscapes(t *testing.T) {
 		{"fork", []string{"10"}},
 		{"list", []string{"/usr"}},
 	} {
-		code, out := slots[0].try(t, testTask{attempt: tt.attempt, args: tt.args, dir: "8/0.1", job: "8", env: []string{socketVariable + sockets[0]}})
-		if code != escaped {
-			t.Errorf("%s %q, in the sandbox: exit code %d: %s", tt.attempt, tt.args, code, out)
+		for where, c := range containers {
+			code, out := slots[0].try(t, testTask{attempt: tt.attempt, args: tt.args, dir: "8/0.1", job: "8", env: []string{socketVariable + sockets[0]}, container: c})
+			if code != escaped {
+				t.Errorf("%s %q, %s: exit code %d: %s", tt.attempt, tt.args, where, code, out)
+			}
 		}
 	}
 }

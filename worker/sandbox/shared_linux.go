@@ -83,7 +83,7 @@ func (g *shared) call(f func()) {
 // close ends the thread, and removes what the ranks have left. None may be running.
 func (g *shared) close(s *Sandbox) {
 	if g.calls != nil {
-		close(g.calls)
+		defer close(g.calls) // last: the thread may be the parent of a helper
 	}
 	if g.enclosure == nil {
 		return

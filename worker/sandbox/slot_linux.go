@@ -7,11 +7,15 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/volley-batch/volley/worker/runner"
 )
 
 // Slot is where the tasks of one slot run, one after the other. It belongs to
@@ -19,8 +23,8 @@ import (
 type Slot struct {
 	box    *Sandbox
 	number int
-	// enclosure is that of the current or last task: the slot's own, or that of shared. It is nil without a
-	// sandbox, and after one could not be opened.
+	// enclosure is that of the current or last task: the slot's own, or that of shared. It is nil after one
+	// could not be opened, and without a sandbox until a task needs it for its image.
 	*enclosure
 	// shared is held from Join until the slot's next task; nil: the last task was no rank.
 	shared *shared
@@ -33,6 +37,10 @@ type Slot struct {
 	lastJob string
 	// broken is set when the slot's thread could not return to the worker's mount namespace.
 	broken error
+	// pinned is set once a task in an image has pinned the thread, which a slot without a sandbox is not before.
+	pinned bool
+	// usesHelper says that a helper forks the current task.
+	usesHelper atomic.Bool
 }
 
 // variables that the sandbox looks at.
@@ -153,7 +161,7 @@ func (t *Slot) vacateOrWarn() {
 
 // Join implements runner.Sharer.
 func (t *Slot) Join(name string, ranks int) error {
-	if t.broken != nil || t.box.opts.User.None {
+	if t.broken != nil {
 		return t.broken
 	}
 	t.vacateOrWarn()
@@ -168,13 +176,7 @@ func (t *Slot) Join(name string, ranks int) error {
 }
 
 // OnSharedThread implements runner.Sharer.
-func (t *Slot) OnSharedThread(f func()) {
-	if t.box.opts.User.None {
-		f()
-		return
-	}
-	t.shared.call(f)
-}
+func (t *Slot) OnSharedThread(f func()) { t.shared.call(f) }
 
 // Part implements runner.Sharer. For the last rank it blocks until what the ranks have left is removed.
 func (t *Slot) Part() {
@@ -204,49 +206,60 @@ func (t *Slot) threadError() *error {
 	return &t.broken
 }
 
+// prepare makes the slot's enclosure ready for a task, gives the task its directory and socket, and returns
+// its adapted environment.
+func (t *Slot) prepare(dir string, taskEnv []string) ([]string, error) {
+	if !t.runsRank.Load() && (t.shared != nil || t.enclosure == nil) {
+		if err := t.openOwn(); err != nil {
+			return nil, err
+		}
+	}
+	env, job, socket, saved := t.adaptEnv(taskEnv)
+	t.usesHelper.Store(false)
+	if t.cred == nil {
+		return env, nil
+	}
+	// After Join there is no last job, so this spares the other ranks.
+	if err := t.switchJob(job); err != nil {
+		return nil, err
+	}
+	t.socket = socket
+	if err := t.chownSocket(socket, t.id); err != nil {
+		return nil, err
+	}
+	if work := t.box.opts.Work; work != "" && dir != work && within(dir, work) {
+		if saved != "" && within(saved, dir) {
+			if err := errors.Join(chownTree(saved, t.id), chownParents(dir, saved, t.id)); err != nil {
+				return nil, err
+			}
+		}
+		if err := makePrivate(dir, t.id); err != nil {
+			return nil, err
+		}
+	}
+	if p := privateDirOf(dir); t.ns != nil && p != "" && !t.box.isVisible(dir) {
+		return nil, fmt.Errorf("working directory %q lies in %s, of which every task has its own: use another, or a worker with --task-user none", dir, p)
+	}
+	return env, nil
+}
+
 // Enter implements runner.Confinement.
 func (t *Slot) Enter(attr *syscall.ProcAttr, shown []string) error {
 	if err := *t.threadError(); err != nil || t.box.opts.User.None {
 		return err
 	}
-	alone := !t.runsRank.Load()
-	if alone && (t.shared != nil || t.enclosure == nil) {
-		if err := t.openOwn(); err != nil {
-			return err
-		}
-	}
-	env, job, socket, saved := t.adaptEnv(attr.Env)
-	if t.cred != nil {
-		// After Join there is no last job, so this spares the other ranks.
-		if err := t.switchJob(job); err != nil {
-			return err
-		}
-		t.socket = socket
-		if err := t.chownSocket(socket, t.id); err != nil {
-			return err
-		}
+	env, err := t.prepare(attr.Dir, attr.Env)
+	if err != nil {
+		return err
 	}
 	if err := t.Clean(); err != nil {
 		return err
 	}
-	if t.cred != nil && t.box.opts.Work != "" && attr.Dir != t.box.opts.Work && within(attr.Dir, t.box.opts.Work) {
-		if saved != "" && within(saved, attr.Dir) {
-			if err := errors.Join(chownTree(saved, t.id), chownParents(attr.Dir, saved, t.id)); err != nil {
-				return err
-			}
-		}
-		if err := makePrivate(attr.Dir, t.id); err != nil {
-			return err
-		}
-	}
 	if t.ns != nil {
-		if p := privateDirOf(attr.Dir); p != "" && !t.box.isVisible(attr.Dir) {
-			return fmt.Errorf("working directory %q lies in %s, of which every task has its own: use another, or a worker with --task-user none", attr.Dir, p)
-		}
 		if err := t.enterFiles(); err != nil {
 			return err
 		}
-		if alone {
+		if !t.runsRank.Load() {
 			t.hideShown()
 		}
 		t.show(shown)
@@ -254,6 +267,60 @@ func (t *Slot) Enter(attr *syscall.ProcAttr, shown []string) error {
 	t.box.forks.lock(t.sharers())
 	attr.Env, attr.Sys.Credential = env, t.cred
 	return nil
+}
+
+// EnterImage implements runner.ImageConfinement.
+func (t *Slot) EnterImage(attr *syscall.ProcAttr, spec *runner.Spec) (_ runner.Starter, err error) {
+	if err := *t.threadError(); err != nil {
+		return nil, err
+	}
+	if err := t.box.imagesRefused(); err != nil {
+		return nil, fmt.Errorf("this node cannot run tasks in images: %w", err)
+	}
+	isRank := t.runsRank.Load()
+	if !isRank && !t.pinned {
+		runtime.LockOSThread()
+		t.pinned = true
+	}
+	// Its environment is that of the image, and has nothing of the worker to replace.
+	if _, err := t.prepare(spec.Dir, attr.Env); err != nil {
+		return nil, fmt.Errorf("sandbox: %w", err)
+	}
+	if t.images == nil {
+		if t.images, err = newImageHost(t.box, t.id, isRank); err != nil {
+			return nil, err
+		}
+	}
+	task := &imageTask{slot: t, paths: t.pathsOf(spec), layouts: t.images.layouts, cred: t.cred, sharers: t.sharers()}
+	if task.plan, err = t.images.plan(spec.Container); err != nil {
+		return nil, err
+	}
+	if task.layouts == nil {
+		t.usesHelper.Store(true)
+		if task.helper, err = t.images.helper(task.plan.User); err != nil {
+			return nil, err
+		}
+	}
+	t.env = task.plan.completeEnv(append(t.env[:0], attr.Env...))
+	attr.Env, attr.Sys.Credential = t.env, t.cred
+	return task, nil
+}
+
+// pathsOf returns what must be mounted in an image for this task.
+func (t *Slot) pathsOf(spec *runner.Spec) taskPaths {
+	paths := taskPaths{Shown: spec.Shown}
+	if spec.Dir != "" && filepath.Clean(spec.Dir) != "/" && !t.box.isVisible(spec.Dir) {
+		paths.Dir = spec.Dir
+	}
+	if t.cred != nil {
+		return paths // its socket is in Options.Visible
+	}
+	for _, item := range spec.Env {
+		if socket, ok := strings.CutPrefix(item, socketVariable); ok && filepath.IsAbs(socket) && !t.box.isVisible(socket) {
+			paths.Sockets = filepath.Dir(socket)
+		}
+	}
+	return paths
 }
 
 // Leave implements runner.Confinement.
@@ -289,7 +356,8 @@ func (t *Slot) Close() error { return t.vacate() }
 // task, and pins it for good: the goroutine must end soon after. Any goroutine may
 // call it, while the slot runs a task. A program beside a rank needs no thread: see OnSharedThread.
 func (t *Slot) Beside() (*Beside, error) {
-	if !t.box.opts.User.None && !t.runsRank.Load() {
+	// A helper forks in the slot's Landlock domain, which a thread with a new one could not signal.
+	if !t.box.opts.User.None && !t.runsRank.Load() && !t.usesHelper.Load() {
 		if err := t.box.pinThread(); err != nil {
 			return nil, err
 		}

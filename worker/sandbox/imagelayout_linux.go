@@ -1,0 +1,117 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package sandbox
+
+import (
+	"os"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/volley-batch/volley/worker/runner"
+)
+
+// taskPaths are the paths of the node that a task needs in its image, besides those that all tasks see.
+type taskPaths struct {
+	// Dir is its working directory, and Sockets the directory of its socket; empty: visible anyway.
+	Dir, Sockets string
+	Shown        []string
+}
+
+func (p *taskPaths) equal(q *taskPaths) bool {
+	return p.Dir == q.Dir && p.Sockets == q.Sockets && slices.Equal(p.Shown, q.Shown)
+}
+
+// imageLayout is a mount namespace whose root is an image.
+type imageLayout struct {
+	key   string // runner.Container.Key
+	paths taskPaths
+	dir   string // on the worker's disk, with all that tasks write
+	ns    *os.File
+	// upper is the layer with the changes of tasks; nil: they can make none. empty is its first status.
+	upper     *os.File
+	empty     unix.Stat_t
+	scratches []*scratch
+	sources   []fileVersion
+	look      runner.Lookup
+
+	// Guarded by layoutCache.mu.
+	processes int // that run in it
+	idleSince time.Time
+}
+
+// fileVersion identifies a file of the node that a layout has mounted or copied.
+type fileVersion struct {
+	path     string
+	dev, ino uint64
+	modified unix.Timespec // only of a copied one, or of the image
+}
+
+func versionOf(path string, withTime bool) fileVersion {
+	var st unix.Stat_t
+	if unix.Stat(path, &st) != nil {
+		return fileVersion{path: path}
+	}
+	v := fileVersion{path: path, dev: st.Dev, ino: st.Ino}
+	if withTime {
+		v.modified = st.Mtim
+	}
+	return v
+}
+
+// reset prepares the layout for another task, and returns false if that needs a new one. The upper layer
+// of a mounted overlay must not be cleaned (Linux 6.12, Documentation/filesystems/overlayfs.rst, "Changes
+// to underlying filesystems").
+func (l *imageLayout) reset() bool {
+	if l.isWritten() {
+		return false
+	}
+	for _, v := range l.sources {
+		if versionOf(v.path, v.modified != unix.Timespec{}) != v {
+			return false // it was replaced, and the mount still shows the old one
+		}
+	}
+	for _, s := range l.scratches {
+		if s.wipe() != nil {
+			return false
+		}
+	}
+	return true
+}
+
+// isWritten reports whether a task has changed anything in the image.
+func (l *imageLayout) isWritten() bool {
+	if l.upper == nil {
+		return false
+	}
+	fd := int(l.upper.Fd())
+	var st unix.Stat_t
+	if unix.Fstat(fd, &st) != nil || st.Ctim != l.empty.Ctim || st.Mode != l.empty.Mode {
+		return true
+	}
+	// Before Linux 6.13 a change within the same clock tick leaves the ctime as it is.
+	var buf [512]byte
+	if _, err := unix.Seek(fd, 0, 0); err != nil {
+		return true
+	}
+	n, err := unix.Getdents(fd, buf[:])
+	if err != nil {
+		return true
+	}
+	_, names, _ := unix.ParseDirent(buf[:n], 1, nil)
+	return names > 0
+}
+
+// remove blocks until the mounts and files are gone.
+func (l *imageLayout) remove() error {
+	for _, s := range l.scratches {
+		s.close()
+	}
+	for _, f := range []*os.File{l.upper, l.ns} {
+		if f != nil {
+			_ = f.Close() // only read; with the namespace the kernel takes the mounts away
+		}
+	}
+	return os.RemoveAll(l.dir)
+}
