@@ -25,6 +25,10 @@ import (
 // StallTimeout is how long a transfer may bring nothing.
 const StallTimeout = 30 * time.Second
 
+// ErrUnreachable matches the errors of a registry that gave no answer about the image: it cannot be
+// reached, has failed, or limits the rate.
+var ErrUnreachable = errors.New("the registry cannot be reached")
+
 var errNoRegistry = errors.New("it does not answer as a registry does")
 
 // network is how registries are reached. Tests have their own.
@@ -160,6 +164,9 @@ func (r *registry) pauseAfter(ctx context.Context, earlierFailures int, err erro
 		return context.Cause(ctx)
 	}
 	if earlierFailures >= len(r.pauses) || !mayPass(err) {
+		if _, noAddress := errors.AsType[*net.DNSError](err); noAddress || mayPass(err) {
+			return &unreachableError{r.explain(err)}
+		}
 		return r.explain(err)
 	}
 	select {
@@ -246,6 +253,13 @@ func (r *registry) explainDenial(status int) error {
 	}
 	return fmt.Errorf("%s: the repository %s does not exist, or needs a login; %s", denied, r.repo.RepositoryStr(), loginAdvice(r.repo))
 }
+
+// unreachableError is ErrUnreachable with the text of its cause.
+type unreachableError struct{ cause error }
+
+func (e *unreachableError) Error() string { return e.cause.Error() }
+
+func (e *unreachableError) Unwrap() []error { return []error{ErrUnreachable, e.cause} }
 
 // notFoundError is fs.ErrNotExist with a text of its own.
 type notFoundError struct{ text string }
