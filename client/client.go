@@ -6,7 +6,6 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -26,6 +25,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/credential"
 	"github.com/volley-batch/volley/internal/environment"
+	"github.com/volley-batch/volley/internal/image/imagespec"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -280,9 +280,9 @@ func (c *Client) StoreImage(ctx context.Context, img *volleyv1.Image, open func(
 	var uploads []upload
 	for _, v := range img.GetVariants() {
 		for _, layer := range v.GetLayers() {
-			digest, err := hex.DecodeString(strings.TrimPrefix(layer.GetDigest(), "sha256:"))
-			if err != nil || len(digest) != sha256.Size {
-				return invalid(op, "the digest %q of a layer is not a SHA-256", layer.GetDigest())
+			digest, err := imagespec.ParseDigest(layer.GetDigest())
+			if err != nil {
+				return invalid(op, "the digest of a layer: %v", err)
 			}
 			uploads = append(uploads, upload{digest, func() error {
 				return c.putBlob(ctx, img.GetName(), digest, func(context.Context) (io.ReadCloser, error) { return open(layer) })

@@ -268,6 +268,24 @@ func TestKinds(t *testing.T) {
 	}
 }
 
+func TestCoordinatorWithoutImages(t *testing.T) {
+	t.Parallel()
+	f := &fake{}
+	addr, _ := serve(t, f)
+	c := dial(t, addr)
+	if images, err := c.LoadedImages(t.Context()); len(images) > 0 || err != nil {
+		t.Errorf("loaded images: %v, %v", images, err)
+	}
+	s := Submission{Spec: &volleyv1.JobSpec{Container: &volleyv1.Container{}}}
+	_, submitted := c.Submit(t.Context(), s)
+	_, planned := c.PlanSubmission(t.Context(), s)
+	for _, err := range []error{submitted, planned, c.StoreImage(t.Context(), &volleyv1.Image{}, nil)} {
+		if Kind(err) != Refused || len(f.keys) > 0 {
+			t.Errorf("%v, and %d jobs were submitted", err, len(f.keys))
+		}
+	}
+}
+
 func TestSubmitStoresBlobsOnce(t *testing.T) {
 	t.Parallel()
 	f := &fake{submit: func(int) error { return nil }}

@@ -48,6 +48,10 @@ func (s *BlobService) FindMissingBlobs(_ context.Context, req *volleyv1.FindMiss
 	return out, nil
 }
 
+// spaceCheckBytes is how much of one blob is stored between two looks at the free space: a layer of an
+// image may be larger than the disk.
+const spaceCheckBytes = 16 << 20
+
 // PutBlob implements BlobService.
 func (s *BlobService) PutBlob(stream grpc.ClientStreamingServer[volleyv1.PutBlobRequest, volleyv1.PutBlobResponse]) error {
 	m, err := stream.Recv()
@@ -65,8 +69,12 @@ func (s *BlobService) PutBlob(stream grpc.ClientStreamingServer[volleyv1.PutBlob
 	if err != nil {
 		return toStatus(err)
 	}
-	for {
-		if _, err := w.Write(m.GetData()); err != nil {
+	for unchecked := 0; ; {
+		_, err := w.Write(m.GetData())
+		if unchecked += len(m.GetData()); err == nil && unchecked >= spaceCheckBytes {
+			unchecked, err = 0, s.engine.CheckSpace()
+		}
+		if err != nil {
 			w.Abort()
 			return toStatus(err)
 		}
@@ -84,7 +92,7 @@ func (s *BlobService) PutBlob(stream grpc.ClientStreamingServer[volleyv1.PutBlob
 	return stream.SendAndClose(&volleyv1.PutBlobResponse{})
 }
 
-// checkInputsStored rejects a job whose files or data set were not uploaded,
+// checkInputsStored rejects a job whose files, layers or data set were not uploaded,
 // since its tasks could not start. It returns once they are replicated to a
 // majority, as the job will be.
 func (s *BlobService) checkInputsStored(ctx context.Context, spec *volleyv1.JobSpec) error {
@@ -100,6 +108,12 @@ func (s *BlobService) checkInputsStored(ctx context.Context, spec *volleyv1.JobS
 			return err
 		}
 		digests = append(digests, in.GetDigest())
+	}
+	for _, digest := range layerBlobs(spec.GetContainer().GetImage()) {
+		if err := s.checkStored(ctx, digest, "image "+clip(spec.GetContainer().GetImage().GetName())); err != nil {
+			return err
+		}
+		digests = append(digests, digest)
 	}
 	if s.peers == nil || len(digests) == 0 {
 		return nil
@@ -221,6 +235,9 @@ func (s *BlobService) Referenced(ctx context.Context) (map[string]bool, error) {
 				if j := st.Job(id); j != nil {
 					for _, in := range j.Spec.GetInputs() {
 						named[string(in.GetDigest())] = true
+					}
+					for _, digest := range layerBlobs(j.Spec.GetContainer().GetImage()) {
+						named[string(digest)] = true
 					}
 					addResultBlobs(named, j)
 				}

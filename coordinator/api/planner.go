@@ -511,6 +511,7 @@ func differences(now *volleyv1.JobSpec, before *earlierJob, byRecord bool) (out,
 	if now.GetWorkdir() != before.spec.GetWorkdir() {
 		out = append(out, "the working directory changed "+since)
 	}
+	out = append(out, containerDifferences(now.GetContainer(), before.spec.GetContainer(), since)...)
 	env := map[string]string{}
 	for _, e := range before.spec.GetEnv() {
 		env[e.GetName()] = e.GetValue()

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/volley-batch/volley/internal/dataset/remote"
+	"github.com/volley-batch/volley/internal/image/imagespec"
 	"github.com/volley-batch/volley/internal/lazyregexp"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -67,7 +68,7 @@ func checkSpec(spec *volleyv1.JobSpec) (*points, error) {
 		return nil, invalid("spec is missing")
 	}
 	for _, check := range []func(*volleyv1.JobSpec) error{
-		checkSize, checkCommand, checkSecrets, checkBounds, checkTaskResources, checkPlacement, checkMultiNode, checkRetry, checkDepends, checkInputs, checkLabels, checkLimitUses, checkCheckpoint, checkMap,
+		checkSize, checkCommand, checkSecrets, checkBounds, checkTaskResources, checkPlacement, checkMultiNode, checkRetry, checkDepends, checkInputs, checkLabels, checkLimitUses, checkCheckpoint, checkMap, checkContainer,
 	} {
 		if err := check(spec); err != nil {
 			return nil, err
@@ -481,7 +482,8 @@ func checkSecrets(spec *volleyv1.JobSpec) error {
 		names[e.GetName()] = "env"
 	}
 	for n, v := range spec.GetSecrets() {
-		forWorker := v.GetName() == remote.CredentialsSecret && remote.IsURL(spec.GetSpace().GetMap().GetOver())
+		forWorker := v.GetName() == remote.CredentialsSecret && remote.IsURL(spec.GetSpace().GetMap().GetOver()) ||
+			v.GetName() == imagespec.LoginSecret && spec.GetContainer().GetImage().GetRepository() != ""
 		if err := checkVariable(fmt.Sprintf("secrets[%d]", n), v.GetName()); err != nil && !forWorker {
 			return err
 		}

@@ -22,15 +22,15 @@ import (
 	"github.com/volley-batch/volley/internal/atomicfile"
 )
 
-// MaxSize is the size in bytes of the largest blob: the archive of a packed
-// environment, with its headers.
-const MaxSize = 1536 << 20
+// MaxSize is the size in bytes of the largest blob: a layer of a container
+// image, which may be a whole root directory.
+const MaxSize = 256 << 30
 
 var (
 	// ErrDigest means that the content does not have the announced digest.
 	ErrDigest = errors.New("the content does not match its digest")
 	// ErrTooLarge means that the content exceeds MaxSize.
-	ErrTooLarge = fmt.Errorf("a blob is larger than %d MiB", MaxSize>>20)
+	ErrTooLarge = fmt.Errorf("a blob is larger than %d GiB", MaxSize>>30)
 	// ErrNotFound means that there is no blob with the digest.
 	ErrNotFound = errors.New("there is no such blob")
 )

@@ -129,11 +129,18 @@ func explainMultiNodeWait(s *state.State, j *state.Job, what string, r *volleyv1
 	}
 	need := joinNames(text)
 	short := findShortage(placer, j, groups)
+	var nodes nodeSurvey
+	if j.Spec.GetContainer() != nil {
+		nodes = surveyNodes(s, j)
+		defer nodes.explainRefusals(r)
+	}
 	switch {
 	case ready == 0:
 		r.Tier = volleyv1.WaitTier_WAIT_TIER_NO_WORKERS
 		r.Reason = fmt.Sprintf("%s waits: no worker is connected, or all are drained", what)
 		r.Remedy = "start some with `volley worker`, or take drained ones back with `volley node resume`"
+		return
+	case nodes.matching == 0 && nodes.refusing+nodes.tooOld > 0 && nodes.explainNoFit(s, j, what, "waits", r):
 		return
 	case short != nil && short.isRecoverable():
 		r.Tier = volleyv1.WaitTier_WAIT_TIER_CAPACITY

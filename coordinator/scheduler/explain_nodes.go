@@ -3,6 +3,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -25,6 +26,9 @@ type nodeSurvey struct {
 	lastToEnd  *state.Worker
 	// tooOld nodes would match with a newer program.
 	tooOld int
+	// refusing nodes would match if the job had no image. refusal and refusalRemedy are those of the first.
+	refusing               int
+	refusal, refusalRemedy string
 	// keptForGPU nodes are large enough but kept for tasks with GPUs.
 	keptForGPU int
 	// matchingDevices counts devices of the kind that the job asks for, unusableDevices those of
@@ -51,6 +55,11 @@ func surveyNodes(s *state.State, j *state.Job) (n nodeSurvey) {
 		if !j.Place.Matches(w) {
 			if j.Place.NeedsUpgrade(w) {
 				n.tooOld++
+			}
+			if reason, remedy := j.Place.ImageRefusal(w); reason != "" {
+				if n.refusing++; n.refusing == 1 {
+					n.refusal, n.refusalRemedy = reason, remedy
+				}
 			}
 			continue
 		}
@@ -106,6 +115,10 @@ func (n *nodeSurvey) explainNoFit(s *state.State, j *state.Job, what, waits stri
 		r.Tier = volleyv1.WaitTier_WAIT_TIER_CAPACITY
 		r.Reason = fmt.Sprintf("%s %s: each task needs %s; %s could hold one, and is lost", what, waits, formatNeeds(j), n.lost.Name())
 		r.Remedy = "bring it back, or add such a node"
+	case n.matching == 0 && n.refusing > 0:
+		r.Tier = volleyv1.WaitTier_WAIT_TIER_MISCONFIGURED
+		r.Reason = fmt.Sprintf("%s %s: %s", what, waits, n.refusalText())
+		r.Remedy = cmp.Or(n.refusalRemedy, "mend that and restart the worker, or add a node that can run the image")
 	case n.matching == 0 && n.tooOld > 0:
 		r.Tier = volleyv1.WaitTier_WAIT_TIER_MISCONFIGURED
 		r.Reason = fmt.Sprintf("%s %s: %s", what, waits, n.tooOldText())
@@ -227,6 +240,21 @@ func (n *nodeSurvey) tooOldText() string {
 	return fmt.Sprintf("%s %s a version of volley that is too old for this job", plural(uint64(n.tooOld), "node"), verb(uint64(n.tooOld), "runs", "run"))
 }
 
+func (n *nodeSurvey) refusalText() string {
+	if n.refusing == 1 {
+		return n.refusal
+	}
+	return fmt.Sprintf("%d nodes cannot run its image; %s", n.refusing, n.refusal)
+}
+
+// explainRefusals adds the nodes that the job's image rules out, unless the reason is about them already.
+func (n *nodeSurvey) explainRefusals(r *volleyv1.ExplainJobResponse) {
+	if n.refusing == 0 || strings.Contains(r.Reason, n.refusal) {
+		return
+	}
+	r.Reason += "; " + n.refusalText()
+}
+
 // explainExcluded adds which nodes and devices the job cannot use.
 func (n *nodeSurvey) explainExcluded(s *state.State, j *state.Job, r *volleyv1.ExplainJobResponse) {
 	if n.keptForGPU > 0 {
@@ -240,7 +268,8 @@ func (n *nodeSurvey) explainExcluded(s *state.State, j *state.Job, r *volleyv1.E
 		r.Reason += "; " + n.tooOldText()
 		r.Remedy += ", or upgrade volley there"
 	}
-	if !j.Place.Any() && n.matching+n.tooOld < n.ready {
+	n.explainRefusals(r)
+	if !j.Place.Any() && n.matching+n.tooOld+n.refusing < n.ready {
 		r.Reason += fmt.Sprintf("; %d of %s %s %s", n.matching, plural(uint64(n.ready), "node"), verb(uint64(n.matching), "is", "are"), j.Place.String())
 	}
 }

@@ -22,6 +22,8 @@ type Place struct {
 	records bool
 	// gpuNumbers: only workers that know GpuRequest.by_number.
 	gpuNumbers bool
+	// image is nil for a job without one.
+	image *imageNeeds
 	// Spread: the emptiest worker first.
 	Spread bool
 }
@@ -57,6 +59,9 @@ func NewPlace(spec *volleyv1.JobSpec) Place {
 	if place.gpuNumbers {
 		parts = append(parts, "gpu numbers")
 	}
+	if place.image = newImageNeeds(spec); place.image != nil {
+		parts = append(parts, place.image.key())
+	}
 	place.key = strings.Join(parts, "\x00")
 	return place
 }
@@ -65,13 +70,27 @@ func NewPlace(spec *volleyv1.JobSpec) Place {
 func (p *Place) Any() bool { return p.pool == "" && p.zone == "" && len(p.labels) == 0 }
 
 // Matches reports whether the worker may run the tasks.
-func (p *Place) Matches(w *Worker) bool { return p.names(w) && !p.isTooOld(w) }
+func (p *Place) Matches(w *Worker) bool {
+	return p.names(w) && !p.isTooOld(w) && (p.image == nil || p.image.areMetBy(w.Hello))
+}
+
+// ImageRefusal says why the job's image alone keeps the worker from running the tasks, beginning with the
+// worker's name, or returns "". remedy is empty if the reason is the worker's own, which includes one.
+func (p *Place) ImageRefusal(w *Worker) (reason, remedy string) {
+	if p.image == nil || !p.names(w) || p.isTooOld(w) {
+		return "", ""
+	}
+	if reason, remedy = p.image.refusal(w.Hello); reason == "" {
+		return "", ""
+	}
+	return w.Name() + " " + reason, remedy
+}
 
 // NeedsUpgrade reports whether only the version of its program keeps the worker from running the tasks.
 func (p *Place) NeedsUpgrade(w *Worker) bool { return p.names(w) && p.isTooOld(w) }
 
 func (p *Place) isTooOld(w *Worker) bool {
-	return p.records && !w.Hello.GetKnowsRecords() || p.gpuNumbers && !w.Hello.GetKnowsGpuNumbers()
+	return p.records && !w.Hello.GetKnowsRecords() || p.gpuNumbers && !w.Hello.GetKnowsGpuNumbers() || p.image != nil && w.Hello.GetImages() == nil
 }
 
 // names reports whether the worker has the pool, the zone and the labels.

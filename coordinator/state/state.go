@@ -3,6 +3,7 @@
 package state
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"iter"
@@ -218,6 +219,9 @@ func (s *State) grant(op *journalv1.Grant) (Result, error) {
 	if j.Place.NeedsUpgrade(w) {
 		return Result{}, fmt.Errorf("grant of job %d to %q: %w: its program is too old for the job", j.ID, op.GetNodeId(), ErrConflict)
 	}
+	if reason, _ := j.Place.ImageRefusal(w); reason != "" {
+		return Result{}, fmt.Errorf("grant of job %d: %w: %s", j.ID, ErrConflict, reason)
+	}
 	if !j.Place.Matches(w) {
 		return Result{}, fmt.Errorf("grant of job %d to %q: %w: it is for nodes %s", j.ID, op.GetNodeId(), ErrConflict, j.Place.String())
 	}
@@ -299,7 +303,7 @@ func (s *State) multiNodeGrant(op *journalv1.GangGrant) (Result, error) {
 		case w == nil || w.Status != NodeReady:
 			return fail(ErrConflict, "node %q takes no work", m.GetNodeId())
 		case !j.Place.Matches(w):
-			return fail(ErrConflict, "node %q is not a node %s", m.GetNodeId(), j.Place.String())
+			return fail(ErrConflict, "node %q is not a node %s", m.GetNodeId(), cmp.Or(j.Place.String(), "that can run the job"))
 		case slices.ContainsFunc(leases[:i], func(l *Lease) bool { return l.Worker == w.Num }):
 			return fail(ErrInvalid, "node %q is a member twice", m.GetNodeId())
 		case len(m.GetNumbers()) == 0 || len(m.GetNumbers()) > 1 && !multi.spec.GetShareWorkers():

@@ -241,7 +241,7 @@ func (w *Worker) spotKey() spotKey { return spotKey{w.Pool(), w.Zone(), w.Machin
 func (w *Worker) Proto(s *State) *volleyv1.Node {
 	p := &volleyv1.Node{
 		Id: w.NodeID(), Name: w.Name(), Version: w.Hello.GetVersion(), Platform: w.Hello.GetPlatform(),
-		Capacity: w.Capacity.proto(), Used: w.Used.proto(), ConnectedAt: w.Connected, Labels: w.Hello.GetLabels(),
+		Capacity: w.Capacity.proto(), Used: w.Used.proto(), ConnectedAt: w.Connected, Labels: w.Hello.GetLabels(), Images: w.Hello.GetImages(),
 	}
 	for _, id := range w.leases {
 		p.Leased += s.leases.byID[id].Remaining()
