@@ -23,6 +23,7 @@ type commandInputs struct {
 // addAll adds the files that the job's commands name, and checks the program if
 // it is one of them.
 func (c *commandInputs) addAll(root *node) {
+	c.addWords(listItems(root.get("image").get("entrypoint")), "image.entrypoint", true)
 	c.addCommand(root, "")
 	for i, g := range listItems(root.get("multiNode").get("groups")) {
 		c.addCommand(g, indexPath("multiNode.groups", i))
@@ -31,27 +32,56 @@ func (c *commandInputs) addAll(root *node) {
 
 // addCommand handles one mapping with command or run.
 func (c *commandInputs) addCommand(root *node, path string) {
-	for i, n := range listItems(root.get("command")) {
-		at := indexPath(keyPath(path, "command"), i)
+	c.addWords(listItems(root.get("command")), keyPath(path, "command"), len(c.container.GetEntrypoint()) == 0)
+	c.addShellLine(root.get("run"), keyPath(path, "run"))
+	c.addShellLine(root.get("checkpoint").get("hook"), keyPath(path, "checkpoint.hook"))
+}
+
+// addWords adds the files that a list of words names. hasProgram says that the first word is the program.
+func (c *commandInputs) addWords(words []*node, path string, hasProgram bool) {
+	for i, n := range words {
+		at, isProgram := indexPath(path, i), i == 0 && hasProgram
 		w, abs, ok := c.pathOf(n.text)
 		if !ok {
 			continue
 		}
 		info, err := os.Stat(abs)
-		if i == 0 && strings.Contains(w, "/") && !c.checkProgram(n, at, w, abs, info, err) {
+		if isProgram && strings.Contains(w, "/") && !c.checkProgram(n, at, w, abs, info, err) {
 			continue
 		}
 		if err != nil || !info.Mode().IsRegular() {
 			c.warnIfOnlyInCwd(n, at, w)
 			continue
 		}
-		if i == 0 && !strings.Contains(w, "/") {
+		if isProgram && !strings.Contains(w, "/") {
 			c.report.warn(n.diag(at, fmt.Sprintf("the program %s is looked up in PATH, although a file of that name is in the job's directory", w), fmt.Sprintf("write ./%s for the file", w)))
 		}
 		c.addNamed(abs, n, at)
 	}
-	c.addShellLine(root.get("run"), keyPath(path, "run"))
-	c.addShellLine(root.get("checkpoint").get("hook"), keyPath(path, "checkpoint.hook"))
+}
+
+// warnOfProjectFiles warns if the command names a file of the project although tasks start in a directory of
+// their image.
+func (c *commandInputs) warnOfProjectFiles(root *node) {
+	dir := c.container.GetDirectory()
+	if _, mounted := c.mountSource(dir); mounted {
+		return
+	}
+	var words []string
+	if run := root.get("run"); run != nil {
+		words = shellWords(run.text)
+	}
+	for _, n := range listItems(root.get("command")) {
+		words = append(words, n.text)
+	}
+	for _, word := range words {
+		w, abs, ok := c.pathOf(word)
+		if info, err := os.Stat(abs); ok && err == nil && info.Mode().IsRegular() && strings.ContainsAny(w, "/.") {
+			c.report.warn(root.get("image").get("directory").diag("image.directory", fmt.Sprintf("tasks start in %s, so %s is the image's file, not yours", dir, clip(w, 200)),
+				"to run yours, remove `directory`"))
+			return
+		}
+	}
 }
 
 // addShellLine adds the files that a shell line names.

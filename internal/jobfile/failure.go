@@ -18,7 +18,7 @@ import (
 // output. unpassed reports whether the user's shell has a variable that tasks
 // do not inherit.
 func FailureHint(spec *volleyv1.JobSpec, output string, unpassed func(name string) bool) string {
-	return cmp.Or(bashismHint(spec, output), gpuNumberHint(spec, output), missingInputHint(spec, output), missingVariableHint(spec, output, unpassed))
+	return cmp.Or(bashismHint(spec, output), gpuNumberHint(spec, output), missingMountHint(spec, output), missingInputHint(spec, output), missingVariableHint(spec, output, unpassed))
 }
 
 var assignmentRE = lazyregexp.New(`^([A-Za-z_]\w*)=\S*$`)
@@ -101,7 +101,7 @@ func missingVariableHint(spec *volleyv1.JobSpec, output string, unpassed func(st
 	for _, line := range slices.Backward(strings.Split(output, "\n")) {
 		var names []string
 		for _, p := range searchPaths {
-			if strings.Contains(line, p.message) {
+			if strings.Contains(line, p.message) && spec.GetContainer() == nil { // an image lacks the user's directories
 				names = append(names, p.variables...)
 			}
 		}

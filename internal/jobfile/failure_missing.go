@@ -32,7 +32,7 @@ var messageWords = strings.Fields("file directory module error open load read so
 // of a file or Python package that the submitter has, or returns "". output is
 // the tail of the task's output. It reads the submit directory.
 func missingInputHint(spec *volleyv1.JobSpec, output string) string {
-	if spec.GetSubmitDir() == "" {
+	if spec.GetSubmitDir() == "" || spec.GetContainer().GetDirectory() != "" { // there, inputs would not help
 		return ""
 	}
 	inPlace := spec.GetWorkdir() != "" // tasks see the directory itself
@@ -44,6 +44,9 @@ func missingInputHint(spec *volleyv1.JobSpec, output string) string {
 			hint := ""
 			if !inPlace {
 				hint = missingModuleHint(spec, m[1])
+			}
+			if c := spec.GetContainer(); hint == "" && c != nil {
+				hint = fmt.Sprintf("the image %s has no module %s: tasks use its packages, not those of this machine", c.GetImage().GetName(), m[1])
 			}
 			if hint == "" {
 				hint = unusedEnvironmentHint(spec, m[1])
@@ -60,7 +63,10 @@ func missingInputHint(spec *volleyv1.JobSpec, output string) string {
 			continue
 		}
 		bare := !strings.Contains(line, "not found") // else it is a program: `sh: 1: julia: not found`
-		for _, word := range strings.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(" \t\r\n'\"`‘’“”:;,()[]<>", r) }) {
+		for _, word := range wordsOfMessage(line) {
+			if spec.GetContainer() != nil && path.IsAbs(word) && !taskDirRE.MatchString(word) {
+				continue // a path in the image, not in a task's directory
+			}
 			if !strings.ContainsAny(word, "/.") && (!bare || slices.Contains(messageWords, word)) {
 				continue
 			}
@@ -71,6 +77,39 @@ func missingInputHint(spec *volleyv1.JobSpec, output string) string {
 				if _, err := os.Stat(filepath.Join(spec.GetSubmitDir(), word)); err == nil {
 					return word + " is outside the job file's directory, so tasks do not have it: write `workdir: .` to run them in that directory, or copy it beside the job file and name it in `inputs`"
 				}
+			}
+		}
+	}
+	return ""
+}
+
+func wordsOfMessage(line string) []string {
+	return strings.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(" \t\r\n'\"`‘’“”:;,()[]<>", r) })
+}
+
+// systemPathRE matches the paths that an image is meant to have its own of.
+var systemPathRE = regexp.MustCompile(`^/(usr|s?bin|lib\w*|etc|opt|var/(lib|run)|dev|proc|sys|run)(/|$)`)
+
+// taskDirRE matches a path in the working directory of a task: …/work/JOB/INDEX.ATTEMPT.
+var taskDirRE = regexp.MustCompile(`/work/\d+/\d+\.\d+/`)
+
+// missingMountHint suggests a mount if a task in an image misses a path that this machine has, or returns "".
+func missingMountHint(spec *volleyv1.JobSpec, output string) string {
+	if spec.GetContainer() == nil {
+		return ""
+	}
+	for line := range strings.Lines(output) {
+		if !missingRE.MatchString(line) {
+			continue
+		}
+		for _, word := range wordsOfMessage(line) {
+			if !path.IsAbs(word) || word == "/" || systemPathRE.MatchString(word) || taskDirRE.MatchString(word) || within(spec.GetWorkdir(), word) ||
+				slices.ContainsFunc(spec.GetContainer().GetMounts(), func(m *volleyv1.Mount) bool { return within(m.GetTarget(), word) }) ||
+				slices.ContainsFunc(spec.GetInputs(), func(in *volleyv1.Input) bool { return in.GetExternal() == word }) {
+				continue
+			}
+			if _, err := os.Stat(word); err == nil {
+				return fmt.Sprintf("%s is on this machine, but not in the image: add %[1]s:%[1]s:ro to `image.mounts`, or with --mount", word)
 			}
 		}
 	}

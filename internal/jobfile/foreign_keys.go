@@ -53,6 +53,13 @@ var foreignKeyHints = map[string]map[string]string{
 		"placementgroup": "write `multiNode: {nodes: 4}` for processes that start together, `placement: {strategy: pack}` for where they run",
 		"bundles":        "write `multiNode: {nodes: 4, ranksPerNode: 8}` with the `resources` of one rank",
 
+		"container": writeImage, "containers": writeImage, "containerimage": writeImage, "containerproperties": writeImage,
+		"docker": writeImage, "dockerimage": writeImage, "singularity": writeImage, "apptainer": writeImage,
+		"volumes": writeImageMounts, "mounts": writeImageMounts, "binds": writeImageMounts, "containermounts": writeImageMounts, "mountpoints": writeImageMounts, "volumemounts": writeImageMounts,
+		"shmsize": writeImageShm, "sharedmemory": writeImageShm, "sharedmemorysize": writeImageShm,
+		"entrypoint": "write `command:`, or `image: {name: …, entrypoint: [program]}`", "user": "write `image: {name: …, user: root}`",
+		"workingdir": "write `workdir:`, or `image: {name: …, directory: /app}`",
+
 		"partition":  "write `queue:`, or `placement: {pool: …}` to select nodes",
 		"jobqueue":   "write `queue:`",
 		"pool":       "write `placement: {pool: …}`",
@@ -62,6 +69,25 @@ var foreignKeyHints = map[string]map[string]string{
 		"timelimit": "write `timeout: 10m`", "walltime": "write `timeout: 10m`",
 		"time":          "write `timeout:` to limit an attempt, or `estimate:` for its expected duration",
 		"retrystrategy": "write `retry: {attempts: 3}`", "arrayproperties": "write `array: 1000`",
+	},
+	"image": {
+		"image": "write `name: python:3.12`", "repository": "write `name: python:3.12`", "tag": "write `name: python:3.12`", "uri": "write `name: python:3.12`",
+		"volumes": writeMounts, "binds": writeMounts, "bind": writeMounts, "mountpoints": writeMounts, "volumemounts": writeMounts,
+		"tmpfs":   "write `mounts: [{target: /scratch, size: 1GiB}]`",
+		"shmsize": writeShm, "shm": writeShm, "sharedmemorysize": writeShm, "ipc": writeShm,
+		"workdir": writeDirectory, "workingdir": writeDirectory, "cwd": writeDirectory,
+		"readonlyrootfilesystem": "write `readOnly: true`", "runasuser": "write `user: 1000`",
+		"privileged":  "write `user: root`, which is root inside the image only",
+		"credentials": writeLogin, "auth": writeLogin, "username": writeLogin, "password": writeLogin, "imagepullsecrets": writeLogin,
+		"command": writeAtTop, "cmd": "write `command:` at the top of the file", "args": "write `command:` at the top of the file, and `entrypoint: image` here",
+		"run": writeAtTop, "env": writeAtTop, "environment": "write `env:` at the top of the file", "gpus": writeGPU + " at the top of the file",
+		"ports": hostNetwork, "network": hostNetwork, "networkmode": hostNetwork,
+		"build": buildFirst, "dockerfile": buildFirst,
+	},
+	"image.mounts[]": {
+		"src": "write `source:`", "hostpath": "write `source:`", "sourcepath": "write `source:`",
+		"dst": "write `target:`", "destination": "write `target:`", "containerpath": "write `target:`", "mountpath": "write `target:`",
+		"ro": "write `readOnly: true`", "type": "remove it: a mount without `source` is in memory",
 	},
 	"resources": {
 		"numgpus": "write `gpu: 1`", "gres": "write `gpu: 1`", "accelerator": "write `gpu: 1`", "nvidia.com/gpu": "write `gpu: 1`",
@@ -83,11 +109,23 @@ var foreignKeyHints = map[string]map[string]string{
 		"resources": "write `resources:` at the top of the file: it is what one rank needs", "command": "write it at the top of the file, or within `groups`", "run": "write it at the top of the file, or within `groups`",
 	},
 	"multiNode.groups[]": {
+		"image":       "write it at the top of the file: all nodes have the same image",
 		"targetnodes": "write `nodes: \"1:\"`", "node": "write `nodes: \"1:\"`", "range": "write `nodes: \"1:\"`", "container": "write `command:`, `env:` and `resources:` here",
 	},
 }
 
 const (
+	writeImage       = "write `image: python:3.12`"
+	writeImageMounts = "write `image: {name: …, mounts: [\"/data:/data:ro\"]}`"
+	writeImageShm    = "write `image: {name: …, sharedMemory: 8GiB}`"
+	writeMounts      = "write `mounts: [\".:/app:ro\"]`"
+	writeShm         = "write `sharedMemory: 8GiB`"
+	writeDirectory   = "write `directory: /app`"
+	writeLogin       = "run `docker login` or `podman login`, and write `login: submitter`"
+	writeAtTop       = "write it at the top of the file"
+	hostNetwork      = "remove it: tasks use the network of their node"
+	buildFirst       = "build the image with Docker or podman, and name it or its tar file"
+
 	writeLimit  = "write `limits: [name]`, and create the limit with `volley limit create`"
 	writeCPU    = "write `resources: {cpu: 1}`"
 	writeGPU    = "write `resources: {gpu: 1}`"

@@ -42,7 +42,7 @@ func FuzzParse(f *testing.F) {
 			ds = e.Diagnostics
 		} else {
 			ds = file.Warnings
-			if (len(file.Spec.Command) > 0) == (file.Spec.Run != "") && file.Spec.MultiNode == nil {
+			if (len(file.Spec.Command) > 0) == (file.Spec.Run != "") && file.Spec.MultiNode == nil && !runsImageCommand(file.doc.root) {
 				t.Errorf("command %q and run %q", file.Spec.Command, file.Spec.Run)
 			}
 			if m := file.Spec.MultiNode; m != nil {
@@ -107,7 +107,7 @@ func checkRanks(t *testing.T, f *File) {
 	runs := false
 	for i := range m.Nodes {
 		command, run, only := sharding.RankCommand(f.Spec, i)
-		if !only && (len(command) > 0) == (run != "") {
+		if !only && (len(command) > 0) == (run != "") && !runsImageCommand(f.doc.root) {
 			t.Errorf("node %d: command %q and run %q", i, command, run)
 		}
 		runs = runs || !only && (m.MinNodes == 0 || i < m.MinNodes)

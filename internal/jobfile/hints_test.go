@@ -77,6 +77,7 @@ func TestOtherNames(t *testing.T) {
 	for path, frame := range map[string]string{
 		"": "KEY: 1", "resources": "resources: {KEY: 1}", "resources.gpu": "array: 2\nresources: {gpu: {KEY: 1}}",
 		"multiNode": "multiNode: {nodes: 4, KEY: 1}", "multiNode.groups[]": "multiNode: {nodes: 4, groups: [{KEY: 1}]}",
+		"image": "image: {name: " + appImage + ", KEY: 1}",
 	} {
 		for key := range foreignKeyHints[path] {
 			if strings.Contains(key, ".") {
@@ -132,7 +133,11 @@ func tryHint(t *testing.T, file string, src []byte, d Diagnostic, suggestion str
 		f, err := decodeFile(file, root)
 		if err == nil {
 			abs, _ := filepath.Abs(file)
-			_, err = f.load(t.Context(), abs, Options{Getenv: func(string) (string, bool) { return "x", true }})
+			o := Options{Getenv: func(string) (string, bool) { return "x", true }}
+			if c := f.Spec.GetContainer(); c != nil { // no registry must be asked for it
+				o = withImages(o, testImage(c.GetImage().GetName()))
+			}
+			_, err = f.load(t.Context(), abs, o)
 		}
 		if why = about(err, d, at); why == "" {
 			return ""

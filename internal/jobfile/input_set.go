@@ -35,6 +35,11 @@ type inputSet struct {
 	why    string
 	opened bool
 
+	// declared is the path that the element of `inputs` names which is added now, or empty.
+	declared string
+	// unsent are the environments that were reported as left out: see leavesOut.
+	unsent []string
+
 	// dirLinks are links to directories, and emptyDirs directories that had no
 	// input when they were seen. finish decides whether they are inputs.
 	dirLinks, emptyDirs []*inputItem
@@ -55,15 +60,18 @@ func (s *inputSet) addAllDeclared(ctx context.Context, list *node) error {
 			return err
 		}
 	}
-	s.why = ""
+	s.why, s.declared = "", ""
 	return nil
 }
 
 // addDeclared adds one element of `inputs`.
 func (s *inputSet) addDeclared(ctx context.Context, n *node, path string) error {
 	abs := filepath.Join(s.dir, filepath.FromSlash(n.text))
+	s.declared = abs
 	info, err := os.Stat(abs)
 	switch {
+	case err == nil && s.isImage(abs):
+		s.report.errorf(n, path, "remove it", "%s: %s belongs to the job's image, which tasks have anyway", path, clip(n.text, 200))
 	case err == nil && s.isVolleyState(abs):
 		s.report.errorf(n, path, "the outputs of tasks are in .volley/worker/work", "%s: %s changes with every job", path, clip(n.text, 200))
 	case err == nil && info.IsDir():
@@ -185,6 +193,9 @@ func (s *inputSet) addTree(ctx context.Context, top string, n *node, path string
 		if rel == "." {
 			return nil
 		}
+		if s.isImage(p) && e.IsDir() {
+			return fs.SkipDir
+		}
 		if e.Name() == ".volleyignore" || whole && (rel == "results.json" || rel == "results.jsonl" && s.isMap) {
 			return nil // results are left from an earlier run
 		}
@@ -229,10 +240,15 @@ func (s *inputSet) addTree(ctx context.Context, top string, n *node, path string
 // addFile adds one file. A file that cannot be used is an error if the job file
 // names it, and otherwise a warning.
 func (s *inputSet) addFile(abs string, n *node, path string, named bool) {
-	if s.full || s.items[abs] != nil || s.isVolleyState(abs) {
+	if s.full || s.items[abs] != nil || s.isVolleyState(abs) || s.isImage(abs) {
 		return
 	}
 	if dir := s.environmentOf(filepath.Dir(abs)); dir != "" {
+		if named && s.leavesOut(dir) && !slices.Contains(s.unsent, dir) {
+			s.unsent = append(s.unsent, dir)
+			s.report.warn(n.diag(path, fmt.Sprintf("tasks in an image do not get the environment %s", s.rel(dir)),
+				fmt.Sprintf("use the programs of the image, or write `inputs: [%s]` if it was made in that image", s.rel(dir))))
+		}
 		if s.addEnvironment(dir, n, path); !s.inPlace {
 			return
 		}
@@ -296,7 +312,7 @@ func (s *inputSet) addEmptyDirectory(abs string, n *node, path string) {
 
 // addEnvironment adds a directory of installed packages as a whole.
 func (s *inputSet) addEnvironment(dir string, n *node, path string) {
-	if s.items[dir] != nil || s.full {
+	if s.items[dir] != nil || s.full || s.leavesOut(dir) {
 		return
 	}
 	name, ok := relWithin(s.dir, dir)
@@ -305,6 +321,12 @@ func (s *inputSet) addEnvironment(dir string, n *node, path string) {
 	}
 	s.environments = append(s.environments, dir)
 	s.items[dir] = &inputItem{abs: dir, name: name, at: n, path: path, why: s.currentReason(), kind: packageEnvironment, opened: s.inPlace}
+}
+
+// leavesOut reports whether an environment is not sent because the job has an image, with an interpreter of its
+// own. Packages for node do not bring one, and `inputs` may ask for any environment by its name.
+func (s *inputSet) leavesOut(dir string) bool {
+	return s.container != nil && !s.inPlace && filepath.Base(dir) != "node_modules" && s.items[dir] == nil && !within(dir, s.declared)
 }
 
 // addExternalDirectory adds a directory behind a symbolic link that leaves the

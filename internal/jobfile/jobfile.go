@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/volley-batch/volley/internal/dataset"
+	"github.com/volley-batch/volley/internal/image"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -28,6 +29,15 @@ type Options struct {
 	// NAME as in `passEnv`. VALUE may have placeholders if the job is an array,
 	// a sweep, a map or a multi-node job. Secrets are names as in `secrets`.
 	Env, Secrets []string
+	// Image replaces the name of the job's image, and Mounts adds to its mounts: SOURCE:TARGET[:ro]. Paths in
+	// them are relative to the current directory.
+	Image  string
+	Mounts []string
+	// LoadedImages returns the images that the cluster keeps under a name. They win over a registry.
+	// Default: none.
+	LoadedImages func(context.Context) ([]*volleyv1.Image, error)
+	// DryRun says that the job will not run, so its image is not remembered as the folder's last.
+	DryRun bool
 	// Stdin is a file to connect to the command's standard input. Only
 	// LoadCommand uses it.
 	Stdin string
@@ -42,7 +52,7 @@ type Options struct {
 	// ArchiveBytes is the size above which an environment is used in place.
 	// Default: 1 GiB.
 	ArchiveBytes int64
-	// CacheDir is where the digests of environments are cached. Default: below
+	// CacheDir is where the digests of environments and images are cached. Default: below
 	// the user's cache directory.
 	CacheDir string
 	// Getenv looks up the variables that `passEnv` and `secrets` name. Default:
@@ -59,7 +69,7 @@ type Options struct {
 	singleCommand bool // set by LoadCommand: it runs every time, so little is worth watching
 }
 
-// Loaded is a job, ready to be submitted.
+// Loaded is a job, ready to be submitted. The caller closes it.
 type Loaded struct {
 	// Spec is complete: it has absolute directories, inputs with digests, the
 	// table or data set, and the values of secrets.
@@ -69,8 +79,11 @@ type Loaded struct {
 	// Array says that the job is an array job, even of size 1.
 	Array bool
 	// Data has the blobs of a map's data set, which the coordinator needs before
-	// the job is planned; nil for other jobs. The caller closes it.
+	// the job is planned; nil for other jobs.
 	Data *dataset.Built
+	// LocalImage has the layers of an image from a file or directory, which the coordinator needs before the job
+	// is submitted; nil for other jobs.
+	LocalImage *image.Local
 	// Inputs are the files behind Spec.Inputs, in the same order.
 	Inputs []InputFile
 	// LeftOut are files and directories in the directories of `inputs` that .gitignore
@@ -145,7 +158,18 @@ func (f *File) load(ctx context.Context, abs string, o Options) (*Loaded, error)
 	} else if l.data != nil {
 		out.Data = l.data.built
 	}
+	if l.localImage != nil && err != nil {
+		_ = l.localImage.Close() // opened for reading
+	}
 	return out, err
+}
+
+// Close releases Data and LocalImage. Nothing depends on its success: they are temporary, or were only read.
+func (l *Loaded) Close() {
+	_ = l.Data.Close()
+	if l.LocalImage != nil {
+		_ = l.LocalImage.Close()
+	}
 }
 
 // Locate finds the position in the job file that a coordinator's error message
@@ -170,9 +194,20 @@ func (l *Loaded) Locate(message, hint string) (*Error, bool) {
 	return &Error{[]Diagnostic{n.diag(at.path, message, hint)}}, true
 }
 
-// applyOverrides applies Set, Env and Secrets to a parsed file.
+// applyOverrides applies Image, Set, Mounts, Env and Secrets to a parsed file.
 func (o *Options) applyOverrides(root *node) []Diagnostic {
-	if ds := applySettings(root, o.Set); ds != nil {
+	if o.Image != "" {
+		overrideImage(root, o.Image)
+	}
+	for _, setting := range o.Set {
+		if strings.HasPrefix(setting, "image.") {
+			expandImage(root)
+		}
+		if ds := applySettings(root, []string{setting}); ds != nil {
+			return ds
+		}
+	}
+	if ds := addMounts(root, o.Mounts); ds != nil {
 		return ds
 	}
 	for _, v := range o.Env {

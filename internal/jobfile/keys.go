@@ -43,6 +43,10 @@ var jobFields = []field[jobSpec]{
 		example: "run: sort big.txt | head", read: readRun,
 	},
 	{
+		key: "image", typ: "name | mapping", doc: "Container image that the tasks run in: see docs/containers.md. Without command and run, its ENTRYPOINT and CMD run in its WORKDIR.",
+		example: "image: python:3.12", read: readImage,
+	},
+	{
 		key: "env", typ: "mapping of name to value", doc: "Environment variables of the tasks. `{name}` is replaced in values; `$HOME` is not, because no shell reads them.",
 		example: `env: {OMP_NUM_THREADS: 4, MODE: "fast"}`, read: readEnv,
 	},

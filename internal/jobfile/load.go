@@ -18,6 +18,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/dataset"
 	"github.com/volley-batch/volley/internal/dataset/remote"
+	"github.com/volley-batch/volley/internal/image"
 	"github.com/volley-batch/volley/internal/table"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -93,6 +94,9 @@ type loader struct {
 	size     uint64   // number of tasks
 	leftOut  []string // see Loaded.LeftOut
 	data     *mapData // nil unless the job is a map, and its data could be read
+	// localImage is the job's image if it is a file or directory, and imagePath its absolute path.
+	localImage *image.Local
+	imagePath  string
 }
 
 func (l *loader) load(ctx context.Context) (*Loaded, error) {
@@ -108,8 +112,15 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	if err := l.loadSpace(ctx, root); err != nil {
 		return nil, err
 	}
+	if spec.Container != nil && !l.report.failed() {
+		images := imageLoader{o: l.o, report: l.report, root: root, spec: spec, dir: l.dir}
+		err := images.load(ctx)
+		if l.localImage, l.imagePath = images.local, images.path; err != nil {
+			return nil, err
+		}
+	}
 	var inputs []*inputItem
-	if ok {
+	if ok && (spec.Container == nil || !l.report.failed()) { // the image decides what paths mean
 		var err error
 		if inputs, err = l.loadInputs(ctx, root, base); err != nil {
 			return nil, err
@@ -121,7 +132,7 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 	}
 	warnOfWholeShards(l.report, spec, root)
 	warnOfPitfalls(l.report, spec, l.size, root, inputs)
-	out := &Loaded{Spec: spec, Size: l.size, Array: spec.Space != nil, Warnings: sortDiagnostics(l.report.warnings), LeftOut: l.leftOut, doc: l.doc}
+	out := &Loaded{Spec: spec, Size: l.size, Array: spec.Space != nil, Warnings: sortDiagnostics(l.report.warnings), LeftOut: l.leftOut, LocalImage: l.localImage, doc: l.doc}
 	spec.FindsOpened = true
 	for _, it := range inputs {
 		spec.Inputs = append(spec.Inputs, it.input)
@@ -219,14 +230,21 @@ func (l *loader) loadInputs(ctx context.Context, root *node, base string) ([]*in
 		return nil, fmt.Errorf("find the directory of %s: %w", l.Name, err)
 	}
 	dir := &projectDir{o: l.o, dir: l.dir, realDir: realDir, base: base, jobFile: l.abs, inPlace: l.Spec.Workdir != "", isMap: l.Spec.GetSpace().GetMap() != nil}
+	dir.container, dir.imagePath = l.Spec.GetContainer(), l.imagePath
 	inputs := &inputSet{projectDir: dir, report: l.report, items: map[string]*inputItem{}}
 	if err := inputs.addAllDeclared(ctx, root.get("inputs")); err != nil {
 		return nil, err
 	}
 	commands := commandInputs{projectDir: dir, report: l.report, inputs: inputs}
-	commands.addAll(root)
-	if err := newProgramInputs(inputs, l.Spec, l.data).addAll(ctx, root); err != nil {
-		return nil, err
+	programs := newProgramInputs(inputs, l.Spec, l.data)
+	if dir.container.GetDirectory() != "" {
+		commands.warnOfProjectFiles(root)
+		programs.addMounted(root)
+	} else {
+		commands.addAll(root)
+		if err := programs.addAll(ctx, root); err != nil {
+			return nil, err
+		}
 	}
 	list, err := inputs.finish(ctx, l.Spec)
 	if err != nil || l.report.failed() {

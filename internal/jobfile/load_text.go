@@ -11,6 +11,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -53,7 +54,8 @@ func LoadText(ctx context.Context, r io.Reader, o Options) (*Loaded, error) {
 // LoadCommand makes a job of one command, like a job file with
 // `command: [addAll]` in the current directory. inPlace adds `workdir: .`.
 // Braces are literal unless o.Set makes the job an array, a sweep, a map or a
-// multi-node job. The job is named after its program.
+// multi-node job. The job is named after its program or, without
+// words, after o.Image.
 func LoadCommand(ctx context.Context, words []string, inPlace bool, o Options) (*Loaded, error) {
 	// Diagnostics show the command as one line, whatever the words contain.
 	src := newSource("command", strings.Map(func(r rune) rune {
@@ -76,7 +78,9 @@ func LoadCommand(ctx context.Context, words []string, inPlace bool, o Options) (
 		list.items = append(list.items, n)
 		col += utf8.RuneCountInString(w) + 1
 	}
-	add("command", list)
+	if len(words) > 0 || o.Image == "" {
+		add("command", list)
+	}
 	if inPlace {
 		add("workdir", &node{kind: kindString, src: src, line: 1, col: 1, text: "."})
 	}
@@ -104,9 +108,14 @@ func LoadCommand(ctx context.Context, words []string, inPlace bool, o Options) (
 	if err != nil {
 		return nil, err
 	}
+	if c := file.Spec.GetContainer(); c != nil && o.Stdin != "" {
+		c.Mounts = append(c.Mounts, &volleyv1.Mount{Source: o.Stdin, Target: o.Stdin, ReadOnly: true})
+	}
 	name := "job"
 	if len(words) > 0 {
 		name = filepath.Base(words[0])
+	} else if o.Image != "" {
+		name, _, _ = strings.Cut(filepath.Base(o.Image), ":")
 	}
 	o.singleCommand = true
 	return file.load(ctx, filepath.Join(dir, name), o)

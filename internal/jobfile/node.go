@@ -86,6 +86,15 @@ func (n *node) entry(key string) *entry {
 	return nil
 }
 
+// set replaces or adds the value of a key in a mapping. A new key has the position of its value.
+func (n *node) set(key string, val *node) {
+	if e := n.entry(key); e != nil {
+		e.val = val
+		return
+	}
+	n.entries = append(n.entries, entry{&node{kind: kindString, src: val.src, line: val.line, col: val.col, text: key}, val})
+}
+
 func (n *node) isScalar() bool { return n.kind < kindList }
 
 // describe names the value in a message: `"abc"`, `-5`, `a list`.

@@ -73,7 +73,7 @@ var otherSystemKeys = []struct{ key, what, hint string }{
 	{"jobDefinitionName", awsBatch, awsBatchHint},
 	{"jobDefinitions", awsBatch, awsBatchHint},
 	{"jobDefinition", "an AWS Batch job", awsBatchHint},
-	{"apiVersion", "a Kubernetes manifest", "write a job file with the `command` and `args` of its container as `command: [program, argument, …]`"},
+	{"apiVersion", "a Kubernetes manifest", "write a job file with the `image` of its container, and its `command` and `args` as `command: [program, argument, …]`"},
 	{"nbformat", "a notebook", "`volley run -- jupyter execute FILE` runs it"},
 }
 

@@ -22,8 +22,8 @@ import (
 // warnOfPitfalls warns of mistakes that make tasks misbehave, often without
 // failing.
 func warnOfPitfalls(r *report, spec *volleyv1.JobSpec, size uint64, root *node, inputs []*inputItem) {
-	// If /bin/sh is bash here, assume that it is on the nodes too.
-	if sh, _ := filepath.EvalSymlinks("/bin/sh"); filepath.Base(sh) != "bash" {
+	// If /bin/sh is bash here, assume that it is on the nodes too. It says nothing about an image.
+	if sh, _ := filepath.EvalSymlinks("/bin/sh"); filepath.Base(sh) != "bash" || spec.GetContainer() != nil {
 		warnOfBashisms(r, root.get("run"))
 	}
 	command := spec.GetRun() + strings.Join(spec.GetCommand(), " ")

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/volley-batch/volley/internal/project"
@@ -70,8 +71,10 @@ func (pi *programInputs) addProgram(ctx context.Context, root *node, path string
 	if pi.inPlace {
 		o.Dirs = append(o.Dirs, pi.base)
 	}
-	o.Path, _ = pi.o.Getenv("PATH")
-	o.Home, _ = pi.o.Getenv("HOME")
+	if pi.container == nil {
+		o.Path, _ = pi.o.Getenv("PATH")
+		o.Home, _ = pi.o.Getenv("HOME")
+	}
 	f := project.NewFinder(o)
 	for _, top := range []*node{above, root} {
 		for _, n := range listItems(top.get("passEnv")) {
@@ -82,7 +85,7 @@ func (pi *programInputs) addProgram(ctx context.Context, root *node, path string
 	for _, n := range []*node{above, root} {
 		if env := n.get("env"); env != nil {
 			for _, e := range env.entries {
-				f.SetVariable(e.key.text, e.val.text)
+				f.SetVariable(e.key.text, pi.withMountSources(e.val.text))
 			}
 		}
 	}
@@ -90,24 +93,66 @@ func (pi *programInputs) addProgram(ctx context.Context, root *node, path string
 		f.AddEditableInstalls(pi.dir, env)
 	}
 	if command != nil {
-		words := []string{}
+		words := slices.Clone(pi.container.GetEntrypoint())
 		before := ""
 		for _, n := range listItems(command) {
 			w, ok := literalWord(n.text)
 			if !ok { // it depends on parameters
 				f.Mention(before, n.text)
 			}
-			words, before = append(words, w), w
+			words, before = append(words, pi.withMountSources(w)), w
 		}
 		f.Command(words)
 	} else {
-		f.Script(run.text)
+		f.Script(pi.withMountSources(run.text))
+		if words := pi.container.GetEntrypoint(); len(words) > 0 {
+			f.Command(words)
+		}
 	}
 	pi.scanVariants(ctx, f, listItems(command), run)
 	if err := pi.watcher.watchSidecars(ctx, f.Log.Endings()); err != nil {
 		return err
 	}
 	return pi.addFound(ctx, f.Log, at, keyPath(path, key))
+}
+
+// addMounted takes the place of addAll if tasks start in a directory of their image, where relative paths do
+// not lead to the project. It watches the files that the programs use through mounts.
+func (pi *programInputs) addMounted(root *node) {
+	base, ok := pi.mountSource(pi.container.GetDirectory())
+	if !ok {
+		base = os.DevNull // no relative path exists there
+	}
+	f := project.NewFinder(project.Options{Dirs: []string{base}, Base: base, InPlace: true})
+	for _, v := range pi.spec.GetEnv() {
+		f.SetVariable(v.GetName(), pi.withMountSources(v.GetValue()))
+	}
+	scan := func(command []string, run string) {
+		words := slices.Clone(pi.container.GetEntrypoint())
+		for _, w := range command {
+			w, _ = literalWord(w) // empty, and so unknown, if it depends on parameters
+			words = append(words, w)
+		}
+		for i, w := range words {
+			words[i] = pi.withMountSources(w)
+		}
+		f.ExpandedCommand(words)
+		if run = pi.withMountSources(run); run != "" {
+			f.Script(run)
+			f.ExpandedScript(run)
+		}
+	}
+	scan(pi.spec.GetCommand(), pi.spec.GetRun())
+	for _, g := range pi.spec.GetMultiNode().GetGroups() {
+		scan(g.GetCommand(), g.GetRun())
+	}
+	pi.inputs.why = "used through a mount"
+	for _, found := range f.Log.Files() {
+		if pi.isMounted(found.Path) && !found.Dir && !found.Private && !found.Repository && !pi.isImage(found.Path) && found.Path != pi.jobFile && pi.inputs.items[found.Path] == nil {
+			pi.addOutsideFile(found, root.get("image"), "image")
+		}
+	}
+	pi.inputs.why = ""
 }
 
 // maxVariants bounds the expansions of a command that are scanned for files.
@@ -156,10 +201,10 @@ func (pi *programInputs) scanVariants(ctx context.Context, f *project.Finder, co
 		value := func(name string) (string, bool) { return with[name], true }
 		if run != nil {
 			if line, err := sharding.Expand(run.text, value); err == nil && allShellSafe(with) {
-				f.ExpandedScript(line)
+				f.ExpandedScript(pi.withMountSources(line))
 			} else if t, err := sharding.ParseShellTemplate(run.text); err == nil {
 				if line, err := t.Execute(value); err == nil {
-					f.ExpandedScript(line)
+					f.ExpandedScript(pi.withMountSources(line))
 				}
 			}
 			continue
@@ -170,7 +215,7 @@ func (pi *programInputs) scanVariants(ctx context.Context, f *project.Finder, co
 			if err != nil {
 				return
 			}
-			words = append(words, w)
+			words = append(words, pi.withMountSources(w))
 		}
 		f.ExpandedCommand(words)
 	}
@@ -232,6 +277,11 @@ func (pi *programInputs) addFound(ctx context.Context, log *project.AccessLog, n
 	var unwatched []project.Found
 	lacking := false
 	all := log.Files()
+	if pi.container != nil {
+		all = slices.DeleteFunc(all, func(f project.Found) bool {
+			return pi.isImage(f.Path) || f.Outside && (f.Environment || f.Absolute && !pi.isUsersOwn(f.Path))
+		})
+	}
 	for _, found := range all {
 		pi.inputs.why, pi.inputs.opened = found.Why, found.Data && pi.inPlace || found.Absolute
 		switch {

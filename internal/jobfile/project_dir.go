@@ -9,10 +9,14 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/volley-batch/volley/internal/environment"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // projectDir is the directory of the job file, and how the tasks see it. It
@@ -31,6 +35,10 @@ type projectDir struct {
 	// jobFile is never an input. Otherwise every edit of it (more points, say)
 	// would rerun all tasks.
 	jobFile string
+	// container is nil for a job without an image. imagePath is the file or directory of the image, if it is
+	// one: it is never an input.
+	container *volleyv1.Container
+	imagePath string
 
 	ignored          *ignoreRules      // see ignore
 	environmentCache map[string]string // of environmentOf, by directory
@@ -49,6 +57,54 @@ func (pd *projectDir) rel(p string) string {
 func (pd *projectDir) isVolleyState(abs string) bool {
 	_, below, ok := strings.Cut("/"+pd.rel(abs)+"/", "/.volley/")
 	return ok && !strings.HasPrefix(below, "worker/work/")
+}
+
+// isImage reports whether a path is the job's image, or in it.
+func (pd *projectDir) isImage(abs string) bool {
+	return pd.imagePath != "" && within(pd.imagePath, abs)
+}
+
+// isMounted reports whether tasks see a path of this machine through a mount of their image.
+func (pd *projectDir) isMounted(abs string) bool {
+	return slices.ContainsFunc(pd.container.GetMounts(), func(m *volleyv1.Mount) bool { return m.GetSource() != "" && within(m.GetSource(), abs) })
+}
+
+// isUsersOwn reports whether a path outside the project, in the command of a job with an image, plainly means
+// the user's file. Any other, such as /app/main.py, means the image's, even if this machine has one too.
+func (pd *projectDir) isUsersOwn(abs string) bool {
+	if home, _ := pd.o.Getenv("HOME"); pd.isMounted(abs) || len(home) > 1 && within(home, abs) {
+		return true
+	}
+	var stat unix.Stat_t
+	return unix.Stat(abs, &stat) == nil && stat.Uid != 0 && int(stat.Uid) == os.Getuid()
+}
+
+// withMountSources replaces the targets of mounts in a word or script by their sources, so that the files can
+// be found on this machine.
+func (pd *projectDir) withMountSources(text string) string {
+	if len(pd.container.GetMounts()) == 0 {
+		return text
+	}
+	return absolutePathRE.ReplaceAllStringFunc(text, func(match string) string {
+		at := strings.IndexByte(match, '/')
+		if source, ok := pd.mountSource(match[at:]); ok {
+			return match[:at] + source
+		}
+		return match
+	})
+}
+
+// absolutePathRE matches an absolute path in a word or script, with the character before it.
+var absolutePathRE = regexp.MustCompile(`(^|[\s"'=<>:(,])/[^\s"'<>:;|&(),]*`)
+
+// mountSource returns the path on this machine for a path in the image, if a mount shows one there.
+func (pd *projectDir) mountSource(inImage string) (string, bool) {
+	for _, m := range slices.Backward(pd.container.GetMounts()) {
+		if rest, ok := strings.CutPrefix(inImage, m.GetTarget()); ok && (rest == "" || rest[0] == '/') {
+			return m.GetSource() + rest, m.GetSource() != ""
+		}
+	}
+	return "", false
 }
 
 // inputName returns the name of the input at abs, or false if tasks cannot have
@@ -136,7 +192,7 @@ func (pd *projectDir) measureDir(ctx context.Context, top string) (dirSize, erro
 			return nil // reported by the walk that adds the directory
 		case filepath.Clean(p) == top:
 			return nil
-		case slices.Contains(skippedDirs, e.Name()), pd.ignore().match(p, e.IsDir(), top == pd.dir):
+		case slices.Contains(skippedDirs, e.Name()), pd.isImage(p), pd.ignore().match(p, e.IsDir(), top == pd.dir):
 			if e.IsDir() {
 				return fs.SkipDir
 			}

@@ -27,6 +27,8 @@ func rowsOf[T any](fields []field[T]) []row {
 func sections() []section {
 	return []section{
 		{"", "Keys of the job file:", rowsOf(jobFields)},
+		{"image", "A name, or a mapping.", rowsOf(imageFields)},
+		{"image.mounts[]", "", rowsOf(mountFields)},
 		{"resources", "", rowsOf(resourceFields)},
 		{"resources.gpu", "A number, auto, or a mapping.", rowsOf(gpuFields)},
 		{"placement", "", rowsOf(placementFields)},
@@ -101,7 +103,7 @@ var taskVariables = []section{
 	}},
 }
 
-const otherVariables = "A task gets PATH, HOME, LANG, LC_ALL, TZ, USER, LOGNAME and TMPDIR from the worker (with .volley, from the submitter), and nothing else. " +
+const otherVariables = "A task gets PATH, HOME, LANG, LC_ALL, TZ, USER, LOGNAME and TMPDIR from the worker (with .volley, from the submitter), and nothing else; in an image, its ENV. " +
 	"Add variables with env, passEnv and secrets. A value above 96 KiB is left out."
 
 // Reference is the description of every key, for `volley help jobfile`. It is

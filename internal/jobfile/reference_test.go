@@ -36,6 +36,18 @@ func TestReferenceExamples(t *testing.T) {
 				if r.key == "ranks" {
 					src += "multiNode: {nodes: 2}\n"
 				}
+			case "image":
+				more := ", name: a"
+				if r.key == "name" {
+					more = ""
+				}
+				src = fmt.Sprintf("%simage: {%s%s}\n", prog, r.example, more)
+			case "image.mounts[]":
+				more := ", target: /a"
+				if r.key == "target" {
+					more = ""
+				}
+				src = fmt.Sprintf("%simage: {name: a, mounts: [{%s%s}]}\n", prog, r.example, more)
 			case "resources.gpu":
 				src = fmt.Sprintf("%sarray: 2\nresources: {gpu: {%s}}\n", prog, r.example)
 			case "placement":

@@ -27,7 +27,7 @@ func (c *specChecker) check() {
 	c.checkVariablesUnique("env", "passEnv", "secrets")
 	c.checkCheckpoint()
 	c.checkServe()
-	if c.root.entry("run") == nil && c.root.entry("command") == nil && c.root.entry("multiNode") == nil && !c.hasUnknownKeys {
+	if c.root.entry("run") == nil && c.root.entry("command") == nil && c.root.entry("multiNode") == nil && c.root.entry("image") == nil && !c.hasUnknownKeys {
 		c.errorf(c.root, "", "add `command: [program, argument, …]` or `run: a shell line`", "the job file has neither command nor run")
 	}
 	var first *entry
@@ -257,7 +257,7 @@ func (c *specChecker) checkNodePrograms(n *node, groups []*node, m multiNode) {
 			}
 			return
 		case only:
-		case len(command) == 0 && run == "":
+		case len(command) == 0 && run == "" && !runsImageCommand(c.root):
 			where, what := c.root, "the job file"
 			if len(m.Groups) > 0 {
 				where, what = n.get("groups"), fmt.Sprintf("node %d", i)
