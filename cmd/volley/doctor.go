@@ -7,12 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/doctor"
 	"github.com/volley-batch/volley/internal/render"
+	"github.com/volley-batch/volley/worker/sandbox"
 )
 
 func newDoctorCommand(a *app) *cobra.Command {
@@ -72,7 +74,7 @@ func runDoctor(ctx context.Context, a *app, data []string) error {
 			return err
 		}
 	}
-	report := doctor.Machine()
+	report := append(doctor.Machine(), doctor.Images(sandbox.ProbeImages(os.TempDir()))...)
 	for _, dir := range data {
 		report = append(report, doctor.Directory(ctx, dir)...)
 	}

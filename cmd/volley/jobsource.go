@@ -18,6 +18,7 @@ import (
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/jobfile"
 	"github.com/volley-batch/volley/internal/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // sourceHelp describes the arguments that jobSource takes.
@@ -34,6 +35,9 @@ type jobSource struct {
 	set     []string
 	env     []string
 	secrets []string
+	image   string
+	mounts  []string
+	dryRun  bool
 	// stdin gives the standard input of this command to the tasks of COMMAND. stdinFile holds it.
 	stdin     bool
 	stdinFile string
@@ -44,6 +48,8 @@ func (j *jobSource) register(cmd *cobra.Command) {
 	f.StringArrayVar(&j.set, "set", nil, "override a `key=value` of the job file, as in sweep.points=64 (repeatable)")
 	f.StringArrayVar(&j.env, "env", nil, "set an environment variable of the tasks: `NAME`=VALUE, or NAME alone for its value in this shell; in an array, sweep or map, VALUE may have placeholders (repeatable)")
 	f.StringArrayVar(&j.secrets, "secret", nil, "pass the variable `NAME` of this shell to the tasks as a secret, like secrets: in the job file (repeatable)")
+	f.StringVar(&j.image, "image", "", "run the tasks in the container image `NAME`, or that of a tar file or directory; alone, it runs the image's own command; --set image.user=root and the like set its other keys")
+	f.StringArrayVar(&j.mounts, "mount", nil, "show a path of the node in the image: `SOURCE:TARGET`, or SOURCE:TARGET:ro (repeatable)")
 }
 
 // sharesName reports whether jobs of this name may be unrelated: a COMMAND job is named after its
@@ -56,6 +62,10 @@ func (j *jobSource) sharesName() bool {
 func (j *jobSource) parseArgs(cmd *cobra.Command, args []string) error {
 	path, dash := cmd.CommandPath(), cmd.ArgsLenAtDash()
 	switch {
+	case cmd.Flags().Changed("image") && j.image == "": // an unset variable must not run the job without its image
+		return usagef("--image is empty")
+	case len(args) == 0 && j.image != "":
+		j.command = []string{}
 	case dash == 0 && len(args) == 1 && isJobFile(args[0]):
 		j.file = args[0] // `volley run -- "$file"` in a script
 	case dash == 0 && len(args) > 0:
@@ -79,15 +89,19 @@ func isJobFile(path string) bool {
 	return (ext == ".yaml" || ext == ".yml" || ext == ".json") && err == nil && info.Mode().IsRegular() && info.Mode().Perm()&0o111 == 0
 }
 
-// loadJob reads a job and prints its warnings. The caller closes l.Data.
+// loadJob reads a job and prints its warnings. The caller closes l.
 func loadJob(ctx context.Context, a *app, from *jobSource) (l *jobfile.Loaded, _ client.Submission, err error) {
-	o := jobfile.Options{Set: from.set, Env: from.env, Secrets: from.secrets}
+	o := jobfile.Options{Set: from.set, Env: from.env, Secrets: from.secrets, Image: from.image, Mounts: from.mounts, DryRun: from.dryRun}
+	o.LoadedImages = func(ctx context.Context) ([]*volleyv1.Image, error) { return loadedImages(ctx, a) }
 	to, terr := a.resolveTarget()
 	o.Remote = to.Addr != ""
 	switch {
 	case from.command != nil:
 		if terr != nil {
 			return nil, client.Submission{}, terr
+		}
+		if from.stdin && len(from.command) == 0 {
+			return nil, client.Submission{}, usagef("--stdin is for a command after `--`")
 		}
 		if from.stdin && to.Addr != "" {
 			return nil, client.Submission{}, usagef("--stdin does not work with a coordinator elsewhere: write the input to a file, and run `sh -c 'PROGRAM < FILE'`")

@@ -81,6 +81,10 @@ func printNodeNotes(a *app, nodes []*volleyv1.Node) {
 			a.printf("%s%s: no tasks start: %s\n", before, render.Clean(n.GetName()), render.Clean(render.DiskShortage(d)))
 			before = ""
 		}
+		if text := render.ImageRefusal(n.GetImages()); text != "" {
+			a.printf("%s%s: %s\n", before, render.Clean(n.GetName()), text)
+			before = ""
+		}
 	}
 }
 

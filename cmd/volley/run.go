@@ -79,7 +79,7 @@ total, succeeded, failed, skipped, durationMs, taskMs, best for a job with a
 metric, and nodes, ranksPerNode, attempt of a multi-node job. succeeded includes
 skipped, the points that were done before. These count tasks; a map has records
 too: total, reused, done, failed, and errors with the first that failed or were skipped.`,
-		Example:           "  volley run sweep.yaml\n  volley run sweep.yaml --set sweep.points=64 -o json\n  volley run --secret HF_TOKEN -- python3 train.py --epochs 10\n  volley run --set array=10 -- ./simulate --seed {index}\n  cat words | volley run --stdin -- ./count",
+		Example:           "  volley run sweep.yaml\n  volley run sweep.yaml --set sweep.points=64 -o json\n  volley run --secret HF_TOKEN -- python3 train.py --epochs 10\n  volley run --set array=10 -- ./simulate --seed {index}\n  volley run --image python:3.12 -- python train.py\n  cat words | volley run --stdin -- ./count",
 		Args:              o.from.parseArgs,
 		ValidArgsFunction: completeFile,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -141,6 +141,7 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 	if o.jobs < 0 {
 		return usagef("--jobs %d: want a number from 1, or 0 for all CPUs", o.jobs)
 	}
+	o.from.dryRun = o.dryRun
 	l, sub, err := loadJob(ctx, a, &o.from)
 	if o.from.stdinFile != "" {
 		defer os.Remove(o.from.stdinFile) // best effort
@@ -148,7 +149,7 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = l.Data.Close() }() // a temporary file
+	defer l.Close()
 	r.file, r.noun = l, progress.Noun(sub.Spec)
 	forPeople := r.format == render.FormatTable || r.format == render.FormatWide
 	if !o.logsGiven {
@@ -207,6 +208,11 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 		}
 	}()
 	warnLargeFiles(a.err, r.session, l)
+	if !o.dryRun {
+		if err := r.session.retryOnRejoin(ctx, r.sessionOptions, func() error { return storeLocalImage(ctx, a.err, r.session, l) }); err != nil {
+			return err
+		}
+	}
 	for {
 		id, err := r.submitOrJoin(ctx, sub)
 		if err != nil || o.dryRun {
@@ -260,6 +266,9 @@ func (r *runner) submitOrJoin(ctx context.Context, sub client.Submission) (id st
 		}
 	}
 	if r.options.dryRun {
+		if r.options.fresh { // otherwise the plan has said it
+			printContainer(r.messages, r.style(r.messages), sub.Spec)
+		}
 		return "", nil
 	}
 	return r.submit(ctx, sub)
@@ -372,7 +381,11 @@ func (r *runner) printPlan(ctx context.Context, sub client.Submission) (*volleyv
 		return nil, withSourcePosition(r.file, err)
 	}
 	if r.options.dryRun && (r.format == render.FormatJSON || r.format == render.FormatYAML) {
-		return p, render.One(r.out, r.format, append(render.Message(p), render.Field{Name: "files", Value: fileObjects(r.file)}))
+		o := append(render.Message(p), render.Field{Name: "files", Value: fileObjects(r.file)})
+		if c := sub.Spec.GetContainer(); c != nil {
+			o = append(o, render.Field{Name: "container", Value: render.Message(c)})
+		}
+		return p, render.One(r.out, r.format, o)
 	}
 	fmt.Fprintln(r.messages, planText(p, r.noun))
 	if p.GetFailed() > 0 && ranksNeverCommitted(ctx, r.session, sub.Spec, p.GetPreviousJobId()) {
@@ -387,6 +400,7 @@ func (r *runner) printPlan(ctx context.Context, sub client.Submission) (*volleyv
 		}
 	}
 	if r.options.dryRun {
+		printContainer(r.messages, r.style(r.messages), sub.Spec)
 		printColumns(r.messages, sub.Spec)
 		return p, printFiles(r.messages, r.style(r.messages), r.file)
 	}

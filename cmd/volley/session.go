@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"iter"
 	"os"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -102,6 +103,9 @@ func (s *session) logs(ctx context.Context, ref client.Ref, req *volleyv1.ReadLo
 func (s *session) Submit(ctx context.Context, sub client.Submission) (*volleyv1.SubmitJobResponse, error) {
 	// Protobuf strings must be valid UTF-8.
 	if env := executor.BaseEnv(); s.embedded != nil && utf8.ValidString(strings.Join(env, " ")) {
+		if sub.Spec.GetContainer() != nil { // an image has its own programs
+			env = slices.DeleteFunc(env, func(v string) bool { return strings.HasPrefix(v, "PATH=") })
+		}
 		sub.Spec.BaseEnv = env
 	}
 	return s.Client.Submit(ctx, sub)

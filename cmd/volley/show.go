@@ -127,6 +127,7 @@ func showJob(ctx context.Context, a *app, s *session, d *volleyv1.JobDetail) err
 	f := facts{style: r.Style}
 	j := d.Job
 	f.add("command", "%s", commandLine(d.Spec))
+	addContainerFacts(&f, d.Spec.GetContainer())
 	f.add("created", "%s", render.Time(j.CreatedAt))
 	if j.StartedAt > 0 {
 		f.add("started", "%s, %s after", render.Time(j.StartedAt), render.Duration(time.Duration(j.StartedAt-j.CreatedAt)*time.Millisecond))

@@ -52,7 +52,7 @@ func runSubmit(ctx context.Context, a *app, o submitOptions) (err error) {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = l.Data.Close() }() // a temporary file
+	defer l.Close()
 	s, err := a.openSession(ctx, sessionOptions{create: true})
 	if err != nil {
 		return err
@@ -62,6 +62,9 @@ func runSubmit(ctx context.Context, a *app, o submitOptions) (err error) {
 		return err
 	}
 	warnLargeFiles(a.err, s, l)
+	if err := storeLocalImage(ctx, a.err, s, l); err != nil {
+		return err
+	}
 	sub.Reuse, sub.KeepDone, sub.Key = o.reuse || o.keep, o.keep && !o.from.sharesName(), o.key
 	anew := ""
 	if !sub.Reuse {

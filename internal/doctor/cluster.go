@@ -124,6 +124,7 @@ func checkNodes(r *Report, nodes []*volleyv1.Node, version string, now time.Time
 	by := map[volleyv1.NodeState][]string{}
 	versions := map[string][]string{}
 	ids := map[string][]string{}
+	refusals := map[string][]string{}
 	for _, n := range nodes {
 		name := render.Clean(n.GetName())
 		by[n.GetState()] = append(by[n.GetState()], name)
@@ -136,6 +137,9 @@ func checkNodes(r *Report, nodes []*volleyv1.Node, version string, now time.Time
 		}
 		if n.GetState() == volleyv1.NodeState_NODE_STATE_READY {
 			ready++
+		}
+		if text := render.ImageRefusal(n.GetImages()); text != "" {
+			refusals[text] = append(refusals[text], name)
 		}
 		if at := n.GetDrainDeadlineAt(); n.GetDrainStopping() && n.GetLeased() > 0 && now.Sub(time.UnixMilli(at)) > stuckDrain {
 			r.warn("drain", name, "check those tasks: their grace period may be long, or the node hangs", "its deadline was %s, and %s still there", render.Ago(at, now), plural(n.GetLeased(), "task is", "tasks are"))
@@ -160,6 +164,9 @@ func checkNodes(r *Report, nodes []*volleyv1.Node, version string, now time.Time
 	some(volleyv1.NodeState_NODE_STATE_DRAINED, OK, "", "drained")
 	for _, v := range slices.Sorted(maps.Keys(versions)) {
 		r.warn("version", "", "upgrade them one at a time: drain, stop, start, resume", "%s of version %s, the coordinator is %s: %s", plural(len(versions[v]), "node is", "nodes are"), v, version, abbreviateNames(versions[v]))
+	}
+	for _, text := range slices.Sorted(maps.Keys(refusals)) {
+		r.warn("images", abbreviateNames(refusals[text]), noImagesRemedy, "%s", text)
 	}
 	for _, name := range slices.Sorted(maps.Keys(ids)) {
 		if len(ids[name]) > 1 {
