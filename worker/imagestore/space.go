@@ -21,7 +21,7 @@ type space struct {
 	stat         func(dir string) (diskspace.Free, error)
 	// evict deletes an image that nobody holds, and reports whether there was one.
 	evict func() bool
-	// evictable returns the bytes of those images.
+	// evictable returns the bytes of those images, when no deletion is under way.
 	evictable func() int64
 
 	mu sync.Mutex
@@ -44,6 +44,7 @@ func isDiskFull(err error) bool {
 func (s *space) reserve(size int64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	evictable := int64(-1) // not asked yet
 	for s.credit < size {
 		free, err := s.stat(s.dir)
 		if err != nil {
@@ -58,8 +59,13 @@ func (s *space) reserve(size int64) error {
 			}
 			break
 		}
+		if evictable < 0 {
+			evictable = s.evictable()
+			continue // a deletion may have ended meanwhile
+		}
 		// No image is given up for a file that will not fit anyway.
-		if size <= room+s.evictable() && s.evict() {
+		if size <= room+evictable && s.evict() {
+			evictable = -1
 			continue
 		}
 		if room >= size {

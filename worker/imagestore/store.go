@@ -103,6 +103,8 @@ type Store struct {
 	cancel     context.CancelFunc
 	background sync.WaitGroup
 
+	// deleting is held for reading, before renaming, until the files of an image are gone.
+	deleting sync.RWMutex
 	// renaming is held, before mu, while a directory gets or loses the name of an image.
 	renaming sync.Mutex
 
@@ -140,6 +142,9 @@ func open(o Options) (_ *Store, err error) {
 		return nil, err
 	}
 	if err := os.MkdirAll(o.Dir, 0o700); err != nil {
+		return nil, err
+	}
+	if err := os.Chmod(o.Dir, 0o700); err != nil {
 		return nil, err
 	}
 	if o.MaxBytes <= 0 {
@@ -457,7 +462,10 @@ func (s *Store) leastRecentlyUsed() (oldest *entry) {
 	return oldest
 }
 
+// evictableBytes waits for deletions that are under way, and returns the space of the images that nobody holds.
 func (s *Store) evictableBytes() (total int64) {
+	s.deleting.Lock()
+	defer s.deleting.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, e := range s.entries {
@@ -481,6 +489,8 @@ func (s *Store) evict(choose func() *entry) bool {
 
 // delete deletes the ready image that choose returns, if any. choose is called with mu held.
 func (s *Store) delete(choose func() *entry) (*entry, error) {
+	s.deleting.RLock()
+	defer s.deleting.RUnlock()
 	s.renaming.Lock()
 	s.mu.Lock()
 	e := choose()

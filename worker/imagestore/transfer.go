@@ -84,7 +84,7 @@ func (t *transfer) copyFromPeer(ctx context.Context, failed error) (int64, error
 		return 0, errNoPeer
 	}
 	body = t.watch(ctx, cancel, body)
-	defer body.Close() //nolint:errcheck // only read
+	defer body.Close()
 	t.progress.begin(volleyv1.NodeImageState_NODE_IMAGE_STATE_COPYING, size, failed)
 	files, err := newTree(filepath.Join(t.dir, rootDir), t.space.reserve)
 	if err != nil {
@@ -205,7 +205,7 @@ func unpack(ctx context.Context, files *tree, file string) error {
 	if err != nil {
 		return err
 	}
-	defer r.Close() //nolint:errcheck // only read
+	defer r.Close()
 	if err = files.applyLayer(ctx, r); errors.Is(err, io.ErrUnexpectedEOF) {
 		return errors.New("it is no complete tar archive")
 	}
@@ -256,7 +256,7 @@ func (t *transfer) downloadBlob(ctx context.Context, layer *volleyv1.ImageLayer,
 
 // save writes body to a file, and closes it.
 func (t *transfer) save(ctx context.Context, body io.ReadCloser, file string) error {
-	defer body.Close() //nolint:errcheck // only read
+	defer body.Close()
 	f, err := os.Create(file)
 	if err != nil {
 		return err

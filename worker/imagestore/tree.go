@@ -337,7 +337,7 @@ func (t *tree) whiteout(dir, base string) error {
 	parent, err := t.resolve(dir, false)
 	switch {
 	case err != nil:
-		return nil //nolint:nilerr // there is nothing to remove
+		return nil // there is nothing to remove
 	case base == opaqueWhiteout:
 		return t.removeLowerIn(parent)
 	}
