@@ -84,7 +84,7 @@ func openPlain(ctx context.Context, file string, c cache) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer content.Close() //nolint:errcheck // only read
+	defer content.Close()
 	plain, err := c.tempFile()
 	if err != nil {
 		return nil, err
@@ -166,7 +166,7 @@ func (f *files) read(name string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer r.Close() //nolint:errcheck // only read
+	defer r.Close()
 	return readDocument(r)
 }
 

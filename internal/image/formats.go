@@ -222,7 +222,7 @@ func decompressedDigest(ctx context.Context, f *files, name string) (string, err
 	if err != nil {
 		return "", err
 	}
-	defer r.Close() //nolint:errcheck // only read
+	defer r.Close()
 	plain, err := Decompress(r)
 	if err != nil {
 		return "", err
@@ -233,7 +233,7 @@ func decompressedDigest(ctx context.Context, f *files, name string) (string, err
 
 // measure reads and closes r.
 func measure(ctx context.Context, r io.ReadCloser) (*volleyv1.ImageLayer, error) {
-	defer r.Close() //nolint:errcheck // only read
+	defer r.Close()
 	h := sha256.New()
 	size, err := io.Copy(h, contextReader{ctx, r})
 	return &volleyv1.ImageLayer{Digest: imagespec.FormatDigest(h.Sum(nil)), Size: size}, err
@@ -245,7 +245,7 @@ func readHead(f *files, name string) []byte {
 	if err != nil {
 		return nil
 	}
-	defer r.Close() //nolint:errcheck // only read
+	defer r.Close()
 	head, _ := io.ReadAll(io.LimitReader(r, 64))
 	return head
 }
@@ -257,11 +257,11 @@ func describeRoot(ctx context.Context, f *files, whole func() io.ReadCloser) (*d
 		return top == "bin" || top == "usr" || top == "etc"
 	})
 	if (f.has("Dockerfile") || f.has("Containerfile")) && !slices.Contains(f.names, "usr") {
-		return nil, errors.New("Volley does not build images: build it with Docker or podman, and push or save it") //nolint:staticcheck // a name
+		return nil, errors.New("it has a Dockerfile: build the image with Docker or podman, and push or save it")
 	}
 	arch := findArchitecture(f)
 	if arch == "" && !hasSystem {
-		return nil, errors.New("it is no image: it has no manifest.json or oci-layout, and no Linux program as a root directory has")
+		return nil, errors.New("it is no image: it has no valid manifest.json or oci-layout, and no Linux program as a root directory has")
 	}
 	layer, err := measure(ctx, whole())
 	if err != nil {

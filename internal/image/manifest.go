@@ -194,6 +194,10 @@ func readIndex(ctx context.Context, from blobSource, data []byte, depth int) ([]
 			} else {
 				found[i], err = readIndex(ctx, from, data, depth-1)
 			}
+			// Runtimes go by the index, so a cross-built image may have the builder's architecture in its configuration.
+			if err == nil && len(found[i]) == 1 && len(found[i][0].GetLayers()) > 0 && d.Platform.OS != "" && d.Platform.Architecture != "" {
+				found[i][0].Platform = d.Platform.String()
+			}
 			// Mirrors and `docker save` keep the whole index, but only some of its platforms.
 			if errors.Is(err, fs.ErrNotExist) {
 				found[i], missing[i], err = nil, err, nil

@@ -126,7 +126,7 @@ func (r *registry) get(ctx context.Context, path string) (data []byte, err error
 		if err != nil {
 			return err
 		}
-		defer resp.Body.Close() //nolint:errcheck // only read
+		defer resp.Body.Close()
 		data, err = readDocument(resp.Body)
 		return err
 	})
@@ -185,11 +185,6 @@ func statusOf(err error) int {
 	return 0
 }
 
-func isUntrusted(err error) bool {
-	_, ok := errors.AsType[*tls.CertificateVerificationError](err)
-	return ok
-}
-
 func lacksTLS(err error) bool {
 	_, ok := errors.AsType[tls.RecordHeaderError](err)
 	return ok || errors.Is(err, http.ErrSchemeMismatch)
@@ -203,11 +198,15 @@ func mayPass(err error) bool {
 	if dns, ok := errors.AsType[*net.DNSError](err); ok && dns.IsNotFound {
 		return false
 	}
-	return !isUntrusted(err) && !errors.Is(err, errRefusedAddress) && !errors.Is(err, errNoRegistry) && !errors.Is(err, errTooLarge)
+	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
+	return !untrusted && !errors.Is(err, errRefusedAddress) && !errors.Is(err, errNoRegistry) && !errors.Is(err, errTooLarge)
 }
 
 func (r *registry) explain(err error) error {
 	host := loginHost(r.repo)
+	if e, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
+		return fmt.Errorf("the certificate of %s is not trusted: %w; if it has its own authority, name that in SSL_CERT_FILE", host, e.Err)
+	}
 	switch status := statusOf(err); {
 	case status == http.StatusUnauthorized || status == http.StatusForbidden:
 		return r.explainDenial(status)
@@ -223,15 +222,13 @@ func (r *registry) explain(err error) error {
 			return fmt.Errorf("%s answers with HTTP %d: %q", host, status, text.Clip(e.Errors[0].Message, 200))
 		}
 		return fmt.Errorf("%s answers with HTTP %d %s", host, status, http.StatusText(status))
-	case isUntrusted(err):
-		e, _ := errors.AsType[*tls.CertificateVerificationError](err)
-		return fmt.Errorf("the certificate of %s is not trusted: %w; if it has its own authority, name that in SSL_CERT_FILE", host, e.Err)
 	case lacksTLS(err) && !r.guard.loopback && !r.guard.listed:
 		return fmt.Errorf("%s has no TLS: to use plain HTTP, set %s=%[1]s for the client and the workers", host, PlainHTTPVariable)
 	}
-	// A URL can hold the signature of a redirect.
-	if e, ok := errors.AsType[*url.Error](err); ok {
-		err = e.Err
+	if e, ok := errors.AsType[plainError](err); ok && lacksTLS(err) {
+		err = e
+	} else if e, ok := errors.AsType[*url.Error](err); ok {
+		err = e.Err // the URL of a redirect can hold a signature
 	}
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return fmt.Errorf("%s closed the connection", host)

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -134,6 +135,54 @@ func TestResolveFails(t *testing.T) {
 		if wantError(t, err, tt.want); r.Gets("1")-before != tt.gets {
 			t.Errorf("%s: %d requests, want %d", tt.want, r.Gets("1")-before, tt.gets)
 		}
+	}
+}
+
+func TestNoRegistry(t *testing.T) {
+	t.Parallel()
+	for want, start := range map[string]func(*httptest.Server){
+		"it does not answer as a registry does": (*httptest.Server).Start,
+		"is not trusted: x509:":                 (*httptest.Server).StartTLS,
+		"closed the connection": func(s *httptest.Server) {
+			s.Config.Handler = http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
+			s.Start()
+		},
+	} {
+		s := httptest.NewUnstartedServer(http.NotFoundHandler())
+		s.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelInfo)
+		start(s)
+		t.Cleanup(s.Close)
+		_, err := resolve(t.Context(), hasty, "", s.Listener.Addr().String()+"/app")
+		wantError(t, err, want)
+	}
+}
+
+func TestPrivateRegistryIsTriedAgain(t *testing.T) {
+	withoutLogins(t)
+	n, tries := hasty, 0
+	n.transport = roundTripper(func(*http.Request) (*http.Response, error) {
+		if tries++; tries == 1 {
+			return nil, io.EOF
+		}
+		return httptest.NewRecorder().Result(), nil
+	})
+	if _, err := connect(t.Context(), n, "10.0.0.1/app", ""); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestPlatformOfIndexCounts(t *testing.T) {
+	t.Parallel()
+	files := imagetest.OCILayout(imagetest.Tag("app", simpleImage("linux/amd64"), simpleImage("linux/arm64")))
+	index := strings.Replace(files[len(files)-2].Data, "amd64", "s390x", 1)
+	f, err := openFiles(t.Context(), imagetest.WriteDir(t, t.TempDir(), files...), true, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.close() //nolint:errcheck // only read
+	variants, err := readVariants(t.Context(), f, []byte(index))
+	if got := imagespec.Platforms(&volleyv1.Image{Variants: variants}); fmt.Sprint(got) != "[linux/arm64 linux/s390x]" {
+		t.Error(got, err)
 	}
 }
 

@@ -22,6 +22,11 @@ const PlainHTTPVariable = "VOLLEY_PLAIN_HTTP_REGISTRIES"
 
 var errRefusedAddress = errors.New("refused")
 
+// plainError marks the failure of a request without TLS, where both schemes were tried.
+type plainError struct{ error }
+
+func (e plainError) Unwrap() error { return e.error }
+
 // guard makes the requests for one registry, also those for its tokens and
 // redirects. It refuses addresses that the user has not agreed to, and ends
 // requests that stall.
@@ -47,6 +52,10 @@ func (g *guard) RoundTrip(req *http.Request) (*http.Response, error) {
 		return nil, fmt.Errorf("%w: %s is a link-local address", errRefusedAddress, host)
 	}
 	if plainAllowed := g.listed || g.loopback && isLoopback(host); req.URL.Scheme != "https" && !plainAllowed {
+		if req.URL.Path == "/v2/" {
+			// go-containerregistry 0.22.1 tries both schemes for a private address. What counts is how HTTPS fails.
+			return nil, errors.ErrUnsupported
+		}
 		return nil, fmt.Errorf("%w: plain HTTP is used only for the registries in %s", errRefusedAddress, PlainHTTPVariable)
 	}
 	ctx, cancel := context.WithCancelCause(req.Context())
@@ -54,6 +63,9 @@ func (g *guard) RoundTrip(req *http.Request) (*http.Response, error) {
 	resp, err := g.next.RoundTrip(req.WithContext(ctx))
 	if err = w.rest(err); err != nil {
 		cancel(nil)
+		if req.URL.Scheme == "http" {
+			err = plainError{err}
+		}
 		return nil, err
 	}
 	w.body, resp.Body = resp.Body, w

@@ -21,7 +21,7 @@ func Programs(tb testing.TB, names ...string) Layer {
 
 // ProgramEntries returns a root directory with programs of this machine, in
 // /bin and /usr/bin, and their libraries. "python3" brings its standard library
-// (about 40 MB). The image has the users root, app (1000) and nobody. The test
+// (about 50 MB). The image has the users root, app (1000) and nobody. The test
 // is skipped if a program is missing.
 func ProgramEntries(tb testing.TB, names ...string) []Entry {
 	tb.Helper()
@@ -46,7 +46,7 @@ func ProgramEntries(tb testing.TB, names ...string) []Entry {
 	}
 	// ldd fails for a static program, and still lists the libraries of the others.
 	out, _ := exec.Command("ldd", c.linked...).Output()
-	for _, word := range strings.Fields(string(out)) {
+	for word := range strings.FieldsSeq(string(out)) {
 		if strings.HasPrefix(word, "/") && !strings.HasSuffix(word, ":") {
 			c.addFile(word, word)
 		}
