@@ -294,11 +294,17 @@ func (p *Processes) closeRunner() error {
 
 // ImageSupport says whether tasks can run in images. The answer may change when the supervisor is replaced.
 // The caller may change it.
-func (p *Processes) ImageSupport() *volleyv1.ImageSupport {
+func (p *Processes) ImageSupport() (support *volleyv1.ImageSupport) {
 	if p.runner != nil {
-		return p.localSandbox.Images()
+		support = p.localSandbox.Images()
+	} else {
+		support = proto.CloneOf(p.Supervisor.Client().Images())
 	}
-	return proto.CloneOf(p.Supervisor.Client().Images())
+	// GPUs that are only declared, by --gpus, have no UUID and need nothing in an image.
+	if slices.ContainsFunc(p.cfg.Devices.Describe(), func(d *volleyv1.Device) bool { return d.GetUuid() != "" }) {
+		support.GpuRefusal = sandbox.GPURefusal()
+	}
+	return support
 }
 
 // SandboxLabel returns the node label that names the sandbox layers in effect; nil: there is no sandbox.

@@ -32,6 +32,10 @@
 // After the first process has exited, output of the task's other processes is collected while it keeps
 // coming, for at most two seconds.
 //
+// A task with a [Container] is forked by the [Starter] that its Confinement returns, on a thread inside the
+// image, where its program is looked up. That thread may be another process's: the runner then waits on a
+// pidfd, and has the Starter reap.
+//
 // # Order and blocking
 //
 // Start blocks until the program has been executed or could not be, typically

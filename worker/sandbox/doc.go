@@ -8,7 +8,7 @@
 //
 // # How
 //
-// There is no helper program and no daemon. Whatever a child inherits from the forking thread is set up
+// No program runs between fork and exec, and there is no daemon. Whatever a child inherits from the forking thread is set up
 // once per slot. Each task then costs two mount namespace switches, two checks of temporary
 // directories, and three calls in the child to change its user: /bin/true takes 1.1 times as long. A
 // helper program would add 6 ms to every task. Creating namespaces in the clone would copy all mounts
@@ -43,12 +43,33 @@
 // kernels the worker at least cannot be traced, nor its memory and environment
 // read. Its tasks can read what it can read, its keys too, and reach the
 // metadata service: run it as root, or give the machine no role (on AWS, ask
-// for IMDSv2 with a hop limit of 1, and keep tasks in containers). User
-// namespaces would help there, but a thread of a running Go process cannot
-// enter one, and many systems forbid them to users.
+// for IMDSv2 with a hop limit of 1).
 //
 // Systems other than Linux have no layer. Open logs each layer that is not in effect, and States
 // reports it.
+//
+// # Images
+//
+// A task with a runner.Container has the same layers, and another mount namespace: a layout, whose root
+// is an overlay. From the bottom that has the image, a skeleton in memory with mount points and the
+// worker's own passwd, group, hosts and resolv.conf, and an empty directory on the worker's disk for what
+// the task writes. In it are mounted /proc, /sys and /dev of the node, a private /tmp, /var/tmp and
+// /dev/shm, the paths that tasks use, and the job's mounts, all nosuid. Process ids and the network are the
+// node's. It takes Linux 5.12, for mount_setattr.
+//
+// A layout takes a millisecond or two to build, so a slot keeps a few for ten seconds, and uses one again
+// while that directory is empty. Then a task costs what it does without an image. There are three ways in:
+//
+//   - With the files layer, the slot's thread enters the layout for the fork. An id-mapped mount makes the
+//     image's files the task's (Linux 5.19); without one they stay root's, and the task cannot change them.
+//     For Container.User each process gets a user namespace with one id, which costs a full fork.
+//   - Root without a sandbox ([Unconfined], for `volley run`) does the same, and its tasks stay root.
+//   - Any other worker may mount only in a user namespace. A slot's first task in an image starts a helper
+//     there: this program again, which builds the layouts, forks and reaps. Tasks without an image stay
+//     outside, where sudo and the owners of files work.
+//
+// GPUs come from the node's CDI specification: see gpuDriver. [Sandbox.Images] and [ProbeImages] say why a
+// node can run no images.
 //
 // # Ranks
 //
@@ -58,6 +79,9 @@
 // /dev/shm are different mounts (NCCL 2, src/graph/paths.cc, ncclTopoCheckP2p; src/transport/shm.cc),
 // and it passes GPU memory through abstract sockets (src/misc/ipcsocket.cc). When the last rank has
 // ended, the user's processes are killed and the directories removed.
+//
+// Ranks in images share /tmp and /dev/shm too, and each has its own overlay. They share their user namespace,
+// which reading each other's memory needs (CMA), except where root has to give them Container.User.
 //
 // # Limits
 //
@@ -70,8 +94,9 @@
 //
 // # Blocking, threads
 //
-// Slot locks its goroutine to the thread permanently, so the goroutine must exit afterwards. The main
-// thread is refused; runner.Go never uses it. Enter blocks while it removes the last task's files.
+// Slot, or without a sandbox its first task in an image, locks its goroutine to the thread permanently, so
+// the goroutine must exit afterwards. A sandbox refuses the main thread; runner.Go never uses it. Enter
+// blocks while it removes the last task's files.
 // Open, Slot, Enter and Close kill every process with a UID of the worker's block, whoever started it,
 // and no others.
 package sandbox

@@ -46,7 +46,7 @@ func (h *imageHost) plan(c *runner.Container) (*imagePlan, error) {
 			return p, nil
 		}
 	}
-	p, err := newImagePlan(c, h.site.id)
+	p, err := newImagePlan(c, h.site.id, h.box.opts.cdiDirs)
 	if err != nil {
 		return nil, err
 	}

@@ -31,7 +31,7 @@ type addedFile struct {
 	Link string
 }
 
-func newImagePlan(c *runner.Container, outside identity) (*imagePlan, error) {
+func newImagePlan(c *runner.Container, outside identity, cdiDirs []string) (*imagePlan, error) {
 	if err := validateContainer(c); err != nil {
 		return nil, err
 	}
@@ -63,7 +63,26 @@ func newImagePlan(c *runner.Container, outside identity) (*imagePlan, error) {
 	if u.UID == 0 && outside.uid != 0 {
 		p.allowForOneID(image)
 	}
+	if len(c.GPUs) > 0 {
+		if err := p.addGPUs(image, cdiDirs); err != nil {
+			return nil, fmt.Errorf("GPUs in the image: %w", err)
+		}
+	}
 	return p, nil
+}
+
+func (p *imagePlan) addGPUs(image tree, cdiDirs []string) error {
+	edits, err := findGPUEdits(cdiDirs, p.Container.GPUs)
+	if err != nil {
+		return err
+	}
+	driver, err := newGPUDriver(edits)
+	if err != nil {
+		return err
+	}
+	files, err := driver.files(image)
+	p.Files, p.DriverMounts, p.defaults = append(p.Files, files...), driver.mounts, append(p.defaults, driver.env...)
+	return err
 }
 
 // allowForOneID configures programs that, as root, would use ids that the user namespace does not have.

@@ -28,7 +28,11 @@ func ProbeImages(dir string) *volleyv1.ImageSupport {
 	}
 	s := Unconfined(Options{Home: home})
 	s.triesImagesLate = false
-	return s.Images()
+	support := s.Images()
+	if _, err := os.Stat("/dev/nvidiactl"); err == nil {
+		support.GpuRefusal = GPURefusal()
+	}
+	return support
 }
 
 // probeImages mounts an empty image as for a task. The error is for users, and has the remedy.

@@ -12,12 +12,15 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/volley-batch/volley/worker/runner"
 )
 
 // TestMetadata: in a network of its own, in which the address of the metadata
 // services answers, the user of a task does not reach it, and root does.
 func TestMetadata(t *testing.T) {
 	w := newWorker(t, User{})
+	image := makeImage(t, w.home)
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -28,12 +31,12 @@ func TestMetadata(t *testing.T) {
 			}
 			return
 		}
-		testMetadata(t, w)
+		testMetadata(t, w, image)
 	}()
 	<-ended
 }
 
-func testMetadata(t *testing.T, w *testWorker) {
+func testMetadata(t *testing.T, w *testWorker, image string) {
 	const address = "169.254.169.254"
 	if err := fakeMetadata(netip.MustParseAddr(address)); err != nil {
 		t.Error(err)
@@ -76,6 +79,29 @@ func testMetadata(t *testing.T, w *testWorker) {
 		t.Error(err)
 	}
 	try("80", uid, escaped)
+
+	if !w.box.hasNamespaces || w.box.Images().GetRefusal() != "" {
+		return
+	}
+	// The same from an image, as its root. The slot forks on this thread, so in this network.
+	in, err := w.box.Slot(0)
+	if err != nil {
+		t.Error(err)
+		return
+	}
+	defer in.Close()
+	run := w.run.NewSlot()
+	defer run.Close()
+	spec := w.spec("connect", "tcp", net.JoinHostPort(address, "80"))
+	spec.Confine, spec.Container = in, &runner.Container{Key: "root", Root: image, User: "root"}
+	for _, want := range []int{escaped, kept} {
+		if res := run.Run(spec, nil); res.ExitCode != want || res.Reason != "" {
+			t.Errorf("from an image: exit code %d, want %d %s", res.ExitCode, want, res.Reason)
+		}
+		if err := blockMetadata(w.box.uids()); err != nil {
+			t.Error(err)
+		}
+	}
 }
 
 // fakeMetadata gives the address to the loopback device, and puts the table of

@@ -64,6 +64,8 @@ type Options struct {
 	noNamespaces bool
 	// noIDMaps is for tests: see imageSite.
 	noIDMaps bool
+	// cdiDirs hold the specifications of GPUs. Default: defaultCDIDirs.
+	cdiDirs []string
 }
 
 const (

@@ -12,7 +12,7 @@ import (
 	"github.com/volley-batch/volley/worker/runner"
 )
 
-// BenchmarkTrue is what a task costs with and without the sandbox, in turn: on a
+// BenchmarkTrue is what a task costs without the sandbox, with it, and in an image, in turn: on a
 // machine that is used by others, only what is measured at the same time can be
 // compared.
 func BenchmarkTrue(b *testing.B) {
@@ -41,6 +41,7 @@ func BenchmarkTrue(b *testing.B) {
 		b.Fatal(err)
 	}
 	defer out.Close()
+	container := &runner.Container{Key: "1", Root: makeImage(b, home)}
 	done := make(chan struct{})
 	runner.Go(func() {
 		defer close(done)
@@ -53,7 +54,7 @@ func BenchmarkTrue(b *testing.B) {
 			return
 		}
 		spec := runner.Spec{Path: "/bin/true", Args: []string{"true"}, Env: os.Environ(), Dir: dir, Stdout: int(out.Fd()), Stderr: int(out.Fd())}
-		var without, with []time.Duration
+		var without, with, inImage []time.Duration
 		run := func(slot *runner.Slot, in runner.Confinement) time.Duration {
 			spec.Confine = in
 			began := time.Now()
@@ -65,13 +66,18 @@ func BenchmarkTrue(b *testing.B) {
 		for b.Loop() && !b.Failed() {
 			without = append(without, run(plain, nil))
 			with = append(with, run(confined, in))
+			spec.Container = container
+			inImage = append(inImage, run(confined, in))
+			spec.Container = nil
 		}
 		slices.Sort(without)
 		slices.Sort(with)
+		slices.Sort(inImage)
 		a, z := without[len(without)/2], with[len(with)/2]
 		b.ReportMetric(float64(a.Microseconds()), "µs-without")
 		b.ReportMetric(float64(z.Microseconds()), "µs-with")
 		b.ReportMetric(float64(z)/float64(a), "ratio")
+		b.ReportMetric(float64(inImage[len(inImage)/2])/float64(z), "image-ratio")
 		if err := in.Close(); err != nil {
 			b.Error(err)
 		}

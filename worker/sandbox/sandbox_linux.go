@@ -97,6 +97,9 @@ func Open(opts Options) (_ *Sandbox, err error) {
 }
 
 func newSandbox(opts Options) *Sandbox {
+	if opts.cdiDirs == nil {
+		opts.cdiDirs = defaultCDIDirs
+	}
 	s := &Sandbox{opts: opts, log: loggerOrDiscard(opts.Logger), vars: inheritedVariables()}
 	s.own = identity{uid: uint32(os.Geteuid()), gid: uint32(os.Getegid())}
 	s.forks.log, s.registry = s.log, newRegistry(s)

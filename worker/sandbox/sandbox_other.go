@@ -51,6 +51,9 @@ func ProbeImages(string) *volleyv1.ImageSupport {
 	return &volleyv1.ImageSupport{Refusal: "images need Linux, and this is " + runtime.GOOS + ": run volley in a Linux virtual machine, or submit the job to a cluster with Linux workers"}
 }
 
+// GPURefusal is empty: there are no images at all.
+func GPURefusal() string { return "" }
+
 // States says which layers are in effect.
 func (s *Sandbox) States() States { return s.states }
 
