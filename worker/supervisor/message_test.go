@@ -49,6 +49,10 @@ func TestSpawnRoundTrip(t *testing.T) {
 				Path: "/p\xff", Args: []string{"p", "", "a\x00b"}, Env: []string{"A=\xff", "B="}, Dir: "/w", Shown: []string{"/tmp/\xff"},
 				Limits: runner.Limits{CPUMilli: 4, MemoryBytes: 5, Hidden: "195:1"}, Timeout: 6, Grace: -1, MaxOutput: 7, Host: true,
 				Sharing: runner.Sharing{Name: "17.5", Tasks: 8},
+				Container: &runner.Container{
+					Key: "k", Root: "/r\xff", User: "root", SharedMemoryBytes: 9, ReadOnly: true, Directory: "/d", GPUs: []string{"GPU-a"},
+					Mounts: []runner.Mount{{Source: "/s", Target: "/t", ReadOnly: true}, {Target: "/m", SizeBytes: 10}},
+				},
 			},
 		},
 		{Seq: 2, Spec: runner.Spec{Path: "q", Args: []string{"q"}}},

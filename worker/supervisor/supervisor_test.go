@@ -194,6 +194,12 @@ func TestRuns(t *testing.T) {
 	if e := h.wait(l); e.Outcome != volleyv1.Outcome_OUTCOME_NOT_STARTED || !strings.Contains(e.Reason, "gone") {
 		t.Errorf("%+v", e)
 	}
+	// A supervisor that says nothing of images would run it on the node.
+	s = h.spawn("true")
+	s.Spec.Container = &runner.Container{Key: "1", Root: h.dir}
+	if err := l.Start(s); !errors.Is(err, errNoImages) || h.c.Images().GetRefusal() == "" {
+		t.Errorf("with a container: %v", err)
+	}
 	s = h.spawn("true")
 	s.Spec.Env = append(s.Spec.Env, "LARGE="+strings.Repeat("x", 100_000))
 	h.start(l, s)
