@@ -249,6 +249,8 @@ func (c *Client) uploadBlobs(ctx context.Context, blobs []Blob) error {
 	return c.uploadMissing(ctx, uploads, blobsAtOnce)
 }
 
+const tooOldForImages = "the coordinator is too old for container images: upgrade it"
+
 // checkKnowsImages refuses a coordinator that would ignore the image of a job. It asks only if hasImage.
 func (c *Client) checkKnowsImages(ctx context.Context, op string, hasImage bool) error {
 	if !hasImage {
@@ -256,7 +258,7 @@ func (c *Client) checkKnowsImages(ctx context.Context, op string, hasImage bool)
 	}
 	info, err := c.ServerInfo(ctx)
 	if err == nil && !info.GetKnowsImages() {
-		return &Error{Kind: Refused, Op: op, Msg: "the coordinator is too old for container images: upgrade it"}
+		return &Error{Kind: Refused, Op: op, Msg: tooOldForImages}
 	}
 	return err
 }
@@ -268,6 +270,53 @@ func (c *Client) LoadedImages(ctx context.Context) ([]*volleyv1.Image, error) {
 		return nil, nil
 	}
 	return r.GetLoaded(), err
+}
+
+// Images lists the loaded images, and the images of the connected nodes.
+func (c *Client) Images(ctx context.Context) (*volleyv1.ListImagesResponse, error) {
+	r, err := c.images.ListImages(ctx, &volleyv1.ListImagesRequest{})
+	if status.Code(err) == codes.Unimplemented {
+		return nil, &Error{Kind: Refused, Op: "list images", Msg: tooOldForImages}
+	}
+	return r, c.wrap(ctx, "list images", err)
+}
+
+// PullImage asks the connected nodes that can run an image to get it, and returns their ids at once. Images
+// shows how far they are.
+func (c *Client) PullImage(ctx context.Context, req *volleyv1.PullImageRequest) (nodeIDs []string, err error) {
+	r, err := call(ctx, c, "pull image "+req.GetImage().GetName(), c.images.PullImage, req)
+	return r.GetNodeIds(), err
+}
+
+// LoadImage keeps an image under its name, in place of an earlier one. Call StoreImage first.
+func (c *Client) LoadImage(ctx context.Context, img *volleyv1.Image) error {
+	_, err := call(ctx, c, "load image "+img.GetName(), c.images.LoadImage, &volleyv1.LoadImageRequest{Image: img})
+	return err
+}
+
+// RemoveImage forgets a loaded image, and asks the connected nodes to delete their copies. name may be the
+// beginning of a digest. It is never retried.
+func (c *Client) RemoveImage(ctx context.Context, name string) (*volleyv1.RemoveImageResponse, error) {
+	return call(ctx, c, "remove image "+name, c.images.RemoveImage, &volleyv1.RemoveImageRequest{Image: name})
+}
+
+// ReadBlob writes the stored content with a SHA-256 to w. It is not retried.
+func (c *Client) ReadBlob(ctx context.Context, digest []byte, w io.Writer) error {
+	streamCtx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream, err := c.blobs.GetBlob(streamCtx, &volleyv1.GetBlobRequest{Digest: digest})
+	for err == nil {
+		var m *volleyv1.GetBlobResponse
+		if m, err = stream.Recv(); err == nil {
+			if _, err := w.Write(m.GetData()); err != nil {
+				return err
+			}
+		}
+	}
+	if errors.Is(err, io.EOF) {
+		return nil
+	}
+	return c.wrap(ctx, "read blob", err)
 }
 
 // StoreImage stores the layers that the coordinator lacks of an image without a repository. A job with

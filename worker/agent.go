@@ -66,6 +66,7 @@ type Agent struct {
 	reports   *reporter
 	machine   *machineWatcher
 	gossip    *gossiper
+	images    *imageSharer
 	heartbeat *supervisorHeartbeat
 	metrics   *metricsServer
 
@@ -170,11 +171,12 @@ func (a *Agent) wireParts() {
 	a.machine = newMachineWatcher(cfg, mu, log, link, sched, a.reports.wake)
 	a.gossip = &gossiper{cfg: cfg, mu: mu, log: log, core: a.core, link: link, sched: sched, peers: &a.peers, hintNews: make(chan struct{}, 1)}
 	a.heartbeat = &supervisorHeartbeat{cfg: cfg, mu: mu, log: log, core: a.core, sched: sched, reports: a.reports, link: link, wakeup: make(chan struct{}, 1)}
+	a.images = newImageSharer(log, &a.peers)
 	a.metrics = &metricsServer{agent: a}
 	a.connector = &connector{
 		cfg: cfg, mu: mu, log: log, core: a.core, dir: a.dir, guard: wire.NewGuard(log), link: link,
 		sched: sched, reports: a.reports, permits: a.permits, machine: a.machine, gossip: a.gossip, heartbeat: a.heartbeat,
-		devs: a.devs, sampler: a.sampler, peers: &a.peers,
+		devs: a.devs, sampler: a.sampler, peers: &a.peers, images: a.images,
 	}
 }
 
@@ -187,7 +189,7 @@ func (a *Agent) openPeers(c *Peer) (err error) {
 	}()
 	cfg := peer.Config{
 		Identity: c.Identity, Bind: c.Bind, Host: c.Host,
-		FindRank: a.sched.awaitHost, Cache: a.blockCache, BlockRate: a.cfg.BlockShare, Logger: a.log,
+		FindRank: a.sched.awaitHost, Cache: a.blockCache, BlockRate: a.cfg.BlockShare, ExportImage: a.images.export, Logger: a.log,
 	}
 	if c.Identity == nil {
 		if a.peers.sockets, err = tasksocket.OpenDir("", a.dir.path("peer")); err != nil {
@@ -235,6 +237,8 @@ func (a *Agent) openProcesses() error {
 			Exec:              a.execOnNode,
 			HostChanged:       a.mu.lockAndNotify,
 			SupervisorStarted: a.heartbeat.wake,
+			LocateImage:       a.images.locate,
+			ImagesChanged:     a.images.noteChange,
 		},
 	})
 	if err != nil {
@@ -242,6 +246,7 @@ func (a *Agent) openProcesses() error {
 	}
 	p.Permits = a.permits.client
 	a.savers.Store(p.Savers)
+	a.images.setStore(p.ImageStore())
 	if label := p.SandboxLabel(); label != nil {
 		c.Labels = append(slices.DeleteFunc(slices.Clone(c.Labels), func(l *volleyv1.Label) bool {
 			return l.GetKey() == label.GetKey() // a flag must not claim a sandbox
@@ -538,6 +543,7 @@ func (a *Agent) Close() error {
 		a.reports.flush() // spool the last results for the next agent
 		a.reports.trimSpool()
 		a.gossip.close()
+		a.images.close()
 		var errs []error
 		if a.procs != nil {
 			errs = append(errs, a.procs.Close())

@@ -78,6 +78,7 @@ type connector struct {
 	gossip    *gossiper
 	heartbeat *supervisorHeartbeat
 	peers     *peerServer
+	images    *imageSharer
 	devs      *devices.Manager
 	sampler   *tasksample.Sampler
 	procs     *executor.Processes // nil with Config.Executor
@@ -151,7 +152,9 @@ func (c *connector) runSession(ctx context.Context, timeout time.Duration) (welc
 		return false, errors.New("the coordinator's first message is not a Welcome")
 	}
 	s := newSession(conn, stream, cancel)
-	s.lacksGPUNumbers = !hello.GetKnowsGpuNumbers()
+	s.lacksGPUNumbers, s.imageSupport = !hello.GetKnowsGpuNumbers(), hello.GetImages()
+	s.images = c.images.connect() // before any grant: the coordinator delays pulls for what the first report waits for
+	defer c.images.disconnect()
 	var source *logs.Source // nil: the tasks of an Executor have no output
 	if c.procs != nil {
 		source = c.procs.LogSource()
@@ -237,6 +240,7 @@ func (c *connector) hello() *volleyv1.Hello {
 		GossipAddr: c.gossip.addr(),
 		PeerAddr:   c.peers.Addr(),
 	}
+	h.Images = c.heartbeat.imageSupport()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.core.Hello(h, c.cfg.boot())
@@ -279,8 +283,8 @@ func (c *connector) applyGrants(m *volleyv1.ConnectResponse) {
 	}
 }
 
-// handleRequests serves the rest of a message: probes, requests for task output, gossip settings and
-// revoked certificates.
+// handleRequests serves the rest of a message: probes, requests for task output, gossip settings,
+// revoked certificates and images.
 func (c *connector) handleRequests(s *session, m *volleyv1.ConnectResponse) {
 	if m.GetProbe() {
 		s.requestHeartbeat()
@@ -290,6 +294,7 @@ func (c *connector) handleRequests(s *session, m *volleyv1.ConnectResponse) {
 	}
 	c.gossip.applySettings(m.GetGossip())
 	c.peers.SetRevoked(m.GetRevoked(), m.GetWelcome() != nil)
+	c.images.handle(m)
 }
 
 // writeLoop sends whatever is ready: reports first, then task output. Nothing else sends on the stream.
@@ -320,14 +325,19 @@ func (c *connector) writeLoop(ctx context.Context, s *session) error {
 		case m.LeftJobs = <-s.leftJobs:
 		default:
 		}
+		if m.Images, s.images = s.images, nil; m.Images == nil {
+			m.Images = c.images.takeReport()
+		}
 		m.TaskSamples = c.sampler.TakeNews(&s.tasks)
 		deviceNews := c.devs.TakeNews(&s.samples, m)
 		m.Permits = c.permits.client.NextRequest() // last, because the delay until Send counts as network latency
-		if !deviceNews && m.GetTaskSamples() == nil && m.GetPermits() == nil && report == nil && store == "" && m.GetMachine() == nil && m.GetDisk() == nil && m.GetLeftJobs() == nil && !m.GetDrain() && !m.GetReady() && !m.GetHeartbeat() && len(m.GetGangReady())+len(m.GetLeaseUses()) == 0 {
+		if !deviceNews && m.GetTaskSamples() == nil && m.GetPermits() == nil && report == nil && store == "" && m.GetMachine() == nil && m.GetDisk() == nil && m.GetLeftJobs() == nil && m.GetImages() == nil && !m.GetDrain() && !m.GetReady() && !m.GetHeartbeat() && len(m.GetGangReady())+len(m.GetLeaseUses()) == 0 {
 			select {
 			case <-s.wakeup:
 				continue
 			case <-c.permits.news:
+				continue
+			case <-c.images.news:
 				continue
 			case chunk := <-s.logs:
 				m.Logs = append(m.Logs, chunk)

@@ -3,8 +3,10 @@
 package worker
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -16,6 +18,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/atomicfile"
 	"github.com/volley-batch/volley/worker/executor"
+	"github.com/volley-batch/volley/worker/imagestore"
 )
 
 // ErrInUse is wrapped by the error of New if another worker has the data directory.
@@ -126,4 +129,21 @@ func Sweep(dir string, unneeded func(jobs []uint64) []uint64) error {
 		return err
 	}
 	return errors.Join(executor.RemoveUnneeded(d.root, unneeded), d.close())
+}
+
+// OpenImages locks a data directory that is not in use, and opens its container images. openBlob is that of
+// imagestore.Options.
+func OpenImages(dir string, openBlob func(context.Context, []byte) (io.ReadCloser, error)) (_ *imagestore.Store, closeStore func() error, _ error) {
+	d, err := openDataDir(dir)
+	if err != nil {
+		return nil, nil, err
+	}
+	store, err := imagestore.Open(imagestore.Options{Dir: executor.ImagesDir(d.root), OpenBlob: openBlob})
+	if err != nil {
+		return nil, nil, errors.Join(err, d.close())
+	}
+	return store, func() error {
+		store.Close()
+		return d.close()
+	}, nil
 }

@@ -41,8 +41,10 @@ type session struct {
 	log    *logs.Server
 	// lacksGPUNumbers: its Hello had no knows_gpu_numbers. It is set before the session is shared.
 	lacksGPUNumbers bool
+	imageSupport    *volleyv1.ImageSupport // of its Hello, set likewise
 
 	// Read by connector.writeLoop.
+	images   *volleyv1.NodeImages // the first report; nil once it is sent
 	wakeup   chan struct{}
 	probes   chan struct{} // a heartbeat is needed now
 	logs     chan *volleyv1.LogChunk

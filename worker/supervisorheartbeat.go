@@ -8,7 +8,11 @@ import (
 	"log/slog"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/volley-batch/volley/worker/supervisor"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // supervisorHeartbeat tells the supervisor that this process is in touch with the coordinator. If the
@@ -57,10 +61,28 @@ func (hb *supervisorHeartbeat) canNumberGPUs() bool {
 	return known
 }
 
-// renewHello ends a session whose Hello has turned away jobs with GPUs by number, once they can run.
+// imageSupport returns Hello.images.
+func (hb *supervisorHeartbeat) imageSupport() *volleyv1.ImageSupport {
+	if hb.sched.procs == nil {
+		return nil
+	}
+	support := hb.sched.procs.ImageSupport()
+	if support != nil {
+		support.MountRoots = hb.cfg.MountRoots
+	}
+	return support
+}
+
+// renewHello ends a session whose Hello has turned away jobs with GPUs by number or with images, once they
+// can run.
 func (hb *supervisorHeartbeat) renewHello() {
-	if s := hb.link.currentSession(); s != nil && s.lacksGPUNumbers && hb.canNumberGPUs() {
+	switch s := hb.link.currentSession(); {
+	case s == nil:
+	case s.lacksGPUNumbers && hb.canNumberGPUs():
 		hb.log.Info("connecting again, to offer GPUs by number")
+		s.cancel()
+	case !proto.Equal(s.imageSupport, hb.imageSupport()):
+		hb.log.Info("connecting again, since what the node can do with images has changed")
 		s.cancel()
 	}
 }

@@ -325,7 +325,8 @@ func (a *app) openSession(ctx context.Context, n sessionOptions) (*session, erro
 	in, err := embedded.Open(ctx, embedded.Config{
 		Store: store, Supervisor: supervisor, Own: n.ownJobs, KeepAge: n.keep.age, KeepJobs: n.keep.jobs,
 		Dir: dir, Worker: n.worker, Capacity: n.capacity, MaxOutput: n.maxOutput, Devices: n.devices, Before: n.before, OnUnresponsive: warnOwnerUnresponsive(a.err, dir), OnMigration: printMigrationProgress(a.err),
-		Version: version(), Logger: a.logger(), RemoteShell: executablePath(),
+		OnImagesBusy: func() { fmt.Fprintf(a.err, "`volley image` is at work in %s; waiting (Ctrl-C to stop)\n", dir) },
+		Version:      version(), Logger: a.logger(), RemoteShell: executablePath(),
 	})
 	if err != nil {
 		if temporary != "" {

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/volley-batch/volley/coordinator/blob"
+	"github.com/volley-batch/volley/internal/image"
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	"github.com/volley-batch/volley/internal/jobfile"
 	"github.com/volley-batch/volley/internal/render"
@@ -43,7 +44,11 @@ func storeLocalImage(ctx context.Context, stderr io.Writer, s *session, l *jobfi
 	if l.LocalImage == nil {
 		return nil
 	}
-	img := l.Spec.GetContainer().GetImage()
+	return storeLayers(ctx, stderr, s, l.Spec.GetContainer().GetImage(), l.LocalImage)
+}
+
+// storeLayers gives the coordinator the layers of img that it lacks, from local.
+func storeLayers(ctx context.Context, stderr io.Writer, s *session, img *volleyv1.Image, local *image.Local) error {
 	return s.StoreImage(ctx, img, func(layer *volleyv1.ImageLayer) (io.ReadCloser, error) {
 		if layer.GetSize() > blob.MaxSize {
 			return nil, fmt.Errorf("a layer has %s, and at most %s can be stored: pull the image from a registry", render.Bytes(layer.GetSize()), render.Bytes(blob.MaxSize))
@@ -51,7 +56,7 @@ func storeLocalImage(ctx context.Context, stderr io.Writer, s *session, l *jobfi
 		if layer.GetSize() > quietLayerBytes {
 			fmt.Fprintf(stderr, "storing %s of the image %s\n", render.Bytes(layer.GetSize()), render.Clean(img.GetName()))
 		}
-		return l.LocalImage.OpenLayer(layer.GetDigest())
+		return local.OpenLayer(layer.GetDigest())
 	})
 }
 

@@ -25,6 +25,7 @@ import (
 type jobDescriber struct {
 	engine  Engine
 	workers Workers
+	images  *dispatch.Images
 	points  *pointCache
 	outputs *OutputStore
 	logs    *logFetcher
@@ -63,7 +64,7 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 			if task && (index >= j.Size || strings.Contains(id, "#") && j.Spec.GetMultiNode() == nil) {
 				continue
 			}
-			d := &volleyv1.JobDetail{Job: j.Proto(), DependsOn: dependenciesOf(j), SpotAdvice: spotAdvice(st, j, pools)}
+			d := &volleyv1.JobDetail{Job: liveJob(st, j, jd.images), DependsOn: dependenciesOf(j), SpotAdvice: spotAdvice(st, j, pools)}
 			if task || !j.Array && j.Spec.GetMultiNode() == nil {
 				d.Child = st.Task(j, index)
 				stored.add(j, d.Child)
@@ -118,6 +119,13 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 			len(req.GetJobIds()), size>>20, maxResponseBytes>>20)
 	}
 	return out, nil
+}
+
+// liveJob is j.Proto with what only the sessions of workers know.
+func liveJob(st *state.State, j *state.Job, images *dispatch.Images) *volleyv1.Job {
+	p := j.Proto()
+	p.ImageWait = images.Wait(st, j)
+	return p
 }
 
 // allRowChunks returns the rows of a map, and those that it has from earlier jobs.

@@ -18,11 +18,12 @@ import (
 )
 
 // explainer serves ExplainJob. It adds to the scheduler's explanation what is
-// not in the state: waits for permits, idle GPUs, full disks and unreachable
+// not in the state: waits for permits, images, idle GPUs, full disks and unreachable
 // checkpoint stores.
 type explainer struct {
 	engine  Engine
 	workers Workers
+	images  *dispatch.Images
 	permits Permits // may be nil
 }
 
@@ -35,13 +36,14 @@ func (e *explainer) ExplainJob(ctx context.Context, req *volleyv1.ExplainJobRequ
 	var asked []string // limits from which running tasks may request permits
 	var id string
 	var places []waitingNode
+	var imageWait *volleyv1.ImageWait
 	whole := false
 	explain := func(wait, requests *scheduler.LimitWait) error {
 		return viewJob(ctx, e.engine, req.GetJobId(), func(st *state.State, j *state.Job, task *uint64) {
 			h := e.explainHints(st, j)
 			h.Limit, h.Requests = wait, requests
 			out, held = scheduler.ExplainWith(st, j, task, h), gpuHoldersOf(st, j, task)
-			starting = startingTasks(st, j, task)
+			starting, imageWait = startingTasks(st, j, task), e.images.Wait(st, j)
 			if task == nil {
 				out.Remarks = j.Remarks()
 			}
@@ -74,6 +76,7 @@ func (e *explainer) ExplainJob(ctx context.Context, req *volleyv1.ExplainJobRequ
 	e.explainStoreWait(out, starting)
 	if out.State == volleyv1.JobState_JOB_STATE_STARTING || out.State == volleyv1.JobState_JOB_STATE_RUNNING && whole {
 		e.explainFullDisk(out, "job "+id, places)
+		explainImageWait(out, "job "+id, imageWait, time.Now())
 	}
 	return out, nil
 }
@@ -248,6 +251,19 @@ func (e *explainer) explainFullDisk(out *volleyv1.ExplainJobResponse, what strin
 		out.Tier = volleyv1.WaitTier_WAIT_TIER_CAPACITY
 		out.Remedy = "free some space there (`volley rm` deletes jobs that have ended); the tasks then start by themselves"
 		return
+	}
+}
+
+// explainImageWait adds that tasks are waiting for the job's image, if wait is not nil.
+func explainImageWait(out *volleyv1.ExplainJobResponse, what string, wait *volleyv1.ImageWait, now time.Time) {
+	switch {
+	case wait == nil:
+	case out.State == volleyv1.JobState_JOB_STATE_RUNNING:
+		out.Reason += "; other tasks wait for the " + render.ImageWait(wait, now)
+	default:
+		out.Tier = volleyv1.WaitTier_WAIT_TIER_DISPATCHING
+		out.Reason = what + " waits for the " + render.ImageWait(wait, now)
+		out.Remedy = "it starts by itself; `volley image ls -o wide` shows each node"
 	}
 }
 

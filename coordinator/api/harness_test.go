@@ -63,7 +63,7 @@ func (c *cluster) serve(base *dispatchtest.Cluster, server *grpc.Server) (releas
 		c.Fatal(err)
 	}
 	c.engine = &counted{Engine: c.Engine}
-	c.api = New(Config{Engine: c.engine, Workers: c.Dispatch, Blobs: c.blobs, Version: "v1"})
+	c.api = New(Config{Engine: c.engine, Workers: c.Dispatch, Images: c.Dispatch.Images(), Blobs: c.blobs, Version: "v1"})
 	c.api.Register(server)
 	c.JobServiceClient = volleyv1.NewJobServiceClient(c.Conn)
 	c.cluster, c.files = volleyv1.NewClusterServiceClient(c.Conn), volleyv1.NewBlobServiceClient(c.Conn)

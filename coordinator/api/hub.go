@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/volley-batch/volley/coordinator/dispatch"
 	"github.com/volley-batch/volley/coordinator/state"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -18,6 +19,7 @@ import (
 // the slowest watcher.
 type hub struct {
 	engine Engine
+	images *dispatch.Images
 
 	mu     sync.Mutex
 	topics map[uint64]*topic
@@ -44,6 +46,8 @@ type topic struct {
 	hub  *hub
 	job  uint64
 	stop context.CancelFunc
+	// hasImage: the job runs in a container image.
+	hasImage bool
 
 	// Guarded by hub.mu.
 	watchers map[*watcher]struct{}
@@ -64,8 +68,8 @@ type watcher struct {
 	interval time.Duration
 }
 
-func newHub(e Engine) *hub {
-	return &hub{engine: e, topics: map[uint64]*topic{}, closed: make(chan struct{})}
+func newHub(e Engine, images *dispatch.Images) *hub {
+	return &hub{engine: e, images: images, topics: map[uint64]*topic{}, closed: make(chan struct{})}
 }
 
 func (h *hub) close() {
@@ -116,6 +120,17 @@ func (h *hub) release(effects []state.Effect) {
 	}
 }
 
+// imagesChanged has the jobs with images read again: their image_wait is not in the state.
+func (h *hub) imagesChanged() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, t := range h.topics {
+		if t.hasImage {
+			notify(t.changed)
+		}
+	}
+}
+
 func notify(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -125,14 +140,14 @@ func notify(c chan struct{}) {
 
 // watch subscribes to a job and returns its current reading. Call it inside a
 // view, so that no change is missed between that reading and the subscription.
-func (h *hub) watch(j *state.Job, interval time.Duration) (*watcher, jobReading) {
+func (h *hub) watch(st *state.State, j *state.Job, interval time.Duration) (*watcher, jobReading) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	t := h.topics[j.ID]
 	if t == nil {
 		ctx, cancel := context.WithCancel(context.Background())
 		t = &topic{
-			hub: h, job: j.ID, stop: cancel, watchers: map[*watcher]struct{}{}, published: make(chan struct{}),
+			hub: h, job: j.ID, stop: cancel, hasImage: j.Spec.GetContainer() != nil, watchers: map[*watcher]struct{}{}, published: make(chan struct{}),
 			changed: make(chan struct{}, 1), ended: make(chan struct{}, 1), joined: make(chan struct{}, 1),
 		}
 		h.topics[j.ID] = t
@@ -146,13 +161,13 @@ func (h *hub) watch(j *state.Job, interval time.Duration) (*watcher, jobReading)
 	w := &watcher{topic: t, interval: interval}
 	t.watchers[w] = struct{}{}
 	notify(t.joined)
-	return w, h.read(j)
+	return w, h.read(st, j)
 }
 
 // read takes a reading of a job. Call it inside a view, with mu held.
-func (h *hub) read(j *state.Job) jobReading {
+func (h *hub) read(st *state.State, j *state.Job) jobReading {
 	h.readings++
-	return jobReading{number: h.readings, job: j.Proto(), terminal: j.Terminal()}
+	return jobReading{number: h.readings, job: liveJob(st, j, h.images), terminal: j.Terminal()}
 }
 
 func (w *watcher) close() {
@@ -231,7 +246,7 @@ func (t *topic) read(ctx context.Context) (r jobReading) {
 		}
 		t.hub.mu.Lock()
 		defer t.hub.mu.Unlock()
-		r = t.hub.read(j)
+		r = t.hub.read(st, j)
 	})
 	if err != nil {
 		r.err = toStatus(err)

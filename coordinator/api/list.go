@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/volley-batch/volley/coordinator/dispatch"
 	"github.com/volley-batch/volley/coordinator/state"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -21,6 +22,7 @@ import (
 // jobLister serves ListJobs.
 type jobLister struct {
 	engine Engine
+	images *dispatch.Images
 	user   func(ctx context.Context) (string, error)
 }
 
@@ -82,7 +84,7 @@ func (l *jobLister) ListJobs(ctx context.Context, req *volleyv1.ListJobsRequest)
 				out.NextPageToken = found[n-1].token()
 				break
 			}
-			out.Jobs = append(out.Jobs, st.Job(c.id).Proto())
+			out.Jobs = append(out.Jobs, liveJob(st, st.Job(c.id), l.images))
 		}
 	})
 	return out, toStatus(err)

@@ -128,7 +128,7 @@ func (s *logService) findAttempt(ctx context.Context, id string, req *volleyv1.R
 				return
 			}
 			if w == nil {
-				w, _ = s.hub.watch(j, defaultInterval)
+				w, _ = s.hub.watch(st, j, defaultInterval)
 			}
 			_, published = w.newest()
 		})

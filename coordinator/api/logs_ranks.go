@@ -153,7 +153,7 @@ func (f *rankFollower) loop(ctx context.Context) error {
 		f.none = nil // ranks that had not started may have by now
 		err := viewJobByNumber(ctx, f.engine, f.job, func(st *state.State, j *state.Job) {
 			if w == nil {
-				w, _ = f.hub.watch(j, defaultInterval)
+				w, _ = f.hub.watch(st, j, defaultInterval)
 			}
 			_, published = w.newest()
 			for i := range f.size {

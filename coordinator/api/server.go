@@ -60,6 +60,7 @@ type Workers interface {
 type Config struct {
 	Engine  Engine
 	Workers Workers
+	Images  *dispatch.Images
 	Blobs   *blob.Store
 	Version string
 	// Peers is nil for a single coordinator.
@@ -92,6 +93,7 @@ type Server struct {
 	nodes   *nodeService
 	queues  *queueService
 	limits  *limitService
+	images  *imageService
 
 	hub    *hub
 	points *pointCache
@@ -120,7 +122,7 @@ func New(c Config) *Server {
 	}
 	var (
 		started   = time.Now()
-		hub       = newHub(c.Engine)
+		hub       = newHub(c.Engine, c.Images)
 		points    = newPointCache(c.Secrets)
 		followers = newFollowers()
 		blobs     = &BlobService{engine: c.Engine, store: c.Blobs, peers: c.Peers}
@@ -129,20 +131,22 @@ func New(c Config) *Server {
 		fetcher   = &logFetcher{workers: c.Workers, started: started}
 		planner   = &reusePlanner{engine: c.Engine, points: points, maps: &mapPlanner{engine: c.Engine, blobs: blobs, maxGroups: maxTaskGroups}, slots: make(chan struct{}, maxPlanning)}
 	)
+	c.Images.OnChange(hub.imagesChanged)
 	return &Server{
 		Blobs: blobs, Outputs: outputs, Watches: watches, hub: hub, points: points,
 		jobs: jobService{
 			submitter:     &submitter{engine: c.Engine, workers: c.Workers, planner: planner, blobs: blobs, outputs: outputs, secrets: c.Secrets, user: c.User},
 			jobController: &jobController{engine: c.Engine},
-			jobDescriber:  &jobDescriber{engine: c.Engine, workers: c.Workers, points: points, outputs: outputs, logs: fetcher},
-			jobLister:     &jobLister{engine: c.Engine, user: c.User},
+			jobDescriber:  &jobDescriber{engine: c.Engine, workers: c.Workers, images: c.Images, points: points, outputs: outputs, logs: fetcher},
+			jobLister:     &jobLister{engine: c.Engine, images: c.Images, user: c.User},
 			resultLister:  &resultLister{engine: c.Engine, points: points, outputs: outputs},
-			explainer:     &explainer{engine: c.Engine, workers: c.Workers, permits: c.Permits},
+			explainer:     &explainer{engine: c.Engine, workers: c.Workers, images: c.Images, permits: c.Permits},
 			logService:    &logService{engine: c.Engine, hub: hub, followers: followers, fetcher: fetcher},
 			WatchService:  watches,
 		},
 		cluster: &clusterService{engine: c.Engine, workers: c.Workers, version: c.Version, started: started, info: c.Info, gossip: c.Gossip},
 		nodes:   &nodeService{engine: c.Engine, workers: c.Workers},
+		images:  &imageService{engine: c.Engine, blobs: blobs, nodes: c.Images},
 		queues:  &queueService{engine: c.Engine},
 		limits:  &limitService{engine: c.Engine, permits: c.Permits, user: c.User},
 	}
@@ -156,6 +160,7 @@ func (s *Server) Register(r grpc.ServiceRegistrar) {
 	volleyv1.RegisterNodeServiceServer(r, s.nodes)
 	volleyv1.RegisterQueueServiceServer(r, s.queues)
 	volleyv1.RegisterLimitServiceServer(r, s.limits)
+	volleyv1.RegisterImageServiceServer(r, s.images)
 }
 
 // Release passes the effects of a durable batch to the watchers of jobs, see

@@ -51,8 +51,8 @@ func (s *WatchService) WatchJob(req *volleyv1.WatchJobRequest, stream grpc.Serve
 	var w *watcher
 	var r jobReading
 	end := func() {}
-	err = viewWholeJob(ctx, s.engine, req.GetJobId(), func(_ *state.State, j *state.Job) {
-		w, r = s.hub.watch(j, every)
+	err = viewWholeJob(ctx, s.engine, req.GetJobId(), func(st *state.State, j *state.Job) {
+		w, r = s.hub.watch(st, j, every)
 		end = s.followers.begin(j.ID, nil)
 	})
 	if w != nil {

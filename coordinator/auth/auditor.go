@@ -103,6 +103,10 @@ func auditObject(m any) string {
 			return "serial " + m.GetSerial()
 		}
 		return m.GetRole() + "/" + m.GetName()
+	case *volleyv1.RemoveImageRequest:
+		return "image " + m.GetImage()
+	case interface{ GetImage() *volleyv1.Image }:
+		return "image " + m.GetImage().GetName() + " " + m.GetImage().GetDigest()
 	case interface{ GetJobId() string }:
 		return "job " + m.GetJobId()
 	case interface{ GetNode() string }:

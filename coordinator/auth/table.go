@@ -28,6 +28,7 @@ const (
 	nodes        = "/volley.v1.NodeService/"
 	queues       = "/volley.v1.QueueService/"
 	limits       = "/volley.v1.LimitService/"
+	images       = "/volley.v1.ImageService/"
 	coordinators = "/volley.v1.CoordinatorService/"
 	tokens       = "/volley.v1.AuthService/"
 )
@@ -80,9 +81,17 @@ var accessRules = map[string]accessRule{
 	// Whoever may use a limit through a job may also use it directly.
 	limits + "Permit": {minRole: pki.Submitter},
 
+	images + "ListImages": {minRole: pki.Viewer},
+	// Whoever may submit a job can have nodes pull any image.
+	images + "PullImage": {minRole: pki.Submitter, writes: true},
+	// A loaded image takes the place of the registry's in everybody's jobs.
+	images + "LoadImage":   {minRole: pki.Operator, writes: true},
+	images + "RemoveImage": {minRole: pki.Operator, writes: true},
+
 	// Served by workers to each other, never by a coordinator.
-	volleyv1.PeerService_Exec_FullMethodName:     {worker: true},
-	volleyv1.PeerService_GetBlock_FullMethodName: {worker: true},
+	volleyv1.PeerService_Exec_FullMethodName:           {worker: true},
+	volleyv1.PeerService_GetBlock_FullMethodName:       {worker: true},
+	volleyv1.PeerImageService_CopyImage_FullMethodName: {worker: true},
 
 	coordinators + "ListCoordinators": {minRole: pki.Viewer, coordinator: true},
 	coordinators + "GetCoordinator":   {minRole: pki.Viewer, coordinator: true},

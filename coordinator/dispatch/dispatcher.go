@@ -34,6 +34,7 @@ type Engine interface {
 	Disconnected(ctx context.Context, node string, epoch, session uint64) error
 	Suspect(ctx context.Context, node string, epoch, session uint64) (probe bool, err error)
 	MultiNodeReady(ctx context.Context, lease uint64) error
+	GettingImages(ctx context.Context, ids map[uint32][]string) error
 	WorkerLease() time.Duration
 	EarliestLoss() time.Duration
 	Leading() bool
@@ -63,6 +64,7 @@ type Dispatcher struct {
 	multiNodeJobs multiNodeJobs
 	closed        bool
 
+	images    *Images
 	permits   *permitService
 	secrets   *secret.Keeper // nil: secrets of jobs cannot be decrypted
 	malformed malformedReports
@@ -74,15 +76,18 @@ func New(log *slog.Logger) *Dispatcher {
 	return &Dispatcher{
 		log: log, bound: make(chan struct{}),
 		pending: map[*volleyv1.Hello]*session{}, sessions: map[uint32]*session{}, lastSeen: map[uint32]time.Time{},
-		multiNodeJobs: newMultiNodeJobs(), permits: newPermitService(log), malformed: malformedReports{log: log},
+		multiNodeJobs: newMultiNodeJobs(), images: newImages(), permits: newPermitService(log), malformed: malformedReports{log: log},
 	}
 }
 
 // Bind sets the engine. Call it once.
 func (d *Dispatcher) Bind(e Engine) {
-	d.engine, d.permits.engine = e, e
+	d.engine, d.permits.engine, d.images.engine = e, e, e
 	close(d.bound)
 }
+
+// Images returns what the connected workers have of container images.
+func (d *Dispatcher) Images() *Images { return d.images }
 
 // SetRedirect sets the source of the status that names the leader, which
 // workers get while this coordinator is not the leader. Call it before Bind.
@@ -324,6 +329,7 @@ func (d *Dispatcher) detach(s *session) {
 	}
 	closed := d.closed
 	d.mu.Unlock()
+	d.images.leave(s)
 	d.permits.leave(permit.Source(s.worker), s.permits)
 	if !current || closed {
 		return

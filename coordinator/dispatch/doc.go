@@ -23,6 +23,11 @@
 // only: workers report it again after every Hello, along with any start message
 // that they have received.
 //
+// # Images
+//
+// [Images] passes what workers report of container images to package imageshare,
+// and its orders back. This too is in memory only.
+//
 // # Suspected workers
 //
 // Suspect probes a worker over its session. The hint may come from any source,

@@ -292,6 +292,9 @@ func (s *session) handle(ctx context.Context, m *volleyv1.ConnectRequest) error 
 		}
 		s.mu.Unlock()
 	}
+	if m.GetImages() != nil {
+		s.d.images.report(s, m.GetImages())
+	}
 	if left := m.GetLeftJobs(); left != nil {
 		answer := &volleyv1.JobList{}
 		if err := s.d.engine.View(ctx, func(st *state.State) { answer.Jobs = st.Unneeded(left.GetJobs()) }); err == nil { // on error the worker asks again

@@ -567,3 +567,11 @@ func (c *Core) MultiNodeReady(lease uint64) {
 		c.holds.noteReady(c.state, lease)
 	}
 }
+
+// GettingImages takes, by worker, the ids of the container images that are on their way to it. For
+// the next few seconds, the holds of multi-node jobs that wait for them do not run out.
+func (c *Core) GettingImages(ids map[uint32][]string) {
+	if c.leading {
+		c.holds.noteImages(c.state, ids)
+	}
+}

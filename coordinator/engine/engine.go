@@ -400,6 +400,11 @@ func (e *Engine) Disconnected(ctx context.Context, node string, epoch, session u
 	return e.send(ctx, e.fromWorkers, signal(func(c *Core) { c.Disconnected(node, epoch, session) }))
 }
 
+// GettingImages says which workers are getting which container images, see Core.GettingImages.
+func (e *Engine) GettingImages(ctx context.Context, ids map[uint32][]string) error {
+	return e.send(ctx, e.fromWorkers, signal(func(c *Core) { c.GettingImages(ids) }))
+}
+
 // MultiNodeReady says that all ranks of a lease of a multi-node job could start now, see
 // Core.MultiNodeReady.
 func (e *Engine) MultiNodeReady(ctx context.Context, lease uint64) error {

@@ -19,6 +19,8 @@ const (
 	// avoided, and how long a miss is remembered.
 	maxMisses = 2
 	avoidFor  = 10 * time.Minute
+	// imageNewsLife is how long the news counts that a worker is getting an image. It comes every second.
+	imageNewsLife = 3 * time.Second
 )
 
 // holdTimers limits how long a multi-node job holds its workers without starting.
@@ -44,6 +46,9 @@ type multiNodeHold struct {
 	since, journaled time.Duration
 	// ready has the leases whose workers have reported that they are ready.
 	ready map[uint64]bool
+	// imageUntil is until when one of its workers is known to be getting the job's image. That may take
+	// much longer than any hold, and other workers would need as long, so the hold begins afterwards.
+	imageUntil time.Duration
 }
 
 // missedStarts counts how often a worker was late.
@@ -68,6 +73,9 @@ func (t *holdTimers) tick(s *state.State, propose proposeFunc) {
 		limit := DefaultMultiNodeHold
 		if ms := j.Spec.GetMultiNode().GetHoldMs(); ms > 0 {
 			limit = time.Duration(ms) * time.Millisecond
+		}
+		if at < h.imageUntil {
+			continue
 		}
 		if at-h.since < limit {
 			t.journalProgress(propose, job, h, limit)
@@ -107,6 +115,21 @@ func (t *holdTimers) noteReady(s *state.State, lease uint64) {
 		t.byJob[l.Job] = h
 	}
 	h.ready[lease] = true
+}
+
+// noteImages implements Core.GettingImages.
+func (t *holdTimers) noteImages(s *state.State, ids map[uint32][]string) {
+	for _, job := range s.HeldMultiNodeJobs() {
+		j := s.Job(job)
+		for worker, id := range s.ImageIDs(j) {
+			if slices.Contains(ids[worker], id) {
+				h, at := t.holdOf(j), t.boot()
+				h.since, h.journaled, h.imageUntil = at, at, at+imageNewsLife
+				t.byJob[job] = h
+				break
+			}
+		}
+	}
 }
 
 // holdJournalEntries is how often the progress of a hold is journaled within its limit, but at

@@ -25,6 +25,7 @@ type Frozen struct {
 	jobs    []*Job
 	leases  []*journalv1.SnapshotLease
 	queues  []*volleyv1.Queue
+	images  []*volleyv1.Image
 	limits  []*journalv1.SnapshotLimit
 	spots   []*journalv1.SnapshotSpotPool
 	access  *journalv1.SnapshotAccess // nil: nothing
@@ -71,6 +72,11 @@ func (f *Frozen) Write(w io.Writer) error {
 	}
 	for _, q := range f.queues {
 		if err := put(&journalv1.SnapshotFrame{Frame: &journalv1.SnapshotFrame_Queue{Queue: &journalv1.SnapshotQueue{Queue: q}}}); err != nil {
+			return err
+		}
+	}
+	for _, img := range f.images {
+		if err := put(&journalv1.SnapshotFrame{Frame: &journalv1.SnapshotFrame_Image{Image: img}}); err != nil {
 			return err
 		}
 	}
@@ -138,6 +144,8 @@ func Read(r io.Reader) (*State, error) {
 			err = s.leases.restore(m.Lease)
 		case *journalv1.SnapshotFrame_Queue:
 			_, err = s.putQueue(&journalv1.QueuePut{Queue: m.Queue.GetQueue()})
+		case *journalv1.SnapshotFrame_Image:
+			_, err = s.images.put(m.Image)
 		case *journalv1.SnapshotFrame_Limit:
 			err = s.limits.restore(m.Limit)
 		case *journalv1.SnapshotFrame_SpotPool:

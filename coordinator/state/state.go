@@ -11,6 +11,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/volley-batch/volley/internal/image/imagespec"
 	"github.com/volley-batch/volley/internal/text"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -62,6 +63,7 @@ type State struct {
 	access Access
 	limits Limits
 	queues queueTable
+	images imageTable
 
 	jobs      jobTable
 	workers   workerTable
@@ -74,7 +76,7 @@ type State struct {
 
 // New returns the state of an empty cluster.
 func New() *State {
-	s := &State{format: BaseFormat, access: newAccess(), limits: newLimits(), queues: queueTable{}, jobs: newJobTable(), workers: newWorkerTable()}
+	s := &State{format: BaseFormat, access: newAccess(), limits: newLimits(), queues: queueTable{}, images: imageTable{}, jobs: newJobTable(), workers: newWorkerTable()}
 	s.leases = leaseTable{
 		nextID: 1, byID: map[uint64]*Lease{}, backlog: map[uint64]map[uint64]struct{}{},
 		step: &s.step, jobs: &s.jobs, workers: &s.workers,
@@ -185,6 +187,11 @@ func (s *State) apply(e *journalv1.Entry) (Result, error) {
 		return s.nodes.deviceCordon(op.DeviceCordon)
 	case *journalv1.Entry_Preempt:
 		return s.lifecycle.preempt(op.Preempt)
+	case *journalv1.Entry_ImagePut:
+		existed, err := s.images.put(op.ImagePut)
+		return Result{Existed: existed}, err
+	case *journalv1.Entry_ImageDelete:
+		return Result{}, s.images.delete(op.ImageDelete.GetName())
 	case *journalv1.Entry_QueuePut:
 		return s.putQueue(op.QueuePut)
 	case *journalv1.Entry_QueueDelete:
@@ -403,7 +410,7 @@ func (s *State) Freeze() *Frozen {
 			Version: s.format, ClusterId: s.clusterID, TimeMs: s.step.now, NextJob: s.jobs.nextID, NextLease: s.leases.nextID,
 			Done: slices.Clone(s.lifecycle.ended), Retired: s.results.snapshot(),
 		},
-		workers: s.workers.snapshot(), jobs: s.jobs.freeze(), leases: s.leases.snapshot(), queues: s.Queues(),
+		workers: s.workers.snapshot(), jobs: s.jobs.freeze(), leases: s.leases.snapshot(), queues: s.Queues(), images: s.LoadedImages(),
 		limits: s.limits.snapshot(), spots: s.nodes.spot.snapshot(), access: s.access.snapshot(), faultinject: s.step.faultinject,
 	}
 	s.results.outputsMoved = 0
@@ -415,7 +422,7 @@ func (s *State) Freeze() *Frozen {
 func (s *State) CheckInvariants() error {
 	// In this order: later checks rely on what earlier ones have verified.
 	for _, check := range []func() error{
-		s.leases.check, s.workers.check, s.nodes.check, s.jobs.check, s.lifecycle.check, s.access.check,
+		s.leases.check, s.workers.check, s.nodes.check, s.jobs.check, s.lifecycle.check, s.access.check, s.images.check,
 		func() error { return s.limits.check(s.jobs.byID) },
 	} {
 		if err := check(); err != nil {
@@ -445,6 +452,28 @@ func (s *State) Queue(name string) *volleyv1.Queue { return s.queues[name] }
 
 // Queues lists the queues that have settings, by name.
 func (s *State) Queues() []*volleyv1.Queue { return s.queues.sorted() }
+
+// LoadedImages lists the container images that were loaded, by name. They must not be written to.
+func (s *State) LoadedImages() []*volleyv1.Image { return s.images.sorted() }
+
+// ImageIDs returns, for each worker with a lease of the job, the NodeImage.id of the job's image there; nil
+// for a job without an image.
+func (s *State) ImageIDs(j *Job) map[uint32]string {
+	img := j.Spec.GetContainer().GetImage()
+	if img == nil {
+		return nil
+	}
+	byWorker, byPlatform := map[uint32]string{}, map[string]string{}
+	for _, id := range j.Leases() {
+		w := s.Worker(s.Lease(id).Worker)
+		platform := w.Hello.GetPlatform()
+		if byPlatform[platform] == "" {
+			byPlatform[platform] = imagespec.ID(imagespec.Variant(img, platform))
+		}
+		byWorker[w.Num] = byPlatform[platform]
+	}
+	return byWorker
+}
 
 // Job by number; nil if there is none.
 func (s *State) Job(id uint64) *Job { return s.jobs.byID[id] }

@@ -222,6 +222,8 @@ func (c *chaos) EarliestLoss() time.Duration                  { return time.Minu
 func (c *chaos) Leading() bool                                { return true }
 func (c *chaos) MultiNodeReady(context.Context, uint64) error { return nil }
 
+func (c *chaos) GettingImages(context.Context, map[uint32][]string) error { return nil }
+
 // Disconnected: it gives workers up when it pleases, anyway.
 func (c *chaos) Disconnected(context.Context, string, uint64, uint64) error { return nil }
 

@@ -10,6 +10,7 @@
 //	  coordinator/   the journal
 //	  background.log of the process that resumes the jobs of exited commands
 //	  submit         held between planning a job and submitting it
+//	  images-lock    held by volley image while no worker runs
 //	  stdin/         what volley run --stdin gives to tasks, until it ends
 //	  worker/        spool, output of tasks, work directories
 //

@@ -56,6 +56,15 @@ func (in *Instance) ListenAddr() string {
 // IsOwner reports whether the coordinator runs in this process.
 func (in *Instance) IsOwner() bool { return in.owner != nil }
 
+// OpenImages returns nil if a worker runs: the client reaches its images then. Otherwise no worker can start
+// until the caller closes the result. It waits for another process that has it open.
+func (in *Instance) OpenImages(ctx context.Context) (*LocalImages, error) {
+	if in.HasWorker() {
+		return nil, nil
+	}
+	return openLocalImages(ctx, in.dir, in.client)
+}
+
 // HasWorker reports whether a worker runs, in this process or in the owner.
 func (in *Instance) HasWorker() bool { return in.worker != nil || in.endpoint.Worker }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/gofrs/flock"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/clock"
 	"github.com/volley-batch/volley/internal/objstore"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker"
@@ -26,6 +27,8 @@ const (
 	// idleOwnerTimeout is how long an Open that needs a worker waits for an owner without one: most
 	// such owners print a list and exit.
 	idleOwnerTimeout = time.Second
+	// lockPollInterval is how often a process looks whether another still has LocalImages.
+	lockPollInterval = 20 * time.Millisecond
 	// retryFor is short: an owner that stops answering has exited for good, and the directory can
 	// be taken over.
 	retryFor = 300 * time.Millisecond
@@ -52,6 +55,8 @@ type Config struct {
 	// Open. Default: nothing.
 	Before func(context.Context, *client.Client) error
 
+	// OnImagesBusy is called if the worker has waited a second for another process's LocalImages. It may be nil.
+	OnImagesBusy func()
 	// OnUnresponsive is called once, on its own goroutine, if the owner has not answered for five
 	// seconds. The owner may be suspended, and Open keeps waiting. pid is 0 if unknown. Default:
 	// nothing.
@@ -135,6 +140,14 @@ func openOrJoin(ctx context.Context, c Config) (*Instance, error) {
 	told := c.startUnresponsiveTimer(d)
 	defer told.Stop()
 	for pause := 2 * time.Millisecond; ; pause = min(2*pause, 100*time.Millisecond) {
+		if c.Worker && areImagesOpen(d) {
+			told.Stop()
+			if err := c.awaitImagesClosed(ctx, d); err != nil {
+				_ = lock.Close()
+				return nil, err
+			}
+			begin = time.Now()
+		}
 		free, err := lock.TryLock()
 		if err != nil {
 			return nil, fmt.Errorf("lock %s: %w", d.path("lock"), err)
@@ -166,6 +179,19 @@ func openOrJoin(ctx context.Context, c Config) (*Instance, error) {
 			return nil, ctx.Err()
 		}
 	}
+}
+
+// awaitImagesClosed blocks while another process has LocalImages, which may last as long as a pull.
+func (c *Config) awaitImagesClosed(ctx context.Context, d directory) error {
+	if c.OnImagesBusy != nil {
+		defer time.AfterFunc(idleOwnerTimeout, c.OnImagesBusy).Stop()
+	}
+	for areImagesOpen(d) {
+		if err := clock.Sleep(ctx, lockPollInterval); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // startUnresponsiveTimer starts the timer that calls Config.OnUnresponsive.

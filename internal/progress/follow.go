@@ -290,6 +290,10 @@ func (f *Follower) explainWait(ctx context.Context, job *volleyv1.Job, now time.
 	if f.OnlyNode {
 		after = frameInterval // there is nobody to wait for
 	}
+	if job.GetImageWait() != nil {
+		f.wait = waitTracker{} // the views show that themselves
+		return nil
+	}
 	if f.Stopping || !f.wait.observe(job, now, after) {
 		return nil
 	}

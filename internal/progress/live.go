@@ -37,6 +37,11 @@ func (l *Live) Update(s State, now time.Time) {
 	l.writeTitle(&b, s, now, width)
 	l.writeBar(&b, s, width)
 	l.writeLine(&b, fitSegments(append([]segment{{text: "  "}}, statusLine(s, &l.meter)...), width), width)
+	if w := s.Job.GetImageWait(); w != nil && !s.Stopping {
+		for _, line := range wrap(render.ImageWait(w, now), width-2) {
+			l.writeLine(&b, []segment{{text: "  " + line, paint: l.Style.Cyan}}, width)
+		}
+	}
 	if s.Wait.GetReason() != "" && !s.Stopping {
 		// Wrap rather than truncate: a partial reason is useless.
 		for _, line := range append(wrap(render.Clean(s.Wait.Reason), width-2), wrap(render.Clean(s.Wait.Remedy), width-2)...) {

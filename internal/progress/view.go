@@ -53,6 +53,9 @@ type Plain struct {
 	tier         volleyv1.WaitTier
 	lastWaitText string
 	lastWaitAt   time.Time
+
+	// nextImageLine is zero while the job waits for no image.
+	nextImageLine time.Time
 }
 
 // Update prints a line when a tenth of the job or ten seconds have passed
@@ -75,6 +78,7 @@ func (p *Plain) Update(s State, now time.Time) {
 		return
 	}
 	p.printWait(s, now)
+	p.printImageWait(s.Job, now)
 	if p.OnlyWaits {
 		return
 	}
@@ -117,6 +121,19 @@ func (p *Plain) printWait(s State, now time.Time) {
 	}
 	p.tier, p.lastWaitText, p.lastWaitAt = s.Wait.Tier, text, now
 	fmt.Fprintln(p.W, text)
+}
+
+// printImageWait prints how far the job's image is, unless it comes at once.
+func (p *Plain) printImageWait(j *volleyv1.Job, now time.Time) {
+	switch {
+	case j.GetImageWait() == nil:
+		p.nextImageLine = time.Time{}
+	case p.nextImageLine.IsZero():
+		p.nextImageLine = now.Add(imageShownAfter)
+	case !now.Before(p.nextImageLine):
+		p.nextImageLine = now.Add(imageShownEvery)
+		fmt.Fprintf(p.W, "job %s: %s\n", j.Id, render.ImageWait(j.GetImageWait(), now))
+	}
 }
 
 // ExplanationText joins the reason and the remedy.

@@ -78,11 +78,12 @@ var layers = []layer{
 		folder: "coordinator/rpccode", allow: []string{"coordinator/state", "coordinator/engine"},
 		reason: "it names errors for the services, and serves nothing",
 	},
+	{folder: "coordinator/imageshare", allow: []string{"proto"}, reason: "pure: reports of nodes in, orders out"},
 	{
 		folder: "coordinator/dispatch",
 		allow: []string{
 			"proto", "sharding", "internal",
-			"coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/engine",
+			"coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/engine", "coordinator/imageshare",
 		},
 		tests:  []string{"coordinator/journal", "worker/core"},
 		reason: "worker sessions turn messages into commands for the engine; durability is the engine's business",
@@ -244,7 +245,7 @@ var layers = []layer{
 	},
 	{
 		folder: "internal/embedded",
-		allow:  []string{"proto", "sharding", "internal", "client", "coordinator", "worker", "worker/output", "worker/executor"},
+		allow:  []string{"proto", "sharding", "internal", "client", "coordinator", "worker", "worker/output", "worker/executor", "worker/imagestore"},
 		reason: "coordinator and worker in one process are wired from their tops, as in two",
 	},
 	{

@@ -23,6 +23,9 @@ type imageLoader struct {
 	loaded atomic.Uint64 // makes keys unique: the files of an image may be deleted and unpacked again
 }
 
+// ImagesDir returns where the container images of a data directory are.
+func ImagesDir(dataDir string) string { return filepath.Join(dataDir, imagesDir) }
+
 func openImageLoader(cfg *Config) (*imageLoader, error) {
 	store, err := imagestore.Open(imagestore.Options{
 		Dir: cfg.path(imagesDir), MaxBytes: cfg.ImageBytes, MinFreeBytes: max(cfg.MinFreeBytes, 0), Logger: cfg.Logger,

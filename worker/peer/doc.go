@@ -2,7 +2,7 @@
 
 // Package peer is how the workers of a cluster serve each other (PeerService): a rank of a multi-node
 // job runs programs beside the ranks of other nodes, and a restore gets blocks of checkpoints from
-// the caches of other workers.
+// the caches of other workers, and a node copies an unpacked container image (PeerImageService).
 //
 //	s, err := peer.Listen(peer.Config{Identity: id, Bind: addr, FindRank: find, Cache: cache, Logger: log})
 //	s.SetRevoked(revoked, true)             // from the coordinator's Welcome
@@ -17,7 +17,8 @@
 // through unix sockets that only their user can open, and exchange no blocks.
 //
 // To run a program the caller also needs the secret of the attempt, which [Config.FindRank] checks.
-// To get a block it needs its SHA-256.
+// To get a block it needs its SHA-256, and for an image its id. Blocks are checked against their SHA-256;
+// for an image the caller trusts the worker that the coordinator has named.
 //
 // # Programs
 //

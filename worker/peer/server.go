@@ -8,6 +8,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"log/slog"
 	"net"
@@ -46,7 +47,7 @@ const (
 	// unixScheme begins the address of a worker without a certificate.
 	unixScheme = "unix:"
 
-	unknownMethod = "workers serve each other only programs and checkpoint blocks"
+	unknownMethod = "workers serve each other only programs, checkpoint blocks and images"
 )
 
 // Config of a Server.
@@ -66,7 +67,9 @@ type Config struct {
 	// BlockRate limits the bytes per second that are served from the cache. 0: 512 MiB; below 0: no
 	// blocks are served.
 	BlockRate int64
-	Logger    *slog.Logger
+	// ExportImage writes an unpacked container image as a tar archive, or returns ErrNoImage. It may be nil.
+	ExportImage func(ctx context.Context, id string, w io.Writer) error
+	Logger      *slog.Logger
 }
 
 // Server serves other workers, and calls them with the same identity.
@@ -117,6 +120,7 @@ func Listen(cfg Config) (*Server, error) {
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
 	)
 	volleyv1.RegisterPeerServiceServer(s.grpc, &service{server: s})
+	volleyv1.RegisterPeerImageServiceServer(s.grpc, &imageService{export: cfg.ExportImage, copies: make(chan struct{}, maxImageCopies)})
 	go func() {
 		defer close(s.served)
 		_ = s.grpc.Serve(netutil.LimitListener(l, maxConns)) // until Close
@@ -236,6 +240,26 @@ func (s *Server) Exec(ctx context.Context, to *volleyv1.GangNode, start *volleyv
 	return call, nil
 }
 
+// CopyImage returns the archive of an image from the worker that the coordinator has named. The copy ends
+// with ctx, and must be closed.
+func (s *Server) CopyImage(ctx context.Context, from *volleyv1.ImageSource) (io.ReadCloser, error) {
+	local := strings.HasPrefix(from.GetPeerAddr(), unixScheme)
+	if s == nil || from.GetWorker() == "" || local == s.HasCertificate() {
+		return nil, fmt.Errorf("this worker cannot call worker %s at %s", from.GetWorker(), from.GetPeerAddr())
+	}
+	if !local {
+		if err := s.revoked.awaitKnown(ctx); err != nil {
+			return nil, err
+		}
+	}
+	// Only the named worker will do: unlike a block, an unpacked image has no digest to check.
+	conn, err := s.dial(ctx, from.GetWorker(), from.GetPeerAddr(), grpc.WithInitialWindowSize(imageWindow), grpc.WithInitialConnWindowSize(imageWindow))
+	if err != nil {
+		return nil, err
+	}
+	return openImageReader(conn, from)
+}
+
 // dial prepares a connection to the worker of that name, or without a name to any worker that answers
 // at the address. It ends with ctx.
 func (s *Server) dial(ctx context.Context, name, addr string, opts ...grpc.DialOption) (*clientConn, error) {
@@ -275,6 +299,8 @@ func (s *Server) refuseEarly(ctx context.Context, info *tap.Info) (context.Conte
 		return ctx, nil
 	case volleyv1.PeerService_GetBlock_FullMethodName:
 		return ctx, nil // the cache bounds these
+	case volleyv1.PeerImageService_CopyImage_FullMethodName:
+		return ctx, nil // imageService bounds these
 	default:
 		return nil, status.Error(codes.PermissionDenied, unknownMethod)
 	}
