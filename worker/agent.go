@@ -252,7 +252,7 @@ func (a *Agent) openProcesses() error {
 			return l.GetKey() == label.GetKey() // a flag must not claim a sandbox
 		}), label)
 	}
-	a.procs, a.sched.procs, a.reports.procs, a.connector.procs = p, p, p, p
+	a.procs, a.sched.procs, a.reports.procs, a.connector.procs, a.heartbeat.procs = p, p, p, p, p
 	a.permits.supervisor, a.heartbeat.supervisor, a.machine.archiver = p.Supervisor, p.Supervisor, p.Archiver
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/worker/executor"
 	"github.com/volley-batch/volley/worker/supervisor"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -26,7 +27,8 @@ type supervisorHeartbeat struct {
 	sched      *scheduler
 	reports    *reporter
 	link       *link
-	supervisor *supervisor.Keeper // nil: there is none, and run is not called
+	supervisor *supervisor.Keeper  // nil: there is none, and run is not called
+	procs      *executor.Processes // nil with Config.Executor
 	wakeup     chan struct{}
 }
 
@@ -63,10 +65,10 @@ func (hb *supervisorHeartbeat) canNumberGPUs() bool {
 
 // imageSupport returns Hello.images.
 func (hb *supervisorHeartbeat) imageSupport() *volleyv1.ImageSupport {
-	if hb.sched.procs == nil {
+	if hb.procs == nil {
 		return nil
 	}
-	support := hb.sched.procs.ImageSupport()
+	support := hb.procs.ImageSupport()
 	if support != nil {
 		support.MountRoots = hb.cfg.MountRoots
 	}
@@ -76,12 +78,12 @@ func (hb *supervisorHeartbeat) imageSupport() *volleyv1.ImageSupport {
 // renewHello ends a session whose Hello has turned away jobs with GPUs by number or with images, once they
 // can run.
 func (hb *supervisorHeartbeat) renewHello() {
-	switch s := hb.link.currentSession(); {
+	switch s, images := hb.link.currentSession(), hb.imageSupport(); {
 	case s == nil:
 	case s.lacksGPUNumbers && hb.canNumberGPUs():
 		hb.log.Info("connecting again, to offer GPUs by number")
 		s.cancel()
-	case !proto.Equal(s.imageSupport, hb.imageSupport()):
+	case images != nil && !proto.Equal(s.imageSupport, images): // nil also between two supervisors
 		hb.log.Info("connecting again, since what the node can do with images has changed")
 		s.cancel()
 	}
