@@ -10,6 +10,7 @@ import (
 	"os"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/doctor"
@@ -74,7 +75,7 @@ func runDoctor(ctx context.Context, a *app, data []string) error {
 			return err
 		}
 	}
-	report := append(doctor.Machine(), doctor.Images(sandbox.ProbeImages(os.TempDir()))...)
+	report := append(doctor.Machine(), doctor.Images(sandbox.ProbeImages(imageProbeDir(data)))...)
 	for _, dir := range data {
 		report = append(report, doctor.Directory(ctx, dir)...)
 	}
@@ -92,6 +93,18 @@ func runDoctor(ctx context.Context, a *app, data []string) error {
 		return errCheckFailed
 	}
 	return nil
+}
+
+// imageProbeDir returns where to try mounting an image. The answer depends on the file system, so a data
+// directory is best, but only one of this user: nothing of another's may appear there.
+func imageProbeDir(data []string) string {
+	for _, dir := range data {
+		var stat unix.Stat_t
+		if unix.Stat(dir, &stat) == nil && int(stat.Uid) == os.Getuid() && unix.Access(dir, unix.W_OK|unix.X_OK) == nil {
+			return dir
+		}
+	}
+	return os.TempDir()
 }
 
 func checkCluster(ctx context.Context, o client.Options) doctor.Report {

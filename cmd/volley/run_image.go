@@ -11,12 +11,14 @@ import (
 	"io/fs"
 	"strings"
 
+	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/coordinator/blob"
 	"github.com/volley-batch/volley/internal/image"
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	"github.com/volley-batch/volley/internal/jobfile"
 	"github.com/volley-batch/volley/internal/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker/sandbox"
 )
 
 // loadedImages returns the images that `volley image load` has given to the coordinator of this command. It
@@ -44,7 +46,14 @@ func storeLocalImage(ctx context.Context, stderr io.Writer, s *session, l *jobfi
 	if l.LocalImage == nil {
 		return nil
 	}
-	return storeLayers(ctx, stderr, s, l.Spec.GetContainer().GetImage(), l.LocalImage)
+	img := l.Spec.GetContainer().GetImage()
+	if s.embedded != nil && s.embedded.OnlyNode() && imageBytes(img) > quietLayerBytes {
+		// The job would fail with the same reason, but only after gigabytes were copied.
+		if refusal := sandbox.ProbeImages(s.embedded.Dir()).GetRefusal(); refusal != "" {
+			return &client.Error{Kind: client.Refused, Msg: "this machine cannot run images: " + refusal}
+		}
+	}
+	return storeLayers(ctx, stderr, s, img, l.LocalImage)
 }
 
 // storeLayers gives the coordinator the layers of img that it lacks, from local.
@@ -58,6 +67,16 @@ func storeLayers(ctx context.Context, stderr io.Writer, s *session, img *volleyv
 		}
 		return local.OpenLayer(layer.GetDigest())
 	})
+}
+
+// imageBytes returns the size of all layers of an image.
+func imageBytes(img *volleyv1.Image) (n int64) {
+	for _, v := range img.GetVariants() {
+		for _, layer := range v.GetLayers() {
+			n += layer.GetSize()
+		}
+	}
+	return n
 }
 
 // addContainerFacts adds the image of a job and how tasks run in it. c may be nil.

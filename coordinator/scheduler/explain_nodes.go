@@ -118,7 +118,7 @@ func (n *nodeSurvey) explainNoFit(s *state.State, j *state.Job, what, waits stri
 	case n.matching == 0 && n.refusing > 0:
 		r.Tier = volleyv1.WaitTier_WAIT_TIER_MISCONFIGURED
 		r.Reason = fmt.Sprintf("%s %s: %s", what, waits, n.refusalText())
-		r.Remedy = cmp.Or(n.refusalRemedy, "mend that and restart the worker, or add a node that can run the image")
+		r.Remedy = cmp.Or(n.refusalRemedy, "fix that on the node and restart volley there, or use another node")
 	case n.matching == 0 && n.tooOld > 0:
 		r.Tier = volleyv1.WaitTier_WAIT_TIER_MISCONFIGURED
 		r.Reason = fmt.Sprintf("%s %s: %s", what, waits, n.tooOldText())
