@@ -175,7 +175,7 @@ func (il *imageLoader) resolve(ctx context.Context, n *node, key string) (*volle
 	if img == nil {
 		return nil, err
 	}
-	il.report.warn(n.diag(key, fmt.Sprintf("using %s, which %s was on %s: %v", render.ShortDigest(img.GetDigest()), clip(n.text, 200), at.Format(time.DateTime), err), ""))
+	il.report.warn(n.diag(key, fmt.Sprintf("%v; going on with %s, the digest that this folder resolved last (%s)", err, render.ShortDigest(img.GetDigest()), at.Format(time.DateTime)), ""))
 	return img, nil
 }
 
