@@ -90,8 +90,13 @@ func (o *orphans) retryEnd() {
 
 // list returns the pids of the orphans.
 func (o *orphans) list() []int {
+	fd := int(o.children.Fd())
+	var first [1]byte
+	if n, _ := syscall.Pread(fd, first[:], 0); n <= 0 {
+		return nil // as after most tasks, which thus do not pay for buf on the heap
+	}
 	var buf [4096]byte // the rest is read once these are gone
-	n, err := syscall.Pread(int(o.children.Fd()), buf[:], 0)
+	n, err := syscall.Pread(fd, buf[:], 0)
 	if err != nil || n <= 0 {
 		return nil
 	}
