@@ -118,6 +118,16 @@ func (p *pipes) wait(output bool, most time.Duration) (ended bool) {
 	return err == nil && n > 0 && fds[0].Revents != 0
 }
 
+// awaitExit reports whether the process exits within most. Output stays in the pipes meanwhile.
+func (p *pipes) awaitExit(most time.Duration) bool {
+	if most == firstGather {
+		if ready, polled := pollKeepingProc(p.pidFD, most); polled {
+			return ready
+		}
+	}
+	return p.wait(false, most)
+}
+
 // copyUntilExit copies output until the process exits or both pipes are closed.
 func (p *pipes) copyUntilExit(pid int) {
 	gather := firstGather
@@ -131,7 +141,7 @@ func (p *pipes) copyUntilExit(pid int) {
 			if hasExited(pid) {
 				return
 			}
-		case gather > 0 && p.wait(false, gather), p.wait(true, -1):
+		case gather > 0 && p.awaitExit(gather), p.wait(true, -1):
 			return
 		}
 		most := 0

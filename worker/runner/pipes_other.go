@@ -7,6 +7,7 @@ package runner
 import (
 	"os"
 	"syscall"
+	"time"
 )
 
 // newPipe returns a close-on-exec pipe.
@@ -24,3 +25,5 @@ func newPipe() (from, to int, err error) {
 
 // requestPidFD does nothing: this system has no pidfd.
 func (s *Slot) requestPidFD(*int) {}
+
+func pollKeepingProc(int, time.Duration) (ready, polled bool) { return false, false }
