@@ -125,7 +125,8 @@ var layers = []layer{
 		reason: "services turn requests into commands; they do not reach around the engine to the journal",
 	},
 	{folder: "worker/proctree", reason: "it reads /proc, and knows a task only by its first process"},
-	{folder: "worker/runner", allow: []string{"proto", "internal", "worker/proctree"}, apart: true, reason: "one concern each: the agent wires them"},
+	{folder: "worker/vfork", reason: "it is initialized before package syscall"},
+	{folder: "worker/runner", allow: []string{"proto", "internal", "worker/proctree", "worker/vfork"}, apart: true, reason: "one concern each: the agent wires them"},
 	{
 		folder: "worker/sandbox", allow: []string{"proto", "internal", "worker/runner"},
 		reason: "it confines the runner's tasks, and starts them in images",

@@ -37,6 +37,21 @@ func peakMemory(ru *syscall.Rusage) int64 {
 	return ru.Maxrss << 10
 }
 
+// hasExecuted reports whether execve has given the process memory of its own. Linux wakes the parent of a
+// vfork just before that, and clears PF_FORKNOEXEC just after (6.1, fs/exec.c: exec_mmap, begin_new_exec).
+func hasExecuted(pid int) bool {
+	const forkNoExec = 0x40
+	var buf [512]byte
+	stat := readProc("/proc/"+strconv.Itoa(pid)+"/stat", buf[:])
+	// pid (name) state ppid pgrp session tty_nr tpgid flags …
+	fields := bytes.Fields(stat[bytes.LastIndexByte(stat, ')')+1:])
+	if len(fields) < 7 {
+		return false
+	}
+	flags, err := strconv.ParseUint(string(fields[6]), 10, 64)
+	return err == nil && flags&forkNoExec == 0
+}
+
 // maxSampledProcesses bounds the processes of a task that one sample reads.
 const maxSampledProcesses = 64
 

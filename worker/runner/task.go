@@ -43,6 +43,7 @@ type Task struct {
 	sampledPeak int64
 	nextSample  time.Time
 	samplePause time.Duration
+	executed    bool // the sampler has seen that the process has memory of its own
 	// The outcome and reason of the first stop, which determine the Result.
 	stopOutcome volleyv1.Outcome
 	stopReason  string
@@ -294,6 +295,9 @@ func (t *Task) sampleMemory(now time.Time) {
 	defer t.mu.Unlock()
 	if t.exited || now.Before(t.nextSample) {
 		return // once it has ended the id may be another's
+	}
+	if t.executed = t.executed || hasExecuted(t.pid); !t.executed {
+		return // it would be the memory of this process
 	}
 	t.sampledPeak = max(t.sampledPeak, treePeak(t.pid))
 	t.samplePause = min(t.samplePause+t.samplePause/2, maxSamplePause)

@@ -1,0 +1,11 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//go:build !linux || !amd64
+
+package runner
+
+import "syscall"
+
+func startProcess(path string, args []string, attr *syscall.ProcAttr) (int, error) {
+	return syscall.ForkExec(path, args, attr)
+}
