@@ -251,7 +251,7 @@ bench-once: ## Run every benchmark once with small inputs, so that none rots
 	CGO_ENABLED=$(CGO) $(BENCH_ONCE) ./worker/gpu
 
 .PHONY: bench-peers
-bench-peers: build ## Compare with xargs, make, parallel, Slurm, Dask, Ray, HyperQueue (Linux, root)
+bench-peers: build ## Compare with xargs, make, parallel, Slurm, Dask, Ray, HyperQueue, podman, Apptainer, runc (Linux, root)
 	@mkdir -p .bench
 	CGO_ENABLED=0 $(GO) build -o .bench/peers ./bench/peers
 	.bench/peers $(PEERS)

@@ -20,8 +20,9 @@ import (
 
 // paths are where things are outside the arena.
 type paths struct {
-	volley string // the binary
-	python string // of the virtual environment; empty: there is none
+	volley    string // the binary
+	python    string // of the virtual environment; empty: there is none
+	apptainer string // where install puts it
 }
 
 // arena is the place of one turn.

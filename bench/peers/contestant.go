@@ -14,11 +14,12 @@ type row string
 const (
 	rowNoop      row = "noop"    // tasks that do nothing, inside the worker
 	rowProcess   row = "process" // /bin/true as a process
+	rowImage     row = "image"   // /bin/true in a container image
 	rowStart     row = "start"   // submit until the first process has started
 	rowMultiNode row = "gang"    // submit until the last of jobRanks processes has
 )
 
-var rows = []row{rowNoop, rowProcess, rowStart, rowMultiNode}
+var rows = []row{rowNoop, rowProcess, rowImage, rowStart, rowMultiNode}
 
 // jobRanks is how many processes a parallel job has, and jobNodes on how many
 // workers they are where there are several.
@@ -68,6 +69,7 @@ type sample struct {
 // allContestants are the contestants in the order of the tables; SLOTS is filled in.
 func allContestants(slots int) []contestant {
 	list := append(volley(), programs()...)
+	list = append(list, containerTools()...)
 	list = append(list, hyperqueue()...)
 	list = append(list, pythonLibraries()...)
 	list = append(list, slurm()...)

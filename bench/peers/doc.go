@@ -3,13 +3,16 @@
 // Command peers runs the same work on volley and on what a user would take
 // instead, and writes the comparison into docs/performance.md. Run it with
 // `make bench-peers` on Linux, as root for Slurm and for CPU times. It installs what
-// is missing and then takes 12 minutes. HyperQueue's Python package lacks the hq
+// is missing and then takes 12 minutes; Apptainer needs micromamba. HyperQueue's Python package lacks the hq
 // command, by which it should be judged: put a release on the PATH to include it.
 //
 // Volley's no-op task is an executor in Go; those of Dask and Ray are Python
 // functions. Latency is measured one task at a time, until the process itself reports
 // that it runs. All traffic is on loopback, so figures across machines differ. Other
 // load on the machine is recorded, and above a small amount nothing is published.
+//
+// The container image is built from this machine's /bin/true, /bin/sh and their libraries. All tools
+// use the machine's network, as Volley does.
 //
 // # Order and time
 //

@@ -13,6 +13,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -58,7 +59,7 @@ func run(ctx context.Context) error {
 	flag.IntVar(&o.rounds, "rounds", 3, "how often each contestant has its turn")
 	flag.DurationVar(&o.limit, "limit", 12*time.Minute, "time for all rounds")
 	flag.StringVar(&o.only, "only", "", "regular `expression` for the names of contestants")
-	flag.BoolVar(&o.install, "install", true, "install what is missing: Debian packages as root, Python packages into -scratch")
+	flag.BoolVar(&o.install, "install", true, "install what is missing: Debian packages as root, Python packages and Apptainer into -scratch")
 	flag.BoolVar(&o.force, "force", false, "publish although others used the machine")
 	flag.StringVar(&o.report, "report", "", "run nothing; write the page from this results `file`")
 	flag.StringVar(&o.volley, "volley", "bin/volley", "the volley `binary`")
@@ -85,11 +86,11 @@ func run(ctx context.Context) error {
 	case os.Getenv(sandboxEnv) != "":
 		return runInSandbox(ctx, o, only)
 	}
-	return installRunPublish(ctx, o)
+	return installRunPublish(ctx, o, only)
 }
 
 // installRunPublish installs, runs this program in the sandbox, and publishes.
-func installRunPublish(ctx context.Context, o options) (err error) {
+func installRunPublish(ctx context.Context, o options, only *regexp.Regexp) (err error) {
 	if o.volley, err = filepath.Abs(o.volley); err != nil {
 		return err
 	}
@@ -103,7 +104,7 @@ func installRunPublish(ctx context.Context, o options) (err error) {
 		return err
 	}
 	if o.install {
-		install(ctx, o.scratch)
+		install(ctx, o.scratch, only)
 	}
 	unlock, err := lock(filepath.Join(o.scratch, "lock"))
 	if err != nil {
@@ -190,7 +191,7 @@ func runInSandbox(ctx context.Context, o options, only *regexp.Regexp) error {
 	if err != nil {
 		return err
 	}
-	p := paths{volley: o.volley}
+	p := paths{volley: o.volley, apptainer: apptainerIn(o.scratch)}
 	if python := filepath.Join(o.scratch, "venv", "bin", "python"); isFile(python) {
 		p.python = python
 	}
@@ -206,15 +207,33 @@ func isFile(path string) bool {
 	return err == nil
 }
 
-// install gets what is missing. What cannot be installed is said; its
+// install gets what is missing for the contestants whose names match. What cannot be installed is said; its
 // contestant is skipped later, with the reason.
-func install(ctx context.Context, scratch string) {
+func install(ctx context.Context, scratch string, only *regexp.Regexp) {
+	// wanted reports whether one of them has a name with one of these beginnings.
+	wanted := func(prefixes ...string) bool {
+		return slices.ContainsFunc(allContestants(1), func(c contestant) bool {
+			return only.MatchString(c.Name) && slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(c.Name, p) })
+		})
+	}
+	python := wanted("Dask", "Ray", "HyperQueue Python")
 	var packages []string
-	for _, p := range []struct{ program, pkg string }{
-		{"parallel", "parallel"}, {"make", "make"}, {"slurmctld", "slurm-wlm"}, {"munged", "munge"}, {"ps", "procps"}, {"mpirun", "openmpi-bin"}, {"python3", "python3-venv"},
+	for _, p := range []struct {
+		program, pkg string
+		wanted       bool
+	}{
+		{"parallel", "parallel", wanted("GNU parallel")},
+		{"make", "make", wanted("make")},
+		{"slurmctld", "slurm-wlm", wanted("Slurm")},
+		{"munged", "munge", wanted("Slurm")},
+		{"ps", "procps", true},
+		{"mpirun", "openmpi-bin", wanted("Open MPI")},
+		{"python3", "python3-venv", python},
+		{"podman", "podman", wanted("podman")},
+		{"runc", "runc", wanted("podman", "runc")},
 	} {
 		// Daemons are in sbin, which is not on everybody's path.
-		if _, err := exec.LookPath(p.program); err != nil && !isFile("/usr/sbin/"+p.program) {
+		if _, err := exec.LookPath(p.program); p.wanted && err != nil && !isFile("/usr/sbin/"+p.program) {
 			packages = append(packages, p.pkg)
 		}
 	}
@@ -223,6 +242,17 @@ func install(ctx context.Context, scratch string) {
 			fmt.Fprintf(os.Stderr, "skipped installing %s: %v\n", strings.Join(packages, ", "), err)
 		}
 	}
+	if wanted("Apptainer") {
+		if err := installApptainer(ctx, scratch); err != nil {
+			fmt.Fprintln(os.Stderr, "skipped installing Apptainer:", err)
+		}
+	}
+	if python {
+		installPython(ctx, scratch)
+	}
+}
+
+func installPython(ctx context.Context, scratch string) {
 	venv := filepath.Join(scratch, "venv")
 	if !isFile(filepath.Join(venv, "bin", "pip")) {
 		fmt.Println("making a virtual environment in", venv)

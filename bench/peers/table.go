@@ -23,6 +23,7 @@ const (
 var titles = map[row]string{
 	rowNoop:      "No-op tasks inside the worker",
 	rowProcess:   "Processes: /bin/true",
+	rowImage:     "Containers: /bin/true in an image",
 	rowStart:     "From submit to the first process, idle system",
 	rowMultiNode: "From submit to the last of 32 processes of a parallel job, idle system",
 }
@@ -87,6 +88,9 @@ func tables(r *Results) string {
 			rateTable(&b, list)
 		}
 		fmt.Fprintf(&b, "\n%s\n", verdict(list, of))
+		if of == rowImage {
+			b.WriteString(imageRemark(list, r.standings(rowProcess)))
+		}
 	}
 	b.WriteString("\n### Who took part\n\n| contestant | version | settings | durable when a task has ended |\n|---|---|---|---|\n")
 	var skipped []string
@@ -101,6 +105,15 @@ func tables(r *Results) string {
 		fmt.Fprintf(&b, "\nDid not take part, for reasons in the results file: %s.\n", strings.Join(skipped, ", "))
 	}
 	return b.String()
+}
+
+// imageRemark says what an image costs Volley, and how to read the numbers of tasks.
+func imageRemark(with, without []standing) string {
+	text := "Slower tools run fewer tasks; rates are compared."
+	if in, out := findStanding(with, volleyName), findStanding(without, volleyName); in != nil && out != nil {
+		text += fmt.Sprintf(" In the image volley takes %s times as long as without.", figure(out.rate.median/in.rate.median))
+	}
+	return text + "\n"
 }
 
 func rateTable(b *strings.Builder, list []standing) {

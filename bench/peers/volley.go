@@ -31,8 +31,8 @@ func volley() []contestant {
 	}
 	return []contestant{
 		{
-			Name: volleyName, Settings: "`volley run -j SLOTS`, output captured; no-op: `volley bench dispatch`, 4 workers; start: through the API of `volley dev`; parallel job: through the API of `volley coordinator`, 4 × `volley worker`",
-			Durable: volleyDurable, tasks: map[row]int{rowNoop: 5_000_000, rowProcess: 10_000, rowStart: 40, rowMultiNode: 40}, find: find,
+			Name: volleyName, Settings: "`volley run -j SLOTS`, output captured; image: a directory, packed and unpacked within the time; no-op: `volley bench dispatch`, 4 workers; start: through the API of `volley dev`; parallel job: through the API of `volley coordinator`, 4 × `volley worker`",
+			Durable: volleyDurable, tasks: map[row]int{rowNoop: 5_000_000, rowProcess: 10_000, rowImage: 10_000, rowStart: 40, rowMultiNode: 40}, find: find,
 			open: func(_ context.Context, a *arena) (instance, error) { return &volleyRun{a: a}, nil },
 		},
 		{
@@ -57,7 +57,13 @@ func (v *volleyRun) run(ctx context.Context, r row, n int) (sample, error) {
 	case rowNoop:
 		return v.noop(ctx, n)
 	case rowProcess:
-		return v.process(ctx, n)
+		return v.process(ctx, n, "")
+	case rowImage:
+		root, err := buildImage(ctx, v.a)
+		if err != nil {
+			return sample{}, err
+		}
+		return v.process(ctx, n, root)
 	}
 	open := openVolleyDev
 	if r == rowMultiNode {
@@ -96,15 +102,19 @@ func (v *volleyRun) noop(ctx context.Context, n int) (sample, error) {
 }
 
 // process is the whole command: coordinator, journal and worker start and end
-// in it.
-func (v *volleyRun) process(ctx context.Context, n int) (sample, error) {
+// in it. image is a root directory; empty: none.
+func (v *volleyRun) process(ctx context.Context, n int, image string) (sample, error) {
 	v.runs++
 	dir := filepath.Join(v.a.dir, "run"+strconv.Itoa(v.runs))
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return sample{}, err
 	}
 	job := filepath.Join(dir, "job.yaml")
-	if err := os.WriteFile(job, fmt.Appendf(nil, "name: \"true\"\narray: %d\ncommand: [/bin/true]\n", n), 0o600); err != nil {
+	text := fmt.Appendf(nil, "name: \"true\"\narray: %d\ncommand: [/bin/true]\n", n)
+	if image != "" {
+		text = fmt.Appendf(text, "image: %q\n", image)
+	}
+	if err := os.WriteFile(job, text, 0o600); err != nil {
 		return sample{}, err
 	}
 	out, s, err := v.a.runTimed(ctx, nil, v.a.volley, "run", "-j", strconv.Itoa(v.a.slots), "--dir", filepath.Join(dir, ".volley"), "-o", "json", job)
