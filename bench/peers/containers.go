@@ -34,7 +34,7 @@ func containerTools() []contestant {
 			Name: "podman", Settings: "`podman run --rm` with runc for each task, by `xargs -P SLOTS`; the image is imported before", tasks: map[row]int{rowImage: 40},
 		}, func(*arena) string { return "podman" }, preparePodman),
 		newContainerTool(contestant{
-			Name: "Apptainer", Settings: "`apptainer exec` of a directory for each task, by `xargs -P SLOTS`", tasks: map[row]int{rowImage: 60},
+			Name: "Apptainer", Settings: "`apptainer exec --no-privs` of a directory for each task, by `xargs -P SLOTS`", tasks: map[row]int{rowImage: 60},
 		}, func(a *arena) string { return a.apptainer }, prepareApptainer),
 		newContainerTool(contestant{
 			Name: "runc", Settings: "`runc run` of one prepared, read-only bundle for each task, by `xargs -P SLOTS`", tasks: map[row]int{rowImage: 150},
@@ -119,7 +119,8 @@ func preparePodman(ctx context.Context, a *arena, root string) ([]string, error)
 }
 
 func prepareApptainer(_ context.Context, a *arena, root string) ([]string, error) {
-	return []string{a.apptainer, "--silent", "exec", root, "/bin/true"}, nil
+	// Without --no-privs it wants every capability for root, and fails on machines where root lacks one.
+	return []string{a.apptainer, "--silent", "exec", "--no-privs", root, "/bin/true"}, nil
 }
 
 func prepareRunc(_ context.Context, a *arena, root string) ([]string, error) {
