@@ -260,6 +260,11 @@ func TestImageHidesWorker(t *testing.T) {
 		task.shown = []string{path}
 		s.fails(t, task, "No such file")
 	}
+	// Nor does a link show all of the node's /tmp.
+	must(t, os.Symlink(tmpDir, base+"/tmp"))
+	task := shell(c, "test ! -e "+base+"/tmp")
+	task.shown = []string{base + "/tmp"}
+	s.prints(t, task, "")
 }
 
 // TestImageWithoutIDMap: the files stay root's.
@@ -391,7 +396,7 @@ func TestNoImagesExplained(t *testing.T) {
 		err    error
 		want   string
 	}{
-		{map[string]string{"proc/sys/user/max_user_namespaces": "0\n"}, false, unix.ENOSPC, "sysctl user.max_user_namespaces="},
+		{map[string]string{"proc/sys/user/max_user_namespaces": "0\n"}, true, unix.ENOSPC, "sysctl user.max_user_namespaces="},
 		{map[string]string{"proc/sys/kernel/unprivileged_userns_clone": "0\n"}, false, unix.EPERM, "unprivileged_userns_clone=1"},
 		{map[string]string{"proc/sys/kernel/apparmor_restrict_unprivileged_userns": "1\n", "proc/self/attr/apparmor/current": "unconfined\n"}, false, unix.EACCES, "packaging/apparmor/volley"},
 		{map[string]string{"proc/sys/kernel/apparmor_restrict_unprivileged_userns": "1\n", "proc/self/attr/apparmor/current": "volley (unconfined)\n"}, false, unix.ENODEV, "modprobe overlay"},

@@ -80,6 +80,8 @@ func (s *imageSite) openAsTask(path string) (source, error) {
 	top := "/"
 	if dir, ok := resolvedWithin(resolved, s.ReadOnly); ok {
 		top = dir
+	} else if within(resolved, shmDir) || slices.ContainsFunc(privateDirs, func(dir string) bool { return within(dir, resolved) }) {
+		return source{}, fmt.Errorf("%s would show the temporary files of the node", resolved)
 	}
 	start, err := openPath(top)
 	if err != nil {
@@ -93,7 +95,9 @@ func (s *imageSite) openAsTask(path string) (source, error) {
 	if err != nil {
 		return source{}, err
 	}
-	return s.guard(fd, resolved)
+	src, err := s.guard(fd, resolved)
+	src.readOnly = src.readOnly || privateDirOf(resolved) != "" // as enclosure.show has it
+	return src, err
 }
 
 // guard keeps the worker's directory out of a source, whose path has no links. It closes fd if it fails.
@@ -134,7 +138,12 @@ func (s *imageSite) makeDir() (string, error) {
 	if err := os.MkdirAll(parent, 0o700); err != nil {
 		return "", err
 	}
-	return os.MkdirTemp(parent, fmt.Sprintf("%d-", os.Getpid()))
+	dir, err := os.MkdirTemp(parent, fmt.Sprintf("%d-", os.Getpid()))
+	if err == nil && s.inHelper {
+		// Below a setgid directory it has a group that the namespace lacks, and overlays cannot work there.
+		_ = os.Chown(dir, -1, int(s.id.gid))
+	}
+	return dir, err
 }
 
 // removeAbandoned removes the directories of processes that were killed.

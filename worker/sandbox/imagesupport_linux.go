@@ -52,6 +52,9 @@ func tryEmptyImage(s *Sandbox) (err error) {
 	}
 	site := imageSite{Home: s.opts.Home}
 	dir, err := site.makeDir()
+	if errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
+		return nil // that passes, and the answer is kept
+	}
 	if err != nil {
 		return err
 	}
@@ -75,7 +78,8 @@ func explainNoImages(root string, isRoot bool, err error) string {
 	says := func(e unix.Errno) bool { return strings.Contains(err.Error(), e.Error()) } // a helper's errors are text
 	forbidden := forbiddenUserNamespaces(root)
 	switch {
-	case !isRoot && forbidden != "":
+	// ENOSPC is the limit of namespaces, which also binds a root that needs a helper (clone(2)).
+	case forbidden != "" && (!isRoot || says(unix.ENOSPC)):
 		return forbidden
 	case says(unix.ENODEV):
 		return "the kernel has no overlay file system: load it with `modprobe overlay`"
