@@ -38,7 +38,7 @@
 //
 // # Order and blocking
 //
-// Start blocks until the program has been executed or could not be, typically
+// Start blocks until the program has been executed or could not be (see startProcess), typically
 // under a millisecond. Wait blocks until the first process of the task has
 // ended, the rest of its group (and cgroup, where it has one) has been killed,
 // and the process is reaped: after Wait nothing of the group runs, unless
