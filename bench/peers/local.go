@@ -53,7 +53,7 @@ func programs() []contestant {
 			return append([]string{args[0], "-u"}, args[1:]...), in, err
 		}),
 		{
-			Name: "Go fork-exec loop", Settings: "the ceiling: fork, exec and wait in SLOTS threads, output to /dev/null; it records nothing",
+			Name: "Go fork-exec loop", Settings: "`syscall.ForkExec` and wait in SLOTS threads, output to /dev/null; it records nothing",
 			Durable: nothingDurable, tasks: map[row]int{rowProcess: 10_000},
 			find: func(context.Context, *arena) (string, error) { return runtime.Version(), nil },
 			open: func(_ context.Context, a *arena) (instance, error) { return &forkExec{a: a}, nil },
@@ -61,7 +61,7 @@ func programs() []contestant {
 	}
 }
 
-// forkExec is the least that a runner written in Go has to do.
+// forkExec is the least that a runner has to do with Go's standard library.
 type forkExec struct{ a *arena }
 
 func (f *forkExec) run(ctx context.Context, _ row, n int) (sample, error) {

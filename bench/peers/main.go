@@ -27,6 +27,7 @@ type options struct {
 	rounds  int
 	limit   time.Duration
 	only    string
+	rows    string
 	install bool
 	force   bool
 	report  string
@@ -59,6 +60,7 @@ func run(ctx context.Context) error {
 	flag.IntVar(&o.rounds, "rounds", 3, "how often each contestant has its turn")
 	flag.DurationVar(&o.limit, "limit", 12*time.Minute, "time for all rounds")
 	flag.StringVar(&o.only, "only", "", "regular `expression` for the names of contestants")
+	flag.StringVar(&o.rows, "rows", "", "`list` of the rows to run, of noop,process,image,start,gang; empty: all")
 	flag.BoolVar(&o.install, "install", true, "install what is missing: Debian packages as root, Python packages and Apptainer into -scratch")
 	flag.BoolVar(&o.force, "force", false, "publish although others used the machine")
 	flag.StringVar(&o.report, "report", "", "run nothing; write the page from this results `file`")
@@ -73,6 +75,8 @@ func run(ctx context.Context) error {
 		return fmt.Errorf("argument %q: want flags only", flag.Arg(0))
 	case err != nil:
 		return fmt.Errorf("-only %q: %w", o.only, err)
+	case o.rows != "" && slices.ContainsFunc(strings.Split(o.rows, ","), func(r string) bool { return !slices.Contains(rows, row(r)) }):
+		return fmt.Errorf("-rows %q: want some of %v, with commas", o.rows, rows)
 	case o.rounds < 1 || o.rounds > 100:
 		return fmt.Errorf("-rounds %d: want 1 to 100", o.rounds)
 	case o.limit <= 0:
@@ -131,7 +135,7 @@ func installRunPublish(ctx context.Context, o options, only *regexp.Regexp) (err
 		return err
 	}
 	if err := sandbox(ctx, dir, "-volley="+o.volley, "-scratch="+o.scratch, "-rounds="+strconv.Itoa(o.rounds),
-		"-limit="+o.limit.String(), "-only="+o.only); err != nil {
+		"-limit="+o.limit.String(), "-only="+o.only, "-rows="+o.rows); err != nil {
 		return err
 	}
 	r, err := readResults(filepath.Join(dir, resultsFile))
@@ -152,8 +156,8 @@ func installRunPublish(ctx context.Context, o options, only *regexp.Regexp) (err
 	switch {
 	case quiet != nil && !o.force:
 		return fmt.Errorf("not published: %w; to publish all the same: -report %s", quiet, path)
-	case o.only != "":
-		fmt.Println("not published: -only leaves contestants out; to publish all the same: -report", path)
+	case o.only != "" || o.rows != "":
+		fmt.Println("not published: -only or -rows leaves something out; to publish all the same: -report", path)
 		return nil
 	}
 	return publish(r, o.doc)

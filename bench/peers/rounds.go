@@ -6,10 +6,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -37,7 +39,10 @@ func compete(ctx context.Context, dir string, p paths, o options, only *regexp.R
 	r := &Results{Format: format, Date: today(), Slots: slots, Machine: thisMachine(ctx, dir, p), LoadBefore: loadAverage()}
 	var active []*contestant
 	for _, c := range allContestants(slots) {
-		if !only.MatchString(c.Name) {
+		maps.DeleteFunc(c.tasks, func(r row, _ int) bool {
+			return o.rows != "" && !slices.Contains(strings.Split(o.rows, ","), string(r))
+		})
+		if !only.MatchString(c.Name) || len(c.tasks) == 0 {
 			continue
 		}
 		r.Contestants = append(r.Contestants, &c)
