@@ -84,7 +84,7 @@ deps: ## Install system packages that the tests need
 	@missing=; for c in systemd-analyze:systemd systemctl:systemd unshare:util-linux nsenter:util-linux strace:strace runuser:util-linux useradd:passwd pgrep:procps mpirun:openmpi-bin; do \
 		command -v "$${c%:*}" >/dev/null || case " $$missing " in *" $${c#*:} "*) ;; *) missing="$$missing $${c#*:}" ;; esac; \
 	done; \
-	for m in mpi4py torch; do \
+	for m in mpi4py torch sklearn; do \
 		/usr/bin/python3 -c "import importlib.util, sys; sys.exit(importlib.util.find_spec('$$m') is None)" 2>/dev/null || missing="$$missing python3-$$m"; \
 	done; \
 	if [ "$$(uname)" != Linux ]; then echo 'nothing to install: tests of Linux alone say that they are left out'; \

@@ -44,13 +44,22 @@ func ProgramEntries(tb testing.TB, names ...string) []Entry {
 			c.addPythonLibrary(program)
 		}
 	}
-	// ldd fails for a static program, and still lists the libraries of the others.
-	out, _ := exec.Command("ldd", c.linked...).Output()
-	for word := range strings.FieldsSeq(string(out)) {
-		if strings.HasPrefix(word, "/") && !strings.HasSuffix(word, ":") {
-			c.addFile(word, word)
+	c.addLibraries()
+	return c.entries
+}
+
+// FileEntries returns files of this machine at their absolute paths, with the libraries of those
+// that are programs or end in .so.
+func FileEntries(tb testing.TB, paths ...string) []Entry {
+	tb.Helper()
+	c := &collector{tb: tb, seen: map[string]bool{}}
+	for _, path := range paths {
+		c.addFile(path, path)
+		if strings.HasSuffix(path, ".so") || filepath.Base(filepath.Dir(path)) == "bin" {
+			c.linked = append(c.linked, path)
 		}
 	}
+	c.addLibraries()
 	return c.entries
 }
 
@@ -77,6 +86,16 @@ func (c *collector) addFile(from, to string) {
 		c.tb.Fatal(err)
 	}
 	c.entries = append(c.entries, Entry{Name: to[1:], Type: tar.TypeReg, Mode: int64(info.Mode().Perm()), Data: string(data), ModTime: info.ModTime().Unix()})
+}
+
+func (c *collector) addLibraries() {
+	// ldd fails for a static program, and still lists the libraries of the others.
+	out, _ := exec.Command("ldd", c.linked...).Output()
+	for word := range strings.FieldsSeq(string(out)) {
+		if strings.HasPrefix(word, "/") && !strings.HasSuffix(word, ":") {
+			c.addFile(word, word)
+		}
+	}
 }
 
 func (c *collector) addPythonLibrary(python string) {
