@@ -5,7 +5,6 @@ package runner
 import (
 	"os"
 	"runtime"
-	"sync/atomic"
 	"time"
 	"unsafe"
 
@@ -24,17 +23,13 @@ func newPipe() (from, to int, err error) {
 // requestPidFD makes the next fork store the child's pidfd in fd, or -1 on Linux before 5.2.
 func (s *Slot) requestPidFD(fd *int) { s.sys.PidFD = fd }
 
-// keptProcs counts the goroutines in pollKeepingProc.
-var keptProcs atomic.Int32
-
 // pollKeepingProc waits until fd is readable, most has passed, or Go's scheduler preempts the goroutine.
-// polled is false if it did not wait, so as to leave a P to other goroutines.
+// polled is false if it did not wait, because there is not a P for each slot and one for the other goroutines.
 //
 // The scheduler is not told of the system call. It would take the P of a slot away every 10 ms, and its
 // monitor thread then wakes 50 times at intervals of 20 µs (Go 1.26, runtime/proc.go: sysmon, retake).
 func pollKeepingProc(fd int, most time.Duration) (ready, polled bool) {
-	defer keptProcs.Add(-1)
-	if int(keptProcs.Add(1)) >= runtime.GOMAXPROCS(0) {
+	if int(openSlots.Load()) >= runtime.GOMAXPROCS(0) {
 		return false, false
 	}
 	poll := unix.PollFd{Fd: int32(fd), Events: unix.POLLIN}

@@ -284,7 +284,8 @@ func (r *Runner) NewSlot() *Slot {
 	s.attr.Sys = &s.sys
 	s.attr.Files = s.files[:]
 	if sampleMemory {
-		r.sampler.add(s)
+		openSlots.Add(1)
+	r.sampler.add(s)
 	}
 	return s
 }

@@ -31,8 +31,12 @@ type Slot struct {
 	beside  int
 }
 
+// openSlots counts the slots of all runners of this process.
+var openSlots atomic.Int32
+
 // Close unpins the goroutine. No task of the slot may be running.
 func (s *Slot) Close() {
+	openSlots.Add(-1)
 	s.r.sampler.remove(s)
 	runtime.UnlockOSThread()
 }
