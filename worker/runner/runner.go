@@ -283,9 +283,9 @@ func (r *Runner) NewSlot() *Slot {
 	s.sys = newSysProcAttr()
 	s.attr.Sys = &s.sys
 	s.attr.Files = s.files[:]
+	openSlots.Add(1)
 	if sampleMemory {
-		openSlots.Add(1)
-	r.sampler.add(s)
+		r.sampler.add(s)
 	}
 	return s
 }
