@@ -18,6 +18,8 @@ import (
 )
 
 const (
+	// imageProgressEvery is how often a transfer is reported. The store says nothing of the last bytes before a stall.
+	imageProgressEvery = time.Second
 	// pullAloneAfter is how long a node waits without a coordinator before it pulls an image for itself. An
 	// election is over much sooner.
 	pullAloneAfter = 20 * time.Second
@@ -39,8 +41,9 @@ type imageSharer struct {
 	log   *slog.Logger
 	peers *peerServer
 
-	changed atomic.Bool   // since the last report
-	news    chan struct{} // wakes connector.writeLoop
+	changed  atomic.Bool   // since the last report
+	news     chan struct{} // wakes connector.writeLoop
+	progress *time.Timer   // runs during a transfer
 
 	ctx    context.Context // ends with close
 	cancel context.CancelFunc
@@ -63,6 +66,8 @@ func newImageSharer(log *slog.Logger, peers *peerServer) *imageSharer {
 		asking: map[string]chan *volleyv1.ImageSource{}, answered: map[string]*volleyv1.ImageSource{},
 	}
 	sh.ctx, sh.cancel = context.WithCancel(context.Background())
+	sh.progress = time.AfterFunc(imageProgressEvery, sh.noteChange)
+	sh.progress.Stop()
 	return sh
 }
 
@@ -82,6 +87,7 @@ func (sh *imageSharer) currentStore() sharedImages {
 func (sh *imageSharer) close() {
 	sh.cancel()
 	sh.wg.Wait()
+	sh.progress.Stop()
 }
 
 // noteChange has a report sent. It never blocks.
@@ -124,6 +130,9 @@ func (sh *imageSharer) takeReport() *volleyv1.NodeImages {
 	for _, img := range report.GetImages() {
 		if img.GetState() == volleyv1.NodeImageState_NODE_IMAGE_STATE_WAITING {
 			sh.refineWaiting(img)
+		}
+		if img.GetTotalBytes() > 0 && img.GetState() != volleyv1.NodeImageState_NODE_IMAGE_STATE_FAILED {
+			sh.progress.Reset(imageProgressEvery)
 		}
 	}
 	clear(sh.answered)

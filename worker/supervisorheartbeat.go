@@ -69,21 +69,19 @@ func (hb *supervisorHeartbeat) imageSupport() *volleyv1.ImageSupport {
 		return nil
 	}
 	support := hb.procs.ImageSupport()
-	if support != nil {
-		support.MountRoots = hb.cfg.MountRoots
-	}
+	support.MountRoots = hb.cfg.MountRoots
 	return support
 }
 
 // renewHello ends a session whose Hello has turned away jobs with GPUs by number or with images, once they
 // can run.
 func (hb *supervisorHeartbeat) renewHello() {
-	switch s, images := hb.link.currentSession(), hb.imageSupport(); {
+	switch s := hb.link.currentSession(); {
 	case s == nil:
 	case s.lacksGPUNumbers && hb.canNumberGPUs():
 		hb.log.Info("connecting again, to offer GPUs by number")
 		s.cancel()
-	case images != nil && !proto.Equal(s.imageSupport, images): // nil also between two supervisors
+	case !proto.Equal(s.imageSupport, hb.imageSupport()):
 		hb.log.Info("connecting again, since what the node can do with images has changed")
 		s.cancel()
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/image/imagespec"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -182,4 +183,33 @@ func TestMultiNodeHoldAndLeaders(t *testing.T) {
 		r.tell("n1", returned)
 		r.tell("n2", returned)
 	}
+}
+
+// TestHoldBeginsAfterTheImage: only the job's own image counts, on one of its own workers.
+func TestHoldBeginsAfterTheImage(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, Options{})
+	h := hello("n1")
+	h.GetWorkerHello().Hello.Platform, h.GetWorkerHello().Hello.Images = "linux/amd64", &volleyv1.ImageSupport{}
+	r.do(h)
+	digest := imagespec.FormatDigest(make([]byte, 32))
+	variant := &volleyv1.ImageVariant{Platform: "linux/amd64", Layers: []*volleyv1.ImageLayer{{Digest: digest}}}
+	a := r.do(&journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{Size: 1, Spec: &volleyv1.JobSpec{
+		Name: "g", Command: []string{"train"}, MultiNode: &volleyv1.MultiNode{Nodes: 1},
+		Container: &volleyv1.Container{Image: &volleyv1.Image{Name: "app", Digest: digest, Variants: []*volleyv1.ImageVariant{variant}}},
+	}}}})
+	if r.commit(); a.err != nil {
+		t.Fatal(a.err)
+	}
+	job, id := a.result.Job, imagespec.ID(variant)
+	pass := func(seconds int, getting map[uint32][]string) {
+		for range seconds {
+			r.core.GettingImages(getting)
+			r.run(time.Second)
+			r.beat("n1")
+		}
+	}
+	pass(100, map[uint32][]string{1: {"other", id}})
+	pass(20, map[uint32][]string{1: {"other"}, 2: {id}})
+	between(t, "released", r.heldFor(job, time.Minute, "n1"), 8*time.Second, 11*time.Second)
 }

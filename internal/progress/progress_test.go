@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/image/imagespec"
 	"github.com/volley-batch/volley/internal/render"
 	"github.com/volley-batch/volley/internal/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -358,5 +359,53 @@ func TestWithoutTaskDirs(t *testing.T) {
 	got := withoutTaskDirs([]byte("'"+root+"/6/0.1/trian.py' "+root+"/6/2/2001.1.2/lib/a.py "+root+"/5/0.1/model"), root, "6")
 	if want := "'trian.py' lib/a.py " + root + "/5/0.1/model"; string(got) != want {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestImageWaitIsShown(t *testing.T) {
+	t.Parallel()
+	s := state(100, 0, 0, 0, 0)
+	s.Job.ImageWait = &volleyv1.ImageWait{Nodes: 4, NodeName: "w\x1b1", Image: &volleyv1.NodeImage{
+		Name: "app:1", State: volleyv1.NodeImageState_NODE_IMAGE_STATE_PULLING, DoneBytes: 1 << 20, TotalBytes: 5 << 20, WantedAt: epoch.UnixMilli(),
+	}}
+	line := "image app:1 on 4 nodes: " + render.Clean("w\x1b1") + " is pulling, " + render.Bytes(1<<20) + " of " + render.Bytes(5<<20) + ", for "
+	var plain, live bytes.Buffer
+	p := &Plain{W: &plain}
+	for second := range 20 {
+		p.Update(s, at(float64(second)))
+	}
+	if want := "job 3: " + line + "2s\njob 3: " + line + "12s\n"; plain.String() != want {
+		t.Errorf("plain: %q, want %q", &plain, want)
+	}
+	(&Live{W: &live, Width: func() int { return 100 }}).Update(s, at(7))
+	if !strings.Contains(live.String(), line+"7s\n") {
+		t.Errorf("live: %q", &live)
+	}
+}
+
+func TestImagePull(t *testing.T) {
+	t.Parallel()
+	img := &volleyv1.Image{Name: "app", Variants: []*volleyv1.ImageVariant{{}}}
+	list := func(state volleyv1.NodeImageState, wantedAt int64) *volleyv1.ListImagesResponse {
+		on := &volleyv1.NodeImage{Id: imagespec.IDs(img)[0], State: state, WantedAt: wantedAt, Error: "denied"}
+		return &volleyv1.ListImagesResponse{Nodes: []*volleyv1.ImagesOfNode{{NodeId: "a", NodeName: "w1", Images: &volleyv1.NodeImages{Images: []*volleyv1.NodeImage{on}}}}}
+	}
+	const failed = volleyv1.NodeImageState_NODE_IMAGE_STATE_FAILED
+	p := NewImagePull(img, []string{"a", "gone"}, list(failed, 1), at(0))
+	for i, step := range []struct {
+		all     *volleyv1.ListImagesResponse
+		at      float64
+		waiting uint32
+	}{
+		{list(failed, 1), 1, 2}, // the failure of an earlier pull
+		{list(volleyv1.NodeImageState_NODE_IMAGE_STATE_PULLING, 2), 60, 1},
+		{list(failed, 2), 61, 0},
+	} {
+		if got := p.observe(step.all, at(step.at)).GetNodes(); got != step.waiting {
+			t.Errorf("step %d: %d nodes have not ended, want %d", i, got, step.waiting)
+		}
+	}
+	if err := p.result(); err == nil || err.Error() != "pull app: 2 of 2 nodes have failed; gone: the worker has left, or was restarted" {
+		t.Errorf("result: %v", err)
 	}
 }

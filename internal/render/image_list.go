@@ -37,18 +37,13 @@ func ImageWait(w *volleyv1.ImageWait, now time.Time) string {
 		text += " on " + Plural(int(w.GetNodes()), "node")
 	}
 	text += fmt.Sprintf(": %s is %s", Clean(w.GetNodeName()), ImageProgress(img))
-	if d := ImageWaited(w, now); d > 0 {
+	if d := now.Sub(time.UnixMilli(img.GetWantedAt())).Truncate(time.Second); d > 0 { // the node's clock may be ahead
 		text += ", for " + Duration(d)
 	}
 	if img.GetError() != "" {
 		text += " (" + Clean(img.GetError()) + ")"
 	}
 	return text
-}
-
-// ImageWaited returns for how many whole seconds the node has been getting the image, by its clock.
-func ImageWaited(w *volleyv1.ImageWait, now time.Time) time.Duration {
-	return max(0, now.Sub(time.UnixMilli(w.GetImage().GetWantedAt()))).Truncate(time.Second)
 }
 
 // imageRow is an image and its copies.
