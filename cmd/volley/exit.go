@@ -54,7 +54,7 @@ var exitStatuses = func() map[string][]int {
 		"submit": ofJob, "ls": ofJob, "show": ofJob, "logs": ofJob, "cancel": ofJob, "rerun": ofJob, "rm": ofJob, "why": ofJob, "results": ofJob,
 		"doctor": {exitOK, exitFailed, exitUsage, exitUnreachable, exitInterrupted}, "node": ofJob, "node drain": ofJob, "node preempt": ofJob, "node resume": ofJob, "node rm": ofJob,
 		"gpu": ofJob, "gpu ls": ofJob, "gpu cordon": ofJob, "gpu uncordon": ofJob, "top": ofJob,
-		"image": runs, "image ls": asks, "image pull": append([]int{exitFailed}, asks...), "image load": asks, "image rm": ofJob,
+		"image": ofJob, "image ls": asks, "image pull": asks, "image load": asks, "image rm": ofJob,
 		"queue": ofJob, "queue ls": asks, "queue show": asks, "queue set": asks, "queue rm": ofJob,
 		"limit": ofJob, "limit create": asks, "limit ls": asks, "limit show": ofJob, "limit set": ofJob, "limit pause": ofJob, "limit resume": ofJob, "limit delete": ofJob,
 		"limit acquire": {exitOK, exitUsage, exitUnreachable, exitRefused, exitInterrupted}, "limit run": {exitOK, exitUsage, exitUnreachable, exitRefused, exitInterrupted},

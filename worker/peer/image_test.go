@@ -66,10 +66,10 @@ func TestCopyImage(t *testing.T) {
 	}{
 		"with certificates":  {a, b, "b", "id", ""},
 		"on one machine":     {local, local, "b", "id", ""},
-		"not there":          {a, b, "b", "missing", "worker b: it does not have the image"},
+		"not there":          {a, b, "b", "missing", "b: it does not have the image"},
 		"the source fails":   {a, b, "b", "broken", "the disk has failed"},
-		"another worker":     {a, b, "c", "id", "worker c: "},
-		"a user":             {user, b, "b", "id", "worker b: "},
+		"another worker":     {a, b, "c", "id", "is not worker/c"},
+		"a user":             {user, b, "b", "id", "b: "},
 		"one of each kind":   {local, b, "b", "id", "cannot call worker b"},
 		"without any server": {nil, b, "b", "id", "cannot call worker b"},
 	} {
