@@ -22,10 +22,10 @@ const portableDir = "portable"
 // installPortable returns a directory from which tasks in any image can run the program that is installed in
 // dir. A build with cgo needs the C library of the node, which an image may lack or have in an older version:
 // so it gets copies of the libraries and the loader that this process uses, and a script that starts it with
-// them.
-func installPortable(dir string) (string, error) {
+// them. maps is the content of /proc/self/maps.
+func installPortable(dir, maps string) (string, error) {
 	program := filepath.Join(dir, remoteShellName)
-	loader, libraries, err := librariesOf(program)
+	loader, libraries, err := librariesOf(program, maps)
 	if err != nil || loader == "" {
 		return dir, err
 	}
@@ -57,8 +57,8 @@ func writeProgram(path string, content []byte) error {
 }
 
 // librariesOf returns the loader of a program, empty if it needs none, and the paths of the libraries that
-// it imports, by name. It finds them among those that this process has loaded.
-func librariesOf(program string) (loader string, libraries map[string]string, err error) {
+// it imports, by name. It finds them in the directories of those in maps.
+func librariesOf(program, maps string) (loader string, libraries map[string]string, err error) {
 	f, err := elf.Open(program)
 	if _, ok := errors.AsType[*elf.FormatError](err); ok {
 		return "", nil, nil // a script
@@ -79,12 +79,8 @@ func librariesOf(program string) (loader string, libraries map[string]string, er
 	if err != nil {
 		return "", nil, err
 	}
-	maps, err := os.ReadFile("/proc/self/maps")
-	if err != nil {
-		return "", nil, err
-	}
 	libraries = map[string]string{}
-	for line := range strings.Lines(string(maps)) {
+	for line := range strings.Lines(maps) {
 		at := strings.IndexByte(line, '/')
 		if at < 0 || !strings.Contains(line, ".so") {
 			continue

@@ -227,7 +227,12 @@ func (p *preparer) prepareTools(spec *volleyv1.JobSpec, prep *Prepared) error {
 	if prep.toolsDir = p.shellDir; !prep.inImage || p.shellDir == "" {
 		return p.shellErr
 	}
-	p.portableOnce.Do(func() { p.portableDir, p.portableErr = installPortable(p.shellDir) })
+	p.portableOnce.Do(func() {
+		var maps []byte
+		if maps, p.portableErr = os.ReadFile("/proc/self/maps"); p.portableErr == nil {
+			p.portableDir, p.portableErr = installPortable(p.shellDir, string(maps))
+		}
+	})
 	if prep.toolsDir = p.portableDir; p.portableErr != nil {
 		return fmt.Errorf("worker: program for tasks in images: %w", p.portableErr)
 	}
