@@ -88,10 +88,10 @@ func wordsOfMessage(line string) []string {
 }
 
 // systemPathRE matches the paths that an image is meant to have its own of.
-var systemPathRE = regexp.MustCompile(`^/(usr|s?bin|lib\w*|etc|opt|var/(lib|run)|dev|proc|sys|run)(/|$)`)
+var systemPathRE = lazyregexp.New(`^/(usr|s?bin|lib\w*|etc|opt|var/(lib|run)|dev|proc|sys|run)(/|$)`)
 
 // taskDirRE matches a path in the working directory of a task: …/work/JOB/INDEX.ATTEMPT.
-var taskDirRE = regexp.MustCompile(`/work/\d+/\d+\.\d+/`)
+var taskDirRE = lazyregexp.New(`/work/\d+/\d+\.\d+/`)
 
 // missingMountHint suggests a mount if a task in an image misses a path that this machine has, or returns "".
 func missingMountHint(spec *volleyv1.JobSpec, output string) string {
