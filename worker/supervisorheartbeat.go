@@ -10,10 +10,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/executor"
 	"github.com/volley-batch/volley/worker/supervisor"
-
-	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // supervisorHeartbeat tells the supervisor that this process is in touch with the coordinator. If the

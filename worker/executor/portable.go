@@ -66,7 +66,7 @@ func librariesOf(program, maps string) (loader string, libraries map[string]stri
 	if err != nil {
 		return "", nil, err
 	}
-	defer f.Close()
+	defer f.Close() //nolint:errcheck // only read
 	i := slices.IndexFunc(f.Progs, func(p *elf.Prog) bool { return p.Type == elf.PT_INTERP })
 	if i < 0 {
 		return "", nil, nil

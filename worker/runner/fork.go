@@ -3,6 +3,7 @@
 package runner
 
 import (
+	"errors"
 	"syscall"
 	"time"
 )
@@ -16,7 +17,7 @@ const busyTries = 70
 func forkExec(path string, args []string, attr *syscall.ProcAttr) (pid int, err error) {
 	for n := 0; ; n++ {
 		pid, err = startProcess(path, args, attr)
-		if err != syscall.ETXTBSY || n == busyTries {
+		if !errors.Is(err, syscall.ETXTBSY) || n == busyTries {
 			return pid, err
 		}
 		time.Sleep(time.Millisecond << min(n/4, 4))

@@ -91,7 +91,7 @@ func TestVforkClosesUnmarked(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer unix.Close(fd) //nolint:errcheck // only read
+	defer unix.Close(fd)
 	got, err := outputOf(t, start, "/bin/ls", []string{"ls", "/proc/self/fd"}, syscall.ProcAttr{Sys: &syscall.SysProcAttr{}})
 	if want := "0\n1\n2\n3\n"; got != want || err != nil { // 3 is the directory
 		t.Errorf("descriptors %q, %v, want %q", got, err, want)

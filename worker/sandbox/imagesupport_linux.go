@@ -20,7 +20,7 @@ import (
 func ProbeImages(dir string) *volleyv1.ImageSupport {
 	home, err := os.MkdirTemp(dir, "volley-probe-")
 	if err == nil {
-		defer os.RemoveAll(home) //nolint:errcheck // holds no data
+		defer os.RemoveAll(home)
 		home, err = filepath.Abs(home)
 	}
 	if err != nil {
@@ -58,7 +58,7 @@ func tryEmptyImage(s *Sandbox) (err error) {
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(dir) //nolint:errcheck // it is empty
+	defer os.RemoveAll(dir)
 	// On a thread of its own, which is the parent of a helper.
 	return onThread(func() error {
 		h, err := newImageHost(s, id, false)
