@@ -3,6 +3,9 @@
 package imagestore
 
 import (
+	"io/fs"
+	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -38,4 +41,28 @@ func TestFullDisk(t *testing.T) {
 	// Somebody else fills the disk after it was measured.
 	s.space.stat = func(string) (diskspace.Free, error) { return diskspace.Free{Bytes: 1 << 40, Inodes: -1}, nil }
 	wantFailure(t, s, b.add("unforeseen", large.Gzip()), "", "no space left on the disk of "+top)
+}
+
+// TestOwnGroup: a store in a directory that a team shares does not get the team's group.
+func TestOwnGroup(t *testing.T) {
+	t.Parallel()
+	top := t.TempDir()
+	if err := os.Chown(top, -1, os.Getegid()+1); err != nil {
+		t.Skipf("this user has no other group: %v", err)
+	}
+	if err := os.Chmod(top, 0o775|fs.ModeSetgid); err != nil {
+		t.Fatal(err)
+	}
+	b := blobs{}
+	s := openStore(t, Options{Dir: top + "/images", OpenBlob: b.open})
+	acquire(t, s, b.add("a", imagetest.Tar(file("etc/a", "x"))))
+	err := filepath.Walk(s.options.Dir, func(path string, info fs.FileInfo, err error) error {
+		if err == nil && int(info.Sys().(*syscall.Stat_t).Gid) != os.Getegid() {
+			t.Errorf("%s has the group of the directory above", path)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
 }

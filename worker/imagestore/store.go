@@ -144,6 +144,10 @@ func open(o Options) (_ *Store, err error) {
 	if err := os.MkdirAll(o.Dir, 0o700); err != nil {
 		return nil, err
 	}
+	// Images must have the worker's own group, the only one that a task's user namespace has: an overlay cannot
+	// copy up files of another. Chmod clears an inherited setgid bit. With the mount option grpid, files get the
+	// group of their directory even so (ext4(5), xfs(5)). A file system without owners may refuse Chown.
+	_ = os.Chown(o.Dir, -1, os.Getegid())
 	if err := os.Chmod(o.Dir, 0o700); err != nil {
 		return nil, err
 	}
