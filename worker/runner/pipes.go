@@ -121,7 +121,7 @@ func (p *pipes) wait(output bool, most time.Duration) (ended bool) {
 // awaitExit reports whether the process exits within most. Output stays in the pipes meanwhile.
 func (p *pipes) awaitExit(most time.Duration) bool {
 	if most == firstGather {
-		if ready, polled := pollKeepingProc(p.pidFD, most); polled {
+		if ready, polled := PollKeepingProc(p.pidFD, most); polled {
 			return ready
 		}
 	}

@@ -23,12 +23,12 @@ func newPipe() (from, to int, err error) {
 // requestPidFD makes the next fork store the child's pidfd in fd, or -1 on Linux before 5.2.
 func (s *Slot) requestPidFD(fd *int) { s.sys.PidFD = fd }
 
-// pollKeepingProc waits until fd is readable, most has passed, or Go's scheduler preempts the goroutine.
+// PollKeepingProc waits until fd is readable, most has passed, or Go's scheduler preempts the goroutine.
 // polled is false if it did not wait, because there is not a P for each slot and one for the other goroutines.
 //
 // The scheduler is not told of the system call. It would take the P of a slot away every 10 ms, and its
 // monitor thread then wakes 50 times at intervals of 20 µs (Go 1.26, runtime/proc.go: sysmon, retake).
-func pollKeepingProc(fd int, most time.Duration) (ready, polled bool) {
+func PollKeepingProc(fd int, most time.Duration) (ready, polled bool) {
 	if int(openSlots.Load()) >= runtime.GOMAXPROCS(0) {
 		return false, false
 	}

@@ -26,4 +26,5 @@ func newPipe() (from, to int, err error) {
 // requestPidFD does nothing: this system has no pidfd.
 func (s *Slot) requestPidFD(*int) {}
 
-func pollKeepingProc(int, time.Duration) (ready, polled bool) { return false, false }
+// PollKeepingProc does not wait on this system.
+func PollKeepingProc(int, time.Duration) (ready, polled bool) { return false, false }

@@ -8,8 +8,11 @@ import (
 	"errors"
 	"io"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/volley-batch/volley/worker/runner"
 )
 
 // helperSetup is the first message to a helper. The reply has its thread.
@@ -39,8 +42,12 @@ type helperReply struct {
 	Usage  *syscall.Rusage
 }
 
-// maxHelperFDs is how many descriptors a message has at most.
-const maxHelperFDs = 4
+const (
+	// maxHelperFDs is how many descriptors a message has at most.
+	maxHelperFDs = 4
+	// shortWait is how long a message is waited for without telling Go's scheduler.
+	shortWait = 10 * time.Millisecond
+)
 
 // helperConn is one end of the blocking connection to a helper. Both ends are the same program, so the
 // messages need no versions. They are in gob, which keeps strings that are not UTF-8.
@@ -82,9 +89,26 @@ func (c *helperConn) send(message any, fds ...int) error {
 
 func (c *helperConn) receive(message any) error { return c.decoder.Decode(message) }
 
+// awaitMessage may return early. A thread that waits in recvmsg is also woken when the other end takes a
+// message; one in poll is not (Linux 6.18, net/unix/af_unix.c: unix_write_space, unix_stream_data_wait).
+func (c *helperConn) awaitMessage() {
+	// The scheduler's signal ends a poll every 10 ms.
+	for began := time.Now(); time.Since(began) < shortWait; {
+		ready, polled := runner.PollKeepingProc(c.fd, shortWait)
+		if ready {
+			return
+		}
+		if !polled {
+			break
+		}
+	}
+	_, _ = unix.Poll([]unix.PollFd{{Fd: int32(c.fd), Events: unix.POLLIN}}, -1)
+}
+
 // Read is for the decoder.
 func (c *helperConn) Read(p []byte) (int, error) {
 	for {
+		c.awaitMessage()
 		n, length, _, _, err := unix.Recvmsg(c.fd, p, c.rights, unix.MSG_CMSG_CLOEXEC)
 		switch {
 		case errors.Is(err, unix.EINTR):
