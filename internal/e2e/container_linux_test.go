@@ -73,8 +73,8 @@ run: |
 			must(t, err)
 			t.Cleanup(func() { _ = os.RemoveAll(top) })
 			dir := filepath.Join(top, "project")
-			imagetest.WriteDir(t, top, imagetest.Dir("project"), imagetest.File("data/a.txt", "first"),
-				imagetest.File("elsewhere/b.txt", "second"), imagetest.Symlink("data/b.txt", "../elsewhere/b.txt"))
+			imagetest.WriteDir(t, top, imagetest.Dir("project"), imagetest.Symlink("data", "set/in"), imagetest.File("set/in/a.txt", "first"),
+				imagetest.File("set/blobs/b", "second"), imagetest.Symlink("set/in/b.txt", "../blobs/b"))
 			for file, text := range files {
 				if strings.HasSuffix(file, ".yaml") && !strings.Contains(text, "image:") {
 					text += "image: NAME\n"

@@ -6,16 +6,12 @@ import (
 	"errors"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/volley-batch/volley/worker/imagestore"
 	"github.com/volley-batch/volley/worker/runner"
 )
-
-// maxLinkHops bounds the symbolic links that are followed from a file of the node, as Linux does.
-const maxLinkHops = 40
 
 // Image is the container image of a job, held on this node until Release. It is immutable.
 type Image struct {
@@ -52,30 +48,6 @@ func (im *Image) containerWith(gpus []string) *runner.Container {
 	c := im.container
 	c.GPUs, c.Key = gpus, c.Key+" "+strings.Join(gpus, " ")
 	return &c
-}
-
-// appendShown appends what must be shown in the image for a task to open the node's file at path: its
-// directory, so that a million files need few mounts, or the file alone where that would cover files of the
-// image or show the directory secret (empty: none). The targets of symbolic links are added too.
-func (im *Image) appendShown(list []string, path, secret string) []string {
-	for range maxLinkHops {
-		dir := filepath.Dir(path)
-		switch {
-		case len(list) > 0 && list[len(list)-1] == dir, im.shows(path):
-		case isWithin(secret, dir) || !hasRoomAt(im.container.Root, dir):
-			list = append(list, path)
-		default:
-			list = append(list, dir)
-		}
-		target, err := os.Readlink(path)
-		if err != nil {
-			break
-		}
-		if path = filepath.Clean(target); !filepath.IsAbs(target) {
-			path = filepath.Join(dir, target)
-		}
-	}
-	return list
 }
 
 // hasRoomAt reports whether a directory can be mounted at dir without covering anything that a task needs

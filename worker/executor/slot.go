@@ -534,10 +534,15 @@ func (s *Slot) hiddenFiles(c *execution) (list []string) {
 	if s.p.sandbox != nil {
 		secret = s.p.cfg.DataDir
 	}
+	if im != nil {
+		shown := shownPaths{image: im, secret: secret}
+		for path := range s.externalFiles(c) {
+			shown.add(path)
+		}
+		return shown.sorted()
+	}
 	for path := range s.externalFiles(c) {
-		if im != nil {
-			list = im.appendShown(list, path, secret)
-		} else if path = sandbox.PathToShow(path, secret); path != "" && (len(list) == 0 || path != list[len(list)-1]) {
+		if path = sandbox.PathToShow(path, secret); path != "" && (len(list) == 0 || path != list[len(list)-1]) {
 			list = append(list, path)
 		}
 	}

@@ -256,7 +256,8 @@ func (b *imageBuilder) planTaskPaths() error {
 		writable = append(writable, dir)
 	}
 	for _, path := range paths.Shown {
-		if !b.site.isVisible(path) && !withinAny(path, writable) && !slices.Contains(privateDirs, path) {
+		// ".." after a link leads elsewhere on the node than in the image.
+		if at := filepath.Clean(path); !b.site.isVisible(at) && !withinAny(at, writable) && !slices.Contains(privateDirs, at) {
 			_ = plan(path, "", true) // the task does not find it: see Unreadable
 		}
 	}
