@@ -162,6 +162,29 @@ func TestIdentitiesKeepTheOrderOfRecords(t *testing.T) {
 	}
 }
 
+// JSON lines are parsed after later ones were read. Errors and columns are in the order of the file all the same.
+func TestJSONLinesAreCheckedInOrder(t *testing.T) {
+	t.Parallel()
+	good := strings.Repeat(`{"a":1}`+"\n", chunkRecords)
+	for _, c := range []struct{ text, want string }{
+		{good + " \n{\"a\":\n" + good + "[]\n", fmt.Sprintf("d.jsonl:%d: invalid JSON", chunkRecords+2)},
+		{"{\"a\":1}\n{\"a\":1} x\n\xff\n", "d.jsonl:2: invalid JSON"},
+		{"{\"a\":1}\n{\"a\":1,\"\\u0061\":2}\n" + good, "d.jsonl:2: duplicate key"},
+		{"1\n" + strings.Repeat("x", 2*chunkBytes) + "\n", "d.jsonl:1: not a JSON object"},
+		{good + strings.Repeat("x", 2*chunkBytes) + "\n", fmt.Sprintf("d.jsonl:%d: not a JSON object", chunkRecords+1)},
+	} {
+		dir := write(t, t.TempDir(), files{"d.jsonl": c.text})
+		if _, err := Build(t.Context(), dir, &volleyv1.Map{Over: "d.jsonl"}, inPlace); err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("got %v, want %s", err, c.want)
+		}
+	}
+	text := "{\"z\":1}\n" + good + "{\"c\":1,\"a\":1}\n" + strings.Repeat(good, queuedChunks) + "{\"b\":1}\n"
+	l := load(t, write(t, t.TempDir(), files{"d.jsonl": text}), &volleyv1.Map{Over: "d.jsonl"}, inPlace)
+	if got, want := l.data.GetColumns(), []string{"z", "a", "c", "b"}; !slices.Equal(got, want) {
+		t.Errorf("columns %q, want %q", got, want)
+	}
+}
+
 func TestIdentitiesOfFiles(t *testing.T) {
 	t.Parallel()
 	identities := func(dir string, o BuildOptions) (content, stat []uint64) {

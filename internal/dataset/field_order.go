@@ -35,16 +35,23 @@ func (o *fieldOrder) setNames(names []string) {
 	o.ends = append(append(o.ends[:0], -1), o.order...) // only the first value stays
 }
 
-// adapt is setNames for the keys of an object, unless they are those of the last.
-func (o *fieldOrder) adapt(fields []table.Field) {
+// setLike is setNames for the names of other, without sorting them again.
+func (o *fieldOrder) setLike(other *fieldOrder) {
+	o.names, o.order = append(o.names[:0], other.names...), append(o.order[:0], other.order...)
+	o.sorted, o.ends = other.sorted, append(o.ends[:0], other.ends...)
+}
+
+// adapt is setNames for the keys of an object, unless they are those of the last. It reports whether they differ.
+func (o *fieldOrder) adapt(fields []table.Field) bool {
 	if slices.EqualFunc(fields, o.names, func(f table.Field, name string) bool { return f.Name == name }) {
-		return
+		return false
 	}
 	names := o.names[:0]
 	for _, f := range fields {
 		names = append(names, f.Name)
 	}
 	o.setNames(names)
+	return true
 }
 
 // sort returns the fields in order, valid until the next call. Those beyond the names stay last.

@@ -67,8 +67,19 @@ func (h *recordHasher) reset(d table.Dialect, columns []string, partitions []tab
 	h.prefix = len(h.buf)
 }
 
-// hashedText returns what is hashed for the record that r has just read. It is valid until the next call.
-func (h *recordHasher) hashedText(r *table.Reader, record []byte) (_ []byte, err error) {
+// resetLike prepares for the records of the file of other.
+func (h *recordHasher) resetLike(other *recordHasher) {
+	h.dialect, h.delimiter, h.prefix = other.dialect, other.delimiter, other.prefix
+	if h.buf == nil { // small buffers of two hashers could share a cache line, which both write for each record
+		h.buf, h.fields, h.order.ends = make([]byte, 0, 1024), make([]table.Field, 0, 32), make([]int, 0, 128)
+	}
+	h.buf = append(h.buf[:0], other.buf[:other.prefix]...)
+	h.order.setLike(&other.order)
+}
+
+// hashedText returns what is hashed for a record. It is valid until the next call. hasOtherKeys says that the
+// record is an object whose keys are not those of the last call.
+func (h *recordHasher) hashedText(record []byte) (_ []byte, hasOtherKeys bool, err error) {
 	b := h.buf[:h.prefix]
 	switch {
 	case b[0] == hashedLine:
@@ -88,14 +99,14 @@ func (h *recordHasher) hashedText(r *table.Reader, record []byte) (_ []byte, err
 		}
 	case b[0] == hashedRow:
 		if h.fields, err = h.dialect.Fields(h.fields[:0], record); err != nil {
-			return nil, err
+			return nil, false, err
 		}
 		b = appendRow(b, h.order.sort(h.fields), ',')
 	default:
-		if h.fields, err = r.Fields(h.fields[:0], record); err != nil {
-			return nil, err
+		if h.fields, err = h.dialect.Fields(h.fields[:0], record); err != nil {
+			return nil, false, err
 		}
-		h.order.adapt(h.fields)
+		hasOtherKeys = h.order.adapt(h.fields)
 		for _, i := range h.order.order {
 			f := &h.fields[i]
 			b = appendText(append(appendText(b, f.Name), byte(f.Kind)), f.Value)
@@ -105,5 +116,5 @@ func (h *recordHasher) hashedText(r *table.Reader, record []byte) (_ []byte, err
 		b = b[:len(b)-1]
 	}
 	h.buf = b
-	return b, nil
+	return b, hasOtherKeys, nil
 }

@@ -4,6 +4,7 @@ package dataset
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -26,7 +27,6 @@ type tableScanner struct {
 
 	identities identityQueue
 	marks      markList
-	hasher     recordHasher
 	keys       keySet
 	// dialects are the numbers of those in the index, by their encoded form.
 	dialects map[string]int
@@ -84,7 +84,7 @@ func (s *tableScanner) scanAll() error {
 	if _, err := sharding.ColumnAliases(s.data.GetColumns()); err != nil {
 		return overError(s.m.GetOver(), "%v", err)
 	}
-	err = s.identities.finish()
+	err = s.identities.pieces.endPiece()
 	s.data.Identities, s.index.marks = s.identities.pieces.pieces, s.marks.marks
 	return err
 }
@@ -186,8 +186,8 @@ func (s *tableScanner) scanFile(src table.Source, f listedFile, copied copiedFil
 	}
 	defer func() { _ = r.Close() }() // opened for reading
 	t := tableFile{first: s.data.GetRecords(), copy: copied.copy, offset: copied.offset}
-	s.hasher.reset(r.Dialect(), r.Columns(), s.index.partitions.fieldsOf(f.name, r.Dialect().Format))
-	if err := s.scanRecords(src.Name, r); err != nil {
+	s.identities.beginFile(src.Name, r, s.index.partitions.fieldsOf(f.name, r.Dialect().Format))
+	if err := s.scanRecords(r); err != nil {
 		return err
 	}
 	if err := s.addColumns(src.Name, r); err != nil {
@@ -249,7 +249,7 @@ func (s *tableScanner) addColumns(name string, r *table.Reader) error {
 	return nil
 }
 
-func (s *tableScanner) scanRecords(name string, r *table.Reader) error {
+func (s *tableScanner) scanRecords(r *table.Reader) error {
 	s.marks.restart()
 	canSeek := r.CanSeek()
 	for {
@@ -259,24 +259,19 @@ func (s *tableScanner) scanRecords(name string, r *table.Reader) error {
 		}
 		record, err := r.Next()
 		if errors.Is(err, io.EOF) {
-			return nil
+			return s.identities.drain()
 		}
 		if err != nil {
-			return err
+			return cmp.Or(s.identities.drain(), err) // the first bad record is named
 		}
 		if marked {
 			s.marks.add(mark{record: s.data.GetRecords(), position: position, line: r.Line()})
 		}
 		s.marks.passed(len(record))
-		text, err := s.hasher.hashedText(r, record)
-		if err != nil {
-			return &table.Error{Name: name, Line: r.Line(), Msg: err.Error()}
-		}
-		size := uint32(len(record) + 1) // with a line end
-		if err := s.countRecord(size); err != nil {
+		if err := s.countRecord(sizeOf(record)); err != nil {
 			return err
 		}
-		if err := s.identities.add(text, size); err != nil {
+		if err := s.identities.add(record); err != nil {
 			return err
 		}
 		if s.data.GetRecords()%1024 == 0 && s.ctx.Err() != nil {

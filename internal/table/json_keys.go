@@ -11,8 +11,6 @@ import (
 // records have the keys of the one before, which costs one comparison.
 type keySet struct {
 	last, now []byte // keys as written, one after the other
-	// members are those of the current record, and point into it.
-	members []member
 
 	names    []string
 	overflow bool // there are more than MaxColumns, and names is empty
@@ -21,16 +19,9 @@ type keySet struct {
 	round uint64
 }
 
-// member is a key and its value as they are written.
-type member struct{ key, value []byte }
+func (k *keySet) begin() { k.now = k.now[:0] }
 
-func (k *keySet) begin() { k.now, k.members = k.now[:0], k.members[:0] }
-
-func (k *keySet) add(key, value []byte) {
-	if k.now = append(k.now, key...); len(k.members) < MaxColumns { // end refuses more
-		k.members = append(k.members, member{key, value})
-	}
-}
+func (k *keySet) add(key, _ []byte) { k.now = append(k.now, key...) }
 
 // end checks the keys that were added since begin.
 func (k *keySet) end() error {

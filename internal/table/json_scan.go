@@ -169,9 +169,10 @@ func (s *jsonScanner) str() bool {
 func plainEnd(text []byte, at int) int {
 	const ones, high = 0x0101010101010101, 0x8080808080808080
 	for ; at+8 <= len(text); at += 8 {
-		w := binary.LittleEndian.Uint64(text[at:])
-		// A subtraction sets the high bit of the first byte that is too small for it.
-		if found := ((w - ones*' ') | ((w ^ ones*'"') - ones) | ((w ^ ones*'\\') - ones)) &^ w & high; found != 0 {
+		w := binary.LittleEndian.Uint64(text[at : at+8])
+		// A subtraction sets the high bit of the first byte that is too small for it. With bit 1 flipped,
+		// a quote comes right after the control characters.
+		if found := (((w ^ ones*2) - ones*(' '+1)) | ((w ^ ones*'\\') - ones)) &^ w & high; found != 0 {
 			return at + bits.TrailingZeros64(found)/8
 		}
 	}

@@ -5,6 +5,7 @@ package table
 import (
 	"bytes"
 	"encoding/json"
+	"slices"
 )
 
 // unquote returns the text of a valid JSON string.
@@ -20,10 +21,8 @@ func unquote(quoted []byte) []byte {
 
 // appendMember appends the field for a valid key and value as written.
 func appendMember(dst []Field, key, value []byte) []Field {
-	var f Field
-	if len(dst) < cap(dst) {
-		f.Name = dst[:len(dst)+1][len(dst)].Name // of the record before
-	}
+	dst = slices.Grow(dst, 1)[:len(dst)+1]
+	f := &dst[len(dst)-1] // it may have the name from the record before
 	if name := unquote(key); f.Name != string(name) {
 		f.Name = string(name)
 	}
@@ -33,13 +32,13 @@ func appendMember(dst []Field, key, value []byte) []Field {
 	case 't', 'f':
 		f.Kind, f.Value = Bool, value
 	case 'n':
-		f.Kind = Null
+		f.Kind, f.Value = Null, nil
 	case '{', '[':
 		f.Kind, f.Value = Nested, appendCompact(make([]byte, 0, len(value)), value, true)
 	default:
 		f.Kind, f.Value = Number, value
 	}
-	return append(dst, f)
+	return dst
 }
 
 // appendCompact appends a valid text without white space. With strict, NaN and

@@ -150,16 +150,28 @@ func (r *Reader) Next() ([]byte, error) {
 	return record, err
 }
 
-// Fields is [Dialect.Fields] for the record that Next has just returned. It does
-// not scan a line of JSON that Next has scanned.
-func (r *Reader) Fields(dst []Field, record []byte) ([]Field, error) {
-	if t, ok := r.records.(*textReader); !ok || t.checked || r.dialect.Format != JSONLines {
-		return r.dialect.Fields(dst, record)
+// DeferChecks makes Next return JSON lines without scanning them, so that other
+// goroutines can do that with [Dialect.Fields]. The caller must pass a record to
+// CheckDeferred, in order, if Fields fails or gives other names than for the
+// record before. Other formats are checked by Next all the same.
+func (r *Reader) DeferChecks() {
+	if t, ok := r.records.(*textReader); ok {
+		t.defersChecks = true
 	}
-	for _, m := range r.keys.members {
-		dst = appendMember(dst, m.key, m.value)
+}
+
+// CheckDeferred returns the error that Next would have returned for the record
+// of a line without DeferChecks, and adds its keys to Keys.
+func (r *Reader) CheckDeferred(record []byte, line int64) error {
+	t, ok := r.records.(*textReader)
+	if !ok || r.dialect.Format != JSONLines {
+		return nil
 	}
-	return dst, nil
+	if err := t.checkObject(record); err != nil {
+		err.Name, err.Line = t.in.src.Name, line
+		return err
+	}
+	return nil
 }
 
 // Line returns the line in which the last record begins, from 1; in Parquet the

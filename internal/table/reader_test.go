@@ -51,10 +51,6 @@ func readAll(t testing.TB, src Source, o Options) ([]string, error) {
 		} else if err != nil {
 			return nil, err
 		}
-		got, gotErr := r.Fields(nil, record)
-		if want, wantErr := r.Dialect().Fields(nil, record); fmt.Sprint(got, gotErr) != fmt.Sprint(want, wantErr) {
-			t.Fatalf("%q has the fields %q, %v; want %q, %v", record, got, gotErr, want, wantErr)
-		}
 		records, lines = append(records, string(record)), append(lines, r.Line())
 	}
 	d, err := ParseDialect(r.Dialect().Append(nil))

@@ -27,6 +27,8 @@ type textReader struct {
 
 	// checked: the file has been read whole before, without an error.
 	checked bool
+	// defersChecks: see Reader.DeferChecks.
+	defersChecks bool
 	// The text up to the offset aheadEnd has been checked in one piece, and aheadOK is the result.
 	aheadEnd int64
 	aheadOK  bool
@@ -176,18 +178,29 @@ func (t *textReader) next() ([]byte, error) {
 		if t.d.Format == Lines {
 			return record, nil
 		}
-		s := jsonScanner{text: record}
-		if s.atEnd() {
+		if s := (jsonScanner{text: record}); s.atEnd() {
 			continue
 		}
-		if t.keys.begin(); !s.record(t.keys.add) {
-			return nil, t.errorAfter(nil, s.fault(), `write one object in each line, as in {"a": 1}, or a list of objects`)
+		if t.defersChecks {
+			return record, nil
 		}
-		if err := t.keys.end(); err != nil {
-			return nil, t.errorAfter(nil, err.Error(), "")
+		if err := t.checkObject(record); err != nil {
+			return nil, t.errorAfter(nil, err.Msg, err.Hint)
 		}
 		return record, nil
 	}
+}
+
+// checkObject checks a line of JSON, and collects its keys. The error has no place.
+func (t *textReader) checkObject(record []byte) *Error {
+	s := jsonScanner{text: record}
+	if t.keys.begin(); !s.record(t.keys.add) {
+		return &Error{Msg: s.fault(), Hint: `write one object in each line, as in {"a": 1}, or a list of objects`}
+	}
+	if err := t.keys.end(); err != nil {
+		return &Error{Msg: err.Error()}
+	}
+	return nil
 }
 
 // nextRow returns the next row that has a value, if it fits the header.
