@@ -126,10 +126,7 @@ func isSameImageName(a, b string) bool {
 // findLoadedImage returns nil if no image was loaded under the name.
 func findLoadedImage(ctx context.Context, s *session, name string) (*volleyv1.Image, error) {
 	loaded, err := s.LoadedImages(ctx)
-	if i := slices.IndexFunc(loaded, func(img *volleyv1.Image) bool { return isSameImageName(img.GetName(), name) }); i >= 0 {
-		return loaded[i], nil
-	}
-	return nil, err
+	return image.FindLoaded(loaded, name), err
 }
 
 func newImagePullCommand(a *app) *cobra.Command {
@@ -215,6 +212,9 @@ PATH:TAG chooses one of several images in a file.`,
 				return usagef("%w", err)
 			}
 			defer local.Close() //nolint:errcheck // only read
+			for _, warning := range local.Warnings {
+				fmt.Fprintln(a.err, "warning:", render.Clean(warning))
+			}
 			names := local.Tags
 			if name != "" {
 				names = []string{name}
@@ -244,7 +244,7 @@ func loadImage(ctx context.Context, a *app, s *session, local *image.Local, name
 			return err
 		}
 		img, note := proto.CloneOf(local.Image), ""
-		if img.Name = name; earlier != nil {
+		if img.Name = name; earlier != nil && isSameImageName(earlier.GetName(), name) {
 			img.Name = earlier.GetName() // the coordinator compares names as they are written
 			if earlier.GetDigest() != img.GetDigest() {
 				note = ", in place of " + render.ShortDigest(earlier.GetDigest())
@@ -291,6 +291,9 @@ func removeImage(ctx context.Context, out io.Writer, nodes imageNodes, text stri
 	all, err := nodes.Images(ctx)
 	if err != nil {
 		return err
+	}
+	if loaded := image.FindLoaded(all.GetLoaded(), text); loaded != nil {
+		text = loaded.GetName()
 	}
 	names := slices.DeleteFunc(render.ImageNames(all), func(name string) bool { return !isSameImageName(name, text) })
 	if len(names) == 0 {

@@ -21,7 +21,8 @@ type description struct {
 	Image   *volleyv1.Image
 	Tags    []string
 	// Layers has, by digest, the file of each layer of a local image. wholePath: the path itself.
-	Layers map[string]string
+	Layers   map[string]string
+	Warnings []string
 }
 
 // cache is a directory with the last description of each name. Empty: there is
@@ -32,7 +33,7 @@ func newCache(dir string) cache {
 	if dir == "" {
 		return ""
 	}
-	return cache(filepath.Join(dir, "images-1"))
+	return cache(filepath.Join(dir, "images-2"))
 }
 
 func (c cache) path(key string) string {

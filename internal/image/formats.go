@@ -250,7 +250,7 @@ func readHead(f *files, name string) []byte {
 	return head
 }
 
-// describeRoot takes the files for a root directory, as `docker export` writes it. That has no configuration.
+// describeRoot takes the files for a root directory, as `docker export` writes it.
 func describeRoot(ctx context.Context, f *files, whole func() io.ReadCloser) (*description, error) {
 	hasSystem := slices.ContainsFunc(f.names, func(name string) bool {
 		top, _, _ := strings.Cut(name, "/")
@@ -258,6 +258,12 @@ func describeRoot(ctx context.Context, f *files, whole func() io.ReadCloser) (*d
 	})
 	if (f.has("Dockerfile") || f.has("Containerfile")) && !slices.Contains(f.names, "usr") {
 		return nil, errors.New("it has a Dockerfile: build the image with Docker or podman, and push or save it")
+	}
+	if below := findNestedImage(f); below != "" && !hasSystem {
+		if f.dir != nil {
+			return nil, fmt.Errorf("the image is not at its top, but in %.200q: name that directory", below)
+		}
+		return nil, fmt.Errorf("the image is not at its top, but in %.200q: make the archive with `tar -C DIRECTORY -cf FILE .`", below)
 	}
 	arch := findArchitecture(f)
 	if arch == "" && !hasSystem {
@@ -267,14 +273,28 @@ func describeRoot(ctx context.Context, f *files, whole func() io.ReadCloser) (*d
 	if err != nil {
 		return nil, err
 	}
-	v := &volleyv1.ImageVariant{
-		Platform: "linux/" + cmp.Or(arch, runtime.GOARCH), Layers: []*volleyv1.ImageLayer{layer},
-		Env: []string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"},
+	env, warnings, err := readRootEnv(f)
+	if err != nil {
+		return nil, err
 	}
+	v := &volleyv1.ImageVariant{Platform: "linux/" + cmp.Or(arch, runtime.GOARCH), Layers: []*volleyv1.ImageLayer{layer}, Env: env}
 	return &description{
 		Image:  &volleyv1.Image{Digest: layer.GetDigest(), Variants: []*volleyv1.ImageVariant{v}},
-		Layers: map[string]string{layer.GetDigest(): wholePath},
+		Layers: map[string]string{layer.GetDigest(): wholePath}, Warnings: warnings,
 	}, nil
+}
+
+// findNestedImage returns the highest directory below the top that looks like a root directory or an OCI layout, or "".
+func findNestedImage(f *files) (dir string) {
+	for _, name := range f.names {
+		for _, mark := range []string{"/usr/bin/", "/usr/lib/", "/bin/sh/", "/bin/busybox/", "/etc/passwd/", "/oci-layout/"} {
+			// Each package of Nix looks like one.
+			if before, _, ok := strings.Cut(name+"/", mark); ok && !strings.HasPrefix(name, "nix/store/") && (dir == "" || len(before) < len(dir)) {
+				dir = before
+			}
+		}
+	}
+	return dir
 }
 
 // findArchitecture returns the GOARCH of the shell, else of the first program in

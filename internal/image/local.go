@@ -32,6 +32,8 @@ type Local struct {
 	Image *volleyv1.Image
 	// Tags are the names that the file has for the image.
 	Tags []string
+	// Warnings are for the user.
+	Warnings []string
 
 	path   string
 	isDir  bool
@@ -61,9 +63,12 @@ func open(ctx context.Context, path string, c cache, settled time.Time) (*Local,
 	l.ctx, l.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	d, err := l.describe(ctx, file, choice, settled)
 	if err == nil {
-		l.Image, l.Tags, l.layers = d.Image, d.Tags, d.Layers
+		l.Image, l.Tags, l.Warnings, l.layers = d.Image, d.Tags, d.Warnings, d.Layers
 		l.Image.Name = path
 		err = imagespec.Validate(l.Image)
+	}
+	if l.isDir && errors.Is(err, fs.ErrPermission) {
+		err = fmt.Errorf("%w: run `chmod -R u+rX %s` if the files are yours, or else use the archive from `sudo tar -C %[2]s -cf rootfs.tar .`", err, file)
 	}
 	if err != nil {
 		_ = l.Close() // only read

@@ -19,6 +19,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	"github.com/volley-batch/volley/internal/image/imagetest"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 type entries = []imagetest.Entry
@@ -190,10 +191,68 @@ func TestOpenFails(t *testing.T) {
 		"run `apptainer build --sandbox rootfs ":          writeFile(t, []byte("#!/usr/bin/env run-singularity\n\x00SIF_MAGIC\x00")),
 		"run `unsquashfs -d rootfs ":                      writeFile(t, []byte("hsqs")),
 		"run `xz -d ":                                     writeFile(t, []byte("\xfd7zXZ\x00")),
+		`but in "a/rootfs": make the archive with`:        writeFile(t, imagetest.Tar(imagetest.File("a/rootfs/usr/bin/sh", armProgram.Data)).Gzip()),
+		`but in "rootfs": name that directory`:            imagetest.WriteDir(t, t.TempDir(), imagetest.File("notes", ""), imagetest.File("rootfs/usr/bin/sh", armProgram.Data)),
 		"it has a Dockerfile: build the image":            imagetest.WriteDir(t, t.TempDir(), imagetest.File("Dockerfile", "")),
 		"it is no image: it has no valid manifest.json":   imagetest.WriteDir(t, t.TempDir(), imagetest.File("train.py", "")),
 	} {
 		_, err := Open(t.Context(), path, "")
 		wantError(t, err, want)
+	}
+}
+
+func TestUnreadableRoot(t *testing.T) {
+	t.Parallel()
+	if os.Geteuid() == 0 {
+		t.Skip("root reads everything")
+	}
+	root := imagetest.WriteDir(t, t.TempDir(), armProgram, imagetest.File("etc/shadow", "x").WithMode(0))
+	_, err := Open(t.Context(), root, "")
+	wantError(t, err, "shadow: permission denied: run `chmod -R u+rX "+root)
+}
+
+func TestEnvOfRoot(t *testing.T) {
+	t.Parallel()
+	const usual = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+	script := func(name, text string) imagetest.Entry { return imagetest.File(".singularity.d/env/"+name, text) }
+	lines := "PATH=/opt/bin\nA=\"x\" $y=\n"
+	for what, tt := range map[string]struct {
+		files         entries
+		want, skipped string
+	}{
+		"Apptainer": {files: entries{
+			script("90-environment.sh", "# note\nexport PATH=/mine:$PATH L=/l${L:+:$L}\nB='$b'; export B\nexport A=\"${A:-other}\""),
+			script("10-docker2singularity.sh", "#!/bin/sh\nexport PATH=\"/opt/bin\"\n"+`export A="${A:-"a \"b\" }"}"`+"\n"+`export E="${E:-}"`),
+			script("99-base.sh", "PS1='Apptainer> '"),
+		}, want: `A=a "b" }|B=$b|E=|L=/l|PATH=/mine:/opt/bin`},
+		"commands": {
+			entries{script("91-environment.sh", ". /conda.sh\nA=$(id)\nB=$HOME/b\nC=~/c\nD=d\nE=1 run")},
+			"D=d|" + usual, `91-environment.sh are read, not ". /conda.sh; A=$(id); B=$HOME/b; C=~/c; E=1 run"`,
+		},
+		"malformed":    {entries{script("90-environment.sh", "A='")}, usual, "without closing quote"},
+		"enroot":       {entries{imagetest.File("etc/environment", lines), imagetest.File("etc/rc", `cd "/" && unset OLDPWD || exit 1`)}, `A="x" $y=|PATH=/opt/bin`, ""},
+		"not enroot":   {entries{imagetest.File("etc/environment", lines)}, usual, ""},
+		"Charliecloud": {entries{imagetest.File("ch/environment", lines+"more")}, `A="x" $y=|PATH=/opt/bin`, `not "more"`},
+	} {
+		path, cacheDir := writeFile(t, imagetest.Tar(append(tt.files, armProgram)...)), t.TempDir()
+		for range 2 { // the second from the cache
+			l := openSettled(t, path, cacheDir)
+			got, warnings := strings.Join(l.Image.GetVariants()[0].GetEnv(), "|"), strings.Join(l.Warnings, "")
+			if got != tt.want || !strings.Contains(warnings, tt.skipped) || tt.skipped == "" && warnings != "" {
+				t.Errorf("%s: %s, with the warnings %q", what, got, warnings)
+			}
+		}
+	}
+}
+
+func TestFindLoaded(t *testing.T) {
+	t.Parallel()
+	images := []*volleyv1.Image{{Name: "localhost/mine:latest"}, {Name: "localhost/both:1"}, {Name: "docker.io/library/both:1"}}
+	for name, want := range map[string]string{
+		"mine": "localhost/mine:latest", "both:1": "docker.io/library/both:1", "localhost/both:1": "localhost/both:1", "docker.io/library/mine": "", "mine:2": "",
+	} {
+		if got := FindLoaded(images, name).GetName(); got != want {
+			t.Errorf("%s finds %q, want %q", name, got, want)
+		}
 	}
 }

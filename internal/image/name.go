@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/name"
 
 	"github.com/volley-batch/volley/internal/image/imagespec"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // fileEndings mark a name as that of a file, also of a kind that Open only explains.
@@ -39,6 +40,20 @@ func Canonical(image string) (string, error) {
 		return "", err
 	}
 	return ref.Name(), nil
+}
+
+// FindLoaded returns the image that has a name, in any spelling, or nil. As in podman, which puts localhost/ before
+// the names of images that it has built, app:1 also finds localhost/app:1.
+func FindLoaded(images []*volleyv1.Image, image string) *volleyv1.Image {
+	for _, wanted := range []string{image, "localhost/" + image} {
+		full, err := Canonical(wanted)
+		for _, img := range images {
+			if other, _ := Canonical(img.GetName()); img.GetName() == wanted || err == nil && other == full {
+				return img
+			}
+		}
+	}
+	return nil
 }
 
 func parseName(image string) (name.Reference, error) {

@@ -49,7 +49,7 @@ func (il *imageLoader) load(ctx context.Context) error {
 	var img *volleyv1.Image
 	var err error
 	if image.IsPath(n.text) {
-		img, err = il.open(ctx, n)
+		img, err = il.open(ctx, n, key)
 	} else if img, err = il.findLoaded(ctx, n.text); err != nil {
 		return err
 	} else if img == nil {
@@ -122,7 +122,7 @@ func (il *imageLoader) loadMounts(c *volleyv1.Container) {
 }
 
 // open reads an image from a file or directory.
-func (il *imageLoader) open(ctx context.Context, n *node) (_ *volleyv1.Image, err error) {
+func (il *imageLoader) open(ctx context.Context, n *node, key string) (_ *volleyv1.Image, err error) {
 	name := il.absolute(n, n.text)
 	// NAME in PATH:NAME chooses one of several images in a file.
 	for il.path = name; strings.Contains(il.path, ":"); il.path = il.path[:strings.LastIndexByte(il.path, ':')] {
@@ -136,20 +136,19 @@ func (il *imageLoader) open(ctx context.Context, n *node) (_ *volleyv1.Image, er
 	if il.local, err = image.Open(ctx, name, il.o.CacheDir); err != nil {
 		return nil, err
 	}
+	for _, warning := range il.local.Warnings {
+		il.report.warn(n.diag(key, warning, ""))
+	}
 	return il.local.Image, nil
 }
 
 // findLoaded returns the image that the cluster keeps under a name, or nil.
-func (il *imageLoader) findLoaded(ctx context.Context, name string) (found *volleyv1.Image, err error) {
+func (il *imageLoader) findLoaded(ctx context.Context, name string) (_ *volleyv1.Image, err error) {
 	var images []*volleyv1.Image
 	if il.o.LoadedImages != nil {
 		images, err = il.o.LoadedImages(ctx)
 	}
-	name = canonicalName(name)
-	if i := slices.IndexFunc(images, func(img *volleyv1.Image) bool { return canonicalName(img.GetName()) == name }); i >= 0 {
-		found = images[i]
-	}
-	return found, err
+	return image.FindLoaded(images, name), err
 }
 
 // canonicalName is the same for all spellings of a name. One that no registry would accept stays as it is.
