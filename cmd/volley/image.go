@@ -153,7 +153,7 @@ they have it. The workers of a cluster go on after Ctrl-C.`,
 				req := &volleyv1.PullImageRequest{Pool: pool}
 				if req.Image, err = findLoadedImage(ctx, s, args[0]); err == nil && req.Image == nil {
 					if req.Image, err = image.Resolve(ctx, args[0]); err == nil && login == "submitter" {
-						req.Login, err = image.Login(req.Image.GetRepository())
+						req.Login, err = image.Login(ctx, req.Image)
 					}
 				}
 				if err != nil {

@@ -4,7 +4,7 @@
 // directories. It describes one as a volleyv1.Image and reads its layers; package
 // imagestore unpacks them.
 //
-// Resolve and OpenLayer use go-containerregistry for names, logins and tokens.
+// Resolve and OpenLayer use go-containerregistry for names and tokens.
 // They make the requests themselves, because that library cannot resume a
 // layer. They try again after a passing failure, give up on a registry that
 // sends nothing, and use plain HTTP only on the loopback interface or for the

@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/go-containerregistry/pkg/authn"
@@ -44,11 +45,17 @@ type registry struct {
 	network
 	repo  name.Repository
 	guard *guard
-	// login is nil if there is none; loginErr says why, if there should be one.
-	login          *authn.AuthConfig
+	// loginErr says why a login could not be read.
+	hasLogin       bool
 	loginErr       error
 	submitterLogin bool
-	client         *http.Client
+	session        atomic.Pointer[session]
+}
+
+// session makes requests with the first of its logins, if it has any. The others have not been tried.
+type session struct {
+	client *http.Client
+	logins []authn.AuthConfig
 }
 
 // connect finds the login, unless it is given, and gets a token if the registry wants one.
@@ -63,24 +70,33 @@ func connect(ctx context.Context, n network, repository, login string) (*registr
 	if r.repo, err = name.NewRepository(repository, options...); err != nil {
 		return nil, err
 	}
+	var logins []authn.AuthConfig
 	if login == "" {
 		// A broken credential helper must not keep anybody from public images.
-		r.login, r.loginErr = findLogin(ctx, r.repo)
-	} else if r.login, err = decodeLogin(login); err != nil {
+		logins, r.loginErr = findLogins(ctx, r.repo)
+	} else if logins, err = decodeLogin(login); err != nil {
 		return nil, err
 	}
+	r.hasLogin = len(logins) > 0
+	return r, r.retry(ctx, func() error { return r.startSession(ctx, logins) })
+}
+
+// startSession uses the first of the logins that is not denied a token.
+func (r *registry) startSession(ctx context.Context, logins []authn.AuthConfig) error {
 	auth := authn.Anonymous
-	if r.login != nil {
-		auth = authn.FromConfig(*r.login)
+	if len(logins) > 0 {
+		auth = authn.FromConfig(logins[0])
 	}
-	return r, r.retry(ctx, func() error {
-		t, err := transport.NewWithContext(ctx, r.repo.Registry, auth, r.guard, []string{r.repo.Scope(transport.PullScope)})
-		r.client = &http.Client{Transport: t}
-		if statusOf(err) == http.StatusNotFound {
-			return errNoRegistry
-		}
-		return err
-	})
+	t, err := transport.NewWithContext(ctx, r.repo.Registry, auth, r.guard, []string{r.repo.Scope(transport.PullScope)})
+	switch {
+	case err == nil:
+		r.session.Store(&session{&http.Client{Transport: t}, logins})
+	case isDenial(err) && len(logins) > 1:
+		return r.startSession(ctx, logins[1:])
+	case statusOf(err) == http.StatusNotFound:
+		return errNoRegistry
+	}
+	return err
 }
 
 // manifestTypes has the retired schema 1 too, so that its error can name it.
@@ -89,8 +105,21 @@ const manifestTypes = "application/vnd.oci.image.index.v1+json, application/vnd.
 	"application/vnd.docker.distribution.manifest.v1+prettyjws"
 
 // request makes one request below the repository (OCI distribution-spec 1.1, "Pull").
-// byteRange is empty, or FIRST-LAST.
+// byteRange is empty, or FIRST-LAST. After a denial it goes on with the next login.
 func (r *registry) request(ctx context.Context, method, path, byteRange string) (*http.Response, error) {
+	for {
+		s := r.session.Load()
+		resp, err := r.requestWith(ctx, s.client, method, path, byteRange)
+		if !isDenial(err) || len(s.logins) < 2 {
+			return resp, err
+		}
+		if err := r.startSession(ctx, s.logins[1:]); err != nil {
+			return nil, err
+		}
+	}
+}
+
+func (r *registry) requestWith(ctx context.Context, client *http.Client, method, path, byteRange string) (*http.Response, error) {
 	// The transport puts in the scheme that it has found to work.
 	u := url.URL{Scheme: "https", Host: r.repo.RegistryStr(), Path: "/v2/" + r.repo.RepositoryStr() + "/" + path}
 	if r.guard.loopback || r.guard.listed {
@@ -108,7 +137,7 @@ func (r *registry) request(ctx context.Context, method, path, byteRange string) 
 	if byteRange != "" {
 		req.Header.Set("Range", "bytes="+byteRange)
 	}
-	resp, err := r.client.Do(req)
+	resp, err := client.Do(req)
 	if err != nil {
 		return nil, err
 	}
@@ -185,6 +214,11 @@ func statusOf(err error) int {
 	return 0
 }
 
+func isDenial(err error) bool {
+	status := statusOf(err)
+	return status == http.StatusUnauthorized || status == http.StatusForbidden
+}
+
 func lacksTLS(err error) bool {
 	_, ok := errors.AsType[tls.RecordHeaderError](err)
 	return ok || errors.Is(err, http.ErrSchemeMismatch)
@@ -205,14 +239,14 @@ func mayPass(err error) bool {
 func (r *registry) explain(err error) error {
 	host := loginHost(r.repo)
 	if e, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		return fmt.Errorf("the certificate of %s is not trusted: %w; if it has its own authority, name that in SSL_CERT_FILE", host, e.Err)
+		return fmt.Errorf("the certificate of %s is not trusted: %w; if it has its own authority, name that in SSL_CERT_FILE, or put it in ~/.config/containers/certs.d/%[1]s/ca.crt", host, e.Err)
 	}
 	switch status := statusOf(err); {
-	case status == http.StatusUnauthorized || status == http.StatusForbidden:
+	case isDenial(err):
 		return r.explainDenial(status)
 	case status == http.StatusNotFound:
 		return &notFoundError{fmt.Sprintf("%s does not have it", host)}
-	case status == http.StatusTooManyRequests && r.login == nil:
+	case status == http.StatusTooManyRequests && !r.hasLogin:
 		return fmt.Errorf("the rate limit of %s is reached (HTTP 429): wait, or %s, which may raise it", host, loginAdvice(r.repo))
 	case status == http.StatusTooManyRequests:
 		return fmt.Errorf("the rate limit of %s is reached (HTTP 429): wait, or copy the image to another registry", host)
@@ -243,7 +277,7 @@ func (r *registry) explainDenial(status int) error {
 	switch {
 	case r.submitterLogin:
 		return fmt.Errorf("%s with the submitter's login: it may have expired; log in and submit again", denied)
-	case r.login != nil:
+	case r.hasLogin:
 		return fmt.Errorf("%s: the login is wrong or has expired, or it has no repository %s; %s", denied, r.repo.RepositoryStr(), loginAdvice(r.repo))
 	case r.loginErr != nil:
 		return fmt.Errorf("%s, and the login cannot be read: %w", denied, r.loginErr)

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"crypto/tls"
 	"encoding/base64"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
@@ -65,6 +66,7 @@ func withoutLogins(t *testing.T) string {
 		t.Setenv(variable, home)
 	}
 	t.Setenv("REGISTRY_AUTH_FILE", "")
+	t.Setenv("DOCKER_AUTH_CONFIG", "")
 	t.Setenv(PlainHTTPVariable, "")
 	return home
 }
@@ -219,17 +221,22 @@ func TestLogins(t *testing.T) {
 		return fmt.Sprintf(`{"auths":{%q:{"auth":%q}}}`, key, base64.StdEncoding.EncodeToString([]byte("ada:"+password)))
 	}
 	docker := func(text string) imagetest.Entry { return imagetest.File("config.json", text) }
+	podman := func(text string) imagetest.Entry { return imagetest.File("containers/auth.json", text) }
 	helper := imagetest.File("docker-credential-own", "#!/bin/sh\necho '{\"Username\":\"ada\",\"Secret\":\"secret\"}'\n").WithMode(0o755)
 	for what, tt := range map[string]struct {
 		files []imagetest.Entry
 		want  string
 	}{
-		"none":           {nil, "the repository team/app does not exist, or needs a login; run `docker login " + r.Host + "`"},
-		"Docker":         {[]imagetest.Entry{docker(auths(r.Host, "secret"))}, ""},
-		"wrong":          {[]imagetest.Entry{docker(auths(r.Host, "old"))}, "the login is wrong or has expired"},
-		"helper":         {[]imagetest.Entry{docker(`{"credsStore":"own"}`), helper}, ""},
-		"missing helper": {[]imagetest.Entry{docker(`{"credsStore":"own"}`)}, `"docker-credential-own": executable file not found`},
-		"podman":         {[]imagetest.Entry{docker(`{}`), imagetest.File("containers/auth.json", auths(r.Host+"/team", "secret"))}, ""},
+		"none":            {nil, "the repository team/app does not exist, or needs a login; run `docker login " + r.Host + "`"},
+		"Docker":          {[]imagetest.Entry{docker(auths(r.Host, "secret"))}, ""},
+		"wrong":           {[]imagetest.Entry{docker(auths(r.Host, "old"))}, "the login is wrong or has expired"},
+		"helper":          {[]imagetest.Entry{docker(`{"credsStore":"own"}`), helper}, ""},
+		"missing helper":  {[]imagetest.Entry{docker(`{"credsStore":"own"}`)}, `"docker-credential-own": executable file not found`},
+		"other namespace": {entries{podman(auths(r.Host+"/other", "secret"))}, "or needs a login"},
+		"URL as key":      {entries{docker(auths("https://"+r.Host+"/v1/", "secret"))}, ""},
+		"stale Docker":    {entries{docker(auths(r.Host, "old")), podman(auths(r.Host, "secret"))}, ""},
+		"podman's helper": {entries{docker(`{}`), podman(`{"credHelpers":{"` + r.Host + `":"own"}}`), helper}, ""},
+		"podman":          {[]imagetest.Entry{docker(`{}`), imagetest.File("containers/auth.json", auths(r.Host+"/team", "secret"))}, ""},
 	} {
 		t.Run(what, func(t *testing.T) {
 			t.Setenv("PATH", imagetest.WriteDir(t, withoutLogins(t), tt.files...))
@@ -238,7 +245,7 @@ func TestLogins(t *testing.T) {
 				wantError(t, err, tt.want)
 				return
 			}
-			login, loginErr := Login(img.GetRepository())
+			login, loginErr := Login(t.Context(), img)
 			if err != nil || loginErr != nil {
 				t.Fatal(err, loginErr)
 			}
@@ -247,7 +254,7 @@ func TestLogins(t *testing.T) {
 			if _, err := readLayer(t, img.GetRepository(), login, layerWith("linux/arm")); err != nil {
 				t.Error(err)
 			}
-			_, err = Login(img.GetRepository())
+			_, err = Login(t.Context(), img)
 			wantError(t, err, "you have no login for "+r.Host)
 		})
 	}
@@ -258,6 +265,39 @@ func TestLogins(t *testing.T) {
 	}
 	if _, err := Resolve(t.Context(), name); err != nil {
 		t.Errorf("a public image, with a broken configuration: %v", err)
+	}
+}
+
+// With basic authentication there is no token, so only a request shows that a login is wrong.
+func TestOrderOfLogins(t *testing.T) {
+	imagetest.WriteDir(t, withoutLogins(t),
+		imagetest.File("config.json", `{"auths":{"registry.invalid":{"username":"docker","password":"x"}}}`),
+		imagetest.File("containers/auth.json", `{"auths":{"registry.invalid":{"username":"host","password":"x"},
+			"registry.invalid/team":{"username":"team","password":"x"},"registry.invalid/tea":{"username":"other","password":"x"}}}`))
+	var tried []string
+	n := inMemory(func(w http.ResponseWriter, req *http.Request) {
+		if user, _, ok := req.BasicAuth(); ok {
+			tried = append(tried, user)
+		}
+		w.Header().Set("WWW-Authenticate", `Basic realm="x"`)
+		w.WriteHeader(http.StatusUnauthorized)
+	})
+	_, err := resolve(t.Context(), n, "", "registry.invalid/team/app")
+	if wantError(t, err, "the login is wrong"); fmt.Sprint(tried) != "[team docker host]" {
+		t.Errorf("tried %v", tried)
+	}
+}
+
+func TestCertificateAuthorityOfRegistry(t *testing.T) {
+	s := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	s.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelInfo)
+	s.StartTLS()
+	t.Cleanup(s.Close)
+	host, certificate := s.Listener.Addr().String(), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw})
+	for dir, want := range map[string]string{"containers/certs.d/" + host: "<nil>", "certs.d/" + host: "<nil>", "certs.d/other.invalid": "is not trusted"} {
+		imagetest.WriteDir(t, withoutLogins(t), imagetest.File(dir+"/ca.crt", string(certificate)))
+		_, err := connect(t.Context(), hasty, host+"/app", "")
+		wantError(t, err, want)
 	}
 }
 

@@ -4,6 +4,8 @@ package image
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -11,6 +13,7 @@ import (
 	"net/netip"
 	"net/url"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -40,9 +43,44 @@ type guard struct {
 func newGuard(registry string, n network) *guard {
 	listed := strings.Fields(strings.ReplaceAll(strings.ToLower(os.Getenv(PlainHTTPVariable)), ",", " "))
 	return &guard{
-		next: n.transport, stallTimeout: n.stallTimeout,
+		next: trustAuthorities(n.transport, registry), stallTimeout: n.stallTimeout,
 		loopback: isLoopback((&url.URL{Host: registry}).Hostname()), listed: slices.Contains(listed, registry),
 	}
+}
+
+// trustAuthorities returns a transport that also trusts the certificate authorities that podman and Docker have for a
+// registry (containers-certs.d(5), podman 4.3; docs.docker.com/engine/security/certificates, 2026).
+func trustAuthorities(next http.RoundTripper, registry string) http.RoundTripper {
+	var authorities []byte
+	for _, top := range []string{
+		userPath("XDG_CONFIG_HOME", ".config", "containers"), userPath("XDG_CONFIG_HOME", ".config", "docker"),
+		userPath("DOCKER_CONFIG", ".docker", ""), "/etc/containers", "/etc/docker",
+	} {
+		if top == "" {
+			continue
+		}
+		// What cannot be read shows as a certificate that is not trusted.
+		dir := filepath.Join(top, "certs.d", registry)
+		files, _ := os.ReadDir(dir)
+		for _, file := range files {
+			if filepath.Ext(file.Name()) == ".crt" {
+				text, _ := os.ReadFile(filepath.Join(dir, file.Name()))
+				authorities = append(append(authorities, text...), '\n')
+			}
+		}
+	}
+	t, ok := next.(*http.Transport)
+	if !ok || len(authorities) == 0 {
+		return next
+	}
+	pool, err := x509.SystemCertPool()
+	if err != nil {
+		pool = x509.NewCertPool()
+	}
+	pool.AppendCertsFromPEM(authorities)
+	t = t.Clone()
+	t.TLSClientConfig = &tls.Config{RootCAs: pool}
+	return t
 }
 
 func (g *guard) RoundTrip(req *http.Request) (*http.Response, error) {

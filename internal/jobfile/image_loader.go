@@ -65,7 +65,7 @@ func (il *imageLoader) load(ctx context.Context) error {
 	c.Image = proto.CloneOf(img)
 	c.Image.Name = n.text
 	il.loadConfiguration(c)
-	il.loadLogin(c.GetImage())
+	il.loadLogin(ctx, c.GetImage())
 	return nil
 }
 
@@ -226,13 +226,13 @@ func (il *imageLoader) setting(what, key string, of func(*volleyv1.ImageVariant)
 }
 
 // loadLogin adds the secret for `login: submitter`. An image that is not pulled needs none.
-func (il *imageLoader) loadLogin(img *volleyv1.Image) {
+func (il *imageLoader) loadLogin(ctx context.Context, img *volleyv1.Image) {
 	const key = "image.login"
 	n := il.root.get("image").get("login")
 	if n == nil || n.text != "submitter" || img.GetRepository() == "" {
 		return
 	}
-	login, err := image.Login(img.GetRepository())
+	login, err := image.Login(ctx, img)
 	if err != nil {
 		il.report.errorf(n, key, "", "%s: %v", key, err)
 		return
