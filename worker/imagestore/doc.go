@@ -7,7 +7,7 @@
 // power cut leaves a part of one. Layers are checked against their digests
 // before they are unpacked.
 //
-// All files belong to the worker's user and everybody may read them. Setuid
+// All files belong to the worker's user, who may read them; private modes stay. Setuid
 // and setgid bits, devices, pipes and extended attributes are dropped. Directories
 // can be written by their owner, as they can by root in Docker. Modification
 // times are kept to the second, which Python's .pyc files need. Only the worker's

@@ -175,7 +175,7 @@ func (t *tree) apply(ctx context.Context, h *tar.Header, content io.Reader) erro
 				return err
 			}
 		}
-		n.dir.mode, n.dir.modified = h.FileInfo().Mode()&(fs.ModePerm|fs.ModeSticky)|0o755, modified
+		n.dir.mode, n.dir.modified = directoryMode(n.dir.path, h), modified
 	case tar.TypeReg, tar.TypeCont, tar.TypeGNUSparse:
 		n, err = t.writeFile(ctx, parent, base, h, content)
 	case tar.TypeSymlink:
@@ -190,6 +190,16 @@ func (t *tree) apply(ctx context.Context, h *tar.Header, content io.Reader) erro
 	}
 	n.layer, parent.children[base] = t.layer, n
 	return nil
+}
+
+// directoryMode keeps a private directory private, as PostgreSQL and GnuPG demand. Its owner can use it, as root could.
+func directoryMode(path string, h *tar.Header) fs.FileMode {
+	mode := h.FileInfo().Mode()&(fs.ModePerm|fs.ModeSticky) | 0o700
+	if path == "root" {
+		// Many images have programs there, which tasks must reach also where they do not own the files.
+		mode |= 0o055
+	}
+	return mode
 }
 
 // resolve returns the directory with a name. With create, it makes what is
@@ -274,12 +284,20 @@ func (t *tree) writeFile(ctx context.Context, parent *dirNode, base string, h *t
 		return nil, err
 	}
 	defer f.Close() // closed with a check below
-	if err := copyContent(ctx, f, content, t.buffer); err != nil {
+	sparse := &sparseWriter{file: f}
+	if err := copyContent(ctx, sparse, content, t.buffer); err != nil {
 		return nil, err
 	}
-	mode := fs.FileMode(h.Mode).Perm() | 0o444
+	if sparse.holeBytes > 0 {
+		blocks -= sparse.holeBytes / blockBytes * blockBytes
+		if err := f.Truncate(h.Size); err != nil { // it may end with a hole
+			return nil, err
+		}
+	}
+	// A private file stays private, as ssh and libpq demand. Its owner can use it, as root could.
+	mode := fs.FileMode(h.Mode).Perm() | 0o400
 	if mode&0o111 != 0 {
-		mode |= 0o111
+		mode |= 0o100
 	}
 	if err := errors.Join(f.Chmod(mode), f.Close()); err != nil {
 		return nil, err

@@ -9,7 +9,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -105,9 +107,9 @@ func TestApplyLayers(t *testing.T) {
 			name: "modes",
 			layers: []entries{
 				{dir(".").WithMode(0), dir("ro").WithMode(0o500), file("ro/su", "").WithMode(0o6700), file("shadow", "").WithMode(0), dir("tmp").WithMode(0o3777)},
-				{file("ro/x", "")},
+				{file("ro/x", ""), file("key", "").WithMode(0o600), dir("root").WithMode(0o700)},
 			},
-			want: "ro/ ro/su=(-rwxr-xr-x) ro/x= shadow=(-r--r--r--) tmp/(dtrwxrwxrwx)",
+			want: "key=(-rw-------) ro/(drwx------) ro/su=(-rwx------) ro/x= root/ shadow=(-r--------) tmp/(dtrwxrwxrwx)",
 		},
 		{name: "devices and pipes", layers: []entries{{file("c", "1"), {Name: "c", Type: tar.TypeChar}, {Name: "p", Type: tar.TypeFifo}, hardlink("l", "c"), file("p", "1")}}, want: "p=1"},
 		{name: "a hard link to nothing", layers: []entries{{hardlink("a", "b")}}, wantErr: `"a": a hard link to "b", which is no file of the image`},
@@ -159,5 +161,23 @@ func TestNothingOutsideIsTouched(t *testing.T) {
 	}
 	if got := list(t, outside); got != "x=mine" {
 		t.Errorf("outside: %s", got)
+	}
+}
+
+func TestHolesStay(t *testing.T) {
+	t.Parallel()
+	root, hole := filepath.Join(t.TempDir(), rootDir), strings.Repeat("\x00", 2<<20)
+	want := hole + "x" + hole + hole[1:]
+	if err := applyLayers(t, root, entries{file("sparse", want)}); err != nil {
+		t.Fatal(err)
+	}
+	path := filepath.Join(root, "sparse")
+	if got, err := os.ReadFile(path); string(got) != want {
+		t.Errorf("other content, of %d bytes: %v", len(got), err)
+	}
+	// APFS fills small holes.
+	var stat syscall.Stat_t
+	if err := syscall.Stat(path, &stat); err != nil || runtime.GOOS == "linux" && stat.Blocks*512 > 2<<20 {
+		t.Errorf("%d blocks: %v", stat.Blocks, err)
 	}
 }
