@@ -31,6 +31,7 @@ type WarmProgram struct {
 	pid     atomic.Int64
 	hasPID  chan struct{} // gets a value when a supervisor has told the pid
 	usage   warmUsage
+	ballast *ballast // is only held
 
 	exited  chan struct{} // closed when exit and waitErr are set
 	exit    processExit
@@ -43,7 +44,7 @@ type WarmProgram struct {
 
 func newWarmProgram(t *Task) *WarmProgram {
 	return &WarmProgram{
-		job: t.Job, prep: t.Prepared, devices: t.Devices, session: warm.NewSession(),
+		job: t.Job, prep: t.Prepared, devices: t.Devices, session: warm.NewSession(), ballast: sharedBallast(),
 		hasPID: make(chan struct{}, 1), exited: make(chan struct{}), dismissed: make(chan struct{}), gone: make(chan struct{}),
 	}
 }
