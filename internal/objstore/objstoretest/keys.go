@@ -102,7 +102,7 @@ func testList(t *testing.T, s objstore.Store) {
 }
 
 func testListThousands(t *testing.T, s objstore.Store) {
-	const n = 2500
+	n := sized(1050, 2500) // S3 lists and deletes 1000 keys a request
 	want := make([]string, n)
 	var wg sync.WaitGroup
 	next := make(chan string)

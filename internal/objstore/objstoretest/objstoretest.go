@@ -4,14 +4,27 @@ package objstoretest
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
+	"flag"
 	"io"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/volley-batch/volley/internal/objstore"
 )
+
+var full = flag.Bool("objstore.full", false, "run the tests of stores that have two sizes at the large one")
+
+// sized returns short, or with -objstore.full large.
+func sized(short, large int) int {
+	if *full {
+		return large
+	}
+	return short
+}
 
 // Run executes the suite. Open is called once per subtest, and returns an empty store.
 func Run(t *testing.T, open func(t *testing.T) objstore.Store) {
@@ -91,13 +104,9 @@ func list(t *testing.T, s objstore.Store, prefix string) []string {
 // pattern is data in which every part differs from its neighbours.
 func pattern(seed, n int) []byte {
 	data := make([]byte, n)
-	x := uint64(seed)*0x9e3779b97f4a7c15 + 1
-	for i := range data {
-		x ^= x << 13
-		x ^= x >> 7
-		x ^= x << 17
-		data[i] = byte(x)
-	}
+	var key [32]byte
+	binary.LittleEndian.PutUint64(key[:], uint64(seed))
+	_, _ = rand.NewChaCha8(key).Read(data) // never fails
 	return data
 }
 

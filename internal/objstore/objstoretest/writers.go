@@ -84,7 +84,7 @@ func testOneWins(t *testing.T, s objstore.Store) {
 }
 
 func testCounter(t *testing.T, s objstore.Store) {
-	const each = 5
+	each := sized(2, 5)
 	put(t, s, "counter", []byte("100")) // keeps its length
 	var wg sync.WaitGroup
 	for range writers {
@@ -147,7 +147,7 @@ func testTorn(t *testing.T, s objstore.Store) {
 	}
 	for w := range 2 {
 		puts.Go(func() {
-			for i := range 25 {
+			for i := range sized(10, 25) {
 				put(t, s, "a", version(1+2*i+w))
 			}
 		})
