@@ -298,7 +298,10 @@ func bigFile(b *testing.B, name string, size int, header string, line func(i int
 }
 
 func BenchmarkMap(b *testing.B) {
-	const size = 64 << 20
+	size := 64 << 20
+	if testing.Short() {
+		size = 4 << 20
+	}
 	pad := strings.Repeat("lorem ipsum ", 6)
 	for _, bb := range []struct {
 		name, file, header string
@@ -313,7 +316,7 @@ func BenchmarkMap(b *testing.B) {
 		spec := &volleyv1.Map{Over: bb.file, Shard: &volleyv1.Shard{By: &volleyv1.Shard_Bytes{Bytes: 1 << 20}}}
 		b.Run("op=build/format="+bb.name, func(b *testing.B) {
 			b.ReportAllocs()
-			b.SetBytes(size)
+			b.SetBytes(int64(size))
 			for b.Loop() {
 				m, err := BuildManifest(context.Background(), dir, spec)
 				if err != nil {

@@ -22,6 +22,10 @@ import (
 //
 //	go test -bench Devices -benchtime 1x -run '^$' ./worker
 func BenchmarkDevices(b *testing.B) {
+	iteration := 5 // seconds
+	if testing.Short() {
+		iteration = 1
+	}
 	for _, devices := range []int{0, 8} {
 		b.Run(fmt.Sprint(devices), func(b *testing.B) {
 			c := newCoordinator(b)
@@ -44,7 +48,7 @@ func BenchmarkDevices(b *testing.B) {
 			used := cpuTime(b)
 			begin := time.Now()
 			for b.Loop() {
-				end := time.After(5 * time.Second)
+				end := time.After(time.Duration(iteration) * time.Second)
 				for more := true; more; {
 					select {
 					case <-s.more:
@@ -56,7 +60,7 @@ func BenchmarkDevices(b *testing.B) {
 						more = false
 					}
 				}
-				seconds += 5
+				seconds += iteration
 			}
 			b.ReportMetric(100*(cpuTime(b)-used).Seconds()/time.Since(begin).Seconds(), "%core")
 			b.ReportMetric(float64(bytes)/float64(seconds), "B/s")

@@ -23,7 +23,10 @@ func benchmarkProcesses(b *testing.B, config Config) {
 	c.start(config)
 	s := c.welcomed()
 	s.send(&volleyv1.ConnectResponse{Jobs: []*volleyv1.WorkerJob{jobOf(1, 1<<40, &volleyv1.JobSpec{Command: []string{"/bin/true"}})}})
-	const batch = 1000
+	batch := uint64(1000)
+	if testing.Short() {
+		batch = 20
+	}
 	first := uint64(0)
 	b.ReportAllocs()
 	for b.Loop() {

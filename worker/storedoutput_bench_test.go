@@ -16,7 +16,10 @@ import (
 // store that takes its output every second, fifteen times as often as it is, and without. They
 // take turns, and what is reported are medians of the ratios, of time and of time of the CPU.
 func BenchmarkStoredOutput(b *testing.B) {
-	const batch = 500
+	batch := uint64(500)
+	if testing.Short() {
+		batch = 20
+	}
 	spec := &volleyv1.JobSpec{Run: "echo $VOLLEY_INDEX"}
 	var sessions [2]*fakeSession
 	for i := range sessions {
@@ -36,7 +39,7 @@ func BenchmarkStoredOutput(b *testing.B) {
 		sessions[i].send(&volleyv1.ConnectResponse{Jobs: []*volleyv1.WorkerJob{jobOf(1, 1<<40, spec)}})
 		sessions[i].pump(0, batch)
 	}
-	first := uint64(batch)
+	first := batch
 	var ratios, cpu []float64
 	for b.Loop() {
 		var took, used [2]time.Duration

@@ -11,9 +11,13 @@ import (
 // BenchmarkParse is the cost of the smallest file, which every `volley run`
 // pays, and of the largest.
 func BenchmarkParse(b *testing.B) {
+	size := MaxFileBytes
+	if testing.Short() {
+		size = 10_000
+	}
 	var big strings.Builder
 	big.WriteString("command: [prog, \"{lr}\"]\nsweep:\n  sampler: list\n  points:\n")
-	for i := 0; big.Len() < MaxFileBytes-100; i++ {
+	for i := 0; big.Len() < size-100; i++ {
 		fmt.Fprintf(&big, "    - {lr: %d.5, opt: adam}\n", i)
 	}
 	for _, c := range []struct{ name, src string }{
