@@ -100,9 +100,9 @@ PROCESS_TESTS := ./internal/e2e/... ./cmd/volley ./internal/nemesis/survive ./in
 
 # These have no race to find: simulations, code without goroutines, checks of the sources.
 SERIAL_TESTS := ./coordinator/sim/... ./internal/treetest ./sharding ./examples ./examples/digits ./examples/images \
-	$(addprefix ./coordinator/,state scheduler permit rpccode) \
+	$(addprefix ./coordinator/,state scheduler permit rpccode imageshare) \
 	$(addprefix ./worker/,core multinode proctree script selfreport spool) \
-	$(addprefix ./internal/,clock doctor export idempotency jobfile project ratespec rows table render results robots spacing systemd text usage)
+	$(addprefix ./internal/,clock doctor export idempotency image/imagespec jobfile project ratespec rows table render results robots spacing systemd text usage)
 
 # All others, the longest first so that none of them runs alone at the end.
 CONCURRENT_TESTS = ./coordinator ./worker ./internal/nemesis ./worker/checkpoint ./coordinator/journal ./coordinator/dispatch \
@@ -113,7 +113,7 @@ CONCURRENT_TESTS = ./coordinator ./worker ./internal/nemesis ./worker/checkpoint
 BULK_TESTS := TestKilledWhileMoving TestAllMoved TestLargeMessages TestNoAllocationPerTask TestBadPeers TestBitFlips \
 	TestReportCodecAllocs TestLargeSpecs TestResultsInBoundedBatches TestReuseAgainstOracle TestPackOutputs \
 	TestAnswersAreBounded TestLossIsNoDeath TestMassRestart TestScale TestScalePaced TestFake TestLimitsKept \
-	TestHundredBegin TestNobodyGives TestManySmall TestMomentOfMany
+	TestHundredBegin TestNobodyGives TestManySmall TestMomentOfMany TestSubmitRefuses
 BULK_PATTERN = ^($(subst $() ,|,$(BULK_TESTS)))$$
 BULK_PACKAGES = $$(grep -rlE '^func ($(subst $() ,|,$(BULK_TESTS)))\(' --include='*_test.go' . | xargs -n 1 dirname | sort -u)
 
@@ -166,6 +166,8 @@ test-long: test-programs ## Run the tests that make test keeps short with all th
 	$(LONG_TEST) ./coordinator/sim -run 'TestSimulation$$|TestOnlyCoordinatorsFail|TestMultiNodePairs$$|TestNobodyStarves' -args -sim.seeds 200 -pairs 200
 	$(LONG_TEST) ./coordinator/sim -run TestFaults -args -sim.seeds 10
 	$(LONG_TEST) ./coordinator/permit ./worker/checkpoint ./worker/output -args -seeds 300
+	$(LONG_TEST) ./internal/objstore ./internal/objstore/s3store -args -objstore.full
+	$(LONG_TEST) ./internal/nemesis -run 'TestNemesis$$'
 
 .PHONY: flaky
 flaky: ## List the tests that failed and ran again in the last make test

@@ -8,7 +8,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -16,6 +15,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/volley-batch/volley/internal/waittest"
 )
 
 // next waits for an event of j.
@@ -289,11 +290,11 @@ func TestBackpressure(t *testing.T) {
 	}
 	// Applying stops at the limit; writing goes on until raft's own queue of 128
 	// batches is full.
-	for full := false; !full; runtime.Gosched() {
+	waittest.Until(t, "a full queue", func() bool {
 		j.mu.Lock()
-		full = j.queue.waiting > limit
-		j.mu.Unlock()
-	}
+		defer j.mu.Unlock()
+		return j.queue.waiting > limit
+	})
 	seen, most := 0, 0
 	for seen < n {
 		j.mu.Lock()

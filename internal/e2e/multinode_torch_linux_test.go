@@ -36,13 +36,14 @@ func losses(t *testing.T, text string) map[int]float64 {
 	return out
 }
 
-// TestTorch trains data-parallel with Debian's PyTorch and gloo: on four
+// TestTorch trains data-parallel with Debian's PyTorch and gloo: on several
 // machines the loss is that of one with the same batches, also when a rank is killed
 // on the way, which restarts all of them from the last checkpoint.
 func TestTorch(t *testing.T) {
 	t.Parallel()
 	needPython(t, "torch", "python3-torch")
-	g := newRankNodes(t, 4)
+	nodes := sized(2, 4) // each rank takes seconds to import torch
+	g := newRankNodes(t, nodes)
 	program, err := os.ReadFile("../../examples/training/train.py")
 	must(t, err)
 	// What the example is told to read lies beside it.
@@ -54,7 +55,7 @@ func TestTorch(t *testing.T) {
 		flags string
 	}{
 		{"one", 1, ""},
-		{"four", 4, fmt.Sprintf("--checkpoint %s/shared/four.pt --fail-at 25", multiNodeShare)},
+		{"many", nodes, fmt.Sprintf("--checkpoint %s/shared/many.pt --fail-at 25", multiNodeShare)},
 	} {
 		out := g.file(c.name+".losses", "")
 		must(t, os.Chmod(g.dir+"/shared/"+c.name+".losses", 0o666))
@@ -102,16 +103,16 @@ run: exec /usr/bin/python3 %s --steps %d --losses %s %s
 	}
 	// The second attempt has begun where the first had been saved, and the output of
 	// both is kept for each rank.
-	for rank := range 4 {
-		id := fmt.Sprintf("four#%d", rank)
+	for rank := range nodes {
+		id := fmt.Sprintf("many#%d", rank)
 		for attempt, step := range []int{0, 20} {
-			want := fmt.Sprintf("rank %d of 4 begins at step %d", rank, step)
+			want := fmt.Sprintf("rank %d of %d begins at step %d", rank, nodes, step)
 			if logs := g.must("c", "logs", id, "--attempt", strconv.Itoa(attempt+1)); !strings.Contains(logs, want) {
 				t.Errorf("%s, attempt %d: %q, want %q", id, attempt+1, logs, want)
 			}
 		}
 	}
-	if why := g.must("c", "show", "four#0", "-o", "json"); !strings.Contains(why, "Stopped: rank 1 ended with exit code 137") {
+	if why := g.must("c", "show", "many#0", "-o", "json"); !strings.Contains(why, "Stopped: rank 1 ended with exit code 137") {
 		t.Errorf("rank 0 does not know of rank 1:\n%s", why)
 	}
 }

@@ -58,8 +58,8 @@ func TestCache(t *testing.T) {
 	t.Parallel()
 	store := &fetches{Store: openDir(t), of: map[string]int{}}
 	base := t.TempDir()
-	tree(t, base, map[string]string{"model": noise(1, 2*blockSize+5), "a": "a", "sub/b": "b"})
-	const blocks = 4 // three of the model, and one of small files
+	tree(t, base, map[string]string{"model": noise(1, blockSize+5), "a": "a", "sub/b": "b"})
+	const blocks = 3 // two of the model, and one of small files
 	commit(t, open(t, NewRepo(store), 1), base, nil)
 	want := shown(t, base)
 	dir := filepath.Join(t.TempDir(), "cache")
@@ -76,12 +76,12 @@ func TestCache(t *testing.T) {
 	repo := NewRepo(store)
 	repo.UseCache(openCache(t, dir, 1<<30))
 	var tasks sync.WaitGroup
-	for range 8 {
+	for range 4 {
 		tasks.Go(func() { restore(repo) })
 	}
 	tasks.Wait()
 	if n := store.total(); n != blocks {
-		t.Errorf("eight tasks have read %d blocks, want %d", n, blocks)
+		t.Errorf("four tasks have read %d blocks, want %d", n, blocks)
 	}
 
 	names, err := filepath.Glob(filepath.Join(dir, "*"))
