@@ -6,4 +6,4 @@ package nemesis
 
 const raced = false
 
-func manyTasks(n int) int { return n }
+const shortTasks, shortClients = 5000, 4

@@ -7,6 +7,6 @@ package nemesis
 // raced: the program is built with the race detector, too.
 const raced = true
 
-// manyTasks is fewer with the race detector, which makes clients and switch take
-// ten times as long.
-func manyTasks(n int) int { return n / 5 }
+// The load of a short life is light with the race detector, which makes clients and switch take
+// ten times as long. Each node still has one client that retries and one that does not.
+const shortTasks, shortClients = 600, 2

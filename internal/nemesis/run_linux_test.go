@@ -102,7 +102,7 @@ func TestNemesis(t *testing.T) {
 	}
 	if o.Duration == 0 {
 		plan := ShortPlan()
-		o.Plan, o.Duration, o.Tasks, o.Clients = &plan, 18*time.Second, manyTasks(5000), 4
+		o.Plan, o.Duration, o.Tasks, o.Clients = &plan, 18*time.Second, shortTasks, shortClients
 	}
 	o.Volley, o.Task = programs(t)
 	begin := time.Now()
