@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync/atomic"
 
+	"github.com/volley-batch/volley/internal/image/imagespec"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/imagestore"
 	"github.com/volley-batch/volley/worker/runner"
@@ -84,9 +86,13 @@ func (l *imageLoader) load(ctx context.Context, j *Job) (*Image, error) {
 			im.submitDir = submitDirVariable + "=" + dir
 		}
 	}
+	user := spec.GetUser()
+	if own := imagespec.Variant(spec.GetImage(), runtime.GOOS+"/"+runtime.GOARCH).GetUser(); user == "" && own != "" {
+		user = "~" + own
+	}
 	im.container = runner.Container{
 		Key:  fmt.Sprintf("%d.%d", l.cfg.Epoch, l.loaded.Add(1)),
-		Root: held.Root, User: spec.GetUser(), Mounts: mounts,
+		Root: held.Root, User: user, Mounts: mounts,
 		SharedMemoryBytes: spec.GetSharedMemoryBytes(), ReadOnly: spec.GetReadOnly(), Directory: spec.GetDirectory(),
 	}
 	return im, nil

@@ -10,7 +10,7 @@ type Container struct {
 	// Root is the directory with the unpacked image. Its files belong to the worker's user, and never change.
 	Root string
 	// User is whom the task sees itself as: a name from the image's /etc/passwd, UID or UID:GID. Empty: the
-	// user of its slot.
+	// user of its slot, with the home of root; "~" and a user: with the home of that one, if the image has it.
 	User string
 	// Mounts are made from the shortest target to the longest, so that none hides another below it.
 	Mounts []Mount

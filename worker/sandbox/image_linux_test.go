@@ -158,6 +158,21 @@ func TestImageUsers(t *testing.T) {
 	})
 }
 
+// TestImageHome: a task whose job names no user has the home of the image's, if it can write there.
+func TestImageHome(t *testing.T) {
+	bothWays(t, func(t *testing.T, w *testWorker) {
+		c, s := w.image(t), w.slot(t, 0)
+		must(t, os.Mkdir(c.Root+"/root", 0o550))
+		uid := strings.TrimSpace(s.expect(t, 0, shell(c, "id -u")))
+		for user, want := range map[string]string{"": "/root", "~app": "/home/app", "~1000:none": "/home/app", "~ann": "/tmp"} {
+			c.Key, c.User = "as "+user, user
+			s.prints(t, shell(c, `echo x >~/new; echo $HOME; id -u`), want+" "+uid)
+		}
+		c.Key, c.User, c.ReadOnly = "read-only", "~app", true
+		s.prints(t, shell(c, `echo x >~/new; echo $HOME`), "/tmp")
+	})
+}
+
 // TestImageReasons: what is wrong is said of the image, not of the node.
 func TestImageReasons(t *testing.T) {
 	w := newWorker(t, User{})

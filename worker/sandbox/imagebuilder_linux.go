@@ -345,6 +345,11 @@ func (b *imageBuilder) makeSkeleton() (err error) {
 			}
 		}
 	}
+	if home, err := s.resolve(b.plan.User.Home); err == nil && !s.isMounted(home) {
+		if err := s.mkdirWritable(home, 0o700); err != nil {
+			return fmt.Errorf("home directory: %w", err)
+		}
+	}
 	// As with Docker, a missing working directory is made.
 	if dir := b.plan.Container.Directory; dir != "" {
 		if dir, err = s.resolve(dir); err == nil && !s.isMounted(dir) {

@@ -48,7 +48,7 @@ func newImagePlan(c *runner.Container, outside identity, cdiDirs []string) (*ima
 	if err != nil {
 		return nil, err
 	}
-	u, err := findImageUser(c.User, outside, accounts(passwd), accounts(groups))
+	u, err := findImageUser(c, outside, accounts(passwd), accounts(groups))
 	if err != nil {
 		return nil, err
 	}

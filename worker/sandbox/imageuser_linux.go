@@ -3,10 +3,13 @@
 package sandbox
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"strconv"
 	"strings"
+
+	"github.com/volley-batch/volley/worker/runner"
 )
 
 // accounts is the content of an /etc/passwd or /etc/group.
@@ -42,6 +45,17 @@ func (a accounts) id(name string) (uint32, bool) {
 	return 0, name == "root" // also in an image without accounts
 }
 
+// user returns the fields of the user with that name or number; nil: there is none.
+func (a accounts) user(name string) []string {
+	if fields := a.find(nameField, name); fields != nil {
+		return fields
+	}
+	if id, ok := a.id(name); ok {
+		return a.find(idField, formatID(id))
+	}
+	return nil
+}
+
 // with appends a line unless the id is listed.
 func (a accounts) with(id uint32, line string) []byte {
 	if a.find(idField, formatID(id)) != nil {
@@ -67,32 +81,33 @@ type imageUser struct {
 }
 
 // findImageUser resolves runner.Container.User with the image's accounts. outside is the user of the slot.
-func findImageUser(wanted string, outside identity, passwd, groups accounts) (imageUser, error) {
+func findImageUser(c *runner.Container, outside identity, passwd, groups accounts) (imageUser, error) {
 	u := imageUser{UID: outside.uid, GID: outside.gid, Name: taskName, Home: tmpDir}
-	name, group, hasGroup := strings.Cut(wanted, ":")
-	if wanted != "" {
-		var ok bool
-		if u.UID, ok = passwd.id(name); !ok {
-			return u, fmt.Errorf("user %q is not in /etc/passwd in the image: name another, or a number", name)
+	name, group, hasGroup := strings.Cut(c.User, ":")
+	if owner, ok := strings.CutPrefix(cmp.Or(name, "~root"), "~"); ok {
+		if entry := passwd.user(formatID(u.UID)); entry != nil {
+			u.Name = entry[nameField]
+		} else if u.UID == 0 {
+			u.Name = "root"
 		}
-		u.GID = 0 // as Docker has it for a user without an entry
-	}
-	entry := passwd.find(nameField, name)
-	if entry == nil || wanted == "" {
-		entry = passwd.find(idField, formatID(u.UID))
-	}
-	switch {
-	case entry != nil:
-		u.Name = entry[nameField]
-		if wanted != "" {
-			u.GID, _ = parseID(entry[gidField])
+		// Images keep packages, models and settings there. But many programs fail if they cannot write in HOME.
+		if entry := passwd.user(owner); entry != nil && !c.ReadOnly {
 			u.Home = entry[homeField]
 		}
-	case u.UID == 0:
+		return u, nil
+	}
+	var ok bool
+	if u.UID, ok = passwd.id(name); !ok {
+		return u, fmt.Errorf("user %q is not in /etc/passwd in the image: name another, or a number", name)
+	}
+	u.GID = 0 // as Docker has it for a user without an entry
+	if entry := passwd.user(name); entry != nil {
+		u.Name, u.Home = entry[nameField], entry[homeField]
+		u.GID, _ = parseID(entry[gidField])
+	} else if u.UID == 0 {
 		u.Name = "root"
 	}
 	if hasGroup {
-		var ok bool
 		if u.GID, ok = groups.id(group); !ok {
 			return u, fmt.Errorf("group %q is not in /etc/group in the image: name another, or a number", group)
 		}

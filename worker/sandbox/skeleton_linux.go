@@ -81,6 +81,16 @@ func (s *skeleton) mkdirAll(path string) error {
 	return s.mkdir(path, mode)
 }
 
+// mkdirWritable is mkdirAll for a directory in which the task must be able to write, whatever its owner and
+// mode in the image. bits are added to that mode.
+func (s *skeleton) mkdirWritable(path string, bits uint32) error {
+	if err := s.mkdirAll(path); err != nil {
+		return err
+	}
+	st, _, _ := s.own.lstat(path)
+	return os.NewSyscallError("chmod", unix.Chmod(s.dir+path, st.Mode&0o1777|bits))
+}
+
 // mkdir hides whatever else than a directory the image has there.
 func (s *skeleton) mkdir(path string, mode uint32) error {
 	if err := unix.Mkdir(s.dir+path, mode); err != nil {
