@@ -55,7 +55,7 @@
 // worker's own passwd, group, hosts and resolv.conf, and an empty directory on the worker's disk for what
 // the task writes. In it are mounted /proc, /sys and /dev of the node, a private /tmp, /var/tmp and
 // /dev/shm, the paths that tasks use, and the job's mounts, all nosuid. Process ids and the network are the
-// node's. It takes Linux 5.12, for mount_setattr.
+// node's. It takes Linux 5.12, for mount_setattr. For an image with files in /tmp, see imageBuilder.keepTemporary.
 //
 // A layout takes some milliseconds to build, so a slot keeps a few for ten seconds, and uses one again while
 // that directory is empty. Then /bin/true takes 1.1 times as long as without an image. There are three ways in:

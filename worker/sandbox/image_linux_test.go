@@ -173,6 +173,27 @@ func TestImageHome(t *testing.T) {
 	})
 }
 
+// TestImageTemporaryFiles: a task finds what the image has in /tmp and /var/tmp, and nothing of the task before.
+func TestImageTemporaryFiles(t *testing.T) {
+	bothWays(t, func(t *testing.T, w *testWorker) {
+		c, s := w.image(t), w.slot(t, 0)
+		c.Directory = "/tmp/new"
+		s.prints(t, shell(c, `pwd; echo x >x`), "/tmp/new")
+
+		putFile(t, c.Root+"/tmp/app/file", "one\n", 0o644)
+		putFile(t, c.Root+"/var/tmp/app", "two\n", 0o644)
+		must(t, os.Symlink("app/file", c.Root+"/tmp/link"))
+		c.Directory, c.Mounts = "/tmp/app", []runner.Mount{{Target: "/tmp/app/memory"}}
+		for _, c.ReadOnly = range []bool{false, true} {
+			c.Key += "+"
+			for range 2 {
+				s.prints(t, shell(c, `cat file /tmp/link /var/tmp/app; for f in /tmp/x /var/tmp/x memory/x; do test ! -e $f; echo x >$f; done`), "one one two")
+			}
+		}
+		s.fails(t, shell(c, `echo x >file`), "Read-only file system")
+	})
+}
+
 // TestImageReasons: what is wrong is said of the image, not of the node.
 func TestImageReasons(t *testing.T) {
 	w := newWorker(t, User{})
@@ -332,6 +353,7 @@ func TestImageLayoutsGo(t *testing.T) {
 func TestImageRanks(t *testing.T) {
 	bothWays(t, func(t *testing.T, w *testWorker) {
 		c, first, second := w.image(t), w.slot(t, 0), w.slot(t, 1)
+		putFile(t, c.Root+"/tmp/file", "of the image", 0o644)
 		rank := func(n int, script string) testTask {
 			c.Key = strconv.Itoa(n)
 			task := shell(c, script)
@@ -351,7 +373,7 @@ func TestImageRanks(t *testing.T) {
 		if _, err := io.ReadFull(out, make([]byte, 3)); err != nil {
 			t.Fatalf("%+v", <-ended)
 		}
-		second.prints(t, rank(1, `test ! -e /own; test "$(cat /dev/shm/ids)" = "$(`+identify+`)"`), "")
+		second.prints(t, rank(1, `test ! -e /own; test "$(cat /dev/shm/ids)" = "$(`+identify+`)"; cat /tmp/file`), "of the image")
 
 		beside := &runner.Beside{Args: []string{"sh", "-c", `test "$(cat /own)" = own && exit 7`}, Confine: func() (runner.Confinement, error) { return first.in.Beside() }}
 		task := <-running

@@ -25,9 +25,10 @@ const (
 
 // Paths relative to imageLayout.dir. As such they need no escaping in the options of an overlay.
 const (
-	upperName = "upper"
-	workName  = "work"
-	tmpName   = "tmp"
+	upperName  = "upper"
+	workName   = "work"
+	tmpName    = "tmp"
+	varTmpName = "vartmp"
 	// stageName is a file system in memory, on which the parts of a layout are mounted before they are put together.
 	stageName    = "stage"
 	imageName    = stageName + "/image"
@@ -62,6 +63,8 @@ type plannedMount struct {
 	own  bool   // see imageBuilder.own
 	// sealed is made read-only once the mount points in it are made.
 	sealed bool
+	// temporary is /tmp or /var/tmp. With keepsEntries, what the overlay has there is mounted in it.
+	temporary, keepsEntries bool
 }
 
 func (b *imageBuilder) build() error {
@@ -140,7 +143,7 @@ func (b *imageBuilder) planPath(path, target string, readOnly bool) (*plannedMou
 }
 
 // planPrivate plans a directory that no other slot has. With wiped it is emptied for each task.
-func (b *imageBuilder) planPrivate(path string, wiped bool, targets ...string) (m *plannedMount, err error) {
+func (b *imageBuilder) planPrivate(path string, wiped bool, target string) (*plannedMount, error) {
 	if wiped {
 		// Opened outside of the image: what is mounted in it there is out of reach of the wipe.
 		dir, err := os.Open(path)
@@ -149,13 +152,11 @@ func (b *imageBuilder) planPrivate(path string, wiped bool, targets ...string) (
 		}
 		b.addScratch(dir)
 	}
-	for _, target := range targets {
-		if m, err = b.planPath(path, target, false); err != nil {
-			return nil, err
-		}
+	m, err := b.planPath(path, target, false)
+	if err == nil {
 		m.own = true
 	}
-	return m, nil
+	return m, err
 }
 
 func (b *imageBuilder) addScratch(dir *os.File) {
@@ -179,21 +180,31 @@ func (b *imageBuilder) planSystem() (err error) {
 	if err := b.planDevices(); err != nil {
 		return err
 	}
-	tmp, shm := tmpName, ""
-	if b.ranks != nil {
-		tmp, shm = b.ranks.tmp(), b.ranks.shm()
-	} else {
-		if err := unix.Mkdir(tmp, 0o1777); err != nil {
-			return &os.PathError{Op: "mkdir", Path: filepath.Join(b.layout.dir, tmp), Err: err}
-		}
-		if shm, err = b.stageMemory(memoryOptions(b.plan.Container.SharedMemoryBytes)); err != nil {
-			return err
-		}
+	if err := errors.Join(b.planTemporary(tmpName, tmpDir), b.planTemporary(varTmpName, varTmpDir)); err != nil {
+		return err
 	}
-	if _, err := b.planPrivate(tmp, b.ranks == nil, tmpDir, varTmpDir); err != nil {
+	var shm string
+	if b.ranks != nil {
+		shm = b.ranks.shm()
+	} else if shm, err = b.stageMemory(memoryOptions(b.plan.Container.SharedMemoryBytes)); err != nil {
 		return err
 	}
 	_, err = b.planPrivate(shm, b.ranks == nil, shmDir)
+	return err
+}
+
+// planTemporary plans a directory on the worker's disk for /tmp or /var/tmp.
+func (b *imageBuilder) planTemporary(name, target string) error {
+	if b.ranks != nil {
+		name = filepath.Join(b.ranks.dir, name)
+	}
+	if err := unix.Mkdir(name, 0o1777); err != nil && !errors.Is(err, os.ErrExist) { // another rank may have made it
+		return fmt.Errorf("make the task's %s: %w", target, err)
+	}
+	m, err := b.planPrivate(name, b.ranks == nil, target)
+	if err == nil {
+		m.temporary = true
+	}
 	return err
 }
 
@@ -339,7 +350,12 @@ func (b *imageBuilder) makeSkeleton() (err error) {
 		return cmp.Compare(strings.Count(x.target, "/"), strings.Count(y.target, "/"))
 	})
 	for _, m := range b.mounts {
-		if m.target, err = s.addMountPoint(m.target, fileType(m.fd) == unix.S_IFDIR); err != nil {
+		if m.temporary && b.hasFilesIn(s, m.target) {
+			err = b.keepTemporary(s, m)
+		} else {
+			m.target, err = s.addMountPoint(m.target, fileType(m.fd) == unix.S_IFDIR)
+		}
+		if err != nil {
 			if m.target = ""; m.what != "" {
 				return fmt.Errorf("%s: %w", m.what, err)
 			}
@@ -360,6 +376,33 @@ func (b *imageBuilder) makeSkeleton() (err error) {
 		}
 	}
 	return nil
+}
+
+// hasFilesIn reports whether a mount at target would hide files of the image, or the working directory.
+func (b *imageBuilder) hasFilesIn(s *skeleton, target string) bool {
+	dir, err := s.resolve(target)
+	if err != nil || s.isMounted(dir) {
+		return false
+	}
+	start, _ := s.resolve(b.plan.Container.Directory) // makeSkeleton reports the error
+	names, _ := s.image.names(dir, 1)                 // what cannot be listed is of no use to the task
+	return len(names) > 0 || start != dir && within(start, dir)
+}
+
+// keepTemporary leaves /tmp or /var/tmp in the overlay, so that a write there costs the next task a new layout.
+// Ranks must share it, and with a read-only image it must be writable: then it is mounted all the same.
+func (b *imageBuilder) keepTemporary(s *skeleton, m *plannedMount) error {
+	dir, err := s.resolve(m.target)
+	if err != nil {
+		return err
+	}
+	m.target = ""
+	// One of the two may be a link to the other.
+	isTaken := slices.ContainsFunc(b.mounts, func(x *plannedMount) bool { return x.keepsEntries && x.target == dir })
+	if !isTaken && (b.ranks != nil || b.plan.Container.ReadOnly) {
+		m.target, m.keepsEntries = dir, true
+	}
+	return s.mkdirWritable(dir, 0o1777)
 }
 
 // networkFiles are copies of the node's, whose network tasks use.
@@ -433,7 +476,11 @@ func (b *imageBuilder) attachAll() (err error) {
 		if m.target == "" {
 			continue
 		}
-		if err := b.attach(m); err != nil && m.what != "" {
+		attach := b.attach
+		if m.keepsEntries {
+			attach = b.attachWithEntries
+		}
+		if err := attach(m); err != nil && m.what != "" {
 			return fmt.Errorf("%s: %w", m.what, err)
 		}
 		if err := b.coverHome(m); err != nil {
@@ -469,6 +516,33 @@ func (b *imageBuilder) attach(m *plannedMount) (err error) {
 		return errors.New("it leads to the root directory in the image")
 	}
 	return b.attachAt(m, at)
+}
+
+// attachWithEntries attaches a private directory, and mounts in it each entry of the directory that it covers.
+func (b *imageBuilder) attachWithEntries(m *plannedMount) error {
+	names, err := b.root.names(m.target, 0)
+	if err != nil {
+		return err
+	}
+	mounts := []*plannedMount{m}
+	for _, name := range names {
+		path := filepath.Join(m.target, name)
+		fd, err := openResolving(int(b.root), path, unix.O_NOFOLLOW, unix.RESOLVE_IN_ROOT|unix.RESOLVE_NO_SYMLINKS)
+		if err != nil {
+			return err
+		}
+		entry, err := b.planSource(source{fd: fd}, path, "")
+		if err != nil {
+			return err
+		}
+		mounts = append(mounts, entry)
+	}
+	for _, m := range mounts {
+		if err := b.attach(m); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (b *imageBuilder) attachAt(m *plannedMount, at int) error {

@@ -12,7 +12,7 @@ import (
 // its GPUs differ. These are made from copies of one mount namespace, because a file system in memory can be
 // mounted again only from a namespace that has it.
 type rankFiles struct {
-	dir string
+	dir string // imageBuilder.planTemporary makes directories in it
 	ns  *os.File
 }
 
@@ -25,7 +25,7 @@ func newRankFiles(site *imageSite, sharedMemoryBytes int64) (_ *rankFiles, err e
 		if err := enterNewMountNamespace(nil); err != nil {
 			return err
 		}
-		if err := errors.Join(os.Mkdir(r.tmp(), 0o700), os.Chmod(r.tmp(), 0o777|os.ModeSticky), mountMemory(r.shm(), memoryOptions(sharedMemoryBytes))); err != nil {
+		if err := mountMemory(r.shm(), memoryOptions(sharedMemoryBytes)); err != nil {
 			return err
 		}
 		r.ns, err = os.Open("/proc/thread-self/ns/mnt")
@@ -36,8 +36,6 @@ func newRankFiles(site *imageSite, sharedMemoryBytes int64) (_ *rankFiles, err e
 	}
 	return r, nil
 }
-
-func (r *rankFiles) tmp() string { return filepath.Join(r.dir, "tmp") }
 
 func (r *rankFiles) shm() string { return filepath.Join(r.dir, "shm") }
 

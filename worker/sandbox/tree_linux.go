@@ -59,6 +59,22 @@ func (t tree) isDir(path string) bool {
 	return fileType(fd) == unix.S_IFDIR
 }
 
+// names lists at most limit entries of a directory; 0: all.
+func (t tree) names(path string, limit int) ([]string, error) {
+	fd, err := openResolving(int(t), path, unix.O_DIRECTORY, unix.RESOLVE_IN_ROOT|unix.RESOLVE_NO_SYMLINKS)
+	if err != nil {
+		return nil, err
+	}
+	defer closeFD(fd)
+	readable, err := unix.Openat(fd, ".", unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return nil, &os.PathError{Op: "open", Path: path, Err: err}
+	}
+	dir := os.NewFile(uintptr(readable), path)
+	defer dir.Close()
+	return dir.Readdirnames(limit)
+}
+
 // readFile returns nothing for what is missing or no regular file.
 func (t tree) readFile(path string) ([]byte, error) {
 	fd, err := t.open(path)
