@@ -265,7 +265,7 @@ func failureHint(ctx context.Context, getenv func(string) string, s *session, jo
 	ctx, cancel := context.WithTimeout(ctx, time.Second) // the hint is optional
 	defer cancel()
 	for _, g := range failures[:min(len(failures), groups)] {
-		if hint := jobfile.NotStartedHint(spec); hint != "" && g.StatusReason == why.NotStarted {
+		if hint := cmp.Or(jobfile.NotStartedHint(spec), jobfile.EntrypointHint(spec, g.Reason)); hint != "" && g.StatusReason == why.NotStarted {
 			return hint
 		}
 		if g.ExitCode == nil || len(g.Examples) == 0 {

@@ -18,7 +18,8 @@ import (
 // output. unpassed reports whether the user's shell has a variable that tasks
 // do not inherit.
 func FailureHint(spec *volleyv1.JobSpec, output string, unpassed func(name string) bool) string {
-	return cmp.Or(bashismHint(spec, output), gpuNumberHint(spec, output), missingMountHint(spec, output), missingInputHint(spec, output), missingVariableHint(spec, output, unpassed))
+	return cmp.Or(bashismHint(spec, output), gpuNumberHint(spec, output), missingMountHint(spec, output), missingInputHint(spec, output),
+		EntrypointHint(spec, output), missingVariableHint(spec, output, unpassed))
 }
 
 var assignmentRE = lazyregexp.New(`^([A-Za-z_]\w*)=\S*$`)

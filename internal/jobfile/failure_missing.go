@@ -45,8 +45,8 @@ func missingInputHint(spec *volleyv1.JobSpec, output string) string {
 			if !inPlace {
 				hint = missingModuleHint(spec, m[1])
 			}
-			if c := spec.GetContainer(); hint == "" && c != nil {
-				hint = fmt.Sprintf("the image %s has no module %s: tasks use its packages, not those of this machine", c.GetImage().GetName(), m[1])
+			if hint == "" && spec.GetContainer() != nil {
+				hint = imageModuleHint(spec, m[1])
 			}
 			if hint == "" {
 				hint = unusedEnvironmentHint(spec, m[1])

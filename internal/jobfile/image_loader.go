@@ -19,6 +19,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/image"
 	"github.com/volley-batch/volley/internal/image/imagespec"
+	"github.com/volley-batch/volley/internal/lazyregexp"
 	"github.com/volley-batch/volley/internal/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -66,6 +67,10 @@ func (il *imageLoader) load(ctx context.Context) error {
 	c.Image.Name = n.text
 	il.loadConfiguration(c)
 	il.loadLogin(ctx, c.GetImage())
+	il.checkVariables(il.root.get("env"), "env")
+	for i, group := range listItems(il.root.get("multiNode").get("groups")) {
+		il.checkVariables(group.get("env"), keyPath(indexPath("multiNode.groups", i), "env"))
+	}
 	return nil
 }
 
@@ -223,6 +228,42 @@ func (il *imageLoader) setting(what, key string, of func(*volleyv1.ImageVariant)
 			what, strings.Join(of(first), " "), first.GetPlatform(), strings.Join(of(variants[i]), " "), variants[i].GetPlatform())
 	}
 	return of(first)
+}
+
+// variableUseRE matches $NAME and ${NAME}.
+var variableUseRE = lazyregexp.New(`\$(\w+|\{\w+\})`)
+
+// checkVariables warns of values that are written as for ENV in a Dockerfile, which replaces $PATH. env may be nil.
+func (il *imageLoader) checkVariables(env *node, at string) {
+	if env == nil {
+		return
+	}
+	ofImage := make(map[string]string)
+	for _, item := range il.spec.GetContainer().GetImage().GetVariants()[0].GetEnv() {
+		name, value, _ := strings.Cut(item, "=")
+		ofImage[name] = value
+	}
+	for _, e := range env.entries {
+		literal, isComplete := "", true
+		whole := variableUseRE.ReplaceAllStringFunc(e.val.text, func(use string) string {
+			name := strings.Trim(use, "${}")
+			value, ok := ofImage[name]
+			if ok || name == e.key.text {
+				literal = use
+			}
+			isComplete = isComplete && ok
+			return sharding.EscapeTemplate(value)
+		})
+		if literal == "" {
+			continue
+		}
+		hint := "write the whole value, or `export` it in `run`"
+		if isComplete {
+			hint = fmt.Sprintf("for the image's value, write %s: %q", e.key.text, whole)
+		}
+		key := keyPath(at, e.key.text)
+		il.report.warn(e.val.diag(key, fmt.Sprintf("%s: %s is passed on literally, because no shell reads it", key, literal), hint))
+	}
 }
 
 // loadLogin adds the secret for `login: submitter`. An image that is not pulled needs none.

@@ -144,6 +144,42 @@ func TestInputsWithImage(t *testing.T) {
 	}
 }
 
+func TestVariablesOfImage(t *testing.T) {
+	t.Parallel()
+	img := testImage(appImage)
+	img.Variants[0].Env = []string{"PATH=/bin"}
+	for rest, want := range map[string]string{
+		`env: {PATH: "/opt/bin:$PATH"}`:                                      `write PATH: "/opt/bin:/bin"`,
+		`env: {LIBS: "/opt:${LIBS}"}`:                                        "write the whole value",
+		`env: {A: "$PATHS $1", B: 2}`:                                        "",
+		`multiNode: {nodes: 2, groups: [{nodes: "0", env: {A: "${PATH}"}}]}`: `write A: "/bin"`,
+	} {
+		got := loadIn(t, tree(t, nil), "image: "+appImage+"\ncommand: [a]\n"+rest, withImages(Options{}, img)).Warnings
+		if (len(got) == 0) != (want == "") || len(got) > 0 && !strings.Contains(got[0].Hint, want) {
+			t.Errorf("%s: warnings %v, want %q", rest, got, want)
+		}
+	}
+}
+
+func TestHintsOfImage(t *testing.T) {
+	t.Parallel()
+	const entrypoint = "`entrypoint: image`"
+	for _, c := range []struct{ keys, rest, output, want string }{
+		{rest: "command: [a]", output: `command "a" not found in the image, where PATH is "/bin"`, want: entrypoint},
+		{rest: "run: a", output: "/bin/sh: 1: a: not found\n", want: entrypoint},
+		{rest: "run: a", output: "No module named 'm'", want: entrypoint},
+		{rest: "run: a", output: "key not found in table"},
+		{keys: "entrypoint: image", rest: "run: a", output: "bash: a: command not found"},
+		{output: "bash: a: command not found"},
+		{keys: "readOnly: true", rest: "run: a", output: "No module named 'm'", want: "HOME is /tmp"},
+	} {
+		l := loadIn(t, tree(t, nil), "image: {name: "+appImage+", "+c.keys+"}\n"+c.rest, withImages(Options{}, testImage(appImage)))
+		if got := FailureHint(l.Spec, c.output, func(string) bool { return false }); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
+			t.Errorf("%+v: %q", c, got)
+		}
+	}
+}
+
 func TestLocalImageIsNoInput(t *testing.T) {
 	t.Parallel()
 	saved := imagetest.Tar(imagetest.DockerSave(imagetest.Tag("app:1", imagetest.Image{Layers: []imagetest.Layer{imagetest.Tar(imagetest.File("a", ""))}}))...)
@@ -192,7 +228,7 @@ func TestFailureHintWithImage(t *testing.T) {
 	data := t.TempDir()
 	spec := &volleyv1.JobSpec{SubmitDir: dir, Container: &volleyv1.Container{Image: testImage(appImage)}}
 	for output, want := range map[string]string{
-		"No module named 'torch'":                    "has no module torch",
+		"No module named 'torch'":                    "finds no module torch",
 		"cat: conf.yaml: No such file":               "inputs: [conf.yaml]",
 		"cat: /in-the-image/conf.yaml: No such file": "",
 		"/bin/sh: not found":                         "",
