@@ -26,7 +26,8 @@ type Starter interface {
 	// what it starts. 0: it is the thread that calls Start.
 	HelperThread() int
 	// Reap takes the status of a process that has exited. It is called once for each.
-	Reap(pid int, ws *syscall.WaitStatus, ru *syscall.Rusage) error
+	// The remark is for the user of a task that has succeeded: what it wrote in the image is gone. Empty: none.
+	Reap(pid int, ws *syscall.WaitStatus, ru *syscall.Rusage) (remark string, err error)
 }
 
 // Program is a process that is to start in an image.

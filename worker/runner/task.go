@@ -5,6 +5,7 @@ package runner
 import (
 	"errors"
 	"strconv"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -208,9 +209,10 @@ func (t *Task) wait() Result {
 	leftRunning := t.pipes != nil && outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED && t.pipes.copyLateOutput()
 	var ws syscall.WaitStatus
 	var ru syscall.Rusage
+	var remark string
 	if err == nil {
 		_ = syscall.Kill(-t.pid, syscall.SIGKILL)
-		err = t.reap(&ws, &ru)
+		remark, err = t.reap(&ws, &ru)
 	}
 
 	res := Result{StartedAt: t.startedAt, Duration: ended.Sub(t.startedAt)}
@@ -266,6 +268,9 @@ func (t *Task) wait() Result {
 	case leftRunning && res.Reason == "":
 		res.Reason = ReasonLeftRunning
 	}
+	if remark != "" && res.Outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED {
+		res.Reason = strings.TrimPrefix(res.Reason+"; "+remark, "; ")
+	}
 	return res
 }
 
@@ -277,16 +282,16 @@ func (t *Task) awaitExit() error {
 	return waitExited(t.pid)
 }
 
-func (t *Task) reap(ws *syscall.WaitStatus, ru *syscall.Rusage) error {
+func (t *Task) reap(ws *syscall.WaitStatus, ru *syscall.Rusage) (remark string, err error) {
 	if t.starter == nil {
-		return reap(t.pid, ws, ru)
+		return "", reap(t.pid, ws, ru)
 	}
 	// Copies, so that the caller's stay on its stack for tasks without an image.
 	var status syscall.WaitStatus
 	var usage syscall.Rusage
-	err := t.starter.Reap(t.pid, &status, &usage)
+	remark, err = t.starter.Reap(t.pid, &status, &usage)
 	*ws, *ru = status, usage
-	return err
+	return remark, err
 }
 
 // sampleMemory samples the task's memory when it is time to.

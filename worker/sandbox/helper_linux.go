@@ -127,14 +127,14 @@ func (h *helper) start(plan *imagePlan, paths *taskPaths, p *runner.Program) (in
 }
 
 // reap is layoutCache.reap.
-func (h *helper) reap(pid int, ws *syscall.WaitStatus, ru *syscall.Rusage) error {
+func (h *helper) reap(pid int, ws *syscall.WaitStatus, ru *syscall.Rusage) (remark string, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	reply, err := h.call(&helperRequest{Reap: pid})
 	if *ws = reply.Status; reply.Usage != nil {
 		*ru = *reply.Usage
 	}
-	return err
+	return reply.Remark, err
 }
 
 // close blocks until the helper has removed its layouts and exited.

@@ -40,6 +40,7 @@ type helperReply struct {
 	PID    int
 	Status syscall.WaitStatus
 	Usage  *syscall.Rusage
+	Remark string
 }
 
 const (

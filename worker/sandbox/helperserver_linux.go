@@ -126,7 +126,8 @@ func limitTaskCapabilities() error {
 func (s *helperServer) handle(r *helperRequest, reply *helperReply) (err error) {
 	if r.Reap != 0 {
 		reply.Usage = new(syscall.Rusage)
-		return s.layouts.reap(r.Reap, &reply.Status, reply.Usage)
+		reply.Remark, err = s.layouts.reap(r.Reap, &reply.Status, reply.Usage)
+		return err
 	}
 	if r.Plan != nil {
 		s.plan = r.Plan

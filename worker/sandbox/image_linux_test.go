@@ -82,7 +82,9 @@ func shell(c runner.Container, script string) testTask {
 // prints runs a task that must succeed with that output. Line ends count as spaces.
 func (s *testSlot) prints(t *testing.T, task testTask, want string) {
 	t.Helper()
-	if code, out := s.try(t, task); code != 0 || strings.Join(strings.Fields(out), " ") != want {
+	code, out := s.try(t, task)
+	out, _, _ = strings.Cut(out, "files that it wrote to ") // the remark follows the output
+	if code != 0 || strings.Join(strings.Fields(out), " ") != want {
 		t.Errorf("%q: exit code %d, output %q, want %q", task.args, code, out, want)
 	}
 }

@@ -29,15 +29,21 @@ type imageLayout struct {
 	paths taskPaths
 	dir   string // on the worker's disk, with all that tasks write
 	ns    *os.File
+	// startDir is runner.Container.Directory.
+	startDir string
 	// upper is the layer with the changes of tasks; nil: they can make none. empty is its first status.
 	upper     *os.File
 	empty     unix.Stat_t
 	scratches []*scratch
 	sources   []fileVersion
 	look      runner.Lookup
+	// firstListed is when upper was first found empty. ctimeSuffices: it still was a ctimeTick later.
+	firstListed   time.Time
+	ctimeSuffices bool
 
 	// Guarded by layoutCache.mu.
 	processes int // that run in it
+	taskPID   int // the one of them beside which the others run
 	idleSince time.Time
 }
 
@@ -80,7 +86,10 @@ func (l *imageLayout) reset() bool {
 	return true
 }
 
-// isWritten reports whether a task has changed anything in the image.
+// ctimeTick is longer than the steps of the ctime on any file system that holds an upper layer.
+const ctimeTick = 1100 * time.Millisecond
+
+// isWritten reports whether a task has changed anything in the image. But for a new layout it is one fstat.
 func (l *imageLayout) isWritten() bool {
 	if l.upper == nil {
 		return false
@@ -90,6 +99,10 @@ func (l *imageLayout) isWritten() bool {
 	if unix.Fstat(fd, &st) != nil || st.Ctim != l.empty.Ctim || st.Mode != l.empty.Mode {
 		return true
 	}
+	if l.ctimeSuffices {
+		return false
+	}
+	now := time.Now()
 	// Before Linux 6.13 a change within the same clock tick leaves the ctime as it is.
 	var buf [512]byte
 	if _, err := unix.Seek(fd, 0, 0); err != nil {
@@ -99,8 +112,14 @@ func (l *imageLayout) isWritten() bool {
 	if err != nil {
 		return true
 	}
-	_, names, _ := unix.ParseDirent(buf[:n], 1, nil)
-	return names > 0
+	if _, names, _ := unix.ParseDirent(buf[:n], 1, nil); names > 0 {
+		return true
+	}
+	if l.firstListed.IsZero() {
+		l.firstListed = now
+	}
+	l.ctimeSuffices = now.Sub(l.firstListed) > ctimeTick
+	return false
 }
 
 // remove blocks until the mounts and files are gone.

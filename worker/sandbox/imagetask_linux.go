@@ -77,7 +77,7 @@ func (t *imageTask) HelperThread() int {
 	return t.helper.thread
 }
 
-func (t *imageTask) Reap(pid int, ws *syscall.WaitStatus, ru *syscall.Rusage) error {
+func (t *imageTask) Reap(pid int, ws *syscall.WaitStatus, ru *syscall.Rusage) (remark string, err error) {
 	if t.helper != nil {
 		return t.helper.reap(pid, ws, ru)
 	}

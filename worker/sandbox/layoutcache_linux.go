@@ -82,6 +82,9 @@ func (c *layoutCache) start(plan *imagePlan, paths *taskPaths, p *runner.Program
 		return 0, err
 	}
 	c.running[pid] = l
+	if p.Beside == 0 {
+		l.taskPID = pid
+	}
 	return pid, nil
 }
 
@@ -119,16 +122,24 @@ func (c *layoutCache) tryBuild(plan *imagePlan) error {
 	return err
 }
 
-// reap takes the status of a process of start.
-func (c *layoutCache) reap(pid int, ws *syscall.WaitStatus, ru *syscall.Rusage) error {
+// reap is runner.Starter.Reap for a process of start.
+func (c *layoutCache) reap(pid int, ws *syscall.WaitStatus, ru *syscall.Rusage) (remark string, err error) {
 	c.mu.Lock()
-	// Before the pid is free for another process.
-	if l := c.running[pid]; l != nil {
-		delete(c.running, pid)
-		c.release(l)
-	}
+	l := c.running[pid]
+	isTask := l != nil && l.taskPID == pid
+	delete(c.running, pid) // before the pid is free for another process
 	c.mu.Unlock()
-	return runner.Reap(pid, ws, ru)
+	err = runner.Reap(pid, ws, ru)
+	if l == nil {
+		return "", err
+	}
+	if isTask && err == nil && ws.ExitStatus() == 0 && l.isWritten() {
+		remark = discardedFilesRemark(l.upper, l.startDir)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.release(l)
+	return remark, err
 }
 
 // acquire returns the layout of the process beside, or with 0 one that is as new. release must follow.
@@ -170,7 +181,7 @@ func (c *layoutCache) build(plan *imagePlan, paths *taskPaths) (_ *imageLayout, 
 			return nil, err
 		}
 	}
-	l := &imageLayout{key: plan.Container.Key, paths: *paths}
+	l := &imageLayout{key: plan.Container.Key, paths: *paths, startDir: plan.Container.Directory}
 	l.paths.Shown = slices.Clone(paths.Shown)
 	if l.dir, err = c.site.makeDir(); err != nil {
 		return nil, err
