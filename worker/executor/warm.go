@@ -428,6 +428,7 @@ func (x *warmTask) giveUp(end *processEnd, isNew bool) bool {
 	switch {
 	case int(x.history.lateRows.Load()) >= len(flushProbes) && !x.history.flushes.Load():
 		end.Reason = flushHint
+	case errors.Is(st.Wrong, warm.ErrRowOrder): // records that come alone would hide it, at a start for each batch
 	case st.Wrong != nil && (st.Holds == 0 || !st.HasAsked), errors.Is(st.Wrong, warm.ErrExtraLine),
 		end.Outcome == volleyv1.Outcome_OUTCOME_TIMED_OUT && (st.Holds == 0 || !st.HasAsked):
 		end.Reason += "; " + hint

@@ -32,33 +32,17 @@ type lineOrder struct {
 	scan         scanner
 }
 
-// eachMember calls visit with the keys and values of a JSON object, as they are written.
-func (o *lineOrder) eachMember(object []byte, visit func(key, value []byte)) {
-	s := &o.scan
-	s.reset(object)
-	for more := s.consume('{') && s.peek() != '}'; more; more = s.consume(',') {
-		key, ok := s.key()
-		if !ok {
-			return
-		}
-		value, ok := s.value(0)
-		if !ok {
-			return
-		}
-		visit(key, value)
-	}
-}
-
 // expectRowFor notes the record that the next line must answer.
 func (o *lineOrder) expectRowFor(record []byte) {
 	o.key, o.id, o.idBefore = "", o.idBefore[:0], o.id
 	rank := len(identifierKeys)
-	o.eachMember(record, func(key, value []byte) {
+	o.scan.eachMember(record, func(key, value []byte) bool {
 		for i, name := range identifierKeys[:rank] {
-			if string(key) == name && string(value) != "null" && string(value) != `""` {
+			if string(key) == name && isIdentifier(value) {
 				rank, o.key, o.id = i, name, append(o.id[:0], value...)
 			}
 		}
+		return true
 	})
 }
 
@@ -66,13 +50,14 @@ func (o *lineOrder) expectRowFor(record []byte) {
 func (o *lineOrder) check(a *answer) (proven bool, err error) {
 	var id []byte
 	var shape uint64
-	o.eachMember(a.row, func(key, value []byte) {
+	o.scan.eachMember(a.row, func(key, value []byte) bool {
 		if o.key != "" && string(key) == o.key {
 			id = value
 		}
 		if string(key) != "error" { // any row may have it
 			shape += maphash.Bytes(shapeSeed, key)
 		}
+		return true
 	})
 	switch {
 	case id != nil && !sameValue(id, o.id):
@@ -112,9 +97,14 @@ func (o *lineOrder) inDoubt() bool {
 	return len(o.novel) > 1 || len(o.novel) == 1 && !o.known.isEmpty() && !o.known.has(o.novel[0])
 }
 
+// isIdentifier reports whether a JSON value names a record.
+func isIdentifier(value []byte) bool {
+	return value != nil && string(value) != "null" && string(value) != `""`
+}
+
 // sameValue compares JSON values as a program may repeat them: escaped otherwise, or "007" as a number.
 func sameValue(a, b []byte) bool {
-	if bytes.Equal(a, b) {
+	if bytes.Equal(a, b) || len(b) == len(a)+2 && b[0] == '"' && bytes.Equal(a, b[1:len(b)-1]) {
 		return true
 	}
 	var x, y any

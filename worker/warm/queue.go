@@ -65,6 +65,7 @@ type Queue struct {
 
 	records Records
 	ids     idList
+	order   batchOrder
 
 	todo     []sharding.Run // not read yet
 	ready    []item         // read ahead; those from taken on are not handed out
@@ -110,6 +111,7 @@ func (q *Queue) TakeBack(cause string, blame bool) (broken bool) {
 	held := q.ids.heldOffsets()
 	blame = blame && q.alone
 	q.ids.clear()
+	clear(q.order.held)
 	q.alone = false
 	if !blame {
 		q.suspects = append(held, q.suspects...)
@@ -192,7 +194,9 @@ func (q *Queue) handOut(n uint64) (items []item, firstID uint64) {
 	}
 	items = items[:min(n, uint64(len(items)))]
 	q.taken += len(items)
-	return items, q.ids.addBatch(items)
+	firstID = q.ids.addBatch(items)
+	q.order.keep(firstID, items, q.text)
+	return items, firstID
 }
 
 // readAhead reads records until n are ready.
@@ -246,16 +250,16 @@ func (q *Queue) appendItems(dst []byte, items []item, firstID uint64) []byte {
 	return append(dst, "]}\n"...)
 }
 
-// checkBatch returns an error unless a batch begins with the id first, and has so many records. Rows are matched
-// by their order, so with one too few or too many, none of them can be trusted.
-func (q *Queue) checkBatch(first uint64, rows int) error {
+// checkBatch returns an error unless a batch begins with the id first, and has a record for each row. Rows are matched
+// by their order, so with one too few, too many or out of place, none of them can be trusted.
+func (q *Queue) checkBatch(first uint64, rows []answer) error {
 	switch records := q.ids.batchSize(first); records {
 	case 0:
 		return errNoBatch(first)
-	case rows:
-		return nil
+	case len(rows):
+		return q.order.check(first, rows)
 	default:
-		return fmt.Errorf(`"rows" has %d for a batch of %d: give each record a row, null or {"error": "why"}`, rows, records)
+		return fmt.Errorf(`"rows" has %d for a batch of %d: give each record a row, null or {"error": "why"}`, len(rows), records)
 	}
 }
 
@@ -268,6 +272,9 @@ func (q *Queue) acceptAnswer(a *answer) error {
 	offset, ok := q.ids.release(a.id)
 	if !ok {
 		return errNotHeld(a.id)
+	}
+	if len(q.order.held) > 0 && q.ids.has(q.ids.batchStarts, a.id) {
+		q.order.forget(a.id)
 	}
 	q.left--
 	q.alone, q.dirty, q.crashes = false, true, 0

@@ -159,6 +159,31 @@ func (s *scanner) object(depth int) (errorValue []byte, ok bool) {
 	}
 }
 
+// eachMember calls visit with the keys and values of a JSON object, as they are written, until it returns false.
+func (s *scanner) eachMember(object []byte, visit func(key, value []byte) bool) {
+	s.reset(object)
+	for more := s.consume('{') && s.peek() != '}'; more; more = s.consume(',') {
+		key, ok := s.key()
+		if !ok {
+			return
+		}
+		if value, ok := s.value(0); !ok || !visit(key, value) {
+			return
+		}
+	}
+}
+
+// member returns the value of a key in a JSON object; nil: it has none.
+func (s *scanner) member(object []byte, name string) (found []byte) {
+	s.eachMember(object, func(key, value []byte) bool {
+		if string(key) == name {
+			found = value
+		}
+		return found == nil
+	})
+	return found
+}
+
 func (s *scanner) list(depth int) bool {
 	if depth >= maxDepth {
 		return s.fail("less nesting")

@@ -161,7 +161,7 @@ func (s *Session) acceptAnswers(r *request) error {
 		if s.queue == nil {
 			return errNoBatch(r.first)
 		}
-		if err := s.queue.checkBatch(r.first, len(r.rows)); err != nil {
+		if err := s.queue.checkBatch(r.first, r.rows); err != nil {
 			return err
 		}
 	}

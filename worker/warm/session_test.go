@@ -193,6 +193,42 @@ func TestNoRowCountsUnlessTheBatchIsWhole(t *testing.T) {
 	}
 }
 
+func TestRowsThatRepeatAnIdentifier(t *testing.T) {
+	t.Parallel()
+	for rows, want := range map[string]string{
+		`{"id": "2"}, {"x": {"id": 9}, "id": 3}, {"id": 4.0}`: "",
+		`{"path": "out"}, {"path": "out"}, null`:              "",
+		`{"id": "2"}, {"error": "why"}, {}`:                   "",
+		`{"id": "2"}, {"id": "4"}, {"id": "3"}`:               `with id "3" has id "4"`,
+		`null, {"error": "why"}, {"id": 2}`:                   `with id "4" has id 2`,
+	} {
+		f := &fakeRecords{}
+		q := NewQueue(namedRecords{f}, []sharding.Run{{Count: 8}}, 0, false)
+		p := begin(t, q)
+		for _, ask := range []string{`{"next": 2}`, `{"next": 3}`, `{"next": 3}`} {
+			p.say(ask)
+			p.read()
+		}
+		p.say(`{"first": 2, "rows": [` + rows + `]}` + "\n" + `{"unknown": 1}`)
+		got := p.read()
+		p.session.Finish()
+		if err := p.session.Status().Wrong; want == "" {
+			if errors.Is(err, ErrRowOrder) || len(f.flushed) != 3 || len(q.order.held) != 2 {
+				t.Errorf("%s: %s; flushed %q, %d batches kept", rows, got, f.flushed, len(q.order.held))
+			}
+		} else if !errors.Is(err, ErrRowOrder) || !strings.Contains(err.Error(), want) || len(f.flushed) > 0 {
+			t.Errorf("%s: %v, want %s; flushed %q", rows, err, want, f.flushed)
+		}
+	}
+}
+
+// namedRecords have their offsets as ids.
+type namedRecords struct{ *fakeRecords }
+
+func (namedRecords) AppendRecord(dst []byte, offset uint64) ([]byte, error) {
+	return fmt.Appendf(dst, `{"path":"in","id":"%d"}`, offset), nil
+}
+
 // Both sides write more than the socket holds before they read.
 func TestLongLinesInBothDirections(t *testing.T) {
 	t.Parallel()
