@@ -154,6 +154,7 @@ func (x *warmTask) run(r *Result) {
 	if x.hasUnchecked {
 		r.addReason(uncheckedWarning)
 	}
+	x.report.Remark(x.queue.Warning())
 	r.setSelfReport(&x.report, t)
 }
 

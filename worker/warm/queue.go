@@ -79,6 +79,7 @@ type Queue struct {
 	crashes   int     // records in a row that have crashed it
 	unproven  []crash // not recorded yet, since the program may be at fault
 	dirty     bool    // there is something to flush
+	warning   string  // about the first row with a number that JSON lacks
 	err       error   // the task cannot go on
 }
 
@@ -100,6 +101,9 @@ func (q *Queue) IsComplete() bool { return q.left == 0 }
 
 // HasWorked reports whether the program has ever done a record.
 func (q *Queue) HasWorked() bool { return q.hasWorked }
+
+// Warning says what was left out of the rows; empty: nothing.
+func (q *Queue) Warning() string { return q.warning }
 
 // Err returns why records cannot be read.
 func (q *Queue) Err() error { return q.err }
@@ -283,6 +287,9 @@ func (q *Queue) acceptAnswer(a *answer) error {
 	} else {
 		q.records.Done(offset, a.row)
 		q.hasWorked = true
+		if a.nonFinite != nil && q.warning == "" {
+			q.warning = `"` + *a.nonFinite + `" is NaN or infinite in a row, and is left out`
+		}
 	}
 	if q.unproven != nil {
 		q.recordCrashes()

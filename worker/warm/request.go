@@ -20,6 +20,8 @@ type answer struct {
 	row []byte // a JSON object; nil: none
 	// failure is the JSON value that says why the record failed; nil: it is done.
 	failure []byte
+	// nonFinite is the first key whose value had NaN or an infinite number, and now has null; nil: there is none.
+	nonFinite *string
 }
 
 // parseRow reads an object or null. A row whose "error" is an object, or a string that is not empty, says
@@ -28,11 +30,27 @@ func (a *answer) parseRow(s *scanner) bool {
 	if s.peek() != '{' {
 		return s.skipWord("null") || s.fail("a row, which is an object or null,")
 	}
+	start := s.at
 	row, e, ok := s.row()
+	if ok && len(s.nonFinite) > 0 {
+		a.nonFinite = new(nonFiniteKey(s.text[start:s.at]))
+	}
 	if a.row = row; len(e) > 0 && (e[0] == '{' || e[0] == '"' && len(e) > 2) {
 		a.failure = e
 	}
 	return ok
+}
+
+// nonFiniteKey returns the first key of a row whose value has one of nonFiniteWords.
+func nonFiniteKey(row []byte) (name string) {
+	var s scanner
+	s.eachMember(row, func(key, _ []byte) bool {
+		if len(s.nonFinite) > 0 {
+			name = text.Clip(string(key), 60)
+		}
+		return len(s.nonFinite) == 0
+	})
+	return name
 }
 
 // message returns the failure as text: a string as it is, and an object by its "type" and "message".
