@@ -643,6 +643,15 @@ func (m *mapTask) lastErrorLine() string {
 	return text.Clip(bytes.TrimSpace(line[bytes.LastIndexAny(line, "\r\n")+1:]), maxErrorLine)
 }
 
+// writeNote adds a line to the standard error of the running task, and to the worker's log.
+func (m *mapTask) writeNote(note string) {
+	m.slot.p.cfg.Logger.Warn(note, "job", m.task.Job, "index", m.task.Index)
+	if f, err := os.OpenFile(m.slot.out.Path(output.Stderr), os.O_WRONLY|os.O_APPEND, 0); err == nil {
+		_, _ = f.WriteString("[volley: " + note + "]\n") // the log has it anyway
+		_ = f.Close()
+	}
+}
+
 // describeFailure is the error of a record whose process ended with r, and wrote line last to standard error.
 func describeFailure(r *Result, line string) string {
 	what := "exit code " + strconv.Itoa(r.ExitCode)

@@ -42,6 +42,9 @@ const (
 // the job has a timeout.
 const lastRowTimeout = time.Minute
 
+// stallTime is how long a program may look as if it waited for the worker, which waits for it, before a note says so.
+const stallTime = 5 * time.Second
+
 // Hints for programs that do not follow the protocol.
 const (
 	socketHint = `with "serve: true" the program connects to the unix socket VOLLEY_SOCKET, writes the line {"next": 16}, ` +
@@ -55,7 +58,9 @@ const (
 		"print logs to standard error"
 	skippedError = `the program printed no line for this record: print one for each, such as null or {"error": "why"}; ` +
 		`if it was still at work when its input was closed, give the job a timeout`
-	flushWays = "print(…, flush=True) or python -u, fflush() in awk, mawk -W interactive, jq --unbuffered, sed -u"
+	idleNote    = `the program holds no records and has not asked for more: send "next" with each answer, or after it`
+	midLineNote = "the program has not finished its line on VOLLEY_SOCKET: end each line with a newline, and flush"
+	flushWays   = "print(…, flush=True) or python -u, fflush() in awk, mawk -W interactive, jq --unbuffered, sed -u"
 )
 
 // warmHistory is what the processes of a warm program have shown on this worker.
@@ -75,6 +80,8 @@ type warmTask struct {
 	history *warmHistory
 	lines   bool // the program uses standard input and output
 	report  selfreport.Report
+	// note tells the user something while the task runs.
+	note func(text string)
 	// hadLateRow is set if one of flushProbes has found a row waiting during this task.
 	hadLateRow bool
 	// probedSince is when the program got the record that it held at the last probe.
@@ -116,7 +123,7 @@ func newWarmTask(m *mapTask) *warmTask {
 	source := &warmRecords{Tracker: m.tracker, reader: m.reader, files: s.prep.data.files, objects: m.task.Objects, stopped: m.task.Stopped()}
 	queue := warm.NewQueue(source, m.tracker.Pending(), s.nextWarmID, hasWorked)
 	queue.Fetches = source.objects != nil
-	return &warmTask{mapTask: m, queue: queue, history: history, lines: m.spec.GetServeLines()}
+	return &warmTask{mapTask: m, queue: queue, history: history, lines: m.spec.GetServeLines(), note: m.writeNote}
 }
 
 // run fills in r only if the task fails as a whole. What became of single records is in the tracker.
@@ -303,6 +310,10 @@ func (x *warmTask) serveWithProcess(w *WarmProgram) *processEnd {
 			if x.lines && s.prep.timeout == 0 {
 				left = min(left, skipProbe)
 			}
+			if !x.lines {
+				x.noteStall(w, st)
+				left = min(left, stallTime/2) // the session does not tell when a stall begins
+			}
 			timer.Reset(min(left, cmp.Or(s.prep.timeout, askTimeout)))
 		case probe:
 			probedAt, x.probedSince = time.Now(), st.Since
@@ -323,6 +334,21 @@ func (x *warmTask) serveWithProcess(w *WarmProgram) *processEnd {
 		case <-w.exited:
 			return x.collectEnd(w, timedOut, probedAt)
 		}
+	}
+}
+
+// noteStall tells the user if the program seems to wait for the worker in vain. It may only be slow, and goes on.
+func (x *warmTask) noteStall(w *WarmProgram, st warm.Status) {
+	note := w.stallNote
+	switch {
+	case !st.MidLineSince.IsZero() && time.Since(st.MidLineSince) >= stallTime:
+		note = midLineNote
+	case st.MidLineSince.IsZero() && st.Idle && time.Since(st.Since) >= stallTime:
+		note = idleNote
+	}
+	if note != w.stallNote {
+		w.stallNote = note
+		x.note(note)
 	}
 }
 

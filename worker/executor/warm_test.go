@@ -45,6 +45,8 @@ func TestProgramThatStopsAsking(t *testing.T) {
 			mapTask: &mapTask{slot: &Slot{p: &Processes{cfg: &Config{Devices: &devices.Manager{}}}, prep: &Prepared{}}, task: task},
 			queue:   warm.NewQueue(emptyRecords{}, []sharding.Run{{Count: 2}}, 0, false), history: &warmHistory{},
 		}
+		var notes []string
+		x.note = func(text string) { notes = append(notes, text) }
 		w := newWarmProgram(task)
 		w.proc = proc
 		ours, theirs := net.Pipe()
@@ -62,11 +64,19 @@ func TestProgramThatStopsAsking(t *testing.T) {
 				_, _ = theirs.Write(nil)
 			}
 		}()
+		time.Sleep(time.Minute) // it loads
 		say(`{"next": 1}`)
+		time.Sleep(time.Minute) // it works
 		say(`{"done": [[0, {}]]}`)
 		answered := time.Now()
+		time.Sleep(2 * stallTime)
+		go func() { _, _ = io.Copy(io.Discard, conn) }()
+		_, _ = theirs.Write([]byte(`{"next": 1}`))
 		if reason := <-proc.reason; reason != "timeout" || time.Since(answered) != askTimeout {
 			t.Errorf("stopped after %v: %s", time.Since(answered), reason)
+		}
+		if len(notes) != 2 || notes[0] != idleNote || notes[1] != midLineNote {
+			t.Errorf("notes %q", notes)
 		}
 	})
 }

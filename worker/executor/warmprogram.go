@@ -32,6 +32,8 @@ type WarmProgram struct {
 	hasPID  chan struct{} // gets a value when a supervisor has told the pid
 	usage   warmUsage
 	ballast *ballast // is only held
+	// stallNote is the last that was written about it, so that it is not repeated.
+	stallNote string
 
 	exited  chan struct{} // closed when exit and waitErr are set
 	exit    processExit

@@ -23,6 +23,7 @@ type Conn struct {
 	net.Conn
 	session *Session
 	request request // of the reading goroutine
+	midLine bool    // the last byte read was no newline; of the reading goroutine
 	batch   []byte  // lines that dispatch is about to write; guarded by session.mu
 
 	mu       sync.Mutex // taken after session.mu
@@ -77,7 +78,15 @@ func (c *Conn) RejectLong() { c.session.reject(c, errLongLine) }
 // Read first flushes the rows of the lines so far, and answers them.
 func (c *Conn) Read(p []byte) (int, error) {
 	c.session.catchUp()
-	return c.Conn.Read(p)
+	if c.midLine {
+		c.session.setMidLine(c, true)
+		defer c.session.setMidLine(c, false)
+	}
+	n, err := c.Conn.Read(p)
+	if n > 0 {
+		c.midLine = p[n-1] != '\n'
+	}
+	return n, err
 }
 
 // Write writes p, or keeps it until the program reads.

@@ -39,6 +39,10 @@ type Status struct {
 	Holds int
 	// Since is when the worker began to wait for it: for an answer, or else for it to ask.
 	Since time.Time
+	// Idle: it has asked on the socket before, but holds no records and does not ask for those that are left.
+	Idle bool
+	// MidLineSince is since when the worker waits for the rest of a line on the socket; zero: it does not.
+	MidLineSince time.Time
 }
 
 // Session is the worker's side of the protocol with one process. It is safe for concurrent use.
@@ -49,7 +53,9 @@ type Session struct {
 	wake                  sync.Cond // for the goroutine that feeds a program on its standard input
 	queue                 *Queue    // nil: between tasks
 	asks                  []ask
-	unsent                []*Conn // with lines that dispatch has to send
+	midLine               map[*Conn]time.Time // since when each waits for the rest of a line
+	usesSocket            bool                // it has asked there
+	unsent                []*Conn             // with lines that dispatch has to send
 	wrong                 error
 	halted, ended         bool
 	hasAsked, hasAnswered bool
@@ -61,7 +67,7 @@ type Session struct {
 
 // NewSession returns the session of a process that is about to start.
 func NewSession() *Session {
-	s := &Session{changed: make(chan struct{}, 1)}
+	s := &Session{changed: make(chan struct{}, 1), midLine: map[*Conn]time.Time{}}
 	s.wake.L, s.order.known = &s.mu, new(RowShapes)
 	return s
 }
@@ -110,6 +116,12 @@ func (s *Session) Status() Status {
 	st := Status{Wrong: s.wrong, HasAsked: s.hasAsked, HasAnswered: s.hasAnswered, Since: s.since, InDoubt: s.order.inDoubt()}
 	if q := s.queue; q != nil {
 		st.Ended, st.Holds = q.IsComplete() || q.err != nil, q.ids.holds
+		st.Idle = s.usesSocket && !st.Ended && st.Holds == 0 && len(s.asks) == 0
+	}
+	for _, since := range s.midLine {
+		if st.MidLineSince.IsZero() || since.Before(st.MidLineSince) {
+			st.MidLineSince = since
+		}
 	}
 	st.Unconfirmed = s.order.isUnconfirmed()
 	st.InDoubt = st.InDoubt || st.Ended && st.Unconfirmed // no second line will come
@@ -151,7 +163,7 @@ func (s *Session) serveRequest(c *Conn, r *request) {
 			s.hasAsked = true
 			s.notify() // the timeout for records begins
 		}
-		s.asks = append(s.asks, ask{c, r.next})
+		s.asks, s.usesSocket = append(s.asks, ask{c, r.next}), true
 	}
 }
 
@@ -223,6 +235,17 @@ func (s *Session) catchUp() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.dispatch()
+}
+
+// setMidLine notes whether c waits for the rest of a line.
+func (s *Session) setMidLine(c *Conn, waits bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if waits {
+		s.midLine[c] = time.Now()
+	} else {
+		delete(s.midLine, c)
+	}
 }
 
 // dropAsks drops the asks of a connection that is closed.
