@@ -261,6 +261,9 @@ func (c *Collector) takeRows(origin string, withErrors bool, how Ending, orderKn
 	if remark != "" {
 		sum.Remarks = append(sum.Remarks, origin+": "+remark)
 	}
+	if p.row.sawNonFinite {
+		sum.Remarks = append(sum.Remarks, origin+": NaN or an infinite number is left out")
+	}
 	// Without a count to check, a line that was left out may have shifted the rows after it.
 	useOrder := !refuted && orderKnown && (how == Succeeded || !c.proc.DistrustOrder && p.leftOut == 0 && p.doubts == 0)
 	useDoubtful := how == Succeeded || p.matcher.sawZero || p.matcher.reading.fromOne

@@ -66,7 +66,7 @@ func TestRowsOfAFile(t *testing.T) {
 		{name: "too many", file: `{}|{}|{}|{}|{}|`, want: `- - -`, remark: "more rows than the 3 records"},
 		{name: "several for one record", file: `{"id":0,"v":1}|{"id":0,"v":2}|{"id":1}|`, want: `{"id":0,"v":2} {"id":1} -`, remark: "the last counts"},
 		{name: "BOM, CRLF, blank lines, no last newline", file: "\ufeff{\"v\":1}\r|\r| {\"v\":2}\r||{\"v\":3}", want: `{"v":1} {"v":2} {"v":3}`},
-		{name: "NaN and Latin-1", file: `{"id":0,"v":[NaN,-Infinity,"NaN"]}|{"id":1,"v":"` + "\xe9" + `"}|`, want: `{"id":0,"v":[null,null,"NaN"]} {"id":1,"v":"` + "\ufffd" + `"} -`},
+		{name: "NaN and Latin-1", file: `{"id":0,"v":[NaN,-Infinity,"NaN"]}|{"id":1,"v":"` + "\xe9" + `"}|`, want: `{"id":0,"v":[null,null,"NaN"]} {"id":1,"v":"` + "\ufffd" + `"} -`, remark: "NaN or an infinite number is left out"},
 		{name: "invalid lines", file: `{"id":0}|[1]|{"id":1}{"id":2}|{"id":2}|`, want: `{"id":0} - {"id":2}`, remark: "line 2 is not a JSON object; it is left out with 1 other line"},
 		{name: "large row", file: `{"id":0,"v":"` + strings.Repeat("x", rows.MaxRow+100) + `"}|{"id":1}|`, want: `- {"id":1} -`, remark: "line 1 is larger than 1 MiB"},
 		{name: "error is a column", file: `{"id":0,"error":"x"}|`, want: `{"id":0,"error":"x"} - -`},

@@ -25,6 +25,8 @@ type object struct {
 	text    []byte
 	members []member
 	buf     []byte // for a text that had to be changed
+	// sawNonFinite: some line so far had NaN or Infinity.
+	sawNonFinite bool
 }
 
 // parse reads a line that a program wrote. NaN and Infinity, which Python writes, become null, and invalid
@@ -40,7 +42,7 @@ func (o *object) parse(line []byte) error {
 		if o.buf = appendWithoutNaN(o.buf[:0], line); !json.Valid(o.buf) {
 			return errNoObject
 		}
-		line = o.buf
+		line, o.sawNonFinite = o.buf, true
 	}
 	if bytes.IndexByte(line, '\r') >= 0 { // in valid JSON it is only space, but some readers end a line there
 		line = bytes.ReplaceAll(line, []byte("\r"), nil)
