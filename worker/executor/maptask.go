@@ -645,7 +645,7 @@ func (m *mapTask) lastErrorLine() string {
 
 // writeNote adds a line to the standard error of the running task, and to the worker's log.
 func (m *mapTask) writeNote(note string) {
-	m.slot.p.cfg.Logger.Warn(note, "job", m.task.Job, "index", m.task.Index)
+	m.slot.p.cfg.Logger.Warn("a task seems to be stuck", "job", m.task.Job, "index", m.task.Index, "reason", note)
 	if f, err := os.OpenFile(m.slot.out.Path(output.Stderr), os.O_WRONLY|os.O_APPEND, 0); err == nil {
 		_, _ = f.WriteString("[volley: " + note + "]\n") // the log has it anyway
 		_ = f.Close()
