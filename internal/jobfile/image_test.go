@@ -6,6 +6,7 @@ import (
 	"context"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	"github.com/volley-batch/volley/internal/image/imagetest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // appImage is on the loopback interface, so that a test that misses the loaded image asks no real registry.
@@ -176,6 +178,43 @@ func TestHintsOfImage(t *testing.T) {
 		l := loadIn(t, tree(t, nil), "image: {name: "+appImage+", "+c.keys+"}\n"+c.rest, withImages(Options{}, testImage(appImage)))
 		if got := FailureHint(l.Spec, c.output, func(string) bool { return false }); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%+v: %q", c, got)
+		}
+	}
+}
+
+func TestInputsThroughMounts(t *testing.T) {
+	t.Parallel()
+	top := tree(t, map[string]string{"p/aligned/r0": "", "p/data/a.txt": "", "p/main.py": "", "far/b.txt": ""})
+	for _, c := range []struct{ keys, rest, want, warning string }{
+		{keys: "mounts: ['./aligned:/out']", rest: "run: mktemp -p /out r.XXXXXX"},
+		{keys: "mounts: ['./aligned:/out']", rest: "command: [tool, /out, to=/out]"},
+		{keys: "mounts: ['./aligned:/out']", rest: "run: cd /out && ls"},
+		{keys: "mounts: ['./aligned:TOP/p/aligned']", rest: "run: ls TOP/p/aligned"},
+		{keys: "mounts: ['.:/p']", rest: "run: ls /p/aligned /p/data data", want: "data/a.txt"},
+		{keys: "mounts: ['./aligned:/in:ro']", rest: "run: ls /in", want: "aligned/r0"},
+		{keys: "mounts: ['./data:/d']", rest: "command: [tool, --input, /d]", warning: "data is in a writable mount"},
+		{keys: "mounts: ['./data:/d']", rest: "command: [tool, --input, /d]\nworkdir: .", warning: "data is in a writable mount"},
+		{keys: "mounts: ['./data:/d']", rest: "run: cat /d/a.txt", want: "data/a.txt"},
+
+		{keys: "mounts: ['./data:/d:ro']", rest: "command: [dd, if=/d/a.txt]", want: "data/a.txt"},
+		{keys: "mounts: ['./data:/d:ro']", rest: "command: [python, main.py, +data.file=/d/a.txt]", want: "data/a.txt main.py"},
+		{keys: "mounts: ['../far:/d:ro']", rest: "run: dd if=/d/b.txt", want: "TOP/far/b.txt"},
+		{keys: "mounts: ['../far/b.txt:/b:ro']", rest: "command: [tool, --set=x=/b]", want: "TOP/far/b.txt"},
+		{keys: "mounts: ['./data:/d:ro'], directory: /app", rest: "command: [dd, if=/d/a.txt]", want: "TOP/p/data/a.txt"},
+		{keys: "mounts: ['./data:/d']", rest: "run: dd of=/d/a.txt; tool output=/d/a.txt"},
+	} {
+		job := strings.ReplaceAll("image: {name: "+appImage+", "+c.keys+"}\n"+c.rest, "TOP", top)
+		l := loadIn(t, top+"/p", job, withImages(Options{}, testImage(appImage)))
+		files := slices.DeleteFunc(l.Spec.Inputs, sharding.IsEmptyDir) // they are no part of the identity
+		var got []string
+		for _, in := range files {
+			got = append(got, in.Path)
+		}
+		if want := strings.ReplaceAll(c.want, "TOP", top[1:]); strings.Join(got, " ") != want {
+			t.Errorf("%s: inputs %q, want %q", job, got, want)
+		}
+		if got := l.Warnings; (len(got) == 0) != (c.warning == "") || len(got) > 0 && !strings.Contains(got[0].Message, c.warning) {
+			t.Errorf("%s: warnings %v, want %q", job, got, c.warning)
 		}
 	}
 }

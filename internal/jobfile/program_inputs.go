@@ -13,6 +13,8 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/volley-batch/volley/internal/project"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -67,7 +69,58 @@ func (pi *programInputs) addProgram(ctx context.Context, root *node, path string
 	if at == nil {
 		return nil
 	}
-	o := project.Options{Dirs: []string{pi.dir}, Base: pi.base, InPlace: pi.inPlace}
+	f := pi.scanProgram(ctx, root, above)
+	if err := pi.watcher.watchSidecars(ctx, f.Log.Endings()); err != nil {
+		return err
+	}
+	key = keyPath(path, key)
+	all := f.Log.Files()
+	if pi.container != nil {
+		all = slices.DeleteFunc(all, func(f project.Found) bool {
+			return pi.isImage(f.Path) || f.Outside && (f.Environment || f.Absolute && !pi.isUsersOwn(f.Path))
+		})
+		all = pi.dropWritableDirectories(ctx, all, root, above, at, key)
+	}
+	return pi.addFound(ctx, f.Log, all, at, key)
+}
+
+// dropWritableDirectories removes the directories that programs reach only through a writable mount. What tasks
+// write there stays, and would be a new input of the next run.
+func (pi *programInputs) dropWritableDirectories(ctx context.Context, all []project.Found, root, above, n *node, path string) []project.Found {
+	mayHoldOutputs := func(f project.Found) bool {
+		isInput := f.Dir && !f.Empty && !f.Environment && (!f.Outside || pi.inPlace)
+		return isInput && slices.ContainsFunc(pi.container.GetMounts(), func(m *volleyv1.Mount) bool {
+			return m.GetSource() != "" && !m.GetReadOnly() && within(m.GetSource(), f.Path)
+		})
+	}
+	if !slices.ContainsFunc(all, mayHoldOutputs) {
+		return all
+	}
+	// What is still found when writable mounts lead nowhere is reached in another way, such as a relative path.
+	dir, blind := *pi.projectDir, *pi
+	blind.projectDir, dir.container = &dir, proto.CloneOf(pi.container)
+	for _, m := range dir.container.GetMounts() {
+		if !m.GetReadOnly() {
+			m.Source = os.DevNull
+		}
+	}
+	needed := map[string]bool{}
+	for _, f := range blind.scanProgram(ctx, root, above).Log.Files() {
+		needed[f.Path] = !f.Empty
+	}
+	return slices.DeleteFunc(all, func(f project.Found) bool {
+		drop := mayHoldOutputs(f) && !needed[f.Path]
+		if drop && f.LooksLikeInput() && !pi.inputs.hasItemsBelow(f.Path) {
+			pi.report.warn(n.diag(path, pi.rel(f.Path)+" is in a writable mount: changing it does not rerun tasks", "if tasks only read it, mount it with :ro"))
+		}
+		return drop
+	})
+}
+
+// scanProgram scans the command or run of a mapping: see addProgram.
+func (pi *programInputs) scanProgram(ctx context.Context, root, above *node) *project.Finder {
+	command, run := root.get("command"), root.get("run")
+	o := project.Options{Dirs: []string{pi.dir}, Base: pi.base, InPlace: pi.inPlace, Mounts: pi.mountSources()}
 	if pi.inPlace {
 		o.Dirs = append(o.Dirs, pi.base)
 	}
@@ -110,10 +163,7 @@ func (pi *programInputs) addProgram(ctx context.Context, root *node, path string
 		}
 	}
 	pi.scanVariants(ctx, f, listItems(command), run)
-	if err := pi.watcher.watchSidecars(ctx, f.Log.Endings()); err != nil {
-		return err
-	}
-	return pi.addFound(ctx, f.Log, at, keyPath(path, key))
+	return f
 }
 
 // addMounted takes the place of addAll if tasks start in a directory of their image, where relative paths do
@@ -123,7 +173,7 @@ func (pi *programInputs) addMounted(root *node) {
 	if !ok {
 		base = os.DevNull // no relative path exists there
 	}
-	f := project.NewFinder(project.Options{Dirs: []string{base}, Base: base, InPlace: true})
+	f := project.NewFinder(project.Options{Dirs: []string{base}, Base: base, InPlace: true, Mounts: pi.mountSources()})
 	for _, v := range pi.spec.GetEnv() {
 		f.SetVariable(v.GetName(), pi.withMountSources(v.GetValue()))
 	}
@@ -273,15 +323,9 @@ func allShellSafe(values map[string]string) bool {
 
 // addFound adds the files that a Finder found, and warns of those that tasks cannot
 // have.
-func (pi *programInputs) addFound(ctx context.Context, log *project.AccessLog, n *node, path string) error {
+func (pi *programInputs) addFound(ctx context.Context, log *project.AccessLog, all []project.Found, n *node, path string) error {
 	var unwatched []project.Found
 	lacking := false
-	all := log.Files()
-	if pi.container != nil {
-		all = slices.DeleteFunc(all, func(f project.Found) bool {
-			return pi.isImage(f.Path) || f.Outside && (f.Environment || f.Absolute && !pi.isUsersOwn(f.Path))
-		})
-	}
 	for _, found := range all {
 		pi.inputs.why, pi.inputs.opened = found.Why, found.Data && pi.inPlace || found.Absolute
 		switch {

@@ -69,6 +69,16 @@ func (pd *projectDir) isMounted(abs string) bool {
 	return slices.ContainsFunc(pd.container.GetMounts(), func(m *volleyv1.Mount) bool { return m.GetSource() != "" && within(m.GetSource(), abs) })
 }
 
+// mountSources returns the paths of this machine that are mounted in the image.
+func (pd *projectDir) mountSources() (sources []string) {
+	for _, m := range pd.container.GetMounts() {
+		if m.GetSource() != "" {
+			sources = append(sources, m.GetSource())
+		}
+	}
+	return sources
+}
+
 // isUsersOwn reports whether a path outside the project, in the command of a job with an image, plainly means
 // the user's file. Any other, such as /app/main.py, means the image's, even if this machine has one too.
 func (pd *projectDir) isUsersOwn(abs string) bool {

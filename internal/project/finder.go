@@ -26,6 +26,9 @@ type Options struct {
 	// InPlace says that the tasks run in Base itself, so that their outputs
 	// stay there.
 	InPlace bool
+	// Mounts are the paths that are mounted in the tasks' image. A path in one
+	// is also looked for after KEY=, as dd and Hydra take it.
+	Mounts []string
 }
 
 // Finder scans commands, and the programs that they run, for the files that
@@ -244,7 +247,9 @@ func (f *Finder) addFromPath(words []string, cwd string, paths []string, env map
 // input of one.
 func (f *Finder) scanArgument(words []string, i int, cwd string, paths []string, env map[string]string, why string) {
 	w, option := words[i], ""
-	if strings.HasPrefix(w, "-") {
+	if key, rest, ok := strings.Cut(w, "=/"); ok && i > 0 && !strings.ContainsAny(key, " \n") && isBelow("/"+rest, f.Mounts) {
+		option, w = key, "/"+rest
+	} else if strings.HasPrefix(w, "-") {
 		option, w, _ = strings.Cut(w, "=")
 	} else if i > 0 && strings.HasPrefix(words[i-1], "-") && !strings.Contains(words[i-1], "=") {
 		option = words[i-1]
