@@ -168,6 +168,9 @@ func suggestFlag(cmd *cobra.Command, err error) error {
 	if !ok {
 		return err
 	}
+	if instead := dockerFlags[name]; instead != "" && cmd.Flags().Lookup("mount") != nil {
+		return fmt.Errorf("%w; write %s", err, instead)
+	}
 	var names []string
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		if !f.Hidden {

@@ -159,6 +159,9 @@ they have it. The workers of a cluster go on after Ctrl-C.`,
 				if err != nil {
 					return err
 				}
+				if req.Image.GetRepository() == "" {
+					fmt.Fprintln(a.err, loadedImageNote(req.Image))
+				}
 				return withImageNodes(ctx, s, func(nodes imageNodes) error { return pullImage(ctx, a, nodes, req) })
 			})
 		},

@@ -60,6 +60,9 @@ func (j *jobSource) sharesName() bool {
 
 // parseArgs accepts FILE, or -- COMMAND.
 func (j *jobSource) parseArgs(cmd *cobra.Command, args []string) error {
+	if err := checkVolumeFlag(cmd, args); err != nil {
+		return err
+	}
 	path, dash := cmd.CommandPath(), cmd.ArgsLenAtDash()
 	switch {
 	case cmd.Flags().Changed("image") && j.image == "": // an unset variable must not run the job without its image

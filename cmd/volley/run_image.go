@@ -9,7 +9,11 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"os"
+	"slices"
 	"strings"
+
+	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/coordinator/blob"
@@ -18,6 +22,7 @@ import (
 	"github.com/volley-batch/volley/internal/jobfile"
 	"github.com/volley-batch/volley/internal/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/sandbox"
 )
 
@@ -120,5 +125,57 @@ func printContainer(w io.Writer, style render.Style, spec *volleyv1.JobSpec) {
 	f := facts{style: style}
 	addContainerFacts(&f, spec.GetContainer())
 	f.add("command", "%s", commandLine(spec))
+	img := spec.GetContainer().GetImage()
+	addImageConfiguration(&f, img)
 	fmt.Fprint(w, f.String())
+	if img.GetRepository() == "" && !image.IsPath(img.GetName()) {
+		fmt.Fprintln(w, loadedImageNote(img))
+	}
+}
+
+// addImageConfiguration adds the image's own ENTRYPOINT, CMD, WORKDIR and USER: once, unless its platforms differ.
+func addImageConfiguration(f *facts, img *volleyv1.Image) {
+	words := func(list []string) string { return cmp.Or(commandLine(&volleyv1.JobSpec{Command: list}), "none") }
+	var texts []string
+	for _, v := range img.GetVariants() {
+		texts = append(texts, fmt.Sprintf("ENTRYPOINT %s; CMD %s; WORKDIR %s; USER %s",
+			words(v.GetEntrypoint()), words(v.GetCmd()), cmp.Or(v.GetDirectory(), "/"), cmp.Or(v.GetUser(), "root")))
+	}
+	if same := slices.Compact(slices.Clone(texts)); len(same) == 1 {
+		f.add("image has", "%s", render.Clean(same[0]))
+		return
+	}
+	for i, v := range img.GetVariants() {
+		f.add("image has", "%s", render.Clean(texts[i]+" ("+v.GetPlatform()+")"))
+	}
+}
+
+// loadedImageNote says that a name stands for an image from `volley image load`, which hides the registry's.
+func loadedImageNote(img *volleyv1.Image) string {
+	return fmt.Sprintf("%s is a loaded image, so no registry was asked; `volley image rm %[1]s` forgets it", render.Clean(img.GetName()))
+}
+
+// dockerFlags says what to write in place of flags of `docker run`.
+var dockerFlags = map[string]string{
+	"volume":     "--mount SOURCE:TARGET",
+	"entrypoint": "--set 'image.entrypoint=[PROGRAM]', or the program after `--`",
+	"shm-size":   "--set image.sharedMemory=8GiB",
+	"user":       "--set image.user=USER",
+	"read-only":  "--set image.readOnly=true",
+}
+
+// checkVolumeFlag refuses the `-v SOURCE:TARGET` of `docker run`. Here -v takes no value, so that it is among args.
+func checkVolumeFlag(cmd *cobra.Command, args []string) error {
+	if dash := cmd.ArgsLenAtDash(); dash >= 0 {
+		args = args[:dash]
+	}
+	for _, arg := range args {
+		if !cmd.Flags().Changed("verbose") || !strings.Contains(arg, ":/") || strings.Contains(arg, "://") {
+			continue
+		}
+		if _, err := os.Stat(arg); err != nil {
+			return usagef("-v means --verbose: for a mount, write --mount %s", sharding.ShellQuote(arg))
+		}
+	}
+	return nil
 }

@@ -158,6 +158,8 @@ func (c *commandInputs) checkProgram(n *node, path, w, abs string, info os.FileI
 		hint := ""
 		if near := sharding.NearestFile(abs, false); near != "" {
 			hint = fmt.Sprintf("did you mean %s?", replaceBase(w, near))
+		} else {
+			hint = imageDirectoryHint(c.container, w)
 		}
 		c.report.errorf(n, path, hint, "%s: no such file in %s", clip(w, 200), c.base)
 	case err != nil:

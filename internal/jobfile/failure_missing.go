@@ -116,6 +116,41 @@ func missingMountHint(spec *volleyv1.JobSpec, output string) string {
 	return ""
 }
 
+// missingImageFileHint suggests the image's WORKDIR if a task misses a file that its command names by a relative
+// path and that the submitter does not have either, or returns "".
+func missingImageFileHint(spec *volleyv1.JobSpec, output string) string {
+	if spec.GetContainer() == nil {
+		return ""
+	}
+	for line := range strings.Lines(output) {
+		if !missingRE.MatchString(line) {
+			continue
+		}
+		for _, word := range append(shellWords(spec.GetRun()), spec.GetCommand()...) {
+			isProgram := strings.Contains(line, "not found") && !strings.Contains(word, "/") // it is looked up in PATH
+			if isProgram || !strings.ContainsAny(word, "/.") || !filepath.IsLocal(word) ||
+				!slices.ContainsFunc(wordsOfMessage(line), func(said string) bool { return strings.HasSuffix("/"+said, "/"+path.Clean(word)) }) {
+				continue
+			}
+			if _, err := os.Lstat(filepath.Join(cmp.Or(spec.GetWorkdir(), spec.GetSubmitDir()), word)); err != nil {
+				return imageDirectoryHint(spec.GetContainer(), word)
+			}
+		}
+	}
+	return ""
+}
+
+// imageDirectoryHint says how to reach a file in the image's WORKDIR. It returns "" if there is none, or if the
+// job has chosen a directory. c may be nil.
+func imageDirectoryHint(c *volleyv1.Container, file string) string {
+	for _, v := range c.GetImage().GetVariants() {
+		if v.GetDirectory() != "" && c.GetDirectory() == "" {
+			return fmt.Sprintf("if %s is in the image's WORKDIR, %s, write `directory: image` under `image`, or --set image.directory=image", clip(file, 200), clip(v.GetDirectory(), 200))
+		}
+	}
+	return ""
+}
+
 // mistypedFileHint suggests a similar name for a file of the command that does
 // not exist and that the line of output mentions.
 func mistypedFileHint(spec *volleyv1.JobSpec, line string) string {

@@ -237,6 +237,24 @@ func TestLocalImageIsNoInput(t *testing.T) {
 	}
 }
 
+func TestHintOfImageDirectory(t *testing.T) {
+	t.Parallel()
+	const want = "WORKDIR, /app/, write `directory: image`"
+	dir := tree(t, map[string]string{"job.yaml": "image: " + appImage + "\ncommand: [./tool.sh]"})
+	loadErrors(t, filepath.Join(dir, "job.yaml"), withImages(Options{}, testImage(appImage)), want)
+	spec := &volleyv1.JobSpec{SubmitDir: dir, Run: "sh tool.sh; ./a; b.sh", Container: &volleyv1.Container{Image: testImage(appImage)}}
+	for output, hinted := range map[string]bool{
+		"sh: can't open 'tool.sh': No such file or directory": true,
+		"/bin/sh: ./a: not found":                             true,
+		"/bin/sh: b.sh: not found":                            false,
+		"cat: mytool.sh: No such file or directory":           false,
+	} {
+		if got := FailureHint(spec, output, func(string) bool { return false }); strings.Contains(got, want) != hinted {
+			t.Errorf("%s: %q", output, got)
+		}
+	}
+}
+
 func TestImageOfRegistry(t *testing.T) {
 	registry := imagetest.NewRegistry(t)
 	name := registry.Push("app:1", imagetest.Image{Layers: []imagetest.Layer{imagetest.Tar(imagetest.File("a", ""))}})
