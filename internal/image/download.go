@@ -17,7 +17,7 @@ import (
 // is from Login, or empty for this user's. A broken transfer goes on where it was.
 func OpenLayer(ctx context.Context, repository, login string, layer *volleyv1.ImageLayer) (io.ReadCloser, error) {
 	pauses := []time.Duration{200 * time.Millisecond, time.Second, 4 * time.Second}
-	return openLayer(ctx, network{http.DefaultTransport, StallTimeout, pauses}, repository, login, layer)
+	return openLayer(ctx, network{transport: http.DefaultTransport, stallTimeout: StallTimeout, pauses: pauses, onWorker: true}, repository, login, layer)
 }
 
 func openLayer(ctx context.Context, n network, repository, login string, layer *volleyv1.ImageLayer) (io.ReadCloser, error) {

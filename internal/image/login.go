@@ -47,7 +47,7 @@ func Login(ctx context.Context, img *volleyv1.Image) (string, error) {
 	}
 	if len(logins) > 1 {
 		// The first will do if the registry cannot be reached: workers may have the image.
-		if r, err := connect(ctx, network{http.DefaultTransport, StallTimeout, nil}, img.GetRepository(), ""); err == nil {
+		if r, err := connect(ctx, network{transport: http.DefaultTransport, stallTimeout: StallTimeout}, img.GetRepository(), ""); err == nil {
 			if resp, err := r.request(ctx, http.MethodHead, "manifests/"+img.GetDigest(), ""); err == nil && r.hasLogin {
 				_ = resp.Body.Close() // empty
 				logins = r.session.Load().logins

@@ -30,6 +30,9 @@ const StallTimeout = 30 * time.Second
 // reached, has failed, or limits the rate.
 var ErrUnreachable = errors.New("the registry cannot be reached")
 
+// ErrWorkerLogin matches the error of OpenLayer if a registry has refused a worker that used its own logins.
+var ErrWorkerLogin = errors.New("the worker has no valid login")
+
 var errNoRegistry = errors.New("it does not answer as a registry does")
 
 // network is how registries are reached. Tests have their own.
@@ -38,6 +41,8 @@ type network struct {
 	stallTimeout time.Duration
 	// pauses come before the second try of a request, the third, and so on.
 	pauses []time.Duration
+	// onWorker says that this process's logins are not those of the user who reads its errors.
+	onWorker bool
 }
 
 // registry makes the requests for one repository. After connect it is safe for concurrent use.
@@ -277,6 +282,12 @@ func (r *registry) explainDenial(status int) error {
 	switch {
 	case r.submitterLogin:
 		return fmt.Errorf("%s with the submitter's login: it may have expired; log in and submit again", denied)
+	case r.onWorker:
+		lack := ErrWorkerLogin
+		if r.loginErr != nil {
+			lack = fmt.Errorf("%w (%w)", lack, r.loginErr)
+		}
+		return fmt.Errorf("%s: %w; to use yours, write `login: submitter` under `image`, or `volley image pull --login submitter`; or log in on that node as the worker's user", denied, lack)
 	case r.hasLogin:
 		return fmt.Errorf("%s: the login is wrong or has expired, or it has no repository %s; %s", denied, r.repo.RepositoryStr(), loginAdvice(r.repo))
 	case r.loginErr != nil:

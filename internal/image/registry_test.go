@@ -32,7 +32,7 @@ import (
 type layers = []imagetest.Layer
 
 // hasty tries three times without a pause.
-var hasty = network{http.DefaultTransport, waittest.Patience, []time.Duration{0, 0}}
+var hasty = network{transport: http.DefaultTransport, stallTimeout: waittest.Patience, pauses: []time.Duration{0, 0}}
 
 func layerWith(text string) imagetest.Layer { return imagetest.Tar(imagetest.File("file", text)) }
 

@@ -4,6 +4,7 @@ package executor
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
@@ -12,6 +13,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/volley-batch/volley/internal/image"
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/imagestore"
@@ -63,6 +65,9 @@ func (l *imageLoader) load(ctx context.Context, j *Job) (*Image, error) {
 		if login, err = j.registryLogin(ctx); err == nil {
 			held, err = l.store.Acquire(ctx, spec.GetImage(), login)
 		}
+	}
+	if errors.Is(err, image.ErrWorkerLogin) {
+		return nil, fmt.Errorf("%w (node %s)", err, l.cfg.Name)
 	}
 	if err != nil {
 		return nil, err

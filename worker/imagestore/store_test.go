@@ -222,6 +222,7 @@ func TestPullFails(t *testing.T) {
 		{name: "deleted layer", layer: layer, fault: imagetest.Status(http.StatusNotFound), want: "does not have it"},
 		{name: "the registry stops", layer: layer, fault: stopped, want: "the download stopped after 1000 of 5632 bytes"},
 		{name: "wrong login", layer: layer, login: `{"username":"ada","password":"old"}`, want: "denies access (HTTP 401) with the submitter's login"},
+		{name: "no login", layer: layer, fault: imagetest.Status(http.StatusForbidden), want: "the worker has no valid login; to use yours, write `login: submitter`"},
 		{name: "other architecture", layer: layer, platform: "linux/s390x", want: "it is for linux/s390x, and this node is linux/" + runtime.GOARCH},
 		{name: "no archive", layer: bytes.Repeat([]byte("text"), 200), want: "it is no tar archive"},
 		{name: "half an archive", layer: layer[:2000], want: "it is no complete tar archive"},
