@@ -94,13 +94,14 @@ func (t *transfer) lost() bool {
 	return r.State() != raft.Leader || r.CurrentTerm() != t.term
 }
 
-// successor returns the candidate that has answered last among those that have
-// the log up to index, or nil if none has it.
+// successor returns the first candidate that has the log up to index, or nil if
+// none has it. One that has been silent for half a heartbeat timeout longer than
+// another is passed over: it may be dead.
 func (t *transfer) successor(index uint64) (best *Member) {
 	var contact time.Time
 	for i, m := range t.candidates {
 		p := t.members.transport.peerInfo(m.ID)
-		if p.matchTerm == t.term && p.matchIndex >= index && (best == nil || p.contact.After(contact)) {
+		if p.matchTerm == t.term && p.matchIndex >= index && (best == nil || p.contact.Sub(contact) > t.members.cfg.Heartbeat/2) {
 			best, contact = &t.candidates[i], p.contact
 		}
 	}
