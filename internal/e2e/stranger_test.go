@@ -297,7 +297,8 @@ func (c *strangers) roles(t *testing.T) {
 				}
 				want := codes.PermissionDenied
 				switch {
-				case strings.HasPrefix(m.Path, "/"+volleyv1.PeerService_ServiceDesc.ServiceName+"/"):
+				case strings.HasPrefix(m.Path, "/"+volleyv1.PeerService_ServiceDesc.ServiceName+"/"),
+					strings.HasPrefix(m.Path, "/"+volleyv1.PeerImageService_ServiceDesc.ServiceName+"/"):
 					want = codes.Unimplemented // workers serve it, to each other
 				case slices.Contains(may[m.Path], string(role)):
 					continue
