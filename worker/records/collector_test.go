@@ -96,7 +96,8 @@ func TestRowsOfAFile(t *testing.T) {
 			if tc.alone && !sum.ByOrderAlone {
 				t.Error("no warning of the order")
 			}
-			if want := tc.how == Succeeded && tc.remark == ""; sum.FileRecorded != want {
+			// A row with NaN gets a remark, and is recorded all the same.
+			if want := tc.how == Succeeded && (tc.remark == "" || strings.Contains(tc.remark, "NaN")); sum.FileRecorded != want {
 				t.Errorf("FileRecorded is %v", sum.FileRecorded)
 			}
 		})
