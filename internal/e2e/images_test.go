@@ -124,6 +124,24 @@ func (b bulkLabelling) pureWork(dir string, n int) time.Duration {
 	return time.Since(began)
 }
 
+// medianOverhead returns the time of the job divided by that of pureWork. It takes the median of several
+// pairs, since the speed of a machine changes by a tenth from one run to the next.
+func (b bulkLabelling) medianOverhead(dir string, n int) float64 {
+	b.t.Helper()
+	ratios := make([]float64, 7)
+	for i := range ratios {
+		began := time.Now()
+		b.volley(0, "run", "label.yaml", "-j", "2", "--dir", b.t.TempDir())
+		took, pure := time.Since(began), b.pureWork(dir, n)
+		ratios[i] = took.Seconds() / pure.Seconds()
+		b.t.Logf("%d images took %v, which is %.3f times the %v of the work alone", n, took, ratios[i], pure)
+	}
+	b.forget()
+	slices.Sort(ratios)
+	b.t.Logf("median: %.3f", ratios[len(ratios)/2])
+	return ratios[len(ratios)/2]
+}
+
 // TestBulkLabelling follows the README of the example. At its size, and with the time beside that of the work:
 //
 //	go test ./internal/e2e -run 'BulkLabelling$' -v -images 5000 -model-load 2s -timing
@@ -137,13 +155,12 @@ func TestBulkLabelling(t *testing.T) {
 	corrupt := fmt.Sprintf("images/many/%05d.jpg", n/2)
 	b.generate(n, 1, "images/many")
 
-	began := time.Now()
-	out, errs := b.both(0, "run", "label.yaml", "-j", "2")
-	took, pure := time.Since(began), b.pureWork("images/many", n)
-	t.Logf("%d images took %v, which is %.3f times the %v of the work alone", n, took, took.Seconds()/pure.Seconds(), pure)
-	if *timing && took > pure*115/100 {
-		t.Error("want at most 1.15 times")
+	if *timing {
+		if ratio := b.medianOverhead("images/many", n); ratio > 1.15 {
+			t.Errorf("it takes %.3f times as long as the work alone, want at most 1.15", ratio)
+		}
 	}
+	out, errs := b.both(0, "run", "label.yaml", "-j", "2")
 	if !strings.Contains(out+errs, corrupt) || !strings.Contains(out+errs, "not a readable image") {
 		t.Errorf("%s is not named with its error:\n%s%s", corrupt, out, errs)
 	}

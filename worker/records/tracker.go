@@ -22,8 +22,9 @@ import (
 
 const (
 	// A report is sent reportDelay after its first answer, or when it has reportBytes of rows or reportRuns
-	// runs. With one more row it stays below the 2 MiB that a RecordReport may have.
-	reportDelay = 50 * time.Millisecond
+	// runs. With one more row it stays below the 2 MiB that a RecordReport may have. Each report costs the
+	// coordinator a write to its disk: at 50 ms that was 2 % of two cores. The write-ahead file has the rows meanwhile.
+	reportDelay = 250 * time.Millisecond
 	reportBytes = 1<<20 - 64
 	reportRuns  = 1 << 14
 
