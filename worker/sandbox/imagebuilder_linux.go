@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"golang.org/x/sys/unix"
 
@@ -434,10 +435,18 @@ func (b *imageBuilder) mountOverlay() error {
 // id-mapped mounts, but overlays do not take them.
 var errIDMapRefused = errors.New("no overlay on an id-mapped mount")
 
+// inUserNamespace reports whether this process is root only in a user namespace, as in a container of LXC
+// or of podman without root. It may then mount overlays, but not use their trusted attributes.
+var inUserNamespace = sync.OnceValue(func() bool {
+	ids, err := os.ReadFile("/proc/self/uid_map")
+	return err == nil && !slices.Equal(strings.Fields(string(ids)), []string{"0", "0", "4294967295"})
+})
+
 // tryOverlay mounts the overlay with its upper layer in the directory parent; empty: without one.
 func (b *imageBuilder) tryOverlay(parent string) (err error) {
 	options := "lowerdir=" + skeletonName + ":" + imageName
-	if b.site.inHelper {
+	userXattr := b.site.inHelper || inUserNamespace()
+	if userXattr {
 		options += ",userxattr"
 	}
 	const flags = unix.MS_NOSUID | unix.MS_NODEV
@@ -454,7 +463,7 @@ func (b *imageBuilder) tryOverlay(parent string) (err error) {
 	// Without volatile, each unmount would sync the worker's whole disk. Without redirect_dir, directories of
 	// the image cannot be renamed; it is refused with userxattr.
 	options += ",volatile,upperdir=" + upper + ",workdir=" + work
-	if !b.site.inHelper {
+	if !userXattr {
 		options += ",redirect_dir=on"
 	}
 	if err := mount("volley", rootName, "overlay", flags, options); err != nil {
