@@ -23,7 +23,7 @@ type Starter interface {
 	// Start calls p.Start on a thread whose root directory is the image.
 	Start(p *Program) (pid int, err error)
 	// HelperThread is the id of that thread if it belongs to another process, which is then the parent of
-	// what it starts. 0: it is the thread that calls Start.
+	// what it starts. 0: it is the thread that calls Start. For a Program.Plain, only Start decides that.
 	HelperThread() int
 	// Reap takes the status of a process that has exited. It is called once for each.
 	// The remark is for the user of a task that has succeeded: what it wrote in the image is gone. Empty: none.
@@ -40,6 +40,18 @@ type Program struct {
 	DataLimit int64
 	// Beside is the pid of the task whose files it shares; 0: it is a task itself.
 	Beside int
+	// Plain: it has no limits and no cgroup, and nothing will start beside it.
+	Plain bool
+	// Found is set by Start: the path of the program in the image.
+	Found string
+}
+
+// SearchPath is the PATH on which the program is looked for; empty: it has a path of its own.
+func (p *Program) SearchPath() string {
+	if strings.ContainsRune(p.Path, '/') {
+		return ""
+	}
+	return pathVariable(p.Attr.Env)
 }
 
 // Start finds the program with look, and forks. The root directory of the calling thread must be the
@@ -55,6 +67,7 @@ func (p *Program) Start(look *Lookup) (pid int, err error) {
 			return 0, err
 		}
 	}
+	p.Found = path
 	if p.DataLimit > 0 {
 		pid, err = forkWithRlimit(path, p.Args, p.Attr, p.DataLimit)
 	} else {

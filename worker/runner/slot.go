@@ -26,9 +26,10 @@ type Slot struct {
 	pipes pipes // of the task that runs
 	// current is the task that the sampler looks at.
 	current atomic.Pointer[Task]
-	// starter is set while a process is being started in an image, and beside is its Program.Beside.
+	// starter is set while a process is being started in an image, and beside and plain are for its Program.
 	starter Starter
 	beside  int
+	plain   bool
 }
 
 // openSlots counts the slots of all runners of this process.
@@ -119,7 +120,9 @@ func (s *Slot) start(spec *Spec, sharer Sharer) (*Task, error) {
 	}
 	if limits == (Limits{}) {
 		t.startedAt = time.Now()
+		s.plain = !spec.Host && sharer == nil
 		t.pid, err = s.fork(spec, 0)
+		s.plain = false
 	} else {
 		err = s.startLimited(t, spec, limits)
 	}
@@ -180,7 +183,7 @@ func (s *Slot) leave(spec *Spec) {
 func (s *Slot) fork(spec *Spec, dataLimit int64) (int, error) {
 	switch {
 	case s.starter != nil:
-		pid, err := s.starter.Start(&Program{Path: spec.Path, Args: spec.Args, Attr: &s.attr, DataLimit: dataLimit, Beside: s.beside})
+		pid, err := s.starter.Start(&Program{Path: spec.Path, Args: spec.Args, Attr: &s.attr, DataLimit: dataLimit, Beside: s.beside, Plain: s.plain})
 		if err != nil {
 			// As a StartError, it is not explained again with the files of the node.
 			return 0, &StartError{Reason: err.Error(), Err: err}

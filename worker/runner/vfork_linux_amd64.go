@@ -21,15 +21,30 @@ import (
 // startProcess is syscall.ForkExec, by package vfork where that can do what attr asks for. It may return while
 // execve has not yet replaced the memory of the child: see hasExecuted.
 func startProcess(path string, args []string, attr *syscall.ProcAttr) (int, error) {
-	if canVfork(attr) && kernelClosesRanges() && !clone3Refused.Load() {
-		c := vforkChildren.Get().(*vforkChild)
-		pid, err := c.start(path, args, attr)
-		vforkChildren.Put(c)
-		if !errors.Is(err, errNoVfork) {
-			return pid, err
-		}
+	if pid, err := vforkExec(path, args, attr, nil); !errors.Is(err, errNoVfork) {
+		return pid, err
 	}
 	return syscall.ForkExec(path, args, attr)
+}
+
+// StartInNamespaces starts a child of this process in other namespaces, in which path and attr.Dir are
+// resolved. After an error no program has run.
+func StartInNamespaces(ns *Namespaces, path string, args []string, attr *syscall.ProcAttr) (int, error) {
+	pid, err := vforkExec(path, args, attr, ns)
+	if errors.Is(err, errNoVfork) {
+		return 0, ErrNoNamespaces
+	}
+	return pid, err
+}
+
+// vforkExec starts a process by package vfork. ns may be nil.
+func vforkExec(path string, args []string, attr *syscall.ProcAttr, ns *Namespaces) (int, error) {
+	if !canVfork(attr) || !kernelClosesRanges() || clone3Refused.Load() {
+		return 0, errNoVfork
+	}
+	c := vforkChildren.Get().(*vforkChild)
+	defer vforkChildren.Put(c)
+	return c.start(path, args, attr, ns)
 }
 
 // errNoVfork leaves the start of a process to syscall.ForkExec.
@@ -67,7 +82,7 @@ type vforkChild struct {
 }
 
 // start makes the calls of the child in the order of syscall.ForkExec.
-func (c *vforkChild) start(path string, args []string, attr *syscall.ProcAttr) (int, error) {
+func (c *vforkChild) start(path string, args []string, attr *syscall.ProcAttr, ns *Namespaces) (int, error) {
 	c.calls = c.calls[:0]
 	pathAt, dirAt, ok := c.storeStrings(path, attr.Dir, args, attr.Env)
 	if !ok {
@@ -76,6 +91,9 @@ func (c *vforkChild) start(path string, args []string, attr *syscall.ProcAttr) (
 	sys := attr.Sys
 	if sys.Setpgid {
 		c.add(0, unix.SYS_SETPGID, 0, 0)
+	}
+	if ns != nil {
+		c.addNamespaces(ns)
 	}
 	if sys.Credential != nil {
 		c.addCredential(sys.Credential)
@@ -134,6 +152,14 @@ func (c *vforkChild) add(want, number uintptr, args ...uintptr) {
 	call := vfork.Call{Number: number, Want: want}
 	copy(call.Args[:], args)
 	c.calls = append(c.calls, call)
+}
+
+func (c *vforkChild) addNamespaces(ns *Namespaces) {
+	c.add(0, unix.SYS_SETNS, uintptr(ns.User), unix.CLONE_NEWUSER)
+	c.add(0, unix.SYS_SETNS, uintptr(ns.Mount), unix.CLONE_NEWNS)
+	for _, capability := range ns.DropCapabilities {
+		c.add(0, unix.SYS_PRCTL, unix.PR_CAPBSET_DROP, capability)
+	}
 }
 
 func (c *vforkChild) addCredential(cred *syscall.Credential) {

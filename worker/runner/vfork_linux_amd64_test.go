@@ -23,7 +23,10 @@ type startFunc func(path string, args []string, attr *syscall.ProcAttr) (int, er
 // vforkStart is the start by package vfork alone.
 func vforkStart(t *testing.T) startFunc {
 	t.Helper()
-	start := new(vforkChild).start
+	child := new(vforkChild)
+	start := func(path string, args []string, attr *syscall.ProcAttr) (int, error) {
+		return child.start(path, args, attr, nil)
+	}
 	if _, err := outputOf(t, start, "/bin/true", []string{"true"}, syscall.ProcAttr{Sys: &syscall.SysProcAttr{}}); !kernelClosesRanges() || errors.Is(err, errNoVfork) {
 		t.Skip("package vfork does not work here")
 	}

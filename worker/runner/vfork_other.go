@@ -9,3 +9,8 @@ import "syscall"
 func startProcess(path string, args []string, attr *syscall.ProcAttr) (int, error) {
 	return syscall.ForkExec(path, args, attr)
 }
+
+// StartInNamespaces needs package vfork, which this platform lacks.
+func StartInNamespaces(*Namespaces, string, []string, *syscall.ProcAttr) (int, error) {
+	return 0, ErrNoNamespaces
+}

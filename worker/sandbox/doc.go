@@ -66,7 +66,8 @@
 //   - Root without a sandbox ([Unconfined], for `volley run`) does the same, and its tasks stay root.
 //   - Any other worker may mount only in a user namespace. A slot's first task in an image starts a helper
 //     there: this program again, which builds the layouts, forks and reaps. Tasks without an image stay
-//     outside, where sudo and the owners of files work. The two round trips add 0.4 ms to each task.
+//     outside, where sudo and the owners of files work. While tasks change nothing in a layout and have no
+//     limits, the worker borrows it, and its own children join the namespaces (on amd64): see helper.
 //
 // GPUs come from the node's CDI specification: see gpuDriver. [Sandbox.Images] and [ProbeImages] say why a
 // node can run no images.

@@ -8,6 +8,7 @@ import (
 	"os"
 	"sync"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -34,6 +35,9 @@ var taskCapabilities = []uintptr{
 // thread of a running process cannot enter a user namespace (setns(2)), and tasks without an image must stay
 // outside. It inherits the Landlock domain of the thread that starts it, which must outlive it. It is safe
 // for concurrent use.
+//
+// Two round trips for each task would add a third to the time of a short one. So when a task has left its
+// layout as it was, the worker borrows that, and starts the next tasks in it itself.
 type helper struct {
 	process *os.Process
 	thread  int // that forks
@@ -41,6 +45,14 @@ type helper struct {
 	mu   sync.Mutex
 	conn *helperConn
 	plan *imagePlan // the last that was sent
+
+	// lastStart is what the helper has started last, if the worker could have started it too.
+	lastStart *plainStart
+	borrowed  *borrowedLayout // nil: none is
+	// cannotBorrow: this machine does not let a child of the worker join the namespaces.
+	cannotBorrow bool
+	// lifetime is how long an unused layout stays borrowed.
+	lifetime time.Duration
 }
 
 // startHelper starts one in whose namespace the worker's user is u.
@@ -64,7 +76,7 @@ func startHelper(site imageSite, u imageUser) (*helper, error) {
 		closeFD(fds[0])
 		return nil, fmt.Errorf("a process in a user namespace: %w", withoutPath(err))
 	}
-	h := &helper{process: process, conn: newHelperConn(fds[0])}
+	h := &helper{process: process, conn: newHelperConn(fds[0]), lifetime: layoutLifetime}
 	reply, err := h.call(&helperSetup{Site: site, Outside: [2]uint32{site.id.uid, site.id.gid}, Inside: [2]uint32{u.UID, u.GID}})
 	if err != nil {
 		h.close()
@@ -74,8 +86,9 @@ func startHelper(site imageSite, u imageUser) (*helper, error) {
 	return h, nil
 }
 
-// call is called under mu, or before the helper is shared.
+// call ends a loan. It is called under mu, or before the helper is shared.
 func (h *helper) call(request any, fds ...int) (reply helperReply, err error) {
+	h.closeBorrowed()
 	if err = h.conn.send(request, fds...); err == nil {
 		err = h.conn.receive(&reply)
 	}
@@ -114,6 +127,9 @@ func (h *helper) start(plan *imagePlan, paths *taskPaths, p *runner.Program) (in
 		fds = append(fds, p.Attr.Sys.CgroupFD)
 	}
 	reply, err := h.call(request, fds...)
+	if h.lastStart = nil; err == nil && p.Plain && !h.cannotBorrow {
+		h.lastStart = newPlainStart(plan, paths, p, reply.Found)
+	}
 	if err != nil || p.Attr.Sys.PidFD == nil {
 		return reply.PID, err
 	}
@@ -130,15 +146,77 @@ func (h *helper) start(plan *imagePlan, paths *taskPaths, p *runner.Program) (in
 func (h *helper) reap(pid int, ws *syscall.WaitStatus, ru *syscall.Rusage) (remark string, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	reply, err := h.call(&helperRequest{Reap: pid})
+	reply, err := h.call(&helperRequest{Reap: pid, Borrow: h.lastStart != nil})
 	if *ws = reply.Status; reply.Usage != nil {
 		*ru = *reply.Usage
+	}
+	if reply.Loan != nil {
+		// Without it the next task goes through the helper, which ends the loan.
+		if h.borrowed = borrowLayout(reply.Loan, h.conn, h.lastStart); h.borrowed != nil {
+			h.borrowed.expiry = time.AfterFunc(h.lifetime, h.expireLoan)
+		}
 	}
 	return reply.Remark, err
 }
 
+// startInBorrowed starts a task as a child of this process, if the borrowed layout is the right one and as
+// new. Otherwise no program has run: call start, which also explains errors.
+func (h *helper) startInBorrowed(plan *imagePlan, paths *taskPaths, p *runner.Program) (pid int, ok bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	b := h.borrowed
+	if b == nil || !b.start.matches(plan, paths, p) || !b.layout.isAsNew() {
+		return 0, false
+	}
+	pid, err := runner.StartInNamespaces(&b.namespaces, b.start.found, p.Args, p.Attr)
+	h.cannotBorrow = errors.Is(err, runner.ErrNoNamespaces) || errors.Is(err, unix.EPERM)
+	b.inUse = err == nil
+	return pid, err == nil
+}
+
+// reapInBorrowed is reap for a task of startInBorrowed.
+func (h *helper) reapInBorrowed(pid int, ws *syscall.WaitStatus, ru *syscall.Rusage) (remark string, err error) {
+	err = runner.Reap(pid, ws, ru)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	b := h.borrowed
+	if b == nil {
+		return "", err
+	}
+	if b.inUse, b.layout.idleSince = false, time.Now(); !b.layout.isWritten() {
+		return "", err
+	}
+	// The status is known, so a helper that has died costs only the remark.
+	reply, _ := h.call(&helperRequest{EndLoan: true, WantRemark: err == nil && ws.ExitStatus() == 0})
+	return reply.Remark, err
+}
+
+// expireLoan gives the borrowed layout back if it has not been used for its lifetime.
+func (h *helper) expireLoan() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	switch b := h.borrowed; {
+	case b == nil:
+	case b.inUse || time.Since(b.layout.idleSince) < h.lifetime:
+		b.expiry.Reset(h.lifetime)
+	default:
+		_, _ = h.call(&helperRequest{EndLoan: true}) // the next task finds a helper that has died
+	}
+}
+
+// closeBorrowed is called under mu.
+func (h *helper) closeBorrowed() {
+	if h.borrowed != nil {
+		h.borrowed.close()
+		h.borrowed = nil
+	}
+}
+
 // close blocks until the helper has removed its layouts and exited.
 func (h *helper) close() {
+	h.mu.Lock()
+	h.closeBorrowed()
+	h.mu.Unlock()
 	closeFD(h.conn.fd)
 	_, _ = h.process.Wait() // it has nothing to report
 }

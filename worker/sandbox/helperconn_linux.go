@@ -22,10 +22,14 @@ type helperSetup struct {
 	Outside, Inside [2]uint32
 }
 
-// helperRequest asks to reap a process, or else to start one. That comes with its three standard
-// descriptors, and with that of its cgroup if it has one of version 2.
+// helperRequest asks to reap a process, to end a loan, or else to start a process. That comes with its three
+// standard descriptors, and with that of its cgroup if it has one of version 2. Each request ends a loan.
 type helperRequest struct {
 	Reap int // a pid
+	// Borrow asks for the layout of the reaped process, if that has left it as it was.
+	Borrow bool
+	// EndLoan asks for nothing else. With WantRemark the reply has the remark on the last task of the loan.
+	EndLoan, WantRemark bool
 
 	Plan      *imagePlan // nil: that of the last request
 	Paths     taskPaths
@@ -41,11 +45,13 @@ type helperReply struct {
 	Status syscall.WaitStatus
 	Usage  *syscall.Rusage
 	Remark string
+	Found  string // see runner.Program
+	Loan   *layoutLoan
 }
 
 const (
 	// maxHelperFDs is how many descriptors a message has at most.
-	maxHelperFDs = 4
+	maxHelperFDs = 16
 	// shortWait is how long a message is waited for without telling Go's scheduler.
 	shortWait = 10 * time.Millisecond
 )
@@ -89,6 +95,14 @@ func (c *helperConn) send(message any, fds ...int) error {
 }
 
 func (c *helperConn) receive(message any) error { return c.decoder.Decode(message) }
+
+// closeReceived closes the descriptors that nobody has taken.
+func (c *helperConn) closeReceived() {
+	for _, fd := range c.received {
+		closeFD(fd)
+	}
+	c.received = c.received[:0]
+}
 
 // awaitMessage may return early. A thread that waits in recvmsg is also woken when the other end takes a
 // message; one in poll is not (Linux 6.18, net/unix/af_unix.c: unix_write_space, unix_stream_data_wait).

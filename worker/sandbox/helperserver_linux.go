@@ -43,6 +43,10 @@ type helperServer struct {
 	conn    *helperConn
 	layouts *layoutCache
 	plan    *imagePlan
+
+	userNamespace *os.File
+	dropped       []uintptr    // capabilities that tasks cannot have
+	lent          *imageLayout // to the worker; nil: none is
 }
 
 // serve answers requests until the connection ends. Then it kills what still runs, as the death of a worker
@@ -57,9 +61,14 @@ func (s *helperServer) serve() error {
 	}
 	defer s.layouts.close() //nolint:errcheck // the next helper removes what is left
 	defer s.layouts.killRunning()
+	defer s.endLoan()
 	for reply := (helperReply{PID: unix.Gettid()}); ; {
 		var request helperRequest
-		if err := s.conn.send(&reply); err != nil {
+		var fds []int
+		if reply.Loan != nil {
+			fds = loanDescriptors(s.userNamespace, s.lent)
+		}
+		if err := s.conn.send(&reply, fds...); err != nil {
 			return err
 		}
 		if err := s.conn.receive(&request); err != nil {
@@ -67,10 +76,7 @@ func (s *helperServer) serve() error {
 		}
 		reply = helperReply{}
 		err := s.handle(&request, &reply)
-		for _, fd := range s.conn.received {
-			closeFD(fd)
-		}
-		s.conn.received = s.conn.received[:0]
+		s.conn.closeReceived()
 		if errors.Is(err, errThreadLost) {
 			return err
 		}
@@ -91,7 +97,10 @@ func (s *helperServer) setUp(setup *helperSetup) (err error) {
 			return fmt.Errorf("ids of a user namespace: %w", err)
 		}
 	}
-	if err := limitTaskCapabilities(); err != nil {
+	if s.dropped, err = limitTaskCapabilities(); err != nil {
+		return err
+	}
+	if s.userNamespace, err = os.Open("/proc/self/ns/user"); err != nil {
 		return err
 	}
 	site := setup.Site
@@ -101,8 +110,8 @@ func (s *helperServer) setUp(setup *helperSetup) (err error) {
 }
 
 // limitTaskCapabilities leaves programs that the calling thread starts no capability, or as root
-// taskCapabilities. The thread keeps its own.
-func limitTaskCapabilities() error {
+// taskCapabilities. The thread keeps its own. It returns those that it has removed from the bounding set.
+func limitTaskCapabilities() (dropped []uintptr, err error) {
 	for c := uintptr(0); ; c++ {
 		if slices.Contains(taskCapabilities, c) {
 			continue
@@ -112,21 +121,33 @@ func limitTaskCapabilities() error {
 			break // beyond the last
 		}
 		if err != nil {
-			return os.NewSyscallError("prctl capbset", err)
+			return nil, os.NewSyscallError("prctl capbset", err)
 		}
+		dropped = append(dropped, c)
 	}
 	data, err := capabilities()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	data[0].Inheritable, data[1].Inheritable = 0, 0 // which empties the ambient set too
-	return os.NewSyscallError("capset", unix.Capset(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &data[0]))
+	return dropped, os.NewSyscallError("capset", unix.Capset(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &data[0]))
 }
 
 func (s *helperServer) handle(r *helperRequest, reply *helperReply) (err error) {
+	if r.WantRemark && s.lent != nil {
+		reply.Remark = discardedFilesRemark(s.lent.upper, s.lent.startDir)
+	}
+	if s.endLoan(); r.EndLoan {
+		return nil
+	}
 	if r.Reap != 0 {
 		reply.Usage = new(syscall.Rusage)
 		reply.Remark, err = s.layouts.reap(r.Reap, &reply.Status, reply.Usage)
+		if r.Borrow && err == nil {
+			if s.lent = s.layouts.lendLast(); s.lent != nil {
+				reply.Loan = newLayoutLoan(s.lent, s.dropped)
+			}
+		}
 		return err
 	}
 	if r.Plan != nil {
@@ -144,6 +165,15 @@ func (s *helperServer) handle(r *helperRequest, reply *helperReply) (err error) 
 		sys.UseCgroupFD, sys.CgroupFD = true, fds[3]
 	}
 	attr := &syscall.ProcAttr{Dir: r.Dir, Env: r.Env, Files: []uintptr{uintptr(fds[0]), uintptr(fds[1]), uintptr(fds[2])}, Sys: sys}
-	reply.PID, err = s.layouts.start(s.plan, &r.Paths, &runner.Program{Path: r.Path, Args: r.Args, Attr: attr, DataLimit: r.DataLimit, Beside: r.Beside})
+	p := &runner.Program{Path: r.Path, Args: r.Args, Attr: attr, DataLimit: r.DataLimit, Beside: r.Beside}
+	reply.PID, err = s.layouts.start(s.plan, &r.Paths, p)
+	reply.Found = p.Found
 	return err
+}
+
+func (s *helperServer) endLoan() {
+	if s.lent != nil {
+		s.layouts.takeBack(s.lent)
+		s.lent = nil
+	}
 }

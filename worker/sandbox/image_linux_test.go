@@ -418,10 +418,13 @@ func TestImageEscapes(t *testing.T) {
 			{"make writable", "/data", "/data/file"},
 			{"make writable", "/", "/etc/passwd"},
 		} {
-			task := testTask{attempt: try[0], args: try[1:], container: &c, job: "1", dir: "1/0.1"}
-			s.expect(t, kept, task)
-			task.attempt, task.args = "in a user namespace", try
-			s.expect(t, kept, task)
+			task := testTask{container: &c, job: "1", dir: "1/0.1"}
+			for range 2 { // a worker that may not mount starts later tasks in another way
+				task.attempt, task.args = try[0], try[1:]
+				s.expect(t, kept, task)
+				task.attempt, task.args = "in a user namespace", try
+				s.expect(t, kept, task)
+			}
 		}
 	}
 	// The first attempt is one: it finds a file of the image, from below the root.
@@ -458,5 +461,83 @@ func TestNoImagesExplained(t *testing.T) {
 		w.slot(t, 0).fails(t, shell(runner.Container{Key: "1", Root: "/"}, "true"), "this node cannot run tasks in images")
 	} else if got, want := ProbeImages(w.home).GetRefusal(), w.box.Images().GetRefusal(); (got == "") != (want == "") {
 		t.Errorf("the probe says %q, a worker %q", got, want)
+	}
+}
+
+// TestImageTasksAreAlike: later tasks, which a worker that may not mount starts without its helper, have what
+// the first has, and see nothing of each other.
+func TestImageTasksAreAlike(t *testing.T) {
+	const describe = `while read -r key value; do case $key in Cap*|NoNewPrivs*|Uid*|Gid*|SigBlk*) echo $key $value;; esac; done </proc/self/status
+		cd /proc/self/fd; echo *; cat /home/app/private`
+	bothWays(t, func(t *testing.T, w *testWorker) {
+		c, s := w.image(t), w.slot(t, 0)
+		// runUntilDirect runs tasks that change nothing until one is a child of this process.
+		runUntilDirect := func() {
+			t.Helper()
+			for range 4 {
+				if _, parent := s.try(t, shell(c, `echo $PPID`)); parent == strconv.Itoa(os.Getpid()) {
+					return
+				}
+			}
+			for _, h := range s.in.images.helpers {
+				if !h.cannotBorrow {
+					t.Fatal("the helper still starts every task")
+				}
+			}
+		}
+		for _, c.User = range []string{"", "root"} {
+			c.Key += c.User
+			_, first := s.try(t, shell(c, describe))
+			runUntilDirect()
+			if _, later := s.try(t, shell(c, describe)); later != first || !strings.Contains(first, "CapBnd") {
+				t.Errorf("user %q: the first task has\n%s\na later one\n%s", c.User, first, later)
+			}
+			for _, file := range []string{"/tmp/left", "/dev/shm/left", "/left"} {
+				runUntilDirect()
+				s.prints(t, shell(c, "echo x >"+file), "")
+				s.prints(t, shell(c, "test ! -e "+file), "")
+			}
+			runUntilDirect()
+			s.fails(t, shell(c, "echo x >/home/app/model"), "files that it wrote to /home/app in the image are gone")
+			runUntilDirect()
+			missing := shell(c, "")
+			missing.env = []string{"PATH=/nowhere"}
+			s.fails(t, missing, `command "sh" not found in the image`)
+		}
+	})
+}
+
+// TestImageLoanExpires: a layout that the worker has borrowed goes back to its helper, which removes it in time.
+func TestImageLoanExpires(t *testing.T) {
+	w := newWorker(t, User{})
+	c, s := w.image(t), w.slot(t, 0)
+	for range 3 {
+		s.prints(t, shell(c, "true"), "")
+	}
+	for _, h := range s.in.images.helpers {
+		h.mu.Lock()
+		if h.lifetime = time.Nanosecond; h.borrowed != nil {
+			h.borrowed.expiry.Reset(0)
+		} else if !h.cannotBorrow {
+			t.Error("no layout is borrowed")
+		}
+		h.mu.Unlock()
+		waittest.Until(t, "the layout is given back", func() bool {
+			h.mu.Lock()
+			defer h.mu.Unlock()
+			return h.borrowed == nil
+		})
+	}
+	s.prints(t, shell(c, "echo well"), "well")
+}
+
+// TestImageAsRootOfUserNamespace: root of a container that was started without root may mount, with fewer options.
+func TestImageAsRootOfUserNamespace(t *testing.T) {
+	newWorker(t, User{None: true}).image(t) // skips where there can be none
+	self, err := os.Executable()
+	must(t, err)
+	c := exec.Command("unshare", "--user", "--map-root-user", "--mount", self, "-test.run=^TestImageTasksAreAlike$/^none$", "-test.v")
+	if out, err := c.CombinedOutput(); err != nil || !strings.Contains(string(out), "PASS: TestImageTasksAreAlike/none") {
+		t.Errorf("%v:\n%s", err, out)
 	}
 }

@@ -47,36 +47,39 @@ type imageLayout struct {
 	idleSince time.Time
 }
 
-// fileVersion identifies a file of the node that a layout has mounted or copied.
+// fileVersion identifies a file of the node that a layout has mounted or copied. The fields are exported for gob.
 type fileVersion struct {
-	path     string
-	dev, ino uint64
-	modified unix.Timespec // only of a copied one, or of the image
+	Path     string
+	Dev, Ino uint64
+	Modified unix.Timespec // only of a copied one, or of the image
 }
 
 func versionOf(path string, withTime bool) fileVersion {
 	var st unix.Stat_t
 	if unix.Stat(path, &st) != nil {
-		return fileVersion{path: path}
+		return fileVersion{Path: path}
 	}
-	v := fileVersion{path: path, dev: st.Dev, ino: st.Ino}
+	v := fileVersion{Path: path, Dev: st.Dev, Ino: st.Ino}
 	if withTime {
-		v.modified = st.Mtim
+		v.Modified = st.Mtim
 	}
 	return v
+}
+
+// isOutdated reports whether the file was replaced, so that a mount still shows the old one.
+func (v fileVersion) isOutdated() bool { return versionOf(v.Path, v.Modified != unix.Timespec{}) != v }
+
+// isAsNew reports whether another task can use the layout without a reset. It changes no file.
+func (l *imageLayout) isAsNew() bool {
+	return !l.isWritten() && !slices.ContainsFunc(l.scratches, (*scratch).isDirty) && !slices.ContainsFunc(l.sources, fileVersion.isOutdated)
 }
 
 // reset prepares the layout for another task, and returns false if that needs a new one. The upper layer
 // of a mounted overlay must not be cleaned (Linux 6.12, Documentation/filesystems/overlayfs.rst, "Changes
 // to underlying filesystems").
 func (l *imageLayout) reset() bool {
-	if l.isWritten() {
+	if l.isWritten() || slices.ContainsFunc(l.sources, fileVersion.isOutdated) {
 		return false
-	}
-	for _, v := range l.sources {
-		if versionOf(v.path, v.modified != unix.Timespec{}) != v {
-			return false // it was replaced, and the mount still shows the old one
-		}
 	}
 	for _, s := range l.scratches {
 		if s.wipe() != nil {
@@ -124,6 +127,11 @@ func (l *imageLayout) isWritten() bool {
 
 // remove blocks until the mounts and files are gone.
 func (l *imageLayout) remove() error {
+	l.closeFiles()
+	return os.RemoveAll(l.dir)
+}
+
+func (l *imageLayout) closeFiles() {
 	for _, s := range l.scratches {
 		s.close()
 	}
@@ -132,5 +140,4 @@ func (l *imageLayout) remove() error {
 			_ = f.Close() // only read; with the namespace the kernel takes the mounts away
 		}
 	}
-	return os.RemoveAll(l.dir)
 }

@@ -20,6 +20,8 @@ type imageTask struct {
 	// Either of them forks.
 	layouts *layoutCache
 	helper  *helper
+	// inBorrowed: the task was started without the helper, in a layout of it.
+	inBorrowed bool
 	// cred is the user outside of the image; nil: the worker's.
 	cred    *syscall.Credential
 	sharers int
@@ -27,6 +29,10 @@ type imageTask struct {
 
 func (t *imageTask) Start(p *runner.Program) (int, error) {
 	if t.helper != nil {
+		if pid, ok := t.helper.startInBorrowed(t.plan, &t.paths, p); ok {
+			t.inBorrowed = true
+			return pid, nil
+		}
 		return t.helper.start(t.plan, &t.paths, p)
 	}
 	outer := p.Attr.Sys
@@ -71,15 +77,19 @@ func becomeInUserNamespace(sys *syscall.SysProcAttr, u imageUser, outside identi
 }
 
 func (t *imageTask) HelperThread() int {
-	if t.helper == nil {
+	if t.helper == nil || t.inBorrowed {
 		return 0
 	}
 	return t.helper.thread
 }
 
 func (t *imageTask) Reap(pid int, ws *syscall.WaitStatus, ru *syscall.Rusage) (remark string, err error) {
-	if t.helper != nil {
+	switch {
+	case t.inBorrowed:
+		return t.helper.reapInBorrowed(pid, ws, ru)
+	case t.helper != nil:
 		return t.helper.reap(pid, ws, ru)
+	default:
+		return t.layouts.reap(pid, ws, ru)
 	}
-	return t.layouts.reap(pid, ws, ru)
 }

@@ -142,6 +142,28 @@ func (c *layoutCache) reap(pid int, ws *syscall.WaitStatus, ru *syscall.Rusage) 
 	return remark, err
 }
 
+// lendLast returns the layout that was used last, if another process can run tasks in it as it is; else nil.
+// It does not expire until takeBack.
+func (c *layoutCache) lendLast() *imageLayout {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	last := len(c.idle) - 1
+	if last < 0 || len(c.idle[last].scratches) > maxLentScratches || !c.idle[last].isAsNew() {
+		return nil
+	}
+	l := c.idle[last]
+	c.idle = slices.Delete(c.idle, last, last+1)
+	l.processes++
+	return l
+}
+
+// takeBack ends what lendLast has begun.
+func (c *layoutCache) takeBack(l *imageLayout) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.release(l)
+}
+
 // acquire returns the layout of the process beside, or with 0 one that is as new. release must follow.
 func (c *layoutCache) acquire(plan *imagePlan, paths *taskPaths, beside int) (l *imageLayout, err error) {
 	c.mu.Lock()
