@@ -53,6 +53,8 @@ const (
 	FormatRecords = 7
 	// FormatImages adds jobs that run in a container image.
 	FormatImages = 7
+	// FormatShares adds groups, weights, quotas and tiers of queues.
+	FormatShares = 7
 )
 
 // ceiling, if set, makes a program that reads and writes no newer format, like an earlier release:

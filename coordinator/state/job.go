@@ -235,6 +235,9 @@ func (j *Job) Class() ClassKey {
 	return k
 }
 
+// Owner returns whom the job belongs to.
+func (j *Job) Owner() Owner { return Owner{User: j.User, Group: j.Spec.GetGroup()} }
+
 // mayBeGranted reports whether the job has tasks that may be leased now. The ranks of a multi-node
 // job wait for room together.
 func (j *Job) mayBeGranted() bool { return !j.ready.Empty() && j.ConcurrencyLeft() > 0 }
@@ -751,7 +754,7 @@ func (j *Job) UninterruptedAttempts() (ended uint64, mean time.Duration) {
 // Proto renders the job for the public API.
 func (j *Job) Proto() *volleyv1.Job {
 	p := &volleyv1.Job{
-		Id: j.IDString(), Name: j.Name(), Queue: j.Spec.GetQueue(), User: j.User, State: j.State(), Size: j.Size, Array: j.Array,
+		Id: j.IDString(), Name: j.Name(), Queue: j.Spec.GetQueue(), User: j.User, Group: j.Spec.GetGroup(), State: j.State(), Size: j.Size, Array: j.Array,
 		Counts:    j.Counts(),
 		CreatedAt: j.Created, StartedAt: j.Started, StoppedAt: j.Stopped,
 		Priority: j.Spec.GetPriority(), StaleResults: j.stale, LostAttempts: j.lostRuns,

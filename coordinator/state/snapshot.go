@@ -26,6 +26,8 @@ type Frozen struct {
 	leases  []*journalv1.SnapshotLease
 	queues  []*volleyv1.Queue
 	images  []*volleyv1.Image
+	weights []*volleyv1.Share
+	policy  *volleyv1.SharePolicy // nil: the defaults
 	limits  []*journalv1.SnapshotLimit
 	spots   []*journalv1.SnapshotSpotPool
 	access  *journalv1.SnapshotAccess // nil: nothing
@@ -47,6 +49,16 @@ func (f *Frozen) Write(w io.Writer) error {
 	}
 	for _, m := range f.workers {
 		if err := put(&journalv1.SnapshotFrame{Frame: &journalv1.SnapshotFrame_Worker{Worker: m}}); err != nil {
+			return err
+		}
+	}
+	for _, m := range f.weights {
+		if err := put(&journalv1.SnapshotFrame{Frame: &journalv1.SnapshotFrame_Share{Share: m}}); err != nil {
+			return err
+		}
+	}
+	if f.policy != nil {
+		if err := put(&journalv1.SnapshotFrame{Frame: &journalv1.SnapshotFrame_SharePolicy{SharePolicy: f.policy}}); err != nil {
 			return err
 		}
 	}
@@ -144,6 +156,10 @@ func Read(r io.Reader) (*State, error) {
 			err = s.leases.restore(m.Lease)
 		case *journalv1.SnapshotFrame_Queue:
 			_, err = s.putQueue(&journalv1.QueuePut{Queue: m.Queue.GetQueue()})
+		case *journalv1.SnapshotFrame_Share:
+			_, err = s.shares.putWeight(m.Share)
+		case *journalv1.SnapshotFrame_SharePolicy:
+			_, err = s.shares.putPolicy(m.SharePolicy)
 		case *journalv1.SnapshotFrame_Image:
 			_, err = s.images.put(m.Image)
 		case *journalv1.SnapshotFrame_Limit:

@@ -64,6 +64,7 @@ type State struct {
 	limits Limits
 	queues queueTable
 	images imageTable
+	shares ShareSettings
 
 	jobs      jobTable
 	workers   workerTable
@@ -192,6 +193,10 @@ func (s *State) apply(e *journalv1.Entry) (Result, error) {
 		return Result{Existed: existed}, err
 	case *journalv1.Entry_ImageDelete:
 		return Result{}, s.images.delete(op.ImageDelete.GetName())
+	case *journalv1.Entry_SharePut:
+		return s.shares.putWeight(op.SharePut)
+	case *journalv1.Entry_SharePolicyPut:
+		return s.shares.putPolicy(op.SharePolicyPut)
 	case *journalv1.Entry_QueuePut:
 		return s.putQueue(op.QueuePut)
 	case *journalv1.Entry_QueueDelete:
@@ -384,6 +389,9 @@ func (s *State) leaseUses(op *journalv1.LeaseUses) (Result, error) {
 	return Result{Worker: w.Num}, nil
 }
 
+// ShareSettings returns the weights and the policy of sharing.
+func (s *State) ShareSettings() *ShareSettings { return &s.shares }
+
 func (s *State) putQueue(op *journalv1.QueuePut) (Result, error) {
 	changed, err := s.queues.put(op.GetQueue())
 	if err != nil {
@@ -410,6 +418,8 @@ func (s *State) Freeze() *Frozen {
 			Version: s.format, ClusterId: s.clusterID, TimeMs: s.step.now, NextJob: s.jobs.nextID, NextLease: s.leases.nextID,
 			Done: slices.Clone(s.lifecycle.ended), Retired: s.results.snapshot(),
 		},
+		weights: s.shares.Weights(),
+		policy:  s.shares.policy,
 		workers: s.workers.snapshot(), jobs: s.jobs.freeze(), leases: s.leases.snapshot(), queues: s.Queues(), images: s.LoadedImages(),
 		limits: s.limits.snapshot(), spots: s.nodes.spot.snapshot(), access: s.access.snapshot(), faultinject: s.step.faultinject,
 	}

@@ -702,7 +702,7 @@ type JobSpec struct {
 	GraceMs   int64         `protobuf:"varint,11,opt,name=grace_ms,json=graceMs,proto3" json:"grace_ms,omitempty"`
 	DependsOn []*Dependency `protobuf:"bytes,12,rep,name=depends_on,json=dependsOn,proto3" json:"depends_on,omitempty"`
 	Metric    *Metric       `protobuf:"bytes,13,opt,name=metric,proto3" json:"metric,omitempty"`
-	// Higher goes first within a queue. 0 to 9999, default 0.
+	// Higher goes first among the jobs of the same owner. 0 to 9999, default 0.
 	Priority int32 `protobuf:"varint,14,opt,name=priority,proto3" json:"priority,omitempty"`
 	// Absolute working directory of all tasks. It is part of the identity of
 	// every point, because the tasks leave their work there. Empty: every attempt
@@ -754,7 +754,14 @@ type JobSpec struct {
 	// place of its own. Not part of the identity of a point. Empty: the worker's.
 	BaseEnv []string `protobuf:"bytes,33,rep,name=base_env,json=baseEnv,proto3" json:"base_env,omitempty"`
 	// Tasks run in an image. Unset: with the files of their node.
-	Container     *Container `protobuf:"bytes,34,opt,name=container,proto3" json:"container,omitempty"`
+	Container *Container `protobuf:"bytes,34,opt,name=container,proto3" json:"container,omitempty"`
+	// The group whose share and quota the job uses, and whose members may read
+	// it. Empty in a submit: the submitter's first group, if there is one. Not
+	// part of the identity of a point.
+	Group string `protobuf:"bytes,35,opt,name=group,proto3" json:"group,omitempty"`
+	// Everybody may read all of the job, not only its owner and group. Not part of
+	// the identity of a point.
+	Shared        bool `protobuf:"varint,36,opt,name=shared,proto3" json:"shared,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -997,6 +1004,20 @@ func (x *JobSpec) GetContainer() *Container {
 		return x.Container
 	}
 	return nil
+}
+
+func (x *JobSpec) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *JobSpec) GetShared() bool {
+	if x != nil {
+		return x.Shared
+	}
+	return false
 }
 
 // Secret is an environment variable whose value only tasks get. No response
@@ -3696,7 +3717,12 @@ type Job struct {
 	// Of a map with Map.data.
 	Records *RecordCounts `protobuf:"bytes,29,opt,name=records,proto3" json:"records,omitempty"`
 	// Set while tasks wait for the job's image.
-	ImageWait     *ImageWait `protobuf:"bytes,30,opt,name=image_wait,json=imageWait,proto3" json:"image_wait,omitempty"`
+	ImageWait *ImageWait `protobuf:"bytes,30,opt,name=image_wait,json=imageWait,proto3" json:"image_wait,omitempty"`
+	// From JobSpec.group.
+	Group string `protobuf:"bytes,31,opt,name=group,proto3" json:"group,omitempty"`
+	// The caller may not read the job: its command, environment, inputs, output
+	// and results are left out of every response.
+	Hidden        bool `protobuf:"varint,32,opt,name=hidden,proto3" json:"hidden,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3939,6 +3965,20 @@ func (x *Job) GetImageWait() *ImageWait {
 		return x.ImageWait
 	}
 	return nil
+}
+
+func (x *Job) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *Job) GetHidden() bool {
+	if x != nil {
+		return x.Hidden
+	}
+	return false
 }
 
 // RecordCounts counts the records of a map.
@@ -4784,7 +4824,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x15volley/v1/image.proto\x1a\x15volley/v1/limit.proto\"\x87\t\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x15volley/v1/image.proto\x1a\x15volley/v1/limit.proto\"\xc1\t\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x18\n" +
@@ -4823,7 +4863,9 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\ffinds_opened\x18  \x01(\bR\vfindsOpened\x12.\n" +
 	"\x10max_output_bytes\x18\x1c \x01(\x03B\x04\x80\xd3\x18\aR\x0emaxOutputBytes\x12\x1f\n" +
 	"\bbase_env\x18! \x03(\tB\x04\x80\xd3\x18\aR\abaseEnv\x128\n" +
-	"\tcontainer\x18\" \x01(\v2\x14.volley.v1.ContainerB\x04\x80\xd3\x18\aR\tcontainer\"T\n" +
+	"\tcontainer\x18\" \x01(\v2\x14.volley.v1.ContainerB\x04\x80\xd3\x18\aR\tcontainer\x12\x1a\n" +
+	"\x05group\x18# \x01(\tB\x04\x80\xd3\x18\aR\x05group\x12\x1c\n" +
+	"\x06shared\x18$ \x01(\bB\x04\x80\xd3\x18\aR\x06shared\"T\n" +
 	"\x06Secret\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
 	"\x05value\x18\x02 \x01(\tB\x03\x80\x01\x01R\x05value\x12\x1b\n" +
@@ -5029,7 +5071,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\arunning\x18\x05 \x01(\x04R\arunning\x12\x1c\n" +
 	"\tsucceeded\x18\x06 \x01(\x04R\tsucceeded\x12\x16\n" +
 	"\x06failed\x18\a \x01(\x04R\x06failed\x12\x18\n" +
-	"\askipped\x18\b \x01(\x04R\askipped\"\x82\b\n" +
+	"\askipped\x18\b \x01(\x04R\askipped\"\xb0\b\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -5066,7 +5108,9 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\tkept_done\x18\x1c \x01(\bR\bkeptDone\x121\n" +
 	"\arecords\x18\x1d \x01(\v2\x17.volley.v1.RecordCountsR\arecords\x123\n" +
 	"\n" +
-	"image_wait\x18\x1e \x01(\v2\x14.volley.v1.ImageWaitR\timageWait\"\x83\x01\n" +
+	"image_wait\x18\x1e \x01(\v2\x14.volley.v1.ImageWaitR\timageWait\x12\x14\n" +
+	"\x05group\x18\x1f \x01(\tR\x05group\x12\x16\n" +
+	"\x06hidden\x18  \x01(\bR\x06hidden\"\x83\x01\n" +
 	"\fRecordCounts\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\x04R\x05total\x12\x16\n" +
 	"\x06reused\x18\x02 \x01(\x04R\x06reused\x12\x12\n" +

@@ -32,8 +32,16 @@ type Queue struct {
 	// it is requeued without using up an attempt; the second time it fails. In
 	// milliseconds; 0: never.
 	GpuIdleReclaimMs int64 `protobuf:"varint,3,opt,name=gpu_idle_reclaim_ms,json=gpuIdleReclaimMs,proto3" json:"gpu_idle_reclaim_ms,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Jobs of a higher tier go before all jobs of lower tiers, and preempt them.
+	// 0 to 1000, default 0.
+	Tier int32 `protobuf:"varint,4,opt,name=tier,proto3" json:"tier,omitempty"`
+	// Who may submit to it: names of users, and of groups after "@". Empty:
+	// everybody.
+	Users []string `protobuf:"bytes,5,rep,name=users,proto3" json:"users,omitempty"`
+	// Its jobs go first, but preempt nothing.
+	NoPreempt     bool `protobuf:"varint,6,opt,name=no_preempt,json=noPreempt,proto3" json:"no_preempt,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Queue) Reset() {
@@ -85,6 +93,27 @@ func (x *Queue) GetGpuIdleReclaimMs() int64 {
 		return x.GpuIdleReclaimMs
 	}
 	return 0
+}
+
+func (x *Queue) GetTier() int32 {
+	if x != nil {
+		return x.Tier
+	}
+	return 0
+}
+
+func (x *Queue) GetUsers() []string {
+	if x != nil {
+		return x.Users
+	}
+	return nil
+}
+
+func (x *Queue) GetNoPreempt() bool {
+	if x != nil {
+		return x.NoPreempt
+	}
+	return false
 }
 
 type PutQueueRequest struct {
@@ -408,11 +437,15 @@ var File_volley_v1_queue_proto protoreflect.FileDescriptor
 
 const file_volley_v1_queue_proto_rawDesc = "" +
 	"\n" +
-	"\x15volley/v1/queue.proto\x12\tvolley.v1\"s\n" +
+	"\x15volley/v1/queue.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\"\xce\x01\n" +
 	"\x05Queue\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
 	"\x10cpu_on_gpu_nodes\x18\x02 \x01(\bR\rcpuOnGpuNodes\x12-\n" +
-	"\x13gpu_idle_reclaim_ms\x18\x03 \x01(\x03R\x10gpuIdleReclaimMs\"9\n" +
+	"\x13gpu_idle_reclaim_ms\x18\x03 \x01(\x03R\x10gpuIdleReclaimMs\x12\x18\n" +
+	"\x04tier\x18\x04 \x01(\x05B\x04\x80\xd3\x18\aR\x04tier\x12\x1a\n" +
+	"\x05users\x18\x05 \x03(\tB\x04\x80\xd3\x18\aR\x05users\x12#\n" +
+	"\n" +
+	"no_preempt\x18\x06 \x01(\bB\x04\x80\xd3\x18\aR\tnoPreempt\"9\n" +
 	"\x0fPutQueueRequest\x12&\n" +
 	"\x05queue\x18\x01 \x01(\v2\x10.volley.v1.QueueR\x05queue\":\n" +
 	"\x10PutQueueResponse\x12&\n" +
@@ -480,6 +513,7 @@ func file_volley_v1_queue_proto_init() {
 	if File_volley_v1_queue_proto != nil {
 		return
 	}
+	file_volley_v1_format_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -121,6 +121,10 @@ type Entry struct {
 	//	*Entry_Access
 	//	*Entry_ImagePut
 	//	*Entry_ImageDelete
+	//	*Entry_SharePut
+	//	*Entry_SharePolicyPut
+	//	*Entry_QuotaPut
+	//	*Entry_QuotaDelete
 	Op            isEntry_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -467,6 +471,42 @@ func (x *Entry) GetImageDelete() *ImageDelete {
 	return nil
 }
 
+func (x *Entry) GetSharePut() *v1.Share {
+	if x != nil {
+		if x, ok := x.Op.(*Entry_SharePut); ok {
+			return x.SharePut
+		}
+	}
+	return nil
+}
+
+func (x *Entry) GetSharePolicyPut() *v1.SharePolicy {
+	if x != nil {
+		if x, ok := x.Op.(*Entry_SharePolicyPut); ok {
+			return x.SharePolicyPut
+		}
+	}
+	return nil
+}
+
+func (x *Entry) GetQuotaPut() *v1.Quota {
+	if x != nil {
+		if x, ok := x.Op.(*Entry_QuotaPut); ok {
+			return x.QuotaPut
+		}
+	}
+	return nil
+}
+
+func (x *Entry) GetQuotaDelete() *v1.Subject {
+	if x != nil {
+		if x, ok := x.Op.(*Entry_QuotaDelete); ok {
+			return x.QuotaDelete
+		}
+	}
+	return nil
+}
+
 type isEntry_Op interface {
 	isEntry_Op()
 }
@@ -604,6 +644,23 @@ type Entry_ImageDelete struct {
 	ImageDelete *ImageDelete `protobuf:"bytes,42,opt,name=image_delete,json=imageDelete,proto3,oneof"`
 }
 
+type Entry_SharePut struct {
+	// A weight of 0 resets it to the default.
+	SharePut *v1.Share `protobuf:"bytes,43,opt,name=share_put,json=sharePut,proto3,oneof"`
+}
+
+type Entry_SharePolicyPut struct {
+	SharePolicyPut *v1.SharePolicy `protobuf:"bytes,44,opt,name=share_policy_put,json=sharePolicyPut,proto3,oneof"`
+}
+
+type Entry_QuotaPut struct {
+	QuotaPut *v1.Quota `protobuf:"bytes,45,opt,name=quota_put,json=quotaPut,proto3,oneof"`
+}
+
+type Entry_QuotaDelete struct {
+	QuotaDelete *v1.Subject `protobuf:"bytes,46,opt,name=quota_delete,json=quotaDelete,proto3,oneof"`
+}
+
 func (*Entry_Submit) isEntry_Op() {}
 
 func (*Entry_Cancel) isEntry_Op() {}
@@ -669,6 +726,14 @@ func (*Entry_Access) isEntry_Op() {}
 func (*Entry_ImagePut) isEntry_Op() {}
 
 func (*Entry_ImageDelete) isEntry_Op() {}
+
+func (*Entry_SharePut) isEntry_Op() {}
+
+func (*Entry_SharePolicyPut) isEntry_Op() {}
+
+func (*Entry_QuotaPut) isEntry_Op() {}
+
+func (*Entry_QuotaDelete) isEntry_Op() {}
 
 // StoreRows moves the first rows that a map holds in the state into a blob. It
 // changes nothing if they no longer match the entry.
@@ -3107,6 +3172,9 @@ type SnapshotFrame struct {
 	//	*SnapshotFrame_HeldRows
 	//	*SnapshotFrame_Access
 	//	*SnapshotFrame_Image
+	//	*SnapshotFrame_Share
+	//	*SnapshotFrame_SharePolicy
+	//	*SnapshotFrame_Quota
 	Frame         isSnapshotFrame_Frame `protobuf_oneof:"frame"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3257,6 +3325,33 @@ func (x *SnapshotFrame) GetImage() *v1.Image {
 	return nil
 }
 
+func (x *SnapshotFrame) GetShare() *v1.Share {
+	if x != nil {
+		if x, ok := x.Frame.(*SnapshotFrame_Share); ok {
+			return x.Share
+		}
+	}
+	return nil
+}
+
+func (x *SnapshotFrame) GetSharePolicy() *v1.SharePolicy {
+	if x != nil {
+		if x, ok := x.Frame.(*SnapshotFrame_SharePolicy); ok {
+			return x.SharePolicy
+		}
+	}
+	return nil
+}
+
+func (x *SnapshotFrame) GetQuota() *v1.Quota {
+	if x != nil {
+		if x, ok := x.Frame.(*SnapshotFrame_Quota); ok {
+			return x.Quota
+		}
+	}
+	return nil
+}
+
 type isSnapshotFrame_Frame interface {
 	isSnapshotFrame_Frame()
 }
@@ -3313,6 +3408,18 @@ type SnapshotFrame_Image struct {
 	Image *v1.Image `protobuf:"bytes,41,opt,name=image,proto3,oneof"`
 }
 
+type SnapshotFrame_Share struct {
+	Share *v1.Share `protobuf:"bytes,42,opt,name=share,proto3,oneof"`
+}
+
+type SnapshotFrame_SharePolicy struct {
+	SharePolicy *v1.SharePolicy `protobuf:"bytes,43,opt,name=share_policy,json=sharePolicy,proto3,oneof"`
+}
+
+type SnapshotFrame_Quota struct {
+	Quota *v1.Quota `protobuf:"bytes,44,opt,name=quota,proto3,oneof"`
+}
+
 func (*SnapshotFrame_Header) isSnapshotFrame_Frame() {}
 
 func (*SnapshotFrame_Worker) isSnapshotFrame_Frame() {}
@@ -3336,6 +3443,12 @@ func (*SnapshotFrame_HeldRows) isSnapshotFrame_Frame() {}
 func (*SnapshotFrame_Access) isSnapshotFrame_Frame() {}
 
 func (*SnapshotFrame_Image) isSnapshotFrame_Frame() {}
+
+func (*SnapshotFrame_Share) isSnapshotFrame_Frame() {}
+
+func (*SnapshotFrame_SharePolicy) isSnapshotFrame_Frame() {}
+
+func (*SnapshotFrame_Quota) isSnapshotFrame_Frame() {}
 
 type SnapshotHeader struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -5207,10 +5320,10 @@ var File_volley_journal_v1_journal_proto protoreflect.FileDescriptor
 
 const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\n" +
-	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\x16volley/v1/format.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x15volley/v1/queue.proto\x1a\x16volley/v1/worker.proto\"U\n" +
+	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\x16volley/v1/format.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/share.proto\x1a\x16volley/v1/worker.proto\"U\n" +
 	"\x05Batch\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x122\n" +
-	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\xd0\x10\n" +
+	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\xc7\x12\n" +
 	"\x05Entry\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x123\n" +
 	"\x06submit\x18\x02 \x01(\v2\x19.volley.journal.v1.SubmitH\x00R\x06submit\x123\n" +
@@ -5254,7 +5367,11 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"store_rows\x18' \x01(\v2\x1c.volley.journal.v1.StoreRowsB\x04\x80\xd3\x18\aH\x00R\tstoreRows\x123\n" +
 	"\x06access\x18( \x01(\v2\x19.volley.journal.v1.AccessH\x00R\x06access\x125\n" +
 	"\timage_put\x18) \x01(\v2\x10.volley.v1.ImageB\x04\x80\xd3\x18\aH\x00R\bimagePut\x12I\n" +
-	"\fimage_delete\x18* \x01(\v2\x1e.volley.journal.v1.ImageDeleteB\x04\x80\xd3\x18\aH\x00R\vimageDeleteB\x04\n" +
+	"\fimage_delete\x18* \x01(\v2\x1e.volley.journal.v1.ImageDeleteB\x04\x80\xd3\x18\aH\x00R\vimageDelete\x125\n" +
+	"\tshare_put\x18+ \x01(\v2\x10.volley.v1.ShareB\x04\x80\xd3\x18\aH\x00R\bsharePut\x12H\n" +
+	"\x10share_policy_put\x18, \x01(\v2\x16.volley.v1.SharePolicyB\x04\x80\xd3\x18\aH\x00R\x0esharePolicyPut\x125\n" +
+	"\tquota_put\x18- \x01(\v2\x10.volley.v1.QuotaB\x04\x80\xd3\x18\aH\x00R\bquotaPut\x12=\n" +
+	"\fquota_delete\x18. \x01(\v2\x12.volley.v1.SubjectB\x04\x80\xd3\x18\aH\x00R\vquotaDeleteB\x04\n" +
 	"\x02op\"w\n" +
 	"\tStoreRows\x12\x16\n" +
 	"\x03job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\aR\x03job\x12\x1c\n" +
@@ -5438,7 +5555,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x04runs\x18\x02 \x03(\x04R\x04runs\"3\n" +
 	"\x05Purge\x12\x12\n" +
 	"\x04jobs\x18\x01 \x03(\x04R\x04jobs\x12\x16\n" +
-	"\x06delete\x18\x02 \x01(\bR\x06delete\"\xb8\x05\n" +
+	"\x06delete\x18\x02 \x01(\bR\x06delete\"\xdb\x06\n" +
 	"\rSnapshotFrame\x12;\n" +
 	"\x06header\x18\x01 \x01(\v2!.volley.journal.v1.SnapshotHeaderH\x00R\x06header\x12;\n" +
 	"\x06worker\x18\x02 \x01(\v2!.volley.journal.v1.SnapshotWorkerH\x00R\x06worker\x122\n" +
@@ -5451,7 +5568,10 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\tspot_pool\x18\f \x01(\v2#.volley.journal.v1.SnapshotSpotPoolH\x00R\bspotPool\x12#\n" +
 	"\theld_rows\x18\r \x01(\fB\x04\x80\xd3\x18\aH\x00R\bheldRows\x12;\n" +
 	"\x06access\x18( \x01(\v2!.volley.journal.v1.SnapshotAccessH\x00R\x06access\x12.\n" +
-	"\x05image\x18) \x01(\v2\x10.volley.v1.ImageB\x04\x80\xd3\x18\aH\x00R\x05imageB\a\n" +
+	"\x05image\x18) \x01(\v2\x10.volley.v1.ImageB\x04\x80\xd3\x18\aH\x00R\x05image\x12.\n" +
+	"\x05share\x18* \x01(\v2\x10.volley.v1.ShareB\x04\x80\xd3\x18\aH\x00R\x05share\x12A\n" +
+	"\fshare_policy\x18+ \x01(\v2\x16.volley.v1.SharePolicyB\x04\x80\xd3\x18\aH\x00R\vsharePolicy\x12.\n" +
+	"\x05quota\x18, \x01(\v2\x10.volley.v1.QuotaB\x04\x80\xd3\x18\aH\x00R\x05quotaB\a\n" +
 	"\x05frame\"\xca\x01\n" +
 	"\x0eSnapshotHeader\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x1d\n" +
@@ -5715,19 +5835,23 @@ var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(*ImageDelete)(nil),      // 55: volley.journal.v1.ImageDelete
 	(*Access)(nil),           // 56: volley.journal.v1.Access
 	(*v1.Image)(nil),         // 57: volley.v1.Image
-	(*v1.JobSpec)(nil),       // 58: volley.v1.JobSpec
-	(*v1.RecordReport)(nil),  // 59: volley.v1.RecordReport
-	(v1.DependencyType)(0),   // 60: volley.v1.DependencyType
-	(*v1.Hello)(nil),         // 61: volley.v1.Hello
-	(*v1.Report)(nil),        // 62: volley.v1.Report
-	(*v1.Machine)(nil),       // 63: volley.v1.Machine
-	(*v1.DeviceEvent)(nil),   // 64: volley.v1.DeviceEvent
-	(*v1.Queue)(nil),         // 65: volley.v1.Queue
-	(*v1.Limit)(nil),         // 66: volley.v1.Limit
-	(*v1.LimitUsage)(nil),    // 67: volley.v1.LimitUsage
-	(*v1.LeaseUse)(nil),      // 68: volley.v1.LeaseUse
-	(*SnapshotAccess)(nil),   // 69: volley.journal.v1.SnapshotAccess
-	(*v1.Device)(nil),        // 70: volley.v1.Device
+	(*v1.Share)(nil),         // 58: volley.v1.Share
+	(*v1.SharePolicy)(nil),   // 59: volley.v1.SharePolicy
+	(*v1.Quota)(nil),         // 60: volley.v1.Quota
+	(*v1.Subject)(nil),       // 61: volley.v1.Subject
+	(*v1.JobSpec)(nil),       // 62: volley.v1.JobSpec
+	(*v1.RecordReport)(nil),  // 63: volley.v1.RecordReport
+	(v1.DependencyType)(0),   // 64: volley.v1.DependencyType
+	(*v1.Hello)(nil),         // 65: volley.v1.Hello
+	(*v1.Report)(nil),        // 66: volley.v1.Report
+	(*v1.Machine)(nil),       // 67: volley.v1.Machine
+	(*v1.DeviceEvent)(nil),   // 68: volley.v1.DeviceEvent
+	(*v1.Queue)(nil),         // 69: volley.v1.Queue
+	(*v1.Limit)(nil),         // 70: volley.v1.Limit
+	(*v1.LimitUsage)(nil),    // 71: volley.v1.LimitUsage
+	(*v1.LeaseUse)(nil),      // 72: volley.v1.LeaseUse
+	(*SnapshotAccess)(nil),   // 73: volley.journal.v1.SnapshotAccess
+	(*v1.Device)(nil),        // 74: volley.v1.Device
 }
 var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	1,  // 0: volley.journal.v1.Batch.entries:type_name -> volley.journal.v1.Entry
@@ -5764,54 +5888,61 @@ var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	56, // 31: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
 	57, // 32: volley.journal.v1.Entry.image_put:type_name -> volley.v1.Image
 	55, // 33: volley.journal.v1.Entry.image_delete:type_name -> volley.journal.v1.ImageDelete
-	58, // 34: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
-	6,  // 35: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
-	7,  // 36: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
-	59, // 37: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
-	60, // 38: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
-	61, // 39: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
-	62, // 40: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
-	63, // 41: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
-	64, // 42: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
-	24, // 43: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
-	65, // 44: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
-	66, // 45: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
-	33, // 46: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
-	32, // 47: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
-	67, // 48: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
-	34, // 49: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
-	68, // 50: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
-	39, // 51: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
-	40, // 52: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
-	46, // 53: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
-	50, // 54: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
-	52, // 55: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
-	54, // 56: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
-	43, // 57: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
-	44, // 58: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
-	41, // 59: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
-	69, // 60: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
-	57, // 61: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
-	61, // 62: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
-	45, // 63: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
-	42, // 64: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
-	70, // 65: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
-	65, // 66: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
-	66, // 67: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
-	33, // 68: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
-	32, // 69: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
-	58, // 70: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
-	6,  // 71: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
-	48, // 72: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
-	49, // 73: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
-	47, // 74: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
-	51, // 75: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
-	53, // 76: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
-	77, // [77:77] is the sub-list for method output_type
-	77, // [77:77] is the sub-list for method input_type
-	77, // [77:77] is the sub-list for extension type_name
-	77, // [77:77] is the sub-list for extension extendee
-	0,  // [0:77] is the sub-list for field type_name
+	58, // 34: volley.journal.v1.Entry.share_put:type_name -> volley.v1.Share
+	59, // 35: volley.journal.v1.Entry.share_policy_put:type_name -> volley.v1.SharePolicy
+	60, // 36: volley.journal.v1.Entry.quota_put:type_name -> volley.v1.Quota
+	61, // 37: volley.journal.v1.Entry.quota_delete:type_name -> volley.v1.Subject
+	62, // 38: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
+	6,  // 39: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
+	7,  // 40: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
+	63, // 41: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
+	64, // 42: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
+	65, // 43: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
+	66, // 44: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
+	67, // 45: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
+	68, // 46: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
+	24, // 47: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
+	69, // 48: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
+	70, // 49: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
+	33, // 50: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
+	32, // 51: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
+	71, // 52: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
+	34, // 53: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
+	72, // 54: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
+	39, // 55: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
+	40, // 56: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
+	46, // 57: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
+	50, // 58: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
+	52, // 59: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
+	54, // 60: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
+	43, // 61: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
+	44, // 62: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
+	41, // 63: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
+	73, // 64: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
+	57, // 65: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
+	58, // 66: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
+	59, // 67: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
+	60, // 68: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
+	65, // 69: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
+	45, // 70: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
+	42, // 71: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
+	74, // 72: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
+	69, // 73: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
+	70, // 74: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
+	33, // 75: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
+	32, // 76: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
+	62, // 77: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
+	6,  // 78: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
+	48, // 79: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
+	49, // 80: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
+	47, // 81: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
+	51, // 82: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
+	53, // 83: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
+	84, // [84:84] is the sub-list for method output_type
+	84, // [84:84] is the sub-list for method input_type
+	84, // [84:84] is the sub-list for extension type_name
+	84, // [84:84] is the sub-list for extension extendee
+	0,  // [0:84] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_journal_proto_init() }
@@ -5854,6 +5985,10 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*Entry_Access)(nil),
 		(*Entry_ImagePut)(nil),
 		(*Entry_ImageDelete)(nil),
+		(*Entry_SharePut)(nil),
+		(*Entry_SharePolicyPut)(nil),
+		(*Entry_QuotaPut)(nil),
+		(*Entry_QuotaDelete)(nil),
 	}
 	file_volley_journal_v1_journal_proto_msgTypes[6].OneofWrappers = []any{}
 	file_volley_journal_v1_journal_proto_msgTypes[8].OneofWrappers = []any{}
@@ -5872,6 +6007,9 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*SnapshotFrame_HeldRows)(nil),
 		(*SnapshotFrame_Access)(nil),
 		(*SnapshotFrame_Image)(nil),
+		(*SnapshotFrame_Share)(nil),
+		(*SnapshotFrame_SharePolicy)(nil),
+		(*SnapshotFrame_Quota)(nil),
 	}
 	file_volley_journal_v1_journal_proto_msgTypes[45].OneofWrappers = []any{}
 	type x struct{}
