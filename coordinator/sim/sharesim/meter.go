@@ -1,0 +1,176 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package sharesim
+
+import (
+	"math"
+	"slices"
+	"time"
+)
+
+// meter measures what users get. It is told of submits, starts and ends, and never looks at the
+// coordinator's accounts.
+type meter struct {
+	now time.Duration
+	// demands has one element for each resource and user.
+	demands [resources][]demand
+	// active is how many users have work for each resource.
+	active [resources]int
+	// used and lost are in CPU-seconds and GPU-seconds. Lost work is part of used.
+	used, lost [resources]float64
+	// smallWaiting has the small jobs of which no task has started.
+	smallWaiting map[*Job]bool
+	smallWaits []time.Duration
+
+	started, preempted int
+}
+
+// demand is what one user has and wants of one resource.
+type demand struct {
+	// held and waiting are CPUs or GPUs.
+	held, waiting int
+	// stalled: the user has had work and nothing running, since the given time.
+	stalled bool
+	since   time.Duration
+	// waits counts those times, and waited is their sum.
+	waits  int
+	waited time.Duration
+	// due is the integral of an equal share, or of what the user wanted if that was less. got is the
+	// part of it that the user had. Both are in seconds of the whole resource.
+	due, got float64
+}
+
+func newMeter(users int) *meter {
+	m := &meter{smallWaiting: map[*Job]bool{}}
+	for r := range m.demands {
+		m.demands[r] = make([]demand, users)
+	}
+	return m
+}
+
+// advance moves the clock. A user whose last task has ended, and whose next did not start at the same
+// moment, begins to wait.
+func (m *meter) advance(to time.Duration) {
+	seconds := (to - m.now).Seconds()
+	for r := range m.demands {
+		if m.active[r] == 0 || seconds == 0 {
+			continue
+		}
+		equal, scale := float64(capacity[r])/float64(m.active[r]), seconds/float64(capacity[r])
+		for u := range m.demands[r] {
+			d := &m.demands[r][u]
+			if d.held+d.waiting == 0 {
+				continue
+			}
+			if d.held == 0 && !d.stalled {
+				d.stalled, d.since = true, m.now
+			}
+			due := min(equal, float64(d.held+d.waiting))
+			d.due += due * scale
+			d.got += min(due, float64(d.held)) * scale
+			m.used[r] += float64(d.held) * seconds
+		}
+	}
+	m.now = to
+}
+
+// change adds to the running and the waiting tasks of a job.
+func (m *meter) change(j *Job, running, waiting int) *demand {
+	r, need := j.need()
+	d := &m.demands[r][j.User]
+	if d.held+d.waiting == 0 {
+		m.active[r]++
+	}
+	d.held += running * need
+	d.waiting += waiting * need
+	if d.held+d.waiting == 0 {
+		m.active[r]--
+	}
+	return d
+}
+
+func (m *meter) jobSubmitted(j *Job) {
+	if d := m.change(j, 0, len(j.Tasks)); d.held == 0 && !d.stalled {
+		d.stalled, d.since = true, m.now
+	}
+	if j.Kind == Small {
+		m.smallWaiting[j] = true
+	}
+}
+
+func (m *meter) taskStarted(j *Job) {
+	m.started++
+	m.endWait(m.change(j, 1, -1))
+	if m.smallWaiting[j] {
+		delete(m.smallWaiting, j)
+		m.smallWaits = append(m.smallWaits, m.now-j.At)
+	}
+}
+
+func (m *meter) taskEnded(j *Job) { m.change(j, -1, 0) }
+
+func (m *meter) taskPreempted(j *Job, lost time.Duration) {
+	m.change(j, -1, 1)
+	r, need := j.need()
+	m.lost[r] += lost.Seconds() * float64(need)
+	m.preempted++
+}
+
+func (m *meter) endWait(d *demand) {
+	if d.stalled {
+		d.stalled = false
+		d.waits++
+		d.waited += m.now - d.since
+	}
+}
+
+// result ends the measurement. Waits that are not over count with their length so far.
+func (m *meter) result() Result {
+	for j := range m.smallWaiting {
+		m.smallWaits = append(m.smallWaits, m.now-j.At)
+	}
+	var waits []time.Duration
+	var parts []float64
+	for u := range m.demands[cpus] {
+		c, g := &m.demands[cpus][u], &m.demands[gpus][u]
+		m.endWait(c)
+		m.endWait(g)
+		if n := c.waits + g.waits; n > 0 {
+			waits = append(waits, (c.waited+g.waited)/time.Duration(n))
+		}
+		if due := c.due + g.due; due > 0 {
+			parts = append(parts, (c.got+g.got)/due)
+		}
+	}
+	part := func(r resource, seconds float64) float64 { return seconds / float64(capacity[r]) / m.now.Seconds() }
+	return Result{
+		WaitMedian: quantile(waits, 0.5), WaitP95: quantile(waits, 0.95), SmallP95: quantile(m.smallWaits, 0.95), Jain: jainIndex(parts),
+		CPUsUsed: part(cpus, m.used[cpus]-m.lost[cpus]), GPUsUsed: part(gpus, m.used[gpus]-m.lost[gpus]),
+		CPUsLost: part(cpus, m.lost[cpus]), GPUsLost: part(gpus, m.lost[gpus]),
+		Started: m.started, Preempted: m.preempted,
+	}
+}
+
+// quantile sorts the list, and interpolates between its elements. It is 0 for an empty list.
+func quantile(list []time.Duration, q float64) time.Duration {
+	if len(list) == 0 {
+		return 0
+	}
+	slices.Sort(list)
+	whole, rest := math.Modf(q * float64(len(list)-1))
+	below, above := list[int(whole)], list[min(int(whole)+1, len(list)-1)]
+	return below + time.Duration(rest*float64(above-below))
+}
+
+// jainIndex is 1 if all values are equal, and 1/n if one of n has everything.
+func jainIndex(values []float64) float64 {
+	var sum, squares float64
+	for _, v := range values {
+		sum += v
+		squares += v * v
+	}
+	if squares == 0 {
+		return 1
+	}
+	return sum * sum / (float64(len(values)) * squares)
+}
