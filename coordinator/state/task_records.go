@@ -90,6 +90,12 @@ func (t *taskRecords) taskSucceeded(i uint64) bool {
 	return r.phase() == phaseSucceeded || r.phase() == phaseReused
 }
 
+// TaskDuration is how long task i took, in microseconds. ok is false unless it has run and succeeded.
+func (t *taskRecords) TaskDuration(i uint64) (us uint64, ok bool) {
+	_, r := t.recordOf(i)
+	return unpackDuration(r.duration), r.phase() == phaseSucceeded
+}
+
 // maxReasons bounds the table of different reasons; the last entry stands for
 // all that came later. A job whose every task fails with a text of its own
 // must not grow the state without bound.
