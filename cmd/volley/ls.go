@@ -168,6 +168,7 @@ func jobListing(now time.Time) render.Listing[*volleyv1.Job] {
 			{Name: "JOB", Right: true, Cell: (*volleyv1.Job).GetId},
 			{Name: "NAME", Cell: (*volleyv1.Job).GetName},
 			{Name: "USER", Varied: true, Cell: func(j *volleyv1.Job) string { return cmp.Or(j.GetUser(), "-") }},
+			{Name: "GROUP", Wide: true, Sparse: true, Cell: func(j *volleyv1.Job) string { return cmp.Or(j.GetGroup(), "-") }},
 			{Name: "STATE", Cell: func(j *volleyv1.Job) string { return render.Enum(j.State) }, Paint: func(s render.Style, j *volleyv1.Job, _ string) string { return s.State(j.State) }},
 			{Name: "SIZE", Right: true, Cell: sizeCell},
 			{Name: "SUCCEEDED", Right: true, Cell: count((*volleyv1.Counts).GetSucceeded)},

@@ -137,6 +137,7 @@ func showJob(ctx context.Context, a *app, s *session, d *volleyv1.JobDetail) err
 	}
 	f.add("cost", "%s", progress.Cost(j))
 	f.add("user", "%s", cmp.Or(render.Clean(j.User), "-"))
+	f.add("group", "%s", render.Clean(j.Group))
 	f.add("queue", "%s, priority %d", j.Queue, j.Priority)
 	f.add("resources", "%s", resourcesText(d.Spec.GetResources()))
 	f.add("exclusive", "%s", exclusiveText(d.Spec.GetResources()))
@@ -171,6 +172,7 @@ func showJob(ctx context.Context, a *app, s *session, d *volleyv1.JobDetail) err
 	if !client.Terminal(j.State) {
 		if e, err := s.Explain(ctx, client.Ref{ID: j.Id}); err == nil {
 			f.add("why", "%s", progress.ExplanationText(e))
+			addTurnFacts(&f, e.Turn)
 		}
 	}
 	if d.Child != nil && !j.Array {
@@ -183,6 +185,17 @@ func showJob(ctx context.Context, a *app, s *session, d *volleyv1.JobDetail) err
 		return err
 	}
 	return printRanks(ctx, a, s, j)
+}
+
+// addTurnFacts adds where the owner of a waiting job stands. t may be nil.
+func addTurnFacts(f *facts, t *volleyv1.Turn) {
+	if t == nil {
+		return
+	}
+	f.add("user's use", "%s", render.TurnUse(t.User, t.Gpu))
+	f.add("group's use", "%s", render.TurnUse(t.Group, t.Gpu))
+	f.add("in line", "%s", render.PlaceInLine(t))
+	f.add("next start", "%s", render.StartRange(t))
 }
 
 func dependencyText(d *volleyv1.Dependency) string {

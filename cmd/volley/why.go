@@ -18,7 +18,11 @@ func newWhyCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:               "why JOB[:INDEX|#RANK]",
 		Short:             "Explain why a job waits or failed",
-		Long:              "Explain why a job or task is waiting and what would change that, or how it failed.",
+		Long:              `Explain why a job or task is waiting and what would change that, or how it failed.
+
+For a job that waits for room it estimates the next start, if enough is known of
+how long tasks take. JSON and YAML also have the use of the job's user and group,
+and who goes first.`,
 		Example:           "  volley why 3\n  volley why 3:17",
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: completeTask(a, 1),
@@ -71,6 +75,9 @@ func printExplanation(a *app, ref client.Ref, e *volleyv1.ExplainJobResponse, r 
 	fmt.Fprintln(a.out, head)
 	if e.Reason != "" {
 		fmt.Fprintf(a.out, "  %s\n", render.Clean(e.Reason))
+	}
+	if text := progress.StartText(e); text != "" {
+		fmt.Fprintf(a.out, "  %s\n", text)
 	}
 	if e.Remedy != "" {
 		fmt.Fprintf(a.out, "  %s\n", render.Clean(e.Remedy))

@@ -356,3 +356,28 @@ func TestLiveSaysWhyNothingRuns(t *testing.T) {
 		t.Errorf("got %q, want at the end %q", b.String(), want)
 	}
 }
+
+// TestWaitHasTheStart: both views show the range, and a range that moves is no reason for a new line.
+func TestWaitHasTheStart(t *testing.T) {
+	t.Parallel()
+	const want = "the job's next task starts in about 40s, 9 times out of 10 within 6m"
+	turn := &volleyv1.Turn{StartMedianMs: new(int64(40_000)), StartP90Ms: new(int64(360_000))}
+	s := State{
+		Job:  &volleyv1.Job{Id: "3", Size: 2, Counts: &volleyv1.Counts{Runnable: 2}},
+		Wait: &volleyv1.ExplainJobResponse{Tier: volleyv1.WaitTier_WAIT_TIER_PRIORITY, Reason: "job 3 waits its turn", Turn: turn},
+	}
+	var plain, live strings.Builder
+	now := time.Unix(1_800_000_000, 0)
+	(&Live{W: &live, Width: func() int { return 100 }}).Update(s, now)
+	if !strings.Contains(live.String(), want) {
+		t.Errorf("the terminal shows %q, want %q in it", live.String(), want)
+	}
+	p := &Plain{W: &plain, OnlyWaits: true}
+	p.Update(s, now)
+	p.Update(s, now.Add(explainAfter))
+	*turn.StartMedianMs = 10_000
+	p.Update(s, now.Add(time.Hour))
+	if got := plain.String(); got != "job 3 waits its turn; "+want+"\n" {
+		t.Errorf("the log has %q", got)
+	}
+}

@@ -5,6 +5,7 @@ package progress
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -44,7 +45,7 @@ func (l *Live) Update(s State, now time.Time) {
 	}
 	if s.Wait.GetReason() != "" && !s.Stopping {
 		// Wrap rather than truncate: a partial reason is useless.
-		for _, line := range append(wrap(render.Clean(s.Wait.Reason), width-2), wrap(render.Clean(s.Wait.Remedy), width-2)...) {
+		for _, line := range slices.Concat(wrap(render.Clean(s.Wait.Reason), width-2), wrap(StartText(s.Wait), width-2), wrap(render.Clean(s.Wait.Remedy), width-2)) {
 			l.writeLine(&b, []segment{{text: "  " + line, paint: l.Style.Yellow}}, width)
 		}
 	}

@@ -120,6 +120,9 @@ func (p *Plain) printWait(s State, now time.Time) {
 		return
 	}
 	p.tier, p.lastWaitText, p.lastWaitAt = s.Wait.Tier, text, now
+	if start := StartText(s.Wait); start != "" { // it changes all the time, which is no reason for a new line
+		text += "; " + start
+	}
 	fmt.Fprintln(p.W, text)
 }
 
@@ -145,6 +148,14 @@ func ExplanationText(e *volleyv1.ExplainJobResponse) string {
 		return render.Clean(e.Reason)
 	}
 	return render.Clean(e.Reason + ": " + e.Remedy)
+}
+
+// StartText says when the job's next task starts, or is empty if that is not known.
+func StartText(e *volleyv1.ExplainJobResponse) string {
+	if when := render.StartRange(e.GetTurn()); when != "" {
+		return "the job's next task starts " + when
+	}
+	return ""
 }
 
 func (p *Plain) printCounts(s State, now time.Time, tenth, done uint64) {

@@ -28,9 +28,13 @@ func (w *waitTracker) observe(job *volleyv1.Job, now time.Time, after time.Durat
 	if now.Before(w.next) {
 		return false
 	}
-	w.next = now.Add(detailsInterval)
+	w.next = now.Add(min(max(detailsInterval, now.Sub(w.since)/10), maxExplainInterval))
 	return true
 }
+
+// maxExplainInterval is how rarely the follower of a job asks in the end. Many users may wait for
+// hours, and each answer holds up the coordinator.
+const maxExplainInterval = 10 * time.Second
 
 const (
 	// stallCheckAfter is how long tasks run without any of them ending before the follower asks

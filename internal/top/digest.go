@@ -20,6 +20,8 @@ type Snapshot struct {
 	Tasks   []*volleyv1.RunningTask
 	// Running is how many tasks run; Tasks may be fewer.
 	Running uint64
+	// Shares are the users and groups; nil if the coordinator is too old to list them.
+	Shares []*volleyv1.ShareInfo
 	// Note tells the user what is missing from the snapshot. It may be empty.
 	Note string
 }
@@ -91,6 +93,9 @@ type digest struct {
 	totals
 	running uint64
 	note    string
+	// users have unfinished jobs; nil unless there are several. userLines is their table in the view.
+	users     []*volleyv1.ShareInfo
+	userLines []string
 }
 
 func fraction(used, all int64) float64 {
@@ -153,6 +158,8 @@ func digestOf(s *Snapshot) *digest {
 		d.tasks = append(d.tasks, taskOf(t, byUUID))
 	}
 	d.running = max(s.Running, uint64(len(s.Tasks)))
+	d.users = activeUsers(s.Shares)
+	d.userLines = userLines(d)
 	return d
 }
 

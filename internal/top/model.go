@@ -402,10 +402,20 @@ const fixedLines = 5
 // In a smaller terminal the view shows only "too small".
 const minWidth, minHeight = 20, 6
 
+const minHeightForTwoLists = 14
+
+// userLines is the table of users, if the whole cluster is shown and both lists still have room.
+func (m *model) userLines() []string {
+	if m.data == nil || m.sel.node != "" || m.sel.filter != "" || m.height-len(m.data.userLines) < minHeightForTwoLists {
+		return nil
+	}
+	return m.data.userLines
+}
+
 // heights are how many rows each list shows. In a small terminal only the focused list is shown.
 func (m *model) heights() [2]int {
-	left := max(1, m.height-fixedLines)
-	if m.height < 14 {
+	left := max(1, m.height-fixedLines-len(m.userLines()))
+	if m.height < minHeightForTwoLists {
 		var h [2]int
 		h[m.pane] = left
 		return h
@@ -443,6 +453,7 @@ func (m *model) frame() string {
 	m.drawTitle(p)
 	m.drawGauges(p)
 	m.drawStatus(p)
+	m.drawUsers(p)
 	h := m.heights()
 	if h[upper] > 0 {
 		m.drawNodeList(p, h[upper])
@@ -452,6 +463,15 @@ func (m *model) frame() string {
 	}
 	m.drawKeyHints(p)
 	return string(p.buf)
+}
+
+func (m *model) drawUsers(p *painter) {
+	c := dim // the header
+	for _, line := range m.userLines() {
+		p.put(" "+line, c)
+		p.line()
+		c = none
+	}
 }
 
 func (m *model) drawTitle(p *painter) {
@@ -648,6 +668,7 @@ CPU     of a task: CPUs that it uses, of those that it has; RAM: its processes
 ~       the device is shared, and this is the total of its tasks
 idle    the task holds a device and has not used it for this long
 SAVED   how long ago its last checkpoint was made; refused or away: by the store
+USE     of a user, as a multiple of an equal share; NEXT: the place in line
 
 any key: back
 `

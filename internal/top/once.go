@@ -12,11 +12,11 @@ import (
 	"github.com/volley-batch/volley/internal/render"
 )
 
-// Once prints a snapshot as tables: nodes, devices and tasks, the latter two only if there are any.
+// Once prints a snapshot as tables: nodes, then devices, users and tasks if there are any.
 // maxWidth cuts lines to that many cells, unless it is 0.
 func Once(w io.Writer, s *Snapshot, style render.Style, maxWidth int, now time.Time) error {
 	d := digestOf(s)
-	tables := []*render.Table{nodeTable(d, now), deviceTable(d, now), taskTable(d, now)}
+	tables := []*render.Table{nodeTable(d, now), deviceTable(d, now), userTable(d, maxUsersPrinted), taskTable(d, now)}
 	wrote := false
 	for i, t := range tables {
 		if i > 0 && t.Len() == 0 {
@@ -102,14 +102,14 @@ func taskTable(d *digest, now time.Time) *render.Table {
 }
 
 // Narrow reduces a snapshot to one node, by name or id, and to rows that contain a text. Either
-// may be empty.
+// may be empty. The users belong to the whole cluster, and are dropped.
 func Narrow(s *Snapshot, nodeName, filter string) {
 	if nodeName == "" && filter == "" {
 		return
 	}
 	d := digestOf(s)
 	sel := selection{filter: strings.ToLower(strings.TrimSpace(filter))}
-	s.Nodes, s.Devices, s.Tasks = nil, nil, nil
+	s.Nodes, s.Devices, s.Tasks, s.Shares = nil, nil, nil, nil
 	mine := func(n *node) bool { return nodeName == "" || n.GetName() == nodeName || n.GetId() == nodeName }
 	for _, r := range d.rows(sel, sorting{}) {
 		switch {
