@@ -213,7 +213,7 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 		s.auth, s.authService = auth.New(access), auth.NewService(access)
 		s.portMux.revocations.Store(s.auth.Revocations)
 	}
-	a.Engine, a.User = s.engine, callerName
+	a.Engine = s.engine
 	s.api = api.New(a)
 	s.coordinators = &coordinatorService{
 		engine: s.engine, peers: s.peers, gossip: s.gossip, log: c.Logger, outputs: s.api.Outputs, store: blobs,
@@ -328,15 +328,6 @@ func listenSocket(ctx context.Context, path string) (net.Listener, error) {
 		return nil, err
 	}
 	return l, nil
-}
-
-// callerName identifies the caller. The name that a caller claims counts only
-// with the local credential, which all its holders share.
-func callerName(ctx context.Context) (string, error) {
-	if c, known := auth.FromContext(ctx); known && !c.Local {
-		return c.Name, nil
-	}
-	return credential.User(ctx)
 }
 
 // release passes effects to their consumers. Sessions come before watchers, so

@@ -28,7 +28,6 @@ type limitService struct {
 
 	engine  Engine
 	permits Permits // may be nil
-	user    func(ctx context.Context) (string, error)
 }
 
 // Permits is what the API needs of the permit authority.
@@ -47,11 +46,11 @@ func (s *limitService) Permit(stream grpc.BidiStreamingServer[volleyv1.PermitReq
 	if s.permits == nil {
 		return status.Error(codes.Unimplemented, "this coordinator does not grant permits")
 	}
-	user, err := s.user(stream.Context())
+	who, err := callerOf(stream.Context())
 	if err != nil {
 		return err
 	}
-	return s.permits.ServePermits(user, stream)
+	return s.permits.ServePermits(who.user, stream)
 }
 
 // PutLimit implements LimitService.

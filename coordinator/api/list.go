@@ -23,7 +23,6 @@ import (
 type jobLister struct {
 	engine Engine
 	images *dispatch.Images
-	user   func(ctx context.Context) (string, error)
 }
 
 // ListJobs implements JobService.
@@ -35,11 +34,12 @@ func (l *jobLister) ListJobs(ctx context.Context, req *volleyv1.ListJobsRequest)
 	if err := checkList(req); err != nil {
 		return nil, err
 	}
+	who, err := callerOf(ctx)
+	if err != nil {
+		return nil, err
+	}
 	if req.GetMine() {
-		if req.User, err = l.user(ctx); err != nil {
-			return nil, err
-		}
-		if req.GetUser() == "" {
+		if req.User = who.user; req.GetUser() == "" {
 			return nil, invalid("mine: the caller is unknown: name the user")
 		}
 	}

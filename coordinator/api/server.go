@@ -12,7 +12,6 @@ import (
 	"github.com/volley-batch/volley/coordinator/dispatch"
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/state"
-	"github.com/volley-batch/volley/internal/credential"
 	"github.com/volley-batch/volley/internal/secret"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -71,9 +70,6 @@ type Config struct {
 	// Gossip adds the gossip view of the nodes to the response of ListNodes. May
 	// be nil.
 	Gossip func(*volleyv1.ListNodesResponse)
-	// User identifies the caller. By default it trusts the name that the caller
-	// sends.
-	User func(ctx context.Context) (string, error)
 	// Permits grants permits and reports the live usage of limits. May be nil.
 	Permits Permits
 	// Secrets encrypts the secrets of jobs. If it is nil, jobs with secrets are
@@ -117,9 +113,6 @@ type jobService struct {
 
 // New returns a server for the given engine and workers.
 func New(c Config) *Server {
-	if c.User == nil {
-		c.User = credential.User
-	}
 	var (
 		started   = time.Now()
 		hub       = newHub(c.Engine, c.Images)
@@ -135,10 +128,10 @@ func New(c Config) *Server {
 	return &Server{
 		Blobs: blobs, Outputs: outputs, Watches: watches, hub: hub, points: points,
 		jobs: jobService{
-			submitter:     &submitter{engine: c.Engine, workers: c.Workers, planner: planner, blobs: blobs, outputs: outputs, secrets: c.Secrets, user: c.User},
+			submitter:     &submitter{engine: c.Engine, workers: c.Workers, planner: planner, blobs: blobs, outputs: outputs, secrets: c.Secrets},
 			jobController: &jobController{engine: c.Engine},
 			jobDescriber:  &jobDescriber{engine: c.Engine, workers: c.Workers, images: c.Images, points: points, outputs: outputs, logs: fetcher},
-			jobLister:     &jobLister{engine: c.Engine, images: c.Images, user: c.User},
+			jobLister:     &jobLister{engine: c.Engine, images: c.Images},
 			resultLister:  &resultLister{engine: c.Engine, points: points, outputs: outputs},
 			explainer:     &explainer{engine: c.Engine, workers: c.Workers, images: c.Images, permits: c.Permits},
 			logService:    &logService{engine: c.Engine, hub: hub, followers: followers, fetcher: fetcher},
@@ -148,7 +141,7 @@ func New(c Config) *Server {
 		nodes:   &nodeService{engine: c.Engine, workers: c.Workers},
 		images:  &imageService{engine: c.Engine, blobs: blobs, nodes: c.Images},
 		queues:  &queueService{engine: c.Engine},
-		limits:  &limitService{engine: c.Engine, permits: c.Permits, user: c.User},
+		limits:  &limitService{engine: c.Engine, permits: c.Permits},
 	}
 }
 

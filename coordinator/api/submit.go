@@ -33,7 +33,6 @@ type submitter struct {
 	blobs   *BlobService
 	outputs *OutputStore
 	secrets *secret.Keeper // may be nil
-	user    func(ctx context.Context) (string, error)
 }
 
 const defaultQueue = "default"
@@ -41,6 +40,10 @@ const defaultQueue = "default"
 // SubmitJob implements JobService.
 func (s *submitter) SubmitJob(ctx context.Context, req *volleyv1.SubmitJobRequest) (*volleyv1.SubmitJobResponse, error) {
 	if err := checkIdempotencyKey(req.GetIdempotencyKey()); err != nil {
+		return nil, err
+	}
+	who, err := callerOf(ctx)
+	if err != nil {
 		return nil, err
 	}
 	// This comes first: a repeated call must succeed even if the job's
@@ -61,6 +64,12 @@ func (s *submitter) SubmitJob(ctx context.Context, req *volleyv1.SubmitJobReques
 	if spec.Queue == "" {
 		spec.Queue = defaultQueue
 	}
+	if err := who.chooseGroup(spec); err != nil {
+		return nil, err
+	}
+	if err := s.checkQueue(ctx, who, spec); err != nil {
+		return nil, err
+	}
 	if err := s.blobs.checkInputsStored(ctx, spec); err != nil {
 		return nil, err
 	}
@@ -74,15 +83,12 @@ func (s *submitter) SubmitJob(ctx context.Context, req *volleyv1.SubmitJobReques
 		return nil, err
 	}
 	op := &journalv1.Submit{
-		Spec: spec, Size: p.size(), Array: spec.GetSpace() != nil, IdempotencyKey: req.GetIdempotencyKey(),
+		Spec: spec, Size: p.size(), Array: spec.GetSpace() != nil, IdempotencyKey: req.GetIdempotencyKey(), User: who.user,
 		KeptDone: req.GetReuse() && req.GetKeepDone(),
 		// These switch on newer rules. Older jobs lack them, since their journals must replay unchanged.
 		Tally:        true,
 		Origins:      true,
 		ShownReasons: len(spec.GetRetry().GetRules()) > 0,
-	}
-	if op.User, err = s.user(ctx); err != nil {
-		return nil, err
 	}
 	if op.DependsOn, err = s.resolveDependencies(ctx, spec); err != nil {
 		return nil, err
@@ -288,6 +294,15 @@ func (s *submitter) resolveCheckpoint(ctx context.Context, spec *volleyv1.JobSpe
 		}
 	})
 	return o, cmp.Or(err, refused)
+}
+
+// checkQueue refuses a job whose queue is for other people.
+func (s *submitter) checkQueue(ctx context.Context, who caller, spec *volleyv1.JobSpec) error {
+	var refused error
+	if err := s.engine.View(ctx, func(st *state.State) { refused = who.checkMayUseQueue(st, spec) }); err != nil {
+		return toStatus(err)
+	}
+	return refused
 }
 
 // checkRequestLimits rejects a job that names an unknown limit for its

@@ -5,6 +5,7 @@ package auth
 import (
 	"context"
 	"log/slog"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc"
@@ -86,8 +87,10 @@ func auditObject(m any) string {
 	switch m := m.(type) {
 	case *volleyv1.SubmitJobRequest:
 		return "job " + m.GetSpec().GetName()
+	case *volleyv1.DeleteJobsRequest:
+		return "jobs " + truncate(strings.Join(m.GetJobIds(), " "))
 	case *volleyv1.CreateTokenRequest:
-		return describeToken(m.GetRole(), m.GetName(), m.GetPool())
+		return describeToken(m.GetRole(), m.GetName(), m.GetPool()) + describeGroups(m.GetGroups(), m.GetLeads())
 	case *volleyv1.CreateTokenResponse:
 		return "token " + m.GetToken().GetId()
 	case *volleyv1.RevokeTokenRequest:
@@ -95,7 +98,8 @@ func auditObject(m any) string {
 	case *volleyv1.JoinRequest:
 		return "token " + m.GetTokenId()
 	case *volleyv1.JoinResponse:
-		return m.GetIdentity().GetRole() + "/" + m.GetIdentity().GetName() + " " + m.GetIdentity().GetSerial()
+		return m.GetIdentity().GetRole() + "/" + m.GetIdentity().GetName() + " " + m.GetIdentity().GetSerial() +
+			describeGroups(m.GetIdentity().GetGroups(), m.GetIdentity().GetLeads())
 	case *volleyv1.RenewResponse:
 		return "serial " + m.GetIdentity().GetSerial()
 	case *volleyv1.RevokeRequest:
@@ -120,6 +124,16 @@ func auditObject(m any) string {
 		return m.GetId()
 	}
 	return ""
+}
+
+func describeGroups(groups, leads []string) (text string) {
+	if len(groups) > 0 {
+		text = " in " + strings.Join(groups, ",")
+	}
+	if len(leads) > 0 {
+		text += " leading " + strings.Join(leads, ",")
+	}
+	return text
 }
 
 func describeToken(role, name, pool string) string {

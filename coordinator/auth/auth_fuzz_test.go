@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"context"
 	"path/filepath"
+	"reflect"
 	"testing"
 	"time"
 
@@ -52,7 +53,7 @@ func FuzzHandedOn(f *testing.F) {
 		case got.via.Role != pki.Coordinator || got.Via != "x":
 			t.Fatalf("nobody knows who says so: %+v", got)
 		case got.Role == "":
-			if got.Identity != (pki.Identity{}) {
+			if !reflect.DeepEqual(got.Identity, pki.Identity{}) {
 				t.Fatalf("nobody is %+v", got.Identity)
 			}
 		case got.Cluster != "test" || got.Check() != nil:

@@ -64,6 +64,7 @@ func Vouch(ctx, outgoing context.Context) context.Context {
 	if c, ok := ctx.Value(contextKey{}).(*callState); ok {
 		id := c.caller.Identity
 		f = &volleyv1.Forwarded{Role: string(id.Role), Name: id.Name, Pool: id.Pool, Serial: id.Serial, Local: c.caller.Local, From: c.caller.From}
+		f.Groups, f.Leads = id.Groups, id.Leads
 		if !id.Issued.IsZero() {
 			f.IssuedAt, f.ExpiresAt = id.Issued.UnixMilli(), id.NotAfter.UnixMilli()
 		}
@@ -105,6 +106,7 @@ func forwardedCaller(c Caller, values []string) (Caller, error) {
 	}
 	on.Identity = pki.Identity{
 		Cluster: c.Cluster, Role: pki.Role(f.GetRole()), Name: f.GetName(), Pool: f.GetPool(), Serial: f.GetSerial(),
+		Groups: f.GetGroups(), Leads: f.GetLeads(),
 	}
 	if f.GetIssuedAt() != 0 {
 		on.Issued, on.NotAfter = time.UnixMilli(f.GetIssuedAt()), time.UnixMilli(f.GetExpiresAt())

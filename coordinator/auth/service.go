@@ -137,7 +137,7 @@ func (s *Service) CreateToken(ctx context.Context, req *volleyv1.CreateTokenRequ
 		return nil, invalidArgument("ttl_ms %d: want at most %d, which is 30 days", req.GetTtlMs(), maxTokenTTL.Milliseconds())
 	}
 	// Without a name, whoever joins chooses one, and it is checked then.
-	sample := pki.Identity{Cluster: ca.Cluster(), Role: role, Name: req.GetName(), Pool: req.GetPool()}
+	sample := pki.Identity{Cluster: ca.Cluster(), Role: role, Name: req.GetName(), Pool: req.GetPool(), Groups: req.GetGroups(), Leads: req.GetLeads()}
 	if sample.Name == "" {
 		sample.Name = "x"
 	}
@@ -147,7 +147,7 @@ func (s *Service) CreateToken(ctx context.Context, req *volleyv1.CreateTokenRequ
 	t := pki.NewToken(ca.Fingerprint())
 	err = s.commitAccess(ctx, &journalv1.Access{Op: &journalv1.Access_TokenCreate{TokenCreate: &journalv1.TokenCreate{
 		Id: t.ID, SecretHash: t.Hash(), Role: string(role), Pool: req.GetPool(), Name: req.GetName(),
-		ExpiresAt: s.now().Add(ttl).UnixMilli(), CreatedBy: c.Identity.String(),
+		ExpiresAt: s.now().Add(ttl).UnixMilli(), CreatedBy: c.Identity.String(), Groups: req.GetGroups(), Leads: req.GetLeads(),
 	}}})
 	if err != nil {
 		return nil, err
@@ -175,7 +175,7 @@ func (s *Service) tokenProto(ctx context.Context, id string) (p *volleyv1.JoinTo
 func tokenProto(t *state.Token) *volleyv1.JoinToken {
 	return &volleyv1.JoinToken{
 		Id: t.GetId(), Role: t.GetRole(), Name: t.GetName(), Pool: t.GetPool(), CreatedAt: t.Created, ExpiresAt: t.GetExpiresAt(),
-		CreatedBy: t.GetCreatedBy(), UsedAt: t.Used, RevokedAt: t.Revoked, UsedBy: t.UsedBy,
+		CreatedBy: t.GetCreatedBy(), UsedAt: t.Used, RevokedAt: t.Revoked, UsedBy: t.UsedBy, Groups: t.GetGroups(), Leads: t.GetLeads(),
 	}
 }
 
@@ -286,7 +286,7 @@ func (s *Service) WhoAmI(ctx context.Context, _ *volleyv1.WhoAmIRequest) (*volle
 }
 
 func identityProto(id pki.Identity) *volleyv1.Identity {
-	p := &volleyv1.Identity{Role: string(id.Role), Name: id.Name, Pool: id.Pool, Serial: id.Serial}
+	p := &volleyv1.Identity{Role: string(id.Role), Name: id.Name, Pool: id.Pool, Serial: id.Serial, Groups: id.Groups, Leads: id.Leads}
 	if !id.Issued.IsZero() {
 		p.IssuedAt, p.ExpiresAt = id.Issued.UnixMilli(), id.NotAfter.UnixMilli()
 	}
@@ -308,7 +308,7 @@ func (s *Service) ListIdentities(ctx context.Context, req *volleyv1.ListIdentiti
 	err := s.view(ctx, func(st *state.State) {
 		for _, m := range st.Access().Identities() {
 			p := &volleyv1.Identity{
-				Role: m.Role, Name: m.Name, Pool: m.Pool, Serial: m.Serial, IssuedAt: m.Issued, ExpiresAt: m.Expires,
+				Role: m.Role, Name: m.Name, Pool: m.Pool, Serial: m.Serial, IssuedAt: m.Issued, ExpiresAt: m.Expires, Groups: m.Groups, Leads: m.Leads,
 				RevokedAt: m.Revoked, Revoked: m.Issued <= m.Revoked || st.Access().SerialRevoked(m.Serial), TokenId: m.TokenID,
 			}
 			ended := p.GetRevoked() || m.Expires <= now
@@ -390,7 +390,7 @@ func (s *Service) Join(ctx context.Context, req *volleyv1.JoinRequest) (*volleyv
 	if len(req.GetRoles()) > 0 && !slices.Contains(req.GetRoles(), token.GetRole()) {
 		return nil, permissionDenied("the token is for the role %s%s", token.GetRole(), howToJoin(pki.Role(token.GetRole())))
 	}
-	id := pki.Identity{Cluster: ca.Cluster(), Role: pki.Role(token.GetRole()), Name: req.GetName(), Pool: token.GetPool()}
+	id := pki.Identity{Cluster: ca.Cluster(), Role: pki.Role(token.GetRole()), Name: req.GetName(), Pool: token.GetPool(), Groups: token.GetGroups(), Leads: token.GetLeads()}
 	switch {
 	case id.Name == "":
 		id.Name = token.GetName()
@@ -423,7 +423,7 @@ func (s *Service) Join(ctx context.Context, req *volleyv1.JoinRequest) (*volleyv
 			return nil, toStatus(err)
 		}
 	}
-	s.log.Info("joined", "who", id.String(), "pool", id.Pool, "token", token.GetId(), "serial", id.Serial)
+	s.log.Info("joined", "who", id.String(), "pool", id.Pool, "groups", id.Groups, "token", token.GetId(), "serial", id.Serial)
 	s.purgeExpired(ctx)
 	return r, nil
 }
@@ -500,7 +500,7 @@ func (s *Service) Renew(ctx context.Context, req *volleyv1.RenewRequest) (*volle
 	if c.Serial == "" {
 		return nil, status.Error(codes.FailedPrecondition, "the caller has no certificate to renew")
 	}
-	id := pki.Identity{Cluster: ca.Cluster(), Role: c.Role, Name: c.Name, Pool: c.Pool}
+	id := pki.Identity{Cluster: ca.Cluster(), Role: c.Role, Name: c.Name, Pool: c.Pool, Groups: c.Groups, Leads: c.Leads}
 	var member *state.Identity
 	if err := s.view(ctx, func(st *state.State) {
 		member = st.Access().Identity(state.IdentityName{Role: string(id.Role), Name: id.Name})
@@ -510,6 +510,10 @@ func (s *Service) Renew(ctx context.Context, req *volleyv1.RenewRequest) (*volle
 	if member != nil && c.Issued.UnixMilli() <= member.Revoked {
 		return nil, unauthenticated("the certificate of %s was revoked", id)
 	}
+	// Otherwise a user could keep a group for ever by renewing an earlier certificate.
+	if member != nil && member.Serial != "" {
+		id.Groups, id.Leads = member.Groups, member.Leads
+	}
 	// Unlike Join, do not date it after a revocation: a caller revoked within
 	// this second would escape with a new certificate.
 	cert, err := s.issueCertificate(ca, req.GetCsr(), &id, nil)
@@ -517,7 +521,7 @@ func (s *Service) Renew(ctx context.Context, req *volleyv1.RenewRequest) (*volle
 		return nil, err
 	}
 	err = s.commitAccess(ctx, &journalv1.Access{Op: &journalv1.Access_IdentityIssue{IdentityIssue: &journalv1.IdentityIssue{
-		Role: string(id.Role), Name: id.Name, Pool: id.Pool, Serial: id.Serial, FromSerial: c.Serial,
+		Role: string(id.Role), Name: id.Name, Pool: id.Pool, Serial: id.Serial, FromSerial: c.Serial, Groups: id.Groups, Leads: id.Leads,
 		IssuedAt: id.Issued.UnixMilli(), ExpiresAt: id.NotAfter.UnixMilli(),
 	}}})
 	if err != nil {

@@ -65,10 +65,12 @@ func (n IdentityName) String() string { return n.Role + "/" + n.Name }
 // Identity is a name with its newest certificate. It is replaced, never written to.
 type Identity struct {
 	IdentityName
-	Pool    string
-	Serial  string // empty: only a revocation is known
-	Issued  int64
-	Expires int64
+	Pool string
+	// Groups and Leads are those of the token that it last joined with.
+	Groups, Leads []string
+	Serial        string // empty: only a revocation is known
+	Issued        int64
+	Expires       int64
 	// Revoked: certificates that were issued until then are refused. 0: none are.
 	Revoked int64
 	// revokedExpire is the time by which all certificates that Revoked refuses have expired.
@@ -209,7 +211,7 @@ func (a *Access) useToken(op *journalv1.TokenUse, now int64) error {
 	}
 	err = a.replaceIdentity(&Identity{
 		IdentityName: name, Pool: t.GetPool(), Serial: op.GetSerial(), Issued: op.GetIssuedAt(), Expires: op.GetExpiresAt(),
-		TokenID: t.GetId(), keyHash: op.GetKeyHash(),
+		Groups: t.GetGroups(), Leads: t.GetLeads(), TokenID: t.GetId(), keyHash: op.GetKeyHash(),
 	})
 	if err != nil {
 		return err
@@ -248,8 +250,9 @@ func (a *Access) issueIdentity(op *journalv1.IdentityIssue) error {
 		return fmt.Errorf("issue a certificate for %s: %w: the previous one is revoked", n, ErrConflict)
 	}
 	next := &Identity{IdentityName: n, Pool: op.GetPool(), Serial: op.GetSerial(), Issued: op.GetIssuedAt(), Expires: op.GetExpiresAt()}
-	if i := a.identities[n]; i != nil {
-		next.TokenID = i.TokenID
+	next.Groups, next.Leads = op.GetGroups(), op.GetLeads()
+	if i := a.identities[n]; i != nil && i.Serial != "" {
+		next.TokenID, next.Groups, next.Leads = i.TokenID, i.Groups, i.Leads
 	}
 	return a.replaceIdentity(next)
 }
@@ -371,7 +374,7 @@ func (a *Access) snapshot() *journalv1.SnapshotAccess {
 	for _, i := range a.Identities() {
 		m.Identities = append(m.Identities, &journalv1.SnapshotIdentity{
 			Role: i.Role, Name: i.Name, Pool: i.Pool, Serial: i.Serial, IssuedAt: i.Issued, ExpiresAt: i.Expires,
-			RevokedAt: i.Revoked, KeepUntil: i.revokedExpire, TokenId: i.TokenID, KeyHash: i.keyHash,
+			RevokedAt: i.Revoked, KeepUntil: i.revokedExpire, TokenId: i.TokenID, KeyHash: i.keyHash, Groups: i.Groups, Leads: i.Leads,
 		})
 	}
 	for _, serial := range slices.Sorted(maps.Keys(a.revokedSerials)) {
@@ -399,6 +402,7 @@ func (a *Access) restore(m *journalv1.SnapshotAccess) error {
 		a.identities[n] = &Identity{
 			IdentityName: n, Pool: i.GetPool(), Serial: i.GetSerial(), Issued: i.GetIssuedAt(), Expires: i.GetExpiresAt(),
 			Revoked: i.GetRevokedAt(), revokedExpire: i.GetKeepUntil(), TokenID: i.GetTokenId(), keyHash: i.GetKeyHash(),
+			Groups: i.GetGroups(), Leads: i.GetLeads(),
 		}
 	}
 	for _, r := range m.GetSerials() {

@@ -217,7 +217,7 @@ func (ca *CA) sign(pub crypto.PublicKey, id Identity, ttl time.Duration) (*x509.
 		return nil, fmt.Errorf("sign a certificate: the authority expired on %s", ca.cert.NotAfter.Format(time.DateOnly))
 	}
 	t := &x509.Certificate{
-		SerialNumber: newSerial(), Subject: pkix.Name{CommonName: id.String()}, URIs: []*url.URL{id.URI()},
+		SerialNumber: newSerial(), Subject: subjectOf(id), URIs: []*url.URL{id.URI()},
 		NotBefore: issued.Add(-Backdate).UTC(), NotAfter: end.UTC(),
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 		BasicConstraintsValid: true,

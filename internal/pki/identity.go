@@ -28,6 +28,10 @@ type Identity struct {
 	Name    string
 	// Pool of a worker. Empty: none.
 	Pool string
+	// Groups of a user. The first is that of jobs that name none.
+	Groups []string
+	// Leads has the groups whose jobs the user may change. It is a subset of Groups.
+	Leads []string
 	// Serial of the certificate, in hexadecimal digits. Empty before there is
 	// one.
 	Serial string
@@ -66,6 +70,9 @@ func (id Identity) Check() error {
 		return err
 	}
 	if err := CheckName("name", id.Name); err != nil {
+		return err
+	}
+	if err := checkGroups(id.Role, id.Groups, id.Leads); err != nil {
 		return err
 	}
 	if id.Pool == "" {
@@ -117,6 +124,10 @@ func FromCertificate(c *x509.Certificate) (Identity, error) {
 	id, err := ParseURI(c.URIs[0])
 	if err != nil {
 		return Identity{}, err
+	}
+	id.Groups, id.Leads = groupsOf(c.Subject)
+	if err := checkGroups(id.Role, id.Groups, id.Leads); err != nil {
+		return Identity{}, fmt.Errorf("the certificate of %s: %w", id, err)
 	}
 	id.Serial, id.Issued, id.NotAfter = FormatSerial(c.SerialNumber), c.NotBefore.Add(Backdate), c.NotAfter
 	return id, nil

@@ -120,6 +120,7 @@ var layers = []layer{
 		allow: []string{
 			"proto", "sharding", "internal", "internal/dataset", "internal/dataset/remote", "coordinator/blob",
 			"coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/engine", "coordinator/rpccode", "coordinator/dispatch",
+			"coordinator/auth",
 		},
 		tests:  []string{"coordinator/journal", "client"},
 		reason: "services turn requests into commands; they do not reach around the engine to the journal",

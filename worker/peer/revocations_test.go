@@ -33,14 +33,14 @@ func TestRevocations(t *testing.T) {
 		t.Error(err)
 	}
 	r.update(&volleyv1.Revocations{Serials: []string{"3"}, Names: []*volleyv1.RevokedName{{Name: "w", AtMs: 1000}}}, false)
-	for id, want := range map[pki.Identity]bool{
+	for id, want := range map[*pki.Identity]bool{
 		{Name: "x", Serial: "1"}:                               false,
 		{Name: "x", Serial: "2"}:                               true,
 		{Name: "x", Serial: "3"}:                               true,
 		{Name: "w", Serial: "4", Issued: time.UnixMilli(2000)}: true,
 		{Name: "w", Serial: "4", Issued: time.UnixMilli(3000)}: false,
 	} {
-		err := r.check(id)
+		err := r.check(*id)
 		if _, is := errors.AsType[*revokedError](err); is != want {
 			t.Errorf("%v: %v", id, err)
 		}

@@ -40,7 +40,10 @@ type JoinToken struct {
 	UsedAt    int64 `protobuf:"varint,8,opt,name=used_at,json=usedAt,proto3" json:"used_at,omitempty"`
 	RevokedAt int64 `protobuf:"varint,9,opt,name=revoked_at,json=revokedAt,proto3" json:"revoked_at,omitempty"`
 	// Who used it.
-	UsedBy        string `protobuf:"bytes,10,opt,name=used_by,json=usedBy,proto3" json:"used_by,omitempty"`
+	UsedBy string `protobuf:"bytes,10,opt,name=used_by,json=usedBy,proto3" json:"used_by,omitempty"`
+	// As in CreateTokenRequest.
+	Groups        []string `protobuf:"bytes,11,rep,name=groups,proto3" json:"groups,omitempty"`
+	Leads         []string `protobuf:"bytes,12,rep,name=leads,proto3" json:"leads,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -145,6 +148,20 @@ func (x *JoinToken) GetUsedBy() string {
 	return ""
 }
 
+func (x *JoinToken) GetGroups() []string {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+func (x *JoinToken) GetLeads() []string {
+	if x != nil {
+		return x.Leads
+	}
+	return nil
+}
+
 // Identity is one name that has, or had, certificates.
 type Identity struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -161,7 +178,10 @@ type Identity struct {
 	// The newest certificate is revoked.
 	Revoked bool `protobuf:"varint,8,opt,name=revoked,proto3" json:"revoked,omitempty"`
 	// The token with which it joined. Empty: it was created with the cluster.
-	TokenId       string `protobuf:"bytes,9,opt,name=token_id,json=tokenId,proto3" json:"token_id,omitempty"`
+	TokenId string `protobuf:"bytes,9,opt,name=token_id,json=tokenId,proto3" json:"token_id,omitempty"`
+	// As in CreateTokenRequest.
+	Groups        []string `protobuf:"bytes,10,rep,name=groups,proto3" json:"groups,omitempty"`
+	Leads         []string `protobuf:"bytes,11,rep,name=leads,proto3" json:"leads,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -259,13 +279,32 @@ func (x *Identity) GetTokenId() string {
 	return ""
 }
 
+func (x *Identity) GetGroups() []string {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+func (x *Identity) GetLeads() []string {
+	if x != nil {
+		return x.Leads
+	}
+	return nil
+}
+
 type CreateTokenRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Role  string                 `protobuf:"bytes,1,opt,name=role,proto3" json:"role,omitempty"`
 	// 0: 15 minutes. At most 30 days.
-	TtlMs         int64  `protobuf:"varint,2,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
-	Name          string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
-	Pool          string `protobuf:"bytes,4,opt,name=pool,proto3" json:"pool,omitempty"`
+	TtlMs int64  `protobuf:"varint,2,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
+	Name  string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
+	Pool  string `protobuf:"bytes,4,opt,name=pool,proto3" json:"pool,omitempty"`
+	// The groups of a user, at most 16. The first is that of jobs that name none.
+	// An older coordinator ignores them: see GetServerInfoResponse.knows_groups.
+	Groups []string `protobuf:"bytes,5,rep,name=groups,proto3" json:"groups,omitempty"`
+	// Those of the groups whose jobs the user may change.
+	Leads         []string `protobuf:"bytes,6,rep,name=leads,proto3" json:"leads,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -326,6 +365,20 @@ func (x *CreateTokenRequest) GetPool() string {
 		return x.Pool
 	}
 	return ""
+}
+
+func (x *CreateTokenRequest) GetGroups() []string {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+func (x *CreateTokenRequest) GetLeads() []string {
+	if x != nil {
+		return x.Leads
+	}
+	return nil
 }
 
 type CreateTokenResponse struct {
@@ -1204,7 +1257,9 @@ type Forwarded struct {
 	// The caller had the local credential.
 	Local bool `protobuf:"varint,7,opt,name=local,proto3" json:"local,omitempty"`
 	// Address from which it called.
-	From          string `protobuf:"bytes,8,opt,name=from,proto3" json:"from,omitempty"`
+	From          string   `protobuf:"bytes,8,opt,name=from,proto3" json:"from,omitempty"`
+	Groups        []string `protobuf:"bytes,9,rep,name=groups,proto3" json:"groups,omitempty"`
+	Leads         []string `protobuf:"bytes,10,rep,name=leads,proto3" json:"leads,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1295,11 +1350,25 @@ func (x *Forwarded) GetFrom() string {
 	return ""
 }
 
+func (x *Forwarded) GetGroups() []string {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+func (x *Forwarded) GetLeads() []string {
+	if x != nil {
+		return x.Leads
+	}
+	return nil
+}
+
 var File_volley_v1_auth_proto protoreflect.FileDescriptor
 
 const file_volley_v1_auth_proto_rawDesc = "" +
 	"\n" +
-	"\x14volley/v1/auth.proto\x12\tvolley.v1\"\x85\x02\n" +
+	"\x14volley/v1/auth.proto\x12\tvolley.v1\"\xb3\x02\n" +
 	"\tJoinToken\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x12\n" +
@@ -1315,7 +1384,9 @@ const file_volley_v1_auth_proto_rawDesc = "" +
 	"\n" +
 	"revoked_at\x18\t \x01(\x03R\trevokedAt\x12\x17\n" +
 	"\aused_by\x18\n" +
-	" \x01(\tR\x06usedBy\"\xee\x01\n" +
+	" \x01(\tR\x06usedBy\x12\x16\n" +
+	"\x06groups\x18\v \x03(\tR\x06groups\x12\x14\n" +
+	"\x05leads\x18\f \x03(\tR\x05leads\"\x9c\x02\n" +
 	"\bIdentity\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -1327,12 +1398,17 @@ const file_volley_v1_auth_proto_rawDesc = "" +
 	"\n" +
 	"revoked_at\x18\a \x01(\x03R\trevokedAt\x12\x18\n" +
 	"\arevoked\x18\b \x01(\bR\arevoked\x12\x19\n" +
-	"\btoken_id\x18\t \x01(\tR\atokenId\"g\n" +
+	"\btoken_id\x18\t \x01(\tR\atokenId\x12\x16\n" +
+	"\x06groups\x18\n" +
+	" \x03(\tR\x06groups\x12\x14\n" +
+	"\x05leads\x18\v \x03(\tR\x05leads\"\x95\x01\n" +
 	"\x12CreateTokenRequest\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x15\n" +
 	"\x06ttl_ms\x18\x02 \x01(\x03R\x05ttlMs\x12\x12\n" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12\x12\n" +
-	"\x04pool\x18\x04 \x01(\tR\x04pool\"Y\n" +
+	"\x04pool\x18\x04 \x01(\tR\x04pool\x12\x16\n" +
+	"\x06groups\x18\x05 \x03(\tR\x06groups\x12\x14\n" +
+	"\x05leads\x18\x06 \x03(\tR\x05leads\"Y\n" +
 	"\x13CreateTokenResponse\x12\x16\n" +
 	"\x06secret\x18\x01 \x01(\tR\x06secret\x12*\n" +
 	"\x05token\x18\x02 \x01(\v2\x14.volley.v1.JoinTokenR\x05token\"\x13\n" +
@@ -1385,7 +1461,7 @@ const file_volley_v1_auth_proto_rawDesc = "" +
 	"\x16ListIdentitiesResponse\x123\n" +
 	"\n" +
 	"identities\x18\x01 \x03(\v2\x13.volley.v1.IdentityR\n" +
-	"identities\"\xc5\x01\n" +
+	"identities\"\xf3\x01\n" +
 	"\tForwarded\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -1395,7 +1471,10 @@ const file_volley_v1_auth_proto_rawDesc = "" +
 	"\n" +
 	"expires_at\x18\x06 \x01(\x03R\texpiresAt\x12\x14\n" +
 	"\x05local\x18\a \x01(\bR\x05local\x12\x12\n" +
-	"\x04from\x18\b \x01(\tR\x04from2\xdc\x04\n" +
+	"\x04from\x18\b \x01(\tR\x04from\x12\x16\n" +
+	"\x06groups\x18\t \x03(\tR\x06groups\x12\x14\n" +
+	"\x05leads\x18\n" +
+	" \x03(\tR\x05leads2\xdc\x04\n" +
 	"\vAuthService\x12L\n" +
 	"\vCreateToken\x12\x1d.volley.v1.CreateTokenRequest\x1a\x1e.volley.v1.CreateTokenResponse\x12N\n" +
 	"\n" +

@@ -49,7 +49,8 @@ type AuthServiceClient interface {
 	// repeated with the same key until the token expires, so that a lost response
 	// does not waste the token.
 	Join(ctx context.Context, in *JoinRequest, opts ...grpc.CallOption) (*JoinResponse, error)
-	// Gives the caller a new certificate for the same identity.
+	// Gives the caller a new certificate for the same identity, with the groups of
+	// the token that it last joined with.
 	Renew(ctx context.Context, in *RenewRequest, opts ...grpc.CallOption) (*RenewResponse, error)
 	// Revokes an identity, or one of its certificates. Its calls are refused and
 	// its streams closed within a second.
@@ -168,7 +169,8 @@ type AuthServiceServer interface {
 	// repeated with the same key until the token expires, so that a lost response
 	// does not waste the token.
 	Join(context.Context, *JoinRequest) (*JoinResponse, error)
-	// Gives the caller a new certificate for the same identity.
+	// Gives the caller a new certificate for the same identity, with the groups of
+	// the token that it last joined with.
 	Renew(context.Context, *RenewRequest) (*RenewResponse, error)
 	// Revokes an identity, or one of its certificates. Its calls are refused and
 	// its streams closed within a second.

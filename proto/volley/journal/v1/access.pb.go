@@ -9,6 +9,7 @@
 package journalv1
 
 import (
+	_ "github.com/volley-batch/volley/proto/volley/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
@@ -196,8 +197,11 @@ type TokenCreate struct {
 	Pool       string `protobuf:"bytes,4,opt,name=pool,proto3" json:"pool,omitempty"`
 	Name       string `protobuf:"bytes,5,opt,name=name,proto3" json:"name,omitempty"`
 	// Unix milliseconds.
-	ExpiresAt     int64  `protobuf:"varint,6,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
-	CreatedBy     string `protobuf:"bytes,7,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"`
+	ExpiresAt int64  `protobuf:"varint,6,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
+	CreatedBy string `protobuf:"bytes,7,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"`
+	// The groups of a user, and those of them that the user leads.
+	Groups        []string `protobuf:"bytes,8,rep,name=groups,proto3" json:"groups,omitempty"`
+	Leads         []string `protobuf:"bytes,9,rep,name=leads,proto3" json:"leads,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -279,6 +283,20 @@ func (x *TokenCreate) GetCreatedBy() string {
 		return x.CreatedBy
 	}
 	return ""
+}
+
+func (x *TokenCreate) GetGroups() []string {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+func (x *TokenCreate) GetLeads() []string {
+	if x != nil {
+		return x.Leads
+	}
+	return nil
 }
 
 // TokenUse spends a token for a certificate. It is refused if the token is
@@ -431,7 +449,10 @@ type IdentityIssue struct {
 	IssuedAt  int64                  `protobuf:"varint,5,opt,name=issued_at,json=issuedAt,proto3" json:"issued_at,omitempty"`
 	ExpiresAt int64                  `protobuf:"varint,6,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
 	// The certificate that it replaces. The entry is refused if that is revoked.
-	FromSerial    string `protobuf:"bytes,7,opt,name=from_serial,json=fromSerial,proto3" json:"from_serial,omitempty"`
+	FromSerial string `protobuf:"bytes,7,opt,name=from_serial,json=fromSerial,proto3" json:"from_serial,omitempty"`
+	// They count only if no certificate of the identity is known.
+	Groups        []string `protobuf:"bytes,8,rep,name=groups,proto3" json:"groups,omitempty"`
+	Leads         []string `protobuf:"bytes,9,rep,name=leads,proto3" json:"leads,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -513,6 +534,20 @@ func (x *IdentityIssue) GetFromSerial() string {
 		return x.FromSerial
 	}
 	return ""
+}
+
+func (x *IdentityIssue) GetGroups() []string {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+func (x *IdentityIssue) GetLeads() []string {
+	if x != nil {
+		return x.Leads
+	}
+	return nil
 }
 
 // IdentityRevoke revokes one serial, or all certificates of a name issued up to
@@ -910,7 +945,9 @@ type SnapshotIdentity struct {
 	KeepUntil int64  `protobuf:"varint,8,opt,name=keep_until,json=keepUntil,proto3" json:"keep_until,omitempty"`
 	TokenId   string `protobuf:"bytes,9,opt,name=token_id,json=tokenId,proto3" json:"token_id,omitempty"`
 	// Hash of the key that the token's certificate was issued for.
-	KeyHash       []byte `protobuf:"bytes,10,opt,name=key_hash,json=keyHash,proto3" json:"key_hash,omitempty"`
+	KeyHash       []byte   `protobuf:"bytes,10,opt,name=key_hash,json=keyHash,proto3" json:"key_hash,omitempty"`
+	Groups        []string `protobuf:"bytes,11,rep,name=groups,proto3" json:"groups,omitempty"`
+	Leads         []string `protobuf:"bytes,12,rep,name=leads,proto3" json:"leads,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1015,6 +1052,20 @@ func (x *SnapshotIdentity) GetKeyHash() []byte {
 	return nil
 }
 
+func (x *SnapshotIdentity) GetGroups() []string {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+func (x *SnapshotIdentity) GetLeads() []string {
+	if x != nil {
+		return x.Leads
+	}
+	return nil
+}
+
 // SnapshotSerial is one revoked certificate.
 type SnapshotSerial struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1072,7 +1123,7 @@ var File_volley_journal_v1_access_proto protoreflect.FileDescriptor
 
 const file_volley_journal_v1_access_proto_rawDesc = "" +
 	"\n" +
-	"\x1evolley/journal/v1/access.proto\x12\x11volley.journal.v1\"\xea\x03\n" +
+	"\x1evolley/journal/v1/access.proto\x12\x11volley.journal.v1\x1a\x16volley/v1/format.proto\"\xea\x03\n" +
 	"\x06Access\x12C\n" +
 	"\ftoken_create\x18\x01 \x01(\v2\x1e.volley.journal.v1.TokenCreateH\x00R\vtokenCreate\x12:\n" +
 	"\ttoken_use\x18\x02 \x01(\v2\x1b.volley.journal.v1.TokenUseH\x00R\btokenUse\x12C\n" +
@@ -1082,7 +1133,7 @@ const file_volley_journal_v1_access_proto_rawDesc = "" +
 	"\x05purge\x18\x06 \x01(\v2\x1e.volley.journal.v1.AccessPurgeH\x00R\x05purge\x12C\n" +
 	"\vgossip_keys\x18\a \x01(\v2 .volley.journal.v1.GossipKeysSetH\x00R\n" +
 	"gossipKeysB\x04\n" +
-	"\x02op\"\xb8\x01\n" +
+	"\x02op\"\xf2\x01\n" +
 	"\vTokenCreate\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1f\n" +
 	"\vsecret_hash\x18\x02 \x01(\fR\n" +
@@ -1093,7 +1144,9 @@ const file_volley_journal_v1_access_proto_rawDesc = "" +
 	"\n" +
 	"expires_at\x18\x06 \x01(\x03R\texpiresAt\x12\x1d\n" +
 	"\n" +
-	"created_by\x18\a \x01(\tR\tcreatedBy\"\xbe\x01\n" +
+	"created_by\x18\a \x01(\tR\tcreatedBy\x12\x1c\n" +
+	"\x06groups\x18\b \x03(\tB\x04\x80\xd3\x18\aR\x06groups\x12\x1a\n" +
+	"\x05leads\x18\t \x03(\tB\x04\x80\xd3\x18\aR\x05leads\"\xbe\x01\n" +
 	"\bTokenUse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1f\n" +
 	"\vsecret_hash\x18\x02 \x01(\fR\n" +
@@ -1105,7 +1158,7 @@ const file_volley_journal_v1_access_proto_rawDesc = "" +
 	"\n" +
 	"expires_at\x18\a \x01(\x03R\texpiresAt\"\x1d\n" +
 	"\vTokenRevoke\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"\xc0\x01\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"\xfa\x01\n" +
 	"\rIdentityIssue\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -1115,7 +1168,9 @@ const file_volley_journal_v1_access_proto_rawDesc = "" +
 	"\n" +
 	"expires_at\x18\x06 \x01(\x03R\texpiresAt\x12\x1f\n" +
 	"\vfrom_serial\x18\a \x01(\tR\n" +
-	"fromSerial\"\x8e\x01\n" +
+	"fromSerial\x12\x1c\n" +
+	"\x06groups\x18\b \x03(\tB\x04\x80\xd3\x18\aR\x06groups\x12\x1a\n" +
+	"\x05leads\x18\t \x03(\tB\x04\x80\xd3\x18\aR\x05leads\"\x8e\x01\n" +
 	"\x0eIdentityRevoke\x12\x16\n" +
 	"\x06serial\x18\x01 \x01(\tR\x06serial\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x12\n" +
@@ -1148,7 +1203,7 @@ const file_volley_journal_v1_access_proto_rawDesc = "" +
 	"\n" +
 	"revoked_at\x18\x04 \x01(\x03R\trevokedAt\x12\x19\n" +
 	"\bkey_hash\x18\x05 \x01(\fR\akeyHash\x12\x17\n" +
-	"\aused_by\x18\x06 \x01(\tR\x06usedBy\"\x96\x02\n" +
+	"\aused_by\x18\x06 \x01(\tR\x06usedBy\"\xd0\x02\n" +
 	"\x10SnapshotIdentity\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -1163,7 +1218,9 @@ const file_volley_journal_v1_access_proto_rawDesc = "" +
 	"keep_until\x18\b \x01(\x03R\tkeepUntil\x12\x19\n" +
 	"\btoken_id\x18\t \x01(\tR\atokenId\x12\x19\n" +
 	"\bkey_hash\x18\n" +
-	" \x01(\fR\akeyHash\"G\n" +
+	" \x01(\fR\akeyHash\x12\x1c\n" +
+	"\x06groups\x18\v \x03(\tB\x04\x80\xd3\x18\aR\x06groups\x12\x1a\n" +
+	"\x05leads\x18\f \x03(\tB\x04\x80\xd3\x18\aR\x05leads\"G\n" +
 	"\x0eSnapshotSerial\x12\x16\n" +
 	"\x06serial\x18\x01 \x01(\tR\x06serial\x12\x1d\n" +
 	"\n" +
