@@ -27,7 +27,7 @@ func Of(err error) codes.Code {
 		return codes.InvalidArgument
 	case errors.Is(err, state.ErrExists): // before ErrConflict, which it also matches
 		return codes.AlreadyExists
-	case errors.Is(err, state.ErrConflict), errors.Is(err, engine.ErrFormat):
+	case errors.Is(err, state.ErrConflict), errors.Is(err, state.ErrQuota), errors.Is(err, engine.ErrFormat):
 		return codes.FailedPrecondition
 	case errors.Is(err, engine.ErrStopped), errors.Is(err, engine.ErrNotLeader), errors.Is(err, engine.ErrStalled):
 		return codes.Unavailable

@@ -30,6 +30,7 @@ func TestOf(t *testing.T) {
 		{state.ErrNotFound, codes.NotFound},
 		{state.ErrInvalid, codes.InvalidArgument},
 		{state.ErrConflict, codes.FailedPrecondition},
+		{state.ErrQuota, codes.FailedPrecondition},
 		{state.ErrExists, codes.AlreadyExists},
 		{engine.ErrFormat, codes.FailedPrecondition},
 		{engine.ErrStopped, codes.Unavailable},

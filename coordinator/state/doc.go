@@ -30,6 +30,7 @@
 //	Access          join tokens, identities, revocations, gossip keys
 //	Limits          cluster-wide limits, and what was used under them
 //	queueTable      settings of queues
+//	QuotaTable      quotas, and what users, groups and queues have in use
 //	jobTable        jobs by number, name and idempotency key; copy on write
 //	workerTable     workers by number, node and free room; each Worker has a deviceTable
 //	leaseTable      leases, what workers are charged for them, revocations

@@ -24,6 +24,7 @@ type jobLifecycle struct {
 
 	step      *applyContext
 	limits    *Limits
+	quotas    *QuotaTable
 	jobs      *jobTable
 	workers   *workerTable
 	leases    *leaseTable
@@ -55,6 +56,7 @@ func (lc *jobLifecycle) jobChanged(j *Job) {
 func (lc *jobLifecycle) countLive(j *Job, n int) {
 	lc.live += n
 	lc.limits.countJob(j.Spec, n)
+	lc.quotas.countJob(j, n)
 }
 
 func (lc *jobLifecycle) submit(op *journalv1.Submit) (Result, error) {
@@ -63,6 +65,9 @@ func (lc *jobLifecycle) submit(op *journalv1.Submit) (Result, error) {
 	}
 	if err := checkSubmit(lc.jobs, lc.limits, op); err != nil {
 		return Result{}, fmt.Errorf("submit: %w", err)
+	}
+	if err := lc.quotas.checkJobs(op.GetUser(), op.GetSpec()); err != nil {
+		return Result{}, err
 	}
 	j := newJob(op, lc.jobs.nextID, lc.jobs.epoch, lc.step.now)
 	lc.jobs.nextID++
@@ -271,6 +276,9 @@ func (lc *jobLifecycle) rerun(op *journalv1.Rerun) (Result, error) {
 	}
 	if op.GetFailedOnly() && j.allSucceeded() {
 		return Result{}, nil
+	}
+	if err := lc.quotas.checkJobs(j.User, j.Spec); err != nil {
+		return Result{}, err
 	}
 	j = lc.jobs.writable(j.ID)
 	var count uint64

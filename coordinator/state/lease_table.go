@@ -24,6 +24,7 @@ type leaseTable struct {
 	backlog map[uint64]map[uint64]struct{}
 
 	step    *applyContext
+	quotas  *QuotaTable
 	jobs    *jobTable
 	workers *workerTable
 }
@@ -48,6 +49,7 @@ func (t *leaseTable) changed(j *Job, l *Lease) {
 	w := t.workers.byNum[l.Worker]
 	if slots, taken := l.runnable(), l.chargedSlots(); slots != l.slots || taken != l.charged {
 		j.slots += slots - l.slots
+		t.quotas.countSlots(j, l, int64(slots)-int64(l.slots))
 		w.addUsage(l, int64(taken)-int64(l.charged))
 		l.slots, l.charged = slots, taken
 	}
@@ -258,6 +260,7 @@ func (t *leaseTable) restore(m *journalv1.SnapshotLease) error {
 	j.setWaitingForPermits(l, min(m.GetSpare(), l.Parallel))
 	l.slots, l.charged = l.runnable(), l.chargedSlots()
 	j.slots += l.slots
+	t.quotas.countSlots(j, l, int64(l.slots))
 	w.addUsage(l, int64(l.charged))
 	w.deviceTable.charge(l, 1)
 	t.updateBacklog(l)

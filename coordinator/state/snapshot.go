@@ -28,6 +28,7 @@ type Frozen struct {
 	images  []*volleyv1.Image
 	weights []*volleyv1.Share
 	policy  *volleyv1.SharePolicy // nil: the defaults
+	quotas  []*volleyv1.Quota
 	limits  []*journalv1.SnapshotLimit
 	spots   []*journalv1.SnapshotSpotPool
 	access  *journalv1.SnapshotAccess // nil: nothing
@@ -59,6 +60,11 @@ func (f *Frozen) Write(w io.Writer) error {
 	}
 	if f.policy != nil {
 		if err := put(&journalv1.SnapshotFrame{Frame: &journalv1.SnapshotFrame_SharePolicy{SharePolicy: f.policy}}); err != nil {
+			return err
+		}
+	}
+	for _, q := range f.quotas {
+		if err := put(&journalv1.SnapshotFrame{Frame: &journalv1.SnapshotFrame_Quota{Quota: q}}); err != nil {
 			return err
 		}
 	}
@@ -160,6 +166,8 @@ func Read(r io.Reader) (*State, error) {
 			_, err = s.shares.putWeight(m.Share)
 		case *journalv1.SnapshotFrame_SharePolicy:
 			_, err = s.shares.putPolicy(m.SharePolicy)
+		case *journalv1.SnapshotFrame_Quota:
+			_, err = s.quotas.put(m.Quota)
 		case *journalv1.SnapshotFrame_Image:
 			_, err = s.images.put(m.Image)
 		case *journalv1.SnapshotFrame_Limit:

@@ -65,6 +65,7 @@ type State struct {
 	queues queueTable
 	images imageTable
 	shares ShareSettings
+	quotas QuotaTable
 
 	jobs      jobTable
 	workers   workerTable
@@ -77,13 +78,13 @@ type State struct {
 
 // New returns the state of an empty cluster.
 func New() *State {
-	s := &State{format: BaseFormat, access: newAccess(), limits: newLimits(), queues: queueTable{}, images: imageTable{}, jobs: newJobTable(), workers: newWorkerTable()}
+	s := &State{format: BaseFormat, access: newAccess(), limits: newLimits(), queues: queueTable{}, images: imageTable{}, quotas: newQuotaTable(), jobs: newJobTable(), workers: newWorkerTable()}
 	s.leases = leaseTable{
 		nextID: 1, byID: map[uint64]*Lease{}, backlog: map[uint64]map[uint64]struct{}{},
-		step: &s.step, jobs: &s.jobs, workers: &s.workers,
+		step: &s.step, quotas: &s.quotas, jobs: &s.jobs, workers: &s.workers,
 	}
 	s.multiNode = multiNodeJobs{held: map[uint64]struct{}{}, step: &s.step, leases: &s.leases}
-	s.lifecycle = jobLifecycle{step: &s.step, limits: &s.limits, jobs: &s.jobs, workers: &s.workers, leases: &s.leases, multiNode: &s.multiNode}
+	s.lifecycle = jobLifecycle{step: &s.step, limits: &s.limits, quotas: &s.quotas, jobs: &s.jobs, workers: &s.workers, leases: &s.leases, multiNode: &s.multiNode}
 	s.results = resultRecorder{lostLeaseJobs: map[uint64]uint64{}, step: &s.step, jobs: &s.jobs, workers: &s.workers, leases: &s.leases, lifecycle: &s.lifecycle}
 	s.nodes = nodeLifecycle{step: &s.step, jobs: &s.jobs, workers: &s.workers, leases: &s.leases, lifecycle: &s.lifecycle, results: &s.results}
 	return s
@@ -197,6 +198,10 @@ func (s *State) apply(e *journalv1.Entry) (Result, error) {
 		return s.shares.putWeight(op.SharePut)
 	case *journalv1.Entry_SharePolicyPut:
 		return s.shares.putPolicy(op.SharePolicyPut)
+	case *journalv1.Entry_QuotaPut:
+		return s.quotas.put(op.QuotaPut)
+	case *journalv1.Entry_QuotaDelete:
+		return Result{}, s.quotas.delete(op.QuotaDelete)
 	case *journalv1.Entry_QueuePut:
 		return s.putQueue(op.QueuePut)
 	case *journalv1.Entry_QueueDelete:
@@ -392,6 +397,15 @@ func (s *State) leaseUses(op *journalv1.LeaseUses) (Result, error) {
 // ShareSettings returns the weights and the policy of sharing.
 func (s *State) ShareSettings() *ShareSettings { return &s.shares }
 
+// Quotas returns the quotas, and what is in use under them.
+func (s *State) Quotas() *QuotaTable { return &s.quotas }
+
+// QuotaLeft returns how many more tasks of the job its quotas allow at once, and the bound that allows
+// the fewest; math.MaxUint32 and the zero value if there is none. For a multi-node job it is the ranks
+// of as many nodes as it may have, or 0 if those are too few to start. All jobs of a class have the
+// same answer.
+func (s *State) QuotaLeft(j *Job) (tasks uint64, binding QuotaBound) { return s.quotas.left(j) }
+
 func (s *State) putQueue(op *journalv1.QueuePut) (Result, error) {
 	changed, err := s.queues.put(op.GetQueue())
 	if err != nil {
@@ -420,6 +434,7 @@ func (s *State) Freeze() *Frozen {
 		},
 		weights: s.shares.Weights(),
 		policy:  s.shares.policy,
+		quotas:  s.quotas.snapshot(),
 		workers: s.workers.snapshot(), jobs: s.jobs.freeze(), leases: s.leases.snapshot(), queues: s.Queues(), images: s.LoadedImages(),
 		limits: s.limits.snapshot(), spots: s.nodes.spot.snapshot(), access: s.access.snapshot(), faultinject: s.step.faultinject,
 	}
@@ -434,6 +449,7 @@ func (s *State) CheckInvariants() error {
 	for _, check := range []func() error{
 		s.leases.check, s.workers.check, s.nodes.check, s.jobs.check, s.lifecycle.check, s.access.check, s.images.check,
 		func() error { return s.limits.check(s.jobs.byID) },
+		func() error { return s.quotas.check(s.jobs.byID, s.leases.byID) },
 	} {
 		if err := check(); err != nil {
 			return err

@@ -5,6 +5,8 @@ package state
 import (
 	"cmp"
 	"fmt"
+	"strings"
+	"unicode"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -48,6 +50,23 @@ func (s Subject) Proto() *volleyv1.Subject { return &volleyv1.Subject{Kind: s.Ki
 // Compare orders subjects by kind, then by name.
 func (s Subject) Compare(other Subject) int {
 	return cmp.Or(cmp.Compare(s.Kind, other.Kind), cmp.Compare(s.Name, other.Name))
+}
+
+// Argument names the subject on the command line of a shell: ann, @vision, --queue urgent, '@*'.
+func (s Subject) Argument() string {
+	name := s.Name
+	if s.Kind == volleyv1.SubjectKind_SUBJECT_KIND_GROUP {
+		name = "@" + name
+	}
+	if name == "" || strings.ContainsFunc(name, func(r rune) bool {
+		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("@._-", r)
+	}) {
+		name = "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
+	}
+	if s.Kind == volleyv1.SubjectKind_SUBJECT_KIND_QUEUE {
+		return "--queue " + name
+	}
+	return name
 }
 
 // String names the subject in a message: "user ann", "group vision", "queue urgent".

@@ -79,7 +79,8 @@ type Subject struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Kind  SubjectKind            `protobuf:"varint,1,opt,name=kind,proto3,enum=volley.v1.SubjectKind" json:"kind,omitempty"`
 	// "*" is the default: it applies to each user, group or queue that has no
-	// setting of its own, and to each of them separately.
+	// setting of its own, and to each of them separately. A weight may also be for
+	// "PREFIX*": for each name that begins so. The longest prefix counts.
 	Name          string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -188,6 +189,7 @@ func (x *Share) GetWeightMicro() uint64 {
 
 // Quota bounds what a user, group or queue has at once. A field that is not set
 // is no bound; a user's, group's or queue's own quota takes it from the default.
+// The largest number, 2^64-1, exempts the subject from that bound of the default.
 type Quota struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Subject *Subject               `protobuf:"bytes,1,opt,name=subject,proto3" json:"subject,omitempty"`
@@ -577,11 +579,13 @@ type QuotaInfo struct {
 	// With the fields that it takes from the default.
 	Quota *Quota `protobuf:"bytes,1,opt,name=quota,proto3" json:"quota,omitempty"`
 	// The subject has no quota of its own.
-	IsDefault     bool   `protobuf:"varint,2,opt,name=is_default,json=isDefault,proto3" json:"is_default,omitempty"`
-	UsedCpuMilli  uint64 `protobuf:"varint,3,opt,name=used_cpu_milli,json=usedCpuMilli,proto3" json:"used_cpu_milli,omitempty"`
-	UsedGpuMilli  uint64 `protobuf:"varint,4,opt,name=used_gpu_milli,json=usedGpuMilli,proto3" json:"used_gpu_milli,omitempty"`
-	UsedTasks     uint64 `protobuf:"varint,5,opt,name=used_tasks,json=usedTasks,proto3" json:"used_tasks,omitempty"`
-	UsedJobs      uint64 `protobuf:"varint,6,opt,name=used_jobs,json=usedJobs,proto3" json:"used_jobs,omitempty"`
+	IsDefault    bool   `protobuf:"varint,2,opt,name=is_default,json=isDefault,proto3" json:"is_default,omitempty"`
+	UsedCpuMilli uint64 `protobuf:"varint,3,opt,name=used_cpu_milli,json=usedCpuMilli,proto3" json:"used_cpu_milli,omitempty"`
+	UsedGpuMilli uint64 `protobuf:"varint,4,opt,name=used_gpu_milli,json=usedGpuMilli,proto3" json:"used_gpu_milli,omitempty"`
+	UsedTasks    uint64 `protobuf:"varint,5,opt,name=used_tasks,json=usedTasks,proto3" json:"used_tasks,omitempty"`
+	UsedJobs     uint64 `protobuf:"varint,6,opt,name=used_jobs,json=usedJobs,proto3" json:"used_jobs,omitempty"`
+	// The quota as it was set, without what it takes from the default.
+	Own           *Quota `protobuf:"bytes,7,opt,name=own,proto3" json:"own,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -656,6 +660,13 @@ func (x *QuotaInfo) GetUsedJobs() uint64 {
 		return x.UsedJobs
 	}
 	return 0
+}
+
+func (x *QuotaInfo) GetOwn() *Quota {
+	if x != nil {
+		return x.Own
+	}
+	return nil
 }
 
 // Turn says where the owner of a waiting job stands in the fair order.
@@ -1491,7 +1502,7 @@ const file_volley_v1_share_proto_rawDesc = "" +
 	"\x03cpu\x18\x04 \x01(\v2\x13.volley.v1.ShareUseR\x03cpu\x12%\n" +
 	"\x03gpu\x18\x05 \x01(\v2\x13.volley.v1.ShareUseR\x03gpu\x12\x12\n" +
 	"\x04jobs\x18\x06 \x01(\x04R\x04jobs\x12#\n" +
-	"\rrunning_tasks\x18\a \x01(\x04R\frunningTasks\"\xda\x01\n" +
+	"\rrunning_tasks\x18\a \x01(\x04R\frunningTasks\"\xfe\x01\n" +
 	"\tQuotaInfo\x12&\n" +
 	"\x05quota\x18\x01 \x01(\v2\x10.volley.v1.QuotaR\x05quota\x12\x1d\n" +
 	"\n" +
@@ -1500,7 +1511,8 @@ const file_volley_v1_share_proto_rawDesc = "" +
 	"\x0eused_gpu_milli\x18\x04 \x01(\x04R\fusedGpuMilli\x12\x1d\n" +
 	"\n" +
 	"used_tasks\x18\x05 \x01(\x04R\tusedTasks\x12\x1b\n" +
-	"\tused_jobs\x18\x06 \x01(\x04R\busedJobs\"\xc9\x02\n" +
+	"\tused_jobs\x18\x06 \x01(\x04R\busedJobs\x12\"\n" +
+	"\x03own\x18\a \x01(\v2\x10.volley.v1.QuotaR\x03own\"\xc9\x02\n" +
 	"\x04Turn\x12(\n" +
 	"\x04user\x18\x01 \x01(\v2\x14.volley.v1.ShareInfoR\x04user\x12*\n" +
 	"\x05group\x18\x02 \x01(\v2\x14.volley.v1.ShareInfoR\x05group\x12\x10\n" +
@@ -1609,41 +1621,42 @@ var file_volley_v1_share_proto_depIdxs = []int32{
 	5,  // 3: volley.v1.ShareInfo.cpu:type_name -> volley.v1.ShareUse
 	5,  // 4: volley.v1.ShareInfo.gpu:type_name -> volley.v1.ShareUse
 	3,  // 5: volley.v1.QuotaInfo.quota:type_name -> volley.v1.Quota
-	6,  // 6: volley.v1.Turn.user:type_name -> volley.v1.ShareInfo
-	6,  // 7: volley.v1.Turn.group:type_name -> volley.v1.ShareInfo
-	6,  // 8: volley.v1.ListSharesResponse.shares:type_name -> volley.v1.ShareInfo
-	2,  // 9: volley.v1.ListSharesResponse.weights:type_name -> volley.v1.Share
-	2,  // 10: volley.v1.PutShareRequest.share:type_name -> volley.v1.Share
-	2,  // 11: volley.v1.PutShareResponse.share:type_name -> volley.v1.Share
-	1,  // 12: volley.v1.DeleteShareRequest.subject:type_name -> volley.v1.Subject
-	7,  // 13: volley.v1.ListQuotasResponse.quotas:type_name -> volley.v1.QuotaInfo
-	3,  // 14: volley.v1.PutQuotaRequest.quota:type_name -> volley.v1.Quota
-	3,  // 15: volley.v1.PutQuotaResponse.quota:type_name -> volley.v1.Quota
-	1,  // 16: volley.v1.DeleteQuotaRequest.subject:type_name -> volley.v1.Subject
-	4,  // 17: volley.v1.GetSharePolicyResponse.policy:type_name -> volley.v1.SharePolicy
-	4,  // 18: volley.v1.PutSharePolicyRequest.policy:type_name -> volley.v1.SharePolicy
-	4,  // 19: volley.v1.PutSharePolicyResponse.policy:type_name -> volley.v1.SharePolicy
-	9,  // 20: volley.v1.ShareService.ListShares:input_type -> volley.v1.ListSharesRequest
-	11, // 21: volley.v1.ShareService.PutShare:input_type -> volley.v1.PutShareRequest
-	13, // 22: volley.v1.ShareService.DeleteShare:input_type -> volley.v1.DeleteShareRequest
-	15, // 23: volley.v1.ShareService.ListQuotas:input_type -> volley.v1.ListQuotasRequest
-	17, // 24: volley.v1.ShareService.PutQuota:input_type -> volley.v1.PutQuotaRequest
-	19, // 25: volley.v1.ShareService.DeleteQuota:input_type -> volley.v1.DeleteQuotaRequest
-	21, // 26: volley.v1.ShareService.GetSharePolicy:input_type -> volley.v1.GetSharePolicyRequest
-	23, // 27: volley.v1.ShareService.PutSharePolicy:input_type -> volley.v1.PutSharePolicyRequest
-	10, // 28: volley.v1.ShareService.ListShares:output_type -> volley.v1.ListSharesResponse
-	12, // 29: volley.v1.ShareService.PutShare:output_type -> volley.v1.PutShareResponse
-	14, // 30: volley.v1.ShareService.DeleteShare:output_type -> volley.v1.DeleteShareResponse
-	16, // 31: volley.v1.ShareService.ListQuotas:output_type -> volley.v1.ListQuotasResponse
-	18, // 32: volley.v1.ShareService.PutQuota:output_type -> volley.v1.PutQuotaResponse
-	20, // 33: volley.v1.ShareService.DeleteQuota:output_type -> volley.v1.DeleteQuotaResponse
-	22, // 34: volley.v1.ShareService.GetSharePolicy:output_type -> volley.v1.GetSharePolicyResponse
-	24, // 35: volley.v1.ShareService.PutSharePolicy:output_type -> volley.v1.PutSharePolicyResponse
-	28, // [28:36] is the sub-list for method output_type
-	20, // [20:28] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	3,  // 6: volley.v1.QuotaInfo.own:type_name -> volley.v1.Quota
+	6,  // 7: volley.v1.Turn.user:type_name -> volley.v1.ShareInfo
+	6,  // 8: volley.v1.Turn.group:type_name -> volley.v1.ShareInfo
+	6,  // 9: volley.v1.ListSharesResponse.shares:type_name -> volley.v1.ShareInfo
+	2,  // 10: volley.v1.ListSharesResponse.weights:type_name -> volley.v1.Share
+	2,  // 11: volley.v1.PutShareRequest.share:type_name -> volley.v1.Share
+	2,  // 12: volley.v1.PutShareResponse.share:type_name -> volley.v1.Share
+	1,  // 13: volley.v1.DeleteShareRequest.subject:type_name -> volley.v1.Subject
+	7,  // 14: volley.v1.ListQuotasResponse.quotas:type_name -> volley.v1.QuotaInfo
+	3,  // 15: volley.v1.PutQuotaRequest.quota:type_name -> volley.v1.Quota
+	3,  // 16: volley.v1.PutQuotaResponse.quota:type_name -> volley.v1.Quota
+	1,  // 17: volley.v1.DeleteQuotaRequest.subject:type_name -> volley.v1.Subject
+	4,  // 18: volley.v1.GetSharePolicyResponse.policy:type_name -> volley.v1.SharePolicy
+	4,  // 19: volley.v1.PutSharePolicyRequest.policy:type_name -> volley.v1.SharePolicy
+	4,  // 20: volley.v1.PutSharePolicyResponse.policy:type_name -> volley.v1.SharePolicy
+	9,  // 21: volley.v1.ShareService.ListShares:input_type -> volley.v1.ListSharesRequest
+	11, // 22: volley.v1.ShareService.PutShare:input_type -> volley.v1.PutShareRequest
+	13, // 23: volley.v1.ShareService.DeleteShare:input_type -> volley.v1.DeleteShareRequest
+	15, // 24: volley.v1.ShareService.ListQuotas:input_type -> volley.v1.ListQuotasRequest
+	17, // 25: volley.v1.ShareService.PutQuota:input_type -> volley.v1.PutQuotaRequest
+	19, // 26: volley.v1.ShareService.DeleteQuota:input_type -> volley.v1.DeleteQuotaRequest
+	21, // 27: volley.v1.ShareService.GetSharePolicy:input_type -> volley.v1.GetSharePolicyRequest
+	23, // 28: volley.v1.ShareService.PutSharePolicy:input_type -> volley.v1.PutSharePolicyRequest
+	10, // 29: volley.v1.ShareService.ListShares:output_type -> volley.v1.ListSharesResponse
+	12, // 30: volley.v1.ShareService.PutShare:output_type -> volley.v1.PutShareResponse
+	14, // 31: volley.v1.ShareService.DeleteShare:output_type -> volley.v1.DeleteShareResponse
+	16, // 32: volley.v1.ShareService.ListQuotas:output_type -> volley.v1.ListQuotasResponse
+	18, // 33: volley.v1.ShareService.PutQuota:output_type -> volley.v1.PutQuotaResponse
+	20, // 34: volley.v1.ShareService.DeleteQuota:output_type -> volley.v1.DeleteQuotaResponse
+	22, // 35: volley.v1.ShareService.GetSharePolicy:output_type -> volley.v1.GetSharePolicyResponse
+	24, // 36: volley.v1.ShareService.PutSharePolicy:output_type -> volley.v1.PutSharePolicyResponse
+	29, // [29:37] is the sub-list for method output_type
+	21, // [21:29] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_share_proto_init() }
