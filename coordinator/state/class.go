@@ -11,6 +11,7 @@ import (
 // ClassKey is what the scheduler looks at instead of tasks: jobs with the same
 // key are interchangeable but for their age.
 type ClassKey struct {
+	Owner    Owner
 	Priority int32
 	Queue    string
 	Shape    Shape
@@ -22,8 +23,10 @@ type ClassKey struct {
 }
 
 func (a ClassKey) compare(b ClassKey) int {
+	if a.Priority != b.Priority || a.Owner != b.Owner { // most comparisons end here
+		return cmp.Or(cmp.Compare(b.Priority, a.Priority), a.Owner.Compare(b.Owner))
+	}
 	return cmp.Or(
-		cmp.Compare(b.Priority, a.Priority),
 		cmp.Compare(a.Queue, b.Queue),
 		a.Shape.compare(b.Shape),
 		cmp.Compare(a.Place, b.Place),
@@ -41,7 +44,19 @@ type Class struct {
 	head int
 	// Place that Key.Place stands for. Not to be written to.
 	Place *Place
+
+	contender *Contender
+	demand    *Demand
 }
+
+// Contender is the place of its owner in the line that it is in.
+func (c *Class) Contender() *Contender { return c.contender }
+
+// Demand is what it has in common with classes of other owners.
+func (c *Class) Demand() *Demand { return c.demand }
+
+// Tier of its queue.
+func (c *Class) Tier() int32 { return c.contender.Line().Tier }
 
 // Jobs of the class, oldest first.
 func (c *Class) Jobs() []uint64 { return c.jobs[c.head:] }
@@ -82,6 +97,7 @@ func (c *Class) remove(id uint64) {
 // classList has the classes with work. It is derived from the jobs, and not part of a snapshot.
 type classList struct {
 	sorted []*Class // by ClassKey.compare
+	lines  *lineTable
 }
 
 func (cl *classList) find(key ClassKey) (i int, found bool) {
@@ -97,12 +113,16 @@ func (cl *classList) update(j *Job) {
 			j.Shape = shape
 		}
 	}
+	cl.lines.accounts.countWaiting(j)
 	key := j.Class()
 	i, found := cl.find(key)
 	if j.mayBeGranted() {
 		if !found {
 			place := j.Place // not a pointer into the job, which would keep all of it
 			cl.sorted = slices.Insert(cl.sorted, i, &Class{Key: key, Place: &place})
+			cl.lines.add(cl.sorted[i])
+		} else if j.ID < cl.sorted[i].Jobs()[0] {
+			cl.lines.oldestJobChanged(cl.sorted[i])
 		}
 		cl.sorted[i].insert(j.ID)
 		return
@@ -120,8 +140,12 @@ func (cl *classList) remove(j *Job) {
 }
 
 func (cl *classList) removeAt(j *Job, i int) {
-	cl.sorted[i].remove(j.ID)
-	if len(cl.sorted[i].Jobs()) == 0 {
+	c := cl.sorted[i]
+	if c.Jobs()[0] == j.ID {
+		cl.lines.oldestJobChanged(c)
+	}
+	if c.remove(j.ID); len(c.Jobs()) == 0 {
+		cl.lines.remove(c)
 		cl.sorted = slices.Delete(cl.sorted, i, i+1)
 	}
 }
@@ -154,5 +178,5 @@ func (cl *classList) check(jobs map[uint64]*Job) error {
 	if len(filed) > 0 {
 		return fmt.Errorf("classes list jobs that do not exist: %v", filed)
 	}
-	return nil
+	return cl.lines.check(cl.sorted)
 }

@@ -63,6 +63,8 @@ type Job struct {
 	leased, running, succeeded, failed, skipped uint64
 	// slots is the sum of min(parallel, remaining) over the leases.
 	slots uint64
+	// countedReady is how many of its tasks the account of its owner counts as waiting.
+	countedReady uint64
 	// leasesWaitingForPermits counts leases with slots that are unused for want of permits.
 	leasesWaitingForPermits int
 
@@ -228,7 +230,7 @@ func (j *Job) ConcurrencyLeft() uint64 {
 
 // Class is the key of the class that the job is in when it has work.
 func (j *Job) Class() ClassKey {
-	k := ClassKey{Priority: j.Spec.GetPriority(), Queue: j.Spec.GetQueue(), Shape: j.Shape, Place: j.Place.key}
+	k := ClassKey{Owner: j.Owner(), Priority: j.Spec.GetPriority(), Queue: j.Spec.GetQueue(), Shape: j.Shape, Place: j.Place.key}
 	if j.multiNode != nil {
 		k.MultiNode = j.multiNode.key
 	}

@@ -24,6 +24,7 @@ type jobLifecycle struct {
 
 	step      *applyContext
 	limits    *Limits
+	accounts  *accountTable
 	quotas    *QuotaTable
 	jobs      *jobTable
 	workers   *workerTable
@@ -55,6 +56,7 @@ func (lc *jobLifecycle) jobChanged(j *Job) {
 // countLive adds n to the number of jobs that have not ended, of which the job is one.
 func (lc *jobLifecycle) countLive(j *Job, n int) {
 	lc.live += n
+	lc.accounts.countJob(j, n)
 	lc.limits.countJob(j.Spec, n)
 	lc.quotas.countJob(j, n)
 }

@@ -36,6 +36,9 @@ type Lease struct {
 	// worker's deviceTable.
 	devices []uint32
 	halt    *halt
+	// account is that of the job's owner. It is charged with held, and with countedRunning tasks.
+	account              *Account
+	held, countedRunning uint64
 }
 
 // haltOf is why task i of the lease was stopped; nil: it was not.
@@ -78,6 +81,9 @@ func (l *Lease) AllWaitForPermits() bool {
 
 // Need is what one of its tasks takes, devices included.
 func (l *Lease) Need() Shape { return l.need }
+
+// Account is that of the owner of its job.
+func (l *Lease) Account() *Account { return l.account }
 
 // Devices of the lease, by position in Worker.Devices. They must not be written to.
 func (l *Lease) Devices() []uint32 { return l.devices }

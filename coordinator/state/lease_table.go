@@ -23,10 +23,11 @@ type leaseTable struct {
 	// could run those tasks when the job has no others ready.
 	backlog map[uint64]map[uint64]struct{}
 
-	step    *applyContext
-	quotas  *QuotaTable
-	jobs    *jobTable
-	workers *workerTable
+	step     *applyContext
+	quotas   *QuotaTable
+	jobs     *jobTable
+	workers  *workerTable
+	accounts *accountTable
 }
 
 // open adds a lease that has just been granted under the number nextID.
@@ -53,6 +54,7 @@ func (t *leaseTable) changed(j *Job, l *Lease) {
 		w.addUsage(l, int64(taken)-int64(l.charged))
 		l.slots, l.charged = slots, taken
 	}
+	t.accounts.charge(j, l, w)
 	t.workers.dirty.add(w.Num)
 	t.updateBacklog(l)
 	if l.remaining.Empty() {
@@ -263,6 +265,7 @@ func (t *leaseTable) restore(m *journalv1.SnapshotLease) error {
 	t.quotas.countSlots(j, l, int64(l.slots))
 	w.addUsage(l, int64(l.charged))
 	w.deviceTable.charge(l, 1)
+	t.accounts.charge(j, l, w)
 	t.updateBacklog(l)
 	return nil
 }

@@ -53,6 +53,14 @@ func ShapeOf(r *volleyv1.Resources) Shape {
 	return s
 }
 
+// UseKind is what tasks of the shape count for, and by which use their owners are ordered.
+func (s Shape) UseKind() UseKind {
+	if s.GPU > 0 {
+		return GPUUse
+	}
+	return CPUUse
+}
+
 // whole reports whether the task has its devices to itself.
 func (s Shape) whole() bool { return s.Share >= WholeDevice }
 

@@ -30,6 +30,11 @@ type ShareSettings struct {
 // Policy is the cluster's policy; nil: the defaults.
 func (t *ShareSettings) Policy() *volleyv1.SharePolicy { return t.policy }
 
+// HalfLife is the time after which past use counts half, in milliseconds.
+func (t *ShareSettings) HalfLife() int64 {
+	return min(max(cmp.Or(t.policy.GetHalfLifeMs(), DefaultHalfLife), MinHalfLife), MaxHalfLife)
+}
+
 // Weight of a user or group, in millionths.
 func (t *ShareSettings) Weight(of Subject) uint64 {
 	return cmp.Or(t.weights[of], t.weights[Subject{of.Kind, DefaultSubject}], DefaultWeight)

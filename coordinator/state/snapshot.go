@@ -20,18 +20,19 @@ import (
 // the state, which clones them before it writes to them again, so that Freeze
 // costs a pointer for each job and not a byte for each task.
 type Frozen struct {
-	header  *journalv1.SnapshotHeader
-	workers []*journalv1.SnapshotWorker
-	jobs    []*Job
-	leases  []*journalv1.SnapshotLease
-	queues  []*volleyv1.Queue
-	images  []*volleyv1.Image
-	weights []*volleyv1.Share
-	policy  *volleyv1.SharePolicy // nil: the defaults
-	quotas  []*volleyv1.Quota
-	limits  []*journalv1.SnapshotLimit
-	spots   []*journalv1.SnapshotSpotPool
-	access  *journalv1.SnapshotAccess // nil: nothing
+	header   *journalv1.SnapshotHeader
+	workers  []*journalv1.SnapshotWorker
+	jobs     []*Job
+	leases   []*journalv1.SnapshotLease
+	queues   []*volleyv1.Queue
+	images   []*volleyv1.Image
+	weights  []*volleyv1.Share
+	policy   *volleyv1.SharePolicy // nil: the defaults
+	quotas   []*volleyv1.Quota
+	accounts []*journalv1.SnapshotAccount
+	limits   []*journalv1.SnapshotLimit
+	spots    []*journalv1.SnapshotSpotPool
+	access   *journalv1.SnapshotAccess // nil: nothing
 
 	faultinject faultHooks
 }
@@ -65,6 +66,11 @@ func (f *Frozen) Write(w io.Writer) error {
 	}
 	for _, q := range f.quotas {
 		if err := put(&journalv1.SnapshotFrame{Frame: &journalv1.SnapshotFrame_Quota{Quota: q}}); err != nil {
+			return err
+		}
+	}
+	for _, m := range f.accounts {
+		if err := put(&journalv1.SnapshotFrame{Frame: &journalv1.SnapshotFrame_Account{Account: m}}); err != nil {
 			return err
 		}
 	}
@@ -163,9 +169,11 @@ func Read(r io.Reader) (*State, error) {
 		case *journalv1.SnapshotFrame_Queue:
 			_, err = s.putQueue(&journalv1.QueuePut{Queue: m.Queue.GetQueue()})
 		case *journalv1.SnapshotFrame_Share:
-			_, err = s.shares.putWeight(m.Share)
+			_, err = s.changeShares(s.shares.putWeight(m.Share))
 		case *journalv1.SnapshotFrame_SharePolicy:
-			_, err = s.shares.putPolicy(m.SharePolicy)
+			_, err = s.changeShares(s.shares.putPolicy(m.SharePolicy))
+		case *journalv1.SnapshotFrame_Account:
+			err = s.accounts.restore(m.Account)
 		case *journalv1.SnapshotFrame_Quota:
 			_, err = s.quotas.put(m.Quota)
 		case *journalv1.SnapshotFrame_Image:
@@ -195,6 +203,7 @@ func readHeader(s *State, h *journalv1.SnapshotHeader) error {
 		return fmt.Errorf("%w: format %d, this program reads %d to %d", ErrFormat, v, MinStamp, maxFormat)
 	}
 	s.format = max(h.GetVersion(), BaseFormat)
+	s.accounts.inSnapshots = s.format >= FormatShares
 	s.clusterID, s.step.now, s.jobs.nextID, s.leases.nextID, s.lifecycle.ended = h.GetClusterId(), h.GetTimeMs(), h.GetNextJob(), h.GetNextLease(), h.GetDone()
 	return s.results.restore(h.GetRetired())
 }
@@ -217,6 +226,7 @@ func finishRead(s *State) error {
 	for _, id := range s.JobIDs() {
 		s.lifecycle.classes.update(s.jobs.byID[id])
 	}
+	s.lines.finishEntry()
 	if err := s.CheckInvariants(); err != nil {
 		return fmt.Errorf("%w: %w", ErrSnapshot, err)
 	}

@@ -65,7 +65,10 @@ type State struct {
 	queues queueTable
 	images imageTable
 	shares ShareSettings
-	quotas QuotaTable
+
+	accounts accountTable
+	lines    lineTable
+	quotas   QuotaTable
 
 	jobs      jobTable
 	workers   workerTable
@@ -79,12 +82,15 @@ type State struct {
 // New returns the state of an empty cluster.
 func New() *State {
 	s := &State{format: BaseFormat, access: newAccess(), limits: newLimits(), queues: queueTable{}, images: imageTable{}, quotas: newQuotaTable(), jobs: newJobTable(), workers: newWorkerTable()}
+	s.accounts = accountTable{byKey: map[accountKey]*Account{}, clock: newUseClock(DefaultHalfLife, 0), step: &s.step, shares: &s.shares}
+	s.lines = lineTable{demands: map[ClassKey]*Demand{}, queues: s.queues, accounts: &s.accounts}
 	s.leases = leaseTable{
 		nextID: 1, byID: map[uint64]*Lease{}, backlog: map[uint64]map[uint64]struct{}{},
 		step: &s.step, quotas: &s.quotas, jobs: &s.jobs, workers: &s.workers,
 	}
 	s.multiNode = multiNodeJobs{held: map[uint64]struct{}{}, step: &s.step, leases: &s.leases}
 	s.lifecycle = jobLifecycle{step: &s.step, limits: &s.limits, quotas: &s.quotas, jobs: &s.jobs, workers: &s.workers, leases: &s.leases, multiNode: &s.multiNode}
+	s.leases.accounts, s.lifecycle.accounts, s.lifecycle.classes.lines = &s.accounts, &s.accounts, &s.lines
 	s.results = resultRecorder{lostLeaseJobs: map[uint64]uint64{}, step: &s.step, jobs: &s.jobs, workers: &s.workers, leases: &s.leases, lifecycle: &s.lifecycle}
 	s.nodes = nodeLifecycle{step: &s.step, jobs: &s.jobs, workers: &s.workers, leases: &s.leases, lifecycle: &s.lifecycle, results: &s.results}
 	return s
@@ -93,6 +99,11 @@ func New() *State {
 // Apply changes the state by one entry and returns its effects, which are
 // valid until the next call. On error nothing has changed.
 func (s *State) Apply(e *journalv1.Entry) (Result, []Effect, error) {
+	return s.applyUpTo(e, maxFormat)
+}
+
+// applyUpTo is Apply for an entry of a batch whose stamp is at most the given one, see Replay.
+func (s *State) applyUpTo(e *journalv1.Entry, stamp uint32) (Result, []Effect, error) {
 	s.step.effects = s.step.effects[:0]
 	format := FormatOf(e)
 	if format > maxFormat {
@@ -111,6 +122,10 @@ func (s *State) Apply(e *journalv1.Entry) (Result, []Effect, error) {
 		return r, nil, nil
 	}
 	s.format = max(s.format, format)
+	if min(format, stamp) >= FormatShares {
+		s.accounts.beginSnapshots()
+	}
+	s.lines.finishEntry()
 	return r, s.step.effects, nil
 }
 
@@ -128,7 +143,7 @@ func (s *State) Replay(e *journalv1.Entry, stamp uint32) error {
 		DropRecords(e.GetWorkerReport())
 	}
 	format := max(s.format, stamp)
-	if _, _, err := s.Apply(e); err != nil {
+	if _, _, err := s.applyUpTo(e, stamp); err != nil {
 		return err
 	}
 	s.format = format
@@ -195,9 +210,9 @@ func (s *State) apply(e *journalv1.Entry) (Result, error) {
 	case *journalv1.Entry_ImageDelete:
 		return Result{}, s.images.delete(op.ImageDelete.GetName())
 	case *journalv1.Entry_SharePut:
-		return s.shares.putWeight(op.SharePut)
+		return s.changeShares(s.shares.putWeight(op.SharePut))
 	case *journalv1.Entry_SharePolicyPut:
-		return s.shares.putPolicy(op.SharePolicyPut)
+		return s.changeShares(s.shares.putPolicy(op.SharePolicyPut))
 	case *journalv1.Entry_QuotaPut:
 		return s.quotas.put(op.QuotaPut)
 	case *journalv1.Entry_QuotaDelete:
@@ -406,6 +421,36 @@ func (s *State) Quotas() *QuotaTable { return &s.quotas }
 // same answer.
 func (s *State) QuotaLeft(j *Job) (tasks uint64, binding QuotaBound) { return s.quotas.left(j) }
 
+// changeShares passes on the outcome of a change of weights or policy, and updates the accounts.
+func (s *State) changeShares(r Result, err error) (Result, error) {
+	if err == nil && !r.Existed {
+		s.accounts.settingsChanged()
+	}
+	return r, err
+}
+
+// Account of an owner; nil: it has neither jobs nor use.
+func (s *State) Account(owner Owner) *Account { return s.accounts.byKey[accountKey{owner: owner}] }
+
+// Accounts lists those of owners and groups by name, each group before its users. Some may be empty.
+func (s *State) Accounts() []*Account { return s.accounts.sorted() }
+
+// WaitingOwners counts the owners that have Classes.
+func (s *State) WaitingOwners() int { return s.accounts.total.allWaitingOwners }
+
+// ActiveGroups counts the groups, and users without one, that hold or wait for the kind.
+func (s *State) ActiveGroups(kind UseKind) int { return s.accounts.total.activeGroups[kind] }
+
+// Held is the sum of Account.Held over all owners.
+func (s *State) Held(kind UseKind) uint64 { return s.accounts.total.held[kind] }
+
+// Lines has the Classes in the fair order: by tier, descending, and then by kind.
+func (s *State) Lines() []*Line { return s.lines.sorted }
+
+// LineResorts grows whenever Lines are sorted anew. While it stays, only those move whose work or
+// leases have changed.
+func (s *State) LineResorts() uint64 { return s.lines.resorts }
+
 func (s *State) putQueue(op *journalv1.QueuePut) (Result, error) {
 	changed, err := s.queues.put(op.GetQueue())
 	if err != nil {
@@ -413,6 +458,7 @@ func (s *State) putQueue(op *journalv1.QueuePut) (Result, error) {
 	}
 	if changed {
 		s.workers.queuesChanged()
+		s.lines.queueChanged(s.Classes())
 	}
 	return Result{Existed: !changed}, nil
 }
@@ -422,6 +468,7 @@ func (s *State) deleteQueue(op *journalv1.QueueDelete) (Result, error) {
 		return Result{}, err
 	}
 	s.workers.queuesChanged()
+	s.lines.queueChanged(s.Classes())
 	return Result{}, nil
 }
 
@@ -432,10 +479,11 @@ func (s *State) Freeze() *Frozen {
 			Version: s.format, ClusterId: s.clusterID, TimeMs: s.step.now, NextJob: s.jobs.nextID, NextLease: s.leases.nextID,
 			Done: slices.Clone(s.lifecycle.ended), Retired: s.results.snapshot(),
 		},
-		weights: s.shares.Weights(),
-		policy:  s.shares.policy,
-		quotas:  s.quotas.snapshot(),
-		workers: s.workers.snapshot(), jobs: s.jobs.freeze(), leases: s.leases.snapshot(), queues: s.Queues(), images: s.LoadedImages(),
+		weights:  s.shares.Weights(),
+		accounts: s.accounts.snapshot(),
+		policy:   s.shares.policy,
+		quotas:   s.quotas.snapshot(),
+		workers:  s.workers.snapshot(), jobs: s.jobs.freeze(), leases: s.leases.snapshot(), queues: s.Queues(), images: s.LoadedImages(),
 		limits: s.limits.snapshot(), spots: s.nodes.spot.snapshot(), access: s.access.snapshot(), faultinject: s.step.faultinject,
 	}
 	s.results.outputsMoved = 0
@@ -449,6 +497,7 @@ func (s *State) CheckInvariants() error {
 	for _, check := range []func() error{
 		s.leases.check, s.workers.check, s.nodes.check, s.jobs.check, s.lifecycle.check, s.access.check, s.images.check,
 		func() error { return s.limits.check(s.jobs.byID) },
+		func() error { return s.accounts.check(s.jobs.byID, &s.leases, s.Classes()) },
 		func() error { return s.quotas.check(s.jobs.byID, s.leases.byID) },
 	} {
 		if err := check(); err != nil {

@@ -3175,6 +3175,7 @@ type SnapshotFrame struct {
 	//	*SnapshotFrame_Share
 	//	*SnapshotFrame_SharePolicy
 	//	*SnapshotFrame_Quota
+	//	*SnapshotFrame_Account
 	Frame         isSnapshotFrame_Frame `protobuf_oneof:"frame"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3352,6 +3353,15 @@ func (x *SnapshotFrame) GetQuota() *v1.Quota {
 	return nil
 }
 
+func (x *SnapshotFrame) GetAccount() *SnapshotAccount {
+	if x != nil {
+		if x, ok := x.Frame.(*SnapshotFrame_Account); ok {
+			return x.Account
+		}
+	}
+	return nil
+}
+
 type isSnapshotFrame_Frame interface {
 	isSnapshotFrame_Frame()
 }
@@ -3420,6 +3430,11 @@ type SnapshotFrame_Quota struct {
 	Quota *v1.Quota `protobuf:"bytes,44,opt,name=quota,proto3,oneof"`
 }
 
+type SnapshotFrame_Account struct {
+	// Follows share_policy.
+	Account *SnapshotAccount `protobuf:"bytes,45,opt,name=account,proto3,oneof"`
+}
+
 func (*SnapshotFrame_Header) isSnapshotFrame_Frame() {}
 
 func (*SnapshotFrame_Worker) isSnapshotFrame_Frame() {}
@@ -3450,6 +3465,87 @@ func (*SnapshotFrame_SharePolicy) isSnapshotFrame_Frame() {}
 
 func (*SnapshotFrame_Quota) isSnapshotFrame_Frame() {}
 
+func (*SnapshotFrame_Account) isSnapshotFrame_Frame() {}
+
+// SnapshotAccount is the past use of an owner, or of a whole group.
+type SnapshotAccount struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	User       string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
+	Group      string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
+	WholeGroup bool                   `protobuf:"varint,3,opt,name=whole_group,json=wholeGroup,proto3" json:"whole_group,omitempty"`
+	// At the time of the header, in thousandths of a CPU or GPU times the ticks
+	// of useClock in coordinator/state.
+	CpuUse        uint64 `protobuf:"varint,4,opt,name=cpu_use,json=cpuUse,proto3" json:"cpu_use,omitempty"`
+	GpuUse        uint64 `protobuf:"varint,5,opt,name=gpu_use,json=gpuUse,proto3" json:"gpu_use,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SnapshotAccount) Reset() {
+	*x = SnapshotAccount{}
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SnapshotAccount) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SnapshotAccount) ProtoMessage() {}
+
+func (x *SnapshotAccount) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SnapshotAccount.ProtoReflect.Descriptor instead.
+func (*SnapshotAccount) Descriptor() ([]byte, []int) {
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *SnapshotAccount) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *SnapshotAccount) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *SnapshotAccount) GetWholeGroup() bool {
+	if x != nil {
+		return x.WholeGroup
+	}
+	return false
+}
+
+func (x *SnapshotAccount) GetCpuUse() uint64 {
+	if x != nil {
+		return x.CpuUse
+	}
+	return 0
+}
+
+func (x *SnapshotAccount) GetGpuUse() uint64 {
+	if x != nil {
+		return x.GpuUse
+	}
+	return 0
+}
+
 type SnapshotHeader struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Version   uint32                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
@@ -3467,7 +3563,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[39]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3479,7 +3575,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[39]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3492,7 +3588,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{39}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SnapshotHeader) GetVersion() uint32 {
@@ -3572,7 +3668,7 @@ type SnapshotWorker struct {
 
 func (x *SnapshotWorker) Reset() {
 	*x = SnapshotWorker{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[40]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3584,7 +3680,7 @@ func (x *SnapshotWorker) String() string {
 func (*SnapshotWorker) ProtoMessage() {}
 
 func (x *SnapshotWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[40]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3597,7 +3693,7 @@ func (x *SnapshotWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotWorker.ProtoReflect.Descriptor instead.
 func (*SnapshotWorker) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{40}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SnapshotWorker) GetHello() *v1.Hello {
@@ -3705,7 +3801,7 @@ type SnapshotSpotPool struct {
 
 func (x *SnapshotSpotPool) Reset() {
 	*x = SnapshotSpotPool{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[41]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3717,7 +3813,7 @@ func (x *SnapshotSpotPool) String() string {
 func (*SnapshotSpotPool) ProtoMessage() {}
 
 func (x *SnapshotSpotPool) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[41]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3730,7 +3826,7 @@ func (x *SnapshotSpotPool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotSpotPool.ProtoReflect.Descriptor instead.
 func (*SnapshotSpotPool) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{41}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SnapshotSpotPool) GetPool() string {
@@ -3813,7 +3909,7 @@ type SnapshotDevice struct {
 
 func (x *SnapshotDevice) Reset() {
 	*x = SnapshotDevice{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[42]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3825,7 +3921,7 @@ func (x *SnapshotDevice) String() string {
 func (*SnapshotDevice) ProtoMessage() {}
 
 func (x *SnapshotDevice) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[42]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3838,7 +3934,7 @@ func (x *SnapshotDevice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotDevice.ProtoReflect.Descriptor instead.
 func (*SnapshotDevice) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{42}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SnapshotDevice) GetDevice() *v1.Device {
@@ -3892,7 +3988,7 @@ type SnapshotQueue struct {
 
 func (x *SnapshotQueue) Reset() {
 	*x = SnapshotQueue{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[43]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3904,7 +4000,7 @@ func (x *SnapshotQueue) String() string {
 func (*SnapshotQueue) ProtoMessage() {}
 
 func (x *SnapshotQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[43]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3917,7 +4013,7 @@ func (x *SnapshotQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotQueue.ProtoReflect.Descriptor instead.
 func (*SnapshotQueue) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{43}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SnapshotQueue) GetQueue() *v1.Queue {
@@ -3938,7 +4034,7 @@ type SnapshotLimit struct {
 
 func (x *SnapshotLimit) Reset() {
 	*x = SnapshotLimit{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3950,7 +4046,7 @@ func (x *SnapshotLimit) String() string {
 func (*SnapshotLimit) ProtoMessage() {}
 
 func (x *SnapshotLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[44]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3963,7 +4059,7 @@ func (x *SnapshotLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotLimit.ProtoReflect.Descriptor instead.
 func (*SnapshotLimit) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{44}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SnapshotLimit) GetLimit() *v1.Limit {
@@ -4001,7 +4097,7 @@ type SnapshotDrain struct {
 
 func (x *SnapshotDrain) Reset() {
 	*x = SnapshotDrain{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4013,7 +4109,7 @@ func (x *SnapshotDrain) String() string {
 func (*SnapshotDrain) ProtoMessage() {}
 
 func (x *SnapshotDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[45]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4026,7 +4122,7 @@ func (x *SnapshotDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotDrain.ProtoReflect.Descriptor instead.
 func (*SnapshotDrain) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{45}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *SnapshotDrain) GetSince() int64 {
@@ -4132,7 +4228,7 @@ type SnapshotJob struct {
 
 func (x *SnapshotJob) Reset() {
 	*x = SnapshotJob{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4144,7 +4240,7 @@ func (x *SnapshotJob) String() string {
 func (*SnapshotJob) ProtoMessage() {}
 
 func (x *SnapshotJob) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[46]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4157,7 +4253,7 @@ func (x *SnapshotJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotJob.ProtoReflect.Descriptor instead.
 func (*SnapshotJob) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{46}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SnapshotJob) GetId() uint64 {
@@ -4495,7 +4591,7 @@ type SnapshotRecords struct {
 
 func (x *SnapshotRecords) Reset() {
 	*x = SnapshotRecords{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4507,7 +4603,7 @@ func (x *SnapshotRecords) String() string {
 func (*SnapshotRecords) ProtoMessage() {}
 
 func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[47]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4520,7 +4616,7 @@ func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecords.ProtoReflect.Descriptor instead.
 func (*SnapshotRecords) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{47}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SnapshotRecords) GetReusedCount() uint64 {
@@ -4596,7 +4692,7 @@ type SnapshotGang struct {
 
 func (x *SnapshotGang) Reset() {
 	*x = SnapshotGang{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4608,7 +4704,7 @@ func (x *SnapshotGang) String() string {
 func (*SnapshotGang) ProtoMessage() {}
 
 func (x *SnapshotGang) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[48]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4621,7 +4717,7 @@ func (x *SnapshotGang) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotGang.ProtoReflect.Descriptor instead.
 func (*SnapshotGang) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{48}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SnapshotGang) GetAttempt() uint32 {
@@ -4742,7 +4838,7 @@ type SnapshotPacking struct {
 
 func (x *SnapshotPacking) Reset() {
 	*x = SnapshotPacking{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4754,7 +4850,7 @@ func (x *SnapshotPacking) String() string {
 func (*SnapshotPacking) ProtoMessage() {}
 
 func (x *SnapshotPacking) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[49]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4767,7 +4863,7 @@ func (x *SnapshotPacking) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotPacking.ProtoReflect.Descriptor instead.
 func (*SnapshotPacking) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{49}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SnapshotPacking) GetMeasured() uint32 {
@@ -4853,7 +4949,7 @@ type SnapshotChunk struct {
 
 func (x *SnapshotChunk) Reset() {
 	*x = SnapshotChunk{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4865,7 +4961,7 @@ func (x *SnapshotChunk) String() string {
 func (*SnapshotChunk) ProtoMessage() {}
 
 func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[50]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4878,7 +4974,7 @@ func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotChunk.ProtoReflect.Descriptor instead.
 func (*SnapshotChunk) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{50}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SnapshotChunk) GetBase() uint64 {
@@ -4968,7 +5064,7 @@ type SnapshotHistory struct {
 
 func (x *SnapshotHistory) Reset() {
 	*x = SnapshotHistory{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4980,7 +5076,7 @@ func (x *SnapshotHistory) String() string {
 func (*SnapshotHistory) ProtoMessage() {}
 
 func (x *SnapshotHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[51]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4993,7 +5089,7 @@ func (x *SnapshotHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHistory.ProtoReflect.Descriptor instead.
 func (*SnapshotHistory) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{51}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SnapshotHistory) GetPosition() uint32 {
@@ -5036,7 +5132,7 @@ type SnapshotLease struct {
 
 func (x *SnapshotLease) Reset() {
 	*x = SnapshotLease{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5048,7 +5144,7 @@ func (x *SnapshotLease) String() string {
 func (*SnapshotLease) ProtoMessage() {}
 
 func (x *SnapshotLease) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[52]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5061,7 +5157,7 @@ func (x *SnapshotLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotLease.ProtoReflect.Descriptor instead.
 func (*SnapshotLease) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{52}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SnapshotLease) GetId() uint64 {
@@ -5177,7 +5273,7 @@ type SnapshotHalt struct {
 
 func (x *SnapshotHalt) Reset() {
 	*x = SnapshotHalt{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5189,7 +5285,7 @@ func (x *SnapshotHalt) String() string {
 func (*SnapshotHalt) ProtoMessage() {}
 
 func (x *SnapshotHalt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[53]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5202,7 +5298,7 @@ func (x *SnapshotHalt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHalt.ProtoReflect.Descriptor instead.
 func (*SnapshotHalt) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{53}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SnapshotHalt) GetCause() uint32 {
@@ -5236,7 +5332,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5248,7 +5344,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[54]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5261,7 +5357,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{54}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *SnapshotEnd) GetFrames() uint64 {
@@ -5281,7 +5377,7 @@ type ImageDelete struct {
 
 func (x *ImageDelete) Reset() {
 	*x = ImageDelete{}
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5293,7 +5389,7 @@ func (x *ImageDelete) String() string {
 func (*ImageDelete) ProtoMessage() {}
 
 func (x *ImageDelete) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_journal_v1_journal_proto_msgTypes[55]
+	mi := &file_volley_journal_v1_journal_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5306,7 +5402,7 @@ func (x *ImageDelete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageDelete.ProtoReflect.Descriptor instead.
 func (*ImageDelete) Descriptor() ([]byte, []int) {
-	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{55}
+	return file_volley_journal_v1_journal_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ImageDelete) GetName() string {
@@ -5555,7 +5651,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x04runs\x18\x02 \x03(\x04R\x04runs\"3\n" +
 	"\x05Purge\x12\x12\n" +
 	"\x04jobs\x18\x01 \x03(\x04R\x04jobs\x12\x16\n" +
-	"\x06delete\x18\x02 \x01(\bR\x06delete\"\xdb\x06\n" +
+	"\x06delete\x18\x02 \x01(\bR\x06delete\"\xa1\a\n" +
 	"\rSnapshotFrame\x12;\n" +
 	"\x06header\x18\x01 \x01(\v2!.volley.journal.v1.SnapshotHeaderH\x00R\x06header\x12;\n" +
 	"\x06worker\x18\x02 \x01(\v2!.volley.journal.v1.SnapshotWorkerH\x00R\x06worker\x122\n" +
@@ -5571,8 +5667,16 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x05image\x18) \x01(\v2\x10.volley.v1.ImageB\x04\x80\xd3\x18\aH\x00R\x05image\x12.\n" +
 	"\x05share\x18* \x01(\v2\x10.volley.v1.ShareB\x04\x80\xd3\x18\aH\x00R\x05share\x12A\n" +
 	"\fshare_policy\x18+ \x01(\v2\x16.volley.v1.SharePolicyB\x04\x80\xd3\x18\aH\x00R\vsharePolicy\x12.\n" +
-	"\x05quota\x18, \x01(\v2\x10.volley.v1.QuotaB\x04\x80\xd3\x18\aH\x00R\x05quotaB\a\n" +
-	"\x05frame\"\xca\x01\n" +
+	"\x05quota\x18, \x01(\v2\x10.volley.v1.QuotaB\x04\x80\xd3\x18\aH\x00R\x05quota\x12D\n" +
+	"\aaccount\x18- \x01(\v2\".volley.journal.v1.SnapshotAccountB\x04\x80\xd3\x18\aH\x00R\aaccountB\a\n" +
+	"\x05frame\"\xac\x01\n" +
+	"\x0fSnapshotAccount\x12\x18\n" +
+	"\x04user\x18\x01 \x01(\tB\x04\x80\xd3\x18\aR\x04user\x12\x1a\n" +
+	"\x05group\x18\x02 \x01(\tB\x04\x80\xd3\x18\aR\x05group\x12%\n" +
+	"\vwhole_group\x18\x03 \x01(\bB\x04\x80\xd3\x18\aR\n" +
+	"wholeGroup\x12\x1d\n" +
+	"\acpu_use\x18\x04 \x01(\x04B\x04\x80\xd3\x18\aR\x06cpuUse\x12\x1d\n" +
+	"\agpu_use\x18\x05 \x01(\x04B\x04\x80\xd3\x18\aR\x06gpuUse\"\xca\x01\n" +
 	"\x0eSnapshotHeader\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x1d\n" +
 	"\n" +
@@ -5775,7 +5879,7 @@ func file_volley_journal_v1_journal_proto_rawDescGZIP() []byte {
 	return file_volley_journal_v1_journal_proto_rawDescData
 }
 
-var file_volley_journal_v1_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 56)
+var file_volley_journal_v1_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
 var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(*Batch)(nil),            // 0: volley.journal.v1.Batch
 	(*Entry)(nil),            // 1: volley.journal.v1.Entry
@@ -5816,42 +5920,43 @@ var file_volley_journal_v1_journal_proto_goTypes = []any{
 	(*TakeBack)(nil),         // 36: volley.journal.v1.TakeBack
 	(*Purge)(nil),            // 37: volley.journal.v1.Purge
 	(*SnapshotFrame)(nil),    // 38: volley.journal.v1.SnapshotFrame
-	(*SnapshotHeader)(nil),   // 39: volley.journal.v1.SnapshotHeader
-	(*SnapshotWorker)(nil),   // 40: volley.journal.v1.SnapshotWorker
-	(*SnapshotSpotPool)(nil), // 41: volley.journal.v1.SnapshotSpotPool
-	(*SnapshotDevice)(nil),   // 42: volley.journal.v1.SnapshotDevice
-	(*SnapshotQueue)(nil),    // 43: volley.journal.v1.SnapshotQueue
-	(*SnapshotLimit)(nil),    // 44: volley.journal.v1.SnapshotLimit
-	(*SnapshotDrain)(nil),    // 45: volley.journal.v1.SnapshotDrain
-	(*SnapshotJob)(nil),      // 46: volley.journal.v1.SnapshotJob
-	(*SnapshotRecords)(nil),  // 47: volley.journal.v1.SnapshotRecords
-	(*SnapshotGang)(nil),     // 48: volley.journal.v1.SnapshotGang
-	(*SnapshotPacking)(nil),  // 49: volley.journal.v1.SnapshotPacking
-	(*SnapshotChunk)(nil),    // 50: volley.journal.v1.SnapshotChunk
-	(*SnapshotHistory)(nil),  // 51: volley.journal.v1.SnapshotHistory
-	(*SnapshotLease)(nil),    // 52: volley.journal.v1.SnapshotLease
-	(*SnapshotHalt)(nil),     // 53: volley.journal.v1.SnapshotHalt
-	(*SnapshotEnd)(nil),      // 54: volley.journal.v1.SnapshotEnd
-	(*ImageDelete)(nil),      // 55: volley.journal.v1.ImageDelete
-	(*Access)(nil),           // 56: volley.journal.v1.Access
-	(*v1.Image)(nil),         // 57: volley.v1.Image
-	(*v1.Share)(nil),         // 58: volley.v1.Share
-	(*v1.SharePolicy)(nil),   // 59: volley.v1.SharePolicy
-	(*v1.Quota)(nil),         // 60: volley.v1.Quota
-	(*v1.Subject)(nil),       // 61: volley.v1.Subject
-	(*v1.JobSpec)(nil),       // 62: volley.v1.JobSpec
-	(*v1.RecordReport)(nil),  // 63: volley.v1.RecordReport
-	(v1.DependencyType)(0),   // 64: volley.v1.DependencyType
-	(*v1.Hello)(nil),         // 65: volley.v1.Hello
-	(*v1.Report)(nil),        // 66: volley.v1.Report
-	(*v1.Machine)(nil),       // 67: volley.v1.Machine
-	(*v1.DeviceEvent)(nil),   // 68: volley.v1.DeviceEvent
-	(*v1.Queue)(nil),         // 69: volley.v1.Queue
-	(*v1.Limit)(nil),         // 70: volley.v1.Limit
-	(*v1.LimitUsage)(nil),    // 71: volley.v1.LimitUsage
-	(*v1.LeaseUse)(nil),      // 72: volley.v1.LeaseUse
-	(*SnapshotAccess)(nil),   // 73: volley.journal.v1.SnapshotAccess
-	(*v1.Device)(nil),        // 74: volley.v1.Device
+	(*SnapshotAccount)(nil),  // 39: volley.journal.v1.SnapshotAccount
+	(*SnapshotHeader)(nil),   // 40: volley.journal.v1.SnapshotHeader
+	(*SnapshotWorker)(nil),   // 41: volley.journal.v1.SnapshotWorker
+	(*SnapshotSpotPool)(nil), // 42: volley.journal.v1.SnapshotSpotPool
+	(*SnapshotDevice)(nil),   // 43: volley.journal.v1.SnapshotDevice
+	(*SnapshotQueue)(nil),    // 44: volley.journal.v1.SnapshotQueue
+	(*SnapshotLimit)(nil),    // 45: volley.journal.v1.SnapshotLimit
+	(*SnapshotDrain)(nil),    // 46: volley.journal.v1.SnapshotDrain
+	(*SnapshotJob)(nil),      // 47: volley.journal.v1.SnapshotJob
+	(*SnapshotRecords)(nil),  // 48: volley.journal.v1.SnapshotRecords
+	(*SnapshotGang)(nil),     // 49: volley.journal.v1.SnapshotGang
+	(*SnapshotPacking)(nil),  // 50: volley.journal.v1.SnapshotPacking
+	(*SnapshotChunk)(nil),    // 51: volley.journal.v1.SnapshotChunk
+	(*SnapshotHistory)(nil),  // 52: volley.journal.v1.SnapshotHistory
+	(*SnapshotLease)(nil),    // 53: volley.journal.v1.SnapshotLease
+	(*SnapshotHalt)(nil),     // 54: volley.journal.v1.SnapshotHalt
+	(*SnapshotEnd)(nil),      // 55: volley.journal.v1.SnapshotEnd
+	(*ImageDelete)(nil),      // 56: volley.journal.v1.ImageDelete
+	(*Access)(nil),           // 57: volley.journal.v1.Access
+	(*v1.Image)(nil),         // 58: volley.v1.Image
+	(*v1.Share)(nil),         // 59: volley.v1.Share
+	(*v1.SharePolicy)(nil),   // 60: volley.v1.SharePolicy
+	(*v1.Quota)(nil),         // 61: volley.v1.Quota
+	(*v1.Subject)(nil),       // 62: volley.v1.Subject
+	(*v1.JobSpec)(nil),       // 63: volley.v1.JobSpec
+	(*v1.RecordReport)(nil),  // 64: volley.v1.RecordReport
+	(v1.DependencyType)(0),   // 65: volley.v1.DependencyType
+	(*v1.Hello)(nil),         // 66: volley.v1.Hello
+	(*v1.Report)(nil),        // 67: volley.v1.Report
+	(*v1.Machine)(nil),       // 68: volley.v1.Machine
+	(*v1.DeviceEvent)(nil),   // 69: volley.v1.DeviceEvent
+	(*v1.Queue)(nil),         // 70: volley.v1.Queue
+	(*v1.Limit)(nil),         // 71: volley.v1.Limit
+	(*v1.LimitUsage)(nil),    // 72: volley.v1.LimitUsage
+	(*v1.LeaseUse)(nil),      // 73: volley.v1.LeaseUse
+	(*SnapshotAccess)(nil),   // 74: volley.journal.v1.SnapshotAccess
+	(*v1.Device)(nil),        // 75: volley.v1.Device
 }
 var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	1,  // 0: volley.journal.v1.Batch.entries:type_name -> volley.journal.v1.Entry
@@ -5885,64 +5990,65 @@ var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	15, // 28: volley.journal.v1.Entry.worker_machine:type_name -> volley.journal.v1.WorkerMachine
 	3,  // 29: volley.journal.v1.Entry.store_outputs:type_name -> volley.journal.v1.StoreOutputs
 	2,  // 30: volley.journal.v1.Entry.store_rows:type_name -> volley.journal.v1.StoreRows
-	56, // 31: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
-	57, // 32: volley.journal.v1.Entry.image_put:type_name -> volley.v1.Image
-	55, // 33: volley.journal.v1.Entry.image_delete:type_name -> volley.journal.v1.ImageDelete
-	58, // 34: volley.journal.v1.Entry.share_put:type_name -> volley.v1.Share
-	59, // 35: volley.journal.v1.Entry.share_policy_put:type_name -> volley.v1.SharePolicy
-	60, // 36: volley.journal.v1.Entry.quota_put:type_name -> volley.v1.Quota
-	61, // 37: volley.journal.v1.Entry.quota_delete:type_name -> volley.v1.Subject
-	62, // 38: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
+	57, // 31: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
+	58, // 32: volley.journal.v1.Entry.image_put:type_name -> volley.v1.Image
+	56, // 33: volley.journal.v1.Entry.image_delete:type_name -> volley.journal.v1.ImageDelete
+	59, // 34: volley.journal.v1.Entry.share_put:type_name -> volley.v1.Share
+	60, // 35: volley.journal.v1.Entry.share_policy_put:type_name -> volley.v1.SharePolicy
+	61, // 36: volley.journal.v1.Entry.quota_put:type_name -> volley.v1.Quota
+	62, // 37: volley.journal.v1.Entry.quota_delete:type_name -> volley.v1.Subject
+	63, // 38: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
 	6,  // 39: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
 	7,  // 40: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
-	63, // 41: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
-	64, // 42: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
-	65, // 43: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
-	66, // 44: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
-	67, // 45: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
-	68, // 46: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
+	64, // 41: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
+	65, // 42: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
+	66, // 43: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
+	67, // 44: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
+	68, // 45: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
+	69, // 46: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
 	24, // 47: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
-	69, // 48: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
-	70, // 49: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
+	70, // 48: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
+	71, // 49: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
 	33, // 50: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
 	32, // 51: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
-	71, // 52: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
+	72, // 52: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
 	34, // 53: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
-	72, // 54: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
-	39, // 55: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
-	40, // 56: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
-	46, // 57: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
-	50, // 58: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
-	52, // 59: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
-	54, // 60: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
-	43, // 61: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
-	44, // 62: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
-	41, // 63: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
-	73, // 64: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
-	57, // 65: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
-	58, // 66: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
-	59, // 67: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
-	60, // 68: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
-	65, // 69: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
-	45, // 70: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
-	42, // 71: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
-	74, // 72: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
-	69, // 73: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
-	70, // 74: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
-	33, // 75: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
-	32, // 76: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
-	62, // 77: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
-	6,  // 78: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
-	48, // 79: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
-	49, // 80: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
-	47, // 81: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
-	51, // 82: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
-	53, // 83: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
-	84, // [84:84] is the sub-list for method output_type
-	84, // [84:84] is the sub-list for method input_type
-	84, // [84:84] is the sub-list for extension type_name
-	84, // [84:84] is the sub-list for extension extendee
-	0,  // [0:84] is the sub-list for field type_name
+	73, // 54: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
+	40, // 55: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
+	41, // 56: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
+	47, // 57: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
+	51, // 58: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
+	53, // 59: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
+	55, // 60: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
+	44, // 61: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
+	45, // 62: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
+	42, // 63: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
+	74, // 64: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
+	58, // 65: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
+	59, // 66: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
+	60, // 67: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
+	61, // 68: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
+	39, // 69: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
+	66, // 70: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
+	46, // 71: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
+	43, // 72: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
+	75, // 73: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
+	70, // 74: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
+	71, // 75: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
+	33, // 76: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
+	32, // 77: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
+	63, // 78: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
+	6,  // 79: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
+	49, // 80: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
+	50, // 81: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
+	48, // 82: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
+	52, // 83: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
+	54, // 84: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
+	85, // [85:85] is the sub-list for method output_type
+	85, // [85:85] is the sub-list for method input_type
+	85, // [85:85] is the sub-list for extension type_name
+	85, // [85:85] is the sub-list for extension extendee
+	0,  // [0:85] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_journal_proto_init() }
@@ -6010,15 +6116,16 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*SnapshotFrame_Share)(nil),
 		(*SnapshotFrame_SharePolicy)(nil),
 		(*SnapshotFrame_Quota)(nil),
+		(*SnapshotFrame_Account)(nil),
 	}
-	file_volley_journal_v1_journal_proto_msgTypes[45].OneofWrappers = []any{}
+	file_volley_journal_v1_journal_proto_msgTypes[46].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_journal_v1_journal_proto_rawDesc), len(file_volley_journal_v1_journal_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   56,
+			NumMessages:   57,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
