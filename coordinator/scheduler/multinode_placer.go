@@ -220,7 +220,7 @@ func (pl *multiNodePlacer) nodesFittingOn(j *state.Job, w *state.Worker, p *node
 
 // mayHostGroup reports whether nodes of the group may run on the worker, room aside.
 func (pl *multiNodePlacer) mayHostGroup(j *state.Job, w *state.Worker, p *nodeGroup) bool {
-	return w.Status == state.NodeReady && (w.Num != pl.reservations.keptWorker || !pl.reservations.keptClassDone) && j.Place.Matches(w) && !jobOutlivesWorker(pl.s, j, w) && (!w.HasDevices() || !pl.groupKeepsOffDevices(j, p))
+	return w.Status == state.NodeReady && !pl.reservations.kept.isClosed(w.Num) && j.Place.Matches(w) && !jobOutlivesWorker(pl.s, j, w) && (!w.HasDevices() || !pl.groupKeepsOffDevices(j, p))
 }
 
 type nodeGroupKey struct {

@@ -96,7 +96,7 @@ func TestMultiNodePlanProperties(t *testing.T) {
 				for _, w := range c.st.Workers() {
 					t.Logf("worker %s: %+v", w.Name(), w.Hello)
 				}
-				t.Logf("held %d for %+v, reserved %+v", c.p.reservations.keptWorker, c.p.reservations.keptFor, c.p.reservations.multiNode)
+				t.Logf("kept %+v, reserved %+v", c.p.reservations.kept, c.p.reservations.multiNode)
 				t.Fatalf("nothing runs, and job %d waits: %s", id, r.GetReason())
 			}
 		}

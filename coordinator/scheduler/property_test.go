@@ -70,7 +70,7 @@ func TestPlanProperties(t *testing.T) {
 				c.must(&journalv1.Entry{Op: &journalv1.Entry_WorkerLost{WorkerLost: &journalv1.WorkerLost{NodeId: n, Epoch: 1}}})
 				c.hello(n, int64(rapid.IntRange(1, 6).Draw(t, "cpu")), drawDevices(t, n)...)
 			}
-			t.Log(c.plan(rapid.IntRange(0, 4).Draw(t, "full") == 0), c.p.reservations.keptWorker, c.p.reservations.keptFor)
+			t.Log(c.plan(rapid.IntRange(0, 4).Draw(t, "full") == 0), c.p.reservations.kept)
 			conserved(t, c)
 		}
 		// A full look finds idle workers again, for whom a part was asked back
@@ -162,7 +162,7 @@ func conserved(t *rapid.T, c *cluster) {
 			continue
 		}
 		for _, w := range c.st.Workers() {
-			kept := w.Num == c.p.reservations.keptWorker && j.Class() != c.p.reservations.keptFor
+			kept := c.p.reservations.kept.has(w.Num) && c.p.reservations.kept.candidateFor(j.Class()) != w.Num
 			if !j.Place.Matches(w) || c.st.KeptForDevices(w, j.Spec.GetQueue(), j.Shape, &j.Place) {
 				continue
 			}

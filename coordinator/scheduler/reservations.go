@@ -9,8 +9,8 @@ import (
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 )
 
-// reservations holds workers for the first class that found no room, and says what later classes
-// may still use of them. There is a keptWorker or a multiNode reservation, never both.
+// reservations holds workers for the first classes that found no room, and says what later classes
+// may still use of them. For each kind an owner has a keptWorker or the multiNode reservation, never both.
 //
 // The reservation of a multi-node job is EASY backfill (Lifka, 1995): the job gets the workers that
 // will have room for it soonest, and a start time. Later jobs run on other workers, beside it on
@@ -20,11 +20,7 @@ type reservations struct {
 	s        *state.State
 	forecast *forecast
 
-	// keptWorker is reserved for keptFor, a class of ordinary jobs; 0: none is.
-	keptWorker uint32
-	keptFor    state.ClassKey
-	// keptClassDone: keptFor had its turn in this Plan, so later classes may not use keptWorker.
-	keptClassDone bool
+	kept keptWorkers
 
 	// multiNode is the reservation of a multi-node job; nil: there is none.
 	multiNode *reservation
@@ -34,7 +30,10 @@ type reservations struct {
 
 // begin starts a Plan.
 func (rs *reservations) begin(s *state.State) {
-	rs.s, rs.keptClassDone, rs.behindMultiNode = s, false, false
+	rs.s, rs.behindMultiNode = s, false
+	for i := range rs.kept {
+		rs.kept[i].closed = false
+	}
 }
 
 // backfillRoom applies the reservation to a job that is behind it in line. open is false if

@@ -14,7 +14,7 @@ import (
 )
 
 // round is one call of Plan. It gives the classes their turns, emits the grants, and decides what
-// is reserved for the first class that finds no room.
+// is reserved for the first classes that find no room.
 type round struct {
 	p        *Scheduler
 	s        *state.State
@@ -23,13 +23,16 @@ type round struct {
 	// dirty are the workers that may have gained room, by number. all: they are all ready workers.
 	dirty []uint32
 	all   bool
+	// fair gives the turns if several owners wait; nil: at most one does.
+	fair *fairTurns
+	// class is the one whose jobs are being granted.
+	class *state.Class
 
 	// decisions counts the grants, see maxDecisions.
 	decisions int
-	// waitingClasses found no room in this round. They are older than the classes that follow, or
-	// have a higher priority.
+	// waitingClasses found no room in this round. They are ahead of the classes that follow.
 	waitingClasses []classNeeds
-	// multiNodeWaits: the first class that found no room is one of multi-node jobs.
+	// multiNodeWaits: a multi-node job has found no room, and has the reservation.
 	multiNodeWaits bool
 	// maxJobID is the last job that may be granted now. Later ones come after a multi-node job
 	// that waits.
@@ -42,16 +45,86 @@ type round struct {
 	skipSuspect bool
 }
 
-// planClass grants what it can of a class. If a multi-node job that is older than some jobs of the
-// class waits, only the older jobs are granted; another reports that the class has to be planned
-// again after that job.
+// planOneOwner gives the turns of a round in which all classes are of one owner.
+func (r *round) planOneOwner() {
+	classes := slices.Clone(r.s.Classes())
+	slices.SortStableFunc(classes, compareClasses)
+	r.releaseKeptWorkers(func(k keptWorker) bool { // its class was cancelled, or is at its concurrency
+		return !slices.ContainsFunc(classes, func(c *state.Class) bool { return c.Key == k.key })
+	})
+	if l := r.reserved.multiNode; l != nil && !slices.ContainsFunc(classes, func(c *state.Class) bool { return c.Key == l.key }) {
+		r.dropReservation()
+	}
+	for len(classes) > 0 && !r.mustStop() {
+		if c := classes[0]; r.planClass(c, classes[1:]) && len(c.Jobs()) > 0 {
+			requeueFirst(classes)
+		} else {
+			classes = classes[1:]
+		}
+	}
+}
+
+// planSeveralOwners gives the turns of a round in the fair order, and then tops up leases.
+func (r *round) planSeveralOwners() {
+	r.fair = &r.p.turns
+	if l := r.reserved.multiNode; l != nil && (r.s.Job(l.job) == nil || r.s.Job(l.job).Ready() == 0) {
+		r.dropReservation()
+	}
+	r.fair.plan(r)
+	r.maxJobID = math.MaxUint64
+	backlogClaims{r}.topUp()
+}
+
+// mustStop reports whether no more turns are given in this round.
+func (r *round) mustStop() bool {
+	return r.decisions >= maxDecisions || r.p.opts.Strict && (r.multiNodeWaits || len(r.waitingClasses) > 0)
+}
+
+// isTurnOver reports whether the class that is being planned gets no more grants for now.
+func (r *round) isTurnOver() bool {
+	return r.decisions >= maxDecisions || r.fair != nil && r.fair.isTurnOver()
+}
+
+// onlyTopsUp reports whether all turns were given, so that no grant takes free room.
+func (r *round) onlyTopsUp() bool { return r.fair != nil && r.fair.current == nil }
+
+// slotsInTurn returns how many of the free slots of a worker the class that is being planned may take now.
+func (r *round) slotsInTurn(w *state.Worker, free uint64) uint64 {
+	if free == 0 || r.onlyTopsUp() {
+		return 0
+	}
+	shape := r.class.Key.Shape
+	if r.fair != nil {
+		free = r.fair.slotsInTurn(shape, w, free)
+	}
+	return min(free, r.p.capacity.unreservedTasks(r.s, r.class, state.TaskAmount(shape, w)))
+}
+
+// mayReserve reports whether workers are reserved for the class if it finds no room.
+func (r *round) mayReserve(c *state.Class) bool {
+	if r.fair != nil {
+		return r.fair.mayReserve(c)
+	}
+	return len(r.waitingClasses) == 0 && !r.multiNodeWaits
+}
+
+// noteReserved notes that workers are reserved for the class, or would be if any were left.
+func (r *round) noteReserved(c *state.Class) {
+	if r.fair != nil {
+		r.fair.noteReserved(c)
+	}
+}
+
+// planClass grants what it can of a class; others are the owner's classes that follow. If a multi-node
+// job that is older than some jobs of the class waits, only the older jobs are granted. another reports that
+// the class has to be planned again: after that job, or in the owner's next turn.
 func (r *round) planClass(c *state.Class, others []*state.Class) (another bool) {
 	if c.Key.MultiNode != "" {
 		return r.planMultiNode(c)
 	}
 	r.maxJobID = math.MaxUint64
 	for _, o := range others {
-		if o.Key.Priority != c.Key.Priority {
+		if o.Key.Priority != c.Key.Priority || o.Tier() != c.Tier() {
 			break
 		}
 		if o.Key.MultiNode != "" {
@@ -60,63 +133,69 @@ func (r *round) planClass(c *state.Class, others []*state.Class) (another bool) 
 		}
 	}
 	r.planTasks(c)
-	return len(c.Jobs()) > 0 && c.Jobs()[0] > r.maxJobID
+	return len(c.Jobs()) > 0 && (c.Jobs()[0] > r.maxJobID || r.isTurnOver())
 }
 
 // planTasks grants jobs of a class that are not multi-node jobs. If some find no room, the
-// class waits, and the first such class gets a worker kept for it.
+// class waits, and the first such classes get a worker kept for them.
 func (r *round) planTasks(c *state.Class) {
 	key := c.Key
-	r.reserved.keptClassDone = r.reserved.keptClassDone || r.reserved.keptWorker != 0 && r.reserved.keptFor == key
-	held := r.allWaitForPermits(c)
-	if held || r.p.blocked[key] == r.p.round-1 {
+	held := r.isHeldBack(c)
+	switch {
+	case r.fair != nil && held:
+	case r.fair != nil:
+		r.fair.offerRoom(c)
+	case held || r.p.blocked[key] == r.p.round-1:
 		for _, num := range r.dirty {
 			r.grantOn(c, r.s.Worker(num))
 		}
-		if r.reserved.keptWorker != 0 && !r.reserved.keptClassDone {
-			// This class may now be ahead of the one that the worker is kept for.
-			r.grantOn(c, r.s.Worker(r.reserved.keptWorker))
+		for _, k := range r.reserved.kept {
+			if !k.closed && k.key != key { // this class may now be ahead of the one that it is kept for
+				r.grantOn(c, r.s.Worker(k.num))
+			}
 		}
-	} else {
+	default:
 		r.grantAnywhere(c)
 	}
-	if len(c.Jobs()) > 0 && r.decisions >= maxDecisions {
+	if len(c.Jobs()) > 0 && r.isTurnOver() {
 		delete(r.p.blocked, key) // not all workers were looked at
 		return
 	}
-	if len(c.Jobs()) == 0 {
-		delete(r.p.blocked, key)
-		if r.reserved.keptWorker != 0 && r.reserved.keptFor == key {
-			r.releaseKeptWorker()
-		}
+	if len(c.Jobs()) > 0 && c.Jobs()[0] > r.maxJobID {
+		r.releaseWorkerKeptFor(key) // all its jobs ahead of the waiting multi-node job were granted
 		return
 	}
-	if c.Jobs()[0] > r.maxJobID {
-		if r.reserved.keptWorker != 0 && r.reserved.keptFor == key {
-			r.releaseKeptWorker() // all its jobs ahead of the waiting multi-node job were granted
-		}
-		return
-	}
-	if held || r.allWaitForPermits(c) {
+	if len(c.Jobs()) == 0 || held || r.isHeldBack(c) {
 		delete(r.p.blocked, key)
-		if r.reserved.keptWorker != 0 && r.reserved.keptFor == key {
-			r.releaseKeptWorker()
-		}
+		r.releaseWorkerKeptFor(key)
 		return
 	}
 	r.p.blocked[key] = r.p.round
-	if len(r.waitingClasses) == 0 && !r.multiNodeWaits && !r.keepWorker(r.needsOf(c)) {
-		return // it can never start, so it must not hold up others
+	if r.mayReserve(c) {
+		if !r.keepWorker(r.needsOf(c)) {
+			return // it can never start, so it must not hold up others
+		}
+		r.noteReserved(c)
 	}
 	r.waitingClasses = append(r.waitingClasses, r.needsOf(c))
+}
+
+// isHeldBack reports whether the class waits for something other than room, so that it keeps none from others.
+func (r *round) isHeldBack(c *state.Class) bool {
+	cpus := uint64(c.Key.Shape.CPUMilli)
+	if c.Key.MultiNode != "" {
+		multi := r.s.Job(c.Jobs()[0]).MultiNode()
+		return r.p.capacity.unreservedTasks(r.s, c, cpus*uint64(multi.LeastNodes())*multi.RanksPerNode()) == 0
+	}
+	return r.allWaitForPermits(c) || r.p.capacity.unreservedTasks(r.s, c, cpus) == 0
 }
 
 // allWaitForPermits reports whether tasks of all jobs of the class wait for permits of limits. Such
 // a class gets no more workers and keeps no room from others; only the backlog of its workers is
 // refilled.
 func (r *round) allWaitForPermits(c *state.Class) bool {
-	for _, id := range c.Jobs() {
-		if id > r.maxJobID {
+	for n, id := range c.Jobs() {
+		if id > r.maxJobID && n > 0 {
 			break
 		}
 		if !r.s.Job(id).WaitsForPermits() {
@@ -138,18 +217,30 @@ func (r *round) mayRunOn(c *state.Class, w *state.Worker) bool {
 	return c.Place.Matches(w) && (c.Key.Shape.GPU > 0 || !w.HasDevices() || !r.p.deviceRules.keepsOffDevices(r.s, c.Key, c.Place))
 }
 
-// grantAnywhere grants jobs of a class to any worker with room, the fullest first, or the
-// emptiest with Place.Spread. Then it tries the changed workers, whose backlog may be low.
+// grantAnywhere grants jobs of a class to any worker with room. Then it tries the changed workers, whose
+// backlog may be low.
 func (r *round) grantAnywhere(c *state.Class) {
+	r.grantWhereRoom(c)
+	for _, num := range r.dirty {
+		if !r.hasWork(c) || r.isTurnOver() {
+			return
+		}
+		r.grantOn(c, r.s.Worker(num))
+	}
+}
+
+// grantWhereRoom grants jobs of a class to workers with room, the fullest first, or the emptiest
+// with Place.Spread.
+func (r *round) grantWhereRoom(c *state.Class) {
 	more := func(w *state.Worker) bool {
 		r.grantOn(c, w)
-		return r.hasWork(c) && r.decisions < maxDecisions
+		return r.hasWork(c) && !r.isTurnOver()
 	}
 	kept := r.p.deviceRules.keepsOffDevices(r.s, c.Key, c.Place)
 	r.skipSuspect = true
 	if r.spreading = c.Place.Spread; r.spreading {
 		// Grant a few tasks to each worker until none has room.
-		for before := -1; before != r.decisions && r.hasWork(c) && r.decisions < maxDecisions; {
+		for before := -1; before != r.decisions && r.hasWork(c) && !r.isTurnOver(); {
 			before = r.decisions
 			r.s.EachWithRoom(c.Key.Shape, true, kept, more)
 		}
@@ -157,14 +248,8 @@ func (r *round) grantAnywhere(c *state.Class) {
 	} else {
 		r.s.EachWithRoom(c.Key.Shape, false, kept, more)
 	}
-	if r.skipSuspect = false; r.hasWork(c) && r.decisions < maxDecisions {
+	if r.skipSuspect = false; r.hasWork(c) && !r.isTurnOver() {
 		r.s.EachSuspect(c.Key.Shape, c.Place.Spread, more)
-	}
-	for _, num := range r.dirty {
-		if !r.hasWork(c) || r.decisions >= maxDecisions {
-			return
-		}
-		r.grantOn(c, r.s.Worker(num))
 	}
 }
 
@@ -174,14 +259,14 @@ const maxSkippedJobs = 10_000
 
 // grantOn grants jobs of the class to one worker while there is room.
 func (r *round) grantOn(c *state.Class, w *state.Worker) {
-	// The kept worker is closed only to classes behind the one that it is kept for. A class ahead
-	// of that one would otherwise wait beside an idle node until the next full plan.
-	if w.Status != state.NodeReady || w.Num == r.reserved.keptWorker && c.Key != r.reserved.keptFor && r.reserved.keptClassDone || !r.mayRunOn(c, w) || r.outlivesWorker(c, w) {
+	// A top-up on a kept worker is left to backlogClaims: its holder may be ahead of whom it is kept for.
+	if w.Status != state.NodeReady || r.reserved.kept.isClosed(w.Num) && !r.onlyTopsUp() || !r.mayRunOn(c, w) || r.outlivesWorker(c, w) {
 		return
 	}
+	r.class = c
 	for n, long := 0, 0; ; {
 		jobs := c.Jobs()
-		if n >= len(jobs) || jobs[n] > r.maxJobID || r.decisions >= maxDecisions || long == maxSkippedJobs {
+		if n >= len(jobs) || jobs[n] > r.maxJobID || r.isTurnOver() || long == maxSkippedJobs {
 			if long > 0 && long == n {
 				r.noteShortest(c)
 			}
@@ -249,7 +334,7 @@ func (r *round) grantJob(j *state.Job, w *state.Worker) bool {
 	if lease != nil {
 		have, slots = lease.Remaining(), lease.Slots()
 	}
-	fit := min(fits(w.Room(), j.Shape), j.ConcurrencyLeft(), r.maxPerTurn(j), gap)
+	fit := min(r.slotsInTurn(w, fits(w.Room(), j.Shape)), j.ConcurrencyLeft(), r.maxPerTurn(j), gap)
 	if j.WaitsForPermits() {
 		fit = 0
 		if lease != nil && lease.WaitingForPermits() > 0 {
@@ -303,7 +388,7 @@ func extendableLease(s *state.State, j *state.Job, w *state.Worker, attempt uint
 // fewest tasks left. It reports whether it did either.
 func (r *round) grantDevices(j *state.Job, w *state.Worker, attempt uint32, backlog bool) bool {
 	room := w.Room()
-	if j.ConcurrencyLeft() > 0 {
+	if !r.onlyTopsUp() && j.ConcurrencyLeft() > 0 {
 		if devices, ok := room.Take(j.Shape); ok && (!r.skipSuspect || !w.Suspect(devices)) {
 			give := uint64(1)
 			if backlog {
@@ -346,8 +431,15 @@ func (r *round) maxPerTurn(j *state.Job) uint64 {
 	return max(j.Ready()/uint64(max(r.s.ReadyWorkers(), 1)), 1)
 }
 
-// hasOlderClaim reports whether a waiting class could use this worker.
+// hasOlderClaim reports whether the class that is being planned must let its backlog on the worker run out:
+// one that is ahead of it could use the slots, or they are to stay free.
 func (r *round) hasOlderClaim(w *state.Worker) bool {
+	if r.class.Key.Shape.GPU == 0 && r.p.capacity.unreservedCPUs(r.s) < 0 {
+		return true
+	}
+	if r.fair != nil {
+		return backlogClaims{r}.isClaimed(r.class, w)
+	}
 	return slices.ContainsFunc(r.waitingClasses, func(c classNeeds) bool { return c.fitsOn(w) })
 }
 
@@ -437,44 +529,61 @@ func (r *round) emitGrant(j *state.Job, w *state.Worker, op *journalv1.Grant, ha
 // free first. It returns false if no worker could ever hold such a task.
 func (r *round) keepWorker(c classNeeds) bool {
 	key := c.key
-	if r.reserved.keptWorker != 0 && r.reserved.keptFor == key {
-		if w := r.s.Worker(r.reserved.keptWorker); w.Status == state.NodeReady && c.fitsOn(w) {
-			return true
+	isFree := func(w *state.Worker) bool {
+		return !r.reserved.kept.isClosed(w.Num) && (r.fair == nil || !r.reserved.isReserved(w))
+	}
+	nearest := r.s.Worker(r.reserved.kept.candidateFor(key))
+	if nearest == nil || nearest.Status != state.NodeReady || !c.fitsOn(nearest) || !isFree(nearest) {
+		if r.isUnschedulable(key) {
+			return false
+		}
+		fitsSomewhere := false
+		nearest = nil
+		for _, w := range r.s.Workers() {
+			if w.Status != state.NodeReady || !c.fitsOn(w) {
+				continue
+			}
+			if fitsSomewhere = true; isFree(w) && (nearest == nil || hasMoreRoom(w.Room(), nearest.Room(), key.Shape)) {
+				nearest = w
+			}
+		}
+		if r.releaseWorkerKeptFor(key); !fitsSomewhere {
+			r.p.unschedulable[key] = r.s.WorkerChanges()
+			return false
 		}
 	}
-	nearest := uint32(0)
-	if r.isUnschedulable(key) {
-		return false
-	}
-	for _, w := range r.s.Workers() {
-		if w.Status == state.NodeReady && c.fitsOn(w) && (nearest == 0 || hasMoreRoom(w.Room(), r.s.Worker(nearest).Room(), key.Shape)) {
-			nearest = w.Num
+	if r.fair == nil { // an owner has one reservation
+		r.releaseKeptWorkers(func(k keptWorker) bool { return k.key != key })
+		if r.reserved.multiNode != nil {
+			r.dropReservation()
 		}
 	}
-	if nearest == 0 {
-		if r.reserved.keptWorker != 0 && r.reserved.keptFor == key {
-			r.releaseKeptWorker()
-		}
-		r.p.unschedulable[key] = r.s.WorkerChanges()
-		return false
+	if nearest != nil { // else all that fit are reserved for those ahead
+		r.reserved.kept.keep(nearest.Num, key)
 	}
-	if r.reserved.keptWorker != 0 {
-		r.releaseKeptWorker()
-	}
-	if r.reserved.multiNode != nil {
-		r.dropReservation()
-	}
-	r.reserved.keptWorker, r.reserved.keptFor, r.reserved.keptClassDone = nearest, key, true
 	return true
 }
 
-// releaseKeptWorker makes the kept worker available to all classes. It marks the worker as
-// changed, because classes that skipped it only look at changed workers again.
-func (r *round) releaseKeptWorker() {
-	if !slices.Contains(r.dirty, r.reserved.keptWorker) {
-		r.dirty = append(r.dirty, r.reserved.keptWorker)
+func (r *round) releaseWorkerKeptFor(key state.ClassKey) {
+	r.releaseKeptWorkers(func(k keptWorker) bool { return k.key == key })
+}
+
+// releaseKeptWorkers makes some kept workers available to all classes.
+func (r *round) releaseKeptWorkers(which func(keptWorker) bool) {
+	r.reserved.kept = slices.DeleteFunc(r.reserved.kept, func(k keptWorker) bool {
+		if !which(k) {
+			return false
+		}
+		r.markChanged(k.num)
+		return true
+	})
+}
+
+// markChanged adds a worker to dirty, because classes that skipped it only look at changed workers again.
+func (r *round) markChanged(num uint32) {
+	if !slices.Contains(r.dirty, num) {
+		r.dirty = append(r.dirty, num)
 	}
-	r.reserved.keptWorker = 0
 }
 
 // isUnschedulable reports whether the class is known to fit on no worker, even an empty one.
@@ -491,7 +600,11 @@ const maxMultiNodeVisits = 50_000
 // its nodes, and says whether it did. If not, the first such job gets a reservation.
 func (r *round) planMultiNode(c *state.Class) bool {
 	j := r.s.Job(c.Jobs()[0])
-	first := !r.multiNodeWaits && len(r.waitingClasses) == 0
+	if r.isHeldBack(c) {
+		delete(r.p.blocked, c.Key)
+		return false
+	}
+	first := !r.multiNodeWaits && r.mayReserve(c)
 	if r.reserved.multiNode != nil && r.reserved.multiNode.key == c.Key {
 		r.reserved.behindMultiNode = true // for all classes after this one
 	}
@@ -508,7 +621,9 @@ func (r *round) planMultiNode(c *state.Class) bool {
 	}
 	r.p.blocked[c.Key] = r.p.round
 	if first {
-		r.multiNodeWaits = r.reserveMultiNode(c.Key, j)
+		if r.multiNodeWaits = r.reserveMultiNode(c.Key, j); r.multiNodeWaits {
+			r.noteReserved(c)
+		}
 	}
 	return false
 }
@@ -538,7 +653,11 @@ func (r *round) reserveMultiNode(key state.ClassKey, j *state.Job) bool {
 	if r.isUnschedulable(key) {
 		return false
 	}
+	// Workers that are kept for owners ahead will be free again: the job may need all.
+	kept := r.reserved.kept
+	r.reserved.kept = nil
 	fresh := r.p.placer.earliestReservation(key, j)
+	r.reserved.kept = kept
 	switch {
 	case fresh == nil, fresh.at <= r.s.Now():
 		// There will never be room; or the counts say that there is, but no placement was found
@@ -561,8 +680,8 @@ func (r *round) reserveMultiNode(key state.ClassKey, j *state.Job) bool {
 		}
 		r.reserved.multiNode = fresh
 	}
-	if r.reserved.keptWorker != 0 {
-		r.releaseKeptWorker()
+	if r.fair == nil { // an owner has one reservation
+		r.releaseKeptWorkers(func(keptWorker) bool { return true })
 	}
 	r.reserved.behindMultiNode = true
 	return true
@@ -570,12 +689,17 @@ func (r *round) reserveMultiNode(key state.ClassKey, j *state.Job) bool {
 
 // dropReservation makes the reserved workers available to all classes.
 func (r *round) dropReservation() {
+	r.markReservedChanged()
+	r.reserved.multiNode = nil
+}
+
+// markReservedChanged is markChanged for the workers that are reserved for a multi-node job.
+func (r *round) markReservedChanged() {
 	for num := range r.reserved.multiNode.spareRoom {
 		r.dirty = append(r.dirty, num)
 	}
 	slices.Sort(r.dirty)
 	r.dirty = slices.Compact(r.dirty)
-	r.reserved.multiNode = nil
 }
 
 // emptyIdleLeases takes tasks back from leases in which all tasks wait for permits, except

@@ -3,7 +3,7 @@
 package scheduler
 
 import (
-	"cmp"
+	"math"
 	"slices"
 	"time"
 
@@ -52,6 +52,8 @@ type Scheduler struct {
 	// unfinished are the workers that the last Plan had left when it reached maxDecisions.
 	unfinished []uint32
 
+	capacity     clusterCapacity
+	turns        fairTurns
 	deviceRules  deviceRules
 	forecast     forecast
 	reservations reservations
@@ -63,6 +65,7 @@ type Scheduler struct {
 func New(o Options) *Scheduler {
 	p := &Scheduler{opts: o.withDefaults(), round: 1, blocked: map[state.ClassKey]uint64{}, unschedulable: map[state.ClassKey]uint64{}}
 	p.deviceRules = deviceRules{keptOff: map[state.ClassKey]bool{}}
+	p.turns = fairTurns{room: roomFinder{known: map[*state.Demand]*demandRoom{}}, left: map[*state.Contender][]*state.Class{}}
 	p.reservations = reservations{forecast: &p.forecast}
 	p.placer = multiNodePlacer{forecast: &p.forecast, reservations: &p.reservations}
 	p.rebalancer = rebalancer{reservations: &p.reservations, deviceRules: &p.deviceRules}
@@ -105,36 +108,23 @@ func (p *Scheduler) Plan(s *state.State, all bool, emit Emit) {
 			}
 		}
 	}
-	r := round{p: p, s: s, reserved: &p.reservations, emit: emit, dirty: dirty, all: all}
-	if p.reservations.keptWorker != 0 && !slices.ContainsFunc(s.Classes(), func(c *state.Class) bool { return c.Key == p.reservations.keptFor }) {
-		r.releaseKeptWorker() // it was cancelled, or is at its concurrency
+	r := &round{p: p, s: s, reserved: &p.reservations, emit: emit, dirty: dirty, all: all, maxJobID: math.MaxUint64}
+	if s.WaitingOwners() > 1 {
+		r.planSeveralOwners()
+	} else {
+		r.planOneOwner()
 	}
-	if p.reservations.multiNode != nil && !slices.ContainsFunc(s.Classes(), func(c *state.Class) bool { return c.Key == p.reservations.multiNode.key }) {
-		r.dropReservation()
+	if r.decisions >= maxDecisions {
+		p.unfinished = r.dirty
+		s.TakeDirtyWorkers()
+		return
 	}
-	for turns := orderedClasses(r.s); len(turns) > 0; {
-		c := turns[0]
-		turns = turns[1:]
-		if r.planClass(c, turns) && len(c.Jobs()) > 0 {
-			at, _ := slices.BinarySearchFunc(turns, c, compareClasses)
-			turns = slices.Insert(turns, at, c)
-		}
-		if r.decisions >= maxDecisions {
-			p.unfinished = r.dirty
-			s.TakeDirtyWorkers()
-			return
-		}
-		if p.opts.Strict && (r.multiNodeWaits || len(r.waitingClasses) > 0) {
-			break
-		}
-	}
-	if len(r.waitingClasses) == 0 {
-		p.reservations.keptWorker = 0
-	}
+	r.releaseKeptWorkers(func(k keptWorker) bool { return !k.closed })
 	if !r.multiNodeWaits && p.reservations.multiNode != nil {
 		r.dropReservation()
 		p.unfinished = r.dirty
 	}
+	backlogClaims{r}.takeBack()
 	r.emptyIdleLeases()
 	p.rebalancer.takeBack(s, r.dirty, all, emit)
 	// The grants above marked workers as dirty, but those only lost room.
@@ -142,17 +132,6 @@ func (p *Scheduler) Plan(s *state.State, all bool, emit Emit) {
 	if len(p.blocked) > 4*len(s.Classes())+16 {
 		clear(p.blocked)
 	}
-}
-
-// orderedClasses lists the classes by priority, then by the age of their oldest job.
-func orderedClasses(s *state.State) []*state.Class {
-	cs := slices.Clone(s.Classes())
-	slices.SortStableFunc(cs, compareClasses)
-	return cs
-}
-
-func compareClasses(a, b *state.Class) int {
-	return cmp.Or(cmp.Compare(b.Key.Priority, a.Key.Priority), cmp.Compare(a.Jobs()[0], b.Jobs()[0]))
 }
 
 // Avoid sets the workers, by number, that multi-node jobs get only as a last resort, because they

@@ -66,11 +66,11 @@ func TestKeptWorkerThatBreaks(t *testing.T) {
 	c.job(1, gpus(2, nil))
 	c.plan(false)
 	c.job(20, gpus(1, nil))
-	kept := c.st.Worker(c.p.reservations.keptWorker)
+	kept := c.st.Worker(c.p.reservations.kept[0].num)
 	other := map[string]string{"a": "b", "b": "a"}[kept.NodeID()]
 	c.must(cordon(kept.NodeID(), c.st.WorkerByNode(kept.NodeID()).Devices()[0].Info.GetUuid(), "broken"))
 	c.plan(false)
-	if w := c.st.Worker(c.p.reservations.keptWorker); w == nil || w.NodeID() != other {
+	if w := c.st.Worker(c.p.reservations.kept[0].num); w == nil || w.NodeID() != other {
 		t.Errorf("kept is %v, want %s", w, other)
 	}
 	for _, id := range append([]uint64(nil), c.st.WorkerByNode(other).Leases()...) {
