@@ -192,14 +192,25 @@ func (c *Client) Submit(ctx context.Context, s Submission) (*volleyv1.SubmitJobR
 	if err := c.checkKnowsImages(ctx, "submit job", s.Spec.GetContainer() != nil); err != nil {
 		return nil, err
 	}
+	if err := c.checkKnowsGroups(ctx, "submit job", s.Spec.GetGroup() != "" || s.Spec.GetShared()); err != nil {
+		return nil, err
+	}
+	if s.Key == "" {
+		s.Key = rand.Text()
+	}
+	r, err := c.uploadAndSubmit(ctx, s)
+	if status.Code(err) == codes.FailedPrecondition && strings.Contains(err.Error(), "was not stored") {
+		return c.uploadAndSubmit(ctx, s) // a new leader does not know who has uploaded what
+	}
+	return r, err
+}
+
+func (c *Client) uploadAndSubmit(ctx context.Context, s Submission) (*volleyv1.SubmitJobResponse, error) {
 	if err := c.upload(ctx, s.Spec.Inputs, s.Files); err != nil {
 		return nil, err
 	}
 	if err := c.uploadBlobs(ctx, s.Blobs); err != nil {
 		return nil, err
-	}
-	if s.Key == "" {
-		s.Key = rand.Text()
 	}
 	r, err := call(credential.WithUser(ctx), c, "submit job", c.jobs.SubmitJob, &volleyv1.SubmitJobRequest{Spec: s.Spec, IdempotencyKey: s.Key, Reuse: s.Reuse, KeepDone: s.KeepDone})
 	return r, explainRefusedSpec("submit job", s.Spec, err)
@@ -259,6 +270,19 @@ func (c *Client) checkKnowsImages(ctx context.Context, op string, hasImage bool)
 	info, err := c.ServerInfo(ctx)
 	if err == nil && !info.GetKnowsImages() {
 		return &Error{Kind: Refused, Op: op, Msg: tooOldForImages}
+	}
+	return err
+}
+
+// checkKnowsGroups refuses a coordinator that would ignore groups, and who may read a job. It asks
+// only if usesGroups.
+func (c *Client) checkKnowsGroups(ctx context.Context, op string, usesGroups bool) error {
+	if !usesGroups {
+		return nil
+	}
+	info, err := c.ServerInfo(ctx)
+	if err == nil && !info.GetKnowsGroups() {
+		return &Error{Kind: Refused, Op: op, Msg: "the coordinator is too old for `group` and `share`: upgrade it"}
 	}
 	return err
 }
@@ -485,27 +509,19 @@ func (c *Client) PlanSubmission(ctx context.Context, s Submission) (*volleyv1.Pl
 }
 
 // Resolve finds the job that a user means: an id, "id:index" or "id#rank". A
-// name in place of the id means the newest job of that name. An id wins over a
-// name that looks like one.
+// name in place of the id means the newest job of that name, and the caller's
+// own before any other. An id wins over a name that looks like one.
 func (c *Client) Resolve(ctx context.Context, s string) (Ref, error) {
 	ref, err := parseRef(s)
 	if err != nil {
 		return Ref{}, err
 	}
-	if isID(ref.ID) {
-		jobs, err := c.Describe(ctx, false, ref.ID)
-		if err != nil {
-			return Ref{}, err
-		}
-		if len(jobs) > 0 {
-			return ref, nil
-		}
+	jobs, err := c.Describe(ctx, false, ref.ID)
+	if err != nil {
+		return Ref{}, err
 	}
-	for j, err := range c.List(ctx, &volleyv1.ListJobsRequest{Name: ref.ID, PageSize: 1}) {
-		if err != nil {
-			return Ref{}, err
-		}
-		ref.ID = j.Id
+	if len(jobs) > 0 {
+		ref.ID = jobs[0].GetJob().GetId()
 		return ref, nil
 	}
 	return Ref{}, &Error{Kind: NotFound, Msg: fmt.Sprintf("there is no job %q: `volley ls` lists them", ref.ID)}
@@ -919,6 +935,9 @@ func (c *Client) Permits(ctx context.Context) (grpc.BidiStreamingClient[volleyv1
 // CreateToken creates a join token. It is never retried, which could leave a
 // valid token that nobody knows of.
 func (c *Client) CreateToken(ctx context.Context, req *volleyv1.CreateTokenRequest) (*volleyv1.CreateTokenResponse, error) {
+	if err := c.checkKnowsGroups(ctx, "create token", len(req.GetGroups())+len(req.GetLeads()) > 0); err != nil {
+		return nil, err
+	}
 	return call(ctx, c, "create token", c.access.CreateToken, req)
 }
 

@@ -56,8 +56,10 @@ type JoinOptions struct {
 type Joined struct {
 	ClusterID        string
 	Role, Name, Pool string
-	Serial           string
-	Expires          time.Time
+	// Groups of a user, and those of them that the user leads.
+	Groups, Leads []string
+	Serial        string
+	Expires       time.Time
 	// GossipKeys are given to machines only. The first is the one to send with.
 	GossipKeys [][]byte
 	// Authority is the key and certificate of the cluster's CA, in PEM, for
@@ -113,6 +115,7 @@ func Join(ctx context.Context, o JoinOptions) (*Joined, error) {
 	return &Joined{
 		ClusterID: r.GetClusterId(), Role: id.GetRole(), Name: id.GetName(), Pool: id.GetPool(), Serial: id.GetSerial(),
 		Expires: time.UnixMilli(id.GetExpiresAt()), GossipKeys: r.GetGossipKeys(), Authority: r.GetAuthority(),
+		Groups: id.GetGroups(), Leads: id.GetLeads(),
 	}, nil
 }
 

@@ -59,12 +59,3 @@ func parseRef(s string) (Ref, error) {
 	}
 	return ref, nil
 }
-
-func isID(s string) bool {
-	for _, r := range s {
-		if r < '0' || r > '9' {
-			return false
-		}
-	}
-	return s != ""
-}

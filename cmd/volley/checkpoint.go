@@ -93,6 +93,9 @@ func withCheckpoints(ctx context.Context, a *app, store, name string, do func(*c
 		if err != nil {
 			return err
 		}
+		if err := checkMayRead(d.Job); err != nil {
+			return err
+		}
 		saved, err := openCheckpoints(ctx, a, s, store)
 		if err != nil {
 			return err
@@ -174,19 +177,19 @@ func newCheckpointLsCommand(a *app, store *string) *cobra.Command {
 	return c
 }
 
-// listAllCheckpoints lists the checkpoints of all jobs of the cluster, including deleted jobs.
+// listAllCheckpoints lists the checkpoints of all jobs that are not hidden, including deleted jobs.
 func listAllCheckpoints(ctx context.Context, a *app, store string, format render.Format) error {
 	return a.withSession(ctx, func(s *session) error {
 		saved, err := openCheckpoints(ctx, a, s, store)
 		if err != nil {
 			return err
 		}
-		arrays := map[string]bool{}
+		arrays, hidden := map[string]bool{}, map[string]bool{}
 		for j, err := range s.List(ctx, &volleyv1.ListJobsRequest{}) {
 			if err != nil {
 				return err
 			}
-			arrays[j.GetId()] = j.GetArray()
+			arrays[j.GetId()], hidden[j.GetId()] = j.GetArray(), j.GetHidden()
 		}
 		prefix := saved.cluster + "/"
 		jobs := map[uint64]*checkpointSet{}
@@ -199,6 +202,9 @@ func listAllCheckpoints(ctx context.Context, a *app, store string, format render
 			index, ierr := strconv.ParseUint(text, 10, 64)
 			if err != nil || ierr != nil {
 				continue // not a task's history
+			}
+			if hidden[id] {
+				continue
 			}
 			if jobs[job] == nil {
 				jobs[job] = &checkpointSet{repo: saved.Repo, histories: map[uint64]string{}, job: &volleyv1.Job{Id: id, Array: arrays[id]}}
@@ -378,6 +384,9 @@ func newCheckpointPinCommand(a *app, store *string) *cobra.Command {
 				return usagef("%q: want the number of a checkpoint, as `volley checkpoint ls` shows it", args[1])
 			}
 			return withCheckpoints(cmd.Context(), a, *store, args[0], func(l *checkpointSet) error {
+				if err := checkMayChange(l.job); err != nil {
+					return err
+				}
 				line, err := l.singleTask("pin")
 				if err != nil {
 					return err
@@ -408,6 +417,9 @@ disk space, run volley checkpoint gc twice, more than a day apart.`,
 		ValidArgsFunction: completeTask(a, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return withCheckpoints(cmd.Context(), a, *store, args[0], func(l *checkpointSet) error {
+				if err := checkMayChange(l.job); err != nil {
+					return err
+				}
 				if !client.Terminal(l.job.GetState()) {
 					return &client.Error{Kind: client.Refused, Msg: fmt.Sprintf("job %s has not ended: its tasks would start over; `volley cancel --terminate %s` ends it", l.job.GetId(), l.job.GetId())}
 				}

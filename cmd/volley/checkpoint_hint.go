@@ -27,7 +27,8 @@ func earlierCheckpointHint(ctx context.Context, s *session, spec *volleyv1.JobSp
 	if c := spec.GetCheckpoint(); c == nil || c.GetFrom() != "" {
 		return ""
 	}
-	for j, err := range firstN(s.List(ctx, &volleyv1.ListJobsRequest{Name: spec.GetName(), PageSize: maxHintJobs}), maxHintJobs) {
+	me, _ := certifiedUser(ctx, s) // the hint is optional
+	for j, err := range firstN(s.List(ctx, &volleyv1.ListJobsRequest{Name: spec.GetName(), User: me.GetName(), PageSize: maxHintJobs}), maxHintJobs) {
 		if err != nil {
 			return "" // the hint is optional
 		}

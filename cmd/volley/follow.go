@@ -156,7 +156,7 @@ func buildReport(ctx context.Context, a *app, s *session, job *volleyv1.Job, spe
 		Style: a.outStyle(), Width: a.width(a.out),
 	}
 	// A warm program may still run, so its directory exists even if it leaves nothing there.
-	if client.Terminal(job.GetState()) && spec.GetWorkdir() == "" && !spec.GetSpace().GetMap().GetServe() {
+	if client.Terminal(job.GetState()) && !job.GetHidden() && spec.GetWorkdir() == "" && !spec.GetSpace().GetMap().GetServe() {
 		r.Files = taskFiles(ctx, s, job)
 	}
 	if e, err := s.Explain(ctx, client.Ref{ID: job.Id}); err == nil {

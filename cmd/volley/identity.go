@@ -47,6 +47,7 @@ func identityListing(now time.Time) render.Listing[*volleyv1.Identity] {
 		Columns: []render.Column[*volleyv1.Identity]{
 			{Name: "IDENTITY", Cell: name},
 			{Name: "POOL", Sparse: true, Cell: (*volleyv1.Identity).GetPool},
+			{Name: "GROUPS", Sparse: true, Cell: func(i *volleyv1.Identity) string { return groupsText(i.GetGroups(), i.GetLeads()) }},
 			{Name: "STATE", Cell: func(i *volleyv1.Identity) string {
 				switch {
 				case i.GetRevoked():

@@ -89,6 +89,9 @@ func runLogin(ctx context.Context, a *app, addr string, o loginOptions) error {
 		return err
 	}
 	a.printf("logged in as %s/%s, until %s\n", render.Clean(j.Role), render.Clean(j.Name), render.Time(j.Expires.UnixMilli()))
+	if len(j.Groups) > 0 {
+		a.printf("groups: %s\n", groupsText(j.Groups, j.Leads))
+	}
 	a.printf("commands use context %s from now on; volley context use --none goes back to .volley\n", name)
 	return nil
 }

@@ -69,6 +69,9 @@ func runLogs(ctx context.Context, a *app, name string, o logsOptions) error {
 		if err != nil {
 			return err
 		}
+		if err := checkMayRead(d.Job); err != nil {
+			return err
+		}
 		if ref.Child {
 			ref = client.ChildRef(d.Job, ref.Index)
 		}

@@ -141,6 +141,9 @@ func runResults(ctx context.Context, a *app, name string, o resultsOptions) erro
 		if err != nil {
 			return err
 		}
+		if err := checkMayRead(d.Job); err != nil {
+			return err
+		}
 		kind, err := rowKind(o, d)
 		if err != nil {
 			return err

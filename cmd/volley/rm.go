@@ -30,7 +30,8 @@ func newRmCommand(a *app) *cobra.Command {
 		Use:   "rm [JOB...]",
 		Short: "Delete jobs that have ended",
 		Long: `Delete jobs that have ended, with their output, results, working directories and
-checkpoints. Name the jobs, or select them with flags.
+checkpoints. Name the jobs, or select them with flags. Flags select among your own jobs,
+unless you are an operator.
 
 Results that another job has reused stay with that job, and their output stays on
 disk until that job is deleted too. Jobs with pinned checkpoints are kept. Nodes
@@ -104,6 +105,9 @@ func namedJobs(ctx context.Context, s *session, names []string) ([]*volleyv1.Job
 		if err != nil {
 			return nil, err
 		}
+		if err := checkMayChange(d.Job); err != nil {
+			return nil, err
+		}
 		if !client.Terminal(d.Job.State) {
 			return nil, &client.Error{Kind: client.Refused, Msg: fmt.Sprintf("job %s has not ended: `volley cancel %s --terminate` ends it", id, id)}
 		}
@@ -113,12 +117,16 @@ func namedJobs(ctx context.Context, s *session, names []string) ([]*volleyv1.Job
 }
 
 func endedJobs(ctx context.Context, s *session, req *volleyv1.ListJobsRequest, olderThan time.Duration) (jobs []*volleyv1.Job, err error) {
+	me, err := certifiedUser(ctx, s)
+	if err != nil {
+		return nil, err
+	}
 	before := time.Now().Add(-olderThan).UnixMilli()
 	for j, err := range s.List(ctx, req) {
 		if err != nil {
 			return nil, err
 		}
-		if client.Terminal(j.State) && j.StoppedAt <= before {
+		if client.Terminal(j.State) && j.StoppedAt <= before && (isOwnJob(me, j) || isOperator(me)) {
 			jobs = append(jobs, j)
 		}
 	}

@@ -138,12 +138,13 @@ func showJob(ctx context.Context, a *app, s *session, d *volleyv1.JobDetail) err
 	f.add("cost", "%s", progress.Cost(j))
 	f.add("user", "%s", cmp.Or(render.Clean(j.User), "-"))
 	f.add("group", "%s", render.Clean(j.Group))
+	addOwnershipFacts(&f, d)
 	f.add("queue", "%s, priority %d", j.Queue, j.Priority)
 	f.add("resources", "%s", resourcesText(d.Spec.GetResources()))
 	f.add("exclusive", "%s", exclusiveText(d.Spec.GetResources()))
 	f.add("placement", "%s", placementText(d.Spec.GetPlacement()))
 	f.add("nodes", "%s", multiNodeText(d.Spec.GetMultiNode()))
-	if c := d.Spec.GetCheckpoint(); c != nil {
+	if c := d.Spec.GetCheckpoint(); c != nil && !j.Hidden {
 		when := "every " + render.Duration(cmp.Or(time.Duration(c.GetEveryMs())*time.Millisecond, saver.DefaultEvery))
 		if d.Job.MultiNode {
 			when = "when all ranks commit"
@@ -264,6 +265,9 @@ func showTask(ctx context.Context, a *app, s *session, ref client.Ref, d *volley
 	f := facts{style: st}
 	f.add("parameters", "%s", render.Params(c.Params))
 	addTaskFacts(&f, c)
+	if d.Job.Hidden {
+		addOwnershipFacts(&f, d)
+	}
 	if d.Job.KeptDone && c.ReusedFrom != "" {
 		f.add("kept", "%s", keptText(ctx, s, d, c.ReusedFrom))
 	}
@@ -305,6 +309,7 @@ func showTask(ctx context.Context, a *app, s *session, ref client.Ref, d *volley
 	}
 	last := c.Attempts[len(c.Attempts)-1]
 	switch {
+	case d.Job.Hidden:
 	case c.ReusedFrom != "" && c.ReusedIndex == nil: // reused by an older coordinator
 	// There is output only if a process has run.
 	case last.ExitCode != nil, !client.Terminal(c.State):

@@ -5,6 +5,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -28,6 +29,7 @@ cluster. Only admins can create tokens.`,
 
 type tokenOptions struct {
 	role, pool, name string
+	groups, leads    []string
 	ttl              time.Duration
 }
 
@@ -39,12 +41,14 @@ func newTokenCreateCommand(a *app) *cobra.Command {
 		Long: `Create a join token and print it. It is shown only once: the cluster stores its hash.
 
 Roles for people and programs; each includes the ones above it:
-  viewer     see jobs, results, logs and nodes
-  submitter  submit, cancel and rerun jobs
-  operator   drain nodes, transfer the leadership
+  viewer     see jobs and nodes; read the jobs of their groups, and shared ones
+  submitter  submit jobs; cancel, rerun and delete their own
+  operator   read and change all jobs, drain nodes, transfer the leadership
   admin      manage tokens, identities and coordinators
-Roles for machines: worker, coordinator.`,
-		Example: "  volley token create --role worker --ttl 15m --pool a100\n  volley token create --role submitter --name ann --ttl 1d",
+Roles for machines: worker, coordinator.
+
+To change the groups of a user, revoke the identity and create a token for its name.`,
+		Example: "  volley token create --role worker --ttl 15m --pool a100\n  volley token create --role submitter --name ann --group vision --ttl 1d",
 		Args:    cobra.NoArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return createToken(cmd.Context(), a, o) },
 	}
@@ -52,6 +56,8 @@ Roles for machines: worker, coordinator.`,
 	f.StringVar(&o.role, "role", "", "`role` that the token grants (required)")
 	f.StringVar(&o.pool, "pool", "", "`pool` of the worker, which it cannot change")
 	f.StringVar(&o.name, "name", "", "restrict the token to this `name`, which may already be in use")
+	f.StringSliceVar(&o.groups, "group", nil, "`group` of the user; the first is the default of their jobs (repeatable)")
+	f.StringSliceVar(&o.leads, "lead", nil, "`group` that the user is in and leads, which lets them change its jobs (repeatable)")
 	durationFlag(f, &o.ttl, "ttl", 15*time.Minute, "how long the token is valid, at most 30d")
 	registerFlagCompleter(a, c, "pool", offerPools)
 	completeWords(c, "role", "viewer, submitter, operator, admin, worker or coordinator")
@@ -70,8 +76,15 @@ func createToken(ctx context.Context, a *app, o tokenOptions) error {
 	if o.ttl < time.Second {
 		return usagef("--ttl %v: want at least 1s", o.ttl)
 	}
+	for _, group := range o.leads {
+		if !slices.Contains(o.groups, group) {
+			o.groups = append(o.groups, group)
+		}
+	}
 	return a.withSession(ctx, func(s *session) error {
-		r, err := s.CreateToken(ctx, &volleyv1.CreateTokenRequest{Role: o.role, Pool: o.pool, Name: o.name, TtlMs: o.ttl.Milliseconds()})
+		r, err := s.CreateToken(ctx, &volleyv1.CreateTokenRequest{
+			Role: o.role, Pool: o.pool, Name: o.name, TtlMs: o.ttl.Milliseconds(), Groups: o.groups, Leads: o.leads,
+		})
 		if err != nil {
 			return err
 		}
@@ -127,6 +140,7 @@ func tokenListing(now time.Time) render.Listing[*volleyv1.JoinToken] {
 			{Name: "ROLE", Cell: (*volleyv1.JoinToken).GetRole},
 			{Name: "NAME", Sparse: true, Cell: (*volleyv1.JoinToken).GetName},
 			{Name: "POOL", Sparse: true, Cell: (*volleyv1.JoinToken).GetPool},
+			{Name: "GROUPS", Sparse: true, Cell: func(t *volleyv1.JoinToken) string { return groupsText(t.GetGroups(), t.GetLeads()) }},
 			{Name: "STATE", Cell: func(t *volleyv1.JoinToken) string { return tokenState(t, now) }},
 			{Name: "EXPIRES", Cell: func(t *volleyv1.JoinToken) string { return render.Time(t.GetExpiresAt()) }},
 			{Name: "USED BY", Sparse: true, Cell: (*volleyv1.JoinToken).GetUsedBy},

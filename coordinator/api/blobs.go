@@ -3,6 +3,7 @@
 package api
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -29,11 +30,13 @@ type BlobService struct {
 	engine Engine
 	store  *blob.Store
 	peers  Peers // nil for a single coordinator
+	guard  blobGuard
 }
 
 // FindMissingBlobs implements BlobService.
-func (s *BlobService) FindMissingBlobs(_ context.Context, req *volleyv1.FindMissingBlobsRequest) (*volleyv1.FindMissingBlobsResponse, error) {
+func (s *BlobService) FindMissingBlobs(ctx context.Context, req *volleyv1.FindMissingBlobsRequest) (*volleyv1.FindMissingBlobsResponse, error) {
 	out := &volleyv1.FindMissingBlobsResponse{}
+	var stored [][]byte
 	for n, d := range req.GetDigests() {
 		// The caller is about to submit a job with this blob, so protect it from
 		// collection.
@@ -41,7 +44,21 @@ func (s *BlobService) FindMissingBlobs(_ context.Context, req *volleyv1.FindMiss
 		if err != nil {
 			return nil, toStatus(fmt.Errorf("digests[%d]: %w", n, err))
 		}
-		if !has {
+		if has {
+			stored = append(stored, d)
+		}
+	}
+	hidden, err := s.guard.hidden(ctx, s.engine, stored...)
+	if err != nil {
+		return nil, err
+	}
+	// In the order of the request, which must not tell hidden from missing.
+	for _, d := range req.GetDigests() {
+		has := len(stored) > 0 && bytes.Equal(stored[0], d)
+		if has {
+			stored = stored[1:]
+		}
+		if !has || hidden[string(d)] {
 			out.Digests = append(out.Digests, d)
 		}
 	}
@@ -65,7 +82,8 @@ func (s *BlobService) PutBlob(stream grpc.ClientStreamingServer[volleyv1.PutBlob
 	if err := s.engine.CheckSpace(); err != nil {
 		return toStatus(fmt.Errorf("store an input file: %w", err))
 	}
-	w, err := s.store.Create(m.GetDigest())
+	digest := m.GetDigest()
+	w, err := s.store.Create(digest)
 	if err != nil {
 		return toStatus(err)
 	}
@@ -89,6 +107,7 @@ func (s *BlobService) PutBlob(stream grpc.ClientStreamingServer[volleyv1.PutBlob
 	if err := w.Commit(); err != nil {
 		return toStatus(err)
 	}
+	s.guard.allow(rightsOf(stream.Context()), digest)
 	return stream.SendAndClose(&volleyv1.PutBlobResponse{})
 }
 
@@ -100,17 +119,21 @@ func (s *BlobService) checkInputsStored(ctx context.Context, spec *volleyv1.JobS
 	if err != nil {
 		return err
 	}
+	hidden, err := s.guard.hidden(ctx, s.engine, blobsOfJob(spec)...)
+	if err != nil {
+		return err
+	}
 	for n, in := range spec.GetInputs() {
-		if spec.GetWorkdir() != "" || in.GetExternal() != "" || in.GetLink() != "" || in.GetDirectory() {
-			continue // these are used in place, or have no blob
+		if !hasBlob(spec, in) {
+			continue
 		}
-		if err := s.checkStored(ctx, in.GetDigest(), fmt.Sprintf("inputs[%d] %s", n, clip(in.GetPath()))); err != nil {
+		if err := s.checkStored(ctx, hidden, in.GetDigest(), fmt.Sprintf("inputs[%d] %s", n, clip(in.GetPath()))); err != nil {
 			return err
 		}
 		digests = append(digests, in.GetDigest())
 	}
 	for _, digest := range layerBlobs(spec.GetContainer().GetImage()) {
-		if err := s.checkStored(ctx, digest, "image "+clip(spec.GetContainer().GetImage().GetName())); err != nil {
+		if err := s.checkStored(ctx, hidden, digest, "image "+clip(spec.GetContainer().GetImage().GetName())); err != nil {
 			return err
 		}
 		digests = append(digests, digest)
@@ -125,8 +148,12 @@ func (s *BlobService) checkInputsStored(ctx context.Context, spec *volleyv1.JobS
 // digests of its blobs.
 func (s *BlobService) checkDataStored(ctx context.Context, spec *volleyv1.JobSpec) ([][]byte, error) {
 	_, digests := dataset.BlobsOf(dataOf(spec))
+	hidden, err := s.guard.hidden(ctx, s.engine, digests...)
+	if err != nil {
+		return nil, err
+	}
 	for _, digest := range digests {
-		if err := s.checkStored(ctx, digest, "map.data"); err != nil {
+		if err := s.checkStored(ctx, hidden, digest, "map.data"); err != nil {
 			return nil, err
 		}
 	}
@@ -134,8 +161,8 @@ func (s *BlobService) checkDataStored(ctx context.Context, spec *volleyv1.JobSpe
 }
 
 // checkStored makes sure that this coordinator has a blob, and protects it from
-// collection. field names it in the error.
-func (s *BlobService) checkStored(ctx context.Context, digest []byte, field string) error {
+// collection. Those in hidden count as missing. field names it in the error.
+func (s *BlobService) checkStored(ctx context.Context, hidden map[string]bool, digest []byte, field string) error {
 	has, err := s.store.Keep(digest)
 	if err == nil && !has && s.peers != nil {
 		err = s.peers.Fetch(ctx, digest)
@@ -146,7 +173,7 @@ func (s *BlobService) checkStored(ctx context.Context, digest []byte, field stri
 	if err != nil {
 		return toStatus(fmt.Errorf("%s: %w", field, err))
 	}
-	if !has {
+	if !has || hidden[string(digest)] {
 		return status.Errorf(codes.FailedPrecondition, "%s: its content %x was not stored: call PutBlob first", field, digest)
 	}
 	return nil
@@ -164,6 +191,14 @@ func addResultBlobs(named map[string]bool, j *state.Job) {
 
 // GetBlob implements BlobService.
 func (s *BlobService) GetBlob(req *volleyv1.GetBlobRequest, stream grpc.ServerStreamingServer[volleyv1.GetBlobResponse]) error {
+	// Before the store is asked, so that the error is the same whether it has the blob or not.
+	hidden, err := s.guard.hidden(stream.Context(), s.engine, req.GetDigest())
+	if err != nil {
+		return err
+	}
+	if len(hidden) > 0 {
+		return toStatus(fmt.Errorf("%w: %.32x is not a file of a job that you may read", blob.ErrNotFound, req.GetDigest()))
+	}
 	f, err := s.Open(stream.Context(), req.GetDigest())
 	if err != nil {
 		return toStatus(err)
@@ -190,6 +225,7 @@ func (s *BlobService) GetBlob(req *volleyv1.GetBlobRequest, stream grpc.ServerSt
 // or asked for since the given time, and returns their number. The time
 // protects the blobs of jobs that are about to be submitted.
 func (s *BlobService) Collect(ctx context.Context, since time.Time) (int, error) {
+	s.guard.expire(since)
 	all, err := s.store.All()
 	if err != nil || len(all) == 0 {
 		return 0, err

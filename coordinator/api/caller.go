@@ -3,6 +3,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -31,16 +32,93 @@ type caller struct {
 }
 
 // callerOf returns the caller of the call that ctx belongs to.
-func callerOf(ctx context.Context) (caller, error) {
-	if c, known := auth.FromContext(ctx); known && !c.Local {
-		return caller{user: c.Name, groups: c.Groups, leads: c.Leads, role: c.Role, certified: true}, nil
+func callerOf(ctx context.Context) (c caller, err error) {
+	if c = rightsOf(ctx); !c.certified {
+		c.user, err = credential.User(ctx)
 	}
-	user, err := credential.User(ctx)
-	return caller{user: user, role: pki.Admin}, err
+	return c, err
+}
+
+// rightsOf is callerOf without a name that is only claimed, since that grants nothing.
+func rightsOf(ctx context.Context) caller {
+	if c, known := auth.FromContext(ctx); known && !c.Local {
+		return caller{user: c.Name, groups: c.Groups, leads: c.Leads, role: c.Role, certified: true}
+	}
+	return caller{role: pki.Admin}
 }
 
 // isOperator reports whether the caller may read and change every job.
 func (c caller) isOperator() bool { return c.role.Rank() >= pki.Operator.Rank() }
+
+// mayReadAllBlobs is true for machines too: workers fetch the files of any job.
+func (c caller) mayReadAllBlobs() bool { return c.isOperator() || !c.role.IsUser() }
+
+// owns reports whether the job counts as the caller's own. All jobs do for a caller with the token,
+// and a job without a known user does for everybody.
+func (c caller) owns(j *state.Job) bool { return !c.certified || j.User == c.user || j.User == "" }
+
+// isInGroupOf reports whether the caller is a member of the job's group.
+func (c caller) isInGroupOf(j *state.Job) bool { return slices.Contains(c.groups, j.Spec.GetGroup()) }
+
+// accessTo says what the caller may do with a job, whatever the call.
+func (c caller) accessTo(st *state.State, j *state.Job) jobAccess {
+	switch {
+	case c.owns(j), c.isOperator(), slices.Contains(c.leads, j.Spec.GetGroup()):
+		return changeJob
+	case c.isInGroupOf(j), j.Spec.GetShared(), st.ShareSettings().Policy().GetOpen():
+		return readJob
+	}
+	return seeJob
+}
+
+// jobNamed returns the job that a name means to the caller: the newest of their own, else of their
+// groups, else of anybody. It returns 0 if there is none.
+func (c caller) jobNamed(st *state.State, name string) uint64 {
+	var newest, ofGroup uint64
+	for _, id := range slices.Backward(st.JobsNamed(name)) {
+		j := st.Job(id)
+		if c.owns(j) {
+			return id
+		}
+		if newest = max(newest, id); c.isInGroupOf(j) {
+			ofGroup = max(ofGroup, id)
+		}
+	}
+	return cmp.Or(ofGroup, newest)
+}
+
+// scopedKeyPrefix begins the idempotency keys that are stored with the name of their user.
+const scopedKeyPrefix = "\x00"
+
+// jobByKey returns the job that the caller has submitted with an idempotency key. If there is none,
+// it returns the key to store with a new job, which differs if another user has taken that one.
+func (c caller) jobByKey(st *state.State, key string) (j *state.Job, free string) {
+	scoped := scopedKeyPrefix + c.user + "/" + key
+	if id, ok := st.JobByKey(scoped); ok && c.certified {
+		return st.Job(id), ""
+	}
+	id, ok := st.JobByKey(key)
+	switch {
+	case !ok:
+		return nil, key
+	case c.owns(st.Job(id)):
+		return st.Job(id), ""
+	}
+	return nil, scoped
+}
+
+// checkMayRerun makes the checks of a submit again: the group and the queue may have lost the user.
+func (c caller) checkMayRerun(st *state.State, j *state.Job) error {
+	if group := j.Spec.GetGroup(); group != "" {
+		if err := c.checkInGroup(group); err != nil {
+			return err
+		}
+	}
+	if (caller{user: j.User}).checkMayUseQueue(st, j.Spec) == nil { // also for leaders and operators
+		return nil
+	}
+	return c.checkMayUseQueue(st, j.Spec)
+}
 
 // chooseGroup gives a new job the caller's first group, or checks the one that it names.
 func (c caller) chooseGroup(spec *volleyv1.JobSpec) error {
@@ -54,6 +132,10 @@ func (c caller) chooseGroup(spec *volleyv1.JobSpec) error {
 	if err := pki.CheckGroup(group); err != nil {
 		return invalid("%v", err)
 	}
+	return c.checkInGroup(group)
+}
+
+func (c caller) checkInGroup(group string) error {
 	if c.isOperator() || slices.Contains(c.groups, group) {
 		return nil
 	}

@@ -28,6 +28,7 @@ type clusterService struct {
 // GetServerInfo implements ClusterService.
 func (s *clusterService) GetServerInfo(ctx context.Context, _ *volleyv1.GetServerInfoRequest) (*volleyv1.GetServerInfoResponse, error) {
 	out := &volleyv1.GetServerInfoResponse{Version: s.version, StartedAt: s.started.UnixMilli(), KnowsImages: state.MaxFormat() >= state.FormatImages}
+	out.KnowsGroups = state.MaxFormat() >= state.FormatShares
 	err := s.engine.View(ctx, func(st *state.State) {
 		out.ClusterId, out.Jobs, out.Nodes = st.ClusterID(), uint64(st.Jobs()), uint64(st.ReadyWorkers())
 		out.KnowsRecords = state.MaxFormat() >= state.FormatRecords && !s.hasOnlyOldWorkers(st)

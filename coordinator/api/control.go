@@ -38,7 +38,7 @@ func (c *jobController) stopJob(ctx context.Context, id, reason string, terminat
 	}
 	op := &journalv1.Cancel{Reason: reason, Terminate: terminate}
 	var refused error
-	if err := viewJob(ctx, c.engine, id, func(_ *state.State, j *state.Job, task *uint64) {
+	if err := viewJobFor(ctx, c.engine, changeJob, id, func(_ *state.State, j *state.Job, task *uint64) {
 		op.Job, op.Index = j.ID, task
 		if task != nil && j.Spec.GetMultiNode() != nil {
 			refused = invalid("job_id %q names one rank, and the ranks of a multi-node job end together: name the job, %s", clip(id), j.IDString())
@@ -56,8 +56,18 @@ func (c *jobController) stopJob(ctx context.Context, id, reason string, terminat
 // RerunJob implements JobService.
 func (c *jobController) RerunJob(ctx context.Context, req *volleyv1.RerunJobRequest) (*volleyv1.RerunJobResponse, error) {
 	op := &journalv1.Rerun{FailedOnly: req.GetFailedOnly()}
-	if err := viewWholeJob(ctx, c.engine, req.GetJobId(), func(_ *state.State, j *state.Job) { op.Job = j.ID }); err != nil {
+	who, err := callerOf(ctx)
+	if err != nil {
 		return nil, err
+	}
+	var refused error
+	if err := viewWholeJobFor(ctx, c.engine, changeJob, req.GetJobId(), func(st *state.State, j *state.Job) {
+		op.Job, refused = j.ID, who.checkMayRerun(st, j)
+	}); err != nil {
+		return nil, err
+	}
+	if refused != nil {
+		return nil, refused
 	}
 	r, err := c.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_Rerun{Rerun: op}})
 	if err != nil {
@@ -78,7 +88,7 @@ func (c *jobController) DeleteJobs(ctx context.Context, req *volleyv1.DeleteJobs
 	op := &journalv1.Purge{Delete: true}
 	for _, id := range req.GetJobIds() {
 		var refused error
-		if err := viewWholeJob(ctx, c.engine, id, func(st *state.State, j *state.Job) {
+		if err := viewWholeJobFor(ctx, c.engine, changeJob, id, func(st *state.State, j *state.Job) {
 			switch {
 			case !j.Terminal():
 				refused = status.Errorf(codes.FailedPrecondition, "job %s has not ended: `volley cancel %s --terminate` ends it", j.IDString(), j.IDString())

@@ -50,13 +50,14 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 	var places []attemptLocation // of the attempts of a single task
 	var stored storedOutputs
 	mayLackRows := map[*volleyv1.RecordCounts][]state.RowChunk{}
+	who := rightsOf(ctx)
 	err := jd.engine.View(ctx, func(st *state.State) {
 		var pools state.SpotPools
 		if len(req.GetJobIds()) <= maxAdvised { // advice scans all nodes for each job
 			pools = st.SpotPools(time.Now().UnixMilli())
 		}
 		for _, id := range req.GetJobIds() {
-			job, index, task, ok := lookupJob(st, id)
+			job, index, task, ok := lookupJob(st, who, id)
 			if !ok {
 				continue
 			}
@@ -64,7 +65,7 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 			if task && (index >= j.Size || strings.Contains(id, "#") && j.Spec.GetMultiNode() == nil) {
 				continue
 			}
-			d := &volleyv1.JobDetail{Job: liveJob(st, j, jd.images), DependsOn: dependenciesOf(j), SpotAdvice: spotAdvice(st, j, pools)}
+			d := &volleyv1.JobDetail{Job: who.accessTo(st, j).present(liveJob(st, j, jd.images)), DependsOn: dependenciesOf(j), SpotAdvice: spotAdvice(st, j, pools)}
 			if task || !j.Array && j.Spec.GetMultiNode() == nil {
 				d.Child = st.Task(j, index)
 				stored.add(j, d.Child)
@@ -74,7 +75,7 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 					}
 				}
 			}
-			if d.Child != nil && len(req.GetJobIds()) == 1 && j.Spec.GetWorkdir() == "" {
+			if d.Child != nil && len(req.GetJobIds()) == 1 && j.Spec.GetWorkdir() == "" && !d.Job.GetHidden() {
 				places = locateAttempts(st, j, d.Child)
 			}
 			if m := j.Spec.GetSpace().GetMap(); d.Job.GetRecords().GetHasRows() && m.GetOnError() == volleyv1.OnError_ON_ERROR_UNSPECIFIED && !m.GetServe() {
@@ -103,6 +104,10 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 		jd.findWorkdirs(ctx, out.Jobs[0].Child, specs[0].GetWorkdir(), places)
 	}
 	for n, d := range out.Jobs {
+		if d.Job.GetHidden() {
+			out.Jobs[n] = redact(d)
+			continue
+		}
 		if d.Child == nil || specs[n].GetSpace() == nil {
 			continue
 		}

@@ -40,7 +40,17 @@
 // # Names
 //
 // Wherever a job id is expected, a job's name is accepted too. It means the
-// newest job of that name.
+// newest job of that name, and the caller's own before any other.
+//
+// # Ownership
+//
+// Package auth decides by role who may make a call. What a caller may do with
+// one job is decided here, by caller.accessTo, in the view that resolves the
+// job. A call that reads or changes a job uses viewJobFor; one that everybody
+// may make passes its response through redact, which keeps only publicFields.
+// Access is checked when a call begins, so a stream outlasts a change of policy.
+// Results are reused from the caller's own jobs only, and blobGuard keeps the
+// files of others from being named by their digest.
 //
 // # Errors
 //

@@ -47,6 +47,9 @@ func (e *explainer) ExplainJob(ctx context.Context, req *volleyv1.ExplainJobRequ
 			if task == nil {
 				out.Remarks = j.Remarks()
 			}
+			if rightsOf(ctx).accessTo(st, j) == seeJob {
+				redactExplanation(out, j, task)
+			}
 			id, limits, places, whole = j.IDString(), nil, waitingNodes(st, j), task == nil
 			if j.Counts().GetStarting() > 0 {
 				limits = j.Spec.GetLimits()

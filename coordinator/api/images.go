@@ -101,7 +101,7 @@ func (s *imageService) checkImage(ctx context.Context, given *volleyv1.Image) (*
 	}
 	digests := layerBlobs(img)
 	for _, digest := range digests {
-		if err := s.blobs.checkStored(ctx, digest, "image "+clip(img.GetName())); err != nil {
+		if err := s.blobs.checkStored(ctx, nil, digest, "image "+clip(img.GetName())); err != nil {
 			return nil, err
 		}
 	}

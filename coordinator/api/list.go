@@ -84,7 +84,8 @@ func (l *jobLister) ListJobs(ctx context.Context, req *volleyv1.ListJobsRequest)
 				out.NextPageToken = found[n-1].token()
 				break
 			}
-			out.Jobs = append(out.Jobs, liveJob(st, st.Job(c.id), l.images))
+			j := st.Job(c.id)
+			out.Jobs = append(out.Jobs, who.accessTo(st, j).present(liveJob(st, j, l.images)))
 		}
 	})
 	return out, toStatus(err)

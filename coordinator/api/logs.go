@@ -36,7 +36,7 @@ func (s *logService) ReadLogs(req *volleyv1.ReadLogsRequest, stream grpc.ServerS
 	var ranks *rankLogs
 	end := func() {}
 	defer func() { end() }()
-	if err := viewJob(stream.Context(), s.engine, req.GetJobId(), func(_ *state.State, j *state.Job, task *uint64) {
+	if err := viewJobFor(stream.Context(), s.engine, readJob, req.GetJobId(), func(_ *state.State, j *state.Job, task *uint64) {
 		end = s.followers.begin(j.ID, task)
 		if task == nil && j.Spec.GetMultiNode() != nil && j.Size > 1 {
 			ranks = newRankLogs(s, j, req, stream)
@@ -89,7 +89,7 @@ func (s *logService) ReadJobLogs(req *volleyv1.ReadJobLogsRequest, stream grpc.S
 	ctx := stream.Context()
 	end := func() {}
 	defer func() { end() }()
-	if err := viewWholeJob(ctx, s.engine, req.GetJobId(), func(_ *state.State, j *state.Job) {
+	if err := viewWholeJobFor(ctx, s.engine, readJob, req.GetJobId(), func(_ *state.State, j *state.Job) {
 		r.job, r.more = j.ID, true
 		end = s.followers.begin(j.ID, nil)
 	}); err != nil {
@@ -122,7 +122,7 @@ func (s *logService) findAttempt(ctx context.Context, id string, req *volleyv1.R
 		var wait bool
 		var refused error
 		var published <-chan struct{}
-		err := viewJob(ctx, s.engine, id, func(st *state.State, j *state.Job, task *uint64) {
+		err := viewJobFor(ctx, s.engine, readJob, id, func(st *state.State, j *state.Job, task *uint64) {
 			at, wait, refused = locateAttempt(st, j, task, req, after)
 			if !wait {
 				return

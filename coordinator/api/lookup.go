@@ -20,8 +20,9 @@ import (
 // it returns an error, f may or may not have run.
 func viewJob(ctx context.Context, eng Engine, id string, f func(st *state.State, j *state.Job, task *uint64)) error {
 	var err error
+	who := rightsOf(ctx)
 	verr := eng.View(ctx, func(st *state.State) {
-		job, index, task, ok := lookupJob(st, id)
+		job, index, task, ok := lookupJob(st, who, id)
 		if !ok {
 			err = notFound(id)
 			return
@@ -69,9 +70,9 @@ func viewJobByNumber(ctx context.Context, eng Engine, job uint64, f func(st *sta
 	return viewWholeJob(ctx, eng, formatID(job), f)
 }
 
-// lookupJob resolves id, id:index, name or name:index. A name means the newest
-// job of that name. Ranks are written with '#'.
-func lookupJob(st *state.State, id string) (job, index uint64, task, ok bool) {
+// lookupJob resolves id, id:index, name or name:index. For names see
+// caller.jobNamed. Ranks are written with '#'.
+func lookupJob(st *state.State, who caller, id string) (job, index uint64, task, ok bool) {
 	if job, index, task, ok := state.ParseID(id); ok && st.Job(job) != nil {
 		return job, index, task, true
 	}
@@ -79,11 +80,9 @@ func lookupJob(st *state.State, id string) (job, index uint64, task, ok bool) {
 	if at := strings.IndexAny(id, ":#"); at >= 0 {
 		name, tail, task = id[:at], id[at+1:], true
 	}
-	ids := st.JobsNamed(name)
-	if len(ids) == 0 {
+	if job = who.jobNamed(st, name); job == 0 {
 		return 0, 0, false, false
 	}
-	job = ids[len(ids)-1]
 	if task {
 		if _, index, _, ok = state.ParseID(formatID(job) + ":" + tail); !ok {
 			return 0, 0, false, false

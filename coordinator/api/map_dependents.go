@@ -14,17 +14,20 @@ import (
 	"github.com/volley-batch/volley/sharding"
 )
 
-// hasTaskDependents reports whether a job depends N_TO_N on a job of this name,
+// hasTaskDependents reports whether a job of the caller depends N_TO_N on a job of this name,
 // or on one of its tasks. The next such job will expect the shards of a map in
 // the places where a first run has them.
-func hasTaskDependents(st *state.State, name string) bool {
+func hasTaskDependents(st *state.State, who caller, name string) bool {
 	if len(st.JobsNamed(name)) == 0 {
 		return false
 	}
 	for _, id := range st.JobIDs() {
+		if !who.owns(st.Job(id)) {
+			continue
+		}
 		// The spec's names still count after the job that they meant was removed.
 		for _, d := range st.Job(id).Spec.GetDependsOn() {
-			job, _, task, ok := lookupJob(st, d.GetJobId())
+			job, _, task, ok := lookupJob(st, who, d.GetJobId())
 			if ok && (task || d.GetType() == volleyv1.DependencyType_DEPENDENCY_TYPE_N_TO_N) && st.Job(job).Spec.GetName() == name {
 				return true
 			}

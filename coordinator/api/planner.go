@@ -141,13 +141,17 @@ func (pl *reusePlanner) planPoints(ctx context.Context, out *plan, now *comparis
 	return pl.dropOverwritten(ctx, out, now, before)
 }
 
-// listEarlierJobs returns the jobs with the same name, newest first, and says
+// listEarlierJobs returns the caller's jobs with the same name, newest first, and says
 // in the plan which of them is live. It sets now.byRecord.
 func (pl *reusePlanner) listEarlierJobs(ctx context.Context, now *comparison, out *plan) (jobs []*earlierJob, err error) {
+	who := rightsOf(ctx)
 	if err := pl.engine.View(ctx, func(st *state.State) {
-		now.byRecord = sharding.TracksRecords(now.spec) && !hasTaskDependents(st, now.spec.GetName())
+		now.byRecord = sharding.TracksRecords(now.spec) && !hasTaskDependents(st, who, now.spec.GetName())
 		for _, id := range slices.Backward(st.JobsNamed(now.spec.GetName())) {
 			j := st.Job(id)
+			if !who.owns(j) { // anybody can submit a job of this name, with any results
+				continue
+			}
 			e := &earlierJob{
 				id: id, size: j.Size, spec: j.Spec, blocks: j.Blocks(), live: j.Live(), succeeded: j.State() == succeeded,
 				foreign: j.KeptDone && !now.keepDone, inputsChanged: j.HasChangedInput(), hasFailedRecords: j.RecordCounts().GetFailed() > 0,

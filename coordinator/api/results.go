@@ -35,7 +35,7 @@ func (l *resultLister) ListChildren(ctx context.Context, req *volleyv1.ListChild
 			return nil, err
 		}
 	}
-	r, err := l.newReader(ctx, req.GetJobId(), uint64(max(from.at, 0)), req.GetStates())
+	r, err := l.newReader(ctx, seeJob, req.GetJobId(), uint64(max(from.at, 0)), req.GetStates())
 	if err != nil {
 		return nil, err
 	}
@@ -65,7 +65,7 @@ func (l *resultLister) ListResults(req *volleyv1.ListResultsRequest, stream grpc
 		return invalid("order %s is not known", req.GetOrder())
 	}
 	ctx := stream.Context()
-	r, err := l.newReader(ctx, req.GetJobId(), 0, req.GetStates())
+	r, err := l.newReader(ctx, readJob, req.GetJobId(), 0, req.GetStates())
 	if err != nil {
 		return err
 	}
@@ -126,7 +126,7 @@ func sendRows(stream grpc.ServerStreamingServer[volleyv1.ListResultsResponse], t
 // newReader starts reading a job's tasks. It resolves the job once, because the
 // name may mean another job before the last row is read. job is the number from
 // a page token, or 0 to resolve id.
-func (l *resultLister) newReader(ctx context.Context, id string, job uint64, states []volleyv1.JobState) (*rowReader, error) {
+func (l *resultLister) newReader(ctx context.Context, need jobAccess, id string, job uint64, states []volleyv1.JobState) (*rowReader, error) {
 	if err := checkStates(states); err != nil {
 		return nil, err
 	}
@@ -145,7 +145,9 @@ func (l *resultLister) newReader(ctx context.Context, id string, job uint64, sta
 		}
 	}
 	var spec *volleyv1.JobSpec
-	if err := viewWholeJob(ctx, l.engine, id, func(_ *state.State, j *state.Job) { r.job, spec = j.ID, j.Spec }); err != nil {
+	if err := viewWholeJobFor(ctx, l.engine, need, id, func(st *state.State, j *state.Job) {
+		r.job, spec, r.hidden = j.ID, j.Spec, rightsOf(ctx).accessTo(st, j) == seeJob
+	}); err != nil {
 		return nil, err
 	}
 	var err error
@@ -180,8 +182,10 @@ type rowReader struct {
 	// touched is set if only running or ended tasks are requested. Ranges in
 	// which no task has started are then skipped.
 	touched bool
-	next    uint64
-	more    bool
+	// hidden is set if the caller may not read the job.
+	hidden bool
+	next   uint64
+	more   bool
 	// valued is the number of tasks with a metric value, when sorting by metric.
 	valued uint64
 }
@@ -208,6 +212,12 @@ func (r *rowReader) read(ctx context.Context, limit int) ([]*volleyv1.Child, err
 		}
 		r.more = r.next < j.Size
 	})
+	if r.hidden {
+		for i, c := range out {
+			out[i] = redact(c)
+		}
+		return out, err
+	}
 	r.renderParams(out)
 	r.outputs.fill(ctx, stored)
 	return out, err

@@ -48,8 +48,9 @@ func (s *submitter) SubmitJob(ctx context.Context, req *volleyv1.SubmitJobReques
 	}
 	// This comes first: a repeated call must succeed even if the job's
 	// dependencies were deleted meanwhile.
-	if out, err := s.findSubmitted(ctx, req.GetIdempotencyKey()); out != nil || err != nil {
-		return out, err
+	earlier, key, err := s.findSubmitted(ctx, who, req.GetIdempotencyKey())
+	if earlier != nil || err != nil {
+		return earlier, err
 	}
 	spec := req.GetSpec()
 	from, err := s.resolveCheckpoint(ctx, spec)
@@ -83,7 +84,7 @@ func (s *submitter) SubmitJob(ctx context.Context, req *volleyv1.SubmitJobReques
 		return nil, err
 	}
 	op := &journalv1.Submit{
-		Spec: spec, Size: p.size(), Array: spec.GetSpace() != nil, IdempotencyKey: req.GetIdempotencyKey(), User: who.user,
+		Spec: spec, Size: p.size(), Array: spec.GetSpace() != nil, IdempotencyKey: key, User: who.user,
 		KeptDone: req.GetReuse() && req.GetKeepDone(),
 		// These switch on newer rules. Older jobs lack them, since their journals must replay unchanged.
 		Tally:        true,
@@ -131,12 +132,16 @@ func (s *submitter) SubmitJob(ctx context.Context, req *volleyv1.SubmitJobReques
 		return nil, toStatus(err)
 	}
 	out := &volleyv1.SubmitJobResponse{JobId: formatID(r.Job), Existed: r.Existed}
+	taken := false
 	if err := s.engine.View(ctx, func(st *state.State) {
 		if j := st.Job(r.Job); j != nil {
-			out.Job = j.Proto()
+			out.Job, taken = j.Proto(), !who.owns(j)
 		}
 	}); err != nil {
 		return nil, toStatus(err)
+	}
+	if taken {
+		return nil, status.Error(codes.Unavailable, "another user has just submitted a job with this idempotency_key: try again")
 	}
 	return out, nil
 }
@@ -165,21 +170,25 @@ func (s *submitter) reuseRecords(ctx context.Context, op *journalv1.Submit, r *r
 	return err
 }
 
-// findSubmitted returns the job that was submitted with the idempotency key, or
-// nil.
-func (s *submitter) findSubmitted(ctx context.Context, key string) (out *volleyv1.SubmitJobResponse, err error) {
+// findSubmitted returns the job that the caller has submitted with the idempotency
+// key, or else the key to store with the new job.
+func (s *submitter) findSubmitted(ctx context.Context, who caller, key string) (out *volleyv1.SubmitJobResponse, free string, err error) {
 	if key == "" {
-		return nil, nil
+		return nil, "", nil
+	}
+	if who.certified && strings.HasPrefix(key, scopedKeyPrefix) {
+		return nil, "", invalid("idempotency_key %q begins with a NUL character", clip(key))
 	}
 	err = s.engine.View(ctx, func(st *state.State) {
-		if id, ok := st.JobByKey(key); ok {
-			out = &volleyv1.SubmitJobResponse{JobId: formatID(id), Existed: true, Job: st.Job(id).Proto()}
+		var j *state.Job
+		if j, free = who.jobByKey(st, key); j != nil {
+			out = &volleyv1.SubmitJobResponse{JobId: j.IDString(), Existed: true, Job: j.Proto()}
 		}
 	})
 	if err != nil {
-		return nil, toStatus(err)
+		return nil, "", toStatus(err)
 	}
-	return out, nil
+	return out, free, nil
 }
 
 // resolveDependencies resolves the job ids and names in dependsOn.
@@ -199,7 +208,7 @@ func (s *submitter) resolveDependencies(ctx context.Context, spec *volleyv1.JobS
 			if d.GetJobId() == "" {
 				continue // SEQUENTIAL, see checkDepends
 			}
-			job, index, task, ok := lookupJob(st, d.GetJobId())
+			job, index, task, ok := lookupJob(st, rightsOf(ctx), d.GetJobId())
 			if !ok {
 				refused = invalid("dependsOn[%d]: there is no job %q", n, clip(d.GetJobId()))
 				return
@@ -234,6 +243,9 @@ func (s *submitter) PlanJob(ctx context.Context, req *volleyv1.PlanJobRequest) (
 		return nil, err
 	}
 	defer p.close()
+	if err := rightsOf(ctx).chooseGroup(req.GetSpec()); err != nil {
+		return nil, err
+	}
 	if _, err := s.blobs.checkDataStored(ctx, req.GetSpec()); err != nil {
 		return nil, err
 	}
@@ -267,13 +279,19 @@ func (s *submitter) resolveCheckpoint(ctx context.Context, spec *volleyv1.JobSpe
 	}
 	var refused error
 	err = s.engine.View(ctx, func(st *state.State) {
-		job, index, task, ok := lookupJob(st, id)
+		who := rightsOf(ctx)
+		job, index, task, ok := lookupJob(st, who, id)
 		if !ok {
 			refused = invalid("checkpoint.from: there is no job %q", clip(id))
 			return
 		}
 		j := st.Job(job)
+		_, _, _, byNumber := state.ParseID(id)
 		switch {
+		case who.accessTo(st, j) == seeJob:
+			refused = seeJob.require(readJob, j)
+		case !byNumber && !who.owns(j) && !who.isInGroupOf(j): // loading a checkpoint may run its author's code
+			refused = invalid("checkpoint.from: you have no job %q; to start from that of %s, write its id, %d", j.Name(), j.User, job)
 		case j.Spec.GetCheckpoint() == nil:
 			refused = invalid("checkpoint.from: job %d has no checkpoints", job)
 		case (j.Spec.GetMultiNode() != nil) != (spec.GetMultiNode() != nil):

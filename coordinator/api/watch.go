@@ -50,9 +50,11 @@ func (s *WatchService) WatchJob(req *volleyv1.WatchJobRequest, stream grpc.Serve
 	}
 	var w *watcher
 	var r jobReading
+	var access jobAccess
 	end := func() {}
 	err = viewWholeJob(ctx, s.engine, req.GetJobId(), func(st *state.State, j *state.Job) {
 		w, r = s.hub.watch(st, j, every)
+		access = rightsOf(ctx).accessTo(st, j)
 		end = s.followers.begin(j.ID, nil)
 	})
 	if w != nil {
@@ -63,7 +65,7 @@ func (s *WatchService) WatchJob(req *volleyv1.WatchJobRequest, stream grpc.Serve
 		return err
 	}
 	for {
-		if err := stream.Send(&volleyv1.WatchJobResponse{Job: r.job}); err != nil {
+		if err := stream.Send(&volleyv1.WatchJobResponse{Job: access.present(r.job)}); err != nil {
 			return err
 		}
 		if r.terminal {

@@ -400,6 +400,11 @@ func (s *Service) Join(ctx context.Context, req *volleyv1.JoinRequest) (*volleyv
 	if err := id.Check(); err != nil {
 		return nil, invalidArgument("%v", err)
 	}
+	if token.GetName() == "" && token.Used == 0 && id.Role.IsUser() {
+		if err := s.checkNameIsFree(ctx, id); err != nil {
+			return nil, err
+		}
+	}
 	cert, err := s.issueCertificate(ca, req.GetCsr(), &id, member)
 	if err != nil {
 		return nil, err
@@ -426,6 +431,28 @@ func (s *Service) Join(ctx context.Context, req *volleyv1.JoinRequest) (*volleyv
 	s.log.Info("joined", "who", id.String(), "pool", id.Pool, "groups", id.Groups, "token", token.GetId(), "serial", id.Serial)
 	s.purgeExpired(ctx)
 	return r, nil
+}
+
+// checkNameIsFree refuses a name that a user has chosen if it would make them the owner of
+// somebody's jobs. Jobs belong to a name, whatever its role, and outlive certificates.
+func (s *Service) checkNameIsFree(ctx context.Context, id pki.Identity) error {
+	var taken string
+	now := s.now().UnixMilli()
+	if err := s.view(ctx, func(st *state.State) {
+		for _, role := range pki.Roles() {
+			other := st.Access().Identity(state.IdentityName{Role: string(role), Name: id.Name})
+			if role.IsUser() && role != id.Role && other != nil && st.Access().Valid(other, now) {
+				taken = other.String() + " has a certificate that is still valid"
+				return
+			}
+		}
+		if slices.ContainsFunc(st.JobIDs(), func(job uint64) bool { return st.Job(job).User == id.Name }) {
+			taken = id.Name + " has jobs"
+		}
+	}); err != nil || taken == "" {
+		return err
+	}
+	return status.Errorf(codes.AlreadyExists, "%v: %s; choose another, or ask for a token with --name %s", state.ErrNameTaken, taken, id.Name)
 }
 
 // findToken checks a token for a key, and looks up the identity that it would

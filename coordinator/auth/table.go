@@ -33,7 +33,8 @@ const (
 	tokens       = "/volley.v1.AuthService/"
 )
 
-// accessRules has a rule for every RPC. An RPC without one is refused.
+// accessRules has a rule for every RPC. An RPC without one is refused. Whose jobs a caller may
+// read and change is decided in package api.
 var accessRules = map[string]accessRule{
 	jobs + "SubmitJob":    {minRole: pki.Submitter, writes: true},
 	jobs + "PlanJob":      {minRole: pki.Submitter},

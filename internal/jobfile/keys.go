@@ -182,6 +182,18 @@ var jobFields = []field[jobSpec]{
 		key: "labels", typ: "mapping of key to value", doc: "Labels of your own, to filter by.", example: "labels: {team: vision}",
 		read: readLabels,
 	},
+	{
+		key: "group", typ: "word", def: "your first group",
+		doc: "One of your groups. The job uses its share and quota, and its members may read the job.", example: "group: vision",
+		read: func(d *decoder, n *node, path string, s jobSpec) { s.Group = d.name(n, path) },
+	},
+	{
+		key: "share", typ: "group | all", def: "group",
+		doc: "Who may read the job's command, environment, files, output and results, beside you and operators: see docs/security.md.", example: "share: all",
+		read: func(d *decoder, n *node, path string, s jobSpec) {
+			s.Shared, _ = oneOf(d, n, path, false, []string{"group", "all"}, []bool{false, true})
+		},
+	},
 }
 
 var metricFields = []field[*volleyv1.Metric]{

@@ -448,10 +448,11 @@ type SubmitJobRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Spec  *JobSpec               `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
 	// A repeated submit with the same key returns the first job. The key is kept
-	// as long as the job. Empty: none.
+	// as long as the job. Users with certificates each have their own keys. Empty:
+	// none.
 	IdempotencyKey string `protobuf:"bytes,2,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
 	// Reuse the results of points that succeeded in earlier jobs of the same
-	// name, by point identity.
+	// name, by point identity. With a certificate, only of the caller's own jobs.
 	Reuse bool `protobuf:"varint,3,opt,name=reuse,proto3" json:"reuse,omitempty"`
 	// With `reuse`: also reuse results that another command, program or
 	// environment produced for the same parameters or records.
@@ -4244,7 +4245,10 @@ type GetServerInfoResponse struct {
 	KnowsRecords bool `protobuf:"varint,22,opt,name=knows_records,json=knowsRecords,proto3" json:"knows_records,omitempty"`
 	// It knows JobSpec.container. An older coordinator accepts such a job and
 	// runs it without its image, so clients must ask first.
-	KnowsImages   bool `protobuf:"varint,23,opt,name=knows_images,json=knowsImages,proto3" json:"knows_images,omitempty"`
+	KnowsImages bool `protobuf:"varint,23,opt,name=knows_images,json=knowsImages,proto3" json:"knows_images,omitempty"`
+	// It knows JobSpec.group, JobSpec.shared and the groups of tokens, which an
+	// older coordinator ignores.
+	KnowsGroups   bool `protobuf:"varint,24,opt,name=knows_groups,json=knowsGroups,proto3" json:"knows_groups,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4352,6 +4356,13 @@ func (x *GetServerInfoResponse) GetKnowsRecords() bool {
 func (x *GetServerInfoResponse) GetKnowsImages() bool {
 	if x != nil {
 		return x.KnowsImages
+	}
+	return false
+}
+
+func (x *GetServerInfoResponse) GetKnowsGroups() bool {
+	if x != nil {
+		return x.KnowsGroups
 	}
 	return false
 }
@@ -5129,7 +5140,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x04load\x18\x0e \x01(\rR\x04load\x12\x1f\n" +
 	"\vmemory_free\x18\x0f \x01(\x04R\n" +
 	"memoryFree\"\x16\n" +
-	"\x14GetServerInfoRequest\"\x83\x03\n" +
+	"\x14GetServerInfoRequest\"\xa6\x03\n" +
 	"\x15GetServerInfoResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x1d\n" +
 	"\n" +
@@ -5143,7 +5154,8 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\atime_ms\x18\x14 \x01(\x03R\x06timeMs\x12\"\n" +
 	"\fcoordinators\x18\x15 \x03(\tR\fcoordinators\x12#\n" +
 	"\rknows_records\x18\x16 \x01(\bR\fknowsRecords\x12!\n" +
-	"\fknows_images\x18\x17 \x01(\bR\vknowsImages\"\xcc\x01\n" +
+	"\fknows_images\x18\x17 \x01(\bR\vknowsImages\x12!\n" +
+	"\fknows_groups\x18\x18 \x01(\bR\vknowsGroups\"\xcc\x01\n" +
 	"\fProcessUsage\x12\x10\n" +
 	"\x03pid\x18\x01 \x01(\x03R\x03pid\x12\x1e\n" +
 	"\vcpu_user_us\x18\x02 \x01(\x03R\tcpuUserUs\x12\"\n" +

@@ -42,6 +42,12 @@ const (
 // JobService is what clients call. Errors are gRPC statuses: NOT_FOUND,
 // INVALID_ARGUMENT (the text names field and value), FAILED_PRECONDITION and
 // ALREADY_EXISTS for refusals, UNAUTHENTICATED, UNAVAILABLE.
+//
+// For callers with a certificate, jobs have owners. Changing another user's job
+// (Job.read_only), and reading the output or results of a hidden one
+// (Job.hidden), is PERMISSION_DENIED; other calls leave out what is hidden. A
+// name in place of an id means the caller's newest job of that name, else the
+// newest of the caller's groups, else the newest of all.
 type JobServiceClient interface {
 	// Submits one job, and returns once it is durable: the job then survives a
 	// power cut. Its owner is the name in the client certificate or, for callers
@@ -272,6 +278,12 @@ func (c *jobServiceClient) PlanJob(ctx context.Context, in *PlanJobRequest, opts
 // JobService is what clients call. Errors are gRPC statuses: NOT_FOUND,
 // INVALID_ARGUMENT (the text names field and value), FAILED_PRECONDITION and
 // ALREADY_EXISTS for refusals, UNAUTHENTICATED, UNAVAILABLE.
+//
+// For callers with a certificate, jobs have owners. Changing another user's job
+// (Job.read_only), and reading the output or results of a hidden one
+// (Job.hidden), is PERMISSION_DENIED; other calls leave out what is hidden. A
+// name in place of an id means the caller's newest job of that name, else the
+// newest of the caller's groups, else the newest of all.
 type JobServiceServer interface {
 	// Submits one job, and returns once it is durable: the job then survives a
 	// power cut. Its owner is the name in the client certificate or, for callers
@@ -918,7 +930,8 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // BlobService stores the snapshots of jobs' input files, by the SHA-256 of
-// their content.
+// their content. For a submitter, a blob exists only if that user has stored it
+// lately, or if a loaded image or a job that the user may read has it.
 type BlobServiceClient interface {
 	// Returns the digests that are not stored yet.
 	FindMissingBlobs(ctx context.Context, in *FindMissingBlobsRequest, opts ...grpc.CallOption) (*FindMissingBlobsResponse, error)
@@ -982,7 +995,8 @@ type BlobService_GetBlobClient = grpc.ServerStreamingClient[GetBlobResponse]
 // for forward compatibility.
 //
 // BlobService stores the snapshots of jobs' input files, by the SHA-256 of
-// their content.
+// their content. For a submitter, a blob exists only if that user has stored it
+// lately, or if a loaded image or a job that the user may read has it.
 type BlobServiceServer interface {
 	// Returns the digests that are not stored yet.
 	FindMissingBlobs(context.Context, *FindMissingBlobsRequest) (*FindMissingBlobsResponse, error)

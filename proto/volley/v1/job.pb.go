@@ -3320,8 +3320,8 @@ func (x *RetryRule) GetAction() RetryAction {
 
 type Dependency struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// In SubmitJob: a job id, `id:index`, or a job name (the newest of that
-	// name). In responses always an id.
+	// In SubmitJob: a job id, `id:index`, or a job name (see
+	// JobService). In responses always an id.
 	JobId         string         `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	Type          DependencyType `protobuf:"varint,2,opt,name=type,proto3,enum=volley.v1.DependencyType" json:"type,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -3722,7 +3722,9 @@ type Job struct {
 	Group string `protobuf:"bytes,31,opt,name=group,proto3" json:"group,omitempty"`
 	// The caller may not read the job: its command, environment, inputs, output
 	// and results are left out of every response.
-	Hidden        bool `protobuf:"varint,32,opt,name=hidden,proto3" json:"hidden,omitempty"`
+	Hidden bool `protobuf:"varint,32,opt,name=hidden,proto3" json:"hidden,omitempty"`
+	// It is another user's job, which the caller may not change.
+	ReadOnly      bool `protobuf:"varint,33,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3977,6 +3979,13 @@ func (x *Job) GetGroup() string {
 func (x *Job) GetHidden() bool {
 	if x != nil {
 		return x.Hidden
+	}
+	return false
+}
+
+func (x *Job) GetReadOnly() bool {
+	if x != nil {
+		return x.ReadOnly
 	}
 	return false
 }
@@ -5071,7 +5080,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\arunning\x18\x05 \x01(\x04R\arunning\x12\x1c\n" +
 	"\tsucceeded\x18\x06 \x01(\x04R\tsucceeded\x12\x16\n" +
 	"\x06failed\x18\a \x01(\x04R\x06failed\x12\x18\n" +
-	"\askipped\x18\b \x01(\x04R\askipped\"\xb0\b\n" +
+	"\askipped\x18\b \x01(\x04R\askipped\"\xcd\b\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -5110,7 +5119,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"image_wait\x18\x1e \x01(\v2\x14.volley.v1.ImageWaitR\timageWait\x12\x14\n" +
 	"\x05group\x18\x1f \x01(\tR\x05group\x12\x16\n" +
-	"\x06hidden\x18  \x01(\bR\x06hidden\"\x83\x01\n" +
+	"\x06hidden\x18  \x01(\bR\x06hidden\x12\x1b\n" +
+	"\tread_only\x18! \x01(\bR\breadOnly\"\x83\x01\n" +
 	"\fRecordCounts\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\x04R\x05total\x12\x16\n" +
 	"\x06reused\x18\x02 \x01(\x04R\x06reused\x12\x12\n" +

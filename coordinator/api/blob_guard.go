@@ -1,0 +1,124 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package api
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/dataset"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// blobGuard decides which blobs exist for a user: those that the user has uploaded, and those of
+// loaded images and of jobs that the user may read. Knowing a digest is not enough, since the
+// checksum of a file may be public when the file is not. It is safe for concurrent use.
+type blobGuard struct {
+	mu sync.Mutex
+	// allowed has the time of the last use. It is not durable: under a new leader, a client uploads
+	// again what no job has yet.
+	allowed map[userBlob]time.Time
+}
+
+type userBlob struct{ user, digest string }
+
+// allow notes that the caller has the content of the blobs.
+func (g *blobGuard) allow(who caller, digests ...[]byte) {
+	if who.mayReadAllBlobs() {
+		return
+	}
+	now := time.Now()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.allowed == nil {
+		g.allowed = map[userBlob]time.Time{}
+	}
+	for _, d := range digests {
+		g.allowed[userBlob{who.user, string(d)}] = now
+	}
+}
+
+// hidden returns those of the digests that do not exist for the caller. It reads the jobs, newest
+// first, only for digests that the caller has not used lately.
+func (g *blobGuard) hidden(ctx context.Context, eng Engine, digests ...[]byte) (map[string]bool, error) {
+	who, hidden := rightsOf(ctx), map[string]bool{}
+	if who.mayReadAllBlobs() {
+		return hidden, nil
+	}
+	g.mu.Lock()
+	for _, d := range digests {
+		if _, ok := g.allowed[userBlob{who.user, string(d)}]; !ok {
+			hidden[string(d)] = true
+		}
+	}
+	g.mu.Unlock()
+	if len(hidden) > 0 {
+		if err := dropReadableBlobs(ctx, eng, who, hidden); err != nil {
+			return nil, toStatus(err)
+		}
+	}
+	g.allow(who, slices.DeleteFunc(slices.Clone(digests), func(d []byte) bool { return hidden[string(d)] })...)
+	return hidden, nil
+}
+
+// expire forgets what was last used before the given time.
+func (g *blobGuard) expire(before time.Time) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	maps.DeleteFunc(g.allowed, func(_ userBlob, used time.Time) bool { return used.Before(before) })
+}
+
+// dropReadableBlobs removes the digests of loaded images, and of jobs that who may read.
+func dropReadableBlobs(ctx context.Context, eng Engine, who caller, digests map[string]bool) error {
+	drop := func(list [][]byte) {
+		for _, d := range list {
+			delete(digests, string(d))
+		}
+	}
+	var ids []uint64
+	var loaded []*volleyv1.Image
+	if err := eng.View(ctx, func(st *state.State) { ids, loaded = st.JobIDs(), st.LoadedImages() }); err != nil {
+		return err
+	}
+	for _, img := range loaded {
+		drop(layerBlobs(img))
+	}
+	for len(ids) > 0 && len(digests) > 0 {
+		first := max(len(ids)-jobsPerView, 0)
+		var specs []*volleyv1.JobSpec
+		if err := eng.View(ctx, func(st *state.State) {
+			for _, id := range ids[first:] {
+				if j := st.Job(id); j != nil && who.accessTo(st, j) >= readJob {
+					specs = append(specs, j.Spec)
+				}
+			}
+		}); err != nil {
+			return err
+		}
+		for _, spec := range specs {
+			drop(blobsOfJob(spec))
+		}
+		ids = ids[:first]
+	}
+	return nil
+}
+
+// blobsOfJob returns the digests that a submit checks. A spec may have others, which prove nothing.
+func blobsOfJob(spec *volleyv1.JobSpec) [][]byte {
+	_, digests := dataset.BlobsOf(dataOf(spec))
+	for _, in := range spec.GetInputs() {
+		if hasBlob(spec, in) {
+			digests = append(digests, in.GetDigest())
+		}
+	}
+	return append(digests, layerBlobs(spec.GetContainer().GetImage())...)
+}
+
+// hasBlob is false for inputs that are used in place, or have no content.
+func hasBlob(spec *volleyv1.JobSpec, in *volleyv1.Input) bool {
+	return spec.GetWorkdir() == "" && in.GetExternal() == "" && in.GetLink() == "" && !in.GetDirectory()
+}

@@ -1,0 +1,152 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package api
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/render"
+	"github.com/volley-batch/volley/internal/why"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// everyField stands for all fields of a message that holds only numbers, and names that are public.
+var everyField = []protoreflect.Name{"*"}
+
+// publicFields has, by message, what everybody may see of a job. All else is left out, so a new
+// field is hidden until it is added here. TestEveryFieldIsClassified lists the others.
+var publicFields = map[protoreflect.Name][]protoreflect.Name{
+	"JobDetail": {"job", "child", "spec", "depends_on", "spot_advice"},
+	"Job": {
+		"id", "name", "queue", "state", "status_reason", "size", "array", "counts", "created_at", "started_at", "stopped_at",
+		"priority", "stale_results", "lost_attempts", "labels", "task_ms", "cancelled", "finished_attempts", "nodes",
+		"ranks_per_node", "gang_attempt", "multi_node", "user", "interruptions", "cost", "kept_done", "records", "image_wait",
+		"group", "hidden", "read_only",
+	},
+	"JobSpec": {
+		"name", "queue", "env", "resources", "concurrency", "retry", "timeout_ms", "grace_ms", "depends_on", "priority", "labels",
+		"placement", "multi_node", "estimate_ms", "limits", "checkpoint", "secrets", "max_output_bytes", "container", "group", "shared",
+	},
+	"EnvVar":    {"name"},
+	"Secret":    {"name"},
+	"Retry":     {"attempts"},
+	"LimitUse":  {"name"},
+	"MultiNode": {"nodes", "min_nodes", "ranks_per_node", "main_node", "end", "groups", "slurm_env", "share_workers", "hold_ms"},
+	"NodeGroup": {"first", "count", "env", "resources", "host_only"},
+	// `volley rm` keeps the checkpoints that anybody's job starts from.
+	"Checkpoint": {"every_ms", "sources"},
+	// ListImages shows the same of every image on a node.
+	"Container":    {"image"},
+	"Image":        {"name", "digest"},
+	"Child":        {"index", "state", "attempts", "reused_from", "reused_index", "status_reason", "saving"},
+	"Attempt":      {"attempt", "started_at", "duration_us", "exit_code", "status_reason", "node", "peak_memory_bytes", "cpu_ms", "gpu"},
+	"FailureGroup": {"count", "status_reason", "exit_code", "examples"},
+
+	"CheckpointSource": everyField, "Counts": everyField, "Dependency": everyField, "GpuRequest": everyField, "GpuUsage": everyField,
+	"ImageWait": everyField, "Interruptions": everyField, "Label": everyField, "Money": everyField, "NodeImage": everyField,
+	"Placement": everyField, "RecordCounts": everyField, "Resources": everyField, "Saving": everyField, "SpotAdvice": everyField,
+}
+
+func isPublic(f protoreflect.FieldDescriptor) bool {
+	names := publicFields[f.ContainingMessage().Name()]
+	return slices.Equal(names, everyField) || slices.Contains(names, f.Name())
+}
+
+// redact returns a copy of m with its public fields only. m is not changed: it may share parts
+// with the state.
+func redact[M proto.Message](m M) M {
+	return redactMessage(m.ProtoReflect()).Interface().(M) //nolint:errcheck,forcetypeassert // New keeps the type
+}
+
+func redactMessage(m protoreflect.Message) protoreflect.Message {
+	out := m.New()
+	for f, v := range m.Range {
+		switch {
+		case !isPublic(f):
+		case f.Name() == "status_reason":
+			out.Set(f, protoreflect.ValueOfString(publicStatus(v.String())))
+		case f.Message() == nil:
+			out.Set(f, v)
+		case f.IsList():
+			list := out.Mutable(f).List()
+			for i := range v.List().Len() {
+				list.Append(protoreflect.ValueOfMessage(redactMessage(v.List().Get(i).Message())))
+			}
+		default:
+			out.Set(f, protoreflect.ValueOfMessage(redactMessage(v.Message())))
+		}
+	}
+	return out
+}
+
+// fixedStatuses are the status reasons that quote nothing.
+var fixedStatuses = []string{
+	why.Exited, why.NotStarted, why.TimedOut, why.Dependency, why.TasksFailed,
+	"All records failed", "Cancelled by user", "Terminated by user", "Interrupted by user", "Preempted",
+}
+
+// publicStatus returns a status reason if it is one of Volley's own. Others may quote a user or a task.
+func publicStatus(reason string) string {
+	node := strings.TrimSuffix(strings.TrimPrefix(reason, "Host EC2 (instance "), ") terminated.")
+	if slices.Contains(fixedStatuses, reason) || reason == why.Host(node) {
+		return reason
+	}
+	return ""
+}
+
+// redactExplanation removes what the tasks of a job have said, and the paths that it mounts.
+func redactExplanation(e *volleyv1.ExplainJobResponse, j *state.Job, task *uint64) {
+	e.Remarks = nil
+	e.Failures = redactFailures(e.GetFailures())
+	if e.GetState() == volleyv1.JobState_JOB_STATE_FAILED {
+		switch {
+		case task != nil:
+			e.Reason = fmt.Sprintf("%s %s has failed", taskNoun(j), indexedID(j, *task))
+		case j.Proto().GetCancelled():
+			e.Reason = "job " + j.IDString() + " was stopped"
+		case j.Array && j.Counts().GetFailed() > 0:
+			e.Reason = fmt.Sprintf("job %d has failed: %d of %s failed", j.ID, j.Counts().GetFailed(), render.Plural(j.Size, "task"))
+		default:
+			e.Reason = "job " + j.IDString() + " has failed"
+		}
+		e.Remedy = "ask " + j.User + ", whose job it is, for the details"
+		return
+	}
+	if multi := j.MultiNode(); multi != nil {
+		status, detail, _, exit := multi.LastEnd()
+		if public := publicStatus(status); detail != "" || public != status {
+			e.Reason = strings.ReplaceAll(e.GetReason(), why.Full(exit, detail, status), why.Full(exit, "", cmp.Or(public, "stopped")))
+		}
+	}
+	// The longest first, so that no end of a path is left.
+	mounts := slices.SortedFunc(slices.Values(j.Spec.GetContainer().GetMounts()), func(a, b *volleyv1.Mount) int { return len(b.GetSource()) - len(a.GetSource()) })
+	for _, m := range mounts {
+		if m.GetSource() != "" {
+			e.Reason = strings.ReplaceAll(e.GetReason(), "mounting "+m.GetSource(), "mounting one of its paths")
+		}
+	}
+}
+
+// redactFailures merges the groups that differ only in what is hidden.
+func redactFailures(groups []*volleyv1.FailureGroup) (merged []*volleyv1.FailureGroup) {
+	for _, g := range groups {
+		g = redact(g)
+		i := slices.IndexFunc(merged, func(m *volleyv1.FailureGroup) bool {
+			return m.GetStatusReason() == g.GetStatusReason() && (m.ExitCode == nil) == (g.ExitCode == nil) && m.GetExitCode() == g.GetExitCode()
+		})
+		if i < 0 {
+			merged = append(merged, g)
+		} else {
+			merged[i].Count += g.GetCount()
+		}
+	}
+	slices.SortStableFunc(merged, func(a, b *volleyv1.FailureGroup) int { return cmp.Compare(b.GetCount(), a.GetCount()) })
+	return merged
+}

@@ -1,0 +1,32 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package why
+
+import "fmt"
+
+// OwnedJob is what a refusal says of a job.
+type OwnedJob interface {
+	GetId() string
+	GetName() string
+	GetUser() string
+	GetGroup() string
+}
+
+// Hidden says why a caller may not read a job, and what to do.
+func Hidden(j OwnedJob) string {
+	readers := j.GetUser()
+	if j.GetGroup() != "" {
+		readers += ", the group " + j.GetGroup()
+	}
+	return fmt.Sprintf("job %s (%s) belongs to %s: only %s and operators may read it; ask %s to submit it with `share: all`",
+		j.GetId(), j.GetName(), j.GetUser(), readers, j.GetUser())
+}
+
+// ReadOnly says why a caller may not change a job, and what to do.
+func ReadOnly(j OwnedJob) string {
+	others := j.GetUser()
+	if j.GetGroup() != "" {
+		others += ", a leader of the group " + j.GetGroup()
+	}
+	return fmt.Sprintf("job %s (%s) belongs to %s: ask %s or an operator to change it", j.GetId(), j.GetName(), j.GetUser(), others)
+}
