@@ -153,9 +153,9 @@ func (t *accountTable) forgetEmpty() {
 	maps.DeleteFunc(t.byKey, func(_ accountKey, a *Account) bool { return !needed[a] })
 }
 
-// finishEntry is the last step of every entry, and reports whether the keys of all accounts have changed.
+// finishEntry is the last step of every entry, and reports of which kinds all keys have changed.
 // The caller deals with the changed accounts, and then calls clearChanged.
-func (t *accountTable) finishEntry() (allChanged bool) {
+func (t *accountTable) finishEntry() (allChanged [useKinds]bool) {
 	t.advance()
 	for _, a := range t.changed {
 		t.total.add(&a.counted, -1)

@@ -14,7 +14,7 @@ type lineTable struct {
 	// sorted has the lines that are not empty: by tier, descending, then by kind.
 	sorted  []*Line
 	demands map[ClassKey]*Demand
-	// resorts counts the times that all lines were sorted anew.
+	// resorts counts the times that a whole line was sorted anew.
 	resorts uint64
 
 	queues   queueTable
@@ -98,11 +98,11 @@ func (t *lineTable) finishEntry() {
 		t.sortIn(t.accounts.changed)
 		t.accounts.clearChanged()
 	}
-	if !allChanged {
-		return
-	}
-	t.resorts++
 	for _, line := range t.sorted {
+		if !allChanged[line.Kind] {
+			continue
+		}
+		t.resorts++
 		for _, g := range line.Groups() {
 			g.contenders.resort()
 		}

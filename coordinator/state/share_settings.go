@@ -77,6 +77,8 @@ func (t *ShareSettings) putPolicy(m *volleyv1.SharePolicy) (Result, error) {
 	if proto.Equal(cmp.Or(t.policy, &volleyv1.SharePolicy{}), m) {
 		return Result{Existed: true}, nil
 	}
-	t.policy = proto.CloneOf(m)
+	if t.policy = proto.CloneOf(m); proto.Size(m) == 0 {
+		t.policy = nil // as after a snapshot
+	}
 	return Result{}, nil
 }

@@ -85,18 +85,20 @@ func (c *useClock) runTo(now int64) {
 	c.now, c.grown = now, grown
 }
 
-// setPace sets the pace from now on, and reports whether the horizon has moved.
-func (c *useClock) setPace(pace [useKinds]uint64) bool {
-	if pace == c.pace && c.now < c.horizonAt {
-		return false
+// setPace sets the pace from now on, and reports of which kinds the horizon has moved.
+func (c *useClock) setPace(pace [useKinds]uint64) (moved [useKinds]bool) {
+	expired := c.now >= c.horizonAt
+	if pace == c.pace && !expired {
+		return moved
 	}
 	end := min((c.now%c.halfLife/horizonStepMS+1)*horizonStepMS, c.halfLife)
 	grown := growth(end, c.halfLife)
-	c.pace, c.horizonAt = pace, c.periodStart()+end
 	for kind := range useKinds {
+		moved[kind] = expired || pace[kind] != c.pace[kind]
 		c.horizon[kind] = c.ticks[kind] + pace[kind]*(grown-c.grown) + c.ticksIn(lookAheadMS, grown)
 	}
-	return true
+	c.pace, c.horizonAt = pace, c.periodStart()+end
+	return moved
 }
 
 // ticksIn converts milliseconds to ticks at the full pace, at a moment with the given growth.
