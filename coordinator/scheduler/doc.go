@@ -11,12 +11,12 @@
 //
 // Each Plan is a round, which gives the classes their turns and grants their tasks. It uses
 // a multiNodePlacer to find workers for multi-node jobs, reservations to hold workers for
-// the first class in line, a forecast of when room comes free, and a rebalancer to take
+// the first classes in line, a forecast of when room comes free, and a rebalancer to take
 // tasks back.
 //
 // # What it examines
 //
-// Work is examined by class (queue, priority, shape, place), never by task, and
+// Work is examined by class (owner, queue, priority, shape, place), never by task, and
 // workers only when something about them has changed. A class that found no
 // room is not tried again on workers that have gained none. The cost of Plan
 // therefore depends on what has changed, not on how much waits: a task that comes to
@@ -53,11 +53,27 @@
 //
 // # Order
 //
-// Higher priority first, then older jobs first, whatever their shape. While an
+// Higher tiers first; within a tier, owners in the fair order of state.Lines. Of one owner's
+// jobs, higher priority first, then older jobs first, whatever their shape. While an
 // older job waits for room, later ones are not topped up on workers which the
 // older one could use, so that their slots come free; and one worker is kept
 // for the first class that found no room, so that a task which needs a whole
 // node is not passed over for ever by small ones that fit into the gaps.
+//
+// # Several owners
+//
+// If several owners wait, fairTurns gives the turns. The first in line is granted slots until it is
+// behind the next, and at once its weight's part of a worker's free slots. The first for CPUs and the first
+// for GPUs are compared by their parts of the cluster. Each of the first two owners that find no room
+// gets a worker kept, for each kind. Then the line is left unless a roomFinder knows room for something that
+// it asks for, so a Plan does not visit 1,000 owners who wait for the same (BenchmarkPlanUsers).
+//
+// A backlog holds slots beyond the end of a task, so backlogClaims tops a lease up only if its owner would
+// get a slot back that it gave up. For an owner that is ahead by more than two backlogs' time, the
+// backlog on its kept worker is taken back: a newcomer starts when the next task there ends.
+//
+// With SharePolicy.compute_reservation, classes without GPUs are held back while the reserve is all that is
+// free, unless their group holds nothing.
 //
 // # Multi-node jobs
 //
@@ -67,7 +83,7 @@
 // other workers, the room that it will not need, or end before that time (EASY backfill).
 // If it has waited much longer than expected, because estimates are wrong, no job may pass
 // it on its workers. Other classes get one kept worker instead. There is one reservation
-// at a time, for the first in line. A job that can never fit is not in line.
+// at a time, for one of the first two owners in line. A job that can never fit is not in line.
 //
 // In 10,000 simulated pairs of such jobs on few nodes, with small jobs between them, none
 // that was first in line started later than it would have if nothing had passed it. The

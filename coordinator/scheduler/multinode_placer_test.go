@@ -24,7 +24,7 @@ func (c *cluster) multiNode(nodes, ranks uint32, spec *volleyv1.JobSpec) uint64 
 	}
 	spec.Name, spec.Command = "j", []string{"train"}
 	spec.MultiNode.Nodes, spec.MultiNode.RanksPerNode = nodes, ranks
-	return c.must(&journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{Size: sharding.Ranks(spec.MultiNode), Spec: spec}}}).Job
+	return c.must(&journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{Size: sharding.Ranks(spec.MultiNode), Spec: spec, User: c.user}}}).Job
 }
 
 // host is node with a zone.

@@ -47,7 +47,9 @@ func TestMultiNodePlanProperties(t *testing.T) {
 			}
 			return r
 		}
+		users := rapid.SampledFrom([][]string{{""}, {"ann", "bob", "cy"}}).Draw(t, "users")
 		for range rapid.IntRange(1, 30).Draw(t, "steps") {
+			c.user = rapid.SampledFrom(users).Draw(t, "user")
 			switch rapid.IntRange(0, 5).Draw(t, "step") {
 			case 0, 1:
 				nodes := rapid.Uint32Range(1, 5).Draw(t, "multinode")

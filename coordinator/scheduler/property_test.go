@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"pgregory.net/rapid"
 
@@ -17,7 +18,7 @@ import (
 // TestPlanProperties: whatever has happened, a plan ends, decides nothing that
 // the state refuses (a refusal fails in plan, capacity and concurrency with it),
 // and leaves no task waiting beside a node that has room for it, but for the
-// node that is kept for the first class without room.
+// nodes that are kept for the first classes without room.
 func TestPlanProperties(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
@@ -28,10 +29,14 @@ func TestPlanProperties(t *testing.T) {
 			c.hello(n, int64(rapid.IntRange(1, 6).Draw(t, "cpu")), drawDevices(t, n)...)
 		}
 		jobs := uint64(0)
+		owners := rapid.SampledFrom([][]string{{""}, {"ann", "bob@g", "cy@g", "dan"}}).Draw(t, "owners")
+		c.must(&journalv1.Entry{Op: &journalv1.Entry_QueuePut{QueuePut: &journalv1.QueuePut{Queue: &volleyv1.Queue{Name: "urgent", Tier: 1}}}})
 		for range rapid.IntRange(1, 40).Draw(t, "steps") {
+			c.passTime(rapid.SampledFrom([]time.Duration{0, time.Second, time.Hour}).Draw(t, "time"))
 			switch rapid.IntRange(0, 9).Draw(t, "step") {
 			case 0, 1:
-				jobs = c.job(uint64(rapid.IntRange(1, 30).Draw(t, "size")), &volleyv1.JobSpec{
+				jobs = c.jobOf(rapid.SampledFrom(owners).Draw(t, "owner"), uint64(rapid.IntRange(1, 30).Draw(t, "size")), &volleyv1.JobSpec{
+					Queue:       rapid.SampledFrom([]string{"", "", "urgent"}).Draw(t, "queue"),
 					Priority:    int32(rapid.IntRange(0, 2).Draw(t, "priority")),
 					Concurrency: uint64(rapid.IntRange(0, 3).Draw(t, "concurrency")),
 					Resources:   drawNeed(t),

@@ -24,6 +24,8 @@ type cluster struct {
 	log  []string
 	// decided counts what settle has decided.
 	decided int
+	// user submits the jobs that name none.
+	user string
 }
 
 func newCluster(tb tester, o Options) *cluster {
@@ -68,7 +70,7 @@ func (c *cluster) job(size uint64, spec *volleyv1.JobSpec) uint64 {
 		spec = &volleyv1.JobSpec{}
 	}
 	spec.Name = "j"
-	return c.must(&journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{Size: size, Array: true, Spec: spec}}}).Job
+	return c.must(&journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{Size: size, Array: true, Spec: spec, User: c.user}}}).Job
 }
 
 func cpus2(n int64) *volleyv1.JobSpec {
