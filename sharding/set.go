@@ -373,6 +373,40 @@ func (s *Set) All() iter.Seq[uint64] {
 	}
 }
 
+// Above iterates over the indexes that are larger than i, ascending.
+func (s *Set) Above(i uint64) iter.Seq[uint64] {
+	return func(yield func(uint64) bool) {
+		for p := s.find(i); s.valid(p); p = s.next(p) {
+			r := s.at(p)
+			for k := max(r.First, i+1); k < r.End(); k++ {
+				if !yield(k) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// Below iterates over the indexes that are smaller than i, descending.
+func (s *Set) Below(i uint64) iter.Seq[uint64] {
+	return func(yield func(uint64) bool) {
+		from := s.find(i)
+		for b := min(from.b, len(s.blocks)-1); b >= 0; b-- {
+			runs := s.blocks[b].runs
+			if b == from.b {
+				runs = runs[:from.i+1]
+			}
+			for _, r := range slices.Backward(runs) {
+				for k := min(r.End(), i); k > r.First; k-- {
+					if !yield(k - 1) {
+						return
+					}
+				}
+			}
+		}
+	}
+}
+
 // Ranges iterates the runs, ascending; they do not touch.
 func (s *Set) Ranges() iter.Seq[Run] {
 	return func(yield func(Run) bool) {
