@@ -127,7 +127,7 @@ func DropRecords(r *journalv1.WorkerReport) {
 	}
 }
 
-// entryOp, opFormats and baseMessages are made on first use: reading the descriptors takes
+// entryOp, opFormats and newerFields are made on first use: reading the descriptors takes
 // milliseconds, and most commands never see an entry.
 var entryOp = sync.OnceValue(func() protoreflect.OneofDescriptor {
 	return (&journalv1.Entry{}).ProtoReflect().Descriptor().Oneofs().ByName("op")
@@ -150,20 +150,32 @@ func fieldFormat(f protoreflect.FieldDescriptor) uint32 {
 	return max(n, BaseFormat)
 }
 
-// baseMessages are the messages of which no field, at any depth, is newer than BaseFormat: a
-// table of a million cells need not be walked to know its format.
-var baseMessages = sync.OnceValue(func() map[protoreflect.FullName]bool {
-	m, seen := map[protoreflect.FullName]bool{}, map[protoreflect.FullName]bool{}
+// newerField is a field that is newer than BaseFormat, or a message with such a field at any depth.
+type newerField struct {
+	protoreflect.FieldDescriptor
+	since uint32
+	// deep: the field is a message that may have newer fields itself.
+	deep bool
+}
+
+// newerFields has, by message, the only fields that can raise its format: a table of a million
+// cells need not be walked to know its format, nor the arguments of a job.
+var newerFields = sync.OnceValue(func() map[protoreflect.MessageDescriptor][]newerField {
+	m := map[protoreflect.MessageDescriptor][]newerField{}
 	var walk func(protoreflect.MessageDescriptor)
 	walk = func(d protoreflect.MessageDescriptor) {
-		if seen[d.FullName()] {
+		if _, seen := m[d]; seen {
 			return
 		}
-		seen[d.FullName()] = true
-		m[d.FullName()] = newestFieldFormat(d, map[protoreflect.FullName]bool{}) == BaseFormat
+		m[d] = nil
 		for i := range d.Fields().Len() {
-			if f := d.Fields().Get(i); f.Message() != nil {
+			f := d.Fields().Get(i)
+			deep := f.Message() != nil && newestFieldFormat(f.Message(), map[protoreflect.FullName]bool{}) > BaseFormat
+			if deep {
 				walk(f.Message())
+			}
+			if since := fieldFormat(f); deep || since > BaseFormat {
+				m[d] = append(m[d], newerField{f, since, deep})
 			}
 		}
 	}
@@ -193,18 +205,20 @@ func newestFieldFormat(d protoreflect.MessageDescriptor, seen map[protoreflect.F
 // messageFormat is the format of the newest field that is set, at any depth.
 func messageFormat(m protoreflect.Message) uint32 {
 	n := uint32(BaseFormat)
-	m.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
-		n = max(n, fieldFormat(f))
-		switch {
-		case f.Message() == nil, baseMessages()[f.Message().FullName()]:
+	for _, f := range newerFields()[m.Descriptor()] {
+		if !m.Has(f.FieldDescriptor) {
+			continue
+		}
+		switch n = max(n, f.since); {
+		case !f.deep:
 		case f.IsList():
-			for i := range v.List().Len() {
-				n = max(n, messageFormat(v.List().Get(i).Message()))
+			list := m.Get(f.FieldDescriptor).List()
+			for i := range list.Len() {
+				n = max(n, messageFormat(list.Get(i).Message()))
 			}
 		default:
-			n = max(n, messageFormat(v.Message()))
+			n = max(n, messageFormat(m.Get(f.FieldDescriptor).Message()))
 		}
-		return true
-	})
+	}
 	return n
 }
