@@ -26,64 +26,48 @@ type Job struct {
 	ID    uint64
 	Spec  *volleyv1.JobSpec
 	Size  uint64
-	Array bool
 	Key   string // idempotency key
 	User  string // who submitted it; empty: not known
 	Shape Shape
 	Place Place
 
 	Created, Started, Stopped int64
-	// terminal: every task has ended. Not derived from Stopped: a rerun clears it, and
-	// Stopped keeps the time of the last end.
-	terminal bool
 
 	// Invariant: ready, cancelled, depFailed and the remaining sets of the
 	// job's leases are disjoint.
-	ready     *sharding.Set
-	cancelled *sharding.Set
-	depFailed *sharding.Set
-	// killing has tasks that were cancelled by index while leased. Those of them in
-	// stopping are stopped even if they run already (terminate).
-	killing, stopping *sharding.Set
-	// reclaimed has tasks that were stopped once because their GPUs were idle; nil:
-	// none.
-	reclaimed *sharding.Set
-	// packing is set for jobs that share GPUs automatically (`gpu: auto`).
-	packing *Packing
-
-	// cancel and terminate apply to the whole job: tasks that are returned unstarted are cancelled,
-	// and nothing is retried.
-	cancel, terminate bool
-	cancelReason      string
-
-	leases idList
-	// fence: no tasks are added to leases with a smaller number, see loseTasks.
-	fence uint64
-	// Counters of tasks, so that nothing has to iterate over them.
-	leased, running, succeeded, failed, skipped uint64
-	// slots is the sum of min(parallel, remaining) over the leases.
-	slots uint64
+	ready *sharding.Set
 	// countedReady is how many of its tasks the account of its owner counts as waiting.
 	countedReady uint64
-	// leasesWaitingForPermits counts leases with slots that are unused for want of permits.
-	leasesWaitingForPermits int
+	*jobProgress
+	// packing is set for jobs that share GPUs automatically (`gpu: auto`).
+	packing *Packing
 
 	depends []*journalv1.Depend
 	// satisfied has a bit for each of depends. It stays set when the dependency is run
 	// again.
 	satisfied  uint64
-	sequential bool
 	dependents []uint64 // jobs that depend on this one, ascending
-
-	taskRecords
-	jobStats
 
 	// multiNode is set for multi-node jobs, whose tasks are ranks.
 	multiNode *MultiNode
 	// records is set for maps with Map.data.
 	records *mapRecords
 
-	best Best
+	// The small fields are together, so that they need no padding.
+
+	// indexedState is the state under which JobIndex has the job. changing: the entry that is being
+	// applied may write to the job, see jobTable.writable.
+	indexedState volleyv1.JobState
+	changing     bool
+
+	Array bool
+	// terminal: every task has ended. Not derived from Stopped: a rerun clears it, and
+	// Stopped keeps the time of the last end.
+	terminal bool
+	// cancel and terminate apply to the whole job: tasks that are returned unstarted are cancelled,
+	// and nothing is retried.
+	cancel, terminate bool
+	sequential        bool
 	// shownReasons: retry rules match the reasons that users are shown, too.
 	shownReasons bool
 	// KeptDone: results were reused although the program may have changed.
@@ -103,10 +87,8 @@ func newJob(op *journalv1.Submit, id, epoch uint64, now int64) *Job {
 	j := &Job{
 		epoch: epoch, ID: id, Spec: spec, Size: op.GetSize(), Array: op.GetArray(), Key: op.GetIdempotencyKey(), User: op.GetUser(),
 		Shape: ShapeOf(spec.GetResources()), Place: NewPlace(spec), Created: now, records: newMapRecords(spec),
-		ready: new(sharding.Set), cancelled: new(sharding.Set), depFailed: new(sharding.Set), killing: new(sharding.Set), stopping: new(sharding.Set),
+		ready: new(sharding.Set), jobProgress: newJobProgress(op.GetTally()),
 		packing: newPacking(spec), depends: op.GetDependsOn(), shownReasons: op.GetShownReasons(), KeptDone: op.GetKeptDone(),
-		taskRecords: taskRecords{chunks: map[uint64]*chunk{}, reasons: []reason{{}}},
-		jobStats:    jobStats{countInterruptions: op.GetTally()},
 	}
 	if m := spec.GetMultiNode(); m != nil {
 		j.multiNode = &MultiNode{spec: m, key: multiNodeKey(spec)}
@@ -160,6 +142,11 @@ func (j *Job) Counts() *volleyv1.Counts {
 		Pending: j.pending(), Runnable: j.ready.Len(), Starting: j.leased - j.running, Running: j.running,
 		Succeeded: j.succeeded, Failed: j.failed, Skipped: j.skipped,
 	}
+}
+
+// queueCounts is the job's part of the counts of its queue.
+func (j *Job) queueCounts() QueueCounts {
+	return QueueCounts{Jobs: 1, Pending: j.pending(), Runnable: j.ready.Len(), Starting: j.leased - j.running, Running: j.running}
 }
 
 func (j *Job) pending() uint64 {
@@ -306,6 +293,11 @@ func (j *Job) UnsatisfiedDependencies() int {
 		}
 	}
 	return n
+}
+
+// dependsOnTasks reports whether the job depends on single tasks of another.
+func (j *Job) dependsOnTasks() bool {
+	return slices.ContainsFunc(j.depends, func(d *journalv1.Depend) bool { return d.GetType() == nToN || d.Index != nil })
 }
 
 func (j *Job) hasTaskDeps() bool {
@@ -491,6 +483,17 @@ func (j *Job) AppendReported(list []Reported, run sharding.Run, metric string) (
 		list = append(list, r)
 	}
 	return list, end
+}
+
+// mayHoldResults reports whether the state may have rows of the job, or outputs that are worth
+// moving. It is called after every change, so it looks at the outputs of small jobs only.
+func (j *Job) mayHoldResults() bool {
+	const small = 16 // tasks
+	if len(j.HeldRows()) > 0 || j.Size > small && len(j.chunks) > 0 {
+		return true
+	}
+	c := j.chunks[0]
+	return c != nil && slices.ContainsFunc(c.output, func(b []byte) bool { return len(b) >= MinMovedOutput })
 }
 
 // AppendHeld appends the outputs that are in the state and have at least the given number of bytes.
@@ -830,22 +833,35 @@ func (j *Job) Failures() []*volleyv1.FailureGroup {
 func (j *Job) clone(epoch uint64) *Job {
 	n := *j
 	n.epoch = epoch
-	n.ready, n.cancelled = j.ready.Clone(), j.cancelled.Clone()
-	n.depFailed, n.killing, n.stopping = j.depFailed.Clone(), j.killing.Clone(), j.stopping.Clone()
-	if j.reclaimed != nil {
-		n.reclaimed = j.reclaimed.Clone()
-	}
+	n.ready, n.jobProgress = j.ready.Clone(), j.jobProgress.clone()
 	n.packing, n.records = j.packing.clone(), j.records.clone()
-	n.leases = j.leases.clone()
 	if j.multiNode != nil {
 		multi := *j.multiNode
 		n.multiNode = &multi
 	}
 	n.dependents = slices.Clone(j.dependents)
-	n.reasons = slices.Clone(j.reasons)
-	// reasonIdx is not part of a snapshot and may be shared.
-	n.chunks = maps.Clone(j.chunks)
 	return &n
+}
+
+// shareBlankParts replaces the parts that are as in any waiting job with shared ones.
+func (j *Job) shareBlankParts() {
+	if !j.isBlank() {
+		return
+	}
+	j.jobProgress = blankProgress
+	switch {
+	case j.ready.Empty():
+		j.ready = noTasks
+	case j.ready.Equal(firstTask):
+		j.ready = firstTask
+	}
+}
+
+// ownBlankParts undoes shareBlankParts.
+func (j *Job) ownBlankParts() {
+	if j.jobProgress == blankProgress {
+		j.jobProgress, j.ready = newJobProgress(true), j.ready.Clone()
+	}
 }
 
 func (j *Job) snapshot() *journalv1.SnapshotJob {
@@ -876,10 +892,13 @@ func readJob(m *journalv1.SnapshotJob, epoch uint64) (*Job, error) {
 	j := &Job{
 		epoch: epoch, ID: m.GetId(), Spec: m.GetSpec(), Size: m.GetSize(), Array: m.GetArray(), Key: m.GetIdempotencyKey(), User: m.GetUser(),
 		Shape: ShapeOf(m.GetSpec().GetResources()), Place: NewPlace(m.GetSpec()), Created: m.GetCreated(), Started: m.GetStarted(), Stopped: m.GetStopped(), terminal: m.GetTerminal(),
-		cancel: m.GetCancel(), terminate: m.GetTerminate(), cancelReason: m.GetCancelReason(),
+		cancel: m.GetCancel(), terminate: m.GetTerminate(),
 		depends: m.GetDepends(), satisfied: m.GetSatisfied(), dependents: m.GetDependents(),
-		best:         Best{OK: m.GetHasBest(), Index: m.GetBestIndex(), Value: m.GetBestValue()},
-		shownReasons: m.GetShownReasons(), KeptDone: m.GetKeptDone(), fence: m.GetFence(),
+		shownReasons: m.GetShownReasons(), KeptDone: m.GetKeptDone(),
+	}
+	j.jobProgress = &jobProgress{
+		cancelReason: m.GetCancelReason(), fence: m.GetFence(),
+		best: Best{OK: m.GetHasBest(), Index: m.GetBestIndex(), Value: m.GetBestValue()},
 		jobStats: jobStats{
 			taskUS: m.GetTaskUs(), attempts: m.GetAttempts(), stale: m.GetStale(), lostRuns: m.GetLostRuns(),
 			countInterruptions: m.GetTally(), interruptions: m.GetInterrupted(), repeatedUS: m.GetRepeatedUs(),

@@ -73,11 +73,11 @@ func (lc *jobLifecycle) submit(op *journalv1.Submit) (Result, error) {
 	}
 	j := newJob(op, lc.jobs.nextID, lc.jobs.epoch, lc.step.now)
 	lc.jobs.nextID++
-	lc.jobs.add(j)
-	lc.countLive(j, 1)
 	for _, r := range op.GetReuse() {
 		reuseResults(j, lc.jobs.byID[r.GetFromJob()], r, op.GetOrigins())
 	}
+	lc.jobs.add(j)
+	lc.countLive(j, 1)
 	if j.records != nil {
 		j.records.addReused(j, op)
 	}
@@ -358,6 +358,7 @@ func (lc *jobLifecycle) purge(op *journalv1.Purge) error {
 			return fmt.Errorf("purge of job %d: %w", id, ErrConflict)
 		}
 	}
+	purged := 0
 	var free []uint64 // jobs whose output may not be needed any more
 	for _, id := range op.GetJobs() {
 		j := lc.jobs.byID[id]
@@ -371,13 +372,28 @@ func (lc *jobLifecycle) purge(op *journalv1.Purge) error {
 			}
 		}
 		lc.jobs.remove(j)
+		purged++
 		lc.step.emit(ForgetEffect{Job: id})
 	}
-	lc.ended = slices.DeleteFunc(lc.ended, func(id uint64) bool { return lc.jobs.byID[id] == nil })
+	lc.dropPurged(purged)
 	for _, id := range lc.jobs.unneeded(free) {
 		lc.step.emit(ForgetEffect{Job: id, Delete: true})
 	}
 	return nil
+}
+
+// dropPurged removes the n purged jobs from ended. Mostly they are its first, so it looks no further
+// than it must, and closes the gaps from the front.
+func (lc *jobLifecycle) dropPurged(n int) {
+	var kept []uint64
+	end := 0
+	for ; end-len(kept) < n; end++ {
+		if id := lc.ended[end]; lc.jobs.byID[id] != nil {
+			kept = append(kept, id)
+		}
+	}
+	lc.ended = lc.ended[n:]
+	copy(lc.ended, kept)
 }
 
 // registerDependencies adds the job to the dependents of each job that it depends on.
@@ -388,7 +404,7 @@ func (lc *jobLifecycle) registerDependencies(j *Job) {
 			continue
 		}
 		dep := lc.jobs.writable(d.GetJob())
-		if !slices.Contains(dep.dependents, j.ID) {
+		if !contains(dep.dependents, j.ID) {
 			dep.dependents = append(dep.dependents, j.ID)
 		}
 	}

@@ -3,9 +3,11 @@
 package state
 
 import (
+	"errors"
 	"fmt"
-	"maps"
 	"slices"
+
+	"github.com/volley-batch/volley/sharding"
 )
 
 // jobTable has all jobs that were not purged, with indexes by name and by idempotency key.
@@ -17,18 +19,23 @@ type jobTable struct {
 	byID   map[uint64]*Job
 	byName map[string][]uint64 // ascending
 	byKey  map[string]uint64
+	index  *JobIndex
+	// changing has the jobs that the entry that is being applied has added or may write to.
+	changing []*Job
 }
 
 func newJobTable() jobTable {
-	return jobTable{nextID: 1, byID: map[uint64]*Job{}, byName: map[string][]uint64{}, byKey: map[string]uint64{}}
+	return jobTable{nextID: 1, byID: map[uint64]*Job{}, byName: map[string][]uint64{}, byKey: map[string]uint64{}, index: newJobIndex()}
 }
 
 // ids of all jobs, ascending.
-func (t *jobTable) ids() []uint64 { return slices.Sorted(maps.Keys(t.byID)) }
+func (t *jobTable) ids() []uint64 {
+	return slices.AppendSeq(make([]uint64, 0, len(t.byID)), t.index.all.All())
+}
 
 // all iterates over all jobs in the order of submission.
 func (t *jobTable) all(yield func(*Job) bool) {
-	for _, id := range t.ids() {
+	for id := range t.index.all.All() {
 		if !yield(t.byID[id]) {
 			return
 		}
@@ -36,18 +43,53 @@ func (t *jobTable) all(yield func(*Job) bool) {
 }
 
 // writable returns the job for writing: a copy if a frozen snapshot has the job too.
-// nil if there is none.
+// nil if there is none. Every write to a job needs this call in the same entry.
 func (t *jobTable) writable(id uint64) *Job {
 	j := t.byID[id]
-	if j != nil && j.epoch != t.epoch {
+	if j == nil || j.changing {
+		return j
+	}
+	if j.epoch != t.epoch {
 		j = j.clone(t.epoch)
 		t.byID[id] = j
 	}
+	j.ownBlankParts()
+	t.index.beginChange(j)
+	j.changing, t.changing = true, append(t.changing, j)
 	return j
 }
 
-// add inserts a job whose number is larger than all others.
+// finishChanges brings the index up to date with the jobs that were added or written to. It is the
+// last step of every entry.
+func (t *jobTable) finishChanges() {
+	for _, j := range t.changing {
+		t.index.endChange(j, j.indexedState)
+		j.indexedState, j.changing = j.State(), false
+		j.shareBlankParts()
+	}
+	for _, j := range t.changing {
+		if j.terminal {
+			t.index.dropIfEmpty(j.Spec.GetQueue())
+		}
+	}
+	clear(t.changing)
+	if t.changing = t.changing[:0]; cap(t.changing) > 4096 {
+		t.changing = nil // after a snapshot it had all jobs
+	}
+}
+
+// add inserts a job whose number is larger than all others. It shares with its user's previous job
+// what they have in common.
 func (t *jobTable) add(j *Job) {
+	if id, ok := t.index.OfUser(j.User).Max(); ok {
+		previous := t.byID[id]
+		shareSpecParts(j.Spec, previous.Spec)
+		if j.User = previous.User; j.Place.key == previous.Place.key && j.Spec.GetContainer() == previous.Spec.GetContainer() {
+			j.Place = previous.Place
+		}
+	}
+	t.index.add(j)
+	j.changing, t.changing = true, append(t.changing, j)
 	t.byID[j.ID] = j
 	t.byName[j.Name()] = append(t.byName[j.Name()], j.ID)
 	if j.Key != "" {
@@ -56,10 +98,18 @@ func (t *jobTable) add(j *Job) {
 }
 
 func (t *jobTable) remove(j *Job) {
+	t.index.remove(j)
 	delete(t.byID, j.ID)
 	delete(t.byKey, j.Key)
-	if t.byName[j.Name()] = removeSorted(t.byName[j.Name()], j.ID); len(t.byName[j.Name()]) == 0 {
+	switch named := t.byName[j.Name()]; {
+	case len(named) == 1:
 		delete(t.byName, j.Name())
+	case named[len(named)/2] > j.ID: // move the shorter side: the name may have 10^5 newer jobs
+		i, _ := slices.BinarySearch(named, j.ID)
+		copy(named[1:], named[:i])
+		t.byName[j.Name()] = named[1:]
+	default:
+		t.byName[j.Name()] = removeSorted(named, j.ID)
 	}
 }
 
@@ -91,17 +141,9 @@ func (t *jobTable) taskDependencyState(j *Job, i uint64) (ok, failed bool) {
 
 // unneeded implements State.Unneeded.
 func (t *jobTable) unneeded(jobs []uint64) []uint64 {
-	jobs = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(jobs))), func(id uint64) bool { return t.byID[id] != nil || id >= t.nextID })
-	if len(jobs) == 0 {
-		return nil
-	}
-	needed := make(map[uint64]bool)
-	for _, j := range t.byID {
-		for _, r := range j.origins {
-			needed[r.job] = true
-		}
-	}
-	return slices.DeleteFunc(jobs, func(id uint64) bool { return needed[id] })
+	return slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(jobs))), func(id uint64) bool {
+		return t.byID[id] != nil || id >= t.nextID || t.index.reusedRuns[id] > 0
+	})
 }
 
 func (t *jobTable) purgeable(id uint64) bool {
@@ -109,7 +151,7 @@ func (t *jobTable) purgeable(id uint64) bool {
 	if j == nil || !j.terminal {
 		return false
 	}
-	for _, d := range j.dependents {
+	for _, d := range slices.Backward(j.dependents) { // the newest is the likeliest to be live
 		if d := t.byID[d]; d != nil && !d.terminal {
 			return false
 		}
@@ -136,7 +178,7 @@ func (t *jobTable) ranAt(j *Job, i uint64, r *record) int64 {
 // freeze returns all jobs, oldest first, for a snapshot. From now on writable copies them.
 func (t *jobTable) freeze() []*Job {
 	t.epoch++
-	return slices.Collect(t.all)
+	return slices.AppendSeq(make([]*Job, 0, len(t.byID)), t.all)
 }
 
 // check is the part of CheckInvariants about the numbers of jobs.
@@ -146,5 +188,8 @@ func (t *jobTable) check() error {
 			return fmt.Errorf("job %d: the next number is %d", id, t.nextID)
 		}
 	}
-	return nil
+	if !blankProgress.isBlank() || !noTasks.Empty() || !firstTask.Equal(sharding.NewSet(sharding.Run{Count: 1})) {
+		return errors.New("a job was written to that jobTable.writable had not returned")
+	}
+	return t.index.check(t.byID)
 }

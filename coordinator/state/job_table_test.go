@@ -7,13 +7,13 @@ import "testing"
 // TestRanAt: a result that was taken over is from when its task ran.
 func TestRanAt(t *testing.T) {
 	t.Parallel()
-	from := &Job{ID: 1, Size: 4, Created: 1000, taskRecords: taskRecords{chunks: map[uint64]*chunk{}}}
+	from := &Job{ID: 1, Size: 4, Created: 1000, jobProgress: &jobProgress{taskRecords: taskRecords{chunks: map[uint64]*chunk{}}}}
 	_, _, ran := from.writableRecord(2)
 	ran.setStart(50)
 	ran.setPhase(phaseSucceeded)
 	ran.attempt, ran.duration = 1, 7
 	jobs := &jobTable{byID: map[uint64]*Job{1: from}}
-	j := &Job{ID: 2, Size: 4, Created: 9000, taskRecords: taskRecords{chunks: map[uint64]*chunk{}, origins: []originRun{{0, 1, 1, 2}, {1, 1, 7, 0}}}}
+	j := &Job{ID: 2, Size: 4, Created: 9000, jobProgress: &jobProgress{taskRecords: taskRecords{chunks: map[uint64]*chunk{}, origins: []originRun{{0, 1, 1, 2}, {1, 1, 7, 0}}}}}
 	r := *ran
 	r.setStart(0)
 	r.setPhase(phaseReused)

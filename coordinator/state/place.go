@@ -14,16 +14,15 @@ import (
 // Place is any worker, the fullest first.
 type Place struct {
 	// key is the same for places that mean the same.
-	key    string
-	pool   string
-	zone   string
-	labels []*volleyv1.Label
+	key string
+	// nodes is nil for a job that names no pool, zone or label.
+	nodes *volleyv1.Placement
+	// image is nil for a job without one.
+	image *imageNeeds
 	// records: only workers that can run maps with Map.data.
 	records bool
 	// gpuNumbers: only workers that know GpuRequest.by_number.
 	gpuNumbers bool
-	// image is nil for a job without one.
-	image *imageNeeds
 	// Spread: the emptiest worker first.
 	Spread bool
 }
@@ -32,25 +31,28 @@ type Place struct {
 func NewPlace(spec *volleyv1.JobSpec) Place {
 	p := spec.GetPlacement()
 	place := Place{
-		pool: p.GetPool(), zone: p.GetZone(), labels: slices.Clone(p.GetLabels()), records: spec.GetSpace().GetMap().GetData() != nil,
-		Spread: p.GetStrategy() == volleyv1.PlacementStrategy_PLACEMENT_STRATEGY_SPREAD,
+		records: spec.GetSpace().GetMap().GetData() != nil,
+		Spread:  p.GetStrategy() == volleyv1.PlacementStrategy_PLACEMENT_STRATEGY_SPREAD,
 	}
 	place.gpuNumbers = spec.GetResources().GetGpuRequest().GetByNumber() ||
 		slices.ContainsFunc(spec.GetMultiNode().GetGroups(), func(g *volleyv1.NodeGroup) bool { return g.GetResources().GetGpuRequest().GetByNumber() })
-	slices.SortFunc(place.labels, func(a, b *volleyv1.Label) int {
-		return cmp.Or(cmp.Compare(a.GetKey(), b.GetKey()), cmp.Compare(a.GetValue(), b.GetValue()))
-	})
+	if p.GetPool() != "" || p.GetZone() != "" || len(p.GetLabels()) > 0 {
+		place.nodes = &volleyv1.Placement{Pool: p.GetPool(), Zone: p.GetZone(), Labels: slices.Clone(p.GetLabels())}
+		slices.SortFunc(place.nodes.Labels, func(a, b *volleyv1.Label) int {
+			return cmp.Or(cmp.Compare(a.GetKey(), b.GetKey()), cmp.Compare(a.GetValue(), b.GetValue()))
+		})
+	}
 	var parts []string
 	if place.Spread {
 		parts = append(parts, "spread")
 	}
-	if place.pool != "" {
-		parts = append(parts, "pool "+place.pool)
+	if place.nodes.GetPool() != "" {
+		parts = append(parts, "pool "+place.nodes.GetPool())
 	}
-	if place.zone != "" {
-		parts = append(parts, "zone "+place.zone)
+	if place.nodes.GetZone() != "" {
+		parts = append(parts, "zone "+place.nodes.GetZone())
 	}
-	for _, l := range place.labels {
+	for _, l := range place.nodes.GetLabels() {
 		parts = append(parts, "label "+l.GetKey()+"="+l.GetValue())
 	}
 	if place.records {
@@ -67,7 +69,7 @@ func NewPlace(spec *volleyv1.JobSpec) Place {
 }
 
 // Any reports whether the job names no pool, zone or label.
-func (p *Place) Any() bool { return p.pool == "" && p.zone == "" && len(p.labels) == 0 }
+func (p *Place) Any() bool { return p.nodes == nil }
 
 // Matches reports whether the worker may run the tasks.
 func (p *Place) Matches(w *Worker) bool {
@@ -95,10 +97,10 @@ func (p *Place) isTooOld(w *Worker) bool {
 
 // names reports whether the worker has the pool, the zone and the labels.
 func (p *Place) names(w *Worker) bool {
-	if p.pool != "" && w.Pool() != p.pool || p.zone != "" && w.Zone() != p.zone {
+	if p.nodes.GetPool() != "" && w.Pool() != p.nodes.GetPool() || p.nodes.GetZone() != "" && w.Zone() != p.nodes.GetZone() {
 		return false
 	}
-	for _, l := range p.labels {
+	for _, l := range p.nodes.GetLabels() {
 		if !slices.ContainsFunc(w.Hello.GetLabels(), func(h *volleyv1.Label) bool {
 			return h.GetKey() == l.GetKey() && h.GetValue() == l.GetValue()
 		}) {
@@ -111,13 +113,13 @@ func (p *Place) names(w *Worker) bool {
 // String describes the workers: "of pool a, in zone b, with label c=d". Empty: any.
 func (p *Place) String() string {
 	var parts []string
-	if p.pool != "" {
-		parts = append(parts, "of pool "+p.pool)
+	if p.nodes.GetPool() != "" {
+		parts = append(parts, "of pool "+p.nodes.GetPool())
 	}
-	if p.zone != "" {
-		parts = append(parts, "in zone "+p.zone)
+	if p.nodes.GetZone() != "" {
+		parts = append(parts, "in zone "+p.nodes.GetZone())
 	}
-	for _, l := range p.labels {
+	for _, l := range p.nodes.GetLabels() {
 		parts = append(parts, "with label "+l.GetKey()+"="+l.GetValue())
 	}
 	return strings.Join(parts, ", ")

@@ -227,6 +227,7 @@ func finishRead(s *State) error {
 		s.lifecycle.classes.update(s.jobs.byID[id])
 	}
 	s.lines.finishEntry()
+	s.jobs.finishChanges()
 	if err := s.CheckInvariants(); err != nil {
 		return fmt.Errorf("%w: %w", ErrSnapshot, err)
 	}

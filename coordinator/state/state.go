@@ -112,6 +112,7 @@ func (s *State) applyUpTo(e *journalv1.Entry, stamp uint32) (Result, []Effect, e
 	prev := s.step.now
 	s.step.now = max(s.step.now, e.GetTimeMs())
 	r, err := s.apply(e)
+	s.jobs.finishChanges()
 	switch {
 	case err != nil:
 		s.step.now = prev
@@ -555,6 +556,9 @@ func (s *State) Job(id uint64) *Job { return s.jobs.byID[id] }
 
 // JobIDs of all jobs, ascending: the order of submission.
 func (s *State) JobIDs() []uint64 { return s.jobs.ids() }
+
+// JobIndex has sets and counts of jobs.
+func (s *State) JobIndex() *JobIndex { return s.jobs.index }
 
 // Jobs is the number of jobs, ended ones included.
 func (s *State) Jobs() int { return len(s.jobs.byID) }

@@ -4,6 +4,10 @@ package state
 
 import "hash/crc32"
 
+// MinMovedOutput is the size in bytes of the smallest output that is moved to a blob. A shorter one
+// takes no more room in the state than its location would.
+const MinMovedOutput = 256
+
 // StoredOutput is the location of a task's output in a blob.
 type StoredOutput struct {
 	// Digest of the blob.

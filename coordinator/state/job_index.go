@@ -1,0 +1,187 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package state
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// JobIndex answers questions about all jobs without a walk over them. It is derived from the jobs,
+// is not part of a snapshot, and is up to date between two entries. Its sets hold numbers of jobs,
+// and must not be written to or kept.
+type JobIndex struct {
+	all     sharding.Set
+	byState [volleyv1.JobState_JOB_STATE_FAILED + 1]sharding.Set
+	byUser  map[string]*sharding.Set
+	queues  map[string]*QueueCounts
+
+	withRecords, holdingResults, dependingOnTasks, usingLimits sharding.Set
+	// reusedRuns counts, by job, the origins of other jobs that name it.
+	reusedRuns map[uint64]int
+}
+
+// QueueCounts counts the jobs of a queue that have not ended, and their tasks by state.
+type QueueCounts struct{ Jobs, Pending, Runnable, Starting, Running uint64 }
+
+func newJobIndex() *JobIndex {
+	return &JobIndex{byUser: map[string]*sharding.Set{}, queues: map[string]*QueueCounts{}, reusedRuns: map[uint64]int{}}
+}
+
+// All jobs. Their numbers are in the order of Job.Created.
+func (x *JobIndex) All() *sharding.Set { return &x.all }
+
+// InState returns the jobs in a state.
+func (x *JobIndex) InState(s volleyv1.JobState) *sharding.Set {
+	if s < 0 || int(s) >= len(x.byState) {
+		return noTasks
+	}
+	return &x.byState[s]
+}
+
+// OfUser returns the jobs that a user has submitted.
+func (x *JobIndex) OfUser(user string) *sharding.Set {
+	if set := x.byUser[user]; set != nil {
+		return set
+	}
+	return noTasks
+}
+
+// WithRecords returns the jobs of which a task has started or reuses a result.
+func (x *JobIndex) WithRecords() *sharding.Set { return &x.withRecords }
+
+// HoldingResults returns the jobs that may have rows, or outputs of at least MinMovedOutput bytes,
+// in the state.
+func (x *JobIndex) HoldingResults() *sharding.Set { return &x.holdingResults }
+
+// DependingOnTasks returns the jobs that depend on single tasks of another: N_TO_N, or by index.
+func (x *JobIndex) DependingOnTasks() *sharding.Set { return &x.dependingOnTasks }
+
+// UsingLimits returns the jobs that have not ended and may use a limit, for tasks or for requests.
+func (x *JobIndex) UsingLimits() *sharding.Set { return &x.usingLimits }
+
+// Queues returns the counts of the queues with jobs that have not ended, by name.
+func (x *JobIndex) Queues() map[string]QueueCounts {
+	all := make(map[string]QueueCounts, len(x.queues))
+	for name, q := range x.queues {
+		all[name] = *q
+	}
+	return all
+}
+
+// add enters what never changes of a job.
+func (x *JobIndex) add(j *Job) {
+	x.all.Add(j.ID)
+	if x.byUser[j.User] == nil {
+		x.byUser[j.User] = new(sharding.Set)
+	}
+	x.byUser[j.User].Add(j.ID)
+	if j.dependsOnTasks() {
+		x.dependingOnTasks.Add(j.ID)
+	}
+	x.countOrigins(j, 1)
+}
+
+// remove forgets a job that has ended.
+func (x *JobIndex) remove(j *Job) {
+	for _, set := range []*sharding.Set{&x.all, &x.byState[j.indexedState], x.byUser[j.User], &x.withRecords, &x.holdingResults, &x.dependingOnTasks} {
+		set.Remove(j.ID)
+	}
+	if x.byUser[j.User].Empty() {
+		delete(x.byUser, j.User)
+	}
+	x.countOrigins(j, -1)
+}
+
+func (x *JobIndex) countOrigins(j *Job, n int) {
+	for _, r := range j.origins {
+		if x.reusedRuns[r.job] += n; x.reusedRuns[r.job] == 0 {
+			delete(x.reusedRuns, r.job)
+		}
+	}
+}
+
+// beginChange takes a job out of the counts; endChange puts it in again.
+func (x *JobIndex) beginChange(j *Job) {
+	if j.terminal {
+		return
+	}
+	q, n := x.queues[j.Spec.GetQueue()], j.queueCounts()
+	*q = QueueCounts{q.Jobs - 1, q.Pending - n.Pending, q.Runnable - n.Runnable, q.Starting - n.Starting, q.Running - n.Running}
+}
+
+// endChange enters what may change of a job, which was indexed in the state before.
+func (x *JobIndex) endChange(j *Job, before volleyv1.JobState) {
+	if now := j.State(); now != before {
+		x.byState[before].Remove(j.ID)
+		x.byState[now].Add(j.ID)
+	}
+	if len(j.chunks) > 0 { // chunks are never removed
+		x.withRecords.Add(j.ID)
+	}
+	if j.mayHoldResults() {
+		x.holdingResults.Add(j.ID)
+	} else {
+		x.holdingResults.Remove(j.ID)
+	}
+	if j.terminal {
+		x.usingLimits.Remove(j.ID)
+		return
+	}
+	if mayUseLimits(j.Spec) {
+		x.usingLimits.Add(j.ID)
+	}
+	q, n := x.queues[j.Spec.GetQueue()], j.queueCounts()
+	if q == nil {
+		q = &QueueCounts{}
+		x.queues[j.Spec.GetQueue()] = q
+	}
+	*q = QueueCounts{q.Jobs + 1, q.Pending + n.Pending, q.Runnable + n.Runnable, q.Starting + n.Starting, q.Running + n.Running}
+}
+
+// dropIfEmpty forgets a queue whose last job has ended.
+func (x *JobIndex) dropIfEmpty(queue string) {
+	if q := x.queues[queue]; q != nil && q.Jobs == 0 {
+		delete(x.queues, queue)
+	}
+}
+
+// check compares the index with one that is made anew.
+func (x *JobIndex) check(jobs map[uint64]*Job) error {
+	want := newJobIndex()
+	for id := range x.all.All() {
+		j := jobs[id]
+		if j == nil || j.changing || j.indexedState != j.State() {
+			return fmt.Errorf("job %d is in the index, and was purged or has changed since", id)
+		}
+		want.add(j)
+		want.endChange(j, volleyv1.JobState_JOB_STATE_UNSPECIFIED)
+	}
+	sameSets := x.all.Len() == uint64(len(jobs)) && maps.EqualFunc(x.byUser, want.byUser, (*sharding.Set).Equal) &&
+		x.withRecords.Equal(&want.withRecords) && x.holdingResults.Equal(&want.holdingResults) && x.dependingOnTasks.Equal(&want.dependingOnTasks) &&
+		x.usingLimits.Equal(&want.usingLimits)
+	for s := range x.byState {
+		sameSets = sameSets && x.byState[s].Equal(&want.byState[s])
+	}
+	switch {
+	case !sameSets || !maps.Equal(x.reusedRuns, want.reusedRuns):
+		return errors.New("the index of jobs differs from the jobs")
+	case !maps.Equal(x.Queues(), want.Queues()):
+		return fmt.Errorf("queues are counted as %v, should be %v", x.Queues(), want.Queues())
+	}
+	return nil
+}
+
+// mayUseLimits reports whether a spec names a limit, or sets a variable of Volley's: those that jobs
+// may set route requests through limits.
+func mayUseLimits(spec *volleyv1.JobSpec) bool {
+	routes := func(e *volleyv1.EnvVar) bool { return strings.HasPrefix(e.GetName(), "VOLLEY_") }
+	return len(spec.GetLimits()) > 0 || slices.ContainsFunc(spec.GetEnv(), routes) ||
+		slices.ContainsFunc(spec.GetMultiNode().GetGroups(), func(g *volleyv1.NodeGroup) bool { return slices.ContainsFunc(g.GetEnv(), routes) })
+}

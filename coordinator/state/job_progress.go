@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package state
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/volley-batch/volley/sharding"
+)
+
+// jobProgress is what has become of the tasks of a job. Job embeds it. Jobs to whose tasks nothing
+// has happened yet share one, which halves the memory of a waiting job; jobTable.writable gives a
+// job its own. A new field needs a line in isBlank.
+type jobProgress struct {
+	cancelled *sharding.Set
+	depFailed *sharding.Set
+	// killing has tasks that were cancelled by index while leased. Those of them in
+	// stopping are stopped even if they run already (terminate).
+	killing, stopping *sharding.Set
+	// reclaimed has tasks that were stopped once because their GPUs were idle; nil:
+	// none.
+	reclaimed    *sharding.Set
+	cancelReason string
+
+	leases idList
+	// fence: no tasks are added to leases with a smaller number, see loseTasks.
+	fence uint64
+	// Counters of tasks, so that nothing has to iterate over them.
+	leased, running, succeeded, failed, skipped uint64
+	// slots is the sum of min(parallel, remaining) over the leases.
+	slots uint64
+	// leasesWaitingForPermits counts leases with slots that are unused for want of permits.
+	leasesWaitingForPermits int
+
+	taskRecords
+	jobStats
+	best Best
+}
+
+// What waiting jobs share. Nothing writes to these.
+var (
+	blankProgress      = newJobProgress(true)
+	noTasks, firstTask = new(sharding.Set), sharding.NewSet(sharding.Run{Count: 1})
+)
+
+func newJobProgress(countInterruptions bool) *jobProgress {
+	return &jobProgress{
+		cancelled: new(sharding.Set), depFailed: new(sharding.Set), killing: new(sharding.Set), stopping: new(sharding.Set),
+		taskRecords: taskRecords{chunks: map[uint64]*chunk{}, reasons: []reason{{}}},
+		jobStats:    jobStats{countInterruptions: countInterruptions},
+	}
+}
+
+// isBlank reports whether p says the same as newJobProgress(true).
+func (p *jobProgress) isBlank() bool {
+	return p.leases.Len() == 0 && len(p.chunks) == 0 && len(p.origins) == 0 && len(p.reasons) == 1 && p.reasons[0] == reason{} &&
+		p.cancelled.Empty() && p.depFailed.Empty() && p.killing.Empty() && p.stopping.Empty() && p.reclaimed == nil && p.cancelReason == "" &&
+		p.fence|p.leased|p.running|p.succeeded|p.failed|p.skipped|p.slots == 0 && p.leasesWaitingForPermits == 0 &&
+		p.jobStats == jobStats{countInterruptions: true} && p.best == Best{}
+}
+
+// clone copies everything that an entry may write to.
+func (p *jobProgress) clone() *jobProgress {
+	n := *p
+	n.cancelled, n.depFailed, n.killing, n.stopping = p.cancelled.Clone(), p.depFailed.Clone(), p.killing.Clone(), p.stopping.Clone()
+	if p.reclaimed != nil {
+		n.reclaimed = p.reclaimed.Clone()
+	}
+	n.leases = p.leases.clone()
+	n.reasons = slices.Clone(p.reasons)
+	// reasonIdx is not part of a snapshot and may be shared.
+	n.chunks = maps.Clone(p.chunks)
+	return &n
+}
