@@ -81,7 +81,8 @@ type Options struct {
 	// SnapshotRecords and SnapshotBytes bound how much of the journal a restart has to replay;
 	// beyond them a snapshot is taken. Default: 8192 records, 64 MiB. If the last snapshot is n
 	// times SnapshotBytes, both are multiplied by n. Otherwise a state of a gigabyte would be
-	// rewritten for every 64 MiB of entries.
+	// rewritten for every 64 MiB of entries. SnapshotRecords grows with the number of jobs as well,
+	// see jobsPerInterval.
 	SnapshotRecords, SnapshotBytes uint64
 }
 
@@ -261,7 +262,20 @@ func (c *Core) Accepts() bool {
 
 // Do applies a command. A refused one is answered at once and leaves no trace;
 // else reply is called when it is durable.
-func (c *Core) Do(now time.Time, e *journalv1.Entry, reply Reply) {
+func (c *Core) Do(now time.Time, e *journalv1.Entry, reply Reply) { c.DoWith(now, e, Views{}, reply) }
+
+// Views are reads of the state that go with a command, and so need no wait for the disk of their own.
+// Either may be nil.
+type Views struct {
+	// Before sees the state right before the command, and may refuse it.
+	Before func(*state.State) error
+	// After sees the state right after a command that was not refused. What it sees is durable when
+	// the command is answered without an error.
+	After func(*state.State, state.Result)
+}
+
+// DoWith is Do with views.
+func (c *Core) DoWith(now time.Time, e *journalv1.Entry, v Views, reply Reply) {
 	if !c.leading {
 		if reply != nil {
 			reply(state.Result{}, ErrNotLeader)
@@ -272,8 +286,14 @@ func (c *Core) Do(now time.Time, e *journalv1.Entry, reply Reply) {
 	if err == nil && addsWork(e) {
 		err = c.checkSpace()
 	}
+	if err == nil && v.Before != nil {
+		err = v.Before(c.state)
+	}
 	if err == nil {
 		r, err = c.apply(now, e)
+	}
+	if err == nil && v.After != nil {
+		v.After(c.state, r)
 	}
 	switch {
 	case reply == nil:

@@ -65,6 +65,7 @@ const maxBatchTime = 2 * time.Millisecond
 type command struct {
 	entry *journalv1.Entry
 	reply Reply
+	views Views
 }
 
 type query struct {
@@ -274,7 +275,7 @@ func (e *Engine) handle(now time.Time, m any) {
 	core := e.core()
 	switch m := m.(type) {
 	case command:
-		core.Do(now, m.entry, m.reply)
+		core.DoWith(now, m.entry, m.views, m.reply)
 	case query:
 		if m.local {
 			core.ReadLocal(m.read, m.done)
@@ -335,18 +336,24 @@ type outcome struct {
 // Do proposes an entry and blocks until it is durable or refused. If ctx ends first, the outcome is
 // unknown. It overtakes what Send and Touch have queued.
 func (e *Engine) Do(ctx context.Context, entry *journalv1.Entry) (state.Result, error) {
-	return e.wait(ctx, e.interactive, entry)
+	return e.wait(ctx, e.interactive, command{entry: entry})
+}
+
+// DoWith is Do with views, which run in the engine's goroutine like that of View. After an error
+// they may still run, so what they write must not be read then.
+func (e *Engine) DoWith(ctx context.Context, entry *journalv1.Entry, v Views) (state.Result, error) {
+	return e.wait(ctx, e.interactive, command{entry: entry, views: v})
 }
 
 // DoInOrder is Do, but handled after everything that the caller has sent before.
 func (e *Engine) DoInOrder(ctx context.Context, entry *journalv1.Entry) (state.Result, error) {
-	return e.wait(ctx, e.fromWorkers, entry)
+	return e.wait(ctx, e.fromWorkers, command{entry: entry})
 }
 
-func (e *Engine) wait(ctx context.Context, queue chan<- any, entry *journalv1.Entry) (state.Result, error) {
+func (e *Engine) wait(ctx context.Context, queue chan<- any, c command) (state.Result, error) {
 	done := make(chan outcome, 1)
-	reply := func(r state.Result, err error) { done <- outcome{r, err} }
-	if err := e.send(ctx, queue, command{entry, reply}); err != nil {
+	c.reply = func(r state.Result, err error) { done <- outcome{r, err} }
+	if err := e.send(ctx, queue, c); err != nil {
 		return state.Result{}, err
 	}
 	select {
@@ -369,7 +376,7 @@ func (e *Engine) wait(ctx context.Context, queue chan<- any, entry *journalv1.En
 // goroutine when it is durable or refused. It blocks only while the queue is
 // full, which is how a busy coordinator slows its workers down.
 func (e *Engine) Send(ctx context.Context, entry *journalv1.Entry, reply Reply) error {
-	return e.send(ctx, e.fromWorkers, command{entry, reply})
+	return e.send(ctx, e.fromWorkers, command{entry: entry, reply: reply})
 }
 
 // Touch renews a worker's lease with the coordinator.

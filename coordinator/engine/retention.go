@@ -3,6 +3,7 @@
 package engine
 
 import (
+	"slices"
 	"time"
 
 	"github.com/volley-batch/volley/coordinator/state"
@@ -12,20 +13,23 @@ import (
 // maxPurge bounds one purge entry.
 const maxPurge = 1000
 
+// maxPurgeAtOnce bounds the jobs that one call purges. It is more than end between two calls.
+const maxPurgeAtOnce = 20 * maxPurge
+
 func purgeOldJobs(s *state.State, propose proposeFunc, o *Options, now time.Time) {
 	var old []uint64
 	for n, id := range s.EndedJobs() {
 		tooMany := o.KeepJobs >= 0 && len(s.EndedJobs())-n > o.KeepJobs
 		tooOld := o.KeepAge >= 0 && now.Sub(time.UnixMilli(s.Job(id).Stopped)) > o.KeepAge
-		if !tooMany && !tooOld || len(old) == maxPurge {
+		if !tooMany && !tooOld || len(old) == maxPurgeAtOnce {
 			break
 		}
 		if s.Purgeable(id) {
 			old = append(old, id)
 		}
 	}
-	if len(old) > 0 {
-		_ = propose(&journalv1.Entry{Op: &journalv1.Entry_Purge{Purge: &journalv1.Purge{Jobs: old}}})
+	for jobs := range slices.Chunk(old, maxPurge) {
+		_ = propose(&journalv1.Entry{Op: &journalv1.Entry_Purge{Purge: &journalv1.Purge{Jobs: jobs}}})
 	}
 }
 

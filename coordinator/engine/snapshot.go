@@ -16,6 +16,11 @@ import (
 // minMovedBytes is how many bytes of outputs must have left the state to make a snapshot due.
 const minMovedBytes = 8 << 20
 
+// jobsPerInterval: for each so many jobs in the state, Options.SnapshotRecords more records may come
+// between two snapshots. A snapshot takes time for every job, however small, so at a fixed interval
+// each record would cost more the more jobs wait.
+const jobsPerInterval = 8192
+
 // snapshotRetryDelay is the pause after a failed snapshot.
 const snapshotRetryDelay = 10 * time.Second
 
@@ -46,7 +51,8 @@ func (sn *snapshotter) due(j journal.Journal, s *state.State) bool {
 		return true
 	}
 	times := max(sn.lastSize.Load()/sn.opts.SnapshotBytes, 1)
-	return st.RecordsSinceSnapshot >= times*sn.opts.SnapshotRecords || st.BytesSinceSnapshot >= times*sn.opts.SnapshotBytes
+	records := max(times, uint64(s.Jobs()/jobsPerInterval)) * sn.opts.SnapshotRecords
+	return st.RecordsSinceSnapshot >= records || st.BytesSinceSnapshot >= times*sn.opts.SnapshotBytes
 }
 
 // begin freezes the state and has the journal write it in the background, unless a snapshot is
