@@ -111,7 +111,7 @@ func explainArray(s *state.State, j *state.Job, what string, h Hints, r *volleyv
 		what = "the other task"
 	}
 	explainRunnable(s, j, what, verb(c.Runnable, "waits", "wait"), h, &rest)
-	r.Tier, r.Remedy = rest.Tier, rest.Remedy
+	r.Tier, r.Remedy, r.Turn = rest.Tier, rest.Remedy, rest.Turn
 	r.Reason += "; " + rest.Reason
 }
 
@@ -263,16 +263,7 @@ func explainRunnable(s *state.State, j *state.Job, what, waits string, h Hints, 
 		r.Reason = fmt.Sprintf("%s %s: the job's own `concurrency: %d` is used up", what, waits, j.Spec.GetConcurrency())
 		r.Remedy = "raise `concurrency` in the job file"
 	default:
-		if ahead := countJobsAhead(s, j); ahead.jobs > 0 {
-			r.Tier = volleyv1.WaitTier_WAIT_TIER_PRIORITY
-			others := ""
-			r.Remedy = "give it a higher `priority`"
-			if !ahead.sameQueue {
-				// Users of one queue rank their jobs among themselves; outbidding another queue is
-				// bad advice.
-				others, r.Remedy = " of other queues", "wait for them, or add a node"
-			}
-			r.Reason = fmt.Sprintf("%s %s behind %s%s with %s", what, waits, plural(uint64(ahead.jobs), "older or higher-priority job"), others, plural(ahead.tasks, "task"))
+		if findWorkAhead(s, j).explain(what+" "+waits, r) {
 			return
 		}
 		r.Tier = volleyv1.WaitTier_WAIT_TIER_CAPACITY
@@ -294,61 +285,6 @@ func explainRunnable(s *state.State, j *state.Job, what, waits string, h Hints, 
 			r.Reason += "; " + formatTimeLeft(n.lastToEnd, j, now)
 		}
 	}
-}
-
-// jobsAhead counts the jobs and tasks that are ahead of a job in line.
-type jobsAhead struct {
-	tasks     uint64
-	jobs      int
-	sameQueue bool // a job of the same queue is among them
-}
-
-// countJobsAhead counts the jobs that Plan tries before this one and that compete with it for a
-// node. Jobs that can never start, or only on other nodes, do not hold it up.
-func countJobsAhead(s *state.State, j *state.Job) (a jobsAhead) {
-	looks := maxExplainVisits
-	for _, c := range s.Classes() {
-		if c.Key.Priority < j.Spec.GetPriority() || c.Key.Priority == j.Spec.GetPriority() && c.Jobs()[0] >= j.ID {
-			continue
-		}
-		if !competesForWorker(s, c, j, &looks) {
-			continue
-		}
-		for _, id := range c.Jobs() {
-			if c.Key.Priority == j.Spec.GetPriority() && id >= j.ID {
-				break
-			}
-			a.tasks += s.Job(id).Ready()
-			a.jobs++
-			a.sameQueue = a.sameQueue || c.Key.Queue == j.Spec.GetQueue()
-		}
-	}
-	return a
-}
-
-// maxExplainVisits bounds the workers examined for one explanation, which blocks the engine's loop.
-// Classes that were not examined count as ahead.
-const maxExplainVisits = 1 << 16
-
-// competesForWorker reports whether some worker could hold a task of the class and one of the job.
-func competesForWorker(s *state.State, c *state.Class, j *state.Job, looks *int) bool {
-	of := func(key state.ClassKey, place *state.Place, until int64) classNeeds {
-		return classNeeds{key, place, key.Shape.GPU == 0 && s.KeepsOffDevices(key.Queue, key.Shape, place), until}
-	}
-	theirs, ours := of(c.Key, c.Place, firstTaskEndIfStarted(s, c)), of(state.ClassKey{Queue: j.Spec.GetQueue(), Shape: j.Shape}, &j.Place, taskEndIfStarted(s, j))
-	for _, w := range s.Workers() {
-		if w.Status != state.NodeReady {
-			continue
-		}
-		if *looks--; *looks < 0 {
-			return true
-		}
-		// The ranks of a multi-node job may want different things.
-		if (ours.fitsOn(w) || j.MultiNode() != nil && j.Place.Matches(w)) && theirs.fitsOn(w) {
-			return true
-		}
-	}
-	return false
 }
 
 // Hints holds what an explanation needs and the state does not record.

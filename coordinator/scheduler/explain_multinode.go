@@ -162,10 +162,11 @@ func explainMultiNodeWait(s *state.State, j *state.Job, what string, r *volleyv1
 		r.Remedy = "ask for fewer nodes or for less for each rank, or add nodes"
 		return
 	}
-	if ahead := countJobsAhead(s, j); ahead.jobs > 0 {
-		r.Tier = volleyv1.WaitTier_WAIT_TIER_PRIORITY
-		r.Reason = fmt.Sprintf("%s waits for %s behind %s with %s", what, need, plural(uint64(ahead.jobs), "older or higher-priority job"), plural(ahead.tasks, "task"))
-		r.Remedy = "give it a higher `priority`; with an `estimate` it may start earlier, if it would end in time"
+	if findWorkAhead(s, j).explain(what+" waits", r) {
+		r.Reason += "; it needs " + need
+		if r.Tier == volleyv1.WaitTier_WAIT_TIER_PRIORITY && j.Spec.GetEstimateMs() == 0 {
+			r.Remedy += "; with an `estimate` it may start earlier, if it would end in time"
+		}
 		return
 	}
 	r.Tier = volleyv1.WaitTier_WAIT_TIER_CAPACITY
