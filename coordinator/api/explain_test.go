@@ -50,7 +50,7 @@ func TestFullDiskIsTheReason(t *testing.T) {
 // knownPermits are limits of which everything is known.
 type knownPermits map[string]*volleyv1.LimitInfo
 
-func (knownPermits) ServePermits(string, grpc.BidiStreamingServer[volleyv1.PermitRequest, volleyv1.PermitResponse]) error {
+func (knownPermits) ServePermits(state.Owner, grpc.BidiStreamingServer[volleyv1.PermitRequest, volleyv1.PermitResponse]) error {
 	return nil
 }
 

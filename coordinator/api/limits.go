@@ -38,7 +38,7 @@ type Permits interface {
 	// ResumeLimit ends a pause that the upstream server asked for.
 	ResumeLimit(ctx context.Context, name string) error
 	// ServePermits grants permits to a user's program until its stream ends.
-	ServePermits(user string, stream grpc.BidiStreamingServer[volleyv1.PermitRequest, volleyv1.PermitResponse]) error
+	ServePermits(owner state.Owner, stream grpc.BidiStreamingServer[volleyv1.PermitRequest, volleyv1.PermitResponse]) error
 }
 
 // Permit implements LimitService.
@@ -50,7 +50,11 @@ func (s *limitService) Permit(stream grpc.BidiStreamingServer[volleyv1.PermitReq
 	if err != nil {
 		return err
 	}
-	return s.permits.ServePermits(who.user, stream)
+	owner := state.Owner{User: who.user}
+	if len(who.groups) > 0 {
+		owner.Group = who.groups[0] // outside of it, the user would have a second share
+	}
+	return s.permits.ServePermits(owner, stream)
 }
 
 // PutLimit implements LimitService.

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/testing/protocmp"
 
 	"github.com/volley-batch/volley/coordinator/engine"
+	"github.com/volley-batch/volley/coordinator/state"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -85,7 +86,7 @@ func TestLimits(t *testing.T) {
 // permitsOf knows what happens under one limit.
 type permitsOf string
 
-func (permitsOf) ServePermits(string, grpc.BidiStreamingServer[volleyv1.PermitRequest, volleyv1.PermitResponse]) error {
+func (permitsOf) ServePermits(state.Owner, grpc.BidiStreamingServer[volleyv1.PermitRequest, volleyv1.PermitResponse]) error {
 	return nil
 }
 

@@ -203,6 +203,8 @@ func (d *Dispatcher) Release(st *state.State, effects []state.Effect) {
 			d.revoke(e)
 		case state.LimitEffect:
 			d.permits.updateLimit(e)
+		case state.SharingEffect:
+			d.permits.updateSharing(st)
 		case state.ForgetEffect:
 			for _, s := range d.sessions {
 				s.forget(e)
@@ -580,8 +582,8 @@ func (d *Dispatcher) OutputStores(except uint32) []uint32 {
 
 // ServePermits grants permits to a user's program that is not a task, until its
 // stream ends.
-func (d *Dispatcher) ServePermits(user string, stream grpc.BidiStreamingServer[volleyv1.PermitRequest, volleyv1.PermitResponse]) error {
-	return d.permits.serveProgram(user, stream, d.unavailable)
+func (d *Dispatcher) ServePermits(owner state.Owner, stream grpc.BidiStreamingServer[volleyv1.PermitRequest, volleyv1.PermitResponse]) error {
+	return d.permits.serveProgram(owner, stream, d.unavailable)
 }
 
 // LimitInfo returns the current use of a limit; nil if it is unknown.

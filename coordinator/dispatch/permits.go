@@ -3,6 +3,7 @@
 package dispatch
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -52,8 +53,8 @@ type permitService struct {
 // permitPeer is the stream of one source.
 type permitPeer struct {
 	name   string
-	user   string // of a program; jobs have their own
-	number uint64 // grows with each stream of a source
+	owner  state.Owner // of a program; jobs have their own
+	number uint64      // grows with each stream of a source
 	send   func(*volleyv1.PermitResponse)
 	sent   int64 // timestamp of the request that has no answer yet
 	ended  bool  // its stream has ended
@@ -169,8 +170,9 @@ func (p *permitService) ensureAuthority(ctx context.Context) error {
 			return nil
 		}
 		var stored []permit.Stored
+		var sharing permit.Sharing
 		err := engine.View(ctx, func(st *state.State) {
-			stored = stored[:0]
+			stored, sharing = stored[:0], sharingOf(st)
 			for _, l := range st.Limits().All() {
 				stored = append(stored, permit.Stored{Limit: l.Limit, Ledger: l.Ledger, Tally: l.Tally})
 			}
@@ -181,7 +183,8 @@ func (p *permitService) ensureAuthority(ctx context.Context) error {
 		p.mu.Lock()
 		if p.authority == nil && p.changes == changes {
 			p.authority, p.epoch = permit.New(p.clock, p.now(), stored), rand.Uint64()|1
-			p.authority.User = p.user
+			p.authority.Requester = p.requester
+			p.authority.SetSharing(sharing)
 		}
 		p.mu.Unlock()
 	}
@@ -208,6 +211,36 @@ func (p *permitService) updateLimit(e state.LimitEffect) {
 		p.authority.Set(e.Limit)
 	}
 	p.grantPermits()
+}
+
+// updateSharing applies a change of weights or tiers.
+func (p *permitService) updateSharing(st *state.State) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.changes++
+	if p.authority != nil {
+		p.authority.SetSharing(sharingOf(st))
+		p.grantPermits()
+	}
+}
+
+// sharingOf copies tiers and weights from the state.
+func sharingOf(st *state.State) permit.Sharing {
+	tiers := map[string]int32{}
+	for _, q := range st.Queues() {
+		if q.GetTier() != 0 {
+			tiers[q.GetName()] = q.GetTier()
+		}
+	}
+	weights := map[state.Subject]uint64{}
+	for _, w := range st.ShareSettings().Weights() {
+		weights[state.Subject{Kind: w.GetSubject().GetKind(), Name: w.GetSubject().GetName()}] = w.GetWeightMicro()
+	}
+	weightOf := func(subject func(string) state.Subject) func(string) uint64 {
+		fallback := st.ShareSettings().Weight(subject(state.DefaultSubject))
+		return func(name string) uint64 { return cmp.Or(weights[subject(name)], fallback) }
+	}
+	return permit.Sharing{Tiers: tiers, UserWeight: weightOf(state.UserSubject), GroupWeight: weightOf(state.GroupSubject)}
 }
 
 // grantPermits hands out the permits that are available, and journals the reservations that
@@ -337,7 +370,7 @@ func (p *permitService) limitInfo(ctx context.Context, name string) *volleyv1.Li
 	}
 	m, clients := p.authority.Info(p.now(), time.Now().UnixMilli(), name)
 	for _, c := range clients {
-		l := &volleyv1.LimitClient{User: p.user(c.Source, c.Job), Granted: c.Granted, Waiting: c.Waiting, Held: c.Held}
+		l := &volleyv1.LimitClient{User: p.requester(c.Source, c.Job).User, Granted: c.Granted, Waiting: c.Waiting, Held: c.Held}
 		if peer := p.peers[c.Source]; peer != nil {
 			l.Node = peer.name
 		}
@@ -382,12 +415,12 @@ const firstProgram = 1 << 32
 
 // serveProgram serves the stream of a program. unavailable converts errors of the
 // engine into a status.
-func (p *permitService) serveProgram(user string, stream grpc.BidiStreamingServer[volleyv1.PermitRequest, volleyv1.PermitResponse], unavailable func(error) error) error {
+func (p *permitService) serveProgram(owner state.Owner, stream grpc.BidiStreamingServer[volleyv1.PermitRequest, volleyv1.PermitResponse], unavailable func(error) error) error {
 	ctx, over := stream.Context(), p.leadershipEnded()
 	var mu sync.Mutex
 	var next *volleyv1.PermitResponse
 	wake := make(chan struct{}, 1)
-	peer := &permitPeer{user: user, send: func(r *volleyv1.PermitResponse) {
+	peer := &permitPeer{owner: owner, send: func(r *volleyv1.PermitResponse) {
 		mu.Lock()
 		next = joinPermits(next, r)
 		mu.Unlock()
@@ -438,9 +471,9 @@ func (p *permitService) serveProgram(user string, stream grpc.BidiStreamingServe
 	}
 }
 
-// jobUsers caches the user of each job whose tasks take permits. Tasks ask
-// thousands of times a second, and a job's user never changes.
-type jobUsers map[uint64]string
+// jobUsers caches the user, group and queue of each job whose tasks take permits. Tasks ask
+// thousands of times a second, and those never change.
+type jobUsers map[uint64]permit.Requester
 
 // maxCachedUsers bounds jobUsers. Beyond it the cache is cleared, which is
 // cheaper than tracking which jobs still run.
@@ -475,9 +508,9 @@ func (p *permitService) loadUsers(ctx context.Context, jobs []uint64) error {
 	found := jobUsers{}
 	err := p.engine.View(ctx, func(st *state.State) {
 		for _, id := range jobs {
-			found[id] = "" // a purged job has no user
+			found[id] = permit.Requester{} // a purged job has no user
 			if j := st.Job(id); j != nil {
-				found[id] = j.User
+				found[id] = permit.Requester{User: j.User, Group: j.Spec.GetGroup(), Queue: j.Spec.GetQueue()}
 			}
 		}
 	})
@@ -493,13 +526,13 @@ func (p *permitService) loadUsers(ctx context.Context, jobs []uint64) error {
 	return nil
 }
 
-// user returns the user to whom a job's permits are charged. A program's are
+// requester returns whom a job's permits are charged to. A program's are
 // charged to the user who runs it, whichever job it names. Jobs without a
 // recorded user count as one user: as separate users they would get a larger
 // share than known ones. Called under mu.
-func (p *permitService) user(src permit.Source, job uint64) string {
+func (p *permitService) requester(src permit.Source, job uint64) permit.Requester {
 	if peer := p.peers[src]; peer != nil && src > firstProgram {
-		return peer.user
+		return permit.Requester{User: peer.owner.User, Group: peer.owner.Group}
 	}
 	return p.users[job]
 }

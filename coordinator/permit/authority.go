@@ -35,17 +35,15 @@ type Source uint64
 // Authority grants the permits of all limits. It lives for one leadership of a
 // coordinator. It reads no clock and is not safe for concurrent use.
 type Authority struct {
-	// User returns the user to whom a source's permits for a job (0: no job) are
-	// charged. It must not call the authority. If it is nil, there is only one
+	// Requester returns whom a source's permits for a job (0: no job) are
+	// charged to. It must not call the authority. If it is nil, there is only one
 	// user.
-	User func(src Source, job uint64) string
+	Requester func(src Source, job uint64) Requester
 
-	// users numbers the users that have asked; names has their names by that number.
-	users   map[string]uint64
-	names   []string
-	clockID string
-	limits  map[string]*limit
-	answers map[Source]*volleyv1.PermitResponse
+	accounts accountTable
+	clockID  string
+	limits   map[string]*limit
+	answers  map[Source]*volleyv1.PermitResponse
 	// reserving is the reservation being written to the journal; nil if none is.
 	reserving *journalv1.LimitReserve
 	// nearlyUsedUp has the rates that NearlyUsedUp has reported.
@@ -64,7 +62,7 @@ type Stored struct {
 // New returns an authority for the limits in the state. clockID identifies the
 // machine and boot that now refers to.
 func New(clockID string, now clock.Moment, limits []Stored) *Authority {
-	a := &Authority{clockID: clockID, users: map[string]uint64{}, limits: map[string]*limit{}, answers: map[Source]*volleyv1.PermitResponse{}}
+	a := &Authority{clockID: clockID, accounts: newAccountTable(), limits: map[string]*limit{}, answers: map[Source]*volleyv1.PermitResponse{}}
 	for _, l := range limits {
 		n := newLimit(l.Limit)
 		if l.Ledger != nil {
@@ -84,6 +82,25 @@ func (a *Authority) Set(set *volleyv1.Limit) {
 		return
 	}
 	a.limits[set.GetName()] = newLimit(set)
+}
+
+// SetSharing replaces tiers and weights, also for the requests that wait. The authority keeps s.
+func (a *Authority) SetSharing(s Sharing) {
+	was := a.accounts.sharing.Tiers
+	a.accounts.setSharing(s)
+	a.eachLimit(func(l *limit) {
+		var moved []*request
+		l.queue.remove(func(w *request) bool {
+			if was[w.jobQueue] == s.Tiers[w.jobQueue] {
+				return false
+			}
+			moved = append(moved, w)
+			return true
+		})
+		for _, w := range moved {
+			l.queue.add(w, s.Tiers[w.jobQueue])
+		}
+	})
 }
 
 // Resume ends a pause that the remote service has asked for, and makes a ledger
@@ -112,7 +129,7 @@ func (a *Authority) recheckRequests(l *limit) {
 	l.eachWithKeys(take) // l may no longer be in a.limits
 	slices.SortFunc(waits, func(v, w *request) int { return cmp.Or(cmp.Compare(v.source, w.source), cmp.Compare(v.id, w.id)) })
 	for _, w := range waits {
-		a.enqueue(w.source, w.user, &volleyv1.PermitWant{Id: w.id, Limits: w.requestedUses, Count: w.remaining, Job: w.job, Priority: w.priority, Named: w.named, Guessed: w.guessed})
+		a.enqueue(w.source, w.account, w.jobQueue, &volleyv1.PermitWant{Id: w.id, Limits: w.requestedUses, Count: w.remaining, Job: w.job, Priority: w.priority, Named: w.named, Guessed: w.guessed})
 	}
 }
 
@@ -142,7 +159,7 @@ func (a *Authority) Request(now clock.Moment, unix int64, src Source, m *volleyv
 			l.routeSignal(now, unix, s)
 			if len(s.GetMore())+len(s.GetLess()) > 0 {
 				l.tally.rollOver(unix)
-				l.tallySignal(a.names[a.userNumber(src, s.GetJob())], s)
+				l.tallySignal(a.requester(src, s.GetJob()).User, s)
 			}
 		}
 	}
@@ -163,12 +180,14 @@ func (a *Authority) Request(now clock.Moment, unix int64, src Source, m *volleyv
 			}
 		}
 	}
-	var user uint64
+	var from Requester
+	var charged *account
 	for i, w := range m.GetWants() {
 		if i == 0 || w.GetJob() != m.GetWants()[i-1].GetJob() {
-			user = a.userNumber(src, w.GetJob())
+			from = a.requester(src, w.GetJob())
+			charged = a.accounts.accountOf(from)
 		}
-		asked := a.enqueue(src, user, w)
+		asked := a.enqueue(src, charged, from.Queue, w)
 		for k, u := range w.GetLimits() {
 			if l := a.limits[u.GetName()]; l != nil {
 				c := l.stats.client(now, src, w.GetJob())
@@ -180,18 +199,12 @@ func (a *Authority) Request(now clock.Moment, unix int64, src Source, m *volleyv
 	}
 }
 
-// userNumber returns the number of the user to whom the permits are charged.
-func (a *Authority) userNumber(src Source, job uint64) uint64 {
-	name := ""
-	if a.User != nil {
-		name = a.User(src, job)
+// requester returns whom the permits are charged to.
+func (a *Authority) requester(src Source, job uint64) Requester {
+	if a.Requester == nil {
+		return Requester{}
 	}
-	n, known := a.users[name]
-	if !known {
-		n = uint64(len(a.users))
-		a.users[name], a.names = n, append(a.names, name)
-	}
-	return n
+	return a.Requester(src, job)
 }
 
 // Leave drops a source's requests when its stream ends. It keeps its slots
@@ -218,8 +231,8 @@ func (a *Authority) cancel(src Source, ids []uint64) {
 }
 
 // enqueue adds a request for permits to its queue. It returns nil if the request is refused.
-func (a *Authority) enqueue(src Source, user uint64, m *volleyv1.PermitWant) *request {
-	w := &request{source: src, id: m.GetId(), remaining: max(m.GetCount(), 1), job: m.GetJob(), user: user, userName: a.names[user], priority: m.GetPriority(), requestedUses: m.GetLimits(), named: m.GetNamed(), guessed: m.GetGuessed()}
+func (a *Authority) enqueue(src Source, charged *account, jobQueue string, m *volleyv1.PermitWant) *request {
+	w := &request{source: src, id: m.GetId(), remaining: max(m.GetCount(), 1), job: m.GetJob(), account: charged, jobQueue: jobQueue, priority: m.GetPriority(), requestedUses: m.GetLimits(), named: m.GetNamed(), guessed: m.GetGuessed()}
 	refuse := func(reason string) {
 		r := a.responseFor(src)
 		r.Refused = append(r.Refused, &volleyv1.PermitRefusal{Id: m.GetId(), Reason: reason})
@@ -258,7 +271,7 @@ func (a *Authority) enqueue(src Source, user uint64, m *volleyv1.PermitWant) *re
 		}
 		w.uses = append(w.uses, limitUse{limit: l, costs: costs, spacing: time.Duration(min(max(u.GetSpacingMs(), 0), maxSpacing)) * time.Millisecond})
 	}
-	w.uses[0].limit.queue.add(w)
+	w.uses[0].limit.queue.add(w, a.accounts.sharing.Tiers[jobQueue])
 	return w
 }
 
@@ -318,14 +331,15 @@ func (a *Authority) Grant(now clock.Moment, unix int64) (answers map[Source]*vol
 // returns when to try again, or 0.
 func (a *Authority) serveQueue(now clock.Moment, l *limit) (again clock.Moment) {
 	defer l.queue.unpark()
+	var path sharePath
 	for {
-		w, path := l.queue.next()
+		w := l.queue.next(&path)
 		if w == nil {
 			return again
 		}
 		g := a.grantBlock(now, w)
 		if g.n > 0 {
-			l.queue.markServed(path, g.took)
+			l.queue.markServed(&path, g.took)
 			continue
 		}
 		if g.next > 0 && (again == 0 || g.next < again) {
@@ -336,7 +350,7 @@ func (a *Authority) serveQueue(now clock.Moment, l *limit) (again clock.Moment) 
 			// would never find room.
 			return again
 		}
-		l.queue.park(path)
+		l.queue.park(&path)
 	}
 }
 

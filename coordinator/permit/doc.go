@@ -48,9 +48,11 @@
 //
 // # Fairness
 //
-// Higher priorities are served first. Users of one priority share a limit
-// evenly, a user's jobs share the user's part, and a job's workers share the
-// job's. An unused share is divided among the others. At each level, the one
+// Jobs in queues of a higher tier are served first. Within a tier, groups share a
+// limit by weight, and the users of a group share its part by weight. A user's
+// part goes to the user's jobs of the highest priority, evenly, and a job's part
+// to its workers. So nothing that a request says gets a user more than that part.
+// An unused share is divided among the others. At each level, the one
 // that has had the least of the limit's time is next, so shares are even to
 // within one turn: one permit, or 10 ms of the limit. An expensive permit
 // blocks the requests behind it, or it would never find room.

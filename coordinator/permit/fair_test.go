@@ -5,6 +5,7 @@ package permit
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -59,7 +60,7 @@ func (c *claim) given(o *one) (n float64) {
 }
 
 // owned says whose the jobs are: 100 to 199 are of user 1, and so on.
-func owned(_ Source, job uint64) string { return fmt.Sprint("user ", job/100) }
+func owned(_ Source, job uint64) Requester { return Requester{User: fmt.Sprint("user ", job/100)} }
 
 // TestMaxMin: whatever users, jobs and workers want, each has at any time what an even
 // division would have given it, but for a turn at each level.
@@ -69,7 +70,7 @@ func TestMaxMin(t *testing.T) {
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 2))
 		o := newOne(t, perSecond("a", rate))
-		o.a.User = owned
+		o.a.Requester = owned
 		all := randomClaim(r, 3)
 		wants := map[Source][]*volleyv1.PermitWant{}
 		for u, user := range all.parts {
@@ -116,7 +117,7 @@ func (c *claim) compare(t *testing.T, o *one, name string, turns float64) {
 func TestFairWithinSecond(t *testing.T) {
 	t.Parallel()
 	o := newOne(t, perSecond("a", 200))
-	o.a.User = owned
+	o.a.Requester = owned
 	ids := map[int][]uint64{}
 	begin := func(user, jobs, workers int) {
 		for j := range jobs {
@@ -157,7 +158,7 @@ func TestFairWithinSecond(t *testing.T) {
 func TestUnknownUser(t *testing.T) {
 	t.Parallel()
 	o := newOne(t, perSecond("a", 100))
-	o.a.User = func(_ Source, job uint64) string { return map[uint64]string{1: "ann"}[job] }
+	o.a.Requester = func(_ Source, job uint64) Requester { return Requester{User: map[uint64]string{1: "ann"}[job]} }
 	known := o.want(1, 1, 10_000, of("a"))
 	var unknown int
 	ids := []uint64{o.want(2, 2, 10_000, of("a")), o.want(3, 3, 10_000, of("a")), o.want(4, 0, 10_000, of("a"))}
@@ -174,15 +175,91 @@ func TestUnknownUser(t *testing.T) {
 func TestManyPriorities(t *testing.T) {
 	t.Parallel()
 	o := newOne(t, perSecond("a", 1000))
+	o.want(2, 0, 1<<20, of("a")) // keeps the user's share from being dropped as a whole
 	for i := range int32(200) {
 		o.id++
-		o.say(1, &volleyv1.PermitRequest{Wants: []*volleyv1.PermitWant{{Id: o.id, Limits: []*volleyv1.LimitUse{of("a")}, Priority: i}}})
-		o.pass(10 * time.Millisecond)
+		o.say(1, &volleyv1.PermitRequest{Wants: []*volleyv1.PermitWant{{Id: o.id, Limits: []*volleyv1.LimitUse{of("a")}, Priority: i + 1}}})
+		o.pass(refillBelow + 10*time.Millisecond)
 		if o.given(o.id) != 1 {
 			t.Fatalf("priority %d has no permit", i)
 		}
 	}
-	if n := len(o.a.limits["a"].queue.tiers); n > maxTiers {
+	var p sharePath
+	o.a.limits["a"].queue.next(&p)
+	if n := len(p[userLevel].children); n > maxUnindexedChildren {
 		t.Errorf("%d priorities are kept", n)
+	}
+}
+
+// TestSharing: tiers go first, then weights divide the limit; priorities, jobs and workers only divide a
+// user's own part.
+func TestSharing(t *testing.T) {
+	t.Parallel()
+	type asks struct {
+		Requester
+		priority      int32
+		jobs, workers int
+		percent       int
+	}
+	ann, bob, cy := Requester{User: "ann"}, Requester{User: "bob"}, Requester{User: "cy"}
+	in := func(r Requester, group, queue string) Requester { return Requester{r.User, group, queue} }
+	weight := func(name string) uint64 {
+		return cmp.Or(map[string]uint64{"cy": 3 * unitWeight, "large": 4 * unitWeight}[name], unitWeight)
+	}
+	for name, all := range map[string][]asks{
+		"priority and numbers gain nothing": {{ann, 9999, 5, 4, 50}, {bob, 0, 1, 1, 50}},
+		"priority orders a user's own jobs": {{ann, 2, 1, 1, 50}, {ann, 1, 1, 1, 0}, {ann, -3, 1, 1, 0}, {bob, 0, 1, 1, 50}},
+		"so do queues of one tier":          {{in(ann, "", "x"), 0, 1, 1, 25}, {in(ann, "", "y"), 0, 1, 1, 25}, {bob, 0, 1, 1, 50}},
+		"weight of a user":                  {{ann, 9, 2, 2, 25}, {cy, 0, 1, 1, 75}},
+		"a group shares one part":           {{in(ann, "g", ""), 0, 1, 1, 25}, {in(bob, "g", ""), 5, 1, 1, 25}, {Requester{User: "g"}, 0, 1, 1, 50}},
+		"weights at both levels":            {{in(ann, "large", ""), 0, 1, 1, 20}, {in(cy, "large", ""), 0, 1, 1, 60}, {bob, 0, 1, 1, 20}},
+		"a higher tier goes first":          {{cy, 9999, 3, 3, 0}, {in(bob, "", "urgent"), 0, 1, 1, 100}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			o := newOne(t, perSecond("a", 100))
+			o.a.Requester = func(_ Source, job uint64) Requester { return all[job/100].Requester }
+			ids := make([][]uint64, len(all))
+			for i, a := range all {
+				for n := range a.jobs * a.workers {
+					o.id++
+					ids[i] = append(ids[i], o.id)
+					o.a.Request(o.now, o.unix, Source(n/a.jobs), &volleyv1.PermitRequest{Wants: []*volleyv1.PermitWant{
+						{Id: o.id, Limits: []*volleyv1.LimitUse{of("a")}, Count: 10_000, Job: uint64(100*i + n%a.jobs), Priority: a.priority},
+					}})
+				}
+			}
+			// Last: it applies to requests that wait.
+			o.a.SetSharing(Sharing{Tiers: map[string]int32{"urgent": 10}, UserWeight: weight, GroupWeight: weight})
+			o.pass(10 * time.Second)
+			for i, a := range all {
+				got := (&claim{ids: ids[i]}).given(o) / 10
+				if math.Abs(got-float64(a.percent)) > 2 {
+					t.Errorf("%+v has %.1f %%", a, got)
+				}
+			}
+		})
+	}
+}
+
+// TestAccountsDoNotOverflow: the least weight multiplies charges by a thousand, and slots cost next to nothing.
+func TestAccountsDoNotOverflow(t *testing.T) {
+	t.Parallel()
+	for _, took := range []int64{0, int64(24 * time.Hour)} {
+		var q queue
+		served := map[*request]int{}
+		small, large := &request{remaining: 1}, &request{remaining: 1}
+		small.account = &account{number: 1, groupNumber: 1, weight: 1000, groupWeight: 1000}
+		large.account = &account{number: 2, groupNumber: 2, weight: 3000, groupWeight: 3000}
+		q.add(small, 0)
+		q.add(large, 0)
+		for range 4000 {
+			var p sharePath
+			served[q.next(&p)]++
+			q.markServed(&p, took)
+		}
+		if n := served[small]; n < 998 || n > 1002 {
+			t.Errorf("permits of %d ns: a quarter of the weight has %d of 4000", took, n)
+		}
 	}
 }

@@ -11,8 +11,8 @@ import (
 // queue holds the waiting requests of a limit. A request for several limits waits in the
 // queue of the first.
 type queue struct {
-	// tiers is sorted by priority, highest first.
-	tiers []*priorityTier
+	// tiers is sorted by rank, highest first.
+	tiers []*tier
 	n     int
 	// parked are jobs that were skipped because they wait for another limit.
 	parked []sharePath
@@ -21,55 +21,70 @@ type queue struct {
 // maxTiers is the number of tiers above which idle ones are dropped.
 const maxTiers = 16
 
-// priorityTier has the requests of one priority. A user's use in one tier does
+// tier has the requests of the jobs whose queues have one tier. A user's use in one tier does
 // not count in others.
-type priorityTier struct {
-	priority int32
+type tier struct {
+	rank int32
 	share
 }
 
-// sharePath leads to a request: the shares of its tier, user, job and worker.
-type sharePath [4]*share
+// The levels of the tree of shares.
+const (
+	tierLevel = iota
+	groupLevel
+	userLevel
+	priorityLevel
+	jobLevel
+	workerLevel
+)
 
-func (q *queue) add(w *request) {
+// sharePath leads to a request: it has a share for each level.
+type sharePath [workerLevel + 1]*share
+
+func (q *queue) add(w *request, rank int32) {
 	q.n++
 	w.addToDemand(1)
-	worker := q.tierFor(w.priority).activateChild(w.user).activateChild(w.job).activateChild(uint64(w.source))
+	user := q.tierFor(rank).activateChild(w.account.groupNumber).activateChild(w.account.number)
+	worker := user.activatePriority(w.priority).activateChild(w.job).activateChild(uint64(w.source))
 	worker.requests = append(worker.requests, w)
 }
 
-func (q *queue) tierFor(priority int32) *priorityTier {
-	i, there := slices.BinarySearchFunc(q.tiers, priority, func(t *priorityTier, p int32) int { return cmp.Compare(p, t.priority) })
+func (q *queue) tierFor(rank int32) *tier {
+	i, there := slices.BinarySearchFunc(q.tiers, rank, func(t *tier, r int32) int { return cmp.Compare(r, t.rank) })
 	if there {
 		return q.tiers[i]
 	}
-	t := &priorityTier{priority: priority}
+	t := &tier{rank: rank}
 	q.tiers = slices.Insert(q.tiers, i, t)
-	if len(q.tiers) > maxTiers { // requests may name any priority
-		q.tiers = slices.DeleteFunc(q.tiers, func(o *priorityTier) bool { return o != t && o.idle() })
+	if len(q.tiers) > maxTiers {
+		q.tiers = slices.DeleteFunc(q.tiers, func(o *tier) bool { return o != t && o.idle() })
 	}
 	return t
 }
 
-// next returns the request to serve next and its path; nil if all are parked.
-func (q *queue) next() (*request, sharePath) {
+// next returns the request to serve next, and writes its path to p; nil if all are parked.
+func (q *queue) next(p *sharePath) *request {
 	for _, t := range q.tiers {
 		if len(t.active) == 0 {
 			continue
 		}
-		p := sharePath{&t.share}
-		for i := range p[1:] {
+		p[tierLevel] = &t.share
+		for i := range workerLevel {
 			p[i+1] = p[i].active[0].share
 		}
-		return p[3].requests[0], p
+		return p[workerLevel].requests[0]
 	}
-	return nil, sharePath{}
+	return nil
 }
+
+// freePermitCharge is charged for a permit that takes nothing of a rate, such as a slot, in nanoseconds. It
+// is large enough to be divided by any weight.
+const freePermitCharge = 100_000
 
 // markServed charges took nanoseconds along the path and moves its request to
 // the back.
-func (q *queue) markServed(p sharePath, took int64) {
-	worker := p[3]
+func (q *queue) markServed(p *sharePath, took int64) {
+	worker := p[workerLevel]
 	w := worker.requests[0]
 	copy(worker.requests, worker.requests[1:])
 	if last := len(worker.requests) - 1; w.remaining > 0 {
@@ -80,32 +95,47 @@ func (q *queue) markServed(p sharePath, took int64) {
 		q.n--
 		w.addToDemand(-1)
 	}
-	for i := len(p) - 2; i >= 0; i-- {
-		p[i].chargeFirst(took)
+	if took <= 0 {
+		took = freePermitCharge
 	}
-	for _, s := range p[:3] {
-		if s.idle() && len(q.parked) == 0 { // else a parked child may be back soon
-			s.dropChildren()
-		}
+	p[jobLevel].chargeFirst(took)
+	p[priorityLevel].chargeFirst(took)
+	if p[priorityLevel].idle() {
+		heap.Pop(p[userLevel])
 	}
+	p[groupLevel].chargeFirst(divideByWeight(took, w.account.weight))
+	p[tierLevel].chargeFirst(divideByWeight(took, w.account.groupWeight))
+	if len(q.parked) > 0 {
+		return // a parked child may be back soon
+	}
+	for i := jobLevel; i >= tierLevel && p[i].idle(); i-- {
+		p[i].dropChildren()
+	}
+}
+
+// divideByWeight returns what took nanoseconds count for an account with the weight.
+func divideByWeight(took int64, weight uint64) int64 {
+	if weight == unitWeight {
+		return took
+	}
+	return int64(min(float64(took)*unitWeight/float64(weight), maxCharge))
 }
 
 // park skips a job whose next request waits for another limit, so that others
 // are served.
-func (q *queue) park(p sharePath) {
-	q.parked = append(q.parked, p)
-	heap.Pop(p[1])
-	if p[1].idle() {
-		heap.Pop(p[0])
+func (q *queue) park(p *sharePath) {
+	q.parked = append(q.parked, *p)
+	heap.Pop(p[priorityLevel])
+	for i := priorityLevel; i > tierLevel && p[i].idle(); i-- {
+		heap.Pop(p[i-1])
 	}
 }
 
 // unpark requeues the parked jobs.
 func (q *queue) unpark() {
 	for _, p := range q.parked {
-		heap.Push(p[1], p[2])
-		if !p[1].queued {
-			heap.Push(p[0], p[1])
+		for i := jobLevel; i > tierLevel && !p[i].queued; i-- {
+			heap.Push(p[i-1], p[i])
 		}
 	}
 	clear(q.parked)

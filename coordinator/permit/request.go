@@ -19,8 +19,8 @@ type request struct {
 	requestedUses []*volleyv1.LimitUse
 	remaining     uint32
 	job           uint64
-	user          uint64 // Authority.users
-	userName      string
+	account       *account
+	jobQueue      string // Requester.Queue
 	priority      int32
 	named         bool // see PermitWant
 	guessed       bool
@@ -178,7 +178,7 @@ func (w *request) recordGrant(now clock.Moment, b *volleyv1.PermitBlock) (took i
 		}
 		c.asked = now
 		c.granted += uint64(n)
-		f.tallyGrant(c, &u, w.userName, w.job, n)
+		f.tallyGrant(c, &u, w.account.user, w.job, n)
 	}
 	w.remaining -= n
 	return took

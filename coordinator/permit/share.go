@@ -4,16 +4,19 @@ package permit
 
 import (
 	"container/heap"
+	"math"
 	"slices"
 )
 
-// share is a node in the tree for fair queueing: priority tier, user, job, worker. Always
+// share is a node in the tree for fair queueing: tier, group, user, priority, job, worker. Always
 // serving the child that has received least gives max-min fairness: children get equal
-// parts, and what one does not want goes to the others.
+// parts, and what one does not want goes to the others. Only the children of a user are served
+// in a fixed order, see activatePriority.
 type share struct {
-	// number of the user, job or worker.
+	// number of the group, user, priority, job or worker.
 	number uint64
-	// received is how much of the limit's time it was granted, in nanoseconds.
+	// received is how much of the limit's time it was granted, in nanoseconds, divided by its
+	// weight.
 	received int64
 	// queued is set while it is in its parent's active heap.
 	queued bool
@@ -51,6 +54,20 @@ func (s *share) activateChild(number uint64) *share {
 	}
 	if !p.queued {
 		p.received = max(p.received, s.virtualTime)
+		heap.Push(s, p)
+	}
+	return p
+}
+
+// activatePriority is activateChild for a user's share. A priority is never charged. It counts as
+// having received less the higher it is, and less than nothing, so that it is dropped when idle.
+func (s *share) activatePriority(priority int32) *share {
+	p := s.findChild(uint64(priority))
+	if p == nil {
+		p = s.addChild(uint64(priority))
+	}
+	if !p.queued {
+		p.received = math.MinInt32 - int64(priority)
 		heap.Push(s, p)
 	}
 	return p
@@ -104,6 +121,10 @@ func (s *share) dropChildren() {
 	s.children = s.children[:0]
 }
 
+// maxCharge bounds one charge, and virtualTime between charges, so that their sum cannot overflow. With
+// the least weight virtualTime gets there within a month.
+const maxCharge = 1 << 61
+
 // chargeFirst adds took nanoseconds to the account of the child that was just served.
 func (s *share) chargeFirst(took int64) {
 	p := &s.active[0]
@@ -112,9 +133,23 @@ func (s *share) chargeFirst(took int64) {
 	p.share.received = p.received
 	if p.idle() {
 		heap.Pop(s)
-	} else {
+	} else if len(s.active) > 1 {
 		heap.Fix(s, 0)
 	}
+	if s.virtualTime > maxCharge {
+		s.resetVirtualTime()
+	}
+}
+
+// resetVirtualTime moves all accounts back so that virtualTime is 0.
+func (s *share) resetVirtualTime() {
+	for _, p := range s.children {
+		p.received = max(p.received-s.virtualTime, 0)
+	}
+	for i := range s.active {
+		s.active[i].received = s.active[i].share.received
+	}
+	s.virtualTime = 0
 }
 
 // remove drops the requests for which cond holds, and deactivates children that become idle.

@@ -152,8 +152,10 @@ func TestTally(t *testing.T) {
 	t.Parallel()
 	l := &volleyv1.Limit{Name: "llm", Rates: []*volleyv1.Rate{{Amount: 100, WindowMs: 1000, Burst: 100}, {Dimension: "tokens", Amount: 1000, WindowMs: 1000, Burst: 1000}, {Dimension: "tokens", Amount: 9000, Calendar: volleyv1.Calendar_CALENDAR_DAY}}}
 	o := newOne(t, l)
-	user := func(_ Source, job uint64) string { return map[uint64]string{1: "ann", 2: "bob"}[job] }
-	o.a.User = user
+	user := func(_ Source, job uint64) Requester {
+		return Requester{User: map[uint64]string{1: "ann", 2: "bob"}[job]}
+	}
+	o.a.Requester = user
 	first := o.want(1, 1, 3, tokens(50))
 	o.want(2, 2, 1, tokens(20))
 	o.pass(time.Second)
@@ -167,7 +169,7 @@ func TestTally(t *testing.T) {
 			t.Errorf("%s knows of %v, want %v", leader, m.GetToday(), want)
 		}
 		o.lead("another", l)
-		o.a.User = user
+		o.a.Requester = user
 	}
 	o.now, o.unix = o.now.Add(12*time.Hour), o.unix+12*time.Hour.Milliseconds()
 	if m, _ := o.a.Info(o.now, o.unix, "llm"); len(m.GetToday()) != 0 {

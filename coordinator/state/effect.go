@@ -70,6 +70,11 @@ type LimitEffect struct {
 	Limit *volleyv1.Limit
 }
 
+// SharingEffect says that weights, or the settings of a queue, have changed.
+type SharingEffect struct{}
+
+func (SharingEffect) effect() {}
+
 func (LimitEffect) effect() {}
 
 func (GossipKeysEffect) effect() {}

@@ -1176,12 +1176,13 @@ type PermitWant struct {
 	// The number of permits, each at the cost given in `limits`. 1 if a limit has
 	// a concurrency.
 	Count uint32 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
-	// The job that they are for; 0: none. Higher priorities go first. Within a
-	// priority a limit is shared evenly among users, a user's share among their
-	// jobs, and a job's share among its workers. A program outside jobs counts
-	// towards its user.
-	Job      uint64 `protobuf:"varint,4,opt,name=job,proto3" json:"job,omitempty"`
-	Priority int32  `protobuf:"varint,5,opt,name=priority,proto3" json:"priority,omitempty"`
+	// The job that they are for; 0: none. Jobs in queues of a higher tier go first.
+	// Within a tier a limit is shared among groups and users by weight, a user's
+	// share among their jobs, and a job's share among its workers. A program
+	// outside jobs counts towards its user.
+	Job uint64 `protobuf:"varint,4,opt,name=job,proto3" json:"job,omitempty"`
+	// Higher goes first among the wants of the same user.
+	Priority int32 `protobuf:"varint,5,opt,name=priority,proto3" json:"priority,omitempty"`
 	// The costs were written by a user: a dimension that the limit does not count
 	// is refused as a mistake, except for "tokens".
 	Named bool `protobuf:"varint,6,opt,name=named,proto3" json:"named,omitempty"`
