@@ -32,6 +32,9 @@ func (r QuotaResource) String() string { return [...]string{"cpus", "gpus", "tas
 
 // Number formats an amount without its unit: "0.5".
 func (r QuotaResource) Number(n uint64) string {
+	if n == Unlimited {
+		return "unlimited"
+	}
 	if r == QuotaCPUs || r == QuotaGPUs {
 		return strconv.FormatFloat(float64(n)/1000, 'f', -1, 64)
 	}
@@ -48,8 +51,8 @@ func (r QuotaResource) Amount(n uint64) string {
 	return text
 }
 
-// field returns the quota's field for the resource.
-func (r QuotaResource) field(q *volleyv1.Quota) **uint64 {
+// Field returns the quota's field for the resource.
+func (r QuotaResource) Field(q *volleyv1.Quota) **uint64 {
 	return [...]**uint64{&q.CpuMilli, &q.GpuMilli, &q.Tasks, &q.Jobs}[r]
 }
 
@@ -92,5 +95,5 @@ func (b QuotaBound) RaiseCommand() string {
 	return fmt.Sprintf("volley quota set %s --%s N", b.Subject.Argument(), b.Resource)
 }
 
-// left is how much of the resource is not in use.
-func (b QuotaBound) left() uint64 { return b.Max - min(b.Used, b.Max) }
+// Left is how much of the resource is not in use.
+func (b QuotaBound) Left() uint64 { return b.Max - min(b.Used, b.Max) }

@@ -5,9 +5,11 @@ package state
 import (
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"math"
 	"slices"
+	"sort"
 
 	"google.golang.org/protobuf/proto"
 
@@ -30,6 +32,8 @@ type QuotaTable struct {
 	quotas map[Subject]*volleyv1.Quota
 	// used has the subjects with a job that has not ended.
 	used map[Subject]*quotaAmounts
+	// changes counts the changes of quotas since the state was made or read.
+	changes uint64
 }
 
 func newQuotaTable() QuotaTable {
@@ -37,7 +41,7 @@ func newQuotaTable() QuotaTable {
 }
 
 // subjectsOf yields the job's user, its group if it has one, and its queue.
-func subjectsOf(user string, spec *volleyv1.JobSpec) func(yield func(Subject) bool) {
+func subjectsOf(user string, spec *volleyv1.JobSpec) iter.Seq[Subject] {
 	return func(yield func(Subject) bool) {
 		_ = yield(UserSubject(user)) && (spec.GetGroup() == "" || yield(GroupSubject(spec.GetGroup()))) && yield(QueueSubject(spec.GetQueue()))
 	}
@@ -50,6 +54,9 @@ func taskAmounts(t *Shape, n uint64) quotaAmounts {
 
 // Empty reports whether there is no quota.
 func (t *QuotaTable) Empty() bool { return len(t.quotas) == 0 }
+
+// Changes grows whenever a quota is set or removed.
+func (t *QuotaTable) Changes() uint64 { return t.changes }
 
 // Own returns the quota that was set for the subject, which must not be written to; nil: none.
 func (t *QuotaTable) Own(of Subject) *volleyv1.Quota { return t.quotas[of] }
@@ -89,7 +96,7 @@ func (t *QuotaTable) countSlots(j *Job, l *Lease, n int64) {
 
 // bounds yields the bounds on the user, group and queue of a job, for the resources of which it needs
 // some.
-func (t *QuotaTable) bounds(user string, spec *volleyv1.JobSpec, need quotaAmounts) func(yield func(QuotaBound) bool) {
+func (t *QuotaTable) bounds(user string, spec *volleyv1.JobSpec, need quotaAmounts) iter.Seq[QuotaBound] {
 	return func(yield func(QuotaBound) bool) {
 		for of := range subjectsOf(user, spec) {
 			own, fallback := t.quotas[of], t.quotas[Subject{of.Kind, DefaultSubject}]
@@ -99,13 +106,13 @@ func (t *QuotaTable) bounds(user string, spec *volleyv1.JobSpec, need quotaAmoun
 			used := t.usedBy(of)
 			for r := range quotaResources {
 				q := own
-				if q == nil || *r.field(q) == nil {
+				if q == nil || *r.Field(q) == nil {
 					q = fallback
 				}
-				if need[r] == 0 || q == nil || *r.field(q) == nil || **r.field(q) == Unlimited {
+				if need[r] == 0 || q == nil || *r.Field(q) == nil || **r.Field(q) == Unlimited {
 					continue
 				}
-				if !yield(QuotaBound{Subject: of, Resource: r, Used: used[r], Max: **r.field(q), Need: need[r], Quota: q}) {
+				if !yield(QuotaBound{Subject: of, Resource: r, Used: used[r], Max: **r.Field(q), Need: need[r], Quota: q}) {
 					return
 				}
 			}
@@ -128,30 +135,41 @@ func (t *QuotaTable) left(j *Job) (tasks uint64, binding QuotaBound) {
 	if j.multiNode == nil {
 		return t.timesFitting(j, taskAmounts(&j.Shape, 1))
 	}
-	// The first nodes of an elastic job are those that it starts with, and each may need something else.
-	least, per := j.multiNode.LeastNodes(), j.multiNode.RanksPerNode()
-	var need quotaAmounts
-	shape := j.Shape
-	for node := range j.multiNode.spec.GetNodes() {
-		if len(j.multiNode.spec.GetGroups()) > 0 {
-			shape = j.NodeShape(node)
-		}
-		for r, amount := range taskAmounts(&shape, per) {
-			need[r] += amount
-		}
-		if node+1 < least {
-			continue
-		}
-		times, b := t.timesFitting(j, need)
-		if node+1 == least {
-			binding = b
-		}
-		if times == 0 {
-			break
-		}
-		tasks = uint64(node+1) * per
+	// An elastic job starts with as many of its first nodes as it gets.
+	least, most := j.multiNode.LeastNodes(), j.multiNode.spec.GetNodes()
+	times, binding := t.timesFitting(j, nodeAmounts(j, least))
+	if times == 0 {
+		return 0, binding
 	}
-	return tasks, binding
+	more := sort.Search(int(most-least), func(n int) bool {
+		times, _ := t.timesFitting(j, nodeAmounts(j, least+uint32(n)+1))
+		return times == 0
+	})
+	return (uint64(least) + uint64(more)) * j.multiNode.RanksPerNode(), binding
+}
+
+// nodeAmounts is what the ranks of the first n nodes of a multi-node job count under a quota.
+func nodeAmounts(j *Job, n uint32) (sum quotaAmounts) {
+	per := j.multiNode.RanksPerNode()
+	if len(j.multiNode.spec.GetGroups()) == 0 {
+		return taskAmounts(&j.Shape, uint64(n)*per)
+	}
+	for node := range n {
+		shape := j.NodeShape(node)
+		for r, amount := range taskAmounts(&shape, per) {
+			sum[r] += amount
+		}
+	}
+	return sum
+}
+
+// Bounds yields the bounds on running tasks of the job: of its user, then of its group, then of its queue.
+func (t *QuotaTable) Bounds(j *Job) iter.Seq[QuotaBound] {
+	need := taskAmounts(&j.Shape, 1)
+	if j.multiNode != nil && !t.Empty() {
+		need = nodeAmounts(j, j.multiNode.LeastNodes())
+	}
+	return t.bounds(j.User, j.Spec, need)
 }
 
 // timesFitting returns how many times the need fits under all quotas of the job, and the bound that
@@ -162,7 +180,7 @@ func (t *QuotaTable) timesFitting(j *Job, need quotaAmounts) (times uint64, bind
 		if b.NeverFits() {
 			return 0, b
 		}
-		if n := b.left() / b.Need; n < times {
+		if n := b.Left() / b.Need; n < times {
 			times, binding = n, b
 		}
 	}
@@ -186,7 +204,7 @@ func (t *QuotaTable) checkJobs(user string, spec *volleyv1.JobSpec) error {
 		return nil
 	}
 	for b := range t.bounds(user, spec, quotaAmounts{QuotaJobs: 1}) {
-		if b.left() > 0 {
+		if b.Left() > 0 {
 			continue
 		}
 		remedy := "wait until one ends, or ask"
@@ -209,6 +227,7 @@ func (t *QuotaTable) put(m *volleyv1.Quota) (Result, error) {
 		return Result{Existed: true}, nil
 	}
 	t.quotas[of] = proto.CloneOf(m)
+	t.changes++
 	return Result{}, nil
 }
 
@@ -225,6 +244,7 @@ func (t *QuotaTable) delete(m *volleyv1.Subject) error {
 		return fmt.Errorf("quota of %s: %w: none was set", of, ErrNotFound)
 	}
 	delete(t.quotas, of)
+	t.changes++
 	return nil
 }
 
