@@ -6,8 +6,10 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/pki"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -26,6 +28,11 @@ const (
 	maxReclaimMS = 366 * 24 * 3600 * 1000
 )
 
+const (
+	maxTier       = 1000
+	maxQueueUsers = 1000
+)
+
 // PutQueue implements QueueService.
 func (s *queueService) PutQueue(ctx context.Context, req *volleyv1.PutQueueRequest) (*volleyv1.PutQueueResponse, error) {
 	q := req.GetQueue()
@@ -35,12 +42,37 @@ func (s *queueService) PutQueue(ctx context.Context, req *volleyv1.PutQueueReque
 	if ms := q.GetGpuIdleReclaimMs(); ms != 0 && (ms < minReclaimMS || ms > maxReclaimMS) {
 		return nil, invalid("queue.gpu_idle_reclaim_ms %d is not in [%d, %d], nor 0 for never", ms, minReclaimMS, int64(maxReclaimMS))
 	}
+	if q.GetTier() < 0 || q.GetTier() > maxTier {
+		return nil, invalid("queue.tier %d is not in [0, %d]", q.GetTier(), maxTier)
+	}
+	if err := checkQueueUsers(q.GetUsers()); err != nil {
+		return nil, err
+	}
 	// Copy the known fields, so that unknown ones do not reach the journal.
-	q = &volleyv1.Queue{Name: q.GetName(), CpuOnGpuNodes: q.GetCpuOnGpuNodes(), GpuIdleReclaimMs: q.GetGpuIdleReclaimMs()}
+	q = &volleyv1.Queue{
+		Name: q.GetName(), CpuOnGpuNodes: q.GetCpuOnGpuNodes(), GpuIdleReclaimMs: q.GetGpuIdleReclaimMs(),
+		Tier: q.GetTier(), Users: q.GetUsers(), NoPreempt: q.GetNoPreempt(),
+	}
 	if _, err := s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_QueuePut{QueuePut: &journalv1.QueuePut{Queue: q}}}); err != nil {
 		return nil, toStatus(err)
 	}
 	return &volleyv1.PutQueueResponse{Queue: q}, nil
+}
+
+func checkQueueUsers(users []string) error {
+	if len(users) > maxQueueUsers {
+		return invalid("queue.users has %d entries, at most %d are allowed: name groups instead", len(users), maxQueueUsers)
+	}
+	for i, name := range users {
+		err := checkUserName(name)
+		if group, ok := strings.CutPrefix(name, "@"); ok {
+			err = pki.CheckGroup(group)
+		}
+		if err != nil {
+			return invalid("queue.users[%d]: %v; an empty list is for everybody", i, err)
+		}
+	}
+	return nil
 }
 
 // DeleteQueue implements QueueService.

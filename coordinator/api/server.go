@@ -88,6 +88,7 @@ type Server struct {
 	cluster *clusterService
 	nodes   *nodeService
 	queues  *queueService
+	shares  *shareService
 	limits  *limitService
 	images  *imageService
 
@@ -141,6 +142,7 @@ func New(c Config) *Server {
 		nodes:   &nodeService{engine: c.Engine, workers: c.Workers},
 		images:  &imageService{engine: c.Engine, blobs: blobs, nodes: c.Images},
 		queues:  &queueService{engine: c.Engine},
+		shares:  &shareService{engine: c.Engine},
 		limits:  &limitService{engine: c.Engine, permits: c.Permits},
 	}
 }
@@ -152,6 +154,7 @@ func (s *Server) Register(r grpc.ServiceRegistrar) {
 	volleyv1.RegisterBlobServiceServer(r, s.Blobs)
 	volleyv1.RegisterNodeServiceServer(r, s.nodes)
 	volleyv1.RegisterQueueServiceServer(r, s.queues)
+	volleyv1.RegisterShareServiceServer(r, s.shares)
 	volleyv1.RegisterLimitServiceServer(r, s.limits)
 	volleyv1.RegisterImageServiceServer(r, s.images)
 }

@@ -4,6 +4,7 @@ package auth
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"strings"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/audit"
 	"github.com/volley-batch/volley/internal/pki"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -107,6 +109,20 @@ func auditObject(m any) string {
 			return "serial " + m.GetSerial()
 		}
 		return m.GetRole() + "/" + m.GetName()
+	case *volleyv1.PutShareRequest:
+		return fmt.Sprintf("%s weight_micro=%d", describeSubject(m.GetShare().GetSubject()), m.GetShare().GetWeightMicro())
+	case *volleyv1.PutQuotaRequest:
+		return describeQuota(m.GetQuota())
+	case interface{ GetSubject() *volleyv1.Subject }:
+		return describeSubject(m.GetSubject())
+	case *volleyv1.PutSharePolicyRequest:
+		p := m.GetPolicy()
+		return fmt.Sprintf("policy open=%t half_life_ms=%d reclaim_pools=%s", p.GetOpen(), p.GetHalfLifeMs(), strings.Join(p.GetReclaimPools(), ","))
+	case *volleyv1.PutQueueRequest:
+		q := m.GetQueue()
+		return fmt.Sprintf("queue %s tier=%d users=%s", q.GetName(), q.GetTier(), strings.Join(q.GetUsers(), ","))
+	case *volleyv1.DeleteQueueRequest:
+		return "queue " + m.GetName()
 	case *volleyv1.RemoveImageRequest:
 		return "image " + m.GetImage()
 	case interface{ GetImage() *volleyv1.Image }:
@@ -145,4 +161,20 @@ func describeToken(role, name, pool string) string {
 		text += " of pool " + pool
 	}
 	return text
+}
+
+func describeSubject(m *volleyv1.Subject) string {
+	return state.Subject{Kind: m.GetKind(), Name: m.GetName()}.String()
+}
+
+// describeQuota returns the subject and the bounds: "user ann cpus=200 jobs=50".
+func describeQuota(q *volleyv1.Quota) string {
+	var b strings.Builder
+	b.WriteString(describeSubject(q.GetSubject()))
+	for r := state.QuotaCPUs; q != nil && r <= state.QuotaJobs; r++ {
+		if most := *r.Field(q); most != nil {
+			fmt.Fprintf(&b, " %s=%s", r, r.Number(*most))
+		}
+	}
+	return b.String()
 }

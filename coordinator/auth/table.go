@@ -27,6 +27,7 @@ const (
 	blobs        = "/volley.v1.BlobService/"
 	nodes        = "/volley.v1.NodeService/"
 	queues       = "/volley.v1.QueueService/"
+	shares       = "/volley.v1.ShareService/"
 	limits       = "/volley.v1.LimitService/"
 	images       = "/volley.v1.ImageService/"
 	coordinators = "/volley.v1.CoordinatorService/"
@@ -75,6 +76,15 @@ var accessRules = map[string]accessRule{
 	queues + "ListQueues":  {minRole: pki.Viewer},
 	queues + "PutQueue":    {minRole: pki.Operator, writes: true},
 	queues + "DeleteQueue": {minRole: pki.Operator, writes: true},
+
+	shares + "ListShares":     {minRole: pki.Viewer},
+	shares + "PutShare":       {minRole: pki.Operator, writes: true},
+	shares + "DeleteShare":    {minRole: pki.Operator, writes: true},
+	shares + "ListQuotas":     {minRole: pki.Viewer},
+	shares + "PutQuota":       {minRole: pki.Operator, writes: true},
+	shares + "DeleteQuota":    {minRole: pki.Operator, writes: true},
+	shares + "GetSharePolicy": {minRole: pki.Viewer},
+	shares + "PutSharePolicy": {minRole: pki.Operator, writes: true},
 
 	limits + "ListLimits":  {minRole: pki.Viewer},
 	limits + "PutLimit":    {minRole: pki.Operator, writes: true},
