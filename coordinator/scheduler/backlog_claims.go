@@ -125,13 +125,14 @@ func classOf(l *state.Lease, j *state.Job) *state.Class {
 	return nil
 }
 
-// takeBack takes backlogs back for owners that are clearly ahead, by more than the slack. Closer ones wait
+// takeBack takes backlogs back for lowered quotas, and for owners that are ahead by more than the slack. Closer ones wait
 // until a backlog has run out: else owners that take turns would never have one.
 //
 // On a worker that is kept for somebody all backlog goes, so that a newcomer starts as soon as a task there
 // ends. Elsewhere it goes only if it would outlast the slack, and the claimant can use the slots one by one.
 func (b backlogClaims) takeBack() {
 	r := b.r
+	r.reserved.quotas.takeBackExcess(r)
 	if r.s.WaitingOwners() == 0 {
 		return
 	}

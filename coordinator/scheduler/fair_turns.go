@@ -105,7 +105,7 @@ func (t *fairTurns) firstInLine(cursor *lineCursor) *state.Contender {
 }
 
 func (t *fairTurns) isWorthPlanning(c *state.Class) bool {
-	return len(c.Jobs()) > 0 && t.mayGet(c.Demand(), t.mayReserve(c))
+	return len(c.Jobs()) > 0 && t.mayGet(c.Demand(), t.mayReserve(c)) && !t.r.reserved.quotas.isUsedUp(c)
 }
 
 // mayGet reports whether a class of the demand could get room or, if it may, reserve some.

@@ -50,7 +50,11 @@ func (pl *multiNodePlacer) begin(s *state.State) {
 // there is no room.
 func (pl *multiNodePlacer) place(j *state.Job) *journalv1.GangGrant {
 	multi := j.MultiNode()
-	most := j.Spec.GetMultiNode().GetNodes()
+	quota, _ := pl.s.QuotaLeft(j)
+	most := uint32(min(uint64(j.Spec.GetMultiNode().GetNodes()), quota/multi.RanksPerNode()))
+	if most < multi.LeastNodes() {
+		return nil
+	}
 	if op := pl.placeNodes(j, most); op != nil || multi.LeastNodes() == most {
 		return op
 	}

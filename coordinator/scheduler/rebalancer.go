@@ -134,6 +134,9 @@ const leasesPerIdleWorker = 64
 func jobsWithBacklog(s *state.State) (jobs []*state.Job, leases int) {
 	for _, id := range s.BacklogJobs() {
 		if j := s.Job(id); j.Ready() == 0 && j.ConcurrencyLeft() > 0 {
+			if quota, _ := s.QuotaLeft(j); quota == 0 {
+				continue // no other worker could get them
+			}
 			jobs = append(jobs, j)
 			leases += s.BacklogLen(id)
 		}

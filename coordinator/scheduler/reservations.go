@@ -20,7 +20,8 @@ type reservations struct {
 	s        *state.State
 	forecast *forecast
 
-	kept keptWorkers
+	kept   keptWorkers
+	quotas quotaKeeper
 
 	// multiNode is the reservation of a multi-node job; nil: there is none.
 	multiNode *reservation
@@ -31,6 +32,7 @@ type reservations struct {
 // begin starts a Plan.
 func (rs *reservations) begin(s *state.State) {
 	rs.s, rs.behindMultiNode = s, false
+	rs.quotas.begin(s)
 	for i := range rs.kept {
 		rs.kept[i].closed = false
 	}

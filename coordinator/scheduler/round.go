@@ -110,6 +110,7 @@ func (r *round) mayReserve(c *state.Class) bool {
 
 // noteReserved notes that workers are reserved for the class, or would be if any were left.
 func (r *round) noteReserved(c *state.Class) {
+	r.reserved.quotas.keepAll(c)
 	if r.fair != nil {
 		r.fair.noteReserved(c)
 	}
@@ -166,6 +167,7 @@ func (r *round) planTasks(c *state.Class) {
 		return
 	}
 	if len(c.Jobs()) == 0 || held || r.isHeldBack(c) {
+		r.reserved.quotas.keepIfShort(r, c)
 		delete(r.p.blocked, key)
 		r.releaseWorkerKeptFor(key)
 		return
@@ -182,6 +184,9 @@ func (r *round) planTasks(c *state.Class) {
 
 // isHeldBack reports whether the class waits for something other than room, so that it keeps none from others.
 func (r *round) isHeldBack(c *state.Class) bool {
+	if r.reserved.quotas.holdsBack(c) {
+		return true
+	}
 	cpus := uint64(c.Key.Shape.CPUMilli)
 	if c.Key.MultiNode != "" {
 		multi := r.s.Job(c.Jobs()[0]).MultiNode()
@@ -209,8 +214,10 @@ func (r *round) needsOf(c *state.Class) classNeeds {
 	return classNeeds{c.Key, c.Place, r.p.deviceRules.keepsOffDevices(r.s, c.Key, c.Place), firstTaskEndIfStarted(r.s, c)}
 }
 
-// hasWork reports whether the class has a job whose turn it is.
-func (r *round) hasWork(c *state.Class) bool { return len(c.Jobs()) > 0 && c.Jobs()[0] <= r.maxJobID }
+// hasWork reports whether the class has a job whose turn it is, and is not at a quota.
+func (r *round) hasWork(c *state.Class) bool {
+	return len(c.Jobs()) > 0 && c.Jobs()[0] <= r.maxJobID && !r.reserved.quotas.holdsBack(c)
+}
 
 // mayRunOn reports whether tasks of the class may run on the worker.
 func (r *round) mayRunOn(c *state.Class, w *state.Worker) bool {
@@ -318,6 +325,10 @@ func (r *round) noteShortest(c *state.Class) {
 // grantJob grants as many tasks of the job as the worker can run now, and a backlog for it.
 // It returns false if there is no room.
 func (r *round) grantJob(j *state.Job, w *state.Worker) bool {
+	quota := r.reserved.quotas.tasksLeft(j)
+	if quota == 0 {
+		return false
+	}
 	runs, attempt := j.NextReady(1)
 	if len(runs) == 0 {
 		return false
@@ -334,11 +345,11 @@ func (r *round) grantJob(j *state.Job, w *state.Worker) bool {
 	if lease != nil {
 		have, slots = lease.Remaining(), lease.Slots()
 	}
-	fit := min(r.slotsInTurn(w, fits(w.Room(), j.Shape)), j.ConcurrencyLeft(), r.maxPerTurn(j), gap)
+	fit := min(r.slotsInTurn(w, fits(w.Room(), j.Shape)), j.ConcurrencyLeft(), quota, r.maxPerTurn(j), gap)
 	if j.WaitsForPermits() {
 		fit = 0
 		if lease != nil && lease.WaitingForPermits() > 0 {
-			slots = min(lease.Parallel, slots+j.ConcurrencyLeft())
+			slots = min(lease.Parallel, slots+min(j.ConcurrencyLeft(), quota))
 		}
 	}
 	if fit == 0 && (lease == nil || !backlog || r.hasOlderClaim(w)) {
@@ -601,6 +612,7 @@ const maxMultiNodeVisits = 50_000
 func (r *round) planMultiNode(c *state.Class) bool {
 	j := r.s.Job(c.Jobs()[0])
 	if r.isHeldBack(c) {
+		r.reserved.quotas.keepIfShort(r, c)
 		delete(r.p.blocked, c.Key)
 		return false
 	}
