@@ -78,6 +78,7 @@ type Client struct {
 	blobs        volleyv1.BlobServiceClient
 	nodes        volleyv1.NodeServiceClient
 	queues       volleyv1.QueueServiceClient
+	shares       volleyv1.ShareServiceClient
 	limits       volleyv1.LimitServiceClient
 	images       volleyv1.ImageServiceClient
 	access       volleyv1.AuthServiceClient
@@ -102,6 +103,7 @@ func New(conn grpc.ClientConnInterface) *Client {
 	c.blobs = volleyv1.NewBlobServiceClient(conn)
 	c.nodes = volleyv1.NewNodeServiceClient(conn)
 	c.queues = volleyv1.NewQueueServiceClient(conn)
+	c.shares = volleyv1.NewShareServiceClient(conn)
 	c.limits = volleyv1.NewLimitServiceClient(conn)
 	c.images = volleyv1.NewImageServiceClient(conn)
 	c.access = volleyv1.NewAuthServiceClient(conn)
@@ -878,9 +880,14 @@ func (c *Client) Queues(ctx context.Context) ([]*volleyv1.QueueInfo, error) {
 	return r.GetQueues(), err
 }
 
-// PutQueue creates or replaces the settings of a queue.
+// PutQueue creates or replaces the settings of a queue. It fails if the coordinator
+// is too old to keep all of them.
 func (c *Client) PutQueue(ctx context.Context, q *volleyv1.Queue) (*volleyv1.Queue, error) {
 	r, err := call(ctx, c, "set queue "+q.GetName(), c.queues.PutQueue, &volleyv1.PutQueueRequest{Queue: q})
+	if got := r.GetQueue(); err == nil && (got.GetTier() != q.GetTier() || got.GetNoPreempt() != q.GetNoPreempt() || len(got.GetUsers()) < len(q.GetUsers())) {
+		return got, &Error{Kind: Refused, Op: "set queue " + q.GetName(), Msg: fmt.Sprintf(
+			"the coordinator%s is too old for a queue's tier, users and no_preempt, and has stored only the other settings: upgrade it", c.atAddr())}
+	}
 	return r.GetQueue(), err
 }
 
@@ -889,6 +896,55 @@ func (c *Client) PutQueue(ctx context.Context, q *volleyv1.Queue) (*volleyv1.Que
 func (c *Client) DeleteQueue(ctx context.Context, name string) error {
 	_, err := call(ctx, c, "remove queue "+name, c.queues.DeleteQueue, &volleyv1.DeleteQueueRequest{Name: name})
 	return err
+}
+
+// Shares lists the users and groups with their use, and the weights that were set.
+func (c *Client) Shares(ctx context.Context) (*volleyv1.ListSharesResponse, error) {
+	return call(ctx, c, "list shares", c.shares.ListShares, &volleyv1.ListSharesRequest{})
+}
+
+// PutShare sets the weight of a user or group.
+func (c *Client) PutShare(ctx context.Context, share *volleyv1.Share) (*volleyv1.Share, error) {
+	r, err := call(ctx, c, "set weight", c.shares.PutShare, &volleyv1.PutShareRequest{Share: share})
+	return r.GetShare(), err
+}
+
+// DeleteShare resets a weight to the default. It is never retried: a second
+// call would not find the weight.
+func (c *Client) DeleteShare(ctx context.Context, of *volleyv1.Subject) error {
+	_, err := call(ctx, c, "", c.shares.DeleteShare, &volleyv1.DeleteShareRequest{Subject: of})
+	return err
+}
+
+// Quotas lists the quotas, with what is in use under each.
+func (c *Client) Quotas(ctx context.Context) ([]*volleyv1.QuotaInfo, error) {
+	r, err := call(ctx, c, "list quotas", c.shares.ListQuotas, &volleyv1.ListQuotasRequest{})
+	return r.GetQuotas(), err
+}
+
+// PutQuota creates or replaces a quota.
+func (c *Client) PutQuota(ctx context.Context, q *volleyv1.Quota) (*volleyv1.Quota, error) {
+	r, err := call(ctx, c, "set quota", c.shares.PutQuota, &volleyv1.PutQuotaRequest{Quota: q})
+	return r.GetQuota(), err
+}
+
+// DeleteQuota removes a quota. It is never retried: a second call would not
+// find it.
+func (c *Client) DeleteQuota(ctx context.Context, of *volleyv1.Subject) error {
+	_, err := call(ctx, c, "", c.shares.DeleteQuota, &volleyv1.DeleteQuotaRequest{Subject: of})
+	return err
+}
+
+// SharePolicy returns the settings of sharing that apply to the whole cluster.
+func (c *Client) SharePolicy(ctx context.Context) (*volleyv1.SharePolicy, error) {
+	r, err := call(ctx, c, "get the cluster's settings", c.shares.GetSharePolicy, &volleyv1.GetSharePolicyRequest{})
+	return r.GetPolicy(), err
+}
+
+// PutSharePolicy replaces the settings that SharePolicy returns.
+func (c *Client) PutSharePolicy(ctx context.Context, p *volleyv1.SharePolicy) (*volleyv1.SharePolicy, error) {
+	r, err := call(ctx, c, "change the cluster's settings", c.shares.PutSharePolicy, &volleyv1.PutSharePolicyRequest{Policy: p})
+	return r.GetPolicy(), err
 }
 
 // Limits lists the named limits that exist, or all limits, sorted by name.

@@ -56,6 +56,8 @@ var exitStatuses = func() map[string][]int {
 		"gpu": ofJob, "gpu ls": ofJob, "gpu cordon": ofJob, "gpu uncordon": ofJob, "top": ofJob,
 		"image": ofJob, "image ls": asks, "image pull": asks, "image load": asks, "image rm": ofJob,
 		"queue": ofJob, "queue ls": asks, "queue show": asks, "queue set": asks, "queue rm": ofJob,
+		"share": ofJob, "share ls": asks, "share set": asks, "share rm": ofJob, "share import": asks,
+		"quota": ofJob, "quota ls": asks, "quota set": asks, "quota rm": ofJob, "cluster": asks, "cluster show": asks, "cluster set": asks,
 		"limit": ofJob, "limit create": asks, "limit ls": asks, "limit show": ofJob, "limit set": ofJob, "limit pause": ofJob, "limit resume": ofJob, "limit delete": ofJob,
 		"limit acquire": {exitOK, exitUsage, exitUnreachable, exitRefused, exitInterrupted}, "limit run": {exitOK, exitUsage, exitUnreachable, exitRefused, exitInterrupted},
 		"checkpoint": ofJob, "checkpoint ls": ofJob, "checkpoint get": ofJob, "checkpoint pin": ofJob, "checkpoint rm": ofJob, "checkpoint fork": ofJob, "checkpoint gc": asks,

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -48,17 +49,44 @@ func queueListing(time.Time) render.Listing[*volleyv1.QueueInfo] {
 			{Name: "JOBS", Right: true, Cell: func(q queue) string { return number(q.GetJobs()) }},
 			{Name: "RUNNABLE", Right: true, Cell: func(q queue) string { return number(q.GetRunnable()) }},
 			{Name: "RUNNING", Right: true, Cell: func(q queue) string { return number(q.GetRunning()) }},
-			{Name: "CPU ON GPU NODES", Cell: func(q queue) string { return cpuOnGPUText(q.GetQueue()) }},
+			{Name: "CPU ON GPU NODES", Cell: func(q queue) string { return yesOrNo(q.GetQueue().GetCpuOnGpuNodes()) }},
 			{Name: "IDLE GPUS BACK", Cell: func(q queue) string { return idleReclaimText(q.GetQueue()) }},
+			{Name: "TIER", Cell: func(q queue) string { return tierText(q.GetQueue()) }},
+			{Name: "USERS", Cell: func(q queue) string { return queueUsersText(q.GetQueue()) }},
 		},
 	}
 }
 
-func cpuOnGPUText(q *volleyv1.Queue) string {
-	if q.GetCpuOnGpuNodes() {
+func yesOrNo(yes bool) string {
+	if yes {
 		return "yes"
 	}
 	return "no"
+}
+
+func tierText(q *volleyv1.Queue) string {
+	if q.GetNoPreempt() {
+		return fmt.Sprintf("%d, no preemption", q.GetTier())
+	}
+	return fmt.Sprint(q.GetTier())
+}
+
+func queueUsersText(q *volleyv1.Queue) string {
+	return cmp.Or(strings.Join(q.GetUsers(), ","), "everybody")
+}
+
+// printFields prints names and values in two columns.
+func printFields(a *app, rows [][2]string) error {
+	t := render.Table{Header: []string{"", ""}, Style: a.outStyle(), MaxWidth: a.width(a.out)}
+	for _, row := range rows {
+		t.Add(row[0], row[1])
+	}
+	var b strings.Builder
+	if err := t.Write(&b); err != nil {
+		return err
+	}
+	_, err := fmt.Fprint(a.out, strings.TrimLeft(b.String(), "\n"))
+	return err
 }
 
 func idleReclaimText(q *volleyv1.Queue) string {
@@ -92,21 +120,14 @@ func newQueueShowCommand(a *app) *cobra.Command {
 					_, err := fmt.Fprintln(a.out, q.GetQueue().GetName())
 					return err
 				}
-				t := render.Table{Header: []string{"", ""}, Style: a.outStyle(), MaxWidth: a.width(a.out)}
-				for _, row := range [][2]string{
+				return printFields(a, [][2]string{
 					{"queue", q.GetQueue().GetName()},
 					{"jobs", fmt.Sprintf("%d: %s runnable, %d running", q.GetJobs(), render.Plural(q.GetRunnable(), "task"), q.GetRunning())},
-					{"CPU tasks on GPU nodes", cpuOnGPUText(q.GetQueue())},
+					{"tier", tierText(q.GetQueue())},
+					{"users", queueUsersText(q.GetQueue())},
+					{"CPU tasks on GPU nodes", yesOrNo(q.GetQueue().GetCpuOnGpuNodes())},
 					{"idle GPUs taken back", idleReclaimText(q.GetQueue())},
-				} {
-					t.Add(row[0], row[1])
-				}
-				var b strings.Builder
-				if err := t.Write(&b); err != nil {
-					return err
-				}
-				_, err = fmt.Fprint(a.out, strings.TrimLeft(b.String(), "\n"))
-				return err
+				})
 			})
 		},
 	}
@@ -128,7 +149,9 @@ func findQueue(ctx context.Context, s *session, name string) (*volleyv1.QueueInf
 }
 
 func newQueueSetCommand(a *app) *cobra.Command {
-	var cpu bool
+	var cpu, noPreempt bool
+	var tier int32
+	var users []string
 	var idle duration
 	c := &cobra.Command{
 		Use:   "set NAME",
@@ -136,26 +159,40 @@ func newQueueSetCommand(a *app) *cobra.Command {
 		Long: `Change the settings of a queue, for existing and future jobs. Settings that are not
 given stay as they are.
 
+--tier              jobs of a higher tier go before all jobs of lower tiers, and
+                    preempt them unless --no-preempt is set.
+--users             only these users and @groups may submit to it. The list replaces
+                    the old one; --users '' opens the queue to everybody.
 --cpu-on-gpu-nodes  let tasks without GPUs run on GPU nodes. By default they do so
                     only if no other node could ever hold them.
                     --cpu-on-gpu-nodes=false switches it off.
 --gpu-idle-reclaim  stop a task that has not used its GPUs for this long, and queue
                     it again without using up an attempt; the second time it fails.
                     0: never. volley why reports idle tasks either way.`,
-		Example: "  volley queue set notebooks --gpu-idle-reclaim 30m\n  volley queue set night --cpu-on-gpu-nodes",
+		Example: "  volley queue set urgent --tier 10 --users ann,@ops\n  volley queue set notebooks --gpu-idle-reclaim 30m\n  volley queue set night --cpu-on-gpu-nodes",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f := cmd.Flags()
-			if !f.Changed("cpu-on-gpu-nodes") && !f.Changed("gpu-idle-reclaim") {
-				return usagef("queue set %s: nothing to set: give --cpu-on-gpu-nodes or --gpu-idle-reclaim", args[0])
+			ofSharing, ofGPUs := f.Changed("tier") || f.Changed("users") || f.Changed("no-preempt"), f.Changed("cpu-on-gpu-nodes") || f.Changed("gpu-idle-reclaim")
+			if !ofSharing && !ofGPUs {
+				return usagef("queue set %s: nothing to set: give --tier, --users, --no-preempt, --cpu-on-gpu-nodes or --gpu-idle-reclaim", args[0])
 			}
 			if d := time.Duration(idle); d != 0 && d < time.Second {
 				return usagef("--gpu-idle-reclaim %v: want at least 1s, or 0 for never", d)
 			}
-			return a.withSession(cmd.Context(), func(s *session) error {
+			return withSettings(cmd.Context(), a, func(s *session) error {
 				q, err := findQueue(cmd.Context(), s, args[0])
 				if err != nil {
 					return err
+				}
+				if f.Changed("tier") {
+					q.Queue.Tier = tier
+				}
+				if f.Changed("users") {
+					q.Queue.Users = users
+				}
+				if f.Changed("no-preempt") {
+					q.Queue.NoPreempt = noPreempt
 				}
 				if f.Changed("cpu-on-gpu-nodes") {
 					q.Queue.CpuOnGpuNodes = cpu
@@ -166,11 +203,20 @@ given stay as they are.
 				if _, err := s.PutQueue(cmd.Context(), q.Queue); err != nil {
 					return err
 				}
-				_, err = fmt.Fprintf(a.out, "queue %s: CPU tasks on GPU nodes: %s; idle GPUs taken back: %s\n", args[0], cpuOnGPUText(q.Queue), idleReclaimText(q.Queue))
-				return err
+				if ofSharing {
+					a.printf("queue %s: tier %s; for %s\n", args[0], tierText(q.Queue), queueUsersText(q.Queue))
+				}
+				if ofGPUs {
+					a.printf("queue %s: CPU tasks on GPU nodes: %s; idle GPUs taken back: %s\n", args[0], yesOrNo(q.Queue.GetCpuOnGpuNodes()), idleReclaimText(q.Queue))
+				}
+				return nil
 			})
 		},
 	}
+	c.Flags().Int32Var(&tier, "tier", 0, "a `number` from 0 to 1000; a higher tier goes first")
+	c.Flags().StringSliceVar(&users, "users", nil, "who may submit, as a `list` such as ann,@ops; '': everybody")
+	c.Flags().BoolVar(&noPreempt, "no-preempt", false, "go before lower tiers, but do not preempt them")
+	registerFlagCompleter(a, c, "users", offerSubjects)
 	c.Flags().BoolVar(&cpu, "cpu-on-gpu-nodes", false, "let tasks without GPUs run on GPU nodes")
 	c.Flags().Var(&idle, "gpu-idle-reclaim", "take GPUs back from tasks that have not used them for this long, as in 30m; 0: never")
 	c.ValidArgsFunction = completeQueue(a, 1)

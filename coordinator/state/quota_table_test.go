@@ -99,6 +99,28 @@ func TestSameQuotaKeepsWhoSetIt(t *testing.T) {
 	}
 }
 
+func TestWeightOfPrefix(t *testing.T) {
+	t.Parallel()
+	s := New()
+	put := func(name string, weight uint64) {
+		s = applyAndReread(t, s, &journalv1.Entry{Op: &journalv1.Entry_SharePut{SharePut: &volleyv1.Share{Subject: GroupSubject(name).Proto(), WeightMicro: weight}}}, nil, "")
+	}
+	put("*", 2000)
+	put("lab*", 3000)
+	put("lab1*", 4000)
+	put("lab12", 5000)
+	put("x*", 6000)
+	put("x*", 0)
+	for name, want := range map[string]uint64{"la": 2000, "lab": 3000, "lab2": 3000, "lab1": 4000, "lab123": 4000, "lab12": 5000, "xy": 2000} {
+		if got := s.ShareSettings().Weight(GroupSubject(name)); got != want {
+			t.Errorf("group %s: %d, want %d", name, got, want)
+		}
+	}
+	if got := s.ShareSettings().Weight(UserSubject("lab")); got != DefaultWeight {
+		t.Errorf("user lab: %d", got)
+	}
+}
+
 func TestSubjectArgument(t *testing.T) {
 	t.Parallel()
 	for of, want := range map[Subject]string{

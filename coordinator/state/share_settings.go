@@ -35,9 +35,13 @@ func (t *ShareSettings) HalfLife() int64 {
 	return min(max(cmp.Or(t.policy.GetHalfLifeMs(), DefaultHalfLife), MinHalfLife), MaxHalfLife)
 }
 
-// Weight of a user or group, in millionths.
+// Weight of a user or group, in millionths: its own, or that of the longest "PREFIX*" that it begins with.
 func (t *ShareSettings) Weight(of Subject) uint64 {
-	return cmp.Or(t.weights[of], t.weights[Subject{of.Kind, DefaultSubject}], DefaultWeight)
+	weight := t.weights[of]
+	for n := len(of.Name); weight == 0 && n >= 0 && len(t.weights) > 0; n-- {
+		weight = t.weights[Subject{of.Kind, of.Name[:n] + DefaultSubject}]
+	}
+	return cmp.Or(weight, DefaultWeight)
 }
 
 // Weights lists those that were set, by kind and name.

@@ -29,6 +29,7 @@ func TestDocuments(t *testing.T) {
 		{"docs/jobfile.md", 4, 6},
 		{"docs/maps.md", 4, 6},
 		{"docs/limits.md", 1, 9},
+		{"docs/sharing.md", 0, 3},
 		{"docs/checkpoints.md", 1, 2},
 		{"docs/projects.md", 4, 4},
 		{"docs/multi-node.md", 1, 1},

@@ -1,0 +1,260 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package scheduler
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"github.com/volley-batch/volley/coordinator/state"
+	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// setQuota replaces the subject's quota by one bound. CPUs and GPUs are in thousandths.
+func (c *cluster) setQuota(of state.Subject, r state.QuotaResource, most uint64) {
+	c.tb.Helper()
+	q := &volleyv1.Quota{Subject: of.Proto(), SetBy: "ops", SetAt: 1_796_300_000_000}
+	*r.Field(q) = &most
+	c.must(&journalv1.Entry{Op: &journalv1.Entry_QuotaPut{QuotaPut: q}})
+}
+
+// submitUnderQuota submits an array or, if the spec says so, a multi-node job of a user.
+func (c *cluster) submitUnderQuota(user string, size uint64, spec *volleyv1.JobSpec) *state.Job {
+	c.tb.Helper()
+	spec.Name, spec.Command, spec.Queue = "j", []string{"run"}, "q"
+	if spec.MultiNode != nil {
+		size = sharding.Ranks(spec.MultiNode)
+	}
+	return c.st.Job(c.must(&journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{User: user, Size: size, Array: spec.MultiNode == nil, Spec: spec}}}).Job)
+}
+
+// wantSlots plans, and compares the slots of all jobs.
+func (c *cluster) wantSlots(want ...uint64) {
+	c.tb.Helper()
+	c.plan(false)
+	var got []uint64
+	for _, id := range c.st.JobIDs() {
+		got = append(got, c.st.Job(id).Slots())
+	}
+	if !slices.Equal(got, want) {
+		c.tb.Fatalf("the jobs have %v slots, want %v; decided: %q", got, want, c.log)
+	}
+}
+
+// finishFirst ends the first task of the job's oldest lease.
+func (c *cluster) finishFirst(j *state.Job, d time.Duration) {
+	c.tb.Helper()
+	l := c.st.Lease(j.FirstLease())
+	first, _ := l.First()
+	c.finish(c.st.Worker(l.Worker).NodeID(), l.ID, first, 1, d)
+}
+
+func (c *cluster) wantQuotaReason(j *state.Job, tier volleyv1.WaitTier, text string) {
+	c.tb.Helper()
+	if r := new(volleyv1.ExplainJobResponse); !explainQuota(c.st, j, "job "+j.IDString(), "waits", r) || r.GetTier() != tier || !strings.Contains(r.GetReason(), text) || !strings.Contains(r.GetRemedy(), "volley quota set") {
+		c.tb.Errorf("%v; want %v with %q", r, tier, text)
+	}
+}
+
+func TestQuotaHoldsUpNobodyElse(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, Options{})
+	c.node("a", 4)
+	c.node("b", 4)
+	c.setQuota(state.UserSubject("ann"), state.QuotaCPUs, 4000)
+	first := c.submitUnderQuota("ann", 100, cpus2(2))
+	second := c.submitUnderQuota("ann", 100, cpus2(4))
+	c.wantSlots(2, 0)
+	c.wantQuotaReason(second, volleyv1.WaitTier_WAIT_TIER_LIMIT, "job 2 waits: 4 of 4 CPUs are in use (quota of user ann, set by ops on 3 December 2026)")
+	bob := c.submitUnderQuota("bob", 3, cpus2(1))
+	c.wantSlots(2, 0, 3)
+	for range 3 {
+		c.finishFirst(bob, time.Minute)
+	}
+	c.finishFirst(first, time.Minute)
+	c.wantSlots(2, 0, 0)
+	// No worker has changed, and the plan is not a full one.
+	c.setQuota(state.UserSubject("ann"), state.QuotaCPUs, 6000)
+	c.wantSlots(3, 0, 0)
+	c.must(&journalv1.Entry{Op: &journalv1.Entry_QuotaDelete{QuotaDelete: state.UserSubject("ann").Proto()}})
+	c.wantSlots(4, 0, 0)
+}
+
+func TestQuotaOfGPUs(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, Options{})
+	c.hello("a", 16, device("0", "H200"), device("1", "H200"), device("2", "H200"))
+	c.setQuota(state.GroupSubject("*"), state.QuotaGPUs, 1500)
+	gpus := func(group string, n int64, share uint32) *volleyv1.JobSpec {
+		return &volleyv1.JobSpec{Group: group, Resources: &volleyv1.Resources{Gpu: n, GpuRequest: &volleyv1.GpuRequest{ShareMilli: share}}}
+	}
+	never := c.submitUnderQuota("ann", 9, gpus("vision", 2, 0))
+	c.submitUnderQuota("ann", 9, gpus("vision", 1, 500))
+	c.wantSlots(0, 3)
+	c.wantQuotaReason(never, volleyv1.WaitTier_WAIT_TIER_MISCONFIGURED, "can never start: each task needs 2 GPUs, and at most 1.5 may be in use (default quota of group vision")
+	c.submitUnderQuota("bob", 9, gpus("vision", 1, 500))
+	c.submitUnderQuota("bob", 2, &volleyv1.JobSpec{Group: "vision"})
+	c.submitUnderQuota("cy", 9, gpus("speech", 1, 0))
+	c.wantSlots(0, 3, 0, 2, 1)
+}
+
+func TestQuotaOfMultiNodeJobs(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, Options{})
+	for _, name := range []string{"a", "c", "d", "e"} {
+		c.node(name, 2)
+	}
+	c.setQuota(state.QueueSubject("q"), state.QuotaTasks, 7)
+	never := c.submitUnderQuota("ann", 0, &volleyv1.JobSpec{MultiNode: &volleyv1.MultiNode{Nodes: 4, RanksPerNode: 2}})
+	c.submitUnderQuota("ann", 0, &volleyv1.JobSpec{MultiNode: &volleyv1.MultiNode{Nodes: 4, MinNodes: 2, RanksPerNode: 2}})
+	later := c.submitUnderQuota("ann", 0, &volleyv1.JobSpec{MultiNode: &volleyv1.MultiNode{Nodes: 1, RanksPerNode: 2}})
+	c.wantSlots(0, 3, 0)
+	c.wantQuotaReason(never, volleyv1.WaitTier_WAIT_TIER_MISCONFIGURED, "it needs 8 tasks at once, and at most 7 may be in use")
+	c.wantQuotaReason(later, volleyv1.WaitTier_WAIT_TIER_LIMIT, "6 of 7 tasks are in use, and it needs 2 tasks at once")
+}
+
+// TestQuotaIsKeptForLargeTasks: small tasks do not take what comes free of a quota while a large one is ahead,
+// unless no node could hold that.
+func TestQuotaIsKeptForLargeTasks(t *testing.T) {
+	t.Parallel()
+	for _, user := range []string{"ann", "bob"} {
+		c := newCluster(t, Options{})
+		c.node("a", 16)
+		c.setQuota(state.QueueSubject("q"), state.QuotaCPUs, 3000)
+		small := c.submitUnderQuota("ann", 100, cpus2(1))
+		c.wantSlots(3)
+		large, nowhere := cpus2(3), cpus2(3)
+		large.Priority, nowhere.Priority, nowhere.Placement = 1, 2, &volleyv1.Placement{Pool: "none"}
+		c.submitUnderQuota(user, 1, nowhere)
+		c.finishFirst(small, time.Minute)
+		c.wantSlots(3, 0)
+		c.submitUnderQuota(user, 1, large)
+		for _, want := range [][]uint64{{2, 0, 0}, {1, 0, 0}, {0, 0, 1}} {
+			c.finishFirst(small, time.Minute)
+			c.wantSlots(want...)
+		}
+	}
+}
+
+func TestLoweredQuotaTakesBacklogBack(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, Options{})
+	c.node("a", 4)
+	j := c.submitUnderQuota("ann", 100_000, cpus2(1))
+	c.wantSlots(4)
+	c.finishFirst(j, time.Millisecond)
+	c.wantSlots(4)
+	l := c.st.Lease(j.FirstLease())
+	backlog := l.Remaining() - 4
+	if backlog < 100 {
+		t.Fatalf("a backlog of %d", backlog)
+	}
+	c.setQuota(state.UserSubject("*"), state.QuotaTasks, 2)
+	c.want(false, fmt.Sprintf("take back: lease 1 [5 %d]", backlog))
+	c.report("a", &volleyv1.LeaseReport{LeaseId: 1, Returned: []uint64{5, backlog}})
+	c.wantQuotaReason(c.submitUnderQuota("ann", 1, cpus2(1)), volleyv1.WaitTier_WAIT_TIER_LIMIT, "4 tasks are in use, and at most 2 may be")
+	for _, want := range []uint64{3, 2, 2, 2} {
+		c.finishFirst(j, time.Millisecond)
+		c.wantSlots(want, 0)
+	}
+}
+
+// TestQuotaProperties: whatever happens, no plan raises use above a quota, and a cluster in which nothing runs has no
+// job that it could start.
+func TestQuotaProperties(t *testing.T) {
+	t.Parallel()
+	subjects := []state.Subject{state.UserSubject("*"), state.UserSubject("ann"), state.GroupSubject("g"), state.QueueSubject("q")}
+	rapid.Check(t, func(t *rapid.T) {
+		c := newCluster(t, Options{})
+		for _, name := range []string{"a", "b", "c"} {
+			c.hello(name, 8, device(name+"0", "H200"), device(name+"1", "H200"))
+		}
+		for range rapid.IntRange(1, 40).Draw(t, "steps") {
+			switch rapid.IntRange(0, 5).Draw(t, "step") {
+			case 0:
+				r, most := state.QuotaResource(rapid.IntRange(0, 2).Draw(t, "resource")), rapid.Uint64Range(0, 8).Draw(t, "most")
+				if r != state.QuotaTasks {
+					most *= 500
+				}
+				c.setQuota(rapid.SampledFrom(subjects).Draw(t, "subject"), r, most)
+			case 1, 2:
+				c.submitUnderQuota(rapid.SampledFrom([]string{"ann", "bob"}).Draw(t, "user"), rapid.SampledFrom([]uint64{1, 1, 3, 50}).Draw(t, "size"), drawQuotaJob(t))
+			default:
+				if ids := c.st.WorkerByNode(rapid.SampledFrom([]string{"a", "b", "c"}).Draw(t, "node")).Leases(); len(ids) > 0 {
+					c.finishFirst(c.st.Job(c.st.Lease(rapid.SampledFrom(ids).Draw(t, "lease")).Job), rapid.SampledFrom([]time.Duration{time.Millisecond, time.Hour}).Draw(t, "took"))
+				}
+			}
+			before := useUnderQuotas(c.st)
+			t.Log(c.plan(rapid.IntRange(0, 4).Draw(t, "full") == 0))
+			for part, b := range useUnderQuotas(c.st) {
+				if b.Used > b.Max && b.Used > before[part].Used {
+					t.Fatalf("%v: %d in use, after %d; the quota is %d", part, b.Used, before[part].Used, b.Max)
+				}
+			}
+			if slices.ContainsFunc(c.st.Workers(), func(w *state.Worker) bool { return len(w.Leases()) > 0 }) {
+				continue
+			}
+			for _, class := range c.st.Classes() {
+				if tasks, _ := c.st.QuotaLeft(c.st.Job(class.Jobs()[0])); tasks > 0 {
+					t.Fatalf("job %d waits in an idle cluster", class.Jobs()[0])
+				}
+			}
+		}
+	})
+}
+
+func drawQuotaJob(t *rapid.T) *volleyv1.JobSpec {
+	spec := &volleyv1.JobSpec{
+		Group: rapid.SampledFrom([]string{"", "g"}).Draw(t, "group"), Priority: rapid.Int32Range(0, 1).Draw(t, "priority"),
+		Resources: &volleyv1.Resources{
+			CpuMilli: rapid.SampledFrom([]int64{500, 1000, 2000}).Draw(t, "cpu"), Gpu: rapid.SampledFrom([]int64{0, 0, 1}).Draw(t, "gpu"),
+			GpuRequest: &volleyv1.GpuRequest{ShareMilli: rapid.SampledFrom([]uint32{0, 500}).Draw(t, "share")},
+		},
+	}
+	if rapid.IntRange(0, 4).Draw(t, "multi-node") == 0 {
+		spec.MultiNode = &volleyv1.MultiNode{Nodes: 3, MinNodes: rapid.Uint32Range(1, 3).Draw(t, "least"), RanksPerNode: rapid.Uint32Range(1, 2).Draw(t, "ranks")}
+	}
+	return spec
+}
+
+func useUnderQuotas(s *state.State) map[quotaPart]state.QuotaBound {
+	use := map[quotaPart]state.QuotaBound{}
+	for _, id := range s.JobIDs() {
+		for b := range s.Quotas().Bounds(s.Job(id)) {
+			use[quotaPart{b.Subject, b.Resource}] = b
+		}
+	}
+	return use
+}
+
+// BenchmarkPlanAtQuota is a plan after a task has ended, in a cluster with free room where all users are at their quota.
+func BenchmarkPlanAtQuota(b *testing.B) {
+	for _, size := range []struct{ users, jobsEach int }{{1, 10}, {1, 10_000}, {1000, 10}} {
+		b.Run(fmt.Sprintf("users=%d/jobs=%d", size.users, size.jobsEach), func(b *testing.B) {
+			c := newCluster(b, Options{})
+			for n := range 100 {
+				c.node(fmt.Sprint("n", n), 32)
+			}
+			c.setQuota(state.UserSubject("*"), state.QuotaTasks, 2)
+			for n := range size.users * size.jobsEach {
+				c.submitUnderQuota(fmt.Sprint("u", n%size.users), 1<<40, cpus2(1))
+			}
+			emit := func(e *journalv1.Entry) { c.must(e) }
+			for range 20 {
+				c.p.Plan(c.st, false, emit)
+			}
+			b.ReportAllocs()
+			for b.Loop() {
+				c.finishFirst(c.st.Job(1), time.Minute)
+				c.p.Plan(c.st, false, emit)
+			}
+		})
+	}
+}
