@@ -35,8 +35,8 @@ func (c *cluster) submitUnderQuota(user string, size uint64, spec *volleyv1.JobS
 	return c.st.Job(c.must(&journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{User: user, Size: size, Array: spec.MultiNode == nil, Spec: spec}}}).Job)
 }
 
-// wantSlots plans, and compares the slots of all jobs.
-func (c *cluster) wantSlots(want ...uint64) {
+// wantJobSlots plans, and compares the slots of all jobs.
+func (c *cluster) wantJobSlots(want ...uint64) {
 	c.tb.Helper()
 	c.plan(false)
 	var got []uint64
@@ -48,8 +48,8 @@ func (c *cluster) wantSlots(want ...uint64) {
 	}
 }
 
-// finishFirst ends the first task of the job's oldest lease.
-func (c *cluster) finishFirst(j *state.Job, d time.Duration) {
+// finishOldest ends the first task of the job's oldest lease.
+func (c *cluster) finishOldest(j *state.Job, d time.Duration) {
 	c.tb.Helper()
 	l := c.st.Lease(j.FirstLease())
 	first, _ := l.First()
@@ -71,20 +71,20 @@ func TestQuotaHoldsUpNobodyElse(t *testing.T) {
 	c.setQuota(state.UserSubject("ann"), state.QuotaCPUs, 4000)
 	first := c.submitUnderQuota("ann", 100, cpus2(2))
 	second := c.submitUnderQuota("ann", 100, cpus2(4))
-	c.wantSlots(2, 0)
+	c.wantJobSlots(2, 0)
 	c.wantQuotaReason(second, volleyv1.WaitTier_WAIT_TIER_LIMIT, "job 2 waits: 4 of 4 CPUs are in use (quota of user ann, set by ops on 3 December 2026)")
 	bob := c.submitUnderQuota("bob", 3, cpus2(1))
-	c.wantSlots(2, 0, 3)
+	c.wantJobSlots(2, 0, 3)
 	for range 3 {
-		c.finishFirst(bob, time.Minute)
+		c.finishOldest(bob, time.Minute)
 	}
-	c.finishFirst(first, time.Minute)
-	c.wantSlots(2, 0, 0)
+	c.finishOldest(first, time.Minute)
+	c.wantJobSlots(2, 0, 0)
 	// No worker has changed, and the plan is not a full one.
 	c.setQuota(state.UserSubject("ann"), state.QuotaCPUs, 6000)
-	c.wantSlots(3, 0, 0)
+	c.wantJobSlots(3, 0, 0)
 	c.must(&journalv1.Entry{Op: &journalv1.Entry_QuotaDelete{QuotaDelete: state.UserSubject("ann").Proto()}})
-	c.wantSlots(4, 0, 0)
+	c.wantJobSlots(4, 0, 0)
 }
 
 func TestQuotaOfGPUs(t *testing.T) {
@@ -97,12 +97,12 @@ func TestQuotaOfGPUs(t *testing.T) {
 	}
 	never := c.submitUnderQuota("ann", 9, gpus("vision", 2, 0))
 	c.submitUnderQuota("ann", 9, gpus("vision", 1, 500))
-	c.wantSlots(0, 3)
+	c.wantJobSlots(0, 3)
 	c.wantQuotaReason(never, volleyv1.WaitTier_WAIT_TIER_MISCONFIGURED, "can never start: each task needs 2 GPUs, and at most 1.5 may be in use (default quota of group vision")
 	c.submitUnderQuota("bob", 9, gpus("vision", 1, 500))
 	c.submitUnderQuota("bob", 2, &volleyv1.JobSpec{Group: "vision"})
 	c.submitUnderQuota("cy", 9, gpus("speech", 1, 0))
-	c.wantSlots(0, 3, 0, 2, 1)
+	c.wantJobSlots(0, 3, 0, 2, 1)
 }
 
 func TestQuotaOfMultiNodeJobs(t *testing.T) {
@@ -115,7 +115,7 @@ func TestQuotaOfMultiNodeJobs(t *testing.T) {
 	never := c.submitUnderQuota("ann", 0, &volleyv1.JobSpec{MultiNode: &volleyv1.MultiNode{Nodes: 4, RanksPerNode: 2}})
 	c.submitUnderQuota("ann", 0, &volleyv1.JobSpec{MultiNode: &volleyv1.MultiNode{Nodes: 4, MinNodes: 2, RanksPerNode: 2}})
 	later := c.submitUnderQuota("ann", 0, &volleyv1.JobSpec{MultiNode: &volleyv1.MultiNode{Nodes: 1, RanksPerNode: 2}})
-	c.wantSlots(0, 3, 0)
+	c.wantJobSlots(0, 3, 0)
 	c.wantQuotaReason(never, volleyv1.WaitTier_WAIT_TIER_MISCONFIGURED, "it needs 8 tasks at once, and at most 7 may be in use")
 	c.wantQuotaReason(later, volleyv1.WaitTier_WAIT_TIER_LIMIT, "6 of 7 tasks are in use, and it needs 2 tasks at once")
 }
@@ -129,16 +129,16 @@ func TestQuotaIsKeptForLargeTasks(t *testing.T) {
 		c.node("a", 16)
 		c.setQuota(state.QueueSubject("q"), state.QuotaCPUs, 3000)
 		small := c.submitUnderQuota("ann", 100, cpus2(1))
-		c.wantSlots(3)
+		c.wantJobSlots(3)
 		large, nowhere := cpus2(3), cpus2(3)
 		large.Priority, nowhere.Priority, nowhere.Placement = 1, 2, &volleyv1.Placement{Pool: "none"}
 		c.submitUnderQuota(user, 1, nowhere)
-		c.finishFirst(small, time.Minute)
-		c.wantSlots(3, 0)
+		c.finishOldest(small, time.Minute)
+		c.wantJobSlots(3, 0)
 		c.submitUnderQuota(user, 1, large)
 		for _, want := range [][]uint64{{2, 0, 0}, {1, 0, 0}, {0, 0, 1}} {
-			c.finishFirst(small, time.Minute)
-			c.wantSlots(want...)
+			c.finishOldest(small, time.Minute)
+			c.wantJobSlots(want...)
 		}
 	}
 }
@@ -148,9 +148,9 @@ func TestLoweredQuotaTakesBacklogBack(t *testing.T) {
 	c := newCluster(t, Options{})
 	c.node("a", 4)
 	j := c.submitUnderQuota("ann", 100_000, cpus2(1))
-	c.wantSlots(4)
-	c.finishFirst(j, time.Millisecond)
-	c.wantSlots(4)
+	c.wantJobSlots(4)
+	c.finishOldest(j, time.Millisecond)
+	c.wantJobSlots(4)
 	l := c.st.Lease(j.FirstLease())
 	backlog := l.Remaining() - 4
 	if backlog < 100 {
@@ -161,8 +161,8 @@ func TestLoweredQuotaTakesBacklogBack(t *testing.T) {
 	c.report("a", &volleyv1.LeaseReport{LeaseId: 1, Returned: []uint64{5, backlog}})
 	c.wantQuotaReason(c.submitUnderQuota("ann", 1, cpus2(1)), volleyv1.WaitTier_WAIT_TIER_LIMIT, "4 tasks are in use, and at most 2 may be")
 	for _, want := range []uint64{3, 2, 2, 2} {
-		c.finishFirst(j, time.Millisecond)
-		c.wantSlots(want, 0)
+		c.finishOldest(j, time.Millisecond)
+		c.wantJobSlots(want, 0)
 	}
 }
 
@@ -188,7 +188,7 @@ func TestQuotaProperties(t *testing.T) {
 				c.submitUnderQuota(rapid.SampledFrom([]string{"ann", "bob"}).Draw(t, "user"), rapid.SampledFrom([]uint64{1, 1, 3, 50}).Draw(t, "size"), drawQuotaJob(t))
 			default:
 				if ids := c.st.WorkerByNode(rapid.SampledFrom([]string{"a", "b", "c"}).Draw(t, "node")).Leases(); len(ids) > 0 {
-					c.finishFirst(c.st.Job(c.st.Lease(rapid.SampledFrom(ids).Draw(t, "lease")).Job), rapid.SampledFrom([]time.Duration{time.Millisecond, time.Hour}).Draw(t, "took"))
+					c.finishOldest(c.st.Job(c.st.Lease(rapid.SampledFrom(ids).Draw(t, "lease")).Job), rapid.SampledFrom([]time.Duration{time.Millisecond, time.Hour}).Draw(t, "took"))
 				}
 			}
 			before := useUnderQuotas(c.st)
@@ -252,7 +252,7 @@ func BenchmarkPlanAtQuota(b *testing.B) {
 			}
 			b.ReportAllocs()
 			for b.Loop() {
-				c.finishFirst(c.st.Job(1), time.Minute)
+				c.finishOldest(c.st.Job(1), time.Minute)
 				c.p.Plan(c.st, false, emit)
 			}
 		})
