@@ -11,13 +11,24 @@
 // 16 nodes have 32 CPUs, and 4 more have 8 GPUs. Users submit the four kinds of JobKind, four of five
 // by day, with as much work as the cluster could do in 95 % of the time. It begins empty at midnight.
 //
+// The fair order was designed with a model whose description leaves sizes and durations open. They were
+// chosen here so that the first-come order has the figures that it had there, before any other order was
+// run. With 100 users, 5 days and the mean of seeds 1 to 3:
+//
+//	        waits         small   Jain   CPUs, GPUs used
+//	model   3.1 h, 8.9 h  14.6 h  0.537  86.3, 88.2 %
+//	here    2.6 h, 9.1 h  14.0 h  0.543  85.0, 88.2 %
+//
+// Other seeds move what is used by several points, since it depends on how much comes on the last day.
+// So orders are to be compared on the same seeds.
+//
 // # Figures
 //
 // CPUs and GPUs are measured apart: a user whose sweep runs may still wait for a GPU.
 //
-//   - A wait is a time in which a user has work and nothing running. A job that starts at once is a wait
-//     of zero; a task that follows another of the user's at once is none. Each user has the mean of
-//     their waits, and the figures are the median and the 95th percentile of the users.
+//   - A wait is a time in which a user has work and nothing running. Each user has the mean of their
+//     waits, and the figures are the median and the 95th percentile of the users. A job that starts at once
+//     does not count, except in the figures "with zeros": the model's description allows both readings.
 //   - Small is the 95th percentile of the time from the submit of a small job to its first start.
 //   - Jain's index is over the part that each user had of what was due: at each moment an equal share
 //     among the users with work, or what the user wanted if that was less. More does not make up for less.

@@ -20,7 +20,7 @@ type meter struct {
 	used, lost [resources]float64
 	// smallWaiting has the small jobs of which no task has started.
 	smallWaiting map[*Job]bool
-	smallWaits []time.Duration
+	smallWaits   []time.Duration
 
 	started, preempted int
 }
@@ -35,6 +35,10 @@ type demand struct {
 	// waits counts those times, and waited is their sum.
 	waits  int
 	waited time.Duration
+	// atOnce counts the times that the user had nothing running and a new job started without a wait.
+	atOnce int
+	// arrived: a job came while the user had no work, and nothing has started since.
+	arrived bool
 	// due is the integral of an equal share, or of what the user wanted if that was less. got is the
 	// part of it that the user had. Both are in seconds of the whole resource.
 	due, got float64
@@ -48,8 +52,7 @@ func newMeter(users int) *meter {
 	return m
 }
 
-// advance moves the clock. A user whose last task has ended, and whose next did not start at the same
-// moment, begins to wait.
+// advance moves the clock. A user who has work and nothing running begins to wait.
 func (m *meter) advance(to time.Duration) {
 	seconds := (to - m.now).Seconds()
 	for r := range m.demands {
@@ -90,9 +93,10 @@ func (m *meter) change(j *Job, running, waiting int) *demand {
 }
 
 func (m *meter) jobSubmitted(j *Job) {
-	if d := m.change(j, 0, len(j.Tasks)); d.held == 0 && !d.stalled {
-		d.stalled, d.since = true, m.now
-	}
+	r, _ := j.need()
+	d := &m.demands[r][j.User]
+	d.arrived = d.arrived || d.held+d.waiting == 0
+	m.change(j, 0, len(j.Tasks))
 	if j.Kind == Small {
 		m.smallWaiting[j] = true
 	}
@@ -121,7 +125,10 @@ func (m *meter) endWait(d *demand) {
 		d.stalled = false
 		d.waits++
 		d.waited += m.now - d.since
+	} else if d.arrived {
+		d.atOnce++
 	}
+	d.arrived = false
 }
 
 // result ends the measurement. Waits that are not over count with their length so far.
@@ -129,7 +136,7 @@ func (m *meter) result() Result {
 	for j := range m.smallWaiting {
 		m.smallWaits = append(m.smallWaits, m.now-j.At)
 	}
-	var waits []time.Duration
+	var waits, withZeros []time.Duration
 	var parts []float64
 	for u := range m.demands[cpus] {
 		c, g := &m.demands[cpus][u], &m.demands[gpus][u]
@@ -138,6 +145,9 @@ func (m *meter) result() Result {
 		if n := c.waits + g.waits; n > 0 {
 			waits = append(waits, (c.waited+g.waited)/time.Duration(n))
 		}
+		if n := c.waits + g.waits + c.atOnce + g.atOnce; n > 0 {
+			withZeros = append(withZeros, (c.waited+g.waited)/time.Duration(n))
+		}
 		if due := c.due + g.due; due > 0 {
 			parts = append(parts, (c.got+g.got)/due)
 		}
@@ -145,6 +155,7 @@ func (m *meter) result() Result {
 	part := func(r resource, seconds float64) float64 { return seconds / float64(capacity[r]) / m.now.Seconds() }
 	return Result{
 		WaitMedian: quantile(waits, 0.5), WaitP95: quantile(waits, 0.95), SmallP95: quantile(m.smallWaits, 0.95), Jain: jainIndex(parts),
+		WithZerosMedian: quantile(withZeros, 0.5), WithZerosP95: quantile(withZeros, 0.95),
 		CPUsUsed: part(cpus, m.used[cpus]-m.lost[cpus]), GPUsUsed: part(gpus, m.used[gpus]-m.lost[gpus]),
 		CPUsLost: part(cpus, m.lost[cpus]), GPUsLost: part(gpus, m.lost[gpus]),
 		Started: m.started, Preempted: m.preempted,

@@ -10,8 +10,10 @@ import (
 // Result is what a run has measured. The package comment defines the figures.
 type Result struct {
 	WaitMedian, WaitP95 time.Duration
-	SmallP95            time.Duration
-	Jain                float64
+	// WithZerosMedian and WithZerosP95 count a job that starts at once as a wait of zero.
+	WithZerosMedian, WithZerosP95 time.Duration
+	SmallP95                      time.Duration
+	Jain                          float64
 	// Used and lost are parts of the capacity, 0 to 1. Work that was lost to preemption is not used.
 	CPUsUsed, GPUsUsed float64
 	CPUsLost, GPUsLost float64
@@ -25,6 +27,8 @@ func Mean(runs []Result) (mean Result) {
 	for _, r := range runs {
 		mean.WaitMedian += r.WaitMedian / time.Duration(n)
 		mean.WaitP95 += r.WaitP95 / time.Duration(n)
+		mean.WithZerosMedian += r.WithZerosMedian / time.Duration(n)
+		mean.WithZerosP95 += r.WithZerosP95 / time.Duration(n)
 		mean.SmallP95 += r.SmallP95 / time.Duration(n)
 		mean.Jain += r.Jain / float64(n)
 		mean.CPUsUsed += r.CPUsUsed / float64(n)
@@ -40,8 +44,8 @@ func Mean(runs []Result) (mean Result) {
 }
 
 func (r Result) String() string {
-	return fmt.Sprintf("waits %7s, %7s  small %7s  Jain %.3f  used %.1f / %.1f %%  lost %.2f / %.2f %%  %d starts, %d preempted",
-		roughly(r.WaitMedian), roughly(r.WaitP95), roughly(r.SmallP95), r.Jain,
+	return fmt.Sprintf("waits %7s, %7s  with zeros %7s, %7s  small %7s  Jain %.3f  used %.1f / %.1f %%  lost %.2f / %.2f %%  %d starts, %d preempted",
+		roughly(r.WaitMedian), roughly(r.WaitP95), roughly(r.WithZerosMedian), roughly(r.WithZerosP95), roughly(r.SmallP95), r.Jain,
 		100*r.CPUsUsed, 100*r.GPUsUsed, 100*r.CPUsLost, 100*r.GPUsLost, r.Started, r.Preempted)
 }
 

@@ -36,7 +36,7 @@ type JobKind int
 const (
 	// Sweep is hundreds of tasks of minutes.
 	Sweep JobKind = iota
-	// Training is a few tasks with GPUs, of hours.
+	// Training is one or two tasks with GPUs, of hours.
 	Training
 	// Small is a few tasks of seconds, for which somebody waits at the terminal.
 	Small
@@ -67,50 +67,56 @@ func (j *Job) need() (resource, int) {
 
 const day = 24 * time.Hour
 
-var (
+// The parameters of the workload. They were chosen for the figures of the first-come order, see the package
+// comment, and must not be changed to improve those of another.
+const (
 	// load is the work that is submitted, as a part of what the cluster could do in that time.
 	load = 0.95
 	// wholeNodePart is the part of the work without GPUs that is in tasks of a whole node.
-	wholeNodePart = 0.2
+	wholeNodePart = 0.1
 	// byDay of the jobs come between dayBegins and dayEnds.
 	byDay              = 0.8
-	dayBegins, dayEnds = 8 * time.Hour, 18 * time.Hour
-	// Each user submits smallPerDay small jobs, of which smallWithGPU ask for one.
+	dayBegins, dayEnds = 9 * time.Hour, 17 * time.Hour
+	// The n-th user submits large jobs in proportion to n^-userSkew.
+	userSkew = 0.6
+	// smallPerDay is for each user who submits small jobs; smallWithGPU of them ask for one.
 	smallPerDay  = 8
-	smallWithGPU = 0.2
-	// userSkew: the n-th user submits large jobs in proportion to n^-userSkew.
-	userSkew = 1.0
+	smallWithGPU = 0.1
+	// severalGPUs is the part of the trainings whose tasks have two or four.
+	severalGPUs = 0.1
 	// The medians of a sweep's size and of the durations of tasks.
-	sweepTasks   = 300.0
-	sweepTask    = 8 * time.Minute
-	trainingTask = 3 * time.Hour
-	trainingMost = 8
+	sweepTasks   = 500.0
+	sweepTask    = 10 * time.Minute
+	trainingTask = 2 * time.Hour
 )
+
+// trains reports whether the user's large jobs are those with GPUs: one user in four.
+func trains(user int) bool { return user%4 == 1 }
+
+// submitsSmallJobs holds for two users in three.
+func submitsSmallJobs(user int) bool { return user%3 != 1 }
 
 // generator draws a workload.
 type generator struct {
-	rng  *rand.Rand
-	days int
-	// activity has, for each user, the sum of the weights up to that user.
-	activity []float64
-	jobs     []*Job
+	rng   *rand.Rand
+	days  int
+	users int
+	jobs  []*Job
 }
 
 // Workload returns the jobs of a run in the order of their submission.
 func Workload(seed uint64, users, days int) []*Job {
-	g := &generator{rng: rand.New(rand.NewPCG(seed, uint64(users))), days: days}
-	sum := 0.0
-	for u := range users {
-		sum += math.Pow(float64(u+1), -userSkew)
-		g.activity = append(g.activity, sum)
-	}
+	g := &generator{rng: rand.New(rand.NewPCG(seed, uint64(users))), days: days, users: users}
 	hours := load * float64(days) * day.Hours()
 	g.fill(hours*float64(capacity[cpus])*(1-wholeNodePart), g.sweep)
 	g.fill(hours*float64(capacity[cpus])*wholeNodePart, g.wholeNode)
 	g.fill(hours*float64(capacity[gpus]), g.training)
 	for n := range users * days * smallPerDay {
-		j := g.small()
-		j.User, j.At = n%users, g.arrival()
+		if !submitsSmallJobs(n % users) {
+			continue
+		}
+		j := g.small(n % users)
+		j.At = g.arrival()
 		g.jobs = append(g.jobs, j)
 	}
 	slices.SortStableFunc(g.jobs, func(a, b *Job) int { return cmp.Compare(a.At, b.At) })
@@ -121,8 +127,7 @@ func Workload(seed uint64, users, days int) []*Job {
 func (g *generator) fill(hours float64, draw func() *Job) {
 	for hours > 0 {
 		j := draw()
-		j.User, _ = slices.BinarySearch(g.activity, g.rng.Float64()*g.activity[len(g.activity)-1])
-		j.At = g.arrival()
+		j.User, j.At = g.user(j.GPUs > 0), g.arrival()
 		_, need := j.need()
 		for i, d := range j.Tasks {
 			if hours -= d.Hours() * float64(need); hours <= 0 {
@@ -134,21 +139,36 @@ func (g *generator) fill(hours float64, draw func() *Job) {
 	}
 }
 
+// user draws who submits a large job, among those who train or those who do not. Two users
+// both do everything.
+func (g *generator) user(training bool) int {
+	for {
+		u := g.rng.IntN(g.users)
+		if (g.users < 3 || trains(u) == training) && g.rng.Float64() < math.Pow(float64(u+1), -userSkew) {
+			return u
+		}
+	}
+}
+
 func (g *generator) sweep() *Job {
 	size := int(min(sweepTasks*g.logNormal(0.8), 10*sweepTasks))
-	return &Job{Kind: Sweep, CPUs: g.pick(1, 1, 2, 4), Tasks: g.durations(max(size, 1), sweepTask, 0.7)}
+	return &Job{Kind: Sweep, CPUs: g.pick(1, 2), Tasks: g.durations(max(size, 1), sweepTask, 0.7)}
 }
 
 func (g *generator) training() *Job {
-	return &Job{Kind: Training, CPUs: 4, GPUs: g.pick(1, 1, 1, 1, 2, 4), Tasks: g.durations(1+g.rng.IntN(trainingMost), trainingTask, 0.8)}
+	j := &Job{Kind: Training, CPUs: 4, GPUs: 1, Tasks: g.durations(1+g.rng.IntN(2), trainingTask, 0.8)}
+	if g.rng.Float64() < severalGPUs {
+		j.GPUs = g.pick(2, 4)
+	}
+	return j
 }
 
 func (g *generator) wholeNode() *Job {
 	return &Job{Kind: WholeNode, CPUs: cpusPerNode, Tasks: g.durations(1+g.rng.IntN(4), time.Hour, 0)}
 }
 
-func (g *generator) small() *Job {
-	j := &Job{Kind: Small, CPUs: g.pick(1, 2), Tasks: g.durations(1+g.rng.IntN(4), 20*time.Second, 0.5)}
+func (g *generator) small(user int) *Job {
+	j := &Job{Kind: Small, User: user, CPUs: g.pick(1, 2), Tasks: g.durations(1+g.rng.IntN(4), 20*time.Second, 0.5)}
 	if g.rng.Float64() < smallWithGPU {
 		j.GPUs, j.Tasks = 1, j.Tasks[:1]
 	}
