@@ -15,8 +15,13 @@ const (
 )
 
 // lookAheadMS is for how long what an owner holds is expected to go on. That keeps one owner from taking
-// everything that comes free at once, without an estimate of any task.
-const lookAheadMS = hourMS
+// everything that comes free at once, without an estimate of any task. The longer it is, the sooner owners
+// with nothing running start, and the less past use makes up for shares that are no whole number of tasks.
+// In package sharesim four hours instead of one shorten waits by a fifth, and more gains little.
+const lookAheadMS = 4 * hourMS
+
+// maxLookAhead bounds the look-ahead in half-lives, see growthOne.
+const maxLookAhead = 60
 
 // horizonStepMS is how often the end of the look-ahead moves. In between, the order of owners changes only
 // with what they hold, so that nothing is sorted as time passes.
@@ -95,7 +100,7 @@ func (c *useClock) setPace(pace [useKinds]uint64) (moved [useKinds]bool) {
 	grown := growth(end, c.halfLife)
 	for kind := range useKinds {
 		moved[kind] = expired || pace[kind] != c.pace[kind]
-		c.horizon[kind] = c.ticks[kind] + pace[kind]*(grown-c.grown) + c.ticksIn(lookAheadMS, grown)
+		c.horizon[kind] = c.ticks[kind] + pace[kind]*(grown-c.grown) + c.ticksIn(min(lookAheadMS, maxLookAhead*c.halfLife), grown)
 	}
 	c.pace, c.horizonAt = pace, c.periodStart()+end
 	return moved
