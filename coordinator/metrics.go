@@ -230,18 +230,8 @@ func (t *stateMetrics) collect(st *state.State) {
 			p.allocatedMilli += uint64(d.UsedMilli)
 		}
 	}
-	for _, id := range st.JobIDs() {
-		j := st.Job(id)
-		if j.Terminal() {
-			continue
-		}
-		q := t.queues[j.Spec.GetQueue()]
-		if q == nil {
-			q = &queueTally{}
-			t.queues[j.Spec.GetQueue()] = q
-		}
-		n := j.Counts()
-		q.add(&queueTally{1, n.GetPending(), n.GetRunnable(), n.GetStarting(), n.GetRunning()})
+	for name, n := range st.JobIndex().Queues() {
+		t.queues[name] = &queueTally{n.Jobs, n.Pending, n.Runnable, n.Starting, n.Running}
 	}
 }
 

@@ -271,13 +271,17 @@ func (s *BlobService) Referenced(ctx context.Context) (map[string]bool, error) {
 			named[string(digest)] = true
 		}
 	}
+	var last []*volleyv1.Input // of the previous job, which the next ones often share
 	for part := range slices.Chunk(ids, jobsPerView) {
 		if err := s.engine.ViewLocal(ctx, func(st *state.State) {
 			for _, id := range part {
 				if j := st.Job(id); j != nil {
-					for _, in := range j.Spec.GetInputs() {
-						named[string(in.GetDigest())] = true
+					for n, in := range j.Spec.GetInputs() {
+						if n >= len(last) || in != last[n] {
+							named[string(in.GetDigest())] = true
+						}
 					}
+					last = j.Spec.GetInputs()
 					for _, digest := range layerBlobs(j.Spec.GetContainer().GetImage()) {
 						named[string(digest)] = true
 					}

@@ -90,21 +90,20 @@ func (c caller) jobNamed(st *state.State, name string) uint64 {
 // scopedKeyPrefix begins the idempotency keys that are stored with the name of their user.
 const scopedKeyPrefix = "\x00"
 
-// jobByKey returns the job that the caller has submitted with an idempotency key. If there is none,
-// it returns the key to store with a new job, which differs if another user has taken that one.
-func (c caller) jobByKey(st *state.State, key string) (j *state.Job, free string) {
+// storedKey returns the key under which the state has the caller's job with an idempotency key, or
+// is to store it. It differs from key if another user has taken that one.
+func (c caller) storedKey(st *state.State, key string) string {
+	if key == "" || !c.certified {
+		return key
+	}
 	scoped := scopedKeyPrefix + c.user + "/" + key
-	if id, ok := st.JobByKey(scoped); ok && c.certified {
-		return st.Job(id), ""
+	if _, ok := st.JobByKey(scoped); ok {
+		return scoped
 	}
-	id, ok := st.JobByKey(key)
-	switch {
-	case !ok:
-		return nil, key
-	case c.owns(st.Job(id)):
-		return st.Job(id), ""
+	if id, ok := st.JobByKey(key); ok && !c.owns(st.Job(id)) {
+		return scoped
 	}
-	return nil, scoped
+	return key
 }
 
 // checkMayRerun makes the checks of a submit again: the group and the queue may have lost the user.

@@ -19,6 +19,11 @@ const (
 	blockSize = 1024
 	// blocksPerView is how many blocks one view walks.
 	blocksPerView = 64
+	// leastWalked is how many records a job counts as in a view, if it has fewer.
+	leastWalked = 64
+	// recentJobs is how many of the newest jobs of a name are compared with a new one even though none
+	// of their tasks has started.
+	recentJobs = 100
 )
 
 // loadEarlierWork is the merged work of one or more earlier jobs. Jobs whose
@@ -90,6 +95,37 @@ func (e *earlierWork) jobOf(i uint64) uint64 {
 		}
 	}
 	return 0
+}
+
+// comparableJobs returns the caller's jobs of a name that a new job is compared with, newest first:
+// the recentJobs newest, and all others with a task that has started or reuses a result. The rest
+// have nothing to reuse, and there may be 10^5 of them. Jobs of others do not count, since anybody
+// can submit a job of this name, with any results.
+func comparableJobs(st *state.State, who caller, name string) (ids []uint64) {
+	add := func(id uint64) {
+		if who.owns(st.Job(id)) {
+			ids = append(ids, id)
+		}
+	}
+	older := st.JobsNamed(name)
+	for ; len(older) > 0 && len(ids) < recentJobs; older = older[:len(older)-1] {
+		add(older[len(older)-1])
+	}
+	started := st.JobIndex().WithRecords()
+	if uint64(len(older)) <= started.Len() { // walk the shorter list
+		for _, id := range slices.Backward(older) {
+			if started.Contains(id) {
+				add(id)
+			}
+		}
+		return ids
+	}
+	for id := range started.Below(older[len(older)-1] + 1) {
+		if _, ok := slices.BinarySearch(older, id); ok {
+			add(id)
+		}
+	}
+	return ids
 }
 
 // earlierJob is what one view copies of a job.
@@ -324,11 +360,12 @@ func readProgress(ctx context.Context, eng Engine, jobs []*earlierJob, keepDone 
 		}
 		slices.Sort(j.blocks)
 		for blocks := range slices.Chunk(j.blocks, blocksPerView) {
-			if walked += len(blocks); walked > blocksPerView {
+			records := len(blocks) * int(min(max(j.size, leastWalked), blockSize))
+			if walked += records; walked > blocksPerView*blockSize {
 				if err := view(); err != nil {
 					return err
 				}
-				walked = len(blocks)
+				walked = records
 			}
 			parts = append(parts, part{j, blocks})
 		}

@@ -154,11 +154,8 @@ func (s *limitService) ListLimits(ctx context.Context, req *volleyv1.ListLimitsR
 // or for requests.
 func countJobsPerLimit(st *state.State) map[string]uint64 {
 	jobs := map[string]uint64{}
-	for _, id := range st.JobIDs() {
+	for id := range st.JobIndex().UsingLimits().All() {
 		j := st.Job(id)
-		if j.Terminal() {
-			continue
-		}
 		var names []string
 		for _, u := range j.Spec.GetLimits() {
 			names = append(names, u.GetName())

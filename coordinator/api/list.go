@@ -3,7 +3,6 @@
 package api
 
 import (
-	"cmp"
 	"context"
 	"encoding/base64"
 	"fmt"
@@ -52,33 +51,11 @@ func (l *jobLister) ListJobs(ctx context.Context, req *volleyv1.ListJobsRequest)
 		}
 		after = &c
 	}
-	at := func(j *state.Job) int64 {
-		switch req.GetSort() {
-		case volleyv1.JobSort_JOB_SORT_STARTED:
-			return j.Started
-		case volleyv1.JobSort_JOB_SORT_STOPPED:
-			return j.Stopped
-		default:
-			return j.Created
-		}
-	}
-	sign := -1
-	if req.GetAscending() {
-		sign = 1
-	}
-	order := func(a, b cursor) int { return sign * cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.id, b.id)) }
+	search := &jobSearch{req: req, order: sorted, after: after, limit: size + 1}
 
 	out := &volleyv1.ListJobsResponse{}
 	err = l.engine.View(ctx, func(st *state.State) {
-		var found []cursor
-		for _, id := range st.JobIDs() {
-			j := st.Job(id)
-			c := cursor{sorted, at(j), id}
-			if matchesList(req, j, c.at) && (after == nil || order(*after, c) < 0) {
-				found = append(found, c)
-			}
-		}
-		slices.SortFunc(found, order)
+		found := search.find(st)
 		for n, c := range found {
 			if n == size {
 				out.NextPageToken = found[n-1].token()

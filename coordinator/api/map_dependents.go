@@ -21,7 +21,7 @@ func hasTaskDependents(st *state.State, who caller, name string) bool {
 	if len(st.JobsNamed(name)) == 0 {
 		return false
 	}
-	for _, id := range st.JobIDs() {
+	for id := range st.JobIndex().DependingOnTasks().All() {
 		if !who.owns(st.Job(id)) {
 			continue
 		}

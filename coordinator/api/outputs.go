@@ -33,9 +33,6 @@ type OutputStore struct {
 const (
 	// packThreshold is the total bytes of outputs from which packing pays off.
 	packThreshold = 2 << 20
-	// minPackedOutput is the size in bytes of the smallest output that is moved.
-	// A shorter one takes no more room in the state than its location would.
-	minPackedOutput = 256
 	// packSize is the approximate size of one blob. The whole blob is hashed at
 	// its first read after a start.
 	packSize = 8 << 20
@@ -58,20 +55,20 @@ func (s *OutputStore) Pack(ctx context.Context, progress func(moved, total uint6
 		return 0, nil // packing needs disk space before it frees any
 	}
 	var ids []uint64
-	if err := s.engine.ViewLocal(ctx, func(st *state.State) { ids = st.JobIDs() }); err != nil {
+	if err := s.engine.ViewLocal(ctx, func(st *state.State) { ids = slices.Collect(st.JobIndex().HoldingResults().All()) }); err != nil {
 		return 0, err
 	}
 	var held []state.HeldOutput
 	var ofMaps []heldRows
 	for len(ids) > 0 { // several jobs per view, or one with a million tasks
 		if err := s.engine.ViewLocal(ctx, func(st *state.State) {
-			for walked := uint64(0); len(ids) > 0 && walked < blocksPerView; ids = ids[1:] {
+			for walked := uint64(0); len(ids) > 0 && walked < blocksPerView*blockSize; ids = ids[1:] {
 				if j := st.Job(ids[0]); j != nil {
-					held = j.AppendHeld(held, minPackedOutput)
+					held = j.AppendHeld(held, state.MinMovedOutput)
 					if b := j.HeldRows(); len(b) >= rowsThreshold || j.Terminal() && len(b) >= minPackedRows {
 						ofMaps = append(ofMaps, heldRows{j.ID, b})
 					}
-					walked += 1 + j.Size/blockSize
+					walked += max(j.Size, leastWalked)
 				}
 			}
 		}); err != nil {

@@ -147,11 +147,8 @@ func (pl *reusePlanner) listEarlierJobs(ctx context.Context, now *comparison, ou
 	who := rightsOf(ctx)
 	if err := pl.engine.View(ctx, func(st *state.State) {
 		now.byRecord = sharding.TracksRecords(now.spec) && !hasTaskDependents(st, who, now.spec.GetName())
-		for _, id := range slices.Backward(st.JobsNamed(now.spec.GetName())) {
+		for _, id := range comparableJobs(st, who, now.spec.GetName()) {
 			j := st.Job(id)
-			if !who.owns(j) { // anybody can submit a job of this name, with any results
-				continue
-			}
 			e := &earlierJob{
 				id: id, size: j.Size, spec: j.Spec, blocks: j.Blocks(), live: j.Live(), succeeded: j.State() == succeeded,
 				foreign: j.KeptDone && !now.keepDone, inputsChanged: j.HasChangedInput(), hasFailedRecords: j.RecordCounts().GetFailed() > 0,

@@ -99,15 +99,9 @@ func (s *queueService) ListQueues(ctx context.Context, _ *volleyv1.ListQueuesReq
 		for _, q := range st.Queues() {
 			queues[q.GetName()] = &volleyv1.QueueInfo{Queue: q}
 		}
-		for _, id := range st.JobIDs() {
-			j := st.Job(id)
-			if j.Terminal() {
-				continue
-			}
-			q, c := of(j.Spec.GetQueue()), j.Counts()
-			q.Jobs++
-			q.Runnable += c.GetRunnable()
-			q.Running += c.GetStarting() + c.GetRunning()
+		for name, n := range st.JobIndex().Queues() {
+			q := of(name)
+			q.Jobs, q.Runnable, q.Running = n.Jobs, n.Runnable, n.Starting+n.Running
 		}
 	}); err != nil {
 		return nil, toStatus(err)

@@ -20,6 +20,7 @@ import (
 // Engine is what the API needs of the engine.
 type Engine interface {
 	Do(ctx context.Context, e *journalv1.Entry) (state.Result, error)
+	DoWith(ctx context.Context, e *journalv1.Entry, v engine.Views) (state.Result, error)
 	View(ctx context.Context, f func(*state.State)) error
 	ViewLocal(ctx context.Context, f func(*state.State)) error
 	// CheckSpace returns an error if the disk has no room for new work.

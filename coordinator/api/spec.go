@@ -4,7 +4,6 @@ package api
 
 import (
 	"crypto/sha256"
-	"fmt"
 	"math"
 	"path"
 	"path/filepath"
@@ -148,7 +147,7 @@ func checkProgram(field string, command []string, run string) error {
 
 func checkEnv(field string, env []*volleyv1.EnvVar) error {
 	for n, e := range env {
-		if err := checkVariable(fmt.Sprintf("%senv[%d]", field, n), e.GetName()); err != nil {
+		if err := checkVariable(field+"env", n, e.GetName()); err != nil {
 			return err
 		}
 		switch {
@@ -159,13 +158,13 @@ func checkEnv(field string, env []*volleyv1.EnvVar) error {
 	return nil
 }
 
-// checkVariable validates the name of an environment variable in field.
-func checkVariable(field, name string) error {
+// checkVariable validates the name of an environment variable, the n-th of the list field.
+func checkVariable(field string, n int, name string) error {
 	switch {
 	case name == "" || strings.ContainsAny(name, "=\x00"):
-		return invalid("%s %q is not the name of an environment variable: it is empty, or has an '=' or a NUL byte", field, clip(name))
+		return invalid("%s[%d] %q is not the name of an environment variable: it is empty, or has an '=' or a NUL byte", field, n, clip(name))
 	case strings.HasPrefix(name, "VOLLEY_") && !limitVariableRE.MatchString(name):
-		return invalid("%s %s: names that begin with VOLLEY_ are set by volley itself: choose another", field, clip(name))
+		return invalid("%s[%d] %s: names that begin with VOLLEY_ are set by volley itself: choose another", field, n, clip(name))
 	}
 	return nil
 }
@@ -484,7 +483,7 @@ func checkSecrets(spec *volleyv1.JobSpec) error {
 	for n, v := range spec.GetSecrets() {
 		forWorker := v.GetName() == remote.CredentialsSecret && remote.IsURL(spec.GetSpace().GetMap().GetOver()) ||
 			v.GetName() == imagespec.LoginSecret && spec.GetContainer().GetImage().GetRepository() != ""
-		if err := checkVariable(fmt.Sprintf("secrets[%d]", n), v.GetName()); err != nil && !forWorker {
+		if err := checkVariable("secrets", n, v.GetName()); err != nil && !forWorker {
 			return err
 		}
 		switch other := names[v.GetName()]; {

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/volley-batch/volley/coordinator/blob"
+	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/results"
 	"github.com/volley-batch/volley/internal/secret"
@@ -46,12 +47,30 @@ func (s *submitter) SubmitJob(ctx context.Context, req *volleyv1.SubmitJobReques
 	if err != nil {
 		return nil, err
 	}
-	// This comes first: a repeated call must succeed even if the job's
-	// dependencies were deleted meanwhile.
-	earlier, key, err := s.findSubmitted(ctx, who, req.GetIdempotencyKey())
-	if earlier != nil || err != nil {
-		return earlier, err
+	if key := req.GetIdempotencyKey(); who.certified && strings.HasPrefix(key, scopedKeyPrefix) {
+		return nil, invalid("idempotency_key %q begins with a NUL character", clip(key))
 	}
+	// The state recognizes a repeated call by itself. Looking first costs a wait for the disk, which
+	// pays only if it may save a comparison with earlier jobs.
+	if req.GetReuse() {
+		if out, err := s.findSubmitted(ctx, who, req.GetIdempotencyKey()); out != nil || err != nil {
+			return out, err
+		}
+	}
+	out, err := s.submit(ctx, who, req)
+	if code := status.Code(err); code == codes.OK || code == codes.Unavailable || ctx.Err() != nil {
+		return out, err
+	}
+	// A repeated call must succeed even if it would be refused now, as after the job's dependencies
+	// were deleted.
+	if earlier, findErr := s.findSubmitted(ctx, who, req.GetIdempotencyKey()); earlier != nil || findErr != nil {
+		return earlier, findErr
+	}
+	return nil, err
+}
+
+// submit checks a job and journals it.
+func (s *submitter) submit(ctx context.Context, who caller, req *volleyv1.SubmitJobRequest) (*volleyv1.SubmitJobResponse, error) {
 	spec := req.GetSpec()
 	from, err := s.resolveCheckpoint(ctx, spec)
 	if err != nil {
@@ -68,9 +87,6 @@ func (s *submitter) SubmitJob(ctx context.Context, req *volleyv1.SubmitJobReques
 	if err := who.chooseGroup(spec); err != nil {
 		return nil, err
 	}
-	if err := s.checkQueue(ctx, who, spec); err != nil {
-		return nil, err
-	}
 	if err := s.blobs.checkInputsStored(ctx, spec); err != nil {
 		return nil, err
 	}
@@ -84,7 +100,7 @@ func (s *submitter) SubmitJob(ctx context.Context, req *volleyv1.SubmitJobReques
 		return nil, err
 	}
 	op := &journalv1.Submit{
-		Spec: spec, Size: p.size(), Array: spec.GetSpace() != nil, IdempotencyKey: key, User: who.user,
+		Spec: spec, Size: p.size(), Array: spec.GetSpace() != nil, User: who.user,
 		KeptDone: req.GetReuse() && req.GetKeepDone(),
 		// These switch on newer rules. Older jobs lack them, since their journals must replay unchanged.
 		Tally:        true,
@@ -127,23 +143,18 @@ func (s *submitter) SubmitJob(ctx context.Context, req *volleyv1.SubmitJobReques
 	if err := s.encryptSecrets(spec); err != nil {
 		return nil, err
 	}
-	r, err := s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: op}})
+	var job *volleyv1.Job
+	r, err := s.engine.DoWith(ctx, &journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: op}}, engine.Views{
+		Before: func(st *state.State) error {
+			op.IdempotencyKey = who.storedKey(st, req.GetIdempotencyKey())
+			return who.checkMayUseQueue(st, spec)
+		},
+		After: func(st *state.State, r state.Result) { job = st.Job(r.Job).Proto() },
+	})
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	out := &volleyv1.SubmitJobResponse{JobId: formatID(r.Job), Existed: r.Existed}
-	taken := false
-	if err := s.engine.View(ctx, func(st *state.State) {
-		if j := st.Job(r.Job); j != nil {
-			out.Job, taken = j.Proto(), !who.owns(j)
-		}
-	}); err != nil {
-		return nil, toStatus(err)
-	}
-	if taken {
-		return nil, status.Error(codes.Unavailable, "another user has just submitted a job with this idempotency_key: try again")
-	}
-	return out, nil
+	return &volleyv1.SubmitJobResponse{JobId: formatID(r.Job), Existed: r.Existed, Job: job}, nil
 }
 
 // reuseRecords stores the layout and the rows that a map takes from earlier
@@ -170,25 +181,20 @@ func (s *submitter) reuseRecords(ctx context.Context, op *journalv1.Submit, r *r
 	return err
 }
 
-// findSubmitted returns the job that the caller has submitted with the idempotency
-// key, or else the key to store with the new job.
-func (s *submitter) findSubmitted(ctx context.Context, who caller, key string) (out *volleyv1.SubmitJobResponse, free string, err error) {
+// findSubmitted returns the job that the caller has submitted with the idempotency key, or nil.
+func (s *submitter) findSubmitted(ctx context.Context, who caller, key string) (out *volleyv1.SubmitJobResponse, err error) {
 	if key == "" {
-		return nil, "", nil
-	}
-	if who.certified && strings.HasPrefix(key, scopedKeyPrefix) {
-		return nil, "", invalid("idempotency_key %q begins with a NUL character", clip(key))
+		return nil, nil
 	}
 	err = s.engine.View(ctx, func(st *state.State) {
-		var j *state.Job
-		if j, free = who.jobByKey(st, key); j != nil {
-			out = &volleyv1.SubmitJobResponse{JobId: j.IDString(), Existed: true, Job: j.Proto()}
+		if id, ok := st.JobByKey(who.storedKey(st, key)); ok {
+			out = &volleyv1.SubmitJobResponse{JobId: formatID(id), Existed: true, Job: st.Job(id).Proto()}
 		}
 	})
 	if err != nil {
-		return nil, "", toStatus(err)
+		return nil, toStatus(err)
 	}
-	return out, free, nil
+	return out, nil
 }
 
 // resolveDependencies resolves the job ids and names in dependsOn.
@@ -312,15 +318,6 @@ func (s *submitter) resolveCheckpoint(ctx context.Context, spec *volleyv1.JobSpe
 		}
 	})
 	return o, cmp.Or(err, refused)
-}
-
-// checkQueue refuses a job whose queue is for other people.
-func (s *submitter) checkQueue(ctx context.Context, who caller, spec *volleyv1.JobSpec) error {
-	var refused error
-	if err := s.engine.View(ctx, func(st *state.State) { refused = who.checkMayUseQueue(st, spec) }); err != nil {
-		return toStatus(err)
-	}
-	return refused
 }
 
 // checkRequestLimits rejects a job that names an unknown limit for its

@@ -80,6 +80,9 @@ func checkPlaceholders(spec *volleyv1.JobSpec, p *points) error {
 // names in errors.
 func (n templateNames) checkProgram(field string, command []string, run string, env []*volleyv1.EnvVar) error {
 	for i, word := range command {
+		if !strings.Contains(word, "{") {
+			continue // most words: no name of a field is made for them
+		}
 		if err := n.check(field+"command["+strconv.Itoa(i)+"]", word); err != nil {
 			return err
 		}
@@ -96,6 +99,9 @@ func (n templateNames) checkProgram(field string, command []string, run string, 
 		}
 	}
 	for _, e := range env {
+		if !strings.Contains(e.GetValue(), "{") {
+			continue
+		}
 		if err := n.check(field+"env."+e.GetName(), e.GetValue()); err != nil {
 			return err
 		}

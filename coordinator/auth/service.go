@@ -446,7 +446,7 @@ func (s *Service) checkNameIsFree(ctx context.Context, id pki.Identity) error {
 				return
 			}
 		}
-		if slices.ContainsFunc(st.JobIDs(), func(job uint64) bool { return st.Job(job).User == id.Name }) {
+		if !st.JobIndex().OfUser(id.Name).Empty() {
 			taken = id.Name + " has jobs"
 		}
 	}); err != nil || taken == "" {

@@ -19,18 +19,18 @@ const WholeDevice = 1000
 type Shape struct {
 	CPUMilli int64
 	Memory   int64
-	// GPU counts devices. The next four fields apply to each device, and are zero without devices.
+	// GPU counts devices. Share, DeviceMemory, Model and Profile apply to each device, and are zero without devices.
 	GPU int64
 	// Share of the device in thousandths; WholeDevice: the device to itself.
 	Share uint32
+	// Exclusive: the node to itself. It is here, where it needs no padding, and is not about devices.
+	Exclusive bool
 	// DeviceMemory, in bytes, is what the task takes of a shared device (0: its share), or the
 	// least that a whole device must have.
 	DeviceMemory int64
 	// Model has words of the device's name, in lower case. Profile is a MIG profile; empty: not a
 	// MIG instance.
 	Model, Profile string
-	// Exclusive: the node to itself.
-	Exclusive bool
 }
 
 // ShapeOf is the shape that a spec asks for, with defaults filled in.

@@ -1,0 +1,142 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package api
+
+import (
+	"cmp"
+	"iter"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/volley-batch/volley/coordinator/state"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// jobSearch finds the jobs of one page of ListJobs. It reads only the jobs of the name, the user or
+// the states that are asked for, whichever are fewest. In the order of submission it also begins at
+// the cursor and stops when the page is full.
+type jobSearch struct {
+	req *volleyv1.ListJobsRequest
+	// order is that of the cursors; after is nil for the first page.
+	order string
+	after *cursor
+	limit int
+}
+
+// find returns the first matching jobs after the cursor, at most limit, in order.
+func (s *jobSearch) find(st *state.State) []cursor {
+	var found []cursor
+	keepFirst := func() {
+		slices.SortFunc(found, s.compare)
+		found = found[:min(len(found), s.limit)]
+	}
+	for _, ids := range s.candidates(st) {
+		matched := 0
+		for id := range ids {
+			j := st.Job(id)
+			c := cursor{s.order, s.sortTime(j), id}
+			if !matchesList(s.req, j, c.at) || s.after != nil && s.compare(*s.after, c) >= 0 {
+				continue
+			}
+			if found = append(found, c); len(found) >= 4*s.limit {
+				keepFirst()
+			}
+			if matched++; matched == s.limit && s.bySubmission() {
+				break
+			}
+		}
+	}
+	keepFirst()
+	return found
+}
+
+// candidates returns disjoint sequences of jobs that have all matches among them. Each goes by
+// number, in the direction of the listing.
+func (s *jobSearch) candidates(st *state.State) []iter.Seq[uint64] {
+	index := st.JobIndex()
+	sets := []*sharding.Set{index.All()}
+	if user := s.req.GetUser(); user != "" {
+		sets[0] = index.OfUser(user)
+	}
+	fewest := sets[0].Len()
+	if states := slices.Compact(slices.Sorted(slices.Values(s.req.GetStates()))); len(states) > 0 {
+		var inStates []*sharding.Set
+		n := uint64(0)
+		for _, wanted := range states {
+			inStates = append(inStates, index.InState(wanted))
+			n += index.InState(wanted).Len()
+		}
+		if n < fewest {
+			sets, fewest = inStates, n
+		}
+	}
+	from := s.start()
+	if name := s.req.GetName(); name != "" && !strings.HasSuffix(name, "*") && uint64(len(st.JobsNamed(name))) < fewest {
+		return []iter.Seq[uint64]{idsBeyond(st.JobsNamed(name), from, s.req.GetAscending())}
+	}
+	var list []iter.Seq[uint64]
+	for _, set := range sets {
+		if s.req.GetAscending() {
+			list = append(list, set.Above(from))
+		} else {
+			list = append(list, set.Below(from))
+		}
+	}
+	return list
+}
+
+// start returns the number beyond which the jobs of the page are.
+func (s *jobSearch) start() uint64 {
+	switch {
+	case s.after != nil && s.bySubmission():
+		return s.after.id
+	case s.req.GetAscending():
+		return 0
+	default:
+		return math.MaxUint64
+	}
+}
+
+// bySubmission reports whether the jobs are sorted as their numbers are.
+func (s *jobSearch) bySubmission() bool {
+	return s.req.GetSort() != volleyv1.JobSort_JOB_SORT_STARTED && s.req.GetSort() != volleyv1.JobSort_JOB_SORT_STOPPED
+}
+
+func (s *jobSearch) sortTime(j *state.Job) int64 {
+	switch s.req.GetSort() {
+	case volleyv1.JobSort_JOB_SORT_STARTED:
+		return j.Started
+	case volleyv1.JobSort_JOB_SORT_STOPPED:
+		return j.Stopped
+	default:
+		return j.Created
+	}
+}
+
+func (s *jobSearch) compare(a, b cursor) int {
+	if !s.req.GetAscending() {
+		a, b = b, a
+	}
+	return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.id, b.id))
+}
+
+// idsBeyond iterates over the numbers of an ascending list that are above from, or backward over
+// those below it.
+func idsBeyond(ids []uint64, from uint64, ascending bool) iter.Seq[uint64] {
+	at, found := slices.BinarySearch(ids, from)
+	if ascending {
+		if found {
+			at++
+		}
+		return slices.Values(ids[at:])
+	}
+	return func(yield func(uint64) bool) {
+		for _, id := range slices.Backward(ids[:at]) {
+			if !yield(id) {
+				return
+			}
+		}
+	}
+}

@@ -1,0 +1,180 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package api
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/volley-batch/volley/coordinator/engine"
+	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/benchtest"
+	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// manyJobs is a state with one worker, which tests fill with jobs of one task.
+type manyJobs struct {
+	*state.State
+	tb  testing.TB
+	seq uint64
+}
+
+func newManyJobs(tb testing.TB) *manyJobs {
+	m := &manyJobs{State: state.New(), tb: tb}
+	m.apply(&journalv1.Entry{TimeMs: 1, Op: &journalv1.Entry_WorkerHello{WorkerHello: &journalv1.WorkerHello{Hello: &volleyv1.Hello{
+		NodeId: "n", Name: "n", Epoch: 1, Capacity: &volleyv1.Resources{CpuMilli: 1 << 30},
+	}}}})
+	return m
+}
+
+func (m *manyJobs) apply(e *journalv1.Entry) state.Result {
+	m.tb.Helper()
+	r, _, err := m.Apply(e)
+	if err != nil {
+		m.tb.Fatal(err)
+	}
+	return r
+}
+
+// submit adds a job. Every third one comes a millisecond later.
+func (m *manyJobs) submit(name, user string) uint64 {
+	op := &journalv1.Submit{Size: 1, User: user, Tally: true, Spec: &volleyv1.JobSpec{Name: name, Queue: defaultQueue}}
+	return m.apply(&journalv1.Entry{TimeMs: m.Now() + int64(m.LastJob()%3/2), Op: &journalv1.Entry_Submit{Submit: op}}).Job
+}
+
+func (m *manyJobs) grant(job uint64) (lease uint64) {
+	return m.apply(&journalv1.Entry{Op: &journalv1.Entry_Grant{Grant: &journalv1.Grant{NodeId: "n", Job: job, Attempt: 1, Parallel: 1, Runs: []uint64{0, 1}}}}).Lease
+}
+
+func (m *manyJobs) succeed(job uint64) {
+	m.seq++
+	done := &volleyv1.LeaseReport{LeaseId: m.grant(job), Finished: []uint64{0, 1}, StartMs: []int64{0}, DurationUs: []uint64{1000}}
+	m.apply(&journalv1.Entry{TimeMs: m.Now() + 1, Op: &journalv1.Entry_WorkerReport{WorkerReport: &journalv1.WorkerReport{
+		NodeId: "n", Epoch: 1, Session: 1, Report: &volleyv1.Report{Seq: m.seq, Leases: []*volleyv1.LeaseReport{done}},
+	}}})
+}
+
+// TestJobSearchEqualsWalk compares the pages of random listings with a walk over all jobs.
+func TestJobSearchEqualsWalk(t *testing.T) {
+	t.Parallel()
+	m, random := newManyJobs(t), rand.New(rand.NewPCG(1, 2))
+	names, users := []string{"a", "a", "a", "a", "ab", "b"}, []string{"ada", "ada", "ada", "bob"}
+	for range 200 {
+		m.submit(names[random.IntN(len(names))], users[random.IntN(len(users))])
+	}
+	for _, n := range random.Perm(200)[:120] {
+		switch job := uint64(n + 1); n % 4 {
+		case 0:
+			m.grant(job)
+		case 1:
+			m.apply(&journalv1.Entry{Op: &journalv1.Entry_Cancel{Cancel: &journalv1.Cancel{Job: job}}})
+		default:
+			if m.succeed(job); n%3 == 0 {
+				m.apply(&journalv1.Entry{Op: &journalv1.Entry_Purge{Purge: &journalv1.Purge{Jobs: []uint64{job}}}})
+			}
+		}
+	}
+	for range 500 {
+		req := &volleyv1.ListJobsRequest{
+			Name: []string{"", "", "a", "b", "a*", "c"}[random.IntN(6)], User: []string{"", "", "ada", "bob", "eve"}[random.IntN(5)],
+			Sort: volleyv1.JobSort(random.IntN(len(volleyv1.JobSort_name))), Ascending: random.IntN(2) == 0,
+		}
+		for range random.IntN(4) {
+			req.States = append(req.States, volleyv1.JobState(1+random.IntN(len(volleyv1.JobState_name)-1)))
+		}
+		search := &jobSearch{req: req, limit: 1 + random.IntN(20)}
+		var got, want []cursor
+		for _, id := range m.JobIDs() {
+			if at := search.sortTime(m.Job(id)); matchesList(req, m.Job(id), at) {
+				want = append(want, cursor{at: at, id: id})
+			}
+		}
+		slices.SortFunc(want, search.compare)
+		for page := search.find(m.State); len(page) > 0 && len(got) <= len(want); page = search.find(m.State) {
+			got, search.after = append(got, page...), &page[len(page)-1]
+		}
+		if !slices.Equal(got, want) {
+			t.Fatalf("%v in pages of %d:\ngot  %v\nwant %v", req, search.limit, got, want)
+		}
+	}
+}
+
+// TestComparableJobs: results are found behind any number of waiting jobs of the name.
+func TestComparableJobs(t *testing.T) {
+	t.Parallel()
+	for _, others := range []int{0, 3 * recentJobs} { // either list may be the shorter one
+		m := newManyJobs(t)
+		for range others {
+			m.succeed(m.submit("other", "ada"))
+		}
+		var want []uint64
+		for n := range 2 * recentJobs {
+			job := m.submit("a", "ada")
+			if n%40 == 0 {
+				m.succeed(job)
+			}
+			if n%40 == 0 || n >= recentJobs {
+				want = append(want, job)
+			}
+		}
+		slices.Reverse(want)
+		if got := comparableJobs(m.State, caller{}, "a"); !slices.Equal(got, want) {
+			t.Errorf("after %d other jobs: got %v, want %v", others, got, want)
+		}
+	}
+}
+
+// TestSubmitNeedsNoView: each view would wait for the disk once more.
+func TestSubmitNeedsNoView(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, engine.Options{})
+	for _, existed := range []bool{false, true} {
+		r, err := c.SubmitJob(c.Ctx, &volleyv1.SubmitJobRequest{Spec: array("a", 3), IdempotencyKey: "k"})
+		if err != nil || r.GetExisted() != existed || r.GetJob().GetCounts().GetRunnable() != 3 {
+			t.Fatalf("%v, %v", r, err)
+		}
+	}
+	if n := c.engine.views.Load(); n != 0 {
+		t.Errorf("%d views", n)
+	}
+}
+
+// BenchmarkManyJobs measures what frequent calls do in the engine's goroutine, by the number of
+// waiting jobs. All have one name; ten more jobs have succeeded.
+func BenchmarkManyJobs(b *testing.B) {
+	for _, jobs := range benchtest.Cases([]int{1000, 100_000}) {
+		m := newManyJobs(b)
+		for range 10 {
+			m.succeed(m.submit("a", "bob"))
+		}
+		for range jobs {
+			m.submit("a", "ada")
+		}
+		list := func(req *volleyv1.ListJobsRequest) func() {
+			return func() { (&jobSearch{req: req, limit: defaultPage + 1}).find(m.State) }
+		}
+		for _, bb := range []struct {
+			op string
+			f  func()
+		}{
+			{"list", list(&volleyv1.ListJobsRequest{})},
+			{"list-user", list(&volleyv1.ListJobsRequest{User: "bob"})},
+			{"list-succeeded", list(&volleyv1.ListJobsRequest{States: []volleyv1.JobState{succeeded}})},
+			{"list-prefix", list(&volleyv1.ListJobsRequest{Name: "b*"})},
+			{"queues", func() { m.JobIndex().Queues() }},
+			{"limits", func() { countJobsPerLimit(m.State) }},
+			{"reuse", func() { comparableJobs(m.State, caller{}, "a") }},
+			{"freeze", func() { m.Freeze() }},
+		} {
+			b.Run(fmt.Sprintf("op=%s/jobs=%d", bb.op, jobs), func(b *testing.B) {
+				b.ReportAllocs()
+				for b.Loop() {
+					bb.f()
+				}
+			})
+		}
+	}
+}
