@@ -102,7 +102,7 @@ func (c *cluster) submit(spec *volleyv1.JobSpec) string {
 // number of a job that exists.
 func (c *cluster) number(id string) (n uint64) {
 	c.Helper()
-	c.View(func(s *state.State) { n, _, _, _ = lookupJob(s, id) })
+	c.View(func(s *state.State) { n, _, _, _ = lookupJob(s, caller{}, id) })
 	return n
 }
 
