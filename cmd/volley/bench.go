@@ -19,7 +19,8 @@ import (
 // benchFlags are the flags of one benchmark.
 type benchFlags struct {
 	load.Config
-	command string
+	command    string
+	supervised bool
 }
 
 const benchHelp = `Measure a coordinator under load: the one named by --coordinator, or a temporary
@@ -30,7 +31,8 @@ measurements so far.
 
 dispatch and scale start workers that only pretend to run tasks, so they refuse a
 coordinator that has workers or unfinished jobs. spawn and latency use the existing
-workers of --coordinator; for latency these must run on this machine.
+workers of --coordinator; for latency these must run on this machine. jobs always
+starts its own coordinator, and gives each process its number as an argument.
 
 With -o json the report is one JSON object. The exit status is 1 if a check fails,
 for example if a task was lost.
@@ -39,7 +41,7 @@ for example if a task was lost.
 func newBenchCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:     "bench BENCHMARK",
-		Short:   "Measure dispatch, spawn, latency and scale",
+		Short:   "Measure dispatch, spawn, separate jobs, latency and scale",
 		Long:    benchHelp,
 		Example: "  volley bench dispatch\n  volley bench scale --workers 10000 --tasks 10000000",
 		Args:    cobra.ArbitraryArgs,
@@ -47,12 +49,13 @@ func newBenchCommand(a *app) *cobra.Command {
 			if len(args) == 0 {
 				return cmd.Help()
 			}
-			return usagef("there is no benchmark %q: want dispatch, spawn, latency or scale", args[0])
+			return usagef("there is no benchmark %q: want dispatch, spawn, jobs, latency or scale", args[0])
 		},
 	}
 	c.AddCommand(
 		newBenchKindCommand(a, load.Dispatch, "No-op tasks through real workers: tasks per second", "tasks", "workers", "slots"),
 		newBenchKindCommand(a, load.Spawn, "Processes with captured output: tasks per second", "tasks", "workers", "slots", "command"),
+		newBenchKindCommand(a, load.Jobs, "Separate jobs of one process each, against one array: tasks per second", "tasks", "waiting", "workers", "slots", "command", "supervisor"),
 		newBenchKindCommand(a, load.Latency, "From submit to the first process", "workers", "slots", "samples", "queued", "queued-on"),
 		newBenchKindCommand(a, load.Scale, "Thousands of simulated workers, while more join", "tasks", "task-time", "workers", "slots", "connections", "samples"),
 		newBenchServeCommand(a),
@@ -71,11 +74,15 @@ func newBenchKindCommand(a *app, kind load.Kind, short string, flags ...string) 
 	for _, name := range flags {
 		switch name {
 		case "tasks":
-			f.Uint64Var(&o.Tasks, name, 0, "tasks of the array job (default: 1,000,000; spawn: 20,000)")
+			f.Uint64Var(&o.Tasks, name, 0, "tasks of the array job (default: 1,000,000; spawn and jobs: 20,000)")
+		case "waiting":
+			f.Uint64Var(&o.Waiting, name, 0, "submit this many separate jobs, run them, and repeat (default: all at once)")
+		case "supervisor":
+			f.BoolVar(&o.supervised, name, true, "run tasks under a supervisor, as volley worker does")
 		case "task-time":
 			f.DurationVar(&o.TaskTime, name, 20*time.Millisecond, "how long a simulated worker takes for each task; 0: no time")
 		case "workers":
-			f.IntVar(&o.Workers, name, 0, "number of workers to start (default: dispatch 4, spawn and latency 1, scale 1000)")
+			f.IntVar(&o.Workers, name, 0, "number of workers to start (default: dispatch 4, scale 1000, else 1)")
 		case "slots":
 			f.IntVar(&o.Slots, name, 0, "tasks at once on each worker (default: dispatch 2, scale 1, else the CPUs)")
 		case "connections":
@@ -91,7 +98,9 @@ func newBenchKindCommand(a *app, kind load.Kind, short string, flags ...string) 
 			f.StringVar(&o.command, name, "", "`command` line to run, split at blanks, without a shell (default: true)")
 		}
 	}
-	f.DurationVar(&o.Duration, "duration", 0, "repeat for this long (latency: stop after it)")
+	if kind != load.Jobs {
+		f.DurationVar(&o.Duration, "duration", 0, "repeat for this long (latency: stop after it)")
+	}
 	f.Uint64Var(&o.Seed, "seed", 1, "random seed for pauses and names")
 	f.BoolVar(&o.Separate, "separate", kind == load.Scale, "run the coordinator in its own process, to measure its CPU and memory")
 	a.outputFlag(c, "table", "table or json")
@@ -110,12 +119,12 @@ func runBench(a *app, cmd *cobra.Command, o benchFlags) error {
 		return usagef("-o %q: want one of table, json", a.output)
 	}
 	// 0 means the default internally, so an explicit 0 is an error.
-	for _, name := range []string{"tasks", "workers", "slots", "connections", "samples"} {
+	for _, name := range []string{"tasks", "waiting", "workers", "slots", "connections", "samples"} {
 		if f := cmd.Flags().Lookup(name); f != nil && f.Changed && f.Value.String() == "0" {
 			return usagef("--%s 0: want a number from 1", name)
 		}
 	}
-	if f := cmd.Flags().Lookup("duration"); f.Changed && o.Duration <= 0 {
+	if f := cmd.Flags().Lookup("duration"); f != nil && f.Changed && o.Duration <= 0 {
 		return usagef("--duration %v: want a duration above 0", o.Duration)
 	}
 	if f := cmd.Flags().Lookup("command"); f != nil && f.Changed {
@@ -133,6 +142,12 @@ func runBench(a *app, cmd *cobra.Command, o benchFlags) error {
 			return fmt.Errorf("find this program, to start a coordinator: %w", err)
 		}
 		o.Program, o.Arguments = program, []string{"bench", "serve"}
+	}
+	if o.supervised {
+		var err error
+		if o.Supervisor, err = supervisorCommand(); err != nil {
+			return err
+		}
 	}
 	o.Dir, o.Version, o.Logger = a.dir, version(), a.logger()
 	report, err := load.Run(cmd.Context(), o.Config)

@@ -18,6 +18,7 @@ type Kind string
 const (
 	Dispatch Kind = "dispatch"
 	Spawn    Kind = "spawn"
+	Jobs     Kind = "jobs"
 	Latency  Kind = "latency"
 	Scale    Kind = "scale"
 )
@@ -33,6 +34,7 @@ const (
 // Limits of a Config.
 const (
 	MaxTasks   = 1_000_000_000
+	MaxWaiting = 1_000_000
 	MaxWorkers = 10_000
 	MaxSlots   = 1024
 	MaxSamples = 1_000_000
@@ -41,8 +43,11 @@ const (
 // Config configures a run. Zero fields get defaults.
 type Config struct {
 	Kind Kind
-	// Tasks of the array job. Default: 1,000,000; spawn: 20,000.
+	// Tasks of the array job. Default: 1,000,000; spawn and jobs: 20,000.
 	Tasks uint64
+	// Waiting is how many separate jobs are submitted before they run; jobs repeats that until all
+	// Tasks have run. Default: all, up to MaxWaiting.
+	Waiting uint64
 	// Duration: submit the array again and again for so long; latency stops
 	// after it. Default: once; latency: no bound.
 	Duration time.Duration
@@ -63,8 +68,11 @@ type Config struct {
 	// Defaults: 0 and QueuedOnMissing.
 	Queued   uint64
 	QueuedOn string
-	// Command of spawn. Default: true, as found in PATH.
+	// Command of spawn and jobs. Default: true, as found in PATH.
 	Command []string
+	// Supervisor is the command line of a supervisor for the workers that run processes; empty: tasks are
+	// children of this process.
+	Supervisor []string
 	// Seed of the pauses between samples and of the names of workers. Default: 1.
 	Seed uint64
 
@@ -86,16 +94,19 @@ type Config struct {
 func (c *Config) setDefaults(cpus int) {
 	pick := func(v *int, dispatch, spawn, latency, scale int) {
 		if *v == 0 {
-			*v = map[Kind]int{Dispatch: dispatch, Spawn: spawn, Latency: latency, Scale: scale}[c.Kind]
+			*v = map[Kind]int{Dispatch: dispatch, Spawn: spawn, Jobs: spawn, Latency: latency, Scale: scale}[c.Kind]
 		}
 	}
 	pick(&c.Workers, 4, 1, 1, 1000)
 	pick(&c.Slots, 2, cpus, cpus, 1)
 	if c.Tasks == 0 {
 		c.Tasks = 1_000_000
-		if c.Kind == Spawn {
+		if c.Kind == Spawn || c.Kind == Jobs {
 			c.Tasks = 20_000
 		}
+	}
+	if c.Waiting == 0 {
+		c.Waiting = MaxWaiting
 	}
 	if c.Samples == 0 {
 		c.Samples = 200
@@ -129,7 +140,7 @@ func (c *Config) validate() error {
 		return nil
 	}
 	switch c.Kind {
-	case Dispatch, Spawn, Latency, Scale:
+	case Dispatch, Spawn, Jobs, Latency, Scale:
 	default:
 		return invalid("there is no benchmark %q", c.Kind)
 	}
@@ -138,6 +149,12 @@ func (c *Config) validate() error {
 	}
 	if c.Queued > MaxTasks {
 		return invalid("--queued %d: want a number from 0 to %d", c.Queued, MaxTasks)
+	}
+	if c.Waiting > MaxWaiting {
+		return invalid("--waiting %d: want a number from 1 to %d", c.Waiting, MaxWaiting)
+	}
+	if c.Kind == Jobs && c.Coordinator != "" {
+		return invalid("--coordinator %s: jobs drains all workers while it submits, so it needs a coordinator of its own; leave the option out", c.Coordinator)
 	}
 	if c.Duration < 0 {
 		return invalid("--duration %v: want a duration above 0", c.Duration)

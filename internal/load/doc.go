@@ -3,8 +3,9 @@
 // Package load drives a coordinator with a known load and measures what comes
 // out: it is what `volley bench` runs.
 //
-// Four benchmarks share one frame. Dispatch runs tasks that do nothing through
-// real workers, spawn runs processes, latency measures from the call of
+// The benchmarks share one frame. Dispatch runs tasks that do nothing through
+// real workers, spawn runs processes, jobs compares separate jobs with one
+// array of as many processes, latency measures from the call of
 // SubmitJob to the first process of the job, and scale connects thousands of
 // simulated workers, which speak the real protocol over streams of their own.
 //

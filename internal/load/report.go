@@ -25,6 +25,7 @@ type Report struct {
 	Durability  string         `json:"durability"`
 	Setup       Setup          `json:"setup"`
 	Result      Result         `json:"result"`
+	Ways        []Way          `json:"ways,omitempty"`
 	Latencies   []Distribution `json:"latencies,omitempty"`
 	Processes   []Process      `json:"processes"`
 	Journal     *Journal       `json:"journal,omitempty"`
@@ -59,6 +60,8 @@ type Setup struct {
 	Slots       int      `json:"slots,omitempty"`
 	Connections int      `json:"connections,omitempty"`
 	Tasks       uint64   `json:"tasks,omitempty"`
+	Waiting     uint64   `json:"waiting,omitempty"`
+	Supervised  bool     `json:"supervised,omitempty"`
 	TaskTimeMS  float64  `json:"taskTimeMs,omitempty"`
 	Samples     int      `json:"samples,omitempty"`
 	Queued      uint64   `json:"queued,omitempty"`
@@ -75,6 +78,23 @@ type Result struct {
 	Seconds        float64 `json:"seconds"`
 	TasksPerSecond float64 `json:"tasksPerSecond,omitempty"`
 	Jobs           int     `json:"jobs"`
+	// RateOfArray is TasksPerSecond as a part of the rate of one array, in the benchmark Jobs.
+	RateOfArray float64 `json:"rateOfArray,omitempty"`
+}
+
+// Way is one way to run the tasks of the benchmark Jobs.
+type Way struct {
+	Name  string `json:"name"`
+	Tasks uint64 `json:"tasks"`
+	// SubmitSeconds is the time of submitting. It is not part of the other figures.
+	SubmitSeconds  float64 `json:"submitSeconds"`
+	Seconds        float64 `json:"seconds"`
+	TasksPerSecond float64 `json:"tasksPerSecond"`
+	// CPUSeconds is the sum over coordinator, workers, supervisors, tasks and client.
+	CPUSeconds       float64 `json:"cpuSeconds"`
+	CPUMicrosPerTask float64 `json:"cpuMicrosPerTask"`
+	// Batches that the journal has made durable.
+	Batches uint64 `json:"batches"`
 }
 
 // Distribution of durations, in milliseconds.
@@ -155,6 +175,9 @@ func (r *Report) Table(w io.Writer, style render.Style) error {
 		facts.Add(f[0], f[1])
 	}
 	tables := []*render.Table{facts}
+	if t := r.ways(style); t.Len() > 0 {
+		tables = append(tables, t)
+	}
 	if t := r.distributions(style); t.Len() > 0 {
 		tables = append(tables, t)
 	}
@@ -201,11 +224,17 @@ func (r *Report) facts() (list [][2]string) {
 		add("tasks", "%s recorded in %.2f s, %s", render.Count(res.Tasks), res.Seconds, render.Plural(uint64(res.Jobs), "job"))
 		add("tasks/s", "%s", render.Count(uint64(res.TasksPerSecond)))
 	}
+	if res.RateOfArray > 0 {
+		add("of one array", "%.2f times its rate, with %s jobs waiting", res.RateOfArray, render.Count(s.Waiting))
+	}
 	add("coordinator", "%s", s.Coordinator)
 	if s.Workers > 0 {
 		text := fmt.Sprintf("%d", s.Workers)
 		if s.Slots > 0 {
 			text += fmt.Sprintf(", slots of each: %d", s.Slots)
+		}
+		if s.Supervised {
+			text += ", with a supervisor"
 		}
 		if s.Connections > 0 {
 			text += fmt.Sprintf(", connections: %d", s.Connections)
@@ -244,6 +273,17 @@ func (r *Report) facts() (list [][2]string) {
 	}
 	add("seed", "%d", s.Seed)
 	return list
+}
+
+func (r *Report) ways(style render.Style) *render.Table {
+	t := &render.Table{
+		Header: []string{"RUN AS", "SUBMIT S", "RUN S", "TASKS/S", "CPU µS/TASK", "BATCHES"}, Style: style,
+		Right: []bool{false, true, true, true, true, true},
+	}
+	for _, w := range r.Ways {
+		t.Add(w.Name, number(w.SubmitSeconds), number(w.Seconds), render.Count(uint64(w.TasksPerSecond)), number(w.CPUMicrosPerTask), render.Count(w.Batches))
+	}
+	return t
 }
 
 func (r *Report) distributions(style render.Style) *render.Table {

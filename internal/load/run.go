@@ -170,6 +170,12 @@ func (r *run) runBenchmark(ctx context.Context) error {
 		return r.benchDispatch(ctx)
 	case Spawn:
 		return r.benchSpawn(ctx)
+	case Jobs:
+		command, err := r.command()
+		if err != nil {
+			return err
+		}
+		return jobsBench{r, command}.compare(ctx)
 	case Latency:
 		return r.benchLatency(ctx)
 	case Scale:
@@ -220,15 +226,23 @@ func (r *run) benchDispatch(ctx context.Context) (err error) {
 	return r.runRounds(ctx, spec, nil)
 }
 
+// command returns Config.Command or its default.
+func (r *run) command() ([]string, error) {
+	if len(r.cfg.Command) > 0 {
+		return r.cfg.Command, nil
+	}
+	path, err := exec.LookPath("true")
+	if err != nil {
+		return nil, fmt.Errorf("the command to run: %w", err)
+	}
+	return []string{path}, nil
+}
+
 // benchSpawn runs processes with their output captured.
 func (r *run) benchSpawn(ctx context.Context) (err error) {
-	command := r.cfg.Command
-	if len(command) == 0 {
-		path, err := exec.LookPath("true")
-		if err != nil {
-			return fmt.Errorf("the command to run: %w", err)
-		}
-		command = []string{path}
+	command, err := r.command()
+	if err != nil {
+		return err
 	}
 	r.report.Setup.Command, r.report.Setup.Tasks, r.perTask = command, r.cfg.Tasks, true
 	stop, err := r.startProcessWorkers(ctx, r.cfg.Slots)
@@ -433,7 +447,7 @@ func (r *run) startWorkers(ctx context.Context, cpus int, exec worker.Executor) 
 	for n := range r.cfg.Workers {
 		a, err := worker.New(worker.Config{
 			DataDir: filepath.Join(r.target.dir, fmt.Sprintf("worker-%d", n)), Name: fmt.Sprintf("bench-%s-%d", host(), n),
-			Version: r.cfg.Version, Logger: r.cfg.Logger, Executor: exec, Dial: r.dial,
+			Version: r.cfg.Version, Logger: r.cfg.Logger, Executor: exec, Dial: r.dial, Supervisor: r.cfg.Supervisor,
 			Capacity: &volleyv1.Resources{CpuMilli: int64(cpus) * 1000},
 		})
 		if err != nil {
