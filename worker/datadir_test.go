@@ -101,6 +101,7 @@ func TestRetention(t *testing.T) {
 	p.Cleaner.Forget(1, "j1")
 	p.Cleaner.Forget(1, "j1") // said again
 	p.Cleaner.Forget(2, "../../etc")
+	p.Cleaner.Flush()
 	p.Cleaner.RemoveForgotten(time.Now().Add(-time.Hour))
 	if out, problem := x.log(&volleyv1.LogRequest{}); out != "kept\n" {
 		t.Errorf("output before its time: %q %s", out, problem)
@@ -117,6 +118,7 @@ func TestRetention(t *testing.T) {
 		t.Errorf("work directories after their time: %v", dirs)
 	}
 	again.Keep(2)
+	again.Flush()
 	if b, err := os.ReadFile(filepath.Join(x.dir, "forgotten.json")); err != nil || string(b) != "[]" {
 		t.Errorf("list: %s, %v", b, err)
 	}

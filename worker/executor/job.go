@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/volley-batch/volley/internal/dataset/remote"
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -30,6 +32,9 @@ type Job struct {
 	IsShort atomic.Bool
 
 	isArray     bool
+	// encoded goes into the record of its supervised task; nil: it is in the specStore. It is set with Supervised.
+	encoded []byte
+	hasSpecFile atomic.Bool
 	warmHistory warmHistory
 	// warnedOfGPUs: the log says that its own CUDA_VISIBLE_DEVICES may name the GPUs of others.
 	warnedOfGPUs atomic.Bool
@@ -50,6 +55,11 @@ func NewJob(m *volleyv1.WorkerJob) *Job {
 		j.s3 = remote.NewClient(j.s3Credentials)
 	}
 	return j
+}
+
+// encode returns the job as a WorkerJob without secrets.
+func (j *Job) encode() ([]byte, error) {
+	return proto.Marshal(&volleyv1.WorkerJob{Job: j.Number, JobId: j.ID, Spec: j.Spec, Size: j.Size})
 }
 
 // SetSecrets stores the secrets of m. Only the first call counts; calls must not overlap.

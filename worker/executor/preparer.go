@@ -52,6 +52,7 @@ type preparer struct {
 	fetched *fetch.Store
 	wg      *sync.WaitGroup // counts its background goroutines
 	lookup  runner.Lookup
+	projects projectCache
 
 	// shellDir holds the program with which ranks start programs on other nodes; empty: they cannot. It is
 	// set up for the first job that needs it. portableDir is the same for tasks in images.
@@ -163,7 +164,7 @@ func (p *preparer) prepareInputs(ctx context.Context, j *Job, prep *Prepared) er
 		without = filepath.Clean(cmp.Or(c.GetDir(), saver.DefaultDir))
 	}
 	prep.files, prep.checkpointDir = files, without
-	if prep.project, err = stage.NewProject(prep.inputs, files, without); err != nil {
+	if prep.project, err = p.projects.projectOf(j.Spec, prep.inputs, files, without); err != nil {
 		return errors.Join(err, p.stage.Release(prep.inputs))
 	}
 	if checker := inputcheck.New(ctx, watched); checker != nil {

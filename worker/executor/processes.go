@@ -268,6 +268,7 @@ func (p *Processes) Close() error {
 	p.Savers.Close()
 	p.cancel()
 	p.wg.Wait()
+	p.Cleaner.Flush()
 	p.watcher.Close()
 	p.images.store.Close()
 	if err := p.fetched.Close(p.Supervisor != nil && p.Supervisor.IsDetached()); err != nil {
@@ -353,12 +354,30 @@ func (p *Processes) Prepare(j *Job, ready func(*Prepared) bool) {
 func (p *Processes) prepareOnce(j *Job) (*Prepared, error) {
 	identity := p.identity.local()
 	if j.Supervised = p.useSupervisor(j); j.Supervised {
-		if err := p.specs.save(j); err != nil {
+		if err := p.saveSpec(j); err != nil {
 			return nil, err
 		}
 		identity = p.identity.supervised()
 	}
 	return p.preparer.prepareJob(p.ctx, j, identity)
+}
+
+// maxRecordedSpec is the size in bytes up to which a spec goes into the record of a task.
+const maxRecordedSpec = 16 << 10
+
+// saveSpec keeps the spec of a supervised job for the next agent. For a job with one task, a file would
+// cost a quarter of a run of /bin/true, so the supervisor gets the spec with the task. An outdated one may
+// drop it.
+func (p *Processes) saveSpec(j *Job) (err error) {
+	if j.encoded != nil {
+		return nil
+	}
+	if c := p.Supervisor.Client(); j.Size > 1 || c == nil || c.IsOutdated(p.cfg.Version) || proto.Size(j.Spec) > maxRecordedSpec {
+		j.hasSpecFile.Store(true)
+		return p.specs.save(j)
+	}
+	j.encoded, err = j.encode()
+	return err
 }
 
 // LoadImage gets the container image of j in a new goroutine, and calls ready with it. If that fails, each
@@ -413,7 +432,7 @@ func (p *Processes) Forget(j *Job, prep *Prepared) {
 		if err := errors.Join(p.stage.Release(inputs), prep.removeObjects()); err != nil {
 			p.log.Warn("cannot remove input files", "job", j.ID, "error", err)
 		}
-		if p.Supervisor != nil {
+		if j.hasSpecFile.Load() {
 			p.specs.remove(j.Number)
 		}
 		p.fused.forget(j.Number)
@@ -584,6 +603,17 @@ func (p *Processes) TakeAdoption() (Adoption, error) {
 	})
 	if err != nil {
 		return Adoption{}, err
+	}
+	for _, x := range list {
+		if len(x.encodedJob) == 0 {
+			continue
+		}
+		m := &volleyv1.WorkerJob{}
+		if err := proto.Unmarshal(x.encodedJob, m); err != nil || m.GetJob() != x.Job {
+			p.log.Error("spec of a job cannot be read; its task is stopped and queued again", "job", x.Job, "error", err)
+			continue
+		}
+		jobs = append(jobs, m)
 	}
 	err = p.multiNodeJobs.RemoveLeases(func(lease uint64) bool {
 		return !slices.ContainsFunc(list, func(x *Adopted) bool { return x.Lease == lease })

@@ -226,7 +226,7 @@ func (s *Slot) prepareForJob(t *Task) error {
 	}
 	s.closeReader()
 	s.prep = nil
-	s.workdir.SwitchJob(t.Prepared.project)
+	s.workdir.SwitchJob(t.Prepared.project, t.Size == 1 && t.Spec.GetWorkdir() == "")
 	s.command.prep, s.command.env = t.Prepared, runner.NewEnvBuilder(t.Prepared.baseEnv)
 	s.point = sharding.Point{}
 	if t.Prepared.records != nil {

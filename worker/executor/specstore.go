@@ -18,7 +18,8 @@ import (
 )
 
 // specStore keeps the specs of supervised jobs, one file each. The next agent needs them because the
-// coordinator sends a spec only with a grant, and no grant for tasks that are already running.
+// coordinator sends a spec only with a grant, and no grant for tasks that are already running. The spec of a job
+// with one task is mostly in the record of that task instead, see Processes.saveSpec.
 type specStore struct {
 	dir string
 	log *slog.Logger
@@ -28,7 +29,7 @@ func (s specStore) path(job uint64) string { return filepath.Join(s.dir, strconv
 
 // save is called before the first task of the job starts.
 func (s specStore) save(j *Job) error {
-	b, err := proto.Marshal(&volleyv1.WorkerJob{Job: j.Number, JobId: j.ID, Spec: j.Spec, Size: j.Size})
+	b, err := j.encode()
 	if err == nil {
 		err = os.MkdirAll(s.dir, 0o700)
 	}

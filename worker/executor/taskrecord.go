@@ -40,6 +40,8 @@ type taskRecord struct {
 	tokens  []uint64
 	ttl     time.Duration
 	renewed clock.Moment
+	// encodedJob is empty if the job is in the specStore.
+	encodedJob []byte
 }
 
 // fillTaskRecord overwrites m with the record of an execution whose output begins at place. uuids are
@@ -52,6 +54,9 @@ func fillTaskRecord(m *supervisorv1.TaskRecord, c *execution, place output.Posit
 		Dir: c.dir, OwnDir: c.ownDir, RecordsPath: c.recordsPath, SocketPath: c.socket,
 		StaleResultsInode: c.staleResults.Inode, StaleResultsSize: c.staleResults.Size, StaleResultsModifiedUnixNs: c.staleResults.Modified,
 		Devices: uuids, DeviceShareMilli: t.Devices.ShareMilli, DeviceMemoryBytes: t.Devices.MemoryBytes,
+	}
+	if t.job != nil {
+		m.EncodedJob = t.job.encoded
 	}
 	if t.Permit != nil {
 		h := t.Permit.HeldSlot()
@@ -68,6 +73,7 @@ func parseTaskRecord(m *supervisorv1.TaskRecord) (taskRecord, error) {
 		staleResults: selfreport.Stamp{Inode: m.GetStaleResultsInode(), Size: m.GetStaleResultsSize(), Modified: m.GetStaleResultsModifiedUnixNs()},
 		devices:      m.GetDevices(), share: min(m.GetDeviceShareMilli(), devices.Whole), memory: max(m.GetDeviceMemoryBytes(), 0),
 		tokens: m.GetPermitTokens(), ttl: time.Duration(m.GetPermitTtlNs()), renewed: clock.Moment(m.GetPermitsRenewed()),
+		encodedJob: m.GetEncodedJob(),
 	}
 	switch {
 	case k.place.Start[0] < 0, k.place.Start[1] < 0,

@@ -3,11 +3,13 @@
 package retention
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -25,6 +27,10 @@ const (
 	sweepEvery = time.Hour
 	// maxAsked limits the number of jobs in one call of Config.Ask.
 	maxAsked = 100_000
+	// The pause between two writes of the list of forgotten jobs grows with the list, so that writing
+	// takes about a thousandth of the time however long that is.
+	minSavePause    = time.Second
+	savePausePerJob = time.Millisecond
 
 	forgottenName = "forgotten.json"
 	originName    = "origin.json"
@@ -71,15 +77,19 @@ type Cleaner struct {
 	cfg  Config
 	wake chan struct{} // wakes Run
 
+	saveMu sync.Mutex // held while the list is written; taken before mu
+
 	mu        sync.Mutex
-	forgotten []forgottenJob
+	forgotten map[uint64]forgottenJob
+	saveTimer *time.Timer // calls Flush, at nextSave; nil: the list has not changed
+	nextSave  time.Time
 	origin    origin
 	asked     []uint64 // the jobs of the last question, sorted
 }
 
 // Open reads the list of forgotten jobs. It removes nothing; Run does.
 func Open(cfg Config) (*Cleaner, error) {
-	c := &Cleaner{cfg: cfg, wake: make(chan struct{}, 1)}
+	c := &Cleaner{cfg: cfg, wake: make(chan struct{}, 1), forgotten: map[uint64]forgottenJob{}}
 	path := filepath.Join(cfg.Dir, forgottenName)
 	b, err := os.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) {
@@ -88,8 +98,12 @@ func Open(cfg Config) (*Cleaner, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the list of forgotten jobs: %w", err)
 	}
-	if err := json.Unmarshal(b, &c.forgotten); err != nil {
+	var list []forgottenJob
+	if err := json.Unmarshal(b, &list); err != nil {
 		return nil, fmt.Errorf("%s: %w; remove the file, and the output of old jobs by hand", path, err)
+	}
+	for _, j := range list {
+		c.forgotten[j.Number] = j
 	}
 	return c, nil
 }
@@ -173,46 +187,44 @@ func (c *Cleaner) ask() {
 // others that were asked about are kept.
 func (c *Cleaner) SetUnneeded(unneeded []uint64) {
 	c.mu.Lock()
-	defer c.mu.Unlock()
-	known := make(map[uint64]bool, len(c.forgotten))
-	before := len(c.forgotten)
-	c.forgotten = slices.DeleteFunc(c.forgotten, func(j forgottenJob) bool {
-		known[j.Number] = true
-		_, asked := slices.BinarySearch(c.asked, j.Number)
-		_, gone := slices.BinarySearch(unneeded, j.Number)
-		return asked && !gone
-	})
-	changed := len(c.forgotten) < before
-	for _, n := range unneeded {
-		if !known[n] {
-			c.forgotten = append(c.forgotten, forgottenJob{n, strconv.FormatUint(n, 10), time.Now()})
-			changed = true
+	for _, n := range c.asked {
+		if _, gone := slices.BinarySearch(unneeded, n); !gone {
+			c.removeFromList(n)
 		}
 	}
-	if changed {
-		c.saveForgotten()
+	c.mu.Unlock()
+	for _, n := range unneeded {
+		c.Forget(n, strconv.FormatUint(n, 10))
 	}
+	c.Flush()
 }
 
 // Forget records that the coordinator has forgotten a job. KeepFor counts from the first call.
 func (c *Cleaner) Forget(number uint64, id string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if slices.ContainsFunc(c.forgotten, func(j forgottenJob) bool { return j.Number == number }) {
-		return
+	if _, known := c.forgotten[number]; !known {
+		c.forgotten[number] = forgottenJob{number, id, time.Now()}
+		c.saveSoon()
 	}
-	c.forgotten = append(c.forgotten, forgottenJob{number, id, time.Now()})
-	c.saveForgotten()
 }
 
 // Keep undoes Forget.
 func (c *Cleaner) Keep(number uint64) {
 	c.mu.Lock()
-	defer c.mu.Unlock()
-	n := len(c.forgotten)
-	c.forgotten = slices.DeleteFunc(c.forgotten, func(j forgottenJob) bool { return j.Number == number })
-	if len(c.forgotten) != n {
-		c.saveForgotten()
+	_, known := c.forgotten[number]
+	c.removeFromList(number)
+	c.mu.Unlock()
+	if known {
+		c.Flush() // or the next process would remove files that are needed
+	}
+}
+
+// removeFromList is called under mu.
+func (c *Cleaner) removeFromList(number uint64) {
+	if _, known := c.forgotten[number]; known {
+		delete(c.forgotten, number)
+		c.saveSoon()
 	}
 }
 
@@ -220,22 +232,32 @@ func (c *Cleaner) Keep(number uint64) {
 // these jobs.
 func (c *Cleaner) RemoveForgotten(before time.Time) (removed []uint64) {
 	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.forgotten = slices.DeleteFunc(c.forgotten, func(j forgottenJob) bool {
-		if !j.At.Before(before) || !filepath.IsLocal(j.ID) {
-			return false
+	numbers := slices.Collect(maps.Keys(c.forgotten))
+	c.mu.Unlock()
+	slices.Sort(numbers)
+	for _, n := range numbers {
+		if c.removeIfOld(n, before) {
+			removed = append(removed, n)
 		}
-		if err := removeJob(c.cfg.Output, c.cfg.Work, j.Number, j.ID); err != nil {
-			c.cfg.Logger.Warn("cannot remove the output of a forgotten job", "job", j.ID, "error", err)
-			return false
-		}
-		removed = append(removed, j.Number)
-		return true
-	})
-	if len(removed) > 0 {
-		c.saveForgotten()
 	}
+	c.Flush()
 	return removed
+}
+
+// removeIfOld is RemoveForgotten for one job. New jobs wait for mu, so it is not held for longer.
+func (c *Cleaner) removeIfOld(number uint64, before time.Time) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	j, known := c.forgotten[number]
+	if !known || !j.At.Before(before) || !filepath.IsLocal(j.ID) {
+		return false
+	}
+	if err := removeJob(c.cfg.Output, c.cfg.Work, j.Number, j.ID); err != nil {
+		c.cfg.Logger.Warn("cannot remove the output of a forgotten job", "job", j.ID, "error", err)
+		return false
+	}
+	c.removeFromList(number)
+	return true
 }
 
 // RemoveNow removes the files of jobs that were deleted.
@@ -245,14 +267,38 @@ func (c *Cleaner) RemoveNow(ctx context.Context, jobs []uint64) {
 			c.cfg.Logger.Warn("cannot remove the files of a deleted job", "job", n, "error", err)
 			continue
 		}
-		c.Keep(n) // off the list
+		c.mu.Lock()
+		c.removeFromList(n)
+		c.mu.Unlock()
 	}
+	c.Flush()
 	c.cfg.Removed(ctx, jobs)
 }
 
-// saveForgotten is called under mu.
-func (c *Cleaner) saveForgotten() {
-	if err := c.writeJSON(forgottenName, c.forgotten); err != nil {
+// saveSoon has the list of forgotten jobs written, at once unless that was done recently. Called under mu.
+func (c *Cleaner) saveSoon() {
+	if c.saveTimer == nil {
+		c.saveTimer = time.AfterFunc(time.Until(c.nextSave), c.Flush)
+	}
+}
+
+// Flush writes the list of forgotten jobs if it has changed. Call it before the process ends. Jobs that
+// are missing from the list after a crash come back with the next answer to Config.Ask.
+func (c *Cleaner) Flush() {
+	c.saveMu.Lock()
+	defer c.saveMu.Unlock()
+	begin := time.Now()
+	c.mu.Lock()
+	if c.saveTimer == nil {
+		c.mu.Unlock()
+		return
+	}
+	c.saveTimer.Stop()
+	list := slices.AppendSeq(make([]forgottenJob, 0, len(c.forgotten)), maps.Values(c.forgotten))
+	c.saveTimer, c.nextSave = nil, begin.Add(minSavePause+time.Duration(len(list))*savePausePerJob)
+	c.mu.Unlock()
+	slices.SortFunc(list, func(a, b forgottenJob) int { return cmp.Compare(a.Number, b.Number) })
+	if err := c.writeJSON(forgottenName, list); err != nil {
 		c.cfg.Logger.Warn("cannot write the list of forgotten jobs; their output stays", "error", err)
 	}
 }

@@ -6,8 +6,9 @@
 // before it, and an attempt that runs a second time gets a number after it. The directory is
 // removed when the task leaves nothing in it, and so are its parents when they are empty.
 //
-// Each slot of the worker has a [Slot], which only the slot's goroutine calls. Slots share a root
-// without a lock. A Slot passes one directory, with the job's files in it, from task to task by
-// renaming it, as long as the tasks leave it unchanged. That needs renameat2; elsewhere each task
-// gets a new directory.
+// Each slot of the worker has a [Slot], which only the slot's goroutine calls. Slots share a
+// root. A Slot passes one directory, with the job's files in it, from task to task by
+// renaming it, as long as the tasks leave it unchanged. From one job with a single task to the
+// next, it renames the job's directory instead. That needs renameat2; elsewhere each task gets a new
+// directory.
 package workdir

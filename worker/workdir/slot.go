@@ -26,7 +26,8 @@ type Slot struct {
 	hasBacklog func() bool
 	parent     string // of the last task's directory; empty: none
 	// spare belongs to the slot's goroutine, and to dropProject while the slot is idle.
-	spare spareDir
+	spare  spareDir
+	jobDir jobDir // parent, if it can go to the next job
 
 	mu        sync.Mutex  // guards the fields below
 	idleSince time.Time   // zero: it is busy, or closed
@@ -83,9 +84,12 @@ func (s *Slot) Close() {
 	s.spare.remove()
 }
 
-// SwitchJob is called before a task of another job than the last, whose files are project.
-func (s *Slot) SwitchJob(project *stage.Project) {
-	s.leaveParent()
+// SwitchJob is called before a task of another job than the last, whose files are project. willMake says
+// that Make follows.
+func (s *Slot) SwitchJob(project *stage.Project, willMake bool) {
+	if !willMake {
+		s.leaveParent()
+	}
 	if s.spare.tree != nil && !s.spare.tree.IsOf(project) {
 		s.spare.remove()
 	}
@@ -98,6 +102,27 @@ func (s *Slot) Make(job string, size, index uint64, attempt uint32) (string, err
 	if size > bucketSize {
 		parent = filepath.Join(parent, bucketName(index))
 	}
+	name := attemptName(index, attempt)
+	if size != 1 {
+		return s.makeIn(parent, name)
+	}
+	if dir := filepath.Join(parent, name); s.spare.file != nil && s.spare.at == filepath.Join(s.parent, name) && s.jobDir.rename(s.parent, parent) {
+		s.parent, s.spare.at = parent, dir
+		return dir, nil
+	}
+	hasBacklog := canRename && s.hasBacklog()
+	lock := jobDirLock(parent)
+	lock.Lock()
+	defer lock.Unlock()
+	dir, err := s.makeIn(parent, name)
+	if err == nil && hasBacklog {
+		s.jobDir.adopt(parent)
+	}
+	return dir, err
+}
+
+// makeIn is Make for a directory of that name in parent.
+func (s *Slot) makeIn(parent, name string) (string, error) {
 	if s.parent != parent {
 		// Create it before leaving the old one, so that the job's directory is never empty in between.
 		if err := mkdirAll(parent); err != nil {
@@ -106,7 +131,6 @@ func (s *Slot) Make(job string, size, index uint64, attempt uint32) (string, err
 		s.leaveParent()
 		s.parent = parent
 	}
-	name := attemptName(index, attempt)
 	dir := filepath.Join(parent, name)
 	// An attempt runs again after a preemption, or in parts of a fused process:
 	// it must not find what the run before has left.
@@ -145,6 +169,7 @@ func (s *Slot) makeAt(dir string) error {
 
 // leaveParent removes the parents of the last task's directory if they are empty.
 func (s *Slot) leaveParent() {
+	s.jobDir.forget()
 	s.spare.hide()
 	if s.parent == "" {
 		return

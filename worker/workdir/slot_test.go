@@ -32,7 +32,7 @@ func TestSlotsShareBuckets(t *testing.T) {
 					break
 				}
 				if i%10 == 0 {
-					s.SwitchJob(nil)
+					s.SwitchJob(nil, false)
 				}
 			}
 		})

@@ -1254,8 +1254,10 @@ type TaskRecord struct {
 	PermitTokens   []uint64 `protobuf:"varint,21,rep,packed,name=permit_tokens,json=permitTokens" json:"permit_tokens,omitempty"`
 	PermitTtlNs    int64    `protobuf:"varint,22,opt,name=permit_ttl_ns,json=permitTtlNs" json:"permit_ttl_ns,omitempty"`
 	PermitsRenewed int64    `protobuf:"varint,23,opt,name=permits_renewed,json=permitsRenewed" json:"permits_renewed,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The encoded volley.v1.WorkerJob, without secrets. Empty: it is in a file.
+	EncodedJob    []byte `protobuf:"bytes,24,opt,name=encoded_job,json=encodedJob" json:"encoded_job,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TaskRecord) Reset() {
@@ -1447,6 +1449,13 @@ func (x *TaskRecord) GetPermitsRenewed() int64 {
 		return x.PermitsRenewed
 	}
 	return 0
+}
+
+func (x *TaskRecord) GetEncodedJob() []byte {
+	if x != nil {
+		return x.EncodedJob
+	}
+	return nil
 }
 
 // TaskResult is the part of a result that an agent has measured, or has read
@@ -1708,7 +1717,7 @@ const file_volley_supervisor_v1_supervisor_proto_rawDesc = "" +
 	"\x04args\x18\x05 \x03(\tR\x04args\x12\x10\n" +
 	"\x03env\x18\x06 \x03(\tR\x03env\" \n" +
 	"\x06Signal\x12\x16\n" +
-	"\x06number\x18\x01 \x01(\rR\x06number\"\xa4\x06\n" +
+	"\x06number\x18\x01 \x01(\rR\x06number\"\xc5\x06\n" +
 	"\n" +
 	"TaskRecord\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\x04R\x03job\x12\x14\n" +
@@ -1737,7 +1746,9 @@ const file_volley_supervisor_v1_supervisor_proto_rawDesc = "" +
 	"\x13device_memory_bytes\x18\x14 \x01(\x03R\x11deviceMemoryBytes\x12#\n" +
 	"\rpermit_tokens\x18\x15 \x03(\x04R\fpermitTokens\x12\"\n" +
 	"\rpermit_ttl_ns\x18\x16 \x01(\x03R\vpermitTtlNs\x12'\n" +
-	"\x0fpermits_renewed\x18\x17 \x01(\x03R\x0epermitsRenewed\"\xbb\x03\n" +
+	"\x0fpermits_renewed\x18\x17 \x01(\x03R\x0epermitsRenewed\x12\x1f\n" +
+	"\vencoded_job\x18\x18 \x01(\fR\n" +
+	"encodedJob\"\xbb\x03\n" +
 	"\n" +
 	"TaskResult\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x16\n" +
