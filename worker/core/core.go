@@ -36,10 +36,12 @@ type Core[T any] struct {
 	cfg Config[T]
 
 	leases    []*Lease[T] // sorted by id
-	ready     []*Lease[T] // leases with unstarted indexes, in start order
+	ready     []*Lease[T] // leases with unstarted indexes that are not queued, in start order
 	unstarted uint64      // number of unstarted indexes in all leases
 	finished  uint64      // number of indexes with a result since New
 	runs      []sharding.Run
+	// slotQueues are by Grant.slot. None is empty.
+	slotQueues map[uint64]*slotQueue[T]
 
 	news     []*leaseNews // not in a report yet
 	spare    []*leaseNews
@@ -64,7 +66,7 @@ func New[T any](cfg Config[T]) *Core[T] {
 	if cfg.Wake == nil {
 		cfg.Wake = func() {}
 	}
-	return &Core[T]{cfg: cfg, pace: pace{interval: defaultInterval}}
+	return &Core[T]{cfg: cfg, pace: pace{interval: defaultInterval}, slotQueues: map[uint64]*slotQueue[T]{}}
 }
 
 // Lease returns the lease with that id; nil: the worker does not hold it.
@@ -79,8 +81,8 @@ func (c *Core[T]) Lease(id uint64) *Lease[T] {
 // Grant, Revoke, Receive or Hello.
 func (c *Core[T]) Leases() []*Lease[T] { return c.leases }
 
-// Ready returns the leases with unstarted indexes, in start order. The slice belongs to the Core, and
-// changes when a lease gets its first such index or loses its last.
+// Ready returns the leases with unstarted indexes, in start order, without those that are queued for a slot.
+// The slice belongs to the Core, and changes when a lease gets its first such index, loses its last, or ends.
 func (c *Core[T]) Ready() []*Lease[T] { return c.ready }
 
 // Unstarted returns how many indexes are waiting to start, in all leases.
@@ -177,6 +179,7 @@ func (c *Core[T]) Hello(h *volleyv1.Hello, now clock.Moment) {
 		_ = finishedOf(n.report.GetLeaseId()).AddPacked(n.report.GetFinished()) // addResult wrote them
 	}
 	c.holdForRecords(finishedOf)
+	h.KnowsQueuedLeases = true
 	h.Number, h.LastSeq, h.Held = c.hellos, c.lastSeq, make([]*volleyv1.HeldLease, len(c.leases))
 	for i, l := range c.leases {
 		var unfinished, running sharding.Set
@@ -288,7 +291,11 @@ func (c *Core[T]) Grant(g *volleyv1.Grant) (*Lease[T], *sharding.Set, error) {
 	case added.Empty() && c.Lease(g.GetLeaseId()) == nil:
 		return nil, added, nil
 	}
+	isNew := c.Lease(g.GetLeaseId()) == nil
 	l := c.ensureLease(g.GetLeaseId())
+	if isNew && g.GetSlot() != 0 {
+		c.queueForSlot(l, g.GetSlot())
+	}
 	added.Subtract(&l.held)
 	l.held.Union(added)
 	l.parallel = max(1, int(min(g.GetParallel(), 1<<30)))
@@ -304,6 +311,35 @@ func (c *Core[T]) Grant(g *volleyv1.Grant) (*Lease[T], *sharding.Set, error) {
 		c.setUnstarted(l, l.unstarted+added.Len())
 	}
 	return l, added, nil
+}
+
+// queueForSlot puts a new lease behind those that use the slot. If they have all ended, it has the slot at once.
+func (c *Core[T]) queueForSlot(l *Lease[T], slot uint64) {
+	q := c.slotQueues[slot]
+	if q == nil {
+		q = &slotQueue[T]{id: slot}
+		c.slotQueues[slot] = q
+		if first := c.Lease(slot); first != nil && first.isActive() && first.slotQueue == nil {
+			q.add(first)
+		}
+	}
+	q.add(l)
+}
+
+// leaveSlot takes a lease that has ended out of its slotQueue, and reports whether another lease got its slot.
+func (c *Core[T]) leaveSlot(l *Lease[T]) (passedOn bool) {
+	q := l.slotQueue
+	if q == nil || l.isActive() && !l.dropped {
+		return false
+	}
+	next := q.remove(l)
+	if next != nil {
+		c.insertReady(next)
+	}
+	if len(q.leases) == 0 {
+		delete(c.slotQueues, q.id)
+	}
+	return next != nil
 }
 
 // Revoke hands back the unstarted indexes that r names or, with r.Drop, forgets the lease. The driver then
@@ -342,6 +378,7 @@ func (c *Core[T]) HandBack(l *Lease[T], set *sharding.Set) {
 		return
 	}
 	c.setUnstarted(l, l.unstarted-back.Len())
+	c.leaveSlot(l)
 	rep := c.newsOf(l).report
 	rep.Returned = back.AppendPacked(rep.Returned)
 	c.setUrgent()
@@ -350,6 +387,7 @@ func (c *Core[T]) HandBack(l *Lease[T], set *sharding.Set) {
 func (c *Core[T]) dropLease(l *Lease[T]) {
 	c.setUnstarted(l, 0)
 	l.dropped, l.news = true, nil
+	c.leaveSlot(l)
 	c.news = slices.DeleteFunc(c.news, func(n *leaseNews) bool { return n.report.GetLeaseId() == l.id })
 	c.removeLease(l.id)
 }
@@ -450,6 +488,7 @@ func (c *Core[T]) Finish(l *Lease[T], t *Task, r *Result) (succeeded bool) {
 	if l.dropped {
 		return false
 	}
+	passedOn := c.leaveSlot(l)
 	n := c.newsOf(l)
 	if n.bytes >= maxReportBytes {
 		l.news = nil // full: start another
@@ -483,7 +522,7 @@ func (c *Core[T]) Finish(l *Lease[T], t *Task, r *Result) (succeeded bool) {
 		n.addResult(t.First, t.Count, r, l.HasMetric)
 	}
 	c.finished += t.Count
-	if !succeeded || c.unstarted < c.pace.lowWater || l.unstarted == 0 && len(l.tasks) == 0 {
+	if !succeeded || c.unstarted < c.pace.lowWater || !l.isActive() && !passedOn {
 		c.setUrgent()
 	}
 	return succeeded
@@ -611,6 +650,9 @@ func (c *Core[T]) setUnstarted(l *Lease[T], n uint64) {
 }
 
 func (c *Core[T]) insertReady(l *Lease[T]) {
+	if l.queued {
+		return
+	}
 	i, _ := slices.BinarySearchFunc(c.ready, l, compareStartOrder)
 	c.ready = slices.Insert(c.ready, i, l)
 }

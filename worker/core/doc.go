@@ -39,15 +39,18 @@
 //  5. No task starts when the coordinator may have given it to another worker: see startDeadline.
 //  6. The records of a map's task are reported before or with its end, and a Hello holds the task
 //     until they are acknowledged. For that it may be reported as preempted again: see holdForRecords.
+//  7. Leases that were granted for one slot (Grant.slot) run one at a time, in the order of their grants.
+//     So they never use more than the room, and the quota, of the first.
 //
 // # When a report is due
 //
 // A report costs the coordinator a durable batch. One is due at once when a task has failed, a
-// lease is done, indexes were handed back, or the waiting tasks will last less than 20 ms (a quarter
-// of the interval, if that is more). Otherwise it is due when none is unacknowledged and the last
-// one is as old as the interval, or when the oldest news is. The coordinator sets the interval,
-// see scheduler.ReportEvery; until then it is 10 ms. Without a session reports are due ten times
-// a second, for the disk. `started` names only tasks that still run when the report is cut.
+// lease is done and none is queued for its slot, indexes were handed back, or the waiting tasks will
+// last less than 20 ms (a quarter of the interval, if that is more). Otherwise it is due when none is
+// unacknowledged and the last one is as old as the interval, or when the oldest news is.
+// The coordinator sets the interval, see scheduler.ReportEvery; until then it is 10 ms. Without a session
+// reports are due ten times a second, for the disk. `started` names only tasks that still run when the
+// report is cut.
 //
 // # Cost
 //

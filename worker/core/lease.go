@@ -20,7 +20,7 @@ type Lease[T any] struct {
 	priority int32
 	parallel int
 	// queues has the unstarted indexes, and unstarted their number. The lease is in Core.ready
-	// exactly when that is not 0.
+	// exactly when that is not 0 and it is not queued.
 	queues    []attemptQueue
 	unstarted uint64
 	tasks     []*Task // started and not finished, in no order
@@ -29,6 +29,9 @@ type Lease[T any] struct {
 	held    sharding.Set
 	news    *leaseNews // nil: nothing has happened since the last report
 	dropped bool
+	// slotQueue is nil unless it shares its slot with other leases. queued: it waits for the slot.
+	slotQueue *slotQueue[T]
+	queued    bool
 }
 
 // attemptQueue is the unstarted indexes of a lease that have the same attempt number. A lease
@@ -63,6 +66,9 @@ func (l *Lease[T]) AppendUnstarted(dst []sharding.Run, n uint64) []sharding.Run 
 
 // HasFreeSlot reports whether fewer tasks are running than the lease allows.
 func (l *Lease[T]) HasFreeSlot() bool { return len(l.tasks) < l.parallel }
+
+// isActive reports whether a task of the lease waits or runs.
+func (l *Lease[T]) isActive() bool { return l.unstarted > 0 || len(l.tasks) > 0 }
 
 // Holds reports whether the index is waiting, running, or has an unacknowledged result.
 func (l *Lease[T]) Holds(index uint64) bool { return l.held.Contains(index) }

@@ -1244,9 +1244,12 @@ type Hello struct {
 	KnowsGpuNumbers bool `protobuf:"varint,23,opt,name=knows_gpu_numbers,json=knowsGpuNumbers,proto3" json:"knows_gpu_numbers,omitempty"`
 	// Unset: an older worker, which gets no tasks with an image. A coordinator
 	// that does not know this field keeps it.
-	Images        *ImageSupport `protobuf:"bytes,24,opt,name=images,proto3" json:"images,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Images *ImageSupport `protobuf:"bytes,24,opt,name=images,proto3" json:"images,omitempty"`
+	// It knows Grant.slot. Other workers get no queued leases. A coordinator that
+	// does not know this field keeps it.
+	KnowsQueuedLeases bool `protobuf:"varint,25,opt,name=knows_queued_leases,json=knowsQueuedLeases,proto3" json:"knows_queued_leases,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Hello) Reset() {
@@ -1410,6 +1413,13 @@ func (x *Hello) GetImages() *ImageSupport {
 		return x.Images
 	}
 	return nil
+}
+
+func (x *Hello) GetKnowsQueuedLeases() bool {
+	if x != nil {
+		return x.KnowsQueuedLeases
+	}
+	return false
 }
 
 // HeldLease is the worker's state of one lease.
@@ -3106,7 +3116,11 @@ type Grant struct {
 	Saved []uint64 `protobuf:"varint,11,rep,packed,name=saved,proto3" json:"saved,omitempty"`
 	// Records of these tasks that are done already, and do not run again. Only
 	// `index` and `done` are set.
-	DoneRecords   []*RecordReport `protobuf:"bytes,12,rep,name=done_records,json=doneRecords,proto3" json:"done_records,omitempty"`
+	DoneRecords []*RecordReport `protobuf:"bytes,12,rep,name=done_records,json=doneRecords,proto3" json:"done_records,omitempty"`
+	// Not 0: the lease is new, has one task, and is queued for a slot that other
+	// leases use. The task starts when no task waits or runs under the lease with
+	// this number, nor under an earlier lease with the same `slot`.
+	Slot          uint64 `protobuf:"varint,13,opt,name=slot,proto3" json:"slot,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3223,6 +3237,13 @@ func (x *Grant) GetDoneRecords() []*RecordReport {
 		return x.DoneRecords
 	}
 	return nil
+}
+
+func (x *Grant) GetSlot() uint64 {
+	if x != nil {
+		return x.Slot
+	}
+	return 0
 }
 
 // Gang identifies the attempt of a multi-node job that a lease belongs to.
@@ -3785,7 +3806,7 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\tGangReady\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\rR\x04port\x12.\n" +
-	"\astarted\x18\x03 \x01(\v2\x14.volley.v1.GangStartR\astarted\"\xfc\x04\n" +
+	"\astarted\x18\x03 \x01(\v2\x14.volley.v1.GangStartR\astarted\"\xac\x05\n" +
 	"\x05Hello\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -3806,7 +3827,8 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\amachine\x18\x15 \x01(\v2\x12.volley.v1.MachineR\amachine\x12#\n" +
 	"\rknows_records\x18\x16 \x01(\bR\fknowsRecords\x12*\n" +
 	"\x11knows_gpu_numbers\x18\x17 \x01(\bR\x0fknowsGpuNumbers\x12/\n" +
-	"\x06images\x18\x18 \x01(\v2\x17.volley.v1.ImageSupportR\x06images\"|\n" +
+	"\x06images\x18\x18 \x01(\v2\x17.volley.v1.ImageSupportR\x06images\x12.\n" +
+	"\x13knows_queued_leases\x18\x19 \x01(\bR\x11knowsQueuedLeases\"|\n" +
 	"\tHeldLease\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x1e\n" +
 	"\n" +
@@ -3952,7 +3974,7 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x06job_id\x18\x02 \x01(\tR\x05jobId\x12&\n" +
 	"\x04spec\x18\x03 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12\x12\n" +
 	"\x04size\x18\x04 \x01(\x04R\x04size\x120\n" +
-	"\asecrets\x18\x05 \x03(\v2\x11.volley.v1.EnvVarB\x03\x80\x01\x01R\asecrets\"\xfc\x02\n" +
+	"\asecrets\x18\x05 \x03(\v2\x11.volley.v1.EnvVarB\x03\x80\x01\x01R\asecrets\"\x90\x03\n" +
 	"\x05Grant\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x10\n" +
 	"\x03job\x18\x02 \x01(\x04R\x03job\x12\x18\n" +
@@ -3967,7 +3989,8 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x04gang\x18\n" +
 	" \x01(\v2\x0f.volley.v1.GangR\x04gang\x12\x14\n" +
 	"\x05saved\x18\v \x03(\x04R\x05saved\x12:\n" +
-	"\fdone_records\x18\f \x03(\v2\x17.volley.v1.RecordReportR\vdoneRecords\"6\n" +
+	"\fdone_records\x18\f \x03(\v2\x17.volley.v1.RecordReportR\vdoneRecords\x12\x12\n" +
+	"\x04slot\x18\r \x01(\x04R\x04slot\"6\n" +
 	"\x04Gang\x12\x14\n" +
 	"\x05nodes\x18\x01 \x01(\rR\x05nodes\x12\x18\n" +
 	"\anumbers\x18\x02 \x03(\rR\anumbers\"_\n" +
