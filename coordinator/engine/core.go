@@ -408,7 +408,7 @@ func (c *Core) ReadLocal(f func(*state.State), done func(error)) {
 
 // fullPlanInterval is how often the scheduler looks at every worker, and at least how
 // often Tick should be called.
-const fullPlanInterval = 250 * time.Millisecond
+const fullPlanInterval = scheduler.FullPlanInterval
 
 // proposeFunc applies an entry that a timer has produced and adds it to the open batch. An error
 // is the state's refusal.
@@ -452,6 +452,9 @@ func (c *Core) Flush(now time.Time) error {
 			full := c.lastFull == 0 || at-c.lastFull >= fullPlanInterval
 			if full {
 				c.lastFull = at
+			}
+			if full && mayWrite(c.journal, state.FormatQueuedLeases) == nil {
+				c.sched.EnablePrefetch()
 			}
 			var planErr error
 			c.sched.Plan(c.state, full, func(e *journalv1.Entry) {

@@ -59,6 +59,7 @@ type Scheduler struct {
 	reservations reservations
 	placer       multiNodePlacer
 	rebalancer   rebalancer
+	prefetcher   prefetcher
 }
 
 // New returns a scheduler that knows nothing yet.
@@ -69,8 +70,12 @@ func New(o Options) *Scheduler {
 	p.reservations = reservations{forecast: &p.forecast}
 	p.placer = multiNodePlacer{forecast: &p.forecast, reservations: &p.reservations}
 	p.rebalancer = rebalancer{reservations: &p.reservations, deviceRules: &p.deviceRules}
+	p.prefetcher = prefetcher{reservations: &p.reservations, deviceRules: &p.deviceRules}
 	return p
 }
+
+// EnablePrefetch lets Plan queue short jobs on workers. That needs state.FormatQueuedLeases.
+func (p *Scheduler) EnablePrefetch() { p.prefetcher.enabled = true }
 
 // Emit applies a decision to the state that Plan is looking at.
 type Emit func(*journalv1.Entry)
@@ -127,6 +132,7 @@ func (p *Scheduler) Plan(s *state.State, all bool, emit Emit) {
 	backlogClaims{r}.takeBack()
 	r.emptyIdleLeases()
 	p.rebalancer.takeBack(s, r.dirty, all, emit)
+	p.prefetcher.plan(s, r.dirty, all, p.opts.Target, emit)
 	// The grants above marked workers as dirty, but those only lost room.
 	s.TakeDirtyWorkers()
 	if len(p.blocked) > 4*len(s.Classes())+16 {

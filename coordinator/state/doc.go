@@ -90,6 +90,12 @@
 // are stopped. See MultiNodePhase. The next attempt begins when the last lease of the
 // previous one has ended.
 //
+// # Queued leases
+//
+// A job with one task may be granted to a worker that has no room, behind a job of its class: see
+// SlotQueue. State and worker pass the slot on by the same rule, so the worker needs no message
+// between two jobs. The state is a report behind the worker, which changes no sum.
+//
 // # Fencing
 //
 // A lease is the right of one worker to run a set of tasks of one job, all as the same

@@ -55,6 +55,8 @@ const (
 	FormatImages = 7
 	// FormatShares adds groups, weights, quotas and tiers of queues.
 	FormatShares = 7
+	// FormatQueuedLeases adds leases that are queued for the slot of another.
+	FormatQueuedLeases = 7
 )
 
 // ceiling, if set, makes a program that reads and writes no newer format, like an earlier release:
@@ -85,6 +87,12 @@ func FormatOf(e *journalv1.Entry) uint32 {
 		}
 		if HasRecords(r) {
 			return FormatRecords
+		}
+		return BaseFormat
+	}
+	if g := e.GetGrant(); g != nil { // one for each separate job
+		if g.GetBehind() != 0 {
+			return FormatQueuedLeases
 		}
 		return BaseFormat
 	}

@@ -119,6 +119,8 @@ func (j *Job) State() volleyv1.JobState {
 		return volleyv1.JobState_JOB_STATE_SUCCEEDED
 	case j.running > 0, j.Array && j.attempts > 0:
 		return volleyv1.JobState_JOB_STATE_RUNNING
+	case j.Queued():
+		return volleyv1.JobState_JOB_STATE_RUNNABLE
 	case j.leased > 0:
 		return volleyv1.JobState_JOB_STATE_STARTING
 	case !j.ready.Empty():
@@ -138,6 +140,9 @@ func (j *Job) allSucceeded() bool {
 
 // Counts of the tasks by state.
 func (j *Job) Counts() *volleyv1.Counts {
+	if j.Queued() {
+		return &volleyv1.Counts{Runnable: 1}
+	}
 	return &volleyv1.Counts{
 		Pending: j.pending(), Runnable: j.ready.Len(), Starting: j.leased - j.running, Running: j.running,
 		Succeeded: j.succeeded, Failed: j.failed, Skipped: j.skipped,
@@ -146,6 +151,9 @@ func (j *Job) Counts() *volleyv1.Counts {
 
 // queueCounts is the job's part of the counts of its queue.
 func (j *Job) queueCounts() QueueCounts {
+	if j.Queued() {
+		return QueueCounts{Jobs: 1, Runnable: 1}
+	}
 	return QueueCounts{Jobs: 1, Pending: j.pending(), Runnable: j.ready.Len(), Starting: j.leased - j.running, Running: j.running}
 }
 
@@ -206,6 +214,16 @@ func cutRuns(runs []sharding.Run, n int, i uint64) []sharding.Run {
 
 // Slots is how many tasks of the job may be running now by its leases.
 func (j *Job) Slots() uint64 { return j.slots }
+
+// MayShareSlot reports whether the job's lease may be in a SlotQueue: it is for one process, which needs
+// nothing but room to start.
+func (j *Job) MayShareSlot() bool {
+	return j.Size == 1 && j.multiNode == nil && j.Shape.GPU == 0 && !j.Shape.Exclusive && len(j.Spec.GetLimits()) == 0 && j.Spec.GetSpace().GetMap() == nil
+}
+
+// Queued reports whether the job's only task waits on a worker for the slot of another job. Users see it
+// as RUNNABLE: it has no room yet, and may still go elsewhere.
+func (j *Job) Queued() bool { return j.leased > 0 && j.slots == 0 && j.running == 0 }
 
 // ConcurrencyLeft is how many more tasks the job's own concurrency allows.
 func (j *Job) ConcurrencyLeft() uint64 {
@@ -397,7 +415,7 @@ func (j *Job) TaskState(s *State, i uint64) volleyv1.JobState {
 		return volleyv1.JobState_JOB_STATE_FAILED
 	case r.phase() == phaseRunning:
 		return volleyv1.JobState_JOB_STATE_RUNNING
-	case j.ready.Contains(i):
+	case j.ready.Contains(i), j.Queued():
 		return volleyv1.JobState_JOB_STATE_RUNNABLE
 	case s.leases.isLeased(j, i):
 		return volleyv1.JobState_JOB_STATE_STARTING

@@ -36,6 +36,9 @@ type Lease struct {
 	// worker's deviceTable.
 	devices []uint32
 	halt    *halt
+	// slotQueue is nil unless other leases have been queued for its slot. queued: it waits for the slot.
+	slotQueue *SlotQueue
+	queued    bool
 	// account is that of the job's owner. It is charged with held, and with countedRunning tasks.
 	account              *Account
 	held, countedRunning uint64
@@ -67,6 +70,20 @@ func (l *Lease) First() (uint64, bool) { return l.remaining.Min() }
 
 // Slots is how many of its tasks may run at once.
 func (l *Lease) Slots() uint64 { return l.slots }
+
+// Queued reports whether the lease waits for the slot of another, and so has none.
+func (l *Lease) Queued() bool { return l.queued }
+
+// SlotQueue has the leases that share its slot; nil: none ever has.
+func (l *Lease) SlotQueue() *SlotQueue { return l.slotQueue }
+
+// slotID is Grant.slot and SnapshotLease.slot.
+func (l *Lease) slotID() uint64 {
+	if l.slotQueue == nil {
+		return 0
+	}
+	return l.slotQueue.id
+}
 
 // Charged is the number of tasks for which the worker keeps room, see chargedSlots.
 func (l *Lease) Charged() uint64 { return l.charged }
@@ -105,6 +122,9 @@ func (l *Lease) Unstarted(n uint64) *sharding.Set {
 // runnable is how many tasks of the lease may run at once. The ranks under a lease of a
 // multi-node job count as one.
 func (l *Lease) runnable() uint64 {
+	if l.queued {
+		return 0
+	}
 	if len(l.Numbers) > 0 {
 		return min(1, l.remaining.Len())
 	}
@@ -129,7 +149,7 @@ func (l *Lease) chargedSlots() uint64 {
 // hasBacklog reports whether the lease holds tasks that wait for others of it, so that
 // another worker could run them now. Ranks of a multi-node job cannot move.
 func (l *Lease) hasBacklog() bool {
-	return len(l.Numbers) == 0 && l.remaining.Len() > l.slots+l.returnRequested.Len()
+	return len(l.Numbers) == 0 && !l.queued && l.remaining.Len() > l.slots+l.returnRequested.Len()
 }
 
 // nameDevices adds the devices of the lease to a grant.

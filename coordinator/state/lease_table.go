@@ -21,7 +21,8 @@ type leaseTable struct {
 	byID   map[uint64]*Lease
 	// backlog has, by job, the leases that hold more tasks than may run at once. An idle worker
 	// could run those tasks when the job has no others ready.
-	backlog map[uint64]map[uint64]struct{}
+	backlog    map[uint64]map[uint64]struct{}
+	slotQueues slotQueueTable
 
 	step     *applyContext
 	quotas   *QuotaTable
@@ -63,8 +64,17 @@ func (t *leaseTable) changed(j *Job, l *Lease) {
 		j.leases.remove(l.ID)
 		w.leases = removeSorted(w.leases, l.ID)
 		w.chargeDevices(l, -1)
+		t.passSlotOn(l)
 	}
 	t.workers.updateOrder(w)
+}
+
+// passSlotOn gives the slot of a lease that has ended to the next that is queued for it, as the worker has done.
+func (t *leaseTable) passSlotOn(l *Lease) {
+	if next := t.slotQueues.leave(l); next != nil {
+		t.changed(t.jobs.writable(next.Job), next)
+		t.step.emit(JobEffect{Job: next.Job})
+	}
 }
 
 // updateBacklog adds the lease to the backlog index or removes it.
@@ -218,7 +228,7 @@ func (t *leaseTable) snapshot() (list []*journalv1.SnapshotLease) {
 			Id: l.ID, Job: l.Job, Worker: l.Worker, Attempt: l.Attempt, Parallel: l.Parallel,
 			Remaining: l.remaining.AppendPacked(nil), Running: l.running.AppendPacked(nil), Asked: l.returnRequested.AppendPacked(nil),
 		}
-		m.GangNumbers, m.Spare = l.Numbers, l.waitingForPermits
+		m.GangNumbers, m.Spare, m.Slot = l.Numbers, l.waitingForPermits, l.slotID()
 		if len(l.devices) > 0 {
 			m.Devices, m.ShareMilli, m.DeviceMemory = l.devices, l.need.Share, l.need.DeviceMemory
 		}
@@ -255,6 +265,9 @@ func (t *leaseTable) restore(m *journalv1.SnapshotLease) error {
 	}
 	if err := readMultiNodeLease(j, l, m); err != nil {
 		return fmt.Errorf("lease %d: %w", l.ID, err)
+	}
+	if m.GetSlot() != 0 {
+		t.slotQueues.join(m.GetSlot(), l)
 	}
 	t.add(j, l)
 	j.leased += l.remaining.Len()
@@ -342,5 +355,5 @@ func (t *leaseTable) check() error {
 			return fmt.Errorf("worker %s: %w", w.Name(), err)
 		}
 	}
-	return nil
+	return t.slotQueues.check(t.byID, t.jobs)
 }

@@ -96,6 +96,9 @@ func (nl *nodeLifecycle) hello(h *volleyv1.Hello) (Result, error) {
 		}
 		nl.reconcile(w, nl.leases.byID[id], hl)
 	}
+	if restarted {
+		nl.leases.slotQueues.workerRestarted(w.Num)
+	}
 	for _, hl := range h.GetHeld() { // in the order of the message, not of a map
 		if l := nl.leases.byID[hl.GetLeaseId()]; l == nil || l.Worker != w.Num {
 			if len(hl.GetUnfinished()) > 0 {

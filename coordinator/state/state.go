@@ -85,7 +85,7 @@ func New() *State {
 	s.accounts = accountTable{byKey: map[accountKey]*Account{}, clock: newUseClock(DefaultHalfLife, 0), step: &s.step, shares: &s.shares}
 	s.lines = lineTable{demands: map[ClassKey]*Demand{}, queues: s.queues, accounts: &s.accounts}
 	s.leases = leaseTable{
-		nextID: 1, byID: map[uint64]*Lease{}, backlog: map[uint64]map[uint64]struct{}{},
+		nextID: 1, byID: map[uint64]*Lease{}, backlog: map[uint64]map[uint64]struct{}{}, slotQueues: slotQueueTable{},
 		step: &s.step, quotas: &s.quotas, jobs: &s.jobs, workers: &s.workers,
 	}
 	s.multiNode = multiNodeJobs{held: map[uint64]struct{}{}, step: &s.step, leases: &s.leases}
@@ -283,7 +283,13 @@ func (s *State) grant(op *journalv1.Grant) (Result, error) {
 	case l == nil || l.Worker != w.Num || !j.MayExtend(l) || op.GetAttempt() != 1:
 		return Result{}, fmt.Errorf("grant to lease %d: %w: it cannot be extended", op.GetLeaseId(), ErrConflict)
 	}
-	if err := checkRoom(j, w, l, op, set.Len()); err != nil {
+	behind := s.leases.byID[op.GetBehind()]
+	if op.GetBehind() == 0 {
+		err = checkRoom(j, w, l, op, set.Len())
+	} else {
+		err = checkQueuedGrant(j, w, behind, &s.jobs, op)
+	}
+	if err != nil {
 		return Result{}, err
 	}
 	if !j.allAtAttempt(set, op.GetAttempt()) {
@@ -296,6 +302,9 @@ func (s *State) grant(op *journalv1.Grant) (Result, error) {
 		s.step.faultinject.grant(l)
 		w.chargeDevices(l, 1)
 	}
+	if behind != nil {
+		s.leases.slotQueues.queueBehind(behind, l)
+	}
 	j.ready.Subtract(set)
 	l.remaining.Union(set)
 	j.setParallel(l, uint64(op.GetParallel()))
@@ -304,7 +313,7 @@ func (s *State) grant(op *journalv1.Grant) (Result, error) {
 	s.lifecycle.jobChanged(j)
 	g := &volleyv1.Grant{
 		LeaseId: l.ID, Job: j.ID, Attempt: l.Attempt, Parallel: op.GetParallel(), Runs: op.GetRuns(), Priority: j.Spec.GetPriority(),
-		Saved: j.requiredCheckpoints(set, l.Attempt), DoneRecords: j.grantedDoneRecords(set),
+		Saved: j.requiredCheckpoints(set, l.Attempt), DoneRecords: j.grantedDoneRecords(set), Slot: l.slotID(),
 	}
 	l.nameDevices(w, g)
 	s.step.emit(GrantEffect{Worker: w.Num, Grant: g})
@@ -592,6 +601,14 @@ func (s *State) Unneeded(jobs []uint64) []uint64 { return s.jobs.unneeded(jobs) 
 // Classes with work, by priority, descending.
 func (s *State) Classes() []*Class { return s.lifecycle.classes.sorted }
 
+// Class with that key; nil: it has no work.
+func (s *State) Class(key ClassKey) *Class {
+	if i, found := s.lifecycle.classes.find(key); found {
+		return s.lifecycle.classes.sorted[i]
+	}
+	return nil
+}
+
 // HeldMultiNodeJobs lists the jobs that have workers and whose ranks have not all started,
 // ascending.
 func (s *State) HeldMultiNodeJobs() []uint64 { return slices.Sorted(maps.Keys(s.multiNode.held)) }
@@ -647,6 +664,23 @@ func (s *State) Task(j *Job, i uint64) *volleyv1.Child {
 
 // Lease by number; nil if it is not current.
 func (s *State) Lease(id uint64) *Lease { return s.leases.byID[id] }
+
+// LastLease is the number of the newest lease; 0: none was ever granted.
+func (s *State) LastLease() uint64 { return s.leases.nextID - 1 }
+
+// SlotQueues of a worker, in no particular order. The list is valid until a lease of the worker ends.
+func (s *State) SlotQueues(w *Worker) []*SlotQueue { return s.leases.slotQueues[w.Num] }
+
+// WorkersWithSlotQueues lists the numbers of the workers that have SlotQueues, ascending.
+func (s *State) WorkersWithSlotQueues() []uint32 {
+	if len(s.leases.slotQueues) == 0 {
+		return nil // without an allocation: every Plan asks
+	}
+	return slices.Sorted(maps.Keys(s.leases.slotQueues))
+}
+
+// CountWorkersWithSlotQueues is how many WorkersWithSlotQueues lists.
+func (s *State) CountWorkersWithSlotQueues() int { return len(s.leases.slotQueues) }
 
 // Backlog lists the leases of a job that hold tasks which another worker could run now, by
 // number.

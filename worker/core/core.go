@@ -179,7 +179,6 @@ func (c *Core[T]) Hello(h *volleyv1.Hello, now clock.Moment) {
 		_ = finishedOf(n.report.GetLeaseId()).AddPacked(n.report.GetFinished()) // addResult wrote them
 	}
 	c.holdForRecords(finishedOf)
-	h.KnowsQueuedLeases = true
 	h.Number, h.LastSeq, h.Held = c.hellos, c.lastSeq, make([]*volleyv1.HeldLease, len(c.leases))
 	for i, l := range c.leases {
 		var unfinished, running sharding.Set

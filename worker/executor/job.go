@@ -31,9 +31,9 @@ type Job struct {
 	// IsShort: the job's last process ended before it could be sampled, so the supervisor need not send pids.
 	IsShort atomic.Bool
 
-	isArray     bool
+	isArray bool
 	// encoded goes into the record of its supervised task; nil: it is in the specStore. It is set with Supervised.
-	encoded []byte
+	encoded     []byte
 	hasSpecFile atomic.Bool
 	warmHistory warmHistory
 	// warnedOfGPUs: the log says that its own CUDA_VISIBLE_DEVICES may name the GPUs of others.

@@ -46,12 +46,12 @@ var errFetch = errors.New("input files not available")
 
 // preparer builds the Prepared of a job, and fetches its files. It is safe for concurrent use.
 type preparer struct {
-	cfg     *Config
-	log     *slog.Logger
-	stage   *stage.Store
-	fetched *fetch.Store
-	wg      *sync.WaitGroup // counts its background goroutines
-	lookup  runner.Lookup
+	cfg      *Config
+	log      *slog.Logger
+	stage    *stage.Store
+	fetched  *fetch.Store
+	wg       *sync.WaitGroup // counts its background goroutines
+	lookup   runner.Lookup
 	projects projectCache
 
 	// shellDir holds the program with which ranks start programs on other nodes; empty: they cannot. It is

@@ -1933,7 +1933,10 @@ type Grant struct {
 	Runs     []uint64 `protobuf:"varint,6,rep,packed,name=runs,proto3" json:"runs,omitempty"`
 	// For a new lease of a job with devices: positions in the worker's table of
 	// devices. Parallel is then 1.
-	Devices       []uint32 `protobuf:"varint,7,rep,packed,name=devices,proto3" json:"devices,omitempty"`
+	Devices []uint32 `protobuf:"varint,7,rep,packed,name=devices,proto3" json:"devices,omitempty"`
+	// Not 0: the new lease takes no room. It is queued for the slot that this lease
+	// of the worker has or is queued for. Both jobs are of one class, with one task.
+	Behind        uint64 `protobuf:"varint,8,opt,name=behind,proto3" json:"behind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2015,6 +2018,13 @@ func (x *Grant) GetDevices() []uint32 {
 		return x.Devices
 	}
 	return nil
+}
+
+func (x *Grant) GetBehind() uint64 {
+	if x != nil {
+		return x.Behind
+	}
+	return 0
 }
 
 // DeviceChange is a worker's report on the health of its devices.
@@ -5125,7 +5135,10 @@ type SnapshotLease struct {
 	GangNumbers []uint32      `protobuf:"varint,12,rep,packed,name=gang_numbers,json=gangNumbers,proto3" json:"gang_numbers,omitempty"`
 	Halt        *SnapshotHalt `protobuf:"bytes,13,opt,name=halt,proto3" json:"halt,omitempty"`
 	// The unused part of parallel.
-	Spare         uint64 `protobuf:"varint,14,opt,name=spare,proto3" json:"spare,omitempty"`
+	Spare uint64 `protobuf:"varint,14,opt,name=spare,proto3" json:"spare,omitempty"`
+	// Not 0: it shares this slot of its worker with other leases, see Grant.behind.
+	// The one with the smallest number has the slot.
+	Slot          uint64 `protobuf:"varint,30,opt,name=slot,proto3" json:"slot,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5254,6 +5267,13 @@ func (x *SnapshotLease) GetHalt() *SnapshotHalt {
 func (x *SnapshotLease) GetSpare() uint64 {
 	if x != nil {
 		return x.Spare
+	}
+	return 0
+}
+
+func (x *SnapshotLease) GetSlot() uint64 {
+	if x != nil {
+		return x.Slot
 	}
 	return 0
 }
@@ -5561,7 +5581,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"deadlineAt\"'\n" +
 	"\n" +
 	"NodeForget\x12\x19\n" +
-	"\bnode_ids\x18\x01 \x03(\tR\anodeIds\"\xb1\x01\n" +
+	"\bnode_ids\x18\x01 \x03(\tR\anodeIds\"\xcf\x01\n" +
 	"\x05Grant\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\x12\x10\n" +
@@ -5569,7 +5589,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\aattempt\x18\x04 \x01(\rR\aattempt\x12\x1a\n" +
 	"\bparallel\x18\x05 \x01(\rR\bparallel\x12\x12\n" +
 	"\x04runs\x18\x06 \x03(\x04R\x04runs\x12\x18\n" +
-	"\adevices\x18\a \x03(\rR\adevices\"m\n" +
+	"\adevices\x18\a \x03(\rR\adevices\x12\x1c\n" +
+	"\x06behind\x18\b \x01(\x04B\x04\x80\xd3\x18\aR\x06behind\"m\n" +
 	"\fDeviceChange\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12.\n" +
@@ -5840,7 +5861,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\tstored_in\x18\v \x03(\fB\x04\x80\xd3\x18\aR\bstoredIn\"G\n" +
 	"\x0fSnapshotHistory\x12\x1a\n" +
 	"\bposition\x18\x01 \x01(\rR\bposition\x12\x18\n" +
-	"\arecords\x18\x02 \x01(\fR\arecords\"\x9b\x03\n" +
+	"\arecords\x18\x02 \x01(\fR\arecords\"\xb5\x03\n" +
 	"\rSnapshotLease\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x10\n" +
 	"\x03job\x18\x02 \x01(\x04R\x03job\x12\x16\n" +
@@ -5857,7 +5878,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\rdevice_memory\x18\v \x01(\x03R\fdeviceMemory\x12!\n" +
 	"\fgang_numbers\x18\f \x03(\rR\vgangNumbers\x123\n" +
 	"\x04halt\x18\r \x01(\v2\x1f.volley.journal.v1.SnapshotHaltR\x04halt\x12\x14\n" +
-	"\x05spare\x18\x0e \x01(\x04R\x05spare\"P\n" +
+	"\x05spare\x18\x0e \x01(\x04R\x05spare\x12\x18\n" +
+	"\x04slot\x18\x1e \x01(\x04B\x04\x80\xd3\x18\aR\x04slot\"P\n" +
 	"\fSnapshotHalt\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\rR\x05cause\x12\x16\n" +
 	"\x06status\x18\x02 \x01(\tR\x06status\x12\x12\n" +
