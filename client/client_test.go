@@ -101,10 +101,14 @@ func (f *fake) DescribeJobs(_ context.Context, r *volleyv1.DescribeJobsRequest) 
 	}
 	var out []*volleyv1.JobDetail
 	for _, id := range r.JobIds {
+		var found *volleyv1.Job
 		for _, j := range f.jobs {
-			if j.Id == id {
-				out = append(out, &volleyv1.JobDetail{Job: j})
+			if j.Id == id || j.Name == id && found.GetId() != id {
+				found = j
 			}
+		}
+		if found != nil {
+			out = append(out, &volleyv1.JobDetail{Job: found})
 		}
 	}
 	return &volleyv1.DescribeJobsResponse{Jobs: out}, nil

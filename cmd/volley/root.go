@@ -27,7 +27,7 @@ Without --coordinator, VOLLEY_ADDR or a context (volley login), commands use
 the nearest .volley in or above the current directory: they connect to the
 process that has it open, or open it themselves.
 
-A JOB is an id, or a name, which means the newest job of that name. JOB:INDEX
+A JOB is an id, or a name, which means your newest job of that name. JOB:INDEX
 is one task of an array job.
 `
 

@@ -89,7 +89,10 @@ func addContainerFacts(f *facts, c *volleyv1.Container) {
 	if c == nil {
 		return
 	}
-	text := fmt.Sprintf("%s (%s)", c.GetImage().GetName(), strings.Join(imagespec.Platforms(c.GetImage()), ", "))
+	text := c.GetImage().GetName()
+	if platforms := imagespec.Platforms(c.GetImage()); len(platforms) > 0 { // a hidden job has none
+		text += " (" + strings.Join(platforms, ", ") + ")"
+	}
 	if c.GetUser() != "" {
 		text += ", as " + c.GetUser()
 	}

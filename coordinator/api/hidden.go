@@ -105,9 +105,12 @@ func publicStatus(reason string) string {
 func redactExplanation(e *volleyv1.ExplainJobResponse, j *state.Job, task *uint64) {
 	e.Remarks = nil
 	e.Failures = redactFailures(e.GetFailures())
-	if e.GetState() == volleyv1.JobState_JOB_STATE_FAILED {
+	failed := e.GetState() == volleyv1.JobState_JOB_STATE_FAILED
+	multi := j.MultiNode()
+	// A rank that has succeeded is explained by the failure of its job.
+	if failed || multi != nil && multi.Phase == state.MultiNodeFailed {
 		switch {
-		case task != nil:
+		case task != nil && failed:
 			e.Reason = fmt.Sprintf("%s %s has failed", taskNoun(j), indexedID(j, *task))
 		case j.Proto().GetCancelled():
 			e.Reason = "job " + j.IDString() + " was stopped"
@@ -119,7 +122,7 @@ func redactExplanation(e *volleyv1.ExplainJobResponse, j *state.Job, task *uint6
 		e.Remedy = "ask " + j.User + ", whose job it is, for the details"
 		return
 	}
-	if multi := j.MultiNode(); multi != nil {
+	if multi != nil {
 		status, detail, _, exit := multi.LastEnd()
 		if public := publicStatus(status); detail != "" || public != status {
 			e.Reason = strings.ReplaceAll(e.GetReason(), why.Full(exit, detail, status), why.Full(exit, "", cmp.Or(public, "stopped")))

@@ -208,7 +208,8 @@ func (c *cluster) bootWorkers(ctx context.Context) error {
 
 func (c *cluster) bootUsers(ctx context.Context) error {
 	for _, name := range c.users {
-		token, err := c.createToken(ctx, "--role", "submitter", "--name", name)
+		// One group, since one of the users reads the results of all in the end.
+		token, err := c.createToken(ctx, "--role", "submitter", "--name", name, "--group", "nemesis")
 		if err != nil {
 			return err
 		}

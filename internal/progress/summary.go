@@ -253,7 +253,7 @@ func Failures(w io.Writer, r Report) error {
 		if len(g.Examples) > 0 {
 			// A task without an exit code may never have run, and then has no logs.
 			verb := "show"
-			if g.ExitCode != nil {
+			if g.ExitCode != nil && !r.Job.GetHidden() {
 				verb = "logs"
 			}
 			example = "volley " + verb + " " + client.ChildRef(r.Job, g.Examples[0]).String()
