@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/volley-batch/volley/coordinator/scheduler"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/awspolicy"
 	"github.com/volley-batch/volley/internal/jobfile"
@@ -59,24 +60,24 @@ func newClusterShowCommand(a *app) *cobra.Command {
 
 // printSharePolicy prints each setting under the name of its flag.
 func printSharePolicy(a *app, p *volleyv1.SharePolicy) error {
-	millis := func(ms *int64) string {
+	millis := func(ms *int64, fallback time.Duration) string {
 		if ms == nil {
-			return "default"
+			return millisText(fallback.Milliseconds())
 		}
 		return millisText(*ms)
 	}
-	budget := "default"
+	budget := uint32(scheduler.DefaultLostBudgetMilli)
 	if p.LostBudgetMilli != nil {
-		budget = render.Number(float64(p.GetLostBudgetMilli())/10) + "%"
+		budget = p.GetLostBudgetMilli()
 	}
 	return printFields(a, [][2]string{
 		{"half-life", millisText(cmp.Or(p.GetHalfLifeMs(), state.DefaultHalfLife))},
 		{"open", yesOrNo(p.GetOpen())},
 		{"compute-reservation", fmt.Sprint(p.GetComputeReservation())},
 		{"reclaim", cmp.Or(strings.Join(p.GetReclaimPools(), ","), "nowhere")},
-		{"lose", millis(p.MaxLostMs)},
-		{"min-run", millis(p.MinRunMs)},
-		{"lost-budget", budget},
+		{"lose", millis(p.MaxLostMs, scheduler.DefaultMaxLost)},
+		{"min-run", millis(p.MinRunMs, scheduler.DefaultMinRun)},
+		{"lost-budget", render.Number(float64(budget)/10) + "%"},
 	})
 }
 

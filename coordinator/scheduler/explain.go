@@ -258,6 +258,7 @@ func explainRunnable(s *state.State, j *state.Job, what, waits string, h Hints, 
 		r.Reason = fmt.Sprintf("%s can never start: each task needs %s; %s, %s, has %s", what, need, nodes, best.Name(), formatCapacity(best.Capacity))
 		r.Remedy = "ask for less under `resources`, or add a larger node"
 		n.explainRefusals(r)
+	case explainQuota(s, j, what, waits, r):
 	case j.ConcurrencyLeft() == 0:
 		r.Tier = volleyv1.WaitTier_WAIT_TIER_LIMIT
 		r.Reason = fmt.Sprintf("%s %s: the job's own `concurrency: %d` is used up", what, waits, j.Spec.GetConcurrency())

@@ -162,6 +162,9 @@ func explainMultiNodeWait(s *state.State, j *state.Job, what string, r *volleyv1
 		r.Remedy = "ask for fewer nodes or for less for each rank, or add nodes"
 		return
 	}
+	if explainQuota(s, j, what, "waits", r) {
+		return
+	}
 	if findWorkAhead(s, j).explain(what+" waits", r) {
 		r.Reason += "; it needs " + need
 		if r.Tier == volleyv1.WaitTier_WAIT_TIER_PRIORITY && j.Spec.GetEstimateMs() == 0 {

@@ -59,9 +59,9 @@ func (q *quotaKeeper) tasksLeft(j *state.Job) uint64 {
 	return tasks
 }
 
-// holdsBack reports whether a quota keeps the class, which must have a job, from getting slots.
+// holdsBack reports whether a quota keeps the class from getting slots.
 func (q *quotaKeeper) holdsBack(c *state.Class) bool {
-	return !q.s.Quotas().Empty() && q.tasksLeft(q.s.Job(c.Jobs()[0])) == 0
+	return !q.s.Quotas().Empty() && len(c.Jobs()) > 0 && q.tasksLeft(q.s.Job(c.Jobs()[0])) == 0
 }
 
 // isUsedUp reports whether the class is at a quota of which nothing is left to keep.

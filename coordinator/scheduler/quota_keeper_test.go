@@ -58,7 +58,7 @@ func (c *cluster) finishOldest(j *state.Job, d time.Duration) {
 
 func (c *cluster) wantQuotaReason(j *state.Job, tier volleyv1.WaitTier, text string) {
 	c.tb.Helper()
-	if r := new(volleyv1.ExplainJobResponse); !explainQuota(c.st, j, "job "+j.IDString(), "waits", r) || r.GetTier() != tier || !strings.Contains(r.GetReason(), text) || !strings.Contains(r.GetRemedy(), "volley quota set") {
+	if r := Explain(c.st, j, nil); r.GetTier() != tier || !strings.Contains(r.GetReason(), text) || !strings.Contains(r.GetRemedy(), "volley quota set") {
 		c.tb.Errorf("%v; want %v with %q", r, tier, text)
 	}
 }
@@ -130,6 +130,8 @@ func TestQuotaIsKeptForLargeTasks(t *testing.T) {
 		c.setQuota(state.QueueSubject("q"), state.QuotaCPUs, 3000)
 		small := c.submitUnderQuota("ann", 100, cpus2(1))
 		c.wantJobSlots(3)
+		// A minute passes, so that ann has used more than bob.
+		c.must(&journalv1.Entry{TimeMs: 60_000, Op: &journalv1.Entry_QueuePut{QueuePut: &journalv1.QueuePut{Queue: &volleyv1.Queue{Name: "other"}}}})
 		large, nowhere := cpus2(3), cpus2(3)
 		large.Priority, nowhere.Priority, nowhere.Placement = 1, 2, &volleyv1.Placement{Pool: "none"}
 		c.submitUnderQuota(user, 1, nowhere)
