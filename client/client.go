@@ -924,7 +924,7 @@ func (c *Client) Quotas(ctx context.Context) ([]*volleyv1.QuotaInfo, error) {
 
 // PutQuota creates or replaces a quota.
 func (c *Client) PutQuota(ctx context.Context, q *volleyv1.Quota) (*volleyv1.Quota, error) {
-	r, err := call(ctx, c, "set quota", c.shares.PutQuota, &volleyv1.PutQuotaRequest{Quota: q})
+	r, err := call(credential.WithUser(ctx), c, "set quota", c.shares.PutQuota, &volleyv1.PutQuotaRequest{Quota: q})
 	return r.GetQuota(), err
 }
 
