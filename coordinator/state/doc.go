@@ -31,6 +31,8 @@
 //	Limits          cluster-wide limits, and what was used under them
 //	queueTable      settings of queues
 //	QuotaTable      quotas, and what users, groups and queues have in use
+//	accountTable    what owners and groups hold and have used, by the weights of ShareSettings
+//	lineTable       classes with work, in the fair order of their owners
 //	jobTable        jobs by number, name and idempotency key; copy on write
 //	workerTable     workers by number, node and free room; each Worker has a deviceTable
 //	leaseTable      leases, what workers are charged for them, revocations
@@ -69,6 +71,21 @@
 // the layout, which is in a blob: the done ones of tasks that have not succeeded, which grants
 // repeat, and the failed ones. Reports about records are fenced by the lease like results.
 // Their rows are appended unread to one buffer, until a StoreRows entry moves them to a blob.
+//
+// # Use and the fair order
+//
+// Each Owner and each group has an Account, with use of CPUs and of GPUs apart. Use is what its leases
+// hold (TaskAmount) times the ticks of a useClock, which runs twice as fast after each half-life. So old
+// use fades without being touched, and being whole numbers, it does not depend on when or in what parts it
+// was added up. Once in a half-life all use is halved and the clock starts again. While at most one owner
+// waits for a kind, the clock runs at a quarter of its pace: use that nobody competes for is cheap.
+//
+// Lines keeps the owners with work sorted by Standing: use, plus what they hold as if it went on for an
+// hour, divided by the weight. The end of that hour moves in steps of ten seconds; in between, an entry
+// moves only the owners whose leases or classes it changes.
+//
+// Accounts never refuse an entry. Snapshots of format 6 have no use, so it is forgotten once, with the
+// first entry of a newer format: from then on all coordinators agree.
 //
 // # Devices
 //
