@@ -23,8 +23,18 @@ const (
 	maxUser = 255
 )
 
+type userNameKey struct{}
+
+// AsUser makes WithUser name another user: for a benchmark that plays many on a coordinator of its own.
+func AsUser(ctx context.Context, name string) context.Context {
+	return context.WithValue(ctx, userNameKey{}, name)
+}
+
 // WithUser adds the operating system's name for the current user to an outgoing call.
 func WithUser(ctx context.Context) context.Context {
+	if name, ok := ctx.Value(userNameKey{}).(string); ok {
+		return metadata.AppendToOutgoingContext(ctx, userKey, name)
+	}
 	name := strconv.Itoa(os.Getuid()) // in a container the user may have no passwd entry
 	if u, err := user.Current(); err == nil {
 		name = u.Username

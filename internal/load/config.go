@@ -36,6 +36,7 @@ const (
 	MaxTasks   = 1_000_000_000
 	MaxWaiting = 1_000_000
 	MaxWorkers = 10_000
+	MaxUsers   = 5000 // fewer than the ended jobs that a coordinator keeps
 	MaxSlots   = 1024
 	MaxSamples = 1_000_000
 )
@@ -48,6 +49,8 @@ type Config struct {
 	// Waiting is how many separate jobs are submitted before they run; jobs repeats that until all
 	// Tasks have run. Default: all, up to MaxWaiting.
 	Waiting uint64
+	// Users of dispatch and scale: each submits an equal part of Tasks as a job. Default: 1.
+	Users int
 	// Duration: submit the array again and again for so long; latency stops
 	// after it. Default: once; latency: no bound.
 	Duration time.Duration
@@ -108,6 +111,9 @@ func (c *Config) setDefaults(cpus int) {
 	if c.Waiting == 0 {
 		c.Waiting = MaxWaiting
 	}
+	if c.Users == 0 {
+		c.Users = 1
+	}
 	if c.Samples == 0 {
 		c.Samples = 200
 	}
@@ -156,6 +162,9 @@ func (c *Config) validate() error {
 	if c.Kind == Jobs && c.Coordinator != "" {
 		return invalid("--coordinator %s: jobs drains all workers while it submits, so it needs a coordinator of its own; leave the option out", c.Coordinator)
 	}
+	if c.Users > 1 && c.Coordinator != "" {
+		return invalid("--users %d: only a coordinator of the benchmark's own takes jobs in the names of others; leave out --coordinator", c.Users)
+	}
 	if c.Duration < 0 {
 		return invalid("--duration %v: want a duration above 0", c.Duration)
 	}
@@ -177,6 +186,7 @@ func (c *Config) validate() error {
 	}
 	return errors.Join(
 		between("workers", int64(c.Workers), 1, agents),
+		between("users", int64(c.Users), 1, int64(min(MaxUsers, c.Tasks))),
 		between("slots", int64(c.Slots), 1, MaxSlots),
 		between("connections", int64(c.Connections), 1, MaxWorkers),
 		between("samples", int64(c.Samples), 1, MaxSamples),

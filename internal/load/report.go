@@ -62,6 +62,7 @@ type Setup struct {
 	Tasks       uint64   `json:"tasks,omitempty"`
 	Waiting     uint64   `json:"waiting,omitempty"`
 	Supervised  bool     `json:"supervised,omitempty"`
+	Users       int      `json:"users,omitempty"`
 	TaskTimeMS  float64  `json:"taskTimeMs,omitempty"`
 	Samples     int      `json:"samples,omitempty"`
 	Queued      uint64   `json:"queued,omitempty"`
@@ -226,6 +227,9 @@ func (r *Report) facts() (list [][2]string) {
 	}
 	if res.RateOfArray > 0 {
 		add("of one array", "%.2f times its rate, with %s jobs waiting", res.RateOfArray, render.Count(s.Waiting))
+	}
+	if s.Users > 1 {
+		add("users", "%s, with a job each", render.Count(uint64(s.Users)))
 	}
 	add("coordinator", "%s", s.Coordinator)
 	if s.Workers > 0 {

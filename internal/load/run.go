@@ -503,35 +503,27 @@ func (r *run) runRounds(ctx context.Context, spec *volleyv1.JobSpec, during func
 	if err != nil {
 		return err
 	}
-	res := &r.report.Result
-	done := uint64(0) // of the jobs before
-	note := func() {
-		c := r.last.GetCounts()
-		res.Tasks = done + c.GetSucceeded() + c.GetFailed()
-		res.Seconds = time.Since(m.begin).Seconds()
-		res.TasksPerSecond = float64(res.Tasks) / res.Seconds
+	if r.cfg.Users > 1 {
+		r.report.Setup.Users = r.cfg.Users
 	}
 	defer func() { r.reportUsage(ctx, m) }()
 	for ctx.Err() == nil {
 		err := r.runRound(ctx, spec, during)
-		note()
-		res.Jobs++
-		if err != nil {
+		res := &r.report.Result
+		res.Jobs += r.cfg.Users
+		res.Seconds = time.Since(m.begin).Seconds()
+		res.TasksPerSecond = float64(res.Tasks) / res.Seconds
+		if err != nil || time.Since(m.begin) >= r.cfg.Duration {
 			return err
-		}
-		done = res.Tasks
-		r.report.checkJob(r.last)
-		if time.Since(m.begin) >= r.cfg.Duration {
-			return nil
 		}
 	}
 	return ctx.Err()
 }
 
+// runRound runs the job once, split among Config.Users, and counts the tasks that have ended.
 func (r *run) runRound(ctx context.Context, spec *volleyv1.JobSpec, during func(ctx context.Context, job string)) error {
-	r.last = nil
 	// Not cut off by an interrupt: whether the job exists has to be known.
-	resp, err := r.target.client.Submit(context.WithoutCancel(ctx), client.Submission{Spec: spec})
+	ids, err := submitForUsers(context.WithoutCancel(ctx), r.target.client, spec, r.cfg.Users)
 	if err != nil {
 		return err
 	}
@@ -540,14 +532,23 @@ func (r *run) runRound(ctx context.Context, spec *volleyv1.JobSpec, during func(
 		ended := make(chan struct{})
 		go func() {
 			defer close(ended)
-			during(beside, resp.GetJobId())
+			during(beside, ids[len(ids)-1])
 		}()
 		defer func() {
 			cancel()
 			<-ended
 		}()
 	}
-	return r.watchJob(ctx, resp.GetJobId())
+	for _, id := range ids {
+		r.last = nil
+		err := r.watchJob(ctx, id)
+		r.report.Result.Tasks += r.last.GetCounts().GetSucceeded() + r.last.GetCounts().GetFailed()
+		if err != nil {
+			return err
+		}
+		r.report.checkJob(r.last)
+	}
+	return nil
 }
 
 // watchJob watches a job to its end, and terminates it when ctx ends first.

@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package load
+
+import (
+	"log/slog"
+	"strings"
+	"testing"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// TestUsers: tasks that do not divide evenly are all run, once.
+func TestUsers(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []Kind{Dispatch, Scale} {
+		r := runOK(t, Config{Kind: kind, Tasks: 5003, Users: 20, Workers: 2, Samples: 1})
+		if r.Result.Tasks != 5003 || r.Result.Jobs != 20 || r.Setup.Users != 20 {
+			t.Errorf("%s: result %+v, setup %+v", kind, r.Result, r.Setup)
+		}
+	}
+	for want, c := range map[string]Config{
+		"--users 11: want a number from 1 to 10": {Kind: Dispatch, Tasks: 10, Users: 11},
+		"--users -1: want a number from 1":       {Kind: Scale, Users: -1},
+		"leave out --coordinator":                {Kind: Dispatch, Users: 2, Coordinator: "never-dialed"},
+	} {
+		c.setDefaults(1)
+		if err := c.validate(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("error %v, want %q", err, want)
+		}
+	}
+}
+
+func TestJobsHaveDifferentUsers(t *testing.T) {
+	t.Parallel()
+	target, err := openTarget(limit(t), &Config{Dir: t.TempDir(), Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() {
+		if err := target.close(); err != nil {
+			t.Error(err)
+		}
+	}()
+	spec := &volleyv1.JobSpec{Name: "j", Command: []string{"noop"}, SubmitDir: target.dir, Space: &volleyv1.Space{Kind: &volleyv1.Space_Array{Array: 7}}}
+	ids, err := submitForUsers(limit(t), target.client, spec, 3)
+	if err != nil {
+		t.Fatal(err)
+	}
+	jobs, err := target.client.Describe(limit(t), false, ids...)
+	sizes := map[string]uint64{}
+	for _, j := range jobs {
+		sizes[j.GetJob().GetUser()] = j.GetJob().GetSize()
+	}
+	if err != nil || sizes["bench-0"] != 2 || sizes["bench-1"] != 2 || sizes["bench-2"] != 3 {
+		t.Errorf("sizes by user %v, error %v", sizes, err)
+	}
+}
