@@ -106,6 +106,9 @@ func (b backlogClaims) topUp() {
 		done = done[:0]
 		for _, id := range w.Leases() {
 			l := r.s.Lease(id)
+			if l.Queued() {
+				continue // see prefetcher
+			}
 			if c := classOf(l, r.s.Job(l.Job)); c != nil && c.Key.MultiNode == "" && !slices.Contains(done, c) {
 				done = append(done, c)
 				r.grantOn(c, w)
@@ -151,7 +154,7 @@ func (b backlogClaims) takeBackOn(w *state.Worker, kept bool) {
 	slack := 2 * max(r.p.opts.Target, backlogIntervals*ReportEvery(r.s.ReadyWorkers()))
 	for _, id := range w.Leases() {
 		l := r.s.Lease(id)
-		if len(l.Numbers) > 0 || l.Remaining() <= l.Slots()+l.AskedBack() || r.decisions >= maxDecisions {
+		if len(l.Numbers) > 0 || l.Queued() || l.Remaining() <= l.Slots()+l.AskedBack() || r.decisions >= maxDecisions {
 			continue
 		}
 		j, room := r.s.Job(l.Job), w.EmptyRoom()

@@ -70,7 +70,9 @@ type slotRelease struct {
 func (f *forecast) slotReleases(w *state.Worker) []slotRelease {
 	list := make([]slotRelease, 0, len(w.Leases()))
 	for _, id := range w.Leases() {
-		list = f.appendSlotReleases(list, f.s.Lease(id))
+		if l := f.s.Lease(id); !l.Queued() { // those have no slot, and are taken back for who waits
+			list = f.appendSlotReleases(list, l)
+		}
 	}
 	slices.SortStableFunc(list, func(a, b slotRelease) int { return cmp.Compare(a.at, b.at) })
 	return list
