@@ -281,6 +281,7 @@ func (c *client) submit(st *state.State, ids []uint64) {
 	if s.chance(s.loss) {
 		c.send(sub) // once more, before there is an answer
 	}
+	slotQueues{s}.maybeSubmitBurst(op)
 }
 
 func (c *client) addDependencies(op *journalv1.Submit, st *state.State, ids []uint64) {

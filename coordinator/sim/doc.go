@@ -36,6 +36,8 @@
 // cordoned, and jobs ask for them. In a quarter, limits are created, reserved
 // and deleted. In a quarter, only coordinators fail.
 //
+// In an eighth, bursts of short separate jobs are queued for the slots of workers.
+//
 // A scenario injects only one kind of fault: see Options.Scenario and
 // docs/testing.md.
 //
@@ -62,6 +64,7 @@
 //     lease.
 //   - No task runs twice under one lease, and its leases have growing numbers.
 //   - Capacity, devices, parallelism and concurrency are respected.
+//   - Leases that share a slot run one at a time.
 //   - A worker that is declared lost was really unreachable, and starts nothing
 //     under its lost leases, even if it was never told.
 //   - A task runs again only if its previous execution failed or can never be

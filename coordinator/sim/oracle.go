@@ -129,6 +129,7 @@ func (o *oracle) noteStart(w *worker, l *lease, i uint64) *exec {
 	if l.multiNode {
 		o.multiNode.checkRankStart(e)
 	}
+	slotQueues{s}.checkStart(w, l)
 	o.checkCapacity(w)
 	o.checkConcurrency(l.job)
 	return e

@@ -70,13 +70,15 @@ const (
 	BugStartEarly
 	// BugZombieSaves: checkpoints under a lease that was lost are recorded.
 	BugZombieSaves
+	// BugQueueJumped: a worker starts queued leases at once.
+	BugQueueJumped
 )
 
 var bugNames = [...]string{
 	"none", "double-record", "ack-early", "grant-early", "unfenced", "forget-returned", "gossip-decides", "no-grace", "stale-read",
 	"damage-unnoticed", "empty-node-votes", "starts-alone", "adopted-twice", "forget-fence", "orphans-run", "welcome-first", "read-early",
 	"device-twice",
-	"partial-multi-node", "single-rank", "overlapping-attempts", "start-early", "zombie-saves",
+	"partial-multi-node", "single-rank", "overlapping-attempts", "start-early", "zombie-saves", "queue-jumped",
 }
 
 func (b Bug) String() string { return bugNames[b] }
@@ -141,6 +143,8 @@ type Stats struct {
 	// Saves counts recorded checkpoints, FencedSaves those that the store
 	// refused, and LateSaves those reported under a stale lease.
 	Saves, FencedSaves, LateSaves int
+	// Queued counts the executions that shared their slot with other leases.
+	Queued int
 }
 
 // Failure is a broken promise, with what led to it.
@@ -280,6 +284,9 @@ func newSim(opts Options) *sim {
 		KeepAge:         time.Duration(pick(s, 5, keepLong)) * time.Second,
 		SnapshotRecords: uint64(pick(s, 5, 20, 100, 100_000)),
 		Scheduler:       scheduler.Options{Target: time.Duration(pick(s, 1, 50, 500)) * time.Millisecond, MaxLease: uint64(pick(s, 2, 16, 1<<16))},
+	}
+	if (slotQueues{s}).hasBursts() {
+		o.Scheduler.Target = 500 * time.Millisecond
 	}
 	if s.scenario != nil && s.scenario.backlog > 0 {
 		o.Scheduler.Target = s.scenario.backlog

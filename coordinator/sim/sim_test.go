@@ -130,6 +130,7 @@ func TestSimulation(t *testing.T) {
 		{"uses of leases", total.Uses, per / 4},
 		{"checkpoints", total.Saves, 10 * per},
 		{"checkpoints that the store refused", total.FencedSaves, per / 100},
+		{"executions of queued leases", total.Queued, per},
 		{"checkpoints of zombies", total.LateSaves, per / 5},
 	} {
 		if least.got < least.want {
@@ -193,6 +194,7 @@ func TestSimulationFindsPlantedBug(t *testing.T) {
 		{"a rank is retried alone", sim.BugSingleRank, []string{"is executed twice under lease", "has not (execution"}, "", 1},
 		{"two attempts of a multi-node job", sim.BugOverlappingAttempts, []string{"runs on worker", "is executed again", "has not failed"}, "", 10},
 		{"a zombie's checkpoint is recorded", sim.BugZombieSaves, []string{"is recorded for", "is told of checkpoint"}, "", 16},
+		{"a queued lease starts at once", sim.BugQueueJumped, []string{"runs in the same slot"}, "", 5},
 		{"ranks start before all are ready", sim.BugStartEarly, []string{"was never ready"}, "", 3},
 		{"a snapshot forgets a fence", sim.BugForgetFence, []string{"a replay refuses", "the fencing token does not grow", "differs from the committed one"}, "partition-asymmetric", 18},
 	} {

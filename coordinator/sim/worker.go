@@ -293,6 +293,10 @@ func (w *worker) lease(id uint64) *lease {
 }
 
 func (w *worker) grant(g *volleyv1.Grant) {
+	if w.s.opts.Bug == BugQueueJumped {
+		g = proto.CloneOf(g)
+		g.Slot = 0
+	}
 	held, added, err := w.core.Grant(g)
 	switch {
 	case err != nil || len(g.GetRuns()) == 0 || g.GetParallel() == 0:
@@ -621,6 +625,7 @@ func (w *worker) hello() *volleyv1.Hello {
 	h := &volleyv1.Hello{
 		NodeId: w.node, Name: w.node, Epoch: w.epoch, Version: "sim", Platform: "sim/sim",
 		Capacity: &volleyv1.Resources{CpuMilli: w.cap, MemoryBytes: 1 << 30}, Devices: slices.Clone(w.devices),
+		KnowsQueuedLeases: true,
 	}
 	w.core.Hello(h, w.moment())
 	w.pruneLeases()
