@@ -100,7 +100,7 @@ PROCESS_TESTS := ./internal/e2e/... ./cmd/volley ./internal/nemesis/survive ./in
 
 # These have no race to find: simulations, code without goroutines, checks of the sources.
 SERIAL_TESTS := ./coordinator/sim/... ./internal/treetest ./sharding ./examples ./examples/digits ./examples/images \
-	$(addprefix ./coordinator/,state scheduler permit rpccode imageshare) \
+	$(addprefix ./coordinator/,state scheduler starttime permit rpccode imageshare) \
 	$(addprefix ./worker/,core multinode proctree script selfreport spool) \
 	$(addprefix ./internal/,clock doctor export idempotency image/imagespec jobfile project ratespec rows table render results robots spacing systemd text usage)
 
@@ -165,6 +165,7 @@ test-long: test-programs ## Run the tests that make test keeps short with all th
 	$(LONG_TEST) ./internal/e2e -args -full -many-tasks 10000
 	$(LONG_TEST) ./coordinator/sim -run 'TestSimulation$$|TestOnlyCoordinatorsFail|TestMultiNodePairs$$|TestNobodyStarves' -args -sim.seeds 200 -pairs 200
 	$(LONG_TEST) ./coordinator/sim -run TestFaults -args -sim.seeds 10
+	$(LONG_TEST) ./coordinator/starttime -run TestCoverage -v -args -days 4 -seeds 3
 	$(LONG_TEST) ./coordinator/permit ./worker/checkpoint ./worker/output -args -seeds 300
 	$(LONG_TEST) ./internal/objstore ./internal/objstore/s3store -args -objstore.full
 	$(LONG_TEST) ./internal/nemesis -run 'TestNemesis$$'

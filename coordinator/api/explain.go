@@ -12,19 +12,21 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/dispatch"
 	"github.com/volley-batch/volley/coordinator/scheduler"
+	"github.com/volley-batch/volley/coordinator/starttime"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // explainer serves ExplainJob. It adds to the scheduler's explanation what is
-// not in the state: waits for permits, images, idle GPUs, full disks and unreachable
-// checkpoint stores.
+// not in the state: waits for permits, images, idle GPUs, full disks, unreachable
+// checkpoint stores, and the estimate of the start.
 type explainer struct {
 	engine  Engine
 	workers Workers
 	images  *dispatch.Images
 	permits Permits // may be nil
+	starts  starttime.Cache
 }
 
 // ExplainJob implements JobService.
@@ -37,12 +39,14 @@ func (e *explainer) ExplainJob(ctx context.Context, req *volleyv1.ExplainJobRequ
 	var id string
 	var places []waitingNode
 	var imageWait *volleyv1.ImageWait
+	var question starttime.Question
 	whole := false
 	explain := func(wait, requests *scheduler.LimitWait) error {
 		return viewJob(ctx, e.engine, req.GetJobId(), func(st *state.State, j *state.Job, task *uint64) {
 			h := e.explainHints(st, j)
 			h.Limit, h.Requests = wait, requests
 			out, held = scheduler.ExplainWith(st, j, task, h), gpuHoldersOf(st, j, task)
+			question = starttime.Question{Job: j.ID, Ready: j.Ready()}
 			starting, imageWait = startingTasks(st, j, task), e.images.Wait(st, j)
 			if task == nil {
 				out.Remarks = j.Remarks()
@@ -75,6 +79,7 @@ func (e *explainer) ExplainJob(ctx context.Context, req *volleyv1.ExplainJobRequ
 			return nil, err
 		}
 	}
+	e.estimateStart(ctx, out.Turn, question)
 	e.explainIdleGPUs(out, held)
 	e.explainStoreWait(out, starting)
 	if out.State == volleyv1.JobState_JOB_STATE_STARTING || out.State == volleyv1.JobState_JOB_STATE_RUNNING && whole {
@@ -82,6 +87,27 @@ func (e *explainer) ExplainJob(ctx context.Context, req *volleyv1.ExplainJobRequ
 		explainImageWait(out, "job "+id, imageWait, time.Now())
 	}
 	return out, nil
+}
+
+// estimateStart adds the range for the job's next start to turn, which may be nil. Only the copying of the
+// model blocks the engine's loop.
+func (e *explainer) estimateStart(ctx context.Context, turn *volleyv1.Turn, q starttime.Question) {
+	if turn == nil {
+		return
+	}
+	now := time.Now()
+	r, ok := e.starts.Estimate(q, now, func() *starttime.Model {
+		var m *starttime.Model
+		if err := viewJobByNumber(ctx, e.engine, q.Job, func(st *state.State, j *state.Job) {
+			m = starttime.Capture(st, j, now.UnixMilli())
+		}); err != nil {
+			return nil // the explanation is of use without it
+		}
+		return m
+	})
+	if ok {
+		turn.StartMedianMs, turn.StartP90Ms = new(r.Median.Milliseconds()), new(r.P90.Milliseconds())
+	}
 }
 
 // explainHints gathers the facts for `volley why` that are not in the state.

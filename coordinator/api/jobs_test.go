@@ -403,6 +403,24 @@ func TestExplain(t *testing.T) {
 	wantStatus(t, err, codes.NotFound, `no job "nobody"`)
 }
 
+// TestExplainHasTheTurn: a job that waits for room is told of its owner's use and of its start.
+func TestExplainHasTheTurn(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, engine.Options{})
+	c.Worker(workertest.Options{NodeID: "n", Run: dispatchtest.Hold})
+	long := array("long", 4)
+	long.EstimateMs = 3_600_000
+	c.running(c.submit(long), 4)
+	r, err := c.ExplainJob(c.Ctx, &volleyv1.ExplainJobRequest{JobId: c.submit(single("next"))})
+	if err != nil {
+		t.Fatal(err)
+	}
+	turn := r.GetTurn()
+	if turn.GetUser().GetCpu().GetHeldMilli() != 4000 || turn.GetStartMedianMs() < long.EstimateMs/4 || turn.GetStartP90Ms() < long.EstimateMs {
+		t.Errorf("%v; want 4 CPUs held, and a start in about an hour", turn)
+	}
+}
+
 func TestCluster(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, engine.Options{})

@@ -63,6 +63,11 @@ var layers = []layer{
 		reason: "Plan(view, now) is pure: it reads the state and decides",
 	},
 	{
+		folder: "coordinator/starttime", allow: []string{"proto", "internal", "coordinator/state"},
+		tests:  []string{"coordinator/scheduler", "coordinator/sim"},
+		reason: "it guesses from a copy of the state; no decision may depend on it",
+	},
+	{
 		folder: "coordinator/permit", allow: []string{"proto", "internal", "coordinator/state"},
 		reason: "the authority for limits is driven by the state, not by a session",
 	},
@@ -120,6 +125,7 @@ var layers = []layer{
 		allow: []string{
 			"proto", "sharding", "internal", "internal/dataset", "internal/dataset/remote", "coordinator/blob",
 			"coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/engine", "coordinator/rpccode", "coordinator/dispatch",
+			"coordinator/starttime",
 			"coordinator/auth",
 		},
 		tests:  []string{"coordinator/journal", "client"},
