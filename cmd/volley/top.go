@@ -39,6 +39,9 @@ its multiprocessors that were busy, if measured: 100 % LOAD with 2 % SM is a pro
 that waits. Tasks that hold GPUs without using them show their idle time. For a node
 without GPUs, LOAD is the fraction of CPUs allocated to tasks.
 
+If several users have jobs, a table shows their use as a multiple of an equal share,
+and who is NEXT in line.
+
 With --once, or if the output is not a terminal, it prints one table.`,
 		Example: "  volley top\n  volley top gpu-3\n  volley top --once -o json",
 		Args:    cobra.MaximumNArgs(1),
@@ -118,8 +121,13 @@ func topObject(s *top.Snapshot) render.Object {
 	for _, t := range s.Tasks {
 		tasks = append(tasks, render.Message(t))
 	}
+	shares := []any{}
+	for _, share := range s.Shares {
+		shares = append(shares, render.Message(share))
+	}
 	return render.Object{
 		{Name: "nodes", Value: nodes}, {Name: "devices", Value: devices}, {Name: "tasks", Value: tasks}, {Name: "running", Value: s.Running},
+		{Name: "shares", Value: shares},
 	}
 }
 
@@ -128,13 +136,17 @@ func fetchSnapshot(ctx context.Context, s *session, q top.Query) (*top.Snapshot,
 	var nodes []*volleyv1.Node
 	var devices []*volleyv1.DeviceInfo
 	var tasks *volleyv1.ListTasksResponse
+	var shares *volleyv1.ListSharesResponse
 	var errs [3]error
 	var all sync.WaitGroup
 	all.Go(func() { nodes, errs[0] = s.Nodes(ctx) })
 	all.Go(func() { devices, errs[1] = s.Devices(ctx, "") })
 	all.Go(func() { tasks, errs[2] = s.RunningTasks(ctx, &volleyv1.ListTasksRequest{Node: q.Node}) })
+	// An older coordinator does not know the call, or refuses it for want of a rule. Any other trouble
+	// shows in the calls above.
+	all.Go(func() { shares, _ = s.Shares(ctx) })
 	all.Wait()
-	snap := &top.Snapshot{Nodes: nodes, Devices: devices, Tasks: tasks.GetTasks(), Running: tasks.GetRunning()}
+	snap := &top.Snapshot{Nodes: nodes, Devices: devices, Tasks: tasks.GetTasks(), Running: tasks.GetRunning(), Shares: shares.GetShares()}
 	for i, err := range errs {
 		if err == nil {
 			continue
