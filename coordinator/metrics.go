@@ -71,6 +71,8 @@ var (
 	freeDesc            = desc("journal_free_bytes", "Free space in the file system of the journal; 0 if unknown.")
 	lowSpaceDesc        = desc("journal_low_space", "1 while new jobs are refused for lack of disk space.")
 	gaveUpDesc          = desc("gang_searches_given_up_total", "Placement searches for a multi-node job that hit their step limit.")
+	preemptedDesc       = desc("preempted_tasks_total", "Tasks that were stopped for other jobs.")
+	preemptedLostDesc   = desc("preempted_unsaved_seconds_total", "Work that those tasks had not saved when they were told to stop.")
 	nodesDesc           = desc("nodes", "Nodes by state.", "state")
 	devicesDesc         = desc("devices", "GPUs by pool and state, without those of lost or departed nodes.", "pool", "state")
 	allocatedDesc       = desc("devices_given", "GPUs allocated to tasks; shares count as fractions.", "pool")
@@ -81,7 +83,7 @@ var (
 func (c *collector) Describe(to chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
 		coordinatorInfoDesc, leaderDesc, termDesc, sessionsDesc, cpuDesc, rssDesc, batchesDesc, bytesDesc, syncsDesc, logBytesDesc, replayDesc, freeDesc,
-		lowSpaceDesc, gaveUpDesc, nodesDesc, devicesDesc, allocatedDesc, jobsDesc, tasksDesc,
+		lowSpaceDesc, gaveUpDesc, preemptedDesc, preemptedLostDesc, nodesDesc, devicesDesc, allocatedDesc, jobsDesc, tasksDesc,
 	} {
 		to <- d
 	}
@@ -119,6 +121,8 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 		return
 	}
 	gauge(coordinatorInfoDesc, 1, st.NodeID, c.version, t.cluster)
+	counter(preemptedDesc, float64(t.preempted))
+	counter(preemptedLostDesc, float64(t.preemptedLostMS)/1000)
 	for name, n := range t.nodes {
 		gauge(nodesDesc, float64(n), name)
 	}
@@ -148,6 +152,8 @@ func boolMetric(yes bool) float64 {
 
 // stateMetrics are the counts taken from the state.
 type stateMetrics struct {
+	preempted, preemptedLostMS uint64
+
 	cluster string
 	nodes   map[string]int
 	pools   map[string]*poolTally
@@ -208,6 +214,7 @@ func nodeStatusLabel(w *state.Worker) string {
 // collect counts what is in the state. It runs in the engine's goroutine.
 func (t *stateMetrics) collect(st *state.State) {
 	t.cluster = st.ClusterID()
+	t.preempted, t.preemptedLostMS = st.Preemptions().Totals()
 	for _, w := range st.Workers() {
 		t.nodes[nodeStatusLabel(w)]++
 		if len(w.Devices()) == 0 || w.Status == state.NodeLost || w.Status == state.NodeLeft {

@@ -64,7 +64,7 @@ func TestMetrics(t *testing.T) {
 		`volley_coordinator_leader 1`, `volley_coordinator_sessions 1`, `,version="v1"} 1`,
 		`volley_nodes{state="ready"} 1`, `volley_nodes{state="lost"} 0`,
 		`volley_devices{pool="lab",state="ready"} 1`, `volley_devices_given{pool="lab"} 0`,
-		`volley_jobs{queue="night"} 1`, `volley_tasks{queue="night",state="runnable"} 7`, `volley_tasks{queue="night",state="running"} 0`,
+		`volley_preempted_tasks_total 0`, `volley_jobs{queue="night"} 1`, `volley_tasks{queue="night",state="runnable"} 7`, `volley_tasks{queue="night",state="running"} 0`,
 		"# TYPE volley_journal_syncs_total counter",
 	} {
 		if !strings.Contains(text, want) {

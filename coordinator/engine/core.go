@@ -457,6 +457,7 @@ func (c *Core) Flush(now time.Time) error {
 				c.sched.EnablePrefetch()
 			}
 			var planErr error
+			c.sched.SetTime(now.UnixMilli())
 			c.sched.Plan(c.state, full, func(e *journalv1.Entry) {
 				if _, err := c.apply(now, e); err != nil && planErr == nil {
 					planErr = fmt.Errorf("the state refused a decision of the scheduler: %w", err)

@@ -89,4 +89,22 @@
 // that was first in line started later than it would have if nothing had passed it. The
 // nodes were used to 57.6 %, and to 54.7 % with strict FIFO
 // (go test ./coordinator/sim -run TestMultiNodePairs -pairs 10000 -v).
+//
+// # Preemption
+//
+// After a full plan the preemptor goes through the classes that still wait, in their order: those of
+// a tier above 0, and those whose owner has long had less than half of an equal part of a pool that
+// reclaims (poolUse). For each task, or for all nodes of a multi-node job, a victimSearch finds the
+// worker on which the least unsaved work makes room, within the preemptionBounds. Room that stops
+// under way will free counts first, and tasks that have not started are only taken back. The search is
+// greedy: no victim of its choice could be spared, but a cheaper choice may exist.
+//
+// With the Preempt entries goes a KeepRoom entry. It closes the worker to all classes, and
+// keptRoomGranter gives the room to the job as it comes free. That is in the state, so the next leader
+// goes on with it. A stop is in vain only if the job is cancelled, reaches a quota, or finds room
+// elsewhere first, or if the worker goes away.
+//
+// There are no loops: no victim has a higher tier than the job that it makes way for, and reclaim leaves
+// nobody with so little that they could reclaim. Without waiting work of a higher tier and without such
+// pools no task is looked at. Otherwise searches pause in proportion to what they have visited.
 package scheduler

@@ -20,6 +20,13 @@ func Explain(s *state.State, j *state.Job, task *uint64) *volleyv1.ExplainJobRes
 
 // ExplainWith is Explain with facts that the state does not record.
 func ExplainWith(s *state.State, j *state.Job, task *uint64, h Hints) *volleyv1.ExplainJobResponse {
+	r := explainState(s, j, task, h)
+	explainPreemption(s, j, task, h, r)
+	return r
+}
+
+// explainState is ExplainWith without preemption.
+func explainState(s *state.State, j *state.Job, task *uint64, h Hints) *volleyv1.ExplainJobResponse {
 	r := &volleyv1.ExplainJobResponse{State: j.State(), Tier: volleyv1.WaitTier_WAIT_TIER_NONE}
 	what := "job " + j.IDString()
 	if task != nil {

@@ -224,7 +224,12 @@ func (pl *multiNodePlacer) nodesFittingOn(j *state.Job, w *state.Worker, p *node
 
 // mayHostGroup reports whether nodes of the group may run on the worker, room aside.
 func (pl *multiNodePlacer) mayHostGroup(j *state.Job, w *state.Worker, p *nodeGroup) bool {
-	return w.Status == state.NodeReady && !pl.reservations.kept.isClosed(w.Num) && j.Place.Matches(w) && !jobOutlivesWorker(pl.s, j, w) && (!w.HasDevices() || !pl.groupKeepsOffDevices(j, p))
+	return w.Status == state.NodeReady && !pl.reservations.kept.isClosed(w.Num) && !keepsRoom(pl.s, w) && pl.suitsGroup(j, w, p)
+}
+
+// suitsGroup is mayHostGroup whatever the worker is kept for.
+func (pl *multiNodePlacer) suitsGroup(j *state.Job, w *state.Worker, p *nodeGroup) bool {
+	return j.Place.Matches(w) && !jobOutlivesWorker(pl.s, j, w) && (!w.HasDevices() || !pl.groupKeepsOffDevices(j, p))
 }
 
 type nodeGroupKey struct {

@@ -149,8 +149,11 @@ func (pf *prefetcher) hasIdleSlotFor(j *state.Job) (found bool) {
 	return found
 }
 
-// isReserved reports whether a multi-node job waits for the worker.
+// isReserved reports whether a multi-node job, or one that preempts, waits for the worker.
 func (pf *prefetcher) isReserved(w *state.Worker) bool {
+	if keepsRoom(pf.s, w) {
+		return true
+	}
 	if pf.reservations.multiNode == nil {
 		return false
 	}

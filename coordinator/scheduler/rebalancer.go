@@ -34,7 +34,7 @@ func (rb *rebalancer) takeBack(s *state.State, dirty []uint32, full bool, emit E
 	rb.idleWorkers = slices.Compact(rb.idleWorkers)
 	rb.idleWorkers = slices.DeleteFunc(rb.idleWorkers, func(num uint32) bool {
 		w := s.Worker(num)
-		return w.Status != state.NodeReady || rb.reservations.kept.has(num) || rb.reservations.isReserved(w) || w.Free().CPUMilli <= 0
+		return w.Status != state.NodeReady || keepsRoom(s, w) || rb.reservations.kept.has(num) || rb.reservations.isReserved(w) || w.Free().CPUMilli <= 0
 	})
 	if len(rb.idleWorkers) == 0 || !full && len(rb.idleWorkers)*leasesPerIdleWorker < leases {
 		return

@@ -79,6 +79,20 @@ func (rs *reservations) isReserved(w *state.Worker) bool {
 	return ok
 }
 
+// holderOf returns the class that a worker is kept or reserved for; false: there is none.
+func (rs *reservations) holderOf(w *state.Worker) (state.ClassKey, bool) {
+	for _, k := range rs.kept {
+		if k.num == w.Num {
+			return k.key, true
+		}
+	}
+	if rs.multiNode == nil {
+		return state.ClassKey{}, false
+	}
+	_, reserved := rs.multiNode.spareRoom[w.Num]
+	return rs.multiNode.key, reserved
+}
+
 // consumeSpareRoom subtracts n tasks of the job from the room that the reservation spares on
 // the worker.
 func (rs *reservations) consumeSpareRoom(j *state.Job, w *state.Worker, n uint64) {

@@ -266,6 +266,9 @@ const maxSkippedJobs = 10_000
 
 // grantOn grants jobs of the class to one worker while there is room.
 func (r *round) grantOn(c *state.Class, w *state.Worker) {
+	if keepsRoom(r.s, w) {
+		return
+	}
 	// A top-up on a kept worker is left to backlogClaims: its holder may be ahead of whom it is kept for.
 	if w.Status != state.NodeReady || r.reserved.kept.isClosed(w.Num) && !r.onlyTopsUp() || !r.mayRunOn(c, w) || r.outlivesWorker(c, w) {
 		return

@@ -59,6 +59,7 @@ type Scheduler struct {
 	reservations reservations
 	placer       multiNodePlacer
 	rebalancer   rebalancer
+	preemptor    preemptor
 	prefetcher   prefetcher
 }
 
@@ -114,6 +115,8 @@ func (p *Scheduler) Plan(s *state.State, all bool, emit Emit) {
 		}
 	}
 	r := &round{p: p, s: s, reserved: &p.reservations, emit: emit, dirty: dirty, all: all, maxJobID: math.MaxUint64}
+	keptRoomGranter{r}.grantKeptRoom()
+	p.preemptor.due = p.preemptor.due || all
 	if s.WaitingOwners() > 1 {
 		r.planSeveralOwners()
 	} else {
@@ -133,12 +136,17 @@ func (p *Scheduler) Plan(s *state.State, all bool, emit Emit) {
 	r.emptyIdleLeases()
 	p.rebalancer.takeBack(s, r.dirty, all, emit)
 	p.prefetcher.plan(s, r.dirty, all, p.opts.Target, emit)
+	p.preemptor.preempt(r)
 	// The grants above marked workers as dirty, but those only lost room.
 	s.TakeDirtyWorkers()
 	if len(p.blocked) > 4*len(s.Classes())+16 {
 		clear(p.blocked)
 	}
 }
+
+// SetTime tells the time in Unix milliseconds, for the plans that follow. The state knows only that of its
+// last entry, and tasks grow old without any.
+func (p *Scheduler) SetTime(ms int64) { p.preemptor.clock = ms }
 
 // Avoid sets the workers, by number, that multi-node jobs get only as a last resort, because they
 // were not ready in time. It replaces the previous set.

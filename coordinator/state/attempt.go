@@ -25,7 +25,7 @@ type attemptEnd struct {
 	// drained: stopped because its node was drained or preempted. It is never charged,
 	// however often it happens: unlike a lost node, it cannot be the task's fault.
 	drained bool
-	// requeued: the task asked to be queued again.
+	// requeued: the task asked to be queued again, or made way for another job. No retry rule ends it.
 	requeued bool
 	// hostLost: the machine was lost or preempted.
 	hostLost bool
@@ -89,6 +89,7 @@ func applyHalt(j *Job, l *Lease, i uint64, e *attemptEnd) {
 		return
 	}
 	e.status, e.uncharged, e.drained, e.hostLost = h.status, true, h.cause != haltDevice, h.cause == haltPreempt
+	e.requeued = isPreemptedFor(h.status)
 	if h.cause != haltIdle {
 		return
 	}

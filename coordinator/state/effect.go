@@ -2,7 +2,10 @@
 
 package state
 
-import volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+import (
+	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
 
 // Effect is an output of Apply, to be acted on once the entry that caused it is durable.
 type Effect interface{ effect() }
@@ -74,6 +77,15 @@ type LimitEffect struct {
 type SharingEffect struct{}
 
 func (SharingEffect) effect() {}
+
+// changesSharing reports whether an entry has a SharingEffect.
+func changesSharing(e *journalv1.Entry) bool {
+	switch e.GetOp().(type) {
+	case *journalv1.Entry_SharePut, *journalv1.Entry_QueuePut, *journalv1.Entry_QueueDelete:
+		return true
+	}
+	return false
+}
 
 func (LimitEffect) effect() {}
 

@@ -3,7 +3,9 @@
 package state
 
 import (
+	"errors"
 	"fmt"
+	"slices"
 
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -30,6 +32,30 @@ type halt struct {
 	status string
 	// set: the indexes that are stopped; nil: all of the lease.
 	set *sharding.Set
+	// earlier are the halts that this one has replaced, oldest first, where tasks are preempted for
+	// other jobs: each task keeps the reason for which it was stopped first.
+	earlier []halt
+}
+
+// keepEarlier notes the halt that h replaces, which has a set; nil: there is none.
+func (h *halt) keepEarlier(old *halt) {
+	switch {
+	case old == nil:
+	case old.status == h.status:
+		h.earlier = old.earlier
+	case isPreemptedFor(old.status) || isPreemptedFor(h.status) || len(old.earlier) > 0:
+		h.earlier = append(slices.Clip(old.earlier), halt{cause: old.cause, status: old.status, set: old.set})
+	}
+}
+
+// firstOf returns the first halt that has stopped task i, which h stops.
+func (h *halt) firstOf(i uint64) *halt {
+	for n := range h.earlier {
+		if h.earlier[n].set.Contains(i) {
+			return &h.earlier[n]
+		}
+	}
+	return h
 }
 
 func (h *halt) snapshot() *journalv1.SnapshotHalt {
@@ -39,6 +65,9 @@ func (h *halt) snapshot() *journalv1.SnapshotHalt {
 	m := &journalv1.SnapshotHalt{Cause: uint32(h.cause), Status: h.status}
 	if h.set != nil {
 		m.Runs = h.set.AppendPacked(nil)
+	}
+	for n := range h.earlier {
+		m.Earlier = append(m.Earlier, h.earlier[n].snapshot())
 	}
 	return m
 }
@@ -57,6 +86,16 @@ func readHalt(m *journalv1.SnapshotHalt) (*halt, error) {
 			return nil, fmt.Errorf("halt: %w", err)
 		}
 		h.set = set
+	}
+	for _, e := range m.GetEarlier() {
+		if len(e.GetRuns()) == 0 {
+			return nil, errors.New("halt: an earlier one names no tasks")
+		}
+		old, err := readHalt(e)
+		if err != nil {
+			return nil, err
+		}
+		h.earlier = append(h.earlier, *old)
 	}
 	return h, nil
 }

@@ -192,6 +192,9 @@ func (lc *jobLifecycle) preempt(op *journalv1.Preempt) (Result, error) {
 	if op.GetHost() {
 		h.status = hostReason(lc.workers.byNum[l.Worker].Name())
 	}
+	if waiting := lc.jobs.byID[op.GetForJob()]; waiting != nil {
+		h.status = preemptedForStatus(waiting)
+	}
 	if op.GetIdle() {
 		h.cause = haltIdle
 	}
@@ -216,6 +219,7 @@ func (lc *jobLifecycle) haltLease(l *Lease, h halt) {
 	if l.halt != nil && h.set != nil {
 		h.set.Union(l.halt.set)
 	}
+	h.keepEarlier(l.halt)
 	l.halt = &h
 	l.returnRequested.Union(l.Unstarted(l.remaining.Len()))
 	if h.set != nil {

@@ -49,7 +49,7 @@ func (l *Lease) haltOf(i uint64) *halt {
 	if l.halt == nil || l.halt.set != nil && !l.halt.set.Contains(i) {
 		return nil
 	}
-	return l.halt
+	return l.halt.firstOf(i)
 }
 
 // Remaining is the number of tasks that are granted and have no result yet.

@@ -182,8 +182,20 @@ func (t *leaseTable) sendHalt(l *Lease) {
 			return
 		}
 		r.Runs = set.AppendPacked(nil)
+		if isPreemptedFor(l.halt.status) {
+			t.askBackUnstarted(l)
+		}
 	}
 	t.step.emit(RevokeEffect{Worker: l.Worker, Revoke: r})
+}
+
+// askBackUnstarted keeps the next tasks of a lease from taking the room of one that is preempted.
+func (t *leaseTable) askBackUnstarted(l *Lease) {
+	if idle := l.Unstarted(math.MaxUint64); !idle.Empty() {
+		l.returnRequested.Union(idle)
+		t.updateBacklog(l)
+		t.step.emit(RevokeEffect{Worker: l.Worker, Revoke: &volleyv1.Revoke{LeaseId: l.ID, Runs: idle.AppendPacked(nil)}})
+	}
 }
 
 func (t *leaseTable) revokeAll(l *Lease) {

@@ -130,6 +130,8 @@ func shouldRetryMultiNode(j *Job) bool {
 	switch {
 	case j.cancel, e.final, e.status == reasonTimedOut, multi.Attempt >= math.MaxUint16:
 		return false
+	case isPreemptedFor(e.status):
+		return true
 	case e.uncharged:
 		return multi.lost <= maxLost && retry.action(e.status, e.detail, e.exit) != volleyv1.RetryAction_RETRY_ACTION_EXIT
 	default:

@@ -34,6 +34,8 @@ type Frozen struct {
 	spots    []*journalv1.SnapshotSpotPool
 	access   *journalv1.SnapshotAccess // nil: nothing
 
+	preemptions *journalv1.SnapshotPreemptions // nil: there were none
+
 	faultinject faultHooks
 }
 
@@ -114,6 +116,11 @@ func (f *Frozen) Write(w io.Writer) error {
 			return err
 		}
 	}
+	if f.preemptions != nil {
+		if err := put(&journalv1.SnapshotFrame{Frame: &journalv1.SnapshotFrame_Preemptions{Preemptions: f.preemptions}}); err != nil {
+			return err
+		}
+	}
 	if f.access != nil {
 		if err := put(&journalv1.SnapshotFrame{Frame: &journalv1.SnapshotFrame_Access{Access: f.access}}); err != nil {
 			return err
@@ -176,6 +183,8 @@ func Read(r io.Reader) (*State, error) {
 			err = s.accounts.restore(m.Account)
 		case *journalv1.SnapshotFrame_Quota:
 			_, err = s.quotas.put(m.Quota)
+		case *journalv1.SnapshotFrame_Preemptions:
+			err = s.preemptions.restore(m.Preemptions)
 		case *journalv1.SnapshotFrame_Image:
 			_, err = s.images.put(m.Image)
 		case *journalv1.SnapshotFrame_Limit:

@@ -77,6 +77,8 @@ type State struct {
 	lifecycle jobLifecycle
 	results   resultRecorder
 	nodes     nodeLifecycle
+
+	preemptions Preemptions
 }
 
 // New returns the state of an empty cluster.
@@ -93,6 +95,7 @@ func New() *State {
 	s.leases.accounts, s.lifecycle.accounts, s.lifecycle.classes.lines = &s.accounts, &s.accounts, &s.lines
 	s.results = resultRecorder{lostLeaseJobs: map[uint64]uint64{}, step: &s.step, jobs: &s.jobs, workers: &s.workers, leases: &s.leases, lifecycle: &s.lifecycle}
 	s.nodes = nodeLifecycle{step: &s.step, jobs: &s.jobs, workers: &s.workers, leases: &s.leases, lifecycle: &s.lifecycle, results: &s.results}
+	s.preemptions = Preemptions{step: &s.step, quotas: &s.quotas, jobs: &s.jobs, workers: &s.workers}
 	return s
 }
 
@@ -127,6 +130,9 @@ func (s *State) applyUpTo(e *journalv1.Entry, stamp uint32) (Result, []Effect, e
 		s.accounts.beginSnapshots()
 	}
 	s.lines.finishEntry()
+	if changesSharing(e) {
+		s.step.emit(SharingEffect{})
+	}
 	return r, s.step.effects, nil
 }
 
@@ -205,6 +211,8 @@ func (s *State) apply(e *journalv1.Entry) (Result, error) {
 		return s.nodes.deviceCordon(op.DeviceCordon)
 	case *journalv1.Entry_Preempt:
 		return s.lifecycle.preempt(op.Preempt)
+	case *journalv1.Entry_KeepRoom:
+		return s.preemptions.keepRoom(op.KeepRoom)
 	case *journalv1.Entry_ImagePut:
 		existed, err := s.images.put(op.ImagePut)
 		return Result{Existed: existed}, err
@@ -419,6 +427,9 @@ func (s *State) leaseUses(op *journalv1.LeaseUses) (Result, error) {
 	return Result{Worker: w.Num}, nil
 }
 
+// Preemptions returns the room that is kept for waiting jobs, and what preemption has cost.
+func (s *State) Preemptions() *Preemptions { return &s.preemptions }
+
 // ShareSettings returns the weights and the policy of sharing.
 func (s *State) ShareSettings() *ShareSettings { return &s.shares }
 
@@ -496,6 +507,7 @@ func (s *State) Freeze() *Frozen {
 		workers:  s.workers.snapshot(), jobs: s.jobs.freeze(), leases: s.leases.snapshot(), queues: s.Queues(), images: s.LoadedImages(),
 		limits: s.limits.snapshot(), spots: s.nodes.spot.snapshot(), access: s.access.snapshot(), faultinject: s.step.faultinject,
 	}
+	f.preemptions = s.preemptions.snapshot()
 	s.results.outputsMoved = 0
 	return f
 }
@@ -505,7 +517,7 @@ func (s *State) Freeze() *Frozen {
 func (s *State) CheckInvariants() error {
 	// In this order: later checks rely on what earlier ones have verified.
 	for _, check := range []func() error{
-		s.leases.check, s.workers.check, s.nodes.check, s.jobs.check, s.lifecycle.check, s.access.check, s.images.check,
+		s.leases.check, s.workers.check, s.nodes.check, s.jobs.check, s.lifecycle.check, s.access.check, s.images.check, s.preemptions.check,
 		func() error { return s.limits.check(s.jobs.byID) },
 		func() error { return s.accounts.check(s.jobs.byID, &s.leases, s.Classes()) },
 		func() error { return s.quotas.check(s.jobs.byID, s.leases.byID) },

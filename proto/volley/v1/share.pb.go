@@ -303,11 +303,12 @@ type SharePolicy struct {
 	// A task is not preempted if more than this much of its work would be lost,
 	// in milliseconds. Not set: ten minutes.
 	MaxLostMs *int64 `protobuf:"varint,5,opt,name=max_lost_ms,json=maxLostMs,proto3,oneof" json:"max_lost_ms,omitempty"`
-	// Nor before it has run for this long, in milliseconds. Not set: the default
-	// of the coordinator.
+	// A task is not reclaimed, or preempted twice in a row, before it has run for
+	// this long, in milliseconds. Not set: five minutes.
 	MinRunMs *int64 `protobuf:"varint,6,opt,name=min_run_ms,json=minRunMs,proto3,oneof" json:"min_run_ms,omitempty"`
 	// At most this part of a pool's time in any hour is lost to preemption, in
-	// thousandths. Not set: 10.
+	// thousandths. The first preemption in an hour may exceed it, unless it is 0.
+	// Not set: 10, and at least ten minutes of the pool's largest node.
 	LostBudgetMilli *uint32 `protobuf:"varint,7,opt,name=lost_budget_milli,json=lostBudgetMilli,proto3,oneof" json:"lost_budget_milli,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache

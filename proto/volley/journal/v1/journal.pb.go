@@ -125,6 +125,7 @@ type Entry struct {
 	//	*Entry_SharePolicyPut
 	//	*Entry_QuotaPut
 	//	*Entry_QuotaDelete
+	//	*Entry_KeepRoom
 	Op            isEntry_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -507,6 +508,15 @@ func (x *Entry) GetQuotaDelete() *v1.Subject {
 	return nil
 }
 
+func (x *Entry) GetKeepRoom() *KeepRoom {
+	if x != nil {
+		if x, ok := x.Op.(*Entry_KeepRoom); ok {
+			return x.KeepRoom
+		}
+	}
+	return nil
+}
+
 type isEntry_Op interface {
 	isEntry_Op()
 }
@@ -661,6 +671,10 @@ type Entry_QuotaDelete struct {
 	QuotaDelete *v1.Subject `protobuf:"bytes,46,opt,name=quota_delete,json=quotaDelete,proto3,oneof"`
 }
 
+type Entry_KeepRoom struct {
+	KeepRoom *KeepRoom `protobuf:"bytes,49,opt,name=keep_room,json=keepRoom,proto3,oneof"`
+}
+
 func (*Entry_Submit) isEntry_Op() {}
 
 func (*Entry_Cancel) isEntry_Op() {}
@@ -734,6 +748,8 @@ func (*Entry_SharePolicyPut) isEntry_Op() {}
 func (*Entry_QuotaPut) isEntry_Op() {}
 
 func (*Entry_QuotaDelete) isEntry_Op() {}
+
+func (*Entry_KeepRoom) isEntry_Op() {}
 
 // StoreRows moves the first rows that a map holds in the state into a blob. It
 // changes nothing if they no longer match the entry.
@@ -2375,7 +2391,10 @@ type Preempt struct {
 	// fails.
 	Idle bool `protobuf:"varint,4,opt,name=idle,proto3" json:"idle,omitempty"`
 	// The lease's machine is being reclaimed: the reason is that of a lost host.
-	Host          bool `protobuf:"varint,5,opt,name=host,proto3" json:"host,omitempty"`
+	Host bool `protobuf:"varint,5,opt,name=host,proto3" json:"host,omitempty"`
+	// The waiting job that it makes way for, which the reason then names. No retry
+	// rule ends such a task, and the lease's unstarted tasks are asked back.
+	ForJob        uint64 `protobuf:"varint,6,opt,name=for_job,json=forJob,proto3" json:"for_job,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2443,6 +2462,13 @@ func (x *Preempt) GetHost() bool {
 		return x.Host
 	}
 	return false
+}
+
+func (x *Preempt) GetForJob() uint64 {
+	if x != nil {
+		return x.ForJob
+	}
+	return 0
 }
 
 type QueuePut struct {
@@ -3186,6 +3212,7 @@ type SnapshotFrame struct {
 	//	*SnapshotFrame_SharePolicy
 	//	*SnapshotFrame_Quota
 	//	*SnapshotFrame_Account
+	//	*SnapshotFrame_Preemptions
 	Frame         isSnapshotFrame_Frame `protobuf_oneof:"frame"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3372,6 +3399,15 @@ func (x *SnapshotFrame) GetAccount() *SnapshotAccount {
 	return nil
 }
 
+func (x *SnapshotFrame) GetPreemptions() *SnapshotPreemptions {
+	if x != nil {
+		if x, ok := x.Frame.(*SnapshotFrame_Preemptions); ok {
+			return x.Preemptions
+		}
+	}
+	return nil
+}
+
 type isSnapshotFrame_Frame interface {
 	isSnapshotFrame_Frame()
 }
@@ -3445,6 +3481,11 @@ type SnapshotFrame_Account struct {
 	Account *SnapshotAccount `protobuf:"bytes,45,opt,name=account,proto3,oneof"`
 }
 
+type SnapshotFrame_Preemptions struct {
+	// Follows the jobs and workers.
+	Preemptions *SnapshotPreemptions `protobuf:"bytes,49,opt,name=preemptions,proto3,oneof"`
+}
+
 func (*SnapshotFrame_Header) isSnapshotFrame_Frame() {}
 
 func (*SnapshotFrame_Worker) isSnapshotFrame_Frame() {}
@@ -3476,6 +3517,8 @@ func (*SnapshotFrame_SharePolicy) isSnapshotFrame_Frame() {}
 func (*SnapshotFrame_Quota) isSnapshotFrame_Frame() {}
 
 func (*SnapshotFrame_Account) isSnapshotFrame_Frame() {}
+
+func (*SnapshotFrame_Preemptions) isSnapshotFrame_Frame() {}
 
 // SnapshotAccount is the past use of an owner, or of a whole group.
 type SnapshotAccount struct {
@@ -5286,7 +5329,9 @@ type SnapshotHalt struct {
 	Cause  uint32 `protobuf:"varint,1,opt,name=cause,proto3" json:"cause,omitempty"`
 	Status string `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"`
 	// Runs: the tasks. Empty: the whole lease.
-	Runs          []uint64 `protobuf:"varint,3,rep,packed,name=runs,proto3" json:"runs,omitempty"`
+	Runs []uint64 `protobuf:"varint,3,rep,packed,name=runs,proto3" json:"runs,omitempty"`
+	// Those that it has replaced, oldest first. They have no such list.
+	Earlier       []*SnapshotHalt `protobuf:"bytes,4,rep,name=earlier,proto3" json:"earlier,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5338,6 +5383,13 @@ func (x *SnapshotHalt) GetStatus() string {
 func (x *SnapshotHalt) GetRuns() []uint64 {
 	if x != nil {
 		return x.Runs
+	}
+	return nil
+}
+
+func (x *SnapshotHalt) GetEarlier() []*SnapshotHalt {
+	if x != nil {
+		return x.Earlier
 	}
 	return nil
 }
@@ -5436,10 +5488,10 @@ var File_volley_journal_v1_journal_proto protoreflect.FileDescriptor
 
 const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\n" +
-	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\x16volley/v1/format.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/share.proto\x1a\x16volley/v1/worker.proto\"U\n" +
+	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\"volley/journal/v1/preemption.proto\x1a\x16volley/v1/format.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/share.proto\x1a\x16volley/v1/worker.proto\"U\n" +
 	"\x05Batch\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x122\n" +
-	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\xc7\x12\n" +
+	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\x89\x13\n" +
 	"\x05Entry\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x123\n" +
 	"\x06submit\x18\x02 \x01(\v2\x19.volley.journal.v1.SubmitH\x00R\x06submit\x123\n" +
@@ -5487,7 +5539,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\tshare_put\x18+ \x01(\v2\x10.volley.v1.ShareB\x04\x80\xd3\x18\aH\x00R\bsharePut\x12H\n" +
 	"\x10share_policy_put\x18, \x01(\v2\x16.volley.v1.SharePolicyB\x04\x80\xd3\x18\aH\x00R\x0esharePolicyPut\x125\n" +
 	"\tquota_put\x18- \x01(\v2\x10.volley.v1.QuotaB\x04\x80\xd3\x18\aH\x00R\bquotaPut\x12=\n" +
-	"\fquota_delete\x18. \x01(\v2\x12.volley.v1.SubjectB\x04\x80\xd3\x18\aH\x00R\vquotaDeleteB\x04\n" +
+	"\fquota_delete\x18. \x01(\v2\x12.volley.v1.SubjectB\x04\x80\xd3\x18\aH\x00R\vquotaDelete\x12@\n" +
+	"\tkeep_room\x181 \x01(\v2\x1b.volley.journal.v1.KeepRoomB\x04\x80\xd3\x18\aH\x00R\bkeepRoomB\x04\n" +
 	"\x02op\"w\n" +
 	"\tStoreRows\x12\x16\n" +
 	"\x03job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\aR\x03job\x12\x1c\n" +
@@ -5614,13 +5667,14 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x03job\x18\x01 \x01(\x04R\x03job\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x1b\n" +
-	"\tpassed_ms\x18\x04 \x01(\x03R\bpassedMs\"\x89\x01\n" +
+	"\tpassed_ms\x18\x04 \x01(\x03R\bpassedMs\"\xa8\x01\n" +
 	"\aPreempt\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x19\n" +
 	"\x05index\x18\x02 \x01(\x04H\x00R\x05index\x88\x01\x01\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x12\n" +
 	"\x04idle\x18\x04 \x01(\bR\x04idle\x12\x12\n" +
-	"\x04host\x18\x05 \x01(\bR\x04hostB\b\n" +
+	"\x04host\x18\x05 \x01(\bR\x04host\x12\x1d\n" +
+	"\afor_job\x18\x06 \x01(\x04B\x04\x80\xd3\x18\aR\x06forJobB\b\n" +
 	"\x06_index\"2\n" +
 	"\bQueuePut\x12&\n" +
 	"\x05queue\x18\x01 \x01(\v2\x10.volley.v1.QueueR\x05queue\"!\n" +
@@ -5672,7 +5726,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x04runs\x18\x02 \x03(\x04R\x04runs\"3\n" +
 	"\x05Purge\x12\x12\n" +
 	"\x04jobs\x18\x01 \x03(\x04R\x04jobs\x12\x16\n" +
-	"\x06delete\x18\x02 \x01(\bR\x06delete\"\xa1\a\n" +
+	"\x06delete\x18\x02 \x01(\bR\x06delete\"\xf3\a\n" +
 	"\rSnapshotFrame\x12;\n" +
 	"\x06header\x18\x01 \x01(\v2!.volley.journal.v1.SnapshotHeaderH\x00R\x06header\x12;\n" +
 	"\x06worker\x18\x02 \x01(\v2!.volley.journal.v1.SnapshotWorkerH\x00R\x06worker\x122\n" +
@@ -5689,7 +5743,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x05share\x18* \x01(\v2\x10.volley.v1.ShareB\x04\x80\xd3\x18\aH\x00R\x05share\x12A\n" +
 	"\fshare_policy\x18+ \x01(\v2\x16.volley.v1.SharePolicyB\x04\x80\xd3\x18\aH\x00R\vsharePolicy\x12.\n" +
 	"\x05quota\x18, \x01(\v2\x10.volley.v1.QuotaB\x04\x80\xd3\x18\aH\x00R\x05quota\x12D\n" +
-	"\aaccount\x18- \x01(\v2\".volley.journal.v1.SnapshotAccountB\x04\x80\xd3\x18\aH\x00R\aaccountB\a\n" +
+	"\aaccount\x18- \x01(\v2\".volley.journal.v1.SnapshotAccountB\x04\x80\xd3\x18\aH\x00R\aaccount\x12P\n" +
+	"\vpreemptions\x181 \x01(\v2&.volley.journal.v1.SnapshotPreemptionsB\x04\x80\xd3\x18\aH\x00R\vpreemptionsB\a\n" +
 	"\x05frame\"\xac\x01\n" +
 	"\x0fSnapshotAccount\x12\x18\n" +
 	"\x04user\x18\x01 \x01(\tB\x04\x80\xd3\x18\aR\x04user\x12\x1a\n" +
@@ -5879,11 +5934,12 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\fgang_numbers\x18\f \x03(\rR\vgangNumbers\x123\n" +
 	"\x04halt\x18\r \x01(\v2\x1f.volley.journal.v1.SnapshotHaltR\x04halt\x12\x14\n" +
 	"\x05spare\x18\x0e \x01(\x04R\x05spare\x12\x18\n" +
-	"\x04slot\x18\x1e \x01(\x04B\x04\x80\xd3\x18\aR\x04slot\"P\n" +
+	"\x04slot\x18\x1e \x01(\x04B\x04\x80\xd3\x18\aR\x04slot\"\x91\x01\n" +
 	"\fSnapshotHalt\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\rR\x05cause\x12\x16\n" +
 	"\x06status\x18\x02 \x01(\tR\x06status\x12\x12\n" +
-	"\x04runs\x18\x03 \x03(\x04R\x04runs\"%\n" +
+	"\x04runs\x18\x03 \x03(\x04R\x04runs\x12?\n" +
+	"\aearlier\x18\x04 \x03(\v2\x1f.volley.journal.v1.SnapshotHaltB\x04\x80\xd3\x18\aR\aearlier\"%\n" +
 	"\vSnapshotEnd\x12\x16\n" +
 	"\x06frames\x18\x01 \x01(\x04R\x06frames\"'\n" +
 	"\vImageDelete\x12\x18\n" +
@@ -5903,82 +5959,84 @@ func file_volley_journal_v1_journal_proto_rawDescGZIP() []byte {
 
 var file_volley_journal_v1_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
 var file_volley_journal_v1_journal_proto_goTypes = []any{
-	(*Batch)(nil),            // 0: volley.journal.v1.Batch
-	(*Entry)(nil),            // 1: volley.journal.v1.Entry
-	(*StoreRows)(nil),        // 2: volley.journal.v1.StoreRows
-	(*StoreOutputs)(nil),     // 3: volley.journal.v1.StoreOutputs
-	(*Init)(nil),             // 4: volley.journal.v1.Init
-	(*Submit)(nil),           // 5: volley.journal.v1.Submit
-	(*Depend)(nil),           // 6: volley.journal.v1.Depend
-	(*Reuse)(nil),            // 7: volley.journal.v1.Reuse
-	(*Cancel)(nil),           // 8: volley.journal.v1.Cancel
-	(*Rerun)(nil),            // 9: volley.journal.v1.Rerun
-	(*WorkerHello)(nil),      // 10: volley.journal.v1.WorkerHello
-	(*WorkerReport)(nil),     // 11: volley.journal.v1.WorkerReport
-	(*WorkerLost)(nil),       // 12: volley.journal.v1.WorkerLost
-	(*WorkerLeft)(nil),       // 13: volley.journal.v1.WorkerLeft
-	(*WorkerDrain)(nil),      // 14: volley.journal.v1.WorkerDrain
-	(*WorkerMachine)(nil),    // 15: volley.journal.v1.WorkerMachine
-	(*NodeDrain)(nil),        // 16: volley.journal.v1.NodeDrain
-	(*NodeResume)(nil),       // 17: volley.journal.v1.NodeResume
-	(*NodeStop)(nil),         // 18: volley.journal.v1.NodeStop
-	(*NodeForget)(nil),       // 19: volley.journal.v1.NodeForget
-	(*Grant)(nil),            // 20: volley.journal.v1.Grant
-	(*DeviceChange)(nil),     // 21: volley.journal.v1.DeviceChange
-	(*DeviceCordon)(nil),     // 22: volley.journal.v1.DeviceCordon
-	(*GangGrant)(nil),        // 23: volley.journal.v1.GangGrant
-	(*GangMember)(nil),       // 24: volley.journal.v1.GangMember
-	(*GangRelease)(nil),      // 25: volley.journal.v1.GangRelease
-	(*Preempt)(nil),          // 26: volley.journal.v1.Preempt
-	(*QueuePut)(nil),         // 27: volley.journal.v1.QueuePut
-	(*QueueDelete)(nil),      // 28: volley.journal.v1.QueueDelete
-	(*LimitPut)(nil),         // 29: volley.journal.v1.LimitPut
-	(*LimitDelete)(nil),      // 30: volley.journal.v1.LimitDelete
-	(*LimitReserve)(nil),     // 31: volley.journal.v1.LimitReserve
-	(*LimitTally)(nil),       // 32: volley.journal.v1.LimitTally
-	(*LimitLedger)(nil),      // 33: volley.journal.v1.LimitLedger
-	(*RateLedger)(nil),       // 34: volley.journal.v1.RateLedger
-	(*LeaseUses)(nil),        // 35: volley.journal.v1.LeaseUses
-	(*TakeBack)(nil),         // 36: volley.journal.v1.TakeBack
-	(*Purge)(nil),            // 37: volley.journal.v1.Purge
-	(*SnapshotFrame)(nil),    // 38: volley.journal.v1.SnapshotFrame
-	(*SnapshotAccount)(nil),  // 39: volley.journal.v1.SnapshotAccount
-	(*SnapshotHeader)(nil),   // 40: volley.journal.v1.SnapshotHeader
-	(*SnapshotWorker)(nil),   // 41: volley.journal.v1.SnapshotWorker
-	(*SnapshotSpotPool)(nil), // 42: volley.journal.v1.SnapshotSpotPool
-	(*SnapshotDevice)(nil),   // 43: volley.journal.v1.SnapshotDevice
-	(*SnapshotQueue)(nil),    // 44: volley.journal.v1.SnapshotQueue
-	(*SnapshotLimit)(nil),    // 45: volley.journal.v1.SnapshotLimit
-	(*SnapshotDrain)(nil),    // 46: volley.journal.v1.SnapshotDrain
-	(*SnapshotJob)(nil),      // 47: volley.journal.v1.SnapshotJob
-	(*SnapshotRecords)(nil),  // 48: volley.journal.v1.SnapshotRecords
-	(*SnapshotGang)(nil),     // 49: volley.journal.v1.SnapshotGang
-	(*SnapshotPacking)(nil),  // 50: volley.journal.v1.SnapshotPacking
-	(*SnapshotChunk)(nil),    // 51: volley.journal.v1.SnapshotChunk
-	(*SnapshotHistory)(nil),  // 52: volley.journal.v1.SnapshotHistory
-	(*SnapshotLease)(nil),    // 53: volley.journal.v1.SnapshotLease
-	(*SnapshotHalt)(nil),     // 54: volley.journal.v1.SnapshotHalt
-	(*SnapshotEnd)(nil),      // 55: volley.journal.v1.SnapshotEnd
-	(*ImageDelete)(nil),      // 56: volley.journal.v1.ImageDelete
-	(*Access)(nil),           // 57: volley.journal.v1.Access
-	(*v1.Image)(nil),         // 58: volley.v1.Image
-	(*v1.Share)(nil),         // 59: volley.v1.Share
-	(*v1.SharePolicy)(nil),   // 60: volley.v1.SharePolicy
-	(*v1.Quota)(nil),         // 61: volley.v1.Quota
-	(*v1.Subject)(nil),       // 62: volley.v1.Subject
-	(*v1.JobSpec)(nil),       // 63: volley.v1.JobSpec
-	(*v1.RecordReport)(nil),  // 64: volley.v1.RecordReport
-	(v1.DependencyType)(0),   // 65: volley.v1.DependencyType
-	(*v1.Hello)(nil),         // 66: volley.v1.Hello
-	(*v1.Report)(nil),        // 67: volley.v1.Report
-	(*v1.Machine)(nil),       // 68: volley.v1.Machine
-	(*v1.DeviceEvent)(nil),   // 69: volley.v1.DeviceEvent
-	(*v1.Queue)(nil),         // 70: volley.v1.Queue
-	(*v1.Limit)(nil),         // 71: volley.v1.Limit
-	(*v1.LimitUsage)(nil),    // 72: volley.v1.LimitUsage
-	(*v1.LeaseUse)(nil),      // 73: volley.v1.LeaseUse
-	(*SnapshotAccess)(nil),   // 74: volley.journal.v1.SnapshotAccess
-	(*v1.Device)(nil),        // 75: volley.v1.Device
+	(*Batch)(nil),               // 0: volley.journal.v1.Batch
+	(*Entry)(nil),               // 1: volley.journal.v1.Entry
+	(*StoreRows)(nil),           // 2: volley.journal.v1.StoreRows
+	(*StoreOutputs)(nil),        // 3: volley.journal.v1.StoreOutputs
+	(*Init)(nil),                // 4: volley.journal.v1.Init
+	(*Submit)(nil),              // 5: volley.journal.v1.Submit
+	(*Depend)(nil),              // 6: volley.journal.v1.Depend
+	(*Reuse)(nil),               // 7: volley.journal.v1.Reuse
+	(*Cancel)(nil),              // 8: volley.journal.v1.Cancel
+	(*Rerun)(nil),               // 9: volley.journal.v1.Rerun
+	(*WorkerHello)(nil),         // 10: volley.journal.v1.WorkerHello
+	(*WorkerReport)(nil),        // 11: volley.journal.v1.WorkerReport
+	(*WorkerLost)(nil),          // 12: volley.journal.v1.WorkerLost
+	(*WorkerLeft)(nil),          // 13: volley.journal.v1.WorkerLeft
+	(*WorkerDrain)(nil),         // 14: volley.journal.v1.WorkerDrain
+	(*WorkerMachine)(nil),       // 15: volley.journal.v1.WorkerMachine
+	(*NodeDrain)(nil),           // 16: volley.journal.v1.NodeDrain
+	(*NodeResume)(nil),          // 17: volley.journal.v1.NodeResume
+	(*NodeStop)(nil),            // 18: volley.journal.v1.NodeStop
+	(*NodeForget)(nil),          // 19: volley.journal.v1.NodeForget
+	(*Grant)(nil),               // 20: volley.journal.v1.Grant
+	(*DeviceChange)(nil),        // 21: volley.journal.v1.DeviceChange
+	(*DeviceCordon)(nil),        // 22: volley.journal.v1.DeviceCordon
+	(*GangGrant)(nil),           // 23: volley.journal.v1.GangGrant
+	(*GangMember)(nil),          // 24: volley.journal.v1.GangMember
+	(*GangRelease)(nil),         // 25: volley.journal.v1.GangRelease
+	(*Preempt)(nil),             // 26: volley.journal.v1.Preempt
+	(*QueuePut)(nil),            // 27: volley.journal.v1.QueuePut
+	(*QueueDelete)(nil),         // 28: volley.journal.v1.QueueDelete
+	(*LimitPut)(nil),            // 29: volley.journal.v1.LimitPut
+	(*LimitDelete)(nil),         // 30: volley.journal.v1.LimitDelete
+	(*LimitReserve)(nil),        // 31: volley.journal.v1.LimitReserve
+	(*LimitTally)(nil),          // 32: volley.journal.v1.LimitTally
+	(*LimitLedger)(nil),         // 33: volley.journal.v1.LimitLedger
+	(*RateLedger)(nil),          // 34: volley.journal.v1.RateLedger
+	(*LeaseUses)(nil),           // 35: volley.journal.v1.LeaseUses
+	(*TakeBack)(nil),            // 36: volley.journal.v1.TakeBack
+	(*Purge)(nil),               // 37: volley.journal.v1.Purge
+	(*SnapshotFrame)(nil),       // 38: volley.journal.v1.SnapshotFrame
+	(*SnapshotAccount)(nil),     // 39: volley.journal.v1.SnapshotAccount
+	(*SnapshotHeader)(nil),      // 40: volley.journal.v1.SnapshotHeader
+	(*SnapshotWorker)(nil),      // 41: volley.journal.v1.SnapshotWorker
+	(*SnapshotSpotPool)(nil),    // 42: volley.journal.v1.SnapshotSpotPool
+	(*SnapshotDevice)(nil),      // 43: volley.journal.v1.SnapshotDevice
+	(*SnapshotQueue)(nil),       // 44: volley.journal.v1.SnapshotQueue
+	(*SnapshotLimit)(nil),       // 45: volley.journal.v1.SnapshotLimit
+	(*SnapshotDrain)(nil),       // 46: volley.journal.v1.SnapshotDrain
+	(*SnapshotJob)(nil),         // 47: volley.journal.v1.SnapshotJob
+	(*SnapshotRecords)(nil),     // 48: volley.journal.v1.SnapshotRecords
+	(*SnapshotGang)(nil),        // 49: volley.journal.v1.SnapshotGang
+	(*SnapshotPacking)(nil),     // 50: volley.journal.v1.SnapshotPacking
+	(*SnapshotChunk)(nil),       // 51: volley.journal.v1.SnapshotChunk
+	(*SnapshotHistory)(nil),     // 52: volley.journal.v1.SnapshotHistory
+	(*SnapshotLease)(nil),       // 53: volley.journal.v1.SnapshotLease
+	(*SnapshotHalt)(nil),        // 54: volley.journal.v1.SnapshotHalt
+	(*SnapshotEnd)(nil),         // 55: volley.journal.v1.SnapshotEnd
+	(*ImageDelete)(nil),         // 56: volley.journal.v1.ImageDelete
+	(*Access)(nil),              // 57: volley.journal.v1.Access
+	(*v1.Image)(nil),            // 58: volley.v1.Image
+	(*v1.Share)(nil),            // 59: volley.v1.Share
+	(*v1.SharePolicy)(nil),      // 60: volley.v1.SharePolicy
+	(*v1.Quota)(nil),            // 61: volley.v1.Quota
+	(*v1.Subject)(nil),          // 62: volley.v1.Subject
+	(*KeepRoom)(nil),            // 63: volley.journal.v1.KeepRoom
+	(*v1.JobSpec)(nil),          // 64: volley.v1.JobSpec
+	(*v1.RecordReport)(nil),     // 65: volley.v1.RecordReport
+	(v1.DependencyType)(0),      // 66: volley.v1.DependencyType
+	(*v1.Hello)(nil),            // 67: volley.v1.Hello
+	(*v1.Report)(nil),           // 68: volley.v1.Report
+	(*v1.Machine)(nil),          // 69: volley.v1.Machine
+	(*v1.DeviceEvent)(nil),      // 70: volley.v1.DeviceEvent
+	(*v1.Queue)(nil),            // 71: volley.v1.Queue
+	(*v1.Limit)(nil),            // 72: volley.v1.Limit
+	(*v1.LimitUsage)(nil),       // 73: volley.v1.LimitUsage
+	(*v1.LeaseUse)(nil),         // 74: volley.v1.LeaseUse
+	(*SnapshotAccess)(nil),      // 75: volley.journal.v1.SnapshotAccess
+	(*SnapshotPreemptions)(nil), // 76: volley.journal.v1.SnapshotPreemptions
+	(*v1.Device)(nil),           // 77: volley.v1.Device
 }
 var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	1,  // 0: volley.journal.v1.Batch.entries:type_name -> volley.journal.v1.Entry
@@ -6019,58 +6077,61 @@ var file_volley_journal_v1_journal_proto_depIdxs = []int32{
 	60, // 35: volley.journal.v1.Entry.share_policy_put:type_name -> volley.v1.SharePolicy
 	61, // 36: volley.journal.v1.Entry.quota_put:type_name -> volley.v1.Quota
 	62, // 37: volley.journal.v1.Entry.quota_delete:type_name -> volley.v1.Subject
-	63, // 38: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
-	6,  // 39: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
-	7,  // 40: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
-	64, // 41: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
-	65, // 42: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
-	66, // 43: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
-	67, // 44: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
-	68, // 45: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
-	69, // 46: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
-	24, // 47: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
-	70, // 48: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
-	71, // 49: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
-	33, // 50: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
-	32, // 51: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
-	72, // 52: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
-	34, // 53: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
-	73, // 54: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
-	40, // 55: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
-	41, // 56: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
-	47, // 57: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
-	51, // 58: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
-	53, // 59: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
-	55, // 60: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
-	44, // 61: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
-	45, // 62: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
-	42, // 63: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
-	74, // 64: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
-	58, // 65: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
-	59, // 66: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
-	60, // 67: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
-	61, // 68: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
-	39, // 69: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
-	66, // 70: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
-	46, // 71: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
-	43, // 72: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
-	75, // 73: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
-	70, // 74: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
-	71, // 75: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
-	33, // 76: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
-	32, // 77: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
-	63, // 78: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
-	6,  // 79: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
-	49, // 80: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
-	50, // 81: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
-	48, // 82: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
-	52, // 83: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
-	54, // 84: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
-	85, // [85:85] is the sub-list for method output_type
-	85, // [85:85] is the sub-list for method input_type
-	85, // [85:85] is the sub-list for extension type_name
-	85, // [85:85] is the sub-list for extension extendee
-	0,  // [0:85] is the sub-list for field type_name
+	63, // 38: volley.journal.v1.Entry.keep_room:type_name -> volley.journal.v1.KeepRoom
+	64, // 39: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
+	6,  // 40: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
+	7,  // 41: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
+	65, // 42: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
+	66, // 43: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
+	67, // 44: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
+	68, // 45: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
+	69, // 46: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
+	70, // 47: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
+	24, // 48: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
+	71, // 49: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
+	72, // 50: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
+	33, // 51: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
+	32, // 52: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
+	73, // 53: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
+	34, // 54: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
+	74, // 55: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
+	40, // 56: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
+	41, // 57: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
+	47, // 58: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
+	51, // 59: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
+	53, // 60: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
+	55, // 61: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
+	44, // 62: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
+	45, // 63: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
+	42, // 64: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
+	75, // 65: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
+	58, // 66: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
+	59, // 67: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
+	60, // 68: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
+	61, // 69: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
+	39, // 70: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
+	76, // 71: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
+	67, // 72: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
+	46, // 73: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
+	43, // 74: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
+	77, // 75: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
+	71, // 76: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
+	72, // 77: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
+	33, // 78: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
+	32, // 79: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
+	64, // 80: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
+	6,  // 81: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
+	49, // 82: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
+	50, // 83: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
+	48, // 84: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
+	52, // 85: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
+	54, // 86: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
+	54, // 87: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
+	88, // [88:88] is the sub-list for method output_type
+	88, // [88:88] is the sub-list for method input_type
+	88, // [88:88] is the sub-list for extension type_name
+	88, // [88:88] is the sub-list for extension extendee
+	0,  // [0:88] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_journal_proto_init() }
@@ -6079,6 +6140,7 @@ func file_volley_journal_v1_journal_proto_init() {
 		return
 	}
 	file_volley_journal_v1_access_proto_init()
+	file_volley_journal_v1_preemption_proto_init()
 	file_volley_journal_v1_journal_proto_msgTypes[1].OneofWrappers = []any{
 		(*Entry_Submit)(nil),
 		(*Entry_Cancel)(nil),
@@ -6117,6 +6179,7 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*Entry_SharePolicyPut)(nil),
 		(*Entry_QuotaPut)(nil),
 		(*Entry_QuotaDelete)(nil),
+		(*Entry_KeepRoom)(nil),
 	}
 	file_volley_journal_v1_journal_proto_msgTypes[6].OneofWrappers = []any{}
 	file_volley_journal_v1_journal_proto_msgTypes[8].OneofWrappers = []any{}
@@ -6139,6 +6202,7 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*SnapshotFrame_SharePolicy)(nil),
 		(*SnapshotFrame_Quota)(nil),
 		(*SnapshotFrame_Account)(nil),
+		(*SnapshotFrame_Preemptions)(nil),
 	}
 	file_volley_journal_v1_journal_proto_msgTypes[46].OneofWrappers = []any{}
 	type x struct{}

@@ -1,0 +1,206 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package scheduler
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/volley-batch/volley/coordinator/state"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// maxExplainedTasks is how many waiting tasks, and how many leases, are looked at for preemptions.
+const maxExplainedTasks = 4096
+
+// explainPreemption adds to a reason what preemption has done to a job or one task, and what it does for it.
+func explainPreemption(s *state.State, j *state.Job, task *uint64, h Hints, r *volleyv1.ExplainJobResponse) {
+	if tasks, _ := s.Preemptions().Totals(); tasks > 0 && !j.Terminal() {
+		r.Reason += beingStopped(s, j, task) + wasStopped(s, j, task)
+	}
+	if task != nil && r.GetState() != volleyv1.JobState_JOB_STATE_RUNNABLE || j.Ready() == 0 {
+		return
+	}
+	if kept := s.Preemptions().KeptFor(j.ID); len(kept) > 0 {
+		r.Reason += "; " + stopsUnderWay(s, j, kept)
+		r.Remedy = ""
+		return
+	}
+	queue := s.Queue(j.Spec.GetQueue())
+	switch wait := r.GetTier(); {
+	case wait != volleyv1.WaitTier_WAIT_TIER_CAPACITY && wait != volleyv1.WaitTier_WAIT_TIER_PRIORITY && wait != volleyv1.WaitTier_WAIT_TIER_DISPATCHING:
+	case queue.GetTier() > 0 && queue.GetNoPreempt():
+		r.Reason += "; queue " + queue.GetName() + " preempts nothing"
+	case queue.GetNoPreempt() || tasksToPreemptFor(s, j) == 0:
+	default:
+		explainSearch(s, j, max(h.Now, s.Now()), r)
+	}
+}
+
+// beingStopped tells of the tasks that are saving their work before they make way.
+func beingStopped(s *state.State, j *state.Job, task *uint64) string {
+	n, whom := uint64(0), ""
+	leases := j.Leases()
+	for _, id := range leases[:min(len(leases), maxExplainedTasks)] {
+		for t := range s.TasksOf(s.Lease(id)) {
+			if text := s.Preemptions().StoppingFor(t); text != "" && (task == nil || *task == t.Index) {
+				n, whom = n+1, text
+			}
+		}
+	}
+	switch {
+	case n == 0:
+		return ""
+	case task != nil || !j.Array || j.MultiNode() != nil:
+		return "; it is being preempted for " + whom
+	}
+	return fmt.Sprintf("; %s %s being preempted for %s", plural(n, "task"), verb(n, "is", "are"), whom)
+}
+
+// wasStopped tells of the tasks that wait because they were preempted. They are the first that are ready.
+func wasStopped(s *state.State, j *state.Job, task *uint64) string {
+	var n, fromCheckpoint uint64
+	var sum state.Preemption
+	count := func(i uint64) {
+		if last, ok := s.Preemptions().Last(j, i); ok {
+			n, fromCheckpoint = n+1, fromCheckpoint+uint64(b2i(last.Checkpoint))
+			sum.For, sum.RepeatedMS = last.For, sum.RepeatedMS+last.RepeatedMS
+		}
+	}
+	switch {
+	case task != nil:
+		count(*task)
+	case j.MultiNode() != nil:
+		count(0) // all ranks go on from the same checkpoint
+	default:
+		for _, run := range s.Preemptions().FirstReady(j, maxExplainedTasks) {
+			for i := run.First; i < run.End(); i++ {
+				count(i)
+			}
+		}
+	}
+	if n == 0 {
+		return ""
+	}
+	who := "it was"
+	if task == nil && j.Array && j.MultiNode() == nil {
+		who = plural(n, "task") + " " + verb(n, "was", "were")
+	}
+	how := verb(n, "goes on from its checkpoint", "go on from their checkpoints")
+	if fromCheckpoint == 0 {
+		how = verb(n, "starts over", "start over")
+	} else if fromCheckpoint < n {
+		how = fmt.Sprintf("%d of them %s from a checkpoint", fromCheckpoint, verb(fromCheckpoint, "goes on", "go on"))
+	}
+	return fmt.Sprintf("; %s preempted for %s and %s: %s of work is done again", who, sum.For, how, (time.Duration(sum.RepeatedMS) * time.Millisecond).Round(time.Second))
+}
+
+// stopsUnderWay tells what is being stopped on the workers that keep room for a job.
+func stopsUnderWay(s *state.State, j *state.Job, kept []state.KeptRoom) string {
+	var slots uint64
+	var jobs []uint64
+	for _, k := range kept {
+		for _, id := range s.Worker(k.Worker).Leases() {
+			l := s.Lease(id)
+			if staying, _ := stayingSlots(s, l); staying < l.Charged() {
+				slots += l.Charged() - staying
+				jobs = append(jobs, l.Job)
+			}
+		}
+	}
+	where := "node " + s.Worker(kept[0].Worker).Name()
+	if len(kept) > 1 {
+		where = plural(uint64(len(kept)), "node")
+	}
+	if slots == 0 {
+		return "room is kept for it on " + where
+	}
+	return fmt.Sprintf("room is kept for it on %s, where %s of %s %s being preempted", where, plural(slots, "task"), nameJobs(jobs), verb(slots, "is", "are"))
+}
+
+// nameJobs names the first few of some jobs: "job 4", "jobs 4, 5, 9 and 2 more".
+func nameJobs(jobs []uint64) string {
+	const most = 3
+	slices.Sort(jobs)
+	jobs = slices.Compact(jobs)
+	var names []string
+	for _, id := range jobs[:min(len(jobs), most)] {
+		names = append(names, strconv.FormatUint(id, 10))
+	}
+	text := verb(uint64(len(jobs)), "job ", "jobs ") + strings.Join(names, ", ")
+	if len(jobs) > most {
+		text += fmt.Sprintf(" and %d more", len(jobs)-most)
+	}
+	return text
+}
+
+// explainSearch tells what could be preempted for a job, or which bound forbids it. It repeats the
+// preemptor's search, and lifts one bound after the other until that succeeds.
+func explainSearch(s *state.State, j *state.Job, now int64, r *volleyv1.ExplainJobResponse) {
+	tier := s.Queue(j.Spec.GetQueue()).GetTier()
+	var pools []*poolUse
+	if tier > 0 {
+		pools = append(pools, nil)
+	}
+	if names := s.ShareSettings().Policy().GetReclaimPools(); len(names) > 0 {
+		kind := j.Shape.UseKind()
+		waiting := waitingFor(s, preemptingClasses(s, true), kind)
+		for _, name := range names {
+			if use := newPoolUse(s, name, kind, waiting); use.hasLessThanHalf(j.Owner()) {
+				pools = append(pools, use)
+			}
+		}
+	}
+	if len(pools) == 0 {
+		return
+	}
+	vs := &victimSearch{s: s, now: now, bounds: boundsOf(s), job: j, tier: tier, isOpen: func(*state.Worker) bool { return true }}
+	needs := classNeeds{key: j.Class(), place: &j.Place, keepsOffDevices: j.Shape.GPU == 0 && s.KeepsOffDevices(j.Spec.GetQueue(), j.Shape, &j.Place)}
+	mayHost := func(w *state.Worker) bool { return mayPreemptOn(s, j, needs, w) }
+	found := func() bool {
+		return slices.ContainsFunc(pools, func(use *poolUse) bool {
+			vs.reset()
+			if vs.reclaim = use; j.MultiNode() != nil {
+				return vs.chooseForMultiNode()
+			}
+			vs.collectOffers(mayHost, 0)
+			return vs.chooseCheapest(mayHost, 0)
+		})
+	}
+	if found() {
+		var jobs []uint64
+		for _, v := range vs.victims() {
+			jobs = append(jobs, v.lease.Job)
+		}
+		switch {
+		case len(jobs) == 0:
+		case vs.reclaim == nil:
+			r.Reason += "; tasks of " + nameJobs(jobs) + " can be preempted for it"
+		default:
+			r.Reason += fmt.Sprintf("; tasks of %s are preempted for it once its owner has had less than half of an equal part for %s", nameJobs(jobs), formatDuration(reclaimAfterMS))
+		}
+		return
+	}
+	b := &vs.bounds
+	for _, bound := range []struct {
+		lift         func()
+		reason, flag string
+	}{
+		{func() { b.minRunMS = 0 }, "the tasks that could make room have run for less than " + formatDuration(b.minRunMS), "--min-run"},
+		{func() { b.budgets = nil }, "the work that may be lost in an hour is used up", "--lost-budget"},
+		{func() { b.maxLostMS = math.MaxInt64 }, "the tasks that could make room would lose more than " + formatDuration(b.maxLostMS) + " of unsaved work", "--lose"},
+	} {
+		if bound.lift(); found() {
+			r.Reason += "; nothing is preempted for it: " + bound.reason
+			r.Remedy = "wait, or ask an operator for `volley cluster set " + bound.flag + "`"
+			return
+		}
+	}
+	if tier > 0 {
+		r.Reason += "; preempting tasks of lower tiers would not make room for it"
+	}
+}

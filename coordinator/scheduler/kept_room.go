@@ -1,0 +1,189 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package scheduler
+
+import (
+	"slices"
+
+	"github.com/volley-batch/volley/coordinator/state"
+	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
+)
+
+// keptRoomGranter gives jobs the room that was freed for them. That comes before all classes: were the
+// order to decide, the victims themselves could take the room back, piece by piece.
+type keptRoomGranter struct{ *round }
+
+// keepsRoom reports whether a worker is closed to all classes, because tasks on it make way for a job.
+func keepsRoom(s *state.State, w *state.Worker) bool { return len(s.Preemptions().KeptOn(w.Num)) > 0 }
+
+// grantKeptRoom grants what has come free on the changed workers. A full plan first gives up the room that
+// is no longer wanted, or will not come free.
+func (g keptRoomGranter) grantKeptRoom() {
+	p := g.s.Preemptions()
+	if !p.KeepsRoom() {
+		return
+	}
+	if g.all {
+		for _, job := range p.Jobs() {
+			g.releaseUnwanted(job)
+		}
+		for _, w := range g.s.Workers() {
+			g.repair(w)
+		}
+	}
+	for _, num := range slices.Clone(g.dirty) {
+		g.grantKeptOn(num)
+	}
+}
+
+// releaseUnwanted gives up the room that a job has no tasks for: they have found room elsewhere, or it was
+// cancelled or is at a quota.
+func (g keptRoomGranter) releaseUnwanted(job uint64) {
+	j, wanted := g.s.Job(job), uint64(0)
+	if j != nil {
+		wanted = grantableTasks(g.s, j)
+	}
+	for _, k := range g.s.Preemptions().KeptFor(job) {
+		if len(k.Numbers) > 0 && wanted > 0 {
+			return
+		}
+		keep := min(uint64(k.Count), wanted)
+		if wanted -= keep; keep < uint64(k.Count) {
+			g.setCount(k, uint32(keep))
+		}
+	}
+}
+
+// grantableTasks returns how many tasks of a job could start if there were room.
+func grantableTasks(s *state.State, j *state.Job) uint64 {
+	if j.WaitsForPermits() {
+		return 0
+	}
+	quota, _ := s.QuotaLeft(j)
+	return min(j.Ready(), j.ConcurrencyLeft(), quota)
+}
+
+// repair handles room that the worker will not have after all, as when a task had started before it was asked
+// back. It stops more tasks there, lest the stops so far be in vain, or else gives the room up.
+func (g keptRoomGranter) repair(w *state.Worker) {
+	for _, k := range slices.Clone(g.s.Preemptions().KeptOn(w.Num)) {
+		j := g.s.Job(k.Job)
+		if !mayStartOn(g.s, j, w) {
+			g.release(k)
+			continue
+		}
+		if room := roomBefore(g.s, k); takeRoom(&room, j, k.Count, k.Numbers) {
+			continue
+		}
+		vs := &victimSearch{s: g.s, now: g.p.preemptor.now(g.s), bounds: boundsOf(g.s), job: j, tier: g.s.Queue(j.Spec.GetQueue()).GetTier()}
+		vs.reset()
+		nodes := k.Numbers
+		if j.MultiNode() == nil {
+			nodes = make([]uint32, k.Count)
+		}
+		vs.choose(vs.cheapestThatFit(roomBefore(g.s, k), nodes, vs.candidatesOn(w)))
+		if len(vs.chosen) == 0 {
+			g.release(k)
+			continue
+		}
+		emitStops(vs, nil, g.emit)
+	}
+}
+
+// roomBefore returns the room that a worker will have for k, after the rooms that were kept earlier.
+func roomBefore(s *state.State, k state.KeptRoom) state.Room {
+	room := roomAfterStops(s, s.Worker(k.Worker))
+	for _, o := range s.Preemptions().KeptOn(k.Worker) {
+		if o.Job == k.Job {
+			break
+		}
+		takeRoom(&room, s.Job(o.Job), o.Count, o.Numbers)
+	}
+	return room
+}
+
+// mayStartOn repeats those checks of a worker whose answer may have changed since room was kept on it.
+func mayStartOn(s *state.State, j *state.Job, w *state.Worker) bool {
+	return w.Status == state.NodeReady && j.Place.Matches(w) && !jobOutlivesWorker(s, j, w)
+}
+
+// release gives up a room; for a multi-node job, all its rooms.
+func (g keptRoomGranter) release(k state.KeptRoom) {
+	if len(k.Numbers) == 0 {
+		g.setCount(k, 0)
+		return
+	}
+	for _, k := range g.s.Preemptions().KeptFor(k.Job) {
+		g.setCount(k, 0)
+	}
+}
+
+// setCount lowers the number of tasks for which room is kept. The worker counts as changed, because classes
+// that skipped it only look at changed workers again.
+func (g keptRoomGranter) setCount(k state.KeptRoom, count uint32) {
+	op := &journalv1.KeepRoom{Job: k.Job, Rooms: []*journalv1.KeptRoom{{Worker: k.Worker, Count: count}}}
+	g.emit(&journalv1.Entry{Op: &journalv1.Entry_KeepRoom{KeepRoom: op}})
+	if !g.all && !slices.Contains(g.dirty, k.Worker) {
+		g.dirty = append(g.dirty, k.Worker)
+	}
+}
+
+// grantKeptOn grants the room that is kept on a worker, as far as it is free.
+func (g keptRoomGranter) grantKeptOn(num uint32) {
+	w := g.s.Worker(num)
+	for _, k := range slices.Clone(g.s.Preemptions().KeptOn(num)) {
+		switch j := g.s.Job(k.Job); {
+		case j == nil || !mayStartOn(g.s, j, w) || grantableTasks(g.s, j) == 0:
+			g.release(k)
+		case j.MultiNode() != nil:
+			g.grantKeptNodes(j, k)
+		default:
+			g.grantKeptTasks(k)
+		}
+	}
+}
+
+func (g keptRoomGranter) grantKeptTasks(k state.KeptRoom) {
+	w, left := g.s.Worker(k.Worker), uint64(k.Count)
+	for {
+		j, room := g.s.Job(k.Job), w.Room()
+		n := min(left, room.Fits(j.Shape), grantableTasks(g.s, j))
+		if runs, _ := j.NextReady(1); n == 0 || len(runs) == 0 {
+			break
+		}
+		op := &journalv1.Grant{}
+		if w.NeedsNamedDevices(j.Shape) {
+			op.Devices, _ = room.Take(j.Shape)
+			n = 1
+		}
+		op.Parallel = uint32(n)
+		g.emitGrant(j, w, op, 0, n)
+		left -= uint64(op.GetParallel()) // fewer if the tasks are at different attempts
+	}
+	if left < uint64(k.Count) {
+		g.setCount(k, uint32(left))
+	}
+}
+
+// grantKeptNodes grants a multi-node job if all its rooms are free. changed is one of them.
+func (g keptRoomGranter) grantKeptNodes(j *state.Job, changed state.KeptRoom) {
+	isFree := func(k state.KeptRoom) bool {
+		w := g.s.Worker(k.Worker)
+		room := w.Room()
+		return mayStartOn(g.s, j, w) && takeRoom(&room, j, k.Count, k.Numbers)
+	}
+	if !isFree(changed) {
+		return
+	}
+	chosen := map[uint32][]uint32{}
+	for _, k := range g.s.Preemptions().KeptFor(j.ID) {
+		if !isFree(k) {
+			return
+		}
+		chosen[k.Worker] = slices.Clone(k.Numbers)
+	}
+	if op, _ := buildMultiNodeGrant(g.s, j, j.MultiNode().LeastNodes(), chosen); op != nil {
+		g.emitMultiNodeGrant(j, op)
+	}
+	g.release(changed)
+}

@@ -1,0 +1,430 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package scheduler
+
+import (
+	"cmp"
+	"container/heap"
+	"maps"
+	"slices"
+
+	"github.com/volley-batch/volley/coordinator/state"
+)
+
+// victimSearch finds the victims that lose least and make room for a waiting job. It changes nothing in
+// the state: what it has chosen is a proposal, for one task or for all nodes of a multi-node job.
+type victimSearch struct {
+	s *state.State
+	// now is in Unix milliseconds.
+	now    int64
+	bounds preemptionBounds
+	// job waits, in a queue of the tier.
+	job  *state.Job
+	tier int32
+	// reclaim is the pool in which the job's owner has too little; nil: victims are those of lower tiers.
+	reclaim *poolUse
+	// isOpen reports whether the job may make room on a worker, placement aside.
+	isOpen func(*state.Worker) bool
+
+	// chosen and nodes are the proposal by worker: the victims, and the node numbers of the job. An ordinary
+	// task is node 0.
+	chosen map[uint32][]victim
+	nodes  map[uint32][]uint32
+	// budgetLeft caches preemptionBounds.budgetLeft, less the cost of the proposal.
+	budgetLeft map[string]int64
+	// multiNodeVictims has the leases of each multi-node job that was looked at; nil if it may not be stopped.
+	multiNodeVictims map[uint64][]victim
+	// offers has the workers that could make room for one more node, the cheapest first.
+	offers offerHeap
+	// visits counts the workers, leases and tasks that were looked at.
+	visits int
+}
+
+// reset forgets the proposal. Call it first, and after the state has changed.
+func (vs *victimSearch) reset() {
+	vs.chosen, vs.nodes = map[uint32][]victim{}, map[uint32][]uint32{}
+	vs.budgetLeft, vs.multiNodeVictims = map[string]int64{}, map[uint64][]victim{}
+}
+
+// roomOffer is how a worker can make room.
+type roomOffer struct {
+	worker  *state.Worker
+	victims []victim
+	lostMS  int64
+}
+
+func compareOffers(a, b roomOffer) int {
+	return cmp.Or(cmp.Compare(a.lostMS, b.lostMS), cmp.Compare(len(a.victims), len(b.victims)), cmp.Compare(a.worker.Num, b.worker.Num))
+}
+
+type offerHeap []roomOffer
+
+func (h offerHeap) Len() int           { return len(h) }
+func (h offerHeap) Less(i, j int) bool { return compareOffers(h[i], h[j]) < 0 }
+func (h offerHeap) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
+func (h *offerHeap) Push(x any)        { *h = append(*h, x.(roomOffer)) }
+
+func (h *offerHeap) Pop() any {
+	last := (*h)[len(*h)-1]
+	*h = (*h)[:len(*h)-1]
+	return last
+}
+
+// hostFunc reports whether a node or task may run on a worker, room aside.
+type hostFunc func(*state.Worker) bool
+
+// collectOffers asks all workers for room for a node.
+func (vs *victimSearch) collectOffers(mayHost hostFunc, node uint32) {
+	vs.offers = vs.offers[:0]
+	for _, w := range vs.s.Workers() {
+		vs.pushOffer(w, mayHost, node)
+	}
+}
+
+func (vs *victimSearch) pushOffer(w *state.Worker, mayHost hostFunc, node uint32) {
+	if o, ok := vs.offerOf(w, mayHost, node); ok {
+		heap.Push(&vs.offers, o)
+	}
+}
+
+// chooseCheapest adds the cheapest offer to the proposal, and reports whether there was one. Offers are
+// made again when their turn comes, since earlier choices have used room and budget.
+func (vs *victimSearch) chooseCheapest(mayHost hostFunc, node uint32) bool {
+	for len(vs.offers) > 0 {
+		o, ok := vs.offerOf(heap.Pop(&vs.offers).(roomOffer).worker, mayHost, node)
+		if !ok {
+			continue
+		}
+		if len(vs.offers) > 0 && compareOffers(o, vs.offers[0]) > 0 {
+			heap.Push(&vs.offers, o)
+			continue
+		}
+		vs.nodes[o.worker.Num] = append(vs.nodes[o.worker.Num], node)
+		vs.choose(o.victims)
+		// These workers may have more to offer now. As free offers they are asked again first.
+		heap.Push(&vs.offers, roomOffer{worker: o.worker})
+		for _, v := range o.victims {
+			for _, part := range vs.partsOf(v) {
+				if part.lease.Worker != o.worker.Num {
+					heap.Push(&vs.offers, roomOffer{worker: vs.s.Worker(part.lease.Worker)})
+				}
+			}
+		}
+		return true
+	}
+	return false
+}
+
+// choose adds victims to the proposal.
+func (vs *victimSearch) choose(victims []victim) {
+	for _, v := range victims {
+		vs.charge(v, 1)
+		for _, part := range vs.partsOf(v) {
+			vs.chosen[part.lease.Worker] = append(vs.chosen[part.lease.Worker], part)
+		}
+	}
+}
+
+// chooseForMultiNode proposes room for the fewest nodes that the job starts with, and reports whether there
+// is room for all.
+func (vs *victimSearch) chooseForMultiNode() bool {
+	j, placer := vs.job, newPlacer(vs.s)
+	groups := nodeGroupsOf(j, j.MultiNode().LeastNodes())
+	placer.sortScarceFirst(j, groups)
+	for i := range groups {
+		p := &groups[i]
+		mayHost := func(w *state.Worker) bool {
+			has := vs.nodes[w.Num]
+			return (len(has) == 0 || p.shareWorkers && canShareLease(j, p, has)) && placer.suitsGroup(j, w, p)
+		}
+		vs.collectOffers(mayHost, p.numbers[0])
+		for _, node := range p.numbers {
+			if !vs.chooseCheapest(mayHost, node) {
+				for _, v := range vs.victims() {
+					vs.charge(v, -1)
+				}
+				return false
+			}
+		}
+	}
+	vs.spareUnneeded()
+	return true
+}
+
+// spareUnneeded drops the victims from the proposal that later choices have made unnecessary.
+func (vs *victimSearch) spareUnneeded() {
+	for _, v := range slices.Backward(vs.victims()) {
+		parts := vs.partsOf(v)
+		for _, part := range parts {
+			vs.chosen[part.lease.Worker] = slices.DeleteFunc(vs.chosen[part.lease.Worker], func(o victim) bool { return o == part })
+		}
+		needed := slices.ContainsFunc(parts, func(part victim) bool {
+			nodes := vs.nodes[part.lease.Worker]
+			room, ok := vs.roomOn(vs.s.Worker(part.lease.Worker))
+			return len(nodes) > 0 && (!ok || !vs.fits(room, nodes))
+		})
+		if !needed {
+			vs.charge(v, -1)
+			continue
+		}
+		for _, part := range parts {
+			vs.chosen[part.lease.Worker] = append(vs.chosen[part.lease.Worker], part)
+		}
+	}
+}
+
+// victims lists those of the proposal, a multi-node job once, in the order of compareVictims.
+func (vs *victimSearch) victims() (list []victim) {
+	for _, num := range slices.Sorted(maps.Keys(vs.chosen)) {
+		for _, v := range vs.chosen[num] {
+			if v == vs.partsOf(v)[0] {
+				list = append(list, v)
+			}
+		}
+	}
+	slices.SortFunc(list, compareVictims)
+	return list
+}
+
+// partsOf returns all that stops with a victim, itself included.
+func (vs *victimSearch) partsOf(v victim) []victim {
+	if v.kind == multiNodeJob {
+		return vs.multiNodeVictims[v.lease.Job]
+	}
+	return []victim{v}
+}
+
+// roomOn returns the room of a worker after the stops under way and those of the proposal, less what is
+// kept for jobs. false: not even that fits.
+func (vs *victimSearch) roomOn(w *state.Worker) (state.Room, bool) {
+	room := roomAfterStops(vs.s, w)
+	vs.visits += len(w.Leases())
+	for _, k := range vs.s.Preemptions().KeptOn(w.Num) {
+		if j := vs.s.Job(k.Job); j != nil && !takeRoom(&room, j, k.Count, k.Numbers) {
+			return room, false
+		}
+	}
+	addVictimRoom(&room, vs.chosen[w.Num]...)
+	return room, true
+}
+
+// fits reports whether nodes of the job fit into the room.
+func (vs *victimSearch) fits(room state.Room, nodes []uint32) bool {
+	if vs.job.MultiNode() == nil {
+		return room.Fits(vs.job.Shape) >= uint64(len(nodes))
+	}
+	return takeRoom(&room, vs.job, 0, slices.Sorted(slices.Values(nodes))) // in the order of a grant
+}
+
+// offerOf returns the cheapest way in which a worker makes room for one more node; false: there is none.
+func (vs *victimSearch) offerOf(w *state.Worker, mayHost hostFunc, node uint32) (roomOffer, bool) {
+	vs.visits++
+	if w.Status != state.NodeReady || vs.reclaim != nil && !vs.reclaim.has(w) || !mayHost(w) || !vs.isOpen(w) {
+		return roomOffer{}, false
+	}
+	nodes := append(slices.Clip(vs.nodes[w.Num]), node)
+	room, ok := vs.roomOn(w)
+	if !ok || !vs.fits(w.EmptyRoom(), nodes) {
+		return roomOffer{}, false
+	}
+	if vs.fits(room, nodes) {
+		return roomOffer{worker: w}, true
+	}
+	candidates := vs.candidatesOn(w)
+	best := roomOffer{worker: w, victims: vs.cheapestThatFit(room, nodes, candidates)}
+	for _, v := range best.victims {
+		best.lostMS += v.totalLostMS
+	}
+	// One large victim may lose less than many small ones together.
+	for _, v := range candidates {
+		if len(best.victims) == 1 || len(best.victims) > 1 && v.totalLostMS > best.lostMS {
+			break
+		}
+		with := room
+		if addVictimRoom(&with, v); vs.fits(with, nodes) && vs.mayCharge(v) {
+			return roomOffer{worker: w, victims: []victim{v}, lostMS: v.totalLostMS}, true
+		}
+	}
+	return best, len(best.victims) > 0
+}
+
+// cheapestThatFit takes candidates in order until the nodes fit, and then spares those that are not needed,
+// the dearest first. It returns nil if the nodes never fit.
+func (vs *victimSearch) cheapestThatFit(room state.Room, nodes []uint32, candidates []victim) (taken []victim) {
+	with, enough := room, false
+	for _, v := range candidates {
+		if !vs.mayCharge(v) {
+			continue
+		}
+		vs.charge(v, 1)
+		taken = append(taken, v)
+		addVictimRoom(&with, v)
+		if enough = vs.fits(with, nodes); enough {
+			break
+		}
+	}
+	for _, v := range taken {
+		vs.charge(v, -1)
+	}
+	if !enough {
+		return nil
+	}
+	for i := len(taken) - 2; i >= 0; i-- { // the last one made them fit
+		with = room
+		addVictimRoom(&with, taken[:i]...)
+		addVictimRoom(&with, taken[i+1:]...)
+		if vs.visits += len(taken) / 8; vs.fits(with, nodes) {
+			taken = slices.Delete(taken, i, i+1)
+		}
+	}
+	return taken
+}
+
+// mayCharge reports whether the budgets allow the victim beside the proposal, and in a reclaim whether its
+// owner can spare it.
+func (vs *victimSearch) mayCharge(v victim) bool {
+	owner := vs.s.Job(v.lease.Job).Owner()
+	if vs.reclaim != nil && !vs.reclaim.hasMoreThanPart(owner) {
+		return false
+	}
+	vs.charge(v, 1)
+	defer vs.charge(v, -1)
+	for _, part := range vs.partsOf(v) {
+		if vs.budgetLeft[vs.s.Worker(part.lease.Worker).Pool()] < 0 {
+			return false
+		}
+	}
+	// Whoever is left with less than half would reclaim in turn.
+	return vs.reclaim == nil || !vs.reclaim.hasLessThanHalf(owner)
+}
+
+// charge counts a victim against the budgets and its owner's use (sign 1), or undoes that (-1).
+func (vs *victimSearch) charge(v victim, sign int64) {
+	for _, part := range vs.partsOf(v) {
+		w := vs.s.Worker(part.lease.Worker)
+		left, known := vs.budgetLeft[w.Pool()]
+		if !known {
+			left = vs.bounds.budgetLeft(vs.s, w.Pool(), vs.now)
+		}
+		vs.budgetLeft[w.Pool()] = left - sign*part.cost
+		if vs.reclaim != nil {
+			vs.reclaim.add(vs.s.Job(part.lease.Job).Owner(), w, part.lease.Need(), -sign*int64(part.slots))
+		}
+	}
+}
+
+// candidatesOn lists what may be stopped on a worker and is not chosen yet, in the order of compareVictims.
+func (vs *victimSearch) candidatesOn(w *state.Worker) (list []victim) {
+	for _, id := range w.Leases() {
+		l := vs.s.Lease(id)
+		if j := vs.s.Job(l.Job); vs.mayStop(j, l) {
+			list = vs.appendVictims(list, j, l)
+		}
+	}
+	if chosen := vs.chosen[w.Num]; len(chosen) > 0 {
+		list = slices.DeleteFunc(list, func(v victim) bool { return slices.Contains(chosen, v) })
+	}
+	slices.SortFunc(list, compareVictims)
+	return list
+}
+
+// mayStop reports whether the job of a lease has to make way at all.
+func (vs *victimSearch) mayStop(j *state.Job, l *state.Lease) bool {
+	tier := vs.s.Queue(j.Spec.GetQueue()).GetTier()
+	if vs.reclaim == nil {
+		return j.Live() && tier < vs.tier
+	}
+	return j.Live() && tier <= vs.tier && l.Need().UseKind() == vs.reclaim.kind && vs.reclaim.hasMoreThanPart(j.Owner())
+}
+
+// appendVictims appends those of a lease that the bounds on single tasks allow.
+func (vs *victimSearch) appendVictims(list []victim, j *state.Job, l *state.Lease) []victim {
+	slots, running := stayingSlots(vs.s, l)
+	switch {
+	case slots == 0:
+		return list
+	case j.MultiNode() != nil:
+		for _, v := range vs.victimsOfMultiNode(j) {
+			if v.lease == l {
+				list = append(list, v)
+			}
+		}
+		return list
+	case running > slots:
+		if v, ok := vs.victimOfLease(wholeLease, l, slots); ok {
+			list = append(list, v)
+		}
+		return list
+	}
+	if vs.mayStopUnstarted() {
+		for n := range slots - running {
+			list = append(list, victim{kind: unstartedTask, lease: l, index: n, slots: 1})
+		}
+	}
+	for t := range vs.s.TasksOf(l) {
+		v := victim{kind: runningTask, lease: l, index: t.Index, slots: 1}
+		if vs.addTask(&v, t) {
+			list = append(list, v)
+		}
+	}
+	return list
+}
+
+// mayStopUnstarted reports whether the minimum run allows to take back what has not started.
+func (vs *victimSearch) mayStopUnstarted() bool { return vs.reclaim == nil || vs.bounds.minRunMS <= 0 }
+
+// addTask adds a running task to a victim, and reports whether it may be stopped.
+func (vs *victimSearch) addTask(v *victim, t state.Task) bool {
+	vs.visits++
+	p := vs.s.Preemptions()
+	lost := p.Unsaved(t, vs.now)
+	if !p.MayPreempt(t) || lost > vs.bounds.maxLostMS || vs.now-t.Started < vs.bounds.minRunMS && (vs.reclaim != nil || p.WasPreempted(t)) {
+		return false
+	}
+	v.tasks++
+	v.lostMS += lost
+	v.totalLostMS = v.lostMS
+	v.cost += lost * nodePart(t.Need, vs.s.Worker(t.Lease.Worker))
+	return true
+}
+
+// victimOfLease returns all of a lease as one victim; false: one of its tasks may not be stopped.
+func (vs *victimSearch) victimOfLease(kind victimKind, l *state.Lease, slots uint64) (victim, bool) {
+	v := victim{kind: kind, lease: l, slots: slots}
+	for t := range vs.s.TasksOf(l) {
+		if !vs.addTask(&v, t) {
+			return v, false
+		}
+	}
+	// Tasks that share a process or a slot take no more than their slots.
+	if v.tasks > slots {
+		v.cost = v.lostMS / int64(v.tasks) * int64(slots) * nodePart(l.Need(), vs.s.Worker(l.Worker))
+	}
+	return v, true
+}
+
+// victimsOfMultiNode returns a victim for each lease of the job; nil if it may not be stopped.
+func (vs *victimSearch) victimsOfMultiNode(j *state.Job) []victim {
+	parts, known := vs.multiNodeVictims[j.ID]
+	if known {
+		return parts
+	}
+	vs.multiNodeVictims[j.ID] = nil
+	if j.MultiNode().Phase != state.MultiNodeRunning && !vs.mayStopUnstarted() {
+		return nil
+	}
+	var total int64
+	for _, id := range j.Leases() {
+		v, ok := vs.victimOfLease(multiNodeJob, vs.s.Lease(id), 1)
+		if !ok {
+			return nil
+		}
+		total += v.lostMS
+		parts = append(parts, v)
+	}
+	for i := range parts {
+		parts[i].totalLostMS = total
+	}
+	vs.multiNodeVictims[j.ID] = parts
+	return parts
+}
