@@ -72,6 +72,7 @@ run: |
 `)
 	c.write("typo.yaml", "name: typo\nenv: {API_KEY: "+canary+"}\ncommand: [/"+canary+"]\n")
 	c.write("waits.yaml", "name: waits\nenv: {API_KEY: "+canary+"}\nrun: 'true'\nplacement: {pool: nowhere}\n")
+	c.write("fork.yaml", "name: fork\narray: 2\nrun: cat checkpoint/*\ncheckpoint: {}\n")
 	as("ann", "run train.yaml", 1)
 	as("ann", "run typo.yaml", 1)
 	as("ann", "submit waits.yaml", 0)
@@ -100,7 +101,7 @@ run: |
 		{"logs train --all", refused, "job 1 (train) belongs to ann"},
 		{"results train", refused, "share: all"},
 		{"checkpoint get train:1 stolen", refused, "belongs to ann"},
-		{"checkpoint fork 1 train.yaml", refused, "belongs to ann"},
+		{"checkpoint fork 1 fork.yaml", refused, "belongs to ann"},
 		{"cancel waits", refused, "belongs to ann"},
 		{"rerun train --failed", refused, "belongs to ann"},
 		{"rm train", refused, "belongs to ann"},
@@ -108,8 +109,6 @@ run: |
 	} {
 		if got := as("sam", try.line, try.code); strings.Contains(got, canary) || !strings.Contains(got, try.want) {
 			t.Errorf("sam: volley %s: want %q and no canary in\n%s", try.line, try.want, got)
-		} else if testing.Verbose() {
-			t.Logf("volley %s\n%s", try.line, got)
 		}
 	}
 	says("max", "checkpoint pin train:1 1", refused, "a leader of the group vision")
