@@ -35,8 +35,9 @@ type Authorizer struct {
 	Revocations *Revocations
 	Auditor     *Auditor
 
-	engine Engine
-	ca     *pki.CA
+	engine     Engine
+	ca         *pki.CA
+	identities identityCache
 	// token is the hash of the local credential.
 	token   [sha256.Size]byte
 	noToken bool
@@ -121,7 +122,7 @@ func (a *Authorizer) identify(ctx context.Context) (Caller, error) {
 	}
 	md, _ := metadata.FromIncomingContext(ctx)
 	if info, ok := p.AuthInfo.(credentials.TLSInfo); ok {
-		id, err := pki.FromState(info.State)
+		id, err := a.identities.identityOf(info.State)
 		switch {
 		case errors.Is(err, pki.ErrNoCertificate):
 		case err != nil:

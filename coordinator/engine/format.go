@@ -26,7 +26,7 @@ func mayWrite(j journal.Journal, format uint32) error {
 	if format == state.BaseFormat {
 		return nil
 	}
-	have := j.Stats().Format
+	have := journalFormat(j)
 	if have == 0 || format <= have { // 0: a journal that knows no formats
 		return nil
 	}
@@ -35,6 +35,14 @@ func mayWrite(j journal.Journal, format uint32) error {
 		behind = r.Behind(format)
 	}
 	return &formatError{format, have, behind}
+}
+
+// journalFormat is called several times for each submit, so it avoids Stats where it can.
+func journalFormat(j journal.Journal) uint32 {
+	if r, ok := j.(*journal.Raft); ok {
+		return r.Format()
+	}
+	return j.Stats().Format
 }
 
 // dropNewerFields removes the fields that an older coordinator could not read, where the entry

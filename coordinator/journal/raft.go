@@ -394,6 +394,13 @@ func (j *Raft) Next() (Event, bool) {
 // Ready implements Journal.
 func (j *Raft) Ready() <-chan struct{} { return j.queue.Ready }
 
+// Format is Stats().Format without a system call.
+func (j *Raft) Format() uint32 {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.format
+}
+
 // Stats implements Journal.
 func (j *Raft) Stats() Stats {
 	addr, id := j.raft.LeaderWithID()
