@@ -33,7 +33,7 @@
 //	QuotaTable      quotas, and what users, groups and queues have in use
 //	accountTable    what owners and groups hold and have used, by the weights of ShareSettings
 //	lineTable       classes with work, in the fair order of their owners
-//	jobTable        jobs by number, name and idempotency key; copy on write
+//	jobTable        jobs by number, name and idempotency key, and the JobIndex; copy on write
 //	workerTable     workers by number, node and free room; each Worker has a deviceTable
 //	leaseTable      leases, what workers are charged for them, revocations
 //	multiNodeJobs   phases of multi-node jobs
@@ -48,6 +48,12 @@
 // after a time, and its idempotency key with it: the same submit creates a second job
 // from then on. A job for which another one waits is kept. In a rerun a dependency
 // that was purged counts as satisfied, since its outcome is not known any more.
+//
+// There may be 10^5 jobs of one task, so nothing that happens often walks them all: JobIndex has
+// them by state and by user, and the counts of queues. A waiting job takes at most 1.5 KB. It
+// shares its empty sets and counters with all others (jobProgress), and the equal parts of its
+// spec with its user's previous job. So a spec is never written to, and a job only after
+// jobTable.writable has returned it.
 //
 // # How a task is stored
 //

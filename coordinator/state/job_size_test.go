@@ -51,6 +51,7 @@ func mustApplyEntry(tb testing.TB, s *State, e *journalv1.Entry) Result {
 // it measures the heap of the process.
 func TestJobBytes(t *testing.T) {
 	const jobs = 3000
+	mustApplyEntry(t, New(), sampleJob(t, 0)) // the first entry of a process makes the tables of formats
 	measure := func(what string, most float64, build func() *State) *State {
 		before := heap()
 		s := build()
