@@ -51,6 +51,14 @@
 // were held back until there are permits would arrive too late to use them. Workers report
 // how much of such a lease they use, and other jobs get the rest, see state.Lease.WaitingForPermits.
 //
+// # Separate jobs
+//
+// A job with one task has no backlog of its own. Once eight such jobs of a class were short in a row, the
+// prefetcher queues Options.Target of the next ones behind each slot of the class, see state.SlotQueue. It
+// does so only while the class would get the slot again if it gave it up. Queued jobs are taken back when
+// someone else goes first, when a slot is idle for them, and when the job ahead has taken about five times
+// the target. Jobs with GPUs or limits, maps, and arrays are not queued.
+//
 // # Order
 //
 // Higher tiers first; within a tier, owners in the fair order of state.Lines. Of one owner's

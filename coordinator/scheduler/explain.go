@@ -58,6 +58,10 @@ func explainState(s *state.State, j *state.Job, task *uint64, h Hints) *volleyv1
 		}
 		explainRequests(h, r)
 	default:
+		if j.Queued() {
+			explainQueued(s, j, what, r)
+			break
+		}
 		// If it waits for a limit, more room would only make more tasks wait for that.
 		if !j.WaitsForPermits() || !explainLimit(what, h, r) {
 			explainRunnable(s, j, what, "waits", h, r)
@@ -72,6 +76,17 @@ func explainState(s *state.State, j *state.Job, task *uint64, h Hints) *volleyv1
 		}
 	}
 	return r
+}
+
+// explainQueued explains a job that waits on a worker for the slot of another.
+func explainQueued(s *state.State, j *state.Job, what string, r *volleyv1.ExplainJobResponse) {
+	l := s.Lease(j.FirstLease())
+	ahead := uint64(1)
+	for l.SlotQueue().Queued()[ahead-1] != l {
+		ahead++
+	}
+	r.Tier = volleyv1.WaitTier_WAIT_TIER_DISPATCHING
+	r.Reason = fmt.Sprintf("%s is queued on node %s behind %s; it moves if that takes long", what, s.Worker(l.Worker).Name(), plural(ahead, "short job"))
 }
 
 // explainLimit explains a wait for a limit, and reports whether there is one.

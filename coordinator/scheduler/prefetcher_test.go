@@ -5,6 +5,7 @@ package scheduler
 import (
 	"bytes"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -114,6 +115,9 @@ func TestQueuedJobsTakeNothing(t *testing.T) {
 		}
 	}
 	check(volleyv1.JobState_JOB_STATE_RUNNABLE, 1)
+	if why := ExplainWith(c.st, c.st.Job(next.Job), nil, Hints{}).GetReason(); !strings.Contains(why, "is queued on node a behind 1 short job;") {
+		t.Errorf("why: %s", why)
+	}
 	c.run("a", 1, time.Millisecond)
 	check(volleyv1.JobState_JOB_STATE_STARTING, 0)
 }
