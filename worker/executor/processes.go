@@ -366,13 +366,12 @@ func (p *Processes) prepareOnce(j *Job) (*Prepared, error) {
 const maxRecordedSpec = 16 << 10
 
 // saveSpec keeps the spec of a supervised job for the next agent. For a job with one task, a file would
-// cost a quarter of a run of /bin/true, so the supervisor gets the spec with the task. An outdated one may
-// drop it.
+// cost a quarter of a run of /bin/true, so the supervisor gets the spec with the task.
 func (p *Processes) saveSpec(j *Job) (err error) {
 	if j.encoded != nil {
 		return nil
 	}
-	if c := p.Supervisor.Client(); j.Size > 1 || c == nil || c.IsOutdated(p.cfg.Version) || proto.Size(j.Spec) > maxRecordedSpec {
+	if c := p.Supervisor.Client(); j.Size > 1 || c == nil || !c.KeepsWholeRecords() || proto.Size(j.Spec) > maxRecordedSpec {
 		j.hasSpecFile.Store(true)
 		return p.specs.save(j)
 	}

@@ -216,6 +216,10 @@ func (c *Client) IsOutdated(program string) bool {
 	return c.Program() != program || c.welcome.GetVersion() < maxVersion
 }
 
+// KeepsWholeRecords says that the supervisor returns all fields of a task's record, also those that it does
+// not know.
+func (c *Client) KeepsWholeRecords() bool { return c.welcome.GetVersion() > legacyVersion }
+
 // IsAttached says that Done is not closed.
 func (c *Client) IsAttached() bool {
 	select {
