@@ -15,6 +15,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/dispatch"
 	"github.com/volley-batch/volley/coordinator/engine"
+	"github.com/volley-batch/volley/coordinator/scheduler"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/scrape"
 	"github.com/volley-batch/volley/internal/usage"
@@ -24,8 +25,8 @@ import (
 const (
 	// scrapeTimeout is how long a scrape waits for the engine.
 	scrapeTimeout = 2 * time.Second
-	// maxSeries bounds the queues and pools with series of their own, since any
-	// user can invent queue names. The rest is summed up as otherSeries.
+	// maxSeries bounds the queues, pools, users and groups with series of their own,
+	// since any user can invent queue names. The rest is summed up as otherSeries.
 	maxSeries   = 100
 	otherSeries = "(other)"
 )
@@ -81,10 +82,11 @@ var (
 )
 
 func (c *collector) Describe(to chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{
+	for _, d := range slices.Concat(userDescs.all(), groupDescs.all(), []*prometheus.Desc{
 		coordinatorInfoDesc, leaderDesc, termDesc, sessionsDesc, cpuDesc, rssDesc, batchesDesc, bytesDesc, syncsDesc, logBytesDesc, replayDesc, freeDesc,
 		lowSpaceDesc, gaveUpDesc, preemptedDesc, preemptedLostDesc, nodesDesc, devicesDesc, allocatedDesc, jobsDesc, tasksDesc,
-	} {
+		quotaDesc, quotaUsedDesc,
+	}) {
 		to <- d
 	}
 }
@@ -123,6 +125,8 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	gauge(coordinatorInfoDesc, 1, st.NodeID, c.version, t.cluster)
 	counter(preemptedDesc, float64(t.preempted))
 	counter(preemptedLostDesc, float64(t.preemptedLostMS)/1000)
+	exportShares(t.shares, gauge)
+	exportQuotas(t.quotas, gauge)
 	for name, n := range t.nodes {
 		gauge(nodesDesc, float64(n), name)
 	}
@@ -158,6 +162,8 @@ type stateMetrics struct {
 	nodes   map[string]int
 	pools   map[string]*poolTally
 	queues  map[string]*queueTally
+	shares  []*volleyv1.ShareInfo
+	quotas  []*volleyv1.QuotaInfo
 }
 
 type poolTally struct {
@@ -213,7 +219,7 @@ func nodeStatusLabel(w *state.Worker) string {
 
 // collect counts what is in the state. It runs in the engine's goroutine.
 func (t *stateMetrics) collect(st *state.State) {
-	t.cluster = st.ClusterID()
+	t.cluster, t.shares, t.quotas = st.ClusterID(), scheduler.ShareInfos(st), st.Quotas().List()
 	t.preempted, t.preemptedLostMS = st.Preemptions().Totals()
 	for _, w := range st.Workers() {
 		t.nodes[nodeStatusLabel(w)]++

@@ -65,7 +65,7 @@ func TestMetrics(t *testing.T) {
 		`volley_nodes{state="ready"} 1`, `volley_nodes{state="lost"} 0`,
 		`volley_devices{pool="lab",state="ready"} 1`, `volley_devices_given{pool="lab"} 0`,
 		`volley_preempted_tasks_total 0`, `volley_jobs{queue="night"} 1`, `volley_tasks{queue="night",state="runnable"} 7`, `volley_tasks{queue="night",state="running"} 0`,
-		"# TYPE volley_journal_syncs_total counter",
+		"# TYPE volley_journal_syncs_total counter", `volley_user_waiting_tasks{group="",resource="cpus",user=""} 7`,
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("%q is missing in\n%s", want, text)
