@@ -30,7 +30,7 @@ func TestPlanProperties(t *testing.T) {
 		}
 		jobs := uint64(0)
 		owners := rapid.SampledFrom([][]string{{""}, {"ann", "bob@g", "cy@g", "dan"}}).Draw(t, "owners")
-		c.must(&journalv1.Entry{Op: &journalv1.Entry_QueuePut{QueuePut: &journalv1.QueuePut{Queue: &volleyv1.Queue{Name: "urgent", Tier: 1}}}})
+		c.must(&journalv1.Entry{Op: &journalv1.Entry_QueuePut{QueuePut: &journalv1.QueuePut{Queue: &volleyv1.Queue{Name: "urgent", Tier: 1, NoPreempt: true}}}})
 		for range rapid.IntRange(1, 40).Draw(t, "steps") {
 			c.passTime(rapid.SampledFrom([]time.Duration{0, time.Second, time.Hour}).Draw(t, "time"))
 			switch rapid.IntRange(0, 9).Draw(t, "step") {
