@@ -165,6 +165,7 @@ test-long: test-programs ## Run the tests that make test keeps short with all th
 	$(LONG_TEST) ./internal/e2e -args -full -many-tasks 10000
 	$(LONG_TEST) ./coordinator/sim -run 'TestSimulation$$|TestOnlyCoordinatorsFail|TestMultiNodePairs$$|TestNobodyStarves' -args -sim.seeds 200 -pairs 200
 	$(LONG_TEST) ./coordinator/sim -run TestFaults -args -sim.seeds 10
+	$(LONG_TEST) ./coordinator/sim/sharesim -run TestTable -v -args -full
 	$(LONG_TEST) ./coordinator/starttime -run TestCoverage -v -args -days 4 -seeds 3
 	$(LONG_TEST) ./coordinator/permit ./worker/checkpoint ./worker/output -args -seeds 300
 	$(LONG_TEST) ./internal/objstore ./internal/objstore/s3store -args -objstore.full

@@ -28,8 +28,8 @@ type order struct {
 }
 
 var (
-	firstCome = order{"first-come", Options{FirstCome: true}}
-	fair      = order{"fair", Options{}}
+	firstCome = order{"first-come", Options{FirstCome: true, FullPlanEvery: 10 * time.Minute}}
+	fair      = order{"fair", Options{FullPlanEvery: 10 * time.Minute}}
 	reclaim   = order{"reclaim", Options{CheckpointEvery: 10 * time.Minute, Settings: []*journalv1.Entry{
 		{Op: &journalv1.Entry_SharePolicyPut{SharePolicyPut: &volleyv1.SharePolicy{ReclaimPools: []string{"*"}}}},
 	}}}
@@ -58,7 +58,49 @@ func TestTable(t *testing.T) {
 				t.Parallel()
 				r := o.measure(t, users, 5, 3)
 				fmt.Printf("%3d users, %-10s  %v\n", users, o.name, r)
+				if users == 100 && o.name == fair.name {
+					checkHundredUsers(t, r)
+				}
 			})
 		}
+	}
+}
+
+// checkHundredUsers compares the fair order with the figures of the model that it was designed with. Where
+// it does not reach them, that is logged, and the test fails only beyond a bound near what it does reach.
+func checkHundredUsers(t *testing.T, r Result) {
+	t.Helper()
+	for _, f := range []struct {
+		name              string
+		got, model, bound float64
+		moreIsBetter      bool
+	}{
+		{"median wait in seconds, with zeros", r.WithZerosMedian.Seconds(), 70, 85, false},
+		{"95th percentile of the wait in minutes, with zeros", r.WithZerosP95.Minutes(), 27, 27, false},
+		{"median wait in seconds", r.WaitMedian.Seconds(), 70, 240, false},
+		{"95th percentile of the wait in minutes", r.WaitP95.Minutes(), 27, 36, false},
+		{"Jain's index", r.Jain, 0.967, 0.967, true},
+		{"part of the CPUs used", r.CPUsUsed, 0.848, 0.84, true},
+		{"part of the GPUs used", r.GPUsUsed, 0.882, 0.875, true},
+	} {
+		switch worseThan := func(x float64) bool { return f.got != x && (f.got < x) == f.moreIsBetter }; {
+		case worseThan(f.bound):
+			t.Errorf("%s: %.3f is beyond %g", f.name, f.got, f.bound)
+		case worseThan(f.model):
+			t.Logf("%s: %.3f falls short of the model's %g", f.name, f.got, f.model)
+		}
+	}
+}
+
+// TestFairBeatsFirstCome is the table at a small size.
+func TestFairBeatsFirstCome(t *testing.T) {
+	t.Parallel()
+	before, after := firstCome.measure(t, 20, 1, 1), fair.measure(t, 20, 1, 1)
+	t.Logf("\nfirst come: %v\nfair:       %v", before, after)
+	if 4*after.WaitMedian > before.WaitMedian || after.Jain < 0.9 || after.Jain <= before.Jain {
+		t.Error("want a quarter of the median wait, and a higher Jain's index of at least 0.9")
+	}
+	if after.CPUsUsed < before.CPUsUsed-0.03 || after.GPUsUsed < before.GPUsUsed-0.03 {
+		t.Error("the fair order leaves more than 3 % more of the cluster idle")
 	}
 }
