@@ -114,7 +114,7 @@ func (c *client) do(l *coord, call *history.Call, e func() *journalv1.Entry) {
 			case call == nil:
 			case err == nil:
 				answer(call.Done)
-			case errors.Is(err, state.ErrNotFound), errors.Is(err, state.ErrConflict), errors.Is(err, errFull):
+			case errors.Is(err, state.ErrNotFound), errors.Is(err, state.ErrConflict), errors.Is(err, state.ErrQuota), errors.Is(err, errFull):
 				answer(call.Refused)
 			}
 		})
@@ -269,6 +269,7 @@ func (c *client) submit(st *state.State, ids []uint64) {
 	}
 	c.addDependencies(op, st, ids)
 	s.devices.addRequest(op)
+	s.sharing.addOwner(op)
 	for _, id := range st.JobsNamed(spec.GetName()) {
 		if from := st.Job(id); s.chance(0.3) && len(op.Reuse) == 0 && from.Size < 1000 && op.Size < 1000 {
 			n := 1 + s.rng.Uint64N(min(from.Size, op.Size))
@@ -355,7 +356,7 @@ func (c *client) handleSubmitResponse(sub *submit, l *coord, call *history.Call,
 		// The outcome is unknown: it is retried.
 	default:
 		call.Refused()
-		sub.refused = true // a job that it refers to was purged meanwhile
+		sub.refused = true // a job that it refers to was purged meanwhile, or it is beyond a quota
 	}
 }
 

@@ -34,7 +34,8 @@
 //
 // In a third of the runs, workers have devices that fail, recover and are
 // cordoned, and jobs ask for them. In a quarter, limits are created, reserved
-// and deleted. In a quarter, only coordinators fail.
+// and deleted. In a quarter, only coordinators fail. In half, jobs have several
+// users, groups and queues, whose weights, quotas and tiers change.
 //
 // In an eighth, bursts of short separate jobs are queued for the slots of workers.
 //
@@ -44,7 +45,8 @@
 // The workload includes multi-node jobs: workers prepare their ranks, and
 // coordinators run the barrier of package dispatch. RunPair is a separate
 // simulation of two multi-node jobs that compete for a few nodes. It has faults
-// only on request, and checks that backfilling delays neither job.
+// only on request, and checks that backfilling delays neither job. Package
+// sharesim measures how fair the order is over days.
 //
 // # Time and order
 //
@@ -65,6 +67,7 @@
 //   - No task runs twice under one lease, and its leases have growing numbers.
 //   - Capacity, devices, parallelism and concurrency are respected.
 //   - Leases that share a slot run one at a time.
+//   - No grant or submit goes beyond a quota.
 //   - A worker that is declared lost was really unreachable, and starts nothing
 //     under its lost leases, even if it was never told.
 //   - A task runs again only if its previous execution failed or can never be
@@ -76,7 +79,8 @@
 //     and none of an abandoned attempt is.
 //   - A read shows everything that was acknowledged to any client before it.
 //
-// Each new leader's state equals the replica's and contains everything that was
+// Each new leader's state equals the replica's, with the same accounts of use and
+// the same fair order, and contains everything that was
 // acknowledged. After the faults stop, every job ends, coordinators with
 // damaged disks are voters again, and the clients' history is linearizable
 // (package history).

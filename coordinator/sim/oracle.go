@@ -344,6 +344,7 @@ func (o *oracle) checkNewLeader(c *coord, index uint64) {
 	if !bytes.Equal(got, want) {
 		o.s.failf("the state of %v, which begins to lead, differs from the committed one (%d and %d bytes)", c, len(got), len(want))
 	}
+	o.s.sharing.checkAccounts("a new leader", c.core.State())
 }
 
 // checkAckedKept checks that no acknowledged result or submit is lost.

@@ -110,6 +110,7 @@ type pairJob struct {
 	fails     float64
 	multiNode *volleyv1.MultiNode
 	cpu       int64
+	user      string
 	// unready is how many attempts get a node that never becomes ready.
 	unready int
 	started bool
@@ -323,7 +324,7 @@ func (p *pair) submitEstimated(j *pairJob, size uint64, spec *volleyv1.JobSpec) 
 	j.id = p.core.State().LastJob() + 1
 	p.trace("job %d of %d: %d milli CPU, %d ms, multi-node %v", j.id, size, j.cpu, j.takes, j.multiNode)
 	p.jobs[j.id] = j
-	r := p.do(&journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{Spec: spec, Size: size, Array: size > 1 && j.multiNode == nil}}})
+	r := p.do(&journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{Spec: spec, Size: size, Array: size > 1 && j.multiNode == nil, User: j.user}}})
 	if r.Job != j.id {
 		p.failf("a submit is job %d, not %d", r.Job, j.id)
 	}

@@ -72,13 +72,15 @@ const (
 	BugZombieSaves
 	// BugQueueJumped: a worker starts queued leases at once.
 	BugQueueJumped
+	// BugQuotaIgnored: tasks are granted without a look at quotas.
+	BugQuotaIgnored
 )
 
 var bugNames = [...]string{
 	"none", "double-record", "ack-early", "grant-early", "unfenced", "forget-returned", "gossip-decides", "no-grace", "stale-read",
 	"damage-unnoticed", "empty-node-votes", "starts-alone", "adopted-twice", "forget-fence", "orphans-run", "welcome-first", "read-early",
 	"device-twice",
-	"partial-multi-node", "single-rank", "overlapping-attempts", "start-early", "zombie-saves", "queue-jumped",
+	"partial-multi-node", "single-rank", "overlapping-attempts", "start-early", "zombie-saves", "queue-jumped", "quota-ignored",
 }
 
 func (b Bug) String() string { return bugNames[b] }
@@ -145,6 +147,9 @@ type Stats struct {
 	Saves, FencedSaves, LateSaves int
 	// Queued counts the executions that shared their slot with other leases.
 	Queued int
+	// Accounts counts the comparisons of several users' accounts with those of the replica, and AtQuota the
+	// grants and submits that used up a quota.
+	Accounts, AtQuota int
 }
 
 // Failure is a broken promise, with what led to it.
@@ -244,6 +249,7 @@ type sim struct {
 	oracle   *oracle
 	devices  *devices
 	limits   *limits
+	sharing  *sharing
 	// calm: the faults have stopped.
 	calm     bool
 	calmAt   int64
@@ -270,7 +276,7 @@ func newSim(opts Options) *sim {
 	}
 	s.injector = &injector{sim: s}
 	s.injector.setFaults()
-	s.devices, s.limits = newDevices(s), newLimits(s)
+	s.devices, s.limits, s.sharing = newDevices(s), newLimits(s), newSharing(s)
 	s.injector.pauses, s.leaderLease, s.slower = s.scenario != nil || s.chance(0.7), s.scenario != nil || s.chance(0.8) || opts.Only == FaultsOfCoordinators, 1
 	s.trace = make([]traced, cmp.Or(opts.TraceLen, 80))
 	if s.chance(0.03) {
@@ -324,6 +330,7 @@ func (s *sim) setUp() {
 	s.after(s.calmAt, s.stopFaults)
 	s.devices.start()
 	s.limits.start()
+	s.sharing.start()
 }
 
 // step runs the next event; false: the run is over.
@@ -436,6 +443,8 @@ func (s *Stats) Add(o Stats) {
 	s.Reserved += o.Reserved
 	s.Uses += o.Uses
 	s.Ranks += o.Ranks
+	s.Accounts += o.Accounts
+	s.AtQuota += o.AtQuota
 }
 
 func (s *sim) worker(node string) *worker {

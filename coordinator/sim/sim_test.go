@@ -128,6 +128,8 @@ func TestSimulation(t *testing.T) {
 		{"ranks of multi-node jobs", total.Ranks, 5 * per},
 		{"reservations of limits", total.Reserved, per / 2},
 		{"uses of leases", total.Uses, per / 4},
+		{"comparisons of accounts", total.Accounts, per},
+		{"quotas that were used up", total.AtQuota, per},
 		{"checkpoints", total.Saves, 10 * per},
 		{"checkpoints that the store refused", total.FencedSaves, per / 100},
 		{"executions of queued leases", total.Queued, per},
@@ -195,6 +197,7 @@ func TestSimulationFindsPlantedBug(t *testing.T) {
 		{"two attempts of a multi-node job", sim.BugOverlappingAttempts, []string{"runs on worker", "is executed again", "has not failed"}, "", 10},
 		{"a zombie's checkpoint is recorded", sim.BugZombieSaves, []string{"is recorded for", "is told of checkpoint"}, "", 16},
 		{"a queued lease starts at once", sim.BugQueueJumped, []string{"runs in the same slot"}, "", 5},
+		{"quotas are not kept", sim.BugQuotaIgnored, []string{"beyond its quota"}, "", 2},
 		{"ranks start before all are ready", sim.BugStartEarly, []string{"was never ready"}, "", 3},
 		{"a snapshot forgets a fence", sim.BugForgetFence, []string{"a replay refuses", "the fencing token does not grow", "differs from the committed one"}, "partition-asymmetric", 18},
 	} {

@@ -18,6 +18,8 @@ type StreamOptions struct {
 	Seed uint64
 	// Estimates is how accurate the users' estimates of run time are.
 	Estimates Estimates
+	// ManyUsers: three users submit the small jobs, and each large job has a user of its own.
+	ManyUsers bool
 	// Trace, if set, receives a line for each event.
 	Trace func(format string, args ...any)
 }
@@ -69,6 +71,7 @@ type stream struct {
 	*pair
 	rng       *rand.Rand
 	estimates Estimates
+	manyUsers bool
 	stats     StreamStats
 	// small counts the waiting small jobs.
 	small int
@@ -85,7 +88,7 @@ type largeJob struct {
 // RunStream does one run. The error is a broken promise.
 func RunStream(o StreamOptions) (StreamStats, error) {
 	p := newPair(PairOptions{Seed: o.Seed, Trace: o.Trace})
-	s := &stream{pair: p, rng: rand.New(rand.NewPCG(o.Seed, 0x73747265)), estimates: o.Estimates, large: map[uint64]*largeJob{}}
+	s := &stream{pair: p, rng: rand.New(rand.NewPCG(o.Seed, 0x73747265)), estimates: o.Estimates, manyUsers: o.ManyUsers, large: map[uint64]*largeJob{}}
 	if p.err == nil {
 		p.onStart, p.unchecked = s.handleStart, true
 		s.setUp()
@@ -164,6 +167,9 @@ func (s *stream) send(j *pairJob, size uint64, spec *volleyv1.JobSpec) {
 func (s *stream) feed() {
 	for s.now < streamEnd && s.small < s.slots && s.err == nil {
 		j := &pairJob{takes: 500 + s.rng.Int64N(streamSmall-500), cpu: 500 + 500*s.rng.Int64N(2)}
+		if s.manyUsers {
+			j.user = oneOf(s.rng, sharingUsers[:3]...)
+		}
 		s.small++
 		s.send(j, 1, &volleyv1.JobSpec{})
 	}
@@ -191,6 +197,9 @@ func (s *stream) submitLarge() {
 		size = sharding.Ranks(l.multiNode)
 	}
 	id := s.core.State().LastJob() + 1
+	if s.manyUsers {
+		l.user = fmt.Sprintf("user%d", id)
+	}
 	s.large[id] = l
 	s.send(l.pairJob, size, spec)
 }

@@ -12,7 +12,7 @@ import (
 // TestNobodyStarves: while small jobs always wait, more than there is room for, tasks
 // that need a whole node and multi-node jobs that need most of them start in bounded time,
 // whatever users say of how long their jobs take, and behind jobs that can never
-// start.
+// start. In every second stream the jobs belong to many users.
 func TestNobodyStarves(t *testing.T) {
 	t.Parallel()
 	n := defaultPairs / 20
@@ -25,7 +25,7 @@ func TestNobodyStarves(t *testing.T) {
 			var mu sync.Mutex
 			var total sim.StreamStats
 			seeds(n, func(seed uint64) bool {
-				s, err := sim.RunStream(sim.StreamOptions{Seed: seed, Estimates: estimates})
+				s, err := sim.RunStream(sim.StreamOptions{Seed: seed, Estimates: estimates, ManyUsers: seed%2 == 0})
 				if err != nil {
 					t.Error(err)
 					return false

@@ -69,11 +69,13 @@ func (t *truth) noteCommitted(c *coord, i uint64, r rec) {
 	var all []state.Effect
 	for _, e := range b.GetEntries() {
 		s.oracle.beforeApply(e)
+		use := s.sharing.useUnderQuotas(e)
 		_, effects, err := t.replica.Apply(e)
 		if err != nil {
 			s.failf("a replay refuses an entry that the leader took: %v: %v", e, err)
 			return
 		}
+		s.sharing.checkQuotas(e, use)
 		s.oracle.checkpoints.afterApply(t.replica, e, effects)
 		for _, e := range effects {
 			if g, ok := e.(state.GrantEffect); ok {
