@@ -443,6 +443,7 @@ func (s *Stats) Add(o Stats) {
 	s.Reserved += o.Reserved
 	s.Uses += o.Uses
 	s.Ranks += o.Ranks
+	s.Queued += o.Queued
 	s.Accounts += o.Accounts
 	s.AtQuota += o.AtQuota
 }
