@@ -126,7 +126,10 @@ func topObject(s *top.Snapshot) render.Object {
 		shares = append(shares, render.Message(share))
 	}
 	return render.Object{
-		{Name: "nodes", Value: nodes}, {Name: "devices", Value: devices}, {Name: "tasks", Value: tasks}, {Name: "running", Value: s.Running},
+		{Name: "nodes", Value: nodes},
+		{Name: "devices", Value: devices},
+		{Name: "tasks", Value: tasks},
+		{Name: "running", Value: s.Running},
 		{Name: "shares", Value: shares},
 	}
 }

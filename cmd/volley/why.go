@@ -16,9 +16,9 @@ import (
 
 func newWhyCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
-		Use:               "why JOB[:INDEX|#RANK]",
-		Short:             "Explain why a job waits or failed",
-		Long:              `Explain why a job or task is waiting and what would change that, or how it failed.
+		Use:   "why JOB[:INDEX|#RANK]",
+		Short: "Explain why a job waits or failed",
+		Long: `Explain why a job or task is waiting and what would change that, or how it failed.
 
 For a job that waits for room it estimates the next start, if enough is known of
 how long tasks take. JSON and YAML also have the use of the job's user and group,
