@@ -255,7 +255,7 @@ func TestQueuedJobsKeepToAQuota(t *testing.T) {
 	c := newShortJobs(t, 60, time.Millisecond)
 	setQuota := func(tasks uint64) {
 		c.must(&journalv1.Entry{Op: &journalv1.Entry_QuotaPut{QuotaPut: &volleyv1.Quota{
-			Subject: &volleyv1.Subject{Kind: volleyv1.SubjectKind_SUBJECT_KIND_USER, Name: "ann"}, Tasks: proto.Uint64(tasks),
+			Subject: &volleyv1.Subject{Kind: volleyv1.SubjectKind_SUBJECT_KIND_USER, Name: "ann"}, Tasks: new(tasks),
 		}}})
 	}
 	setQuota(2)
