@@ -63,11 +63,6 @@ var layers = []layer{
 		reason: "Plan(view, now) is pure: it reads the state and decides",
 	},
 	{
-		folder: "coordinator/starttime", allow: []string{"proto", "internal", "coordinator/state"},
-		tests:  []string{"coordinator/scheduler", "coordinator/sim"},
-		reason: "it guesses from a copy of the state; no decision may depend on it",
-	},
-	{
 		folder: "coordinator/permit", allow: []string{"proto", "internal", "coordinator/state"},
 		reason: "the authority for limits is driven by the state, not by a session",
 	},
@@ -119,6 +114,19 @@ var layers = []layer{
 		},
 		tests:  []string{"coordinator/journal"},
 		reason: "a second face on the same commands, never a second engine",
+	},
+	{
+		folder: "coordinator/sim",
+		allow: []string{
+			"proto", "sharding", "internal", "worker/core",
+			"coordinator/journal", "coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/engine",
+		},
+		reason: "it runs the pure parts of coordinator and worker against each other, without goroutines",
+	},
+	{
+		folder: "coordinator/starttime", allow: []string{"proto", "internal", "coordinator/state"},
+		tests:  []string{"coordinator/scheduler", "coordinator/sim"},
+		reason: "it guesses from a copy of the state; no decision may depend on it",
 	},
 	{
 		folder: "coordinator/api",
@@ -222,14 +230,6 @@ var layers = []layer{
 		},
 		tests:  []string{"client", "worker", "worker/limit", "internal/dataset"},
 		reason: "the server wires the coordinator; workers and clients reach it through the wire only",
-	},
-	{
-		folder: "coordinator/sim",
-		allow: []string{
-			"proto", "sharding", "internal", "worker/core",
-			"coordinator/journal", "coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/engine",
-		},
-		reason: "it runs the pure parts of coordinator and worker against each other, without goroutines",
 	},
 	{
 		folder: "internal/agree", tests: []string{"proto", "client", "worker", "coordinator", "coordinator/state", "coordinator/engine", "coordinator/dispatch"},
