@@ -55,7 +55,7 @@ func TestUsersOfJobs(t *testing.T) {
 	d.Bind(e)
 	defer d.permits.reset()
 	worker := &permitPeer{name: "w", send: func(*volleyv1.PermitResponse) {}}
-	program := &permitPeer{user: "bob", send: func(*volleyv1.PermitResponse) {}}
+	program := &permitPeer{owner: state.Owner{User: "bob"}, send: func(*volleyv1.PermitResponse) {}}
 	id := uint64(0)
 	ask := func(src permit.Source, peer *permitPeer, jobs ...uint64) {
 		m := &volleyv1.PermitRequest{}
