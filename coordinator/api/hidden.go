@@ -62,7 +62,7 @@ func isPublic(f protoreflect.FieldDescriptor) bool {
 // redact returns a copy of m with its public fields only. m is not changed: it may share parts
 // with the state.
 func redact[M proto.Message](m M) M {
-	return redactMessage(m.ProtoReflect()).Interface().(M) //nolint:errcheck,forcetypeassert // New keeps the type
+	return redactMessage(m.ProtoReflect()).Interface().(M) //nolint:forcetypeassert // New keeps the type
 }
 
 func redactMessage(m protoreflect.Message) protoreflect.Message {

@@ -10,8 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/volley-batch/volley/coordinator/state"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -199,7 +197,7 @@ func TestPreemptionKeepsItsRules(t *testing.T) {
 				saved: map[state.TaskRef]int64{}, stopped: map[state.TaskRef]uint32{}, owed: map[uint64]int{},
 			}
 			o.before = o.see
-			policy := &volleyv1.SharePolicy{MaxLostMs: &o.maxLostMS, MinRunMs: &o.minRunMS, LostBudgetMilli: proto.Uint32(10 << r.IntN(7))}
+			policy := &volleyv1.SharePolicy{MaxLostMs: &o.maxLostMS, MinRunMs: &o.minRunMS, LostBudgetMilli: new(uint32(10 << r.IntN(7)))}
 			if r.IntN(2) == 0 {
 				policy.ReclaimPools = []string{allPools}
 			}

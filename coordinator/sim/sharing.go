@@ -130,8 +130,8 @@ func (h *sharing) randomChange() *journalv1.Entry {
 func (h *sharing) policy() *volleyv1.SharePolicy {
 	p := &volleyv1.SharePolicy{
 		HalfLifeMs: oneOf[int64](h.rng, 0, 1000, 60_000, 86_400_000), ComputeReservation: oneOf[uint32](h.rng, 0, 0, 50, 99),
-		MinRunMs: proto.Int64(oneOf[int64](h.rng, 0, 0, 100)), MaxLostMs: proto.Int64(oneOf[int64](h.rng, 200, 600_000)),
-		LostBudgetMilli: proto.Uint32(oneOf[uint32](h.rng, 0, 10, 1000)),
+		MinRunMs: new(oneOf[int64](h.rng, 0, 0, 100)), MaxLostMs: new(oneOf[int64](h.rng, 200, 600_000)),
+		LostBudgetMilli: new(oneOf[uint32](h.rng, 0, 10, 1000)),
 	}
 	if h.chance(0.5) {
 		p.ReclaimPools = []string{"*"}
@@ -155,7 +155,7 @@ func (h *sharing) bound(of ...uint64) *uint64 {
 	if h.chance(0.6) {
 		return nil
 	}
-	return proto.Uint64(oneOf(h.rng, of...))
+	return new(oneOf(h.rng, of...))
 }
 
 // liftBounds removes quotas and the compute reservation, under which a job may never start. Weights,

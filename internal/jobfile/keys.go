@@ -156,7 +156,7 @@ var jobFields = []field[jobSpec]{
 		},
 	},
 	{
-		key: "priority", typ: "integer", def: "0", doc: "0 to 9999; within a queue, higher runs first.", example: "priority: 10",
+		key: "priority", typ: "integer", def: "0", doc: "0 to 9999; among your own jobs, higher runs first.", example: "priority: 10",
 		read: func(d *decoder, n *node, path string, s jobSpec) {
 			v, _ := d.integer(n, path, 0, 9999)
 			s.Priority = int32(v)
