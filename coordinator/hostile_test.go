@@ -279,6 +279,7 @@ func TestHostileLoopback(t *testing.T) {
 // message, as everybody; also of the kind that a worker sends over its session.
 func TestHostileCalls(t *testing.T) {
 	b := newBesieged(t)
+	b.portMux.handshakeLimit.Store(int64(time.Minute)) // no handshake is to be cut off here
 	before := holds(t)
 	rng := rand.New(rand.NewPCG(hostileSeed, 1))
 	told := map[codes.Code]int{}

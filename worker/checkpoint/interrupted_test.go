@@ -166,13 +166,20 @@ func TestInterruptedSave(t *testing.T) {
 			do(t, both, slices.Concat(p.save(1), p.save(2)))
 			second, steps := texts(t, both), p.save(2)
 			for _, k := range tasks[name] {
-				for !k.saves(steps[:min(k.after+1, len(steps))]) {
+				for {
+					began := k.saves(steps[:min(k.after+1, len(steps))])
+					want := map[byte]map[string]string{'1': k.first, '2': second, '=': texts(t, k.dir), '-': {}}[k.want]
+					got, looked := k.saved(k.after == len(steps))
+					if maps.Equal(got, want) {
+						break
+					}
+					if looked.Sub(began) < quietTime/2 {
+						t.Errorf("after step %d, known %v: want %c, which is %v; got %v", k.after, k.known, k.want, sizes(want), sizes(got))
+						break
+					}
+					// The machine was so busy that the directory has rested in the middle of the save.
 					k = newInterruptedTask(t, p.save(1), k.after, k.want, k.known)
 					_ = clock.Sleep(t.Context(), quietTime+2*fileClockTick)
-				}
-				want := map[byte]map[string]string{'1': k.first, '2': second, '=': texts(t, k.dir), '-': {}}[k.want]
-				if got := k.saved(k.after == len(steps)); !maps.Equal(got, want) {
-					t.Errorf("after step %d, known %v: want %c, which is %v; got %v", k.after, k.known, k.want, sizes(want), sizes(got))
 				}
 			}
 		})
@@ -220,9 +227,8 @@ func newInterruptedTask(t *testing.T, save []step, after int, want byte, known b
 }
 
 // saves makes a part of the second save. Before that a first one that is to be known becomes a
-// checkpoint, or was only seen, by this worker or one that is killed then. false: the machine was busy
-// with others, and it is no single save.
-func (k *interruptedTask) saves(steps []step) bool {
+// checkpoint, or was only seen, by this worker or one that is killed then. It returns when the first step began.
+func (k *interruptedTask) saves(steps []step) time.Time {
 	k.t.Helper()
 	if k.known {
 		if _, err := k.line.Sync(k.t.Context(), k.dir); err != nil {
@@ -238,11 +244,11 @@ func (k *interruptedTask) saves(steps []step) bool {
 	}
 	began := time.Now()
 	do(k.t, k.dir, steps)
-	return time.Since(began) < quietTime/2
+	return began
 }
 
-// saved is what the next attempt finds.
-func (k *interruptedTask) saved(aSecondLater bool) map[string]string {
+// saved is what the next attempt finds, and when the worker had looked at the directory.
+func (k *interruptedTask) saved(aSecondLater bool) (files map[string]string, looked time.Time) {
 	k.t.Helper()
 	died := time.Time{}
 	if aSecondLater {
@@ -251,7 +257,8 @@ func (k *interruptedTask) saved(aSecondLater bool) map[string]string {
 	if _, _, err := k.line.CommitInterrupted(k.t.Context(), k.dir, died); err != nil {
 		k.t.Fatal(err)
 	}
-	return k.newest()
+	looked = time.Now()
+	return k.newest(), looked
 }
 
 // newest is what the newest checkpoint has.
@@ -329,7 +336,7 @@ func TestFailedSave(t *testing.T) {
 	_ = clock.Sleep(t.Context(), quietTime+2*fileClockTick) // nothing but time makes a directory rest
 	for name, p := range programs {
 		k := tasks[name]
-		for !k.saves(p.second) {
+		for time.Since(k.saves(p.second)) >= quietTime/2 { // a busy machine has made two saves of it
 			k = newInterruptedTask(t, p.first, 0, 0, true)
 			_ = clock.Sleep(t.Context(), quietTime+2*fileClockTick)
 		}
