@@ -74,7 +74,7 @@ func (r *reader) checkState() {
 			}
 		}
 	}
-	if seen < 10 {
+	if seen < 8 { // without a task there is no worker directory
 		r.t.Errorf("%d files in .volley: is the state still there?", seen)
 	}
 }
