@@ -3,6 +3,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"container/heap"
 	"slices"
 
@@ -148,6 +149,9 @@ func jobsWithBacklog(s *state.State) (jobs []*state.Job, leases int) {
 // that holds it, that is worth the round trip of taking back.
 const minTakeBack = 5000
 
+// unknownDuration is what a task counts, in microseconds, before one of its job has ended: it may be long.
+const unknownDuration = 60e6
+
 // backlogWork returns the work in a lease that neither runs nor was asked back, in
 // microseconds per slot.
 func backlogWork(j *state.Job, l *state.Lease) uint64 {
@@ -155,7 +159,7 @@ func backlogWork(j *state.Job, l *state.Lease) uint64 {
 	if l.Remaining() <= busy {
 		return 0
 	}
-	return (l.Remaining() - busy) * max(j.MeanDuration(), 1) / max(l.Slots(), 1)
+	return (l.Remaining() - busy) * cmp.Or(j.MeanDuration(), unknownDuration) / max(l.Slots(), 1)
 }
 
 // takeBackFor takes half of the waiting tasks back from the lease with the most work that

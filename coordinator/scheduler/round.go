@@ -460,14 +460,29 @@ func (r *round) hasOlderClaim(w *state.Worker) bool {
 // leaseSize is how many tasks a lease should hold, backlog included. slots is how many of
 // them run at once, leases how many leases of the job the worker has.
 func (r *round) leaseSize(j *state.Job, attempt uint32, slots, leases uint64) uint64 {
-	if j.MeanDuration() == 0 || j.MeasuringGPUUse() {
+	if j.MeasuringGPUUse() {
 		return slots
+	}
+	if j.MeanDuration() == 0 {
+		return slots * firstTasksPerSlot(j, slots*leases*uint64(max(r.s.ReadyWorkers(), 1)))
 	}
 	size := r.sizeForTasks(j, slots, leases)
 	if attempt == 1 { // later attempts are not fused
 		size = max(size, sizeForFusedTasks(j, slots, leases))
 	}
 	return size
+}
+
+// maxTasksWhileLoading is for how many tasks of a slot objects are fetched while its warm program starts.
+const maxTasksWhileLoading = 8
+
+// firstTasksPerSlot is how many tasks a slot gets before any duration is known. That is one, unless the worker
+// can fetch their objects while a warm program loads its model. Then at most a quarter of the job is given out.
+func firstTasksPerSlot(j *state.Job, allSlots uint64) uint64 {
+	if !fetchesObjects(j) || !j.Spec.GetSpace().GetMap().GetServe() {
+		return 1
+	}
+	return min(max((j.Ready()+j.Leased())/(4*max(allSlots, 1)), 1), maxTasksWhileLoading)
 }
 
 // fusedProcesses is for how many processes of each slot a lease has tasks, where a process runs several:

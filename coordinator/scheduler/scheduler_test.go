@@ -222,6 +222,35 @@ func TestPlanLeaseSizeForObjects(t *testing.T) {
 	}
 }
 
+// TestPlanFirstLeaseOfWarmProgram: objects of several tasks are fetched while it starts, and a worker that
+// joins gets its part of them although no duration is known.
+func TestPlanFirstLeaseOfWarmProgram(t *testing.T) {
+	t.Parallel()
+	start := func(size uint64, over string) (*cluster, *state.Lease) {
+		c := newCluster(t, Options{})
+		c.node("a", 2)
+		c.job(size, &volleyv1.JobSpec{
+			Space: &volleyv1.Space{Kind: &volleyv1.Space_Map{Map: &volleyv1.Map{Over: over, Serve: true, Format: volleyv1.MapFormat_MAP_FORMAT_FILES}}},
+		})
+		c.plan(false)
+		return c, c.st.Lease(c.st.Job(1).Leases()[0])
+	}
+	for size, want := range map[uint64]uint64{1000: 16, 24: 6, 10: 2} {
+		if _, l := start(size, "s3://bucket/*"); l.Remaining() != want || l.Slots() != 2 {
+			t.Errorf("of %d tasks a lease has %d in %d slots, want %d in 2", size, l.Remaining(), l.Slots(), want)
+		}
+	}
+	if _, l := start(1000, "images/*"); l.Remaining() != 2 {
+		t.Errorf("a lease of local files has %d tasks, want 2", l.Remaining())
+	}
+	c, l := start(24, "s3://bucket/*")
+	c.node("b", 32)
+	c.plan(true)
+	if l.AskedBack() == 0 {
+		t.Error("no task is asked back for the idle worker")
+	}
+}
+
 // TestPlanTopUp: a lease is added to when half of its backlog is used, not
 // before.
 func TestPlanTopUp(t *testing.T) {
