@@ -101,6 +101,10 @@ func create(path string) (*os.File, error) {
 		return nil, &fs.PathError{Op: "create", Path: path, Err: err}
 	}
 	out := os.NewFile(uintptr(fd), path)
+	var info unix.Stat_t // to look is cheaper than to change, and most umasks leave the mode alone
+	if unix.Fstat(fd, &info) == nil && info.Mode&0o777 == 0o644 {
+		return out, nil
+	}
 	if err := out.Chmod(0o644); err != nil {
 		return nil, errors.Join(err, out.Close())
 	}

@@ -11,11 +11,9 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
-	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"github.com/volley-batch/volley/internal/lazyregexp"
 	"github.com/volley-batch/volley/internal/objstore"
-	"github.com/volley-batch/volley/internal/objstore/s3store"
 )
 
 const (
@@ -122,7 +120,7 @@ func findMatches(ctx context.Context, c *Client, bucket, text string) ([]Object,
 			withBraces = append(withBraces, o)
 		case expanded:
 			objects = append(objects, o)
-		case other == "":
+		case other == "" || o.Key < other:
 			other = o.Key
 		}
 		return max(len(objects), len(withBraces)) <= maxObjects
@@ -153,51 +151,4 @@ func findMatches(ctx context.Context, c *Client, bucket, text string) ([]Object,
 		return nil, fmt.Errorf("no object matches this pattern: bucket %s has no key that begins with %q", bucket, p.prefix)
 	}
 	return nil, fmt.Errorf("no object matches this pattern; bucket %s has keys such as %q", bucket, other)
-}
-
-// listPrefix calls yield for the objects whose keys begin with prefix until it returns false. With flat it
-// leaves out those in subfolders.
-func listPrefix(ctx context.Context, c *Client, bucket, prefix string, flat bool, yield func(Object) bool) error {
-	asked := prefix
-	if s3store.IsDirectoryBucket(bucket) {
-		asked = prefix[:strings.LastIndexByte(prefix, '/')+1] // it lists only whole folders
-	}
-	in := &s3.ListObjectsV2Input{Bucket: &bucket, Prefix: &asked, EncodingType: types.EncodingTypeUrl}
-	if flat {
-		in.Delimiter = aws.String("/")
-	}
-	root := scheme + bucket + "/"
-	where := "list " + root + prefix
-	for {
-		var page *s3.ListObjectsV2Output
-		if err := c.call(ctx, where, bucket, func(api *s3.Client, inRegion func(*s3.Options)) (err error) {
-			page, err = api.ListObjectsV2(ctx, in, inRegion)
-			return err
-		}); err != nil {
-			return err
-		}
-		for _, o := range page.Contents {
-			key, err := s3store.ListedKey(page, o)
-			if err != nil {
-				return fmt.Errorf("%s: %w", where, err)
-			}
-			if asked != prefix && !strings.HasPrefix(key, prefix) {
-				continue
-			}
-			full := root + key
-			if !yield(Object{
-				URL: full, Key: full[len(root):], ETag: unquoteETag(aws.ToString(o.ETag)),
-				Size: aws.ToInt64(o.Size), Modified: aws.ToTime(o.LastModified),
-			}) {
-				return nil
-			}
-		}
-		if !aws.ToBool(page.IsTruncated) {
-			return nil
-		}
-		if next := aws.ToString(page.NextContinuationToken); next == "" || next == aws.ToString(in.ContinuationToken) {
-			return fmt.Errorf("%s: the server has cut the list short, and does not say where it continues", where)
-		}
-		in.ContinuationToken = page.NextContinuationToken
-	}
 }
