@@ -329,13 +329,22 @@ func (a *Authority) Grant(now clock.Moment, unix int64) (answers map[Source]*vol
 
 // serveQueue grants the requests in a limit's queue in fair order, up to lookahead. It
 // returns when to try again, or 0.
+//
+// A request for several limits moves to the queue of the one that is scarce, or it would pass all who
+// wait there. If several are, it stays, but passes no higher tier.
 func (a *Authority) serveQueue(now clock.Moment, l *limit) (again clock.Moment) {
 	defer l.queue.unpark()
+	wasScarce := l.queue.blocked
+	l.queue.blocked = false
 	var path sharePath
 	for {
 		w := l.queue.next(&path)
 		if w == nil {
 			return again
+		}
+		if i := a.scarcerLimit(w, wasScarce); i >= 0 {
+			a.moveRequest(w, &path, i)
+			continue
 		}
 		g := a.grantBlock(now, w)
 		if g.n > 0 {
@@ -345,44 +354,74 @@ func (a *Authority) serveQueue(now clock.Moment, l *limit) (again clock.Moment) 
 		if g.next > 0 && (again == 0 || g.next < again) {
 			again = g.next
 		}
-		if g.own {
+		switch {
+		case g.obstacle == w.queuedAt:
 			// The others would only take what this one waits for: a large request
 			// would never find room.
+			l.queue.blocked = !g.waitsForLedger || wasScarce
 			return again
+		case wasScarce && w.queuedAt == 0:
+			l.queue.park(&path)
+		default:
+			w.uses[g.obstacle].limit.queue.blocked = true
+			a.moveRequest(w, &path, g.obstacle)
 		}
-		l.queue.park(&path)
 	}
+}
+
+// scarcerLimit returns the position in w.uses of a limit in whose queue the request should wait instead; -1: there
+// is none. If its present limit is scarce too, only a higher tier is a reason.
+func (a *Authority) scarcerLimit(w *request, presentIsScarce bool) int {
+	for i := range w.uses {
+		if q := &w.uses[i].limit.queue; i != w.queuedAt && q.blocked && q.n > 0 &&
+			(!presentIsScarce || q.hasTierAbove(a.accounts.sharing.Tiers[w.jobQueue])) {
+			return i
+		}
+	}
+	return -1
+}
+
+// moveRequest moves the request at the head of its queue to that of w.uses[to].
+func (a *Authority) moveRequest(w *request, path *sharePath, to int) {
+	w.uses[w.queuedAt].limit.queue.removeNext(path)
+	w.queuedAt = to
+	w.uses[to].limit.queue.add(w, a.accounts.sharing.Tiers[w.jobQueue])
 }
 
 // grantResult is the result of grantBlock.
 type grantResult struct {
 	n uint32
-	// took is how much of the time of the request's first limit was used, in nanoseconds.
+	// took is how much of the time of the limit in whose queue the request waits was used, in nanoseconds.
 	took int64
-	// If nothing was granted, next is when to try again, and own says that the obstacle is the
-	// limit in whose queue the request waits.
-	next clock.Moment
-	own  bool
+	// If nothing was granted, next is when to try again, and obstacle is the position in request.uses of the
+	// limit that it waits for. waitsForLedger: that limit has permits, which no ledger covers yet.
+	next           clock.Moment
+	obstacle       int
+	waitsForLedger bool
 }
 
 // grantBlock grants the request one block of permits, if it can.
 func (a *Authority) grantBlock(now clock.Moment, w *request) grantResult {
-	at := now.Add(deliveryLead)
+	if w.uses[w.queuedAt].limit.isClosed(now) {
+		return grantResult{obstacle: w.queuedAt} // a change, a release or the end of a slot wakes us
+	}
+	at, obstacle := now.Add(deliveryLead), w.queuedAt
 	for i, u := range w.uses {
 		l := u.limit
-		if l.spec.GetPaused() || l.spec.GetConcurrency() > 0 && l.freeSlots(now) == 0 {
-			return grantResult{own: i == 0} // a change, a release or the end of a slot wakes us
+		if i != w.queuedAt && l.isClosed(now) {
+			return grantResult{obstacle: i}
 		}
-		at = max(at, l.pausedUntil, l.grantsFrom, l.spacedUntil)
+		if from := max(l.pausedUntil, l.grantsFrom, l.spacedUntil); from > at {
+			at, obstacle = from, i
+		}
 	}
-	at, why := earliestStart(now, w, at)
-	if at > now.Add(lookahead) {
-		return grantResult{next: at - clock.Moment(refillBelow), own: why == w.uses[0].limit || why == nil}
+	if at, obstacle = earliestStart(w, at, obstacle); at > now.Add(lookahead) {
+		return grantResult{next: at - clock.Moment(refillBelow), obstacle: obstacle}
 	}
 	b := w.planBlock(at)
 	if b.GetCount() == 0 {
 		// The next reservation is being written, or is about to be.
-		return grantResult{next: now.Add(refillBelow), own: true}
+		return grantResult{next: now.Add(refillBelow), obstacle: w.queuedAt, waitsForLedger: true}
 	}
 	took := w.recordGrant(now, b)
 	r := a.responseFor(w.source)

@@ -57,6 +57,10 @@
 // within one turn: one permit, or 10 ms of the limit. An expensive permit
 // blocks the requests behind it, or it would never find room.
 //
+// A request for several limits has its turn at the one that is scarce, in whatever order it names them. If
+// several are scarce at once, it has its turn at one, and yields to higher tiers at the others. It holds nothing
+// while it waits, so with slots of two full limits it may wait long.
+//
 // # Blocking
 //
 // Nothing here blocks, reads a clock or starts a goroutine: the caller passes the

@@ -203,6 +203,11 @@ func (l *limit) checkNames(u *volleyv1.LimitUse) error {
 	return nil
 }
 
+// isClosed reports whether the limit grants nothing until it is changed or a slot comes free.
+func (l *limit) isClosed(now clock.Moment) bool {
+	return l.spec.GetPaused() || l.spec.GetConcurrency() > 0 && l.freeSlots(now) == 0
+}
+
 // freeSlots returns how many slots can be granted now.
 func (l *limit) freeSlots(now clock.Moment) uint32 {
 	if now >= l.inheritedUntil {

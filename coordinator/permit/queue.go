@@ -9,11 +9,13 @@ import (
 )
 
 // queue holds the waiting requests of a limit. A request for several limits waits in the
-// queue of the first.
+// queue of one, see Authority.serveQueue.
 type queue struct {
 	// tiers is sorted by rank, highest first.
 	tiers []*tier
 	n     int
+	// blocked: its last turn ended because the limit had nothing left.
+	blocked bool
 	// parked are jobs that were skipped because they wait for another limit.
 	parked []sharePath
 }
@@ -75,6 +77,23 @@ func (q *queue) next(p *sharePath) *request {
 		return p[workerLevel].requests[0]
 	}
 	return nil
+}
+
+// removeNext removes the request that next has returned, and charges nothing.
+func (q *queue) removeNext(p *sharePath) {
+	worker := p[workerLevel]
+	worker.requests[0].addToDemand(-1)
+	worker.requests[0] = nil
+	worker.requests = worker.requests[1:]
+	q.n--
+	for i := workerLevel; i > tierLevel && p[i].idle(); i-- {
+		heap.Pop(p[i-1])
+	}
+}
+
+// hasTierAbove reports whether requests of a higher tier wait.
+func (q *queue) hasTierAbove(rank int32) bool {
+	return slices.ContainsFunc(q.tiers, func(t *tier) bool { return t.rank > rank && !t.idle() })
 }
 
 // freePermitCharge is charged for a permit that takes nothing of a rate, such as a slot, in nanoseconds. It

@@ -17,6 +17,7 @@ type request struct {
 	id            uint64
 	uses          []limitUse
 	requestedUses []*volleyv1.LimitUse
+	queuedAt      int // the position in uses of the limit in whose queue it waits
 	remaining     uint32
 	job           uint64
 	account       *account
@@ -65,18 +66,17 @@ func (w *request) addToDemand(n int) {
 }
 
 // earliestStart returns the first moment from at on that suits all rates of a request, and
-// the limit that delayed it last.
-func earliestStart(now clock.Moment, w *request, at clock.Moment) (clock.Moment, *limit) {
-	var why *limit
+// the position in w.uses of the limit that delayed it last: why, if no rate did.
+func earliestStart(w *request, at clock.Moment, why int) (clock.Moment, int) {
 	for moved := true; moved; {
 		moved = false
-		for _, u := range w.uses {
+		for k, u := range w.uses {
 			if u.limit.spec.GetShadow() {
 				continue
 			}
 			for i, r := range u.limit.rates {
 				if t := r.earliest(at, w.requiredAmount(u, i)); t > at {
-					at, why, moved = t, u.limit, true
+					at, why, moved = t, k, true
 				}
 			}
 		}
@@ -141,7 +141,7 @@ func (w *request) planBlock(at clock.Moment) *volleyv1.PermitBlock {
 }
 
 // recordGrant records a granted block and adds slots to it. It returns the
-// nanoseconds that the block takes of the request's first limit.
+// nanoseconds that the block takes of the limit in whose queue the request waits.
 func (w *request) recordGrant(now clock.Moment, b *volleyv1.PermitBlock) (took int64) {
 	at, n := clock.Moment(b.GetAt()), b.GetCount()
 	slots := slices.ContainsFunc(w.uses, func(u limitUse) bool { return u.limit.spec.GetConcurrency() > 0 })
@@ -157,7 +157,7 @@ func (w *request) recordGrant(now clock.Moment, b *volleyv1.PermitBlock) (took i
 			default:
 				r.record(at, n, b.GetEvery(), c)
 			}
-			if k == 0 {
+			if k == w.queuedAt {
 				took = max(took, r.timeFor(c*uint64(n)))
 			}
 		}
