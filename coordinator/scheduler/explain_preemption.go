@@ -160,7 +160,8 @@ func explainSearch(s *state.State, j *state.Job, now int64, r *volleyv1.ExplainJ
 	}
 	vs := &victimSearch{s: s, now: now, bounds: boundsOf(s), job: j, tier: tier, isOpen: func(*state.Worker) bool { return true }}
 	needs := classNeeds{key: j.Class(), place: &j.Place, keepsOffDevices: j.Shape.GPU == 0 && s.KeepsOffDevices(j.Spec.GetQueue(), j.Shape, &j.Place)}
-	mayHost := func(w *state.Worker) bool { return mayPreemptOn(s, j, needs, w) }
+	vs.reserve = newComputeReserve(s, j, new(clusterCapacity))
+	mayHost := func(w *state.Worker) bool { return vs.mayPreemptOn(needs, w) }
 	found := func() bool {
 		return slices.ContainsFunc(pools, func(use *poolUse) bool {
 			vs.reset()

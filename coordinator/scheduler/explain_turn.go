@@ -158,6 +158,9 @@ func (a *workAhead) addOwnJobs(c *state.Contender) {
 
 // competesForWorker reports whether some worker could hold a task of the class and one of the job.
 func (a *workAhead) competesForWorker(c *state.Class) bool {
+	if tasks, _ := a.s.QuotaLeft(a.s.Job(c.Jobs()[0])); tasks == 0 {
+		return false
+	}
 	if a.isReservedFrom(c) || !slices.ContainsFunc(c.Jobs(), func(id uint64) bool { return !a.s.Job(id).WaitsForPermits() }) {
 		return false // it does not wait for room
 	}

@@ -104,7 +104,8 @@ func roomBefore(s *state.State, k state.KeptRoom) state.Room {
 
 // mayStartOn repeats those checks of a worker whose answer may have changed since room was kept on it.
 func mayStartOn(s *state.State, j *state.Job, w *state.Worker) bool {
-	return w.Status == state.NodeReady && j.Place.Matches(w) && !jobOutlivesWorker(s, j, w)
+	return w.Status == state.NodeReady && j.Place.Matches(w) && !jobOutlivesWorker(s, j, w) &&
+		(j.MultiNode() != nil || s.Quotas().AllowsWorker(j, j.Shape, w))
 }
 
 // release gives up a room; for a multi-node job, all its rooms.
@@ -182,7 +183,7 @@ func (g keptRoomGranter) grantKeptNodes(j *state.Job, changed state.KeptRoom) {
 		}
 		chosen[k.Worker] = slices.Clone(k.Numbers)
 	}
-	if op, _ := buildMultiNodeGrant(g.s, j, j.MultiNode().LeastNodes(), chosen); op != nil {
+	if op, _ := buildMultiNodeGrant(g.s, j, j.MultiNode().LeastNodes(), chosen); op != nil && g.s.Quotas().AllowsMultiNodeGrant(j, op) {
 		g.emitMultiNodeGrant(j, op)
 	}
 	g.release(changed)

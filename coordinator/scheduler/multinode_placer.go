@@ -23,6 +23,9 @@ type multiNodePlacer struct {
 	forecast     *forecast
 	reservations *reservations
 
+	// keepsQuotas: exclusive nodes stay off workers that are too large for what is left of a quota. Outside of
+	// Plan the question is what could ever start.
+	keepsQuotas bool
 	// avoid has the workers that are used only as a last resort, see Scheduler.Avoid.
 	avoid map[uint32]bool
 	// searchesGivenUp counts the searches that were cut off, see maxMultiNodeSteps.
@@ -43,7 +46,7 @@ func newPlacer(s *state.State) *multiNodePlacer {
 
 // begin starts a Plan.
 func (pl *multiNodePlacer) begin(s *state.State) {
-	pl.s, pl.workerVisits, pl.searchSteps, pl.groupsOffDevices = s, 0, 0, nil
+	pl.s, pl.workerVisits, pl.searchSteps, pl.groupsOffDevices, pl.keepsQuotas = s, 0, 0, nil, true
 }
 
 // place finds workers for all ranks of the job; for an elastic job, for as many nodes as fit. nil:
@@ -86,6 +89,9 @@ func (pl *multiNodePlacer) placeNodes(j *state.Job, n uint32) *journalv1.GangGra
 			return nil
 		}
 		op, bad := buildMultiNodeGrant(pl.s, j, n, chosen)
+		if op != nil && !pl.s.Quotas().AllowsMultiNodeGrant(j, op) {
+			return nil // its exclusive nodes are larger than the quota was asked for
+		}
 		if op != nil {
 			return op
 		}
@@ -224,7 +230,8 @@ func (pl *multiNodePlacer) nodesFittingOn(j *state.Job, w *state.Worker, p *node
 
 // mayHostGroup reports whether nodes of the group may run on the worker, room aside.
 func (pl *multiNodePlacer) mayHostGroup(j *state.Job, w *state.Worker, p *nodeGroup) bool {
-	return w.Status == state.NodeReady && !pl.reservations.kept.isClosed(w.Num) && !keepsRoom(pl.s, w) && pl.suitsGroup(j, w, p)
+	return w.Status == state.NodeReady && !pl.reservations.kept.isClosed(w.Num) && !keepsRoom(pl.s, w) && pl.suitsGroup(j, w, p) &&
+		(!pl.keepsQuotas || pl.s.Quotas().AllowsWorker(j, p.shape, w))
 }
 
 // suitsGroup is mayHostGroup whatever the worker is kept for.

@@ -178,7 +178,7 @@ func (pp *preemptionPass) preemptFor(c *state.Class) {
 			continue
 		}
 		vs := &victimSearch{s: pp.s, now: pp.now, bounds: pp.bounds, tier: c.Tier(), reclaim: use, isOpen: pp.isOpen}
-		served := pp.makeRoom(c, vs)
+		served := len(c.Jobs()) == 0 || pp.makeRoom(c, vs)
 		if pp.visits += vs.visits; served {
 			return
 		}
@@ -197,7 +197,8 @@ func (pp *preemptionPass) isOpen(w *state.Worker) bool {
 // makeRoom preempts for the jobs of a class, the oldest first. It reports whether none wants more room.
 func (pp *preemptionPass) makeRoom(c *state.Class, vs *victimSearch) bool {
 	needs, collected := pp.needsOf(c), false
-	mayHost := func(w *state.Worker) bool { return mayPreemptOn(pp.s, vs.job, needs, w) }
+	mayHost := func(w *state.Worker) bool { return vs.mayPreemptOn(needs, w) }
+	vs.reserve = newComputeReserve(pp.s, pp.s.Job(c.Jobs()[0]), &pp.p.capacity)
 	for _, id := range slices.Clone(c.Jobs()[:min(len(c.Jobs()), maxSkippedJobs)]) {
 		vs.job = pp.s.Job(id)
 		vs.visits++
@@ -218,12 +219,6 @@ func (pp *preemptionPass) makeRoom(c *state.Class, vs *victimSearch) bool {
 		}
 	}
 	return true
-}
-
-// mayPreemptOn reports whether a task of the job may get room on the worker. If the room is there already,
-// the plan had a reason not to grant it, unless the worker is closed for other preemptions.
-func mayPreemptOn(s *state.State, j *state.Job, needs classNeeds, w *state.Worker) bool {
-	return needs.mayRunOn(w) && !jobOutlivesWorker(s, j, w) && (fits(w.Room(), j.Shape) == 0 || keepsRoom(s, w))
 }
 
 // tasksToPreemptFor returns how many tasks of a job could start in room that is freed, and have none kept for
@@ -271,6 +266,7 @@ func tasksWithPermits(s *state.State, j *state.Job) uint64 {
 func (pp *preemptionPass) emitProposal(vs *victimSearch) {
 	pp.proposals++
 	pp.lastReclaim = vs.reclaim
+	vs.reserve.unreserved -= vs.netCPUsTaken()
 	j, workers := vs.job, slices.Sorted(maps.Keys(vs.nodes))
 	var rooms []*journalv1.KeptRoom
 	for _, num := range workers {

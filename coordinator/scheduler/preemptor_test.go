@@ -271,6 +271,54 @@ func TestPreempt(t *testing.T) {
 				c.tb.Errorf("decided %q", got)
 			}
 		},
+		"the compute reserve is no room, and no reason to wait": func(c *preemptCluster) {
+			c.node("a", 8)
+			c.putPolicy(&volleyv1.SharePolicy{ComputeReservation: 50})
+			c.submit("ann", "urgent", 1, nil)
+			c.submit("bob", "", 100, nil)
+			c.run(time.Second) // two users: a quarter stays free
+			c.submit("ann", "urgent", 1, nil)
+			c.expect("stop 2:4 for 3", "a: 1 of job 3")
+			c.obeyAll()
+			c.expect()
+			c.submit("ann", "urgent", 1, cpus2(3))
+			c.expect("stop 2:3 for 4", "stop 2:2 for 4", "stop 2:1 for 4")
+			c.obeyAll()
+			c.expect("a: 1 of job 4")
+			c.submit("ann", "urgent", 1, cpus2(2)) // one task of bob is too little
+			c.expect()
+			if held := c.st.Held(state.CPUUse); held != 6000 {
+				c.tb.Errorf("%d thousandths of a CPU are held", held)
+			}
+		},
+		"a multi-node job leaves the compute reserve": func(c *preemptCluster) {
+			c.node("a", 4)
+			c.node("c", 4)
+			c.putPolicy(&volleyv1.SharePolicy{ComputeReservation: 50})
+			c.submit("ann", "urgent", 1, nil)
+			c.submit("bob", "", 100, nil)
+			c.run(time.Second)
+			c.submit("ann", "urgent", 2, onNodes(cpus2(2)))
+			c.run(time.Second)
+			c.obeyAll()
+			c.run(time.Second)
+			if nodes, held := c.st.Job(3).Slots(), c.st.Held(state.CPUUse); nodes != 2 || held != 6000 {
+				c.tb.Errorf("it has %d nodes, and %d thousandths of a CPU are held", nodes, held)
+			}
+		},
+		"an exclusive task gets no more nodes than its quota has": func(c *preemptCluster) {
+			c.node("a", 1)
+			c.node("c", 4)
+			c.node("d", 4)
+			c.setQuota(state.UserSubject("ann"), state.QuotaCPUs, 5000)
+			c.submit("bob", "", 9, nil)
+			c.run(time.Second)
+			c.submit("ann", "urgent", 3, exclusiveJob(nil))
+			c.run(time.Second)
+			if tasks, _ := c.st.Preemptions().Totals(); tasks != 5 {
+				c.tb.Errorf("%d tasks were stopped", tasks)
+			}
+		},
 		"each task says for whom it was stopped": func(c *preemptCluster) {
 			c.node("a", 3)
 			c.submit("bob", "", 3, nil)

@@ -64,6 +64,11 @@ func (q *quotaKeeper) holdsBack(c *state.Class) bool {
 	return !q.s.Quotas().Empty() && len(c.Jobs()) > 0 && q.tasksLeft(q.s.Job(c.Jobs()[0])) == 0
 }
 
+// allowsWorker is QuotaTable.AllowsWorker for a class that has jobs.
+func (q *quotaKeeper) allowsWorker(key state.ClassKey, w *state.Worker) bool {
+	return !key.Shape.Exclusive || q.s.Quotas().AllowsWorker(q.s.Job(q.s.Class(key).Jobs()[0]), key.Shape, w)
+}
+
 // isUsedUp reports whether the class is at a quota of which nothing is left to keep.
 func (q *quotaKeeper) isUsedUp(c *state.Class) bool {
 	if q.s.Quotas().Empty() {
@@ -75,11 +80,11 @@ func (q *quotaKeeper) isUsedUp(c *state.Class) bool {
 
 // keepIfShort keeps what is left of the quota that is too little for the class. Its other quotas are not
 // touched, or a user at their own quota would hold up the group.
-func (q *quotaKeeper) keepIfShort(r *round, c *state.Class) {
+func (q *quotaKeeper) keepIfShort(_ *round, c *state.Class) {
 	if q.s.Quotas().Empty() || len(c.Jobs()) == 0 {
 		return
 	}
-	if tasks, b := q.s.QuotaLeft(q.s.Job(c.Jobs()[0])); tasks == 0 && b.Left() > 0 && !b.NeverFits() && q.couldStart(r, c) {
+	if tasks, b := q.s.QuotaLeft(q.s.Job(c.Jobs()[0])); tasks == 0 && b.Left() > 0 && !b.NeverFits() && q.couldStart(c) {
 		q.keep(b)
 	}
 }
@@ -99,23 +104,26 @@ func (q *quotaKeeper) keep(b state.QuotaBound) {
 	q.kept[part] = max(q.kept[part], b.Need)
 }
 
-// couldStart reports whether the ready workers could hold a task of the class, or its multi-node job.
-func (q *quotaKeeper) couldStart(r *round, c *state.Class) bool {
+// couldStart is couldEverStart with a cache.
+func (q *quotaKeeper) couldStart(c *state.Class) bool {
 	could, known := q.startable[c.Key]
-	if known {
-		return could
+	if !known {
+		if could = couldEverStart(q.s, c); q.startable == nil {
+			q.startable = map[state.ClassKey]bool{}
+		}
+		q.startable[c.Key] = could
 	}
-	if j := q.s.Job(c.Jobs()[0]); j.MultiNode() != nil {
-		could = newPlacer(q.s).earliestReservation(c.Key, j) != nil
-	} else {
-		needs := r.needsOf(c)
-		could = slices.ContainsFunc(q.s.Workers(), func(w *state.Worker) bool { return w.Status == state.NodeReady && needs.fitsOn(w) })
-	}
-	if q.startable == nil {
-		q.startable = map[state.ClassKey]bool{}
-	}
-	q.startable[c.Key] = could
 	return could
+}
+
+// couldEverStart reports whether the ready workers could hold a task of the class, or its multi-node job.
+func couldEverStart(s *state.State, c *state.Class) bool {
+	if j := s.Job(c.Jobs()[0]); j.MultiNode() != nil {
+		return newPlacer(s).earliestReservation(c.Key, j) != nil
+	}
+	// Whether it keeps off nodes with GPUs makes no difference: it does so only if others could hold it.
+	needs := classNeeds{key: c.Key, place: c.Place, taskEnd: firstTaskEndIfStarted(s, c)}
+	return slices.ContainsFunc(s.Workers(), func(w *state.Worker) bool { return w.Status == state.NodeReady && needs.fitsOn(w) })
 }
 
 // takeBackExcess takes back the backlog of leases under a quota that was lowered below what is in use, so that

@@ -25,6 +25,8 @@ type victimSearch struct {
 	reclaim *poolUse
 	// isOpen reports whether the job may make room on a worker, placement aside.
 	isOpen func(*state.Worker) bool
+	// reserve is what the compute reservation keeps from the job.
+	reserve computeReserve
 
 	// chosen and nodes are the proposal by worker: the victims, and the node numbers of the job. An ordinary
 	// task is node 0.
@@ -163,7 +165,7 @@ func (vs *victimSearch) spareUnneeded() {
 			room, ok := vs.roomOn(vs.s.Worker(part.lease.Worker))
 			return len(nodes) > 0 && (!ok || !vs.fits(room, nodes))
 		})
-		if !needed {
+		if !needed && vs.reserve.shortfall(vs.s, vs.job, vs.netCPUsTaken()) == 0 {
 			vs.charge(v, -1)
 			continue
 		}
@@ -222,7 +224,79 @@ func (vs *victimSearch) offerOf(w *state.Worker, mayHost hostFunc, node uint32) 
 	if w.Status != state.NodeReady || vs.reclaim != nil && !vs.reclaim.has(w) || !mayHost(w) || !vs.isOpen(w) {
 		return roomOffer{}, false
 	}
+	shape := vs.job.Shape
+	if vs.job.MultiNode() != nil && !vs.s.Quotas().Empty() {
+		shape = vs.job.NodeShape(node)
+	}
+	if !vs.s.Preemptions().QuotaAllowsWorker(vs.job, shape, w) {
+		return roomOffer{}, false
+	}
 	nodes := append(slices.Clip(vs.nodes[w.Num]), node)
+	o, ok := vs.cheapestRoomOn(w, nodes)
+	if ok && vs.reserve.applies {
+		return vs.addVictimsForReserve(o, nodes)
+	}
+	return o, ok
+}
+
+// addVictimsForReserve adds victims to an offer for some nodes until it leaves the compute reserve as it is; false:
+// the worker has too few.
+func (vs *victimSearch) addVictimsForReserve(o roomOffer, nodes []uint32) (roomOffer, bool) {
+	w := o.worker
+	taken := vs.netCPUsTaken() + cpuAmountOfNodes(vs.job, w, nodes) - cpuAmountOfNodes(vs.job, w, vs.nodes[w.Num])
+	for _, v := range o.victims {
+		vs.charge(v, 1)
+		taken -= vs.cpusFreedBy(v)
+	}
+	for _, v := range vs.candidatesOn(w) {
+		if vs.reserve.shortfall(vs.s, vs.job, taken) == 0 {
+			break
+		}
+		if freed := vs.cpusFreedBy(v); freed > 0 && !slices.Contains(o.victims, v) && vs.mayCharge(v) {
+			vs.charge(v, 1)
+			o.victims, o.lostMS, taken = append(o.victims, v), o.lostMS+v.totalLostMS, taken-freed
+		}
+	}
+	for _, v := range o.victims {
+		vs.charge(v, -1)
+	}
+	return o, vs.reserve.shortfall(vs.s, vs.job, taken) == 0
+}
+
+// netCPUsTaken is how much more the proposal takes than it frees, as the compute reserve counts; 0 without one.
+func (vs *victimSearch) netCPUsTaken() (amount int64) {
+	if !vs.reserve.applies {
+		return 0
+	}
+	for num, nodes := range vs.nodes {
+		amount += cpuAmountOfNodes(vs.job, vs.s.Worker(num), nodes)
+	}
+	for num, victims := range vs.chosen {
+		for _, v := range victims {
+			amount -= cpuAmount(v.lease.Need(), vs.s.Worker(num), v.slots)
+		}
+	}
+	return amount
+}
+
+// cpusFreedBy is what stopping a victim gives back to the compute reserve.
+func (vs *victimSearch) cpusFreedBy(v victim) (amount int64) {
+	for _, part := range vs.partsOf(v) {
+		amount += cpuAmount(part.lease.Need(), vs.s.Worker(part.lease.Worker), part.slots)
+	}
+	return amount
+}
+
+// mayPreemptOn reports whether a task of the job may get room on the worker. If the room is there already, the
+// plan had a reason not to grant it, unless the worker is closed for other preemptions or the room is in reserve.
+func (vs *victimSearch) mayPreemptOn(needs classNeeds, w *state.Worker) bool {
+	j := vs.job
+	return needs.mayRunOn(w) && !jobOutlivesWorker(vs.s, j, w) &&
+		(fits(w.Room(), j.Shape) == 0 || keepsRoom(vs.s, w) || vs.reserve.deniesNow(vs.s, j.Shape, w))
+}
+
+// cheapestRoomOn returns the victims that lose least and make room for the nodes; false: there are none.
+func (vs *victimSearch) cheapestRoomOn(w *state.Worker, nodes []uint32) (roomOffer, bool) {
 	room, ok := vs.roomOn(w)
 	if !ok || !vs.fits(w.EmptyRoom(), nodes) {
 		return roomOffer{}, false

@@ -237,6 +237,9 @@ func (h *sharing) useUnderQuotas(e *journalv1.Entry) map[state.Subject]quotaUse 
 				if j.MultiNode() != nil {
 					tasks *= l.Parallel
 				}
+				if has := st.Worker(l.Worker).Capacity; need.Exclusive {
+					need.CPUMilli, need.GPU, need.Share = has.CPUMilli, has.GPU, state.WholeDevice
+				}
 				use[state.QuotaCPUs] += l.Slots() * uint64(need.CPUMilli)
 				use[state.QuotaGPUs] += l.Slots() * uint64(need.GPU) * uint64(need.Share)
 				use[state.QuotaTasks] += tasks

@@ -32,6 +32,8 @@ type Lease struct {
 	Numbers []uint32
 	// need is the resources that each slot is charged with. Job.Shape may change later.
 	need Shape
+	// wholeNode is what an exclusive lease counts under quotas; zero for others.
+	wholeNode nodeSize
 	// devices are the lease's GPUs, from the grant until it ends, by position in the
 	// worker's deviceTable.
 	devices []uint32

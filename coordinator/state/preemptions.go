@@ -4,6 +4,7 @@ package state
 
 import (
 	"fmt"
+	"iter"
 	"maps"
 	"math"
 	"slices"
@@ -110,22 +111,22 @@ func (p *Preemptions) LostInLastHour(pool string, now int64) (cpuMilliMS uint64)
 // QuotaLeft is State.QuotaLeft if all tasks ran for which room is kept. For a multi-node job it is 0 if its
 // fewest nodes may not start, and else positive.
 func (p *Preemptions) QuotaLeft(j *Job) uint64 {
-	left := uint64(math.MaxUint32)
-	if p.quotas.Empty() {
-		return left
-	}
-	need := taskAmounts(&j.Shape, 1)
-	if j.multiNode != nil {
-		need = quotaAmounts{}
-		for node := range j.multiNode.LeastNodes() {
-			addNodeAmounts(&need, j, node)
-		}
-	}
-	for b := range p.quotas.bounds(j.User, j.Spec, need) {
+	return p.timesFitting(p.quotas.Bounds(j))
+}
+
+// QuotaAllowsWorker is QuotaTable.AllowsWorker if all tasks ran for which room is kept.
+func (p *Preemptions) QuotaAllowsWorker(j *Job, shape Shape, w *Worker) bool {
+	return !shape.Exclusive || p.quotas.Empty() || p.timesFitting(p.quotas.BoundsOnWorker(j, shape, w)) > 0
+}
+
+// timesFitting returns how many times the needs fit under all bounds, beside the room that is kept.
+func (p *Preemptions) timesFitting(bounds iter.Seq[QuotaBound]) uint64 {
+	times := uint64(math.MaxUint32)
+	for b := range bounds {
 		b.Used += p.keptUnder(b.Subject)[b.Resource]
-		left = min(left, b.Left()/b.Need)
+		times = min(times, b.Left()/b.Need)
 	}
-	return left
+	return times
 }
 
 // keptUnder sums up the room that is kept for the jobs of a user, group or queue.
@@ -136,26 +137,10 @@ func (p *Preemptions) keptUnder(of Subject) (sum quotaAmounts) {
 			if j == nil || of != UserSubject(j.User) && of != GroupSubject(j.Spec.GetGroup()) && of != QueueSubject(j.Spec.GetQueue()) {
 				continue
 			}
-			for _, node := range k.Numbers {
-				addNodeAmounts(&sum, j, node)
-			}
-			if j.multiNode == nil {
-				addAmounts(&sum, taskAmounts(&j.Shape, uint64(k.Count)))
-			}
+			sum.add(amountsOnWorker(j, p.workers.get(k.Worker), k.Count, k.Numbers), 1)
 		}
 	}
 	return sum
-}
-
-func addNodeAmounts(sum *quotaAmounts, j *Job, node uint32) {
-	shape := j.NodeShape(node)
-	addAmounts(sum, taskAmounts(&shape, j.multiNode.RanksPerNode()))
-}
-
-func addAmounts(sum *quotaAmounts, more quotaAmounts) {
-	for r := range more {
-		sum[r] += more[r]
-	}
 }
 
 // Staying counts the tasks of a lease that were neither told to stop nor asked back, and those of them that

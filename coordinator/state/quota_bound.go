@@ -62,7 +62,8 @@ type QuotaBound struct {
 	Subject  Subject
 	Resource QuotaResource
 	// Used is more than Max after the quota was lowered. Need is what the job asks for at once: for
-	// one task, or for all ranks of the fewest nodes that a multi-node job starts with.
+	// one task, or for all ranks of the fewest nodes that a multi-node job starts with. An exclusive task needs a
+	// whole node.
 	Used, Max, Need uint64
 	// Quota has the bound: the subject's own, or the default. It must not be written to.
 	Quota *volleyv1.Quota

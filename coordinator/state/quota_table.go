@@ -3,6 +3,7 @@
 package state
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"iter"
@@ -13,14 +14,12 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // ErrQuota refuses a submit or rerun of a job beyond a quota of jobs.
 var ErrQuota = errors.New("quota exceeded")
-
-// quotaAmounts has an amount of each QuotaResource.
-type quotaAmounts [quotaResources]uint64
 
 // QuotaTable has the quotas, and counts what each user, group and queue has in use, with or without a
 // quota. The counters are derived from jobs and leases, and not part of a snapshot.
@@ -34,6 +33,8 @@ type QuotaTable struct {
 	used map[Subject]*quotaAmounts
 	// changes counts the changes of quotas since the state was made or read.
 	changes uint64
+	// nodeSizes tells what an exclusive task would count before it has a node.
+	nodeSizes nodeSizeCache
 }
 
 func newQuotaTable() QuotaTable {
@@ -45,11 +46,6 @@ func subjectsOf(user string, spec *volleyv1.JobSpec) iter.Seq[Subject] {
 	return func(yield func(Subject) bool) {
 		_ = yield(UserSubject(user)) && (spec.GetGroup() == "" || yield(GroupSubject(spec.GetGroup()))) && yield(QueueSubject(spec.GetQueue()))
 	}
-}
-
-// taskAmounts is what n tasks of a shape count under a quota.
-func taskAmounts(t *Shape, n uint64) quotaAmounts {
-	return quotaAmounts{QuotaCPUs: n * uint64(t.CPUMilli), QuotaGPUs: n * uint64(max(t.GPU, 0)) * uint64(t.Share), QuotaTasks: n}
 }
 
 // Empty reports whether there is no quota.
@@ -87,11 +83,25 @@ func (t *QuotaTable) countSlots(j *Job, l *Lease, n int64) {
 	if n == 0 {
 		return
 	}
-	amounts := taskAmounts(&l.need, 1)
+	t.add(j, slotAmounts(l), n)
+}
+
+// slotAmounts is what one slot of a lease counts under a quota.
+func slotAmounts(l *Lease) quotaAmounts {
+	amounts := taskAmounts(&l.need, 1).withWholeNode(l.wholeNode)
 	if len(l.Numbers) > 0 {
 		amounts[QuotaTasks] = l.Parallel // its one slot has all its ranks
 	}
-	t.add(j, amounts, n)
+	return amounts
+}
+
+// countWholeNode counts an exclusive lease with all that its worker has, which a Hello may change.
+func (t *QuotaTable) countWholeNode(j *Job, l *Lease, w *Worker) {
+	if l.need.Exclusive && l.wholeNode != sizeOfNode(w) {
+		t.countSlots(j, l, -int64(l.slots))
+		l.wholeNode = sizeOfNode(w)
+		t.countSlots(j, l, int64(l.slots))
+	}
 }
 
 // bounds yields the bounds on the user, group and queue of a job, for the resources of which it needs
@@ -127,49 +137,112 @@ func (t *QuotaTable) usedBy(of Subject) (used quotaAmounts) {
 	return used
 }
 
-// left implements State.QuotaLeft.
-func (t *QuotaTable) left(j *Job) (tasks uint64, binding QuotaBound) {
+// tasksLeft implements State.QuotaLeft.
+func (t *QuotaTable) tasksLeft(j *Job) (tasks uint64, binding QuotaBound) {
 	if t.Empty() {
 		return math.MaxUint32, QuotaBound{}
 	}
 	if j.multiNode == nil {
-		return t.timesFitting(j, taskAmounts(&j.Shape, 1))
+		return t.timesFitting(j, t.leastNeed(j, 1))
 	}
 	// An elastic job starts with as many of its first nodes as it gets.
 	least, most := j.multiNode.LeastNodes(), j.multiNode.spec.GetNodes()
-	times, binding := t.timesFitting(j, nodeAmounts(j, least))
+	times, binding := t.timesFitting(j, t.leastNeed(j, least))
 	if times == 0 {
 		return 0, binding
 	}
 	more := sort.Search(int(most-least), func(n int) bool {
-		times, _ := t.timesFitting(j, nodeAmounts(j, least+uint32(n)+1))
+		times, _ := t.timesFitting(j, t.leastNeed(j, least+uint32(n)+1))
 		return times == 0
 	})
 	return (uint64(least) + uint64(more)) * j.multiNode.RanksPerNode(), binding
 }
 
-// nodeAmounts is what the ranks of the first n nodes of a multi-node job count under a quota.
-func nodeAmounts(j *Job, n uint32) (sum quotaAmounts) {
-	per := j.multiNode.RanksPerNode()
-	if len(j.multiNode.spec.GetGroups()) == 0 {
-		return taskAmounts(&j.Shape, uint64(n)*per)
+// leastNeed is what one task of a job counts under a quota, or the first n nodes of a multi-node job. Exclusive
+// ones count with the nodes that take least of its quotas.
+func (t *QuotaTable) leastNeed(j *Job, n uint32) (need quotaAmounts) {
+	if j.multiNode == nil && !j.Shape.Exclusive {
+		return taskAmounts(&j.Shape, 1)
 	}
-	for node := range n {
-		shape := j.NodeShape(node)
-		for r, amount := range taskAmounts(&shape, per) {
-			sum[r] += amount
+	for _, g := range groupLikeNodes(j, n) {
+		need.add(g.amountsOn(t.cheapestNodeSize(j, g)), g.count)
+	}
+	return need
+}
+
+// cheapestNodeSize returns the size of which the job's quotas hold most, if there are enough workers of that size
+// or a cheaper one. It is zero if the nodes are not exclusive, or no worker could hold one.
+func (t *QuotaTable) cheapestNodeSize(j *Job, g likeNodes) (size nodeSize) {
+	if !g.shape.Exclusive {
+		return size
+	}
+	sizes := t.nodeSizes.sizesFor(j, g)
+	if len(sizes) > 1 {
+		timesInQuotas := func(n nodesOfSize) uint64 {
+			times := uint64(math.MaxUint64)
+			for b := range t.bounds(j.User, j.Spec, g.amountsOn(n.size)) {
+				times = min(times, b.Max/b.Need)
+			}
+			return times
+		}
+		sizes = slices.SortedStableFunc(slices.Values(sizes), func(a, b nodesOfSize) int { return cmp.Compare(timesInQuotas(b), timesInQuotas(a)) })
+	}
+	workers := uint64(0)
+	for _, n := range sizes {
+		if size, workers = n.size, workers+n.count; workers >= g.count {
+			break
 		}
 	}
-	return sum
+	return size
 }
 
 // Bounds yields the bounds on running tasks of the job: of its user, then of its group, then of its queue.
 func (t *QuotaTable) Bounds(j *Job) iter.Seq[QuotaBound] {
-	need := taskAmounts(&j.Shape, 1)
-	if j.multiNode != nil && !t.Empty() {
-		need = nodeAmounts(j, j.multiNode.LeastNodes())
+	var need quotaAmounts
+	if !t.Empty() {
+		need = t.leastNeed(j, leastNodesOf(j))
 	}
 	return t.bounds(j.User, j.Spec, need)
+}
+
+// BoundsOnWorker is Bounds if the nodes of the job that have the shape ran on workers like this one. That differs
+// only for an exclusive shape.
+func (t *QuotaTable) BoundsOnWorker(j *Job, shape Shape, w *Worker) iter.Seq[QuotaBound] {
+	var need quotaAmounts
+	for _, g := range groupLikeNodes(j, leastNodesOf(j)) {
+		size := sizeOfNode(w)
+		if g.shape != shape {
+			size = t.cheapestNodeSize(j, g)
+		}
+		need.add(g.amountsOn(size), g.count)
+	}
+	return t.bounds(j.User, j.Spec, need)
+}
+
+// AllowsWorker is false if the shape is exclusive, and the worker has more than the job's quotas have left.
+func (t *QuotaTable) AllowsWorker(j *Job, shape Shape, w *Worker) bool {
+	return !shape.Exclusive || t.Empty() || allFit(t.BoundsOnWorker(j, shape, w))
+}
+
+// AllowsMultiNodeGrant reports whether the quotas of a multi-node job have enough left for the members of a grant.
+func (t *QuotaTable) AllowsMultiNodeGrant(j *Job, op *journalv1.GangGrant) bool {
+	if t.Empty() {
+		return true
+	}
+	var need quotaAmounts
+	for _, m := range op.GetMembers() {
+		need.add(amountsOnWorker(j, t.nodeSizes.workers.byNodeID(m.GetNodeId()), 0, m.GetNumbers()), 1)
+	}
+	return allFit(t.bounds(j.User, j.Spec, need))
+}
+
+func allFit(bounds iter.Seq[QuotaBound]) bool {
+	for b := range bounds {
+		if b.Need > b.Left() {
+			return false
+		}
+	}
+	return true
 }
 
 // timesFitting returns how many times the need fits under all quotas of the job, and the bound that
@@ -190,7 +263,7 @@ func (t *QuotaTable) timesFitting(j *Job, need quotaAmounts) (times uint64, bind
 // Exceeded reports whether the lease counts under a quota of which more is in use than it allows,
 // because it was lowered.
 func (t *QuotaTable) Exceeded(j *Job, l *Lease) bool {
-	for b := range t.bounds(j.User, j.Spec, taskAmounts(&l.need, 1)) {
+	for b := range t.bounds(j.User, j.Spec, slotAmounts(l)) {
 		if b.Used > b.Max {
 			return true
 		}

@@ -95,6 +95,7 @@ func New() *State {
 	s.leases.accounts, s.lifecycle.accounts, s.lifecycle.classes.lines = &s.accounts, &s.accounts, &s.lines
 	s.results = resultRecorder{lostLeaseJobs: map[uint64]uint64{}, step: &s.step, jobs: &s.jobs, workers: &s.workers, leases: &s.leases, lifecycle: &s.lifecycle}
 	s.nodes = nodeLifecycle{step: &s.step, jobs: &s.jobs, workers: &s.workers, leases: &s.leases, lifecycle: &s.lifecycle, results: &s.results}
+	s.quotas.nodeSizes = nodeSizeCache{workers: &s.workers, queues: s.queues}
 	s.preemptions = Preemptions{step: &s.step, quotas: &s.quotas, jobs: &s.jobs, workers: &s.workers}
 	return s
 }
@@ -440,7 +441,7 @@ func (s *State) Quotas() *QuotaTable { return &s.quotas }
 // the fewest; math.MaxUint32 and the zero value if there is none. For a multi-node job it is the ranks
 // of as many nodes as it may have, or 0 if those are too few to start. All jobs of a class have the
 // same answer.
-func (s *State) QuotaLeft(j *Job) (tasks uint64, binding QuotaBound) { return s.quotas.left(j) }
+func (s *State) QuotaLeft(j *Job) (tasks uint64, binding QuotaBound) { return s.quotas.tasksLeft(j) }
 
 // changeShares passes on the outcome of a change of weights or policy, and updates the accounts.
 func (s *State) changeShares(r Result, err error) (Result, error) {
