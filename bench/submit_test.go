@@ -128,6 +128,11 @@ func BenchmarkSubmitJobs(b *testing.B) {
 				b.ReportMetric(float64((cpuTime()-cpu).Microseconds())/float64(jobs), "cpu-µs/job")
 				runtime.ReadMemStats(&after)
 				b.ReportMetric(float64(after.Mallocs-before.Mallocs)/float64(jobs), "allocs/job")
+				info, err := c.ServerInfo(b.Context())
+				if err != nil {
+					b.Fatal(err)
+				}
+				b.ReportMetric(float64(jobs)/float64(info.GetJournal().GetSyncs()), "jobs/sync")
 				runtime.GC() // pools are emptied by the second collection
 				b.ReportMetric(float64(heap()-live)/float64(jobs), "B/job")
 				closeAll()

@@ -91,6 +91,8 @@ type Client struct {
 	close    func() error
 	// known are the addresses of the cluster's coordinators, as reported at Dial.
 	known []string
+	// batcher is nil for a client from New, whose connection may need the context of each call.
+	batcher *submitBatcher
 }
 
 // New returns a client for a connection that the caller owns. It does not
@@ -140,6 +142,7 @@ func dialOnce(ctx context.Context, o Options) (*Client, error) {
 	c := New(conn)
 	c.addr, c.secure = o.Addr, o.Identity != ""
 	c.close = conn.close
+	c.batcher = &submitBatcher{service: volleyv1.NewSubmitServiceClient(conn)}
 	ask := func() error {
 		r, err := c.ServerInfo(ctx)
 		c.known = r.GetCoordinators()
@@ -186,7 +189,8 @@ func (c *Client) ServerInfo(ctx context.Context) (*volleyv1.GetServerInfoRespons
 }
 
 // Submit stores the files that the coordinator does not have, then submits.
-// The job is durable when it returns without error.
+// The job is durable when it returns without error. To submit many jobs fast, call
+// it from 64 goroutines or more: a client from Dial then sends them in batches.
 func (c *Client) Submit(ctx context.Context, s Submission) (*volleyv1.SubmitJobResponse, error) {
 	if s.Spec == nil {
 		return nil, invalid("submit job", "there is no spec")
@@ -214,8 +218,9 @@ func (c *Client) uploadAndSubmit(ctx context.Context, s Submission) (*volleyv1.S
 	if err := c.uploadBlobs(ctx, s.Blobs); err != nil {
 		return nil, err
 	}
-	r, err := call(credential.WithUser(ctx), c, "submit job", c.jobs.SubmitJob, &volleyv1.SubmitJobRequest{Spec: s.Spec, IdempotencyKey: s.Key, Reuse: s.Reuse, KeepDone: s.KeepDone})
-	return r, explainRefusedSpec("submit job", s.Spec, err)
+	req := &volleyv1.SubmitJobRequest{Spec: s.Spec, IdempotencyKey: s.Key, Reuse: s.Reuse, KeepDone: s.KeepDone}
+	r, err := c.batcher.submit(ctx, req, func() (*volleyv1.SubmitJobResponse, error) { return c.jobs.SubmitJob(credential.WithUser(ctx), req) })
+	return r, explainRefusedSpec("submit job", s.Spec, c.wrap(ctx, "submit job", err))
 }
 
 // upload stores the inputs that the coordinator lacks.
@@ -243,6 +248,9 @@ func (c *Client) upload(ctx context.Context, inputs []*volleyv1.Input, files []s
 
 // uploadBlobs stores the blobs that the coordinator lacks.
 func (c *Client) uploadBlobs(ctx context.Context, blobs []Blob) error {
+	if len(blobs) == 0 {
+		return nil
+	}
 	sender := *c
 	if c.waiting != nil { // the blobs under way all wait for the same outage
 		var once sync.Once

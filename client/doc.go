@@ -31,6 +31,13 @@
 // of results and logs resume where they were. A client from New never retries:
 // only the owner of the connection knows whether it can come back.
 //
+// # Many jobs
+//
+// Call Submit from many goroutines. A client from Dial then sends their jobs in
+// batches, which halves the CPU time of a job. Each call keeps its own error,
+// retries and context, and a call that is the only one is sent at once. An older
+// coordinator gets the jobs one by one.
+//
 // # Durability
 //
 // A job for which Submit has returned survives a power cut of the coordinator.

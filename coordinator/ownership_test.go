@@ -242,7 +242,7 @@ var jobCalls = map[string]jobCall{
 }
 
 // indirectCalls reach jobs by names, keys and digests: see TestSideDoors.
-var indirectCalls = strings.Fields(`SubmitJob PlanJob FindMissingBlobs PutBlob GetBlob`)
+var indirectCalls = strings.Fields(`SubmitJob SubmitJobs PlanJob FindMissingBlobs PutBlob GetBlob`)
 
 // otherCalls have nothing of a job in their responses but what is public. Package auth has their roles.
 var otherCalls = strings.Fields(`

@@ -20,7 +20,7 @@ import (
 // Engine is what the API needs of the engine.
 type Engine interface {
 	Do(ctx context.Context, e *journalv1.Entry) (state.Result, error)
-	DoWith(ctx context.Context, e *journalv1.Entry, v engine.Views) (state.Result, error)
+	DoAll(ctx context.Context, commands []engine.Command) []engine.Outcome
 	View(ctx context.Context, f func(*state.State)) error
 	ViewLocal(ctx context.Context, f func(*state.State)) error
 	// CheckSpace returns an error if the disk has no room for new work.
@@ -97,11 +97,12 @@ type Server struct {
 	points *pointCache
 }
 
-// jobService implements JobService, with one type for each group of calls.
+// jobService implements JobService and SubmitService, with one type for each group of calls.
 type jobService struct {
 	// Not the Unimplemented type, whose methods would collide with those below.
 	// A call that none of them implements is a compile error.
 	volleyv1.UnsafeJobServiceServer
+	volleyv1.UnsafeSubmitServiceServer
 
 	*submitter
 	*jobController
@@ -151,6 +152,7 @@ func New(c Config) *Server {
 // Register adds the services to a gRPC server.
 func (s *Server) Register(r grpc.ServiceRegistrar) {
 	volleyv1.RegisterJobServiceServer(r, &s.jobs)
+	volleyv1.RegisterSubmitServiceServer(r, &s.jobs)
 	volleyv1.RegisterClusterServiceServer(r, s.cluster)
 	volleyv1.RegisterBlobServiceServer(r, s.Blobs)
 	volleyv1.RegisterNodeServiceServer(r, s.nodes)

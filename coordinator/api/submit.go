@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -38,39 +39,149 @@ type submitter struct {
 
 const defaultQueue = "default"
 
+const (
+	// maxJobsInCall bounds the jobs of one SubmitJobs.
+	maxJobsInCall = 1000
+	// maxWaitingChecks bounds the jobs of one call whose checks wait for a disk or a peer at a time.
+	maxWaitingChecks = 64
+)
+
+// submission is one job of a call. Once it is settled, it has a response or an error.
+type submission struct {
+	req      *volleyv1.SubmitJobRequest
+	op       *journalv1.Submit // set if the job has passed the checks
+	response *volleyv1.SubmitJobResponse
+	err      error
+}
+
 // SubmitJob implements JobService.
 func (s *submitter) SubmitJob(ctx context.Context, req *volleyv1.SubmitJobRequest) (*volleyv1.SubmitJobResponse, error) {
-	if err := checkIdempotencyKey(req.GetIdempotencyKey()); err != nil {
+	jobs, err := s.submitAll(ctx, req)
+	if err != nil {
 		return nil, err
 	}
+	return jobs[0].response, jobs[0].err
+}
+
+// SubmitJobs implements SubmitService.
+func (s *submitter) SubmitJobs(ctx context.Context, req *volleyv1.SubmitJobsRequest) (*volleyv1.SubmitJobsResponse, error) {
+	if n := len(req.GetJobs()); n > maxJobsInCall {
+		return nil, invalid("jobs has %d entries, at most %d are allowed: make several calls", n, maxJobsInCall)
+	}
+	jobs, err := s.submitAll(ctx, req.GetJobs()...)
+	if err != nil {
+		return nil, err
+	}
+	outcomes := make([]*volleyv1.SubmitOutcome, len(jobs))
+	for i, job := range jobs {
+		refusal := status.Convert(job.err)
+		outcomes[i] = &volleyv1.SubmitOutcome{Submitted: job.response, ErrorCode: uint32(refusal.Code()), ErrorMessage: refusal.Message()}
+	}
+	return &volleyv1.SubmitJobsResponse{Outcomes: outcomes}, nil
+}
+
+// submitAll checks and journals jobs, and returns them settled. With an error it has done nothing.
+func (s *submitter) submitAll(ctx context.Context, requests ...*volleyv1.SubmitJobRequest) ([]submission, error) {
 	who, err := callerOf(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if key := req.GetIdempotencyKey(); who.certified && strings.HasPrefix(key, scopedKeyPrefix) {
-		return nil, invalid("idempotency_key %q begins with a NUL character", clip(key))
+	jobs := make([]submission, len(requests))
+	var checks errgroup.Group
+	checks.SetLimit(maxWaitingChecks)
+	for i, req := range requests {
+		jobs[i].req = req
+		if len(jobs) > 1 && checksMayWait(req) {
+			checks.Go(func() error { s.admit(ctx, who, &jobs[i]); return nil })
+		} else {
+			s.admit(ctx, who, &jobs[i])
+		}
+	}
+	_ = checks.Wait()
+	s.journalAll(ctx, who, jobs)
+	return jobs, nil
+}
+
+// checksMayWait reports whether checking the job may wait for a disk or another machine. For the
+// others a goroutine would cost more than the checks.
+func checksMayWait(req *volleyv1.SubmitJobRequest) bool {
+	spec := req.GetSpec()
+	return req.GetReuse() || len(spec.GetDependsOn()) > 0 || len(spec.GetInputs()) > 0 || len(requestLimits(spec)) > 0 ||
+		spec.GetContainer() != nil || spec.GetCheckpoint().GetFrom() != "" || spec.GetSpace().GetMap() != nil
+}
+
+// admit gives a job its journal entry, or settles it.
+func (s *submitter) admit(ctx context.Context, who caller, job *submission) {
+	key := job.req.GetIdempotencyKey()
+	if job.err = checkIdempotencyKey(key); job.err != nil {
+		return
+	}
+	if who.certified && strings.HasPrefix(key, scopedKeyPrefix) {
+		job.err = invalid("idempotency_key %q begins with a NUL character", clip(key))
+		return
 	}
 	// The state recognizes a repeated call by itself. Looking first costs a wait for the disk, which
 	// pays only if it may save a comparison with earlier jobs.
-	if req.GetReuse() {
-		if out, err := s.findSubmitted(ctx, who, req.GetIdempotencyKey()); out != nil || err != nil {
-			return out, err
+	if job.req.GetReuse() {
+		if job.response, job.err = s.findSubmitted(ctx, who, key); job.response != nil || job.err != nil {
+			return
 		}
 	}
-	out, err := s.submit(ctx, who, req)
-	if code := status.Code(err); code == codes.OK || code == codes.Unavailable || ctx.Err() != nil {
-		return out, err
+	var err error
+	if job.op, err = s.prepareEntry(ctx, who, job.req); err != nil {
+		job.response, job.err = s.refuseUnlessSubmitted(ctx, who, key, err)
 	}
-	// A repeated call must succeed even if it would be refused now, as after the job's dependencies
-	// were deleted.
-	if earlier, findErr := s.findSubmitted(ctx, who, req.GetIdempotencyKey()); earlier != nil || findErr != nil {
-		return earlier, findErr
-	}
-	return nil, err
 }
 
-// submit checks a job and journals it.
-func (s *submitter) submit(ctx context.Context, who caller, req *volleyv1.SubmitJobRequest) (*volleyv1.SubmitJobResponse, error) {
+// journalAll journals the jobs that have passed the checks, in their order, and settles them.
+func (s *submitter) journalAll(ctx context.Context, who caller, jobs []submission) {
+	admitted := make([]*submission, 0, len(jobs))
+	commands := make([]engine.Command, 0, len(jobs))
+	created := make([]*volleyv1.Job, len(jobs)) // by command
+	for i := range jobs {
+		op, key, n := jobs[i].op, jobs[i].req.GetIdempotencyKey(), len(commands)
+		if op == nil {
+			continue
+		}
+		admitted = append(admitted, &jobs[i])
+		commands = append(commands, engine.Command{Entry: &journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: op}}, Views: engine.Views{
+			Before: func(st *state.State) error {
+				op.IdempotencyKey = who.storedKey(st, key)
+				return who.checkMayUseQueue(st, op.GetSpec())
+			},
+			After: func(st *state.State, r state.Result) { created[n] = st.Job(r.Job).Proto() },
+		}})
+	}
+	var lookups errgroup.Group
+	lookups.SetLimit(maxWaitingChecks)
+	for n, o := range s.engine.DoAll(ctx, commands) {
+		job := admitted[n]
+		if o.Err == nil {
+			job.response = &volleyv1.SubmitJobResponse{JobId: formatID(o.Result.Job), Existed: o.Result.Existed, Job: created[n]}
+			continue
+		}
+		lookups.Go(func() error {
+			job.response, job.err = s.refuseUnlessSubmitted(ctx, who, job.req.GetIdempotencyKey(), toStatus(o.Err))
+			return nil
+		})
+	}
+	_ = lookups.Wait()
+}
+
+// refuseUnlessSubmitted returns the refusal, or the job that has the idempotency key. A repeated call
+// must succeed even if it would be refused now, as after the job's dependencies were deleted.
+func (s *submitter) refuseUnlessSubmitted(ctx context.Context, who caller, key string, refusal error) (*volleyv1.SubmitJobResponse, error) {
+	if status.Code(refusal) == codes.Unavailable || ctx.Err() != nil {
+		return nil, refusal
+	}
+	if earlier, err := s.findSubmitted(ctx, who, key); earlier != nil || err != nil {
+		return earlier, err
+	}
+	return nil, refusal
+}
+
+// prepareEntry checks a job and returns its journal entry, without the idempotency key.
+func (s *submitter) prepareEntry(ctx context.Context, who caller, req *volleyv1.SubmitJobRequest) (*journalv1.Submit, error) {
 	spec := req.GetSpec()
 	from, err := s.resolveCheckpoint(ctx, spec)
 	if err != nil {
@@ -143,18 +254,7 @@ func (s *submitter) submit(ctx context.Context, who caller, req *volleyv1.Submit
 	if err := s.encryptSecrets(spec); err != nil {
 		return nil, err
 	}
-	var job *volleyv1.Job
-	r, err := s.engine.DoWith(ctx, &journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: op}}, engine.Views{
-		Before: func(st *state.State) error {
-			op.IdempotencyKey = who.storedKey(st, req.GetIdempotencyKey())
-			return who.checkMayUseQueue(st, spec)
-		},
-		After: func(st *state.State, r state.Result) { job = st.Job(r.Job).Proto() },
-	})
-	if err != nil {
-		return nil, toStatus(err)
-	}
-	return &volleyv1.SubmitJobResponse{JobId: formatID(r.Job), Existed: r.Existed, Job: job}, nil
+	return op, nil
 }
 
 // reuseRecords stores the layout and the rows that a map takes from earlier

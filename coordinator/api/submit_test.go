@@ -15,6 +15,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/dispatch/workertest"
 	"github.com/volley-batch/volley/coordinator/engine"
+	"github.com/volley-batch/volley/coordinator/state"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -268,4 +269,55 @@ func TestMetricOf(t *testing.T) {
 			t.Errorf("%s of %.20s: %v", tc.name, tc.output, got)
 		}
 	}
+}
+
+// TestSubmitJobs: the jobs of one call succeed or fail by themselves, and get their ids in order.
+func TestSubmitJobs(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, engine.Options{})
+	service := volleyv1.NewSubmitServiceClient(c.Conn)
+	after := func(name, id string) *volleyv1.JobSpec {
+		spec := single(name)
+		spec.DependsOn = []*volleyv1.Dependency{{JobId: id}}
+		return spec
+	}
+	c.submit(single("first"))
+	quota := &volleyv1.Quota{Subject: state.Subject{Kind: volleyv1.SubjectKind_SUBJECT_KIND_QUEUE, Name: "default"}.Proto(), Jobs: new(uint64(3))}
+	if _, err := volleyv1.NewShareServiceClient(c.Conn).PutQuota(c.Ctx, &volleyv1.PutQuotaRequest{Quota: quota}); err != nil {
+		t.Fatal(err)
+	}
+	req := &volleyv1.SubmitJobsRequest{Jobs: []*volleyv1.SubmitJobRequest{
+		{Spec: after("dependent", "1"), IdempotencyKey: "a"},
+		{Spec: single("a b")},
+		{},
+		{Spec: after("orphan", "99")},
+		{Spec: single("plain"), IdempotencyKey: "b"},
+		{Spec: single("same-key"), IdempotencyKey: "b"},
+		{Spec: single("over-quota")},
+	}}
+	for _, want := range [][]string{
+		{"2 dependent false", `InvalidArgument name "a b"`, "InvalidArgument spec is missing", "InvalidArgument dependsOn[0]", "3 plain false", "3 plain true", "FailedPrecondition"},
+		{"2 dependent true", "Invalid", "Invalid", "Invalid", "3 plain true", "3 plain true", "FailedPrecondition"},
+	} {
+		r, err := service.SubmitJobs(c.Ctx, req)
+		if err != nil || len(r.GetOutcomes()) != len(want) {
+			t.Fatalf("%v, %v", r, err)
+		}
+		for i, o := range r.GetOutcomes() {
+			got := fmt.Sprintf("%s %s", codes.Code(o.GetErrorCode()), o.GetErrorMessage())
+			if s := o.GetSubmitted(); s != nil {
+				got = fmt.Sprintf("%s %s %t", s.GetJobId(), s.GetJob().GetName(), s.GetExisted())
+			}
+			if !strings.HasPrefix(got, want[i]) {
+				t.Errorf("jobs[%d]: %s, want %s", i, got, want[i])
+			}
+		}
+		c.Restart()
+		service = volleyv1.NewSubmitServiceClient(c.Conn)
+	}
+	if r, err := service.SubmitJobs(c.Ctx, &volleyv1.SubmitJobsRequest{}); err != nil || len(r.GetOutcomes()) != 0 {
+		t.Errorf("no jobs: %v, %v", r, err)
+	}
+	_, err := service.SubmitJobs(c.Ctx, &volleyv1.SubmitJobsRequest{Jobs: slices.Repeat(req.GetJobs()[:1], maxJobsInCall+1)})
+	wantStatus(t, err, codes.InvalidArgument, "jobs has 1001", "1000")
 }

@@ -59,6 +59,24 @@ func (a *Auditor) checkAuditable(ctx context.Context, method string) error {
 	return nil
 }
 
+// recordUnary records a call that was served. Jobs that were submitted together get the lines that
+// they would have got one by one.
+func (a *Auditor) recordUnary(method string, c Caller, req, resp any, err error) {
+	if together, ok := req.(*volleyv1.SubmitJobsRequest); ok && err == nil {
+		response, _ := resp.(*volleyv1.SubmitJobsResponse)
+		for i, o := range response.GetOutcomes() {
+			a.recordUnary(volleyv1.JobService_SubmitJob_FullMethodName, c, together.GetJobs()[i], o.GetSubmitted(),
+				status.Error(codes.Code(o.GetErrorCode()), o.GetErrorMessage()))
+		}
+		return
+	}
+	object := auditObject(req)
+	if made := auditObject(resp); err == nil && made != "" && made != object {
+		object += " = " + made
+	}
+	a.record(method, c, object, err)
+}
+
 // record appends a call to the audit log, and logs an error if that fails.
 func (a *Auditor) record(method string, c Caller, object string, err error) {
 	// A call rejected for lack of disk space changed nothing and is no access
@@ -89,6 +107,8 @@ func auditObject(m any) string {
 	switch m := m.(type) {
 	case *volleyv1.SubmitJobRequest:
 		return "job " + m.GetSpec().GetName()
+	case *volleyv1.SubmitJobsRequest:
+		return fmt.Sprintf("%d jobs", len(m.GetJobs()))
 	case *volleyv1.DeleteJobsRequest:
 		return "jobs " + truncate(strings.Join(m.GetJobIds(), " "))
 	case *volleyv1.CreateTokenRequest:

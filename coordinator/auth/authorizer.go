@@ -120,7 +120,6 @@ func (a *Authorizer) identify(ctx context.Context) (Caller, error) {
 	if p.Addr != nil {
 		c.From = p.Addr.String()
 	}
-	md, _ := metadata.FromIncomingContext(ctx)
 	if info, ok := p.AuthInfo.(credentials.TLSInfo); ok {
 		id, err := a.identities.identityOf(info.State)
 		switch {
@@ -133,7 +132,7 @@ func (a *Authorizer) identify(ctx context.Context) (Caller, error) {
 			c.Identity = id
 		}
 	}
-	if values := md.Get(authorization); len(values) > 0 {
+	if values := metadata.ValueFromIncomingContext(ctx, authorization); len(values) > 0 {
 		if err := a.checkLocalCredential(p.Addr, values); err != nil {
 			return c, err
 		}
@@ -141,7 +140,7 @@ func (a *Authorizer) identify(ctx context.Context) (Caller, error) {
 			c.Identity, c.Local = pki.Identity{Role: pki.Admin, Name: localName}, true
 		}
 	}
-	if values := md.Get(forwardedHeader); len(values) > 0 {
+	if values := metadata.ValueFromIncomingContext(ctx, forwardedHeader); len(values) > 0 {
 		return forwardedCaller(c, values)
 	}
 	return c, nil
@@ -223,11 +222,7 @@ func (a *Authorizer) serveUnary(ctx context.Context, c Caller, req any, info *gr
 	shared := &callState{caller: c}
 	resp, err := next(context.WithValue(ctx, contextKey{}, shared), req)
 	if !shared.forwarded.Load() && accessRules[info.FullMethod].writes {
-		object := auditObject(req)
-		if made := auditObject(resp); err == nil && made != "" && made != object {
-			object += " = " + made
-		}
-		a.Auditor.record(info.FullMethod, c, object, err)
+		a.Auditor.recordUnary(info.FullMethod, c, req, resp, err)
 	}
 	return resp, err
 }

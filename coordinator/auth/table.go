@@ -52,6 +52,8 @@ var accessRules = map[string]accessRule{
 	jobs + "ListResults":  {minRole: pki.Viewer},
 	jobs + "ExplainJob":   {minRole: pki.Viewer},
 
+	volleyv1.SubmitService_SubmitJobs_FullMethodName: {minRole: pki.Submitter, writes: true},
+
 	cluster + "ListNodes":     {minRole: pki.Viewer},
 	cluster + "GetServerInfo": {minRole: pki.Viewer, worker: true, coordinator: true},
 

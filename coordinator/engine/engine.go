@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -328,9 +330,16 @@ func (e *Engine) send(ctx context.Context, queue chan<- any, m any) error {
 	}
 }
 
-type outcome struct {
-	result state.Result
-	err    error
+// Command is an entry with its views.
+type Command struct {
+	Entry *journalv1.Entry
+	Views Views
+}
+
+// Outcome is what has become of a command.
+type Outcome struct {
+	Result state.Result
+	Err    error
 }
 
 // Do proposes an entry and blocks until it is durable or refused. If ctx ends first, the outcome is
@@ -339,10 +348,43 @@ func (e *Engine) Do(ctx context.Context, entry *journalv1.Entry) (state.Result, 
 	return e.wait(ctx, e.interactive, command{entry: entry})
 }
 
-// DoWith is Do with views, which run in the engine's goroutine like that of View. After an error
-// they may still run, so what they write must not be read then.
-func (e *Engine) DoWith(ctx context.Context, entry *journalv1.Entry, v Views) (state.Result, error) {
-	return e.wait(ctx, e.interactive, command{entry: entry, views: v})
+// DoAll is Do for several commands, which are applied in their order. Each has its own outcome. Their
+// views run in the engine's goroutine like that of View. After an error a view may still run, so what
+// it writes must not be read then.
+func (e *Engine) DoAll(ctx context.Context, commands []Command) []Outcome {
+	var mu sync.Mutex
+	outcomes, answered, left := make([]Outcome, len(commands)), make([]bool, len(commands)), len(commands)
+	done := make(chan struct{})
+	var err error
+	for i := 0; i < len(commands) && err == nil; i++ {
+		err = e.send(ctx, e.interactive, command{entry: commands[i].Entry, views: commands[i].Views, reply: func(r state.Result, err error) {
+			mu.Lock()
+			defer mu.Unlock()
+			outcomes[i], answered[i] = Outcome{r, err}, true
+			if left--; left == 0 {
+				close(done)
+			}
+		}})
+	}
+	if err == nil && len(commands) > 0 {
+		select {
+		case <-done:
+			return outcomes
+		case <-e.closed:
+			err = ErrStopped
+		case <-ctx.Done():
+			err = ctx.Err()
+		}
+	}
+	mu.Lock()
+	defer mu.Unlock()
+	soFar := slices.Clone(outcomes) // replies may still come
+	for i := range soFar {
+		if !answered[i] {
+			soFar[i].Err = err
+		}
+	}
+	return soFar
 }
 
 // DoInOrder is Do, but handled after everything that the caller has sent before.
@@ -351,19 +393,19 @@ func (e *Engine) DoInOrder(ctx context.Context, entry *journalv1.Entry) (state.R
 }
 
 func (e *Engine) wait(ctx context.Context, queue chan<- any, c command) (state.Result, error) {
-	done := make(chan outcome, 1)
-	c.reply = func(r state.Result, err error) { done <- outcome{r, err} }
+	done := make(chan Outcome, 1)
+	c.reply = func(r state.Result, err error) { done <- Outcome{r, err} }
 	if err := e.send(ctx, queue, c); err != nil {
 		return state.Result{}, err
 	}
 	select {
 	case o := <-done:
-		return o.result, o.err
+		return o.Result, o.Err
 	case <-e.closed:
 		// The reply may have come just before.
 		select {
 		case o := <-done:
-			return o.result, o.err
+			return o.Result, o.Err
 		default:
 			return state.Result{}, ErrStopped
 		}

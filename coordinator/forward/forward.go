@@ -90,8 +90,7 @@ func Here(ctx context.Context) context.Context {
 }
 
 func hasKey(ctx context.Context, key string) bool {
-	md, _ := metadata.FromIncomingContext(ctx)
-	return len(md.Get(key)) > 0
+	return len(metadata.ValueFromIncomingContext(ctx, key)) > 0
 }
 
 // IsHere reports whether an incoming call was marked with Here.

@@ -30,6 +30,9 @@ func AsUser(ctx context.Context, name string) context.Context {
 	return context.WithValue(ctx, userNameKey{}, name)
 }
 
+// PlaysUser reports whether ctx comes from AsUser.
+func PlaysUser(ctx context.Context) bool { return ctx.Value(userNameKey{}) != nil }
+
 // WithUser adds the operating system's name for the current user to an outgoing call.
 func WithUser(ctx context.Context) context.Context {
 	if name, ok := ctx.Value(userNameKey{}).(string); ok {
@@ -45,8 +48,7 @@ func WithUser(ctx context.Context) context.Context {
 // User returns the user name that the caller claims, or "". It is not authenticated: good enough for
 // attribution where all callers share one token, but never for access control.
 func User(ctx context.Context) (string, error) {
-	md, _ := metadata.FromIncomingContext(ctx)
-	values := md.Get(userKey)
+	values := metadata.ValueFromIncomingContext(ctx, userKey)
 	if len(values) == 0 {
 		return "", nil
 	}

@@ -3,6 +3,7 @@
 package idempotency
 
 import (
+	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -18,6 +19,8 @@ func Repeatable(method string, req any) bool {
 	switch r := req.(type) {
 	case *volleyv1.SubmitJobRequest:
 		return r.GetIdempotencyKey() != ""
+	case *volleyv1.SubmitJobsRequest:
+		return !slices.ContainsFunc(r.GetJobs(), func(job *volleyv1.SubmitJobRequest) bool { return job.GetIdempotencyKey() == "" })
 	case *volleyv1.PutLimitRequest:
 		return !r.GetCreate() // a second call finds what the first has made
 	}

@@ -21,6 +21,8 @@ func TestRepeatable(t *testing.T) {
 	}{
 		{volleyv1.JobService_SubmitJob_FullMethodName, &volleyv1.SubmitJobRequest{}, false},
 		{volleyv1.JobService_SubmitJob_FullMethodName, &volleyv1.SubmitJobRequest{IdempotencyKey: "k"}, true},
+		{volleyv1.SubmitService_SubmitJobs_FullMethodName, &volleyv1.SubmitJobsRequest{Jobs: []*volleyv1.SubmitJobRequest{{IdempotencyKey: "k"}, {}}}, false},
+		{volleyv1.SubmitService_SubmitJobs_FullMethodName, &volleyv1.SubmitJobsRequest{Jobs: []*volleyv1.SubmitJobRequest{{IdempotencyKey: "k"}}}, true},
 		{volleyv1.LimitService_PutLimit_FullMethodName, &volleyv1.PutLimitRequest{Create: true}, false},
 		{volleyv1.LimitService_PutLimit_FullMethodName, &volleyv1.PutLimitRequest{Change: true}, true},
 		{volleyv1.LimitService_ListLimits_FullMethodName, &volleyv1.ListLimitsRequest{}, true},

@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package coordinator
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/volley-batch/volley/internal/pki"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// TestSubmitJobsAtFollower: the jobs of one call are forwarded, owned and audited like single ones.
+func TestSubmitJobsAtFollower(t *testing.T) {
+	t.Parallel()
+	g := newGuarded(t)
+	at := g.follower()
+	req := &volleyv1.SubmitJobsRequest{}
+	for _, name := range []string{"mine", "theirs"} {
+		spec := array(1)
+		spec.Name = name
+		req.Jobs = append(req.Jobs, &volleyv1.SubmitJobRequest{Spec: spec, IdempotencyKey: name})
+	}
+	req.Jobs[1].Spec.Group = "others"
+	want := map[string]bool{}
+	for n, user := range []string{"ann", "bob"} { // with the same keys
+		r, err := volleyv1.NewSubmitServiceClient(g.at(at, pki.Submitter, user)).SubmitJobs(limit(t), req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if o := r.GetOutcomes(); o[0].GetSubmitted().GetJob().GetUser() != user || codes.Code(o[1].GetErrorCode()) != codes.PermissionDenied {
+			t.Errorf("%s: %v", user, r)
+		}
+		want[fmt.Sprintf("submitter/%s: job mine = job %d: OK", user, n+1)] = true
+		want[fmt.Sprintf("submitter/%s: job theirs: PermissionDenied", user)] = true
+	}
+	got := map[string]bool{}
+	for i := range three {
+		for _, e := range g.recorded(i, "SubmitJob") {
+			if e.Code != "Unavailable" { // an election
+				got[fmt.Sprintf("%s: %s: %s", e.Who, e.Object, e.Code)] = true
+			}
+		}
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("audit log (-want +got):\n%s", diff)
+	}
+	if _, err := volleyv1.NewSubmitServiceClient(g.at(at, pki.Viewer, "eve")).SubmitJobs(limit(t), req); status.Code(err) != codes.PermissionDenied {
+		t.Errorf("a viewer submits: %v", err)
+	}
+	if list := g.recorded(at, "SubmitJobs"); len(list) != 1 || list[0].Who != "viewer/eve" || list[0].Object != "2 jobs" {
+		t.Errorf("the refusal is recorded as %+v", list)
+	}
+}
