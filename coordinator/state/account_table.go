@@ -35,6 +35,14 @@ type accountTable struct {
 // of returns the account of an owner, and opens it if there is none.
 func (t *accountTable) of(owner Owner) *Account { return t.open(accountKey{owner: owner}) }
 
+// ofJob is of for the owner of a job. It spares the look-up by name if the job is in a class.
+func (t *accountTable) ofJob(j *Job) *Account {
+	if j.class != nil {
+		return j.class.contender.account
+	}
+	return t.of(j.Owner())
+}
+
 func (t *accountTable) open(key accountKey) *Account {
 	a := t.byKey[key]
 	if a != nil {
@@ -80,7 +88,7 @@ func (t *accountTable) countWaiting(j *Job) {
 	if more == 0 {
 		return
 	}
-	for a := range t.of(j.Owner()).withGroup {
+	for a := range t.ofJob(j).withGroup {
 		a.waiting[j.Shape.UseKind()] += more
 	}
 	j.countedReady += more
@@ -97,7 +105,7 @@ func (t *accountTable) countClass(owner *Account, kind UseKind, n int) {
 // charge updates what the owner of a lease holds and runs under it.
 func (t *accountTable) charge(j *Job, l *Lease, w *Worker) {
 	if l.account == nil {
-		l.account = t.of(j.Owner())
+		l.account = t.ofJob(j)
 	}
 	held, running := l.charged*TaskAmount(l.need, w), l.running.Len()
 	if held != l.held {

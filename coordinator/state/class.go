@@ -5,6 +5,7 @@ package state
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 )
 
@@ -114,44 +115,46 @@ func (cl *classList) update(j *Job) {
 		}
 	}
 	cl.lines.accounts.countWaiting(j)
+	if !j.mayBeGranted() {
+		cl.remove(j)
+	} else if j.class == nil {
+		cl.add(j)
+	}
+}
+
+// add adds the job to its class, which it makes if there is none.
+func (cl *classList) add(j *Job) {
 	key := j.Class()
 	i, found := cl.find(key)
-	if j.mayBeGranted() {
-		if !found {
-			place := j.Place // not a pointer into the job, which would keep all of it
-			cl.sorted = slices.Insert(cl.sorted, i, &Class{Key: key, Place: &place})
-			cl.lines.add(cl.sorted[i])
-		} else if j.ID < cl.sorted[i].Jobs()[0] {
-			cl.lines.oldestJobChanged(cl.sorted[i])
-		}
-		cl.sorted[i].insert(j.ID)
-		return
+	if !found {
+		place := j.Place // not a pointer into the job, which would keep all of it
+		cl.sorted = slices.Insert(cl.sorted, i, &Class{Key: key, Place: &place})
+		cl.lines.add(cl.sorted[i])
+	} else if j.ID < cl.sorted[i].Jobs()[0] {
+		cl.lines.oldestJobChanged(cl.sorted[i])
 	}
-	if found {
-		cl.removeAt(j, i)
-	}
+	j.class = cl.sorted[i]
+	j.class.insert(j.ID)
 }
 
 // remove removes the job from its class, if it is in it.
 func (cl *classList) remove(j *Job) {
-	if i, found := cl.find(j.Class()); found {
-		cl.removeAt(j, i)
+	c := j.class
+	if c == nil {
+		return
 	}
-}
-
-func (cl *classList) removeAt(j *Job, i int) {
-	c := cl.sorted[i]
-	if c.Jobs()[0] == j.ID {
+	if j.class = nil; c.Jobs()[0] == j.ID {
 		cl.lines.oldestJobChanged(c)
 	}
 	if c.remove(j.ID); len(c.Jobs()) == 0 {
 		cl.lines.remove(c)
+		i, _ := cl.find(c.Key)
 		cl.sorted = slices.Delete(cl.sorted, i, i+1)
 	}
 }
 
 func (cl *classList) check(jobs map[uint64]*Job) error {
-	filed := map[uint64]bool{}
+	filed := map[uint64]*Class{}
 	for n, c := range cl.sorted {
 		if n > 0 && cl.sorted[n-1].Key.compare(c.Key) >= 0 {
 			return fmt.Errorf("classes are out of order at %d", n)
@@ -163,12 +166,15 @@ func (cl *classList) check(jobs map[uint64]*Job) error {
 			return fmt.Errorf("class %d: place %q, its key says %q", n, c.Place.key, c.Key.Place)
 		}
 		for _, id := range c.Jobs() {
-			filed[id] = true
+			filed[id] = c
 		}
 	}
 	for id, j := range jobs {
-		if want := j.mayBeGranted(); filed[id] != want {
-			return fmt.Errorf("job %d: filed is %v, should be %v", id, filed[id], want)
+		if want := j.mayBeGranted(); (filed[id] != nil) != want {
+			return fmt.Errorf("job %d: filed is %v, should be %v", id, !want, want)
+		}
+		if j.class != filed[id] || j.class != nil && j.class.Key != j.Class() {
+			return fmt.Errorf("job %d does not know its class, or is in a wrong one", id)
 		}
 		if j.packing != nil && j.Shape != j.packedShape() {
 			return fmt.Errorf("job %d: filed as %+v, its tasks need %+v", id, j.Shape, j.packedShape())
@@ -176,7 +182,7 @@ func (cl *classList) check(jobs map[uint64]*Job) error {
 		delete(filed, id)
 	}
 	if len(filed) > 0 {
-		return fmt.Errorf("classes list jobs that do not exist: %v", filed)
+		return fmt.Errorf("classes list jobs that do not exist: %v", slices.Sorted(maps.Keys(filed)))
 	}
 	return cl.lines.check(cl.sorted)
 }

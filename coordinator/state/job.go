@@ -38,6 +38,8 @@ type Job struct {
 	ready *sharding.Set
 	// countedReady is how many of its tasks the account of its owner counts as waiting.
 	countedReady uint64
+	// class has the job while it has tasks that may be granted.
+	class *Class
 	*jobProgress
 	// packing is set for jobs that share GPUs automatically (`gpu: auto`).
 	packing *Packing
@@ -59,6 +61,8 @@ type Job struct {
 	// applied may write to the job, see jobTable.writable.
 	indexedState volleyv1.JobState
 	changing     bool
+	// inGrantedJobs: it is listed in grantedJobs.
+	inGrantedJobs bool
 
 	Array bool
 	// terminal: every task has ended. Not derived from Stopped: a rerun clears it, and
@@ -202,6 +206,15 @@ func (j *Job) NextReady(limit uint64) (runs []sharding.Run, attempt uint32) {
 	return runs, attempt
 }
 
+// NextAttempt is the attempt that NextReady returns; 0: it returns no task.
+func (j *Job) NextAttempt() uint32 {
+	first, ok := j.mayShare(j.ready).Min()
+	if !ok {
+		return 0
+	}
+	return uint32(j.attemptOf(first)) + 1
+}
+
 // cutRuns cuts the list before index i, which lies in run n.
 func cutRuns(runs []sharding.Run, n int, i uint64) []sharding.Run {
 	runs = runs[:n+1]
@@ -242,6 +255,9 @@ func (j *Job) Class() ClassKey {
 	return k
 }
 
+// WaitingIn is the class that has the job; nil: none of its tasks may be granted now.
+func (j *Job) WaitingIn() *Class { return j.class }
+
 // Owner returns whom the job belongs to.
 func (j *Job) Owner() Owner { return Owner{User: j.User, Group: j.Spec.GetGroup()} }
 
@@ -263,6 +279,9 @@ func (j *Job) TimeNeeded() int64 {
 
 // Leases of the job by number, ascending.
 func (j *Job) Leases() []uint64 { return j.leases.list() }
+
+// LeaseCount is the length of Leases.
+func (j *Job) LeaseCount() int { return j.leases.Len() }
 
 // FirstLease is the oldest lease of the job; 0: it has none.
 func (j *Job) FirstLease() uint64 {

@@ -21,6 +21,7 @@ type jobLifecycle struct {
 	live  int
 	// classes has the jobs with tasks that may be granted now.
 	classes classList
+	granted grantedJobs
 
 	step      *applyContext
 	limits    *Limits
@@ -40,7 +41,7 @@ func (lc *jobLifecycle) jobChanged(j *Job) {
 		lc.multiNode.advance(j)
 		over = j.multiNode.Done()
 	}
-	lc.classes.update(j)
+	lc.updateLists(j)
 	if !j.terminal && over {
 		j.terminal = true
 		j.Stopped = lc.step.now
@@ -51,6 +52,12 @@ func (lc *jobLifecycle) jobChanged(j *Job) {
 		return
 	}
 	lc.step.emit(JobEffect{Job: j.ID})
+}
+
+// updateLists puts the job on the lists that the scheduler reads, or takes it off.
+func (lc *jobLifecycle) updateLists(j *Job) {
+	lc.classes.update(j)
+	lc.granted.update(j)
 }
 
 // countLive adds n to the number of jobs that have not ended, of which the job is one.
@@ -661,6 +668,9 @@ func (lc *jobLifecycle) check() error {
 	}
 	if live != lc.live || len(ended) != len(lc.jobs.byID)-live {
 		return fmt.Errorf("%d of %d jobs are live, counted as %d live and %d ended", live, len(lc.jobs.byID), lc.live, len(ended))
+	}
+	if err := lc.granted.check(lc.jobs.byID); err != nil {
+		return err
 	}
 	return lc.classes.check(lc.jobs.byID)
 }

@@ -233,7 +233,7 @@ func finishRead(s *State) error {
 		s.workers.updateOrder(w)
 	}
 	for _, id := range s.JobIDs() {
-		s.lifecycle.classes.update(s.jobs.byID[id])
+		s.lifecycle.updateLists(s.jobs.byID[id])
 	}
 	s.lines.finishEntry()
 	s.jobs.finishChanges()

@@ -702,6 +702,10 @@ func (s *State) Backlog(job uint64) []uint64 { return slices.Sorted(maps.Keys(s.
 // BacklogJobs lists the jobs that have a Backlog.
 func (s *State) BacklogJobs() []uint64 { return slices.Sorted(maps.Keys(s.leases.backlog)) }
 
+// GrantedJobs lists the arrays that have no ready task and may have a Backlog, ascending. The list is valid until
+// the next entry.
+func (s *State) GrantedJobs() []uint64 { return s.lifecycle.granted }
+
 // BacklogLen is how many leases Backlog lists.
 func (s *State) BacklogLen(job uint64) int { return len(s.leases.backlog[job]) }
 
