@@ -4,6 +4,7 @@ package scheduler
 
 import (
 	"slices"
+	"time"
 
 	"github.com/volley-batch/volley/coordinator/state"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
@@ -93,7 +94,21 @@ func (b backlogClaims) isClaimed(c *state.Class, w *state.Worker) bool {
 			return true
 		}
 	}
-	return b.claimant(slotHolder{owner, c.Tier(), c.Key.Shape, w}, 0, empty) != nil
+	h := slotHolder{owner, c.Tier(), c.Key.Shape, w}
+	return b.claimant(h, b.allowedLead(h).Milliseconds(), empty) != nil
+}
+
+// oddSlotBacklogs is for how many backlogs an owner who has other slots too may get ahead with one.
+const oddSlotBacklogs = 10
+
+// allowedLead is how far the holder may be ahead of others who hold as much, and still be topped up. Without
+// it they would take the slot from each other after every lease, and each change idles it for a round trip.
+// The lead is short for an owner's only slot, because those who are level have nothing running.
+func (b backlogClaims) allowedLead(h slotHolder) time.Duration {
+	if h.account.Held(h.need.UseKind()) > state.TaskAmount(h.need, h.w) {
+		return oddSlotBacklogs * b.r.backlogTime()
+	}
+	return b.r.backlogTime()
 }
 
 // topUp refills the backlogs on changed workers. With one owner that is part of each class's turn; with
@@ -109,7 +124,7 @@ func (b backlogClaims) topUp() {
 			if l.Queued() {
 				continue // see prefetcher
 			}
-			if c := classOf(l, r.s.Job(l.Job)); c != nil && c.Key.MultiNode == "" && !slices.Contains(done, c) {
+			if c := r.s.Job(l.Job).WaitingIn(); c != nil && c.Key.MultiNode == "" && !slices.Contains(done, c) {
 				done = append(done, c)
 				r.grantOn(c, w)
 			}
@@ -117,22 +132,11 @@ func (b backlogClaims) topUp() {
 	}
 }
 
-// classOf returns the class of a lease's job; nil: no job of that class has work.
-func classOf(l *state.Lease, j *state.Job) *state.Class {
-	key := j.Class()
-	for _, c := range l.Account().Contenders() {
-		if at := slices.IndexFunc(c.Classes(), func(c *state.Class) bool { return c.Key == key }); at >= 0 {
-			return c.Classes()[at]
-		}
-	}
-	return nil
-}
-
-// takeBack takes backlogs back for lowered quotas, and for owners that are ahead by more than the slack. Closer ones wait
-// until a backlog has run out: else owners that take turns would never have one.
+// takeBack takes backlogs back for lowered quotas, and for owners that are ahead by more than the allowedLead and a
+// backlog. Closer ones wait until a backlog has run out: else owners that take turns would never have one.
 //
 // On a worker that is kept for somebody all backlog goes, so that a newcomer starts as soon as a task there
-// ends. Elsewhere it goes only if it would outlast the slack, and the claimant can use the slots one by one.
+// ends. Elsewhere it goes only if it is twice as long as it should be, and the claimant can use the slots one by one.
 func (b backlogClaims) takeBack() {
 	r := b.r
 	r.reserved.quotas.takeBackExcess(r)
@@ -151,7 +155,7 @@ func (b backlogClaims) takeBack() {
 
 func (b backlogClaims) takeBackOn(w *state.Worker, kept bool) {
 	r := b.r
-	slack := 2 * max(r.p.opts.Target, backlogIntervals*ReportEvery(r.s.ReadyWorkers()))
+	backlog := r.backlogTime()
 	for _, id := range w.Leases() {
 		l := r.s.Lease(id)
 		if len(l.Numbers) > 0 || l.Queued() || l.Remaining() <= l.Slots()+l.AskedBack() || r.decisions >= maxDecisions {
@@ -159,14 +163,14 @@ func (b backlogClaims) takeBackOn(w *state.Worker, kept bool) {
 		}
 		j, room := r.s.Job(l.Job), w.EmptyRoom()
 		if !kept {
-			if backlogWork(j, l) <= uint64(slack.Microseconds()) {
+			if backlogWork(j, l) <= 2*uint64(backlog.Microseconds()) {
 				continue
 			}
 			room = w.Room()
 			room.Give(l.Need(), l.Devices())
 		}
 		holder := slotHolder{l.Account(), r.s.Queue(j.Spec.GetQueue()).GetTier(), l.Need(), w}
-		c := b.claimant(holder, slack.Milliseconds(), room)
+		c := b.claimant(holder, (b.allowedLead(holder) + backlog).Milliseconds(), room)
 		if c == nil || !kept && c.Contender().Account().WaitingTasks(c.Key.Shape.UseKind()) < l.Slots() {
 			continue // for so few tasks the kept worker is enough
 		}

@@ -25,8 +25,7 @@ type rebalancer struct {
 // into a batch first, until the next full plan at the latest, because at the end of a job
 // they fall idle one by one.
 func (rb *rebalancer) takeBack(s *state.State, dirty []uint32, full bool, emit Emit) {
-	jobs, leases := jobsWithBacklog(s)
-	if leases == 0 {
+	if len(s.GrantedJobs()) == 0 {
 		rb.idleWorkers = rb.idleWorkers[:0]
 		return
 	}
@@ -37,7 +36,15 @@ func (rb *rebalancer) takeBack(s *state.State, dirty []uint32, full bool, emit E
 		w := s.Worker(num)
 		return w.Status != state.NodeReady || keepsRoom(s, w) || rb.reservations.kept.has(num) || rb.reservations.isReserved(w) || w.Free().CPUMilli <= 0
 	})
-	if len(rb.idleWorkers) == 0 || !full && len(rb.idleWorkers)*leasesPerIdleWorker < leases {
+	if len(rb.idleWorkers) == 0 {
+		return
+	}
+	jobs, leases := jobsWithBacklog(s)
+	if leases == 0 {
+		rb.idleWorkers = rb.idleWorkers[:0]
+		return
+	}
+	if !full && len(rb.idleWorkers)*leasesPerIdleWorker < leases {
 		return
 	}
 	var idle []*state.Worker
@@ -133,8 +140,8 @@ const leasesPerIdleWorker = 64
 // jobsWithBacklog lists the jobs with all tasks granted whose leases hold tasks that cannot
 // run yet. leases is the number of such leases.
 func jobsWithBacklog(s *state.State) (jobs []*state.Job, leases int) {
-	for _, id := range s.BacklogJobs() {
-		if j := s.Job(id); j.Ready() == 0 && j.ConcurrencyLeft() > 0 {
+	for _, id := range s.GrantedJobs() {
+		if j := s.Job(id); j.ConcurrencyLeft() > 0 && s.BacklogLen(id) > 0 {
 			if quota, _ := s.QuotaLeft(j); quota == 0 {
 				continue // no other worker could get them
 			}

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/volley-batch/volley/coordinator/state"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
@@ -332,8 +333,8 @@ func (r *round) grantJob(j *state.Job, w *state.Worker) bool {
 	if quota == 0 {
 		return false
 	}
-	runs, attempt := j.NextReady(1)
-	if len(runs) == 0 {
+	attempt := j.NextAttempt()
+	if attempt == 0 {
 		return false
 	}
 	gap, backlog := r.reserved.backfillTasks(j, w)
@@ -355,7 +356,7 @@ func (r *round) grantJob(j *state.Job, w *state.Worker) bool {
 			slots = min(lease.Parallel, slots+min(j.ConcurrencyLeft(), quota))
 		}
 	}
-	if fit == 0 && (lease == nil || !backlog || r.hasOlderClaim(w)) {
+	if fit == 0 && (lease == nil || !backlog) {
 		return false
 	}
 	// Use all free slots in one grant: each grant costs a message.
@@ -371,7 +372,7 @@ func (r *round) grantJob(j *state.Job, w *state.Worker) bool {
 	if fit > 0 {
 		give = max(give, min(fit, j.Ready()))
 	}
-	if give == 0 {
+	if give == 0 || fit == 0 && r.hasOlderClaim(w) { // the second is dear, so it comes last
 		return false
 	}
 	op := &journalv1.Grant{Parallel: uint32(min(parallel, math.MaxUint32))}
@@ -390,8 +391,12 @@ func extendableLease(s *state.State, j *state.Job, w *state.Worker, attempt uint
 	if attempt != 1 {
 		return nil
 	}
-	for _, id := range w.Leases() {
-		if l := s.Lease(id); j.MayExtend(l) && len(l.Devices()) == 0 {
+	leases := w.Leases()
+	if j.LeaseCount() < len(leases) {
+		leases = j.Leases()
+	}
+	for _, id := range leases {
+		if l := s.Lease(id); l.Worker == w.Num && j.MayExtend(l) && len(l.Devices()) == 0 {
 			return l
 		}
 	}
@@ -413,7 +418,7 @@ func (r *round) grantDevices(j *state.Job, w *state.Worker, attempt uint32, back
 			return true
 		}
 	}
-	if attempt != 1 || !backlog || r.hasOlderClaim(w) {
+	if attempt != 1 || !backlog {
 		return false
 	}
 	var least *state.Lease
@@ -427,7 +432,7 @@ func (r *round) grantDevices(j *state.Job, w *state.Worker, attempt uint32, back
 		return false
 	}
 	have, want := least.Remaining(), r.leaseSize(j, attempt, 1, leasesOn(w, j))
-	if have > topUpLevel(j, 1, want) || want <= have {
+	if have > topUpLevel(j, 1, want) || want <= have || r.hasOlderClaim(w) {
 		return false
 	}
 	r.emitGrant(j, w, &journalv1.Grant{LeaseId: least.ID, Parallel: 1}, have, want-have)
@@ -517,18 +522,32 @@ func topUpLevel(j *state.Job, slots, want uint64) uint64 {
 func (r *round) sizeForTasks(j *state.Job, slots, leases uint64) uint64 {
 	mean, workers := j.MeanDuration(), max(r.s.ReadyWorkers(), 1)
 	pace := ReportEvery(workers)
-	target := max(r.p.opts.Target, backlogIntervals*pace)
-	want := slots * max(uint64(target.Microseconds())/mean, 1)
+	want := slots * max(uint64(r.backlogTime().Microseconds())/mean, 1)
 	// Near the end of a job a lease shrinks to one report interval of work, not to one
 	// task as in theory. Otherwise all workers report many times per interval, and the
 	// last quarter of an array of short tasks takes longer than the rest. The imbalance
 	// that remains is one interval at most, and takeBack evens it out.
-	share := max(j.Ready()/(2*uint64(workers)*leases), slots*(uint64(pace.Microseconds())/mean))
+	share := max(j.Ready()/(2*r.expectedLeases(j, leases)), slots*(uint64(pace.Microseconds())/mean))
 	least := slots
 	if fetchesObjects(j) && j.Ready() >= slots*uint64(workers)*leases {
 		least = 2 * slots // the worker fetches the objects of a slot's next task meanwhile
 	}
 	return max(min(want, share, r.p.opts.MaxLease), least)
+}
+
+// expectedLeases is among how many leases the ready tasks of a job will be divided, if it can have so many on
+// each worker. While several owners wait, a job gets only its owner's part of the workers.
+func (r *round) expectedLeases(j *state.Job, perWorker uint64) uint64 {
+	all := uint64(max(r.s.ReadyWorkers(), 1)) * perWorker
+	if r.fair == nil {
+		return all
+	}
+	return min(all, max(j.WaitingIn().Contender().PartOf(all), uint64(j.LeaseCount()), 1))
+}
+
+// backlogTime is how much work a lease holds for each slot.
+func (r *round) backlogTime() time.Duration {
+	return max(r.p.opts.Target, backlogIntervals*ReportEvery(r.s.ReadyWorkers()))
 }
 
 // fetchesObjects reports whether the job's records are objects in S3, which a task needs before it starts.
