@@ -59,7 +59,7 @@ func TestVforkIsForkExec(t *testing.T) {
 	if err := os.WriteFile(text, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	status := []string{"grep", "-E", "^(Uid|Gid|Groups|Sig(Blk|Ign)|Cap...|PPid):", "/proc/self/status"}
+	status := []string{"grep", "-E", "^(Uid|Gid|Groups|Sig(Blk|Ign)|Cap...|PPid|Cpus_allowed):", "/proc/self/status"}
 	script := []string{"name", "-c", `read -r pid _ _ _ group _ </proc/$$/stat; echo "$0|$1|$2" $((pid == group)); pwd; env`, "zero", "", "a 'b' ü"}
 	task := newSysProcAttr()
 	for name, tt := range map[string]struct {
