@@ -80,7 +80,7 @@ func (q *quotaKeeper) isUsedUp(c *state.Class) bool {
 
 // keepIfShort keeps what is left of the quota that is too little for the class. Its other quotas are not
 // touched, or a user at their own quota would hold up the group.
-func (q *quotaKeeper) keepIfShort(_ *round, c *state.Class) {
+func (q *quotaKeeper) keepIfShort(c *state.Class) {
 	if q.s.Quotas().Empty() || len(c.Jobs()) == 0 {
 		return
 	}

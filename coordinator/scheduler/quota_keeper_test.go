@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
 
 	"github.com/volley-batch/volley/coordinator/state"
@@ -56,8 +57,18 @@ func (c *cluster) finishOldest(j *state.Job, d time.Duration) {
 	c.finish(c.st.Worker(l.Worker).NodeID(), l.ID, first, 1, d)
 }
 
+// startFirstTask makes a job RUNNING if it is STARTING, so that it is explained why its other tasks wait.
+func (c *cluster) startFirstTask(j *state.Job) {
+	if j.State() == volleyv1.JobState_JOB_STATE_STARTING {
+		l := c.st.Lease(j.FirstLease())
+		first, _ := l.First()
+		c.report(c.st.Worker(l.Worker).NodeID(), &volleyv1.LeaseReport{LeaseId: l.ID, Started: []uint64{first, 1}})
+	}
+}
+
 func (c *cluster) wantQuotaReason(j *state.Job, tier volleyv1.WaitTier, text string) {
 	c.tb.Helper()
+	c.startFirstTask(j)
 	if r := Explain(c.st, j, nil); r.GetTier() != tier || !strings.Contains(r.GetReason(), text) || !strings.Contains(r.GetRemedy(), "volley quota set") {
 		c.tb.Errorf("%v; want %v with %q", r, tier, text)
 	}
@@ -140,8 +151,97 @@ func TestQuotaIsKeptForLargeTasks(t *testing.T) {
 		c.submitUnderQuota(user, 1, large)
 		for _, want := range [][]uint64{{2, 0, 0}, {1, 0, 0}, {0, 0, 1}} {
 			c.finishOldest(small, time.Minute)
-			c.wantJobSlots(want...)
+			if c.wantJobSlots(want...); want[0] == 2 {
+				c.wantQuotaReason(small, volleyv1.WaitTier_WAIT_TIER_LIMIT,
+					"2 of 3 CPUs are in use, and the rest is kept for job 3, which goes first and needs 3 CPUs at once (quota of queue q")
+			}
 		}
+	}
+}
+
+func exclusiveJob(multi *volleyv1.MultiNode) *volleyv1.JobSpec {
+	return &volleyv1.JobSpec{Resources: &volleyv1.Resources{Exclusive: true}, MultiNode: multi}
+}
+
+func TestQuotaCountsExclusiveTasksWithTheirNodes(t *testing.T) {
+	t.Parallel()
+	ann := state.UserSubject("ann")
+	for name, script := range map[string]func(c *cluster){
+		"CPUs": func(c *cluster) {
+			c.setQuota(ann, state.QuotaCPUs, 10_000)
+			j := c.submitUnderQuota("ann", 9, exclusiveJob(nil))
+			c.wantJobSlots(2)
+			c.wantQuotaReason(j, volleyv1.WaitTier_WAIT_TIER_LIMIT, "8 of 10 CPUs are in use, and each task needs 4 CPUs, since `exclusive` takes whole nodes")
+			c.setQuota(ann, state.QuotaCPUs, 20_000)
+			c.wantJobSlots(2)
+			c.wantQuotaReason(j, volleyv1.WaitTier_WAIT_TIER_LIMIT, "8 of 20 CPUs are in use, and `exclusive` would take 16 CPUs on the free node large")
+			c.submitUnderQuota("bob", 16, cpus2(1)) // the large node is not kept for ann
+			c.wantJobSlots(2, 16)
+		},
+		"never": func(c *cluster) {
+			c.setQuota(ann, state.QuotaCPUs, 3000)
+			j := c.submitUnderQuota("ann", 9, exclusiveJob(nil))
+			c.wantJobSlots(0)
+			c.wantQuotaReason(j, volleyv1.WaitTier_WAIT_TIER_MISCONFIGURED, "can never start: each task needs 4 CPUs, since `exclusive` takes whole nodes, and at most 3")
+			c.node("tiny", 2)
+			c.wantJobSlots(1)
+		},
+		"GPUs that it does not ask for": func(c *cluster) {
+			c.hello("b1", 4, device("0", "H200"), device("1", "H200"))
+			c.hello("b2", 4, device("2", "H200"), device("3", "H200"))
+			c.setQuota(ann, state.QuotaGPUs, 3000)
+			spec := exclusiveJob(nil)
+			spec.Placement = &volleyv1.Placement{Pool: "p"}
+			j := c.submitUnderQuota("ann", 9, spec)
+			c.wantJobSlots(1)
+			c.wantQuotaReason(j, volleyv1.WaitTier_WAIT_TIER_LIMIT, "2 of 3 GPUs are in use")
+		},
+		"multi-node": func(c *cluster) {
+			c.setQuota(ann, state.QuotaCPUs, 20_000)
+			never := c.submitUnderQuota("ann", 0, exclusiveJob(&volleyv1.MultiNode{Nodes: 3}))
+			c.submitUnderQuota("ann", 0, exclusiveJob(&volleyv1.MultiNode{Nodes: 3, MinNodes: 1}))
+			c.wantJobSlots(0, 2)
+			c.wantQuotaReason(never, volleyv1.WaitTier_WAIT_TIER_MISCONFIGURED, "since `exclusive` takes whole nodes, and at most 20 may be in use")
+		},
+		"a node that grows": func(c *cluster) {
+			c.setQuota(ann, state.QuotaCPUs, 4000)
+			l := c.submitUnderQuota("ann", 1, exclusiveJob(nil))
+			c.wantJobSlots(1)
+			h := proto.CloneOf(c.st.Worker(c.st.Lease(l.FirstLease()).Worker).Hello)
+			h.Capacity.CpuMilli, h.Held = 6000, []*volleyv1.HeldLease{{LeaseId: l.FirstLease(), Unfinished: []uint64{0, 1}}}
+			c.must(&journalv1.Entry{Op: &journalv1.Entry_WorkerHello{WorkerHello: &journalv1.WorkerHello{Hello: h}}})
+			restored := &preemptCluster{cluster: &cluster{tb: c.tb, st: c.st}}
+			restored.changeLeader()
+			for _, st := range []*state.State{c.st, restored.st} {
+				if used := st.Quotas().List()[0].GetUsedCpuMilli(); used != 6000 {
+					c.tb.Errorf("%d thousandths of a CPU are in use", used)
+				}
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newCluster(t, Options{})
+			c.node("large", 16)
+			c.node("s1", 4)
+			c.node("s2", 4)
+			script(c)
+		})
+	}
+}
+
+// TestUserAtQuotaIsNotAhead: why does not say that somebody goes first who may start nothing.
+func TestUserAtQuotaIsNotAhead(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, Options{})
+	c.node("a", 2)
+	c.setQuota(state.UserSubject("bob"), state.QuotaTasks, 0)
+	c.submitUnderQuota("bob", 9, cpus2(1))
+	j := c.submitUnderQuota("ann", 9, cpus2(1))
+	c.wantJobSlots(0, 2)
+	c.startFirstTask(j)
+	if r := Explain(c.st, j, nil); r.GetTier() != volleyv1.WaitTier_WAIT_TIER_CAPACITY || r.GetTurn().GetUsersAhead() != 0 {
+		t.Error(r)
 	}
 }
 
@@ -175,15 +275,15 @@ func TestQuotaProperties(t *testing.T) {
 	subjects := []state.Subject{state.UserSubject("*"), state.UserSubject("ann"), state.GroupSubject("g"), state.QueueSubject("q")}
 	rapid.Check(t, func(t *rapid.T) {
 		c := newCluster(t, Options{})
-		for _, name := range []string{"a", "b", "c"} {
-			c.hello(name, 8, device(name+"0", "H200"), device(name+"1", "H200"))
+		for i, name := range []string{"a", "b", "c"} {
+			c.hello(name, []int64{4, 4, 8}[i], device(name+"0", "H200"), device(name+"1", "H200"))
 		}
 		for range rapid.IntRange(1, 40).Draw(t, "steps") {
 			switch rapid.IntRange(0, 5).Draw(t, "step") {
 			case 0:
 				r, most := state.QuotaResource(rapid.IntRange(0, 2).Draw(t, "resource")), rapid.Uint64Range(0, 8).Draw(t, "most")
 				if r != state.QuotaTasks {
-					most *= 500
+					most *= rapid.SampledFrom([]uint64{500, 2000}).Draw(t, "unit")
 				}
 				c.setQuota(rapid.SampledFrom(subjects).Draw(t, "subject"), r, most)
 			case 1, 2:
@@ -218,6 +318,7 @@ func drawQuotaJob(t *rapid.T) *volleyv1.JobSpec {
 		Resources: &volleyv1.Resources{
 			CpuMilli: rapid.SampledFrom([]int64{500, 1000, 2000}).Draw(t, "cpu"), Gpu: rapid.SampledFrom([]int64{0, 0, 1}).Draw(t, "gpu"),
 			GpuRequest: &volleyv1.GpuRequest{ShareMilli: rapid.SampledFrom([]uint32{0, 500}).Draw(t, "share")},
+			Exclusive:  rapid.IntRange(0, 3).Draw(t, "exclusive") == 0,
 		},
 	}
 	if rapid.IntRange(0, 4).Draw(t, "multi-node") == 0 {

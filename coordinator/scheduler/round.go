@@ -168,7 +168,7 @@ func (r *round) planTasks(c *state.Class) {
 		return
 	}
 	if len(c.Jobs()) == 0 || held || r.isHeldBack(c) {
-		r.reserved.quotas.keepIfShort(r, c)
+		r.reserved.quotas.keepIfShort(c)
 		delete(r.p.blocked, key)
 		r.releaseWorkerKeptFor(key)
 		return
@@ -330,7 +330,7 @@ func (r *round) noteShortest(c *state.Class) {
 // It returns false if there is no room.
 func (r *round) grantJob(j *state.Job, w *state.Worker) bool {
 	quota := r.reserved.quotas.tasksLeft(j)
-	if quota == 0 {
+	if quota == 0 || !r.s.Quotas().AllowsWorker(j, j.Shape, w) {
 		return false
 	}
 	attempt := j.NextAttempt()
@@ -578,7 +578,7 @@ func (r *round) emitGrant(j *state.Job, w *state.Worker, op *journalv1.Grant, ha
 func (r *round) keepWorker(c classNeeds) bool {
 	key := c.key
 	isFree := func(w *state.Worker) bool {
-		return !r.reserved.kept.isClosed(w.Num) && (r.fair == nil || !r.reserved.isReserved(w))
+		return !r.reserved.kept.isClosed(w.Num) && (r.fair == nil || !r.reserved.isReserved(w)) && r.reserved.quotas.allowsWorker(key, w)
 	}
 	nearest := r.s.Worker(r.reserved.kept.candidateFor(key))
 	if nearest == nil || nearest.Status != state.NodeReady || !c.fitsOn(nearest) || !isFree(nearest) {
@@ -649,7 +649,7 @@ const maxMultiNodeVisits = 50_000
 func (r *round) planMultiNode(c *state.Class) bool {
 	j := r.s.Job(c.Jobs()[0])
 	if r.isHeldBack(c) {
-		r.reserved.quotas.keepIfShort(r, c)
+		r.reserved.quotas.keepIfShort(c)
 		delete(r.p.blocked, c.Key)
 		return false
 	}
