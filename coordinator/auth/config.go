@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/audit"
 	"github.com/volley-batch/volley/internal/pki"
@@ -16,6 +17,7 @@ import (
 // Engine is what the package needs of the engine.
 type Engine interface {
 	Do(ctx context.Context, e *journalv1.Entry) (state.Result, error)
+	DoAll(ctx context.Context, commands []engine.Command) []engine.Outcome
 	View(ctx context.Context, f func(*state.State)) error
 }
 

@@ -37,12 +37,29 @@ type fakeEngine struct {
 }
 
 func (e *fakeEngine) Do(_ context.Context, entry *journalv1.Entry) (state.Result, error) {
+	return e.apply(entry, engine.Views{})
+}
+
+func (e *fakeEngine) DoAll(_ context.Context, commands []engine.Command) (outcomes []engine.Outcome) {
+	for _, c := range commands {
+		r, err := e.apply(c.Entry, c.Views)
+		outcomes = append(outcomes, engine.Outcome{Result: r, Err: err})
+	}
+	return outcomes
+}
+
+func (e *fakeEngine) apply(entry *journalv1.Entry, v engine.Views) (state.Result, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.stopped {
 		return state.Result{}, engine.ErrNotLeader
 	}
 	entry.TimeMs = e.now().UnixMilli()
+	if v.Before != nil {
+		if err := v.Before(e.st); err != nil {
+			return state.Result{}, err
+		}
+	}
 	r, effects, err := e.st.Apply(entry)
 	if err != nil {
 		return r, err

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/rpccode"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/lazyregexp"
@@ -100,6 +101,19 @@ func (s *Service) commitAccess(ctx context.Context, op *journalv1.Access) error 
 	return toStatus(err)
 }
 
+// commitToken creates a token that expires ttl after the time of its entry, which is when it counts as created.
+func (s *Service) commitToken(ctx context.Context, ttl time.Duration, op *journalv1.TokenCreate) error {
+	if s.engine == nil {
+		return status.Error(codes.Internal, "the coordinator has no journal for this")
+	}
+	e := &journalv1.Entry{Op: &journalv1.Entry_Access{Access: &journalv1.Access{Op: &journalv1.Access_TokenCreate{TokenCreate: op}}}}
+	setExpiry := func(*state.State) error {
+		op.ExpiresAt = e.GetTimeMs() + ttl.Milliseconds()
+		return nil
+	}
+	return toStatus(s.engine.DoAll(ctx, []engine.Command{{Entry: e, Views: engine.Views{Before: setExpiry}}})[0].Err)
+}
+
 func (s *Service) view(ctx context.Context, f func(*state.State)) error {
 	if s.engine == nil {
 		return status.Error(codes.Internal, "the coordinator has no state for this")
@@ -145,10 +159,10 @@ func (s *Service) CreateToken(ctx context.Context, req *volleyv1.CreateTokenRequ
 		return nil, invalidArgument("%v", err)
 	}
 	t := pki.NewToken(ca.Fingerprint())
-	err = s.commitAccess(ctx, &journalv1.Access{Op: &journalv1.Access_TokenCreate{TokenCreate: &journalv1.TokenCreate{
+	err = s.commitToken(ctx, ttl, &journalv1.TokenCreate{
 		Id: t.ID, SecretHash: t.Hash(), Role: string(role), Pool: req.GetPool(), Name: req.GetName(),
-		ExpiresAt: s.now().Add(ttl).UnixMilli(), CreatedBy: c.Identity.String(), Groups: req.GetGroups(), Leads: req.GetLeads(),
-	}}})
+		CreatedBy: c.Identity.String(), Groups: req.GetGroups(), Leads: req.GetLeads(),
+	})
 	if err != nil {
 		return nil, err
 	}

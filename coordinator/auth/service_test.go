@@ -29,6 +29,7 @@ func join(t pki.Token, csr []byte, name string) *volleyv1.JoinRequest {
 func TestJoin(t *testing.T) {
 	t.Parallel()
 	c := newCell(t, nil)
+	c.engine.now = func() time.Time { return c.now().Add(time.Second) } // an entry is made later than its call
 	stranger := volleyv1.NewAuthServiceClient(c.stranger())
 	token, made := c.token(&volleyv1.CreateTokenRequest{Role: "worker", Pool: "a100"})
 	if token.CA != c.ca.Fingerprint() || made.GetCreatedBy() != "admin/local" || made.GetExpiresAt()-made.GetCreatedAt() != (15*time.Minute).Milliseconds() {

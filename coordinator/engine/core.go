@@ -267,7 +267,8 @@ func (c *Core) Do(now time.Time, e *journalv1.Entry, reply Reply) { c.DoWith(now
 // Views are reads of the state that go with a command, and so need no wait for the disk of their own.
 // Either may be nil.
 type Views struct {
-	// Before sees the state right before the command, and may refuse it.
+	// Before sees the state right before the command, and may refuse it or complete its entry, which has
+	// its time by then.
 	Before func(*state.State) error
 	// After sees the state right after a command that was not refused. What it sees is durable when
 	// the command is answered without an error.
@@ -287,6 +288,7 @@ func (c *Core) DoWith(now time.Time, e *journalv1.Entry, v Views, reply Reply) {
 		err = c.checkSpace()
 	}
 	if err == nil && v.Before != nil {
+		e.TimeMs = c.entryTime(now)
 		err = v.Before(c.state)
 	}
 	if err == nil {
@@ -323,7 +325,7 @@ func (c *Core) whenDurable(f func(error)) {
 }
 
 func (c *Core) apply(now time.Time, e *journalv1.Entry) (state.Result, error) {
-	e.TimeMs = max(now.UnixMilli(), c.state.Now())
+	e.TimeMs = c.entryTime(now)
 	dropNewerFields(c.journal, e)
 	format := state.FormatOf(e)
 	if err := mayWrite(c.journal, format); err != nil {
@@ -340,6 +342,9 @@ func (c *Core) apply(now time.Time, e *journalv1.Entry) (state.Result, error) {
 	c.liveness.noteEntry(e)
 	return r, nil
 }
+
+// entryTime is the time of the next entry, in Unix milliseconds. It never goes back.
+func (c *Core) entryTime(now time.Time) int64 { return max(now.UnixMilli(), c.state.Now()) }
 
 // addsWork reports whether the entry is refused while the disk is nearly full. All others concern
 // existing work, and free space in the end.
