@@ -891,8 +891,16 @@ func (c *Client) Queues(ctx context.Context) ([]*volleyv1.QueueInfo, error) {
 // PutQueue creates or replaces the settings of a queue. It fails if the coordinator
 // is too old to keep all of them.
 func (c *Client) PutQueue(ctx context.Context, q *volleyv1.Queue) (*volleyv1.Queue, error) {
-	r, err := call(ctx, c, "set queue "+q.GetName(), c.queues.PutQueue, &volleyv1.PutQueueRequest{Queue: q})
-	if got := r.GetQueue(); err == nil && (got.GetTier() != q.GetTier() || got.GetNoPreempt() != q.GetNoPreempt() || len(got.GetUsers()) < len(q.GetUsers())) {
+	return c.UpdateQueue(ctx, q)
+}
+
+// UpdateQueue is PutQueue for the settings with the given proto names, and returns all. The others
+// stay, whoever changes them meanwhile. A coordinator that knows no tiers replaces them by those of q.
+func (c *Client) UpdateQueue(ctx context.Context, q *volleyv1.Queue, fields ...string) (*volleyv1.Queue, error) {
+	r, err := call(ctx, c, "set queue "+q.GetName(), c.queues.PutQueue, &volleyv1.PutQueueRequest{Queue: q, UpdateFields: fields})
+	isSet := func(field string) bool { return len(fields) == 0 || slices.Contains(fields, field) }
+	if got := r.GetQueue(); err == nil && (isSet("tier") && got.GetTier() != q.GetTier() ||
+		isSet("no_preempt") && got.GetNoPreempt() != q.GetNoPreempt() || isSet("users") && len(got.GetUsers()) < len(q.GetUsers())) {
 		return got, &Error{Kind: Refused, Op: "set queue " + q.GetName(), Msg: fmt.Sprintf(
 			"the coordinator%s is too old for a queue's tier, users and no_preempt, and has stored only the other settings: upgrade it", c.atAddr())}
 	}
@@ -930,9 +938,10 @@ func (c *Client) Quotas(ctx context.Context) ([]*volleyv1.QuotaInfo, error) {
 	return r.GetQuotas(), err
 }
 
-// PutQuota creates or replaces a quota.
-func (c *Client) PutQuota(ctx context.Context, q *volleyv1.Quota) (*volleyv1.Quota, error) {
-	r, err := call(credential.WithUser(ctx), c, "set quota", c.shares.PutQuota, &volleyv1.PutQuotaRequest{Quota: q})
+// PutQuota creates or replaces a quota. With the proto names of some bounds it changes only those, and
+// returns nil if that leaves none.
+func (c *Client) PutQuota(ctx context.Context, q *volleyv1.Quota, fields ...string) (*volleyv1.Quota, error) {
+	r, err := call(credential.WithUser(ctx), c, "set quota", c.shares.PutQuota, &volleyv1.PutQuotaRequest{Quota: q, UpdateFields: fields})
 	return r.GetQuota(), err
 }
 
@@ -949,9 +958,10 @@ func (c *Client) SharePolicy(ctx context.Context) (*volleyv1.SharePolicy, error)
 	return r.GetPolicy(), err
 }
 
-// PutSharePolicy replaces the settings that SharePolicy returns.
-func (c *Client) PutSharePolicy(ctx context.Context, p *volleyv1.SharePolicy) (*volleyv1.SharePolicy, error) {
-	r, err := call(ctx, c, "change the cluster's settings", c.shares.PutSharePolicy, &volleyv1.PutSharePolicyRequest{Policy: p})
+// PutSharePolicy replaces the settings that SharePolicy returns, or only those with the given proto
+// names, and returns all.
+func (c *Client) PutSharePolicy(ctx context.Context, p *volleyv1.SharePolicy, fields ...string) (*volleyv1.SharePolicy, error) {
+	r, err := call(ctx, c, "change the cluster's settings", c.shares.PutSharePolicy, &volleyv1.PutSharePolicyRequest{Policy: p, UpdateFields: fields})
 	return r.GetPolicy(), err
 }
 

@@ -37,25 +37,12 @@ func newClusterShowCommand(a *app) *cobra.Command {
 		Short: "Show the settings of sharing",
 		Long:  "Show the settings of sharing. JSON and YAML leave out times that have their default.",
 		Args:  cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			format, err := a.format()
-			if err != nil {
-				return err
-			}
-			return a.withSession(cmd.Context(), func(s *session) error {
-				p, err := s.SharePolicy(cmd.Context())
-				switch {
-				case err != nil:
-					return err
-				case format == render.FormatJSON, format == render.FormatYAML:
-					return render.One(a.out, format, render.Message(p))
-				}
-				return printSharePolicy(a, p)
-			})
-		},
 	}
-	a.outputFlag(c, "table", "table, json or yaml")
-	return c
+	return showCommand(a, c, "table, json or yaml",
+		func(ctx context.Context, s *session, _ []string) (*volleyv1.SharePolicy, error) {
+			return s.SharePolicy(ctx)
+		},
+		func(p *volleyv1.SharePolicy, _ render.Format) error { return printSharePolicy(a, p) })
 }
 
 // printSharePolicy prints each setting under the name of its flag.
@@ -87,23 +74,9 @@ func millisText(ms int64) string {
 	return strings.NewReplacer("m00s", "m", "h00m", "h").Replace(text)
 }
 
-// policyEdit changes one field of a policy.
-type policyEdit = func(*volleyv1.SharePolicy)
-
-// changeSharePolicy edits the cluster's policy, and returns the new one.
-func changeSharePolicy(ctx context.Context, s *session, edits ...policyEdit) (*volleyv1.SharePolicy, error) {
-	p, err := s.SharePolicy(ctx)
-	if err != nil {
-		return nil, err
-	}
-	for _, edit := range edits {
-		edit(p)
-	}
-	return s.PutSharePolicy(ctx, p)
-}
-
 func newClusterSetCommand(a *app) *cobra.Command {
-	var edits []policyEdit
+	policy := &volleyv1.SharePolicy{}
+	var fields []string // of policy, that flags have set
 	c := &cobra.Command{
 		Use:   "set",
 		Short: "Change the settings of sharing",
@@ -115,13 +88,13 @@ are. The value default resets a time or a percentage.
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
-			case len(edits) == 0:
+			case len(fields) == 0:
 				return usagef("cluster set: nothing to set: give a flag such as --half-life")
 			case cmd.Flags().Changed("half-life") && cmd.Flags().Changed("share-decay-seconds"):
 				return usagef("--share-decay-seconds sets the half-life: give it or --half-life")
 			}
 			return withSettings(cmd.Context(), a, func(s *session) error {
-				p, err := changeSharePolicy(cmd.Context(), s, edits...)
+				p, err := s.PutSharePolicy(cmd.Context(), policy, fields...)
 				if err != nil {
 					return err
 				}
@@ -129,28 +102,21 @@ are. The value default resets a time or a percentage.
 			})
 		},
 	}
-	collect := func(parse func(string) (policyEdit, error)) func(string) error {
+	sets := func(field string, parse func(*volleyv1.SharePolicy, string) error) func(string) error {
 		return func(text string) error {
-			edit, err := parse(text)
-			edits = append(edits, edit)
-			return err
+			fields = append(fields, field)
+			return parse(policy, text)
 		}
 	}
 	f := c.Flags()
-	f.Func("half-life", "past use counts half after this `duration`, 1m to 7d", collect(parseHalfLife))
-	f.Func("share-decay-seconds", "AWS Batch's name for twice the half-life, in `seconds`", collect(parseShareDecay))
-	f.BoolFunc("open", "everybody may read all of every job", collect(parseOpen))
-	f.Func("compute-reservation", "keep (`N`/100)^(groups with work) of the CPUs for those without any; 0 to 99", collect(parseComputeReservation))
-	f.Func("reclaim", "in these `pools`, preempt for whoever has less than half an equal part; '*': all nodes; '': none", collect(parseReclaim))
-	f.Func("lose", "preempt no task that would lose more than this `duration` of its work", collect(func(text string) (policyEdit, error) {
-		ms, err := parseMillis(text, 0, maxPreemptionTime)
-		return func(p *volleyv1.SharePolicy) { p.MaxLostMs = ms }, err
-	}))
-	f.Func("min-run", "reclaim no task that has run for less than this `duration`", collect(func(text string) (policyEdit, error) {
-		ms, err := parseMillis(text, 0, maxPreemptionTime)
-		return func(p *volleyv1.SharePolicy) { p.MinRunMs = ms }, err
-	}))
-	f.Func("lost-budget", "lose at most this `percentage` of a pool's time in any hour to preemption", collect(parseLostBudget))
+	f.Func("half-life", "past use counts half after this `duration`, 1m to 7d", sets("half_life_ms", parseHalfLife))
+	f.Func("share-decay-seconds", "AWS Batch's name for twice the half-life, in `seconds`", sets("half_life_ms", parseShareDecay))
+	f.BoolFunc("open", "everybody may read all of every job", sets("open", parseOpen))
+	f.Func("compute-reservation", "keep (`N`/100)^(groups with work) of the CPUs for those without any; 0 to 99", sets("compute_reservation", parseComputeReservation))
+	f.Func("reclaim", "in these `pools`, preempt for whoever has less than half an equal part; '*': all nodes; '': none", sets("reclaim_pools", parseReclaim))
+	f.Func("lose", "preempt no task that would lose more than this `duration` of its work", sets("max_lost_ms", parseMaxLost))
+	f.Func("min-run", "reclaim no task that has run for less than this `duration`", sets("min_run_ms", parseMinRun))
+	f.Func("lost-budget", "lose at most this `percentage` of a pool's time in any hour to preemption", sets("lost_budget_milli", parseLostBudget))
 	registerFlagCompleter(a, c, "reclaim", offerPools)
 	return c
 }
@@ -169,55 +135,66 @@ func parseMillis(text string, least, most time.Duration) (ms *int64, err error) 
 	return ms, err
 }
 
-func parseHalfLife(text string) (policyEdit, error) {
+func parseHalfLife(p *volleyv1.SharePolicy, text string) error {
 	ms, err := parseMillis(text, state.MinHalfLife*time.Millisecond, state.MaxHalfLife*time.Millisecond)
-	return func(p *volleyv1.SharePolicy) { p.HalfLifeMs = *cmp.Or(ms, new(int64)) }, err
+	p.HalfLifeMs = *cmp.Or(ms, new(int64))
+	return err
 }
 
-func parseShareDecay(text string) (policyEdit, error) {
+func parseShareDecay(p *volleyv1.SharePolicy, text string) error {
 	seconds, err := strconv.ParseInt(text, 10, 64)
 	if err != nil {
-		return nil, errors.New("want a whole number of seconds")
+		return errors.New("want a whole number of seconds")
 	}
-	ms, err := awspolicy.HalfLife(seconds)
-	return func(p *volleyv1.SharePolicy) { p.HalfLifeMs = ms }, err
+	p.HalfLifeMs, err = awspolicy.HalfLife(seconds)
+	return err
 }
 
-func parseOpen(text string) (policyEdit, error) {
-	open, err := strconv.ParseBool(text)
-	if err != nil {
-		return nil, errors.New("want true or false")
+func parseOpen(p *volleyv1.SharePolicy, text string) (err error) {
+	if p.Open, err = strconv.ParseBool(text); err != nil {
+		return errors.New("want true or false")
 	}
-	return func(p *volleyv1.SharePolicy) { p.Open = open }, nil
+	return nil
 }
 
-func parseComputeReservation(text string) (policyEdit, error) {
+func parseComputeReservation(p *volleyv1.SharePolicy, text string) error {
 	n, err := strconv.ParseUint(text, 10, 32)
 	if err != nil || n > 99 {
-		return nil, errors.New("want a whole number from 0 to 99")
+		return errors.New("want a whole number from 0 to 99")
 	}
-	return func(p *volleyv1.SharePolicy) { p.ComputeReservation = uint32(n) }, nil
+	p.ComputeReservation = uint32(n)
+	return nil
 }
 
-func parseReclaim(text string) (policyEdit, error) {
+func parseReclaim(p *volleyv1.SharePolicy, text string) error {
 	if strings.HasPrefix(text, "-") {
-		return nil, errors.New("want names of pools, '*' for all nodes, or '' for none")
+		return errors.New("want names of pools, '*' for all nodes, or '' for none")
 	}
-	return func(p *volleyv1.SharePolicy) {
-		p.ReclaimPools = strings.FieldsFunc(text, func(r rune) bool { return r == ',' })
-	}, nil
+	p.ReclaimPools = strings.FieldsFunc(text, func(r rune) bool { return r == ',' })
+	return nil
 }
 
-func parseLostBudget(text string) (policyEdit, error) {
-	var milli *uint32
-	if text != "default" {
-		// Without the sign, 0.5 could mean a half.
-		digits, isPercent := strings.CutSuffix(text, "%")
-		n, err := strconv.ParseFloat(digits, 64)
-		if err != nil || !isPercent && n != 0 || !(n >= 0 && n <= 100) || math.Round(n*10)/10 != n {
-			return nil, errors.New("want 0% to 100% in steps of 0.1%, or default")
-		}
-		milli = new(uint32(math.Round(n * 10)))
+func parseMaxLost(p *volleyv1.SharePolicy, text string) (err error) {
+	p.MaxLostMs, err = parseMillis(text, 0, maxPreemptionTime)
+	return err
+}
+
+func parseMinRun(p *volleyv1.SharePolicy, text string) (err error) {
+	p.MinRunMs, err = parseMillis(text, 0, maxPreemptionTime)
+	return err
+}
+
+func parseLostBudget(p *volleyv1.SharePolicy, text string) error {
+	if text == "default" {
+		p.LostBudgetMilli = nil
+		return nil
 	}
-	return func(p *volleyv1.SharePolicy) { p.LostBudgetMilli = milli }, nil
+	// Without the sign, 0.5 could mean a half.
+	digits, isPercent := strings.CutSuffix(text, "%")
+	n, err := strconv.ParseFloat(digits, 64)
+	if err != nil || !isPercent && n != 0 || !(n >= 0 && n <= 100) || math.Round(n*10)/10 != n {
+		return errors.New("want 0% to 100% in steps of 0.1%, or default")
+	}
+	p.LostBudgetMilli = new(uint32(math.Round(n * 10)))
+	return nil
 }

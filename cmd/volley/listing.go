@@ -40,6 +40,30 @@ func listCommand[T proto.Message](a *app, c *cobra.Command, what string, listing
 	return c
 }
 
+// showCommand makes c print the message that ask returns: as JSON or YAML, or else with printText.
+func showCommand[T proto.Message](a *app, c *cobra.Command, formats string,
+	ask func(ctx context.Context, s *session, args []string) (T, error), printText func(T, render.Format) error,
+) *cobra.Command {
+	c.RunE = func(cmd *cobra.Command, args []string) error {
+		format, err := a.format()
+		if err != nil {
+			return err
+		}
+		return a.withSession(cmd.Context(), func(s *session) error {
+			m, err := ask(cmd.Context(), s, args)
+			switch {
+			case err != nil:
+				return err
+			case format == render.FormatJSON, format == render.FormatYAML:
+				return render.One(a.out, format, render.Message(m))
+			}
+			return printText(m, format)
+		})
+	}
+	a.outputFlag(c, "table", formats)
+	return c
+}
+
 // sortedByName sorts rows by name; the coordinator returns them in order of creation.
 func sortedByName[T any](rows []T, name func(T) string) []T {
 	slices.SortStableFunc(rows, func(a, b T) int { return strings.Compare(name(a), name(b)) })

@@ -103,37 +103,28 @@ func newQueueShowCommand(a *app) *cobra.Command {
 		Long:    "Show the settings and unfinished jobs of a queue.",
 		Example: "  volley queue show notebooks",
 		Args:    cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			format, err := a.format()
-			if err != nil {
-				return err
-			}
-			return a.withSession(cmd.Context(), func(s *session) error {
-				q, err := findQueue(cmd.Context(), s, args[0])
-				if err != nil {
-					return err
-				}
-				switch format {
-				case render.FormatJSON, render.FormatYAML:
-					return render.One(a.out, format, render.Message(q))
-				case render.FormatName:
-					_, err := fmt.Fprintln(a.out, q.GetQueue().GetName())
-					return err
-				}
-				return printFields(a, [][2]string{
-					{"queue", q.GetQueue().GetName()},
-					{"jobs", fmt.Sprintf("%d: %s runnable, %d running", q.GetJobs(), render.Plural(q.GetRunnable(), "task"), q.GetRunning())},
-					{"tier", tierText(q.GetQueue())},
-					{"users", queueUsersText(q.GetQueue())},
-					{"CPU tasks on GPU nodes", yesOrNo(q.GetQueue().GetCpuOnGpuNodes())},
-					{"idle GPUs taken back", idleReclaimText(q.GetQueue())},
-				})
-			})
-		},
 	}
 	c.ValidArgsFunction = completeQueue(a, 1)
-	a.outputFlag(c, "table", "table, json, yaml or name")
-	return c
+	return showCommand(a, c, "table, json, yaml or name",
+		func(ctx context.Context, s *session, args []string) (*volleyv1.QueueInfo, error) {
+			return findQueue(ctx, s, args[0])
+		},
+		func(q *volleyv1.QueueInfo, format render.Format) error { return printQueue(a, q, format) })
+}
+
+func printQueue(a *app, q *volleyv1.QueueInfo, format render.Format) error {
+	if format == render.FormatName {
+		_, err := fmt.Fprintln(a.out, q.GetQueue().GetName())
+		return err
+	}
+	return printFields(a, [][2]string{
+		{"queue", q.GetQueue().GetName()},
+		{"jobs", fmt.Sprintf("%d: %s runnable, %d running", q.GetJobs(), render.Plural(q.GetRunnable(), "task"), q.GetRunning())},
+		{"tier", tierText(q.GetQueue())},
+		{"users", queueUsersText(q.GetQueue())},
+		{"CPU tasks on GPU nodes", yesOrNo(q.GetQueue().GetCpuOnGpuNodes())},
+		{"idle GPUs taken back", idleReclaimText(q.GetQueue())},
+	})
 }
 
 // findQueue returns a queue. One without settings or jobs has only its name.
@@ -181,33 +172,35 @@ given stay as they are.
 				return usagef("--gpu-idle-reclaim %v: want at least 1s, or 0 for never", d)
 			}
 			return withSettings(cmd.Context(), a, func(s *session) error {
-				q, err := findQueue(cmd.Context(), s, args[0])
+				// A coordinator that knows no tiers replaces all settings, so it gets the present ones too.
+				info, err := findQueue(cmd.Context(), s, args[0])
 				if err != nil {
 					return err
 				}
-				if f.Changed("tier") {
-					q.Queue.Tier = tier
+				q, fields := info.GetQueue(), []string(nil)
+				for _, setting := range []struct {
+					flag, field string
+					set         func()
+				}{
+					{"tier", "tier", func() { q.Tier = tier }},
+					{"users", "users", func() { q.Users = users }},
+					{"no-preempt", "no_preempt", func() { q.NoPreempt = noPreempt }},
+					{"cpu-on-gpu-nodes", "cpu_on_gpu_nodes", func() { q.CpuOnGpuNodes = cpu }},
+					{"gpu-idle-reclaim", "gpu_idle_reclaim_ms", func() { q.GpuIdleReclaimMs = time.Duration(idle).Milliseconds() }},
+				} {
+					if f.Changed(setting.flag) {
+						setting.set()
+						fields = append(fields, setting.field)
+					}
 				}
-				if f.Changed("users") {
-					q.Queue.Users = users
-				}
-				if f.Changed("no-preempt") {
-					q.Queue.NoPreempt = noPreempt
-				}
-				if f.Changed("cpu-on-gpu-nodes") {
-					q.Queue.CpuOnGpuNodes = cpu
-				}
-				if f.Changed("gpu-idle-reclaim") {
-					q.Queue.GpuIdleReclaimMs = time.Duration(idle).Milliseconds()
-				}
-				if _, err := s.PutQueue(cmd.Context(), q.Queue); err != nil {
+				if q, err = s.UpdateQueue(cmd.Context(), q, fields...); err != nil {
 					return err
 				}
 				if ofSharing {
-					a.printf("queue %s: tier %s; for %s\n", args[0], tierText(q.Queue), queueUsersText(q.Queue))
+					a.printf("queue %s: tier %s; for %s\n", args[0], tierText(q), queueUsersText(q))
 				}
 				if ofGPUs {
-					a.printf("queue %s: CPU tasks on GPU nodes: %s; idle GPUs taken back: %s\n", args[0], yesOrNo(q.Queue.GetCpuOnGpuNodes()), idleReclaimText(q.Queue))
+					a.printf("queue %s: CPU tasks on GPU nodes: %s; idle GPUs taken back: %s\n", args[0], yesOrNo(q.GetCpuOnGpuNodes()), idleReclaimText(q))
 				}
 				return nil
 			})
@@ -231,19 +224,8 @@ func newQueueRmCommand(a *app) *cobra.Command {
 		Example: "  volley queue rm notebooks",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withSession(cmd.Context(), func(s *session) (errs error) {
-				for _, name := range args {
-					err := s.DeleteQueue(cmd.Context(), name)
-					switch {
-					case err == nil:
-						fmt.Fprintf(a.out, "queue %s is reset to the defaults\n", name)
-					case errs != nil:
-						a.printError(a.err, exitStatus(cmd.Context(), err), err)
-					default:
-						errs = err
-					}
-				}
-				return errs
+			return removeEach(cmd.Context(), a, args, func(s *session, name string) (string, error) {
+				return "queue " + name + " is reset to the defaults", s.DeleteQueue(cmd.Context(), name)
 			})
 		},
 	}

@@ -13,7 +13,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -32,6 +31,9 @@ defaults, for each user, group and queue separately. A job keeps to all that app
 
 // quotaResources are in the order of flags and columns.
 var quotaResources = []state.QuotaResource{state.QuotaCPUs, state.QuotaGPUs, state.QuotaTasks, state.QuotaJobs}
+
+// quotaFieldNames has the proto names of the bounds.
+var quotaFieldNames = [...]string{state.QuotaCPUs: "cpu_milli", state.QuotaGPUs: "gpu_milli", state.QuotaTasks: "tasks", state.QuotaJobs: "jobs"}
 
 func quotaUsed(q *volleyv1.QuotaInfo, r state.QuotaResource) uint64 {
 	return [...]uint64{q.GetUsedCpuMilli(), q.GetUsedGpuMilli(), q.GetUsedTasks(), q.GetUsedJobs()}[r]
@@ -188,25 +190,13 @@ func findQuota(ctx context.Context, s *session, of state.Subject) (*volleyv1.Quo
 
 // setQuota changes the given bounds of the subject's own quota, and removes a quota that has none left.
 func setQuota(ctx context.Context, s *session, of state.Subject, flags []boundFlag) error {
-	old, err := findQuota(ctx, s, of)
-	if err != nil {
-		return err
-	}
-	q, bounded := old.GetOwn(), false
-	if q == nil {
-		q = &volleyv1.Quota{Subject: of.Proto()}
-	}
+	q, fields := &volleyv1.Quota{Subject: of.Proto()}, []string(nil)
 	for _, f := range flags {
 		if f.given {
-			*f.resource.Field(q) = f.most
+			*f.resource.Field(q), fields = f.most, append(fields, quotaFieldNames[f.resource])
 		}
-		bounded = bounded || *f.resource.Field(q) != nil
 	}
-	if bounded {
-		_, err = s.PutQuota(ctx, q)
-	} else if err = s.DeleteQuota(ctx, of.Proto()); client.Kind(err) == client.NotFound {
-		return nil
-	}
+	_, err := s.PutQuota(ctx, q, fields...)
 	return err
 }
 

@@ -202,9 +202,7 @@ and settings stay. If the policy has a mistake, nothing is changed.`,
 						return err
 					}
 				}
-				p, err := changeSharePolicy(cmd.Context(), s, func(p *volleyv1.SharePolicy) {
-					p.HalfLifeMs, p.ComputeReservation = imported.GetHalfLifeMs(), imported.GetComputeReservation()
-				})
+				p, err := s.PutSharePolicy(cmd.Context(), imported, "half_life_ms", "compute_reservation")
 				if err == nil {
 					a.printf("half-life: %s\ncompute reservation: %d\n", millisText(p.GetHalfLifeMs()), p.GetComputeReservation())
 				}

@@ -73,7 +73,7 @@ func offerSubjects(ctx context.Context, s *session, args []string, prefix string
 
 // removeEach calls remove for each subject, also after one has failed, and prints what it returns. It
 // returns the first error and prints the others.
-func removeEach(ctx context.Context, a *app, subjects []state.Subject, remove func(*session, state.Subject) (string, error)) error {
+func removeEach[T any](ctx context.Context, a *app, subjects []T, remove func(*session, T) (string, error)) error {
 	return a.withSession(ctx, func(s *session) (first error) {
 		for _, of := range subjects {
 			switch done, err := remove(s, of); {

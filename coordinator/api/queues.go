@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/pki"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
@@ -53,7 +54,16 @@ func (s *queueService) PutQueue(ctx context.Context, req *volleyv1.PutQueueReque
 		Name: q.GetName(), CpuOnGpuNodes: q.GetCpuOnGpuNodes(), GpuIdleReclaimMs: q.GetGpuIdleReclaimMs(),
 		Tier: q.GetTier(), Users: q.GetUsers(), NoPreempt: q.GetNoPreempt(),
 	}
-	if _, err := s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_QueuePut{QueuePut: &journalv1.QueuePut{Queue: q}}}); err != nil {
+	update, err := parseUpdateFields(q, req.GetUpdateFields(), "name")
+	if err != nil {
+		return nil, err
+	}
+	if err := doWithViews(ctx, s.engine, &journalv1.Entry{Op: &journalv1.Entry_QueuePut{QueuePut: &journalv1.QueuePut{Queue: q}}}, engine.Views{Before: func(st *state.State) error {
+		name := q.GetName()
+		update.keepOthers(q, st.Queue(name))
+		q.Name = name
+		return nil
+	}}); err != nil {
 		return nil, toStatus(err)
 	}
 	return &volleyv1.PutQueueResponse{Queue: q}, nil

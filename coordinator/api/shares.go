@@ -4,14 +4,15 @@ package api
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 	"unicode"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/scheduler"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/pki"
@@ -96,26 +97,38 @@ func (s *shareService) PutQuota(ctx context.Context, req *volleyv1.PutQuotaReque
 	if err != nil {
 		return nil, err
 	}
-	if q.CpuMilli == nil && q.GpuMilli == nil && q.Tasks == nil && q.Jobs == nil {
+	update, err := parseUpdateFields(q, req.GetUpdateFields(), "subject", "set_by", "set_at")
+	if err != nil {
+		return nil, err
+	}
+	if len(update) == 0 && boundsNothing(q) {
 		return nil, invalid("quota bounds nothing: set cpu_milli, gpu_milli, tasks or jobs, or remove it with DeleteQuota")
 	}
 	who, err := callerOf(ctx)
 	if err != nil {
 		return nil, err
 	}
-	q = &volleyv1.Quota{Subject: subject, CpuMilli: q.CpuMilli, GpuMilli: q.GpuMilli, Tasks: q.Tasks, Jobs: q.Jobs, SetBy: who.user, SetAt: time.Now().UnixMilli()}
-	r, err := s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_QuotaPut{QuotaPut: q}})
-	if err == nil && r.Existed { // it keeps who set it first
-		err = s.engine.View(ctx, func(st *state.State) {
-			if old := st.Quotas().Own(state.Subject{Kind: subject.GetKind(), Name: subject.GetName()}); old != nil {
-				q = old
+	of := state.Subject{Kind: subject.GetKind(), Name: subject.GetName()}
+	q = &volleyv1.Quota{Subject: subject, CpuMilli: q.CpuMilli, GpuMilli: q.GpuMilli, Tasks: q.Tasks, Jobs: q.Jobs}
+	e, out := &journalv1.Entry{Op: &journalv1.Entry_QuotaPut{QuotaPut: q}}, &volleyv1.PutQuotaResponse{}
+	err = doWithViews(ctx, s.engine, e, engine.Views{
+		Before: func(st *state.State) error {
+			update.keepOthers(q, st.Quotas().Own(of))
+			if q.Subject, q.SetBy, q.SetAt = subject, who.user, e.GetTimeMs(); boundsNothing(q) {
+				e.Op = &journalv1.Entry_QuotaDelete{QuotaDelete: subject}
 			}
-		})
-	}
-	if err != nil {
+			return nil
+		},
+		After: func(st *state.State, _ state.Result) { out.Quota = st.Quotas().Own(of) }, // equal bounds keep who set them first
+	})
+	if err != nil && !errors.Is(err, state.ErrNotFound) { // there was none to remove
 		return nil, toStatus(err)
 	}
-	return &volleyv1.PutQuotaResponse{Quota: q}, nil
+	return out, nil
+}
+
+func boundsNothing(q *volleyv1.Quota) bool {
+	return q.CpuMilli == nil && q.GpuMilli == nil && q.Tasks == nil && q.Jobs == nil
 }
 
 // DeleteQuota implements ShareService.
@@ -147,7 +160,14 @@ func (s *shareService) PutSharePolicy(ctx context.Context, req *volleyv1.PutShar
 	p := proto.CloneOf(req.GetPolicy())
 	p.ProtoReflect().SetUnknown(nil)
 	p.ReclaimPools = slices.Compact(slices.Sorted(slices.Values(p.GetReclaimPools())))
-	if _, err := s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_SharePolicyPut{SharePolicyPut: p}}); err != nil {
+	update, err := parseUpdateFields(p, req.GetUpdateFields())
+	if err != nil {
+		return nil, err
+	}
+	if err := doWithViews(ctx, s.engine, &journalv1.Entry{Op: &journalv1.Entry_SharePolicyPut{SharePolicyPut: p}}, engine.Views{Before: func(st *state.State) error {
+		update.keepOthers(p, st.ShareSettings().Policy())
+		return nil
+	}}); err != nil {
 		return nil, toStatus(err)
 	}
 	return &volleyv1.PutSharePolicyResponse{Policy: p}, nil

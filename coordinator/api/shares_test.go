@@ -3,11 +3,14 @@
 package api
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/testing/protocmp"
 
 	"github.com/volley-batch/volley/coordinator/dispatch/dispatchtest"
@@ -93,4 +96,68 @@ func TestQuotasOverRestart(t *testing.T) {
 	if diff := cmp.Diff(want, r.GetQuotas(), protocmp.Transform()); err != nil || diff != "" {
 		t.Errorf("%v: %s", err, diff)
 	}
+}
+
+// TestUpdatesKeepOtherFields changes each field of a setting in a call of its own, all at once.
+func TestUpdatesKeepOtherFields(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, engine.Options{})
+	shares, queues := volleyv1.NewShareServiceClient(c.Conn), volleyv1.NewQueueServiceClient(c.Conn)
+	ann := state.UserSubject("ann")
+	quota := &volleyv1.Quota{Subject: ann.Proto(), CpuMilli: new(uint64(1)), GpuMilli: new(uint64(0)), Tasks: new(uint64(3)), Jobs: new(uint64(4))}
+	policy := &volleyv1.SharePolicy{HalfLifeMs: state.MinHalfLife, Open: true, ReclaimPools: []string{"gpu"}, MaxLostMs: new(int64)}
+	queue := &volleyv1.Queue{Name: "q", Tier: 3, Users: []string{"ann"}, NoPreempt: true}
+	putQuota := func(q *volleyv1.Quota, fields ...string) error {
+		_, err := shares.PutQuota(c.Ctx, &volleyv1.PutQuotaRequest{Quota: q, UpdateFields: fields})
+		return err
+	}
+	var calls errgroup.Group
+	for _, name := range []string{"cpu_milli", "gpu_milli", "tasks", "jobs"} {
+		calls.Go(func() error { return putQuota(withOnly(quota, "subject", name), name) })
+	}
+	for _, name := range []string{"half_life_ms", "open", "reclaim_pools", "max_lost_ms"} {
+		calls.Go(func() error {
+			_, err := shares.PutSharePolicy(c.Ctx, &volleyv1.PutSharePolicyRequest{Policy: withOnly(policy, name), UpdateFields: []string{name}})
+			return err
+		})
+	}
+	for _, name := range []string{"tier", "users", "no_preempt"} {
+		calls.Go(func() error {
+			stale := withOnly(queue, "name", name)
+			stale.CpuOnGpuNodes = true // not named, so ignored
+			_, err := queues.PutQueue(c.Ctx, &volleyv1.PutQueueRequest{Queue: stale, UpdateFields: []string{name}})
+			return err
+		})
+	}
+	if err := calls.Wait(); err != nil {
+		t.Fatal(err)
+	}
+	c.View(func(st *state.State) {
+		got := proto.CloneOf(st.Quotas().Own(ann))
+		if got.SetAt = 0; !proto.Equal(got, quota) || !proto.Equal(st.ShareSettings().Policy(), policy) || !proto.Equal(st.Queue("q"), queue) {
+			t.Errorf("quota %v, policy %v, queue %v", got, st.ShareSettings().Policy(), st.Queue("q"))
+		}
+	})
+
+	none := &volleyv1.Quota{Subject: ann.Proto()}
+	for range 2 { // the second time there is nothing to remove
+		if err := putQuota(none, "cpu_milli", "gpu_milli", "tasks", "jobs"); err != nil {
+			t.Error(err)
+		}
+	}
+	if r, err := shares.ListQuotas(c.Ctx, &volleyv1.ListQuotasRequest{}); err != nil || len(r.GetQuotas()) > 0 {
+		t.Errorf("a quota without bounds stays: %v, %v", r, err)
+	}
+	wantStatus(t, putQuota(none, "jobs", "set_by"), codes.InvalidArgument, `update_fields[1] "set_by": want one of cpu_milli, gpu_milli, tasks, jobs`)
+}
+
+// withOnly returns a copy of m with the named fields.
+func withOnly[M proto.Message](m M, names ...string) M {
+	m = proto.CloneOf(m)
+	for f := range m.ProtoReflect().Range {
+		if !slices.Contains(names, string(f.Name())) {
+			m.ProtoReflect().Clear(f)
+		}
+	}
+	return m
 }

@@ -117,8 +117,12 @@ func (x *Queue) GetNoPreempt() bool {
 }
 
 type PutQueueRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Queue         *Queue                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Queue *Queue                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
+	// The names of the settings to change, such as "tier"; the others stay,
+	// whoever changes them meanwhile. Empty: all are replaced. A coordinator that
+	// knows no tiers always replaces all.
+	UpdateFields  []string `protobuf:"bytes,2,rep,name=update_fields,json=updateFields,proto3" json:"update_fields,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -156,6 +160,13 @@ func (*PutQueueRequest) Descriptor() ([]byte, []int) {
 func (x *PutQueueRequest) GetQueue() *Queue {
 	if x != nil {
 		return x.Queue
+	}
+	return nil
+}
+
+func (x *PutQueueRequest) GetUpdateFields() []string {
+	if x != nil {
+		return x.UpdateFields
 	}
 	return nil
 }
@@ -445,9 +456,10 @@ const file_volley_v1_queue_proto_rawDesc = "" +
 	"\x04tier\x18\x04 \x01(\x05B\x04\x80\xd3\x18\aR\x04tier\x12\x1a\n" +
 	"\x05users\x18\x05 \x03(\tB\x04\x80\xd3\x18\aR\x05users\x12#\n" +
 	"\n" +
-	"no_preempt\x18\x06 \x01(\bB\x04\x80\xd3\x18\aR\tnoPreempt\"9\n" +
+	"no_preempt\x18\x06 \x01(\bB\x04\x80\xd3\x18\aR\tnoPreempt\"^\n" +
 	"\x0fPutQueueRequest\x12&\n" +
-	"\x05queue\x18\x01 \x01(\v2\x10.volley.v1.QueueR\x05queue\":\n" +
+	"\x05queue\x18\x01 \x01(\v2\x10.volley.v1.QueueR\x05queue\x12#\n" +
+	"\rupdate_fields\x18\x02 \x03(\tR\fupdateFields\":\n" +
 	"\x10PutQueueResponse\x12&\n" +
 	"\x05queue\x18\x01 \x01(\v2\x10.volley.v1.QueueR\x05queue\"\x13\n" +
 	"\x11ListQueuesRequest\"B\n" +

@@ -1116,8 +1116,12 @@ func (x *ListQuotasResponse) GetQuotas() []*QuotaInfo {
 }
 
 type PutQuotaRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Quota         *Quota                 `protobuf:"bytes,1,opt,name=quota,proto3" json:"quota,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Quota *Quota                 `protobuf:"bytes,1,opt,name=quota,proto3" json:"quota,omitempty"`
+	// The names of the bounds to change, such as "cpu_milli"; the others stay,
+	// whoever changes them meanwhile. A quota that is left without a bound is
+	// removed. Empty: the quota is replaced.
+	UpdateFields  []string `protobuf:"bytes,2,rep,name=update_fields,json=updateFields,proto3" json:"update_fields,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1159,9 +1163,17 @@ func (x *PutQuotaRequest) GetQuota() *Quota {
 	return nil
 }
 
+func (x *PutQuotaRequest) GetUpdateFields() []string {
+	if x != nil {
+		return x.UpdateFields
+	}
+	return nil
+}
+
 type PutQuotaResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Quota         *Quota                 `protobuf:"bytes,1,opt,name=quota,proto3" json:"quota,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Not set: it was removed.
+	Quota         *Quota `protobuf:"bytes,1,opt,name=quota,proto3" json:"quota,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1364,8 +1376,11 @@ func (x *GetSharePolicyResponse) GetPolicy() *SharePolicy {
 }
 
 type PutSharePolicyRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Policy        *SharePolicy           `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Policy *SharePolicy           `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
+	// The names of the fields to change, such as "half_life_ms"; the others stay,
+	// whoever changes them meanwhile. Empty: the policy is replaced.
+	UpdateFields  []string `protobuf:"bytes,2,rep,name=update_fields,json=updateFields,proto3" json:"update_fields,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1403,6 +1418,13 @@ func (*PutSharePolicyRequest) Descriptor() ([]byte, []int) {
 func (x *PutSharePolicyRequest) GetPolicy() *SharePolicy {
 	if x != nil {
 		return x.Policy
+	}
+	return nil
+}
+
+func (x *PutSharePolicyRequest) GetUpdateFields() []string {
+	if x != nil {
+		return x.UpdateFields
 	}
 	return nil
 }
@@ -1542,9 +1564,10 @@ const file_volley_v1_share_proto_rawDesc = "" +
 	"\x13DeleteShareResponse\"\x13\n" +
 	"\x11ListQuotasRequest\"B\n" +
 	"\x12ListQuotasResponse\x12,\n" +
-	"\x06quotas\x18\x01 \x03(\v2\x14.volley.v1.QuotaInfoR\x06quotas\"9\n" +
+	"\x06quotas\x18\x01 \x03(\v2\x14.volley.v1.QuotaInfoR\x06quotas\"^\n" +
 	"\x0fPutQuotaRequest\x12&\n" +
-	"\x05quota\x18\x01 \x01(\v2\x10.volley.v1.QuotaR\x05quota\":\n" +
+	"\x05quota\x18\x01 \x01(\v2\x10.volley.v1.QuotaR\x05quota\x12#\n" +
+	"\rupdate_fields\x18\x02 \x03(\tR\fupdateFields\":\n" +
 	"\x10PutQuotaResponse\x12&\n" +
 	"\x05quota\x18\x01 \x01(\v2\x10.volley.v1.QuotaR\x05quota\"B\n" +
 	"\x12DeleteQuotaRequest\x12,\n" +
@@ -1552,9 +1575,10 @@ const file_volley_v1_share_proto_rawDesc = "" +
 	"\x13DeleteQuotaResponse\"\x17\n" +
 	"\x15GetSharePolicyRequest\"H\n" +
 	"\x16GetSharePolicyResponse\x12.\n" +
-	"\x06policy\x18\x01 \x01(\v2\x16.volley.v1.SharePolicyR\x06policy\"G\n" +
+	"\x06policy\x18\x01 \x01(\v2\x16.volley.v1.SharePolicyR\x06policy\"l\n" +
 	"\x15PutSharePolicyRequest\x12.\n" +
-	"\x06policy\x18\x01 \x01(\v2\x16.volley.v1.SharePolicyR\x06policy\"H\n" +
+	"\x06policy\x18\x01 \x01(\v2\x16.volley.v1.SharePolicyR\x06policy\x12#\n" +
+	"\rupdate_fields\x18\x02 \x03(\tR\fupdateFields\"H\n" +
 	"\x16PutSharePolicyResponse\x12.\n" +
 	"\x06policy\x18\x01 \x01(\v2\x16.volley.v1.SharePolicyR\x06policy*r\n" +
 	"\vSubjectKind\x12\x1c\n" +

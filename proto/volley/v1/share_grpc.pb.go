@@ -46,12 +46,12 @@ type ShareServiceClient interface {
 	DeleteShare(ctx context.Context, in *DeleteShareRequest, opts ...grpc.CallOption) (*DeleteShareResponse, error)
 	// Lists quotas, with what is in use under each.
 	ListQuotas(ctx context.Context, in *ListQuotasRequest, opts ...grpc.CallOption) (*ListQuotasResponse, error)
-	// Creates or replaces a quota. Lowering one stops nothing that runs.
+	// Creates, replaces or changes a quota. Lowering one stops nothing that runs.
 	PutQuota(ctx context.Context, in *PutQuotaRequest, opts ...grpc.CallOption) (*PutQuotaResponse, error)
 	// Removes a quota. NOT_FOUND if there is none.
 	DeleteQuota(ctx context.Context, in *DeleteQuotaRequest, opts ...grpc.CallOption) (*DeleteQuotaResponse, error)
 	GetSharePolicy(ctx context.Context, in *GetSharePolicyRequest, opts ...grpc.CallOption) (*GetSharePolicyResponse, error)
-	// Replaces the policy.
+	// Replaces or changes the policy.
 	PutSharePolicy(ctx context.Context, in *PutSharePolicyRequest, opts ...grpc.CallOption) (*PutSharePolicyResponse, error)
 }
 
@@ -160,12 +160,12 @@ type ShareServiceServer interface {
 	DeleteShare(context.Context, *DeleteShareRequest) (*DeleteShareResponse, error)
 	// Lists quotas, with what is in use under each.
 	ListQuotas(context.Context, *ListQuotasRequest) (*ListQuotasResponse, error)
-	// Creates or replaces a quota. Lowering one stops nothing that runs.
+	// Creates, replaces or changes a quota. Lowering one stops nothing that runs.
 	PutQuota(context.Context, *PutQuotaRequest) (*PutQuotaResponse, error)
 	// Removes a quota. NOT_FOUND if there is none.
 	DeleteQuota(context.Context, *DeleteQuotaRequest) (*DeleteQuotaResponse, error)
 	GetSharePolicy(context.Context, *GetSharePolicyRequest) (*GetSharePolicyResponse, error)
-	// Replaces the policy.
+	// Replaces or changes the policy.
 	PutSharePolicy(context.Context, *PutSharePolicyRequest) (*PutSharePolicyResponse, error)
 	mustEmbedUnimplementedShareServiceServer()
 }
