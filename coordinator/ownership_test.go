@@ -421,6 +421,23 @@ func (l *lab) names(t *testing.T) {
 			t.Errorf("to %s the name means job %s, want %s", c, got, want)
 		}
 	}
+	// Released clients take the first of a page of one. Whoever goes on gets each job once.
+	for c, want := range map[*colleague][]string{l.owner: {anns, sams, leas}, l.memberViewer: {leas, sams, anns}, l.viewer: {sams, leas, anns}} {
+		var got []string
+		for req := (&volleyv1.ListJobsRequest{Name: "prepare", PageSize: 1}); len(got) == 0 || req.GetPageToken() != ""; req.PageSize++ {
+			r, err := c.jobs().ListJobs(limit(t), req)
+			if err != nil || len(r.GetJobs()) == 0 {
+				t.Fatal(r, err)
+			}
+			for _, j := range r.GetJobs() {
+				got = append(got, j.GetId())
+			}
+			req.PageToken = r.GetNextPageToken()
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%s lists %v, want %v", c, got, want)
+		}
+	}
 	next := stuck("next")
 	next.DependsOn = []*volleyv1.Dependency{{JobId: "prepare"}}
 	r, err := l.owner.jobs().DescribeJobs(limit(t), &volleyv1.DescribeJobsRequest{JobIds: []string{l.owner.submit(next)}})
@@ -531,6 +548,45 @@ func (l *lab) blobs(t *testing.T) {
 	l.stranger.submit(withFile())
 }
 
+// TestUploadOutlivesLeader: released clients do not upload again if a submit is refused.
+func TestUploadOutlivesLeader(t *testing.T) {
+	t.Parallel()
+	g := newGuarded(t)
+	old := g.leader()
+	next := (old + 1) % three
+	user := func(name string) *colleague { return &colleague{conn: g.at(next, pki.Submitter, name), t: t} }
+	ann, bob, sam := user("ann"), user("bob"), user("sam")
+	submitWith := func(c *colleague, content []byte) (err error) {
+		spec := stuck("files")
+		spec.Inputs = []*volleyv1.Input{{Path: "a", Digest: digestOf(content), Size: int64(len(content)), Mode: 0o644}}
+		every(t, "an answer", func() bool {
+			_, err = c.trySubmit(spec)
+			return status.Code(err) != codes.Unavailable
+		})
+		return err
+	}
+	mustSubmit := func(c *colleague, content []byte) {
+		t.Helper()
+		if err := submitWith(c, content); err != nil {
+			t.Fatal(err)
+		}
+	}
+	known, fresh := []byte("bob has a job with it"), []byte("only the old leader has it")
+	bob.upload(known)
+	mustSubmit(bob, known)
+	ann.upload(known)
+	ann.upload(fresh)
+
+	g.kill(old)
+	mustSubmit(ann, known)
+	for _, content := range [][]byte{known, []byte("nobody has it")} { // alike, though a peer is down
+		wantRefusal(t, submitWith(sam, content), codes.FailedPrecondition, "was not stored")
+	}
+	g.start(old)
+	every(t, "the old leader's receipt", func() bool { return submitWith(ann, fresh) == nil })
+	wantRefusal(t, submitWith(sam, fresh), codes.FailedPrecondition, "was not stored")
+}
+
 func (l *lab) checkpoints(t *testing.T) {
 	saving := func(name, from string, shared bool) *volleyv1.JobSpec {
 		spec := stuck(name)
@@ -588,7 +644,7 @@ func (l *lab) groupsAndQueues(t *testing.T) {
 // noOwner: such jobs are in the journals of coordinators whose callers had a token only.
 func (l *lab) noOwner(t *testing.T) {
 	l.apply(&journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{Spec: stuck("old"), Size: 1}}})
-	if j := l.viewer.describe("old"); j == nil || j.GetHidden() {
+	if j := l.viewer.describe("old"); j == nil || j.GetHidden() || !j.GetReadOnly() {
 		t.Errorf("%v", j)
 	}
 	if err := l.stranger.cancel("old"); err != nil {

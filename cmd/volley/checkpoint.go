@@ -177,10 +177,15 @@ func newCheckpointLsCommand(a *app, store *string) *cobra.Command {
 	return c
 }
 
-// listAllCheckpoints lists the checkpoints of all jobs that are not hidden, including deleted jobs.
+// listAllCheckpoints lists the checkpoints of all jobs that are not hidden. Those of deleted jobs are for
+// operators, since nobody knows whose they were.
 func listAllCheckpoints(ctx context.Context, a *app, store string, format render.Format) error {
 	return a.withSession(ctx, func(s *session) error {
 		saved, err := openCheckpoints(ctx, a, s, store)
+		if err != nil {
+			return err
+		}
+		me, err := certifiedUser(ctx, s)
 		if err != nil {
 			return err
 		}
@@ -203,7 +208,7 @@ func listAllCheckpoints(ctx context.Context, a *app, store string, format render
 			if err != nil || ierr != nil {
 				continue // not a task's history
 			}
-			if hidden[id] {
+			if isHidden, exists := hidden[id]; isHidden || !exists && me != nil && !isOperator(me) {
 				continue
 			}
 			if jobs[job] == nil {

@@ -19,8 +19,8 @@ import (
 // checksum of a file may be public when the file is not. It is safe for concurrent use.
 type blobGuard struct {
 	mu sync.Mutex
-	// allowed has the time of the last use. It is not durable: under a new leader, a client uploads
-	// again what no job has yet.
+	// allowed has the time of the last use. It is not durable: uploadReceipts has the
+	// uploads that a new leader must know of.
 	allowed map[userBlob]time.Time
 }
 

@@ -27,10 +27,11 @@ import (
 type BlobService struct {
 	volleyv1.UnimplementedBlobServiceServer
 
-	engine Engine
-	store  *blob.Store
-	peers  Peers // nil for a single coordinator
-	guard  blobGuard
+	engine   Engine
+	store    *blob.Store
+	peers    Peers // nil for a single coordinator
+	guard    blobGuard
+	receipts uploadReceipts
 }
 
 // FindMissingBlobs implements BlobService.
@@ -83,6 +84,7 @@ func (s *BlobService) PutBlob(stream grpc.ClientStreamingServer[volleyv1.PutBlob
 		return toStatus(fmt.Errorf("store an input file: %w", err))
 	}
 	digest := m.GetDigest()
+	existed, _ := s.store.Has(digest) // Create reports a bad digest
 	w, err := s.store.Create(digest)
 	if err != nil {
 		return toStatus(err)
@@ -107,7 +109,11 @@ func (s *BlobService) PutBlob(stream grpc.ClientStreamingServer[volleyv1.PutBlob
 	if err := w.Commit(); err != nil {
 		return toStatus(err)
 	}
-	s.guard.allow(rightsOf(stream.Context()), digest)
+	who := rightsOf(stream.Context())
+	s.guard.allow(who, digest)
+	if err := s.receipts.write(stream.Context(), who, digest, existed); err != nil {
+		return toStatus(err)
+	}
 	return stream.SendAndClose(&volleyv1.PutBlobResponse{})
 }
 
@@ -119,7 +125,7 @@ func (s *BlobService) checkInputsStored(ctx context.Context, spec *volleyv1.JobS
 	if err != nil {
 		return err
 	}
-	hidden, err := s.guard.hidden(ctx, s.engine, blobsOfJob(spec)...)
+	hidden, err := s.hiddenFromSubmit(ctx, blobsOfJob(spec))
 	if err != nil {
 		return err
 	}
@@ -148,7 +154,7 @@ func (s *BlobService) checkInputsStored(ctx context.Context, spec *volleyv1.JobS
 // digests of its blobs.
 func (s *BlobService) checkDataStored(ctx context.Context, spec *volleyv1.JobSpec) ([][]byte, error) {
 	_, digests := dataset.BlobsOf(dataOf(spec))
-	hidden, err := s.guard.hidden(ctx, s.engine, digests...)
+	hidden, err := s.hiddenFromSubmit(ctx, digests)
 	if err != nil {
 		return nil, err
 	}
@@ -160,11 +166,30 @@ func (s *BlobService) checkDataStored(ctx context.Context, spec *volleyv1.JobSpe
 	return digests, nil
 }
 
+// hiddenFromSubmit is blobGuard.hidden for the blobs of a job, which the caller may have uploaded to an earlier
+// leader. It gives up at the first that is hidden, since that one refuses the job.
+func (s *BlobService) hiddenFromSubmit(ctx context.Context, digests [][]byte) (map[string]bool, error) {
+	hidden, err := s.guard.hidden(ctx, s.engine, digests...)
+	who := rightsOf(ctx)
+	for _, d := range digests {
+		if !hidden[string(d)] {
+			continue
+		}
+		if !s.receipts.exists(ctx, who, d) {
+			break
+		}
+		s.guard.allow(who, d)
+		delete(hidden, string(d))
+	}
+	return hidden, err
+}
+
 // checkStored makes sure that this coordinator has a blob, and protects it from
 // collection. Those in hidden count as missing. field names it in the error.
 func (s *BlobService) checkStored(ctx context.Context, hidden map[string]bool, digest []byte, field string) error {
 	has, err := s.store.Keep(digest)
-	if err == nil && !has && s.peers != nil {
+	// Not for a hidden one: a peer that is down would make the error tell it from a missing one.
+	if err == nil && !has && s.peers != nil && !hidden[string(digest)] {
 		err = s.peers.Fetch(ctx, digest)
 		if has = err == nil; errors.Is(err, blob.ErrNotFound) {
 			err = nil

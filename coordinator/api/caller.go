@@ -64,6 +64,9 @@ func (c caller) isInGroupOf(j *state.Job) bool { return slices.Contains(c.groups
 func (c caller) accessTo(st *state.State, j *state.Job) jobAccess {
 	switch {
 	case c.owns(j), c.isOperator(), slices.Contains(c.leads, j.Spec.GetGroup()):
+		if c.role == pki.Viewer { // commands that work on the store go by Job.read_only alone
+			return readJob
+		}
 		return changeJob
 	case c.isInGroupOf(j), j.Spec.GetShared(), st.ShareSettings().Policy().GetOpen():
 		return readJob

@@ -43,6 +43,10 @@ func (l *jobLister) ListJobs(ctx context.Context, req *volleyv1.ListJobsRequest)
 		}
 	}
 	sorted := fmt.Sprintf("jobs-%d-%t", req.GetSort(), req.GetAscending())
+	byMeaning := isNameLookup(req)
+	if byMeaning {
+		sorted = nameLookupOrder
+	}
 	var after *cursor
 	if req.GetPageToken() != "" {
 		c, err := parseToken(req.GetPageToken(), sorted)
@@ -55,7 +59,12 @@ func (l *jobLister) ListJobs(ctx context.Context, req *volleyv1.ListJobsRequest)
 
 	out := &volleyv1.ListJobsResponse{}
 	err = l.engine.View(ctx, func(st *state.State) {
-		found := search.find(st)
+		var found []cursor
+		if byMeaning {
+			found = findMeantFirst(st, rightsOf(ctx), req.GetName(), after, size+1)
+		} else {
+			found = search.find(st)
+		}
 		for n, c := range found {
 			if n == size {
 				out.NextPageToken = found[n-1].token()

@@ -121,7 +121,7 @@ func New(c Config) *Server {
 		hub       = newHub(c.Engine, c.Images)
 		points    = newPointCache(c.Secrets)
 		followers = newFollowers()
-		blobs     = &BlobService{engine: c.Engine, store: c.Blobs, peers: c.Peers}
+		blobs     = &BlobService{engine: c.Engine, store: c.Blobs, peers: c.Peers, receipts: uploadReceipts{c.Blobs, c.Peers, c.Secrets}}
 		outputs   = &OutputStore{engine: c.Engine, blobs: blobs}
 		watches   = &WatchService{engine: c.Engine, hub: hub, followers: followers}
 		fetcher   = &logFetcher{workers: c.Workers, started: started}

@@ -310,6 +310,26 @@ func (w *Writer) Commit() error {
 	return nil
 }
 
+// PutUnsynced stores a small blob without waiting for the disk, and returns its digest. After a power cut it may be
+// missing.
+func (s *Store) PutUnsynced(content []byte) ([]byte, error) {
+	digest := sha256.Sum256(content)
+	w, err := s.Create(digest[:])
+	if err != nil {
+		return nil, err
+	}
+	defer w.Abort()
+	if _, err = w.Write(content); err == nil {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		err = w.file.CommitNoSync()
+	}
+	if err != nil {
+		return nil, fmt.Errorf("store a blob: %w", err)
+	}
+	return digest[:], nil
+}
+
 // Abort discards the blob. After Commit it does nothing.
 func (w *Writer) Abort() { w.file.Discard() }
 

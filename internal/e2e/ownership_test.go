@@ -123,6 +123,12 @@ run: |
 	login("max", "--group speech", "groups: speech\n")
 	says("max", "results train", refused, "belongs to ann")
 
+	// What a deleted job leaves in the store is nobody's to list but an operator's.
+	as("ann", "rm train --store "+t.TempDir(), 0)
+	if left, listed := c.must("checkpoint", "ls"), as("sam", "checkpoint ls", 0); !strings.Contains(left, "1:1") || strings.Contains(listed, "1:1") {
+		t.Errorf("an admin lists\n%s\nand sam\n%s", left, listed)
+	}
+
 	public := map[string]string{"the worker's log": c.workers["w1"].log.String()}
 	for name, p := range c.running {
 		public["the log of "+name] = p.log.String()

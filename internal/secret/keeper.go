@@ -6,7 +6,9 @@ import (
 	"bytes"
 	"crypto/aes"
 	"crypto/cipher"
+	"crypto/hkdf"
 	"crypto/rand"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -79,6 +81,17 @@ func (k *Keeper) cipher(create bool) (cipher.AEAD, error) {
 		k.aead, err = cipher.NewGCMWithRandomNonce(block)
 	}
 	return k.aead, err
+}
+
+// Derive returns KeySize bytes that only holders of the key can compute, and that differ for each purpose.
+func (k *Keeper) Derive(purpose string) ([]byte, error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	key, err := k.load(true)
+	if err != nil {
+		return nil, fmt.Errorf("key for secrets: %w", err)
+	}
+	return hkdf.Key(sha256.New, key, nil, purpose, KeySize)
 }
 
 // Seal encrypts the value of the secret of that name.

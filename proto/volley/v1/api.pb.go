@@ -1148,7 +1148,9 @@ type ListJobsRequest struct {
 	// Empty: all.
 	States []JobState `protobuf:"varint,1,rep,packed,name=states,proto3,enum=volley.v1.JobState" json:"states,omitempty"`
 	Queue  string     `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
-	// Name; a final '*' matches any suffix.
+	// Name; a final '*' matches any suffix. A request with only a whole name and
+	// page_size 1 gets first the job that the name means to the caller, then the
+	// others, newest first.
 	Name   string   `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
 	Labels []*Label `protobuf:"bytes,4,rep,name=labels,proto3" json:"labels,omitempty"`
 	// Unix milliseconds, on the sort time; 0: open.

@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package api
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+
+	"github.com/volley-batch/volley/coordinator/blob"
+	"github.com/volley-batch/volley/internal/secret"
+)
+
+// uploadReceipts remembers who has uploaded a blob, for a submit that comes after a restart or to the next leader.
+// Released clients do not upload again when that is refused.
+//
+// A receipt is a small blob itself, so it is fetched from peers and collected like any other. Its content is
+// derived from the cluster's key, the user and the digest, so no user can store one.
+type uploadReceipts struct {
+	store *blob.Store
+	peers Peers          // nil for a single coordinator
+	keys  *secret.Keeper // nil: there are no receipts
+}
+
+func (r *uploadReceipts) content(who caller, digest []byte) ([]byte, error) {
+	return r.keys.Derive(fmt.Sprintf("volley upload of %x by %s", digest, who.user))
+}
+
+// write stores a receipt. If the blob existed before, other coordinators may have it, and get the receipt too.
+// Otherwise it is worth nothing without this coordinator.
+func (r *uploadReceipts) write(ctx context.Context, who caller, digest []byte, existed bool) error {
+	if r.keys == nil || who.mayReadAllBlobs() {
+		return nil
+	}
+	content, err := r.content(who, digest)
+	if err != nil {
+		return err
+	}
+	receipt, err := r.store.PutUnsynced(content)
+	if err == nil && existed && r.peers != nil {
+		_ = r.peers.Replicate(ctx, [][]byte{receipt}) // the upload is good without it
+	}
+	return err
+}
+
+// exists reports whether this coordinator, or one that it reaches, has a receipt.
+func (r *uploadReceipts) exists(ctx context.Context, who caller, digest []byte) bool {
+	if r.keys == nil {
+		return false
+	}
+	content, err := r.content(who, digest)
+	if err != nil {
+		return false
+	}
+	receipt := sha256.Sum256(content)
+	has, _ := r.store.Keep(receipt[:])
+	return has || r.peers != nil && r.peers.Fetch(ctx, receipt[:]) == nil
+}
