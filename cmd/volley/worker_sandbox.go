@@ -21,9 +21,10 @@ type sandboxOptions struct {
 // sandboxHelp is part of the worker's help.
 const sandboxHelp = `
 A worker that runs as root sandboxes its tasks. Each slot has its own user, so tasks
-can reach neither the worker nor each other. They get a private /tmp and /dev/shm, and
-no route to the cloud's metadata service. Of the machine's /tmp they can read the files
-that their job names or maps over. If jobs need an account's files, use --task-user.
+can reach neither the worker nor each other. They get no route to the cloud's metadata
+service, and a private /tmp, /var/tmp and /dev/shm, which are emptied for each task. Of
+the machine's files there they can read those that their job names or maps over.
+If jobs need an account's files, use --task-user.
 Without root, tasks can read whatever the worker can. The active layers are logged at
 start and shown in the node's label "sandbox". A job cannot weaken them. The ranks of one
 multi-node job share their sandbox.`

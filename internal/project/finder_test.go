@@ -127,6 +127,10 @@ func TestPython(t *testing.T) {
 			files:   "-- t.py --\nimport os\nopen('a')\nopen('a', 'w')\nopen('b', 'w')\nopen('b')\nif os.path.exists('c'): open('c')\nopen('c', 'w')\ndef f(): open('d')\ndef g(): open('d', 'w')\n-- a --\n-- b --\n-- c --\n-- d --",
 			command: "python t.py", want: "a",
 		},
+		"flags of os.open": {
+			files:   "-- t.py --\nimport os\nos.open('a', os.O_RDONLY)\nos.open('b', os.O_WRONLY | os.O_APPEND)\nos.open('c', flags=os.O_CREAT | os.O_RDWR)\n-- a --\n-- b --\n-- c --",
+			command: "python t.py", want: "a",
+		},
 		"constants of other modules": {files: "-- t.py --\nfrom conf import DATA\nimport conf\nopen(DATA)\nopen(conf.MORE)\nlist(conf.DIR.glob('*.csv'))\n-- conf.py --\nfrom pathlib import Path\nDATA = 'a.txt'\nMORE = 'b.txt'\nDIR = Path('d') / 'e'\n-- a.txt --\n-- b.txt --\n-- d/e/1.csv --", command: "python t.py", want: "a.txt b.txt conf.py d/e/1.csv"},
 		"settings of hydra":          {files: "-- s/t.py --\n@hydra.main(version_base=None, config_path='../conf')\ndef main(c): pass\n-- conf/m/a.yaml --\nfile: x.csv\n-- x.csv --", command: "python s/t.py", want: "conf/ x.csv"},
 		"programs":                   {files: "-- t.py --\nimport subprocess, sys\nsubprocess.run([sys.executable, 'w.py', sys.argv[1]], check=True)\nsubprocess.check_call('./x.sh a', shell=True)\n-- w.py --\nimport a\n-- a.py --\n-- x.sh --\n. ./lib.sh\n-- lib.sh --", command: "python t.py", want: "a.py lib.sh w.py x.sh"},

@@ -289,7 +289,7 @@ func (c *pyCallScanner) scanOpenCall(args []pyRange, begin, open int, method boo
 		paths = c.evalArg(args[0])
 	}
 	how := reads
-	if strings.ContainsAny(modeOf(c.file, args, at), "wax+") {
+	if strings.ContainsAny(modeOf(c.file, args, at), "wax+") || hasWriteFlag(c.file, args) {
 		how = writes
 	}
 	c.noteAccess(paths, how, why)
@@ -298,6 +298,18 @@ func (c *pyCallScanner) scanOpenCall(args []pyRange, begin, open int, method boo
 	} else if len(paths) == 0 {
 		c.notePartialReceiver(open, how, why)
 	}
+}
+
+// hasWriteFlag reports whether the arguments name a flag with which os.open writes.
+func hasWriteFlag(f *pyFile, args []pyRange) bool {
+	for _, a := range args {
+		for i := a.from; i < a.to; i++ {
+			if t := f.at(i); t.isName("O_WRONLY") || t.isName("O_RDWR") {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // scanImportModule scans a call of import_module whose argument is known, or
