@@ -168,6 +168,7 @@ func (d *Dispatcher) Release(st *state.State, effects []state.Effect) {
 	pace := uint32(scheduler.ReportEvery(st.ReadyWorkers()).Milliseconds())
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	var purged, deleted []uint64
 	for _, e := range effects {
 		switch e := e.(type) {
 		case state.HelloEffect:
@@ -206,9 +207,17 @@ func (d *Dispatcher) Release(st *state.State, effects []state.Effect) {
 		case state.SharingEffect:
 			d.permits.updateSharing(st)
 		case state.ForgetEffect:
-			for _, s := range d.sessions {
-				s.forget(e)
+			if e.Delete {
+				deleted = append(deleted, e.Job)
+			} else {
+				purged = append(purged, e.Job)
 			}
+		}
+	}
+	if len(purged) > 0 || len(deleted) > 0 {
+		slices.Sort(purged)
+		for _, s := range d.sessions {
+			s.forget(purged, deleted)
 		}
 	}
 }
@@ -231,6 +240,7 @@ func (d *Dispatcher) attach(st *state.State, e state.HelloEffect, pace uint32) {
 		return // its stream broke before the Hello was durable
 	}
 	s.worker, s.number, s.permits.number = e.Worker, e.Session, e.Session
+	s.lastJobBefore = st.LastJob()
 	d.sessions[e.Worker] = s
 	s.queue(func(m *volleyv1.ConnectResponse) {
 		m.Welcome = &volleyv1.Welcome{ClusterId: st.ClusterID(), LeaseTtlMs: d.engine.WorkerLease().Milliseconds(), EarliestLossMs: d.engine.EarliestLoss().Milliseconds()}

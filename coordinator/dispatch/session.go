@@ -36,6 +36,8 @@ type session struct {
 	worker  uint32
 	number  uint64
 	permits *permitPeer
+	// lastJobBefore is the newest job at attach. The worker may know those up to it from an earlier session.
+	lastJobBefore uint64
 
 	heard atomic.Int64 // Unix nanoseconds
 	// probed is when the worker was probed, in Unix nanoseconds; 0 once the
@@ -134,15 +136,30 @@ func (s *session) addJobSpec(m *volleyv1.ConnectResponse, j *state.Job) {
 	m.Jobs = append(m.Jobs, &volleyv1.WorkerJob{Job: j.ID, JobId: j.IDString(), Spec: j.Spec, Size: j.Size, Secrets: s.d.secretsOf(j)})
 }
 
-func (s *session) forget(e state.ForgetEffect) {
-	s.queue(func(m *volleyv1.ConnectResponse) {
-		if e.Delete {
-			m.DeleteJobs = append(m.DeleteJobs, e.Job)
-			return
+// forget tells the worker of those purged jobs that it may know, and of all deleted ones. purged is
+// sorted. A large cluster purges thousands of jobs a second, of which each worker has run a few.
+func (s *session) forget(purged, deleted []uint64) {
+	older, _ := slices.BinarySearch(purged, s.lastJobBefore+1)
+	known := slices.Clone(purged[:older])
+	s.mu.Lock()
+	if newer := purged[older:]; len(newer) < len(s.jobs) {
+		known = append(known, slices.DeleteFunc(slices.Clone(newer), func(id uint64) bool { return !s.jobs[id] })...)
+	} else {
+		for id := range s.jobs {
+			if _, found := slices.BinarySearch(newer, id); found {
+				known = append(known, id)
+			}
 		}
-		delete(s.jobs, e.Job)
-		m.ForgetJobs = append(m.ForgetJobs, e.Job)
-	})
+	}
+	for _, id := range known {
+		delete(s.jobs, id)
+	}
+	s.mu.Unlock()
+	if len(known) > 0 || len(deleted) > 0 {
+		s.queue(func(m *volleyv1.ConnectResponse) {
+			m.ForgetJobs, m.DeleteJobs = append(m.ForgetJobs, known...), append(m.DeleteJobs, deleted...)
+		})
+	}
 }
 
 // send writes queued messages until the session ends.
