@@ -23,33 +23,43 @@ type jobSearch struct {
 	order string
 	after *cursor
 	limit int
+
+	// found are the first matches so far, at most limit, in order.
+	found []cursor
+	// readUpTo is the last job of the last step; 0 before the first.
+	readUpTo uint64
 }
 
-// find returns the first matching jobs after the cursor, at most limit, in order.
-func (s *jobSearch) find(st *state.State) []cursor {
-	var found []cursor
-	keepFirst := func() {
-		slices.SortFunc(found, s.compare)
-		found = found[:min(len(found), s.limit)]
-	}
+// jobsPerSearchStep bounds the jobs of one state, user or name that a search reads in one view: about a
+// millisecond.
+const jobsPerSearchStep = 4096
+
+// step reads at most maxJobs more of each sequence of candidates, and reports whether the page is
+// complete. The state may change between two steps; each job is judged once.
+func (s *jobSearch) step(st *state.State, maxJobs int) (complete bool) {
+	var matches []cursor
+	var end uint64 // where the first sequence was cut off; 0: none was
+	isBeyondEnd := func(id uint64) bool { return end != 0 && id != end && (id > end) == s.req.GetAscending() }
 	for _, ids := range s.candidates(st) {
-		matched := 0
+		read, wanted := 0, len(matches)+s.limit
 		for id := range ids {
+			if isBeyondEnd(id) || len(matches) == wanted && s.bySubmission() {
+				break
+			}
 			j := st.Job(id)
-			c := cursor{s.order, s.sortTime(j), id}
-			if !matchesList(s.req, j, c.at) || s.after != nil && s.compare(*s.after, c) >= 0 {
-				continue
+			if c := (cursor{s.order, s.sortTime(j), id}); matchesList(s.req, j, c.at) && (s.after == nil || s.compare(*s.after, c) < 0) {
+				matches = append(matches, c)
 			}
-			if found = append(found, c); len(found) >= 4*s.limit {
-				keepFirst()
-			}
-			if matched++; matched == s.limit && s.bySubmission() {
+			if read++; read == maxJobs {
+				end = id
 				break
 			}
 		}
 	}
-	keepFirst()
-	return found
+	s.found = append(s.found, slices.DeleteFunc(matches, func(c cursor) bool { return isBeyondEnd(c.id) })...)
+	slices.SortFunc(s.found, s.compare)
+	s.found, s.readUpTo = s.found[:min(len(s.found), s.limit)], end
+	return end == 0 || len(s.found) == s.limit && s.bySubmission()
 }
 
 // candidates returns disjoint sequences of jobs that have all matches among them. Each goes by
@@ -87,9 +97,11 @@ func (s *jobSearch) candidates(st *state.State) []iter.Seq[uint64] {
 	return list
 }
 
-// start returns the number beyond which the jobs of the page are.
+// start returns the number beyond which the next step reads.
 func (s *jobSearch) start() uint64 {
 	switch {
+	case s.readUpTo != 0:
+		return s.readUpTo
 	case s.after != nil && s.bySubmission():
 		return s.after.id
 	case s.req.GetAscending():

@@ -58,23 +58,28 @@ func (l *jobLister) ListJobs(ctx context.Context, req *volleyv1.ListJobsRequest)
 	search := &jobSearch{req: req, order: sorted, after: after, limit: size + 1}
 
 	out := &volleyv1.ListJobsResponse{}
-	err = l.engine.View(ctx, func(st *state.State) {
-		var found []cursor
-		if byMeaning {
-			found = findMeantFirst(st, rightsOf(ctx), req.GetName(), after, size+1)
-		} else {
-			found = search.find(st)
-		}
-		for n, c := range found {
-			if n == size {
-				out.NextPageToken = found[n-1].token()
-				break
+	for complete := false; !complete; {
+		if err := l.engine.View(ctx, func(st *state.State) {
+			if byMeaning {
+				search.found, complete = findMeantFirst(st, rightsOf(ctx), req.GetName(), after, size+1), true
+			} else if complete = search.step(st, jobsPerSearchStep); !complete {
+				return
 			}
-			j := st.Job(c.id)
-			out.Jobs = append(out.Jobs, who.accessTo(st, j).present(liveJob(st, j, l.images)))
+			for n, c := range search.found {
+				if n == size {
+					out.NextPageToken = search.found[n-1].token()
+					break
+				}
+				// An earlier step may have found a job that has since changed, or was deleted.
+				if j := st.Job(c.id); j != nil && (byMeaning || matchesList(req, j, search.sortTime(j))) {
+					out.Jobs = append(out.Jobs, who.accessTo(st, j).present(liveJob(st, j, l.images)))
+				}
+			}
+		}); err != nil {
+			return nil, toStatus(err)
 		}
-	})
-	return out, toStatus(err)
+	}
+	return out, nil
 }
 
 func checkList(req *volleyv1.ListJobsRequest) error {

@@ -93,12 +93,36 @@ func TestJobSearchEqualsWalk(t *testing.T) {
 			}
 		}
 		slices.SortFunc(want, search.compare)
-		for page := search.find(m.State); len(page) > 0 && len(got) <= len(want); page = search.find(m.State) {
-			got, search.after = append(got, page...), &page[len(page)-1]
+		for perStep := 1 + random.IntN(120); len(got) <= len(want); {
+			if !search.step(m.State, perStep) {
+				continue
+			}
+			if len(search.found) == 0 {
+				break
+			}
+			got = append(got, search.found...)
+			search = &jobSearch{req: req, limit: search.limit, after: &got[len(got)-1]}
 		}
 		if !slices.Equal(got, want) {
 			t.Fatalf("%v in pages of %d:\ngot  %v\nwant %v", req, search.limit, got, want)
 		}
+	}
+}
+
+// TestLongListingTakesSeveralViews: a filter without an index does not hold the engine for all jobs at once.
+func TestLongListingTakesSeveralViews(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, engine.Options{})
+	c.submit(single("wanted"))
+	others := make([]engine.Command, jobsPerSearchStep)
+	for i := range others {
+		others[i].Entry = &journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{Size: 1, Spec: single("other")}}}
+	}
+	c.Engine.DoAll(c.Ctx, others)
+	before := c.engine.views.Load()
+	r, err := c.ListJobs(c.Ctx, &volleyv1.ListJobsRequest{Name: "w*"})
+	if views := c.engine.views.Load() - before; err != nil || len(r.GetJobs()) != 1 || r.GetNextPageToken() != "" || views != 2 {
+		t.Errorf("in %d views: %v, %v", views, r, err)
 	}
 }
 
@@ -142,7 +166,7 @@ func TestSubmitNeedsNoView(t *testing.T) {
 	}
 }
 
-// BenchmarkManyJobs measures what frequent calls do in the engine's goroutine, by the number of
+// BenchmarkManyJobs measures how long one view of frequent calls holds the engine, by the number of
 // waiting jobs. All have one name; ten more jobs have succeeded.
 func BenchmarkManyJobs(b *testing.B) {
 	for _, jobs := range benchtest.Cases([]int{1000, 100_000}) {
@@ -154,7 +178,7 @@ func BenchmarkManyJobs(b *testing.B) {
 			m.submit("a", "ada")
 		}
 		list := func(req *volleyv1.ListJobsRequest) func() {
-			return func() { (&jobSearch{req: req, limit: defaultPage + 1}).find(m.State) }
+			return func() { (&jobSearch{req: req, limit: defaultPage + 1}).step(m.State, jobsPerSearchStep) }
 		}
 		for _, bb := range []struct {
 			op string
