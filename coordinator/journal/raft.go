@@ -207,8 +207,9 @@ func (j *Raft) startRaft(conf *raft.Config, snaps *snapshotStore) (err error) {
 	}
 	var logs raft.LogStore = j.store
 	if !j.cfg.alone {
-		// Followers and replication read records back; a lone node never does.
-		if logs, err = raft.NewLogCache(512, j.store); err != nil {
+		// Followers and replication read records back; a lone node never does. The cache counts
+		// records, whatever their size: a follower that is further behind is served from the file.
+		if logs, err = raft.NewLogCache(128, j.store); err != nil {
 			return err
 		}
 	}

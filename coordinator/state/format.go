@@ -183,7 +183,11 @@ var newerFields = sync.OnceValue(func() map[protoreflect.MessageDescriptor][]new
 				walk(f.Message())
 			}
 			if since := fieldFormat(f); deep || since > BaseFormat {
-				m[d] = append(m[d], newerField{f, since, deep})
+				at := len(m[d])
+				if !deep {
+					at = 0 // cheap to look at, and may settle it
+				}
+				m[d] = slices.Insert(m[d], at, newerField{f, since, deep})
 			}
 		}
 	}
@@ -218,6 +222,8 @@ func messageFormat(m protoreflect.Message) uint32 {
 			continue
 		}
 		switch n = max(n, f.since); {
+		case n == newestFormat:
+			return n
 		case !f.deep:
 		case f.IsList():
 			list := m.Get(f.FieldDescriptor).List()
