@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 // FuzzRead: a snapshot that is damaged, whatever the checksums below say, is an
@@ -57,6 +58,7 @@ func FuzzApply(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Add(records)
+	f.Add(sharingSeed(f, s))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		for _, from := range []string{"snapshot.v1", "cluster-snapshot.v6"} {
 			// Apply keeps parts of entries.
@@ -81,6 +83,62 @@ func FuzzApply(f *testing.F) {
 			}
 		}
 	})
+}
+
+// sharingSeed returns a batch with the entries of quotas, weights, tiers, kept room and queued leases. It applies
+// them to s, since a seed of entries that are refused would lead the fuzzer nowhere.
+func sharingSeed(f *testing.F, s *State) []byte {
+	f.Helper()
+	batch := &journalv1.Batch{Version: newestFormat}
+	add := func(e *journalv1.Entry) Result {
+		e.TimeMs = s.Now() + 1000
+		batch.Entries = append(batch.Entries, proto.CloneOf(e))
+		return mustApplyEntry(f, s, e)
+	}
+	submit := func(user string, size uint64, spec *volleyv1.JobSpec) uint64 {
+		spec.Name, spec.Group, spec.Command = "j", "g", []string{"work"}
+		return add(&journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: &journalv1.Submit{Size: size, Array: size > 2, User: user, Spec: spec}}}).Job
+	}
+	grant := func(job, tasks, behind uint64) uint64 {
+		return add(&journalv1.Entry{Op: &journalv1.Entry_Grant{Grant: &journalv1.Grant{
+			NodeId: "shared", Job: job, Attempt: 1, Parallel: 1, Runs: []uint64{0, tasks}, Behind: behind,
+		}}}).Lease
+	}
+	keep := func(op *journalv1.KeepRoom) { add(&journalv1.Entry{Op: &journalv1.Entry_KeepRoom{KeepRoom: op}}) }
+
+	add(&journalv1.Entry{Op: &journalv1.Entry_WorkerHello{WorkerHello: &journalv1.WorkerHello{Hello: &volleyv1.Hello{
+		NodeId: "shared", Name: "shared", Epoch: 1, Capacity: &volleyv1.Resources{CpuMilli: 2000}, KnowsQueuedLeases: true,
+	}}}})
+	worker := s.WorkerByNode("shared")
+	add(&journalv1.Entry{Op: &journalv1.Entry_QueuePut{QueuePut: &journalv1.QueuePut{Queue: &volleyv1.Queue{Name: "urgent", Tier: 10}}}})
+	add(&journalv1.Entry{Op: &journalv1.Entry_SharePut{SharePut: &volleyv1.Share{Subject: GroupSubject("g").Proto(), WeightMicro: 2 * DefaultWeight}}})
+	add(&journalv1.Entry{Op: &journalv1.Entry_SharePolicyPut{SharePolicyPut: &volleyv1.SharePolicy{HalfLifeMs: MinHalfLife, ReclaimPools: []string{"*"}}}})
+	array := grant(submit("bob", 3, &volleyv1.JobSpec{}), 3, 0)
+	for _, of := range []Subject{UserSubject("bob"), GroupSubject("g"), QueueSubject("urgent")} {
+		add(&journalv1.Entry{Op: &journalv1.Entry_QuotaPut{QuotaPut: &volleyv1.Quota{
+			Subject: of.Proto(), CpuMilli: proto.Uint64(4000), GpuMilli: proto.Uint64(1000), Tasks: proto.Uint64(4), Jobs: proto.Uint64(5),
+		}}})
+	}
+	holder := grant(submit("bob", 1, &volleyv1.JobSpec{}), 1, 0)
+	grant(submit("bob", 1, &volleyv1.JobSpec{}), 1, holder)
+	add(&journalv1.Entry{Op: &journalv1.Entry_WorkerReport{WorkerReport: &journalv1.WorkerReport{
+		NodeId: "shared", Epoch: 1, Session: worker.Session,
+		Report: &volleyv1.Report{Seq: 1, Leases: []*volleyv1.LeaseReport{{LeaseId: array, Started: []uint64{0, 1}}}},
+	}}})
+	urgent := submit("ann", 1, &volleyv1.JobSpec{Queue: "urgent"})
+	multi := submit("ann", 2, &volleyv1.JobSpec{Queue: "urgent", MultiNode: &volleyv1.MultiNode{Nodes: 2}})
+	add(&journalv1.Entry{Op: &journalv1.Entry_Preempt{Preempt: &journalv1.Preempt{LeaseId: array, Index: proto.Uint64(0), ForJob: urgent}}})
+	keep(&journalv1.KeepRoom{
+		Job: urgent, Rooms: []*journalv1.KeptRoom{{Worker: worker.Num, Count: 1}}, Lost: []*journalv1.LostWork{{Tasks: 1, TaskMs: 3000, CpuMilliMs: 3_000_000}},
+	})
+	keep(&journalv1.KeepRoom{Job: multi, Rooms: []*journalv1.KeptRoom{{Worker: worker.Num, Count: 2, Numbers: []uint32{0, 1}}}})
+	keep(&journalv1.KeepRoom{Job: urgent, Rooms: []*journalv1.KeptRoom{{Worker: worker.Num}}})
+	add(&journalv1.Entry{Op: &journalv1.Entry_QuotaDelete{QuotaDelete: GroupSubject("g").Proto()}})
+	data, err := proto.Marshal(batch)
+	if err != nil {
+		f.Fatal(err)
+	}
+	return data
 }
 
 // golden reads a file that an earlier version of the program has written.
