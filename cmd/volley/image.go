@@ -194,7 +194,7 @@ func pullImage(ctx context.Context, a *app, nodes imageNodes, req *volleyv1.Pull
 	if err := pull.Follow(ctx, nodes.Images, a.err, a.terminal(a.err), a.width(a.err)); err != nil {
 		return err
 	}
-	a.printf("%s (%s) is on %s\n", render.Clean(img.GetName()), render.ShortDigest(img.GetDigest()), render.Plural(len(asked), "node"))
+	a.printf("%s (%s) is on %s\n", render.Clean(img.GetName()), imagespec.ShortDigest(img.GetDigest()), render.Plural(len(asked), "node"))
 	return nil
 }
 
@@ -250,13 +250,13 @@ func loadImage(ctx context.Context, a *app, s *session, local *image.Local, name
 		if img.Name = name; earlier != nil && isSameImageName(earlier.GetName(), name) {
 			img.Name = earlier.GetName() // the coordinator compares names as they are written
 			if earlier.GetDigest() != img.GetDigest() {
-				note = ", in place of " + render.ShortDigest(earlier.GetDigest())
+				note = ", in place of " + imagespec.ShortDigest(earlier.GetDigest())
 			}
 		}
 		if err := s.LoadImage(ctx, img); err != nil {
 			return err
 		}
-		a.printf("loaded %s (%s)%s\n", render.Clean(name), render.ShortDigest(img.GetDigest()), note)
+		a.printf("loaded %s (%s)%s\n", render.Clean(name), imagespec.ShortDigest(img.GetDigest()), note)
 	}
 	return nil
 }

@@ -26,8 +26,8 @@ type blobGuard struct {
 
 type userBlob struct{ user, digest string }
 
-// allow notes that the caller has the content of the blobs.
-func (g *blobGuard) allow(who caller, digests ...[]byte) {
+// allowBlobs notes that the caller has the content of the blobs.
+func (g *blobGuard) allowBlobs(who caller, digests ...[]byte) {
 	if who.mayReadAllBlobs() {
 		return
 	}
@@ -42,9 +42,9 @@ func (g *blobGuard) allow(who caller, digests ...[]byte) {
 	}
 }
 
-// hidden returns those of the digests that do not exist for the caller. It reads the jobs, newest
+// hiddenBlobs returns those of the digests that do not exist for the caller. It reads the jobs, newest
 // first, only for digests that the caller has not used lately.
-func (g *blobGuard) hidden(ctx context.Context, eng Engine, digests ...[]byte) (map[string]bool, error) {
+func (g *blobGuard) hiddenBlobs(ctx context.Context, eng Engine, digests ...[]byte) (map[string]bool, error) {
 	who, hidden := rightsOf(ctx), map[string]bool{}
 	if who.mayReadAllBlobs() {
 		return hidden, nil
@@ -61,12 +61,12 @@ func (g *blobGuard) hidden(ctx context.Context, eng Engine, digests ...[]byte) (
 			return nil, toStatus(err)
 		}
 	}
-	g.allow(who, slices.DeleteFunc(slices.Clone(digests), func(d []byte) bool { return hidden[string(d)] })...)
+	g.allowBlobs(who, slices.DeleteFunc(slices.Clone(digests), func(d []byte) bool { return hidden[string(d)] })...)
 	return hidden, nil
 }
 
-// expire forgets what was last used before the given time.
-func (g *blobGuard) expire(before time.Time) {
+// forgetUsedBefore forgets what was last used before the given time.
+func (g *blobGuard) forgetUsedBefore(before time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	maps.DeleteFunc(g.allowed, func(_ userBlob, used time.Time) bool { return used.Before(before) })

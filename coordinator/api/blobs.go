@@ -49,7 +49,7 @@ func (s *BlobService) FindMissingBlobs(ctx context.Context, req *volleyv1.FindMi
 			stored = append(stored, d)
 		}
 	}
-	hidden, err := s.guard.hidden(ctx, s.engine, stored...)
+	hidden, err := s.guard.hiddenBlobs(ctx, s.engine, stored...)
 	if err != nil {
 		return nil, err
 	}
@@ -110,7 +110,7 @@ func (s *BlobService) PutBlob(stream grpc.ClientStreamingServer[volleyv1.PutBlob
 		return toStatus(err)
 	}
 	who := rightsOf(stream.Context())
-	s.guard.allow(who, digest)
+	s.guard.allowBlobs(who, digest)
 	if err := s.receipts.write(stream.Context(), who, digest, existed); err != nil {
 		return toStatus(err)
 	}
@@ -166,10 +166,10 @@ func (s *BlobService) checkDataStored(ctx context.Context, spec *volleyv1.JobSpe
 	return digests, nil
 }
 
-// hiddenFromSubmit is blobGuard.hidden for the blobs of a job, which the caller may have uploaded to an earlier
+// hiddenFromSubmit is blobGuard.hiddenBlobs for the blobs of a job, which the caller may have uploaded to an earlier
 // leader. It gives up at the first that is hidden, since that one refuses the job.
 func (s *BlobService) hiddenFromSubmit(ctx context.Context, digests [][]byte) (map[string]bool, error) {
-	hidden, err := s.guard.hidden(ctx, s.engine, digests...)
+	hidden, err := s.guard.hiddenBlobs(ctx, s.engine, digests...)
 	who := rightsOf(ctx)
 	for _, d := range digests {
 		if !hidden[string(d)] {
@@ -178,7 +178,7 @@ func (s *BlobService) hiddenFromSubmit(ctx context.Context, digests [][]byte) (m
 		if !s.receipts.exists(ctx, who, d) {
 			break
 		}
-		s.guard.allow(who, d)
+		s.guard.allowBlobs(who, d)
 		delete(hidden, string(d))
 	}
 	return hidden, err
@@ -217,7 +217,7 @@ func addResultBlobs(named map[string]bool, j *state.Job) {
 // GetBlob implements BlobService.
 func (s *BlobService) GetBlob(req *volleyv1.GetBlobRequest, stream grpc.ServerStreamingServer[volleyv1.GetBlobResponse]) error {
 	// Before the store is asked, so that the error is the same whether it has the blob or not.
-	hidden, err := s.guard.hidden(stream.Context(), s.engine, req.GetDigest())
+	hidden, err := s.guard.hiddenBlobs(stream.Context(), s.engine, req.GetDigest())
 	if err != nil {
 		return err
 	}
@@ -250,7 +250,7 @@ func (s *BlobService) GetBlob(req *volleyv1.GetBlobRequest, stream grpc.ServerSt
 // or asked for since the given time, and returns their number. The time
 // protects the blobs of jobs that are about to be submitted.
 func (s *BlobService) Collect(ctx context.Context, since time.Time) (int, error) {
-	s.guard.expire(since)
+	s.guard.forgetUsedBefore(since)
 	all, err := s.store.All()
 	if err != nil || len(all) == 0 {
 		return 0, err

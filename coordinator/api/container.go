@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/volley-batch/volley/internal/image/imagespec"
-	"github.com/volley-batch/volley/internal/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -56,7 +55,7 @@ func containerDifferences(now, before *volleyv1.Container, since string) (out []
 		return []string{fmt.Sprintf("the image %s was removed %s", was.GetName(), since)}
 	case img.GetDigest() == was.GetDigest():
 	case img.GetName() == was.GetName():
-		out = append(out, fmt.Sprintf("the image %s changed %s (%s, was %s)", img.GetName(), since, render.ShortDigest(img.GetDigest()), render.ShortDigest(was.GetDigest())))
+		out = append(out, fmt.Sprintf("the image %s changed %s (%s, was %s)", img.GetName(), since, imagespec.ShortDigest(img.GetDigest()), imagespec.ShortDigest(was.GetDigest())))
 	default:
 		out = append(out, fmt.Sprintf("the image changed %s (%s, was %s)", since, img.GetName(), was.GetName()))
 	}

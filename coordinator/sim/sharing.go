@@ -39,7 +39,7 @@ func newSharing(s *sim) *sharing {
 	return h
 }
 
-func (h *sharing) chance(p float64) bool { return h.rng.Float64() < p }
+func (h *sharing) drawChance(p float64) bool { return h.rng.Float64() < p }
 
 func oneOf[T any](rng *rand.Rand, of ...T) T { return of[rng.IntN(len(of))] }
 
@@ -51,14 +51,14 @@ func (h *sharing) start() {
 
 // addOwner gives a job a user, and perhaps a group and a queue. Some have no user, as in old journals.
 func (h *sharing) addOwner(op *journalv1.Submit) {
-	if !h.on || h.chance(0.1) {
+	if !h.on || h.drawChance(0.1) {
 		return
 	}
 	op.User = oneOf(h.rng, sharingUsers...)
-	if h.chance(0.5) {
+	if h.drawChance(0.5) {
 		op.Spec.Group = oneOf(h.rng, sharingGroups...)
 	}
-	if h.chance(0.4) {
+	if h.drawChance(0.4) {
 		op.Spec.Queue = oneOf(h.rng, sharingQueues...)
 	}
 }
@@ -71,9 +71,9 @@ func (h *sharing) step() {
 	case c == nil:
 	case s.calm:
 		h.liftBounds(c)
-	case s.opts.Bug == BugQuotaIgnored && h.chance(0.5):
+	case s.opts.Bug == BugQuotaIgnored && h.drawChance(0.5):
 		grantWaitingTasks(c)
-	case h.chance(0.1):
+	case h.drawChance(0.1):
 		h.checkSnapshot()
 	default:
 		e := h.randomChange()
@@ -104,55 +104,55 @@ func (h *sharing) randomChange() *journalv1.Entry {
 	switch h.rng.IntN(8) {
 	case 0, 1:
 		weight := oneOf[uint64](h.rng, 0, state.MinWeight, state.DefaultWeight/2, 3*state.DefaultWeight, state.MaxWeight)
-		return &journalv1.Entry{Op: &journalv1.Entry_SharePut{SharePut: &volleyv1.Share{Subject: h.subject(2), WeightMicro: weight}}}
+		return &journalv1.Entry{Op: &journalv1.Entry_SharePut{SharePut: &volleyv1.Share{Subject: h.drawSubject(2), WeightMicro: weight}}}
 	case 2, 3:
 		return &journalv1.Entry{Op: &journalv1.Entry_QuotaPut{QuotaPut: &volleyv1.Quota{
-			Subject: h.subject(3), CpuMilli: h.bound(0, 1000, 2500, 6000), GpuMilli: h.bound(0, 500, 2000), Tasks: h.bound(1, 2, 5), Jobs: h.bound(2, 5, 20),
+			Subject: h.drawSubject(3), CpuMilli: h.drawQuotaBound(0, 1000, 2500, 6000), GpuMilli: h.drawQuotaBound(0, 500, 2000), Tasks: h.drawQuotaBound(1, 2, 5), Jobs: h.drawQuotaBound(2, 5, 20),
 		}}}
 	case 4:
-		of := h.subject(3)
+		of := h.drawSubject(3)
 		if set := h.s.truth.replica.Quotas().List(); len(set) > 0 {
 			of = proto.CloneOf(oneOf(h.rng, set...).GetQuota().GetSubject())
 		}
 		return &journalv1.Entry{Op: &journalv1.Entry_QuotaDelete{QuotaDelete: of}}
 	case 5:
-		return &journalv1.Entry{Op: &journalv1.Entry_SharePolicyPut{SharePolicyPut: h.policy()}}
+		return &journalv1.Entry{Op: &journalv1.Entry_SharePolicyPut{SharePolicyPut: h.drawPolicy()}}
 	}
 	name := oneOf(h.rng, sharingQueues...)
-	if h.chance(0.2) {
+	if h.drawChance(0.2) {
 		return &journalv1.Entry{Op: &journalv1.Entry_QueueDelete{QueueDelete: &journalv1.QueueDelete{Name: name}}}
 	}
-	queue := &volleyv1.Queue{Name: name, Tier: h.rng.Int32N(3), NoPreempt: h.chance(0.3)}
+	queue := &volleyv1.Queue{Name: name, Tier: h.rng.Int32N(3), NoPreempt: h.drawChance(0.3)}
 	return &journalv1.Entry{Op: &journalv1.Entry_QueuePut{QueuePut: &journalv1.QueuePut{Queue: queue}}}
 }
 
 // policy has times that fit a run of a minute.
-func (h *sharing) policy() *volleyv1.SharePolicy {
+func (h *sharing) drawPolicy() *volleyv1.SharePolicy {
 	p := &volleyv1.SharePolicy{
 		HalfLifeMs: oneOf[int64](h.rng, 0, 1000, 60_000, 86_400_000), ComputeReservation: oneOf[uint32](h.rng, 0, 0, 50, 99),
 		MinRunMs: new(oneOf[int64](h.rng, 0, 0, 100)), MaxLostMs: new(oneOf[int64](h.rng, 200, 600_000)),
 		LostBudgetMilli: new(oneOf[uint32](h.rng, 0, 10, 1000)),
 	}
-	if h.chance(0.5) {
+	if h.drawChance(0.5) {
 		p.ReclaimPools = []string{"*"}
 	}
 	return p
 }
 
 // subject is of one of the first kinds among user, group and queue.
-func (h *sharing) subject(kinds int) *volleyv1.Subject {
+func (h *sharing) drawSubject(kinds int) *volleyv1.Subject {
 	of := []state.Subject{
 		state.UserSubject(oneOf(h.rng, sharingUsers...)), state.GroupSubject(oneOf(h.rng, sharingGroups...)), state.QueueSubject(oneOf(h.rng, sharingQueues...)),
 	}[h.rng.IntN(kinds)]
-	if h.chance(0.15) {
+	if h.drawChance(0.15) {
 		of.Name = state.DefaultSubject
 	}
 	return of.Proto()
 }
 
-// bound is one of the values, or more often not set.
-func (h *sharing) bound(of ...uint64) *uint64 {
-	if h.chance(0.6) {
+// drawQuotaBound returns one of the values, or more often not set.
+func (h *sharing) drawQuotaBound(of ...uint64) *uint64 {
+	if h.drawChance(0.6) {
 		return nil
 	}
 	return new(oneOf(h.rng, of...))

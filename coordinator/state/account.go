@@ -160,8 +160,8 @@ func (a *Account) isEmpty() bool {
 	return a.jobs == 0 && !a.changed && a.use(CPUUse) == 0 && a.use(GPUUse) == 0 && !a.Active(CPUUse) && !a.Active(GPUUse)
 }
 
-// activity is what the account adds to the counters of accountTable.
-func (a *Account) activity() (n activity) {
+// currentActivity is what the account adds to the counters of accountTable.
+func (a *Account) currentActivity() (n activity) {
 	for kind := range useKinds {
 		if !a.isGroup {
 			n.waitingOwners[kind] = b2i(a.classes[kind] > 0)

@@ -48,7 +48,7 @@ func (t *accountTable) open(key accountKey) *Account {
 	if a != nil {
 		return a
 	}
-	t.advance()
+	t.advanceClock()
 	a = &Account{owner: key.owner, isGroup: key.isGroup, clock: &t.clock, since: t.clock.ticks}
 	a.group, a.weight = a, t.shares.Weight(a.subject())
 	if key.owner.Group != "" && !key.isGroup {
@@ -102,15 +102,15 @@ func (t *accountTable) countClass(owner *Account, kind UseKind, n int) {
 	t.markChanged(owner)
 }
 
-// charge updates what the owner of a lease holds and runs under it.
-func (t *accountTable) charge(j *Job, l *Lease, w *Worker) {
+// chargeLease updates what the owner of a lease holds and runs under it.
+func (t *accountTable) chargeLease(j *Job, l *Lease, w *Worker) {
 	if l.account == nil {
 		l.account = t.ofJob(j)
 	}
 	held, running := l.charged*TaskAmount(l.need, w), l.running.Len()
 	if held != l.held {
 		t.markChanged(l.account)
-		t.advance()
+		t.advanceClock()
 	}
 	for a := range l.account.withGroup {
 		if held != l.held {
@@ -121,22 +121,22 @@ func (t *accountTable) charge(j *Job, l *Lease, w *Worker) {
 	l.held, l.countedRunning = held, running
 }
 
-// advance moves the clock to the time of the entry. It must not be called for an entry that is refused.
-func (t *accountTable) advance() {
+// advanceClock moves the clock to the time of the entry. It must not be called for an entry that is refused.
+func (t *accountTable) advanceClock() {
 	now, c := t.step.now, &t.clock
 	if now <= c.now {
 		return
 	}
 	if periods := now/c.halfLife - c.now/c.halfLife; periods > 0 {
 		c.runTo(c.periodStart() + c.halfLife)
-		t.halve(periods)
+		t.halveUse(periods)
 		c.now, c.grown, c.ticks = now-now%c.halfLife, growthOne, [useKinds]uint64{}
 	}
 	c.runTo(now)
 }
 
-// halve ends the clock's period, and periods-1 more in which nothing happens.
-func (t *accountTable) halve(periods int64) {
+// halveUse ends the clock's period, and periods-1 more in which nothing happens.
+func (t *accountTable) halveUse(periods int64) {
 	const settled = 66 // after so many halvings, 64 bits do not change any more
 	for _, a := range t.byKey {
 		for kind := range useKinds {
@@ -164,10 +164,10 @@ func (t *accountTable) forgetEmpty() {
 // finishEntry is the last step of every entry, and reports of which kinds all keys have changed.
 // The caller deals with the changed accounts, and then calls clearChanged.
 func (t *accountTable) finishEntry() (allChanged [useKinds]bool) {
-	t.advance()
+	t.advanceClock()
 	for _, a := range t.changed {
 		t.total.add(&a.counted, -1)
-		a.counted = a.activity()
+		a.counted = a.currentActivity()
 		t.total.add(&a.counted, 1)
 	}
 	pace := [useKinds]uint64{idlePace, idlePace}
@@ -192,7 +192,7 @@ func (t *accountTable) clearChanged() {
 
 // settingsChanged takes over the weights and the half-life. Past use keeps its value in seconds.
 func (t *accountTable) settingsChanged() {
-	t.advance()
+	t.advanceClock()
 	old := t.clock
 	fresh := newUseClock(t.shares.HalfLife(), old.now)
 	for _, a := range t.byKey {
@@ -210,7 +210,7 @@ func (t *accountTable) beginSnapshots() {
 	if t.inSnapshots {
 		return
 	}
-	t.advance()
+	t.advanceClock()
 	t.inSnapshots, t.clock.horizonAt = true, 0
 	for _, a := range t.byKey {
 		a.used, a.since = [useKinds]uint64{}, t.clock.ticks
@@ -284,7 +284,7 @@ func (t *accountTable) check(jobs map[uint64]*Job, leases *leaseTable, classes [
 		if a.weight != t.shares.Weight(a.subject()) || a.group != t.byKey[accountKey{a.group.owner, a.group.isGroup}] {
 			return fmt.Errorf("account %+v has an old weight or group", key)
 		}
-		n := a.activity()
+		n := a.currentActivity()
 		total.add(&n, 1)
 		delete(want, key)
 	}

@@ -144,14 +144,14 @@ func TestGrowth(t *testing.T) {
 	for _, halfLife := range []int64{MinHalfLife, DefaultHalfLife, MaxHalfLife} {
 		before := uint64(0)
 		for ms := int64(0); ms <= halfLife; ms += halfLife / 6000 {
-			got, want := growth(ms, halfLife), math.Exp2(float64(ms)/float64(halfLife))*growthOne
+			got, want := useGrowth(ms, halfLife), math.Exp2(float64(ms)/float64(halfLife))*growthOne
 			if got < before || math.Abs(float64(got)/want-1) > 1e-7 {
-				t.Fatalf("growth(%d, %d) = %d after %d, want %f", ms, halfLife, got, before, want)
+				t.Fatalf("useGrowth(%d, %d) = %d after %d, want %f", ms, halfLife, got, before, want)
 			}
 			before = got
 		}
-		if growth(0, halfLife) != growthOne || before != 2*growthOne {
-			t.Errorf("half-life %d: growth goes from %d to %d", halfLife, growth(0, halfLife), before)
+		if useGrowth(0, halfLife) != growthOne || before != 2*growthOne {
+			t.Errorf("half-life %d: growth goes from %d to %d", halfLife, useGrowth(0, halfLife), before)
 		}
 	}
 }

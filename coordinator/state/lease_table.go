@@ -56,7 +56,7 @@ func (t *leaseTable) changed(j *Job, l *Lease) {
 		w.addUsage(l, int64(taken)-int64(l.charged))
 		l.slots, l.charged = slots, taken
 	}
-	t.accounts.charge(j, l, w)
+	t.accounts.chargeLease(j, l, w)
 	t.workers.dirty.add(w.Num)
 	t.updateBacklog(l)
 	if l.remaining.Empty() {
@@ -292,7 +292,7 @@ func (t *leaseTable) restore(m *journalv1.SnapshotLease) error {
 	t.quotas.countWholeNode(j, l, w)
 	w.addUsage(l, int64(l.charged))
 	w.deviceTable.charge(l, 1)
-	t.accounts.charge(j, l, w)
+	t.accounts.chargeLease(j, l, w)
 	t.updateBacklog(l)
 	return nil
 }

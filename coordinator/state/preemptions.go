@@ -77,13 +77,13 @@ func (p *Preemptions) KeptOn(worker uint32) []KeptRoom { return p.byWorker[worke
 // KeptFor lists the room that is kept for a job, by worker.
 func (p *Preemptions) KeptFor(job uint64) (list []KeptRoom) {
 	for _, worker := range p.byJob[job] {
-		list = append(list, p.byWorker[worker][p.position(job, worker)])
+		list = append(list, p.byWorker[worker][p.roomPosition(job, worker)])
 	}
 	return list
 }
 
-// position returns where the job's room is in the list of the worker; -1: it has none there.
-func (p *Preemptions) position(job uint64, worker uint32) int {
+// roomPosition returns where the job's room is in the list of the worker; -1: it has none there.
+func (p *Preemptions) roomPosition(job uint64, worker uint32) int {
 	return slices.IndexFunc(p.byWorker[worker], func(k KeptRoom) bool { return k.Job == job })
 }
 
@@ -280,7 +280,7 @@ func (p *Preemptions) checkRoom(job uint64, m *journalv1.KeptRoom) error {
 func (p *Preemptions) setRoom(job uint64, m *journalv1.KeptRoom) {
 	k := KeptRoom{Job: job, Worker: m.GetWorker(), Count: m.GetCount(), Numbers: m.GetNumbers()}
 	at, _ := slices.BinarySearch(p.byJob[job], k.Worker)
-	switch i := p.position(job, k.Worker); {
+	switch i := p.roomPosition(job, k.Worker); {
 	case i >= 0 && k.Count > 0:
 		p.byWorker[k.Worker][i] = k
 	case i >= 0:
@@ -349,7 +349,7 @@ func (p *Preemptions) restore(m *journalv1.SnapshotPreemptions) error {
 func (p *Preemptions) check() error {
 	rooms := 0
 	for job, workers := range p.byJob {
-		if len(workers) == 0 || !slices.IsSorted(workers) || slices.ContainsFunc(workers, func(w uint32) bool { return p.position(job, w) < 0 }) {
+		if len(workers) == 0 || !slices.IsSorted(workers) || slices.ContainsFunc(workers, func(w uint32) bool { return p.roomPosition(job, w) < 0 }) {
 			return fmt.Errorf("room for job %d is listed on workers %v", job, workers)
 		}
 		rooms += len(workers)

@@ -104,9 +104,9 @@ func (t *QuotaTable) countWholeNode(j *Job, l *Lease, w *Worker) {
 	}
 }
 
-// bounds yields the bounds on the user, group and queue of a job, for the resources of which it needs
+// boundsFor yields the bounds on the user, group and queue of a job, for the resources of which it needs
 // some.
-func (t *QuotaTable) bounds(user string, spec *volleyv1.JobSpec, need quotaAmounts) iter.Seq[QuotaBound] {
+func (t *QuotaTable) boundsFor(user string, spec *volleyv1.JobSpec, need quotaAmounts) iter.Seq[QuotaBound] {
 	return func(yield func(QuotaBound) bool) {
 		for of := range subjectsOf(user, spec) {
 			own, fallback := t.quotas[of], t.quotas[Subject{of.Kind, DefaultSubject}]
@@ -180,7 +180,7 @@ func (t *QuotaTable) cheapestNodeSize(j *Job, g likeNodes) (size nodeSize) {
 	if len(sizes) > 1 {
 		timesInQuotas := func(n nodesOfSize) uint64 {
 			times := uint64(math.MaxUint64)
-			for b := range t.bounds(j.User, j.Spec, g.amountsOn(n.size)) {
+			for b := range t.boundsFor(j.User, j.Spec, g.amountsOn(n.size)) {
 				times = min(times, b.Max/b.Need)
 			}
 			return times
@@ -202,7 +202,7 @@ func (t *QuotaTable) Bounds(j *Job) iter.Seq[QuotaBound] {
 	if !t.Empty() {
 		need = t.leastNeed(j, leastNodesOf(j))
 	}
-	return t.bounds(j.User, j.Spec, need)
+	return t.boundsFor(j.User, j.Spec, need)
 }
 
 // BoundsOnWorker is Bounds if the nodes of the job that have the shape ran on workers like this one. That differs
@@ -216,7 +216,7 @@ func (t *QuotaTable) BoundsOnWorker(j *Job, shape Shape, w *Worker) iter.Seq[Quo
 		}
 		need.add(g.amountsOn(size), g.count)
 	}
-	return t.bounds(j.User, j.Spec, need)
+	return t.boundsFor(j.User, j.Spec, need)
 }
 
 // AllowsWorker is false if the shape is exclusive, and the worker has more than the job's quotas have left.
@@ -233,7 +233,7 @@ func (t *QuotaTable) AllowsMultiNodeGrant(j *Job, op *journalv1.GangGrant) bool 
 	for _, m := range op.GetMembers() {
 		need.add(amountsOnWorker(j, t.nodeSizes.workers.byNodeID(m.GetNodeId()), 0, m.GetNumbers()), 1)
 	}
-	return allFit(t.bounds(j.User, j.Spec, need))
+	return allFit(t.boundsFor(j.User, j.Spec, need))
 }
 
 func allFit(bounds iter.Seq[QuotaBound]) bool {
@@ -249,7 +249,7 @@ func allFit(bounds iter.Seq[QuotaBound]) bool {
 // allows the fewest. A bound under which it never fits comes first.
 func (t *QuotaTable) timesFitting(j *Job, need quotaAmounts) (times uint64, binding QuotaBound) {
 	times = math.MaxUint32
-	for b := range t.bounds(j.User, j.Spec, need) {
+	for b := range t.boundsFor(j.User, j.Spec, need) {
 		if b.NeverFits() {
 			return 0, b
 		}
@@ -263,7 +263,7 @@ func (t *QuotaTable) timesFitting(j *Job, need quotaAmounts) (times uint64, bind
 // Exceeded reports whether the lease counts under a quota of which more is in use than it allows,
 // because it was lowered.
 func (t *QuotaTable) Exceeded(j *Job, l *Lease) bool {
-	for b := range t.bounds(j.User, j.Spec, slotAmounts(l)) {
+	for b := range t.boundsFor(j.User, j.Spec, slotAmounts(l)) {
 		if b.Used > b.Max {
 			return true
 		}
@@ -276,7 +276,7 @@ func (t *QuotaTable) checkJobs(user string, spec *volleyv1.JobSpec) error {
 	if t.Empty() {
 		return nil
 	}
-	for b := range t.bounds(user, spec, quotaAmounts{QuotaJobs: 1}) {
+	for b := range t.boundsFor(user, spec, quotaAmounts{QuotaJobs: 1}) {
 		if b.Left() > 0 {
 			continue
 		}

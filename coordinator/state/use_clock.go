@@ -49,8 +49,8 @@ var growthTable = func() (table [1025]uint32) {
 	return table
 }()
 
-// growth returns 2^(ms/halfLife), for ms from 0 to halfLife.
-func growth(ms, halfLife int64) uint64 {
+// useGrowth returns 2^(ms/halfLife), for ms from 0 to halfLife.
+func useGrowth(ms, halfLife int64) uint64 {
 	i, rest := ms*1024/halfLife, ms*1024%halfLife
 	if rest == 0 {
 		return uint64(growthTable[i])
@@ -75,7 +75,7 @@ type useClock struct {
 
 // newUseClock returns a clock whose horizon is not set yet.
 func newUseClock(halfLife, now int64) useClock {
-	return useClock{halfLife: halfLife, now: now, grown: growth(now%halfLife, halfLife), pace: [useKinds]uint64{idlePace, idlePace}}
+	return useClock{halfLife: halfLife, now: now, grown: useGrowth(now%halfLife, halfLife), pace: [useKinds]uint64{idlePace, idlePace}}
 }
 
 // periodStart is in Unix milliseconds.
@@ -83,7 +83,7 @@ func (c *useClock) periodStart() int64 { return c.now - c.now%c.halfLife }
 
 // runTo moves the clock to a time of its period, or to the period's end.
 func (c *useClock) runTo(now int64) {
-	grown := growth(now-c.periodStart(), c.halfLife)
+	grown := useGrowth(now-c.periodStart(), c.halfLife)
 	for kind := range useKinds {
 		c.ticks[kind] += c.pace[kind] * (grown - c.grown)
 	}
@@ -97,7 +97,7 @@ func (c *useClock) setPace(pace [useKinds]uint64) (moved [useKinds]bool) {
 		return moved
 	}
 	end := min((c.now%c.halfLife/horizonStepMS+1)*horizonStepMS, c.halfLife)
-	grown := growth(end, c.halfLife)
+	grown := useGrowth(end, c.halfLife)
 	for kind := range useKinds {
 		moved[kind] = expired || pace[kind] != c.pace[kind]
 		c.horizon[kind] = c.ticks[kind] + pace[kind]*(grown-c.grown) + c.ticksIn(min(lookAheadMS, maxLookAhead*c.halfLife), grown)

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"hash"
 	"io"
-	"strings"
 
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -17,11 +16,6 @@ import (
 // ErrWrongDigest means that content is not what its digest promises.
 var ErrWrongDigest = errors.New("wrong digest")
 
-// ShortDigest returns the first 12 digits of a digest, as Docker shows it.
-func ShortDigest(digest string) string {
-	return fmt.Sprintf("%.12s", strings.Map(func(r rune) rune { return max(r, ' ') }, strings.TrimPrefix(digest, "sha256:")))
-}
-
 func digestOf(data []byte) string {
 	sum := sha256.Sum256(data)
 	return imagespec.FormatDigest(sum[:])
@@ -29,7 +23,7 @@ func digestOf(data []byte) string {
 
 func checkDigest(got, want string) error {
 	if got != want {
-		return fmt.Errorf("%w: the content has %s, not %s", ErrWrongDigest, ShortDigest(got), ShortDigest(want))
+		return fmt.Errorf("%w: the content has %s, not %s", ErrWrongDigest, imagespec.ShortDigest(got), imagespec.ShortDigest(want))
 	}
 	return nil
 }

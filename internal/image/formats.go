@@ -80,7 +80,7 @@ func choose(images []candidate, choice string) (int, error) {
 	for i, img := range images {
 		own := img.tags
 		if len(own) == 0 {
-			own = []string{ShortDigest(img.digest)}
+			own = []string{imagespec.ShortDigest(img.digest)}
 		}
 		if slices.ContainsFunc(own, func(tag string) bool { return sameName(tag, choice) }) {
 			return i, nil
@@ -132,7 +132,7 @@ func describeLayout(ctx context.Context, f *files, index *manifest, choice strin
 		data, err = json.Marshal(manifest{Manifests: entries[i]})
 	}
 	if err != nil {
-		return nil, fmt.Errorf("manifest %s: %w", ShortDigest(images[i].digest), err)
+		return nil, fmt.Errorf("manifest %s: %w", imagespec.ShortDigest(images[i].digest), err)
 	}
 	d, err := describeManifest(ctx, f, data)
 	if err != nil {
@@ -156,7 +156,7 @@ func describeManifest(ctx context.Context, f *files, data []byte) (*description,
 				err = checkDigest(found.GetDigest(), layer.GetDigest())
 			}
 			if err != nil {
-				return nil, fmt.Errorf("layer %s: %w", ShortDigest(layer.GetDigest()), err)
+				return nil, fmt.Errorf("layer %s: %w", imagespec.ShortDigest(layer.GetDigest()), err)
 			}
 			layer.Size, d.Layers[layer.GetDigest()] = found.GetSize(), name
 		}

@@ -180,21 +180,21 @@ func TestOpenFails(t *testing.T) {
 		return writeFile(t, bytes.Replace(imagetest.Tar(files...), []byte("some"), []byte("Some"), 1))
 	}
 	for want, path := range map[string]string{
-		"no such file or directory":                       filepath.Join(t.TempDir(), "none.tar"),
-		`it has 2 images, ["a:1" "b:1"]: choose one with`: archive(imagetest.DockerSave(a, b)),
-		`it has no image "c", only ["a:1" "b:1"]`:         archive(imagetest.OCILayout(a, b)) + ":c",
-		"layer 1: wrong digest":                           damaged(imagetest.DockerSave(a)),
-		ShortDigest(layer.Digest()) + ": wrong digest":    damaged(imagetest.OCILayout(a)),
-		ShortDigest(layer.Digest()) + " is missing":       archive(without(imagetest.OCILayout(a), blobFile(layer))),
-		"the archive is cut off":                          writeFile(t, imagetest.Tar(imagetest.DockerSave(a)...)[:1000]),
-		"it is no tar archive":                            writeFile(t, []byte("FROM python")),
-		"run `apptainer build --sandbox rootfs ":          writeFile(t, []byte("#!/usr/bin/env run-singularity\n\x00SIF_MAGIC\x00")),
-		"run `unsquashfs -d rootfs ":                      writeFile(t, []byte("hsqs")),
-		"run `xz -d ":                                     writeFile(t, []byte("\xfd7zXZ\x00")),
-		`but in "a/rootfs": make the archive with`:        writeFile(t, imagetest.Tar(imagetest.File("a/rootfs/usr/bin/sh", armProgram.Data)).Gzip()),
-		`but in "rootfs": name that directory`:            imagetest.WriteDir(t, t.TempDir(), imagetest.File("notes", ""), imagetest.File("rootfs/usr/bin/sh", armProgram.Data)),
-		"it has a Dockerfile: build the image":            imagetest.WriteDir(t, t.TempDir(), imagetest.File("Dockerfile", "")),
-		"it is no image: it has no valid manifest.json":   imagetest.WriteDir(t, t.TempDir(), imagetest.File("train.py", "")),
+		"no such file or directory":                              filepath.Join(t.TempDir(), "none.tar"),
+		`it has 2 images, ["a:1" "b:1"]: choose one with`:        archive(imagetest.DockerSave(a, b)),
+		`it has no image "c", only ["a:1" "b:1"]`:                archive(imagetest.OCILayout(a, b)) + ":c",
+		"layer 1: wrong digest":                                  damaged(imagetest.DockerSave(a)),
+		imagespec.ShortDigest(layer.Digest()) + ": wrong digest": damaged(imagetest.OCILayout(a)),
+		imagespec.ShortDigest(layer.Digest()) + " is missing":    archive(without(imagetest.OCILayout(a), blobFile(layer))),
+		"the archive is cut off":                                 writeFile(t, imagetest.Tar(imagetest.DockerSave(a)...)[:1000]),
+		"it is no tar archive":                                   writeFile(t, []byte("FROM python")),
+		"run `apptainer build --sandbox rootfs ":                 writeFile(t, []byte("#!/usr/bin/env run-singularity\n\x00SIF_MAGIC\x00")),
+		"run `unsquashfs -d rootfs ":                             writeFile(t, []byte("hsqs")),
+		"run `xz -d ":                                            writeFile(t, []byte("\xfd7zXZ\x00")),
+		`but in "a/rootfs": make the archive with`:               writeFile(t, imagetest.Tar(imagetest.File("a/rootfs/usr/bin/sh", armProgram.Data)).Gzip()),
+		`but in "rootfs": name that directory`:                   imagetest.WriteDir(t, t.TempDir(), imagetest.File("notes", ""), imagetest.File("rootfs/usr/bin/sh", armProgram.Data)),
+		"it has a Dockerfile: build the image":                   imagetest.WriteDir(t, t.TempDir(), imagetest.File("Dockerfile", "")),
+		"it is no image: it has no valid manifest.json":          imagetest.WriteDir(t, t.TempDir(), imagetest.File("train.py", "")),
 	} {
 		_, err := Open(t.Context(), path, "")
 		wantError(t, err, want)

@@ -190,7 +190,7 @@ func readIndex(ctx context.Context, from blobSource, data []byte, depth int) ([]
 		group.Go(func() error {
 			data, err := readVerified(ctx, from.readManifest, d.Digest)
 			if err != nil {
-				err = fmt.Errorf("manifest %s: %w", ShortDigest(d.Digest), err)
+				err = fmt.Errorf("manifest %s: %w", imagespec.ShortDigest(d.Digest), err)
 			} else {
 				found[i], err = readIndex(ctx, from, data, depth-1)
 			}
@@ -234,7 +234,7 @@ func readVariant(ctx context.Context, from blobSource, m *manifest) (*volleyv1.I
 	}
 	data, err := readVerified(ctx, from.readConfig, m.Config.Digest)
 	if err != nil {
-		return nil, fmt.Errorf("configuration %s: %w", ShortDigest(m.Config.Digest), err)
+		return nil, fmt.Errorf("configuration %s: %w", imagespec.ShortDigest(m.Config.Digest), err)
 	}
 	c, err := parseConfig(data)
 	if err != nil {
@@ -249,10 +249,10 @@ func readVariant(ctx context.Context, from blobSource, m *manifest) (*volleyv1.I
 			return nil, err
 		}
 		if !strings.Contains(d.MediaType, ".tar") || strings.HasSuffix(d.MediaType, "+encrypted") {
-			return nil, fmt.Errorf("layer %s has the type %.100q, which Volley cannot unpack", ShortDigest(d.Digest), d.MediaType)
+			return nil, fmt.Errorf("layer %s has the type %.100q, which Volley cannot unpack", imagespec.ShortDigest(d.Digest), d.MediaType)
 		}
 		if !from.hasLayer(d.Digest) {
-			return nil, &notFoundError{fmt.Sprintf("layer %s is missing", ShortDigest(d.Digest))}
+			return nil, &notFoundError{fmt.Sprintf("layer %s is missing", imagespec.ShortDigest(d.Digest))}
 		}
 		v.Layers = append(v.Layers, &volleyv1.ImageLayer{Digest: d.Digest, Size: d.Size})
 	}

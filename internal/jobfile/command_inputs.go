@@ -144,7 +144,7 @@ func (c *commandInputs) pathOf(w string) (text, abs string, ok bool) {
 // addNamed adds a file that the command names. A job that runs in place may name any file.
 func (c *commandInputs) addNamed(abs string, n *node, path string) {
 	// Older clients did not list files outside the project.
-	c.inputs.opened = c.inPlace && !within(c.dir, abs) && !within(c.base, abs)
+	c.inputs.opened = c.inPlace && !dirContains(c.dir, abs) && !dirContains(c.base, abs)
 	if c.inputs.addFile(abs, n, path, true); c.inputs.items[abs] != nil {
 		c.inputs.items[abs].incidental = false
 	}

@@ -103,8 +103,8 @@ func missingMountHint(spec *volleyv1.JobSpec, output string) string {
 			continue
 		}
 		for _, word := range wordsOfMessage(line) {
-			if !path.IsAbs(word) || word == "/" || systemPathRE.MatchString(word) || taskDirRE.MatchString(word) || within(spec.GetWorkdir(), word) ||
-				slices.ContainsFunc(spec.GetContainer().GetMounts(), func(m *volleyv1.Mount) bool { return within(m.GetTarget(), word) }) ||
+			if !path.IsAbs(word) || word == "/" || systemPathRE.MatchString(word) || taskDirRE.MatchString(word) || dirContains(spec.GetWorkdir(), word) ||
+				slices.ContainsFunc(spec.GetContainer().GetMounts(), func(m *volleyv1.Mount) bool { return dirContains(m.GetTarget(), word) }) ||
 				slices.ContainsFunc(spec.GetInputs(), func(in *volleyv1.Input) bool { return in.GetExternal() == word }) {
 				continue
 			}

@@ -135,7 +135,7 @@ func (i *ignoreRules) inRepository(path string) string {
 
 // loadDir reads the ignore files of dir and its parents, once.
 func (i *ignoreRules) loadDir(dir string) {
-	if i.loaded[dir] || !within(i.dir, dir) {
+	if i.loaded[dir] || !dirContains(i.dir, dir) {
 		return
 	}
 	i.loadDir(filepath.Dir(dir))
@@ -162,7 +162,7 @@ func (i *ignoreRules) match(name string, directory, whole bool) bool {
 		}
 		return m.Ignored
 	}
-	if !whole || slices.ContainsFunc(i.reincluded, func(dir string) bool { return within(dir, name) }) {
+	if !whole || slices.ContainsFunc(i.reincluded, func(dir string) bool { return dirContains(dir, name) }) {
 		return false
 	}
 	rel = i.inRepository(name)

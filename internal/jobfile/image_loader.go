@@ -20,7 +20,6 @@ import (
 	"github.com/volley-batch/volley/internal/image"
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	"github.com/volley-batch/volley/internal/lazyregexp"
-	"github.com/volley-batch/volley/internal/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -135,7 +134,7 @@ func (il *imageLoader) open(ctx context.Context, n *node, key string) (_ *volley
 			break
 		}
 	}
-	if within(il.path, il.dir) {
+	if dirContains(il.path, il.dir) {
 		return nil, fmt.Errorf("the image %s contains the job's own directory, so each run would change it", clip(n.text, 200))
 	}
 	if il.local, err = image.Open(ctx, name, il.o.CacheDir); err != nil {
@@ -179,7 +178,7 @@ func (il *imageLoader) resolve(ctx context.Context, n *node, key string) (*volle
 	if img == nil {
 		return nil, err
 	}
-	il.report.warn(n.diag(key, fmt.Sprintf("%v; going on with %s, the digest that this folder resolved last (%s)", err, render.ShortDigest(img.GetDigest()), at.Format(time.DateTime)), ""))
+	il.report.warn(n.diag(key, fmt.Sprintf("%v; going on with %s, the digest that this folder resolved last (%s)", err, imagespec.ShortDigest(img.GetDigest()), at.Format(time.DateTime)), ""))
 	return img, nil
 }
 

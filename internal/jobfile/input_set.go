@@ -109,7 +109,7 @@ func (s *inputSet) addDeclared(ctx context.Context, n *node, path string) error 
 // hasItemsBelow reports whether some input is in dir.
 func (s *inputSet) hasItemsBelow(dir string) bool {
 	for abs := range s.items {
-		if within(dir, abs) {
+		if dirContains(dir, abs) {
 			return true
 		}
 	}
@@ -272,7 +272,7 @@ func (s *inputSet) addFile(abs string, n *node, path string, named bool) {
 	case err != nil:
 		odd("", "cannot be read: "+errorReason(err))
 		return
-	case info.IsDir() && !named && !s.inPlace && within(s.realDir, real):
+	case info.IsDir() && !named && !s.inPlace && dirContains(s.realDir, real):
 		s.dirLinks = append(s.dirLinks, &inputItem{abs: abs, name: s.rel(abs), at: n, path: path, kind: directoryLink, why: s.currentReason()})
 		return
 	case info.IsDir():
@@ -326,7 +326,7 @@ func (s *inputSet) addEnvironment(dir string, n *node, path string) {
 // leavesOut reports whether an environment is not sent because the job has an image, with an interpreter of its
 // own. Packages for node do not bring one, and `inputs` may ask for any environment by its name.
 func (s *inputSet) leavesOut(dir string) bool {
-	return s.container != nil && !s.inPlace && filepath.Base(dir) != "node_modules" && s.items[dir] == nil && !within(dir, s.declared)
+	return s.container != nil && !s.inPlace && filepath.Base(dir) != "node_modules" && s.items[dir] == nil && !dirContains(dir, s.declared)
 }
 
 // addExternalDirectory adds a directory behind a symbolic link that leaves the
@@ -336,7 +336,7 @@ func (s *inputSet) leavesOut(dir string) bool {
 func (s *inputSet) addExternalDirectory(dir string, n *node, path string) bool {
 	real, err := filepath.EvalSymlinks(dir)
 	name, ok := relWithin(s.dir, dir)
-	if err != nil || !ok || s.inPlace || within(s.realDir, real) {
+	if err != nil || !ok || s.inPlace || dirContains(s.realDir, real) {
 		return false
 	}
 	switch {
@@ -359,10 +359,10 @@ func (s *inputSet) currentReason() string {
 // outside both the project and top, and reports whether it is.
 func (s *inputSet) noteOutsideLink(top, link string, n *node, path string) bool {
 	real, err := filepath.EvalSymlinks(link)
-	if err != nil || s.inPlace || within(s.realDir, real) {
+	if err != nil || s.inPlace || dirContains(s.realDir, real) {
 		return false
 	}
-	if top, err := filepath.EvalSymlinks(top); err == nil && within(top, real) {
+	if top, err := filepath.EvalSymlinks(top); err == nil && dirContains(top, real) {
 		return false
 	}
 	s.outsideLinks = append(s.outsideLinks, &inputItem{abs: link, name: s.rel(link), at: n, path: path})
@@ -371,7 +371,7 @@ func (s *inputSet) noteOutsideLink(top, link string, n *node, path string) bool 
 
 // inExternal reports whether path is below an external directory.
 func (s *inputSet) inExternal(path string) bool {
-	for dir := filepath.Dir(path); within(s.dir, dir); dir = filepath.Dir(dir) {
+	for dir := filepath.Dir(path); dirContains(s.dir, dir); dir = filepath.Dir(dir) {
 		if it := s.items[dir]; it != nil && it.kind == externalDirectory {
 			return true
 		}
@@ -415,7 +415,7 @@ func (s *inputSet) resolveLinksAndDirs() {
 	s.dropBelowExternal()
 	holds := map[string]bool{} // directories with items
 	for abs := range s.items {
-		for dir := filepath.Dir(abs); !holds[dir] && within(s.dir, dir); dir = filepath.Dir(dir) {
+		for dir := filepath.Dir(abs); !holds[dir] && dirContains(s.dir, dir); dir = filepath.Dir(dir) {
 			holds[dir] = true
 		}
 	}
@@ -452,7 +452,7 @@ func (s *inputSet) dropBelowExternal() {
 			continue
 		}
 		for abs := range s.items {
-			if abs != it.abs && within(it.abs, abs) {
+			if abs != it.abs && dirContains(it.abs, abs) {
 				delete(s.items, abs)
 			}
 		}
@@ -475,7 +475,7 @@ func (s *inputSet) warnLink(it *inputItem, holds map[string]bool, what, hint str
 	taken := "left out"
 	if holds[it.abs] {
 		for abs := range s.items {
-			if strings.HasSuffix(abs, ".py") && within(it.abs, abs) {
+			if strings.HasSuffix(abs, ".py") && dirContains(it.abs, abs) {
 				return
 			}
 		}
@@ -493,7 +493,7 @@ func (s *inputSet) addPrivateDirectories() {
 	}
 	seen := map[string]bool{s.dir: true}
 	for _, it := range slices.Collect(maps.Values(s.items)) {
-		for dir := filepath.Dir(it.abs); !seen[dir] && within(s.dir, dir); dir = filepath.Dir(dir) {
+		for dir := filepath.Dir(it.abs); !seen[dir] && dirContains(s.dir, dir); dir = filepath.Dir(dir) {
 			seen[dir] = true
 			name, ok := relWithin(s.dir, dir)
 			info, err := os.Lstat(dir)

@@ -90,7 +90,7 @@ func (pi *programInputs) dropWritableDirectories(ctx context.Context, all []proj
 	mayHoldOutputs := func(f project.Found) bool {
 		isInput := f.Dir && !f.Empty && !f.Environment && (!f.Outside || pi.inPlace)
 		return isInput && slices.ContainsFunc(pi.container.GetMounts(), func(m *volleyv1.Mount) bool {
-			return m.GetSource() != "" && !m.GetReadOnly() && within(m.GetSource(), f.Path)
+			return m.GetSource() != "" && !m.GetReadOnly() && dirContains(m.GetSource(), f.Path)
 		})
 	}
 	if !slices.ContainsFunc(all, mayHoldOutputs) {
@@ -422,7 +422,7 @@ func (pi *programInputs) addFoundDirectory(ctx context.Context, dir string, n *n
 	}
 	room, files := pi.o.SnapshotBytes, pi.o.SnapshotFiles
 	for _, it := range pi.inputs.items {
-		if !within(dir, it.abs) {
+		if !dirContains(dir, it.abs) {
 			room -= pi.copiedBytes(it)
 			files--
 		}
@@ -443,7 +443,7 @@ func (pi *programInputs) addFoundDirectory(ctx context.Context, dir string, n *n
 	}
 	name, ok := relWithin(pi.dir, dir)
 	for abs, it := range pi.inputs.items {
-		ok = ok && (!within(dir, abs) || !it.isDeclared())
+		ok = ok && (!dirContains(dir, abs) || !it.isDeclared())
 	}
 	if !ok {
 		pi.report.warn(n.diag(path, what+", too much to copy: only the files named in `inputs` are included", tooLargeHint))
@@ -466,7 +466,7 @@ func (pi *programInputs) addFoundEnvironment(found project.Found, n *node, path 
 		}
 		pi.report.warn(n.diag(path, "the environment "+found.Path+" is active here, but tasks use their worker's PATH", hint))
 	}
-	if within(pi.dir, found.Path) {
+	if dirContains(pi.dir, found.Path) {
 		pi.inputs.addEnvironment(found.Path, n, path)
 	} else if pi.inputs.items[found.Path] == nil {
 		pi.inputs.items[found.Path] = &inputItem{

@@ -61,12 +61,12 @@ func (pd *projectDir) isVolleyState(abs string) bool {
 
 // isImage reports whether a path is the job's image, or in it.
 func (pd *projectDir) isImage(abs string) bool {
-	return pd.imagePath != "" && within(pd.imagePath, abs)
+	return pd.imagePath != "" && dirContains(pd.imagePath, abs)
 }
 
 // isMounted reports whether tasks see a path of this machine through a mount of their image.
 func (pd *projectDir) isMounted(abs string) bool {
-	return slices.ContainsFunc(pd.container.GetMounts(), func(m *volleyv1.Mount) bool { return m.GetSource() != "" && within(m.GetSource(), abs) })
+	return slices.ContainsFunc(pd.container.GetMounts(), func(m *volleyv1.Mount) bool { return m.GetSource() != "" && dirContains(m.GetSource(), abs) })
 }
 
 // mountSources returns the paths of this machine that are mounted in the image.
@@ -82,7 +82,7 @@ func (pd *projectDir) mountSources() (sources []string) {
 // isUsersOwn reports whether a path outside the project, in the command of a job with an image, plainly means
 // the user's file. Any other, such as /app/main.py, means the image's, even if this machine has one too.
 func (pd *projectDir) isUsersOwn(abs string) bool {
-	if home, _ := pd.o.Getenv("HOME"); pd.isMounted(abs) || len(home) > 1 && within(home, abs) {
+	if home, _ := pd.o.Getenv("HOME"); pd.isMounted(abs) || len(home) > 1 && dirContains(home, abs) {
 		return true
 	}
 	var stat unix.Stat_t
@@ -166,7 +166,7 @@ func (pd *projectDir) linkTarget(link string) (string, bool) {
 	if !filepath.IsAbs(to) {
 		to = filepath.Join(filepath.Dir(link), to)
 	}
-	return filepath.Clean(to), within(pd.dir, to)
+	return filepath.Clean(to), dirContains(pd.dir, to)
 }
 
 // copiedBytes returns how many bytes of an item are sent to the nodes.
@@ -234,8 +234,8 @@ func escapes(p string) bool {
 	return p == ".." || strings.HasPrefix(p, "../")
 }
 
-// within reports whether the absolute path p is dir or below it.
-func within(dir, p string) bool {
+// dirContains reports whether the absolute path p is dir or below it.
+func dirContains(dir, p string) bool {
 	_, ok := relWithin(dir, p)
 	return ok || p == dir
 }

@@ -3,8 +3,6 @@
 package render
 
 import (
-	"strings"
-
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -17,10 +15,4 @@ func ImageRefusal(s *volleyv1.ImageSupport) string {
 		return "cannot give GPUs to images: " + Clean(s.GetGpuRefusal())
 	}
 	return ""
-}
-
-// ShortDigest returns the first 12 hexadecimal digits of a digest such as "sha256:…", as Docker shows them.
-func ShortDigest(digest string) string {
-	digits := strings.TrimPrefix(digest, "sha256:")
-	return Clean(digits[:min(len(digits), 12)])
 }

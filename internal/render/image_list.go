@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/volley-batch/volley/internal/image/imagespec"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -99,7 +100,7 @@ func WriteImages(w io.Writer, t Table, all *volleyv1.ListImagesResponse, perNode
 		t.Header[3] = "NODE"
 	}
 	for _, row := range imageRows(all) {
-		head := []string{Clean(row.name), ShortDigest(row.digest), "no"}
+		head := []string{Clean(row.name), imagespec.ShortDigest(row.digest), "no"}
 		if row.loaded {
 			head[2] = "yes"
 		}

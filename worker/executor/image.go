@@ -11,6 +11,7 @@ import (
 
 	"github.com/volley-batch/volley/worker/imagestore"
 	"github.com/volley-batch/volley/worker/runner"
+	"github.com/volley-batch/volley/worker/sandbox"
 )
 
 // Image is the container image of a job, held on this node until Release. It is immutable.
@@ -36,7 +37,7 @@ func (im *Image) Release() {
 
 // shows reports whether tasks find the node's path at the same path in the image.
 func (im *Image) shows(path string) bool {
-	return slices.ContainsFunc(im.samePaths, func(dir string) bool { return isWithin(path, dir) })
+	return slices.ContainsFunc(im.samePaths, func(dir string) bool { return sandbox.IsWithin(path, dir) })
 }
 
 // containerWith returns the container for a task with these GPUs.
@@ -64,9 +65,4 @@ func hasRoomAt(root, dir string) bool {
 	names, _ := f.Readdirnames(1) // an empty directory gives io.EOF
 	info, err := f.Stat()
 	return err == nil && info.IsDir() && len(names) == 0
-}
-
-// isWithin reports whether path is dir or lies below it. Both are clean and absolute.
-func isWithin(path, dir string) bool {
-	return path == dir || strings.HasPrefix(path, strings.TrimSuffix(dir, "/")+"/")
 }

@@ -18,6 +18,7 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/worker/imagestore"
 	"github.com/volley-batch/volley/worker/runner"
+	"github.com/volley-batch/volley/worker/sandbox"
 )
 
 // imageLoader gets the images of jobs, and decides what is mounted in them. It is safe for concurrent use.
@@ -123,7 +124,7 @@ func (l *imageLoader) resolveSource(path string) (string, error) {
 		return "", fmt.Errorf("on node %s: %w", l.cfg.Name, err)
 	}
 	for _, root := range l.cfg.MountRoots {
-		if root, err := filepath.EvalSymlinks(root); err == nil && isWithin(resolved, root) {
+		if root, err := filepath.EvalSymlinks(root); err == nil && sandbox.IsWithin(resolved, root) {
 			return resolved, nil
 		}
 	}

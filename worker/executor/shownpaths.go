@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/volley-batch/volley/worker/sandbox"
 )
 
 // maxLinkHops bounds the symbolic links that are followed in one path, as Linux does.
@@ -68,7 +70,7 @@ func (s *shownPaths) show(dir, file string) {
 	if s.paths == nil {
 		s.paths = map[string]string{}
 	}
-	if clean := filepath.Clean(dir); isWithin(s.secret, clean) || !hasRoomAt(s.image.container.Root, clean) {
+	if clean := filepath.Clean(dir); sandbox.IsWithin(s.secret, clean) || !hasRoomAt(s.image.container.Root, clean) {
 		s.paths[filepath.Clean(file)] = file
 	} else {
 		s.paths[clean] = dir

@@ -218,7 +218,7 @@ func TestPullFails(t *testing.T) {
 		platform, login string
 		want            string
 	}{
-		{name: "wrong digest", layer: layer, fault: imagetest.Corrupt(), want: "layer " + image.ShortDigest(layer.Digest()) + ": wrong digest"},
+		{name: "wrong digest", layer: layer, fault: imagetest.Corrupt(), want: "layer " + imagespec.ShortDigest(layer.Digest()) + ": wrong digest"},
 		{name: "deleted layer", layer: layer, fault: imagetest.Status(http.StatusNotFound), want: "does not have it"},
 		{name: "the registry stops", layer: layer, fault: stopped, want: "the download stopped after 1000 of 5632 bytes"},
 		{name: "wrong login", layer: layer, login: `{"username":"ada","password":"old"}`, want: "denies access (HTTP 401) with the submitter's login"},

@@ -192,7 +192,7 @@ func (t *transfer) pull(ctx context.Context, failed error) (int64, error) {
 }
 
 func layerError(layer *volleyv1.ImageLayer, err error) error {
-	return fmt.Errorf("layer %s: %w", image.ShortDigest(layer.GetDigest()), err)
+	return fmt.Errorf("layer %s: %w", imagespec.ShortDigest(layer.GetDigest()), err)
 }
 
 func unpack(ctx context.Context, files *tree, file string) error {

@@ -160,7 +160,7 @@ func (d *gpuDriver) addHook(args []string) {
 	}
 	if slices.Contains(args, "create-symlinks") {
 		for _, link := range flagValues(args, "--link") {
-			if target, path, ok := strings.Cut(link, "::"); ok && target != "" && filepath.IsAbs(path) && !within(path, devDir) {
+			if target, path, ok := strings.Cut(link, "::"); ok && target != "" && filepath.IsAbs(path) && !IsWithin(path, devDir) {
 				d.links = append(d.links, addedFile{Path: path, Link: target})
 			}
 		}

@@ -61,7 +61,7 @@ func discardedFilesRemark(upper *os.File, startDir string) string {
 			default:
 				// The queue has the upper directories first. The root directory does not speak for others.
 				shared := sharedDir(dir)
-				if !slices.ContainsFunc(dirs, func(d string) bool { return d == shared || d != "/" && within(shared, d) }) {
+				if !slices.ContainsFunc(dirs, func(d string) bool { return d == shared || d != "/" && IsWithin(shared, d) }) {
 					dirs = append(dirs, shared)
 				}
 			}

@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -29,17 +28,11 @@ var privateDirs = []string{tmpDir, varTmpDir, shmDir}
 // privateDirOf is the private directory that the path lies in; empty: none.
 func privateDirOf(path string) string {
 	for _, p := range privateDirs {
-		if within(path, p) {
+		if IsWithin(path, p) {
 			return p
 		}
 	}
 	return ""
-}
-
-// within says whether path is dir or lies below it.
-func within(path, dir string) bool {
-	rest, ok := strings.CutPrefix(path, strings.TrimSuffix(dir, "/"))
-	return path == dir || ok && strings.HasPrefix(rest, "/")
 }
 
 // identity is the user and the groups of a task.
@@ -99,11 +92,11 @@ func (l *layout) dirsToCover() ([]string, error) {
 	var covers []string
 	add := func(dir string) {
 		for _, c := range covers {
-			if within(dir, c) {
+			if IsWithin(dir, c) {
 				return
 			}
 		}
-		covers = append(slices.DeleteFunc(covers, func(c string) bool { return within(c, dir) }), dir)
+		covers = append(slices.DeleteFunc(covers, func(c string) bool { return IsWithin(c, dir) }), dir)
 	}
 	for _, dir := range slices.Concat([]string{l.home}, l.visible, l.readOnly) {
 		if privateDirOf(dir) != "" {

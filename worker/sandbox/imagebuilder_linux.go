@@ -213,7 +213,7 @@ func (b *imageBuilder) planTemporary(name, target string) error {
 // If that lacks a mount point, the task gets a directory of its own with the same entries.
 func (b *imageBuilder) planDevices() error {
 	lacks := func(m runner.Mount) bool {
-		if target := filepath.Clean(m.Target); !within(target, devDir) || strings.HasPrefix(target, shmDir+"/") {
+		if target := filepath.Clean(m.Target); !IsWithin(target, devDir) || strings.HasPrefix(target, shmDir+"/") {
 			return false
 		}
 		_, err := os.Stat(m.Target)
@@ -387,7 +387,7 @@ func (b *imageBuilder) hasFilesIn(s *skeleton, target string) bool {
 	}
 	start, _ := s.resolve(b.plan.Container.Directory) // makeSkeleton reports the error
 	names, _ := s.image.names(dir, 1)                 // what cannot be listed is of no use to the task
-	return len(names) > 0 || start != dir && within(start, dir)
+	return len(names) > 0 || start != dir && IsWithin(start, dir)
 }
 
 // keepTemporary leaves /tmp or /var/tmp in the overlay, so that a write there costs the next task a new layout.

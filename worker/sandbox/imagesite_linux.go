@@ -35,7 +35,7 @@ func (s *imageSite) isVisible(path string) bool {
 }
 
 func withinAny(path string, dirs []string) bool {
-	return slices.ContainsFunc(dirs, func(dir string) bool { return within(path, dir) })
+	return slices.ContainsFunc(dirs, func(dir string) bool { return IsWithin(path, dir) })
 }
 
 // source is a file or directory of the node that may be shown in an image.
@@ -80,7 +80,7 @@ func (s *imageSite) openAsTask(path string) (source, error) {
 	top := "/"
 	if dir, ok := resolvedWithin(resolved, s.ReadOnly); ok {
 		top = dir
-	} else if within(resolved, shmDir) || slices.ContainsFunc(privateDirs, func(dir string) bool { return within(dir, resolved) }) {
+	} else if IsWithin(resolved, shmDir) || slices.ContainsFunc(privateDirs, func(dir string) bool { return IsWithin(dir, resolved) }) {
 		return source{}, fmt.Errorf("%s would show the temporary files of the node", resolved)
 	}
 	start, err := openPath(top)
@@ -108,9 +108,9 @@ func (s *imageSite) guard(fd int, path string) (source, error) {
 	case err != nil:
 	case public:
 		src.readOnly = true
-	case within(path, home):
+	case IsWithin(path, home):
 		err = errors.New("it lies in the worker's data directory, which tasks may not see")
-	case within(home, path):
+	case IsWithin(home, path):
 		src.home, err = filepath.Rel(path, home)
 	}
 	if err != nil {
@@ -122,7 +122,7 @@ func (s *imageSite) guard(fd int, path string) (source, error) {
 // resolvedWithin returns that of the directories, with its links resolved, in which path lies.
 func resolvedWithin(path string, dirs []string) (string, bool) {
 	for _, dir := range dirs {
-		if dir, err := filepath.EvalSymlinks(dir); err == nil && within(path, dir) {
+		if dir, err := filepath.EvalSymlinks(dir); err == nil && IsWithin(path, dir) {
 			return dir, true
 		}
 	}

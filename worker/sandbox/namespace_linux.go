@@ -50,7 +50,7 @@ func (ns *namespace) makeMountPoint(dir string) error {
 }
 
 func (ns *namespace) bindReadOnly(path string, id identity, home string) error {
-	if within(path, home) || within(home, path) {
+	if IsWithin(path, home) || IsWithin(home, path) {
 		return errors.New("the worker's own files are there")
 	}
 	fd, isDir, err := ns.openAsUser(path, id)

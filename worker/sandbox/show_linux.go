@@ -16,7 +16,7 @@ func PathToShow(path, home string) string {
 	switch {
 	case place == "" || path == place:
 		return ""
-	case dir == place || within(home, dir):
+	case dir == place || IsWithin(home, dir):
 		return path
 	default:
 		return dir

@@ -27,7 +27,7 @@ type skeleton struct {
 const maxLinks = 40
 
 func (s *skeleton) isMounted(path string) bool {
-	return slices.ContainsFunc(s.mounted, func(target string) bool { return within(path, target) })
+	return slices.ContainsFunc(s.mounted, func(target string) bool { return IsWithin(path, target) })
 }
 
 func (s *skeleton) lstat(path string) (unix.Stat_t, string, bool) {
@@ -134,7 +134,7 @@ func (s *skeleton) addMountPoint(target string, isDir bool) (string, error) {
 	case err != nil:
 		return "", err
 	// The worker writes the id maps of a task through /proc while it is in the image.
-	case path == "/" || within(path, procDir):
+	case path == "/" || IsWithin(path, procDir):
 		return "", fmt.Errorf("nothing can be mounted at %s in the image", path)
 	case s.isMounted(path):
 	case isDir:

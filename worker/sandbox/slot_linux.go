@@ -227,8 +227,8 @@ func (t *Slot) prepare(dir string, taskEnv []string) ([]string, error) {
 	if err := t.chownSocket(socket, t.id); err != nil {
 		return nil, err
 	}
-	if work := t.box.opts.Work; work != "" && dir != work && within(dir, work) {
-		if saved != "" && within(saved, dir) {
+	if work := t.box.opts.Work; work != "" && dir != work && IsWithin(dir, work) {
+		if saved != "" && IsWithin(saved, dir) {
 			if err := errors.Join(chownTree(saved, t.id), chownParents(dir, saved, t.id)); err != nil {
 				return nil, err
 			}

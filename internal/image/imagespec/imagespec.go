@@ -60,6 +60,17 @@ func ID(v *volleyv1.ImageVariant) string {
 // FormatDigest writes a SHA-256 as registries do.
 func FormatDigest(sum []byte) string { return digestPrefix + hex.EncodeToString(sum) }
 
+// ShortDigest returns the first 12 digits of a digest, as Docker shows it. The digest need not be valid: what a
+// terminal might act on is replaced.
+func ShortDigest(digest string) string {
+	return fmt.Sprintf("%.12s", strings.Map(func(r rune) rune {
+		if r < ' ' || r > '~' {
+			return '?'
+		}
+		return r
+	}, strings.TrimPrefix(digest, digestPrefix)))
+}
+
 // ParseDigest returns the SHA-256 in a digest, which also names the blob of a layer.
 func ParseDigest(digest string) ([]byte, error) {
 	sum, err := hex.DecodeString(strings.TrimPrefix(digest, digestPrefix))

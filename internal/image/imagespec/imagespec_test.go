@@ -52,3 +52,12 @@ func TestValidate(t *testing.T) {
 		}
 	}
 }
+
+func TestShortDigest(t *testing.T) {
+	t.Parallel()
+	for digest, want := range map[string]string{"sha256:0123456789abcdef": "0123456789ab", "": "", "sha256:\x1b[2J\u009b\xff": "?[2J??"} {
+		if got := ShortDigest(digest); got != want {
+			t.Errorf("%q: %q, want %q", digest, got, want)
+		}
+	}
+}
