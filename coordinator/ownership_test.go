@@ -447,6 +447,28 @@ func (l *lab) names(t *testing.T) {
 	if err := l.owner.cancel("prepare"); err != nil || !ended(l.owner.describe(anns)) || ended(l.owner.describe(leas)) {
 		t.Errorf("the wrong job was cancelled: %v", err)
 	}
+
+	// To depend on the job of another user, or to change it, takes its id.
+	id := l.owner.submit(stuck("long"))
+	refusal := "you have no job named long; job " + id + " of that name belongs to ann: if you mean that one, write its id, " + id
+	for _, c := range []*colleague{l.leader, l.member, l.stranger, l.operator} {
+		for _, name := range []string{"long", "long:0"} {
+			next.DependsOn[0].JobId = name
+			_, err := c.trySubmit(next)
+			wantRefusal(t, err, codes.InvalidArgument, "dependsOn[0]: "+refusal)
+		}
+		next.DependsOn[0].JobId = id
+		c.submit(next)
+		for _, m := range hostile.Methods() {
+			if call := jobCalls[string(m.Name())]; call.class == changes && c.mayChange {
+				_, err := c.call(m, call.request("long"))
+				wantRefusal(t, err, codes.FailedPrecondition, refusal)
+			}
+		}
+	}
+	if ended(l.owner.describe(id)) {
+		t.Error("a name has stopped the job of another user")
+	}
 }
 
 func (l *lab) reuse(t *testing.T) {
@@ -601,7 +623,9 @@ func (l *lab) checkpoints(t *testing.T) {
 	_, err = l.stranger.trySubmit(saving("fork", "base", false))
 	wantRefusal(t, err, codes.InvalidArgument, "write its id, "+shared)
 	l.stranger.submit(saving("fork", shared, false))
-	l.member.submit(saving("fork", "model", false))
+	_, err = l.member.trySubmit(saving("fork", "model", false))
+	wantRefusal(t, err, codes.InvalidArgument, "write its id, "+private)
+	l.member.submit(saving("fork", private, false))
 }
 
 func (l *lab) groupsAndQueues(t *testing.T) {
@@ -615,6 +639,7 @@ func (l *lab) groupsAndQueues(t *testing.T) {
 	}
 	_, err := l.stranger.trySubmit(in("vision", ""))
 	wantRefusal(t, err, codes.PermissionDenied, `group "vision": sam is in speech, audio`)
+	wantRefusal(t, err, codes.PermissionDenied, "`volley token create --role submitter --name sam --group speech,audio,vision --lead speech`")
 	_, err = l.operator.trySubmit(in("no group", ""))
 	wantRefusal(t, err, codes.InvalidArgument, `group "no group"`)
 	l.operator.submit(in("vision", ""))

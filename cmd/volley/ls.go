@@ -87,7 +87,7 @@ func runLs(ctx context.Context, a *app, args []string, o lsOptions) error {
 			warnNoWorker(a.err, s, listed...)
 			return err
 		}
-		ref, err := s.Resolve(ctx, args[0])
+		ref, err := resolveToRead(a.err)(ctx, s, args[0])
 		if err != nil {
 			return err
 		}

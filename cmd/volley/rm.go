@@ -31,7 +31,7 @@ func newRmCommand(a *app) *cobra.Command {
 		Short: "Delete jobs that have ended",
 		Long: `Delete jobs that have ended, with their output, results, working directories and
 checkpoints. Name the jobs, or select them with flags. Flags select among your own jobs,
-unless you are an operator.
+unless you are an operator, whose --name needs --all to select those of others.
 
 Results that another job has reused stay with that job, and their output stays on
 disk until that job is deleted too. Jobs with pinned checkpoints are kept. Nodes
@@ -75,7 +75,7 @@ func runRm(ctx context.Context, a *app, names []string, o rmOptions) error {
 		if len(names) > 0 {
 			jobs, err = namedJobs(ctx, s, names)
 		} else {
-			jobs, err = endedJobs(ctx, s, req, o.olderThan)
+			jobs, err = endedJobs(ctx, s, req, o)
 		}
 		if err != nil {
 			return err
@@ -94,7 +94,7 @@ func runRm(ctx context.Context, a *app, names []string, o rmOptions) error {
 }
 
 func namedJobs(ctx context.Context, s *session, names []string) ([]*volleyv1.Job, error) {
-	ids, err := resolveJobIDs(ctx, s, "rm", names)
+	ids, err := resolveJobIDs(ctx, s, resolveToChange, "rm", names)
 	if err != nil {
 		return nil, err
 	}
@@ -116,19 +116,23 @@ func namedJobs(ctx context.Context, s *session, names []string) ([]*volleyv1.Job
 	return jobs, nil
 }
 
-func endedJobs(ctx context.Context, s *session, req *volleyv1.ListJobsRequest, olderThan time.Duration) (jobs []*volleyv1.Job, err error) {
+func endedJobs(ctx context.Context, s *session, req *volleyv1.ListJobsRequest, o rmOptions) (jobs []*volleyv1.Job, err error) {
 	me, err := certifiedUser(ctx, s)
 	if err != nil {
 		return nil, err
 	}
-	before := time.Now().Add(-olderThan).UnixMilli()
+	before := time.Now().Add(-o.olderThan).UnixMilli()
 	for j, err := range s.List(ctx, req) {
 		if err != nil {
 			return nil, err
 		}
-		if client.Terminal(j.State) && j.StoppedAt <= before && (isOwnJob(me, j) || isOperator(me)) {
-			jobs = append(jobs, j)
+		if !client.Terminal(j.State) || j.StoppedAt > before || !isOwnJob(me, j) && !isOperator(me) {
+			continue
 		}
+		if !isOwnJob(me, j) && o.name != "" && !o.all && !o.dryRun {
+			return nil, refusedf("--name also selects job %s (%s), which belongs to %s: give ids, or add --all for the jobs of all users", j.Id, j.Name, j.User)
+		}
+		jobs = append(jobs, j)
 	}
 	return jobs, nil
 }

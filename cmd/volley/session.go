@@ -163,10 +163,10 @@ func (s *session) deleteJobs(ctx context.Context, jobs []*volleyv1.Job) error {
 }
 
 // resolveJobIDs resolves names of whole jobs.
-func resolveJobIDs(ctx context.Context, s *session, verb string, names []string) ([]string, error) {
+func resolveJobIDs(ctx context.Context, s *session, resolve jobResolver, verb string, names []string) ([]string, error) {
 	var ids []string
 	for _, name := range names {
-		ref, err := s.Resolve(ctx, name)
+		ref, err := resolve(ctx, s, name)
 		if err != nil {
 			return nil, err
 		}

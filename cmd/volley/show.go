@@ -47,7 +47,7 @@ func runShow(ctx context.Context, a *app, names []string) error {
 		refs := make([]client.Ref, len(names))
 		details := make([]*volleyv1.JobDetail, len(names))
 		for i, name := range names {
-			if refs[i], err = s.Resolve(ctx, name); err != nil {
+			if refs[i], err = resolveToRead(a.err)(ctx, s, name); err != nil {
 				return err
 			}
 			if details[i], err = s.Job(ctx, refs[i]); err != nil {

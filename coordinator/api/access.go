@@ -43,11 +43,16 @@ func (a jobAccess) require(need jobAccess, j *state.Job) error {
 	if a >= need {
 		return nil
 	}
-	job := &volleyv1.Job{Id: j.IDString(), Name: j.Name(), User: j.User, Group: j.Spec.GetGroup()}
+	job := ownedJob(j)
 	if need == changeJob {
 		return status.Error(codes.PermissionDenied, why.ReadOnly(job))
 	}
 	return status.Error(codes.PermissionDenied, why.Hidden(job))
+}
+
+// ownedJob returns what a refusal says of a job.
+func ownedJob(j *state.Job) why.OwnedJob {
+	return &volleyv1.Job{Id: j.IDString(), Name: j.Name(), User: j.User, Group: j.Spec.GetGroup()}
 }
 
 // viewJobFor is viewJob for a call that needs more than to see the job.
@@ -55,7 +60,7 @@ func viewJobFor(ctx context.Context, eng Engine, need jobAccess, id string, f fu
 	var refused error
 	who := rightsOf(ctx)
 	if err := viewJob(ctx, eng, id, func(st *state.State, j *state.Job, task *uint64) {
-		if refused = who.accessTo(st, j).require(need, j); refused == nil {
+		if refused = who.checkAccess(st, need, id, j); refused == nil {
 			f(st, j, task)
 		}
 	}); err != nil {
@@ -69,7 +74,7 @@ func viewWholeJobFor(ctx context.Context, eng Engine, need jobAccess, id string,
 	var refused error
 	who := rightsOf(ctx)
 	if err := viewWholeJob(ctx, eng, id, func(st *state.State, j *state.Job) {
-		if refused = who.accessTo(st, j).require(need, j); refused == nil {
+		if refused = who.checkAccess(st, need, id, j); refused == nil {
 			f(st, j)
 		}
 	}); err != nil {

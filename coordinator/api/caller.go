@@ -5,6 +5,7 @@ package api
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/credential"
 	"github.com/volley-batch/volley/internal/pki"
+	"github.com/volley-batch/volley/internal/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -90,6 +92,25 @@ func (c caller) jobNamed(st *state.State, name string) uint64 {
 	return cmp.Or(ofGroup, newest)
 }
 
+// namesJobOfOther reports whether id, which lookupJob has resolved to j, gives another user's job by its name.
+// Names are not unique, so the caller may mean a job of their own that does not exist.
+func (c caller) namesJobOfOther(id string, j *state.Job) bool {
+	job, _, _, byNumber := state.ParseID(id)
+	return !c.owns(j) && (!byNumber || job != j.ID)
+}
+
+// checkAccess refuses a call that needs more than the caller may do with j, which id has resolved to. To change
+// the job of another user takes its id.
+func (c caller) checkAccess(st *state.State, need jobAccess, id string, j *state.Job) error {
+	if err := c.accessTo(st, j).require(need, j); err != nil {
+		return err
+	}
+	if need == changeJob && c.namesJobOfOther(id, j) {
+		return status.Error(codes.FailedPrecondition, why.NeedsID(ownedJob(j)))
+	}
+	return nil
+}
+
 // scopedKeyPrefix begins the idempotency keys that are stored with the name of their user.
 const scopedKeyPrefix = "\x00"
 
@@ -145,7 +166,16 @@ func (c caller) checkInGroup(group string) error {
 	if len(c.groups) > 0 {
 		in = "in " + strings.Join(c.groups, ", ")
 	}
-	return status.Errorf(codes.PermissionDenied, "group %q: %s is %s; an admin adds you with `volley token create --name %s --group %s`", group, c.user, in, c.user, group)
+	return status.Errorf(codes.PermissionDenied, "group %q: %s is %s; an admin adds you with `%s`, and you log in with that token", group, c.user, in, c.tokenCommand(group))
+}
+
+// tokenCommand returns the command for a token that has the caller's role and groups, and one more group.
+func (c caller) tokenCommand(group string) string {
+	command := fmt.Sprintf("volley token create --role %s --name %s --group %s", c.role, c.user, strings.Join(append(slices.Clone(c.groups), group), ","))
+	if len(c.leads) > 0 {
+		command += " --lead " + strings.Join(c.leads, ",")
+	}
+	return command
 }
 
 // checkMayUseQueue refuses to start a job in a queue that is for other people.

@@ -22,6 +22,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/results"
 	"github.com/volley-batch/volley/internal/secret"
+	"github.com/volley-batch/volley/internal/why"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -319,6 +320,10 @@ func (s *submitter) resolveDependencies(ctx context.Context, spec *volleyv1.JobS
 				refused = invalid("dependsOn[%d]: there is no job %q", n, clip(d.GetJobId()))
 				return
 			}
+			if rightsOf(ctx).namesJobOfOther(d.GetJobId(), st.Job(job)) {
+				refused = invalid("dependsOn[%d]: %s", n, why.NeedsID(ownedJob(st.Job(job))))
+				return
+			}
 			dep.Job = job
 			if task && st.Job(job).Spec.GetMultiNode() != nil {
 				refused = invalid("dependsOn[%d]: %q names one rank, and a multi-node job ends as a whole: name the job, %d", n, clip(d.GetJobId()), job)
@@ -392,12 +397,11 @@ func (s *submitter) resolveCheckpoint(ctx context.Context, spec *volleyv1.JobSpe
 			return
 		}
 		j := st.Job(job)
-		_, _, _, byNumber := state.ParseID(id)
 		switch {
 		case who.accessTo(st, j) == seeJob:
 			refused = seeJob.require(readJob, j)
-		case !byNumber && !who.owns(j) && !who.isInGroupOf(j): // loading a checkpoint may run its author's code
-			refused = invalid("checkpoint.from: you have no job %q; to start from that of %s, write its id, %d", j.Name(), j.User, job)
+		case who.namesJobOfOther(id, j): // loading a checkpoint may run its author's code
+			refused = invalid("checkpoint.from: %s", why.NeedsID(ownedJob(j)))
 		case j.Spec.GetCheckpoint() == nil:
 			refused = invalid("checkpoint.from: job %d has no checkpoints", job)
 		case (j.Spec.GetMultiNode() != nil) != (spec.GetMultiNode() != nil):

@@ -30,3 +30,13 @@ func ReadOnly(j OwnedJob) string {
 	}
 	return fmt.Sprintf("job %s (%s) belongs to %s: ask %s or an operator to change it", j.GetId(), j.GetName(), j.GetUser(), others)
 }
+
+// NameOfOther says that a name which the caller has given is only that of another user's job.
+func NameOfOther(j OwnedJob) string {
+	return fmt.Sprintf("you have no job named %s; job %s of that name belongs to %s", j.GetName(), j.GetId(), j.GetUser())
+}
+
+// NeedsID refuses such a name where a mistake would do harm, and says what to do.
+func NeedsID(j OwnedJob) string {
+	return NameOfOther(j) + ": if you mean that one, write its id, " + j.GetId()
+}
