@@ -3,7 +3,6 @@
 package dispatch
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -232,13 +231,9 @@ func sharingOf(st *state.State) permit.Sharing {
 			tiers[q.GetName()] = q.GetTier()
 		}
 	}
-	weights := map[state.Subject]uint64{}
-	for _, w := range st.ShareSettings().Weights() {
-		weights[state.Subject{Kind: w.GetSubject().GetKind(), Name: w.GetSubject().GetName()}] = w.GetWeightMicro()
-	}
+	settings := st.ShareSettings().Clone()
 	weightOf := func(subject func(string) state.Subject) func(string) uint64 {
-		fallback := st.ShareSettings().Weight(subject(state.DefaultSubject))
-		return func(name string) uint64 { return cmp.Or(weights[subject(name)], fallback) }
+		return func(name string) uint64 { return settings.Weight(subject(name)) }
 	}
 	return permit.Sharing{Tiers: tiers, UserWeight: weightOf(state.UserSubject), GroupWeight: weightOf(state.GroupSubject)}
 }

@@ -149,3 +149,25 @@ func TestCreditOfEarlierLeader(t *testing.T) {
 		}
 	}
 }
+
+// TestLimitsHaveTheWeightsOfTheFairOrder: those for a prefix too, and as they were when they were copied.
+func TestLimitsHaveTheWeightsOfTheFairOrder(t *testing.T) {
+	t.Parallel()
+	st := state.New()
+	setWeight := func(group string, micro uint64) {
+		share := &volleyv1.Share{Subject: state.GroupSubject(group).Proto(), WeightMicro: micro}
+		if _, _, err := st.Apply(&journalv1.Entry{Op: &journalv1.Entry_SharePut{SharePut: share}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	setWeight("*", 2000)
+	setWeight("lab*", 3000)
+	setWeight("lab7", 4000)
+	sharing := sharingOf(st)
+	setWeight("lab1", 5000)
+	for group, want := range map[string]uint64{"vision": 2000, "lab1": 3000, "lab7": 4000} {
+		if got := sharing.GroupWeight(group); got != want {
+			t.Errorf("group %s has the weight %d, want %d", group, got, want)
+		}
+	}
+}

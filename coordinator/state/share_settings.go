@@ -27,6 +27,11 @@ type ShareSettings struct {
 	policy  *volleyv1.SharePolicy
 }
 
+// Clone returns a copy that later entries do not change.
+func (t *ShareSettings) Clone() *ShareSettings {
+	return &ShareSettings{weights: maps.Clone(t.weights), policy: t.policy}
+}
+
 // Policy is the cluster's policy; nil: the defaults.
 func (t *ShareSettings) Policy() *volleyv1.SharePolicy { return t.policy }
 
