@@ -77,8 +77,10 @@
 // it asks for, so a Plan does not visit 1,000 owners who wait for the same (BenchmarkPlanUsers).
 //
 // A backlog holds slots beyond the end of a task, so backlogClaims tops a lease up only if its owner would
-// get a slot back that it gave up. For an owner that is ahead by more than two backlogs' time, the
-// backlog on its kept worker is taken back: a newcomer starts when the next task there ends.
+// get a slot back that it gave up a backlog's time ago, or ten if it has other slots too: so owners who are level
+// take turns of seconds. For an owner that is ahead by one more backlog, the backlog on its kept worker is
+// taken back: a newcomer starts when the next task there ends. Near the end of a job its leases shrink by its
+// owner's part of the workers, not by all, so many users cost about as many entries as one (BenchmarkScaleLoad).
 //
 // With SharePolicy.compute_reservation, classes without GPUs are held back while the reserve is all that is
 // free, unless their group holds nothing.
@@ -105,7 +107,8 @@
 // reclaims (poolUse). For each task, or for all nodes of a multi-node job, a victimSearch finds the
 // worker on which the least unsaved work makes room, within the preemptionBounds. Room that stops
 // under way will free counts first, and tasks that have not started are only taken back. The search is
-// greedy: no victim of its choice could be spared, but a cheaper choice may exist.
+// greedy: no victim of its choice could be spared, but a cheaper choice may exist. After 50,000 running tasks
+// it settles for the cheapest so far, which keeps a plan to tens of milliseconds (BenchmarkPreempt).
 //
 // With the Preempt entries goes a KeepRoom entry. It closes the worker to all classes, and
 // keptRoomGranter gives the room to the job as it comes free. That is in the state, so the next leader

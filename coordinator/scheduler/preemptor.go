@@ -16,10 +16,10 @@ const (
 	reclaimAfterMS = 5 * 60_000
 	// searchAgainMS is the least time after which a class that found no victims looks again.
 	searchAgainMS = 1000
-	// visitsPerPauseMS paces the searches. A visit takes about 100 ns, so they get about 1 % of the time.
+	// visitsPerPauseMS paces the searches. A visit takes 100 to 600 ns, so they get 1 to 6 % of the time.
 	visitsPerPauseMS = 100
 	// maxVisits and maxProposals end a pass, so that it does not block the engine. The next one goes on.
-	maxVisits    = 200_000
+	maxVisits    = 50_000
 	maxProposals = 1024
 )
 
@@ -64,6 +64,7 @@ func (p *preemptor) preempt(r *round) {
 	pass := preemptionPass{round: r, now: now, bounds: boundsOf(s), visits: len(s.Workers()), searchAt: map[state.ClassKey]int64{}, unserved: map[state.ClassKey]bool{}}
 	classes := preemptingClasses(s, len(pools) > 0)
 	pass.starved = p.findStarved(&pass, pools, classes)
+	pass.visitLimit = pass.visits + maxVisits
 	for _, c := range classes {
 		switch {
 		case len(c.Jobs()) == 0:
@@ -150,12 +151,16 @@ type preemptionPass struct {
 	// unserved has the classes so far that still lack room.
 	unserved          map[state.ClassKey]bool
 	visits, proposals int
+	// visitLimit ends the pass. It leaves maxVisits for searches, however many it took to measure the pools.
+	visitLimit int
+	// cutShort: the last search has left jobs for the next pass, although there may be victims for them.
+	cutShort bool
 	// lastReclaim is the pool of the last proposal; nil if that was for a tier. Other pools were measured before it.
 	lastReclaim *poolUse
 }
 
 func (pp *preemptionPass) isOver() bool {
-	return pp.visits >= maxVisits || pp.proposals >= maxProposals
+	return pp.visits >= pp.visitLimit || pp.proposals >= maxProposals
 }
 
 // preemptFor makes room for a class: at the cost of lower tiers, and then of those who have too much.
@@ -183,7 +188,7 @@ func (pp *preemptionPass) preemptFor(c *state.Class) {
 			return
 		}
 	}
-	if pp.unserved[c.Key] = true; pp.proposals < maxProposals {
+	if pp.unserved[c.Key] = true; !pp.cutShort {
 		pp.searchAt[c.Key] = 0
 	}
 }
@@ -203,7 +208,9 @@ func (pp *preemptionPass) makeRoom(c *state.Class, vs *victimSearch) bool {
 		vs.job = pp.s.Job(id)
 		vs.visits++
 		for range tasksToPreemptFor(pp.s, vs.job) {
-			if pp.proposals >= maxProposals || vs.reclaim != nil && !vs.reclaim.hasLessThanHalf(c.Key.Owner) {
+			// Each multi-node job has a search of its own, while tasks share one.
+			pp.cutShort = pp.proposals >= maxProposals || vs.job.MultiNode() != nil && pp.visits+vs.visits >= pp.visitLimit && pp.proposals > 0
+			if pp.cutShort || vs.reclaim != nil && !vs.reclaim.hasLessThanHalf(c.Key.Owner) {
 				return false
 			}
 			vs.reset()

@@ -8,64 +8,158 @@ import (
 	"testing"
 	"time"
 
+	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/benchtest"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // loadCost counts what it took to run all tasks.
-type loadCost struct{ intervals, reports, grants, leases, takeBacks int }
+type loadCost struct {
+	elapsed                            time.Duration
+	reports, grants, leases, takeBacks int
+}
 
-// runShortTasks runs tasks of 5 ms, which the users share evenly, on workers with one slot. Each worker reports once
-// in an interval, and at once when its lease has run out.
-func runShortTasks(t *testing.T, users, workers int, tasks uint64) (cost loadCost) {
-	const each = 5 * time.Millisecond
-	c := newCluster(t, Options{})
-	for n := range workers {
-		c.node(fmt.Sprint("n", n), 1)
+func (c loadCost) entries() int { return c.reports + c.grants + c.takeBacks }
+
+// scaleLoad is `volley bench scale` in simulated time: workers with one slot run the tasks of equal jobs, while a fifth
+// more workers join.
+type scaleLoad struct {
+	users, jobs, workers int
+	tasks                uint64
+	// taskTime is a multiple of loadStep.
+	taskTime time.Duration
+}
+
+// loadStep is the time between plans, and from a decision to the worker.
+const loadStep = 2 * time.Millisecond
+
+// loadWorker runs as many tasks in a row as end in a report interval, and half of what it holds at most.
+type loadWorker struct {
+	waiting, running []leasedTask
+	busyUntil        time.Duration
+}
+
+type leasedTask struct{ lease, index uint64 }
+
+func (l scaleLoad) run(tb tester) (cost loadCost) {
+	c := newCluster(tb, Options{})
+	var workers []*loadWorker
+	join := func() {
+		c.node(fmt.Sprint("n", len(workers)), 1)
+		workers = append(workers, &loadWorker{})
 	}
-	for n := range users {
-		c.jobOf(fmt.Sprint("u", n), tasks/uint64(users), nil)
+	for range l.workers {
+		join()
 	}
-	emit := func(e *journalv1.Entry) {
-		cost.grants += b2i(e.GetGrant() != nil)
-		cost.takeBacks += b2i(e.GetTakeBack() != nil)
-		c.must(e)
+	report := func(num uint32, lr *volleyv1.LeaseReport) {
+		cost.reports++
+		c.report(c.st.Worker(num).NodeID(), lr)
 	}
-	interval := ReportEvery(workers)
-	for c.p.Plan(c.st, true, emit); len(c.st.EndedJobs()) < users; cost.intervals++ {
-		c.passTime(interval)
-		for _, w := range c.st.Workers() {
-			for left := uint64(interval / each); left > 0 && len(w.Leases()) > 0; cost.reports++ {
-				l := c.st.Lease(w.Leases()[0])
-				first, _ := l.First()
-				n := uint64(1)
-				for n < left && l.Holds(first+n) {
-					n++
+	var sent []state.Effect
+	for step := 0; len(c.st.EndedJobs()) < l.jobs; step++ {
+		c.passTime(loadStep)
+		cost.elapsed += loadStep
+		for n := step * 16; n < min((step+1)*16, l.jobs); n++ {
+			c.jobOf(fmt.Sprint("u", n%l.users), l.tasks/uint64(l.jobs), nil)
+		}
+		if step%6 == 5 && len(workers) < l.workers*6/5 {
+			join()
+		}
+		for _, effect := range sent {
+			switch e := effect.(type) {
+			case state.GrantEffect:
+				workers[e.Worker-1].add(e.Grant)
+			case state.RevokeEffect:
+				if lr := workers[e.Worker-1].handBack(e.Revoke); len(lr.GetReturned()) > 0 {
+					report(e.Worker, lr)
 				}
-				if c.finish(w.NodeID(), l.ID, first, n, each); c.st.Lease(l.ID) != nil && n < left {
-					cost.reports-- // the next range of the lease is in the same report
-				} else {
-					c.p.Plan(c.st, false, emit)
-				}
-				left -= n
 			}
 		}
+		perInterval := int(ReportEvery(len(workers)) / l.taskTime)
+		for n, w := range workers {
+			if w.busyUntil > cost.elapsed {
+				continue
+			}
+			if len(w.running) > 0 {
+				report(uint32(n+1), w.results(l.taskTime))
+			}
+			count := min(len(w.waiting), max(min(perInterval, len(w.waiting)/2), 1))
+			w.running, w.waiting, w.busyUntil = w.waiting[:count], w.waiting[count:], cost.elapsed+time.Duration(count)*l.taskTime
+		}
+		sent = sent[:0]
+		c.p.Plan(c.st, cost.elapsed%FullPlanInterval == 0, func(e *journalv1.Entry) {
+			cost.grants += b2i(e.GetGrant() != nil)
+			cost.takeBacks += b2i(e.GetTakeBack() != nil)
+			_, effects, err := c.st.Apply(e)
+			if err != nil {
+				tb.Fatal(err)
+			}
+			sent = append(sent, effects...)
+		})
 	}
 	cost.leases = int(c.st.LastLease())
 	return cost
 }
 
-// TestManyUsersCostFewEntries: the same tasks take about as many entries, whether one user has them or nearly as
-// many users as there are slots.
+func (w *loadWorker) add(g *volleyv1.Grant) {
+	set, _ := sharding.ParsePacked(g.GetRuns())
+	for index := range set.All() {
+		w.waiting = append(w.waiting, leasedTask{g.GetLeaseId(), index})
+	}
+}
+
+func (w *loadWorker) handBack(r *volleyv1.Revoke) *volleyv1.LeaseReport {
+	var back sharding.Set
+	asked, _ := sharding.ParsePacked(r.GetRuns())
+	w.waiting = slices.DeleteFunc(w.waiting, func(t leasedTask) bool {
+		named := t.lease == r.GetLeaseId() && asked.Contains(t.index)
+		if named {
+			back.AddRange(t.index, 1)
+		}
+		return named
+	})
+	return &volleyv1.LeaseReport{LeaseId: r.GetLeaseId(), Returned: back.AppendPacked(nil)}
+}
+
+// results reports the running tasks. With one slot they are all of one lease.
+func (w *loadWorker) results(each time.Duration) *volleyv1.LeaseReport {
+	lr := &volleyv1.LeaseReport{LeaseId: w.running[0].lease}
+	for _, t := range w.running {
+		lr.Finished, lr.DurationUs = append(lr.Finished, t.index, 1), append(lr.DurationUs, uint64(each.Microseconds()))
+	}
+	return lr
+}
+
+// TestManyUsersCostFewEntries: the same tasks take about as long and as many entries, whether one user has them or
+// nearly as many users as there are slots.
 func TestManyUsersCostFewEntries(t *testing.T) {
 	t.Parallel()
-	const users, workers, tasks = 50, 60, 100_000
-	one, many := runShortTasks(t, 1, workers, tasks), runShortTasks(t, users, workers, tasks)
-	t.Logf("one user: %+v, %d users: %+v", one, users, many)
-	if 100*many.intervals > 102*one.intervals || 100*(many.reports+many.grants+many.takeBacks) > 105*(one.reports+one.grants+one.takeBacks) {
-		t.Errorf("%d users cost %+v, one %+v", users, many, one)
+	load := scaleLoad{users: 1, jobs: 1, workers: 30, tasks: 60_000, taskTime: 4 * time.Millisecond}
+	one := load.run(t)
+	load.users, load.jobs = 30, 30
+	many := load.run(t)
+	if 100*many.elapsed > 102*one.elapsed || 100*many.entries() > 106*one.entries() || many.leases > 3*one.leases {
+		t.Errorf("%d users cost %+v, one %+v", load.users, many, one)
 	}
-	if many.leases > 3*one.leases {
-		t.Errorf("%d leases for %d: slots change hands too often", many.leases, one.leases)
+}
+
+// BenchmarkScaleLoad counts what `volley bench scale` costs where the coordinator keeps up.
+func BenchmarkScaleLoad(b *testing.B) {
+	for _, load := range benchtest.Cases([]scaleLoad{{users: 1, jobs: 1}, {users: 1, jobs: 1000}, {users: 1000, jobs: 1000}}) {
+		load.workers, load.tasks, load.taskTime = 1000, benchtest.Size[uint64](1_000_000), 20*time.Millisecond
+		b.Run(fmt.Sprintf("users=%d/jobs=%d/tasks=%d", load.users, load.jobs, load.tasks), func(b *testing.B) {
+			var cost loadCost
+			for b.Loop() {
+				cost = load.run(b)
+			}
+			b.ReportMetric(cost.elapsed.Seconds(), "simulated-s")
+			b.ReportMetric(float64(cost.reports), "reports")
+			b.ReportMetric(float64(cost.grants), "grants")
+			b.ReportMetric(float64(cost.leases), "leases")
+			b.ReportMetric(float64(cost.takeBacks), "take-backs")
+		})
 	}
 }
 

@@ -75,11 +75,16 @@ func (h *offerHeap) Pop() any {
 // hostFunc reports whether a node or task may run on a worker, room aside.
 type hostFunc func(*state.Worker) bool
 
-// collectOffers asks all workers for room for a node.
+// collectOffers asks all workers for room for a node, or after maxVisits only until it has enough offers for the job.
+// It begins at a worker that depends on the time, so that a large cluster's victims are not always on the first.
 func (vs *victimSearch) collectOffers(mayHost hostFunc, node uint32) {
+	workers, enough, limit := vs.s.Workers(), 1, vs.visits+maxVisits
+	if multi := vs.job.MultiNode(); multi != nil {
+		enough = int(multi.LeastNodes())
+	}
 	vs.offers = vs.offers[:0]
-	for _, w := range vs.s.Workers() {
-		vs.pushOffer(w, mayHost, node)
+	for n := 0; n < len(workers) && (vs.visits < limit || len(vs.offers) < enough); n++ {
+		vs.pushOffer(workers[(uint64(vs.now)+uint64(n))%uint64(len(workers))], mayHost, node)
 	}
 }
 
