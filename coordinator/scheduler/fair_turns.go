@@ -17,8 +17,6 @@ type fairTurns struct {
 	room roomFinder
 	// left has, for each contender that has had a turn, the classes that it has yet to plan, in order.
 	left map[*state.Contender][]*state.Class
-	// firstWaiting are, by kind, the first owners in line that found no room.
-	firstWaiting [2][]*state.Account
 	// current has its turn, and was found by cursor.
 	current *state.Contender
 	cursor  *lineCursor
@@ -46,9 +44,6 @@ func (t *fairTurns) plan(r *round) {
 func (t *fairTurns) begin(r *round) {
 	t.r = r
 	t.room.begin(r)
-	for kind := range t.firstWaiting {
-		t.firstWaiting[kind] = t.firstWaiting[kind][:0]
-	}
 	// The order may have changed, so that others may use these workers now.
 	for _, k := range r.reserved.kept {
 		r.markChanged(k.num)
@@ -94,8 +89,7 @@ func (t *fairTurns) firstInLine(cursor *lineCursor) *state.Contender {
 			return c
 		}
 		if !lineChecked {
-			mayKeep := len(t.firstWaiting[cursor.line.Kind]) < maxKeptPerKind
-			if !slices.ContainsFunc(cursor.line.Demands(), func(d *state.Demand) bool { return t.mayGet(d, mayKeep) }) {
+			if !slices.ContainsFunc(cursor.line.Demands(), func(d *state.Demand) bool { return t.mayGet(d, t.r.p.reservers.hasPlace(d, nil)) }) {
 				cursor.finish()
 				return nil
 			}
@@ -192,14 +186,12 @@ func (t *fairTurns) slotsInTurn(shape state.Shape, w *state.Worker, free uint64)
 // mayReserve reports whether the class gets workers reserved if it finds no room: it would be the first
 // such class of one of the first owners.
 func (t *fairTurns) mayReserve(c *state.Class) bool {
-	first := t.firstWaiting[c.Key.Shape.UseKind()]
-	return len(first) < maxKeptPerKind && !slices.Contains(first, c.Contender().Account())
+	return t.r.p.reservers.hasPlace(c.Demand(), c.Contender().Account())
 }
 
 // noteReserved notes that a class for which mayReserve held waits for room.
 func (t *fairTurns) noteReserved(c *state.Class) {
-	kind := c.Key.Shape.UseKind()
-	t.firstWaiting[kind] = append(t.firstWaiting[kind], c.Contender().Account())
+	t.r.p.reservers.add(c)
 }
 
 // requeueFirst moves the first class back to its place among the others, which are in order.

@@ -3,6 +3,7 @@
 package scheduler
 
 import (
+	"math"
 	"slices"
 
 	"github.com/volley-batch/volley/coordinator/state"
@@ -17,8 +18,8 @@ const maxKeptPerKind = 2
 type keptWorker struct {
 	num uint32
 	key state.ClassKey
-	// closed: the class has found no room in this Plan too, so the classes that follow may not use the
-	// worker. Those before it may: they would otherwise wait beside an idle node.
+	// closed: the class has found no room in this Plan too, so the classes that follow get only
+	// spareTasks. Those before it may use all: they would otherwise wait beside an idle node.
 	closed bool
 }
 
@@ -43,6 +44,24 @@ func (k keptWorkers) isClosed(num uint32) bool {
 		}
 	}
 	return false
+}
+
+// spareTasks returns how many tasks of the shape the worker may get from a class that has its turn now. If it is
+// closed, they must leave the waiting task all that it needs of what they take: CPUs go on being used while
+// a task waits for a GPU.
+func (k keptWorkers) spareTasks(w *state.Worker, shape state.Shape) uint64 {
+	at := slices.IndexFunc(k, func(o keptWorker) bool { return o.num == w.Num && o.closed })
+	if at < 0 {
+		return math.MaxUint32
+	}
+	waiting := k[at].key.Shape
+	if waiting.Exclusive || shape.Exclusive || waiting.GPU > 0 && shape.GPU > 0 {
+		return 0
+	}
+	room := w.Room()
+	room.CPUMilli -= waiting.CPUMilli
+	room.Memory -= waiting.Memory
+	return room.Fits(shape)
 }
 
 // candidateFor returns the worker that was kept for the class, or else for the same needs of an owner who

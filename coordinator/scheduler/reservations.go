@@ -131,6 +131,8 @@ type reservation struct {
 	nodesByWorker map[uint32][]nodeGroup
 	// promised is the first value of at, and since is when it was computed.
 	promised, since int64
+	// behindOthers: earlier classes of the only owner wait too, for some of the same nodes or for others.
+	behindOthers bool
 }
 
 // isValid reports whether the job can still start as reserved. With full it checks the room, too.

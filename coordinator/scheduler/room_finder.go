@@ -40,8 +40,7 @@ func (f *roomFinder) begin(r *round) {
 func (f *roomFinder) of(d *state.Demand) *demandRoom {
 	r, room := f.r, f.known[d]
 	if room == nil || room.workerChanges != r.s.WorkerChanges() {
-		needs := classNeeds{key: d.Key, place: d.Place, keepsOffDevices: r.p.deviceRules.keepsOffDevices(r.s, d.Key, d.Place)}
-		room = &demandRoom{needs: needs, workerChanges: r.s.WorkerChanges()}
+		room = &demandRoom{needs: r.needsOfDemand(d), workerChanges: r.s.WorkerChanges()}
 		f.known[d] = room
 	}
 	if room.round != r.p.round {
@@ -84,7 +83,7 @@ func (f *roomFinder) hasRoom(d *state.Demand) bool {
 }
 
 func (f *roomFinder) fits(room *demandRoom, w *state.Worker) bool {
-	return w.Status == state.NodeReady && fits(w.Room(), room.needs.key.Shape) > 0 && !f.r.reserved.kept.isClosed(w.Num) && room.needs.mayRunOn(w)
+	return w.Status == state.NodeReady && fits(w.Room(), room.needs.key.Shape) > 0 && f.r.reserved.kept.spareTasks(w, room.needs.key.Shape) > 0 && room.needs.mayRunOn(w)
 }
 
 // mayPlace is hasRoom for multi-node jobs: none has failed since a worker gained room. A full plan tries

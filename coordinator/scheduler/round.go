@@ -40,6 +40,8 @@ type round struct {
 	maxJobID uint64
 	// shortest has, in milliseconds, the least time that a job of a class needs; see outlivesWorker.
 	shortest map[state.ClassKey]int64
+	// onlySpareRoom: the worker that is being granted is kept for a class ahead.
+	onlySpareRoom bool
 	// spreading: each worker gets a few tasks, and is tried again after the others.
 	spreading bool
 	// skipSuspect: suspect GPUs are not granted yet.
@@ -106,7 +108,7 @@ func (r *round) mayReserve(c *state.Class) bool {
 	if r.fair != nil {
 		return r.fair.mayReserve(c)
 	}
-	return len(r.waitingClasses) == 0 && !r.multiNodeWaits
+	return r.p.reservers.hasPlace(c.Demand(), c.Contender().Account())
 }
 
 // noteReserved notes that workers are reserved for the class, or would be if any were left.
@@ -114,6 +116,8 @@ func (r *round) noteReserved(c *state.Class) {
 	r.reserved.quotas.keepAll(c)
 	if r.fair != nil {
 		r.fair.noteReserved(c)
+	} else {
+		r.p.reservers.add(c)
 	}
 }
 
@@ -215,6 +219,10 @@ func (r *round) needsOf(c *state.Class) classNeeds {
 	return classNeeds{c.Key, c.Place, r.p.deviceRules.keepsOffDevices(r.s, c.Key, c.Place), firstTaskEndIfStarted(r.s, c)}
 }
 
+func (r *round) needsOfDemand(d *state.Demand) classNeeds {
+	return classNeeds{key: d.Key, place: d.Place, keepsOffDevices: r.p.deviceRules.keepsOffDevices(r.s, d.Key, d.Place)}
+}
+
 // hasWork reports whether the class has a job whose turn it is, and is not at a quota.
 func (r *round) hasWork(c *state.Class) bool {
 	return len(c.Jobs()) > 0 && c.Jobs()[0] <= r.maxJobID && !r.reserved.quotas.holdsBack(c)
@@ -271,9 +279,11 @@ func (r *round) grantOn(c *state.Class, w *state.Worker) {
 		return
 	}
 	// A top-up on a kept worker is left to backlogClaims: its holder may be ahead of whom it is kept for.
-	if w.Status != state.NodeReady || r.reserved.kept.isClosed(w.Num) && !r.onlyTopsUp() || !r.mayRunOn(c, w) || r.outlivesWorker(c, w) {
+	if w.Status != state.NodeReady || !r.onlyTopsUp() && r.reserved.kept.spareTasks(w, c.Key.Shape) == 0 || !r.mayRunOn(c, w) || r.outlivesWorker(c, w) {
 		return
 	}
+	r.onlySpareRoom = !r.onlyTopsUp() && r.reserved.kept.isClosed(w.Num)
+	defer func() { r.onlySpareRoom = false }()
 	r.class = c
 	for n, long := 0, 0; ; {
 		jobs := c.Jobs()
@@ -338,6 +348,9 @@ func (r *round) grantJob(j *state.Job, w *state.Worker) bool {
 		return false
 	}
 	gap, backlog := r.reserved.backfillTasks(j, w)
+	if r.onlySpareRoom {
+		gap, backlog = min(gap, r.reserved.kept.spareTasks(w, j.Shape)), false
+	}
 	if gap == 0 {
 		return false
 	}
@@ -578,7 +591,7 @@ func (r *round) emitGrant(j *state.Job, w *state.Worker, op *journalv1.Grant, ha
 func (r *round) keepWorker(c classNeeds) bool {
 	key := c.key
 	isFree := func(w *state.Worker) bool {
-		return !r.reserved.kept.isClosed(w.Num) && (r.fair == nil || !r.reserved.isReserved(w)) && r.reserved.quotas.allowsWorker(key, w)
+		return !r.reserved.kept.isClosed(w.Num) && (r.fair == nil && !r.multiNodeWaits || !r.reserved.isReserved(w)) && r.reserved.quotas.allowsWorker(key, w)
 	}
 	nearest := r.s.Worker(r.reserved.kept.candidateFor(key))
 	if nearest == nil || nearest.Status != state.NodeReady || !c.fitsOn(nearest) || !isFree(nearest) {
@@ -600,9 +613,9 @@ func (r *round) keepWorker(c classNeeds) bool {
 			return false
 		}
 	}
-	if r.fair == nil { // an owner has one reservation
-		r.releaseKeptWorkers(func(k keptWorker) bool { return k.key != key })
-		if r.reserved.multiNode != nil {
+	if r.fair == nil { // an owner has one reservation for the same nodes
+		r.releaseKeptWorkers(func(k keptWorker) bool { return !k.closed && r.p.reservers.displaces(key, k.key) })
+		if l := r.reserved.multiNode; l != nil && !r.multiNodeWaits && r.p.reservers.displaces(key, l.key) {
 			r.dropReservation()
 		}
 	}
@@ -689,8 +702,13 @@ func (r *round) emitMultiNodeGrant(j *state.Job, op *journalv1.GangGrant) {
 // reserveMultiNode reserves workers for a multi-node job that finds no room. It returns false if
 // there will never be room: then the job does not hold up others.
 func (r *round) reserveMultiNode(key state.ClassKey, j *state.Job) bool {
-	old := r.reserved.multiNode
+	old, behindOthers := r.reserved.multiNode, r.fair == nil && len(r.p.reservers.list) > 0
+	if old != nil && old.behindOthers && !behindOthers {
+		r.dropReservation() // those ahead have started, perhaps on its workers
+		old = nil
+	}
 	if old != nil && old.job == j.ID {
+		old.behindOthers = behindOthers
 		if old.isOverdue(r.s) && old.stillFits(r.s) {
 			old.keepForever()
 		}
@@ -727,10 +745,11 @@ func (r *round) reserveMultiNode(key state.ClassKey, j *state.Job) bool {
 		if old != nil {
 			r.dropReservation()
 		}
+		fresh.behindOthers = behindOthers
 		r.reserved.multiNode = fresh
 	}
-	if r.fair == nil { // an owner has one reservation
-		r.releaseKeptWorkers(func(keptWorker) bool { return true })
+	if r.fair == nil { // an owner has one reservation for the same nodes
+		r.releaseKeptWorkers(func(k keptWorker) bool { return !k.closed && r.p.reservers.displaces(key, k.key) })
 	}
 	r.reserved.behindMultiNode = true
 	return true

@@ -57,6 +57,7 @@ type Scheduler struct {
 	deviceRules  deviceRules
 	forecast     forecast
 	reservations reservations
+	reservers    reservers
 	placer       multiNodePlacer
 	rebalancer   rebalancer
 	preemptor    preemptor
@@ -115,6 +116,7 @@ func (p *Scheduler) Plan(s *state.State, all bool, emit Emit) {
 		}
 	}
 	r := &round{p: p, s: s, reserved: &p.reservations, emit: emit, dirty: dirty, all: all, maxJobID: math.MaxUint64}
+	p.reservers.begin(r)
 	keptRoomGranter{r}.grantKeptRoom()
 	p.preemptor.due = p.preemptor.due || all
 	if s.WaitingOwners() > 1 {
