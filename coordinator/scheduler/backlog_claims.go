@@ -77,7 +77,7 @@ func (b backlogClaims) firstFitting(g *state.LineGroup, isAhead func(*state.Cont
 
 // waitsFor reports whether the class would take the room on the worker. Multi-node jobs have reservations.
 func (b backlogClaims) waitsFor(c *state.Class, w *state.Worker, room state.Room) bool {
-	return c.Key.MultiNode == "" && room.Fits(c.Key.Shape) > 0 && b.r.needsOf(c).mayRunOn(w) && !b.r.isHeldBack(c)
+	return c.Key.MultiNode == "" && room.Fits(c.Key.Shape) > 0 && !b.r.isHeldBack(c) && b.r.needsOf(c).mayRunOn(w)
 }
 
 // anyDemandFits spares claimant a long line in which nobody could use the worker.

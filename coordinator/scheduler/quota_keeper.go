@@ -61,7 +61,8 @@ func (q *quotaKeeper) tasksLeft(j *state.Job) uint64 {
 
 // holdsBack reports whether a quota keeps the class from getting slots.
 func (q *quotaKeeper) holdsBack(c *state.Class) bool {
-	return !q.s.Quotas().Empty() && len(c.Jobs()) > 0 && q.tasksLeft(q.s.Job(c.Jobs()[0])) == 0
+	quotas := q.s.Quotas()
+	return !quotas.Empty() && len(c.Jobs()) > 0 && (quotas.IsStillUsedUp(c) || q.tasksLeft(q.s.Job(c.Jobs()[0])) == 0)
 }
 
 // allowsWorker is QuotaTable.AllowsWorker for a class that has jobs.
@@ -74,7 +75,13 @@ func (q *quotaKeeper) isUsedUp(c *state.Class) bool {
 	if q.s.Quotas().Empty() {
 		return false
 	}
+	if q.s.Quotas().IsStillUsedUp(c) {
+		return true
+	}
 	tasks, b := q.s.QuotaLeft(q.s.Job(c.Jobs()[0]))
+	if tasks == 0 && b.Left() == 0 {
+		q.s.Quotas().NoteUsedUp(c, b)
+	}
 	return tasks == 0 && (b.Left() == 0 || b.NeverFits())
 }
 

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/benchtest"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
@@ -212,4 +214,37 @@ func TestPlanSkipsJobsWithReadyTasks(t *testing.T) {
 	if all, granted := c.st.BacklogJobs(), c.st.GrantedJobs(); len(all) != 21 || !slices.Equal(granted, []uint64{small}) {
 		t.Errorf("jobs with a backlog: %v; the rebalancer looks at %v", all, granted)
 	}
+}
+
+// TestUsersAtQuotaAreRemembered: a plan need not look up their quotas again, until a task ends or a quota changes.
+func TestUsersAtQuotaAreRemembered(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, Options{})
+	allow := func(tasks uint64) {
+		quota := &volleyv1.Quota{Subject: state.UserSubject(state.DefaultSubject).Proto(), Tasks: proto.Uint64(tasks)}
+		c.must(&journalv1.Entry{Op: &journalv1.Entry_QuotaPut{QuotaPut: quota}})
+	}
+	check := func(remembered int, slots uint64) {
+		t.Helper()
+		got := 0
+		for _, class := range c.st.Classes() {
+			got += b2i(c.st.Quotas().IsStillUsedUp(class))
+		}
+		if got != remembered {
+			t.Errorf("%d users are known to be at their quota, want %d", got, remembered)
+		}
+		c.plan(false)
+		c.wantSlots(slots, slots, slots)
+	}
+	allow(1)
+	c.node("a", 10)
+	for _, user := range []string{"ann", "bob", "cy"} {
+		c.jobOf(user, 100, nil)
+	}
+	check(0, 1)
+	check(3, 1)
+	c.finishFirst(1, time.Hour)
+	check(2, 1)
+	allow(2)
+	check(0, 2)
 }

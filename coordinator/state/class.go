@@ -48,6 +48,8 @@ type Class struct {
 
 	contender *Contender
 	demand    *Demand
+	// usedUp is the cache of QuotaTable.NoteUsedUp.
+	usedUp usedUpQuota
 }
 
 // Contender is the place of its owner in the line that it is in.

@@ -137,6 +137,27 @@ func (t *QuotaTable) usedBy(of Subject) (used quotaAmounts) {
 	return used
 }
 
+// usedUpQuota is a bound of which a class has found nothing left. used points into QuotaTable.used, where the
+// subject stays as long as the class has a job. changes is the QuotaTable.changes for which limit holds.
+type usedUpQuota struct {
+	used           *uint64
+	limit, changes uint64
+}
+
+// NoteUsedUp has IsStillUsedUp watch a bound of the class. That changes no answer of another method.
+func (t *QuotaTable) NoteUsedUp(c *Class, b QuotaBound) {
+	// What an exclusive task needs changes with the workers.
+	if used := t.used[b.Subject]; used != nil && !c.Key.Shape.Exclusive && c.Key.MultiNode == "" {
+		c.usedUp = usedUpQuota{&used[b.Resource], b.Max, t.changes}
+	}
+}
+
+// IsStillUsedUp reports whether nothing is left of the bound of NoteUsedUp; false: ask State.QuotaLeft. It looks
+// up no name, since a plan may pass a thousand users who are at their quotas.
+func (t *QuotaTable) IsStillUsedUp(c *Class) bool {
+	return c.usedUp.used != nil && c.usedUp.changes == t.changes && *c.usedUp.used >= c.usedUp.limit
+}
+
 // tasksLeft implements State.QuotaLeft.
 func (t *QuotaTable) tasksLeft(j *Job) (tasks uint64, binding QuotaBound) {
 	if t.Empty() {
