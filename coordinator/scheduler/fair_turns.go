@@ -99,7 +99,8 @@ func (t *fairTurns) firstInLine(cursor *lineCursor) *state.Contender {
 }
 
 func (t *fairTurns) isWorthPlanning(c *state.Class) bool {
-	return len(c.Jobs()) > 0 && t.mayGet(c.Demand(), t.mayReserve(c)) && !t.r.reserved.quotas.isUsedUp(c)
+	return len(c.Jobs()) > 0 && !t.r.s.Quotas().IsStillUsedUp(c) && // the cheapest test first
+		t.mayGet(c.Demand(), t.mayReserve(c)) && !t.r.reserved.quotas.isUsedUp(c)
 }
 
 // mayGet reports whether a class of the demand could get room or, if it may, reserve some.
