@@ -3,6 +3,7 @@
 package bench
 
 import (
+	"context"
 	"fmt"
 	"path/filepath"
 	"runtime"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc/metadata"
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/coordinator"
@@ -84,10 +86,10 @@ func openCoordinator(b *testing.B, certificates bool) (c *client.Client, closeAl
 }
 
 // submitAll submits a number of jobs over one connection, with 64 calls at once.
-func submitAll(b *testing.B, c *client.Client, jobs int) {
+func submitAll(ctx context.Context, b *testing.B, c *client.Client, jobs int) {
 	b.Helper()
 	var next atomic.Int64
-	group, ctx := errgroup.WithContext(b.Context())
+	group, ctx := errgroup.WithContext(ctx)
 	for range 64 {
 		group.Go(func() error {
 			for n := int(next.Add(1)); n <= jobs; n = int(next.Add(1)) {
@@ -116,27 +118,36 @@ func BenchmarkSubmitJobs(b *testing.B) {
 		auth string
 	}{{10_000, "token"}, {10_000, "certificates"}, {100_000, "token"}, {100_000, "certificates"}} {
 		jobs, auth := benchtest.Size(benchtest.Size(bb.jobs)), bb.auth
-		b.Run(fmt.Sprintf("jobs=%d/auth=%s", jobs, auth), func(b *testing.B) {
-			for b.Loop() {
-				c, closeAll := openCoordinator(b, auth == "certificates")
-				var before, after runtime.MemStats
-				live := heap()
-				runtime.ReadMemStats(&before)
-				begin, cpu := time.Now(), cpuTime()
-				submitAll(b, c, jobs)
-				b.ReportMetric(float64(jobs)/time.Since(begin).Seconds(), "jobs/s")
-				b.ReportMetric(float64((cpuTime()-cpu).Microseconds())/float64(jobs), "cpu-µs/job")
-				runtime.ReadMemStats(&after)
-				b.ReportMetric(float64(after.Mallocs-before.Mallocs)/float64(jobs), "allocs/job")
-				info, err := c.ServerInfo(b.Context())
-				if err != nil {
-					b.Fatal(err)
-				}
-				b.ReportMetric(float64(jobs)/float64(info.GetJournal().GetSyncs()), "jobs/sync")
-				runtime.GC() // pools are emptied by the second collection
-				b.ReportMetric(float64(heap()-live)/float64(jobs), "B/job")
-				closeAll()
-			}
-		})
+		b.Run(fmt.Sprintf("jobs=%d/auth=%s", jobs, auth), func(b *testing.B) { measureSubmits(b.Context(), b, jobs, auth) })
+	}
+}
+
+// BenchmarkSubmitUnbatched makes a call of SubmitJob for each job, as clients in other languages may.
+func BenchmarkSubmitUnbatched(b *testing.B) {
+	ctx := metadata.AppendToOutgoingContext(b.Context(), "bench", "1") // calls with metadata are not batched
+	measureSubmits(ctx, b, benchtest.Size(benchtest.Size(100_000)), "token")
+}
+
+func measureSubmits(ctx context.Context, b *testing.B, jobs int, auth string) {
+	b.Helper()
+	for b.Loop() {
+		c, closeAll := openCoordinator(b, auth == "certificates")
+		var before, after runtime.MemStats
+		live := heap()
+		runtime.ReadMemStats(&before)
+		begin, cpu := time.Now(), cpuTime()
+		submitAll(ctx, b, c, jobs)
+		b.ReportMetric(float64(jobs)/time.Since(begin).Seconds(), "jobs/s")
+		b.ReportMetric(float64((cpuTime()-cpu).Microseconds())/float64(jobs), "cpu-µs/job")
+		runtime.ReadMemStats(&after)
+		b.ReportMetric(float64(after.Mallocs-before.Mallocs)/float64(jobs), "allocs/job")
+		info, err := c.ServerInfo(b.Context())
+		if err != nil {
+			b.Fatal(err)
+		}
+		b.ReportMetric(float64(jobs)/float64(info.GetJournal().GetSyncs()), "jobs/sync")
+		runtime.GC() // pools are emptied by the second collection
+		b.ReportMetric(float64(heap()-live)/float64(jobs), "B/job")
+		closeAll()
 	}
 }
