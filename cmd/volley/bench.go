@@ -53,11 +53,11 @@ func newBenchCommand(a *app) *cobra.Command {
 		},
 	}
 	c.AddCommand(
-		newBenchKindCommand(a, load.Dispatch, "No-op tasks through real workers: tasks per second", "tasks", "users", "workers", "slots"),
+		newBenchKindCommand(a, load.Dispatch, "No-op tasks through real workers: tasks per second", "tasks", "users", "jobs", "workers", "slots"),
 		newBenchKindCommand(a, load.Spawn, "Processes with captured output: tasks per second", "tasks", "workers", "slots", "command"),
 		newBenchKindCommand(a, load.Jobs, "Separate jobs of one process each, against one array: tasks per second", "tasks", "waiting", "workers", "slots", "command", "supervisor"),
 		newBenchKindCommand(a, load.Latency, "From submit to the first process", "workers", "slots", "samples", "queued", "queued-on"),
-		newBenchKindCommand(a, load.Scale, "Thousands of simulated workers, while more join", "tasks", "users", "task-time", "workers", "slots", "connections", "samples"),
+		newBenchKindCommand(a, load.Scale, "Thousands of simulated workers, while more join", "tasks", "users", "jobs", "task-time", "workers", "slots", "connections", "samples"),
 		newBenchServeCommand(a),
 	)
 	return c
@@ -80,7 +80,9 @@ func newBenchKindCommand(a *app, kind load.Kind, short string, flags ...string) 
 		case "supervisor":
 			f.BoolVar(&o.supervised, name, true, "run tasks under a supervisor, as volley worker does")
 		case "users":
-			f.IntVar(&o.Users, name, 1, "split the tasks among this many users, who submit one job each")
+			f.IntVar(&o.Users, name, 1, "split the tasks among this many users")
+		case "jobs":
+			f.IntVar(&o.Arrays, name, 0, "split the tasks into this many jobs (default: one for each user)")
 		case "task-time":
 			f.DurationVar(&o.TaskTime, name, 20*time.Millisecond, "how long a simulated worker takes for each task; 0: no time")
 		case "workers":
@@ -121,7 +123,7 @@ func runBench(a *app, cmd *cobra.Command, o benchFlags) error {
 		return usagef("-o %q: want one of table, json", a.output)
 	}
 	// 0 means the default internally, so an explicit 0 is an error.
-	for _, name := range []string{"tasks", "waiting", "users", "workers", "slots", "connections", "samples"} {
+	for _, name := range []string{"tasks", "waiting", "users", "jobs", "workers", "slots", "connections", "samples"} {
 		if f := cmd.Flags().Lookup(name); f != nil && f.Changed && f.Value.String() == "0" {
 			return usagef("--%s 0: want a number from 1", name)
 		}

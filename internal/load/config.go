@@ -49,8 +49,9 @@ type Config struct {
 	// Waiting is how many separate jobs are submitted before they run; jobs repeats that until all
 	// Tasks have run. Default: all, up to MaxWaiting.
 	Waiting uint64
-	// Users of dispatch and scale: each submits an equal part of Tasks as a job. Default: 1.
-	Users int
+	// Users of dispatch and scale submit Arrays in turn, which are jobs with an equal part of Tasks each.
+	// Defaults: 1, and one for each user.
+	Users, Arrays int
 	// Duration: submit the array again and again for so long; latency stops
 	// after it. Default: once; latency: no bound.
 	Duration time.Duration
@@ -114,6 +115,9 @@ func (c *Config) setDefaults(cpus int) {
 	if c.Users == 0 {
 		c.Users = 1
 	}
+	if c.Arrays == 0 {
+		c.Arrays = c.Users
+	}
 	if c.Samples == 0 {
 		c.Samples = 200
 	}
@@ -165,6 +169,12 @@ func (c *Config) validate() error {
 	if c.Users > 1 && c.Coordinator != "" {
 		return invalid("--users %d: only a coordinator of the benchmark's own takes jobs in the names of others; leave out --coordinator", c.Users)
 	}
+	if c.Arrays > 1 && c.Coordinator != "" {
+		return invalid("--jobs %d: needs a coordinator of the benchmark's own; leave out --coordinator", c.Arrays)
+	}
+	if err := between("users", int64(c.Users), 1, int64(min(MaxUsers, c.Tasks))); err != nil {
+		return err
+	}
 	if c.Duration < 0 {
 		return invalid("--duration %v: want a duration above 0", c.Duration)
 	}
@@ -186,7 +196,7 @@ func (c *Config) validate() error {
 	}
 	return errors.Join(
 		between("workers", int64(c.Workers), 1, agents),
-		between("users", int64(c.Users), 1, int64(min(MaxUsers, c.Tasks))),
+		between("jobs", int64(c.Arrays), int64(c.Users), int64(min(MaxUsers, c.Tasks))),
 		between("slots", int64(c.Slots), 1, MaxSlots),
 		between("connections", int64(c.Connections), 1, MaxWorkers),
 		between("samples", int64(c.Samples), 1, MaxSamples),

@@ -79,6 +79,10 @@ type Result struct {
 	Seconds        float64 `json:"seconds"`
 	TasksPerSecond float64 `json:"tasksPerSecond,omitempty"`
 	Jobs           int     `json:"jobs"`
+	// With several arrays, SubmitSeconds is the part of Seconds until all were submitted, in which tasks run already.
+	// WatchSeconds is the part after the end of the last, in which the client reads the jobs one by one.
+	SubmitSeconds float64 `json:"submitSeconds,omitempty"`
+	WatchSeconds  float64 `json:"watchSeconds,omitempty"`
 	// RateOfArray is TasksPerSecond as a part of the rate of one array, in the benchmark Jobs.
 	RateOfArray float64 `json:"rateOfArray,omitempty"`
 }
@@ -229,7 +233,10 @@ func (r *Report) facts() (list [][2]string) {
 		add("of one array", "%.2f times its rate, with %s jobs waiting", res.RateOfArray, render.Count(s.Waiting))
 	}
 	if s.Users > 1 {
-		add("users", "%s, with a job each", render.Count(uint64(s.Users)))
+		add("users", "%s", render.Count(uint64(s.Users)))
+	}
+	if res.SubmitSeconds > 0 {
+		add("of that time", "%.2f s until all jobs were submitted, %.2f s to read them after the last had ended", res.SubmitSeconds, res.WatchSeconds)
 	}
 	add("coordinator", "%s", s.Coordinator)
 	if s.Workers > 0 {

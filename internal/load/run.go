@@ -510,7 +510,7 @@ func (r *run) runRounds(ctx context.Context, spec *volleyv1.JobSpec, during func
 	for ctx.Err() == nil {
 		err := r.runRound(ctx, spec, during)
 		res := &r.report.Result
-		res.Jobs += r.cfg.Users
+		res.Jobs += r.cfg.Arrays
 		res.Seconds = time.Since(m.begin).Seconds()
 		res.TasksPerSecond = float64(res.Tasks) / res.Seconds
 		if err != nil || time.Since(m.begin) >= r.cfg.Duration {
@@ -520,13 +520,15 @@ func (r *run) runRounds(ctx context.Context, spec *volleyv1.JobSpec, during func
 	return ctx.Err()
 }
 
-// runRound runs the job once, split among Config.Users, and counts the tasks that have ended.
+// runRound runs the job once, split into Config.Arrays, and counts the tasks that have ended.
 func (r *run) runRound(ctx context.Context, spec *volleyv1.JobSpec, during func(ctx context.Context, job string)) error {
+	begin := time.Now()
 	// Not cut off by an interrupt: whether the job exists has to be known.
-	ids, err := submitForUsers(context.WithoutCancel(ctx), r.target.client, spec, r.cfg.Users)
+	ids, err := submitForUsers(context.WithoutCancel(ctx), r.target.client, spec, r.cfg.Users, r.cfg.Arrays)
 	if err != nil {
 		return err
 	}
+	submitted, lastEnd := time.Since(begin), int64(0)
 	if during != nil {
 		beside, cancel := context.WithCancel(ctx)
 		ended := make(chan struct{})
@@ -539,14 +541,21 @@ func (r *run) runRound(ctx context.Context, spec *volleyv1.JobSpec, during func(
 			<-ended
 		}()
 	}
-	for _, id := range ids {
+	res := &r.report.Result
+	for n, id := range ids {
 		r.last = nil
 		err := r.watchJob(ctx, id)
-		r.report.Result.Tasks += r.last.GetCounts().GetSucceeded() + r.last.GetCounts().GetFailed()
+		res.Tasks += r.last.GetCounts().GetSucceeded() + r.last.GetCounts().GetFailed()
 		if err != nil {
+			res.Tasks += countEndedTasks(ctx, r.target.client, ids[n+1:])
 			return err
 		}
 		r.report.checkJob(r.last)
+		lastEnd = max(lastEnd, r.last.GetStoppedAt())
+	}
+	if len(ids) > 1 { // then the coordinator is on this machine, and has its clock
+		res.SubmitSeconds += submitted.Seconds()
+		res.WatchSeconds += max(time.Since(time.UnixMilli(lastEnd)), 0).Seconds()
 	}
 	return nil
 }

@@ -3,6 +3,7 @@
 package load
 
 import (
+	"context"
 	"log/slog"
 	"strings"
 	"testing"
@@ -14,14 +15,16 @@ import (
 func TestUsers(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []Kind{Dispatch, Scale} {
-		r := runOK(t, Config{Kind: kind, Tasks: 5003, Users: 20, Workers: 2, Samples: 1})
-		if r.Result.Tasks != 5003 || r.Result.Jobs != 20 || r.Setup.Users != 20 {
+		r := runOK(t, Config{Kind: kind, Tasks: 5003, Users: 10, Arrays: 20, Workers: 2, Samples: 1})
+		if r.Result.Tasks != 5003 || r.Result.Jobs != 20 || r.Setup.Users != 10 || r.Result.SubmitSeconds <= 0 {
 			t.Errorf("%s: result %+v, setup %+v", kind, r.Result, r.Setup)
 		}
 	}
 	for want, c := range map[string]Config{
 		"--users 11: want a number from 1 to 10": {Kind: Dispatch, Tasks: 10, Users: 11},
 		"--users -1: want a number from 1":       {Kind: Scale, Users: -1},
+		"--jobs 2: want a number from 3 to 10":   {Kind: Scale, Tasks: 10, Users: 3, Arrays: 2},
+		"--jobs 2: needs a coordinator":          {Kind: Scale, Arrays: 2, Coordinator: "never-dialed"},
 		"leave out --coordinator":                {Kind: Dispatch, Users: 2, Coordinator: "never-dialed"},
 	} {
 		c.setDefaults(1)
@@ -43,7 +46,7 @@ func TestJobsHaveDifferentUsers(t *testing.T) {
 		}
 	}()
 	spec := &volleyv1.JobSpec{Name: "j", Command: []string{"noop"}, SubmitDir: target.dir, Space: &volleyv1.Space{Kind: &volleyv1.Space_Array{Array: 7}}}
-	ids, err := submitForUsers(limit(t), target.client, spec, 3)
+	ids, err := submitForUsers(limit(t), target.client, spec, 3, 3)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -54,5 +57,13 @@ func TestJobsHaveDifferentUsers(t *testing.T) {
 	}
 	if err != nil || sizes["bench-0"] != 2 || sizes["bench-1"] != 2 || sizes["bench-2"] != 3 {
 		t.Errorf("sizes by user %v, error %v", sizes, err)
+	}
+	if err := target.client.Terminate(limit(t), ids[2], "test"); err != nil {
+		t.Fatal(err)
+	}
+	interrupted, cancel := context.WithCancel(t.Context())
+	cancel()
+	if n := countEndedTasks(interrupted, target.client, ids); n != 3 {
+		t.Errorf("%d tasks have ended, want the 3 of the last job", n)
 	}
 }
