@@ -29,8 +29,9 @@ func newIdentityLsCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "ls",
 		Short: "List identities",
-		Long:  "List the identities of the cluster, each with its newest certificate.",
-		Args:  cobra.NoArgs,
+		Long: `List the identities of the cluster, each with its newest certificate. EARLIER LOGINS
+has the groups that a user keeps through older certificates, until the name is revoked.`,
+		Args: cobra.NoArgs,
 	}
 	c.Flags().StringVar(&req.Role, "role", "", "only identities with this `role`")
 	c.Flags().BoolVarP(&req.All, "all", "a", false, "include revoked and expired identities")
@@ -48,6 +49,7 @@ func identityListing(now time.Time) render.Listing[*volleyv1.Identity] {
 			{Name: "IDENTITY", Cell: name},
 			{Name: "POOL", Sparse: true, Cell: (*volleyv1.Identity).GetPool},
 			{Name: "GROUPS", Sparse: true, Cell: func(i *volleyv1.Identity) string { return groupsText(i.GetGroups(), i.GetLeads()) }},
+			{Name: "EARLIER LOGINS", Sparse: true, Cell: func(i *volleyv1.Identity) string { return groupsText(i.GetEarlierGroups(), i.GetEarlierLeads()) }},
 			{Name: "STATE", Cell: func(i *volleyv1.Identity) string {
 				switch {
 				case i.GetRevoked():

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/client"
 	"github.com/volley-batch/volley/internal/progress"
@@ -321,6 +322,16 @@ func showTask(ctx context.Context, a *app, s *session, ref client.Ref, d *volley
 // spotNotice is the warning time that EC2 gives a Spot instance.
 const spotNotice = 2 * time.Minute
 
+// newestSaving returns the task's Saving, which comes with samples, with the time of a checkpoint that was
+// recorded since.
+func newestSaving(c *volleyv1.Child) *volleyv1.Saving {
+	s := proto.CloneOf(c.GetSaving())
+	if s != nil {
+		s.SavedAt = max(s.GetSavedAt(), c.GetSaved().GetAt())
+	}
+	return s
+}
+
 // savedText is "12s ago; to send the other 340MiB takes 4s, of the 2m after a Spot notice".
 func savedText(s *volleyv1.Saving, now time.Time) string {
 	if s == nil {
@@ -410,7 +421,7 @@ func addTaskFacts(f *facts, c *volleyv1.Child) {
 	if c.Metric != nil {
 		f.add("metric", "%s", render.Number(*c.Metric))
 	}
-	f.add("saved", "%s", savedText(c.Saving, time.Now()))
+	f.add("saved", "%s", savedText(newestSaving(c), time.Now()))
 	if v := c.Saved; v != nil {
 		f.add("recorded", "checkpoint %d, of %s", v.Number, render.Time(v.At))
 	}

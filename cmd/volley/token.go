@@ -5,6 +5,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/encoding/protojson"
 
+	"github.com/volley-batch/volley/internal/pki"
 	"github.com/volley-batch/volley/internal/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -88,6 +90,7 @@ func createToken(ctx context.Context, a *app, o tokenOptions) error {
 		if err != nil {
 			return err
 		}
+		warnOfGroupsLeftOut(ctx, a.err, s, o)
 		if format == render.FormatJSON {
 			b, err := protojson.Marshal(r)
 			if err == nil {
@@ -104,6 +107,27 @@ func createToken(ctx context.Context, a *app, o tokenOptions) error {
 		}
 		return nil
 	})
+}
+
+// warnOfGroupsLeftOut says so if a token lacks groups that its user has. It neither adds to them nor ends them.
+func warnOfGroupsLeftOut(ctx context.Context, stderr io.Writer, s *session, o tokenOptions) {
+	if o.name == "" || !pki.Role(o.role).IsUser() {
+		return
+	}
+	identities, _ := s.Identities(ctx, &volleyv1.ListIdentitiesRequest{}) // the token must be printed anyway
+	for _, i := range identities {
+		if i.GetName() != o.name {
+			continue
+		}
+		leads := slices.Concat(i.GetLeads(), i.GetEarlierLeads())
+		lacks := slices.DeleteFunc(slices.Concat(i.GetGroups(), i.GetEarlierGroups()), func(group string) bool {
+			return slices.Contains(o.leads, group) || slices.Contains(o.groups, group) && !slices.Contains(leads, group)
+		})
+		if slices.Sort(lacks); len(lacks) > 0 {
+			fmt.Fprintf(stderr, "warning: this token lacks %s, which the present logins of %s keep; to take that away, run `volley identity revoke %s/%s` before the token is used\n",
+				groupsText(slices.Compact(lacks), leads), o.name, i.GetRole(), o.name)
+		}
+	}
 }
 
 // joinCommandLine returns the command that uses a token of this role.

@@ -28,7 +28,7 @@ var publicFields = map[protoreflect.Name][]protoreflect.Name{
 		"id", "name", "queue", "state", "status_reason", "size", "array", "counts", "created_at", "started_at", "stopped_at",
 		"priority", "stale_results", "lost_attempts", "labels", "task_ms", "cancelled", "finished_attempts", "nodes",
 		"ranks_per_node", "gang_attempt", "multi_node", "user", "interruptions", "cost", "kept_done", "records", "image_wait",
-		"group", "hidden", "read_only",
+		"group", "hidden", "read_only", "cancelled_by",
 	},
 	"JobSpec": {
 		"name", "queue", "env", "resources", "concurrency", "retry", "timeout_ms", "grace_ms", "depends_on", "priority", "labels",
@@ -114,6 +114,9 @@ func redactExplanation(e *volleyv1.ExplainJobResponse, j *state.Job, task *uint6
 			e.Reason = fmt.Sprintf("%s %s has failed", taskNoun(j), indexedID(j, *task))
 		case j.Proto().GetCancelled():
 			e.Reason = "job " + j.IDString() + " was stopped"
+			if user := j.Proto().GetCancelledBy(); user != "" {
+				e.Reason += " by " + user
+			}
 		case j.Array && j.Counts().GetFailed() > 0:
 			e.Reason = fmt.Sprintf("job %d has failed: %d of %s failed", j.ID, j.Counts().GetFailed(), render.Plural(j.Size, "task"))
 		default:

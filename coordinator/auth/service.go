@@ -325,6 +325,9 @@ func (s *Service) ListIdentities(ctx context.Context, req *volleyv1.ListIdentiti
 				Role: m.Role, Name: m.Name, Pool: m.Pool, Serial: m.Serial, IssuedAt: m.Issued, ExpiresAt: m.Expires, Groups: m.Groups, Leads: m.Leads,
 				RevokedAt: m.Revoked, Revoked: m.Issued <= m.Revoked || st.Access().SerialRevoked(m.Serial), TokenId: m.TokenID,
 			}
+			if m.Earlier.Until > now {
+				p.EarlierGroups, p.EarlierLeads = m.Earlier.Groups, m.Earlier.Leads
+			}
 			ended := p.GetRevoked() || m.Expires <= now
 			if (req.GetRole() == "" || req.GetRole() == m.Role) && (req.GetAll() || !ended) {
 				r.Identities = append(r.Identities, p)

@@ -57,6 +57,9 @@ func dropNewerFields(j journal.Journal, e *journalv1.Entry) {
 	if l := e.GetWorkerLost(); l.GetSilentMs() != 0 && mayWrite(j, state.FormatInterruptionTimes) != nil {
 		l.SilentMs = 0
 	}
+	if c := e.GetCancel(); c.GetUser() != "" && mayWrite(j, state.FormatCancelledBy) != nil {
+		c.User = ""
+	}
 	if r := e.GetLimitReserve(); len(r.GetTallies()) > 0 && mayWrite(j, state.FormatLimitTally) != nil {
 		r.Tallies = nil
 	}

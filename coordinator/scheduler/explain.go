@@ -124,6 +124,12 @@ func explainArray(s *state.State, j *state.Job, what string, h Hints, r *volleyv
 		r.Reason += fmt.Sprintf("; %s %s for %s", plural(c.Starting+c.Runnable, "task"), verb(c.Starting+c.Runnable, "waits", "wait"), h.Limit.What)
 		return
 	}
+	if c.Starting > 0 {
+		r.Reason += fmt.Sprintf(", %d %s assigned to a node", c.Starting, verb(c.Starting, "is", "are"))
+	}
+	if c.Pending > 0 {
+		r.Reason += fmt.Sprintf(", %d %s for other tasks", c.Pending, verb(c.Pending, "waits", "wait"))
+	}
 	if c.Runnable == 0 || h.Requests != nil && h.Requests.Long { // more room would not help
 		return
 	}
@@ -201,7 +207,10 @@ func explainStop(p *volleyv1.Job, what string, r *volleyv1.ExplainJobResponse) {
 			failed += g.GetCount()
 		}
 	}
-	r.Reason = fmt.Sprintf("%s was stopped (%s)", what, why.Plain(p.GetStatusReason()))
+	if r.Reason = what + " was stopped"; p.GetCancelledBy() != "" {
+		r.Reason += " by " + p.GetCancelledBy()
+	}
+	r.Reason += " (" + why.Plain(p.GetStatusReason()) + ")"
 	if p.GetArray() {
 		r.Reason += fmt.Sprintf(": %d of %s had succeeded", p.GetCounts().GetSucceeded(), plural(p.GetSize(), "task"))
 	}

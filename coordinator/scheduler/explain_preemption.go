@@ -69,6 +69,7 @@ func wasStopped(s *state.State, j *state.Job, task *uint64) string {
 		if last, ok := s.Preemptions().Last(j, i); ok {
 			n, fromCheckpoint = n+1, fromCheckpoint+uint64(b2i(last.Checkpoint))
 			sum.For, sum.RepeatedMS = last.For, sum.RepeatedMS+last.RepeatedMS
+			sum.Records = sum.Records || last.Records
 		}
 	}
 	switch {
@@ -91,9 +92,12 @@ func wasStopped(s *state.State, j *state.Job, task *uint64) string {
 		who = plural(n, "task") + " " + verb(n, "was", "were")
 	}
 	how := verb(n, "goes on from its checkpoint", "go on from their checkpoints")
-	if fromCheckpoint == 0 {
+	switch {
+	case fromCheckpoint == 0 && sum.Records:
+		how = verb(n, "goes on", "go on") + " with the records that are not done"
+	case fromCheckpoint == 0:
 		how = verb(n, "starts over", "start over")
-	} else if fromCheckpoint < n {
+	case fromCheckpoint < n:
 		how = fmt.Sprintf("%d of them %s from a checkpoint", fromCheckpoint, verb(fromCheckpoint, "goes on", "go on"))
 	}
 	return fmt.Sprintf("; %s preempted for %s and %s: %s of work is done again", who, sum.For, how, (time.Duration(sum.RepeatedMS) * time.Millisecond).Round(time.Second))

@@ -5,6 +5,7 @@ package scheduler
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -241,10 +242,15 @@ func (a *workAhead) explain(waits string, r *volleyv1.ExplainJobResponse) bool {
 		queue := cmp.Or(a.firstOfTier.Key.Queue, "default")
 		r.Reason = fmt.Sprintf("%s behind %s with %s in queues of a higher tier, first %s (tier %d)",
 			waits, plural(a.higherTier.jobs, "job"), a.higherTier.formatTasks(), queue, a.firstOfTier.Tier())
+		if first := a.s.Job(a.firstOfTier.Jobs()[0]); first.MultiNode() == nil {
+			if left, _ := a.s.QuotaLeft(first); left < min(first.Ready(), math.MaxUint32) {
+				r.Reason += fmt.Sprintf("; a quota lets job %d start only %s now", first.ID, plural(left, "task"))
+			}
+		}
 		r.Remedy = "wait for them, or add a node; `volley queue ls` shows the tiers and who may use them"
 	case a.own.jobs > 0:
 		r.Reason = fmt.Sprintf("%s behind %s of the same user with %s", waits, plural(a.own.jobs, "older or higher-priority job"), a.own.formatTasks())
-		r.Remedy = "give it a higher `priority`"
+		r.Remedy = "wait, or cancel it and submit it again with a higher `priority`"
 		if len(a.users) > 0 {
 			r.Remedy += ", which puts it before these, but not before other users"
 		}

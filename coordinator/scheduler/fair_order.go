@@ -86,6 +86,7 @@ func ShareInfos(s *state.State) []*volleyv1.ShareInfo {
 }
 
 // shareUses describes one kind of use of the accounts. A group has the position of its first user.
+// Who cannot start a task under their quotas has none.
 func shareUses(s *state.State, accounts []*state.Account, kind state.UseKind) map[*state.Account]*volleyv1.ShareUse {
 	competes := func(a *state.Account) bool { return a.Active(kind) || a.UsedSeconds(kind) >= minShownUse }
 	parts := equalParts(accounts, competes)
@@ -104,10 +105,18 @@ func shareUses(s *state.State, accounts []*state.Account, kind state.UseKind) ma
 	}
 	position := uint32(0)
 	for _, c := range FairOrder(s, kind) {
-		if user, group := uses[c.Account()], uses[c.Account().Group()]; user.GetPosition() == 0 {
+		if user, group := uses[c.Account()], uses[c.Account().Group()]; user.GetPosition() == 0 && !isHeldByQuotas(s, c) {
 			position++
 			user.Position, group.Position = position, cmp.Or(group.GetPosition(), position)
 		}
 	}
 	return uses
+}
+
+// isHeldByQuotas reports whether quotas keep all of an owner's work in a line from starting.
+func isHeldByQuotas(s *state.State, c *state.Contender) bool {
+	return !slices.ContainsFunc(c.Classes(), func(class *state.Class) bool {
+		tasks, _ := s.QuotaLeft(s.Job(class.Jobs()[0]))
+		return tasks > 0
+	})
 }

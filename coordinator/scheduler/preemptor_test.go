@@ -74,7 +74,7 @@ func (c *preemptCluster) submit(user, queue string, size uint64, spec *volleyv1.
 		spec.MultiNode.Nodes = uint32(size)
 		size = sharding.Ranks(spec.GetMultiNode())
 	}
-	op := &journalv1.Submit{Size: size, Array: spec.MultiNode == nil && size > 1, Spec: spec, User: user}
+	op := &journalv1.Submit{Size: size, Array: spec.MultiNode == nil && size > 1, Spec: spec, User: user, Tally: true}
 	return c.do(&journalv1.Entry{Op: &journalv1.Entry_Submit{Submit: op}}).Job
 }
 

@@ -68,15 +68,49 @@ type Identity struct {
 	Pool string
 	// Groups and Leads are those of the token that it last joined with.
 	Groups, Leads []string
-	Serial        string // empty: only a revocation is known
-	Issued        int64
-	Expires       int64
+	// Earlier is what only certificates from earlier tokens grant.
+	Earlier EarlierGroups
+	Serial  string // empty: only a revocation is known
+	Issued  int64
+	Expires int64
 	// Revoked: certificates that were issued until then are refused. 0: none are.
 	Revoked int64
 	// revokedExpire is the time by which all certificates that Revoked refuses have expired.
 	revokedExpire int64
 	TokenID       string
 	keyHash       []byte // nil: the newest certificate was not issued for a token
+}
+
+// EarlierGroups are the groups that a new token has left out while the certificates that have them were not
+// revoked. The zero value has none.
+type EarlierGroups struct {
+	// Leads is a subset of Groups, which so may repeat a group that the identity is still in.
+	Groups, Leads []string
+	// Until is when the last of those certificates expires, in Unix milliseconds.
+	Until int64
+}
+
+// groupsLeftOut returns what the certificates of the identity grant at a time, and a new token does not. i may
+// be nil.
+func (i *Identity) groupsLeftOut(t *Token, now int64) (e EarlierGroups) {
+	if i == nil || i.Issued <= i.Revoked {
+		return e
+	}
+	for _, had := range []EarlierGroups{i.Earlier, {i.Groups, i.Leads, i.Expires}} {
+		for _, group := range had.Groups {
+			lead := slices.Contains(had.Leads, group) && !slices.Contains(t.GetLeads(), group)
+			if had.Until <= now || !lead && slices.Contains(t.GetGroups(), group) {
+				continue
+			}
+			if e.Groups, e.Until = append(e.Groups, group), max(e.Until, had.Until); lead {
+				e.Leads = append(e.Leads, group)
+			}
+		}
+	}
+	slices.Sort(e.Groups)
+	slices.Sort(e.Leads)
+	e.Groups, e.Leads = slices.Compact(e.Groups), slices.Compact(e.Leads)
+	return e
 }
 
 func newAccess() Access {
@@ -211,7 +245,7 @@ func (a *Access) useToken(op *journalv1.TokenUse, now int64) error {
 	}
 	err = a.replaceIdentity(&Identity{
 		IdentityName: name, Pool: t.GetPool(), Serial: op.GetSerial(), Issued: op.GetIssuedAt(), Expires: op.GetExpiresAt(),
-		Groups: t.GetGroups(), Leads: t.GetLeads(), TokenID: t.GetId(), keyHash: op.GetKeyHash(),
+		Groups: t.GetGroups(), Leads: t.GetLeads(), Earlier: i.groupsLeftOut(t, now), TokenID: t.GetId(), keyHash: op.GetKeyHash(),
 	})
 	if err != nil {
 		return err
@@ -252,7 +286,10 @@ func (a *Access) issueIdentity(op *journalv1.IdentityIssue) error {
 	next := &Identity{IdentityName: n, Pool: op.GetPool(), Serial: op.GetSerial(), Issued: op.GetIssuedAt(), Expires: op.GetExpiresAt()}
 	next.Groups, next.Leads = op.GetGroups(), op.GetLeads()
 	if i := a.identities[n]; i != nil && i.Serial != "" {
-		next.TokenID, next.Groups, next.Leads = i.TokenID, i.Groups, i.Leads
+		next.TokenID, next.Groups, next.Leads, next.Earlier = i.TokenID, i.Groups, i.Leads, i.Earlier
+		if len(i.Earlier.Groups) > 0 && (!slices.Equal(op.GetGroups(), i.Groups) || !slices.Equal(op.GetLeads(), i.Leads)) {
+			next.Earlier.Until = max(next.Earlier.Until, op.GetExpiresAt()) // an earlier certificate is renewed
+		}
 	}
 	return a.replaceIdentity(next)
 }
@@ -287,6 +324,7 @@ func (a *Access) revokeIdentity(op *journalv1.IdentityRevoke, now int64, emit fu
 	}
 	// Certificates state the time of issue in whole seconds.
 	next.Revoked = max(next.Revoked, now/secondMS*secondMS)
+	next.Earlier = EarlierGroups{}
 	next.revokedExpire = max(next.revokedExpire, op.GetKeepUntil())
 	a.identities[n] = &next
 	emit(RevokedEffect{Name: n, At: next.Revoked})
@@ -375,6 +413,7 @@ func (a *Access) snapshot() *journalv1.SnapshotAccess {
 		m.Identities = append(m.Identities, &journalv1.SnapshotIdentity{
 			Role: i.Role, Name: i.Name, Pool: i.Pool, Serial: i.Serial, IssuedAt: i.Issued, ExpiresAt: i.Expires,
 			RevokedAt: i.Revoked, KeepUntil: i.revokedExpire, TokenId: i.TokenID, KeyHash: i.keyHash, Groups: i.Groups, Leads: i.Leads,
+			EarlierGroups: i.Earlier.Groups, EarlierLeads: i.Earlier.Leads, EarlierUntil: i.Earlier.Until,
 		})
 	}
 	for _, serial := range slices.Sorted(maps.Keys(a.revokedSerials)) {
@@ -402,7 +441,7 @@ func (a *Access) restore(m *journalv1.SnapshotAccess) error {
 		a.identities[n] = &Identity{
 			IdentityName: n, Pool: i.GetPool(), Serial: i.GetSerial(), Issued: i.GetIssuedAt(), Expires: i.GetExpiresAt(),
 			Revoked: i.GetRevokedAt(), revokedExpire: i.GetKeepUntil(), TokenID: i.GetTokenId(), keyHash: i.GetKeyHash(),
-			Groups: i.GetGroups(), Leads: i.GetLeads(),
+			Groups: i.GetGroups(), Leads: i.GetLeads(), Earlier: EarlierGroups{i.GetEarlierGroups(), i.GetEarlierLeads(), i.GetEarlierUntil()},
 		}
 	}
 	for _, r := range m.GetSerials() {

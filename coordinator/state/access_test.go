@@ -5,6 +5,7 @@ package state
 import (
 	"bytes"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 
@@ -285,4 +286,40 @@ func TestGossipKeys(t *testing.T) {
 	if rev, keys := s.st.access.GossipKeys(); rev != 3 || len(keys) != 2 || keys[0].GetCreatedAt() != 2 {
 		t.Errorf("at last: revision %d, %v", rev, keys)
 	}
+}
+
+// TestEarlierGroups: a new token leaves the older certificates of its name valid, with their groups.
+func TestEarlierGroups(t *testing.T) {
+	t.Parallel()
+	s := newAccessScript(t)
+	join := func(at int64, id string, groups, leads []string) {
+		token := create(id, "submitter", "bob", at+1000)
+		token.Groups, token.Leads = groups, leads
+		s.must(at, token)
+		s.must(at, use(id, "key", "bob", at))
+	}
+	renew := func(at int64, groups ...string) {
+		s.must(at, &journalv1.IdentityIssue{Role: "submitter", Name: "bob", Serial: "renewed", IssuedAt: at, ExpiresAt: at + 1000_000, Groups: groups})
+	}
+	check := func(want EarlierGroups) {
+		t.Helper()
+		got := s.st.access.Identity(IdentityName{"submitter", "bob"}).Earlier
+		if !slices.Equal(got.Groups, want.Groups) || !slices.Equal(got.Leads, want.Leads) || got.Until != want.Until {
+			t.Errorf("got %+v, want %+v", got, want)
+		}
+	}
+	vision, speech := []string{"vision"}, []string{"speech"}
+	join(1000, "a", vision, nil)
+	join(2000, "b", speech, speech)
+	check(EarlierGroups{vision, nil, 1001_000})
+	renew(3000, "vision")
+	check(EarlierGroups{vision, nil, 1003_000})
+	join(4000, "c", []string{"speech", "vision"}, nil)
+	check(EarlierGroups{speech, speech, 1003_000})
+	s.must(5000, &journalv1.IdentityRevoke{Role: "submitter", Name: "bob"})
+	join(6000, "d", speech, nil)
+	check(EarlierGroups{})
+	join(7000, "e", vision, nil)
+	renew(8000, "vision")
+	check(EarlierGroups{speech, nil, 1006_000})
 }

@@ -55,6 +55,8 @@ const (
 	FormatImages = 7
 	// FormatShares adds groups, weights, quotas and tiers of queues.
 	FormatShares = 7
+	// FormatCancelledBy adds who has cancelled a job.
+	FormatCancelledBy = 7
 	// FormatQueuedLeases adds leases that are queued for the slot of another.
 	FormatQueuedLeases = 7
 )

@@ -743,6 +743,18 @@ func (j *Job) dropRequiredCheckpoint(i uint64) {
 	}
 }
 
+// unsavedTime returns how much of an attempt is done again after an interruption: what came after its last
+// checkpoint and its last done record. Those of earlier attempts do not count, since it started from them.
+// Nor does a checkpoint that is stored on the node only, if the task may move to another. The units are
+// those of timeSinceCheckpoint.
+func (j *Job) unsavedTime(i uint64, attempt uint16, start int64, us uint64, mayMove bool) uint64 {
+	sinceRecord := j.records.timeSinceDone(i, attempt, start, us)
+	if mayMove && j.checkpointOf(i).optional {
+		return sinceRecord
+	}
+	return min(sinceRecord, j.timeSinceCheckpoint(i, attempt, start, us))
+}
+
 // timeSinceCheckpoint returns how much of an attempt came after its last checkpoint. The attempt
 // began at start (Unix milliseconds) and ran for us; us and the result are in microseconds.
 func (j *Job) timeSinceCheckpoint(i uint64, attempt uint16, start int64, us uint64) uint64 {
@@ -780,17 +792,27 @@ func (j *Job) addCost(w *Worker, i, us uint64) {
 	}
 }
 
-// UninterruptedAttempts returns the number and the mean duration of the ended attempts that were
-// not cut short with their machine.
+// UninterruptedAttempts returns the number and the mean duration of the attempts that have ended by
+// themselves. Those that were lost, preempted or terminated do not say how long a task takes; the work that
+// they saved counts as part of the others.
 func (j *Job) UninterruptedAttempts() (ended uint64, mean time.Duration) {
-	n, us := j.attempts, j.taskUS
-	if j.multiNode == nil { // in a multi-node job, one interruption covers the attempts of many ranks
-		n, us = n-min(n, j.interruptions), us-min(us, j.repeatedUS)
+	n := j.attempts - min(j.attempts, j.interruptions)
+	if j.multiNode != nil && j.interruptions > 0 { // one interruption covers the attempts of many ranks
+		n = j.succeeded
 	}
-	if n == 0 {
+	if n == 0 || j.terminate && j.succeeded <= j.skipped {
 		return 0, 0
 	}
-	return n, time.Duration(us/n) * time.Microsecond
+	return n, time.Duration((j.taskUS-min(j.taskUS, j.repeatedUS))/n) * time.Microsecond
+}
+
+// MeanDuration is that of UninterruptedAttempts in microseconds; 0: there is none.
+func (j *Job) MeanDuration() uint64 {
+	ended, mean := j.UninterruptedAttempts()
+	if ended == 0 {
+		return 0
+	}
+	return uint64(max(mean.Microseconds(), 1))
 }
 
 // Proto renders the job for the public API.
@@ -806,10 +828,10 @@ func (j *Job) Proto() *volleyv1.Job {
 	if multi := j.multiNode; multi != nil {
 		p.MultiNode, p.Nodes, p.GangAttempt, p.RanksPerNode = true, multi.Nodes, multi.Attempt, uint32(multi.RanksPerNode())
 	}
-	if j.interruptions > 0 {
-		p.Interruptions = &volleyv1.Interruptions{Count: j.interruptions, RepeatedMs: j.repeatedUS / 1000}
+	p.Interruptions, p.Cost = j.interruptionsProto(), j.cost.proto()
+	if j.cancel {
+		p.CancelledBy = j.cancelledBy
 	}
-	p.Cost = j.cost.proto()
 	if j.best.OK {
 		p.Best = &volleyv1.Best{Index: j.best.Index, Value: j.best.Value}
 	}
@@ -907,7 +929,7 @@ func (j *Job) snapshot() *journalv1.SnapshotJob {
 		Created: j.Created, Started: j.Started, Stopped: j.Stopped, Terminal: j.terminal,
 		Ready: j.ready.AppendPacked(nil), Cancelled: j.cancelled.AppendPacked(nil),
 		DepFailed: j.depFailed.AppendPacked(nil), Killing: j.killing.AppendPacked(nil),
-		Cancel: j.cancel, Terminate: j.terminate, CancelReason: j.cancelReason,
+		Cancel: j.cancel, Terminate: j.terminate, CancelReason: j.cancelReason, CancelledBy: j.cancelledBy, Preempted: j.preempted, PreemptedFor: j.preemptedFor,
 		Depends: j.depends, Satisfied: j.satisfied, Dependents: j.dependents,
 		HasBest: j.best.OK, BestIndex: j.best.Index, BestValue: j.best.Value,
 		TaskUs: j.taskUS, Attempts: j.attempts, Stale: j.stale, LostRuns: j.lostRuns, Fence: j.fence, Stopping: j.stopping.AppendPacked(nil),
@@ -934,11 +956,12 @@ func readJob(m *journalv1.SnapshotJob, epoch uint64) (*Job, error) {
 		shownReasons: m.GetShownReasons(), KeptDone: m.GetKeptDone(),
 	}
 	j.jobProgress = &jobProgress{
-		cancelReason: m.GetCancelReason(), fence: m.GetFence(),
+		cancelReason: m.GetCancelReason(), cancelledBy: m.GetCancelledBy(), fence: m.GetFence(),
 		best: Best{OK: m.GetHasBest(), Index: m.GetBestIndex(), Value: m.GetBestValue()},
 		jobStats: jobStats{
 			taskUS: m.GetTaskUs(), attempts: m.GetAttempts(), stale: m.GetStale(), lostRuns: m.GetLostRuns(),
 			countInterruptions: m.GetTally(), interruptions: m.GetInterrupted(), repeatedUS: m.GetRepeatedUs(),
+			preempted: m.GetPreempted(), preemptedFor: m.GetPreemptedFor(),
 			cost: money{m.GetCost(), m.GetCostAgain(), m.GetPricedUs()}, timedSaves: m.GetTimedSaves(), savingMS: m.GetSavingMs(),
 		},
 		taskRecords: taskRecords{chunks: map[uint64]*chunk{}, origins: unpackOrigins(m.GetTaken())},
@@ -1005,6 +1028,9 @@ func (j *Job) checkCheckpoints() error {
 				return fmt.Errorf("index %d has checkpoint %d", i, v.number)
 			}
 		}
+	}
+	if j.preempted > j.interruptions {
+		return fmt.Errorf("%d of %d interruptions are preemptions", j.preempted, j.interruptions)
 	}
 	if !j.countInterruptions && j.interruptions+j.repeatedUS > 0 {
 		return fmt.Errorf("%d interruptions are counted, and should not be", j.interruptions)

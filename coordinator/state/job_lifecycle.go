@@ -124,7 +124,7 @@ func (lc *jobLifecycle) cancel(op *journalv1.Cancel) (Result, error) {
 		lc.jobChanged(j)
 		return Result{}, nil
 	}
-	j.cancel = true
+	j.cancel, j.cancelledBy = true, op.GetUser()
 	j.terminate = j.terminate || op.GetTerminate()
 	if j.multiNode != nil {
 		lc.multiNode.cancel(j)

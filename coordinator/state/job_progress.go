@@ -22,6 +22,8 @@ type jobProgress struct {
 	// none.
 	reclaimed    *sharding.Set
 	cancelReason string
+	// cancelledBy is the user who last cancelled the whole job; empty: not known.
+	cancelledBy string
 
 	leases idList
 	// fence: no tasks are added to leases with a smaller number, see loseTasks.
@@ -55,7 +57,7 @@ func newJobProgress(countInterruptions bool) *jobProgress {
 // isBlank reports whether p says the same as newJobProgress(true).
 func (p *jobProgress) isBlank() bool {
 	return p.leases.Len() == 0 && len(p.chunks) == 0 && len(p.origins) == 0 && len(p.reasons) == 1 && p.reasons[0] == reason{} &&
-		p.cancelled.Empty() && p.depFailed.Empty() && p.killing.Empty() && p.stopping.Empty() && p.reclaimed == nil && p.cancelReason == "" &&
+		p.cancelled.Empty() && p.depFailed.Empty() && p.killing.Empty() && p.stopping.Empty() && p.reclaimed == nil && p.cancelReason == "" && p.cancelledBy == "" &&
 		p.fence|p.leased|p.running|p.succeeded|p.failed|p.skipped|p.slots == 0 && p.leasesWaitingForPermits == 0 &&
 		p.jobStats == jobStats{countInterruptions: true} && p.best == Best{}
 }

@@ -3,6 +3,7 @@
 package state
 
 import (
+	"strconv"
 	"time"
 
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -15,23 +16,17 @@ type jobStats struct {
 	stale    uint64 // results refused because their lease was lost
 	lostRuns uint64 // attempts lost with their worker
 
-	// countInterruptions turns on the three fields below. interruptions counts the attempts that
-	// were cut short with their machine; repeatedUS is the task time, in microseconds, that had to
-	// be repeated for that.
+	// countInterruptions turns on the fields up to cost. interruptions counts the attempts that
+	// were cut short with their machine or for another job; repeatedUS is the task time, in
+	// microseconds, that had to be repeated for that. preempted counts those of the second kind, and
+	// preemptedFor is the last job that one made way for.
 	countInterruptions        bool
 	interruptions, repeatedUS uint64
+	preempted, preemptedFor   uint64
 	cost                      money
 
 	// timedSaves counts the checkpoints with a reported duration; savingMS is the sum of those.
 	timedSaves, savingMS uint64
-}
-
-// MeanDuration of ended attempts in microseconds; 0: none has ended.
-func (st *jobStats) MeanDuration() uint64 {
-	if st.attempts == 0 {
-		return 0
-	}
-	return max(st.taskUS/st.attempts, 1)
 }
 
 // Saves returns the number of checkpoints with a known duration, and their mean duration.
@@ -42,14 +37,30 @@ func (st *jobStats) Saves() (timed uint64, mean time.Duration) {
 	return st.timedSaves, time.Duration(st.savingMS/st.timedSaves) * time.Millisecond
 }
 
-// countInterruption counts an attempt that was cut short with its machine and is retried, with the
+// countInterruption counts an attempt that was cut short and is retried, with its status reason, the
 // task time that is repeated and its cost.
-func (st *jobStats) countInterruption(us uint64, cost float64) {
-	if st.countInterruptions {
-		st.interruptions++
-		st.repeatedUS += us
-		st.cost.repeated += cost
+func (st *jobStats) countInterruption(status string, us uint64, cost float64) {
+	if !st.countInterruptions {
+		return
 	}
+	st.interruptions++
+	st.repeatedUS += us
+	st.cost.repeated += cost
+	if job, ok := preemptedForJob(status); ok {
+		st.preempted, st.preemptedFor = st.preempted+1, job
+	}
+}
+
+// interruptionsProto returns nil if there was none.
+func (st *jobStats) interruptionsProto() *volleyv1.Interruptions {
+	if st.interruptions == 0 {
+		return nil
+	}
+	m := &volleyv1.Interruptions{Count: st.interruptions, RepeatedMs: st.repeatedUS / 1000, Preempted: st.preempted}
+	if st.preempted > 0 {
+		m.PreemptedFor = strconv.FormatUint(st.preemptedFor, 10)
+	}
+	return m
 }
 
 // money is what the tasks of a job have cost on nodes whose price is known, in the currency

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/volley-batch/volley/internal/rows"
@@ -31,10 +32,18 @@ type mapRecords struct {
 	// done has the done records of tasks that have not succeeded. failed has records of all tasks, and none
 	// of those in done.
 	done, failed sharding.RecordSet
+	// lastDone has, for shards with records in done, when the newest of them was reported.
+	lastDone map[uint64]reportTime
 	// rowBlobs and then heldRows are the rows in the order of arrival. Frozen copies and readers share
 	// them, so they are only appended to or replaced.
 	rowBlobs []string
 	heldRows []byte
+}
+
+// reportTime is when a report has arrived, in Unix milliseconds, and from which attempt.
+type reportTime struct {
+	attempt uint16
+	at      int64
 }
 
 // newMapRecords returns nil for a job that is no map with Map.data.
@@ -43,7 +52,7 @@ func newMapRecords(spec *volleyv1.JobSpec) *mapRecords {
 	if d == nil {
 		return nil
 	}
-	return &mapRecords{data: d, done: sharding.NewRecordSet(d), failed: sharding.NewRecordSet(d)}
+	return &mapRecords{data: d, done: sharding.NewRecordSet(d), failed: sharding.NewRecordSet(d), lastDone: map[uint64]reportTime{}}
 }
 
 // tasksOf returns the tasks that a report is about; false: the map has no such records. checkRecordReport
@@ -80,13 +89,15 @@ func (m *mapRecords) addReused(j *Job, op *journalv1.Submit) {
 }
 
 // applyReport applies a report about tasks that have not ended. repeated: it may have been applied before.
-func (m *mapRecords) applyReport(r *volleyv1.RecordReport, repeated bool) {
+func (m *mapRecords) applyReport(r *volleyv1.RecordReport, repeated bool, when reportTime) {
 	task, news := r.GetIndex(), uint64(0)
 	for run := range runsOf(r.GetDone()) {
 		news += m.done.Add(task, run)
 		m.failed.Remove(task, run)
 	}
-	m.doneCount += news
+	if m.doneCount += news; news > 0 && !m.done.OnePerTask() {
+		m.lastDone[task] = when
+	}
 	for run := range runsOf(r.GetFailed()) {
 		news += m.failed.AddExcept(task, run, m.done)
 	}
@@ -94,6 +105,20 @@ func (m *mapRecords) applyReport(r *volleyv1.RecordReport, repeated bool) {
 		return // all its records were done, and have their rows
 	}
 	m.holdRows(r.GetRows())
+}
+
+// timeSinceDone is Job.timeSinceCheckpoint for the last record that the attempt has done. m may be nil.
+func (m *mapRecords) timeSinceDone(i uint64, attempt uint16, start int64, us uint64) uint64 {
+	if m == nil {
+		return us
+	}
+	if m.done.OnePerTask() && m.done.Contains(i, 0) {
+		return 0
+	}
+	if last := m.lastDone[i]; last.attempt == attempt && last.at > start {
+		return us - min(us, uint64(last.at-start)*1000)
+	}
+	return us
 }
 
 func (m *mapRecords) holdRows(more []byte) {
@@ -114,6 +139,7 @@ func (m *mapRecords) taskSucceeded(i uint64, skip bool) {
 		m.doneCount++ // a task that is one record need not report it
 	}
 	m.done.RemoveTasks(task)
+	delete(m.lastDone, i)
 }
 
 // taskFailed is called when a task has failed by itself and has no attempt left.
@@ -171,7 +197,7 @@ func (m *mapRecords) clone() *mapRecords {
 		return nil
 	}
 	n := *m
-	n.done, n.failed = m.done.Clone(), m.failed.Clone()
+	n.done, n.failed, n.lastDone = m.done.Clone(), m.failed.Clone(), maps.Clone(m.lastDone)
 	return &n
 }
 
@@ -185,6 +211,9 @@ func (m *mapRecords) snapshot() *journalv1.SnapshotRecords {
 	}
 	for _, digest := range m.rowBlobs {
 		s.RowBlobs = append(s.RowBlobs, []byte(digest))
+	}
+	for _, i := range slices.Sorted(maps.Keys(m.lastDone)) {
+		s.LastDone = append(s.LastDone, i, uint64(m.lastDone[i].attempt), uint64(m.lastDone[i].at))
 	}
 	return s
 }
@@ -201,6 +230,12 @@ func (m *mapRecords) restore(s *journalv1.SnapshotRecords) error {
 	for _, digest := range s.GetRowBlobs() {
 		m.rowBlobs = append(m.rowBlobs, string(digest))
 	}
+	if len(s.GetLastDone())%3 != 0 {
+		return errors.New("the times of done records do not come in threes")
+	}
+	for last := range slices.Chunk(s.GetLastDone(), 3) {
+		m.lastDone[last[0]] = reportTime{uint16(last[1]), int64(last[2])}
+	}
 	return errors.Join(m.done.AddPacked(s.GetDone()), m.failed.AddPacked(s.GetFailed()))
 }
 
@@ -212,6 +247,11 @@ func (m *mapRecords) check(j *Job) error {
 	for i := range m.done.Tasks() {
 		if i >= j.Size || j.taskSucceeded(i) {
 			return fmt.Errorf("done records are kept for task %d, which has succeeded or does not exist", i)
+		}
+	}
+	for i := range m.lastDone {
+		if i >= j.Size || len(m.done.Offsets(sharding.Run{First: i, Count: 1})) == 0 {
+			return fmt.Errorf("task %d has a time of its last done record, and no such record", i)
 		}
 	}
 	for i := range m.failed.Tasks() {

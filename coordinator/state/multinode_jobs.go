@@ -152,7 +152,7 @@ func countMultiNodeInterruption(j *Job) {
 		}
 	}
 	if ran {
-		j.countInterruption(sum, j.cost.average(sum)) // ranks are on several nodes
+		j.countInterruption(j.multiNode.end.status, sum, j.cost.average(sum)) // ranks are on several nodes
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
@@ -33,6 +34,17 @@ func preemptedFor(status string) string {
 		return ""
 	}
 	return strings.TrimPrefix(status, reasonPreempted+" for ")
+}
+
+// preemptedForJob returns 81 for such a status reason; false: it is another.
+func preemptedForJob(status string) (uint64, bool) {
+	rest, ok := strings.CutPrefix(status, reasonPreemptedFor)
+	if !ok {
+		return 0, false
+	}
+	id, _, _ := strings.Cut(rest, " ")
+	job, err := strconv.ParseUint(id, 10, 64)
+	return job, err == nil
 }
 
 // KeptRoom is room on a worker that is kept for a waiting job while tasks are preempted for it.
@@ -174,13 +186,9 @@ func (p *Preemptions) Unsaved(t Task, now int64) int64 {
 	return int64(p.repeatedUS(t.Job, t.Index, uint16(min(t.Lease.Attempt, math.MaxUint16)), t.Started, us) / 1000)
 }
 
-// repeatedUS returns how many of the us microseconds of an attempt no checkpoint keeps. One that is stored
-// on the node only does not count if the task may go on elsewhere.
+// repeatedUS returns how many of the us microseconds of an attempt are not saved.
 func (p *Preemptions) repeatedUS(j *Job, i uint64, attempt uint16, start int64, us uint64) uint64 {
-	if j.checkpointOf(i).optional && p.workers.ready > 1 {
-		return us
-	}
-	return j.timeSinceCheckpoint(i, attempt, start, us)
+	return j.unsavedTime(i, attempt, start, us, p.workers.ready > 1)
 }
 
 // WasPreempted reports whether the attempt before that of a running task was stopped for another job.
@@ -220,6 +228,8 @@ type Preemption struct {
 	RepeatedMS int64
 	// Checkpoint: it goes on from one.
 	Checkpoint bool
+	// Records: it has records of a map that stay done.
+	Records bool
 }
 
 // Last returns how the last attempt of a task that waits was preempted; false: it was not.
@@ -231,6 +241,7 @@ func (p *Preemptions) Last(j *Job, i uint64) (Preemption, bool) {
 	us := p.repeatedUS(j, i, r.attempt, j.Created+r.start(), unpackDuration(r.duration))
 	v := j.checkpointOf(i)
 	last := Preemption{For: attemptPreemptedFor(j, &r), RepeatedMS: int64(us / 1000), Checkpoint: v.number > 0 && (!v.optional || p.workers.ready <= 1)}
+	last.Records = len(j.DoneRecords(i)) > 0
 	return last, last.For != ""
 }
 

@@ -56,7 +56,7 @@ func (rr *resultRecorder) recordReport(op *journalv1.WorkerReport) (Result, erro
 		}
 		j := rr.jobs.writable(l.Job)
 		recordCheckpoints(j, l, lr, rr.step.now) // first: the end of an attempt needs its checkpoints
-		applyRecordReports(j, l, lr, repeated)
+		applyRecordReports(j, l, lr, repeated, rr.step.now)
 		rr.recordResults(j, l, w, lr)
 		if !repeated {
 			// Most reports have results only: skipping empty sets saves three
@@ -94,13 +94,13 @@ func (rr *resultRecorder) refuseStale(w *Worker, lr *volleyv1.LeaseReport) {
 
 // applyRecordReports records what has become of the records of a map. It skips reports about tasks that the
 // lease does not hold: another attempt may have been told already which records are left.
-func applyRecordReports(j *Job, l *Lease, lr *volleyv1.LeaseReport, repeated bool) {
+func applyRecordReports(j *Job, l *Lease, lr *volleyv1.LeaseReport, repeated bool, now int64) {
 	if j.records == nil {
 		return
 	}
 	for _, r := range lr.GetRecords() {
 		if tasks, ok := j.records.tasksOf(r, j.Size); ok && l.remaining.ContainsRange(tasks.First, tasks.Count) {
-			j.records.applyReport(r, repeated)
+			j.records.applyReport(r, repeated, reportTime{uint16(min(l.Attempt, math.MaxUint16)), now})
 		}
 	}
 }
@@ -182,7 +182,7 @@ func (rr *resultRecorder) finishAttempt(j *Job, l *Lease, w *Worker, i uint64, e
 	if shouldRetry(j, c, k, r, i, status, e) {
 		if e.hostLost {
 			us := rr.lostWork(j, w, i, r.attempt, e.start, e.durationUS)
-			j.countInterruption(us, j.costOf(w, i, us))
+			j.countInterruption(status, us, j.costOf(w, i, us))
 		}
 		r.setPhase(phaseWaiting)
 		// Retried tasks go to the front of the queue: ready is taken from
@@ -335,18 +335,13 @@ func (rr *resultRecorder) measurePacking(j *Job, l *Lease, w *Worker, e *attempt
 }
 
 // lostWork returns how many of the us microseconds of an interrupted attempt of task i have to be
-// repeated: those after its last checkpoint. Checkpoints of earlier attempts do not count, since it
-// started from them. Nor does one that is stored on the node only, if the next attempt may run on
-// another.
+// repeated.
 func (rr *resultRecorder) lostWork(j *Job, w *Worker, i uint64, attempt uint16, start int64, us uint64) uint64 {
 	others := rr.workers.ready
 	if w.Status == NodeReady {
 		others--
 	}
-	if j.checkpointOf(i).optional && others > 0 {
-		return us
-	}
-	return j.timeSinceCheckpoint(i, attempt, start, us)
+	return j.unsavedTime(i, attempt, start, us, others > 0)
 }
 
 func (rr *resultRecorder) recordStarted(j *Job, l *Lease, w *Worker, started []uint64) {

@@ -195,6 +195,8 @@ func TestInterruptions(t *testing.T) {
 		"": nil,
 		"interrupted once by a lost machine: no work was repeated":                                  {Count: 1},
 		"interrupted 3 times by lost machines: 4m12s of work was repeated (2.1 % of its task time)": {Count: 3, RepeatedMs: 252_000},
+		"preempted 4 times, last for job 17: no work was repeated":                                  {Count: 4, Preempted: 4, PreemptedFor: "17"},
+		"interrupted once by a lost machine and preempted once for job 17: no work was repeated":    {Count: 2, Preempted: 1, PreemptedFor: "17"},
 		"interrupted 1,200 times by lost machines: 1s of work was repeated":                         {Count: 1200, RepeatedMs: 1000},
 	} {
 		if got := Interruptions(&volleyv1.Job{Interruptions: n, TaskMs: 12_000_000}); got != want {

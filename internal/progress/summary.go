@@ -99,6 +99,9 @@ func Summary(w io.Writer, r Report) error {
 	if text := Interruptions(j); text != "" {
 		fmt.Fprintf(&b, "  %s\n", text)
 	}
+	if by := j.GetCancelledBy(); by != "" {
+		fmt.Fprintf(&b, "  cancelled by %s\n", render.Clean(by))
+	}
 	if r.Files != "" {
 		fmt.Fprintf(&b, "  files in %s\n", render.Clean(r.Files))
 	}
@@ -136,19 +139,25 @@ func Nodes(j *volleyv1.Job) string {
 	return fmt.Sprintf("attempt %d, %s with %s each", max(j.GetGangAttempt(), 1), render.Plural(uint64(j.GetNodes()), "node"), render.Plural(uint64(max(j.GetRanksPerNode(), 1)), "rank"))
 }
 
-// Interruptions describes the work lost with machines: "interrupted 3 times by lost machines: 4m12s
-// of work was repeated (2.1 % of its task time)". It is empty if there was no interruption.
+// Interruptions describes the work lost with machines and to other jobs: "interrupted 3 times by lost
+// machines: 4m12s of work was repeated (2.1 % of its task time)". It is empty if there was no interruption.
 func Interruptions(j *volleyv1.Job) string {
-	n, again := j.GetInterruptions().GetCount(), j.GetInterruptions().GetRepeatedMs()
-	var text string
-	switch n {
-	case 0:
+	n := j.GetInterruptions()
+	if n.GetCount() == 0 {
 		return ""
-	case 1:
-		text = "interrupted once by a lost machine: "
-	default:
-		text = "interrupted " + render.Count(n) + " times by lost machines: "
 	}
+	var causes []string
+	if lost := n.GetCount() - n.GetPreempted(); lost == 1 {
+		causes = append(causes, "interrupted once by a lost machine")
+	} else if lost > 1 {
+		causes = append(causes, "interrupted "+render.Count(lost)+" times by lost machines")
+	}
+	if n.GetPreempted() == 1 {
+		causes = append(causes, "preempted once for job "+n.GetPreemptedFor())
+	} else if n.GetPreempted() > 1 {
+		causes = append(causes, "preempted "+render.Count(n.GetPreempted())+" times, last for job "+n.GetPreemptedFor())
+	}
+	text, again := strings.Join(causes, " and ")+": ", n.GetRepeatedMs()
 	if again == 0 {
 		return text + "no work was repeated"
 	}

@@ -47,7 +47,9 @@ const (
 // (Job.read_only), and reading the output or results of a hidden one
 // (Job.hidden), is PERMISSION_DENIED; other calls leave out what is hidden. A
 // name in place of an id means the caller's newest job of that name, else the
-// newest of the caller's groups, else the newest of all.
+// newest of the caller's groups, else the newest of all. To change another
+// user's job takes its id (FAILED_PRECONDITION), and so do depends_on and
+// checkpoint.from (INVALID_ARGUMENT).
 type JobServiceClient interface {
 	// Submits one job, and returns once it is durable: the job then survives a
 	// power cut. Its owner is the name in the client certificate or, for callers
@@ -283,7 +285,9 @@ func (c *jobServiceClient) PlanJob(ctx context.Context, in *PlanJobRequest, opts
 // (Job.read_only), and reading the output or results of a hidden one
 // (Job.hidden), is PERMISSION_DENIED; other calls leave out what is hidden. A
 // name in place of an id means the caller's newest job of that name, else the
-// newest of the caller's groups, else the newest of all.
+// newest of the caller's groups, else the newest of all. To change another
+// user's job takes its id (FAILED_PRECONDITION), and so do depends_on and
+// checkpoint.from (INVALID_ARGUMENT).
 type JobServiceServer interface {
 	// Submits one job, and returns once it is durable: the job then survives a
 	// power cut. Its owner is the name in the client certificate or, for callers

@@ -180,8 +180,12 @@ type Identity struct {
 	// The token with which it joined. Empty: it was created with the cluster.
 	TokenId string `protobuf:"bytes,9,opt,name=token_id,json=tokenId,proto3" json:"token_id,omitempty"`
 	// As in CreateTokenRequest.
-	Groups        []string `protobuf:"bytes,10,rep,name=groups,proto3" json:"groups,omitempty"`
-	Leads         []string `protobuf:"bytes,11,rep,name=leads,proto3" json:"leads,omitempty"`
+	Groups []string `protobuf:"bytes,10,rep,name=groups,proto3" json:"groups,omitempty"`
+	Leads  []string `protobuf:"bytes,11,rep,name=leads,proto3" json:"leads,omitempty"`
+	// What only its certificates from earlier tokens grant. Those stay valid, and
+	// can be renewed, until the name is revoked.
+	EarlierGroups []string `protobuf:"bytes,12,rep,name=earlier_groups,json=earlierGroups,proto3" json:"earlier_groups,omitempty"`
+	EarlierLeads  []string `protobuf:"bytes,13,rep,name=earlier_leads,json=earlierLeads,proto3" json:"earlier_leads,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -289,6 +293,20 @@ func (x *Identity) GetGroups() []string {
 func (x *Identity) GetLeads() []string {
 	if x != nil {
 		return x.Leads
+	}
+	return nil
+}
+
+func (x *Identity) GetEarlierGroups() []string {
+	if x != nil {
+		return x.EarlierGroups
+	}
+	return nil
+}
+
+func (x *Identity) GetEarlierLeads() []string {
+	if x != nil {
+		return x.EarlierLeads
 	}
 	return nil
 }
@@ -1386,7 +1404,7 @@ const file_volley_v1_auth_proto_rawDesc = "" +
 	"\aused_by\x18\n" +
 	" \x01(\tR\x06usedBy\x12\x16\n" +
 	"\x06groups\x18\v \x03(\tR\x06groups\x12\x14\n" +
-	"\x05leads\x18\f \x03(\tR\x05leads\"\x9c\x02\n" +
+	"\x05leads\x18\f \x03(\tR\x05leads\"\xe8\x02\n" +
 	"\bIdentity\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -1401,7 +1419,9 @@ const file_volley_v1_auth_proto_rawDesc = "" +
 	"\btoken_id\x18\t \x01(\tR\atokenId\x12\x16\n" +
 	"\x06groups\x18\n" +
 	" \x03(\tR\x06groups\x12\x14\n" +
-	"\x05leads\x18\v \x03(\tR\x05leads\"\x95\x01\n" +
+	"\x05leads\x18\v \x03(\tR\x05leads\x12%\n" +
+	"\x0eearlier_groups\x18\f \x03(\tR\rearlierGroups\x12#\n" +
+	"\rearlier_leads\x18\r \x03(\tR\fearlierLeads\"\x95\x01\n" +
 	"\x12CreateTokenRequest\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x15\n" +
 	"\x06ttl_ms\x18\x02 \x01(\x03R\x05ttlMs\x12\x12\n" +

@@ -3707,7 +3707,7 @@ type Job struct {
 	MultiNode bool `protobuf:"varint,24,opt,name=multi_node,json=multiNode,proto3" json:"multi_node,omitempty"`
 	// Who submitted it, see JobService.SubmitJob; empty: not known.
 	User string `protobuf:"bytes,25,opt,name=user,proto3" json:"user,omitempty"`
-	// Work lost to interruptions of machines; not set: none.
+	// Work lost to interruptions; not set: none.
 	Interruptions *Interruptions `protobuf:"bytes,26,opt,name=interruptions,proto3" json:"interruptions,omitempty"`
 	// Not set: it has run on no node whose price is known.
 	Cost *Money `protobuf:"bytes,27,opt,name=cost,proto3" json:"cost,omitempty"`
@@ -3724,7 +3724,10 @@ type Job struct {
 	// and results are left out of every response.
 	Hidden bool `protobuf:"varint,32,opt,name=hidden,proto3" json:"hidden,omitempty"`
 	// It is another user's job, which the caller may not change.
-	ReadOnly      bool `protobuf:"varint,33,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
+	ReadOnly bool `protobuf:"varint,33,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
+	// Who cancelled or terminated it, by the name in their certificate. Empty:
+	// nobody, or a caller without one.
+	CancelledBy   string `protobuf:"bytes,34,opt,name=cancelled_by,json=cancelledBy,proto3" json:"cancelled_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3990,6 +3993,13 @@ func (x *Job) GetReadOnly() bool {
 	return false
 }
 
+func (x *Job) GetCancelledBy() string {
+	if x != nil {
+		return x.CancelledBy
+	}
+	return ""
+}
+
 // RecordCounts counts the records of a map.
 type RecordCounts struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -4138,14 +4148,20 @@ func (x *Money) GetPricedMs() int64 {
 }
 
 // Interruptions are attempts, other than the last, that ended because their
-// machine was lost, reclaimed or drained. Their unsaved work was repeated.
+// machine was lost, reclaimed or drained, or that were preempted for another
+// job. Their unsaved work was repeated.
 type Interruptions struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Attempts. All ranks of a multi-node job count as one.
 	Count uint64 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
-	// Task time from each attempt's last checkpoint, or its start if it had none,
-	// to its end, in milliseconds. For a multi-node job, summed over all ranks.
-	RepeatedMs    uint64 `protobuf:"varint,2,opt,name=repeated_ms,json=repeatedMs,proto3" json:"repeated_ms,omitempty"`
+	// Task time from each attempt's last checkpoint or last done record, or its
+	// start if it had none, to its end, in milliseconds. For a multi-node job,
+	// summed over all ranks.
+	RepeatedMs uint64 `protobuf:"varint,2,opt,name=repeated_ms,json=repeatedMs,proto3" json:"repeated_ms,omitempty"`
+	// The part of count that was preempted for other jobs, and the id of the last
+	// such job.
+	Preempted     uint64 `protobuf:"varint,3,opt,name=preempted,proto3" json:"preempted,omitempty"`
+	PreemptedFor  string `protobuf:"bytes,4,opt,name=preempted_for,json=preemptedFor,proto3" json:"preempted_for,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4192,6 +4208,20 @@ func (x *Interruptions) GetRepeatedMs() uint64 {
 		return x.RepeatedMs
 	}
 	return 0
+}
+
+func (x *Interruptions) GetPreempted() uint64 {
+	if x != nil {
+		return x.Preempted
+	}
+	return 0
+}
+
+func (x *Interruptions) GetPreemptedFor() string {
+	if x != nil {
+		return x.PreemptedFor
+	}
+	return ""
 }
 
 type Best struct {
@@ -5080,7 +5110,7 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\arunning\x18\x05 \x01(\x04R\arunning\x12\x1c\n" +
 	"\tsucceeded\x18\x06 \x01(\x04R\tsucceeded\x12\x16\n" +
 	"\x06failed\x18\a \x01(\x04R\x06failed\x12\x18\n" +
-	"\askipped\x18\b \x01(\x04R\askipped\"\xcd\b\n" +
+	"\askipped\x18\b \x01(\x04R\askipped\"\xf0\b\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -5120,7 +5150,8 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"image_wait\x18\x1e \x01(\v2\x14.volley.v1.ImageWaitR\timageWait\x12\x14\n" +
 	"\x05group\x18\x1f \x01(\tR\x05group\x12\x16\n" +
 	"\x06hidden\x18  \x01(\bR\x06hidden\x12\x1b\n" +
-	"\tread_only\x18! \x01(\bR\breadOnly\"\x83\x01\n" +
+	"\tread_only\x18! \x01(\bR\breadOnly\x12!\n" +
+	"\fcancelled_by\x18\" \x01(\tR\vcancelledBy\"\x83\x01\n" +
 	"\fRecordCounts\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\x04R\x05total\x12\x16\n" +
 	"\x06reused\x18\x02 \x01(\x04R\x06reused\x12\x12\n" +
@@ -5130,11 +5161,13 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\x05Money\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\x01R\x05total\x12\x1a\n" +
 	"\brepeated\x18\x02 \x01(\x01R\brepeated\x12\x1b\n" +
-	"\tpriced_ms\x18\x03 \x01(\x03R\bpricedMs\"F\n" +
+	"\tpriced_ms\x18\x03 \x01(\x03R\bpricedMs\"\x89\x01\n" +
 	"\rInterruptions\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x04R\x05count\x12\x1f\n" +
 	"\vrepeated_ms\x18\x02 \x01(\x04R\n" +
-	"repeatedMs\"2\n" +
+	"repeatedMs\x12\x1c\n" +
+	"\tpreempted\x18\x03 \x01(\x04R\tpreempted\x12#\n" +
+	"\rpreempted_for\x18\x04 \x01(\tR\fpreemptedFor\"2\n" +
 	"\x04Best\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value\"\x87\x03\n" +

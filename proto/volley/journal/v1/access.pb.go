@@ -945,9 +945,13 @@ type SnapshotIdentity struct {
 	KeepUntil int64  `protobuf:"varint,8,opt,name=keep_until,json=keepUntil,proto3" json:"keep_until,omitempty"`
 	TokenId   string `protobuf:"bytes,9,opt,name=token_id,json=tokenId,proto3" json:"token_id,omitempty"`
 	// Hash of the key that the token's certificate was issued for.
-	KeyHash       []byte   `protobuf:"bytes,10,opt,name=key_hash,json=keyHash,proto3" json:"key_hash,omitempty"`
-	Groups        []string `protobuf:"bytes,11,rep,name=groups,proto3" json:"groups,omitempty"`
-	Leads         []string `protobuf:"bytes,12,rep,name=leads,proto3" json:"leads,omitempty"`
+	KeyHash []byte   `protobuf:"bytes,10,opt,name=key_hash,json=keyHash,proto3" json:"key_hash,omitempty"`
+	Groups  []string `protobuf:"bytes,11,rep,name=groups,proto3" json:"groups,omitempty"`
+	Leads   []string `protobuf:"bytes,12,rep,name=leads,proto3" json:"leads,omitempty"`
+	// What only certificates from earlier tokens grant, until they expire.
+	EarlierGroups []string `protobuf:"bytes,13,rep,name=earlier_groups,json=earlierGroups,proto3" json:"earlier_groups,omitempty"`
+	EarlierLeads  []string `protobuf:"bytes,14,rep,name=earlier_leads,json=earlierLeads,proto3" json:"earlier_leads,omitempty"`
+	EarlierUntil  int64    `protobuf:"varint,15,opt,name=earlier_until,json=earlierUntil,proto3" json:"earlier_until,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1064,6 +1068,27 @@ func (x *SnapshotIdentity) GetLeads() []string {
 		return x.Leads
 	}
 	return nil
+}
+
+func (x *SnapshotIdentity) GetEarlierGroups() []string {
+	if x != nil {
+		return x.EarlierGroups
+	}
+	return nil
+}
+
+func (x *SnapshotIdentity) GetEarlierLeads() []string {
+	if x != nil {
+		return x.EarlierLeads
+	}
+	return nil
+}
+
+func (x *SnapshotIdentity) GetEarlierUntil() int64 {
+	if x != nil {
+		return x.EarlierUntil
+	}
+	return 0
 }
 
 // SnapshotSerial is one revoked certificate.
@@ -1203,7 +1228,7 @@ const file_volley_journal_v1_access_proto_rawDesc = "" +
 	"\n" +
 	"revoked_at\x18\x04 \x01(\x03R\trevokedAt\x12\x19\n" +
 	"\bkey_hash\x18\x05 \x01(\fR\akeyHash\x12\x17\n" +
-	"\aused_by\x18\x06 \x01(\tR\x06usedBy\"\xd0\x02\n" +
+	"\aused_by\x18\x06 \x01(\tR\x06usedBy\"\xd3\x03\n" +
 	"\x10SnapshotIdentity\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -1220,7 +1245,10 @@ const file_volley_journal_v1_access_proto_rawDesc = "" +
 	"\bkey_hash\x18\n" +
 	" \x01(\fR\akeyHash\x12\x1c\n" +
 	"\x06groups\x18\v \x03(\tB\x04\x80\xd3\x18\aR\x06groups\x12\x1a\n" +
-	"\x05leads\x18\f \x03(\tB\x04\x80\xd3\x18\aR\x05leads\"G\n" +
+	"\x05leads\x18\f \x03(\tB\x04\x80\xd3\x18\aR\x05leads\x12+\n" +
+	"\x0eearlier_groups\x18\r \x03(\tB\x04\x80\xd3\x18\aR\rearlierGroups\x12)\n" +
+	"\rearlier_leads\x18\x0e \x03(\tB\x04\x80\xd3\x18\aR\fearlierLeads\x12)\n" +
+	"\rearlier_until\x18\x0f \x01(\x03B\x04\x80\xd3\x18\aR\fearlierUntil\"G\n" +
 	"\x0eSnapshotSerial\x12\x16\n" +
 	"\x06serial\x18\x01 \x01(\tR\x06serial\x12\x1d\n" +
 	"\n" +

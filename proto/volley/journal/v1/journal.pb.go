@@ -1227,7 +1227,9 @@ type Cancel struct {
 	Index  *uint64 `protobuf:"varint,2,opt,name=index,proto3,oneof" json:"index,omitempty"`
 	Reason string  `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Stop running tasks too.
-	Terminate     bool `protobuf:"varint,4,opt,name=terminate,proto3" json:"terminate,omitempty"`
+	Terminate bool `protobuf:"varint,4,opt,name=terminate,proto3" json:"terminate,omitempty"`
+	// Who asks for it, by the name in their certificate; empty: not known.
+	User          string `protobuf:"bytes,5,opt,name=user,proto3" json:"user,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1288,6 +1290,13 @@ func (x *Cancel) GetTerminate() bool {
 		return x.Terminate
 	}
 	return false
+}
+
+func (x *Cancel) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
 }
 
 type Rerun struct {
@@ -4274,7 +4283,13 @@ type SnapshotJob struct {
 	ShownReasons bool `protobuf:"varint,46,opt,name=shown_reasons,json=shownReasons,proto3" json:"shown_reasons,omitempty"`
 	KeptDone     bool `protobuf:"varint,47,opt,name=kept_done,json=keptDone,proto3" json:"kept_done,omitempty"`
 	// Of a map with Map.data.
-	Records       *SnapshotRecords `protobuf:"bytes,48,opt,name=records,proto3" json:"records,omitempty"`
+	Records *SnapshotRecords `protobuf:"bytes,48,opt,name=records,proto3" json:"records,omitempty"`
+	// Cancel.user of the last Cancel of the whole job.
+	CancelledBy string `protobuf:"bytes,49,opt,name=cancelled_by,json=cancelledBy,proto3" json:"cancelled_by,omitempty"`
+	// How many of the interrupted attempts were stopped for another job, and the
+	// last such job.
+	Preempted     uint64 `protobuf:"varint,50,opt,name=preempted,proto3" json:"preempted,omitempty"`
+	PreemptedFor  uint64 `protobuf:"varint,51,opt,name=preempted_for,json=preemptedFor,proto3" json:"preempted_for,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4624,6 +4639,27 @@ func (x *SnapshotJob) GetRecords() *SnapshotRecords {
 	return nil
 }
 
+func (x *SnapshotJob) GetCancelledBy() string {
+	if x != nil {
+		return x.CancelledBy
+	}
+	return ""
+}
+
+func (x *SnapshotJob) GetPreempted() uint64 {
+	if x != nil {
+		return x.Preempted
+	}
+	return 0
+}
+
+func (x *SnapshotJob) GetPreemptedFor() uint64 {
+	if x != nil {
+		return x.PreemptedFor
+	}
+	return 0
+}
+
 // SnapshotRecords is what has become of the records of a map.
 type SnapshotRecords struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -4636,8 +4672,11 @@ type SnapshotRecords struct {
 	Failed []uint64 `protobuf:"varint,4,rep,packed,name=failed,proto3" json:"failed,omitempty"`
 	// Rows in the order of arrival: first those in blobs, then the held ones,
 	// which SnapshotFrame.held_rows continues.
-	RowBlobs      [][]byte `protobuf:"bytes,5,rep,name=row_blobs,json=rowBlobs,proto3" json:"row_blobs,omitempty"`
-	HeldRows      []byte   `protobuf:"bytes,6,opt,name=held_rows,json=heldRows,proto3" json:"held_rows,omitempty"`
+	RowBlobs [][]byte `protobuf:"bytes,5,rep,name=row_blobs,json=rowBlobs,proto3" json:"row_blobs,omitempty"`
+	HeldRows []byte   `protobuf:"bytes,6,opt,name=held_rows,json=heldRows,proto3" json:"held_rows,omitempty"`
+	// When records of a shard were last reported as done, three numbers for each
+	// by ascending task: the task, its attempt, and Unix milliseconds.
+	LastDone      []uint64 `protobuf:"varint,7,rep,packed,name=last_done,json=lastDone,proto3" json:"last_done,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4710,6 +4749,13 @@ func (x *SnapshotRecords) GetRowBlobs() [][]byte {
 func (x *SnapshotRecords) GetHeldRows() []byte {
 	if x != nil {
 		return x.HeldRows
+	}
+	return nil
+}
+
+func (x *SnapshotRecords) GetLastDone() []uint64 {
+	if x != nil {
+		return x.LastDone
 	}
 	return nil
 }
@@ -5580,12 +5626,13 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\bfrom_job\x18\x03 \x01(\x04R\afromJob\x12\x1d\n" +
 	"\n" +
 	"from_first\x18\x04 \x01(\x04R\tfromFirst\x12\x1c\n" +
-	"\x06metric\x18\x05 \x03(\x01B\x04\x80\xd3\x18\aR\x06metric\"u\n" +
+	"\x06metric\x18\x05 \x03(\x01B\x04\x80\xd3\x18\aR\x06metric\"\x8f\x01\n" +
 	"\x06Cancel\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\x04R\x03job\x12\x19\n" +
 	"\x05index\x18\x02 \x01(\x04H\x00R\x05index\x88\x01\x01\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x1c\n" +
-	"\tterminate\x18\x04 \x01(\bR\tterminateB\b\n" +
+	"\tterminate\x18\x04 \x01(\bR\tterminate\x12\x18\n" +
+	"\x04user\x18\x05 \x01(\tB\x04\x80\xd3\x18\aR\x04userB\b\n" +
 	"\x06_index\":\n" +
 	"\x05Rerun\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\x04R\x03job\x12\x1f\n" +
@@ -5808,7 +5855,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x1a\n" +
 	"\bstopping\x18\x04 \x01(\bR\bstopping\x12\x1b\n" +
 	"\tpassed_ms\x18\x05 \x01(\x03R\bpassedMsB\x0e\n" +
-	"\f_deadline_ms\"\x84\v\n" +
+	"\f_deadline_ms\"\xfc\v\n" +
 	"\vSnapshotJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12&\n" +
 	"\x04spec\x18\x02 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12\x12\n" +
@@ -5863,7 +5910,10 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x05taken\x18- \x03(\x04B\x04\x80\xd3\x18\aR\x05taken\x12)\n" +
 	"\rshown_reasons\x18. \x01(\bB\x04\x80\xd3\x18\aR\fshownReasons\x12!\n" +
 	"\tkept_done\x18/ \x01(\bB\x04\x80\xd3\x18\aR\bkeptDone\x12B\n" +
-	"\arecords\x180 \x01(\v2\".volley.journal.v1.SnapshotRecordsB\x04\x80\xd3\x18\aR\arecords\"\xdd\x01\n" +
+	"\arecords\x180 \x01(\v2\".volley.journal.v1.SnapshotRecordsB\x04\x80\xd3\x18\aR\arecords\x12'\n" +
+	"\fcancelled_by\x181 \x01(\tB\x04\x80\xd3\x18\aR\vcancelledBy\x12\"\n" +
+	"\tpreempted\x182 \x01(\x04B\x04\x80\xd3\x18\aR\tpreempted\x12)\n" +
+	"\rpreempted_for\x183 \x01(\x04B\x04\x80\xd3\x18\aR\fpreemptedFor\"\x80\x02\n" +
 	"\x0fSnapshotRecords\x12'\n" +
 	"\freused_count\x18\x01 \x01(\x04B\x04\x80\xd3\x18\aR\vreusedCount\x12#\n" +
 	"\n" +
@@ -5871,7 +5921,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x04done\x18\x03 \x03(\x04B\x04\x80\xd3\x18\aR\x04done\x12\x1c\n" +
 	"\x06failed\x18\x04 \x03(\x04B\x04\x80\xd3\x18\aR\x06failed\x12!\n" +
 	"\trow_blobs\x18\x05 \x03(\fB\x04\x80\xd3\x18\aR\browBlobs\x12!\n" +
-	"\theld_rows\x18\x06 \x01(\fB\x04\x80\xd3\x18\aR\bheldRows\"\xca\x02\n" +
+	"\theld_rows\x18\x06 \x01(\fB\x04\x80\xd3\x18\aR\bheldRows\x12!\n" +
+	"\tlast_done\x18\a \x03(\x04B\x04\x80\xd3\x18\aR\blastDone\"\xca\x02\n" +
 	"\fSnapshotGang\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\rR\aattempt\x12\x14\n" +
 	"\x05nodes\x18\x02 \x01(\rR\x05nodes\x12\x14\n" +
