@@ -102,6 +102,9 @@ func explainMultiNodeFailure(s *state.State, j *state.Job, task *uint64, what st
 			r.Remedy = fmt.Sprintf("look at its output with `volley logs %s#%d`; then %s", j.IDString(), *rank, again)
 		}
 	}
+	if by := j.Proto().GetCancelledBy(); by != "" {
+		what += ", which " + by + " has stopped,"
+	}
 	if task != nil {
 		c := s.Task(j, *task)
 		reason = c.GetStatusReason()
