@@ -201,6 +201,9 @@ func TestPreemptionKeepsItsRules(t *testing.T) {
 			if r.IntN(2) == 0 {
 				policy.ReclaimPools = []string{allPools}
 			}
+			if seed%3 == 2 {
+				policy.ComputeReservation = 60
+			}
 			o.putPolicy(policy)
 			for i := range 2 + r.IntN(3) {
 				var devices []*volleyv1.Device
