@@ -24,8 +24,8 @@ const (
 	changeJob
 )
 
-// present returns the job as a caller with this access sees it. job is not changed: watchers share it.
-func (a jobAccess) present(job *volleyv1.Job) *volleyv1.Job {
+// presentJob returns the job as a caller with this access sees it. job is not changed: watchers share it.
+func (a jobAccess) presentJob(job *volleyv1.Job) *volleyv1.Job {
 	switch a {
 	case seeJob:
 		job = redact(job)
@@ -38,8 +38,8 @@ func (a jobAccess) present(job *volleyv1.Job) *volleyv1.Job {
 	return job
 }
 
-// require returns a refusal unless a includes need.
-func (a jobAccess) require(need jobAccess, j *state.Job) error {
+// requireAccess returns a refusal unless a includes need.
+func (a jobAccess) requireAccess(need jobAccess, j *state.Job) error {
 	if a >= need {
 		return nil
 	}

@@ -102,7 +102,7 @@ func (c caller) namesJobOfOther(id string, j *state.Job) bool {
 // checkAccess refuses a call that needs more than the caller may do with j, which id has resolved to. To change
 // the job of another user takes its id.
 func (c caller) checkAccess(st *state.State, need jobAccess, id string, j *state.Job) error {
-	if err := c.accessTo(st, j).require(need, j); err != nil {
+	if err := c.accessTo(st, j).requireAccess(need, j); err != nil {
 		return err
 	}
 	if need == changeJob && c.namesJobOfOther(id, j) {

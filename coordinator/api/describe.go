@@ -65,7 +65,7 @@ func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.Describe
 			if task && (index >= j.Size || strings.Contains(id, "#") && j.Spec.GetMultiNode() == nil) {
 				continue
 			}
-			d := &volleyv1.JobDetail{Job: who.accessTo(st, j).present(liveJob(st, j, jd.images)), DependsOn: dependenciesOf(j), SpotAdvice: spotAdvice(st, j, pools)}
+			d := &volleyv1.JobDetail{Job: who.accessTo(st, j).presentJob(liveJob(st, j, jd.images)), DependsOn: dependenciesOf(j), SpotAdvice: spotAdvice(st, j, pools)}
 			if task || !j.Array && j.Spec.GetMultiNode() == nil {
 				d.Child = st.Task(j, index)
 				stored.add(j, d.Child)

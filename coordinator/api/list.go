@@ -72,7 +72,7 @@ func (l *jobLister) ListJobs(ctx context.Context, req *volleyv1.ListJobsRequest)
 				}
 				// An earlier step may have found a job that has since changed, or was deleted.
 				if j := st.Job(c.id); j != nil && (byMeaning || matchesList(req, j, search.sortTime(j))) {
-					out.Jobs = append(out.Jobs, who.accessTo(st, j).present(liveJob(st, j, l.images)))
+					out.Jobs = append(out.Jobs, who.accessTo(st, j).presentJob(liveJob(st, j, l.images)))
 				}
 			}
 		}); err != nil {

@@ -399,7 +399,7 @@ func (s *submitter) resolveCheckpoint(ctx context.Context, spec *volleyv1.JobSpe
 		j := st.Job(job)
 		switch {
 		case who.accessTo(st, j) == seeJob:
-			refused = seeJob.require(readJob, j)
+			refused = seeJob.requireAccess(readJob, j)
 		case who.namesJobOfOther(id, j): // loading a checkpoint may run its author's code
 			refused = invalid("checkpoint.from: %s", why.NeedsID(ownedJob(j)))
 		case j.Spec.GetCheckpoint() == nil:

@@ -65,7 +65,7 @@ func (s *WatchService) WatchJob(req *volleyv1.WatchJobRequest, stream grpc.Serve
 		return err
 	}
 	for {
-		if err := stream.Send(&volleyv1.WatchJobResponse{Job: access.present(r.job)}); err != nil {
+		if err := stream.Send(&volleyv1.WatchJobResponse{Job: access.presentJob(r.job)}); err != nil {
 			return err
 		}
 		if r.terminal {
