@@ -98,6 +98,7 @@ are. The value default resets a time or a percentage.
 				if err != nil {
 					return err
 				}
+				warnOfUnknownPools(cmd.Context(), a.err, s, policy.GetReclaimPools())
 				return printSharePolicy(a, p)
 			})
 		},

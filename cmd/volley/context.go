@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -46,20 +47,21 @@ func newContextLsCommand(a *app) *cobra.Command {
 				return err
 			}
 			w := tabwriter.NewWriter(a.out, 0, 0, 2, ' ', 0)
-			fmt.Fprintln(w, "\tCONTEXT\tCOORDINATORS\tIDENTITY\tCERTIFICATE")
+			fmt.Fprintln(w, "\tCONTEXT\tCOORDINATORS\tIDENTITY\tGROUPS\tCERTIFICATE")
 			for _, x := range list {
 				star := ""
 				if x.Name == current {
 					star = "*"
 				}
-				who, until := "-", "cannot be read"
+				who, groups, until := "-", "-", "cannot be read"
 				if c, err := pki.Read(x.Dir); err == nil {
 					who, until = c.Identity.String(), "until "+render.Time(c.Identity.NotAfter.UnixMilli())
+					groups = cmp.Or(groupsText(c.Identity.Groups, c.Identity.Leads), "-")
 					if time.Now().After(c.Identity.NotAfter) {
 						until = "expired: log in again"
 					}
 				}
-				fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", star, x.Name, x.Addrs(), who, until)
+				fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", star, x.Name, x.Addrs(), who, groups, until)
 			}
 			return w.Flush()
 		},

@@ -87,9 +87,13 @@ func (j *jobSource) parseArgs(cmd *cobra.Command, args []string) error {
 
 // isJobFile reports whether a path names a job file rather than a program.
 func isJobFile(path string) bool {
-	ext := filepath.Ext(path)
 	info, err := os.Stat(path)
-	return (ext == ".yaml" || ext == ".yml" || ext == ".json") && err == nil && info.Mode().IsRegular() && info.Mode().Perm()&0o111 == 0
+	return hasJobFileName(path) && err == nil && info.Mode().IsRegular() && info.Mode().Perm()&0o111 == 0
+}
+
+func hasJobFileName(path string) bool {
+	ext := filepath.Ext(path)
+	return ext == ".yaml" || ext == ".yml" || ext == ".json"
 }
 
 // loadJob reads a job and prints its warnings. The caller closes l.

@@ -88,6 +88,22 @@ func printList[T proto.Message](a *app, format render.Format, what string, l ren
 	return err
 }
 
+// firstNOfMore is firstN that reads one more element, and sets *more if there is one.
+func firstNOfMore[T any](seq iter.Seq2[T, error], n int, more *bool) iter.Seq2[T, error] {
+	return func(yield func(T, error) bool) {
+		count := 0
+		for v, err := range seq {
+			if count++; n > 0 && count > n {
+				*more = err == nil
+				return
+			}
+			if !yield(v, err) {
+				return
+			}
+		}
+	}
+}
+
 // firstN ends a sequence after n elements. 0 means no limit.
 func firstN[T any](seq iter.Seq2[T, error], n int) iter.Seq2[T, error] {
 	if n == 0 {

@@ -72,10 +72,16 @@ func runLs(ctx context.Context, a *app, args []string, o lsOptions) error {
 	}
 	return a.withSession(ctx, func(s *session) error {
 		forPeople := format == render.FormatTable || format == render.FormatWide
+		more := false
+		defer func() {
+			if more && forPeople {
+				fmt.Fprintf(a.err, "there are more than these %d: --limit 0 lists all\n", o.limit)
+			}
+		}()
 		if len(args) == 0 {
 			var listed []*volleyv1.Job
 			err := printList(a, format, "jobs", jobListing(time.Now()), func(yield func(*volleyv1.Job, error) bool) {
-				for j, err := range firstN(s.List(ctx, req), o.limit) {
+				for j, err := range firstNOfMore(s.List(ctx, req), o.limit, &more) {
 					if forPeople && err == nil && !client.Terminal(j.State) {
 						listed = append(listed, j)
 					}
@@ -103,7 +109,7 @@ func runLs(ctx context.Context, a *app, args []string, o lsOptions) error {
 		if d.Job.MultiNode {
 			what = "ranks"
 		}
-		err = printList(a, format, what, taskListing(d.Job), firstN(tasks, o.limit))
+		err = printList(a, format, what, taskListing(d.Job), firstNOfMore(tasks, o.limit, &more))
 		if forPeople {
 			warnNoWorker(a.err, s, d.Job)
 		}
@@ -123,7 +129,7 @@ func (o *lsOptions) request(now time.Time) (*volleyv1.ListJobsRequest, error) {
 		return nil, usagef("--limit %d: want a number from 0", o.limit)
 	}
 	if o.limit > 0 && o.limit < 1000 {
-		r.PageSize = int32(o.limit)
+		r.PageSize = int32(o.limit) + 1 // to know whether there are more
 	}
 	sort, ok := volleyv1.JobSort_value["JOB_SORT_"+strings.ToUpper(o.sort)]
 	if !ok || sort == 0 {

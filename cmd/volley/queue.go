@@ -196,6 +196,9 @@ given stay as they are.
 				if q, err = s.UpdateQueue(cmd.Context(), q, fields...); err != nil {
 					return err
 				}
+				if len(users) > 0 {
+					warnOfUnknownSubjects(cmd.Context(), a.err, s, quotaSubjects(users, nil)...)
+				}
 				if ofSharing {
 					a.printf("queue %s: tier %s; for %s\n", args[0], tierText(q), queueUsersText(q))
 				}

@@ -208,6 +208,7 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 		}
 	}()
 	warnLargeFiles(a.err, r.session, l)
+	warnOfUnknownQueue(ctx, a.err, r.session, l.Spec.GetQueue(), true)
 	if !o.dryRun {
 		if err := r.session.retryOnRejoin(ctx, r.sessionOptions, func() error { return storeLocalImage(ctx, a.err, r.session, l) }); err != nil {
 			return err

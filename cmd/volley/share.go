@@ -39,9 +39,9 @@ func newShareLsCommand(a *app) *cobra.Command {
 which they get CPUs next.
 
   CPUS   what their tasks hold now; memory counts where it is the larger part of a node
-  USED   past use in CPU-hours, after decay
+  USED   past use as time on one CPU, after decay
   RATIO  that use as a multiple of an equal share, by weight
-  NEXT   the place in line, if tasks wait
+  NEXT   the place in line, if tasks wait that no quota holds back
 
 Tasks with GPUs are counted apart, in the GPU columns.`,
 		Args: cobra.NoArgs,
@@ -85,7 +85,7 @@ func shareUseColumns(held, prefix string, of func(*volleyv1.ShareInfo) *volleyv1
 	}
 	return []render.Column[*volleyv1.ShareInfo]{
 		column(held, func(u *volleyv1.ShareUse) string { return state.QuotaCPUs.Number(u.GetHeldMilli()) }),
-		column(prefix+"USED", func(u *volleyv1.ShareUse) string { return fmt.Sprintf("%.1fh", u.GetUsedSeconds()/3600) }),
+		column(prefix+"USED", func(u *volleyv1.ShareUse) string { return usedText(u.GetUsedSeconds()) }),
 		column(prefix+"RATIO", func(u *volleyv1.ShareUse) string { return fmt.Sprintf("%.2f", u.GetRatio()) }),
 		column(prefix+"NEXT", func(u *volleyv1.ShareUse) string {
 			if u.GetPosition() == 0 {
@@ -94,6 +94,17 @@ func shareUseColumns(held, prefix string, of func(*volleyv1.ShareInfo) *volleyv1
 			return render.Count(uint64(u.GetPosition()))
 		}),
 	}
+}
+
+// usedText writes CPU-seconds or GPU-seconds in the largest unit that they fill.
+func usedText(seconds float64) string {
+	switch {
+	case seconds < 59.5:
+		return fmt.Sprintf("%.0fs", seconds)
+	case seconds < 59.95*60:
+		return fmt.Sprintf("%.1fm", seconds/60)
+	}
+	return fmt.Sprintf("%.1fh", seconds/3600)
 }
 
 func weightText(micro uint64) string { return render.Number(float64(micro) / state.DefaultWeight) }
@@ -114,7 +125,12 @@ begins with lab; quote them in a shell.`,
 				return err
 			}
 			return withSettings(cmd.Context(), a, func(s *session) error {
-				return putShare(cmd.Context(), a, s, &volleyv1.Share{Subject: parseSubject(args[0]).Proto(), WeightMicro: micro})
+				of := parseSubject(args[0])
+				if err := putShare(cmd.Context(), a, s, &volleyv1.Share{Subject: of.Proto(), WeightMicro: micro}); err != nil {
+					return err
+				}
+				warnOfUnknownSubjects(cmd.Context(), a.err, s, of)
+				return nil
 			})
 		},
 	}

@@ -8,6 +8,7 @@ import (
 	"crypto/subtle"
 	"errors"
 	"net"
+	"path"
 	"strings"
 	"time"
 
@@ -181,7 +182,7 @@ func (a *Authorizer) authorize(method string, c Caller) error {
 		return err
 	}
 	if r, known := accessRules[method]; !known || !r.allows(c) {
-		return permissionDenied("%s may not call %s: %s", c.Identity, method, r.refusalReason())
+		return permissionDenied("%s may not call %s: %s", c.Identity, path.Base(method), r.refusalReason())
 	}
 	return nil
 }

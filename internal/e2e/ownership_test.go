@@ -5,6 +5,7 @@ package e2e
 import (
 	"io"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -132,6 +133,32 @@ run: |
 	as("sam", "submit waits.yaml --env API_KEY=public --set share=all", 0)
 	says("ann", "show 4 -o json", 0, "public")
 	says("ann", "cancel waits", 0, "job 3 cancelled")
+
+	says("oli", "cancel 4", 0, "job 4 cancelled")
+	says("sam", "show 4", 0, "cancelled by oli\n")
+	says("sam", "why 4", 0, "job 4 was stopped by oli")
+
+	// Settings for names that nobody has are made, with a warning.
+	for line, want := range map[string]string{
+		"quota set speech --cpus 1":           "no user speech is known yet; did you mean @speech?",
+		"share set @visoin --weight 2":        "no group visoin is known yet; did you mean @vision?",
+		"queue set urgent --users ann,zoltan": "no user zoltan is known yet",
+		"cluster set --reclaim default":       "no node is in pool default yet; '*' means all nodes, also those without a pool, and '' none",
+	} {
+		if got := as("oli", line, 0); strings.Count(got, "warning") != 1 || !strings.Contains(got, "warning: "+want+"\n") {
+			t.Errorf("volley %s: want %q in\n%s", line, want, got)
+		}
+	}
+	says("sam", "share set sam --weight 2", refused, "submitter/sam may not call PutShare")
+
+	// A new token alone takes no group away, and says so.
+	login("root", "--role admin", "root")
+	says("root", "token create --role submitter --name max --group speech", 0, "this token lacks vision, which the present logins of max keep")
+	says("sam", "context ls", 0, "speech (leader)")
+	login("max", "--group speech", "groups: speech\n")
+	if got := c.must("identity", "ls"); !regexp.MustCompile(`submitter/max .*speech +vision +VALID`).MatchString(got) {
+		t.Errorf("no earlier group of max in\n%s", got)
+	}
 
 	// Groups are changed as docs/security.md says.
 	c.must("identity", "revoke", "submitter/max")

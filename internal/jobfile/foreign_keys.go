@@ -60,8 +60,11 @@ var foreignKeyHints = map[string]map[string]string{
 		"entrypoint": "write `command:`, or `image: {name: …, entrypoint: [program]}`", "user": "write `image: {name: …, user: root}`",
 		"workingdir": "write `workdir:`, or `image: {name: …, directory: /app}`",
 
-		"partition":  "write `queue:`, or `placement: {pool: …}` to select nodes",
-		"jobqueue":   "write `queue:`",
+		"partition":       "write `queue:`, or `placement: {pool: …}` to select nodes",
+		"jobqueue":        "write `queue:`",
+		"shareidentifier": writeGroup, "account": writeGroup,
+		"schedulingpriority": writePriority, "schedulingpriorityoverride": writePriority,
+		"qos":        "write `queue:`; a queue's tier says who goes first",
 		"pool":       "write `placement: {pool: …}`",
 		"zone":       "write `placement: {zone: …}`",
 		"constraint": "write `placement: {labels: {…}}`", "nodeselector": "write `placement: {labels: {…}}`",
@@ -126,12 +129,14 @@ const (
 	hostNetwork      = "remove it: tasks use the network of their node"
 	buildFirst       = "build the image with Docker or podman, and name it or its tar file"
 
-	writeLimit  = "write `limits: [name]`, and create the limit with `volley limit create`"
-	writeCPU    = "write `resources: {cpu: 1}`"
-	writeGPU    = "write `resources: {gpu: 1}`"
-	writeModel  = "write `resources: {gpu: {model: H200}}`"
-	writeMemory = "write `resources: {memory: 1GiB}`"
-	writeNodes  = "write `multiNode: {nodes: 4}`"
-	writeRanks  = "write `multiNode: {nodes: 4, ranksPerNode: 8}`"
-	writeGroups = "write `multiNode: {nodes: 4, groups: [{nodes: \"1:\", …}]}`"
+	writeLimit    = "write `limits: [name]`, and create the limit with `volley limit create`"
+	writeCPU      = "write `resources: {cpu: 1}`"
+	writeGPU      = "write `resources: {gpu: 1}`"
+	writeModel    = "write `resources: {gpu: {model: H200}}`"
+	writeMemory   = "write `resources: {memory: 1GiB}`"
+	writeNodes    = "write `multiNode: {nodes: 4}`"
+	writeRanks    = "write `multiNode: {nodes: 4, ranksPerNode: 8}`"
+	writeGroup    = "write `group:` with one of your groups, which `volley context ls` shows"
+	writePriority = "write `priority:`, which orders your own jobs"
+	writeGroups   = "write `multiNode: {nodes: 4, groups: [{nodes: \"1:\", …}]}`"
 )

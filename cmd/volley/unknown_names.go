@@ -1,0 +1,128 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/pki"
+	"github.com/volley-batch/volley/internal/render"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// Users, groups, queues and pools are not created, so any name is accepted. The functions here warn of names
+// that are likely mistakes. They say nothing if a call fails, since the command does not depend on them.
+
+// warnOfUnknownSubjects warns of users and groups that have neither a certificate nor recent jobs, and of queues.
+func warnOfUnknownSubjects(ctx context.Context, stderr io.Writer, s *session, subjects ...state.Subject) {
+	known, complete, err := knownSubjects(ctx, s)
+	if err != nil {
+		return
+	}
+	for _, of := range subjects {
+		word := subjectWord(of)
+		switch {
+		case strings.HasSuffix(of.Name, "*"), slices.Contains(known, word):
+			continue
+		case of.Kind == volleyv1.SubjectKind_SUBJECT_KIND_QUEUE:
+			warnOfUnknownQueue(ctx, stderr, s, of.Name, false)
+			continue
+		}
+		meant := sharding.NearestWord(word, known)
+		for _, otherKind := range []string{"@" + of.Name, of.Name} {
+			if slices.Contains(known, otherKind) {
+				meant = otherKind
+			}
+		}
+		if meant != "" || complete {
+			fmt.Fprintf(stderr, "warning: no %s is known yet%s\n", render.Clean(of.String()), didYouMean(meant))
+		}
+	}
+}
+
+// knownSubjects lists users and groups as arguments. complete is false where users need no certificate, so that
+// only those with recent jobs are known.
+func knownSubjects(ctx context.Context, s *session) (known []string, complete bool, err error) {
+	if known, err = offerSubjects(ctx, s, nil, ""); err != nil {
+		return nil, false, err
+	}
+	me, err := certifiedUser(ctx, s)
+	if me == nil {
+		return known, false, err
+	}
+	identities, err := s.Identities(ctx, &volleyv1.ListIdentitiesRequest{})
+	for _, i := range identities {
+		if pki.Role(i.GetRole()).IsUser() {
+			known = append(known, i.GetName())
+		}
+		for _, group := range slices.Concat(i.GetGroups(), i.GetEarlierGroups()) {
+			known = append(known, "@"+group)
+		}
+	}
+	return known, true, err
+}
+
+// warnOfUnknownQueue warns of a queue without settings where others have some. One that has jobs is taken to be
+// meant, unless its name is nearly that of another. With orQuota, a quota of its own counts as a setting.
+func warnOfUnknownQueue(ctx context.Context, stderr io.Writer, s *session, name string, orQuota bool) {
+	if name == "" || name == "default" {
+		return
+	}
+	queues, _ := s.Queues(ctx)
+	var withSettings []string
+	hasJobs := false
+	for _, info := range queues {
+		q := info.GetQueue()
+		if hasJobs = hasJobs || q.GetName() == name && info.GetJobs() > 0; !proto.Equal(q, &volleyv1.Queue{Name: q.GetName()}) {
+			withSettings = append(withSettings, q.GetName())
+		}
+	}
+	meant := sharding.NearestWord(name, withSettings)
+	if len(withSettings) == 0 || slices.Contains(withSettings, name) || hasJobs && meant == "" {
+		return
+	}
+	if orQuota {
+		if q, _ := findQuota(ctx, s, state.QueueSubject(name)); q != nil && !q.GetIsDefault() {
+			return
+		}
+	}
+	fmt.Fprintf(stderr, "warning: queue %s is not set up, so it has tier 0%s\n", render.Clean(name), didYouMean(meant))
+}
+
+// warnOfUnknownPools warns of pools without a node.
+func warnOfUnknownPools(ctx context.Context, stderr io.Writer, s *session, pools []string) {
+	if len(pools) == 0 {
+		return
+	}
+	nodes, _ := s.Nodes(ctx)
+	var known []string
+	for _, n := range nodes {
+		known = append(known, n.GetPool())
+	}
+	for _, pool := range pools {
+		if pool == "*" || slices.Contains(known, pool) || len(nodes) == 0 && pool != "default" {
+			continue
+		}
+		hint := "; '*' means all nodes, also those without a pool, and '' none"
+		if meant := sharding.NearestWord(pool, known); meant != "" {
+			hint = didYouMean(meant)
+		}
+		fmt.Fprintf(stderr, "warning: no node is in pool %s yet%s\n", render.Clean(pool), hint)
+	}
+}
+
+// didYouMean ends a warning. It is empty if there is no name to suggest.
+func didYouMean(name string) string {
+	if name == "" {
+		return ""
+	}
+	return "; did you mean " + render.Clean(name) + "?"
+}
