@@ -105,15 +105,16 @@
 // After a full plan the preemptor goes through the classes that still wait, in their order: those of
 // a tier above 0, and those whose owner has long had less than half of an equal part of a pool that
 // reclaims (poolUse). For each task, or for all nodes of a multi-node job, a victimSearch finds the
-// worker on which the least unsaved work makes room, within the preemptionBounds. Room that stops
+// worker on which the lowest tier, and of that the least unsaved work, makes room, within the
+// preemptionBounds. For a job at a quota, quotaHolders first chooses victims that hold it. Room that stops
 // under way will free counts first, and tasks that have not started are only taken back. The search is
 // greedy: no victim of its choice could be spared, but a cheaper choice may exist. After 50,000 running tasks
 // it settles for the cheapest so far, which keeps a plan to tens of milliseconds (BenchmarkPreempt).
 //
 // With the Preempt entries goes a KeepRoom entry. It closes the worker to all classes, and
-// keptRoomGranter gives the room to the job as it comes free. That is in the state, so the next leader
-// goes on with it. A stop is in vain only if the job is cancelled, reaches a quota, or finds room
-// elsewhere first, or if the worker goes away.
+// keptRoomGranter gives the room to the job as it comes free. quotaKeeper keeps the quota that it will take.
+// That is in the state, so the next leader goes on with it. A stop is in vain only if the job is cancelled,
+// has its quota lowered, or finds room elsewhere first, or if the worker goes away.
 //
 // There are no loops: no victim has a higher tier than the job that it makes way for, and reclaim leaves
 // nobody with so little that they could reclaim. Without waiting work of a higher tier and without such

@@ -295,7 +295,7 @@ func explainRunnable(s *state.State, j *state.Job, what, waits string, h Hints, 
 		r.Reason = fmt.Sprintf("%s %s: the job's own `concurrency: %d` is used up", what, waits, j.Spec.GetConcurrency())
 		r.Remedy = "raise `concurrency` in the job file"
 	default:
-		if findWorkAhead(s, j).explain(what+" "+waits, r) {
+		if findWorkAhead(s, j).explain(what+" "+waits, r) || explainRoomOfLender(s, j, what+" "+waits, r) {
 			return
 		}
 		r.Tier = volleyv1.WaitTier_WAIT_TIER_CAPACITY

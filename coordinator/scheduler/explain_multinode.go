@@ -175,6 +175,9 @@ func explainMultiNodeWait(s *state.State, j *state.Job, what string, r *volleyv1
 		}
 		return
 	}
+	if explainRoomOfLender(s, j, what+" waits", r) {
+		return
+	}
 	r.Tier = volleyv1.WaitTier_WAIT_TIER_CAPACITY
 	first := "is first in line for " + need
 	if multi.Attempt == 0 {

@@ -31,11 +31,13 @@ func explainPreemption(s *state.State, j *state.Job, task *uint64, h Hints, r *v
 		return
 	}
 	queue := s.Queue(j.Spec.GetQueue())
-	switch wait := r.GetTier(); {
-	case wait != volleyv1.WaitTier_WAIT_TIER_CAPACITY && wait != volleyv1.WaitTier_WAIT_TIER_PRIORITY && wait != volleyv1.WaitTier_WAIT_TIER_DISPATCHING:
+	wait := r.GetTier()
+	atQuota := wait == volleyv1.WaitTier_WAIT_TIER_LIMIT && s.Preemptions().QuotaLeft(j) == 0
+	switch {
+	case !atQuota && wait != volleyv1.WaitTier_WAIT_TIER_CAPACITY && wait != volleyv1.WaitTier_WAIT_TIER_PRIORITY && wait != volleyv1.WaitTier_WAIT_TIER_DISPATCHING:
 	case queue.GetTier() > 0 && queue.GetNoPreempt():
 		r.Reason += "; queue " + queue.GetName() + " preempts nothing"
-	case queue.GetNoPreempt() || tasksToPreemptFor(s, j) == 0:
+	case queue.GetNoPreempt() || tasksToPreemptFor(s, j, queue.GetTier() > 0) == 0:
 	default:
 		explainSearch(s, j, max(h.Now, s.Now()), r)
 	}
@@ -120,6 +122,9 @@ func stopsUnderWay(s *state.State, j *state.Job, kept []state.KeptRoom) string {
 	if len(kept) > 1 {
 		where = plural(uint64(len(kept)), "node")
 	}
+	if slots == 0 && wantedTasks(j) > 0 && grantableTasks(s, j) == 0 {
+		return "room is kept for it on " + where + ", and tasks that hold the quota are being preempted"
+	}
 	if slots == 0 {
 		return "room is kept for it on " + where
 	}
@@ -142,6 +147,13 @@ func nameJobs(jobs []uint64) string {
 	return text
 }
 
+func jobsOfVictims(vs *victimSearch) (jobs []uint64) {
+	for _, v := range vs.victims() {
+		jobs = append(jobs, v.lease.Job)
+	}
+	return jobs
+}
+
 // explainSearch tells what could be preempted for a job, or which bound forbids it. It repeats the
 // preemptor's search, and lifts one bound after the other until that succeeds.
 func explainSearch(s *state.State, j *state.Job, now int64, r *volleyv1.ExplainJobResponse) {
@@ -150,7 +162,8 @@ func explainSearch(s *state.State, j *state.Job, now int64, r *volleyv1.ExplainJ
 	if tier > 0 {
 		pools = append(pools, nil)
 	}
-	if names := s.ShareSettings().Policy().GetReclaimPools(); len(names) > 0 {
+	atQuota := s.Preemptions().QuotaLeft(j) == 0
+	if names := s.ShareSettings().Policy().GetReclaimPools(); len(names) > 0 && !atQuota {
 		kind := j.Shape.UseKind()
 		waiting := waitingFor(s, preemptingClasses(s, true), kind)
 		for _, name := range names {
@@ -162,26 +175,18 @@ func explainSearch(s *state.State, j *state.Job, now int64, r *volleyv1.ExplainJ
 	if len(pools) == 0 {
 		return
 	}
-	vs := &victimSearch{s: s, now: now, bounds: boundsOf(s), job: j, tier: tier, isOpen: func(*state.Worker) bool { return true }}
+	vs := &victimSearch{s: s, now: now, bounds: boundsOf(s), job: j, tier: tier, quotas: &quotaHolders{}, isOpen: func(*state.Worker) bool { return true }}
 	needs := classNeeds{key: j.Class(), place: &j.Place, keepsOffDevices: j.Shape.GPU == 0 && s.KeepsOffDevices(j.Spec.GetQueue(), j.Shape, &j.Place)}
 	vs.reserve = newComputeReserve(s, j, new(clusterCapacity))
 	mayHost := func(w *state.Worker) bool { return vs.mayPreemptOn(needs, w) }
 	found := func() bool {
 		return slices.ContainsFunc(pools, func(use *poolUse) bool {
-			vs.reset()
-			if vs.reclaim = use; j.MultiNode() != nil {
-				return vs.chooseForMultiNode()
-			}
-			vs.collectOffers(mayHost, 0)
-			return vs.chooseCheapest(mayHost, 0)
+			vs.reclaim, vs.hasOffers = use, false
+			return vs.propose(mayHost)
 		})
 	}
 	if found() {
-		var jobs []uint64
-		for _, v := range vs.victims() {
-			jobs = append(jobs, v.lease.Job)
-		}
-		switch {
+		switch jobs := jobsOfVictims(vs); {
 		case len(jobs) == 0:
 		case vs.reclaim == nil:
 			r.Reason += "; tasks of " + nameJobs(jobs) + " can be preempted for it"
@@ -205,7 +210,15 @@ func explainSearch(s *state.State, j *state.Job, now int64, r *volleyv1.ExplainJ
 			return
 		}
 	}
-	if tier > 0 {
+	if vs.mayLeaveLessThanHalf = true; pools[len(pools)-1] != nil && found() {
+		r.Reason += "; nothing is reclaimed for it: stopping tasks of " + nameJobs(jobsOfVictims(vs)) +
+			" would leave their owner with less than half of an equal part, who would then reclaim in turn"
+		r.Remedy = "wait for them to end, or use a queue of a higher tier; `volley queue ls` shows the tiers and who may use them"
+		return
+	}
+	if vs.reset(); atQuota && !vs.quotas.chooseVictims(vs) {
+		r.Reason += "; preempting tasks of lower tiers would not free enough of the quota"
+	} else if tier > 0 {
 		r.Reason += "; preempting tasks of lower tiers would not make room for it"
 	}
 }

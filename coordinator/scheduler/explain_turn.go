@@ -175,6 +175,11 @@ func (a *workAhead) competesForWorker(c *state.Class) bool {
 	}
 	theirs := a.needsOf(c.Key, c.Place, taskEnd)
 	at := slices.IndexFunc(a.shared, theirs.fitsOn)
+	if at >= 0 && c.Key.MultiNode != "" {
+		if a.visits += len(a.s.Workers()); !couldEverStart(a.s, c) {
+			at = -1
+		}
+	}
 	if at >= 0 && at < a.withRoom && fits(a.shared[at].Room(), c.Key.Shape) == 0 {
 		a.keptWorker = cmp.Or(a.keptWorker, a.shared[at])
 	}

@@ -24,8 +24,9 @@ func (g keptRoomGranter) grantKeptRoom() {
 		return
 	}
 	if g.all {
+		quotas := state.NewQuotaForecast(g.s)
 		for _, job := range p.Jobs() {
-			g.releaseUnwanted(job)
+			g.releaseUnwanted(job, quotas)
 		}
 		for _, w := range g.s.Workers() {
 			g.repair(w)
@@ -37,30 +38,43 @@ func (g keptRoomGranter) grantKeptRoom() {
 }
 
 // releaseUnwanted gives up the room that a job has no tasks for: they have found room elsewhere, or it was
-// cancelled or is at a quota.
-func (g keptRoomGranter) releaseUnwanted(job uint64) {
+// cancelled, or will be at a quota when the stops under way are over. What stays is added to the forecast.
+func (g keptRoomGranter) releaseUnwanted(job uint64, quotas *state.QuotaForecast) {
 	j, wanted := g.s.Job(job), uint64(0)
 	if j != nil {
-		wanted = grantableTasks(g.s, j)
+		wanted = wantedTasks(j)
 	}
-	for _, k := range g.s.Preemptions().KeptFor(job) {
-		if len(k.Numbers) > 0 && wanted > 0 {
-			return
+	rooms := g.s.Preemptions().KeptFor(job)
+	if wanted > 0 && j.MultiNode() != nil {
+		if !quotas.AddIfAllowed(j, rooms...) {
+			g.release(rooms[0])
 		}
-		keep := min(uint64(k.Count), wanted)
-		if wanted -= keep; keep < uint64(k.Count) {
-			g.setCount(k, uint32(keep))
+		return
+	}
+	for _, k := range rooms {
+		keep := k
+		keep.Count = uint32(min(uint64(k.Count), wanted))
+		for keep.Count > 0 && !quotas.AddIfAllowed(j, keep) {
+			keep.Count--
+		}
+		if wanted -= uint64(keep.Count); keep.Count < k.Count {
+			g.setCount(k, keep.Count)
 		}
 	}
 }
 
-// grantableTasks returns how many tasks of a job could start if there were room.
-func grantableTasks(s *state.State, j *state.Job) uint64 {
+// wantedTasks returns how many tasks of a job could start if there were room and no quota.
+func wantedTasks(j *state.Job) uint64 {
 	if j.WaitsForPermits() {
 		return 0
 	}
+	return min(j.Ready(), j.ConcurrencyLeft())
+}
+
+// grantableTasks returns how many tasks of a job could start if there were room.
+func grantableTasks(s *state.State, j *state.Job) uint64 {
 	quota, _ := s.QuotaLeft(j)
-	return min(j.Ready(), j.ConcurrencyLeft(), quota)
+	return min(wantedTasks(j), quota)
 }
 
 // repair handles room that the worker will not have after all, as when a task had started before it was asked
@@ -104,8 +118,7 @@ func roomBefore(s *state.State, k state.KeptRoom) state.Room {
 
 // mayStartOn repeats those checks of a worker whose answer may have changed since room was kept on it.
 func mayStartOn(s *state.State, j *state.Job, w *state.Worker) bool {
-	return w.Status == state.NodeReady && j.Place.Matches(w) && !jobOutlivesWorker(s, j, w) &&
-		(j.MultiNode() != nil || s.Quotas().AllowsWorker(j, j.Shape, w))
+	return w.Status == state.NodeReady && j.Place.Matches(w) && !jobOutlivesWorker(s, j, w)
 }
 
 // release gives up a room; for a multi-node job, all its rooms.
@@ -134,8 +147,9 @@ func (g keptRoomGranter) grantKeptOn(num uint32) {
 	w := g.s.Worker(num)
 	for _, k := range slices.Clone(g.s.Preemptions().KeptOn(num)) {
 		switch j := g.s.Job(k.Job); {
-		case j == nil || !mayStartOn(g.s, j, w) || grantableTasks(g.s, j) == 0:
+		case j == nil || !mayStartOn(g.s, j, w) || wantedTasks(j) == 0:
 			g.release(k)
+		case grantableTasks(g.s, j) == 0: // it waits for the quota of its victims, see releaseUnwanted
 		case j.MultiNode() != nil:
 			g.grantKeptNodes(j, k)
 		default:
@@ -149,7 +163,7 @@ func (g keptRoomGranter) grantKeptTasks(k state.KeptRoom) {
 	for {
 		j, room := g.s.Job(k.Job), w.Room()
 		n := min(left, room.Fits(j.Shape), grantableTasks(g.s, j))
-		if runs, _ := j.NextReady(1); n == 0 || len(runs) == 0 {
+		if runs, _ := j.NextReady(1); n == 0 || len(runs) == 0 || !g.s.Quotas().AllowsWorker(j, j.Shape, w) {
 			break
 		}
 		op := &journalv1.Grant{}
@@ -183,7 +197,10 @@ func (g keptRoomGranter) grantKeptNodes(j *state.Job, changed state.KeptRoom) {
 		}
 		chosen[k.Worker] = slices.Clone(k.Numbers)
 	}
-	if op, _ := buildMultiNodeGrant(g.s, j, j.MultiNode().LeastNodes(), chosen); op != nil && g.s.Quotas().AllowsMultiNodeGrant(j, op) {
+	if op, _ := buildMultiNodeGrant(g.s, j, j.MultiNode().LeastNodes(), chosen); op != nil {
+		if !g.s.Quotas().AllowsMultiNodeGrant(j, op) {
+			return // see releaseUnwanted
+		}
 		g.emitMultiNodeGrant(j, op)
 	}
 	g.release(changed)

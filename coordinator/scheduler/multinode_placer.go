@@ -54,6 +54,9 @@ func (pl *multiNodePlacer) begin(s *state.State) {
 func (pl *multiNodePlacer) place(j *state.Job) *journalv1.GangGrant {
 	multi := j.MultiNode()
 	quota, _ := pl.s.QuotaLeft(j)
+	if pl.keepsQuotas {
+		quota = pl.reservations.quotas.tasksLeft(j)
+	}
 	most := uint32(min(uint64(j.Spec.GetMultiNode().GetNodes()), quota/multi.RanksPerNode()))
 	if most < multi.LeastNodes() {
 		return nil
@@ -231,7 +234,7 @@ func (pl *multiNodePlacer) nodesFittingOn(j *state.Job, w *state.Worker, p *node
 // mayHostGroup reports whether nodes of the group may run on the worker, room aside.
 func (pl *multiNodePlacer) mayHostGroup(j *state.Job, w *state.Worker, p *nodeGroup) bool {
 	return w.Status == state.NodeReady && !pl.reservations.kept.isClosed(w.Num) && !keepsRoom(pl.s, w) && pl.suitsGroup(j, w, p) &&
-		(!pl.keepsQuotas || pl.s.Quotas().AllowsWorker(j, p.shape, w))
+		(!pl.keepsQuotas || pl.reservations.quotas.allowsShapeOn(j, p.shape, w))
 }
 
 // suitsGroup is mayHostGroup whatever the worker is kept for.

@@ -66,7 +66,7 @@ func (b *preemptionBounds) budgetLeft(s *state.State, pool string, now int64) in
 func nodePart(t state.Shape, w *state.Worker) int64 {
 	part := int64(state.TaskAmount(state.Shape{CPUMilli: t.CPUMilli, Memory: t.Memory, Exclusive: t.Exclusive}, w))
 	if t.GPU > 0 && w.Capacity.GPU > 0 {
-		part = max(part, w.Capacity.CPUMilli*t.GPU*int64(t.Share)/(w.Capacity.GPU*state.WholeDevice))
+		part = max(part, w.Capacity.CPUMilli*t.GPU*int64(state.DevicePart(&t, w))/(w.Capacity.GPU*state.WholeDevice))
 	}
 	return part
 }

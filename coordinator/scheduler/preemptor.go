@@ -3,7 +3,6 @@
 package scheduler
 
 import (
-	"maps"
 	"math"
 	"slices"
 
@@ -146,6 +145,7 @@ type preemptionPass struct {
 	now     int64
 	bounds  preemptionBounds
 	starved map[state.Owner][]*poolUse
+	quotas  quotaHolders
 	// searchAt becomes that of the preemptor; 0 is for the classes that have searched in this pass.
 	searchAt map[state.ClassKey]int64
 	// unserved has the classes so far that still lack room.
@@ -182,7 +182,7 @@ func (pp *preemptionPass) preemptFor(c *state.Class) {
 		if use != nil && pp.proposals > 0 && use != pp.lastReclaim {
 			continue
 		}
-		vs := &victimSearch{s: pp.s, now: pp.now, bounds: pp.bounds, tier: c.Tier(), reclaim: use, isOpen: pp.isOpen}
+		vs := &victimSearch{s: pp.s, now: pp.now, bounds: pp.bounds, tier: c.Tier(), reclaim: use, quotas: &pp.quotas, isOpen: pp.isOpen}
 		served := len(c.Jobs()) == 0 || pp.makeRoom(c, vs)
 		if pp.visits += vs.visits; served {
 			return
@@ -201,24 +201,17 @@ func (pp *preemptionPass) isOpen(w *state.Worker) bool {
 
 // makeRoom preempts for the jobs of a class, the oldest first. It reports whether none wants more room.
 func (pp *preemptionPass) makeRoom(c *state.Class, vs *victimSearch) bool {
-	needs, collected := pp.needsOf(c), false
+	needs := pp.needsOf(c)
 	mayHost := func(w *state.Worker) bool { return vs.mayPreemptOn(needs, w) }
 	vs.reserve = newComputeReserve(pp.s, pp.s.Job(c.Jobs()[0]), &pp.p.capacity)
 	for _, id := range slices.Clone(c.Jobs()[:min(len(c.Jobs()), maxSkippedJobs)]) {
 		vs.job = pp.s.Job(id)
 		vs.visits++
-		for range tasksToPreemptFor(pp.s, vs.job) {
-			// Each multi-node job has a search of its own, while tasks share one.
-			pp.cutShort = pp.proposals >= maxProposals || vs.job.MultiNode() != nil && pp.visits+vs.visits >= pp.visitLimit && pp.proposals > 0
-			if pp.cutShort || vs.reclaim != nil && !vs.reclaim.hasLessThanHalf(c.Key.Owner) {
-				return false
-			}
-			vs.reset()
-			if vs.job.MultiNode() == nil && !collected {
-				vs.collectOffers(mayHost, 0)
-				collected = true
-			}
-			if vs.job.MultiNode() != nil && !vs.chooseForMultiNode() || vs.job.MultiNode() == nil && !vs.chooseCheapest(mayHost, 0) {
+		for range tasksToPreemptFor(pp.s, vs.job, vs.reclaim == nil) {
+			// Each multi-node job has a search of its own, while tasks share one unless they are at a quota.
+			searchesAgain := vs.job.MultiNode() != nil || vs.freesQuota
+			pp.cutShort = pp.proposals >= maxProposals || searchesAgain && pp.visits+vs.visits >= pp.visitLimit && pp.proposals > 0
+			if pp.cutShort || vs.reclaim != nil && !vs.reclaim.hasLessThanHalf(c.Key.Owner) || !vs.propose(mayHost) {
 				return false
 			}
 			pp.emitProposal(vs)
@@ -229,18 +222,21 @@ func (pp *preemptionPass) makeRoom(c *state.Class, vs *victimSearch) bool {
 }
 
 // tasksToPreemptFor returns how many tasks of a job could start in room that is freed, and have none kept for
-// them yet. A multi-node job counts as one.
-func tasksToPreemptFor(s *state.State, j *state.Job) uint64 {
+// them yet. A multi-node job counts as one. With freeingQuota a quota counts only if it is too small for a task.
+func tasksToPreemptFor(s *state.State, j *state.Job, freeingQuota bool) uint64 {
 	kept := uint64(0)
 	for _, k := range s.Preemptions().KeptFor(j.ID) {
 		kept += uint64(k.Count)
 	}
-	wanted := min(grantableTasks(s, j), tasksWithPermits(s, j))
+	wanted := min(wantedTasks(j), tasksWithPermits(s, j))
 	if j.MultiNode() != nil {
 		wanted = min(wanted, 1)
 	}
 	if wanted <= kept {
 		return 0
+	}
+	if _, b := s.QuotaLeft(j); freeingQuota && !b.NeverFits() {
+		return wanted - kept
 	}
 	return min(wanted-kept, s.Preemptions().QuotaLeft(j))
 }
@@ -274,18 +270,14 @@ func (pp *preemptionPass) emitProposal(vs *victimSearch) {
 	pp.proposals++
 	pp.lastReclaim = vs.reclaim
 	vs.reserve.unreserved -= vs.netCPUsTaken()
-	j, workers := vs.job, slices.Sorted(maps.Keys(vs.nodes))
+	j := vs.job
 	var rooms []*journalv1.KeptRoom
-	for _, num := range workers {
-		nodes := vs.nodes[num]
-		room := &journalv1.KeptRoom{Worker: num, Count: uint32(len(nodes))}
-		if j.MultiNode() != nil {
-			room.Numbers = slices.Sorted(slices.Values(nodes))
-		}
+	for _, made := range vs.rooms() {
+		room := &journalv1.KeptRoom{Worker: made.Worker, Count: made.Count, Numbers: made.Numbers}
 		if vs.reclaim != nil {
-			vs.reclaim.addRoom(j, pp.s.Worker(num), room.GetCount(), room.GetNumbers())
+			vs.reclaim.addRoom(j, pp.s.Worker(made.Worker), made.Count, made.Numbers)
 		}
-		for _, k := range pp.s.Preemptions().KeptOn(num) {
+		for _, k := range pp.s.Preemptions().KeptOn(made.Worker) {
 			if k.Job == j.ID {
 				room.Count += k.Count
 			}
@@ -293,7 +285,7 @@ func (pp *preemptionPass) emitProposal(vs *victimSearch) {
 		rooms = append(rooms, room)
 	}
 	emitStops(vs, rooms, pp.emit)
-	keptRoomGranter{pp.round}.grantKeptOn(workers[0]) // it may be free already
+	keptRoomGranter{pp.round}.grantKeptOn(rooms[0].GetWorker()) // it may be free already
 }
 
 // lostWorkOf sums up, by pool, what the victims of a search lose.

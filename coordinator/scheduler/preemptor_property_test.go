@@ -28,6 +28,9 @@ type preemptionOracle struct {
 	stopped map[state.TaskRef]uint32
 	// owed is, by job, for how many tasks or nodes room was made that have not started since.
 	owed map[uint64]int
+	// givenUp is the part of it whose room was released at a quota, as when a task had started before it was asked
+	// back. The same plan has to make that room again.
+	givenUp map[uint64]int
 	// losses are pairs of time and cost. cost is that of the stops since the last KeepRoom.
 	losses [][2]int64
 	cost   int64
@@ -100,14 +103,19 @@ func (o *preemptionOracle) seeKeepRoom(op *journalv1.KeepRoom) {
 		for _, k := range o.st.Preemptions().KeptOn(room.GetWorker()) {
 			more -= int(k.Count) * b2i(k.Job == op.GetJob())
 		}
+		job := op.GetJob()
 		if more > 0 {
-			o.owed[op.GetJob()] += more
+			again := min(more, o.givenUp[job])
+			o.owed[job], o.givenUp[job] = o.owed[job]+more-again, o.givenUp[job]-again
+		} else if quota, _ := o.st.QuotaLeft(o.st.Job(job)); quota == 0 {
+			o.givenUp[job] = max(o.owed[job]-o.kept(job)-more, 0)
 		}
 	}
 }
 
 // check compares, after a full plan, the room that is kept with the tasks that wait.
 func (o *preemptionOracle) check() {
+	clear(o.givenUp)
 	for _, id := range o.st.JobIDs() {
 		j := o.st.Job(id)
 		o.owed[id] = min(o.owed[id], int(j.Ready())) // the rest is in a backlog
@@ -194,7 +202,7 @@ func TestPreemptionKeepsItsRules(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 1))
 			o := &preemptionOracle{
 				preemptCluster: newPreemptCluster(t), maxLostMS: 60_000 << r.IntN(6), minRunMS: 60_000 * r.Int64N(3),
-				saved: map[state.TaskRef]int64{}, stopped: map[state.TaskRef]uint32{}, owed: map[uint64]int{},
+				saved: map[state.TaskRef]int64{}, stopped: map[state.TaskRef]uint32{}, owed: map[uint64]int{}, givenUp: map[uint64]int{},
 			}
 			o.before = o.see
 			policy := &volleyv1.SharePolicy{MaxLostMs: &o.maxLostMS, MinRunMs: &o.minRunMS, LostBudgetMilli: new(uint32(10 << r.IntN(7)))}
@@ -205,6 +213,10 @@ func TestPreemptionKeepsItsRules(t *testing.T) {
 				policy.ComputeReservation = 60
 			}
 			o.putPolicy(policy)
+			if seed%2 == 1 {
+				resource := state.QuotaResource(r.IntN(3))
+				o.setQuota(state.UserSubject("*"), resource, [...]uint64{state.QuotaCPUs: 4000, state.QuotaGPUs: 2000, state.QuotaTasks: 3}[resource])
+			}
 			for i := range 2 + r.IntN(3) {
 				var devices []*volleyv1.Device
 				for d := range r.IntN(2) * 2 {

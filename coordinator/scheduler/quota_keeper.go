@@ -14,11 +14,17 @@ import (
 // own concurrency, so its leases run out and the fair order decides again.
 //
 // It also keeps a part of a quota for a class that waits, as a worker is kept for one: else smaller tasks
-// behind it would take each CPU of the quota that comes free.
+// behind it would take each CPU of the quota that comes free. While the class waits for room instead, see quotaLoans.
+// The quota of tasks for which others are preempted is kept from all.
 type quotaKeeper struct {
 	s *state.State
 	// kept has, for this round, the largest need of the classes that have had their turn and wait.
 	kept map[quotaPart]uint64
+	// undecided are the classes of this round that wait for room, with no smaller task seen behind them so far.
+	undecided []waitingForRoom
+	loans     quotaLoans
+	// promised caches Preemptions.KeptQuota for this round.
+	promised map[quotaPart]uint64
 	// startable caches couldStart, as of workerChanges.
 	startable     map[state.ClassKey]bool
 	workerChanges uint64
@@ -32,31 +38,90 @@ type quotaPart struct {
 	resource state.QuotaResource
 }
 
+// waitingForRoom is a class that workers are reserved for, with the bounds on its first job.
+type waitingForRoom struct {
+	r      *round
+	class  *state.Class
+	bounds []state.QuotaBound
+}
+
 // begin starts a Plan.
-func (q *quotaKeeper) begin(s *state.State) {
+func (q *quotaKeeper) begin(rs *reservations) {
+	s := rs.s
 	if len(q.startable) > len(s.Classes()) || q.workerChanges != s.WorkerChanges() {
 		q.startable = nil
 	}
 	q.s, q.kept, q.workerChanges = s, nil, s.WorkerChanges()
+	q.undecided, q.promised = nil, nil
+	q.loans.begin(rs)
 }
 
 // tasksLeft is how many more tasks of the job may get a slot now.
 func (q *quotaKeeper) tasksLeft(j *state.Job) uint64 {
 	tasks, _ := q.s.QuotaLeft(j)
-	if len(q.kept) == 0 || tasks == 0 {
+	if len(q.kept)+len(q.undecided) == 0 && !q.s.Preemptions().KeepsRoom() || tasks == 0 {
 		return tasks
 	}
 	for b := range q.s.Quotas().Bounds(j) {
+		q.keepOrLend(b)
 		kept := q.kept[quotaPart{b.Subject, b.Resource}]
 		if kept <= b.Need {
-			continue // what comes free for it would do for the class ahead, too
+			kept = 0 // what comes free for it would do for the class ahead, too
 		}
-		times := (b.Left() - min(kept, b.Left())) / b.Need
-		if j.MultiNode() == nil || times == 0 {
-			tasks = min(tasks, times)
+		if kept = max(kept, q.promisedToOthers(j, b)); kept == 0 {
+			continue
+		}
+		left := b.Left() - min(kept, b.Left())
+		if multi := j.MultiNode(); multi != nil && left >= b.Need {
+			tasks = min(tasks, left*uint64(multi.LeastNodes())/b.Need*multi.RanksPerNode())
+		} else {
+			tasks = min(tasks, left/b.Need)
 		}
 	}
 	return tasks
+}
+
+// promisedToOthers is how much of a bound goes to other jobs, for which tasks are being preempted.
+func (q *quotaKeeper) promisedToOthers(j *state.Job, b state.QuotaBound) uint64 {
+	p, part := q.s.Preemptions(), quotaPart{b.Subject, b.Resource}
+	if !p.KeepsRoom() {
+		return 0
+	}
+	all, known := q.promised[part]
+	if !known {
+		if all = p.KeptQuota(b); q.promised == nil {
+			q.promised = map[quotaPart]uint64{}
+		}
+		q.promised[part] = all
+	}
+	return all - min(p.KeptQuotaOf(j, b.Resource), all)
+}
+
+// keepOrLend decides for the classes that wait for room, and need more under a bound than a task behind them.
+func (q *quotaKeeper) keepOrLend(smaller state.QuotaBound) {
+	needsMore := func(b state.QuotaBound) bool {
+		return b.Subject == smaller.Subject && b.Resource == smaller.Resource && b.Need > smaller.Need
+	}
+	q.undecided = slices.DeleteFunc(q.undecided, func(w waitingForRoom) bool {
+		if !slices.ContainsFunc(w.bounds, needsMore) {
+			return false
+		}
+		if len(w.class.Jobs()) > 0 && !q.loans.lend(w.r, w.class) {
+			for _, b := range w.bounds {
+				q.keep(b)
+			}
+		}
+		return true
+	})
+}
+
+// hasLent reports whether the class is at a quota that it has lent, so that it stays in line for room.
+func (q *quotaKeeper) hasLent(c *state.Class) bool {
+	if !q.loans.isOpen(c) {
+		return false
+	}
+	tasks, b := q.s.QuotaLeft(q.s.Job(c.Jobs()[0]))
+	return tasks == 0 && !b.NeverFits()
 }
 
 // holdsBack reports whether a quota keeps the class from getting slots.
@@ -65,14 +130,25 @@ func (q *quotaKeeper) holdsBack(c *state.Class) bool {
 	return !quotas.Empty() && len(c.Jobs()) > 0 && (quotas.IsStillUsedUp(c) || q.tasksLeft(q.s.Job(c.Jobs()[0])) == 0)
 }
 
-// allowsWorker is QuotaTable.AllowsWorker for a class that has jobs.
+// allowsWorker is allowsShapeOn for a class that has jobs.
 func (q *quotaKeeper) allowsWorker(key state.ClassKey, w *state.Worker) bool {
-	return !key.Shape.Exclusive || q.s.Quotas().AllowsWorker(q.s.Job(q.s.Class(key).Jobs()[0]), key.Shape, w)
+	return !key.Shape.CountsByNode() || q.allowsShapeOn(q.s.Job(q.s.Class(key).Jobs()[0]), key.Shape, w)
+}
+
+// allowsShapeOn is QuotaTable.AllowsWorker. A job that has lent its quota may reserve what the whole quota allows.
+func (q *quotaKeeper) allowsShapeOn(j *state.Job, shape state.Shape, w *state.Worker) bool {
+	if q.s.Quotas().AllowsWorker(j, shape, w) {
+		return true
+	}
+	if c := j.WaitingIn(); c == nil || !q.hasLent(c) {
+		return false
+	}
+	return !slices.ContainsFunc(slices.Collect(q.s.Quotas().BoundsOnWorker(j, shape, w)), state.QuotaBound.NeverFits)
 }
 
 // isUsedUp reports whether the class is at a quota of which nothing is left to keep.
 func (q *quotaKeeper) isUsedUp(c *state.Class) bool {
-	if q.s.Quotas().Empty() {
+	if q.s.Quotas().Empty() || q.hasLent(c) {
 		return false
 	}
 	if q.s.Quotas().IsStillUsedUp(c) {
@@ -96,10 +172,18 @@ func (q *quotaKeeper) keepIfShort(c *state.Class) {
 	}
 }
 
-// keepAll keeps a part of each quota of a class that workers are reserved for.
-func (q *quotaKeeper) keepAll(c *state.Class) {
-	for b := range q.s.Quotas().Bounds(q.s.Job(c.Jobs()[0])) {
-		q.keep(b)
+// noteReserved notes that workers are reserved for a class. Its quotas are kept or lent when a smaller task asks.
+func (q *quotaKeeper) noteReserved(r *round, c *state.Class) {
+	if q.s.Quotas().Empty() {
+		return
+	}
+	if q.hasLent(c) {
+		delete(r.p.blocked, c.Key) // it has not looked for room
+		if q.loans.callsBack(r, c) {
+			q.keepIfShort(c)
+		}
+	} else if bounds := slices.Collect(q.s.Quotas().Bounds(q.s.Job(c.Jobs()[0]))); len(bounds) > 0 {
+		q.undecided = append(q.undecided, waitingForRoom{r, c, bounds})
 	}
 }
 

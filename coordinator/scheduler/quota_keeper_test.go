@@ -317,8 +317,10 @@ func drawQuotaJob(t *rapid.T) *volleyv1.JobSpec {
 		Group: rapid.SampledFrom([]string{"", "g"}).Draw(t, "group"), Priority: rapid.Int32Range(0, 1).Draw(t, "priority"),
 		Resources: &volleyv1.Resources{
 			CpuMilli: rapid.SampledFrom([]int64{500, 1000, 2000}).Draw(t, "cpu"), Gpu: rapid.SampledFrom([]int64{0, 0, 1}).Draw(t, "gpu"),
-			GpuRequest: &volleyv1.GpuRequest{ShareMilli: rapid.SampledFrom([]uint32{0, 500}).Draw(t, "share")},
-			Exclusive:  rapid.IntRange(0, 3).Draw(t, "exclusive") == 0,
+			GpuRequest: &volleyv1.GpuRequest{
+				ShareMilli: rapid.SampledFrom([]uint32{0, 500}).Draw(t, "share"), MemoryBytes: rapid.SampledFrom([]int64{0, 80 << 30}).Draw(t, "memory"),
+			},
+			Exclusive: rapid.IntRange(0, 3).Draw(t, "exclusive") == 0,
 		},
 	}
 	if rapid.IntRange(0, 4).Draw(t, "multi-node") == 0 {

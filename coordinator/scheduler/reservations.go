@@ -4,6 +4,7 @@ package scheduler
 
 import (
 	"math"
+	"slices"
 
 	"github.com/volley-batch/volley/coordinator/state"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
@@ -32,7 +33,7 @@ type reservations struct {
 // begin starts a Plan.
 func (rs *reservations) begin(s *state.State) {
 	rs.s, rs.behindMultiNode = s, false
-	rs.quotas.begin(s)
+	rs.quotas.begin(rs)
 	for i := range rs.kept {
 		rs.kept[i].closed = false
 	}
@@ -91,6 +92,18 @@ func (rs *reservations) holderOf(w *state.Worker) (state.ClassKey, bool) {
 	}
 	_, reserved := rs.multiNode.spareRoom[w.Num]
 	return rs.multiNode.key, reserved
+}
+
+// holdsWorkersFor reports whether a worker is kept or reserved for the class.
+func (rs *reservations) holdsWorkersFor(key state.ClassKey) bool {
+	return rs.multiNode != nil && rs.multiNode.key == key || slices.ContainsFunc(rs.kept, func(k keptWorker) bool { return k.key == key })
+}
+
+// expectsRoomBy reports whether those workers are expected to have room for the class at a time (Unix milliseconds).
+func (rs *reservations) expectsRoomBy(c *state.Class, at int64) bool {
+	return rs.multiNode != nil && rs.multiNode.key == c.Key && rs.multiNode.at <= at || slices.ContainsFunc(rs.kept, func(k keptWorker) bool {
+		return k.key == c.Key && fits(rs.forecast.roomAt(rs.s.Worker(k.num), at), c.Key.Shape) > 0
+	})
 }
 
 // consumeSpareRoom subtracts n tasks of the job from the room that the reservation spares on

@@ -113,7 +113,7 @@ func (r *round) mayReserve(c *state.Class) bool {
 
 // noteReserved notes that workers are reserved for the class, or would be if any were left.
 func (r *round) noteReserved(c *state.Class) {
-	r.reserved.quotas.keepAll(c)
+	r.reserved.quotas.noteReserved(r, c)
 	if r.fair != nil {
 		r.fair.noteReserved(c)
 	} else {
@@ -189,7 +189,7 @@ func (r *round) planTasks(c *state.Class) {
 
 // isHeldBack reports whether the class waits for something other than room, so that it keeps none from others.
 func (r *round) isHeldBack(c *state.Class) bool {
-	if r.reserved.quotas.holdsBack(c) {
+	if r.reserved.quotas.holdsBack(c) && !r.reserved.quotas.hasLent(c) {
 		return true
 	}
 	cpus := uint64(c.Key.Shape.CPUMilli)
@@ -726,7 +726,7 @@ func (r *round) reserveMultiNode(key state.ClassKey, j *state.Job) bool {
 	fresh := r.p.placer.earliestReservation(key, j)
 	r.reserved.kept = kept
 	switch {
-	case fresh == nil, fresh.at <= r.s.Now():
+	case fresh == nil, fresh.at <= r.s.Now() && !r.reserved.quotas.hasLent(j.WaitingIn()):
 		// There will never be room; or the counts say that there is, but no placement was found
 		// because shares of devices do not add up.
 		if fresh == nil {

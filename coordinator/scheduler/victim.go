@@ -26,6 +26,8 @@ const (
 type victim struct {
 	kind  victimKind
 	lease *state.Lease
+	// tier is that of its job's queue.
+	tier int32
 	// index is that of a runningTask, and tells the unstartedTasks of a lease apart.
 	index uint64
 	// slots of the lease that come free, and the tasks that run in them.
@@ -36,9 +38,13 @@ type victim struct {
 	totalLostMS int64
 }
 
-// compareVictims sorts those first that lose least, and of equal ones the youngest.
+// compareVictims sorts those of the lowest tier first, then those that lose least, then the youngest. A victim
+// of a middle tier would go on to preempt the lowest, and both would lose work.
 func compareVictims(a, b victim) int {
-	return cmp.Or(cmp.Compare(a.totalLostMS, b.totalLostMS), cmp.Compare(a.kind, b.kind), cmp.Compare(b.lease.ID, a.lease.ID), cmp.Compare(b.index, a.index))
+	return cmp.Or(
+		cmp.Compare(a.tier, b.tier), cmp.Compare(a.totalLostMS, b.totalLostMS),
+		cmp.Compare(a.kind, b.kind), cmp.Compare(b.lease.ID, a.lease.ID), cmp.Compare(b.index, a.index),
+	)
 }
 
 // addVictimRoom adds the room of victims.

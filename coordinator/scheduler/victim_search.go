@@ -11,8 +11,8 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 )
 
-// victimSearch finds the victims that lose least and make room for a waiting job. It changes nothing in
-// the state: what it has chosen is a proposal, for one task or for all nodes of a multi-node job.
+// victimSearch finds the victims, first by compareVictims, that make room for a waiting job. It changes nothing
+// in the state: what it has chosen is a proposal, for one task or for all nodes of a multi-node job.
 type victimSearch struct {
 	s *state.State
 	// now is in Unix milliseconds.
@@ -23,10 +23,16 @@ type victimSearch struct {
 	tier int32
 	// reclaim is the pool in which the job's owner has too little; nil: victims are those of lower tiers.
 	reclaim *poolUse
+	// mayLeaveLessThanHalf lifts the rule that keeps reclaim from going back and forth. Only explanations set it.
+	mayLeaveLessThanHalf bool
 	// isOpen reports whether the job may make room on a worker, placement aside.
 	isOpen func(*state.Worker) bool
 	// reserve is what the compute reservation keeps from the job.
 	reserve computeReserve
+	// quotas is shared by the searches of a pass; nil: no victim is chosen for its quota.
+	quotas *quotaHolders
+	// freesQuota: the job is at a quota, and the proposal has to free enough of it.
+	freesQuota bool
 
 	// chosen and nodes are the proposal by worker: the victims, and the node numbers of the job. An ordinary
 	// task is node 0.
@@ -38,6 +44,8 @@ type victimSearch struct {
 	multiNodeVictims map[uint64][]victim
 	// offers has the workers that could make room for one more node, the cheapest first.
 	offers offerHeap
+	// hasOffers: propose has collected them for ordinary tasks. The tasks of a class share them.
+	hasOffers bool
 	// visits counts the workers, leases and tasks that were looked at.
 	visits int
 }
@@ -53,10 +61,25 @@ type roomOffer struct {
 	worker  *state.Worker
 	victims []victim
 	lostMS  int64
+	// tier is the highest of the victims.
+	tier int32
 }
 
+func (o *roomOffer) add(victims ...victim) {
+	for _, v := range victims {
+		if len(o.victims) == 0 || v.tier > o.tier {
+			o.tier = v.tier
+		}
+		o.victims, o.lostMS = append(o.victims, v), o.lostMS+v.totalLostMS
+	}
+}
+
+// compareOffers sorts those without victims first, and the others like compareVictims.
 func compareOffers(a, b roomOffer) int {
-	return cmp.Or(cmp.Compare(a.lostMS, b.lostMS), cmp.Compare(len(a.victims), len(b.victims)), cmp.Compare(a.worker.Num, b.worker.Num))
+	return cmp.Or(
+		cmp.Compare(min(len(a.victims), 1), min(len(b.victims), 1)), cmp.Compare(a.tier, b.tier), cmp.Compare(a.lostMS, b.lostMS),
+		cmp.Compare(len(a.victims), len(b.victims)), cmp.Compare(a.worker.Num, b.worker.Num),
+	)
 }
 
 type offerHeap []roomOffer
@@ -108,18 +131,23 @@ func (vs *victimSearch) chooseCheapest(mayHost hostFunc, node uint32) bool {
 		}
 		vs.nodes[o.worker.Num] = append(vs.nodes[o.worker.Num], node)
 		vs.choose(o.victims)
-		// These workers may have more to offer now. As free offers they are asked again first.
+		// It may have more to offer now. As a free offer it is asked again first.
 		heap.Push(&vs.offers, roomOffer{worker: o.worker})
 		for _, v := range o.victims {
-			for _, part := range vs.partsOf(v) {
-				if part.lease.Worker != o.worker.Num {
-					heap.Push(&vs.offers, roomOffer{worker: vs.s.Worker(part.lease.Worker)})
-				}
-			}
+			vs.askAgainAfter(v, o.worker.Num)
 		}
 		return true
 	}
 	return false
+}
+
+// askAgainAfter makes free offers of the workers on which a victim frees room, except one (0: none).
+func (vs *victimSearch) askAgainAfter(v victim, except uint32) {
+	for _, part := range vs.partsOf(v) {
+		if part.lease.Worker != except {
+			heap.Push(&vs.offers, roomOffer{worker: vs.s.Worker(part.lease.Worker)})
+		}
+	}
 }
 
 // choose adds victims to the proposal.
@@ -130,6 +158,52 @@ func (vs *victimSearch) choose(victims []victim) {
 			vs.chosen[part.lease.Worker] = append(vs.chosen[part.lease.Worker], part)
 		}
 	}
+}
+
+// propose makes a new proposal, for one task or for a multi-node job, and reports whether there is one. mayHost is
+// for ordinary tasks.
+func (vs *victimSearch) propose(mayHost hostFunc) bool {
+	vs.reset()
+	vs.freesQuota = vs.quotas != nil && vs.reclaim == nil && vs.s.Preemptions().QuotaLeft(vs.job) == 0
+	found := !vs.freesQuota || vs.quotas.chooseVictims(vs)
+	switch {
+	case !found:
+	case vs.job.MultiNode() != nil:
+		found = vs.chooseForMultiNode()
+	default:
+		if !vs.hasOffers {
+			vs.collectOffers(mayHost, 0)
+			vs.hasOffers = true
+		}
+		found = vs.chooseCheapest(mayHost, 0)
+	}
+	if !found || !vs.freesEnoughQuota() {
+		for _, v := range vs.victims() {
+			vs.charge(v, -1)
+		}
+		return false
+	}
+	if vs.freesQuota || vs.job.MultiNode() != nil {
+		vs.spareUnneeded()
+	}
+	return true
+}
+
+// freesEnoughQuota reports whether the quotas will allow the nodes of the proposal, if they do not now.
+func (vs *victimSearch) freesEnoughQuota() bool {
+	return !vs.freesQuota || vs.quotas.forecast.AllowsBesideKept(vs.job, vs.rooms()...)
+}
+
+// rooms lists the room that the proposal makes for its job, by worker.
+func (vs *victimSearch) rooms() (rooms []state.KeptRoom) {
+	for _, num := range slices.Sorted(maps.Keys(vs.nodes)) {
+		room := state.KeptRoom{Job: vs.job.ID, Worker: num, Count: uint32(len(vs.nodes[num]))}
+		if vs.job.MultiNode() != nil {
+			room.Numbers = slices.Sorted(slices.Values(vs.nodes[num]))
+		}
+		rooms = append(rooms, room)
+	}
+	return rooms
 }
 
 // chooseForMultiNode proposes room for the fewest nodes that the job starts with, and reports whether there
@@ -147,14 +221,10 @@ func (vs *victimSearch) chooseForMultiNode() bool {
 		vs.collectOffers(mayHost, p.numbers[0])
 		for _, node := range p.numbers {
 			if !vs.chooseCheapest(mayHost, node) {
-				for _, v := range vs.victims() {
-					vs.charge(v, -1)
-				}
 				return false
 			}
 		}
 	}
-	vs.spareUnneeded()
 	return true
 }
 
@@ -170,10 +240,10 @@ func (vs *victimSearch) spareUnneeded() {
 			room, ok := vs.roomOn(vs.s.Worker(part.lease.Worker))
 			return len(nodes) > 0 && (!ok || !vs.fits(room, nodes))
 		})
-		if !needed && vs.reserve.shortfall(vs.s, vs.job, vs.netCPUsTaken()) == 0 {
-			vs.charge(v, -1)
+		if vs.charge(v, -1); !needed && vs.reserve.shortfall(vs.s, vs.job, vs.netCPUsTaken()) == 0 && vs.freesEnoughQuota() {
 			continue
 		}
+		vs.charge(v, 1)
 		for _, part := range parts {
 			vs.chosen[part.lease.Worker] = append(vs.chosen[part.lease.Worker], part)
 		}
@@ -233,7 +303,7 @@ func (vs *victimSearch) offerOf(w *state.Worker, mayHost hostFunc, node uint32) 
 	if vs.job.MultiNode() != nil && !vs.s.Quotas().Empty() {
 		shape = vs.job.NodeShape(node)
 	}
-	if !vs.s.Preemptions().QuotaAllowsWorker(vs.job, shape, w) {
+	if !vs.quotaAllowsWorker(shape, w) {
 		return roomOffer{}, false
 	}
 	nodes := append(slices.Clip(vs.nodes[w.Num]), node)
@@ -242,6 +312,15 @@ func (vs *victimSearch) offerOf(w *state.Worker, mayHost hostFunc, node uint32) 
 		return vs.addVictimsForReserve(o, nodes)
 	}
 	return o, ok
+}
+
+// quotaAllowsWorker reports whether the job's quotas will have enough left for nodes of the shape on the worker.
+func (vs *victimSearch) quotaAllowsWorker(shape state.Shape, w *state.Worker) bool {
+	if !vs.freesQuota || !shape.CountsByNode() {
+		return vs.s.Preemptions().QuotaAllowsWorker(vs.job, shape, w)
+	}
+	_, short := vs.quotas.forecast.FirstShort(vs.s.Quotas().BoundsOnWorker(vs.job, shape, w))
+	return !short
 }
 
 // addVictimsForReserve adds victims to an offer for some nodes until it leaves the compute reserve as it is; false:
@@ -259,7 +338,8 @@ func (vs *victimSearch) addVictimsForReserve(o roomOffer, nodes []uint32) (roomO
 		}
 		if freed := vs.cpusFreedBy(v); freed > 0 && !slices.Contains(o.victims, v) && vs.mayCharge(v) {
 			vs.charge(v, 1)
-			o.victims, o.lostMS, taken = append(o.victims, v), o.lostMS+v.totalLostMS, taken-freed
+			o.add(v)
+			taken -= freed
 		}
 	}
 	for _, v := range o.victims {
@@ -293,11 +373,12 @@ func (vs *victimSearch) cpusFreedBy(v victim) (amount int64) {
 }
 
 // mayPreemptOn reports whether a task of the job may get room on the worker. If the room is there already, the
-// plan had a reason not to grant it, unless the worker is closed for other preemptions or the room is in reserve.
+// plan had a reason not to grant it, unless the worker is closed for other preemptions, the room is in reserve, or
+// the job is at a quota.
 func (vs *victimSearch) mayPreemptOn(needs classNeeds, w *state.Worker) bool {
 	j := vs.job
 	return needs.mayRunOn(w) && !jobOutlivesWorker(vs.s, j, w) &&
-		(fits(w.Room(), j.Shape) == 0 || keepsRoom(vs.s, w) || vs.reserve.deniesNow(vs.s, j.Shape, w))
+		(vs.freesQuota || fits(w.Room(), j.Shape) == 0 || keepsRoom(vs.s, w) || vs.reserve.deniesNow(vs.s, j.Shape, w))
 }
 
 // cheapestRoomOn returns the victims that lose least and make room for the nodes; false: there are none.
@@ -310,18 +391,16 @@ func (vs *victimSearch) cheapestRoomOn(w *state.Worker, nodes []uint32) (roomOff
 		return roomOffer{worker: w}, true
 	}
 	candidates := vs.candidatesOn(w)
-	best := roomOffer{worker: w, victims: vs.cheapestThatFit(room, nodes, candidates)}
-	for _, v := range best.victims {
-		best.lostMS += v.totalLostMS
-	}
+	best := roomOffer{worker: w}
+	best.add(vs.cheapestThatFit(room, nodes, candidates)...)
 	// One large victim may lose less than many small ones together.
 	for _, v := range candidates {
-		if len(best.victims) == 1 || len(best.victims) > 1 && v.totalLostMS > best.lostMS {
+		if len(best.victims) == 1 || len(best.victims) > 1 && cmp.Or(cmp.Compare(v.tier, best.tier), cmp.Compare(v.totalLostMS, best.lostMS)) > 0 {
 			break
 		}
 		with := room
 		if addVictimRoom(&with, v); vs.fits(with, nodes) && vs.mayCharge(v) {
-			return roomOffer{worker: w, victims: []victim{v}, lostMS: v.totalLostMS}, true
+			return roomOffer{worker: w, victims: []victim{v}, lostMS: v.totalLostMS, tier: v.tier}, true
 		}
 	}
 	return best, len(best.victims) > 0
@@ -374,10 +453,10 @@ func (vs *victimSearch) mayCharge(v victim) bool {
 		}
 	}
 	// Whoever is left with less than half would reclaim in turn.
-	return vs.reclaim == nil || !vs.reclaim.hasLessThanHalf(owner)
+	return vs.reclaim == nil || vs.mayLeaveLessThanHalf || !vs.reclaim.hasLessThanHalf(owner)
 }
 
-// charge counts a victim against the budgets and its owner's use (sign 1), or undoes that (-1).
+// charge counts a victim against the budgets, its owner's use and its quotas (sign 1), or undoes that (-1).
 func (vs *victimSearch) charge(v victim, sign int64) {
 	for _, part := range vs.partsOf(v) {
 		w := vs.s.Worker(part.lease.Worker)
@@ -386,6 +465,9 @@ func (vs *victimSearch) charge(v victim, sign int64) {
 			left = vs.bounds.budgetLeft(vs.s, w.Pool(), vs.now)
 		}
 		vs.budgetLeft[w.Pool()] = left - sign*part.cost
+		if vs.quotas != nil && vs.quotas.forecast != nil {
+			vs.quotas.forecast.AddSlots(part.lease, -sign*int64(part.slots))
+		}
 		if vs.reclaim != nil {
 			vs.reclaim.add(vs.s.Job(part.lease.Job).Owner(), w, part.lease.Need(), -sign*int64(part.slots))
 		}
@@ -409,12 +491,14 @@ func (vs *victimSearch) candidatesOn(w *state.Worker) (list []victim) {
 
 // mayStop reports whether the job of a lease has to make way at all.
 func (vs *victimSearch) mayStop(j *state.Job, l *state.Lease) bool {
-	tier := vs.s.Queue(j.Spec.GetQueue()).GetTier()
+	tier := vs.tierOf(j)
 	if vs.reclaim == nil {
 		return j.Live() && tier < vs.tier
 	}
 	return j.Live() && tier <= vs.tier && l.Need().UseKind() == vs.reclaim.kind && vs.reclaim.hasMoreThanPart(j.Owner())
 }
+
+func (vs *victimSearch) tierOf(j *state.Job) int32 { return vs.s.Queue(j.Spec.GetQueue()).GetTier() }
 
 // appendVictims appends those of a lease that the bounds on single tasks allow.
 func (vs *victimSearch) appendVictims(list []victim, j *state.Job, l *state.Lease) []victim {
@@ -435,13 +519,14 @@ func (vs *victimSearch) appendVictims(list []victim, j *state.Job, l *state.Leas
 		}
 		return list
 	}
+	tier := vs.tierOf(j)
 	if vs.mayStopUnstarted() {
 		for n := range slots - running {
-			list = append(list, victim{kind: unstartedTask, lease: l, index: n, slots: 1})
+			list = append(list, victim{kind: unstartedTask, lease: l, tier: tier, index: n, slots: 1})
 		}
 	}
 	for t := range vs.s.TasksOf(l) {
-		v := victim{kind: runningTask, lease: l, index: t.Index, slots: 1}
+		v := victim{kind: runningTask, lease: l, tier: tier, index: t.Index, slots: 1}
 		if vs.addTask(&v, t) {
 			list = append(list, v)
 		}
@@ -469,7 +554,7 @@ func (vs *victimSearch) addTask(v *victim, t state.Task) bool {
 
 // victimOfLease returns all of a lease as one victim; false: one of its tasks may not be stopped.
 func (vs *victimSearch) victimOfLease(kind victimKind, l *state.Lease, slots uint64) (victim, bool) {
-	v := victim{kind: kind, lease: l, slots: slots}
+	v := victim{kind: kind, lease: l, tier: vs.tierOf(vs.s.Job(l.Job)), slots: slots}
 	for t := range vs.s.TasksOf(l) {
 		if !vs.addTask(&v, t) {
 			return v, false

@@ -2,6 +2,13 @@
 
 package state
 
+import (
+	"math"
+	"slices"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
 // UseKind says which of an owner's two kinds of use a task counts for.
 type UseKind uint8
 
@@ -17,22 +24,41 @@ const (
 // maxTaskAmount bounds TaskAmount, whatever a worker claims to have.
 const maxTaskAmount = 1 << 30
 
-// TaskAmount is what a task of the shape holds on the worker, in thousandths: its GPUs, or else the larger
-// of its CPUs and its part of the node's memory, counted in the node's CPUs. A task that has the node to
-// itself holds all of it. It is at least 1.
+// TaskAmount is what a task of the shape holds on the worker, in thousandths: the DevicePart of each of its
+// GPUs, or else the larger of its CPUs and its part of the node's memory, counted in the node's CPUs. A task that
+// has the node to itself holds all of it. It is at least 1.
 func TaskAmount(t Shape, w *Worker) uint64 {
 	amount, cpus := uint64(max(t.CPUMilli, 0)), uint64(max(w.Capacity.CPUMilli, 0))
 	switch {
 	case t.GPU > 0 && t.Exclusive:
 		amount = mulAdd(0, uint64(max(t.GPU, int64(len(w.Hello.GetDevices())), w.Hello.GetCapacity().GetGpu())), WholeDevice)
 	case t.GPU > 0:
-		amount = mulAdd(0, uint64(t.GPU), uint64(t.Share))
+		amount = mulAdd(0, uint64(t.GPU), DevicePart(&t, w))
 	case t.Exclusive:
 		amount = max(amount, cpus)
 	case t.Memory > 0 && w.Capacity.Memory > 0:
 		amount = max(amount, mulDiv(uint64(min(t.Memory, w.Capacity.Memory)), cpus, uint64(w.Capacity.Memory)))
 	}
 	return min(max(amount, 1), maxTaskAmount)
+}
+
+// DevicePart is what a task counts of each of its GPUs, in thousandths: its share, or its part of the memory if
+// that is more. The memory is that of the worker's smallest device that would do, so that the answer is known
+// before devices are chosen. Only a Hello changes it, after which all leases are counted again.
+func DevicePart(t *Shape, w *Worker) uint64 {
+	part := uint64(t.Share)
+	if !t.sharesDeviceMemory() {
+		return part
+	}
+	smallest := int64(math.MaxInt64)
+	for i := range w.devices {
+		d := &w.devices[i]
+		isSame := func(listed *volleyv1.Device) bool { return listed.GetUuid() == d.Info.GetUuid() }
+		if memory := d.Info.GetMemoryBytes(); memory < smallest && d.matches(t) && slices.ContainsFunc(w.Hello.GetDevices(), isSame) {
+			smallest, part = memory, max(part, mulDiv(uint64(t.DeviceMemory), WholeDevice, uint64(memory)))
+		}
+	}
+	return part
 }
 
 // Account has what an owner, or a whole group, holds and has used. Only the use is part of a snapshot; the

@@ -32,8 +32,8 @@ type Lease struct {
 	Numbers []uint32
 	// need is the resources that each slot is charged with. Job.Shape may change later.
 	need Shape
-	// wholeNode is what an exclusive lease counts under quotas; zero for others.
-	wholeNode nodeSize
+	// nodeSize is what a slot counts under quotas if need.CountsByNode; zero for others.
+	nodeSize nodeSize
 	// devices are the lease's GPUs, from the grant until it ends, by position in the
 	// worker's deviceTable.
 	devices []uint32
@@ -72,6 +72,9 @@ func (l *Lease) First() (uint64, bool) { return l.remaining.Min() }
 
 // Slots is how many of its tasks may run at once.
 func (l *Lease) Slots() uint64 { return l.slots }
+
+// QuotaGPUs is what each slot counts under a quota of GPUs, in thousandths.
+func (l *Lease) QuotaGPUs() uint64 { return slotAmounts(l)[QuotaGPUs] }
 
 // Queued reports whether the lease waits for the slot of another, and so has none.
 func (l *Lease) Queued() bool { return l.queued }

@@ -49,7 +49,7 @@ func (t *leaseTable) add(j *Job, l *Lease) {
 // lease when it holds no tasks. Call it after a change of remaining or Parallel.
 func (t *leaseTable) changed(j *Job, l *Lease) {
 	w := t.workers.byNum[l.Worker]
-	t.quotas.countWholeNode(j, l, w)
+	t.quotas.countNodeSize(j, l, w)
 	if slots, taken := l.runnable(), l.chargedSlots(); slots != l.slots || taken != l.charged {
 		j.slots += slots - l.slots
 		t.quotas.countSlots(j, l, int64(slots)-int64(l.slots))
@@ -289,7 +289,7 @@ func (t *leaseTable) restore(m *journalv1.SnapshotLease) error {
 	l.slots, l.charged = l.runnable(), l.chargedSlots()
 	j.slots += l.slots
 	t.quotas.countSlots(j, l, int64(l.slots))
-	t.quotas.countWholeNode(j, l, w)
+	t.quotas.countNodeSize(j, l, w)
 	w.addUsage(l, int64(l.charged))
 	w.deviceTable.charge(l, 1)
 	t.accounts.chargeLease(j, l, w)

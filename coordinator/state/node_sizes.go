@@ -7,10 +7,18 @@ import (
 	"slices"
 )
 
-// nodeSize is what an exclusive task counts under a quota: all CPUs and GPUs of its node, in thousandths.
+// nodeSize is what tasks count under a quota because of their node, in thousandths: all its CPUs and GPUs if they
+// are exclusive, and else their DevicePart of its GPUs.
 type nodeSize struct{ gpuMilli, cpuMilli uint64 }
 
-func sizeOfNode(w *Worker) nodeSize {
+// sizeOfNode returns it for n tasks of the shape; zero unless Shape.CountsByNode.
+func sizeOfNode(w *Worker, t *Shape, n uint64) nodeSize {
+	switch {
+	case !t.CountsByNode():
+		return nodeSize{}
+	case !t.Exclusive:
+		return nodeSize{gpuMilli: n * uint64(t.GPU) * DevicePart(t, w)}
+	}
 	return nodeSize{gpuMilli: uint64(max(w.Capacity.GPU, 0)) * WholeDevice, cpuMilli: uint64(max(w.Capacity.CPUMilli, 0))}
 }
 
@@ -20,8 +28,8 @@ type nodesOfSize struct {
 	count uint64
 }
 
-// nodeSizeCache knows on what sizes of nodes exclusive tasks could run. It is asked for each grant, and looks at
-// the workers only after they have changed. It is no part of the state: reads fill it.
+// nodeSizeCache knows on what sizes of nodes tasks could run that count by node. It is asked for each grant, and
+// looks at the workers only after they have changed. It is no part of the state: reads fill it.
 type nodeSizeCache struct {
 	workers *workerTable
 	queues  queueTable
@@ -60,7 +68,7 @@ func (c *nodeSizeCache) surveyWorkers(j *Job, nodes likeNodes) (list []nodesOfSi
 		if room := w.EmptyRoom(); w.Status != NodeReady || !j.Place.Matches(w) || room.Fits(rank) < nodes.ranks {
 			continue
 		}
-		size := sizeOfNode(w)
+		size := sizeOfNode(w, &nodes.shape, nodes.ranks)
 		i, found := slices.BinarySearchFunc(list, size, func(n nodesOfSize, s nodeSize) int {
 			return cmp.Or(cmp.Compare(n.size.gpuMilli, s.gpuMilli), cmp.Compare(n.size.cpuMilli, s.cpuMilli))
 		})

@@ -128,7 +128,7 @@ func (p *Preemptions) QuotaLeft(j *Job) uint64 {
 
 // QuotaAllowsWorker is QuotaTable.AllowsWorker if all tasks ran for which room is kept.
 func (p *Preemptions) QuotaAllowsWorker(j *Job, shape Shape, w *Worker) bool {
-	return !shape.Exclusive || p.quotas.Empty() || p.timesFitting(p.quotas.BoundsOnWorker(j, shape, w)) > 0
+	return !shape.CountsByNode() || p.quotas.Empty() || p.timesFitting(p.quotas.BoundsOnWorker(j, shape, w)) > 0
 }
 
 // timesFitting returns how many times the needs fit under all bounds, beside the room that is kept.
@@ -139,6 +139,17 @@ func (p *Preemptions) timesFitting(bounds iter.Seq[QuotaBound]) uint64 {
 		times = min(times, b.Left()/b.Need)
 	}
 	return times
+}
+
+// KeptQuota is how much of a bound all room that is kept will take.
+func (p *Preemptions) KeptQuota(b QuotaBound) uint64 { return p.keptUnder(b.Subject)[b.Resource] }
+
+// KeptQuotaOf is how much of a resource the room that is kept for one job will take.
+func (p *Preemptions) KeptQuotaOf(j *Job, r QuotaResource) (amount uint64) {
+	for _, k := range p.KeptFor(j.ID) {
+		amount += amountsOnWorker(j, p.workers.get(k.Worker), k.Count, k.Numbers)[r]
+	}
+	return amount
 }
 
 // keptUnder sums up the room that is kept for the jobs of a user, group or queue.

@@ -14,8 +14,8 @@ func (a *quotaAmounts) add(more quotaAmounts, n uint64) {
 	}
 }
 
-// withWholeNode raises the amounts of an exclusive task to all that its node has.
-func (a quotaAmounts) withWholeNode(size nodeSize) quotaAmounts {
+// atLeast raises the amounts of tasks to what they count because of their node.
+func (a quotaAmounts) atLeast(size nodeSize) quotaAmounts {
 	a[QuotaCPUs], a[QuotaGPUs] = max(a[QuotaCPUs], size.cpuMilli), max(a[QuotaGPUs], size.gpuMilli)
 	return a
 }
@@ -32,13 +32,10 @@ func amountsOnWorker(j *Job, w *Worker, count uint32, numbers []uint32) quotaAmo
 	sum := taskAmounts(&need, tasks)
 	if j.multiNode != nil {
 		need, _ = multiNodeNeed(j, numbers) // a grant checks that they may share the worker
-		sum = taskAmounts(&need, 1)
+		sum, tasks = taskAmounts(&need, 1), 1
 		sum[QuotaTasks] = uint64(len(numbers)) * j.multiNode.RanksPerNode()
 	}
-	if need.Exclusive {
-		return sum.withWholeNode(sizeOfNode(w))
-	}
-	return sum
+	return sum.atLeast(sizeOfNode(w, &need, tasks))
 }
 
 // likeNodes are the nodes of a multi-node job that have one shape. An ordinary task is one node with one rank.
@@ -49,10 +46,7 @@ type likeNodes struct {
 
 // amountsOn is what one of them takes on a node of the size.
 func (g *likeNodes) amountsOn(size nodeSize) quotaAmounts {
-	if g.shape.Exclusive {
-		return taskAmounts(&g.shape, g.ranks).withWholeNode(size)
-	}
-	return taskAmounts(&g.shape, g.ranks)
+	return taskAmounts(&g.shape, g.ranks).atLeast(size)
 }
 
 // groupLikeNodes groups the first n nodes of a job by shape.

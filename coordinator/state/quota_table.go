@@ -33,7 +33,7 @@ type QuotaTable struct {
 	used map[Subject]*quotaAmounts
 	// changes counts the changes of quotas since the state was made or read.
 	changes uint64
-	// nodeSizes tells what an exclusive task would count before it has a node.
+	// nodeSizes tells what a task would count before it has a node.
 	nodeSizes nodeSizeCache
 }
 
@@ -88,18 +88,21 @@ func (t *QuotaTable) countSlots(j *Job, l *Lease, n int64) {
 
 // slotAmounts is what one slot of a lease counts under a quota.
 func slotAmounts(l *Lease) quotaAmounts {
-	amounts := taskAmounts(&l.need, 1).withWholeNode(l.wholeNode)
+	amounts := taskAmounts(&l.need, 1).atLeast(l.nodeSize)
 	if len(l.Numbers) > 0 {
 		amounts[QuotaTasks] = l.Parallel // its one slot has all its ranks
 	}
 	return amounts
 }
 
-// countWholeNode counts an exclusive lease with all that its worker has, which a Hello may change.
-func (t *QuotaTable) countWholeNode(j *Job, l *Lease, w *Worker) {
-	if l.need.Exclusive && l.wholeNode != sizeOfNode(w) {
+// countNodeSize counts a lease with the nodeSize of its worker, which a Hello may change.
+func (t *QuotaTable) countNodeSize(j *Job, l *Lease, w *Worker) {
+	if !l.need.CountsByNode() {
+		return
+	}
+	if size := sizeOfNode(w, &l.need, 1); size != l.nodeSize {
 		t.countSlots(j, l, -int64(l.slots))
-		l.wholeNode = sizeOfNode(w)
+		l.nodeSize = size
 		t.countSlots(j, l, int64(l.slots))
 	}
 }
@@ -152,6 +155,9 @@ func (t *QuotaTable) NoteUsedUp(c *Class, b QuotaBound) {
 	}
 }
 
+// ForgetUsedUp undoes NoteUsedUp.
+func (t *QuotaTable) ForgetUsedUp(c *Class) { c.usedUp = usedUpQuota{} }
+
 // IsStillUsedUp reports whether nothing is left of the bound of NoteUsedUp; false: ask State.QuotaLeft. It looks
 // up no name, since a plan may pass a thousand users who are at their quotas.
 func (t *QuotaTable) IsStillUsedUp(c *Class) bool {
@@ -179,10 +185,10 @@ func (t *QuotaTable) tasksLeft(j *Job) (tasks uint64, binding QuotaBound) {
 	return (uint64(least) + uint64(more)) * j.multiNode.RanksPerNode(), binding
 }
 
-// leastNeed is what one task of a job counts under a quota, or the first n nodes of a multi-node job. Exclusive
-// ones count with the nodes that take least of its quotas.
+// leastNeed is what one task of a job counts under a quota, or the first n nodes of a multi-node job. Those that
+// count by node do so with the nodes that take least of its quotas.
 func (t *QuotaTable) leastNeed(j *Job, n uint32) (need quotaAmounts) {
-	if j.multiNode == nil && !j.Shape.Exclusive {
+	if j.multiNode == nil && !j.Shape.CountsByNode() {
 		return taskAmounts(&j.Shape, 1)
 	}
 	for _, g := range groupLikeNodes(j, n) {
@@ -192,9 +198,9 @@ func (t *QuotaTable) leastNeed(j *Job, n uint32) (need quotaAmounts) {
 }
 
 // cheapestNodeSize returns the size of which the job's quotas hold most, if there are enough workers of that size
-// or a cheaper one. It is zero if the nodes are not exclusive, or no worker could hold one.
+// or a cheaper one. It is zero if the shape does not count by node, or no worker could hold one.
 func (t *QuotaTable) cheapestNodeSize(j *Job, g likeNodes) (size nodeSize) {
-	if !g.shape.Exclusive {
+	if !g.shape.CountsByNode() {
 		return size
 	}
 	sizes := t.nodeSizes.sizesFor(j, g)
@@ -227,11 +233,11 @@ func (t *QuotaTable) Bounds(j *Job) iter.Seq[QuotaBound] {
 }
 
 // BoundsOnWorker is Bounds if the nodes of the job that have the shape ran on workers like this one. That differs
-// only for an exclusive shape.
+// only if Shape.CountsByNode.
 func (t *QuotaTable) BoundsOnWorker(j *Job, shape Shape, w *Worker) iter.Seq[QuotaBound] {
 	var need quotaAmounts
 	for _, g := range groupLikeNodes(j, leastNodesOf(j)) {
-		size := sizeOfNode(w)
+		size := sizeOfNode(w, &g.shape, g.ranks)
 		if g.shape != shape {
 			size = t.cheapestNodeSize(j, g)
 		}
@@ -240,9 +246,9 @@ func (t *QuotaTable) BoundsOnWorker(j *Job, shape Shape, w *Worker) iter.Seq[Quo
 	return t.boundsFor(j.User, j.Spec, need)
 }
 
-// AllowsWorker is false if the shape is exclusive, and the worker has more than the job's quotas have left.
+// AllowsWorker is false if the shape counts by node, and on this one with more than the job's quotas have left.
 func (t *QuotaTable) AllowsWorker(j *Job, shape Shape, w *Worker) bool {
-	return !shape.Exclusive || t.Empty() || allFit(t.BoundsOnWorker(j, shape, w))
+	return !shape.CountsByNode() || t.Empty() || allFit(t.BoundsOnWorker(j, shape, w))
 }
 
 // AllowsMultiNodeGrant reports whether the quotas of a multi-node job have enough left for the members of a grant.

@@ -64,6 +64,12 @@ func (s Shape) UseKind() UseKind {
 // whole reports whether the task has its devices to itself.
 func (s Shape) whole() bool { return s.Share >= WholeDevice }
 
+// sharesDeviceMemory reports whether the task takes a stated amount of the memory of a device that it shares.
+func (s *Shape) sharesDeviceMemory() bool { return s.DeviceMemory > 0 && s.Share < WholeDevice }
+
+// CountsByNode reports whether it depends on the node what the task counts under a quota.
+func (s *Shape) CountsByNode() bool { return s.Exclusive || s.sharesDeviceMemory() }
+
 // plain reports whether any whole devices will do, so that the lease need not name them.
 func (s Shape) plain() bool {
 	return s.whole() && s.DeviceMemory == 0 && s.Model == "" && s.Profile == ""
