@@ -51,8 +51,20 @@ func warnOfUnknownSubjects(ctx context.Context, stderr io.Writer, s *session, su
 // knownSubjects lists users and groups as arguments. complete is false where users need no certificate, so that
 // only those with recent jobs are known.
 func knownSubjects(ctx context.Context, s *session) (known []string, complete bool, err error) {
-	if known, err = offerSubjects(ctx, s, nil, ""); err != nil {
+	shares, err := s.Shares(ctx)
+	if err != nil {
 		return nil, false, err
+	}
+	for _, info := range shares.GetShares() {
+		if info.GetJobs() == 0 && info.GetCpu().GetUsedSeconds() == 0 && info.GetGpu().GetUsedSeconds() == 0 {
+			continue // it is listed for its weight, whose name may be the mistake
+		}
+		if info.GetUser() != "" {
+			known = append(known, info.GetUser())
+		}
+		if info.GetGroup() != "" {
+			known = append(known, "@"+info.GetGroup())
+		}
 	}
 	me, err := certifiedUser(ctx, s)
 	if me == nil {

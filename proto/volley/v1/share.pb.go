@@ -405,7 +405,8 @@ type ShareUse struct {
 	// That use as a multiple of what its weight entitles it to among those that
 	// it competes with; 1 is an equal share.
 	Ratio float64 `protobuf:"fixed64,3,opt,name=ratio,proto3" json:"ratio,omitempty"`
-	// Its place in line, from 1. 0: it has no task of this kind that waits.
+	// Its place in line, from 1. 0: it has no task of this kind that waits, or
+	// quotas hold them all back.
 	Position      uint32 `protobuf:"varint,4,opt,name=position,proto3" json:"position,omitempty"`
 	WaitingTasks  uint64 `protobuf:"varint,5,opt,name=waiting_tasks,json=waitingTasks,proto3" json:"waiting_tasks,omitempty"`
 	unknownFields protoimpl.UnknownFields
