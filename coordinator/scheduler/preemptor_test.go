@@ -319,6 +319,22 @@ func TestPreempt(t *testing.T) {
 				c.tb.Errorf("%d tasks were stopped", tasks)
 			}
 		},
+		"a preempted task that is about to start again is not counted on": func(c *preemptCluster) {
+			c.node("a", 2)
+			c.submit("bob", "", 2, nil)
+			c.run(time.Second)
+			first := c.submit("ann", "urgent", 1, nil)
+			c.expect("stop 1:1 for 2")
+			c.obeyAll()
+			c.run(time.Second)
+			c.end(slices.Collect(c.st.TasksOf(c.st.Lease(c.st.Job(first).FirstLease())))[0], volleyv1.Outcome_OUTCOME_UNSPECIFIED)
+			c.expect("a: 1 of job 1")
+			c.submit("ann", "urgent", 1, cpus2(2))
+			c.expect()
+			c.run(DefaultMinRun)
+			c.save(1, 0)
+			c.expect("stop 1:0 for 3", "stop 1:1 for 3")
+		},
 		"each task says for whom it was stopped": func(c *preemptCluster) {
 			c.node("a", 3)
 			c.submit("bob", "", 3, nil)

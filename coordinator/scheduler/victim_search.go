@@ -520,7 +520,9 @@ func (vs *victimSearch) appendVictims(list []victim, j *state.Job, l *state.Leas
 		return list
 	}
 	tier := vs.tierOf(j)
-	if vs.mayStopUnstarted() {
+	// A later attempt may start before it is asked back, and then be safe for the minimum run: the other stops
+	// would be in vain. It is looked at again when it has started.
+	if vs.mayStopUnstarted() && (l.Attempt == 1 || vs.bounds.minRunMS <= 0) {
 		for n := range slots - running {
 			list = append(list, victim{kind: unstartedTask, lease: l, tier: tier, index: n, slots: 1})
 		}
