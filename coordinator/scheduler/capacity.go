@@ -38,6 +38,16 @@ func (c *clusterCapacity) of(s *state.State) *state.Capacity {
 	return &c.total
 }
 
+// usable returns what tasks of a kind can have, in thousandths: those without GPUs stay off workers with GPUs if
+// there are others.
+func (c *clusterCapacity) usable(s *state.State, kind state.UseKind) uint64 {
+	all := c.of(s)[kind]
+	if kind == state.CPUUse {
+		return cmp.Or(c.plainCPUs, all)
+	}
+	return all
+}
+
 // compare is Standing.Compare. It sums up the workers only if it has to.
 func (c *clusterCapacity) compare(s *state.State, a, b state.Standing) int {
 	if a.Kind() == b.Kind() {
@@ -53,8 +63,7 @@ func (c *clusterCapacity) unreservedCPUs(s *state.State) int64 {
 	if percent == 0 {
 		return math.MaxInt64
 	}
-	all := c.of(s)[state.CPUUse]
-	all = cmp.Or(c.plainCPUs, all) // they stay off workers with GPUs if there are others
+	all := c.usable(s, state.CPUUse)
 	part := math.Pow(float64(percent)/100, float64(max(s.ActiveGroups(state.CPUUse), 1)))
 	// Whole CPUs: a thousandth would keep one idle. The small number makes up for rounding errors.
 	reserved := uint64(float64(all)/1000*part+1e-9) * 1000

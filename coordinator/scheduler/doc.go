@@ -76,6 +76,10 @@
 // gets a worker kept, for each kind. Then the line is left unless a roomFinder knows room for something that
 // it asks for, so a Plan does not visit 1,000 owners who wait for the same (BenchmarkPlanUsers).
 //
+// A kept worker is open to whoever is ahead, which would starve larger tasks among owners who are level. So if smaller
+// tasks wait, the first in line gets a drain instead: its worker empties until the task starts, see drainer. For a large
+// task that is the worker which is expected to be free soonest, and its gaps are backfilled.
+//
 // A backlog holds slots beyond the end of a task, so backlogClaims tops a lease up only if its owner would
 // get a slot back that it gave up a backlog's time ago, or ten if it has other slots too: so owners who are level
 // take turns of seconds. For an owner that is ahead by one more backlog, the backlog on its kept worker is

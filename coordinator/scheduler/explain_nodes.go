@@ -223,7 +223,7 @@ func (n *nodeSurvey) formatFree(j *state.Job, until string) string {
 
 // formatNextRoom says when the best node will have room, or returns "" if that is unknown.
 func (n *nodeSurvey) formatNextRoom(s *state.State, j *state.Job) string {
-	f := forecast{s: s}
+	f := forecast{s: s, estimator: Estimate}
 	room := n.best.Room()
 	for _, e := range f.slotReleases(n.best) {
 		if e.at == forever {

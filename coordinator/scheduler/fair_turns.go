@@ -17,6 +17,8 @@ type fairTurns struct {
 	room roomFinder
 	// left has, for each contender that has had a turn, the classes that it has yet to plan, in order.
 	left map[*state.Contender][]*state.Class
+	// passedOver would be among the reservers, but have large tasks for which no more workers may empty now.
+	passedOver []*state.Contender
 	// current has its turn, and was found by cursor.
 	current *state.Contender
 	cursor  *lineCursor
@@ -30,12 +32,17 @@ func (t *fairTurns) plan(r *round) {
 	// One line for each kind; grants change the list.
 	for lines := slices.Clone(r.s.Lines()); len(lines) > 0 && !r.mustStop(); {
 		cursors := make([]lineCursor, 0, 2)
-		for tier := lines[0].Tier; len(lines) > 0 && lines[0].Tier == tier; lines = lines[1:] {
+		tier := lines[0].Tier
+		for ; len(lines) > 0 && lines[0].Tier == tier; lines = lines[1:] {
 			cursors = append(cursors, lineCursor{s: r.s, line: lines[0]})
 		}
+		r.reserved.drainer.grantDrained(tier)
 		for !r.mustStop() && t.pickNext(cursors) {
-			t.giveTurn()
+			if !r.reserved.drainer.closeBefore(tier, t.current) { // else it may have no room any more
+				t.giveTurn()
+			}
 		}
+		r.reserved.drainer.closeBefore(tier, nil)
 	}
 	t.current, t.cursor = nil, nil
 	clear(t.left)
@@ -44,6 +51,7 @@ func (t *fairTurns) plan(r *round) {
 func (t *fairTurns) begin(r *round) {
 	t.r = r
 	t.room.begin(r)
+	t.passedOver = t.passedOver[:0]
 	// The order may have changed, so that others may use these workers now.
 	for _, k := range r.reserved.kept {
 		r.markChanged(k.num)
@@ -187,7 +195,38 @@ func (t *fairTurns) slotsInTurn(shape state.Shape, w *state.Worker, free uint64)
 // mayReserve reports whether the class gets workers reserved if it finds no room: it would be the first
 // such class of one of the first owners.
 func (t *fairTurns) mayReserve(c *state.Class) bool {
-	return t.r.p.reservers.hasPlace(c.Demand(), c.Contender().Account())
+	return t.r.p.reservers.hasPlace(c.Demand(), c.Contender().Account()) &&
+		!slices.Contains(t.passedOver, c.Contender()) && !t.r.reserved.drainer.providesFor(c)
+}
+
+// maxPassedOver bounds fairTurns.passedOver, and so how far a round goes down a line of large tasks.
+const maxPassedOver = 4
+
+// reserveFor is round.reserveFor for a class for which mayReserve holds. The first in line gets a drain if smaller
+// tasks wait, and then no longer counts as waiting. The second gets a worker kept for as long as it is second.
+func (t *fairTurns) reserveFor(c *state.Class) bool {
+	r, drainer := t.r, &t.r.reserved.drainer
+	w := t.room.someWorkerFor(c.Demand())
+	if w == nil {
+		return false
+	}
+	e, needed := drainer.newDrain(c, w)
+	first := r.p.reservers.isFirst(c.Demand())
+	switch {
+	case needed && first && drainer.startHandover(e):
+	case needed && e.large && (!drainer.mayStart(&e) || !first && holdsAny(c.Contender())):
+		if first && len(t.passedOver) < maxPassedOver {
+			t.passedOver = append(t.passedOver, c.Contender())
+		} else {
+			t.noteReserved(c)
+		}
+	case !r.keepWorker(r.needsOf(c)):
+		return false
+	case !needed || !first || !drainer.startDrain(e):
+		t.noteReserved(c)
+	}
+	r.reserved.quotas.noteReserved(r, c)
+	return true
 }
 
 // noteReserved notes that a class for which mayReserve held waits for room.

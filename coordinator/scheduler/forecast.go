@@ -38,18 +38,20 @@ func Estimate(s *state.State, j *state.Job) int64 {
 // forecast predicts when room on workers comes free, from the estimated durations of jobs.
 type forecast struct {
 	s *state.State
-	// estimates caches Estimate by job, for one Plan.
+	// estimator returns milliseconds, as Estimate does.
+	estimator func(*state.State, *state.Job) int64
+	// estimates caches it by job, for one Plan.
 	estimates map[uint64]int64
 }
 
 // begin starts a Plan.
-func (f *forecast) begin(s *state.State) { f.s, f.estimates = s, nil }
+func (f *forecast) begin(s *state.State) { *f = forecast{s: s, estimator: Estimate} }
 
-// estimate remembers Estimate for one Plan.
+// estimate remembers the estimator's answer for one Plan.
 func (f *forecast) estimate(j *state.Job) int64 {
 	ms, ok := f.estimates[j.ID]
 	if !ok {
-		ms = Estimate(f.s, j)
+		ms = f.estimator(f.s, j)
 		if f.estimates == nil {
 			f.estimates = map[uint64]int64{}
 		}
@@ -147,6 +149,19 @@ func (f *forecast) roomAt(w *state.Worker, at int64) state.Room {
 		addRoom(&room, e)
 	}
 	return w.EmptyRoom()
+}
+
+// timeOfRoom returns when the worker is expected to have room for a task (Unix milliseconds), or forever.
+func (f *forecast) timeOfRoom(w *state.Worker, shape state.Shape) int64 {
+	room, at := w.Room(), f.s.Now()
+	for _, e := range f.slotReleases(w) {
+		if room.Fits(shape) > 0 {
+			break
+		}
+		addRoom(&room, e)
+		at = e.at
+	}
+	return at
 }
 
 // addRoom adds the slots that come free to a room.

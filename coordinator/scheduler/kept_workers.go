@@ -54,7 +54,11 @@ func (k keptWorkers) spareTasks(w *state.Worker, shape state.Shape) uint64 {
 	if at < 0 {
 		return math.MaxUint32
 	}
-	waiting := k[at].key.Shape
+	return tasksBeside(k[at].key.Shape, w, shape)
+}
+
+// tasksBeside returns how many tasks of the shape fit on the worker without delaying one that waits for it.
+func tasksBeside(waiting state.Shape, w *state.Worker, shape state.Shape) uint64 {
 	if waiting.Exclusive || shape.Exclusive || waiting.GPU > 0 && shape.GPU > 0 {
 		return 0
 	}

@@ -40,7 +40,7 @@ type multiNodePlacer struct {
 
 // newPlacer returns a placer that knows no reservations, for use outside of Plan.
 func newPlacer(s *state.State) *multiNodePlacer {
-	f := &forecast{s: s}
+	f := &forecast{s: s, estimator: Estimate}
 	return &multiNodePlacer{s: s, forecast: f, reservations: &reservations{s: s, forecast: f}}
 }
 

@@ -149,9 +149,9 @@ func (pf *prefetcher) hasIdleSlotFor(j *state.Job) (found bool) {
 	return found
 }
 
-// isReserved reports whether a multi-node job, or one that preempts, waits for the worker.
+// isReserved reports whether a multi-node job, one that preempts, or a drain waits for the worker.
 func (pf *prefetcher) isReserved(w *state.Worker) bool {
-	if keepsRoom(pf.s, w) {
+	if keepsRoom(pf.s, w) || pf.reservations.drainer.drainOn(w) != nil {
 		return true
 	}
 	if pf.reservations.multiNode == nil {

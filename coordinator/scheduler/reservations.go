@@ -21,8 +21,9 @@ type reservations struct {
 	s        *state.State
 	forecast *forecast
 
-	kept   keptWorkers
-	quotas quotaKeeper
+	kept    keptWorkers
+	drainer drainer
+	quotas  quotaKeeper
 
 	// multiNode is the reservation of a multi-node job; nil: there is none.
 	multiNode *reservation
@@ -57,13 +58,19 @@ func (rs *reservations) backfillRoom(j *state.Job, w *state.Worker) (left *state
 	return left, left != nil
 }
 
-// backfillTasks returns how many tasks of the job the reservation allows on the worker at
-// once, and whether the lease may hold a backlog too.
+// backfillTasks returns how many tasks of the job the reservation and the drains allow on the worker
+// at once, and whether the lease may hold a backlog too.
 func (rs *reservations) backfillTasks(j *state.Job, w *state.Worker) (most uint64, backlog bool) {
 	left, open := rs.backfillRoom(j, w)
 	switch {
 	case !open:
 		return 0, false
+	case rs.drainer.isEmptyingAgainst(j, w):
+		most = rs.drainer.passingTasks(j, w)
+		if left != nil {
+			most = min(most, left.Fits(j.Shape))
+		}
+		return most, false
 	case left != nil:
 		return left.Fits(j.Shape), false
 	}
@@ -107,8 +114,11 @@ func (rs *reservations) expectsRoomBy(c *state.Class, at int64) bool {
 }
 
 // consumeSpareRoom subtracts n tasks of the job from the room that the reservation spares on
-// the worker.
+// the worker, and tells the drainer of them.
 func (rs *reservations) consumeSpareRoom(j *state.Job, w *state.Worker, n uint64) {
+	if n > 0 {
+		rs.drainer.noteStart(j, w)
+	}
 	if left, open := rs.backfillRoom(j, w); open && left != nil {
 		for range n {
 			left.Take(j.Shape)

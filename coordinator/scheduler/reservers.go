@@ -55,6 +55,13 @@ func (rs *reservers) hasPlace(d *state.Demand, owner *state.Account) bool {
 	return len(rs.list) < maxReservers
 }
 
+// isFirst reports whether no class of its kind has reserved workers before one of the demand, and waits for its nodes.
+func (rs *reservers) isFirst(d *state.Demand) bool {
+	return !slices.ContainsFunc(rs.list, func(e reserver) bool {
+		return e.demand.Key.Shape.UseKind() == d.Key.Shape.UseKind() && rs.covers(e.demand, d)
+	})
+}
+
 // covers reports whether tasks of a could run on every node on which those of b could.
 func (rs *reservers) covers(a, b *state.Demand) bool {
 	if a == b {

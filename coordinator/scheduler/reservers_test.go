@@ -52,7 +52,7 @@ func TestWaitingElsewhereTakesNoPlace(t *testing.T) {
 				large := submitUrgent(owners.large, cpus2(4))
 				c.plan(true)
 				for range 4 {
-					c.passTime(time.Minute)
+					c.passTime(time.Second) // too soon for a forecast, by which tasks could fill the gaps
 					c.finishFirst(c.st.Job(small).FirstLease(), time.Hour)
 					c.plan(false)
 				}

@@ -24,8 +24,9 @@ type demandRoom struct {
 	// has dirtyLen workers.
 	onlyChanged    bool
 	next, dirtyLen int
-	// checkedFit: fitsNowhere is known.
-	checkedFit, fitsNowhere bool
+	// fitsOn is a worker that would have room if it were empty; nil: there is none, or checkedFit is false.
+	fitsOn     *state.Worker
+	checkedFit bool
 	// workerChanges is the value of State.WorkerChanges for which all of this holds.
 	workerChanges uint64
 }
@@ -111,10 +112,17 @@ func (f *roomFinder) changedWithRoom(d *state.Demand) ([]uint32, bool) {
 
 // fitsNowhere reports whether a task of the demand would not even fit on an empty worker.
 func (f *roomFinder) fitsNowhere(d *state.Demand) bool {
-	room := f.of(d)
-	if !room.checkedFit && d.Key.MultiNode == "" {
+	return d.Key.MultiNode == "" && f.someWorkerFor(d) == nil
+}
+
+// someWorkerFor returns a worker that would have room for a task of the demand if it were empty; nil: there is none.
+func (f *roomFinder) someWorkerFor(d *state.Demand) *state.Worker {
+	room, workers := f.of(d), f.r.s.Workers()
+	if !room.checkedFit {
 		room.checkedFit = true
-		room.fitsNowhere = !slices.ContainsFunc(f.r.s.Workers(), func(w *state.Worker) bool { return w.Status == state.NodeReady && room.needs.fitsOn(w) })
+		if at := slices.IndexFunc(workers, func(w *state.Worker) bool { return w.Status == state.NodeReady && room.needs.fitsOn(w) }); at >= 0 {
+			room.fitsOn = workers[at]
+		}
 	}
-	return room.fitsNowhere
+	return room.fitsOn
 }

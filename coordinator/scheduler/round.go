@@ -46,6 +46,8 @@ type round struct {
 	spreading bool
 	// skipSuspect: suspect GPUs are not granted yet.
 	skipSuspect bool
+	// outOfTurn: the drainer grants one slot.
+	outOfTurn bool
 }
 
 // planOneOwner gives the turns of a round in which all classes are of one owner.
@@ -75,6 +77,7 @@ func (r *round) planSeveralOwners() {
 	}
 	r.fair.plan(r)
 	r.maxJobID = math.MaxUint64
+	r.reserved.drainer.backfill()
 	backlogClaims{r}.topUp()
 }
 
@@ -89,7 +92,7 @@ func (r *round) isTurnOver() bool {
 }
 
 // onlyTopsUp reports whether all turns were given, so that no grant takes free room.
-func (r *round) onlyTopsUp() bool { return r.fair != nil && r.fair.current == nil }
+func (r *round) onlyTopsUp() bool { return r.fair != nil && r.fair.current == nil && !r.outOfTurn }
 
 // slotsInTurn returns how many of the free slots of a worker the class that is being planned may take now.
 func (r *round) slotsInTurn(w *state.Worker, free uint64) uint64 {
@@ -97,7 +100,9 @@ func (r *round) slotsInTurn(w *state.Worker, free uint64) uint64 {
 		return 0
 	}
 	shape := r.class.Key.Shape
-	if r.fair != nil {
+	if r.outOfTurn {
+		free = 1
+	} else if r.fair != nil {
 		free = r.fair.slotsInTurn(shape, w, free)
 	}
 	return min(free, r.p.capacity.unreservedTasks(r.s, r.class, state.TaskAmount(shape, w)))
@@ -109,6 +114,18 @@ func (r *round) mayReserve(c *state.Class) bool {
 		return r.fair.mayReserve(c)
 	}
 	return r.p.reservers.hasPlace(c.Demand(), c.Contender().Account())
+}
+
+// reserveFor reserves a worker for a class of ordinary jobs that found no room; false: it can never start.
+func (r *round) reserveFor(c *state.Class) bool {
+	if r.fair != nil {
+		return r.fair.reserveFor(c)
+	}
+	if !r.keepWorker(r.needsOf(c)) {
+		return false
+	}
+	r.noteReserved(c)
+	return true
 }
 
 // noteReserved notes that workers are reserved for the class, or would be if any were left.
@@ -178,11 +195,8 @@ func (r *round) planTasks(c *state.Class) {
 		return
 	}
 	r.p.blocked[key] = r.p.round
-	if r.mayReserve(c) {
-		if !r.keepWorker(r.needsOf(c)) {
-			return // it can never start, so it must not hold up others
-		}
-		r.noteReserved(c)
+	if r.mayReserve(c) && !r.reserveFor(c) {
+		return // it can never start, so it must not hold up others
 	}
 	r.waitingClasses = append(r.waitingClasses, r.needsOf(c))
 }

@@ -118,6 +118,7 @@ func (p *Scheduler) Plan(s *state.State, all bool, emit Emit) {
 	r := &round{p: p, s: s, reserved: &p.reservations, emit: emit, dirty: dirty, all: all, maxJobID: math.MaxUint64}
 	p.reservers.begin(r)
 	keptRoomGranter{r}.grantKeptRoom()
+	p.reservations.drainer.begin(r)
 	p.preemptor.due = p.preemptor.due || all
 	if s.WaitingOwners() > 1 {
 		r.planSeveralOwners()
