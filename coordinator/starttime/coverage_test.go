@@ -133,7 +133,7 @@ func TestCoverage(t *testing.T) {
 			questions = append(questions, askDuringRun(t, sharesim.Options{Seed: *firstSeed + seed, Users: users, Days: *days})...)
 		}
 		if all = append(all, questions...); len(questions) >= enough {
-			judge(fmt.Sprint(users, " users"), questions, 0.85)
+			judge(fmt.Sprint(users, " users"), questions, 0.9)
 		}
 	}
 	for kind, name := range []string{sharesim.Sweep: "sweeps", sharesim.Training: "trainings", sharesim.Small: "small jobs", sharesim.WholeNode: "whole nodes"} {

@@ -18,7 +18,7 @@
 //
 // # What the model leaves out
 //
-// It has no preemption and no backfill, and no nodes that come or go. Work ahead is
+// It has no preemption, drains or backfill, no day and night, and no nodes that come or go. Work ahead is
 // assumed to need the job's nodes even if it could run elsewhere, which errs towards a later start. Of a
 // large cluster it has a sample. A waiting multi-node job counts as so many separate tasks, and gets no
 // estimate here: the scheduler has its reservation.

@@ -6,10 +6,9 @@ import (
 	"cmp"
 	"math"
 	"slices"
-)
 
-// lookAhead is for how many seconds the fair order expects an owner to keep what it holds.
-const lookAhead = 4 * 3600
+	"github.com/volley-batch/volley/coordinator/state"
+)
 
 // contender is an account in a run: an owner, a group, or an owner without a group.
 type contender struct {
@@ -31,7 +30,7 @@ func compareContenders(a, b *contender) int {
 	return a.position - b.position
 }
 
-func (c *contender) updateKey() { c.key = (c.used + c.held*lookAhead) / c.weight }
+func (c *contender) updateKey(lookAhead float64) { c.key = (c.used + c.held*lookAhead) / c.weight }
 
 // line is the fair order of a run.
 type line struct {
@@ -40,6 +39,8 @@ type line struct {
 	groups []*contender
 	// decayedAt is the time up to which use is counted, in seconds.
 	decayedAt, halfLife float64
+	// lookAhead is state.LookAhead in seconds.
+	lookAhead float64
 }
 
 // reset empties the line, and sets the accounts to those of the model.
@@ -48,10 +49,11 @@ func (l *line) reset(m *Model) {
 		l.contenders = make([]contender, len(m.accounts))
 	}
 	l.groups, l.decayedAt, l.halfLife = l.groups[:0], 0, m.halfLife
+	l.lookAhead = float64(state.LookAhead(int64(m.halfLife*1e3))) / 1e3
 	for i, a := range m.accounts {
 		c := &l.contenders[i]
 		*c = contender{account: a, position: i, members: c.members[:0], work: c.work[:0]}
-		c.updateKey()
+		c.updateKey(l.lookAhead)
 	}
 }
 
@@ -76,8 +78,8 @@ func (l *line) update(owner int, change func(user, group *contender)) {
 		group.members = removeContender(group.members, user)
 	}
 	change(user, group)
-	user.updateKey()
-	group.updateKey()
+	user.updateKey(l.lookAhead)
+	group.updateKey(l.lookAhead)
 	if len(user.work) > 0 {
 		group.members = insertContender(group.members, user)
 	}
@@ -117,7 +119,7 @@ func (l *line) decay(now float64) (steps int) {
 	for i := range l.contenders {
 		c := &l.contenders[i]
 		c.used = c.used*kept + c.held*(1-kept)*l.halfLife/math.Ln2
-		c.updateKey()
+		c.updateKey(l.lookAhead)
 	}
 	for _, g := range l.groups {
 		slices.SortFunc(g.members, compareContenders)

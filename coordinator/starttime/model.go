@@ -93,7 +93,10 @@ const (
 	// So the median is read at medianPercent of the runs, and the bound is moved out by margin times its
 	// distance from the median. Both are calibrated with TestCoverage.
 	medianPercent = 60
-	margin        = 1.2
+	margin        = 2
+	// While others submit, the bound is at least so many medians. The model expects them to go on as they did
+	// lately, but people submit many times more in the morning than in the night before.
+	minMediansAmongOthers = 4
 	// dispatchTime is added to the bound: from the end of one task to the start of the next.
 	dispatchTime = time.Second
 )
@@ -120,5 +123,13 @@ func (m *Model) Estimate() (r Range, ok bool, steps int) {
 		return Range{}, false, steps
 	}
 	seconds := func(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
-	return Range{seconds(median), seconds(bound+margin*(bound-median)) + dispatchTime}, true, steps
+	if bound += margin * (bound - median); m.othersSubmit() {
+		bound = max(bound, minMediansAmongOthers*median)
+	}
+	return Range{seconds(median), seconds(bound) + dispatchTime}, true, steps
+}
+
+// othersSubmit reports whether jobs of other owners than the target's are expected.
+func (m *Model) othersSubmit() bool {
+	return m.arrivalGap > 0 && slices.ContainsFunc(m.arrivals, func(b int) bool { return m.batches[b].owner != m.batches[m.target].owner })
 }

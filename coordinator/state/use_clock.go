@@ -23,6 +23,10 @@ const lookAheadMS = 4 * hourMS
 // maxLookAhead bounds the look-ahead in half-lives, see growthOne.
 const maxLookAhead = 60
 
+// LookAhead returns for how long the fair order expects an owner to keep what it holds, given the half-life. Both
+// are in milliseconds.
+func LookAhead(halfLife int64) int64 { return min(lookAheadMS, maxLookAhead*halfLife) }
+
 // horizonStepMS is how often the end of the look-ahead moves. In between, the order of owners changes only
 // with what they hold, so that nothing is sorted as time passes.
 const horizonStepMS = 10_000
@@ -100,7 +104,7 @@ func (c *useClock) setPace(pace [useKinds]uint64) (moved [useKinds]bool) {
 	grown := useGrowth(end, c.halfLife)
 	for kind := range useKinds {
 		moved[kind] = expired || pace[kind] != c.pace[kind]
-		c.horizon[kind] = c.ticks[kind] + pace[kind]*(grown-c.grown) + c.ticksIn(min(lookAheadMS, maxLookAhead*c.halfLife), grown)
+		c.horizon[kind] = c.ticks[kind] + pace[kind]*(grown-c.grown) + c.ticksIn(LookAhead(c.halfLife), grown)
 	}
 	c.pace, c.horizonAt = pace, c.periodStart()+end
 	return moved
