@@ -5,6 +5,7 @@ package sharesim
 import (
 	"math"
 	"slices"
+	"sort"
 	"time"
 )
 
@@ -18,9 +19,13 @@ type meter struct {
 	active [resources]int
 	// used and lost are in CPU-seconds and GPU-seconds. Lost work is part of used.
 	used, lost [resources]float64
-	// smallWaiting has the small jobs of which no task has started.
-	smallWaiting map[*Job]bool
-	smallWaits   []time.Duration
+	// smallWaiting has the small jobs of which no task has started; true: no earlier job of its user waited when
+	// it came. Those are in smallFirstWaits too.
+	smallWaiting                map[*Job]bool
+	smallWaits, smallFirstWaits []time.Duration
+	// unstarted counts the waiting tasks of each job. wholeNodeWait is Result.WholeNodeMax so far.
+	unstarted     map[*Job]int
+	wholeNodeWait time.Duration
 
 	started, preempted int
 }
@@ -29,6 +34,9 @@ type meter struct {
 type demand struct {
 	// held and waiting are CPUs or GPUs.
 	held, waiting int
+	// queue has the jobs with waiting tasks, oldest first. The first has not started any since firstSince.
+	queue      []*Job
+	firstSince time.Duration
 	// stalled: the user has had work and nothing running, since the given time.
 	stalled bool
 	since   time.Duration
@@ -45,7 +53,7 @@ type demand struct {
 }
 
 func newMeter(users int) *meter {
-	m := &meter{smallWaiting: map[*Job]bool{}}
+	m := &meter{smallWaiting: map[*Job]bool{}, unstarted: map[*Job]int{}}
 	for r := range m.demands {
 		m.demands[r] = make([]demand, users)
 	}
@@ -89,7 +97,35 @@ func (m *meter) change(j *Job, running, waiting int) *demand {
 	if d.held+d.waiting == 0 {
 		m.active[r]--
 	}
+	if waiting != 0 {
+		m.updateQueue(d, j, waiting)
+	}
 	return d
+}
+
+// updateQueue adds to the waiting tasks of a job.
+func (m *meter) updateQueue(d *demand, j *Job, waiting int) {
+	if m.unstarted[j] == 0 {
+		at := sort.Search(len(d.queue), func(i int) bool { return d.queue[i].At > j.At })
+		if at == 0 {
+			m.endTurn(d)
+		}
+		d.queue = slices.Insert(d.queue, at, j)
+	} else if waiting < 0 && d.queue[0] == j {
+		m.endTurn(d)
+	}
+	if m.unstarted[j] += waiting; m.unstarted[j] == 0 {
+		delete(m.unstarted, j)
+		d.queue = slices.DeleteFunc(d.queue, func(o *Job) bool { return o == j })
+	}
+}
+
+// endTurn ends the time in which the user's oldest waiting job has started nothing.
+func (m *meter) endTurn(d *demand) {
+	if len(d.queue) > 0 && d.queue[0].Kind == WholeNode {
+		m.wholeNodeWait = max(m.wholeNodeWait, m.now-d.firstSince)
+	}
+	d.firstSince = m.now
 }
 
 func (m *meter) jobSubmitted(j *Job) {
@@ -98,16 +134,24 @@ func (m *meter) jobSubmitted(j *Job) {
 	d.arrived = d.arrived || d.held+d.waiting == 0
 	m.change(j, 0, len(j.Tasks))
 	if j.Kind == Small {
-		m.smallWaiting[j] = true
+		m.smallWaiting[j] = d.queue[0] == j
 	}
 }
 
 func (m *meter) taskStarted(j *Job) {
 	m.started++
 	m.endWait(m.change(j, 1, -1))
-	if m.smallWaiting[j] {
-		delete(m.smallWaiting, j)
-		m.smallWaits = append(m.smallWaits, m.now-j.At)
+	m.endSmallWait(j)
+}
+
+func (m *meter) endSmallWait(j *Job) {
+	first, waits := m.smallWaiting[j]
+	if !waits {
+		return
+	}
+	delete(m.smallWaiting, j)
+	if m.smallWaits = append(m.smallWaits, m.now-j.At); first {
+		m.smallFirstWaits = append(m.smallFirstWaits, m.now-j.At)
 	}
 }
 
@@ -134,12 +178,13 @@ func (m *meter) endWait(d *demand) {
 // result ends the measurement. Waits that are not over count with their length so far.
 func (m *meter) result() Result {
 	for j := range m.smallWaiting {
-		m.smallWaits = append(m.smallWaits, m.now-j.At)
+		m.endSmallWait(j)
 	}
 	var waits, withZeros []time.Duration
 	var parts []float64
 	for u := range m.demands[cpus] {
 		c, g := &m.demands[cpus][u], &m.demands[gpus][u]
+		m.endTurn(c)
 		m.endWait(c)
 		m.endWait(g)
 		if n := c.waits + g.waits; n > 0 {
@@ -156,6 +201,7 @@ func (m *meter) result() Result {
 	return Result{
 		WaitMedian: quantile(waits, 0.5), WaitP95: quantile(waits, 0.95), SmallP95: quantile(m.smallWaits, 0.95), Jain: jainIndex(parts),
 		WithZerosMedian: quantile(withZeros, 0.5), WithZerosP95: quantile(withZeros, 0.95),
+		SmallFirstP95: quantile(m.smallFirstWaits, 0.95), WholeNodeMax: m.wholeNodeWait,
 		CPUsUsed: part(cpus, m.used[cpus]-m.lost[cpus]), GPUsUsed: part(gpus, m.used[gpus]-m.lost[gpus]),
 		CPUsLost: part(cpus, m.lost[cpus]), GPUsLost: part(gpus, m.lost[gpus]),
 		Started: m.started, Preempted: m.preempted,

@@ -12,8 +12,10 @@ type Result struct {
 	WaitMedian, WaitP95 time.Duration
 	// WithZerosMedian and WithZerosP95 count a job that starts at once as a wait of zero.
 	WithZerosMedian, WithZerosP95 time.Duration
-	SmallP95                      time.Duration
-	Jain                          float64
+	// SmallFirstP95 leaves out the small jobs that came behind a waiting job of their own user.
+	SmallP95, SmallFirstP95 time.Duration
+	WholeNodeMax            time.Duration
+	Jain                    float64
 	// Used and lost are parts of the capacity, 0 to 1. Work that was lost to preemption is not used.
 	CPUsUsed, GPUsUsed float64
 	CPUsLost, GPUsLost float64
@@ -21,7 +23,7 @@ type Result struct {
 	Started, Preempted int
 }
 
-// Mean averages each figure over runs, of which there must be at least one.
+// Mean averages each figure over runs, of which there must be at least one. WholeNodeMax is the largest.
 func Mean(runs []Result) (mean Result) {
 	n := len(runs)
 	for _, r := range runs {
@@ -30,6 +32,8 @@ func Mean(runs []Result) (mean Result) {
 		mean.WithZerosMedian += r.WithZerosMedian / time.Duration(n)
 		mean.WithZerosP95 += r.WithZerosP95 / time.Duration(n)
 		mean.SmallP95 += r.SmallP95 / time.Duration(n)
+		mean.SmallFirstP95 += r.SmallFirstP95 / time.Duration(n)
+		mean.WholeNodeMax = max(mean.WholeNodeMax, r.WholeNodeMax)
 		mean.Jain += r.Jain / float64(n)
 		mean.CPUsUsed += r.CPUsUsed / float64(n)
 		mean.GPUsUsed += r.GPUsUsed / float64(n)
@@ -44,8 +48,9 @@ func Mean(runs []Result) (mean Result) {
 }
 
 func (r Result) String() string {
-	return fmt.Sprintf("waits %7s, %7s  with zeros %7s, %7s  small %7s  Jain %.3f  used %.1f / %.1f %%  lost %.2f / %.2f %%  %d starts, %d preempted",
-		roughly(r.WaitMedian), roughly(r.WaitP95), roughly(r.WithZerosMedian), roughly(r.WithZerosP95), roughly(r.SmallP95), r.Jain,
+	return fmt.Sprintf("waits %7s, %7s  with zeros %7s, %7s  small %7s, first %7s  whole node %7s  Jain %.3f  used %.2f / %.2f %%  lost %.2f / %.2f %%  %d starts, %d preempted",
+		roughly(r.WaitMedian), roughly(r.WaitP95), roughly(r.WithZerosMedian), roughly(r.WithZerosP95),
+		roughly(r.SmallP95), roughly(r.SmallFirstP95), roughly(r.WholeNodeMax), r.Jain,
 		100*r.CPUsUsed, 100*r.GPUsUsed, 100*r.CPUsLost, 100*r.GPUsLost, r.Started, r.Preempted)
 }
 

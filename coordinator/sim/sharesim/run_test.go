@@ -39,6 +39,7 @@ func TestFigures(t *testing.T) {
 	const second = 1.0 / 6 // the second user's part: one hour of six
 	want := Result{
 		WaitMedian: 5 * time.Hour, WaitP95: 5 * time.Hour, SmallP95: 5 * time.Hour,
+		SmallFirstP95: 5 * time.Hour, WholeNodeMax: 3 * time.Hour,
 		WithZerosMedian: 150 * time.Minute, WithZerosP95: 285 * time.Minute,
 		Jain:     (1 + second) * (1 + second) / (2 * (1 + second*second)),
 		CPUsUsed: (6 + 1.0/512) / 24, GPUsUsed: 8.0 / 32 / 2, Started: 35,

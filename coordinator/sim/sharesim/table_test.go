@@ -13,7 +13,10 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-var full = flag.Bool("full", false, "run TestTable: five days and three seeds for each number of users and each order")
+var (
+	full      = flag.Bool("full", false, "run TestTable: five days and three seeds for each number of users and each order")
+	firstSeed = flag.Uint64("first-seed", 1, "the first of the seeds; the bounds of TestTable are checked only for 1")
+)
 
 func TestMain(m *testing.M) {
 	// A simulation allocates much and keeps little, so collecting often is wasted.
@@ -35,12 +38,12 @@ var (
 	}}}
 )
 
-// measure returns the mean of the first seeds.
+// measure returns the mean of so many seeds.
 func (o order) measure(t *testing.T, users, days int, seeds uint64) Result {
 	t.Helper()
 	var runs []Result
 	for seed := range seeds {
-		o.opts.Seed, o.opts.Users, o.opts.Days = seed+1, users, days
+		o.opts.Seed, o.opts.Users, o.opts.Days = *firstSeed+seed, users, days
 		runs = append(runs, mustRun(t, o.opts))
 	}
 	return Mean(runs)
@@ -58,7 +61,7 @@ func TestTable(t *testing.T) {
 				t.Parallel()
 				r := o.measure(t, users, 5, 3)
 				fmt.Printf("%3d users, %-10s  %v\n", users, o.name, r)
-				if users == 100 && o.name == fair.name {
+				if users == 100 && *firstSeed == 1 && o.name == fair.name {
 					checkHundredUsers(t, r)
 				}
 			})
