@@ -192,7 +192,7 @@ func TestRequests(t *testing.T) {
 	now := time.UnixMilli(10_000_000)
 	o := lsOptions{states: []string{"running", "FAILED"}, labels: []string{"a=b=c"}, sort: "stopped", since: time.Second, limit: 5}
 	r, err := o.request(now)
-	if err != nil || len(r.States) != 2 || r.Labels[0].Value != "b=c" || r.Sort != volleyv1.JobSort_JOB_SORT_STOPPED || r.Since != 9_999_000 || r.PageSize != 5 {
+	if err != nil || len(r.States) != 2 || r.Labels[0].Value != "b=c" || r.Sort != volleyv1.JobSort_JOB_SORT_STOPPED || r.Since != 9_999_000 || r.PageSize != 6 {
 		t.Errorf("%v, %v", r, err)
 	}
 	for _, bad := range []lsOptions{
