@@ -79,10 +79,15 @@ func (a *answers) check(ts *testscript.TestScript, _ bool, args []string) {
 	for _, name := range []string{"HOME", "XDG_CONFIG_HOME", "VOLLEY_ADDR"} {
 		cmd.Env = append(cmd.Env, name+"="+ts.Getenv(name))
 	}
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		ts.Fatalf("%v\n%s", err, out)
+	var printed, notes bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &printed, &printed
+	if slices.Contains(args, "json") { // a program reads standard output only
+		cmd.Stderr = &notes
 	}
+	if err := cmd.Run(); err != nil {
+		ts.Fatalf("%v\n%s%s", err, &printed, &notes)
+	}
+	out := printed.Bytes()
 	got := answer{Command: strings.Join(args, " "), Output: string(out)}
 	if slices.Contains(args, "json") {
 		got.Output = nil
