@@ -8,8 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/benchtest"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
@@ -221,7 +219,7 @@ func TestUsersAtQuotaAreRemembered(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, Options{})
 	allow := func(tasks uint64) {
-		quota := &volleyv1.Quota{Subject: state.UserSubject(state.DefaultSubject).Proto(), Tasks: proto.Uint64(tasks)}
+		quota := &volleyv1.Quota{Subject: state.UserSubject(state.DefaultSubject).Proto(), Tasks: &tasks}
 		c.must(&journalv1.Entry{Op: &journalv1.Entry_QuotaPut{QuotaPut: quota}})
 	}
 	check := func(remembered int, slots uint64) {
