@@ -156,6 +156,8 @@ func (b backlogClaims) takeBack() {
 func (b backlogClaims) takeBackOn(w *state.Worker, kept bool) {
 	r := b.r
 	backlog := r.backlogTime()
+	// Use is counted up to the last entry only, and a task that turns out long makes none.
+	uncountedMS := r.p.preemptor.now(r.s) - r.s.Now()
 	for _, id := range w.Leases() {
 		l := r.s.Lease(id)
 		if len(l.Numbers) > 0 || l.Queued() || l.Remaining() <= l.Slots()+l.AskedBack() || r.decisions >= maxDecisions {
@@ -170,7 +172,7 @@ func (b backlogClaims) takeBackOn(w *state.Worker, kept bool) {
 			room.Give(l.Need(), l.Devices())
 		}
 		holder := slotHolder{l.Account(), r.s.Queue(j.Spec.GetQueue()).GetTier(), l.Need(), w}
-		c := b.claimant(holder, (b.allowedLead(holder) + backlog).Milliseconds(), room)
+		c := b.claimant(holder, (b.allowedLead(holder)+backlog).Milliseconds()-uncountedMS, room)
 		if c == nil || !kept && c.Contender().Account().WaitingTasks(c.Key.Shape.UseKind()) < l.Slots() {
 			continue // for so few tasks the kept worker is enough
 		}

@@ -246,3 +246,20 @@ func TestUsersAtQuotaAreRemembered(t *testing.T) {
 	allow(2)
 	check(0, 2)
 }
+
+// TestBacklogBehindSilentTask: an owner who has used next to nothing loses the backlog behind a task that turns out
+// long, although no entry moves the time of the state.
+func TestBacklogBehindSilentTask(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, Options{})
+	c.node("a", 1)
+	c.jobOf("ann", 10_000, nil)
+	c.plan(false)
+	c.passTime(100 * time.Millisecond)
+	c.finishFirst(1, time.Millisecond)
+	c.plan(false)
+	c.jobOf("bob", 2, nil)
+	c.want(true) // they are about level
+	c.p.SetTime(c.st.Now() + 2*FullPlanInterval.Milliseconds())
+	c.want(true, "take back: lease 2 [2 199]")
+}
