@@ -3,6 +3,7 @@
 package scheduler
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -91,6 +92,36 @@ func TestKeptWorkerLendsSpareRoom(t *testing.T) {
 				c.plan(false)
 				c.wantSlots(tt.want...)
 			})
+		}
+	}
+}
+
+// TestKeptWorkerIsOneThatComesFree: not the one with most room, if a task there will run for hours.
+func TestKeptWorkerIsOneThatComesFree(t *testing.T) {
+	t.Parallel()
+	for _, owner := range []string{"ann", "bob"} {
+		for _, estimate := range []time.Duration{0, 8 * time.Hour} {
+			c := newCluster(t, Options{})
+			c.node("a", 4)
+			c.jobOf("ann", 1, &volleyv1.JobSpec{EstimateMs: estimate.Milliseconds()})
+			c.plan(false)
+			c.passTime(time.Hour)
+			c.node("c", 4)
+			small := c.jobOf("ann", 1000, &volleyv1.JobSpec{EstimateMs: 3000})
+			c.plan(false)
+			spec := cpus2(4)
+			spec.Priority = 1
+			large := c.jobOf(owner, 1, spec)
+			for range 5 {
+				c.plan(true)
+				c.passTime(time.Second)
+				for _, lease := range slices.Clone(c.st.Job(small).Leases()) {
+					c.finishFirst(lease, 3*time.Second)
+				}
+			}
+			if c.plan(true); c.st.Job(large).Slots() != 1 {
+				t.Errorf("%s's large task has not started beside one with the estimate %v", owner, estimate)
+			}
 		}
 	}
 }

@@ -632,11 +632,30 @@ func (r *round) keepWorker(c classNeeds) bool {
 		if l := r.reserved.multiNode; l != nil && !r.multiNodeWaits && r.p.reservers.displaces(key, l.key) {
 			r.dropReservation()
 		}
+		if r.all && nearest != nil && len(r.s.Classes()) > 1 {
+			if sooner := r.findSoonerWorker(key, nearest, isFree); sooner != nil {
+				r.releaseWorkerKeptFor(key)
+				nearest = sooner
+			}
+		}
 	}
 	if nearest != nil { // else all that fit are reserved for those ahead
 		r.reserved.kept.keep(nearest.Num, key)
 	}
 	return true
+}
+
+// findSoonerWorker returns a worker that is expected to have room for a task of the class in less than half the
+// time of the kept one; nil: there is none. The one with most room may have a task that runs for hours.
+func (r *round) findSoonerWorker(key state.ClassKey, kept *state.Worker, isFree func(*state.Worker) bool) (sooner *state.Worker) {
+	now := r.s.Now()
+	within := (r.p.forecast.timeOfRoom(kept, key.Shape) - now) / 2
+	for w := range r.reserved.drainer.candidates(r.s.Class(key)) {
+		if at := r.p.forecast.timeOfRoom(w, key.Shape); at != forever && at-now < within && isFree(w) {
+			sooner, within = w, at-now
+		}
+	}
+	return sooner
 }
 
 func (r *round) releaseWorkerKeptFor(key state.ClassKey) {
