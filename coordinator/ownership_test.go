@@ -448,26 +448,18 @@ func (l *lab) names(t *testing.T) {
 		t.Errorf("the wrong job was cancelled: %v", err)
 	}
 
-	// To depend on the job of another user, or to change it, takes its id.
+	// To depend on a job that one may not read takes its id. Colleagues may write its name, as in the release.
 	id := l.owner.submit(stuck("long"))
-	refusal := "you have no job named long; job " + id + " of that name belongs to ann: if you mean that one, write its id, " + id
-	for _, c := range []*colleague{l.leader, l.member, l.stranger, l.operator} {
-		for _, name := range []string{"long", "long:0"} {
-			next.DependsOn[0].JobId = name
-			_, err := c.trySubmit(next)
-			wantRefusal(t, err, codes.InvalidArgument, "dependsOn[0]: "+refusal)
-		}
-		next.DependsOn[0].JobId = id
-		c.submit(next)
-		for _, m := range hostile.Methods() {
-			if call := jobCalls[string(m.Name())]; call.class == changes && c.mayChange {
-				_, err := c.call(m, call.request("long"))
-				wantRefusal(t, err, codes.FailedPrecondition, refusal)
-			}
-		}
+	for _, name := range []string{"long", "long:0"} {
+		next.DependsOn[0].JobId = name
+		_, err := l.stranger.trySubmit(next)
+		wantRefusal(t, err, codes.InvalidArgument, "dependsOn[0]: you have no job named long; job "+id+" of that name belongs to ann: if you mean that one, write its id, "+id)
+		l.member.submit(next)
 	}
-	if ended(l.owner.describe(id)) {
-		t.Error("a name has stopped the job of another user")
+	next.DependsOn[0].JobId = id
+	l.stranger.submit(next)
+	if err := l.operator.cancel("long"); err != nil || !ended(l.owner.describe(id)) {
+		t.Errorf("an operator cannot cancel the job by its name: %v", err)
 	}
 }
 
@@ -620,11 +612,9 @@ func (l *lab) checkpoints(t *testing.T) {
 	wantRefusal(t, err, codes.PermissionDenied, "belongs to ann")
 	_, err = l.stranger.jobs().PlanJob(limit(t), &volleyv1.PlanJobRequest{Spec: saving("fork", "model", false)})
 	wantRefusal(t, err, codes.PermissionDenied, "belongs to ann")
-	_, err = l.stranger.trySubmit(saving("fork", "base", false))
-	wantRefusal(t, err, codes.InvalidArgument, "write its id, "+shared)
+	l.stranger.submit(saving("fork", "base", false))
 	l.stranger.submit(saving("fork", shared, false))
-	_, err = l.member.trySubmit(saving("fork", "model", false))
-	wantRefusal(t, err, codes.InvalidArgument, "write its id, "+private)
+	l.member.submit(saving("fork", "model", false))
 	l.member.submit(saving("fork", private, false))
 }
 

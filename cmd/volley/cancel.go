@@ -35,7 +35,7 @@ func newCancelCommand(a *app) *cobra.Command {
 
 func runCancel(ctx context.Context, a *app, names []string, terminate bool, reason string) error {
 	return a.withSession(ctx, func(s *session) error {
-		ids, err := resolveJobIDs(ctx, s, resolveToChange, "cancel", names)
+		ids, err := resolveJobIDs(ctx, s, a.err, "cancel", names)
 		if err != nil {
 			return err
 		}

@@ -83,9 +83,9 @@ func (c *clusterCheckpoints) jobHistories(ctx context.Context, job string) iter.
 }
 
 // withCheckpoints finds the checkpoints of a job, or of one of its tasks.
-func withCheckpoints(ctx context.Context, a *app, resolve jobResolver, store, name string, do func(*checkpointSet) error) error {
+func withCheckpoints(ctx context.Context, a *app, store, name string, do func(*checkpointSet) error) error {
 	return a.withSession(ctx, func(s *session) error {
-		ref, err := resolve(ctx, s, name)
+		ref, err := resolveJob(ctx, s, a.err, name)
 		if err != nil {
 			return err
 		}
@@ -156,7 +156,7 @@ func newCheckpointLsCommand(a *app, store *string) *cobra.Command {
 			if len(args) == 0 {
 				return listAllCheckpoints(cmd.Context(), a, *store, format)
 			}
-			return withCheckpoints(cmd.Context(), a, resolveToRead(a.err), *store, args[0], func(l *checkpointSet) error {
+			return withCheckpoints(cmd.Context(), a, *store, args[0], func(l *checkpointSet) error {
 				rows, err := l.listAll(cmd.Context())
 				if err != nil {
 					return err
@@ -313,7 +313,7 @@ the files of one rank.`,
 		Args:              cobra.ExactArgs(2),
 		ValidArgsFunction: completeTask(a, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return withCheckpoints(cmd.Context(), a, resolveToRead(a.err), *store, args[0], func(l *checkpointSet) error {
+			return withCheckpoints(cmd.Context(), a, *store, args[0], func(l *checkpointSet) error {
 				line, err := l.singleTask("get")
 				if err != nil {
 					return err
@@ -388,7 +388,7 @@ func newCheckpointPinCommand(a *app, store *string) *cobra.Command {
 			if err != nil || number == 0 {
 				return usagef("%q: want the number of a checkpoint, as `volley checkpoint ls` shows it", args[1])
 			}
-			return withCheckpoints(cmd.Context(), a, resolveToChange, *store, args[0], func(l *checkpointSet) error {
+			return withCheckpoints(cmd.Context(), a, *store, args[0], func(l *checkpointSet) error {
 				if err := checkMayChange(l.job); err != nil {
 					return err
 				}
@@ -421,7 +421,7 @@ disk space, run volley checkpoint gc twice, more than a day apart.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: completeTask(a, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return withCheckpoints(cmd.Context(), a, resolveToChange, *store, args[0], func(l *checkpointSet) error {
+			return withCheckpoints(cmd.Context(), a, *store, args[0], func(l *checkpointSet) error {
 				if err := checkMayChange(l.job); err != nil {
 					return err
 				}

@@ -14,31 +14,13 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// jobResolver finds the job or task that an argument names. Resolvers differ in what they do if that is the
-// name of another user's job.
-type jobResolver func(ctx context.Context, s *session, name string) (client.Ref, error)
-
-// resolveToRead returns the resolver of commands that only read: it says whose job it is.
-func resolveToRead(stderr io.Writer) jobResolver {
-	return func(ctx context.Context, s *session, name string) (client.Ref, error) {
-		ref, other, err := resolveWithOwner(ctx, s, name)
-		if other != nil {
-			fmt.Fprintln(stderr, render.Clean(why.NameOfOther(other)))
-		}
-		return ref, err
-	}
-}
-
-// resolveToChange is the resolver of commands that change a job: it wants the id of another user's.
-func resolveToChange(ctx context.Context, s *session, name string) (client.Ref, error) {
+// resolveJob finds the job or task that an argument names, and says so if that is the name of another user's job.
+func resolveJob(ctx context.Context, s *session, stderr io.Writer, name string) (client.Ref, error) {
 	ref, other, err := resolveWithOwner(ctx, s, name)
-	if other == nil {
-		return ref, err
+	if other != nil {
+		fmt.Fprintln(stderr, render.Clean(why.NameOfOther(other)))
 	}
-	if err := checkMayChange(other); err != nil { // the id would not help
-		return client.Ref{}, err
-	}
-	return client.Ref{}, refusedf("%s", why.NeedsID(other))
+	return ref, err
 }
 
 // resolveWithOwner is Resolve. It also returns the job if it is another user's and was not given by its id.

@@ -61,7 +61,7 @@ func runLogs(ctx context.Context, a *app, name string, o logsOptions) error {
 		return usagef("--tail %d: want a number of lines from 1", o.tail)
 	}
 	return a.withSession(ctx, func(s *session) error {
-		ref, err := resolveToRead(a.err)(ctx, s, name)
+		ref, err := resolveJob(ctx, s, a.err, name)
 		if err != nil {
 			return err
 		}

@@ -93,7 +93,7 @@ func runLs(ctx context.Context, a *app, args []string, o lsOptions) error {
 			warnNoWorker(a.err, s, listed...)
 			return err
 		}
-		ref, err := resolveToRead(a.err)(ctx, s, args[0])
+		ref, err := resolveJob(ctx, s, a.err, args[0])
 		if err != nil {
 			return err
 		}

@@ -41,7 +41,7 @@ running the job file again.`,
 
 func runRerun(ctx context.Context, a *app, name string, all bool) error {
 	return a.withSession(ctx, func(s *session) error {
-		ids, err := resolveJobIDs(ctx, s, resolveToChange, "rerun", []string{name})
+		ids, err := resolveJobIDs(ctx, s, a.err, "rerun", []string{name})
 		if err != nil {
 			return err
 		}

@@ -131,7 +131,7 @@ func runResults(ctx context.Context, a *app, name string, o resultsOptions) erro
 		return usagef("-o parquet is not text: name a file for it with --file, or use a pipe")
 	}
 	return a.withSession(ctx, func(s *session) error {
-		ids, err := resolveJobIDs(ctx, s, resolveToRead(a.err), "results", []string{name})
+		ids, err := resolveJobIDs(ctx, s, a.err, "results", []string{name})
 		if err != nil {
 			return err
 		}

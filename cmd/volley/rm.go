@@ -31,7 +31,7 @@ func newRmCommand(a *app) *cobra.Command {
 		Short: "Delete jobs that have ended",
 		Long: `Delete jobs that have ended, with their output, results, working directories and
 checkpoints. Name the jobs, or select them with flags. Flags select among your own jobs,
-unless you are an operator, whose --name needs --all to select those of others.
+unless you are an operator.
 
 Results that another job has reused stay with that job, and their output stays on
 disk until that job is deleted too. Jobs with pinned checkpoints are kept. Nodes
@@ -73,9 +73,9 @@ func runRm(ctx context.Context, a *app, names []string, o rmOptions) error {
 	return a.withSession(ctx, func(s *session) error {
 		var jobs []*volleyv1.Job
 		if len(names) > 0 {
-			jobs, err = namedJobs(ctx, s, names)
+			jobs, err = namedJobs(ctx, a, s, names)
 		} else {
-			jobs, err = endedJobs(ctx, s, req, o)
+			jobs, err = endedJobs(ctx, s, req, o.olderThan)
 		}
 		if err != nil {
 			return err
@@ -93,8 +93,8 @@ func runRm(ctx context.Context, a *app, names []string, o rmOptions) error {
 	})
 }
 
-func namedJobs(ctx context.Context, s *session, names []string) ([]*volleyv1.Job, error) {
-	ids, err := resolveJobIDs(ctx, s, resolveToChange, "rm", names)
+func namedJobs(ctx context.Context, a *app, s *session, names []string) ([]*volleyv1.Job, error) {
+	ids, err := resolveJobIDs(ctx, s, a.err, "rm", names)
 	if err != nil {
 		return nil, err
 	}
@@ -116,21 +116,18 @@ func namedJobs(ctx context.Context, s *session, names []string) ([]*volleyv1.Job
 	return jobs, nil
 }
 
-func endedJobs(ctx context.Context, s *session, req *volleyv1.ListJobsRequest, o rmOptions) (jobs []*volleyv1.Job, err error) {
+func endedJobs(ctx context.Context, s *session, req *volleyv1.ListJobsRequest, olderThan time.Duration) (jobs []*volleyv1.Job, err error) {
 	me, err := certifiedUser(ctx, s)
 	if err != nil {
 		return nil, err
 	}
-	before := time.Now().Add(-o.olderThan).UnixMilli()
+	before := time.Now().Add(-olderThan).UnixMilli()
 	for j, err := range s.List(ctx, req) {
 		if err != nil {
 			return nil, err
 		}
 		if !client.Terminal(j.State) || j.StoppedAt > before || !isOwnJob(me, j) && !isOperator(me) {
 			continue
-		}
-		if !isOwnJob(me, j) && o.name != "" && !o.all && !o.dryRun {
-			return nil, refusedf("--name also selects job %s (%s), which belongs to %s: give ids, or add --all for the jobs of all users", j.Id, j.Name, j.User)
 		}
 		jobs = append(jobs, j)
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"io"
 	"os"
 	"slices"
 	"strings"
@@ -163,10 +164,10 @@ func (s *session) deleteJobs(ctx context.Context, jobs []*volleyv1.Job) error {
 }
 
 // resolveJobIDs resolves names of whole jobs.
-func resolveJobIDs(ctx context.Context, s *session, resolve jobResolver, verb string, names []string) ([]string, error) {
+func resolveJobIDs(ctx context.Context, s *session, stderr io.Writer, verb string, names []string) ([]string, error) {
 	var ids []string
 	for _, name := range names {
-		ref, err := resolve(ctx, s, name)
+		ref, err := resolveJob(ctx, s, stderr, name)
 		if err != nil {
 			return nil, err
 		}

@@ -48,7 +48,7 @@ func runShow(ctx context.Context, a *app, names []string) error {
 		refs := make([]client.Ref, len(names))
 		details := make([]*volleyv1.JobDetail, len(names))
 		for i, name := range names {
-			if refs[i], err = resolveToRead(a.err)(ctx, s, name); err != nil {
+			if refs[i], err = resolveJob(ctx, s, a.err, name); err != nil {
 				return err
 			}
 			if details[i], err = s.Job(ctx, refs[i]); err != nil {

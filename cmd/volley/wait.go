@@ -54,7 +54,7 @@ func runWait(ctx context.Context, a *app, names []string) (err error) {
 	defer s.closeWithError(&err)
 	defer func() { handOverJobs(ctx, a, s, n, &err, ids...) }()
 	if err := s.retryOnRejoin(ctx, n, func() (err error) {
-		ids, err = resolveJobIDs(ctx, s, resolveToRead(a.err), "wait", names)
+		ids, err = resolveJobIDs(ctx, s, a.err, "wait", names)
 		return err
 	}); err != nil {
 		return err

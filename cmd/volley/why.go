@@ -38,7 +38,7 @@ func runWhy(ctx context.Context, a *app, name string) error {
 		return err
 	}
 	return a.withSession(ctx, func(s *session) error {
-		ref, err := resolveToRead(a.err)(ctx, s, name)
+		ref, err := resolveJob(ctx, s, a.err, name)
 		if err != nil {
 			return err
 		}

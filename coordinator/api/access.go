@@ -60,7 +60,7 @@ func viewJobFor(ctx context.Context, eng Engine, need jobAccess, id string, f fu
 	var refused error
 	who := rightsOf(ctx)
 	if err := viewJob(ctx, eng, id, func(st *state.State, j *state.Job, task *uint64) {
-		if refused = who.checkAccess(st, need, id, j); refused == nil {
+		if refused = who.accessTo(st, j).requireAccess(need, j); refused == nil {
 			f(st, j, task)
 		}
 	}); err != nil {
@@ -74,7 +74,7 @@ func viewWholeJobFor(ctx context.Context, eng Engine, need jobAccess, id string,
 	var refused error
 	who := rightsOf(ctx)
 	if err := viewWholeJob(ctx, eng, id, func(st *state.State, j *state.Job) {
-		if refused = who.checkAccess(st, need, id, j); refused == nil {
+		if refused = who.accessTo(st, j).requireAccess(need, j); refused == nil {
 			f(st, j)
 		}
 	}); err != nil {

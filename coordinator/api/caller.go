@@ -16,7 +16,6 @@ import (
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/credential"
 	"github.com/volley-batch/volley/internal/pki"
-	"github.com/volley-batch/volley/internal/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -92,23 +91,11 @@ func (c caller) jobNamed(st *state.State, name string) uint64 {
 	return cmp.Or(ofGroup, newest)
 }
 
-// namesJobOfOther reports whether id, which lookupJob has resolved to j, gives another user's job by its name.
-// Names are not unique, so the caller may mean a job of their own that does not exist.
-func (c caller) namesJobOfOther(id string, j *state.Job) bool {
+// namesJobOfStranger reports whether id, which lookupJob has resolved to j, gives by its name a job that the caller
+// may not read. Names are not unique, so the caller more likely means a job of their own that does not exist.
+func (c caller) namesJobOfStranger(st *state.State, id string, j *state.Job) bool {
 	job, _, _, byNumber := state.ParseID(id)
-	return !c.owns(j) && (!byNumber || job != j.ID)
-}
-
-// checkAccess refuses a call that needs more than the caller may do with j, which id has resolved to. To change
-// the job of another user takes its id.
-func (c caller) checkAccess(st *state.State, need jobAccess, id string, j *state.Job) error {
-	if err := c.accessTo(st, j).requireAccess(need, j); err != nil {
-		return err
-	}
-	if need == changeJob && c.namesJobOfOther(id, j) {
-		return status.Error(codes.FailedPrecondition, why.NeedsID(ownedJob(j)))
-	}
-	return nil
+	return c.accessTo(st, j) == seeJob && (!byNumber || job != j.ID)
 }
 
 // scopedKeyPrefix begins the idempotency keys that are stored with the name of their user.

@@ -320,7 +320,7 @@ func (s *submitter) resolveDependencies(ctx context.Context, spec *volleyv1.JobS
 				refused = invalid("dependsOn[%d]: there is no job %q", n, clip(d.GetJobId()))
 				return
 			}
-			if rightsOf(ctx).namesJobOfOther(d.GetJobId(), st.Job(job)) {
+			if rightsOf(ctx).namesJobOfStranger(st, d.GetJobId(), st.Job(job)) {
 				refused = invalid("dependsOn[%d]: %s", n, why.NeedsID(ownedJob(st.Job(job))))
 				return
 			}
@@ -400,8 +400,6 @@ func (s *submitter) resolveCheckpoint(ctx context.Context, spec *volleyv1.JobSpe
 		switch {
 		case who.accessTo(st, j) == seeJob:
 			refused = seeJob.requireAccess(readJob, j)
-		case who.namesJobOfOther(id, j): // loading a checkpoint may run its author's code
-			refused = invalid("checkpoint.from: %s", why.NeedsID(ownedJob(j)))
 		case j.Spec.GetCheckpoint() == nil:
 			refused = invalid("checkpoint.from: job %d has no checkpoints", job)
 		case (j.Spec.GetMultiNode() != nil) != (spec.GetMultiNode() != nil):

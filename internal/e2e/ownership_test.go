@@ -114,7 +114,7 @@ run: |
 	}
 	says("max", "checkpoint pin train:1 1", refused, "a leader of the group vision")
 
-	// Commands say that a name is that of another user's job, and change none by its name.
+	// Commands say that a name is that of another user's job.
 	const notMine = "you have no job named train; job 1 of that name belongs to ann"
 	for _, line := range []string{"show train", "why train:1", "ls train", "logs train:0", "results train", "checkpoint ls train"} {
 		says("max", line, 0, notMine+"\n")
@@ -124,10 +124,7 @@ run: |
 		t.Errorf("a note without need:\n%s", got)
 	}
 	login("oli", "--role operator", "oli")
-	for _, line := range []string{"cancel train", "rerun train", "rm train", "checkpoint pin train:1 1", "checkpoint rm train"} {
-		says("oli", line, refused, notMine+": if you mean that one, write its id, 1")
-	}
-	says("oli", "rm --name train", refused, "job 1 (train), which belongs to ann")
+	says("oli", "rm train --dry-run", 0, notMine+"\n")
 
 	// A name means one's own job, and `share: all` opens one.
 	as("sam", "submit waits.yaml --env API_KEY=public --set share=all", 0)

@@ -79,7 +79,7 @@ var exitCodeRE = lazyregexp.New(`^[0-9]{1,10}\*?$|^\*$`)
 
 var dependencyFields = []field[*volleyv1.Dependency]{
 	{
-		key: "job", typ: "id, id:index or name", def: "required, but for SEQUENTIAL", doc: "The job, or one task of it; a name means your newest job of that name, never another user's.", example: "job: prepare",
+		key: "job", typ: "id, id:index or name", def: "required, but for SEQUENTIAL", doc: "The job, or one task of it; a name means your newest job of that name, or else a colleague's that you may read.", example: "job: prepare",
 		read: func(d *decoder, n *node, path string, dep *volleyv1.Dependency) {
 			s, ok := d.text(n, path)
 			if ok && !jobRefRE.MatchString(s) {

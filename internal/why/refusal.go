@@ -36,7 +36,7 @@ func NameOfOther(j OwnedJob) string {
 	return fmt.Sprintf("you have no job named %s; job %s of that name belongs to %s", j.GetName(), j.GetId(), j.GetUser())
 }
 
-// NeedsID refuses such a name where a mistake would do harm, and says what to do.
+// NeedsID refuses such a name in a job file, and says what to do.
 func NeedsID(j OwnedJob) string {
 	return NameOfOther(j) + ": if you mean that one, write its id, " + j.GetId()
 }
