@@ -56,7 +56,7 @@ func behindBusyPool(t *testing.T, hogEstimate time.Duration, large *volleyv1.Job
 	c.node("a", 8)
 	c.node("b", 4)
 	c.setQuota(state.GroupSubject("lab"), state.QuotaCPUs, 4000)
-	c.setWeight(state.GroupSubject("lab"), 1000) // it goes before cy, whatever it holds
+	c.setWeight(state.GroupSubject("lab"), 10_000) // it goes before cy, whatever it holds
 	hog := inPool(cpus2(4))
 	hog.EstimateMs = hogEstimate.Milliseconds()
 	c.submit("cy", "", 1, hog)

@@ -23,7 +23,7 @@ func (a useKey) compare(b useKey) int {
 type Capacity [useKinds]uint64
 
 // Standing is an owner's place in the fair order of one kind: past use, plus what it holds as if that went on
-// for four more hours, divided by its weight. It is valid until the next entry.
+// for twelve more hours, divided by its weight. It is valid until the next entry.
 type Standing struct {
 	account     *Account
 	kind        UseKind

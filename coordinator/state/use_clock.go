@@ -17,8 +17,8 @@ const (
 // lookAheadMS is for how long what an owner holds is expected to go on. That keeps one owner from taking
 // everything that comes free at once, without an estimate of any task. The longer it is, the sooner owners
 // with nothing running start, and the less past use makes up for shares that are no whole number of tasks.
-// In package sharesim four hours instead of one shorten waits by a fifth, and more gains little.
-const lookAheadMS = 4 * hourMS
+// In package sharesim twelve hours instead of one shorten waits by about a sixth, and more gains little.
+const lookAheadMS = 12 * hourMS
 
 // maxLookAhead bounds the look-ahead in half-lives, see growthOne.
 const maxLookAhead = 60
