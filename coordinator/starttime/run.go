@@ -17,6 +17,8 @@ const (
 	// coarseness: a slot gets tasks for this part of the time that has passed at once, so that a run
 	// does not take a step for each of a million short tasks.
 	coarseness = 1.0 / 8
+	// arrivalDoubt is the standard deviation of the logarithm of how fast jobs will come, around how fast they came.
+	arrivalDoubt = 0.7
 	// stepsPerTask is what the start and the end of a task cost, in looks at waiting work.
 	stepsPerTask = 16
 )
@@ -75,6 +77,9 @@ type run struct {
 	// tiers are those of the batches, descending. least is no more than any of them needs.
 	tiers []int32
 	least resources
+
+	// arrivalGap is that of the model, times a random factor for each run.
+	arrivalGap float64
 
 	now   float64
 	free  []resources
@@ -140,6 +145,7 @@ func (r *run) reset() {
 	m := r.m
 	r.now, r.steps, r.free = 0, stepsPerTask*(len(m.batches)+len(m.running))/2, append(r.free[:0], m.free...)
 	r.slots, r.kept = r.slots[:0], r.kept[:0]
+	r.arrivalGap = m.arrivalGap * math.Exp(arrivalDoubt*r.rng.NormFloat64())
 	r.line.reset(m)
 	for i, b := range m.batches[:len(m.batches)-len(m.arrivals)] {
 		r.work[i] = work{batch: b}
@@ -173,7 +179,7 @@ func (r *run) nextArrival() float64 {
 	if r.m.arrivalGap == 0 {
 		return math.Inf(1)
 	}
-	return r.now + r.m.arrivalGap*r.rng.ExpFloat64()
+	return r.now + r.arrivalGap*r.rng.ExpFloat64()
 }
 
 func (r *run) offerAll() {
