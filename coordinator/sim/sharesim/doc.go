@@ -17,7 +17,7 @@
 //
 //	        waits         small   Jain   CPUs, GPUs used
 //	model   3.1 h, 8.9 h  14.6 h  0.537  86.3, 88.2 %
-//	here    2.6 h, 9.1 h  14.0 h  0.543  85.0, 88.2 %
+//	here    2.6 h, 9.0 h  14.1 h  0.542  85.1, 88.1 %
 //
 // Other seeds move what is used by several points, since it depends on how much comes on the last day.
 // So orders are to be compared on the same seeds.
@@ -29,9 +29,18 @@
 //   - A wait is a time in which a user has work and nothing running. Each user has the mean of their
 //     waits, and the figures are the median and the 95th percentile of the users. A job that starts at once
 //     does not count, except in the figures "with zeros": the model's description allows both readings.
-//   - Small is the 95th percentile of the time from the submit of a small job to its first start.
+//     The first is the main one, since it is the one that was matched with the model.
+//   - Small is the 95th percentile of the time from the submit of a small job to its first start. A user's
+//     jobs go by age, so it is mostly the time behind their own sweeps; "first" leaves those jobs out.
+//   - Whole node is the longest that such a job was its user's oldest waiting one, and started nothing.
 //   - Jain's index is over the part that each user had of what was due: at each moment an equal share
 //     among the users with work, or what the user wanted if that was less. More does not make up for less.
 //   - Used is the part of all CPU time on the nodes without GPUs, and of all GPU time, that did work
 //     which was not lost.
+//
+// # The median wait
+//
+// The model's fair order had a median wait of 70 s, which this one does not reach in either reading. The median
+// user waits mostly with small jobs that need a GPU. Those are at the head of the line, but when all 32 GPUs are
+// busy, one comes free only about every five minutes. Rules that shorten this wait leave more GPUs idle.
 package sharesim

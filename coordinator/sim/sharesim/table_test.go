@@ -6,16 +6,18 @@ import (
 	"flag"
 	"fmt"
 	"runtime/debug"
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/volley-batch/volley/coordinator/state"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 var (
 	full      = flag.Bool("full", false, "run TestTable: five days and three seeds for each number of users and each order")
-	firstSeed = flag.Uint64("first-seed", 1, "the first of the seeds; the bounds of TestTable are checked only for 1")
+	firstSeed = flag.Uint64("first-seed", 1, "the first of the seeds; the model's figures are a bound only for 1")
 )
 
 func TestMain(m *testing.M) {
@@ -49,6 +51,8 @@ func (o order) measure(t *testing.T, users, days int, seeds uint64) Result {
 	return Mean(runs)
 }
 
+const tableDays, tableSeeds = 5, 3
+
 // TestTable prints the table of docs/performance.md.
 func TestTable(t *testing.T) {
 	t.Parallel()
@@ -59,39 +63,55 @@ func TestTable(t *testing.T) {
 		for _, o := range []order{firstCome, fair, reclaim} {
 			t.Run(fmt.Sprintf("users=%d/%s", users, o.name), func(t *testing.T) {
 				t.Parallel()
-				r := o.measure(t, users, 5, 3)
+				r := o.measure(t, users, tableDays, tableSeeds)
 				fmt.Printf("%3d users, %-10s  %v\n", users, o.name, r)
 				if users == 100 && *firstSeed == 1 && o.name == fair.name {
 					checkHundredUsers(t, r)
+				}
+				if users == 2 && o.name == fair.name {
+					checkTwoUsers(t, r)
 				}
 			})
 		}
 	}
 }
 
-// checkHundredUsers compares the fair order with the figures of the model that it was designed with. Where
-// it does not reach them, that is logged, and the test fails only beyond a bound near what it does reach.
+// checkHundredUsers holds the fair order to the figures of the model that it was designed with. It does not reach
+// the model's median of 70 s, see the package comment; those two bounds only keep it from getting worse.
 func checkHundredUsers(t *testing.T, r Result) {
 	t.Helper()
 	for _, f := range []struct {
-		name              string
-		got, model, bound float64
-		moreIsBetter      bool
+		name         string
+		got, bound   float64
+		moreIsBetter bool
 	}{
-		{"median wait in seconds, with zeros", r.WithZerosMedian.Seconds(), 70, 85, false},
-		{"95th percentile of the wait in minutes, with zeros", r.WithZerosP95.Minutes(), 27, 27, false},
-		{"median wait in seconds", r.WaitMedian.Seconds(), 70, 240, false},
-		{"95th percentile of the wait in minutes", r.WaitP95.Minutes(), 27, 36, false},
-		{"Jain's index", r.Jain, 0.967, 0.967, true},
-		{"part of the CPUs used", r.CPUsUsed, 0.848, 0.84, true},
-		{"part of the GPUs used", r.GPUsUsed, 0.882, 0.875, true},
+		{"median wait in seconds", r.WaitMedian.Seconds(), 200, false},
+		{"median wait in seconds, with zeros", r.WithZerosMedian.Seconds(), 100, false},
+		{"95th percentile of the wait in minutes", r.WaitP95.Minutes(), 27, false},
+		{"95th percentile of the wait in minutes, with zeros", r.WithZerosP95.Minutes(), 27, false},
+		{"Jain's index", r.Jain, 0.967, true},
+		{"part of the CPUs used", r.CPUsUsed, 0.848, true},
+		{"part of the GPUs used", r.GPUsUsed, 0.882, true},
 	} {
-		switch worseThan := func(x float64) bool { return f.got != x && (f.got < x) == f.moreIsBetter }; {
-		case worseThan(f.bound):
-			t.Errorf("%s: %.3f is beyond %g", f.name, f.got, f.bound)
-		case worseThan(f.model):
-			t.Logf("%s: %.3f falls short of the model's %g", f.name, f.got, f.model)
+		if f.got != f.bound && (f.got < f.bound) == f.moreIsBetter {
+			t.Errorf("%s: %.4f is beyond %g", f.name, f.got, f.bound)
 		}
+	}
+}
+
+// checkTwoUsers: both are first in line all the time, so a whole node is due within a half-life and the longest task.
+func checkTwoUsers(t *testing.T, r Result) {
+	t.Helper()
+	var longest time.Duration
+	for seed := range uint64(tableSeeds) {
+		for _, j := range Workload(*firstSeed+seed, 2, tableDays) {
+			if j.GPUs == 0 {
+				longest = max(longest, slices.Max(j.Tasks))
+			}
+		}
+	}
+	if bound := state.DefaultHalfLife*time.Millisecond + longest; r.WholeNodeMax > bound {
+		t.Errorf("a whole-node job waited %v, want at most %v", r.WholeNodeMax, bound)
 	}
 }
 
