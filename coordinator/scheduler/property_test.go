@@ -168,6 +168,9 @@ func conserved(t *rapid.T, c *cluster) {
 		}
 		for _, w := range c.st.Workers() {
 			kept := c.p.reservations.kept.has(w.Num) && c.p.reservations.kept.candidateFor(j.Class()) != w.Num
+			if e := c.p.reservations.drainer.drainOn(w); e != nil && e.key != j.Class() {
+				kept = true
+			}
 			if !j.Place.Matches(w) || c.st.KeptForDevices(w, j.Spec.GetQueue(), j.Shape, &j.Place) {
 				continue
 			}
