@@ -319,6 +319,9 @@ func (d *drainer) noteStart(j *state.Job, w *state.Worker) {
 	if at := d.indexOf(j.Class()); at >= 0 {
 		if e := d.drains[at]; !e.isHandover && e.num != w.Num {
 			d.needless = append(d.needless, e)
+			if d.r.reserved.kept.isClosed(e.num) { // classes have passed it by, so the next plan must look at it
+				d.r.p.unfinished = append(d.r.p.unfinished, e.num)
+			}
 		}
 		d.drains = slices.Delete(d.drains, at, at+1)
 		d.r.releaseWorkerKeptFor(j.Class())

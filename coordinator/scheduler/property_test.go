@@ -76,11 +76,17 @@ func TestPlanProperties(t *testing.T) {
 				c.hello(n, int64(rapid.IntRange(1, 6).Draw(t, "cpu")), drawDevices(t, n)...)
 			}
 			t.Log(c.plan(rapid.IntRange(0, 4).Draw(t, "full") == 0), c.p.reservations.kept)
+			for len(c.p.unfinished) > 0 {
+				t.Log(c.plan(false), c.p.reservations.kept)
+			}
 			conserved(t, c)
 		}
 		// A full look finds idle workers again, for whom a part was asked back
 		// that is not there yet, and asks for half of what is left.
-		c.plan(true)
+		// Among several owners, a first task may end its owner's claim on a kept worker, which the next plan sees.
+		for n := 1; len(c.plan(true)) > 0 && n < len(owners); n++ {
+			t.Log("planning again")
+		}
 		for range 8 {
 			for _, line := range c.plan(true) {
 				if !strings.HasPrefix(line, "take back:") {

@@ -49,7 +49,7 @@ type Scheduler struct {
 	// unschedulable has the classes whose tasks fit on no worker, even an empty one, with the
 	// value of State.WorkerChanges when that was found. Each full plan clears it.
 	unschedulable map[state.ClassKey]uint64
-	// unfinished are the workers that the last Plan had left when it reached maxDecisions.
+	// unfinished are the workers that the last Plan had left when it reached maxDecisions, or opened too late.
 	unfinished []uint32
 
 	capacity     clusterCapacity
