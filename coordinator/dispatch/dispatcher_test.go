@@ -72,7 +72,7 @@ func TestWelcomeThenSpecOncePerSession(t *testing.T) {
 		t.Errorf("welcome is %v", wel)
 	}
 	for n, m := range trace {
-		if paced := m.GetWelcome() != nil || m.GetAckedSeq() > 0; paced != (m.GetReportEveryMs() == 25) {
+		if paced := m.GetWelcome() != nil || m.GetAckedSeq() > 0; paced != (m.GetReportEveryMs() == 50) {
 			t.Errorf("message %d of a cluster of one asks for a report every %d ms: %v", n, m.GetReportEveryMs(), m)
 		}
 	}

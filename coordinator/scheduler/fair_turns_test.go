@@ -223,7 +223,7 @@ func TestLevelUsersKeepTheirBacklog(t *testing.T) {
 	c.plan(false)
 	run := func() {
 		for range 40 {
-			c.passTime(25 * time.Millisecond)
+			c.passTime(minReportInterval)
 			for _, id := range slices.Clone(c.st.Worker(1).Leases()) {
 				for range min(c.st.Lease(id).Remaining(), 5*c.st.Lease(id).Slots()) {
 					c.finishFirst(id, 5*time.Millisecond)

@@ -10,12 +10,12 @@ import "time"
 const reportCost = 100 * time.Microsecond
 
 const (
-	minReportInterval = 25 * time.Millisecond
+	minReportInterval = 50 * time.Millisecond
 	maxReportInterval = time.Second
 )
 
 // ReportEvery returns how long each worker should collect results of short tasks before it
-// reports them: 25 ms up to 250 workers, then 100 µs per worker, at most a second. Each
+// reports them: 50 ms up to 500 workers, then 100 µs per worker, at most a second. Each
 // report costs a write to the coordinator's disk: at 10 ms that was a twentieth of the CPU
 // time of two cores running /bin/true. With a fixed interval the coordinator of a large
 // cluster would spend all its time on reports of one task each.

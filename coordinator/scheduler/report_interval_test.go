@@ -14,7 +14,7 @@ import (
 func TestReportEvery(t *testing.T) {
 	t.Parallel()
 	for workers, want := range map[int]time.Duration{
-		0: 25 * time.Millisecond, 1: 25 * time.Millisecond, 250: 25 * time.Millisecond, 251: 25100 * time.Microsecond,
+		0: 50 * time.Millisecond, 1: 50 * time.Millisecond, 500: 50 * time.Millisecond, 501: 50100 * time.Microsecond,
 		1000: 100 * time.Millisecond, 10_000: time.Second, 1_000_000: time.Second,
 	} {
 		if got := ReportEvery(workers); got != want {

@@ -180,9 +180,9 @@ func TestPlanLeaseSize(t *testing.T) {
 		{time.Second, 10_000, 2},            // longer than the target: what runs
 		{20 * time.Millisecond, 10_000, 20}, // 200 ms / 20 ms for each slot
 		{time.Microsecond, 1_000_000, 65536},
-		{100 * time.Microsecond, 2000, 998}, // half of what is left of one worker
-		{100 * time.Microsecond, 600, 498},  // a pace of work, which is more
-		{time.Microsecond, 1000, 998},       // less than a pace of work: all
+		{100 * time.Microsecond, 4000, 1998}, // half of what is left of one worker
+		{100 * time.Microsecond, 1200, 998},  // a pace of work, which is more
+		{time.Microsecond, 1000, 998},        // less than a pace of work: all
 	} {
 		t.Run(fmt.Sprint(tt.mean, tt.size), func(t *testing.T) {
 			t.Parallel()
@@ -337,7 +337,7 @@ func TestPlanTakeBack(t *testing.T) {
 		c.plan(false)
 	}
 	l := c.st.Lease(c.st.Job(1).Leases()[0])
-	if l.Remaining() > 1 {
+	if l.Remaining() > uint64(minReportInterval/(10*time.Millisecond)) {
 		t.Fatalf("guided self-scheduling leaves %d at the end", l.Remaining())
 	}
 	// A backlog that has turned out to be slow.
