@@ -48,6 +48,7 @@ func newHTTPClient(stall time.Duration) *awshttp.BuildableClient {
 	return awshttp.NewBuildableClient().WithReadTimeout(0).WithTransportOptions(func(t *http.Transport) {
 		dialer := &net.Dialer{Timeout: min(stall, 10*time.Second), KeepAlive: 15 * time.Second}
 		t.MaxIdleConnsPerHost = idleConns
+		t.ReadBufferSize = 32 << 10 // a small object comes with its header, in one read and then one write
 		t.DialContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
 			c, err := dialer.DialContext(ctx, network, addr)
 			if err != nil {
