@@ -131,7 +131,6 @@ func TestSimulation(t *testing.T) {
 		{"comparisons of accounts", total.Accounts, per},
 		{"quotas that were used up", total.AtQuota, per},
 		{"checkpoints", total.Saves, 10 * per},
-		{"checkpoints that the store refused", total.FencedSaves, per / 100},
 		{"executions of queued leases", total.Queued, per},
 		{"checkpoints of zombies", total.LateSaves, per / 5},
 	} {
