@@ -34,9 +34,9 @@ type jobSearch struct {
 // millisecond.
 const jobsPerSearchStep = 4096
 
-// step reads at most maxJobs more of each sequence of candidates, and reports whether the page is
+// searchMore reads at most maxJobs more of each sequence of candidates, and reports whether the page is
 // complete. The state may change between two steps; each job is judged once.
-func (s *jobSearch) step(st *state.State, maxJobs int) (complete bool) {
+func (s *jobSearch) searchMore(st *state.State, maxJobs int) (complete bool) {
 	var matches []cursor
 	var end uint64 // where the first sequence was cut off; 0: none was
 	isBeyondEnd := func(id uint64) bool { return end != 0 && id != end && (id > end) == s.req.GetAscending() }

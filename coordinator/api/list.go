@@ -62,7 +62,7 @@ func (l *jobLister) ListJobs(ctx context.Context, req *volleyv1.ListJobsRequest)
 		if err := l.engine.View(ctx, func(st *state.State) {
 			if byMeaning {
 				search.found, complete = findMeantFirst(st, rightsOf(ctx), req.GetName(), after, size+1), true
-			} else if complete = search.step(st, jobsPerSearchStep); !complete {
+			} else if complete = search.searchMore(st, jobsPerSearchStep); !complete {
 				return
 			}
 			for n, c := range search.found {

@@ -94,7 +94,7 @@ func TestJobSearchEqualsWalk(t *testing.T) {
 		}
 		slices.SortFunc(want, search.compare)
 		for perStep := 1 + random.IntN(120); len(got) <= len(want); {
-			if !search.step(m.State, perStep) {
+			if !search.searchMore(m.State, perStep) {
 				continue
 			}
 			if len(search.found) == 0 {
@@ -178,7 +178,7 @@ func BenchmarkManyJobs(b *testing.B) {
 			m.submit("a", "ada")
 		}
 		list := func(req *volleyv1.ListJobsRequest) func() {
-			return func() { (&jobSearch{req: req, limit: defaultPage + 1}).step(m.State, jobsPerSearchStep) }
+			return func() { (&jobSearch{req: req, limit: defaultPage + 1}).searchMore(m.State, jobsPerSearchStep) }
 		}
 		for _, bb := range []struct {
 			op string

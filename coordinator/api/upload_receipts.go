@@ -22,7 +22,7 @@ type uploadReceipts struct {
 	keys  *secret.Keeper // nil: there are no receipts
 }
 
-func (r *uploadReceipts) content(who caller, digest []byte) ([]byte, error) {
+func (r *uploadReceipts) receiptFor(who caller, digest []byte) ([]byte, error) {
 	return r.keys.Derive(fmt.Sprintf("volley upload of %x by %s", digest, who.user))
 }
 
@@ -32,7 +32,7 @@ func (r *uploadReceipts) write(ctx context.Context, who caller, digest []byte, e
 	if r.keys == nil || who.mayReadAllBlobs() {
 		return nil
 	}
-	content, err := r.content(who, digest)
+	content, err := r.receiptFor(who, digest)
 	if err != nil {
 		return err
 	}
@@ -48,7 +48,7 @@ func (r *uploadReceipts) exists(ctx context.Context, who caller, digest []byte) 
 	if r.keys == nil {
 		return false
 	}
-	content, err := r.content(who, digest)
+	content, err := r.receiptFor(who, digest)
 	if err != nil {
 		return false
 	}

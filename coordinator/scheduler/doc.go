@@ -65,7 +65,7 @@
 // jobs, higher priority first, then older jobs first, whatever their shape. While an
 // older job waits for room, later ones are not topped up on workers which the
 // older one could use, so that their slots come free; and one worker is kept
-// for the first class that found no room, so that a task which needs a whole
+// for the first class that found no room on the same nodes (reservers), so that a task which needs a whole
 // node is not passed over for ever by small ones that fit into the gaps.
 //
 // # Several owners

@@ -272,7 +272,7 @@ func (pp *preemptionPass) emitProposal(vs *victimSearch) {
 	vs.reserve.unreserved -= vs.netCPUsTaken()
 	j := vs.job
 	var rooms []*journalv1.KeptRoom
-	for _, made := range vs.rooms() {
+	for _, made := range vs.roomsToKeep() {
 		room := &journalv1.KeptRoom{Worker: made.Worker, Count: made.Count, Numbers: made.Numbers}
 		if vs.reclaim != nil {
 			vs.reclaim.addRoom(j, pp.s.Worker(made.Worker), made.Count, made.Numbers)

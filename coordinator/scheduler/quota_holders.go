@@ -17,8 +17,8 @@ type quotaHolders struct {
 	leases map[state.Subject][]*state.Lease
 }
 
-// survey fills the zero value, and returns how many leases it has visited.
-func (h *quotaHolders) survey(s *state.State) (visits int) {
+// collectHolders fills the zero value, and returns how many leases it has visited.
+func (h *quotaHolders) collectHolders(s *state.State) (visits int) {
 	if h.forecast != nil {
 		return 0
 	}
@@ -44,7 +44,7 @@ func (h *quotaHolders) survey(s *state.State) (visits int) {
 // chooseVictims adds victims to an empty proposal until all quotas of its job will allow a task, or the fewest
 // nodes of a multi-node job. It reports whether they will.
 func (h *quotaHolders) chooseVictims(vs *victimSearch) bool {
-	vs.visits += h.survey(vs.s)
+	vs.visits += h.collectHolders(vs.s)
 	var candidates []victim
 	var candidatesOf quotaPart
 	for {

@@ -191,11 +191,11 @@ func (vs *victimSearch) propose(mayHost hostFunc) bool {
 
 // freesEnoughQuota reports whether the quotas will allow the nodes of the proposal, if they do not now.
 func (vs *victimSearch) freesEnoughQuota() bool {
-	return !vs.freesQuota || vs.quotas.forecast.AllowsBesideKept(vs.job, vs.rooms()...)
+	return !vs.freesQuota || vs.quotas.forecast.AllowsBesideKept(vs.job, vs.roomsToKeep()...)
 }
 
-// rooms lists the room that the proposal makes for its job, by worker.
-func (vs *victimSearch) rooms() (rooms []state.KeptRoom) {
+// roomsToKeep lists the room that the proposal makes for its job, by worker.
+func (vs *victimSearch) roomsToKeep() (rooms []state.KeptRoom) {
 	for _, num := range slices.Sorted(maps.Keys(vs.nodes)) {
 		room := state.KeptRoom{Job: vs.job.ID, Worker: num, Count: uint32(len(vs.nodes[num]))}
 		if vs.job.MultiNode() != nil {

@@ -17,7 +17,7 @@
 //
 //	        waits         small   Jain   CPUs, GPUs used
 //	model   3.1 h, 8.9 h  14.6 h  0.537  86.3, 88.2 %
-//	here    2.6 h, 9.0 h  14.1 h  0.542  85.1, 88.1 %
+//	here    2.7 h, 7.5 h  15.1 h  0.524  84.7, 88.3 %
 //
 // Other seeds move what is used by several points, since it depends on how much comes on the last day.
 // So orders are to be compared on the same seeds.
