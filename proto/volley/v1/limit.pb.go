@@ -102,7 +102,11 @@ type Limit struct {
 	// For adaptive limits: the average number of requests in flight to aim for,
 	// so that slower responses mean fewer requests. 0: 1 per key for a keyed
 	// limit, otherwise unlimited.
-	Target        uint32 `protobuf:"varint,9,opt,name=target,proto3" json:"target,omitempty"`
+	Target uint32 `protobuf:"varint,9,opt,name=target,proto3" json:"target,omitempty"`
+	Tags   []*Tag `protobuf:"bytes,10,rep,name=tags,proto3" json:"tags,omitempty"`
+	// What else an AWS Batch client has set for a consumable resource, to give it
+	// back unchanged.
+	AwsJson       string `protobuf:"bytes,11,opt,name=aws_json,json=awsJson,proto3" json:"aws_json,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -198,6 +202,20 @@ func (x *Limit) GetTarget() uint32 {
 		return x.Target
 	}
 	return 0
+}
+
+func (x *Limit) GetTags() []*Tag {
+	if x != nil {
+		return x.Tags
+	}
+	return nil
+}
+
+func (x *Limit) GetAwsJson() string {
+	if x != nil {
+		return x.AwsJson
+	}
+	return ""
 }
 
 // Rate bounds the use in every interval of the window's length (a sliding
@@ -1872,7 +1890,7 @@ var File_volley_v1_limit_proto protoreflect.FileDescriptor
 
 const file_volley_v1_limit_proto_rawDesc = "" +
 	"\n" +
-	"\x15volley/v1/limit.proto\x12\tvolley.v1\"\xf6\x01\n" +
+	"\x15volley/v1/limit.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/tag.proto\"\xc1\x02\n" +
 	"\x05Limit\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12%\n" +
 	"\x05rates\x18\x02 \x03(\v2\x0f.volley.v1.RateR\x05rates\x12 \n" +
@@ -1882,7 +1900,10 @@ const file_volley_v1_limit_proto_rawDesc = "" +
 	"\badaptive\x18\x06 \x01(\bR\badaptive\x12\x14\n" +
 	"\x05keyed\x18\a \x01(\bR\x05keyed\x12\x16\n" +
 	"\x06credit\x18\b \x01(\bR\x06credit\x12\x16\n" +
-	"\x06target\x18\t \x01(\rR\x06target\"\xa0\x01\n" +
+	"\x06target\x18\t \x01(\rR\x06target\x12(\n" +
+	"\x04tags\x18\n" +
+	" \x03(\v2\x0e.volley.v1.TagB\x04\x80\xd3\x18\aR\x04tags\x12\x1f\n" +
+	"\baws_json\x18\v \x01(\tB\x04\x80\xd3\x18\aR\aawsJson\"\xa0\x01\n" +
 	"\x04Rate\x12\x1c\n" +
 	"\tdimension\x18\x01 \x01(\tR\tdimension\x12\x16\n" +
 	"\x06amount\x18\x02 \x01(\x04R\x06amount\x12\x1b\n" +
@@ -2060,41 +2081,43 @@ var file_volley_v1_limit_proto_goTypes = []any{
 	(*PermitResponse)(nil),      // 20: volley.v1.PermitResponse
 	(*PermitBlock)(nil),         // 21: volley.v1.PermitBlock
 	(*PermitRefusal)(nil),       // 22: volley.v1.PermitRefusal
+	(*Tag)(nil),                 // 23: volley.v1.Tag
 }
 var file_volley_v1_limit_proto_depIdxs = []int32{
 	2,  // 0: volley.v1.Limit.rates:type_name -> volley.v1.Rate
-	0,  // 1: volley.v1.Rate.calendar:type_name -> volley.v1.Calendar
-	3,  // 2: volley.v1.LimitUse.costs:type_name -> volley.v1.Cost
-	1,  // 3: volley.v1.LimitInfo.limit:type_name -> volley.v1.Limit
-	7,  // 4: volley.v1.LimitInfo.clients:type_name -> volley.v1.LimitClient
-	6,  // 5: volley.v1.LimitInfo.today:type_name -> volley.v1.LimitUsage
-	3,  // 6: volley.v1.LimitUsage.costs:type_name -> volley.v1.Cost
-	1,  // 7: volley.v1.PutLimitRequest.limit:type_name -> volley.v1.Limit
-	1,  // 8: volley.v1.PutLimitResponse.limit:type_name -> volley.v1.Limit
-	5,  // 9: volley.v1.ListLimitsResponse.limits:type_name -> volley.v1.LimitInfo
-	15, // 10: volley.v1.PermitRequest.wants:type_name -> volley.v1.PermitWant
-	16, // 11: volley.v1.PermitRequest.held:type_name -> volley.v1.HeldSlot
-	17, // 12: volley.v1.PermitRequest.signals:type_name -> volley.v1.LimitSignal
-	4,  // 13: volley.v1.PermitWant.limits:type_name -> volley.v1.LimitUse
-	3,  // 14: volley.v1.LimitSignal.more:type_name -> volley.v1.Cost
-	19, // 15: volley.v1.LimitSignal.less:type_name -> volley.v1.Credit
-	18, // 16: volley.v1.LimitSignal.answers:type_name -> volley.v1.Answers
-	18, // 17: volley.v1.LimitSignal.errors:type_name -> volley.v1.Answers
-	21, // 18: volley.v1.PermitResponse.blocks:type_name -> volley.v1.PermitBlock
-	22, // 19: volley.v1.PermitResponse.refused:type_name -> volley.v1.PermitRefusal
-	8,  // 20: volley.v1.LimitService.PutLimit:input_type -> volley.v1.PutLimitRequest
-	10, // 21: volley.v1.LimitService.ListLimits:input_type -> volley.v1.ListLimitsRequest
-	12, // 22: volley.v1.LimitService.DeleteLimit:input_type -> volley.v1.DeleteLimitRequest
-	14, // 23: volley.v1.LimitService.Permit:input_type -> volley.v1.PermitRequest
-	9,  // 24: volley.v1.LimitService.PutLimit:output_type -> volley.v1.PutLimitResponse
-	11, // 25: volley.v1.LimitService.ListLimits:output_type -> volley.v1.ListLimitsResponse
-	13, // 26: volley.v1.LimitService.DeleteLimit:output_type -> volley.v1.DeleteLimitResponse
-	20, // 27: volley.v1.LimitService.Permit:output_type -> volley.v1.PermitResponse
-	24, // [24:28] is the sub-list for method output_type
-	20, // [20:24] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	23, // 1: volley.v1.Limit.tags:type_name -> volley.v1.Tag
+	0,  // 2: volley.v1.Rate.calendar:type_name -> volley.v1.Calendar
+	3,  // 3: volley.v1.LimitUse.costs:type_name -> volley.v1.Cost
+	1,  // 4: volley.v1.LimitInfo.limit:type_name -> volley.v1.Limit
+	7,  // 5: volley.v1.LimitInfo.clients:type_name -> volley.v1.LimitClient
+	6,  // 6: volley.v1.LimitInfo.today:type_name -> volley.v1.LimitUsage
+	3,  // 7: volley.v1.LimitUsage.costs:type_name -> volley.v1.Cost
+	1,  // 8: volley.v1.PutLimitRequest.limit:type_name -> volley.v1.Limit
+	1,  // 9: volley.v1.PutLimitResponse.limit:type_name -> volley.v1.Limit
+	5,  // 10: volley.v1.ListLimitsResponse.limits:type_name -> volley.v1.LimitInfo
+	15, // 11: volley.v1.PermitRequest.wants:type_name -> volley.v1.PermitWant
+	16, // 12: volley.v1.PermitRequest.held:type_name -> volley.v1.HeldSlot
+	17, // 13: volley.v1.PermitRequest.signals:type_name -> volley.v1.LimitSignal
+	4,  // 14: volley.v1.PermitWant.limits:type_name -> volley.v1.LimitUse
+	3,  // 15: volley.v1.LimitSignal.more:type_name -> volley.v1.Cost
+	19, // 16: volley.v1.LimitSignal.less:type_name -> volley.v1.Credit
+	18, // 17: volley.v1.LimitSignal.answers:type_name -> volley.v1.Answers
+	18, // 18: volley.v1.LimitSignal.errors:type_name -> volley.v1.Answers
+	21, // 19: volley.v1.PermitResponse.blocks:type_name -> volley.v1.PermitBlock
+	22, // 20: volley.v1.PermitResponse.refused:type_name -> volley.v1.PermitRefusal
+	8,  // 21: volley.v1.LimitService.PutLimit:input_type -> volley.v1.PutLimitRequest
+	10, // 22: volley.v1.LimitService.ListLimits:input_type -> volley.v1.ListLimitsRequest
+	12, // 23: volley.v1.LimitService.DeleteLimit:input_type -> volley.v1.DeleteLimitRequest
+	14, // 24: volley.v1.LimitService.Permit:input_type -> volley.v1.PermitRequest
+	9,  // 25: volley.v1.LimitService.PutLimit:output_type -> volley.v1.PutLimitResponse
+	11, // 26: volley.v1.LimitService.ListLimits:output_type -> volley.v1.ListLimitsResponse
+	13, // 27: volley.v1.LimitService.DeleteLimit:output_type -> volley.v1.DeleteLimitResponse
+	20, // 28: volley.v1.LimitService.Permit:output_type -> volley.v1.PermitResponse
+	25, // [25:29] is the sub-list for method output_type
+	21, // [21:25] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_limit_proto_init() }
@@ -2102,6 +2125,8 @@ func file_volley_v1_limit_proto_init() {
 	if File_volley_v1_limit_proto != nil {
 		return
 	}
+	file_volley_v1_format_proto_init()
+	file_volley_v1_tag_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

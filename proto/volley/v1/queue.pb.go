@@ -39,7 +39,14 @@ type Queue struct {
 	// everybody.
 	Users []string `protobuf:"bytes,5,rep,name=users,proto3" json:"users,omitempty"`
 	// Its jobs go first, but preempt nothing.
-	NoPreempt     bool `protobuf:"varint,6,opt,name=no_preempt,json=noPreempt,proto3" json:"no_preempt,omitempty"`
+	NoPreempt bool `protobuf:"varint,6,opt,name=no_preempt,json=noPreempt,proto3" json:"no_preempt,omitempty"`
+	// It accepts no new jobs. Those that it has still run.
+	Disabled bool `protobuf:"varint,7,opt,name=disabled,proto3" json:"disabled,omitempty"`
+	// Its tasks run in the first of these pools that has room. Empty: on any node.
+	Pools []string `protobuf:"bytes,8,rep,name=pools,proto3" json:"pools,omitempty"`
+	Tags  []*Tag   `protobuf:"bytes,9,rep,name=tags,proto3" json:"tags,omitempty"`
+	// What else an AWS Batch client has set, to give it back unchanged.
+	AwsJson       string `protobuf:"bytes,10,opt,name=aws_json,json=awsJson,proto3" json:"aws_json,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -116,6 +123,34 @@ func (x *Queue) GetNoPreempt() bool {
 	return false
 }
 
+func (x *Queue) GetDisabled() bool {
+	if x != nil {
+		return x.Disabled
+	}
+	return false
+}
+
+func (x *Queue) GetPools() []string {
+	if x != nil {
+		return x.Pools
+	}
+	return nil
+}
+
+func (x *Queue) GetTags() []*Tag {
+	if x != nil {
+		return x.Tags
+	}
+	return nil
+}
+
+func (x *Queue) GetAwsJson() string {
+	if x != nil {
+		return x.AwsJson
+	}
+	return ""
+}
+
 type PutQueueRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Queue *Queue                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
@@ -123,6 +158,7 @@ type PutQueueRequest struct {
 	// whoever changes them meanwhile. Empty: all are replaced. A coordinator that
 	// knows no tiers always replaces all.
 	UpdateFields  []string `protobuf:"bytes,2,rep,name=update_fields,json=updateFields,proto3" json:"update_fields,omitempty"`
+	Mode          PutMode  `protobuf:"varint,3,opt,name=mode,proto3,enum=volley.v1.PutMode" json:"mode,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -169,6 +205,13 @@ func (x *PutQueueRequest) GetUpdateFields() []string {
 		return x.UpdateFields
 	}
 	return nil
+}
+
+func (x *PutQueueRequest) GetMode() PutMode {
+	if x != nil {
+		return x.Mode
+	}
+	return PutMode_PUT_MODE_UNSPECIFIED
 }
 
 type PutQueueResponse struct {
@@ -299,9 +342,11 @@ type QueueInfo struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Queue *Queue                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	// Unfinished jobs, and their tasks.
-	Jobs          uint64 `protobuf:"varint,2,opt,name=jobs,proto3" json:"jobs,omitempty"`
-	Runnable      uint64 `protobuf:"varint,3,opt,name=runnable,proto3" json:"runnable,omitempty"`
-	Running       uint64 `protobuf:"varint,4,opt,name=running,proto3" json:"running,omitempty"`
+	Jobs     uint64 `protobuf:"varint,2,opt,name=jobs,proto3" json:"jobs,omitempty"`
+	Runnable uint64 `protobuf:"varint,3,opt,name=runnable,proto3" json:"runnable,omitempty"`
+	Running  uint64 `protobuf:"varint,4,opt,name=running,proto3" json:"running,omitempty"`
+	// It has settings of its own.
+	Configured    bool `protobuf:"varint,5,opt,name=configured,proto3" json:"configured,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -362,6 +407,13 @@ func (x *QueueInfo) GetRunning() uint64 {
 		return x.Running
 	}
 	return 0
+}
+
+func (x *QueueInfo) GetConfigured() bool {
+	if x != nil {
+		return x.Configured
+	}
+	return false
 }
 
 type DeleteQueueRequest struct {
@@ -448,7 +500,7 @@ var File_volley_v1_queue_proto protoreflect.FileDescriptor
 
 const file_volley_v1_queue_proto_rawDesc = "" +
 	"\n" +
-	"\x15volley/v1/queue.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\"\xce\x01\n" +
+	"\x15volley/v1/queue.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/tag.proto\"\xd7\x02\n" +
 	"\x05Queue\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
 	"\x10cpu_on_gpu_nodes\x18\x02 \x01(\bR\rcpuOnGpuNodes\x12-\n" +
@@ -456,20 +508,29 @@ const file_volley_v1_queue_proto_rawDesc = "" +
 	"\x04tier\x18\x04 \x01(\x05B\x04\x80\xd3\x18\aR\x04tier\x12\x1a\n" +
 	"\x05users\x18\x05 \x03(\tB\x04\x80\xd3\x18\aR\x05users\x12#\n" +
 	"\n" +
-	"no_preempt\x18\x06 \x01(\bB\x04\x80\xd3\x18\aR\tnoPreempt\"^\n" +
+	"no_preempt\x18\x06 \x01(\bB\x04\x80\xd3\x18\aR\tnoPreempt\x12 \n" +
+	"\bdisabled\x18\a \x01(\bB\x04\x80\xd3\x18\aR\bdisabled\x12\x1a\n" +
+	"\x05pools\x18\b \x03(\tB\x04\x80\xd3\x18\aR\x05pools\x12(\n" +
+	"\x04tags\x18\t \x03(\v2\x0e.volley.v1.TagB\x04\x80\xd3\x18\aR\x04tags\x12\x1f\n" +
+	"\baws_json\x18\n" +
+	" \x01(\tB\x04\x80\xd3\x18\aR\aawsJson\"\x86\x01\n" +
 	"\x0fPutQueueRequest\x12&\n" +
 	"\x05queue\x18\x01 \x01(\v2\x10.volley.v1.QueueR\x05queue\x12#\n" +
-	"\rupdate_fields\x18\x02 \x03(\tR\fupdateFields\":\n" +
+	"\rupdate_fields\x18\x02 \x03(\tR\fupdateFields\x12&\n" +
+	"\x04mode\x18\x03 \x01(\x0e2\x12.volley.v1.PutModeR\x04mode\":\n" +
 	"\x10PutQueueResponse\x12&\n" +
 	"\x05queue\x18\x01 \x01(\v2\x10.volley.v1.QueueR\x05queue\"\x13\n" +
 	"\x11ListQueuesRequest\"B\n" +
 	"\x12ListQueuesResponse\x12,\n" +
-	"\x06queues\x18\x01 \x03(\v2\x14.volley.v1.QueueInfoR\x06queues\"}\n" +
+	"\x06queues\x18\x01 \x03(\v2\x14.volley.v1.QueueInfoR\x06queues\"\x9d\x01\n" +
 	"\tQueueInfo\x12&\n" +
 	"\x05queue\x18\x01 \x01(\v2\x10.volley.v1.QueueR\x05queue\x12\x12\n" +
 	"\x04jobs\x18\x02 \x01(\x04R\x04jobs\x12\x1a\n" +
 	"\brunnable\x18\x03 \x01(\x04R\brunnable\x12\x18\n" +
-	"\arunning\x18\x04 \x01(\x04R\arunning\"(\n" +
+	"\arunning\x18\x04 \x01(\x04R\arunning\x12\x1e\n" +
+	"\n" +
+	"configured\x18\x05 \x01(\bR\n" +
+	"configured\"(\n" +
 	"\x12DeleteQueueRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\x15\n" +
 	"\x13DeleteQueueResponse2\xf6\x01\n" +
@@ -501,23 +562,27 @@ var file_volley_v1_queue_proto_goTypes = []any{
 	(*QueueInfo)(nil),           // 5: volley.v1.QueueInfo
 	(*DeleteQueueRequest)(nil),  // 6: volley.v1.DeleteQueueRequest
 	(*DeleteQueueResponse)(nil), // 7: volley.v1.DeleteQueueResponse
+	(*Tag)(nil),                 // 8: volley.v1.Tag
+	(PutMode)(0),                // 9: volley.v1.PutMode
 }
 var file_volley_v1_queue_proto_depIdxs = []int32{
-	0, // 0: volley.v1.PutQueueRequest.queue:type_name -> volley.v1.Queue
-	0, // 1: volley.v1.PutQueueResponse.queue:type_name -> volley.v1.Queue
-	5, // 2: volley.v1.ListQueuesResponse.queues:type_name -> volley.v1.QueueInfo
-	0, // 3: volley.v1.QueueInfo.queue:type_name -> volley.v1.Queue
-	1, // 4: volley.v1.QueueService.PutQueue:input_type -> volley.v1.PutQueueRequest
-	3, // 5: volley.v1.QueueService.ListQueues:input_type -> volley.v1.ListQueuesRequest
-	6, // 6: volley.v1.QueueService.DeleteQueue:input_type -> volley.v1.DeleteQueueRequest
-	2, // 7: volley.v1.QueueService.PutQueue:output_type -> volley.v1.PutQueueResponse
-	4, // 8: volley.v1.QueueService.ListQueues:output_type -> volley.v1.ListQueuesResponse
-	7, // 9: volley.v1.QueueService.DeleteQueue:output_type -> volley.v1.DeleteQueueResponse
-	7, // [7:10] is the sub-list for method output_type
-	4, // [4:7] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	8, // 0: volley.v1.Queue.tags:type_name -> volley.v1.Tag
+	0, // 1: volley.v1.PutQueueRequest.queue:type_name -> volley.v1.Queue
+	9, // 2: volley.v1.PutQueueRequest.mode:type_name -> volley.v1.PutMode
+	0, // 3: volley.v1.PutQueueResponse.queue:type_name -> volley.v1.Queue
+	5, // 4: volley.v1.ListQueuesResponse.queues:type_name -> volley.v1.QueueInfo
+	0, // 5: volley.v1.QueueInfo.queue:type_name -> volley.v1.Queue
+	1, // 6: volley.v1.QueueService.PutQueue:input_type -> volley.v1.PutQueueRequest
+	3, // 7: volley.v1.QueueService.ListQueues:input_type -> volley.v1.ListQueuesRequest
+	6, // 8: volley.v1.QueueService.DeleteQueue:input_type -> volley.v1.DeleteQueueRequest
+	2, // 9: volley.v1.QueueService.PutQueue:output_type -> volley.v1.PutQueueResponse
+	4, // 10: volley.v1.QueueService.ListQueues:output_type -> volley.v1.ListQueuesResponse
+	7, // 11: volley.v1.QueueService.DeleteQueue:output_type -> volley.v1.DeleteQueueResponse
+	9, // [9:12] is the sub-list for method output_type
+	6, // [6:9] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_queue_proto_init() }
@@ -526,6 +591,7 @@ func file_volley_v1_queue_proto_init() {
 		return
 	}
 	file_volley_v1_format_proto_init()
+	file_volley_v1_tag_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -126,6 +126,15 @@ type Entry struct {
 	//	*Entry_QuotaPut
 	//	*Entry_QuotaDelete
 	//	*Entry_KeepRoom
+	//	*Entry_DefinitionRegister
+	//	*Entry_DefinitionDeregister
+	//	*Entry_PoolPut
+	//	*Entry_PoolDelete
+	//	*Entry_TagsChange
+	//	*Entry_AwsSettingsPut
+	//	*Entry_AwsKeyPut
+	//	*Entry_AwsRecordPut
+	//	*Entry_AwsRecordDelete
 	Op            isEntry_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -517,6 +526,87 @@ func (x *Entry) GetKeepRoom() *KeepRoom {
 	return nil
 }
 
+func (x *Entry) GetDefinitionRegister() *v1.Definition {
+	if x != nil {
+		if x, ok := x.Op.(*Entry_DefinitionRegister); ok {
+			return x.DefinitionRegister
+		}
+	}
+	return nil
+}
+
+func (x *Entry) GetDefinitionDeregister() string {
+	if x != nil {
+		if x, ok := x.Op.(*Entry_DefinitionDeregister); ok {
+			return x.DefinitionDeregister
+		}
+	}
+	return ""
+}
+
+func (x *Entry) GetPoolPut() *v1.Pool {
+	if x != nil {
+		if x, ok := x.Op.(*Entry_PoolPut); ok {
+			return x.PoolPut
+		}
+	}
+	return nil
+}
+
+func (x *Entry) GetPoolDelete() string {
+	if x != nil {
+		if x, ok := x.Op.(*Entry_PoolDelete); ok {
+			return x.PoolDelete
+		}
+	}
+	return ""
+}
+
+func (x *Entry) GetTagsChange() *v1.ChangeTagsRequest {
+	if x != nil {
+		if x, ok := x.Op.(*Entry_TagsChange); ok {
+			return x.TagsChange
+		}
+	}
+	return nil
+}
+
+func (x *Entry) GetAwsSettingsPut() *v1.AwsSettings {
+	if x != nil {
+		if x, ok := x.Op.(*Entry_AwsSettingsPut); ok {
+			return x.AwsSettingsPut
+		}
+	}
+	return nil
+}
+
+func (x *Entry) GetAwsKeyPut() *v1.AwsKey {
+	if x != nil {
+		if x, ok := x.Op.(*Entry_AwsKeyPut); ok {
+			return x.AwsKeyPut
+		}
+	}
+	return nil
+}
+
+func (x *Entry) GetAwsRecordPut() *v1.AwsRecord {
+	if x != nil {
+		if x, ok := x.Op.(*Entry_AwsRecordPut); ok {
+			return x.AwsRecordPut
+		}
+	}
+	return nil
+}
+
+func (x *Entry) GetAwsRecordDelete() *v1.AwsRecord {
+	if x != nil {
+		if x, ok := x.Op.(*Entry_AwsRecordDelete); ok {
+			return x.AwsRecordDelete
+		}
+	}
+	return nil
+}
+
 type isEntry_Op interface {
 	isEntry_Op()
 }
@@ -675,6 +765,46 @@ type Entry_KeepRoom struct {
 	KeepRoom *KeepRoom `protobuf:"bytes,49,opt,name=keep_room,json=keepRoom,proto3,oneof"`
 }
 
+type Entry_DefinitionRegister struct {
+	// The state gives it its revision and its time.
+	DefinitionRegister *v1.Definition `protobuf:"bytes,50,opt,name=definition_register,json=definitionRegister,proto3,oneof"`
+}
+
+type Entry_DefinitionDeregister struct {
+	// NAME:REVISION.
+	DefinitionDeregister string `protobuf:"bytes,51,opt,name=definition_deregister,json=definitionDeregister,proto3,oneof"`
+}
+
+type Entry_PoolPut struct {
+	PoolPut *v1.Pool `protobuf:"bytes,52,opt,name=pool_put,json=poolPut,proto3,oneof"`
+}
+
+type Entry_PoolDelete struct {
+	PoolDelete string `protobuf:"bytes,53,opt,name=pool_delete,json=poolDelete,proto3,oneof"`
+}
+
+type Entry_TagsChange struct {
+	TagsChange *v1.ChangeTagsRequest `protobuf:"bytes,54,opt,name=tags_change,json=tagsChange,proto3,oneof"`
+}
+
+type Entry_AwsSettingsPut struct {
+	AwsSettingsPut *v1.AwsSettings `protobuf:"bytes,55,opt,name=aws_settings_put,json=awsSettingsPut,proto3,oneof"`
+}
+
+type Entry_AwsKeyPut struct {
+	// Creates a key, or replaces the one with that id.
+	AwsKeyPut *v1.AwsKey `protobuf:"bytes,56,opt,name=aws_key_put,json=awsKeyPut,proto3,oneof"`
+}
+
+type Entry_AwsRecordPut struct {
+	AwsRecordPut *v1.AwsRecord `protobuf:"bytes,57,opt,name=aws_record_put,json=awsRecordPut,proto3,oneof"`
+}
+
+type Entry_AwsRecordDelete struct {
+	// Kind and name only.
+	AwsRecordDelete *v1.AwsRecord `protobuf:"bytes,58,opt,name=aws_record_delete,json=awsRecordDelete,proto3,oneof"`
+}
+
 func (*Entry_Submit) isEntry_Op() {}
 
 func (*Entry_Cancel) isEntry_Op() {}
@@ -750,6 +880,24 @@ func (*Entry_QuotaPut) isEntry_Op() {}
 func (*Entry_QuotaDelete) isEntry_Op() {}
 
 func (*Entry_KeepRoom) isEntry_Op() {}
+
+func (*Entry_DefinitionRegister) isEntry_Op() {}
+
+func (*Entry_DefinitionDeregister) isEntry_Op() {}
+
+func (*Entry_PoolPut) isEntry_Op() {}
+
+func (*Entry_PoolDelete) isEntry_Op() {}
+
+func (*Entry_TagsChange) isEntry_Op() {}
+
+func (*Entry_AwsSettingsPut) isEntry_Op() {}
+
+func (*Entry_AwsKeyPut) isEntry_Op() {}
+
+func (*Entry_AwsRecordPut) isEntry_Op() {}
+
+func (*Entry_AwsRecordDelete) isEntry_Op() {}
 
 // StoreRows moves the first rows that a map holds in the state into a blob. It
 // changes nothing if they no longer match the entry.
@@ -3222,6 +3370,12 @@ type SnapshotFrame struct {
 	//	*SnapshotFrame_Quota
 	//	*SnapshotFrame_Account
 	//	*SnapshotFrame_Preemptions
+	//	*SnapshotFrame_Definition
+	//	*SnapshotFrame_Pool
+	//	*SnapshotFrame_JobTags
+	//	*SnapshotFrame_AwsSettings
+	//	*SnapshotFrame_AwsKey
+	//	*SnapshotFrame_AwsRecord
 	Frame         isSnapshotFrame_Frame `protobuf_oneof:"frame"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3417,6 +3571,60 @@ func (x *SnapshotFrame) GetPreemptions() *SnapshotPreemptions {
 	return nil
 }
 
+func (x *SnapshotFrame) GetDefinition() *v1.Definition {
+	if x != nil {
+		if x, ok := x.Frame.(*SnapshotFrame_Definition); ok {
+			return x.Definition
+		}
+	}
+	return nil
+}
+
+func (x *SnapshotFrame) GetPool() *v1.Pool {
+	if x != nil {
+		if x, ok := x.Frame.(*SnapshotFrame_Pool); ok {
+			return x.Pool
+		}
+	}
+	return nil
+}
+
+func (x *SnapshotFrame) GetJobTags() *v1.ChangeTagsRequest {
+	if x != nil {
+		if x, ok := x.Frame.(*SnapshotFrame_JobTags); ok {
+			return x.JobTags
+		}
+	}
+	return nil
+}
+
+func (x *SnapshotFrame) GetAwsSettings() *v1.AwsSettings {
+	if x != nil {
+		if x, ok := x.Frame.(*SnapshotFrame_AwsSettings); ok {
+			return x.AwsSettings
+		}
+	}
+	return nil
+}
+
+func (x *SnapshotFrame) GetAwsKey() *v1.AwsKey {
+	if x != nil {
+		if x, ok := x.Frame.(*SnapshotFrame_AwsKey); ok {
+			return x.AwsKey
+		}
+	}
+	return nil
+}
+
+func (x *SnapshotFrame) GetAwsRecord() *v1.AwsRecord {
+	if x != nil {
+		if x, ok := x.Frame.(*SnapshotFrame_AwsRecord); ok {
+			return x.AwsRecord
+		}
+	}
+	return nil
+}
+
 type isSnapshotFrame_Frame interface {
 	isSnapshotFrame_Frame()
 }
@@ -3495,6 +3703,31 @@ type SnapshotFrame_Preemptions struct {
 	Preemptions *SnapshotPreemptions `protobuf:"bytes,49,opt,name=preemptions,proto3,oneof"`
 }
 
+type SnapshotFrame_Definition struct {
+	Definition *v1.Definition `protobuf:"bytes,50,opt,name=definition,proto3,oneof"`
+}
+
+type SnapshotFrame_Pool struct {
+	Pool *v1.Pool `protobuf:"bytes,52,opt,name=pool,proto3,oneof"`
+}
+
+type SnapshotFrame_JobTags struct {
+	// The tags of a job whose tags have changed, after that job.
+	JobTags *v1.ChangeTagsRequest `protobuf:"bytes,54,opt,name=job_tags,json=jobTags,proto3,oneof"`
+}
+
+type SnapshotFrame_AwsSettings struct {
+	AwsSettings *v1.AwsSettings `protobuf:"bytes,55,opt,name=aws_settings,json=awsSettings,proto3,oneof"`
+}
+
+type SnapshotFrame_AwsKey struct {
+	AwsKey *v1.AwsKey `protobuf:"bytes,56,opt,name=aws_key,json=awsKey,proto3,oneof"`
+}
+
+type SnapshotFrame_AwsRecord struct {
+	AwsRecord *v1.AwsRecord `protobuf:"bytes,57,opt,name=aws_record,json=awsRecord,proto3,oneof"`
+}
+
 func (*SnapshotFrame_Header) isSnapshotFrame_Frame() {}
 
 func (*SnapshotFrame_Worker) isSnapshotFrame_Frame() {}
@@ -3528,6 +3761,18 @@ func (*SnapshotFrame_Quota) isSnapshotFrame_Frame() {}
 func (*SnapshotFrame_Account) isSnapshotFrame_Frame() {}
 
 func (*SnapshotFrame_Preemptions) isSnapshotFrame_Frame() {}
+
+func (*SnapshotFrame_Definition) isSnapshotFrame_Frame() {}
+
+func (*SnapshotFrame_Pool) isSnapshotFrame_Frame() {}
+
+func (*SnapshotFrame_JobTags) isSnapshotFrame_Frame() {}
+
+func (*SnapshotFrame_AwsSettings) isSnapshotFrame_Frame() {}
+
+func (*SnapshotFrame_AwsKey) isSnapshotFrame_Frame() {}
+
+func (*SnapshotFrame_AwsRecord) isSnapshotFrame_Frame() {}
 
 // SnapshotAccount is the past use of an owner, or of a whole group.
 type SnapshotAccount struct {
@@ -5534,10 +5779,10 @@ var File_volley_journal_v1_journal_proto protoreflect.FileDescriptor
 
 const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\n" +
-	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\"volley/journal/v1/preemption.proto\x1a\x16volley/v1/format.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/share.proto\x1a\x16volley/v1/worker.proto\"U\n" +
+	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\"volley/journal/v1/preemption.proto\x1a\x13volley/v1/aws.proto\x1a\x1avolley/v1/definition.proto\x1a\x16volley/v1/format.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x14volley/v1/pool.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/share.proto\x1a\x13volley/v1/tag.proto\x1a\x16volley/v1/worker.proto\"U\n" +
 	"\x05Batch\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x122\n" +
-	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\x89\x13\n" +
+	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\xcd\x17\n" +
 	"\x05Entry\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x123\n" +
 	"\x06submit\x18\x02 \x01(\v2\x19.volley.journal.v1.SubmitH\x00R\x06submit\x123\n" +
@@ -5586,7 +5831,18 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x10share_policy_put\x18, \x01(\v2\x16.volley.v1.SharePolicyB\x04\x80\xd3\x18\aH\x00R\x0esharePolicyPut\x125\n" +
 	"\tquota_put\x18- \x01(\v2\x10.volley.v1.QuotaB\x04\x80\xd3\x18\aH\x00R\bquotaPut\x12=\n" +
 	"\fquota_delete\x18. \x01(\v2\x12.volley.v1.SubjectB\x04\x80\xd3\x18\aH\x00R\vquotaDelete\x12@\n" +
-	"\tkeep_room\x181 \x01(\v2\x1b.volley.journal.v1.KeepRoomB\x04\x80\xd3\x18\aH\x00R\bkeepRoomB\x04\n" +
+	"\tkeep_room\x181 \x01(\v2\x1b.volley.journal.v1.KeepRoomB\x04\x80\xd3\x18\aH\x00R\bkeepRoom\x12N\n" +
+	"\x13definition_register\x182 \x01(\v2\x15.volley.v1.DefinitionB\x04\x80\xd3\x18\aH\x00R\x12definitionRegister\x12;\n" +
+	"\x15definition_deregister\x183 \x01(\tB\x04\x80\xd3\x18\aH\x00R\x14definitionDeregister\x122\n" +
+	"\bpool_put\x184 \x01(\v2\x0f.volley.v1.PoolB\x04\x80\xd3\x18\aH\x00R\apoolPut\x12'\n" +
+	"\vpool_delete\x185 \x01(\tB\x04\x80\xd3\x18\aH\x00R\n" +
+	"poolDelete\x12E\n" +
+	"\vtags_change\x186 \x01(\v2\x1c.volley.v1.ChangeTagsRequestB\x04\x80\xd3\x18\aH\x00R\n" +
+	"tagsChange\x12H\n" +
+	"\x10aws_settings_put\x187 \x01(\v2\x16.volley.v1.AwsSettingsB\x04\x80\xd3\x18\aH\x00R\x0eawsSettingsPut\x129\n" +
+	"\vaws_key_put\x188 \x01(\v2\x11.volley.v1.AwsKeyB\x04\x80\xd3\x18\aH\x00R\tawsKeyPut\x12B\n" +
+	"\x0eaws_record_put\x189 \x01(\v2\x14.volley.v1.AwsRecordB\x04\x80\xd3\x18\aH\x00R\fawsRecordPut\x12H\n" +
+	"\x11aws_record_delete\x18: \x01(\v2\x14.volley.v1.AwsRecordB\x04\x80\xd3\x18\aH\x00R\x0fawsRecordDeleteB\x04\n" +
 	"\x02op\"w\n" +
 	"\tStoreRows\x12\x16\n" +
 	"\x03job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\aR\x03job\x12\x1c\n" +
@@ -5773,7 +6029,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x04runs\x18\x02 \x03(\x04R\x04runs\"3\n" +
 	"\x05Purge\x12\x12\n" +
 	"\x04jobs\x18\x01 \x03(\x04R\x04jobs\x12\x16\n" +
-	"\x06delete\x18\x02 \x01(\bR\x06delete\"\xf3\a\n" +
+	"\x06delete\x18\x02 \x01(\bR\x06delete\"\xd4\n" +
+	"\n" +
 	"\rSnapshotFrame\x12;\n" +
 	"\x06header\x18\x01 \x01(\v2!.volley.journal.v1.SnapshotHeaderH\x00R\x06header\x12;\n" +
 	"\x06worker\x18\x02 \x01(\v2!.volley.journal.v1.SnapshotWorkerH\x00R\x06worker\x122\n" +
@@ -5791,7 +6048,16 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\fshare_policy\x18+ \x01(\v2\x16.volley.v1.SharePolicyB\x04\x80\xd3\x18\aH\x00R\vsharePolicy\x12.\n" +
 	"\x05quota\x18, \x01(\v2\x10.volley.v1.QuotaB\x04\x80\xd3\x18\aH\x00R\x05quota\x12D\n" +
 	"\aaccount\x18- \x01(\v2\".volley.journal.v1.SnapshotAccountB\x04\x80\xd3\x18\aH\x00R\aaccount\x12P\n" +
-	"\vpreemptions\x181 \x01(\v2&.volley.journal.v1.SnapshotPreemptionsB\x04\x80\xd3\x18\aH\x00R\vpreemptionsB\a\n" +
+	"\vpreemptions\x181 \x01(\v2&.volley.journal.v1.SnapshotPreemptionsB\x04\x80\xd3\x18\aH\x00R\vpreemptions\x12=\n" +
+	"\n" +
+	"definition\x182 \x01(\v2\x15.volley.v1.DefinitionB\x04\x80\xd3\x18\aH\x00R\n" +
+	"definition\x12+\n" +
+	"\x04pool\x184 \x01(\v2\x0f.volley.v1.PoolB\x04\x80\xd3\x18\aH\x00R\x04pool\x12?\n" +
+	"\bjob_tags\x186 \x01(\v2\x1c.volley.v1.ChangeTagsRequestB\x04\x80\xd3\x18\aH\x00R\ajobTags\x12A\n" +
+	"\faws_settings\x187 \x01(\v2\x16.volley.v1.AwsSettingsB\x04\x80\xd3\x18\aH\x00R\vawsSettings\x122\n" +
+	"\aaws_key\x188 \x01(\v2\x11.volley.v1.AwsKeyB\x04\x80\xd3\x18\aH\x00R\x06awsKey\x12;\n" +
+	"\n" +
+	"aws_record\x189 \x01(\v2\x14.volley.v1.AwsRecordB\x04\x80\xd3\x18\aH\x00R\tawsRecordB\a\n" +
 	"\x05frame\"\xac\x01\n" +
 	"\x0fSnapshotAccount\x12\x18\n" +
 	"\x04user\x18\x01 \x01(\tB\x04\x80\xd3\x18\aR\x04user\x12\x1a\n" +
@@ -6010,179 +6276,198 @@ func file_volley_journal_v1_journal_proto_rawDescGZIP() []byte {
 
 var file_volley_journal_v1_journal_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
 var file_volley_journal_v1_journal_proto_goTypes = []any{
-	(*Batch)(nil),               // 0: volley.journal.v1.Batch
-	(*Entry)(nil),               // 1: volley.journal.v1.Entry
-	(*StoreRows)(nil),           // 2: volley.journal.v1.StoreRows
-	(*StoreOutputs)(nil),        // 3: volley.journal.v1.StoreOutputs
-	(*Init)(nil),                // 4: volley.journal.v1.Init
-	(*Submit)(nil),              // 5: volley.journal.v1.Submit
-	(*Depend)(nil),              // 6: volley.journal.v1.Depend
-	(*Reuse)(nil),               // 7: volley.journal.v1.Reuse
-	(*Cancel)(nil),              // 8: volley.journal.v1.Cancel
-	(*Rerun)(nil),               // 9: volley.journal.v1.Rerun
-	(*WorkerHello)(nil),         // 10: volley.journal.v1.WorkerHello
-	(*WorkerReport)(nil),        // 11: volley.journal.v1.WorkerReport
-	(*WorkerLost)(nil),          // 12: volley.journal.v1.WorkerLost
-	(*WorkerLeft)(nil),          // 13: volley.journal.v1.WorkerLeft
-	(*WorkerDrain)(nil),         // 14: volley.journal.v1.WorkerDrain
-	(*WorkerMachine)(nil),       // 15: volley.journal.v1.WorkerMachine
-	(*NodeDrain)(nil),           // 16: volley.journal.v1.NodeDrain
-	(*NodeResume)(nil),          // 17: volley.journal.v1.NodeResume
-	(*NodeStop)(nil),            // 18: volley.journal.v1.NodeStop
-	(*NodeForget)(nil),          // 19: volley.journal.v1.NodeForget
-	(*Grant)(nil),               // 20: volley.journal.v1.Grant
-	(*DeviceChange)(nil),        // 21: volley.journal.v1.DeviceChange
-	(*DeviceCordon)(nil),        // 22: volley.journal.v1.DeviceCordon
-	(*GangGrant)(nil),           // 23: volley.journal.v1.GangGrant
-	(*GangMember)(nil),          // 24: volley.journal.v1.GangMember
-	(*GangRelease)(nil),         // 25: volley.journal.v1.GangRelease
-	(*Preempt)(nil),             // 26: volley.journal.v1.Preempt
-	(*QueuePut)(nil),            // 27: volley.journal.v1.QueuePut
-	(*QueueDelete)(nil),         // 28: volley.journal.v1.QueueDelete
-	(*LimitPut)(nil),            // 29: volley.journal.v1.LimitPut
-	(*LimitDelete)(nil),         // 30: volley.journal.v1.LimitDelete
-	(*LimitReserve)(nil),        // 31: volley.journal.v1.LimitReserve
-	(*LimitTally)(nil),          // 32: volley.journal.v1.LimitTally
-	(*LimitLedger)(nil),         // 33: volley.journal.v1.LimitLedger
-	(*RateLedger)(nil),          // 34: volley.journal.v1.RateLedger
-	(*LeaseUses)(nil),           // 35: volley.journal.v1.LeaseUses
-	(*TakeBack)(nil),            // 36: volley.journal.v1.TakeBack
-	(*Purge)(nil),               // 37: volley.journal.v1.Purge
-	(*SnapshotFrame)(nil),       // 38: volley.journal.v1.SnapshotFrame
-	(*SnapshotAccount)(nil),     // 39: volley.journal.v1.SnapshotAccount
-	(*SnapshotHeader)(nil),      // 40: volley.journal.v1.SnapshotHeader
-	(*SnapshotWorker)(nil),      // 41: volley.journal.v1.SnapshotWorker
-	(*SnapshotSpotPool)(nil),    // 42: volley.journal.v1.SnapshotSpotPool
-	(*SnapshotDevice)(nil),      // 43: volley.journal.v1.SnapshotDevice
-	(*SnapshotQueue)(nil),       // 44: volley.journal.v1.SnapshotQueue
-	(*SnapshotLimit)(nil),       // 45: volley.journal.v1.SnapshotLimit
-	(*SnapshotDrain)(nil),       // 46: volley.journal.v1.SnapshotDrain
-	(*SnapshotJob)(nil),         // 47: volley.journal.v1.SnapshotJob
-	(*SnapshotRecords)(nil),     // 48: volley.journal.v1.SnapshotRecords
-	(*SnapshotGang)(nil),        // 49: volley.journal.v1.SnapshotGang
-	(*SnapshotPacking)(nil),     // 50: volley.journal.v1.SnapshotPacking
-	(*SnapshotChunk)(nil),       // 51: volley.journal.v1.SnapshotChunk
-	(*SnapshotHistory)(nil),     // 52: volley.journal.v1.SnapshotHistory
-	(*SnapshotLease)(nil),       // 53: volley.journal.v1.SnapshotLease
-	(*SnapshotHalt)(nil),        // 54: volley.journal.v1.SnapshotHalt
-	(*SnapshotEnd)(nil),         // 55: volley.journal.v1.SnapshotEnd
-	(*ImageDelete)(nil),         // 56: volley.journal.v1.ImageDelete
-	(*Access)(nil),              // 57: volley.journal.v1.Access
-	(*v1.Image)(nil),            // 58: volley.v1.Image
-	(*v1.Share)(nil),            // 59: volley.v1.Share
-	(*v1.SharePolicy)(nil),      // 60: volley.v1.SharePolicy
-	(*v1.Quota)(nil),            // 61: volley.v1.Quota
-	(*v1.Subject)(nil),          // 62: volley.v1.Subject
-	(*KeepRoom)(nil),            // 63: volley.journal.v1.KeepRoom
-	(*v1.JobSpec)(nil),          // 64: volley.v1.JobSpec
-	(*v1.RecordReport)(nil),     // 65: volley.v1.RecordReport
-	(v1.DependencyType)(0),      // 66: volley.v1.DependencyType
-	(*v1.Hello)(nil),            // 67: volley.v1.Hello
-	(*v1.Report)(nil),           // 68: volley.v1.Report
-	(*v1.Machine)(nil),          // 69: volley.v1.Machine
-	(*v1.DeviceEvent)(nil),      // 70: volley.v1.DeviceEvent
-	(*v1.Queue)(nil),            // 71: volley.v1.Queue
-	(*v1.Limit)(nil),            // 72: volley.v1.Limit
-	(*v1.LimitUsage)(nil),       // 73: volley.v1.LimitUsage
-	(*v1.LeaseUse)(nil),         // 74: volley.v1.LeaseUse
-	(*SnapshotAccess)(nil),      // 75: volley.journal.v1.SnapshotAccess
-	(*SnapshotPreemptions)(nil), // 76: volley.journal.v1.SnapshotPreemptions
-	(*v1.Device)(nil),           // 77: volley.v1.Device
+	(*Batch)(nil),                // 0: volley.journal.v1.Batch
+	(*Entry)(nil),                // 1: volley.journal.v1.Entry
+	(*StoreRows)(nil),            // 2: volley.journal.v1.StoreRows
+	(*StoreOutputs)(nil),         // 3: volley.journal.v1.StoreOutputs
+	(*Init)(nil),                 // 4: volley.journal.v1.Init
+	(*Submit)(nil),               // 5: volley.journal.v1.Submit
+	(*Depend)(nil),               // 6: volley.journal.v1.Depend
+	(*Reuse)(nil),                // 7: volley.journal.v1.Reuse
+	(*Cancel)(nil),               // 8: volley.journal.v1.Cancel
+	(*Rerun)(nil),                // 9: volley.journal.v1.Rerun
+	(*WorkerHello)(nil),          // 10: volley.journal.v1.WorkerHello
+	(*WorkerReport)(nil),         // 11: volley.journal.v1.WorkerReport
+	(*WorkerLost)(nil),           // 12: volley.journal.v1.WorkerLost
+	(*WorkerLeft)(nil),           // 13: volley.journal.v1.WorkerLeft
+	(*WorkerDrain)(nil),          // 14: volley.journal.v1.WorkerDrain
+	(*WorkerMachine)(nil),        // 15: volley.journal.v1.WorkerMachine
+	(*NodeDrain)(nil),            // 16: volley.journal.v1.NodeDrain
+	(*NodeResume)(nil),           // 17: volley.journal.v1.NodeResume
+	(*NodeStop)(nil),             // 18: volley.journal.v1.NodeStop
+	(*NodeForget)(nil),           // 19: volley.journal.v1.NodeForget
+	(*Grant)(nil),                // 20: volley.journal.v1.Grant
+	(*DeviceChange)(nil),         // 21: volley.journal.v1.DeviceChange
+	(*DeviceCordon)(nil),         // 22: volley.journal.v1.DeviceCordon
+	(*GangGrant)(nil),            // 23: volley.journal.v1.GangGrant
+	(*GangMember)(nil),           // 24: volley.journal.v1.GangMember
+	(*GangRelease)(nil),          // 25: volley.journal.v1.GangRelease
+	(*Preempt)(nil),              // 26: volley.journal.v1.Preempt
+	(*QueuePut)(nil),             // 27: volley.journal.v1.QueuePut
+	(*QueueDelete)(nil),          // 28: volley.journal.v1.QueueDelete
+	(*LimitPut)(nil),             // 29: volley.journal.v1.LimitPut
+	(*LimitDelete)(nil),          // 30: volley.journal.v1.LimitDelete
+	(*LimitReserve)(nil),         // 31: volley.journal.v1.LimitReserve
+	(*LimitTally)(nil),           // 32: volley.journal.v1.LimitTally
+	(*LimitLedger)(nil),          // 33: volley.journal.v1.LimitLedger
+	(*RateLedger)(nil),           // 34: volley.journal.v1.RateLedger
+	(*LeaseUses)(nil),            // 35: volley.journal.v1.LeaseUses
+	(*TakeBack)(nil),             // 36: volley.journal.v1.TakeBack
+	(*Purge)(nil),                // 37: volley.journal.v1.Purge
+	(*SnapshotFrame)(nil),        // 38: volley.journal.v1.SnapshotFrame
+	(*SnapshotAccount)(nil),      // 39: volley.journal.v1.SnapshotAccount
+	(*SnapshotHeader)(nil),       // 40: volley.journal.v1.SnapshotHeader
+	(*SnapshotWorker)(nil),       // 41: volley.journal.v1.SnapshotWorker
+	(*SnapshotSpotPool)(nil),     // 42: volley.journal.v1.SnapshotSpotPool
+	(*SnapshotDevice)(nil),       // 43: volley.journal.v1.SnapshotDevice
+	(*SnapshotQueue)(nil),        // 44: volley.journal.v1.SnapshotQueue
+	(*SnapshotLimit)(nil),        // 45: volley.journal.v1.SnapshotLimit
+	(*SnapshotDrain)(nil),        // 46: volley.journal.v1.SnapshotDrain
+	(*SnapshotJob)(nil),          // 47: volley.journal.v1.SnapshotJob
+	(*SnapshotRecords)(nil),      // 48: volley.journal.v1.SnapshotRecords
+	(*SnapshotGang)(nil),         // 49: volley.journal.v1.SnapshotGang
+	(*SnapshotPacking)(nil),      // 50: volley.journal.v1.SnapshotPacking
+	(*SnapshotChunk)(nil),        // 51: volley.journal.v1.SnapshotChunk
+	(*SnapshotHistory)(nil),      // 52: volley.journal.v1.SnapshotHistory
+	(*SnapshotLease)(nil),        // 53: volley.journal.v1.SnapshotLease
+	(*SnapshotHalt)(nil),         // 54: volley.journal.v1.SnapshotHalt
+	(*SnapshotEnd)(nil),          // 55: volley.journal.v1.SnapshotEnd
+	(*ImageDelete)(nil),          // 56: volley.journal.v1.ImageDelete
+	(*Access)(nil),               // 57: volley.journal.v1.Access
+	(*v1.Image)(nil),             // 58: volley.v1.Image
+	(*v1.Share)(nil),             // 59: volley.v1.Share
+	(*v1.SharePolicy)(nil),       // 60: volley.v1.SharePolicy
+	(*v1.Quota)(nil),             // 61: volley.v1.Quota
+	(*v1.Subject)(nil),           // 62: volley.v1.Subject
+	(*KeepRoom)(nil),             // 63: volley.journal.v1.KeepRoom
+	(*v1.Definition)(nil),        // 64: volley.v1.Definition
+	(*v1.Pool)(nil),              // 65: volley.v1.Pool
+	(*v1.ChangeTagsRequest)(nil), // 66: volley.v1.ChangeTagsRequest
+	(*v1.AwsSettings)(nil),       // 67: volley.v1.AwsSettings
+	(*v1.AwsKey)(nil),            // 68: volley.v1.AwsKey
+	(*v1.AwsRecord)(nil),         // 69: volley.v1.AwsRecord
+	(*v1.JobSpec)(nil),           // 70: volley.v1.JobSpec
+	(*v1.RecordReport)(nil),      // 71: volley.v1.RecordReport
+	(v1.DependencyType)(0),       // 72: volley.v1.DependencyType
+	(*v1.Hello)(nil),             // 73: volley.v1.Hello
+	(*v1.Report)(nil),            // 74: volley.v1.Report
+	(*v1.Machine)(nil),           // 75: volley.v1.Machine
+	(*v1.DeviceEvent)(nil),       // 76: volley.v1.DeviceEvent
+	(*v1.Queue)(nil),             // 77: volley.v1.Queue
+	(*v1.Limit)(nil),             // 78: volley.v1.Limit
+	(*v1.LimitUsage)(nil),        // 79: volley.v1.LimitUsage
+	(*v1.LeaseUse)(nil),          // 80: volley.v1.LeaseUse
+	(*SnapshotAccess)(nil),       // 81: volley.journal.v1.SnapshotAccess
+	(*SnapshotPreemptions)(nil),  // 82: volley.journal.v1.SnapshotPreemptions
+	(*v1.Device)(nil),            // 83: volley.v1.Device
 }
 var file_volley_journal_v1_journal_proto_depIdxs = []int32{
-	1,  // 0: volley.journal.v1.Batch.entries:type_name -> volley.journal.v1.Entry
-	5,  // 1: volley.journal.v1.Entry.submit:type_name -> volley.journal.v1.Submit
-	8,  // 2: volley.journal.v1.Entry.cancel:type_name -> volley.journal.v1.Cancel
-	9,  // 3: volley.journal.v1.Entry.rerun:type_name -> volley.journal.v1.Rerun
-	10, // 4: volley.journal.v1.Entry.worker_hello:type_name -> volley.journal.v1.WorkerHello
-	11, // 5: volley.journal.v1.Entry.worker_report:type_name -> volley.journal.v1.WorkerReport
-	12, // 6: volley.journal.v1.Entry.worker_lost:type_name -> volley.journal.v1.WorkerLost
-	13, // 7: volley.journal.v1.Entry.worker_left:type_name -> volley.journal.v1.WorkerLeft
-	20, // 8: volley.journal.v1.Entry.grant:type_name -> volley.journal.v1.Grant
-	36, // 9: volley.journal.v1.Entry.take_back:type_name -> volley.journal.v1.TakeBack
-	37, // 10: volley.journal.v1.Entry.purge:type_name -> volley.journal.v1.Purge
-	14, // 11: volley.journal.v1.Entry.worker_drain:type_name -> volley.journal.v1.WorkerDrain
-	4,  // 12: volley.journal.v1.Entry.init:type_name -> volley.journal.v1.Init
-	16, // 13: volley.journal.v1.Entry.node_drain:type_name -> volley.journal.v1.NodeDrain
-	17, // 14: volley.journal.v1.Entry.node_resume:type_name -> volley.journal.v1.NodeResume
-	18, // 15: volley.journal.v1.Entry.node_stop:type_name -> volley.journal.v1.NodeStop
-	19, // 16: volley.journal.v1.Entry.node_forget:type_name -> volley.journal.v1.NodeForget
-	21, // 17: volley.journal.v1.Entry.device_change:type_name -> volley.journal.v1.DeviceChange
-	22, // 18: volley.journal.v1.Entry.device_cordon:type_name -> volley.journal.v1.DeviceCordon
-	23, // 19: volley.journal.v1.Entry.gang_grant:type_name -> volley.journal.v1.GangGrant
-	25, // 20: volley.journal.v1.Entry.gang_release:type_name -> volley.journal.v1.GangRelease
-	26, // 21: volley.journal.v1.Entry.preempt:type_name -> volley.journal.v1.Preempt
-	27, // 22: volley.journal.v1.Entry.queue_put:type_name -> volley.journal.v1.QueuePut
-	28, // 23: volley.journal.v1.Entry.queue_delete:type_name -> volley.journal.v1.QueueDelete
-	29, // 24: volley.journal.v1.Entry.limit_put:type_name -> volley.journal.v1.LimitPut
-	30, // 25: volley.journal.v1.Entry.limit_delete:type_name -> volley.journal.v1.LimitDelete
-	31, // 26: volley.journal.v1.Entry.limit_reserve:type_name -> volley.journal.v1.LimitReserve
-	35, // 27: volley.journal.v1.Entry.lease_uses:type_name -> volley.journal.v1.LeaseUses
-	15, // 28: volley.journal.v1.Entry.worker_machine:type_name -> volley.journal.v1.WorkerMachine
-	3,  // 29: volley.journal.v1.Entry.store_outputs:type_name -> volley.journal.v1.StoreOutputs
-	2,  // 30: volley.journal.v1.Entry.store_rows:type_name -> volley.journal.v1.StoreRows
-	57, // 31: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
-	58, // 32: volley.journal.v1.Entry.image_put:type_name -> volley.v1.Image
-	56, // 33: volley.journal.v1.Entry.image_delete:type_name -> volley.journal.v1.ImageDelete
-	59, // 34: volley.journal.v1.Entry.share_put:type_name -> volley.v1.Share
-	60, // 35: volley.journal.v1.Entry.share_policy_put:type_name -> volley.v1.SharePolicy
-	61, // 36: volley.journal.v1.Entry.quota_put:type_name -> volley.v1.Quota
-	62, // 37: volley.journal.v1.Entry.quota_delete:type_name -> volley.v1.Subject
-	63, // 38: volley.journal.v1.Entry.keep_room:type_name -> volley.journal.v1.KeepRoom
-	64, // 39: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
-	6,  // 40: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
-	7,  // 41: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
-	65, // 42: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
-	66, // 43: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
-	67, // 44: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
-	68, // 45: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
-	69, // 46: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
-	70, // 47: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
-	24, // 48: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
-	71, // 49: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
-	72, // 50: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
-	33, // 51: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
-	32, // 52: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
-	73, // 53: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
-	34, // 54: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
-	74, // 55: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
-	40, // 56: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
-	41, // 57: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
-	47, // 58: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
-	51, // 59: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
-	53, // 60: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
-	55, // 61: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
-	44, // 62: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
-	45, // 63: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
-	42, // 64: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
-	75, // 65: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
-	58, // 66: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
-	59, // 67: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
-	60, // 68: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
-	61, // 69: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
-	39, // 70: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
-	76, // 71: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
-	67, // 72: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
-	46, // 73: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
-	43, // 74: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
-	77, // 75: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
-	71, // 76: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
-	72, // 77: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
-	33, // 78: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
-	32, // 79: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
-	64, // 80: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
-	6,  // 81: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
-	49, // 82: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
-	50, // 83: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
-	48, // 84: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
-	52, // 85: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
-	54, // 86: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
-	54, // 87: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
-	88, // [88:88] is the sub-list for method output_type
-	88, // [88:88] is the sub-list for method input_type
-	88, // [88:88] is the sub-list for extension type_name
-	88, // [88:88] is the sub-list for extension extendee
-	0,  // [0:88] is the sub-list for field type_name
+	1,   // 0: volley.journal.v1.Batch.entries:type_name -> volley.journal.v1.Entry
+	5,   // 1: volley.journal.v1.Entry.submit:type_name -> volley.journal.v1.Submit
+	8,   // 2: volley.journal.v1.Entry.cancel:type_name -> volley.journal.v1.Cancel
+	9,   // 3: volley.journal.v1.Entry.rerun:type_name -> volley.journal.v1.Rerun
+	10,  // 4: volley.journal.v1.Entry.worker_hello:type_name -> volley.journal.v1.WorkerHello
+	11,  // 5: volley.journal.v1.Entry.worker_report:type_name -> volley.journal.v1.WorkerReport
+	12,  // 6: volley.journal.v1.Entry.worker_lost:type_name -> volley.journal.v1.WorkerLost
+	13,  // 7: volley.journal.v1.Entry.worker_left:type_name -> volley.journal.v1.WorkerLeft
+	20,  // 8: volley.journal.v1.Entry.grant:type_name -> volley.journal.v1.Grant
+	36,  // 9: volley.journal.v1.Entry.take_back:type_name -> volley.journal.v1.TakeBack
+	37,  // 10: volley.journal.v1.Entry.purge:type_name -> volley.journal.v1.Purge
+	14,  // 11: volley.journal.v1.Entry.worker_drain:type_name -> volley.journal.v1.WorkerDrain
+	4,   // 12: volley.journal.v1.Entry.init:type_name -> volley.journal.v1.Init
+	16,  // 13: volley.journal.v1.Entry.node_drain:type_name -> volley.journal.v1.NodeDrain
+	17,  // 14: volley.journal.v1.Entry.node_resume:type_name -> volley.journal.v1.NodeResume
+	18,  // 15: volley.journal.v1.Entry.node_stop:type_name -> volley.journal.v1.NodeStop
+	19,  // 16: volley.journal.v1.Entry.node_forget:type_name -> volley.journal.v1.NodeForget
+	21,  // 17: volley.journal.v1.Entry.device_change:type_name -> volley.journal.v1.DeviceChange
+	22,  // 18: volley.journal.v1.Entry.device_cordon:type_name -> volley.journal.v1.DeviceCordon
+	23,  // 19: volley.journal.v1.Entry.gang_grant:type_name -> volley.journal.v1.GangGrant
+	25,  // 20: volley.journal.v1.Entry.gang_release:type_name -> volley.journal.v1.GangRelease
+	26,  // 21: volley.journal.v1.Entry.preempt:type_name -> volley.journal.v1.Preempt
+	27,  // 22: volley.journal.v1.Entry.queue_put:type_name -> volley.journal.v1.QueuePut
+	28,  // 23: volley.journal.v1.Entry.queue_delete:type_name -> volley.journal.v1.QueueDelete
+	29,  // 24: volley.journal.v1.Entry.limit_put:type_name -> volley.journal.v1.LimitPut
+	30,  // 25: volley.journal.v1.Entry.limit_delete:type_name -> volley.journal.v1.LimitDelete
+	31,  // 26: volley.journal.v1.Entry.limit_reserve:type_name -> volley.journal.v1.LimitReserve
+	35,  // 27: volley.journal.v1.Entry.lease_uses:type_name -> volley.journal.v1.LeaseUses
+	15,  // 28: volley.journal.v1.Entry.worker_machine:type_name -> volley.journal.v1.WorkerMachine
+	3,   // 29: volley.journal.v1.Entry.store_outputs:type_name -> volley.journal.v1.StoreOutputs
+	2,   // 30: volley.journal.v1.Entry.store_rows:type_name -> volley.journal.v1.StoreRows
+	57,  // 31: volley.journal.v1.Entry.access:type_name -> volley.journal.v1.Access
+	58,  // 32: volley.journal.v1.Entry.image_put:type_name -> volley.v1.Image
+	56,  // 33: volley.journal.v1.Entry.image_delete:type_name -> volley.journal.v1.ImageDelete
+	59,  // 34: volley.journal.v1.Entry.share_put:type_name -> volley.v1.Share
+	60,  // 35: volley.journal.v1.Entry.share_policy_put:type_name -> volley.v1.SharePolicy
+	61,  // 36: volley.journal.v1.Entry.quota_put:type_name -> volley.v1.Quota
+	62,  // 37: volley.journal.v1.Entry.quota_delete:type_name -> volley.v1.Subject
+	63,  // 38: volley.journal.v1.Entry.keep_room:type_name -> volley.journal.v1.KeepRoom
+	64,  // 39: volley.journal.v1.Entry.definition_register:type_name -> volley.v1.Definition
+	65,  // 40: volley.journal.v1.Entry.pool_put:type_name -> volley.v1.Pool
+	66,  // 41: volley.journal.v1.Entry.tags_change:type_name -> volley.v1.ChangeTagsRequest
+	67,  // 42: volley.journal.v1.Entry.aws_settings_put:type_name -> volley.v1.AwsSettings
+	68,  // 43: volley.journal.v1.Entry.aws_key_put:type_name -> volley.v1.AwsKey
+	69,  // 44: volley.journal.v1.Entry.aws_record_put:type_name -> volley.v1.AwsRecord
+	69,  // 45: volley.journal.v1.Entry.aws_record_delete:type_name -> volley.v1.AwsRecord
+	70,  // 46: volley.journal.v1.Submit.spec:type_name -> volley.v1.JobSpec
+	6,   // 47: volley.journal.v1.Submit.depends_on:type_name -> volley.journal.v1.Depend
+	7,   // 48: volley.journal.v1.Submit.reuse:type_name -> volley.journal.v1.Reuse
+	71,  // 49: volley.journal.v1.Submit.done_records:type_name -> volley.v1.RecordReport
+	72,  // 50: volley.journal.v1.Depend.type:type_name -> volley.v1.DependencyType
+	73,  // 51: volley.journal.v1.WorkerHello.hello:type_name -> volley.v1.Hello
+	74,  // 52: volley.journal.v1.WorkerReport.report:type_name -> volley.v1.Report
+	75,  // 53: volley.journal.v1.WorkerMachine.machine:type_name -> volley.v1.Machine
+	76,  // 54: volley.journal.v1.DeviceChange.events:type_name -> volley.v1.DeviceEvent
+	24,  // 55: volley.journal.v1.GangGrant.members:type_name -> volley.journal.v1.GangMember
+	77,  // 56: volley.journal.v1.QueuePut.queue:type_name -> volley.v1.Queue
+	78,  // 57: volley.journal.v1.LimitPut.limit:type_name -> volley.v1.Limit
+	33,  // 58: volley.journal.v1.LimitReserve.ledgers:type_name -> volley.journal.v1.LimitLedger
+	32,  // 59: volley.journal.v1.LimitReserve.tallies:type_name -> volley.journal.v1.LimitTally
+	79,  // 60: volley.journal.v1.LimitTally.usage:type_name -> volley.v1.LimitUsage
+	34,  // 61: volley.journal.v1.LimitLedger.rates:type_name -> volley.journal.v1.RateLedger
+	80,  // 62: volley.journal.v1.LeaseUses.leases:type_name -> volley.v1.LeaseUse
+	40,  // 63: volley.journal.v1.SnapshotFrame.header:type_name -> volley.journal.v1.SnapshotHeader
+	41,  // 64: volley.journal.v1.SnapshotFrame.worker:type_name -> volley.journal.v1.SnapshotWorker
+	47,  // 65: volley.journal.v1.SnapshotFrame.job:type_name -> volley.journal.v1.SnapshotJob
+	51,  // 66: volley.journal.v1.SnapshotFrame.chunk:type_name -> volley.journal.v1.SnapshotChunk
+	53,  // 67: volley.journal.v1.SnapshotFrame.lease:type_name -> volley.journal.v1.SnapshotLease
+	55,  // 68: volley.journal.v1.SnapshotFrame.end:type_name -> volley.journal.v1.SnapshotEnd
+	44,  // 69: volley.journal.v1.SnapshotFrame.queue:type_name -> volley.journal.v1.SnapshotQueue
+	45,  // 70: volley.journal.v1.SnapshotFrame.limit:type_name -> volley.journal.v1.SnapshotLimit
+	42,  // 71: volley.journal.v1.SnapshotFrame.spot_pool:type_name -> volley.journal.v1.SnapshotSpotPool
+	81,  // 72: volley.journal.v1.SnapshotFrame.access:type_name -> volley.journal.v1.SnapshotAccess
+	58,  // 73: volley.journal.v1.SnapshotFrame.image:type_name -> volley.v1.Image
+	59,  // 74: volley.journal.v1.SnapshotFrame.share:type_name -> volley.v1.Share
+	60,  // 75: volley.journal.v1.SnapshotFrame.share_policy:type_name -> volley.v1.SharePolicy
+	61,  // 76: volley.journal.v1.SnapshotFrame.quota:type_name -> volley.v1.Quota
+	39,  // 77: volley.journal.v1.SnapshotFrame.account:type_name -> volley.journal.v1.SnapshotAccount
+	82,  // 78: volley.journal.v1.SnapshotFrame.preemptions:type_name -> volley.journal.v1.SnapshotPreemptions
+	64,  // 79: volley.journal.v1.SnapshotFrame.definition:type_name -> volley.v1.Definition
+	65,  // 80: volley.journal.v1.SnapshotFrame.pool:type_name -> volley.v1.Pool
+	66,  // 81: volley.journal.v1.SnapshotFrame.job_tags:type_name -> volley.v1.ChangeTagsRequest
+	67,  // 82: volley.journal.v1.SnapshotFrame.aws_settings:type_name -> volley.v1.AwsSettings
+	68,  // 83: volley.journal.v1.SnapshotFrame.aws_key:type_name -> volley.v1.AwsKey
+	69,  // 84: volley.journal.v1.SnapshotFrame.aws_record:type_name -> volley.v1.AwsRecord
+	73,  // 85: volley.journal.v1.SnapshotWorker.hello:type_name -> volley.v1.Hello
+	46,  // 86: volley.journal.v1.SnapshotWorker.drain:type_name -> volley.journal.v1.SnapshotDrain
+	43,  // 87: volley.journal.v1.SnapshotWorker.devices:type_name -> volley.journal.v1.SnapshotDevice
+	83,  // 88: volley.journal.v1.SnapshotDevice.device:type_name -> volley.v1.Device
+	77,  // 89: volley.journal.v1.SnapshotQueue.queue:type_name -> volley.v1.Queue
+	78,  // 90: volley.journal.v1.SnapshotLimit.limit:type_name -> volley.v1.Limit
+	33,  // 91: volley.journal.v1.SnapshotLimit.ledger:type_name -> volley.journal.v1.LimitLedger
+	32,  // 92: volley.journal.v1.SnapshotLimit.tally:type_name -> volley.journal.v1.LimitTally
+	70,  // 93: volley.journal.v1.SnapshotJob.spec:type_name -> volley.v1.JobSpec
+	6,   // 94: volley.journal.v1.SnapshotJob.depends:type_name -> volley.journal.v1.Depend
+	49,  // 95: volley.journal.v1.SnapshotJob.gang:type_name -> volley.journal.v1.SnapshotGang
+	50,  // 96: volley.journal.v1.SnapshotJob.packing:type_name -> volley.journal.v1.SnapshotPacking
+	48,  // 97: volley.journal.v1.SnapshotJob.records:type_name -> volley.journal.v1.SnapshotRecords
+	52,  // 98: volley.journal.v1.SnapshotChunk.history:type_name -> volley.journal.v1.SnapshotHistory
+	54,  // 99: volley.journal.v1.SnapshotLease.halt:type_name -> volley.journal.v1.SnapshotHalt
+	54,  // 100: volley.journal.v1.SnapshotHalt.earlier:type_name -> volley.journal.v1.SnapshotHalt
+	101, // [101:101] is the sub-list for method output_type
+	101, // [101:101] is the sub-list for method input_type
+	101, // [101:101] is the sub-list for extension type_name
+	101, // [101:101] is the sub-list for extension extendee
+	0,   // [0:101] is the sub-list for field type_name
 }
 
 func init() { file_volley_journal_v1_journal_proto_init() }
@@ -6231,6 +6516,15 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*Entry_QuotaPut)(nil),
 		(*Entry_QuotaDelete)(nil),
 		(*Entry_KeepRoom)(nil),
+		(*Entry_DefinitionRegister)(nil),
+		(*Entry_DefinitionDeregister)(nil),
+		(*Entry_PoolPut)(nil),
+		(*Entry_PoolDelete)(nil),
+		(*Entry_TagsChange)(nil),
+		(*Entry_AwsSettingsPut)(nil),
+		(*Entry_AwsKeyPut)(nil),
+		(*Entry_AwsRecordPut)(nil),
+		(*Entry_AwsRecordDelete)(nil),
 	}
 	file_volley_journal_v1_journal_proto_msgTypes[6].OneofWrappers = []any{}
 	file_volley_journal_v1_journal_proto_msgTypes[8].OneofWrappers = []any{}
@@ -6254,6 +6548,12 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*SnapshotFrame_Quota)(nil),
 		(*SnapshotFrame_Account)(nil),
 		(*SnapshotFrame_Preemptions)(nil),
+		(*SnapshotFrame_Definition)(nil),
+		(*SnapshotFrame_Pool)(nil),
+		(*SnapshotFrame_JobTags)(nil),
+		(*SnapshotFrame_AwsSettings)(nil),
+		(*SnapshotFrame_AwsKey)(nil),
+		(*SnapshotFrame_AwsRecord)(nil),
 	}
 	file_volley_journal_v1_journal_proto_msgTypes[46].OneofWrappers = []any{}
 	type x struct{}
