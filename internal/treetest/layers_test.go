@@ -107,12 +107,7 @@ var layers = []layer{
 		reason: "the live view watches a job through the client, as any other program would",
 	},
 	{
-		folder: "coordinator/awsbatch",
-		allow: []string{
-			"proto", "sharding", "internal", "coordinator/blob",
-			"coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/engine", "coordinator/dispatch",
-		},
-		tests:  []string{"coordinator/journal"},
+		folder: "coordinator/awsbatch", allow: []string{"proto", "internal"},
 		reason: "a second face on the same commands, never a second engine",
 	},
 	{
