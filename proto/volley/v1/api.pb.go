@@ -2580,7 +2580,10 @@ type ExplainJobResponse struct {
 	// could not be read. Grouped by text, most frequent first.
 	Remarks []*FailureGroup `protobuf:"bytes,6,rep,name=remarks,proto3" json:"remarks,omitempty"`
 	// Set while tasks of the job wait for room.
-	Turn          *Turn `protobuf:"bytes,7,opt,name=turn,proto3" json:"turn,omitempty"`
+	Turn *Turn `protobuf:"bytes,7,opt,name=turn,proto3" json:"turn,omitempty"`
+	// Set if tasks of the job are runnable and would not start even if all other
+	// work ended.
+	BlockCause    BlockCause `protobuf:"varint,8,opt,name=block_cause,json=blockCause,proto3,enum=volley.v1.BlockCause" json:"block_cause,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2662,6 +2665,13 @@ func (x *ExplainJobResponse) GetTurn() *Turn {
 		return x.Turn
 	}
 	return nil
+}
+
+func (x *ExplainJobResponse) GetBlockCause() BlockCause {
+	if x != nil {
+		return x.BlockCause
+	}
+	return BlockCause_BLOCK_CAUSE_UNSPECIFIED
 }
 
 type FailureGroup struct {
@@ -4809,7 +4819,7 @@ var File_volley_v1_api_proto protoreflect.FileDescriptor
 
 const file_volley_v1_api_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/api.proto\x12\tvolley.v1\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/share.proto\"\x96\x01\n" +
+	"\x13volley/v1/api.proto\x12\tvolley.v1\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/share.proto\"\x96\x01\n" +
 	"\x10SubmitJobRequest\x12&\n" +
 	"\x04spec\x18\x01 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12'\n" +
 	"\x0fidempotency_key\x18\x02 \x01(\tR\x0eidempotencyKey\x12\x14\n" +
@@ -4969,7 +4979,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x04rows\x18\x01 \x03(\v2\x10.volley.v1.ChildR\x04rows\x12\x16\n" +
 	"\x06ranked\x18\x02 \x01(\x04R\x06ranked\"*\n" +
 	"\x11ExplainJobRequest\x12\x15\n" +
-	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"\xa5\x02\n" +
+	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"\xdd\x02\n" +
 	"\x12ExplainJobResponse\x12)\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x13.volley.v1.JobStateR\x05state\x12'\n" +
 	"\x04tier\x18\x02 \x01(\x0e2\x13.volley.v1.WaitTierR\x04tier\x12\x16\n" +
@@ -4977,7 +4987,9 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x06remedy\x18\x04 \x01(\tR\x06remedy\x123\n" +
 	"\bfailures\x18\x05 \x03(\v2\x17.volley.v1.FailureGroupR\bfailures\x121\n" +
 	"\aremarks\x18\x06 \x03(\v2\x17.volley.v1.FailureGroupR\aremarks\x12#\n" +
-	"\x04turn\x18\a \x01(\v2\x0f.volley.v1.TurnR\x04turn\"\xad\x01\n" +
+	"\x04turn\x18\a \x01(\v2\x0f.volley.v1.TurnR\x04turn\x126\n" +
+	"\vblock_cause\x18\b \x01(\x0e2\x15.volley.v1.BlockCauseR\n" +
+	"blockCause\"\xad\x01\n" +
 	"\fFailureGroup\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x04R\x05count\x12#\n" +
 	"\rstatus_reason\x18\x02 \x01(\tR\fstatusReason\x12\x16\n" +
@@ -5345,9 +5357,10 @@ var file_volley_v1_api_proto_goTypes = []any{
 	(JobState)(0),                    // 69: volley.v1.JobState
 	(*Label)(nil),                    // 70: volley.v1.Label
 	(*Turn)(nil),                     // 71: volley.v1.Turn
-	(*Resources)(nil),                // 72: volley.v1.Resources
-	(*ImageSupport)(nil),             // 73: volley.v1.ImageSupport
-	(*Saving)(nil),                   // 74: volley.v1.Saving
+	(BlockCause)(0),                  // 72: volley.v1.BlockCause
+	(*Resources)(nil),                // 73: volley.v1.Resources
+	(*ImageSupport)(nil),             // 74: volley.v1.ImageSupport
+	(*Saving)(nil),                   // 75: volley.v1.Saving
 }
 var file_volley_v1_api_proto_depIdxs = []int32{
 	65, // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
@@ -5383,73 +5396,74 @@ var file_volley_v1_api_proto_depIdxs = []int32{
 	40, // 30: volley.v1.ExplainJobResponse.failures:type_name -> volley.v1.FailureGroup
 	40, // 31: volley.v1.ExplainJobResponse.remarks:type_name -> volley.v1.FailureGroup
 	71, // 32: volley.v1.ExplainJobResponse.turn:type_name -> volley.v1.Turn
-	43, // 33: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
-	43, // 34: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
-	4,  // 35: volley.v1.Node.state:type_name -> volley.v1.NodeState
-	72, // 36: volley.v1.Node.capacity:type_name -> volley.v1.Resources
-	72, // 37: volley.v1.Node.used:type_name -> volley.v1.Resources
-	70, // 38: volley.v1.Node.labels:type_name -> volley.v1.Label
-	54, // 39: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
-	45, // 40: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
-	44, // 41: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
-	73, // 42: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
-	48, // 43: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
-	5,  // 44: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
-	49, // 45: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
-	53, // 46: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
-	52, // 47: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
-	72, // 48: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
-	74, // 49: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
-	6,  // 50: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
-	57, // 51: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
-	58, // 52: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
-	7,  // 53: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
-	12, // 54: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
-	16, // 55: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
-	18, // 56: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
-	20, // 57: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
-	22, // 58: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
-	24, // 59: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
-	26, // 60: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
-	28, // 61: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
-	30, // 62: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
-	33, // 63: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
-	36, // 64: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
-	38, // 65: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
-	9,  // 66: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
-	41, // 67: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
-	46, // 68: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
-	50, // 69: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
-	55, // 70: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
-	59, // 71: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
-	61, // 72: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
-	63, // 73: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
-	8,  // 74: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
-	13, // 75: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
-	17, // 76: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
-	19, // 77: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
-	21, // 78: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
-	23, // 79: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
-	25, // 80: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
-	27, // 81: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
-	29, // 82: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
-	32, // 83: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
-	34, // 84: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
-	37, // 85: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
-	39, // 86: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
-	10, // 87: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
-	42, // 88: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
-	47, // 89: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
-	51, // 90: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
-	56, // 91: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
-	60, // 92: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
-	62, // 93: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
-	64, // 94: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
-	74, // [74:95] is the sub-list for method output_type
-	53, // [53:74] is the sub-list for method input_type
-	53, // [53:53] is the sub-list for extension type_name
-	53, // [53:53] is the sub-list for extension extendee
-	0,  // [0:53] is the sub-list for field type_name
+	72, // 33: volley.v1.ExplainJobResponse.block_cause:type_name -> volley.v1.BlockCause
+	43, // 34: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
+	43, // 35: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
+	4,  // 36: volley.v1.Node.state:type_name -> volley.v1.NodeState
+	73, // 37: volley.v1.Node.capacity:type_name -> volley.v1.Resources
+	73, // 38: volley.v1.Node.used:type_name -> volley.v1.Resources
+	70, // 39: volley.v1.Node.labels:type_name -> volley.v1.Label
+	54, // 40: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
+	45, // 41: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
+	44, // 42: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
+	74, // 43: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
+	48, // 44: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
+	5,  // 45: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
+	49, // 46: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
+	53, // 47: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
+	52, // 48: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
+	73, // 49: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
+	75, // 50: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
+	6,  // 51: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
+	57, // 52: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
+	58, // 53: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
+	7,  // 54: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
+	12, // 55: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
+	16, // 56: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
+	18, // 57: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
+	20, // 58: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
+	22, // 59: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
+	24, // 60: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
+	26, // 61: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
+	28, // 62: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
+	30, // 63: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
+	33, // 64: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
+	36, // 65: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
+	38, // 66: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
+	9,  // 67: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
+	41, // 68: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
+	46, // 69: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
+	50, // 70: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
+	55, // 71: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
+	59, // 72: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
+	61, // 73: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
+	63, // 74: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
+	8,  // 75: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
+	13, // 76: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
+	17, // 77: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
+	19, // 78: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
+	21, // 79: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
+	23, // 80: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
+	25, // 81: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
+	27, // 82: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
+	29, // 83: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
+	32, // 84: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
+	34, // 85: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
+	37, // 86: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
+	39, // 87: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
+	10, // 88: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
+	42, // 89: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
+	47, // 90: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
+	51, // 91: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
+	56, // 92: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
+	60, // 93: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
+	62, // 94: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
+	64, // 95: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
+	75, // [75:96] is the sub-list for method output_type
+	54, // [54:75] is the sub-list for method input_type
+	54, // [54:54] is the sub-list for extension type_name
+	54, // [54:54] is the sub-list for extension extendee
+	0,  // [0:54] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_api_proto_init() }
@@ -5459,6 +5473,7 @@ func file_volley_v1_api_proto_init() {
 	}
 	file_volley_v1_image_proto_init()
 	file_volley_v1_job_proto_init()
+	file_volley_v1_queue_proto_init()
 	file_volley_v1_share_proto_init()
 	file_volley_v1_api_proto_msgTypes[33].OneofWrappers = []any{}
 	file_volley_v1_api_proto_msgTypes[38].OneofWrappers = []any{}

@@ -132,7 +132,7 @@ func (x *Pool) GetAwsJson() string {
 type PoolInfo struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Pool  *Pool                  `protobuf:"bytes,1,opt,name=pool,proto3" json:"pool,omitempty"`
-	// It has settings of its own.
+	// It has settings of its own. For `mode`, such pools and "volley" exist.
 	Configured bool `protobuf:"varint,2,opt,name=configured,proto3" json:"configured,omitempty"`
 	// Its connected nodes, and their capacity in thousandths.
 	Nodes    uint64 `protobuf:"varint,3,opt,name=nodes,proto3" json:"nodes,omitempty"`

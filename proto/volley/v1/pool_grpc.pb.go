@@ -35,10 +35,11 @@ type PoolServiceClient interface {
 	// Creates, replaces or changes the settings of a pool. Nothing that runs is
 	// stopped.
 	PutPool(ctx context.Context, in *PutPoolRequest, opts ...grpc.CallOption) (*PutPoolResponse, error)
-	// Lists the pools that have settings or nodes, and the built-in pool "volley"
-	// of all nodes, sorted by name.
+	// Lists the pools that have settings, nodes or queues, and the built-in pool
+	// "volley" of all nodes, sorted by name.
 	ListPools(ctx context.Context, in *ListPoolsRequest, opts ...grpc.CallOption) (*ListPoolsResponse, error)
-	// Removes the settings. FAILED_PRECONDITION while a queue names the pool.
+	// Removes the settings. FAILED_PRECONDITION while a queue names the pool, and
+	// for the built-in pool.
 	DeletePool(ctx context.Context, in *DeletePoolRequest, opts ...grpc.CallOption) (*DeletePoolResponse, error)
 }
 
@@ -91,10 +92,11 @@ type PoolServiceServer interface {
 	// Creates, replaces or changes the settings of a pool. Nothing that runs is
 	// stopped.
 	PutPool(context.Context, *PutPoolRequest) (*PutPoolResponse, error)
-	// Lists the pools that have settings or nodes, and the built-in pool "volley"
-	// of all nodes, sorted by name.
+	// Lists the pools that have settings, nodes or queues, and the built-in pool
+	// "volley" of all nodes, sorted by name.
 	ListPools(context.Context, *ListPoolsRequest) (*ListPoolsResponse, error)
-	// Removes the settings. FAILED_PRECONDITION while a queue names the pool.
+	// Removes the settings. FAILED_PRECONDITION while a queue names the pool, and
+	// for the built-in pool.
 	DeletePool(context.Context, *DeletePoolRequest) (*DeletePoolResponse, error)
 	mustEmbedUnimplementedPoolServiceServer()
 }

@@ -21,6 +21,72 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// BlockCause is why a runnable job would not start even if all other work
+// ended. Of several pools, the one that comes closest to running it decides.
+type BlockCause int32
+
+const (
+	// It is not blocked. It may still wait: for its turn, or for room or a limit
+	// that other tasks use.
+	BlockCause_BLOCK_CAUSE_UNSPECIFIED BlockCause = 0
+	// No node that it may use takes work, or the ones that are large enough are
+	// lost or drained. AWS Batch: CAPACITY:INSUFFICIENT_INSTANCE_CAPACITY.
+	BlockCause_BLOCK_CAUSE_NO_NODES BlockCause = 1
+	// It needs more at once than the limit of its pool. AWS Batch:
+	// MISCONFIGURATION:COMPUTE_ENVIRONMENT_MAX_RESOURCE.
+	BlockCause_BLOCK_CAUSE_POOL_LIMIT BlockCause = 2
+	// It needs more than the nodes that it may use have. AWS Batch:
+	// MISCONFIGURATION:JOB_RESOURCE_REQUIREMENT.
+	BlockCause_BLOCK_CAUSE_NODE_SIZE BlockCause = 3
+	// Its pools are disabled, or the one that it names is not among its queue's.
+	BlockCause_BLOCK_CAUSE_POOL_DISABLED BlockCause = 4
+)
+
+// Enum value maps for BlockCause.
+var (
+	BlockCause_name = map[int32]string{
+		0: "BLOCK_CAUSE_UNSPECIFIED",
+		1: "BLOCK_CAUSE_NO_NODES",
+		2: "BLOCK_CAUSE_POOL_LIMIT",
+		3: "BLOCK_CAUSE_NODE_SIZE",
+		4: "BLOCK_CAUSE_POOL_DISABLED",
+	}
+	BlockCause_value = map[string]int32{
+		"BLOCK_CAUSE_UNSPECIFIED":   0,
+		"BLOCK_CAUSE_NO_NODES":      1,
+		"BLOCK_CAUSE_POOL_LIMIT":    2,
+		"BLOCK_CAUSE_NODE_SIZE":     3,
+		"BLOCK_CAUSE_POOL_DISABLED": 4,
+	}
+)
+
+func (x BlockCause) Enum() *BlockCause {
+	p := new(BlockCause)
+	*p = x
+	return p
+}
+
+func (x BlockCause) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (BlockCause) Descriptor() protoreflect.EnumDescriptor {
+	return file_volley_v1_queue_proto_enumTypes[0].Descriptor()
+}
+
+func (BlockCause) Type() protoreflect.EnumType {
+	return &file_volley_v1_queue_proto_enumTypes[0]
+}
+
+func (x BlockCause) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use BlockCause.Descriptor instead.
+func (BlockCause) EnumDescriptor() ([]byte, []int) {
+	return file_volley_v1_queue_proto_rawDescGZIP(), []int{0}
+}
+
 // Queue is the settings of a queue.
 type Queue struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -33,7 +99,7 @@ type Queue struct {
 	// milliseconds; 0: never.
 	GpuIdleReclaimMs int64 `protobuf:"varint,3,opt,name=gpu_idle_reclaim_ms,json=gpuIdleReclaimMs,proto3" json:"gpu_idle_reclaim_ms,omitempty"`
 	// Jobs of a higher tier go before all jobs of lower tiers, and preempt them.
-	// 0 to 1000, default 0.
+	// Not negative, default 0.
 	Tier int32 `protobuf:"varint,4,opt,name=tier,proto3" json:"tier,omitempty"`
 	// Who may submit to it: names of users, and of groups after "@". Empty:
 	// everybody.
@@ -42,13 +108,16 @@ type Queue struct {
 	NoPreempt bool `protobuf:"varint,6,opt,name=no_preempt,json=noPreempt,proto3" json:"no_preempt,omitempty"`
 	// It accepts no new jobs. Those that it has still run.
 	Disabled bool `protobuf:"varint,7,opt,name=disabled,proto3" json:"disabled,omitempty"`
-	// Its tasks run in the first of these pools that has room. Empty: on any node.
+	// Its tasks run in the first of these pools that has room. Empty: in
+	// the built-in pool "volley", or the one that the job names.
 	Pools []string `protobuf:"bytes,8,rep,name=pools,proto3" json:"pools,omitempty"`
 	Tags  []*Tag   `protobuf:"bytes,9,rep,name=tags,proto3" json:"tags,omitempty"`
 	// What else an AWS Batch client has set, to give it back unchanged.
-	AwsJson       string `protobuf:"bytes,10,opt,name=aws_json,json=awsJson,proto3" json:"aws_json,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	AwsJson string `protobuf:"bytes,10,opt,name=aws_json,json=awsJson,proto3" json:"aws_json,omitempty"`
+	// At most one for each cause, sorted by cause.
+	BlockedTimeouts []*BlockedTimeout `protobuf:"bytes,11,rep,name=blocked_timeouts,json=blockedTimeouts,proto3" json:"blocked_timeouts,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Queue) Reset() {
@@ -151,12 +220,76 @@ func (x *Queue) GetAwsJson() string {
 	return ""
 }
 
+func (x *Queue) GetBlockedTimeouts() []*BlockedTimeout {
+	if x != nil {
+		return x.BlockedTimeouts
+	}
+	return nil
+}
+
+// BlockedTimeout cancels the jobs of a queue that stay blocked (AWS Batch:
+// jobStateTimeLimitActions). Tasks that run are not stopped. The time starts
+// again when the cause or the leading coordinator changes.
+type BlockedTimeout struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Cause BlockCause             `protobuf:"varint,1,opt,name=cause,proto3,enum=volley.v1.BlockCause" json:"cause,omitempty"`
+	// In milliseconds, from a second to a year.
+	AfterMs       int64 `protobuf:"varint,2,opt,name=after_ms,json=afterMs,proto3" json:"after_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BlockedTimeout) Reset() {
+	*x = BlockedTimeout{}
+	mi := &file_volley_v1_queue_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BlockedTimeout) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BlockedTimeout) ProtoMessage() {}
+
+func (x *BlockedTimeout) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_queue_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BlockedTimeout.ProtoReflect.Descriptor instead.
+func (*BlockedTimeout) Descriptor() ([]byte, []int) {
+	return file_volley_v1_queue_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *BlockedTimeout) GetCause() BlockCause {
+	if x != nil {
+		return x.Cause
+	}
+	return BlockCause_BLOCK_CAUSE_UNSPECIFIED
+}
+
+func (x *BlockedTimeout) GetAfterMs() int64 {
+	if x != nil {
+		return x.AfterMs
+	}
+	return 0
+}
+
 type PutQueueRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Queue *Queue                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	// The names of the settings to change, such as "tier"; the others stay,
-	// whoever changes them meanwhile. Empty: all are replaced. A coordinator that
-	// knows no tiers always replaces all.
+	// whoever changes them meanwhile. Empty: all are replaced, but without a
+	// `mode`, those from `tier` on stay unless they are set, since the caller may
+	// not know them. A coordinator that knows no tiers always replaces all.
 	UpdateFields  []string `protobuf:"bytes,2,rep,name=update_fields,json=updateFields,proto3" json:"update_fields,omitempty"`
 	Mode          PutMode  `protobuf:"varint,3,opt,name=mode,proto3,enum=volley.v1.PutMode" json:"mode,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -165,7 +298,7 @@ type PutQueueRequest struct {
 
 func (x *PutQueueRequest) Reset() {
 	*x = PutQueueRequest{}
-	mi := &file_volley_v1_queue_proto_msgTypes[1]
+	mi := &file_volley_v1_queue_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -177,7 +310,7 @@ func (x *PutQueueRequest) String() string {
 func (*PutQueueRequest) ProtoMessage() {}
 
 func (x *PutQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_queue_proto_msgTypes[1]
+	mi := &file_volley_v1_queue_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -190,7 +323,7 @@ func (x *PutQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutQueueRequest.ProtoReflect.Descriptor instead.
 func (*PutQueueRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_queue_proto_rawDescGZIP(), []int{1}
+	return file_volley_v1_queue_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *PutQueueRequest) GetQueue() *Queue {
@@ -223,7 +356,7 @@ type PutQueueResponse struct {
 
 func (x *PutQueueResponse) Reset() {
 	*x = PutQueueResponse{}
-	mi := &file_volley_v1_queue_proto_msgTypes[2]
+	mi := &file_volley_v1_queue_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -235,7 +368,7 @@ func (x *PutQueueResponse) String() string {
 func (*PutQueueResponse) ProtoMessage() {}
 
 func (x *PutQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_queue_proto_msgTypes[2]
+	mi := &file_volley_v1_queue_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -248,7 +381,7 @@ func (x *PutQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutQueueResponse.ProtoReflect.Descriptor instead.
 func (*PutQueueResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_queue_proto_rawDescGZIP(), []int{2}
+	return file_volley_v1_queue_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *PutQueueResponse) GetQueue() *Queue {
@@ -266,7 +399,7 @@ type ListQueuesRequest struct {
 
 func (x *ListQueuesRequest) Reset() {
 	*x = ListQueuesRequest{}
-	mi := &file_volley_v1_queue_proto_msgTypes[3]
+	mi := &file_volley_v1_queue_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -278,7 +411,7 @@ func (x *ListQueuesRequest) String() string {
 func (*ListQueuesRequest) ProtoMessage() {}
 
 func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_queue_proto_msgTypes[3]
+	mi := &file_volley_v1_queue_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -291,7 +424,7 @@ func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesRequest.ProtoReflect.Descriptor instead.
 func (*ListQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_queue_proto_rawDescGZIP(), []int{3}
+	return file_volley_v1_queue_proto_rawDescGZIP(), []int{4}
 }
 
 type ListQueuesResponse struct {
@@ -303,7 +436,7 @@ type ListQueuesResponse struct {
 
 func (x *ListQueuesResponse) Reset() {
 	*x = ListQueuesResponse{}
-	mi := &file_volley_v1_queue_proto_msgTypes[4]
+	mi := &file_volley_v1_queue_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -315,7 +448,7 @@ func (x *ListQueuesResponse) String() string {
 func (*ListQueuesResponse) ProtoMessage() {}
 
 func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_queue_proto_msgTypes[4]
+	mi := &file_volley_v1_queue_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -328,7 +461,7 @@ func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesResponse.ProtoReflect.Descriptor instead.
 func (*ListQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_queue_proto_rawDescGZIP(), []int{4}
+	return file_volley_v1_queue_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ListQueuesResponse) GetQueues() []*QueueInfo {
@@ -345,7 +478,7 @@ type QueueInfo struct {
 	Jobs     uint64 `protobuf:"varint,2,opt,name=jobs,proto3" json:"jobs,omitempty"`
 	Runnable uint64 `protobuf:"varint,3,opt,name=runnable,proto3" json:"runnable,omitempty"`
 	Running  uint64 `protobuf:"varint,4,opt,name=running,proto3" json:"running,omitempty"`
-	// It has settings of its own.
+	// It has settings of its own. For `mode`, such queues and "default" exist.
 	Configured    bool `protobuf:"varint,5,opt,name=configured,proto3" json:"configured,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -353,7 +486,7 @@ type QueueInfo struct {
 
 func (x *QueueInfo) Reset() {
 	*x = QueueInfo{}
-	mi := &file_volley_v1_queue_proto_msgTypes[5]
+	mi := &file_volley_v1_queue_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -365,7 +498,7 @@ func (x *QueueInfo) String() string {
 func (*QueueInfo) ProtoMessage() {}
 
 func (x *QueueInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_queue_proto_msgTypes[5]
+	mi := &file_volley_v1_queue_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -378,7 +511,7 @@ func (x *QueueInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueInfo.ProtoReflect.Descriptor instead.
 func (*QueueInfo) Descriptor() ([]byte, []int) {
-	return file_volley_v1_queue_proto_rawDescGZIP(), []int{5}
+	return file_volley_v1_queue_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *QueueInfo) GetQueue() *Queue {
@@ -425,7 +558,7 @@ type DeleteQueueRequest struct {
 
 func (x *DeleteQueueRequest) Reset() {
 	*x = DeleteQueueRequest{}
-	mi := &file_volley_v1_queue_proto_msgTypes[6]
+	mi := &file_volley_v1_queue_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -437,7 +570,7 @@ func (x *DeleteQueueRequest) String() string {
 func (*DeleteQueueRequest) ProtoMessage() {}
 
 func (x *DeleteQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_queue_proto_msgTypes[6]
+	mi := &file_volley_v1_queue_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -450,7 +583,7 @@ func (x *DeleteQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteQueueRequest.ProtoReflect.Descriptor instead.
 func (*DeleteQueueRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_queue_proto_rawDescGZIP(), []int{6}
+	return file_volley_v1_queue_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *DeleteQueueRequest) GetName() string {
@@ -468,7 +601,7 @@ type DeleteQueueResponse struct {
 
 func (x *DeleteQueueResponse) Reset() {
 	*x = DeleteQueueResponse{}
-	mi := &file_volley_v1_queue_proto_msgTypes[7]
+	mi := &file_volley_v1_queue_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -480,7 +613,7 @@ func (x *DeleteQueueResponse) String() string {
 func (*DeleteQueueResponse) ProtoMessage() {}
 
 func (x *DeleteQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_queue_proto_msgTypes[7]
+	mi := &file_volley_v1_queue_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -493,14 +626,14 @@ func (x *DeleteQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteQueueResponse.ProtoReflect.Descriptor instead.
 func (*DeleteQueueResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_queue_proto_rawDescGZIP(), []int{7}
+	return file_volley_v1_queue_proto_rawDescGZIP(), []int{8}
 }
 
 var File_volley_v1_queue_proto protoreflect.FileDescriptor
 
 const file_volley_v1_queue_proto_rawDesc = "" +
 	"\n" +
-	"\x15volley/v1/queue.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/tag.proto\"\xd7\x02\n" +
+	"\x15volley/v1/queue.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/tag.proto\"\xa3\x03\n" +
 	"\x05Queue\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
 	"\x10cpu_on_gpu_nodes\x18\x02 \x01(\bR\rcpuOnGpuNodes\x12-\n" +
@@ -513,7 +646,11 @@ const file_volley_v1_queue_proto_rawDesc = "" +
 	"\x05pools\x18\b \x03(\tB\x04\x80\xd3\x18\aR\x05pools\x12(\n" +
 	"\x04tags\x18\t \x03(\v2\x0e.volley.v1.TagB\x04\x80\xd3\x18\aR\x04tags\x12\x1f\n" +
 	"\baws_json\x18\n" +
-	" \x01(\tB\x04\x80\xd3\x18\aR\aawsJson\"\x86\x01\n" +
+	" \x01(\tB\x04\x80\xd3\x18\aR\aawsJson\x12J\n" +
+	"\x10blocked_timeouts\x18\v \x03(\v2\x19.volley.v1.BlockedTimeoutB\x04\x80\xd3\x18\aR\x0fblockedTimeouts\"d\n" +
+	"\x0eBlockedTimeout\x121\n" +
+	"\x05cause\x18\x01 \x01(\x0e2\x15.volley.v1.BlockCauseB\x04\x80\xd3\x18\aR\x05cause\x12\x1f\n" +
+	"\bafter_ms\x18\x02 \x01(\x03B\x04\x80\xd3\x18\aR\aafterMs\"\x86\x01\n" +
 	"\x0fPutQueueRequest\x12&\n" +
 	"\x05queue\x18\x01 \x01(\v2\x10.volley.v1.QueueR\x05queue\x12#\n" +
 	"\rupdate_fields\x18\x02 \x03(\tR\fupdateFields\x12&\n" +
@@ -533,7 +670,14 @@ const file_volley_v1_queue_proto_rawDesc = "" +
 	"configured\"(\n" +
 	"\x12DeleteQueueRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\x15\n" +
-	"\x13DeleteQueueResponse2\xf6\x01\n" +
+	"\x13DeleteQueueResponse*\x99\x01\n" +
+	"\n" +
+	"BlockCause\x12\x1b\n" +
+	"\x17BLOCK_CAUSE_UNSPECIFIED\x10\x00\x12\x18\n" +
+	"\x14BLOCK_CAUSE_NO_NODES\x10\x01\x12\x1a\n" +
+	"\x16BLOCK_CAUSE_POOL_LIMIT\x10\x02\x12\x19\n" +
+	"\x15BLOCK_CAUSE_NODE_SIZE\x10\x03\x12\x1d\n" +
+	"\x19BLOCK_CAUSE_POOL_DISABLED\x10\x042\xf6\x01\n" +
 	"\fQueueService\x12H\n" +
 	"\bPutQueue\x12\x1a.volley.v1.PutQueueRequest\x1a\x1b.volley.v1.PutQueueResponse\"\x03\x90\x02\x02\x12N\n" +
 	"\n" +
@@ -552,37 +696,42 @@ func file_volley_v1_queue_proto_rawDescGZIP() []byte {
 	return file_volley_v1_queue_proto_rawDescData
 }
 
-var file_volley_v1_queue_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_volley_v1_queue_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_volley_v1_queue_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_volley_v1_queue_proto_goTypes = []any{
-	(*Queue)(nil),               // 0: volley.v1.Queue
-	(*PutQueueRequest)(nil),     // 1: volley.v1.PutQueueRequest
-	(*PutQueueResponse)(nil),    // 2: volley.v1.PutQueueResponse
-	(*ListQueuesRequest)(nil),   // 3: volley.v1.ListQueuesRequest
-	(*ListQueuesResponse)(nil),  // 4: volley.v1.ListQueuesResponse
-	(*QueueInfo)(nil),           // 5: volley.v1.QueueInfo
-	(*DeleteQueueRequest)(nil),  // 6: volley.v1.DeleteQueueRequest
-	(*DeleteQueueResponse)(nil), // 7: volley.v1.DeleteQueueResponse
-	(*Tag)(nil),                 // 8: volley.v1.Tag
-	(PutMode)(0),                // 9: volley.v1.PutMode
+	(BlockCause)(0),             // 0: volley.v1.BlockCause
+	(*Queue)(nil),               // 1: volley.v1.Queue
+	(*BlockedTimeout)(nil),      // 2: volley.v1.BlockedTimeout
+	(*PutQueueRequest)(nil),     // 3: volley.v1.PutQueueRequest
+	(*PutQueueResponse)(nil),    // 4: volley.v1.PutQueueResponse
+	(*ListQueuesRequest)(nil),   // 5: volley.v1.ListQueuesRequest
+	(*ListQueuesResponse)(nil),  // 6: volley.v1.ListQueuesResponse
+	(*QueueInfo)(nil),           // 7: volley.v1.QueueInfo
+	(*DeleteQueueRequest)(nil),  // 8: volley.v1.DeleteQueueRequest
+	(*DeleteQueueResponse)(nil), // 9: volley.v1.DeleteQueueResponse
+	(*Tag)(nil),                 // 10: volley.v1.Tag
+	(PutMode)(0),                // 11: volley.v1.PutMode
 }
 var file_volley_v1_queue_proto_depIdxs = []int32{
-	8, // 0: volley.v1.Queue.tags:type_name -> volley.v1.Tag
-	0, // 1: volley.v1.PutQueueRequest.queue:type_name -> volley.v1.Queue
-	9, // 2: volley.v1.PutQueueRequest.mode:type_name -> volley.v1.PutMode
-	0, // 3: volley.v1.PutQueueResponse.queue:type_name -> volley.v1.Queue
-	5, // 4: volley.v1.ListQueuesResponse.queues:type_name -> volley.v1.QueueInfo
-	0, // 5: volley.v1.QueueInfo.queue:type_name -> volley.v1.Queue
-	1, // 6: volley.v1.QueueService.PutQueue:input_type -> volley.v1.PutQueueRequest
-	3, // 7: volley.v1.QueueService.ListQueues:input_type -> volley.v1.ListQueuesRequest
-	6, // 8: volley.v1.QueueService.DeleteQueue:input_type -> volley.v1.DeleteQueueRequest
-	2, // 9: volley.v1.QueueService.PutQueue:output_type -> volley.v1.PutQueueResponse
-	4, // 10: volley.v1.QueueService.ListQueues:output_type -> volley.v1.ListQueuesResponse
-	7, // 11: volley.v1.QueueService.DeleteQueue:output_type -> volley.v1.DeleteQueueResponse
-	9, // [9:12] is the sub-list for method output_type
-	6, // [6:9] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	10, // 0: volley.v1.Queue.tags:type_name -> volley.v1.Tag
+	2,  // 1: volley.v1.Queue.blocked_timeouts:type_name -> volley.v1.BlockedTimeout
+	0,  // 2: volley.v1.BlockedTimeout.cause:type_name -> volley.v1.BlockCause
+	1,  // 3: volley.v1.PutQueueRequest.queue:type_name -> volley.v1.Queue
+	11, // 4: volley.v1.PutQueueRequest.mode:type_name -> volley.v1.PutMode
+	1,  // 5: volley.v1.PutQueueResponse.queue:type_name -> volley.v1.Queue
+	7,  // 6: volley.v1.ListQueuesResponse.queues:type_name -> volley.v1.QueueInfo
+	1,  // 7: volley.v1.QueueInfo.queue:type_name -> volley.v1.Queue
+	3,  // 8: volley.v1.QueueService.PutQueue:input_type -> volley.v1.PutQueueRequest
+	5,  // 9: volley.v1.QueueService.ListQueues:input_type -> volley.v1.ListQueuesRequest
+	8,  // 10: volley.v1.QueueService.DeleteQueue:input_type -> volley.v1.DeleteQueueRequest
+	4,  // 11: volley.v1.QueueService.PutQueue:output_type -> volley.v1.PutQueueResponse
+	6,  // 12: volley.v1.QueueService.ListQueues:output_type -> volley.v1.ListQueuesResponse
+	9,  // 13: volley.v1.QueueService.DeleteQueue:output_type -> volley.v1.DeleteQueueResponse
+	11, // [11:14] is the sub-list for method output_type
+	8,  // [8:11] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_queue_proto_init() }
@@ -597,13 +746,14 @@ func file_volley_v1_queue_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_queue_proto_rawDesc), len(file_volley_v1_queue_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   8,
+			NumEnums:      1,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
 		GoTypes:           file_volley_v1_queue_proto_goTypes,
 		DependencyIndexes: file_volley_v1_queue_proto_depIdxs,
+		EnumInfos:         file_volley_v1_queue_proto_enumTypes,
 		MessageInfos:      file_volley_v1_queue_proto_msgTypes,
 	}.Build()
 	File_volley_v1_queue_proto = out.File

@@ -3120,7 +3120,9 @@ type Grant struct {
 	// Not 0: the lease is new, has one task, and is queued for a slot that other
 	// leases use. The task starts when no task waits or runs under the lease with
 	// this number, nor under an earlier lease with the same `slot`.
-	Slot          uint64 `protobuf:"varint,13,opt,name=slot,proto3" json:"slot,omitempty"`
+	Slot uint64 `protobuf:"varint,13,opt,name=slot,proto3" json:"slot,omitempty"`
+	// The pool that the lease runs in. Empty: the built-in pool "volley".
+	Pool          string `protobuf:"bytes,14,opt,name=pool,proto3" json:"pool,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3244,6 +3246,13 @@ func (x *Grant) GetSlot() uint64 {
 		return x.Slot
 	}
 	return 0
+}
+
+func (x *Grant) GetPool() string {
+	if x != nil {
+		return x.Pool
+	}
+	return ""
 }
 
 // Gang identifies the attempt of a multi-node job that a lease belongs to.
@@ -3974,7 +3983,7 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\x06job_id\x18\x02 \x01(\tR\x05jobId\x12&\n" +
 	"\x04spec\x18\x03 \x01(\v2\x12.volley.v1.JobSpecR\x04spec\x12\x12\n" +
 	"\x04size\x18\x04 \x01(\x04R\x04size\x120\n" +
-	"\asecrets\x18\x05 \x03(\v2\x11.volley.v1.EnvVarB\x03\x80\x01\x01R\asecrets\"\x90\x03\n" +
+	"\asecrets\x18\x05 \x03(\v2\x11.volley.v1.EnvVarB\x03\x80\x01\x01R\asecrets\"\xa4\x03\n" +
 	"\x05Grant\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x10\n" +
 	"\x03job\x18\x02 \x01(\x04R\x03job\x12\x18\n" +
@@ -3990,7 +3999,8 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	" \x01(\v2\x0f.volley.v1.GangR\x04gang\x12\x14\n" +
 	"\x05saved\x18\v \x03(\x04R\x05saved\x12:\n" +
 	"\fdone_records\x18\f \x03(\v2\x17.volley.v1.RecordReportR\vdoneRecords\x12\x12\n" +
-	"\x04slot\x18\r \x01(\x04R\x04slot\"6\n" +
+	"\x04slot\x18\r \x01(\x04R\x04slot\x12\x12\n" +
+	"\x04pool\x18\x0e \x01(\tR\x04pool\"6\n" +
 	"\x04Gang\x12\x14\n" +
 	"\x05nodes\x18\x01 \x01(\rR\x05nodes\x12\x18\n" +
 	"\anumbers\x18\x02 \x03(\rR\anumbers\"_\n" +

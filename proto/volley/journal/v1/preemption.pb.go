@@ -7,6 +7,7 @@
 package journalv1
 
 import (
+	_ "github.com/volley-batch/volley/proto/volley/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
@@ -92,7 +93,9 @@ type KeptRoom struct {
 	// Tasks of the job, or nodes of a multi-node job. 0: nothing is kept any more.
 	Count uint32 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
 	// For a multi-node job: the numbers of those nodes, ascending.
-	Numbers       []uint32 `protobuf:"varint,3,rep,packed,name=numbers,proto3" json:"numbers,omitempty"`
+	Numbers []uint32 `protobuf:"varint,3,rep,packed,name=numbers,proto3" json:"numbers,omitempty"`
+	// As in Grant.
+	Pool          string `protobuf:"bytes,4,opt,name=pool,proto3" json:"pool,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -146,6 +149,13 @@ func (x *KeptRoom) GetNumbers() []uint32 {
 		return x.Numbers
 	}
 	return nil
+}
+
+func (x *KeptRoom) GetPool() string {
+	if x != nil {
+		return x.Pool
+	}
+	return ""
 }
 
 // LostWork is the work that preempted tasks had not saved when they were told
@@ -359,15 +369,16 @@ var File_volley_journal_v1_preemption_proto protoreflect.FileDescriptor
 
 const file_volley_journal_v1_preemption_proto_rawDesc = "" +
 	"\n" +
-	"\"volley/journal/v1/preemption.proto\x12\x11volley.journal.v1\"\x80\x01\n" +
+	"\"volley/journal/v1/preemption.proto\x12\x11volley.journal.v1\x1a\x16volley/v1/format.proto\"\x80\x01\n" +
 	"\bKeepRoom\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\x04R\x03job\x121\n" +
 	"\x05rooms\x18\x02 \x03(\v2\x1b.volley.journal.v1.KeptRoomR\x05rooms\x12/\n" +
-	"\x04lost\x18\x03 \x03(\v2\x1b.volley.journal.v1.LostWorkR\x04lost\"R\n" +
+	"\x04lost\x18\x03 \x03(\v2\x1b.volley.journal.v1.LostWorkR\x04lost\"l\n" +
 	"\bKeptRoom\x12\x16\n" +
 	"\x06worker\x18\x01 \x01(\rR\x06worker\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\rR\x05count\x12\x18\n" +
-	"\anumbers\x18\x03 \x03(\rR\anumbers\"o\n" +
+	"\anumbers\x18\x03 \x03(\rR\anumbers\x12\x18\n" +
+	"\x04pool\x18\x04 \x01(\tB\x04\x80\xd3\x18\aR\x04pool\"o\n" +
 	"\bLostWork\x12\x12\n" +
 	"\x04pool\x18\x01 \x01(\tR\x04pool\x12\x14\n" +
 	"\x05tasks\x18\x02 \x01(\x04R\x05tasks\x12\x17\n" +
