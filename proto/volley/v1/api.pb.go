@@ -28,6 +28,9 @@ const (
 	JobSort_JOB_SORT_CREATED     JobSort = 1
 	JobSort_JOB_SORT_STARTED     JobSort = 2
 	JobSort_JOB_SORT_STOPPED     JobSort = 3
+	// Only jobs with tasks that wait for room, in the order in which they would
+	// start if users took equal turns from now on. There is one page.
+	JobSort_JOB_SORT_NEXT_TO_START JobSort = 4
 )
 
 // Enum value maps for JobSort.
@@ -37,12 +40,14 @@ var (
 		1: "JOB_SORT_CREATED",
 		2: "JOB_SORT_STARTED",
 		3: "JOB_SORT_STOPPED",
+		4: "JOB_SORT_NEXT_TO_START",
 	}
 	JobSort_value = map[string]int32{
-		"JOB_SORT_UNSPECIFIED": 0,
-		"JOB_SORT_CREATED":     1,
-		"JOB_SORT_STARTED":     2,
-		"JOB_SORT_STOPPED":     3,
+		"JOB_SORT_UNSPECIFIED":   0,
+		"JOB_SORT_CREATED":       1,
+		"JOB_SORT_STARTED":       2,
+		"JOB_SORT_STOPPED":       3,
+		"JOB_SORT_NEXT_TO_START": 4,
 	}
 )
 
@@ -872,9 +877,16 @@ type DescribeJobsRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	JobIds []string               `protobuf:"bytes,1,rep,name=job_ids,json=jobIds,proto3" json:"job_ids,omitempty"`
 	// Include the specs.
-	WithSpec      bool `protobuf:"varint,2,opt,name=with_spec,json=withSpec,proto3" json:"with_spec,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	WithSpec bool `protobuf:"varint,2,opt,name=with_spec,json=withSpec,proto3" json:"with_spec,omitempty"`
+	// For callers that poll many tasks. Names are not accepted as ids. Only the
+	// first detail of each job has `job`, `spec` and `depends_on`. Tasks have no
+	// parameters, output, directories and `saving`, and there is no Spot advice.
+	Brief bool `protobuf:"varint,3,opt,name=brief,proto3" json:"brief,omitempty"`
+	// With `brief`: explain the jobs of which a waiting task, or the whole, was
+	// asked for while it waits.
+	WithExplanations bool `protobuf:"varint,4,opt,name=with_explanations,json=withExplanations,proto3" json:"with_explanations,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *DescribeJobsRequest) Reset() {
@@ -921,9 +933,28 @@ func (x *DescribeJobsRequest) GetWithSpec() bool {
 	return false
 }
 
+func (x *DescribeJobsRequest) GetBrief() bool {
+	if x != nil {
+		return x.Brief
+	}
+	return false
+}
+
+func (x *DescribeJobsRequest) GetWithExplanations() bool {
+	if x != nil {
+		return x.WithExplanations
+	}
+	return false
+}
+
 type DescribeJobsResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Jobs          []*JobDetail           `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Jobs  []*JobDetail           `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"`
+	// With `brief`: for each of `jobs`, the position of its id in the request. An
+	// older coordinator sends none.
+	Positions []uint32 `protobuf:"varint,2,rep,packed,name=positions,proto3" json:"positions,omitempty"`
+	// By job id, as from a brief ExplainJob. They may be two seconds old.
+	Explanations  map[string]*ExplainJobResponse `protobuf:"bytes,3,rep,name=explanations,proto3" json:"explanations,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -961,6 +992,20 @@ func (*DescribeJobsResponse) Descriptor() ([]byte, []int) {
 func (x *DescribeJobsResponse) GetJobs() []*JobDetail {
 	if x != nil {
 		return x.Jobs
+	}
+	return nil
+}
+
+func (x *DescribeJobsResponse) GetPositions() []uint32 {
+	if x != nil {
+		return x.Positions
+	}
+	return nil
+}
+
+func (x *DescribeJobsResponse) GetExplanations() map[string]*ExplainJobResponse {
+	if x != nil {
+		return x.Explanations
 	}
 	return nil
 }
@@ -1164,7 +1209,17 @@ type ListJobsRequest struct {
 	// Who submitted it.
 	User string `protobuf:"bytes,11,opt,name=user,proto3" json:"user,omitempty"`
 	// Only the caller's jobs. Exclusive with `user`.
-	Mine          bool `protobuf:"varint,12,opt,name=mine,proto3" json:"mine,omitempty"`
+	Mine bool `protobuf:"varint,12,opt,name=mine,proto3" json:"mine,omitempty"`
+	// `name` matches in upper and lower case.
+	IgnoreCase bool `protobuf:"varint,13,opt,name=ignore_case,json=ignoreCase,proto3" json:"ignore_case,omitempty"`
+	// The job definition: NAME:REVISION, NAME for all revisions, or the beginning
+	// of a name and '*'.
+	Definition string `protobuf:"bytes,14,opt,name=definition,proto3" json:"definition,omitempty"`
+	// As in Job.share_identifier.
+	ShareIdentifier string `protobuf:"bytes,15,opt,name=share_identifier,json=shareIdentifier,proto3" json:"share_identifier,omitempty"`
+	// `states` are meant as in AWS Batch: an array is PENDING until it has ended,
+	// and a job with limits is RUNNABLE in place of STARTING.
+	AwsStates     bool `protobuf:"varint,16,opt,name=aws_states,json=awsStates,proto3" json:"aws_states,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1279,6 +1334,34 @@ func (x *ListJobsRequest) GetUser() string {
 func (x *ListJobsRequest) GetMine() bool {
 	if x != nil {
 		return x.Mine
+	}
+	return false
+}
+
+func (x *ListJobsRequest) GetIgnoreCase() bool {
+	if x != nil {
+		return x.IgnoreCase
+	}
+	return false
+}
+
+func (x *ListJobsRequest) GetDefinition() string {
+	if x != nil {
+		return x.Definition
+	}
+	return ""
+}
+
+func (x *ListJobsRequest) GetShareIdentifier() string {
+	if x != nil {
+		return x.ShareIdentifier
+	}
+	return ""
+}
+
+func (x *ListJobsRequest) GetAwsStates() bool {
+	if x != nil {
+		return x.AwsStates
 	}
 	return false
 }
@@ -2522,8 +2605,10 @@ func (x *ListResultsResponse) GetRanked() uint64 {
 }
 
 type ExplainJobRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	JobId string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	// Leave out `failures`, `remarks` and `turn`.
+	Brief         bool `protobuf:"varint,2,opt,name=brief,proto3" json:"brief,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2563,6 +2648,13 @@ func (x *ExplainJobRequest) GetJobId() string {
 		return x.JobId
 	}
 	return ""
+}
+
+func (x *ExplainJobRequest) GetBrief() bool {
+	if x != nil {
+		return x.Brief
+	}
+	return false
 }
 
 type ExplainJobResponse struct {
@@ -4858,12 +4950,19 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\achanged\x18\x04 \x01(\x04R\achanged\x12\x16\n" +
 	"\x06failed\x18\x05 \x01(\x04R\x06failed\x12\x1f\n" +
 	"\vin_progress\x18\x06 \x01(\x04R\n" +
-	"inProgress\"K\n" +
+	"inProgress\"\x8e\x01\n" +
 	"\x13DescribeJobsRequest\x12\x17\n" +
 	"\ajob_ids\x18\x01 \x03(\tR\x06jobIds\x12\x1b\n" +
-	"\twith_spec\x18\x02 \x01(\bR\bwithSpec\"@\n" +
+	"\twith_spec\x18\x02 \x01(\bR\bwithSpec\x12\x14\n" +
+	"\x05brief\x18\x03 \x01(\bR\x05brief\x12+\n" +
+	"\x11with_explanations\x18\x04 \x01(\bR\x10withExplanations\"\x95\x02\n" +
 	"\x14DescribeJobsResponse\x12(\n" +
-	"\x04jobs\x18\x01 \x03(\v2\x14.volley.v1.JobDetailR\x04jobs\"\xeb\x01\n" +
+	"\x04jobs\x18\x01 \x03(\v2\x14.volley.v1.JobDetailR\x04jobs\x12\x1c\n" +
+	"\tpositions\x18\x02 \x03(\rR\tpositions\x12U\n" +
+	"\fexplanations\x18\x03 \x03(\v21.volley.v1.DescribeJobsResponse.ExplanationsEntryR\fexplanations\x1a^\n" +
+	"\x11ExplanationsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x123\n" +
+	"\x05value\x18\x02 \x01(\v2\x1d.volley.v1.ExplainJobResponseR\x05value:\x028\x01\"\xeb\x01\n" +
 	"\tJobDetail\x12 \n" +
 	"\x03job\x18\x01 \x01(\v2\x0e.volley.v1.JobR\x03job\x12&\n" +
 	"\x05child\x18\x02 \x01(\v2\x10.volley.v1.ChildR\x05child\x12&\n" +
@@ -4880,7 +4979,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\brepeated\x18\x04 \x01(\x01R\brepeated\x12\x1b\n" +
 	"\tlength_ms\x18\x05 \x01(\x03R\blengthMs\x12#\n" +
 	"\rcheckpoint_ms\x18\x06 \x01(\x03R\fcheckpointMs\x12\x19\n" +
-	"\bevery_ms\x18\a \x01(\x03R\aeveryMs\"\xe8\x02\n" +
+	"\bevery_ms\x18\a \x01(\x03R\aeveryMs\"\xf3\x03\n" +
 	"\x0fListJobsRequest\x12+\n" +
 	"\x06states\x18\x01 \x03(\x0e2\x13.volley.v1.JobStateR\x06states\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x12\n" +
@@ -4895,7 +4994,15 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"page_token\x18\n" +
 	" \x01(\tR\tpageToken\x12\x12\n" +
 	"\x04user\x18\v \x01(\tR\x04user\x12\x12\n" +
-	"\x04mine\x18\f \x01(\bR\x04mine\"^\n" +
+	"\x04mine\x18\f \x01(\bR\x04mine\x12\x1f\n" +
+	"\vignore_case\x18\r \x01(\bR\n" +
+	"ignoreCase\x12\x1e\n" +
+	"\n" +
+	"definition\x18\x0e \x01(\tR\n" +
+	"definition\x12)\n" +
+	"\x10share_identifier\x18\x0f \x01(\tR\x0fshareIdentifier\x12\x1d\n" +
+	"\n" +
+	"aws_states\x18\x10 \x01(\bR\tawsStates\"^\n" +
 	"\x10ListJobsResponse\x12\"\n" +
 	"\x04jobs\x18\x01 \x03(\v2\x0e.volley.v1.JobR\x04jobs\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\x95\x01\n" +
@@ -4977,9 +5084,10 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x12only_record_errors\x18\x06 \x01(\bR\x10onlyRecordErrors\"S\n" +
 	"\x13ListResultsResponse\x12$\n" +
 	"\x04rows\x18\x01 \x03(\v2\x10.volley.v1.ChildR\x04rows\x12\x16\n" +
-	"\x06ranked\x18\x02 \x01(\x04R\x06ranked\"*\n" +
+	"\x06ranked\x18\x02 \x01(\x04R\x06ranked\"@\n" +
 	"\x11ExplainJobRequest\x12\x15\n" +
-	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"\xdd\x02\n" +
+	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
+	"\x05brief\x18\x02 \x01(\bR\x05brief\"\xdd\x02\n" +
 	"\x12ExplainJobResponse\x12)\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x13.volley.v1.JobStateR\x05state\x12'\n" +
 	"\x04tier\x18\x02 \x01(\x0e2\x13.volley.v1.WaitTierR\x04tier\x12\x16\n" +
@@ -5195,12 +5303,13 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x0eGetBlobRequest\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\fR\x06digest\"%\n" +
 	"\x0fGetBlobResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data*e\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data*\x81\x01\n" +
 	"\aJobSort\x12\x18\n" +
 	"\x14JOB_SORT_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10JOB_SORT_CREATED\x10\x01\x12\x14\n" +
 	"\x10JOB_SORT_STARTED\x10\x02\x12\x14\n" +
-	"\x10JOB_SORT_STOPPED\x10\x03*U\n" +
+	"\x10JOB_SORT_STOPPED\x10\x03\x12\x1a\n" +
+	"\x16JOB_SORT_NEXT_TO_START\x10\x04*U\n" +
 	"\tLogStream\x12\x1a\n" +
 	"\x16LOG_STREAM_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11LOG_STREAM_STDOUT\x10\x01\x12\x15\n" +
@@ -5283,7 +5392,7 @@ func file_volley_v1_api_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_api_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_volley_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
+var file_volley_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
 var file_volley_v1_api_proto_goTypes = []any{
 	(JobSort)(0),                     // 0: volley.v1.JobSort
 	(LogStream)(0),                   // 1: volley.v1.LogStream
@@ -5350,120 +5459,123 @@ var file_volley_v1_api_proto_goTypes = []any{
 	(*PutBlobResponse)(nil),          // 62: volley.v1.PutBlobResponse
 	(*GetBlobRequest)(nil),           // 63: volley.v1.GetBlobRequest
 	(*GetBlobResponse)(nil),          // 64: volley.v1.GetBlobResponse
-	(*JobSpec)(nil),                  // 65: volley.v1.JobSpec
-	(*Job)(nil),                      // 66: volley.v1.Job
-	(*Child)(nil),                    // 67: volley.v1.Child
-	(*Dependency)(nil),               // 68: volley.v1.Dependency
-	(JobState)(0),                    // 69: volley.v1.JobState
-	(*Label)(nil),                    // 70: volley.v1.Label
-	(*Turn)(nil),                     // 71: volley.v1.Turn
-	(BlockCause)(0),                  // 72: volley.v1.BlockCause
-	(*Resources)(nil),                // 73: volley.v1.Resources
-	(*ImageSupport)(nil),             // 74: volley.v1.ImageSupport
-	(*Saving)(nil),                   // 75: volley.v1.Saving
+	nil,                              // 65: volley.v1.DescribeJobsResponse.ExplanationsEntry
+	(*JobSpec)(nil),                  // 66: volley.v1.JobSpec
+	(*Job)(nil),                      // 67: volley.v1.Job
+	(*Child)(nil),                    // 68: volley.v1.Child
+	(*Dependency)(nil),               // 69: volley.v1.Dependency
+	(JobState)(0),                    // 70: volley.v1.JobState
+	(*Label)(nil),                    // 71: volley.v1.Label
+	(*Turn)(nil),                     // 72: volley.v1.Turn
+	(BlockCause)(0),                  // 73: volley.v1.BlockCause
+	(*Resources)(nil),                // 74: volley.v1.Resources
+	(*ImageSupport)(nil),             // 75: volley.v1.ImageSupport
+	(*Saving)(nil),                   // 76: volley.v1.Saving
 }
 var file_volley_v1_api_proto_depIdxs = []int32{
-	65, // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
-	66, // 1: volley.v1.SubmitJobResponse.job:type_name -> volley.v1.Job
-	65, // 2: volley.v1.PlanJobRequest.spec:type_name -> volley.v1.JobSpec
+	66, // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
+	67, // 1: volley.v1.SubmitJobResponse.job:type_name -> volley.v1.Job
+	66, // 2: volley.v1.PlanJobRequest.spec:type_name -> volley.v1.JobSpec
 	11, // 3: volley.v1.PlanJobResponse.records:type_name -> volley.v1.RecordPlan
 	14, // 4: volley.v1.DescribeJobsResponse.jobs:type_name -> volley.v1.JobDetail
-	66, // 5: volley.v1.JobDetail.job:type_name -> volley.v1.Job
-	67, // 6: volley.v1.JobDetail.child:type_name -> volley.v1.Child
-	65, // 7: volley.v1.JobDetail.spec:type_name -> volley.v1.JobSpec
-	68, // 8: volley.v1.JobDetail.depends_on:type_name -> volley.v1.Dependency
-	15, // 9: volley.v1.JobDetail.spot_advice:type_name -> volley.v1.SpotAdvice
-	69, // 10: volley.v1.ListJobsRequest.states:type_name -> volley.v1.JobState
-	70, // 11: volley.v1.ListJobsRequest.labels:type_name -> volley.v1.Label
-	0,  // 12: volley.v1.ListJobsRequest.sort:type_name -> volley.v1.JobSort
-	66, // 13: volley.v1.ListJobsResponse.jobs:type_name -> volley.v1.Job
-	69, // 14: volley.v1.ListChildrenRequest.states:type_name -> volley.v1.JobState
-	67, // 15: volley.v1.ListChildrenResponse.children:type_name -> volley.v1.Child
-	66, // 16: volley.v1.WatchJobResponse.job:type_name -> volley.v1.Job
-	1,  // 17: volley.v1.ReadLogsRequest.streams:type_name -> volley.v1.LogStream
-	31, // 18: volley.v1.ReadLogsRequest.after:type_name -> volley.v1.LogPosition
-	1,  // 19: volley.v1.LogPosition.stream:type_name -> volley.v1.LogStream
-	1,  // 20: volley.v1.ReadLogsResponse.stream:type_name -> volley.v1.LogStream
-	69, // 21: volley.v1.ReadJobLogsRequest.states:type_name -> volley.v1.JobState
-	1,  // 22: volley.v1.ReadJobLogsRequest.streams:type_name -> volley.v1.LogStream
-	35, // 23: volley.v1.ReadJobLogsResponse.logs:type_name -> volley.v1.TaskLog
-	1,  // 24: volley.v1.TaskLog.stream:type_name -> volley.v1.LogStream
-	69, // 25: volley.v1.ListResultsRequest.states:type_name -> volley.v1.JobState
-	2,  // 26: volley.v1.ListResultsRequest.order:type_name -> volley.v1.ResultOrder
-	67, // 27: volley.v1.ListResultsResponse.rows:type_name -> volley.v1.Child
-	69, // 28: volley.v1.ExplainJobResponse.state:type_name -> volley.v1.JobState
-	3,  // 29: volley.v1.ExplainJobResponse.tier:type_name -> volley.v1.WaitTier
-	40, // 30: volley.v1.ExplainJobResponse.failures:type_name -> volley.v1.FailureGroup
-	40, // 31: volley.v1.ExplainJobResponse.remarks:type_name -> volley.v1.FailureGroup
-	71, // 32: volley.v1.ExplainJobResponse.turn:type_name -> volley.v1.Turn
-	72, // 33: volley.v1.ExplainJobResponse.block_cause:type_name -> volley.v1.BlockCause
-	43, // 34: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
-	43, // 35: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
-	4,  // 36: volley.v1.Node.state:type_name -> volley.v1.NodeState
-	73, // 37: volley.v1.Node.capacity:type_name -> volley.v1.Resources
-	73, // 38: volley.v1.Node.used:type_name -> volley.v1.Resources
-	70, // 39: volley.v1.Node.labels:type_name -> volley.v1.Label
-	54, // 40: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
-	45, // 41: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
-	44, // 42: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
-	74, // 43: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
-	48, // 44: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
-	5,  // 45: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
-	49, // 46: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
-	53, // 47: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
-	52, // 48: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
-	73, // 49: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
-	75, // 50: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
-	6,  // 51: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
-	57, // 52: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
-	58, // 53: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
-	7,  // 54: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
-	12, // 55: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
-	16, // 56: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
-	18, // 57: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
-	20, // 58: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
-	22, // 59: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
-	24, // 60: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
-	26, // 61: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
-	28, // 62: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
-	30, // 63: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
-	33, // 64: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
-	36, // 65: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
-	38, // 66: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
-	9,  // 67: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
-	41, // 68: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
-	46, // 69: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
-	50, // 70: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
-	55, // 71: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
-	59, // 72: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
-	61, // 73: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
-	63, // 74: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
-	8,  // 75: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
-	13, // 76: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
-	17, // 77: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
-	19, // 78: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
-	21, // 79: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
-	23, // 80: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
-	25, // 81: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
-	27, // 82: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
-	29, // 83: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
-	32, // 84: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
-	34, // 85: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
-	37, // 86: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
-	39, // 87: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
-	10, // 88: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
-	42, // 89: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
-	47, // 90: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
-	51, // 91: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
-	56, // 92: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
-	60, // 93: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
-	62, // 94: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
-	64, // 95: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
-	75, // [75:96] is the sub-list for method output_type
-	54, // [54:75] is the sub-list for method input_type
-	54, // [54:54] is the sub-list for extension type_name
-	54, // [54:54] is the sub-list for extension extendee
-	0,  // [0:54] is the sub-list for field type_name
+	65, // 5: volley.v1.DescribeJobsResponse.explanations:type_name -> volley.v1.DescribeJobsResponse.ExplanationsEntry
+	67, // 6: volley.v1.JobDetail.job:type_name -> volley.v1.Job
+	68, // 7: volley.v1.JobDetail.child:type_name -> volley.v1.Child
+	66, // 8: volley.v1.JobDetail.spec:type_name -> volley.v1.JobSpec
+	69, // 9: volley.v1.JobDetail.depends_on:type_name -> volley.v1.Dependency
+	15, // 10: volley.v1.JobDetail.spot_advice:type_name -> volley.v1.SpotAdvice
+	70, // 11: volley.v1.ListJobsRequest.states:type_name -> volley.v1.JobState
+	71, // 12: volley.v1.ListJobsRequest.labels:type_name -> volley.v1.Label
+	0,  // 13: volley.v1.ListJobsRequest.sort:type_name -> volley.v1.JobSort
+	67, // 14: volley.v1.ListJobsResponse.jobs:type_name -> volley.v1.Job
+	70, // 15: volley.v1.ListChildrenRequest.states:type_name -> volley.v1.JobState
+	68, // 16: volley.v1.ListChildrenResponse.children:type_name -> volley.v1.Child
+	67, // 17: volley.v1.WatchJobResponse.job:type_name -> volley.v1.Job
+	1,  // 18: volley.v1.ReadLogsRequest.streams:type_name -> volley.v1.LogStream
+	31, // 19: volley.v1.ReadLogsRequest.after:type_name -> volley.v1.LogPosition
+	1,  // 20: volley.v1.LogPosition.stream:type_name -> volley.v1.LogStream
+	1,  // 21: volley.v1.ReadLogsResponse.stream:type_name -> volley.v1.LogStream
+	70, // 22: volley.v1.ReadJobLogsRequest.states:type_name -> volley.v1.JobState
+	1,  // 23: volley.v1.ReadJobLogsRequest.streams:type_name -> volley.v1.LogStream
+	35, // 24: volley.v1.ReadJobLogsResponse.logs:type_name -> volley.v1.TaskLog
+	1,  // 25: volley.v1.TaskLog.stream:type_name -> volley.v1.LogStream
+	70, // 26: volley.v1.ListResultsRequest.states:type_name -> volley.v1.JobState
+	2,  // 27: volley.v1.ListResultsRequest.order:type_name -> volley.v1.ResultOrder
+	68, // 28: volley.v1.ListResultsResponse.rows:type_name -> volley.v1.Child
+	70, // 29: volley.v1.ExplainJobResponse.state:type_name -> volley.v1.JobState
+	3,  // 30: volley.v1.ExplainJobResponse.tier:type_name -> volley.v1.WaitTier
+	40, // 31: volley.v1.ExplainJobResponse.failures:type_name -> volley.v1.FailureGroup
+	40, // 32: volley.v1.ExplainJobResponse.remarks:type_name -> volley.v1.FailureGroup
+	72, // 33: volley.v1.ExplainJobResponse.turn:type_name -> volley.v1.Turn
+	73, // 34: volley.v1.ExplainJobResponse.block_cause:type_name -> volley.v1.BlockCause
+	43, // 35: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
+	43, // 36: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
+	4,  // 37: volley.v1.Node.state:type_name -> volley.v1.NodeState
+	74, // 38: volley.v1.Node.capacity:type_name -> volley.v1.Resources
+	74, // 39: volley.v1.Node.used:type_name -> volley.v1.Resources
+	71, // 40: volley.v1.Node.labels:type_name -> volley.v1.Label
+	54, // 41: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
+	45, // 42: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
+	44, // 43: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
+	75, // 44: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
+	48, // 45: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
+	5,  // 46: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
+	49, // 47: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
+	53, // 48: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
+	52, // 49: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
+	74, // 50: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
+	76, // 51: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
+	6,  // 52: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
+	57, // 53: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
+	58, // 54: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
+	39, // 55: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
+	7,  // 56: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
+	12, // 57: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
+	16, // 58: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
+	18, // 59: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
+	20, // 60: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
+	22, // 61: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
+	24, // 62: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
+	26, // 63: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
+	28, // 64: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
+	30, // 65: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
+	33, // 66: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
+	36, // 67: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
+	38, // 68: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
+	9,  // 69: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
+	41, // 70: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
+	46, // 71: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
+	50, // 72: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
+	55, // 73: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
+	59, // 74: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
+	61, // 75: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
+	63, // 76: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
+	8,  // 77: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
+	13, // 78: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
+	17, // 79: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
+	19, // 80: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
+	21, // 81: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
+	23, // 82: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
+	25, // 83: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
+	27, // 84: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
+	29, // 85: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
+	32, // 86: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
+	34, // 87: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
+	37, // 88: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
+	39, // 89: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
+	10, // 90: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
+	42, // 91: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
+	47, // 92: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
+	51, // 93: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
+	56, // 94: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
+	60, // 95: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
+	62, // 96: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
+	64, // 97: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
+	77, // [77:98] is the sub-list for method output_type
+	56, // [56:77] is the sub-list for method input_type
+	56, // [56:56] is the sub-list for extension type_name
+	56, // [56:56] is the sub-list for extension extendee
+	0,  // [0:56] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_api_proto_init() }
@@ -5485,7 +5597,7 @@ func file_volley_v1_api_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_api_proto_rawDesc), len(file_volley_v1_api_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   58,
+			NumMessages:   59,
 			NumExtensions: 0,
 			NumServices:   3,
 		},
