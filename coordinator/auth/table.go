@@ -53,6 +53,7 @@ var accessRules = map[string]accessRule{
 	jobs + "ExplainJob":   {minRole: pki.Viewer},
 
 	volleyv1.SubmitService_SubmitJobs_FullMethodName: {minRole: pki.Submitter, writes: true},
+	volleyv1.EventService_ListEvents_FullMethodName:  {minRole: pki.Viewer},
 
 	cluster + "ListNodes":     {minRole: pki.Viewer},
 	cluster + "GetServerInfo": {minRole: pki.Viewer, worker: true, coordinator: true},
