@@ -104,8 +104,8 @@ func FormatOf(e *journalv1.Entry) uint32 {
 		return BaseFormat
 	}
 	formats := opFormats()[op.Number()]
-	if formats.newest == BaseFormat {
-		return BaseFormat // nearly all
+	if formats.newest == formats.since {
+		return formats.since // nearly all, and those that are no message
 	}
 	return max(formats.since, messageFormat(m.Get(op).Message()))
 }
@@ -174,7 +174,7 @@ var newerFields = sync.OnceValue(func() map[protoreflect.MessageDescriptor][]new
 	m := map[protoreflect.MessageDescriptor][]newerField{}
 	var walk func(protoreflect.MessageDescriptor)
 	walk = func(d protoreflect.MessageDescriptor) {
-		if _, seen := m[d]; seen {
+		if _, seen := m[d]; seen || d == nil {
 			return
 		}
 		m[d] = nil
@@ -202,7 +202,7 @@ var newerFields = sync.OnceValue(func() map[protoreflect.MessageDescriptor][]new
 // newestFieldFormat is the format of the newest field that a message can have, at any depth.
 func newestFieldFormat(d protoreflect.MessageDescriptor, seen map[protoreflect.FullName]bool) uint32 {
 	n := uint32(BaseFormat)
-	if seen[d.FullName()] {
+	if d == nil || seen[d.FullName()] {
 		return n
 	}
 	seen[d.FullName()] = true
