@@ -37,7 +37,7 @@ var publicFields = map[protoreflect.Name][]protoreflect.Name{
 	"EnvVar":    {"name"},
 	"Secret":    {"name"},
 	"Retry":     {"attempts"},
-	"LimitUse":  {"name"},
+	"LimitUse":  {"name", "quantity"},
 	"MultiNode": {"nodes", "min_nodes", "ranks_per_node", "main_node", "end", "groups", "slurm_env", "share_workers", "hold_ms"},
 	"NodeGroup": {"first", "count", "env", "resources", "host_only"},
 	// `volley rm` keeps the checkpoints that anybody's job starts from.

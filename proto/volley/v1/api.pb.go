@@ -1219,7 +1219,9 @@ type ListJobsRequest struct {
 	ShareIdentifier string `protobuf:"bytes,15,opt,name=share_identifier,json=shareIdentifier,proto3" json:"share_identifier,omitempty"`
 	// `states` are meant as in AWS Batch: an array is PENDING until it has ended,
 	// and a job with limits is RUNNABLE in place of STARTING.
-	AwsStates     bool `protobuf:"varint,16,opt,name=aws_states,json=awsStates,proto3" json:"aws_states,omitempty"`
+	AwsStates bool `protobuf:"varint,16,opt,name=aws_states,json=awsStates,proto3" json:"aws_states,omitempty"`
+	// Only jobs that name this limit in JobSpec.limits.
+	Limit         string `protobuf:"bytes,17,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1364,6 +1366,13 @@ func (x *ListJobsRequest) GetAwsStates() bool {
 		return x.AwsStates
 	}
 	return false
+}
+
+func (x *ListJobsRequest) GetLimit() string {
+	if x != nil {
+		return x.Limit
+	}
+	return ""
 }
 
 type ListJobsResponse struct {
@@ -2006,7 +2015,10 @@ type ReadLogsRequest struct {
 	TailBytes int64 `protobuf:"varint,5,opt,name=tail_bytes,json=tailBytes,proto3" json:"tail_bytes,omitempty"`
 	// What the client has already read. The response resumes after it, for a
 	// client that lost its coordinator midway. Not with `tail_bytes`.
-	After         []*LogPosition `protobuf:"bytes,6,rep,name=after,proto3" json:"after,omitempty"`
+	After []*LogPosition `protobuf:"bytes,6,rep,name=after,proto3" json:"after,omitempty"`
+	// Asks for a part of the output, with its times. The only response has
+	// `excerpt`. Not with `streams`, `follow`, `tail_bytes`, `after`, or all ranks.
+	Query         *LogQuery `protobuf:"bytes,7,opt,name=query,proto3" json:"query,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2083,6 +2095,285 @@ func (x *ReadLogsRequest) GetAfter() []*LogPosition {
 	return nil
 }
 
+func (x *ReadLogsRequest) GetQuery() *LogQuery {
+	if x != nil {
+		return x.Query
+	}
+	return nil
+}
+
+// LogQuery asks for a range of one stream of an attempt, or for the sizes of
+// both streams.
+type LogQuery struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Not set: the sizes.
+	Stream LogStream `protobuf:"varint,1,opt,name=stream,proto3,enum=volley.v1.LogStream" json:"stream,omitempty"`
+	// The range, in bytes; at most 2 MiB long. It is cut at the end of the stream.
+	Offset int64 `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
+	Length int64 `protobuf:"varint,3,opt,name=length,proto3" json:"length,omitempty"`
+	// With the sizes: at most 4 times, in Unix milliseconds, for LogExcerpt.before.
+	BeforeMs      []int64 `protobuf:"varint,4,rep,packed,name=before_ms,json=beforeMs,proto3" json:"before_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LogQuery) Reset() {
+	*x = LogQuery{}
+	mi := &file_volley_v1_api_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LogQuery) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LogQuery) ProtoMessage() {}
+
+func (x *LogQuery) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_api_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LogQuery.ProtoReflect.Descriptor instead.
+func (*LogQuery) Descriptor() ([]byte, []int) {
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *LogQuery) GetStream() LogStream {
+	if x != nil {
+		return x.Stream
+	}
+	return LogStream_LOG_STREAM_UNSPECIFIED
+}
+
+func (x *LogQuery) GetOffset() int64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *LogQuery) GetLength() int64 {
+	if x != nil {
+		return x.Length
+	}
+	return 0
+}
+
+func (x *LogQuery) GetBeforeMs() []int64 {
+	if x != nil {
+		return x.BeforeMs
+	}
+	return nil
+}
+
+// LogExcerpt answers a LogQuery. A worker notes the size of a running attempt's
+// output every second, and whenever it is asked for the sizes. What an attempt
+// wrote after the last note has no time, and neither has output that is read
+// from a store.
+type LogExcerpt struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// For a range: its bytes, and the notes that cover them, in order.
+	Data  []byte     `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
+	Times []*LogTime `protobuf:"bytes,2,rep,name=times,proto3" json:"times,omitempty"`
+	// For the sizes: all output so far, and the part of it that has times.
+	Size  *LogSizes `protobuf:"bytes,3,opt,name=size,proto3" json:"size,omitempty"`
+	Timed *LogSizes `protobuf:"bytes,4,opt,name=timed,proto3" json:"timed,omitempty"`
+	// The latest of those times; 0: there is none. Later output gets a later one.
+	LastMs int64 `protobuf:"varint,5,opt,name=last_ms,json=lastMs,proto3" json:"last_ms,omitempty"`
+	// For each of LogQuery.before_ms, the output that has an earlier time.
+	Before        []*LogSizes `protobuf:"bytes,6,rep,name=before,proto3" json:"before,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LogExcerpt) Reset() {
+	*x = LogExcerpt{}
+	mi := &file_volley_v1_api_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LogExcerpt) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LogExcerpt) ProtoMessage() {}
+
+func (x *LogExcerpt) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_api_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LogExcerpt.ProtoReflect.Descriptor instead.
+func (*LogExcerpt) Descriptor() ([]byte, []int) {
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *LogExcerpt) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+func (x *LogExcerpt) GetTimes() []*LogTime {
+	if x != nil {
+		return x.Times
+	}
+	return nil
+}
+
+func (x *LogExcerpt) GetSize() *LogSizes {
+	if x != nil {
+		return x.Size
+	}
+	return nil
+}
+
+func (x *LogExcerpt) GetTimed() *LogSizes {
+	if x != nil {
+		return x.Timed
+	}
+	return nil
+}
+
+func (x *LogExcerpt) GetLastMs() int64 {
+	if x != nil {
+		return x.LastMs
+	}
+	return 0
+}
+
+func (x *LogExcerpt) GetBefore() []*LogSizes {
+	if x != nil {
+		return x.Before
+	}
+	return nil
+}
+
+// LogTime says that a stream had `size` bytes after a write at `at_ms`, in Unix
+// milliseconds by the node's clock.
+type LogTime struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Size          int64                  `protobuf:"varint,1,opt,name=size,proto3" json:"size,omitempty"`
+	AtMs          int64                  `protobuf:"varint,2,opt,name=at_ms,json=atMs,proto3" json:"at_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LogTime) Reset() {
+	*x = LogTime{}
+	mi := &file_volley_v1_api_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LogTime) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LogTime) ProtoMessage() {}
+
+func (x *LogTime) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_api_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LogTime.ProtoReflect.Descriptor instead.
+func (*LogTime) Descriptor() ([]byte, []int) {
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *LogTime) GetSize() int64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+func (x *LogTime) GetAtMs() int64 {
+	if x != nil {
+		return x.AtMs
+	}
+	return 0
+}
+
+// LogSizes are numbers of bytes.
+type LogSizes struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Stdout        int64                  `protobuf:"varint,1,opt,name=stdout,proto3" json:"stdout,omitempty"`
+	Stderr        int64                  `protobuf:"varint,2,opt,name=stderr,proto3" json:"stderr,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LogSizes) Reset() {
+	*x = LogSizes{}
+	mi := &file_volley_v1_api_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LogSizes) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LogSizes) ProtoMessage() {}
+
+func (x *LogSizes) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_api_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LogSizes.ProtoReflect.Descriptor instead.
+func (*LogSizes) Descriptor() ([]byte, []int) {
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *LogSizes) GetStdout() int64 {
+	if x != nil {
+		return x.Stdout
+	}
+	return 0
+}
+
+func (x *LogSizes) GetStderr() int64 {
+	if x != nil {
+		return x.Stderr
+	}
+	return 0
+}
+
 // How much of a stream of an attempt was read.
 type LogPosition struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -2097,7 +2388,7 @@ type LogPosition struct {
 
 func (x *LogPosition) Reset() {
 	*x = LogPosition{}
-	mi := &file_volley_v1_api_proto_msgTypes[24]
+	mi := &file_volley_v1_api_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2109,7 +2400,7 @@ func (x *LogPosition) String() string {
 func (*LogPosition) ProtoMessage() {}
 
 func (x *LogPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[24]
+	mi := &file_volley_v1_api_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2122,7 +2413,7 @@ func (x *LogPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogPosition.ProtoReflect.Descriptor instead.
 func (*LogPosition) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{24}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *LogPosition) GetStream() LogStream {
@@ -2165,14 +2456,16 @@ type ReadLogsResponse struct {
 	Attempt uint32 `protobuf:"varint,4,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	// The offset in the stream at which `data` ends, in bytes, for `after`. Set
 	// for ranks, and with `tail_bytes` unless `follow` is set. 0: not known.
-	Position      int64 `protobuf:"varint,5,opt,name=position,proto3" json:"position,omitempty"`
+	Position int64 `protobuf:"varint,5,opt,name=position,proto3" json:"position,omitempty"`
+	// The answer to ReadLogsRequest.query.
+	Excerpt       *LogExcerpt `protobuf:"bytes,6,opt,name=excerpt,proto3" json:"excerpt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReadLogsResponse) Reset() {
 	*x = ReadLogsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[25]
+	mi := &file_volley_v1_api_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2184,7 +2477,7 @@ func (x *ReadLogsResponse) String() string {
 func (*ReadLogsResponse) ProtoMessage() {}
 
 func (x *ReadLogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[25]
+	mi := &file_volley_v1_api_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2197,7 +2490,7 @@ func (x *ReadLogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogsResponse.ProtoReflect.Descriptor instead.
 func (*ReadLogsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{25}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ReadLogsResponse) GetStream() LogStream {
@@ -2235,6 +2528,13 @@ func (x *ReadLogsResponse) GetPosition() int64 {
 	return 0
 }
 
+func (x *ReadLogsResponse) GetExcerpt() *LogExcerpt {
+	if x != nil {
+		return x.Excerpt
+	}
+	return nil
+}
+
 type ReadJobLogsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name or id of a whole job.
@@ -2256,7 +2556,7 @@ type ReadJobLogsRequest struct {
 
 func (x *ReadJobLogsRequest) Reset() {
 	*x = ReadJobLogsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[26]
+	mi := &file_volley_v1_api_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2268,7 +2568,7 @@ func (x *ReadJobLogsRequest) String() string {
 func (*ReadJobLogsRequest) ProtoMessage() {}
 
 func (x *ReadJobLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[26]
+	mi := &file_volley_v1_api_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2281,7 +2581,7 @@ func (x *ReadJobLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadJobLogsRequest.ProtoReflect.Descriptor instead.
 func (*ReadJobLogsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{26}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ReadJobLogsRequest) GetJobId() string {
@@ -2335,7 +2635,7 @@ type ReadJobLogsResponse struct {
 
 func (x *ReadJobLogsResponse) Reset() {
 	*x = ReadJobLogsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[27]
+	mi := &file_volley_v1_api_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2347,7 +2647,7 @@ func (x *ReadJobLogsResponse) String() string {
 func (*ReadJobLogsResponse) ProtoMessage() {}
 
 func (x *ReadJobLogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[27]
+	mi := &file_volley_v1_api_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2360,7 +2660,7 @@ func (x *ReadJobLogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadJobLogsResponse.ProtoReflect.Descriptor instead.
 func (*ReadJobLogsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{27}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ReadJobLogsResponse) GetLogs() []*TaskLog {
@@ -2388,7 +2688,7 @@ type TaskLog struct {
 
 func (x *TaskLog) Reset() {
 	*x = TaskLog{}
-	mi := &file_volley_v1_api_proto_msgTypes[28]
+	mi := &file_volley_v1_api_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2400,7 +2700,7 @@ func (x *TaskLog) String() string {
 func (*TaskLog) ProtoMessage() {}
 
 func (x *TaskLog) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[28]
+	mi := &file_volley_v1_api_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2413,7 +2713,7 @@ func (x *TaskLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskLog.ProtoReflect.Descriptor instead.
 func (*TaskLog) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{28}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *TaskLog) GetIndex() uint64 {
@@ -2480,7 +2780,7 @@ type ListResultsRequest struct {
 
 func (x *ListResultsRequest) Reset() {
 	*x = ListResultsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[29]
+	mi := &file_volley_v1_api_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2492,7 +2792,7 @@ func (x *ListResultsRequest) String() string {
 func (*ListResultsRequest) ProtoMessage() {}
 
 func (x *ListResultsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[29]
+	mi := &file_volley_v1_api_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2505,7 +2805,7 @@ func (x *ListResultsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResultsRequest.ProtoReflect.Descriptor instead.
 func (*ListResultsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{29}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ListResultsRequest) GetJobId() string {
@@ -2562,7 +2862,7 @@ type ListResultsResponse struct {
 
 func (x *ListResultsResponse) Reset() {
 	*x = ListResultsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[30]
+	mi := &file_volley_v1_api_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2574,7 +2874,7 @@ func (x *ListResultsResponse) String() string {
 func (*ListResultsResponse) ProtoMessage() {}
 
 func (x *ListResultsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[30]
+	mi := &file_volley_v1_api_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2587,7 +2887,7 @@ func (x *ListResultsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResultsResponse.ProtoReflect.Descriptor instead.
 func (*ListResultsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{30}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ListResultsResponse) GetRows() []*Child {
@@ -2615,7 +2915,7 @@ type ExplainJobRequest struct {
 
 func (x *ExplainJobRequest) Reset() {
 	*x = ExplainJobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[31]
+	mi := &file_volley_v1_api_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2627,7 +2927,7 @@ func (x *ExplainJobRequest) String() string {
 func (*ExplainJobRequest) ProtoMessage() {}
 
 func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[31]
+	mi := &file_volley_v1_api_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2640,7 +2940,7 @@ func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobRequest.ProtoReflect.Descriptor instead.
 func (*ExplainJobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{31}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ExplainJobRequest) GetJobId() string {
@@ -2682,7 +2982,7 @@ type ExplainJobResponse struct {
 
 func (x *ExplainJobResponse) Reset() {
 	*x = ExplainJobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[32]
+	mi := &file_volley_v1_api_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2694,7 +2994,7 @@ func (x *ExplainJobResponse) String() string {
 func (*ExplainJobResponse) ProtoMessage() {}
 
 func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[32]
+	mi := &file_volley_v1_api_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2707,7 +3007,7 @@ func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobResponse.ProtoReflect.Descriptor instead.
 func (*ExplainJobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{32}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ExplainJobResponse) GetState() JobState {
@@ -2780,7 +3080,7 @@ type FailureGroup struct {
 
 func (x *FailureGroup) Reset() {
 	*x = FailureGroup{}
-	mi := &file_volley_v1_api_proto_msgTypes[33]
+	mi := &file_volley_v1_api_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2792,7 +3092,7 @@ func (x *FailureGroup) String() string {
 func (*FailureGroup) ProtoMessage() {}
 
 func (x *FailureGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[33]
+	mi := &file_volley_v1_api_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2805,7 +3105,7 @@ func (x *FailureGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureGroup.ProtoReflect.Descriptor instead.
 func (*FailureGroup) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{33}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *FailureGroup) GetCount() uint64 {
@@ -2851,7 +3151,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[34]
+	mi := &file_volley_v1_api_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2863,7 +3163,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[34]
+	mi := &file_volley_v1_api_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2876,7 +3176,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{34}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{38}
 }
 
 type ListNodesResponse struct {
@@ -2891,7 +3191,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[35]
+	mi := &file_volley_v1_api_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2903,7 +3203,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[35]
+	mi := &file_volley_v1_api_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2916,7 +3216,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{35}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ListNodesResponse) GetNodes() []*Node {
@@ -2988,7 +3288,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_volley_v1_api_proto_msgTypes[36]
+	mi := &file_volley_v1_api_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3000,7 +3300,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[36]
+	mi := &file_volley_v1_api_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3013,7 +3313,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{36}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Node) GetId() string {
@@ -3234,7 +3534,7 @@ type DiskShortage struct {
 
 func (x *DiskShortage) Reset() {
 	*x = DiskShortage{}
-	mi := &file_volley_v1_api_proto_msgTypes[37]
+	mi := &file_volley_v1_api_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3246,7 +3546,7 @@ func (x *DiskShortage) String() string {
 func (*DiskShortage) ProtoMessage() {}
 
 func (x *DiskShortage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[37]
+	mi := &file_volley_v1_api_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3259,7 +3559,7 @@ func (x *DiskShortage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskShortage.ProtoReflect.Descriptor instead.
 func (*DiskShortage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{37}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DiskShortage) GetPath() string {
@@ -3309,7 +3609,7 @@ type SpotPool struct {
 
 func (x *SpotPool) Reset() {
 	*x = SpotPool{}
-	mi := &file_volley_v1_api_proto_msgTypes[38]
+	mi := &file_volley_v1_api_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3321,7 +3621,7 @@ func (x *SpotPool) String() string {
 func (*SpotPool) ProtoMessage() {}
 
 func (x *SpotPool) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[38]
+	mi := &file_volley_v1_api_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3334,7 +3634,7 @@ func (x *SpotPool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpotPool.ProtoReflect.Descriptor instead.
 func (*SpotPool) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{38}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SpotPool) GetPool() string {
@@ -3389,7 +3689,7 @@ type ListDevicesRequest struct {
 
 func (x *ListDevicesRequest) Reset() {
 	*x = ListDevicesRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[39]
+	mi := &file_volley_v1_api_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3401,7 +3701,7 @@ func (x *ListDevicesRequest) String() string {
 func (*ListDevicesRequest) ProtoMessage() {}
 
 func (x *ListDevicesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[39]
+	mi := &file_volley_v1_api_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3414,7 +3714,7 @@ func (x *ListDevicesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDevicesRequest.ProtoReflect.Descriptor instead.
 func (*ListDevicesRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{39}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ListDevicesRequest) GetNode() string {
@@ -3434,7 +3734,7 @@ type ListDevicesResponse struct {
 
 func (x *ListDevicesResponse) Reset() {
 	*x = ListDevicesResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[40]
+	mi := &file_volley_v1_api_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3446,7 +3746,7 @@ func (x *ListDevicesResponse) String() string {
 func (*ListDevicesResponse) ProtoMessage() {}
 
 func (x *ListDevicesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[40]
+	mi := &file_volley_v1_api_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3459,7 +3759,7 @@ func (x *ListDevicesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDevicesResponse.ProtoReflect.Descriptor instead.
 func (*ListDevicesResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{40}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ListDevicesResponse) GetDevices() []*DeviceInfo {
@@ -3496,7 +3796,7 @@ type DeviceInfo struct {
 
 func (x *DeviceInfo) Reset() {
 	*x = DeviceInfo{}
-	mi := &file_volley_v1_api_proto_msgTypes[41]
+	mi := &file_volley_v1_api_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3508,7 +3808,7 @@ func (x *DeviceInfo) String() string {
 func (*DeviceInfo) ProtoMessage() {}
 
 func (x *DeviceInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[41]
+	mi := &file_volley_v1_api_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3521,7 +3821,7 @@ func (x *DeviceInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceInfo.ProtoReflect.Descriptor instead.
 func (*DeviceInfo) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{41}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *DeviceInfo) GetUuid() string {
@@ -3665,7 +3965,7 @@ type DeviceSample struct {
 
 func (x *DeviceSample) Reset() {
 	*x = DeviceSample{}
-	mi := &file_volley_v1_api_proto_msgTypes[42]
+	mi := &file_volley_v1_api_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3677,7 +3977,7 @@ func (x *DeviceSample) String() string {
 func (*DeviceSample) ProtoMessage() {}
 
 func (x *DeviceSample) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[42]
+	mi := &file_volley_v1_api_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3690,7 +3990,7 @@ func (x *DeviceSample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceSample.ProtoReflect.Descriptor instead.
 func (*DeviceSample) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{42}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *DeviceSample) GetAt() int64 {
@@ -3783,7 +4083,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[43]
+	mi := &file_volley_v1_api_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3795,7 +4095,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[43]
+	mi := &file_volley_v1_api_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3808,7 +4108,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{43}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ListTasksRequest) GetNode() string {
@@ -3836,7 +4136,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[44]
+	mi := &file_volley_v1_api_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3848,7 +4148,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[44]
+	mi := &file_volley_v1_api_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3861,7 +4161,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{44}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ListTasksResponse) GetTasks() []*RunningTask {
@@ -3913,7 +4213,7 @@ type RunningTask struct {
 
 func (x *RunningTask) Reset() {
 	*x = RunningTask{}
-	mi := &file_volley_v1_api_proto_msgTypes[45]
+	mi := &file_volley_v1_api_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3925,7 +4225,7 @@ func (x *RunningTask) String() string {
 func (*RunningTask) ProtoMessage() {}
 
 func (x *RunningTask) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[45]
+	mi := &file_volley_v1_api_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3938,7 +4238,7 @@ func (x *RunningTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunningTask.ProtoReflect.Descriptor instead.
 func (*RunningTask) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{45}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *RunningTask) GetTask() string {
@@ -4068,7 +4368,7 @@ type DeviceTask struct {
 
 func (x *DeviceTask) Reset() {
 	*x = DeviceTask{}
-	mi := &file_volley_v1_api_proto_msgTypes[46]
+	mi := &file_volley_v1_api_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4080,7 +4380,7 @@ func (x *DeviceTask) String() string {
 func (*DeviceTask) ProtoMessage() {}
 
 func (x *DeviceTask) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[46]
+	mi := &file_volley_v1_api_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4093,7 +4393,7 @@ func (x *DeviceTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceTask.ProtoReflect.Descriptor instead.
 func (*DeviceTask) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{46}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *DeviceTask) GetTask() string {
@@ -4160,7 +4460,7 @@ type NodeGossip struct {
 
 func (x *NodeGossip) Reset() {
 	*x = NodeGossip{}
-	mi := &file_volley_v1_api_proto_msgTypes[47]
+	mi := &file_volley_v1_api_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4172,7 +4472,7 @@ func (x *NodeGossip) String() string {
 func (*NodeGossip) ProtoMessage() {}
 
 func (x *NodeGossip) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[47]
+	mi := &file_volley_v1_api_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4185,7 +4485,7 @@ func (x *NodeGossip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeGossip.ProtoReflect.Descriptor instead.
 func (*NodeGossip) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{47}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *NodeGossip) GetState() GossipState {
@@ -4301,7 +4601,7 @@ type GetServerInfoRequest struct {
 
 func (x *GetServerInfoRequest) Reset() {
 	*x = GetServerInfoRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[48]
+	mi := &file_volley_v1_api_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4313,7 +4613,7 @@ func (x *GetServerInfoRequest) String() string {
 func (*GetServerInfoRequest) ProtoMessage() {}
 
 func (x *GetServerInfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[48]
+	mi := &file_volley_v1_api_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4326,7 +4626,7 @@ func (x *GetServerInfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerInfoRequest.ProtoReflect.Descriptor instead.
 func (*GetServerInfoRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{48}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{52}
 }
 
 type GetServerInfoResponse struct {
@@ -4359,7 +4659,7 @@ type GetServerInfoResponse struct {
 
 func (x *GetServerInfoResponse) Reset() {
 	*x = GetServerInfoResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[49]
+	mi := &file_volley_v1_api_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4371,7 +4671,7 @@ func (x *GetServerInfoResponse) String() string {
 func (*GetServerInfoResponse) ProtoMessage() {}
 
 func (x *GetServerInfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[49]
+	mi := &file_volley_v1_api_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4384,7 +4684,7 @@ func (x *GetServerInfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetServerInfoResponse.ProtoReflect.Descriptor instead.
 func (*GetServerInfoResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{49}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *GetServerInfoResponse) GetVersion() string {
@@ -4490,7 +4790,7 @@ type ProcessUsage struct {
 
 func (x *ProcessUsage) Reset() {
 	*x = ProcessUsage{}
-	mi := &file_volley_v1_api_proto_msgTypes[50]
+	mi := &file_volley_v1_api_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4502,7 +4802,7 @@ func (x *ProcessUsage) String() string {
 func (*ProcessUsage) ProtoMessage() {}
 
 func (x *ProcessUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[50]
+	mi := &file_volley_v1_api_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4515,7 +4815,7 @@ func (x *ProcessUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessUsage.ProtoReflect.Descriptor instead.
 func (*ProcessUsage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{50}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ProcessUsage) GetPid() int64 {
@@ -4578,7 +4878,7 @@ type JournalInfo struct {
 
 func (x *JournalInfo) Reset() {
 	*x = JournalInfo{}
-	mi := &file_volley_v1_api_proto_msgTypes[51]
+	mi := &file_volley_v1_api_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4590,7 +4890,7 @@ func (x *JournalInfo) String() string {
 func (*JournalInfo) ProtoMessage() {}
 
 func (x *JournalInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[51]
+	mi := &file_volley_v1_api_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4603,7 +4903,7 @@ func (x *JournalInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalInfo.ProtoReflect.Descriptor instead.
 func (*JournalInfo) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{51}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *JournalInfo) GetBatches() uint64 {
@@ -4651,7 +4951,7 @@ type FindMissingBlobsRequest struct {
 
 func (x *FindMissingBlobsRequest) Reset() {
 	*x = FindMissingBlobsRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[52]
+	mi := &file_volley_v1_api_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4663,7 +4963,7 @@ func (x *FindMissingBlobsRequest) String() string {
 func (*FindMissingBlobsRequest) ProtoMessage() {}
 
 func (x *FindMissingBlobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[52]
+	mi := &file_volley_v1_api_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4676,7 +4976,7 @@ func (x *FindMissingBlobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindMissingBlobsRequest.ProtoReflect.Descriptor instead.
 func (*FindMissingBlobsRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{52}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *FindMissingBlobsRequest) GetDigests() [][]byte {
@@ -4695,7 +4995,7 @@ type FindMissingBlobsResponse struct {
 
 func (x *FindMissingBlobsResponse) Reset() {
 	*x = FindMissingBlobsResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[53]
+	mi := &file_volley_v1_api_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4707,7 +5007,7 @@ func (x *FindMissingBlobsResponse) String() string {
 func (*FindMissingBlobsResponse) ProtoMessage() {}
 
 func (x *FindMissingBlobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[53]
+	mi := &file_volley_v1_api_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4720,7 +5020,7 @@ func (x *FindMissingBlobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindMissingBlobsResponse.ProtoReflect.Descriptor instead.
 func (*FindMissingBlobsResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{53}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *FindMissingBlobsResponse) GetDigests() [][]byte {
@@ -4741,7 +5041,7 @@ type PutBlobRequest struct {
 
 func (x *PutBlobRequest) Reset() {
 	*x = PutBlobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[54]
+	mi := &file_volley_v1_api_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4753,7 +5053,7 @@ func (x *PutBlobRequest) String() string {
 func (*PutBlobRequest) ProtoMessage() {}
 
 func (x *PutBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[54]
+	mi := &file_volley_v1_api_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4766,7 +5066,7 @@ func (x *PutBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBlobRequest.ProtoReflect.Descriptor instead.
 func (*PutBlobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{54}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *PutBlobRequest) GetDigest() []byte {
@@ -4791,7 +5091,7 @@ type PutBlobResponse struct {
 
 func (x *PutBlobResponse) Reset() {
 	*x = PutBlobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[55]
+	mi := &file_volley_v1_api_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4803,7 +5103,7 @@ func (x *PutBlobResponse) String() string {
 func (*PutBlobResponse) ProtoMessage() {}
 
 func (x *PutBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[55]
+	mi := &file_volley_v1_api_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4816,7 +5116,7 @@ func (x *PutBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBlobResponse.ProtoReflect.Descriptor instead.
 func (*PutBlobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{55}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{59}
 }
 
 type GetBlobRequest struct {
@@ -4828,7 +5128,7 @@ type GetBlobRequest struct {
 
 func (x *GetBlobRequest) Reset() {
 	*x = GetBlobRequest{}
-	mi := &file_volley_v1_api_proto_msgTypes[56]
+	mi := &file_volley_v1_api_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4840,7 +5140,7 @@ func (x *GetBlobRequest) String() string {
 func (*GetBlobRequest) ProtoMessage() {}
 
 func (x *GetBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[56]
+	mi := &file_volley_v1_api_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4853,7 +5153,7 @@ func (x *GetBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlobRequest.ProtoReflect.Descriptor instead.
 func (*GetBlobRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{56}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *GetBlobRequest) GetDigest() []byte {
@@ -4872,7 +5172,7 @@ type GetBlobResponse struct {
 
 func (x *GetBlobResponse) Reset() {
 	*x = GetBlobResponse{}
-	mi := &file_volley_v1_api_proto_msgTypes[57]
+	mi := &file_volley_v1_api_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4884,7 +5184,7 @@ func (x *GetBlobResponse) String() string {
 func (*GetBlobResponse) ProtoMessage() {}
 
 func (x *GetBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_api_proto_msgTypes[57]
+	mi := &file_volley_v1_api_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4897,7 +5197,7 @@ func (x *GetBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBlobResponse.ProtoReflect.Descriptor instead.
 func (*GetBlobResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_api_proto_rawDescGZIP(), []int{57}
+	return file_volley_v1_api_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *GetBlobResponse) GetData() []byte {
@@ -4979,7 +5279,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\brepeated\x18\x04 \x01(\x01R\brepeated\x12\x1b\n" +
 	"\tlength_ms\x18\x05 \x01(\x03R\blengthMs\x12#\n" +
 	"\rcheckpoint_ms\x18\x06 \x01(\x03R\fcheckpointMs\x12\x19\n" +
-	"\bevery_ms\x18\a \x01(\x03R\aeveryMs\"\xf3\x03\n" +
+	"\bevery_ms\x18\a \x01(\x03R\aeveryMs\"\x89\x04\n" +
 	"\x0fListJobsRequest\x12+\n" +
 	"\x06states\x18\x01 \x03(\x0e2\x13.volley.v1.JobStateR\x06states\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x12\n" +
@@ -5002,7 +5302,8 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"definition\x12)\n" +
 	"\x10share_identifier\x18\x0f \x01(\tR\x0fshareIdentifier\x12\x1d\n" +
 	"\n" +
-	"aws_states\x18\x10 \x01(\bR\tawsStates\"^\n" +
+	"aws_states\x18\x10 \x01(\bR\tawsStates\x12\x14\n" +
+	"\x05limit\x18\x11 \x01(\tR\x05limit\"^\n" +
 	"\x10ListJobsResponse\x12\"\n" +
 	"\x04jobs\x18\x01 \x03(\v2\x0e.volley.v1.JobR\x04jobs\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\x95\x01\n" +
@@ -5036,7 +5337,7 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\bchildren\x18\x01 \x01(\x04R\bchildren\",\n" +
 	"\x11DeleteJobsRequest\x12\x17\n" +
 	"\ajob_ids\x18\x01 \x03(\tR\x06jobIds\"\x14\n" +
-	"\x12DeleteJobsResponse\"\xd7\x01\n" +
+	"\x12DeleteJobsResponse\"\x82\x02\n" +
 	"\x0fReadLogsRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12.\n" +
@@ -5044,18 +5345,39 @@ const file_volley_v1_api_proto_rawDesc = "" +
 	"\x06follow\x18\x04 \x01(\bR\x06follow\x12\x1d\n" +
 	"\n" +
 	"tail_bytes\x18\x05 \x01(\x03R\ttailBytes\x12,\n" +
-	"\x05after\x18\x06 \x03(\v2\x16.volley.v1.LogPositionR\x05after\"\x81\x01\n" +
+	"\x05after\x18\x06 \x03(\v2\x16.volley.v1.LogPositionR\x05after\x12)\n" +
+	"\x05query\x18\a \x01(\v2\x13.volley.v1.LogQueryR\x05query\"\x85\x01\n" +
+	"\bLogQuery\x12,\n" +
+	"\x06stream\x18\x01 \x01(\x0e2\x14.volley.v1.LogStreamR\x06stream\x12\x16\n" +
+	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x16\n" +
+	"\x06length\x18\x03 \x01(\x03R\x06length\x12\x1b\n" +
+	"\tbefore_ms\x18\x04 \x03(\x03R\bbeforeMs\"\xe4\x01\n" +
+	"\n" +
+	"LogExcerpt\x12\x12\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\x12(\n" +
+	"\x05times\x18\x02 \x03(\v2\x12.volley.v1.LogTimeR\x05times\x12'\n" +
+	"\x04size\x18\x03 \x01(\v2\x13.volley.v1.LogSizesR\x04size\x12)\n" +
+	"\x05timed\x18\x04 \x01(\v2\x13.volley.v1.LogSizesR\x05timed\x12\x17\n" +
+	"\alast_ms\x18\x05 \x01(\x03R\x06lastMs\x12+\n" +
+	"\x06before\x18\x06 \x03(\v2\x13.volley.v1.LogSizesR\x06before\"2\n" +
+	"\aLogTime\x12\x12\n" +
+	"\x04size\x18\x01 \x01(\x03R\x04size\x12\x13\n" +
+	"\x05at_ms\x18\x02 \x01(\x03R\x04atMs\":\n" +
+	"\bLogSizes\x12\x16\n" +
+	"\x06stdout\x18\x01 \x01(\x03R\x06stdout\x12\x16\n" +
+	"\x06stderr\x18\x02 \x01(\x03R\x06stderr\"\x81\x01\n" +
 	"\vLogPosition\x12,\n" +
 	"\x06stream\x18\x01 \x01(\x0e2\x14.volley.v1.LogStreamR\x06stream\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x14\n" +
 	"\x05bytes\x18\x03 \x01(\x03R\x05bytes\x12\x14\n" +
-	"\x05index\x18\x04 \x01(\x04R\x05index\"\xa0\x01\n" +
+	"\x05index\x18\x04 \x01(\x04R\x05index\"\xd1\x01\n" +
 	"\x10ReadLogsResponse\x12,\n" +
 	"\x06stream\x18\x01 \x01(\x0e2\x14.volley.v1.LogStreamR\x06stream\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\x12\x14\n" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x18\n" +
 	"\aattempt\x18\x04 \x01(\rR\aattempt\x12\x1a\n" +
-	"\bposition\x18\x05 \x01(\x03R\bposition\"\xe2\x01\n" +
+	"\bposition\x18\x05 \x01(\x03R\bposition\x12/\n" +
+	"\aexcerpt\x18\x06 \x01(\v2\x15.volley.v1.LogExcerptR\aexcerpt\"\xe2\x01\n" +
 	"\x12ReadJobLogsRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12+\n" +
 	"\x06states\x18\x02 \x03(\x0e2\x13.volley.v1.JobStateR\x06states\x12\x18\n" +
@@ -5392,7 +5714,7 @@ func file_volley_v1_api_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_api_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_volley_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
+var file_volley_v1_api_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
 var file_volley_v1_api_proto_goTypes = []any{
 	(JobSort)(0),                     // 0: volley.v1.JobSort
 	(LogStream)(0),                   // 1: volley.v1.LogStream
@@ -5425,157 +5747,168 @@ var file_volley_v1_api_proto_goTypes = []any{
 	(*DeleteJobsRequest)(nil),        // 28: volley.v1.DeleteJobsRequest
 	(*DeleteJobsResponse)(nil),       // 29: volley.v1.DeleteJobsResponse
 	(*ReadLogsRequest)(nil),          // 30: volley.v1.ReadLogsRequest
-	(*LogPosition)(nil),              // 31: volley.v1.LogPosition
-	(*ReadLogsResponse)(nil),         // 32: volley.v1.ReadLogsResponse
-	(*ReadJobLogsRequest)(nil),       // 33: volley.v1.ReadJobLogsRequest
-	(*ReadJobLogsResponse)(nil),      // 34: volley.v1.ReadJobLogsResponse
-	(*TaskLog)(nil),                  // 35: volley.v1.TaskLog
-	(*ListResultsRequest)(nil),       // 36: volley.v1.ListResultsRequest
-	(*ListResultsResponse)(nil),      // 37: volley.v1.ListResultsResponse
-	(*ExplainJobRequest)(nil),        // 38: volley.v1.ExplainJobRequest
-	(*ExplainJobResponse)(nil),       // 39: volley.v1.ExplainJobResponse
-	(*FailureGroup)(nil),             // 40: volley.v1.FailureGroup
-	(*ListNodesRequest)(nil),         // 41: volley.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),        // 42: volley.v1.ListNodesResponse
-	(*Node)(nil),                     // 43: volley.v1.Node
-	(*DiskShortage)(nil),             // 44: volley.v1.DiskShortage
-	(*SpotPool)(nil),                 // 45: volley.v1.SpotPool
-	(*ListDevicesRequest)(nil),       // 46: volley.v1.ListDevicesRequest
-	(*ListDevicesResponse)(nil),      // 47: volley.v1.ListDevicesResponse
-	(*DeviceInfo)(nil),               // 48: volley.v1.DeviceInfo
-	(*DeviceSample)(nil),             // 49: volley.v1.DeviceSample
-	(*ListTasksRequest)(nil),         // 50: volley.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),        // 51: volley.v1.ListTasksResponse
-	(*RunningTask)(nil),              // 52: volley.v1.RunningTask
-	(*DeviceTask)(nil),               // 53: volley.v1.DeviceTask
-	(*NodeGossip)(nil),               // 54: volley.v1.NodeGossip
-	(*GetServerInfoRequest)(nil),     // 55: volley.v1.GetServerInfoRequest
-	(*GetServerInfoResponse)(nil),    // 56: volley.v1.GetServerInfoResponse
-	(*ProcessUsage)(nil),             // 57: volley.v1.ProcessUsage
-	(*JournalInfo)(nil),              // 58: volley.v1.JournalInfo
-	(*FindMissingBlobsRequest)(nil),  // 59: volley.v1.FindMissingBlobsRequest
-	(*FindMissingBlobsResponse)(nil), // 60: volley.v1.FindMissingBlobsResponse
-	(*PutBlobRequest)(nil),           // 61: volley.v1.PutBlobRequest
-	(*PutBlobResponse)(nil),          // 62: volley.v1.PutBlobResponse
-	(*GetBlobRequest)(nil),           // 63: volley.v1.GetBlobRequest
-	(*GetBlobResponse)(nil),          // 64: volley.v1.GetBlobResponse
-	nil,                              // 65: volley.v1.DescribeJobsResponse.ExplanationsEntry
-	(*JobSpec)(nil),                  // 66: volley.v1.JobSpec
-	(*Job)(nil),                      // 67: volley.v1.Job
-	(*Child)(nil),                    // 68: volley.v1.Child
-	(*Dependency)(nil),               // 69: volley.v1.Dependency
-	(JobState)(0),                    // 70: volley.v1.JobState
-	(*Label)(nil),                    // 71: volley.v1.Label
-	(*Turn)(nil),                     // 72: volley.v1.Turn
-	(BlockCause)(0),                  // 73: volley.v1.BlockCause
-	(*Resources)(nil),                // 74: volley.v1.Resources
-	(*ImageSupport)(nil),             // 75: volley.v1.ImageSupport
-	(*Saving)(nil),                   // 76: volley.v1.Saving
+	(*LogQuery)(nil),                 // 31: volley.v1.LogQuery
+	(*LogExcerpt)(nil),               // 32: volley.v1.LogExcerpt
+	(*LogTime)(nil),                  // 33: volley.v1.LogTime
+	(*LogSizes)(nil),                 // 34: volley.v1.LogSizes
+	(*LogPosition)(nil),              // 35: volley.v1.LogPosition
+	(*ReadLogsResponse)(nil),         // 36: volley.v1.ReadLogsResponse
+	(*ReadJobLogsRequest)(nil),       // 37: volley.v1.ReadJobLogsRequest
+	(*ReadJobLogsResponse)(nil),      // 38: volley.v1.ReadJobLogsResponse
+	(*TaskLog)(nil),                  // 39: volley.v1.TaskLog
+	(*ListResultsRequest)(nil),       // 40: volley.v1.ListResultsRequest
+	(*ListResultsResponse)(nil),      // 41: volley.v1.ListResultsResponse
+	(*ExplainJobRequest)(nil),        // 42: volley.v1.ExplainJobRequest
+	(*ExplainJobResponse)(nil),       // 43: volley.v1.ExplainJobResponse
+	(*FailureGroup)(nil),             // 44: volley.v1.FailureGroup
+	(*ListNodesRequest)(nil),         // 45: volley.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),        // 46: volley.v1.ListNodesResponse
+	(*Node)(nil),                     // 47: volley.v1.Node
+	(*DiskShortage)(nil),             // 48: volley.v1.DiskShortage
+	(*SpotPool)(nil),                 // 49: volley.v1.SpotPool
+	(*ListDevicesRequest)(nil),       // 50: volley.v1.ListDevicesRequest
+	(*ListDevicesResponse)(nil),      // 51: volley.v1.ListDevicesResponse
+	(*DeviceInfo)(nil),               // 52: volley.v1.DeviceInfo
+	(*DeviceSample)(nil),             // 53: volley.v1.DeviceSample
+	(*ListTasksRequest)(nil),         // 54: volley.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),        // 55: volley.v1.ListTasksResponse
+	(*RunningTask)(nil),              // 56: volley.v1.RunningTask
+	(*DeviceTask)(nil),               // 57: volley.v1.DeviceTask
+	(*NodeGossip)(nil),               // 58: volley.v1.NodeGossip
+	(*GetServerInfoRequest)(nil),     // 59: volley.v1.GetServerInfoRequest
+	(*GetServerInfoResponse)(nil),    // 60: volley.v1.GetServerInfoResponse
+	(*ProcessUsage)(nil),             // 61: volley.v1.ProcessUsage
+	(*JournalInfo)(nil),              // 62: volley.v1.JournalInfo
+	(*FindMissingBlobsRequest)(nil),  // 63: volley.v1.FindMissingBlobsRequest
+	(*FindMissingBlobsResponse)(nil), // 64: volley.v1.FindMissingBlobsResponse
+	(*PutBlobRequest)(nil),           // 65: volley.v1.PutBlobRequest
+	(*PutBlobResponse)(nil),          // 66: volley.v1.PutBlobResponse
+	(*GetBlobRequest)(nil),           // 67: volley.v1.GetBlobRequest
+	(*GetBlobResponse)(nil),          // 68: volley.v1.GetBlobResponse
+	nil,                              // 69: volley.v1.DescribeJobsResponse.ExplanationsEntry
+	(*JobSpec)(nil),                  // 70: volley.v1.JobSpec
+	(*Job)(nil),                      // 71: volley.v1.Job
+	(*Child)(nil),                    // 72: volley.v1.Child
+	(*Dependency)(nil),               // 73: volley.v1.Dependency
+	(JobState)(0),                    // 74: volley.v1.JobState
+	(*Label)(nil),                    // 75: volley.v1.Label
+	(*Turn)(nil),                     // 76: volley.v1.Turn
+	(BlockCause)(0),                  // 77: volley.v1.BlockCause
+	(*Resources)(nil),                // 78: volley.v1.Resources
+	(*ImageSupport)(nil),             // 79: volley.v1.ImageSupport
+	(*Saving)(nil),                   // 80: volley.v1.Saving
 }
 var file_volley_v1_api_proto_depIdxs = []int32{
-	66, // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
-	67, // 1: volley.v1.SubmitJobResponse.job:type_name -> volley.v1.Job
-	66, // 2: volley.v1.PlanJobRequest.spec:type_name -> volley.v1.JobSpec
+	70, // 0: volley.v1.SubmitJobRequest.spec:type_name -> volley.v1.JobSpec
+	71, // 1: volley.v1.SubmitJobResponse.job:type_name -> volley.v1.Job
+	70, // 2: volley.v1.PlanJobRequest.spec:type_name -> volley.v1.JobSpec
 	11, // 3: volley.v1.PlanJobResponse.records:type_name -> volley.v1.RecordPlan
 	14, // 4: volley.v1.DescribeJobsResponse.jobs:type_name -> volley.v1.JobDetail
-	65, // 5: volley.v1.DescribeJobsResponse.explanations:type_name -> volley.v1.DescribeJobsResponse.ExplanationsEntry
-	67, // 6: volley.v1.JobDetail.job:type_name -> volley.v1.Job
-	68, // 7: volley.v1.JobDetail.child:type_name -> volley.v1.Child
-	66, // 8: volley.v1.JobDetail.spec:type_name -> volley.v1.JobSpec
-	69, // 9: volley.v1.JobDetail.depends_on:type_name -> volley.v1.Dependency
+	69, // 5: volley.v1.DescribeJobsResponse.explanations:type_name -> volley.v1.DescribeJobsResponse.ExplanationsEntry
+	71, // 6: volley.v1.JobDetail.job:type_name -> volley.v1.Job
+	72, // 7: volley.v1.JobDetail.child:type_name -> volley.v1.Child
+	70, // 8: volley.v1.JobDetail.spec:type_name -> volley.v1.JobSpec
+	73, // 9: volley.v1.JobDetail.depends_on:type_name -> volley.v1.Dependency
 	15, // 10: volley.v1.JobDetail.spot_advice:type_name -> volley.v1.SpotAdvice
-	70, // 11: volley.v1.ListJobsRequest.states:type_name -> volley.v1.JobState
-	71, // 12: volley.v1.ListJobsRequest.labels:type_name -> volley.v1.Label
+	74, // 11: volley.v1.ListJobsRequest.states:type_name -> volley.v1.JobState
+	75, // 12: volley.v1.ListJobsRequest.labels:type_name -> volley.v1.Label
 	0,  // 13: volley.v1.ListJobsRequest.sort:type_name -> volley.v1.JobSort
-	67, // 14: volley.v1.ListJobsResponse.jobs:type_name -> volley.v1.Job
-	70, // 15: volley.v1.ListChildrenRequest.states:type_name -> volley.v1.JobState
-	68, // 16: volley.v1.ListChildrenResponse.children:type_name -> volley.v1.Child
-	67, // 17: volley.v1.WatchJobResponse.job:type_name -> volley.v1.Job
+	71, // 14: volley.v1.ListJobsResponse.jobs:type_name -> volley.v1.Job
+	74, // 15: volley.v1.ListChildrenRequest.states:type_name -> volley.v1.JobState
+	72, // 16: volley.v1.ListChildrenResponse.children:type_name -> volley.v1.Child
+	71, // 17: volley.v1.WatchJobResponse.job:type_name -> volley.v1.Job
 	1,  // 18: volley.v1.ReadLogsRequest.streams:type_name -> volley.v1.LogStream
-	31, // 19: volley.v1.ReadLogsRequest.after:type_name -> volley.v1.LogPosition
-	1,  // 20: volley.v1.LogPosition.stream:type_name -> volley.v1.LogStream
-	1,  // 21: volley.v1.ReadLogsResponse.stream:type_name -> volley.v1.LogStream
-	70, // 22: volley.v1.ReadJobLogsRequest.states:type_name -> volley.v1.JobState
-	1,  // 23: volley.v1.ReadJobLogsRequest.streams:type_name -> volley.v1.LogStream
-	35, // 24: volley.v1.ReadJobLogsResponse.logs:type_name -> volley.v1.TaskLog
-	1,  // 25: volley.v1.TaskLog.stream:type_name -> volley.v1.LogStream
-	70, // 26: volley.v1.ListResultsRequest.states:type_name -> volley.v1.JobState
-	2,  // 27: volley.v1.ListResultsRequest.order:type_name -> volley.v1.ResultOrder
-	68, // 28: volley.v1.ListResultsResponse.rows:type_name -> volley.v1.Child
-	70, // 29: volley.v1.ExplainJobResponse.state:type_name -> volley.v1.JobState
-	3,  // 30: volley.v1.ExplainJobResponse.tier:type_name -> volley.v1.WaitTier
-	40, // 31: volley.v1.ExplainJobResponse.failures:type_name -> volley.v1.FailureGroup
-	40, // 32: volley.v1.ExplainJobResponse.remarks:type_name -> volley.v1.FailureGroup
-	72, // 33: volley.v1.ExplainJobResponse.turn:type_name -> volley.v1.Turn
-	73, // 34: volley.v1.ExplainJobResponse.block_cause:type_name -> volley.v1.BlockCause
-	43, // 35: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
-	43, // 36: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
-	4,  // 37: volley.v1.Node.state:type_name -> volley.v1.NodeState
-	74, // 38: volley.v1.Node.capacity:type_name -> volley.v1.Resources
-	74, // 39: volley.v1.Node.used:type_name -> volley.v1.Resources
-	71, // 40: volley.v1.Node.labels:type_name -> volley.v1.Label
-	54, // 41: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
-	45, // 42: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
-	44, // 43: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
-	75, // 44: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
-	48, // 45: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
-	5,  // 46: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
-	49, // 47: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
-	53, // 48: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
-	52, // 49: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
-	74, // 50: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
-	76, // 51: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
-	6,  // 52: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
-	57, // 53: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
-	58, // 54: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
-	39, // 55: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
-	7,  // 56: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
-	12, // 57: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
-	16, // 58: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
-	18, // 59: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
-	20, // 60: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
-	22, // 61: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
-	24, // 62: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
-	26, // 63: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
-	28, // 64: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
-	30, // 65: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
-	33, // 66: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
-	36, // 67: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
-	38, // 68: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
-	9,  // 69: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
-	41, // 70: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
-	46, // 71: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
-	50, // 72: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
-	55, // 73: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
-	59, // 74: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
-	61, // 75: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
-	63, // 76: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
-	8,  // 77: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
-	13, // 78: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
-	17, // 79: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
-	19, // 80: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
-	21, // 81: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
-	23, // 82: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
-	25, // 83: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
-	27, // 84: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
-	29, // 85: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
-	32, // 86: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
-	34, // 87: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
-	37, // 88: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
-	39, // 89: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
-	10, // 90: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
-	42, // 91: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
-	47, // 92: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
-	51, // 93: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
-	56, // 94: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
-	60, // 95: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
-	62, // 96: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
-	64, // 97: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
-	77, // [77:98] is the sub-list for method output_type
-	56, // [56:77] is the sub-list for method input_type
-	56, // [56:56] is the sub-list for extension type_name
-	56, // [56:56] is the sub-list for extension extendee
-	0,  // [0:56] is the sub-list for field type_name
+	35, // 19: volley.v1.ReadLogsRequest.after:type_name -> volley.v1.LogPosition
+	31, // 20: volley.v1.ReadLogsRequest.query:type_name -> volley.v1.LogQuery
+	1,  // 21: volley.v1.LogQuery.stream:type_name -> volley.v1.LogStream
+	33, // 22: volley.v1.LogExcerpt.times:type_name -> volley.v1.LogTime
+	34, // 23: volley.v1.LogExcerpt.size:type_name -> volley.v1.LogSizes
+	34, // 24: volley.v1.LogExcerpt.timed:type_name -> volley.v1.LogSizes
+	34, // 25: volley.v1.LogExcerpt.before:type_name -> volley.v1.LogSizes
+	1,  // 26: volley.v1.LogPosition.stream:type_name -> volley.v1.LogStream
+	1,  // 27: volley.v1.ReadLogsResponse.stream:type_name -> volley.v1.LogStream
+	32, // 28: volley.v1.ReadLogsResponse.excerpt:type_name -> volley.v1.LogExcerpt
+	74, // 29: volley.v1.ReadJobLogsRequest.states:type_name -> volley.v1.JobState
+	1,  // 30: volley.v1.ReadJobLogsRequest.streams:type_name -> volley.v1.LogStream
+	39, // 31: volley.v1.ReadJobLogsResponse.logs:type_name -> volley.v1.TaskLog
+	1,  // 32: volley.v1.TaskLog.stream:type_name -> volley.v1.LogStream
+	74, // 33: volley.v1.ListResultsRequest.states:type_name -> volley.v1.JobState
+	2,  // 34: volley.v1.ListResultsRequest.order:type_name -> volley.v1.ResultOrder
+	72, // 35: volley.v1.ListResultsResponse.rows:type_name -> volley.v1.Child
+	74, // 36: volley.v1.ExplainJobResponse.state:type_name -> volley.v1.JobState
+	3,  // 37: volley.v1.ExplainJobResponse.tier:type_name -> volley.v1.WaitTier
+	44, // 38: volley.v1.ExplainJobResponse.failures:type_name -> volley.v1.FailureGroup
+	44, // 39: volley.v1.ExplainJobResponse.remarks:type_name -> volley.v1.FailureGroup
+	76, // 40: volley.v1.ExplainJobResponse.turn:type_name -> volley.v1.Turn
+	77, // 41: volley.v1.ExplainJobResponse.block_cause:type_name -> volley.v1.BlockCause
+	47, // 42: volley.v1.ListNodesResponse.nodes:type_name -> volley.v1.Node
+	47, // 43: volley.v1.ListNodesResponse.others:type_name -> volley.v1.Node
+	4,  // 44: volley.v1.Node.state:type_name -> volley.v1.NodeState
+	78, // 45: volley.v1.Node.capacity:type_name -> volley.v1.Resources
+	78, // 46: volley.v1.Node.used:type_name -> volley.v1.Resources
+	75, // 47: volley.v1.Node.labels:type_name -> volley.v1.Label
+	58, // 48: volley.v1.Node.gossip:type_name -> volley.v1.NodeGossip
+	49, // 49: volley.v1.Node.spot_pool:type_name -> volley.v1.SpotPool
+	48, // 50: volley.v1.Node.disk:type_name -> volley.v1.DiskShortage
+	79, // 51: volley.v1.Node.images:type_name -> volley.v1.ImageSupport
+	52, // 52: volley.v1.ListDevicesResponse.devices:type_name -> volley.v1.DeviceInfo
+	5,  // 53: volley.v1.DeviceInfo.state:type_name -> volley.v1.DeviceState
+	53, // 54: volley.v1.DeviceInfo.sample:type_name -> volley.v1.DeviceSample
+	57, // 55: volley.v1.DeviceInfo.tasks:type_name -> volley.v1.DeviceTask
+	56, // 56: volley.v1.ListTasksResponse.tasks:type_name -> volley.v1.RunningTask
+	78, // 57: volley.v1.RunningTask.resources:type_name -> volley.v1.Resources
+	80, // 58: volley.v1.RunningTask.saving:type_name -> volley.v1.Saving
+	6,  // 59: volley.v1.NodeGossip.state:type_name -> volley.v1.GossipState
+	61, // 60: volley.v1.GetServerInfoResponse.process:type_name -> volley.v1.ProcessUsage
+	62, // 61: volley.v1.GetServerInfoResponse.journal:type_name -> volley.v1.JournalInfo
+	43, // 62: volley.v1.DescribeJobsResponse.ExplanationsEntry.value:type_name -> volley.v1.ExplainJobResponse
+	7,  // 63: volley.v1.JobService.SubmitJob:input_type -> volley.v1.SubmitJobRequest
+	12, // 64: volley.v1.JobService.DescribeJobs:input_type -> volley.v1.DescribeJobsRequest
+	16, // 65: volley.v1.JobService.ListJobs:input_type -> volley.v1.ListJobsRequest
+	18, // 66: volley.v1.JobService.ListChildren:input_type -> volley.v1.ListChildrenRequest
+	20, // 67: volley.v1.JobService.WatchJob:input_type -> volley.v1.WatchJobRequest
+	22, // 68: volley.v1.JobService.CancelJob:input_type -> volley.v1.CancelJobRequest
+	24, // 69: volley.v1.JobService.TerminateJob:input_type -> volley.v1.TerminateJobRequest
+	26, // 70: volley.v1.JobService.RerunJob:input_type -> volley.v1.RerunJobRequest
+	28, // 71: volley.v1.JobService.DeleteJobs:input_type -> volley.v1.DeleteJobsRequest
+	30, // 72: volley.v1.JobService.ReadLogs:input_type -> volley.v1.ReadLogsRequest
+	37, // 73: volley.v1.JobService.ReadJobLogs:input_type -> volley.v1.ReadJobLogsRequest
+	40, // 74: volley.v1.JobService.ListResults:input_type -> volley.v1.ListResultsRequest
+	42, // 75: volley.v1.JobService.ExplainJob:input_type -> volley.v1.ExplainJobRequest
+	9,  // 76: volley.v1.JobService.PlanJob:input_type -> volley.v1.PlanJobRequest
+	45, // 77: volley.v1.ClusterService.ListNodes:input_type -> volley.v1.ListNodesRequest
+	50, // 78: volley.v1.ClusterService.ListDevices:input_type -> volley.v1.ListDevicesRequest
+	54, // 79: volley.v1.ClusterService.ListTasks:input_type -> volley.v1.ListTasksRequest
+	59, // 80: volley.v1.ClusterService.GetServerInfo:input_type -> volley.v1.GetServerInfoRequest
+	63, // 81: volley.v1.BlobService.FindMissingBlobs:input_type -> volley.v1.FindMissingBlobsRequest
+	65, // 82: volley.v1.BlobService.PutBlob:input_type -> volley.v1.PutBlobRequest
+	67, // 83: volley.v1.BlobService.GetBlob:input_type -> volley.v1.GetBlobRequest
+	8,  // 84: volley.v1.JobService.SubmitJob:output_type -> volley.v1.SubmitJobResponse
+	13, // 85: volley.v1.JobService.DescribeJobs:output_type -> volley.v1.DescribeJobsResponse
+	17, // 86: volley.v1.JobService.ListJobs:output_type -> volley.v1.ListJobsResponse
+	19, // 87: volley.v1.JobService.ListChildren:output_type -> volley.v1.ListChildrenResponse
+	21, // 88: volley.v1.JobService.WatchJob:output_type -> volley.v1.WatchJobResponse
+	23, // 89: volley.v1.JobService.CancelJob:output_type -> volley.v1.CancelJobResponse
+	25, // 90: volley.v1.JobService.TerminateJob:output_type -> volley.v1.TerminateJobResponse
+	27, // 91: volley.v1.JobService.RerunJob:output_type -> volley.v1.RerunJobResponse
+	29, // 92: volley.v1.JobService.DeleteJobs:output_type -> volley.v1.DeleteJobsResponse
+	36, // 93: volley.v1.JobService.ReadLogs:output_type -> volley.v1.ReadLogsResponse
+	38, // 94: volley.v1.JobService.ReadJobLogs:output_type -> volley.v1.ReadJobLogsResponse
+	41, // 95: volley.v1.JobService.ListResults:output_type -> volley.v1.ListResultsResponse
+	43, // 96: volley.v1.JobService.ExplainJob:output_type -> volley.v1.ExplainJobResponse
+	10, // 97: volley.v1.JobService.PlanJob:output_type -> volley.v1.PlanJobResponse
+	46, // 98: volley.v1.ClusterService.ListNodes:output_type -> volley.v1.ListNodesResponse
+	51, // 99: volley.v1.ClusterService.ListDevices:output_type -> volley.v1.ListDevicesResponse
+	55, // 100: volley.v1.ClusterService.ListTasks:output_type -> volley.v1.ListTasksResponse
+	60, // 101: volley.v1.ClusterService.GetServerInfo:output_type -> volley.v1.GetServerInfoResponse
+	64, // 102: volley.v1.BlobService.FindMissingBlobs:output_type -> volley.v1.FindMissingBlobsResponse
+	66, // 103: volley.v1.BlobService.PutBlob:output_type -> volley.v1.PutBlobResponse
+	68, // 104: volley.v1.BlobService.GetBlob:output_type -> volley.v1.GetBlobResponse
+	84, // [84:105] is the sub-list for method output_type
+	63, // [63:84] is the sub-list for method input_type
+	63, // [63:63] is the sub-list for extension type_name
+	63, // [63:63] is the sub-list for extension extendee
+	0,  // [0:63] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_api_proto_init() }
@@ -5587,17 +5920,17 @@ func file_volley_v1_api_proto_init() {
 	file_volley_v1_job_proto_init()
 	file_volley_v1_queue_proto_init()
 	file_volley_v1_share_proto_init()
-	file_volley_v1_api_proto_msgTypes[33].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[38].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[37].OneofWrappers = []any{}
 	file_volley_v1_api_proto_msgTypes[42].OneofWrappers = []any{}
-	file_volley_v1_api_proto_msgTypes[45].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[46].OneofWrappers = []any{}
+	file_volley_v1_api_proto_msgTypes[49].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_api_proto_rawDesc), len(file_volley_v1_api_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   59,
+			NumMessages:   63,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

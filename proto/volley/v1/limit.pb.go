@@ -79,8 +79,8 @@ type Limit struct {
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// At most 8. Rates of one dimension must have different windows.
 	Rates []*Rate `protobuf:"bytes,2,rep,name=rates,proto3" json:"rates,omitempty"`
-	// The most permits held at once, each from its start until its release. 0:
-	// unlimited.
+	// The most slots held at once. A permit holds LimitUse.quantity of them, from
+	// its start until its release. 0: unlimited, unless `zero_concurrency` is set.
 	Concurrency uint32 `protobuf:"varint,3,opt,name=concurrency,proto3" json:"concurrency,omitempty"`
 	// No permits are granted.
 	Paused bool `protobuf:"varint,4,opt,name=paused,proto3" json:"paused,omitempty"`
@@ -106,9 +106,14 @@ type Limit struct {
 	Tags   []*Tag `protobuf:"bytes,10,rep,name=tags,proto3" json:"tags,omitempty"`
 	// What else an AWS Batch client has set for a consumable resource, to give it
 	// back unchanged.
-	AwsJson       string `protobuf:"bytes,11,opt,name=aws_json,json=awsJson,proto3" json:"aws_json,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	AwsJson string `protobuf:"bytes,11,opt,name=aws_json,json=awsJson,proto3" json:"aws_json,omitempty"`
+	// A concurrency of 0 means that there are no slots. Ignored for any other.
+	ZeroConcurrency bool `protobuf:"varint,12,opt,name=zero_concurrency,json=zeroConcurrency,proto3" json:"zero_concurrency,omitempty"`
+	// Slots do not come back when their permit is released: the concurrency is a
+	// stock that is used up. It cannot be changed later.
+	NonReplenishable bool `protobuf:"varint,13,opt,name=non_replenishable,json=nonReplenishable,proto3" json:"non_replenishable,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Limit) Reset() {
@@ -216,6 +221,20 @@ func (x *Limit) GetAwsJson() string {
 		return x.AwsJson
 	}
 	return ""
+}
+
+func (x *Limit) GetZeroConcurrency() bool {
+	if x != nil {
+		return x.ZeroConcurrency
+	}
+	return false
+}
+
+func (x *Limit) GetNonReplenishable() bool {
+	if x != nil {
+		return x.NonReplenishable
+	}
+	return false
 }
 
 // Rate bounds the use in every interval of the window's length (a sliding
@@ -368,7 +387,10 @@ type LimitUse struct {
 	Key string `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
 	// For keyed limits: the minimum time until the next use of the key, in
 	// milliseconds, if that is longer than the rates require.
-	SpacingMs     int64 `protobuf:"varint,4,opt,name=spacing_ms,json=spacingMs,proto3" json:"spacing_ms,omitempty"`
+	SpacingMs int64 `protobuf:"varint,4,opt,name=spacing_ms,json=spacingMs,proto3" json:"spacing_ms,omitempty"`
+	// For limits with a concurrency: the slots that one permit holds; 0: 1. It
+	// waits until that many are free, also if the limit has fewer so far.
+	Quantity      uint32 `protobuf:"varint,5,opt,name=quantity,proto3" json:"quantity,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -431,6 +453,13 @@ func (x *LimitUse) GetSpacingMs() int64 {
 	return 0
 }
 
+func (x *LimitUse) GetQuantity() uint32 {
+	if x != nil {
+		return x.Quantity
+	}
+	return 0
+}
+
 // LimitInfo is a limit and its usage. Except for `limit`, it covers the time
 // since the current leader was elected.
 type LimitInfo struct {
@@ -440,7 +469,7 @@ type LimitInfo struct {
 	Granted uint64 `protobuf:"varint,2,opt,name=granted,proto3" json:"granted,omitempty"`
 	// Permits requested and not granted yet.
 	Waiting uint64 `protobuf:"varint,3,opt,name=waiting,proto3" json:"waiting,omitempty"`
-	// Permits held now, for limits with a concurrency.
+	// Slots held now, for limits with a concurrency.
 	Held uint32 `protobuf:"varint,4,opt,name=held,proto3" json:"held,omitempty"`
 	// The usage of each rate in its last window, in the order of the rates.
 	Used []uint64 `protobuf:"varint,5,rep,packed,name=used,proto3" json:"used,omitempty"`
@@ -473,7 +502,10 @@ type LimitInfo struct {
 	SpacingUs int64 `protobuf:"varint,16,opt,name=spacing_us,json=spacingUs,proto3" json:"spacing_us,omitempty"`
 	// Today's usage (UTC), largest first, at most 1000 entries. It outlives jobs
 	// and coordinators; after a crash the last seconds may be missing.
-	Today         []*LimitUsage `protobuf:"bytes,17,rep,name=today,proto3" json:"today,omitempty"`
+	Today []*LimitUsage `protobuf:"bytes,17,rep,name=today,proto3" json:"today,omitempty"`
+	// For a non-replenishable limit: the slots used since it was created, including
+	// those held now.
+	UsedUp        uint64 `protobuf:"varint,18,opt,name=used_up,json=usedUp,proto3" json:"used_up,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -625,6 +657,13 @@ func (x *LimitInfo) GetToday() []*LimitUsage {
 		return x.Today
 	}
 	return nil
+}
+
+func (x *LimitInfo) GetUsedUp() uint64 {
+	if x != nil {
+		return x.UsedUp
+	}
+	return 0
 }
 
 // LimitUsage is what a job has used of a limit in a day.
@@ -795,7 +834,10 @@ type PutLimitRequest struct {
 	Change bool `protobuf:"varint,3,opt,name=change,proto3" json:"change,omitempty"`
 	// Also end a pause that the upstream server asked for, and the slowdown after
 	// its refusals.
-	Resume        bool `protobuf:"varint,4,opt,name=resume,proto3" json:"resume,omitempty"`
+	Resume bool `protobuf:"varint,4,opt,name=resume,proto3" json:"resume,omitempty"`
+	// If set: ABORTED unless the limit is exactly this, so that a change that was
+	// computed from it does not undo another.
+	Expected      *Limit `protobuf:"bytes,5,opt,name=expected,proto3" json:"expected,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -856,6 +898,13 @@ func (x *PutLimitRequest) GetResume() bool {
 		return x.Resume
 	}
 	return false
+}
+
+func (x *PutLimitRequest) GetExpected() *Limit {
+	if x != nil {
+		return x.Expected
+	}
+	return nil
 }
 
 type PutLimitResponse struct {
@@ -1101,7 +1150,10 @@ type PermitRequest struct {
 	Heard int64 `protobuf:"varint,6,opt,name=heard,proto3" json:"heard,omitempty"`
 	// The coordinator's clock that the times in `signals` refer to, see
 	// PermitResponse.epoch.
-	Epoch         uint64 `protobuf:"varint,7,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Epoch uint64 `protobuf:"varint,7,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	// Permits with slots that were released without having been used. A
+	// non-replenishable limit gets their slots back. Each is sent once.
+	Unused        []*UnusedPermit `protobuf:"bytes,8,rep,name=unused,proto3" json:"unused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1185,6 +1237,66 @@ func (x *PermitRequest) GetEpoch() uint64 {
 	return 0
 }
 
+func (x *PermitRequest) GetUnused() []*UnusedPermit {
+	if x != nil {
+		return x.Unused
+	}
+	return nil
+}
+
+// UnusedPermit has the id and tokens of a PermitBlock.
+type UnusedPermit struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	Tokens        []uint64               `protobuf:"varint,2,rep,packed,name=tokens,proto3" json:"tokens,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UnusedPermit) Reset() {
+	*x = UnusedPermit{}
+	mi := &file_volley_v1_limit_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UnusedPermit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UnusedPermit) ProtoMessage() {}
+
+func (x *UnusedPermit) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_limit_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UnusedPermit.ProtoReflect.Descriptor instead.
+func (*UnusedPermit) Descriptor() ([]byte, []int) {
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *UnusedPermit) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *UnusedPermit) GetTokens() []uint64 {
+	if x != nil {
+		return x.Tokens
+	}
+	return nil
+}
+
 // PermitWant requests permits that are valid under all of its limits at once.
 type PermitWant struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1213,7 +1325,7 @@ type PermitWant struct {
 
 func (x *PermitWant) Reset() {
 	*x = PermitWant{}
-	mi := &file_volley_v1_limit_proto_msgTypes[14]
+	mi := &file_volley_v1_limit_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1225,7 +1337,7 @@ func (x *PermitWant) String() string {
 func (*PermitWant) ProtoMessage() {}
 
 func (x *PermitWant) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[14]
+	mi := &file_volley_v1_limit_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1238,7 +1350,7 @@ func (x *PermitWant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PermitWant.ProtoReflect.Descriptor instead.
 func (*PermitWant) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{14}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PermitWant) GetId() uint64 {
@@ -1292,17 +1404,19 @@ func (x *PermitWant) GetGuessed() bool {
 
 // HeldSlot is a permit of a limit with a concurrency.
 type HeldSlot struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Limit         string                 `protobuf:"bytes,1,opt,name=limit,proto3" json:"limit,omitempty"`
-	Token         uint64                 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`
-	Job           uint64                 `protobuf:"varint,3,opt,name=job,proto3" json:"job,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Limit string                 `protobuf:"bytes,1,opt,name=limit,proto3" json:"limit,omitempty"`
+	Token uint64                 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`
+	Job   uint64                 `protobuf:"varint,3,opt,name=job,proto3" json:"job,omitempty"`
+	// As in LimitUse.
+	Quantity      uint32 `protobuf:"varint,4,opt,name=quantity,proto3" json:"quantity,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *HeldSlot) Reset() {
 	*x = HeldSlot{}
-	mi := &file_volley_v1_limit_proto_msgTypes[15]
+	mi := &file_volley_v1_limit_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1314,7 +1428,7 @@ func (x *HeldSlot) String() string {
 func (*HeldSlot) ProtoMessage() {}
 
 func (x *HeldSlot) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[15]
+	mi := &file_volley_v1_limit_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1327,7 +1441,7 @@ func (x *HeldSlot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldSlot.ProtoReflect.Descriptor instead.
 func (*HeldSlot) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{15}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *HeldSlot) GetLimit() string {
@@ -1347,6 +1461,13 @@ func (x *HeldSlot) GetToken() uint64 {
 func (x *HeldSlot) GetJob() uint64 {
 	if x != nil {
 		return x.Job
+	}
+	return 0
+}
+
+func (x *HeldSlot) GetQuantity() uint32 {
+	if x != nil {
+		return x.Quantity
 	}
 	return 0
 }
@@ -1381,7 +1502,7 @@ type LimitSignal struct {
 
 func (x *LimitSignal) Reset() {
 	*x = LimitSignal{}
-	mi := &file_volley_v1_limit_proto_msgTypes[16]
+	mi := &file_volley_v1_limit_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1393,7 +1514,7 @@ func (x *LimitSignal) String() string {
 func (*LimitSignal) ProtoMessage() {}
 
 func (x *LimitSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[16]
+	mi := &file_volley_v1_limit_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1406,7 +1527,7 @@ func (x *LimitSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitSignal.ProtoReflect.Descriptor instead.
 func (*LimitSignal) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{16}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *LimitSignal) GetLimit() string {
@@ -1491,7 +1612,7 @@ type Answers struct {
 
 func (x *Answers) Reset() {
 	*x = Answers{}
-	mi := &file_volley_v1_limit_proto_msgTypes[17]
+	mi := &file_volley_v1_limit_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1503,7 +1624,7 @@ func (x *Answers) String() string {
 func (*Answers) ProtoMessage() {}
 
 func (x *Answers) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[17]
+	mi := &file_volley_v1_limit_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1516,7 +1637,7 @@ func (x *Answers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answers.ProtoReflect.Descriptor instead.
 func (*Answers) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{17}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Answers) GetCount() uint32 {
@@ -1549,7 +1670,7 @@ type Credit struct {
 
 func (x *Credit) Reset() {
 	*x = Credit{}
-	mi := &file_volley_v1_limit_proto_msgTypes[18]
+	mi := &file_volley_v1_limit_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1561,7 +1682,7 @@ func (x *Credit) String() string {
 func (*Credit) ProtoMessage() {}
 
 func (x *Credit) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[18]
+	mi := &file_volley_v1_limit_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1574,7 +1695,7 @@ func (x *Credit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Credit.ProtoReflect.Descriptor instead.
 func (*Credit) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{18}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Credit) GetDimension() string {
@@ -1625,7 +1746,7 @@ type PermitResponse struct {
 
 func (x *PermitResponse) Reset() {
 	*x = PermitResponse{}
-	mi := &file_volley_v1_limit_proto_msgTypes[19]
+	mi := &file_volley_v1_limit_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1637,7 +1758,7 @@ func (x *PermitResponse) String() string {
 func (*PermitResponse) ProtoMessage() {}
 
 func (x *PermitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[19]
+	mi := &file_volley_v1_limit_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1650,7 +1771,7 @@ func (x *PermitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PermitResponse.ProtoReflect.Descriptor instead.
 func (*PermitResponse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{19}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PermitResponse) GetSent() int64 {
@@ -1723,7 +1844,7 @@ type PermitBlock struct {
 
 func (x *PermitBlock) Reset() {
 	*x = PermitBlock{}
-	mi := &file_volley_v1_limit_proto_msgTypes[20]
+	mi := &file_volley_v1_limit_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1735,7 +1856,7 @@ func (x *PermitBlock) String() string {
 func (*PermitBlock) ProtoMessage() {}
 
 func (x *PermitBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[20]
+	mi := &file_volley_v1_limit_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1748,7 +1869,7 @@ func (x *PermitBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PermitBlock.ProtoReflect.Descriptor instead.
 func (*PermitBlock) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{20}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PermitBlock) GetId() uint64 {
@@ -1830,7 +1951,7 @@ type PermitRefusal struct {
 
 func (x *PermitRefusal) Reset() {
 	*x = PermitRefusal{}
-	mi := &file_volley_v1_limit_proto_msgTypes[21]
+	mi := &file_volley_v1_limit_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1842,7 +1963,7 @@ func (x *PermitRefusal) String() string {
 func (*PermitRefusal) ProtoMessage() {}
 
 func (x *PermitRefusal) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_limit_proto_msgTypes[21]
+	mi := &file_volley_v1_limit_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1855,7 +1976,7 @@ func (x *PermitRefusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PermitRefusal.ProtoReflect.Descriptor instead.
 func (*PermitRefusal) Descriptor() ([]byte, []int) {
-	return file_volley_v1_limit_proto_rawDescGZIP(), []int{21}
+	return file_volley_v1_limit_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *PermitRefusal) GetId() uint64 {
@@ -1890,7 +2011,7 @@ var File_volley_v1_limit_proto protoreflect.FileDescriptor
 
 const file_volley_v1_limit_proto_rawDesc = "" +
 	"\n" +
-	"\x15volley/v1/limit.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/tag.proto\"\xc1\x02\n" +
+	"\x15volley/v1/limit.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/tag.proto\"\xa5\x03\n" +
 	"\x05Limit\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12%\n" +
 	"\x05rates\x18\x02 \x03(\v2\x0f.volley.v1.RateR\x05rates\x12 \n" +
@@ -1903,7 +2024,9 @@ const file_volley_v1_limit_proto_rawDesc = "" +
 	"\x06target\x18\t \x01(\rR\x06target\x12(\n" +
 	"\x04tags\x18\n" +
 	" \x03(\v2\x0e.volley.v1.TagB\x04\x80\xd3\x18\aR\x04tags\x12\x1f\n" +
-	"\baws_json\x18\v \x01(\tB\x04\x80\xd3\x18\aR\aawsJson\"\xa0\x01\n" +
+	"\baws_json\x18\v \x01(\tB\x04\x80\xd3\x18\aR\aawsJson\x12/\n" +
+	"\x10zero_concurrency\x18\f \x01(\bB\x04\x80\xd3\x18\aR\x0fzeroConcurrency\x121\n" +
+	"\x11non_replenishable\x18\r \x01(\bB\x04\x80\xd3\x18\aR\x10nonReplenishable\"\xa0\x01\n" +
 	"\x04Rate\x12\x1c\n" +
 	"\tdimension\x18\x01 \x01(\tR\tdimension\x12\x16\n" +
 	"\x06amount\x18\x02 \x01(\x04R\x06amount\x12\x1b\n" +
@@ -1912,13 +2035,14 @@ const file_volley_v1_limit_proto_rawDesc = "" +
 	"\bcalendar\x18\x05 \x01(\x0e2\x13.volley.v1.CalendarR\bcalendar\"<\n" +
 	"\x04Cost\x12\x1c\n" +
 	"\tdimension\x18\x01 \x01(\tR\tdimension\x12\x16\n" +
-	"\x06amount\x18\x02 \x01(\x04R\x06amount\"v\n" +
+	"\x06amount\x18\x02 \x01(\x04R\x06amount\"\x98\x01\n" +
 	"\bLimitUse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12%\n" +
 	"\x05costs\x18\x02 \x03(\v2\x0f.volley.v1.CostR\x05costs\x12\x10\n" +
 	"\x03key\x18\x03 \x01(\tR\x03key\x12\x1d\n" +
 	"\n" +
-	"spacing_ms\x18\x04 \x01(\x03R\tspacingMs\"\xf9\x03\n" +
+	"spacing_ms\x18\x04 \x01(\x03R\tspacingMs\x12 \n" +
+	"\bquantity\x18\x05 \x01(\rB\x04\x80\xd3\x18\aR\bquantity\"\x92\x04\n" +
 	"\tLimitInfo\x12&\n" +
 	"\x05limit\x18\x01 \x01(\v2\x10.volley.v1.LimitR\x05limit\x12\x18\n" +
 	"\agranted\x18\x02 \x01(\x04R\agranted\x12\x18\n" +
@@ -1940,7 +2064,8 @@ const file_volley_v1_limit_proto_rawDesc = "" +
 	"\x04keys\x18\x0f \x01(\rR\x04keys\x12\x1d\n" +
 	"\n" +
 	"spacing_us\x18\x10 \x01(\x03R\tspacingUs\x12+\n" +
-	"\x05today\x18\x11 \x03(\v2\x15.volley.v1.LimitUsageR\x05today\"s\n" +
+	"\x05today\x18\x11 \x03(\v2\x15.volley.v1.LimitUsageR\x05today\x12\x17\n" +
+	"\aused_up\x18\x12 \x01(\x04R\x06usedUp\"s\n" +
 	"\n" +
 	"LimitUsage\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x10\n" +
@@ -1953,12 +2078,13 @@ const file_volley_v1_limit_proto_rawDesc = "" +
 	"\agranted\x18\x03 \x01(\x04R\agranted\x12\x18\n" +
 	"\awaiting\x18\x04 \x01(\x04R\awaiting\x12\x12\n" +
 	"\x04held\x18\x05 \x01(\rR\x04held\x12\x12\n" +
-	"\x04user\x18\x06 \x01(\tR\x04user\"\x81\x01\n" +
+	"\x04user\x18\x06 \x01(\tR\x04user\"\xaf\x01\n" +
 	"\x0fPutLimitRequest\x12&\n" +
 	"\x05limit\x18\x01 \x01(\v2\x10.volley.v1.LimitR\x05limit\x12\x16\n" +
 	"\x06create\x18\x02 \x01(\bR\x06create\x12\x16\n" +
 	"\x06change\x18\x03 \x01(\bR\x06change\x12\x16\n" +
-	"\x06resume\x18\x04 \x01(\bR\x06resume\":\n" +
+	"\x06resume\x18\x04 \x01(\bR\x06resume\x12,\n" +
+	"\bexpected\x18\x05 \x01(\v2\x10.volley.v1.LimitR\bexpected\":\n" +
 	"\x10PutLimitResponse\x12&\n" +
 	"\x05limit\x18\x01 \x01(\v2\x10.volley.v1.LimitR\x05limit\")\n" +
 	"\x11ListLimitsRequest\x12\x14\n" +
@@ -1968,7 +2094,7 @@ const file_volley_v1_limit_proto_rawDesc = "" +
 	"\x12DeleteLimitRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\"\x15\n" +
-	"\x13DeleteLimitResponse\"\xf5\x01\n" +
+	"\x13DeleteLimitResponse\"\xa6\x02\n" +
 	"\rPermitRequest\x12\x12\n" +
 	"\x04sent\x18\x01 \x01(\x03R\x04sent\x12+\n" +
 	"\x05wants\x18\x02 \x03(\v2\x15.volley.v1.PermitWantR\x05wants\x12\x1c\n" +
@@ -1976,7 +2102,11 @@ const file_volley_v1_limit_proto_rawDesc = "" +
 	"\x04held\x18\x04 \x03(\v2\x13.volley.v1.HeldSlotR\x04held\x120\n" +
 	"\asignals\x18\x05 \x03(\v2\x16.volley.v1.LimitSignalR\asignals\x12\x14\n" +
 	"\x05heard\x18\x06 \x01(\x03R\x05heard\x12\x14\n" +
-	"\x05epoch\x18\a \x01(\x04R\x05epoch\"\xbd\x01\n" +
+	"\x05epoch\x18\a \x01(\x04R\x05epoch\x12/\n" +
+	"\x06unused\x18\b \x03(\v2\x17.volley.v1.UnusedPermitR\x06unused\"6\n" +
+	"\fUnusedPermit\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
+	"\x06tokens\x18\x02 \x03(\x04R\x06tokens\"\xbd\x01\n" +
 	"\n" +
 	"PermitWant\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12+\n" +
@@ -1985,11 +2115,12 @@ const file_volley_v1_limit_proto_rawDesc = "" +
 	"\x03job\x18\x04 \x01(\x04R\x03job\x12\x1a\n" +
 	"\bpriority\x18\x05 \x01(\x05R\bpriority\x12\x14\n" +
 	"\x05named\x18\x06 \x01(\bR\x05named\x12\x18\n" +
-	"\aguessed\x18\a \x01(\bR\aguessed\"H\n" +
+	"\aguessed\x18\a \x01(\bR\aguessed\"d\n" +
 	"\bHeldSlot\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\tR\x05limit\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x10\n" +
-	"\x03job\x18\x03 \x01(\x04R\x03job\"\xb6\x02\n" +
+	"\x03job\x18\x03 \x01(\x04R\x03job\x12\x1a\n" +
+	"\bquantity\x18\x04 \x01(\rR\bquantity\"\xb6\x02\n" +
 	"\vLimitSignal\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\tR\x05limit\x12\x1a\n" +
 	"\brefusals\x18\x02 \x01(\rR\brefusals\x12\x17\n" +
@@ -2056,7 +2187,7 @@ func file_volley_v1_limit_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_limit_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_volley_v1_limit_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_volley_v1_limit_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_volley_v1_limit_proto_goTypes = []any{
 	(Calendar)(0),               // 0: volley.v1.Calendar
 	(*Limit)(nil),               // 1: volley.v1.Limit
@@ -2073,19 +2204,20 @@ var file_volley_v1_limit_proto_goTypes = []any{
 	(*DeleteLimitRequest)(nil),  // 12: volley.v1.DeleteLimitRequest
 	(*DeleteLimitResponse)(nil), // 13: volley.v1.DeleteLimitResponse
 	(*PermitRequest)(nil),       // 14: volley.v1.PermitRequest
-	(*PermitWant)(nil),          // 15: volley.v1.PermitWant
-	(*HeldSlot)(nil),            // 16: volley.v1.HeldSlot
-	(*LimitSignal)(nil),         // 17: volley.v1.LimitSignal
-	(*Answers)(nil),             // 18: volley.v1.Answers
-	(*Credit)(nil),              // 19: volley.v1.Credit
-	(*PermitResponse)(nil),      // 20: volley.v1.PermitResponse
-	(*PermitBlock)(nil),         // 21: volley.v1.PermitBlock
-	(*PermitRefusal)(nil),       // 22: volley.v1.PermitRefusal
-	(*Tag)(nil),                 // 23: volley.v1.Tag
+	(*UnusedPermit)(nil),        // 15: volley.v1.UnusedPermit
+	(*PermitWant)(nil),          // 16: volley.v1.PermitWant
+	(*HeldSlot)(nil),            // 17: volley.v1.HeldSlot
+	(*LimitSignal)(nil),         // 18: volley.v1.LimitSignal
+	(*Answers)(nil),             // 19: volley.v1.Answers
+	(*Credit)(nil),              // 20: volley.v1.Credit
+	(*PermitResponse)(nil),      // 21: volley.v1.PermitResponse
+	(*PermitBlock)(nil),         // 22: volley.v1.PermitBlock
+	(*PermitRefusal)(nil),       // 23: volley.v1.PermitRefusal
+	(*Tag)(nil),                 // 24: volley.v1.Tag
 }
 var file_volley_v1_limit_proto_depIdxs = []int32{
 	2,  // 0: volley.v1.Limit.rates:type_name -> volley.v1.Rate
-	23, // 1: volley.v1.Limit.tags:type_name -> volley.v1.Tag
+	24, // 1: volley.v1.Limit.tags:type_name -> volley.v1.Tag
 	0,  // 2: volley.v1.Rate.calendar:type_name -> volley.v1.Calendar
 	3,  // 3: volley.v1.LimitUse.costs:type_name -> volley.v1.Cost
 	1,  // 4: volley.v1.LimitInfo.limit:type_name -> volley.v1.Limit
@@ -2093,31 +2225,33 @@ var file_volley_v1_limit_proto_depIdxs = []int32{
 	6,  // 6: volley.v1.LimitInfo.today:type_name -> volley.v1.LimitUsage
 	3,  // 7: volley.v1.LimitUsage.costs:type_name -> volley.v1.Cost
 	1,  // 8: volley.v1.PutLimitRequest.limit:type_name -> volley.v1.Limit
-	1,  // 9: volley.v1.PutLimitResponse.limit:type_name -> volley.v1.Limit
-	5,  // 10: volley.v1.ListLimitsResponse.limits:type_name -> volley.v1.LimitInfo
-	15, // 11: volley.v1.PermitRequest.wants:type_name -> volley.v1.PermitWant
-	16, // 12: volley.v1.PermitRequest.held:type_name -> volley.v1.HeldSlot
-	17, // 13: volley.v1.PermitRequest.signals:type_name -> volley.v1.LimitSignal
-	4,  // 14: volley.v1.PermitWant.limits:type_name -> volley.v1.LimitUse
-	3,  // 15: volley.v1.LimitSignal.more:type_name -> volley.v1.Cost
-	19, // 16: volley.v1.LimitSignal.less:type_name -> volley.v1.Credit
-	18, // 17: volley.v1.LimitSignal.answers:type_name -> volley.v1.Answers
-	18, // 18: volley.v1.LimitSignal.errors:type_name -> volley.v1.Answers
-	21, // 19: volley.v1.PermitResponse.blocks:type_name -> volley.v1.PermitBlock
-	22, // 20: volley.v1.PermitResponse.refused:type_name -> volley.v1.PermitRefusal
-	8,  // 21: volley.v1.LimitService.PutLimit:input_type -> volley.v1.PutLimitRequest
-	10, // 22: volley.v1.LimitService.ListLimits:input_type -> volley.v1.ListLimitsRequest
-	12, // 23: volley.v1.LimitService.DeleteLimit:input_type -> volley.v1.DeleteLimitRequest
-	14, // 24: volley.v1.LimitService.Permit:input_type -> volley.v1.PermitRequest
-	9,  // 25: volley.v1.LimitService.PutLimit:output_type -> volley.v1.PutLimitResponse
-	11, // 26: volley.v1.LimitService.ListLimits:output_type -> volley.v1.ListLimitsResponse
-	13, // 27: volley.v1.LimitService.DeleteLimit:output_type -> volley.v1.DeleteLimitResponse
-	20, // 28: volley.v1.LimitService.Permit:output_type -> volley.v1.PermitResponse
-	25, // [25:29] is the sub-list for method output_type
-	21, // [21:25] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	1,  // 9: volley.v1.PutLimitRequest.expected:type_name -> volley.v1.Limit
+	1,  // 10: volley.v1.PutLimitResponse.limit:type_name -> volley.v1.Limit
+	5,  // 11: volley.v1.ListLimitsResponse.limits:type_name -> volley.v1.LimitInfo
+	16, // 12: volley.v1.PermitRequest.wants:type_name -> volley.v1.PermitWant
+	17, // 13: volley.v1.PermitRequest.held:type_name -> volley.v1.HeldSlot
+	18, // 14: volley.v1.PermitRequest.signals:type_name -> volley.v1.LimitSignal
+	15, // 15: volley.v1.PermitRequest.unused:type_name -> volley.v1.UnusedPermit
+	4,  // 16: volley.v1.PermitWant.limits:type_name -> volley.v1.LimitUse
+	3,  // 17: volley.v1.LimitSignal.more:type_name -> volley.v1.Cost
+	20, // 18: volley.v1.LimitSignal.less:type_name -> volley.v1.Credit
+	19, // 19: volley.v1.LimitSignal.answers:type_name -> volley.v1.Answers
+	19, // 20: volley.v1.LimitSignal.errors:type_name -> volley.v1.Answers
+	22, // 21: volley.v1.PermitResponse.blocks:type_name -> volley.v1.PermitBlock
+	23, // 22: volley.v1.PermitResponse.refused:type_name -> volley.v1.PermitRefusal
+	8,  // 23: volley.v1.LimitService.PutLimit:input_type -> volley.v1.PutLimitRequest
+	10, // 24: volley.v1.LimitService.ListLimits:input_type -> volley.v1.ListLimitsRequest
+	12, // 25: volley.v1.LimitService.DeleteLimit:input_type -> volley.v1.DeleteLimitRequest
+	14, // 26: volley.v1.LimitService.Permit:input_type -> volley.v1.PermitRequest
+	9,  // 27: volley.v1.LimitService.PutLimit:output_type -> volley.v1.PutLimitResponse
+	11, // 28: volley.v1.LimitService.ListLimits:output_type -> volley.v1.ListLimitsResponse
+	13, // 29: volley.v1.LimitService.DeleteLimit:output_type -> volley.v1.DeleteLimitResponse
+	21, // 30: volley.v1.LimitService.Permit:output_type -> volley.v1.PermitResponse
+	27, // [27:31] is the sub-list for method output_type
+	23, // [23:27] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_limit_proto_init() }
@@ -2133,7 +2267,7 @@ func file_volley_v1_limit_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_limit_proto_rawDesc), len(file_volley_v1_limit_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   22,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

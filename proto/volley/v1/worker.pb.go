@@ -3422,7 +3422,10 @@ type LogRequest struct {
 	// Ask whether the worker can read this file, DataSet.shared_path, instead of
 	// for output. The data says why not; no data: it can. `job` is set to any
 	// number. `stream` is not set, so older workers refuse the request.
-	SharedPath    string `protobuf:"bytes,15,opt,name=shared_path,json=sharedPath,proto3" json:"shared_path,omitempty"`
+	SharedPath string `protobuf:"bytes,15,opt,name=shared_path,json=sharedPath,proto3" json:"shared_path,omitempty"`
+	// Ask for a part of one attempt's output. The data is a LogExcerpt. `stream` is
+	// not set, so older workers refuse the request.
+	Query         *LogQuery `protobuf:"bytes,16,opt,name=query,proto3" json:"query,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3560,6 +3563,13 @@ func (x *LogRequest) GetSharedPath() string {
 		return x.SharedPath
 	}
 	return ""
+}
+
+func (x *LogRequest) GetQuery() *LogQuery {
+	if x != nil {
+		return x.Query
+	}
+	return nil
 }
 
 // TaskOutput is a part of the output of one of several attempts.
@@ -4008,7 +4018,7 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x12\n" +
 	"\x04runs\x18\x02 \x03(\x04R\x04runs\x12\x12\n" +
 	"\x04kill\x18\x03 \x01(\bR\x04kill\x12\x12\n" +
-	"\x04drop\x18\x04 \x01(\bR\x04drop\"\xc1\x03\n" +
+	"\x04drop\x18\x04 \x01(\bR\x04drop\"\xec\x03\n" +
 	"\n" +
 	"LogRequest\x12\x1d\n" +
 	"\n" +
@@ -4030,7 +4040,8 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\n" +
 	"skip_bytes\x18\x0e \x01(\x03R\tskipBytes\x12\x1f\n" +
 	"\vshared_path\x18\x0f \x01(\tR\n" +
-	"sharedPath\"\x92\x01\n" +
+	"sharedPath\x12)\n" +
+	"\x05query\x18\x10 \x01(\v2\x13.volley.v1.LogQueryR\x05query\"\x92\x01\n" +
 	"\n" +
 	"TaskOutput\x12,\n" +
 	"\x06stream\x18\x01 \x01(\x0e2\x14.volley.v1.LogStreamR\x06stream\x12\x12\n" +
@@ -4130,6 +4141,7 @@ var file_volley_v1_worker_proto_goTypes = []any{
 	(*EnvVar)(nil),           // 47: volley.v1.EnvVar
 	(*JobSpec)(nil),          // 48: volley.v1.JobSpec
 	(LogStream)(0),           // 49: volley.v1.LogStream
+	(*LogQuery)(nil),         // 50: volley.v1.LogQuery
 }
 var file_volley_v1_worker_proto_depIdxs = []int32{
 	12, // 0: volley.v1.ConnectRequest.hello:type_name -> volley.v1.Hello
@@ -4181,18 +4193,19 @@ var file_volley_v1_worker_proto_depIdxs = []int32{
 	16, // 46: volley.v1.Grant.done_records:type_name -> volley.v1.RecordReport
 	49, // 47: volley.v1.LogRequest.stream:type_name -> volley.v1.LogStream
 	49, // 48: volley.v1.LogRequest.streams:type_name -> volley.v1.LogStream
-	49, // 49: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
-	2,  // 50: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
-	25, // 51: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
-	23, // 52: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
-	17, // 53: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
-	27, // 54: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
-	24, // 55: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
-	53, // [53:56] is the sub-list for method output_type
-	50, // [50:53] is the sub-list for method input_type
-	50, // [50:50] is the sub-list for extension type_name
-	50, // [50:50] is the sub-list for extension extendee
-	0,  // [0:50] is the sub-list for field type_name
+	50, // 49: volley.v1.LogRequest.query:type_name -> volley.v1.LogQuery
+	49, // 50: volley.v1.TaskOutput.stream:type_name -> volley.v1.LogStream
+	2,  // 51: volley.v1.WorkerService.Connect:input_type -> volley.v1.ConnectRequest
+	25, // 52: volley.v1.PeerService.Exec:input_type -> volley.v1.ExecRequest
+	23, // 53: volley.v1.PeerService.GetBlock:input_type -> volley.v1.GetBlockRequest
+	17, // 54: volley.v1.WorkerService.Connect:output_type -> volley.v1.ConnectResponse
+	27, // 55: volley.v1.PeerService.Exec:output_type -> volley.v1.ExecResponse
+	24, // 56: volley.v1.PeerService.GetBlock:output_type -> volley.v1.GetBlockResponse
+	54, // [54:57] is the sub-list for method output_type
+	51, // [51:54] is the sub-list for method input_type
+	51, // [51:51] is the sub-list for extension type_name
+	51, // [51:51] is the sub-list for extension extendee
+	0,  // [0:51] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_worker_proto_init() }
