@@ -29,6 +29,7 @@ type jobDescriber struct {
 	points  *pointCache
 	outputs *OutputStore
 	logs    *logFetcher
+	brief   *briefDescriber
 }
 
 const (
@@ -42,6 +43,9 @@ const (
 func (jd *jobDescriber) DescribeJobs(ctx context.Context, req *volleyv1.DescribeJobsRequest) (*volleyv1.DescribeJobsResponse, error) {
 	if n := len(req.GetJobIds()); n > maxDescribe {
 		return nil, status.Errorf(codes.InvalidArgument, "job_ids has %d entries, at most %d are allowed", n, maxDescribe)
+	}
+	if req.GetBrief() {
+		return jd.brief.describe(ctx, req)
 	}
 	out := &volleyv1.DescribeJobsResponse{}
 	var jobs []uint64

@@ -48,7 +48,9 @@ func (e *explainer) ExplainJob(ctx context.Context, req *volleyv1.ExplainJobRequ
 			out, held = scheduler.ExplainWith(st, j, task, h), gpuHoldersOf(st, j, task)
 			question = starttime.Question{Job: j.ID, Ready: j.Ready()}
 			starting, imageWait = startingTasks(st, j, task), e.images.Wait(st, j)
-			if task == nil {
+			if req.GetBrief() {
+				out.Failures, out.Turn = nil, nil
+			} else if task == nil {
 				out.Remarks = j.Remarks()
 			}
 			if rightsOf(ctx).accessTo(st, j) == seeJob {

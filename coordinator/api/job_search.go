@@ -71,7 +71,7 @@ func (s *jobSearch) candidates(st *state.State) []iter.Seq[uint64] {
 		sets[0] = index.OfUser(user)
 	}
 	fewest := sets[0].Len()
-	if states := slices.Compact(slices.Sorted(slices.Values(s.req.GetStates()))); len(states) > 0 {
+	if states := slices.Compact(slices.Sorted(slices.Values(s.indexedStates()))); len(states) > 0 {
 		var inStates []*sharding.Set
 		n := uint64(0)
 		for _, wanted := range states {
@@ -83,7 +83,7 @@ func (s *jobSearch) candidates(st *state.State) []iter.Seq[uint64] {
 		}
 	}
 	from := s.start()
-	if name := s.req.GetName(); name != "" && !strings.HasSuffix(name, "*") && uint64(len(st.JobsNamed(name))) < fewest {
+	if name := s.req.GetName(); name != "" && !strings.HasSuffix(name, "*") && !s.req.GetIgnoreCase() && uint64(len(st.JobsNamed(name))) < fewest {
 		return []iter.Seq[uint64]{idsBeyond(st.JobsNamed(name), from, s.req.GetAscending())}
 	}
 	var list []iter.Seq[uint64]
@@ -95,6 +95,19 @@ func (s *jobSearch) candidates(st *state.State) []iter.Seq[uint64] {
 		}
 	}
 	return list
+}
+
+// indexedStates returns the states under which the index has the jobs of the requested states.
+func (s *jobSearch) indexedStates() []volleyv1.JobState {
+	states := slices.Clone(s.req.GetStates())
+	switch {
+	case !s.req.GetAwsStates():
+	case slices.Contains(states, volleyv1.JobState_JOB_STATE_PENDING):
+		states = append(states, volleyv1.JobState_JOB_STATE_RUNNABLE, volleyv1.JobState_JOB_STATE_STARTING, volleyv1.JobState_JOB_STATE_RUNNING)
+	case slices.Contains(states, volleyv1.JobState_JOB_STATE_RUNNABLE):
+		states = append(states, volleyv1.JobState_JOB_STATE_STARTING)
+	}
+	return states
 }
 
 // start returns the number beyond which the next step reads.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/dispatch"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/awsid"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -41,6 +42,9 @@ func (l *jobLister) ListJobs(ctx context.Context, req *volleyv1.ListJobsRequest)
 		if req.User = who.user; req.GetUser() == "" {
 			return nil, invalid("mine: the caller is unknown: name the user")
 		}
+	}
+	if req.GetSort() == volleyv1.JobSort_JOB_SORT_NEXT_TO_START {
+		return l.listNextToStart(ctx, who, req, size)
 	}
 	sorted := fmt.Sprintf("jobs-%d-%t", req.GetSort(), req.GetAscending())
 	byMeaning := isNameLookup(req)
@@ -82,6 +86,22 @@ func (l *jobLister) ListJobs(ctx context.Context, req *volleyv1.ListJobsRequest)
 	return out, nil
 }
 
+func (l *jobLister) listNextToStart(ctx context.Context, who caller, req *volleyv1.ListJobsRequest, size int) (*volleyv1.ListJobsResponse, error) {
+	if req.GetPageToken() != "" {
+		return nil, invalid("page_token %q: sort %s has one page only", clip(req.GetPageToken()), req.GetSort())
+	}
+	out := &volleyv1.ListJobsResponse{}
+	if err := l.engine.View(ctx, func(st *state.State) {
+		for _, id := range findNextToStart(st, req, size) {
+			j := st.Job(id)
+			out.Jobs = append(out.Jobs, who.accessTo(st, j).presentJob(liveJob(st, j, l.images)))
+		}
+	}); err != nil {
+		return nil, toStatus(err)
+	}
+	return out, nil
+}
+
 func checkList(req *volleyv1.ListJobsRequest) error {
 	if _, ok := volleyv1.JobSort_name[int32(req.GetSort())]; !ok {
 		return invalid("sort %s is not known", req.GetSort())
@@ -108,7 +128,7 @@ func checkStates(states []volleyv1.JobState) error {
 }
 
 func matchesList(req *volleyv1.ListJobsRequest, j *state.Job, at int64) bool {
-	if len(req.GetStates()) > 0 && !slices.Contains(req.GetStates(), j.State()) {
+	if len(req.GetStates()) > 0 && !slices.Contains(req.GetStates(), listedState(req, j)) {
 		return false
 	}
 	if req.GetQueue() != "" && j.Spec.GetQueue() != req.GetQueue() {
@@ -117,7 +137,10 @@ func matchesList(req *volleyv1.ListJobsRequest, j *state.Job, at int64) bool {
 	if req.GetUser() != "" && j.User != req.GetUser() {
 		return false
 	}
-	if prefix, star := strings.CutSuffix(req.GetName(), "*"); star && !strings.HasPrefix(j.Name(), prefix) || !star && req.GetName() != "" && j.Name() != req.GetName() {
+	if !matchesName(req.GetName(), j.Name(), req.GetIgnoreCase()) || !matchesDefinition(req.GetDefinition(), j.Spec.GetDefinition()) {
+		return false
+	}
+	if share := req.GetShareIdentifier(); share != "" && j.Spec.GetAws().GetShareIdentifier() != share {
 		return false
 	}
 	for _, want := range req.GetLabels() {
@@ -133,6 +156,29 @@ func matchesList(req *volleyv1.ListJobsRequest, j *state.Job, at int64) bool {
 		return false
 	}
 	return (req.GetSince() == 0 || at >= req.GetSince()) && (req.GetUntil() == 0 || at < req.GetUntil())
+}
+
+// listedState is the state of a job as the request means its states.
+func listedState(req *volleyv1.ListJobsRequest, j *state.Job) volleyv1.JobState {
+	if req.GetAwsStates() {
+		return awsid.State(j.State(), j.Array, len(j.Spec.GetLimits()) > 0)
+	}
+	return j.State()
+}
+
+// matchesName reports whether a name matches a pattern: any if that is empty, and any suffix for a final '*'.
+func matchesName(pattern, name string, ignoreCase bool) bool {
+	pattern, star := strings.CutSuffix(pattern, "*")
+	if star || pattern == "" {
+		name = name[:min(len(name), len(pattern))]
+	}
+	return name == pattern || ignoreCase && strings.EqualFold(name, pattern)
+}
+
+// matchesDefinition applies ListJobsRequest.definition to a job's NAME:REVISION.
+func matchesDefinition(pattern, definition string) bool {
+	name, _, _ := strings.Cut(definition, ":")
+	return pattern == "" || pattern == definition || definition != "" && matchesName(pattern, name, false)
 }
 
 const (

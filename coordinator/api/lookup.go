@@ -73,8 +73,8 @@ func viewJobByNumber(ctx context.Context, eng Engine, job uint64, f func(st *sta
 // lookupJob resolves id, id:index, name or name:index. For names see
 // caller.jobNamed. Ranks are written with '#'.
 func lookupJob(st *state.State, who caller, id string) (job, index uint64, task, ok bool) {
-	if job, index, task, ok := state.ParseID(id); ok && st.Job(job) != nil {
-		return job, index, task, true
+	if job, index, task, ok := state.ParseID(id); ok {
+		return job, index, task, st.Job(job) != nil
 	}
 	name, tail := id, ""
 	if at := strings.IndexAny(id, ":#"); at >= 0 {

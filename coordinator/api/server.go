@@ -125,6 +125,8 @@ func New(c Config) *Server {
 		outputs   = &OutputStore{engine: c.Engine, blobs: blobs}
 		watches   = &WatchService{engine: c.Engine, hub: hub, followers: followers}
 		fetcher   = &logFetcher{workers: c.Workers, started: started}
+		explains  = &explainer{engine: c.Engine, workers: c.Workers, images: c.Images, permits: c.Permits}
+		brief     = &briefDescriber{engine: c.Engine, images: c.Images, explanations: &explanationCache{explain: explains.ExplainJob}}
 		planner   = &reusePlanner{engine: c.Engine, points: points, maps: &mapPlanner{engine: c.Engine, blobs: blobs, maxGroups: maxTaskGroups}, slots: make(chan struct{}, maxPlanning)}
 	)
 	c.Images.OnChange(hub.imagesChanged)
@@ -133,10 +135,10 @@ func New(c Config) *Server {
 		jobs: jobService{
 			submitter:     &submitter{engine: c.Engine, workers: c.Workers, planner: planner, blobs: blobs, outputs: outputs, secrets: c.Secrets},
 			jobController: &jobController{engine: c.Engine},
-			jobDescriber:  &jobDescriber{engine: c.Engine, workers: c.Workers, images: c.Images, points: points, outputs: outputs, logs: fetcher},
+			jobDescriber:  &jobDescriber{engine: c.Engine, workers: c.Workers, images: c.Images, points: points, outputs: outputs, logs: fetcher, brief: brief},
 			jobLister:     &jobLister{engine: c.Engine, images: c.Images},
 			resultLister:  &resultLister{engine: c.Engine, points: points, outputs: outputs},
-			explainer:     &explainer{engine: c.Engine, workers: c.Workers, images: c.Images, permits: c.Permits},
+			explainer:     explains,
 			logService:    &logService{engine: c.Engine, hub: hub, followers: followers, fetcher: fetcher},
 			WatchService:  watches,
 		},

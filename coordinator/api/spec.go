@@ -105,7 +105,7 @@ func checkCommand(spec *volleyv1.JobSpec) error {
 	switch {
 	case !nameRE.MatchString(spec.GetName()):
 		return invalid("name %q: 1 to 128 letters, digits, '-', '_' and '.', beginning with a letter or digit", clip(spec.GetName()))
-	case digitsRE.MatchString(spec.GetName()):
+	case digitsRE.MatchString(spec.GetName()) && spec.GetAws() == nil: // AWS Batch allows it; such a job is found by its id only
 		return invalid("name %q: a name of only digits would be mistaken for a job id", spec.GetName())
 	case spec.GetQueue() != "" && !nameRE.MatchString(spec.GetQueue()):
 		return invalid("queue %q: 1 to 128 letters, digits, '-', '_' and '.', beginning with a letter or digit", clip(spec.GetQueue()))
