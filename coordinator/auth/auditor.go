@@ -3,6 +3,7 @@
 package auth
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -143,6 +144,15 @@ func auditObject(m any) string {
 		return fmt.Sprintf("queue %s tier=%d users=%s", q.GetName(), q.GetTier(), strings.Join(q.GetUsers(), ","))
 	case *volleyv1.DeleteQueueRequest:
 		return "queue " + m.GetName()
+	case *volleyv1.PutAwsSettingsRequest:
+		return strings.TrimSpace("AWS settings " + truncate(strings.Join(m.GetUpdateFields(), ",")))
+	case *volleyv1.PutAwsRecordRequest:
+		return state.AwsRecordName(m.GetRecord().GetKind(), truncate(m.GetRecord().GetName()))
+	case *volleyv1.DeleteAwsRecordRequest:
+		return state.AwsRecordName(m.GetKind(), truncate(m.GetName()))
+	case interface{ GetKey() *volleyv1.AwsKey }:
+		k := m.GetKey()
+		return truncate(cmp.Or(k.GetId(), "key") + " for " + k.GetRole() + "/" + k.GetUser() + describeGroups(k.GetGroups(), k.GetLeads()))
 	case *volleyv1.RemoveImageRequest:
 		return "image " + m.GetImage()
 	case interface{ GetImage() *volleyv1.Image }:

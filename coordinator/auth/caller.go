@@ -25,6 +25,8 @@ type Caller struct {
 	From string
 	// Via names the coordinator that forwarded the call, if any.
 	Via string
+	// AwsKey has signed the request to the AWS Batch endpoint that the call serves. Its id is the Serial. Nil: none.
+	AwsKey *volleyv1.AwsKey
 	// via is the identity of that coordinator.
 	via pki.Identity
 }

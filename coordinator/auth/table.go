@@ -31,6 +31,7 @@ const (
 	limits       = "/volley.v1.LimitService/"
 	images       = "/volley.v1.ImageService/"
 	coordinators = "/volley.v1.CoordinatorService/"
+	aws          = "/volley.v1.AwsService/"
 	tokens       = "/volley.v1.AuthService/"
 )
 
@@ -101,6 +102,17 @@ var accessRules = map[string]accessRule{
 	// A loaded image takes the place of the registry's in everybody's jobs.
 	images + "LoadImage":   {minRole: pki.Operator, writes: true},
 	images + "RemoveImage": {minRole: pki.Operator, writes: true},
+
+	aws + "GetAwsSettings":  {minRole: pki.Viewer},
+	aws + "PutAwsSettings":  {minRole: pki.Operator, writes: true},
+	aws + "ListAwsRecords":  {minRole: pki.Viewer},
+	aws + "PutAwsRecord":    {minRole: pki.Operator, writes: true},
+	aws + "DeleteAwsRecord": {minRole: pki.Operator, writes: true},
+	// Everybody manages their own keys, and admins all.
+	aws + "ListAwsKeys":       {minRole: pki.Viewer},
+	aws + "CreateAwsKey":      {minRole: pki.Viewer, writes: true, sync: true},
+	aws + "GetPersonalAwsKey": {minRole: pki.Viewer, writes: true, sync: true},
+	aws + "RevokeAwsKey":      {minRole: pki.Viewer, writes: true, sync: true},
 
 	// Served by workers to each other, never by a coordinator.
 	volleyv1.PeerService_Exec_FullMethodName:           {worker: true},

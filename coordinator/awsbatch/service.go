@@ -57,6 +57,9 @@ type Call struct {
 	JobPrefix string
 	// Settings has the defaults filled in. It must not be written to.
 	Settings *volleyv1.AwsSettings
+	// InvocationID is the same in every try of one call of an SDK, which makes it an idempotency key. It has at
+	// most 64 printable ASCII characters. Empty: the client sent none.
+	InvocationID string
 }
 
 // NewCall reads the cluster's settings, for calls in a region.

@@ -32,6 +32,7 @@ type Frozen struct {
 	accounts []*journalv1.SnapshotAccount
 	limits   []*journalv1.SnapshotLimit
 	spots    []*journalv1.SnapshotSpotPool
+	aws      []*journalv1.SnapshotFrame
 	access   *journalv1.SnapshotAccess // nil: nothing
 
 	preemptions *journalv1.SnapshotPreemptions // nil: there were none
@@ -116,6 +117,11 @@ func (f *Frozen) Write(w io.Writer) error {
 			return err
 		}
 	}
+	for _, m := range f.aws {
+		if err := put(m); err != nil {
+			return err
+		}
+	}
 	if f.preemptions != nil {
 		if err := put(&journalv1.SnapshotFrame{Frame: &journalv1.SnapshotFrame_Preemptions{Preemptions: f.preemptions}}); err != nil {
 			return err
@@ -193,6 +199,8 @@ func Read(r io.Reader) (*State, error) {
 			err = s.nodes.spot.restore(m.SpotPool)
 		case *journalv1.SnapshotFrame_Access:
 			err = s.access.restore(m.Access)
+		case *journalv1.SnapshotFrame_AwsSettings, *journalv1.SnapshotFrame_AwsKey, *journalv1.SnapshotFrame_AwsRecord:
+			err = s.aws.restore(&f)
 		case *journalv1.SnapshotFrame_End:
 			if m.End.GetFrames() != frames {
 				return nil, fmt.Errorf("%w: it has %d frames and should have %d", ErrSnapshot, frames, m.End.GetFrames())

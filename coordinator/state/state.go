@@ -65,6 +65,7 @@ type State struct {
 	queues queueTable
 	images imageTable
 	shares ShareSettings
+	aws    AwsTable
 
 	accounts accountTable
 	lines    lineTable
@@ -84,6 +85,7 @@ type State struct {
 // New returns the state of an empty cluster.
 func New() *State {
 	s := &State{format: BaseFormat, access: newAccess(), limits: newLimits(), queues: queueTable{}, images: imageTable{}, quotas: newQuotaTable(), jobs: newJobTable(), workers: newWorkerTable()}
+	s.aws = newAwsTable()
 	s.accounts = accountTable{byKey: map[accountKey]*Account{}, clock: newUseClock(DefaultHalfLife, 0), step: &s.step, shares: &s.shares}
 	s.lines = lineTable{demands: map[ClassKey]*Demand{}, queues: s.queues, accounts: &s.accounts}
 	s.leases = leaseTable{
@@ -244,7 +246,19 @@ func (s *State) apply(e *journalv1.Entry) (Result, error) {
 	case *journalv1.Entry_StoreRows:
 		return s.results.storeRows(op.StoreRows)
 	case *journalv1.Entry_Access:
-		return Result{}, s.access.apply(op.Access, s.step.now, s.step.emit)
+		if err := s.access.apply(op.Access, s.step.now, s.step.emit); err != nil {
+			return Result{}, err
+		}
+		s.aws.revokeKeysOf(op.Access.GetIdentityRevoke(), s.step.now, s.step.emit)
+		return Result{}, nil
+	case *journalv1.Entry_AwsSettingsPut:
+		return s.aws.putSettings(op.AwsSettingsPut, s.step.emit)
+	case *journalv1.Entry_AwsKeyPut:
+		return s.aws.putKey(op.AwsKeyPut, s.step.now, s.step.emit)
+	case *journalv1.Entry_AwsRecordPut:
+		return s.aws.putRecord(op.AwsRecordPut)
+	case *journalv1.Entry_AwsRecordDelete:
+		return Result{}, s.aws.deleteRecord(op.AwsRecordDelete)
 	default:
 		return Result{}, fmt.Errorf("%w (type %T)", ErrUnknownEntry, op)
 	}
@@ -509,6 +523,7 @@ func (s *State) Freeze() *Frozen {
 		limits: s.limits.snapshot(), spots: s.nodes.spot.snapshot(), access: s.access.snapshot(), faultinject: s.step.faultinject,
 	}
 	f.preemptions = s.preemptions.snapshot()
+	f.aws = s.aws.snapshot()
 	s.results.outputsMoved = 0
 	return f
 }
@@ -518,7 +533,7 @@ func (s *State) Freeze() *Frozen {
 func (s *State) CheckInvariants() error {
 	// In this order: later checks rely on what earlier ones have verified.
 	for _, check := range []func() error{
-		s.leases.check, s.workers.check, s.nodes.check, s.jobs.check, s.lifecycle.check, s.access.check, s.images.check, s.preemptions.check,
+		s.leases.check, s.workers.check, s.nodes.check, s.jobs.check, s.lifecycle.check, s.access.check, s.images.check, s.preemptions.check, s.aws.check,
 		func() error { return s.limits.check(s.jobs.byID) },
 		func() error { return s.accounts.check(s.jobs.byID, &s.leases, s.Classes()) },
 		func() error { return s.quotas.check(s.jobs.byID, s.leases.byID) },
@@ -541,6 +556,9 @@ func (s *State) Format() uint32 { return s.format }
 
 // Access says who may call the cluster.
 func (s *State) Access() *Access { return &s.access }
+
+// Aws returns the settings, keys and records of the AWS Batch endpoint.
+func (s *State) Aws() *AwsTable { return &s.aws }
 
 // Limits are the cluster-wide limits.
 func (s *State) Limits() *Limits { return &s.limits }

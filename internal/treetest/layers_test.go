@@ -21,6 +21,8 @@ type layer struct {
 	allow []string
 	// What its tests may import as well.
 	tests []string
+	// Later rows that its external tests may import, because it only works against a whole server.
+	testsAbove []string
 	// Siblings may not import each other: each stands alone.
 	apart bool
 	// Printed when the rule is broken.
@@ -108,6 +110,7 @@ var layers = []layer{
 	},
 	{
 		folder: "coordinator/awsbatch", allow: []string{"proto", "internal"},
+		testsAbove: []string{"worker", "coordinator"}, tests: []string{"client"},
 		reason: "a second face on the same commands, never a second engine",
 	},
 	{
@@ -319,7 +322,7 @@ func checkLayers(rows []layer, graph []pkg, known func(string) bool) []string {
 			allow = slices.Concat(row.allow, row.tests)
 		}
 		check(p.imports, allow, "")
-		check(p.testImports, slices.Concat(row.allow, row.tests), " (test)")
+		check(p.testImports, slices.Concat(row.allow, row.tests, row.testsAbove), " (test)")
 	}
 	return bad
 }

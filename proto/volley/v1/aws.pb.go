@@ -170,9 +170,11 @@ type GetAwsSettingsResponse struct {
 	Settings *AwsSettings `protobuf:"bytes,1,opt,name=settings,proto3" json:"settings,omitempty"`
 	// What the UUIDs of all jobs of the cluster begin with.
 	JobIdPrefix string `protobuf:"bytes,2,opt,name=job_id_prefix,json=jobIdPrefix,proto3" json:"job_id_prefix,omitempty"`
-	// Where the coordinator that answers serves the endpoint, as a URL. Empty: it
-	// was started without --http.
-	Url           string `protobuf:"bytes,3,opt,name=url,proto3" json:"url,omitempty"`
+	// Where the coordinator that was called, or else the leader, serves the endpoint,
+	// as a URL. Empty: they were started without --http.
+	Url string `protobuf:"bytes,3,opt,name=url,proto3" json:"url,omitempty"`
+	// For a call of the endpoint: the key that has signed the request.
+	Caller        *AwsKey `protobuf:"bytes,4,opt,name=caller,proto3" json:"caller,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -228,9 +230,17 @@ func (x *GetAwsSettingsResponse) GetUrl() string {
 	return ""
 }
 
+func (x *GetAwsSettingsResponse) GetCaller() *AwsKey {
+	if x != nil {
+		return x.Caller
+	}
+	return nil
+}
+
 type PutAwsSettingsRequest struct {
-	state    protoimpl.MessageState `protogen:"open.v1"`
-	Settings *AwsSettings           `protobuf:"bytes,1,opt,name=settings,proto3" json:"settings,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A secret without a value keeps the one that it has.
+	Settings *AwsSettings `protobuf:"bytes,1,opt,name=settings,proto3" json:"settings,omitempty"`
 	// The names of the fields to change; the others stay. Empty: all are replaced.
 	UpdateFields  []string `protobuf:"bytes,2,rep,name=update_fields,json=updateFields,proto3" json:"update_fields,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -342,7 +352,9 @@ type AwsKey struct {
 	RevokedAt int64  `protobuf:"varint,8,opt,name=revoked_at,json=revokedAt,proto3" json:"revoked_at,omitempty"`
 	CreatedBy string `protobuf:"bytes,9,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"`
 	// Made by GetPersonalAwsKey.
-	Personal      bool `protobuf:"varint,10,opt,name=personal,proto3" json:"personal,omitempty"`
+	Personal bool `protobuf:"varint,10,opt,name=personal,proto3" json:"personal,omitempty"`
+	// The certificate that it ends with, if any. Set by the coordinator.
+	Serial        string `protobuf:"bytes,11,opt,name=serial,proto3" json:"serial,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -445,6 +457,13 @@ func (x *AwsKey) GetPersonal() bool {
 		return x.Personal
 	}
 	return false
+}
+
+func (x *AwsKey) GetSerial() string {
+	if x != nil {
+		return x.Serial
+	}
+	return ""
 }
 
 type CreateAwsKeyRequest struct {
@@ -1151,16 +1170,17 @@ const file_volley_v1_aws_proto_rawDesc = "" +
 	"\x10max_dependencies\x18\x06 \x01(\rB\x04\x80\xd3\x18\aR\x0fmaxDependencies\x122\n" +
 	"\btask_env\x18\a \x03(\v2\x11.volley.v1.EnvVarB\x04\x80\xd3\x18\aR\ataskEnv\x12:\n" +
 	"\ftask_secrets\x18\b \x03(\v2\x11.volley.v1.SecretB\x04\x80\xd3\x18\aR\vtaskSecrets\"\x17\n" +
-	"\x15GetAwsSettingsRequest\"\x82\x01\n" +
+	"\x15GetAwsSettingsRequest\"\xad\x01\n" +
 	"\x16GetAwsSettingsResponse\x122\n" +
 	"\bsettings\x18\x01 \x01(\v2\x16.volley.v1.AwsSettingsR\bsettings\x12\"\n" +
 	"\rjob_id_prefix\x18\x02 \x01(\tR\vjobIdPrefix\x12\x10\n" +
-	"\x03url\x18\x03 \x01(\tR\x03url\"p\n" +
+	"\x03url\x18\x03 \x01(\tR\x03url\x12)\n" +
+	"\x06caller\x18\x04 \x01(\v2\x11.volley.v1.AwsKeyR\x06caller\"p\n" +
 	"\x15PutAwsSettingsRequest\x122\n" +
 	"\bsettings\x18\x01 \x01(\v2\x16.volley.v1.AwsSettingsR\bsettings\x12#\n" +
 	"\rupdate_fields\x18\x02 \x03(\tR\fupdateFields\"L\n" +
 	"\x16PutAwsSettingsResponse\x122\n" +
-	"\bsettings\x18\x01 \x01(\v2\x16.volley.v1.AwsSettingsR\bsettings\"\xc2\x02\n" +
+	"\bsettings\x18\x01 \x01(\v2\x16.volley.v1.AwsSettingsR\bsettings\"\xe0\x02\n" +
 	"\x06AwsKey\x12\x14\n" +
 	"\x02id\x18\x01 \x01(\tB\x04\x80\xd3\x18\aR\x02id\x12\x18\n" +
 	"\x04user\x18\x02 \x01(\tB\x04\x80\xd3\x18\aR\x04user\x12\x18\n" +
@@ -1176,7 +1196,8 @@ const file_volley_v1_aws_proto_rawDesc = "" +
 	"\n" +
 	"created_by\x18\t \x01(\tB\x04\x80\xd3\x18\aR\tcreatedBy\x12 \n" +
 	"\bpersonal\x18\n" +
-	" \x01(\bB\x04\x80\xd3\x18\aR\bpersonal\":\n" +
+	" \x01(\bB\x04\x80\xd3\x18\aR\bpersonal\x12\x1c\n" +
+	"\x06serial\x18\v \x01(\tB\x04\x80\xd3\x18\aR\x06serial\":\n" +
 	"\x13CreateAwsKeyRequest\x12#\n" +
 	"\x03key\x18\x01 \x01(\v2\x11.volley.v1.AwsKeyR\x03key\"X\n" +
 	"\x14CreateAwsKeyResponse\x12#\n" +
@@ -1267,42 +1288,43 @@ var file_volley_v1_aws_proto_depIdxs = []int32{
 	21, // 0: volley.v1.AwsSettings.task_env:type_name -> volley.v1.EnvVar
 	22, // 1: volley.v1.AwsSettings.task_secrets:type_name -> volley.v1.Secret
 	0,  // 2: volley.v1.GetAwsSettingsResponse.settings:type_name -> volley.v1.AwsSettings
-	0,  // 3: volley.v1.PutAwsSettingsRequest.settings:type_name -> volley.v1.AwsSettings
-	0,  // 4: volley.v1.PutAwsSettingsResponse.settings:type_name -> volley.v1.AwsSettings
-	5,  // 5: volley.v1.CreateAwsKeyRequest.key:type_name -> volley.v1.AwsKey
-	5,  // 6: volley.v1.CreateAwsKeyResponse.key:type_name -> volley.v1.AwsKey
-	5,  // 7: volley.v1.GetPersonalAwsKeyResponse.key:type_name -> volley.v1.AwsKey
-	5,  // 8: volley.v1.ListAwsKeysResponse.keys:type_name -> volley.v1.AwsKey
-	23, // 9: volley.v1.AwsRecord.kind:type_name -> volley.v1.ResourceKind
-	24, // 10: volley.v1.AwsRecord.tags:type_name -> volley.v1.Tag
-	14, // 11: volley.v1.PutAwsRecordRequest.record:type_name -> volley.v1.AwsRecord
-	25, // 12: volley.v1.PutAwsRecordRequest.mode:type_name -> volley.v1.PutMode
-	23, // 13: volley.v1.ListAwsRecordsRequest.kind:type_name -> volley.v1.ResourceKind
-	14, // 14: volley.v1.ListAwsRecordsResponse.records:type_name -> volley.v1.AwsRecord
-	23, // 15: volley.v1.DeleteAwsRecordRequest.kind:type_name -> volley.v1.ResourceKind
-	1,  // 16: volley.v1.AwsService.GetAwsSettings:input_type -> volley.v1.GetAwsSettingsRequest
-	3,  // 17: volley.v1.AwsService.PutAwsSettings:input_type -> volley.v1.PutAwsSettingsRequest
-	6,  // 18: volley.v1.AwsService.CreateAwsKey:input_type -> volley.v1.CreateAwsKeyRequest
-	8,  // 19: volley.v1.AwsService.GetPersonalAwsKey:input_type -> volley.v1.GetPersonalAwsKeyRequest
-	10, // 20: volley.v1.AwsService.ListAwsKeys:input_type -> volley.v1.ListAwsKeysRequest
-	12, // 21: volley.v1.AwsService.RevokeAwsKey:input_type -> volley.v1.RevokeAwsKeyRequest
-	15, // 22: volley.v1.AwsService.PutAwsRecord:input_type -> volley.v1.PutAwsRecordRequest
-	17, // 23: volley.v1.AwsService.ListAwsRecords:input_type -> volley.v1.ListAwsRecordsRequest
-	19, // 24: volley.v1.AwsService.DeleteAwsRecord:input_type -> volley.v1.DeleteAwsRecordRequest
-	2,  // 25: volley.v1.AwsService.GetAwsSettings:output_type -> volley.v1.GetAwsSettingsResponse
-	4,  // 26: volley.v1.AwsService.PutAwsSettings:output_type -> volley.v1.PutAwsSettingsResponse
-	7,  // 27: volley.v1.AwsService.CreateAwsKey:output_type -> volley.v1.CreateAwsKeyResponse
-	9,  // 28: volley.v1.AwsService.GetPersonalAwsKey:output_type -> volley.v1.GetPersonalAwsKeyResponse
-	11, // 29: volley.v1.AwsService.ListAwsKeys:output_type -> volley.v1.ListAwsKeysResponse
-	13, // 30: volley.v1.AwsService.RevokeAwsKey:output_type -> volley.v1.RevokeAwsKeyResponse
-	16, // 31: volley.v1.AwsService.PutAwsRecord:output_type -> volley.v1.PutAwsRecordResponse
-	18, // 32: volley.v1.AwsService.ListAwsRecords:output_type -> volley.v1.ListAwsRecordsResponse
-	20, // 33: volley.v1.AwsService.DeleteAwsRecord:output_type -> volley.v1.DeleteAwsRecordResponse
-	25, // [25:34] is the sub-list for method output_type
-	16, // [16:25] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	5,  // 3: volley.v1.GetAwsSettingsResponse.caller:type_name -> volley.v1.AwsKey
+	0,  // 4: volley.v1.PutAwsSettingsRequest.settings:type_name -> volley.v1.AwsSettings
+	0,  // 5: volley.v1.PutAwsSettingsResponse.settings:type_name -> volley.v1.AwsSettings
+	5,  // 6: volley.v1.CreateAwsKeyRequest.key:type_name -> volley.v1.AwsKey
+	5,  // 7: volley.v1.CreateAwsKeyResponse.key:type_name -> volley.v1.AwsKey
+	5,  // 8: volley.v1.GetPersonalAwsKeyResponse.key:type_name -> volley.v1.AwsKey
+	5,  // 9: volley.v1.ListAwsKeysResponse.keys:type_name -> volley.v1.AwsKey
+	23, // 10: volley.v1.AwsRecord.kind:type_name -> volley.v1.ResourceKind
+	24, // 11: volley.v1.AwsRecord.tags:type_name -> volley.v1.Tag
+	14, // 12: volley.v1.PutAwsRecordRequest.record:type_name -> volley.v1.AwsRecord
+	25, // 13: volley.v1.PutAwsRecordRequest.mode:type_name -> volley.v1.PutMode
+	23, // 14: volley.v1.ListAwsRecordsRequest.kind:type_name -> volley.v1.ResourceKind
+	14, // 15: volley.v1.ListAwsRecordsResponse.records:type_name -> volley.v1.AwsRecord
+	23, // 16: volley.v1.DeleteAwsRecordRequest.kind:type_name -> volley.v1.ResourceKind
+	1,  // 17: volley.v1.AwsService.GetAwsSettings:input_type -> volley.v1.GetAwsSettingsRequest
+	3,  // 18: volley.v1.AwsService.PutAwsSettings:input_type -> volley.v1.PutAwsSettingsRequest
+	6,  // 19: volley.v1.AwsService.CreateAwsKey:input_type -> volley.v1.CreateAwsKeyRequest
+	8,  // 20: volley.v1.AwsService.GetPersonalAwsKey:input_type -> volley.v1.GetPersonalAwsKeyRequest
+	10, // 21: volley.v1.AwsService.ListAwsKeys:input_type -> volley.v1.ListAwsKeysRequest
+	12, // 22: volley.v1.AwsService.RevokeAwsKey:input_type -> volley.v1.RevokeAwsKeyRequest
+	15, // 23: volley.v1.AwsService.PutAwsRecord:input_type -> volley.v1.PutAwsRecordRequest
+	17, // 24: volley.v1.AwsService.ListAwsRecords:input_type -> volley.v1.ListAwsRecordsRequest
+	19, // 25: volley.v1.AwsService.DeleteAwsRecord:input_type -> volley.v1.DeleteAwsRecordRequest
+	2,  // 26: volley.v1.AwsService.GetAwsSettings:output_type -> volley.v1.GetAwsSettingsResponse
+	4,  // 27: volley.v1.AwsService.PutAwsSettings:output_type -> volley.v1.PutAwsSettingsResponse
+	7,  // 28: volley.v1.AwsService.CreateAwsKey:output_type -> volley.v1.CreateAwsKeyResponse
+	9,  // 29: volley.v1.AwsService.GetPersonalAwsKey:output_type -> volley.v1.GetPersonalAwsKeyResponse
+	11, // 30: volley.v1.AwsService.ListAwsKeys:output_type -> volley.v1.ListAwsKeysResponse
+	13, // 31: volley.v1.AwsService.RevokeAwsKey:output_type -> volley.v1.RevokeAwsKeyResponse
+	16, // 32: volley.v1.AwsService.PutAwsRecord:output_type -> volley.v1.PutAwsRecordResponse
+	18, // 33: volley.v1.AwsService.ListAwsRecords:output_type -> volley.v1.ListAwsRecordsResponse
+	20, // 34: volley.v1.AwsService.DeleteAwsRecord:output_type -> volley.v1.DeleteAwsRecordResponse
+	26, // [26:35] is the sub-list for method output_type
+	17, // [17:26] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_aws_proto_init() }

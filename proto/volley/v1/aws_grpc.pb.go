@@ -39,12 +39,15 @@ const (
 type AwsServiceClient interface {
 	GetAwsSettings(ctx context.Context, in *GetAwsSettingsRequest, opts ...grpc.CallOption) (*GetAwsSettingsResponse, error)
 	PutAwsSettings(ctx context.Context, in *PutAwsSettingsRequest, opts ...grpc.CallOption) (*PutAwsSettingsResponse, error)
-	// Creates an access key. Only this response contains its secret.
+	// Creates an access key. Only this response contains its secret. Admins create
+	// any key. The keys of others have at most their rights, and end with their
+	// certificate.
 	CreateAwsKey(ctx context.Context, in *CreateAwsKeyRequest, opts ...grpc.CallOption) (*CreateAwsKeyResponse, error)
 	// Returns the caller's personal key with its secret, and creates it if there is
-	// none. It has the caller's name, role and groups.
+	// none. It has the caller's name, role and groups, and ends with their certificate.
 	GetPersonalAwsKey(ctx context.Context, in *GetPersonalAwsKeyRequest, opts ...grpc.CallOption) (*GetPersonalAwsKeyResponse, error)
 	ListAwsKeys(ctx context.Context, in *ListAwsKeysRequest, opts ...grpc.CallOption) (*ListAwsKeysResponse, error)
+	// For admins and the key's user. Revoking a user revokes their keys too.
 	RevokeAwsKey(ctx context.Context, in *RevokeAwsKeyRequest, opts ...grpc.CallOption) (*RevokeAwsKeyResponse, error)
 	PutAwsRecord(ctx context.Context, in *PutAwsRecordRequest, opts ...grpc.CallOption) (*PutAwsRecordResponse, error)
 	// Lists the records of one kind, sorted by name.
@@ -159,12 +162,15 @@ func (c *awsServiceClient) DeleteAwsRecord(ctx context.Context, in *DeleteAwsRec
 type AwsServiceServer interface {
 	GetAwsSettings(context.Context, *GetAwsSettingsRequest) (*GetAwsSettingsResponse, error)
 	PutAwsSettings(context.Context, *PutAwsSettingsRequest) (*PutAwsSettingsResponse, error)
-	// Creates an access key. Only this response contains its secret.
+	// Creates an access key. Only this response contains its secret. Admins create
+	// any key. The keys of others have at most their rights, and end with their
+	// certificate.
 	CreateAwsKey(context.Context, *CreateAwsKeyRequest) (*CreateAwsKeyResponse, error)
 	// Returns the caller's personal key with its secret, and creates it if there is
-	// none. It has the caller's name, role and groups.
+	// none. It has the caller's name, role and groups, and ends with their certificate.
 	GetPersonalAwsKey(context.Context, *GetPersonalAwsKeyRequest) (*GetPersonalAwsKeyResponse, error)
 	ListAwsKeys(context.Context, *ListAwsKeysRequest) (*ListAwsKeysResponse, error)
+	// For admins and the key's user. Revoking a user revokes their keys too.
 	RevokeAwsKey(context.Context, *RevokeAwsKeyRequest) (*RevokeAwsKeyResponse, error)
 	PutAwsRecord(context.Context, *PutAwsRecordRequest) (*PutAwsRecordResponse, error)
 	// Lists the records of one kind, sorted by name.

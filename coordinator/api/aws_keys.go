@@ -1,0 +1,177 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package api
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/volley-batch/volley/coordinator/auth"
+	"github.com/volley-batch/volley/coordinator/engine"
+	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/pki"
+	"github.com/volley-batch/volley/internal/secret"
+	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// awsKeyService manages the access keys of the AWS Batch endpoint.
+type awsKeyService struct {
+	engine  Engine
+	secrets *secret.Keeper // may be nil
+}
+
+// keyHolder returns the identity of the caller's certificate. A caller with the token is an admin without one.
+func keyHolder(ctx context.Context) (pki.Identity, error) {
+	if c, known := auth.FromContext(ctx); known && !c.Local {
+		return c.Identity, nil
+	}
+	who, err := callerOf(ctx)
+	return pki.Identity{Role: pki.Admin, Name: cmp.Or(who.user, "local")}, err
+}
+
+// endWithCertificate makes a key end no later than the holder's certificate, if there is one.
+func endWithCertificate(k *volleyv1.AwsKey, holder pki.Identity) {
+	if holder.Serial != "" {
+		end := holder.NotAfter.UnixMilli()
+		k.Serial, k.ExpiresAt = holder.Serial, min(end, cmp.Or(k.GetExpiresAt(), end))
+	}
+}
+
+// CreateAwsKey implements AwsService.
+func (s *awsKeyService) CreateAwsKey(ctx context.Context, req *volleyv1.CreateAwsKeyRequest) (*volleyv1.CreateAwsKeyResponse, error) {
+	holder, err := keyHolder(ctx)
+	if err != nil {
+		return nil, err
+	}
+	in := req.GetKey()
+	k := &volleyv1.AwsKey{User: cmp.Or(in.GetUser(), holder.Name), Role: in.GetRole(), Groups: in.GetGroups(), Leads: in.GetLeads(), ExpiresAt: in.GetExpiresAt()}
+	if !pki.Role(k.GetRole()).IsUser() {
+		return nil, invalid("key.role %q: want viewer, submitter, operator or admin", clip(k.GetRole()))
+	}
+	if err := (pki.Identity{Cluster: "any", Role: pki.Role(k.GetRole()), Name: k.GetUser(), Groups: k.GetGroups(), Leads: k.GetLeads()}).Check(); err != nil {
+		return nil, invalid("key: %v", err)
+	}
+	if at := k.GetExpiresAt(); at != 0 && at <= time.Now().UnixMilli() {
+		return nil, invalid("key.expires_at %d is in the past", at)
+	}
+	if holder.Role != pki.Admin { // admins can give anybody a certificate too
+		if err := checkKeyWithinRights(k, holder); err != nil {
+			return nil, err
+		}
+		endWithCertificate(k, holder)
+	}
+	k, secret, err := s.putKey(ctx, holder, k)
+	return &volleyv1.CreateAwsKeyResponse{Key: k, Secret: secret}, err
+}
+
+func checkKeyWithinRights(k *volleyv1.AwsKey, holder pki.Identity) error {
+	refuse := func(what, name string) error {
+		return status.Errorf(codes.PermissionDenied, "%s may not create a key %s %s: ask an admin", holder, what, name)
+	}
+	if k.GetUser() != holder.Name {
+		return refuse("for", k.GetUser())
+	}
+	if pki.Role(k.GetRole()).Rank() > holder.Role.Rank() {
+		return refuse("with the role", k.GetRole())
+	}
+	for _, group := range k.GetGroups() {
+		if !slices.Contains(holder.Groups, group) {
+			return refuse("in the group", group)
+		}
+	}
+	for _, group := range k.GetLeads() {
+		if !slices.Contains(holder.Leads, group) {
+			return refuse("that leads", group)
+		}
+	}
+	return nil
+}
+
+// GetPersonalAwsKey implements AwsService.
+func (s *awsKeyService) GetPersonalAwsKey(ctx context.Context, _ *volleyv1.GetPersonalAwsKeyRequest) (*volleyv1.GetPersonalAwsKeyResponse, error) {
+	holder, err := keyHolder(ctx)
+	if err != nil {
+		return nil, err
+	}
+	k := &volleyv1.AwsKey{User: holder.Name, Role: string(holder.Role), Groups: holder.Groups, Leads: holder.Leads, Personal: true}
+	endWithCertificate(k, holder)
+	k, secret, err := s.putKey(ctx, holder, k)
+	return &volleyv1.GetPersonalAwsKeyResponse{Key: k, Secret: secret}, err
+}
+
+// putKey stores a new key, or finds the personal one that exists. It returns the key with its secret.
+func (s *awsKeyService) putKey(ctx context.Context, holder pki.Identity, k *volleyv1.AwsKey) (*volleyv1.AwsKey, string, error) {
+	if s.secrets == nil {
+		return nil, "", errNoSecrets
+	}
+	k.Id, k.CreatedBy = auth.NewAwsKeyID(), holder.String()
+	op := &journalv1.Entry_AwsKeyPut{AwsKeyPut: k}
+	e := &journalv1.Entry{Op: op}
+	if err := doWithViews(ctx, s.engine, e, engine.Views{Before: func(st *state.State) error {
+		if wasRevoked(st, holder) { // since the call was admitted: the key would escape the revocation
+			return status.Errorf(codes.Unauthenticated, "the certificate of %s was revoked", holder)
+		}
+		k.CreatedAt = e.GetTimeMs()
+		for _, old := range st.Aws().Keys() {
+			if k.GetPersonal() && old.GetPersonal() && old.GetRevokedAt() == 0 && old.GetUser() == k.GetUser() && old.GetSerial() == k.GetSerial() {
+				op.AwsKeyPut = old // changes nothing, so it is not journaled
+			}
+		}
+		return nil
+	}}); err != nil {
+		return nil, "", toStatus(err)
+	}
+	secret, err := auth.AwsSecret(s.secrets, op.AwsKeyPut.GetId())
+	return op.AwsKeyPut, secret, toStatus(err)
+}
+
+func wasRevoked(st *state.State, id pki.Identity) bool {
+	known := st.Access().Identity(state.IdentityName{Role: string(id.Role), Name: id.Name})
+	return id.Serial != "" && (st.Access().SerialRevoked(id.Serial) || known != nil && id.Issued.UnixMilli() <= known.Revoked)
+}
+
+func mayManageKey(holder pki.Identity, k *volleyv1.AwsKey) bool {
+	return k != nil && (holder.Role == pki.Admin || k.GetUser() == holder.Name)
+}
+
+// ListAwsKeys implements AwsService.
+func (s *awsKeyService) ListAwsKeys(ctx context.Context, _ *volleyv1.ListAwsKeysRequest) (*volleyv1.ListAwsKeysResponse, error) {
+	holder, err := keyHolder(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var keys []*volleyv1.AwsKey
+	if err := s.engine.View(ctx, func(st *state.State) { keys = st.Aws().Keys() }); err != nil {
+		return nil, toStatus(err)
+	}
+	return &volleyv1.ListAwsKeysResponse{Keys: slices.DeleteFunc(keys, func(k *volleyv1.AwsKey) bool { return !mayManageKey(holder, k) })}, nil
+}
+
+// RevokeAwsKey implements AwsService.
+func (s *awsKeyService) RevokeAwsKey(ctx context.Context, req *volleyv1.RevokeAwsKeyRequest) (*volleyv1.RevokeAwsKeyResponse, error) {
+	holder, err := keyHolder(ctx)
+	if err != nil {
+		return nil, err
+	}
+	op := &journalv1.Entry_AwsKeyPut{}
+	e := &journalv1.Entry{Op: op}
+	if err := doWithViews(ctx, s.engine, e, engine.Views{Before: func(st *state.State) error {
+		k := st.Aws().Key(req.GetId())
+		if !mayManageKey(holder, k) {
+			return status.Errorf(codes.NotFound, "there is no key %q that you may revoke: `volley aws key ls` lists them", clip(req.GetId()))
+		}
+		op.AwsKeyPut = proto.CloneOf(k)
+		op.AwsKeyPut.RevokedAt = cmp.Or(k.GetRevokedAt(), e.GetTimeMs())
+		return nil
+	}}); err != nil {
+		return nil, toStatus(err)
+	}
+	return &volleyv1.RevokeAwsKeyResponse{}, nil
+}
