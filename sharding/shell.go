@@ -114,6 +114,12 @@ func ParseShellTemplate(src string) (*Template, error) {
 	if err != nil {
 		return nil, err
 	}
+	return withShellQuoting(t)
+}
+
+// withShellQuoting notes in t how each value is to be quoted, and returns t.
+func withShellQuoting(t *Template) (*Template, error) {
+	src := t.src
 	var sh shellLexer
 	for i := range t.parts {
 		p := &t.parts[i]
@@ -141,6 +147,9 @@ func ParseShellTemplate(src string) (*Template, error) {
 // useVariableHint is the advice for places where no value can be inserted: read it from the
 // environment.
 func useVariableHint(name string) string {
+	if strings.HasPrefix(name, ReferencePrefix) {
+		return "; give " + name + " to a variable in `env`, and use that there"
+	}
 	switch name {
 	case "first", "count":
 		return ""
