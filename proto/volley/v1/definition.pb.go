@@ -29,7 +29,8 @@ type Definition struct {
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// From 1. Set by the coordinator.
 	Revision uint32 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
-	// `Ref::NAME` in its commands stands for a parameter. Secrets have names only.
+	// `Ref::NAME` in its commands stands for a parameter; without `aws` also in the
+	// values of its environment. Secrets have names only.
 	// An image from a registry may have its name only: it is resolved at submit.
 	Spec *JobSpec `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
 	// Default values of parameters, sorted by key.
@@ -44,7 +45,9 @@ type Definition struct {
 	DeregisteredAt int64 `protobuf:"varint,10,opt,name=deregistered_at,json=deregisteredAt,proto3" json:"deregistered_at,omitempty"`
 	// The properties as an AWS Batch client has sent them, to give them back
 	// unchanged. Empty: it was registered from a job file.
-	AwsJson       string `protobuf:"bytes,11,opt,name=aws_json,json=awsJson,proto3" json:"aws_json,omitempty"`
+	AwsJson string `protobuf:"bytes,11,opt,name=aws_json,json=awsJson,proto3" json:"aws_json,omitempty"`
+	// Names of environment variables whose values each submitter gives.
+	PassEnv       []string `protobuf:"bytes,12,rep,name=pass_env,json=passEnv,proto3" json:"pass_env,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -154,6 +157,13 @@ func (x *Definition) GetAwsJson() string {
 		return x.AwsJson
 	}
 	return ""
+}
+
+func (x *Definition) GetPassEnv() []string {
+	if x != nil {
+		return x.PassEnv
+	}
+	return nil
 }
 
 type RegisterDefinitionRequest struct {
@@ -550,7 +560,7 @@ var File_volley_v1_definition_proto protoreflect.FileDescriptor
 
 const file_volley_v1_definition_proto_rawDesc = "" +
 	"\n" +
-	"\x1avolley/v1/definition.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/job.proto\x1a\x13volley/v1/tag.proto\"\xb0\x03\n" +
+	"\x1avolley/v1/definition.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x13volley/v1/job.proto\x1a\x13volley/v1/tag.proto\"\xd1\x03\n" +
 	"\n" +
 	"Definition\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\x80\xd3\x18\aR\x04name\x12 \n" +
@@ -567,7 +577,8 @@ const file_volley_v1_definition_proto_rawDesc = "" +
 	"\rregistered_at\x18\t \x01(\x03B\x04\x80\xd3\x18\aR\fregisteredAt\x12-\n" +
 	"\x0fderegistered_at\x18\n" +
 	" \x01(\x03B\x04\x80\xd3\x18\aR\x0ederegisteredAt\x12\x1f\n" +
-	"\baws_json\x18\v \x01(\tB\x04\x80\xd3\x18\aR\aawsJson\"R\n" +
+	"\baws_json\x18\v \x01(\tB\x04\x80\xd3\x18\aR\aawsJson\x12\x1f\n" +
+	"\bpass_env\x18\f \x03(\tB\x04\x80\xd3\x18\aR\apassEnv\"R\n" +
 	"\x19RegisterDefinitionRequest\x125\n" +
 	"\n" +
 	"definition\x18\x01 \x01(\v2\x15.volley.v1.DefinitionR\n" +

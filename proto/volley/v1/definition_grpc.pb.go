@@ -36,14 +36,16 @@ const (
 // active revision that the caller, a member of the caller's groups or an
 // operator has registered, else the newest active one of anybody.
 type DefinitionServiceClient interface {
-	// Stores the next revision of a name. A number is never used twice.
+	// Stores the next revision of a name. A number is not used again while any
+	// revision of the name is kept.
 	RegisterDefinition(ctx context.Context, in *RegisterDefinitionRequest, opts ...grpc.CallOption) (*RegisterDefinitionResponse, error)
 	// Returns one revision, also an inactive one if its number is given.
 	GetDefinition(ctx context.Context, in *GetDefinitionRequest, opts ...grpc.CallOption) (*GetDefinitionResponse, error)
 	// Lists revisions by name, and then by ascending number.
 	ListDefinitions(ctx context.Context, in *ListDefinitionsRequest, opts ...grpc.CallOption) (*ListDefinitionsResponse, error)
 	// Makes a revision inactive: no job can be submitted from it. Jobs that exist
-	// are not affected.
+	// are not affected. It is purged when an ended job would be. Its owner, the
+	// leaders of its group and operators may deregister it.
 	DeregisterDefinition(ctx context.Context, in *DeregisterDefinitionRequest, opts ...grpc.CallOption) (*DeregisterDefinitionResponse, error)
 }
 
@@ -106,14 +108,16 @@ func (c *definitionServiceClient) DeregisterDefinition(ctx context.Context, in *
 // active revision that the caller, a member of the caller's groups or an
 // operator has registered, else the newest active one of anybody.
 type DefinitionServiceServer interface {
-	// Stores the next revision of a name. A number is never used twice.
+	// Stores the next revision of a name. A number is not used again while any
+	// revision of the name is kept.
 	RegisterDefinition(context.Context, *RegisterDefinitionRequest) (*RegisterDefinitionResponse, error)
 	// Returns one revision, also an inactive one if its number is given.
 	GetDefinition(context.Context, *GetDefinitionRequest) (*GetDefinitionResponse, error)
 	// Lists revisions by name, and then by ascending number.
 	ListDefinitions(context.Context, *ListDefinitionsRequest) (*ListDefinitionsResponse, error)
 	// Makes a revision inactive: no job can be submitted from it. Jobs that exist
-	// are not affected.
+	// are not affected. It is purged when an ended job would be. Its owner, the
+	// leaders of its group and operators may deregister it.
 	DeregisterDefinition(context.Context, *DeregisterDefinitionRequest) (*DeregisterDefinitionResponse, error)
 	mustEmbedUnimplementedDefinitionServiceServer()
 }

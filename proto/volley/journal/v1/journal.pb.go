@@ -135,6 +135,7 @@ type Entry struct {
 	//	*Entry_AwsKeyPut
 	//	*Entry_AwsRecordPut
 	//	*Entry_AwsRecordDelete
+	//	*Entry_DefinitionsPurge
 	Op            isEntry_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -607,6 +608,15 @@ func (x *Entry) GetAwsRecordDelete() *v1.AwsRecord {
 	return nil
 }
 
+func (x *Entry) GetDefinitionsPurge() uint32 {
+	if x != nil {
+		if x, ok := x.Op.(*Entry_DefinitionsPurge); ok {
+			return x.DefinitionsPurge
+		}
+	}
+	return 0
+}
+
 type isEntry_Op interface {
 	isEntry_Op()
 }
@@ -805,6 +815,11 @@ type Entry_AwsRecordDelete struct {
 	AwsRecordDelete *v1.AwsRecord `protobuf:"bytes,58,opt,name=aws_record_delete,json=awsRecordDelete,proto3,oneof"`
 }
 
+type Entry_DefinitionsPurge struct {
+	// Forgets this many inactive definitions: those that were deregistered first.
+	DefinitionsPurge uint32 `protobuf:"varint,75,opt,name=definitions_purge,json=definitionsPurge,proto3,oneof"`
+}
+
 func (*Entry_Submit) isEntry_Op() {}
 
 func (*Entry_Cancel) isEntry_Op() {}
@@ -898,6 +913,8 @@ func (*Entry_AwsKeyPut) isEntry_Op() {}
 func (*Entry_AwsRecordPut) isEntry_Op() {}
 
 func (*Entry_AwsRecordDelete) isEntry_Op() {}
+
+func (*Entry_DefinitionsPurge) isEntry_Op() {}
 
 // StoreRows moves the first rows that a map holds in the state into a blob. It
 // changes nothing if they no longer match the entry.
@@ -3376,6 +3393,7 @@ type SnapshotFrame struct {
 	//	*SnapshotFrame_AwsSettings
 	//	*SnapshotFrame_AwsKey
 	//	*SnapshotFrame_AwsRecord
+	//	*SnapshotFrame_PurgedDefinition
 	Frame         isSnapshotFrame_Frame `protobuf_oneof:"frame"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3625,6 +3643,15 @@ func (x *SnapshotFrame) GetAwsRecord() *v1.AwsRecord {
 	return nil
 }
 
+func (x *SnapshotFrame) GetPurgedDefinition() string {
+	if x != nil {
+		if x, ok := x.Frame.(*SnapshotFrame_PurgedDefinition); ok {
+			return x.PurgedDefinition
+		}
+	}
+	return ""
+}
+
 type isSnapshotFrame_Frame interface {
 	isSnapshotFrame_Frame()
 }
@@ -3728,6 +3755,12 @@ type SnapshotFrame_AwsRecord struct {
 	AwsRecord *v1.AwsRecord `protobuf:"bytes,57,opt,name=aws_record,json=awsRecord,proto3,oneof"`
 }
 
+type SnapshotFrame_PurgedDefinition struct {
+	// NAME:REVISION of the newest revision of a name, if it was purged and older
+	// ones were not. Follows the definitions.
+	PurgedDefinition string `protobuf:"bytes,75,opt,name=purged_definition,json=purgedDefinition,proto3,oneof"`
+}
+
 func (*SnapshotFrame_Header) isSnapshotFrame_Frame() {}
 
 func (*SnapshotFrame_Worker) isSnapshotFrame_Frame() {}
@@ -3773,6 +3806,8 @@ func (*SnapshotFrame_AwsSettings) isSnapshotFrame_Frame() {}
 func (*SnapshotFrame_AwsKey) isSnapshotFrame_Frame() {}
 
 func (*SnapshotFrame_AwsRecord) isSnapshotFrame_Frame() {}
+
+func (*SnapshotFrame_PurgedDefinition) isSnapshotFrame_Frame() {}
 
 // SnapshotAccount is the past use of an owner, or of a whole group.
 type SnapshotAccount struct {
@@ -5782,7 +5817,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x1fvolley/journal/v1/journal.proto\x12\x11volley.journal.v1\x1a\x1evolley/journal/v1/access.proto\x1a\"volley/journal/v1/preemption.proto\x1a\x13volley/v1/aws.proto\x1a\x1avolley/v1/definition.proto\x1a\x16volley/v1/format.proto\x1a\x15volley/v1/image.proto\x1a\x13volley/v1/job.proto\x1a\x15volley/v1/limit.proto\x1a\x14volley/v1/pool.proto\x1a\x15volley/v1/queue.proto\x1a\x15volley/v1/share.proto\x1a\x13volley/v1/tag.proto\x1a\x16volley/v1/worker.proto\"U\n" +
 	"\x05Batch\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x122\n" +
-	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\xcd\x17\n" +
+	"\aentries\x18\x02 \x03(\v2\x18.volley.journal.v1.EntryR\aentries\"\x82\x18\n" +
 	"\x05Entry\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x123\n" +
 	"\x06submit\x18\x02 \x01(\v2\x19.volley.journal.v1.SubmitH\x00R\x06submit\x123\n" +
@@ -5842,7 +5877,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x10aws_settings_put\x187 \x01(\v2\x16.volley.v1.AwsSettingsB\x04\x80\xd3\x18\aH\x00R\x0eawsSettingsPut\x129\n" +
 	"\vaws_key_put\x188 \x01(\v2\x11.volley.v1.AwsKeyB\x04\x80\xd3\x18\aH\x00R\tawsKeyPut\x12B\n" +
 	"\x0eaws_record_put\x189 \x01(\v2\x14.volley.v1.AwsRecordB\x04\x80\xd3\x18\aH\x00R\fawsRecordPut\x12H\n" +
-	"\x11aws_record_delete\x18: \x01(\v2\x14.volley.v1.AwsRecordB\x04\x80\xd3\x18\aH\x00R\x0fawsRecordDeleteB\x04\n" +
+	"\x11aws_record_delete\x18: \x01(\v2\x14.volley.v1.AwsRecordB\x04\x80\xd3\x18\aH\x00R\x0fawsRecordDelete\x123\n" +
+	"\x11definitions_purge\x18K \x01(\rB\x04\x80\xd3\x18\aH\x00R\x10definitionsPurgeB\x04\n" +
 	"\x02op\"w\n" +
 	"\tStoreRows\x12\x16\n" +
 	"\x03job\x18\x01 \x01(\x04B\x04\x80\xd3\x18\aR\x03job\x12\x1c\n" +
@@ -6029,8 +6065,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\x04runs\x18\x02 \x03(\x04R\x04runs\"3\n" +
 	"\x05Purge\x12\x12\n" +
 	"\x04jobs\x18\x01 \x03(\x04R\x04jobs\x12\x16\n" +
-	"\x06delete\x18\x02 \x01(\bR\x06delete\"\xd4\n" +
-	"\n" +
+	"\x06delete\x18\x02 \x01(\bR\x06delete\"\x89\v\n" +
 	"\rSnapshotFrame\x12;\n" +
 	"\x06header\x18\x01 \x01(\v2!.volley.journal.v1.SnapshotHeaderH\x00R\x06header\x12;\n" +
 	"\x06worker\x18\x02 \x01(\v2!.volley.journal.v1.SnapshotWorkerH\x00R\x06worker\x122\n" +
@@ -6057,7 +6092,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\faws_settings\x187 \x01(\v2\x16.volley.v1.AwsSettingsB\x04\x80\xd3\x18\aH\x00R\vawsSettings\x122\n" +
 	"\aaws_key\x188 \x01(\v2\x11.volley.v1.AwsKeyB\x04\x80\xd3\x18\aH\x00R\x06awsKey\x12;\n" +
 	"\n" +
-	"aws_record\x189 \x01(\v2\x14.volley.v1.AwsRecordB\x04\x80\xd3\x18\aH\x00R\tawsRecordB\a\n" +
+	"aws_record\x189 \x01(\v2\x14.volley.v1.AwsRecordB\x04\x80\xd3\x18\aH\x00R\tawsRecord\x123\n" +
+	"\x11purged_definition\x18K \x01(\tB\x04\x80\xd3\x18\aH\x00R\x10purgedDefinitionB\a\n" +
 	"\x05frame\"\xac\x01\n" +
 	"\x0fSnapshotAccount\x12\x18\n" +
 	"\x04user\x18\x01 \x01(\tB\x04\x80\xd3\x18\aR\x04user\x12\x1a\n" +
@@ -6525,6 +6561,7 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*Entry_AwsKeyPut)(nil),
 		(*Entry_AwsRecordPut)(nil),
 		(*Entry_AwsRecordDelete)(nil),
+		(*Entry_DefinitionsPurge)(nil),
 	}
 	file_volley_journal_v1_journal_proto_msgTypes[6].OneofWrappers = []any{}
 	file_volley_journal_v1_journal_proto_msgTypes[8].OneofWrappers = []any{}
@@ -6554,6 +6591,7 @@ func file_volley_journal_v1_journal_proto_init() {
 		(*SnapshotFrame_AwsSettings)(nil),
 		(*SnapshotFrame_AwsKey)(nil),
 		(*SnapshotFrame_AwsRecord)(nil),
+		(*SnapshotFrame_PurgedDefinition)(nil),
 	}
 	file_volley_journal_v1_journal_proto_msgTypes[46].OneofWrappers = []any{}
 	type x struct{}
