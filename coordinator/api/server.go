@@ -84,6 +84,7 @@ type Server struct {
 	Blobs   *BlobService
 	Outputs *OutputStore
 	Watches *WatchService
+	Aws     *AwsCache
 
 	jobs    jobService
 	cluster *clusterService
@@ -92,6 +93,7 @@ type Server struct {
 	shares  *shareService
 	limits  *limitService
 	images  *imageService
+	aws     *awsService
 
 	hub    *hub
 	points *pointCache
@@ -121,6 +123,7 @@ func New(c Config) *Server {
 		hub       = newHub(c.Engine, c.Images)
 		points    = newPointCache(c.Secrets)
 		followers = newFollowers()
+		awsCache  = &AwsCache{engine: c.Engine}
 		blobs     = &BlobService{engine: c.Engine, store: c.Blobs, peers: c.Peers, receipts: uploadReceipts{c.Blobs, c.Peers, c.Secrets}}
 		outputs   = &OutputStore{engine: c.Engine, blobs: blobs}
 		watches   = &WatchService{engine: c.Engine, hub: hub, followers: followers}
@@ -131,7 +134,7 @@ func New(c Config) *Server {
 	)
 	c.Images.OnChange(hub.imagesChanged)
 	return &Server{
-		Blobs: blobs, Outputs: outputs, Watches: watches, hub: hub, points: points,
+		Blobs: blobs, Outputs: outputs, Watches: watches, Aws: awsCache, hub: hub, points: points,
 		jobs: jobService{
 			submitter:     &submitter{engine: c.Engine, workers: c.Workers, planner: planner, blobs: blobs, outputs: outputs, secrets: c.Secrets},
 			jobController: &jobController{engine: c.Engine},
@@ -145,6 +148,7 @@ func New(c Config) *Server {
 		cluster: &clusterService{engine: c.Engine, workers: c.Workers, version: c.Version, started: started, info: c.Info, gossip: c.Gossip},
 		nodes:   &nodeService{engine: c.Engine, workers: c.Workers},
 		images:  &imageService{engine: c.Engine, blobs: blobs, nodes: c.Images},
+		aws:     newAwsService(c, awsCache),
 		queues:  &queueService{engine: c.Engine},
 		shares:  &shareService{engine: c.Engine},
 		limits:  &limitService{engine: c.Engine, permits: c.Permits},
@@ -162,11 +166,15 @@ func (s *Server) Register(r grpc.ServiceRegistrar) {
 	volleyv1.RegisterShareServiceServer(r, s.shares)
 	volleyv1.RegisterLimitServiceServer(r, s.limits)
 	volleyv1.RegisterImageServiceServer(r, s.images)
+	volleyv1.RegisterAwsServiceServer(r, s.aws)
 }
 
 // Release passes the effects of a durable batch to the watchers of jobs, see
 // engine.Release.
-func (s *Server) Release(_ *state.State, effects []state.Effect) { s.hub.release(effects) }
+func (s *Server) Release(_ *state.State, effects []state.Effect) {
+	s.Aws.release(effects)
+	s.hub.release(effects)
+}
 
 // Reset ends all watches and drops cached points. Call it on loss of
 // leadership: the next state may have other jobs under the same numbers. It
@@ -174,6 +182,7 @@ func (s *Server) Release(_ *state.State, effects []state.Effect) { s.hub.release
 func (s *Server) Reset() {
 	s.hub.reset(toStatus(engine.ErrNotLeader))
 	s.points.clear()
+	s.Aws.drop()
 	s.jobs.planner.last.clear()
 }
 
