@@ -1060,9 +1060,14 @@ func (x *JobSpec) GetAws() *AwsJob {
 
 // AwsJob makes the tasks of a job behave as in AWS Batch. Braces in its commands
 // and environment stand for themselves.
+//
+// The coordinator completes such a job at submit. It resolves an image that has
+// only a name. If Container.directory is empty, it applies the image's ENTRYPOINT,
+// CMD, USER and WORKDIR as Docker does. It adds the variables of AwsSettings.
 type AwsJob struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// AWS_BATCH_JOB_ID is this, followed by the job's number in 12 digits.
+	// AWS_BATCH_JOB_ID is this, followed by the job's number in 12 digits. Set by
+	// the coordinator.
 	IdPrefix string `protobuf:"bytes,1,opt,name=id_prefix,json=idPrefix,proto3" json:"id_prefix,omitempty"`
 	// What DescribeJobs gives back of the request and the definition, as JSON.
 	Json string `protobuf:"bytes,2,opt,name=json,proto3" json:"json,omitempty"`
@@ -1071,8 +1076,14 @@ type AwsJob struct {
 	StartError string `protobuf:"bytes,3,opt,name=start_error,json=startError,proto3" json:"start_error,omitempty"`
 	// The share identifier, as the client has sent it.
 	ShareIdentifier string `protobuf:"bytes,4,opt,name=share_identifier,json=shareIdentifier,proto3" json:"share_identifier,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// AWS_REGION and AWS_DEFAULT_REGION of tasks that have neither.
+	Region string `protobuf:"bytes,10,opt,name=region,proto3" json:"region,omitempty"`
+	// Variables (key) that get the value of one of AwsSettings.task_secrets, which
+	// is named as in valueFrom (value). At submit they become JobSpec.secrets.
+	SecretSources []*Label  `protobuf:"bytes,11,rep,name=secret_sources,json=secretSources,proto3" json:"secret_sources,omitempty"`
+	Ulimits       []*Ulimit `protobuf:"bytes,12,rep,name=ulimits,proto3" json:"ulimits,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AwsJob) Reset() {
@@ -1133,6 +1144,90 @@ func (x *AwsJob) GetShareIdentifier() string {
 	return ""
 }
 
+func (x *AwsJob) GetRegion() string {
+	if x != nil {
+		return x.Region
+	}
+	return ""
+}
+
+func (x *AwsJob) GetSecretSources() []*Label {
+	if x != nil {
+		return x.SecretSources
+	}
+	return nil
+}
+
+func (x *AwsJob) GetUlimits() []*Ulimit {
+	if x != nil {
+		return x.Ulimits
+	}
+	return nil
+}
+
+// Ulimit is a limit of setrlimit(2). A task gets at most the hard limit of its worker.
+type Ulimit struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in Docker: "nofile" for RLIMIT_NOFILE.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// In the unit of setrlimit(2). -1: no limit.
+	Soft          int64 `protobuf:"varint,2,opt,name=soft,proto3" json:"soft,omitempty"`
+	Hard          int64 `protobuf:"varint,3,opt,name=hard,proto3" json:"hard,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Ulimit) Reset() {
+	*x = Ulimit{}
+	mi := &file_volley_v1_job_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Ulimit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Ulimit) ProtoMessage() {}
+
+func (x *Ulimit) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_job_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Ulimit.ProtoReflect.Descriptor instead.
+func (*Ulimit) Descriptor() ([]byte, []int) {
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Ulimit) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Ulimit) GetSoft() int64 {
+	if x != nil {
+		return x.Soft
+	}
+	return 0
+}
+
+func (x *Ulimit) GetHard() int64 {
+	if x != nil {
+		return x.Hard
+	}
+	return 0
+}
+
 // Secret is an environment variable whose value only tasks get. No response
 // contains the value.
 type Secret struct {
@@ -1149,7 +1244,7 @@ type Secret struct {
 
 func (x *Secret) Reset() {
 	*x = Secret{}
-	mi := &file_volley_v1_job_proto_msgTypes[2]
+	mi := &file_volley_v1_job_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1161,7 +1256,7 @@ func (x *Secret) String() string {
 func (*Secret) ProtoMessage() {}
 
 func (x *Secret) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[2]
+	mi := &file_volley_v1_job_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1174,7 +1269,7 @@ func (x *Secret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Secret.ProtoReflect.Descriptor instead.
 func (*Secret) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{2}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Secret) GetName() string {
@@ -1215,7 +1310,7 @@ type PlaceUse struct {
 
 func (x *PlaceUse) Reset() {
 	*x = PlaceUse{}
-	mi := &file_volley_v1_job_proto_msgTypes[3]
+	mi := &file_volley_v1_job_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1227,7 +1322,7 @@ func (x *PlaceUse) String() string {
 func (*PlaceUse) ProtoMessage() {}
 
 func (x *PlaceUse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[3]
+	mi := &file_volley_v1_job_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1240,7 +1335,7 @@ func (x *PlaceUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlaceUse.ProtoReflect.Descriptor instead.
 func (*PlaceUse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{3}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *PlaceUse) GetIndex() bool {
@@ -1300,7 +1395,7 @@ type Checkpoint struct {
 
 func (x *Checkpoint) Reset() {
 	*x = Checkpoint{}
-	mi := &file_volley_v1_job_proto_msgTypes[4]
+	mi := &file_volley_v1_job_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1312,7 +1407,7 @@ func (x *Checkpoint) String() string {
 func (*Checkpoint) ProtoMessage() {}
 
 func (x *Checkpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[4]
+	mi := &file_volley_v1_job_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1325,7 +1420,7 @@ func (x *Checkpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
 func (*Checkpoint) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{4}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Checkpoint) GetDir() string {
@@ -1422,7 +1517,7 @@ type CheckpointSource struct {
 
 func (x *CheckpointSource) Reset() {
 	*x = CheckpointSource{}
-	mi := &file_volley_v1_job_proto_msgTypes[5]
+	mi := &file_volley_v1_job_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1434,7 +1529,7 @@ func (x *CheckpointSource) String() string {
 func (*CheckpointSource) ProtoMessage() {}
 
 func (x *CheckpointSource) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[5]
+	mi := &file_volley_v1_job_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1447,7 +1542,7 @@ func (x *CheckpointSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointSource.ProtoReflect.Descriptor instead.
 func (*CheckpointSource) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{5}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *CheckpointSource) GetFirst() uint64 {
@@ -1516,7 +1611,7 @@ type Placement struct {
 
 func (x *Placement) Reset() {
 	*x = Placement{}
-	mi := &file_volley_v1_job_proto_msgTypes[6]
+	mi := &file_volley_v1_job_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1528,7 +1623,7 @@ func (x *Placement) String() string {
 func (*Placement) ProtoMessage() {}
 
 func (x *Placement) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[6]
+	mi := &file_volley_v1_job_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1541,7 +1636,7 @@ func (x *Placement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Placement.ProtoReflect.Descriptor instead.
 func (*Placement) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{6}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Placement) GetPool() string {
@@ -1605,7 +1700,7 @@ type MultiNode struct {
 
 func (x *MultiNode) Reset() {
 	*x = MultiNode{}
-	mi := &file_volley_v1_job_proto_msgTypes[7]
+	mi := &file_volley_v1_job_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1617,7 +1712,7 @@ func (x *MultiNode) String() string {
 func (*MultiNode) ProtoMessage() {}
 
 func (x *MultiNode) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[7]
+	mi := &file_volley_v1_job_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1630,7 +1725,7 @@ func (x *MultiNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MultiNode.ProtoReflect.Descriptor instead.
 func (*MultiNode) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{7}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *MultiNode) GetNodes() uint32 {
@@ -1718,7 +1813,7 @@ type NodeGroup struct {
 
 func (x *NodeGroup) Reset() {
 	*x = NodeGroup{}
-	mi := &file_volley_v1_job_proto_msgTypes[8]
+	mi := &file_volley_v1_job_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1730,7 +1825,7 @@ func (x *NodeGroup) String() string {
 func (*NodeGroup) ProtoMessage() {}
 
 func (x *NodeGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[8]
+	mi := &file_volley_v1_job_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1743,7 +1838,7 @@ func (x *NodeGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeGroup.ProtoReflect.Descriptor instead.
 func (*NodeGroup) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{8}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *NodeGroup) GetFirst() uint32 {
@@ -1805,7 +1900,7 @@ type EnvVar struct {
 
 func (x *EnvVar) Reset() {
 	*x = EnvVar{}
-	mi := &file_volley_v1_job_proto_msgTypes[9]
+	mi := &file_volley_v1_job_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1817,7 +1912,7 @@ func (x *EnvVar) String() string {
 func (*EnvVar) ProtoMessage() {}
 
 func (x *EnvVar) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[9]
+	mi := &file_volley_v1_job_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1830,7 +1925,7 @@ func (x *EnvVar) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnvVar.ProtoReflect.Descriptor instead.
 func (*EnvVar) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{9}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *EnvVar) GetName() string {
@@ -1857,7 +1952,7 @@ type Label struct {
 
 func (x *Label) Reset() {
 	*x = Label{}
-	mi := &file_volley_v1_job_proto_msgTypes[10]
+	mi := &file_volley_v1_job_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1869,7 +1964,7 @@ func (x *Label) String() string {
 func (*Label) ProtoMessage() {}
 
 func (x *Label) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[10]
+	mi := &file_volley_v1_job_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1882,7 +1977,7 @@ func (x *Label) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Label.ProtoReflect.Descriptor instead.
 func (*Label) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{10}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Label) GetKey() string {
@@ -1914,7 +2009,7 @@ type Space struct {
 
 func (x *Space) Reset() {
 	*x = Space{}
-	mi := &file_volley_v1_job_proto_msgTypes[11]
+	mi := &file_volley_v1_job_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1926,7 +2021,7 @@ func (x *Space) String() string {
 func (*Space) ProtoMessage() {}
 
 func (x *Space) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[11]
+	mi := &file_volley_v1_job_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1939,7 +2034,7 @@ func (x *Space) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Space.ProtoReflect.Descriptor instead.
 func (*Space) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{11}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Space) GetKind() isSpace_Kind {
@@ -2020,7 +2115,7 @@ type Sweep struct {
 
 func (x *Sweep) Reset() {
 	*x = Sweep{}
-	mi := &file_volley_v1_job_proto_msgTypes[12]
+	mi := &file_volley_v1_job_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2032,7 +2127,7 @@ func (x *Sweep) String() string {
 func (*Sweep) ProtoMessage() {}
 
 func (x *Sweep) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[12]
+	mi := &file_volley_v1_job_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2045,7 +2140,7 @@ func (x *Sweep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sweep.ProtoReflect.Descriptor instead.
 func (*Sweep) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{12}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Sweep) GetSampler() Sampler {
@@ -2106,7 +2201,7 @@ type Table struct {
 
 func (x *Table) Reset() {
 	*x = Table{}
-	mi := &file_volley_v1_job_proto_msgTypes[13]
+	mi := &file_volley_v1_job_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2118,7 +2213,7 @@ func (x *Table) String() string {
 func (*Table) ProtoMessage() {}
 
 func (x *Table) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[13]
+	mi := &file_volley_v1_job_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2131,7 +2226,7 @@ func (x *Table) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Table.ProtoReflect.Descriptor instead.
 func (*Table) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{13}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Table) GetColumns() []string {
@@ -2180,7 +2275,7 @@ type Value struct {
 
 func (x *Value) Reset() {
 	*x = Value{}
-	mi := &file_volley_v1_job_proto_msgTypes[14]
+	mi := &file_volley_v1_job_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2192,7 +2287,7 @@ func (x *Value) String() string {
 func (*Value) ProtoMessage() {}
 
 func (x *Value) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[14]
+	mi := &file_volley_v1_job_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2205,7 +2300,7 @@ func (x *Value) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Value.ProtoReflect.Descriptor instead.
 func (*Value) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{14}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Value) GetKind() isValue_Kind {
@@ -2320,7 +2415,7 @@ type Param struct {
 
 func (x *Param) Reset() {
 	*x = Param{}
-	mi := &file_volley_v1_job_proto_msgTypes[15]
+	mi := &file_volley_v1_job_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2332,7 +2427,7 @@ func (x *Param) String() string {
 func (*Param) ProtoMessage() {}
 
 func (x *Param) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[15]
+	mi := &file_volley_v1_job_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2345,7 +2440,7 @@ func (x *Param) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Param.ProtoReflect.Descriptor instead.
 func (*Param) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{15}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Param) GetName() string {
@@ -2443,7 +2538,7 @@ type Choices struct {
 
 func (x *Choices) Reset() {
 	*x = Choices{}
-	mi := &file_volley_v1_job_proto_msgTypes[16]
+	mi := &file_volley_v1_job_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2455,7 +2550,7 @@ func (x *Choices) String() string {
 func (*Choices) ProtoMessage() {}
 
 func (x *Choices) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[16]
+	mi := &file_volley_v1_job_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2468,7 +2563,7 @@ func (x *Choices) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Choices.ProtoReflect.Descriptor instead.
 func (*Choices) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{16}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Choices) GetValues() []*Value {
@@ -2493,7 +2588,7 @@ type FloatRange struct {
 
 func (x *FloatRange) Reset() {
 	*x = FloatRange{}
-	mi := &file_volley_v1_job_proto_msgTypes[17]
+	mi := &file_volley_v1_job_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2505,7 +2600,7 @@ func (x *FloatRange) String() string {
 func (*FloatRange) ProtoMessage() {}
 
 func (x *FloatRange) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[17]
+	mi := &file_volley_v1_job_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2518,7 +2613,7 @@ func (x *FloatRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FloatRange.ProtoReflect.Descriptor instead.
 func (*FloatRange) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{17}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *FloatRange) GetMin() float64 {
@@ -2566,7 +2661,7 @@ type IntRange struct {
 
 func (x *IntRange) Reset() {
 	*x = IntRange{}
-	mi := &file_volley_v1_job_proto_msgTypes[18]
+	mi := &file_volley_v1_job_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2578,7 +2673,7 @@ func (x *IntRange) String() string {
 func (*IntRange) ProtoMessage() {}
 
 func (x *IntRange) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[18]
+	mi := &file_volley_v1_job_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2591,7 +2686,7 @@ func (x *IntRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IntRange.ProtoReflect.Descriptor instead.
 func (*IntRange) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{18}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *IntRange) GetMin() int64 {
@@ -2661,7 +2756,7 @@ type Map struct {
 
 func (x *Map) Reset() {
 	*x = Map{}
-	mi := &file_volley_v1_job_proto_msgTypes[19]
+	mi := &file_volley_v1_job_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2673,7 +2768,7 @@ func (x *Map) String() string {
 func (*Map) ProtoMessage() {}
 
 func (x *Map) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[19]
+	mi := &file_volley_v1_job_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2686,7 +2781,7 @@ func (x *Map) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Map.ProtoReflect.Descriptor instead.
 func (*Map) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{19}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Map) GetOver() string {
@@ -2803,7 +2898,7 @@ type DataSet struct {
 
 func (x *DataSet) Reset() {
 	*x = DataSet{}
-	mi := &file_volley_v1_job_proto_msgTypes[20]
+	mi := &file_volley_v1_job_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2815,7 +2910,7 @@ func (x *DataSet) String() string {
 func (*DataSet) ProtoMessage() {}
 
 func (x *DataSet) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[20]
+	mi := &file_volley_v1_job_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2828,7 +2923,7 @@ func (x *DataSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataSet.ProtoReflect.Descriptor instead.
 func (*DataSet) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{20}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *DataSet) GetRecords() uint64 {
@@ -2921,7 +3016,7 @@ type IdentityPiece struct {
 
 func (x *IdentityPiece) Reset() {
 	*x = IdentityPiece{}
-	mi := &file_volley_v1_job_proto_msgTypes[21]
+	mi := &file_volley_v1_job_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2933,7 +3028,7 @@ func (x *IdentityPiece) String() string {
 func (*IdentityPiece) ProtoMessage() {}
 
 func (x *IdentityPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[21]
+	mi := &file_volley_v1_job_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2946,7 +3041,7 @@ func (x *IdentityPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentityPiece.ProtoReflect.Descriptor instead.
 func (*IdentityPiece) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{21}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *IdentityPiece) GetDigest() []byte {
@@ -2978,7 +3073,7 @@ type EarlierRows struct {
 
 func (x *EarlierRows) Reset() {
 	*x = EarlierRows{}
-	mi := &file_volley_v1_job_proto_msgTypes[22]
+	mi := &file_volley_v1_job_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2990,7 +3085,7 @@ func (x *EarlierRows) String() string {
 func (*EarlierRows) ProtoMessage() {}
 
 func (x *EarlierRows) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[22]
+	mi := &file_volley_v1_job_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3003,7 +3098,7 @@ func (x *EarlierRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EarlierRows.ProtoReflect.Descriptor instead.
 func (*EarlierRows) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{22}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *EarlierRows) GetJob() uint64 {
@@ -3042,7 +3137,7 @@ type Shard struct {
 
 func (x *Shard) Reset() {
 	*x = Shard{}
-	mi := &file_volley_v1_job_proto_msgTypes[23]
+	mi := &file_volley_v1_job_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3054,7 +3149,7 @@ func (x *Shard) String() string {
 func (*Shard) ProtoMessage() {}
 
 func (x *Shard) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[23]
+	mi := &file_volley_v1_job_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3067,7 +3162,7 @@ func (x *Shard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shard.ProtoReflect.Descriptor instead.
 func (*Shard) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{23}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Shard) GetBy() isShard_By {
@@ -3148,7 +3243,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_volley_v1_job_proto_msgTypes[24]
+	mi := &file_volley_v1_job_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3160,7 +3255,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[24]
+	mi := &file_volley_v1_job_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3173,7 +3268,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{24}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Resources) GetCpuMilli() int64 {
@@ -3237,7 +3332,7 @@ type GpuRequest struct {
 
 func (x *GpuRequest) Reset() {
 	*x = GpuRequest{}
-	mi := &file_volley_v1_job_proto_msgTypes[25]
+	mi := &file_volley_v1_job_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3249,7 +3344,7 @@ func (x *GpuRequest) String() string {
 func (*GpuRequest) ProtoMessage() {}
 
 func (x *GpuRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[25]
+	mi := &file_volley_v1_job_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3262,7 +3357,7 @@ func (x *GpuRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GpuRequest.ProtoReflect.Descriptor instead.
 func (*GpuRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{25}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GpuRequest) GetShareMilli() uint32 {
@@ -3319,7 +3414,7 @@ type Retry struct {
 
 func (x *Retry) Reset() {
 	*x = Retry{}
-	mi := &file_volley_v1_job_proto_msgTypes[26]
+	mi := &file_volley_v1_job_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3331,7 +3426,7 @@ func (x *Retry) String() string {
 func (*Retry) ProtoMessage() {}
 
 func (x *Retry) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[26]
+	mi := &file_volley_v1_job_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3344,7 +3439,7 @@ func (x *Retry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retry.ProtoReflect.Descriptor instead.
 func (*Retry) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{26}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Retry) GetAttempts() int32 {
@@ -3375,7 +3470,7 @@ type RetryRule struct {
 
 func (x *RetryRule) Reset() {
 	*x = RetryRule{}
-	mi := &file_volley_v1_job_proto_msgTypes[27]
+	mi := &file_volley_v1_job_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3387,7 +3482,7 @@ func (x *RetryRule) String() string {
 func (*RetryRule) ProtoMessage() {}
 
 func (x *RetryRule) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[27]
+	mi := &file_volley_v1_job_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3400,7 +3495,7 @@ func (x *RetryRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryRule.ProtoReflect.Descriptor instead.
 func (*RetryRule) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{27}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RetryRule) GetOnExitCode() string {
@@ -3443,7 +3538,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_volley_v1_job_proto_msgTypes[28]
+	mi := &file_volley_v1_job_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3455,7 +3550,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[28]
+	mi := &file_volley_v1_job_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3468,7 +3563,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{28}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Dependency) GetJobId() string {
@@ -3497,7 +3592,7 @@ type Metric struct {
 
 func (x *Metric) Reset() {
 	*x = Metric{}
-	mi := &file_volley_v1_job_proto_msgTypes[29]
+	mi := &file_volley_v1_job_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3509,7 +3604,7 @@ func (x *Metric) String() string {
 func (*Metric) ProtoMessage() {}
 
 func (x *Metric) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[29]
+	mi := &file_volley_v1_job_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3522,7 +3617,7 @@ func (x *Metric) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Metric.ProtoReflect.Descriptor instead.
 func (*Metric) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{29}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Metric) GetName() string {
@@ -3577,7 +3672,7 @@ type Input struct {
 
 func (x *Input) Reset() {
 	*x = Input{}
-	mi := &file_volley_v1_job_proto_msgTypes[30]
+	mi := &file_volley_v1_job_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3589,7 +3684,7 @@ func (x *Input) String() string {
 func (*Input) ProtoMessage() {}
 
 func (x *Input) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[30]
+	mi := &file_volley_v1_job_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3602,7 +3697,7 @@ func (x *Input) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Input.ProtoReflect.Descriptor instead.
 func (*Input) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{30}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Input) GetPath() string {
@@ -3694,7 +3789,7 @@ type Counts struct {
 
 func (x *Counts) Reset() {
 	*x = Counts{}
-	mi := &file_volley_v1_job_proto_msgTypes[31]
+	mi := &file_volley_v1_job_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3706,7 +3801,7 @@ func (x *Counts) String() string {
 func (*Counts) ProtoMessage() {}
 
 func (x *Counts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[31]
+	mi := &file_volley_v1_job_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3719,7 +3814,7 @@ func (x *Counts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counts.ProtoReflect.Descriptor instead.
 func (*Counts) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{31}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Counts) GetSubmitted() uint64 {
@@ -3855,7 +3950,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_volley_v1_job_proto_msgTypes[32]
+	mi := &file_volley_v1_job_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3867,7 +3962,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[32]
+	mi := &file_volley_v1_job_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3880,7 +3975,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{32}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Job) GetId() string {
@@ -4167,7 +4262,7 @@ type RecordCounts struct {
 
 func (x *RecordCounts) Reset() {
 	*x = RecordCounts{}
-	mi := &file_volley_v1_job_proto_msgTypes[33]
+	mi := &file_volley_v1_job_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4179,7 +4274,7 @@ func (x *RecordCounts) String() string {
 func (*RecordCounts) ProtoMessage() {}
 
 func (x *RecordCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[33]
+	mi := &file_volley_v1_job_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4192,7 +4287,7 @@ func (x *RecordCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordCounts.ProtoReflect.Descriptor instead.
 func (*RecordCounts) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{33}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RecordCounts) GetTotal() uint64 {
@@ -4247,7 +4342,7 @@ type Money struct {
 
 func (x *Money) Reset() {
 	*x = Money{}
-	mi := &file_volley_v1_job_proto_msgTypes[34]
+	mi := &file_volley_v1_job_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4259,7 +4354,7 @@ func (x *Money) String() string {
 func (*Money) ProtoMessage() {}
 
 func (x *Money) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[34]
+	mi := &file_volley_v1_job_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4272,7 +4367,7 @@ func (x *Money) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Money.ProtoReflect.Descriptor instead.
 func (*Money) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{34}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Money) GetTotal() float64 {
@@ -4317,7 +4412,7 @@ type Interruptions struct {
 
 func (x *Interruptions) Reset() {
 	*x = Interruptions{}
-	mi := &file_volley_v1_job_proto_msgTypes[35]
+	mi := &file_volley_v1_job_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4329,7 +4424,7 @@ func (x *Interruptions) String() string {
 func (*Interruptions) ProtoMessage() {}
 
 func (x *Interruptions) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[35]
+	mi := &file_volley_v1_job_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4342,7 +4437,7 @@ func (x *Interruptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Interruptions.ProtoReflect.Descriptor instead.
 func (*Interruptions) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{35}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Interruptions) GetCount() uint64 {
@@ -4383,7 +4478,7 @@ type Best struct {
 
 func (x *Best) Reset() {
 	*x = Best{}
-	mi := &file_volley_v1_job_proto_msgTypes[36]
+	mi := &file_volley_v1_job_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4395,7 +4490,7 @@ func (x *Best) String() string {
 func (*Best) ProtoMessage() {}
 
 func (x *Best) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[36]
+	mi := &file_volley_v1_job_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4408,7 +4503,7 @@ func (x *Best) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Best.ProtoReflect.Descriptor instead.
 func (*Best) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{36}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Best) GetIndex() uint64 {
@@ -4455,7 +4550,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_volley_v1_job_proto_msgTypes[37]
+	mi := &file_volley_v1_job_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4467,7 +4562,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[37]
+	mi := &file_volley_v1_job_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4480,7 +4575,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{37}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Attempt) GetAttempt() uint32 {
@@ -4603,7 +4698,7 @@ type GpuUsage struct {
 
 func (x *GpuUsage) Reset() {
 	*x = GpuUsage{}
-	mi := &file_volley_v1_job_proto_msgTypes[38]
+	mi := &file_volley_v1_job_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4615,7 +4710,7 @@ func (x *GpuUsage) String() string {
 func (*GpuUsage) ProtoMessage() {}
 
 func (x *GpuUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[38]
+	mi := &file_volley_v1_job_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4628,7 +4723,7 @@ func (x *GpuUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GpuUsage.ProtoReflect.Descriptor instead.
 func (*GpuUsage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{38}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *GpuUsage) GetDevices() []string {
@@ -4745,7 +4840,7 @@ type Child struct {
 
 func (x *Child) Reset() {
 	*x = Child{}
-	mi := &file_volley_v1_job_proto_msgTypes[39]
+	mi := &file_volley_v1_job_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4757,7 +4852,7 @@ func (x *Child) String() string {
 func (*Child) ProtoMessage() {}
 
 func (x *Child) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[39]
+	mi := &file_volley_v1_job_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4770,7 +4865,7 @@ func (x *Child) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Child.ProtoReflect.Descriptor instead.
 func (*Child) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{39}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Child) GetIndex() uint64 {
@@ -4885,7 +4980,7 @@ type Saved struct {
 
 func (x *Saved) Reset() {
 	*x = Saved{}
-	mi := &file_volley_v1_job_proto_msgTypes[40]
+	mi := &file_volley_v1_job_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4897,7 +4992,7 @@ func (x *Saved) String() string {
 func (*Saved) ProtoMessage() {}
 
 func (x *Saved) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[40]
+	mi := &file_volley_v1_job_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4910,7 +5005,7 @@ func (x *Saved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saved.ProtoReflect.Descriptor instead.
 func (*Saved) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{40}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Saved) GetNumber() uint64 {
@@ -4952,7 +5047,7 @@ type Saving struct {
 
 func (x *Saving) Reset() {
 	*x = Saving{}
-	mi := &file_volley_v1_job_proto_msgTypes[41]
+	mi := &file_volley_v1_job_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4964,7 +5059,7 @@ func (x *Saving) String() string {
 func (*Saving) ProtoMessage() {}
 
 func (x *Saving) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[41]
+	mi := &file_volley_v1_job_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4977,7 +5072,7 @@ func (x *Saving) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saving.ProtoReflect.Descriptor instead.
 func (*Saving) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{41}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Saving) GetSavedAt() int64 {
@@ -5062,13 +5157,21 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"parameters\x18& \x03(\v2\x10.volley.v1.LabelB\x04\x80\xd3\x18\aR\n" +
 	"parameters\x12(\n" +
 	"\x04tags\x18' \x03(\v2\x0e.volley.v1.TagB\x04\x80\xd3\x18\aR\x04tags\x12)\n" +
-	"\x03aws\x18( \x01(\v2\x11.volley.v1.AwsJobB\x04\x80\xd3\x18\aR\x03aws\"\x9d\x01\n" +
+	"\x03aws\x18( \x01(\v2\x11.volley.v1.AwsJobB\x04\x80\xd3\x18\aR\x03aws\"\xad\x02\n" +
 	"\x06AwsJob\x12!\n" +
 	"\tid_prefix\x18\x01 \x01(\tB\x04\x80\xd3\x18\aR\bidPrefix\x12\x18\n" +
 	"\x04json\x18\x02 \x01(\tB\x04\x80\xd3\x18\aR\x04json\x12%\n" +
 	"\vstart_error\x18\x03 \x01(\tB\x04\x80\xd3\x18\aR\n" +
 	"startError\x12/\n" +
-	"\x10share_identifier\x18\x04 \x01(\tB\x04\x80\xd3\x18\aR\x0fshareIdentifier\"T\n" +
+	"\x10share_identifier\x18\x04 \x01(\tB\x04\x80\xd3\x18\aR\x0fshareIdentifier\x12\x1c\n" +
+	"\x06region\x18\n" +
+	" \x01(\tB\x04\x80\xd3\x18\aR\x06region\x12=\n" +
+	"\x0esecret_sources\x18\v \x03(\v2\x10.volley.v1.LabelB\x04\x80\xd3\x18\aR\rsecretSources\x121\n" +
+	"\aulimits\x18\f \x03(\v2\x11.volley.v1.UlimitB\x04\x80\xd3\x18\aR\aulimits\"V\n" +
+	"\x06Ulimit\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\x80\xd3\x18\aR\x04name\x12\x18\n" +
+	"\x04soft\x18\x02 \x01(\x03B\x04\x80\xd3\x18\aR\x04soft\x12\x18\n" +
+	"\x04hard\x18\x03 \x01(\x03B\x04\x80\xd3\x18\aR\x04hard\"T\n" +
 	"\x06Secret\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
 	"\x05value\x18\x02 \x01(\tB\x03\x80\x01\x01R\x05value\x12\x1b\n" +
@@ -5492,7 +5595,7 @@ func file_volley_v1_job_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_job_proto_enumTypes = make([]protoimpl.EnumInfo, 11)
-var file_volley_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
+var file_volley_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
 var file_volley_v1_job_proto_goTypes = []any{
 	(JobState)(0),            // 0: volley.v1.JobState
 	(PlacementStrategy)(0),   // 1: volley.v1.PlacementStrategy
@@ -5507,122 +5610,125 @@ var file_volley_v1_job_proto_goTypes = []any{
 	(StoreTrouble)(0),        // 10: volley.v1.StoreTrouble
 	(*JobSpec)(nil),          // 11: volley.v1.JobSpec
 	(*AwsJob)(nil),           // 12: volley.v1.AwsJob
-	(*Secret)(nil),           // 13: volley.v1.Secret
-	(*PlaceUse)(nil),         // 14: volley.v1.PlaceUse
-	(*Checkpoint)(nil),       // 15: volley.v1.Checkpoint
-	(*CheckpointSource)(nil), // 16: volley.v1.CheckpointSource
-	(*Placement)(nil),        // 17: volley.v1.Placement
-	(*MultiNode)(nil),        // 18: volley.v1.MultiNode
-	(*NodeGroup)(nil),        // 19: volley.v1.NodeGroup
-	(*EnvVar)(nil),           // 20: volley.v1.EnvVar
-	(*Label)(nil),            // 21: volley.v1.Label
-	(*Space)(nil),            // 22: volley.v1.Space
-	(*Sweep)(nil),            // 23: volley.v1.Sweep
-	(*Table)(nil),            // 24: volley.v1.Table
-	(*Value)(nil),            // 25: volley.v1.Value
-	(*Param)(nil),            // 26: volley.v1.Param
-	(*Choices)(nil),          // 27: volley.v1.Choices
-	(*FloatRange)(nil),       // 28: volley.v1.FloatRange
-	(*IntRange)(nil),         // 29: volley.v1.IntRange
-	(*Map)(nil),              // 30: volley.v1.Map
-	(*DataSet)(nil),          // 31: volley.v1.DataSet
-	(*IdentityPiece)(nil),    // 32: volley.v1.IdentityPiece
-	(*EarlierRows)(nil),      // 33: volley.v1.EarlierRows
-	(*Shard)(nil),            // 34: volley.v1.Shard
-	(*Resources)(nil),        // 35: volley.v1.Resources
-	(*GpuRequest)(nil),       // 36: volley.v1.GpuRequest
-	(*Retry)(nil),            // 37: volley.v1.Retry
-	(*RetryRule)(nil),        // 38: volley.v1.RetryRule
-	(*Dependency)(nil),       // 39: volley.v1.Dependency
-	(*Metric)(nil),           // 40: volley.v1.Metric
-	(*Input)(nil),            // 41: volley.v1.Input
-	(*Counts)(nil),           // 42: volley.v1.Counts
-	(*Job)(nil),              // 43: volley.v1.Job
-	(*RecordCounts)(nil),     // 44: volley.v1.RecordCounts
-	(*Money)(nil),            // 45: volley.v1.Money
-	(*Interruptions)(nil),    // 46: volley.v1.Interruptions
-	(*Best)(nil),             // 47: volley.v1.Best
-	(*Attempt)(nil),          // 48: volley.v1.Attempt
-	(*GpuUsage)(nil),         // 49: volley.v1.GpuUsage
-	(*Child)(nil),            // 50: volley.v1.Child
-	(*Saved)(nil),            // 51: volley.v1.Saved
-	(*Saving)(nil),           // 52: volley.v1.Saving
-	(*LimitUse)(nil),         // 53: volley.v1.LimitUse
-	(*Container)(nil),        // 54: volley.v1.Container
-	(*Tag)(nil),              // 55: volley.v1.Tag
-	(*ImageWait)(nil),        // 56: volley.v1.ImageWait
+	(*Ulimit)(nil),           // 13: volley.v1.Ulimit
+	(*Secret)(nil),           // 14: volley.v1.Secret
+	(*PlaceUse)(nil),         // 15: volley.v1.PlaceUse
+	(*Checkpoint)(nil),       // 16: volley.v1.Checkpoint
+	(*CheckpointSource)(nil), // 17: volley.v1.CheckpointSource
+	(*Placement)(nil),        // 18: volley.v1.Placement
+	(*MultiNode)(nil),        // 19: volley.v1.MultiNode
+	(*NodeGroup)(nil),        // 20: volley.v1.NodeGroup
+	(*EnvVar)(nil),           // 21: volley.v1.EnvVar
+	(*Label)(nil),            // 22: volley.v1.Label
+	(*Space)(nil),            // 23: volley.v1.Space
+	(*Sweep)(nil),            // 24: volley.v1.Sweep
+	(*Table)(nil),            // 25: volley.v1.Table
+	(*Value)(nil),            // 26: volley.v1.Value
+	(*Param)(nil),            // 27: volley.v1.Param
+	(*Choices)(nil),          // 28: volley.v1.Choices
+	(*FloatRange)(nil),       // 29: volley.v1.FloatRange
+	(*IntRange)(nil),         // 30: volley.v1.IntRange
+	(*Map)(nil),              // 31: volley.v1.Map
+	(*DataSet)(nil),          // 32: volley.v1.DataSet
+	(*IdentityPiece)(nil),    // 33: volley.v1.IdentityPiece
+	(*EarlierRows)(nil),      // 34: volley.v1.EarlierRows
+	(*Shard)(nil),            // 35: volley.v1.Shard
+	(*Resources)(nil),        // 36: volley.v1.Resources
+	(*GpuRequest)(nil),       // 37: volley.v1.GpuRequest
+	(*Retry)(nil),            // 38: volley.v1.Retry
+	(*RetryRule)(nil),        // 39: volley.v1.RetryRule
+	(*Dependency)(nil),       // 40: volley.v1.Dependency
+	(*Metric)(nil),           // 41: volley.v1.Metric
+	(*Input)(nil),            // 42: volley.v1.Input
+	(*Counts)(nil),           // 43: volley.v1.Counts
+	(*Job)(nil),              // 44: volley.v1.Job
+	(*RecordCounts)(nil),     // 45: volley.v1.RecordCounts
+	(*Money)(nil),            // 46: volley.v1.Money
+	(*Interruptions)(nil),    // 47: volley.v1.Interruptions
+	(*Best)(nil),             // 48: volley.v1.Best
+	(*Attempt)(nil),          // 49: volley.v1.Attempt
+	(*GpuUsage)(nil),         // 50: volley.v1.GpuUsage
+	(*Child)(nil),            // 51: volley.v1.Child
+	(*Saved)(nil),            // 52: volley.v1.Saved
+	(*Saving)(nil),           // 53: volley.v1.Saving
+	(*LimitUse)(nil),         // 54: volley.v1.LimitUse
+	(*Container)(nil),        // 55: volley.v1.Container
+	(*Tag)(nil),              // 56: volley.v1.Tag
+	(*ImageWait)(nil),        // 57: volley.v1.ImageWait
 }
 var file_volley_v1_job_proto_depIdxs = []int32{
-	20, // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
-	22, // 1: volley.v1.JobSpec.space:type_name -> volley.v1.Space
-	35, // 2: volley.v1.JobSpec.resources:type_name -> volley.v1.Resources
-	37, // 3: volley.v1.JobSpec.retry:type_name -> volley.v1.Retry
-	39, // 4: volley.v1.JobSpec.depends_on:type_name -> volley.v1.Dependency
-	40, // 5: volley.v1.JobSpec.metric:type_name -> volley.v1.Metric
-	41, // 6: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
-	21, // 7: volley.v1.JobSpec.labels:type_name -> volley.v1.Label
-	17, // 8: volley.v1.JobSpec.placement:type_name -> volley.v1.Placement
-	18, // 9: volley.v1.JobSpec.multi_node:type_name -> volley.v1.MultiNode
-	53, // 10: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
-	15, // 11: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
-	13, // 12: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
-	14, // 13: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
-	54, // 14: volley.v1.JobSpec.container:type_name -> volley.v1.Container
-	21, // 15: volley.v1.JobSpec.parameters:type_name -> volley.v1.Label
-	55, // 16: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
+	21, // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
+	23, // 1: volley.v1.JobSpec.space:type_name -> volley.v1.Space
+	36, // 2: volley.v1.JobSpec.resources:type_name -> volley.v1.Resources
+	38, // 3: volley.v1.JobSpec.retry:type_name -> volley.v1.Retry
+	40, // 4: volley.v1.JobSpec.depends_on:type_name -> volley.v1.Dependency
+	41, // 5: volley.v1.JobSpec.metric:type_name -> volley.v1.Metric
+	42, // 6: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
+	22, // 7: volley.v1.JobSpec.labels:type_name -> volley.v1.Label
+	18, // 8: volley.v1.JobSpec.placement:type_name -> volley.v1.Placement
+	19, // 9: volley.v1.JobSpec.multi_node:type_name -> volley.v1.MultiNode
+	54, // 10: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
+	16, // 11: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
+	14, // 12: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
+	15, // 13: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
+	55, // 14: volley.v1.JobSpec.container:type_name -> volley.v1.Container
+	22, // 15: volley.v1.JobSpec.parameters:type_name -> volley.v1.Label
+	56, // 16: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
 	12, // 17: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
-	16, // 18: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
-	21, // 19: volley.v1.Placement.labels:type_name -> volley.v1.Label
-	1,  // 20: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
-	2,  // 21: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
-	19, // 22: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
-	20, // 23: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
-	35, // 24: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
-	23, // 25: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
-	30, // 26: volley.v1.Space.map:type_name -> volley.v1.Map
-	3,  // 27: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
-	26, // 28: volley.v1.Sweep.params:type_name -> volley.v1.Param
-	24, // 29: volley.v1.Sweep.table:type_name -> volley.v1.Table
-	25, // 30: volley.v1.Table.cells:type_name -> volley.v1.Value
-	27, // 31: volley.v1.Param.choices:type_name -> volley.v1.Choices
-	28, // 32: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
-	29, // 33: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
-	25, // 34: volley.v1.Choices.values:type_name -> volley.v1.Value
-	4,  // 35: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
-	4,  // 36: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
-	5,  // 37: volley.v1.Map.format:type_name -> volley.v1.MapFormat
-	34, // 38: volley.v1.Map.shard:type_name -> volley.v1.Shard
-	31, // 39: volley.v1.Map.data:type_name -> volley.v1.DataSet
-	6,  // 40: volley.v1.Map.on_error:type_name -> volley.v1.OnError
-	32, // 41: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
-	32, // 42: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
-	33, // 43: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
-	36, // 44: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
-	38, // 45: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
-	7,  // 46: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
-	8,  // 47: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
-	9,  // 48: volley.v1.Metric.goal:type_name -> volley.v1.Goal
-	0,  // 49: volley.v1.Job.state:type_name -> volley.v1.JobState
-	42, // 50: volley.v1.Job.counts:type_name -> volley.v1.Counts
-	21, // 51: volley.v1.Job.labels:type_name -> volley.v1.Label
-	47, // 52: volley.v1.Job.best:type_name -> volley.v1.Best
-	40, // 53: volley.v1.Job.metric:type_name -> volley.v1.Metric
-	46, // 54: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
-	45, // 55: volley.v1.Job.cost:type_name -> volley.v1.Money
-	44, // 56: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
-	56, // 57: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
-	55, // 58: volley.v1.Job.tags:type_name -> volley.v1.Tag
-	49, // 59: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
-	0,  // 60: volley.v1.Child.state:type_name -> volley.v1.JobState
-	48, // 61: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
-	52, // 62: volley.v1.Child.saving:type_name -> volley.v1.Saving
-	51, // 63: volley.v1.Child.saved:type_name -> volley.v1.Saved
-	10, // 64: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	65, // [65:65] is the sub-list for method output_type
-	65, // [65:65] is the sub-list for method input_type
-	65, // [65:65] is the sub-list for extension type_name
-	65, // [65:65] is the sub-list for extension extendee
-	0,  // [0:65] is the sub-list for field type_name
+	22, // 18: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
+	13, // 19: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
+	17, // 20: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
+	22, // 21: volley.v1.Placement.labels:type_name -> volley.v1.Label
+	1,  // 22: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
+	2,  // 23: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
+	20, // 24: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
+	21, // 25: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
+	36, // 26: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
+	24, // 27: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
+	31, // 28: volley.v1.Space.map:type_name -> volley.v1.Map
+	3,  // 29: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
+	27, // 30: volley.v1.Sweep.params:type_name -> volley.v1.Param
+	25, // 31: volley.v1.Sweep.table:type_name -> volley.v1.Table
+	26, // 32: volley.v1.Table.cells:type_name -> volley.v1.Value
+	28, // 33: volley.v1.Param.choices:type_name -> volley.v1.Choices
+	29, // 34: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
+	30, // 35: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
+	26, // 36: volley.v1.Choices.values:type_name -> volley.v1.Value
+	4,  // 37: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
+	4,  // 38: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
+	5,  // 39: volley.v1.Map.format:type_name -> volley.v1.MapFormat
+	35, // 40: volley.v1.Map.shard:type_name -> volley.v1.Shard
+	32, // 41: volley.v1.Map.data:type_name -> volley.v1.DataSet
+	6,  // 42: volley.v1.Map.on_error:type_name -> volley.v1.OnError
+	33, // 43: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
+	33, // 44: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
+	34, // 45: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
+	37, // 46: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
+	39, // 47: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
+	7,  // 48: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
+	8,  // 49: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
+	9,  // 50: volley.v1.Metric.goal:type_name -> volley.v1.Goal
+	0,  // 51: volley.v1.Job.state:type_name -> volley.v1.JobState
+	43, // 52: volley.v1.Job.counts:type_name -> volley.v1.Counts
+	22, // 53: volley.v1.Job.labels:type_name -> volley.v1.Label
+	48, // 54: volley.v1.Job.best:type_name -> volley.v1.Best
+	41, // 55: volley.v1.Job.metric:type_name -> volley.v1.Metric
+	47, // 56: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
+	46, // 57: volley.v1.Job.cost:type_name -> volley.v1.Money
+	45, // 58: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
+	57, // 59: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
+	56, // 60: volley.v1.Job.tags:type_name -> volley.v1.Tag
+	50, // 61: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
+	0,  // 62: volley.v1.Child.state:type_name -> volley.v1.JobState
+	49, // 63: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
+	53, // 64: volley.v1.Child.saving:type_name -> volley.v1.Saving
+	52, // 65: volley.v1.Child.saved:type_name -> volley.v1.Saved
+	10, // 66: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	67, // [67:67] is the sub-list for method output_type
+	67, // [67:67] is the sub-list for method input_type
+	67, // [67:67] is the sub-list for extension type_name
+	67, // [67:67] is the sub-list for extension extendee
+	0,  // [0:67] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }
@@ -5634,39 +5740,39 @@ func file_volley_v1_job_proto_init() {
 	file_volley_v1_image_proto_init()
 	file_volley_v1_limit_proto_init()
 	file_volley_v1_tag_proto_init()
-	file_volley_v1_job_proto_msgTypes[11].OneofWrappers = []any{
+	file_volley_v1_job_proto_msgTypes[12].OneofWrappers = []any{
 		(*Space_Array)(nil),
 		(*Space_Sweep)(nil),
 		(*Space_Map)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[14].OneofWrappers = []any{
+	file_volley_v1_job_proto_msgTypes[15].OneofWrappers = []any{
 		(*Value_StringValue)(nil),
 		(*Value_IntValue)(nil),
 		(*Value_DoubleValue)(nil),
 		(*Value_BoolValue)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[15].OneofWrappers = []any{
+	file_volley_v1_job_proto_msgTypes[16].OneofWrappers = []any{
 		(*Param_Choices)(nil),
 		(*Param_FloatRange)(nil),
 		(*Param_IntRange)(nil),
 		(*Param_Repeat)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[23].OneofWrappers = []any{
+	file_volley_v1_job_proto_msgTypes[24].OneofWrappers = []any{
 		(*Shard_Rows)(nil),
 		(*Shard_Bytes)(nil),
 		(*Shard_TargetMs)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[37].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[38].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[39].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[41].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[40].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[42].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_job_proto_rawDesc), len(file_volley_v1_job_proto_rawDesc)),
 			NumEnums:      11,
-			NumMessages:   42,
+			NumMessages:   43,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

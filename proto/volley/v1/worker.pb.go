@@ -1248,8 +1248,11 @@ type Hello struct {
 	// It knows Grant.slot. Other workers get no queued leases. A coordinator that
 	// does not know this field keeps it.
 	KnowsQueuedLeases bool `protobuf:"varint,25,opt,name=knows_queued_leases,json=knowsQueuedLeases,proto3" json:"knows_queued_leases,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// It knows JobSpec.aws. Other workers get no tasks of such jobs. A coordinator
+	// that does not know this field keeps it.
+	KnowsAwsJobs  bool `protobuf:"varint,30,opt,name=knows_aws_jobs,json=knowsAwsJobs,proto3" json:"knows_aws_jobs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Hello) Reset() {
@@ -1418,6 +1421,13 @@ func (x *Hello) GetImages() *ImageSupport {
 func (x *Hello) GetKnowsQueuedLeases() bool {
 	if x != nil {
 		return x.KnowsQueuedLeases
+	}
+	return false
+}
+
+func (x *Hello) GetKnowsAwsJobs() bool {
+	if x != nil {
+		return x.KnowsAwsJobs
 	}
 	return false
 }
@@ -3825,7 +3835,7 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\tGangReady\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\rR\x04port\x12.\n" +
-	"\astarted\x18\x03 \x01(\v2\x14.volley.v1.GangStartR\astarted\"\xac\x05\n" +
+	"\astarted\x18\x03 \x01(\v2\x14.volley.v1.GangStartR\astarted\"\xd2\x05\n" +
 	"\x05Hello\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -3847,7 +3857,8 @@ const file_volley_v1_worker_proto_rawDesc = "" +
 	"\rknows_records\x18\x16 \x01(\bR\fknowsRecords\x12*\n" +
 	"\x11knows_gpu_numbers\x18\x17 \x01(\bR\x0fknowsGpuNumbers\x12/\n" +
 	"\x06images\x18\x18 \x01(\v2\x17.volley.v1.ImageSupportR\x06images\x12.\n" +
-	"\x13knows_queued_leases\x18\x19 \x01(\bR\x11knowsQueuedLeases\"|\n" +
+	"\x13knows_queued_leases\x18\x19 \x01(\bR\x11knowsQueuedLeases\x12$\n" +
+	"\x0eknows_aws_jobs\x18\x1e \x01(\bR\fknowsAwsJobs\"|\n" +
 	"\tHeldLease\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x1e\n" +
 	"\n" +
