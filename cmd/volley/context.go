@@ -47,7 +47,7 @@ func newContextLsCommand(a *app) *cobra.Command {
 				return err
 			}
 			w := tabwriter.NewWriter(a.out, 0, 0, 2, ' ', 0)
-			fmt.Fprintln(w, "\tCONTEXT\tCOORDINATORS\tIDENTITY\tGROUPS\tCERTIFICATE")
+			fmt.Fprintln(w, "\tCONTEXT\tCOORDINATORS\tIDENTITY\tCERTIFICATE\tGROUPS")
 			for _, x := range list {
 				star := ""
 				if x.Name == current {
@@ -61,7 +61,7 @@ func newContextLsCommand(a *app) *cobra.Command {
 						until = "expired: log in again"
 					}
 				}
-				fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", star, x.Name, x.Addrs(), who, groups, until)
+				fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", star, x.Name, x.Addrs(), who, until, groups)
 			}
 			return w.Flush()
 		},
