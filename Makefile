@@ -138,7 +138,7 @@ test: ## Run all tests once, those of concurrent code under the race detector
 	$(MAKE) --no-print-directory flaky; exit $$code
 
 .PHONY: test-processes
-test-processes: test-programs ## Run only the tests that start the program
+test-processes: test-programs aws-clients ## Run only the tests that start the program
 	@$(call go-test,$(PROCESS_TESTS),,CGO_ENABLED=0)
 
 .PHONY: test-concurrent
@@ -183,6 +183,18 @@ flaky: ## List the tests that failed and ran again in the last make test
 test-programs: deps $(GOTESTSUM)
 	CGO_ENABLED=0 $(GO) run -exec=true ./cmd/volley
 	CGO_ENABLED=0 $(GO) tool -modfile=internal/tools/s3/go.mod -n versitygw >/dev/null
+
+# install-python makes a virtual environment ($1) with the packages of a file ($2), unless it has them.
+install-python = cmp -s $(2) $(1)/installed || { python3 -m venv --clear $(1) && $(1)/bin/pip install --quiet --no-compile -r $(2) && cp $(2) $(1)/installed; }
+
+.PHONY: aws-clients
+aws-clients: ## Install the AWS CLI and boto3 for the tests, into .bin
+	@$(call install-python,.bin/aws-clients,examples/aws-batch/requirements.txt) || echo 'the tests of the AWS CLI and boto3 are left out'
+
+.PHONY: aws-pipelines
+aws-pipelines: test-programs ## Run pipelines of Airflow, Metaflow and Snakemake through the AWS Batch endpoint
+	@set -e; for p in airflow metaflow snakemake; do $(call install-python,.bin/aws-pipelines/$$p,examples/aws-batch/$$p/requirements.txt); done
+	CGO_ENABLED=0 $(GO) test -vet=off ./internal/e2e -run '^TestAWSPipelines$$' -count 1 -v -aws-pipelines '$(CURDIR)/.bin/aws-pipelines'
 
 .PHONY: lint
 lint: $(GOLANGCI_LINT) $(BUF) $(GOFUMPT) ## Vet and lint Go and protobuf
