@@ -44,6 +44,12 @@ func (s *logService) ReadLogs(req *volleyv1.ReadLogsRequest, stream grpc.ServerS
 	}); err != nil {
 		return err
 	}
+	if req.GetQuery() != nil {
+		if ranks != nil {
+			return invalid("query is for one rank: name it, as in %s#0", clip(req.GetJobId()))
+		}
+		return s.sendExcerpt(req, stream)
+	}
 	if ranks != nil {
 		return ranks.run(stream.Context())
 	}
@@ -72,6 +78,32 @@ func (s *logService) ReadLogs(req *volleyv1.ReadLogsRequest, stream grpc.ServerS
 		// By number, since the name may come to mean another job.
 		id, after = at.id(), at.attempt
 	}
+}
+
+// sendExcerpt answers a request with a query.
+func (s *logService) sendExcerpt(req *volleyv1.ReadLogsRequest, stream grpc.ServerStreamingServer[volleyv1.ReadLogsResponse]) error {
+	at, err := s.findAttempt(stream.Context(), req.GetJobId(), req, 0)
+	if err != nil {
+		return err
+	}
+	var answer []byte
+	err = s.fetcher.readStream(stream.Context(), at, &volleyv1.LogRequest{Job: at.job, Index: at.index, Attempt: at.attempt, Query: req.GetQuery()}, func(b []byte) error {
+		if answer = append(answer, b...); len(answer) > 2*maxExcerptBytes {
+			return status.Errorf(codes.OutOfRange, "node %s answers with more than %d bytes: ask for a shorter range", at.name, 2*maxExcerptBytes)
+		}
+		return nil
+	})
+	if status.Convert(err).Message() == refusalOfOlderWorker {
+		return status.Errorf(codes.FailedPrecondition, "the worker on node %s is too old to give times of output: upgrade it, or use `volley logs`", at.name)
+	}
+	if err != nil {
+		return toStatus(err)
+	}
+	x := &volleyv1.LogExcerpt{}
+	if err := proto.Unmarshal(answer, x); err != nil {
+		return status.Errorf(codes.Internal, "read the answer of node %s: %v", at.name, err)
+	}
+	return stream.Send(&volleyv1.ReadLogsResponse{Stream: req.GetQuery().GetStream(), Attempt: at.attempt, Excerpt: x})
 }
 
 // ReadJobLogs implements JobService.
@@ -198,6 +230,32 @@ func checkLogs(req *volleyv1.ReadLogsRequest) error {
 		if slices.Contains(req.GetStreams()[:n], which) {
 			return invalid("streams[%d] %s is there twice", n, which)
 		}
+	}
+	return checkLogQuery(req)
+}
+
+const (
+	// Bounds of a LogQuery.
+	maxExcerptBytes = 2 << 20
+	maxQueryTimes   = 4
+	// refusalOfOlderWorker is what a worker that knows no LogRequest.query answers.
+	refusalOfOlderWorker = "log request names no stream"
+)
+
+func checkLogQuery(req *volleyv1.ReadLogsRequest) error {
+	switch q := req.GetQuery(); {
+	case q == nil:
+		return nil
+	case req.GetFollow() || req.GetTailBytes() > 0 || len(req.GetStreams())+len(req.GetAfter()) > 0:
+		return invalid("query excludes streams, follow, tail_bytes and after")
+	case q.GetStream() < 0 || q.GetStream() > volleyv1.LogStream_LOG_STREAM_STDERR:
+		return invalid("query.stream %s must be STDOUT or STDERR, or not set", q.GetStream())
+	case q.GetOffset() < 0:
+		return invalid("query.offset %d must not be negative", q.GetOffset())
+	case q.GetLength() < 0 || q.GetLength() > maxExcerptBytes:
+		return invalid("query.length %d is not in [0, %d]", q.GetLength(), maxExcerptBytes)
+	case len(q.GetBeforeMs()) > maxQueryTimes:
+		return invalid("query.before_ms has %d times, at most %d are allowed", len(q.GetBeforeMs()), maxQueryTimes)
 	}
 	return nil
 }

@@ -62,6 +62,7 @@ type Processes struct {
 	sandbox       *taskSandbox     // nil: none
 	localSandbox  *sandbox.Sandbox // of the runner's tasks: that of sandbox, or an unconfined one
 	stage         *stage.Store
+	times         *output.Timekeeper
 	fetched       *fetch.Store
 	images        *imageLoader
 	preparer      preparer
@@ -136,7 +137,7 @@ func Open(cfg Config) (p *Processes, err error) {
 	if p.Output, err = output.Open(p.cfg.path(outputDir), output.Options{Keep: outputSegments(p.adopted)}); err != nil {
 		return nil, err
 	}
-	p.Archiver = p.newArchiver()
+	p.times, p.Archiver = output.NewTimekeeper(p.Output), p.newArchiver()
 	p.stage, err = stage.Open(p.cfg.path(blobsDir))
 	if err == nil {
 		p.fetched, err = openFetched(p.cfg, p.adopted)
@@ -251,12 +252,13 @@ func (p *Processes) openSavers() (*saver.Manager, error) {
 	})
 }
 
-// Run does the background work until ctx ends: it removes the files of forgotten jobs, archives output and
-// watches the disks.
+// Run does the background work until ctx ends: it removes the files of forgotten jobs, notes the times of
+// output, archives it, and watches the disks.
 func (p *Processes) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { p.Cleaner.Run(ctx) })
+	wg.Go(func() { p.times.Run(ctx) })
 	if p.Archiver != nil {
 		wg.Go(func() { p.Archiver.Run(ctx) })
 	}
@@ -480,7 +482,7 @@ func (p *Processes) FlushOutput() {
 
 // LogSource returns where the output of this worker's tasks is read from.
 func (p *Processes) LogSource() *logs.Source {
-	return &logs.Source{Store: p.Output, Resolve: p.resolveOutputRef, Workdir: p.workdirOf, Archiver: p.Archiver}
+	return &logs.Source{Store: p.Output, Times: p.times, Resolve: p.resolveOutputRef, Workdir: p.workdirOf, Archiver: p.Archiver}
 }
 
 // resolveOutputRef returns the reference under which the output of an attempt is stored.

@@ -23,6 +23,8 @@ const (
 	maxUploadBackoff = 5 * time.Minute
 )
 
+var errNoStore = errors.New("this worker has no store for output")
+
 // ArchiverConfig is what an Archiver needs of its worker.
 type ArchiverConfig struct {
 	Output *output.Store
@@ -144,9 +146,16 @@ func (a *Archiver) flushOnce(ctx context.Context) error {
 // read writes to w the output of an attempt that another node has run.
 func (a *Archiver) read(ctx context.Context, node string, ref output.Ref, stream output.Stream, from int64, w io.Writer) error {
 	if !a.isReady() {
-		return errors.New("this worker has no store for output")
+		return errNoStore
 	}
 	return a.archive.Load().Read(ctx, node, ref, stream, from, w)
+}
+
+func (a *Archiver) sizes(ctx context.Context, node string, ref output.Ref) ([2]int64, error) {
+	if !a.isReady() {
+		return [2]int64{}, errNoStore
+	}
+	return a.archive.Load().Sizes(ctx, node, ref)
 }
 
 // RemoveJobs deletes this worker's objects that hold nothing but output of these jobs. Those of workers

@@ -29,6 +29,7 @@ const (
 // Source is where a Server finds output.
 type Source struct {
 	Store *output.Store
+	Times *output.Timekeeper
 	// Resolve returns the attempt under which the output of an attempt is stored: that of a fused process
 	// is under its first index.
 	Resolve func(output.Ref) output.Ref
@@ -177,6 +178,17 @@ func (s *Server) serve(ctx context.Context, r *volleyv1.LogRequest, req *request
 			b = b[n:]
 		}
 		return nil
+	}
+	if q := r.GetQuery(); q != nil {
+		x, err := readExcerpt(ctx, s.source, node, ref, q)
+		if err != nil {
+			return err
+		}
+		b, err := proto.Marshal(x)
+		if err != nil {
+			return err
+		}
+		return emit(b)
 	}
 	if len(r.GetAttempts()) > 0 {
 		return s.serveAttempts(ctx, r, emit)

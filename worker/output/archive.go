@@ -150,6 +150,21 @@ func (a *Archive) Read(ctx context.Context, node string, ref Ref, stream Stream,
 	return fmt.Errorf("%s: %w", ref, err)
 }
 
+// Sizes returns the bytes, by Stream, that Read would write.
+func (a *Archive) Sizes(ctx context.Context, node string, ref Ref) (sizes [2]int64, err error) {
+	for i := range sizes {
+		at, err := a.findAttempt(ctx, node, ref, Stream(i), false)
+		if errors.Is(err, ErrNotFound) { // it may have been uploaded since the listing was cached
+			at, err = a.findAttempt(ctx, node, ref, Stream(i), true)
+		}
+		if err != nil {
+			return sizes, err
+		}
+		sizes[i] = at.length
+	}
+	return sizes, nil
+}
+
 // findAttempt looks for an attempt in the packs of a node.
 func (a *Archive) findAttempt(ctx context.Context, node string, ref Ref, stream Stream, fresh bool) (packRange, error) {
 	packs, err := a.cachedPacks(ctx, node, fresh)

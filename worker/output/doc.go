@@ -29,6 +29,13 @@
 // outlived its worker may still write there. Segments without a live entry
 // are deleted, and an index of mostly removed records is rewritten.
 //
+// # Times
+//
+// Lines have no times of their own: that would cost every write. Instead a [Timekeeper] looks at the running
+// attempts once a second, and when a reader asks. For a stream that has grown it appends the file's size and
+// the time of its last write to NNN.out.times or NNN.err.times. What an attempt writes after its last note has
+// no time, so short tasks leave none. Notes are not synced and not archived.
+//
 // # Archive
 //
 // The output of ended attempts can be uploaded to an object store, where other workers read it after this

@@ -31,8 +31,9 @@ func segmentPath(dir string, seg uint32, stream Stream) string {
 	return filepath.Join(dir, fmt.Sprintf("%06d%s", seg, suffix))
 }
 
-// segmentID reads the number of a segment file's name.
+// segmentID reads the number in the name of a segment file, or of its notes.
 func segmentID(name string) (uint32, bool) {
+	name = strings.TrimSuffix(name, timesSuffix)
 	base, ok := strings.CutSuffix(name, ".out")
 	if !ok {
 		if base, ok = strings.CutSuffix(name, ".err"); !ok {

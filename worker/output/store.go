@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"math"
 	"os"
 	"path/filepath"
@@ -388,8 +389,10 @@ func (s *Store) RemoveJob(id uint64) error {
 func (s *Store) deleteSegment(id uint32) error {
 	delete(s.segments, id)
 	for _, stream := range []Stream{Stdout, Stderr} {
-		if err := os.Remove(segmentPath(s.dir, id, stream)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
+		for _, suffix := range []string{"", timesSuffix} {
+			if err := os.Remove(segmentPath(s.dir, id, stream) + suffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return err
+			}
 		}
 	}
 	return nil
@@ -412,6 +415,13 @@ func (s *Store) compactIfWasteful() error {
 			}
 		}
 	})
+}
+
+// runningRefs lists the attempts that run now, in any order.
+func (s *Store) runningRefs() []Ref {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Keys(s.live))
 }
 
 // Lookup says how much output an attempt has, or ErrNotFound.
