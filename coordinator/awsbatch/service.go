@@ -44,6 +44,8 @@ func NewService(conn grpc.ClientConnInterface) *Service {
 	s := &Service{api: api, operations: map[string]operation{}}
 	for _, group := range []map[string]operation{
 		// One line for each group of operations.
+		environmentOperations{api}.operations(),
+		queueOperations{api}.operations(),
 	} {
 		maps.Copy(s.operations, group)
 	}
