@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/coordinator/eventlog"
 	"github.com/volley-batch/volley/coordinator/journal"
 	"github.com/volley-batch/volley/coordinator/scheduler"
 	"github.com/volley-batch/volley/coordinator/state"
@@ -84,6 +85,9 @@ type Options struct {
 	// rewritten for every 64 MiB of entries. SnapshotRecords grows with the number of jobs as well,
 	// see jobsPerInterval.
 	SnapshotRecords, SnapshotBytes uint64
+	// Events gets the events of jobs and tasks when they are durable. It outlives a Core that loses
+	// leadership. Default: a log of its own.
+	Events *eventlog.Log
 }
 
 func (o Options) withDefaults() Options {
@@ -147,6 +151,8 @@ type Core struct {
 	drains    drainTimers
 	holds     holdTimers
 	snapshots snapshotter
+	// events are those of the batches in flight and of the open one, in order.
+	events []state.Event
 
 	// batches and bytes that were proposed.
 	batches, bytes atomic.Uint64
@@ -164,6 +170,7 @@ type batch struct {
 	bytes   int
 	format  uint32 // of the newest entry
 	effects []state.Effect
+	events  int // how many of Core.events are its own
 	// replies are called after the effects are released, reads among them.
 	replies []func(error)
 }
@@ -171,6 +178,9 @@ type batch struct {
 // NewCore returns a Core with an empty state, ready for the first event of the journal.
 func NewCore(j journal.Journal, clusterID string, o Options, release Release) *Core {
 	o = o.withDefaults()
+	if o.Events == nil {
+		o.Events = eventlog.New(eventlog.DefaultCapacity)
+	}
 	c := &Core{opts: o, journal: j, sched: scheduler.New(o.Scheduler), state: state.New(), release: release, clusterID: clusterID, boot: o.Boot}
 	c.liveness = livenessTracker{opts: &c.opts, boot: o.Boot, workers: map[string]liveness{}}
 	c.drains = drainTimers{}
@@ -202,10 +212,11 @@ func (c *Core) HandleJournalEvent(now time.Time, e journal.Event) error {
 			return fmt.Errorf("restore the snapshot at %d: %w", e.Index, err)
 		}
 		c.state = s
+		c.opts.Events.Restored(e.Index, s.Now())
 	case journal.EventCommitted:
 		if e.Own {
-			for range e.Records {
-				c.releaseBatch()
+			for _, r := range e.Records {
+				c.releaseBatch(r.Index)
 			}
 			return nil
 		}
@@ -239,8 +250,21 @@ func (c *Core) replay(r journal.Record) error {
 		if err := c.state.Replay(e, b.GetVersion()); err != nil {
 			return fmt.Errorf("journal record %d, entry %d: %w", r.Index, n, err)
 		}
+		c.events = append(c.events, c.state.Events()...)
 	}
+	c.publishEvents(r.Index, len(c.events))
 	return nil
+}
+
+// maxIdleEvents bounds the buffer that is kept after a batch with very many events.
+const maxIdleEvents = 1 << 16
+
+// publishEvents moves the first n events, which are those of a durable record, to the log.
+func (c *Core) publishEvents(record uint64, n int) {
+	c.opts.Events.Append(record, c.events[:n])
+	if c.events = c.events[:copy(c.events, c.events[n:])]; cap(c.events) > maxIdleEvents {
+		c.events = append([]state.Event(nil), c.events...)
+	}
 }
 
 // startLeading makes the core accept commands.
@@ -339,6 +363,8 @@ func (c *Core) apply(now time.Time, e *journalv1.Entry) (state.Result, error) {
 	c.open.bytes += entrySize(e)
 	c.open.format = max(c.open.format, format)
 	c.open.effects = append(c.open.effects, effects...)
+	c.events = append(c.events, c.state.Events()...)
+	c.open.events += len(c.state.Events())
 	c.liveness.noteEntry(e)
 	return r, nil
 }
@@ -512,11 +538,12 @@ func (c *Core) propose() error {
 	return nil
 }
 
-// releaseBatch releases the effects of the oldest batch, which is durable now, and answers
-// its commands.
-func (c *Core) releaseBatch() {
+// releaseBatch releases the events and effects of the oldest batch, which is durable now as that
+// record, and answers its commands.
+func (c *Core) releaseBatch(record uint64) {
 	b := c.inFlight[0]
 	c.inFlight = c.inFlight[1:]
+	c.publishEvents(record, b.events)
 	if len(b.effects) > 0 {
 		c.release(c.state, b.effects)
 	}
@@ -534,7 +561,7 @@ func (c *Core) failPending(err error) {
 	}
 	c.leading, c.speculative = false, true
 	waiting := append(c.inFlight, c.open)
-	c.inFlight, c.open = nil, batch{}
+	c.inFlight, c.open, c.events = nil, batch{}, nil
 	for _, b := range waiting {
 		for _, f := range b.replies {
 			f(err)

@@ -199,6 +199,7 @@ func (c *coord) pump() {
 	}
 	if c.s.err == nil {
 		c.s.oracle.checkFrozenState(c)
+		c.s.truth.events.compare(c)
 	}
 }
 

@@ -20,10 +20,11 @@ type truth struct {
 	effects map[uint64][]state.Effect
 	// lastLease is the newest that was granted.
 	lastLease uint64
+	events    *eventChecker
 }
 
 func newTruth(s *sim) *truth {
-	return &truth{s: s, replica: state.New(), effects: map[uint64][]state.Effect{}}
+	return &truth{s: s, replica: state.New(), effects: map[uint64][]state.Effect{}, events: newEventChecker(s)}
 }
 
 func (t *truth) last() uint64 { return uint64(len(t.recs)) }
@@ -76,6 +77,7 @@ func (t *truth) noteCommitted(c *coord, i uint64, r rec) {
 			return
 		}
 		s.sharing.checkQuotas(e, use)
+		t.events.afterApply(t.replica)
 		s.oracle.checkpoints.afterApply(t.replica, e, effects)
 		for _, e := range effects {
 			if g, ok := e.(state.GrantEffect); ok {
@@ -89,4 +91,5 @@ func (t *truth) noteCommitted(c *coord, i uint64, r rec) {
 	if err := t.replica.CheckInvariants(); err != nil {
 		s.failf("invariant: %v", err)
 	}
+	t.events.afterRecord(t.replica, i)
 }

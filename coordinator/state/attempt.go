@@ -29,6 +29,8 @@ type attemptEnd struct {
 	requeued bool
 	// hostLost: the machine was lost or preempted.
 	hostLost bool
+	// startRecorded: the task was RUNNING. recordAttempt sets it.
+	startRecorded bool
 	// status is the status reason; empty: endStatus derives it from the outcome.
 	status string
 	final  bool // the task does not run again

@@ -113,6 +113,7 @@ type applyContext struct {
 	now int64
 	// effects are those of the entry so far.
 	effects []Effect
+	events  eventRecorder
 	// faultinject does nothing except in the simulator, see Plant.
 	faultinject faultHooks
 }

@@ -61,6 +61,8 @@ type Job struct {
 	// applied may write to the job, see jobTable.writable.
 	indexedState volleyv1.JobState
 	changing     bool
+	// eventState is the JobState of its last own event; not kept for a job that is one task.
+	eventState uint8
 	// inGrantedJobs: it is listed in grantedJobs.
 	inGrantedJobs bool
 

@@ -48,6 +48,7 @@ func (lc *jobLifecycle) jobChanged(j *Job) {
 		lc.countLive(j, -1)
 		lc.ended = append(lc.ended, j.ID)
 		lc.step.emit(JobEffect{Job: j.ID, Terminal: true})
+		lc.step.events.jobState(j)
 		lc.jobEnded(j)
 		return
 	}
@@ -88,9 +89,11 @@ func (lc *jobLifecycle) submit(op *journalv1.Submit) (Result, error) {
 	if j.records != nil {
 		j.records.addReused(j, op)
 	}
+	before := lc.step.events.beginSubmit(j)
 	lc.registerDependencies(j)
 	lc.releaseReady(j)
 	lc.jobChanged(j)
+	lc.step.events.recordDifferences(j, before)
 	return Result{Job: j.ID}, nil
 }
 
@@ -129,7 +132,7 @@ func (lc *jobLifecycle) cancel(op *journalv1.Cancel) (Result, error) {
 	if j.multiNode != nil {
 		lc.multiNode.cancel(j)
 	} else {
-		lc.cancelTasks(j, lc.leases.unstarted(j))
+		lc.cancelWaiting(j, lc.leases.unstarted(j))
 		for id := range j.leases.all() {
 			lc.step.emit(RevokeEffect{Worker: lc.leases.byID[id].Worker, Revoke: &volleyv1.Revoke{LeaseId: id, Kill: j.terminate}})
 		}
@@ -157,7 +160,13 @@ func (lc *jobLifecycle) cancelTask(j *Job, i uint64, terminate bool) {
 		}
 		return
 	}
-	lc.cancelTasks(j, one)
+	lc.cancelWaiting(j, one)
+}
+
+// cancelWaiting cancels tasks that no lease holds.
+func (lc *jobLifecycle) cancelWaiting(j *Job, set *sharding.Set) {
+	lc.step.events.failWaiting(j, set, j.cancelReason)
+	lc.cancelTasks(j, set)
 }
 
 func (lc *jobLifecycle) cancelTasks(j *Job, set *sharding.Set) {
@@ -294,6 +303,7 @@ func (lc *jobLifecycle) rerun(op *journalv1.Rerun) (Result, error) {
 		return Result{}, err
 	}
 	j = lc.jobs.writable(j.ID)
+	before := lc.step.events.beginComparison(j)
 	var count uint64
 	if j.multiNode != nil {
 		count = j.Size
@@ -314,6 +324,7 @@ func (lc *jobLifecycle) rerun(op *journalv1.Rerun) (Result, error) {
 	lc.checkJobDependencies(j)
 	lc.releaseReady(j)
 	lc.jobChanged(j)
+	lc.step.events.recordDifferences(j, before)
 	return Result{Count: count}, nil
 }
 
@@ -382,6 +393,7 @@ func (lc *jobLifecycle) purge(op *journalv1.Purge) error {
 				free = append(free, r.job)
 			}
 		}
+		lc.step.events.purged(j)
 		lc.jobs.remove(j)
 		purged++
 		lc.step.emit(ForgetEffect{Job: id})
@@ -461,6 +473,7 @@ func (lc *jobLifecycle) releaseReady(j *Job) {
 	}
 	free := lc.leases.unstarted(j)
 	if !j.hasTaskDeps() {
+		lc.step.events.becomeReady(j, free)
 		j.ready.Union(free)
 		return
 	}
@@ -485,6 +498,7 @@ func (lc *jobLifecycle) releaseReady(j *Job) {
 	}
 	failed.Intersect(free)
 	ok.Subtract(failed)
+	lc.step.events.becomeReady(j, ok)
 	j.ready.Union(ok)
 	lc.dependencyFailed(j, failed)
 }
@@ -561,6 +575,7 @@ func (lc *jobLifecycle) updateTaskReady(j *Job, i uint64) {
 	case failed:
 		lc.dependencyFailed(j, sharding.NewSet(sharding.Run{First: i, Count: 1}))
 	case ok && !j.cancel && j.UnsatisfiedDependencies() == 0:
+		lc.step.events.becomesReady(j, i)
 		j.ready.Add(i)
 	}
 }
@@ -595,6 +610,7 @@ func (lc *jobLifecycle) markDependencyFailed(j *Job, hit *sharding.Set) {
 	if hit.Empty() {
 		return
 	}
+	lc.step.events.failWaiting(j, hit, reasonDependency)
 	j.ready.Subtract(hit)
 	j.depFailed.Union(hit)
 	j.failed += hit.Len()

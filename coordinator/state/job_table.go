@@ -65,6 +65,7 @@ func (t *jobTable) finishChanges() {
 	for _, j := range t.changing {
 		t.index.endChange(j, j.indexedState)
 		j.indexedState, j.changing = j.State(), false
+		j.eventState = uint8(j.indexedState)
 		j.shareBlankParts()
 	}
 	for _, j := range t.changing {

@@ -73,7 +73,11 @@ func (t *leaseTable) changed(j *Job, l *Lease) {
 // passSlotOn gives the slot of a lease that has ended to the next that is queued for it, as the worker has done.
 func (t *leaseTable) passSlotOn(l *Lease) {
 	if next := t.slotQueues.leave(l); next != nil {
-		t.changed(t.jobs.writable(next.Job), next)
+		j := t.jobs.writable(next.Job)
+		if next.running.Empty() {
+			t.step.events.granted(j, next, next.remaining)
+		}
+		t.changed(j, next)
 		t.step.emit(JobEffect{Job: next.Job})
 	}
 }

@@ -111,6 +111,7 @@ func TestAgainstModel(t *testing.T) {
 		m := &model{jobs: map[uint64]*modelJob{}, leases: map[uint64]*modelLease{}}
 		st := New()
 		var log [][]byte
+		var fold EventFold
 		seq := uint64(0)
 		apply := func(e *journalv1.Entry) (Result, []Effect, error) {
 			data, err := proto.Marshal(e)
@@ -120,6 +121,7 @@ func TestAgainstModel(t *testing.T) {
 			r, effects, err := st.Apply(e)
 			if err == nil {
 				log = append(log, data)
+				mustFold(t, &fold, st)
 			}
 			return r, effects, err
 		}

@@ -50,7 +50,9 @@ func (mn *multiNodeJobs) advance(j *Job) {
 	}
 	mn.step.faultinject.multiNodeSettled(j)
 	if j.leases.Len() == 0 && multi.Phase >= MultiNodeHeld && multi.Phase <= MultiNodeClosing {
+		before := mn.step.events.beginComparison(j)
 		mn.attemptEnded(j)
+		mn.step.events.recordDifferences(j, before)
 	}
 }
 
@@ -182,6 +184,7 @@ func (mn *multiNodeJobs) cancel(j *Job) {
 	multi := j.multiNode
 	switch {
 	case multi.Phase == MultiNodeWaiting:
+		mn.step.events.failWaiting(j, sharding.NewSet(sharding.Run{Count: j.Size}), j.cancelReason)
 		j.ready.Reset()
 		j.cancelled.AddRange(0, j.Size)
 		j.failed = j.Size

@@ -26,6 +26,7 @@ type multiNodeWorld struct {
 	held map[uint64]*multiNodePart
 	// ends of ranks by job, attempt and rank.
 	ends map[string]volleyv1.Outcome
+	fold EventFold
 }
 
 type multiNodePart struct {
@@ -53,6 +54,7 @@ func (g *multiNodeWorld) apply(e *journalv1.Entry) (Result, error) {
 	}
 	g.log = append(g.log, data)
 	g.effects(effects)
+	mustFold(g.t, &g.fold, g.st)
 	if err := g.st.CheckInvariants(); err != nil {
 		g.t.Fatalf("after %v: %v", e, err)
 	}

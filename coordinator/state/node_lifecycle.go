@@ -153,7 +153,7 @@ func (nl *nodeLifecycle) reconcile(w *Worker, l *Lease, h *heldLease) {
 	// A restarted worker can report running tasks too: its supervisor kept them alive.
 	h.running.Intersect(l.remaining)
 	for i := range h.running.All() {
-		markRunning(j, l, w, i, nl.step.now)
+		markRunning(j, l, w, i, nl.step)
 	}
 	switch {
 	case l.remaining.Empty():

@@ -176,6 +176,7 @@ func (rr *resultRecorder) finishAttempt(j *Job, l *Lease, w *Worker, i uint64, e
 			j.records.taskSucceeded(i, j.Spec.GetSpace().GetMap().GetOnError() == volleyv1.OnError_ON_ERROR_SKIP)
 		}
 		j.clearTaskMarks(i)
+		rr.step.events.attemptEnded(j, l, i, r, e)
 		rr.lifecycle.taskEnded(j, i)
 		return
 	}
@@ -188,6 +189,7 @@ func (rr *resultRecorder) finishAttempt(j *Job, l *Lease, w *Worker, i uint64, e
 		// Retried tasks go to the front of the queue: ready is taken from
 		// the lowest index, and those were granted first.
 		j.ready.Add(i)
+		rr.step.events.attemptEnded(j, l, i, r, e)
 		return
 	}
 	r.setPhase(phaseFailed)
@@ -196,6 +198,7 @@ func (rr *resultRecorder) finishAttempt(j *Job, l *Lease, w *Worker, i uint64, e
 		j.records.taskFailed(i)
 	}
 	j.clearTaskMarks(i)
+	rr.step.events.attemptEnded(j, l, i, r, e)
 	rr.lifecycle.taskEnded(j, i)
 }
 
@@ -223,6 +226,7 @@ func (rr *resultRecorder) finishRank(j *Job, l *Lease, w *Worker, i uint64, e *a
 	if e.outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED || killed && multi.Phase == MultiNodeClosing {
 		r.setPhase(phaseSucceeded)
 		j.succeeded++
+		rr.step.events.attemptEnded(j, l, i, r, e)
 		return
 	}
 	if rr.step.faultinject.rankFailed(j, l, r, i) {
@@ -230,6 +234,7 @@ func (rr *resultRecorder) finishRank(j *Job, l *Lease, w *Worker, i uint64, e *a
 	}
 	r.setPhase(phaseFailed)
 	j.failed++
+	rr.step.events.attemptEnded(j, l, i, r, e)
 	if multi.Active() && (multi.failsWithRank(i) || lost || killed || e.uncharged) {
 		multi.proposeEnd(multiNodeEnd{status: status, detail: e.detail, exit: e.exit, rank: i, uncharged: lost || killed || e.uncharged, lost: lost, host: e.hostLost, at: e.start + int64(e.durationUS/1000)})
 	}
@@ -238,6 +243,7 @@ func (rr *resultRecorder) finishRank(j *Job, l *Lease, w *Worker, i uint64, e *a
 // recordAttempt writes the attempt to the record of task i and adds it to the job's totals.
 func recordAttempt(j *Job, l *Lease, w *Worker, i uint64, e *attemptEnd) (*chunk, uint16, *record) {
 	c, k, r := j.writableRecord(i)
+	e.startRecorded = r.phase() == phaseRunning
 	r.keepHistory(c, k)
 	r.setStart(e.start - j.Created)
 	r.duration = packDuration(e.durationUS)
@@ -346,15 +352,17 @@ func (rr *resultRecorder) lostWork(j *Job, w *Worker, i uint64, attempt uint16, 
 
 func (rr *resultRecorder) recordStarted(j *Job, l *Lease, w *Worker, started []uint64) {
 	for i := range heldRuns(started, l).All() {
-		markRunning(j, l, w, i, rr.step.now)
+		markRunning(j, l, w, i, rr.step)
 	}
 }
 
 // markRunning records that the process of task i runs.
-func markRunning(j *Job, l *Lease, w *Worker, i uint64, now int64) {
+func markRunning(j *Job, l *Lease, w *Worker, i uint64, step *applyContext) {
 	if l.running.Contains(i) {
 		return
 	}
+	now := step.now
+	step.events.started(j, l, i)
 	l.running.Add(i)
 	j.running++
 	c, k, r := j.writableRecord(i)
@@ -409,7 +417,7 @@ func (rr *resultRecorder) recordPreempted(j *Job, l *Lease, w *Worker, lr *volle
 	set, moved := heldRuns(lr.GetPreempted(), l), lr.GetMoved()
 	ago := endedAgo(lr)
 	for i := range set.All() {
-		markRunning(j, l, w, i, rr.step.now) // it had started, even if that was not reported
+		markRunning(j, l, w, i, rr.step) // it had started, even if that was not reported
 	}
 	if len(moved) > 0 {
 		known := heldRuns(moved, l)
@@ -428,6 +436,7 @@ func (rr *resultRecorder) returnUnstarted(j *Job, l *Lease, runs *sharding.Set) 
 	l.returnRequested.Subtract(runs)
 	j.leased -= runs.Len()
 	if j.multiNode != nil {
+		rr.step.events.returned(j, l, runs, statePending)
 		rr.returnRanks(j, l, runs)
 		return
 	}
@@ -440,6 +449,8 @@ func (rr *resultRecorder) returnUnstarted(j *Job, l *Lease, runs *sharding.Set) 
 		cancelled.Intersect(j.killing)
 		back.Subtract(cancelled)
 	}
+	rr.step.events.returned(j, l, back, stateRunnable)
+	rr.step.events.returned(j, l, cancelled, stateFailed)
 	rr.lifecycle.cancelTasks(j, cancelled)
 	j.ready.Union(back)
 }

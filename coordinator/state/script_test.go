@@ -40,6 +40,7 @@ func TestScripts(t *testing.T) {
 
 // script is one run of a file.
 type script struct {
+	fold    EventFold
 	t       *testing.T
 	st      *State
 	now     int64
@@ -109,6 +110,7 @@ func (s *script) apply(a args, e *journalv1.Entry) {
 		return
 	}
 	s.entries = append(s.entries, data)
+	mustFold(s.t, &s.fold, s.st)
 	fmt.Fprintf(&s.out, "%s\n", a.line)
 	switch {
 	case r.Existed && r.Job == 0:

@@ -108,6 +108,9 @@ func (s *State) Apply(e *journalv1.Entry) (Result, []Effect, error) {
 	return s.applyUpTo(e, maxFormat)
 }
 
+// Events returns the events of the entry that was applied last. They are valid until the next one.
+func (s *State) Events() []Event { return s.step.events.events }
+
 // applyUpTo is Apply for an entry of a batch whose stamp is at most the given one, see Replay.
 func (s *State) applyUpTo(e *journalv1.Entry, stamp uint32) (Result, []Effect, error) {
 	s.step.effects = s.step.effects[:0]
@@ -117,7 +120,11 @@ func (s *State) applyUpTo(e *journalv1.Entry, stamp uint32) (Result, []Effect, e
 	}
 	prev := s.step.now
 	s.step.now = max(s.step.now, e.GetTimeMs())
+	s.step.events.beginEntry(s.step.now)
 	r, err := s.apply(e)
+	for _, j := range s.jobs.changing {
+		s.step.events.jobState(j)
+	}
 	s.jobs.finishChanges()
 	switch {
 	case err != nil:
@@ -328,6 +335,7 @@ func (s *State) grant(op *journalv1.Grant) (Result, error) {
 	if behind != nil {
 		s.leases.slotQueues.queueBehind(behind, l)
 	}
+	s.step.events.granted(j, l, set)
 	j.ready.Subtract(set)
 	l.remaining.Union(set)
 	j.setParallel(l, uint64(op.GetParallel()))
@@ -414,6 +422,7 @@ func (s *State) multiNodeGrant(op *journalv1.GangGrant) (Result, error) {
 		l.nameDevices(w, grant)
 		s.step.emit(GrantEffect{Worker: w.Num, Grant: grant})
 	}
+	s.step.events.multiNodeGranted(j, &s.leases)
 	s.lifecycle.jobChanged(j)
 	return Result{Lease: leases[0].ID}, nil
 }

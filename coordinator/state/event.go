@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package state
+
+import (
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// Short names of the states, for the code that records events.
+const (
+	stateSubmitted = volleyv1.JobState_JOB_STATE_SUBMITTED
+	statePending   = volleyv1.JobState_JOB_STATE_PENDING
+	stateRunnable  = volleyv1.JobState_JOB_STATE_RUNNABLE
+	stateStarting  = volleyv1.JobState_JOB_STATE_STARTING
+	stateRunning   = volleyv1.JobState_JOB_STATE_RUNNING
+	stateSucceeded = volleyv1.JobState_JOB_STATE_SUCCEEDED
+	stateFailed    = volleyv1.JobState_JOB_STATE_FAILED
+)
+
+// Event is a change of the state of a job, or the same change of consecutive tasks. A job that is
+// neither an array nor a multi-node job has only its own events. Many are kept, so it is small, and
+// leaves out what never changes in a job. See volleyv1.Event for the meaning of the fields.
+type Event struct {
+	Job uint64
+	// Tasks is empty in the job's own event.
+	Tasks sharding.Run
+	// Time is that of the entry, in Unix milliseconds.
+	Time   int64
+	Reason string
+	// extra is set in the own events of jobs with tasks, and in the notes of purges.
+	extra *eventExtra
+	// Worker is 0 if the change concerns none.
+	Worker   uint32
+	Attempt  uint16
+	exit     uint16
+	from, to uint8
+
+	Cancelled, Terminated bool
+}
+
+type eventExtra struct {
+	counts *volleyv1.Counts
+	purged *JobSummary
+}
+
+// From is the state before the change.
+func (e *Event) From() volleyv1.JobState { return volleyv1.JobState(e.from) }
+
+// To is the state after the change; UNSPECIFIED in the note of a purge.
+func (e *Event) To() volleyv1.JobState { return volleyv1.JobState(e.to) }
+
+// ExitCode is that of the attempt that ends with the change.
+func (e *Event) ExitCode() (code int32, ok bool) { return int32(e.exit), e.exit != noExit }
+
+// Counts of the tasks, in the own event of an array or a multi-node job. They must not be written to.
+func (e *Event) Counts() *volleyv1.Counts {
+	if e.extra == nil {
+		return nil
+	}
+	return e.extra.counts
+}
+
+// Purged is set if this is no change of state, but the note that the job was purged. Its earlier
+// events can be shown with it.
+func (e *Event) Purged() *JobSummary {
+	if e.extra == nil {
+		return nil
+	}
+	return e.extra.purged
+}
+
+// JobSummary is what events show of a job, and what decides who may see them.
+type JobSummary struct {
+	Owner
+	Name, Queue              string
+	Array, MultiNode, Shared bool
+}
+
+// SummaryOf returns the summary of a job.
+func SummaryOf(j *Job) JobSummary {
+	return JobSummary{Owner: j.Owner(), Name: j.Name(), Queue: j.Spec.GetQueue(), Array: j.Array, MultiNode: j.multiNode != nil, Shared: j.Spec.GetShared()}
+}

@@ -1,0 +1,312 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package state
+
+import (
+	"math"
+	"slices"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// eventRecorder collects the events of the entry that is being applied. The other parts call it
+// wherever they change the state of tasks; it finds the changes of whole jobs by itself. It keeps
+// nothing from one entry to the next, so the events of an entry do not depend on snapshots.
+type eventRecorder struct {
+	events []Event
+	now    int64
+	// ending is the last run of attempts that have ended alike. Most results only make it longer.
+	ending endingRun
+	// comparing is the job whose events come from recordDifferences, and not from the other methods.
+	comparing *Job
+}
+
+// endingRun says which attempt would continue the events from position first on.
+type endingRun struct {
+	lease *Lease // nil: none would
+	next  uint64
+	how   attemptEnding
+	first int
+}
+
+// attemptEnding is what the events of an attempt's end depend on, beside its lease.
+type attemptEnding struct {
+	reason, exit uint16
+	phase        phase
+	// reported: the start had been recorded before. ran: the process was started.
+	reported, ran bool
+}
+
+// maxIdleEvents bounds the buffer that is kept after an entry with very many events.
+const maxIdleEvents = 1 << 14
+
+// beginEntry forgets the events of the previous entry.
+func (er *eventRecorder) beginEntry(now int64) {
+	if cap(er.events) > maxIdleEvents {
+		er.events = nil
+	}
+	er.events, er.now, er.ending.lease = er.events[:0], now, nil
+}
+
+// isSingle reports whether the job and its only task share their events.
+func isSingle(j *Job) bool { return j.Size == 1 && !j.Array && j.multiNode == nil }
+
+// add appends an event, and returns it for the rest of its fields.
+func (er *eventRecorder) add(j *Job, tasks sharding.Run, from, to volleyv1.JobState, attempt uint32) *Event {
+	if isSingle(j) {
+		tasks = sharding.Run{}
+	}
+	er.ending.lease = nil
+	er.events = append(er.events, Event{
+		Job: j.ID, Tasks: tasks, Time: er.now, from: uint8(from), to: uint8(to),
+		Attempt: uint16(min(attempt, math.MaxUint16)), exit: noExit, Cancelled: j.cancel, Terminated: j.terminate,
+	})
+	return &er.events[len(er.events)-1]
+}
+
+// unstartedState is the state of the tasks of a lease that were not reported as started.
+func unstartedState(l *Lease) volleyv1.JobState {
+	if l.queued {
+		return stateRunnable
+	}
+	return stateStarting
+}
+
+// granted records that ready tasks were added to a lease, or that a queued lease has got its slot.
+func (er *eventRecorder) granted(j *Job, l *Lease, tasks *sharding.Set) {
+	if l.queued {
+		return
+	}
+	for run := range tasks.Ranges() {
+		er.add(j, run, stateRunnable, stateStarting, l.Attempt).Worker = l.Worker
+	}
+}
+
+// started records that the process of a task runs.
+func (er *eventRecorder) started(j *Job, l *Lease, i uint64) {
+	if n := len(er.events); n > 0 {
+		if e := &er.events[n-1]; e.Job == j.ID && e.To() == stateRunning && e.Worker == l.Worker && uint32(e.Attempt) == l.Attempt && e.Tasks.Count > 0 && e.Tasks.End() == i {
+			e.Tasks.Count++
+			return
+		}
+	}
+	one := sharding.Run{First: i, Count: 1}
+	if l.queued {
+		er.add(j, one, stateRunnable, stateStarting, l.Attempt).Worker = l.Worker
+	}
+	er.add(j, one, stateStarting, stateRunning, l.Attempt).Worker = l.Worker
+}
+
+// attemptEnded records the end of an attempt, whose record r has its new phase. It is called for
+// every result.
+func (er *eventRecorder) attemptEnded(j *Job, l *Lease, i uint64, r *record, e *attemptEnd) {
+	how := attemptEnding{reason: r.reason, exit: r.exit, phase: r.phase(), reported: e.startRecorded, ran: e.outcome != volleyv1.Outcome_OUTCOME_NOT_STARTED}
+	if run := &er.ending; run.lease == l && run.next == i && run.how == how {
+		run.next++
+		for n := run.first; n < len(er.events); n++ {
+			er.events[n].Tasks.Count++
+		}
+		return
+	}
+	er.beginEndingRun(j, l, i, how)
+}
+
+// beginEndingRun records the end of an attempt with the steps before it that were never reported: a
+// short task ends before its worker has told of its start.
+func (er *eventRecorder) beginEndingRun(j *Job, l *Lease, i uint64, how attemptEnding) {
+	first, one, from := len(er.events), sharding.Run{First: i, Count: 1}, stateRunning
+	if !how.reported {
+		if l.queued {
+			er.add(j, one, stateRunnable, stateStarting, l.Attempt).Worker = l.Worker
+		}
+		if how.ran {
+			er.add(j, one, stateStarting, stateRunning, l.Attempt).Worker = l.Worker
+		} else {
+			from = stateStarting
+		}
+	}
+	to, reason := stateRunnable, j.reasons[how.reason].status
+	switch how.phase {
+	case phaseSucceeded:
+		to = stateSucceeded
+	case phaseFailed:
+		if to = stateFailed; isSingle(j) && j.cancel {
+			reason = j.cancelReason // as in Job.statusReason
+		}
+	default:
+	}
+	end := er.add(j, one, from, to, l.Attempt)
+	end.Worker, end.exit, end.Reason = l.Worker, how.exit, reason
+	er.ending = endingRun{lease: l, next: i + 1, how: how, first: first}
+}
+
+// returned records that tasks have left a lease without having started.
+func (er *eventRecorder) returned(j *Job, l *Lease, tasks *sharding.Set, to volleyv1.JobState) {
+	from := unstartedState(l)
+	if from == to {
+		return
+	}
+	for run := range tasks.Ranges() {
+		e := er.add(j, run, from, to, max(l.Attempt, 1)-1)
+		if e.Worker = l.Worker; to == stateFailed {
+			e.Reason = j.cancelReason
+		}
+	}
+}
+
+// becomeReady records that tasks which no lease holds may be granted. Call it before they are added
+// to Job.ready.
+func (er *eventRecorder) becomeReady(j *Job, tasks *sharding.Set) {
+	if er.comparing == j {
+		return
+	}
+	if !j.ready.Empty() {
+		tasks = tasks.Clone()
+		tasks.Subtract(j.ready)
+	}
+	er.addSet(j, tasks, statePending, taskGroup{state: stateRunnable})
+}
+
+// becomesReady is becomeReady for one task.
+func (er *eventRecorder) becomesReady(j *Job, i uint64) {
+	if er.comparing != j && !j.ready.Contains(i) {
+		er.add(j, sharding.Run{First: i, Count: 1}, statePending, stateRunnable, uint32(j.attemptOf(i)))
+	}
+}
+
+// failWaiting records that tasks which no lease holds fail. Call it before they are removed from
+// Job.ready.
+func (er *eventRecorder) failWaiting(j *Job, tasks *sharding.Set, reason string) {
+	if er.comparing == j {
+		return
+	}
+	ready, pending := tasks.Clone(), tasks.Clone()
+	ready.Intersect(j.ready)
+	pending.Subtract(ready)
+	er.addSet(j, ready, stateRunnable, taskGroup{state: stateFailed, reason: reason})
+	er.addSet(j, pending, statePending, taskGroup{state: stateFailed, reason: reason})
+}
+
+// addSet records that tasks have joined a group, with an event for each run whose last attempts agree.
+func (er *eventRecorder) addSet(j *Job, tasks *sharding.Set, from volleyv1.JobState, to taskGroup) {
+	for run, r := range alikeRuns(&j.taskRecords, tasks, to.hasRun) {
+		e := er.add(j, run, from, to.state, uint32(r.attempt))
+		if e.Reason = to.reason; to.hasRun {
+			e.Reason = j.reasons[r.reason].status
+		}
+	}
+}
+
+// taskStatesBefore is what recordDifferences needs.
+type taskStatesBefore struct {
+	groups []taskGroup // nil: the job is new
+	outer  *Job        // the previous eventRecorder.comparing
+}
+
+// beginSubmit is beginComparison for a new job.
+func (er *eventRecorder) beginSubmit(j *Job) taskStatesBefore {
+	before := taskStatesBefore{outer: er.comparing}
+	er.comparing = j
+	return before
+}
+
+// beginComparison begins a rare change of many tasks of a job without leases, whose steps are of no
+// interest. Its cost grows with the number of records.
+func (er *eventRecorder) beginComparison(j *Job) taskStatesBefore {
+	before := er.beginSubmit(j)
+	before.groups = taskGroups(j)
+	return before
+}
+
+// recordDifferences records what has changed since beginComparison.
+func (er *eventRecorder) recordDifferences(j *Job, before taskStatesBefore) {
+	er.comparing = before.outer
+	if before.groups == nil {
+		j.eventState = uint8(stateSubmitted)
+	}
+	if !j.terminal && (j.multiNode == nil || !j.multiNode.Done()) {
+		er.jobState(j) // a job begins before its tasks, and ends after them
+	}
+	all := sharding.Run{Count: j.Size}
+	switch {
+	case before.groups != nil:
+	case len(j.chunks) == 0 && j.ready.Len() == j.Size: // most submits
+		er.add(j, all, stateSubmitted, stateRunnable, 0)
+		return
+	case len(j.chunks) == 0 && j.ready.Empty() && j.failed == 0:
+		er.add(j, all, stateSubmitted, statePending, 0)
+		return
+	default:
+		before.groups = []taskGroup{{state: stateSubmitted, tasks: sharding.NewSet(all)}}
+	}
+	for _, to := range taskGroups(j) {
+		for _, from := range before.groups {
+			if from.state != to.state {
+				moved := to.tasks.Clone()
+				moved.Intersect(from.tasks)
+				er.addSet(j, moved, from.state, to)
+			}
+		}
+	}
+}
+
+// multiNodeGranted records the ranks of a new attempt, after its leases were opened.
+func (er *eventRecorder) multiNodeGranted(j *Job, leases *leaseTable) {
+	spare := sharding.NewSet(sharding.Run{Count: j.Size})
+	for id := range j.leases.all() {
+		l := leases.byID[id]
+		er.granted(j, l, l.remaining)
+		spare.Subtract(l.remaining)
+	}
+	er.addSet(j, spare, stateRunnable, taskGroup{state: statePending})
+}
+
+// jobState records the state of an array or a multi-node job if it has changed. It is called when a
+// job ends, so that this comes before what follows from it, and at the end of every entry.
+func (er *eventRecorder) jobState(j *Job) {
+	if isSingle(j) || er.comparing == j {
+		return
+	}
+	from, to := volleyv1.JobState(j.eventState), j.State()
+	if from == to {
+		return
+	}
+	j.eventState = uint8(to)
+	if (from == stateRunnable || from == stateStarting) && to != stateStarting && er.hasStartedTask(j) {
+		if from == stateRunnable {
+			er.addJobEvent(j, from, stateStarting)
+			from = stateStarting
+		}
+		if to != stateRunning {
+			er.addJobEvent(j, from, stateRunning)
+			from = stateRunning
+		}
+	}
+	er.addJobEvent(j, from, to)
+}
+
+func (er *eventRecorder) hasStartedTask(j *Job) bool {
+	return slices.ContainsFunc(er.events, func(e Event) bool { return e.Job == j.ID && e.To() == stateRunning })
+}
+
+func (er *eventRecorder) addJobEvent(j *Job, from, to volleyv1.JobState) {
+	e := er.add(j, sharding.Run{}, from, to, 0)
+	e.extra = &eventExtra{counts: j.Counts()}
+	if j.multiNode != nil {
+		e.Attempt = uint16(min(j.multiNode.Attempt, math.MaxUint16))
+	}
+	if to == stateSucceeded || to == stateFailed {
+		e.Reason = j.statusReason()
+	}
+}
+
+// purged leaves the note that a job is gone.
+func (er *eventRecorder) purged(j *Job) {
+	note := &struct { // one allocation
+		eventExtra
+		summary JobSummary
+	}{summary: SummaryOf(j)}
+	note.purged = &note.summary
+	er.add(j, sharding.Run{}, 0, 0, 0).extra = &note.eventExtra
+}
