@@ -2126,7 +2126,10 @@ type Grant struct {
 	Devices []uint32 `protobuf:"varint,7,rep,packed,name=devices,proto3" json:"devices,omitempty"`
 	// Not 0: the new lease takes no room. It is queued for the slot that this lease
 	// of the worker has or is queued for. Both jobs are of one class, with one task.
-	Behind        uint64 `protobuf:"varint,8,opt,name=behind,proto3" json:"behind,omitempty"`
+	Behind uint64 `protobuf:"varint,8,opt,name=behind,proto3" json:"behind,omitempty"`
+	// The pool that a new lease is charged to. Empty: the one that the job's
+	// placement names, or else the built-in one.
+	Pool          string `protobuf:"bytes,60,opt,name=pool,proto3" json:"pool,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2215,6 +2218,13 @@ func (x *Grant) GetBehind() uint64 {
 		return x.Behind
 	}
 	return 0
+}
+
+func (x *Grant) GetPool() string {
+	if x != nil {
+		return x.Pool
+	}
+	return ""
 }
 
 // DeviceChange is a worker's report on the health of its devices.
@@ -2355,8 +2365,10 @@ type GangGrant struct {
 	Job     uint64                 `protobuf:"varint,1,opt,name=job,proto3" json:"job,omitempty"`
 	Attempt uint32                 `protobuf:"varint,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	// Nodes of this attempt.
-	Nodes         uint32        `protobuf:"varint,3,opt,name=nodes,proto3" json:"nodes,omitempty"`
-	Members       []*GangMember `protobuf:"bytes,4,rep,name=members,proto3" json:"members,omitempty"`
+	Nodes   uint32        `protobuf:"varint,3,opt,name=nodes,proto3" json:"nodes,omitempty"`
+	Members []*GangMember `protobuf:"bytes,4,rep,name=members,proto3" json:"members,omitempty"`
+	// As in Grant.
+	Pool          string `protobuf:"bytes,60,opt,name=pool,proto3" json:"pool,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2417,6 +2429,13 @@ func (x *GangGrant) GetMembers() []*GangMember {
 		return x.Members
 	}
 	return nil
+}
+
+func (x *GangGrant) GetPool() string {
+	if x != nil {
+		return x.Pool
+	}
+	return ""
 }
 
 type GangMember struct {
@@ -5507,7 +5526,9 @@ type SnapshotLease struct {
 	Spare uint64 `protobuf:"varint,14,opt,name=spare,proto3" json:"spare,omitempty"`
 	// Not 0: it shares this slot of its worker with other leases, see Grant.behind.
 	// The one with the smallest number has the slot.
-	Slot          uint64 `protobuf:"varint,30,opt,name=slot,proto3" json:"slot,omitempty"`
+	Slot uint64 `protobuf:"varint,30,opt,name=slot,proto3" json:"slot,omitempty"`
+	// As in Grant.
+	Pool          string `protobuf:"bytes,60,opt,name=pool,proto3" json:"pool,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5645,6 +5666,13 @@ func (x *SnapshotLease) GetSlot() uint64 {
 		return x.Slot
 	}
 	return 0
+}
+
+func (x *SnapshotLease) GetPool() string {
+	if x != nil {
+		return x.Pool
+	}
+	return ""
 }
 
 // SnapshotHalt is why tasks of a lease were told to stop although their user
@@ -5973,7 +6001,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"deadlineAt\"'\n" +
 	"\n" +
 	"NodeForget\x12\x19\n" +
-	"\bnode_ids\x18\x01 \x03(\tR\anodeIds\"\xcf\x01\n" +
+	"\bnode_ids\x18\x01 \x03(\tR\anodeIds\"\xe9\x01\n" +
 	"\x05Grant\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\x12\x10\n" +
@@ -5982,7 +6010,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\bparallel\x18\x05 \x01(\rR\bparallel\x12\x12\n" +
 	"\x04runs\x18\x06 \x03(\x04R\x04runs\x12\x18\n" +
 	"\adevices\x18\a \x03(\rR\adevices\x12\x1c\n" +
-	"\x06behind\x18\b \x01(\x04B\x04\x80\xd3\x18\aR\x06behind\"m\n" +
+	"\x06behind\x18\b \x01(\x04B\x04\x80\xd3\x18\aR\x06behind\x12\x18\n" +
+	"\x04pool\x18< \x01(\tB\x04\x80\xd3\x18\aR\x04pool\"m\n" +
 	"\fDeviceChange\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12.\n" +
@@ -5991,12 +6020,13 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x12\n" +
 	"\x04uuid\x18\x02 \x01(\tR\x04uuid\x12\x16\n" +
 	"\x06cordon\x18\x03 \x01(\bR\x06cordon\x12\x16\n" +
-	"\x06reason\x18\x04 \x01(\tR\x06reason\"\x86\x01\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason\"\xa0\x01\n" +
 	"\tGangGrant\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\x04R\x03job\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x14\n" +
 	"\x05nodes\x18\x03 \x01(\rR\x05nodes\x127\n" +
-	"\amembers\x18\x04 \x03(\v2\x1d.volley.journal.v1.GangMemberR\amembers\"Y\n" +
+	"\amembers\x18\x04 \x03(\v2\x1d.volley.journal.v1.GangMemberR\amembers\x12\x18\n" +
+	"\x04pool\x18< \x01(\tB\x04\x80\xd3\x18\aR\x04pool\"Y\n" +
 	"\n" +
 	"GangMember\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x18\n" +
@@ -6269,7 +6299,7 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\tstored_in\x18\v \x03(\fB\x04\x80\xd3\x18\aR\bstoredIn\"G\n" +
 	"\x0fSnapshotHistory\x12\x1a\n" +
 	"\bposition\x18\x01 \x01(\rR\bposition\x12\x18\n" +
-	"\arecords\x18\x02 \x01(\fR\arecords\"\xb5\x03\n" +
+	"\arecords\x18\x02 \x01(\fR\arecords\"\xcf\x03\n" +
 	"\rSnapshotLease\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x10\n" +
 	"\x03job\x18\x02 \x01(\x04R\x03job\x12\x16\n" +
@@ -6287,7 +6317,8 @@ const file_volley_journal_v1_journal_proto_rawDesc = "" +
 	"\fgang_numbers\x18\f \x03(\rR\vgangNumbers\x123\n" +
 	"\x04halt\x18\r \x01(\v2\x1f.volley.journal.v1.SnapshotHaltR\x04halt\x12\x14\n" +
 	"\x05spare\x18\x0e \x01(\x04R\x05spare\x12\x18\n" +
-	"\x04slot\x18\x1e \x01(\x04B\x04\x80\xd3\x18\aR\x04slot\"\x91\x01\n" +
+	"\x04slot\x18\x1e \x01(\x04B\x04\x80\xd3\x18\aR\x04slot\x12\x18\n" +
+	"\x04pool\x18< \x01(\tB\x04\x80\xd3\x18\aR\x04pool\"\x91\x01\n" +
 	"\fSnapshotHalt\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\rR\x05cause\x12\x16\n" +
 	"\x06status\x18\x02 \x01(\tR\x06status\x12\x12\n" +
