@@ -226,6 +226,7 @@ func (c *connector) hello() *volleyv1.Hello {
 	h := &volleyv1.Hello{
 		KnowsRecords:      true,
 		KnowsQueuedLeases: true,
+		KnowsAwsJobs:      true,
 		KnowsGpuNumbers:   c.devs.Count() == 0 || c.heartbeat.canNumberGPUs(),
 
 		NodeId:   c.dir.nodeID,

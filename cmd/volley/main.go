@@ -31,6 +31,9 @@ func mainExit() int {
 	if len(os.Args) > 1 && os.Args[1] == backgroundName {
 		return backgroundMain(os.Args[2:])
 	}
+	if len(os.Args) > 1 && os.Args[1] == tasks.WrapperCommand {
+		return tasks.WrapperMain(os.Args[2:], os.Stderr)
+	}
 	a := newApp()
 	if restarted() {
 		a.signals.enableRestartOnHangup()

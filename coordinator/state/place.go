@@ -23,6 +23,8 @@ type Place struct {
 	records bool
 	// gpuNumbers: only workers that know GpuRequest.by_number.
 	gpuNumbers bool
+	// aws: only workers that know JobSpec.aws.
+	aws bool
 	// Spread: the emptiest worker first.
 	Spread bool
 }
@@ -32,6 +34,7 @@ func NewPlace(spec *volleyv1.JobSpec) Place {
 	p := spec.GetPlacement()
 	place := Place{
 		records: spec.GetSpace().GetMap().GetData() != nil,
+		aws:     spec.GetAws() != nil,
 		Spread:  p.GetStrategy() == volleyv1.PlacementStrategy_PLACEMENT_STRATEGY_SPREAD,
 	}
 	place.gpuNumbers = spec.GetResources().GetGpuRequest().GetByNumber() ||
@@ -60,6 +63,9 @@ func NewPlace(spec *volleyv1.JobSpec) Place {
 	}
 	if place.gpuNumbers {
 		parts = append(parts, "gpu numbers")
+	}
+	if place.aws {
+		parts = append(parts, "aws")
 	}
 	if place.image = newImageNeeds(spec); place.image != nil {
 		parts = append(parts, place.image.key())
@@ -92,7 +98,8 @@ func (p *Place) ImageRefusal(w *Worker) (reason, remedy string) {
 func (p *Place) NeedsUpgrade(w *Worker) bool { return p.names(w) && p.isTooOld(w) }
 
 func (p *Place) isTooOld(w *Worker) bool {
-	return p.records && !w.Hello.GetKnowsRecords() || p.gpuNumbers && !w.Hello.GetKnowsGpuNumbers() || p.image != nil && w.Hello.GetImages() == nil
+	return p.records && !w.Hello.GetKnowsRecords() || p.gpuNumbers && !w.Hello.GetKnowsGpuNumbers() ||
+		p.aws && !w.Hello.GetKnowsAwsJobs() || p.image != nil && w.Hello.GetImages() == nil
 }
 
 // names reports whether the worker has the pool, the zone and the labels.

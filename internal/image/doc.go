@@ -11,6 +11,8 @@
 // registries in VOLLEY_PLAIN_HTTP_REGISTRIES. Whatever is read is checked
 // against its digest: the reader of a layer fails instead of ending.
 //
+// A Resolver is Resolve for a server: it bounds time and memory, and which addresses others can make it call.
+//
 // Open reads a whole file or directory once. It caches the description by the
 // names, sizes, times and inodes of the files, so the next call reads no contents.
 //

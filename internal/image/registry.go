@@ -248,7 +248,7 @@ func (r *registry) explain(err error) error {
 	}
 	switch status := statusOf(err); {
 	case isDenial(err):
-		return r.explainDenial(status)
+		return &deniedError{r.explainDenial(status)}
 	case status == http.StatusNotFound:
 		return &notFoundError{fmt.Sprintf("%s does not have it", host)}
 	case status == http.StatusTooManyRequests && !r.hasLogin:
@@ -302,6 +302,20 @@ type unreachableError struct{ cause error }
 func (e *unreachableError) Error() string { return e.cause.Error() }
 
 func (e *unreachableError) Unwrap() []error { return []error{ErrUnreachable, e.cause} }
+
+// deniedError marks the refusal of a registry that wants a login, or another one.
+type deniedError struct{ error }
+
+func (e *deniedError) Unwrap() error { return e.error }
+
+// PullFailure returns the reason that AWS Batch gives for a task whose image cannot be had. Nextflow retries
+// such a task unless the reason contains "unauthorized".
+func PullFailure(err error) string {
+	if _, denied := errors.AsType[*deniedError](err); denied {
+		return "CannotPullContainerError: unauthorized: " + err.Error()
+	}
+	return "CannotPullContainerError: " + err.Error()
+}
 
 // notFoundError is fs.ErrNotExist with a text of its own.
 type notFoundError struct{ text string }

@@ -30,7 +30,13 @@ func Resolve(ctx context.Context, image string) (*volleyv1.Image, error) {
 	return resolve(ctx, network{transport: http.DefaultTransport, stallTimeout: StallTimeout, pauses: pauses}, c, image)
 }
 
-func resolve(ctx context.Context, n network, c cache, image string) (*volleyv1.Image, error) {
+// descriptionCache has what was last found out about a name.
+type descriptionCache interface {
+	get(key string) *description
+	put(key string, d *description)
+}
+
+func resolve(ctx context.Context, n network, c descriptionCache, image string) (*volleyv1.Image, error) {
 	ref, err := parseName(image)
 	if err != nil {
 		return nil, err
@@ -46,14 +52,14 @@ func resolve(ctx context.Context, n network, c cache, image string) (*volleyv1.I
 	return img, nil
 }
 
-func resolveReference(ctx context.Context, n network, c cache, ref name.Reference) (*volleyv1.Image, error) {
+func resolveReference(ctx context.Context, n network, c descriptionCache, ref name.Reference) (*volleyv1.Image, error) {
 	r, err := connect(ctx, n, ref.Context().Name(), "")
 	if err != nil {
 		return nil, err
 	}
 	path := "manifests/" + ref.Identifier()
 	if r.guard.loopback {
-		c = "" // nothing to save
+		c = cache("") // nothing to save
 	}
 	// Docker Hub counts the GET of each platform's manifest towards its rate
 	// limit, and no HEAD (docs.docker.com/docker-hub/usage/pulls, 2026).

@@ -14,8 +14,6 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
 	"time"
 )
 
@@ -41,10 +39,9 @@ type guard struct {
 }
 
 func newGuard(registry string, n network) *guard {
-	listed := strings.Fields(strings.ReplaceAll(strings.ToLower(os.Getenv(PlainHTTPVariable)), ",", " "))
 	return &guard{
 		next: trustAuthorities(n.transport, registry), stallTimeout: n.stallTimeout,
-		loopback: isLoopback((&url.URL{Host: registry}).Hostname()), listed: slices.Contains(listed, registry),
+		loopback: isLoopback((&url.URL{Host: registry}).Hostname()), listed: isListed(PlainHTTPVariable, registry),
 	}
 }
 

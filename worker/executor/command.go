@@ -5,6 +5,7 @@ package executor
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -52,10 +53,10 @@ func (b *commandBuilder) setTaskEnv(c *execution, sock *tasksocket.Socket, rank 
 	b.env.Add("VOLLEY_WORKDIR=" + c.dir)
 	b.env.Add("AWS_BATCH_JOB_ATTEMPT=" + attempt)
 	if t.job.isArray {
-		b.env.Add("AWS_BATCH_JOB_ID=" + t.JobID + ":" + index)
+		b.env.Add("AWS_BATCH_JOB_ID=" + b.prep.awsJobID + ":" + index)
 		b.env.Add("AWS_BATCH_JOB_ARRAY_INDEX=" + index)
 	} else if t.MultiNode == nil {
-		b.env.Add("AWS_BATCH_JOB_ID=" + t.JobID)
+		b.env.Add("AWS_BATCH_JOB_ID=" + b.prep.awsJobID)
 	}
 	if sock != nil {
 		b.env.Add(sock.Variable)
@@ -228,6 +229,10 @@ func (b *commandBuilder) addToolsDir(isRank bool) {
 
 // program returns the file to execute for the command line, in the working directory dir.
 func (b *commandBuilder) program(lookup *runner.Lookup, dir string) (string, error) {
+	if len(b.prep.wrapper) > 0 {
+		b.args = slices.Insert(b.args, 0, b.prep.wrapper...)
+		return b.args[0], nil
+	}
 	if b.prep.program != "" {
 		return b.prep.program, nil
 	}

@@ -68,7 +68,10 @@ func (l *imageLoader) load(ctx context.Context, j *Job) (*Image, error) {
 		}
 	}
 	if errors.Is(err, image.ErrWorkerLogin) {
-		return nil, fmt.Errorf("%w (node %s)", err, l.cfg.Name)
+		err = fmt.Errorf("%w (node %s)", err, l.cfg.Name)
+	}
+	if err != nil && j.Spec.GetAws() != nil {
+		return nil, errors.New(image.PullFailure(err))
 	}
 	if err != nil {
 		return nil, err

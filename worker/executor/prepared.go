@@ -88,6 +88,10 @@ type Prepared struct {
 	path      string            // PATH in baseEnv
 	envPrefix map[string]string // from the name of a parameter to "VOLLEY_PARAM_X="
 
+	awsJobID string // AWS_BATCH_JOB_ID, without the index of a task
+	// wrapper is the command line that starts the task's program; nil: it is started directly.
+	wrapper []string
+
 	gpusByNumber bool // see GpuRequest.by_number
 
 	inputs        []*volleyv1.Input
@@ -185,7 +189,7 @@ func (p *Prepared) parseCommand(spec *volleyv1.JobSpec) error {
 		return errors.New("the job has neither a command nor a run line")
 	}
 	for i, w := range spec.GetCommand() {
-		t, err := sharding.ParseTemplate(w)
+		t, err := parseTemplate(spec, w)
 		if err != nil {
 			return fmt.Errorf("command[%d]: %w", i, err)
 		}
@@ -248,7 +252,7 @@ func (p *Prepared) buildBaseEnv(j *Job, spec *volleyv1.JobSpec, cfg *Config, ide
 		if (strings.HasPrefix(e.GetName(), upstreamVariable) || e.GetName() == crawlVariable) && !slices.Contains(p.upstreams, e.GetName()) {
 			p.upstreams = append(p.upstreams, e.GetName())
 		}
-		t, err := sharding.ParseTemplate(e.GetValue())
+		t, err := parseTemplate(spec, e.GetValue())
 		if err != nil {
 			return fmt.Errorf("env[%d] %s: %w", i, e.GetName(), err)
 		}
@@ -265,6 +269,7 @@ func (p *Prepared) buildBaseEnv(j *Job, spec *volleyv1.JobSpec, cfg *Config, ide
 			p.path = v
 		}
 	}
+	p.awsJobID, p.baseEnv = multinode.AwsJobID(spec, j.ID), append(p.baseEnv, regionVariables(spec, p.baseEnv)...)
 	size := strconv.FormatUint(j.Size, 10)
 	p.baseEnv = append(p.baseEnv,
 		"VOLLEY_JOB_ID="+j.ID,

@@ -65,6 +65,9 @@ type preparer struct {
 // changes until ctx ends.
 func (p *preparer) prepareJob(ctx context.Context, j *Job, identity string) (*Prepared, error) {
 	spec := j.Spec
+	if reason := spec.GetAws().GetStartError(); reason != "" {
+		return nil, errors.New(reason)
+	}
 	prep := &Prepared{
 		timeout: time.Duration(spec.GetTimeoutMs()) * time.Millisecond,
 		grace:   time.Duration(spec.GetGraceMs()) * time.Millisecond,
@@ -88,10 +91,14 @@ func (p *preparer) prepareJob(ctx context.Context, j *Job, identity string) (*Pr
 	if err := p.prepareTools(spec, prep); err != nil {
 		return nil, err
 	}
+	var err error
+	if prep.wrapper, err = wrapperOf(spec, prep.toolsDir); err != nil {
+		return nil, err
+	}
 	if err := p.prepareInputs(ctx, j, prep); err != nil {
 		return nil, err
 	}
-	err := p.prepareData(ctx, j, prep)
+	err = p.prepareData(ctx, j, prep)
 	if err == nil {
 		prep.planRecords(spec)
 		err = p.prepareScript(ctx, spec, prep)
@@ -221,7 +228,7 @@ func (p *preparer) prepareScript(ctx context.Context, spec *volleyv1.JobSpec, pr
 
 // prepareTools installs `volley` for ranks, and for tasks in an image, which do not see the node's.
 func (p *preparer) prepareTools(spec *volleyv1.JobSpec, prep *Prepared) error {
-	if spec.GetMultiNode() == nil && !prep.inImage {
+	if spec.GetMultiNode() == nil && !prep.inImage && len(spec.GetAws().GetUlimits()) == 0 {
 		return nil
 	}
 	p.shellOnce.Do(func() { p.shellDir, p.shellErr = p.installRemoteShell() })

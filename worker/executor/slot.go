@@ -693,6 +693,9 @@ func (s *Slot) collectResult(c *execution, r *Result, checkpointRemark string) {
 		merged.Remark(s.unreadableFileRemark(c))
 	}
 	if r.Outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED {
+		if c.task.Spec.GetAws() != nil {
+			r.Reason = "" // on AWS it is normal that the files and processes of a container go with it
+		}
 		if path := cmp.Or(s.prep.inputCheck.Changed(), c.changedInput); path != "" {
 			r.Reason = strings.TrimPrefix(r.Reason+"; "+inputcheck.Remark(path), "; ") // first, so that it is never truncated
 		}

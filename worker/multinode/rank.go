@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/volley-batch/volley/internal/awsid"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -65,6 +66,20 @@ func (r *Rank) AddVariables(add func(name, value string)) {
 	add("VOLLEY_SIZE", number(world)) // of this attempt
 	add("VOLLEY_HOSTFILE", r.HostsFile)
 
+	add("AWS_BATCH_JOB_ID", AwsJobID(r.Spec, r.JobID)+"#"+number(rank))
+	add("AWS_BATCH_JOB_NODE_INDEX", number(node))
+	add("AWS_BATCH_JOB_MAIN_NODE_INDEX", number(r.MainNode))
+	add("AWS_BATCH_JOB_NUM_NODES", number(nodes))
+	if node != r.MainNode {
+		// Programs recognise the main node by the absence of this variable.
+		add("AWS_BATCH_JOB_MAIN_NODE_PRIVATE_IPV4_ADDRESS", r.Start.GetMasterAddr())
+	}
+
+	if r.Spec.GetAws() != nil {
+		// AWS Batch sets none of the rest. Programs that were written for it set their own, or would act on them.
+		return
+	}
+
 	// torchrun's variables. Its rendezvous is not needed, since ranks do not change within an attempt.
 	add("MASTER_ADDR", r.Start.GetMasterAddr())
 	add("MASTER_PORT", number(r.Start.GetMasterPort()))
@@ -85,15 +100,6 @@ func (r *Rank) AddVariables(add func(name, value string)) {
 	if per > 1 && !setsVariable(r.Spec, node, "OMP_NUM_THREADS") {
 		// Otherwise each rank starts a thread for every core. torchrun sets 1 (PyTorch 2, torch/distributed/run.py).
 		add("OMP_NUM_THREADS", strconv.FormatInt(r.wholeCPUs(node), 10))
-	}
-
-	add("AWS_BATCH_JOB_ID", r.JobID+"#"+number(rank))
-	add("AWS_BATCH_JOB_NODE_INDEX", number(node))
-	add("AWS_BATCH_JOB_MAIN_NODE_INDEX", number(r.MainNode))
-	add("AWS_BATCH_JOB_NUM_NODES", number(nodes))
-	if node != r.MainNode {
-		// Programs recognise the main node by the absence of this variable.
-		add("AWS_BATCH_JOB_MAIN_NODE_PRIVATE_IPV4_ADDRESS", r.Start.GetMasterAddr())
 	}
 
 	if r.RemoteShell != "" {
@@ -119,6 +125,14 @@ func (r *Rank) AddVariables(add func(name, value string)) {
 	if slurm {
 		r.addSlurmVariables(add)
 	}
+}
+
+// AwsJobID returns AWS_BATCH_JOB_ID of the job with Volley's id, without the index of a task.
+func AwsJobID(spec *volleyv1.JobSpec, id string) string {
+	if prefix := spec.GetAws().GetIdPrefix(); prefix != "" {
+		return awsid.JobID(prefix, id)
+	}
+	return id
 }
 
 // addSlurmVariables adds what srun sets.
