@@ -21,6 +21,9 @@ const (
 	timesSuffix = ".times"
 	// noteBytes is the size of a note: an offset in the segment file and a time, both little endian.
 	noteBytes = 16
+	// fileClockLagMS is how far the time of a file may lie before its write: the kernel takes that of its last
+	// tick. Uncorrected, a first line could be older than its process.
+	fileClockLagMS = 10
 )
 
 // Note says that a stream had Size bytes after a write at AtMS, in Unix milliseconds.
@@ -191,7 +194,7 @@ func (n *streamNotes) add(earliest int64) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	at := max(info.ModTime().UnixMilli(), earliest)
+	at := max(min(info.ModTime().UnixMilli()+fileClockLagMS, time.Now().UnixMilli()), earliest)
 	f, err := os.OpenFile(n.segmentPath+timesSuffix, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return 0, err

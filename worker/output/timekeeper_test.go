@@ -15,7 +15,7 @@ import (
 func putAt(t *testing.T, slot *Slot, stream Stream, text string, ms int64) {
 	t.Helper()
 	put(t, slot.files[stream], text)
-	if err := os.Chtimes(slot.Path(stream), time.Time{}, time.UnixMilli(ms)); err != nil {
+	if err := os.Chtimes(slot.Path(stream), time.Time{}, time.UnixMilli(ms-fileClockLagMS)); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -1,0 +1,250 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package awsbatch
+
+import (
+	"context"
+	"encoding/json"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/volley-batch/volley/internal/awsid"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+const (
+	// nativePageSize is the largest page of the native listings.
+	nativePageSize = 1000
+	// maxListedStreams bounds the memory and time of one call.
+	maxListedStreams = 200_000
+	// clockMarginMS is how far a node's clock may be ahead of the coordinator's when jobs are selected by time.
+	clockMarginMS = 60_000
+)
+
+// logStream is the output of one attempt.
+type logStream struct {
+	group, name string
+	// id is Volley's id of the job or task.
+	id         string
+	job, index uint64
+	attempt    uint32
+	// Unix milliseconds. stoppedAt is 0 while the attempt runs. A reused result was submitted when it started.
+	submittedAt, startedAt, stoppedAt int64
+	// No event is earlier. Until the node reports the end of a process, startedAt is only when the coordinator
+	// heard of its start.
+	earliestPossibleEvent int64
+}
+
+func (s *logStream) isRunning() bool { return s.stoppedAt == 0 }
+
+// latestPossibleEvent bounds the timestamps without asking the node. They may lie a little behind the recorded
+// end: durations are rounded, and output is copied after the process has ended.
+func (s *logStream) latestPossibleEvent() int64 {
+	if s.isRunning() {
+		return math.MaxInt64
+	}
+	return s.stoppedAt + 100 + (s.stoppedAt-s.startedAt)/1000
+}
+
+// loggedJob is a job whose output the caller may read.
+type loggedJob struct {
+	job *volleyv1.Job
+	// options has those of the logConfiguration of each node, or of the only container.
+	options []map[string]string
+	// onlyTask is set in listings for a job that is neither an array nor has several nodes.
+	onlyTask *volleyv1.Child
+}
+
+func newLoggedJob(d *volleyv1.JobDetail) *loggedJob {
+	j := &loggedJob{job: d.GetJob(), options: []map[string]string{nil}}
+	text := d.GetSpec().GetAws().GetJson()
+	var p jobProperties
+	if !strings.Contains(text, `"awslogs-`) || json.Unmarshal([]byte(text), &p) != nil {
+		return j
+	}
+	if j.job.GetMultiNode() {
+		j.options = make([]map[string]string, j.job.GetSize())
+	}
+	for node := range j.options {
+		if c := p.containerOf(node); c != nil {
+			j.options[node] = c.LogConfiguration.Options
+		}
+	}
+	return j
+}
+
+// mayHave reports whether the job can have streams in a group whose names begin with a prefix.
+func (j *loggedJob) mayHave(call *Call, group, prefix string) bool {
+	return slices.ContainsFunc(j.options, func(options map[string]string) bool {
+		name := logStreamPrefix(j.job, options) + awsid.JobID(call.JobPrefix, j.job.GetId())
+		return logGroupName(options) == group && (strings.HasPrefix(name, prefix) || strings.HasPrefix(prefix, name))
+	})
+}
+
+// streamsOf returns the streams of a task: one for each attempt that has started.
+func (j *loggedJob) streamsOf(call *Call, task *volleyv1.Child) []*logStream {
+	id, options := j.job.GetId(), j.options[min(task.GetIndex(), uint64(len(j.options)-1))]
+	number, _ := strconv.ParseUint(id, 10, 64) // the id of a whole job is a number
+	switch index := strconv.FormatUint(task.GetIndex(), 10); {
+	case j.job.GetMultiNode():
+		id += "#" + index
+	case j.job.GetArray():
+		id += ":" + index
+	}
+	var streams []*logStream
+	for i, a := range task.GetAttempts() {
+		s := &logStream{
+			group: logGroupName(options), name: logStreamName(call, j.job, options, id, a.GetAttempt()),
+			id: id, job: number, index: task.GetIndex(), attempt: a.GetAttempt(),
+			submittedAt: min(j.job.GetCreatedAt(), a.GetStartedAt()), startedAt: a.GetStartedAt(),
+		}
+		if s.earliestPossibleEvent = s.submittedAt; a.ExitCode != nil {
+			s.earliestPossibleEvent = s.startedAt
+		}
+		if i < len(task.GetAttempts())-1 || task.GetState() != volleyv1.JobState_JOB_STATE_RUNNING {
+			s.stoppedAt = s.startedAt + a.GetDurationUs()/1000
+		}
+		streams = append(streams, s)
+	}
+	return streams
+}
+
+// logCatalog finds log groups and streams. There is no table of them: they follow from the jobs that the
+// caller may read.
+type logCatalog struct {
+	jobs volleyv1.JobServiceClient
+}
+
+// findStream returns a stream by its name, or the error for one that does not exist.
+func (c logCatalog) findStream(ctx context.Context, call *Call, group, name string) (*logStream, error) {
+	id, _, ok := parseLogStreamName(call, name)
+	if !ok {
+		return nil, errNoLogStream
+	}
+	r, err := c.jobs.DescribeJobs(ctx, &volleyv1.DescribeJobsRequest{JobIds: []string{id}, WithSpec: true, Brief: true})
+	if err != nil {
+		return nil, err
+	}
+	for _, d := range r.GetJobs() {
+		if d.GetJob().GetHidden() {
+			return nil, status.Errorf(codes.PermissionDenied, "job %s belongs to %s: its output is for its owner, its group and operators", d.GetJob().GetId(), d.GetJob().GetUser())
+		}
+		for _, s := range newLoggedJob(d).streamsOf(call, d.GetChild()) {
+			if s.name == name && s.group == group {
+				return s, nil
+			}
+		}
+	}
+	return nil, errNoLogStream
+}
+
+// listJobs returns the jobs that have not ended, or may have ended at sinceMS or later, in any order.
+func (c logCatalog) listJobs(ctx context.Context, sinceMS int64) ([]*loggedJob, error) {
+	requests := []*volleyv1.ListJobsRequest{{}}
+	if sinceMS > clockMarginMS {
+		// In this order, a job that ends meanwhile is found twice and not never.
+		requests = []*volleyv1.ListJobsRequest{
+			{States: []volleyv1.JobState{volleyv1.JobState_JOB_STATE_PENDING, volleyv1.JobState_JOB_STATE_RUNNABLE, volleyv1.JobState_JOB_STATE_STARTING, volleyv1.JobState_JOB_STATE_RUNNING}},
+			{Sort: volleyv1.JobSort_JOB_SORT_STOPPED, Since: sinceMS - clockMarginMS},
+		}
+	}
+	var ids []string
+	for _, request := range requests {
+		for request.PageSize = nativePageSize; ; {
+			r, err := c.jobs.ListJobs(ctx, request)
+			if err != nil {
+				return nil, err
+			}
+			for _, j := range r.GetJobs() {
+				if !j.GetHidden() && (j.GetStartedAt() != 0 || hasLiveTasks(j)) {
+					ids = append(ids, j.GetId())
+				}
+			}
+			if request.PageToken = r.GetNextPageToken(); request.GetPageToken() == "" {
+				break
+			}
+		}
+	}
+	slices.Sort(ids)
+	var jobs []*loggedJob
+	for batch := range slices.Chunk(slices.Compact(ids), maxPageSize) {
+		r, err := c.jobs.DescribeJobs(ctx, &volleyv1.DescribeJobsRequest{JobIds: batch, WithSpec: true, Brief: true})
+		if err != nil {
+			return nil, err
+		}
+		for _, d := range r.GetJobs() {
+			jobs = append(jobs, newLoggedJob(d))
+			if j := jobs[len(jobs)-1]; !j.job.GetArray() && !j.job.GetMultiNode() {
+				j.onlyTask = d.GetChild()
+			}
+		}
+	}
+	return jobs, nil
+}
+
+func hasLiveTasks(j *volleyv1.Job) bool {
+	return j.GetCounts().GetStarting()+j.GetCounts().GetRunning() > 0
+}
+
+// listJobsOfGroup is listJobs for the jobs that may have streams with a prefix in a group. The default group
+// always exists, any other once a job that names it has started.
+func (c logCatalog) listJobsOfGroup(ctx context.Context, call *Call, group, prefix string, sinceMS int64) ([]*loggedJob, error) {
+	jobs, err := c.listJobs(ctx, sinceMS)
+	if err != nil {
+		return nil, err
+	}
+	if group != defaultLogGroup && !slices.ContainsFunc(jobs, func(j *loggedJob) bool { return j.mayHave(call, group, "") }) {
+		if sinceMS == 0 {
+			return nil, errNoLogGroup
+		}
+		_, err := c.listJobsOfGroup(ctx, call, group, prefix, 0)
+		return nil, err
+	}
+	return slices.DeleteFunc(jobs, func(j *loggedJob) bool { return !j.mayHave(call, group, prefix) }), nil
+}
+
+// listStreams returns the streams of jobs for which keep is true, in any order.
+func (c logCatalog) listStreams(ctx context.Context, call *Call, jobs []*loggedJob, keep func(*logStream) bool) ([]*logStream, error) {
+	var streams []*logStream
+	add := func(j *loggedJob, tasks ...*volleyv1.Child) {
+		for _, task := range tasks {
+			for _, s := range j.streamsOf(call, task) {
+				if keep(s) {
+					streams = append(streams, s)
+				}
+			}
+		}
+	}
+	for _, j := range jobs {
+		if j.onlyTask != nil {
+			add(j, j.onlyTask)
+			continue
+		}
+		request := &volleyv1.ListChildrenRequest{JobId: j.job.GetId(), PageSize: nativePageSize}
+		if j.job.GetSize() > maxListedStreams {
+			// Most tasks of so large an array may never have run. A task that waits for a retry is missed.
+			request.States = []volleyv1.JobState{volleyv1.JobState_JOB_STATE_RUNNING, volleyv1.JobState_JOB_STATE_SUCCEEDED, volleyv1.JobState_JOB_STATE_FAILED}
+		}
+		for read := 0; ; {
+			r, err := c.jobs.ListChildren(ctx, request)
+			if status.Code(err) == codes.NotFound {
+				break // it was deleted meanwhile
+			} else if err != nil {
+				return nil, err
+			}
+			add(j, r.GetChildren()...)
+			if read += len(r.GetChildren()); max(read, len(streams)) > maxListedStreams {
+				return nil, invalidParameter("more than %d log streams would have to be searched: name streams, or give a longer prefix or a later startTime", maxListedStreams)
+			}
+			if request.PageToken = r.GetNextPageToken(); request.GetPageToken() == "" {
+				break
+			}
+		}
+	}
+	return streams, nil
+}

@@ -1,0 +1,507 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package awsbatch
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+)
+
+const (
+	// A page has at most this many events and bytes. As at AWS, an event counts eventOverhead beside its message.
+	maxPageEvents = 10_000
+	maxPageBytes  = 1 << 20
+	eventOverhead = 26
+	// A call of FilterLogEvents returns a token once it has searched this much, even without a match.
+	maxSearchedBytes   = 16 << 20
+	maxSearchedStreams = 1000
+	// maxNamedStreams and maxDescribedLogs are AWS's bounds of logStreamNames, and of a page of groups or streams.
+	maxNamedStreams  = 100
+	maxDescribedLogs = 50
+	// settleTime is how long FilterLogEvents holds back events while tasks of several streams run. A client that
+	// follows goes on from the latest timestamp that it has seen, so all earlier events must be known by then:
+	// also those of tasks whose start or end is still on its way to the coordinator.
+	settleTime = 2 * time.Second
+)
+
+var (
+	errNoLogStream = &Error{Status: http.StatusBadRequest, Code: "ResourceNotFoundException", Message: "The specified log stream does not exist."}
+	errNoLogGroup  = &Error{Status: http.StatusBadRequest, Code: "ResourceNotFoundException", Message: "The specified log group does not exist."}
+	errBadLogToken = invalidParameter("The specified nextToken is invalid.")
+)
+
+// invalidParameter returns the error of CloudWatch Logs for anything that is wrong with a request.
+func invalidParameter(format string, args ...any) *Error {
+	return &Error{Status: http.StatusBadRequest, Code: "InvalidParameterException", Message: fmt.Sprintf(format, args...)}
+}
+
+// logOperations are those of CloudWatch Logs. A stream is the standard output and error of an attempt.
+type logOperations struct{ api *clients }
+
+func (o logOperations) operations() map[string]operation {
+	return map[string]operation{
+		"GetLogEvents":       withLogErrors(jsonOperation(o.getLogEvents)),
+		"FilterLogEvents":    withLogErrors(jsonOperation(o.filterLogEvents)),
+		"DescribeLogStreams": withLogErrors(jsonOperation(o.describeLogStreams)),
+		"DescribeLogGroups":  withLogErrors(jsonOperation(o.describeLogGroups)),
+	}
+}
+
+// withLogErrors gives the errors of an operation the codes of CloudWatch Logs.
+func withLogErrors(op operation) operation {
+	return func(ctx context.Context, call *Call, request []byte) ([]byte, error) {
+		response, err := op(ctx, call, request)
+		if err == nil {
+			return response, nil
+		}
+		e := toError(err)
+		switch code := status.Code(err); {
+		case code == codes.NotFound:
+			return nil, errNoLogStream
+		case code == codes.FailedPrecondition || e.Status == http.StatusInternalServerError: // such as a node that is not connected
+			return nil, &Error{Status: http.StatusServiceUnavailable, Code: "ServiceUnavailableException", Message: e.Message}
+		case e.Code == "ClientException":
+			return nil, invalidParameter("%s", e.Message)
+		}
+		return nil, e
+	}
+}
+
+// groupRequest is embedded in requests about one group.
+type groupRequest struct {
+	LogGroupName       string `json:"logGroupName"`
+	LogGroupIdentifier string `json:"logGroupIdentifier"`
+	Limit              *int   `json:"limit"`
+	NextToken          string `json:"nextToken"`
+}
+
+// check returns the name of the group and the size of a page.
+func (r *groupRequest) check(largestPage int) (group string, limit int, err error) {
+	if (r.LogGroupName == "") == (r.LogGroupIdentifier == "") {
+		return "", 0, invalidParameter("exactly one of logGroupName and logGroupIdentifier is required")
+	}
+	limit, err = checkLogLimit(r.Limit, largestPage)
+	return cmp.Or(r.LogGroupName, groupOfIdentifier(r.LogGroupIdentifier)), limit, err
+}
+
+// groupOfIdentifier returns the name in a group's ARN, and any other text as it is.
+func groupOfIdentifier(nameOrARN string) string {
+	if _, name, isARN := strings.Cut(nameOrARN, ":log-group:"); isARN {
+		return strings.TrimSuffix(name, ":*")
+	}
+	return nameOrARN
+}
+
+func checkLogLimit(limit *int, largest int) (int, error) {
+	if limit == nil {
+		return largest, nil
+	}
+	if *limit < 1 || *limit > largest {
+		return 0, invalidParameter("limit is %d: it must be between 1 and %d", *limit, largest)
+	}
+	return *limit, nil
+}
+
+// eventsRequest is embedded in requests for events.
+type eventsRequest struct {
+	groupRequest
+
+	StartTime int64  `json:"startTime"`
+	EndTime   *int64 `json:"endTime"`
+}
+
+// times returns the range of the request, without endTime itself.
+func (r *eventsRequest) times() (timeRange, error) {
+	t := timeRange{r.StartTime, math.MaxInt64 - 1}
+	if r.EndTime != nil {
+		t.to = min(*r.EndTime, t.to)
+	}
+	if t.from < 0 || t.to < 0 {
+		return t, invalidParameter("startTime and endTime must not be negative: they are milliseconds since 1970")
+	}
+	return t, nil
+}
+
+type outputLogEvent struct {
+	LogStreamName string `json:"logStreamName,omitempty"`
+	Timestamp     int64  `json:"timestamp"`
+	Message       string `json:"message"`
+	IngestionTime int64  `json:"ingestionTime"`
+	EventID       string `json:"eventId,omitempty"`
+}
+
+// eventPage collects the events of a response.
+type eventPage struct {
+	events       []outputLogEvent
+	limit, bytes int
+}
+
+// add adds an event and returns it, or nil if it does not fit.
+func (p *eventPage) add(e *logEvent) *outputLogEvent {
+	if p.bytes += len(e.message) + eventOverhead; p.isFull() || p.bytes > maxPageBytes {
+		return nil
+	}
+	p.events = append(p.events, outputLogEvent{Timestamp: e.timestamp, Message: e.message, IngestionTime: e.timestamp})
+	return &p.events[len(p.events)-1]
+}
+
+func (p *eventPage) isFull() bool { return len(p.events) == p.limit }
+
+type getLogEventsRequest struct {
+	eventsRequest
+
+	LogStreamName string `json:"logStreamName"`
+	StartFromHead bool   `json:"startFromHead"`
+}
+
+type getLogEventsResponse struct {
+	Events            []outputLogEvent `json:"events"`
+	NextForwardToken  string           `json:"nextForwardToken"`
+	NextBackwardToken string           `json:"nextBackwardToken"`
+}
+
+// tokenDigits is the length of each half of a token, which so has AWS's 56 digits.
+const tokenDigits = 28
+
+// streamToken returns the token of GetLogEvents that reads from a position in a direction, 'f' or 'b'.
+func streamToken(direction byte, p logPosition) string {
+	return fmt.Sprintf("%c/%0*d%0*d", direction, tokenDigits, p[0], tokenDigits, p[1])
+}
+
+func parseStreamToken(token string) (p logPosition, backward bool, err error) {
+	if len(token) != len("f/")+2*tokenDigits || token[0] != 'f' && token[0] != 'b' {
+		return p, false, errBadLogToken
+	}
+	stdout, errOut := strconv.ParseUint(token[2:2+tokenDigits], 10, 62)
+	stderr, errErr := strconv.ParseUint(token[2+tokenDigits:], 10, 62)
+	if errors.Join(errOut, errErr) != nil || token[1] != '/' {
+		return p, false, errBadLogToken
+	}
+	return logPosition{int64(stdout), int64(stderr)}, token[0] == 'b', nil
+}
+
+func (o logOperations) getLogEvents(ctx context.Context, call *Call, r *getLogEventsRequest) (*getLogEventsResponse, error) {
+	group, limit, err := r.check(maxPageEvents)
+	if err != nil {
+		return nil, err
+	}
+	times, err := r.times()
+	if err != nil {
+		return nil, err
+	}
+	from, backward := logPosition{}, !r.StartFromHead
+	switch {
+	case r.LogStreamName == "":
+		return nil, invalidParameter("logStreamName is required")
+	case r.NextToken != "":
+		if from, backward, err = parseStreamToken(r.NextToken); err != nil {
+			return nil, err
+		}
+	case backward:
+		from = endOfLog
+	}
+	stream, err := logCatalog{o.api.jobs}.findStream(ctx, call, group, r.LogStreamName)
+	if err != nil {
+		return nil, err
+	}
+	reader, err := openLog(ctx, o.api.jobs, stream, times)
+	if err == nil {
+		err = reader.seek(ctx, from)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return readPage(ctx, reader, limit, backward, r.NextToken)
+}
+
+// readPage reads from the reader's position, which the client has asked for with token, if that is not empty.
+func readPage(ctx context.Context, reader *logReader, limit int, backward bool, token string) (*getLogEventsResponse, error) {
+	page, first := eventPage{events: []outputLogEvent{}, limit: limit}, reader.position()
+	for !page.isFull() {
+		e, err := reader.peek(ctx, backward)
+		if err != nil {
+			return nil, err
+		}
+		if e == nil || page.add(e) == nil {
+			break
+		}
+		reader.pass(e, backward)
+	}
+	last := reader.position()
+	if backward {
+		first, last = last, first
+		slices.Reverse(page.events)
+	}
+	response := &getLogEventsResponse{Events: page.events, NextForwardToken: streamToken('f', last), NextBackwardToken: streamToken('b', first)}
+	// Clients stop when they get their token back.
+	switch {
+	case len(page.events) > 0 || token == "":
+	case backward:
+		response.NextBackwardToken = token
+	default:
+		response.NextForwardToken = token
+	}
+	return response, nil
+}
+
+type filterLogEventsRequest struct {
+	eventsRequest
+
+	LogStreamNames      []string `json:"logStreamNames"`
+	LogStreamNamePrefix string   `json:"logStreamNamePrefix"`
+	FilterPattern       string   `json:"filterPattern"`
+}
+
+type filterLogEventsResponse struct {
+	Events []outputLogEvent `json:"events"`
+	// SearchedLogStreams is always empty, as at AWS.
+	SearchedLogStreams [0]struct{} `json:"searchedLogStreams"`
+	NextToken          string      `json:"nextToken,omitempty"`
+}
+
+func (o logOperations) filterLogEvents(ctx context.Context, call *Call, r *filterLogEventsRequest) (*filterLogEventsResponse, error) {
+	settled := time.Now().Add(-settleTime).UnixMilli()
+	group, limit, err := r.check(maxPageEvents)
+	if err != nil {
+		return nil, err
+	}
+	times, err := r.times()
+	if err != nil {
+		return nil, err
+	}
+	times.to++ // here endTime is included
+	pattern, err := parseFilterPattern(r.FilterPattern)
+	if err != nil {
+		return nil, err
+	}
+	var after mergeCursor
+	if r.NextToken != "" {
+		if after, err = parseMergeCursor(r.NextToken); err != nil {
+			return nil, err
+		}
+	}
+	streams, live, err := o.selectStreams(ctx, call, group, r, timeRange{max(times.from, after.timestamp), times.to})
+	if err != nil {
+		return nil, err
+	}
+	if live {
+		times.to = min(times.to, settled)
+		streams = slices.DeleteFunc(streams, func(s *logStream) bool { return s.earliestPossibleEvent >= times.to })
+	}
+	return searchLogs(ctx, newLogMerger(o.api.jobs, streams, len(r.LogStreamNames) > 0, times, after), pattern, limit)
+}
+
+// selectStreams returns the streams that a request means and that may have events within times. live reports
+// that there may be several, of which some still grow.
+func (o logOperations) selectStreams(ctx context.Context, call *Call, group string, r *filterLogEventsRequest, times timeRange) (streams []*logStream, live bool, err error) {
+	catalog := logCatalog{o.api.jobs}
+	switch n := len(r.LogStreamNames); {
+	case n > maxNamedStreams:
+		return nil, false, invalidParameter("logStreamNames has %d names, at most %d are allowed", n, maxNamedStreams)
+	case n > 0 && r.LogStreamNamePrefix != "":
+		return nil, false, invalidParameter("logStreamNames and logStreamNamePrefix exclude each other")
+	case n > 0:
+		for _, name := range slices.Compact(slices.Sorted(slices.Values(r.LogStreamNames))) {
+			s, err := catalog.findStream(ctx, call, group, name)
+			if err != nil {
+				return nil, false, err
+			}
+			streams = append(streams, s)
+		}
+		return streams, len(streams) > 1 && slices.ContainsFunc(streams, (*logStream).isRunning), nil
+	}
+	jobs, err := catalog.listJobsOfGroup(ctx, call, group, r.LogStreamNamePrefix, times.from)
+	if err != nil {
+		return nil, false, err
+	}
+	streams, err = catalog.listStreams(ctx, call, jobs, func(s *logStream) bool {
+		return s.group == group && strings.HasPrefix(s.name, r.LogStreamNamePrefix) && s.earliestPossibleEvent < times.to && s.latestPossibleEvent() >= times.from
+	})
+	return streams, slices.ContainsFunc(jobs, func(j *loggedJob) bool { return hasLiveTasks(j.job) }), err
+}
+
+func searchLogs(ctx context.Context, m *logMerger, pattern *filterPattern, limit int) (*filterLogEventsResponse, error) {
+	page, searched := eventPage{events: []outputLogEvent{}, limit: limit}, int64(0)
+	for !m.isDone() && !page.isFull() && searched < maxSearchedBytes && m.opened < maxSearchedStreams {
+		e, stream, err := m.peek(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if e == nil {
+			continue
+		}
+		if searched += e.end - e.start + eventOverhead; pattern.matches(e.message) {
+			out := page.add(e)
+			if out == nil {
+				break
+			}
+			out.LogStreamName = stream.name
+			out.EventID = fmt.Sprintf("%020d%020d%05d%d%010d", stream.job, stream.index, stream.attempt, e.stream, e.start)
+		}
+		if err := m.pass(ctx); err != nil {
+			return nil, err
+		}
+	}
+	response := &filterLogEventsResponse{Events: page.events}
+	if !m.isDone() {
+		response.NextToken = m.cursor.token()
+	}
+	return response, nil
+}
+
+type describeLogStreamsRequest struct {
+	groupRequest
+
+	LogStreamNamePrefix string `json:"logStreamNamePrefix"`
+	OrderBy             string `json:"orderBy"`
+	Descending          bool   `json:"descending"`
+}
+
+// logStreamDetail has the attempt's start and end as the times of the first and last event: their own would
+// take a call to the node for each stream. AWS's may be an hour behind.
+type logStreamDetail struct {
+	LogStreamName       string `json:"logStreamName"`
+	ARN                 string `json:"arn"`
+	CreationTime        int64  `json:"creationTime"`
+	FirstEventTimestamp int64  `json:"firstEventTimestamp"`
+	LastEventTimestamp  int64  `json:"lastEventTimestamp"`
+	LastIngestionTime   int64  `json:"lastIngestionTime"`
+	// StoredBytes is always 0, as at AWS.
+	StoredBytes int64 `json:"storedBytes"`
+}
+
+type describeLogStreamsResponse struct {
+	LogStreams []logStreamDetail `json:"logStreams"`
+	NextToken  string            `json:"nextToken,omitempty"`
+}
+
+func (o logOperations) describeLogStreams(ctx context.Context, call *Call, r *describeLogStreamsRequest) (*describeLogStreamsResponse, error) {
+	group, limit, err := r.check(maxDescribedLogs)
+	if err != nil {
+		return nil, err
+	}
+	key := func(s *logStream) string { return s.name }
+	switch {
+	case r.OrderBy == "LastEventTime" && r.LogStreamNamePrefix != "":
+		return nil, invalidParameter("Cannot order by LastEventTime with a logStreamNamePrefix.")
+	case r.OrderBy == "LastEventTime":
+		key = func(s *logStream) string { return fmt.Sprintf("%019d%s", cmp.Or(s.stoppedAt, math.MaxInt64), s.name) }
+	case r.OrderBy != "" && r.OrderBy != "LogStreamName":
+		return nil, invalidParameter("orderBy %.40q must be LogStreamName or LastEventTime", r.OrderBy)
+	}
+	catalog := logCatalog{o.api.jobs}
+	jobs, err := catalog.listJobsOfGroup(ctx, call, group, r.LogStreamNamePrefix, 0)
+	if err != nil {
+		return nil, err
+	}
+	streams, err := catalog.listStreams(ctx, call, jobs, func(s *logStream) bool { return s.group == group && strings.HasPrefix(s.name, r.LogStreamNamePrefix) })
+	if err != nil {
+		return nil, err
+	}
+	byKey := make(map[string]*logStream, len(streams))
+	for _, s := range streams {
+		byKey[key(s)] = s
+	}
+	response := &describeLogStreamsResponse{LogStreams: []logStreamDetail{}}
+	keys, token, err := pageOfKeys(byKey, r.Descending, limit, r.NextToken)
+	for _, k := range keys {
+		s := byKey[k]
+		last := cmp.Or(s.stoppedAt, max(s.startedAt, time.Now().UnixMilli()))
+		response.LogStreams = append(response.LogStreams, logStreamDetail{
+			LogStreamName: s.name, ARN: call.ServiceARN("logs", "log-group:"+group+":log-stream:"+s.name),
+			CreationTime: s.startedAt, FirstEventTimestamp: s.startedAt, LastEventTimestamp: last, LastIngestionTime: last,
+		})
+	}
+	response.NextToken = token
+	return response, err
+}
+
+// pageOfKeys is pageByKey for the keys of a map, in either order.
+func pageOfKeys[V any](m map[string]V, descending bool, limit int, token string) (keys []string, nextToken string, err error) {
+	text, err := base64.RawURLEncoding.DecodeString(token)
+	after, ok := strings.CutPrefix(string(text), tokenPrefix)
+	if token != "" && (err != nil || !ok) {
+		return nil, "", errBadLogToken
+	}
+	keys = slices.Sorted(maps.Keys(m))
+	if descending {
+		slices.Reverse(keys)
+	}
+	keys = slices.DeleteFunc(keys, func(k string) bool { return token != "" && (k == after || (k < after) != descending) })
+	if len(keys) <= limit {
+		return keys, "", nil
+	}
+	return keys[:limit], base64.RawURLEncoding.EncodeToString([]byte(tokenPrefix + keys[limit-1])), nil
+}
+
+type describeLogGroupsRequest struct {
+	LogGroupNamePrefix  string   `json:"logGroupNamePrefix"`
+	LogGroupNamePattern string   `json:"logGroupNamePattern"`
+	LogGroupIdentifiers []string `json:"logGroupIdentifiers"`
+	Limit               *int     `json:"limit"`
+	NextToken           string   `json:"nextToken"`
+}
+
+func (r *describeLogGroupsRequest) matches(group string) bool {
+	return strings.HasPrefix(group, r.LogGroupNamePrefix) && strings.Contains(group, r.LogGroupNamePattern) &&
+		(len(r.LogGroupIdentifiers) == 0 || slices.ContainsFunc(r.LogGroupIdentifiers, func(id string) bool { return groupOfIdentifier(id) == group }))
+}
+
+type logGroupDetail struct {
+	LogGroupName string `json:"logGroupName"`
+	ARN          string `json:"arn"`
+	LogGroupARN  string `json:"logGroupArn"`
+	// CreationTime is that of the group's oldest job.
+	CreationTime      int64  `json:"creationTime,omitempty"`
+	MetricFilterCount int    `json:"metricFilterCount"`
+	LogGroupClass     string `json:"logGroupClass"`
+}
+
+type describeLogGroupsResponse struct {
+	LogGroups []logGroupDetail `json:"logGroups"`
+	NextToken string           `json:"nextToken,omitempty"`
+}
+
+func (o logOperations) describeLogGroups(ctx context.Context, call *Call, r *describeLogGroupsRequest) (*describeLogGroupsResponse, error) {
+	limit, err := checkLogLimit(r.Limit, maxDescribedLogs)
+	if err != nil {
+		return nil, err
+	}
+	if r.LogGroupNamePrefix != "" && r.LogGroupNamePattern != "" {
+		return nil, invalidParameter("logGroupNamePrefix and logGroupNamePattern exclude each other")
+	}
+	jobs, err := logCatalog{o.api.jobs}.listJobs(ctx, 0)
+	if err != nil {
+		return nil, err
+	}
+	created := map[string]int64{defaultLogGroup: 0}
+	for _, j := range jobs {
+		for _, options := range j.options {
+			if group := logGroupName(options); created[group] == 0 || j.job.GetCreatedAt() < created[group] {
+				created[group] = j.job.GetCreatedAt()
+			}
+		}
+	}
+	maps.DeleteFunc(created, func(group string, _ int64) bool { return !r.matches(group) })
+	response := &describeLogGroupsResponse{LogGroups: []logGroupDetail{}}
+	groups, token, err := pageOfKeys(created, false, limit, r.NextToken)
+	for _, group := range groups {
+		arn := call.ServiceARN("logs", "log-group:"+group)
+		response.LogGroups = append(response.LogGroups, logGroupDetail{LogGroupName: group, ARN: arn + ":*", LogGroupARN: arn, CreationTime: created[group], LogGroupClass: "STANDARD"})
+	}
+	response.NextToken = token
+	return response, err
+}

@@ -1,0 +1,128 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package awsbatch_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/volley-batch/volley/internal/awsid"
+	"github.com/volley-batch/volley/internal/waittest"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+type logsResponse struct {
+	Events []struct {
+		Message, LogStreamName, EventID string
+		Timestamp                       int64
+	}
+	NextForwardToken, NextBackwardToken, NextToken string
+	LogStreams                                     []struct{ LogStreamName string }
+	LogGroups                                      []struct{ LogGroupName string }
+}
+
+// texts returns the messages, or the names of the streams or groups, joined by commas.
+func (r *logsResponse) texts() string {
+	var texts []string
+	for _, e := range r.Events {
+		texts = append(texts, e.Message)
+	}
+	for _, s := range r.LogStreams {
+		texts = append(texts, s.LogStreamName)
+	}
+	for _, g := range r.LogGroups {
+		texts = append(texts, g.LogGroupName)
+	}
+	return strings.Join(texts, ",")
+}
+
+func wantLogs(h *harness, operation, request, want string) *logsResponse {
+	h.t.Helper()
+	r := &logsResponse{}
+	if h.invokeInto(r, operation, request); r.texts() != want {
+		h.t.Errorf("%s %s: %q, want %q", operation, request, r.texts(), want)
+	}
+	return r
+}
+
+// submitNative submits a job by Volley's own API, and returns its id there and at AWS.
+func submitNative(h *harness, spec *volleyv1.JobSpec) (id, uuid string) {
+	h.t.Helper()
+	r, err := volleyv1.NewJobServiceClient(h.conn).SubmitJob(h.t.Context(), &volleyv1.SubmitJobRequest{Spec: spec})
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	return r.GetJobId(), awsid.JobID(h.newCall().JobPrefix, r.GetJobId())
+}
+
+func awaitNative(h *harness, id string) (last *volleyv1.Job) {
+	h.t.Helper()
+	for j, err := range h.client.Watch(h.t.Context(), id, 0) {
+		if last = j; err != nil {
+			h.t.Fatal(err)
+		}
+	}
+	return last
+}
+
+// newGate returns a shell command that blocks until open is called.
+func newGate(t *testing.T) (wait string, open func()) {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "open")
+	return "until [ -e '" + path + "' ]; do sleep 0.02; done", func() {
+		if err := os.WriteFile(path, nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestLogsOfRunningJob(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	wait, open := newGate(t)
+	id, uuid := submitNative(h, &volleyv1.JobSpec{Name: "live", Command: []string{"sh", "-c", "printf 'one\\ntw'; " + wait + "; echo o; printf bye >&2"}})
+	get := func(more string) string {
+		return fmt.Sprintf(`{"logGroupName": "/aws/batch/job", "logStreamName": "live/default/%s" %s}`, uuid, more)
+	}
+	h.wantError("GetLogEvents", get(""), "ResourceNotFoundException", "log stream does not exist")
+	h.startWorker("a")
+	waittest.Until(t, "the first line", func() bool {
+		body, _ := h.try("GetLogEvents", get(""))
+		return strings.Contains(string(body), "one")
+	})
+	first := wantLogs(h, "GetLogEvents", get(`, "startFromHead": true`), "one")
+	token := `, "nextToken": "` + first.NextForwardToken + `"`
+	if r := wantLogs(h, "GetLogEvents", get(token), ""); r.NextForwardToken != first.NextForwardToken {
+		t.Errorf("the token at the end is %s, want %s", r.NextForwardToken, first.NextForwardToken)
+	}
+	open()
+	job := awaitNative(h, id)
+	wantLogs(h, "GetLogEvents", get(token), "two,bye")
+	last := wantLogs(h, "GetLogEvents", get(`, "limit": 2`), "two,bye")
+	again := wantLogs(h, "GetLogEvents", get(`, "nextToken": "`+last.NextBackwardToken+`"`), "one")
+	if t.Failed() {
+		return
+	}
+	at := first.Events[0].Timestamp
+	if times := []int64{job.GetCreatedAt(), at, last.Events[1].Timestamp, job.GetStoppedAt() + 1}; !slices.IsSorted(times) || again.Events[0].Timestamp != at {
+		t.Errorf("times are %v; the first line later has %d", times, again.Events[0].Timestamp)
+	}
+	wantLogs(h, "GetLogEvents", get(fmt.Sprintf(`, "startTime": %d`, at)), "one,two,bye")
+	wantLogs(h, "GetLogEvents", get(fmt.Sprintf(`, "startTime": %d`, last.Events[1].Timestamp+1)), "")
+	wantLogs(h, "GetLogEvents", get(fmt.Sprintf(`, "endTime": %d`, at)), "")
+	wantLogs(h, "FilterLogEvents", fmt.Sprintf(`{"logGroupName": "/aws/batch/job", "startTime": %d, "endTime": %d, "filterPattern": "one"}`, at, at), "one")
+
+	for more, text := range map[string]string{
+		`, "limit": 10001`: "between 1 and 10000", `, "nextToken": "f/1"`: "nextToken is invalid", `, "startTime": -1`: "negative",
+		`, "limit": "x"`: "not valid JSON", `, "logStreamName": ""`: "logStreamName is required", `, "logGroupName": ""`: "exactly one",
+	} {
+		h.wantError("GetLogEvents", get(more), "InvalidParameterException", text)
+	}
+	for _, more := range []string{`, "logGroupName": "other"`, `, "logStreamName": "other/default/` + uuid + `"`, `, "logStreamName": "live/default/` + uuid + `-attempt2"`} {
+		h.wantError("GetLogEvents", get(more), "ResourceNotFoundException", "does not exist")
+	}
+}
