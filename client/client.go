@@ -81,6 +81,7 @@ type Client struct {
 	shares       volleyv1.ShareServiceClient
 	limits       volleyv1.LimitServiceClient
 	images       volleyv1.ImageServiceClient
+	aws          volleyv1.AwsServiceClient
 	access       volleyv1.AuthServiceClient
 	coordinators volleyv1.CoordinatorServiceClient
 	// secure is set if the connection uses TLS.
@@ -108,6 +109,7 @@ func New(conn grpc.ClientConnInterface) *Client {
 	c.shares = volleyv1.NewShareServiceClient(conn)
 	c.limits = volleyv1.NewLimitServiceClient(conn)
 	c.images = volleyv1.NewImageServiceClient(conn)
+	c.aws = volleyv1.NewAwsServiceClient(conn)
 	c.access = volleyv1.NewAuthServiceClient(conn)
 	c.coordinators = volleyv1.NewCoordinatorServiceClient(conn)
 	return c
@@ -913,6 +915,9 @@ func (c *Client) DeleteQueue(ctx context.Context, name string) error {
 	_, err := call(ctx, c, "remove queue "+name, c.queues.DeleteQueue, &volleyv1.DeleteQueueRequest{Name: name})
 	return err
 }
+
+// Aws returns the calls that manage the AWS Batch endpoint.
+func (c *Client) Aws() Aws { return Aws{client: c, service: c.aws} }
 
 // Shares lists the users and groups with their use, and the weights that were set.
 func (c *Client) Shares(ctx context.Context) (*volleyv1.ListSharesResponse, error) {

@@ -37,8 +37,11 @@ type Config struct {
 	// Socket is the path of a unix socket. Empty: none.
 	Socket string
 	// HTTP is the host:port that serves GET /metrics for Prometheus, without
-	// authentication. Empty: none.
+	// authentication, and the AWS Batch endpoint. Empty: none.
 	HTTP string
+	// HTTPCert and HTTPKey are PEM files with which HTTP is served over TLS. They
+	// are read again every minute. Empty: it is not encrypted.
+	HTTPCert, HTTPKey string
 	// Token is what callers must present, except through Conn. Not with TLS.
 	Token string
 	// TLS is the coordinator's identity, as server and as client, and CA the

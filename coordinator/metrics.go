@@ -4,9 +4,7 @@ package coordinator
 
 import (
 	"context"
-	"errors"
 	"log/slog"
-	"net"
 	"slices"
 	"strings"
 	"time"
@@ -17,7 +15,6 @@ import (
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/scheduler"
 	"github.com/volley-batch/volley/coordinator/state"
-	"github.com/volley-batch/volley/internal/scrape"
 	"github.com/volley-batch/volley/internal/usage"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -30,18 +27,6 @@ const (
 	maxSeries   = 100
 	otherSeries = "(other)"
 )
-
-// ErrMetrics is wrapped by the error of Open if it cannot listen on the metrics
-// address.
-var ErrMetrics = errors.New("listen for metrics")
-
-// serveMetrics answers scrapes on the listener until ctx ends.
-func serveMetrics(ctx context.Context, l net.Listener, c *collector) {
-	c.log.Info("serving metrics", "address", l.Addr().String())
-	if err := scrape.Serve(ctx, l, scrape.New(c.log, c)); err != nil {
-		c.log.Warn("metrics server failed", "error", err)
-	}
-}
 
 // collector exports the metrics of one coordinator. Cluster metrics come from
 // its applied state: every coordinator has them, and a follower may lag. Only

@@ -24,6 +24,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/api"
 	"github.com/volley-batch/volley/coordinator/auth"
+	"github.com/volley-batch/volley/coordinator/awsbatch"
 	"github.com/volley-batch/volley/coordinator/blob"
 	"github.com/volley-batch/volley/coordinator/dispatch"
 	"github.com/volley-batch/volley/coordinator/engine"
@@ -31,6 +32,8 @@ import (
 	"github.com/volley-batch/volley/coordinator/journal"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/credential"
+	"github.com/volley-batch/volley/internal/scrape"
+	"github.com/volley-batch/volley/internal/secret"
 	"github.com/volley-batch/volley/internal/usage"
 	"github.com/volley-batch/volley/internal/wire"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -39,8 +42,9 @@ import (
 // Server is a running coordinator.
 type Server struct {
 	cfg Config
-	// addr and metricsAddr are the listen addresses; empty if there is none.
-	addr, metricsAddr string
+	// addr is the listen address; empty if there is none.
+	addr string
+	http *httpServer // nil without Config.HTTP
 
 	engine       *engine.Engine
 	dispatch     *dispatch.Dispatcher
@@ -48,6 +52,7 @@ type Server struct {
 	peers        *peerGroup
 	coordinators *coordinatorService
 	pauses       pauseDetector
+	awsKeys      *auth.AwsKeyGate
 
 	// Nil without TLS.
 	auth        *auth.Authorizer
@@ -130,21 +135,19 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 		outer = append(outer, l)
 		s.addr = l.Addr().String()
 	}
-	var metrics net.Listener
-	if c.HTTP != "" {
-		if metrics, err = lc.Listen(ctx, "tcp", c.HTTP); err != nil {
-			return nil, fmt.Errorf("%w on %s: %w", ErrMetrics, c.HTTP, rootCause(err))
-		}
-		defer func() {
-			if err != nil {
-				_ = metrics.Close()
-			}
-		}()
-		s.metricsAddr = metrics.Addr().String()
-	}
 	s.peers = &peerGroup{addr: s.addr, log: c.Logger}
 	if c.Cluster != nil {
 		s.peers.id, s.peers.addr = c.Cluster.NodeID, cmp.Or(c.Cluster.Advertise, s.addr)
+	}
+	if c.HTTP != "" {
+		if s.http, err = listenHTTP(ctx, &c, s.peers.addr); err != nil {
+			return nil, err
+		}
+		defer func() {
+			if err != nil {
+				_ = s.http.listener.Close()
+			}
+		}()
 	}
 	switch {
 	case c.TLS != nil:
@@ -215,6 +218,7 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 	}
 	a.Engine = s.engine
 	s.api = api.New(a)
+	s.awsKeys = auth.NewAwsKeyGate(auth.Config{Audit: c.Audit, Logger: c.Logger}, s.api.Aws.Key)
 	s.coordinators = &coordinatorService{
 		engine: s.engine, peers: s.peers, gossip: s.gossip, log: c.Logger, outputs: s.api.Outputs, store: blobs,
 		version: c.Version, started: started, tls: c.TLS, audit: c.Audit,
@@ -285,14 +289,31 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 		})
 	}
 	s.serve(outer)
-	if metrics != nil {
-		source := &collector{engine: s.engine, dispatch: s.dispatch, version: c.Version, log: c.Logger}
-		s.running.Go(func() { serveMetrics(run, metrics, source) })
+	if s.conn, err = s.connect(); err == nil && s.http != nil {
+		err = s.serveHTTP(run, secrets)
 	}
-	if s.conn, err = s.connect(); err != nil {
+	if err != nil {
 		return nil, fmt.Errorf("open the coordinator: %w", err)
 	}
 	return s, nil
+}
+
+// serveHTTP starts to serve the metrics and the AWS Batch endpoint, until ctx ends.
+func (s *Server) serveHTTP(ctx context.Context, secrets *secret.Keeper) error {
+	// Not Conn, on which the answers to clients that poll would hold up a worker of this process.
+	conn, err := s.connect()
+	if err != nil {
+		return err
+	}
+	metrics := scrape.New(s.cfg.Logger, &collector{engine: s.engine, dispatch: s.dispatch, version: s.cfg.Version, log: s.cfg.Logger})
+	endpoint := awsbatch.NewEndpoint(awsbatch.EndpointConfig{
+		Conn: conn, Secret: func(id string) (string, error) { return auth.AwsSecret(secrets, id) }, BadSignature: s.awsKeys.RecordBadSignature,
+	})
+	s.running.Go(func() {
+		defer conn.Close()
+		s.http.serve(ctx, metrics, endpoint)
+	})
+	return nil
 }
 
 // rootCause returns the errno in err, if any. The wrapping text repeats the
@@ -381,9 +402,14 @@ func (s *Server) newGRPC(unary grpc.UnaryServerInterceptor, stream grpc.StreamSe
 	if unary != nil {
 		more = append(more, grpc.ChainUnaryInterceptor(unary), grpc.ChainStreamInterceptor(stream))
 	}
+	if s.http != nil {
+		more = append(more, grpc.ChainUnaryInterceptor(s.http.addURL))
+	}
 	if s.peers.forward != nil {
 		more = append(more, grpc.ChainUnaryInterceptor(s.peers.forward.Unary()), grpc.ChainStreamInterceptor(s.peers.forward.Stream()))
 	}
+	// Also without Config.HTTP: other coordinators may have it.
+	more = append(more, grpc.ChainUnaryInterceptor(s.awsKeys.Unary), grpc.ChainStreamInterceptor(s.awsKeys.Stream))
 	keep := s.probe
 	if s.auth != nil {
 		keep.MaxConnectionAge = auth.MaxConnectionAge
@@ -501,7 +527,20 @@ func (s *Server) Close() error {
 }
 
 // MetricsAddr returns the address of the metrics, or "" if they are not served.
-func (s *Server) MetricsAddr() string { return s.metricsAddr }
+func (s *Server) MetricsAddr() string {
+	if s.http == nil {
+		return ""
+	}
+	return s.http.listener.Addr().String()
+}
+
+// HTTPURL returns where clients reach the AWS Batch endpoint, or "" if it is not served.
+func (s *Server) HTTPURL() string {
+	if s.http == nil {
+		return ""
+	}
+	return s.http.url
+}
 
 // Leads reports whether this coordinator is the leader.
 func (s *Server) Leads() bool { return s.engine.Leading() }

@@ -28,7 +28,7 @@ const defaultListen = "127.0.0.1:7480"
 type coordinatorOptions struct {
 	data   string
 	listen string
-	http   string
+	http   httpOptions
 	// advertise applies in a cluster only.
 	advertise       string
 	lease           time.Duration
@@ -59,7 +59,7 @@ of a cluster: it may listen on any address, uses TLS, and requires client certif
 	f := c.Flags()
 	f.StringVar(&o.data, "data", "", "state `directory` (required)")
 	f.StringVar(&o.listen, "listen", defaultListen, "`address` of the API, which must be loopback outside a cluster; port 0 picks a free one")
-	f.StringVar(&o.http, "http", metricsOff, "`address` of the metrics for Prometheus (GET /metrics, without a login), as in 127.0.0.1:7481, or off")
+	o.http.register(f)
 	f.StringVar(&o.advertise, "advertise", "", "`address` at which the cluster reaches this coordinator (default: that of --listen)")
 	durationFlag(f, &o.lease, "worker-lease", coordinator.DefaultWorkerLease, "how long a worker may be silent before it counts as lost")
 	durationFlag(f, &o.reconnect, "worker-reconnect", coordinator.DefaultReconnectGrace, "how long a worker has to reconnect after its connection ends")
@@ -95,12 +95,10 @@ func runCoordinator(ctx context.Context, a *app, o coordinatorOptions) (err erro
 		DataDir: o.data, Listen: o.listen, Version: version(), Logger: log,
 		WorkerLease: o.lease, ReconnectGrace: min(o.reconnect, o.lease), ProbeGrace: min(o.probe, o.lease), ReturnGrace: o.away, KeepAge: o.keepAge, KeepJobs: o.keepJobs,
 	}
-	if o.http != metricsOff && o.http != "" {
-		if _, _, err := net.SplitHostPort(o.http); err != nil {
-			return usagef("--http %q: want HOST:PORT, :PORT or off", o.http)
-		}
-		c.HTTP = o.http
+	if err := o.http.check(); err != nil {
+		return err
 	}
+	c.HTTP, c.HTTPCert, c.HTTPKey = o.http.addr, o.http.cert, o.http.key
 	if several, err := loadClusterConfig(o, &c); err != nil || several {
 		if err == nil {
 			err = o.addGossip(ctx, &c)

@@ -19,6 +19,7 @@ func newDevCommand(a *app) *cobra.Command {
 	var listen, fake, keep string
 	var jobs int
 	var ended keepOptions
+	var http httpOptions
 	c := &cobra.Command{
 		Use:   "dev",
 		Short: "Run a coordinator and a worker for this directory",
@@ -27,18 +28,22 @@ the state in .volley. Commands in this directory and below find it automatically
 others need its address.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return runDev(cmd.Context(), a, listen, jobs, fake, keep, ended)
+			return runDev(cmd.Context(), a, listen, jobs, fake, keep, ended, http)
 		},
 	}
 	c.Flags().StringVar(&listen, "listen", defaultListen, "loopback `address` of the API; port 0 picks a free one")
 	c.Flags().IntVarP(&jobs, "jobs", "j", 0, "CPUs of the worker, which is how many one-CPU tasks run at once (default: all)")
 	ended.register(c.Flags())
+	http.register(c.Flags())
 	c.Flags().StringVar(&fake, "fake-gpus", "", fakeGPUsHelp)
 	maxOutputFlag(c.Flags(), &keep)
 	return c
 }
 
-func runDev(ctx context.Context, a *app, listen string, jobs int, fake, keep string, ended keepOptions) (err error) {
+func runDev(ctx context.Context, a *app, listen string, jobs int, fake, keep string, ended keepOptions, http httpOptions) (err error) {
+	if err := http.check(); err != nil {
+		return err
+	}
 	if err := ended.check(); err != nil {
 		return err
 	}
@@ -79,7 +84,7 @@ func runDev(ctx context.Context, a *app, listen string, jobs int, fake, keep str
 		return err
 	}
 	in, err := embedded.Open(ctx, embedded.Config{
-		Store: store, Supervisor: supervisor, KeepAge: ended.age, KeepJobs: ended.jobs,
+		Store: store, Supervisor: supervisor, KeepAge: ended.age, KeepJobs: ended.jobs, HTTP: http.addr, HTTPCert: http.cert, HTTPKey: http.key,
 		Dir: dir, Worker: true, Listen: listen, Token: token, Version: version(), Logger: a.logger(),
 		Capacity: &volleyv1.Resources{CpuMilli: int64(jobs) * 1000}, Devices: devices, MaxOutput: kept, RemoteShell: executablePath(),
 	})
@@ -98,6 +103,9 @@ func runDev(ctx context.Context, a *app, listen string, jobs int, fake, keep str
 	a.printf("volley %s serves %s\n", version(), filepath.Dir(dir))
 	a.printf("  here and below   volley submit FILE\n")
 	a.printf("  elsewhere        VOLLEY_ADDR=%s volley submit FILE\n", in.ListenAddr())
+	if url := in.HTTPURL(); url != "" {
+		a.printf("  AWS Batch        eval \"$(volley aws env)\" points clients at %s\n", url)
+	}
 	a.printf("Ctrl-C stops it; unfinished jobs continue at the next start\n")
 	select {
 	case <-ctx.Done():

@@ -71,7 +71,11 @@ func (s *Service) NewCall(ctx context.Context, region string) (*Call, error) {
 	if err != nil {
 		return nil, toError(err)
 	}
-	return &Call{Scope: awsid.Scope{Region: region, Account: r.GetSettings().GetAccount()}, JobPrefix: r.GetJobIdPrefix(), Settings: r.GetSettings()}, nil
+	return newCall(r, region), nil
+}
+
+func newCall(r *volleyv1.GetAwsSettingsResponse, region string) *Call {
+	return &Call{Scope: awsid.Scope{Region: region, Account: r.GetSettings().GetAccount()}, JobPrefix: r.GetJobIdPrefix(), Settings: r.GetSettings()}
 }
 
 // Invoke runs an operation, such as "SubmitJob", with its request and response in JSON. What AWS has in the

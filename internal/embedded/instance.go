@@ -53,6 +53,14 @@ func (in *Instance) ListenAddr() string {
 	return in.owner.srv.Addr()
 }
 
+// HTTPURL is where an owner serves Config.HTTP; empty if it does not.
+func (in *Instance) HTTPURL() string {
+	if in.owner == nil {
+		return ""
+	}
+	return in.owner.srv.HTTPURL()
+}
+
 // IsOwner reports whether the coordinator runs in this process.
 func (in *Instance) IsOwner() bool { return in.owner != nil }
 

@@ -100,6 +100,9 @@ type Config struct {
 	// if another process owns the directory.
 	Listen string
 
+	// HTTP, HTTPCert and HTTPKey are those of coordinator.Config. They are ignored like Listen.
+	HTTP, HTTPCert, HTTPKey string
+
 	// Token authenticates clients. Default: a new one for each owner.
 	Token string
 

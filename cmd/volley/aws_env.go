@@ -1,0 +1,154 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/url"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/lazyregexp"
+	"github.com/volley-batch/volley/internal/render"
+)
+
+// awsEnvOptions say how the variables for AWS clients are printed.
+type awsEnvOptions struct {
+	shell, region, url string
+	perService         bool
+}
+
+var awsRegionRE = lazyregexp.New(`^[a-z0-9-]{1,64}$`)
+
+func (o *awsEnvOptions) register(c *cobra.Command) {
+	const shells = "sh, fish or powershell"
+	f := c.Flags()
+	f.StringVar(&o.shell, "shell", "", "`syntax` of the lines: "+shells+" (default: by $SHELL, else sh)")
+	f.StringVar(&o.region, "region", "", "`region` in ARNs; any will do (default: $AWS_REGION, else us-east-1)")
+	f.StringVar(&o.url, "url", "", "`URL` of the endpoint, as behind a proxy (default: the coordinator's --http)")
+	f.BoolVar(&o.perService, "per-service", false, "point only Batch, CloudWatch Logs and STS at Volley, and leave AWS_ENDPOINT_URL as it is")
+	completeWords(c, "shell", shells)
+}
+
+// complete checks the flags and fills in the defaults that the environment has.
+func (o *awsEnvOptions) complete(getenv func(string) string) error {
+	byLogin := map[string]string{"fish": "fish", "pwsh": "powershell"}[filepath.Base(getenv("SHELL"))]
+	o.shell, o.region = cmp.Or(o.shell, byLogin, "sh"), cmp.Or(o.region, getenv("AWS_REGION"), getenv("AWS_DEFAULT_REGION"), "us-east-1")
+	if !slices.Contains([]string{"sh", "bash", "zsh", "fish", "powershell"}, o.shell) {
+		return usagef("--shell %q: want sh, fish or powershell", o.shell)
+	}
+	if !awsRegionRE.MatchString(o.region) {
+		return usagef("region %q: want lower-case letters, digits and '-', as in --region eu-west-1", o.region)
+	}
+	if u, err := url.Parse(o.url); o.url != "" && (err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "") {
+		return usagef("--url %q: want http://HOST:PORT or https://HOST", o.url)
+	}
+	return nil
+}
+
+// findURL asks the coordinator, unless --url was given.
+func (o *awsEnvOptions) findURL(ctx context.Context, s *session) error {
+	if o.url != "" {
+		return nil
+	}
+	r, err := s.Aws().Settings(ctx)
+	if o.url = r.GetUrl(); err == nil && o.url == "" {
+		start := "start the coordinator with --http HOST:PORT, or give the address of one that has it with --url"
+		if s.embedded != nil {
+			start = "start `volley dev --http 127.0.0.1:7481` here, and leave it running"
+		}
+		return &client.Error{Kind: client.Refused, Msg: "nothing serves the AWS Batch endpoint: " + start}
+	}
+	return err
+}
+
+// script returns the lines that make AWS clients use a key.
+func (o *awsEnvOptions) script(keyID, secret string) string {
+	set := [][2]string{{"AWS_ENDPOINT_URL", o.url}}
+	ofServices := []string{"AWS_ENDPOINT_URL_BATCH", "AWS_ENDPOINT_URL_CLOUDWATCH_LOGS", "AWS_ENDPOINT_URL_STS"}
+	unset := []string{"AWS_SESSION_TOKEN", "AWS_SECURITY_TOKEN", "AWS_CREDENTIAL_EXPIRATION"} // they belong to another key
+	if o.perService {
+		set = nil
+		for _, name := range ofServices {
+			set = append(set, [2]string{name, o.url})
+		}
+	} else {
+		unset = append(unset, ofServices...) // they would win
+	}
+	set = append(set, [][2]string{{"AWS_ACCESS_KEY_ID", keyID}, {"AWS_SECRET_ACCESS_KEY", secret}, {"AWS_REGION", o.region}, {"AWS_DEFAULT_REGION", o.region}}...)
+	var b strings.Builder
+	switch o.shell {
+	case "fish":
+		fmt.Fprintf(&b, "set -e %s;\n", strings.Join(unset, " "))
+		for _, v := range set {
+			fmt.Fprintf(&b, "set -gx %s '%s';\n", v[0], strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(v[1]))
+		}
+	case "powershell":
+		fmt.Fprintf(&b, "Remove-Item -ErrorAction Ignore Env:%s\n", strings.Join(unset, ", Env:"))
+		for _, v := range set {
+			fmt.Fprintf(&b, "$Env:%s = '%s'\n", v[0], powerShellQuoteRE.ReplaceAllString(v[1], "$0$0"))
+		}
+	default:
+		for _, v := range set {
+			fmt.Fprintf(&b, "export %s=%s\n", v[0], quoteForSh(v[1]))
+		}
+		fmt.Fprintf(&b, "unset %s\n", strings.Join(unset, " "))
+	}
+	return b.String()
+}
+
+var (
+	// PowerShell ends a string at typographic quotes too.
+	powerShellQuoteRE = lazyregexp.New(`['\x{2018}-\x{201b}]`)
+	plainShWordRE     = lazyregexp.New(`^[A-Za-z0-9+/:._-]+$`)
+)
+
+func quoteForSh(s string) string {
+	if plainShWordRE.MatchString(s) {
+		return s
+	}
+	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+}
+
+func newAwsEnvCommand(a *app) *cobra.Command {
+	var o awsEnvOptions
+	c := &cobra.Command{
+		Use:   "env",
+		Short: "Print the variables that point AWS clients at Volley",
+		Long: `Print shell lines that set the endpoint, your personal key and a region. The key has
+your name, role and groups. In a cluster it ends with your present certificate, in 10
+to 30 days; volley aws key create makes keys for services.
+
+The lines send all services to Volley, so that nothing goes to AWS by mistake. For S3,
+also set AWS_ENDPOINT_URL_S3.`,
+		Example: "  eval \"$(volley aws env)\"\n  volley aws env --shell fish | source\n  volley aws env --shell powershell | Invoke-Expression",
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := o.complete(a.getenv); err != nil {
+				return err
+			}
+			return a.withSession(cmd.Context(), func(s *session) error {
+				if err := o.findURL(cmd.Context(), s); err != nil {
+					return err
+				}
+				r, err := s.Aws().PersonalKey(cmd.Context())
+				if err != nil {
+					return err
+				}
+				if at := r.GetKey().GetExpiresAt(); at != 0 && a.terminal(a.err) {
+					fmt.Fprintf(a.err, "the key is valid until %s\n", render.Time(at))
+				}
+				_, err = fmt.Fprint(a.out, o.script(r.GetKey().GetId(), r.GetSecret()))
+				return err
+			})
+		},
+	}
+	o.register(c)
+	return c
+}
