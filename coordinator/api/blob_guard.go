@@ -15,8 +15,9 @@ import (
 )
 
 // blobGuard decides which blobs exist for a user: those that the user has uploaded, and those of
-// loaded images and of jobs that the user may read. Knowing a digest is not enough, since the
-// checksum of a file may be public when the file is not. It is safe for concurrent use.
+// loaded images, of active definitions and of jobs that the user may read. Knowing a digest is not
+// enough, since the checksum of a file may be public when the file is not. It is safe for
+// concurrent use.
 type blobGuard struct {
 	mu sync.Mutex
 	// allowed has the time of the last use. It is not durable: uploadReceipts has the
@@ -72,7 +73,7 @@ func (g *blobGuard) forgetUsedBefore(before time.Time) {
 	maps.DeleteFunc(g.allowed, func(_ userBlob, used time.Time) bool { return used.Before(before) })
 }
 
-// dropReadableBlobs removes the digests of loaded images, and of jobs that who may read.
+// dropReadableBlobs removes the digests of loaded images, of active definitions, and of jobs that who may read.
 func dropReadableBlobs(ctx context.Context, eng Engine, who caller, digests map[string]bool) error {
 	drop := func(list [][]byte) {
 		for _, d := range list {
@@ -81,8 +82,14 @@ func dropReadableBlobs(ctx context.Context, eng Engine, who caller, digests map[
 	}
 	var ids []uint64
 	var loaded []*volleyv1.Image
-	if err := eng.View(ctx, func(st *state.State) { ids, loaded = st.JobIDs(), st.LoadedImages() }); err != nil {
+	var definitions []*volleyv1.Definition
+	if err := eng.View(ctx, func(st *state.State) {
+		ids, loaded, definitions = st.JobIDs(), st.LoadedImages(), st.Definitions().WithFiles()
+	}); err != nil {
 		return err
+	}
+	for _, d := range definitions {
+		drop(blobsOfJob(d.GetSpec()))
 	}
 	for _, img := range loaded {
 		drop(layerBlobs(img))

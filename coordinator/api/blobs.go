@@ -281,16 +281,24 @@ func (s *BlobService) Collect(ctx context.Context, since time.Time) (int, error)
 // jobsPerView is how many jobs one view reads.
 const jobsPerView = 256
 
-// Referenced returns the digests that the jobs and loaded images in this coordinator's state
-// reference. The blobs of a job that is submitted meanwhile are safe, because
+// Referenced returns the digests that the jobs, active definitions and loaded images in this
+// coordinator's state reference. The blobs of a job that is submitted meanwhile are safe, because
 // the submit has just marked them as used.
 func (s *BlobService) Referenced(ctx context.Context) (map[string]bool, error) {
 	var ids []uint64
 	var loaded []*volleyv1.Image
-	if err := s.engine.ViewLocal(ctx, func(st *state.State) { ids, loaded = st.JobIDs(), st.LoadedImages() }); err != nil {
+	var definitions []*volleyv1.Definition
+	if err := s.engine.ViewLocal(ctx, func(st *state.State) {
+		ids, loaded, definitions = st.JobIDs(), st.LoadedImages(), st.Definitions().WithFiles()
+	}); err != nil {
 		return nil, err
 	}
 	named := map[string]bool{}
+	for _, d := range definitions {
+		for _, digest := range blobsOfJob(d.GetSpec()) {
+			named[string(digest)] = true
+		}
+	}
 	for _, img := range loaded {
 		for _, digest := range layerBlobs(img) {
 			named[string(digest)] = true

@@ -94,7 +94,7 @@ func (c caller) jobNamed(st *state.State, name string) uint64 {
 // namesJobOfStranger reports whether id, which lookupJob has resolved to j, gives by its name a job that the caller
 // may not read. Names are not unique, so the caller more likely means a job of their own that does not exist.
 func (c caller) namesJobOfStranger(st *state.State, id string, j *state.Job) bool {
-	job, _, _, byNumber := state.ParseID(id)
+	job, _, _, byNumber := parseJobID(st, id)
 	return c.accessTo(st, j) == seeJob && (!byNumber || job != j.ID)
 }
 

@@ -28,7 +28,7 @@ var publicFields = map[protoreflect.Name][]protoreflect.Name{
 		"id", "name", "queue", "state", "status_reason", "size", "array", "counts", "created_at", "started_at", "stopped_at",
 		"priority", "stale_results", "lost_attempts", "labels", "task_ms", "cancelled", "finished_attempts", "nodes",
 		"ranks_per_node", "gang_attempt", "multi_node", "user", "interruptions", "cost", "kept_done", "records", "image_wait",
-		"group", "hidden", "read_only", "cancelled_by",
+		"group", "hidden", "read_only", "cancelled_by", "terminated",
 	},
 	"JobSpec": {
 		"name", "queue", "env", "resources", "concurrency", "retry", "timeout_ms", "grace_ms", "depends_on", "priority", "labels",

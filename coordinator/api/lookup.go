@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/awsid"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -73,7 +74,7 @@ func viewJobByNumber(ctx context.Context, eng Engine, job uint64, f func(st *sta
 // lookupJob resolves id, id:index, name or name:index. For names see
 // caller.jobNamed. Ranks are written with '#'.
 func lookupJob(st *state.State, who caller, id string) (job, index uint64, task, ok bool) {
-	if job, index, task, ok := state.ParseID(id); ok {
+	if job, index, task, ok := parseJobID(st, id); ok {
 		return job, index, task, st.Job(job) != nil
 	}
 	name, tail := id, ""
@@ -89,6 +90,16 @@ func lookupJob(st *state.State, who caller, id string) (job, index uint64, task,
 		}
 	}
 	return job, index, task, true
+}
+
+// parseJobID is state.ParseID, which also takes the UUID that the AWS Batch endpoint gives a job.
+func parseJobID(st *state.State, id string) (job, index uint64, task, ok bool) {
+	if strings.Count(id, "-") == 4 { // computing the prefix costs a hash
+		if number, ok := awsid.ParseJobID(awsid.JobPrefix(st.ClusterID()), id); ok {
+			id = number
+		}
+	}
+	return state.ParseID(id)
 }
 
 func formatID(job uint64) string { return strconv.FormatUint(job, 10) }

@@ -93,7 +93,10 @@ type Server struct {
 	shares  *shareService
 	limits  *limitService
 	images  *imageService
-	aws     *awsService
+
+	definitions *definitionService
+	tags        *tagService
+	aws         *awsService
 
 	hub    *hub
 	points *pointCache
@@ -151,7 +154,10 @@ func New(c Config) *Server {
 		aws:     newAwsService(c, awsCache),
 		queues:  &queueService{engine: c.Engine},
 		shares:  &shareService{engine: c.Engine},
+		tags:    &tagService{engine: c.Engine},
 		limits:  &limitService{engine: c.Engine, permits: c.Permits},
+
+		definitions: &definitionService{engine: c.Engine, blobs: blobs},
 	}
 }
 
@@ -166,6 +172,8 @@ func (s *Server) Register(r grpc.ServiceRegistrar) {
 	volleyv1.RegisterShareServiceServer(r, s.shares)
 	volleyv1.RegisterLimitServiceServer(r, s.limits)
 	volleyv1.RegisterImageServiceServer(r, s.images)
+	volleyv1.RegisterDefinitionServiceServer(r, s.definitions)
+	volleyv1.RegisterTagServiceServer(r, s.tags)
 	volleyv1.RegisterAwsServiceServer(r, s.aws)
 }
 

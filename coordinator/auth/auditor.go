@@ -153,6 +153,14 @@ func auditObject(m any) string {
 	case interface{ GetKey() *volleyv1.AwsKey }:
 		k := m.GetKey()
 		return truncate(cmp.Or(k.GetId(), "key") + " for " + k.GetRole() + "/" + k.GetUser() + describeGroups(k.GetGroups(), k.GetLeads()))
+	case *volleyv1.RegisterDefinitionRequest:
+		return "definition " + m.GetDefinition().GetName()
+	case *volleyv1.RegisterDefinitionResponse:
+		return fmt.Sprintf("revision %d", m.GetDefinition().GetRevision())
+	case *volleyv1.DeregisterDefinitionRequest:
+		return "definition " + m.GetDefinition()
+	case *volleyv1.ChangeTagsRequest:
+		return "tags of " + strings.ToLower(strings.TrimPrefix(m.GetKind().String(), "RESOURCE_KIND_")) + " " + m.GetName()
 	case *volleyv1.RemoveImageRequest:
 		return "image " + m.GetImage()
 	case interface{ GetImage() *volleyv1.Image }:

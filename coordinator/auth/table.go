@@ -96,6 +96,13 @@ var accessRules = map[string]accessRule{
 	// Whoever may use a limit through a job may also use it directly.
 	limits + "Permit": {minRole: pki.Submitter},
 
+	volleyv1.DefinitionService_GetDefinition_FullMethodName:        {minRole: pki.Viewer},
+	volleyv1.DefinitionService_ListDefinitions_FullMethodName:      {minRole: pki.Viewer},
+	volleyv1.DefinitionService_RegisterDefinition_FullMethodName:   {minRole: pki.Submitter, writes: true},
+	volleyv1.DefinitionService_DeregisterDefinition_FullMethodName: {minRole: pki.Submitter, writes: true},
+	// For jobs and definitions; package api asks more for other resources.
+	volleyv1.TagService_ChangeTags_FullMethodName: {minRole: pki.Submitter, writes: true},
+
 	images + "ListImages": {minRole: pki.Viewer},
 	// Whoever may submit a job can have nodes pull any image.
 	images + "PullImage": {minRole: pki.Submitter, writes: true},

@@ -374,7 +374,9 @@ func (c *Core) entryTime(now time.Time) int64 { return max(now.UnixMilli(), c.st
 
 // addsWork reports whether the entry is refused while the disk is nearly full. All others concern
 // existing work, and free space in the end.
-func addsWork(e *journalv1.Entry) bool { return e.GetSubmit() != nil || e.GetRerun() != nil }
+func addsWork(e *journalv1.Entry) bool {
+	return e.GetSubmit() != nil || e.GetRerun() != nil || e.GetDefinitionRegister() != nil
+}
 
 func (c *Core) checkSpace() error {
 	if j, ok := c.journal.(interface{ CheckSpace() error }); ok {
@@ -468,6 +470,7 @@ func (c *Core) Tick(now time.Time) {
 	if at >= c.purgeAt {
 		c.purgeAt = at + time.Second
 		purgeOldJobs(c.state, propose, &c.opts, now)
+		purgeOldDefinitions(c.state, propose, &c.opts, now)
 		forgetOldNodes(c.state, propose, &c.opts, now)
 	}
 }

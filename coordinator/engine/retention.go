@@ -33,6 +33,25 @@ func purgeOldJobs(s *state.State, propose proposeFunc, o *Options, now time.Time
 	}
 }
 
+// purgeOldDefinitions forgets inactive definitions by the rules for ended jobs.
+func purgeOldDefinitions(s *state.State, propose proposeFunc, o *Options, now time.Time) {
+	if s.Definitions().Inactive() == 0 {
+		return
+	}
+	old := 0
+	for d := range s.Definitions().Expiring {
+		tooMany := o.KeepJobs >= 0 && s.Definitions().Inactive()-old > o.KeepJobs
+		tooOld := o.KeepAge >= 0 && now.Sub(time.UnixMilli(d.GetDeregisteredAt())) > o.KeepAge
+		if !tooMany && !tooOld || old == maxPurge {
+			break
+		}
+		old++
+	}
+	if old > 0 {
+		_ = propose(&journalv1.Entry{Op: &journalv1.Entry_DefinitionsPurge{DefinitionsPurge: uint32(old)}})
+	}
+}
+
 // forgetOldNodes forgets nodes that were lost or have left long ago.
 func forgetOldNodes(s *state.State, propose proposeFunc, o *Options, now time.Time) {
 	if o.KeepNodes < 0 {

@@ -105,6 +105,14 @@ func newJob(op *journalv1.Submit, id, epoch uint64, now int64) *Job {
 // Name of the job.
 func (j *Job) Name() string { return j.Spec.GetName() }
 
+// Tags that the job has now, sorted by key. They must not be written to.
+func (j *Job) Tags() []*volleyv1.Tag {
+	if j.changedTags != nil {
+		return *j.changedTags
+	}
+	return j.Spec.GetTags()
+}
+
 // IDString is the public job id.
 func (j *Job) IDString() string { return strconv.FormatUint(j.ID, 10) }
 
@@ -826,7 +834,7 @@ func (j *Job) Proto() *volleyv1.Job {
 		Priority: j.Spec.GetPriority(), StaleResults: j.stale, LostAttempts: j.lostRuns,
 		Labels: j.Spec.GetLabels(), Metric: j.Spec.GetMetric(), TaskMs: j.taskUS / 1000, Cancelled: j.cancel,
 		FinishedAttempts: j.attempts, KeptDone: j.KeptDone, Records: j.RecordCounts(),
-		Definition: j.Spec.GetDefinition(), Terminated: j.terminate, ShareIdentifier: j.Spec.GetAws().GetShareIdentifier(),
+		Definition: j.Spec.GetDefinition(), Tags: j.Tags(), Terminated: j.terminate, ShareIdentifier: j.Spec.GetAws().GetShareIdentifier(),
 	}
 	if multi := j.multiNode; multi != nil {
 		p.MultiNode, p.Nodes, p.GangAttempt, p.RanksPerNode = true, multi.Nodes, multi.Attempt, uint32(multi.RanksPerNode())

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
 
@@ -24,6 +25,8 @@ type jobProgress struct {
 	cancelReason string
 	// cancelledBy is the user who last cancelled the whole job; empty: not known.
 	cancelledBy string
+	// changedTags replaces the tags of the spec; nil: they were never changed. The list is never written to.
+	changedTags *[]*volleyv1.Tag
 
 	leases idList
 	// fence: no tasks are added to leases with a smaller number, see loseTasks.
@@ -59,7 +62,7 @@ func (p *jobProgress) isBlank() bool {
 	return p.leases.Len() == 0 && len(p.chunks) == 0 && len(p.origins) == 0 && len(p.reasons) == 1 && p.reasons[0] == reason{} &&
 		p.cancelled.Empty() && p.depFailed.Empty() && p.killing.Empty() && p.stopping.Empty() && p.reclaimed == nil && p.cancelReason == "" && p.cancelledBy == "" &&
 		p.fence|p.leased|p.running|p.succeeded|p.failed|p.skipped|p.slots == 0 && p.leasesWaitingForPermits == 0 &&
-		p.jobStats == jobStats{countInterruptions: true} && p.best == Best{}
+		p.jobStats == jobStats{countInterruptions: true} && p.best == Best{} && p.changedTags == nil
 }
 
 // clone copies everything that an entry may write to.

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"maps"
 	"slices"
 
@@ -35,6 +36,7 @@ type Frozen struct {
 	aws      []*journalv1.SnapshotFrame
 	access   *journalv1.SnapshotAccess // nil: nothing
 
+	definitions iter.Seq[*journalv1.SnapshotFrame]
 	preemptions *journalv1.SnapshotPreemptions // nil: there were none
 
 	faultinject faultHooks
@@ -81,6 +83,11 @@ func (f *Frozen) Write(w io.Writer) error {
 		if err := put(&journalv1.SnapshotFrame{Frame: &journalv1.SnapshotFrame_Job{Job: f.faultinject.snapshot(j.snapshot())}}); err != nil {
 			return err
 		}
+		if j.changedTags != nil {
+			if err := put(&journalv1.SnapshotFrame{Frame: &journalv1.SnapshotFrame_JobTags{JobTags: &volleyv1.ChangeTagsRequest{Add: j.Tags()}}}); err != nil {
+				return err
+			}
+		}
 		for part := range slices.Chunk(j.HeldRows(), rowsPerFrame) {
 			if err := put(&journalv1.SnapshotFrame{Frame: &journalv1.SnapshotFrame_HeldRows{HeldRows: part}}); err != nil {
 				return err
@@ -114,6 +121,11 @@ func (f *Frozen) Write(w io.Writer) error {
 	}
 	for _, p := range f.spots {
 		if err := put(&journalv1.SnapshotFrame{Frame: &journalv1.SnapshotFrame_SpotPool{SpotPool: p}}); err != nil {
+			return err
+		}
+	}
+	for m := range f.definitions {
+		if err := put(m); err != nil {
 			return err
 		}
 	}
@@ -191,6 +203,12 @@ func Read(r io.Reader) (*State, error) {
 			_, err = s.quotas.put(m.Quota)
 		case *journalv1.SnapshotFrame_Preemptions:
 			err = s.preemptions.restore(m.Preemptions)
+		case *journalv1.SnapshotFrame_Definition:
+			err = s.definitions.restore(m.Definition)
+		case *journalv1.SnapshotFrame_PurgedDefinition:
+			err = s.definitions.restorePurged(m.PurgedDefinition)
+		case *journalv1.SnapshotFrame_JobTags:
+			err = readJobTags(job, m.JobTags)
 		case *journalv1.SnapshotFrame_Image:
 			_, err = s.images.put(m.Image)
 		case *journalv1.SnapshotFrame_Limit:

@@ -21,6 +21,7 @@ func shareSpecParts(spec, earlier *volleyv1.JobSpec) {
 	}
 	shareString(&spec.Queue, earlier.GetQueue())
 	shareString(&spec.Group, earlier.GetGroup())
+	shareString(&spec.Definition, earlier.GetDefinition())
 	shareString(&spec.Run, earlier.GetRun())
 	shareString(&spec.Workdir, earlier.GetWorkdir())
 	shareString(&spec.SubmitDir, earlier.GetSubmitDir())
@@ -30,6 +31,8 @@ func shareSpecParts(spec, earlier *volleyv1.JobSpec) {
 	shareList(&spec.Env, earlier.GetEnv(), shareMessage)
 	shareList(&spec.Inputs, earlier.GetInputs(), shareMessage)
 	shareList(&spec.Labels, earlier.GetLabels(), shareMessage)
+	shareList(&spec.Parameters, earlier.GetParameters(), shareMessage)
+	shareList(&spec.Tags, earlier.GetTags(), shareMessage)
 	shareList(&spec.Limits, earlier.GetLimits(), shareMessage)
 	shareList(&spec.DependsOn, earlier.GetDependsOn(), shareMessage)
 	shareMessage(&spec.Resources, earlier.GetResources())

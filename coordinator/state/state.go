@@ -48,6 +48,8 @@ type Result struct {
 	Lease uint64
 	// Worker number of a Hello.
 	Worker uint32
+	// Revision of a registered definition.
+	Revision uint32
 }
 
 // State is everything that the cluster knows. See the package comment for the contract.
@@ -66,6 +68,8 @@ type State struct {
 	images imageTable
 	shares ShareSettings
 	aws    AwsTable
+
+	definitions Definitions
 
 	accounts accountTable
 	lines    lineTable
@@ -86,6 +90,7 @@ type State struct {
 func New() *State {
 	s := &State{format: BaseFormat, access: newAccess(), limits: newLimits(), queues: queueTable{}, images: imageTable{}, quotas: newQuotaTable(), jobs: newJobTable(), workers: newWorkerTable()}
 	s.aws = newAwsTable()
+	s.definitions = newDefinitions()
 	s.accounts = accountTable{byKey: map[accountKey]*Account{}, clock: newUseClock(DefaultHalfLife, 0), step: &s.step, shares: &s.shares}
 	s.lines = lineTable{demands: map[ClassKey]*Demand{}, queues: s.queues, accounts: &s.accounts}
 	s.leases = leaseTable{
@@ -223,6 +228,14 @@ func (s *State) apply(e *journalv1.Entry) (Result, error) {
 		return s.lifecycle.preempt(op.Preempt)
 	case *journalv1.Entry_KeepRoom:
 		return s.preemptions.keepRoom(op.KeepRoom)
+	case *journalv1.Entry_DefinitionRegister:
+		return s.definitions.register(op.DefinitionRegister, s.step.now)
+	case *journalv1.Entry_DefinitionDeregister:
+		return s.definitions.deregister(op.DefinitionDeregister, s.step.now)
+	case *journalv1.Entry_DefinitionsPurge:
+		return Result{}, s.definitions.purge(op.DefinitionsPurge)
+	case *journalv1.Entry_TagsChange:
+		return changeTags(s, op.TagsChange)
 	case *journalv1.Entry_ImagePut:
 		existed, err := s.images.put(op.ImagePut)
 		return Result{Existed: existed}, err
@@ -533,6 +546,7 @@ func (s *State) Freeze() *Frozen {
 	}
 	f.preemptions = s.preemptions.snapshot()
 	f.aws = s.aws.snapshot()
+	f.definitions = s.definitions.snapshot()
 	s.results.outputsMoved = 0
 	return f
 }
@@ -543,6 +557,7 @@ func (s *State) CheckInvariants() error {
 	// In this order: later checks rely on what earlier ones have verified.
 	for _, check := range []func() error{
 		s.leases.check, s.workers.check, s.nodes.check, s.jobs.check, s.lifecycle.check, s.access.check, s.images.check, s.preemptions.check, s.aws.check,
+		s.definitions.check,
 		func() error { return s.limits.check(s.jobs.byID) },
 		func() error { return s.accounts.check(s.jobs.byID, &s.leases, s.Classes()) },
 		func() error { return s.quotas.check(s.jobs.byID, s.leases.byID) },
@@ -568,6 +583,9 @@ func (s *State) Access() *Access { return &s.access }
 
 // Aws returns the settings, keys and records of the AWS Batch endpoint.
 func (s *State) Aws() *AwsTable { return &s.aws }
+
+// Definitions are the job definitions.
+func (s *State) Definitions() *Definitions { return &s.definitions }
 
 // Limits are the cluster-wide limits.
 func (s *State) Limits() *Limits { return &s.limits }

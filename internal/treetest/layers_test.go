@@ -33,6 +33,7 @@ var layers = []layer{
 	{folder: "proto", reason: "the contract; generated code depends on nothing of ours"},
 	{folder: "internal", allow: []string{"proto"}, reason: "plumbing that every layer may use cannot know a layer"},
 	{folder: "sharding", allow: []string{"proto"}, reason: "pure arithmetic, used by worker, coordinator and CLI alike"},
+	{folder: "internal/definition", allow: []string{"proto", "sharding"}, reason: "pure: a definition and values in, a JobSpec out"},
 	{folder: "internal/project", allow: []string{"proto", "sharding", "internal"}, reason: "it finds the files that programs use, and knows no job file"},
 	{folder: "internal/dataset/remote", allow: []string{"sharding", "internal"}, reason: "it knows buckets and objects, and no job"},
 	{
@@ -40,7 +41,7 @@ var layers = []layer{
 		reason: "the records of a map are the same for client, coordinator and worker; it knows none of them",
 	},
 	{
-		folder: "internal/jobfile", allow: []string{"proto", "sharding", "internal", "internal/project", "internal/dataset", "internal/dataset/remote"},
+		folder: "internal/jobfile", allow: []string{"proto", "sharding", "internal", "internal/definition", "internal/project", "internal/dataset", "internal/dataset/remote"},
 		reason: "the job file becomes a JobSpec; what happens to it then is the coordinator's business",
 	},
 	{folder: "internal/ratespec", allow: []string{"proto", "internal", "internal/jobfile"}, reason: "a window is written like a duration of a job file"},
@@ -57,7 +58,7 @@ var layers = []layer{
 		reason: "snapshotted files by digest; it knows no job",
 	},
 	{
-		folder: "coordinator/state", allow: []string{"proto", "sharding", "internal"},
+		folder: "coordinator/state", allow: []string{"proto", "sharding", "internal", "internal/definition"},
 		reason: "state is a pure function of the journal's entries",
 	},
 	{
@@ -109,7 +110,7 @@ var layers = []layer{
 		reason: "the live view watches a job through the client, as any other program would",
 	},
 	{
-		folder: "coordinator/awsbatch", allow: []string{"proto", "internal"},
+		folder: "coordinator/awsbatch", allow: []string{"proto", "internal/definition", "internal"},
 		testsAbove: []string{"worker", "coordinator"}, tests: []string{"client"},
 		reason: "a second face on the same commands, never a second engine",
 	},
@@ -129,7 +130,7 @@ var layers = []layer{
 	{
 		folder: "coordinator/api",
 		allow: []string{
-			"proto", "sharding", "internal", "internal/dataset", "internal/dataset/remote", "coordinator/blob",
+			"proto", "sharding", "internal", "internal/dataset", "internal/dataset/remote", "internal/definition", "coordinator/blob",
 			"coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/engine", "coordinator/rpccode", "coordinator/dispatch",
 			"coordinator/starttime",
 			"coordinator/auth",

@@ -1,0 +1,162 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package definition
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
+)
+
+// Merge returns the defaults of parameters, with the given values in their place or in addition.
+func Merge(defaults []*volleyv1.Label, given map[string]string) map[string]string {
+	values := make(map[string]string, len(defaults)+len(given))
+	for _, p := range defaults {
+		values[p.GetKey()] = p.GetValue()
+	}
+	maps.Copy(values, given)
+	return values
+}
+
+// List returns values as they are stored: sorted by key.
+func List(values map[string]string) []*volleyv1.Label {
+	var list []*volleyv1.Label
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		list = append(list, &volleyv1.Label{Key: key, Value: values[key]})
+	}
+	return list
+}
+
+// NewSpec returns a copy of a definition's spec that names the definition and has its tags. Call Bind on it
+// once its commands are final. Its secrets have no values, its image may have a name only, and it lacks the
+// variables of Definition.pass_env.
+func NewSpec(d *volleyv1.Definition) *volleyv1.JobSpec {
+	spec := proto.CloneOf(d.GetSpec())
+	spec.Definition, spec.Tags = ID(d), slices.Clone(d.GetTags())
+	return spec
+}
+
+// Bind replaces Ref::name in spec, and lists the values in spec.Parameters. A name without a value stays as
+// it is, as in AWS Batch: see Check. The error begins with the field, and a spec with JobSpec.aws and without
+// `run` has none. After an error spec is partly changed.
+func Bind(spec *volleyv1.JobSpec, values map[string]string) error {
+	spec.Parameters = List(values)
+	for _, t := range textsOf(spec) {
+		if !strings.Contains(*t.text, sharding.ReferencePrefix) {
+			continue
+		}
+		if err := t.bind(values); err != nil {
+			return fmt.Errorf("%s: %w", t.field, err)
+		}
+	}
+	return nil
+}
+
+// Check returns an error if a given parameter is neither among the defaults nor used, or if one that spec
+// uses has no value.
+func Check(spec *volleyv1.JobSpec, defaults []*volleyv1.Label, given map[string]string) error {
+	values := Merge(defaults, given)
+	known := Merge(defaults, nil)
+	for _, name := range Used(spec, values) {
+		known[name] = ""
+	}
+	names := slices.Sorted(maps.Keys(known))
+	for _, name := range slices.Sorted(maps.Keys(given)) {
+		if _, ok := known[name]; ok {
+			continue
+		}
+		if len(names) == 0 {
+			return fmt.Errorf("there is no parameter %q: the job has none, since it uses no Ref::NAME", name)
+		}
+		return fmt.Errorf("there is no parameter %q: the parameters are %s", name, strings.Join(names, ", "))
+	}
+	missing := slices.DeleteFunc(names, func(name string) bool { _, ok := values[name]; return ok })
+	switch len(missing) {
+	case 0:
+		return nil
+	case 1:
+		return fmt.Errorf("the parameter %s has no value: add --param %[1]s=VALUE", missing[0])
+	}
+	return fmt.Errorf("the parameters %s have no value: add --param NAME=VALUE for each", strings.Join(missing, ", "))
+}
+
+// Used returns the sorted names that spec refers to. The keys of values decide where a name ends, see
+// sharding.References.
+func Used(spec *volleyv1.JobSpec, values map[string]string) []string {
+	var names []string
+	for _, t := range textsOf(spec) {
+		for _, r := range sharding.References(*t.text, values) {
+			// Without a value it is part of that language, as Ref::Util is of Perl.
+			if _, hasValue := values[r.Name]; hasValue || t.kind != foreignScript {
+				names = append(names, r.Name)
+			}
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+type textKind uint8
+
+const (
+	plainText textKind = iota
+	template
+	shellScript
+	// foreignScript is a `run` text for another program than a shell.
+	foreignScript
+)
+
+// specText is a string of a spec that may refer to parameters.
+type specText struct {
+	field string
+	text  *string
+	kind  textKind
+}
+
+func (t specText) bind(values map[string]string) (err error) {
+	switch t.kind {
+	case plainText:
+		*t.text = sharding.BindText(*t.text, values)
+	case template, shellScript:
+		*t.text, err = sharding.BindTemplate(*t.text, t.kind == shellScript, values)
+	case foreignScript:
+		for _, r := range sharding.References(*t.text, values) {
+			if _, ok := values[r.Name]; ok {
+				return fmt.Errorf("Ref::%s cannot be quoted in a script that is not for sh: give it to a variable in `env`, and read that", r.Name)
+			}
+		}
+	}
+	return err
+}
+
+func textsOf(spec *volleyv1.JobSpec) (texts []specText) {
+	addProgram := func(prefix string, command []string, run *string, env []*volleyv1.EnvVar) {
+		words := template
+		if spec.GetAws() != nil {
+			words, env = plainText, nil
+		}
+		for i := range command {
+			texts = append(texts, specText{prefix + "command[" + strconv.Itoa(i) + "]", &command[i], words})
+		}
+		if script, _ := sharding.ScriptOf(*run); script.Shell { // the coordinator refuses a bad #! line
+			texts = append(texts, specText{prefix + "run", run, shellScript})
+		} else {
+			texts = append(texts, specText{prefix + "run", run, foreignScript})
+		}
+		for _, v := range env {
+			texts = append(texts, specText{prefix + "env." + v.GetName(), &v.Value, template})
+		}
+	}
+	addProgram("", spec.GetCommand(), &spec.Run, spec.GetEnv())
+	for i, g := range spec.GetMultiNode().GetGroups() {
+		addProgram(sharding.GroupField(i), g.GetCommand(), &g.Run, g.GetEnv())
+	}
+	return texts
+}
