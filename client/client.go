@@ -81,6 +81,7 @@ type Client struct {
 	shares       volleyv1.ShareServiceClient
 	limits       volleyv1.LimitServiceClient
 	images       volleyv1.ImageServiceClient
+	events       volleyv1.EventServiceClient
 	aws          volleyv1.AwsServiceClient
 	access       volleyv1.AuthServiceClient
 	coordinators volleyv1.CoordinatorServiceClient
@@ -109,6 +110,7 @@ func New(conn grpc.ClientConnInterface) *Client {
 	c.shares = volleyv1.NewShareServiceClient(conn)
 	c.limits = volleyv1.NewLimitServiceClient(conn)
 	c.images = volleyv1.NewImageServiceClient(conn)
+	c.events = volleyv1.NewEventServiceClient(conn)
 	c.aws = volleyv1.NewAwsServiceClient(conn)
 	c.access = volleyv1.NewAuthServiceClient(conn)
 	c.coordinators = volleyv1.NewCoordinatorServiceClient(conn)
@@ -168,6 +170,23 @@ func dialOnce(ctx context.Context, o Options) (*Client, error) {
 		c.retryFor = o.RetryFor
 	}
 	return c, nil
+}
+
+// Events yields the changes of state of jobs and tasks, oldest first, a page at a
+// time. After a restart or a change of leader it continues where it was: no event
+// is repeated, and none is left out without an error, see [EventsGone].
+// [SplitEvent] turns an event of many tasks into one for each.
+func (c *Client) Events(ctx context.Context, req *volleyv1.ListEventsRequest) iter.Seq2[*volleyv1.ListEventsResponse, error] {
+	return func(yield func(*volleyv1.ListEventsResponse, error) bool) {
+		next := &volleyv1.ListEventsRequest{}
+		proto.Merge(next, req)
+		resumableStream(ctx, c, "list events", func(ctx context.Context) (grpc.ServerStreamingClient[volleyv1.ListEventsResponse], error) {
+			return c.events.ListEvents(ctx, next)
+		}, func(m *volleyv1.ListEventsResponse) bool {
+			ContinueEvents(next, m)
+			return true
+		})(yield)
+	}
 }
 
 // Addr is the address given to Dial; empty for a client from New.

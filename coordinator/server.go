@@ -28,6 +28,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/blob"
 	"github.com/volley-batch/volley/coordinator/dispatch"
 	"github.com/volley-batch/volley/coordinator/engine"
+	"github.com/volley-batch/volley/coordinator/eventlog"
 	"github.com/volley-batch/volley/coordinator/forward"
 	"github.com/volley-batch/volley/coordinator/journal"
 	"github.com/volley-batch/volley/coordinator/state"
@@ -186,7 +187,7 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 	e := engine.Config{
 		Options: engine.Options{
 			WorkerLease: c.WorkerLease, ReconnectGrace: c.ReconnectGrace, ProbeGrace: c.ProbeGrace, ReturnGrace: c.ReturnGrace,
-			KeepAge: c.KeepAge, KeepJobs: c.KeepJobs,
+			KeepAge: c.KeepAge, KeepJobs: c.KeepJobs, Events: eventlog.New(eventlog.DefaultCapacity),
 		},
 		Journal: log, ClusterID: cluster, Release: s.release,
 	}
@@ -216,7 +217,7 @@ func open(ctx context.Context, c Config, probe keepalive.ServerParameters) (_ *S
 		s.auth, s.authService = auth.New(access), auth.NewService(access)
 		s.portMux.revocations.Store(s.auth.Revocations)
 	}
-	a.Engine = s.engine
+	a.Engine, a.Events = s.engine, e.Events
 	s.api = api.New(a)
 	s.awsKeys = auth.NewAwsKeyGate(auth.Config{Audit: c.Audit, Logger: c.Logger}, s.api.Aws.Key)
 	s.coordinators = &coordinatorService{

@@ -63,13 +63,18 @@ func (c caller) isInGroupOf(j *state.Job) bool { return slices.Contains(c.groups
 
 // accessTo says what the caller may do with a job, whatever the call.
 func (c caller) accessTo(st *state.State, j *state.Job) jobAccess {
+	return c.accessUnder(st.ShareSettings().Policy().GetOpen(), j)
+}
+
+// accessUnder is accessTo by SharePolicy.open. It reads only the job's user and spec.
+func (c caller) accessUnder(open bool, j *state.Job) jobAccess {
 	switch {
 	case c.owns(j), c.isOperator(), slices.Contains(c.leads, j.Spec.GetGroup()):
 		if c.role == pki.Viewer { // commands that work on the store go by Job.read_only alone
 			return readJob
 		}
 		return changeJob
-	case c.isInGroupOf(j), j.Spec.GetShared(), st.ShareSettings().Policy().GetOpen():
+	case c.isInGroupOf(j), j.Spec.GetShared(), open:
 		return readJob
 	}
 	return seeJob

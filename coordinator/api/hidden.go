@@ -30,6 +30,10 @@ var publicFields = map[protoreflect.Name][]protoreflect.Name{
 		"ranks_per_node", "gang_attempt", "multi_node", "user", "interruptions", "cost", "kept_done", "records", "image_wait",
 		"group", "hidden", "read_only", "cancelled_by", "terminated",
 	},
+	"Event": {
+		"id", "time", "job_id", "job_name", "queue", "user", "index", "count", "state", "previous_state", "attempt", "node", "exit_code",
+		"status_reason", "cancelled", "terminated", "counts", "array", "multi_node", "hidden",
+	},
 	"JobSpec": {
 		"name", "queue", "env", "resources", "concurrency", "retry", "timeout_ms", "grace_ms", "depends_on", "priority", "labels",
 		"placement", "multi_node", "estimate_ms", "limits", "checkpoint", "secrets", "max_output_bytes", "container", "group", "shared",

@@ -67,6 +67,7 @@ func TestEveryFieldIsClassified(t *testing.T) {
 	}
 	walk((&volleyv1.JobDetail{}).ProtoReflect())
 	walk((&volleyv1.FailureGroup{}).ProtoReflect())
+	walk((&volleyv1.Event{}).ProtoReflect())
 	for name := range publicFields {
 		if !seen[name] {
 			t.Errorf("publicFields has %s, which is in no response", name)

@@ -11,6 +11,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/blob"
 	"github.com/volley-batch/volley/coordinator/dispatch"
 	"github.com/volley-batch/volley/coordinator/engine"
+	"github.com/volley-batch/volley/coordinator/eventlog"
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/secret"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
@@ -63,6 +64,8 @@ type Config struct {
 	Images  *dispatch.Images
 	Blobs   *blob.Store
 	Version string
+	// Events is the engine's log of events. If it is nil, EventService is not served.
+	Events *eventlog.Log
 	// Peers is nil for a single coordinator.
 	Peers Peers
 	// Info adds the fields of GetServerInfo that only the coordinator's server
@@ -93,6 +96,7 @@ type Server struct {
 	shares  *shareService
 	limits  *limitService
 	images  *imageService
+	events  *eventService
 
 	definitions *definitionService
 	tags        *tagService
@@ -154,6 +158,7 @@ func New(c Config) *Server {
 		aws:     newAwsService(c, awsCache),
 		queues:  &queueService{engine: c.Engine},
 		shares:  &shareService{engine: c.Engine},
+		events:  &eventService{engine: c.Engine, log: c.Events, followers: followers, closed: hub.closed, calls: map[*eventReader]context.CancelCauseFunc{}},
 		tags:    &tagService{engine: c.Engine},
 		limits:  &limitService{engine: c.Engine, permits: c.Permits},
 
@@ -172,6 +177,9 @@ func (s *Server) Register(r grpc.ServiceRegistrar) {
 	volleyv1.RegisterShareServiceServer(r, s.shares)
 	volleyv1.RegisterLimitServiceServer(r, s.limits)
 	volleyv1.RegisterImageServiceServer(r, s.images)
+	if s.events.log != nil {
+		volleyv1.RegisterEventServiceServer(r, s.events)
+	}
 	volleyv1.RegisterDefinitionServiceServer(r, s.definitions)
 	volleyv1.RegisterTagServiceServer(r, s.tags)
 	volleyv1.RegisterAwsServiceServer(r, s.aws)
@@ -189,6 +197,7 @@ func (s *Server) Release(_ *state.State, effects []state.Effect) {
 // does not block.
 func (s *Server) Reset() {
 	s.hub.reset(toStatus(engine.ErrNotLeader))
+	s.events.reset(toStatus(engine.ErrNotLeader))
 	s.points.clear()
 	s.Aws.drop()
 	s.jobs.planner.last.clear()

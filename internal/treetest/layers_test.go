@@ -69,11 +69,12 @@ var layers = []layer{
 		folder: "coordinator/permit", allow: []string{"proto", "internal", "coordinator/state"},
 		reason: "the authority for limits is driven by the state, not by a session",
 	},
+	{folder: "coordinator/eventlog", allow: []string{"coordinator/state"}, tests: []string{"proto", "sharding"}, reason: "it keeps events, and knows neither who makes them nor who reads them"},
 	{
 		folder: "coordinator/engine",
 		allow: []string{
 			"proto", "sharding", "internal",
-			"coordinator/journal", "coordinator/state", "coordinator/scheduler", "coordinator/permit",
+			"coordinator/journal", "coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/eventlog",
 		},
 		reason: "the loop knows what it drives, and nothing of who asks",
 	},
@@ -118,7 +119,7 @@ var layers = []layer{
 		folder: "coordinator/sim",
 		allow: []string{
 			"proto", "sharding", "internal", "worker/core",
-			"coordinator/journal", "coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/engine",
+			"coordinator/journal", "coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/engine", "coordinator/eventlog",
 		},
 		reason: "it runs the pure parts of coordinator and worker against each other, without goroutines",
 	},
@@ -132,7 +133,7 @@ var layers = []layer{
 		allow: []string{
 			"proto", "sharding", "internal", "internal/dataset", "internal/dataset/remote", "internal/definition", "coordinator/blob",
 			"coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/engine", "coordinator/rpccode", "coordinator/dispatch",
-			"coordinator/starttime",
+			"coordinator/starttime", "coordinator/eventlog",
 			"coordinator/auth",
 		},
 		tests:  []string{"coordinator/journal", "client"},
