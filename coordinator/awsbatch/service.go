@@ -47,6 +47,8 @@ func NewService(conn grpc.ClientConnInterface) *Service {
 		environmentOperations{api}.operations(),
 		queueOperations{api}.operations(),
 		logOperations{api}.operations(),
+		definitionOperations{api}.operations(),
+		tagOperations{api}.operations(),
 	} {
 		maps.Copy(s.operations, group)
 	}
