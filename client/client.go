@@ -78,6 +78,7 @@ type Client struct {
 	blobs        volleyv1.BlobServiceClient
 	nodes        volleyv1.NodeServiceClient
 	queues       volleyv1.QueueServiceClient
+	pools        volleyv1.PoolServiceClient
 	shares       volleyv1.ShareServiceClient
 	limits       volleyv1.LimitServiceClient
 	images       volleyv1.ImageServiceClient
@@ -107,6 +108,7 @@ func New(conn grpc.ClientConnInterface) *Client {
 	c.blobs = volleyv1.NewBlobServiceClient(conn)
 	c.nodes = volleyv1.NewNodeServiceClient(conn)
 	c.queues = volleyv1.NewQueueServiceClient(conn)
+	c.pools = volleyv1.NewPoolServiceClient(conn)
 	c.shares = volleyv1.NewShareServiceClient(conn)
 	c.limits = volleyv1.NewLimitServiceClient(conn)
 	c.images = volleyv1.NewImageServiceClient(conn)
@@ -909,8 +911,8 @@ func (c *Client) Queues(ctx context.Context) ([]*volleyv1.QueueInfo, error) {
 	return r.GetQueues(), err
 }
 
-// PutQueue creates or replaces the settings of a queue. It fails if the coordinator
-// is too old to keep all of them.
+// PutQueue creates or replaces the settings of a queue. Those from Tier on stay unless q sets
+// them: UpdateQueue clears them. It fails if the coordinator is too old to keep all of them.
 func (c *Client) PutQueue(ctx context.Context, q *volleyv1.Queue) (*volleyv1.Queue, error) {
 	return c.UpdateQueue(ctx, q)
 }
@@ -920,10 +922,16 @@ func (c *Client) PutQueue(ctx context.Context, q *volleyv1.Queue) (*volleyv1.Que
 func (c *Client) UpdateQueue(ctx context.Context, q *volleyv1.Queue, fields ...string) (*volleyv1.Queue, error) {
 	r, err := call(ctx, c, "set queue "+q.GetName(), c.queues.PutQueue, &volleyv1.PutQueueRequest{Queue: q, UpdateFields: fields})
 	isSet := func(field string) bool { return len(fields) == 0 || slices.Contains(fields, field) }
-	if got := r.GetQueue(); err == nil && (isSet("tier") && got.GetTier() != q.GetTier() ||
-		isSet("no_preempt") && got.GetNoPreempt() != q.GetNoPreempt() || isSet("users") && len(got.GetUsers()) < len(q.GetUsers())) {
+	if got := r.GetQueue(); err == nil && (isSet("tier") && got.GetTier() < q.GetTier() ||
+		isSet("no_preempt") && q.GetNoPreempt() && !got.GetNoPreempt() || isSet("users") && len(got.GetUsers()) < len(q.GetUsers())) {
 		return got, &Error{Kind: Refused, Op: "set queue " + q.GetName(), Msg: fmt.Sprintf(
 			"the coordinator%s is too old for a queue's tier, users and no_preempt, and has stored only the other settings: upgrade it", c.atAddr())}
+	}
+	if got := r.GetQueue(); err == nil && (isSet("disabled") && q.GetDisabled() && !got.GetDisabled() ||
+		isSet("pools") && len(got.GetPools()) < len(q.GetPools()) || isSet("tags") && len(got.GetTags()) < len(q.GetTags()) ||
+		isSet("blocked_timeouts") && len(got.GetBlockedTimeouts()) < len(q.GetBlockedTimeouts())) {
+		return got, &Error{Kind: Refused, Op: "set queue " + q.GetName(), Msg: fmt.Sprintf(
+			"the coordinator%s is too old for a queue's state, pools, tags and timeouts, and has stored only the other settings: upgrade it", c.atAddr())}
 	}
 	return r.GetQueue(), err
 }
@@ -937,6 +945,25 @@ func (c *Client) DeleteQueue(ctx context.Context, name string) error {
 
 // Aws returns the calls that manage the AWS Batch endpoint.
 func (c *Client) Aws() Aws { return Aws{client: c, service: c.aws} }
+
+// Pools lists the built-in pool and those that have settings, nodes or queues, sorted by name.
+func (c *Client) Pools(ctx context.Context) ([]*volleyv1.PoolInfo, error) {
+	r, err := call(ctx, c, "list pools", c.pools.ListPools, &volleyv1.ListPoolsRequest{})
+	return r.GetPools(), err
+}
+
+// PutPool creates or replaces the settings of a pool, or only those with the given proto names, and returns all.
+func (c *Client) PutPool(ctx context.Context, p *volleyv1.Pool, fields ...string) (*volleyv1.Pool, error) {
+	r, err := call(ctx, c, "set pool "+p.GetName(), c.pools.PutPool, &volleyv1.PutPoolRequest{Pool: p, UpdateFields: fields})
+	return r.GetPool(), err
+}
+
+// DeletePool removes the settings of a pool that no queue names. It is never retried: a second
+// call would not find them.
+func (c *Client) DeletePool(ctx context.Context, name string) error {
+	_, err := call(ctx, c, "remove pool "+name, c.pools.DeletePool, &volleyv1.DeletePoolRequest{Name: name})
+	return err
+}
 
 // Shares lists the users and groups with their use, and the weights that were set.
 func (c *Client) Shares(ctx context.Context) (*volleyv1.ListSharesResponse, error) {

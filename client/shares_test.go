@@ -32,7 +32,7 @@ func TestSharingWithOlderCoordinator(t *testing.T) {
 	if _, err := c.PutQueue(t.Context(), &volleyv1.Queue{Name: "q", CpuOnGpuNodes: true}); err != nil {
 		t.Error(err)
 	}
-	for _, q := range []*volleyv1.Queue{{Tier: 1}, {Users: []string{"ann"}}, {NoPreempt: true}} {
+	for _, q := range []*volleyv1.Queue{{Tier: 1}, {Users: []string{"ann"}}, {NoPreempt: true}, {Disabled: true}, {Pools: []string{"a"}}} {
 		if _, err := c.PutQueue(t.Context(), q); Kind(err) != Refused || !strings.Contains(err.Error(), "upgrade") {
 			t.Errorf("%v: %v", q, err)
 		}

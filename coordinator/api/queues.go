@@ -3,7 +3,9 @@
 package api
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -22,51 +24,111 @@ type queueService struct {
 	engine Engine
 }
 
-// Bounds of a queue's idle GPU timeout. Less than a second would stop any task
-// that is loading its data, and more than a leap year is a mistake in the unit.
+// Bounds of a queue's timeouts. Less than a second would stop any task that is
+// loading its data, and more than a leap year is a mistake in the unit.
 const (
-	minReclaimMS = 1000
-	maxReclaimMS = 366 * 24 * 3600 * 1000
+	minQueueTimeoutMS = 1000
+	maxQueueTimeoutMS = 366 * 24 * 3600 * 1000
 )
 
 const (
-	maxTier       = 1000
 	maxQueueUsers = 1000
+	maxQueuePools = 32
 )
 
 // PutQueue implements QueueService.
 func (s *queueService) PutQueue(ctx context.Context, req *volleyv1.PutQueueRequest) (*volleyv1.PutQueueResponse, error) {
-	q := req.GetQueue()
-	if !nameRE.MatchString(q.GetName()) {
-		return nil, invalid("queue.name %q: 1 to 128 letters, digits, '-', '_' and '.', beginning with a letter or digit", clip(q.GetName()))
-	}
-	if ms := q.GetGpuIdleReclaimMs(); ms != 0 && (ms < minReclaimMS || ms > maxReclaimMS) {
-		return nil, invalid("queue.gpu_idle_reclaim_ms %d is not in [%d, %d], nor 0 for never", ms, minReclaimMS, int64(maxReclaimMS))
-	}
-	if q.GetTier() < 0 || q.GetTier() > maxTier {
-		return nil, invalid("queue.tier %d is not in [0, %d]", q.GetTier(), maxTier)
-	}
-	if err := checkQueueUsers(q.GetUsers()); err != nil {
+	q, err := checkedQueue(req.GetQueue())
+	if err != nil {
 		return nil, err
-	}
-	// Copy the known fields, so that unknown ones do not reach the journal.
-	q = &volleyv1.Queue{
-		Name: q.GetName(), CpuOnGpuNodes: q.GetCpuOnGpuNodes(), GpuIdleReclaimMs: q.GetGpuIdleReclaimMs(),
-		Tier: q.GetTier(), Users: q.GetUsers(), NoPreempt: q.GetNoPreempt(),
 	}
 	update, err := parseUpdateFields(q, req.GetUpdateFields(), "name")
 	if err != nil {
 		return nil, err
 	}
+	if len(update) == 0 && req.GetMode() == volleyv1.PutMode_PUT_MODE_UNSPECIFIED {
+		update = fieldsKnownToCaller(q)
+	}
 	if err := doWithViews(ctx, s.engine, &journalv1.Entry{Op: &journalv1.Entry_QueuePut{QueuePut: &journalv1.QueuePut{Queue: q}}}, engine.Views{Before: func(st *state.State) error {
 		name := q.GetName()
 		update.keepOthers(q, st.Queue(name))
 		q.Name = name
-		return nil
+		return checkPutMode(req.GetMode(), "queue", name, st.Queue(name) != nil || name == defaultQueue)
 	}}); err != nil {
 		return nil, toStatus(err)
 	}
 	return &volleyv1.PutQueueResponse{Queue: q}, nil
+}
+
+// fieldsKnownToCaller returns the settings of the first release, and the others that are set. A program that was
+// written for that release means to replace its two, and must not open the queue to everybody or take it out of its pools.
+func fieldsKnownToCaller(q *volleyv1.Queue) updateFields {
+	known := updateFields{"cpu_on_gpu_nodes", "gpu_idle_reclaim_ms"}
+	for f := range q.ProtoReflect().Range {
+		known = append(known, string(f.Name()))
+	}
+	return known
+}
+
+// checkedQueue validates a queue and copies its known fields, so that unknown ones do not reach the journal.
+func checkedQueue(q *volleyv1.Queue) (*volleyv1.Queue, error) {
+	if err := checkSettingName("queue.name", q.GetName()); err != nil {
+		return nil, err
+	}
+	if ms := q.GetGpuIdleReclaimMs(); ms != 0 && (ms < minQueueTimeoutMS || ms > maxQueueTimeoutMS) {
+		return nil, invalid("queue.gpu_idle_reclaim_ms %d is not in [%d, %d], nor 0 for never", ms, minQueueTimeoutMS, int64(maxQueueTimeoutMS))
+	}
+	if q.GetTier() < 0 {
+		return nil, invalid("queue.tier %d is negative: want 0 or more", q.GetTier())
+	}
+	if err := cmp.Or(checkQueueUsers(q.GetUsers()), checkQueuePools(q.GetPools())); err != nil {
+		return nil, err
+	}
+	tags, err := checkedTags("queue", q.GetTags(), q.GetAwsJson())
+	if err != nil {
+		return nil, err
+	}
+	timeouts, err := checkedBlockedTimeouts(q.GetBlockedTimeouts())
+	if err != nil {
+		return nil, err
+	}
+	return &volleyv1.Queue{
+		Name: q.GetName(), CpuOnGpuNodes: q.GetCpuOnGpuNodes(), GpuIdleReclaimMs: q.GetGpuIdleReclaimMs(),
+		Tier: q.GetTier(), Users: q.GetUsers(), NoPreempt: q.GetNoPreempt(),
+		Disabled: q.GetDisabled(), Pools: q.GetPools(), Tags: tags, AwsJson: q.GetAwsJson(), BlockedTimeouts: timeouts,
+	}, nil
+}
+
+func checkQueuePools(pools []string) error {
+	if len(pools) > maxQueuePools {
+		return invalid("queue.pools has %d entries, at most %d are allowed", len(pools), maxQueuePools)
+	}
+	for i, name := range pools {
+		if err := checkSettingName(fmt.Sprintf("queue.pools[%d]", i), name); err != nil {
+			return err
+		}
+		if slices.Contains(pools[:i], name) {
+			return invalid("queue.pools[%d] %q is there twice", i, name)
+		}
+	}
+	return nil
+}
+
+// checkedBlockedTimeouts validates them, and returns a sorted copy.
+func checkedBlockedTimeouts(list []*volleyv1.BlockedTimeout) (out []*volleyv1.BlockedTimeout, err error) {
+	for i, t := range list {
+		switch cause, ms := t.GetCause(), t.GetAfterMs(); {
+		case cause == volleyv1.BlockCause_BLOCK_CAUSE_UNSPECIFIED || volleyv1.BlockCause_name[int32(cause)] == "":
+			return nil, invalid("queue.blocked_timeouts[%d].cause %s: want a cause that blocks jobs", i, cause)
+		case slices.ContainsFunc(out, func(o *volleyv1.BlockedTimeout) bool { return o.GetCause() == cause }):
+			return nil, invalid("queue.blocked_timeouts[%d].cause %s is there twice", i, cause)
+		case ms < minQueueTimeoutMS || ms > maxQueueTimeoutMS:
+			return nil, invalid("queue.blocked_timeouts[%d].after_ms %d is not in [%d, %d]", i, ms, minQueueTimeoutMS, int64(maxQueueTimeoutMS))
+		}
+		out = append(out, &volleyv1.BlockedTimeout{Cause: t.GetCause(), AfterMs: t.GetAfterMs()})
+	}
+	slices.SortFunc(out, func(a, b *volleyv1.BlockedTimeout) int { return cmp.Compare(a.GetCause(), b.GetCause()) })
+	return out, nil
 }
 
 func checkQueueUsers(users []string) error {
@@ -107,7 +169,7 @@ func (s *queueService) ListQueues(ctx context.Context, _ *volleyv1.ListQueuesReq
 	}
 	if err := s.engine.View(ctx, func(st *state.State) {
 		for _, q := range st.Queues() {
-			queues[q.GetName()] = &volleyv1.QueueInfo{Queue: q}
+			queues[q.GetName()] = &volleyv1.QueueInfo{Queue: q, Configured: true}
 		}
 		for name, n := range st.JobIndex().Queues() {
 			q := of(name)

@@ -140,8 +140,11 @@ func auditObject(m any) string {
 		p := m.GetPolicy()
 		return fmt.Sprintf("policy open=%t half_life_ms=%d reclaim_pools=%s", p.GetOpen(), p.GetHalfLifeMs(), strings.Join(p.GetReclaimPools(), ","))
 	case *volleyv1.PutQueueRequest:
-		q := m.GetQueue()
-		return fmt.Sprintf("queue %s tier=%d users=%s", q.GetName(), q.GetTier(), strings.Join(q.GetUsers(), ","))
+		return describeQueue(m.GetQueue())
+	case *volleyv1.PutPoolRequest:
+		return describePool(m.GetPool())
+	case *volleyv1.DeletePoolRequest:
+		return "pool " + m.GetName()
 	case *volleyv1.DeleteQueueRequest:
 		return "queue " + m.GetName()
 	case *volleyv1.PutAwsSettingsRequest:
@@ -197,6 +200,34 @@ func describeToken(role, name, pool string) string {
 	}
 	if pool != "" {
 		text += " of pool " + pool
+	}
+	return text
+}
+
+func describeQueue(q *volleyv1.Queue) string {
+	text := fmt.Sprintf("queue %s tier=%d users=%s", q.GetName(), q.GetTier(), strings.Join(q.GetUsers(), ","))
+	if len(q.GetPools()) > 0 {
+		text += " pools=" + strings.Join(q.GetPools(), ",")
+	}
+	if q.GetDisabled() {
+		text += " disabled"
+	}
+	return text
+}
+
+func describePool(p *volleyv1.Pool) string {
+	text := "pool " + p.GetName()
+	if p != nil && p.MaxCpuMilli != nil {
+		text += " cpus=" + state.QuotaCPUs.Number(p.GetMaxCpuMilli())
+	}
+	if p != nil && p.MaxGpuMilli != nil {
+		text += " gpus=" + state.QuotaGPUs.Number(p.GetMaxGpuMilli())
+	}
+	if p.GetDisabled() {
+		text += " disabled"
+	}
+	if len(p.GetNodes()) > 0 {
+		text += " nodes=" + strings.Join(p.GetNodes(), ",")
 	}
 	return text
 }

@@ -27,6 +27,7 @@ const (
 	blobs        = "/volley.v1.BlobService/"
 	nodes        = "/volley.v1.NodeService/"
 	queues       = "/volley.v1.QueueService/"
+	pools        = "/volley.v1.PoolService/"
 	shares       = "/volley.v1.ShareService/"
 	limits       = "/volley.v1.LimitService/"
 	images       = "/volley.v1.ImageService/"
@@ -80,6 +81,10 @@ var accessRules = map[string]accessRule{
 	queues + "ListQueues":  {minRole: pki.Viewer},
 	queues + "PutQueue":    {minRole: pki.Operator, writes: true},
 	queues + "DeleteQueue": {minRole: pki.Operator, writes: true},
+
+	pools + "ListPools":  {minRole: pki.Viewer},
+	pools + "PutPool":    {minRole: pki.Operator, writes: true},
+	pools + "DeletePool": {minRole: pki.Operator, writes: true},
 
 	shares + "ListShares":     {minRole: pki.Viewer},
 	shares + "PutShare":       {minRole: pki.Operator, writes: true},

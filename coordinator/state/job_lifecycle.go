@@ -26,6 +26,7 @@ type jobLifecycle struct {
 	step      *applyContext
 	limits    *Limits
 	accounts  *accountTable
+	pools     *PoolTable
 	quotas    *QuotaTable
 	jobs      *jobTable
 	workers   *workerTable
@@ -75,6 +76,9 @@ func (lc *jobLifecycle) submit(op *journalv1.Submit) (Result, error) {
 	}
 	if err := checkSubmit(lc.jobs, lc.limits, op); err != nil {
 		return Result{}, fmt.Errorf("submit: %w", err)
+	}
+	if err := lc.pools.checkAccepts(op.GetSpec()); err != nil {
+		return Result{}, err
 	}
 	if err := lc.quotas.checkJobs(op.GetUser(), op.GetSpec()); err != nil {
 		return Result{}, err
@@ -298,6 +302,9 @@ func (lc *jobLifecycle) rerun(op *journalv1.Rerun) (Result, error) {
 	}
 	if op.GetFailedOnly() && j.allSucceeded() {
 		return Result{}, nil
+	}
+	if err := lc.pools.checkAccepts(j.Spec); err != nil {
+		return Result{}, err
 	}
 	if err := lc.quotas.checkJobs(j.User, j.Spec); err != nil {
 		return Result{}, err

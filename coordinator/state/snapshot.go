@@ -26,6 +26,7 @@ type Frozen struct {
 	jobs     []*Job
 	leases   []*journalv1.SnapshotLease
 	queues   []*volleyv1.Queue
+	pools    []*volleyv1.Pool
 	images   []*volleyv1.Image
 	weights  []*volleyv1.Share
 	policy   *volleyv1.SharePolicy // nil: the defaults
@@ -101,6 +102,11 @@ func (f *Frozen) Write(w io.Writer) error {
 	}
 	for _, m := range f.leases {
 		if err := put(&journalv1.SnapshotFrame{Frame: &journalv1.SnapshotFrame_Lease{Lease: m}}); err != nil {
+			return err
+		}
+	}
+	for _, p := range f.pools {
+		if err := put(&journalv1.SnapshotFrame{Frame: &journalv1.SnapshotFrame_Pool{Pool: p}}); err != nil {
 			return err
 		}
 	}
@@ -193,6 +199,8 @@ func Read(r io.Reader) (*State, error) {
 			err = s.leases.restore(m.Lease)
 		case *journalv1.SnapshotFrame_Queue:
 			_, err = s.putQueue(&journalv1.QueuePut{Queue: m.Queue.GetQueue()})
+		case *journalv1.SnapshotFrame_Pool:
+			_, err = s.putPool(m.Pool)
 		case *journalv1.SnapshotFrame_Share:
 			_, err = s.changeShares(s.shares.putWeight(m.Share))
 		case *journalv1.SnapshotFrame_SharePolicy:

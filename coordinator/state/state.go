@@ -65,6 +65,7 @@ type State struct {
 	access Access
 	limits Limits
 	queues queueTable
+	pools  PoolTable
 	images imageTable
 	shares ShareSettings
 	aws    AwsTable
@@ -91,6 +92,7 @@ func New() *State {
 	s := &State{format: BaseFormat, access: newAccess(), limits: newLimits(), queues: queueTable{}, images: imageTable{}, quotas: newQuotaTable(), jobs: newJobTable(), workers: newWorkerTable()}
 	s.aws = newAwsTable()
 	s.definitions = newDefinitions()
+	s.pools = newPoolTable(s.queues, &s.workers)
 	s.accounts = accountTable{byKey: map[accountKey]*Account{}, clock: newUseClock(DefaultHalfLife, 0), step: &s.step, shares: &s.shares}
 	s.lines = lineTable{demands: map[ClassKey]*Demand{}, queues: s.queues, accounts: &s.accounts}
 	s.leases = leaseTable{
@@ -98,7 +100,7 @@ func New() *State {
 		step: &s.step, quotas: &s.quotas, jobs: &s.jobs, workers: &s.workers,
 	}
 	s.multiNode = multiNodeJobs{held: map[uint64]struct{}{}, step: &s.step, leases: &s.leases}
-	s.lifecycle = jobLifecycle{step: &s.step, limits: &s.limits, quotas: &s.quotas, jobs: &s.jobs, workers: &s.workers, leases: &s.leases, multiNode: &s.multiNode}
+	s.lifecycle = jobLifecycle{step: &s.step, limits: &s.limits, pools: &s.pools, quotas: &s.quotas, jobs: &s.jobs, workers: &s.workers, leases: &s.leases, multiNode: &s.multiNode}
 	s.leases.accounts, s.lifecycle.accounts, s.lifecycle.classes.lines = &s.accounts, &s.accounts, &s.lines
 	s.results = resultRecorder{lostLeaseJobs: map[uint64]uint64{}, step: &s.step, jobs: &s.jobs, workers: &s.workers, leases: &s.leases, lifecycle: &s.lifecycle}
 	s.nodes = nodeLifecycle{step: &s.step, jobs: &s.jobs, workers: &s.workers, leases: &s.leases, lifecycle: &s.lifecycle, results: &s.results}
@@ -253,6 +255,10 @@ func (s *State) apply(e *journalv1.Entry) (Result, error) {
 		return s.putQueue(op.QueuePut)
 	case *journalv1.Entry_QueueDelete:
 		return s.deleteQueue(op.QueueDelete)
+	case *journalv1.Entry_PoolPut:
+		return s.putPool(op.PoolPut)
+	case *journalv1.Entry_PoolDelete:
+		return s.deletePool(op.PoolDelete)
 	case *journalv1.Entry_LimitPut:
 		return s.limits.put(op.LimitPut, s.step.emit)
 	case *journalv1.Entry_LimitDelete:
@@ -515,6 +521,7 @@ func (s *State) putQueue(op *journalv1.QueuePut) (Result, error) {
 		return Result{}, err
 	}
 	if changed {
+		s.pools.queueChanged(op.GetQueue().GetName())
 		s.workers.queuesChanged()
 		s.lines.queueChanged(s.Classes())
 	}
@@ -525,8 +532,28 @@ func (s *State) deleteQueue(op *journalv1.QueueDelete) (Result, error) {
 	if err := s.queues.delete(op.GetName()); err != nil {
 		return Result{}, err
 	}
+	s.pools.queueChanged(op.GetName())
 	s.workers.queuesChanged()
 	s.lines.queueChanged(s.Classes())
+	return Result{}, nil
+}
+
+func (s *State) putPool(m *volleyv1.Pool) (Result, error) {
+	changed, err := s.pools.put(m)
+	if err != nil {
+		return Result{}, err
+	}
+	if changed {
+		s.workers.queuesChanged()
+	}
+	return Result{Existed: !changed}, nil
+}
+
+func (s *State) deletePool(name string) (Result, error) {
+	if err := s.pools.delete(name); err != nil {
+		return Result{}, err
+	}
+	s.workers.queuesChanged()
 	return Result{}, nil
 }
 
@@ -541,6 +568,7 @@ func (s *State) Freeze() *Frozen {
 		accounts: s.accounts.snapshot(),
 		policy:   s.shares.policy,
 		quotas:   s.quotas.snapshot(),
+		pools:    s.pools.snapshot(),
 		workers:  s.workers.snapshot(), jobs: s.jobs.freeze(), leases: s.leases.snapshot(), queues: s.Queues(), images: s.LoadedImages(),
 		limits: s.limits.snapshot(), spots: s.nodes.spot.snapshot(), access: s.access.snapshot(), faultinject: s.step.faultinject,
 	}
@@ -592,6 +620,9 @@ func (s *State) Limits() *Limits { return &s.limits }
 
 // Queue returns the settings of a queue, which must not be written to; nil: it has the defaults.
 func (s *State) Queue(name string) *volleyv1.Queue { return s.queues[name] }
+
+// Pools has the settings of pools, and what is in use in each.
+func (s *State) Pools() *PoolTable { return &s.pools }
 
 // Queues lists the queues that have settings, by name.
 func (s *State) Queues() []*volleyv1.Queue { return s.queues.sorted() }
