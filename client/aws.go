@@ -60,3 +60,7 @@ func (a Aws) RevokeKey(ctx context.Context, id string) error {
 	_, err := callAws(ctx, a, "revoke key", a.service.RevokeAwsKey, &volleyv1.RevokeAwsKeyRequest{Id: id})
 	return err
 }
+
+// Conn returns a connection for the operations of coordinator/awsbatch. Its unary calls carry the user's
+// name, are retried like those of the client, and fail with an [*Error] that has the gRPC status.
+func (a Aws) Conn() grpc.ClientConnInterface { return awsConn{a.client.conn, a.client} }

@@ -73,6 +73,7 @@ type Options struct {
 
 // Client calls the coordinators of one cluster.
 type Client struct {
+	conn         grpc.ClientConnInterface
 	jobs         volleyv1.JobServiceClient
 	cluster      volleyv1.ClusterServiceClient
 	blobs        volleyv1.BlobServiceClient
@@ -103,6 +104,7 @@ type Client struct {
 func New(conn grpc.ClientConnInterface) *Client {
 	c := &Client{}
 	conn = retryConn{conn, c}
+	c.conn = conn
 	c.jobs = volleyv1.NewJobServiceClient(conn)
 	c.cluster = volleyv1.NewClusterServiceClient(conn)
 	c.blobs = volleyv1.NewBlobServiceClient(conn)
