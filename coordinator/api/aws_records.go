@@ -9,6 +9,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/tags"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -39,7 +40,10 @@ func (s *awsRecordService) PutAwsRecord(ctx context.Context, req *volleyv1.PutAw
 	case !json.Valid([]byte(in.GetJson())):
 		return nil, invalid("record.json %q is not JSON", clip(in.GetJson()))
 	}
-	r := &volleyv1.AwsRecord{Kind: in.GetKind(), Name: in.GetName(), Json: in.GetJson(), Tags: in.GetTags()}
+	if err := tags.Check(in.GetTags()); err != nil {
+		return nil, invalid("record.%v", err)
+	}
+	r := &volleyv1.AwsRecord{Kind: in.GetKind(), Name: in.GetName(), Json: in.GetJson(), Tags: tags.Sorted(in.GetTags())}
 	return &volleyv1.PutAwsRecordResponse{}, toStatus(doWithViews(ctx, s.engine, &journalv1.Entry{Op: &journalv1.Entry_AwsRecordPut{AwsRecordPut: r}}, engine.Views{Before: func(st *state.State) error {
 		switch old, mode := st.Aws().Record(r.GetKind(), r.GetName()), req.GetMode(); {
 		case mode == volleyv1.PutMode_PUT_MODE_CREATE && old != nil:
