@@ -46,6 +46,7 @@ func NewService(conn grpc.ClientConnInterface) *Service {
 		// One line for each group of operations.
 		environmentOperations{api}.operations(),
 		queueOperations{api}.operations(),
+		newJobOperations(api).operations(),
 		logOperations{api}.operations(),
 		definitionOperations{api}.operations(),
 		tagOperations{api}.operations(),

@@ -23,10 +23,10 @@ type timeLimitAction struct {
 
 // timeLimitReasons has the cause for each reason of AWS. Those without one cannot occur here.
 var timeLimitReasons = map[string]volleyv1.BlockCause{
-	"CAPACITY:INSUFFICIENT_INSTANCE_CAPACITY":                 volleyv1.BlockCause_BLOCK_CAUSE_NO_NODES,
-	"MISCONFIGURATION:COMPUTE_ENVIRONMENT_MAX_RESOURCE":       volleyv1.BlockCause_BLOCK_CAUSE_POOL_LIMIT,
-	"MISCONFIGURATION:JOB_RESOURCE_REQUIREMENT":               volleyv1.BlockCause_BLOCK_CAUSE_NODE_SIZE,
-	"ACTION_REQUIRED":                                         volleyv1.BlockCause_BLOCK_CAUSE_POOL_DISABLED,
+	"CAPACITY:INSUFFICIENT_INSTANCE_CAPACITY":           volleyv1.BlockCause_BLOCK_CAUSE_NO_NODES,
+	"MISCONFIGURATION:COMPUTE_ENVIRONMENT_MAX_RESOURCE": volleyv1.BlockCause_BLOCK_CAUSE_POOL_LIMIT,
+	"MISCONFIGURATION:JOB_RESOURCE_REQUIREMENT":         volleyv1.BlockCause_BLOCK_CAUSE_NODE_SIZE,
+	"ACTION_REQUIRED": volleyv1.BlockCause_BLOCK_CAUSE_POOL_DISABLED,
 	"MISCONFIGURATION:EC2_INSTANCE_CONFIGURATION_UNSUPPORTED": volleyv1.BlockCause_BLOCK_CAUSE_UNSPECIFIED,
 	"MISCONFIGURATION:SERVICE_ROLE_PERMISSIONS":               volleyv1.BlockCause_BLOCK_CAUSE_UNSPECIFIED,
 }

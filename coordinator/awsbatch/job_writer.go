@@ -1,0 +1,263 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package awsbatch
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/volley-batch/volley/internal/awsid"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// jobDetailJSON returns AWS Batch's JobDetail for a detail with its spec. With a task of an array or of a multi-node
+// job, it is that of the task. A job that waits has no statusReason here, and a multi-node job no attempts.
+func jobDetailJSON(call *Call, d *volleyv1.JobDetail) []byte {
+	job := &describedJob{Job: d.GetJob(), dependsOn: d.GetDependsOn(), template: newJobTemplate(call, d.GetJob(), d.GetSpec())}
+	isPart := d.GetChild() != nil && (job.GetArray() || job.GetMultiNode())
+	return newJobWriter(call).appendDetail(nil, jobView{job: job, task: d.GetChild(), isPart: isPart})
+}
+
+// jobWriter writes the jobs of one response as JSON.
+type jobWriter struct {
+	call *Call
+	// What the ARNs begin with, escaped.
+	jobARN, queueARN, definitionARN, taskARN, instanceARN string
+	// now is in Unix milliseconds.
+	now int64
+}
+
+func newJobWriter(call *Call) *jobWriter {
+	return &jobWriter{
+		call: call, now: time.Now().UnixMilli(),
+		jobARN: escaped(call.ARN(awsid.Job, "")), queueARN: escaped(call.ARN(awsid.JobQueue, "")), definitionARN: escaped(call.ARN(awsid.JobDefinition, "")),
+		taskARN: escaped(call.ServiceARN("ecs", "task/volley/")), instanceARN: escaped(call.ServiceARN("ecs", "container-instance/volley/")),
+	}
+}
+
+// appendList appends a JSON array of details or summaries.
+func appendList(b []byte, views []jobView, appendOne func([]byte, jobView) []byte) []byte {
+	b = append(b, '[')
+	for n, v := range views {
+		before := len(b)
+		if b = appendOne(appendComma(b), v); n == 0 {
+			// The others are mostly alike. A first one that is huge must not be multiplied.
+			b = slices.Grow(b, min(len(b)-before, 4<<10)*(len(views)-1)*9/8)
+		}
+	}
+	return append(b, ']')
+}
+
+// appendDetail appends a JobDetail.
+func (w *jobWriter) appendDetail(b []byte, v jobView) []byte {
+	id, t := awsid.JobID(w.call.JobPrefix, v.nativeID()), v.job.template
+	b = w.appendStatus(b, v, id)
+	if v.job.sharedMembers == nil {
+		start := len(b)
+		b = w.appendSharedMembers(b, v.job)
+		v.job.sharedMembers = b[start:len(b):len(b)]
+	} else {
+		b = append(b, v.job.sharedMembers...)
+	}
+	if v.isCancelled() {
+		b = append(b, `,"isCancelled":true`...)
+	}
+	if v.isTerminated() {
+		b = append(b, `,"isTerminated":true`...)
+	}
+	if v.isNode() {
+		b = append(appendNodeIndex(append(b, `,"nodeDetails":{`...), v), '}')
+	}
+	if v.job.GetHidden() {
+		return append(b, `,"attempts":[]}`...)
+	}
+
+	container, current := t.containerOf(v.task.GetIndex()), v.currentAttempt()
+	var currentID string
+	if current != nil {
+		currentID = ecsTaskID(w.call, v.taskID(), current.GetAttempt())
+	}
+	b = append(b, `,"attempts":[`...)
+	for _, a := range v.endedAttempts() {
+		run := containerRun{attempt: a, ecsTaskID: currentID, ended: true}
+		if a != current {
+			run.ecsTaskID = ecsTaskID(w.call, v.taskID(), a.GetAttempt())
+		}
+		b = w.appendAttempt(appendComma(b), container, run)
+	}
+	b = append(b, ']')
+	if v.isMultiNodeParent() { // clients tell it by the lack of a container
+		return append(append(b, t.nodeProperties...), '}')
+	}
+	return append(w.appendContainer(b, container, id, containerRun{current, currentID, hasEnded(v.state())}), '}')
+}
+
+// appendSummary appends a JobSummary.
+func (w *jobWriter) appendSummary(b []byte, v jobView) []byte {
+	b = w.appendIdentity(w.appendStatus(b, v, awsid.JobID(w.call.JobPrefix, v.nativeID())), v.job)
+	if v.job.GetMultiNode() {
+		b = appendInt(b, `,"nodeProperties":{"numNodes":`, v.job.GetSize())
+		if v.isPart {
+			b = appendNodeIndex(append(b, ','), v)
+		}
+		b = append(b, '}')
+	}
+	if a := v.currentAttempt(); a != nil && hasEnded(v.state()) && !v.job.GetHidden() {
+		b = append(appendContainerEnd(append(b, `,"container":{`...), a), '}')
+	}
+	return append(b, '}')
+}
+
+// appendStatus opens a detail or summary with the members that differ between the children of an array.
+func (w *jobWriter) appendStatus(b []byte, v jobView, id string) []byte {
+	b = appendJoined(b, `{"jobArn":`, w.jobARN, id)
+	b = appendJoined(b, `,"jobId":`, id, "")
+	b = appendJoined(b, `,"status":`, statusNames[v.state()], "")
+	if reason := v.statusReason(); reason != "" {
+		b = appendString(b, `,"statusReason":`, reason)
+	}
+	b = appendTime(b, `,"startedAt":`, v.startedAt())
+	b = appendTime(b, `,"stoppedAt":`, v.stoppedAt())
+	switch {
+	case v.isArrayParent():
+		return w.appendArraySummary(b, v.job)
+	case v.job.GetArray():
+		return append(appendInt(b, `,"arrayProperties":{"statusSummary":{},"index":`, v.task.GetIndex()), '}')
+	}
+	return b
+}
+
+func (w *jobWriter) appendArraySummary(b []byte, job *describedJob) []byte {
+	var counts [len(statusNames)]uint64
+	for state, n := range countsByState(job.GetCounts()) {
+		counts[awsid.State(volleyv1.JobState(state), false, job.template.hasLimits)] += n
+	}
+	b = append(appendInt(b, `,"arrayProperties":{"size":`, job.GetSize()), `,"statusSummary":{`...)
+	for state := 1; state < len(counts); state++ {
+		b = appendInt(appendJoined(appendComma(b), "", statusNames[state], ""), ":", counts[state])
+	}
+	return append(appendInt(b, `},"statusSummaryLastUpdatedAt":`, cmp.Or(job.GetStoppedAt(), w.now)), '}')
+}
+
+func appendNodeIndex(b []byte, v jobView) []byte {
+	b = append(appendInt(b, `"nodeIndex":`, v.task.GetIndex()), `,"isMainNode":`...)
+	return strconv.AppendBool(b, v.task.GetIndex() == v.job.template.mainNode)
+}
+
+// appendIdentity appends what details and summaries say of the job as a whole.
+func (w *jobWriter) appendIdentity(b []byte, job *describedJob) []byte {
+	b = appendString(b, `,"jobName":`, job.GetName())
+	b = appendInt(b, `,"createdAt":`, job.GetCreatedAt())
+	// The member is required. No definition has revision 0.
+	b = append(append(b, `,"jobDefinition":"`...), w.definitionARN...)
+	if job.GetDefinition() == "" {
+		b = append(appendEscaped(b, job.GetName()), `:0"`...)
+	} else {
+		b = append(appendEscaped(b, job.GetDefinition()), '"')
+	}
+	if share := job.GetShareIdentifier(); share != "" {
+		b = appendString(b, `,"shareIdentifier":`, share)
+	}
+	return b
+}
+
+// appendSharedMembers appends what is the same in the details of a job and of its tasks.
+func (w *jobWriter) appendSharedMembers(b []byte, job *describedJob) []byte {
+	b = append(append(w.appendIdentity(b, job), `,"jobQueue":"`...), w.queueARN...)
+	b = append(appendEscaped(b, job.GetQueue()), `","dependsOn":[`...)
+	for _, d := range job.dependsOn {
+		b = append(appendComma(b), '{')
+		if d.GetJobId() != "" {
+			b = appendString(b, `"jobId":`, awsid.JobID(w.call.JobPrefix, d.GetJobId()))
+		}
+		switch d.GetType() {
+		case volleyv1.DependencyType_DEPENDENCY_TYPE_N_TO_N:
+			b = append(appendComma(b), `"type":"N_TO_N"`...)
+		case volleyv1.DependencyType_DEPENDENCY_TYPE_SEQUENTIAL:
+			b = append(appendComma(b), `"type":"SEQUENTIAL"`...)
+		default:
+		}
+		b = append(b, '}')
+	}
+	b = append(b, `],"tags":{`...)
+	for _, tag := range job.GetTags() {
+		b = appendString(appendString(appendComma(b), "", tag.GetKey()), ":", tag.GetValue())
+	}
+	return append(append(b, '}'), job.template.members...)
+}
+
+// containerRun is an attempt as one run of a container. Without an attempt, none has started.
+type containerRun struct {
+	attempt   *volleyv1.Attempt
+	ecsTaskID string
+	ended     bool
+}
+
+// appendAttempt appends an AttemptDetail. It has a container for jobs with ecsProperties too, since clients that do
+// not know those look there.
+func (w *jobWriter) appendAttempt(b []byte, c *containerTemplate, run containerRun) []byte {
+	b = appendString(b, `{"statusReason":`, run.attempt.GetStatusReason())
+	b = appendTime(b, `,"startedAt":`, attemptStart(run.attempt))
+	b = appendTime(b, `,"stoppedAt":`, attemptStop(run.attempt))
+	b = append(w.appendPlace(appendOutcome(append(b, `,"container":{`...), c, run), run), '}')
+	if c.ecsTask != nil {
+		b = append(appendOutcome(appendString(b, `,"taskProperties":[{"containers":[{"name":`, c.name), c, run), "}]"...)
+		b = append(w.appendPlace(b, run), "}]"...)
+	}
+	return append(b, '}')
+}
+
+// appendContainer appends the member container, or ecsProperties, of the job with the given id.
+func (w *jobWriter) appendContainer(b []byte, c *containerTemplate, id string, run containerRun) []byte {
+	if c.ecsTask != nil {
+		b = append(b, `,"ecsProperties":{"taskProperties":[{"containers":[{`...)
+	} else {
+		b = append(b, `,"container":{`...)
+	}
+	b = append(append(b, `"environment":[`...), c.environment...)
+	b = append(appendJoined(appendComma(b), `{"name":"AWS_BATCH_JOB_ID","value":`, id, ""), "}]"...)
+	b = appendOutcome(append(b, c.members...), c, run)
+	if c.ecsTask != nil {
+		return append(w.appendPlace(append(append(b, "}]"...), c.ecsTask...), run), "}]}"...)
+	}
+	return append(w.appendPlace(b, run), '}')
+}
+
+// appendOutcome appends the members that say what a container has printed and how it has ended.
+func appendOutcome(b []byte, c *containerTemplate, run containerRun) []byte {
+	b = append(appendComma(b), `"networkInterfaces":[]`...)
+	if run.attempt == nil {
+		return b
+	}
+	b = appendJoined(b, `,"logStreamName":`, c.streamPrefix, run.ecsTaskID)
+	if !run.ended {
+		return b
+	}
+	return appendContainerEnd(b, run.attempt)
+}
+
+func appendContainerEnd(b []byte, a *volleyv1.Attempt) []byte {
+	exitCode, reason := containerEnd(a)
+	if exitCode != nil {
+		b = appendInt(appendComma(b), `"exitCode":`, *exitCode)
+	}
+	if reason != "" {
+		b = appendString(appendComma(b), `"reason":`, reason)
+	}
+	return b
+}
+
+// appendPlace appends the members that say where a container has run. The container instance is the node.
+func (w *jobWriter) appendPlace(b []byte, run containerRun) []byte {
+	if run.attempt == nil {
+		return b
+	}
+	b = appendJoined(b, `,"taskArn":`, w.taskARN, run.ecsTaskID)
+	if run.attempt.GetNode() == "" {
+		return b
+	}
+	b = append(append(b, `,"containerInstanceArn":"`...), w.instanceARN...)
+	return append(appendEscaped(b, run.attempt.GetNode()), '"')
+}

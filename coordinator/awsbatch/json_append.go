@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package awsbatch
+
+import (
+	"encoding/json"
+	"strconv"
+)
+
+// The functions here write JSON without reflection, for the responses that clients poll. A key is given with its
+// punctuation, as in `,"status":`.
+
+// appendEscaped appends a string without its quotes.
+func appendEscaped(b []byte, s string) []byte {
+	for i := range len(s) {
+		if c := s[i]; c < ' ' || c > '~' || c == '"' || c == '\\' {
+			quoted, _ := json.Marshal(s) //nolint:errchkjson // any string can be marshaled
+			return append(b, quoted[1:len(quoted)-1]...)
+		}
+	}
+	return append(b, s...)
+}
+
+func appendString(b []byte, key, value string) []byte {
+	return append(appendEscaped(append(append(b, key...), '"'), value), '"')
+}
+
+// appendJoined appends a string of two parts that need no escaping, or are escaped already.
+func appendJoined(b []byte, key, first, second string) []byte {
+	return append(append(append(append(append(b, key...), '"'), first...), second...), '"')
+}
+
+func appendInt[N int32 | int64 | uint64](b []byte, key string, value N) []byte {
+	return strconv.AppendInt(append(b, key...), int64(value), 10)
+}
+
+// appendTime appends Unix milliseconds, unless they are 0.
+func appendTime(b []byte, key string, at int64) []byte {
+	if at == 0 {
+		return b
+	}
+	return appendInt(b, key, at)
+}
+
+// appendValue appends a value by reflection, unless it is null or cannot be marshaled.
+func appendValue(b []byte, key string, value any) []byte {
+	text, err := json.Marshal(value)
+	if err != nil || string(text) == "null" {
+		return b
+	}
+	return append(append(b, key...), text...)
+}
+
+// appendComma separates an element or member from the one before it, if there is one.
+func appendComma(b []byte) []byte {
+	if last := b[len(b)-1]; last == '[' || last == '{' {
+		return b
+	}
+	return append(b, ',')
+}
+
+func escaped(s string) string { return string(appendEscaped(nil, s)) }

@@ -1,0 +1,107 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package awsbatch
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/volley-batch/volley/internal/definition"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// specOfNativeDefinition returns the job of a definition that was registered from a job file. It has no JobSpec.aws,
+// so that it runs as it would after `volley submit --definition`, with its placeholders, files and sweep.
+func specOfNativeDefinition(call *Call, d *volleyv1.Definition, r *submitJobRequest) (*volleyv1.JobSpec, error) {
+	spec := definition.NewSpec(d)
+	if o := r.NodeOverrides; o != nil && (o.NumNodes != nil || len(o.NodePropertyOverrides) > 0) {
+		return nil, clientError("nodeOverrides cannot be used: job definition %s is from a job file. Use parameters, or register it through this endpoint", definition.ID(d))
+	}
+	// It refuses the overrides that do not fit the type.
+	if _, err := propertiesOfSpec(call, spec).withOverrides(&r.jobOverrides); err != nil {
+		return nil, err
+	}
+	if err := overrideJobSettings(call, spec, &r.jobOverrides); err != nil {
+		return nil, err
+	}
+	o := cmp.Or(r.ContainerOverrides, &containerOverrides{})
+	if len(o.Command) > 0 {
+		spec.Command, spec.Run = nil, ""
+		for _, word := range o.Command {
+			spec.Command = append(spec.Command, definition.Escape(word))
+		}
+	}
+	if err := overrideResources(spec, o); err != nil {
+		return nil, err
+	}
+	return spec, overrideEnvironment(call, spec, d, o.Environment)
+}
+
+// overrideJobSettings applies the overrides that are not about the container.
+func overrideJobSettings(call *Call, spec *volleyv1.JobSpec, o *jobOverrides) error {
+	// They are checked and translated as those of any job.
+	const memoryMiB = 1024
+	standIn := &jobProperties{Type: "container", ContainerProperties: newContainerProperties(containerFields{Image: "any", Vcpus: new(int32(1)), Memory: new(int32(memoryMiB))})}
+	p, err := standIn.withOverrides(&jobOverrides{
+		RetryStrategy: o.RetryStrategy, Timeout: o.Timeout, SchedulingPriorityOverride: o.SchedulingPriorityOverride,
+		ConsumableResourcePropertiesOverride: o.ConsumableResourcePropertiesOverride,
+	})
+	if err != nil {
+		return err
+	}
+	given, err := p.jobSpec(call, spec.GetName())
+	if err != nil {
+		return err
+	}
+	spec.Retry, spec.TimeoutMs = cmp.Or(given.GetRetry(), spec.GetRetry()), cmp.Or(given.GetTimeoutMs(), spec.GetTimeoutMs())
+	if o.SchedulingPriorityOverride != nil {
+		spec.Priority = given.GetPriority()
+	}
+	// The limits of a job file may guard a server. An override must not take them away.
+	spec.Limits = mergeByKey(spec.GetLimits(), given.GetLimits(), (*volleyv1.LimitUse).GetName)
+	return nil
+}
+
+func overrideResources(spec *volleyv1.JobSpec, o *containerOverrides) error {
+	given, err := newContainerProperties(containerFields{Vcpus: o.Vcpus, Memory: o.Memory, ResourceRequirements: o.ResourceRequirements}).resources()
+	if err != nil {
+		return err
+	}
+	r := cmp.Or(spec.GetResources(), &volleyv1.Resources{})
+	r.CpuMilli, r.MemoryBytes = cmp.Or(given.GetCpuMilli(), r.GetCpuMilli()), cmp.Or(given.GetMemoryBytes(), r.GetMemoryBytes())
+	if slices.ContainsFunc(o.ResourceRequirements, func(q resourceRequirement) bool { return q.Type == "GPU" }) {
+		if r.Gpu = given.GetGpu(); r.GetGpu() == 0 {
+			r.GpuRequest = nil
+		}
+	}
+	spec.Resources = r
+	return nil
+}
+
+// overrideEnvironment also takes from the overrides what `volley submit` takes from its own environment: the values
+// of the definition's secrets and passed variables.
+func overrideEnvironment(call *Call, spec *volleyv1.JobSpec, d *volleyv1.Definition, overrides []keyValuePair) error {
+	values := make(map[string]string, len(overrides))
+	for _, e := range overrides {
+		values[e.Name] = e.Value
+	}
+	needed, isSecret := slices.Clone(d.GetPassEnv()), map[string]bool{}
+	for _, s := range spec.GetSecrets() {
+		s.Value, needed, isSecret[s.GetName()] = values[s.GetName()], append(needed, s.GetName()), true
+	}
+	for _, name := range needed {
+		if _, ok := values[name]; !ok {
+			return clientError("Job definition %s needs a value for the variable %s: add it to containerOverrides.environment", definition.ID(d), name)
+		}
+	}
+	var defaults, given []*volleyv1.EnvVar
+	for _, e := range call.Settings.GetTaskEnv() {
+		defaults = append(defaults, &volleyv1.EnvVar{Name: e.GetName(), Value: definition.Escape(e.GetValue())})
+	}
+	for _, e := range overrides {
+		given = append(given, &volleyv1.EnvVar{Name: e.Name, Value: definition.Escape(e.Value)})
+	}
+	env := mergeByKey(defaults, slices.Concat(spec.GetEnv(), given), (*volleyv1.EnvVar).GetName)
+	spec.Env = slices.DeleteFunc(env, func(e *volleyv1.EnvVar) bool { return isSecret[e.GetName()] })
+	return nil
+}
