@@ -13,9 +13,11 @@ import (
 
 // awsView is what every request to the AWS Batch endpoint needs of the state. It is never written to.
 type awsView struct {
-	settings  *volleyv1.AwsSettings // see presentAwsSettings
-	jobPrefix string
-	keys      map[string]*volleyv1.AwsKey
+	settings *volleyv1.AwsSettings // see presentAwsSettings
+	// taskSecrets are those of the settings, sealed.
+	taskSecrets []*volleyv1.Secret
+	jobPrefix   string
+	keys        map[string]*volleyv1.AwsKey
 }
 
 // AwsCache spares requests to the AWS Batch endpoint a wait for the engine. It is filled on the leader only, and
@@ -39,6 +41,7 @@ func (c *AwsCache) get(ctx context.Context) (*awsView, error) {
 	v = &awsView{keys: map[string]*volleyv1.AwsKey{}}
 	if err := c.engine.View(ctx, func(st *state.State) {
 		v.settings, v.jobPrefix = presentAwsSettings(st.Aws().Settings()), awsid.JobPrefix(st.ClusterID())
+		v.taskSecrets = st.Aws().Settings().GetTaskSecrets()
 		for _, k := range st.Aws().Keys() {
 			v.keys[k.GetId()] = k
 		}

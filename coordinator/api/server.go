@@ -135,6 +135,7 @@ func New(c Config) *Server {
 		outputs   = &OutputStore{engine: c.Engine, blobs: blobs}
 		watches   = &WatchService{engine: c.Engine, hub: hub, followers: followers}
 		fetcher   = &logFetcher{workers: c.Workers, started: started}
+		awsJobs   = &awsJobCompleter{engine: c.Engine, cache: awsCache, secrets: c.Secrets}
 		explains  = &explainer{engine: c.Engine, workers: c.Workers, images: c.Images, permits: c.Permits}
 		brief     = &briefDescriber{engine: c.Engine, images: c.Images, explanations: &explanationCache{explain: explains.ExplainJob}}
 		planner   = &reusePlanner{engine: c.Engine, points: points, maps: &mapPlanner{engine: c.Engine, blobs: blobs, maxGroups: maxTaskGroups}, slots: make(chan struct{}, maxPlanning)}
@@ -143,7 +144,7 @@ func New(c Config) *Server {
 	return &Server{
 		Blobs: blobs, Outputs: outputs, Watches: watches, Aws: awsCache, hub: hub, points: points,
 		jobs: jobService{
-			submitter:     &submitter{engine: c.Engine, workers: c.Workers, planner: planner, blobs: blobs, outputs: outputs, secrets: c.Secrets},
+			submitter:     &submitter{engine: c.Engine, workers: c.Workers, planner: planner, blobs: blobs, outputs: outputs, secrets: c.Secrets, aws: awsJobs},
 			jobController: &jobController{engine: c.Engine},
 			jobDescriber:  &jobDescriber{engine: c.Engine, workers: c.Workers, images: c.Images, points: points, outputs: outputs, logs: fetcher, brief: brief},
 			jobLister:     &jobLister{engine: c.Engine, images: c.Images},

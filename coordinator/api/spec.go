@@ -68,7 +68,7 @@ func checkSpec(spec *volleyv1.JobSpec) (*points, error) {
 	}
 	for _, check := range []func(*volleyv1.JobSpec) error{
 		checkSize, checkCommand, checkSecrets, checkBounds, checkTaskResources, checkPlacement, checkMultiNode, checkRetry, checkDepends, checkInputs, checkLabels, checkLimitUses, checkCheckpoint, checkMap, checkContainer,
-		checkDefinitionFields,
+		checkDefinitionFields, checkAwsJob,
 	} {
 		if err := check(spec); err != nil {
 			return nil, err
@@ -116,7 +116,7 @@ func checkCommand(spec *volleyv1.JobSpec) error {
 	if err := checkProgram("", spec.GetCommand(), spec.GetRun()); err != nil {
 		return err
 	}
-	if err := checkEnv("", spec.GetEnv()); err != nil {
+	if err := checkJobEnv(spec, "", spec.GetEnv()); err != nil {
 		return err
 	}
 	for _, dir := range []struct{ field, value string }{{"workdir", spec.GetWorkdir()}, {"submit_dir", spec.GetSubmitDir()}} {
@@ -412,7 +412,7 @@ func checkMultiNode(spec *volleyv1.JobSpec) error {
 		if err := checkProgram(field, g.GetCommand(), g.GetRun()); err != nil {
 			return err
 		}
-		if err := checkEnv(field, g.GetEnv()); err != nil {
+		if err := checkJobEnv(spec, field, g.GetEnv()); err != nil {
 			return err
 		}
 		if err := checkResources(field+"resources", g.GetResources(), false); err != nil {

@@ -36,6 +36,7 @@ type submitter struct {
 	blobs   *BlobService
 	outputs *OutputStore
 	secrets *secret.Keeper // may be nil
+	aws     *awsJobCompleter
 }
 
 const defaultQueue = "default"
@@ -184,6 +185,9 @@ func (s *submitter) refuseUnlessSubmitted(ctx context.Context, who caller, key s
 // prepareEntry checks a job and returns its journal entry, without the idempotency key.
 func (s *submitter) prepareEntry(ctx context.Context, who caller, req *volleyv1.SubmitJobRequest) (*journalv1.Submit, error) {
 	spec := req.GetSpec()
+	if err := s.aws.complete(ctx, spec); err != nil {
+		return nil, err
+	}
 	from, err := s.resolveCheckpoint(ctx, spec)
 	if err != nil {
 		return nil, toStatus(err)
@@ -217,7 +221,7 @@ func (s *submitter) prepareEntry(ctx context.Context, who caller, req *volleyv1.
 		// These switch on newer rules. Older jobs lack them, since their journals must replay unchanged.
 		Tally:        true,
 		Origins:      true,
-		ShownReasons: len(spec.GetRetry().GetRules()) > 0,
+		ShownReasons: len(spec.GetRetry().GetRules()) > 0 && spec.GetAws() == nil, // its rules are in AWS's words
 	}
 	if op.DependsOn, err = s.resolveDependencies(ctx, spec); err != nil {
 		return nil, err
@@ -346,6 +350,9 @@ func (s *submitter) resolveDependencies(ctx context.Context, spec *volleyv1.JobS
 
 // PlanJob implements JobService.
 func (s *submitter) PlanJob(ctx context.Context, req *volleyv1.PlanJobRequest) (*volleyv1.PlanJobResponse, error) {
+	if err := s.aws.complete(ctx, req.GetSpec()); err != nil {
+		return nil, err
+	}
 	if _, err := s.resolveCheckpoint(ctx, req.GetSpec()); err != nil {
 		return nil, toStatus(err)
 	}

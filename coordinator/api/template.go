@@ -65,6 +65,9 @@ func checkPlaceholders(spec *volleyv1.JobSpec, p *points) error {
 		}
 		upper[u] = name
 	}
+	if spec.GetAws() != nil {
+		return nil // its braces stand for themselves
+	}
 	if err := known.checkProgram("", spec.GetCommand(), spec.GetRun(), spec.GetEnv()); err != nil {
 		return err
 	}

@@ -214,9 +214,8 @@ func multiNodeSpec(p *nodeProperties) (*volleyv1.JobSpec, error) {
 	main := ranges[spans[slices.IndexFunc(spans, func(s nodeSpan) bool { return p.MainNode < s.end })].index]
 	spec := &volleyv1.JobSpec{
 		Aws: proto.CloneOf(main.GetAws()), Container: proto.CloneOf(main.GetContainer()), Resources: proto.CloneOf(main.GetResources()), GraceMs: main.GetGraceMs(),
-		// AWS gives each node a machine. Here they get one each if there are enough, and run on a laptop too.
+		// So that it runs on a laptop too. The coordinator takes ShareWorkers back if it has enough workers.
 		MultiNode: &volleyv1.MultiNode{Nodes: uint32(p.NumNodes), MainNode: uint32(p.MainNode), End: volleyv1.GangEnd_GANG_END_MAIN, ShareWorkers: true},
-		Placement: &volleyv1.Placement{Strategy: volleyv1.PlacementStrategy_PLACEMENT_STRATEGY_SPREAD},
 	}
 	for _, s := range spans {
 		r := ranges[s.index]

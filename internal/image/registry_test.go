@@ -133,7 +133,7 @@ func TestResolveFails(t *testing.T) {
 		r.Push("app:1", simpleImage(tt.platform))
 		r.SetFault(tt.fault)
 		before := r.Gets("1")
-		_, err := resolve(t.Context(), hasty, "", r.Host+"/"+tt.name)
+		_, err := resolve(t.Context(), hasty, cache(""), r.Host+"/"+tt.name)
 		if wantError(t, err, tt.want); r.Gets("1")-before != tt.gets {
 			t.Errorf("%s: %d requests, want %d", tt.want, r.Gets("1")-before, tt.gets)
 		}
@@ -154,7 +154,7 @@ func TestNoRegistry(t *testing.T) {
 		s.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelInfo)
 		start(s)
 		t.Cleanup(s.Close)
-		_, err := resolve(t.Context(), hasty, "", s.Listener.Addr().String()+"/app")
+		_, err := resolve(t.Context(), hasty, cache(""), s.Listener.Addr().String()+"/app")
 		wantError(t, err, want)
 	}
 }
@@ -282,7 +282,7 @@ func TestOrderOfLogins(t *testing.T) {
 		w.Header().Set("WWW-Authenticate", `Basic realm="x"`)
 		w.WriteHeader(http.StatusUnauthorized)
 	})
-	_, err := resolve(t.Context(), n, "", "registry.invalid/team/app")
+	_, err := resolve(t.Context(), n, cache(""), "registry.invalid/team/app")
 	if wantError(t, err, "the login is wrong"); fmt.Sprint(tried) != "[team docker host]" {
 		t.Errorf("tried %v", tried)
 	}
