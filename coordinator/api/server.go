@@ -93,6 +93,7 @@ type Server struct {
 	cluster *clusterService
 	nodes   *nodeService
 	queues  *queueService
+	pools   *poolService
 	shares  *shareService
 	limits  *limitService
 	images  *imageService
@@ -158,6 +159,7 @@ func New(c Config) *Server {
 		images:  &imageService{engine: c.Engine, blobs: blobs, nodes: c.Images},
 		aws:     newAwsService(c, awsCache),
 		queues:  &queueService{engine: c.Engine},
+		pools:   &poolService{engine: c.Engine},
 		shares:  &shareService{engine: c.Engine},
 		events:  &eventService{engine: c.Engine, log: c.Events, followers: followers, closed: hub.closed, calls: map[*eventReader]context.CancelCauseFunc{}},
 		tags:    &tagService{engine: c.Engine},
@@ -175,6 +177,7 @@ func (s *Server) Register(r grpc.ServiceRegistrar) {
 	volleyv1.RegisterBlobServiceServer(r, s.Blobs)
 	volleyv1.RegisterNodeServiceServer(r, s.nodes)
 	volleyv1.RegisterQueueServiceServer(r, s.queues)
+	volleyv1.RegisterPoolServiceServer(r, s.pools)
 	volleyv1.RegisterShareServiceServer(r, s.shares)
 	volleyv1.RegisterLimitServiceServer(r, s.limits)
 	volleyv1.RegisterImageServiceServer(r, s.images)
