@@ -43,6 +43,7 @@ type limitFlags struct {
 	target      uint32
 	credit      bool
 	keyed       bool
+	usedUp      bool
 }
 
 const limitFlagHelp = `--rate         at most this many permits in any interval of that length:
@@ -50,7 +51,8 @@ const limitFlagHelp = `--rate         at most this many permits in any interval 
                and 100000/calendar-month reset each day or month (UTC).
 --burst        permits given at once after an idle period; the rest are evenly
                spaced. At most the amount of a rate.
---concurrency  permits held at once, from their start until their release.
+--concurrency  slots held at once, from the start of a permit until its release. A
+               task holds one, or as in limits: [{name: matlab, slotsPerTask: 2}].
 --dimension    a rate of another cost: tokens=90000/1m. A job states the cost of
                each task: limits: [{name: llm, tokens: 1800}].
 --shadow       delay nothing for the rates, and only count what would have waited:
@@ -65,6 +67,8 @@ const limitFlagHelp = `--rate         at most this many permits in any interval 
 
 const perKeyHelp = `--per-key      apply the rates to each key separately, such as each site of a crawl.
                A job names the key: limits: [{name: web, key: example.com}].
+--non-replenishable
+               slots do not come back: --concurrency is a stock that is used up.
 `
 
 func (o *limitFlags) register(c *cobra.Command) {
@@ -72,7 +76,7 @@ func (o *limitFlags) register(c *cobra.Command) {
 	f.Var(rateFlag{&o.rates, false}, "rate", "permits per interval, `AMOUNT/WINDOW`, as in 600/1m (repeatable)")
 	f.Var(rateFlag{&o.rates, true}, "dimension", "rate of another cost, `NAME=AMOUNT/WINDOW`, as in tokens=90000/1m (repeatable)")
 	f.Uint64Var(&o.burst, "burst", 0, "number of permits given at once after a pause (default 1)")
-	f.Uint32Var(&o.concurrency, "concurrency", 0, "number of permits held at once; 0: no limit")
+	f.Uint32Var(&o.concurrency, "concurrency", 0, "number of slots held at once; 0: no limit")
 	f.BoolVar(&o.shadow, "shadow", false, "do not enforce the rates; count the permits that would have waited")
 	f.BoolVar(&o.adaptive, "adaptive", false, "adapt to the rate that the server accepts, up to --rate")
 	f.Uint32Var(&o.target, "target", 0, "with --adaptive, requests to keep in flight (default: 1 with --per-key, else no target)")
@@ -98,14 +102,14 @@ func (o *limitFlags) apply(c *cobra.Command, l *volleyv1.Limit) error {
 		l.Credit = o.credit
 	}
 	if c.Flags().Changed("concurrency") {
-		l.Concurrency = o.concurrency
+		l.Concurrency, l.ZeroConcurrency = o.concurrency, false
 	}
 	if c.Flags().Changed("burst") {
 		if got := ratespec.SetBurst(l, o.burst); got < o.burst {
 			return usagef("--burst %d: it exceeds the amount of every rate of the limit: %s", o.burst, limitSettingsText(l))
 		}
 	}
-	if len(l.GetRates()) == 0 && l.GetConcurrency() == 0 {
+	if len(l.GetRates()) == 0 && !render.HasConcurrency(l) {
 		return usagef("limit %s would limit nothing: give --rate, as in 600/1m, --dimension or --concurrency", l.GetName())
 	}
 	return nil
@@ -120,7 +124,9 @@ func limitSettingsText(l *volleyv1.Limit) string {
 	if n := ratespec.Burst(l); n > 1 {
 		words = append(words, fmt.Sprintf("burst %d", n))
 	}
-	if n := l.GetConcurrency(); n > 0 {
+	if n := l.GetConcurrency(); l.GetNonReplenishable() {
+		words = append(words, fmt.Sprintf("%d in all", n))
+	} else if render.HasConcurrency(l) {
 		words = append(words, fmt.Sprintf("%d held at once", n))
 	}
 	words = append(words, limitModes(l)...)
@@ -145,7 +151,7 @@ func newLimitCreateCommand(a *app) *cobra.Command {
 		Example: "  volley limit create hub-api --rate 600/1m --rate 10000/day --burst 10\n  volley limit create llm --rate 60/1m --dimension tokens=90000/1m\n  volley limit create matlab --concurrency 3\n  volley limit create web --rate 1/2s --per-key",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			l := &volleyv1.Limit{Name: args[0], Keyed: o.keyed}
+			l := &volleyv1.Limit{Name: args[0], Keyed: o.keyed, NonReplenishable: o.usedUp}
 			if err := o.apply(cmd, l); err != nil {
 				return err
 			}
@@ -159,11 +165,15 @@ func newLimitCreateCommand(a *app) *cobra.Command {
 			if l, err = s.CreateLimit(cmd.Context(), l); err != nil {
 				return err
 			}
+			if o.usedUp && !l.GetNonReplenishable() {
+				return errors.Join(fmt.Errorf("limit %s: the coordinator is too old for --non-replenishable: upgrade it", l.GetName()), s.DeleteLimit(cmd.Context(), l.GetName(), false))
+			}
 			return printLimitSettings(a.out, l)
 		},
 	}
 	o.register(c)
 	c.Flags().BoolVar(&o.keyed, "per-key", false, "apply the rates to each key separately")
+	c.Flags().BoolVar(&o.usedUp, "non-replenishable", false, "slots are used up, and do not come back")
 	c.ValidArgsFunction = cobra.NoFileCompletions
 	return c
 }
@@ -384,8 +394,8 @@ func mostUsed(l *volleyv1.LimitInfo) string {
 }
 
 func heldText(l *volleyv1.LimitInfo) string {
-	if n := l.GetLimit().GetConcurrency(); n > 0 {
-		return fmt.Sprintf("%d of %d", l.GetHeld(), n)
+	if render.HasConcurrency(l.GetLimit()) {
+		return fmt.Sprintf("%d of %d", render.TakenSlots(l), l.GetLimit().GetConcurrency())
 	}
 	return "-"
 }

@@ -78,7 +78,9 @@ func (p limitPage) write(w io.Writer, l *volleyv1.LimitInfo, now time.Time) erro
 	if n := ratespec.Burst(l.GetLimit()); n > 1 {
 		t.Add("burst", fmt.Sprintf("%s at once after a pause", render.Count(n)))
 	}
-	if l.GetLimit().GetConcurrency() > 0 {
+	if l.GetLimit().GetNonReplenishable() {
+		t.Add("used up", heldText(l))
+	} else if render.HasConcurrency(l.GetLimit()) {
 		t.Add("held", heldText(l)+" at once")
 	}
 	if l.GetLimit().GetShadow() {

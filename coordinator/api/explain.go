@@ -305,19 +305,20 @@ func (e *explainer) limitWait(ctx context.Context, job string, uses []*volleyv1.
 		return nil
 	}
 	var worst *volleyv1.LimitInfo
+	var worstQuantity uint32
 	for _, u := range uses {
 		l := e.permits.LimitInfo(ctx, u.GetName())
 		if l.GetLimit() == nil || !waitsFor(l, job) {
 			continue
 		}
-		if worst == nil || cmp.Or(cmp.Compare(waitMS(l), waitMS(worst)), cmp.Compare(usedFraction(l, tightestRate(l)), usedFraction(worst, tightestRate(worst)))) > 0 {
-			worst = l
+		if worst == nil || cmp.Or(cmp.Compare(waitMS(l, u.GetQuantity()), waitMS(worst, worstQuantity)), cmp.Compare(usedFraction(l, tightestRate(l)), usedFraction(worst, tightestRate(worst)))) > 0 {
+			worst, worstQuantity = l, u.GetQuantity()
 		}
 	}
 	if worst == nil {
 		return nil
 	}
-	return describeWait(worst, time.Now())
+	return describeWait(worst, worstQuantity, time.Now())
 }
 
 // longWait is the wait for a permit from which it is reported as the reason why
@@ -337,7 +338,7 @@ func (e *explainer) requestWait(ctx context.Context, job string, limits []string
 		switch {
 		case l.GetLimit() == nil:
 		case waitsFor(l, job):
-			if worst == nil || waitMS(l) > waitMS(worst) {
+			if worst == nil || waitMS(l, 1) > waitMS(worst, 1) {
 				worst = l
 			}
 		case isSlowedDown(l) && slices.ContainsFunc(l.GetClients(), func(c *volleyv1.LimitClient) bool { return c.GetJobId() == job && c.GetGranted() > 0 }):
@@ -346,9 +347,9 @@ func (e *explainer) requestWait(ctx context.Context, job string, limits []string
 	}
 	switch {
 	case worst != nil:
-		w := describeWait(worst, time.Now())
+		w := describeWait(worst, 1, time.Now())
 		w.What = "its requests wait for " + w.What
-		w.Long = waitMS(worst) >= longWait.Milliseconds()
+		w.Long = waitMS(worst, 1) >= longWait.Milliseconds()
 		return w
 	case slow != nil:
 		return &scheduler.LimitWait{What: "limit " + slow.GetLimit().GetName() + " " + describePace(slow), Remedy: paceRemedy(slow)}
@@ -381,24 +382,37 @@ func waitsFor(l *volleyv1.LimitInfo, job string) bool {
 	return len(l.GetClients()) >= listed && l.GetWaiting() > 0
 }
 
-func isConcurrencyFull(l *volleyv1.LimitInfo) bool {
-	n := l.GetLimit().GetConcurrency()
-	return n > 0 && l.GetHeld() >= n
+// lacksSlots reports whether a limit has too few free slots for a permit with LimitUse.quantity.
+func lacksSlots(l *volleyv1.LimitInfo, quantity uint32) bool {
+	return render.HasConcurrency(l.GetLimit()) && render.FreeSlots(l) < uint64(max(quantity, 1))
+}
+
+// describeSlots says how many slots of a limit are taken and, unless that says it all, what a task needs.
+func describeSlots(l *volleyv1.LimitInfo, quantity uint32) string {
+	taken := "held"
+	if l.GetLimit().GetNonReplenishable() {
+		taken = "used up"
+	}
+	text := fmt.Sprintf("%d of %d are %s", render.TakenSlots(l), l.GetLimit().GetConcurrency(), taken)
+	if quantity > 1 || l.GetLimit().GetConcurrency() == 0 {
+		text = fmt.Sprintf("a task needs %s and %d %s free; %s", render.Plural(uint64(max(quantity, 1)), "slot"), render.FreeSlots(l), singularOrPlural(render.FreeSlots(l), "is", "are"), text)
+	}
+	return text
 }
 
 // waitMS estimates the milliseconds until the next permit. A paused limit, and
 // one at full concurrency, rank above any finite wait.
-func waitMS(l *volleyv1.LimitInfo) int64 {
+func waitMS(l *volleyv1.LimitInfo, quantity uint32) int64 {
 	switch {
 	case l.GetLimit().GetPaused():
 		return math.MaxInt64
-	case isConcurrencyFull(l):
+	case lacksSlots(l, quantity):
 		return math.MaxInt64 - 1
 	}
 	return max(l.GetHoldMs(), l.GetNextMs())
 }
 
-func describeWait(l *volleyv1.LimitInfo, now time.Time) *scheduler.LimitWait {
+func describeWait(l *volleyv1.LimitInfo, quantity uint32, now time.Time) *scheduler.LimitWait {
 	name := l.GetLimit().GetName()
 	ms := func(n int64) string { return render.Until(time.Duration(n)*time.Millisecond, now) }
 	w := &scheduler.LimitWait{What: "limit " + name, Remedy: fmt.Sprintf("see who uses it with `volley limit show %s`, or allow more with `volley limit set %s`", name, name)}
@@ -408,8 +422,8 @@ func describeWait(l *volleyv1.LimitInfo, now time.Time) *scheduler.LimitWait {
 	case l.GetLimit().GetPaused():
 		w.What += ", which is paused"
 		w.Remedy = fmt.Sprintf("resume it with `volley limit resume %s`", name)
-	case isConcurrencyFull(l):
-		w.What += fmt.Sprintf(": %d of %d are held, %s", l.GetHeld(), l.GetLimit().GetConcurrency(), waiting)
+	case lacksSlots(l, quantity):
+		w.What += ": " + describeSlots(l, quantity) + ", " + waiting
 	case l.GetHoldMs() > 0:
 		w.What += fmt.Sprintf(": the server has asked for a pause, which ends %s, %s", ms(l.GetHoldMs()), waiting)
 		w.Remedy = fmt.Sprintf("if that is a mistake, end it with `volley limit resume %s`", name)

@@ -7,16 +7,19 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 	"unicode"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/coordinator/state"
 	"github.com/volley-batch/volley/internal/lazyregexp"
 	"github.com/volley-batch/volley/internal/render"
+	"github.com/volley-batch/volley/internal/tags"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -28,6 +31,8 @@ type limitService struct {
 
 	engine  Engine
 	permits Permits // may be nil
+	// changing makes one step of comparing a limit with PutLimitRequest.expected and replacing it.
+	changing sync.Mutex
 }
 
 // Permits is what the API needs of the permit authority.
@@ -66,8 +71,7 @@ func (s *limitService) PutLimit(ctx context.Context, req *volleyv1.PutLimitReque
 	if err != nil {
 		return nil, err
 	}
-	op := &journalv1.LimitPut{Limit: l, Create: req.GetCreate(), Change: req.GetChange()}
-	if _, err := s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_LimitPut{LimitPut: op}}); err != nil {
+	if err := s.putIfUnchanged(ctx, &journalv1.LimitPut{Limit: l, Create: req.GetCreate(), Change: req.GetChange()}, req.GetExpected()); err != nil {
 		return nil, toStatus(err)
 	}
 	if req.GetResume() && s.permits != nil {
@@ -76,6 +80,23 @@ func (s *limitService) PutLimit(ctx context.Context, req *volleyv1.PutLimitReque
 		}
 	}
 	return &volleyv1.PutLimitResponse{Limit: l}, nil
+}
+
+// putIfUnchanged stores a limit, unless expected is set and differs from the present one.
+func (s *limitService) putIfUnchanged(ctx context.Context, op *journalv1.LimitPut, expected *volleyv1.Limit) error {
+	s.changing.Lock()
+	defer s.changing.Unlock()
+	if name := op.GetLimit().GetName(); expected != nil {
+		var present *state.Limit
+		if err := s.engine.View(ctx, func(st *state.State) { present = st.Limits().Get(name) }); err != nil {
+			return err
+		}
+		if present == nil || !proto.Equal(present.Limit, expected) {
+			return status.Errorf(codes.Aborted, "limit %q was changed or deleted meanwhile: read it again", name)
+		}
+	}
+	_, err := s.engine.Do(ctx, &journalv1.Entry{Op: &journalv1.Entry_LimitPut{LimitPut: op}})
+	return err
 }
 
 // DeleteLimit implements LimitService.
@@ -202,12 +223,22 @@ func checkLimit(l *volleyv1.Limit) (*volleyv1.Limit, error) {
 		return nil, invalid("limit.name %q: %s", clip(l.GetName()), limitNames)
 	case len(l.GetRates()) > maxRates:
 		return nil, invalid("limit.rates has %d entries, at most %d are allowed", len(l.GetRates()), maxRates)
-	case len(l.GetRates()) == 0 && l.GetConcurrency() == 0:
+	case l.GetNonReplenishable() && !render.HasConcurrency(l):
+		return nil, invalid("limit.non_replenishable: limit %s has no slots that could be used up: give it a concurrency", l.GetName())
+	case len(l.GetRates()) == 0 && !render.HasConcurrency(l):
 		return nil, invalid("limit %s has neither rates nor a concurrency, and would limit nothing: give it one; to stop all use, pause a limit", l.GetName())
 	}
 	out := &volleyv1.Limit{
 		Name: l.GetName(), Concurrency: l.GetConcurrency(), Paused: l.GetPaused(),
 		Shadow: l.GetShadow(), Adaptive: l.GetAdaptive(), Keyed: l.GetKeyed(), Credit: l.GetCredit(), Target: l.GetTarget(),
+		ZeroConcurrency: l.GetZeroConcurrency() && l.GetConcurrency() == 0, NonReplenishable: l.GetNonReplenishable(),
+		Tags: tags.Sorted(l.GetTags()), AwsJson: l.GetAwsJson(),
+	}
+	if err := tags.Check(out.GetTags()); err != nil {
+		return nil, invalid("limit: %v", err)
+	}
+	if err := checkLength("limit.aws_json", l.GetAwsJson(), maxAwsJSON); err != nil {
+		return nil, err
 	}
 	for n, r := range l.GetRates() {
 		r = &volleyv1.Rate{Dimension: r.GetDimension(), Amount: r.GetAmount(), WindowMs: r.GetWindowMs(), Burst: r.GetBurst(), Calendar: r.GetCalendar()}
@@ -247,7 +278,7 @@ func checkModes(l *volleyv1.Limit) error {
 		return invalid("limit.credit: every request of limit %s costs what it asked for, so there is nothing to credit: give it a rate of something else with a window, as 90000 tokens in a minute", l.GetName())
 	case !l.GetKeyed():
 		return nil
-	case l.GetConcurrency() > 0:
+	case render.HasConcurrency(l):
 		return invalid("limit.keyed: limit %s has a concurrency of %d, which cannot be enforced per key: create a separate limit for it", l.GetName(), l.GetConcurrency())
 	case calendar >= 0:
 		return invalid("limit.keyed: limit.rates[%d] is of %s, which cannot be enforced per key: create a separate limit for it", calendar, formatWindow(l.GetRates()[calendar]))

@@ -143,6 +143,9 @@ func matchesList(req *volleyv1.ListJobsRequest, j *state.Job, at int64) bool {
 	if share := req.GetShareIdentifier(); share != "" && j.Spec.GetAws().GetShareIdentifier() != share {
 		return false
 	}
+	if limit := req.GetLimit(); limit != "" && !slices.ContainsFunc(j.Spec.GetLimits(), func(u *volleyv1.LimitUse) bool { return u.GetName() == limit }) {
+		return false
+	}
 	for _, want := range req.GetLabels() {
 		if !slices.ContainsFunc(j.Spec.GetLabels(), func(l *volleyv1.Label) bool {
 			return l.GetKey() == want.GetKey() && l.GetValue() == want.GetValue()

@@ -167,6 +167,7 @@ func (a *Authority) Request(now clock.Moment, unix int64, src Source, m *volleyv
 	for name, l := range a.limits {
 		list := heldSlotsOf(m.GetHeld(), name)
 		known += len(list)
+		l.refundUnused(src, m.GetUnused())
 		if lost := l.renewSlots(now, src, list, clock.Moment(m.GetHeard())); len(lost) > 0 {
 			r := a.responseFor(src)
 			r.Lost = append(r.Lost, lost...)
@@ -269,7 +270,7 @@ func (a *Authority) enqueue(src Source, charged *account, jobQueue string, m *vo
 			}
 			return nil
 		}
-		w.uses = append(w.uses, limitUse{limit: l, costs: costs, spacing: time.Duration(min(max(u.GetSpacingMs(), 0), maxSpacing)) * time.Millisecond})
+		w.uses = append(w.uses, limitUse{limit: l, costs: costs, quantity: max(u.GetQuantity(), 1), spacing: time.Duration(min(max(u.GetSpacingMs(), 0), maxSpacing)) * time.Millisecond})
 	}
 	w.uses[0].limit.queue.add(w, a.accounts.sharing.Tiers[jobQueue])
 	return w
@@ -307,6 +308,7 @@ func (a *Authority) Grant(now clock.Moment, unix int64) (answers map[Source]*vol
 		sooner(l.expireSlots(now))
 		l.update(now, unix)
 		l.dropIdleKeys(now)
+		l.lacksSlots = false
 	}
 	for _, name := range names {
 		l := a.limits[name]
@@ -341,6 +343,13 @@ func (a *Authority) serveQueue(now clock.Moment, l *limit) (again clock.Moment) 
 		w := l.queue.next(&path)
 		if w == nil {
 			return again
+		}
+		if w.exceedsCapacity() { // no release helps it, so it must not hold up others
+			for _, u := range w.uses {
+				u.limit.lacksSlots = true
+			}
+			l.queue.park(&path)
+			continue
 		}
 		if i := a.scarcerLimit(w, wasScarce); i >= 0 {
 			a.moveRequest(w, &path, i)
@@ -402,13 +411,13 @@ type grantResult struct {
 
 // grantBlock grants the request one block of permits, if it can.
 func (a *Authority) grantBlock(now clock.Moment, w *request) grantResult {
-	if w.uses[w.queuedAt].limit.isClosed(now) {
+	if u := w.uses[w.queuedAt]; u.limit.isClosed(now, u.quantity) {
 		return grantResult{obstacle: w.queuedAt} // a change, a release or the end of a slot wakes us
 	}
 	at, obstacle := now.Add(deliveryLead), w.queuedAt
 	for i, u := range w.uses {
 		l := u.limit
-		if i != w.queuedAt && l.isClosed(now) {
+		if i != w.queuedAt && l.isClosed(now, u.quantity) {
 			return grantResult{obstacle: i}
 		}
 		if from := max(l.pausedUntil, l.grantsFrom, l.spacedUntil); from > at {
@@ -484,6 +493,7 @@ func (a *Authority) measureDemand() {
 		if l.dueLedgerEnd == 0 {
 			continue
 		}
+		l.wantedSlots = 0
 		for _, r := range l.rates {
 			r.waiting, r.maxCost = 0, 1
 		}
@@ -493,6 +503,9 @@ func (a *Authority) measureDemand() {
 			for _, u := range w.uses {
 				if u.limit.dueLedgerEnd == 0 {
 					continue
+				}
+				if u.limit.spec.GetNonReplenishable() && !w.exceedsCapacity() {
+					u.limit.wantedSlots += uint64(u.quantity)
 				}
 				for i, r := range u.limit.rates {
 					r.waiting += u.costs[i] * uint64(w.remaining)
@@ -530,7 +543,7 @@ func (a *Authority) Reserved() {
 			continue // it was changed meanwhile
 		}
 		l.ledgerInFlight = false
-		l.renewsUntil, l.tokenCeiling = clock.Moment(m.GetUntil()), m.GetNextToken()
+		l.renewsUntil, l.tokenCeiling, l.usedUpCeiling = clock.Moment(m.GetUntil()), m.GetNextToken(), usedUpOf(m)
 		if !m.GetRenewsOnly() {
 			l.grantsUntil = l.renewsUntil
 		}
@@ -598,7 +611,7 @@ func (a *Authority) Info(now clock.Moment, unix int64, name string) (*volleyv1.L
 	}
 	l.update(now, unix)
 	m := &volleyv1.LimitInfo{
-		Limit: l.spec, Granted: l.stats.granted, Held: uint32(len(l.slots)),
+		Limit: l.spec, Granted: l.stats.granted, Held: l.heldSlots, UsedUp: l.usedUp,
 		Refusals: l.stats.refusals, RefusedAtMs: l.stats.refusedAt, Late: l.stats.late,
 		HoldMs: max(0, l.pausedUntil.Sub(now).Milliseconds()), Today: l.tally.list(false), WouldWait: l.stats.wouldWait, PaceMilli: uint32(l.pace), Keys: uint32(len(l.keys)),
 	}
@@ -626,7 +639,7 @@ func (a *Authority) Info(now clock.Moment, unix int64, name string) (*volleyv1.L
 		return all[k]
 	}
 	for _, s := range l.slots {
-		of(client{s.source, s.job}).Held++
+		of(client{s.source, s.job}).Held += s.quantity
 	}
 	a.eachLimit(func(q *limit) {
 		if l.waitingRequests == 0 {

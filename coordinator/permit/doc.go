@@ -46,6 +46,10 @@
 // renews them, for ten seconds: the next leader can grant free slots at once,
 // and the journal gets an entry every eight seconds.
 //
+// The slots of a non-replenishable limit are used up when they are granted, and come back only if the worker
+// says that it has not used the permit. Its ledger covers no more than the requests that wait, which is the most
+// that a crash can cost.
+//
 // # Fairness
 //
 // Jobs in queues of a higher tier are served first. Within a tier, groups share a
@@ -55,7 +59,8 @@
 // An unused share is divided among the others. At each level, the one
 // that has had the least of the limit's time is next, so shares are even to
 // within one turn: one permit, or 10 ms of the limit. An expensive permit
-// blocks the requests behind it, or it would never find room.
+// blocks the requests behind it, or it would never find room. One for more slots
+// than the limit has at all waits aside.
 //
 // A request for several limits has its turn at the one that is scarce, in whatever order it names them. If
 // several are scarce at once, it has its turn at one, and yields to higher tiers at the others. It holds nothing

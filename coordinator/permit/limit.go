@@ -45,7 +45,14 @@ type limit struct {
 	// backoff is the length of the last pause after a refusal that named no time.
 	backoff time.Duration
 
-	slots map[uint64]*slot
+	// slots has the permits that hold slots, by token. heldSlots is the sum of their quantities.
+	slots     map[uint64]*slot
+	heldSlots uint32
+	// usedUp counts the slots that a non-replenishable limit has granted. The durable ledger covers
+	// usedUpCeiling of them, and wantedSlots is the demand for which the next one is made.
+	usedUp, usedUpCeiling, wantedSlots uint64
+	// lacksSlots is set when a request waits for slots of this limit, or for more than another has at all.
+	lacksSlots bool
 	// nextToken numbers the next slot.
 	nextToken uint64
 	// inheritedSlots counts slots that the previous leader may have granted and whose holders
@@ -203,9 +210,21 @@ func (l *limit) checkNames(u *volleyv1.LimitUse) error {
 	return nil
 }
 
-// isClosed reports whether the limit grants nothing until it is changed or a slot comes free.
-func (l *limit) isClosed(now clock.Moment) bool {
-	return l.spec.GetPaused() || l.spec.GetConcurrency() > 0 && l.freeSlots(now) == 0
+func (l *limit) hasConcurrency() bool {
+	return l.spec.GetConcurrency() > 0 || l.spec.GetZeroConcurrency()
+}
+
+// isClosed reports whether the limit grants no permit of this quantity until it is changed or slots come free.
+func (l *limit) isClosed(now clock.Moment, quantity uint32) bool {
+	short := l.hasConcurrency() && l.freeSlots(now) < quantity
+	l.lacksSlots = l.lacksSlots || short
+	return short || l.spec.GetPaused()
+}
+
+// capacity returns how many slots would be free if all permits were released.
+func (l *limit) capacity() uint32 {
+	c := uint64(l.spec.GetConcurrency())
+	return uint32(c - min(c, l.usedUp))
 }
 
 // freeSlots returns how many slots can be granted now.
@@ -213,11 +232,42 @@ func (l *limit) freeSlots(now clock.Moment) uint32 {
 	if now >= l.inheritedUntil {
 		l.inheritedSlots = 0
 	}
-	taken := uint32(len(l.slots)) + l.inheritedSlots
-	if c := l.spec.GetConcurrency(); taken < c {
-		return c - taken
+	if l.spec.GetNonReplenishable() {
+		return l.capacity()
 	}
-	return 0
+	c := l.spec.GetConcurrency()
+	return c - min(c, l.takenSlots())
+}
+
+// takenSlots counts the slots that are held, or may be.
+func (l *limit) takenSlots() uint32 {
+	return uint32(min(uint64(l.heldSlots)+uint64(l.inheritedSlots), math.MaxUint32))
+}
+
+func (l *limit) addSlot(token uint64, s *slot) {
+	l.slots[token] = s
+	l.heldSlots += s.quantity
+}
+
+func (l *limit) dropSlot(token uint64) {
+	l.heldSlots -= l.slots[token].quantity
+	delete(l.slots, token)
+}
+
+// refundUnused gives a non-replenishable limit the slots of permits back that a source has not used.
+func (l *limit) refundUnused(src Source, unused []*volleyv1.UnusedPermit) {
+	if !l.spec.GetNonReplenishable() {
+		return
+	}
+	for _, p := range unused {
+		for _, token := range p.GetTokens() {
+			// Another limit may have the same token.
+			if s := l.slots[token]; s != nil && s.source == src && s.want == p.GetId() && s.want != 0 {
+				l.usedUp, l.unsettled = l.usedUp-uint64(s.quantity), true
+				l.dropSlot(token)
+			}
+		}
+	}
 }
 
 // expireSlots frees the slots whose holders have been silent for too long, and
@@ -225,7 +275,7 @@ func (l *limit) freeSlots(now clock.Moment) uint32 {
 func (l *limit) expireSlots(now clock.Moment) (next clock.Moment) {
 	for token, s := range l.slots {
 		if now >= s.until {
-			delete(l.slots, token)
+			l.dropSlot(token)
 			continue
 		}
 		if next == 0 || s.until < next {
@@ -241,23 +291,23 @@ func (l *limit) expireSlots(now clock.Moment) (next clock.Moment) {
 // renewSlots renews the slots that a source reports as held and frees those
 // that it has released. It returns the tokens of the slots that the source has
 // lost.
-func (l *limit) renewSlots(now clock.Moment, src Source, list map[uint64]uint64, heard clock.Moment) (lost []uint64) {
-	for token, job := range list {
-		s := l.slots[token]
+func (l *limit) renewSlots(now clock.Moment, src Source, list map[uint64]*volleyv1.HeldSlot, heard clock.Moment) (lost []uint64) {
+	for token, h := range list {
+		s, quantity := l.slots[token], max(h.GetQuantity(), 1)
 		switch {
 		case s != nil && s.source == src:
 			s.until = now + clock.Moment(slotLife)
-		case s == nil && token < l.tokenCeiling && l.inheritedSlots > 0 && now < l.inheritedUntil:
+		case s == nil && token < l.tokenCeiling && l.inheritedSlots >= quantity && now < l.inheritedUntil:
 			// Granted and counted by a previous leader.
-			l.inheritedSlots--
-			l.slots[token] = &slot{source: src, job: job, until: now + clock.Moment(slotLife)}
+			l.inheritedSlots -= quantity
+			l.addSlot(token, &slot{source: src, job: h.GetJob(), quantity: quantity, until: now + clock.Moment(slotLife)})
 		default:
 			lost = append(lost, token)
 		}
 	}
 	for token, s := range l.slots {
 		if _, has := list[token]; !has && s.source == src && s.given <= heard {
-			delete(l.slots, token)
+			l.dropSlot(token)
 		}
 	}
 	slices.Sort(lost)
@@ -349,15 +399,18 @@ func (l *limit) update(now clock.Moment, unix int64) {
 	}
 }
 
-// takeSlot takes a slot and returns its token; 0 if the limit has no
+// takeSlots takes the slots of a permit and returns their token; 0 if the limit has no
 // concurrency.
-func (l *limit) takeSlot(now, at clock.Moment, w *request) uint64 {
-	if l.spec.GetConcurrency() == 0 {
+func (l *limit) takeSlots(now, at clock.Moment, w *request, quantity uint32) uint64 {
+	if !l.hasConcurrency() {
 		return 0
 	}
 	token := l.nextToken
 	l.nextToken++
-	l.slots[token] = &slot{source: w.source, job: w.job, given: now, until: at + clock.Moment(slotLife)}
+	l.addSlot(token, &slot{source: w.source, job: w.job, want: w.id, quantity: quantity, given: now, until: at + clock.Moment(slotLife)})
+	if l.spec.GetNonReplenishable() {
+		l.usedUp += uint64(quantity)
+	}
 	return token
 }
 
@@ -365,19 +418,22 @@ func (l *limit) takeSlot(now, at clock.Moment, w *request) uint64 {
 type slot struct {
 	source Source
 	job    uint64
-	given  clock.Moment
+	// want is the id of its request; 0: a previous leader has granted it.
+	want     uint64
+	quantity uint32
+	given    clock.Moment
 	// until is when the slot expires unless it is renewed.
 	until clock.Moment
 }
 
-func heldSlotsOf(list []*volleyv1.HeldSlot, limit string) map[uint64]uint64 {
-	var m map[uint64]uint64
+func heldSlotsOf(list []*volleyv1.HeldSlot, limit string) map[uint64]*volleyv1.HeldSlot {
+	var m map[uint64]*volleyv1.HeldSlot
 	for _, h := range list {
 		if h.GetLimit() == limit {
 			if m == nil {
-				m = map[uint64]uint64{}
+				m = map[uint64]*volleyv1.HeldSlot{}
 			}
-			m[h.GetToken()] = h.GetJob()
+			m[h.GetToken()] = h
 		}
 	}
 	return m
@@ -592,7 +648,7 @@ func (l *limit) willGrantSoon(now clock.Moment) bool {
 	if slices.ContainsFunc(l.rates, func(r *rate) bool { return r.budget != nil && r.earliest(now, 1).Sub(now) > ledgerTerm }) && !l.spec.GetShadow() {
 		return false
 	}
-	return l.spec.GetConcurrency() == 0 || l.freeSlots(now) > 0 || l.nextToken != l.tokenAtLedger
+	return !l.hasConcurrency() || l.freeSlots(now) > 0 && (l.starved || !l.lacksSlots) || l.nextToken != l.tokenAtLedger
 }
 
 // writeLedger makes the ledger of what was used, and of what may be used until end.
@@ -608,16 +664,33 @@ func (l *limit) writeLedger(clockID string, now, end clock.Moment) *journalv1.Li
 	if end > now.Add(ledgerTerm) {
 		m.RenewsOnly, end = true, now
 	}
-	if end > now {
+	usedUp := l.usedUp
+	if m.Held = l.takenSlots(); end > now {
 		m.NextToken += tokensAhead
-		m.Held = l.spec.GetConcurrency()
-	} else {
-		m.Held = uint32(len(l.slots)) + l.inheritedSlots
+		m.Held = max(m.GetHeld(), l.spec.GetConcurrency())
+		usedUp += min(l.wantedSlots, uint64(l.capacity()))
+	}
+	if l.spec.GetNonReplenishable() {
+		l.usedUpCeiling = min(l.usedUpCeiling, usedUp)
+		m.Rates = append(m.Rates, &journalv1.RateLedger{Dimension: usedUpDimension, Spent: usedUp})
 	}
 	for _, r := range l.rates {
 		m.Rates = append(m.Rates, r.writeLedger(now, end))
 	}
 	return m
+}
+
+// usedUpDimension marks the entry of a ledger that has the slots which a non-replenishable limit has granted, or
+// may grant under the ledger. No rate can have this name.
+const usedUpDimension = "slots used up"
+
+func usedUpOf(m *journalv1.LimitLedger) uint64 {
+	for _, r := range m.GetRates() {
+		if r.GetDimension() == usedUpDimension {
+			return r.GetSpent()
+		}
+	}
+	return 0
 }
 
 // restore loads the ledger of a previous leader. Times of another clock are
@@ -633,7 +706,7 @@ func (l *limit) restore(clockID string, now clock.Moment, m *journalv1.LimitLedg
 		l.grantsFrom = clock.Moment(m.GetCut() + shift)
 	}
 	l.nextToken, l.tokenCeiling = m.GetNextToken(), m.GetNextToken()
-	l.inheritedSlots = m.GetHeld()
+	l.inheritedSlots, l.usedUp = m.GetHeld(), usedUpOf(m)
 	l.inheritedUntil = max(end, now) + clock.Moment(slotLife)
 	if m.GetHold() != 0 {
 		l.pause(clock.Moment(m.GetHold() + shift))

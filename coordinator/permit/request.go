@@ -41,6 +41,8 @@ func (w *request) requiredAmount(u limitUse, rate int) uint64 {
 type limitUse struct {
 	limit *limit
 	costs []uint64
+	// quantity is how many slots a permit holds, if the limit has a concurrency.
+	quantity uint32
 	// spacing is the minimum time until the next use that the request asks for.
 	spacing time.Duration
 	// client caches the requester's statistics; may be nil.
@@ -53,6 +55,11 @@ func (u *limitUse) minSpacing() time.Duration {
 		return u.spacing
 	}
 	return max(u.spacing, u.limit.delay)
+}
+
+// exceedsCapacity reports whether the request has to wait until a limit is raised.
+func (w *request) exceedsCapacity() bool {
+	return slices.ContainsFunc(w.uses, func(u limitUse) bool { return u.limit.hasConcurrency() && u.quantity > u.limit.capacity() })
 }
 
 // addToDemand adds n to waitingRequests of each limit that the request names.
@@ -111,9 +118,9 @@ func (w *request) planBlock(at clock.Moment) *volleyv1.PermitBlock {
 				fence.starved = true
 			}
 		}
-		if l.spec.GetConcurrency() > 0 {
+		if l.hasConcurrency() {
 			n = min(n, 1)
-			if fence.nextToken >= fence.tokenCeiling {
+			if fence.nextToken >= fence.tokenCeiling || l.spec.GetNonReplenishable() && l.usedUp+uint64(u.quantity) > l.usedUpCeiling {
 				n, fence.starved = 0, true
 			}
 		}
@@ -144,7 +151,7 @@ func (w *request) planBlock(at clock.Moment) *volleyv1.PermitBlock {
 // nanoseconds that the block takes of the limit in whose queue the request waits.
 func (w *request) recordGrant(now clock.Moment, b *volleyv1.PermitBlock) (took int64) {
 	at, n := clock.Moment(b.GetAt()), b.GetCount()
-	slots := slices.ContainsFunc(w.uses, func(u limitUse) bool { return u.limit.spec.GetConcurrency() > 0 })
+	slots := slices.ContainsFunc(w.uses, func(u limitUse) bool { return u.limit.hasConcurrency() })
 	for k, u := range w.uses {
 		l := u.limit
 		for i, r := range l.rates {
@@ -167,7 +174,7 @@ func (w *request) recordGrant(now clock.Moment, b *volleyv1.PermitBlock) (took i
 		}
 		if slots {
 			b.SlotTtl = int64(SlotTTL)
-			b.Tokens = append(b.Tokens, l.takeSlot(now, at, w))
+			b.Tokens = append(b.Tokens, l.takeSlots(now, at, w, u.quantity))
 		}
 		f := l.ledgerOwner()
 		f.unsettled = true

@@ -258,7 +258,8 @@ func tasksWithPermits(s *state.State, j *state.Job) uint64 {
 		if limit == nil || limit.Limit.GetPaused() {
 			return 0
 		}
-		if most := uint64(limit.Limit.GetConcurrency()); most > 0 {
+		if slots := limit.Limit.GetConcurrency(); slots > 0 || limit.Limit.GetZeroConcurrency() {
+			most := uint64(slots / max(use.GetQuantity(), 1))
 			n = min(n, most-min(j.Slots(), most))
 		}
 	}

@@ -82,6 +82,8 @@ func (l *Limits) put(op *journalv1.LimitPut, emit func(Effect)) (Result, error) 
 	case old != nil && old.GetLimit().GetKeyed() != limit.GetKeyed():
 		// What was used is known either for each key or for all together.
 		return Result{}, fmt.Errorf("limit %q: %w: whether its rates are per key cannot be changed: delete it and create it again", name, ErrConflict)
+	case old != nil && old.GetLimit().GetNonReplenishable() != limit.GetNonReplenishable():
+		return Result{}, fmt.Errorf("limit %q: %w: whether its slots are used up cannot be changed: delete it and create it again", name, ErrConflict)
 	}
 	limit = proto.CloneOf(limit)
 	l.byName[name] = &journalv1.SnapshotLimit{Limit: limit, Ledger: old.GetLedger(), Tally: old.GetTally()}
@@ -195,6 +197,8 @@ func (l *Limits) checkUses(uses []*volleyv1.LimitUse) error {
 			return fmt.Errorf("limits[%d]: %w: limit %q is per key, and the job names no key: write {name: %s, key: example.com}", i, ErrInvalid, u.GetName(), u.GetName())
 		case !limit.GetKeyed() && u.GetKey() != "":
 			return fmt.Errorf("limits[%d]: %w: limit %q has no keys: leave %q out, or make a limit with --per-key", i, ErrInvalid, u.GetName(), u.GetKey())
+		case u.GetQuantity() > 1 && limit.GetConcurrency() == 0 && !limit.GetZeroConcurrency():
+			return fmt.Errorf("limits[%d]: %w: each task holds %d slots, and limit %q has none: give it a concurrency, or leave the number out", i, ErrInvalid, u.GetQuantity(), u.GetName())
 		}
 		for _, c := range u.GetCosts() {
 			if err := checkCost(limit, c); err != nil {

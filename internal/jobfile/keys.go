@@ -104,7 +104,7 @@ var jobFields = []field[jobSpec]{
 	},
 	{
 		key: "limits", typ: "name | mapping | list of them",
-		doc:     "Up to 8 limits made with `volley limit create`. A task waits for a permit under each before it starts, and holds it until it ends. A mapping has the `name`, the `key` for a limit per key, and what a task costs in the limit's other dimensions.",
+		doc:     "Up to 8 limits made with `volley limit create`. A task waits for a permit under each before it starts, and holds it until it ends. A mapping has the `name`, the `key` for a limit per key, `slotsPerTask` if a task holds several slots, and what a task costs in the limit's other dimensions.",
 		example: "limits: [hub-api, {name: llm, tokens: 1800}, {name: web, key: example.com}]", read: readLimits,
 	},
 	{

@@ -3,6 +3,7 @@
 package jobfile
 
 import (
+	"math"
 	"slices"
 	"strings"
 	"unicode"
@@ -54,7 +55,7 @@ func readLimits(d *decoder, n *node, path string, s jobSpec) {
 }
 
 // readLimit reads a name, or a mapping with the name, the key of a per-key
-// limit and the task's costs. It returns nil after an error.
+// limit, and the task's slots and costs. It returns nil after an error.
 func readLimit(d *decoder, n *node, path string) *volleyv1.LimitUse {
 	if n.kind != kindMap {
 		name, ok := readLimitName(d, n, path)
@@ -78,6 +79,10 @@ func readLimit(d *decoder, n *node, path string) *volleyv1.LimitUse {
 			u.Name = name
 		case key == "key":
 			u.Key = readLimitKey(d, e.val, at)
+		case key == "slotsPerTask": // no dimension has capitals
+			if v, ok := d.integer(e.val, at, 1, math.MaxUint32); ok && v > 1 {
+				u.Quantity = uint32(v)
+			}
 		case key == "requests":
 			d.errorf(e.key, at, "remove it", "requests cannot be set: a task always costs one request")
 		case !dimensionRE.MatchString(key):

@@ -55,6 +55,7 @@ type Client struct {
 	wants        map[uint64]*want
 	lastWantID   uint64
 	cancelled    []uint64
+	unused       []*volleyv1.UnusedPermit
 	slots        []*slot
 	slotsChanged bool // slots were released or adopted since the last message
 	signals      signalQueue
@@ -391,7 +392,7 @@ func (c *Client) NextRequest() *volleyv1.PermitRequest {
 	if !due && !c.slotsChanged && len(m.GetWants()) == 0 && len(m.GetCancelled()) == 0 && len(m.GetSignals()) == 0 {
 		return nil
 	}
-	m.Held = c.listHeldSlots(now)
+	m.Held, m.Unused, c.unused = c.listHeldSlots(now), c.unused, nil
 	c.newStream, c.slotsChanged = false, false
 	c.lastSent = now
 	return m
@@ -434,7 +435,7 @@ func (c *Client) finalRequest() *volleyv1.PermitRequest {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := c.now()
-	return &volleyv1.PermitRequest{Sent: int64(now), Heard: c.coordinatorNow, Epoch: c.clock.epoch, Held: c.listHeldSlots(now), Signals: c.signals.popUnsent(now)}
+	return &volleyv1.PermitRequest{Sent: int64(now), Heard: c.coordinatorNow, Epoch: c.clock.epoch, Held: c.listHeldSlots(now), Unused: c.unused, Signals: c.signals.popUnsent(now)}
 }
 
 // Handle applies a response of the coordinator. It does not block.
@@ -491,6 +492,7 @@ func (c *Client) receiveBlock(m *volleyv1.PermitBlock, now clock.Moment) {
 		if len(m.GetTokens()) > 0 {
 			// The want was cancelled while its slot was in flight. Cancel it again to free the slot.
 			c.cancelled = append(c.cancelled, m.GetId())
+			c.unused = append(c.unused, &volleyv1.UnusedPermit{Id: m.GetId(), Tokens: m.GetTokens()})
 			c.wakeSender()
 		}
 		return
@@ -654,7 +656,7 @@ func (c *Client) listHeldSlots(now clock.Moment) (list []*volleyv1.HeldSlot) {
 		}
 		for i, t := range s.tokens {
 			if t != 0 && i < len(s.limits) {
-				list = append(list, &volleyv1.HeldSlot{Limit: s.limits[i].GetName(), Token: t, Job: s.job})
+				list = append(list, &volleyv1.HeldSlot{Limit: s.limits[i].GetName(), Token: t, Job: s.job, Quantity: s.limits[i].GetQuantity()})
 			}
 		}
 	}
@@ -707,7 +709,18 @@ func (c *Client) releaseSlot(s *slot) {
 	if s.listed == 0 && s.want != 0 {
 		c.cancelled = append(c.cancelled, s.want)
 	}
+	if !s.used && s.want != 0 {
+		c.unused = append(c.unused, &volleyv1.UnusedPermit{Id: s.want, Tokens: s.tokens})
+	}
 	c.wakeSender()
+}
+
+// useSlot marks a slot as used, or returns false if it is gone.
+func (c *Client) useSlot(s *slot) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s.used = !s.gone
+	return s.used
 }
 
 // wakeSender arranges for NextRequest to be called soon.

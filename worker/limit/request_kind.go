@@ -96,6 +96,7 @@ func appendKey(b []byte, r *Request) []byte {
 		b = binary.AppendUvarint(b, uint64(len(l.GetKey())))
 		b = append(b, l.GetKey()...)
 		b = binary.AppendVarint(b, l.GetSpacingMs())
+		b = binary.AppendUvarint(b, uint64(l.GetQuantity()))
 	}
 	return b
 }

@@ -52,12 +52,10 @@ func (p *Reservation) Use() error {
 	}
 	c := p.client
 	if c.now() <= p.end {
-		select {
-		case <-p.Lost(): // nil without a slot
+		if s := p.block.slot; s != nil && !c.useSlot(s) {
 			return ErrLate
-		default:
-			return nil
 		}
+		return nil
 	}
 	c.mu.Lock()
 	defer c.unlockAndNotify()

@@ -21,6 +21,7 @@ type slot struct {
 	renewed clock.Moment
 	listed  clock.Moment // the first message that names it; 0: none yet
 	gone    bool
+	used    bool          // its Reservation was used before it was released
 	lost    chan struct{} // closed when it is lost, not when it is released
 }
 

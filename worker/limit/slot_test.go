@@ -159,3 +159,28 @@ func TestShortSlot(t *testing.T) {
 		}
 	})
 }
+
+func TestUnusedSlotIsReported(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t)
+		s.hold(7).Release()
+		if m := s.message(); len(m.GetUnused()) != 0 {
+			t.Errorf("a used permit is reported as unused: %v", m)
+		}
+		r := of("licence")
+		r.Limits[0].Quantity = 3
+		got := s.take(t.Context(), r)
+		m := s.message()
+		id := m.GetWants()[0].GetId()
+		s.answer(m, &volleyv1.PermitResponse{Blocks: []*volleyv1.PermitBlock{s.slot(id, 8)}})
+		x := <-got
+		if h := s.message().GetHeld(); len(h) != 1 || h[0].GetQuantity() != 3 {
+			t.Errorf("holds %v, want 3 slots", h)
+		}
+		x.permit.Release()
+		if u := s.message().GetUnused(); len(u) != 1 || u[0].GetId() != id || u[0].GetTokens()[0] != 8 {
+			t.Errorf("unused are %v, want token 8 of want %d", u, id)
+		}
+	})
+}

@@ -1,0 +1,2 @@
+run: "true"
+limits: [{name: matlab, slotsPerTask: 2}]
