@@ -44,7 +44,7 @@ func NewSpec(d *volleyv1.Definition) *volleyv1.JobSpec {
 }
 
 // Bind replaces Ref::name in spec, and lists the values in spec.Parameters. A name without a value stays as
-// it is, as in AWS Batch: see Check. The error begins with the field, and a spec with JobSpec.aws and without
+// it is, as in AWS Batch: see CheckComplete. The error begins with the field, and a spec with JobSpec.aws and without
 // `run` has none. After an error spec is partly changed.
 func Bind(spec *volleyv1.JobSpec, values map[string]string) error {
 	spec.Parameters = List(values)
@@ -59,32 +59,39 @@ func Bind(spec *volleyv1.JobSpec, values map[string]string) error {
 	return nil
 }
 
-// Check returns an error if a given parameter is neither among the defaults nor used, or if one that spec
-// uses has no value.
-func Check(spec *volleyv1.JobSpec, defaults []*volleyv1.Label, given map[string]string) error {
-	values := Merge(defaults, given)
+// CheckKnown returns an error if a given parameter is neither among the defaults nor used.
+func CheckKnown(spec *volleyv1.JobSpec, defaults []*volleyv1.Label, given map[string]string) error {
 	known := Merge(defaults, nil)
-	for _, name := range Used(spec, values) {
+	for _, name := range Used(spec, Merge(defaults, given)) {
 		known[name] = ""
 	}
-	names := slices.Sorted(maps.Keys(known))
 	for _, name := range slices.Sorted(maps.Keys(given)) {
 		if _, ok := known[name]; ok {
 			continue
 		}
-		if len(names) == 0 {
+		if len(known) == 0 {
 			return fmt.Errorf("there is no parameter %q: the job has none, since it uses no Ref::NAME", name)
 		}
-		return fmt.Errorf("there is no parameter %q: the parameters are %s", name, strings.Join(names, ", "))
+		return fmt.Errorf("there is no parameter %q: the parameters are %s", name, strings.Join(slices.Sorted(maps.Keys(known)), ", "))
 	}
-	missing := slices.DeleteFunc(names, func(name string) bool { _, ok := values[name]; return ok })
-	switch len(missing) {
+	return nil
+}
+
+// CheckComplete returns an error if spec uses a parameter that has no value.
+func CheckComplete(spec *volleyv1.JobSpec, values map[string]string) error {
+	switch missing := Missing(spec, values); len(missing) {
 	case 0:
 		return nil
 	case 1:
 		return fmt.Errorf("the parameter %s has no value: add --param %[1]s=VALUE", missing[0])
+	default:
+		return fmt.Errorf("the parameters %s have no value: add --param NAME=VALUE for each", strings.Join(missing, ", "))
 	}
-	return fmt.Errorf("the parameters %s have no value: add --param NAME=VALUE for each", strings.Join(missing, ", "))
+}
+
+// Missing returns the sorted names that spec uses and that have no value.
+func Missing(spec *volleyv1.JobSpec, values map[string]string) []string {
+	return slices.DeleteFunc(Used(spec, values), func(name string) bool { _, ok := values[name]; return ok })
 }
 
 // Used returns the sorted names that spec refers to. The keys of values decide where a name ends, see

@@ -3,12 +3,15 @@
 package jobfile
 
 import (
+	"cmp"
 	"context"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
 	"unicode/utf8"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/internal/dataset"
 	"github.com/volley-batch/volley/internal/image"
@@ -29,6 +32,10 @@ type Options struct {
 	// NAME as in `passEnv`. VALUE may have placeholders if the job is an array,
 	// a sweep, a map or a multi-node job. Secrets are names as in `secrets`.
 	Env, Secrets []string
+	// Params are values for Ref::NAME, and Tags add to the job's tags or replace them: NAME=VALUE.
+	Params, Tags []string
+	// Register asks for Loaded.Definition. Params are defaults then, and variables are not looked up.
+	Register bool
 	// Image replaces the name of the job's image, and Mounts adds to its mounts: SOURCE:TARGET[:ro]. Paths in
 	// them are relative to the current directory.
 	Image  string
@@ -74,6 +81,8 @@ type Loaded struct {
 	// Spec is complete: it has absolute directories, inputs with digests, the
 	// table or data set, and the values of secrets.
 	Spec *volleyv1.JobSpec
+	// Definition is what to register. It is nil without Options.Register.
+	Definition *volleyv1.Definition
 	// Size is the number of tasks.
 	Size uint64
 	// Array says that the job is an array job, even of size 1.
@@ -151,8 +160,18 @@ func (f *File) load(ctx context.Context, abs string, o Options) (*Loaded, error)
 			}
 		}
 	}
+	var written *volleyv1.JobSpec
+	if o.Register {
+		written = proto.CloneOf(f.Spec)
+	}
+	if err := cmp.Or(bindParameters(f, o), addTags(f.Spec, o.Tags)); err != nil {
+		return nil, err
+	}
 	l := &loader{File: f, o: o, abs: abs, dir: filepath.Dir(abs), report: f.doc.report}
 	out, err := l.load(ctx)
+	if o.Register && err == nil {
+		out.Definition = newDefinition(out, written)
+	}
 	if l.data != nil && err != nil {
 		_ = l.data.built.Close() // a temporary file
 	} else if l.data != nil {

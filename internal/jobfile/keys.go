@@ -65,6 +65,11 @@ var jobFields = []field[jobSpec]{
 		},
 	},
 	{
+		key: "parameters", typ: "mapping of name to value",
+		doc:     "Defaults for `Ref::name` in command, run and env; `--param name=value` gives other values. A name without a value has no default. A value is always text: in run it is quoted.",
+		example: "parameters: {sample: s17, threads: 4}", read: readParameters,
+	},
+	{
 		key: "sweep", typ: "mapping", doc: "Parameters to combine, one task for each point. A job has at most one of sweep, map and array.",
 		example: "sweep: {params: {lr: [0.1, 0.2]}}", read: readSweep,
 	},
@@ -181,6 +186,10 @@ var jobFields = []field[jobSpec]{
 	{
 		key: "labels", typ: "mapping of key to value", doc: "Labels of your own, to filter by.", example: "labels: {team: vision}",
 		read: readLabels,
+	},
+	{
+		key: "tags", typ: "mapping of key to value", doc: "Up to 50 notes, as in AWS Batch, whose clients can change them later. Only those who may read the job see them.", example: "tags: {ticket: OPS-17}",
+		read: readTags,
 	},
 	{
 		key: "group", typ: "word", def: "your first group",

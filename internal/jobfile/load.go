@@ -105,7 +105,9 @@ func (l *loader) load(ctx context.Context) (*Loaded, error) {
 		spec.Name = defaultName(l.abs)
 	}
 	spec.SubmitDir = l.dir
-	l.loadVariables(root)
+	if !l.o.Register {
+		l.loadVariables(root)
+	}
 	checkGPUVariables(l.report, spec, root)
 	l.size = l.doc.size
 	base, ok := l.resolveWorkdir(root)
