@@ -1,0 +1,17 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Package cloudformation reads templates of AWS CloudFormation and evaluates their functions. It creates nothing.
+//
+// Evaluation is lazy, so that a caller who wants a few resources needs values only for those. What has
+// no value, such as a parameter without a default or the ARN of a role, is not an error: it evaluates to
+// a [Value] of kind [Unknown] that lists what is [Missing], and the caller decides whether that matters.
+//
+// As in CloudFormation, every scalar is text until a property gives it a type. Rules, AllowedPattern and
+// the lengths of parameters are not checked, since they mostly describe identifiers of AWS. Macros are not run.
+//
+// Size, nesting and the work of an [Evaluator] are bounded, whatever aliases and functions a template has.
+// Errors are of type [*Error]. A [Template] is safe for concurrent use; an Evaluator is not.
+//
+// YAML is read with go.yaml.in/yaml and not with the library of job files, which misreads forms that are
+// common in templates: a tag without a value (!GetAZs), and {Fn::GetAtt: [a, b]}.
+package cloudformation

@@ -1,0 +1,158 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package cloudformation
+
+import (
+	"encoding/base64"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// These are the functions that need nothing but their arguments, which are evaluated already.
+
+// checkArguments returns an error unless argument is a list of n values.
+func checkArguments(function string, line int, argument *Value, n int) error {
+	if argument.Kind != List || len(argument.Items) != n {
+		return errorAt(line, "%s takes a list of %d values", function, n)
+	}
+	return nil
+}
+
+// checkKind returns an error unless each value has that kind or is unknown.
+func checkKind(function string, kind Kind, values ...*Value) error {
+	for _, v := range values {
+		if v.Kind != kind && v.Kind != Unknown {
+			return errorAt(v.Line, "%s needs %s here, not %s", function, kind, v.Kind)
+		}
+	}
+	return nil
+}
+
+// unknownOf returns an unknown value with all that the values lack, or nil if they lack nothing.
+func unknownOf(line int, values ...*Value) *Value {
+	type input struct {
+		source Source
+		name   string
+	}
+	var missing []Missing
+	seen := map[input]bool{}
+	for _, m := range (&Value{Items: values}).AllMissing() {
+		if key := (input{m.Source, m.Name}); !seen[key] && len(missing) < maxMissing {
+			seen[key], missing = true, append(missing, m)
+		}
+	}
+	if missing == nil {
+		return nil
+	}
+	return &Value{Kind: Unknown, Line: line, Missing: missing}
+}
+
+// maxMissing bounds what one value lists, since a condition is copied to each of its uses.
+const maxMissing = 20
+
+func joinTexts(function string, line int, separator string, parts []*Value) (*Value, error) {
+	if err := checkKind(function, Scalar, parts...); err != nil {
+		return nil, err
+	}
+	if u := unknownOf(line, parts...); u != nil {
+		return u, nil
+	}
+	texts, size := make([]string, len(parts)), 0
+	for i, part := range parts {
+		texts[i] = part.Text
+		if size += len(separator) + len(part.Text); size > MaxSize {
+			return nil, errorAt(line, "%s makes a text of more than %d MiB", function, MaxSize>>20)
+		}
+	}
+	return scalar(line, strings.Join(texts, separator)), nil
+}
+
+func evalJoin(line int, separator, list *Value) (*Value, error) {
+	if err := checkKind("Fn::Join", List, list); err != nil {
+		return nil, err
+	}
+	if separator.Kind == Unknown || list.Kind == Unknown {
+		return unknownOf(line, separator, list), nil
+	}
+	return joinTexts("Fn::Join", line, separator.Text, list.Items)
+}
+
+func evalSplit(line int, separator, text *Value) (*Value, error) {
+	if err := checkKind("Fn::Split", Scalar, text); err != nil {
+		return nil, err
+	}
+	if u := unknownOf(line, separator, text); u != nil {
+		return u, nil
+	}
+	if separator.Text == "" {
+		return nil, errorAt(line, "Fn::Split has an empty separator")
+	}
+	return listOfTexts(line, strings.Split(text.Text, separator.Text)), nil
+}
+
+func listOfTexts(line int, texts []string) *Value {
+	list := &Value{Kind: List, Line: line}
+	for _, text := range texts {
+		list.Items = append(list.Items, scalar(line, text))
+	}
+	return list
+}
+
+func evalSelect(line int, index, list *Value) (*Value, error) {
+	if err := checkKind("Fn::Select", List, list); err != nil {
+		return nil, err
+	}
+	if index.Kind == Unknown {
+		return index, nil
+	}
+	if list.Kind == Unknown {
+		return list, nil
+	}
+	i, err := strconv.Atoi(index.Text)
+	if err != nil || i < 0 || i >= len(list.Items) {
+		return nil, errorAt(line, "Fn::Select: a list of %d values has no index %.40q", len(list.Items), index.Text)
+	}
+	return list.Items[i], nil
+}
+
+func evalBase64(line int, text *Value) (*Value, error) {
+	if err := checkKind("Fn::Base64", Scalar, text); err != nil || text.Kind == Unknown {
+		return text, err
+	}
+	return scalar(line, base64.StdEncoding.EncodeToString([]byte(text.Text))), nil
+}
+
+func evalLength(line int, list *Value) (*Value, error) {
+	if err := checkKind("Fn::Length", List, list); err != nil || list.Kind == Unknown {
+		return list, err
+	}
+	return scalar(line, strconv.Itoa(len(list.Items))), nil
+}
+
+// splitSub splits the text of Fn::Sub. Even elements are literal text, and odd ones are names of variables.
+func splitSub(text string) []string {
+	var parts []string
+	var literal strings.Builder
+	for {
+		before, rest, opened := strings.Cut(text, "${")
+		if escaped, ok := strings.CutPrefix(rest, "!"); ok {
+			literal.WriteString(before + "${")
+			text = escaped
+			continue
+		}
+		name, after, closed := strings.Cut(rest, "}")
+		if !opened || !closed {
+			return append(parts, literal.String()+text)
+		}
+		parts = append(parts, literal.String()+before, strings.TrimSpace(name))
+		literal.Reset()
+		text = after
+	}
+}
+
+// equal compares two values that lack nothing. AWS::NoValue equals the empty text.
+func equal(a, b *Value) bool {
+	return a.Text == b.Text && slices.EqualFunc(a.Items, b.Items, equal) &&
+		slices.EqualFunc(a.Members, b.Members, func(a, b Member) bool { return a.Key == b.Key && equal(a.Value, b.Value) })
+}
