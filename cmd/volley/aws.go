@@ -19,5 +19,6 @@ use it like AWS.`,
 		newAwsKeyCommand(a),
 		newAwsShowCommand(a),
 		newAwsSetCommand(a),
+		newAwsApplyCommand(a),
 	)
 }

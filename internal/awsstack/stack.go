@@ -1,0 +1,249 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package awsstack
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/volley-batch/volley/internal/awsid"
+	"github.com/volley-batch/volley/internal/cloudformation"
+	"github.com/volley-batch/volley/internal/lazyregexp"
+	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+)
+
+// Stack says which stack is meant, and where it is.
+type Stack struct {
+	// Name is empty for that of the template's file. Since many are called template.yaml, a stack
+	// of that name is then only used if it has the same Source.
+	Name string
+	// Source is the absolute path of the template.
+	Source string
+	// DryRun only reports what would be done. It does not find what only the API refuses.
+	DryRun bool
+	// Adopt lets the stack take over resources that exist and belong to no stack.
+	Adopt bool
+
+	Scope   awsid.Scope
+	Invoke  Invoker
+	Records volleyv1.AwsServiceClient
+}
+
+// Values are the inputs of a template, as in [cloudformation.Inputs]. Imports overrule the exports of other stacks.
+type Values struct{ Parameters, Imports, Attributes map[string]string }
+
+// Action is what is done to a resource.
+type Action string
+
+// The actions.
+const (
+	Created   Action = "created"
+	Updated   Action = "updated"
+	Adopted   Action = "adopted"
+	Unchanged Action = "unchanged"
+	Deleted   Action = "deleted"
+	// Retained is a resource that stays, and no longer belongs to the stack.
+	Retained Action = "retained"
+)
+
+// Change is what has been done to one resource.
+type Change struct {
+	Action Action
+	// ID is the logical id, and Noun is such as "job queue".
+	ID, Noun string
+	// Name includes the revision of a job definition.
+	Name string
+	// Dropped names the properties that have no value and need none.
+	Dropped []string
+}
+
+// Output is an output of the template.
+type Output struct {
+	Name, Value string
+	// Unknown is set if it depends on something that is left out.
+	Unknown bool
+}
+
+// Report says what has been done. After an error it has the changes up to there.
+type Report struct {
+	Stack string
+	// Existed is whether there was such a stack before.
+	Existed bool
+	Changes []Change
+	LeftOut []*cloudformation.Resource
+	Outputs []Output
+}
+
+// Apply makes the stack's resources those of the template. The report is never nil.
+func (s Stack) Apply(ctx context.Context, t *cloudformation.Template, values Values) (*Report, error) {
+	return s.run(ctx, func(r *reconciler) error { return applyTemplate(ctx, r, t, values) })
+}
+
+// Delete deletes the stack and its resources. The report is never nil.
+func (s Stack) Delete(ctx context.Context) (*Report, error) {
+	return s.run(ctx, func(r *reconciler) error {
+		r.record.Exports = nil
+		return r.removeOthers(ctx, nil)
+	})
+}
+
+// run calls work as a dry run, and then for real.
+func (s Stack) run(ctx context.Context, work func(*reconciler) error) (*Report, error) {
+	plan, err := s.open(ctx, true)
+	if err == nil {
+		err = work(plan)
+	}
+	if err != nil {
+		return &Report{}, err
+	}
+	if s.DryRun {
+		return plan.report, nil
+	}
+	r, err := s.open(ctx, false)
+	if err != nil {
+		return &Report{}, err
+	}
+	err = work(r)
+	// What is done is recorded after an error too. If this fails as well, the next apply finds it out.
+	return r.report, cmp.Or(err, r.save(ctx))
+}
+
+var stackNameRE = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9_-]{0,127}$`)
+
+func (s Stack) open(ctx context.Context, dryRun bool) (*reconciler, error) {
+	name := cmp.Or(s.Name, nameOfFile(s.Source))
+	if !stackNameRE.MatchString(name) {
+		return nil, fmt.Errorf("%.140q cannot be the name of a stack: give --stack 1 to 128 letters, digits, '-' and '_'", name)
+	}
+	records, err := loadRecords(ctx, s.Records)
+	if err != nil {
+		return nil, err
+	}
+	r := &reconciler{
+		api: batchAPI{s.Scope, s.Invoke}, records: s.Records, name: name, dryRun: dryRun, adopt: s.Adopt,
+		record: cmp.Or(records[name], &record{}), others: records, report: &Report{Stack: name, Existed: records[name] != nil},
+	}
+	if records[name] != nil {
+		if s.Name == "" && r.record.Source != s.Source {
+			return nil, fmt.Errorf("the stack %s was made from %s: pass --stack %[1]s if this is the same template, or --stack with another name", name, r.record.Source)
+		}
+		r.saved = r.encode()
+	}
+	delete(r.others, name)
+	r.record.Source = cmp.Or(s.Source, r.record.Source)
+	return r, nil
+}
+
+// nameOfFile returns "batch" for /a/batch.template.json.
+func nameOfFile(path string) string {
+	name, _, _ := strings.Cut(filepath.Base(path), ".")
+	return strings.ReplaceAll(name, " ", "-")
+}
+
+func applyTemplate(ctx context.Context, r *reconciler, t *cloudformation.Template, values Values) error {
+	imports := map[string]string{}
+	for _, other := range r.others {
+		maps.Copy(imports, other.Exports)
+	}
+	maps.Copy(imports, values.Imports)
+	e, err := cloudformation.NewEvaluator(t, cloudformation.Inputs{
+		Parameters: values.Parameters, Imports: imports, Attributes: values.Attributes,
+		StackName: r.name, Partition: r.api.Partition(), Region: r.api.Region, Account: r.api.Account,
+	})
+	if err != nil {
+		return err
+	}
+	order, err := dependencyOrder(t, e)
+	if err != nil {
+		return err
+	}
+	left, err := leftOut(t, e)
+	if err != nil {
+		return err
+	}
+	var applied []*wanted
+	var missing []missingValue
+	for _, resource := range order {
+		w, err := evaluateResource(t, e, r.name, resource)
+		if err != nil {
+			return err
+		}
+		arn := r.api.ARN(w.kind.kind, w.name)
+		// After a missing value the rest is only searched for others.
+		if missing = append(missing, w.missing...); len(missing) == 0 {
+			if i := slices.IndexFunc(applied, func(o *wanted) bool { return o.kind == w.kind && o.name == w.name }); i >= 0 {
+				return t.Errorf(w.Line, "%s and %s are both the %s %s", applied[i].ID, w.ID, w.kind.noun(), w.name)
+			}
+			if arn, err = r.put(ctx, w); err != nil {
+				return fmt.Errorf("%s:%d: %s: %w", t.File, w.Line, w.ID, err)
+			}
+			applied = append(applied, w)
+		}
+		e.SetAttribute(w.ID, arn)
+		e.SetAttribute(w.ID+"."+w.kind.arnAttribute, arn)
+		e.SetAttribute(w.ID+"."+w.kind.nameProperty, w.name)
+	}
+	if len(missing) > 0 {
+		return missingError(t, missing)
+	}
+	if err := noteOutputs(r, t, e); err != nil {
+		return err
+	}
+	r.report.LeftOut = left
+	return r.removeOthers(ctx, applied)
+}
+
+// noteOutputs puts the outputs into the report, and the exports into the record.
+func noteOutputs(r *reconciler, t *cloudformation.Template, e *cloudformation.Evaluator) error {
+	outputs, err := e.Outputs()
+	if err != nil {
+		return err
+	}
+	r.record.Exports = map[string]string{}
+	for _, o := range outputs {
+		known := o.Value.Kind == cloudformation.Scalar
+		r.report.Outputs = append(r.report.Outputs, Output{Name: o.Name, Value: o.Value.Text, Unknown: !known})
+		if !known || o.Export.Kind != cloudformation.Scalar {
+			continue
+		}
+		for name, other := range r.others {
+			if _, taken := other.Exports[o.Export.Text]; taken {
+				return t.Errorf(o.Export.Line, "the stack %s exports %.200q already", name, o.Export.Text)
+			}
+		}
+		r.record.Exports[o.Export.Text] = o.Value.Text
+	}
+	return nil
+}
+
+// maxMissingShown keeps the error readable.
+const maxMissingShown = 30
+
+// missingError has one line for each input, with the flag that gives it.
+func missingError(t *cloudformation.Template, missing []missingValue) error {
+	var lines []error
+	seen := map[string]bool{}
+	for _, m := range missing {
+		var advice string
+		switch m.Source {
+		case cloudformation.FromParameter:
+			advice = "needs a parameter that has no value: pass --parameter " + m.Name + "=VALUE"
+		case cloudformation.FromImport:
+			advice = "needs a value from outside of the template: pass --import " + m.Name + "=VALUE"
+		case cloudformation.FromAttribute:
+			advice = "needs a resource that is left out: pass --resource " + m.Name + "=VALUE"
+		case cloudformation.FromAWS:
+			advice = "needs " + m.Name + ", which has no value here: write the value into the template"
+		}
+		if !seen[advice] && len(lines) < maxMissingShown {
+			seen[advice], lines = true, append(lines, t.Errorf(m.Line, "%.300s %.500s", m.path, advice))
+		}
+	}
+	return errors.Join(lines...)
+}
