@@ -190,6 +190,7 @@ func canarySweep() *volleyv1.JobSpec {
 	}
 	return &volleyv1.JobSpec{
 		Name: "train", Command: []string{"train", canary}, Env: []*volleyv1.EnvVar{{Name: "API_KEY", Value: canary}},
+		Definition: canary + ":1", Parameters: []*volleyv1.Label{{Key: canary, Value: canary}}, Tags: []*volleyv1.Tag{{Key: canary, Value: canary}},
 		SubmitDir: "/" + canary, BaseEnv: []string{"HOME=/" + canary}, Metric: &volleyv1.Metric{Name: "loss", Goal: volleyv1.Goal_GOAL_MIN},
 		Space: &volleyv1.Space{Kind: &volleyv1.Space_Sweep{Sweep: &volleyv1.Sweep{Sampler: volleyv1.Sampler_SAMPLER_GRID, Params: []*volleyv1.Param{
 			{Name: "p", Axis: &volleyv1.Param_Choices{Choices: &volleyv1.Choices{Values: []*volleyv1.Value{value(canary + "0"), value(canary + "1")}}}},
@@ -239,7 +240,10 @@ var jobCalls = map[string]jobCall{
 	"CancelJob":    {changes, false, func(id string) proto.Message { return &volleyv1.CancelJobRequest{JobId: id} }},
 	"TerminateJob": {changes, false, func(id string) proto.Message { return &volleyv1.TerminateJobRequest{JobId: id} }},
 	"RerunJob":     {changes, false, func(id string) proto.Message { return &volleyv1.RerunJobRequest{JobId: id} }},
-	"DeleteJobs":   {changes, false, func(id string) proto.Message { return &volleyv1.DeleteJobsRequest{JobIds: []string{id}} }},
+	"ChangeTags": {changes, false, func(id string) proto.Message {
+		return &volleyv1.ChangeTagsRequest{Kind: volleyv1.ResourceKind_RESOURCE_KIND_JOB, Name: id, Add: []*volleyv1.Tag{{Key: "k"}}}
+	}},
+	"DeleteJobs": {changes, false, func(id string) proto.Message { return &volleyv1.DeleteJobsRequest{JobIds: []string{id}} }},
 }
 
 // indirectCalls reach jobs by names, keys and digests: see TestSideDoors.
@@ -251,6 +255,7 @@ var otherCalls = strings.Fields(`
 	ListNodes ListDevices ListTasks GetServerInfo DrainNode ResumeNode PreemptNode RemoveNode CordonDevice UncordonDevice
 	ListQueues PutQueue DeleteQueue ListLimits PutLimit DeleteLimit Permit ListImages PullImage LoadImage RemoveImage
 	ListCoordinators GetCoordinator AddCoordinator RemoveCoordinator TransferLeadership ListGossipKeys ChangeGossipKeys
+	RegisterDefinition GetDefinition ListDefinitions DeregisterDefinition
 	ListShares PutShare DeleteShare ListQuotas PutQuota DeleteQuota GetSharePolicy PutSharePolicy`)
 
 // privilegedCalls have all of any job, and are for admins or workers.

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/coordinator/state"
@@ -40,11 +42,19 @@ type awsJobCompleter struct {
 	images  image.Resolver
 }
 
-// complete changes a spec that has not been validated yet. It leaves other jobs alone.
+// complete changes a spec that has not been validated yet. Of other jobs it resolves only an image that
+// a definition has left open, since the endpoint submits those from job files too.
 func (c *awsJobCompleter) complete(ctx context.Context, spec *volleyv1.JobSpec) error {
 	aws := spec.GetAws()
 	if aws == nil {
-		return nil
+		if container := spec.GetContainer(); container == nil || spec.GetDefinition() == "" || len(container.GetImage().GetVariants()) > 0 {
+			return nil
+		}
+		failure, err := c.resolveImage(ctx, spec.GetContainer())
+		if failure != nil {
+			return status.Errorf(codes.FailedPrecondition, "definition %s: on the coordinator: %v", clip(spec.GetDefinition()), failure)
+		}
+		return err
 	}
 	if err := checkAwsJob(spec); err != nil {
 		return err
@@ -104,30 +114,42 @@ func (c *awsJobCompleter) completeContainer(ctx context.Context, spec *volleyv1.
 			spec.Container = nil
 			return checkRunsOnHost(container)
 		}
-		if name == "" || len(name) > maxImageName {
-			return invalid("container.image.name %q must have 1 to %d bytes", clip(name), maxImageName)
+		failure, err := c.resolveImage(ctx, container)
+		if failure != nil {
+			failAtStart(spec, image.PullFailure(fmt.Errorf("on the coordinator: %w", failure)))
 		}
-		var loaded []*volleyv1.Image
-		if err := c.engine.View(ctx, func(st *state.State) { loaded = st.LoadedImages() }); err != nil {
-			return toStatus(err)
+		if failure != nil || err != nil {
+			return err
 		}
-		img := image.FindLoaded(loaded, name)
-		if img == nil {
-			var err error
-			if img, err = c.images.Resolve(ctx, name, rightsOf(ctx).isOperator()); ctx.Err() != nil {
-				return toStatus(ctx.Err())
-			} else if err != nil {
-				failAtStart(spec, image.PullFailure(fmt.Errorf("on the coordinator: %w", err)))
-				return nil
-			}
-		}
-		container.Image = proto.CloneOf(img)
-		container.Image.Name = name
 	}
 	if container.GetDirectory() == "" {
 		applyImageConfiguration(spec)
 	}
 	return nil
+}
+
+// resolveImage completes an image that has only its name. failure is that of the registry.
+func (c *awsJobCompleter) resolveImage(ctx context.Context, container *volleyv1.Container) (failure, err error) {
+	name := container.GetImage().GetName()
+	if name == "" || len(name) > maxImageName {
+		return nil, invalid("container.image.name %q must have 1 to %d bytes", clip(name), maxImageName)
+	}
+	var loaded []*volleyv1.Image
+	if err := c.engine.View(ctx, func(st *state.State) { loaded = st.LoadedImages() }); err != nil {
+		return nil, toStatus(err)
+	}
+	img := image.FindLoaded(loaded, name)
+	if img == nil {
+		img, failure = c.images.Resolve(ctx, name, rightsOf(ctx).isOperator())
+	}
+	if ctx.Err() != nil {
+		return nil, toStatus(ctx.Err())
+	}
+	if failure == nil {
+		container.Image = proto.CloneOf(img)
+		container.Image.Name = name
+	}
+	return failure, nil
 }
 
 // checkRunsOnHost refuses what a process of the node cannot have. A path that is mounted onto itself is there anyway.

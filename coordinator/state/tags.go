@@ -3,8 +3,10 @@
 package state
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"google.golang.org/protobuf/proto"
@@ -14,11 +16,14 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
+// builtInQueue exists without settings. Its first tag gives it some, as it does to a pool.
+const builtInQueue = "default"
+
 // taggedResource is something that has tags.
 type taggedResource struct {
 	tags []*volleyv1.Tag
-	// setTags replaces them. Nothing is scheduled by tags, so it has no effects.
-	setTags func([]*volleyv1.Tag)
+	// setTags replaces them.
+	setTags func([]*volleyv1.Tag) error
 }
 
 // TagsOf returns the tags of a resource, which must not be written to. A job is named by its number.
@@ -39,8 +44,7 @@ func changeTags(s *State, op *volleyv1.ChangeTagsRequest) (Result, error) {
 	if tags.Equal(changed, r.tags) {
 		return Result{Existed: true}, nil
 	}
-	r.setTags(changed)
-	return Result{}, nil
+	return Result{}, r.setTags(changed)
 }
 
 func findTagged(s *State, kind volleyv1.ResourceKind, name string) (taggedResource, error) {
@@ -49,28 +53,45 @@ func findTagged(s *State, kind volleyv1.ResourceKind, name string) (taggedResour
 	case volleyv1.ResourceKind_RESOURCE_KIND_JOB:
 		noun = "job"
 		if id, err := strconv.ParseUint(name, 10, 64); err == nil && s.Job(id) != nil {
-			return taggedResource{s.Job(id).Tags(), func(list []*volleyv1.Tag) { s.jobs.writable(id).changedTags = &list }}, nil
+			return taggedResource{s.Job(id).Tags(), func(list []*volleyv1.Tag) error {
+				s.jobs.writable(id).changedTags = &list
+				return nil
+			}}, nil
 		}
 	case volleyv1.ResourceKind_RESOURCE_KIND_DEFINITION:
 		d, err := s.definitions.lookup(name)
-		return taggedResource{d.GetTags(), func(list []*volleyv1.Tag) {
+		return taggedResource{d.GetTags(), func(list []*volleyv1.Tag) error {
 			s.definitions.replace(d, func(d *volleyv1.Definition) { d.Tags = list })
+			return nil
 		}}, err
 	case volleyv1.ResourceKind_RESOURCE_KIND_QUEUE:
 		noun = "queue"
-		if q := s.queues[name]; q != nil {
-			return taggedResource{q.GetTags(), func(list []*volleyv1.Tag) {
-				s.queues[name] = proto.CloneOf(q)
-				s.queues[name].Tags = list
+		if q := s.queues[name]; q != nil || name == builtInQueue {
+			return taggedResource{q.GetTags(), func(list []*volleyv1.Tag) error {
+				changed := cmp.Or(proto.CloneOf(q), &volleyv1.Queue{Name: name})
+				changed.Tags = list
+				_, err := s.putQueue(&journalv1.QueuePut{Queue: changed})
+				return err
+			}}, nil
+		}
+	case volleyv1.ResourceKind_RESOURCE_KIND_POOL:
+		noun = "pool"
+		if p := s.pools.Get(name); p.Configured() || slices.ContainsFunc(s.pools.List(), func(p *volleyv1.PoolInfo) bool { return p.GetPool().GetName() == name }) {
+			return taggedResource{p.Settings().GetTags(), func(list []*volleyv1.Tag) error {
+				changed := proto.CloneOf(p.Settings())
+				changed.Tags = list
+				_, err := s.putPool(changed)
+				return err
 			}}, nil
 		}
 	case volleyv1.ResourceKind_RESOURCE_KIND_LIMIT:
 		noun = "limit"
 		if l := s.limits.byName[name]; l != nil {
-			return taggedResource{l.GetLimit().GetTags(), func(list []*volleyv1.Tag) {
+			return taggedResource{l.GetLimit().GetTags(), func(list []*volleyv1.Tag) error {
 				limit := proto.CloneOf(l.GetLimit())
 				limit.Tags = list
 				s.limits.byName[name] = &journalv1.SnapshotLimit{Limit: limit, Ledger: l.GetLedger(), Tally: l.GetTally()}
+				return nil
 			}}, nil
 		}
 	case volleyv1.ResourceKind_RESOURCE_KIND_SCHEDULING_POLICY, volleyv1.ResourceKind_RESOURCE_KIND_STACK:
@@ -78,9 +99,10 @@ func findTagged(s *State, kind volleyv1.ResourceKind, name string) (taggedResour
 			noun = "stack"
 		}
 		if r := s.aws.Record(kind, name); r != nil {
-			return taggedResource{r.GetTags(), func(list []*volleyv1.Tag) {
+			return taggedResource{r.GetTags(), func(list []*volleyv1.Tag) error {
 				s.aws.records[kind][name] = proto.CloneOf(r)
 				s.aws.records[kind][name].Tags = list
+				return nil
 			}}, nil
 		}
 	default:
