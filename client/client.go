@@ -226,6 +226,9 @@ func (c *Client) Submit(ctx context.Context, s Submission) (*volleyv1.SubmitJobR
 	if err := c.checkKnowsGroups(ctx, "submit job", s.Spec.GetGroup() != "" || s.Spec.GetShared()); err != nil {
 		return nil, err
 	}
+	if err := c.checkKnowsQuantities(ctx, "submit job", s.Spec.GetLimits()); err != nil {
+		return nil, err
+	}
 	if s.Key == "" {
 		s.Key = rand.Text()
 	}
@@ -318,6 +321,19 @@ func (c *Client) checkKnowsGroups(ctx context.Context, op string, usesGroups boo
 	info, err := c.ServerInfo(ctx)
 	if err == nil && !info.GetKnowsGroups() {
 		return &Error{Kind: Refused, Op: op, Msg: "the coordinator is too old for `group` and `share`: upgrade it"}
+	}
+	return err
+}
+
+// checkKnowsQuantities refuses a coordinator that would count one slot for a task that needs several. Quantities
+// came in the same release as groups.
+func (c *Client) checkKnowsQuantities(ctx context.Context, op string, uses []*volleyv1.LimitUse) error {
+	if !slices.ContainsFunc(uses, func(u *volleyv1.LimitUse) bool { return u.GetQuantity() > 1 }) {
+		return nil
+	}
+	info, err := c.ServerInfo(ctx)
+	if err == nil && !info.GetKnowsGroups() {
+		return &Error{Kind: Refused, Op: op, Msg: "the coordinator is too old for `slotsPerTask`: upgrade it"}
 	}
 	return err
 }

@@ -83,7 +83,12 @@ func limitName(resource string) string {
 
 // withHash returns the beginning of name and a hash of original, in at most length bytes.
 func withHash(name string, length int, original string) string {
-	sum := sha256.Sum256([]byte(original))
-	suffix := "-" + hex.EncodeToString(sum[:5])
+	suffix := "-" + shortHash(original, 5)
 	return name[:min(len(name), length-len(suffix))] + suffix
+}
+
+// shortHash returns n bytes of a hash of text, in hexadecimal.
+func shortHash(text string, n int) string {
+	sum := sha256.Sum256([]byte(text))
+	return hex.EncodeToString(sum[:n])
 }

@@ -126,3 +126,44 @@ func TestLogsOfRunningJob(t *testing.T) {
 		h.wantError("GetLogEvents", get(more), "ResourceNotFoundException", "does not exist")
 	}
 }
+
+func TestLogGroupsAndStreams(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.startWorker("a")
+	wantLogs(h, "DescribeLogGroups", `{}`, "/aws/batch/job")
+	h.invoke("RegisterJobDefinition", `{"jobDefinitionName": "def", "type": "container", "retryStrategy": {"attempts": 2}, "containerProperties": {
+		"image": "host", "vcpus": 1, "memory": 64, "logConfiguration": {"logDriver": "awslogs", "options": {"awslogs-group": "/lab", "awslogs-stream-prefix": "p"}},
+		"command": ["sh", "-c", "echo child$AWS_BATCH_JOB_ARRAY_INDEX try$AWS_BATCH_JOB_ATTEMPT; [ $AWS_BATCH_JOB_ARRAY_INDEX$AWS_BATCH_JOB_ATTEMPT != 11 ]"]}}`)
+	var submitted struct{ JobID string }
+	h.invokeInto(&submitted, "SubmitJob", `{"jobName": "j", "jobQueue": "default", "jobDefinition": "def", "arrayProperties": {"size": 2}}`)
+	awaitNative(h, "j")
+	stream := "p/default/" + submitted.JobID
+	var child struct {
+		Jobs []struct {
+			Container struct{ LogStreamName string }
+		}
+	}
+	h.invokeInto(&child, "DescribeJobs", `{"jobs": ["`+submitted.JobID+`:1"]}`)
+	wantLogs(h, "GetLogEvents", `{"logGroupName": "/lab", "logStreamName": "`+child.Jobs[0].Container.LogStreamName+`"}`, "child1 try2")
+
+	r := wantLogs(h, "DescribeLogGroups", `{"limit": 1}`, "/aws/batch/job")
+	wantLogs(h, "DescribeLogGroups", `{"nextToken": "`+r.NextToken+`"}`, "/lab")
+	wantLogs(h, "DescribeLogGroups", `{"logGroupNamePrefix": "/l"}`, "/lab")
+	wantLogs(h, "DescribeLogStreams", `{"logGroupName": "/aws/batch/job"}`, "")
+	r = wantLogs(h, "DescribeLogStreams", `{"logGroupName": "/lab", "limit": 2}`, stream+"-child0,"+stream+"-child1")
+	wantLogs(h, "DescribeLogStreams", `{"logGroupName": "/lab", "nextToken": "`+r.NextToken+`"}`, stream+"-child1-attempt2")
+	wantLogs(h, "DescribeLogStreams", `{"logGroupIdentifier": "arn:aws:logs:eu-west-1:123456789012:log-group:/lab:*", "descending": true, "logStreamNamePrefix": "`+stream+`-child1"}`,
+		stream+"-child1-attempt2,"+stream+"-child1")
+
+	r = wantLogs(h, "FilterLogEvents", `{"logGroupName": "/lab", "filterPattern": "child1", "limit": 1}`, "child1 try1")
+	wantLogs(h, "FilterLogEvents", `{"logGroupName": "/lab", "filterPattern": "child1", "nextToken": "`+r.NextToken+`"}`, "child1 try2")
+	wantLogs(h, "FilterLogEvents", `{"logGroupName": "/lab", "logStreamNames": ["`+stream+`-child0"]}`, "child0 try1")
+	wantLogs(h, "FilterLogEvents", `{"logGroupName": "/lab", "startTime": 9000000000000}`, "")
+	for _, operation := range []string{"FilterLogEvents", "DescribeLogStreams"} {
+		h.wantError(operation, `{"logGroupName": "/none", "startTime": 1000000}`, "ResourceNotFoundException", "log group does not exist")
+		h.wantError(operation, `{"logGroupName": "/lab", "nextToken": "x"}`, "InvalidParameterException", "nextToken is invalid")
+	}
+	h.wantError("FilterLogEvents", `{"logGroupName": "/lab", "filterPattern": "{ $.a = 1 }"}`, "InvalidParameterException", "no patterns for JSON")
+	h.wantError("DescribeLogStreams", `{"logGroupName": "/lab", "orderBy": "Size"}`, "InvalidParameterException", "orderBy")
+}

@@ -122,6 +122,8 @@ func queuesByPolicy(ctx context.Context, api *clients) (map[string][]string, err
 // Volley has one set of shares for all queues. The weights of all policies in use apply; where two disagree, on
 // a weight, the decay or the reservation, the one that was attached or updated last wins.
 func applySchedulingPolicies(ctx context.Context, api *clients) error {
+	api.policyChanges.Lock()
+	defer api.policyChanges.Unlock()
 	policies, err := listPolicies(ctx, api, "")
 	if err != nil || len(policies) == 0 {
 		return err

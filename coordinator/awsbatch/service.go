@@ -5,6 +5,7 @@ package awsbatch
 import (
 	"context"
 	"maps"
+	"sync"
 
 	"google.golang.org/grpc"
 
@@ -30,6 +31,9 @@ type clients struct {
 	images      volleyv1.ImageServiceClient
 	tags        volleyv1.TagServiceClient
 	aws         volleyv1.AwsServiceClient
+
+	// policyChanges orders the changes of scheduling policies, which take several calls. Terraform makes them side by side.
+	policyChanges sync.Mutex
 }
 
 // NewService returns the operations of the coordinator at the other end of conn.
@@ -48,6 +52,8 @@ func NewService(conn grpc.ClientConnInterface) *Service {
 		queueOperations{api}.operations(),
 		newJobOperations(api).operations(),
 		logOperations{api}.operations(),
+		consumableOperations{api}.operations(),
+		policyOperations{api}.operations(),
 		definitionOperations{api}.operations(),
 		tagOperations{api}.operations(),
 	} {
