@@ -3,7 +3,6 @@
 package main
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"fmt"
@@ -14,13 +13,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/coordinator/awsbatch"
+	"github.com/volley-batch/volley/internal/awsid"
 	"github.com/volley-batch/volley/internal/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 type eventsOptions struct {
 	states                   []string
-	queue, after             string
+	queue, after, region     string
 	since                    time.Duration
 	follow, jobsOnly, ranges bool
 }
@@ -36,12 +37,16 @@ func newEventsCommand(a *app) *cobra.Command {
 that has ended. To continue later, pass the last id to --after. If events after it are
 no longer kept, the command says so and exits with status 4.
 
--o json prints one object a line.`,
+-o json prints one object a line. So does -o aws, in the shape in which AWS Batch sends
+them to EventBridge; the id for --after is "volley-id" there.`,
 		Example: "  volley events digits-sweep --follow\n  volley events --jobs-only --state failed --since 1h\n" +
 			"  volley events --follow --after 812-3 -o json",
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: completeJob(a, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := o.checkFormat(a); err != nil {
+				return err
+			}
 			req, err := o.request(time.Now(), cmd.Flags().Changed("since"))
 			if err != nil {
 				return err
@@ -58,12 +63,29 @@ no longer kept, the command says so and exits with status 4.
 	f.BoolVar(&o.ranges, "ranges", false, "print one line for consecutive tasks that change alike")
 	durationFlag(f, &o.since, "since", 0, "only events within this `duration`, as in 10m; 0s: only new ones")
 	f.StringVar(&o.after, "after", "", "only events after the one with this `id`")
+	f.StringVar(&o.region, "region", "", "`region` in the ARNs of -o aws (default: $AWS_REGION, else us-east-1)")
 	registerFlagCompleter(a, c, "queue", offerQueues)
 	completeWords(c, "state", "pending, runnable, starting, running, succeeded, failed")
 	return c
 }
 
-const eventFormats = "table or json"
+const eventFormats = "table, json or aws"
+
+// checkFormat checks -o, and completes the options of its format.
+func (o *eventsOptions) checkFormat(a *app) error {
+	switch {
+	case a.output == "table", a.output == "json":
+		return nil
+	case a.output != "aws":
+		return usagef("output format %q: want %s", a.output, eventFormats)
+	case o.ranges:
+		return usagef("--ranges: AWS Batch has an event for each task: use -o json")
+	}
+	aws := awsEnvOptions{region: o.region}
+	err := aws.complete(a.getenv)
+	o.region = aws.region
+	return err
+}
 
 // request validates the flags and converts them.
 func (o *eventsOptions) request(now time.Time, hasSince bool) (*volleyv1.ListEventsRequest, error) {
@@ -81,87 +103,111 @@ func (o *eventsOptions) request(now time.Time, hasSince bool) (*volleyv1.ListEve
 	return req, nil
 }
 
-// eventPrinter writes events in one format.
-type eventPrinter func(ctx context.Context, s *session, events iter.Seq[*volleyv1.Event]) error
+// eventEncoder appends the lines of events in one format.
+type eventEncoder func(ctx context.Context, b []byte, events []*volleyv1.Event) ([]byte, error)
 
-func newEventPrinter(a *app, out *bufio.Writer, o eventsOptions) (eventPrinter, error) {
-	var write func(*volleyv1.Event) error
-	switch a.output {
-	case "table":
-		write = (&render.EventTable{Writer: out, Style: a.outStyle()}).Write
-	case "json":
-		write = func(e *volleyv1.Event) error {
-			line, err := render.AppendJSON(out.AvailableBuffer(), render.Message(e))
-			if err == nil {
-				_, err = out.Write(append(line, '\n'))
-			}
-			return err
+// newEventEncoder returns the encoder for -o. That of aws asks the session for details.
+func newEventEncoder(ctx context.Context, a *app, s *session, table *render.EventTable, region string) (eventEncoder, error) {
+	if a.output == "aws" {
+		service := awsbatch.NewService(s.Aws().Conn())
+		settings, err := s.Aws().Settings(ctx)
+		if err != nil {
+			return nil, err
 		}
-	default:
-		return nil, usagef("output format %q: want %s", a.output, eventFormats)
+		return service.NewEventWriter(&awsbatch.Call{
+			Scope:     awsid.Scope{Region: region, Account: settings.GetSettings().GetAccount()},
+			JobPrefix: settings.GetJobIdPrefix(), Settings: settings.GetSettings(),
+		}).AppendEvents, nil
 	}
-	return func(ctx context.Context, _ *session, events iter.Seq[*volleyv1.Event]) error {
-		for e := range events {
-			if err := cmp.Or(ctx.Err(), write(e)); err != nil {
-				return err
+	return func(_ context.Context, b []byte, events []*volleyv1.Event) (_ []byte, err error) {
+		for _, e := range events {
+			if a.output == "table" {
+				b = table.Append(b, e)
+				continue
 			}
+			if b, err = render.AppendJSON(b, render.Message(e)); err != nil {
+				return nil, err
+			}
+			b = append(b, '\n')
 		}
-		return nil
+		return b, nil
 	}, nil
 }
 
 func runEvents(ctx context.Context, a *app, args []string, req *volleyv1.ListEventsRequest, o eventsOptions) error {
-	out := bufio.NewWriterSize(a.out, 64<<10)
-	printEvents, err := newEventPrinter(a, out, o)
-	if err != nil {
-		return err
+	if len(args) > 0 {
+		if req.JobId = args[0]; args[0] == "" {
+			return usagef("JOB is empty: name a job, or leave it out for all")
+		}
 	}
-	some := false
-	err = a.withSession(ctx, func(s *session) error {
+	table := &render.EventTable{Style: a.outStyle()}
+	err := a.withSession(ctx, func(s *session) error {
 		if len(args) > 0 {
-			if req.JobId = args[0]; args[0] == "" {
-				return usagef("JOB is empty: name a job, or leave it out for all")
-			}
 			_, _ = resolveJob(ctx, s, a.err, args[0]) // for its warning: a job that was purged may still have events
 		}
 		return s.retryOnRejoin(ctx, sessionOptions{}, func() error {
-			for m, err := range s.Events(ctx, req) {
-				if err != nil {
-					return err
-				}
-				if until := m.GetMissingUntil(); until > 0 {
-					fmt.Fprintf(a.err, "events up to %s are no longer kept\n", render.Time(until))
-				}
-				some = some || len(m.GetEvents()) > 0
-				if err := cmp.Or(printEvents(ctx, s, eventLines(m.GetEvents(), o.ranges)), out.Flush()); err != nil {
-					return err
-				}
-				client.ContinueEvents(req, m)
+			encode, err := newEventEncoder(ctx, a, s, table, o.region)
+			if err != nil {
+				return err
 			}
-			return nil
+			return printEvents(ctx, a, s, req, encode, o.ranges)
 		})
 	})
 	switch {
 	case client.EventsGone(err):
 		return &client.Error{Kind: client.NotFound, Msg: err.Error(), Err: err}
-	case err == nil && !some && a.output == "table":
+	case err == nil && a.output == "table" && table.Empty():
 		fmt.Fprintln(a.err, "no events")
 	}
 	return err
 }
 
-// eventLines yields an event for each line of the output.
-func eventLines(events []*volleyv1.Event, ranges bool) iter.Seq[*volleyv1.Event] {
-	if ranges {
-		return slices.Values(events)
+// printEvents moves the request past what it has printed, so that it can be repeated after an error.
+func printEvents(ctx context.Context, a *app, s *session, req *volleyv1.ListEventsRequest, encode eventEncoder, ranges bool) error {
+	var text []byte
+	for m, err := range s.Events(ctx, req) {
+		if err != nil {
+			return err
+		}
+		if until := m.GetMissingUntil(); until > 0 {
+			fmt.Fprintf(a.err, "events up to %s are no longer kept\n", render.Time(until))
+		}
+		req.JobId = cmp.Or(m.GetJobId(), req.GetJobId())
+		for events := range eventBatches(m.GetEvents(), ranges) {
+			if text, err = encode(ctx, text[:0], events); err != nil || ctx.Err() != nil {
+				return cmp.Or(err, ctx.Err())
+			}
+			if _, err := a.out.Write(text); err != nil {
+				return err
+			}
+			req.After = events[len(events)-1].GetId()
+		}
+		client.ContinueEvents(req, m)
 	}
-	return func(yield func(*volleyv1.Event) bool) {
+	return nil
+}
+
+// eventBatches yields an event for each line of the output, some hundreds at a time. A batch is valid until the next.
+func eventBatches(events []*volleyv1.Event, ranges bool) iter.Seq[[]*volleyv1.Event] {
+	const size = 500
+	if ranges {
+		return slices.Chunk(events, size)
+	}
+	return func(yield func([]*volleyv1.Event) bool) {
+		var batch []*volleyv1.Event
 		for _, e := range events {
 			for one := range client.SplitEvent(e) {
-				if !yield(one) {
+				if batch = append(batch, one); len(batch) < size {
+					continue
+				}
+				if !yield(batch) {
 					return
 				}
+				batch = batch[:0]
 			}
+		}
+		if len(batch) > 0 {
+			yield(batch)
 		}
 	}
 }

@@ -4,7 +4,6 @@ package render
 
 import (
 	"fmt"
-	"io"
 	"strconv"
 	"strings"
 
@@ -12,53 +11,49 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// EventTable writes events as they come, so its columns cannot be measured first. They only get wider.
+// EventTable renders events as they come, so its columns cannot be measured first. They only get wider.
 type EventTable struct {
-	Writer io.Writer
-	Style  Style
-	// widths are those of all columns but the last; zero before the header.
-	widths [5]int
+	Style Style
+	// widths are those of all columns but the last; zero before the first event.
+	widths [eventColumns - 1]int
 }
 
-// Write writes the line of an event, and the header before the first.
-func (t *EventTable) Write(e *volleyv1.Event) error {
+const eventColumns, eventStateColumn = 6, 4
+
+// Empty reports whether no event has been appended.
+func (t *EventTable) Empty() bool { return t.widths[0] == 0 }
+
+// Append appends the line of an event, and the header before the first.
+func (t *EventTable) Append(b []byte, e *volleyv1.Event) []byte {
 	cells := [...]string{Time(e.GetTime()), e.GetId(), EventSubject(e), Truncate(Clean(e.GetJobName()), 32), Enum(e.GetState()), eventDetail(e)}
-	first := t.widths[0] == 0
+	first := t.Empty()
 	if first {
 		t.widths = [...]int{0, len(e.GetId()) + 6, len(e.GetJobId()) + 5, 12, len("SUCCEEDED")}
 	}
 	for i := range t.widths {
 		t.widths[i] = max(t.widths[i], Width(cells[i]))
 	}
-	var b strings.Builder
 	if first {
-		t.appendLine(&b, [...]string{"TIME", "ID", "JOB", "NAME", "STATE", "DETAIL"}, "STATE")
-		header := t.Style.Bold(b.String())
-		b.Reset()
-		b.WriteString(header + "\n")
+		header := t.appendCells(nil, [...]string{"TIME", "ID", "JOB", "NAME", "STATE", "DETAIL"}, "STATE")
+		b = append(append(b, t.Style.Bold(string(header))...), '\n')
 	}
-	t.appendLine(&b, cells, t.Style.State(e.GetState()))
-	b.WriteByte('\n')
-	_, err := io.WriteString(t.Writer, b.String())
-	return err
+	return append(t.appendCells(b, cells, t.Style.State(e.GetState())), '\n')
 }
 
-// appendLine pads the cells. state is the cell of the state with its colour.
-func (t *EventTable) appendLine(b *strings.Builder, cells [6]string, state string) {
+// appendCells pads the cells. state is the cell of the state with its colour.
+func (t *EventTable) appendCells(b []byte, cells [eventColumns]string, state string) []byte {
 	gap := 0
-	for i, cell := range cells {
-		if i == len(t.widths) && cell == "" {
-			return
+	for i, width := range t.widths {
+		b = append(b, strings.Repeat(" ", gap)...)
+		if gap = width - Width(cells[i]) + 2; i == eventStateColumn {
+			cells[i] = state
 		}
-		b.WriteString(strings.Repeat(" ", gap))
-		if i < len(t.widths) {
-			gap = t.widths[i] - Width(cell) + 2
-		}
-		if i == 4 {
-			cell = state
-		}
-		b.WriteString(cell)
+		b = append(b, cells[i]...)
 	}
+	if detail := cells[eventColumns-1]; detail != "" {
+		b = append(append(b, strings.Repeat(" ", gap)...), detail...)
+	}
+	return b
 }
 
 // EventSubject returns the id of the job, task or rank of an event: "17", "17:3", "17#3", or "17:3-9" for several.
