@@ -38,6 +38,11 @@
 // TestHostileCalls send seeded noise. `make fuzz` fuzzes further, and
 // VOLLEY_HOSTILE_ROUNDS=100 makes the tests send more.
 //
+// # HTTP
+//
+// Config.HTTP serves the metrics and package awsbatch on a port of their own, on any
+// address, since each request to the latter is signed (FuzzSignature there).
+//
 // # Gossip
 //
 // With Config.Gossip the coordinator joins the cluster's gossip as soon as it has

@@ -19,6 +19,9 @@
 //
 // A caller with none of these is anonymous, and may only call Join.
 //
+// The AWS Batch endpoint calls as the local admin and names the access key that has
+// signed the request. [AwsKeyGate] then puts the key's identity in its place.
+//
 // # Authorization
 //
 // The table in table.go has, for every RPC, the lowest user role that may call

@@ -6,6 +6,10 @@
 // so ownership, quotas, the audit log and forwarding to the leader apply as for any other client.
 // [Service] has the operations and works over any connection; the command line uses it too.
 //
+// [Endpoint] serves them over HTTP. For each request it asks the leader for the key and the settings,
+// which costs no wait for the engine, verifies the signature, and makes all calls on behalf of that key.
+// One Service is shared by all keys, so it must not cache what only some users may read.
+//
 // What a client has sent and Volley has no use for, such as subnets, is kept as JSON with the native
 // object, because clients compare what they read with what they wrote. Where a native setting exists, it
 // is the truth.

@@ -31,13 +31,15 @@ type three struct {
 	programs map[string]string
 	// within is what comes before the command line of a coordinator.
 	within []string
+	// http has the addresses for --http; default: off.
+	http map[string]string
 }
 
 var threeNames = []string{"c1", "c2", "c3"}
 
 // newThree makes the cluster; mount is called with the data directories before
 // anything is in them. Programs may be nil.
-func newThree(ctx context.Context, t *testing.T, programs map[string]string, mount func(dirs ...string) (within []string)) *three {
+func newThree(ctx context.Context, t *testing.T, programs map[string]string, mount func(dirs ...string) (within []string), change ...func(*three)) *three {
 	t.Helper()
 	c := &three{cluster: newCluster(t), ctx: ctx, addrs: map[string]string{}, running: map[string]*process{}, programs: programs}
 	var dirs []string
@@ -46,6 +48,9 @@ func newThree(ctx context.Context, t *testing.T, programs map[string]string, mou
 		dirs = append(dirs, c.data(name))
 	}
 	c.addr = c.addrs["c1"]
+	for _, f := range change {
+		f(c)
+	}
 	if mount != nil {
 		c.within = mount(dirs...)
 	}
@@ -120,6 +125,9 @@ func (c *three) must(name string, args ...string) string {
 func (c *three) up(name string) {
 	c.t.Helper()
 	p := &process{cmd: c.command(name, "coordinator", "--data", c.data(name), "--listen", c.addrs[name]), log: new(logBuffer), done: make(chan struct{})}
+	if addr := c.http[name]; addr != "" {
+		p.cmd.Args = append(p.cmd.Args, "--http", addr)
+	}
 	p.cmd.Stdout, p.cmd.Stderr = p.log, p.log
 	if err := p.cmd.Start(); err != nil {
 		c.t.Fatal(err)
