@@ -21,7 +21,10 @@ func Explain(s *state.State, j *state.Job, task *uint64) *volleyv1.ExplainJobRes
 // ExplainWith is Explain with facts that the state does not record.
 func ExplainWith(s *state.State, j *state.Job, task *uint64, h Hints) *volleyv1.ExplainJobResponse {
 	r := explainState(s, j, task, h)
-	explainPreemption(s, j, task, h, r)
+	explainPreemption(s, s.Quotas().NextPool(j), task, h, r)
+	if j.Ready() > 0 && (task == nil || r.GetState() == volleyv1.JobState_JOB_STATE_RUNNABLE) {
+		r.BlockCause = BlockCauseOf(s, j)
+	}
 	return r
 }
 
@@ -264,6 +267,12 @@ func explainDependencies(s *state.State, j *state.Job, task *uint64, what string
 }
 
 func explainRunnable(s *state.State, j *state.Job, what, waits string, h Hints, r *volleyv1.ExplainJobResponse) {
+	explainInPools(s, j, what, waits, r, func(j *state.Job, what string, r *volleyv1.ExplainJobResponse) {
+		explainRunnableInPool(s, j, what, waits, h, r)
+	})
+}
+
+func explainRunnableInPool(s *state.State, j *state.Job, what, waits string, h Hints, r *volleyv1.ExplainJobResponse) {
 	need, now := formatNeeds(j), max(h.Now, s.Now())
 	n := surveyNodes(s, j)
 	ready, drained, could, best := n.ready, n.drained, n.largeEnough, n.best
@@ -282,10 +291,14 @@ func explainRunnable(s *state.State, j *state.Job, what, waits string, h Hints, 
 		n.explainRefusals(r)
 	case could == 0:
 		r.Tier = volleyv1.WaitTier_WAIT_TIER_MISCONFIGURED
+		if j.Place.ChosenPool() != "" {
+			ready = n.matching
+		}
 		nodes := fmt.Sprintf("the largest of %d nodes", ready)
 		if ready == 1 {
 			nodes = "the only node"
 		}
+		nodes += formatChosenPool(j)
 		r.Reason = fmt.Sprintf("%s can never start: each task needs %s; %s, %s, has %s", what, need, nodes, best.Name(), formatCapacity(best.Capacity))
 		r.Remedy = "ask for less under `resources`, or add a larger node"
 		n.explainRefusals(r)

@@ -42,7 +42,9 @@ func explainMultiNode(s *state.State, j *state.Job, task *uint64, h Hints, r *vo
 			explainDependencies(s, j, nil, what, r)
 			return
 		}
-		explainMultiNodeWait(s, j, what, r)
+		explainInPools(s, j, what, "waits", r, func(j *state.Job, what string, r *volleyv1.ExplainJobResponse) {
+			explainMultiNodeWait(s, j, what, r)
+		})
 	}
 }
 
@@ -130,7 +132,7 @@ func explainMultiNodeWait(s *state.State, j *state.Job, what string, r *volleyv1
 	for i := range groups {
 		text = append(text, formatNodeGroup(&groups[i]))
 	}
-	need := joinNames(text)
+	need := joinNames(text) + formatChosenPool(j)
 	short := findShortage(placer, j, groups)
 	var nodes nodeSurvey
 	if j.Spec.GetContainer() != nil {

@@ -46,7 +46,7 @@ func (g keptRoomGranter) releaseUnwanted(job uint64, quotas *state.QuotaForecast
 	}
 	rooms := g.s.Preemptions().KeptFor(job)
 	if wanted > 0 && j.MultiNode() != nil {
-		if !quotas.AddIfAllowed(j, rooms...) {
+		if !quotas.AddIfAllowed(jobOfRoom(g.s, rooms[0]), rooms...) {
 			g.release(rooms[0])
 		}
 		return
@@ -54,7 +54,7 @@ func (g keptRoomGranter) releaseUnwanted(job uint64, quotas *state.QuotaForecast
 	for _, k := range rooms {
 		keep := k
 		keep.Count = uint32(min(uint64(k.Count), wanted))
-		for keep.Count > 0 && !quotas.AddIfAllowed(j, keep) {
+		for keep.Count > 0 && !quotas.AddIfAllowed(jobOfRoom(g.s, k), keep) {
 			keep.Count--
 		}
 		if wanted -= uint64(keep.Count); keep.Count < k.Count {
@@ -81,7 +81,7 @@ func grantableTasks(s *state.State, j *state.Job) uint64 {
 // back. It stops more tasks there, lest the stops so far be in vain, or else gives the room up.
 func (g keptRoomGranter) repair(w *state.Worker) {
 	for _, k := range slices.Clone(g.s.Preemptions().KeptOn(w.Num)) {
-		j := g.s.Job(k.Job)
+		j := jobOfRoom(g.s, k)
 		if !mayStartOn(g.s, j, w) {
 			g.release(k)
 			continue
@@ -135,7 +135,7 @@ func (g keptRoomGranter) release(k state.KeptRoom) {
 // setCount lowers the number of tasks for which room is kept. The worker counts as changed, because classes
 // that skipped it only look at changed workers again.
 func (g keptRoomGranter) setCount(k state.KeptRoom, count uint32) {
-	op := &journalv1.KeepRoom{Job: k.Job, Rooms: []*journalv1.KeptRoom{{Worker: k.Worker, Count: count}}}
+	op := &journalv1.KeepRoom{Job: k.Job, Rooms: []*journalv1.KeptRoom{{Worker: k.Worker, Count: count, Pool: k.Pool}}}
 	g.emit(&journalv1.Entry{Op: &journalv1.Entry_KeepRoom{KeepRoom: op}})
 	if !g.all && !slices.Contains(g.dirty, k.Worker) {
 		g.dirty = append(g.dirty, k.Worker)
@@ -146,7 +146,7 @@ func (g keptRoomGranter) setCount(k state.KeptRoom, count uint32) {
 func (g keptRoomGranter) grantKeptOn(num uint32) {
 	w := g.s.Worker(num)
 	for _, k := range slices.Clone(g.s.Preemptions().KeptOn(num)) {
-		switch j := g.s.Job(k.Job); {
+		switch j := jobOfRoom(g.s, k); {
 		case j == nil || !mayStartOn(g.s, j, w) || wantedTasks(j) == 0:
 			g.release(k)
 		case grantableTasks(g.s, j) == 0: // it waits for the quota of its victims, see releaseUnwanted
@@ -161,7 +161,7 @@ func (g keptRoomGranter) grantKeptOn(num uint32) {
 func (g keptRoomGranter) grantKeptTasks(k state.KeptRoom) {
 	w, left := g.s.Worker(k.Worker), uint64(k.Count)
 	for {
-		j, room := g.s.Job(k.Job), w.Room()
+		j, room := jobOfRoom(g.s, k), w.Room()
 		n := min(left, room.Fits(j.Shape), grantableTasks(g.s, j))
 		if runs, _ := j.NextReady(1); n == 0 || len(runs) == 0 || !g.s.Quotas().AllowsWorker(j, j.Shape, w) {
 			break

@@ -50,8 +50,17 @@ func (pl *multiNodePlacer) begin(s *state.State) {
 }
 
 // place finds workers for all ranks of the job; for an elastic job, for as many nodes as fit. nil:
-// there is no room.
+// there is no room. All nodes are in one pool, the first that has room.
 func (pl *multiNodePlacer) place(j *state.Job) *journalv1.GangGrant {
+	for in := range inEachPool(pl.s, j) {
+		if op := pl.placeInPool(in); op != nil {
+			return op
+		}
+	}
+	return nil
+}
+
+func (pl *multiNodePlacer) placeInPool(j *state.Job) *journalv1.GangGrant {
 	multi := j.MultiNode()
 	quota, _ := pl.s.QuotaLeft(j)
 	if pl.keepsQuotas {
@@ -106,7 +115,7 @@ func (pl *multiNodePlacer) placeNodes(j *state.Job, n uint32) *journalv1.GangGra
 // buildMultiNodeGrant turns the chosen workers into a grant and assigns devices. If the nodes of
 // a worker do not fit after all, it returns nil and that worker.
 func buildMultiNodeGrant(s *state.State, j *state.Job, n uint32, chosen map[uint32][]uint32) (op *journalv1.GangGrant, bad uint32) {
-	op = &journalv1.GangGrant{Job: j.ID, Attempt: j.MultiNode().Attempt + 1, Nodes: n}
+	op = &journalv1.GangGrant{Job: j.ID, Attempt: j.MultiNode().Attempt + 1, Nodes: n, Pool: poolField(s, j)}
 	per := j.MultiNode().RanksPerNode()
 	for _, num := range slices.Sorted(maps.Keys(chosen)) {
 		w := s.Worker(num)
@@ -197,6 +206,9 @@ func (pl *multiNodePlacer) sortScarceFirst(j *state.Job, groups []nodeGroup) {
 // hasRoomFor reports whether the worker has room for a node of the job now.
 func (pl *multiNodePlacer) hasRoomFor(j *state.Job, num uint32) bool {
 	w := pl.s.Worker(num)
+	if pl.s.Pools().HasChoice(j) {
+		return true // the worker may have freed the limit of a pool that has room elsewhere
+	}
 	for _, p := range nodeGroupsOf(j, j.MultiNode().LeastNodes()) {
 		if n, _ := pl.nodesFittingOn(j, w, &p, nil); n > 0 {
 			return true
@@ -244,6 +256,7 @@ func (pl *multiNodePlacer) suitsGroup(j *state.Job, w *state.Worker, p *nodeGrou
 
 type nodeGroupKey struct {
 	job   uint64
+	pool  string
 	shape state.Shape
 	nodes int
 }
@@ -254,7 +267,7 @@ func (pl *multiNodePlacer) groupKeepsOffDevices(j *state.Job, p *nodeGroup) bool
 	if p.shape.GPU > 0 || pl.s.Queue(j.Spec.GetQueue()).GetCpuOnGpuNodes() {
 		return false
 	}
-	key := nodeGroupKey{j.ID, p.shape, len(p.numbers)}
+	key := nodeGroupKey{j.ID, j.Place.ChosenPool(), p.shape, len(p.numbers)}
 	off, known := pl.groupsOffDevices[key]
 	if known {
 		return off
@@ -441,8 +454,26 @@ type nodeOffer struct {
 }
 
 // earliestReservation finds the workers that will have room for the job soonest. It returns
-// nil if there never will be room.
-func (pl *multiNodePlacer) earliestReservation(key state.ClassKey, j *state.Job) *reservation {
+// nil if there never will be room. Of several pools, those at their limit count only if no other could hold the job.
+func (pl *multiNodePlacer) earliestReservation(key state.ClassKey, j *state.Job) (best *reservation) {
+	if !pl.s.Pools().HasChoice(j) {
+		return pl.earliestInPool(key, j)
+	}
+	bestAtLimit := false
+	for in := range inEachPool(pl.s, j) {
+		tasks, b := pl.s.QuotaLeft(in)
+		atLimit := tasks == 0
+		if b.NeverFits() || best != nil && atLimit && !bestAtLimit {
+			continue
+		}
+		if l := pl.earliestInPool(key, in); l != nil && (best == nil || atLimit != bestAtLimit || l.at < best.at) {
+			best, bestAtLimit = l, atLimit
+		}
+	}
+	return best
+}
+
+func (pl *multiNodePlacer) earliestInPool(key state.ClassKey, j *state.Job) *reservation {
 	l := &reservation{key: key, job: j.ID, at: pl.s.Now(), spareRoom: map[uint32]*state.Room{}, nodesByWorker: map[uint32][]nodeGroup{}}
 	groups := nodeGroupsOf(j, j.MultiNode().LeastNodes())
 	pl.sortScarceFirst(j, groups)

@@ -182,10 +182,15 @@ func (pp *preemptionPass) preemptFor(c *state.Class) {
 		if use != nil && pp.proposals > 0 && use != pp.lastReclaim {
 			continue
 		}
-		vs := &victimSearch{s: pp.s, now: pp.now, bounds: pp.bounds, tier: c.Tier(), reclaim: use, quotas: &pp.quotas, isOpen: pp.isOpen}
-		served := len(c.Jobs()) == 0 || pp.makeRoom(c, vs)
-		if pp.visits += vs.visits; served {
+		if len(c.Jobs()) == 0 {
 			return
+		}
+		for in := range inEachPool(pp.s, pp.s.Job(c.Jobs()[0])) {
+			vs := &victimSearch{s: pp.s, now: pp.now, bounds: pp.bounds, tier: c.Tier(), reclaim: use, quotas: &pp.quotas, isOpen: pp.isOpen}
+			served := len(c.Jobs()) == 0 || pp.makeRoom(c, vs, in.Place.ChosenPool())
+			if pp.visits += vs.visits; served {
+				return
+			}
 		}
 	}
 	if pp.unserved[c.Key] = true; !pp.cutShort {
@@ -200,12 +205,13 @@ func (pp *preemptionPass) isOpen(w *state.Worker) bool {
 }
 
 // makeRoom preempts for the jobs of a class, the oldest first. It reports whether none wants more room.
-func (pp *preemptionPass) makeRoom(c *state.Class, vs *victimSearch) bool {
+// pool is one of its several pools, or empty. It is no poolUse, which is about reclaim.
+func (pp *preemptionPass) makeRoom(c *state.Class, vs *victimSearch, pool string) bool {
 	needs := pp.needsOf(c)
 	mayHost := func(w *state.Worker) bool { return vs.mayPreemptOn(needs, w) }
 	vs.reserve = newComputeReserve(pp.s, pp.s.Job(c.Jobs()[0]), &pp.p.capacity)
 	for _, id := range slices.Clone(c.Jobs()[:min(len(c.Jobs()), maxSkippedJobs)]) {
-		vs.job = pp.s.Job(id)
+		vs.job = inPoolIfNamed(pp.s.Job(id), pool)
 		vs.visits++
 		for range tasksToPreemptFor(pp.s, vs.job, vs.reclaim == nil) {
 			// Each multi-node job has a search of its own, while tasks share one unless they are at a quota.
@@ -215,7 +221,7 @@ func (pp *preemptionPass) makeRoom(c *state.Class, vs *victimSearch) bool {
 				return false
 			}
 			pp.emitProposal(vs)
-			vs.job = pp.s.Job(id) // a grant may have replaced it
+			vs.job = inPoolIfNamed(pp.s.Job(id), pool) // a grant may have replaced it
 		}
 	}
 	return true
@@ -274,7 +280,7 @@ func (pp *preemptionPass) emitProposal(vs *victimSearch) {
 	j := vs.job
 	var rooms []*journalv1.KeptRoom
 	for _, made := range vs.roomsToKeep() {
-		room := &journalv1.KeptRoom{Worker: made.Worker, Count: made.Count, Numbers: made.Numbers}
+		room := &journalv1.KeptRoom{Worker: made.Worker, Count: made.Count, Numbers: made.Numbers, Pool: poolField(pp.s, j)}
 		if vs.reclaim != nil {
 			vs.reclaim.addRoom(j, pp.s.Worker(made.Worker), made.Count, made.Numbers)
 		}

@@ -95,15 +95,15 @@ func (pf *prefetcher) advanceOverdue() {
 func (pf *prefetcher) takeBackFrom(w *state.Worker) {
 	var key state.ClassKey
 	var lastJob uint64
-	known := false // lastJob is that of key, which the slots of a worker mostly share
+	pool := "" // lastJob is that of key in this pool, which the slots of a worker mostly share
 	for _, q := range pf.s.SlotQueues(w) {
 		queued := q.Queued()
 		if len(queued) == 0 {
 			continue
 		}
 		j := pf.s.Job(q.Holder().Job)
-		if !known || key != j.Class() {
-			key, lastJob, known = j.Class(), pf.lastJobInTurn(q.Holder(), w), true
+		if pool != q.Holder().Pool() || key != j.Class() {
+			key, lastJob, pool = j.Class(), pf.lastJobInTurn(q.Holder(), w), q.Holder().Pool()
 		}
 		switch last := queued[len(queued)-1]; {
 		case q.Holder().ID <= pf.overdue:
@@ -142,7 +142,7 @@ func (pf *prefetcher) hasIdleSlotFor(j *state.Job) (found bool) {
 	needs := pf.needsOf(j)
 	visits := 0
 	s.EachWithRoom(key.Shape, false, needs.keepsOffDevices, func(w *state.Worker) bool {
-		found = needs.mayRunOn(w) && fits(w.Room(), key.Shape) > 0 && !pf.reservations.kept.has(w.Num) && !pf.isReserved(w)
+		found = needs.mayRunOn(w) && fits(w.Room(), key.Shape) > 0 && !pf.reservations.kept.has(w.Num) && !pf.isReserved(w) && s.Quotas().AllowsWorker(j, j.Shape, w)
 		visits++
 		return !found && visits < maxIdleVisits
 	})
@@ -161,7 +161,7 @@ func (pf *prefetcher) isReserved(w *state.Worker) bool {
 	return reserved
 }
 
-// topUp fills the queues of a worker's slots, class by class.
+// topUp fills the queues of a worker's slots, class by class and pool by pool.
 func (pf *prefetcher) topUp(w *state.Worker) {
 	var holders []*state.Lease
 	for _, id := range w.Leases() {
@@ -171,10 +171,10 @@ func (pf *prefetcher) topUp(w *state.Worker) {
 	}
 	most := uint64(min(maxQueuedPerSlot, maxQueuedPerWorker/max(len(holders), 1)))
 	for len(holders) > 0 {
-		key := pf.s.Job(holders[0].Job).Class()
+		key, pool := pf.s.Job(holders[0].Job).Class(), holders[0].Pool()
 		var ofClass []*state.Lease
 		holders = slices.DeleteFunc(holders, func(l *state.Lease) bool {
-			same := pf.s.Job(l.Job).Class() == key
+			same := l.Pool() == pool && pf.s.Job(l.Job).Class() == key
 			if same {
 				ofClass = append(ofClass, l)
 			}
@@ -212,7 +212,7 @@ func (pf *prefetcher) queueJobs(w *state.Worker, key state.ClassKey, holders []*
 			}
 			_, attempt := j.NextReady(1)
 			pf.emit(&journalv1.Entry{Op: &journalv1.Entry_Grant{Grant: &journalv1.Grant{
-				NodeId: w.NodeID(), Job: j.ID, Attempt: attempt, Parallel: 1, Runs: []uint64{0, 1}, Behind: holder.ID,
+				NodeId: w.NodeID(), Job: j.ID, Attempt: attempt, Parallel: 1, Runs: []uint64{0, 1}, Behind: holder.ID, Pool: state.PoolField(j, holder.Pool()),
 			}}})
 			left--
 			pf.granted++
@@ -230,7 +230,7 @@ func (pf *prefetcher) mayBeQueued(j *state.Job, w *state.Worker) bool {
 func (pf *prefetcher) lastJobInTurn(holder *state.Lease, w *state.Worker) uint64 {
 	s, j := pf.s, pf.s.Job(holder.Job)
 	key := j.Class()
-	if s.Quotas().Exceeded(j, holder) || pf.isReserved(w) {
+	if s.Quotas().Exceeded(j, holder) || !s.Pools().AdmitsLease(j, holder) || pf.isReserved(w) {
 		return 0
 	}
 	tier, owner := s.Queue(key.Queue).GetTier(), holder.Account()
@@ -295,14 +295,16 @@ func (pf *prefetcher) hasClaimIn(line *state.Line, holder *state.Lease, standing
 	return own != nil && hasClaim(own)
 }
 
-// waitsFor reports whether the class waits for what the holder has: room on its worker, or a part of a quota.
+// waitsFor reports whether the class waits for what the holder has: room on its worker, or a part of a quota or limit.
 // Multi-node jobs wait for room by their reservation.
 func (pf *prefetcher) waitsFor(c *state.Class, holder *state.Lease) bool {
 	s, first := pf.s, pf.s.Job(c.Jobs()[0])
 	if left, quota := s.QuotaLeft(first); left == 0 {
 		key := s.Job(holder.Job).Class()
 		shared := []state.Subject{state.UserSubject(key.Owner.User), state.GroupSubject(key.Owner.Group), state.QueueSubject(key.Queue)}
-		return !quota.NeverFits() && quota.Resource != state.QuotaGPUs && slices.Contains(shared, quota.Subject)
+		isShared := slices.Contains(shared, quota.Subject) || quota.Subject == state.PoolSubject(holder.Pool()) ||
+			quota.Subject.IsPool() && s.Pools().HasChoice(first) && slices.Contains(s.Pools().Choices(first), holder.Pool())
+		return !quota.NeverFits() && quota.Resource != state.QuotaGPUs && isShared
 	}
 	return c.Key.MultiNode == "" && !first.WaitsForPermits() && pf.needsOf(first).fitsOn(s.Worker(holder.Worker))
 }

@@ -13,7 +13,7 @@ import (
 type quotaHolders struct {
 	// forecast counts the victims of all searches since it was made, see victimSearch.charge.
 	forecast *state.QuotaForecast
-	// leases has those on ready workers, by user and by group. The jobs of a queue all have one tier.
+	// leases has those on ready workers, by user, by group and by pool. The jobs of a queue all have one tier.
 	leases map[state.Subject][]*state.Lease
 }
 
@@ -34,6 +34,9 @@ func (h *quotaHolders) collectHolders(s *state.State) (visits int) {
 			user, group := state.UserSubject(owner.User), state.GroupSubject(owner.Group)
 			if h.leases[user] = append(h.leases[user], l); owner.Group != "" {
 				h.leases[group] = append(h.leases[group], l)
+			}
+			if pool := state.PoolSubject(l.Pool()); s.Pools().InUse() {
+				h.leases[pool] = append(h.leases[pool], l)
 			}
 		}
 		visits += 2 * len(w.Leases())

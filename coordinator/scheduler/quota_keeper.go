@@ -10,7 +10,7 @@ import (
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 )
 
-// quotaKeeper keeps grants within quotas. A class at a quota gets neither slots nor backlog, as with a job's
+// quotaKeeper keeps grants within quotas and the limits of pools. A class at a quota gets neither slots nor backlog, as with a job's
 // own concurrency, so its leases run out and the fair order decides again.
 //
 // It also keeps a part of a quota for a class that waits, as a worker is kept for one: else smaller tasks
@@ -56,8 +56,24 @@ func (q *quotaKeeper) begin(rs *reservations) {
 	q.loans.begin(rs)
 }
 
-// tasksLeft is how many more tasks of the job may get a slot now.
+// tasksLeft is how many more tasks of the job may get a slot now; of several pools, in the first that allows any.
 func (q *quotaKeeper) tasksLeft(j *state.Job) uint64 {
+	if !q.s.Pools().HasChoice(j) {
+		return q.tasksLeftInPool(j)
+	}
+	pools := q.s.Pools().Choices(j)
+	if len(pools) == 0 {
+		return q.tasksLeftInPool(j) // it lacks nodes, not a limit
+	}
+	for _, pool := range pools {
+		if tasks := q.tasksLeftInPool(j.InPool(pool)); tasks > 0 {
+			return tasks
+		}
+	}
+	return 0
+}
+
+func (q *quotaKeeper) tasksLeftInPool(j *state.Job) uint64 {
 	tasks, _ := q.s.QuotaLeft(j)
 	if len(q.kept)+len(q.undecided) == 0 && !q.s.Preemptions().KeepsRoom() || tasks == 0 {
 		return tasks
@@ -132,7 +148,8 @@ func (q *quotaKeeper) holdsBack(c *state.Class) bool {
 
 // allowsWorker is allowsShapeOn for a class that has jobs.
 func (q *quotaKeeper) allowsWorker(key state.ClassKey, w *state.Worker) bool {
-	return !key.Shape.CountsByNode() || q.allowsShapeOn(q.s.Job(q.s.Class(key).Jobs()[0]), key.Shape, w)
+	dependsOnWorker := key.Shape.CountsByNode() || q.s.Pools().InUse() && len(q.s.Queue(key.Queue).GetPools()) > 1
+	return !dependsOnWorker || q.allowsShapeOn(q.s.Job(q.s.Class(key).Jobs()[0]), key.Shape, w)
 }
 
 // allowsShapeOn is QuotaTable.AllowsWorker. A job that has lent its quota may reserve what the whole quota allows.

@@ -65,11 +65,12 @@ func (rb *rebalancer) findDonors(s *state.State, jobs []*state.Job) []*donorHeap
 	for _, j := range jobs {
 		key, until := j.Class(), taskEndIfStarted(s, j)
 		n := slices.IndexFunc(shapes, func(d *donorHeap) bool {
-			return d.needs.key.Shape == key.Shape && d.needs.key.Place == key.Place && d.needs.key.Queue == key.Queue && d.needs.taskEnd == until
+			return d.needs.key.Shape == key.Shape && d.needs.key.Place == key.Place && d.needs.key.Queue == key.Queue && d.needs.taskEnd == until &&
+				(d.needs.key.Owner == key.Owner || !dependsOnQuotas(s, j))
 		})
 		if n < 0 {
 			n = len(shapes)
-			shapes = append(shapes, &donorHeap{needs: classNeeds{key, &j.Place, rb.deviceRules.keepsOffDevices(s, key, &j.Place), until}})
+			shapes = append(shapes, &donorHeap{job: j, needs: classNeeds{key, &j.Place, rb.deviceRules.keepsOffDevices(s, key, &j.Place), until}})
 		}
 		for _, id := range s.Backlog(j.ID) {
 			l := s.Lease(id)
@@ -84,6 +85,11 @@ func (rb *rebalancer) findDonors(s *state.State, jobs []*state.Job) []*donorHeap
 	return shapes
 }
 
+// dependsOnQuotas reports whether it depends on the quotas of its owner which workers a job may use.
+func dependsOnQuotas(s *state.State, j *state.Job) bool {
+	return !s.Quotas().Empty() && (j.Shape.CountsByNode() || s.Pools().HasChoice(j))
+}
+
 // donor is a lease that tasks may be taken from. work is its backlog in microseconds per slot.
 type donor struct {
 	lease *state.Lease
@@ -93,6 +99,8 @@ type donor struct {
 // donorHeap has the donors whose tasks may run on the same workers: most work first, then the older
 // lease.
 type donorHeap struct {
+	// job is the first of the donors, and stands for all in where quotas and the limits of pools allow them.
+	job   *state.Job
 	needs classNeeds
 	list  []donor
 }
@@ -175,7 +183,7 @@ func takeBackFor(s *state.State, emit Emit, w *state.Worker, shapes []*donorHeap
 	var from donor
 	var of *donorHeap
 	for _, d := range shapes {
-		if fits(w.Room(), d.needs.key.Shape) == 0 || !d.needs.mayRunOn(w) {
+		if fits(w.Room(), d.needs.key.Shape) == 0 || !d.needs.mayRunOn(w) || !s.Quotas().AllowsWorker(d.job, d.job.Shape, w) {
 			continue
 		}
 		got, ok := d.popBest(w.Num)

@@ -28,6 +28,8 @@ type round struct {
 	fair *fairTurns
 	// class is the one whose jobs are being granted.
 	class *state.Class
+	// pool is the one that is being offered to a class with a choice of pools; empty: any, in their order.
+	pool string
 
 	// decisions counts the grants, see maxDecisions.
 	decisions int
@@ -164,21 +166,12 @@ func (r *round) planClass(c *state.Class, others []*state.Class) (another bool) 
 func (r *round) planTasks(c *state.Class) {
 	key := c.Key
 	held := r.isHeldBack(c)
-	switch {
+	switch onlyChanged := r.fair == nil && (held || r.p.blocked[key] == r.p.round-1); {
 	case r.fair != nil && held:
-	case r.fair != nil:
-		r.fair.offerRoom(c)
-	case held || r.p.blocked[key] == r.p.round-1:
-		for _, num := range r.dirty {
-			r.grantOn(c, r.s.Worker(num))
-		}
-		for _, k := range r.reserved.kept {
-			if !k.closed && k.key != key { // this class may now be ahead of the one that it is kept for
-				r.grantOn(c, r.s.Worker(k.num))
-			}
-		}
+	case r.s.Pools().InUse() && len(c.Jobs()) > 0 && r.s.Pools().HasChoice(r.s.Job(c.Jobs()[0])):
+		r.p.pools.offerPoolsInOrder(r, c, onlyChanged)
 	default:
-		r.grantAnywhere(c)
+		r.offerWorkers(c, onlyChanged)
 	}
 	if len(c.Jobs()) > 0 && r.isTurnOver() {
 		delete(r.p.blocked, key) // not all workers were looked at
@@ -199,6 +192,25 @@ func (r *round) planTasks(c *state.Class) {
 		return // it can never start, so it must not hold up others
 	}
 	r.waitingClasses = append(r.waitingClasses, r.needsOf(c))
+}
+
+// offerWorkers grants jobs of a class where there is room. With onlyChanged, others had none a round ago.
+func (r *round) offerWorkers(c *state.Class, onlyChanged bool) {
+	switch {
+	case r.fair != nil:
+		r.fair.offerRoom(c)
+	case onlyChanged:
+		for _, num := range r.dirty {
+			r.grantOn(c, r.s.Worker(num))
+		}
+		for _, k := range r.reserved.kept {
+			if !k.closed && k.key != c.Key { // this class may now be ahead of the one that it is kept for
+				r.grantOn(c, r.s.Worker(k.num))
+			}
+		}
+	default:
+		r.grantAnywhere(c)
+	}
 }
 
 // isHeldBack reports whether the class waits for something other than room, so that it keeps none from others.
@@ -237,9 +249,15 @@ func (r *round) needsOfDemand(d *state.Demand) classNeeds {
 	return classNeeds{key: d.Key, place: d.Place, keepsOffDevices: r.p.deviceRules.keepsOffDevices(r.s, d.Key, d.Place)}
 }
 
-// hasWork reports whether the class has a job whose turn it is, and is not at a quota.
+// hasWork reports whether the class has a job whose turn it is, and is not at a quota or at the limit of the pool.
 func (r *round) hasWork(c *state.Class) bool {
-	return len(c.Jobs()) > 0 && c.Jobs()[0] <= r.maxJobID && !r.reserved.quotas.holdsBack(c)
+	if len(c.Jobs()) == 0 || c.Jobs()[0] > r.maxJobID {
+		return false
+	}
+	if r.pool != "" {
+		return r.reserved.quotas.tasksLeft(r.s.Job(c.Jobs()[0]).InPool(r.pool)) > 0
+	}
+	return !r.reserved.quotas.holdsBack(c)
 }
 
 // mayRunOn reports whether tasks of the class may run on the worker.
@@ -353,6 +371,17 @@ func (r *round) noteShortest(c *state.Class) {
 // grantJob grants as many tasks of the job as the worker can run now, and a backlog for it.
 // It returns false if there is no room.
 func (r *round) grantJob(j *state.Job, w *state.Worker) bool {
+	pools := r.s.Pools()
+	if !pools.HasChoice(j) {
+		return r.grantInPool(j, w)
+	}
+	return slices.ContainsFunc(pools.Choices(j), func(pool string) bool {
+		return (r.pool == "" || r.pool == pool) && pools.StartsTasksOn(pool, w) && r.grantInPool(j.InPool(pool), w)
+	})
+}
+
+// grantInPool is grantJob for a job that has one pool.
+func (r *round) grantInPool(j *state.Job, w *state.Worker) bool {
 	quota := r.reserved.quotas.tasksLeft(j)
 	if quota == 0 || !r.s.Quotas().AllowsWorker(j, j.Shape, w) {
 		return false
@@ -423,7 +452,7 @@ func extendableLease(s *state.State, j *state.Job, w *state.Worker, attempt uint
 		leases = j.Leases()
 	}
 	for _, id := range leases {
-		if l := s.Lease(id); l.Worker == w.Num && j.MayExtend(l) && len(l.Devices()) == 0 {
+		if l := s.Lease(id); l.Worker == w.Num && j.MayExtend(l) && len(l.Devices()) == 0 && l.Pool() == s.Pools().PoolOf(j) {
 			return l
 		}
 	}
@@ -451,7 +480,8 @@ func (r *round) grantDevices(j *state.Job, w *state.Worker, attempt uint32, back
 	var least *state.Lease
 	for _, id := range w.Leases() {
 		l := r.s.Lease(id)
-		if j.MayExtend(l) && len(l.Devices()) > 0 && w.DevicesUsable(l) && l.Need() == j.Shape && (least == nil || l.Remaining() < least.Remaining()) {
+		if j.MayExtend(l) && len(l.Devices()) > 0 && w.DevicesUsable(l) && l.Need() == j.Shape && l.Pool() == r.s.Pools().PoolOf(j) &&
+			(least == nil || l.Remaining() < least.Remaining()) {
 			least = l
 		}
 	}
@@ -586,7 +616,7 @@ func fetchesObjects(j *state.Job) bool {
 // emitGrant emits a grant of the job's next tasks, at most give of them, to a lease that
 // holds have tasks already.
 func (r *round) emitGrant(j *state.Job, w *state.Worker, op *journalv1.Grant, have, give uint64) {
-	op.NodeId, op.Job = w.NodeID(), j.ID
+	op.NodeId, op.Job, op.Pool = w.NodeID(), j.ID, poolField(r.s, j)
 	runs, attempt := j.NextReady(give)
 	op.Attempt = attempt
 	got := uint64(0)

@@ -58,6 +58,7 @@ type Scheduler struct {
 	forecast     forecast
 	reservations reservations
 	reservers    reservers
+	pools        poolKeeper
 	placer       multiNodePlacer
 	rebalancer   rebalancer
 	preemptor    preemptor
@@ -117,6 +118,7 @@ func (p *Scheduler) Plan(s *state.State, all bool, emit Emit) {
 	}
 	r := &round{p: p, s: s, reserved: &p.reservations, emit: emit, dirty: dirty, all: all, maxJobID: math.MaxUint64}
 	p.reservers.begin(r)
+	p.pools.begin(r)
 	keptRoomGranter{r}.grantKeptRoom()
 	p.reservations.drainer.begin(r)
 	p.preemptor.due = p.preemptor.due || all
@@ -135,6 +137,7 @@ func (p *Scheduler) Plan(s *state.State, all bool, emit Emit) {
 		r.dropReservation()
 		p.unfinished = r.dirty
 	}
+	p.pools.takeBackOutside(r)
 	backlogClaims{r}.takeBack()
 	r.emptyIdleLeases()
 	p.rebalancer.takeBack(s, r.dirty, all, emit)

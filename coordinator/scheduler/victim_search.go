@@ -377,6 +377,13 @@ func (vs *victimSearch) cpusFreedBy(v victim) (amount int64) {
 // the job is at a quota.
 func (vs *victimSearch) mayPreemptOn(needs classNeeds, w *state.Worker) bool {
 	j := vs.job
+	if j.Place.ChosenPool() != "" {
+		// A job has one kept room on a worker.
+		inOtherPool := func(k state.KeptRoom) bool { return k.Job == j.ID && k.Pool != poolField(vs.s, j) }
+		if !j.Place.Matches(w) || slices.ContainsFunc(vs.s.Preemptions().KeptOn(w.Num), inOtherPool) {
+			return false
+		}
+	}
 	return needs.mayRunOn(w) && !jobOutlivesWorker(vs.s, j, w) &&
 		(vs.freesQuota || fits(w.Room(), j.Shape) == 0 || keepsRoom(vs.s, w) || vs.reserve.deniesNow(vs.s, j.Shape, w))
 }

@@ -30,6 +30,7 @@
 //	Access          join tokens, identities, revocations, gossip keys
 //	Limits          cluster-wide limits, and what was used under them
 //	queueTable      settings of queues
+//	PoolTable       settings of pools, the pools of each queue, and what leases hold in each
 //	QuotaTable      quotas, and what users, groups and queues have in use
 //	accountTable    what owners and groups hold and have used, by the weights of ShareSettings
 //	lineTable       classes with work, in the fair order of their owners
@@ -92,6 +93,12 @@
 //
 // Accounts never refuse an entry. Snapshots of format 6 have no use, so it is forgotten once, with the
 // first entry of a newer format: from then on all coordinators agree.
+//
+// # Pools
+//
+// A job runs in the pools of its queue, or in the one that it names, or else in the BuiltInPool. Place.Matches looks
+// that up each time, so a change of settings touches no job. Pools may overlap: a grant says in which one its
+// lease is, and the lease counts there until it ends.
 //
 // # Devices
 //

@@ -59,6 +59,8 @@ const (
 	FormatCancelledBy = 7
 	// FormatQueuedLeases adds leases that are queued for the slot of another.
 	FormatQueuedLeases = 7
+	// FormatPools adds the settings of pools, and leases in the pools of their queue.
+	FormatPools = 7
 )
 
 // ceiling, if set, makes a program that reads and writes no newer format, like an earlier release:
@@ -95,6 +97,9 @@ func FormatOf(e *journalv1.Entry) uint32 {
 	if g := e.GetGrant(); g != nil { // one for each separate job
 		if g.GetBehind() != 0 {
 			return FormatQueuedLeases
+		}
+		if g.GetPool() != "" {
+			return FormatPools
 		}
 		return BaseFormat
 	}

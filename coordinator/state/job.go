@@ -1066,3 +1066,11 @@ func ParseID(id string) (job uint64, index uint64, task bool, ok bool) {
 	}
 	return job, index, task, true
 }
+
+// InPool returns a copy of the job that may run in that one of its pools only. So all that finds room or checks
+// limits is written for one pool, and is asked for each of several. The copy is valid until the next entry.
+func (j *Job) InPool(pool string) *Job {
+	in := *j
+	in.Place.choosePool(pool)
+	return &in
+}

@@ -85,7 +85,7 @@ func (t *jobTable) add(j *Job) {
 	if id, ok := t.index.OfUser(j.User).Max(); ok {
 		previous := t.byID[id]
 		shareSpecParts(j.Spec, previous.Spec)
-		if j.User = previous.User; j.Place.key == previous.Place.key && j.Spec.GetContainer() == previous.Spec.GetContainer() {
+		if j.User = previous.User; j.Place.key == previous.Place.key && j.Place.queue == previous.Place.queue && j.Spec.GetContainer() == previous.Spec.GetContainer() {
 			j.Place = previous.Place
 		}
 	}

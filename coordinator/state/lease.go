@@ -30,6 +30,8 @@ type Lease struct {
 	// Numbers are the node numbers of a multi-node job that the worker has, ascending.
 	// Such a lease is charged as one task that needs what all its ranks need.
 	Numbers []uint32
+	// pool is the one that it was granted in. It stays charged to that, whatever becomes of the pool.
+	pool string
 	// need is the resources that each slot is charged with. Job.Shape may change later.
 	need Shape
 	// nodeSize is what a slot counts under quotas if need.CountsByNode; zero for others.
@@ -103,6 +105,17 @@ func (l *Lease) AllWaitForPermits() bool {
 
 // Need is what one of its tasks takes, devices included.
 func (l *Lease) Need() Shape { return l.need }
+
+// Pool is the name of the pool that it is charged to.
+func (l *Lease) Pool() string { return l.pool }
+
+// grantedPool is Grant.pool for the worker.
+func (l *Lease) grantedPool() string {
+	if l.pool == BuiltInPool {
+		return ""
+	}
+	return l.pool
+}
 
 // Account is that of the owner of its job.
 func (l *Lease) Account() *Account { return l.account }

@@ -249,7 +249,7 @@ func (t *leaseTable) snapshot() (list []*journalv1.SnapshotLease) {
 		if len(l.devices) > 0 {
 			m.Devices, m.ShareMilli, m.DeviceMemory = l.devices, l.need.Share, l.need.DeviceMemory
 		}
-		m.Halt = l.halt.snapshot()
+		m.Halt, m.Pool = l.halt.snapshot(), PoolField(t.jobs.byID[l.Job], l.pool)
 		list = append(list, m)
 	}
 	return list
@@ -261,6 +261,7 @@ func (t *leaseTable) restore(m *journalv1.SnapshotLease) error {
 		return fmt.Errorf("lease %d: no job %d or worker %d", m.GetId(), m.GetJob(), m.GetWorker())
 	}
 	l := &Lease{ID: m.GetId(), Job: j.ID, Worker: w.Num, Attempt: m.GetAttempt(), Parallel: m.GetParallel(), need: ShapeOf(j.Spec.GetResources())}
+	l.pool = PoolOfEntry(j, m.GetPool())
 	if l.devices = m.GetDevices(); len(l.devices) > 0 {
 		l.need.Share, l.need.DeviceMemory = m.GetShareMilli(), m.GetDeviceMemory()
 	}

@@ -39,8 +39,8 @@ type nodeSizeCache struct {
 }
 
 type nodeSizeKey struct {
-	nodes        likeNodes
-	queue, place string
+	nodes              likeNodes
+	queue, place, pool string
 }
 
 // maxNodeSizeKeys bounds the cache, whose keys come from job files.
@@ -52,7 +52,7 @@ func (c *nodeSizeCache) sizesFor(j *Job, nodes likeNodes) []nodesOfSize {
 	if c.known == nil || c.asOf != c.workers.free.changes || len(c.known) >= maxNodeSizeKeys {
 		c.known, c.asOf = map[nodeSizeKey][]nodesOfSize{}, c.workers.free.changes
 	}
-	key := nodeSizeKey{nodes, j.Spec.GetQueue(), j.Place.key}
+	key := nodeSizeKey{nodes, j.Spec.GetQueue(), j.Place.key, j.Place.chosenPool}
 	list, ok := c.known[key]
 	if !ok {
 		list = c.surveyWorkers(j, nodes)

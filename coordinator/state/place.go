@@ -10,13 +10,11 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// Place says which workers may run the tasks of a job, and in which order they are tried. The zero
-// Place is any worker, the fullest first.
+// Place says which workers may run the tasks of a job, and in which order they are tried.
 type Place struct {
 	// key is the same for places that mean the same.
 	key string
-	// nodes is nil for a job that names no pool, zone or label.
-	nodes *volleyv1.Placement
+	*placeScope
 	// image is nil for a job without one.
 	image *imageNeeds
 	// records: only workers that can run maps with Map.data.
@@ -29,13 +27,24 @@ type Place struct {
 	Spread bool
 }
 
+// placeScope is what a job says about its nodes. It is not written to, so that jobs share it.
+type placeScope struct {
+	// nodes is nil for a job that names no pool, zone or label.
+	nodes *volleyv1.Placement
+	// queue decides on the pools. It is not in Place.key, since classes have it beside that.
+	queue string
+	// chosenPool is set by Job.InPool only.
+	chosenPool string
+}
+
 // NewPlace returns the place that a job asks for.
 func NewPlace(spec *volleyv1.JobSpec) Place {
 	p := spec.GetPlacement()
 	place := Place{
-		records: spec.GetSpace().GetMap().GetData() != nil,
-		aws:     spec.GetAws() != nil,
-		Spread:  p.GetStrategy() == volleyv1.PlacementStrategy_PLACEMENT_STRATEGY_SPREAD,
+		placeScope: &placeScope{queue: spec.GetQueue()},
+		records:    spec.GetSpace().GetMap().GetData() != nil,
+		aws:        spec.GetAws() != nil,
+		Spread:     p.GetStrategy() == volleyv1.PlacementStrategy_PLACEMENT_STRATEGY_SPREAD,
 	}
 	place.gpuNumbers = spec.GetResources().GetGpuRequest().GetByNumber() ||
 		slices.ContainsFunc(spec.GetMultiNode().GetGroups(), func(g *volleyv1.NodeGroup) bool { return g.GetResources().GetGpuRequest().GetByNumber() })
@@ -75,7 +84,16 @@ func NewPlace(spec *volleyv1.JobSpec) Place {
 }
 
 // Any reports whether the job names no pool, zone or label.
-func (p *Place) Any() bool { return p.nodes == nil }
+func (p *Place) Any() bool { return p.nodes == nil && p.chosenPool == "" }
+
+// ChosenPool is the argument of Job.InPool; empty for the job itself.
+func (p *Place) ChosenPool() string { return p.chosenPool }
+
+// choosePool restricts a copy of a place to one of its pools.
+func (p *Place) choosePool(pool string) { p.placeScope = &placeScope{p.nodes, p.queue, pool} }
+
+// pool is the one that was chosen, or that the job names; empty: neither.
+func (p *Place) pool() string { return cmp.Or(p.chosenPool, p.nodes.GetPool()) }
 
 // Matches reports whether the worker may run the tasks.
 func (p *Place) Matches(w *Worker) bool {
@@ -102,26 +120,19 @@ func (p *Place) isTooOld(w *Worker) bool {
 		p.aws && !w.Hello.GetKnowsAwsJobs() || p.image != nil && w.Hello.GetImages() == nil
 }
 
-// names reports whether the worker has the pool, the zone and the labels.
+// names reports whether the worker is in one of the pools, and has the zone and the labels.
 func (p *Place) names(w *Worker) bool {
-	if p.nodes.GetPool() != "" && w.Pool() != p.nodes.GetPool() || p.nodes.GetZone() != "" && w.Zone() != p.nodes.GetZone() {
+	if w.pools != nil && (w.pools.InUse() || !p.Any()) && !w.pools.hasWorkerFor(p, w) {
 		return false
 	}
-	for _, l := range p.nodes.GetLabels() {
-		if !slices.ContainsFunc(w.Hello.GetLabels(), func(h *volleyv1.Label) bool {
-			return h.GetKey() == l.GetKey() && h.GetValue() == l.GetValue()
-		}) {
-			return false
-		}
-	}
-	return true
+	return p.nodes == nil || (p.nodes.GetZone() == "" || w.Zone() == p.nodes.GetZone()) && hasLabels(w, p.nodes.GetLabels())
 }
 
 // String describes the workers: "of pool a, in zone b, with label c=d". Empty: any.
 func (p *Place) String() string {
 	var parts []string
-	if p.nodes.GetPool() != "" {
-		parts = append(parts, "of pool "+p.nodes.GetPool())
+	if p.pool() != "" {
+		parts = append(parts, "of pool "+p.pool())
 	}
 	if p.nodes.GetZone() != "" {
 		parts = append(parts, "in zone "+p.nodes.GetZone())

@@ -3,6 +3,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -28,8 +29,18 @@ type PoolTable struct {
 	used        map[string]*quotaAmounts
 	usedBuiltIn quotaAmounts
 
+	// choices caches Choices as of that value of State.WorkerChanges. It is no part of the state: reads fill it.
+	choices     map[choicesKey][]string
+	choicesAsOf uint64
+
 	queues  queueTable
 	workers *workerTable
+}
+
+type choicesKey struct {
+	queue, place string
+	shape        Shape
+	multiNode    bool
 }
 
 func newPoolTable(queues queueTable, workers *workerTable) PoolTable {
@@ -51,6 +62,106 @@ func (t *PoolTable) Get(name string) *Pool {
 		return newPool(&volleyv1.Pool{Name: name, Nodes: []string{"*"}}, false)
 	}
 	return newPool(&volleyv1.Pool{Name: name}, false)
+}
+
+// PoolOf returns the name of the only pool in which the job may run; "" if it HasChoice.
+func (t *PoolTable) PoolOf(j *Job) string { return t.onlyPool(&j.Place) }
+
+func (t *PoolTable) onlyPool(p *Place) string {
+	if name := p.pool(); name != "" {
+		return name
+	}
+	switch pools := t.byQueue[p.queue]; len(pools) {
+	case 0:
+		return BuiltInPool
+	case 1:
+		return pools[0]
+	}
+	return ""
+}
+
+// HasChoice reports whether the job may run in several pools. See Job.InPool.
+func (t *PoolTable) HasChoice(j *Job) bool { return len(t.byQueue) > 0 && t.PoolOf(j) == "" }
+
+// Choices lists, for a job that HasChoice, those of its pools that have a node for it, in the order of its queue.
+// The list must not be written to.
+func (t *PoolTable) Choices(j *Job) []string {
+	if t.choices == nil || t.choicesAsOf != t.workers.free.changes || len(t.choices) >= maxNodeSizeKeys {
+		t.choices, t.choicesAsOf = map[choicesKey][]string{}, t.workers.free.changes
+	}
+	key := choicesKey{j.Place.queue, j.Place.key, j.Shape, j.multiNode != nil}
+	pools, known := t.choices[key]
+	if !known {
+		// See State.KeepsOffDevices.
+		if j.Shape.GPU == 0 && j.multiNode == nil && !t.queues[key.queue].GetCpuOnGpuNodes() {
+			pools = t.poolsWithNodeFor(j, true)
+		}
+		if len(pools) == 0 {
+			pools = t.poolsWithNodeFor(j, false)
+		}
+		t.choices[key] = pools
+	}
+	return pools
+}
+
+// poolsWithNodeFor lists the pools of the job's queue in which a ready worker could hold a task. For a multi-node
+// job, whose nodes may differ, any size will do.
+func (t *PoolTable) poolsWithNodeFor(j *Job, withoutDevices bool) []string {
+	return slices.DeleteFunc(slices.Clone(t.byQueue[j.Place.queue]), func(pool string) bool {
+		place := j.Place
+		place.choosePool(pool)
+		return !slices.ContainsFunc(t.workers.listed, func(w *Worker) bool {
+			room := w.EmptyRoom()
+			return w.Status == NodeReady && (!withoutDevices || !w.HasDevices()) && place.Matches(w) && (j.multiNode != nil || room.Fits(j.Shape) > 0)
+		})
+	})
+}
+
+// hasWorkerFor reports whether tasks of the place may start on the worker in one of their pools.
+func (t *PoolTable) hasWorkerFor(p *Place, w *Worker) bool {
+	if pool := t.onlyPool(p); pool != "" {
+		return t.admits(p, pool, w)
+	}
+	return slices.ContainsFunc(t.byQueue[p.queue], func(pool string) bool { return t.StartsTasksOn(pool, w) })
+}
+
+// admits reports whether tasks of the place may start on the worker in the pool, limits aside.
+func (t *PoolTable) admits(p *Place, pool string, w *Worker) bool {
+	named, ofQueue := p.nodes.GetPool(), t.byQueue[p.queue]
+	switch {
+	case named != "" && pool != named, len(ofQueue) > 0 && !slices.Contains(ofQueue, pool):
+		return false
+	case named == "" && len(ofQueue) == 0 && pool != BuiltInPool:
+		return false
+	}
+	return t.StartsTasksOn(pool, w)
+}
+
+// StartsTasksOn reports whether the pool is enabled and has the worker.
+func (t *PoolTable) StartsTasksOn(pool string, w *Worker) bool {
+	if p := t.configured[pool]; p != nil {
+		return !p.Disabled() && p.Has(w)
+	}
+	return pool == BuiltInPool || pool == w.Pool()
+}
+
+// AdmitsLease reports whether a lease of the job could still be granted in its pool, limits aside.
+func (t *PoolTable) AdmitsLease(j *Job, l *Lease) bool {
+	return !t.InUse() && l.pool == BuiltInPool || t.admits(&j.Place, l.pool, t.workers.byNum[l.Worker])
+}
+
+// PoolOfEntry returns the pool that the field `pool` of a grant or a kept room of the job stands for.
+func PoolOfEntry(j *Job, field string) string {
+	return cmp.Or(field, j.Place.nodes.GetPool(), BuiltInPool)
+}
+
+// PoolField is the reverse of PoolOfEntry. It is empty wherever no queue names pools, so that such entries keep the
+// format of the first release.
+func PoolField(j *Job, pool string) string {
+	if pool == PoolOfEntry(j, "") {
+		return ""
+	}
+	return pool
 }
 
 // QueuesOf lists the queues that name a pool, sorted.
@@ -122,6 +233,39 @@ func (t *PoolTable) usedIn(pool string) *quotaAmounts {
 	return t.used[pool]
 }
 
+// countSlots counts n more slots of a lease; n may be negative.
+func (t *PoolTable) countSlots(l *Lease, each quotaAmounts, n int64) {
+	used := t.usedIn(l.pool)
+	if used == nil {
+		used = new(quotaAmounts)
+		t.used[l.pool] = used
+	}
+	if used.add(each, uint64(n)); l.pool != BuiltInPool && *used == (quotaAmounts{}) {
+		delete(t.used, l.pool)
+	}
+}
+
+// yieldBounds yields the limits of a pool on the resources of which some are needed.
+func (t *PoolTable) yieldBounds(pool string, need quotaAmounts, yield func(QuotaBound) bool) {
+	p := t.configured[pool]
+	if p == nil {
+		return
+	}
+	for _, r := range [...]QuotaResource{QuotaCPUs, QuotaGPUs} {
+		most, limited := p.limit(r)
+		if !limited || need[r] == 0 {
+			continue
+		}
+		b := QuotaBound{Subject: PoolSubject(pool), Resource: r, Max: most, Need: need[r]}
+		if used := t.usedIn(pool); used != nil {
+			b.Used = used[r]
+		}
+		if !yield(b) {
+			return
+		}
+	}
+}
+
 // checkAccepts refuses a submit or rerun of a job that its queue does not take.
 func (t *PoolTable) checkAccepts(spec *volleyv1.JobSpec) error {
 	q, pool := t.queues[spec.GetQueue()], spec.GetPlacement().GetPool()
@@ -190,4 +334,28 @@ func (t *PoolTable) snapshot() (list []*volleyv1.Pool) {
 		list = append(list, t.configured[name].settings)
 	}
 	return list
+}
+
+// check is the part of CheckInvariants about pools.
+func (t *PoolTable) check(leases map[uint64]*Lease) error {
+	want := newPoolTable(t.queues, t.workers)
+	for queue := range t.queues {
+		want.queueChanged(queue)
+	}
+	if !maps.EqualFunc(t.byQueue, want.byQueue, slices.Equal) {
+		return fmt.Errorf("the pools of queues are listed as %v, should be %v", t.byQueue, want.byQueue)
+	}
+	for _, l := range leases {
+		if l.pool == "" || l.slotQueue != nil && l.slotQueue.Holder().pool != l.pool {
+			return fmt.Errorf("lease %d is in pool %q, which is none, or not that of its slot", l.ID, l.pool)
+		}
+		want.countSlots(l, slotAmounts(l), int64(l.slots))
+	}
+	if t.usedBuiltIn != want.usedBuiltIn {
+		return fmt.Errorf("pool %s: CPUs, GPUs and tasks in use are counted as %v, should be %v", BuiltInPool, t.usedBuiltIn, want.usedBuiltIn)
+	}
+	if !maps.EqualFunc(t.used, want.used, func(a, b *quotaAmounts) bool { return *a == *b }) {
+		return fmt.Errorf("what is in use in the pools %v is counted wrongly; leases are in %v", slices.Sorted(maps.Keys(t.used)), slices.Sorted(maps.Keys(want.used)))
+	}
+	return nil
 }

@@ -55,6 +55,8 @@ type KeptRoom struct {
 	// Count is of tasks, or of the nodes of a multi-node job, whose numbers are in Numbers.
 	Count   uint32
 	Numbers []uint32
+	// Pool is as in the entry, see PoolOfEntry.
+	Pool string
 }
 
 // minuteLoss is the work that a pool has lost in one minute, see journalv1.LostWork.
@@ -152,12 +154,13 @@ func (p *Preemptions) KeptQuotaOf(j *Job, r QuotaResource) (amount uint64) {
 	return amount
 }
 
-// keptUnder sums up the room that is kept for the jobs of a user, group or queue.
+// keptUnder sums up the room that is kept for the jobs of a user, group or queue, or in a pool.
 func (p *Preemptions) keptUnder(of Subject) (sum quotaAmounts) {
 	for _, rooms := range p.byWorker {
 		for _, k := range rooms {
 			j := p.jobs.byID[k.Job]
-			if j == nil || of != UserSubject(j.User) && of != GroupSubject(j.Spec.GetGroup()) && of != QueueSubject(j.Spec.GetQueue()) {
+			if j == nil || of != UserSubject(j.User) && of != GroupSubject(j.Spec.GetGroup()) && of != QueueSubject(j.Spec.GetQueue()) &&
+				of != PoolSubject(PoolOfEntry(j, k.Pool)) {
 				continue
 			}
 			sum.add(amountsOnWorker(j, p.workers.get(k.Worker), k.Count, k.Numbers), 1)
@@ -300,7 +303,7 @@ func (p *Preemptions) checkRoom(job uint64, m *journalv1.KeptRoom) error {
 }
 
 func (p *Preemptions) setRoom(job uint64, m *journalv1.KeptRoom) {
-	k := KeptRoom{Job: job, Worker: m.GetWorker(), Count: m.GetCount(), Numbers: m.GetNumbers()}
+	k := KeptRoom{Job: job, Worker: m.GetWorker(), Count: m.GetCount(), Numbers: m.GetNumbers(), Pool: m.GetPool()}
 	at, _ := slices.BinarySearch(p.byJob[job], k.Worker)
 	switch i := p.roomPosition(job, k.Worker); {
 	case i >= 0 && k.Count > 0:
@@ -341,7 +344,7 @@ func (p *Preemptions) snapshot() *journalv1.SnapshotPreemptions {
 	m := &journalv1.SnapshotPreemptions{Tasks: p.tasks, TaskMs: p.taskMS}
 	for _, worker := range slices.Sorted(maps.Keys(p.byWorker)) {
 		for _, k := range p.byWorker[worker] {
-			m.Kept = append(m.Kept, &journalv1.KeepRoom{Job: k.Job, Rooms: []*journalv1.KeptRoom{{Worker: worker, Count: k.Count, Numbers: k.Numbers}}})
+			m.Kept = append(m.Kept, &journalv1.KeepRoom{Job: k.Job, Rooms: []*journalv1.KeptRoom{{Worker: worker, Count: k.Count, Numbers: k.Numbers, Pool: k.Pool}}})
 		}
 	}
 	for _, o := range p.recent {

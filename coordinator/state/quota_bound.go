@@ -56,8 +56,8 @@ func (r QuotaResource) Field(q *volleyv1.Quota) **uint64 {
 	return [...]**uint64{&q.CpuMilli, &q.GpuMilli, &q.Tasks, &q.Jobs}[r]
 }
 
-// QuotaBound is how one quota bounds one resource of a user, group or queue. The zero value is no
-// bound.
+// QuotaBound is how one quota bounds one resource of a user, group or queue, or a limit that of a
+// pool. The zero value is no bound.
 type QuotaBound struct {
 	Subject  Subject
 	Resource QuotaResource
@@ -65,7 +65,7 @@ type QuotaBound struct {
 	// one task, or for all ranks of the fewest nodes that a multi-node job starts with. An exclusive task needs a
 	// whole node.
 	Used, Max, Need uint64
-	// Quota has the bound: the subject's own, or the default. It must not be written to.
+	// Quota has the bound: the subject's own, or the default; nil for a pool. It must not be written to.
 	Quota *volleyv1.Quota
 }
 
@@ -74,6 +74,9 @@ func (b QuotaBound) NeverFits() bool { return b.Need > b.Max }
 
 // Origin says whose quota it is, and who set it: "quota of group vision, set by ops on 3 December 2026".
 func (b QuotaBound) Origin() string {
+	if b.Subject.IsPool() {
+		return "limit of " + b.Subject.String()
+	}
 	text := "quota of " + b.Subject.String()
 	if b.Quota.GetSubject().GetName() == DefaultSubject {
 		text = "default " + text
@@ -93,6 +96,9 @@ func (b QuotaBound) Origin() string {
 
 // RaiseCommand is the command with which an operator changes the bound.
 func (b QuotaBound) RaiseCommand() string {
+	if b.Subject.IsPool() {
+		return fmt.Sprintf("volley pool set %s --%s N", b.Subject.Argument(), b.Resource)
+	}
 	return fmt.Sprintf("volley quota set %s --%s N", b.Subject.Argument(), b.Resource)
 }
 

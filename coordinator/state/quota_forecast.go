@@ -40,13 +40,21 @@ func (f *QuotaForecast) CountStops() {
 }
 
 // AddSlots counts n more slots of a lease; n may be negative.
-func (f *QuotaForecast) AddSlots(l *Lease, n int64) { f.add(f.s.Job(l.Job), slotAmounts(l), n) }
+func (f *QuotaForecast) AddSlots(l *Lease, n int64) {
+	f.add(f.s.Job(l.Job), l.pool, slotAmounts(l), n)
+}
 
-func (f *QuotaForecast) add(j *Job, amounts quotaAmounts, n int64) {
-	for of := range subjectsOf(j.User, j.Spec) {
+func (f *QuotaForecast) add(j *Job, pool string, amounts quotaAmounts, n int64) {
+	addTo := func(of Subject) {
 		change := f.change[of]
 		change.add(amounts, uint64(n))
 		f.change[of] = change
+	}
+	for of := range subjectsOf(j.User, j.Spec) {
+		addTo(of)
+	}
+	if f.s.pools.configured[pool] != nil {
+		addTo(PoolSubject(pool))
 	}
 }
 
@@ -57,20 +65,20 @@ func (f *QuotaForecast) AddIfAllowed(j *Job, rooms ...KeptRoom) bool {
 		return true
 	}
 	need := f.needOf(j, rooms)
-	for b := range f.s.Quotas().boundsFor(j.User, j.Spec, need) {
+	for b := range f.s.Quotas().boundsOf(j, need) {
 		if f.isShort(b) {
 			if f.CountStops(); f.isShort(b) {
 				return false
 			}
 		}
 	}
-	f.add(j, need, 1)
+	f.add(j, f.s.pools.PoolOf(j), need, 1)
 	return true
 }
 
 // AllowsBesideKept reports whether the quotas of a job will allow these rooms beside all that are kept.
 func (f *QuotaForecast) AllowsBesideKept(j *Job, rooms ...KeptRoom) bool {
-	_, short := f.FirstShort(f.s.Quotas().boundsFor(j.User, j.Spec, f.needOf(j, rooms)))
+	_, short := f.FirstShort(f.s.Quotas().boundsOf(j, f.needOf(j, rooms)))
 	return !short
 }
 

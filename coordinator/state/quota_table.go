@@ -26,6 +26,8 @@ var ErrQuota = errors.New("quota exceeded")
 //
 // Only the quota of jobs makes Apply refuse an entry. The others are kept by the scheduler. Jobs at a
 // quota stay in their classes, so reaching or leaving one costs nothing, however many jobs wait.
+//
+// The bounds of a job include the limits of its pool. For a job with several pools, those are the limits of NextPool.
 type QuotaTable struct {
 	// quotas are replaced, never written to.
 	quotas map[Subject]*volleyv1.Quota
@@ -35,6 +37,8 @@ type QuotaTable struct {
 	changes uint64
 	// nodeSizes tells what a task would count before it has a node.
 	nodeSizes nodeSizeCache
+
+	pools *PoolTable
 }
 
 func newQuotaTable() QuotaTable {
@@ -48,11 +52,11 @@ func subjectsOf(user string, spec *volleyv1.JobSpec) iter.Seq[Subject] {
 	}
 }
 
-// Empty reports whether there is no quota.
-func (t *QuotaTable) Empty() bool { return len(t.quotas) == 0 }
+// Empty reports whether there is no quota, and no pool with settings.
+func (t *QuotaTable) Empty() bool { return len(t.quotas)+len(t.pools.configured) == 0 }
 
-// Changes grows whenever a quota is set or removed.
-func (t *QuotaTable) Changes() uint64 { return t.changes }
+// Changes grows whenever a quota is set or removed, and with PoolTable.Changes.
+func (t *QuotaTable) Changes() uint64 { return t.changes + t.pools.changes }
 
 // Own returns the quota that was set for the subject, which must not be written to; nil: none.
 func (t *QuotaTable) Own(of Subject) *volleyv1.Quota { return t.quotas[of] }
@@ -83,7 +87,9 @@ func (t *QuotaTable) countSlots(j *Job, l *Lease, n int64) {
 	if n == 0 {
 		return
 	}
-	t.add(j, slotAmounts(l), n)
+	each := slotAmounts(l)
+	t.add(j, each, n)
+	t.pools.countSlots(l, each, n)
 }
 
 // slotAmounts is what one slot of a lease counts under a quota.
@@ -107,9 +113,14 @@ func (t *QuotaTable) countNodeSize(j *Job, l *Lease, w *Worker) {
 	}
 }
 
-// boundsFor yields the bounds on the user, group and queue of a job, for the resources of which it needs
-// some.
-func (t *QuotaTable) boundsFor(user string, spec *volleyv1.JobSpec, need quotaAmounts) iter.Seq[QuotaBound] {
+// boundsOf is boundsFor a job in its pool. One that has a choice of pools is in none.
+func (t *QuotaTable) boundsOf(j *Job, need quotaAmounts) iter.Seq[QuotaBound] {
+	return t.boundsFor(j.User, j.Spec, t.pools.PoolOf(j), need)
+}
+
+// boundsFor yields the bounds on the user, group and queue of a job and on a pool, for the resources of which it
+// needs some.
+func (t *QuotaTable) boundsFor(user string, spec *volleyv1.JobSpec, pool string, need quotaAmounts) iter.Seq[QuotaBound] {
 	return func(yield func(QuotaBound) bool) {
 		for of := range subjectsOf(user, spec) {
 			own, fallback := t.quotas[of], t.quotas[Subject{of.Kind, DefaultSubject}]
@@ -130,6 +141,7 @@ func (t *QuotaTable) boundsFor(user string, spec *volleyv1.JobSpec, need quotaAm
 				}
 			}
 		}
+		t.pools.yieldBounds(pool, need, yield)
 	}
 }
 
@@ -141,7 +153,8 @@ func (t *QuotaTable) usedBy(of Subject) (used quotaAmounts) {
 }
 
 // usedUpQuota is a bound of which a class has found nothing left. used points into QuotaTable.used, where the
-// subject stays as long as the class has a job. changes is the QuotaTable.changes for which limit holds.
+// subject stays as long as the class has a job, or into the counters of a pool, which are zero when they are dropped.
+// changes is the QuotaTable.Changes for which limit holds.
 type usedUpQuota struct {
 	used           *uint64
 	limit, changes uint64
@@ -149,9 +162,13 @@ type usedUpQuota struct {
 
 // NoteUsedUp has IsStillUsedUp watch a bound of the class. That changes no answer of another method.
 func (t *QuotaTable) NoteUsedUp(c *Class, b QuotaBound) {
+	used := t.used[b.Subject]
+	if b.Subject.IsPool() && t.pools.onlyPool(c.Place) != "" {
+		used = t.pools.usedIn(b.Subject.Name)
+	}
 	// What an exclusive task needs changes with the workers.
-	if used := t.used[b.Subject]; used != nil && !c.Key.Shape.Exclusive && c.Key.MultiNode == "" {
-		c.usedUp = usedUpQuota{&used[b.Resource], b.Max, t.changes}
+	if used != nil && !c.Key.Shape.Exclusive && c.Key.MultiNode == "" {
+		c.usedUp = usedUpQuota{&used[b.Resource], b.Max, t.Changes()}
 	}
 }
 
@@ -161,7 +178,27 @@ func (t *QuotaTable) ForgetUsedUp(c *Class) { c.usedUp = usedUpQuota{} }
 // IsStillUsedUp reports whether nothing is left of the bound of NoteUsedUp; false: ask State.QuotaLeft. It looks
 // up no name, since a plan may pass a thousand users who are at their quotas.
 func (t *QuotaTable) IsStillUsedUp(c *Class) bool {
-	return c.usedUp.used != nil && c.usedUp.changes == t.changes && *c.usedUp.used >= c.usedUp.limit
+	return c.usedUp.used != nil && c.usedUp.changes == t.Changes() && *c.usedUp.used >= c.usedUp.limit
+}
+
+// NextPool returns a job that has a choice of pools in the first whose limits let it start; if none does, in the
+// first whose limits ever would. Any other job is returned as it is.
+func (t *QuotaTable) NextPool(j *Job) *Job {
+	if !t.pools.HasChoice(j) {
+		return j
+	}
+	next, everFits := j, false
+	for _, pool := range t.pools.Choices(j) {
+		in := j.InPool(pool)
+		tasks, b := t.tasksLeft(in)
+		if tasks > 0 {
+			return in
+		}
+		if next == j || !everFits && !b.NeverFits() {
+			next, everFits = in, !b.NeverFits()
+		}
+	}
+	return next
 }
 
 // tasksLeft implements State.QuotaLeft.
@@ -169,7 +206,7 @@ func (t *QuotaTable) tasksLeft(j *Job) (tasks uint64, binding QuotaBound) {
 	if t.Empty() {
 		return math.MaxUint32, QuotaBound{}
 	}
-	if j.multiNode == nil {
+	if j = t.NextPool(j); j.multiNode == nil {
 		return t.timesFitting(j, t.leastNeed(j, 1))
 	}
 	// An elastic job starts with as many of its first nodes as it gets.
@@ -207,7 +244,7 @@ func (t *QuotaTable) cheapestNodeSize(j *Job, g likeNodes) (size nodeSize) {
 	if len(sizes) > 1 {
 		timesInQuotas := func(n nodesOfSize) uint64 {
 			times := uint64(math.MaxUint64)
-			for b := range t.boundsFor(j.User, j.Spec, g.amountsOn(n.size)) {
+			for b := range t.boundsOf(j, g.amountsOn(n.size)) {
 				times = min(times, b.Max/b.Need)
 			}
 			return times
@@ -223,13 +260,15 @@ func (t *QuotaTable) cheapestNodeSize(j *Job, g likeNodes) (size nodeSize) {
 	return size
 }
 
-// Bounds yields the bounds on running tasks of the job: of its user, then of its group, then of its queue.
+// Bounds yields the bounds on running tasks of the job: of its user, then of its group, then of its queue,
+// then of its pool.
 func (t *QuotaTable) Bounds(j *Job) iter.Seq[QuotaBound] {
 	var need quotaAmounts
 	if !t.Empty() {
+		j = t.NextPool(j)
 		need = t.leastNeed(j, leastNodesOf(j))
 	}
-	return t.boundsFor(j.User, j.Spec, need)
+	return t.boundsOf(j, need)
 }
 
 // BoundsOnWorker is Bounds if the nodes of the job that have the shape ran on workers like this one. That differs
@@ -243,11 +282,17 @@ func (t *QuotaTable) BoundsOnWorker(j *Job, shape Shape, w *Worker) iter.Seq[Quo
 		}
 		need.add(g.amountsOn(size), g.count)
 	}
-	return t.boundsFor(j.User, j.Spec, need)
+	return t.boundsOf(j, need)
 }
 
 // AllowsWorker is false if the shape counts by node, and on this one with more than the job's quotas have left.
+// For a job with a choice of pools it is also false if all that have the worker are at their limits.
 func (t *QuotaTable) AllowsWorker(j *Job, shape Shape, w *Worker) bool {
+	if t.pools.HasChoice(j) {
+		return slices.ContainsFunc(t.pools.Choices(j), func(pool string) bool {
+			return t.pools.StartsTasksOn(pool, w) && allFit(t.BoundsOnWorker(j.InPool(pool), shape, w))
+		})
+	}
 	return !shape.CountsByNode() || t.Empty() || allFit(t.BoundsOnWorker(j, shape, w))
 }
 
@@ -260,7 +305,7 @@ func (t *QuotaTable) AllowsMultiNodeGrant(j *Job, op *journalv1.GangGrant) bool 
 	for _, m := range op.GetMembers() {
 		need.add(amountsOnWorker(j, t.nodeSizes.workers.byNodeID(m.GetNodeId()), 0, m.GetNumbers()), 1)
 	}
-	return allFit(t.boundsFor(j.User, j.Spec, need))
+	return allFit(t.boundsFor(j.User, j.Spec, PoolOfEntry(j, op.GetPool()), need))
 }
 
 func allFit(bounds iter.Seq[QuotaBound]) bool {
@@ -276,7 +321,7 @@ func allFit(bounds iter.Seq[QuotaBound]) bool {
 // allows the fewest. A bound under which it never fits comes first.
 func (t *QuotaTable) timesFitting(j *Job, need quotaAmounts) (times uint64, binding QuotaBound) {
 	times = math.MaxUint32
-	for b := range t.boundsFor(j.User, j.Spec, need) {
+	for b := range t.boundsOf(j, need) {
 		if b.NeverFits() {
 			return 0, b
 		}
@@ -290,7 +335,7 @@ func (t *QuotaTable) timesFitting(j *Job, need quotaAmounts) (times uint64, bind
 // Exceeded reports whether the lease counts under a quota of which more is in use than it allows,
 // because it was lowered.
 func (t *QuotaTable) Exceeded(j *Job, l *Lease) bool {
-	for b := range t.boundsFor(j.User, j.Spec, slotAmounts(l)) {
+	for b := range t.boundsFor(j.User, j.Spec, l.pool, slotAmounts(l)) {
 		if b.Used > b.Max {
 			return true
 		}
@@ -303,7 +348,7 @@ func (t *QuotaTable) checkJobs(user string, spec *volleyv1.JobSpec) error {
 	if t.Empty() {
 		return nil
 	}
-	for b := range t.boundsFor(user, spec, quotaAmounts{QuotaJobs: 1}) {
+	for b := range t.boundsFor(user, spec, "", quotaAmounts{QuotaJobs: 1}) {
 		if b.Left() > 0 {
 			continue
 		}
@@ -391,7 +436,7 @@ func (t *QuotaTable) check(jobs map[uint64]*Job, leases map[uint64]*Lease) error
 		}
 	}
 	for _, l := range leases {
-		want.countSlots(jobs[l.Job], l, int64(l.slots))
+		want.add(jobs[l.Job], slotAmounts(l), int64(l.slots))
 	}
 	for of, used := range t.used {
 		if *used != want.usedBy(of) {

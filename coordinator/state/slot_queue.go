@@ -131,6 +131,8 @@ func checkQueuedGrant(j *Job, w *Worker, behind *Lease, jobs *jobTable, op *jour
 		return fail(ErrInvalid, "it must open a lease for one task without devices")
 	case behind == nil || behind.Worker != w.Num:
 		return fail(ErrConflict, "the worker has no such lease")
+	case behind.pool != PoolOfEntry(j, op.GetPool()):
+		return fail(ErrConflict, "that lease is in another pool")
 	case !w.Hello.GetKnowsQueuedLeases():
 		return fail(ErrConflict, "the worker's program is too old")
 	}

@@ -93,6 +93,7 @@ func New() *State {
 	s.aws = newAwsTable()
 	s.definitions = newDefinitions()
 	s.pools = newPoolTable(s.queues, &s.workers)
+	s.workers.pools, s.quotas.pools = &s.pools, &s.pools
 	s.accounts = accountTable{byKey: map[accountKey]*Account{}, clock: newUseClock(DefaultHalfLife, 0), step: &s.step, shares: &s.shares}
 	s.lines = lineTable{demands: map[ClassKey]*Demand{}, queues: s.queues, accounts: &s.accounts}
 	s.leases = leaseTable{
@@ -307,6 +308,10 @@ func (s *State) grant(op *journalv1.Grant) (Result, error) {
 	if !j.Place.Matches(w) {
 		return Result{}, fmt.Errorf("grant of job %d to %q: %w: it is for nodes %s", j.ID, op.GetNodeId(), ErrConflict, j.Place.String())
 	}
+	pool := PoolOfEntry(j, op.GetPool())
+	if !s.pools.admits(&j.Place, pool, w) {
+		return Result{}, fmt.Errorf("grant of job %d to %q: %w: it may not start there in pool %s", j.ID, op.GetNodeId(), ErrConflict, pool)
+	}
 	set, err := sharding.ParsePacked(op.GetRuns())
 	if err != nil {
 		return Result{}, fmt.Errorf("grant of job %d to %q: %w: %w", op.GetJob(), op.GetNodeId(), ErrInvalid, err)
@@ -326,10 +331,10 @@ func (s *State) grant(op *journalv1.Grant) (Result, error) {
 	switch {
 	case op.GetLeaseId() == 0:
 		l = &Lease{
-			ID: s.leases.nextID, Job: j.ID, Worker: w.Num, Attempt: op.GetAttempt(), need: j.Shape, devices: op.GetDevices(),
+			ID: s.leases.nextID, Job: j.ID, Worker: w.Num, Attempt: op.GetAttempt(), pool: pool, need: j.Shape, devices: op.GetDevices(),
 			remaining: new(sharding.Set), running: new(sharding.Set), returnRequested: new(sharding.Set),
 		}
-	case l == nil || l.Worker != w.Num || !j.MayExtend(l) || op.GetAttempt() != 1:
+	case l == nil || l.Worker != w.Num || l.pool != pool || !j.MayExtend(l) || op.GetAttempt() != 1:
 		return Result{}, fmt.Errorf("grant to lease %d: %w: it cannot be extended", op.GetLeaseId(), ErrConflict)
 	}
 	behind := s.leases.byID[op.GetBehind()]
@@ -363,7 +368,7 @@ func (s *State) grant(op *journalv1.Grant) (Result, error) {
 	s.lifecycle.jobChanged(j)
 	g := &volleyv1.Grant{
 		LeaseId: l.ID, Job: j.ID, Attempt: l.Attempt, Parallel: op.GetParallel(), Runs: op.GetRuns(), Priority: j.Spec.GetPriority(),
-		Saved: j.requiredCheckpoints(set, l.Attempt), DoneRecords: j.grantedDoneRecords(set), Slot: l.slotID(),
+		Saved: j.requiredCheckpoints(set, l.Attempt), DoneRecords: j.grantedDoneRecords(set), Slot: l.slotID(), Pool: l.grantedPool(),
 	}
 	l.nameDevices(w, g)
 	s.step.emit(GrantEffect{Worker: w.Num, Grant: g})
@@ -386,6 +391,7 @@ func (s *State) multiNodeGrant(op *journalv1.GangGrant) (Result, error) {
 	if n := op.GetNodes(); n < multi.LeastNodes() || n > multi.spec.GetNodes() {
 		return fail(ErrInvalid, "%d nodes, wanted are %d to %d", n, multi.LeastNodes(), multi.spec.GetNodes())
 	}
+	pool := PoolOfEntry(j, op.GetPool())
 	given := make([]bool, op.GetNodes())
 	left := len(given)
 	leases := make([]*Lease, len(op.GetMembers()))
@@ -396,6 +402,8 @@ func (s *State) multiNodeGrant(op *journalv1.GangGrant) (Result, error) {
 			return fail(ErrConflict, "node %q takes no work", m.GetNodeId())
 		case !j.Place.Matches(w):
 			return fail(ErrConflict, "node %q is not a node %s", m.GetNodeId(), cmp.Or(j.Place.String(), "that can run the job"))
+		case !s.pools.admits(&j.Place, pool, w):
+			return fail(ErrConflict, "it may not start on node %q in pool %s", m.GetNodeId(), pool)
 		case slices.ContainsFunc(leases[:i], func(l *Lease) bool { return l.Worker == w.Num }):
 			return fail(ErrInvalid, "node %q is a member twice", m.GetNodeId())
 		case len(m.GetNumbers()) == 0 || len(m.GetNumbers()) > 1 && !multi.spec.GetShareWorkers():
@@ -429,14 +437,14 @@ func (s *State) multiNodeGrant(op *journalv1.GangGrant) (Result, error) {
 	saved := j.requiredCheckpoints(sharding.NewSet(sharding.Run{First: 0, Count: 1}), multi.Attempt)
 	for _, l := range s.step.faultinject.multiNodeGrant(leases) {
 		w := s.workers.byNum[l.Worker]
-		l.ID, l.Attempt = s.leases.nextID, multi.Attempt
+		l.ID, l.Attempt, l.pool = s.leases.nextID, multi.Attempt, pool
 		s.leases.open(j, l)
 		j.leased += l.remaining.Len()
 		w.chargeDevices(l, 1)
 		s.leases.changed(j, l)
 		grant := &volleyv1.Grant{
 			LeaseId: l.ID, Job: j.ID, Attempt: l.Attempt, Parallel: uint32(l.Parallel), Runs: l.remaining.AppendPacked(nil), Priority: j.Spec.GetPriority(),
-			Gang: &volleyv1.Gang{Nodes: multi.Nodes, Numbers: l.Numbers}, Saved: saved,
+			Gang: &volleyv1.Gang{Nodes: multi.Nodes, Numbers: l.Numbers}, Saved: saved, Pool: l.grantedPool(),
 		}
 		l.nameDevices(w, grant)
 		s.step.emit(GrantEffect{Worker: w.Num, Grant: grant})
@@ -479,7 +487,7 @@ func (s *State) ShareSettings() *ShareSettings { return &s.shares }
 // Quotas returns the quotas, and what is in use under them.
 func (s *State) Quotas() *QuotaTable { return &s.quotas }
 
-// QuotaLeft returns how many more tasks of the job its quotas allow at once, and the bound that allows
+// QuotaLeft returns how many more tasks of the job its quotas and the limits of its pool allow at once, and the bound that allows
 // the fewest; math.MaxUint32 and the zero value if there is none. For a multi-node job it is the ranks
 // of as many nodes as it may have, or 0 if those are too few to start. All jobs of a class have the
 // same answer.
@@ -588,6 +596,7 @@ func (s *State) CheckInvariants() error {
 		s.definitions.check,
 		func() error { return s.limits.check(s.jobs.byID) },
 		func() error { return s.accounts.check(s.jobs.byID, &s.leases, s.Classes()) },
+		func() error { return s.pools.check(s.leases.byID) },
 		func() error { return s.quotas.check(s.jobs.byID, s.leases.byID) },
 	} {
 		if err := check(); err != nil {

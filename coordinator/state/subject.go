@@ -32,6 +32,15 @@ func GroupSubject(name string) Subject { return Subject{volleyv1.SubjectKind_SUB
 // QueueSubject returns the subject for a queue.
 func QueueSubject(name string) Subject { return Subject{volleyv1.SubjectKind_SUBJECT_KIND_QUEUE, name} }
 
+// subjectKindPool is for the limits of pools, which are bounds like those of quotas. The API has no such subject.
+const subjectKindPool volleyv1.SubjectKind = -1
+
+// PoolSubject returns the subject of the limits of a pool.
+func PoolSubject(name string) Subject { return Subject{subjectKindPool, name} }
+
+// IsPool reports whether it is a PoolSubject.
+func (s Subject) IsPool() bool { return s.Kind == subjectKindPool }
+
 // ParseSubject checks a subject of the API. The error is an ErrInvalid.
 func ParseSubject(m *volleyv1.Subject) (Subject, error) {
 	s := Subject{m.GetKind(), m.GetName()}
@@ -76,6 +85,8 @@ func (s Subject) String() string {
 		return "group " + s.Name
 	case volleyv1.SubjectKind_SUBJECT_KIND_QUEUE:
 		return "queue " + s.Name
+	case subjectKindPool:
+		return "pool " + s.Name
 	default:
 		return "user " + s.Name
 	}

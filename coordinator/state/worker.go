@@ -37,6 +37,8 @@ type Worker struct {
 	Connected int64    // when the last Hello came, in Unix milliseconds
 	leases    []uint64 // ascending
 	deviceTable
+	// pools is the table of the state, so that a Place can tell whether the worker belongs to its pools.
+	pools *PoolTable
 	// slots is the sum over all leases; exclusiveSlots over those that have the node to
 	// themselves.
 	slots, exclusiveSlots uint64

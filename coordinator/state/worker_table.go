@@ -22,6 +22,8 @@ type workerTable struct {
 	free  freeOrder
 	// dirty workers have changed or may have more room since State.TakeDirtyWorkers.
 	dirty numberSet
+	// pools is passed on to each Worker.
+	pools *PoolTable
 }
 
 func newWorkerTable() workerTable {
@@ -50,7 +52,7 @@ func (t *workerTable) find(node string) (*Worker, error) {
 
 // add gives the worker of a new node the next number.
 func (t *workerTable) add(w *Worker, node string) {
-	w.Num = uint32(len(t.byNum))
+	w.Num, w.pools = uint32(len(t.byNum)), t.pools
 	t.byNum = append(t.byNum, w)
 	t.byNode[node] = w.Num
 }
@@ -155,7 +157,7 @@ func (t *workerTable) eachInBucket(k, b int, f func(*Worker) bool) bool {
 	return true
 }
 
-// queuesChanged marks all ready workers as dirty: a queue may be allowed to use other workers now.
+// queuesChanged marks all ready workers as dirty: a queue or its pools may have other workers now.
 func (t *workerTable) queuesChanged() {
 	t.free.changes++
 	for _, w := range t.listed {
