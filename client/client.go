@@ -83,6 +83,8 @@ type Client struct {
 	shares       volleyv1.ShareServiceClient
 	limits       volleyv1.LimitServiceClient
 	images       volleyv1.ImageServiceClient
+	definitions  volleyv1.DefinitionServiceClient
+	tags         volleyv1.TagServiceClient
 	events       volleyv1.EventServiceClient
 	aws          volleyv1.AwsServiceClient
 	access       volleyv1.AuthServiceClient
@@ -114,6 +116,8 @@ func New(conn grpc.ClientConnInterface) *Client {
 	c.shares = volleyv1.NewShareServiceClient(conn)
 	c.limits = volleyv1.NewLimitServiceClient(conn)
 	c.images = volleyv1.NewImageServiceClient(conn)
+	c.definitions = volleyv1.NewDefinitionServiceClient(conn)
+	c.tags = volleyv1.NewTagServiceClient(conn)
 	c.events = volleyv1.NewEventServiceClient(conn)
 	c.aws = volleyv1.NewAwsServiceClient(conn)
 	c.access = volleyv1.NewAuthServiceClient(conn)
@@ -229,6 +233,9 @@ func (c *Client) Submit(ctx context.Context, s Submission) (*volleyv1.SubmitJobR
 	if err := c.checkKnowsQuantities(ctx, "submit job", s.Spec.GetLimits()); err != nil {
 		return nil, err
 	}
+	if err := c.checkKnowsDefinitions(ctx, "submit job", s.Spec.GetDefinition() != "" || len(s.Spec.GetTags()) > 0 || s.Spec.GetAws() != nil); err != nil {
+		return nil, err
+	}
 	if s.Key == "" {
 		s.Key = rand.Text()
 	}
@@ -240,8 +247,10 @@ func (c *Client) Submit(ctx context.Context, s Submission) (*volleyv1.SubmitJobR
 }
 
 func (c *Client) uploadAndSubmit(ctx context.Context, s Submission) (*volleyv1.SubmitJobResponse, error) {
-	if err := c.upload(ctx, s.Spec.Inputs, s.Files); err != nil {
-		return nil, err
+	if !s.FilesStored {
+		if err := c.upload(ctx, s.Spec.Inputs, s.Files); err != nil {
+			return nil, err
+		}
 	}
 	if err := c.uploadBlobs(ctx, s.Blobs); err != nil {
 		return nil, err
@@ -336,6 +345,63 @@ func (c *Client) checkKnowsQuantities(ctx context.Context, op string, uses []*vo
 		return &Error{Kind: Refused, Op: op, Msg: "the coordinator is too old for `slotsPerTask`: upgrade it"}
 	}
 	return err
+}
+
+// checkKnowsDefinitions refuses a coordinator that knows neither definitions nor tags. It asks only if usesThem.
+func (c *Client) checkKnowsDefinitions(ctx context.Context, op string, usesThem bool) error {
+	if !usesThem {
+		return nil
+	}
+	_, err := c.definitions.ListDefinitions(ctx, &volleyv1.ListDefinitionsRequest{Name: "-"}) // no definition has this name
+	return c.wrapDefinitionError(ctx, op, err)
+}
+
+func (c *Client) wrapDefinitionError(ctx context.Context, op string, err error) error {
+	if status.Code(err) == codes.Unimplemented {
+		return &Error{Kind: Refused, Op: op, Msg: "the coordinator is too old for definitions and tags: upgrade it"}
+	}
+	return c.wrap(ctx, op, err)
+}
+
+// RegisterDefinition stores the files that the coordinator does not have, and then the next revision of a name.
+// files and blobs are as in a Submission. It is never retried: that could make two revisions.
+func (c *Client) RegisterDefinition(ctx context.Context, d *volleyv1.Definition, files []string, blobs []Blob) (*volleyv1.Definition, error) {
+	const op = "register definition"
+	if err := c.upload(ctx, d.GetSpec().GetInputs(), files); err != nil {
+		return nil, err
+	}
+	if err := c.uploadBlobs(ctx, blobs); err != nil {
+		return nil, err
+	}
+	r, err := c.definitions.RegisterDefinition(credential.WithUser(ctx), &volleyv1.RegisterDefinitionRequest{Definition: d})
+	return r.GetDefinition(), explainInvalidUTF8(op, d.GetSpec(), c.wrapDefinitionError(ctx, op, err))
+}
+
+// Definition returns NAME:REVISION, even if it is inactive, or the active revision that NAME means to the caller.
+func (c *Client) Definition(ctx context.Context, id string) (*volleyv1.Definition, error) {
+	r, err := c.definitions.GetDefinition(ctx, &volleyv1.GetDefinitionRequest{Definition: id})
+	return r.GetDefinition(), c.wrapDefinitionError(ctx, "", err)
+}
+
+// Definitions lists revisions, page after page. It changes the request's page token.
+func (c *Client) Definitions(ctx context.Context, req *volleyv1.ListDefinitionsRequest) iter.Seq2[*volleyv1.Definition, error] {
+	return pages(func() ([]*volleyv1.Definition, string, error) {
+		r, err := c.definitions.ListDefinitions(ctx, req)
+		req.PageToken = r.GetNextPageToken()
+		return r.GetDefinitions(), req.PageToken, c.wrapDefinitionError(ctx, "list definitions", err)
+	})
+}
+
+// DeregisterDefinition makes NAME:REVISION inactive.
+func (c *Client) DeregisterDefinition(ctx context.Context, id string) error {
+	_, err := c.definitions.DeregisterDefinition(ctx, &volleyv1.DeregisterDefinitionRequest{Definition: id})
+	return c.wrapDefinitionError(ctx, "", err)
+}
+
+// ChangeTags removes and adds tags of a resource, and returns all that it has then.
+func (c *Client) ChangeTags(ctx context.Context, req *volleyv1.ChangeTagsRequest) ([]*volleyv1.Tag, error) {
+	r, err := c.tags.ChangeTags(ctx, req)
+	return r.GetTags(), c.wrapDefinitionError(ctx, "change tags", err)
 }
 
 // LoadedImages returns the images that were loaded into the cluster under a name.

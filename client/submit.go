@@ -44,6 +44,10 @@ type Submission struct {
 	// KeepDone, with Reuse, also reuses results that another command, program or
 	// environment produced for the same parameters or records.
 	KeepDone bool
+
+	// FilesStored says that the coordinator has the inputs already, as those of a
+	// definition. Files is not used then.
+	FilesStored bool
 }
 
 // Blob is content that is stored under its digest.

@@ -26,7 +26,10 @@ const sourceHelp = `FILE is a job file, or - to read one from standard input. CO
 typed, without a job file: in this directory or, with a coordinator elsewhere, in a
 directory of its own with the files that it names. Placeholders such as {index} are
 replaced only if --set makes it an array, a sweep or a map. The job is named after the
-program; --set name=NAME changes that.`
+program; --set name=NAME changes that.
+
+--definition takes the job and its files from "volley definition register" instead; a
+COMMAND replaces its command.`
 
 // jobSource is a job file or a command, with the flags that override parts of the job.
 type jobSource struct {
@@ -38,13 +41,25 @@ type jobSource struct {
 	image   string
 	mounts  []string
 	dryRun  bool
+	params  []string
+	tags    []string
+	// definition is NAME or NAME:REVISION, in place of a file. registers: the job becomes a definition.
+	definition string
+	registers  bool
 	// stdin gives the standard input of this command to the tasks of COMMAND. stdinFile holds it.
 	stdin     bool
 	stdinFile string
 }
 
+func (j *jobSource) registerDefinitionFlag(a *app, cmd *cobra.Command) {
+	cmd.Flags().StringVar(&j.definition, "definition", "", "make the job from the definition `NAME`, or NAME:REVISION")
+	registerFlagCompleter(a, cmd, "definition", offerDefinitions)
+}
+
 func (j *jobSource) register(cmd *cobra.Command) {
 	f := cmd.Flags()
+	f.StringArrayVar(&j.params, "param", nil, "replace Ref::NAME in the command: `NAME`=VALUE (repeatable)")
+	f.StringArrayVar(&j.tags, "tag", nil, "add a tag: `KEY`=VALUE (repeatable)")
 	f.StringArrayVar(&j.set, "set", nil, "override a `key=value` of the job file, as in sweep.points=64 (repeatable)")
 	f.StringArrayVar(&j.env, "env", nil, "set an environment variable of the tasks: `NAME`=VALUE, or NAME alone for its value in this shell; in an array, sweep or map, VALUE may have placeholders (repeatable)")
 	f.StringArrayVar(&j.secrets, "secret", nil, "pass the variable `NAME` of this shell to the tasks as a secret, like secrets: in the job file (repeatable)")
@@ -52,10 +67,14 @@ func (j *jobSource) register(cmd *cobra.Command) {
 	f.StringArrayVar(&j.mounts, "mount", nil, "show a path of the node in the image: `SOURCE:TARGET`, or SOURCE:TARGET:ro (repeatable)")
 }
 
+// isFile is false for a COMMAND and for a definition. Those run every time.
+func (j *jobSource) isFile() bool { return j.command == nil && j.definition == "" }
+
 // sharesName reports whether jobs of this name may be unrelated: a COMMAND job is named after its
-// program, and results of `python3 a.py` must not be reused for `python3 b.py`.
+// program, and results of `python3 a.py` must not be reused for `python3 b.py`. The same
+// goes for the jobs of a definition.
 func (j *jobSource) sharesName() bool {
-	return j.command != nil && !slices.ContainsFunc(j.set, func(s string) bool { return strings.HasPrefix(s, "name=") })
+	return !j.isFile() && !slices.ContainsFunc(j.set, func(s string) bool { return strings.HasPrefix(s, "name=") })
 }
 
 // parseArgs accepts FILE, or -- COMMAND.
@@ -67,6 +86,14 @@ func (j *jobSource) parseArgs(cmd *cobra.Command, args []string) error {
 	switch {
 	case cmd.Flags().Changed("image") && j.image == "": // an unset variable must not run the job without its image
 		return usagef("--image is empty")
+	case cmd.Flags().Changed("definition") && j.definition == "":
+		return usagef("--definition is empty")
+	case j.definition != "" && (j.image != "" || len(j.mounts) > 0 || j.stdin):
+		return usagef("--definition excludes --image, --mount and --stdin: register a new revision")
+	case j.definition != "" && len(args) > 0 && dash != 0:
+		return usagef("%s: give either a job file or --definition, not both", args[0])
+	case j.definition != "":
+		j.command = args
 	case len(args) == 0 && j.image != "":
 		j.command = []string{}
 	case dash == 0 && len(args) == 1 && isJobFile(args[0]):
@@ -102,7 +129,13 @@ func loadJob(ctx context.Context, a *app, from *jobSource) (l *jobfile.Loaded, _
 	o.LoadedImages = func(ctx context.Context) ([]*volleyv1.Image, error) { return loadedImages(ctx, a) }
 	to, terr := a.resolveTarget()
 	o.Remote = to.Addr != ""
+	o.Params, o.Tags, o.Register = from.params, from.tags, from.registers
 	switch {
+	case from.definition != "":
+		var d *volleyv1.Definition
+		if d, err = activeDefinition(ctx, a, from.definition); err == nil {
+			l, err = jobfile.LoadDefinition(ctx, d, from.command, o)
+		}
 	case from.command != nil:
 		if terr != nil {
 			return nil, client.Submission{}, terr
@@ -137,7 +170,7 @@ func loadJob(ctx context.Context, a *app, from *jobSource) (l *jobfile.Loaded, _
 		w.Message = "warning: " + w.Message
 		fmt.Fprintln(a.err, w.Format(a.errStyle().Color))
 	}
-	sub := client.Submission{Spec: l.Spec, Files: make([]string, len(l.Inputs))}
+	sub := client.Submission{Spec: l.Spec, Files: make([]string, len(l.Inputs)), FilesStored: from.definition != ""}
 	for i, in := range l.Inputs {
 		sub.Files[i] = in.Path
 	}

@@ -173,6 +173,7 @@ func jobListing(now time.Time) render.Listing[*volleyv1.Job] {
 		Columns: []jobColumn{
 			{Name: "JOB", Right: true, Cell: (*volleyv1.Job).GetId},
 			{Name: "NAME", Cell: (*volleyv1.Job).GetName},
+			{Name: "DEFINITION", Sparse: true, Cell: func(j *volleyv1.Job) string { return cmp.Or(j.GetDefinition(), "-") }},
 			{Name: "USER", Varied: true, Cell: func(j *volleyv1.Job) string { return cmp.Or(j.GetUser(), "-") }},
 			{Name: "GROUP", Wide: true, Sparse: true, Cell: func(j *volleyv1.Job) string { return cmp.Or(j.GetGroup(), "-") }},
 			{Name: "STATE", Cell: func(j *volleyv1.Job) string { return render.Enum(j.State) }, Paint: func(s render.Style, j *volleyv1.Job, _ string) string { return s.State(j.State) }},
@@ -197,6 +198,7 @@ func jobListing(now time.Time) render.Listing[*volleyv1.Job] {
 			{Name: "PRIORITY", Right: true, Wide: true, Cell: func(j *volleyv1.Job) string { return strconv.Itoa(int(j.Priority)) }},
 			{Name: "STARTED", Wide: true, Cell: func(j *volleyv1.Job) string { return render.Time(j.StartedAt) }},
 			{Name: "STOPPED", Wide: true, Cell: func(j *volleyv1.Job) string { return render.Time(j.StoppedAt) }},
+			{Name: "TAGS", Wide: true, Sparse: true, Cell: func(j *volleyv1.Job) string { return strings.Join(assignments(j.GetTags()), " ") }},
 			{Name: "BEST", Right: true, Wide: true, Sparse: true, Cell: bestCell},
 			{Name: "REASON", Wide: true, Sparse: true, Cell: func(j *volleyv1.Job) string { return why.Plain(j.GetStatusReason()) }},
 		},

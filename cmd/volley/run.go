@@ -44,7 +44,7 @@ type runOptions struct {
 func newRunCommand(a *app) *cobra.Command {
 	var o runOptions
 	c := &cobra.Command{
-		Use:   "run FILE | - | -- COMMAND...",
+		Use:   "run FILE | - | -- COMMAND... | --definition NAME",
 		Short: "Run a job and wait for it",
 		Long: `Run a job and wait for it, here or on the coordinator that --coordinator names.
 
@@ -56,7 +56,7 @@ does the same work (the same points, command and inputs), run follows that job, 
 runs the rest itself if the other command is interrupted.
 
 ` + sourceHelp + `
-A COMMAND runs every time. With --keep-done it does not run again if it has succeeded
+A COMMAND or a definition runs every time. With --keep-done it does not run again if it has succeeded
 before with the same files; add --set name=NAME to keep that result even if they have
 changed. If it fails, its exit status is that of volley run: 128 and more after a signal,
 127 if it could not be started.
@@ -89,6 +89,7 @@ too: total, reused, done, failed, and errors with the first that failed or were 
 	}
 	a.outputFlag(c, "table", "table, json, yaml or name")
 	o.from.register(c)
+	o.from.registerDefinitionFlag(a, c)
 	f := c.Flags()
 	f.BoolVar(&o.fresh, "fresh", false, "run every task, and reuse no earlier results")
 	f.BoolVar(&o.fresh, "no-reuse", false, "the same as --fresh")
@@ -128,7 +129,7 @@ type runner struct {
 }
 
 func runJob(ctx context.Context, a *app, o runOptions) (err error) {
-	if o.from.command != nil && !o.keepDone {
+	if !o.from.isFile() && !o.keepDone {
 		o.fresh = true
 	}
 	r := &runner{app: a, options: o, messages: a.out}
@@ -153,7 +154,7 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 	r.file, r.noun = l, progress.Noun(sub.Spec)
 	forPeople := r.format == render.FormatTable || r.format == render.FormatWide
 	if !o.logsGiven {
-		o.logs = forPeople && o.from.command != nil && l.Size == 1
+		o.logs = forPeople && !o.from.isFile() && l.Size == 1
 	}
 	var cancel context.CancelCauseFunc
 	interrupt := func() { cancel(errInterrupted) }
@@ -179,7 +180,7 @@ func runJob(ctx context.Context, a *app, o runOptions) (err error) {
 		r.sessionOptions.capacity = &volleyv1.Resources{CpuMilli: int64(o.jobs) * 1000}
 	}
 	first := r.sessionOptions
-	if !o.dryRun && o.from.command == nil { // COMMAND jobs of the same program may be unrelated
+	if !o.dryRun && o.from.isFile() { // other jobs of one name may be unrelated
 		first.before = func(ctx context.Context, c *client.Client) error {
 			return r.terminateAbandonedRun(ctx, c, sub.Spec.Name)
 		}
@@ -350,7 +351,7 @@ func (r *runner) followToEnd(ctx context.Context, id string) (resubmit bool, err
 	if err := r.printResult(ctx, job); err != nil {
 		return false, err
 	}
-	if r.options.from.command != nil && !r.file.Array && !job.MultiNode {
+	if !r.options.from.isFile() && !r.file.Array && !job.MultiNode {
 		return false, commandExitError(ctx, r.session, job)
 	}
 	return false, jobExitError(job)

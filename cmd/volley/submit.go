@@ -34,7 +34,7 @@ type submitOptions struct {
 func newSubmitCommand(a *app) *cobra.Command {
 	var o submitOptions
 	c := &cobra.Command{
-		Use:   "submit FILE... | - | -- COMMAND...",
+		Use:   "submit FILE... | - | -- COMMAND... | --definition NAME",
 		Short: "Submit a job and return",
 		Long: `Submit a job and return when it is durable.
 
@@ -47,13 +47,14 @@ any order, unless --reuse is given or one names a job, as in dependsOn. Flags ap
 to each file; with --key, repeating the command submits those that are missing.
 
 ` + sourceHelp,
-		Example:           "  volley submit sweep.yaml\n  volley wait $(volley submit sweep.yaml -o name)\n  volley submit jobs/*.yaml\n  volley submit -- python3 train.py --epochs 10",
+		Example:           "  volley submit sweep.yaml\n  volley wait $(volley submit sweep.yaml -o name)\n  volley submit jobs/*.yaml\n  volley submit --definition align --param sample=s17\n  volley submit -- python3 train.py --epochs 10",
 		Args:              o.parseArgs,
 		ValidArgsFunction: completeFile,
 		RunE:              func(cmd *cobra.Command, _ []string) error { return runSubmit(cmd.Context(), a, o) },
 	}
 	a.outputFlag(c, "table", "table, json, yaml or name")
 	o.from.register(c)
+	o.from.registerDefinitionFlag(a, c)
 	c.Flags().BoolVar(&o.reuse, "reuse", false, "reuse the results of tasks that succeeded in earlier jobs of the same name")
 	c.Flags().BoolVar(&o.keep, "keep-done", false, "--reuse, and "+keepDoneHelp)
 	c.Flags().StringVar(&o.key, "key", "", "idempotency `key`: submitting again with the same key returns the first job")

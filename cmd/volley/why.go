@@ -61,7 +61,14 @@ func runWhy(ctx context.Context, a *app, name string) error {
 		if ref.String() == ref.ID { // the whole job
 			addFailedRecords(ctx, s, &r, d.Spec)
 		}
-		return printExplanation(a, ref, e, r)
+		if err := printExplanation(a, ref, e, r); err != nil {
+			return err
+		}
+		f := facts{style: a.outStyle()}
+		if addDefinitionFacts(&f, d); len(f.rows) > 0 {
+			_, err = fmt.Fprintf(a.out, "\n%s", f.String())
+		}
+		return err
 	})
 }
 
