@@ -159,6 +159,15 @@ func TestAwsKeysInACluster(t *testing.T) {
 		t.Errorf("a job is also recorded as the coordinator's own: %+v", lines)
 	}
 
+	wantBatch(t, plain, g.server(at), &volleyv1.CreateAwsKeyResponse{Key: service.GetKey(), Secret: own.GetSecret()}, "submitjob", job, 403, "InvalidSignature")
+	recorded := false
+	for e := range audit.Read(g.conf[at].Audit.Dir()) {
+		recorded = recorded || e.Method == "SigV4" && e.Serial == service.GetKey().GetId() && e.Refused()
+	}
+	if !recorded {
+		t.Error("a wrong signature is not in the audit log")
+	}
+
 	// Revocation needs no waiting.
 	if err := ann.RevokeKey(ctx, weaker.GetKey().GetId()); err != nil {
 		t.Fatal(err)

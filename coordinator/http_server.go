@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"runtime/debug"
 	"sync"
 	"time"
 
@@ -80,6 +81,7 @@ func (h *httpServer) serve(ctx context.Context, metrics, aws http.Handler) {
 	srv := &http.Server{
 		// Not one ServeMux for both: it would redirect paths that it finds unclean, and those are signed.
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			defer h.logPanic(r)
 			if r.URL.Path == "/metrics" {
 				pages.ServeHTTP(w, r)
 			} else {
@@ -106,6 +108,15 @@ func (h *httpServer) serve(ctx context.Context, metrics, aws http.Handler) {
 		_ = srv.Close() // Shutdown has closed the listener
 	}
 	serving.Wait()
+}
+
+// logPanic reports a defect in a handler, which net/http would log among the faults of clients, and drops the
+// connection.
+func (h *httpServer) logPanic(r *http.Request) {
+	if cause := recover(); cause != nil {
+		h.log.Error("an HTTP request has failed with a panic", "path", r.URL.Path, "panic", cause, "stack", string(debug.Stack()))
+		panic(http.ErrAbortHandler)
+	}
 }
 
 // addURL is an interceptor that puts this server's URL into the AWS settings, whichever coordinator has answered.

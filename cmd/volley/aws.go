@@ -13,7 +13,7 @@ func newAwsCommand(a *app) *cobra.Command {
 		Long: `With --http, volley dev and volley coordinator serve the API of AWS Batch, with
 CloudWatch Logs for the output of jobs. The AWS CLI, the SDKs and workflow systems
 use it like AWS.`,
-		Example: "  volley dev --http 127.0.0.1:7481 &\n  eval \"$(volley aws env)\"\n  aws batch describe-job-queues",
+		Example: "  volley dev --http 127.0.0.1:7481     # in another terminal\n  eval \"$(volley aws env)\"\n  aws batch describe-job-queues",
 	},
 		newAwsEnvCommand(a),
 		newAwsKeyCommand(a),

@@ -5,7 +5,9 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"net/url"
 	"path/filepath"
 	"slices"
@@ -58,15 +60,21 @@ func (o *awsEnvOptions) findURL(ctx context.Context, s *session) error {
 		return nil
 	}
 	r, err := s.Aws().Settings(ctx)
-	if o.url = r.GetUrl(); err == nil && o.url == "" {
-		start := "start the coordinator with --http HOST:PORT, or give the address of one that has it with --url"
-		if s.embedded != nil {
-			start = "start `volley dev --http 127.0.0.1:7481` here, and leave it running"
-		}
-		return &client.Error{Kind: client.Refused, Msg: "nothing serves the AWS Batch endpoint: " + start}
+	switch o.url = r.GetUrl(); {
+	case err != nil:
+		return err
+	case o.url == "" && s.embedded != nil:
+		return &client.Error{Kind: client.Refused, Msg: noAwsEndpoint + startDevWithHTTP}
+	case o.url == "":
+		return &client.Error{Kind: client.Refused, Msg: noAwsEndpoint + "start the coordinator with --http HOST:PORT, or give the address of one that has it with --url"}
 	}
-	return err
+	return nil
 }
+
+const (
+	noAwsEndpoint    = "nothing serves the AWS Batch endpoint: "
+	startDevWithHTTP = "start `volley dev --http 127.0.0.1:7481` here, and leave it running"
+)
 
 // script returns the lines that make AWS clients use a key.
 func (o *awsEnvOptions) script(keyID, secret string) string {
@@ -133,7 +141,7 @@ also set AWS_ENDPOINT_URL_S3.`,
 			if err := o.complete(a.getenv); err != nil {
 				return err
 			}
-			return a.withSession(cmd.Context(), func(s *session) error {
+			err := a.withSession(cmd.Context(), func(s *session) error {
 				if err := o.findURL(cmd.Context(), s); err != nil {
 					return err
 				}
@@ -147,6 +155,10 @@ also set AWS_ENDPOINT_URL_S3.`,
 				_, err = fmt.Fprint(a.out, o.script(r.GetKey().GetId(), r.GetSecret()))
 				return err
 			})
+			if client.Kind(err) == client.Unreachable && errors.Is(err, fs.ErrNotExist) && a.addr() == "" { // there is no state directory
+				return &client.Error{Kind: client.Unreachable, Err: err, Msg: noAwsEndpoint + startDevWithHTTP + ", or log in to a cluster"}
+			}
+			return err
 		},
 	}
 	o.register(c)
