@@ -312,7 +312,7 @@ func TestQueues(t *testing.T) {
 		}
 		return err
 	}
-	for _, q := range []*volleyv1.Queue{nil, {}, {Name: "a b"}, {Name: strings.Repeat("x", 129)}, {Name: "q", GpuIdleReclaimMs: -1}, {Name: "q", GpuIdleReclaimMs: 999}, {Name: "q", GpuIdleReclaimMs: maxReclaimMS + 1}} {
+	for _, q := range []*volleyv1.Queue{nil, {}, {Name: "a b"}, {Name: strings.Repeat("x", 129)}, {Name: "q", GpuIdleReclaimMs: -1}, {Name: "q", GpuIdleReclaimMs: 999}, {Name: "q", GpuIdleReclaimMs: maxQueueTimeoutMS + 1}} {
 		wantStatus(t, put(q), codes.InvalidArgument, "queue.")
 	}
 	for range 2 { // again is no error
