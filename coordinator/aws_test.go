@@ -161,8 +161,8 @@ func TestAwsKeysInACluster(t *testing.T) {
 
 	wantBatch(t, plain, g.server(at), &volleyv1.CreateAwsKeyResponse{Key: service.GetKey(), Secret: own.GetSecret()}, "submitjob", job, 403, "InvalidSignature")
 	recorded := false
-	for e := range audit.Read(g.conf[at].Audit.Dir()) {
-		recorded = recorded || e.Method == "SigV4" && e.Serial == service.GetKey().GetId() && e.Refused()
+	for e, err := range audit.Read(g.conf[at].Audit.Dir()) {
+		recorded = recorded || err == nil && e.Method == "SigV4" && e.Serial == service.GetKey().GetId() && e.Refused()
 	}
 	if !recorded {
 		t.Error("a wrong signature is not in the audit log")

@@ -311,8 +311,8 @@ func (s *Server) serveHTTP(ctx context.Context, secrets *secret.Keeper) error {
 		Conn: conn, Secret: func(id string) (string, error) { return auth.AwsSecret(secrets, id) }, BadSignature: s.awsKeys.RecordBadSignature,
 	})
 	s.running.Go(func() {
-		defer conn.Close()
 		s.http.serve(ctx, metrics, endpoint)
+		_ = conn.Close() // fails only if it is closed
 	})
 	return nil
 }
