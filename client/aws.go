@@ -44,6 +44,11 @@ func (a Aws) CreateKey(ctx context.Context, key *volleyv1.AwsKey) (*volleyv1.Cre
 	return callAws(ctx, a, "create key", a.service.CreateAwsKey, &volleyv1.CreateAwsKeyRequest{Key: key})
 }
 
+// ImportKey makes the endpoint accept a key that was made elsewhere: key.Id, with that secret.
+func (a Aws) ImportKey(ctx context.Context, key *volleyv1.AwsKey, secret string) (*volleyv1.CreateAwsKeyResponse, error) {
+	return callAws(ctx, a, "import key", a.service.CreateAwsKey, &volleyv1.CreateAwsKeyRequest{Key: key, Secret: secret})
+}
+
 // PersonalKey returns the key that has the caller's own rights, with its secret.
 func (a Aws) PersonalKey(ctx context.Context) (*volleyv1.GetPersonalAwsKeyResponse, error) {
 	return callAws(ctx, a, "get your key", a.service.GetPersonalAwsKey, &volleyv1.GetPersonalAwsKeyRequest{})

@@ -308,7 +308,7 @@ func (s *Server) serveHTTP(ctx context.Context, secrets *secret.Keeper) error {
 	}
 	metrics := scrape.New(s.cfg.Logger, &collector{engine: s.engine, dispatch: s.dispatch, version: s.cfg.Version, log: s.cfg.Logger})
 	endpoint := awsbatch.NewEndpoint(awsbatch.EndpointConfig{
-		Conn: conn, Secret: func(id string) (string, error) { return auth.AwsSecret(secrets, id) }, BadSignature: s.awsKeys.RecordBadSignature,
+		Conn: conn, Secret: func(k *volleyv1.AwsKey) (string, error) { return auth.AwsSecret(secrets, k) }, BadSignature: s.awsKeys.RecordBadSignature,
 	})
 	s.running.Go(func() {
 		s.http.serve(ctx, metrics, endpoint)

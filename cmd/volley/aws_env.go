@@ -22,6 +22,9 @@ import (
 
 // awsEnvOptions say how the variables for AWS clients are printed.
 type awsEnvOptions struct {
+	// keepSession: the key is the one in the environment, so a session token there belongs to it.
+	keepSession bool
+
 	shell, region, url string
 	perService         bool
 }
@@ -81,6 +84,9 @@ func (o *awsEnvOptions) script(keyID, secret string) string {
 	set := [][2]string{{"AWS_ENDPOINT_URL", o.url}}
 	ofServices := []string{"AWS_ENDPOINT_URL_BATCH", "AWS_ENDPOINT_URL_CLOUDWATCH_LOGS", "AWS_ENDPOINT_URL_STS"}
 	unset := []string{"AWS_SESSION_TOKEN", "AWS_SECURITY_TOKEN", "AWS_CREDENTIAL_EXPIRATION"} // they belong to another key
+	if o.keepSession {
+		unset = nil
+	}
 	if o.perService {
 		set = nil
 		for _, name := range ofServices {
@@ -93,12 +99,16 @@ func (o *awsEnvOptions) script(keyID, secret string) string {
 	var b strings.Builder
 	switch o.shell {
 	case "fish":
-		fmt.Fprintf(&b, "set -e %s;\n", strings.Join(unset, " "))
+		if len(unset) > 0 {
+			fmt.Fprintf(&b, "set -e %s;\n", strings.Join(unset, " "))
+		}
 		for _, v := range set {
 			fmt.Fprintf(&b, "set -gx %s '%s';\n", v[0], strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(v[1]))
 		}
 	case "powershell":
-		fmt.Fprintf(&b, "Remove-Item -ErrorAction Ignore Env:%s\n", strings.Join(unset, ", Env:"))
+		if len(unset) > 0 {
+			fmt.Fprintf(&b, "Remove-Item -ErrorAction Ignore Env:%s\n", strings.Join(unset, ", Env:"))
+		}
 		for _, v := range set {
 			fmt.Fprintf(&b, "$Env:%s = '%s'\n", v[0], powerShellQuoteRE.ReplaceAllString(v[1], "$0$0"))
 		}
@@ -106,7 +116,9 @@ func (o *awsEnvOptions) script(keyID, secret string) string {
 		for _, v := range set {
 			fmt.Fprintf(&b, "export %s=%s\n", v[0], quoteForSh(v[1]))
 		}
-		fmt.Fprintf(&b, "unset %s\n", strings.Join(unset, " "))
+		if len(unset) > 0 {
+			fmt.Fprintf(&b, "unset %s\n", strings.Join(unset, " "))
+		}
 	}
 	return b.String()
 }

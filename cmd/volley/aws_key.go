@@ -28,6 +28,7 @@ Admins manage all keys, and everybody else their own.`,
 func newAwsKeyCreateCommand(a *app) *cobra.Command {
 	var env awsEnvOptions
 	var ttl time.Duration
+	var fromEnv bool
 	key := &volleyv1.AwsKey{}
 	c := &cobra.Command{
 		Use:   "create --role ROLE",
@@ -39,10 +40,21 @@ func newAwsKeyCreateCommand(a *app) *cobra.Command {
   operator   all jobs; queues, compute environments, policies, consumable resources
 
 Admins create keys for anybody. Other keys have at most the rights of their creator, and
-end with the creator's present certificate.`,
+end with the creator's present certificate.
+
+Clients sign for all services with one key. For one that needs S3 too, such as Nextflow,
+--from-env makes the endpoint accept the key that the S3 store knows.`,
 		Example: "  volley aws key create --user airflow --role submitter --group etl > airflow.env\n  volley aws key create --role viewer --ttl 1d -o json",
 		Args:    cobra.NoArgs,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return createAwsKey(cmd.Context(), a, key, ttl, env) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			var secret string
+			if fromEnv {
+				if key.Id, secret = a.getenv("AWS_ACCESS_KEY_ID"), a.getenv("AWS_SECRET_ACCESS_KEY"); key.GetId() == "" || secret == "" {
+					return usagef("--from-env: export AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY first")
+				}
+			}
+			return createAwsKey(cmd.Context(), a, key, secret, ttl, env)
+		},
 	}
 	f := c.Flags()
 	f.StringVar(&key.Role, "role", "", "`role` that the key grants (required)")
@@ -50,13 +62,15 @@ end with the creator's present certificate.`,
 	f.StringSliceVar(&key.Groups, "group", nil, "`group` of the user; the first is the default of their jobs (repeatable)")
 	f.StringSliceVar(&key.Leads, "lead", nil, "`group` that the user is in and leads, which lets them change its jobs (repeatable)")
 	durationFlag(f, &ttl, "ttl", 0, "how long the key is valid (default: until it is revoked)")
+	f.BoolVar(&fromEnv, "from-env", false, "import $AWS_ACCESS_KEY_ID and $AWS_SECRET_ACCESS_KEY instead of generating a key")
 	completeWords(c, "role", "viewer, submitter, operator or admin")
 	env.register(c)
 	a.outputFlag(c, "table", "table, json or yaml")
 	return c
 }
 
-func createAwsKey(ctx context.Context, a *app, key *volleyv1.AwsKey, ttl time.Duration, env awsEnvOptions) error {
+// createAwsKey generates a key, or imports one if secret is not empty.
+func createAwsKey(ctx context.Context, a *app, key *volleyv1.AwsKey, secret string, ttl time.Duration, env awsEnvOptions) error {
 	format, err := a.format()
 	if err != nil {
 		return err
@@ -85,7 +99,13 @@ func createAwsKey(ctx context.Context, a *app, key *volleyv1.AwsKey, ttl time.Du
 		if ttl != 0 {
 			key.ExpiresAt = time.Now().Add(ttl).UnixMilli()
 		}
-		r, err := s.Aws().CreateKey(ctx, key)
+		var r *volleyv1.CreateAwsKeyResponse
+		if secret != "" {
+			env.keepSession = true
+			r, err = s.Aws().ImportKey(ctx, key, secret)
+		} else {
+			r, err = s.Aws().CreateKey(ctx, key)
+		}
 		if err != nil {
 			return err
 		}

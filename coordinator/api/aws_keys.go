@@ -15,6 +15,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/auth"
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/lazyregexp"
 	"github.com/volley-batch/volley/internal/pki"
 	"github.com/volley-batch/volley/internal/secret"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
@@ -67,8 +68,38 @@ func (s *awsKeyService) CreateAwsKey(ctx context.Context, req *volleyv1.CreateAw
 		}
 		endWithCertificate(k, holder)
 	}
+	if req.GetSecret() != "" {
+		if err := s.importKey(k, in.GetId(), req.GetSecret()); err != nil {
+			return nil, err
+		}
+	}
 	k, secret, err := s.putKey(ctx, holder, k)
 	return &volleyv1.CreateAwsKeyResponse{Key: k, Secret: secret}, err
+}
+
+// importedKeyIDRE has no characters that separate the parts of a signature's header.
+var importedKeyIDRE = lazyregexp.New(`^[A-Za-z0-9._@+-]{3,128}$`)
+
+// importKey gives k an id and a secret that were made elsewhere.
+func (s *awsKeyService) importKey(k *volleyv1.AwsKey, id, secret string) (err error) {
+	switch {
+	case s.secrets == nil:
+		return errNoSecrets
+	case !importedKeyIDRE.MatchString(id):
+		return invalid("key.id %q: want 3 to 128 letters, digits and . _ @ + -", clip(id))
+	case len(secret) < 16 || len(secret) > 256:
+		return invalid("the secret has %d characters, want 16 to 256: whoever guesses it can run programs on the nodes", len(secret))
+	}
+	k.Id = id
+	k.SealedSecret, err = auth.SealAwsSecret(s.secrets, id, secret)
+	return toStatus(err)
+}
+
+// withoutSealedSecret returns a key as responses have it.
+func withoutSealedSecret(k *volleyv1.AwsKey) *volleyv1.AwsKey {
+	k = proto.CloneOf(k)
+	k.SealedSecret = nil
+	return k
 }
 
 func checkKeyWithinRights(k *volleyv1.AwsKey, holder pki.Identity) error {
@@ -111,12 +142,15 @@ func (s *awsKeyService) putKey(ctx context.Context, holder pki.Identity, k *voll
 	if s.secrets == nil {
 		return nil, "", errNoSecrets
 	}
-	k.Id, k.CreatedBy = auth.NewAwsKeyID(), holder.String()
+	k.Id, k.CreatedBy = cmp.Or(k.GetId(), auth.NewAwsKeyID()), holder.String()
 	op := &journalv1.Entry_AwsKeyPut{AwsKeyPut: k}
 	e := &journalv1.Entry{Op: op}
 	if err := doWithViews(ctx, s.engine, e, engine.Views{Before: func(st *state.State) error {
 		if wasRevoked(st, holder) { // since the call was admitted: the key would escape the revocation
 			return status.Errorf(codes.Unauthenticated, "the certificate of %s was revoked", holder)
+		}
+		if old := st.Aws().Key(k.GetId()); old != nil && !mayImportAgain(holder, old, e.GetTimeMs()) {
+			return status.Errorf(codes.AlreadyExists, "key %s is known already: use it as it is, or see `volley aws key ls`", k.GetId())
 		}
 		k.CreatedAt = e.GetTimeMs()
 		for _, old := range st.Aws().Keys() {
@@ -128,8 +162,14 @@ func (s *awsKeyService) putKey(ctx context.Context, holder pki.Identity, k *voll
 	}}); err != nil {
 		return nil, "", toStatus(err)
 	}
-	secret, err := auth.AwsSecret(s.secrets, op.AwsKeyPut.GetId())
-	return op.AwsKeyPut, secret, toStatus(err)
+	secret, err := auth.AwsSecret(s.secrets, op.AwsKeyPut)
+	return withoutSealedSecret(op.AwsKeyPut), secret, toStatus(err)
+}
+
+// mayImportAgain reports whether a key can be replaced because it has expired, as with its holder's certificate.
+// now is in Unix milliseconds.
+func mayImportAgain(holder pki.Identity, old *volleyv1.AwsKey, now int64) bool {
+	return mayManageKey(holder, old) && old.GetRevokedAt() == 0 && old.GetExpiresAt() != 0 && old.GetExpiresAt() <= now
 }
 
 func wasRevoked(st *state.State, id pki.Identity) bool {
@@ -151,7 +191,13 @@ func (s *awsKeyService) ListAwsKeys(ctx context.Context, _ *volleyv1.ListAwsKeys
 	if err := s.engine.View(ctx, func(st *state.State) { keys = st.Aws().Keys() }); err != nil {
 		return nil, toStatus(err)
 	}
-	return &volleyv1.ListAwsKeysResponse{Keys: slices.DeleteFunc(keys, func(k *volleyv1.AwsKey) bool { return !mayManageKey(holder, k) })}, nil
+	out := &volleyv1.ListAwsKeysResponse{}
+	for _, k := range keys {
+		if mayManageKey(holder, k) {
+			out.Keys = append(out.Keys, withoutSealedSecret(k))
+		}
+	}
+	return out, nil
 }
 
 // RevokeAwsKey implements AwsService.

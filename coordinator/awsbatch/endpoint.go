@@ -33,7 +33,7 @@ type EndpointConfig struct {
 	// Conn leads to a coordinator that lets it call on behalf of access keys.
 	Conn grpc.ClientConnInterface
 	// Secret returns the secret of a key that the coordinator knows.
-	Secret func(keyID string) (string, error)
+	Secret func(*volleyv1.AwsKey) (string, error)
 	// BadSignature is told of a request that names a valid key and is not signed with it.
 	BadSignature func(keyID, from, why string)
 }
@@ -91,7 +91,7 @@ func (e *Endpoint) answer(r *http.Request, sig *signature, requestID string) ([]
 	if err != nil {
 		return nil, err
 	}
-	secret, err := e.config.Secret(sig.keyID)
+	secret, err := e.config.Secret(settings.GetCaller())
 	if err != nil {
 		return nil, err
 	}

@@ -339,7 +339,7 @@ func (x *PutAwsSettingsResponse) GetSettings() *AwsSettings {
 // its user and role.
 type AwsKey struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// AWS_ACCESS_KEY_ID. Set by the coordinator.
+	// AWS_ACCESS_KEY_ID. Set by the coordinator, unless the key is imported.
 	Id   string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	User string `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
 	// As in certificates: viewer, submitter, operator or admin.
@@ -354,7 +354,9 @@ type AwsKey struct {
 	// Made by GetPersonalAwsKey.
 	Personal bool `protobuf:"varint,10,opt,name=personal,proto3" json:"personal,omitempty"`
 	// The certificate that it ends with, if any. Set by the coordinator.
-	Serial        string `protobuf:"bytes,11,opt,name=serial,proto3" json:"serial,omitempty"`
+	Serial string `protobuf:"bytes,11,opt,name=serial,proto3" json:"serial,omitempty"`
+	// The encrypted secret of an imported key. Set by the coordinator.
+	SealedSecret  []byte `protobuf:"bytes,12,opt,name=sealed_secret,json=sealedSecret,proto3" json:"sealed_secret,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -466,9 +468,20 @@ func (x *AwsKey) GetSerial() string {
 	return ""
 }
 
+func (x *AwsKey) GetSealedSecret() []byte {
+	if x != nil {
+		return x.SealedSecret
+	}
+	return nil
+}
+
 type CreateAwsKeyRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Key           *AwsKey                `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Key   *AwsKey                `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	// Imports the key that has key.id and this secret, such as that of an S3 store:
+	// clients sign for all services with one key. 16 to 256 characters.
+	// ALREADY_EXISTS if the id is known. Empty: id and secret are generated.
+	Secret        string `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -508,6 +521,13 @@ func (x *CreateAwsKeyRequest) GetKey() *AwsKey {
 		return x.Key
 	}
 	return nil
+}
+
+func (x *CreateAwsKeyRequest) GetSecret() string {
+	if x != nil {
+		return x.Secret
+	}
+	return ""
 }
 
 type CreateAwsKeyResponse struct {
@@ -1180,7 +1200,7 @@ const file_volley_v1_aws_proto_rawDesc = "" +
 	"\bsettings\x18\x01 \x01(\v2\x16.volley.v1.AwsSettingsR\bsettings\x12#\n" +
 	"\rupdate_fields\x18\x02 \x03(\tR\fupdateFields\"L\n" +
 	"\x16PutAwsSettingsResponse\x122\n" +
-	"\bsettings\x18\x01 \x01(\v2\x16.volley.v1.AwsSettingsR\bsettings\"\xe0\x02\n" +
+	"\bsettings\x18\x01 \x01(\v2\x16.volley.v1.AwsSettingsR\bsettings\"\x8e\x03\n" +
 	"\x06AwsKey\x12\x14\n" +
 	"\x02id\x18\x01 \x01(\tB\x04\x80\xd3\x18\aR\x02id\x12\x18\n" +
 	"\x04user\x18\x02 \x01(\tB\x04\x80\xd3\x18\aR\x04user\x12\x18\n" +
@@ -1197,9 +1217,11 @@ const file_volley_v1_aws_proto_rawDesc = "" +
 	"created_by\x18\t \x01(\tB\x04\x80\xd3\x18\aR\tcreatedBy\x12 \n" +
 	"\bpersonal\x18\n" +
 	" \x01(\bB\x04\x80\xd3\x18\aR\bpersonal\x12\x1c\n" +
-	"\x06serial\x18\v \x01(\tB\x04\x80\xd3\x18\aR\x06serial\":\n" +
+	"\x06serial\x18\v \x01(\tB\x04\x80\xd3\x18\aR\x06serial\x12,\n" +
+	"\rsealed_secret\x18\f \x01(\fB\a\x80\xd3\x18\a\x80\x01\x01R\fsealedSecret\"W\n" +
 	"\x13CreateAwsKeyRequest\x12#\n" +
-	"\x03key\x18\x01 \x01(\v2\x11.volley.v1.AwsKeyR\x03key\"X\n" +
+	"\x03key\x18\x01 \x01(\v2\x11.volley.v1.AwsKeyR\x03key\x12\x1b\n" +
+	"\x06secret\x18\x02 \x01(\tB\x03\x80\x01\x01R\x06secret\"X\n" +
 	"\x14CreateAwsKeyResponse\x12#\n" +
 	"\x03key\x18\x01 \x01(\v2\x11.volley.v1.AwsKeyR\x03key\x12\x1b\n" +
 	"\x06secret\x18\x02 \x01(\tB\x03\x80\x01\x01R\x06secret\"\x1a\n" +
