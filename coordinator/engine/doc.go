@@ -8,9 +8,9 @@
 // Commands are applied to the state as they come, and the scheduler plans on
 // the result; both are speculation until the journal has committed the batch
 // that they are part of. Nothing leaves the engine before that: not the answer
-// to a command, not a grant to a worker, not an acknowledgement, and not what
-// a View has read. So nobody outside can ever have seen something that a power
-// cut takes back.
+// to a command, not a grant to a worker, not an acknowledgement, not an event,
+// and not what a View has read. So nobody outside can ever have seen something
+// that a power cut takes back.
 //
 // Grants in particular wait for their batch. Sending them ahead would save one
 // disk write of latency, but a coordinator that loses the batch would grant

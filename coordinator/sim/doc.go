@@ -60,6 +60,8 @@
 // Every delivered record is on a majority of the disks, and the same on all
 // nodes. After every event:
 //
+//   - Events add up to the states of all jobs and tasks, and have the same ids
+//     on every coordinator.
 //   - The state's invariants hold, and the effects that an engine released
 //     match those of a replica that applies only committed records.
 //   - Every recorded attempt is one execution, recorded once, under a current

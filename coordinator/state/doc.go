@@ -72,6 +72,12 @@
 // outputs, metrics, GPU use, checkpoints) is kept beside the records of the chunk. Outputs
 // stay there until a StoreOutputs entry moves them to a blob: see package api.
 //
+// # Events
+//
+// After each entry, Events has the changes of state that it made to jobs and tasks. They are no part
+// of the state. Code that moves tasks between states must tell the eventRecorder; EventFold, which all
+// scripts, models and simulations run, fails if it does not.
+//
 // # Records of maps
 //
 // A map with Map.data has a mapRecords. It knows records by task and offset, as runs, and not by
