@@ -37,6 +37,8 @@ type lease struct {
 	job     *job // nil: the lease has only results that an earlier agent left
 	need    resources
 	devices devices.Assignment
+	// pool is Grant.pool.
+	pool string
 	// knownCheckpoints maps an index to the number of the checkpoint from which its task must resume.
 	knownCheckpoints map[uint64]uint64
 	// doneRecords are the records of a map that its tasks must not do again; nil: there are none.

@@ -192,6 +192,7 @@ func (sc *scheduler) acceptGrant(l *lease, g *volleyv1.Grant) error {
 		l.noteKnownCheckpoints(g)
 	}
 	l.noteDoneRecords(g)
+	l.pool = g.GetPool()
 	if err := sc.grantDevices(l, g); err != nil {
 		return err
 	}
@@ -384,7 +385,7 @@ func (sc *scheduler) assignTask(s *slot, l *lease, warm *executor.WarmProgram) {
 	s.lease = l
 	t := &s.task
 	s.setTaskOf(l)
-	t.Index, t.Count, t.Attempt, t.Lease = first, s.held.Count, s.held.Attempt, l.ID()
+	t.Index, t.Count, t.Attempt, t.Lease, t.Pool = first, s.held.Count, s.held.Attempt, l.ID(), l.pool
 	t.Prepared, t.Image, t.Supervised = l.job.prep.For(t), l.job.image, l.job.Supervised
 	t.KnownCheckpoint, t.DoneRecords = l.knownCheckpoint(first), l.doneRecordsOf(t)
 	if t.Prepared.FetchesObjects() {

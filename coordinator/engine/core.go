@@ -150,6 +150,7 @@ type Core struct {
 	liveness  livenessTracker
 	drains    drainTimers
 	holds     holdTimers
+	blocks    blockTimers
 	snapshots snapshotter
 	// events are those of the batches in flight and of the open one, in order.
 	events []state.Event
@@ -272,6 +273,7 @@ func (c *Core) startLeading(now time.Time) {
 	c.leading = true
 	c.lastTick = c.boot()
 	c.liveness.expectWorkers(c.state)
+	c.blocks = blockTimers{}
 	if c.state.ClusterID() == "" {
 		c.Do(now, &journalv1.Entry{Op: &journalv1.Entry_Init{Init: &journalv1.Init{ClusterId: c.clusterID}}}, nil)
 	}
@@ -472,6 +474,7 @@ func (c *Core) Tick(now time.Time) {
 		purgeOldJobs(c.state, propose, &c.opts, now)
 		purgeOldDefinitions(c.state, propose, &c.opts, now)
 		forgetOldNodes(c.state, propose, &c.opts, now)
+		c.blocks.tick(c.state, propose, at)
 	}
 }
 

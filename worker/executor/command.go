@@ -52,6 +52,11 @@ func (b *commandBuilder) setTaskEnv(c *execution, sock *tasksocket.Socket, rank 
 	b.env.Add("VOLLEY_LEASE=" + strconv.FormatUint(t.Lease, 10))
 	b.env.Add("VOLLEY_WORKDIR=" + c.dir)
 	b.env.Add("AWS_BATCH_JOB_ATTEMPT=" + attempt)
+	if t.Pool == "" {
+		b.env.Add("AWS_BATCH_CE_NAME=volley") // a constant, so nothing is allocated
+	} else {
+		b.env.Add("AWS_BATCH_CE_NAME=" + t.Pool)
+	}
 	if t.job.isArray {
 		b.env.Add("AWS_BATCH_JOB_ID=" + b.prep.awsJobID + ":" + index)
 		b.env.Add("AWS_BATCH_JOB_ARRAY_INDEX=" + index)

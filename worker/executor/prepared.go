@@ -278,7 +278,6 @@ func (p *Prepared) buildBaseEnv(j *Job, spec *volleyv1.JobSpec, cfg *Config, ide
 		"VOLLEY_NODE="+cfg.Name,
 		workerVariable+"="+identity,
 		"AWS_BATCH_JQ_NAME="+cmp.Or(spec.GetQueue(), "default"),
-		"AWS_BATCH_CE_NAME=volley",
 		"AWS_EXECUTION_ENV=VOLLEY")
 	if !p.inImage { // see Image.submitDir
 		p.baseEnv = append(p.baseEnv, submitDirVariable+"="+spec.GetSubmitDir())

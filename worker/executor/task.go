@@ -37,6 +37,7 @@ type Task struct {
 	Count   uint64
 	Attempt uint32
 	Lease   uint64
+	Pool    string // of the lease; empty: the built-in one
 
 	Supervised bool // it runs under the supervisor and can outlive this process
 	Prepared   *Prepared
