@@ -193,7 +193,7 @@ aws-clients: ## Install the AWS CLI and boto3 for the tests, into .bin
 
 .PHONY: aws-pipelines
 aws-pipelines: test-programs ## Run pipelines of Airflow, Metaflow and Snakemake through the AWS Batch endpoint
-	@set -e; for p in airflow metaflow snakemake; do $(call install-python,.bin/aws-pipelines/$$p,examples/aws-batch/$$p/requirements.txt); done
+	@set -e; for p in airflow metaflow snakemake; do $(call install-python,.bin/aws-pipelines/$$p,examples/aws-batch/with-$$p/requirements.txt); done
 	CGO_ENABLED=0 $(GO) test -vet=off ./internal/e2e -run '^TestAWSPipelines$$' -count 1 -v -aws-pipelines '$(CURDIR)/.bin/aws-pipelines'
 
 .PHONY: lint

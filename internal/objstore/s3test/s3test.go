@@ -97,10 +97,13 @@ func (s *Server) URL(name string) string {
 	return "s3://" + name + "?region=us-east-1&endpoint=" + url.QueryEscape("http://"+s.addr)
 }
 
+// Endpoint is the value for AWS_ENDPOINT_URL_S3.
+func (s *Server) Endpoint() string { return "http://" + s.addr }
+
 // Env is an AWS environment, as NAME=VALUE, that reaches this server and nothing else.
 func (s *Server) Env() []string {
 	return []string{
-		"AWS_ENDPOINT_URL=http://" + s.addr, "AWS_ENDPOINT_URL_S3=http://" + s.addr, "AWS_REGION=us-east-1",
+		"AWS_ENDPOINT_URL=" + s.Endpoint(), "AWS_ENDPOINT_URL_S3=" + s.Endpoint(), "AWS_REGION=us-east-1",
 		"AWS_ACCESS_KEY_ID=" + AccessKey, "AWS_SECRET_ACCESS_KEY=" + SecretKey, "AWS_SESSION_TOKEN=",
 		"AWS_PROFILE=", "AWS_CONFIG_FILE=" + os.DevNull, "AWS_SHARED_CREDENTIALS_FILE=" + os.DevNull,
 		"AWS_EC2_METADATA_DISABLED=true",
