@@ -27,7 +27,7 @@ func TestAWSTasks(t *testing.T) {
 	registry := imagetest.NewRegistry(t)
 	app := registry.Push("app:1", imagetest.Image{
 		Layers: []imagetest.Layer{
-			imagetest.Programs(t, "sh", "id", "env", "chown"),
+			imagetest.Programs(t, "sh", "id", "env", "tar"),
 			imagetest.Tar(imagetest.File("etc/passwd", "root:x:0:0::/root:/bin/sh\napp:x:1000:1000::/root:/bin/sh\n"), imagetest.Dir("root")),
 		},
 		Env: []string{"PATH=/usr/bin"}, Entrypoint: []string{"env", "FROM=entrypoint"}, Cmd: []string{"sh", "-c", "echo {cmd} $FROM"}, Directory: "/not/in/the/image",
@@ -57,6 +57,18 @@ func TestAWSTasks(t *testing.T) {
 	const address = `/dev/shm/${AWS_BATCH_JOB_ID%#*}` // nodes on one worker share that directory
 	shell := func(script string) string { return fmt.Sprintf(`command: ["sh", "-c", %q] `, script) }
 	inImage := func(name, more string) string { return fmt.Sprintf(`container {image {name: %q} %s} `, name, more) }
+	definition := &volleyv1.Definition{Name: "greet", Spec: &volleyv1.JobSpec{}}
+	must(t, prototext.Unmarshal([]byte(inImage("host", "")+shell("echo $AWS_BATCH_JOB_ID {index} Ref::who")+"aws {}"), definition.GetSpec()))
+	_, err := volleyv1.NewDefinitionServiceClient(cl.Aws().Conn()).RegisterDefinition(ctx, &volleyv1.RegisterDefinitionRequest{Definition: definition})
+	must(t, err)
+	if _, stderr, code := c.run(nil, "submit", "--definition", "greet", "--param", "who={me}"); code != 0 {
+		t.Fatal(stderr)
+	}
+	c.waitFor(ctx, "1", terminal)
+	if out, _, _ := c.run(nil, "logs", "1"); !regexp.MustCompile(`^` + uuid + ` \{index\} \{me\}\n$`).MatchString(out) {
+		t.Errorf("volley submit --definition: %q", out)
+	}
+
 	for _, job := range []struct {
 		name, spec string
 		// task is appended to the job's id. want matches its output, then status reason and reason of each attempt.
@@ -97,9 +109,11 @@ func TestAWSTasks(t *testing.T) {
 		},
 		{"user", inImage(app, `user: "app" read_only: true`) + shell(`id -u; (: > result) 2> /dev/null || echo read-only`), "", `1000\nread-only\nEssential.*\n`},
 		{
-			"own-tar-options", inImage(app, "") + `aws {ulimits {name: "nofile" soft: 100 hard: 200}}` + shell(`: > file; TAR_OPTIONS= chown 501:20 file && ulimit -n`),
-			"", `100\nEssential.*\n`,
+			// So Metaflow unpacks its code, which has the owner that it has on the submitter's machine.
+			"own-tar-options", inImage(app, "") + shell(`: > file; tar -cf code.tar --owner 501 file; TAR_OPTIONS='--warning=no-timestamp' tar -xf code.tar && echo unpacked`),
+			"", `unpacked\nEssential.*\n`,
 		},
+		{"ulimits-in-image", inImage(app, "") + `aws {ulimits {name: "nofile" soft: 100 hard: 200}}` + shell("ulimit -n"), "", `100\nEssential.*\n`},
 		{"no-layer", inImage(broken, "") + shell("true"), "", `Task failed to start: CannotPullContainerError: unauthorized: .*\n`},
 	} {
 		spec := &volleyv1.JobSpec{}

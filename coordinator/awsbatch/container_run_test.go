@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package awsbatch_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/volley-batch/volley/internal/image/imagetest"
+	"github.com/volley-batch/volley/internal/waittest"
+)
+
+// endedJob is what the tests here read of DescribeJobs.
+type endedJob struct {
+	JobID, Status, StatusReason string
+	Container                   struct{ Reason string }
+}
+
+// runDefinition registers a definition, submits a job with overrides, and waits for its end.
+func runDefinition(h *harness, properties, overrides string) endedJob {
+	h.t.Helper()
+	h.invoke("RegisterJobDefinition", `{"jobDefinitionName": "d", `+properties+`}`)
+	id := h.invoke("SubmitJob", `{"jobName": "j", "jobQueue": "default", "jobDefinition": "d"`+overrides+`}`)["jobId"]
+	var described struct{ Jobs []endedJob }
+	waittest.Until(h.t, "the end of the job", func() bool {
+		h.invokeInto(&described, "DescribeJobs", fmt.Sprintf(`{"jobs": [%q]}`, id))
+		return described.Jobs[0].Status == "SUCCEEDED" || described.Jobs[0].Status == "FAILED"
+	})
+	return described.Jobs[0]
+}
+
+func TestJobsThatCannotStart(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.startWorker("a")
+	missing := imagetest.NewRegistry(t).Push("app:1", imagetest.Image{Layers: []imagetest.Layer{imagetest.Tar()}}) + "0"
+	const container = `"type": "container", "containerProperties": {"vcpus": 1, "memory": 64, "command": ["true"], `
+	for properties, want := range map[string]string{
+		container + `"image": "` + missing + `"}`:                                                   "CannotPullContainerError: ",
+		container + `"image": "host", "secrets": [{"name": "A", "valueFrom": "b"}]}`:                "ResourceInitializationError: ",
+		container + `"image": "host", "linuxParameters": {"devices": [{"hostPath": "/dev/fuse"}]}}`: "CannotStartContainerError: ",
+		`"type": "container", "eksProperties": {"podProperties": {}}`:                               "",
+	} {
+		if job := runDefinition(h, properties, ""); job.StatusReason != "Task failed to start" || !strings.HasPrefix(job.Container.Reason, want) {
+			t.Errorf("%s: got %+v, want %q", properties, job, want)
+		}
+	}
+}
+
+// TestNodeRangesRun: the job ends with its main node, although the others would run on.
+func TestNodeRangesRun(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.startWorker("a")
+	dir := t.TempDir()
+	const note = `echo $ROLE {$AWS_BATCH_JOB_ID} $AWS_BATCH_JOB_NUM_NODES > $0/$AWS_BATCH_JOB_NODE_INDEX; `
+	nodes := func(target, script string) string {
+		return fmt.Sprintf(`{"targetNodes": %q, "container": {"image": "host", "command": ["sh", "-c", %q, "Ref::dir"], "environment": [{"name": "ROLE", "value": %[1]q}]}}`, target, note+script)
+	}
+	job := runDefinition(h,
+		`"type": "multinode", "nodeProperties": {"numNodes": 2, "mainNode": 0, "nodeRangeProperties": [`+
+			nodes("0", `until [ -s $0/1 -a -s $0/2 ]; do sleep 0.02; done`)+", "+nodes("1:", "exec sleep 600")+`]}`,
+		fmt.Sprintf(`, "parameters": {"dir": %q}, "nodeOverrides": {"numNodes": 3, "nodePropertyOverrides": [
+			{"targetNodes": "2", "containerOverrides": {"environment": [{"name": "ROLE", "value": "last"}]}}]}`, dir))
+	if job.Status != "SUCCEEDED" {
+		t.Errorf("got %+v", job)
+	}
+	for node, role := range []string{"0", "1:", "last"} {
+		got, _ := os.ReadFile(filepath.Join(dir, fmt.Sprint(node)))
+		if want := fmt.Sprintf("%s {%s#%d} 3\n", role, job.JobID, node); string(got) != want {
+			t.Errorf("node %d has seen %q, want %q", node, got, want)
+		}
+	}
+}
