@@ -268,7 +268,7 @@ func TestOwnership(t *testing.T) {
 	l := newLab(t)
 	l.owner.upload(canaryFile)
 	spec := canarySweep()
-	spec.Inputs = canaryInputs()
+	spec.Inputs, spec.Definition = canaryInputs(), canary+":1"
 	sweep := l.owner.run(spec)
 	single := l.owner.run(&volleyv1.JobSpec{Name: "single", Run: canary, Workdir: "/" + canary})
 	ranks := l.owner.run(&volleyv1.JobSpec{Name: "ranks", Run: canary, MultiNode: &volleyv1.MultiNode{
@@ -307,6 +307,19 @@ func TestOwnership(t *testing.T) {
 		}
 	}
 	t.Logf("%d pairs of call and caller", calls)
+
+	for _, c := range l.everybody() {
+		brief, err := c.jobs().DescribeJobs(limit(t), &volleyv1.DescribeJobsRequest{
+			JobIds: []string{sweep + ":0", sweep + ":1", single, ranks + "#0", cancelled}, Brief: true, WithSpec: true, WithExplanations: true,
+		})
+		if err != nil || len(brief.GetJobs()) != 5 || hasCanary(brief.String()) != c.mayRead {
+			t.Errorf("brief descriptions for %s: %v, %v", c, brief, err)
+		}
+		list, err := c.jobs().ListJobs(limit(t), &volleyv1.ListJobsRequest{Definition: canary})
+		if err != nil || (len(list.GetJobs()) > 0) != c.mayRead {
+			t.Errorf("the jobs of a definition for %s: %v, %v", c, list, err)
+		}
+	}
 
 	// What is not hidden.
 	r, err := l.stranger.jobs().DescribeJobs(limit(t), &volleyv1.DescribeJobsRequest{JobIds: []string{sweep}, WithSpec: true})

@@ -19,6 +19,7 @@ import (
 // the cursor and stops when the page is full.
 type jobSearch struct {
 	req *volleyv1.ListJobsRequest
+	who caller
 	// order is that of the cursors; after is nil for the first page.
 	order string
 	after *cursor
@@ -47,7 +48,7 @@ func (s *jobSearch) searchMore(st *state.State, maxJobs int) (complete bool) {
 				break
 			}
 			j := st.Job(id)
-			if c := (cursor{s.order, s.sortTime(j), id}); matchesList(s.req, j, c.at) && (s.after == nil || s.compare(*s.after, c) < 0) {
+			if c := (cursor{s.order, s.sortTime(j), id}); matchesList(s.req, j, c.at) && mayMatch(st, s.who, s.req, j) && (s.after == nil || s.compare(*s.after, c) < 0) {
 				matches = append(matches, c)
 			}
 			if read++; read == maxJobs {

@@ -59,7 +59,7 @@ func (l *jobLister) ListJobs(ctx context.Context, req *volleyv1.ListJobsRequest)
 		}
 		after = &c
 	}
-	search := &jobSearch{req: req, order: sorted, after: after, limit: size + 1}
+	search := &jobSearch{req: req, who: who, order: sorted, after: after, limit: size + 1}
 
 	out := &volleyv1.ListJobsResponse{}
 	for complete := false; !complete; {
@@ -92,7 +92,7 @@ func (l *jobLister) listNextToStart(ctx context.Context, who caller, req *volley
 	}
 	out := &volleyv1.ListJobsResponse{}
 	if err := l.engine.View(ctx, func(st *state.State) {
-		for _, id := range findNextToStart(st, req, size) {
+		for _, id := range findNextToStart(st, who, req, size) {
 			j := st.Job(id)
 			out.Jobs = append(out.Jobs, who.accessTo(st, j).presentJob(liveJob(st, j, l.images)))
 		}
@@ -159,6 +159,11 @@ func matchesList(req *volleyv1.ListJobsRequest, j *state.Job, at int64) bool {
 		return false
 	}
 	return (req.GetSince() == 0 || at >= req.GetSince()) && (req.GetUntil() == 0 || at < req.GetUntil())
+}
+
+// mayMatch reports false if the request filters by something that the caller may not see of the job.
+func mayMatch(st *state.State, who caller, req *volleyv1.ListJobsRequest, j *state.Job) bool {
+	return req.GetDefinition() == "" && req.GetShareIdentifier() == "" || who.accessTo(st, j) > seeJob
 }
 
 // listedState is the state of a job as the request means its states.

@@ -12,8 +12,11 @@ import (
 
 // findNextToStart returns the first matching jobs that wait for room, at most limit: those that are queued on
 // a worker, and then by tier one of each owner in turn, in the fair order. It reads a bounded number of each class.
-func findNextToStart(st *state.State, req *volleyv1.ListJobsRequest, limit int) (found []uint64) {
-	matches := func(id uint64) bool { j := st.Job(id); return matchesList(req, j, j.Created) }
+func findNextToStart(st *state.State, who caller, req *volleyv1.ListJobsRequest, limit int) (found []uint64) {
+	matches := func(id uint64) bool {
+		j := st.Job(id)
+		return matchesList(req, j, j.Created) && mayMatch(st, who, req, j)
+	}
 	for _, worker := range st.WorkersWithSlotQueues() {
 		for _, q := range st.SlotQueues(st.Worker(worker)) {
 			for _, l := range q.Queued() {

@@ -880,7 +880,8 @@ type DescribeJobsRequest struct {
 	WithSpec bool `protobuf:"varint,2,opt,name=with_spec,json=withSpec,proto3" json:"with_spec,omitempty"`
 	// For callers that poll many tasks. Names are not accepted as ids. Only the
 	// first detail of each job has `job`, `spec` and `depends_on`. Tasks have no
-	// parameters, output, directories and `saving`, and there is no Spot advice.
+	// parameters, output, directories and `saving`, specs no `space` and `inputs`,
+	// and there is no Spot advice.
 	Brief bool `protobuf:"varint,3,opt,name=brief,proto3" json:"brief,omitempty"`
 	// With `brief`: explain the jobs of which a waiting task, or the whole, was
 	// asked for while it waits.
@@ -1215,7 +1216,7 @@ type ListJobsRequest struct {
 	// The job definition: NAME:REVISION, NAME for all revisions, or the beginning
 	// of a name and '*'.
 	Definition string `protobuf:"bytes,14,opt,name=definition,proto3" json:"definition,omitempty"`
-	// As in Job.share_identifier.
+	// As in Job.share_identifier. Hidden jobs match neither this nor `definition`.
 	ShareIdentifier string `protobuf:"bytes,15,opt,name=share_identifier,json=shareIdentifier,proto3" json:"share_identifier,omitempty"`
 	// `states` are meant as in AWS Batch: an array is PENDING until it has ended,
 	// and a job with limits is RUNNABLE in place of STARTING.
