@@ -1,0 +1,268 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package bench
+
+import (
+	"bufio"
+	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
+)
+
+// The load of BenchmarkAWSBatchArray.
+const (
+	describesPerSecond = 200
+	idsPerDescribe     = 100
+	// parentPollInterval is how often every run asks whether its array has ended.
+	parentPollInterval = 25 * time.Millisecond
+)
+
+// BenchmarkAWSBatchArray runs an array of `true` three times: with `volley run`, through the AWS Batch endpoint of a
+// fresh `volley dev`, and through it again while a client polls the children. The client is in this process, on the
+// same CPUs; it signs each call and reads the answer, but does not decode it. Any answer but 200 fails the benchmark.
+func BenchmarkAWSBatchArray(b *testing.B) {
+	children := 10_000
+	if testing.Short() {
+		children = 200
+	}
+	b.Run(fmt.Sprintf("children=%d", children), func(b *testing.B) {
+		bin := volley(b)
+		var native, quiet, polled runTimes
+		var submits, describes []time.Duration
+		throughEndpoint := func(poll bool) func() time.Duration {
+			return func() time.Duration {
+				r := runAWSArray(b, bin, children, poll)
+				submits, describes = append(submits, r.submit), append(describes, r.describes...)
+				return r.took
+			}
+		}
+		runs := []func(){
+			func() {
+				dir := b.TempDir()
+				job := writeJob(b, dir, fmt.Sprintf("name: spawn\narray: %d\ncommand: [/bin/true]\nresources: {cpu: 1, memory: 64MiB}\n", children))
+				native.add(func() time.Duration {
+					return timed(b, dir, "", bin, "run", "-j", strconv.Itoa(runtime.NumCPU()), "-o", "json", job)
+				})
+			},
+			func() { quiet.add(throughEndpoint(false)) },
+			func() { polled.add(throughEndpoint(true)) },
+		}
+		for turn := 0; b.Loop(); turn++ {
+			for i := range runs { // who goes first changes: the second finds a warmer machine
+				runs[(i+turn)%len(runs)]()
+			}
+		}
+		var polledFor time.Duration
+		for _, d := range polled.wall {
+			polledFor += d
+		}
+		b.ReportMetric(ms(slices.Max(submits)), "submit-max-ms")
+		b.ReportMetric(median(native.wall).Seconds(), "run-s")
+		for name, times := range map[string]runTimes{"endpoint": quiet, "polled": polled} {
+			b.ReportMetric(median(times.wall).Seconds()/median(native.wall).Seconds(), name+"/run")
+			b.ReportMetric(median(times.cpu).Seconds()/median(native.cpu).Seconds(), name+"/run-cpu")
+		}
+		b.ReportMetric(float64(len(describes))/polledFor.Seconds(), "describes/s")
+		b.ReportMetric(ms(median(describes)), "describe-p50-ms")
+		b.ReportMetric(ms(percentile(describes, 0.99)), "describe-p99-ms")
+		b.ReportMetric(median(native.cpu).Seconds(), "run-cpu-s")
+	})
+}
+
+// runTimes has the times of several runs. CPU time is that of this process and of all that it has started.
+type runTimes struct{ wall, cpu []time.Duration }
+
+func (t *runTimes) add(run func() time.Duration) {
+	withChildren := func() time.Duration {
+		var u syscall.Rusage
+		_ = syscall.Getrusage(syscall.RUSAGE_CHILDREN, &u) // fails for bad arguments only
+		return cpuTime() + time.Duration(u.Utime.Nano()+u.Stime.Nano())
+	}
+	before := withChildren()
+	t.wall = append(t.wall, run())
+	t.cpu = append(t.cpu, withChildren()-before)
+}
+
+// awsArrayRun is what one array through the endpoint has taken.
+type awsArrayRun struct {
+	submit, took time.Duration
+	describes    []time.Duration
+}
+
+func runAWSArray(b *testing.B, bin string, children int, poll bool) (r awsArrayRun) {
+	b.Helper()
+	e := startEndpoint(b, bin)
+	defer e.stop()
+	e.mustCall("registerjobdefinition", `{"jobDefinitionName":"true","type":"container","containerProperties":{"image":"host","command":["/bin/true"],
+		"resourceRequirements":[{"type":"VCPU","value":"1"},{"type":"MEMORY","value":"64"}]}}`, &struct{}{})
+
+	begin := time.Now()
+	var job struct{ JobID string }
+	e.mustCall("submitjob", fmt.Sprintf(`{"jobName":"spawn","jobQueue":"default","jobDefinition":"true","arrayProperties":{"size":%d}}`, children), &job)
+	r.submit = time.Since(begin)
+	stopPolling := func() []time.Duration { return nil }
+	if poll {
+		stopPolling = e.pollChildren(job.JobID, children)
+	}
+	var parent struct {
+		Jobs [1]struct{ Status, StatusReason string }
+	}
+	for range time.Tick(parentPollInterval) {
+		if e.mustCall("describejobs", `{"jobs":["`+job.JobID+`"]}`, &parent); parent.Jobs[0].Status != "PENDING" {
+			break
+		}
+	}
+	r.took = time.Since(begin)
+	r.describes = stopPolling()
+	if parent.Jobs[0].Status != "SUCCEEDED" {
+		b.Fatalf("the array has ended as %v", parent.Jobs[0])
+	}
+	return r
+}
+
+// awsEndpoint is a `volley dev --http` and a client of it.
+type awsEndpoint struct {
+	b      *testing.B
+	dev    *exec.Cmd
+	url    string
+	key    aws.Credentials
+	signer *v4.Signer
+	http   *http.Client
+}
+
+func startEndpoint(b *testing.B, bin string) *awsEndpoint {
+	b.Helper()
+	check := func(err error) {
+		b.Helper()
+		if err != nil {
+			b.Fatal(err)
+		}
+	}
+	dir := b.TempDir()
+	command := func(args ...string) *exec.Cmd {
+		cmd := exec.CommandContext(b.Context(), bin, args...)
+		cmd.Dir, cmd.Env = dir, append(os.Environ(), "XDG_CONFIG_HOME="+dir)
+		return cmd
+	}
+	e := &awsEndpoint{
+		b: b, dev: command("dev", "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "-j", strconv.Itoa(runtime.NumCPU())),
+		signer: v4.NewSigner(), http: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: describesPerSecond, DisableCompression: true}},
+	}
+	out, err := e.dev.StdoutPipe()
+	check(err)
+	check(e.dev.Start())
+	_, err = bufio.NewReader(out).ReadString('\n') // it serves
+	check(err)
+	script, err := command("aws", "env", "--shell", "sh").Output()
+	check(err)
+	env := map[string]string{}
+	for line := range strings.Lines(string(script)) {
+		name, value, _ := strings.Cut(strings.TrimPrefix(line, "export "), "=")
+		env[name] = strings.Trim(value, "'\n")
+	}
+	e.url, e.key = env["AWS_ENDPOINT_URL"], aws.Credentials{AccessKeyID: env["AWS_ACCESS_KEY_ID"], SecretAccessKey: env["AWS_SECRET_ACCESS_KEY"]}
+	return e
+}
+
+func (e *awsEndpoint) stop() {
+	e.http.CloseIdleConnections()
+	_ = e.dev.Process.Signal(os.Interrupt)
+	_ = e.dev.Wait() // its status is that of the signal
+}
+
+// call makes one call without retries, and copies the answer to w.
+func (e *awsEndpoint) call(operation, body string, w io.Writer) error {
+	request, err := http.NewRequestWithContext(e.b.Context(), http.MethodPost, e.url+"/v1/"+operation, strings.NewReader(body))
+	if err != nil {
+		return err
+	}
+	hash := sha256.Sum256([]byte(body))
+	if err := e.signer.SignHTTP(request.Context(), e.key, request, hex.EncodeToString(hash[:]), "batch", "us-east-1", time.Now()); err != nil {
+		return err
+	}
+	response, err := e.http.Do(request)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		text, _ := io.ReadAll(response.Body)
+		return fmt.Errorf("%s: %s: %s", operation, response.Status, text)
+	}
+	_, err = io.Copy(w, response.Body)
+	return err
+}
+
+func (e *awsEndpoint) mustCall(operation, body string, response any) {
+	e.b.Helper()
+	var answer bytes.Buffer
+	err := e.call(operation, body, &answer)
+	if err == nil {
+		err = json.Unmarshal(answer.Bytes(), response)
+	}
+	if err != nil {
+		e.b.Fatal(err)
+	}
+}
+
+// pollChildren describes all children in turn, at a fixed rate whether or not earlier calls have been answered.
+// stop returns how long the calls took.
+func (e *awsEndpoint) pollChildren(job string, children int) (stop func() []time.Duration) {
+	requests := make([]string, children/idsPerDescribe)
+	for n := range requests {
+		ids := make([]string, idsPerDescribe)
+		for i := range ids {
+			ids[i] = job + ":" + strconv.Itoa(n*idsPerDescribe+i)
+		}
+		requests[n] = `{"jobs":["` + strings.Join(ids, `","`) + `"]}`
+	}
+	var mu sync.Mutex
+	var took []time.Duration
+	var calls sync.WaitGroup
+	done := make(chan struct{})
+	calls.Go(func() {
+		for n, start := 0, time.Now(); ; n++ {
+			calls.Go(func() {
+				begin := time.Now()
+				if err := e.call("describejobs", requests[n%len(requests)], io.Discard); err != nil {
+					e.b.Error(err)
+				}
+				d := time.Since(begin)
+				mu.Lock()
+				defer mu.Unlock()
+				took = append(took, d)
+			})
+			select {
+			case <-done:
+				return
+			case <-time.After(time.Until(start.Add(time.Duration(n+1) * time.Second / describesPerSecond))):
+			}
+		}
+	})
+	return func() []time.Duration {
+		close(done)
+		calls.Wait()
+		var all struct{ Jobs []struct{ Status string } }
+		if e.mustCall("describejobs", requests[0], &all); len(all.Jobs) != idsPerDescribe {
+			e.b.Errorf("%d of %d children are described", len(all.Jobs), idsPerDescribe)
+		}
+		return took
+	}
+}
