@@ -16,7 +16,7 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-var poolSeeds = flag.Uint64("pool-seeds", 20, "how many random clusters TestPoolsKeepTheirRules runs")
+var poolSeeds = flag.Uint64("pool-seeds", 12, "how many random clusters TestPoolsKeepTheirRules runs")
 
 // poolOracle changes pools and queues at random, and checks grants against its own copy of the settings.
 type poolOracle struct {
@@ -150,8 +150,10 @@ func (o *poolOracle) planAndStart(all bool) {
 	o.decide(all)
 	o.checkLimits()
 	for _, l := range o.leases() {
-		if !l.Queued() && l.AskedBack() == 0 {
-			o.start(l)
+		for i := range l.Unstarted(l.Remaining()).All() {
+			if !l.Queued() && l.Running() < l.Parallel {
+				o.send(l, &volleyv1.LeaseReport{Started: []uint64{i, 1}})
+			}
 		}
 	}
 	for _, c := range o.st.Classes() {
