@@ -28,7 +28,8 @@ func References(text string, values map[string]string) []Reference {
 		}
 		from := at + found
 		at = from + len(ReferencePrefix)
-		rest, length := text[at:], 0
+		rest, _, _ := strings.Cut(text[at:], ReferencePrefix) // Ref::aRef::b is two
+		length := 0
 		for length < len(rest) && isWordByte(rest[length]) {
 			length++
 		}

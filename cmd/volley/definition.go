@@ -89,7 +89,11 @@ func registerDefinition(ctx context.Context, a *app, from *jobSource) (err error
 	for _, name := range requiredParameters(d) {
 		next += " --param " + name + "=…"
 	}
-	_, err = fmt.Fprintf(a.out, "definition %s registered\nnext: %s\n", definition.ID(d), next)
+	files := inputNames(d.GetSpec().GetInputs())
+	if files != "" {
+		files = ", with " + files
+	}
+	_, err = fmt.Fprintf(a.out, "definition %s registered%s\nnext: %s\n", definition.ID(d), files, next)
 	return err
 }
 

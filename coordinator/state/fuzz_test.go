@@ -133,6 +133,12 @@ func sharingSeed(f *testing.F, s *State) []byte {
 	})
 	keep(&journalv1.KeepRoom{Job: multi, Rooms: []*journalv1.KeptRoom{{Worker: worker.Num, Count: 2, Numbers: []uint32{0, 1}}}})
 	keep(&journalv1.KeepRoom{Job: urgent, Rooms: []*journalv1.KeptRoom{{Worker: worker.Num}}})
+	for _, e := range []*journalv1.Entry{
+		registerDefinition("d"), registerDefinition("d"), tagsChange(volleyv1.ResourceKind_RESOURCE_KIND_DEFINITION, "d:1", "a"), deregisterDefinition("d:2", 0),
+		purgeDefinitions(1), tagsChange(volleyv1.ResourceKind_RESOURCE_KIND_JOB, "1", "a b"), tagsChange(volleyv1.ResourceKind_RESOURCE_KIND_QUEUE, "default", "a"),
+	} {
+		add(e)
+	}
 	add(&journalv1.Entry{Op: &journalv1.Entry_QuotaDelete{QuotaDelete: GroupSubject("g").Proto()}})
 	data, err := proto.Marshal(batch)
 	if err != nil {

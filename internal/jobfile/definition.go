@@ -128,6 +128,9 @@ func overrideSettings(spec *volleyv1.JobSpec, set []string) error {
 			return flagError("--set", setting, "the definition is a sweep, a map or a multi-node job, which cannot be an array", "")
 		}
 		before := &volleyv1.JobSpec{Resources: spec.GetResources(), Placement: spec.GetPlacement(), Retry: spec.GetRetry(), Labels: spec.GetLabels()}
+		if key == "dependsOn" { // reading appends
+			spec.DependsOn = nil
+		}
 		if readFields(d, root, "", jobFields, spec); d.failed() {
 			return d.error()
 		}

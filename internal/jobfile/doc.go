@@ -12,6 +12,9 @@
 // of large files, environments and images, in the user's cache directory, and
 // for a map a temporary file that lasts until Loaded.Data is closed.
 //
+// With Options.Register it also makes a job definition, and [LoadDefinition]
+// makes a job of one without reading any file.
+//
 // Structure. The text becomes a tree of nodes (yaml.go). A decoder fills the
 // spec from the tables of keys (keys.go and a file for each mapping);
 // specChecker and templateChecker check what spans several keys. Then a loader
