@@ -5,9 +5,14 @@ package awsbatch
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"encoding/json"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/volley-batch/volley/internal/awsid"
 	"github.com/volley-batch/volley/internal/lazyregexp"
@@ -61,6 +66,22 @@ func (p *consumableResourceProperties) limitUses() ([]*volleyv1.LimitUse, error)
 		uses = append(uses, use)
 	}
 	return uses, nil
+}
+
+// explainMissingResource rewords the error of a submit for a limit that does not exist, whose name may be
+// unknown to the client; other errors stay as they are.
+func explainMissingResource(err error, spec *volleyv1.JobSpec) error {
+	var p jobProperties
+	if status.Code(err) != codes.InvalidArgument || json.Unmarshal([]byte(spec.GetAws().GetJson()), &p) != nil || p.ConsumableResourceProperties == nil {
+		return err
+	}
+	for _, r := range p.ConsumableResourceProperties.ConsumableResourceList {
+		name := awsid.Name(awsid.ConsumableResource, r.ConsumableResource)
+		if strings.Contains(status.Convert(err).Message(), "there is no limit "+strconv.Quote(limitName(name))) {
+			return clientError("Consumable resource %s does not exist: create it with CreateConsumableResource, or correct the name", name)
+		}
+	}
+	return err
 }
 
 // limitName returns the name of the limit behind a consumable resource. AWS allows more names than Volley:

@@ -124,6 +124,14 @@ func TestJobsWaitForConsumableResource(t *testing.T) {
 		jobs := jobsConsuming(h, "Licence", `{"name": "JOB_STATUS", "values": ["RUNNABLE"]}, {"name": "JOB_NAME", "values": ["WAIT*"]}`)
 		return len(jobs) == 1 && jobs[0].Quantity == 4 && strings.Contains(jobs[0].StatusReason, "a task needs 4 slots and 2 are free; 3 of 5 are held")
 	})
+	for list, text := range map[string]string{
+		`{"consumableResource": "No_Such"}`:                                    "Consumable resource No_Such does not exist",
+		`{"consumableResource": "Licence", "quantity": -1}`:                    "between 0 and",
+		`{"consumableResource": "Licence"}, {"consumableResource": "Licence"}`: "listed twice",
+	} {
+		h.wantError("SubmitJob", `{"jobName": "j", "jobQueue": "default", "jobDefinition": "waiter",
+			"consumableResourcePropertiesOverride": {"consumableResourceList": [`+list+`]}}`, "ClientException", text)
+	}
 	h.wantError("DeleteConsumableResource", `{"consumableResource": "Licence"}`, "ClientException", "jobs that have not ended")
 	open()
 	awaitNative(h, "holder")

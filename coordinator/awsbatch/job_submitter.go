@@ -60,7 +60,7 @@ func (s *jobSubmitter) submitJob(ctx context.Context, call *Call, body []byte) (
 	}
 	response, err := s.api.jobs.SubmitJob(ctx, &volleyv1.SubmitJobRequest{Spec: spec, IdempotencyKey: idempotencyKey(call.InvocationID, body)})
 	if err != nil {
-		return nil, explainShareRefusal(err, r.ShareIdentifier)
+		return nil, explainShareRefusal(explainMissingResource(err, spec), r.ShareIdentifier)
 	}
 	id := awsid.JobID(call.JobPrefix, response.GetJobId())
 	return json.Marshal(submitJobResponse{JobARN: call.ARN(awsid.Job, id), JobName: r.JobName, JobID: id})

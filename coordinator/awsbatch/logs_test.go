@@ -3,16 +3,26 @@
 package awsbatch_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/aws/aws-sdk-go-v2/service/batch"
+	"github.com/aws/aws-sdk-go-v2/service/cloudwatchlogs"
+	"github.com/aws/smithy-go"
+	"google.golang.org/grpc"
+
 	"github.com/volley-batch/volley/internal/awsid"
+	"github.com/volley-batch/volley/internal/objstore"
 	"github.com/volley-batch/volley/internal/waittest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/worker"
 )
 
 type logsResponse struct {
@@ -166,4 +176,71 @@ func TestLogGroupsAndStreams(t *testing.T) {
 	}
 	h.wantError("FilterLogEvents", `{"logGroupName": "/lab", "filterPattern": "{ $.a = 1 }"}`, "InvalidParameterException", "no patterns for JSON")
 	h.wantError("DescribeLogStreams", `{"logGroupName": "/lab", "orderBy": "Size"}`, "InvalidParameterException", "orderBy")
+}
+
+func TestStrangersGetNoLogs(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.startWorker("a")
+	ann, bob := newSDK(h, "ann", "submitter"), newSDK(h, "bob", "submitter")
+	h.invoke("RegisterJobDefinition", `{"jobDefinitionName": "d", "type": "container", "containerProperties": {"image": "host", "vcpus": 1, "memory": 64, "command": ["echo", "secret"]}}`)
+	job, err := ann.batch.SubmitJob(t.Context(), &batch.SubmitJobInput{JobName: new("j"), JobQueue: new("default"), JobDefinition: new("d")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	awaitNative(h, "j")
+	group, stream := new("/aws/batch/job"), "d/default/"+*job.JobId
+	for who, want := range map[*sdk]int{ann: 1, bob: 0} {
+		streams, err := who.logs.DescribeLogStreams(t.Context(), &cloudwatchlogs.DescribeLogStreamsInput{LogGroupName: group})
+		if err != nil || len(streams.LogStreams) != want {
+			t.Errorf("streams: %v, %v; want %d", streams, err, want)
+		}
+		found, err := who.logs.FilterLogEvents(t.Context(), &cloudwatchlogs.FilterLogEventsInput{LogGroupName: group})
+		if err != nil || len(found.Events) != want {
+			t.Errorf("events: %v, %v; want %d", found, err, want)
+		}
+		_, errGet := who.logs.GetLogEvents(t.Context(), &cloudwatchlogs.GetLogEventsInput{LogGroupName: group, LogStreamName: &stream})
+		_, errNamed := who.logs.FilterLogEvents(t.Context(), &cloudwatchlogs.FilterLogEventsInput{LogGroupName: group, LogStreamNames: []string{stream}})
+		for _, err := range []error{errGet, errNamed} {
+			if e, ok := errors.AsType[smithy.APIError](err); who == ann && err != nil || who == bob && (!ok || e.ErrorCode() != "AccessDeniedException") {
+				t.Errorf("by its name, for who gets %d events: %v", want, err)
+			}
+		}
+	}
+}
+
+func TestLogsOutliveTheirNode(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	store, err := objstore.OpenDir(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	withStore := func(c *worker.Config) { c.Store, c.OutputStore = store, "s" }
+	config := worker.Config{DataDir: t.TempDir(), Name: "gone", Dial: func(context.Context) (grpc.ClientConnInterface, io.Closer, error) {
+		return h.conn, io.NopCloser(nil), nil
+	}}
+	withStore(&config)
+	agent, err := worker.New(config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	stopped := make(chan error, 1)
+	go func() { stopped <- agent.Run(ctx) }()
+	id, uuid := submitNative(h, &volleyv1.JobSpec{Name: "j", Command: []string{"seq", "3"}})
+	awaitNative(h, id)
+	request := `{"logGroupName": "/aws/batch/job", "logStreamName": "j/default/` + uuid + `"`
+	first := wantLogs(h, "GetLogEvents", request+`, "startFromHead": true, "limit": 1}`, "1")
+	stop()
+	if err := <-stopped; err != nil {
+		t.Fatal(err)
+	}
+	h.wantError("GetLogEvents", request+"}", "ServiceUnavailableException", "")
+	h.startWorker("other", withStore)
+	waittest.Until(t, "the other worker", func() bool {
+		_, err := h.try("GetLogEvents", request+"}")
+		return err == nil
+	})
+	wantLogs(h, "GetLogEvents", request+`, "nextToken": "`+first.NextForwardToken+`"}`, "2,3")
 }

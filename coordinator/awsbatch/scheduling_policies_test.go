@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/aws/aws-sdk-go-v2/service/batch"
+
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -105,6 +107,10 @@ func TestShareIdentifierIsTheGroup(t *testing.T) {
 	h.wantError("SubmitJob", submit("fair", ""), "ClientException", "shareIdentifier is required")
 	h.wantError("SubmitJob", submit("fair", "a b"), "ClientException", "1 to 255 letters")
 	h.wantError("SubmitJob", submit("default", "a"), "ClientException", "has no scheduling policy")
+	_, err := newSDK(h, "ann", "submitter").batch.SubmitJob(t.Context(), &batch.SubmitJobInput{JobName: new("j"), JobQueue: new("fair"), JobDefinition: new("d"), ShareIdentifier: new("lab")})
+	if !strings.Contains(fmt.Sprint(err), "`volley aws key create` with `--group lab`") {
+		t.Errorf("a key outside the group: %v", err)
+	}
 	h.invoke("SubmitJob", submit("fair", long))
 	r, err := volleyv1.NewJobServiceClient(h.conn).ListJobs(t.Context(), &volleyv1.ListJobsRequest{})
 	if err != nil || len(r.GetJobs()) != 1 {
