@@ -256,6 +256,8 @@ var otherCalls = strings.Fields(`
 	ListQueues PutQueue DeleteQueue ListLimits PutLimit DeleteLimit Permit ListImages PullImage LoadImage RemoveImage
 	ListCoordinators GetCoordinator AddCoordinator RemoveCoordinator TransferLeadership ListGossipKeys ChangeGossipKeys
 	RegisterDefinition GetDefinition ListDefinitions DeregisterDefinition
+	ListPools PutPool DeletePool
+	GetAwsSettings PutAwsSettings CreateAwsKey GetPersonalAwsKey ListAwsKeys RevokeAwsKey PutAwsRecord ListAwsRecords DeleteAwsRecord
 	ListShares PutShare DeleteShare ListQuotas PutQuota DeleteQuota GetSharePolicy PutSharePolicy`)
 
 // privilegedCalls have all of any job, and are for admins or workers.

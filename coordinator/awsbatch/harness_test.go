@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Tests with a coordinator are in the external package, because package coordinator imports awsbatch.
 package awsbatch_test
 
 import (
@@ -28,6 +27,7 @@ const (
 )
 
 // harness is a real coordinator in this process, with the operations on top. All ends with the test.
+// It is in the external package because package coordinator imports awsbatch.
 type harness struct {
 	t      testing.TB
 	server *coordinator.Server
