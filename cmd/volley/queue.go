@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/volley-batch/volley/internal/render"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
@@ -53,6 +54,8 @@ func queueListing(time.Time) render.Listing[*volleyv1.QueueInfo] {
 			{Name: "IDLE GPUS BACK", Cell: func(q queue) string { return idleReclaimText(q.GetQueue()) }},
 			{Name: "TIER", Cell: func(q queue) string { return tierText(q.GetQueue()) }},
 			{Name: "USERS", Cell: func(q queue) string { return queueUsersText(q.GetQueue()) }},
+			{Name: "STATE", Cell: func(q queue) string { return enabledText(q.GetQueue().GetDisabled()) }},
+			{Name: "POOLS", Cell: func(q queue) string { return queuePoolsText(q.GetQueue()) }},
 		},
 	}
 }
@@ -75,6 +78,8 @@ func queueUsersText(q *volleyv1.Queue) string {
 	return cmp.Or(strings.Join(q.GetUsers(), ","), "everybody")
 }
 
+func queuePoolsText(q *volleyv1.Queue) string { return cmp.Or(strings.Join(q.GetPools(), ","), "any") }
+
 // printFields prints names and values in two columns.
 func printFields(a *app, rows [][2]string) error {
 	t := render.Table{Header: []string{"", ""}, Style: a.outStyle(), MaxWidth: a.width(a.out)}
@@ -93,7 +98,11 @@ func idleReclaimText(q *volleyv1.Queue) string {
 	if q.GetGpuIdleReclaimMs() == 0 {
 		return "never"
 	}
-	return "after " + strings.TrimSuffix(durationText(time.Duration(q.GetGpuIdleReclaimMs())*time.Millisecond), "00s")
+	return afterText(q.GetGpuIdleReclaimMs())
+}
+
+func afterText(ms int64) string {
+	return "after " + strings.TrimSuffix(durationText(time.Duration(ms)*time.Millisecond), "00s")
 }
 
 func newQueueShowCommand(a *app) *cobra.Command {
@@ -117,14 +126,17 @@ func printQueue(a *app, q *volleyv1.QueueInfo, format render.Format) error {
 		_, err := fmt.Fprintln(a.out, q.GetQueue().GetName())
 		return err
 	}
-	return printFields(a, [][2]string{
+	return printFields(a, appendTagsField([][2]string{
 		{"queue", q.GetQueue().GetName()},
 		{"jobs", fmt.Sprintf("%d: %s runnable, %d running", q.GetJobs(), render.Plural(q.GetRunnable(), "task"), q.GetRunning())},
 		{"tier", tierText(q.GetQueue())},
 		{"users", queueUsersText(q.GetQueue())},
 		{"CPU tasks on GPU nodes", yesOrNo(q.GetQueue().GetCpuOnGpuNodes())},
 		{"idle GPUs taken back", idleReclaimText(q.GetQueue())},
-	})
+		{"state", enabledText(q.GetQueue().GetDisabled())},
+		{"pools", queuePoolsText(q.GetQueue())},
+		{"blocked jobs cancelled", blockedTimeoutsText(q.GetQueue())},
+	}, q.GetQueue().GetTags()))
 }
 
 // findQueue returns a queue. One without settings or jobs has only its name.
@@ -139,11 +151,17 @@ func findQueue(ctx context.Context, s *session, name string) (*volleyv1.QueueInf
 	return &volleyv1.QueueInfo{Queue: &volleyv1.Queue{Name: name}}, nil
 }
 
+// queueSetOptions are the flags of `volley queue set`.
+type queueSetOptions struct {
+	cpu, noPreempt              bool
+	tier, priority              int32
+	users, pools, cancelBlocked []string
+	idle                        duration
+	onOff                       enableFlags
+}
+
 func newQueueSetCommand(a *app) *cobra.Command {
-	var cpu, noPreempt bool
-	var tier int32
-	var users []string
-	var idle duration
+	var o queueSetOptions
 	c := &cobra.Command{
 		Use:   "set NAME",
 		Short: "Change the settings of a queue",
@@ -152,6 +170,13 @@ given stay as they are.
 
 --tier              jobs of a higher tier go before all jobs of lower tiers, and
                     preempt them unless --no-preempt is set.
+--priority          as in AWS Batch: the same as --tier with --no-preempt.
+--pools             its tasks run in the first of these pools that has room;
+                    --pools '' lets them run on any node.
+--disable           refuse new jobs and reruns. The jobs that it has still run.
+--cancel-blocked    cancel jobs that could not have started for this long even in an
+                    idle cluster, by cause: no-nodes, node-size, pool-limit or
+                    pool-disabled. The list replaces the old one; '': never.
 --users             only these users and @groups may submit to it. The list replaces
                     the old one; --users '' opens the queue to everybody.
 --cpu-on-gpu-nodes  let tasks without GPUs run on GPU nodes. By default they do so
@@ -160,63 +185,92 @@ given stay as they are.
 --gpu-idle-reclaim  stop a task that has not used its GPUs for this long, and queue
                     it again without using up an attempt; the second time it fails.
                     0: never. volley why reports idle tasks either way.`,
-		Example: "  volley queue set urgent --tier 10 --users ann,@ops\n  volley queue set notebooks --gpu-idle-reclaim 30m\n  volley queue set night --cpu-on-gpu-nodes",
-		Args:    cobra.ExactArgs(1),
+		Example: "  volley queue set urgent --tier 10 --users ann,@ops\n  volley queue set notebooks --gpu-idle-reclaim 30m\n  volley queue set night --cpu-on-gpu-nodes\n" +
+			"  volley queue set night --pools steady,spot --cancel-blocked node-size=10m",
+		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			f := cmd.Flags()
-			ofSharing, ofGPUs := f.Changed("tier") || f.Changed("users") || f.Changed("no-preempt"), f.Changed("cpu-on-gpu-nodes") || f.Changed("gpu-idle-reclaim")
-			if !ofSharing && !ofGPUs {
-				return usagef("queue set %s: nothing to set: give --tier, --users, --no-preempt, --cpu-on-gpu-nodes or --gpu-idle-reclaim", args[0])
-			}
-			if d := time.Duration(idle); d != 0 && d < time.Second {
-				return usagef("--gpu-idle-reclaim %v: want at least 1s, or 0 for never", d)
-			}
-			return withSettings(cmd.Context(), a, func(s *session) error {
-				// A coordinator that knows no tiers replaces all settings, so it gets the present ones too.
-				info, err := findQueue(cmd.Context(), s, args[0])
-				if err != nil {
-					return err
-				}
-				q, fields := info.GetQueue(), []string(nil)
-				for _, setting := range []struct {
-					flag, field string
-					set         func()
-				}{
-					{"tier", "tier", func() { q.Tier = tier }},
-					{"users", "users", func() { q.Users = users }},
-					{"no-preempt", "no_preempt", func() { q.NoPreempt = noPreempt }},
-					{"cpu-on-gpu-nodes", "cpu_on_gpu_nodes", func() { q.CpuOnGpuNodes = cpu }},
-					{"gpu-idle-reclaim", "gpu_idle_reclaim_ms", func() { q.GpuIdleReclaimMs = time.Duration(idle).Milliseconds() }},
-				} {
-					if f.Changed(setting.flag) {
-						setting.set()
-						fields = append(fields, setting.field)
-					}
-				}
-				if q, err = s.UpdateQueue(cmd.Context(), q, fields...); err != nil {
-					return err
-				}
-				if len(users) > 0 {
-					warnOfUnknownSubjects(cmd.Context(), a.err, s, quotaSubjects(users, nil)...)
-				}
-				if ofSharing {
-					a.printf("queue %s: tier %s; for %s\n", args[0], tierText(q), queueUsersText(q))
-				}
-				if ofGPUs {
-					a.printf("queue %s: CPU tasks on GPU nodes: %s; idle GPUs taken back: %s\n", args[0], yesOrNo(q.GetCpuOnGpuNodes()), idleReclaimText(q))
-				}
-				return nil
-			})
+			return runQueueSet(cmd.Context(), a, args[0], &o, cmd.Flags())
 		},
 	}
-	c.Flags().Int32Var(&tier, "tier", 0, "a `number` from 0 to 1000; a higher tier goes first")
-	c.Flags().StringSliceVar(&users, "users", nil, "who may submit, as a `list` such as ann,@ops; '': everybody")
-	c.Flags().BoolVar(&noPreempt, "no-preempt", false, "go before lower tiers, but do not preempt them")
+	c.Flags().Int32Var(&o.tier, "tier", 0, "a `number` from 0 up; a higher tier goes first")
+	c.Flags().StringSliceVar(&o.users, "users", nil, "who may submit, as a `list` such as ann,@ops; '': everybody")
+	c.Flags().BoolVar(&o.noPreempt, "no-preempt", false, "go before lower tiers, but do not preempt them")
 	registerFlagCompleter(a, c, "users", offerSubjects)
-	c.Flags().BoolVar(&cpu, "cpu-on-gpu-nodes", false, "let tasks without GPUs run on GPU nodes")
-	c.Flags().Var(&idle, "gpu-idle-reclaim", "take GPUs back from tasks that have not used them for this long, as in 30m; 0: never")
+	c.Flags().BoolVar(&o.cpu, "cpu-on-gpu-nodes", false, "let tasks without GPUs run on GPU nodes")
+	c.Flags().Var(&o.idle, "gpu-idle-reclaim", "take GPUs back from tasks that have not used them for this long, as in 30m; 0: never")
+	c.Flags().Int32Var(&o.priority, "priority", 0, "a `number` from 0 up; a higher priority goes first, and preempts nothing")
+	c.Flags().StringSliceVar(&o.pools, "pools", nil, "where its tasks run, as a `list` in the order of preference; '': on any node")
+	registerFlagCompleter(a, c, "pools", offerListedPools)
+	c.Flags().StringSliceVar(&o.cancelBlocked, "cancel-blocked", nil, "when jobs that cannot start are cancelled, as a `list` such as node-size=10m")
+	o.onOff.register(c, "accept jobs again", "accept no more jobs")
 	c.ValidArgsFunction = completeQueue(a, 1)
 	return c
+}
+
+func runQueueSet(ctx context.Context, a *app, name string, o *queueSetOptions, f *pflag.FlagSet) error {
+	given := func(flags ...string) bool { return slices.ContainsFunc(flags, f.Changed) }
+	ofSharing, ofGPUs := given("tier", "priority", "users", "no-preempt"), given("cpu-on-gpu-nodes", "gpu-idle-reclaim")
+	ofPools := given("pools", "cancel-blocked") || o.onOff.given()
+	switch d := time.Duration(o.idle); {
+	case !ofSharing && !ofGPUs && !ofPools:
+		return usagef("queue set %s: nothing to set: give --tier, --pools, --users or another flag of `volley queue set --help`", name)
+	case d != 0 && d < time.Second:
+		return usagef("--gpu-idle-reclaim %v: want at least 1s, or 0 for never", d)
+	case given("priority") && given("tier", "no-preempt"):
+		return usagef("--priority sets --tier and --no-preempt: give it without them")
+	case given("priority"):
+		o.tier, o.noPreempt = o.priority, true
+	}
+	timeouts, err := parseBlockedTimeouts(o.cancelBlocked)
+	if err := cmp.Or(err, o.onOff.check()); err != nil {
+		return err
+	}
+	return withSettings(ctx, a, func(s *session) error {
+		// A coordinator that knows no tiers replaces all settings, so it gets the present ones too.
+		info, err := findQueue(ctx, s, name)
+		if err != nil {
+			return err
+		}
+		q, fields := info.GetQueue(), []string(nil)
+		for _, setting := range []struct {
+			given bool
+			field string
+			set   func()
+		}{
+			{given("tier", "priority"), "tier", func() { q.Tier = o.tier }},
+			{given("users"), "users", func() { q.Users = o.users }},
+			{given("no-preempt", "priority"), "no_preempt", func() { q.NoPreempt = o.noPreempt }},
+			{given("cpu-on-gpu-nodes"), "cpu_on_gpu_nodes", func() { q.CpuOnGpuNodes = o.cpu }},
+			{given("gpu-idle-reclaim"), "gpu_idle_reclaim_ms", func() { q.GpuIdleReclaimMs = time.Duration(o.idle).Milliseconds() }},
+			{given("pools"), "pools", func() { q.Pools = o.pools }},
+			{o.onOff.given(), "disabled", func() { q.Disabled = o.onOff.disable }},
+			{given("cancel-blocked"), "blocked_timeouts", func() { q.BlockedTimeouts = timeouts }},
+		} {
+			if setting.given {
+				setting.set()
+				fields = append(fields, setting.field)
+			}
+		}
+		if q, err = s.UpdateQueue(ctx, q, fields...); err != nil {
+			return err
+		}
+		if len(o.users) > 0 {
+			warnOfUnknownSubjects(ctx, a.err, s, quotaSubjects(o.users, nil)...)
+		}
+		if len(o.pools) > 0 {
+			warnOfEmptyPools(ctx, a, s, o.pools...)
+		}
+		if ofSharing {
+			a.printf("queue %s: tier %s; for %s\n", name, tierText(q), queueUsersText(q))
+		}
+		if ofGPUs {
+			a.printf("queue %s: CPU tasks on GPU nodes: %s; idle GPUs taken back: %s\n", name, yesOrNo(q.GetCpuOnGpuNodes()), idleReclaimText(q))
+		}
+		if ofPools {
+			a.printf("queue %s: %s; pools: %s; blocked jobs cancelled: %s\n", name, enabledText(q.GetDisabled()), queuePoolsText(q), blockedTimeoutsText(q))
+		}
+		return nil
+	})
 }
 
 func newQueueRmCommand(a *app) *cobra.Command {
