@@ -147,7 +147,7 @@ func TestBadRequestsBecomeTypedExceptions(t *testing.T) {
 	h.invoke("CreateJobQueue", `{"jobQueueName": "off", "state": "DISABLED", "priority": 1, "computeEnvironmentOrder": [{"order": 1, "computeEnvironment": "volley"}]}`)
 
 	_, err := s.batch.SubmitJob(ctx, submitTo("nowhere"))
-	wantClientException(t, err, "nowhere")
+	wantClientException(t, err, "JobQueue "+arnPrefix+"job-queue/nowhere not found.")
 	_, err = s.batch.SubmitJob(ctx, submitTo("off"))
 	wantClientException(t, err, "job-queue/off is DISABLED")
 	large := submitTo("default")

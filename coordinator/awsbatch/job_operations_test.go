@@ -194,7 +194,7 @@ func TestSubmitJobRefusals(t *testing.T) {
 		`"jobName":""`:                           "Job name should match valid pattern",
 		`"jobName":"a b"`:                        "Job name should match valid pattern",
 		`"jobQueue":""`:                          "jobQueue is required",
-		`"jobQueue":"none"`:                      "job-queue/none does not exist",
+		`"jobQueue":"none"`:                      "job-queue/none not found.",
 		`"jobQueue":"off"`:                       "job-queue/off is DISABLED",
 		`"jobDefinition":""`:                     "jobDefinition is required",
 		`"jobDefinition":"sh:2"`:                 "job-definition/sh:2 does not exist",
@@ -420,7 +420,7 @@ func TestListJobs(t *testing.T) {
 	for members, text := range map[string]string{
 		`"jobQueue":""`:                           "Exactly one of",
 		`"arrayJobId":"1"`:                        "Exactly one of",
-		`"jobQueue":"none"`:                       "does not exist",
+		`"jobQueue":"none"`:                       "not found.",
 		`"jobQueue":"","arrayJobId":"1"`:          "not an array job",
 		`"jobQueue":"","multiNodeJobId":"1"`:      "not a multi-node",
 		`"jobQueue":"","arrayJobId":"Test1"`:      "does not exist",
@@ -474,7 +474,7 @@ func TestQueueSnapshotAndWaitingReasons(t *testing.T) {
 		string(u.FairshareUtilization) != `{"activeShareCount":1,"topCapacityUtilization":[{"shareIdentifier":"blue","capacityUsage":`+used+`}]}` {
 		t.Errorf("the utilization is %s", u)
 	}
-	h.wantError("GetJobQueueSnapshot", `{"jobQueue":"none"}`, "ClientException", "does not exist")
+	h.wantError("GetJobQueueSnapshot", `{"jobQueue":"none"}`, "ClientException", "not found.")
 	for status, want := range map[string]string{"": "4 3 2 1", "RUNNING": "1"} {
 		if got := h.list(`"jobQueue":"q","jobStatus":"` + status + `","filters":[{"name":"SHARE_IDENTIFIER","values":["blue"]}]`); got != want {
 			t.Errorf("the share has %q in status %q, want %q", got, status, want)

@@ -136,7 +136,7 @@ func findJobQueue(ctx context.Context, call *Call, api *clients, nameOrARN strin
 	name := awsid.Name(awsid.JobQueue, nameOrARN)
 	queue, err := queueOperations{api}.find(ctx, name)
 	if queue == nil && err == nil {
-		err = clientError("Job queue %.300s does not exist", call.ARN(awsid.JobQueue, name))
+		err = clientError("JobQueue %.300s not found.", call.ARN(awsid.JobQueue, name))
 	}
 	return queue, err
 }
