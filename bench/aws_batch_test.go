@@ -187,8 +187,8 @@ func (e *awsEndpoint) stop() {
 	_ = e.dev.Wait() // its status is that of the signal
 }
 
-// call makes one call without retries, and copies the answer to w.
-func (e *awsEndpoint) call(operation, body string, w io.Writer) error {
+// call makes one call without retries, and appends the response to answer.
+func (e *awsEndpoint) call(operation, body string, answer *bytes.Buffer) error {
 	request, err := http.NewRequestWithContext(e.b.Context(), http.MethodPost, e.url+"/v1/"+operation, strings.NewReader(body))
 	if err != nil {
 		return err
@@ -206,7 +206,8 @@ func (e *awsEndpoint) call(operation, body string, w io.Writer) error {
 		text, _ := io.ReadAll(response.Body)
 		return fmt.Errorf("%s: %s: %s", operation, response.Status, text)
 	}
-	_, err = io.Copy(w, response.Body)
+	answer.Grow(int(response.ContentLength) + bytes.MinRead)
+	_, err = answer.ReadFrom(response.Body)
 	return err
 }
 
@@ -236,12 +237,16 @@ func (e *awsEndpoint) pollChildren(job string, children int) (stop func() []time
 	var mu sync.Mutex
 	var took []time.Duration
 	var calls sync.WaitGroup
+	answers := sync.Pool{New: func() any { return &bytes.Buffer{} }}
 	done := make(chan struct{})
 	calls.Go(func() {
 		for n, start := 0, time.Now(); ; n++ {
 			calls.Go(func() {
+				answer := answers.Get().(*bytes.Buffer)
+				defer answers.Put(answer)
+				answer.Reset()
 				begin := time.Now()
-				if err := e.call("describejobs", requests[n%len(requests)], io.Discard); err != nil {
+				if err := e.call("describejobs", requests[n%len(requests)], answer); err != nil {
 					e.b.Error(err)
 				}
 				d := time.Since(begin)

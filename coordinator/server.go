@@ -306,9 +306,12 @@ func (s *Server) serveHTTP(ctx context.Context, secrets *secret.Keeper) error {
 	if err != nil {
 		return err
 	}
+	interceptors, _ := s.interceptors(s.trustedAuthentication())
+	direct := newDirectConn(conn, interceptors)
+	s.api.Register(direct)
 	metrics := scrape.New(s.cfg.Logger, &collector{engine: s.engine, dispatch: s.dispatch, version: s.cfg.Version, log: s.cfg.Logger})
 	endpoint := awsbatch.NewEndpoint(awsbatch.EndpointConfig{
-		Conn: conn, Secret: func(k *volleyv1.AwsKey) (string, error) { return auth.AwsSecret(secrets, k) }, BadSignature: s.awsKeys.RecordBadSignature,
+		Conn: direct, Secret: func(k *volleyv1.AwsKey) (string, error) { return auth.AwsSecret(secrets, k) }, BadSignature: s.awsKeys.RecordBadSignature,
 	})
 	s.running.Go(func() {
 		s.http.serve(ctx, metrics, endpoint)
@@ -367,11 +370,7 @@ func (s *Server) release(st *state.State, effects []state.Effect) {
 // this process that does not.
 func (s *Server) serve(outer []net.Listener) {
 	s.inner = bufconn.Listen(innerBuf)
-	var unary grpc.UnaryServerInterceptor
-	var stream grpc.StreamServerInterceptor
-	if s.auth != nil {
-		unary, stream = s.auth.TrustedUnary, s.auth.TrustedStream
-	}
+	unary, stream := s.trustedAuthentication()
 	own := s.newGRPC(unary, stream)
 	s.running.Go(func() { _ = own.Serve(s.inner) })
 	if len(outer) == 0 {
@@ -397,25 +396,45 @@ func (s *Server) serve(outer []net.Listener) {
 	}
 }
 
-// newGRPC creates a server. Calls for the leader are forwarded after
-// authentication.
-func (s *Server) newGRPC(unary grpc.UnaryServerInterceptor, stream grpc.StreamServerInterceptor, more ...grpc.ServerOption) *grpc.Server {
+// interceptors returns what every call passes, in order, beginning with its authentication unless that is nil. Calls
+// for the leader are forwarded after authentication.
+func (s *Server) interceptors(unary grpc.UnaryServerInterceptor, stream grpc.StreamServerInterceptor) (unaries []grpc.UnaryServerInterceptor, streams []grpc.StreamServerInterceptor) {
+	add := func(u grpc.UnaryServerInterceptor, s grpc.StreamServerInterceptor) {
+		unaries, streams = append(unaries, u), append(streams, s)
+	}
 	if unary != nil {
-		more = append(more, grpc.ChainUnaryInterceptor(unary), grpc.ChainStreamInterceptor(stream))
+		add(unary, stream)
 	}
 	if s.http != nil {
-		more = append(more, grpc.ChainUnaryInterceptor(s.http.addURL))
+		unaries = append(unaries, s.http.addURL)
 	}
 	if s.peers.forward != nil {
-		more = append(more, grpc.ChainUnaryInterceptor(s.peers.forward.Unary()), grpc.ChainStreamInterceptor(s.peers.forward.Stream()))
+		add(s.peers.forward.Unary(), s.peers.forward.Stream())
 	}
 	// Also without Config.HTTP: other coordinators may have it.
-	more = append(more, grpc.ChainUnaryInterceptor(s.awsKeys.Unary), grpc.ChainStreamInterceptor(s.awsKeys.Stream))
+	add(s.awsKeys.Unary, s.awsKeys.Stream)
+	if s.auth != nil {
+		// Last, because forwarded calls are audited by the leader.
+		add(s.auth.Auditor.GuardUnary, s.auth.Auditor.GuardStream)
+	}
+	return unaries, streams
+}
+
+// trustedAuthentication returns the authentication of callers within this process; nil without certificates.
+func (s *Server) trustedAuthentication() (grpc.UnaryServerInterceptor, grpc.StreamServerInterceptor) {
+	if s.auth == nil {
+		return nil, nil
+	}
+	return s.auth.TrustedUnary, s.auth.TrustedStream
+}
+
+// newGRPC creates a server with an authentication, which may be nil.
+func (s *Server) newGRPC(unary grpc.UnaryServerInterceptor, stream grpc.StreamServerInterceptor, more ...grpc.ServerOption) *grpc.Server {
+	unaries, streams := s.interceptors(unary, stream)
+	more = append(more, grpc.ChainUnaryInterceptor(unaries...), grpc.ChainStreamInterceptor(streams...))
 	keep := s.probe
 	if s.auth != nil {
 		keep.MaxConnectionAge = auth.MaxConnectionAge
-		// Last, because forwarded calls are audited by the leader.
-		more = append(more, grpc.ChainUnaryInterceptor(s.auth.Auditor.GuardUnary), grpc.ChainStreamInterceptor(s.auth.Auditor.GuardStream))
 	}
 	g := grpc.NewServer(append([]grpc.ServerOption{
 		grpc.ForceServerCodecV2(s.guard.Codec()),

@@ -64,6 +64,7 @@ func (e *Endpoint) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		response, err := e.answer(r, &sig, requestID)
 		if err == nil {
 			p.write(w, http.StatusOK, response)
+			reuseResponse(response)
 			return
 		}
 		refusal = toError(err)

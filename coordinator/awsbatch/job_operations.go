@@ -57,7 +57,7 @@ func (o *jobOperations) describeJobs(ctx context.Context, call *Call, body []byt
 	if err != nil {
 		return nil, err
 	}
-	return append(appendList(append(make([]byte, 0, 2<<10), `{"jobs":`...), views, newJobWriter(call).appendDetail), '}'), nil
+	return append(appendList(append(newResponseBuffer(), `{"jobs":`...), views, newJobWriter(call).appendDetail), '}'), nil
 }
 
 type stopJobRequest struct {

@@ -38,6 +38,7 @@ type Keeper struct {
 
 	mu   sync.Mutex
 	aead cipher.AEAD // nil: the key is not loaded yet
+	key  []byte      // for Derive; nil: not loaded yet
 }
 
 // WithKey makes a keeper whose key is known.
@@ -87,11 +88,14 @@ func (k *Keeper) cipher(create bool) (cipher.AEAD, error) {
 func (k *Keeper) Derive(purpose string) ([]byte, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	key, err := k.load(true)
-	if err != nil {
-		return nil, fmt.Errorf("key for secrets: %w", err)
+	if k.key == nil {
+		key, err := k.load(true)
+		if err != nil {
+			return nil, fmt.Errorf("key for secrets: %w", err)
+		}
+		k.key = key
 	}
-	return hkdf.Key(sha256.New, key, nil, purpose, KeySize)
+	return hkdf.Key(sha256.New, k.key, nil, purpose, KeySize)
 }
 
 // Seal encrypts the value of the secret of that name.
