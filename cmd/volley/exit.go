@@ -55,6 +55,7 @@ var exitStatuses = func() map[string][]int {
 		"doctor": {exitOK, exitFailed, exitUsage, exitUnreachable, exitInterrupted}, "node": ofJob, "node drain": ofJob, "node preempt": ofJob, "node resume": ofJob, "node rm": ofJob,
 		"gpu": ofJob, "gpu ls": ofJob, "gpu cordon": ofJob, "gpu uncordon": ofJob, "top": ofJob,
 		"image": ofJob, "image ls": asks, "image pull": asks, "image load": asks, "image rm": ofJob,
+		"definition": ofJob, "definition register": asks, "definition ls": asks, "definition show": ofJob, "definition deregister": ofJob,
 		"queue": ofJob, "queue ls": asks, "queue show": asks, "queue set": asks, "queue rm": ofJob,
 		"share": ofJob, "share ls": asks, "share set": asks, "share rm": ofJob, "share import": asks,
 		"quota": ofJob, "quota ls": asks, "quota set": asks, "quota rm": ofJob, "cluster": asks, "cluster show": asks, "cluster set": asks,

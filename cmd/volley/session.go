@@ -100,10 +100,11 @@ func (s *session) logs(ctx context.Context, ref client.Ref, req *volleyv1.ReadLo
 }
 
 // Submit wraps the client's. With .volley the job records PATH, HOME and the like of this command,
-// because a command in another terminal, with another environment, may run its tasks.
+// because a command in another terminal, with another environment, may run its tasks. A job of AWS Batch
+// gets the worker's, as through the endpoint: only the coordinator knows whether it has an image.
 func (s *session) Submit(ctx context.Context, sub client.Submission) (*volleyv1.SubmitJobResponse, error) {
 	// Protobuf strings must be valid UTF-8.
-	if env := executor.BaseEnv(); s.embedded != nil && utf8.ValidString(strings.Join(env, " ")) {
+	if env := executor.BaseEnv(); s.embedded != nil && sub.Spec.GetAws() == nil && utf8.ValidString(strings.Join(env, " ")) {
 		if sub.Spec.GetContainer() != nil { // an image has its own programs
 			env = slices.DeleteFunc(env, func(v string) bool { return strings.HasPrefix(v, "PATH=") })
 		}
