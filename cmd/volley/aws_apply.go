@@ -173,7 +173,7 @@ func stackError(ctx context.Context, report *awsstack.Report, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	if _, inTemplate := errors.AsType[*cloudformation.Error](err); inTemplate {
+	if _, inTemplate := errors.AsType[*cloudformation.Error](err); inTemplate || errors.Is(err, awsstack.ErrBadName) {
 		return cleanLines(err)
 	}
 	e := &client.Error{Kind: client.Refused, Msg: cleanLines(err).Error(), Err: err}

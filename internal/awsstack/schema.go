@@ -13,7 +13,7 @@ import (
 var shapes = map[string]string{
 	"ComputeEnvironment": `ComputeEnvironmentName Type State ComputeResources:ComputeResources ?UnmanagedvCpus:int ?ServiceRole ?Tags:map
 		?UpdatePolicy:UpdatePolicy ?EksConfiguration:EksConfiguration ?Context ?ReplaceComputeEnvironment:bool`,
-	"ComputeResources": `Type MaxvCpus:int ?MinvCpus:int ?DesiredvCpus:int ?AllocationStrategy ?BidPercentage:int ?Ec2Configuration:[]Ec2Configuration
+	"ComputeResources": `?Type MaxvCpus:int ?MinvCpus:int ?DesiredvCpus:int ?AllocationStrategy ?BidPercentage:int ?Ec2Configuration:[]Ec2Configuration
 		?Ec2KeyPair ?ImageId ?InstanceRole ?InstanceTypes:[] ?LaunchTemplate:LaunchTemplate ?PlacementGroup ?ScalingPolicy:ScalingPolicy
 		?SecurityGroupIds:[] ?SpotIamFleetRole ?Subnets:[] ?Tags:map ?UpdateToLatestImageVersion:bool`,
 	"Ec2Configuration": `ImageType ImageIdOverride ImageKubernetesVersion`,

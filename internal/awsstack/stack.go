@@ -114,12 +114,15 @@ func (s Stack) run(ctx context.Context, work func(*reconciler) error) (*Report, 
 	return r.report, cmp.Or(err, r.save(ctx))
 }
 
+// ErrBadName is in the error for a name that no stack can have.
+var ErrBadName = errors.New("cannot be the name of a stack")
+
 var stackNameRE = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9_-]{0,127}$`)
 
 func (s Stack) open(ctx context.Context, dryRun bool) (*reconciler, error) {
 	name := cmp.Or(s.Name, nameOfFile(s.Source))
 	if !stackNameRE.MatchString(name) {
-		return nil, fmt.Errorf("%.140q cannot be the name of a stack: give --stack 1 to 128 letters, digits, '-' and '_'", name)
+		return nil, fmt.Errorf("%.140q %w: give --stack 1 to 128 letters, digits, '-' and '_'", name, ErrBadName)
 	}
 	records, err := loadRecords(ctx, s.Records)
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/awsid"
 	"github.com/volley-batch/volley/internal/cloudformation"
 )
 
@@ -69,6 +70,14 @@ func evaluateResource(t *cloudformation.Template, e *cloudformation.Evaluator, s
 	delete(w.request, "resourceRetentionPolicy")
 	delete(w.request, "replaceComputeEnvironment")
 
+	// Spot or not makes no difference here, but clients need a type.
+	if resources, given := w.request["computeResources"].(object); given && resources["type"] == nil {
+		resources["type"] = "EC2"
+	}
+	// Templates in use have "Container".
+	if kind, given := w.request["type"].(string); given && w.kind.kind == awsid.JobDefinition {
+		w.request["type"] = strings.ToLower(kind)
+	}
 	nameMember := property{name: w.kind.nameProperty}.apiName()
 	if w.name, _ = w.request[nameMember].(string); w.name == "" {
 		w.name = generatedName(stack, r.ID)
