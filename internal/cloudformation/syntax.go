@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -211,14 +212,14 @@ func (c *yamlConverter) convertMap(n *yaml.Node, depth int) (*Value, error) {
 			sources = value.Items
 		}
 		// Of several sources the first wins, so it comes last.
-		for j := len(sources) - 1; j >= 0; j-- {
-			if sources[j].Kind != Map {
+		for _, source := range slices.Backward(sources) {
+			if source.Kind != Map {
 				return nil, errorAt(key.Line, "<< takes a mapping or a list of mappings")
 			}
-			if c.merged += 1 + len(sources[j].Members); c.merged > maxMerged {
+			if c.merged += 1 + len(source.Members); c.merged > maxMerged {
 				return nil, errorAt(key.Line, "aliases expand to more than %d members", maxMerged)
 			}
-			inherited = append(inherited, sources[j].Members...)
+			inherited = append(inherited, source.Members...)
 		}
 	}
 	return &Value{Kind: Map, Line: n.Line, Members: lastOfEachKey(append(inherited, own...))}, nil
