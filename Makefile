@@ -102,7 +102,7 @@ PROCESS_TESTS := ./internal/e2e/... ./cmd/volley ./internal/nemesis/survive ./in
 SERIAL_TESTS := ./coordinator/sim/... ./internal/treetest ./sharding ./examples ./examples/digits ./examples/images \
 	$(addprefix ./coordinator/,state scheduler starttime permit rpccode imageshare) \
 	$(addprefix ./worker/,core multinode proctree script selfreport spool) \
-	$(addprefix ./internal/,clock doctor export idempotency image/imagespec jobfile project ratespec rows table render results robots spacing systemd text usage)
+	$(addprefix ./internal/,awsstack clock cloudformation doctor export idempotency image/imagespec jobfile project ratespec rows table render results robots spacing systemd text usage)
 
 # All others, the longest first so that none of them runs alone at the end.
 CONCURRENT_TESTS = ./coordinator ./worker ./internal/nemesis ./worker/checkpoint ./coordinator/journal ./coordinator/dispatch \
@@ -168,6 +168,7 @@ test-long: test-programs ## Run the tests that make test keeps short with all th
 	$(LONG_TEST) ./coordinator/sim/sharesim -run TestTable -v -args -full
 	$(LONG_TEST) ./coordinator/starttime -run TestCoverage -v -args -days 4 -seeds 3
 	$(LONG_TEST) ./coordinator/scheduler -run TestPreemptionKeepsItsRules -args -preemption-seeds 1000
+	$(LONG_TEST) ./coordinator/awsbatch -run TestStackGoesOnAfterAnyFailure -args -stack-stride 1
 	$(LONG_TEST) ./coordinator/permit ./worker/checkpoint ./worker/output -args -seeds 300
 	$(LONG_TEST) ./internal/objstore ./internal/objstore/s3store -args -objstore.full
 	$(LONG_TEST) ./internal/nemesis -run 'TestNemesis$$'
