@@ -336,7 +336,7 @@ func TestQueues(t *testing.T) {
 	if len(got) != 2 || got[0].GetQueue().GetName() != "day" || got[0].GetJobs() != 1 || got[0].GetRunning()+got[0].GetRunnable() != 5 || got[0].GetRunning() == 0 {
 		t.Errorf("%v", got)
 	}
-	want := &volleyv1.QueueInfo{Queue: &volleyv1.Queue{Name: "night", CpuOnGpuNodes: true, GpuIdleReclaimMs: 600_000}}
+	want := &volleyv1.QueueInfo{Queue: &volleyv1.Queue{Name: "night", CpuOnGpuNodes: true, GpuIdleReclaimMs: 600_000}, Configured: true}
 	if diff := cmp.Diff(want, got[len(got)-1], protocmp.Transform()); diff != "" {
 		t.Error(diff)
 	}

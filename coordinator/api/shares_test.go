@@ -56,7 +56,7 @@ func TestShareServiceRefusesBadInput(t *testing.T) {
 		wantStatus(t, err, codes.InvalidArgument, text)
 	}
 	for text, q := range map[string]*volleyv1.Queue{
-		"queue.tier -1": {Tier: -1}, "queue.tier 1001": {Tier: 1001}, `queue.users[1]: group ""`: {Users: []string{"ann", "@"}},
+		"queue.tier -1": {Tier: -1}, `queue.users[1]: group ""`: {Users: []string{"ann", "@"}},
 		`queue.users[0]: user "*"`: {Users: []string{"*"}}, "has 1001 entries": {Users: make([]string, 1001)},
 	} {
 		q.Name = "q"

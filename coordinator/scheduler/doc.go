@@ -89,6 +89,12 @@
 // With SharePolicy.compute_reservation, classes without GPUs are held back while the reserve is all that is
 // free, unless their group holds nothing.
 //
+// # Pools
+//
+// The limit of a pool is one more bound beside the quotas of a job, so the quotaKeeper keeps it, and preemption
+// frees it. All code that looks for room handles a job in one pool. A job whose queue has several is passed to it
+// once for each, in their order, as a state.Job.InPool; see poolKeeper. Room that is reserved for it may be in any.
+//
 // # Multi-node jobs
 //
 // A multi-node job is granted as a whole or not at all, so two of them cannot deadlock by

@@ -35,7 +35,7 @@
 // In a third of the runs, workers have devices that fail, recover and are
 // cordoned, and jobs ask for them. In a quarter, limits are created, reserved
 // and deleted. In a quarter, only coordinators fail. In half, jobs have several
-// users, groups and queues, whose weights, quotas and tiers change.
+// users, groups and queues, whose weights, quotas, tiers and pools change.
 //
 // In an eighth, bursts of short separate jobs are queued for the slots of workers.
 //
@@ -69,7 +69,7 @@
 //   - No task runs twice under one lease, and its leases have growing numbers.
 //   - Capacity, devices, parallelism and concurrency are respected.
 //   - Leases that share a slot run one at a time.
-//   - No grant or submit goes beyond a quota.
+//   - No grant or submit goes beyond a quota or the limit of a pool.
 //   - A worker that is declared lost was really unreachable, and starts nothing
 //     under its lost leases, even if it was never told.
 //   - A task runs again only if its previous execution failed or can never be

@@ -150,6 +150,8 @@ type Stats struct {
 	// Accounts counts the comparisons of several users' accounts with those of the replica, and AtQuota the
 	// grants and submits that used up a quota.
 	Accounts, AtQuota int
+	// AtPoolLimit counts the grants that used up the limit of a pool.
+	AtPoolLimit int
 }
 
 // Failure is a broken promise, with what led to it.
@@ -250,6 +252,7 @@ type sim struct {
 	devices  *devices
 	limits   *limits
 	sharing  *sharing
+	pools    *pools
 	// calm: the faults have stopped.
 	calm     bool
 	calmAt   int64
@@ -276,7 +279,7 @@ func newSim(opts Options) *sim {
 	}
 	s.injector = &injector{sim: s}
 	s.injector.setFaults()
-	s.devices, s.limits, s.sharing = newDevices(s), newLimits(s), newSharing(s)
+	s.devices, s.limits, s.sharing, s.pools = newDevices(s), newLimits(s), newSharing(s), newPools(s)
 	s.injector.pauses, s.leaderLease, s.slower = s.scenario != nil || s.chance(0.7), s.scenario != nil || s.chance(0.8) || opts.Only == FaultsOfCoordinators, 1
 	s.trace = make([]traced, cmp.Or(opts.TraceLen, 80))
 	if s.chance(0.03) {
@@ -331,6 +334,7 @@ func (s *sim) setUp() {
 	s.devices.start()
 	s.limits.start()
 	s.sharing.start()
+	s.pools.start()
 }
 
 // step runs the next event; false: the run is over.
@@ -446,6 +450,7 @@ func (s *Stats) Add(o Stats) {
 	s.Queued += o.Queued
 	s.Accounts += o.Accounts
 	s.AtQuota += o.AtQuota
+	s.AtPoolLimit += o.AtPoolLimit
 }
 
 func (s *sim) worker(node string) *worker {

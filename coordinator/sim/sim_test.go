@@ -130,6 +130,7 @@ func TestSimulation(t *testing.T) {
 		{"uses of leases", total.Uses, per / 4},
 		{"comparisons of accounts", total.Accounts, per},
 		{"quotas that were used up", total.AtQuota, per},
+		{"limits of pools that were used up", total.AtPoolLimit, per / 2},
 		{"checkpoints", total.Saves, 10 * per},
 		{"executions of queued leases", total.Queued, per},
 		{"checkpoints of zombies", total.LateSaves, per / 5},

@@ -70,13 +70,14 @@ func (t *truth) noteCommitted(c *coord, i uint64, r rec) {
 	var all []state.Effect
 	for _, e := range b.GetEntries() {
 		s.oracle.beforeApply(e)
-		use := s.sharing.useUnderQuotas(e)
+		use, inPool := s.sharing.useUnderQuotas(e), s.pools.useBy(e)
 		_, effects, err := t.replica.Apply(e)
 		if err != nil {
 			s.failf("a replay refuses an entry that the leader took: %v: %v", e, err)
 			return
 		}
 		s.sharing.checkQuotas(e, use)
+		s.pools.checkGrant(e, inPool)
 		t.events.afterApply(t.replica)
 		s.oracle.checkpoints.afterApply(t.replica, e, effects)
 		for _, e := range effects {
