@@ -168,6 +168,7 @@ test-long: test-programs ## Run the tests that make test keeps short with all th
 	$(LONG_TEST) ./coordinator/sim/sharesim -run TestTable -v -args -full
 	$(LONG_TEST) ./coordinator/starttime -run TestCoverage -v -args -days 4 -seeds 3
 	$(LONG_TEST) ./coordinator/scheduler -run TestPreemptionKeepsItsRules -args -preemption-seeds 1000
+	$(LONG_TEST) ./coordinator/scheduler -run TestPoolsKeepTheirRules -args -pool-seeds 1000
 	$(LONG_TEST) ./coordinator/awsbatch -run TestStackGoesOnAfterAnyFailure -args -stack-stride 1
 	$(LONG_TEST) ./coordinator/permit ./worker/checkpoint ./worker/output -args -seeds 300
 	$(LONG_TEST) ./internal/objstore ./internal/objstore/s3store -args -objstore.full
