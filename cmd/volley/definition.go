@@ -85,15 +85,15 @@ func registerDefinition(ctx context.Context, a *app, from *jobSource) (err error
 		_, err = fmt.Fprintln(a.out, definition.ID(d))
 		return err
 	}
-	next := "volley submit --definition " + d.GetName()
+	next := []string{"volley submit --definition", d.GetName()}
 	for _, name := range requiredParameters(d) {
-		next += " --param " + name + "=…"
+		next = append(next, "--param", name+"=…")
 	}
 	files := inputNames(d.GetSpec().GetInputs())
 	if files != "" {
 		files = ", with " + files
 	}
-	_, err = fmt.Fprintf(a.out, "definition %s registered%s\nnext: %s\n", definition.ID(d), files, next)
+	_, err = fmt.Fprintf(a.out, "definition %s registered%s\nnext: %s\n", definition.ID(d), files, strings.Join(next, " "))
 	return err
 }
 

@@ -64,7 +64,7 @@ func TestDefinitionsAreValidated(t *testing.T) {
 func TestListDefinitions(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, engine.Options{})
-	for _, name := range strings.Fields("b a ab a a b") {
+	for name := range strings.FieldsSeq("b a ab a a b") {
 		wantStatus(t, c.registerDefinition(&volleyv1.Definition{Name: name, Spec: &volleyv1.JobSpec{Run: "true"}}), codes.OK)
 	}
 	wantStatus(t, c.deregisterDefinition("a:3"), codes.OK)

@@ -66,7 +66,7 @@ func TestDefinitionsReadBack(t *testing.T) {
 func TestDescribeJobDefinitions(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
-	for _, name := range strings.Fields("a a a a a b") {
+	for name := range strings.FieldsSeq("a a a a a b") {
 		h.registerSmallest(name)
 	}
 	for _, id := range []string{"a:2", arnPrefix + "job-definition/a:5", "a:2", "unknown:1"} {

@@ -136,7 +136,7 @@ func (t specText) bind(values map[string]string) (err error) {
 	case foreignScript:
 		for _, r := range sharding.References(*t.text, values) {
 			if _, ok := values[r.Name]; ok {
-				return fmt.Errorf("Ref::%s cannot be quoted in a script that is not for sh: give it to a variable in `env`, and read that", r.Name)
+				return fmt.Errorf("%s cannot be quoted in a script that is not for sh: give it to a variable in `env`, and read that", (*t.text)[r.From:r.To])
 			}
 		}
 	}
