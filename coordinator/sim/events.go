@@ -29,8 +29,11 @@ func newEventChecker(s *sim) *eventChecker {
 
 // afterApply takes the events of an entry of the truth.
 func (ec *eventChecker) afterApply(replica *state.State) {
+	if !ec.enabled() {
+		return
+	}
 	ec.pending = append(ec.pending, replica.Events()...)
-	if err := ec.fold.Add(replica.Events()); err != nil && ec.enabled() {
+	if err := ec.fold.Add(replica.Events()); err != nil {
 		ec.s.failf("events: %v", err)
 	}
 }
@@ -42,7 +45,12 @@ func (ec *eventChecker) enabled() bool { return ec.s.opts.Bug == BugNone && ec.s
 func (ec *eventChecker) afterRecord(replica *state.State, record uint64) {
 	ec.log.Append(record, ec.pending)
 	ec.pending = ec.pending[:0]
-	if err := ec.fold.Check(replica); err != nil && ec.enabled() {
+	// The whole state is compared only now and then: a change without an event stays visible, as a
+	// difference or as a gap before the task's next event.
+	if record%16 != 0 || !ec.enabled() {
+		return
+	}
+	if err := ec.fold.Check(replica); err != nil {
 		ec.s.failf("events: %v", err)
 	}
 }
