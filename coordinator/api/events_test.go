@@ -176,7 +176,8 @@ func TestEventsThatAreGone(t *testing.T) {
 	}
 	_, _, err = slow.next(c.Ctx)
 	wantStatus(t, err, codes.OutOfRange, "too slow")
-	for _, err = range client.New(c.Conn).Events(c.Ctx, &volleyv1.ListEventsRequest{After: m.GetPosition()}) {
+	for _, last := range client.New(c.Conn).Events(c.Ctx, &volleyv1.ListEventsRequest{After: m.GetPosition()}) {
+		err = last
 	}
 	if !client.EventsGone(err) || !strings.Contains(err.Error(), "events after "+m.GetPosition()+" are no longer kept") {
 		t.Errorf("resuming: %v", err)
