@@ -289,9 +289,18 @@ func TestHostileCalls(t *testing.T) {
 			if breaks[m.Path] {
 				continue
 			}
+			if role == "" { // a connection without a certificate is cut after anonymousBytes
+				_ = conn.Close()
+				conn = dialTLS(t, b.addr, b.as(role, "h2"))
+			}
 			for range 6 * rounds() {
+				first, second := hostile.Message(rng, m.Input()), hostile.Message(rng, m.Input())
+				var events volleyv1.ListEventsRequest
+				if m.Path == volleyv1.EventService_ListEvents_FullMethodName && proto.Unmarshal(first, &events) == nil && events.GetFollow() {
+					continue // it rightly waits for ever
+				}
 				ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
-				err := hostile.Call(ctx, conn, m, hostile.Message(rng, m.Input()), hostile.Message(rng, m.Input()))
+				err := hostile.Call(ctx, conn, m, first, second)
 				cancel()
 				code := status.Code(err)
 				told[code]++
