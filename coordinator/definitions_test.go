@@ -3,11 +3,11 @@
 package coordinator
 
 import (
+	"fmt"
 	"testing"
 
 	"google.golang.org/grpc/codes"
 
-	"github.com/volley-batch/volley/internal/definition"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -18,9 +18,10 @@ func TestDefinitionsOfColleagues(t *testing.T) {
 	of := func(c *colleague) volleyv1.DefinitionServiceClient {
 		return volleyv1.NewDefinitionServiceClient(c.conn)
 	}
+	idOf := func(d *volleyv1.Definition) string { return fmt.Sprint(d.GetName(), ":", d.GetRevision()) }
 	register := func(c *colleague, spec *volleyv1.JobSpec) (string, error) {
 		r, err := of(c).RegisterDefinition(limit(t), &volleyv1.RegisterDefinitionRequest{Definition: &volleyv1.Definition{Name: "tool", Spec: spec, User: "oli", ByOperator: true}})
-		return definition.ID(r.GetDefinition()), err
+		return idOf(r.GetDefinition()), err
 	}
 	content := []byte("the program of a definition")
 	spec := stuck("tool")
@@ -36,7 +37,7 @@ func TestDefinitionsOfColleagues(t *testing.T) {
 		}
 	}
 	for c, want := range map[*colleague]string{l.owner: "tool:1", l.leader: "tool:1", l.stranger: "tool:2", l.viewer: "tool:2"} {
-		if r, err := of(c).GetDefinition(limit(t), &volleyv1.GetDefinitionRequest{Definition: "tool"}); definition.ID(r.GetDefinition()) != want {
+		if r, err := of(c).GetDefinition(limit(t), &volleyv1.GetDefinitionRequest{Definition: "tool"}); idOf(r.GetDefinition()) != want {
 			t.Errorf("to %s the name means %v, %v; want %s", c, r, err, want)
 		}
 	}
