@@ -114,35 +114,42 @@ func (t *QuotaTable) countNodeSize(j *Job, l *Lease, w *Worker) {
 }
 
 // boundsOf is boundsFor a job in its pool. One that has a choice of pools is in none.
+//
+// The iterators of bounds are each one closure, so that they are inlined and a loop over them allocates nothing.
 func (t *QuotaTable) boundsOf(j *Job, need quotaAmounts) iter.Seq[QuotaBound] {
-	return t.boundsFor(j.User, j.Spec, t.pools.PoolOf(j), need)
+	return func(yield func(QuotaBound) bool) { t.yieldBounds(j.User, j.Spec, t.pools.PoolOf(j), need, yield) }
 }
 
 // boundsFor yields the bounds on the user, group and queue of a job and on a pool, for the resources of which it
 // needs some.
 func (t *QuotaTable) boundsFor(user string, spec *volleyv1.JobSpec, pool string, need quotaAmounts) iter.Seq[QuotaBound] {
-	return func(yield func(QuotaBound) bool) {
-		for of := range subjectsOf(user, spec) {
-			own, fallback := t.quotas[of], t.quotas[Subject{of.Kind, DefaultSubject}]
-			if own == nil && fallback == nil {
+	return func(yield func(QuotaBound) bool) { t.yieldBounds(user, spec, pool, need, yield) }
+}
+
+func (t *QuotaTable) yieldBounds(user string, spec *volleyv1.JobSpec, pool string, need quotaAmounts, yield func(QuotaBound) bool) {
+	for of := range subjectsOf(user, spec) {
+		if len(t.quotas) == 0 {
+			break
+		}
+		own, fallback := t.quotas[of], t.quotas[Subject{of.Kind, DefaultSubject}]
+		if own == nil && fallback == nil {
+			continue
+		}
+		used := t.usedBy(of)
+		for r := range quotaResources {
+			q := own
+			if q == nil || *r.Field(q) == nil {
+				q = fallback
+			}
+			if need[r] == 0 || q == nil || *r.Field(q) == nil || **r.Field(q) == Unlimited {
 				continue
 			}
-			used := t.usedBy(of)
-			for r := range quotaResources {
-				q := own
-				if q == nil || *r.Field(q) == nil {
-					q = fallback
-				}
-				if need[r] == 0 || q == nil || *r.Field(q) == nil || **r.Field(q) == Unlimited {
-					continue
-				}
-				if !yield(QuotaBound{Subject: of, Resource: r, Used: used[r], Max: **r.Field(q), Need: need[r], Quota: q}) {
-					return
-				}
+			if !yield(QuotaBound{Subject: of, Resource: r, Used: used[r], Max: **r.Field(q), Need: need[r], Quota: q}) {
+				return
 			}
 		}
-		t.pools.yieldBounds(pool, need, yield)
 	}
+	t.pools.yieldBounds(pool, need, yield)
 }
 
 func (t *QuotaTable) usedBy(of Subject) (used quotaAmounts) {
@@ -263,12 +270,12 @@ func (t *QuotaTable) cheapestNodeSize(j *Job, g likeNodes) (size nodeSize) {
 // Bounds yields the bounds on running tasks of the job: of its user, then of its group, then of its queue,
 // then of its pool.
 func (t *QuotaTable) Bounds(j *Job) iter.Seq[QuotaBound] {
-	var need quotaAmounts
-	if !t.Empty() {
-		j = t.NextPool(j)
-		need = t.leastNeed(j, leastNodesOf(j))
+	return func(yield func(QuotaBound) bool) {
+		if !t.Empty() {
+			in := t.NextPool(j)
+			t.yieldBounds(in.User, in.Spec, t.pools.PoolOf(in), t.leastNeed(in, leastNodesOf(in)), yield)
+		}
 	}
-	return t.boundsOf(j, need)
 }
 
 // BoundsOnWorker is Bounds if the nodes of the job that have the shape ran on workers like this one. That differs
