@@ -8,6 +8,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"flag"
 	"fmt"
 	"io"
 	"net/http"
@@ -34,11 +35,13 @@ const (
 	parentPollInterval = 25 * time.Millisecond
 )
 
+var awsChildren = flag.Int("aws-children", 10_000, "size of the array of BenchmarkAWSBatchArray, from 100 to 10000")
+
 // BenchmarkAWSBatchArray runs an array of `true` three times: with `volley run`, through the AWS Batch endpoint of a
 // fresh `volley dev`, and through it again while a client polls the children. The client is in this process, on the
 // same CPUs; it signs each call and reads the answer, but does not decode it. Any answer but 200 fails the benchmark.
 func BenchmarkAWSBatchArray(b *testing.B) {
-	children := 10_000
+	children := *awsChildren
 	if testing.Short() {
 		children = 200
 	}

@@ -8,7 +8,10 @@
 //
 // [Endpoint] serves them over HTTP. For each request it asks the leader for the key and the settings,
 // which costs no wait for the engine, verifies the signature, and makes all calls on behalf of that key.
-// One Service is shared by all keys, so it must not cache what only some users may read.
+// One Service is shared by all keys, so a cache must not decide who may read something.
+//
+// Clients poll DescribeJobs, so it is built for speed: jobReader makes one call for all ids, jobTemplate caches
+// as JSON what never changes of a job, jobView says what AWS would say of it, and jobWriter appends the bytes.
 //
 // What a client has sent and Volley has no use for, such as subnets, is kept as JSON with the native
 // object, because clients compare what they read with what they wrote. Where a native setting exists, it

@@ -12,14 +12,6 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// jobDetailJSON returns AWS Batch's JobDetail for a detail with its spec. With a task of an array or of a multi-node
-// job, it is that of the task. A job that waits has no statusReason here, and a multi-node job no attempts.
-func jobDetailJSON(call *Call, d *volleyv1.JobDetail) []byte {
-	job := &describedJob{Job: d.GetJob(), dependsOn: d.GetDependsOn(), template: newJobTemplate(call, d.GetJob(), d.GetSpec())}
-	isPart := d.GetChild() != nil && (job.GetArray() || job.GetMultiNode())
-	return newJobWriter(call).appendDetail(nil, jobView{job: job, task: d.GetChild(), isPart: isPart})
-}
-
 // jobWriter writes the jobs of one response as JSON.
 type jobWriter struct {
 	call *Call

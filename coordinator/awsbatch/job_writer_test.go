@@ -28,6 +28,13 @@ func failedJob(properties string, a *volleyv1.Attempt) *volleyv1.JobDetail {
 	}
 }
 
+// jobDetailJSON returns the JobDetail of a job, or of its task if it has several.
+func jobDetailJSON(call *Call, d *volleyv1.JobDetail) []byte {
+	job := &describedJob{Job: d.GetJob(), dependsOn: d.GetDependsOn(), template: newJobTemplate(call, d.GetJob(), d.GetSpec())}
+	isPart := d.GetChild() != nil && (job.GetArray() || job.GetMultiNode())
+	return newJobWriter(call).appendDetail(nil, jobView{job: job, task: d.GetChild(), isPart: isPart})
+}
+
 // memberAt returns the JSON at a path such as "attempts.0.statusReason", or "".
 func memberAt(t *testing.T, text []byte, path string) string {
 	t.Helper()
