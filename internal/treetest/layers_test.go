@@ -225,7 +225,7 @@ var layers = []layer{
 	{
 		folder: "coordinator", allow: []string{
 			"proto", "sharding", "internal",
-			"coordinator/blob", "coordinator/journal", "coordinator/state", "coordinator/scheduler", "coordinator/permit",
+			"coordinator/blob", "coordinator/journal", "coordinator/state", "coordinator/scheduler", "coordinator/permit", "coordinator/eventlog",
 			"coordinator/engine", "coordinator/rpccode", "coordinator/auth", "coordinator/forward", "coordinator/dispatch", "coordinator/api", "coordinator/awsbatch",
 		},
 		tests:  []string{"client", "worker", "worker/limit", "internal/dataset"},
