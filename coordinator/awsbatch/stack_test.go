@@ -321,7 +321,7 @@ func TestBadStacksChangeNothing(t *testing.T) {
 		{"Image: host", `Image: !Sub "${Role.Uri}:${Subnets2}"`, `t.yaml:17: the template has no parameter or resource "Subnets2"`},
 		{"Image: host", `Image: !Join [":", [!Ref Role, !Select [0, !Ref Subnets]]]`, "t.yaml:17: Job.ContainerProperties.Image needs a resource that is left out: pass --resource Role=VALUE\n" +
 			"t.yaml:17: Job.ContainerProperties.Image needs a parameter that has no value: pass --parameter Subnets=VALUE"},
-		{"Environment: [", "Enviroment: [", `t.yaml:22: Job.ContainerProperties has no property "Enviroment"; it has: Command,`},
+		{"Environment: [", "Environs: [", `t.yaml:22: Job.ContainerProperties has no property "Environs"; it has: Command,`},
 		{"[echo, !Ref Version]", "echo", "t.yaml:18: Job.ContainerProperties.Command must be a list, not a single value"},
 		{`"false"`, "maybe", `t.yaml:20: Job.ContainerProperties.Privileged is "maybe": it must be true or false`},
 		{"Priority: !Ref Version", "Priority: 1.5", `t.yaml:26: Queue.Priority is "1.5": it must be a whole number`},
