@@ -5,8 +5,12 @@ package awsbatch_test
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
+	"github.com/aws/aws-sdk-go-v2/service/batch"
+
+	"github.com/volley-batch/volley/internal/waittest"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -115,6 +119,51 @@ func TestDeletedQueueTerminatesItsJobs(t *testing.T) {
 		job := detail.GetJob()
 		if terminated := job.GetState() == volleyv1.JobState_JOB_STATE_FAILED && job.GetStatusReason() == "JobQueue deleted"; terminated != (i < 2) {
 			t.Errorf("job %d is %s: %s", i, job.GetState(), job.GetStatusReason())
+		}
+	}
+}
+
+func TestRefusedDeleteTerminatesNothing(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.invoke("CreateJobQueue", `{"jobQueueName": "q", "priority": 1, `+onAllNodes+`}`)
+	h.invoke("RegisterJobDefinition", `{"jobDefinitionName": "d", "type": "container", "containerProperties": {"image": "host", "command": ["true"], "vcpus": 1, "memory": 64}}`)
+	ann := newSDK(h, "ann", "submitter").batch
+	job, err := ann.SubmitJob(t.Context(), &batch.SubmitJobInput{JobName: new("j"), JobQueue: new("q"), JobDefinition: new("d")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	h.invoke("UpdateJobQueue", `{"jobQueue": "q", "state": "DISABLED"}`)
+	if _, err := ann.DeleteJobQueue(t.Context(), &batch.DeleteJobQueueInput{JobQueue: new("q")}); err == nil || !strings.Contains(err.Error(), "AccessDeniedException") {
+		t.Errorf("a submitter deletes a queue: %v", err)
+	}
+	if r, err := ann.DescribeJobs(t.Context(), &batch.DescribeJobsInput{Jobs: []string{*job.JobId}}); err != nil || r.Jobs[0].Status != "RUNNABLE" {
+		t.Errorf("her job is %+v, %v", r, err)
+	}
+}
+
+func TestTimeLimitCancelsJobThatExceedsMaxvCpus(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.startWorker("a")
+	h.invoke("CreateComputeEnvironment", `{"computeEnvironmentName": "e", "type": "MANAGED", "computeResources": {"type": "EC2", "maxvCpus": 1}}`)
+	h.invoke("CreateJobQueue", `{"jobQueueName": "q", "priority": 1, "computeEnvironmentOrder": [{"order": 1, "computeEnvironment": "e"}], "jobStateTimeLimitActions":
+		[{"reason": "MISCONFIGURATION:COMPUTE_ENVIRONMENT_MAX_RESOURCE", "state": "RUNNABLE", "maxTimeSeconds": 1, "action": "CANCEL"}]}`)
+	h.invoke("RegisterJobDefinition", `{"jobDefinitionName": "d", "type": "container", "containerProperties": {"image": "host", "command": ["true"], "vcpus": 1, "memory": 256}}`)
+	for cpus, want := range map[int]string{
+		1: "SUCCEEDED",
+		2: "FAILED Canceled by JobStateTimeLimit action due to reason: MISCONFIGURATION:COMPUTE_ENVIRONMENT_MAX_RESOURCE",
+	} {
+		id := h.invoke("SubmitJob", fmt.Sprintf(`{"jobName": "j", "jobQueue": "q", "jobDefinition": "d", "containerOverrides": {"vcpus": %d}}`, cpus))["jobId"]
+		var r struct {
+			Jobs []struct{ Status, StatusReason string }
+		}
+		waittest.Until(t, "the end of the job", func() bool {
+			h.invokeInto(&r, "DescribeJobs", fmt.Sprintf(`{"jobs": [%q]}`, id))
+			return r.Jobs[0].Status == "SUCCEEDED" || r.Jobs[0].Status == "FAILED"
+		})
+		if got := r.Jobs[0].Status + " " + r.Jobs[0].StatusReason; !strings.HasPrefix(got, want) {
+			t.Errorf("with %d vCPUs: %s, want %s", cpus, got, want)
 		}
 	}
 }

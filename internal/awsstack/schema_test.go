@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// The tests with a coordinator are in coordinator/awsbatch/stack_test.go.
 package awsstack
 
 import (
@@ -8,6 +7,8 @@ import (
 	"strings"
 	"testing"
 )
+
+// The tests with a coordinator are in coordinator/awsbatch/stack_test.go.
 
 // A misspelled type would be taken for text.
 func TestShapesAreComplete(t *testing.T) {
