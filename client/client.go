@@ -233,7 +233,7 @@ func (c *Client) Submit(ctx context.Context, s Submission) (*volleyv1.SubmitJobR
 	if err := c.checkKnowsQuantities(ctx, "submit job", s.Spec.GetLimits()); err != nil {
 		return nil, err
 	}
-	if err := c.checkKnowsDefinitions(ctx, "submit job", s.Spec.GetDefinition() != "" || len(s.Spec.GetTags()) > 0 || s.Spec.GetAws() != nil); err != nil {
+	if err := c.checkKnowsDefinitions(ctx, "submit job", s.Spec.GetOrigin().GetDefinition() != "" || len(s.Spec.GetTags()) > 0 || s.Spec.GetAws() != nil); err != nil {
 		return nil, err
 	}
 	if s.Key == "" {

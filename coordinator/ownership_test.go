@@ -190,7 +190,7 @@ func canarySweep() *volleyv1.JobSpec {
 	}
 	return &volleyv1.JobSpec{
 		Name: "train", Command: []string{"train", canary}, Env: []*volleyv1.EnvVar{{Name: "API_KEY", Value: canary}},
-		Definition: canary + ":1", Parameters: []*volleyv1.Label{{Key: canary, Value: canary}}, Tags: []*volleyv1.Tag{{Key: canary, Value: canary}},
+		Origin: &volleyv1.Origin{Definition: canary + ":1", Parameters: []*volleyv1.Label{{Key: canary, Value: canary}}}, Tags: []*volleyv1.Tag{{Key: canary, Value: canary}},
 		SubmitDir: "/" + canary, BaseEnv: []string{"HOME=/" + canary}, Metric: &volleyv1.Metric{Name: "loss", Goal: volleyv1.Goal_GOAL_MIN},
 		Space: &volleyv1.Space{Kind: &volleyv1.Space_Sweep{Sweep: &volleyv1.Sweep{Sampler: volleyv1.Sampler_SAMPLER_GRID, Params: []*volleyv1.Param{
 			{Name: "p", Axis: &volleyv1.Param_Choices{Choices: &volleyv1.Choices{Values: []*volleyv1.Value{value(canary + "0"), value(canary + "1")}}}},
@@ -270,7 +270,7 @@ func TestOwnership(t *testing.T) {
 	l := newLab(t)
 	l.owner.upload(canaryFile)
 	spec := canarySweep()
-	spec.Inputs, spec.Definition = canaryInputs(), canary+":1"
+	spec.Inputs, spec.Origin = canaryInputs(), &volleyv1.Origin{Definition: canary + ":1"}
 	sweep := l.owner.run(spec)
 	single := l.owner.run(&volleyv1.JobSpec{Name: "single", Run: canary, Workdir: "/" + canary})
 	ranks := l.owner.run(&volleyv1.JobSpec{Name: "ranks", Run: canary, MultiNode: &volleyv1.MultiNode{

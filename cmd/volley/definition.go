@@ -195,7 +195,7 @@ func assignments[T interface {
 // addDefinitionFacts adds the definition, the parameters and the tags of a job.
 func addDefinitionFacts(f *facts, d *volleyv1.JobDetail) {
 	f.add("definition", "%s", render.Clean(d.GetJob().GetDefinition()))
-	for _, text := range assignments(d.GetSpec().GetParameters()) {
+	for _, text := range assignments(d.GetSpec().GetOrigin().GetParameters()) {
 		f.add("parameter", "%s", text)
 	}
 	for _, text := range assignments(d.GetJob().GetTags()) {

@@ -47,12 +47,12 @@ type awsJobCompleter struct {
 func (c *awsJobCompleter) complete(ctx context.Context, spec *volleyv1.JobSpec) error {
 	aws := spec.GetAws()
 	if aws == nil {
-		if container := spec.GetContainer(); container == nil || spec.GetDefinition() == "" || len(container.GetImage().GetVariants()) > 0 {
+		if container := spec.GetContainer(); container == nil || spec.GetOrigin().GetDefinition() == "" || len(container.GetImage().GetVariants()) > 0 {
 			return nil
 		}
 		failure, err := c.resolveImage(ctx, spec.GetContainer())
 		if failure != nil {
-			return status.Errorf(codes.FailedPrecondition, "definition %s: on the coordinator: %v", clip(spec.GetDefinition()), failure)
+			return status.Errorf(codes.FailedPrecondition, "definition %s: on the coordinator: %v", clip(spec.GetOrigin().GetDefinition()), failure)
 		}
 		return err
 	}

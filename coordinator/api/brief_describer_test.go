@@ -82,7 +82,7 @@ func TestListAsInAWSBatch(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, engine.Options{})
 	for n, spec := range []*volleyv1.JobSpec{array("Test1", 3), single("test10"), single("4"), single("other")} {
-		spec.Definition = []string{"jd:1", "jd:2", "jd1:1", ""}[n]
+		spec.Origin = &volleyv1.Origin{Definition: []string{"jd:1", "jd:2", "jd1:1", ""}[n]}
 		spec.Priority = int32(n % 2)
 		if n == 2 {
 			spec.Aws = &volleyv1.AwsJob{ShareIdentifier: "blue"}

@@ -27,15 +27,17 @@ const (
 
 // checkDefinitionFields validates what a job says of its definition, its tags and its origin in AWS Batch. It
 // sorts tags and parameters.
-func checkDefinitionFields(spec *volleyv1.JobSpec) (err error) {
-	if id := spec.GetDefinition(); id != "" {
+func checkDefinitionFields(spec *volleyv1.JobSpec) error {
+	if id := spec.GetOrigin().GetDefinition(); id != "" {
 		if name, revision, ok := definition.ParseID(id); !ok || revision == 0 || !nameRE.MatchString(name) {
 			return invalid("definition %q: want NAME:REVISION", clip(id))
 		}
 	}
-	if spec.Parameters, err = sortedParameters(spec.GetParameters()); err != nil {
+	parameters, err := sortedParameters(spec.GetOrigin().GetParameters())
+	if err != nil {
 		return err
 	}
+	definition.SetOrigin(spec, spec.GetOrigin().GetDefinition(), parameters)
 	if err := tags.Check(spec.GetTags()); err != nil {
 		return invalid("%v", err)
 	}
@@ -106,7 +108,7 @@ func checkDefinition(given *volleyv1.Definition) (_ *volleyv1.Definition, err er
 		}
 	}
 	spec.Name = cmp.Or(spec.GetName(), d.GetName())
-	spec.Definition, spec.Parameters, spec.Tags, spec.BaseEnv = "", nil, nil, nil // each job has its own
+	spec.Origin, spec.Tags, spec.BaseEnv = nil, nil, nil // each job has its own
 	if c := spec.GetCheckpoint(); c != nil {
 		c.Sources = nil
 	}

@@ -125,7 +125,7 @@ func TestActiveDefinitionsKeepTheirFiles(t *testing.T) {
 	// The coordinator looks up an image that a definition has left open.
 	_, err := volleyv1.NewImageServiceClient(c.Conn).LoadImage(c.Ctx, &volleyv1.LoadImageRequest{Image: img})
 	wantStatus(t, err, codes.OK)
-	spec := &volleyv1.JobSpec{Name: "j", Run: "true", Definition: "d:1", Container: &volleyv1.Container{Image: &volleyv1.Image{Name: "app:1"}}}
+	spec := &volleyv1.JobSpec{Name: "j", Run: "true", Origin: &volleyv1.Origin{Definition: "d:1"}, Container: &volleyv1.Container{Image: &volleyv1.Image{Name: "app:1"}}}
 	_, err = volleyv1.NewJobServiceClient(c.Conn).PlanJob(c.Ctx, &volleyv1.PlanJobRequest{Spec: spec})
 	wantStatus(t, err, codes.OK)
 	_, err = volleyv1.NewImageServiceClient(c.Conn).RemoveImage(c.Ctx, &volleyv1.RemoveImageRequest{Image: "app:1"})
@@ -139,7 +139,7 @@ func TestActiveDefinitionsKeepTheirFiles(t *testing.T) {
 func TestTagsAndDefinitionOfJob(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, engine.Options{})
-	spec := &volleyv1.JobSpec{Name: "j", Run: "true", Definition: "d:2", Parameters: []*volleyv1.Label{{Key: "p"}}, Tags: []*volleyv1.Tag{{Key: "b"}, {Key: "a"}}}
+	spec := &volleyv1.JobSpec{Name: "j", Run: "true", Origin: &volleyv1.Origin{Definition: "d:2", Parameters: []*volleyv1.Label{{Key: "p"}}}, Tags: []*volleyv1.Tag{{Key: "b"}, {Key: "a"}}}
 	if sharding.JobIdentity(spec) != sharding.JobIdentity(&volleyv1.JobSpec{Run: "true"}) {
 		t.Error("they are part of the identity")
 	}
@@ -168,7 +168,7 @@ func TestTagsAndDefinitionOfJob(t *testing.T) {
 	_, err = change(id, "")
 	wantStatus(t, err, codes.InvalidArgument, "1 to 128")
 	for want, bad := range map[string]*volleyv1.JobSpec{
-		"NAME:REVISION": {Definition: "d"}, "tags: ": {Tags: []*volleyv1.Tag{{}}}, "parameters: ": {Parameters: []*volleyv1.Label{{}}},
+		"NAME:REVISION": {Origin: &volleyv1.Origin{Definition: "d"}}, "tags: ": {Tags: []*volleyv1.Tag{{}}}, "parameters: ": {Origin: &volleyv1.Origin{Parameters: []*volleyv1.Label{{}}}},
 	} {
 		bad.Name, bad.Run = "j", "true"
 		_, err := volleyv1.NewJobServiceClient(c.Conn).SubmitJob(c.Ctx, &volleyv1.SubmitJobRequest{Spec: bad})

@@ -137,7 +137,7 @@ func matchesList(req *volleyv1.ListJobsRequest, j *state.Job, at int64) bool {
 	if req.GetUser() != "" && j.User != req.GetUser() {
 		return false
 	}
-	if !matchesName(req.GetName(), j.Name(), req.GetIgnoreCase()) || !matchesDefinition(req.GetDefinition(), j.Spec.GetDefinition()) {
+	if !matchesName(req.GetName(), j.Name(), req.GetIgnoreCase()) || !matchesDefinition(req.GetDefinition(), j.Spec.GetOrigin().GetDefinition()) {
 		return false
 	}
 	if share := req.GetShareIdentifier(); share != "" && j.Spec.GetAws().GetShareIdentifier() != share {

@@ -102,7 +102,8 @@ func (s *jobSubmitter) makeSpec(ctx context.Context, call *Call, r *submitJobReq
 	if err := definition.Bind(spec, definition.Merge(d.GetParameters(), r.Parameters)); err != nil {
 		return nil, clientError("parameters: %v", err)
 	}
-	spec.Name, spec.Queue, spec.Definition, spec.Tags = r.JobName, queue.GetName(), definition.ID(d), tagList(r.Tags)
+	spec.Name, spec.Queue, spec.Tags = r.JobName, queue.GetName(), tagList(r.Tags)
+	definition.SetOrigin(spec, definition.ID(d), spec.GetOrigin().GetParameters())
 	group, err := shareGroup(queue, r.ShareIdentifier)
 	if err != nil {
 		return nil, err
@@ -171,7 +172,7 @@ func makeArray(call *Call, spec *volleyv1.JobSpec, size *int64) error {
 	case spec.GetMultiNode() != nil:
 		return clientError("arrayProperties cannot be used with a multi-node job definition")
 	case spec.GetSpace() != nil:
-		return clientError("arrayProperties cannot be used: job definition %s is an array, a sweep or a map already", spec.GetDefinition())
+		return clientError("arrayProperties cannot be used: job definition %s is an array, a sweep or a map already", spec.GetOrigin().GetDefinition())
 	}
 	spec.Space = &volleyv1.Space{Kind: &volleyv1.Space_Array{Array: uint64(*size)}}
 	return nil

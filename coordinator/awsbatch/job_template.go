@@ -61,7 +61,7 @@ func newJobTemplate(call *Call, job *volleyv1.Job, spec *volleyv1.JobSpec) *jobT
 	if job.GetHidden() {
 		return t
 	}
-	p, parameters := propertiesOfJob(call, spec), definition.Merge(spec.GetParameters(), nil)
+	p, parameters := propertiesOfJob(call, spec), definition.Merge(spec.GetOrigin().GetParameters(), nil)
 	b := appendValue(nil, `,"parameters":`, parameters)
 	b = appendValue(b, `,"propagateTags":`, p.PropagateTags != nil && *p.PropagateTags)
 	b = appendValue(b, `,"platformCapabilities":`, append([]string{}, p.PlatformCapabilities...))

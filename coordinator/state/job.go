@@ -834,7 +834,7 @@ func (j *Job) Proto() *volleyv1.Job {
 		Priority: j.Spec.GetPriority(), StaleResults: j.stale, LostAttempts: j.lostRuns,
 		Labels: j.Spec.GetLabels(), Metric: j.Spec.GetMetric(), TaskMs: j.taskUS / 1000, Cancelled: j.cancel,
 		FinishedAttempts: j.attempts, KeptDone: j.KeptDone, Records: j.RecordCounts(),
-		Definition: j.Spec.GetDefinition(), Tags: j.Tags(), Terminated: j.terminate, ShareIdentifier: j.Spec.GetAws().GetShareIdentifier(),
+		Definition: j.Spec.GetOrigin().GetDefinition(), Tags: j.Tags(), Terminated: j.terminate, ShareIdentifier: j.Spec.GetAws().GetShareIdentifier(),
 	}
 	if multi := j.multiNode; multi != nil {
 		p.MultiNode, p.Nodes, p.GangAttempt, p.RanksPerNode = true, multi.Nodes, multi.Attempt, uint32(multi.RanksPerNode())

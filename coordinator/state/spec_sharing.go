@@ -21,7 +21,6 @@ func shareSpecParts(spec, earlier *volleyv1.JobSpec) {
 	}
 	shareString(&spec.Queue, earlier.GetQueue())
 	shareString(&spec.Group, earlier.GetGroup())
-	shareString(&spec.Definition, earlier.GetDefinition())
 	shareString(&spec.Run, earlier.GetRun())
 	shareString(&spec.Workdir, earlier.GetWorkdir())
 	shareString(&spec.SubmitDir, earlier.GetSubmitDir())
@@ -31,7 +30,6 @@ func shareSpecParts(spec, earlier *volleyv1.JobSpec) {
 	shareList(&spec.Env, earlier.GetEnv(), shareMessage)
 	shareList(&spec.Inputs, earlier.GetInputs(), shareMessage)
 	shareList(&spec.Labels, earlier.GetLabels(), shareMessage)
-	shareList(&spec.Parameters, earlier.GetParameters(), shareMessage)
 	shareList(&spec.Tags, earlier.GetTags(), shareMessage)
 	shareList(&spec.Limits, earlier.GetLimits(), shareMessage)
 	shareList(&spec.DependsOn, earlier.GetDependsOn(), shareMessage)
@@ -41,6 +39,8 @@ func shareSpecParts(spec, earlier *volleyv1.JobSpec) {
 	shareMessage(&spec.Placement, earlier.GetPlacement())
 	shareMessage(&spec.Checkpoint, earlier.GetCheckpoint())
 	shareMessage(&spec.PlaceUse, earlier.GetPlaceUse())
+	shareMessage(&spec.Origin, earlier.GetOrigin())
+	shareMessage(&spec.Aws, earlier.GetAws())
 	shareMessage(&spec.Container, earlier.GetContainer())
 }
 

@@ -39,15 +39,23 @@ func List(values map[string]string) []*volleyv1.Label {
 // variables of Definition.pass_env.
 func NewSpec(d *volleyv1.Definition) *volleyv1.JobSpec {
 	spec := proto.CloneOf(d.GetSpec())
-	spec.Definition, spec.Tags = ID(d), slices.Clone(d.GetTags())
+	spec.Origin, spec.Tags = &volleyv1.Origin{Definition: ID(d)}, slices.Clone(d.GetTags())
 	return spec
 }
 
-// Bind replaces Ref::name in spec, and lists the values in spec.Parameters. A name without a value stays as
+// SetOrigin notes what a job was made from. With neither, it leaves no field that needs a newer journal.
+func SetOrigin(spec *volleyv1.JobSpec, id string, parameters []*volleyv1.Label) {
+	spec.Origin = nil
+	if id != "" || len(parameters) > 0 {
+		spec.Origin = &volleyv1.Origin{Definition: id, Parameters: parameters}
+	}
+}
+
+// Bind replaces Ref::name in spec, and lists the values in spec.Origin. A name without a value stays as
 // it is, as in AWS Batch: see CheckComplete. The error begins with the field, and a spec with JobSpec.aws and without
 // `run` has none. After an error spec is partly changed.
 func Bind(spec *volleyv1.JobSpec, values map[string]string) error {
-	spec.Parameters = List(values)
+	SetOrigin(spec, spec.GetOrigin().GetDefinition(), List(values))
 	for _, t := range textsOf(spec) {
 		if !strings.Contains(*t.text, sharding.ReferencePrefix) {
 			continue

@@ -25,8 +25,8 @@ import (
 // parameters were bound. The inputs are shared with l.Spec, since storing an archive updates its digest.
 func newDefinition(l *Loaded, written *volleyv1.JobSpec) *volleyv1.Definition {
 	spec, root := proto.CloneOf(l.Spec), l.doc.root
-	d := &volleyv1.Definition{Name: spec.GetName(), Spec: spec, Parameters: spec.GetParameters(), Tags: spec.GetTags()}
-	spec.Inputs, spec.Parameters, spec.Tags = l.Spec.GetInputs(), nil, nil
+	d := &volleyv1.Definition{Name: spec.GetName(), Spec: spec, Parameters: spec.GetOrigin().GetParameters(), Tags: spec.GetTags()}
+	spec.Inputs, spec.Origin, spec.Tags = l.Spec.GetInputs(), nil, nil
 	spec.Run, spec.Env, spec.MultiNode = written.GetRun(), written.GetEnv(), written.GetMultiNode()
 	if !runsImageCommand(root) {
 		spec.Command = written.GetCommand()
@@ -102,7 +102,7 @@ func LoadDefinition(ctx context.Context, d *volleyv1.Definition, command []strin
 		l.Size, err = countTasks(spec)
 	}
 	if err != nil {
-		return nil, cmp.Or[error](ctx.Err(), &Error{[]Diagnostic{{File: "definition " + spec.GetDefinition(), Message: err.Error()}}})
+		return nil, cmp.Or[error](ctx.Err(), &Error{[]Diagnostic{{File: "definition " + spec.GetOrigin().GetDefinition(), Message: err.Error()}}})
 	}
 	for _, in := range spec.GetInputs() {
 		l.Inputs = append(l.Inputs, InputFile{Name: in.GetPath(), External: in.GetExternal() != "", Why: "in the definition"})

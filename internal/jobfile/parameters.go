@@ -30,7 +30,7 @@ func readParameters(d *decoder, n *node, path string, s jobSpec) {
 			defaults[e.key.text], _ = d.text(e.val, at)
 		}
 	}
-	s.Parameters = definition.List(defaults)
+	definition.SetOrigin(s, "", definition.List(defaults))
 }
 
 func readTags(d *decoder, n *node, path string, s jobSpec) {
@@ -97,8 +97,8 @@ func bindParameters(f *File, o Options) error {
 		}
 		return nil
 	}
-	values := definition.Merge(spec.GetParameters(), given)
-	err = definition.CheckKnown(spec, spec.GetParameters(), given)
+	values := definition.Merge(spec.GetOrigin().GetParameters(), given)
+	err = definition.CheckKnown(spec, spec.GetOrigin().GetParameters(), given)
 	if err == nil && !o.Register {
 		err = definition.CheckComplete(spec, values)
 	}

@@ -671,6 +671,9 @@ func (StoreTrouble) EnumDescriptor() ([]byte, []int) {
 // JobSpec is everything that a job is, as the job file states it. It never
 // changes after submission. A million points are one JobSpec: the worker
 // computes the point of an index by itself.
+//
+// Small fields stand together: in Go it has 512 bytes, and the next size of
+// allocation costs every waiting job 64 more.
 type JobSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 1 to 128 characters, the first a letter or digit, then letters, digits,
@@ -704,6 +707,14 @@ type JobSpec struct {
 	Metric    *Metric       `protobuf:"bytes,13,opt,name=metric,proto3" json:"metric,omitempty"`
 	// Higher goes first among the jobs of the same owner. 0 to 9999, default 0.
 	Priority int32 `protobuf:"varint,14,opt,name=priority,proto3" json:"priority,omitempty"`
+	// Everybody may read all of the job, not only its owner and group. Not part of
+	// the identity of a point.
+	Shared bool `protobuf:"varint,36,opt,name=shared,proto3" json:"shared,omitempty"`
+	// The client has looked for `opened`. Jobs of older clients are assumed to
+	// have opened the same files as later jobs, so that their results stay valid.
+	// Those clients did not record the spelling of numbers either, see
+	// Value.text.
+	FindsOpened bool `protobuf:"varint,32,opt,name=finds_opened,json=findsOpened,proto3" json:"finds_opened,omitempty"`
 	// Absolute working directory of all tasks. It is part of the identity of
 	// every point, because the tasks leave their work there. Empty: every attempt
 	// has its own directory, which is kept if the task leaves files in it.
@@ -740,11 +751,6 @@ type JobSpec struct {
 	// Paths of inputs that tasks open in place, in `workdir`, although the job
 	// file does not name them.
 	Opened []string `protobuf:"bytes,31,rep,name=opened,proto3" json:"opened,omitempty"`
-	// The client has looked for `opened`. Jobs of older clients are assumed to
-	// have opened the same files as later jobs, so that their results stay valid.
-	// Those clients did not record the spelling of numbers either, see
-	// Value.text.
-	FindsOpened bool `protobuf:"varint,32,opt,name=finds_opened,json=findsOpened,proto3" json:"finds_opened,omitempty"`
 	// The bytes kept of each of an attempt's standard output and standard error;
 	// of longer output, the beginning and the end are kept. At most 2 GiB, and at
 	// most the worker's limit. 0: the worker's limit, or 1 GiB.
@@ -759,14 +765,8 @@ type JobSpec struct {
 	// it. Empty in a submit: the submitter's first group, if there is one. Not
 	// part of the identity of a point.
 	Group string `protobuf:"bytes,35,opt,name=group,proto3" json:"group,omitempty"`
-	// Everybody may read all of the job, not only its owner and group. Not part of
-	// the identity of a point.
-	Shared bool `protobuf:"varint,36,opt,name=shared,proto3" json:"shared,omitempty"`
-	// The job definition that it was made from, as NAME:REVISION, and the values of
-	// its parameters, sorted by key. They are only shown: the submitter has put the
-	// values into the commands. Not part of the identity of a point.
-	Definition string   `protobuf:"bytes,37,opt,name=definition,proto3" json:"definition,omitempty"`
-	Parameters []*Label `protobuf:"bytes,38,rep,name=parameters,proto3" json:"parameters,omitempty"`
+	// Not part of the identity of a point.
+	Origin *Origin `protobuf:"bytes,37,opt,name=origin,proto3" json:"origin,omitempty"`
 	// The tags that it begins with; Job.tags has the current ones. Not part of the
 	// identity of a point.
 	Tags []*Tag `protobuf:"bytes,39,rep,name=tags,proto3" json:"tags,omitempty"`
@@ -904,6 +904,20 @@ func (x *JobSpec) GetPriority() int32 {
 	return 0
 }
 
+func (x *JobSpec) GetShared() bool {
+	if x != nil {
+		return x.Shared
+	}
+	return false
+}
+
+func (x *JobSpec) GetFindsOpened() bool {
+	if x != nil {
+		return x.FindsOpened
+	}
+	return false
+}
+
 func (x *JobSpec) GetWorkdir() string {
 	if x != nil {
 		return x.Workdir
@@ -988,13 +1002,6 @@ func (x *JobSpec) GetOpened() []string {
 	return nil
 }
 
-func (x *JobSpec) GetFindsOpened() bool {
-	if x != nil {
-		return x.FindsOpened
-	}
-	return false
-}
-
 func (x *JobSpec) GetMaxOutputBytes() int64 {
 	if x != nil {
 		return x.MaxOutputBytes
@@ -1023,23 +1030,9 @@ func (x *JobSpec) GetGroup() string {
 	return ""
 }
 
-func (x *JobSpec) GetShared() bool {
+func (x *JobSpec) GetOrigin() *Origin {
 	if x != nil {
-		return x.Shared
-	}
-	return false
-}
-
-func (x *JobSpec) GetDefinition() string {
-	if x != nil {
-		return x.Definition
-	}
-	return ""
-}
-
-func (x *JobSpec) GetParameters() []*Label {
-	if x != nil {
-		return x.Parameters
+		return x.Origin
 	}
 	return nil
 }
@@ -1054,6 +1047,62 @@ func (x *JobSpec) GetTags() []*Tag {
 func (x *JobSpec) GetAws() *AwsJob {
 	if x != nil {
 		return x.Aws
+	}
+	return nil
+}
+
+// Origin says what a job was made from. It is only shown: the submitter has put
+// the values into the commands.
+type Origin struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// NAME:REVISION. Empty: a job file with parameters.
+	Definition string `protobuf:"bytes,1,opt,name=definition,proto3" json:"definition,omitempty"`
+	// Sorted by key.
+	Parameters    []*Label `protobuf:"bytes,2,rep,name=parameters,proto3" json:"parameters,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Origin) Reset() {
+	*x = Origin{}
+	mi := &file_volley_v1_job_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Origin) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Origin) ProtoMessage() {}
+
+func (x *Origin) ProtoReflect() protoreflect.Message {
+	mi := &file_volley_v1_job_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Origin.ProtoReflect.Descriptor instead.
+func (*Origin) Descriptor() ([]byte, []int) {
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Origin) GetDefinition() string {
+	if x != nil {
+		return x.Definition
+	}
+	return ""
+}
+
+func (x *Origin) GetParameters() []*Label {
+	if x != nil {
+		return x.Parameters
 	}
 	return nil
 }
@@ -1088,7 +1137,7 @@ type AwsJob struct {
 
 func (x *AwsJob) Reset() {
 	*x = AwsJob{}
-	mi := &file_volley_v1_job_proto_msgTypes[1]
+	mi := &file_volley_v1_job_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1100,7 +1149,7 @@ func (x *AwsJob) String() string {
 func (*AwsJob) ProtoMessage() {}
 
 func (x *AwsJob) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[1]
+	mi := &file_volley_v1_job_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1113,7 +1162,7 @@ func (x *AwsJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwsJob.ProtoReflect.Descriptor instead.
 func (*AwsJob) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{1}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *AwsJob) GetIdPrefix() string {
@@ -1179,7 +1228,7 @@ type Ulimit struct {
 
 func (x *Ulimit) Reset() {
 	*x = Ulimit{}
-	mi := &file_volley_v1_job_proto_msgTypes[2]
+	mi := &file_volley_v1_job_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1191,7 +1240,7 @@ func (x *Ulimit) String() string {
 func (*Ulimit) ProtoMessage() {}
 
 func (x *Ulimit) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[2]
+	mi := &file_volley_v1_job_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1204,7 +1253,7 @@ func (x *Ulimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ulimit.ProtoReflect.Descriptor instead.
 func (*Ulimit) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{2}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Ulimit) GetName() string {
@@ -1244,7 +1293,7 @@ type Secret struct {
 
 func (x *Secret) Reset() {
 	*x = Secret{}
-	mi := &file_volley_v1_job_proto_msgTypes[3]
+	mi := &file_volley_v1_job_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1256,7 +1305,7 @@ func (x *Secret) String() string {
 func (*Secret) ProtoMessage() {}
 
 func (x *Secret) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[3]
+	mi := &file_volley_v1_job_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1269,7 +1318,7 @@ func (x *Secret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Secret.ProtoReflect.Descriptor instead.
 func (*Secret) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{3}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Secret) GetName() string {
@@ -1310,7 +1359,7 @@ type PlaceUse struct {
 
 func (x *PlaceUse) Reset() {
 	*x = PlaceUse{}
-	mi := &file_volley_v1_job_proto_msgTypes[4]
+	mi := &file_volley_v1_job_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1322,7 +1371,7 @@ func (x *PlaceUse) String() string {
 func (*PlaceUse) ProtoMessage() {}
 
 func (x *PlaceUse) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[4]
+	mi := &file_volley_v1_job_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1335,7 +1384,7 @@ func (x *PlaceUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlaceUse.ProtoReflect.Descriptor instead.
 func (*PlaceUse) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{4}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *PlaceUse) GetIndex() bool {
@@ -1395,7 +1444,7 @@ type Checkpoint struct {
 
 func (x *Checkpoint) Reset() {
 	*x = Checkpoint{}
-	mi := &file_volley_v1_job_proto_msgTypes[5]
+	mi := &file_volley_v1_job_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1407,7 +1456,7 @@ func (x *Checkpoint) String() string {
 func (*Checkpoint) ProtoMessage() {}
 
 func (x *Checkpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[5]
+	mi := &file_volley_v1_job_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1420,7 +1469,7 @@ func (x *Checkpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
 func (*Checkpoint) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{5}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Checkpoint) GetDir() string {
@@ -1517,7 +1566,7 @@ type CheckpointSource struct {
 
 func (x *CheckpointSource) Reset() {
 	*x = CheckpointSource{}
-	mi := &file_volley_v1_job_proto_msgTypes[6]
+	mi := &file_volley_v1_job_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1529,7 +1578,7 @@ func (x *CheckpointSource) String() string {
 func (*CheckpointSource) ProtoMessage() {}
 
 func (x *CheckpointSource) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[6]
+	mi := &file_volley_v1_job_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1542,7 +1591,7 @@ func (x *CheckpointSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointSource.ProtoReflect.Descriptor instead.
 func (*CheckpointSource) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{6}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *CheckpointSource) GetFirst() uint64 {
@@ -1611,7 +1660,7 @@ type Placement struct {
 
 func (x *Placement) Reset() {
 	*x = Placement{}
-	mi := &file_volley_v1_job_proto_msgTypes[7]
+	mi := &file_volley_v1_job_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1623,7 +1672,7 @@ func (x *Placement) String() string {
 func (*Placement) ProtoMessage() {}
 
 func (x *Placement) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[7]
+	mi := &file_volley_v1_job_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1636,7 +1685,7 @@ func (x *Placement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Placement.ProtoReflect.Descriptor instead.
 func (*Placement) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{7}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Placement) GetPool() string {
@@ -1700,7 +1749,7 @@ type MultiNode struct {
 
 func (x *MultiNode) Reset() {
 	*x = MultiNode{}
-	mi := &file_volley_v1_job_proto_msgTypes[8]
+	mi := &file_volley_v1_job_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1712,7 +1761,7 @@ func (x *MultiNode) String() string {
 func (*MultiNode) ProtoMessage() {}
 
 func (x *MultiNode) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[8]
+	mi := &file_volley_v1_job_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1725,7 +1774,7 @@ func (x *MultiNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MultiNode.ProtoReflect.Descriptor instead.
 func (*MultiNode) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{8}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *MultiNode) GetNodes() uint32 {
@@ -1813,7 +1862,7 @@ type NodeGroup struct {
 
 func (x *NodeGroup) Reset() {
 	*x = NodeGroup{}
-	mi := &file_volley_v1_job_proto_msgTypes[9]
+	mi := &file_volley_v1_job_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1825,7 +1874,7 @@ func (x *NodeGroup) String() string {
 func (*NodeGroup) ProtoMessage() {}
 
 func (x *NodeGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[9]
+	mi := &file_volley_v1_job_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1838,7 +1887,7 @@ func (x *NodeGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeGroup.ProtoReflect.Descriptor instead.
 func (*NodeGroup) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{9}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *NodeGroup) GetFirst() uint32 {
@@ -1900,7 +1949,7 @@ type EnvVar struct {
 
 func (x *EnvVar) Reset() {
 	*x = EnvVar{}
-	mi := &file_volley_v1_job_proto_msgTypes[10]
+	mi := &file_volley_v1_job_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1912,7 +1961,7 @@ func (x *EnvVar) String() string {
 func (*EnvVar) ProtoMessage() {}
 
 func (x *EnvVar) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[10]
+	mi := &file_volley_v1_job_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1925,7 +1974,7 @@ func (x *EnvVar) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnvVar.ProtoReflect.Descriptor instead.
 func (*EnvVar) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{10}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *EnvVar) GetName() string {
@@ -1952,7 +2001,7 @@ type Label struct {
 
 func (x *Label) Reset() {
 	*x = Label{}
-	mi := &file_volley_v1_job_proto_msgTypes[11]
+	mi := &file_volley_v1_job_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1964,7 +2013,7 @@ func (x *Label) String() string {
 func (*Label) ProtoMessage() {}
 
 func (x *Label) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[11]
+	mi := &file_volley_v1_job_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1977,7 +2026,7 @@ func (x *Label) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Label.ProtoReflect.Descriptor instead.
 func (*Label) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{11}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Label) GetKey() string {
@@ -2009,7 +2058,7 @@ type Space struct {
 
 func (x *Space) Reset() {
 	*x = Space{}
-	mi := &file_volley_v1_job_proto_msgTypes[12]
+	mi := &file_volley_v1_job_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2021,7 +2070,7 @@ func (x *Space) String() string {
 func (*Space) ProtoMessage() {}
 
 func (x *Space) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[12]
+	mi := &file_volley_v1_job_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2034,7 +2083,7 @@ func (x *Space) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Space.ProtoReflect.Descriptor instead.
 func (*Space) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{12}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Space) GetKind() isSpace_Kind {
@@ -2115,7 +2164,7 @@ type Sweep struct {
 
 func (x *Sweep) Reset() {
 	*x = Sweep{}
-	mi := &file_volley_v1_job_proto_msgTypes[13]
+	mi := &file_volley_v1_job_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2127,7 +2176,7 @@ func (x *Sweep) String() string {
 func (*Sweep) ProtoMessage() {}
 
 func (x *Sweep) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[13]
+	mi := &file_volley_v1_job_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2140,7 +2189,7 @@ func (x *Sweep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sweep.ProtoReflect.Descriptor instead.
 func (*Sweep) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{13}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Sweep) GetSampler() Sampler {
@@ -2201,7 +2250,7 @@ type Table struct {
 
 func (x *Table) Reset() {
 	*x = Table{}
-	mi := &file_volley_v1_job_proto_msgTypes[14]
+	mi := &file_volley_v1_job_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2213,7 +2262,7 @@ func (x *Table) String() string {
 func (*Table) ProtoMessage() {}
 
 func (x *Table) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[14]
+	mi := &file_volley_v1_job_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2226,7 +2275,7 @@ func (x *Table) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Table.ProtoReflect.Descriptor instead.
 func (*Table) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{14}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Table) GetColumns() []string {
@@ -2275,7 +2324,7 @@ type Value struct {
 
 func (x *Value) Reset() {
 	*x = Value{}
-	mi := &file_volley_v1_job_proto_msgTypes[15]
+	mi := &file_volley_v1_job_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2287,7 +2336,7 @@ func (x *Value) String() string {
 func (*Value) ProtoMessage() {}
 
 func (x *Value) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[15]
+	mi := &file_volley_v1_job_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2300,7 +2349,7 @@ func (x *Value) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Value.ProtoReflect.Descriptor instead.
 func (*Value) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{15}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Value) GetKind() isValue_Kind {
@@ -2415,7 +2464,7 @@ type Param struct {
 
 func (x *Param) Reset() {
 	*x = Param{}
-	mi := &file_volley_v1_job_proto_msgTypes[16]
+	mi := &file_volley_v1_job_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2427,7 +2476,7 @@ func (x *Param) String() string {
 func (*Param) ProtoMessage() {}
 
 func (x *Param) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[16]
+	mi := &file_volley_v1_job_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2440,7 +2489,7 @@ func (x *Param) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Param.ProtoReflect.Descriptor instead.
 func (*Param) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{16}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Param) GetName() string {
@@ -2538,7 +2587,7 @@ type Choices struct {
 
 func (x *Choices) Reset() {
 	*x = Choices{}
-	mi := &file_volley_v1_job_proto_msgTypes[17]
+	mi := &file_volley_v1_job_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2550,7 +2599,7 @@ func (x *Choices) String() string {
 func (*Choices) ProtoMessage() {}
 
 func (x *Choices) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[17]
+	mi := &file_volley_v1_job_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2563,7 +2612,7 @@ func (x *Choices) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Choices.ProtoReflect.Descriptor instead.
 func (*Choices) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{17}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Choices) GetValues() []*Value {
@@ -2588,7 +2637,7 @@ type FloatRange struct {
 
 func (x *FloatRange) Reset() {
 	*x = FloatRange{}
-	mi := &file_volley_v1_job_proto_msgTypes[18]
+	mi := &file_volley_v1_job_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2600,7 +2649,7 @@ func (x *FloatRange) String() string {
 func (*FloatRange) ProtoMessage() {}
 
 func (x *FloatRange) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[18]
+	mi := &file_volley_v1_job_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2613,7 +2662,7 @@ func (x *FloatRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FloatRange.ProtoReflect.Descriptor instead.
 func (*FloatRange) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{18}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *FloatRange) GetMin() float64 {
@@ -2661,7 +2710,7 @@ type IntRange struct {
 
 func (x *IntRange) Reset() {
 	*x = IntRange{}
-	mi := &file_volley_v1_job_proto_msgTypes[19]
+	mi := &file_volley_v1_job_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2673,7 +2722,7 @@ func (x *IntRange) String() string {
 func (*IntRange) ProtoMessage() {}
 
 func (x *IntRange) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[19]
+	mi := &file_volley_v1_job_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2686,7 +2735,7 @@ func (x *IntRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IntRange.ProtoReflect.Descriptor instead.
 func (*IntRange) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{19}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *IntRange) GetMin() int64 {
@@ -2756,7 +2805,7 @@ type Map struct {
 
 func (x *Map) Reset() {
 	*x = Map{}
-	mi := &file_volley_v1_job_proto_msgTypes[20]
+	mi := &file_volley_v1_job_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2768,7 +2817,7 @@ func (x *Map) String() string {
 func (*Map) ProtoMessage() {}
 
 func (x *Map) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[20]
+	mi := &file_volley_v1_job_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2781,7 +2830,7 @@ func (x *Map) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Map.ProtoReflect.Descriptor instead.
 func (*Map) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{20}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Map) GetOver() string {
@@ -2898,7 +2947,7 @@ type DataSet struct {
 
 func (x *DataSet) Reset() {
 	*x = DataSet{}
-	mi := &file_volley_v1_job_proto_msgTypes[21]
+	mi := &file_volley_v1_job_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2910,7 +2959,7 @@ func (x *DataSet) String() string {
 func (*DataSet) ProtoMessage() {}
 
 func (x *DataSet) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[21]
+	mi := &file_volley_v1_job_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2923,7 +2972,7 @@ func (x *DataSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataSet.ProtoReflect.Descriptor instead.
 func (*DataSet) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{21}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DataSet) GetRecords() uint64 {
@@ -3016,7 +3065,7 @@ type IdentityPiece struct {
 
 func (x *IdentityPiece) Reset() {
 	*x = IdentityPiece{}
-	mi := &file_volley_v1_job_proto_msgTypes[22]
+	mi := &file_volley_v1_job_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3028,7 +3077,7 @@ func (x *IdentityPiece) String() string {
 func (*IdentityPiece) ProtoMessage() {}
 
 func (x *IdentityPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[22]
+	mi := &file_volley_v1_job_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3041,7 +3090,7 @@ func (x *IdentityPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentityPiece.ProtoReflect.Descriptor instead.
 func (*IdentityPiece) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{22}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *IdentityPiece) GetDigest() []byte {
@@ -3073,7 +3122,7 @@ type EarlierRows struct {
 
 func (x *EarlierRows) Reset() {
 	*x = EarlierRows{}
-	mi := &file_volley_v1_job_proto_msgTypes[23]
+	mi := &file_volley_v1_job_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3085,7 +3134,7 @@ func (x *EarlierRows) String() string {
 func (*EarlierRows) ProtoMessage() {}
 
 func (x *EarlierRows) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[23]
+	mi := &file_volley_v1_job_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3098,7 +3147,7 @@ func (x *EarlierRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EarlierRows.ProtoReflect.Descriptor instead.
 func (*EarlierRows) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{23}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *EarlierRows) GetJob() uint64 {
@@ -3137,7 +3186,7 @@ type Shard struct {
 
 func (x *Shard) Reset() {
 	*x = Shard{}
-	mi := &file_volley_v1_job_proto_msgTypes[24]
+	mi := &file_volley_v1_job_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3149,7 +3198,7 @@ func (x *Shard) String() string {
 func (*Shard) ProtoMessage() {}
 
 func (x *Shard) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[24]
+	mi := &file_volley_v1_job_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3162,7 +3211,7 @@ func (x *Shard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shard.ProtoReflect.Descriptor instead.
 func (*Shard) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{24}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Shard) GetBy() isShard_By {
@@ -3243,7 +3292,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_volley_v1_job_proto_msgTypes[25]
+	mi := &file_volley_v1_job_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3255,7 +3304,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[25]
+	mi := &file_volley_v1_job_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3268,7 +3317,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{25}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Resources) GetCpuMilli() int64 {
@@ -3332,7 +3381,7 @@ type GpuRequest struct {
 
 func (x *GpuRequest) Reset() {
 	*x = GpuRequest{}
-	mi := &file_volley_v1_job_proto_msgTypes[26]
+	mi := &file_volley_v1_job_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3344,7 +3393,7 @@ func (x *GpuRequest) String() string {
 func (*GpuRequest) ProtoMessage() {}
 
 func (x *GpuRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[26]
+	mi := &file_volley_v1_job_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3357,7 +3406,7 @@ func (x *GpuRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GpuRequest.ProtoReflect.Descriptor instead.
 func (*GpuRequest) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{26}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *GpuRequest) GetShareMilli() uint32 {
@@ -3414,7 +3463,7 @@ type Retry struct {
 
 func (x *Retry) Reset() {
 	*x = Retry{}
-	mi := &file_volley_v1_job_proto_msgTypes[27]
+	mi := &file_volley_v1_job_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3426,7 +3475,7 @@ func (x *Retry) String() string {
 func (*Retry) ProtoMessage() {}
 
 func (x *Retry) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[27]
+	mi := &file_volley_v1_job_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3439,7 +3488,7 @@ func (x *Retry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retry.ProtoReflect.Descriptor instead.
 func (*Retry) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{27}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Retry) GetAttempts() int32 {
@@ -3470,7 +3519,7 @@ type RetryRule struct {
 
 func (x *RetryRule) Reset() {
 	*x = RetryRule{}
-	mi := &file_volley_v1_job_proto_msgTypes[28]
+	mi := &file_volley_v1_job_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3482,7 +3531,7 @@ func (x *RetryRule) String() string {
 func (*RetryRule) ProtoMessage() {}
 
 func (x *RetryRule) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[28]
+	mi := &file_volley_v1_job_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3495,7 +3544,7 @@ func (x *RetryRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryRule.ProtoReflect.Descriptor instead.
 func (*RetryRule) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{28}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RetryRule) GetOnExitCode() string {
@@ -3538,7 +3587,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_volley_v1_job_proto_msgTypes[29]
+	mi := &file_volley_v1_job_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3550,7 +3599,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[29]
+	mi := &file_volley_v1_job_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3563,7 +3612,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{29}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Dependency) GetJobId() string {
@@ -3592,7 +3641,7 @@ type Metric struct {
 
 func (x *Metric) Reset() {
 	*x = Metric{}
-	mi := &file_volley_v1_job_proto_msgTypes[30]
+	mi := &file_volley_v1_job_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3604,7 +3653,7 @@ func (x *Metric) String() string {
 func (*Metric) ProtoMessage() {}
 
 func (x *Metric) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[30]
+	mi := &file_volley_v1_job_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3617,7 +3666,7 @@ func (x *Metric) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Metric.ProtoReflect.Descriptor instead.
 func (*Metric) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{30}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Metric) GetName() string {
@@ -3672,7 +3721,7 @@ type Input struct {
 
 func (x *Input) Reset() {
 	*x = Input{}
-	mi := &file_volley_v1_job_proto_msgTypes[31]
+	mi := &file_volley_v1_job_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3684,7 +3733,7 @@ func (x *Input) String() string {
 func (*Input) ProtoMessage() {}
 
 func (x *Input) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[31]
+	mi := &file_volley_v1_job_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3697,7 +3746,7 @@ func (x *Input) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Input.ProtoReflect.Descriptor instead.
 func (*Input) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{31}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Input) GetPath() string {
@@ -3789,7 +3838,7 @@ type Counts struct {
 
 func (x *Counts) Reset() {
 	*x = Counts{}
-	mi := &file_volley_v1_job_proto_msgTypes[32]
+	mi := &file_volley_v1_job_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3801,7 +3850,7 @@ func (x *Counts) String() string {
 func (*Counts) ProtoMessage() {}
 
 func (x *Counts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[32]
+	mi := &file_volley_v1_job_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3814,7 +3863,7 @@ func (x *Counts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counts.ProtoReflect.Descriptor instead.
 func (*Counts) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{32}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Counts) GetSubmitted() uint64 {
@@ -3936,7 +3985,7 @@ type Job struct {
 	// Who cancelled or terminated it, by the name in their certificate. Empty:
 	// nobody, or a caller without one.
 	CancelledBy string `protobuf:"bytes,34,opt,name=cancelled_by,json=cancelledBy,proto3" json:"cancelled_by,omitempty"`
-	// From JobSpec.definition.
+	// From Origin.definition.
 	Definition string `protobuf:"bytes,35,opt,name=definition,proto3" json:"definition,omitempty"`
 	// Sorted by key. Left out if the job is hidden.
 	Tags []*Tag `protobuf:"bytes,36,rep,name=tags,proto3" json:"tags,omitempty"`
@@ -3950,7 +3999,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_volley_v1_job_proto_msgTypes[33]
+	mi := &file_volley_v1_job_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3962,7 +4011,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[33]
+	mi := &file_volley_v1_job_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3975,7 +4024,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{33}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Job) GetId() string {
@@ -4262,7 +4311,7 @@ type RecordCounts struct {
 
 func (x *RecordCounts) Reset() {
 	*x = RecordCounts{}
-	mi := &file_volley_v1_job_proto_msgTypes[34]
+	mi := &file_volley_v1_job_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4274,7 +4323,7 @@ func (x *RecordCounts) String() string {
 func (*RecordCounts) ProtoMessage() {}
 
 func (x *RecordCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[34]
+	mi := &file_volley_v1_job_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4287,7 +4336,7 @@ func (x *RecordCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordCounts.ProtoReflect.Descriptor instead.
 func (*RecordCounts) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{34}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RecordCounts) GetTotal() uint64 {
@@ -4342,7 +4391,7 @@ type Money struct {
 
 func (x *Money) Reset() {
 	*x = Money{}
-	mi := &file_volley_v1_job_proto_msgTypes[35]
+	mi := &file_volley_v1_job_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4354,7 +4403,7 @@ func (x *Money) String() string {
 func (*Money) ProtoMessage() {}
 
 func (x *Money) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[35]
+	mi := &file_volley_v1_job_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4367,7 +4416,7 @@ func (x *Money) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Money.ProtoReflect.Descriptor instead.
 func (*Money) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{35}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Money) GetTotal() float64 {
@@ -4412,7 +4461,7 @@ type Interruptions struct {
 
 func (x *Interruptions) Reset() {
 	*x = Interruptions{}
-	mi := &file_volley_v1_job_proto_msgTypes[36]
+	mi := &file_volley_v1_job_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4424,7 +4473,7 @@ func (x *Interruptions) String() string {
 func (*Interruptions) ProtoMessage() {}
 
 func (x *Interruptions) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[36]
+	mi := &file_volley_v1_job_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4437,7 +4486,7 @@ func (x *Interruptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Interruptions.ProtoReflect.Descriptor instead.
 func (*Interruptions) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{36}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Interruptions) GetCount() uint64 {
@@ -4478,7 +4527,7 @@ type Best struct {
 
 func (x *Best) Reset() {
 	*x = Best{}
-	mi := &file_volley_v1_job_proto_msgTypes[37]
+	mi := &file_volley_v1_job_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4490,7 +4539,7 @@ func (x *Best) String() string {
 func (*Best) ProtoMessage() {}
 
 func (x *Best) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[37]
+	mi := &file_volley_v1_job_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4503,7 +4552,7 @@ func (x *Best) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Best.ProtoReflect.Descriptor instead.
 func (*Best) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{37}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Best) GetIndex() uint64 {
@@ -4550,7 +4599,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_volley_v1_job_proto_msgTypes[38]
+	mi := &file_volley_v1_job_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4562,7 +4611,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[38]
+	mi := &file_volley_v1_job_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4575,7 +4624,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{38}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Attempt) GetAttempt() uint32 {
@@ -4698,7 +4747,7 @@ type GpuUsage struct {
 
 func (x *GpuUsage) Reset() {
 	*x = GpuUsage{}
-	mi := &file_volley_v1_job_proto_msgTypes[39]
+	mi := &file_volley_v1_job_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4710,7 +4759,7 @@ func (x *GpuUsage) String() string {
 func (*GpuUsage) ProtoMessage() {}
 
 func (x *GpuUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[39]
+	mi := &file_volley_v1_job_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4723,7 +4772,7 @@ func (x *GpuUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GpuUsage.ProtoReflect.Descriptor instead.
 func (*GpuUsage) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{39}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *GpuUsage) GetDevices() []string {
@@ -4840,7 +4889,7 @@ type Child struct {
 
 func (x *Child) Reset() {
 	*x = Child{}
-	mi := &file_volley_v1_job_proto_msgTypes[40]
+	mi := &file_volley_v1_job_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4852,7 +4901,7 @@ func (x *Child) String() string {
 func (*Child) ProtoMessage() {}
 
 func (x *Child) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[40]
+	mi := &file_volley_v1_job_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4865,7 +4914,7 @@ func (x *Child) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Child.ProtoReflect.Descriptor instead.
 func (*Child) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{40}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Child) GetIndex() uint64 {
@@ -4980,7 +5029,7 @@ type Saved struct {
 
 func (x *Saved) Reset() {
 	*x = Saved{}
-	mi := &file_volley_v1_job_proto_msgTypes[41]
+	mi := &file_volley_v1_job_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4992,7 +5041,7 @@ func (x *Saved) String() string {
 func (*Saved) ProtoMessage() {}
 
 func (x *Saved) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[41]
+	mi := &file_volley_v1_job_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5005,7 +5054,7 @@ func (x *Saved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saved.ProtoReflect.Descriptor instead.
 func (*Saved) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{41}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Saved) GetNumber() uint64 {
@@ -5047,7 +5096,7 @@ type Saving struct {
 
 func (x *Saving) Reset() {
 	*x = Saving{}
-	mi := &file_volley_v1_job_proto_msgTypes[42]
+	mi := &file_volley_v1_job_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5059,7 +5108,7 @@ func (x *Saving) String() string {
 func (*Saving) ProtoMessage() {}
 
 func (x *Saving) ProtoReflect() protoreflect.Message {
-	mi := &file_volley_v1_job_proto_msgTypes[42]
+	mi := &file_volley_v1_job_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5072,7 +5121,7 @@ func (x *Saving) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Saving.ProtoReflect.Descriptor instead.
 func (*Saving) Descriptor() ([]byte, []int) {
-	return file_volley_v1_job_proto_rawDescGZIP(), []int{42}
+	return file_volley_v1_job_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Saving) GetSavedAt() int64 {
@@ -5107,7 +5156,7 @@ var File_volley_v1_job_proto protoreflect.FileDescriptor
 
 const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
-	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x15volley/v1/image.proto\x1a\x15volley/v1/limit.proto\x1a\x13volley/v1/tag.proto\"\xf4\n" +
+	"\x13volley/v1/job.proto\x12\tvolley.v1\x1a\x16volley/v1/format.proto\x1a\x15volley/v1/image.proto\x1a\x15volley/v1/limit.proto\x1a\x13volley/v1/tag.proto\"\xc7\n" +
 	"\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
@@ -5126,7 +5175,9 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"depends_on\x18\f \x03(\v2\x15.volley.v1.DependencyR\tdependsOn\x12)\n" +
 	"\x06metric\x18\r \x01(\v2\x11.volley.v1.MetricR\x06metric\x12\x1a\n" +
-	"\bpriority\x18\x0e \x01(\x05R\bpriority\x12\x18\n" +
+	"\bpriority\x18\x0e \x01(\x05R\bpriority\x12\x1c\n" +
+	"\x06shared\x18$ \x01(\bB\x04\x80\xd3\x18\aR\x06shared\x12!\n" +
+	"\ffinds_opened\x18  \x01(\bR\vfindsOpened\x12\x18\n" +
 	"\aworkdir\x18\x0f \x01(\tR\aworkdir\x12\x1d\n" +
 	"\n" +
 	"submit_dir\x18\x10 \x01(\tR\tsubmitDir\x12(\n" +
@@ -5143,21 +5194,21 @@ const file_volley_v1_job_proto_rawDesc = "" +
 	"checkpoint\x121\n" +
 	"\asecrets\x18\x18 \x03(\v2\x11.volley.v1.SecretB\x04\x80\xd3\x18\aR\asecrets\x120\n" +
 	"\tplace_use\x18\x1a \x01(\v2\x13.volley.v1.PlaceUseR\bplaceUse\x12\x16\n" +
-	"\x06opened\x18\x1f \x03(\tR\x06opened\x12!\n" +
-	"\ffinds_opened\x18  \x01(\bR\vfindsOpened\x12.\n" +
+	"\x06opened\x18\x1f \x03(\tR\x06opened\x12.\n" +
 	"\x10max_output_bytes\x18\x1c \x01(\x03B\x04\x80\xd3\x18\aR\x0emaxOutputBytes\x12\x1f\n" +
 	"\bbase_env\x18! \x03(\tB\x04\x80\xd3\x18\aR\abaseEnv\x128\n" +
 	"\tcontainer\x18\" \x01(\v2\x14.volley.v1.ContainerB\x04\x80\xd3\x18\aR\tcontainer\x12\x1a\n" +
-	"\x05group\x18# \x01(\tB\x04\x80\xd3\x18\aR\x05group\x12\x1c\n" +
-	"\x06shared\x18$ \x01(\bB\x04\x80\xd3\x18\aR\x06shared\x12$\n" +
+	"\x05group\x18# \x01(\tB\x04\x80\xd3\x18\aR\x05group\x12/\n" +
+	"\x06origin\x18% \x01(\v2\x11.volley.v1.OriginB\x04\x80\xd3\x18\aR\x06origin\x12(\n" +
+	"\x04tags\x18' \x03(\v2\x0e.volley.v1.TagB\x04\x80\xd3\x18\aR\x04tags\x12)\n" +
+	"\x03aws\x18( \x01(\v2\x11.volley.v1.AwsJobB\x04\x80\xd3\x18\aR\x03aws\"f\n" +
+	"\x06Origin\x12$\n" +
 	"\n" +
-	"definition\x18% \x01(\tB\x04\x80\xd3\x18\aR\n" +
+	"definition\x18\x01 \x01(\tB\x04\x80\xd3\x18\aR\n" +
 	"definition\x126\n" +
 	"\n" +
-	"parameters\x18& \x03(\v2\x10.volley.v1.LabelB\x04\x80\xd3\x18\aR\n" +
-	"parameters\x12(\n" +
-	"\x04tags\x18' \x03(\v2\x0e.volley.v1.TagB\x04\x80\xd3\x18\aR\x04tags\x12)\n" +
-	"\x03aws\x18( \x01(\v2\x11.volley.v1.AwsJobB\x04\x80\xd3\x18\aR\x03aws\"\xad\x02\n" +
+	"parameters\x18\x02 \x03(\v2\x10.volley.v1.LabelB\x04\x80\xd3\x18\aR\n" +
+	"parameters\"\xad\x02\n" +
 	"\x06AwsJob\x12!\n" +
 	"\tid_prefix\x18\x01 \x01(\tB\x04\x80\xd3\x18\aR\bidPrefix\x12\x18\n" +
 	"\x04json\x18\x02 \x01(\tB\x04\x80\xd3\x18\aR\x04json\x12%\n" +
@@ -5595,7 +5646,7 @@ func file_volley_v1_job_proto_rawDescGZIP() []byte {
 }
 
 var file_volley_v1_job_proto_enumTypes = make([]protoimpl.EnumInfo, 11)
-var file_volley_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
+var file_volley_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
 var file_volley_v1_job_proto_goTypes = []any{
 	(JobState)(0),            // 0: volley.v1.JobState
 	(PlacementStrategy)(0),   // 1: volley.v1.PlacementStrategy
@@ -5609,126 +5660,128 @@ var file_volley_v1_job_proto_goTypes = []any{
 	(Goal)(0),                // 9: volley.v1.Goal
 	(StoreTrouble)(0),        // 10: volley.v1.StoreTrouble
 	(*JobSpec)(nil),          // 11: volley.v1.JobSpec
-	(*AwsJob)(nil),           // 12: volley.v1.AwsJob
-	(*Ulimit)(nil),           // 13: volley.v1.Ulimit
-	(*Secret)(nil),           // 14: volley.v1.Secret
-	(*PlaceUse)(nil),         // 15: volley.v1.PlaceUse
-	(*Checkpoint)(nil),       // 16: volley.v1.Checkpoint
-	(*CheckpointSource)(nil), // 17: volley.v1.CheckpointSource
-	(*Placement)(nil),        // 18: volley.v1.Placement
-	(*MultiNode)(nil),        // 19: volley.v1.MultiNode
-	(*NodeGroup)(nil),        // 20: volley.v1.NodeGroup
-	(*EnvVar)(nil),           // 21: volley.v1.EnvVar
-	(*Label)(nil),            // 22: volley.v1.Label
-	(*Space)(nil),            // 23: volley.v1.Space
-	(*Sweep)(nil),            // 24: volley.v1.Sweep
-	(*Table)(nil),            // 25: volley.v1.Table
-	(*Value)(nil),            // 26: volley.v1.Value
-	(*Param)(nil),            // 27: volley.v1.Param
-	(*Choices)(nil),          // 28: volley.v1.Choices
-	(*FloatRange)(nil),       // 29: volley.v1.FloatRange
-	(*IntRange)(nil),         // 30: volley.v1.IntRange
-	(*Map)(nil),              // 31: volley.v1.Map
-	(*DataSet)(nil),          // 32: volley.v1.DataSet
-	(*IdentityPiece)(nil),    // 33: volley.v1.IdentityPiece
-	(*EarlierRows)(nil),      // 34: volley.v1.EarlierRows
-	(*Shard)(nil),            // 35: volley.v1.Shard
-	(*Resources)(nil),        // 36: volley.v1.Resources
-	(*GpuRequest)(nil),       // 37: volley.v1.GpuRequest
-	(*Retry)(nil),            // 38: volley.v1.Retry
-	(*RetryRule)(nil),        // 39: volley.v1.RetryRule
-	(*Dependency)(nil),       // 40: volley.v1.Dependency
-	(*Metric)(nil),           // 41: volley.v1.Metric
-	(*Input)(nil),            // 42: volley.v1.Input
-	(*Counts)(nil),           // 43: volley.v1.Counts
-	(*Job)(nil),              // 44: volley.v1.Job
-	(*RecordCounts)(nil),     // 45: volley.v1.RecordCounts
-	(*Money)(nil),            // 46: volley.v1.Money
-	(*Interruptions)(nil),    // 47: volley.v1.Interruptions
-	(*Best)(nil),             // 48: volley.v1.Best
-	(*Attempt)(nil),          // 49: volley.v1.Attempt
-	(*GpuUsage)(nil),         // 50: volley.v1.GpuUsage
-	(*Child)(nil),            // 51: volley.v1.Child
-	(*Saved)(nil),            // 52: volley.v1.Saved
-	(*Saving)(nil),           // 53: volley.v1.Saving
-	(*LimitUse)(nil),         // 54: volley.v1.LimitUse
-	(*Container)(nil),        // 55: volley.v1.Container
-	(*Tag)(nil),              // 56: volley.v1.Tag
-	(*ImageWait)(nil),        // 57: volley.v1.ImageWait
+	(*Origin)(nil),           // 12: volley.v1.Origin
+	(*AwsJob)(nil),           // 13: volley.v1.AwsJob
+	(*Ulimit)(nil),           // 14: volley.v1.Ulimit
+	(*Secret)(nil),           // 15: volley.v1.Secret
+	(*PlaceUse)(nil),         // 16: volley.v1.PlaceUse
+	(*Checkpoint)(nil),       // 17: volley.v1.Checkpoint
+	(*CheckpointSource)(nil), // 18: volley.v1.CheckpointSource
+	(*Placement)(nil),        // 19: volley.v1.Placement
+	(*MultiNode)(nil),        // 20: volley.v1.MultiNode
+	(*NodeGroup)(nil),        // 21: volley.v1.NodeGroup
+	(*EnvVar)(nil),           // 22: volley.v1.EnvVar
+	(*Label)(nil),            // 23: volley.v1.Label
+	(*Space)(nil),            // 24: volley.v1.Space
+	(*Sweep)(nil),            // 25: volley.v1.Sweep
+	(*Table)(nil),            // 26: volley.v1.Table
+	(*Value)(nil),            // 27: volley.v1.Value
+	(*Param)(nil),            // 28: volley.v1.Param
+	(*Choices)(nil),          // 29: volley.v1.Choices
+	(*FloatRange)(nil),       // 30: volley.v1.FloatRange
+	(*IntRange)(nil),         // 31: volley.v1.IntRange
+	(*Map)(nil),              // 32: volley.v1.Map
+	(*DataSet)(nil),          // 33: volley.v1.DataSet
+	(*IdentityPiece)(nil),    // 34: volley.v1.IdentityPiece
+	(*EarlierRows)(nil),      // 35: volley.v1.EarlierRows
+	(*Shard)(nil),            // 36: volley.v1.Shard
+	(*Resources)(nil),        // 37: volley.v1.Resources
+	(*GpuRequest)(nil),       // 38: volley.v1.GpuRequest
+	(*Retry)(nil),            // 39: volley.v1.Retry
+	(*RetryRule)(nil),        // 40: volley.v1.RetryRule
+	(*Dependency)(nil),       // 41: volley.v1.Dependency
+	(*Metric)(nil),           // 42: volley.v1.Metric
+	(*Input)(nil),            // 43: volley.v1.Input
+	(*Counts)(nil),           // 44: volley.v1.Counts
+	(*Job)(nil),              // 45: volley.v1.Job
+	(*RecordCounts)(nil),     // 46: volley.v1.RecordCounts
+	(*Money)(nil),            // 47: volley.v1.Money
+	(*Interruptions)(nil),    // 48: volley.v1.Interruptions
+	(*Best)(nil),             // 49: volley.v1.Best
+	(*Attempt)(nil),          // 50: volley.v1.Attempt
+	(*GpuUsage)(nil),         // 51: volley.v1.GpuUsage
+	(*Child)(nil),            // 52: volley.v1.Child
+	(*Saved)(nil),            // 53: volley.v1.Saved
+	(*Saving)(nil),           // 54: volley.v1.Saving
+	(*LimitUse)(nil),         // 55: volley.v1.LimitUse
+	(*Container)(nil),        // 56: volley.v1.Container
+	(*Tag)(nil),              // 57: volley.v1.Tag
+	(*ImageWait)(nil),        // 58: volley.v1.ImageWait
 }
 var file_volley_v1_job_proto_depIdxs = []int32{
-	21, // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
-	23, // 1: volley.v1.JobSpec.space:type_name -> volley.v1.Space
-	36, // 2: volley.v1.JobSpec.resources:type_name -> volley.v1.Resources
-	38, // 3: volley.v1.JobSpec.retry:type_name -> volley.v1.Retry
-	40, // 4: volley.v1.JobSpec.depends_on:type_name -> volley.v1.Dependency
-	41, // 5: volley.v1.JobSpec.metric:type_name -> volley.v1.Metric
-	42, // 6: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
-	22, // 7: volley.v1.JobSpec.labels:type_name -> volley.v1.Label
-	18, // 8: volley.v1.JobSpec.placement:type_name -> volley.v1.Placement
-	19, // 9: volley.v1.JobSpec.multi_node:type_name -> volley.v1.MultiNode
-	54, // 10: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
-	16, // 11: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
-	14, // 12: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
-	15, // 13: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
-	55, // 14: volley.v1.JobSpec.container:type_name -> volley.v1.Container
-	22, // 15: volley.v1.JobSpec.parameters:type_name -> volley.v1.Label
-	56, // 16: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
-	12, // 17: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
-	22, // 18: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
-	13, // 19: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
-	17, // 20: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
-	22, // 21: volley.v1.Placement.labels:type_name -> volley.v1.Label
-	1,  // 22: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
-	2,  // 23: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
-	20, // 24: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
-	21, // 25: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
-	36, // 26: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
-	24, // 27: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
-	31, // 28: volley.v1.Space.map:type_name -> volley.v1.Map
-	3,  // 29: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
-	27, // 30: volley.v1.Sweep.params:type_name -> volley.v1.Param
-	25, // 31: volley.v1.Sweep.table:type_name -> volley.v1.Table
-	26, // 32: volley.v1.Table.cells:type_name -> volley.v1.Value
-	28, // 33: volley.v1.Param.choices:type_name -> volley.v1.Choices
-	29, // 34: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
-	30, // 35: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
-	26, // 36: volley.v1.Choices.values:type_name -> volley.v1.Value
-	4,  // 37: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
-	4,  // 38: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
-	5,  // 39: volley.v1.Map.format:type_name -> volley.v1.MapFormat
-	35, // 40: volley.v1.Map.shard:type_name -> volley.v1.Shard
-	32, // 41: volley.v1.Map.data:type_name -> volley.v1.DataSet
-	6,  // 42: volley.v1.Map.on_error:type_name -> volley.v1.OnError
-	33, // 43: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
-	33, // 44: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
-	34, // 45: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
-	37, // 46: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
-	39, // 47: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
-	7,  // 48: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
-	8,  // 49: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
-	9,  // 50: volley.v1.Metric.goal:type_name -> volley.v1.Goal
-	0,  // 51: volley.v1.Job.state:type_name -> volley.v1.JobState
-	43, // 52: volley.v1.Job.counts:type_name -> volley.v1.Counts
-	22, // 53: volley.v1.Job.labels:type_name -> volley.v1.Label
-	48, // 54: volley.v1.Job.best:type_name -> volley.v1.Best
-	41, // 55: volley.v1.Job.metric:type_name -> volley.v1.Metric
-	47, // 56: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
-	46, // 57: volley.v1.Job.cost:type_name -> volley.v1.Money
-	45, // 58: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
-	57, // 59: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
-	56, // 60: volley.v1.Job.tags:type_name -> volley.v1.Tag
-	50, // 61: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
-	0,  // 62: volley.v1.Child.state:type_name -> volley.v1.JobState
-	49, // 63: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
-	53, // 64: volley.v1.Child.saving:type_name -> volley.v1.Saving
-	52, // 65: volley.v1.Child.saved:type_name -> volley.v1.Saved
-	10, // 66: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
-	67, // [67:67] is the sub-list for method output_type
-	67, // [67:67] is the sub-list for method input_type
-	67, // [67:67] is the sub-list for extension type_name
-	67, // [67:67] is the sub-list for extension extendee
-	0,  // [0:67] is the sub-list for field type_name
+	22, // 0: volley.v1.JobSpec.env:type_name -> volley.v1.EnvVar
+	24, // 1: volley.v1.JobSpec.space:type_name -> volley.v1.Space
+	37, // 2: volley.v1.JobSpec.resources:type_name -> volley.v1.Resources
+	39, // 3: volley.v1.JobSpec.retry:type_name -> volley.v1.Retry
+	41, // 4: volley.v1.JobSpec.depends_on:type_name -> volley.v1.Dependency
+	42, // 5: volley.v1.JobSpec.metric:type_name -> volley.v1.Metric
+	43, // 6: volley.v1.JobSpec.inputs:type_name -> volley.v1.Input
+	23, // 7: volley.v1.JobSpec.labels:type_name -> volley.v1.Label
+	19, // 8: volley.v1.JobSpec.placement:type_name -> volley.v1.Placement
+	20, // 9: volley.v1.JobSpec.multi_node:type_name -> volley.v1.MultiNode
+	55, // 10: volley.v1.JobSpec.limits:type_name -> volley.v1.LimitUse
+	17, // 11: volley.v1.JobSpec.checkpoint:type_name -> volley.v1.Checkpoint
+	15, // 12: volley.v1.JobSpec.secrets:type_name -> volley.v1.Secret
+	16, // 13: volley.v1.JobSpec.place_use:type_name -> volley.v1.PlaceUse
+	56, // 14: volley.v1.JobSpec.container:type_name -> volley.v1.Container
+	12, // 15: volley.v1.JobSpec.origin:type_name -> volley.v1.Origin
+	57, // 16: volley.v1.JobSpec.tags:type_name -> volley.v1.Tag
+	13, // 17: volley.v1.JobSpec.aws:type_name -> volley.v1.AwsJob
+	23, // 18: volley.v1.Origin.parameters:type_name -> volley.v1.Label
+	23, // 19: volley.v1.AwsJob.secret_sources:type_name -> volley.v1.Label
+	14, // 20: volley.v1.AwsJob.ulimits:type_name -> volley.v1.Ulimit
+	18, // 21: volley.v1.Checkpoint.sources:type_name -> volley.v1.CheckpointSource
+	23, // 22: volley.v1.Placement.labels:type_name -> volley.v1.Label
+	1,  // 23: volley.v1.Placement.strategy:type_name -> volley.v1.PlacementStrategy
+	2,  // 24: volley.v1.MultiNode.end:type_name -> volley.v1.GangEnd
+	21, // 25: volley.v1.MultiNode.groups:type_name -> volley.v1.NodeGroup
+	22, // 26: volley.v1.NodeGroup.env:type_name -> volley.v1.EnvVar
+	37, // 27: volley.v1.NodeGroup.resources:type_name -> volley.v1.Resources
+	25, // 28: volley.v1.Space.sweep:type_name -> volley.v1.Sweep
+	32, // 29: volley.v1.Space.map:type_name -> volley.v1.Map
+	3,  // 30: volley.v1.Sweep.sampler:type_name -> volley.v1.Sampler
+	28, // 31: volley.v1.Sweep.params:type_name -> volley.v1.Param
+	26, // 32: volley.v1.Sweep.table:type_name -> volley.v1.Table
+	27, // 33: volley.v1.Table.cells:type_name -> volley.v1.Value
+	29, // 34: volley.v1.Param.choices:type_name -> volley.v1.Choices
+	30, // 35: volley.v1.Param.float_range:type_name -> volley.v1.FloatRange
+	31, // 36: volley.v1.Param.int_range:type_name -> volley.v1.IntRange
+	27, // 37: volley.v1.Choices.values:type_name -> volley.v1.Value
+	4,  // 38: volley.v1.FloatRange.scale:type_name -> volley.v1.Scale
+	4,  // 39: volley.v1.IntRange.scale:type_name -> volley.v1.Scale
+	5,  // 40: volley.v1.Map.format:type_name -> volley.v1.MapFormat
+	36, // 41: volley.v1.Map.shard:type_name -> volley.v1.Shard
+	33, // 42: volley.v1.Map.data:type_name -> volley.v1.DataSet
+	6,  // 43: volley.v1.Map.on_error:type_name -> volley.v1.OnError
+	34, // 44: volley.v1.DataSet.identities:type_name -> volley.v1.IdentityPiece
+	34, // 45: volley.v1.DataSet.stat_identities:type_name -> volley.v1.IdentityPiece
+	35, // 46: volley.v1.DataSet.earlier_rows:type_name -> volley.v1.EarlierRows
+	38, // 47: volley.v1.Resources.gpu_request:type_name -> volley.v1.GpuRequest
+	40, // 48: volley.v1.Retry.rules:type_name -> volley.v1.RetryRule
+	7,  // 49: volley.v1.RetryRule.action:type_name -> volley.v1.RetryAction
+	8,  // 50: volley.v1.Dependency.type:type_name -> volley.v1.DependencyType
+	9,  // 51: volley.v1.Metric.goal:type_name -> volley.v1.Goal
+	0,  // 52: volley.v1.Job.state:type_name -> volley.v1.JobState
+	44, // 53: volley.v1.Job.counts:type_name -> volley.v1.Counts
+	23, // 54: volley.v1.Job.labels:type_name -> volley.v1.Label
+	49, // 55: volley.v1.Job.best:type_name -> volley.v1.Best
+	42, // 56: volley.v1.Job.metric:type_name -> volley.v1.Metric
+	48, // 57: volley.v1.Job.interruptions:type_name -> volley.v1.Interruptions
+	47, // 58: volley.v1.Job.cost:type_name -> volley.v1.Money
+	46, // 59: volley.v1.Job.records:type_name -> volley.v1.RecordCounts
+	58, // 60: volley.v1.Job.image_wait:type_name -> volley.v1.ImageWait
+	57, // 61: volley.v1.Job.tags:type_name -> volley.v1.Tag
+	51, // 62: volley.v1.Attempt.gpu:type_name -> volley.v1.GpuUsage
+	0,  // 63: volley.v1.Child.state:type_name -> volley.v1.JobState
+	50, // 64: volley.v1.Child.attempts:type_name -> volley.v1.Attempt
+	54, // 65: volley.v1.Child.saving:type_name -> volley.v1.Saving
+	53, // 66: volley.v1.Child.saved:type_name -> volley.v1.Saved
+	10, // 67: volley.v1.Saving.trouble:type_name -> volley.v1.StoreTrouble
+	68, // [68:68] is the sub-list for method output_type
+	68, // [68:68] is the sub-list for method input_type
+	68, // [68:68] is the sub-list for extension type_name
+	68, // [68:68] is the sub-list for extension extendee
+	0,  // [0:68] is the sub-list for field type_name
 }
 
 func init() { file_volley_v1_job_proto_init() }
@@ -5740,39 +5793,39 @@ func file_volley_v1_job_proto_init() {
 	file_volley_v1_image_proto_init()
 	file_volley_v1_limit_proto_init()
 	file_volley_v1_tag_proto_init()
-	file_volley_v1_job_proto_msgTypes[12].OneofWrappers = []any{
+	file_volley_v1_job_proto_msgTypes[13].OneofWrappers = []any{
 		(*Space_Array)(nil),
 		(*Space_Sweep)(nil),
 		(*Space_Map)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[15].OneofWrappers = []any{
+	file_volley_v1_job_proto_msgTypes[16].OneofWrappers = []any{
 		(*Value_StringValue)(nil),
 		(*Value_IntValue)(nil),
 		(*Value_DoubleValue)(nil),
 		(*Value_BoolValue)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[16].OneofWrappers = []any{
+	file_volley_v1_job_proto_msgTypes[17].OneofWrappers = []any{
 		(*Param_Choices)(nil),
 		(*Param_FloatRange)(nil),
 		(*Param_IntRange)(nil),
 		(*Param_Repeat)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[24].OneofWrappers = []any{
+	file_volley_v1_job_proto_msgTypes[25].OneofWrappers = []any{
 		(*Shard_Rows)(nil),
 		(*Shard_Bytes)(nil),
 		(*Shard_TargetMs)(nil),
 	}
-	file_volley_v1_job_proto_msgTypes[38].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[39].OneofWrappers = []any{}
 	file_volley_v1_job_proto_msgTypes[40].OneofWrappers = []any{}
-	file_volley_v1_job_proto_msgTypes[42].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[41].OneofWrappers = []any{}
+	file_volley_v1_job_proto_msgTypes[43].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_volley_v1_job_proto_rawDesc), len(file_volley_v1_job_proto_rawDesc)),
 			NumEnums:      11,
-			NumMessages:   43,
+			NumMessages:   44,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
