@@ -64,6 +64,20 @@ func jobOfRoom(s *state.State, k state.KeptRoom) *state.Job {
 // poolField is the field `pool` of a grant or a kept room for a job in one pool.
 func poolField(s *state.State, j *state.Job) string { return state.PoolField(j, s.Pools().PoolOf(j)) }
 
+// mayTopUpAtLimit reports whether a job at the limit of its pool may refill its backlogs, because no other class
+// waits. Else its slots would be idle for a round trip after each backlog. That takes no more of the limit.
+func mayTopUpAtLimit(s *state.State, j *state.Job) bool {
+	if !s.Pools().InUse() || len(s.Classes()) > 1 || s.Preemptions().KeepsRoom() {
+		return false
+	}
+	for b := range s.Quotas().Bounds(j) {
+		if b.Used > b.Max || !b.Subject.IsPool() && b.Left() < b.Need {
+			return false
+		}
+	}
+	return true
+}
+
 // begin starts a round.
 func (pk *poolKeeper) begin(r *round) {
 	if r.all {
@@ -89,6 +103,8 @@ func (pk *poolKeeper) offerPoolsInOrder(r *round, c *state.Class, onlyChanged bo
 		key := classInPool{c.Key, pool}
 		if r.pool = pool; r.hasWork(c) {
 			r.offerWorkers(c, onlyChanged && !pk.atLimit[key])
+		} else if len(r.s.Classes()) == 1 { // see mayTopUpAtLimit
+			r.offerWorkers(c, true)
 		}
 		if pk.atLimit[key] = true; len(c.Jobs()) == 0 || r.hasWork(c) {
 			delete(pk.atLimit, key)

@@ -158,6 +158,36 @@ func TestPoolChangesStopNothing(t *testing.T) {
 	}
 }
 
+// TestBacklogAtTheLimit: a lease is topped up at the limit, until another class waits.
+func TestBacklogAtTheLimit(t *testing.T) {
+	t.Parallel()
+	for _, pools := range [][]string{{"x"}, {"x", "empty"}} {
+		c := newCluster(t, Options{})
+		c.node("a", 8)
+		c.putPool("x", 1, "*")
+		c.setPools("q", pools...)
+		j := c.submitUnderQuota("ann", 100_000, cpus2(1))
+		c.plan(false)
+		runTasks := func(n int) {
+			for range n {
+				c.finishOldest(j, 20*time.Millisecond)
+				c.wantPoolSlots(map[string]uint64{"x@a": 1})
+			}
+		}
+		runTasks(1)
+		lease := j.FirstLease()
+		if runTasks(30); j.FirstLease() != lease {
+			t.Errorf("in %v the lease has run out", pools)
+		}
+		urgent := cpus2(1)
+		urgent.Priority = 1
+		other := c.submitUnderQuota("ann", 1, urgent)
+		if runTasks(int(c.st.Lease(lease).Remaining())); other.Slots() != 1 {
+			t.Errorf("in %v the job that goes first waits for more than one backlog", pools)
+		}
+	}
+}
+
 func TestQueuedLeasesStayInTheirPool(t *testing.T) {
 	t.Parallel()
 	c := &shortJobs{cluster: newCluster(t, Options{}), t: t, now: 1}

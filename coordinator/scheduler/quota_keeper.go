@@ -11,7 +11,7 @@ import (
 )
 
 // quotaKeeper keeps grants within quotas and the limits of pools. A class at a quota gets neither slots nor backlog, as with a job's
-// own concurrency, so its leases run out and the fair order decides again.
+// own concurrency, so its leases run out and the fair order decides again. But see mayTopUpAtLimit.
 //
 // It also keeps a part of a quota for a class that waits, as a worker is kept for one: else smaller tasks
 // behind it would take each CPU of the quota that comes free. While the class waits for room instead, see quotaLoans.

@@ -383,7 +383,7 @@ func (r *round) grantJob(j *state.Job, w *state.Worker) bool {
 // grantInPool is grantJob for a job that has one pool.
 func (r *round) grantInPool(j *state.Job, w *state.Worker) bool {
 	quota := r.reserved.quotas.tasksLeft(j)
-	if quota == 0 || !r.s.Quotas().AllowsWorker(j, j.Shape, w) {
+	if quota == 0 && !mayTopUpAtLimit(r.s, j) || !r.s.Quotas().AllowsWorker(j, j.Shape, w) {
 		return false
 	}
 	attempt := j.NextAttempt()
@@ -398,7 +398,7 @@ func (r *round) grantInPool(j *state.Job, w *state.Worker) bool {
 		return false
 	}
 	if w.NeedsNamedDevices(j.Shape) {
-		return r.grantDevices(j, w, attempt, backlog)
+		return quota > 0 && r.grantDevices(j, w, attempt, backlog)
 	}
 	lease := extendableLease(r.s, j, w, attempt)
 	have, slots := uint64(0), uint64(0)
