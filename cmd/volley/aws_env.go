@@ -12,10 +12,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/volley-batch/volley/client"
+	"github.com/volley-batch/volley/internal/embedded"
 	"github.com/volley-batch/volley/internal/lazyregexp"
 	"github.com/volley-batch/volley/internal/render"
 )
@@ -96,6 +98,23 @@ func (o *awsEnvOptions) script(keyID, secret string) string {
 		unset = append(unset, ofServices...) // they would win
 	}
 	set = append(set, [][2]string{{"AWS_ACCESS_KEY_ID", keyID}, {"AWS_SECRET_ACCESS_KEY", secret}, {"AWS_REGION", o.region}, {"AWS_DEFAULT_REGION", o.region}}...)
+	return o.formatVariables(set, unset)
+}
+
+// deadEndScript returns lines that fail, and leave AWS Batch clients with an address that does not exist.
+func (o *awsEnvOptions) deadEndScript() string {
+	name, fail := "AWS_ENDPOINT_URL", "false\n"
+	if o.perService {
+		name += "_BATCH"
+	}
+	if o.shell == "powershell" {
+		fail = "throw 'volley aws env has failed'\n"
+	}
+	return o.formatVariables([][2]string{{name, "http://volley-aws-env-has-failed.invalid"}}, nil) + fail
+}
+
+// formatVariables returns the lines that set variables, given as name and value, and unset others.
+func (o *awsEnvOptions) formatVariables(set [][2]string, unset []string) string {
 	var b strings.Builder
 	switch o.shell {
 	case "fish":
@@ -146,33 +165,60 @@ your name, role and groups. In a cluster it ends with your present certificate, 
 to 30 days; volley aws key create makes keys for services.
 
 The lines send all services to Volley, so that nothing goes to AWS by mistake. For S3,
-also set AWS_ENDPOINT_URL_S3.`,
+also set AWS_ENDPOINT_URL_S3. If the command fails,
+it prints an address that does not exist.`,
 		Example: "  eval \"$(volley aws env)\"\n  volley aws env --shell fish | source\n  volley aws env --shell powershell | Invoke-Expression",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := o.complete(a.getenv); err != nil {
 				return err
 			}
-			err := a.withSession(cmd.Context(), func(s *session) error {
-				if err := o.findURL(cmd.Context(), s); err != nil {
-					return err
-				}
-				r, err := s.Aws().PersonalKey(cmd.Context())
-				if err != nil {
-					return err
-				}
-				if at := r.GetKey().GetExpiresAt(); at != 0 && a.terminal(a.err) {
-					fmt.Fprintf(a.err, "the key is valid until %s\n", render.Time(at))
-				}
-				_, err = fmt.Fprint(a.out, o.script(r.GetKey().GetId(), r.GetSecret()))
-				return err
-			})
-			if client.Kind(err) == client.Unreachable && errors.Is(err, fs.ErrNotExist) && a.addr() == "" { // there is no state directory
-				return &client.Error{Kind: client.Unreachable, Err: err, Msg: noAwsEndpoint + startDevWithHTTP + ", or log in to a cluster"}
+			err := printPersonalAwsEnv(cmd.Context(), a, o)
+			if err != nil && !a.terminal(a.out) {
+				// eval hides the exit status, and the commands after it would go to AWS with the user's real key.
+				fmt.Fprint(a.out, o.deadEndScript())
 			}
 			return err
 		},
 	}
 	o.register(c)
 	return c
+}
+
+func printPersonalAwsEnv(ctx context.Context, a *app, o awsEnvOptions) error {
+	if to, err := a.resolveTarget(); err == nil && to.Addr == "" && o.url == "" {
+		awaitLocalServer(ctx, a)
+	}
+	err := a.withSession(ctx, func(s *session) error {
+		if err := o.findURL(ctx, s); err != nil {
+			return err
+		}
+		r, err := s.Aws().PersonalKey(ctx)
+		if err != nil {
+			return err
+		}
+		if at := r.GetKey().GetExpiresAt(); at != 0 && a.terminal(a.err) {
+			fmt.Fprintf(a.err, "the key is valid until %s\n", render.Time(at))
+		}
+		_, err = fmt.Fprint(a.out, o.script(r.GetKey().GetId(), r.GetSecret()))
+		return err
+	})
+	if client.Kind(err) == client.Unreachable && errors.Is(err, fs.ErrNotExist) && a.addr() == "" { // there is no state directory
+		return &client.Error{Kind: client.Unreachable, Err: err, Msg: noAwsEndpoint + startDevWithHTTP + ", or log in to a cluster"}
+	}
+	return err
+}
+
+// devStartTime is how long a `volley dev &` in the line before may take to serve.
+const devStartTime = 3 * time.Second
+
+// awaitLocalServer returns when the state directory is served, or after devStartTime.
+func awaitLocalServer(ctx context.Context, a *app) {
+	ctx, cancel := context.WithTimeout(ctx, devStartTime)
+	defer cancel()
+	for tick := time.Tick(20 * time.Millisecond); ctx.Err() == nil; <-tick {
+		if dir, err := a.stateDir(false); err == nil && embedded.IsServed(dir) {
+			return
+		}
+	}
 }

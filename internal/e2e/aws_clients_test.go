@@ -21,6 +21,7 @@ import (
 
 	"github.com/volley-batch/volley/internal/objstore/s3test"
 	"github.com/volley-batch/volley/internal/porttest"
+	"github.com/volley-batch/volley/internal/waittest"
 )
 
 var awsPipelines = flag.String("aws-pipelines", "", "`directory` with a virtual environment for each pipeline of examples/aws-batch, see make aws-pipelines")
@@ -130,6 +131,22 @@ func TestAWSClients(t *testing.T) {
 			if diff := cmp.Diff(tt.want, newAWSUser(t, bin).shell(tt.line)); diff != "" {
 				t.Errorf("%s (-want +got):\n%s", tt.line, diff)
 			}
+		})
+	}
+}
+
+// TestAWSEnvRightAfterDev pastes the first two lines of docs/aws-batch.md, in a new directory and in a used one.
+func TestAWSEnvRightAfterDev(t *testing.T) {
+	t.Parallel()
+	u := &awsUser{cluster: newCluster(t)}
+	for range 2 {
+		// On a very busy machine the server may start later than the command waits.
+		waittest.Until(t, "aws env to find the server that starts", func() bool {
+			addr := porttest.Addr(t)
+			return "http://"+addr+"\n" == u.shell(`unset VOLLEY_ADDR
+				(sleep 0.2; exec `+volley+` dev --listen 127.0.0.1:0 --http `+addr+` >&2) &
+				trap "kill $!; wait" EXIT
+				eval "$(`+volley+` aws env)"; echo "$AWS_ENDPOINT_URL"`)
 		})
 	}
 }

@@ -45,6 +45,13 @@ func Find(dir string) (string, error) {
 	}
 }
 
+// IsServed reports whether a running process has announced a coordinator for the directory. Unlike Open, it takes
+// no lock, so it does not get in the way of one that is starting.
+func IsServed(dir string) bool {
+	e, err := directory(dir).readEndpoint()
+	return err == nil && !errors.Is(syscall.Kill(e.PID, 0), syscall.ESRCH)
+}
+
 // endpoint is the content of endpoint.json.
 type endpoint struct {
 	Addr    string `json:"addr"`
