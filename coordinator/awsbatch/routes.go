@@ -97,11 +97,20 @@ func routeLogs(r *http.Request) (string, error) {
 	return name, nil
 }
 
+// commandsForServices has what Volley offers in place of other services, by their names in signatures.
+var commandsForServices = map[string]string{
+	"cloudformation": "aws apply TEMPLATE", "ecr": "image load", "events": "events --follow -o aws",
+	"secretsmanager": "aws set", "ssm": "aws set", "iam": "aws key create",
+}
+
 // refuseService answers a request to a service that Volley is not. It has come here through AWS_ENDPOINT_URL.
 func refuseService(service string) *Error {
 	e := &Error{Status: http.StatusBadRequest, Code: "UnsupportedOperation", Message: fmt.Sprintf(
 		"Volley serves AWS Batch, CloudWatch Logs and STS, and not %s: set AWS_ENDPOINT_URL_%s to a server that does",
 		service, strings.ToUpper(strings.ReplaceAll(service, "-", "_")))}
+	if command, ok := commandsForServices[service]; ok {
+		e.Message += ", or use `volley " + command + "`"
+	}
 	if service == "s3" {
 		// The answer to HEAD has only its status, and 400 makes boto3 look for the bucket in another region.
 		e.Status, e.Code = http.StatusNotImplemented, "NotImplemented"

@@ -146,9 +146,17 @@ func explainArray(s *state.State, j *state.Job, what string, h Hints, r *volleyv
 	r.Reason += "; " + rest.Reason
 }
 
+// fixAdvice says how to run a corrected version of a job.
+func fixAdvice(j *state.Job) string {
+	if j.Spec.GetOrigin().GetDefinition() != "" {
+		return "register a fixed job definition and submit it again"
+	}
+	return "fix the job file and run it again"
+}
+
 func explainFailure(s *state.State, j *state.Job, task *uint64, what string, r *volleyv1.ExplainJobResponse) {
 	// rerun uses the files as they were submitted, so a fix needs a new run of the job file.
-	again := fmt.Sprintf("fix the job file and run it again, or repeat this job unchanged with `volley rerun %s --failed`", j.IDString())
+	again := fmt.Sprintf("%s, or repeat this job unchanged with `volley rerun %s --failed`", fixAdvice(j), j.IDString())
 	if p := j.Proto(); task == nil && p.GetCancelled() {
 		explainStop(p, what, r)
 		r.Remedy = fmt.Sprintf("run the remaining tasks with `volley rerun %s --failed`", j.IDString())

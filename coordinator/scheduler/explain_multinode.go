@@ -94,7 +94,7 @@ func explainHeld(s *state.State, j *state.Job, what string, h Hints, r *volleyv1
 
 func explainMultiNodeFailure(s *state.State, j *state.Job, task *uint64, what string, r *volleyv1.ExplainJobResponse) {
 	multi := j.MultiNode()
-	again := fmt.Sprintf("fix the job file and run it again, or repeat this job unchanged with `volley rerun %s`", j.IDString())
+	again := fmt.Sprintf("%s, or repeat this job unchanged with `volley rerun %s`", fixAdvice(j), j.IDString())
 	r.Remedy = again
 	reason := j.Proto().GetStatusReason()
 	status, _, rank, exit := multi.LastEnd()

@@ -230,7 +230,11 @@ func (n *nodeSurvey) formatNextRoom(s *state.State, j *state.Job) string {
 			break
 		}
 		if addRoom(&room, e); room.Fits(j.Shape) > 0 {
-			return formatUntil(s, e.at)
+			until := formatUntil(s, e.at)
+			if holder := s.Job(e.lease.Job); until != "" && f.estimate(holder) == holder.Spec.GetTimeoutMs() {
+				until += " at the latest" // nothing better than its timeout is known
+			}
+			return until
 		}
 	}
 	return ""
