@@ -131,7 +131,7 @@ func (v jobView) stoppedAt() int64 {
 		return attemptStop(v.currentAttempt())
 	}
 	// It is not recorded when a child was cancelled, but clients take a job without stoppedAt for one that goes on.
-	return max(cmp.Or(v.job.GetStoppedAt(), v.job.GetCreatedAt()), v.startedAt())
+	return max(cmp.Or(v.job.GetStoppedAt(), v.job.GetCreatedAt()), v.startedAt(), attemptStop(v.currentAttempt()))
 }
 
 // isCancelled and isTerminated say whether that was asked for, and has reached it.
@@ -208,7 +208,8 @@ func attemptStart(a *volleyv1.Attempt) int64 {
 	return a.GetStartedAt()
 }
 
-func attemptStop(a *volleyv1.Attempt) int64 { return a.GetStartedAt() + a.GetDurationUs()/1000 }
+// attemptStop lies after the start, so that the range between them, which excludes its end, has room for the output.
+func attemptStop(a *volleyv1.Attempt) int64 { return a.GetStartedAt() + max(1, a.GetDurationUs()/1000) }
 
 // maxContainerReason is the length at which AWS cuts a container's reason.
 const maxContainerReason = 255

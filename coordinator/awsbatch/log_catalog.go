@@ -14,13 +14,14 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/volley-batch/volley/internal/awsid"
+	"github.com/volley-batch/volley/internal/why"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
 const (
 	// nativePageSize is the largest page of the native listings.
 	nativePageSize = 1000
-	// maxListedStreams bounds the memory and time of one call.
+	// maxListedStreams bounds the memory of one call. Only streams that match the request count.
 	maxListedStreams = 200_000
 	// clockMarginMS is how far a node's clock may be ahead of the coordinator's when jobs are selected by time.
 	clockMarginMS = 60_000
@@ -35,20 +36,31 @@ type logStream struct {
 	attempt    uint32
 	// Unix milliseconds. stoppedAt is 0 while the attempt runs. A reused result was submitted when it started.
 	submittedAt, startedAt, stoppedAt int64
-	// No event is earlier. Until the node reports the end of a process, startedAt is only when the coordinator
-	// heard of its start.
-	earliestPossibleEvent int64
+	// neverRan is set if its process could not be started.
+	neverRan bool
 }
 
 func (s *logStream) isRunning() bool { return s.stoppedAt == 0 }
 
-// latestPossibleEvent bounds the timestamps without asking the node. They may lie a little behind the recorded
-// end: durations are rounded, and output is copied after the process has ended.
+// earliestPossibleEvent and latestPossibleEvent bound the timestamps: those of an attempt that has ended lie from
+// its start up to its end, which is excluded as GetLogEvents excludes endTime. While it runs, startedAt is only when
+// the coordinator heard of its start.
+func (s *logStream) earliestPossibleEvent() int64 {
+	if s.isRunning() {
+		return s.submittedAt
+	}
+	return s.startedAt
+}
+
 func (s *logStream) latestPossibleEvent() int64 {
 	if s.isRunning() {
 		return math.MaxInt64
 	}
-	return s.stoppedAt + 100 + (s.stoppedAt-s.startedAt)/1000
+	return s.stoppedAt - 1
+}
+
+func (s *logStream) overlaps(t timeRange) bool {
+	return max(s.earliestPossibleEvent(), t.from) <= min(s.latestPossibleEvent(), t.to-1)
 }
 
 // loggedJob is a job whose output the caller may read.
@@ -102,12 +114,10 @@ func (j *loggedJob) streamsOf(call *Call, task *volleyv1.Child) []*logStream {
 			group: logGroupName(options), name: logStreamName(call, j.job, options, id, a.GetAttempt()),
 			id: id, job: number, index: task.GetIndex(), attempt: a.GetAttempt(),
 			submittedAt: min(j.job.GetCreatedAt(), a.GetStartedAt()), startedAt: a.GetStartedAt(),
-		}
-		if s.earliestPossibleEvent = s.submittedAt; a.ExitCode != nil {
-			s.earliestPossibleEvent = s.startedAt
+			neverRan: a.GetStatusReason() == why.NotStarted,
 		}
 		if i < len(task.GetAttempts())-1 || task.GetState() != volleyv1.JobState_JOB_STATE_RUNNING {
-			s.stoppedAt = s.startedAt + a.GetDurationUs()/1000
+			s.stoppedAt = attemptStop(a)
 		}
 		streams = append(streams, s)
 	}
@@ -143,69 +153,103 @@ func (c logCatalog) findStream(ctx context.Context, call *Call, group, name stri
 	return nil, errNoLogStream
 }
 
-// listJobs returns the jobs that have not ended, or may have ended at sinceMS or later, in any order.
-func (c logCatalog) listJobs(ctx context.Context, sinceMS int64) ([]*loggedJob, error) {
+// walkJobs calls visit for each job that may have output within times, until that returns false. Only those
+// jobs are described.
+func (c logCatalog) walkJobs(ctx context.Context, times timeRange, visit func(*loggedJob) bool) error {
 	requests := []*volleyv1.ListJobsRequest{{}}
-	if sinceMS > clockMarginMS {
+	if times.from > clockMarginMS {
 		// In this order, a job that ends meanwhile is found twice and not never.
 		requests = []*volleyv1.ListJobsRequest{
-			{States: []volleyv1.JobState{volleyv1.JobState_JOB_STATE_PENDING, volleyv1.JobState_JOB_STATE_RUNNABLE, volleyv1.JobState_JOB_STATE_STARTING, volleyv1.JobState_JOB_STATE_RUNNING}},
-			{Sort: volleyv1.JobSort_JOB_SORT_STOPPED, Since: sinceMS - clockMarginMS},
+			{States: []volleyv1.JobState{statePending, stateRunnable, stateStarting, stateRunning}},
+			{Sort: volleyv1.JobSort_JOB_SORT_STOPPED, Since: times.from - clockMarginMS},
 		}
 	}
-	var ids []string
+	seen := map[string]bool{}
 	for _, request := range requests {
 		for request.PageSize = nativePageSize; ; {
 			r, err := c.jobs.ListJobs(ctx, request)
 			if err != nil {
-				return nil, err
+				return err
 			}
+			var ids []string
 			for _, j := range r.GetJobs() {
-				if !j.GetHidden() && (j.GetStartedAt() != 0 || hasLiveTasks(j)) {
-					ids = append(ids, j.GetId())
+				tooLate := j.GetCreatedAt() >= times.to+clockMarginMS && j.GetCounts().GetSkipped() == 0 // reused output is older than its job
+				if !j.GetHidden() && (j.GetStartedAt() != 0 || hasLiveTasks(j)) && !tooLate && !seen[j.GetId()] {
+					ids, seen[j.GetId()] = append(ids, j.GetId()), true
 				}
+			}
+			if more, err := c.visitJobs(ctx, ids, visit); !more {
+				return err
 			}
 			if request.PageToken = r.GetNextPageToken(); request.GetPageToken() == "" {
 				break
 			}
 		}
 	}
-	slices.Sort(ids)
-	var jobs []*loggedJob
-	for batch := range slices.Chunk(slices.Compact(ids), maxPageSize) {
+	return nil
+}
+
+// visitJobs calls visit for those of some jobs that the caller may read. more is false once visit has returned
+// false, and with an error.
+func (c logCatalog) visitJobs(ctx context.Context, ids []string, visit func(*loggedJob) bool) (more bool, err error) {
+	for batch := range slices.Chunk(ids, maxPageSize) {
 		r, err := c.jobs.DescribeJobs(ctx, &volleyv1.DescribeJobsRequest{JobIds: batch, WithSpec: true, Brief: true})
 		if err != nil {
-			return nil, err
+			return false, err
 		}
 		for _, d := range r.GetJobs() {
-			jobs = append(jobs, newLoggedJob(d))
-			if j := jobs[len(jobs)-1]; !j.job.GetArray() && !j.job.GetMultiNode() {
+			j := newLoggedJob(d)
+			if !j.job.GetArray() && !j.job.GetMultiNode() {
 				j.onlyTask = d.GetChild()
+			}
+			if !j.job.GetHidden() && !visit(j) {
+				return false, nil
 			}
 		}
 	}
-	return jobs, nil
+	return true, nil
 }
 
 func hasLiveTasks(j *volleyv1.Job) bool {
 	return j.GetCounts().GetStarting()+j.GetCounts().GetRunning() > 0
 }
 
-// listJobsOfGroup is listJobs for the jobs that may have streams with a prefix in a group. The default group
-// always exists, any other once a job that names it has started.
-func (c logCatalog) listJobsOfGroup(ctx context.Context, call *Call, group, prefix string, sinceMS int64) ([]*loggedJob, error) {
-	jobs, err := c.listJobs(ctx, sinceMS)
-	if err != nil {
-		return nil, err
-	}
-	if group != defaultLogGroup && !slices.ContainsFunc(jobs, func(j *loggedJob) bool { return j.mayHave(call, group, "") }) {
-		if sinceMS == 0 {
-			return nil, errNoLogGroup
+// listJobsOfGroup returns the jobs that may have output within times in streams with a prefix in a group. The
+// default group always exists, any other once a job that names it has started.
+func (c logCatalog) listJobsOfGroup(ctx context.Context, call *Call, group, prefix string, times timeRange) (jobs []*loggedJob, err error) {
+	exists := group == defaultLogGroup
+	collect := func(j *loggedJob) bool {
+		exists = exists || j.mayHave(call, group, "")
+		if j.mayHave(call, group, prefix) {
+			jobs = append(jobs, j)
 		}
-		_, err := c.listJobsOfGroup(ctx, call, group, prefix, 0)
-		return nil, err
+		return true
 	}
-	return slices.DeleteFunc(jobs, func(j *loggedJob) bool { return !j.mayHave(call, group, prefix) }), nil
+	if id, ok := jobOfStreamPrefix(call, prefix); ok {
+		_, err = c.visitJobs(ctx, []string{id}, collect)
+	} else {
+		err = c.walkJobs(ctx, times, collect)
+	}
+	if err == nil && !exists {
+		err = c.walkJobs(ctx, timeRange{0, endOfTime}, func(j *loggedJob) bool {
+			exists = j.mayHave(call, group, "")
+			return !exists
+		})
+	}
+	if err == nil && !exists {
+		return nil, errNoLogGroup
+	}
+	return jobs, err
+}
+
+// jobOfStreamPrefix returns Volley's id of the job whose whole UUID a prefix of stream names has.
+func jobOfStreamPrefix(call *Call, prefix string) (id string, ok bool) {
+	const uuidLength = 36
+	taskID := prefix[strings.LastIndexByte(prefix, '/')+1:]
+	if len(taskID) < uuidLength || !strings.HasSuffix(prefix, "/default/"+taskID) {
+		return "", false
+	}
+	return awsid.ParseJobID(call.JobPrefix, taskID[:uuidLength])
 }
 
 // listStreams returns the streams of jobs for which keep is true, in any order.
@@ -226,11 +270,7 @@ func (c logCatalog) listStreams(ctx context.Context, call *Call, jobs []*loggedJ
 			continue
 		}
 		request := &volleyv1.ListChildrenRequest{JobId: j.job.GetId(), PageSize: nativePageSize}
-		if j.job.GetSize() > maxListedStreams {
-			// Most tasks of so large an array may never have run. A task that waits for a retry is missed.
-			request.States = []volleyv1.JobState{volleyv1.JobState_JOB_STATE_RUNNING, volleyv1.JobState_JOB_STATE_SUCCEEDED, volleyv1.JobState_JOB_STATE_FAILED}
-		}
-		for read := 0; ; {
+		for {
 			r, err := c.jobs.ListChildren(ctx, request)
 			if status.Code(err) == codes.NotFound {
 				break // it was deleted meanwhile
@@ -238,8 +278,14 @@ func (c logCatalog) listStreams(ctx context.Context, call *Call, jobs []*loggedJ
 				return nil, err
 			}
 			add(j, r.GetChildren()...)
-			if read += len(r.GetChildren()); max(read, len(streams)) > maxListedStreams {
+			if len(streams) > maxListedStreams {
 				return nil, invalidParameter("more than %d log streams would have to be searched: name streams, or give a longer prefix or a later startTime", maxListedStreams)
+			}
+			// Most tasks of so large an array may never have run: a page of those begins a gap, which is skipped.
+			// Elsewhere waiting tasks are listed too, since they may wait for a retry.
+			request.States = nil
+			if j.job.GetSize() > maxListedStreams && !slices.ContainsFunc(r.GetChildren(), func(t *volleyv1.Child) bool { return len(t.GetAttempts()) > 0 }) {
+				request.States = []volleyv1.JobState{stateRunning, stateSucceeded, stateFailed}
 			}
 			if request.PageToken = r.GetNextPageToken(); request.GetPageToken() == "" {
 				break

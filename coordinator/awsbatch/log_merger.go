@@ -5,9 +5,8 @@ package awsbatch
 import (
 	"cmp"
 	"context"
-	"encoding/base64"
-	"fmt"
 	"slices"
+	"strings"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -16,7 +15,7 @@ import (
 )
 
 // mergeCursor is a place among the events of many streams, which are ordered by timestamp, job, task, attempt,
-// and then as in their stream. It is the token of FilterLogEvents.
+// and then as in their stream.
 type mergeCursor struct {
 	timestamp  int64
 	job, index uint64
@@ -24,25 +23,8 @@ type mergeCursor struct {
 	position   logPosition
 }
 
-const mergeCursorFormat = "%d.%d.%d.%d.%d.%d"
-
 func cursorIn(s *logStream, timestamp int64, position logPosition) mergeCursor {
 	return mergeCursor{timestamp, s.job, s.index, s.attempt, position}
-}
-
-func (c mergeCursor) token() string {
-	return base64.RawURLEncoding.EncodeToString(fmt.Appendf(nil, mergeCursorFormat, c.timestamp, c.job, c.index, c.attempt, c.position[0], c.position[1]))
-}
-
-func parseMergeCursor(token string) (c mergeCursor, err error) {
-	text, err := base64.RawURLEncoding.DecodeString(token)
-	if err == nil {
-		_, err = fmt.Sscanf(string(text), mergeCursorFormat, &c.timestamp, &c.job, &c.index, &c.attempt, &c.position[0], &c.position[1])
-	}
-	if err != nil || c.token() != token || min(c.timestamp, c.position[0], c.position[1]) < 0 || c.timestamp == untimed {
-		return c, errBadLogToken
-	}
-	return c, nil
 }
 
 // compare orders cursors, but not those within one timestamp of one stream.
@@ -50,14 +32,16 @@ func (c mergeCursor) compare(o mergeCursor) int {
 	return cmp.Or(cmp.Compare(c.timestamp, o.timestamp), cmp.Compare(c.job, o.job), cmp.Compare(c.index, o.index), cmp.Compare(c.attempt, o.attempt))
 }
 
-// logMerger reads the events of many streams in order. It opens a stream only when its turn may have come.
+// logMerger reads the events of many streams in order, or in reverse. It opens a stream only when its turn may
+// have come.
 type logMerger struct {
-	jobs  volleyv1.JobServiceClient
-	times timeRange
-	// named is set if the caller has named the streams: then one that cannot be read now is an error.
+	jobs     volleyv1.JobServiceClient
+	times    timeRange
+	backward bool
+	// named is set if the caller has named the streams: then one that cannot be read now is an error, and not a marker.
 	named bool
 
-	// unopened is sorted by start. open is sorted by the next event, the earliest last.
+	// unopened is sorted by start. open is sorted by the next event, whose turn comes first at the end.
 	unopened []*logStream
 	open     []mergedStream
 	// cursor lies behind all that was read.
@@ -66,49 +50,100 @@ type logMerger struct {
 	opened int
 }
 
+// mergedStream is a stream with its next event.
 type mergedStream struct {
-	reader *logReader
+	stream *logStream
 	next   *logEvent
+	// reader is nil if the stream cannot be read. next is then a marker that says so.
+	reader *logReader
 }
+
+func (s mergedStream) isMarker() bool { return s.reader == nil }
 
 func (s mergedStream) cursor() mergeCursor {
-	return cursorIn(s.reader.stream, s.next.timestamp, s.reader.position())
+	return cursorIn(s.stream, s.next.timestamp, logPosition{})
 }
 
-func startOf(s *logStream) mergeCursor { return cursorIn(s, s.earliestPossibleEvent, logPosition{}) }
+func newLogMerger(jobs volleyv1.JobServiceClient, streams []*logStream, named bool, search logSearch) *logMerger {
+	m := &logMerger{jobs: jobs, times: search.times, backward: search.backward, named: named, cursor: search.cursor}
+	m.unopened = slices.DeleteFunc(streams, func(s *logStream) bool { return !s.overlaps(search.remaining()) })
+	slices.SortFunc(m.unopened, func(a, b *logStream) int { return m.compare(m.startOf(a), m.startOf(b)) })
+	return m
+}
 
-func newLogMerger(jobs volleyv1.JobServiceClient, streams []*logStream, named bool, times timeRange, after mergeCursor) *logMerger {
-	slices.SortFunc(streams, func(a, b *logStream) int { return startOf(a).compare(startOf(b)) })
-	return &logMerger{jobs: jobs, times: times, named: named, unopened: streams, cursor: after}
+// compare orders cursors in the direction of reading.
+func (m *logMerger) compare(a, b mergeCursor) int {
+	if m.backward {
+		return b.compare(a)
+	}
+	return a.compare(b)
+}
+
+// bounds returns the cursors before and behind the events that a stream may have, in the direction of reading.
+func (m *logMerger) bounds(s *logStream) (start, end mergeCursor) {
+	start = cursorIn(s, max(s.earliestPossibleEvent(), m.times.from), logPosition{})
+	end = cursorIn(s, min(s.latestPossibleEvent(), m.times.to-1), endOfLog)
+	if m.backward {
+		return end, start
+	}
+	return start, end
+}
+
+func (m *logMerger) startOf(s *logStream) mergeCursor {
+	start, _ := m.bounds(s)
+	return start
 }
 
 func (m *logMerger) isDone() bool { return len(m.unopened)+len(m.open) == 0 }
 
-// peek returns the next event and its stream, or opens one more stream and returns nil. isDone must be false.
-func (m *logMerger) peek(ctx context.Context) (*logEvent, *logStream, error) {
-	if n := len(m.open); n > 0 && (len(m.unopened) == 0 || m.open[n-1].cursor().compare(startOf(m.unopened[0])) < 0) {
-		return m.open[n-1].next, m.open[n-1].reader.stream, nil
+// peek returns the stream with the next event, or opens one more stream and returns nil. isDone must be false.
+func (m *logMerger) peek(ctx context.Context) (*mergedStream, error) {
+	if n := len(m.open); n > 0 && (len(m.unopened) == 0 || m.compare(m.open[n-1].cursor(), m.startOf(m.unopened[0])) < 0) {
+		return &m.open[n-1], nil
 	}
 	s := m.unopened[0]
 	m.unopened = m.unopened[1:]
-	if start := startOf(s); start.compare(m.cursor) > 0 {
+	start, end := m.bounds(s)
+	if m.compare(end, m.cursor) < 0 || end == m.cursor {
+		return nil, nil // an earlier page has finished it
+	}
+	if m.compare(start, m.cursor) > 0 {
 		m.cursor, m.opened = start, m.opened+1
 	}
 	err := m.openStream(ctx, s)
-	if code := status.Code(err); code == codes.NotFound || code == codes.FailedPrecondition && !m.named {
-		err = nil // it has no output, or its node is gone
+	switch code := status.Code(err); {
+	case code == codes.NotFound && s.isRunning() && strings.HasSuffix(err.Error(), notYetBegun):
+	case s.neverRan && (code == codes.NotFound || code == codes.FailedPrecondition):
+	case code == codes.NotFound, code == codes.FailedPrecondition && !m.named:
+		// At the end of the stream no search can miss the marker, on whichever page the node goes away.
+		m.insert(mergedStream{stream: s, next: &logEvent{timestamp: end.timestamp, message: markerPrefix + status.Convert(err).Message()}})
+	default:
+		return nil, err
 	}
-	return nil, nil, err
+	return nil, nil
 }
+
+// markerPrefix begins the event that stands for output that cannot be read. An error in its place would make a
+// whole group unreadable for as long as one of its nodes is gone.
+const markerPrefix = "[volley] cannot read this log stream: "
+
+// notYetBegun ends a worker's answer for an attempt whose process is about to start. All its errors have the same code.
+const notYetBegun = "output not found"
 
 // openStream begins to read a stream at the cursor.
 func (m *logMerger) openStream(ctx context.Context, s *logStream) error {
-	times, position := timeRange{max(m.times.from, m.cursor.timestamp), m.times.to}, logPosition{}
-	switch order := cursorIn(s, m.cursor.timestamp, position).compare(m.cursor); {
+	times, position := m.times, m.startOf(s).position
+	var passed int64 // 1 if its events with the cursor's timestamp were read
+	switch order := m.compare(cursorIn(s, m.cursor.timestamp, position), m.cursor); {
 	case order < 0:
-		times.from = max(times.from, m.cursor.timestamp+1)
+		passed = 1
 	case order == 0:
 		position = m.cursor.position
+	}
+	if m.backward {
+		times.to = min(times.to, m.cursor.timestamp+1-passed)
+	} else {
+		times.from = max(times.from, m.cursor.timestamp+passed)
 	}
 	r, err := openLog(ctx, m.jobs, s, times)
 	if err == nil {
@@ -124,18 +159,24 @@ func (m *logMerger) openStream(ctx context.Context, s *logStream) error {
 func (m *logMerger) pass(ctx context.Context) error {
 	s := m.open[len(m.open)-1]
 	m.open = m.open[:len(m.open)-1]
-	s.reader.pass(s.next, false)
-	m.cursor = s.cursor()
+	if s.isMarker() {
+		_, m.cursor = m.bounds(s.stream)
+		return nil
+	}
+	s.reader.pass(s.next, m.backward)
+	m.cursor = cursorIn(s.stream, s.next.timestamp, s.reader.position())
 	return m.enqueue(ctx, s.reader)
 }
 
 func (m *logMerger) enqueue(ctx context.Context, r *logReader) error {
-	next, err := r.peek(ctx, false)
-	if next == nil {
-		return err
+	next, err := r.peek(ctx, m.backward)
+	if next != nil {
+		m.insert(mergedStream{r.stream, next, r})
 	}
-	s := mergedStream{r, next}
-	i, _ := slices.BinarySearchFunc(m.open, s.cursor(), func(o mergedStream, c mergeCursor) int { return c.compare(o.cursor()) })
+	return err
+}
+
+func (m *logMerger) insert(s mergedStream) {
+	i, _ := slices.BinarySearchFunc(m.open, s.cursor(), func(o mergedStream, c mergeCursor) int { return m.compare(c, o.cursor()) })
 	m.open = slices.Insert(m.open, i, s)
-	return nil
 }

@@ -52,14 +52,15 @@ type logEvent struct {
 // timeRange is in Unix milliseconds, from included and to not.
 type timeRange struct{ from, to int64 }
 
+// endOfTime ends a range that has no end. There is room to add to it.
+const endOfTime = 1 << 62
+
 // logReader reads the events of an attempt within a time range, as they were when it was opened. They are in
 // the order of their times, and within a time standard output is first. An event has the time of the byte that
 // completes it, so later output only adds events at the end. One goroutine uses a reader, in one direction.
 type logReader struct {
 	jobs   volleyv1.JobServiceClient
 	stream *logStream
-	// lastMS is the timestamp of untimed output.
-	lastMS int64
 	sides  [2]logSide
 }
 
@@ -86,7 +87,6 @@ func openLog(ctx context.Context, jobs volleyv1.JobServiceClient, stream *logStr
 	if len(x.GetBefore()) != 2 {
 		return nil, status.Error(codes.Internal, "the worker's answer lacks the sizes of the output")
 	}
-	r.lastMS = max(stream.startedAt, stream.stoppedAt, x.GetLastMs())
 	for i := range r.sides {
 		bytesOf := func(n *volleyv1.LogSizes) int64 { return logPosition{n.GetStdout(), n.GetStderr()}[i] }
 		size := bytesOf(x.GetSize())
@@ -95,9 +95,9 @@ func openLog(ctx context.Context, jobs volleyv1.JobServiceClient, stream *logStr
 		}
 		before := func(ms int64, noted *volleyv1.LogSizes) int64 {
 			switch {
-			case ms <= stream.submittedAt:
+			case ms <= stream.earliestPossibleEvent():
 				return 0
-			case ms > r.lastMS && !stream.isRunning():
+			case ms > stream.latestPossibleEvent():
 				return size + 1
 			}
 			return min(bytesOf(noted), size)
@@ -257,10 +257,11 @@ func (r *logReader) readEvents(ctx context.Context, side int, from, to int64) ([
 		if n == 0 {
 			n, last = len(data), len(data)
 		}
-		e := logEvent{message: eventMessage(data[:n]), timestamp: r.lastMS, noted: untimed, stream: side, start: from, end: from + int64(n), completedAt: from + int64(last)}
+		e := logEvent{message: eventMessage(data[:n]), noted: untimed, stream: side, start: from, end: from + int64(n), completedAt: from + int64(last)}
 		if i := sort.Search(len(times), func(i int) bool { return times[i].GetSize() > e.completedAt }); i < len(times) && e.completedAt < size {
-			e.noted, e.timestamp = times[i].GetAtMs(), max(times[i].GetAtMs(), r.stream.submittedAt)
+			e.noted = times[i].GetAtMs()
 		}
+		e.timestamp = min(max(e.noted, r.stream.earliestPossibleEvent()), r.stream.latestPossibleEvent())
 		events, data, from = append(events, e), data[n:], e.end
 	}
 	return events, nil

@@ -18,7 +18,7 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-var allTimes = timeRange{0, math.MaxInt64 - 1}
+var allTimes = timeRange{0, endOfTime}
 
 // fakeOutput is the output of an attempt on a worker.
 type fakeOutput struct {
@@ -27,6 +27,8 @@ type fakeOutput struct {
 	notes  [2][]*volleyv1.LogTime
 	// repeated, if set, is the size of a standard output that repeats data[0].
 	repeated int64
+	// err, if set, is the answer to every query.
+	err error
 }
 
 // write adds to a side, with a note unless atMS is 0.
@@ -58,7 +60,7 @@ type fakeLogs struct {
 
 func (f *fakeLogs) start(atMS int64) *fakeOutput {
 	n := uint64(len(f.outputs) + 1)
-	f.outputs = append(f.outputs, &fakeOutput{stream: &logStream{name: fmt.Sprint(n), id: fmt.Sprint(n), job: n, attempt: 1, submittedAt: atMS, startedAt: atMS, earliestPossibleEvent: atMS}})
+	f.outputs = append(f.outputs, &fakeOutput{stream: &logStream{name: fmt.Sprint(n), id: fmt.Sprint(n), job: n, attempt: 1, submittedAt: atMS, startedAt: atMS}})
 	return f.outputs[n-1]
 }
 
@@ -74,6 +76,9 @@ func (r oneExcerpt) Recv() (*volleyv1.ReadLogsResponse, error) {
 
 func (f *fakeLogs) ReadLogs(_ context.Context, r *volleyv1.ReadLogsRequest, _ ...grpc.CallOption) (grpc.ServerStreamingClient[volleyv1.ReadLogsResponse], error) {
 	o := f.outputs[slices.IndexFunc(f.outputs, func(o *fakeOutput) bool { return o.stream.id == r.GetJobId() })]
+	if o.err != nil {
+		return nil, o.err
+	}
 	q, x := r.GetQuery(), &volleyv1.LogExcerpt{}
 	switch side := slices.Index(outputStreams[:], q.GetStream()); {
 	case side < 0:
@@ -168,7 +173,7 @@ func TestLinesBecomeEvents(t *testing.T) {
 		}
 		got = append(got, "|")
 	}
-	want := []string{"100 one", "110 warning", "|", "120 two", "120 ", "120 10%\r20%", "120 bad \uFFFD", "|", "130 no newline", "130 late", "|"}
+	want := []string{"100 one", "110 warning", "|", "120 two", "120 ", "120 10%\r20%", "120 bad \uFFFD", "|", "129 no newline", "129 late", "|"}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
@@ -198,7 +203,7 @@ func TestEveryWayOfReadingAgrees(t *testing.T) {
 			}
 		}
 		o.write(random.IntN(2), "\n", 0)
-		o.stream.stoppedAt = now + int64(seed%2)
+		o.stream.stoppedAt = now + 1 + int64(seed%2)
 		events, _ := f.readOn(t, o, allTimes, 7, token)
 		followed = append(followed, events...)
 
@@ -249,7 +254,7 @@ func TestPageOfHugeLogReadsLittle(t *testing.T) {
 }
 
 // TestTailShowsEachLineOnce follows several streams as `aws logs tail --follow` does: it goes on from the
-// latest timestamp, and remembers only the ids of that one.
+// latest timestamp, and remembers only the ids of that one. A search backward then gives the reverse.
 func TestTailShowsEachLineOnce(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(10) {
@@ -259,30 +264,13 @@ func TestTailShowsEachLineOnce(t *testing.T) {
 		var latest int64
 		seen := map[string]bool{}
 		poll := func(settled int64) {
-			times := timeRange{latest, settled}
-			for cursor := (mergeCursor{}); ; {
-				var streams []*logStream
-				for _, o := range f.outputs {
-					streams = append(streams, o.stream)
+			for _, e := range f.search(t, newLogSearch(timeRange{latest, settled}, false), "", 1+random.IntN(5)) {
+				if e.Timestamp != latest {
+					latest = e.Timestamp
+					clear(seen)
 				}
-				r, err := searchLogs(t.Context(), newLogMerger(f, streams, false, times, cursor), &filterPattern{}, 1+random.IntN(5))
-				if err != nil {
-					t.Fatal(err)
-				}
-				for _, e := range r.Events {
-					if e.Timestamp != latest {
-						latest = e.Timestamp
-						clear(seen)
-					}
-					if !seen[e.EventID] {
-						seen[e.EventID], shown = true, append(shown, e.Message)
-					}
-				}
-				if r.NextToken == "" {
-					return
-				}
-				if cursor, err = parseMergeCursor(r.NextToken); err != nil {
-					t.Fatal(err)
+				if !seen[e.EventID] {
+					seen[e.EventID], shown = true, append(shown, e.Message)
 				}
 			}
 		}
@@ -296,7 +284,7 @@ func TestTailShowsEachLineOnce(t *testing.T) {
 				}
 				at := now
 				if random.IntN(8) == 0 {
-					at, o.stream.stoppedAt = 0, now
+					at, o.stream.stoppedAt = 0, now+1
 				}
 				for side := range 2 {
 					lines := ""
@@ -311,7 +299,14 @@ func TestTailShowsEachLineOnce(t *testing.T) {
 				poll(now)
 			}
 		}
-		poll(math.MaxInt64)
+		poll(endOfTime)
+		for _, times := range []timeRange{allTimes, {10, 30}, {20, 21}} {
+			want := f.search(t, newLogSearch(times, false), "", maxPageEvents)
+			slices.Reverse(want)
+			if got := f.search(t, newLogSearch(times, true), "", 1+random.IntN(5)); !slices.Equal(got, want) {
+				t.Errorf("seed %d, %v: backward %q, want %q", seed, times, messagesOf(got), messagesOf(want))
+			}
+		}
 		if !slices.Equal(slices.Sorted(slices.Values(shown)), slices.Sorted(slices.Values(written))) {
 			t.Errorf("seed %d: %d lines were written and %d shown", seed, len(written), len(shown))
 		}

@@ -25,16 +25,9 @@ const (
 	maxPageEvents = 10_000
 	maxPageBytes  = 1 << 20
 	eventOverhead = 26
-	// A call of FilterLogEvents returns a token once it has searched this much, even without a match.
-	maxSearchedBytes   = 16 << 20
-	maxSearchedStreams = 1000
 	// maxNamedStreams and maxDescribedLogs are AWS's bounds of logStreamNames, and of a page of groups or streams.
 	maxNamedStreams  = 100
 	maxDescribedLogs = 50
-	// settleTime is how long FilterLogEvents holds back events while tasks of several streams run. A client that
-	// follows goes on from the latest timestamp that it has seen, so all earlier events must be known by then:
-	// also those of tasks whose start or end is still on its way to the coordinator.
-	settleTime = 2 * time.Second
 )
 
 var (
@@ -125,7 +118,7 @@ type eventsRequest struct {
 
 // times returns the range of the request, without endTime itself.
 func (r *eventsRequest) times() (timeRange, error) {
-	t := timeRange{r.StartTime, math.MaxInt64 - 1}
+	t := timeRange{r.StartTime, endOfTime}
 	if r.EndTime != nil {
 		t.to = min(*r.EndTime, t.to)
 	}
@@ -257,111 +250,6 @@ func readPage(ctx context.Context, reader *logReader, limit int, backward bool, 
 	return response, nil
 }
 
-type filterLogEventsRequest struct {
-	eventsRequest
-
-	LogStreamNames      []string `json:"logStreamNames"`
-	LogStreamNamePrefix string   `json:"logStreamNamePrefix"`
-	FilterPattern       string   `json:"filterPattern"`
-}
-
-type filterLogEventsResponse struct {
-	Events []outputLogEvent `json:"events"`
-	// SearchedLogStreams is always empty, as at AWS.
-	SearchedLogStreams [0]struct{} `json:"searchedLogStreams"`
-	NextToken          string      `json:"nextToken,omitempty"`
-}
-
-func (o logOperations) filterLogEvents(ctx context.Context, call *Call, r *filterLogEventsRequest) (*filterLogEventsResponse, error) {
-	settled := time.Now().Add(-settleTime).UnixMilli()
-	group, limit, err := r.check(maxPageEvents)
-	if err != nil {
-		return nil, err
-	}
-	times, err := r.times()
-	if err != nil {
-		return nil, err
-	}
-	times.to++ // here endTime is included
-	pattern, err := parseFilterPattern(r.FilterPattern)
-	if err != nil {
-		return nil, err
-	}
-	var after mergeCursor
-	if r.NextToken != "" {
-		if after, err = parseMergeCursor(r.NextToken); err != nil {
-			return nil, err
-		}
-	}
-	streams, live, err := o.selectStreams(ctx, call, group, r, timeRange{max(times.from, after.timestamp), times.to})
-	if err != nil {
-		return nil, err
-	}
-	if live {
-		times.to = min(times.to, settled)
-		streams = slices.DeleteFunc(streams, func(s *logStream) bool { return s.earliestPossibleEvent >= times.to })
-	}
-	return searchLogs(ctx, newLogMerger(o.api.jobs, streams, len(r.LogStreamNames) > 0, times, after), pattern, limit)
-}
-
-// selectStreams returns the streams that a request means and that may have events within times. live reports
-// that there may be several, of which some still grow.
-func (o logOperations) selectStreams(ctx context.Context, call *Call, group string, r *filterLogEventsRequest, times timeRange) (streams []*logStream, live bool, err error) {
-	catalog := logCatalog{o.api.jobs}
-	switch n := len(r.LogStreamNames); {
-	case n > maxNamedStreams:
-		return nil, false, invalidParameter("logStreamNames has %d names, at most %d are allowed", n, maxNamedStreams)
-	case n > 0 && r.LogStreamNamePrefix != "":
-		return nil, false, invalidParameter("logStreamNames and logStreamNamePrefix exclude each other")
-	case n > 0:
-		for _, name := range slices.Compact(slices.Sorted(slices.Values(r.LogStreamNames))) {
-			s, err := catalog.findStream(ctx, call, group, name)
-			if err != nil {
-				return nil, false, err
-			}
-			streams = append(streams, s)
-		}
-		return streams, len(streams) > 1 && slices.ContainsFunc(streams, (*logStream).isRunning), nil
-	}
-	jobs, err := catalog.listJobsOfGroup(ctx, call, group, r.LogStreamNamePrefix, times.from)
-	if err != nil {
-		return nil, false, err
-	}
-	streams, err = catalog.listStreams(ctx, call, jobs, func(s *logStream) bool {
-		return s.group == group && strings.HasPrefix(s.name, r.LogStreamNamePrefix) && s.earliestPossibleEvent < times.to && s.latestPossibleEvent() >= times.from
-	})
-	return streams, slices.ContainsFunc(jobs, func(j *loggedJob) bool { return hasLiveTasks(j.job) }), err
-}
-
-func searchLogs(ctx context.Context, m *logMerger, pattern *filterPattern, limit int) (*filterLogEventsResponse, error) {
-	page, searched := eventPage{events: []outputLogEvent{}, limit: limit}, int64(0)
-	for !m.isDone() && !page.isFull() && searched < maxSearchedBytes && m.opened < maxSearchedStreams {
-		e, stream, err := m.peek(ctx)
-		if err != nil {
-			return nil, err
-		}
-		if e == nil {
-			continue
-		}
-		if searched += e.end - e.start + eventOverhead; pattern.matches(e.message) {
-			out := page.add(e)
-			if out == nil {
-				break
-			}
-			out.LogStreamName = stream.name
-			out.EventID = fmt.Sprintf("%020d%020d%05d%d%010d", stream.job, stream.index, stream.attempt, e.stream, e.start)
-		}
-		if err := m.pass(ctx); err != nil {
-			return nil, err
-		}
-	}
-	response := &filterLogEventsResponse{Events: page.events}
-	if !m.isDone() {
-		response.NextToken = m.cursor.token()
-	}
-	return response, nil
-}
-
 type describeLogStreamsRequest struct {
 	groupRequest
 
@@ -403,7 +291,7 @@ func (o logOperations) describeLogStreams(ctx context.Context, call *Call, r *de
 		return nil, invalidParameter("orderBy %.40q must be LogStreamName or LastEventTime", r.OrderBy)
 	}
 	catalog := logCatalog{o.api.jobs}
-	jobs, err := catalog.listJobsOfGroup(ctx, call, group, r.LogStreamNamePrefix, 0)
+	jobs, err := catalog.listJobsOfGroup(ctx, call, group, r.LogStreamNamePrefix, timeRange{0, endOfTime})
 	if err != nil {
 		return nil, err
 	}
@@ -419,7 +307,10 @@ func (o logOperations) describeLogStreams(ctx context.Context, call *Call, r *de
 	keys, token, err := pageOfKeys(byKey, r.Descending, limit, r.NextToken)
 	for _, k := range keys {
 		s := byKey[k]
-		last := cmp.Or(s.stoppedAt, max(s.startedAt, time.Now().UnixMilli()))
+		last := s.latestPossibleEvent()
+		if s.isRunning() {
+			last = max(s.startedAt, time.Now().UnixMilli())
+		}
 		response.LogStreams = append(response.LogStreams, logStreamDetail{
 			LogStreamName: s.name, ARN: call.ServiceARN("logs", "log-group:"+group+":log-stream:"+s.name),
 			CreationTime: s.startedAt, FirstEventTimestamp: s.startedAt, LastEventTimestamp: last, LastIngestionTime: last,
@@ -448,14 +339,36 @@ func pageOfKeys[V any](m map[string]V, descending bool, limit int, token string)
 }
 
 type describeLogGroupsRequest struct {
-	LogGroupNamePrefix  string   `json:"logGroupNamePrefix"`
-	LogGroupNamePattern string   `json:"logGroupNamePattern"`
-	LogGroupIdentifiers []string `json:"logGroupIdentifiers"`
-	Limit               *int     `json:"limit"`
-	NextToken           string   `json:"nextToken"`
+	LogGroupNamePrefix    string   `json:"logGroupNamePrefix"`
+	LogGroupNamePattern   string   `json:"logGroupNamePattern"`
+	LogGroupIdentifiers   []string `json:"logGroupIdentifiers"`
+	LogGroupClass         string   `json:"logGroupClass"`
+	IncludeLinkedAccounts bool     `json:"includeLinkedAccounts"`
+	AccountIdentifiers    []string `json:"accountIdentifiers"`
+	Limit                 *int     `json:"limit"`
+	NextToken             string   `json:"nextToken"`
 }
 
-func (r *describeLogGroupsRequest) matches(group string) bool {
+// standardClass is the class of all groups.
+const standardClass = "STANDARD"
+
+func (r *describeLogGroupsRequest) check() error {
+	switch {
+	case r.LogGroupNamePrefix != "" && r.LogGroupNamePattern != "":
+		return invalidParameter("logGroupNamePrefix and logGroupNamePattern exclude each other")
+	case len(r.LogGroupIdentifiers) > 0 && r.LogGroupNamePrefix+r.LogGroupNamePattern+r.LogGroupClass != "":
+		return invalidParameter("logGroupIdentifiers excludes logGroupNamePrefix, logGroupNamePattern and logGroupClass")
+	case !slices.Contains([]string{"", standardClass, "INFREQUENT_ACCESS", "DELIVERY", "ESSENTIALS"}, r.LogGroupClass):
+		return invalidParameter("logGroupClass %.40q must be STANDARD, INFREQUENT_ACCESS, DELIVERY or ESSENTIALS", r.LogGroupClass)
+	}
+	return nil
+}
+
+func (r *describeLogGroupsRequest) matches(call *Call, group string) bool {
+	otherAccounts := r.IncludeLinkedAccounts && len(r.AccountIdentifiers) > 0 && !slices.Contains(r.AccountIdentifiers, call.Account)
+	if otherAccounts || cmp.Or(r.LogGroupClass, standardClass) != standardClass {
+		return false
+	}
 	return strings.HasPrefix(group, r.LogGroupNamePrefix) && strings.Contains(group, r.LogGroupNamePattern) &&
 		(len(r.LogGroupIdentifiers) == 0 || slices.ContainsFunc(r.LogGroupIdentifiers, func(id string) bool { return groupOfIdentifier(id) == group }))
 }
@@ -480,27 +393,27 @@ func (o logOperations) describeLogGroups(ctx context.Context, call *Call, r *des
 	if err != nil {
 		return nil, err
 	}
-	if r.LogGroupNamePrefix != "" && r.LogGroupNamePattern != "" {
-		return nil, invalidParameter("logGroupNamePrefix and logGroupNamePattern exclude each other")
-	}
-	jobs, err := logCatalog{o.api.jobs}.listJobs(ctx, 0)
-	if err != nil {
+	if err := r.check(); err != nil {
 		return nil, err
 	}
 	created := map[string]int64{defaultLogGroup: 0}
-	for _, j := range jobs {
+	err = logCatalog{o.api.jobs}.walkJobs(ctx, timeRange{0, endOfTime}, func(j *loggedJob) bool {
 		for _, options := range j.options {
 			if group := logGroupName(options); created[group] == 0 || j.job.GetCreatedAt() < created[group] {
 				created[group] = j.job.GetCreatedAt()
 			}
 		}
+		return true
+	})
+	if err != nil {
+		return nil, err
 	}
-	maps.DeleteFunc(created, func(group string, _ int64) bool { return !r.matches(group) })
+	maps.DeleteFunc(created, func(group string, _ int64) bool { return !r.matches(call, group) })
 	response := &describeLogGroupsResponse{LogGroups: []logGroupDetail{}}
 	groups, token, err := pageOfKeys(created, false, limit, r.NextToken)
 	for _, group := range groups {
 		arn := call.ServiceARN("logs", "log-group:"+group)
-		response.LogGroups = append(response.LogGroups, logGroupDetail{LogGroupName: group, ARN: arn + ":*", LogGroupARN: arn, CreationTime: created[group], LogGroupClass: "STANDARD"})
+		response.LogGroups = append(response.LogGroups, logGroupDetail{LogGroupName: group, ARN: arn + ":*", LogGroupARN: arn, CreationTime: created[group], LogGroupClass: standardClass})
 	}
 	response.NextToken = token
 	return response, err

@@ -160,6 +160,11 @@ func TestLogGroupsAndStreams(t *testing.T) {
 	r := wantLogs(h, "DescribeLogGroups", `{"limit": 1}`, "/aws/batch/job")
 	wantLogs(h, "DescribeLogGroups", `{"nextToken": "`+r.NextToken+`"}`, "/lab")
 	wantLogs(h, "DescribeLogGroups", `{"logGroupNamePrefix": "/l"}`, "/lab")
+	wantLogs(h, "DescribeLogGroups", `{"logGroupClass": "STANDARD", "includeLinkedAccounts": true, "accountIdentifiers": ["`+h.newCall().Account+`"]}`, "/aws/batch/job,/lab")
+	wantLogs(h, "DescribeLogGroups", `{"logGroupClass": "DELIVERY"}`, "")
+	wantLogs(h, "DescribeLogGroups", `{"includeLinkedAccounts": true, "accountIdentifiers": ["999999999999"]}`, "")
+	h.wantError("DescribeLogGroups", `{"logGroupClass": "x"}`, "InvalidParameterException", "logGroupClass")
+	h.wantError("DescribeLogGroups", `{"logGroupIdentifiers": ["/lab"], "logGroupNamePrefix": "/l"}`, "InvalidParameterException", "excludes")
 	wantLogs(h, "DescribeLogStreams", `{"logGroupName": "/aws/batch/job"}`, "")
 	r = wantLogs(h, "DescribeLogStreams", `{"logGroupName": "/lab", "limit": 2}`, stream+"-child0,"+stream+"-child1")
 	wantLogs(h, "DescribeLogStreams", `{"logGroupName": "/lab", "nextToken": "`+r.NextToken+`"}`, stream+"-child1-attempt2")
@@ -176,6 +181,36 @@ func TestLogGroupsAndStreams(t *testing.T) {
 	}
 	h.wantError("FilterLogEvents", `{"logGroupName": "/lab", "filterPattern": "{ $.a = 1 }"}`, "InvalidParameterException", "no patterns for JSON")
 	h.wantError("DescribeLogStreams", `{"logGroupName": "/lab", "orderBy": "Size"}`, "InvalidParameterException", "orderBy")
+}
+
+func TestLogsOfEndedJobsAreCompleteWhileAnotherRuns(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.startWorker("a")
+	wait, open := newGate(t)
+	defer open()
+	_, running := submitNative(h, &volleyv1.JobSpec{Name: "long", Command: []string{"sh", "-c", wait}})
+	waittest.Until(t, "the long job", func() bool {
+		_, err := h.try("GetLogEvents", `{"logGroupName": "/aws/batch/job", "logStreamName": "long/default/`+running+`"}`)
+		return err == nil
+	})
+	silent, _ := submitNative(h, &volleyv1.JobSpec{Name: "silent", Command: []string{"true"}})
+	awaitNative(h, silent)
+	id, uuid := submitNative(h, &volleyv1.JobSpec{Name: "j", Command: []string{"seq", "4"}})
+	awaitNative(h, id)
+	const group = `{"logGroupName": "/aws/batch/job"`
+	r := wantLogs(h, "FilterLogEvents", group+`, "startFromHead": false, "startTime": 1704067200000, "limit": 2}`, "4,3")
+	wantLogs(h, "FilterLogEvents", group+`, "startFromHead": true, "startTime": 1704067200000, "nextToken": "`+r.NextToken+`"}`, "2,1")
+	h.wantError("FilterLogEvents", group+`, "startFromHead": false, "startTime": 0}`, "InvalidParameterException", "1 January 2024")
+	r = wantLogs(h, "FilterLogEvents", group+`, "limit": 3}`, "1,2,3")
+	wantLogs(h, "FilterLogEvents", group+`, "nextToken": "`+r.NextToken+`"}`, "4")
+
+	var described struct {
+		Jobs []struct{ StartedAt, StoppedAt int64 }
+	}
+	h.invokeInto(&described, "DescribeJobs", `{"jobs": ["`+uuid+`"]}`)
+	job := described.Jobs[0]
+	wantLogs(h, "GetLogEvents", fmt.Sprintf(`%s, "logStreamName": "j/default/%s", "startTime": %d, "endTime": %d}`, group, uuid, job.StartedAt, job.StoppedAt), "1,2,3,4")
 }
 
 func TestStrangersGetNoLogs(t *testing.T) {
@@ -237,6 +272,11 @@ func TestLogsOutliveTheirNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.wantError("GetLogEvents", request+"}", "ServiceUnavailableException", "")
+	found := &logsResponse{}
+	h.invokeInto(found, "FilterLogEvents", `{"logGroupName": "/aws/batch/job", "filterPattern": "2"}`)
+	if want := "[volley] cannot read this log stream: the output is on node gone"; len(found.Events) != 1 || !strings.HasPrefix(found.texts(), want) {
+		t.Errorf("the search gives %q, want %q", found.texts(), want)
+	}
 	h.startWorker("other", withStore)
 	waittest.Until(t, "the other worker", func() bool {
 		_, err := h.try("GetLogEvents", request+"}")
