@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/volley-batch/volley/internal/awsid"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
@@ -21,26 +22,17 @@ type timeLimitAction struct {
 	Action         string `json:"action"`
 }
 
-// timeLimitReasons has the cause for each reason of AWS. Those without one cannot occur here.
-var timeLimitReasons = map[string]volleyv1.BlockCause{
-	"CAPACITY:INSUFFICIENT_INSTANCE_CAPACITY":           volleyv1.BlockCause_BLOCK_CAUSE_NO_NODES,
-	"MISCONFIGURATION:COMPUTE_ENVIRONMENT_MAX_RESOURCE": volleyv1.BlockCause_BLOCK_CAUSE_POOL_LIMIT,
-	"MISCONFIGURATION:JOB_RESOURCE_REQUIREMENT":         volleyv1.BlockCause_BLOCK_CAUSE_NODE_SIZE,
-	"ACTION_REQUIRED": volleyv1.BlockCause_BLOCK_CAUSE_POOL_DISABLED,
-	"MISCONFIGURATION:EC2_INSTANCE_CONFIGURATION_UNSUPPORTED": volleyv1.BlockCause_BLOCK_CAUSE_UNSPECIFIED,
-	"MISCONFIGURATION:SERVICE_ROLE_PERMISSIONS":               volleyv1.BlockCause_BLOCK_CAUSE_UNSPECIFIED,
-}
-
 // blockedTimeouts translates actions into the setting of a queue. Of two for one reason, the earlier acts.
 func blockedTimeouts(actions []timeLimitAction) ([]*volleyv1.BlockedTimeout, error) {
 	var timeouts []*volleyv1.BlockedTimeout
+	causes := awsid.BlockCauses()
 	for i, a := range actions {
 		// Some write the whole statusReason.
 		reason, _, _ := strings.Cut(a.Reason, " ")
-		cause, known := timeLimitReasons[reason]
+		cause, known := causes[reason]
 		switch {
 		case !known:
-			return nil, clientError("jobStateTimeLimitActions[%d].reason is %.80q: it must be one of %s", i, a.Reason, strings.Join(slices.Sorted(maps.Keys(timeLimitReasons)), ", "))
+			return nil, clientError("jobStateTimeLimitActions[%d].reason is %.80q: it must be one of %s", i, a.Reason, strings.Join(slices.Sorted(maps.Keys(causes)), ", "))
 		case a.State != "RUNNABLE":
 			return nil, clientError("jobStateTimeLimitActions[%d].state is %.64q: it must be RUNNABLE", i, a.State)
 		case a.Action != "CANCEL":
@@ -65,11 +57,7 @@ func describeTimeLimitActions(timeouts []*volleyv1.BlockedTimeout, sent []timeLi
 		return append(actions, sent...)
 	}
 	for _, t := range timeouts {
-		for reason, cause := range timeLimitReasons {
-			if cause == t.GetCause() {
-				actions = append(actions, timeLimitAction{Reason: reason, State: "RUNNABLE", MaxTimeSeconds: int32((t.GetAfterMs() + 999) / 1000), Action: "CANCEL"})
-			}
-		}
+		actions = append(actions, timeLimitAction{Reason: awsid.BlockReason(t.GetCause()), State: "RUNNABLE", MaxTimeSeconds: int32((t.GetAfterMs() + 999) / 1000), Action: "CANCEL"})
 	}
 	return actions
 }

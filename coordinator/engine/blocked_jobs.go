@@ -8,6 +8,7 @@ import (
 
 	"github.com/volley-batch/volley/coordinator/scheduler"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/awsid"
 	journalv1 "github.com/volley-batch/volley/proto/volley/journal/v1"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -17,13 +18,6 @@ const maxBlockedCancels = 10_000
 
 // blockedReason begins the status reason of a job that was blocked for too long. The texts are those of AWS Batch.
 const blockedReason = "Canceled by JobStateTimeLimit action due to reason: "
-
-var blockCauseTexts = map[volleyv1.BlockCause]string{
-	volleyv1.BlockCause_BLOCK_CAUSE_NO_NODES:      "CAPACITY:INSUFFICIENT_INSTANCE_CAPACITY",
-	volleyv1.BlockCause_BLOCK_CAUSE_POOL_LIMIT:    "MISCONFIGURATION:COMPUTE_ENVIRONMENT_MAX_RESOURCE",
-	volleyv1.BlockCause_BLOCK_CAUSE_NODE_SIZE:     "MISCONFIGURATION:JOB_RESOURCE_REQUIREMENT",
-	volleyv1.BlockCause_BLOCK_CAUSE_POOL_DISABLED: "ACTION_REQUIRED",
-}
 
 // blockTimers cancels the jobs that stay blocked for longer than their queue allows, see Queue.blocked_timeouts.
 // Its times are not journaled: a new leader starts them again, so a job may be cancelled late but never early.
@@ -67,7 +61,7 @@ func (t *blockTimers) tick(s *state.State, propose proposeFunc, at time.Duration
 	}
 	for _, id := range due {
 		// A refusal is tried again at the next tick.
-		if propose(&journalv1.Entry{Op: &journalv1.Entry_Cancel{Cancel: &journalv1.Cancel{Job: id, Reason: blockedReason + blockCauseTexts[blocked[id].cause]}}}) == nil {
+		if propose(&journalv1.Entry{Op: &journalv1.Entry_Cancel{Cancel: &journalv1.Cancel{Job: id, Reason: blockedReason + awsid.BlockReason(blocked[id].cause)}}}) == nil {
 			delete(blocked, id) // a rerun has its own time
 		}
 	}

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package awsid spells the ids and ARNs of AWS Batch.
+// Package awsid spells the ids, ARNs, states and reasons of AWS Batch.
 //
 // The UUID of a job is a prefix that depends on the cluster, followed by the job's number in twelve
 // decimal digits. So no table is needed, people can read the number, and the id of a job of another
