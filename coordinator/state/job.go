@@ -674,7 +674,9 @@ func (j *Job) updateBest(i uint64, v float64) {
 	}
 }
 
-func (j *Job) retryPolicy() retryPolicy { return retryPolicy{j.Spec.GetRetry(), j.shownReasons} }
+func (j *Job) retryPolicy() retryPolicy {
+	return retryPolicy{Retry: j.Spec.GetRetry(), shown: j.shownReasons, aws: j.Spec.GetAws() != nil}
+}
 
 // MultiNode of a multi-node job; nil for others.
 func (j *Job) MultiNode() *MultiNode { return j.multiNode }

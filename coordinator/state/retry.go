@@ -45,6 +45,8 @@ type retryPolicy struct {
 	*volleyv1.Retry
 	// shown: the rules match reasons as users see them, too, and without their remarks.
 	shown bool
+	// aws: the rules match what the AWS Batch endpoint says of an attempt.
+	aws bool
 }
 
 // shouldRetry applies AWS Batch's rules to a failed attempt: first the number of attempts, then the
@@ -66,6 +68,12 @@ func (r retryPolicy) action(status, detail string, exit uint16) volleyv1.RetryAc
 		*number = int32(exit)
 	}
 	statuses, details := []string{status}, []string{detail}
+	switch {
+	case r.aws && strings.HasPrefix(detail, why.OutOfMemory):
+		details = append(details, why.OutOfMemory) // without its remark
+	case r.aws && strings.HasPrefix(status, "Host EC2 "):
+		code = "" // even if the worker has stopped the task
+	}
 	if r.shown {
 		statuses = append(statuses, why.Plain(status))
 		// A remark must not change which rule applies: newer workers add more of them.

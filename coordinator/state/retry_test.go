@@ -31,7 +31,7 @@ func TestRulesMatchWhatIsShown(t *testing.T) {
 		}
 		ends := func(shown bool, rule *volleyv1.RetryRule) bool {
 			rule.Action = volleyv1.RetryAction_RETRY_ACTION_EXIT
-			return !retryPolicy{&volleyv1.Retry{Attempts: 3, Rules: []*volleyv1.RetryRule{rule}}, shown}.shouldRetry(1, tc.status, tc.detail, exit)
+			return !retryPolicy{&volleyv1.Retry{Attempts: 3, Rules: []*volleyv1.RetryRule{rule}}, shown, false}.shouldRetry(1, tc.status, tc.detail, exit)
 		}
 		for _, shown := range []bool{false, true} {
 			for _, text := range tc.old {
@@ -75,9 +75,24 @@ func TestRulesIgnoreRemarks(t *testing.T) {
 		{"another", why.OutOfMemory + "; another", false},
 	} {
 		rule := &volleyv1.RetryRule{OnReason: tc.pattern, Action: volleyv1.RetryAction_RETRY_ACTION_EXIT}
-		policy := retryPolicy{&volleyv1.Retry{Attempts: 3, Rules: []*volleyv1.RetryRule{rule}}, true}
+		policy := retryPolicy{&volleyv1.Retry{Attempts: 3, Rules: []*volleyv1.RetryRule{rule}}, true, false}
 		if got := !policy.shouldRetry(1, reasonExited, tc.detail, 3); got != tc.want {
 			t.Errorf("%q matches %q: %v, want %v", tc.pattern, tc.detail, got, tc.want)
+		}
+	}
+}
+
+// TestRulesMatchWhatTheEndpointSays: it drops the remark after "out of memory", and the exit code on a lost node.
+func TestRulesMatchWhatTheEndpointSays(t *testing.T) {
+	t.Parallel()
+	const exit = volleyv1.RetryAction_RETRY_ACTION_EXIT
+	for _, aws := range []bool{false, true} {
+		policy := retryPolicy{aws: aws, Retry: &volleyv1.Retry{Rules: []*volleyv1.RetryRule{{OnReason: why.OutOfMemory, Action: exit}, {OnExitCode: "143", Action: exit}}}}
+		if got := policy.action(reasonExited, why.OutOfMemory+"; the node had none left", 137); (got == exit) != aws {
+			t.Errorf("aws %t: out of memory gives %v", aws, got)
+		}
+		if got := policy.action(hostReason("n1"), why.Revoked, 143); (got == exit) == aws {
+			t.Errorf("aws %t: a lost node gives %v", aws, got)
 		}
 	}
 }
