@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/awsid"
 	"github.com/volley-batch/volley/internal/image"
 	"github.com/volley-batch/volley/internal/image/imagespec"
 	"github.com/volley-batch/volley/internal/lazyregexp"
@@ -42,19 +43,11 @@ type awsJobCompleter struct {
 	images  image.Resolver
 }
 
-// complete changes a spec that has not been validated yet. Of other jobs it resolves only an image that
-// a definition has left open, since the endpoint submits those from job files too.
+// complete changes a spec that has not been validated yet.
 func (c *awsJobCompleter) complete(ctx context.Context, spec *volleyv1.JobSpec) error {
 	aws := spec.GetAws()
 	if aws == nil {
-		if container := spec.GetContainer(); container == nil || spec.GetOrigin().GetDefinition() == "" || len(container.GetImage().GetVariants()) > 0 {
-			return nil
-		}
-		failure, err := c.resolveImage(ctx, spec.GetContainer())
-		if failure != nil {
-			return status.Errorf(codes.FailedPrecondition, "definition %s: on the coordinator: %v", clip(spec.GetOrigin().GetDefinition()), failure)
-		}
-		return err
+		return c.completeJobFile(ctx, spec)
 	}
 	if err := checkAwsJob(spec); err != nil {
 		return err
@@ -66,6 +59,9 @@ func (c *awsJobCompleter) complete(ctx context.Context, spec *volleyv1.JobSpec) 
 	aws.IdPrefix = view.jobPrefix
 	if err := addTaskVariables(spec, view, c.secrets); err != nil {
 		return err
+	}
+	if !awsid.RunsAsOnAws(spec) {
+		return c.completeJobFile(ctx, spec)
 	}
 	if err := c.completeContainer(ctx, spec, view.settings.GetHostImage()); err != nil {
 		return err
@@ -81,6 +77,18 @@ func (c *awsJobCompleter) complete(ctx context.Context, spec *volleyv1.JobSpec) 
 		spec.Container, aws.StartError = nil, text.Clip(aws.GetStartError(), maxStartError)
 	}
 	return c.completeMultiNode(ctx, spec)
+}
+
+// completeJobFile resolves an image that a definition from a job file has left open.
+func (c *awsJobCompleter) completeJobFile(ctx context.Context, spec *volleyv1.JobSpec) error {
+	if container := spec.GetContainer(); container == nil || spec.GetOrigin().GetDefinition() == "" || len(container.GetImage().GetVariants()) > 0 {
+		return nil
+	}
+	failure, err := c.resolveImage(ctx, spec.GetContainer())
+	if failure != nil {
+		return status.Errorf(codes.FailedPrecondition, "definition %s: on the coordinator: %v", clip(spec.GetOrigin().GetDefinition()), failure)
+	}
+	return err
 }
 
 // failAtStart makes every attempt fail for a reason, unless there is one already.
@@ -232,7 +240,8 @@ func checkAwsJob(spec *volleyv1.JobSpec) error {
 	switch {
 	case aws == nil:
 		return nil
-	case spec.GetRun() != "" || slices.ContainsFunc(spec.GetMultiNode().GetGroups(), func(g *volleyv1.NodeGroup) bool { return g.GetRun() != "" || g.GetHostOnly() }):
+	case awsid.RunsAsOnAws(spec) && (spec.GetRun() != "" ||
+		slices.ContainsFunc(spec.GetMultiNode().GetGroups(), func(g *volleyv1.NodeGroup) bool { return g.GetRun() != "" || g.GetHostOnly() })):
 		return invalid("aws excludes run and host_only: a job of AWS Batch has a command")
 	case !awsRegionRE.MatchString(aws.GetRegion()):
 		return invalid("aws.region %q is not the name of a region", clip(aws.GetRegion()))
@@ -260,7 +269,7 @@ func checkAwsJob(spec *volleyv1.JobSpec) error {
 // checkJobEnv is checkEnv, but a job of AWS Batch may have names that begin with VOLLEY_. Where the worker
 // sets the same variable, its value counts.
 func checkJobEnv(spec *volleyv1.JobSpec, field string, env []*volleyv1.EnvVar) error {
-	if spec.GetAws() == nil {
+	if !awsid.RunsAsOnAws(spec) {
 		return checkEnv(field, env)
 	}
 	env = slices.Clone(env)

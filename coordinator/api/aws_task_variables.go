@@ -11,9 +11,11 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/volley-batch/volley/internal/awsid"
 	"github.com/volley-batch/volley/internal/lazyregexp"
 	"github.com/volley-batch/volley/internal/secret"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
+	"github.com/volley-batch/volley/sharding"
 )
 
 // maxValueFrom is the longest ARN, in bytes.
@@ -59,8 +61,12 @@ func addTaskVariables(spec *volleyv1.JobSpec, view *awsView, keeper *secret.Keep
 		isSet[s.GetName()] = true
 	}
 	for _, e := range view.settings.GetTaskEnv() {
+		value := e.GetValue()
+		if !awsid.RunsAsOnAws(spec) {
+			value = sharding.EscapeTemplate(value)
+		}
 		if !isSet[e.GetName()] {
-			spec.Env = append(spec.Env, &volleyv1.EnvVar{Name: e.GetName(), Value: e.GetValue()})
+			spec.Env = append(spec.Env, &volleyv1.EnvVar{Name: e.GetName(), Value: value})
 		}
 	}
 	// The variables of a node group replace those of the job, but not its secrets.

@@ -20,6 +20,7 @@ import (
 	"github.com/volley-batch/volley/coordinator/blob"
 	"github.com/volley-batch/volley/coordinator/engine"
 	"github.com/volley-batch/volley/coordinator/state"
+	"github.com/volley-batch/volley/internal/awsid"
 	"github.com/volley-batch/volley/internal/results"
 	"github.com/volley-batch/volley/internal/secret"
 	"github.com/volley-batch/volley/internal/why"
@@ -221,7 +222,7 @@ func (s *submitter) prepareEntry(ctx context.Context, who caller, req *volleyv1.
 		// These switch on newer rules. Older jobs lack them, since their journals must replay unchanged.
 		Tally:        true,
 		Origins:      true,
-		ShownReasons: len(spec.GetRetry().GetRules()) > 0 && spec.GetAws() == nil, // its rules are in AWS's words
+		ShownReasons: len(spec.GetRetry().GetRules()) > 0 && !awsid.RunsAsOnAws(spec), // its rules are in AWS's words
 	}
 	if op.DependsOn, err = s.resolveDependencies(ctx, spec); err != nil {
 		return nil, err

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/awsid"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 )
@@ -65,7 +66,7 @@ func checkPlaceholders(spec *volleyv1.JobSpec, p *points) error {
 		}
 		upper[u] = name
 	}
-	if spec.GetAws() != nil {
+	if awsid.RunsAsOnAws(spec) {
 		return nil // its braces stand for themselves
 	}
 	if err := known.checkProgram("", spec.GetCommand(), spec.GetRun(), spec.GetEnv()); err != nil {

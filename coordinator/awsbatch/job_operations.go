@@ -29,6 +29,8 @@ func (o *jobOperations) operations() map[string]operation {
 		"ListJobs":            (&jobLister{api: o.api, reader: o.reader}).listJobs,
 		"CancelJob":           jsonOperation(o.cancelJob),
 		"TerminateJob":        jsonOperation(o.terminateJob),
+		"CancelJobs":          jsonOperation(stopEach(o.cancelJob)),
+		"TerminateJobs":       jsonOperation(stopEach(o.terminateJob)),
 		"GetJobQueueSnapshot": jsonOperation((&queueSnapshotter{api: o.api, reader: o.reader}).getJobQueueSnapshot),
 	}
 }

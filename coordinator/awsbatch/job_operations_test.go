@@ -365,6 +365,8 @@ func TestMultiNodeDetails(t *testing.T) {
 	h.wantError("SubmitJob", submitRequest(`"jobDefinition":"nodes"`, arrayOf(2)), "ClientException", "multi-node")
 	id := h.submit(`"jobDefinition":"nodes","nodeOverrides":{"numNodes":3}`, script("exit 5"))
 	h.wantError("TerminateJob", `{"jobId":"`+id+`#0","reason":"x"}`, "ClientException", "end together")
+	h.wantError("SubmitJob", submitRequest(`"jobDefinition":"nodes","nodeOverrides":{"nodePropertyOverrides":[{"targetNodes":"0","eksPropertiesOverride":{"podProperties":{}}}]}`),
+		"ClientException", "which have no eksProperties")
 	h.startWorker("a")
 	if job := h.wantOutcome(id, "FAILED: "+exited+" 5"); job.Container != nil || job.NodeProperties.NumNodes != 3 {
 		t.Errorf("the job is %+v", job)
@@ -469,7 +471,7 @@ func TestQueueSnapshotAndWaitingReasons(t *testing.T) {
 	if want := []string{urgent, array + ":0", array + ":1", huge}; !slices.Equal(front, want) {
 		t.Errorf("the front of the queue is %v, want %v", front, want)
 	}
-	const used = `[{"capacityUnit":"vCPU","quantity":3}]`
+	const used = `[{"capacityUnit":"VCPU","quantity":3}]`
 	if u := snapshot.QueueUtilization; string(u.TotalCapacityUsage) != used ||
 		string(u.FairshareUtilization) != `{"activeShareCount":1,"topCapacityUtilization":[{"shareIdentifier":"blue","capacityUsage":`+used+`}]}` {
 		t.Errorf("the utilization is %s", u)
@@ -510,6 +512,53 @@ func TestNativeJobsAndDefinitions(t *testing.T) {
 	body, _ := h.try("DescribeJobs", describeRequest(id))
 	if text := string(body); strings.Contains(text, "s3cret") || !strings.Contains(text, `{"type":"VCPU","value":"2"}`) {
 		t.Errorf("the job is %s", body)
+	}
+}
+
+// TestJobFileThroughTheEndpoint: it keeps its placeholders, and gets what every job of the endpoint gets.
+func TestJobFileThroughTheEndpoint(t *testing.T) {
+	t.Parallel()
+	h := newJobHarness(t)
+	h.startWorker("a")
+	h.invoke("CreateSchedulingPolicy", `{"name":"fair"}`)
+	h.invoke("CreateJobQueue", `{"jobQueueName":"q","priority":1,"schedulingPolicyArn":"`+arnPrefix+`scheduling-policy/fair",
+		"computeEnvironmentOrder":[{"order":1,"computeEnvironment":"volley"}]}`)
+	if _, err := volleyv1.NewAwsServiceClient(h.conn).PutAwsSettings(t.Context(), &volleyv1.PutAwsSettingsRequest{Settings: &volleyv1.AwsSettings{
+		TaskEnv:     []*volleyv1.EnvVar{{Name: "STORE", Value: "{x}Ref::n"}, {Name: "OWN", Value: "lost"}, {Name: "PASSED", Value: "p"}},
+		TaskSecrets: []*volleyv1.Secret{{Name: "KEY", Value: "s3cret"}, {Name: "NEEDED", Value: "n"}, {Name: "GIVEN", Value: "lost"}},
+	}}); err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	run := `echo {index} $STORE $OWN $PASSED $KEY $NEEDED $GIVEN $AWS_REGION $AWS_BATCH_JOB_ID $WORLD_SIZE > ` + dir + `/Ref::n`
+	for name, spec := range map[string]*volleyv1.JobSpec{
+		"array": {Space: &volleyv1.Space{Kind: &volleyv1.Space_Array{Array: 1}}},
+		"nodes": {MultiNode: &volleyv1.MultiNode{Nodes: 1}},
+	} {
+		spec.Name, spec.Run, spec.Env = name, run, []*volleyv1.EnvVar{{Name: "OWN", Value: "own"}}
+		spec.Secrets = []*volleyv1.Secret{{Name: "NEEDED"}, {Name: "GIVEN"}}
+		if _, err := volleyv1.NewDefinitionServiceClient(h.conn).RegisterDefinition(t.Context(), &volleyv1.RegisterDefinitionRequest{
+			Definition: &volleyv1.Definition{Name: name, Spec: spec, PassEnv: []string{"PASSED"}, Parameters: []*volleyv1.Label{{Key: "n", Value: name}}},
+		}); err != nil {
+			t.Fatal(err)
+		}
+		members, given, end := []string{`"jobDefinition":"` + name + `","jobQueue":"q","shareIdentifier":"blue"`}, "lost", "#0 1"
+		if name == "array" {
+			members, given, end = append(members, `"containerOverrides":{"environment":[{"name":"GIVEN","value":"g"}]}`), "g", ":0"
+		}
+		id := h.submit(members...)
+		h.awaitStatus(id, "SUCCEEDED", "FAILED")
+		got, err := os.ReadFile(filepath.Join(dir, name))
+		if want := "0 {x}Ref::n own p s3cret n " + given + " " + testRegion + " " + id + end + "\n"; string(got) != want {
+			t.Errorf("%s has seen %q, %v; want %q", name, got, err, want)
+		}
+		body, _ := h.try("DescribeJobs", describeRequest(id))
+		if text := string(body); strings.Contains(text, "s3cret") || !strings.Contains(text, `"shareIdentifier":"blue"`) || !strings.Contains(text, `"/bin/sh"`) {
+			t.Errorf("the job is %s", body)
+		}
+	}
+	if got := h.list(`"jobQueue":"q","filters":[{"name":"SHARE_IDENTIFIER","values":["blue"]}]`); got != "2 1" {
+		t.Errorf("the share has %q", got)
 	}
 }
 

@@ -102,6 +102,10 @@ func (s *jobSubmitter) makeSpec(ctx context.Context, call *Call, r *submitJobReq
 	if err := definition.Bind(spec, definition.Merge(d.GetParameters(), r.Parameters)); err != nil {
 		return nil, clientError("parameters: %v", err)
 	}
+	if d.GetAwsJson() == "" { // after Bind, which must see a job file
+		spec.Aws = &volleyv1.AwsJob{Json: awsid.JobFileJSON, Region: call.Region}
+	}
+	spec.Aws.ShareIdentifier = r.ShareIdentifier
 	spec.Name, spec.Queue, spec.Tags = r.JobName, queue.GetName(), tagList(r.Tags)
 	definition.SetOrigin(spec, definition.ID(d), spec.GetOrigin().GetParameters())
 	group, err := shareGroup(queue, r.ShareIdentifier)
@@ -156,7 +160,7 @@ func specOfAWSDefinition(call *Call, d *volleyv1.Definition, r *submitJobRequest
 	if err != nil {
 		return nil, err
 	}
-	spec.Aws.Json, spec.Aws.ShareIdentifier = string(mustMarshal(p)), r.ShareIdentifier
+	spec.Aws.Json = string(mustMarshal(p))
 	return spec, nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/volley-batch/volley/internal/awsid"
 	"github.com/volley-batch/volley/internal/definition"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
@@ -17,7 +18,7 @@ import (
 func propertiesOfJob(call *Call, spec *volleyv1.JobSpec) *jobProperties {
 	var p jobProperties
 	// A client of the native API may have stored any text.
-	if text := spec.GetAws().GetJson(); text != "" && json.Unmarshal([]byte(text), &p) == nil {
+	if text := spec.GetAws().GetJson(); text != "" && awsid.RunsAsOnAws(spec) && json.Unmarshal([]byte(text), &p) == nil {
 		return &p
 	}
 	return propertiesOfSpec(call, spec)
@@ -50,6 +51,8 @@ type containerTemplate struct {
 	name    string
 	// streamPrefix begins the names of its log streams. It is escaped.
 	streamPrefix string
+	// vcpus is what it asks for; 0: it does not say.
+	vcpus float64
 }
 
 // runMembers are those of a container or an ECS task that jobWriter writes.
@@ -88,6 +91,9 @@ func newJobTemplate(call *Call, job *volleyv1.Job, spec *volleyv1.JobSpec) *jobT
 func newContainerTemplate(job *volleyv1.Job, r nodeRange, parameters map[string]string) containerTemplate {
 	c := cmp.Or(r.container(), &containerProperties{})
 	t := containerTemplate{name: c.Name, streamPrefix: escaped(logStreamPrefix(job, c.LogConfiguration.Options))}
+	if resources, err := c.resources(); err == nil {
+		t.vcpus = float64(resources.GetCpuMilli()) / 1000
+	}
 	members := c.withEmptyLists()
 	if bound := (&volleyv1.JobSpec{Aws: &volleyv1.AwsJob{}, Command: slices.Clone(c.Command)}); len(c.Command) > 0 && definition.Bind(bound, parameters) == nil {
 		members["command"] = mustMarshal(bound.GetCommand())

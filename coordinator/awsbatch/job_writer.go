@@ -4,6 +4,7 @@ package awsbatch
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"strconv"
 	"time"
@@ -53,12 +54,6 @@ func (w *jobWriter) appendDetail(b []byte, v jobView) []byte {
 	} else {
 		b = append(b, v.job.sharedMembers...)
 	}
-	if v.isCancelled() {
-		b = append(b, `,"isCancelled":true`...)
-	}
-	if v.isTerminated() {
-		b = append(b, `,"isTerminated":true`...)
-	}
 	if v.isNode() {
 		b = append(appendNodeIndex(append(b, `,"nodeDetails":{`...), v), '}')
 	}
@@ -89,6 +84,10 @@ func (w *jobWriter) appendDetail(b []byte, v jobView) []byte {
 // appendSummary appends a JobSummary.
 func (w *jobWriter) appendSummary(b []byte, v jobView) []byte {
 	b = w.appendIdentity(w.appendStatus(b, v, awsid.JobID(w.call.JobPrefix, v.nativeID())), v.job)
+	b = appendTime(b, `,"scheduledAt":`, scheduledAt(v))
+	if !v.job.GetHidden() {
+		b = append(strconv.AppendFloat(append(b, `,"capacityUsage":[{"capacityUnit":"`+vcpuUnit+`","quantity":`...), configuredVCPUs(v), 'f', -1, 64), "}]"...)
+	}
 	if v.job.GetMultiNode() {
 		b = appendInt(b, `,"nodeProperties":{"numNodes":`, v.job.GetSize())
 		if v.isPart {
@@ -102,6 +101,22 @@ func (w *jobWriter) appendSummary(b []byte, v jobView) []byte {
 	return append(b, '}')
 }
 
+// scheduledAt returns Unix milliseconds, or 0. When a task was given to its node is not recorded, so it is when
+// the node began the attempt, even one that could not start.
+func scheduledAt(v jobView) int64 {
+	return cmp.Or(v.startedAt(), v.currentAttempt().GetStartedAt())
+}
+
+// configuredVCPUs returns what a job asks for: for the parent of an array what each child does, and for a multi-node
+// job what all its nodes do.
+func configuredVCPUs(v jobView) float64 {
+	t := v.job.template
+	if v.isMultiNodeParent() {
+		return math.Round(t.vcpusPerTask*float64(v.job.GetSize())*1000) / 1000
+	}
+	return cmp.Or(t.containerOf(v.task.GetIndex()).vcpus, t.vcpusPerTask)
+}
+
 // appendStatus opens a detail or summary with the members that differ between the children of an array.
 func (w *jobWriter) appendStatus(b []byte, v jobView, id string) []byte {
 	b = appendJoined(b, `{"jobArn":`, w.jobARN, id)
@@ -112,6 +127,12 @@ func (w *jobWriter) appendStatus(b []byte, v jobView, id string) []byte {
 	}
 	b = appendTime(b, `,"startedAt":`, v.startedAt())
 	b = appendTime(b, `,"stoppedAt":`, v.stoppedAt())
+	if v.isCancelled() {
+		b = append(b, `,"isCancelled":true`...)
+	}
+	if v.isTerminated() {
+		b = append(b, `,"isTerminated":true`...)
+	}
 	switch {
 	case v.isArrayParent():
 		return w.appendArraySummary(b, v.job)

@@ -10,8 +10,8 @@ import (
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 )
 
-// specOfNativeDefinition returns the job of a definition that was registered from a job file. It has no JobSpec.aws,
-// so that it runs as it would after `volley submit --definition`, with its placeholders, files and sweep.
+// specOfNativeDefinition returns the job of a definition that was registered from a job file. It runs as it would
+// after `volley submit --definition`, with its placeholders, files and sweep: see awsid.RunsAsOnAws.
 func specOfNativeDefinition(call *Call, d *volleyv1.Definition, r *submitJobRequest) (*volleyv1.JobSpec, error) {
 	spec := definition.NewSpec(d)
 	if o := r.NodeOverrides; o != nil && (o.NumNodes != nil || len(o.NodePropertyOverrides) > 0) {
@@ -79,7 +79,7 @@ func overrideResources(spec *volleyv1.JobSpec, o *containerOverrides) error {
 }
 
 // overrideEnvironment also takes from the overrides what `volley submit` takes from its own environment: the values
-// of the definition's secrets and passed variables.
+// of the definition's secrets and passed variables. Those that the settings have are left to the coordinator.
 func overrideEnvironment(call *Call, spec *volleyv1.JobSpec, d *volleyv1.Definition, overrides []keyValuePair) error {
 	values := make(map[string]string, len(overrides))
 	for _, e := range overrides {
@@ -87,21 +87,27 @@ func overrideEnvironment(call *Call, spec *volleyv1.JobSpec, d *volleyv1.Definit
 	}
 	needed, isSecret := slices.Clone(d.GetPassEnv()), map[string]bool{}
 	for _, s := range spec.GetSecrets() {
-		s.Value, needed, isSecret[s.GetName()] = values[s.GetName()], append(needed, s.GetName()), true
+		s.Value, isSecret[s.GetName()] = values[s.GetName()]
+		needed = append(needed, s.GetName())
 	}
 	for _, name := range needed {
-		if _, ok := values[name]; !ok {
-			return clientError("Job definition %s needs a value for the variable %s: add it to containerOverrides.environment", definition.ID(d), name)
+		if _, ok := values[name]; !ok && !hasTaskVariable(call.Settings, name) {
+			return clientError("Job definition %s needs a value for the variable %s: add it to containerOverrides.environment, or store it with `volley aws set`", definition.ID(d), name)
 		}
 	}
-	var defaults, given []*volleyv1.EnvVar
-	for _, e := range call.Settings.GetTaskEnv() {
-		defaults = append(defaults, &volleyv1.EnvVar{Name: e.GetName(), Value: definition.Escape(e.GetValue())})
-	}
+	spec.Secrets = slices.DeleteFunc(spec.Secrets, func(s *volleyv1.Secret) bool { return !isSecret[s.GetName()] })
+	var given []*volleyv1.EnvVar
 	for _, e := range overrides {
-		given = append(given, &volleyv1.EnvVar{Name: e.Name, Value: definition.Escape(e.Value)})
+		if !isSecret[e.Name] {
+			given = append(given, &volleyv1.EnvVar{Name: e.Name, Value: definition.Escape(e.Value)})
+		}
 	}
-	env := mergeByKey(defaults, slices.Concat(spec.GetEnv(), given), (*volleyv1.EnvVar).GetName)
-	spec.Env = slices.DeleteFunc(env, func(e *volleyv1.EnvVar) bool { return isSecret[e.GetName()] })
+	spec.Env = mergeByKey(spec.GetEnv(), given, (*volleyv1.EnvVar).GetName)
 	return nil
+}
+
+// hasTaskVariable reports whether the settings have a variable or a secret of that name.
+func hasTaskVariable(settings *volleyv1.AwsSettings, name string) bool {
+	return slices.ContainsFunc(settings.GetTaskEnv(), func(e *volleyv1.EnvVar) bool { return e.GetName() == name }) ||
+		slices.ContainsFunc(settings.GetTaskSecrets(), func(s *volleyv1.Secret) bool { return s.GetName() == name })
 }

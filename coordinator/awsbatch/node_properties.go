@@ -40,6 +40,7 @@ type nodeRangeOverride struct {
 	TargetNodes                          string                        `json:"targetNodes"`
 	ContainerOverrides                   *containerOverrides           `json:"containerOverrides,omitzero"`
 	EcsPropertiesOverride                *ecsPropertiesOverride        `json:"ecsPropertiesOverride,omitzero"`
+	EksPropertiesOverride                jsonObject                    `json:"eksPropertiesOverride,omitzero"`
 	InstanceTypes                        []string                      `json:"instanceTypes,omitzero"`
 	ConsumableResourcePropertiesOverride *consumableResourceProperties `json:"consumableResourcePropertiesOverride,omitzero"`
 }
@@ -187,6 +188,8 @@ func (r nodeRange) withOverrides(o *nodeRangeOverride) (_ nodeRange, err error) 
 		return r, clientError("containerOverrides cannot be used for the nodes %.40q, which have no container", o.TargetNodes)
 	case o.EcsPropertiesOverride != nil && r.EcsProperties == nil:
 		return r, clientError("ecsPropertiesOverride cannot be used for the nodes %.40q, which have no ecsProperties", o.TargetNodes)
+	case len(o.EksPropertiesOverride) > 0 && r.EksProperties == nil:
+		return r, clientError("eksPropertiesOverride cannot be used for the nodes %.40q, which have no eksProperties", o.TargetNodes)
 	}
 	if o.InstanceTypes != nil {
 		r.InstanceTypes = o.InstanceTypes

@@ -58,7 +58,9 @@ type capacityUsage struct {
 	Quantity     float64 `json:"quantity"`
 }
 
-func vcpuUsage(vcpus float64) []capacityUsage { return []capacityUsage{{"vCPU", vcpus}} }
+const vcpuUnit = "VCPU"
+
+func vcpuUsage(vcpus float64) []capacityUsage { return []capacityUsage{{vcpuUnit, vcpus}} }
 
 // queueSnapshotter serves GetJobQueueSnapshot.
 type queueSnapshotter struct {

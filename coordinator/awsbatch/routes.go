@@ -21,7 +21,7 @@ const (
 
 // batchOperations are those of AWS Batch at POST /v1/NAME, with the name in lower case.
 var batchOperations = []string{
-	"DescribeJobs", "SubmitJob", "ListJobs", "CancelJob", "TerminateJob",
+	"DescribeJobs", "SubmitJob", "ListJobs", "CancelJob", "TerminateJob", "CancelJobs", "TerminateJobs",
 	"RegisterJobDefinition", "DescribeJobDefinitions", "DeregisterJobDefinition",
 	"CreateJobQueue", "DescribeJobQueues", "UpdateJobQueue", "DeleteJobQueue", "GetJobQueueSnapshot",
 	"CreateComputeEnvironment", "DescribeComputeEnvironments", "UpdateComputeEnvironment", "DeleteComputeEnvironment",
@@ -32,7 +32,7 @@ var batchOperations = []string{
 
 var sageMakerOperations = []string{
 	"CreateServiceEnvironment", "DescribeServiceEnvironments", "UpdateServiceEnvironment", "DeleteServiceEnvironment",
-	"SubmitServiceJob", "DescribeServiceJob", "ListServiceJobs", "TerminateServiceJob", "UpdateServiceJob",
+	"SubmitServiceJob", "DescribeServiceJob", "ListServiceJobs", "TerminateServiceJob", "TerminateServiceJobs", "UpdateServiceJob",
 	"CreateQuotaShare", "DescribeQuotaShare", "ListQuotaShares", "UpdateQuotaShare", "DeleteQuotaShare",
 }
 

@@ -22,6 +22,9 @@ func TestJobID(t *testing.T) {
 				t.Errorf("%s is read as %q, %v; want %s", spelled, got, ok, id)
 			}
 		}
+		if !LooksLikeJobID(long) || LooksLikeJobID(long+"x") || LooksLikeJobID("g"+long[1:]) || LooksLikeJobID(long[1:]) || LooksLikeJobID(id) {
+			t.Errorf("LooksLikeJobID is wrong about %s or a text near it", long)
+		}
 		if _, ok := ParseJobID(JobPrefix("two"), long); ok {
 			t.Errorf("another cluster accepts %s", long)
 		}

@@ -31,19 +31,36 @@ func JobID(prefix, id string) string {
 	return prefix + "000000000000"[min(digits, 12):] + id
 }
 
+// LooksLikeJobID reports whether id is a UUID, or that of a task, of any cluster or of AWS.
+func LooksLikeJobID(id string) bool {
+	if len(id) < uuidLength {
+		return false
+	}
+	for i, c := range id[:uuidLength] {
+		if isDash := i == 8 || i == 13 || i == 18 || i == 23; isDash != (c == '-') || !strings.ContainsRune("-0123456789abcdefABCDEF", c) {
+			return false
+		}
+	}
+	return isTaskSuffix(id[uuidLength:])
+}
+
+// isTaskSuffix reports whether text is empty, or like ":3" or "#1".
+func isTaskSuffix(text string) bool {
+	if text == "" {
+		return true
+	}
+	_, err := strconv.ParseUint(text[1:], 10, 64)
+	return err == nil && (text[0] == ':' || text[0] == '#')
+}
+
 // ParseJobID is the reverse of JobID. It returns false for the id of another cluster, and for any other text.
 func ParseJobID(prefix, id string) (string, bool) {
 	if len(id) < uuidLength || !strings.EqualFold(id[:prefixLength], prefix) {
 		return "", false
 	}
 	job, err := strconv.ParseUint(id[prefixLength:uuidLength], 10, 64)
-	if err != nil || job == 0 {
+	if err != nil || job == 0 || !isTaskSuffix(id[uuidLength:]) {
 		return "", false
-	}
-	if task := id[uuidLength:]; task != "" {
-		if _, err := strconv.ParseUint(task[1:], 10, 64); err != nil || task[0] != ':' && task[0] != '#' {
-			return "", false
-		}
 	}
 	return strings.TrimLeft(id[prefixLength:], "0"), true
 }

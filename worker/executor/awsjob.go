@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/volley-batch/volley/internal/awsid"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
 	"github.com/volley-batch/volley/worker/runner"
@@ -15,7 +16,7 @@ import (
 
 // parseTemplate parses a word of a job's command, or a value of its environment. AWS Batch has no placeholders.
 func parseTemplate(spec *volleyv1.JobSpec, text string) (*sharding.Template, error) {
-	if spec.GetAws() != nil {
+	if awsid.RunsAsOnAws(spec) {
 		text = sharding.EscapeTemplate(text)
 	}
 	return sharding.ParseTemplate(text)
@@ -53,6 +54,6 @@ func wrapperOf(spec *volleyv1.JobSpec, toolsDir string) ([]string, error) {
 // replacesTarOptions reports whether the command of an AWS Batch job in an image sets TAR_OPTIONS, as that of
 // Metaflow 2 does. It then lacks the sandbox's --no-same-owner, without which tar fails as root.
 func replacesTarOptions(spec *volleyv1.JobSpec) bool {
-	return spec.GetAws() != nil && spec.GetContainer() != nil &&
+	return awsid.RunsAsOnAws(spec) && spec.GetContainer() != nil &&
 		slices.ContainsFunc(spec.GetCommand(), func(word string) bool { return strings.Contains(word, "TAR_OPTIONS=") })
 }

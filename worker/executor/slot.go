@@ -16,6 +16,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/volley-batch/volley/internal/awsid"
 	"github.com/volley-batch/volley/internal/dataset"
 	volleyv1 "github.com/volley-batch/volley/proto/volley/v1"
 	"github.com/volley-batch/volley/sharding"
@@ -693,7 +694,7 @@ func (s *Slot) collectResult(c *execution, r *Result, checkpointRemark string) {
 		merged.Remark(s.unreadableFileRemark(c))
 	}
 	if r.Outcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED {
-		if c.task.Spec.GetAws() != nil {
+		if awsid.RunsAsOnAws(c.task.Spec) {
 			r.Reason = "" // on AWS it is normal that the files and processes of a container go with it
 		}
 		if path := cmp.Or(s.prep.inputCheck.Changed(), c.changedInput); path != "" {

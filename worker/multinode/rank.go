@@ -75,7 +75,7 @@ func (r *Rank) AddVariables(add func(name, value string)) {
 		add("AWS_BATCH_JOB_MAIN_NODE_PRIVATE_IPV4_ADDRESS", r.Start.GetMasterAddr())
 	}
 
-	if r.Spec.GetAws() != nil {
+	if awsid.RunsAsOnAws(r.Spec) {
 		// AWS Batch sets none of the rest. Programs that were written for it set their own, or would act on them.
 		return
 	}

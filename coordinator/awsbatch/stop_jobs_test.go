@@ -1,0 +1,71 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package awsbatch_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/batch"
+	"github.com/aws/aws-sdk-go-v2/service/batch/types"
+)
+
+func TestStopManyJobs(t *testing.T) {
+	t.Parallel()
+	h := newJobHarness(t)
+	h.startWorker("a")
+	op, ctx := newSDK(h.harness, "op", "operator").batch, t.Context()
+	submitted, err := newSDK(h.harness, "ann", "submitter").batch.SubmitJob(ctx, &batch.SubmitJobInput{
+		JobName: new("j"), JobQueue: new("default"), JobDefinition: new("sh"), Parameters: map[string]string{"script": "exec sleep 600"},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	running := *submitted.JobId
+	waiting := h.submit(`"dependsOn":[{"jobId":"`+running+`"}],"containerOverrides":{"resourceRequirements":[{"type":"VCPU","value":"0.25"}]}`, arrayOf(2))
+	h.awaitStatus(running, "RUNNING")
+
+	denied, err := newSDK(h.harness, "bob", "submitter").batch.TerminateJobs(ctx, &batch.TerminateJobsInput{Jobs: []string{running}, Reason: new("mine")})
+	if err != nil || len(denied.Successful) != 0 || len(denied.Errors) != 1 || aws.ToString(denied.Errors[0].Code) != "AccessDenied" {
+		t.Fatalf("a stranger gets %+v, %v", denied, err)
+	}
+	ids := []string{running, waiting, "99", "aaaaaaaa-0000-4000-8000-00000000abcd:1", "name"}
+	cancelled, err := op.CancelJobs(ctx, &batch.CancelJobsInput{Jobs: ids, Reason: new(`no "more"`)})
+	if err != nil || !slices.Equal(cancelled.Successful, ids[:4]) || len(cancelled.Errors) != 1 ||
+		aws.ToString(cancelled.Errors[0].Job) != "name" || aws.ToString(cancelled.Errors[0].Code) != "ValidationException" {
+		t.Fatalf("CancelJobs gives %+v, %v", cancelled, err)
+	}
+	h.wantOutcome(waiting, stopped)
+	if job := h.describe(running); job.Status != "RUNNING" || job.IsCancelled {
+		t.Errorf("the running job is %+v", job)
+	}
+	h.wantResponse("TerminateJobs", `{"jobs":["1","1","2"],"reason":"no \"more\""}`, `{"successful":["1","1","2"],"errors":[]}`)
+	h.wantOutcome(running, stopped+" 143")
+
+	listed, err := op.ListJobs(ctx, &batch.ListJobsInput{JobQueue: new("default"), JobStatus: types.JobStatusFailed})
+	if err != nil || len(listed.JobSummaryList) != 2 {
+		t.Fatal(listed, err)
+	}
+	for _, s := range listed.JobSummaryList {
+		ran, vcpus := aws.ToString(s.JobId) == running, 0.25
+		if ran {
+			vcpus = 1
+		}
+		if aws.ToBool(s.IsTerminated) != ran || aws.ToBool(s.IsCancelled) == ran || (s.ScheduledAt != nil) != ran ||
+			len(s.CapacityUsage) != 1 || aws.ToString(s.CapacityUsage[0].CapacityUnit) != "VCPU" || aws.ToFloat64(s.CapacityUsage[0].Quantity) != vcpus {
+			t.Errorf("the summary of %s is %+v", *s.JobId, s)
+		}
+	}
+
+	for _, operation := range []string{"CancelJobs", "TerminateJobs"} {
+		h.wantResponse(operation, `{"jobs":[],"reason":"x"}`, `{"successful":[],"errors":[]}`)
+		h.wantError(operation, `{"reason":"x"}`, "ClientException", "jobs is required")
+		h.wantError(operation, `{"jobs":["1"]}`, "ClientException", "Reason is required")
+		h.wantError(operation, `{"jobs":["1"],"reason":"`+strings.Repeat("x", 1025)+`"}`, "ClientException", "at most 1024")
+		h.wantError(operation, `{"jobs":[`+strings.Repeat(`"1",`, 50)+`"1"],"reason":"x"}`, "ClientException", "is 50, got 51")
+	}
+	_, err = op.TerminateServiceJobs(ctx, &batch.TerminateServiceJobsInput{Jobs: ids, Reason: new("x")})
+	wantClientException(t, err, "does not support TerminateServiceJobs: it is for SageMaker")
+}
