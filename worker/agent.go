@@ -341,6 +341,9 @@ func (a *Agent) shutdown(deliver bool) {
 	if a.procs != nil && a.procs.Supervisor != nil {
 		a.procs.Supervisor.StopWaiting()
 	}
+	if a.sched.busy > 0 || a.core.Unstarted() > 0 {
+		a.link.drainLocked() // or what it hands back would be granted to it again
+	}
 	a.sched.handBackAll()
 	for _, s := range a.sched.slots {
 		a.sched.preemptSlot(s, "worker is leaving")
@@ -430,8 +433,7 @@ func (a *Agent) detachTasks() {
 // Tasks keep running meanwhile, and the agent stays up afterwards.
 func (a *Agent) Drain(ctx context.Context) error {
 	a.mu.Lock()
-	a.link.drain = true
-	a.link.wakeWriterLocked()
+	a.link.drainLocked()
 	a.mu.Unlock()
 	return a.mu.await(ctx, func() bool { return len(a.core.Leases()) == 0 && a.sched.busy == 0 })
 }

@@ -308,7 +308,7 @@ func (c *connector) writeLoop(ctx context.Context, s *session) error {
 	store := c.cfg.OutputStore
 	var disk *volleyv1.DiskShortage // last sent
 	for {
-		report, drain, ask := c.nextReport()
+		report, drain, ask := c.nextReport(sentDrain)
 		m := &volleyv1.ConnectRequest{Drain: drain && !sentDrain, Ready: !drain && sentDrain, Heartbeat: ask, LeaseUses: c.permits.takeUseReports(), OutputStore: store}
 		m.GangReady, m.LeavingGangs = c.sched.multiNode.takeReports()
 		m.Machine, m.Disk = c.machine.takeReport(), c.sched.diskNews(disk)
@@ -388,12 +388,16 @@ func (c *connector) writeLoop(ctx context.Context, s *session) error {
 }
 
 // nextReport returns the next report to send, if any, whether the worker wants no more work, and whether a
-// heartbeat is needed.
-func (c *connector) nextReport() (r *core.Report, drain, heartbeat bool) {
+// heartbeat is needed. A drain is sent before any report: the coordinator handles the report of a message
+// first, and would grant the tasks that it hands back to this worker again.
+func (c *connector) nextReport(sentDrain bool) (r *core.Report, drain, heartbeat bool) {
 	now := c.cfg.boot()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.core.NextReport(now), c.link.drain || c.machine.leaving, c.core.HeartbeatWanted()
+	if drain = c.link.drain || c.machine.leaving; !drain || sentDrain {
+		r = c.core.NextReport(now)
+	}
+	return r, drain, c.core.HeartbeatWanted()
 }
 
 // mustSendReady reports whether a new session has to revoke a drain. One that an earlier session sent

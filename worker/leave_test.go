@@ -53,6 +53,38 @@ func TestLeave(t *testing.T) {
 	}
 }
 
+// A worker that leaves asks for no more work before it hands tasks back, or it would get them again.
+func TestLeavingWorkerDrainsFirst(t *testing.T) {
+	t.Parallel()
+	for _, grantedBefore := range []bool{true, false} {
+		c, g := newCoordinator(t), newGate(t)
+		r := c.start(Config{Executor: g, Capacity: cpus(1)})
+		s := c.welcomed()
+		grant := &volleyv1.ConnectResponse{Jobs: []*volleyv1.WorkerJob{jobOf(1, 100, nil)}, Grants: []*volleyv1.Grant{grantOf(7, 1, 0, 3)}}
+		if grantedBefore {
+			s.send(grant)
+			g.next()
+			r.cancel()
+		} else {
+			if _, err := r.agent.Leave(t.Context(), false, func() {}); err != nil {
+				t.Fatal(err)
+			}
+			s.send(grant)
+		}
+		l := newLedger(t)
+		s.await("drain", func(m *volleyv1.ConnectRequest) bool {
+			if m.GetReport() != nil {
+				l.add(m.GetReport())
+			}
+			return m.GetDrain()
+		})
+		if n := size(l.returned, 7); n > 0 {
+			t.Errorf("granted before it leaves: %v: %d tasks were handed back before the drain", grantedBefore, n)
+		}
+		s.collect(l, true, "return", func() bool { return size(l.returned, 7) >= 2 })
+	}
+}
+
 // Kill stops what runs and answers how much it was.
 func TestKill(t *testing.T) {
 	t.Parallel()

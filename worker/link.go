@@ -17,8 +17,14 @@ type link struct {
 	// Guarded by mu.
 	session *session // nil while there is no connection
 	cluster string   // id of the cluster; empty until the first session
-	drain   bool     // Agent.Drain was called
+	drain   bool     // this process wants no more work
 	saidBye bool     // the coordinator was told that the worker leaves
+}
+
+// drainLocked asks the coordinator for no more work.
+func (k *link) drainLocked() {
+	k.drain = true
+	k.wakeWriterLocked()
 }
 
 // currentSession returns nil while there is no connection.

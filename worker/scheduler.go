@@ -147,6 +147,9 @@ func (sc *scheduler) grant(g *volleyv1.Grant) {
 		if err != nil {
 			sc.log.Error("handing back tasks that cannot run on this node", "lease", l.ID(), "job", g.GetJob(), "error", err)
 		}
+		if sc.stopping {
+			sc.link.drainLocked() // or they would be granted again at once
+		}
 		sc.handBack(l, added)
 		sc.multiNode.end(l)
 		return
