@@ -69,6 +69,8 @@ func blockCauseOfNodes(s *state.State, j *state.Job, p *nodeGroup) volleyv1.Bloc
 	var anyReady, anyLargeEnough bool
 	for _, w := range s.Workers() {
 		if w.Status == state.NodeLeft || !j.Place.Matches(w) {
+			// A node that refuses the job's mounts or platform is as one that is too small: more like it would not help.
+			anyReady = anyReady || w.Status == state.NodeReady && j.Place.RefusesImage(w)
 			continue
 		}
 		whole := w.EmptyRoom()

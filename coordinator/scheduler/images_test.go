@@ -45,6 +45,9 @@ func TestImagePlacement(t *testing.T) {
 			if r := ExplainWith(c.st, c.st.Job(id), nil, Hints{}); r.GetTier() != volleyv1.WaitTier_WAIT_TIER_MISCONFIGURED || strings.Count(r.GetReason(), tt.want) != 1 {
 				t.Errorf("multi-node %v: %v, want %q", multi, r, tt.want)
 			}
+			if got := BlockCauseOf(c.st, c.st.Job(id)); tt.support != nil && got != blockedByNodeSize {
+				t.Errorf("multi-node %v, %q: the cause is %v, want a misconfiguration", multi, tt.want, got)
+			}
 			hello(2, "linux/amd64", &volleyv1.ImageSupport{MountRoots: roots})
 			if got := c.plan(false); len(got) != 1 {
 				t.Errorf("multi-node %v, after %q: decided %q, want a grant", multi, tt.want, got)

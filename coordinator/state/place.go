@@ -100,6 +100,11 @@ func (p *Place) Matches(w *Worker) bool {
 	return p.names(w) && !p.isTooOld(w) && (p.image == nil || p.image.areMetBy(w.Hello))
 }
 
+// RefusesImage reports whether ImageRefusal has a reason, without making a text.
+func (p *Place) RefusesImage(w *Worker) bool {
+	return p.image != nil && p.names(w) && !p.isTooOld(w) && !p.image.areMetBy(w.Hello)
+}
+
 // ImageRefusal says why the job's image alone keeps the worker from running the tasks, beginning with the
 // worker's name, or returns "". remedy is empty if the reason is the worker's own, which includes one.
 func (p *Place) ImageRefusal(w *Worker) (reason, remedy string) {
