@@ -377,5 +377,7 @@ func limitsOf(spec *volleyv1.JobSpec) runner.Limits {
 	return runner.Limits{
 		CPUMilli:    spec.GetResources().GetCpuMilli(),
 		MemoryBytes: spec.GetResources().GetMemoryBytes(),
+		// AWS Batch demands a limit of every job, and its users choose it by what the job really uses.
+		SampleMemory: spec.GetAws() != nil && spec.GetResources().GetMemoryBytes() > 0,
 	}
 }

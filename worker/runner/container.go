@@ -26,12 +26,12 @@ type Container struct {
 
 // Mount shows a path of the node in a container.
 type Mount struct {
-	// Source is a file or directory of the node. Empty: a directory in memory, empty for each task. In a
+	// Source is a file or directory of the node. Empty: a directory that is empty for each task. In a
 	// sandbox it has no symbolic links in it, so that no task can redirect a path that was checked.
 	Source string
 	// Target is absolute, in the container. It is created if the image lacks it.
 	Target   string
 	ReadOnly bool
-	// SizeBytes bounds a directory in memory. 0: half of the node's memory.
+	// SizeBytes puts a directory without a source in memory, and bounds it. 0: it is on the worker's disk.
 	SizeBytes int64
 }

@@ -33,6 +33,8 @@ const sampleMemory = false
 
 func treePeak(int) int64 { return 0 }
 
+func treeMemory(int, int64) int64 { return 0 }
+
 func hasExecuted(int) bool { return true }
 
 // TreeUsage returns 0: what a process has used is known here only when it has ended.

@@ -213,9 +213,13 @@ func (s *Slot) startLimited(t *Task, spec *Spec, limits Limits) error {
 	s.r.warnNoGroups(limits)
 	t.startedAt = time.Now()
 	var err error
-	if spec.Limits.MemoryBytes > 0 && s.r.rlimits {
-		t.pid, err = s.fork(spec, spec.Limits.MemoryBytes)
-	} else {
+	switch {
+	case limits.SampleMemory:
+		t.guard.limit = limits.MemoryBytes
+		t.pid, err = s.fork(spec, 0)
+	case s.r.rlimits:
+		t.pid, err = s.fork(spec, limits.MemoryBytes)
+	default:
 		t.pid, err = s.fork(spec, 0)
 	}
 	return err

@@ -35,6 +35,9 @@ type Limits struct {
 	// MemoryBytes bounds the memory of all processes of the task together,
 	// page cache included; beyond it the task is killed.
 	MemoryBytes int64
+	// SampleMemory enforces MemoryBytes, where there are no cgroups, by what the task is seen to use
+	// instead of by RLIMIT_DATA.
+	SampleMemory bool
 	// Group requests a cgroup even without limits, so that all the task's processes can be killed.
 	Group bool
 	// Hidden are device nodes that the task cannot open, whatever its user may:

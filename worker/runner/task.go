@@ -45,6 +45,7 @@ type Task struct {
 	nextSample  time.Time
 	samplePause time.Duration
 	executed    bool // the sampler has seen that the process has memory of its own
+	guard       memoryGuard
 	// The outcome and reason of the first stop, which determine the Result.
 	stopOutcome volleyv1.Outcome
 	stopReason  string
@@ -298,15 +299,36 @@ func (t *Task) reap(ws *syscall.WaitStatus, ru *syscall.Rusage) (remark string, 
 func (t *Task) sampleMemory(now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.exited || now.Before(t.nextSample) {
+	peakIsDue, guardIsDue := !now.Before(t.nextSample), t.guard.isDue(now)
+	if t.exited || !peakIsDue && !guardIsDue {
 		return // once it has ended the id may be another's
 	}
 	if t.executed = t.executed || hasExecuted(t.pid); !t.executed {
 		return // it would be the memory of this process
 	}
+	if guardIsDue {
+		t.enforceMemoryLimit()
+	}
+	if !peakIsDue {
+		return
+	}
 	t.sampledPeak = max(t.sampledPeak, treePeak(t.pid))
 	t.samplePause = min(t.samplePause+t.samplePause/2, maxSamplePause)
 	t.nextSample = now.Add(t.samplePause)
+}
+
+// enforceMemoryLimit kills the task if it uses more than its guard allows. It is called under t.mu.
+func (t *Task) enforceMemoryLimit() {
+	began := time.Now()
+	used := treeMemory(t.pid, t.guard.limit)
+	if !t.guard.record(used, began, time.Now()) {
+		return
+	}
+	if t.stopOutcome == volleyv1.Outcome_OUTCOME_UNSPECIFIED {
+		t.stopOutcome, t.stopReason = volleyv1.Outcome_OUTCOME_OUT_OF_MEMORY, ReasonOutOfMemory
+	}
+	t.sampledPeak = max(t.sampledPeak, used)
+	t.killLocked()
 }
 
 // besideSpec is the program as the runner starts it.

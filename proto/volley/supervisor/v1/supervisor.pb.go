@@ -280,7 +280,9 @@ type Spawn struct {
 	SharedSandbox  string `protobuf:"bytes,21,opt,name=shared_sandbox,json=sharedSandbox" json:"shared_sandbox,omitempty"`
 	SandboxSharers uint32 `protobuf:"varint,22,opt,name=sandbox_sharers,json=sandboxSharers" json:"sandbox_sharers,omitempty"`
 	// Unset: the process sees the files of the node. Only for a supervisor that has Welcome.images.
-	Container     *Container `protobuf:"bytes,23,opt,name=container" json:"container,omitempty"`
+	Container *Container `protobuf:"bytes,23,opt,name=container" json:"container,omitempty"`
+	// See runner.Limits.SampleMemory. An older supervisor sets RLIMIT_DATA instead.
+	SampleMemory  bool `protobuf:"varint,24,opt,name=sample_memory,json=sampleMemory" json:"sample_memory,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -474,6 +476,13 @@ func (x *Spawn) GetContainer() *Container {
 		return x.Container
 	}
 	return nil
+}
+
+func (x *Spawn) GetSampleMemory() bool {
+	if x != nil {
+		return x.SampleMemory
+	}
+	return false
 }
 
 // Container is runner.Container, where its fields are described.
@@ -1627,7 +1636,7 @@ const file_volley_supervisor_v1_supervisor_proto_rawDesc = "" +
 	"\x06result\x18\x04 \x01(\v2 .volley.supervisor.v1.TaskResultR\x06result\x12.\n" +
 	"\x04exit\x18\x05 \x01(\v2\x1a.volley.supervisor.v1.ExitR\x04exit\x12\x10\n" +
 	"\x03pid\x18\x06 \x01(\rR\x03pid\x12'\n" +
-	"\x0fpermits_renewed\x18\a \x01(\x03R\x0epermitsRenewed\"\xa1\x06\n" +
+	"\x0fpermits_renewed\x18\a \x01(\x03R\x0epermitsRenewed\"\xc6\x06\n" +
 	"\x05Spawn\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x128\n" +
 	"\x06record\x18\x02 \x01(\v2 .volley.supervisor.v1.TaskRecordR\x06record\x12\x16\n" +
@@ -1657,7 +1666,8 @@ const file_volley_supervisor_v1_supervisor_proto_rawDesc = "" +
 	"\rpermit_ttl_ns\x18\x14 \x01(\x03R\vpermitTtlNs\x12%\n" +
 	"\x0eshared_sandbox\x18\x15 \x01(\tR\rsharedSandbox\x12'\n" +
 	"\x0fsandbox_sharers\x18\x16 \x01(\rR\x0esandboxSharers\x12=\n" +
-	"\tcontainer\x18\x17 \x01(\v2\x1f.volley.supervisor.v1.ContainerR\tcontainer\"\xee\x01\n" +
+	"\tcontainer\x18\x17 \x01(\v2\x1f.volley.supervisor.v1.ContainerR\tcontainer\x12#\n" +
+	"\rsample_memory\x18\x18 \x01(\bR\fsampleMemory\"\xee\x01\n" +
 	"\tContainer\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x12\n" +
 	"\x04root\x18\x02 \x01(\tR\x04root\x12\x12\n" +

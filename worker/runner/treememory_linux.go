@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package runner
+
+import (
+	"bytes"
+	"os"
+	"strconv"
+
+	"golang.org/x/sys/unix"
+)
+
+// maxGuardedProcesses bounds the processes of a task whose memory is added up.
+const maxGuardedProcesses = 4096
+
+// treeMemory returns the bytes that a process and its descendants use and that the kernel cannot drop: anonymous
+// and shared memory. Up to exactAbove, pages that several of them share may count for each, which is cheaper
+// to read. Processes whose parent has ended are not seen.
+func treeMemory(pid int, exactAbove int64) (sum int64) {
+	var buf [8192]byte
+	pids, resident := []int{pid}, []int64(nil)
+	for n := 0; n < len(pids) && n < maxGuardedProcesses; n++ {
+		status := readProc(procPath(pids[n], "status"), buf[:])
+		own := (procNumber(status, "RssAnon") + procNumber(status, "RssShmem")) << 10
+		resident, sum = append(resident, own), sum+own
+		pids = appendChildren(pids, pids[n], procNumber(status, "Threads") > 1)
+	}
+	if sum <= exactAbove {
+		return sum
+	}
+	sum = 0
+	for n, own := range resident {
+		// Linux before 5.3 lacks these lines, and a process that is not dumpable hides them.
+		if rollup := readProc(procPath(pids[n], "smaps_rollup"), buf[:]); bytes.Contains(rollup, []byte("\nPss_Anon:")) {
+			sum += (procNumber(rollup, "Pss_Anon") + procNumber(rollup, "Pss_Shmem")) << 10
+		} else if own > 0 && procNumber(readProc(procPath(pids[n], "status"), buf[:]), "RssAnon") > 0 { // it has not ended since
+			sum += own
+		}
+	}
+	return sum
+}
+
+// appendChildren appends the children of a process that have memory of their own.
+func appendChildren(pids []int, parent int, hasThreads bool) []int {
+	threads := []string{strconv.Itoa(parent)}
+	if hasThreads {
+		entries, _ := os.ReadDir(procPath(parent, "task")) // it may have ended
+		threads = threads[:0]
+		for _, e := range entries {
+			threads = append(threads, e.Name())
+		}
+	}
+	var buf [4096]byte
+	for _, thread := range threads {
+		for word := range bytes.FieldsSeq(readProc(procPath(parent, "task/"+thread+"/children"), buf[:])) {
+			if child, err := strconv.Atoi(string(word)); err == nil && !borrowsMemory(child, parent) {
+				pids = append(pids, child)
+			}
+		}
+	}
+	return pids
+}
+
+// borrowsMemory reports whether a child is between vfork and exec, where /proc shows its parent's memory as
+// its own. Where kcmp(2) is not allowed, every child that has not called exec is taken for one.
+func borrowsMemory(child, parent int) bool {
+	const kcmpVM = 1
+	order, _, errno := unix.Syscall6(unix.SYS_KCMP, uintptr(child), uintptr(parent), kcmpVM, 0, 0, 0)
+	if errno != 0 {
+		return !hasExecuted(child)
+	}
+	return order == 0
+}
+
+func procPath(pid int, name string) string { return "/proc/" + strconv.Itoa(pid) + "/" + name }
+
+// procNumber finds a line such as "RssAnon:     1234 kB"; 0: there is none.
+func procNumber(text []byte, key string) int64 {
+	_, rest, _ := bytes.Cut(text, []byte("\n"+key+":"))
+	line, _, _ := bytes.Cut(rest, []byte("\n"))
+	n, _ := strconv.ParseInt(string(bytes.TrimSuffix(bytes.TrimSpace(line), []byte(" kB"))), 10, 64)
+	return max(n, 0)
+}
