@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"time"
 
@@ -128,4 +129,14 @@ func (c *Config) keptOutput(wanted int64) int64 {
 		return cmp.Or(c.MaxOutputBytes, defaultMaxOutput)
 	}
 	return min(wanted, cmp.Or(c.MaxOutputBytes, OutputLimit))
+}
+
+// tasksHaveOtherUser reports whether tasks run as another user than the worker.
+func (c *Config) tasksHaveOtherUser() bool {
+	return c.Sandbox != nil && !c.Sandbox.User.None && os.Geteuid() == 0
+}
+
+// slotsHaveOwnUsers reports whether the tasks of two slots run as different users.
+func (c *Config) slotsHaveOwnUsers() bool {
+	return c.tasksHaveOtherUser() && (c.Sandbox.User.First == 0 || c.Sandbox.User.PerSlot())
 }

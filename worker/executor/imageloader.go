@@ -7,10 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
+	"os"
 	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"github.com/volley-batch/volley/internal/image"
@@ -26,6 +29,8 @@ type imageLoader struct {
 	cfg    *Config
 	store  *imagestore.Store
 	loaded atomic.Uint64 // makes keys unique: the files of an image may be deleted and unpacked again
+	// creating is held while the source of a mount is made, which has its mode only afterwards.
+	creating sync.Mutex
 }
 
 // ImagesDir returns where the container images of a data directory are.
@@ -52,7 +57,7 @@ func openImageLoader(cfg *Config) (*imageLoader, error) {
 // load blocks until the image of j is on this node.
 func (l *imageLoader) load(ctx context.Context, j *Job) (*Image, error) {
 	spec := j.Spec.GetContainer()
-	mounts, err := l.resolveMounts(spec.GetMounts())
+	mounts, err := l.resolveMounts(spec.GetMounts(), j.Spec.GetAws() != nil)
 	if err != nil {
 		return nil, err
 	}
@@ -107,17 +112,49 @@ func (l *imageLoader) load(ctx context.Context, j *Job) (*Image, error) {
 	return im, nil
 }
 
-func (l *imageLoader) resolveMounts(list []*volleyv1.Mount) (mounts []runner.Mount, err error) {
+// resolveMounts resolves the sources. With create it makes missing ones, as Docker does for AWS Batch.
+func (l *imageLoader) resolveMounts(list []*volleyv1.Mount, create bool) (mounts []runner.Mount, err error) {
 	for _, m := range list {
 		mount := runner.Mount{Target: m.GetTarget(), ReadOnly: m.GetReadOnly(), SizeBytes: m.GetSizeBytes()}
 		if m.GetSource() != "" {
-			if mount.Source, err = l.resolveSource(m.GetSource()); err != nil {
+			mount.Source, err = l.resolveSource(m.GetSource())
+			if create && errors.Is(err, fs.ErrNotExist) {
+				l.creating.Lock()
+				mount.Source, err = l.createSource(m.GetSource())
+				l.creating.Unlock()
+			}
+			if err != nil {
 				return nil, fmt.Errorf("cannot mount %s in the image: %w", m.GetSource(), err)
 			}
 		}
 		mounts = append(mounts, mount)
 	}
 	return mounts, nil
+}
+
+// createSource makes a missing directory, and returns its path without symbolic links. It does so only where
+// a job could do it by mounting the directory above.
+func (l *imageLoader) createSource(path string) (string, error) {
+	parent, err := l.resolveSource(filepath.Dir(path))
+	if errors.Is(err, fs.ErrNotExist) && filepath.Dir(path) != path {
+		parent, err = l.createSource(filepath.Dir(path))
+	}
+	if err != nil {
+		return "", err
+	}
+	name := filepath.Base(path)
+	switch home, _ := filepath.EvalSymlinks(l.cfg.DataDir); { // it exists while the worker runs
+	case sandbox.IsWithin(parent, home):
+		err = errors.New("it lies in the worker's data directory")
+	case l.cfg.tasksHaveOtherUser():
+		err = mkdirForEverybody(parent, name)
+	default:
+		err = os.Mkdir(filepath.Join(parent, name), 0o777)
+	}
+	if err != nil && !errors.Is(err, fs.ErrExist) { // another job may have made it
+		return "", fmt.Errorf("%s does not exist on node %s: create it there; the worker cannot: %w", path, l.cfg.Name, err)
+	}
+	return l.resolveSource(path)
 }
 
 // resolveSource returns the path without symbolic links, if that may be mounted.

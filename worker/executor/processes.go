@@ -552,6 +552,24 @@ func (p *Processes) saveRemoteShells(t *Task, running bool) {
 	}
 }
 
+// explainFailure adds to the result of a failed task the causes that its output shows.
+func (p *Processes) explainFailure(t *Task, ref output.Ref, r *Result) {
+	p.detectGPUOutOfMemory(t, ref, r)
+	p.detectDeniedMount(t, ref, r)
+}
+
+// detectDeniedMount adds a remark if a task has failed in a mount for the user id of its slot, which it cannot see.
+func (p *Processes) detectDeniedMount(t *Task, ref output.Ref, r *Result) {
+	mounts := t.Spec.GetContainer().GetMounts()
+	if r.Outcome != volleyv1.Outcome_OUTCOME_FAILED || !slices.ContainsFunc(mounts, isWritableHostMount) || !p.cfg.slotsHaveOwnUsers() {
+		return
+	}
+	var tail bytes.Buffer
+	if _, err := p.Output.Read(ref, output.Stderr, -oomTailBytes, &tail); err == nil && isDeniedInMount(tail.Bytes(), mounts) {
+		r.addReason(slotUserRemark)
+	}
+}
+
 // detectGPUOutOfMemory searches the recorded output of a failed task for a message that a GPU ran out of
 // memory, and changes the outcome if there is one.
 func (p *Processes) detectGPUOutOfMemory(t *Task, ref output.Ref, r *Result) {
@@ -722,7 +740,7 @@ func (p *Processes) RecoverResult(t *Task, x, next *Adopted, r *Result) {
 	r.setExit(&x.Exit.Result)
 	if x.Result == nil {
 		// What its devices did after the last agent ended is unknown.
-		p.detectGPUOutOfMemory(t, x.outputRef(), r)
+		p.explainFailure(t, x.outputRef(), r)
 		if account, ok := p.cfg.Devices.InheritedAccount(deviceKey(t, x.index), t.Attempt); ok {
 			usage := account.Usage()
 			r.gpu = devices.ReportedUse(&usage)

@@ -424,7 +424,7 @@ func (x *warmTask) collectEnd(w *WarmProgram, timedOut time.Duration, probedAt t
 	case !probedAt.IsZero() && end.status.HasAnswered:
 		x.history.flushes.Store(true)
 	}
-	s.p.detectGPUOutOfMemory(t, t.outputRef(), &end.Result)
+	s.p.explainFailure(t, t.outputRef(), &end.Result)
 	if end.Outcome == volleyv1.Outcome_OUTCOME_FAILED || end.Outcome == volleyv1.Outcome_OUTCOME_GPU_OUT_OF_MEMORY {
 		endDevices(s.p.cfg.Devices, t, t.Index, &end.Result)
 	}
