@@ -109,9 +109,9 @@ func addContainerFacts(f *facts, c *volleyv1.Container) {
 	f.add("digest", "%s", render.Clean(c.GetImage().GetDigest()))
 	f.add("entrypoint", "%s", commandLine(&volleyv1.JobSpec{Command: c.GetEntrypoint()}))
 	for _, m := range c.GetMounts() {
-		text := cmp.Or(m.GetSource(), "memory") + " at " + m.GetTarget()
+		text := cmp.Or(m.GetSource(), "an empty directory") + " at " + m.GetTarget()
 		if m.GetSizeBytes() > 0 {
-			text += ", up to " + render.Bytes(m.GetSizeBytes())
+			text = "memory at " + m.GetTarget() + ", up to " + render.Bytes(m.GetSizeBytes())
 		}
 		if m.GetReadOnly() {
 			text += ", read-only"

@@ -319,7 +319,12 @@ func (c *containerProperties) mounts() ([]*volleyv1.Mount, error) {
 		if t.Size < 0 {
 			return nil, clientError("linuxParameters.tmpfs: the size %d must not be negative", t.Size)
 		}
-		mounts = append(mounts, &volleyv1.Mount{Target: t.ContainerPath, SizeBytes: int64(t.Size) * mebibyte, ReadOnly: slices.Contains(t.MountOptions, "ro")})
+		size := int64(t.Size) * mebibyte
+		if size == 0 { // a mount without a size is on disk
+			r, _ := c.resources() // the job is refused for that error later
+			size = r.GetMemoryBytes()
+		}
+		mounts = append(mounts, &volleyv1.Mount{Target: t.ContainerPath, SizeBytes: size, ReadOnly: slices.Contains(t.MountOptions, "ro")})
 	}
 	byTarget := make(map[string]*volleyv1.Mount, len(mounts))
 	for _, m := range mounts {

@@ -116,13 +116,14 @@ func TestJobSpecOfProperties(t *testing.T) {
 			    "ulimits": [{"name": "memlock", "softLimit": -1, "hardLimit": -1}],
 			    "volumes": [{"name": "v", "host": {"sourcePath": "/data/"}}, {"name": "empty"}, {"name": "unused", "efsVolumeConfiguration": {}}],
 			    "mountPoints": [{"sourceVolume": "v", "containerPath": "/a/b/", "readOnly": true}, {"sourceVolume": "empty", "containerPath": "/a"}],
-			    "linuxParameters": {"sharedMemorySize": 2, "tmpfs": [{"containerPath": "/t", "size": 1}]}}}`,
+			    "linuxParameters": {"sharedMemorySize": 2, "tmpfs": [{"containerPath": "/t", "size": 1}, {"containerPath": "/u"}]}}}`,
 			`{"containerOverrides": {"vcpus": 8, "memory": 8}, "schedulingPriorityOverride": 5, "timeout": {"attemptDurationSeconds": 1},
 			  "retryStrategy": {"attempts": 2, "evaluateOnExit": [{"onExitCode": "3", "action": "Retry"}]}}`,
 			`command: ["echo", "{index}"] env {name: "A" value: "2"} priority: 5 timeout_ms: 1000
 			 resources {cpu_milli: 250 memory_bytes: 536870912 gpu: 2} retry {attempts: 2 rules {on_exit_code: "3" action: RETRY_ACTION_RETRY}}
 			 container {image {name: "i"} user: "app" read_only: true shared_memory_bytes: 2097152
-			   mounts {target: "/a"} mounts {source: "/data" target: "/a/b" read_only: true} mounts {target: "/t" size_bytes: 1048576}}
+			   mounts {target: "/a"} mounts {source: "/data" target: "/a/b" read_only: true} mounts {target: "/t" size_bytes: 1048576}
+			   mounts {target: "/u" size_bytes: 536870912}}
 			 aws {secret_sources {key: "S" value: "/s"} ulimits {name: "memlock" soft: -1 hard: -1}}`,
 		},
 		"ecsProperties": {

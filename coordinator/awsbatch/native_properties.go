@@ -71,7 +71,7 @@ func containerOfSpec(call *Call, spec *volleyv1.JobSpec, g *volleyv1.NodeGroup) 
 		f.ResourceRequirements = append(f.ResourceRequirements, resourceRequirement{"GPU", strconv.FormatInt(r.GetGpu(), 10)})
 	}
 	for i, m := range c.GetMounts() {
-		if m.GetSource() == "" {
+		if m.GetSizeBytes() > 0 {
 			f.LinuxParameters.Tmpfs = append(f.LinuxParameters.Tmpfs, tmpfs{ContainerPath: m.GetTarget(), Size: roundUpTo32(m.GetSizeBytes(), mebibyte)})
 			continue
 		}

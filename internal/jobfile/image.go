@@ -67,7 +67,7 @@ var imageFields = []field[container]{
 
 var mountFields = []field[*volleyv1.Mount]{
 	{
-		key: "source", typ: "path", def: "an empty directory in memory", doc: "File or directory of the node, relative to the job file.", example: "source: data",
+		key: "source", typ: "path", def: "an empty directory", doc: "File or directory of the node, relative to the job file.", example: "source: data",
 		read: func(d *decoder, n *node, at string, m *volleyv1.Mount) { m.Source = readPlainPath(d, n, at) },
 	},
 	{
@@ -79,7 +79,7 @@ var mountFields = []field[*volleyv1.Mount]{
 		read: func(d *decoder, n *node, at string, m *volleyv1.Mount) { m.ReadOnly = d.boolean(n, at) },
 	},
 	{
-		key: "size", typ: "size", def: "half of the node's memory", doc: "Limit of a directory in memory.", example: "size: 1GiB",
+		key: "size", typ: "size", def: "on disk", doc: "Puts an empty directory in memory, and limits it.", example: "size: 1GiB",
 		read: func(d *decoder, n *node, at string, m *volleyv1.Mount) { m.SizeBytes, _ = d.size(n, at) },
 	},
 }
@@ -156,7 +156,7 @@ func readShortMount(d *decoder, n *node, at string, m *volleyv1.Mount) {
 	switch {
 	case text == "":
 	case len(parts) == 1 && path.IsAbs(text):
-		d.errorf(n, at, "write "+clip(text, 60)+":"+clip(text, 60)+" for the same path, or `{target: "+clip(text, 60)+"}` for a directory in memory", "%s: %s has no target", at, n.describe())
+		d.errorf(n, at, "write "+clip(text, 60)+":"+clip(text, 60)+" for the same path, or `{target: "+clip(text, 60)+"}` for an empty directory", "%s: %s has no target", at, n.describe())
 	case len(parts) < 2 || len(parts) > 3 || parts[0] == "":
 		d.errorf(n, at, "for a path with a colon, write `{source: …, target: …}`", "%s must be SOURCE:TARGET or SOURCE:TARGET:ro, not %s", at, n.describe())
 	case !path.IsAbs(parts[1]):

@@ -248,8 +248,11 @@ func TestImageMounts(t *testing.T) {
 			{Source: data, Target: "/up/ro", ReadOnly: true},
 			{Target: "/memory", SizeBytes: 1 << 20},
 			{Source: "/dev/zero", Target: "/dev/renamed"},
+			{Target: "/disk"},
 		}
 		for range 2 {
+			// Without a size it is on the file system of /tmp, and as empty for the next task.
+			s.prints(t, shell(c, `test ! -e /disk/x && echo x >/disk/x && while read -r _ _ dev _ at _; do case $at in /tmp) a=$dev;; /disk) b=$dev;; /memory) m=$dev;; esac; done </proc/self/mountinfo && test "$a" = "$b" -a "$a" != "$m" && cat /disk/x`), "x")
 			s.prints(t, shell(c, `cat /ro/in /absolute/rw/in /memory/deep/file; echo out >/absolute/rw/out; test ! -e /memory/x -a -c /dev/renamed; echo x >/memory/x >/dev/null`), "input input input")
 		}
 		s.fails(t, shell(c, `echo x >/ro/in`), "Read-only file system")

@@ -30,6 +30,8 @@ const (
 	workName   = "work"
 	tmpName    = "tmp"
 	varTmpName = "vartmp"
+	// emptyDirPrefix begins the names of the job's mounts that have no source and are on disk.
+	emptyDirPrefix = "empty"
 	// stageName is a file system in memory, on which the parts of a layout are mounted before they are put together.
 	stageName    = "stage"
 	imageName    = stageName + "/image"
@@ -283,7 +285,7 @@ func (b *imageBuilder) planJobMounts() error {
 		}
 	}
 	for _, m := range b.plan.Container.Mounts {
-		what := fmt.Sprintf("mount of %s at %s", cmp.Or(m.Source, "a directory in memory"), m.Target)
+		what := fmt.Sprintf("mount of %s at %s", cmp.Or(m.Source, "an empty directory"), m.Target)
 		if err := b.planJobMount(m, what); err != nil {
 			return fmt.Errorf("%s: %w", what, withoutPath(err))
 		}
@@ -293,7 +295,7 @@ func (b *imageBuilder) planJobMounts() error {
 
 func (b *imageBuilder) planJobMount(m runner.Mount, what string) error {
 	if m.Source == "" {
-		dir, err := b.stageMemory(memoryOptions(m.SizeBytes))
+		dir, err := b.makeEmptyDir(m.SizeBytes)
 		if err != nil {
 			return err
 		}
@@ -311,6 +313,15 @@ func (b *imageBuilder) planJobMount(m runner.Mount, what string) error {
 	src.readOnly = src.readOnly || m.ReadOnly
 	_, err = b.planSource(src, m.Target, what)
 	return err
+}
+
+// makeEmptyDir returns the path of a new directory: in memory if it has a size, and else on disk like /tmp.
+func (b *imageBuilder) makeEmptyDir(sizeBytes int64) (string, error) {
+	if sizeBytes > 0 {
+		return b.stageMemory(memoryOptions(sizeBytes))
+	}
+	path := emptyDirPrefix + strconv.Itoa(len(b.mounts))
+	return path, unix.Mkdir(path, 0o1777)
 }
 
 func (b *imageBuilder) planWorkerDirs() error {

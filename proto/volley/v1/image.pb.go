@@ -188,12 +188,12 @@ func (x *Container) GetDirectory() string {
 // Mount shows a path of the node, or an empty directory, in an image.
 type Mount struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Absolute, on the node. Empty: a directory in memory, empty for each task.
+	// Absolute, on the node. Empty: a directory that is empty for each task.
 	Source string `protobuf:"bytes,1,opt,name=source,proto3" json:"source,omitempty"`
 	// Absolute, in the image.
 	Target   string `protobuf:"bytes,2,opt,name=target,proto3" json:"target,omitempty"`
 	ReadOnly bool   `protobuf:"varint,3,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
-	// Of a directory in memory. 0: half of the node's memory.
+	// Puts a directory without a source in memory. 0: it is on the worker's disk.
 	SizeBytes     int64 `protobuf:"varint,4,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
