@@ -6,8 +6,8 @@
 // no value, such as a parameter without a default or the ARN of a role, is not an error: it evaluates to
 // a [Value] of kind [Unknown] that lists what is [Missing], and the caller decides whether that matters.
 //
-// As in CloudFormation, every scalar is text until a property gives it a type. Rules, AllowedPattern and
-// the lengths of parameters are not checked, since they mostly describe identifiers of AWS. Macros are not run.
+// As in CloudFormation, every scalar is text until a property gives it a type. The constraints of a parameter
+// are checked if it is given; Rules are not, since they mostly ask about resources of AWS. Macros are not run.
 //
 // Size, nesting and the work of an [Evaluator] are bounded, whatever aliases and functions a template has.
 // Errors are of type [*Error]. A [Template] is safe for concurrent use; an Evaluator is not.

@@ -40,7 +40,13 @@ var nameProperties = map[string]string{
 	"AWS::DynamoDB::Table": "TableName",
 	"AWS::Logs::LogGroup":  "LogGroupName",
 	"AWS::SSM::Parameter":  "Name",
+	secretType:             "Name",
+
+	"AWS::SecretsManager::SecretTargetAttachment": "SecretId",
 }
+
+// secretType is referred to by an ARN, which is made of its name.
+const secretType = "AWS::SecretsManager::Secret" //nolint:gosec // the name of a type
 
 // Evaluator evaluates the parts of a template with one set of inputs.
 type Evaluator struct {
@@ -48,12 +54,13 @@ type Evaluator struct {
 	in       Inputs
 	// conditions has those that are known; nil while one is being evaluated.
 	conditions  map[string]*Value
+	imported    map[string]bool
 	work, depth int
 }
 
 // NewEvaluator checks the inputs that are given against the template.
 func NewEvaluator(t *Template, in Inputs) (*Evaluator, error) {
-	e := &Evaluator{template: t, in: in, conditions: map[string]*Value{}}
+	e := &Evaluator{template: t, in: in, conditions: map[string]*Value{}, imported: map[string]bool{}}
 	e.in.Parameters, e.in.Attributes = map[string]string{}, map[string]string{}
 	for _, name := range slices.Sorted(maps.Keys(in.Parameters)) {
 		if t.parameters[name] == nil {
@@ -79,6 +86,9 @@ func (e *Evaluator) hasMacros() bool { return e.template.root.Get("Transform") !
 
 // SetAttribute adds to [Inputs.Attributes], when a resource has been created.
 func (e *Evaluator) SetAttribute(name, value string) { e.in.Attributes[name] = value }
+
+// Imported returns the names of the [Inputs.Imports] that have been used so far, sorted.
+func (e *Evaluator) Imported() []string { return slices.Sorted(maps.Keys(e.imported)) }
 
 // Evaluate returns v without functions. A nil v gives None.
 func (e *Evaluator) Evaluate(v *Value) (*Value, error) {
@@ -235,7 +245,7 @@ func (e *Evaluator) evalData(v *Value) (*Value, error) {
 	if v.Get("Fn::Transform") != nil {
 		return unknown(v.Line, FromAWS, "Fn::Transform"), nil
 	}
-	result := &Value{Kind: v.Kind, Line: v.Line, Text: v.Text}
+	result := &Value{Kind: v.Kind, Line: v.Line, Text: v.Text, bare: v.bare}
 	for _, item := range v.Items {
 		item, err := e.eval(item)
 		if err != nil {
@@ -278,19 +288,25 @@ func (e *Evaluator) evalFunction(function string, line int, argument *Value) (*V
 		return e.evalPair(function, line, argument, evalSelect)
 	case "Ref", "Fn::GetAtt", "Fn::ImportValue":
 		return e.evalLookup(function, line, argument)
-	case "Fn::Base64", "Fn::Length":
-		value, err := e.eval(argument)
-		if err != nil {
-			return nil, err
-		}
-		if function == "Fn::Length" {
-			return evalLength(line, value)
-		}
-		return evalBase64(line, value)
-	case "Fn::GetAZs", "Fn::Cidr", "Fn::Transform", "Fn::ToJsonString":
+	case "Fn::Base64":
+		return e.evalSingle(line, argument, evalBase64)
+	case "Fn::Length":
+		return e.evalSingle(line, argument, evalLength)
+	case "Fn::ToJsonString":
+		return e.evalSingle(line, argument, evalToJSONString)
+	case "Fn::GetAZs", "Fn::Cidr", "Fn::Transform":
 		return unknown(line, FromAWS, function), nil
 	}
 	return nil, errorAt(line, "%.80q is not a function of CloudFormation", function)
+}
+
+// evalSingle evaluates a function of one argument.
+func (e *Evaluator) evalSingle(line int, argument *Value, f func(int, *Value) (*Value, error)) (*Value, error) {
+	value, err := e.eval(argument)
+	if err != nil {
+		return nil, err
+	}
+	return f(line, value)
 }
 
 // evalPair evaluates a function whose arguments are a text and something else.
@@ -340,6 +356,7 @@ func (e *Evaluator) evalLookup(function string, line int, argument *Value) (*Val
 
 func (e *Evaluator) lookUpImport(line int, name string) *Value {
 	if value, ok := e.in.Imports[name]; ok {
+		e.imported[name] = true
 		return scalar(line, value)
 	}
 	return unknown(line, FromImport, name)
@@ -367,13 +384,27 @@ func (e *Evaluator) lookUp(line int, name string) (*Value, error) {
 	if err := e.spend(line, len(r.Body.Members)); err != nil {
 		return nil, err
 	}
+	if r.Type == secretType && name == id+".Id" {
+		name = id
+		if value, ok := e.in.Attributes[id]; ok {
+			return scalar(line, value), nil
+		}
+	}
 	if property, named := nameProperties[r.Type]; named && name == id && r.Body.Get("Properties").Get(property) != nil {
 		value, err := e.eval(r.Body.Get("Properties").Get(property))
+		if err == nil && r.Type == secretType && value.Kind == Scalar {
+			// AWS appends six random characters, which templates and the coordinator cut off.
+			value = scalar(line, e.serviceARN("secretsmanager", "secret:"+value.Text+"-volley"))
+		}
 		if err != nil || value.Kind != None {
 			return value, err
 		}
 	}
 	return unknown(line, FromAttribute, name), nil
+}
+
+func (e *Evaluator) serviceARN(service, resource string) string {
+	return strings.Join([]string{"arn", e.in.Partition, service, e.in.Region, e.in.Account, resource}, ":")
 }
 
 func (e *Evaluator) pseudoParameter(line int, name string) *Value {
@@ -391,7 +422,7 @@ func (e *Evaluator) pseudoParameter(line int, name string) *Value {
 	case "AWS::StackName":
 		return scalar(line, e.in.StackName)
 	case "AWS::StackId":
-		arn := "arn:" + e.in.Partition + ":cloudformation:" + e.in.Region + ":" + e.in.Account + ":stack/" + e.in.StackName + "/"
+		arn := e.serviceARN("cloudformation", "stack/"+e.in.StackName+"/")
 		// Templates cut the UUID out to make names, so it must be the same every time.
 		return scalar(line, arn+uuid.NewSHA1(uuid.NameSpaceURL, []byte(e.in.StackName)).String())
 	case "AWS::URLSuffix":

@@ -100,6 +100,10 @@ func TestFunctions(t *testing.T) {
 		{`{Fn::Transform: {Name: AWS::Include}, a: b}`, `?aws:Fn::Transform`},
 		{`[&a {x: 1, y: !Ref Size}, &b {x: 2, z: 3}, {<<: [*a, *b], y: 5, y: 6}]`, `[{x=1 y=4} {x=2 z=3} {x=1 z=3 y=6}]`},
 
+		{`!ToJsonString {z: [1, "1", 1.50, 007, Yes, "true", {}], a: !Sub '<"${Stage}">', n: !Ref Size, o: !Ref AWS::NoValue}`, `{"z":[1,"1",1.50,"007",true,"true",{}],"a":"<\"dev\">","n":"4"}`},
+		{`!ToJsonString [{a: !Ref Name}]`, `?parameter:Name`},
+
+		{`!ToJsonString a`, `t.yaml:27: Fn::ToJsonString needs a mapping or a list, not a single value`},
 		{`!Ref Nothing`, `t.yaml:27: the template has no parameter or resource "Nothing"`},
 		{`!Ref [a]`, `t.yaml:27: Ref needs a single value here, not a list`},
 		{`!Reff Size`, `t.yaml:27: "Fn::Reff" is not a function of CloudFormation`},
@@ -145,6 +149,38 @@ func TestGivenParameters(t *testing.T) {
 	}
 }
 
+func TestConstraintsOfTexts(t *testing.T) {
+	t.Parallel()
+	for _, c := range [][3]string{
+		{`Type: String, AllowedPattern: "a|b+"`, "bb", "bb"},
+		{`Type: String, AllowedPattern: "a|b+"`, "ab", `t.yaml:1: parameter P: "ab" does not match AllowedPattern, a|b+`},
+		{`Type: String, AllowedPattern: "a", NoEcho: true`, "b", `t.yaml:1: parameter P: its value does not match AllowedPattern, a`},
+		{`Type: String, AllowedPattern: "(?!x).*"`, "x", "x"},
+		{`Type: CommaDelimitedList, AllowedPattern: "[a-c]"`, "a, c", "[a c]"},
+		{`Type: CommaDelimitedList, AllowedPattern: "[a-c]"`, "a,d", `t.yaml:1: parameter P: "d" does not match AllowedPattern, [a-c]`},
+		{`Type: String, MinLength: 2, MaxLength: 2`, "äö", "äö"},
+		{`Type: String, MinLength: 2`, "a", `t.yaml:1: parameter P: "a" is shorter than MinLength, 2`},
+		{`Type: String, MaxLength: 2`, "abc", `t.yaml:1: parameter P: "abc" is longer than MaxLength, 2`},
+	} {
+		if got := evaluateTest("Parameters: {P: {"+c[0]+"}}\nResources: {Test: {Type: T, Properties: !Ref P}}", map[string]string{"P": c[1]}); got != c[2] {
+			t.Errorf("%s with %s\n got %s\nwant %s", c[0], c[1], got, c[2])
+		}
+	}
+}
+
+func TestSecretsByName(t *testing.T) {
+	t.Parallel()
+	const text = `Resources:
+  Named: {Type: "AWS::SecretsManager::Secret", Properties: {Name: !Sub "${AWS::StackName}/db"}}
+  Unnamed: {Type: "AWS::SecretsManager::Secret"}
+  Attached: {Type: "AWS::SecretsManager::SecretTargetAttachment", Properties: {SecretId: !Ref Named}}
+  Test: {Type: T, Properties: [!Sub "${Named}:user::", !GetAtt Named.Id, !Ref Attached, !Ref Unnamed]}`
+	const arn = "arn:aws:secretsmanager:eu-west-1:123456789012:secret:net/db-volley"
+	if got, want := evaluateTest(text, nil), "["+arn+":user:: "+arn+" "+arn+" ?attribute:Unnamed]"; got != want {
+		t.Errorf("got  %s\nwant %s", got, want)
+	}
+}
+
 func TestSyntax(t *testing.T) {
 	t.Parallel()
 	const inYAML = "---\nResources:\n  Test:\n    Type: Test\n    Properties:\n      - 1.50\n      - |-\n        a/😀\n        b\n      - !Ref %s\n...\n"
@@ -169,6 +205,7 @@ func TestSyntax(t *testing.T) {
 	}
 	for _, c := range [][2]string{
 		{"{Resources: {Test: {Type: T, Properties: flow}}}", "flow"},
+		{`{"Resources": {"Test": {"Type": "T", "Properties": {"Fn::ToJsonString": [1, "1", true, "true"]}}}}`, `[1,"1",true,"true"]`},
 		{"# nothing\n", "t.yaml: the file is empty"},
 		{"name: job\n", "t.yaml: this is not a CloudFormation template: it has no Resources"},
 		{"Resources: []", "t.yaml:1: Resources must be a mapping, not a list"},
@@ -204,6 +241,7 @@ func TestExpansionIsBounded(t *testing.T) {
 		{chain(strings.Repeat("x", 1000), `!Join ["", [@, @]]`), "makes a text of more than"},
 		{chain("x", `!Sub ["${a}${a}", {a: @}]`), "expands to more than"},
 		{chain("{"+members.String()+"}", "{<<: @}"), "aliases expand to more than"},
+		{chain(`['"']`, `[!ToJsonString [@]]`), "Fn::ToJsonString makes a text of more than"},
 		{chain("x", "[[[[[@]]]]]"), "levels deep"},
 		{"Resources: " + strings.Repeat("[", 200) + strings.Repeat("]", 200), "levels deep"},
 		{`{"Resources": ` + strings.Repeat("[", 200) + strings.Repeat("]", 200) + "}", "levels deep"},

@@ -3,7 +3,9 @@
 package cloudformation
 
 import (
+	"bytes"
 	"encoding/base64"
+	"encoding/json"
 	"slices"
 	"strconv"
 	"strings"
@@ -128,6 +130,54 @@ func evalLength(line int, list *Value) (*Value, error) {
 		return list, err
 	}
 	return scalar(line, strconv.Itoa(len(list.Items))), nil
+}
+
+func evalToJSONString(line int, v *Value) (*Value, error) {
+	if u := unknownOf(line, v); u != nil {
+		return u, nil
+	}
+	if v.Kind != Map && v.Kind != List {
+		return nil, errorAt(line, "Fn::ToJsonString needs a mapping or a list, not %s", v.Kind)
+	}
+	var b bytes.Buffer
+	if writeJSON(&b, v); b.Len() > MaxSize {
+		return nil, errorAt(line, "Fn::ToJsonString makes a text of more than %d MiB", MaxSize>>20)
+	}
+	return scalar(line, b.String()), nil
+}
+
+// writeJSON keeps the order of members. It stops early beyond MaxSize.
+func writeJSON(b *bytes.Buffer, v *Value) {
+	switch {
+	case b.Len() > MaxSize:
+	case v.bare:
+		b.WriteString(v.Text)
+	case v.Kind == Scalar:
+		encoder := json.NewEncoder(b)
+		encoder.SetEscapeHTML(false)
+		_ = encoder.Encode(v.Text) // A text and a buffer cannot fail.
+		b.Truncate(b.Len() - len("\n"))
+	case v.Kind == List:
+		b.WriteByte('[')
+		for i, item := range v.Items {
+			if i > 0 {
+				b.WriteByte(',')
+			}
+			writeJSON(b, item)
+		}
+		b.WriteByte(']')
+	default:
+		b.WriteByte('{')
+		for i, m := range v.Members {
+			if i > 0 {
+				b.WriteByte(',')
+			}
+			writeJSON(b, scalar(m.Line, m.Key))
+			b.WriteByte(':')
+			writeJSON(b, m.Value)
+		}
+		b.WriteByte('}')
+	}
 }
 
 // splitSub splits the text of Fn::Sub. Even elements are literal text, and odd ones are names of variables.

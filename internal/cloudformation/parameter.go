@@ -4,9 +4,11 @@ package cloudformation
 
 import (
 	"math"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 )
 
 func textOf(v *Value) string {
@@ -62,6 +64,9 @@ func checkParameter(name string, parameter *Value, text string) (string, error) 
 			}
 		}
 		if kind := textOf(parameter.Get("Type")); kind != "Number" && kind != "List<Number>" {
+			if err := checkText(name, parameter, element, shown); err != nil {
+				return "", err
+			}
 			continue
 		}
 		n, err := strconv.ParseFloat(element, 64)
@@ -76,4 +81,24 @@ func checkParameter(name string, parameter *Value, text string) (string, error) 
 		}
 	}
 	return strings.Join(elements, ","), nil
+}
+
+// checkText checks the length and the pattern of a value, or of an element of a list.
+func checkText(name string, parameter *Value, text, shown string) error {
+	length := utf8.RuneCountInString(text)
+	if least, err := strconv.Atoi(textOf(parameter.Get("MinLength"))); err == nil && !isList(parameter) && length < least {
+		return errorAt(parameter.Get("MinLength").Line, "parameter %s: %.100s is shorter than MinLength, %d", name, shown, least)
+	}
+	if most, err := strconv.Atoi(textOf(parameter.Get("MaxLength"))); err == nil && !isList(parameter) && length > most {
+		return errorAt(parameter.Get("MaxLength").Line, "parameter %s: %.100s is longer than MaxLength, %d", name, shown, most)
+	}
+	// Patterns are Java's. One that Go cannot read, or would read differently, is not checked.
+	pattern := textOf(parameter.Get("AllowedPattern"))
+	if pattern == "" || strings.Contains(pattern, "&&") {
+		return nil
+	}
+	if re, err := regexp.Compile(`^(?:` + pattern + `)$`); err == nil && !re.MatchString(text) {
+		return errorAt(parameter.Get("AllowedPattern").Line, "parameter %s: %.100s does not match AllowedPattern, %.300s", name, shown, pattern)
+	}
+	return nil
 }

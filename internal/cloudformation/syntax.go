@@ -75,7 +75,8 @@ func (r *jsonReader) readValue(depth int) (*Value, error) {
 	case token == nil:
 		return &Value{Line: r.line}, nil
 	case token != json.Delim('[') && token != json.Delim('{'):
-		return scalar(r.line, fmt.Sprint(token)), nil
+		_, quoted := token.(string)
+		return &Value{Kind: Scalar, Line: r.line, Text: fmt.Sprint(token), bare: !quoted}, nil
 	}
 	v := &Value{Kind: List, Line: r.line}
 	if token == json.Delim('{') {
@@ -162,6 +163,7 @@ func (c *yamlConverter) convert(n *yaml.Node, depth int) (v *Value, err error) {
 		v = &Value{Line: n.Line}
 	case n.Style == 0:
 		v = scalar(n.Line, yamlBoolean(n.Value))
+		v.bare = v.Text == "true" || v.Text == "false" || (n.Tag == "!!int" || n.Tag == "!!float") && json.Valid([]byte(v.Text))
 	default:
 		v = scalar(n.Line, n.Value)
 	}

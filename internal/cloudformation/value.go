@@ -29,8 +29,10 @@ func (k Kind) String() string {
 type Value struct {
 	Kind Kind
 	// Line counts from 1.
-	Line    int
-	Text    string
+	Line int
+	Text string
+	// bare is set for a number or a boolean that the template has without quotes.
+	bare    bool
 	Items   []*Value
 	Members []Member
 	Missing []Missing
