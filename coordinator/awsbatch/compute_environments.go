@@ -7,12 +7,14 @@ import (
 	"context"
 	"encoding/json"
 	"math"
+	"reflect"
 	"slices"
 	"strings"
 
 	"github.com/google/uuid"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/volley-batch/volley/internal/awsid"
 	"github.com/volley-batch/volley/internal/lazyregexp"
@@ -34,25 +36,20 @@ func (o environmentOperations) operations() map[string]operation {
 	}
 }
 
-// environmentSettings is the aws_json of a pool. The pool's own limit overrules maxvCpus.
+// environmentSettings, with its other members, is the aws_json of a pool. The pool's own limit overrules maxvCpus.
 type environmentSettings struct {
-	Type             string            `json:"type"`
-	UnmanagedvCpus   *int32            `json:"unmanagedvCpus,omitzero"`
-	ComputeResources *computeResources `json:"computeResources,omitzero"`
-	ServiceRole      *string           `json:"serviceRole,omitzero"`
-	UpdatePolicy     *updatePolicy     `json:"updatePolicy,omitzero"`
-	EKSConfiguration *eksConfiguration `json:"eksConfiguration,omitzero"`
-	Context          *string           `json:"context,omitzero"`
+	Type             string                    `json:"type"`
+	UnmanagedvCpus   *int32                    `json:"unmanagedvCpus,omitzero"`
+	ComputeResources *computeResources         `json:"computeResources,omitzero"`
+	ServiceRole      *string                   `json:"serviceRole,omitzero"`
+	UpdatePolicy     *withOthers[updatePolicy] `json:"updatePolicy,omitzero"`
+	EKSConfiguration jsonObject                `json:"eksConfiguration,omitzero"`
+	Context          *string                   `json:"context,omitzero"`
 }
 
 type updatePolicy struct {
 	TerminateJobsOnUpdate      *bool  `json:"terminateJobsOnUpdate,omitzero"`
 	JobExecutionTimeoutMinutes *int64 `json:"jobExecutionTimeoutMinutes,omitzero"`
-}
-
-type eksConfiguration struct {
-	ClusterARN string `json:"eksClusterArn"`
-	Namespace  string `json:"kubernetesNamespace"`
 }
 
 type environmentNames struct {
@@ -67,7 +64,8 @@ type createEnvironmentRequest struct {
 	Tags  map[string]string `json:"tags"`
 }
 
-func (o environmentOperations) create(ctx context.Context, call *Call, r *createEnvironmentRequest) (_ *environmentNames, err error) {
+func (o environmentOperations) create(ctx context.Context, call *Call, request *withOthers[createEnvironmentRequest]) (_ *environmentNames, err error) {
+	r := &request.known
 	if err := checkResourceName("computeEnvironmentName", r.Name); err != nil {
 		return nil, err
 	}
@@ -86,18 +84,22 @@ func (o environmentOperations) create(ctx context.Context, call *Call, r *create
 	} else if r.Type == "MANAGED" {
 		return nil, clientError("computeResources must be provided for a MANAGED compute environment")
 	}
-	if pool.AwsJson, err = jsonText(r.environmentSettings); err != nil {
+	if pool.AwsJson, err = jsonText(&withOthers[environmentSettings]{r.environmentSettings, request.others}); err != nil {
 		return nil, err
 	}
-	pools, err := listPools(ctx, o.api)
+	pools, err := listAllPools(ctx, o.api)
 	if err != nil {
 		return nil, err
 	}
+	existing, mode := findPool(pools, r.Name), volleyv1.PutMode_PUT_MODE_CREATE
+	if isDeletedEnvironment(existing) {
+		mode = volleyv1.PutMode_PUT_MODE_UPDATE
+	}
 	// Workers that were started with this name are the pool already. With all nodes, jobs that name it would run elsewhere.
-	if findPool(pools, r.Name).GetNodes() > 0 {
+	if existing.GetNodes() > 0 {
 		pool.Nodes = nil
 	}
-	_, err = o.api.pools.PutPool(ctx, &volleyv1.PutPoolRequest{Pool: pool, Mode: volleyv1.PutMode_PUT_MODE_CREATE})
+	_, err = o.api.pools.PutPool(ctx, &volleyv1.PutPoolRequest{Pool: pool, Mode: mode})
 	if status.Code(err) == codes.AlreadyExists {
 		return nil, clientError("Object already exists: compute environment %s", r.Name)
 	}
@@ -105,16 +107,20 @@ func (o environmentOperations) create(ctx context.Context, call *Call, r *create
 }
 
 type updateEnvironmentRequest struct {
-	Environment      string            `json:"computeEnvironment"`
-	State            string            `json:"state"`
-	UnmanagedvCpus   *int32            `json:"unmanagedvCpus"`
-	ComputeResources *computeResources `json:"computeResources"`
-	ServiceRole      *string           `json:"serviceRole"`
-	UpdatePolicy     *updatePolicy     `json:"updatePolicy"`
-	Context          *string           `json:"context"`
+	Environment      string                    `json:"computeEnvironment"`
+	State            string                    `json:"state"`
+	UnmanagedvCpus   *int32                    `json:"unmanagedvCpus"`
+	ComputeResources *computeResources         `json:"computeResources"`
+	ServiceRole      *string                   `json:"serviceRole"`
+	UpdatePolicy     *withOthers[updatePolicy] `json:"updatePolicy"`
+	EKSConfiguration jsonObject                `json:"eksConfiguration"`
+	Context          *string                   `json:"context"`
 }
 
-func (o environmentOperations) update(ctx context.Context, call *Call, r *updateEnvironmentRequest) (*environmentNames, error) {
+func (o environmentOperations) update(ctx context.Context, call *Call, request *withOthers[updateEnvironmentRequest]) (*environmentNames, error) {
+	r := &request.known
+	// What only a creation sets is ignored.
+	removeFieldsOf[createEnvironmentRequest](request.others)
 	if r.Environment == "" {
 		return nil, clientError("computeEnvironment is required")
 	}
@@ -137,8 +143,8 @@ func (o environmentOperations) update(ctx context.Context, call *Call, r *update
 		}
 		put.UpdateFields = append(put.UpdateFields, "disabled")
 	}
-	if *r != (updateEnvironmentRequest{Environment: r.Environment, State: r.State}) {
-		if err := changeEnvironmentSettings(put, environmentSettingsOf(info), r); err != nil {
+	if len(request.others) > 0 || !reflect.DeepEqual(*r, updateEnvironmentRequest{Environment: r.Environment, State: r.State}) {
+		if err := changeEnvironmentSettings(put, environmentSettingsOf(info), request); err != nil {
 			return nil, err
 		}
 	}
@@ -151,8 +157,9 @@ func (o environmentOperations) update(ctx context.Context, call *Call, r *update
 	return &environmentNames{name, call.ARN(awsid.ComputeEnvironment, name)}, err
 }
 
-// changeEnvironmentSettings adds to put what r changes in s.
-func changeEnvironmentSettings(put *volleyv1.PutPoolRequest, s environmentSettings, r *updateEnvironmentRequest) (err error) {
+// changeEnvironmentSettings adds to put what the request changes in the settings.
+func changeEnvironmentSettings(put *volleyv1.PutPoolRequest, settings withOthers[environmentSettings], request *withOthers[updateEnvironmentRequest]) (err error) {
+	s, r := &settings.known, &request.known
 	if change := r.ComputeResources; change != nil {
 		if s.ComputeResources == nil {
 			return clientError("compute environment %s is UNMANAGED and has no computeResources; set its limit with `volley pool set`", put.GetPool().GetName())
@@ -169,8 +176,12 @@ func changeEnvironmentSettings(put *volleyv1.PutPoolRequest, s environmentSettin
 	s.ServiceRole = cmp.Or(r.ServiceRole, s.ServiceRole)
 	s.UpdatePolicy = cmp.Or(r.UpdatePolicy, s.UpdatePolicy)
 	s.Context = cmp.Or(r.Context, s.Context)
+	if s.EKSConfiguration != nil {
+		s.EKSConfiguration = replaceMembers(s.EKSConfiguration, r.EKSConfiguration)
+	}
+	settings.others = replaceMembers(settings.others, request.others)
 	put.UpdateFields = append(put.UpdateFields, "aws_json")
-	put.Pool.AwsJson, err = jsonText(s)
+	put.Pool.AwsJson, err = jsonText(&settings)
 	return err
 }
 
@@ -195,15 +206,31 @@ func (o environmentOperations) delete(ctx context.Context, _ *Call, r *deleteEnv
 		return none, clientError("Cannot delete, compute environment %s is built in", name)
 	case len(info.GetQueues()) > 0:
 		return none, clientError("Cannot delete, found existing JobQueue relationship: compute environment %s is used by %s", name, strings.Join(info.GetQueues(), ", "))
-	case !info.GetConfigured():
-		return none, clientError("Cannot delete, compute environment %s exists as long as workers run with --pool %[1]s", name)
 	case !info.GetPool().GetDisabled():
 		return none, clientError("Cannot delete an enabled compute environment, set the state to DISABLED first: %s", name)
 	}
-	if _, err := o.api.pools.DeletePool(ctx, &volleyv1.DeletePoolRequest{Name: name}); status.Code(err) != codes.NotFound {
+	if _, err := o.api.pools.DeletePool(ctx, &volleyv1.DeletePoolRequest{Name: name}); err != nil && status.Code(err) != codes.NotFound {
 		return none, err
 	}
-	return none, nil
+	if pools, err = listPools(ctx, o.api); err != nil || findPool(pools, name).GetNodes() == 0 {
+		return none, err
+	}
+	_, err = o.api.pools.PutPool(ctx, &volleyv1.PutPoolRequest{Pool: deletedEnvironment(name), Mode: volleyv1.PutMode_PUT_MODE_CREATE})
+	if status.Code(err) == codes.AlreadyExists {
+		return none, nil
+	}
+	return none, err
+}
+
+// deletedEnvironment is what stays of an environment that is deleted while workers run with its name as their
+// --pool. That pool goes on without limits, but it must not be described: clients wait until it is gone.
+func deletedEnvironment(name string) *volleyv1.Pool {
+	return &volleyv1.Pool{Name: name, AwsJson: `{"status":"DELETED"}`}
+}
+
+// isDeletedEnvironment is false again once the pool is given a setting or a queue natively. info may be nil.
+func isDeletedEnvironment(info *volleyv1.PoolInfo) bool {
+	return len(info.GetQueues()) == 0 && proto.Equal(info.GetPool(), deletedEnvironment(info.GetPool().GetName()))
 }
 
 type describeEnvironmentsRequest struct {
@@ -212,8 +239,8 @@ type describeEnvironmentsRequest struct {
 }
 
 type describeEnvironmentsResponse struct {
-	Environments []environmentDetail `json:"computeEnvironments"`
-	NextToken    string              `json:"nextToken,omitempty"`
+	Environments []withOthers[environmentDetail] `json:"computeEnvironments"`
+	NextToken    string                          `json:"nextToken,omitempty"`
 }
 
 type environmentDetail struct {
@@ -238,19 +265,19 @@ func (o environmentOperations) describe(ctx context.Context, call *Call, r *desc
 	if err != nil {
 		return nil, err
 	}
-	response := &describeEnvironmentsResponse{Environments: []environmentDetail{}, NextToken: token}
+	response := &describeEnvironmentsResponse{Environments: []withOthers[environmentDetail]{}, NextToken: token}
 	for _, info := range page {
 		response.Environments = append(response.Environments, describeEnvironment(call, info))
 	}
 	return response, nil
 }
 
-func describeEnvironment(call *Call, info *volleyv1.PoolInfo) environmentDetail {
-	pool := info.GetPool()
+func describeEnvironment(call *Call, info *volleyv1.PoolInfo) withOthers[environmentDetail] {
+	pool, settings := info.GetPool(), environmentSettingsOf(info)
 	id := uuid.NewSHA1(uuid.NameSpaceOID, []byte(call.JobPrefix+"/"+pool.GetName())).String()
 	d := environmentDetail{
 		environmentNames:    environmentNames{pool.GetName(), call.ARN(awsid.ComputeEnvironment, pool.GetName())},
-		environmentSettings: environmentSettingsOf(info),
+		environmentSettings: settings.known,
 		ECSClusterARN:       call.ServiceARN("ecs", "cluster/"+pool.GetName()+"_Batch_"+id),
 		Tags:                tagMap(pool.GetTags()), State: stateText(pool.GetDisabled()),
 		Status: "VALID", StatusReason: "ComputeEnvironment Healthy", Orchestration: "ECS", UUID: id,
@@ -258,31 +285,38 @@ func describeEnvironment(call *Call, info *volleyv1.PoolInfo) environmentDetail 
 	if d.EKSConfiguration != nil {
 		d.Orchestration = "EKS"
 	}
-	return d
+	return withOthers[environmentDetail]{d, settings.others}
 }
 
 // environmentSettingsOf returns the settings of a pool as a client sees them. A pool that was made natively is
 // MANAGED and EC2, since Metaflow and Snakemake need computeResources.type. Without a limit, its
 // maxvCpus is what its nodes have.
-func environmentSettingsOf(info *volleyv1.PoolInfo) environmentSettings {
-	var s environmentSettings
-	if json.Unmarshal([]byte(info.GetPool().GetAwsJson()), &s) != nil || s.Type == "" {
-		s = environmentSettings{Type: "MANAGED", ComputeResources: &computeResources{
+func environmentSettingsOf(info *volleyv1.PoolInfo) (settings withOthers[environmentSettings]) {
+	s := &settings.known
+	if json.Unmarshal([]byte(info.GetPool().GetAwsJson()), &settings) != nil || s.Type == "" {
+		settings.others = nil
+		*s = environmentSettings{Type: "MANAGED", ComputeResources: &computeResources{computeFields: computeFields{
 			Type: "EC2", MinvCpus: new(int32(0)), DesiredvCpus: new(wholeCPUs(info.GetUsedCpuMilli())),
 			InstanceTypes: []string{"optimal"}, Subnets: []string{}, SecurityGroupIDs: []string{},
-		}}
+		}}}
 	}
 	if s.ComputeResources != nil {
 		s.ComputeResources = s.ComputeResources.withMax(wholeCPUs(*cmp.Or(info.GetPool().MaxCpuMilli, &info.CpuMilli)))
 	}
-	return s
+	return settings
 }
 
 func wholeCPUs(milli uint64) int32 {
 	return int32((min(milli, math.MaxInt32*1000) + 999) / 1000)
 }
 
+// listPools returns the pools that are compute environments.
 func listPools(ctx context.Context, api *clients) ([]*volleyv1.PoolInfo, error) {
+	pools, err := listAllPools(ctx, api)
+	return slices.DeleteFunc(pools, isDeletedEnvironment), err
+}
+
+func listAllPools(ctx context.Context, api *clients) ([]*volleyv1.PoolInfo, error) {
 	r, err := api.pools.ListPools(ctx, &volleyv1.ListPoolsRequest{})
 	return r.GetPools(), err
 }

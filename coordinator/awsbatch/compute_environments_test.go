@@ -109,7 +109,7 @@ func TestNativePoolsAreComputeEnvironments(t *testing.T) {
 		wantMembers(t, describeEnvironment(h, name), fmt.Sprintf(`{"type": "MANAGED", "state": "ENABLED", "status": "VALID", "tags": {}, "computeResources":
 			{"type": "EC2", "minvCpus": 0, "desiredvCpus": 0, "maxvCpus": %d, "instanceTypes": ["optimal"], "subnets": [], "securityGroupIds": []}}`, cpus))
 	}
-	h.wantError("DeleteComputeEnvironment", `{"computeEnvironment": "gpu"}`, "ClientException", "--pool gpu")
+	h.wantError("DeleteComputeEnvironment", `{"computeEnvironment": "gpu"}`, "ClientException", "DISABLED first")
 	h.invoke("CreateComputeEnvironment", `{"computeEnvironmentName": "gpu", "type": "Unmanaged", "unmanagedvCpus": 2}`)
 	wantMembers(t, describeEnvironment(h, "gpu"), `{"type": "UNMANAGED", "unmanagedvCpus": 2, "computeResources": null}`)
 	if info := nativePool(h, "gpu"); info.GetNodes() != 1 {
@@ -131,6 +131,49 @@ func TestNativePoolsAreComputeEnvironments(t *testing.T) {
 	if got := strings.Join(names, " "); !strings.HasSuffix(got, "gpu volley") {
 		t.Errorf("the pages have %s", got)
 	}
+}
+
+func TestEnvironmentWithWorkersIsDeleted(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.startWorker("a", func(c *worker.Config) { c.Pool = "gpu" })
+	waittest.Until(t, "the node", func() bool { return nativePool(h, "gpu").GetNodes() == 1 })
+	for range 2 {
+		h.invoke("CreateComputeEnvironment", `{"computeEnvironmentName": "gpu", "type": "MANAGED", "state": "DISABLED", "computeResources": {"type": "EC2", "maxvCpus": 1}}`)
+		wantMembers(t, describeEnvironment(h, "gpu"), `{"state": "DISABLED", "status": "VALID"}`)
+		for range 2 {
+			h.wantResponse("DeleteComputeEnvironment", `{"computeEnvironment": "gpu"}`, `{}`)
+		}
+		h.wantResponse("DescribeComputeEnvironments", `{"computeEnvironments": ["gpu"]}`, `{"computeEnvironments": []}`)
+		h.wantError("UpdateComputeEnvironment", `{"computeEnvironment": "gpu", "state": "DISABLED"}`, "ClientException", "does not exist")
+		if info := nativePool(h, "gpu"); info.GetNodes() != 1 || info.GetPool().GetDisabled() || info.GetPool().MaxCpuMilli != nil {
+			t.Errorf("the pool of the worker has become %v", info)
+		}
+	}
+	changePool(h, &volleyv1.Pool{Name: "gpu", MaxCpuMilli: new(uint64(1000))}, "max_cpu_milli")
+	wantMembers(t, describeEnvironment(h, "gpu"), `{"type": "MANAGED", "status": "VALID"}`)
+}
+
+func TestUnknownMembersAreKept(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	const environment = `"computeEnvironmentName": "e", "type": "MANAGED", "ecsSettings": {"containerInsights": "ENABLED"}, "new": [1], "old": 1,
+		"eksConfiguration": {"eksClusterArn": "c", "kubernetesNamespace": "n"},
+		"computeResources": {"type": "ECS_MANAGED_INSTANCES", "maxvCpus": 4, "capacityTags": {"a": "b"}, "new": false,
+			"launchTemplate": {"launchTemplateId": "lt-1", "new": 1}, "ec2Configuration": [{"imageType": "x", "new": 1}],
+			"managedInstancesProvider": {"infrastructureRoleArn": "r", "instanceLaunchTemplate": {"capacityOptionType": "SPOT", "monitoring": "BASIC"}}}`
+	h.invoke("CreateComputeEnvironment", `{"clientToken": "t", "status": "INVALID", `+environment+`}`)
+	wantMembers(t, describeEnvironment(h, "e"), `{"clientToken": null, "status": "VALID", `+environment+`}`)
+	h.invoke("UpdateComputeEnvironment", `{"computeEnvironment": "e", "ecsSettings": {"containerInsights": "DISABLED"}, "old": null, "type": "UNMANAGED"}`)
+	h.invoke("UpdateComputeEnvironment", `{"computeEnvironment": "e", "eksConfiguration": {"accessEntry": {"desiredState": "ENABLED"}},
+		"computeResources": {"capacityTags": {"c": "d"}, "updateToLatestImageVersion": true, "managedInstancesProvider": {"instanceLaunchTemplate": {"monitoring": "DETAILED"}}}}`)
+	wantMembers(t, describeEnvironment(h, "e"), "{"+strings.NewReplacer("ENABLED", "DISABLED", `"old": 1`, `"old": null`, `"a": "b"`, `"c": "d"`, "BASIC", "DETAILED",
+		`"n"}`, `"n", "accessEntry": {"desiredState": "ENABLED"}}`).Replace(environment)+"}")
+
+	const queue = `"jobQueueName": "q", "priority": 1, "new": {"a": 1}, "computeEnvironmentOrder": [{"order": 1, "computeEnvironment": "` + arnPrefix + `compute-environment/e", "new": 1}]`
+	h.invoke("CreateJobQueue", "{"+queue+"}")
+	h.invoke("UpdateJobQueue", `{"jobQueue": "q", "newer": true}`)
+	wantMembers(t, describeQueue(h, "q"), `{"newer": true, "jobQueue": null, `+queue+"}")
 }
 
 func TestBadComputeEnvironments(t *testing.T) {

@@ -12,49 +12,53 @@ import (
 // computeResources is that member of a compute environment. Only MaxvCpus has an effect. What is absent
 // stays absent, and an empty list stays a list, because clients compare.
 type computeResources struct {
-	Type               string            `json:"type,omitzero"`
-	MinvCpus           *int32            `json:"minvCpus,omitzero"`
-	MaxvCpus           *int32            `json:"maxvCpus,omitzero"`
-	DesiredvCpus       *int32            `json:"desiredvCpus,omitzero"`
-	AllocationStrategy *string           `json:"allocationStrategy,omitzero"`
-	InstanceTypes      []string          `json:"instanceTypes,omitzero"`
-	ImageID            *string           `json:"imageId,omitzero"`
-	Subnets            []string          `json:"subnets,omitzero"`
-	SecurityGroupIDs   []string          `json:"securityGroupIds,omitzero"`
-	EC2KeyPair         *string           `json:"ec2KeyPair,omitzero"`
-	InstanceRole       *string           `json:"instanceRole,omitzero"`
-	Tags               map[string]string `json:"tags,omitzero"`
-	PlacementGroup     *string           `json:"placementGroup,omitzero"`
-	BidPercentage      *int32            `json:"bidPercentage,omitzero"`
-	SpotIAMFleetRole   *string           `json:"spotIamFleetRole,omitzero"`
-	LaunchTemplate     *launchTemplate   `json:"launchTemplate,omitzero"`
-	EC2Configuration   []ec2Image        `json:"ec2Configuration,omitzero"`
-	ScalingPolicy      *scalingPolicy    `json:"scalingPolicy,omitzero"`
+	computeFields
+	others jsonObject
+}
+
+type computeFields struct {
+	Type               string                      `json:"type,omitzero"`
+	MinvCpus           *int32                      `json:"minvCpus,omitzero"`
+	MaxvCpus           *int32                      `json:"maxvCpus,omitzero"`
+	DesiredvCpus       *int32                      `json:"desiredvCpus,omitzero"`
+	AllocationStrategy *string                     `json:"allocationStrategy,omitzero"`
+	InstanceTypes      []string                    `json:"instanceTypes,omitzero"`
+	ImageID            *string                     `json:"imageId,omitzero"`
+	Subnets            []string                    `json:"subnets,omitzero"`
+	SecurityGroupIDs   []string                    `json:"securityGroupIds,omitzero"`
+	EC2KeyPair         *string                     `json:"ec2KeyPair,omitzero"`
+	InstanceRole       *string                     `json:"instanceRole,omitzero"`
+	Tags               map[string]string           `json:"tags,omitzero"`
+	PlacementGroup     *string                     `json:"placementGroup,omitzero"`
+	BidPercentage      *int32                      `json:"bidPercentage,omitzero"`
+	SpotIAMFleetRole   *string                     `json:"spotIamFleetRole,omitzero"`
+	LaunchTemplate     *withOthers[launchTemplate] `json:"launchTemplate,omitzero"`
+	EC2Configuration   []jsonObject                `json:"ec2Configuration,omitzero"`
+	ScalingPolicy      jsonObject                  `json:"scalingPolicy,omitzero"`
+	ManagedInstances   jsonObject                  `json:"managedInstancesProvider,omitzero"`
+}
+
+func (r *computeResources) UnmarshalJSON(data []byte) error {
+	return unmarshalWithOthers(data, &r.computeFields, &r.others)
+}
+
+func (r *computeResources) MarshalJSON() ([]byte, error) {
+	return marshalWithOthers(&r.computeFields, r.others)
 }
 
 type launchTemplate struct {
-	ID                  string           `json:"launchTemplateId,omitzero"`
-	Name                string           `json:"launchTemplateName,omitzero"`
-	Version             string           `json:"version,omitzero"`
-	UserdataType        string           `json:"userdataType,omitzero"`
-	Overrides           []launchTemplate `json:"overrides,omitzero"`
-	TargetInstanceTypes []string         `json:"targetInstanceTypes,omitzero"`
-}
-
-type ec2Image struct {
-	ImageType              string `json:"imageType"`
-	ImageIDOverride        string `json:"imageIdOverride,omitzero"`
-	ImageKubernetesVersion string `json:"imageKubernetesVersion,omitzero"`
-}
-
-type scalingPolicy struct {
-	MinScaleDownDelayMinutes *int32 `json:"minScaleDownDelayMinutes,omitzero"`
+	ID                  string       `json:"launchTemplateId,omitzero"`
+	Name                string       `json:"launchTemplateName,omitzero"`
+	Version             string       `json:"version,omitzero"`
+	UserdataType        string       `json:"userdataType,omitzero"`
+	Overrides           []jsonObject `json:"overrides,omitzero"`
+	TargetInstanceTypes []string     `json:"targetInstanceTypes,omitzero"`
 }
 
 // normalize checks r, spells its type in upper case, and removes the settings that are empty texts: that
 // is how an update removes them.
 func (r *computeResources) normalize() (err error) {
-	if r.Type, err = parseEnum("computeResources.type", r.Type, "EC2", "SPOT", "FARGATE", "FARGATE_SPOT"); err != nil {
+	if r.Type, err = parseEnum("computeResources.type", r.Type, "EC2", "SPOT", "FARGATE", "FARGATE_SPOT", "ECS_MANAGED_INSTANCES"); err != nil {
 		return err
 	}
 	for _, text := range []**string{&r.AllocationStrategy, &r.ImageID, &r.EC2KeyPair, &r.InstanceRole, &r.PlacementGroup, &r.SpotIAMFleetRole} {
@@ -62,9 +66,11 @@ func (r *computeResources) normalize() (err error) {
 			*text = nil
 		}
 	}
-	if t := r.LaunchTemplate; t != nil && t.ID == "" && t.Name == "" {
+	if t := r.LaunchTemplate; t != nil && t.known.ID == "" && t.known.Name == "" {
 		r.LaunchTemplate = nil
 	}
+	// This is an order, not a setting.
+	delete(r.others, "updateToLatestImageVersion")
 	if r.MaxvCpus == nil {
 		return clientError("Resource maxvCpus is required.")
 	}
@@ -100,7 +106,7 @@ func (r *computeResources) withChange(change *computeResources) (*computeResourc
 	all := map[string]json.RawMessage{}
 	for _, part := range []*computeResources{r, change} {
 		var members map[string]json.RawMessage
-		if err := convertJSON(part, &members); err != nil {
+		if err := convertJSON(&part.computeFields, &members); err != nil {
 			return nil, err
 		}
 		maps.Copy(all, members)
@@ -108,6 +114,13 @@ func (r *computeResources) withChange(change *computeResources) (*computeResourc
 	var changed computeResources
 	if err := convertJSON(all, &changed); err != nil {
 		return nil, err
+	}
+	changed.others = replaceMembers(r.others, change.others)
+	if len(change.ManagedInstances) > 0 {
+		// An update cannot name instanceLaunchTemplate.capacityOptionType.
+		changed.ManagedInstances = mergeMembers(r.ManagedInstances, change.ManagedInstances, 1)
+	} else if change.ManagedInstances != nil {
+		changed.ManagedInstances = nil
 	}
 	return &changed, changed.normalize()
 }

@@ -4,8 +4,10 @@ package awsbatch
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -141,6 +143,17 @@ func (p *jobProperties) jobSpec(call *Call, name string) (spec *volleyv1.JobSpec
 	return spec, nil
 }
 
+// StartError returns why every job of a definition would fail to start, or "". request is that of
+// RegisterJobDefinition; it is left to that operation to refuse a bad one.
+func StartError(call *Call, request []byte) string {
+	var p jobProperties
+	if json.Unmarshal(request, &p) != nil {
+		return ""
+	}
+	spec, _ := p.jobSpec(call, "")
+	return strings.TrimPrefix(spec.GetAws().GetStartError(), cannotStart)
+}
+
 func (p *jobProperties) checkShape() error {
 	switch {
 	case p.Type != "container" && p.Type != "multinode":
@@ -151,8 +164,8 @@ func (p *jobProperties) checkShape() error {
 		return clientError("nodeProperties cannot be used with the type container")
 	}
 	for _, platform := range p.PlatformCapabilities {
-		if platform != "EC2" && platform != "FARGATE" {
-			return clientError("platformCapabilities must be EC2 or FARGATE, got %.40q", platform)
+		if platform != "EC2" && platform != "FARGATE" && platform != "MANAGED_INSTANCES" {
+			return clientError("platformCapabilities must be EC2, FARGATE or MANAGED_INSTANCES, got %.40q", platform)
 		}
 	}
 	return nil

@@ -41,6 +41,8 @@ type queueSettings struct {
 	// given back as long as they agree with the queue's pools and timeouts.
 	Order            []environmentOrder `json:"computeEnvironmentOrder,omitzero"`
 	TimeLimitActions []timeLimitAction  `json:"jobStateTimeLimitActions,omitzero"`
+	// Others are the members that Volley does not know.
+	Others jsonObject `json:"others,omitzero"`
 }
 
 func queueSettingsOf(q *volleyv1.Queue) queueSettings {
@@ -54,6 +56,17 @@ func queueSettingsOf(q *volleyv1.Queue) queueSettings {
 type environmentOrder struct {
 	Order       int32  `json:"order"`
 	Environment string `json:"computeEnvironment"`
+	others      jsonObject
+}
+
+func (e *environmentOrder) UnmarshalJSON(data []byte) error {
+	type plain environmentOrder
+	return unmarshalWithOthers(data, (*plain)(e), &e.others)
+}
+
+func (e *environmentOrder) MarshalJSON() ([]byte, error) {
+	type plain environmentOrder
+	return marshalWithOthers((*plain)(e), e.others)
 }
 
 type queueNames struct {
@@ -78,7 +91,8 @@ type createQueueRequest struct {
 	Tags map[string]string `json:"tags"`
 }
 
-func (o queueOperations) create(ctx context.Context, call *Call, r *createQueueRequest) (_ *queueNames, err error) {
+func (o queueOperations) create(ctx context.Context, call *Call, request *withOthers[createQueueRequest]) (_ *queueNames, err error) {
+	r := &request.known
 	if err := checkResourceName("jobQueueName", r.Name); err != nil {
 		return nil, err
 	}
@@ -87,7 +101,7 @@ func (o queueOperations) create(ctx context.Context, call *Call, r *createQueueR
 	}
 	var settings queueSettings
 	if r.Type != "" {
-		if settings.Type, err = parseEnum("jobQueueType", r.Type, "ECS", "ECS_FARGATE", "EKS"); err != nil {
+		if settings.Type, err = parseEnum("jobQueueType", r.Type, "ECS", "ECS_FARGATE", "ECS_MANAGED_INSTANCES", "EKS"); err != nil {
 			return nil, err
 		}
 	}
@@ -95,7 +109,7 @@ func (o queueOperations) create(ctx context.Context, call *Call, r *createQueueR
 		r.Order = []environmentOrder{}
 	}
 	queue := &volleyv1.Queue{Name: r.Name, NoPreempt: true, Tags: tagList(r.Tags)}
-	if _, err := o.applyChange(ctx, call, queue, settings, &r.queueChange); err != nil {
+	if _, err := o.applyChange(ctx, call, queue, settings, &r.queueChange, request.others); err != nil {
 		return nil, err
 	}
 	_, err = o.api.queues.PutQueue(ctx, &volleyv1.PutQueueRequest{Queue: queue, Mode: volleyv1.PutMode_PUT_MODE_CREATE})
@@ -116,7 +130,10 @@ type updateQueueRequest struct {
 	Queue string `json:"jobQueue"`
 }
 
-func (o queueOperations) update(ctx context.Context, call *Call, r *updateQueueRequest) (*queueNames, error) {
+func (o queueOperations) update(ctx context.Context, call *Call, request *withOthers[updateQueueRequest]) (*queueNames, error) {
+	r := &request.known
+	// What only a creation sets is ignored.
+	removeFieldsOf[createQueueRequest](request.others)
 	name := awsid.Name(awsid.JobQueue, r.Queue)
 	queue, err := o.find(ctx, name)
 	if err != nil {
@@ -131,7 +148,7 @@ func (o queueOperations) update(ctx context.Context, call *Call, r *updateQueueR
 	if r.SchedulingPolicyARN != "" && settings.SchedulingPolicy == "" {
 		return nil, clientError("Only fairshare queues can have a scheduling policy: job queue %s was created without one", name)
 	}
-	fields, err := o.applyChange(ctx, call, queue, settings, &r.queueChange)
+	fields, err := o.applyChange(ctx, call, queue, settings, &r.queueChange, request.others)
 	if err == nil && len(fields) > 0 {
 		_, err = o.api.queues.PutQueue(ctx, &volleyv1.PutQueueRequest{Queue: queue, UpdateFields: fields, Mode: volleyv1.PutMode_PUT_MODE_UPDATE})
 	}
@@ -148,7 +165,7 @@ func (o queueOperations) update(ctx context.Context, call *Call, r *updateQueueR
 }
 
 // applyChange checks c and writes it into q, which has the settings s. It returns the names of the fields that it has set.
-func (o queueOperations) applyChange(ctx context.Context, call *Call, q *volleyv1.Queue, s queueSettings, c *queueChange) (fields []string, err error) {
+func (o queueOperations) applyChange(ctx context.Context, call *Call, q *volleyv1.Queue, s queueSettings, c *queueChange, others jsonObject) (fields []string, err error) {
 	if len(c.ServiceOrder) > 0 {
 		return nil, clientError("Volley does not support serviceEnvironmentOrder: it runs no SageMaker jobs")
 	}
@@ -188,7 +205,8 @@ func (o queueOperations) applyChange(ctx context.Context, call *Call, q *volleyv
 		}
 		s.SchedulingPolicy = policy.name
 	}
-	if c.Order != nil || c.TimeLimitActions != nil || c.SchedulingPolicyARN != "" {
+	if c.Order != nil || c.TimeLimitActions != nil || c.SchedulingPolicyARN != "" || len(others) > 0 {
+		s.Others = replaceMembers(s.Others, others)
 		q.AwsJson, err = jsonText(s)
 		fields = append(fields, "aws_json")
 	}
@@ -213,7 +231,7 @@ func (o queueOperations) checkOrder(ctx context.Context, call *Call, order []env
 		if slices.ContainsFunc(named, func(earlier environmentOrder) bool { return earlier.Environment == name }) {
 			return nil, clientError("computeEnvironmentOrder has the compute environment %s twice", name)
 		}
-		named = append(named, environmentOrder{e.Order, name})
+		named = append(named, environmentOrder{e.Order, name, e.others})
 	}
 	return named, nil
 }
@@ -298,8 +316,8 @@ type describeQueuesRequest struct {
 }
 
 type describeQueuesResponse struct {
-	Queues    []queueDetail `json:"jobQueues"`
-	NextToken string        `json:"nextToken,omitempty"`
+	Queues    []withOthers[queueDetail] `json:"jobQueues"`
+	NextToken string                    `json:"nextToken,omitempty"`
 }
 
 type queueDetail struct {
@@ -325,14 +343,14 @@ func (o queueOperations) describe(ctx context.Context, call *Call, r *describeQu
 	if err != nil {
 		return nil, err
 	}
-	response := &describeQueuesResponse{Queues: []queueDetail{}, NextToken: token}
+	response := &describeQueuesResponse{Queues: []withOthers[queueDetail]{}, NextToken: token}
 	for _, q := range page {
 		response.Queues = append(response.Queues, describeQueue(call, q))
 	}
 	return response, nil
 }
 
-func describeQueue(call *Call, q *volleyv1.Queue) queueDetail {
+func describeQueue(call *Call, q *volleyv1.Queue) withOthers[queueDetail] {
 	s := queueSettingsOf(q)
 	d := queueDetail{
 		queueNames: queueNames{q.GetName(), call.ARN(awsid.JobQueue, q.GetName())},
@@ -350,13 +368,13 @@ func describeQueue(call *Call, q *volleyv1.Queue) queueDetail {
 	if !slices.Equal(poolsInOrder(d.Order), pools) {
 		d.Order = nil
 		for i, pool := range pools {
-			d.Order = append(d.Order, environmentOrder{int32(i + 1), pool})
+			d.Order = append(d.Order, environmentOrder{Order: int32(i + 1), Environment: pool})
 		}
 	}
 	for i, e := range d.Order {
 		d.Order[i].Environment = call.ARN(awsid.ComputeEnvironment, e.Environment)
 	}
-	return d
+	return withOthers[queueDetail]{d, s.Others}
 }
 
 // list returns the queues that exist for clients of AWS, sorted by name: those with settings, and the built-in one.
